@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"clade/aoe"
+	"clade/cluster/refusal"
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
@@ -56,7 +57,7 @@ func (t *adminTable) applied(r *membership.Result, s *membership.State) (q wire.
 	}
 	out = wire.AdminReply{Node: r.Node, Disk: r.Disk, Volume: r.Volume}
 	if r.Err != nil {
-		out.Err = r.Err.Error()
+		out.Err, out.Code = r.Err.Error(), refusal.CodeOf(r.Err)
 	} else if r.Type == (&membership.Grow{}).CommandType() {
 		out.Grows = &r.Grows
 	}
@@ -71,6 +72,8 @@ const (
 	adminTimeoutNs = 10 * second
 	adminRetryNs   = second
 )
+
+var errVolumeGone = refusal.WithCode(refusal.NotFound, errors.New("this volume does not exist any more"))
 
 // Admin starts an operator's request. Its reply comes in a later Turn, after ten seconds at the latest.
 func (n *Node) Admin(nowNs int64, r wire.AdminRequest) {
@@ -103,7 +106,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 		err = a.req.Parse()
 		if c, ok := a.req.Command.(*membership.Create); ok && err == nil {
 			c.Prefer(n.group.State(), n.reach())
-			err = mayCreate(&n.san, n.now, n.opt.Shelf, c.Slot)
+			err = refusal.WithCode(refusal.Exists, mayCreate(&n.san, n.now, n.opt.Shelf, c.Slot))
 		}
 	case r.Kind == "control" && r.Control == nil:
 		err = errors.New("nothing to change is named")
@@ -112,7 +115,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 		err = fmt.Errorf("unknown request %q", r.Kind)
 	}
 	if err != nil {
-		n.adminEnd(r, wire.AdminReply{Err: err.Error()})
+		n.adminEnd(r, wire.Failed(err))
 		return
 	}
 	n.admin.open = append(n.admin.open, a)
@@ -150,7 +153,7 @@ func (n *Node) adminStep() {
 	lead, _ := n.group.Leader()
 	for _, a := range slices.Clone(n.admin.open) {
 		if n.now-a.atNs > adminTimeoutNs {
-			n.adminEnd(a.req, wire.AdminReply{Err: whyNoAnswer(n.group.State(), a.req, lead)})
+			n.adminEnd(a.req, wire.AdminReply{Err: whyNoAnswer(n.group.State(), a.req, lead), Code: refusal.NoAnswer})
 			continue
 		}
 		if a.sent != 0 && n.now-a.sent < adminRetryNs || lead == 0 {
@@ -162,7 +165,7 @@ func (n *Node) adminStep() {
 				continue
 			}
 			if err := c.FitPieces(n.group.State(), p); err != nil {
-				n.adminEnd(a.req, wire.AdminReply{Err: err.Error()})
+				n.adminEnd(a.req, wire.Failed(err))
 				continue
 			}
 		}
@@ -178,7 +181,7 @@ func (n *Node) adminStep() {
 			}
 			id, err := n.ready.propose(a.req.Command)
 			if errors.Is(err, membership.ErrFeature) || errors.Is(err, membership.ErrNoSpace) {
-				n.adminEnd(a.req, wire.AdminReply{Err: err.Error()})
+				n.adminEnd(a.req, wire.Failed(err))
 			} else if err == nil {
 				n.admin.sent(n.now, a.req, id)
 			}
@@ -224,7 +227,7 @@ func (n *Node) askOwner(r wire.AdminRequest) {
 	mv := n.group.State().Volume(r.Vol)
 	switch {
 	case mv == nil:
-		n.adminEnd(r, wire.AdminReply{Err: "this volume does not exist any more"})
+		n.adminEnd(r, wire.Failed(errVolumeGone))
 	case !n.group.State().OwnerLives(mv.Data):
 	case mv.Data.Owner != n.opt.ID:
 		if r.From == n.opt.ID {
@@ -256,7 +259,7 @@ func (n *Node) deleteVolume(a adminOpen, lead raid.NodeID) {
 	if mv == nil {
 		out := wire.AdminReply{Volume: a.req.Vol}
 		if len(a.ids) == 0 {
-			out = wire.AdminReply{Err: "this volume does not exist any more"}
+			out = wire.Failed(errVolumeGone)
 		}
 		n.adminEnd(a.req, out)
 		return

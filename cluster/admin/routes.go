@@ -39,6 +39,8 @@ const (
 type Error struct {
 	Err     string `json:"err"`
 	Refused bool   `json:"refused"` // nothing was done, and repeating the request unchanged does not help
+	// Code says to a program what kind of error it is. Most errors have none.
+	Code refusal.Code `json:"code,omitempty"`
 	// Next is the part of Err that says what to do, and Destroy lists what DiskAddRequest.Destroy has to name. Only refusals that can be overridden
 	// have them.
 	Next    string   `json:"next,omitempty"`
@@ -107,6 +109,7 @@ func answer(w http.ResponseWriter, code int, v any) {
 
 func refuse(w http.ResponseWriter, code int, err error) {
 	out := Error{Err: err.Error(), Refused: code == http.StatusConflict || code == http.StatusBadRequest || code == http.StatusForbidden || code == http.StatusUnauthorized}
+	out.Code = refusal.CodeOf(err)
 	var refused *refusal.Error
 	if errors.As(err, &refused) && len(refused.Destroy) > 0 {
 		out.Next, out.Destroy = refused.Next, refused.Destroy
@@ -177,8 +180,8 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 	what := s.describe(ctx, &q)
 	reply, err := s.node.Command(ctx, q)
 	failed := err
-	if err == nil && reply.Err != "" {
-		failed = errors.New(reply.Err)
+	if err == nil {
+		failed = reply.Failure()
 	}
 	s.record(req, what, failed)
 	var refused *refusal.Error
@@ -188,7 +191,7 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 	case err != nil:
 		refuse(w, http.StatusServiceUnavailable, err)
 	case reply.Err != "":
-		refuse(w, http.StatusConflict, errors.New(reply.Err))
+		refuse(w, http.StatusConflict, failed)
 	default:
 		answer(w, http.StatusOK, reply)
 	}

@@ -64,7 +64,7 @@ func (m *Manager) replaceable(ctx context.Context, q *AddRequest, room uint64) (
 		s := m.opt.Node.State()
 		row := s.Disk(d)
 		if row == nil {
-			err = refusal.New("see clade disk list", "there is no disk %d", d)
+			err = refusal.WithCode(refusal.NotFound, refusal.New("see clade disk list", "there is no disk %d", d))
 			return
 		}
 		c.Disk, c.Gen = d, row.AttachGen

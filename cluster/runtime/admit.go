@@ -3,7 +3,6 @@ package runtime
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 
@@ -115,8 +114,8 @@ func (r *Runtime) addForeignDisk(ctx context.Context, h *mesh.Hello) (wire.Admin
 // proposeCommand commits a command through this node.
 func (r *Runtime) proposeCommand(ctx context.Context, b membership.Body) (wire.AdminReply, error) {
 	reply, err := r.Admin(ctx, wire.AdminRequest{Kind: "propose", Type: b.CommandType(), Command: b})
-	if err == nil && reply.Err != "" {
-		err = errors.New(reply.Err)
+	if err == nil {
+		err = reply.Failure()
 	}
 	return reply, err
 }

@@ -41,7 +41,7 @@ func (r *Runtime) Command(ctx context.Context, q wire.AdminRequest) (wire.AdminR
 	if err != nil {
 		var refused *refusal.Error
 		if !errors.As(err, &refused) {
-			err = refusal.New("", "%v", err)
+			err = refusal.WithCode(refusal.CodeOf(err), refusal.New("", "%v", err))
 		}
 		return wire.AdminReply{}, err
 	}

@@ -1,7 +1,10 @@
 package wire
 
 import (
+	"errors"
+
 	"clade/aoe"
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
@@ -35,9 +38,21 @@ func (r *AdminRequest) Parse() (err error) {
 type AdminReply struct {
 	ID     uint64        `json:"id"`
 	Err    string        `json:"err,omitempty"`
+	Code   refusal.Code  `json:"code,omitempty"` // of Err; older nodes leave it out
 	Node   raid.NodeID   `json:"node,omitempty"`
 	Disk   raid.DiskID   `json:"disk,omitempty"`
 	Gen    uint64        `json:"gen,omitempty"`
 	Volume raid.VolumeID `json:"volume,omitempty"`
 	Grows  *uint64       `json:"grows,omitempty"` // by how many bytes this request makes the volume grow; 0: the same was requested before. Older nodes leave it out
+}
+
+// Failed returns the reply to a request that has ended with an error.
+func Failed(err error) AdminReply { return AdminReply{Err: err.Error(), Code: refusal.CodeOf(err)} }
+
+// Failure returns the error of a reply with its code, or nil on success.
+func (r *AdminReply) Failure() error {
+	if r.Err == "" {
+		return nil
+	}
+	return refusal.WithCode(r.Code, errors.New(r.Err))
 }

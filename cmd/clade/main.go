@@ -33,7 +33,8 @@ A first cluster, on machines with an empty disk each:
 With the package installed, init and join also start the node at a terminal.
 Otherwise run 'clade serve' after each of them.
 
-With --json, a command that fails without a result prints {"error": ..., "hint": ...}.
+With --json, a command that fails without a result prints {"error": ..., "hint": ...},
+and a "code" if it is one of: exists, not_found, no_room, in_use, open_to_all, no_answer.
 
 Exit codes:
   0  done, healthy
@@ -41,6 +42,10 @@ Exit codes:
   2  wrong usage
   3  unreachable: no answer from the node
   4  refused by the cluster, or unhealthy; serve: starting again will not help
+  5  it exists already  | instead of 4, from the commands about hosts, attachments,
+  6  it was not found   | limits and snapshots; older commands say it by the
+  7  there is no room   | "code" of --json alone
+  8  it is in use       |
  10  serve: the worker died and --restart was not given`,
 		SilenceUsage: true, SilenceErrors: true,
 		Version: runtime.Release(),

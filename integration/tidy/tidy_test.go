@@ -44,17 +44,16 @@ var imports = map[string][]string{
 	"store/disktest":                 {"raid", "store"},
 	"store/raftlog":                  {},
 	"membership":                     {"raid", "aoe"},
-	"cluster":                        {"aoe", "raid", "membership", "cluster/wire", "cluster/lease", "cluster/paths", "cluster/report", "cluster/front"},
 	"cluster/front":                  {"aoe", "raid", "membership", "cluster/wire", "cluster/lease", "cluster/paths", "cluster/report"},
 	"cluster/report":                 {"aoe", "raid", "membership", "cluster/wire"},
 	"cluster/policy":                 {"raid", "store", "membership"},
-	"cluster/wire":                   {"aoe", "raid", "membership"},
+	"cluster/wire":                   {"aoe", "raid", "membership", "cluster/refusal"},
 	"cluster/lease":                  {"raid", "membership"},
 	"cluster/paths":                  {"aoe", "raid", "membership", "cluster/wire"},
 	"cluster/wire/wiretest":          {"raid", "membership", "cluster/wire"},
 	"cluster/peer":                   {"membership"},
 	"cluster/peer/mesh":              {"aoe/link", "raid", "store", "membership", "cluster/wire", "cluster/peer"},
-	"cluster/refusal":                {},
+	"cluster/refusal":                {"membership"},
 	"cluster/disks/worker":           {"cluster/clock", "raid", "store"},
 	"cluster/clock":                  {"aoe/link"},
 	"cluster/inbox":                  {},
@@ -63,6 +62,8 @@ var imports = map[string][]string{
 	"cluster/peer/keyring":           {"raid", "membership", "cluster/peer", "cluster/peer/mesh", "cluster/refusal", "cluster/datadir"},
 	"cluster/guardian":               {"raid", "membership", "cluster/peer/mesh", "cluster/peer/keyring", "cluster/datadir", "cluster/config"},
 	"cluster/format":                 {"store", "membership", "cluster/wire", "cluster/peer/mesh", "cluster/refusal", "cluster/datadir"},
+	"cluster": {"aoe", "raid", "membership", "cluster/wire", "cluster/lease", "cluster/paths", "cluster/report", "cluster/front",
+		"cluster/refusal"},
 	"cluster/setup": {"cluster/ownuse", "aoe", "aoe/link", "store", "store/raftlog", "membership", "cluster/wire", "cluster/peer",
 		"cluster/peer/mesh", "cluster/peer/keyring", "cluster/refusal", "cluster/datadir", "cluster/config", "cluster/guardian", "cluster/format"},
 	"cluster/recovery": {"aoe", "aoe/link", "raid", "store", "store/raftlog", "membership", "cluster/report", "cluster/peer",
@@ -99,7 +100,7 @@ var imports = map[string][]string{
 	"integration/story":          {},
 	"integration/tidy":           {},
 	"integration/upgrade":        {"aoe", "aoe/initiator", "aoe/initiator/load", "integration/lab"},
-	"cmd/clade/internal/cli":     {"aoe", "raid", "membership", "cluster/config", "cluster/runtime"},
+	"cmd/clade/internal/cli":     {"aoe", "raid", "membership", "cluster/config", "cluster/refusal", "cluster/runtime"},
 	"cmd/clade/internal/chunks":  {},
 	"cmd/clade/internal/machine": {"aoe", "aoe/link", "cmd/clade/internal/cli"},
 	"cmd/clade/internal/ctl": {"aoe", "raid", "membership", "cluster/report", "cluster/wire", "cluster/refusal", "cluster/datadir", "cluster/config",
@@ -121,7 +122,7 @@ var imports = map[string][]string{
 
 // pure packages do no I/O: time, randomness and bytes enter as inputs, effects leave as values.
 var pure = []string{"raid", "raid/blockmap", "raid/blockmap/transfer", "aoe", "membership", "cluster/wire", "cluster/lease", "cluster/paths",
-	"cluster/report", "cluster/policy", "cluster/front", "cluster"}
+	"cluster/report", "cluster/policy", "cluster/front", "cluster/refusal", "cluster"}
 
 var impure = []string{"os", "net", "syscall", "time", "log", "log/slog", "math/rand", "math/rand/v2", "crypto/rand", "sync", "sync/atomic",
 	"golang.org/x/sys/unix", "context"}

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"clade/cluster/refusal"
 )
 
 // Exit codes of all commands but serve, which adds 10: its worker died.
@@ -43,6 +45,36 @@ func (e *Error) ExitCode() int { return e.Code }
 // Fail returns an error with an exit code and the next step, which may be empty.
 func Fail(code int, next, format string, args ...any) error {
 	return &Error{code, fmt.Errorf(format, args...), next}
+}
+
+// Refuse returns a refusal with a code for programs, and the next step for people.
+func Refuse(code refusal.Code, next, format string, args ...any) error {
+	return refusal.WithCode(code, Fail(Refused, next, format, args...))
+}
+
+// exitByCode has the exit codes that take the place of Refused in commands that ExitByCode has marked.
+var exitByCode = map[refusal.Code]int{refusal.Exists: 5, refusal.NotFound: 6, refusal.NoRoom: 7, refusal.InUse: 8}
+
+const exitByCodeMark = "exit-by-code"
+
+// ExitByCode gives each kind of refusal an exit code of its own, in a command and its subcommands. Only new commands may be marked: scripts rely on
+// Refused from those that a release had without the mark.
+func ExitByCode(cmd *cobra.Command) *cobra.Command {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[exitByCodeMark] = "yes"
+	return cmd
+}
+
+// refusedWith returns the exit code of a command that was refused.
+func refusedWith(cmd *cobra.Command, code refusal.Code) int {
+	for exit, own := exitByCode[code]; own && cmd != nil; cmd = cmd.Parent() {
+		if cmd.Annotations[exitByCodeMark] != "" {
+			return exit
+		}
+	}
+	return Refused
 }
 
 // ErrLinux is what a command returns that needs Linux. On other systems the program is a client: it talks to nodes and to volumes.

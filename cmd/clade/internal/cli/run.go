@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/runtime"
 	"clade/membership"
 )
@@ -25,6 +26,13 @@ type firstOutput struct {
 func (o *firstOutput) Write(b []byte) (int, error) {
 	o.any = true
 	return o.Writer.Write(b)
+}
+
+// failure is what a command prints with --json if it fails without a result.
+type failure struct {
+	Error string       `json:"error"`
+	Hint  string       `json:"hint"`
+	Code  refusal.Code `json:"code,omitempty"`
 }
 
 // Run executes one command line and returns the exit code. What fails says why on standard error and, with --json, also as an object on
@@ -55,6 +63,10 @@ func Run(root *cobra.Command, args []string) int {
 	if errors.As(err, &coder) {
 		code = coder.ExitCode()
 	}
+	kind := refusal.CodeOf(err)
+	if code == Refused {
+		code = refusedWith(cmd, kind)
+	}
 	what, next := err.Error(), ""
 	if e := (*Error)(nil); errors.As(err, &e) && e.Next != "" {
 		what, next = strings.TrimSuffix(what, "\n"+e.Next), strings.Replace(e.Next, seeHelp, "See: "+cmd.CommandPath()+" --help", 1)
@@ -69,7 +81,7 @@ func Run(root *cobra.Command, args []string) int {
 		}
 	}
 	if asJSON && what != "" && !out.any {
-		_ = PrintJSON(out, map[string]string{"error": what, "hint": next}) // standard error has it, too
+		_ = PrintJSON(out, failure{what, next, kind}) // standard error has it, too
 	}
 	return code
 }

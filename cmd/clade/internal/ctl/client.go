@@ -160,7 +160,7 @@ func apiError(resp *http.Response) error {
 	case resp.StatusCode == http.StatusServiceUnavailable:
 		code = cli.Unreachable
 	}
-	return cli.Fail(code, "", "%s", e.Err)
+	return refusal.WithCode(e.Code, cli.Fail(code, "", "%s", e.Err))
 }
 
 // Status asks the node for the cluster's status.
@@ -218,7 +218,7 @@ func findNode(s *runtime.Status, arg string) (*report.NodeStatus, error) {
 		}
 	}
 	names := cli.Texts(s.Nodes, func(n report.NodeStatus) string { return n.Name })
-	return nil, cli.Fail(cli.Refused, "The nodes are: "+strings.Join(names, ", "), "there is no node %q", arg)
+	return nil, cli.Refuse(refusal.NotFound, "The nodes are: "+strings.Join(names, ", "), "there is no node %q", arg)
 }
 
 // findVolume finds a volume by address, name or slot number. An argument that looks like an address is never taken for a name. The name of
@@ -254,7 +254,7 @@ func findDisk(s *runtime.Status, arg string) (*report.DiskStatus, error) {
 			}
 		}
 	}
-	return nil, cli.Fail(cli.Refused, "See: clade disk list", "there is no disk %q", arg)
+	return nil, cli.Refuse(refusal.NotFound, "See: clade disk list", "there is no disk %q", arg)
 }
 
 // noVolume is the error for what names no volume of a cluster.
@@ -270,5 +270,5 @@ func noVolume(s *runtime.Status, arg string) error {
 	if near := config.Nearest(arg, names); near != "" && strings.Trim(arg, "e.0123456789") != "" { // of addresses each is near to the next
 		next = "Did you mean: " + near + " (" + addresses[slices.Index(names, near)] + ")"
 	}
-	return cli.Fail(cli.Refused, next, "there is no volume %q", arg)
+	return cli.Refuse(refusal.NotFound, next, "there is no volume %q", arg)
 }

@@ -23,7 +23,7 @@ func LocalError(err error) error {
 		if refused.Next != "" {
 			next = "Next: " + machine.AsService(refused.Next) + "."
 		}
-		return cli.Fail(cli.Refused, next, "%s", refused.What)
+		return cli.Refuse(refusal.CodeOf(err), next, "%s", refused.What)
 	case errors.As(err, &silent):
 		return cli.Fail(cli.Unreachable, "", "%w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin"
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
@@ -105,7 +106,7 @@ func (t *Target) stopSite(cmd *cobra.Command, s *runtime.Status, yes, force bool
 		return err
 	}
 	if len(used) > 0 && !force {
-		return cli.Fail(cli.Refused, "Unmount them there, then try again. To stop the volumes anyway: clade site off --force",
+		return cli.Refuse(refusal.InUse, "Unmount them there, then try again. To stop the volumes anyway: clade site off --force",
 			"hosts still use volumes: %s", strings.Join(used, "; "))
 	}
 	if err := cli.Confirm(cmd, yes, "The volumes of cluster %s stop (%d), and hosts cannot use them until 'clade site on'.", s.Name,

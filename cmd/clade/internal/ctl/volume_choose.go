@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -58,7 +59,7 @@ func chooseSlot(s *runtime.Status) (int, error) {
 			return slot, nil
 		}
 	}
-	return 0, cli.Fail(cli.Refused, "See: clade volume list", "all slots from 1 to %d are taken", membership.MaxSlot)
+	return 0, cli.Refuse(refusal.NoRoom, "See: clade volume list", "all slots from 1 to %d are taken", membership.MaxSlot)
 }
 
 // layouts lists the layout for each number of nodes with disks. From four nodes on, it leaves one node out if that tolerates as many
@@ -97,7 +98,7 @@ func chooseLayout(s *runtime.Status, on raid.DiskSet) (raid.Layout, membership.F
 		}
 	}
 	if n == 0 {
-		return raid.Layout{}, "", cli.Fail(cli.Refused, "To add a disk: clade disk add PATH. To see why others are not in use: clade status",
+		return raid.Layout{}, "", cli.Refuse(refusal.NoRoom, "To add a disk: clade disk add PATH. To see why others are not in use: clade status",
 			"no disk of the cluster can take a volume now")
 	}
 	return raid.Layout{K: 1}, domain, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
@@ -110,10 +111,10 @@ func mayDelete(ctx context.Context, t *Target, v *report.VolumeStatus) error {
 		return nil
 	}
 	if silent == len(open) {
-		return cli.Fail(cli.Refused, "If they are gone for good: clade volume delete "+v.Address+
+		return cli.Refuse(refusal.InUse, "If they are gone for good: clade volume delete "+v.Address+
 			" --force. If they are only switched off, they still need the volume when they return",
 			"volume %s is still open on hosts that do not answer: %s", v.Address, strings.Join(open, ", "))
 	}
-	return cli.Fail(cli.Refused, "On that host: umount /dev/etherd/"+v.Address+". Then try again. If the host is gone, or shall lose it: clade volume delete "+v.Address+" --force",
+	return cli.Refuse(refusal.InUse, "On that host: umount /dev/etherd/"+v.Address+". Then try again. If the host is gone, or shall lose it: clade volume delete "+v.Address+" --force",
 		"volume %s may still be in use by %s", v.Address, strings.Join(open, ", "))
 }

@@ -1,0 +1,55 @@
+package refusal
+
+import (
+	"errors"
+
+	"clade/membership"
+)
+
+// Code tells a program what kind of error it has got, so that it need not read the text. Later releases may add codes.
+type Code string
+
+// The codes. Most errors have none.
+const (
+	Exists    Code = "exists"      // the name, slot or address is taken
+	NotFound  Code = "not_found"   // the request names something that the cluster does not have
+	NoRoom    Code = "no_room"     // the disks are too full, or a table of the cluster is
+	InUse     Code = "in_use"      // something else depends on what the request would change
+	OpenToAll Code = "open_to_all" // a single host cannot be shut out of a volume that admits every host
+	NoAnswer  Code = "no_answer"   // the request timed out: it may have taken effect, or not
+)
+
+type coded struct {
+	code Code
+	err  error
+}
+
+func (e *coded) Error() string { return e.err.Error() }
+
+func (e *coded) Unwrap() error { return e.err }
+
+// WithCode returns err with a code, and the same text. An empty code or a nil error changes nothing.
+func WithCode(code Code, err error) error {
+	if code == "" || err == nil {
+		return err
+	}
+	return &coded{code, err}
+}
+
+// CodeOf returns the code of an error: that of WithCode, or else that of the reason why the cluster refused a command. It is empty if there is none.
+func CodeOf(err error) Code {
+	var c *coded
+	switch {
+	case errors.As(err, &c):
+		return c.code
+	case errors.Is(err, membership.ErrExists):
+		return Exists
+	case errors.Is(err, membership.ErrNotFound):
+		return NotFound
+	case errors.Is(err, membership.ErrNoSpace):
+		return NoRoom
+	case errors.Is(err, membership.ErrInUse):
+		return InUse
+	}
+	return ""
+}
