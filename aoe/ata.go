@@ -63,7 +63,7 @@ func (a *ATA) address() uint64 {
 // WrittenBy returns the sectors that a request writes, judged by its header. sectors is 0 if it is no write.
 func WrittenBy(h *ATAHeader) (lba uint64, sectors int) {
 	a, _ := ParseATA(h[:])
-	if a.Command != ATAWrite && a.Command != ATAWriteExt {
+	if a.Command != ATAWrite && a.Command != ATAWriteExt && a.Command != ATAZeroExt {
 		return 0, 0
 	}
 	return a.address(), int(a.Sectors)

@@ -14,6 +14,7 @@ type Identity struct {
 	BufCount     uint16 `json:"buf_count"`
 	FirmwareWord uint16 `json:"firmware_word"`
 	SectorCount  uint8  `json:"sector_count"`
+	Features
 }
 
 // AppendIdentify appends the 512 bytes of IDENTIFY DEVICE: little-endian words, strings byte-swapped and space padded.
@@ -46,6 +47,7 @@ func (id *Identity) AppendIdentify(dst []byte) []byte {
 	for i := range 4 {
 		word(100+i, uint16(id.Sectors>>(16*i)))
 	}
+	id.put(b)
 	return dst
 }
 

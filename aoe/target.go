@@ -29,13 +29,14 @@ const (
 	ActionFlush
 	ActionVerify
 	ActionControl
+	ActionFind // see ATAFindData
 )
 
 // Action is the result of Handle.
 type Action struct {
 	Kind    ActionKind
 	Reply   []byte // ActionReply: the frame to send, in the caller's buffer
-	LBA     uint64 // Read, Write, Verify: first sector
+	LBA     uint64 // Read, Write, Verify, Find: first sector
 	Sectors int
 	Data    []byte         // Write: view of the frame, Sectors*512 long
 	Control ControlRequest // Control: a copy, independent of the frame
@@ -46,6 +47,13 @@ var drop = Action{Kind: ActionDrop}
 // Handle decides what to do about a request that came in on the path whose serving MAC is self. An answer is appended to dst. Only control requests
 // allocate memory. Frames for other destinations, shelves or slots are dropped here. Trap numbers are those of docs/dev/wire.md.
 func (t *Target) Handle(r *Request, self MAC, dst []byte) Action {
+	if t.Identity.ReadOnly {
+		return t.readOnly(t.handle(r, self, dst), r, self, dst)
+	}
+	return t.handle(r, self, dst)
+}
+
+func (t *Target) handle(r *Request, self MAC, dst []byte) Action {
 	if r.Dst != self && r.Dst != Broadcast || r.Src.IsGroup() || r.Src == (MAC{}) || !r.Matches(t.Identity.Shelf, t.Identity.Slot) {
 		return drop
 	}
@@ -105,6 +113,8 @@ func (t *Target) handleATA(r *Request, self MAC, dst []byte) Action {
 		return t.transfer(r, &a, self, dst)
 	case ATAFlush, ATAFlushExt:
 		return Action{Kind: ActionFlush}
+	case ATAZeroExt, ATAFindData:
+		return t.thin(r, &a, self, dst)
 	case ATACheckPower: // count register 0xFF: active or idle
 		act := t.ataReply(r, self, dst, StatusReady, 0)
 		act.Reply[len(dst)+26] = 0xFF

@@ -46,7 +46,7 @@ func (d *Device) ataReply(nowNs int64, r *reply) {
 // answers reports whether an answer with a command's tag is for that command. Two processes of a host may send from the same MAC, and both get all answers, so
 // one could take the other's data for its own. Targets usually return the command's LBA; once this one has done so, an answer with another LBA is not ours.
 func (d *Device) answers(c *command, r *reply) bool {
-	if c.kind != OpRead && c.kind != OpWrite || r.body[3]&ataStatusBad != 0 { // errors may name the bad sector
+	if c.kind == OpFlush || c.kind == OpIdentify || r.body[3]&ataStatusBad != 0 { // errors may name the bad sector
 		return true
 	}
 	a, _ := aoe.ParseATA(r.Frame) // long enough, as its body is
@@ -65,9 +65,9 @@ func (d *Device) judge(c *command, r *reply) error {
 	}
 	if status := r.body[3]; status&ataStatusBad != 0 {
 		return &ATAError{Shelf: d.cfg.Shelf, Slot: d.cfg.Slot, LBA: c.lba, Sectors: c.sectors,
-			Write: c.kind == OpWrite, Status: status, Err: r.body[1]}
+			Write: c.kind == OpWrite || c.kind == OpZero, Status: status, Err: r.body[1]}
 	}
-	if c.kind == OpRead || c.kind == OpIdentify {
+	if c.kind == OpRead || c.kind == OpIdentify || c.kind == OpFind {
 		data := r.body[aoe.ATAHeaderBytes-aoe.HeaderBytes:]
 		if len(data) < len(c.data) {
 			return ErrRunt

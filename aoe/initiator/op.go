@@ -12,10 +12,12 @@ const (
 	OpConfig          // Query Config with any sub-command
 	OpMask            // MAC Mask List
 	OpReserve         // Reserve/Release
+	OpZero            // ATA ZERO EXT; thin volumes only
+	OpFind            // where a thin volume has data, into 512 bytes of Data: see Client.FindData
 )
 
 func (k OpKind) String() string {
-	names := [...]string{"invalid", "read", "write", "flush", "identify", "config", "mask", "reserve"}
+	names := [...]string{"invalid", "read", "write", "flush", "identify", "config", "mask", "reserve", "zero", "find"}
 	if int(k) < len(names) {
 		return names[k]
 	}
@@ -37,6 +39,8 @@ type Op struct {
 	// Data is what to write, or where to put what was read: a whole number of
 	// sectors. Identify wants 512 bytes.
 	Data []byte
+	// Zeros is how many sectors OpZero makes zeros. It has no Data.
+	Zeros int
 	// Request is the body of a control command (config, mask, reserve), the
 	// bytes behind the 24-byte header; see ConfigRequest and its like.
 	Request []byte
@@ -71,7 +75,12 @@ type Op struct {
 }
 
 // Sectors is the length of a read or write in sectors.
-func (op *Op) Sectors() int { return len(op.Data) / SectorBytes }
+func (op *Op) Sectors() int {
+	if op.Kind == OpZero {
+		return op.Zeros
+	}
+	return len(op.Data) / SectorBytes
+}
 
 // MaybeExecuted says whether a write that ended with an error may still have
 // been carried out in part or whole, or may be later: a frame of it has left.
@@ -83,7 +92,7 @@ func (op *Op) control() bool {
 
 // wholeCut says whether every command of the operation has been made.
 func (op *Op) wholeCut() bool {
-	if op.Kind == OpRead || op.Kind == OpWrite {
+	if op.Kind == OpRead || op.Kind == OpWrite || op.Kind == OpZero {
 		return op.cut == op.Sectors()
 	}
 	return op.cut > 0
@@ -91,11 +100,13 @@ func (op *Op) wholeCut() bool {
 
 func (op *Op) valid() bool {
 	switch op.Kind {
-	case OpRead, OpWrite:
+	case OpRead, OpWrite, OpZero:
 		n := uint64(op.Sectors())
 		return n > 0 && len(op.Data)%SectorBytes == 0 && op.LBA < maxLBA && n <= maxLBA-op.LBA
 	case OpIdentify:
 		return len(op.Data) == SectorBytes
+	case OpFind:
+		return len(op.Data) == SectorBytes && op.LBA < maxLBA
 	case OpFlush:
 		return true
 	case OpConfig, OpMask, OpReserve:

@@ -115,6 +115,11 @@ func (d *Device) cut() *command {
 		c.sectors = min(d.sectors, op.Sectors()-op.cut)
 		c.lba = op.LBA + uint64(op.cut)
 		c.data = op.Data[op.cut*SectorBytes:][:c.sectors*SectorBytes]
+	case OpZero:
+		c.lba = op.LBA + uint64(op.cut)
+		c.sectors = min(zeroSectors-int(c.lba%zeroSectors), op.Zeros-op.cut)
+	case OpFind:
+		c.lba, c.sectors, c.data = op.LBA, 1, op.Data
 	case OpIdentify:
 		c.sectors, c.data = 1, op.Data
 	}

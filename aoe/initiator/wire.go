@@ -36,6 +36,10 @@ func ataOf(kind OpKind, lba uint64, sectors int) aoe.ATA {
 		a.Command = aoe.ATAReadExt
 	case OpWrite:
 		a.AFlags, a.Command = aoe.AFlagExtended|aoe.AFlagWrite, aoe.ATAWriteExt
+	case OpZero:
+		a.Command = aoe.ATAZeroExt
+	case OpFind:
+		a.Command = aoe.ATAFindData
 	case OpFlush:
 		a.Sectors, a.Command = 0, aoe.ATAFlushExt
 	case OpIdentify: // as the Linux driver: count 1, device bits 0xA0 in lba3

@@ -34,6 +34,8 @@ func (t *Target) handleReal(req []byte) []byte {
 	case aoe.ActionWrite:
 		copy(t.disk[act.LBA*512:], act.Data)
 		return ok(false)
+	case aoe.ActionFind:
+		return append(ok(true), t.findData(act.LBA).Sector()...)
 	case aoe.ActionFlush, aoe.ActionVerify:
 		return ok(false)
 	case aoe.ActionControl:
@@ -45,6 +47,18 @@ func (t *Target) handleReal(req []byte) []byte {
 		return answer
 	}
 	return nil
+}
+
+// findData returns the next sectors that are not zeros.
+func (t *Target) findData(lba uint64) aoe.DataRange {
+	next := func(at uint64, zeros bool) uint64 {
+		for at < t.Sectors && (bytes.Count(t.disk[at*512:][:512], []byte{0}) == 512) != zeros {
+			at++
+		}
+		return at
+	}
+	from := next(lba, false)
+	return aoe.DataRange{From: from, To: next(from, true)}
 }
 
 // state is what control requests change, to be compared.

@@ -32,6 +32,8 @@ type Target struct {
 
 	// Real decides with aoe.Target instead of the naive reading here.
 	Real bool
+	// Features are told and followed if Real is set.
+	Features aoe.Features
 
 	mu       sync.Mutex
 	real     aoe.Target
@@ -56,7 +58,7 @@ func (t *Target) Start() error {
 		t.Serial = "serial-1"
 	}
 	t.real.Identity = aoe.Identity{Shelf: t.Shelf, Slot: t.Slot, Sectors: t.Sectors, Serial: t.Serial, Model: "initiatortest",
-		Firmware: "1.0", BufCount: t.BufferCount, FirmwareWord: 1, SectorCount: t.SectorCount}
+		Firmware: "1.0", BufCount: t.BufferCount, FirmwareWord: 1, SectorCount: t.SectorCount, Features: t.Features}
 	if t.Fault == nil {
 		t.Fault = func([]byte, bool) int { return 1 }
 	}

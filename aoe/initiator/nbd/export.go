@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"syscall"
 	"time"
 
+	"clade/aoe"
 	"clade/aoe/initiator"
 )
 
@@ -18,6 +20,8 @@ type Export struct {
 	// Aside is a second session with the volume. It asks which volume that is, also while requests fill the first one's window.
 	Aside    *initiator.Client
 	ReadOnly bool
+	// Scratch takes all writes instead of the volume; nil: there is none.
+	Scratch *Scratch
 	// Timeout fails a request that has had no answer for so long. 0: it waits until the volume is back.
 	Timeout time.Duration
 	// Memory is a file that has the volume's serial number while clients are connected. They may connect again to a server that was started anew, which must
@@ -40,11 +44,27 @@ const (
 
 const sector = initiator.SectorBytes
 
-// zeros is what zeroing writes: AoE has no command for that.
-var zeros [4 << 20]byte
+// traits are what a connection has to know of its export.
+type traits struct {
+	size   int64
+	cached bool // it has a write cache that needs to be flushed
+	aoe.Features
+}
 
-// identify asks the volume for its size, which may have grown, and whether it has a write cache that needs to be flushed.
-func (e *Export) identify(ctx context.Context) (size int64, cached bool, err error) {
+// flags returns the transmission flags.
+func (t *traits) flags() uint16 {
+	const writable = canFlags | canFlush | canFUA | canMultiConn | canWriteZeroes
+	switch {
+	case t.ReadOnly:
+		return canFlags | canFlush | canReadOnly | canMultiConn
+	case t.Thin:
+		return writable | canTrim | canFastZero
+	}
+	return writable
+}
+
+// identify asks the volume for its traits. It may have grown.
+func (e *Export) identify(ctx context.Context) (traits, error) {
 	ctx, cancel := e.limit(ctx)
 	defer cancel()
 	place := e.order.enter(-1, -1, false) // no place: it is only to be seen how long this takes
@@ -52,20 +72,26 @@ func (e *Export) identify(ctx context.Context) (size int64, cached bool, err err
 	return e.ask(ctx)
 }
 
-func (e *Export) ask(ctx context.Context) (size int64, cached bool, err error) {
+func (e *Export) ask(ctx context.Context) (t traits, err error) {
 	if err = e.volume.gone(); err != nil {
-		return 0, false, err
+		return t, err
 	}
 	op := &initiator.Op{Kind: initiator.OpIdentify, Data: make([]byte, sector)}
 	if err = e.Aside.Do(ctx, op); err != nil {
-		return 0, false, e.volume.explain(err)
+		return t, e.volume.explain(err)
 	}
 	id, err := initiator.ParseIdentity(op.Data)
-	if err == nil {
-		err = e.volume.check(e.Name, e.Memory, id.Serial)
+	if err != nil {
+		return t, err
 	}
 	const word, writeCache = 85, 1 << 5
-	return id.Bytes(), binary.LittleEndian.Uint16(op.Data[2*word:])&writeCache != 0, err
+	t = traits{id.Bytes(), binary.LittleEndian.Uint16(op.Data[2*word:])&writeCache != 0, aoe.ParseFeatures(op.Data)}
+	if e.Scratch != nil {
+		t = traits{size: t.size}
+		id.Serial += scratchMark + e.Scratch.id
+	}
+	t.ReadOnly = t.ReadOnly || e.ReadOnly
+	return t, e.volume.check(e.Name, e.Memory, id.Serial)
 }
 
 // courtesyMax is how long requests may take whose answer is only useful, not needed.
@@ -88,7 +114,7 @@ const lookMax = time.Second
 func (e *Export) look(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lookMax)
 	defer cancel()
-	if _, _, err := e.ask(ctx); err != nil {
+	if _, err := e.ask(ctx); err != nil {
 		return
 	}
 	if e.touch(ctx); !e.served.Load() {
@@ -132,9 +158,9 @@ func (e *Export) limit(ctx context.Context) (context.Context, context.CancelFunc
 }
 
 // do carries out a request that was checked. connected ends when its client is gone. data is what to write, or gets what was read.
-func (e *Export) do(connected context.Context, r *request, data []byte, cached bool) error {
+func (e *Export) do(connected context.Context, r *request, data []byte, t *traits) error {
 	if r.kind == cmdFlush {
-		return e.flush(connected, cached)
+		return e.flush(connected, t.cached)
 	}
 	from, to := int64(r.offset), int64(r.offset)+int64(r.length)
 	first, last := from/sector*sector, (to+sector-1)/sector*sector
@@ -156,12 +182,8 @@ func (e *Export) do(connected context.Context, r *request, data []byte, cached b
 	switch {
 	case !write:
 		err = e.read(ctx, data, from, first, last)
-	case r.kind == cmdWriteZeroes:
-		for at := from; at < to && err == nil; {
-			n := min(to-at, int64(len(zeros))-at%sector)
-			err = e.write(ctx, place, zeros[:n], at)
-			at += n
-		}
+	case r.kind == cmdWriteZeroes || r.kind == cmdTrim:
+		err = e.zero(ctx, place, from, to, t.Thin)
 	default:
 		err = e.write(ctx, place, data, from)
 	}
@@ -175,7 +197,7 @@ func (e *Export) do(connected context.Context, r *request, data []byte, cached b
 	}
 	err = e.volume.explain(err)
 	if err == nil && write && r.flags&cmdFlagFUA != 0 {
-		return e.flush(ctx, cached)
+		return e.flush(ctx, t.cached)
 	}
 	return err
 }
@@ -201,15 +223,25 @@ func (e *Export) flush(ctx context.Context, cached bool) error {
 func (e *Export) get(ctx context.Context, p []byte, at int64) error {
 	ctx, cancel := e.limit(ctx)
 	defer cancel()
-	return e.Client.ReadAt(ctx, p, at)
+	if err := e.Client.ReadAt(ctx, p, at); err != nil || e.Scratch == nil {
+		return err
+	}
+	return e.Scratch.cover(p, at)
 }
 
 func (e *Export) put(ctx context.Context, place *span, p []byte, at int64) error {
+	if e.Scratch != nil {
+		return e.Scratch.write(p, at)
+	}
+	return e.change(ctx, place, &initiator.Op{Kind: initiator.OpWrite, LBA: uint64(at) / sector, Data: p})
+}
+
+// change writes to the volume, and notes whether a copy of that may still be on its way.
+func (e *Export) change(ctx context.Context, place *span, op *initiator.Op) error {
 	ctx, cancel := e.limit(ctx)
 	defer cancel()
-	op := &initiator.Op{Kind: initiator.OpWrite, LBA: uint64(at) / sector, Data: p}
 	if err := e.Client.Do(ctx, op); err != nil {
-		return fmt.Errorf("%s: write of %d bytes at %d: %w", e.Name, len(p), at, err)
+		return fmt.Errorf("%s: write of %d bytes at %d: %w", e.Name, op.Sectors()*sector, op.LBA*sector, err)
 	}
 	place.detours = place.detours || op.Detours > 0
 	return nil
@@ -257,6 +289,8 @@ func errorOf(err error) (errno, string) {
 		return 0, ""
 	case errors.Is(err, initiator.ErrReserved):
 		return errPerm, err.Error()
+	case errors.Is(err, syscall.ENOSPC): // for the scratch file
+		return errNoSpace, err.Error()
 	}
 	return errIO, fmt.Sprintf("%.200s", err)
 }

@@ -38,19 +38,23 @@ const (
 	canReadOnly    = 1 << 1
 	canFlush       = 1 << 2
 	canFUA         = 1 << 3
+	canTrim        = 1 << 5
 	canWriteZeroes = 1 << 6
 	canDF          = 1 << 7
 	canMultiConn   = 1 << 8
+	canFastZero    = 1 << 11
 
 	cmdRead        = 0
 	cmdWrite       = 1
 	cmdDisconnect  = 2
 	cmdFlush       = 3
+	cmdTrim        = 4
 	cmdWriteZeroes = 6
 
 	cmdFlagFUA    = 1 << 0
 	cmdFlagNoHole = 1 << 1
 	cmdFlagDF     = 1 << 2
+	cmdFlagFast   = 1 << 4
 
 	chunkDone  = 1 << 0 // flag: the last chunk of an answer
 	chunkData  = 1
@@ -101,7 +105,7 @@ func (r *request) payload() int64 {
 }
 
 // check says why a request to an export cannot be done; 0 and "": it can.
-func (r *request) check(size int64, readOnly, structured bool) (errno, string) {
+func (r *request) check(t *traits, structured bool) (errno, string) {
 	allowed := uint16(0)
 	switch r.kind {
 	case cmdRead:
@@ -113,6 +117,14 @@ func (r *request) check(size int64, readOnly, structured bool) (errno, string) {
 		allowed = cmdFlagFUA
 	case cmdWriteZeroes:
 		allowed = cmdFlagFUA | cmdFlagNoHole
+		if t.Thin {
+			allowed |= cmdFlagFast
+		}
+	case cmdTrim:
+		if !t.Thin && !t.ReadOnly {
+			return errInvalid, "only thin volumes can be trimmed"
+		}
+		allowed = cmdFlagFUA
 	case cmdFlush:
 		allowed = cmdFlagFUA
 	default:
@@ -124,17 +136,17 @@ func (r *request) check(size int64, readOnly, structured bool) (errno, string) {
 	if r.kind == cmdFlush {
 		return 0, ""
 	}
-	if readOnly && r.kind != cmdRead {
+	if t.ReadOnly && r.kind != cmdRead {
 		return errPerm, "the export is read-only"
 	}
 	if r.length == 0 {
 		return errInvalid, "a length of 0"
 	}
-	if r.length > requestMax && r.kind != cmdWriteZeroes {
+	if r.length > requestMax && r.kind != cmdWriteZeroes && r.kind != cmdTrim {
 		return errOverflow, "more than 32 MiB in a request"
 	}
-	if end := r.offset + uint64(r.length); end < r.offset || end > uint64(size) {
-		if r.kind == cmdRead {
+	if end := r.offset + uint64(r.length); end < r.offset || end > uint64(t.size) {
+		if r.kind == cmdRead || r.kind == cmdTrim {
 			return errInvalid, "beyond the end of the volume"
 		}
 		return errNoSpace, "beyond the end of the volume"

@@ -125,8 +125,7 @@ type link struct {
 	conn       net.Conn
 	in         *bufio.Reader
 	export     *Export
-	size       int64
-	cached     bool // the volume has a write cache
+	traits     traits
 	structured bool
 	ahead      *semaphore.Weighted
 	out        sync.Mutex // one answer at a time
@@ -163,21 +162,16 @@ func (l *link) shakeHands(ctx context.Context) error {
 		if e == nil {
 			return nil, why
 		}
-		var size int64
-		var cached bool
+		var t traits
 		err := l.whileConnected(ctx, func(ctx context.Context) (err error) {
-			size, cached, err = e.identify(ctx)
+			t, err = e.identify(ctx)
 			return err
 		})
 		if err != nil {
 			return nil, err.Error()
 		}
-		l.export, l.size, l.cached = e, size, cached
-		flags := uint16(canFlags | canFlush | canFUA | canMultiConn | canWriteZeroes)
-		if e.ReadOnly {
-			flags = canFlags | canFlush | canReadOnly | canMultiConn
-		}
-		return &offer{name: e.Name, describe: "AoE volume " + e.Name, size: size, flags: flags}, ""
+		l.export, l.traits = e, t
+		return &offer{name: e.Name, describe: "AoE volume " + e.Name, size: t.size, flags: t.flags()}, ""
 	}
 	if _, err := l.conn.Write(appendGreeting(nil)); err != nil {
 		return err
@@ -256,7 +250,7 @@ func (l *link) requests(connected context.Context, running *sync.WaitGroup) erro
 		if r.kind == cmdDisconnect {
 			return nil
 		}
-		code, why := r.check(l.size, l.export.ReadOnly, l.structured)
+		code, why := r.check(&l.traits, l.structured)
 		if code != 0 {
 			if _, err := io.CopyN(io.Discard, l.in, r.payload()); err != nil {
 				return err
@@ -288,7 +282,7 @@ func (l *link) requests(connected context.Context, running *sync.WaitGroup) erro
 }
 
 func (l *link) carryOut(connected context.Context, r *request, data []byte) {
-	err := l.export.do(connected, r, data, l.cached)
+	err := l.export.do(connected, r, data, &l.traits)
 	if connected.Err() != nil {
 		return
 	}

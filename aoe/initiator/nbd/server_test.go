@@ -26,25 +26,30 @@ const (
 
 // bench is a volume behind a server. While silent is set, the volume hears nothing.
 type bench struct {
-	t      *testing.T
-	target *initiatortest.Target
-	idle   atomic.Bool // it answers no reads and writes, as Clade does until a host has closed the slot's former volume
-	silent atomic.Bool
-	export *Export
-	socket string
-	stop   context.CancelFunc
-	ended  chan error
+	t        *testing.T
+	target   *initiatortest.Target
+	idle     atomic.Bool // it answers no reads and writes, as Clade does until a host has closed the slot's former volume
+	silent   atomic.Bool
+	export   *Export
+	features aoe.Features
+	socket   string
+	stop     context.CancelFunc
+	ended    chan error
 }
 
 // The host has one interface, or one for each wrapper.
 func newBench(t *testing.T, timeout time.Duration, wrappers ...func(aoelink.Port) aoelink.Port) *bench {
+	return newBenchOf(t, aoe.Features{}, nil, timeout, wrappers...)
+}
+
+func newBenchOf(t *testing.T, f aoe.Features, s *Scratch, timeout time.Duration, wrappers ...func(aoelink.Port) aoelink.Port) *bench {
 	sw := aoelink.NewSwitch(aoelink.SwitchConfig{MTU: 1500})
 	port := func(last byte) aoelink.Port {
 		p, err := sw.NewPort(aoelink.SwitchPortConfig{MAC: aoe.MAC{2, 2, 0, 0, 0, last}})
 		must(t, err)
 		return p
 	}
-	b := &bench{t: t, socket: filepath.Join(t.TempDir(), "s"), ended: make(chan error, 1)}
+	b := &bench{t: t, features: f, socket: filepath.Join(t.TempDir(), "s"), ended: make(chan error, 1)}
 	b.serve(port(1), "first")
 	t.Cleanup(func() { b.target.Stop() })
 	var ports []aoelink.Port
@@ -58,7 +63,7 @@ func newBench(t *testing.T, timeout time.Duration, wrappers ...func(aoelink.Port
 	must(t, err)
 	aside, err := host.NewClient(initiator.Config{MAC: c.MAC(), Shelf: 7, Slot: 1})
 	must(t, err)
-	b.export = &Export{Name: "e7.1", Client: c, Aside: aside, Memory: filepath.Join(t.TempDir(), "serial"), Timeout: timeout}
+	b.export = &Export{Name: "e7.1", Client: c, Aside: aside, Memory: filepath.Join(t.TempDir(), "serial"), Timeout: timeout, Scratch: s}
 	l, err := net.Listen("unix", b.socket)
 	must(t, err)
 	ctx, stop := context.WithCancel(t.Context())
@@ -72,6 +77,7 @@ func newBench(t *testing.T, timeout time.Duration, wrappers ...func(aoelink.Port
 func (b *bench) serve(port aoelink.Port, serial string) {
 	b.t.Helper()
 	b.target = &initiatortest.Target{Port: port, MAC: aoe.MAC{2, 0xae, 0, 0, 0, 1}, Shelf: 7, Slot: 1, Sectors: volumeBytes / 512, BufferCount: 32, SectorCount: 2, Serial: serial}
+	b.target.Real, b.target.Features = b.features != aoe.Features{}, b.features
 	b.target.Fault = func(frame []byte, answer bool) int {
 		a, ata := aoe.ParseATA(frame)
 		ata = ata && frame[19] == aoe.CommandATA && !answer
@@ -397,7 +403,7 @@ func FuzzRequest(f *testing.F) {
 			return
 		}
 		const size = 1 << 30
-		code, _ := r.check(size, false, structured)
+		code, _ := r.check(&traits{size: size, Features: aoe.Features{Thin: true}}, structured)
 		if code == 0 && r.kind != cmdFlush && (r.offset >= size || r.offset+uint64(r.length) > size || r.length == 0) {
 			t.Fatalf("%+v passes", r)
 		}

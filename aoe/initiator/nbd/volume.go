@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -20,6 +21,11 @@ type volume struct {
 }
 
 var errReplaced = errors.New("the volume was deleted, and another one has its address now: end the clients of the old one, then start this server again")
+
+// scratchMark follows the serial number of an export with a scratch file, and the file's id follows it.
+const scratchMark = " with scratch file "
+
+var errScratch = errors.New("what clients had written has ended with the former server's scratch file, or would now be lost in one: end them first")
 
 // life returns a context that ends when the volume is gone.
 func (v *volume) life() context.Context {
@@ -43,7 +49,11 @@ func (v *volume) check(name, memory, serial string) error {
 		}
 	}
 	if serial != v.serial {
-		v.end(fmt.Errorf("%s: %w%s", name, errReplaced, first))
+		why := errReplaced
+		if first != "" && strings.Contains(serial+v.serial, scratchMark) {
+			why = errScratch
+		}
+		v.end(fmt.Errorf("%s: %w%s", name, why, first))
 	}
 	v.mu.Unlock()
 	return v.gone()

@@ -49,7 +49,7 @@ func TestAServerThatIsStartedAnew(t *testing.T) {
 	b.target.Stop()
 	b.serve(b.target.Port, "second")
 	again := func() error {
-		_, _, err := (&Export{Name: "e7.1", Client: b.export.Client, Aside: b.export.Aside, Memory: b.export.Memory}).identify(t.Context())
+		_, err := (&Export{Name: "e7.1", Client: b.export.Client, Aside: b.export.Aside, Memory: b.export.Memory}).identify(t.Context())
 		return err
 	}
 	if err := again(); !errors.Is(err, errReplaced) {

@@ -26,7 +26,7 @@ const nbdPort = "10809"
 // nbdOptions are the flags of initiator nbd.
 type nbdOptions struct {
 	socket, group, listen string
-	readOnly              bool
+	readOnly, scratch     bool
 	timeout               time.Duration
 }
 
@@ -42,12 +42,17 @@ If a volume does not answer, requests and new connections wait for it. An answer
 write is durable. Clients may use several connections. When a volume has grown, new
 connections see its new size: connect again.
 
+Thin volumes are offered with TRIM, which gives their room back. A shown snapshot is
+read-only. To mount one, its file system has to replay its journal: --scratch keeps
+all writes in a temporary file (in TMPDIR), which is gone when the server ends.
+
 NBD has no password: every user who can open the socket or reach the port can read
 and write the volume. The socket is open to its owner and, with --group, to a group.`,
 		Example: `  clade initiator nbd -i eth1 e7.1 --socket /run/clade/e7.1.sock
   qemu-system-x86_64 -drive file=nbd+unix:///e7.1?socket=/run/clade/e7.1.sock,format=raw
   clade initiator nbd -i eth1 e7.1 --read-only      # on localhost, port 10809
-  nbdcopy nbd://localhost/e7.1 backup.img`,
+  nbdcopy nbd://localhost/e7.1 backup.img
+  clade initiator nbd -i eth1 e7.8 --scratch --socket /run/e7.8.sock`,
 		Args: oneOf(cli.Args(cobra.ArbitraryArgs), "socket", "listen"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.serveNBD(cmd, n, args) },
 	}
@@ -56,6 +61,7 @@ and write the volume. The socket is open to its owner and, with --group, to a gr
 	f.StringVar(&n.group, "group", "", "with --socket: members of this group may use it, too (libvirt's QEMU: kvm or libvirt-qemu)")
 	f.StringVar(&n.listen, "listen", "localhost:"+nbdPort, "listen on HOST:PORT; without a host, on localhost alone")
 	f.BoolVar(&n.readOnly, "read-only", false, "refuse writes")
+	f.BoolVar(&n.scratch, "scratch", false, "keep writes in a temporary file, and leave the volume as it is")
 	f.DurationVar(&n.timeout, "timeout", 0, "fail a request that has no answer for this long (default: wait until the volume is back)")
 	return cmd
 }
@@ -66,6 +72,9 @@ func (o *Options) serveNBD(cmd *cobra.Command, n *nbdOptions, args []string) err
 	}
 	if n.group != "" && n.socket == "" {
 		return cli.UsageError("--group is for --socket")
+	}
+	if n.readOnly && n.scratch {
+		return cli.UsageError("--read-only refuses writes, and --scratch takes them: choose one")
 	}
 	var volumes []cli.Address
 	for _, arg := range args {
@@ -101,6 +110,12 @@ func (o *Options) serveNBD(cmd *cobra.Command, n *nbdOptions, args []string) err
 			return explain(err)
 		}
 		e := &nbd.Export{Name: at.String(), Client: c, Aside: aside, ReadOnly: n.readOnly, Timeout: n.timeout}
+		if n.scratch {
+			if e.Scratch, err = nbd.NewScratch(""); err != nil {
+				return cli.Fail(cli.Failed, "Name another directory in TMPDIR.", "%w", err)
+			}
+			defer e.Scratch.Close() //nolint:errcheck // what it has is given up
+		}
 		if n.socket != "" {
 			e.Memory = n.socket + "." + e.Name
 		}

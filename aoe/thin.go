@@ -1,0 +1,107 @@
+package aoe
+
+import "encoding/binary"
+
+// A thin volume takes room only for what was written, and gives it back for whole blocks of zeros. AoE has no discard, and a frame at an MTU of 1500
+// does not hold a block. So thin volumes know two more commands; IDENTIFY says so. Other volumes abort them, like any unknown command.
+const (
+	// ATAZeroExt is ZERO EXT of ACS-4: a write of zeros, without payload, of up to 255 sectors.
+	ATAZeroExt = 0x44
+	// ATAFindData is in the range that ATA leaves to vendors. It is answered like a read of one sector, which begins with a DataRange.
+	ATAFindData = 0x8D
+)
+
+// Words of IDENTIFY DEVICE that ATA leaves to vendors.
+const (
+	wordMaker    = 129
+	wordFeatures = 130
+	makerClade   = 0xC1AD
+
+	featureThin     = 1 << 0
+	featureReadOnly = 1 << 1
+)
+
+// Features are what a volume of Clade tells of itself beyond ATA. They never change.
+type Features struct {
+	Thin     bool `json:"thin,omitempty"`      // it knows ATAZeroExt and ATAFindData
+	ReadOnly bool `json:"read_only,omitempty"` // it aborts writes, and refuses to change its config string, mask and reservation
+}
+
+// put adds the features to an IDENTIFY block. That of a volume without any stays as former releases have sent it.
+func (f Features) put(identify []byte) {
+	bits := uint16(0)
+	if f.Thin {
+		bits |= featureThin
+	}
+	if f.ReadOnly {
+		bits |= featureReadOnly
+	}
+	if bits != 0 {
+		binary.LittleEndian.PutUint16(identify[2*wordMaker:], makerClade)
+		binary.LittleEndian.PutUint16(identify[2*wordFeatures:], bits)
+	}
+}
+
+// ParseFeatures reads the features from an IDENTIFY block. Targets of other makes have none.
+func ParseFeatures(identify []byte) Features {
+	if len(identify) < SectorBytes || binary.LittleEndian.Uint16(identify[2*wordMaker:]) != makerClade {
+		return Features{}
+	}
+	bits := binary.LittleEndian.Uint16(identify[2*wordFeatures:])
+	return Features{Thin: bits&featureThin != 0, ReadOnly: bits&featureReadOnly != 0}
+}
+
+// DataRange answers ATAFindData, in sectors. Those from the command's LBA up to From are zeros and take no room. Those from From up to To may have
+// data. To is larger than the LBA, and may be From: a target looks only so far for one command.
+type DataRange struct{ From, To uint64 }
+
+// Sector returns the data of the answer: both numbers, little-endian, then zeros.
+func (d DataRange) Sector() []byte {
+	b := make([]byte, SectorBytes)
+	binary.LittleEndian.PutUint64(b, d.From)
+	binary.LittleEndian.PutUint64(b[8:], d.To)
+	return b
+}
+
+// ParseDataRange reads the answer to ATAFindData at an LBA; ok is false if it makes no sense.
+func ParseDataRange(sector []byte, lba uint64) (d DataRange, ok bool) {
+	if len(sector) < SectorBytes {
+		return d, false
+	}
+	d = DataRange{binary.LittleEndian.Uint64(sector), binary.LittleEndian.Uint64(sector[8:])}
+	return d, lba <= d.From && d.From <= d.To && lba < d.To && d.To <= 1<<48
+}
+
+// zeroSectors are the data of every ZERO EXT.
+var zeroSectors [255 * SectorBytes]byte
+
+// thin checks the commands of thin volumes.
+func (t *Target) thin(r *Request, a *ATA, self MAC, dst []byte) Action {
+	n := int(a.Sectors)
+	act := Action{Kind: ActionFind, LBA: a.address(), Sectors: n}
+	switch {
+	case !t.Identity.Thin:
+		return t.ataReply(r, self, dst, StatusError, ErrRegAbort)
+	case !t.Control.MayUse(r.Src):
+		return t.fail(r, self, dst, ErrorReserved)
+	case n == 0 || a.Command == ATAFindData && n != 1:
+		return t.fail(r, self, dst, ErrorArgument)
+	case act.LBA >= t.Identity.Sectors || uint64(n) > t.Identity.Sectors-act.LBA:
+		return t.ataReply(r, self, dst, StatusError, ErrRegNotFound)
+	case a.Command == ATAZeroExt:
+		act.Kind, act.Data = ActionWrite, zeroSectors[:n*SectorBytes]
+	}
+	return act
+}
+
+// readOnly replaces what would change a volume that is read-only by its refusal.
+func (t *Target) readOnly(act Action, r *Request, self MAC, dst []byte) Action {
+	switch act.Kind {
+	case ActionWrite:
+		return t.ataReply(r, self, dst, StatusError, ErrRegAbort)
+	case ActionControl:
+		return t.fail(r, self, dst, ErrorArgument)
+	default:
+		return act
+	}
+}
