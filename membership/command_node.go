@@ -74,6 +74,7 @@ func (c *ClusterInit) apply(s *State, h Header) Result {
 	s.NextDisk, s.NextVolume, s.NextNode = 1, 1, 2
 	s.Nodes = []Node{newNode(1, c.NodeName, c.NodeKey, c.Witness, c.Node)}
 	s.Nodes[0].Public = c.Public
+	s.Moving.Spread = c.Feature >= levelNext // an upgraded cluster does not know which disks were chosen for its volumes, so there an operator decides
 	s.Voters = Voters{Cur: []raid.NodeID{1}, LV: 1}
 	return Result{Node: 1}
 }
@@ -323,6 +324,9 @@ func (c *SetDraining) apply(s *State, h Header) Result {
 	}
 	if n.Leaving && !c.On {
 		return void("node %q is leaving, and cannot be called back: %w", n.Name, ErrInUse)
+	}
+	if n.Retires && !c.On {
+		return void("node %q is being retired: %w; to keep it: clade node retire %s --undo", n.Name, ErrInUse, n.Name)
 	}
 	n.Draining = c.On
 	return Result{Node: n.ID}

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"fmt"
+	"slices"
 
 	"clade/raid"
 )
@@ -11,6 +12,36 @@ type Moving struct {
 	Stopped bool `json:"stopped,omitempty"` // nothing moves
 	Fast    bool `json:"fast,omitempty"`    // moves are not held back for initiators, until they have ended
 	Spread  bool `json:"spread,omitempty"`  // data spread over new disks by themselves
+
+	Declined bool `json:"declined,omitempty"` // an operator has switched spreading off, and is not told again that it would help
+	Now      bool `json:"now,omitempty"`      // spreading does not wait for further disks to come, until the moves have ended
+
+	Said      uint64 `json:"said,omitempty"`       // counts the changes of this struct, so that a MovesDone that is late has no effect
+	Begun     bool   `json:"begun,omitempty"`      // a round was planned since the moves ended last
+	SpreadMiB uint64 `json:"spread_mib,omitempty"` // of the rounds that were planned since spreading began; 0: it is not under way
+	Gone      []Gone `json:"gone,omitempty"`       // oldest first; a command replaces the slice
+}
+
+// Gone is a disk or node that has left the cluster when it was empty. It is remembered for a while, so that operators learn what to pull out.
+type Gone struct {
+	Disk  raid.DiskID `json:"disk,omitempty"` // 0: the whole node
+	Label string      `json:"label,omitempty"`
+	Node  string      `json:"node"`
+}
+
+// goneMax bounds Moving.Gone.
+const goneMax = 16
+
+// promised reports whether a disk must not serve as a spare: it is being emptied, or is to take the data of a disk that it replaces.
+func promised(s *State, d *Disk) bool {
+	return s.Leaves(d) || slices.ContainsFunc(s.Disks, func(o Disk) bool { return o.Leaves && o.Heir == d.ID })
+}
+
+// beginsToLeave notes how much a disk has to give away, unless it is doing that already.
+func beginsToLeave(s *State, d *Disk) {
+	if !s.Leaves(d) && !d.Heals {
+		d.LeavesMiB = s.UsedMiB(d.ID)
+	}
 }
 
 // Leaves reports whether all shards of a disk are to move to others.
@@ -39,6 +70,9 @@ func (c *DiskEmpty) apply(s *State, _ Header) Result {
 	switch {
 	case err != nil:
 		return Result{Err: err}
+	case c.Undo && !d.Leaves && s.Leaves(d):
+		return void("disk %d is being emptied because its node retires: %w; to keep the node: clade node retire %s --undo", d.ID, ErrInUse,
+			s.nodeName(d.Node))
 	case c.Undo && !d.Leaves:
 		return void("disk %d is not being emptied: %w", d.ID, ErrNotFound)
 	case c.Undo:
@@ -47,7 +81,15 @@ func (c *DiskEmpty) apply(s *State, _ Header) Result {
 	case c.Heir != 0 && (heir == nil || heir == d || s.Leaves(heir)):
 		return void("disk %d cannot take the data of disk %d: %w", c.Heir, d.ID, ErrInvalid)
 	}
+	beginsToLeave(s, d)
 	d.Leaves, d.Heir, d.Removes = true, c.Heir, c.Remove
+	for _, v := range slices.Clone(s.Volumes) {
+		if c.Heir != 0 && v.Choice.Disks.Has(d.ID) {
+			w := *v
+			w.Choice.Disks = v.Choice.Disks.With(c.Heir)
+			s.putVolume(&w)
+		}
+	}
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
@@ -73,6 +115,11 @@ func (c *NodeRetire) apply(s *State, _ Header) Result {
 		return void("node %q is leaving: %w", n.Name, ErrInUse)
 	case c.Undo && !n.Retires:
 		return void("node %q is not being retired: %w", n.Name, ErrNotFound)
+	case !c.Undo && !slices.ContainsFunc(s.Nodes, func(o Node) bool { return o.ID != n.ID && !o.Retires && !o.Leaving && !o.Witness }):
+		return void("node %q is the last one that can serve volumes: %w; add a node first", n.Name, ErrInUse)
+	}
+	for _, d := range s.DisksOf(n.ID) {
+		beginsToLeave(s, s.Disk(d))
 	}
 	n.Retires, n.Draining = !c.Undo, !c.Undo
 	return Result{Node: n.ID}
@@ -94,15 +141,81 @@ func (c *SetMoving) apply(s *State, _ Header) Result {
 	if s.FeatureLevel < levelNext {
 		return void("set_moving: %w", ErrNotRelease)
 	}
-	for _, x := range []struct {
-		to   *bool
-		from *bool
-	}{{&s.Moving.Stopped, c.Stopped}, {&s.Moving.Fast, c.Fast}, {&s.Moving.Spread, c.Spread}} {
-		if x.from != nil {
-			*x.to = *x.from
-		}
+	m := &s.Moving
+	m.Said++
+	if c.Stopped != nil {
+		m.Stopped = *c.Stopped
+	}
+	if c.Fast != nil {
+		m.Fast = *c.Fast
+	}
+	if c.Spread != nil {
+		m.Spread, m.Declined, m.Now = *c.Spread, !*c.Spread, *c.Spread
+	} else if m.Spread && !m.Stopped && !asked(s) { // an operator who lets moves go on can mean no others than those that spread
+		m.Now = true
 	}
 	return Result{}
+}
+
+// asked reports whether shards have yet to move for another reason than spreading.
+func asked(s *State) bool {
+	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Choice.Moves }) ||
+		slices.ContainsFunc(s.Disks, func(d Disk) bool { return (s.Leaves(&d) || d.Heals) && inUse(s, d.ID) })
+}
+
+func inUse(s *State, d raid.DiskID) bool {
+	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Uses(d) })
+}
+
+// MovesDone ends what needs no more moves. The leader proposes it, with one of the fields; each has a guard, as an operator may have changed his mind since.
+type MovesDone struct {
+	Disk   raid.DiskID   `json:"disk,omitempty"`   // it was replaced, and is empty: the cluster forgets it
+	Back   raid.DiskID   `json:"back,omitempty"`   // it was lost, and is back: the rest of its shards stay
+	Node   raid.NodeID   `json:"node,omitempty"`   // it has retired, and is empty: it leaves
+	Vol    raid.VolumeID `json:"vol,omitempty"`    // it lies on the disks that were chosen for it
+	All    bool          `json:"all,omitempty"`    // nothing moves any more: what operators have said for the time of the moves ends
+	Forget bool          `json:"forget,omitempty"` // operators have had time to see Moving.Gone
+	Said   uint64        `json:"said,omitempty"`   // with the last two: Moving.Said
+}
+
+// CommandType returns the tag on the wire.
+func (*MovesDone) CommandType() string { return "moves_done" }
+
+func (*MovesDone) level() int { return levelNext }
+
+func (c *MovesDone) apply(s *State, h Header) Result {
+	m, d, back, n, v := &s.Moving, s.Disk(c.Disk), s.Disk(c.Back), s.Node(c.Node), s.Volume(c.Vol)
+	switch {
+	case s.FeatureLevel < levelNext:
+		return void("moves_done: %w", ErrNotRelease)
+	case d != nil && d.Leaves && d.Removes:
+		gone := Gone{Disk: d.ID, Label: d.Label, Node: s.nodeName(d.Node)} // the command removes the row
+		return m.left(gone, (&DiskRemove{Disk: d.ID}).apply(s, h))
+	case n != nil && n.Retires && !n.Leaving:
+		return m.left(Gone{Node: n.Name}, (&NodeLeave{Node: n.ID}).apply(s, h))
+	case back != nil && back.Heals && !s.lost(back):
+		back.Heals = false
+	case v != nil && v.Choice.Moves && v.OutsideMiB() == 0:
+		w := *v
+		w.Choice.Moves, w.Choice.MiB = false, 0
+		s.putVolume(&w)
+	case c.All && c.Said == m.Said:
+		m.Fast, m.Now, m.Begun, m.SpreadMiB = false, false, false, 0
+	case c.Forget && c.Said == m.Said:
+		m.Gone = nil
+	default:
+		return void("these moves are not done: %w", ErrNotFound)
+	}
+	return Result{}
+}
+
+// left remembers a disk or node if r says that it has left, and returns r.
+func (m *Moving) left(g Gone, r Result) Result {
+	if r.OK() {
+		m.Gone = slices.Concat(m.Gone[max(0, len(m.Gone)+1-goneMax):], []Gone{g})
+		m.Said++
+	}
+	return r
 }
 
 // Text names the disk.

@@ -9,7 +9,8 @@ import (
 )
 
 // PlanMoves says which shards are to move where. It is a pure function of the state, plans to the end, and finds nothing more to do once its plan is
-// carried out. First go the shards that must leave their disks, each to where a new extent would go. Then data spread over disks with much free room.
+// carried out. First go the shards that must leave their disks, each to where a new extent would go; then those of volumes for which an operator has
+// chosen other disks. At last data spread over disks with much free room (plan_spread.go).
 //
 // Free room is measured as for new volumes: that of the node, then that of the disk. By that of disks alone, every second new cluster would begin to
 // move data at once.
@@ -22,6 +23,7 @@ const (
 	MoveLost    MoveReason = "lost"    // its disk is lost, and no spare takes its place
 	MoveLeaves  MoveReason = "leaves"  // its disk is being emptied, or replaced, or its node retires
 	MoveRoom    MoveReason = "room"    // it makes room for one that must move
+	MoveChosen  MoveReason = "chosen"  // an operator has chosen other disks for its volume
 	MoveSpreads MoveReason = "spreads" // its disk is fuller than others
 )
 
@@ -35,10 +37,12 @@ type PlannedMove struct {
 
 // StuckMoves says why shards of a volume cannot leave a disk. They can once an operator has done something about it.
 type StuckMoves struct {
-	Vol  raid.VolumeID
-	Disk raid.DiskID
-	MiB  uint64
-	Why  string
+	Vol    raid.VolumeID
+	Disk   raid.DiskID
+	MiB    uint64
+	Reason MoveReason // why they should
+	Why    string     // why they cannot, and what to do
+	Room   bool       // there are too few disks, or too little room on them
 }
 
 // MovePlan is a whole plan, in order. A move may need the room that an earlier one leaves.
@@ -46,12 +50,6 @@ type MovePlan struct {
 	Moves []PlannedMove
 	Stuck []StuckMoves
 }
-
-// Spreading begins when free room differs by so many percent of the larger node or disk, and ends when it differs by less than spreadEnd.
-const (
-	spreadStart = 10
-	spreadEnd   = 3
-)
 
 // MoveOptions says what to plan.
 type MoveOptions struct {
@@ -63,7 +61,7 @@ type MoveOptions struct {
 
 // searchMax bounds the search for shards that could make room or spread. A cluster that is full and has hundreds of thousands of extents would hold up its
 // leader otherwise.
-const searchMax = 1 << 21
+const searchMax = 1 << 20
 
 // PlanMoves plans moves.
 func PlanMoves(s *State, opt MoveOptions) *MovePlan {
@@ -81,32 +79,44 @@ func PlanMoves(s *State, opt MoveOptions) *MovePlan {
 	for _, v := range s.Volumes {
 		p.leave(v, leaving, MoveLeaves)
 	}
+	for _, v := range s.Volumes {
+		if v.Choice.Moves {
+			p.leave(v, v.Data.Disks().Minus(v.Choice.Disks).Minus(lost).Minus(leaving), MoveChosen)
+		}
+	}
 	if opt.Spread && len(p.plan.Stuck) == 0 && !p.enough() {
-		p.spread(opt.Spreading)
+		newSpreader(p).spread(opt.Spreading)
 	}
 	return &p.plan
 }
 
 // mover is the cluster as it will be after the moves that are planned so far.
 type mover struct {
-	s     *State
-	disks map[raid.DiskID]*moverDisk
-	list  []*moverDisk          // those that may take shards, by id
-	room  map[raid.NodeID]int64 // free MiB of the node's disks that may take shards
-	size  map[raid.NodeID]int64
-	moved map[extentKey][]raid.DiskID // extents that do not lie where the state says
-	on    map[raid.DiskID][]extentKey // the extents with a shard there, once that is needed
-	limit int
-	steps int // of searches
-	plan  MovePlan
+	s       *State
+	disks   []*moverDisk // by id; nil: there is none
+	list    []*moverDisk // those that may take shards, by id
+	groups  []*moverGroup
+	working raid.DiskSet
+	moved   map[extentKey][]raid.DiskID // extents that do not lie where the state says
+	on      map[raid.DiskID][]extentKey // the extents with a shard there, once that is needed
+	limit   int
+	steps   int // of searches
+	plan    MovePlan
+}
+
+// moverGroup are the disks of one node that may take shards.
+type moverGroup struct {
+	disks      []*moverDisk
+	free, size int64 // MiB
 }
 
 type moverDisk struct {
-	id   raid.DiskID
-	node raid.NodeID
-	free int64 // MiB
-	size int64
-	may  bool // it may take shards
+	id    raid.DiskID
+	node  raid.NodeID
+	free  int64 // MiB
+	size  int64
+	group *moverGroup // nil: it takes no shards
+	away  bool        // it would, but it or its node does not work now, or is drained
 }
 
 type extentKey struct {
@@ -115,43 +125,69 @@ type extentKey struct {
 }
 
 func newMover(s *State, lost raid.DiskSet) *mover {
-	p := &mover{s: s, disks: map[raid.DiskID]*moverDisk{}, room: map[raid.NodeID]int64{}, size: map[raid.NodeID]int64{}, moved: map[extentKey][]raid.DiskID{}}
+	p := &mover{s: s, disks: make([]*moverDisk, s.NextDisk), moved: map[extentKey][]raid.DiskID{}}
 	used := s.UsedByDisk()
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		n := s.Node(d.Node)
 		x := &moverDisk{id: d.ID, node: d.Node, size: int64(d.CapacityMiB), free: int64(d.CapacityMiB) - int64(used[d.ID]+d.KeepsMiB)}
-		x.may = d.State == DiskOK && n != nil && n.Held && !n.Draining && !n.Leaving && !s.Leaves(d) && d.KeepsMiB == 0 && !lost.Has(d.ID)
 		p.disks[d.ID] = x
-		if x.may {
-			p.list = append(p.list, x)
-			p.room[x.node] += x.free
-			p.size[x.node] += x.size
+		works := d.State == DiskOK && n != nil && n.Held
+		if works {
+			p.working = append(p.working, d.ID)
+		}
+		switch {
+		case n == nil || n.Leaving || s.Leaves(d) || d.KeepsMiB > 0 || lost.Has(d.ID):
+		case !works || n.Draining:
+			x.away = true
+		default:
+			p.admit(x)
 		}
 	}
 	for _, v := range s.Volumes { // what moves already has arrived
-		for _, t := range v.moving() {
-			if v.Data.Swapped {
-				continue
-			}
+		twins, _ := v.Current()
+		for _, t := range twins {
 			k := extentKey{v, int(t.Extent)}
 			disks := slices.Clone(p.at(k))
-			p.take(disks[t.Position], -int64(v.Data.Extents[t.Extent].Regions))
+			p.take(disks[t.Position], -p.mib(k))
 			disks[t.Position] = t.Disk
 			p.moved[k] = disks
 		}
+		if len(twins) == 0 { // twins that were dropped, or former places: they are deleted in a moment
+			for _, t := range v.Data.Twins {
+				p.take(t.Disk, -p.mib(extentKey{v, int(t.Extent)}))
+			}
+		}
 	}
 	return p
+}
+
+// admit adds a disk to those that may take shards.
+func (p *mover) admit(x *moverDisk) {
+	i := slices.IndexFunc(p.groups, func(g *moverGroup) bool { return g.disks[0].node == x.node })
+	if i < 0 {
+		i, p.groups = len(p.groups), append(p.groups, &moverGroup{})
+	}
+	g := p.groups[i]
+	g.disks, g.free, g.size = append(g.disks, x), g.free+x.free, g.size+x.size
+	x.group, p.list = g, append(p.list, x)
+}
+
+func (p *mover) disk(d raid.DiskID) *moverDisk {
+	if int(d) >= len(p.disks) {
+		return nil
+	}
+	return p.disks[d]
 }
 
 func (p *mover) enough() bool { return p.limit > 0 && len(p.plan.Moves) >= p.limit }
 
 // take allocates room on a disk.
 func (p *mover) take(d raid.DiskID, mib int64) {
-	if x := p.disks[d]; x != nil {
+	if x := p.disk(d); x != nil {
 		x.free -= mib
-		if x.may {
-			p.room[x.node] -= mib
+		if x.group != nil {
+			x.group.free -= mib
 		}
 	}
 }
@@ -169,39 +205,44 @@ func (p *mover) at(k extentKey) []raid.DiskID {
 	return out
 }
 
-// apart reports whether a shard may go from one disk to another as far as the other shards of its extent are concerned.
-func (p *mover) apart(k extentKey, from raid.DiskID, to *moverDisk) bool {
-	for _, d := range p.at(k) {
-		if d == to.id {
-			return false
-		}
-		if x := p.disks[d]; k.vol.Domain == DomainNode && d != from && x != nil && x.node == to.node {
+// apart reports whether a shard of a volume may go from one disk to another as far as the other shards of its extent are concerned, which lie at these.
+func (p *mover) apart(v *Volume, at []raid.DiskID, from raid.DiskID, to *moverDisk) bool {
+	for _, d := range at {
+		if x := p.disk(d); d == to.id || d != from && x != nil && v.Domain == DomainNode && x.node == to.node {
 			return false
 		}
 	}
-	row := k.vol.Data.Member(to.id)
-	return row == nil || row.InSync
+	return true
 }
 
 func (p *mover) mib(k extentKey) int64 { return int64(k.vol.Data.Extents[k.no].Regions) }
 
 // best returns the disk to which a shard should go, as for a new extent; nil: none has room. heir comes first.
 func (p *mover) best(k extentKey, from, heir raid.DiskID) (out *moverDisk) {
+	at := p.at(k)
 	for _, x := range p.list {
-		if x.id == from || x.free < p.mib(k) || out != nil && !p.roomier(x, out, heir) || !p.apart(k, from, x) {
-			continue
+		if x.id != from && x.free >= p.mib(k) && (out == nil || better(k.vol, x, out, heir)) && p.apart(k.vol, at, from, x) {
+			out = x
 		}
-		out = x
 	}
 	return out
 }
 
-// roomier orders disks by the room of their nodes, then by their own.
-func (p *mover) roomier(a, b *moverDisk, heir raid.DiskID) bool {
-	if (a.id == heir) != (b.id == heir) {
-		return a.id == heir
+// better orders disks by what operators have said, then by whether they can take a shard of the volume at once, by the room of their nodes, and by their own.
+func better(v *Volume, a, b *moverDisk, heir raid.DiskID) bool {
+	rank := func(x *moverDisk) (n int) {
+		if x.id == heir {
+			n += 4
+		}
+		if v.Choice.Disks.Has(x.id) {
+			n += 2
+		}
+		if row := v.Data.Member(x.id); row == nil || row.InSync {
+			n++
+		}
+		return n
 	}
-	return cmp.Or(cmp.Compare(p.room[a.node], p.room[b.node]), cmp.Compare(a.free, b.free), cmp.Compare(b.id, a.id)) > 0
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.group.free, b.group.free), cmp.Compare(a.free, b.free), cmp.Compare(b.id, a.id)) > 0
 }
 
 func (p *mover) move(k extentKey, from, to raid.DiskID, why MoveReason) {
@@ -210,6 +251,9 @@ func (p *mover) move(k extentKey, from, to raid.DiskID, why MoveReason) {
 	p.moved[k] = disks
 	p.take(from, -p.mib(k))
 	p.take(to, p.mib(k))
+	if p.on != nil {
+		p.on[to] = append(p.on[to], k)
+	}
 	p.plan.Moves = append(p.plan.Moves, PlannedMove{ShardMove{uint32(k.no), from, to}, k.vol.ID(), uint64(p.mib(k)), why})
 }
 
@@ -218,7 +262,7 @@ func (p *mover) leave(v *Volume, disks raid.DiskSet, why MoveReason) {
 	if !slices.ContainsFunc(disks, v.Uses) {
 		return
 	}
-	stuck := map[raid.DiskID]*StuckMoves{}
+	stuck, still := map[raid.DiskID]*StuckMoves{}, p.still(v)
 	for no := range v.Data.Extents {
 		k := extentKey{v, no}
 		if p.enough() {
@@ -228,21 +272,16 @@ func (p *mover) leave(v *Volume, disks raid.DiskSet, why MoveReason) {
 			continue
 		}
 		for _, from := range p.at(k) {
-			if !disks.Has(from) {
+			if !disks.Has(from) || still == "" && p.place(k, from, why) {
 				continue
 			}
-			heir := raid.DiskID(0)
-			if d := p.s.Disk(from); d != nil {
-				heir = d.Heir
-			}
-			if to := p.best(k, from, heir); to != nil {
-				p.move(k, from, to.id, why)
-			} else if !p.makeRoom(k, from, why) {
-				if stuck[from] == nil {
-					stuck[from] = &StuckMoves{Vol: v.ID(), Disk: from, Why: p.whyStuck(v, from)}
+			if stuck[from] == nil {
+				stuck[from] = &StuckMoves{Vol: v.ID(), Disk: from, Reason: why, Why: still}
+				if still == "" {
+					stuck[from].Why, stuck[from].Room = p.whyStuck(k, from, why)
 				}
-				stuck[from].MiB += uint64(p.mib(k))
 			}
+			stuck[from].MiB += uint64(p.mib(k))
 		}
 	}
 	for _, d := range disks {
@@ -252,25 +291,49 @@ func (p *mover) leave(v *Volume, disks raid.DiskSet, why MoveReason) {
 	}
 }
 
-// makeRoom has a disk without room give another shard away first.
+// heir returns the disk that an operator has chosen for the shards of another, or nil.
+func (p *mover) heir(from raid.DiskID) *moverDisk {
+	if d := p.s.Disk(from); d != nil && d.Leaves {
+		return p.disk(d.Heir)
+	}
+	return nil
+}
+
+// place plans the move of a shard that must leave its disk, and reports whether there is a place for it.
+func (p *mover) place(k extentKey, from raid.DiskID, why MoveReason) bool {
+	heir := raid.DiskID(0)
+	if x := p.heir(from); x != nil && x.away {
+		return false
+	} else if x != nil {
+		heir = x.id
+	}
+	to := p.best(k, from, heir)
+	if to == nil || why == MoveChosen && !k.vol.Choice.Disks.Has(to.id) {
+		return p.makeRoom(k, from, why)
+	}
+	p.move(k, from, to.id, why)
+	return true
+}
+
+// makeRoom has a disk without room give another shard away first. For the choice of an operator only the volume's own shards give way.
 func (p *mover) makeRoom(k extentKey, from raid.DiskID, why MoveReason) bool {
-	p.index()
+	at := p.at(k)
 	for _, x := range p.list {
-		if x.id == from || !p.apart(k, from, x) {
+		if x.id == from || p.steps > searchMax || why == MoveChosen && !k.vol.Choice.Disks.Has(x.id) || !p.apart(k.vol, at, from, x) {
 			continue
 		}
+		p.index()
 		for _, other := range p.on[x.id] {
-			if p.steps++; p.steps > searchMax {
+			if p.steps += len(p.list); p.steps > searchMax {
 				return false
 			}
-			if other == k || !slices.Contains(p.at(other), x.id) || x.free+p.mib(other) < p.mib(k) {
+			v := other.vol
+			if other == k || why == MoveChosen && v != k.vol || x.free+p.mib(other) < p.mib(k) || v.Frozen() || !slices.Contains(p.at(other), x.id) {
 				continue
 			}
-			if to := p.best(other, x.id, 0); to != nil && !other.vol.Frozen() {
+			if to := p.best(other, x.id, 0); to != nil && (len(v.Choice.Disks) == 0 || v.Choice.Disks.Has(to.id)) {
 				p.move(other, x.id, to.id, MoveRoom)
-				p.on[to.id] = append(p.on[to.id], other)
 				p.move(k, from, x.id, why)
-				p.on[x.id] = append(p.on[x.id], k)
 				return true
 			}
 		}
@@ -278,7 +341,7 @@ func (p *mover) makeRoom(k extentKey, from raid.DiskID, why MoveReason) bool {
 	return false
 }
 
-// index lists the extents of each disk.
+// index lists the extents of each disk. Those that leave it later stay in its list.
 func (p *mover) index() {
 	if p.on != nil {
 		return
@@ -294,72 +357,71 @@ func (p *mover) index() {
 	}
 }
 
-// whyStuck says what an operator has to add.
-func (p *mover) whyStuck(v *Volume, from raid.DiskID) string {
-	l, width := v.Data.Layout, v.Data.Layout.Width()
-	name := fmt.Sprintf("e%d.%d (%d+%d)", p.s.Shelf, v.Slot, l.K, l.M)
-	nodes := map[raid.NodeID]bool{}
-	for _, x := range p.list {
-		nodes[x.node] = true
-	}
-	d := p.s.Disk(from)
-	if v.Domain == DomainNode && len(nodes) < width {
-		without := fmt.Sprintf("disk %d", from)
-		if d != nil && !nodes[d.Node] {
-			without = p.s.nodeName(d.Node)
-		}
-		return fmt.Sprintf("%s needs disks on %d nodes, without %s there are %d: add a node first", name, width, without, len(nodes))
-	}
-	if len(p.list) < width {
-		return fmt.Sprintf("%s needs %d disks, without disk %d there are %d: add a disk first", name, width, from, len(p.list))
-	}
-	return fmt.Sprintf("the other disks on which %s may lie have too little room for what it has on disk %d: add a disk first", name, from)
+func (p *mover) name(v *Volume) string {
+	return fmt.Sprintf("e%d.%d (%d+%d)", p.s.Shelf, v.Slot, v.Data.Layout.K, v.Data.Layout.M)
 }
 
-// spread evens out free room: first between nodes, then between the disks of a node.
-func (p *mover) spread(already bool) {
-	percent := int64(spreadStart)
-	if already {
-		percent = spreadEnd
+// still says why no shard of a volume can move, or "". Its owner does the copying.
+func (p *mover) still(v *Volume) string {
+	switch {
+	case v.Resting():
+		return p.name(v) + " is switched off, and moves only while it is served: clade site on"
+	case v.Frozen():
+		return p.name(v) + " has lost disks for good, or may have, and stays where it is until it is whole: see clade status"
+	case !v.Data.EveryExtentKeeps(v.Whole().And(p.working)):
+		return p.name(v) + " has too few disks that work, and moves only while it is served: bring them back first"
 	}
-	for !p.enough() && p.spreadOne(percent) {
-		percent = spreadEnd
-	}
+	return ""
 }
 
-// spreadOne plans the move of one shard from a fuller disk to an emptier one, if their free room differs enough.
-func (p *mover) spreadOne(percent int64) bool {
-	from := slices.Clone(p.list)
-	slices.SortFunc(from, func(a, b *moverDisk) int {
-		return cmp.Or(cmp.Compare(p.room[a.node], p.room[b.node]), cmp.Compare(a.free, b.free), cmp.Compare(a.id, b.id))
-	})
-	to := slices.Clone(from)
-	slices.SortFunc(to, func(a, b *moverDisk) int {
-		return cmp.Or(cmp.Compare(p.room[b.node], p.room[a.node]), cmp.Compare(b.free, a.free), cmp.Compare(a.id, b.id))
-	})
-	for _, a := range from {
-		for _, b := range to {
-			more, of := p.room[b.node]-p.room[a.node], max(p.size[a.node], p.size[b.node])
-			if a.node == b.node {
-				more, of = b.free-a.free, max(a.size, b.size)
-			}
-			if a == b || more*100 < percent*of {
-				continue
-			}
-			p.index()
-			for _, k := range p.on[a.id] {
-				if p.steps++; p.steps > searchMax {
-					return false
-				}
-				// Volumes that mind disks alone were placed by these, without regard to nodes. And no move tips the balance: its shard would come back.
-				if m := p.mib(k); a.node != b.node && k.vol.Domain == DomainDisk || more < 2*m || b.free < m || k.vol.Frozen() || !slices.Contains(p.at(k), a.id) || !p.apart(k, a.id, b) {
-					continue
-				}
-				p.move(k, a.id, b.id, MoveSpreads)
-				p.on[b.id] = append(p.on[b.id], k)
-				return true
-			}
+// whyStuck says what an operator has to do so that a shard finds a place, and whether it takes more disks.
+func (p *mover) whyStuck(k extentKey, from raid.DiskID, why MoveReason) (text string, room bool) {
+	v, at := k.vol, p.at(k)
+	if x := p.heir(from); x != nil && x.away {
+		return fmt.Sprintf("disk %d, which replaces disk %d, cannot be used now: bring it back, or let other disks take the data: clade disk empty %d",
+			x.id, from, from), false
+	}
+	var nodes []raid.NodeID
+	disks := 0
+	for _, x := range p.disks {
+		if x == nil || x.group == nil && !x.away || why == MoveChosen && !v.Choice.Disks.Has(x.id) {
+			continue
+		}
+		if x.away && x.id != from && x.free >= p.mib(k) && p.apart(v, at, from, x) {
+			return fmt.Sprintf("%s needs room on disk %d, but that does not work now, or node %s is down or drained: bring it back, or add a disk first",
+				p.name(v), x.id, p.s.nodeName(x.node)), true
+		}
+		if disks++; !slices.Contains(nodes, x.node) {
+			nodes = append(nodes, x.node)
 		}
 	}
-	return false
+	width, has, unit, units := v.Data.Layout.Width(), disks, "disk", "disks"
+	if v.Domain == DomainNode {
+		has, unit, units = len(nodes), "node", "disks on %d nodes"
+	}
+	needs := fmt.Sprintf("%d disks", width)
+	if unit != "disk" {
+		needs = fmt.Sprintf(units, width)
+	}
+	without := fmt.Sprintf("disk %d", from)
+	if d := p.s.Disk(from); d != nil && unit != "disk" && !slices.Contains(nodes, d.Node) && !inService(p.s, d.Node) {
+		without = p.s.nodeName(d.Node)
+	} else if has+1 == width {
+		unit = "disk" // one beside it will do
+	}
+	switch {
+	case why == MoveChosen && has < width:
+		return fmt.Sprintf("%s needs %s, of those chosen there are %d: choose more disks", p.name(v), needs, has), true
+	case why == MoveChosen:
+		return fmt.Sprintf("the chosen disks have too little room for %s: choose more disks", p.name(v)), true
+	case has < width:
+		return fmt.Sprintf("%s needs %s, without %s there are %d: add a %s first", p.name(v), needs, without, has, unit), true
+	}
+	return fmt.Sprintf("the other disks on which %s may lie have too little room for what it has on disk %d: add a disk first", p.name(v), from), true
+}
+
+// inService reports whether a node is up, and is to stay.
+func inService(s *State, id raid.NodeID) bool {
+	n := s.Node(id)
+	return n != nil && n.Held && !n.Retires
 }

@@ -9,20 +9,27 @@ import (
 
 // Times of the leader's decisions about moves.
 const (
-	DefaultHealNs = 30 * 60e9 // after so long the shards of a lost disk that no spare replaces move to other disks
-	movesEveryNs  = 5e9
-	roundStuckNs  = 10 * 60e9 // then moves whose disk is away are planned anew
-	roundMiB      = 9 << 10   // about what is copied in a quarter of an hour under load
-	movesAhead    = 4 * MaxRound
+	movesEveryNs = 3e8
+	healEveryNs  = 5e9       // the search for a spare takes long
+	roundStuckNs = 10 * 60e9 // then moves whose disk is away are planned anew
+	settleNs     = 30 * 60e9 // for so long no disk has to come or go before data spread: several new disks make one plan
+	awaitMovesNs = 10 * 60e9 // for so long what an operator has said for the time of the moves holds though none have begun
+	goneNs       = 24 * 3600e9
+	roundMiB     = 9 << 10 // about what is copied in a quarter of an hour under load
+	movesAhead   = 4 * MaxRound
 )
 
 // moves is what the planner remembers of moves. A new leader begins anew.
 type moves struct {
 	lookedNs  int64
-	spreading bool
+	memo      MoveMemo
 	waits     []roundWait
 	settledNs int64 // since when the cluster has the disks that it has, and all data are whole
 	disks     int
+	healNs    int64 // when heals was found
+	heals     raid.DiskSet
+	said      uint64 // Moving.Said
+	saidNs    int64  // since when it has that value
 }
 
 // roundWait is since when a round waits for a disk.
@@ -32,152 +39,199 @@ type roundWait struct {
 	sinceNs int64
 }
 
-// LostForLong returns the disks whose shards are to move to others, as they are lost and no spare fits. If more than a quarter of all disks are lost, an
-// operator has to decide: they may be back soon.
-func (p *Planner) LostForLong(s *State, nowNs int64) (out raid.DiskSet) {
-	for _, l := range p.lost {
-		if d := s.Disk(l.disk); d != nil && p.opt.HealNs > 0 && nowNs-l.sinceNs >= p.opt.HealNs && s.UsedMiB(d.ID) > 0 && s.spareFor(d) == nil {
-			out = out.With(d.ID)
+// lostForLong returns the disks whose shards are to move to others, as they are lost and no spare fits.
+func (p *Planner) lostForLong(s *State, nowNs int64) raid.DiskSet {
+	m := &p.moves
+	if p.opt.HealNs > 0 && nowNs-m.healNs >= healEveryNs {
+		m.healNs, m.heals = nowNs, nil
+		for _, l := range p.lost {
+			if d := s.Disk(l.disk); d != nil && nowNs-l.sinceNs >= p.opt.HealNs && s.UsedMiB(d.ID) > 0 && s.spareFor(d) == nil {
+				m.heals = m.heals.With(d.ID)
+			}
+		}
+		if len(m.heals) > 0 && len(Unhealed(s)) > 0 {
+			m.heals = nil
 		}
 	}
-	if 4*len(p.lost) > len(s.Disks) && !mutated("HEAL_ALL") {
-		return nil
-	}
-	return out
+	m.heals = slices.DeleteFunc(m.heals, func(id raid.DiskID) bool { d := s.Disk(id); return d == nil || !s.lost(d) })
+	return m.heals.Union(WholePlan(s).Lost) // what a former leader has begun goes on
 }
 
-// planMoves proposes the next round of moves for each volume that has none, takes those back that are not wanted any more, and removes disks and nodes
-// that are empty and were to leave.
+// planMoves proposes the next round of moves for each volume that has none, takes those back that are not wanted any more, and ends what is done.
 func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 	m := &p.moves
 	if s.FeatureLevel < levelNext || nowNs-m.lookedNs < movesEveryNs {
 		return nil
 	}
 	m.lookedNs = nowNs
-	lost := p.LostForLong(s, nowNs)
+	if m.saidNs == 0 || m.said != s.Moving.Said {
+		m.said, m.saidNs = s.Moving.Said, nowNs
+	}
+	lost, spread := p.lostForLong(s, nowNs), m.maySpread(s, nowNs)
 	for _, v := range s.Volumes {
-		if why := p.unwanted(s, v, lost, nowNs); why != "" {
-			gen := v.RoundUnderWay()
-			if v.Round != nil {
-				gen = v.Round.Gen
-			}
-			out = append(out, Decision{Propose: &MoveDrop{Vol: v.ID(), Gen: gen}, Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)})
+		if why := m.unwanted(s, v, lost, nowNs); why != "" {
+			twins, _ := v.Current()
+			out = append(out, Decision{Propose: &MoveDrop{Vol: v.ID(), Gen: twins[0].Gen}, Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)})
 		}
 	}
-	if s.Moving.Stopped || len(out) > 0 {
+	if len(out) > 0 {
 		return out
 	}
-	if d := p.emptied(s); d != nil {
-		return []Decision{*d}
+	if out = emptied(s); s.Moving.Stopped {
+		return out
 	}
-	opt := MoveOptions{Lost: lost, Spread: p.maySpread(s, nowNs), Spreading: m.spreading, Limit: movesAhead}
-	plan := PlanMoves(s, opt)
-	m.spreading = slices.ContainsFunc(plan.Moves, func(x PlannedMove) bool { return x.Why == MoveSpreads })
+	plan := m.memo.Plan(s, MoveOptions{Lost: lost, Spread: spread, Spreading: s.Moving.SpreadMiB > 0, Limit: movesAhead})
 	for _, c := range s.NextRounds(plan) {
 		out = append(out, Decision{Propose: c, Why: fmt.Sprintf("%d shards of volume %s are to move: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)})
+	}
+	if len(out) == 0 && len(plan.Moves) == 0 && (spread || !s.Moving.Spread || s.Moving.SpreadMiB == 0 && !s.Moving.Now) {
+		return m.ended(s, nowNs)
 	}
 	return out
 }
 
-// settleNs is how long nothing has to change before data spread: several new disks make one plan.
-const settleNs = 30 * 60e9
-
 // maySpread reports whether data may spread now: not while anything is degraded, or soon after disks came or went.
-func (p *Planner) maySpread(s *State, nowNs int64) bool {
-	m := &p.moves
-	whole := !slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return len(v.Whole()) < len(v.Data.Members) || v.Frozen() })
-	if m.settledNs == 0 || !whole || m.disks != len(s.Disks) {
-		m.settledNs, m.disks = nowNs, len(s.Disks)
+func (m *moves) maySpread(s *State, nowNs int64) bool {
+	whole, disks := Spreadable(s), 0
+	for i := range s.Disks {
+		if !s.Leaves(&s.Disks[i]) {
+			disks++
+		}
 	}
-	return s.Moving.Spread && whole && (m.spreading || nowNs-m.settledNs >= settleNs)
+	if m.settledNs == 0 || !whole || m.disks != disks {
+		m.settledNs, m.disks = nowNs, disks
+	}
+	return s.Moving.Spread && whole && (s.Moving.Now || s.Moving.SpreadMiB > 0 || nowNs-m.settledNs >= settleNs)
+}
+
+// Spreadable reports whether all volumes have all their disks. Data spread only then: they need not, and refills would have to share the disks with them.
+func Spreadable(s *State) bool {
+	lacks := func(m raid.Member) bool {
+		d := s.Disk(m.Disk)
+		return !m.InSync || d == nil || d.State != DiskOK || s.lost(d)
+	}
+	return !slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Frozen() || slices.ContainsFunc(v.Data.Members, lacks) })
+}
+
+// ended ends what operators have said for the time of the moves. It is called when nothing is left to plan.
+func (m *moves) ended(s *State, nowNs int64) []Decision {
+	g := &s.Moving
+	switch {
+	case slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return len(v.moving()) > 0 }):
+	case g.Begun || (g.Fast || g.Now) && nowNs-m.saidNs >= awaitMovesNs:
+		return []Decision{{Propose: &MovesDone{All: true, Said: g.Said}, Why: "no more shards are to move"}}
+	case len(g.Gone) > 0 && nowNs-m.saidNs >= goneNs:
+		return []Decision{{Propose: &MovesDone{Forget: true, Said: g.Said}, Why: "disks and nodes that left a day ago are named no more"}}
+	}
+	return nil
 }
 
 // unwanted returns why the moves of a volume that are planned or under way should be taken back, or "".
-func (p *Planner) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) string {
-	twins, why, gen := v.Data.Twins, v.MovesFor, v.RoundUnderWay()
-	if v.Round != nil {
-		twins, why, gen = v.Round.Twins, v.Round.Why, v.Round.Gen
-	}
-	if gen == 0 || v.Data.Swapped || v.Dropped && v.Round == nil {
-		p.moves.waits = slices.DeleteFunc(p.moves.waits, func(w roundWait) bool { return w.vol == v.ID() })
+func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) string {
+	twins, why := v.Current()
+	i := slices.IndexFunc(m.waits, func(w roundWait) bool { return w.vol == v.ID() })
+	if len(twins) == 0 {
+		m.waits = slices.DeleteFunc(m.waits, func(w roundWait) bool { return w.vol == v.ID() || s.Volume(w.vol) == nil })
 		return ""
 	}
-	from := func(ok func(d *Disk) bool) bool {
+	if i < 0 {
+		i, m.waits = len(m.waits), append(m.waits, roundWait{vol: v.ID()})
+	}
+	w, working := &m.waits[i], s.Working()
+	if w.gen != twins[0].Gen || v.Round == nil && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+		w.gen, w.sinceNs = twins[0].Gen, nowNs
+	}
+	if v.Round == nil && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) && !mutated("DROP_LAST") {
+		return "" // a twin may have the last copy
+	}
+	some := func(bad func(from, to *Disk) bool) bool {
 		return slices.ContainsFunc(twins, func(t raid.Twin) bool {
-			d := s.Disk(v.Data.Extents[t.Extent].Shards[t.Position].Disk)
-			return d != nil && ok(d)
+			from, to := s.Disk(v.Data.Extents[t.Extent].Shards[t.Position].Disk), s.Disk(t.Disk)
+			return from != nil && to != nil && bad(from, to)
 		})
 	}
 	switch {
 	case s.Moving.Stopped:
 		return "an operator has stopped all moves"
-	case why == MoveLeaves && !from(s.Leaves):
+	case some(func(_, to *Disk) bool { return s.Leaves(to) }):
+		return "a disk to which shards move is to be emptied"
+	case why == MoveLeaves && some(func(from, _ *Disk) bool { return !s.Leaves(from) }):
 		return "its disks are to be emptied no more"
-	case why == MoveLost && !from(func(d *Disk) bool { return lost.Has(d.ID) || s.lost(d) || s.Leaves(d) }):
+	case why == MoveLost && some(func(from, _ *Disk) bool { return !s.lost(from) && !s.Leaves(from) }):
 		return "the disk is back"
-	}
-	i := slices.IndexFunc(p.moves.waits, func(w roundWait) bool { return w.vol == v.ID() && w.gen == gen })
-	if i < 0 {
-		p.moves.waits = slices.DeleteFunc(p.moves.waits, func(w roundWait) bool { return w.vol == v.ID() })
-		p.moves.waits = append(p.moves.waits, roundWait{v.ID(), gen, nowNs})
-		return ""
-	}
-	working := s.Working()
-	if v.Round == nil && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
-		p.moves.waits[i].sinceNs = nowNs
-	}
-	if nowNs-p.moves.waits[i].sinceNs >= roundStuckNs {
+	case why == MoveChosen && (!v.Choice.Moves || some(func(from, to *Disk) bool { return v.Choice.Disks.Has(from.ID) || !v.Choice.Disks.Has(to.ID) })):
+		return "an operator has chosen other disks"
+	case why == MoveSpreads && (!s.Moving.Spread || len(v.Choice.Disks) > 0):
+		return "it is to spread no more"
+	case why == MoveSpreads && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool { return lost.Has(x.Disk) && v.twinMiB(x.Disk) == 0 }):
+		return "the shards of a lost disk go first"
+	case nowNs-w.sinceNs >= roundStuckNs:
 		return "a disk to which shards move has been away for long"
 	}
 	return ""
 }
 
-// emptied returns the end of what an operator asked for: a disk is forgotten that was replaced, or a node leaves that has retired.
-func (p *Planner) emptied(s *State) *Decision {
-	unused := func(d raid.DiskID) bool {
-		return !slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Uses(d) })
+// emptied returns the ends of what was asked for: a disk is forgotten that was replaced, a node leaves that has retired, a volume has arrived.
+func emptied(s *State) (out []Decision) {
+	done := func(c MovesDone, format string, args ...any) {
+		out = append(out, Decision{Propose: &c, Why: fmt.Sprintf(format, args...)})
 	}
 	for i := range s.Disks {
-		if d := &s.Disks[i]; d.Leaves && d.Removes && unused(d.ID) {
-			return &Decision{Propose: &DiskRemove{Disk: d.ID}, Why: fmt.Sprintf("disk %d was replaced, and is empty", d.ID)}
+		switch d := &s.Disks[i]; {
+		case d.Leaves && d.Removes && d.KeepsMiB == 0 && !inUse(s, d.ID):
+			done(MovesDone{Disk: d.ID}, "disk %d was replaced, and is empty", d.ID)
+		case d.Heals && !s.lost(d):
+			done(MovesDone{Back: d.ID}, "disk %d is back: the rest of its shards stay", d.ID)
 		}
 	}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		owns := slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Data.Owner == n.ID && s.OwnerLives(v.Data) })
-		if n.Retires && !n.Leaving && !owns && !slices.ContainsFunc(s.DisksOf(n.ID), func(d raid.DiskID) bool { return !unused(d) }) {
-			return &Decision{Propose: &NodeLeave{Node: n.ID}, Why: fmt.Sprintf("node %s has retired, and is empty", n.Name)}
-		}
-	}
-	return nil
-}
-
-// NextRounds returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes. They need no room
-// that others have yet to leave.
-func (s *State) NextRounds(plan *MovePlan) (out []*Move) {
-	free, busy := s.freeRoom(), map[raid.NodeID]bool{}
-	for _, v := range s.Volumes {
-		if v.Round != nil || len(v.Data.Twins) > 0 {
-			busy[v.Data.Owner] = true
-		}
-	}
-	full := map[raid.VolumeID]uint64{}
-	for _, m := range plan.Moves {
-		v := s.Volume(m.Vol)
-		i := slices.IndexFunc(out, func(c *Move) bool { return c.Vol == m.Vol })
-		if full[m.Vol] >= roundMiB || v.Frozen() || v.Resting() || !v.Data.Active || !s.OwnerLives(v.Data) || i < 0 && busy[v.Data.Owner] {
+		if !n.Retires || n.Leaving || s.nodeUnused(n) != nil || slices.Equal(s.Voters.Cur, []raid.NodeID{n.ID}) {
 			continue
 		}
-		if i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == MaxRound || slices.ContainsFunc(out[i].Shards, func(x ShardMove) bool { return x.Extent == m.Extent })) {
-			full[m.Vol] = roundMiB // the rest of the volume's moves come later, in their order
+		owns := slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Data.Owner == n.ID && s.OwnerLives(v.Data) })
+		if !owns && !slices.ContainsFunc(s.Disks, func(d Disk) bool { return d.Node == n.ID && d.KeepsMiB > 0 }) {
+			done(MovesDone{Node: n.ID}, "node %s has retired, and is empty", n.Name)
+		}
+	}
+	for _, v := range s.Volumes {
+		if v.Choice.Moves && len(v.moving()) == 0 && v.OutsideMiB() == 0 {
+			done(MovesDone{Vol: v.ID()}, "volume %s lies on the disks that were chosen for it", v.Name)
+		}
+	}
+	return out
+}
+
+// NextRounds returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes, unless that one
+// is less urgent or cannot go on. They need no room that others have yet to leave.
+func (s *State) NextRounds(plan *MovePlan) (out []*Move) {
+	if len(plan.Moves) == 0 {
+		return nil
+	}
+	free, working := s.freeRoom(), s.Working()
+	busy, urgent := map[raid.NodeID]bool{}, map[raid.NodeID]bool{}
+	for _, v := range s.Volumes {
+		if twins, why := v.Current(); len(v.moving()) > 0 && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+			busy[v.Data.Owner], urgent[v.Data.Owner] = true, urgent[v.Data.Owner] || why == MoveLost
+		}
+	}
+	full, seen := map[raid.VolumeID]uint64{}, map[extentKey]bool{}
+	for _, m := range plan.Moves {
+		v := s.Volume(m.Vol)
+		i, owner, k := slices.IndexFunc(out, func(c *Move) bool { return c.Vol == m.Vol }), v.Data.Owner, extentKey{v, int(m.Extent)}
+		later := seen[k] // the moves of one extent go in their order, each in another round
+		seen[k] = true
+		switch {
+		case later || full[m.Vol] >= roundMiB || len(v.moving()) > 0 || v.Frozen() || v.Resting() || !v.Data.Active || !s.OwnerLives(v.Data):
+			continue
+		case i < 0 && (urgent[owner] || busy[owner] && m.Why != MoveLost), i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == MaxRound):
 			continue
 		}
 		if _, err := s.mayMove(v, m.ShardMove); err != nil || free[m.To] < m.MiB {
-			full[m.Vol] = roundMiB
 			continue
 		}
 		if i < 0 {
-			busy[v.Data.Owner], i = true, len(out)
+			busy[owner], urgent[owner], i = true, m.Why == MoveLost, len(out)
 			out = append(out, &Move{Vol: m.Vol, Why: m.Why})
 		}
 		out[i].Shards = append(out[i].Shards, m.ShardMove)

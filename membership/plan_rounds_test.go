@@ -10,7 +10,7 @@ import (
 // leads plays the leader and the owners: it takes the planner's decisions about moves for some time, and lets each round run to its end.
 func (m *machine) leads(p *Planner, nowNs *int64, forNs int64) (did []string) {
 	m.t.Helper()
-	for end := *nowNs + forNs; *nowNs < end; *nowNs += movesEveryNs {
+	for end := *nowNs + forNs; *nowNs < end; *nowNs += 5e9 {
 		p.planSpares(m.s, *nowNs)
 		for _, d := range p.planMoves(m.s, *nowNs) {
 			did = append(did, d.Propose.CommandType())
@@ -68,7 +68,7 @@ func TestTheLeaderEmptiesDisks(t *testing.T) {
 	m.must(1, &DiskEmpty{Disk: 3, Gen: 1, Remove: true})
 	m.must(1, &DiskEmpty{Disk: 4, Gen: 1})
 	did := strings.Join(m.leads(p, &now, 300e9), " ")
-	if !strings.HasSuffix(did, "disk_remove") || m.s.Disk(3) != nil || m.s.Disk(4) == nil || m.s.UsedMiB(4) != 0 {
+	if len(m.s.Moving.Gone) != 1 || m.s.Disk(3) != nil || m.s.Disk(4) == nil || m.s.UsedMiB(4) != 0 {
 		t.Errorf("%s; disk 4 has %d MiB", did, m.s.UsedMiB(4))
 	}
 }
@@ -122,7 +122,7 @@ func TestMovesEndWhenTheyAreNotWanted(t *testing.T) {
 		}
 		c.then(m)
 		dropped := 0
-		for end := now + c.ns; now < end; now += movesEveryNs {
+		for end := now + c.ns; now < end; now += 5e9 {
 			for _, d := range p.planMoves(m.s, now) {
 				if _, is := d.Propose.(*MoveDrop); is {
 					dropped++
@@ -146,7 +146,7 @@ func TestMovesEndWhenTheyAreNotWanted(t *testing.T) {
 func TestTheClusterHealsWithoutASpare(t *testing.T) {
 	for lost := 1; lost <= 3; lost += 2 {
 		m, now := fourNodes(t), int64(10e9)
-		p := NewPlanner(PlannerOptions{SpareNs: DefaultSpareNs, HealNs: DefaultHealNs})
+		p := NewPlanner(PlannerOptions{SpareNs: DefaultSpareNs, HealNs: DefaultSpareNs})
 		for _, d := range []raid.DiskID{1, 5, 2}[:lost] {
 			m.must(1, &DiskSetState{Disk: d, Gen: 1, State: DiskFailed})
 			for _, v := range m.s.Volumes {
@@ -167,8 +167,9 @@ func TestTheClusterHealsWithoutASpare(t *testing.T) {
 
 // TestDataSpreadOverNewDisks once nothing has changed for a while, if an operator wants it.
 func TestDataSpreadOverNewDisks(t *testing.T) {
-	on := true
+	on, off := true, false
 	m, now := newClusterAt(t, levelNext, 5, 2), int64(10e9)
+	m.must(1, &SetMoving{Spread: &off})
 	for _, d := range m.s.DisksOf(5) {
 		m.must(1, &DiskRemove{Disk: d})
 	}
@@ -179,7 +180,7 @@ func TestDataSpreadOverNewDisks(t *testing.T) {
 		t.Fatalf("it is off: %v", did)
 	}
 	m.must(1, &DiskAdd{Node: 5, UUID: UUID{51}, CapacityMiB: 20 << 10, Label: "x"})
-	m.must(1, &SetMoving{Spread: &on})
+	m.s.Moving.Spread = on // as in a new cluster
 	if did := m.leads(p, &now, 29*60e9); len(did) > 0 {
 		t.Fatalf("a disk has just come: %v", did)
 	}

@@ -71,6 +71,8 @@ func (c *Move) apply(s *State, _ Header) Result {
 		return void("volume %d: %w", c.Vol, ErrNotFound)
 	case v.Round != nil || len(v.Data.Twins) > 0: // copies of the control state that know the next round must know how the last one has ended
 		return void("shards of volume %q are moving already: %w", v.Name, ErrExists)
+	case s.Moving.Stopped:
+		return void("an operator has stopped all moves: %w", ErrInUse)
 	case v.Frozen():
 		return void("volume %q has lost disks for good, or may have: %w; its shards stay where they are until it is whole", v.Name, ErrInUse)
 	case len(c.Shards) == 0 || len(c.Shards) > MaxRound:
@@ -99,8 +101,42 @@ func (c *Move) apply(s *State, _ Header) Result {
 			return void("volume %q: two shards of extent %d in a round: %w", v.Name, w.Round.Twins[i].Extent, ErrInvalid)
 		}
 	}
+	c.count(s, &w)
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
+}
+
+// count notes what every node needs in order to tell how far the moves have come.
+func (c *Move) count(s *State, v *Volume) {
+	s.Moving.Begun = true
+	s.Moving.Said++
+	if c.Why == MoveSpreads {
+		s.Moving.SpreadMiB += twinsMiB(v, v.Round.Twins)
+	}
+	for _, m := range c.Shards {
+		if d := s.Disk(m.From); c.Why == MoveLost && d != nil {
+			beginsToLeave(s, d)
+			d.Heals = true
+		}
+	}
+}
+
+func twinsMiB(v *Volume, twins []raid.Twin) (mib uint64) {
+	for _, t := range twins {
+		mib += uint64(v.Data.Extents[t.Extent].Regions)
+	}
+	return mib
+}
+
+// Current returns the round of a volume that is planned or under way, and why; none if it has been dropped, or its twins have taken their places.
+func (v *Volume) Current() (twins []raid.Twin, why MoveReason) {
+	switch {
+	case v.Round != nil:
+		return v.Round.Twins, v.Round.Why
+	case v.Dropped || v.Data.Swapped:
+		return nil, ""
+	}
+	return v.Data.Twins, v.MovesFor
 }
 
 // mayMove returns the position of a shard that is to move, or why it must not go there.
@@ -328,6 +364,9 @@ func (c *MoveDrop) apply(s *State, _ Header) Result {
 		w.Dropped = true
 	default:
 		return void("volume %q has no moves of generation %d: %w", v.Name, c.Gen, ErrNotFound)
+	}
+	if twins, why := v.Current(); why == MoveSpreads {
+		s.Moving.SpreadMiB -= min(s.Moving.SpreadMiB, twinsMiB(v, twins))
 	}
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}

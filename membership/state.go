@@ -109,6 +109,9 @@ type Disk struct {
 	Leaves  bool        `json:"leaves,omitempty"`  // its data move to other disks. This and the following: feature level 9
 	Heir    raid.DiskID `json:"heir,omitempty"`    // with it: the disk that is to take them, if it can
 	Removes bool        `json:"removes,omitempty"` // with it: the cluster forgets the disk when it is empty
+
+	Heals     bool   `json:"heals,omitempty"`      // it is lost, and its shards have begun to be rebuilt on other disks
+	LeavesMiB uint64 `json:"leaves_mib,omitempty"` // what it had when its shards began to leave, for whatever reason
 }
 
 // Identity is how a volume identifies itself to initiators. It never changes (docs/dev/architecture.md, what must always hold, 7).
@@ -155,6 +158,7 @@ type Volume struct {
 	MovesFor MoveReason `json:"moves_for,omitempty"` // why the moves under way were planned
 	Dropped  bool       `json:"dropped,omitempty"`   // the moves under way end with the next epoch, without effect
 	Retries  uint8      `json:"retries,omitempty"`   // so many epochs were to begin with the twins in the places of their shards, and a new disk was missing
+	Choice   Choice     `json:"choice,omitzero"`     // the disks that an operator has chosen for it
 
 	known *extentTotals // of Data.Extents
 }

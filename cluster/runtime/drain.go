@@ -165,7 +165,7 @@ func (r *Runtime) tryUndrain(path string) error {
 	defer cancel()
 	leaving, err := inbox.Ask(ctx, &r.inbox, func() bool {
 		n := r.node.State().Node(r.id.Node)
-		return n == nil || n.Leaving // a node that is leaving cannot be called back
+		return n == nil || n.Leaving || n.Retires // such a node cannot be called back by ending its drain
 	})
 	if err == nil && !leaving {
 		_, err = r.proposeCommand(ctx, &membership.SetDraining{Node: r.id.Node})

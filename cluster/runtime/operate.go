@@ -33,6 +33,8 @@ func (r *Runtime) Command(ctx context.Context, q wire.AdminRequest) (wire.AdminR
 		if w, err = inbox.Ask(ctx, &r.inbox, func() *report.View { return r.node.View(clock.BootNs()) }); err == nil {
 			err = mayLeave(w, c.Node)
 		}
+	case *membership.DiskEmpty, *membership.NodeRetire, *membership.VolumeMove, *membership.SetMoving:
+		_, err = foresee(ctx, r, c)
 	case *membership.DiskAttach:
 		err = r.disks.UntilLetGo(ctx, c.Disk)
 	case *membership.Note:
@@ -45,7 +47,11 @@ func (r *Runtime) Command(ctx context.Context, q wire.AdminRequest) (wire.AdminR
 		}
 		return wire.AdminReply{}, err
 	}
-	return r.Admin(ctx, q)
+	reply, err := r.Admin(ctx, q)
+	if err == nil && reply.Err == "" {
+		rememberChoice(ctx, r, &q, reply.Volume)
+	}
+	return reply, err
 }
 
 // Metrics serves the node's metrics to Prometheus.

@@ -1,0 +1,112 @@
+package membership
+
+import (
+	"cmp"
+	"slices"
+
+	"clade/raid"
+)
+
+// Spreading begins when free room differs by so many percent of the larger node or disk, and ends when it differs by less than spreadEnd.
+const (
+	spreadStart = 10
+	spreadEnd   = 3
+)
+
+// spreader evens out free room: first between nodes, then between the disks of each. No move tips the balance, so no shard comes back.
+type spreader struct {
+	*mover
+	percent int64
+	passed  map[spreadWay]int // so many extents of a disk have been looked at for a node in this pass
+}
+
+type spreadWay struct {
+	from raid.DiskID
+	to   *moverGroup
+}
+
+func newSpreader(p *mover) *spreader {
+	return &spreader{mover: p, percent: spreadStart, passed: map[spreadWay]int{}}
+}
+
+// spread plans passes over the extents until one finds nothing to move. already says that data are spreading.
+func (p *spreader) spread(already bool) {
+	if already {
+		p.percent = spreadEnd
+	}
+	for planned := -1; planned != len(p.plan.Moves); clear(p.passed) {
+		planned = len(p.plan.Moves)
+		for !p.enough() && p.betweenNodes() {
+			p.percent = spreadEnd
+		}
+		for _, g := range p.groups {
+			for !p.enough() && p.one(g, g) {
+				p.percent = spreadEnd
+			}
+		}
+	}
+}
+
+// betweenNodes plans the move of one shard from a fuller node to an emptier one, if their free room differs enough.
+func (p *spreader) betweenNodes() bool {
+	slices.SortStableFunc(p.groups, func(a, b *moverGroup) int { return cmp.Compare(a.free, b.free) })
+	for i, a := range p.groups {
+		for _, b := range slices.Backward(p.groups[i+1:]) {
+			if p.differs(b.free-a.free, max(a.size, b.size)) && p.one(a, b) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (p *spreader) differs(more, of int64) bool { return more*100 >= p.percent*of }
+
+// one plans the move of a shard from the fullest disk of a that can give one away to the emptiest disk of b that can take it.
+func (p *spreader) one(a, b *moverGroup) bool {
+	for _, g := range []*moverGroup{a, b} {
+		slices.SortFunc(g.disks, func(x, y *moverDisk) int { return cmp.Or(cmp.Compare(x.free, y.free), cmp.Compare(y.id, x.id)) })
+	}
+	for _, from := range a.disks {
+		if a == b && !p.differs(b.disks[len(b.disks)-1].free-from.free, from.size) {
+			continue
+		}
+		p.index()
+		way := spreadWay{from.id, b}
+		for i := p.passed[way]; i < len(p.on[from.id]) && p.steps < searchMax; i++ {
+			k := p.on[from.id][i]
+			if to := p.taker(k, from, b); to != nil {
+				p.passed[way] = i + 1
+				p.move(k, from.id, to.id, MoveSpreads)
+				return true
+			}
+		}
+		p.passed[way] = len(p.on[from.id])
+	}
+	return false
+}
+
+// taker returns the disk of a node to which a shard should spread, or nil.
+func (p *spreader) taker(k extentKey, from *moverDisk, g *moverGroup) *moverDisk {
+	p.steps++
+	v, mib := k.vol, p.mib(k)
+	if len(v.Choice.Disks) > 0 && !mutated("SPREAD_CHOSEN") || v.Frozen() || g != from.group && g.free-from.group.free < 2*mib {
+		return nil
+	}
+	at := p.at(k)
+	if !slices.Contains(at, from.id) {
+		return nil
+	}
+	byDisks := g == from.group || v.Domain == DomainDisk // such a volume was placed by the room of disks, without regard to nodes
+	for _, to := range slices.Backward(g.disks) {
+		more := to.free - from.free
+		switch {
+		case to.free < mib || byDisks && more < 2*mib:
+			return nil
+		case (!byDisks || p.differs(more, max(from.size, to.size))) && p.apart(v, at, from.id, to):
+			return to
+		}
+		p.steps++
+	}
+	return nil
+}
