@@ -23,6 +23,8 @@ type leaderDuty struct {
 	was     raid.NodeID // the leader when this node last looked
 	stoodNs int64       // when this node last stood for election by itself
 	standNs int64       // how long it waits before it stands again
+	silent  raid.NodeID // the leader that this node has given up because its heartbeats had stopped
+	quietNs int64       // when the last heartbeat of that node had come
 }
 
 type death struct {
@@ -48,6 +50,12 @@ func (n *Node) noteHealth(from raid.NodeID, hb *wire.Heartbeat) {
 	}
 	if hb.Load != nil {
 		n.book.last(from).strain.Note(n.now, hb, n.opt.HeartbeatNs)
+	}
+	if from == n.leader.silent {
+		n.leader.silent = 0
+	}
+	if slices.ContainsFunc(hb.Paths, func(p wire.PathReport) bool { return !p.Carrier }) {
+		n.leader.planNs = 0 // its volumes may have to move: plan with the next tick
 	}
 	if from == n.opt.ID {
 		hb.Notes = n.disks.notes // the heartbeat has not been sent yet
@@ -84,6 +92,10 @@ func (n *Node) leaderChanged(lead raid.NodeID) {
 // leaderStep does the leader's work. Every node repeats proofs of death here until they have applied.
 func (n *Node) leaderStep() {
 	l := &n.leader
+	if at := l.giveUpNs(n.group.State(), n.lease.WokeNs()); at != 0 && n.now >= at {
+		l.silent, l.quietNs = l.was, n.book.last(l.was).heard
+		n.leaderLost(l.was)
+	}
 	l.standStep(n.now, n.group)
 	l.deathStep(n.now, n.group)
 	if c := n.lease.TryLogs(n.now); c != nil {
@@ -188,7 +200,7 @@ func (l *leaderDuty) endTerms(s *membership.State) {
 
 // health is the leader's view of the cluster, in its own clock.
 func (l *leaderDuty) health(s *membership.State) *membership.Health {
-	h := &membership.Health{Self: l.peers.self, LeadNs: l.leadNs}
+	h := &membership.Health{Self: l.peers.self, LeadNs: l.leadNs, Silent: l.silent}
 	l.peers.book.judge(h, s)
 	return h
 }
@@ -207,7 +219,20 @@ func (n *Node) deadFrom(t membership.NodeTerm) {
 	n.leader.deathStep(n.now, n.group)
 }
 
-// leaderLost starts an election at once after the leader's process has ended: followers forget the leader, and the one with the lowest id stands.
+// electionNs is about how long an election takes.
+const electionNs = 50 * ms
+
+// giveUpNs returns when this node gives up its leader unless another heartbeat comes; 0: never. That is just before the promises to the leader run
+// out, so that a new leader is there to end its term. wokeNs is when this node last went on after a pause.
+func (l *leaderDuty) giveUpNs(s *membership.State, wokeNs int64) int64 {
+	row, h := s.Node(l.was), l.peers.book.last(l.was)
+	if l.was == l.peers.self || row == nil || !row.Held || h == nil || h.hb == nil || h.term != row.Term || h.heard == l.quietNs || h.hb.NeedNs == 0 {
+		return 0
+	}
+	return max(h.heard, wokeNs) + h.hb.NeedNs - electionNs
+}
+
+// leaderLost starts an election at once after the leader's process has ended, or has fallen silent: followers forget the leader, and the one with the lowest id stands.
 func (n *Node) leaderLost(id raid.NodeID) {
 	lead, _ := n.group.Leader()
 	if lead != id && lead != 0 || id == n.opt.ID {
@@ -228,7 +253,7 @@ func (l *leaderDuty) standStep(nowNs int64, g *membership.Group) {
 		return
 	}
 	l.stoodNs, l.standNs = nowNs, max(2*l.standNs, standAgainNs)
-	l.peers.stand(g, 0)
+	l.peers.stand(g, l.silent)
 }
 
 // stand makes this node a candidate if it is the lowest voter that is connected, and a majority of voters is. dead is a node that is not there,

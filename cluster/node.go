@@ -101,6 +101,7 @@ func New(nowNs int64, opt Options) (*Node, error) {
 }
 
 func (n *Node) tick(nowNs int64) {
+	n.lease.Passed(nowNs, nowNs-n.now)
 	n.now = max(n.now, nowNs)
 	n.front.Tick(n.now)
 	n.ready.now = n.now

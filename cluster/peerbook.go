@@ -120,13 +120,14 @@ func (b *peerBook) judge(h *membership.Health, s *membership.State) {
 		x := &b.rows[i]
 		m := membership.NodeHealth{Node: x.id, Term: x.term, HeartbeatNs: x.heard, TermNs: x.termNs, Resets: x.resets, LV: x.lv}
 		if x.hb != nil {
-			m.Reach = x.hb.Reach
+			m.Reach, m.Starved, m.Prompt = x.hb.Reach, x.strain.Starving(), x.strain.Prompt()
 			for _, p := range x.hb.Paths {
 				m.Paths = append(m.Paths, membership.PathHealth{Carrier: p.Carrier, MTUOK: p.MTUOK,
 					BeaconNs: since(x.heard, p.BeaconAge), InitiatorNs: since(x.heard, p.InitiatorAge), Full: p.Full, SmallOnly: p.SmallOnly, Clients: p.Clients})
 			}
 			for _, q := range x.hb.Silent {
-				m.Heard = append(m.Heard, membership.HeardBeacon{Node: q.Node, Path: int(q.Path), AtNs: since(x.heard, max(q.Ns, 0))})
+				m.Heard = append(m.Heard, membership.HeardBeacon{Node: q.Node, Path: int(q.Path), AtNs: since(x.heard, max(q.Ns, 0)),
+					Missed: int(q.Missed)})
 			}
 			for _, v := range x.hb.Volumes {
 				said := membership.VolumeHealth{Vol: v.Vol, FenceSeen: v.FenceSeen}

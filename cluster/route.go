@@ -19,6 +19,9 @@ func (n *Node) PeerUp(nowNs int64, id raid.NodeID) {
 	}
 	n.vols.connected(n.now, n.group.State().DisksOf(id), true)
 	n.vols.alive(n.now, n.peers.alive(n.disks.open, n.group.State()))
+	if id == n.leader.silent {
+		n.leader.silent = 0
+	}
 	n.lease.BeatNow()
 	n.beatAfter(n.opt.HeartbeatNs)
 }

@@ -14,10 +14,19 @@ import (
 // PathState says whether a SAN path has carrier, and whether its MTU suffices for the cluster's sector count.
 func (n *Node) PathState(nowNs int64, path int, carrier, mtuOK bool) {
 	n.tick(nowNs)
-	if n.san.Port(path, carrier, mtuOK) {
+	back, lost := n.san.Port(path, carrier, mtuOK)
+	if back {
 		n.front.PathBack()
 	}
+	if lost {
+		n.beatAfter(0)
+		n.lease.BeatIn(n.now, confirmLossNs, n.opt.HeartbeatNs)
+	}
 }
+
+// confirmLossNs is when a node says once more that it has lost a carrier: the leader wants to hear it twice. If the switch has died, the other nodes
+// have noticed by then, and no volume moves.
+const confirmLossNs = 25 * ms
 
 // PathMTU says how many bytes the interface of a SAN path carries after the Ethernet header.
 func (n *Node) PathMTU(path, mtu int) {

@@ -62,6 +62,9 @@ func (n *Node) nextNs() int64 {
 			t = min(t, end)
 		}
 	}
+	if at := l.giveUpNs(n.group.State(), n.lease.WokeNs()); at != 0 {
+		t = min(t, at)
+	}
 	tick, form := n.front.NextNs()
 	t = min(t, tick)
 	if r := n.leader.revoke.NextNs(); r != 0 {

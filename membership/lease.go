@@ -30,6 +30,8 @@ type Heartbeat struct {
 	Term raid.Term
 	ID   uint64
 	LV   uint64 // version of the lease voters by which the holder has computed its lease
+
+	NeedNs int64 `json:",omitempty"` // a promise of this length is enough for the holder; 0: as long as the voter gives
 }
 
 // HeartbeatAck is a voter's promise. With Nack it refuses the term for ever.
@@ -83,6 +85,7 @@ type Voter struct {
 	opt     VoterOptions
 	silence int64 // until then promises of this node's former process may be in force
 	slew    int64 // see Slewed
+	wokeNs  int64 // see Woke
 	rows    []voterRow
 	nextID  uint64
 }
@@ -156,6 +159,20 @@ func (v *Voter) Slewed(nowNs, percent int64) {
 	v.slew = percent
 }
 
+// A voter that has stood still listens for wokeListenNs before it ends a term. It does so at most once in wokeEveryNs, or one that is starved
+// would never end any.
+const (
+	wokeListenNs = 100e6
+	wokeEveryNs  = 1e9
+)
+
+// Woke says that this process has stood still. Heartbeats may be waiting to be read, and on a machine that was paused as a whole they have yet to be sent.
+func (v *Voter) Woke(nowNs int64) {
+	if (v.wokeNs == 0 || nowNs-v.wokeNs >= wokeEveryNs) && !mutated("WAKE_REVOKES") {
+		v.wokeNs, v.silence = nowNs, max(v.silence, nowNs+wokeListenNs)
+	}
+}
+
 // Heartbeat answers a heartbeat; false: no answer.
 func (v *Voter) Heartbeat(nowNs int64, hb Heartbeat) (HeartbeatAck, bool) {
 	ack := HeartbeatAck{From: v.opt.Node, Node: hb.Node, Term: hb.Term, ID: hb.ID, ClockNs: nowNs}
@@ -169,8 +186,13 @@ func (v *Voter) Heartbeat(nowNs int64, hb Heartbeat) (HeartbeatAck, bool) {
 	case hb.Term <= r.writing: // unknown until the write is done
 		return ack, false
 	}
-	r.until = max(r.until, nowNs+v.opt.PromiseNs/100*(100+v.slew))
-	ack.PromiseNs = v.opt.PromiseNs
+	if ack.PromiseNs = v.opt.PromiseNs; hb.NeedNs > 0 {
+		ack.PromiseNs = min(ack.PromiseNs, hb.NeedNs)
+	}
+	if mutated("SHORTEN_PROMISE") {
+		r.until = 0
+	}
+	r.until = max(r.until, nowNs+ack.PromiseNs/100*(100+v.slew))
 	return ack, true
 }
 
@@ -223,6 +245,7 @@ type Holder struct {
 	sent     []sentHeartbeat // by id
 	nextID   uint64
 	leaseEnd int64
+	sinceNs  int64  // see SinceNs
 	slew     int64  // see Slewed
 	leastNs  int64  // the shortest time that was left when the lease was renewed; 0: never renewed in time
 	over     string // why this term will never be valid again
@@ -295,9 +318,14 @@ func (h *Holder) Ack(nowNs int64, a HeartbeatAck) (again bool) {
 	if left := h.leaseEnd - nowNs; end > h.leaseEnd && left > 0 && (h.leastNs == 0 || left < h.leastNs) {
 		h.leastNs = left
 	}
-	h.leaseEnd = max(h.leaseEnd, end)
+	if h.leaseEnd = max(h.leaseEnd, end); end != 0 {
+		h.sinceNs = max(h.sinceNs, s.atNs)
+	}
 	return false
 }
+
+// SinceNs returns when the newest heartbeat was sent that a majority has answered; 0: none was.
+func (h *Holder) SinceNs() int64 { return h.sinceNs }
 
 // LeastNs returns the shortest time that was left when an answer renewed the lease: how close this term came to losing it. 0: it was never renewed in
 // time.

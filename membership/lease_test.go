@@ -51,6 +51,28 @@ func TestVoterKeepsItsPromisesAndItsRevocations(t *testing.T) {
 	}
 }
 
+func TestAVoterPromisesWhatIsAskedForAndShortensNothing(t *testing.T) {
+	v, now := NewVoter(0, VoterOptions{Node: 1}, nil), int64(MaxPromiseNs)
+	for _, c := range []struct{ need, promise, left int64 }{{250 * ms, 250 * ms, 250 * ms}, {900 * ms, 500 * ms, 500 * ms}, {250 * ms, 250 * ms, 500 * ms}} {
+		a, _ := v.Heartbeat(now, Heartbeat{Node: 2, Term: 1, NeedNs: c.need})
+		if r, _, _ := v.Revoke(now, RevokeRequest{2, 1}); a.PromiseNs != c.promise || r.RemainingNs != c.left {
+			t.Errorf("%+v: promised %d, left %d", c, a.PromiseNs, r.RemainingNs)
+		}
+	}
+}
+
+func TestAVoterThatHasStoodStillListensFirst(t *testing.T) {
+	v, now := NewVoter(0, VoterOptions{Node: 1}, nil), int64(5e9)
+	v.Woke(now)
+	if _, _, w := v.Revoke(now+50*ms, RevokeRequest{2, 1}); w != nil {
+		t.Fatal("it ends a term before it has read the heartbeats that wait")
+	}
+	v.Woke(now + 200*ms)
+	if _, _, w := v.Revoke(now+200*ms, RevokeRequest{2, 1}); w == nil {
+		t.Error("a voter that stands still again and again ends no term")
+	}
+}
+
 func ackOf(from raid.NodeID, hb Heartbeat, clock int64) HeartbeatAck {
 	return HeartbeatAck{From: from, Node: hb.Node, Term: hb.Term, ID: hb.ID, PromiseNs: DefaultPromiseNs, ClockNs: clock}
 }
@@ -318,6 +340,7 @@ func (s *leaseSim) boot(n raid.NodeID) {
 // heartbeat sends one to every node; with islands, only to some: that is what makes wrong quorums matter.
 func (s *leaseSim) heartbeat(reach func(raid.NodeID) bool) {
 	hb := s.holder.Send(s.clock(6))
+	hb.NeedNs = []int64{0, 0, 100 * ms, 250 * ms}[s.r.IntN(4)]
 	for n := raid.NodeID(1); n <= 5; n++ {
 		if !reach(n) {
 			continue

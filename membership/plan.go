@@ -11,8 +11,10 @@ import (
 const (
 	SuspectNs         = 200e6 // without a heartbeat for so long a node's term is revoked
 	proposeAgainNs    = 200e6 // a proposal without effect is repeated after this time
-	seenRecentNs      = 5e8   // a beacon or initiator frame this recent shows a living SAN path (B: L14)
-	seenDeadNs        = 75e7  // none for so long shows a dead one: each node sends ten a second
+	seenRecentNs      = 3e8   // a beacon or initiator frame this recent shows a living SAN path (B: L14)
+	seenDeadNs        = 5e8   // none for so long shows a dead one: each node sends ten a second
+	urgentHoldMinNs   = 200e6 // the hold-off of a volume whose owner cannot be reached; doubles up to handoffHoldMinNs
+	urgentAgainNs     = 1e9   // if the next such move comes within so long after it has ended
 	handoffHoldMinNs  = 2e9
 	handoffHoldMaxNs  = 300e9
 	handoffCalmNs     = 60e9 // a volume whose initiators were heard without a gap for so long has no hold-off any more
@@ -41,6 +43,8 @@ type HeardBeacon struct {
 	Node raid.NodeID
 	Path int
 	AtNs int64 // by the reader's clock
+
+	Missed int // of the last 50
 }
 
 // NodeHealth is what the leader knows of a node.
@@ -53,6 +57,8 @@ type NodeHealth struct {
 	LV          uint64       // version of the lease voters that it has applied
 	Paths       []PathHealth // empty: it reports no SAN
 	Heard       []HeardBeacon
+	Starved     bool         // for some seconds it has sent far too few heartbeats, by its own clock
+	Prompt      bool         // it has lately sent nearly all that were due
 	Reach       raid.DiskSet // disks that it can use
 	ReachAll    bool         // it can use every disk (shortcut for tests and small clusters)
 }
@@ -71,7 +77,8 @@ type Health struct {
 	Self    raid.NodeID
 	Nodes   []NodeHealth
 	Volumes []VolumeHealth
-	LeadNs  int64 // since when this node leads
+	LeadNs  int64       // since when this node leads
+	Silent  raid.NodeID // the former leader, if this node has given it up because its heartbeats had stopped
 }
 
 func (h *Health) node(n raid.NodeID) *NodeHealth {
@@ -129,6 +136,7 @@ type Planner struct {
 	cutOff    []doubt // that it reaches its disks
 	guesses   []doubt // about which port loses large frames
 	unreached []unreached
+	weak      weakNodes
 	lost      []lostDisk
 	lastMove  int64
 	moves     moves
@@ -145,6 +153,8 @@ type hold struct {
 	since int64
 	forNs int64
 	evens bool // see handoffRule
+
+	urgentNs int64 // instead of forNs, if the owner cannot be reached
 }
 
 // try is a takeover that the planner has proposed, and its outcome.
@@ -173,6 +183,7 @@ func (p *Planner) Plan(s *State, h *Health, v *RaftView, nowNs int64) []Decision
 	if s.SiteOff() {
 		return out
 	}
+	p.weak.judge(h, nowNs)
 	out = append(out, p.planTakeover(s, h, nowNs)...)
 	out = append(out, p.planVoters(s, h, v, nowNs)...)
 	out = append(out, p.planHandoff(s, h, nowNs)...)
@@ -214,6 +225,9 @@ func (p *Planner) planRevoke(s *State, h *Health, nowNs int64) []Decision {
 func suspicion(n *Node, h *Health, nowNs int64) string {
 	nh := h.node(n.ID)
 	heard := h.LeadNs + settleAfterLeadNs - SuspectNs // a new leader first listens for a while
+	if n.ID == h.Silent {
+		heard = 0
+	}
 	if nh != nil && nh.Term >= n.Term {
 		heard = max(heard, nh.HeartbeatNs)
 	}

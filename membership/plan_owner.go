@@ -127,11 +127,11 @@ func ownedCounts(s *State) map[raid.NodeID]int {
 	return out
 }
 
-// candidate returns the node that should own v, or nil if none can now. The last choices are draining nodes, nodes that initiators cannot reach, and
-// nodes that have just failed; the latter have to wait first.
+// candidate returns the node that should own v, or nil if none can now. The last choices are draining nodes, nodes that initiators cannot reach,
+// nodes that have just failed, and weak ones. Those that have failed have to wait first.
 func (p *Planner) candidate(s *State, h *Health, v *Volume, owned map[raid.NodeID]int, nowNs int64) *Node {
 	var best *Node
-	var bestRank [5]int
+	var bestRank [6]int
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if !eligible(s, h, v, n, nowNs) {
@@ -142,7 +142,7 @@ func (p *Planner) candidate(s *State, h *Health, v *Volume, owned map[raid.NodeI
 			continue
 		}
 		deaf := p.lostAt(v.Data.ID, n.ID, nowNs) || sanOf(h, n.ID, nowNs).notDead == 0
-		rank := [5]int{boolRank(n.Draining), boolRank(n.ID != v.Handoff), boolRank(deaf), 0, owned[n.ID]}
+		rank := [6]int{boolRank(n.Draining), boolRank(n.ID != v.Handoff), boolRank(deaf), 0, boolRank(p.weak.shuns(n.ID, nowNs)), owned[n.ID]}
 		if t != nil {
 			rank[3] = t.failed
 		}
@@ -187,7 +187,8 @@ func Obstacle(h *Health, v *Volume, n *Node, nowNs int64) string {
 	return ""
 }
 
-// handoffRule is a reason to move a volume. Moves that may flap wait for the volume's hold-off, and lengthen it (B: L14); draining does neither.
+// handoffRule is a reason to move a volume. Moves that may flap wait for the volume's hold-off, and lengthen it (B: L14). Those away from draining and
+// weak nodes do neither, as these nodes get no volume back.
 type handoffRule struct {
 	choose func(*State, *Health, *Volume, *Node, map[raid.NodeID]int, int64) (*Node, string)
 	flaps  bool
@@ -205,7 +206,8 @@ func (p *Planner) planHandoff(s *State, h *Health, nowNs int64) []Decision {
 			return p.recall(s, h, nowNs) // one move at a time
 		}
 	}
-	for _, rule := range []handoffRule{{choose: p.moreDisks}, {choose: p.reachable, flaps: true}, {choose: p.betterSAN, flaps: true}, {choose: p.otherPort, flaps: true}, {choose: p.offDraining}, {choose: p.spread, flaps: true, evens: true}} {
+	for _, rule := range []handoffRule{{choose: p.moreDisks}, {choose: p.reachable, flaps: true}, {choose: p.betterSAN, flaps: true},
+		{choose: p.otherPort, flaps: true}, {choose: p.offDraining}, {choose: p.offWeak}, {choose: p.spread, flaps: true, evens: true}} {
 		var found *Volume
 		var target *Node
 		var why string
@@ -271,22 +273,27 @@ func (p *Planner) held(h *Health, v raid.VolumeID, owner raid.NodeID, nowNs int6
 	}
 	forNs := p.holds[i].forNs
 	if !evens && (sanOf(h, owner, nowNs).notDead == 0 || losesFrames(h, v, owner, nowNs)) {
-		forNs = handoffHoldMinNs
+		forNs = p.holds[i].urgentNs
 	} else if guessed(h, owner, nowNs) {
 		forNs = min(forNs, guessHoldMaxNs)
 	}
 	return nowNs-p.holds[i].since < forNs
 }
 
-// moved starts the volume's hold-off, twice as long as the last one.
+// moved starts the volume's hold-off, twice as long as the last one. The urgent one grows only while moves follow each other at once: then every
+// owner seems unreachable, and moving does not help.
 func (p *Planner) moved(v raid.VolumeID, nowNs int64, evens bool) {
 	for i := range p.holds {
 		if o := &p.holds[i]; o.vol == v {
-			*o = hold{v, nowNs, min(2*o.forNs, handoffHoldMaxNs), evens}
+			urgent := int64(urgentHoldMinNs)
+			if nowNs-o.since < o.urgentNs+urgentAgainNs {
+				urgent = min(2*o.urgentNs, handoffHoldMinNs)
+			}
+			*o = hold{v, nowNs, min(2*o.forNs, handoffHoldMaxNs), evens, urgent}
 			return
 		}
 	}
-	p.holds = append(p.holds, hold{v, nowNs, handoffHoldMinNs, evens})
+	p.holds = append(p.holds, hold{v, nowNs, handoffHoldMinNs, evens, urgentHoldMinNs})
 }
 
 // sanView summarises the SAN paths of a node.
@@ -310,7 +317,7 @@ func sanOf(all *Health, id raid.NodeID, nowNs int64) sanView {
 		if seen != 0 && nowNs-seen <= seenRecentNs {
 			v.recent++
 		}
-		if seen != 0 && nowNs-seen <= seenDeadNs {
+		if seen != 0 && nowNs-seen <= deadNs(h.Heard...) {
 			v.notDead++
 		}
 	}
@@ -334,7 +341,7 @@ func mute(h *Health, id raid.NodeID, path int, p PathHealth, nowNs int64) bool {
 			if b.Node != id || b.Path != path {
 				continue
 			}
-			if nowNs-b.AtNs <= seenDeadNs {
+			if nowNs-b.AtNs <= deadNs(b) {
 				return false
 			}
 			witnesses++
@@ -343,7 +350,7 @@ func mute(h *Health, id raid.NodeID, path int, p PathHealth, nowNs int64) bool {
 	return witnesses > 0
 }
 
-// hears reports whether a node has heard anything on its SAN in the last half second.
+// hears reports whether a node has heard anything on its SAN lately.
 func hears(h *NodeHealth, nowNs int64) bool {
 	return slices.ContainsFunc(h.Paths, func(p PathHealth) bool {
 		seen := max(p.BeaconNs, p.InitiatorNs)
@@ -351,7 +358,7 @@ func hears(h *NodeHealth, nowNs int64) bool {
 	})
 }
 
-// more reports whether target's SAN side shows strictly more than owner's (B: L14): a frame in the last 0.5 s against none in 0.75 s, or carrier
+// more reports whether target's SAN side shows strictly more than owner's (B: L14): a frame in the last 0.3 s against none in 0.5 s, or carrier
 // against none, and nothing less in the other respect. If both are equal the volume stays: with a dead switch both sides look alike.
 func more(target, owner sanView) bool {
 	return target.recent > owner.notDead && target.carriers >= owner.carriers ||
@@ -424,7 +431,11 @@ func (p *Planner) offDraining(s *State, h *Health, v *Volume, o *Node, owned map
 	if !o.Draining {
 		return nil, ""
 	}
-	return best(s, h, v, o, owned, nowNs, func(n *Node) bool { return !n.Draining }), "the owner is draining"
+	n := best(s, h, v, o, owned, nowNs, func(n *Node) bool { return !n.Draining && !p.weak.shuns(n.ID, nowNs) })
+	if n == nil {
+		n = best(s, h, v, o, owned, nowNs, func(n *Node) bool { return !n.Draining })
+	}
+	return n, "the owner is draining"
 }
 
 // spread: the owner serves at least two volumes more than the target, and no node serves more. Volumes that an operator has placed stay. One that each node
@@ -446,9 +457,13 @@ func (p *Planner) spread(s *State, h *Health, v *Volume, o *Node, owned map[raid
 	}
 	own := sanOf(h, o.ID, nowNs)
 	return best(s, h, v, o, owned, nowNs, func(n *Node) bool {
-		return !n.Draining && owned[o.ID]-owned[n.ID] >= 2 && !more(own, sanOf(h, n.ID, nowNs)) && settled(h.node(n.ID), nowNs) &&
-			!p.lostAt(v.Data.ID, n.ID, nowNs)
+		return owned[o.ID]-owned[n.ID] >= 2 && settled(h.node(n.ID), nowNs) && !p.weak.shuns(n.ID, nowNs) && p.mayGet(h, v, n, own, nowNs)
 	}), "it owns fewer volumes"
+}
+
+// mayGet reports whether a volume may move to a node, from an owner whose SAN side shows own: hosts would reach it there at least as well.
+func (p *Planner) mayGet(h *Health, v *Volume, n *Node, own sanView, nowNs int64) bool {
+	return !n.Draining && !p.lostAt(v.Data.ID, n.ID, nowNs) && !more(own, sanOf(h, n.ID, nowNs))
 }
 
 // settled reports whether a node has held its term for a while. A node that has just returned is left alone: its disks are being refilled, and it may

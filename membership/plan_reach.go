@@ -45,9 +45,8 @@ func (p *Planner) otherPort(s *State, h *Health, v *Volume, o *Node, owned map[r
 		return nil, ""
 	}
 	own := sanOf(h, o.ID, nowNs)
-	return best(s, h, v, o, owned, nowNs, func(n *Node) bool {
-		return !n.Draining && !p.lostAt(v.Data.ID, n.ID, nowNs) && !more(own, sanOf(h, n.ID, nowNs))
-	}), "large frames are lost between its owner and others, and this may be the owner's port"
+	return best(s, h, v, o, owned, nowNs, func(n *Node) bool { return p.mayGet(h, v, n, own, nowNs) }),
+		"large frames are lost between its owner and others, and this may be the owner's port"
 }
 
 // losesFrames reports whether some frames of initiators to a volume's owner are lost on a path that seems to work.
@@ -77,9 +76,8 @@ func (p *Planner) reachable(s *State, h *Health, v *Volume, o *Node, owned map[r
 		return nowNs >= u.untilNs || u.vol == v.Data.ID && u.node == o.ID
 	})
 	p.unreached = append(p.unreached, unreached{v.Data.ID, o.ID, nowNs + unreachedNs})
-	return best(s, h, v, o, owned, nowNs, func(n *Node) bool {
-		return !n.Draining && !p.lostAt(v.Data.ID, n.ID, nowNs) && !more(own, sanOf(h, n.ID, nowNs))
-	}), "frames to its serving MACs do not reach its owner"
+	return best(s, h, v, o, owned, nowNs, func(n *Node) bool { return p.mayGet(h, v, n, own, nowNs) }),
+		"frames to its serving MACs do not reach its owner"
 }
 
 // lostAt reports whether frames to a volume's serving MACs were lately lost at a node.

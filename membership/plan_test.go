@@ -255,8 +255,8 @@ func TestPlanHandsOffForTheSANOnlyToWhoShowsMore(t *testing.T) {
 		"no carrier":                           {[]PathHealth{path(false, 100)}, []PathHealth{path(true, 100)}, "handoff v1 n2"},
 		"nobody has carrier":                   {[]PathHealth{path(false, -1)}, []PathHealth{path(false, -1)}, ""},
 		"both see nobody":                      {[]PathHealth{path(true, -1)}, []PathHealth{path(true, -1)}, ""},
-		"nobody for 0.7 s against now":         {[]PathHealth{path(true, 700)}, []PathHealth{path(true, 100)}, ""},
-		"nobody for 0.8 s against now":         {[]PathHealth{path(true, 800)}, []PathHealth{path(true, 100)}, "handoff v1 n2"},
+		"nobody for 0.4 s against now":         {[]PathHealth{path(true, 400)}, []PathHealth{path(true, 100)}, ""},
+		"nobody for 0.6 s against now":         {[]PathHealth{path(true, 600)}, []PathHealth{path(true, 100)}, "handoff v1 n2"},
 		"nobody for 4 s against 2 s":           {[]PathHealth{path(true, 4000)}, []PathHealth{path(true, 2000)}, ""},
 		"one of two paths is dead":             {[]PathHealth{path(true, 100), path(false, -1)}, []PathHealth{path(true, 100), path(true, 100)}, "handoff v1 n2"},
 		"as many, but others":                  {[]PathHealth{path(true, 100), path(false, -1)}, []PathHealth{path(false, -1), path(true, 100)}, ""},
@@ -295,7 +295,7 @@ func TestPlanWaitsForTheOwnersWord(t *testing.T) {
 // either.
 func TestPlanTakesAVolumeFromWhoCannotBeHeard(t *testing.T) {
 	heard := func(node, path int, ageMs int64) HeardBeacon {
-		return HeardBeacon{raid.NodeID(node), path, 1e12 - ageMs*ms}
+		return HeardBeacon{Node: raid.NodeID(node), Path: path, AtNs: 1e12 - ageMs*ms}
 	}
 	for name, c := range map[string]struct {
 		hurt func(w *world)
@@ -306,7 +306,7 @@ func TestPlanTakesAVolumeFromWhoCannotBeHeard(t *testing.T) {
 			w.node(2).Heard, w.node(3).Heard = []HeardBeacon{heard(1, 0, 4000)}, []HeardBeacon{heard(1, 0, 4000)}
 		}, "handoff v1 n2"},
 		"one version does not say": {func(w *world) { w.node(2).Heard = []HeardBeacon{heard(1, 0, 4000)} }, "handoff v1 n2"},
-		"for 0.7 s":                {func(w *world) { w.node(2).Heard = []HeardBeacon{heard(1, 0, 700)} }, ""},
+		"for 0.4 s":                {func(w *world) { w.node(2).Heard = []HeardBeacon{heard(1, 0, 400)} }, ""},
 		"one has heard it": {func(w *world) {
 			w.node(2).Heard, w.node(3).Heard = []HeardBeacon{heard(1, 0, 4000)}, []HeardBeacon{heard(1, 0, 100)}
 		}, ""},
@@ -336,7 +336,7 @@ func TestPlanHoldsOffAfterAHandoff(t *testing.T) {
 		paths int // of each node; of whoever owns the volume one seems dead
 		forNs int64
 		want  []int64
-	}{{2, 700e9, []int64{0, 2, 6, 14, 30, 62, 126, 254, 510}}, {1, 11e9, []int64{0, 2, 4, 6, 8, 10}}} {
+	}{{2, 700e9, []int64{0, 2, 6, 14, 30, 62, 126, 254, 510}}, {1, 11e9, []int64{0, 0, 0, 1, 3, 5, 7, 9}}} {
 		w := newWorld(t, 3, 1)
 		at := []int64{}
 		start := w.now
@@ -355,7 +355,7 @@ func TestPlanHoldsOffAfterAHandoff(t *testing.T) {
 			}
 		}
 		if !slices.Equal(at[:min(len(at), len(c.want))], c.want) {
-			t.Errorf("with one of %d paths dead: handoffs after %v s, want %v: 2 s doubling to 5 min, 2 s where nobody can reach the volume", c.paths, at, c.want)
+			t.Errorf("with one of %d paths dead: handoffs after %v s, want %v: 2 s doubling to 5 min, 0.2 s doubling to 2 s for a dead owner", c.paths, at, c.want)
 		}
 		w.h.Volumes = []VolumeHealth{{Vol: 1, FenceSeen: 2}, {Vol: 1, CalmNs: 60e9}} // a former owner has a say, too
 		w.tell(300e9, 1, 2, 3)

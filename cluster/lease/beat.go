@@ -34,12 +34,31 @@ func (l *Lease) Due(nowNs, ns int64) (beat bool, end *membership.NodeDead) {
 }
 
 // Beat returns the heartbeat that asks all members for a lease, this node included. nowNs counts as its send time, so it must have been read before.
-func (l *Lease) Beat(nowNs int64) membership.Heartbeat { return l.holder.Send(nowNs) }
+func (l *Lease) Beat(nowNs int64) membership.Heartbeat {
+	hb := l.holder.Send(nowNs)
+	hb.NeedNs = l.need.ns(nowNs)
+	return hb
+}
+
+// BeatIn makes the next heartbeat due after ns at the latest, if there is one every so many ns.
+func (l *Lease) BeatIn(nowNs, ns, every int64) { l.beatNs = min(l.beatNs, nowNs+ns-every) }
 
 // Ack takes a voter's answer to a heartbeat. It reports whether the clock has stood still, so that the lease is void and the next heartbeat should be
 // sent at once.
 func (l *Lease) Ack(nowNs int64, a membership.HeartbeatAck) (void bool) {
-	return l.holder != nil && l.holder.Ack(nowNs, a)
+	if l.holder == nil {
+		return false
+	}
+	since := l.holder.SinceNs()
+	void = l.holder.Ack(nowNs, a)
+	switch {
+	case l.holder.SinceNs() == since:
+	case since == 0:
+		l.need.fromNs = nowNs + needBeginNs
+	default:
+		l.need.waited(nowNs, nowNs-since)
+	}
+	return void
 }
 
 // Heartbeat answers a lease holder as a voter; false: no answer. A voter that lost its directory, or runs on a backup of it, has forgotten what it

@@ -6,6 +6,7 @@
 package lease
 
 import (
+	"cmp"
 	"errors"
 
 	"clade/membership"
@@ -33,6 +34,8 @@ type Lease struct {
 	beatNs int64  // last heartbeat
 	lv     uint64 // see version
 	slew   int64  // see Slewed
+	need   need
+	wokeNs int64 // see WokeNs
 }
 
 // boot is how this process comes to a term.
@@ -55,7 +58,8 @@ type voterWrite struct {
 // New returns the Lease of a process that has no term yet. revoked is what earlier processes have made durable, and proof the term of the former
 // process for which there is a proof of death, 0 for none.
 func New(nowNs int64, opt membership.VoterOptions, revoked []membership.Revoked, proof raid.Term) Lease {
-	return Lease{node: opt.Node, voter: membership.NewVoter(nowNs, opt, revoked), boot: boot{proof: proof}}
+	return Lease{node: opt.Node, voter: membership.NewVoter(nowNs, opt, revoked), boot: boot{proof: proof},
+		need: need{mostNs: cmp.Or(opt.PromiseNs, membership.DefaultPromiseNs), sinceNs: nowNs}}
 }
 
 // LeastNs returns how close this term came to losing its lease; 0: it was never renewed in time.
@@ -133,7 +137,7 @@ func (l *Lease) TermStored(id uint64, v membership.Voters) bool {
 	l.lv = version(v)
 	l.holder = membership.NewHolder(l.node, l.term, v)
 	l.holder.Slewed(l.slew)
-	l.beatNs = 0
+	l.beatNs, l.need.fromNs = 0, 0
 	return true
 }
 

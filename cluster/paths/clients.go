@@ -126,9 +126,10 @@ func (c *Clients) Asked(nowNs int64, path int, mac aoe.MAC, vol raid.VolumeID, a
 // Showed notes what a client's request has shown about a path.
 func (w *Watch) Showed(nowNs int64, path int, p Passage) { w.ports[path].passages[p] = nowNs }
 
-// clientsSay sums up the evidence of clients for a path: above 0, large frames pass; below 0, they do not; 0: unknown.
-func (p *port) clientsSay(nowNs int64) int {
-	young := func(kind Passage) bool { return p.passages[kind] != 0 && nowNs-p.passages[kind] < clientsSayNs }
+// clientsSay sums up the evidence of clients for a path: above 0, large frames pass; below 0, they do not; 0: unknown. Evidence from
+// before sinceNs, when probes began to be lost, does not count.
+func (p *port) clientsSay(nowNs, sinceNs int64) int {
+	young := func(kind Passage) bool { return p.passages[kind] > sinceNs && nowNs-p.passages[kind] < clientsSayNs }
 	switch {
 	case young(PassageWrite):
 		return 1

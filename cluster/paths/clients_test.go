@@ -68,10 +68,10 @@ func TestClientsShowWhetherLargeFramesPass(t *testing.T) {
 			now += 100 * ms
 			p.passages[ports.Asked(now, 0, aoe.MAC{2, 1}, 1, c.ask(i))] = now
 		}
-		if got := p.clientsSay(now); got != c.want {
+		if got := p.clientsSay(now, 0); got != c.want {
 			t.Errorf("%s: %d", name, got)
 		}
-		if got := p.clientsSay(now + clientsSayNs); got != 0 {
+		if got := p.clientsSay(now+clientsSayNs, 0); got != 0 {
 			t.Errorf("%s: a second later: %d", name, got)
 		}
 	}

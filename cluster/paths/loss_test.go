@@ -25,3 +25,24 @@ func TestLoss(t *testing.T) {
 		}
 	}
 }
+
+func TestMissedBeacons(t *testing.T) {
+	for name, c := range map[string]struct {
+		arrives func(seq uint64) bool
+		want    uint8
+	}{
+		"a fifth is lost":  {func(seq uint64) bool { return seq%5 != 2 }, 10},
+		"one interruption": {func(seq uint64) bool { return seq < 160 || seq > 180 }, recentRun},
+		"long ago":         {func(seq uint64) bool { return seq%2 == 0 || seq > 140 }, 0},
+	} {
+		var l loss
+		for seq := range uint64(200) {
+			if c.arrives(seq) {
+				l.beacon(seq)
+			}
+		}
+		if l.missed() != c.want {
+			t.Errorf("%s: %d, want %d", name, l.missed(), c.want)
+		}
+	}
+}

@@ -40,6 +40,7 @@ type Watch struct {
 	seq      uint64
 	heard    []heardBeacon
 	links    links
+	hurryNs  int64 // when a lost probe is repeated; 0: none is lost
 	lost     []lostMAC
 	barred   []lostMAC // see barredOn
 	rivalNs  int64     // last beacon of another cluster that uses our shelf; 0: never
@@ -79,17 +80,18 @@ type port struct {
 func (w *Watch) Len() int { return len(w.ports) }
 
 // Port says whether a path has carrier, and whether its MTU suffices for the cluster's sector count. It reports whether the carrier has just
-// returned.
-func (w *Watch) Port(path int, carrier, mtuOK bool) (back bool) {
+// returned, or was just lost.
+func (w *Watch) Port(path int, carrier, mtuOK bool) (back, lost bool) {
 	if path < 0 || path >= len(w.ports) {
-		return false
+		return false, false
 	}
 	p := &w.ports[path]
 	if back = carrier && !p.carrier; back {
 		w.soughtNs = 0
 	}
+	lost = p.carrier && !carrier
 	p.carrier, p.mtuOK = carrier, mtuOK
-	return back
+	return back, lost
 }
 
 // MTU says how many bytes the interface of a path carries after the Ethernet header.
@@ -103,12 +105,21 @@ func (w *Watch) MTU(path, mtu int) {
 func (w *Watch) FrameBytes(path int) int { return w.ports[path].frameBytes }
 
 // NextNs is when Step has something to do again.
-func (w *Watch) NextNs() int64 { return w.beaconNs + beaconEveryNs }
+func (w *Watch) NextNs() int64 {
+	next := w.beaconNs + beaconEveryNs
+	if w.hurryNs != 0 {
+		next = min(next, w.hurryNs)
+	}
+	return next
+}
 
 // Step returns the frames that are due: a beacon to the other nodes on every path, a search for other targets, and probes.
 func (w *Watch) Step(nowNs int64, s *membership.State) (out []Frame) {
 	if nowNs < w.NextNs() || !s.Initialised() {
 		return nil
+	}
+	if nowNs < w.beaconNs+beaconEveryNs {
+		return w.probe(nowNs, s, nil)
 	}
 	w.beaconNs = nowNs
 	w.seq++
@@ -192,7 +203,7 @@ func (w *Watch) Silence(nowNs int64, s *membership.State) []wire.SilenceReport {
 		}
 	}
 	for _, h := range w.heard {
-		out = append(out, wire.SilenceReport{Node: h.node, Path: h.path, Ns: nowNs - h.ns, Lost: h.loss.percent})
+		out = append(out, wire.SilenceReport{Node: h.node, Path: h.path, Ns: nowNs - h.ns, Lost: h.loss.percent, Missed: h.loss.missed()})
 	}
 	return out
 }
@@ -208,8 +219,9 @@ func (w *Watch) Report(nowNs int64, s *membership.State) []wire.PathReport {
 	var out []wire.PathReport
 	for i, p := range w.ports {
 		r := wire.PathReport{Carrier: p.carrier, MTUOK: p.mtuOK, BeaconAge: age(p.beaconNs), InitiatorAge: age(p.initiatorNs), Promiscuous: p.all}
-		r.Full, r.SmallOnly = w.links.on(i, nowNs)
-		r.Clients = p.clientsSay(nowNs)
+		var sinceNs int64
+		r.Full, r.SmallOnly, sinceNs = w.links.on(i, nowNs)
+		r.Clients = p.clientsSay(nowNs, sinceNs)
 		r.Unreached = w.barredOn(nowNs, s, i)
 		out = append(out, r)
 	}

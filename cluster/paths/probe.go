@@ -13,12 +13,13 @@ import (
 //
 // A round of probes ends with a small one to the port's own address. Frames between two ports keep their order. So when that last probe is answered,
 // every unanswered probe of its round was lost. No clock is involved, and a busy or paused node is not blamed. A release without probes answers none,
-// and is not judged.
+// and is not judged. Nor is a link that loses frames of all kinds, where any probe may be lost several times in a row.
 
 const (
-	reachEveryNs  = 500 * ms // between two rounds while no probe is lost; after a loss each beacon starts one
+	reachEveryNs  = 300 * ms // between two rounds while no probe is lost
+	reachHurryNs  = 40 * ms  // and after a loss
 	reachMisses   = 5        // probes in a row that must be lost to count
-	reachHurryMax = 30       // a lost probe is repeated with each beacon so many times, then at the usual pace
+	reachHurryMax = 30       // a lost probe is repeated soon so many times, then at the usual pace
 	reachPeersMax = 3        // nodes that each node tests
 	reachMACsMax  = 32       // serving MACs of a port that a round tests; if there are more, they take turns
 	reachGoneNs   = 3 * second
@@ -41,9 +42,11 @@ type link struct {
 	path     int
 	mac      aoe.MAC // the port's own
 	round    uint32
+	ended    uint32 // the last round whose last probe was answered
 	askedNs  int64
 	spokeNs  int64 // when it answered last; 0: never
 	full     test  // with a frame of full size
+	fullNs   int64 // when the first of the lost ones was missed
 	macs     []test
 	at       int // where the next round begins in macs
 	fullSize int // index in macs of the one that gets a full-size probe
@@ -74,7 +77,7 @@ func (l *link) doubtful() bool {
 
 // probe adds the rounds that are due.
 func (w *Watch) probe(nowNs int64, s *membership.State, out []Frame) []Frame {
-	w.links = slices.DeleteFunc(w.links, func(l link) bool { return !w.tests(s, l.node) })
+	w.links, w.hurryNs = slices.DeleteFunc(w.links, func(l link) bool { return !w.tests(s, l.node) }), 0
 	for i := range w.links {
 		l := &w.links[i]
 		if p := &w.ports[l.path]; !p.carrier || !p.mtuOK || nowNs-l.askedNs < reachEveryNs && !l.doubtful() {
@@ -108,7 +111,12 @@ func servedBy(s *membership.State, id raid.NodeID, path int) (out []test) {
 func (w *Watch) Answered(nowNs int64, s *membership.State, path int, p *aoe.Probe, bytes int) {
 	i := slices.IndexFunc(w.links, func(l link) bool { return uint64(l.node) == p.To && l.path == path && int(p.Path) == path })
 	if i >= 0 {
-		w.links[i].answered(nowNs, p, bytes >= aoe.LongestFrame(s.SectorCount))
+		l := &w.links[i]
+		h := w.heardFrom(nowNs, s, l.node, p.Path)
+		l.answered(nowNs, p, bytes >= aoe.LongestFrame(s.SectorCount), h != nil && h.loss.missed() >= membership.UnsteadyBeacons)
+		if w.hurryNs == 0 && l.doubtful() {
+			w.hurryNs = nowNs + reachHurryNs
+		}
 	}
 }
 
@@ -181,13 +189,17 @@ func (l *link) follow(serving []test) {
 	l.macs = serving
 }
 
-// answered notes an answer. The last answer of a round also shows which probes were lost.
-func (l *link) answered(nowNs int64, p *aoe.Probe, full bool) {
+// answered notes an answer. The last answer of a round also shows which probes were lost. lossy says that the peer's beacons are lost, too.
+func (l *link) answered(nowNs int64, p *aoe.Probe, full, lossy bool) {
 	l.spokeNs = nowNs
 	if p.MAC == l.mac && !full {
-		l.full.lostBefore(p.Seq)
+		lossy, l.ended = lossy || p.Seq != l.ended+1, p.Seq
+		if l.full.missed == 0 {
+			l.fullNs = nowNs
+		}
+		l.full.lostBefore(p.Seq, lossy)
 		for i := range l.macs {
-			l.macs[i].lostBefore(p.Seq)
+			l.macs[i].lostBefore(p.Seq, lossy)
 		}
 		return
 	}
@@ -204,9 +216,12 @@ func (l *link) answered(nowNs int64, p *aoe.Probe, full bool) {
 	}
 }
 
-// lostBefore counts a probe as lost if it is unanswered although a later one was answered.
-func (t *test) lostBefore(round uint32) {
+// lostBefore counts a probe as lost if it is unanswered although a later one was answered. On a lossy link the count begins anew.
+func (t *test) lostBefore(round uint32, lossy bool) {
 	if t.asked != 0 && int32(round-t.asked) >= 0 {
+		if lossy && t.missed < reachMisses {
+			t.missed = 0
+		}
 		t.asked = 0
 		t.missed = min(t.missed+1, reachHurryMax)
 	}
@@ -226,16 +241,16 @@ func (all *links) heard(id raid.NodeID, path int, mac aoe.MAC, tested bool) {
 	}
 }
 
-// on counts the nodes that exchange full-size frames with this one on a path, and those that exchange small ones only.
-func (all links) on(path int, nowNs int64) (full, smallOnly int) {
+// on counts the nodes that exchange full-size frames with this one on a path, and those that exchange small ones only, since sinceNs.
+func (all links) on(path int, nowNs int64) (full, smallOnly int, sinceNs int64) {
 	for i := range all {
 		switch l := &all[i]; {
 		case l.path != path || l.spokeNs == 0 || nowNs-l.spokeNs > reachGoneNs:
 		case l.full.missed >= reachMisses:
-			smallOnly++
+			smallOnly, sinceNs = smallOnly+1, max(sinceNs, l.fullNs)
 		case l.full.passed && l.full.missed == 0:
 			full++
 		}
 	}
-	return full, smallOnly
+	return full, smallOnly, sinceNs
 }

@@ -16,6 +16,8 @@ type Strain struct {
 	starve []int64         // when loads came between which the node had sent too few heartbeats
 	starts []int64         // when its terms began
 	beats  int             // number of heartbeats a second between the last two loads of that kind
+	inRow  int             // number of loads in a row of that kind
+	prompt bool            // between the last two loads it sent nearly all heartbeats
 }
 
 const (
@@ -30,6 +32,8 @@ func (s *Strain) Note(nowNs int64, hb *wire.Heartbeat, everyNs int64) {
 	was := s.last
 	old := func(at int64) bool { return nowNs-at > strainNs }
 	s.waited, s.starve = slices.DeleteFunc(s.waited, old), slices.DeleteFunc(s.starve, old)
+	inRow := s.inRow
+	s.inRow, s.prompt = 0, false
 	if was != nil && was.Term == hb.Term && hb.Load.Follows(was.Load) {
 		var served wire.LoadCounts
 		served.Add(&was.Load.Requests, &hb.Load.Requests)
@@ -39,12 +43,20 @@ func (s *Strain) Note(nowNs int64, hb *wire.Heartbeat, everyNs int64) {
 			s.waited = append(s.waited, nowNs)
 		}
 		// By the node's own clock: on the way heartbeats may be late, which says nothing of its processors.
-		if took := hb.Load.AtNs - was.Load.AtNs; took > 0 && int64(hb.ID-was.ID)*everyNs < took*6/10 {
-			s.starve, s.beats = append(s.starve, nowNs), int(int64(hb.ID-was.ID)*1e9/took)
+		took, sent := hb.Load.AtNs-was.Load.AtNs, int64(hb.ID-was.ID)
+		if took > 0 && sent*everyNs < took*6/10 {
+			s.starve, s.beats, s.inRow = append(s.starve, nowNs), int(sent*1e9/took), inRow+1
 		}
+		s.prompt = sent*everyNs >= took*85/100
 	}
 	s.last = hb
 }
+
+// Starving reports whether the node has sent far too few heartbeats between each of its last three loads. One pause does not do that.
+func (s *Strain) Starving() bool { return s.inRow >= 2 }
+
+// Prompt reports whether the node has sent nearly all heartbeats that were due between its last two loads.
+func (s *Strain) Prompt() bool { return s.prompt }
 
 // moved reports whether a node serves a volume that it did not serve before, or one that stands still.
 func moved(was, is *wire.Heartbeat) bool {

@@ -135,6 +135,7 @@ func (n *labNode) config() config.Config {
 	if n.lab.edit != nil {
 		n.lab.edit(&c)
 	}
+	c.Timing.Lease = config.Duration(600 * time.Millisecond) // always in full: these nodes have no precedence over other tests
 	return c
 }
 

@@ -330,16 +330,17 @@ func (r *Runtime) closeAll() {
 }
 
 const (
-	watchEvery = 200 * time.Millisecond
-	sleepMaxNs = int64(20 * time.Millisecond)
-	jumpLookNs = int64(50 * time.Millisecond)
+	watchEvery  = 200 * time.Millisecond
+	glanceEvery = 20 * time.Millisecond
+	sleepMaxNs  = int64(20 * time.Millisecond)
+	jumpLookNs  = int64(50 * time.Millisecond)
 )
 
 // watch checks a few times a second what the kernel does not report by itself.
 func (r *Runtime) watch() {
-	ticker := time.NewTicker(watchEvery)
+	ticker := time.NewTicker(glanceEvery)
 	defer ticker.Stop()
-	look := r.san.Watch(r.inbox.Put)
+	look, glance := r.san.Watch(r.inbox.Put)
 	room := roomKeeper{free: datadir.FreeMiB}
 	var saved, failed *[]mesh.Peer
 	for {
@@ -355,10 +356,13 @@ func (r *Runtime) watch() {
 				r.log.Warn("the addresses of the other nodes could not be stored for the guardian", "err", err)
 			}
 		}
-		select {
-		case <-ticker.C:
-		case <-r.quit:
-			return
+		for range watchEvery / glanceEvery {
+			select {
+			case <-ticker.C:
+				glance()
+			case <-r.quit:
+				return
+			}
 		}
 	}
 }

@@ -196,10 +196,23 @@ func (s *SAN) Change(changes []front.LinkChange) {
 	}
 }
 
-// Watch returns a function that looks at all interfaces. It puts a State for each into the core's inbox, and the core to use those that have
-// appeared. Call it a few times a second, in a goroutine of its own.
-func (s *SAN) Watch(put func(any) bool) (look func()) {
-	opened := make([]link.Port, len(s.paths))
+// Watch returns two functions for one goroutine of their own. look looks at all interfaces: it puts a State for each into the core's inbox, and tells
+// the core to use those that have appeared. Call it a few times a second. glance only reports a carrier that was just lost. Hosts wait until that is
+// known, so call it often.
+func (s *SAN) Watch(put func(any) bool) (look, glance func()) {
+	opened, carrier := make([]link.Port, len(s.paths)), make([]bool, len(s.paths))
+	report := func(p *path) {
+		x := p.look(opened[p.index])
+		carrier[p.index] = x.Carrier
+		put(x)
+	}
+	glance = func() {
+		for i, p := range s.paths {
+			if carrier[i] && opened[i].State() != link.StateUp {
+				report(p)
+			}
+		}
+	}
 	for i, p := range s.paths {
 		opened[i] = p.port
 	}
@@ -216,9 +229,9 @@ func (s *SAN) Watch(put func(any) bool) (look func()) {
 					put(func() { s.add(p) }) // if the node has stopped, Close closes it
 				}
 			}
-			put(p.look(opened[i]))
+			report(p)
 		}
-	}
+	}, glance
 }
 
 // Report takes what Watch says of a path.

@@ -73,6 +73,8 @@ type SilenceReport struct {
 	Path uint8
 	Ns   int64
 	Lost uint8 `json:",omitempty"` // percent of the beacons that it has sent lately
+
+	Missed uint8 `json:",omitempty"` // of its last 50 beacons
 }
 
 // VolumeReport is an owner's report on its volume, for `clade status` and the leader's decisions.
