@@ -37,6 +37,8 @@ var commands = byName(
 	operators[Create]("create"),
 	operators[Grow]("grow"),
 	core[Grown]("grown"),
+	core[GrowPool]("grow_pool"),
+	core[Rollback]("rollback"),
 	operators[Widen]("widen"),
 	core[Move]("move"),
 	core[MoveDrop]("move_drop"),

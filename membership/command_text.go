@@ -65,7 +65,11 @@ func (c *DiskDismiss) Text(*State) string { return fmt.Sprintf("disk dismiss %d"
 
 // Text describes the volume as the command line does.
 func (c *Create) Text(*State) string {
-	return fmt.Sprintf("volume create %s --slot %d --size %s --layout %d+%d", c.Name, c.Slot, humanize.IBytes(c.SizeBytes), c.Layout.K, c.Layout.M)
+	text := fmt.Sprintf("volume create %s --slot %d --size %s --layout %d+%d", c.Name, c.Slot, humanize.IBytes(c.SizeBytes), c.Layout.K, c.Layout.M)
+	if c.Thin {
+		text += " --thin"
+	}
+	return text
 }
 
 // Text names the volume and its new size.

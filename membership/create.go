@@ -40,12 +40,17 @@ type Create struct {
 	Strict    bool          `json:"strict"`
 	Identity  Identity      `json:"identity"`   // empty fields get defaults
 	CreatedMs int64         `json:"created_ms"` // Unix time; for people
+
+	Thin bool `json:"thin,omitempty"` // it takes room only for what is written; feature level 9
 }
 
 // CommandType returns the tag on the wire.
 func (*Create) CommandType() string { return "create" }
 
 func (c *Create) level() int {
+	if c.Thin {
+		return levelNext
+	}
 	if c.Identity.MACs > 0 { // even 1 needs the field, which older binaries do not know
 		return levelMACs
 	}
@@ -73,6 +78,7 @@ func (c *Create) apply(s *State, h Header) Result {
 	}
 	slices.SortFunc(d.Members, func(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) })
 	v := &Volume{Data: d, Slot: c.Slot, Name: c.Name, Identity: c.identity(s, id), Domain: c.domain(), Strict: c.Strict, CreatedMs: c.CreatedMs}
+	c.pooled(v)
 	v.sumUp()
 	s.NextVolume++
 	s.Volumes = append(s.Volumes, v)
@@ -111,7 +117,7 @@ func (c *Create) fits(s *State) bool {
 func (c *Create) extents() (regions, n uint64) {
 	k, extentMiB := uint64(c.Layout.K), cmp.Or(uint64(c.ExtentMiB), DefaultExtentMiB)
 	regions = (extentMiB + k - 1) / k
-	return regions, (c.SizeBytes + regions*k<<20 - 1) / (regions * k << 20)
+	return regions, (c.takesBytes() + regions*k<<20 - 1) / (regions * k << 20)
 }
 
 func (c *Create) domain() FailureDomain {
@@ -135,6 +141,8 @@ func (c *Create) Valid() error {
 		return fmt.Errorf("stripe unit of %d bytes: choose a power of two from 4 KiB to 1 MiB: %w", l.UnitBytes, ErrInvalid)
 	case c.SizeBytes == 0 || c.SizeBytes%raid.BlockBytes != 0 || c.SizeBytes > maxVolumeBytes:
 		return fmt.Errorf("size of %d bytes: choose a multiple of 4 KiB, up to %d bytes: %w", c.SizeBytes, uint64(maxVolumeBytes), ErrInvalid)
+	case c.Thin && c.SizeBytes > MappedBytesMax:
+		return fmt.Errorf("a thin volume has %d TiB at most: %w", MappedBytesMax>>40, ErrInvalid)
 	case c.ExtentMiB > MaxExtentMiB:
 		return fmt.Errorf("extents of %d MiB: choose at most %d: %w", c.ExtentMiB, MaxExtentMiB, ErrInvalid)
 	case c.domain() != DomainNode && c.domain() != DomainDisk:
@@ -152,6 +160,9 @@ func (c *Create) Valid() error {
 func (c *Create) validate(s *State) error {
 	if err := c.Valid(); err != nil {
 		return err
+	}
+	if c.Thin && s.FeatureLevel < levelNext {
+		return FitsLevel(c, s.FeatureLevel)
 	}
 	if len(s.Volumes) >= MaxVolumes {
 		return fmt.Errorf("%d volumes already: %w", len(s.Volumes), ErrNoSpace)
@@ -251,7 +262,7 @@ func (c *Create) place(s *State) ([]raid.Extent, error) {
 	pick := make([]*diskRoom, w)
 	for i := range n {
 		r := regions
-		if left := c.SizeBytes - i*extentBytes; left < extentBytes {
+		if left := c.takesBytes() - i*extentBytes; left < extentBytes {
 			r = (left + k<<20 - 1) / (k << 20)
 		}
 		room.pick(pick)

@@ -32,6 +32,8 @@ func (c *Force) apply(s *State, h Header) Result {
 		return Result{Err: err}
 	case c.Ver != v.Data.Ver:
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
+	case c.OldData && v.Pool != nil && !mutated("POOL_OLD_DATA"): // an old block of the map may name blocks that now hold other data
+		return void("volume %q is thin, or has had snapshots, so it cannot go on with old data; leave out --old-data: %w", v.Name, ErrInvalid)
 	case v.Resting():
 		return void("volume %q is switched off: %w", v.Name, ErrInUse)
 	}
@@ -136,7 +138,10 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 		}
 		out.SafeBytes += bytes
 	}
-	out.SafeBytes = min(out.SafeBytes, d.Size)
-	out.DoubtBytes = d.Size - out.SafeBytes
+	if v.Pool != nil && out.SafeBytes < d.Size { // any block may depend on a part of the map that is lost
+		out.SafeBytes = 0
+	}
+	out.SafeBytes = min(out.SafeBytes, v.SizeBytes())
+	out.DoubtBytes = v.SizeBytes() - out.SafeBytes
 	return out
 }

@@ -20,6 +20,9 @@ type Growth struct {
 	Disks     raid.DiskSet  `json:"disks"`      // disks with shards of Extents
 	Made      raid.DiskSet  `json:"made"`       // the ones of Disks that have made their shards
 
+	Mapped bool   `json:"mapped,omitempty"` // Extents are a part of the volume's pool. This and the following: feature level 9
+	Index  uint64 `json:"index,omitempty"`  // with it: of Raft's log, where it was planned. See Making
+
 	known *extentTotals // of Extents
 }
 
@@ -127,7 +130,28 @@ func (v *Volume) takeIn(d *raid.Volume, came raid.Epoch) {
 		}
 	}
 	d.Extents, d.Size = append(d.Extents, g.Extents...), g.SizeBytes
+	if g.Mapped {
+		v.takeInPart(d, g)
+	}
 	v.Growth = nil
+}
+
+// growing returns a copy of the volume with a new Growth. Disks make a part of a pool only when copies of the control state know where it lies: a
+// cluster that is founded anew from one of them could not serve the volume otherwise.
+func (v *Volume) growing(s *State, sizeBytes uint64, extents []raid.Extent, mapped bool) *Volume {
+	w := *v
+	w.Data = v.Data.Clone()
+	w.Data.Ver++
+	for i := range extents {
+		for j := range extents[i].Shards {
+			extents[i].Shards[j].Gen = w.Data.Ver
+		}
+	}
+	w.Growth = &Growth{SizeBytes: sizeBytes, Gen: w.Data.Ver, Extents: extents, Disks: disksOf(extents), Mapped: mapped}
+	if mapped && !mutated("POOL_UNCOPIED") {
+		w.Growth.Index = s.Applied
+	}
+	return &w
 }
 
 // Grow makes a volume larger. Asking for the present size cancels a growth.
@@ -157,48 +181,42 @@ func (c *Grow) apply(s *State, h Header) Result {
 		return void("volume %d: %w", c.Vol, ErrNotFound)
 	case c.SizeBytes%raid.BlockBytes != 0 || c.SizeBytes > maxVolumeBytes:
 		return void("size of %d bytes: a multiple of 4 KiB, at most %d: %w", c.SizeBytes, uint64(maxVolumeBytes), ErrInvalid)
-	case c.FromBytes != 0 && (c.FromBytes != v.Data.Size || v.Growth != nil):
+	case v.Pool != nil && c.SizeBytes > MappedBytesMax:
+		return void("volume %q is thin, or has had snapshots, so it can have %d TiB at most: %w", v.Name, MappedBytesMax>>40, ErrInvalid)
+	case c.FromBytes != 0 && (c.FromBytes != v.SizeBytes() || v.Enlarges()):
 		return void("volume %q has not %d bytes any more, or is growing: %w", v.Name, c.FromBytes, ErrExists)
-	case c.SizeBytes < v.Data.Size:
-		return void("volume %q has %d bytes, and cannot shrink to %d: %w", v.Name, v.Data.Size, c.SizeBytes, ErrInvalid)
-	case v.Growth != nil && v.Growth.SizeBytes == c.SizeBytes, v.Growth == nil && v.Data.Size == c.SizeBytes:
+	case c.SizeBytes < v.SizeBytes():
+		return void("volume %q has %d bytes, and cannot shrink to %d: %w", v.Name, v.SizeBytes(), c.SizeBytes, ErrInvalid)
+	case v.Growth != nil && v.Growth.SizeBytes == c.SizeBytes, !v.Enlarges() && v.SizeBytes() == c.SizeBytes:
 		return Result{Volume: c.Vol}
-	case v.Growth != nil && c.SizeBytes != v.Data.Size:
+	case v.Enlarges() && c.SizeBytes != v.SizeBytes():
 		return void("volume %q is growing to %d bytes: %w; wait for that, or take it back by asking for the %d bytes that it has",
-			v.Name, v.Growth.SizeBytes, ErrExists, v.Data.Size)
+			v.Name, v.Growth.SizeBytes, ErrExists, v.SizeBytes())
 	}
-	w := *v
-	w.Data = v.Data.Clone()
-	w.Data.Ver++
-	if w.Growth = nil; c.SizeBytes > v.Data.Size {
-		extents, err := c.place(s, v)
-		if err != nil {
-			return Result{Err: fmt.Errorf("volume %q: %w", v.Name, err)}
-		}
-		for i := range extents {
-			for j := range extents[i].Shards {
-				extents[i].Shards[j].Gen = w.Data.Ver
-			}
-		}
-		w.Growth = &Growth{SizeBytes: c.SizeBytes, Gen: w.Data.Ver, Extents: extents, Disks: disksOf(extents)}
+	if c.SizeBytes == v.SizeBytes() {
+		w := v.growing(s, 0, nil, false)
+		w.Growth = nil
+		s.putVolume(w)
+		return Result{Volume: c.Vol}
 	}
-	s.putVolume(&w)
-	return Result{Volume: c.Vol, Grows: c.SizeBytes - v.Data.Size}
+	extents, err := c.place(s, v)
+	if err != nil {
+		return Result{Err: fmt.Errorf("volume %q: %w", v.Name, err)}
+	}
+	s.putVolume(v.growing(s, c.SizeBytes, extents, v.Pool != nil)) // instead of a part of the pool, which the owner plans again
+	return Result{Volume: c.Vol, Grows: c.SizeBytes - v.SizeBytes()}
 }
 
 // place finds room for the extents that are missing, on the volume's own disks and on those of living nodes.
 func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 	d := v.Data
-	hasMiB, eachMiB := uint64(0), uint64(DefaultExtentMiB)
-	for i := range d.Extents {
-		mib := uint64(d.Extents[i].Regions) * uint64(d.Layout.K)
-		hasMiB += mib
-		eachMiB = max(eachMiB, mib)
-	}
-	if c.SizeBytes <= hasMiB<<20 {
+	more, eachMiB := v.moreBytes(c.SizeBytes), uint64(DefaultExtentMiB)
+	if more == 0 {
 		return nil, nil
 	}
-	more := c.SizeBytes - hasMiB<<20
+	for i := range d.Extents {
+		eachMiB = max(eachMiB, uint64(d.Extents[i].Regions)*uint64(d.Layout.K))
+	}
 	for more>>20/eachMiB >= uint64(MaxExtents-len(d.Extents)) && eachMiB <= MaxExtentMiB/2 {
 		eachMiB *= 2
 	}

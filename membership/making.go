@@ -14,7 +14,7 @@ type Making struct {
 // Making returns what disks are to make for the volume.
 func (v *Volume) Making() (out []Making) {
 	if g := v.Growth; g != nil {
-		out = append(out, Making{Gen: g.Gen, Disks: g.Disks, Made: g.Made, ShardsOn: g.ShardsOn})
+		out = append(out, Making{Gen: g.Gen, Disks: g.Disks, Made: g.Made, Index: g.Index, ShardsOn: g.ShardsOn})
 	}
 	if r := v.Round; r != nil {
 		out = append(out, Making{Gen: r.Gen, Disks: r.Disks(), Made: r.Made, Index: r.Index, ShardsOn: r.ShardsOn})

@@ -103,7 +103,7 @@ func (c *Create) FitPieces(s *State, p Pieces) error {
 // FitPieces returns an error if a volume would grow by extents for which there is room in pieces only. It names the size that would fit.
 func (c *Grow) FitPieces(s *State, p Pieces) error {
 	v := s.Volume(c.Vol)
-	if len(p) == 0 || v == nil || c.SizeBytes <= v.Data.Size || v.Growth != nil {
+	if len(p) == 0 || v == nil || c.SizeBytes <= v.SizeBytes() || v.Enlarges() {
 		return nil
 	}
 	short := func(bytes uint64) (raid.DiskID, error) {
@@ -116,10 +116,10 @@ func (c *Grow) FitPieces(s *State, p Pieces) error {
 	if err != nil || d == 0 {
 		return nil
 	}
-	if c.SizeBytes-v.Data.Size > suitsExtentMax*DefaultExtentMiB<<20 {
+	if c.SizeBytes-v.SizeBytes() > suitsExtentMax*DefaultExtentMiB<<20 {
 		return fmt.Errorf("volume %q: %w; take a smaller --size", v.Name, errPieces(p, d))
 	}
-	has := v.Data.Size >> 20
+	has := v.SizeBytes() >> 20
 	more := largest(c.SizeBytes>>20-has, func(mib uint64) bool {
 		d, err := short((has + mib) << 20)
 		return err == nil && d == 0

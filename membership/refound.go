@@ -184,6 +184,7 @@ const (
 	LossData   Loss = "data"  // too few disks were found
 	LossGrowth Loss = "grown" // the volume has grown since the state was written, so it is unknown where its new part is on the disks
 	LossMoved  Loss = "moved" // its data have moved since the state was written, so it is unknown where they are on the disks
+	LossPool   Loss = "pool"  // its pool was made or has grown since the state was written, so it is unknown where its newest data are
 	LossVolume Loss = "made"  // the volume was created since the state was written, so it is unknown where its data are on the disks
 )
 
@@ -218,6 +219,8 @@ func (s *State) fate(v *Volume, f *Founding) Fate {
 	out := Fate{ID: v.ID(), Volume: v, Found: whole, Missing: may.Minus(whole), Exact: found.Roster != nil}
 	switch {
 	case len(d.Extents) == 0:
+	case found.Roster != nil && found.Roster.Epoch > d.LastActive && d.LacksPool(found.Roster.Places):
+		out.Loss = LossPool // whatever was found, as with LossMoved
 	case found.Roster != nil && found.Roster.Epoch > d.LastActive && found.Roster.Places.Extents > 0 && found.Roster.Places.Moved != d.Moved:
 		out.Loss = LossMoved // whatever was found: what is missing is a newer state
 	case !d.EveryExtentKeeps(in.And(whole)):

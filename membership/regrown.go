@@ -50,6 +50,9 @@ func (f *Founding) tookIn(s *State, v *Volume) bool {
 	g := v.Growth
 	found, _ := f.of(s, v.ID())
 	if n, told := v.extentsSince(found.Roster); told {
+		if g.Mapped { // another part may have been planned instead
+			return len(g.Extents) > 0 && found.Roster.Places.Pooled == uint32(g.Gen)
+		}
 		return n > len(v.Data.Extents)
 	}
 	if found.Roster == nil || found.Roster.Epoch <= v.Data.Epoch || !(&raid.Volume{Layout: v.Data.Layout, Extents: g.Extents}).EveryExtentKeeps(found.Roster.In) {

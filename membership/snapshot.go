@@ -31,9 +31,9 @@ const (
 // roomFor returns an error if snapshots have no room for the extents that a command would add.
 func (s *State) roomFor(b Body) error {
 	switch c := b.(type) {
-	case *Create:
+	case *Create, *GrowPool:
 	case *Grow:
-		if v := s.Volume(c.Vol); v == nil || c.SizeBytes <= v.Data.Size {
+		if v := s.Volume(c.Vol); v == nil || c.SizeBytes <= v.SizeBytes() {
 			return nil
 		}
 	default:
@@ -263,6 +263,9 @@ func (s *State) checkVolume(v *Volume) error {
 				return bad("placement on a disk that is no member")
 			}
 		}
+	}
+	if v.Pool != nil && !v.Pool.fits(d) {
+		return bad("pool")
 	}
 	for _, t := range v.moving() {
 		if int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() || t.Disk == 0 {

@@ -160,6 +160,8 @@ type Volume struct {
 	Retries  uint8      `json:"retries,omitempty"`   // so many epochs were to begin with the twins in the places of their shards, and a new disk was missing
 	Choice   Choice     `json:"choice,omitzero"`     // the disks that an operator has chosen for it
 
+	Pool *Pool `json:"pool,omitempty"` // nil: it is not thin, and never had a snapshot; feature level 9
+
 	known *extentTotals // of Data.Extents
 }
 

@@ -6,11 +6,12 @@ type Places struct {
 	Extents uint32 `json:"extents,omitempty"` // their number; 0: the owner did not say
 	Moved   uint64 `json:"moved,omitempty"`   // generation of the twins that have taken their shards' places last
 	Moving  uint64 `json:"moving,omitempty"`  // generation of the twins under way: missing disks may have gone on alone with these in place
+	Pooled  uint32 `json:"pooled,omitempty"`  // as in Volume
 }
 
 // Places returns the places of an active volume.
 func (v *Volume) Places() Places {
-	p := Places{Extents: uint32(len(v.Extents)), Moved: v.Moved}
+	p := Places{Extents: uint32(len(v.Extents)), Moved: v.Moved, Pooled: v.Pooled}
 	if len(v.Twins) > 0 && !mutated("PLACES_MOVING") {
 		p.Moving = v.Twins[0].Gen
 	}
@@ -34,7 +35,13 @@ func (v *Volume) MayGoOn(disks DiskSet) bool {
 // newer writes may be lost, twins that are unknown do not count.
 func (v *Volume) Elsewhere(p Places) bool {
 	now := v.Places()
-	return p.Extents > 0 && (p.Moved != now.Moved || p.Moving != now.Moving && !v.Forced) && !mutated("PLACES_OLD")
+	return p.Extents > 0 && (p.Moved != now.Moved || p.Moving != now.Moving && !v.Forced) && !mutated("PLACES_OLD") || v.LacksPool(p)
+}
+
+// LacksPool reports whether the disks' rosters say that the volume has extents for a block map that its state does not know. Any block may lie there by
+// now. Without them the volume would show a mix of old and new data, so it is not served at all.
+func (v *Volume) LacksPool(p Places) bool {
+	return p.Extents > 0 && p.Pooled != v.Pooled && !mutated("V14")
 }
 
 // since returns the places in the roster if it is of a later epoch than e.

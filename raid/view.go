@@ -74,6 +74,8 @@ type Volume struct {
 	Copied  uint32 `json:"copied,omitempty"`  // regions of the twins that are full, see TwinRegions
 	Moved   uint64 `json:"moved,omitempty"`   // generation of the twins that have taken their shards' places last
 	Swapped bool   `json:"swapped,omitempty"` // this epoch is to begin with the exchange: until Activate, Twins are the former places
+
+	Pooled uint32 `json:"pooled,omitempty"` // lower half of the generation of the newest extents that it got for a block map; feature level 9
 }
 
 // Clone returns a copy that the control plane can change, except for its extents and twins. These are shared and never change in place: a large volume

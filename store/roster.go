@@ -13,8 +13,11 @@ func (j *journal) logRoster(v *volume, r *raid.Roster) {
 	}
 	v.roster = r
 	j.log(entry{kind: entryRecord, vol: v.id | rosterBit, rec: &raid.Record{Epoch: r.Epoch, Seq: raid.Seq(r.No), Parts: r.In,
-		BID: uint64(r.Places.Extents), Prev: raid.Seq(r.Places.Moved), Commit: raid.Seq(r.Places.Moving)}})
+		BID: extentsWord(r.Places), Prev: raid.Seq(r.Places.Moved), Commit: raid.Seq(r.Places.Moving)}})
 }
+
+// extentsWord returns what a roster says of a volume's extents, as one number.
+func extentsWord(p raid.Places) uint64 { return uint64(p.Pooled)<<32 | uint64(p.Extents) }
 
 // redoRoster takes a roster from the journal, if the entry is one.
 func (vs volumes) redoRoster(e *entry) bool {
@@ -22,7 +25,7 @@ func (vs volumes) redoRoster(e *entry) bool {
 		return false
 	}
 	r := &raid.Roster{Epoch: e.rec.Epoch, No: uint64(e.rec.Seq), In: e.rec.Parts,
-		Places: raid.Places{Extents: uint32(e.rec.BID), Moved: uint64(e.rec.Prev), Moving: uint64(e.rec.Commit)}}
+		Places: raid.Places{Extents: uint32(e.rec.BID), Pooled: uint32(e.rec.BID >> 32), Moved: uint64(e.rec.Prev), Moving: uint64(e.rec.Commit)}}
 	if v := vs.find(e.vol &^ rosterBit); v != nil && r.Compare(v.roster) > 0 {
 		v.roster = r
 	}
@@ -41,7 +44,7 @@ const (
 	heldNameBytes = 28
 
 	heldPlaces  raid.DiskID = 1<<32 - 1 // Places.Moved in epoch, Places.Moving in no
-	heldExtents raid.DiskID = 1<<32 - 2 // Places.Extents in no
+	heldExtents raid.DiskID = 1<<32 - 2 // extentsWord in no
 )
 
 func (vs volumes) heldNames() (out []heldName) {
@@ -53,7 +56,7 @@ func (vs volumes) heldNames() (out []heldName) {
 			out = append(out, heldName{v.id, v.roster.Epoch, v.roster.No, x})
 		}
 		if p := v.roster.Places; p != (raid.Places{}) { // behind the disks
-			out = append(out, heldName{v.id, raid.Epoch(p.Moved), p.Moving, heldPlaces}, heldName{v.id, 0, uint64(p.Extents), heldExtents})
+			out = append(out, heldName{v.id, raid.Epoch(p.Moved), p.Moving, heldPlaces}, heldName{v.id, 0, extentsWord(p), heldExtents})
 		}
 	}
 	return out
@@ -70,7 +73,7 @@ func (vs volumes) keepNames(names []heldName) {
 			if n.disk == heldPlaces {
 				v.roster.Places.Moved, v.roster.Places.Moving = uint64(n.epoch), n.no
 			} else {
-				v.roster.Places.Extents = uint32(n.no)
+				v.roster.Places.Extents, v.roster.Places.Pooled = uint32(n.no), uint32(n.no>>32)
 			}
 			continue
 		}

@@ -170,6 +170,9 @@ func (v *Volume) says() string {
 		return fmt.Sprintf("%s, too few to read the volume: its data are lost unless more are found (%s)", all, disks)
 	case membership.LossMoved:
 		return "its data have moved to other disks since the newest control state that was found, so it is unknown where they are: it stays unserved until a newer one is found"
+	case membership.LossPool:
+		return "it got room for snapshots, or as a thin volume, after the newest control state that was found, so it is unknown where its data are: " +
+			"it stays unserved until a newer one is found"
 	case membership.LossGrowth:
 		const grown = "the volume was enlarged after the newest control state that was found: what was written to the new part is lost"
 		if len(v.Missing) > 0 {

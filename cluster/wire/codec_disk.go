@@ -212,7 +212,12 @@ func (w *writer) roster(p *raid.Roster) {
 	w.u64(no)
 	w.disks(p.In)
 	if no != p.No {
-		w.u32(p.Places.Extents)
+		if p.Places.Pooled != 0 {
+			w.u32(p.Places.Extents | pooledRoster)
+			w.u32(p.Places.Pooled)
+		} else {
+			w.u32(p.Places.Extents)
+		}
 		w.u64(p.Places.Moved)
 		w.u64(p.Places.Moving)
 	}
@@ -221,11 +226,17 @@ func (w *writer) roster(p *raid.Roster) {
 // placedRoster is set in the number of a roster that says where the data lie.
 const placedRoster = 1 << 63
 
+// pooledRoster is set in its number of extents if Places.Pooled follows.
+const pooledRoster = 1 << 31
+
 func (r *reader) roster() *raid.Roster {
 	p := &raid.Roster{Epoch: raid.Epoch(r.u64()), No: r.u64(), In: r.disks(nil)}
 	if p.No&placedRoster != 0 {
 		p.No &^= placedRoster
-		p.Places = raid.Places{Extents: r.u32(), Moved: r.u64(), Moving: r.u64()}
+		if p.Places.Extents = r.u32(); p.Places.Extents&pooledRoster != 0 {
+			p.Places.Extents, p.Places.Pooled = p.Places.Extents&^pooledRoster, r.u32()
+		}
+		p.Places.Moved, p.Places.Moving = r.u64(), r.u64()
 	}
 	return p
 }

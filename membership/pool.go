@@ -1,0 +1,303 @@
+package membership
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/raid"
+)
+
+// A volume that is thin, or has had a snapshot, has a block map (package raid/blockmap). The map, and the data that it places, lie in further extents
+// behind those that the volume had until then: the pool. The owner enlarges the pool by parts. Each part is a Growth, so it comes with a new epoch.
+
+// Pool says which blocks of a mapped volume are its pool. The Size of its Data is that of all extents. Feature level 9.
+type Pool struct {
+	SizeBytes uint64   `json:"size_bytes"`          // what hosts see
+	Home      uint64   `json:"home"`                // blocks before the pool; 0: the volume is thin
+	Parts     []uint64 `json:"parts"`               // the block at which each part ends
+	Rollbacks uint32   `json:"rollbacks,omitempty"` // see Rollback
+}
+
+// MappedBytesMax is the size of the largest volume that can be thin, or have snapshots.
+const MappedBytesMax = 256 << 40
+
+// Sizes of parts, in MiB.
+const (
+	thinFirstMiB = 64       // the first one of a thin volume, at most
+	partUsualMiB = 256      // the first one of other volumes, besides the room for the map. Up to here a pool doubles
+	partMaxMiB   = 64 << 10 // the largest
+	partLeastMiB = 16       // a volume may take so much even if little more is left
+)
+
+const blocksPerMiB = 1 << 20 / raid.BlockBytes
+
+// SizeBytes returns the size that hosts see.
+func (v *Volume) SizeBytes() uint64 {
+	if v.Pool != nil {
+		return v.Pool.SizeBytes
+	}
+	return v.Data.Size
+}
+
+// Thin reports whether the volume takes room only for what was written.
+func (v *Volume) Thin() bool { return v.Pool != nil && v.Pool.Home == 0 }
+
+// Rollbacks returns how often the volume was rolled back.
+func (v *Volume) Rollbacks() uint32 {
+	if v.Pool == nil {
+		return 0
+	}
+	return v.Pool.Rollbacks
+}
+
+// Enlarges reports whether a growth is under way that hosts will see: not one of the pool alone.
+func (v *Volume) Enlarges() bool { return v.Growth != nil && v.Growth.SizeBytes != v.SizeBytes() }
+
+// MiB returns the size of the pool.
+func (p *Pool) MiB() uint64 { return (p.Parts[len(p.Parts)-1] - p.Home) / blocksPerMiB }
+
+// lastMiB returns the size of the newest part.
+func (p *Pool) lastMiB() uint64 {
+	if n := len(p.Parts); n > 1 {
+		return (p.Parts[n-1] - p.Parts[n-2]) / blocksPerMiB
+	}
+	return p.MiB()
+}
+
+// stepMiB returns the size of the next part if the disks have plenty of room.
+func (p *Pool) stepMiB() uint64 {
+	return min(max(p.MiB()/2, min(p.MiB(), partUsualMiB)), partMaxMiB)
+}
+
+// Low reports whether a pool with so many free bytes is to grow: it should have done so before hosts have used them.
+func (p *Pool) Low(freeBytes uint64) bool {
+	return freeBytes < min(p.stepMiB(), max(p.lastMiB(), p.MiB()/10))<<20/2
+}
+
+// mapMiB returns the room that the map of so many bytes takes at most, with its head and its table of snapshots.
+func mapMiB(bytes uint64) uint64 { return bytes>>20/500 + 2 }
+
+// LacksMiB returns by how much the pool has to grow until the volume can be written all over, once it has no snapshots.
+func (v *Volume) LacksMiB() uint64 {
+	need, has := (v.SizeBytes()+1<<20-1)>>20+mapMiB(v.SizeBytes()), extentsMiB(v.Data.Layout, v.Data.Extents)
+	return need - min(need, has)
+}
+
+func extentsMiB(l raid.Layout, extents []raid.Extent) (mib uint64) {
+	for i := range extents {
+		mib += uint64(extents[i].Regions) * uint64(l.K)
+	}
+	return mib
+}
+
+// takesBytes returns the room that a new volume takes at once.
+func (c *Create) takesBytes() uint64 {
+	if !c.Thin {
+		return c.SizeBytes
+	}
+	return min(c.SizeBytes>>20/2+1, thinFirstMiB) << 20
+}
+
+// pooled makes the extents of a new thin volume its pool.
+func (c *Create) pooled(v *Volume) {
+	if c.Thin {
+		v.Data.Size = extentsMiB(c.Layout, v.Data.Extents) << 20
+		v.Pool = &Pool{SizeBytes: c.SizeBytes, Parts: []uint64{v.Data.Size / raid.BlockBytes}}
+	}
+}
+
+// takeInPart makes the extents of a Growth, which d has just got, a part of the pool.
+func (v *Volume) takeInPart(d *raid.Volume, g *Growth) {
+	d.Size = extentsMiB(d.Layout, d.Extents) << 20
+	p := Pool{Home: d.Size/raid.BlockBytes - extentsMiB(d.Layout, g.Extents)*blocksPerMiB}
+	if v.Pool != nil {
+		p = *v.Pool
+	}
+	if p.SizeBytes = g.SizeBytes; len(g.Extents) > 0 {
+		p.Parts, d.Pooled = append(slices.Clip(p.Parts), d.Size/raid.BlockBytes), uint32(g.Gen)
+	}
+	v.Pool = &p
+}
+
+// fits reports whether the pool is one that the volume's extents can have.
+func (p *Pool) fits(d *raid.Volume) bool {
+	from := p.Home
+	for _, end := range p.Parts {
+		if end <= from || end-from < blocksPerMiB {
+			return false
+		}
+		from = end
+	}
+	return len(p.Parts) > 0 && from == extentsMiB(d.Layout, d.Extents)*blocksPerMiB && p.SizeBytes <= MappedBytesMax
+}
+
+// GrowPool plans the next part of a volume's pool, or the first one. The owner proposes it. If the part does not fit, it is made smaller.
+type GrowPool struct {
+	Vol   raid.VolumeID `json:"vol"`
+	Ver   uint64        `json:"ver"` // of the volume, so that a repetition has no effect. A part that is only planned is replaced
+	MiB   uint64        `json:"mib"`
+	Works raid.DiskSet  `json:"works"` // the disks that the owner can use
+}
+
+// CommandType returns the tag on the wire.
+func (*GrowPool) CommandType() string { return "grow_pool" }
+
+func (*GrowPool) level() int { return levelNext }
+
+// NextPart returns the command by which a volume gets the next part of its pool, of mostMiB at most, or why there is no room for one. A part takes a
+// quarter of the room that is left at most, so that other volumes get some.
+func (v *Volume) NextPart(s *State, works raid.DiskSet, mostMiB uint64) (*GrowPool, error) {
+	c := &GrowPool{Vol: v.ID(), Ver: v.Data.Ver, Works: works, MiB: min(v.SizeBytes()>>20/2, partUsualMiB) + mapMiB(v.SizeBytes())}
+	if v.Pool != nil {
+		c.MiB = v.Pool.stepMiB()
+	}
+	c.MiB = min(c.MiB, mostMiB, max(v.RoomMiB(s, works)/4, partLeastMiB))
+	_, err := c.place(s, v)
+	return c, err
+}
+
+func (c *GrowPool) apply(s *State, _ Header) Result {
+	v := s.Volume(c.Vol)
+	switch {
+	case s.FeatureLevel < levelNext:
+		return void("grow_pool: %w", ErrNotRelease)
+	case v == nil:
+		return void("volume %d: %w", c.Vol, ErrNotFound)
+	case c.Ver != v.Data.Ver:
+		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
+	case v.Enlarges():
+		return void("volume %q is growing: %w", v.Name, ErrInUse)
+	}
+	extents, err := c.place(s, v)
+	if err != nil {
+		return Result{Volume: c.Vol, Err: err}
+	}
+	s.putVolume(v.growing(s, v.SizeBytes(), extents, true))
+	return Result{Volume: c.Vol}
+}
+
+// place finds room for a part. The first part has room for the map of the whole volume at least: so a volume that is not thin never lacks room once
+// its snapshots are gone.
+func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
+	least := uint64(1)
+	if v.Pool == nil {
+		least = mapMiB(v.SizeBytes())
+	}
+	if v.SizeBytes() > MappedBytesMax {
+		return nil, fmt.Errorf("volume %q is larger than %d TiB, so it cannot have snapshots: %w", v.Name, MappedBytesMax>>40, ErrInvalid)
+	}
+	for _, on := range v.poolChoices(s, raid.NewDiskSet(c.Works...)) {
+		for mib := max(min(c.MiB, partMaxMiB), least); len(on.disks) > 0; mib = max(mib/2, least) {
+			like := Create{SizeBytes: mib << 20, Layout: v.Data.Layout, Domain: v.Domain, Disks: on.disks}
+			extents, err := like.place(on.state)
+			w := Volume{Data: v.Data, GivenUp: v.GivenUp, Growth: &Growth{Extents: extents, Disks: disksOf(extents)}}
+			if err == nil && len(extents)+len(v.Data.Extents) <= MaxExtents && w.GrowsOn(s.Working()) {
+				return extents, nil
+			}
+			if mib == least {
+				break
+			}
+		}
+	}
+	return nil, fmt.Errorf("volume %q needs %d MiB more for its snapshots, on the disks of %d %ss: %w; add disks, or delete a volume",
+		v.Name, least, v.Data.Layout.Width(), v.Domain, ErrNoSpace)
+}
+
+// poolChoice is a set of disks that may get a part, and the state by which their room is judged.
+type poolChoice struct {
+	state *State
+	disks raid.DiskSet
+}
+
+// poolChoices returns where a part may go, the best first. It stays on the disks that an operator has chosen, and snapshots on those of their
+// volume, while these have room. The last choice has the volume's own disks even if they are away, have failed or are being drained: with as many
+// nodes as shards there are no others, and writes would stop.
+func (v *Volume) poolChoices(s *State, works raid.DiskSet) []poolChoice {
+	if v.Growth != nil { // it gives its room back
+		w := *v
+		w.Growth, s = nil, s.Clone()
+		s.putVolume(&w)
+	}
+	own := v.Data.Disks()
+	works = works.And(s.Working())
+	anyway := s.Clone()
+	for i := range anyway.Disks {
+		d := &anyway.Disks[i]
+		if n := anyway.Node(d.Node); n != nil && own.Has(d.ID) {
+			d.State, d.Leaves, n.Draining, n.Retires = DiskOK, false, false, false
+		}
+	}
+	out := []poolChoice{{s, works}, {anyway, works.Union(own)}}
+	if len(v.Choice.Disks) > 0 {
+		out = slices.Insert(out, 0, poolChoice{s, works.And(v.Choice.Disks)})
+	} else if !v.Thin() {
+		out = slices.Insert(out, 0, poolChoice{s, works.And(own)})
+	}
+	return out
+}
+
+// RoomMiB returns by how much the disks that work, and the volume's own, could still enlarge its pool.
+func (v *Volume) RoomMiB(s *State, works raid.DiskSet) uint64 {
+	all := v.poolChoices(s, works)
+	on := all[len(all)-1]
+	var free []uint64 // by failure domain
+	for _, d := range newRoom((&Create{Disks: on.disks}).candidates(on.state), v.Domain, 1).domains {
+		free = append(free, d.fits)
+	}
+	total := uint64(0)
+	for _, mib := range free {
+		total += mib
+	}
+	width := uint64(v.Data.Layout.Width())
+	return uint64(v.Data.Layout.K) * largest(total/width, func(each uint64) bool {
+		sum := uint64(0)
+		for _, mib := range free {
+			sum += min(mib, each) // an extent has at most one shard there
+		}
+		return sum >= each*width
+	})
+}
+
+// moreBytes returns the room that a volume needs in new extents to grow to a size. A thin one needs none yet.
+func (v *Volume) moreBytes(size uint64) uint64 {
+	has := extentsMiB(v.Data.Layout, v.Data.Extents) << 20
+	switch {
+	case v.Pool == nil:
+		return size - min(size, has)
+	case v.Thin():
+		return 0
+	}
+	more := size - v.Pool.SizeBytes
+	return more + mapMiB(more)<<20
+}
+
+// Rollback says that a volume is about to be rolled back to a snapshot. Hosts that have it open now get no answers until they have closed it: their
+// caches would be written over the old state. The owner proposes it.
+type Rollback struct {
+	Vol   raid.VolumeID `json:"vol"`
+	Epoch raid.Epoch    `json:"epoch"`
+	Count uint32        `json:"count"` // of the rollbacks before this one
+}
+
+// CommandType returns the tag on the wire.
+func (*Rollback) CommandType() string { return "rollback" }
+
+func (*Rollback) level() int { return levelNext }
+
+func (c *Rollback) apply(s *State, _ Header) Result {
+	v, err := s.volumeAt(c.Vol, c.Epoch)
+	switch {
+	case err != nil:
+		return Result{Err: err}
+	case v.Pool == nil || v.Pool.Rollbacks != c.Count:
+		return void("volume %q has had %d rollbacks, not %d: %w", v.Name, v.Rollbacks(), c.Count, raid.ErrVersion)
+	}
+	w, p := *v, *v.Pool
+	p.Rollbacks++
+	w.Pool = &p
+	s.putVolume(&w)
+	return Result{Volume: c.Vol}
+}
+
+// MiB returns the size of the new extents.
+func (g *Growth) MiB(l raid.Layout) uint64 { return extentsMiB(l, g.Extents) }
