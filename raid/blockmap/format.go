@@ -62,6 +62,7 @@ type head struct {
 	missed   uint64 // how often blocks, or parts of the map, were passed over that could not be read: some stay in use for good
 	tables   uint32 // blocks of the table that were ever used
 	takenMs  int64  // when the last scheduled snapshot was taken, deleted or not
+	trend    trend
 }
 
 // Copy says how much has come of a snapshot that is being received. While one is, hosts cannot write to the volume.
@@ -93,6 +94,7 @@ const (
 	atMissed   = 144
 	atTakenMs  = 152
 	atTables   = 160
+	atTrend    = 168
 )
 
 var errNoMap = errors.New("the volume's block map is damaged: its first block is none")
@@ -120,6 +122,7 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint64(b[atMissed:], h.missed)
 	le.PutUint64(b[atTakenMs:], uint64(h.takenMs))
 	le.PutUint32(b[atTables:], h.tables)
+	h.trend.encode(b[atTrend:])
 }
 
 // decode reads the head. A block that was never written is the head of a map without changes.
@@ -140,6 +143,7 @@ func (h *head) decode(b []byte, c *Config) error {
 	h.keep.decode(b[atKeep:])
 	h.copying = Copy{[16]byte(b[atCopyID:]), [16]byte(b[atCopyBase:]), le.Uint64(b[atCopyDone:])}
 	h.missed, h.takenMs, h.tables = le.Uint64(b[atMissed:]), int64(le.Uint64(b[atTakenMs:])), le.Uint32(b[atTables:])
+	h.trend.decode(b[atTrend:])
 	return nil
 }
 

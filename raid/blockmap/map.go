@@ -30,6 +30,7 @@ type Map struct {
 	known   bool // the head has been read
 	room    room
 	change  change
+	wiped   wiped
 	readers map[uint32]int // reads that are under way, by snapshot
 
 	Snapshots Keeper

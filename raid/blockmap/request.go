@@ -196,6 +196,12 @@ func (m *Map) Repeats(token uint64, data []byte) (same bool, inner uint64, ask b
 	return false, 0, false
 }
 
+// Waiting returns how many requests wait here. While any do, a new one waits too, and its data are copied.
+func (m *Map) Waiting() int { return len(m.waiting) }
+
+// SetCacheBlocks says how many blocks of the map are kept in memory from now on.
+func (m *Map) SetCacheBlocks(n int) { m.cache.limit = max(n, cacheMin) }
+
 // Held returns how many bytes of writes wait here. They count as admitted.
 func (m *Map) Held() (n int) {
 	for _, o := range m.waiting {

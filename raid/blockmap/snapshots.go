@@ -59,6 +59,11 @@ func (k *Keeper) do(token uint64, run func(*job) bool) {
 	k.jobs = append(k.jobs, &job{token: token, run: run})
 }
 
+// Cancel forgets a request that has not changed anything yet. One that has is still answered.
+func (k *Keeper) Cancel(token uint64) {
+	k.jobs = slices.DeleteFunc(k.jobs, func(j *job) bool { return j.token == token && token != 0 })
+}
+
 // work lets the jobs go on.
 func (k *Keeper) work() {
 	if !k.m.admits {
@@ -280,24 +285,34 @@ func (k *Keeper) fence(r Result, failed *bool) {
 	k.m.hand(Barrier, o, raid.IO{})
 }
 
-// List returns the snapshots and the schedule.
+// List returns the snapshots and the schedule, when all changes have committed that the answer shows.
 func (k *Keeper) List(token uint64) {
 	k.do(token, func(*job) bool {
 		if !k.snapshots() {
 			return false
 		}
-		h := &k.m.head
-		r := Result{Token: token, Keep: h.keep, TakenMs: h.takenMs, Copying: h.copying, Empty: h.root == 0 && k.m.cfg.Thin()}
-		for _, s := range k.table {
-			if s.Gen != 0 && s.Flags&Deleted == 0 {
-				s.Same = s.root == h.root // the first write since would have copied the root
-				r.Snapshots = append(r.Snapshots, s)
-			}
-		}
-		slices.SortFunc(r.Snapshots, func(a, b Snapshot) int { return int(a.Gen) - int(b.Gen) })
-		k.result(r)
+		r, _ := k.Have()
+		r.Token = token
+		k.fence(r, nil)
 		return true
 	})
+}
+
+// Have returns at once what List would, with changes that have yet to commit. ok is false if it is not in memory.
+func (k *Keeper) Have() (r Result, ok bool) {
+	if k.table == nil {
+		return r, false
+	}
+	h := &k.m.head
+	r = Result{Keep: h.keep, TakenMs: h.takenMs, Copying: h.copying, Empty: h.root == 0 && k.m.cfg.Thin()}
+	for i := range k.table {
+		if s := k.table[i]; s.Gen != 0 && s.Flags&Deleted == 0 {
+			s.Same = s.root == h.root // the first write since would have copied the root
+			r.Snapshots = append(r.Snapshots, s)
+		}
+	}
+	slices.SortFunc(r.Snapshots, func(a, b Snapshot) int { return int(a.Gen) - int(b.Gen) })
+	return r, true
 }
 
 // Rollback makes the present what a snapshot is. The former present stays as the snapshot undo, so that this can be undone. No host may have the

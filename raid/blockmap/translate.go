@@ -101,10 +101,51 @@ func (m *Map) look(o *op) bool {
 		e := p[m.shape.levels]
 		x.place, x.has = m.where(e, l)
 		x.mine = x.has && e.gen() >= m.since(l+1)
-		x.zeros = len(x.data) == raid.BlockBytes && (!x.mine || m.cfg.Thin()) && isZero(x.data)
+		if (!x.mine || m.cfg.Thin()) && isZero(x.data) {
+			if x.zeros, ok = m.allZeros(o, &x); !ok {
+				return false
+			}
+		}
 		m.change.items = append(m.change.items, x)
 	}
 	return true
+}
+
+// wiped remembers blocks whose first part was overwritten with zeros lately, by their numbers +1. Where frames are smaller than a block, zeros come in
+// parts.
+type wiped [64]uint64
+
+// allZeros reports whether a block has only zeros once a write has put zeros into it. ok is false if its other parts have to be read first. That is
+// worth it for the last part of a block whose first part was zeros too.
+func (m *Map) allZeros(o *op, x *item) (yes, ok bool) {
+	last := &m.wiped[x.l%uint64(len(m.wiped))]
+	switch {
+	case len(x.data) == raid.BlockBytes || !x.has:
+		return true, true
+	case x.from == 0:
+		*last = x.l + 1
+		return false, true
+	case x.to < raid.BlockBytes || *last != x.l+1:
+		return false, true
+	}
+	if !m.readOld(o, x) {
+		return false, false
+	}
+	return isZero(o.old[x.old][:x.from]), true
+}
+
+// readOld reports whether it is known what a block has of which a write changes a part. If not, it is read.
+func (m *Map) readOld(o *op, x *item) bool {
+	if o.old[x.old] != nil {
+		return true
+	}
+	number, i := o.number, x.old
+	m.load(x.place, 1, func(_ uint64, b []byte) {
+		if o.number == number {
+			o.old[i] = slices.Clone(b)
+		}
+	}, nil)
+	return false
 }
 
 // nothing deals with a write of zeros where there are some. It waits for the change that has made them, as a read does (V7).
@@ -160,13 +201,7 @@ func (m *Map) needs(o *op) (n int, ok bool) {
 			continue
 		}
 		n++
-		if len(x.data) < raid.BlockBytes && x.has && o.old[x.old] == nil && !mutated("V10") {
-			number, i := o.number, x.old
-			m.load(x.place, 1, func(_ uint64, b []byte) {
-				if o.number == number {
-					o.old[i] = slices.Clone(b)
-				}
-			}, nil)
+		if len(x.data) < raid.BlockBytes && x.has && !mutated("V10") && !m.readOld(o, x) {
 			return 0, false
 		}
 	}

@@ -1,0 +1,39 @@
+package blockmap
+
+import "encoding/binary"
+
+// trend has two samples of how many blocks were in use, a day apart. It is a part of the head, so the next owner knows it.
+type trend [2]struct{ ms, taken int64 }
+
+func (t *trend) encode(b []byte) {
+	for i, x := range t {
+		binary.LittleEndian.PutUint64(b[16*i:], uint64(x.ms))
+		binary.LittleEndian.PutUint64(b[16*i+8:], uint64(x.taken))
+	}
+}
+
+func (t *trend) decode(b []byte) {
+	for i := range t {
+		t[i].ms, t[i].taken = int64(binary.LittleEndian.Uint64(b[16*i:])), int64(binary.LittleEndian.Uint64(b[16*i+8:]))
+	}
+}
+
+// Trend returns by how many blocks a day the room in use has grown over the last one or two days; 0: it has not, or less than an hour is known. It
+// takes its samples when it is called, and they are written with the next change of the map.
+func (m *Map) Trend(nowMs int64) (blocksPerDay uint64) {
+	t := &m.head.trend
+	switch {
+	case !m.known || nowMs <= 0:
+		return 0
+	case t[1].ms == 0 || nowMs < t[1].ms-hourMs: // the first sample, or a clock was wrong
+		t[1].ms, t[1].taken = nowMs, m.head.taken
+		t[0] = t[1]
+	case nowMs-t[1].ms >= dayMs:
+		t[0] = t[1]
+		t[1].ms, t[1].taken = nowMs, m.head.taken
+	}
+	if nowMs-t[0].ms < hourMs || m.head.taken <= t[0].taken {
+		return 0
+	}
+	return uint64(float64(m.head.taken-t[0].taken) * dayMs / float64(nowMs-t[0].ms))
+}
