@@ -110,6 +110,8 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 		}
 	case r.Kind == "control" && r.Control == nil:
 		err = errors.New("nothing to change is named")
+	case r.Kind == "snapshot":
+		err = mayAskSnapshot(n.group.State(), r.Snapshot)
 	case r.Kind == "delete" || r.Kind == "control" || r.Kind == "scrub":
 	default:
 		err = fmt.Errorf("unknown request %q", r.Kind)
@@ -173,7 +175,7 @@ func (n *Node) adminStep() {
 		switch a.req.Kind {
 		case "delete":
 			n.deleteVolume(a, lead)
-		case "control", "scrub":
+		case "control", "scrub", "snapshot":
 			n.askOwner(a.req)
 		default:
 			if c, ok := a.req.Command.(*membership.Handoff); ok && !n.mayHandOff(a.req, c, lead) {
@@ -215,7 +217,9 @@ func whyNoAnswer(s *membership.State, r wire.AdminRequest, lead raid.NodeID) str
 	switch {
 	case lead == 0:
 		return "the cluster has no leader, so it has no quorum: start more of its nodes, then try again"
-	case (r.Kind == "control" || r.Kind == "scrub") && mv != nil && !mv.Data.Active:
+	case r.Kind == "snapshot" && mv != nil && mv.Data.Active:
+		return fmt.Sprintf("volume %q has not answered in 10 s: it may be suspended, or wait for a disk; see clade status, and clade snapshot list", mv.Name)
+	case (r.Kind == "control" || r.Kind == "scrub" || r.Kind == "snapshot") && mv != nil && !mv.Data.Active:
 		return fmt.Sprintf("volume %q is not served now, and this needs its owner; see clade status", mv.Name)
 	}
 	return "no answer in 10 s: is there a quorum? See clade status"
@@ -232,11 +236,21 @@ func (n *Node) askOwner(r wire.AdminRequest) {
 	case mv.Data.Owner != n.opt.ID:
 		if r.From == n.opt.ID {
 			n.peers.control(n.group.State(), mv.Data.Owner, &wire.PeerMessage{Admin: &r})
+		} else if r.Kind == "snapshot" { // the next owner executes it; if the volume came back, it would be executed again
+			n.admin.open = slices.DeleteFunc(n.admin.open, func(a adminOpen) bool { return a.is(&r) })
 		}
 	default:
 		v := n.vols.of(r.Vol)
+		if r.Kind == "snapshot" {
+			n.admin.sent(n.now-adminRetryNs+askAgainNs, r, 0)
+		}
 		switch {
 		case v == nil || !v.Serving() || !n.lease.Valid(n.now):
+		case r.Kind == "snapshot":
+			if err := v.askSnapshot(n.front, r, n.group.State(), n.reach(), &n.ready); err != nil {
+				n.adminEnd(r, wire.Failed(err))
+			}
+			n.takeFront()
 		case r.Kind == "scrub":
 			v.Owner.Scrub(n.now)
 			n.adminEnd(r, wire.AdminReply{Volume: r.Vol})

@@ -50,6 +50,9 @@ func (n *Node) takeFront() {
 			w.Controls[i].Proposed(id)
 		}
 	}
+	for _, c := range w.Commands {
+		_, _ = n.ready.propose(c) // lost: the operator's request is executed again
+	}
 	for _, p := range w.Passed {
 		n.peers.send(p.To, &wire.PeerMessage{Passed: p.Frame})
 	}

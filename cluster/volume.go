@@ -23,6 +23,7 @@ type volume struct {
 	making   []making // shards that local disks make for its growth
 	growsNs  int64    // since when the next epoch will have the new size; 0: it will not
 	turnsNs  int64    // likewise, other places for shards that move
+	pool     poolGrowth
 }
 
 // volumeChanged updates a volume from its replicated state.
@@ -68,9 +69,14 @@ func (n *Node) passToGrow(v *volume) {
 	}
 	grows := v.growsNs != 0 && c.GrowsOn(n.reach().And(n.group.State().Working()))
 	turns = turns && n.now-v.turnsNs >= int64(c.Retries)*turnAgainNs
-	if (grows || turns) && v.Owner.Settled(n.now-max(v.growsNs, v.turnsNs) < growPatienceNs) {
+	settled := (grows || turns) && v.Owner.Settled(n.now-max(v.growsNs, v.turnsNs) < growPatienceNs)
+	if grows && !c.Enlarges() {
+		settled = turns && settled || v.takesPartIn(n.now, n.reach(), settled)
+	}
+	if settled {
 		v.Owner.Release(n.now)
 	}
+	v.poolStep(n.group.State(), n.reach, &n.ready)
 }
 
 // checkOwners creates and ends owners according to the applied state, and notes when a volume became free.
@@ -161,6 +167,7 @@ func (n *Node) volumeDeleted(v *volume) {
 
 // runOwners executes the effects of all owners.
 func (n *Node) runOwners() {
+	n.front.Known.WallNs = n.book.machine.WallNs
 	for _, v := range n.vols {
 		if n.front.Step(v.Volume); v.Owner == nil {
 			continue
@@ -180,8 +187,21 @@ func (n *Node) runOwners() {
 	n.takeGroup()
 }
 
-// runOwner executes the effects of one owner.
+// mapTurnsMax bounds the turns that an owner gets at a time for the requests of its block map, which may each lead to the next.
+const mapTurnsMax = 8
+
+// runOwner executes the effects of one owner, and of its block map.
 func (n *Node) runOwner(v *volume) {
+	n.front.Pump(v.Volume)
+	for range mapTurnsMax {
+		if n.ownerTurn(v); !n.front.Pump(v.Volume) {
+			break
+		}
+	}
+	n.takeFront()
+}
+
+func (n *Node) ownerTurn(v *volume) {
 	fx := v.Owner.Turn()
 	for _, r := range fx.Requests {
 		n.routeRequest(r)
@@ -200,7 +220,6 @@ func (n *Node) runOwner(v *volume) {
 			n.front.Forwarded(v.Volume, f, at)
 		}
 	}
-	n.takeFront()
 }
 
 func (n *Node) ownerEvent(v *volume, e raid.OwnerEvent) {

@@ -56,6 +56,8 @@ func (s *Server) describe(ctx context.Context, q *wire.AdminRequest) string {
 	switch q.Kind {
 	case "delete", "scrub":
 		return "volume " + q.Kind + " " + membership.Names{In: st}.Volume(q.Vol)
+	case "snapshot":
+		return describeSnapshot(membership.Names{In: st}.Volume(q.Vol), q.Snapshot)
 	case "control":
 		return describeControl(membership.Names{In: st}.Volume(q.Vol), q.Control)
 	}

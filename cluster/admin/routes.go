@@ -61,6 +61,7 @@ func (s *Server) handler(e *entrance) http.Handler {
 	if e.setting != settingMetrics {
 		route("GET "+PathStatus, membership.RoleRead, s.status)
 		route("GET "+PathLoad, membership.RoleRead, s.load)
+		route("GET "+PathSnapshots, membership.RoleRead, s.snapshots)
 		route("GET "+PathTokens, membership.RoleAdmin, s.tokens)
 		route("POST "+PathRequest, membership.RoleAdmin, s.request)
 		route("POST "+PathDisk, membership.RoleAdmin, s.disk)

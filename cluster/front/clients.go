@@ -34,7 +34,7 @@ type client struct {
 // turn notes that a host has opened or closed a volume. It is the one that is owned here, unless the host still has a former one open.
 func (t *Clients) turn(c *client, v *Volume, driver, tools, former bool, nowNs int64) {
 	if !former {
-		c.use.Vol, c.use.Epoch = v.ID, v.Epoch
+		c.use.Vol, c.use.Epoch, c.use.Rollbacks = v.ID, v.Epoch, v.Conf.Rollbacks()
 	}
 	c.use.Turn, c.use.Driver, c.use.Tools = c.use.Turn+1, driver, tools
 	c.turnedNs = nowNs
@@ -138,7 +138,8 @@ func (s *slotClients) row(mac aoe.MAC) *client {
 	return &s.rows[s.last]
 }
 
-// mayUse notes a read or write, and reports whether it is meant for this volume. It is not if its sender still has the slot's former volume open.
+// mayUse notes a read or write, and reports whether it is meant for this volume. It is not if its sender still has the slot's former volume open,
+// or has had this one open since before a rollback.
 func (t *Clients) mayUse(v *Volume, r *aoe.Request, path int, write bool, nowNs int64) bool {
 	c := t.slots[v.Conf.Slot].row(r.Src)
 	c.sample(r, nowNs)
@@ -146,7 +147,7 @@ func (t *Clients) mayUse(v *Volume, r *aoe.Request, path int, write bool, nowNs 
 	if tool && !write && len(r.Frame) > askFrameMin {
 		return true // clade host check
 	}
-	if t.sure && c.use.Open() && c.use.Vol != v.ID {
+	if t.sure && c.use.Open() && !v.is(c.use) {
 		if tool && !c.use.Tools && !write {
 			return true // it may be an operator who looks for the cause on that host
 		}
@@ -156,7 +157,7 @@ func (t *Clients) mayUse(v *Volume, r *aoe.Request, path int, write bool, nowNs 
 		return false
 	}
 	was := c.use
-	if was.Vol != v.ID {
+	if !v.is(was) {
 		was = wire.ClientUse{}
 	}
 	if tool && !was.Tools || !tool && !was.Driver {
@@ -204,8 +205,8 @@ func (t *Clients) asked(v *Volume, r *aoe.Request, nowNs int64) (tell bool) {
 			continue
 		}
 		driver, tools := c.use.Driver && tool, c.use.Tools && !tool
-		former := c.use.Open() && c.use.Vol != v.ID
-		if driver == c.use.Driver && tools == c.use.Tools && (former || c.use.Vol == v.ID) {
+		former := c.use.Open() && !v.is(c.use)
+		if driver == c.use.Driver && tools == c.use.Tools && (former || v.is(c.use)) {
 			continue
 		}
 		tell = tell || former
@@ -241,7 +242,7 @@ func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 		}
 		for i := range t.slots[slot].rows {
 			c := &t.slots[slot].rows[i]
-			former := t.sure && c.use.Open() && (v == nil || c.use.Vol != v.ID)
+			former := t.sure && c.use.Open() && (v == nil || !v.is(c.use))
 			turned := c.turnedNs != 0 && nowNs-c.turnedNs <= clientTurnNs
 			kept := t.sure && c.use.Open() && c.ioNs == 0
 			mine := former || kept || v != nil && v.Owner != nil && c.ioNs != 0
@@ -274,7 +275,7 @@ func (t *Clients) Remind(nowNs int64) (any bool) {
 	}
 	for slot := range t.slots {
 		for i := range t.slots[slot].rows {
-			if c := &t.slots[slot].rows[i]; c.use.Open() && (t.vols[slot] == nil || c.use.Vol != t.vols[slot].ID) {
+			if c := &t.slots[slot].rows[i]; c.use.Open() && (t.vols[slot] == nil || !t.vols[slot].is(c.use)) {
 				c.turnedNs, any = nowNs, true
 			}
 		}
@@ -317,7 +318,7 @@ func (t *Clients) Reported(nowNs int64, reports []wire.ClientReport) {
 func (t *Clients) Of(nowNs int64, v *Volume) []report.ClientStatus {
 	out := []report.ClientStatus{}
 	for _, c := range t.slots[v.Conf.Slot].rows {
-		former := c.use.Vol != v.ID
+		former := !v.is(c.use)
 		if !c.use.Open() && c.ioNs == 0 || former && !(t.sure && c.use.Open()) {
 			continue
 		}
@@ -348,7 +349,7 @@ func (t *Clients) Look(nowNs int64, v *Volume, out *report.KnownVolume) {
 		out.Narrow = append(out.Narrow, report.ClientPort(c))
 	}
 	for i := range t.slots[v.Conf.Slot].rows {
-		if c := &t.slots[v.Conf.Slot].rows[i]; c.use.Vol != v.ID && c.use.Open() && c.shutNs != 0 && nowNs-c.shutNs < paths.ClientGoneNs {
+		if c := &t.slots[v.Conf.Slot].rows[i]; !v.is(c.use) && c.use.Open() && c.shutNs != 0 && nowNs-c.shutNs < paths.ClientGoneNs {
 			out.Former = append(out.Former, c.mac)
 		}
 	}

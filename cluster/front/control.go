@@ -108,7 +108,7 @@ func (fr *Front) Applied(v *Volume, r *membership.Result) {
 		i := fr.tokens.take()
 		t := &fr.tokens.rows[i]
 		t.v, t.epoch, t.kind, t.ctl = v, v.Epoch, aoe.ActionControl, c
-		v.Owner.Barrier(fr.now, uint64(i))
+		v.barrier(fr.now, uint64(i))
 		return
 	}
 }

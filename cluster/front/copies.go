@@ -108,7 +108,10 @@ func (fr *Front) CopyStep() {
 // followConf makes initiators wait for copies that know what is new about a volume: where it lies if it is new or has grown, or its config string,
 // mask or reservation.
 func (fr *Front) followConf(v *Volume, now *membership.Volume, anew bool) {
-	if anew && now.Data.LastActive == 0 || !anew && len(v.Conf.Data.Extents) != len(now.Data.Extents) {
+	if g := now.Growth; !anew && g != nil && g.Index != 0 && (v.Conf.Growth == nil || v.Conf.Growth.Gen != g.Gen) {
+		fr.Wants.Copies = true // a part of a pool waits for them before it is made, so initiators need not
+	}
+	if anew && now.Data.LastActive == 0 || !anew && len(v.Conf.Data.Extents) != len(now.Data.Extents) && now.Pool == nil {
 		fr.Wants.Copies = true
 		v.placed = fr.Copies.wait(fr.now, fr.Known.Applied, now.Data.Layout.M)
 	}

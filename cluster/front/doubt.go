@@ -107,7 +107,7 @@ func (fr *Front) FollowLease() (valid, changed bool) {
 			v.receive(&fr.Wants, true)
 			v.startAnnouncing(fr.now)
 		default:
-			v.Owner.DropQueued(fr.now)
+			v.dropQueued(fr.now)
 			v.early = nil // an invalid lease empties the queue (A.4.1)
 			v.receive(&fr.Wants, false)
 		}

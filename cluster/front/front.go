@@ -46,6 +46,7 @@ type Known struct {
 	Shelf       uint16
 	SectorCount uint8
 
+	WallNs       int64          // how far the wall clock is ahead of the node's; 0: not known yet
 	Applied      uint64         // index of Raft's log up to which the volumes are as agreed
 	PassesFrames bool           // see membership.State.PassesFrames
 	Peers        []raid.NodeID  // nodes that are connected, sorted
@@ -91,6 +92,7 @@ func (fr *Front) Tick(nowNs int64) { fr.now = nowNs }
 type Wants struct {
 	Links    []LinkChange
 	Controls []Proposal
+	Commands []membership.Body // to be proposed; the volumes' state shows their outcome
 	Passed   []PassedFrame
 	Ended    []EndedControl
 	Shown    []Shown
@@ -120,7 +122,7 @@ type Shown struct {
 
 // Any reports whether there are wishes.
 func (w *Wants) Any() bool {
-	return len(w.Links)+len(w.Controls)+len(w.Passed)+len(w.Ended)+len(w.Shown) > 0 || w.Copies || w.Tell
+	return len(w.Links)+len(w.Controls)+len(w.Commands)+len(w.Passed)+len(w.Ended)+len(w.Shown) > 0 || w.Copies || w.Tell
 }
 
 // Done forgets the wishes.

@@ -36,7 +36,7 @@ func (v *Volume) letGo(nowNs int64, passes bool) {
 	if v.over.beganNs == 0 {
 		v.over.beganNs, v.over.passed = max(nowNs, 1), 0
 	}
-	if v.Owner.Status().Queued == 0 || nowNs-v.over.beganNs >= finishMaxNs || !passes {
+	if v.drained() || nowNs-v.over.beganNs >= finishMaxNs || !passes {
 		v.Owner.Release(nowNs)
 	}
 }

@@ -56,11 +56,7 @@ func (t *tokenTable) release(v *Volume) {
 
 // submit passes a read, write, verify or flush to the owner.
 func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action) {
-	open := v.Owner.Admitting()
-	if act.Kind == aoe.ActionRead || act.Kind == aoe.ActionVerify {
-		open = v.Owner.AdmittingReads()
-	}
-	if !open {
+	if !v.admitting(act.Kind == aoe.ActionRead || act.Kind == aoe.ActionVerify) {
 		fr.Stats.DropClosed++
 		return
 	}
@@ -88,23 +84,27 @@ func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action)
 	switch act.Kind {
 	case aoe.ActionFlush:
 		fr.Stats.Flushes++
-		v.Owner.Barrier(fr.now, uint64(i))
+		v.barrier(fr.now, uint64(i))
 	case aoe.ActionWrite:
 		fr.Stats.Writes++
 		fr.Stats.WriteBytes += uint64(io.Bytes)
 		io.Data = act.Data
 		io.Req = raid.ReqHeader{Path: t.path, AgeUs: uint32((fr.now - f.RxNs) / 1000), Header: t.header}
-		v.Owner.Write(fr.now, &io)
+		fr.write(v, &io)
 	default:
 		fr.Stats.Reads++
 		fr.Stats.ReadBytes += uint64(io.Bytes)
 		t.seen = v.Owner.Committed()
-		v.Owner.Read(fr.now, &io)
+		v.read(fr.now, &io)
 	}
 }
 
 // Finish answers a request that the owner has completed, or drops it.
 func (fr *Front) Finish(v *Volume, c raid.Completion) {
+	if c.Token&tokenOfMap != 0 {
+		v.Map.ended(c)
+		return
+	}
 	i := int(c.Token)
 	if i >= len(fr.tokens.rows) || fr.tokens.rows[i].v != v {
 		panic(fmt.Sprintf("front: volume %d ended token %d, which it does not have", v.ID, i))

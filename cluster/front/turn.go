@@ -115,6 +115,11 @@ func (fr *Front) NextNs() (tickNs, formNs int64) {
 				formNs = ns
 			}
 		}
+		if m := v.Map; m != nil {
+			if tickNs = min(tickNs, m.nextNs()); m.again {
+				formNs = fr.now
+			}
+		}
 		if v.told.nextNs != 0 && v.Serving() { // others do not announce
 			tickNs = min(tickNs, v.told.nextNs)
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/aoe"
+	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
 )
@@ -15,6 +16,9 @@ type Volume struct {
 	Owner  *raid.Owner        // nil: another node owns the volume
 	Epoch  raid.Epoch         // of Owner, or of the last one here
 	FreeNs int64              // when the former owner's end applied here; 0: the volume has a living owner
+
+	Map  *Mapped          // nil: the volume has no pool, or no Owner
+	Room *wire.PoolReport // what its map has told last, in this epoch or the one before; nil: nothing
 
 	target aoe.Target
 	macs   [][]aoe.MAC // by path: the serving MACs
@@ -41,7 +45,7 @@ type heard struct {
 // Add makes a volume known. Change has to follow.
 func (fr *Front) Add(mv *membership.Volume) *Volume {
 	v := &Volume{ID: mv.Data.ID, Conf: mv, queued: map[aoe.MAC]int{}, macs: make([][]aoe.MAC, fr.cfg.Paths)}
-	v.target.Identity = aoe.Identity{Shelf: fr.Known.Shelf, Slot: mv.Slot, Sectors: mv.Data.Size / raid.SectorBytes, Serial: mv.Identity.Serial,
+	v.target.Identity = aoe.Identity{Shelf: fr.Known.Shelf, Slot: mv.Slot, Sectors: mv.SizeBytes() / raid.SectorBytes, Serial: mv.Identity.Serial,
 		Model: mv.Identity.Model, Firmware: mv.Identity.Firmware, BufCount: mv.Identity.BufCount, FirmwareWord: mv.Identity.FirmwareWord,
 		SectorCount: fr.Known.SectorCount}
 	fr.setMACs(v)
@@ -55,7 +59,7 @@ func (fr *Front) Add(mv *membership.Volume) *Volume {
 func (fr *Front) Remove(v *Volume) {
 	if v.Owner != nil {
 		fr.tokens.release(v)
-		v.Owner = nil
+		v.Owner, v.Map = nil, nil
 		fr.shareCache()
 	}
 	v.receive(&fr.Wants, false)
@@ -72,7 +76,7 @@ func (fr *Front) Change(v *Volume, mv *membership.Volume, anew bool) {
 	fr.followConf(v, mv, anew)
 	v.Conf = mv
 	fr.setMACs(v)
-	v.target.Identity.Sectors = mv.Data.Size / raid.SectorBytes
+	v.target.Identity.Sectors = mv.SizeBytes() / raid.SectorBytes
 }
 
 // setMACs updates the serving MACs. They only ever become more.
@@ -127,7 +131,10 @@ func (v *Volume) CalmNs(nowNs int64) int64 {
 // after Activate (B: L3).
 func (fr *Front) Take(v *Volume, cfg raid.OwnerConfig) {
 	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Pace, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.pace, writtenBy
-	v.Owner, v.Epoch = raid.NewOwner(cfg, v.Conf.Data, fr.now), v.Conf.Data.Epoch
+	if v.Conf.Data.Epoch != v.Epoch+1 {
+		v.Room = nil
+	}
+	v.Owner, v.Epoch, v.Map = raid.NewOwner(cfg, v.Conf.Data, fr.now), v.Conf.Data.Epoch, newMapped(v)
 	fr.shareCache()
 	v.early, v.opened, v.told = nil, false, announced{repeatedNs: v.told.repeatedNs}
 	v.receive(&fr.Wants, true)
@@ -136,7 +143,7 @@ func (fr *Front) Take(v *Volume, cfg raid.OwnerConfig) {
 // Drop ends an owner that is gone: there is another epoch, or our term is over.
 func (fr *Front) Drop(v *Volume) {
 	fr.tokens.release(v)
-	v.Owner, v.early, v.told.nextNs = nil, nil, 0
+	v.Owner, v.Map, v.early, v.told.nextNs = nil, nil, nil, 0
 	fr.shareCache()
 	v.controls = nil
 	clear(v.queued)
@@ -155,10 +162,12 @@ func (fr *Front) Step(v *Volume) {
 	if v.over.beganNs != 0 {
 		v.letGo(fr.now, fr.Known.PassesFrames)
 	}
-	v.Owner.Tick(fr.now)
+	if v.Owner.Tick(fr.now); v.Map != nil {
+		fr.keepUp(v)
+	}
 }
 
-// shareCache gives each owned volume an equal part of the stripe cache.
+// shareCache gives each owned volume an equal part of the cache. A block map takes a quarter of that.
 func (fr *Front) shareCache() {
 	owned := 0
 	for _, v := range fr.vols {
@@ -171,7 +180,10 @@ func (fr *Front) shareCache() {
 		each = min(each, most)
 	}
 	for _, v := range fr.vols {
-		if v.Owner != nil {
+		if v.Map != nil {
+			v.Map.Blocks.SetCacheBlocks(each / 4 / raid.BlockBytes)
+			v.Owner.SetCacheBytes(each - each/4)
+		} else if v.Owner != nil {
 			v.Owner.SetCacheBytes(each)
 		}
 	}

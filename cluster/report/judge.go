@@ -21,6 +21,7 @@ func Judge(w *View) *Status {
 	for i := range s.Volumes {
 		out.Volumes = append(out.Volumes, w.volume(i))
 	}
+	w.rooms(out)
 	out.forcings(s)
 	w.unreachable(out)
 	w.problems(out)
@@ -131,8 +132,8 @@ func Needed(d *raid.Volume, in raid.DiskSet) (out raid.DiskSet) {
 func (w *View) volume(i int) VolumeStatus {
 	s, v := w.State, w.State.Volumes[i]
 	d := v.Data
-	out := VolumeStatus{ID: d.ID, Name: v.Name, Slot: v.Slot, Address: fmt.Sprintf("e%d.%d", s.Shelf, v.Slot), SizeBytes: d.Size, DisksBytes: v.TakesMiB() << 20,
-		Layout: fmt.Sprintf("%d+%d", d.Layout.K, d.Layout.M), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch, Active: d.Active,
+	out := VolumeStatus{ID: d.ID, Name: v.Name, Slot: v.Slot, Address: fmt.Sprintf("e%d.%d", s.Shelf, v.Slot), SizeBytes: v.SizeBytes(),
+		DisksBytes: v.TakesMiB() << 20, Layout: fmt.Sprintf("%d+%d", d.Layout.K, d.Layout.M), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch, Active: d.Active,
 		ServingMACs: w.macs(v), MACsPerPath: v.Identity.MACsPerPath(), InSync: d.InSync(), Serial: v.Identity.Serial,
 		Config: Printable(v.Control.Config), Reserved: v.Control.Reserved, Mask: v.Control.Mask, GivenUp: v.GivenUp, Clients: w.Volumes[i].Clients}
 	if s.OwnerLives(d) {
@@ -150,7 +151,7 @@ func (w *View) volume(i int) VolumeStatus {
 			out.Awaited = &r.Awaited
 		}
 	}
-	if g := v.Growth; g != nil {
+	if g := v.Growth; v.Enlarges() {
 		out.Growing, out.GrowthHeld = w.growing(v, r)
 		out.GrowsToBytes = g.SizeBytes
 	}

@@ -38,6 +38,7 @@ func (w *View) problems(out *Status) {
 	w.sanProblems(out)
 	w.diskProblems(out)
 	w.volumeProblems(out)
+	out.poolProblems()
 	w.drainProblems(out)
 	w.copyProblems(out)
 	w.stopProblems(out)

@@ -109,6 +109,9 @@ type VolumeStatus struct {
 	Reserved     []aoe.MAC           `json:"reserved,omitempty"`
 	Mask         []aoe.MAC           `json:"mask,omitempty"`
 
+	Thin bool        `json:"thin"`
+	Room *VolumeRoom `json:"room,omitempty"` // nil: it is not thin, and never had a snapshot
+
 	Clients []ClientStatus `json:"clients"` // hosts that use or used it; null: its release does not report them
 
 	Forcing *membership.Forcing `json:"forcing,omitempty"` // what clade volume force would do now; nil: the volume is served

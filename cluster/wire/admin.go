@@ -11,7 +11,7 @@ import (
 
 // AdminRequest is an operator's request. Any node takes it, and passes it on if only the leader or the volume's owner can execute it. Kinds:
 // "propose" proposes the membership command Type, with Body as its JSON; "delete" deletes Vol; "control" changes the config string, mask or
-// reservation of Vol, as its owner does for an initiator; "scrub" checks and repairs all of Vol.
+// reservation of Vol, as its owner does for an initiator; "scrub" checks and repairs all of Vol; "snapshot" is about its snapshots.
 type AdminRequest struct {
 	ID   uint64        `json:"id"` // chosen by the driver, comes back in the reply
 	From raid.NodeID   `json:"from,omitempty"`
@@ -21,6 +21,8 @@ type AdminRequest struct {
 	Vol  raid.VolumeID `json:"vol,omitempty"`
 
 	Control *aoe.ControlRequest `json:"control,omitempty"` // the node fills in Src, Tag and Digest
+
+	Snapshot *SnapshotRequest `json:"snapshot,omitempty"`
 
 	Call    uint64          `json:"-"` // the driver's ID; between nodes, ID is unique among all processes
 	Command membership.Body `json:"-"` // what Type and Body say, once Parse was called; only these two travel
@@ -44,6 +46,8 @@ type AdminReply struct {
 	Gen    uint64        `json:"gen,omitempty"`
 	Volume raid.VolumeID `json:"volume,omitempty"`
 	Grows  *uint64       `json:"grows,omitempty"` // by how many bytes this request makes the volume grow; 0: the same was requested before. Older nodes leave it out
+
+	Snapshots *SnapshotReply `json:"snapshots,omitempty"`
 }
 
 // Failed returns the reply to a request that has ended with an error.

@@ -91,6 +91,7 @@ type VolumeReport struct {
 	Awaited   raid.AwaitedStatus `json:",omitzero"`
 	Behind    raid.DiskSet       `json:",omitempty"` // it is not served: these disks lack writes that others know of
 	Unreached bool               `json:",omitempty"` // frames to its serving MACs are lost, though other frames arrive
+	Pool      *PoolReport        `json:",omitempty"`
 }
 
 // DiskNote is what heartbeats say about a disk of the node, besides what the cluster has agreed on.
@@ -147,7 +148,8 @@ type ClientUse struct {
 	Turn  uint32     // counts the changes
 	// A host's driver and its programs in user space, such as an NBD server, open and close the volume without knowing of each other. Each is using it
 	// from its first I/O until its own IDENTIFY.
-	Driver, Tools bool `json:",omitempty"`
+	Driver, Tools bool   `json:",omitempty"`
+	Rollbacks     uint32 `json:",omitempty"` // how many the volume had had
 }
 
 // Open reports whether the host has the volume open.

@@ -59,7 +59,7 @@ Exit codes:
 		ctl.NewDiskCommand(),
 		ctl.NewVolumeCommand(), ctl.NewHandoffCommand(), ctl.NewDrainCommand(), node.NewCheckCommand(), newVersionCommand(), initiator.NewCommand(),
 		host.NewCommand(), initiator.NewBenchCommand(), lab.NewCommand(), ctl.NewUpgradeCommand(), ctl.NewTokenCommand(), node.NewRecoverCommand(),
-		node.NewStateCommand(),
+		node.NewStateCommand(), ctl.NewSnapshotCommand(),
 		ctl.NewSupportCommand(), ctl.NewSiteCommand(), newGenerateCommand())
 	clientsOnly(root)
 	ctl.AddCompletions(root)

@@ -38,7 +38,7 @@ type createFlags struct {
 	extent, serial                   string
 	disks                            []uint
 	macs                             uint8
-	strict, noWait                   bool
+	strict, noWait, thin             bool
 }
 
 func volumeCreateCommand(t *Target) *cobra.Command {
@@ -73,6 +73,7 @@ nodes with disks; without --slot, the first free slot.`,
 	fl.StringVar(&f.serial, "serial", "", "serial number that initiators see (default: made from the cluster's id)")
 	fl.Uint8Var(&f.macs, "macs", 0, "MACs that serve it on each SAN path: Linux keeps 64 frames going to each (default: enough\nfor 2MiB, at most 8)")
 	fl.BoolVar(&f.strict, "strict", false, "check the lease with the disks before each read: for nodes in virtual machines whose clock may stop")
+	fl.BoolVar(&f.thin, "thin", false, "take room only for what is written; the size may be more than the disks have")
 	fl.BoolVar(&f.noWait, "no-wait", false, "do not wait until the volume is served")
 	_ = cmd.MarkFlagRequired("size") // fails only for a flag that does not exist
 	return cmd
@@ -140,7 +141,7 @@ func (f *createFlags) command(cmd *cobra.Command) (*membership.Create, error) {
 		return nil, cli.WrongUsage(cmd, "--unit %s: want a power of two from 4KiB to 1MiB", f.unit)
 	}
 	c := &membership.Create{Slot: uint8(f.slot), Name: f.name, SizeBytes: size, Layout: raid.Layout{K: data, M: parity, UnitBytes: int(unit)},
-		ExtentMiB: uint32(extent >> 20), Domain: membership.FailureDomain(f.domain), Strict: f.strict,
+		ExtentMiB: uint32(extent >> 20), Domain: membership.FailureDomain(f.domain), Strict: f.strict, Thin: f.thin,
 		Identity: membership.Identity{Serial: f.serial, MACs: f.macs}}
 	if c.Name == "" {
 		c.Name = fmt.Sprintf("vol%d", f.slot)
@@ -214,6 +215,7 @@ func volumeListCommand(t *Target) *cobra.Command {
 		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
 			return t.Print(cmd, s.Volumes, func(w io.Writer) {
 				printVolumes(w, s, 0)
+				printRooms(w, s)
 				printTaken(w, s)
 			})
 		}),
@@ -238,6 +240,7 @@ func printVolume(w io.Writer, v *report.VolumeStatus) {
 	}
 	line("size", "%s (%d bytes)", humanize.IBytes(v.SizeBytes), v.SizeBytes)
 	line("on disks", "%s", humanize.IBytes(v.DisksBytes))
+	printRoom(line, v)
 	if v.Growing != "" {
 		line("", "grows to %s: %s", humanize.IBytes(v.GrowsToBytes), v.Growing)
 	}
@@ -295,7 +298,8 @@ the same slot, until it has closed the device.`,
 					return err
 				}
 			}
-			if err := cli.Confirm(cmd, yes, "All data of volume %s (%s, %s) will be lost.", v.Address, v.Name, humanize.IBytes(v.SizeBytes)); err != nil {
+			size := humanize.IBytes(v.SizeBytes)
+			if err := cli.Confirm(cmd, yes, "All data of volume %s (%s, %s) will be lost%s.", v.Address, v.Name, size, withSnapshots(v)); err != nil {
 				return err
 			}
 			if _, err := t.request(cmd.Context(), wire.AdminRequest{Kind: "delete", Vol: v.ID}); err != nil {

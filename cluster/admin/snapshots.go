@@ -1,0 +1,50 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"clade/cluster/refusal"
+	"clade/cluster/wire"
+	"clade/raid"
+)
+
+// PathSnapshots lists the snapshots of the volume whose id is the parameter "volume".
+const PathSnapshots = "/v1/snapshots"
+
+// snapshots changes nothing, so it is not recorded.
+func (s *Server) snapshots(w http.ResponseWriter, req *http.Request) {
+	id, err := strconv.ParseUint(req.URL.Query().Get("volume"), 10, 64)
+	if err != nil {
+		refuse(w, http.StatusBadRequest, errors.New("name the volume by its id in the status, as in "+PathSnapshots+"?volume=1"))
+		return
+	}
+	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
+	defer cancel()
+	reply, err := s.node.Command(ctx, wire.AdminRequest{Kind: "snapshot", Vol: raid.VolumeID(id), Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}})
+	switch {
+	case err != nil:
+		refuse(w, http.StatusServiceUnavailable, err)
+	case reply.Code == refusal.NoAnswer:
+		refuse(w, http.StatusServiceUnavailable, reply.Failure())
+	case reply.Err != "":
+		refuse(w, http.StatusConflict, reply.Failure())
+	default:
+		answer(w, http.StatusOK, reply.Snapshots)
+	}
+}
+
+func describeSnapshot(volume string, q *wire.SnapshotRequest) string {
+	switch {
+	case q == nil:
+		return "snapshot of " + volume
+	case q.Schedule != nil:
+		return fmt.Sprintf("snapshot %s %s --hourly %d --daily %d --weekly %d", q.Op, volume, q.Schedule.Hourly, q.Schedule.Daily, q.Schedule.Weekly)
+	case q.Force:
+		return fmt.Sprintf("snapshot %s %s@%s --force", q.Op, volume, q.Called())
+	}
+	return fmt.Sprintf("snapshot %s %s@%s", q.Op, volume, q.Called())
+}

@@ -1,0 +1,163 @@
+package front
+
+import (
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// Mapped is the block map of a volume that is thin or has had snapshots, for one epoch. It stands between the requests of initiators and the volume's
+// owner. What waits in it counts as admitted (V12): barriers pass through it, and it is emptied with the owner's queue.
+type Mapped struct {
+	Blocks *blockmap.Map
+
+	admits  bool // what the map was told last: the owner admits writes
+	pumping bool
+	more    bool // the map was given something while it was being pumped
+	again   bool // the owner has got requests since its last Turn
+	closed  int  // so many rollbacks keep hosts out
+
+	last   uint64 // token of the last Ask
+	asks   map[uint64]func(blockmap.Result)
+	calls  []*snapshotCall
+	upkeep upkeep
+}
+
+// tokenOfMap is set in the tokens of requests that the owner has from the map. Other tokens are rows of the tokenTable.
+const tokenOfMap = 1 << 62
+
+// mapWaitingMax bounds the requests that wait in a map, of all initiators.
+const mapWaitingMax = 2048
+
+func newMapped(v *Volume) *Mapped {
+	p, l := v.Conf.Pool, v.Conf.Data.Layout
+	if p == nil {
+		return nil
+	}
+	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K, UnitBlocks: l.UnitBytes / raid.BlockBytes}
+	return &Mapped{Blocks: blockmap.New(cfg), asks: map[uint64]func(blockmap.Result){}}
+}
+
+// Ask gives the keeper of snapshots a job, and returns its token. then gets the result, unless the owner ends first.
+func (m *Mapped) Ask(start func(k *blockmap.Keeper, token uint64), then func(blockmap.Result)) uint64 {
+	m.last++
+	m.asks[m.last], m.more = then, true
+	start(&m.Blocks.Snapshots, m.last)
+	return m.last
+}
+
+// admitting reports whether the volume takes a request of an initiator now.
+func (v *Volume) admitting(read bool) bool {
+	if m := v.Map; m != nil && (m.closed > 0 && !mutated("ROLLBACK_OPEN") || m.Blocks.Waiting() >= mapWaitingMax) {
+		return false
+	}
+	if read {
+		return v.Owner.AdmittingReads()
+	}
+	return v.Owner.Admitting()
+}
+
+// write admits a write. Its data are not needed after the call.
+func (fr *Front) write(v *Volume, io *raid.IO) {
+	m := v.Map
+	if m == nil {
+		v.Owner.Write(fr.now, io)
+		return
+	}
+	if !m.admits {
+		fr.Pump(v)
+	}
+	if m.Blocks.Write(fr.now, io); m.Blocks.Waiting() == 0 { // otherwise the map has copied the data
+		fr.Pump(v)
+	}
+}
+
+// read admits a read.
+func (v *Volume) read(nowNs int64, io *raid.IO) {
+	if v.Map == nil {
+		v.Owner.Read(nowNs, io)
+		return
+	}
+	v.Map.Blocks.Read(io, 0)
+}
+
+// barrier ends a token when every write that was admitted before has committed, or was dropped.
+func (v *Volume) barrier(nowNs int64, token uint64) {
+	if v.Map == nil || mutated("MAP_BARRIER") {
+		v.Owner.Barrier(nowNs, token)
+		return
+	}
+	v.Map.Blocks.Barrier(token)
+}
+
+// waitsWith reports whether the write with a token has these data, and will be answered.
+func (v *Volume) waitsWith(token uint64, data []byte) bool {
+	if v.Map == nil {
+		return v.Owner.Repeats(token, data)
+	}
+	same, inner, ask := v.Map.Blocks.Repeats(token, data)
+	return same || ask && v.Owner.Repeats(inner|tokenOfMap, data)
+}
+
+// dropQueued drops every request that is in no batch yet.
+func (v *Volume) dropQueued(nowNs int64) {
+	if v.Map != nil && !mutated("MAP_KEEPS") {
+		v.Map.Blocks.Drop()
+	}
+	v.Owner.DropQueued(nowNs)
+}
+
+// drained reports whether all requests that were admitted are in batches, or were read.
+func (v *Volume) drained() bool {
+	return v.Owner.Status().Queued == 0 && (v.Map == nil || v.Map.Blocks.Waiting() == 0)
+}
+
+// Pump lets a volume's map go on: its requests go to the owner, and its answers to initiators and operators. It has to be called before each Turn of
+// the owner, and after Finish was called for all that the Turn has ended. It reports whether the owner needs another Turn.
+func (fr *Front) Pump(v *Volume) bool {
+	m := v.Map
+	if m == nil {
+		return false
+	}
+	if m.more = true; m.pumping {
+		return false
+	}
+	m.pumping, m.again = true, false
+	for m.more {
+		m.more, m.admits = false, v.Owner.Admitting() && fr.lease.Valid(fr.now)
+		fx := m.Blocks.Take(fr.now, m.admits)
+		for i := range fx.Requests {
+			v.hand(fr.now, &fx.Requests[i])
+		}
+		for _, c := range fx.Done {
+			fr.Finish(v, c)
+		}
+		for i := range fx.Results {
+			if then := m.asks[fx.Results[i].Token]; then != nil {
+				delete(m.asks, fx.Results[i].Token)
+				then(fx.Results[i])
+			}
+		}
+	}
+	m.pumping = false
+	return m.again
+}
+
+// hand gives the owner a request of the map.
+func (v *Volume) hand(nowNs int64, r *blockmap.Request) {
+	r.IO.Token |= tokenOfMap
+	v.Map.again = true
+	switch r.Kind {
+	case blockmap.Write:
+		v.Owner.Write(nowNs, &r.IO)
+	case blockmap.Read:
+		v.Owner.Read(nowNs, &r.IO)
+	case blockmap.Barrier:
+		v.Owner.Barrier(nowNs, r.IO.Token)
+	}
+}
+
+// ended tells the map how the owner has ended one of its requests.
+func (m *Mapped) ended(c raid.Completion) {
+	c.Token &^= tokenOfMap
+	m.Blocks.Ended(&c)
+}

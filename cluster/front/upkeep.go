@@ -1,0 +1,192 @@
+package front
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"clade/cluster/wire"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// upkeep is what the owner of a mapped volume does unasked: it gives back the room of deleted snapshots, follows the schedule, and makes room when the
+// disks are full.
+type upkeep struct {
+	nextNs   int64
+	lookedNs int64           // when have was looked up; 0: it has changed
+	have     blockmap.Result // the snapshots and the schedule
+	known    bool            // have is
+	deleting bool
+	busy     bool   // a snapshot is being taken or deleted
+	retryMs  int64  // after a scheduled snapshot has failed: when to try again
+	prune    bool   // a scheduled snapshot was taken: older ones may be surplus
+	cramped  bool   // the pool cannot grow
+	fullNs   int64  // since when writes find no room; 0: they do
+	ver      uint64 // of the volume
+}
+
+const (
+	upkeepNs   = 10 * ms      // between steps of a deletion, unless room is short
+	lookNs     = 250 * ms     // between looks at the schedule
+	fullWaitNs = 120 * second // writes without room fail after this: Linux gives up the whole device after three minutes without an answer
+	dayMs      = 24 * 3600_000
+
+	fullBlocks = 64 // with more free blocks a write that found no room will find some when it is sent again
+)
+
+// wallMs returns the time in ms since 1970; 0: it is not known yet.
+func (fr *Front) wallMs() int64 {
+	if fr.Known.WallNs == 0 {
+		return 0
+	}
+	return (fr.Known.WallNs + fr.now) / ms
+}
+
+// keepUp does what is due for a mapped volume.
+func (fr *Front) keepUp(v *Volume) {
+	m, u := v.Map, &v.Map.upkeep
+	if fr.now < u.nextNs {
+		return
+	}
+	u.nextNs = fr.now + upkeepNs
+	for _, c := range m.calls {
+		if next := c.next; fr.now > c.untilNs {
+			c.end(nil, blockmap.ErrBusy)
+		} else if next != nil {
+			c.next = nil
+			next()
+		}
+	}
+	if !v.opened || !m.admits {
+		return
+	}
+	k, d := &m.Blocks.Snapshots, v.Conf.Data
+	if u.ver != d.Ver { // a disk may be back
+		u.ver = d.Ver
+		m.Blocks.Retry()
+	}
+	if u.deleting = k.Deleting(); u.deleting {
+		if k.Step(len(d.InSync()) == len(d.Members)); m.short() {
+			u.nextNs = fr.now
+		}
+	}
+	if !m.full() {
+		u.fullNs = 0
+	} else if u.fullNs == 0 {
+		u.fullNs = fr.now
+	}
+	m.Blocks.RefuseFull(u.fullNs != 0 && fr.now-u.fullNs > fullWaitNs)
+	if u.lookedNs == 0 || !u.known || fr.now-u.lookedNs >= lookNs {
+		u.lookedNs = fr.now
+		if u.have, u.known = k.Have(); !u.known {
+			return
+		}
+		if v.Room = m.report(fr.wallMs()); !u.busy {
+			fr.followSchedule(v)
+		}
+	}
+}
+
+// short reports whether the pool is nearly used up, and cannot grow.
+func (m *Mapped) short() bool {
+	r := m.Blocks.Room()
+	return m.upkeep.cramped && r.Known && r.Free < max(r.Pool/20, fullBlocks)
+}
+
+// full reports whether writes find no room.
+func (m *Mapped) full() bool {
+	r := m.Blocks.Room()
+	return r.Full && (!r.Known || r.Free < fullBlocks)
+}
+
+// followSchedule takes the snapshot that is due, or deletes one that the schedule has taken: because it is surplus, or because room is short. Those
+// that operators have taken always stay.
+func (fr *Front) followSchedule(v *Volume) {
+	m, u, nowMs := v.Map, &v.Map.upkeep, fr.wallMs()
+	run := func(start func(k *blockmap.Keeper, token uint64), then func(error)) {
+		u.busy = true
+		m.Ask(start, func(r blockmap.Result) {
+			u.busy, u.lookedNs = false, 0
+			then(r.Err)
+		})
+	}
+	keep, gen, drop := u.have.Keep, uint32(0), false
+	if u.prune && !keep.Off() {
+		gen, drop = keep.Surplus(u.have.Snapshots)
+		u.prune = drop
+	}
+	if !drop && m.short() && !u.deleting && nowMs != 0 && !mutated("RELIEF") {
+		gen, drop = keep.Relief(nowMs, u.have.Snapshots)
+	}
+	switch {
+	case drop:
+		run(func(k *blockmap.Keeper, token uint64) { k.Delete(token, gen) }, func(error) {})
+	case nowMs != 0 && (nowMs >= u.retryMs || nowMs < u.retryMs-60_000) && keep.Due(nowMs, u.have.TakenMs, m.short()):
+		s := fr.newSnapshot(v, freeName(u.have.Snapshots, "auto-", nowMs), 0, uint64(nowMs))
+		s.Flags = blockmap.Scheduled
+		run(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) }, func(err error) {
+			if u.prune = true; err != nil {
+				u.retryMs = nowMs + 5000
+			}
+		})
+	}
+}
+
+// freeName returns a name with the time in UTC that no snapshot has.
+func freeName(have []blockmap.Snapshot, prefix string, nowMs int64) string {
+	base := prefix + time.UnixMilli(nowMs).UTC().Format("20060102-150405")
+	name := base
+	for i := 2; slices.ContainsFunc(have, func(s blockmap.Snapshot) bool { return s.Name == name }); i++ {
+		name = fmt.Sprintf("%s-%d", base, i)
+	}
+	return name
+}
+
+// nextNs returns when a mapped volume needs the next turn at the latest, apart from its owner's ticks.
+func (m *Mapped) nextNs() int64 {
+	if m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0) || m.closed > 0 {
+		return m.upkeep.nextNs
+	}
+	return 1 << 62
+}
+
+// PoolWant says whether a volume's pool is to grow.
+type PoolWant struct {
+	MostMiB uint64 // 0: it is not
+	Urgent  bool   // writes may soon have to wait for it
+}
+
+// PoolWant returns what the pool of a volume that is owned here lacks. Without snapshots a volume needs no more room than its size.
+func (v *Volume) PoolWant() PoolWant {
+	m, p := v.Map, v.Conf.Pool
+	r := m.Blocks.Room()
+	if !r.Known || !m.upkeep.known || !p.Low(r.Free*raid.BlockBytes) {
+		return PoolWant{}
+	}
+	w := PoolWant{MostMiB: v.Conf.LacksMiB(), Urgent: p.Low(2 * r.Free * raid.BlockBytes)}
+	if len(m.upkeep.have.Snapshots) > 0 || m.full() && !m.upkeep.deleting {
+		w.MostMiB = 1 << 40
+	}
+	return w
+}
+
+// Cramped says whether the disks have no room for the part that the pool wants.
+func (m *Mapped) Cramped(yes bool) { m.upkeep.cramped = yes }
+
+// report returns what status tells of the volume's room.
+func (m *Mapped) report(nowMs int64) *wire.PoolReport {
+	r, u := m.Blocks.Room(), &m.upkeep
+	out := &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes, DayBytes: m.Blocks.Trend(nowMs) * raid.BlockBytes,
+		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting, Full: m.full() && u.cramped}
+	for i := range u.have.Snapshots {
+		s := &u.have.Snapshots[i]
+		if out.NewestMs = s.TimeMs; s.Flags&blockmap.Scheduled == 0 {
+			continue
+		}
+		if out.Scheduled++; nowMs-s.TimeMs > dayMs {
+			out.DayOld++
+		}
+	}
+	return out
+}

@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"fmt"
+
+	"clade/cluster/front"
+	"clade/cluster/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// poolGrowth is how the owner of a volume has its pool made and enlarged (membership.Pool).
+type poolGrowth struct {
+	askedNs int64  // when it last looked for room
+	ver     uint64 // the volume's version then
+	gen     uint64 // of the part that is planned
+	sinceNs int64  // when this node first saw that one
+}
+
+const (
+	poolAgainNs    = second     // between attempts to plan a part, if nothing has changed
+	poolPatienceNs = 3 * second // a part that disks have not made by then is planned anew
+	poolHasteNs    = second     // how long an urgent part waits for disks that can be reached, and have yet to make their shards
+	askAgainNs     = 10 * ms    // between attempts of an owner to execute a request about snapshots
+)
+
+// mayAskSnapshot returns why a request about snapshots cannot be passed to an owner.
+func mayAskSnapshot(s *membership.State, q *wire.SnapshotRequest) error {
+	if needs := membership.LevelOf(&membership.GrowPool{}); s.FeatureLevel < needs {
+		return fmt.Errorf("snapshots need %w %d, the cluster is at %d; when all nodes run the new release: clade upgrade finish",
+			membership.ErrFeature, needs, s.FeatureLevel)
+	}
+	return front.CheckSnapshot(q)
+}
+
+// askSnapshot lets the owner here execute a request. A volume's first snapshot waits for its pool; the error says why there will be none.
+func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership.State, reach raid.DiskSet, out *outlet) error {
+	if v.Map != nil || !front.NeedsPool(r.Snapshot) {
+		fr.Snapshot(v.Volume, r)
+		return nil
+	}
+	if v.Conf.Growth != nil || !v.pool.due(out.now, v.Conf) {
+		return nil
+	}
+	err := v.planPart(s, reach, 1<<40, out)
+	if err != nil {
+		v.pool.askedNs = 0 // the next request is answered at once, too
+	}
+	return err
+}
+
+// due reports whether it is time to look for room.
+func (p *poolGrowth) due(nowNs int64, mv *membership.Volume) bool {
+	return p.askedNs == 0 || p.ver != mv.Data.Ver || nowNs-p.askedNs >= poolAgainNs
+}
+
+// planPart proposes the next part of the pool, if there is room for one.
+func (v *volume) planPart(s *membership.State, works raid.DiskSet, mostMiB uint64, out *outlet) error {
+	v.pool.askedNs, v.pool.ver = out.now, v.Conf.Data.Ver
+	c, err := v.Conf.NextPart(s, works, mostMiB)
+	if err == nil {
+		_, _ = out.propose(c) // lost: proposed again
+	}
+	return err
+}
+
+// poolStep enlarges the pool of a volume that is owned here before it is used up. A part that does not come, because a disk has gone or refuses its
+// shard, is replaced by a smaller one on other disks.
+func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *outlet) {
+	c, p := v.Conf, &v.pool
+	if c.Pool == nil && c.Growth == nil || !v.Serving() {
+		return
+	}
+	var want front.PoolWant
+	if v.Map != nil {
+		want = v.PoolWant()
+	}
+	cramped := false
+	switch g := c.Growth; {
+	case g != nil:
+		if p.gen != g.Gen {
+			p.gen, p.sinceNs = g.Gen, out.now
+		}
+		cramped = out.now-p.sinceNs > poolPatienceNs && (len(c.Waits()) > 0 || !c.GrowsOn(reach().And(s.Working())))
+		if cramped && !c.Enlarges() && p.due(out.now, c) {
+			_ = v.planPart(s, reach().Minus(c.Waits()), max(g.MiB(c.Data.Layout)/2, 1), out) // without other room it goes on waiting
+		}
+	case want.MostMiB == 0:
+	case !p.due(out.now, c):
+		return
+	default:
+		cramped = v.planPart(s, reach(), want.MostMiB, out) != nil
+	}
+	if v.Map != nil {
+		v.Map.Cramped(cramped)
+	}
+}
+
+// takesPartIn reports whether the owner is to hand the volume over to itself now, for a part of its pool that is ready. settled is what it thinks of
+// the moment. A part waits for that, and for disks that are away, as long as writes do not have to wait for it.
+func (v *volume) takesPartIn(nowNs int64, reach raid.DiskSet, settled bool) bool {
+	late := v.Conf.Growth.Disks.Minus(v.Conf.Growth.Made)
+	if settled && len(late) == 0 {
+		return true
+	}
+	urgent := v.Map == nil || v.PoolWant().Urgent
+	return urgent && v.Owner.Admitting() && (len(late.And(reach)) == 0 || nowNs-v.growsNs >= poolHasteNs)
+}

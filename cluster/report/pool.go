@@ -1,0 +1,118 @@
+package report
+
+import (
+	"fmt"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/wire"
+	"clade/membership"
+)
+
+// VolumeRoom is the room of a volume that is thin, or has had snapshots. Bytes are counted as hosts count them, without parity.
+type VolumeRoom struct {
+	PoolBytes uint64 `json:"pool_bytes"` // taken from the disks: for all of a thin volume, otherwise for its snapshots
+	Known     bool   `json:"known"`      // its owner has told the following
+
+	UsedBytes      uint64 `json:"used_bytes"`      // of the pool, by data and the block map
+	FreeBytes      uint64 `json:"free_bytes"`      // the rest
+	AvailableBytes uint64 `json:"available_bytes"` // that, and what the disks can still give. All volumes share the latter
+	Percent        int    `json:"percent"`         // how much is used of used and available together
+	// Safe says that the volume cannot run out of room as it is: it has no snapshots and no schedule, and room for all of its size.
+	Safe     bool    `json:"safe"`
+	Full     bool    `json:"full"`                // writes that need room wait, and fail after two minutes
+	DaysLeft float64 `json:"days_left,omitempty"` // until then, if all volumes go on growing as they did lately; missing: it does not grow
+
+	Snapshots int           `json:"snapshots"`
+	NewestMs  int64         `json:"newest_ms,omitempty"` // when the newest snapshot was taken
+	Schedule  wire.Schedule `json:"schedule"`
+	Deleting  bool          `json:"deleting"` // deleted snapshots still take room
+
+	scheduled, dayOld int // as in wire.PoolReport
+}
+
+// When status warns of a volume's room.
+const (
+	roomWarnPercent   = 75
+	roomUrgentPercent = 90
+	roomWarnDays      = 14
+)
+
+// rooms adds their room to the volumes that have a pool.
+func (w *View) rooms(out *Status) {
+	s, works := w.State, w.Working()
+	rates := 0.0 // bytes of the disks that all pools take in a day
+	for i, v := range s.Volumes {
+		if r := w.said(i); r != nil && r.Pool != nil && !safe(v, r.Pool) {
+			rates += onDisks(v, r.Pool.DayBytes)
+		}
+	}
+	for i, v := range s.Volumes {
+		if v.Pool == nil {
+			continue
+		}
+		x := &VolumeRoom{PoolBytes: v.Pool.MiB() << 20}
+		out.Volumes[i].Thin, out.Volumes[i].Room = v.Thin(), x
+		r := w.said(i)
+		if r == nil || r.Pool == nil {
+			continue
+		}
+		p, more := r.Pool, v.RoomMiB(s, works)<<20
+		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes, p.FreeBytes+more
+		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
+		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs, p.Schedule, p.Deleting
+		x.scheduled, x.dayOld = p.Scheduled, p.DayOld
+		if bounded := p.Snapshots == 0 && p.Schedule.Off() && v.LacksMiB()<<20 <= more; p.DayBytes > 0 && !bounded {
+			x.DaysLeft = max(float64(p.FreeBytes)/float64(p.DayBytes)+onDisks(v, more)/rates, 0.01)
+		}
+	}
+}
+
+func safe(v *membership.Volume, p *wire.PoolReport) bool {
+	return p.Snapshots == 0 && p.Schedule.Off() && v.LacksMiB() == 0
+}
+
+// onDisks returns the room that some bytes of a volume take with their parity.
+func onDisks(v *membership.Volume, bytes uint64) float64 {
+	return float64(bytes) * float64(v.Data.Layout.Width()) / float64(v.Data.Layout.K)
+}
+
+// poolProblems reports the volumes that are running out of room. Each stage has a key of its own, so that each is a notification.
+func (s *Status) poolProblems() {
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		r := v.Room
+		if r == nil || !r.Known || r.Safe && !r.Full {
+			continue
+		}
+		key, do := volumeKey(v.ID)+"-room-", "add disks (clade disk add), or delete a volume"
+		if r.Snapshots > 0 {
+			do = "delete snapshots (clade snapshot list " + v.Address + "), " + do
+		}
+		left := fmt.Sprintf("volume %s (%s) has used %d %% of the room that the disks have for it: %s are left", v.Address, v.Name, r.Percent,
+			humanize.IBytes(r.AvailableBytes))
+		switch {
+		case r.Full:
+			s.add(key+"full", do, "volume %s (%s) has no room left: writes that need more wait, and fail after two minutes; what was written is safe",
+				v.Address, v.Name).urgent().among("volumes have no room left", v.Address)
+		case r.Percent >= roomUrgentPercent:
+			s.add(key+"90", do, "%s%s", left, r.relief()).urgent().among("volumes have used 90 % of their room", v.Address)
+		case r.Percent >= roomWarnPercent:
+			s.add(key+"75", do, "%s", left).among("volumes have used 75 % of their room", v.Address)
+		case r.DaysLeft > 0 && r.DaysLeft <= roomWarnDays:
+			s.add(key+"soon", do, "volume %s (%s) will have no room left in %.1f days, if the volumes go on growing as they did lately",
+				v.Address, v.Name, r.DaysLeft).among("volumes will have no room left within two weeks", v.Address)
+		}
+	}
+}
+
+// relief says what becomes of scheduled snapshots when the room is used up.
+func (r *VolumeRoom) relief() string {
+	switch {
+	case r.scheduled == 0:
+		return ""
+	case r.dayOld > 0 && !r.Schedule.Wait:
+		return "; then its scheduled snapshots are deleted, also the last one that is older than a day"
+	}
+	return "; then scheduled snapshots are deleted, the oldest first"
+}

@@ -1,0 +1,69 @@
+package wire
+
+import "cmp"
+
+// What a SnapshotRequest can ask for.
+const (
+	SnapshotCreate   = "create"
+	SnapshotList     = "list"
+	SnapshotDelete   = "delete"
+	SnapshotRollback = "rollback"
+	SnapshotSchedule = "schedule"
+)
+
+// SnapshotRequest is an AdminRequest of the kind "snapshot". The volume's owner executes it. Nodes repeat it until it is answered, also with the next
+// owner, and it has its effect once.
+type SnapshotRequest struct {
+	Op       string    `json:"op"`
+	Name     string    `json:"name,omitempty"`
+	ID       string    `json:"id,omitempty"`       // delete, rollback: instead of the name. Deleting an id that is gone is no error
+	Force    bool      `json:"force,omitempty"`    // rollback: although hosts have the volume open
+	Schedule *Schedule `json:"schedule,omitempty"` // schedule
+}
+
+// Called returns what the request calls its snapshot, for people.
+func (q *SnapshotRequest) Called() string { return cmp.Or(q.Name, q.ID) }
+
+// SnapshotReply answers a SnapshotRequest.
+type SnapshotReply struct {
+	// Snapshots are all for list, the oldest first; for create the new one; for rollback the one that keeps the former state.
+	Snapshots []Snapshot `json:"snapshots"`
+	Schedule  *Schedule  `json:"schedule,omitempty"` // list, schedule
+}
+
+// Snapshot is one moment of a volume.
+type Snapshot struct {
+	Name         string `json:"name"`
+	ID           string `json:"id"` // the same in all copies
+	CreatedMs    int64  `json:"created_ms"`
+	SizeBytes    uint64 `json:"size_bytes"`    // of the volume, then
+	WrittenBytes uint64 `json:"written_bytes"` // room that was taken between the snapshot before it and this one
+	Scheduled    bool   `json:"scheduled"`     // the schedule has taken it, and will delete it
+	Slot         *int   `json:"slot"`          // where it is shown; null: nowhere
+	State        string `json:"state"`         // ready or shown
+}
+
+// Schedule says how many snapshots are taken and kept without an operator.
+type Schedule struct {
+	Hourly uint16 `json:"hourly"`
+	Daily  uint16 `json:"daily"`
+	Weekly uint16 `json:"weekly"`
+	Wait   bool   `json:"wait"` // when the disks are full, the newest one that is older than a day stays, and writes wait
+}
+
+// Off reports whether the schedule takes no snapshots.
+func (s Schedule) Off() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 }
+
+// PoolReport is what the owner of a volume that is thin, or has had snapshots, knows of its room.
+type PoolReport struct {
+	Bytes     uint64   // of the pool, for data and the map
+	FreeBytes uint64   // of these
+	DayBytes  uint64   `json:",omitempty"` // by which the room in use has grown in a day lately
+	Snapshots int      `json:",omitempty"`
+	Scheduled int      `json:",omitempty"` // of these
+	DayOld    int      `json:",omitempty"` // of these, older than a day
+	NewestMs  int64    `json:",omitempty"` // when the newest snapshot was taken
+	Schedule  Schedule `json:",omitzero"`
+	Deleting  bool     `json:",omitempty"` // deleted snapshots still take room
+	Full      bool     `json:",omitempty"` // writes that need room wait, or fail
+}

@@ -1,0 +1,174 @@
+package ctl
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cluster/wire"
+	"clade/cmd/clade/internal/cli"
+)
+
+// scheduleFlags are the flags of snapshot schedule.
+type scheduleFlags struct {
+	keep     wire.Schedule
+	whenFull string
+	off      bool
+}
+
+func snapshotScheduleCommand(t *Target) *cobra.Command {
+	var f scheduleFlags
+	cmd := &cobra.Command{
+		Use: "schedule VOLUME", Short: "Have snapshots taken and deleted regularly, or show that schedule", Args: cli.ExactArgs(1),
+		Long: `Have snapshots taken and deleted regularly, or show that schedule.
+
+The volume keeps the first snapshot of each of so many hours, days and weeks, in UTC.
+The first one is taken at once. Numbers that you leave out stay as they are. Snapshots
+that you take yourself are never deleted.
+
+When the disks are full, scheduled snapshots are deleted, the oldest first, all of them
+if need be. With --when-full wait the newest one that is older than a day stays, and
+writes that need room wait instead.`,
+		Example: "  clade snapshot schedule e7.1 --hourly 24 --daily 7 --weekly 4\n  clade snapshot schedule e7.1 --off",
+		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
+			have, err := t.snapshots(cmd.Context(), v)
+			if err != nil {
+				return err
+			}
+			if want := f.over(cmd, *have.Schedule); want != *have.Schedule {
+				if want.Off() && want.Wait {
+					return cli.WrongUsage(cmd, "volume %s has no schedule: give --hourly, --daily or --weekly as well", v.Address)
+				}
+				if have, err = t.askSnapshot(cmd.Context(), v, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &want}); err != nil {
+					return err
+				}
+			}
+			return t.Print(cmd, have.Schedule, func(w io.Writer) { fmt.Fprintf(w, "volume %s %s\n", v.Address, scheduleText(*have.Schedule)) })
+		}),
+	}
+	fl := cmd.Flags()
+	fl.Uint16Var(&f.keep.Hourly, "hourly", 0, "keep a snapshot of each of so many hours")
+	fl.Uint16Var(&f.keep.Daily, "daily", 0, "keep a snapshot of each of so many days")
+	fl.Uint16Var(&f.keep.Weekly, "weekly", 0, "keep a snapshot of each of so many weeks")
+	fl.StringVar(&f.whenFull, "when-full", "delete", "when the disks are full: delete all scheduled snapshots, or keep one and let writes wait")
+	fl.BoolVar(&f.off, "off", false, "end the schedule; its snapshots stay until you delete them")
+	return cmd
+}
+
+func (f *scheduleFlags) check(cmd *cobra.Command) error {
+	switch {
+	case f.whenFull != "delete" && f.whenFull != "wait":
+		return cli.WrongUsage(cmd, "--when-full %q: choose delete or wait", f.whenFull)
+	case f.off && (!f.keep.Off() || cmd.Flags().Changed("when-full")):
+		return cli.WrongUsage(cmd, "--off ends the schedule: give it without other options")
+	}
+	return nil
+}
+
+// over returns a schedule with the changes that the flags ask for.
+func (f *scheduleFlags) over(cmd *cobra.Command, s wire.Schedule) wire.Schedule {
+	given := cmd.Flags().Changed
+	if given("hourly") {
+		s.Hourly = f.keep.Hourly
+	}
+	if given("daily") {
+		s.Daily = f.keep.Daily
+	}
+	if given("weekly") {
+		s.Weekly = f.keep.Weekly
+	}
+	if f.off || s.Off() {
+		s = wire.Schedule{}
+	}
+	if given("when-full") {
+		s.Wait = f.whenFull == "wait"
+	}
+	return s
+}
+
+func scheduleText(s wire.Schedule) string {
+	if s.Off() {
+		return "has no schedule"
+	}
+	var parts []string
+	for i, n := range []uint16{s.Hourly, s.Daily, s.Weekly} {
+		if n > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", n, []string{"hourly", "daily", "weekly"}[i]))
+		}
+	}
+	text := "keeps " + strings.Join(parts, ", ") + " snapshots"
+	if s.Wait {
+		text += "; when the disks are full, writes wait"
+	}
+	return text
+}
+
+// printRoom prints the lines of volume show about a volume that is thin, or has had snapshots.
+func printRoom(line func(key, format string, args ...any), v *report.VolumeStatus) {
+	r := v.Room
+	if r == nil {
+		return
+	}
+	kind := "for snapshots"
+	if v.Thin {
+		kind = "as a thin volume"
+	}
+	if !r.Known {
+		line("room", "%s taken %s", humanize.IBytes(r.PoolBytes), kind)
+		return
+	}
+	line("room", "%s used of %s taken %s; %s are available", humanize.IBytes(r.UsedBytes), humanize.IBytes(r.PoolBytes), kind,
+		humanize.IBytes(r.AvailableBytes))
+	if r.Deleting {
+		line("", "deleted snapshots are giving their room back")
+	}
+	line("snapshots", "%d; it %s", r.Snapshots, scheduleText(r.Schedule))
+}
+
+// printRooms prints the room of the volumes that are thin, or have had snapshots, as a table below that of volume list.
+func printRooms(w io.Writer, s *runtime.Status) {
+	var rows [][]any
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		if v.Room == nil {
+			continue
+		}
+		r, row := v.Room, []any{v.Address, "no", "?", "?", "?", "?"}
+		if v.Thin {
+			row[1] = "yes"
+		}
+		if r.Known {
+			row = append(row[:2], r.Snapshots, humanize.IBytes(r.UsedBytes), humanize.IBytes(r.AvailableBytes), fmt.Sprintf("%d %%", r.Percent))
+		}
+		rows = append(rows, row)
+	}
+	if len(rows) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	tw := cli.PlainTable(w, "VOLUME", "THIN", "SNAPSHOTS", "ROOM USED", "AVAILABLE", "FULL")
+	for _, row := range rows {
+		tw.AppendRow(row)
+	}
+	tw.Render()
+}
+
+// withSnapshots names the snapshots that are lost with a volume.
+func withSnapshots(v *report.VolumeStatus) string {
+	switch r := v.Room; {
+	case r == nil || r.Known && r.Snapshots == 0:
+		return ""
+	case !r.Known:
+		return ", and all its snapshots"
+	case r.Snapshots == 1:
+		return ", and its snapshot (clade snapshot list " + v.Address + ")"
+	default:
+		return fmt.Sprintf(", and its %d snapshots (clade snapshot list %s)", r.Snapshots, v.Address)
+	}
+}
