@@ -81,7 +81,9 @@ func (n *Node) DiskState(nowNs int64, d raid.DiskID, up bool, has []raid.Holding
 		n.disks.open = n.disks.open.Without(d)
 	}
 	n.ready.event(Event{Kind: EventDisk, Disk: d, Text: why, Bad: !up})
-	n.vols.tell(d, func(o *raid.Owner) { o.Connected(n.now, d, up) })
+	if row := n.group.State().Disk(d); row == nil || row.Node == n.opt.ID { // otherwise its number belongs to a disk of another node by now
+		n.vols.tell(d, func(o *raid.Owner) { o.Connected(n.now, d, up) })
+	}
 	n.disks.odd = slices.DeleteFunc(n.disks.odd, func(o oddShards) bool { return o.disk == d })
 	for _, v := range n.vols {
 		v.making = slices.DeleteFunc(v.making, func(m making) bool { return m.disk == d })

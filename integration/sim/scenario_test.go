@@ -326,3 +326,23 @@ func TestASpareDiskWorksOnWhenTheFormerOneRecoversLate(t *testing.T) {
 		w.sleep(5 * second)
 	})
 }
+
+// TestTheOwnerClosesADiskWhoseNumberHasMoved: the owner's own disk is back just when a spare on another node takes its number. That the owner's node
+// then closes the old one says nothing of the new one.
+func TestTheOwnerClosesADiskWhoseNumberHasMoved(t *testing.T) {
+	scenario(t, func(s *shape) {
+		calm(4, 2, 1)(s)
+		s.spareNs = 300 * ms
+	}, func(w *world) {
+		d := w.called[w.newestState().Volumes[0].Data.Members[0].Disk]
+		id, p := d.id, d.h.proc
+		w.sleep(300 * ms)
+		w.operator.handoff(d.h.index)
+		w.await("its node owns the volume", second, func() bool { return w.unserved() == "" && w.owner() == d.h })
+		d.gate.gone = true
+		w.await("a spare disk has its number", 4*second, func() bool { return p.node.State().Disk(id).Node != d.h.id() })
+		p.input(func(now int64) { p.node.DiskState(now, id, false, nil, "closed") })
+		w.sleep(second)
+		d.gate.gone = false
+	})
+}
