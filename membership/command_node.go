@@ -176,7 +176,10 @@ func (c *NodeLeave) apply(s *State, h Header) Result {
 func (s *State) nodeUnused(n *Node) error {
 	for _, v := range s.Volumes {
 		for _, id := range s.DisksOf(n.ID) {
-			if v.Uses(id) {
+			if v.Uses(id) && MovesMade(s) {
+				return fmt.Errorf("disk %d of node %q holds shards of volume %q: %w; to move them to other nodes first: clade node retire %s",
+					id, n.Name, v.Name, ErrInUse, n.Name)
+			} else if v.Uses(id) {
 				return fmt.Errorf("disk %d of node %q holds shards of volume %q: %w; replace it on another node first, or attach it there", id, n.Name, v.Name, ErrInUse)
 			}
 		}

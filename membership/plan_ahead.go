@@ -92,8 +92,8 @@ func Unhealed(s *State) (lost raid.DiskSet) {
 	return lost
 }
 
-// AboutMoves reports whether Foresee has something to say about a command.
-func AboutMoves(b Body) bool {
+// aboutMoves reports whether Foresee has something to say about a command.
+func aboutMoves(b Body) bool {
 	switch b.(type) {
 	case *DiskEmpty, *NodeRetire, *VolumeMove, *SetMoving:
 		return true
@@ -104,7 +104,7 @@ func AboutMoves(b Body) bool {
 // Foresee returns the state after a command about moves. It returns an error if the command would be refused, or if its moves could not end, or would keep
 // others from ending. The node that proposes the command asks that first; applying it does not, as releases may differ in how they plan.
 func Foresee(s *State, b Body) (*State, error) {
-	if !AboutMoves(b) {
+	if !aboutMoves(b) {
 		return nil, fmt.Errorf("%s moves no data: %w", b.CommandType(), ErrInvalid)
 	}
 	if err := FitsLevel(b, s.FeatureLevel); err != nil {
@@ -140,14 +140,29 @@ func Foresee(s *State, b Body) (*State, error) {
 			return nil, stuckError{x}
 		}
 	}
-	if c, ok := b.(*DiskEmpty); ok && c.Heir != 0 {
-		return after, takesAll(after, c)
-	}
 	return after, nil
+}
+
+// ForeseeHeir returns an error unless a disk that is yet to be added could replace one that works.
+func ForeseeHeir(s *State, add *DiskAdd, c DiskEmpty) error {
+	s = s.Clone()
+	r := add.apply(s, Header{})
+	if r.Err != nil {
+		return r.Err
+	}
+	c.Heir = r.Disk
+	if err := takesAll(s, &c); err != nil { // first, as it says more than that the plan is stuck
+		return err
+	}
+	_, err := Foresee(s, &c)
+	return err
 }
 
 // takesAll returns an error unless the disk that replaces another can take all its shards.
 func takesAll(s *State, c *DiskEmpty) error {
+	if s.Disk(c.Disk) == nil {
+		return fmt.Errorf("disk %d: %w", c.Disk, ErrNotFound)
+	}
 	heir, instead := s.Disk(c.Heir), fmt.Sprintf("to let other disks take a part: clade disk add PATH, then clade disk empty %d", c.Disk)
 	if used := s.UsedMiB(c.Disk); s.freeRoom()[c.Heir] < used {
 		return fmt.Errorf("disk %d has shards of %d MiB, the new disk has room for %d MiB: %w; %s", c.Disk, used, s.freeRoom()[c.Heir], ErrNoSpace, instead)

@@ -29,10 +29,11 @@ type moving struct {
 }
 
 const (
-	movingMax    = 64          // regions that could not be copied, and wait: no further ones begin
-	moveToldNs   = 10 * second // another owner repeats at most what was copied in this time
-	moveAgainNs  = second      // doubles with each failure, up to a minute: the region is locked meanwhile
-	moveSkipsMax = scrubSkips
+	movingMax     = 64          // regions that could not be copied, and wait: no further ones begin
+	moveToldNs    = 10 * second // another owner repeats at most what was copied in this time
+	moveAgainNs   = second      // doubles with each failure, up to a minute: the region is locked meanwhile
+	moveFailsTold = 5           // failures in a row from which on an operator is told: half a minute
+	moveSkipsMax  = scrubSkips
 )
 
 // newMover returns nil if the volume has no twins to fill.
@@ -55,6 +56,26 @@ func (m *mover) full() uint32 {
 		return m.next
 	}
 	return m.under[0].no
+}
+
+// MoveStatus is how far an owner has come with the twins of its volume.
+type MoveStatus struct {
+	Full       uint32 `json:",omitempty"` // regions, counted as in Volume.Copied
+	Unreadable int    `json:",omitempty"` // regions that could not be read, not even from the other disks, though that was tried for a while (T14)
+}
+
+// status works for nil, too.
+func (m *mover) status() (s MoveStatus) {
+	if m == nil {
+		return s
+	}
+	for _, r := range m.under {
+		if r.fails >= moveFailsTold {
+			s.Unreadable++
+		}
+	}
+	s.Full = m.full()
+	return s
 }
 
 // news returns the progress if Raft has to be told of it now. It falls when a region has to be copied again.
@@ -148,7 +169,7 @@ func (o *Owner) moveStep() {
 		m.toldNs = o.now
 		o.propose(VolumeCommand{Kind: CmdCopied, Copied: n})
 	}
-	for len(o.joins) == 0 && m.busy() < o.cfg.ResyncWindow && o.cfg.Pace.may(o.now) {
+	for len(o.joins) == 0 && m.busy() < o.cfg.ResyncWindow && o.cfg.Pace.mayMove(o.now) {
 		r, ask := m.choose(o.now, o.v.Holes)
 		switch {
 		case r == nil:

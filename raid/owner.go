@@ -442,7 +442,7 @@ func (o *Owner) Status() OwnerStatus {
 	s := OwnerStatus{State: o.state, InSync: o.v.InSync(), Commit: o.commit, Next: o.next, Suspended: o.suspendedFor,
 		Waiting: o.disks.where(func(x *disk) bool { return x.inW }), Joining: o.disks.where(func(x *disk) bool { return x.inJ }),
 		Queued: len(o.queue.writes) + len(o.queue.reads), CacheRows: len(o.cache.rows), Forced: o.forced, Scrub: o.scrub.ScrubStatus,
-		Awaited: o.reads.away.status(o.v.Layout.K)}
+		Awaited: o.reads.away.status(o.v.Layout.K), Move: o.moves.status()}
 	for _, j := range o.joins {
 		s.Resync = append(s.Resync, ResyncStatus{Disk: j.x.id, Done: j.done, Total: j.total})
 	}

@@ -136,6 +136,7 @@ type OwnerStatus struct {
 	Awaited   AwaitedStatus
 	Resync    []ResyncStatus
 	Scrub     ScrubStatus
+	Move      MoveStatus
 	Queued    int
 	CacheRows int
 	Forced    bool // this epoch began with a forced Activate: writes may be lost

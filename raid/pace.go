@@ -1,6 +1,6 @@
 package raid
 
-// Pace slows down the copying of regions (resync and scrubbing) in favour of initiators. All owners of a node share one, as they share processors and
+// Pace slows down the copying of regions (resync, moves and scrubbing) in favour of initiators. All owners of a node share one, as they share processors and
 // disks. One goroutine calls them. The zero value is ready.
 //
 // While initiators are active, one region is copied at a time, or parts of several that amount to one. After each there is a rest of four times the
@@ -9,6 +9,8 @@ package raid
 //
 // It does not count copies, so one that disappears with its owner blocks no other.
 type Pace struct {
+	Fast bool // shards that move take no rests
+
 	busyNs int64 // when an initiator's request was last admitted, plus 1, as 0 means never
 	freeNs int64 // when the next copy may begin while initiators are busy
 	needNs int64 // until when the refilling of a disk goes before scrubbing
@@ -37,6 +39,9 @@ func (p *Pace) need(nowNs int64) { p.needNs = nowNs + paceRestMaxNs }
 
 // mayWait is like may, but for scrubbing, which can wait.
 func (p *Pace) mayWait(nowNs int64) bool { return nowNs >= p.needNs && p.may(nowNs) }
+
+// mayMove is like mayWait, but for a shard that moves: refills go first, also if moves are to be fast.
+func (p *Pace) mayMove(nowNs int64) bool { return nowNs >= p.needNs && (p.Fast || p.may(nowNs)) }
 
 // turn starts the scrubbing of one region if it is the turn of the owner whose last turn was at lastNs. One region is read at a time, as those of
 // hundreds of volumes would fill the node's memory. The owner that has waited longest is next, if it still wants to.

@@ -84,6 +84,8 @@ func describeControl(volume string, c *aoe.ControlRequest) string {
 
 func describeDisk(q *disks.AddRequest) string {
 	switch {
+	case q.DryRun:
+		return "dry run for disk " + q.Path
 	case q.Replace != 0:
 		return fmt.Sprintf("disk replace %d %s", q.Replace, q.Path)
 	case q.Attach != 0:

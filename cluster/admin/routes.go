@@ -64,6 +64,7 @@ func (s *Server) handler(e *entrance) http.Handler {
 		route("GET "+PathSnapshots, membership.RoleRead, s.snapshots)
 		route("GET "+PathTokens, membership.RoleAdmin, s.tokens)
 		route("POST "+PathRequest, membership.RoleAdmin, s.request)
+		route("POST "+PathPlan, membership.RoleAdmin, s.plan)
 		route("POST "+PathDisk, membership.RoleAdmin, s.disk)
 		route("POST "+PathDiskUse, membership.RoleAdmin, s.diskUse)
 		route("/debug/pprof/", membership.RoleAdmin, pprof.Index)

@@ -30,7 +30,8 @@ type AddRequest struct {
 	Path      string `json:"path"`
 	Force     bool   `json:"force"`                // destroy what the disk holds
 	SizeBytes uint64 `json:"size_bytes,omitempty"` // make a file of that size if there is none
-	Replace   uint32 `json:"replace,omitempty"`    // replace this disk, which is lost
+	Replace   uint32 `json:"replace,omitempty"`    // replace this disk, which is lost, or works
+	DryRun    bool   `json:"dry_run,omitempty"`    // only check whether it would be refused
 	// Destroy confirms data on the disk that a cluster may still need, in the words of the refusal.
 	Destroy []string `json:"destroy,omitempty"`
 	Attach  uint32   `json:"attach,omitempty"` // it is this disk, moved: use it with all its data
@@ -44,6 +45,9 @@ func (m *Manager) Add(ctx context.Context, q AddRequest) (format.Added, error) {
 	if m.opt.ID.Witness {
 		return format.Added{}, refusal.New("give the disk to another node", "a witness has no disks")
 	}
+	if q.DryRun && q.Attach != 0 {
+		return format.Added{}, refusal.New("", "attaching a disk has no dry run")
+	}
 	if _, twice := m.adding.LoadOrStore(q.Path, true); twice { // two requests at once would take and remove each other's file
 		return format.Added{}, refusal.New("wait for that to end", "disk %s is being added already", q.Path)
 	}
@@ -52,7 +56,7 @@ func (m *Manager) Add(ctx context.Context, q AddRequest) (format.Added, error) {
 	made := q.SizeBytes > 0 && errors.Is(err, fs.ErrNotExist)
 	reply, err := m.add(ctx, q)
 	var refused *refusal.Error
-	if made && errors.As(err, &refused) {
+	if made && (q.DryRun || errors.As(err, &refused)) {
 		if rerr := os.Remove(q.Path); !errors.Is(rerr, fs.ErrNotExist) {
 			err = errors.Join(err, rerr)
 		}
@@ -101,6 +105,14 @@ func (m *Manager) add(ctx context.Context, q AddRequest) (format.Added, error) {
 	if q.Attach != 0 {
 		return m.attachDisk(ctx, path, raid.DiskID(q.Attach), others)
 	}
+	works, err := m.works(ctx, raid.DiskID(q.Replace))
+	if err != nil {
+		return format.Added{}, err
+	}
+	old := raid.DiskID(q.Replace)
+	if works { // then the device is added like any other
+		q.Replace = 0
+	}
 	p, err := format.Probe(path, m.opt.ID.Cluster)
 	if err != nil {
 		return format.Added{}, err
@@ -119,6 +131,13 @@ func (m *Manager) add(ctx context.Context, q AddRequest) (format.Added, error) {
 	if err == nil && q.Replace != 0 {
 		lost, err = m.awaitReplaceable(ctx, &q, p.Dev)
 	}
+	var empty *membership.DiskEmpty
+	if err == nil && works {
+		empty, err = m.mayInherit(ctx, old, p.Dev)
+	}
+	if err == nil && q.DryRun {
+		return format.Added{Path: path}, p.Dev.Close()
+	}
 	if err == nil {
 		err = m.opt.Inbox.Do(ctx, func() { m.formatting(path) })
 	}
@@ -136,7 +155,10 @@ func (m *Manager) add(ctx context.Context, q AddRequest) (format.Added, error) {
 	if err != nil {
 		return reply, err
 	}
-	return reply, m.useDisk(ctx, path)
+	if err := m.useDisk(ctx, path); err != nil || !works {
+		return reply, err
+	}
+	return reply, m.inherit(ctx, empty, raid.DiskID(reply.Disk))
 }
 
 // electionSettles is how long a request waits for the cluster to have a leader.

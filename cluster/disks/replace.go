@@ -23,14 +23,10 @@ const (
 )
 
 // awaitReplaceable calls replaceable until it agrees or refuses for good, and raises the cluster's feature level if the request needs that. After a
-// node's death it takes a moment until its lease is revoked (UntilLetGo) and its disks have left the in-sync sets. The operator should not
-// have to repeat the command for that.
+// node's death it takes a moment until its disks have left the in-sync sets. The operator should not have to repeat the command for that.
 func (m *Manager) awaitReplaceable(ctx context.Context, q *AddRequest, dev store.Device) (c membership.DiskReplace, err error) {
 	room, err := store.Room(dev)
 	if err != nil {
-		return c, err
-	}
-	if err := m.UntilLetGo(ctx, raid.DiskID(q.Replace)); err != nil {
 		return c, err
 	}
 	for began := time.Now(); ; {
@@ -47,7 +43,7 @@ func (m *Manager) awaitReplaceable(ctx context.Context, q *AddRequest, dev store
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
-	if len(c.GiveUp) == 0 {
+	if len(c.GiveUp) == 0 || q.DryRun {
 		return c, nil
 	}
 	return c, m.opt.Raise(ctx, membership.LevelOf(&c))
@@ -69,7 +65,7 @@ func (m *Manager) replaceable(ctx context.Context, q *AddRequest, room uint64) (
 		}
 		c.Disk, c.Gen = d, row.AttachGen
 		if m := m.byID[d]; m != nil {
-			err = refusal.New("to stop using it: clade disk detach", "disk %d works: it is %s", d, m.Path)
+			err = refusal.New("repeat the command in a moment", "disk %d is just being taken into use: it is %s", d, m.Path)
 			return
 		}
 		if former := s.Node(row.Node); former != nil && former.ID != m.opt.ID.Node && former.Held && row.State == membership.DiskOK {

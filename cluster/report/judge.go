@@ -50,7 +50,7 @@ func (w *View) nodes(out *Status) {
 	for i := range w.State.Nodes {
 		row := &w.State.Nodes[i]
 		x := NodeStatus{ID: row.ID, Name: row.Name, Addr: row.Addr, Witness: row.Witness, Draining: row.Draining, Leaving: row.Leaving, Term: row.Term,
-			HeardNs: -1, State: w.nodeState(row), Owns: owns[row.ID], MaxFeature: row.MaxFeature, PublicKey: row.Public}
+			HeardNs: -1, State: w.nodeState(row), Owns: owns[row.ID], MaxFeature: row.MaxFeature, PublicKey: row.Public, Retiring: row.Retires}
 		if h := w.heard(row.ID); h != nil {
 			x.HeardNs, x.Paths, x.Release = w.NowNs-h.AtNs, h.Said.Paths, h.Said.Release
 		}
@@ -76,7 +76,7 @@ func (w *View) disks(out *Status) {
 		d := &s.Disks[i]
 		x := DiskStatus{ID: d.ID, UUID: UUIDText(d.UUID), Node: d.Node, NodeName: nodeName(s, d.Node), Label: d.Label,
 			State: w.DiskState(d), CapacityMiB: d.CapacityMiB, KeepsMiB: d.KeepsMiB, UsedMiB: used[d.ID] + d.KeepsMiB, NeededBy: needed[d.ID],
-			BadBlocks: d.Repairs.Blocks, BadPlaces: d.Repairs.Places}
+			BadBlocks: d.Repairs.Blocks, BadPlaces: d.Repairs.Places, Emptying: s.Leaves(d)}
 		x.FreeMiB = x.CapacityMiB - min(x.UsedMiB, x.CapacityMiB)
 		if note := w.Note(d); note != nil && note.Room != nil {
 			written := min(note.Room.WrittenMiB, x.UsedMiB)
@@ -139,6 +139,7 @@ func (w *View) volume(i int) VolumeStatus {
 	if s.OwnerLives(d) {
 		out.Owner, out.OwnerName = d.Owner, nodeName(s, d.Owner)
 	}
+	out.ChosenDisks = v.Choice.Disks
 	for _, m := range d.Members {
 		if !m.InSync {
 			out.Stale = append(out.Stale, m.Disk)

@@ -158,7 +158,7 @@ func (s *Status) slowProblem(key string, d *DiskStatus, x *wire.DiskNote) {
 		return
 	}
 	what := fmt.Sprintf("disk %d (%s on node %s) is slow: a write takes %s, but %s on other disks", d.ID, d.Label, d.NodeName, micros(x.NowUs), micros(x.OthersUs))
-	exchange := fmt.Sprintf("to replace it: clade disk detach %d, then clade disk replace %d PATH", d.ID, d.ID)
+	exchange := "to replace it: " + s.exchangeText(d)
 	if x.LeftOut {
 		s.add(key, "volumes use it again when it keeps up with the others; "+exchange, "%s. Volumes do not use it now", what)
 		return

@@ -104,6 +104,7 @@ func (s *Status) drainProblem(x *NodeStatus) {
 	key := nodeKey(x) + "-drain"
 	switch {
 	case x.State != "up" || !x.Draining:
+	case x.Retiring && (!x.Leaving || x.Owns == 0): // it is among the moves
 	case x.Leaving && x.Owns > 0:
 		s.add(key, "if this lasts, no other node can take them: start one that has a SAN interface, or undo another drain: clade drain NODE --undo",
 			"node %s is leaving, and still serves %d volumes", x.Name, x.Owns)

@@ -29,6 +29,9 @@ type Status struct {
 	Problems     []Problem      `json:"problems"`              // each breaks HEALTHY
 	Notices      []Problem      `json:"notices"`               // lasting weaknesses that an operator chose: shown, but HEALTHY
 	Stats        Stats          `json:"stats"`
+
+	Moves  []Move `json:"moves"` // see MoveWatch
+	Moving Moving `json:"moving"`
 }
 
 // NodeStatus is one member.
@@ -39,7 +42,8 @@ type NodeStatus struct {
 	State    string            `json:"state"` // up, down, booting
 	Witness  bool              `json:"witness"`
 	Draining bool              `json:"draining"`
-	Leaving  bool              `json:"leaving"` // it is being removed: clade node remove
+	Leaving  bool              `json:"leaving"`            // it is being removed: clade node remove
+	Retiring bool              `json:"retiring,omitempty"` // its data move to other nodes, then it is removed: clade node retire
 	Term     raid.Term         `json:"term"`
 	HeardNs  int64             `json:"heard_ns"` // time since its last heartbeat; -1: there was none
 	Paths    []wire.PathReport `json:"paths"`
@@ -66,6 +70,7 @@ type DiskStatus struct {
 	WrittenMiB  *uint64     `json:"written_mib,omitempty"`  // of what is taken, what was ever written; missing: not known
 	Twice       string      `json:"writes_twice,omitempty"` // why long writes take twice their size on this disk; empty: they do not, or it is not known
 	NeededBy    []string    `json:"needed_by,omitempty"`    // addresses of the volumes that could not go on without it
+	Emptying    bool        `json:"emptying,omitempty"`     // its shards move to other disks, and it gets no new ones
 
 	Keeps    []raid.VolumeID `json:"keeps,omitempty"`     // volumes of which it has data that the cluster has not known since it was founded anew
 	KeepsMiB uint64          `json:"keeps_mib,omitempty"` // room that those data take, also while the disk is away
@@ -95,9 +100,10 @@ type VolumeStatus struct {
 	MACsPerPath  int                 `json:"macs_per_path"` // how many of them each path has
 	InSync       raid.DiskSet        `json:"in_sync"`
 	Stale        []raid.DiskID       `json:"stale"`
-	Health       string              `json:"health"`              // healthy, degraded, suspended, down or lost
-	Unreached    bool                `json:"unreached,omitempty"` // it is served, but no host can reach it; then its health is down
-	GivenUp      raid.DiskSet        `json:"given_up,omitempty"`  // disks that were replaced although it needed them
+	ChosenDisks  raid.DiskSet        `json:"chosen_disks,omitempty"` // by an operator: it is not spread over others
+	Health       string              `json:"health"`                 // healthy, degraded, suspended, down or lost
+	Unreached    bool                `json:"unreached,omitempty"`    // it is served, but no host can reach it; then its health is down
+	GivenUp      raid.DiskSet        `json:"given_up,omitempty"`     // disks that were replaced although it needed them
 	Suspended    string              `json:"suspended,omitempty"`
 	Awaited      *raid.AwaitedStatus `json:"awaited,omitempty"` // blocks that cannot be read until a disk is back; nil: none
 	Behind       raid.DiskSet        `json:"behind,omitempty"`  // it is not served, because these disks are older than the others

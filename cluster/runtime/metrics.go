@@ -98,7 +98,7 @@ func (c *nodeCollector) Collect(out chan<- prometheus.Metric) {
 	if err != nil {
 		return // stopping: nothing to tell
 	}
-	for _, m := range append(ms, collectVolumes(p.status)...) {
+	for _, m := range slices.Concat(ms, collectVolumes(p.status), collectMoves(p.status)) {
 		out <- m
 	}
 }

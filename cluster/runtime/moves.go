@@ -3,6 +3,9 @@ package runtime
 import (
 	"context"
 	"encoding/json"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"clade/cluster/clock"
 	"clade/cluster/inbox"
@@ -52,4 +55,43 @@ func rememberChoice(ctx context.Context, r *Runtime, q *wire.AdminRequest, vol r
 		r.log.Warn("the cluster has not noted the disks that were chosen for a volume, and may spread it over others: clade volume move VOLUME --disks",
 			"volume", vol, "err", err)
 	}
+}
+
+// PlanMoves returns the moves that there would be after a command, and changes nothing. It refuses what Command would refuse.
+func (r *Runtime) PlanMoves(ctx context.Context, q wire.AdminRequest) ([]report.Move, error) {
+	if err := q.Parse(); err != nil {
+		return nil, refusal.New("", "%v", err)
+	}
+	if q.Command == nil {
+		return nil, refusal.New("", "a request of kind %q moves no data", q.Kind)
+	}
+	w, err := foresee(ctx, r, q.Command)
+	if err != nil {
+		return nil, err
+	}
+	return report.Foreseen(w), nil
+}
+
+// collectMoves returns the metrics of the cluster's moves, summed up by reason.
+func collectMoves(s *report.Status) []prometheus.Metric {
+	out := []prometheus.Metric{
+		gauge("clade_moves", "Moves of data that have not ended.", float64(len(s.Moves))),
+		gauge("clade_moves_stopped", "1 while an operator has stopped all moves.", b2f(s.Moving.Stopped)),
+	}
+	var sums []report.Move
+	for _, m := range s.Moves {
+		i := slices.IndexFunc(sums, func(x report.Move) bool { return x.Reason == m.Reason })
+		if i < 0 {
+			i, sums = len(sums), append(sums, report.Move{Reason: m.Reason})
+		}
+		x := &sums[i]
+		x.DoneMiB, x.TotalMiB, x.LeftNs, x.Held = x.DoneMiB+m.DoneMiB, x.TotalMiB+m.TotalMiB, x.LeftNs+m.LeftNs, x.Held || m.Held
+	}
+	for _, m := range sums {
+		out = append(out, gauge("clade_move_done_bytes", "Shards that have moved, by reason.", float64(m.DoneMiB)*regionBytes, "reason", m.Reason),
+			gauge("clade_move_total_bytes", "Shards that have to move in all, by reason.", float64(m.TotalMiB)*regionBytes, "reason", m.Reason),
+			gauge("clade_move_left_seconds", "Estimate of the time that moves still take, by reason.", float64(m.LeftNs)/1e9, "reason", m.Reason),
+			gauge("clade_move_held", "1 while a move goes on only after an operator has done something.", b2f(m.Held), "reason", m.Reason))
+	}
+	return out
 }

@@ -212,7 +212,7 @@ func (r *Runtime) newNode(caught bool) error {
 			HeartbeatTicks: int(t.RaftHeartbeat / t.RaftTick)},
 		Lease:   membership.VoterOptions{PromiseNs: int64(t.Lease)},
 		Owner:   raid.OwnerConfig{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
-		Planner: membership.PlannerOptions{SpareNs: max(int64(r.cfg.Spare), 0), Restored: caught},
+		Planner: membership.PlannerOptions{SpareNs: max(int64(r.cfg.Spare), 0), HealNs: max(int64(r.cfg.Spare), 0), Restored: caught},
 	}
 	r.node, err = cluster.New(clock.BootNs(), opt)
 	if errors.Is(err, membership.ErrSnapshotLevel) {

@@ -86,6 +86,7 @@ type VolumeReport struct {
 	State     raid.OwnerState
 	Suspended string
 	Resync    []raid.ResyncStatus
+	Move      raid.MoveStatus  `json:",omitzero"`
 	Scrub     raid.ScrubStatus // the next owner goes on there
 	Commit    raid.Seq
 	Awaited   raid.AwaitedStatus `json:",omitzero"`

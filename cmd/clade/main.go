@@ -56,7 +56,7 @@ Exit codes:
 	root.SetFlagErrorFunc(cli.UnknownFlag)
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.AddCommand(node.NewInitCommand(), node.NewJoinCommand(), node.NewServeCommand(), ctl.NewStatusCommand(), ctl.NewNodeCommand(),
-		ctl.NewDiskCommand(),
+		ctl.NewDiskCommand(), ctl.NewMovesCommand(), ctl.NewSpreadCommand(),
 		ctl.NewVolumeCommand(), ctl.NewHandoffCommand(), ctl.NewDrainCommand(), node.NewCheckCommand(), newVersionCommand(), initiator.NewCommand(),
 		host.NewCommand(), initiator.NewBenchCommand(), lab.NewCommand(), ctl.NewUpgradeCommand(), ctl.NewTokenCommand(), node.NewRecoverCommand(),
 		node.NewStateCommand(), ctl.NewSnapshotCommand(),

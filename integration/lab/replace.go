@@ -127,10 +127,15 @@ func (l *Lab) newMachine(i int) error {
 	l.Nodes[i] = Member{Name: fmt.Sprintf("n%d", host), Witness: old.Witness, Host: host}
 	err := l.save()
 	l.mu.Unlock()
-	if err == nil {
-		err = makeNamespace(l.nodeNamespace(i))
-	}
 	if err != nil {
+		return err
+	}
+	return plugIn(l, i)
+}
+
+// plugIn makes the machine of the i-th member: namespace, cables, disks.
+func plugIn(l *Lab, i int) error {
+	if err := makeNamespace(l.nodeNamespace(i)); err != nil {
 		return err
 	}
 	san, err := openSpace(l.SANNamespace())

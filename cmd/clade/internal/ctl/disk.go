@@ -19,6 +19,7 @@ import (
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
+	"clade/raid"
 )
 
 // NewDiskCommand returns 'clade disk'.
@@ -26,10 +27,10 @@ func NewDiskCommand() *cobra.Command {
 	var t Target
 	return t.group(&cobra.Command{
 		Use:   "disk",
-		Short: "List, add, replace, move and remove disks",
+		Short: "List, add, replace, empty, move and remove disks",
 	}, diskListCommand(&t), diskAddCommand(&t), diskReplaceCommand(&t), diskAttachCommand(&t), diskDetachCommand(&t), diskRemoveCommand(&t),
 		diskWipeCommand(&t), diskRepairCommand(&t), diskForgetCommand(&t),
-		diskDismissCommand(&t))
+		diskDismissCommand(&t), diskEmptyCommand(&t))
 }
 
 func diskListCommand(t *Target) *cobra.Command {
@@ -53,7 +54,11 @@ func printDisks(w io.Writer, s *runtime.Status) {
 		if d.WrittenMiB != nil {
 			written, promised = humanize.IBytes(*d.WrittenMiB<<20), d.UsedMiB-*d.WrittenMiB
 		}
-		tw.AppendRow(table.Row{d.ID, cli.Cut(d.NodeName, 16), d.State, written, humanize.IBytes(promised << 20), humanize.IBytes(d.FreeMiB << 20),
+		state := d.State
+		if d.Emptying && state == "ok" {
+			state = map[bool]string{true: "empty", false: "emptying"}[d.UsedMiB == 0]
+		}
+		tw.AppendRow(table.Row{d.ID, cli.Cut(d.NodeName, 16), state, written, humanize.IBytes(promised << 20), humanize.IBytes(d.FreeMiB << 20),
 			humanize.IBytes(d.CapacityMiB << 20), endOf(d.Label, 24)})
 	}
 	tw.Render()
@@ -156,24 +161,38 @@ func diskReplaceCommand(t *Target) *cobra.Command {
 	var force bool
 	var size string
 	var giveUp, destroy []string
+	var f moveFlags
 	cmd := &cobra.Command{
 		Use:   "replace DISK PATH",
-		Short: "Replace a lost disk by an empty one of this node",
-		Long: `Replace a lost disk by an empty one of this node.
+		Short: "Replace a disk, lost or working, by an empty one of this node",
+		Long: `Replace a disk, lost or working, by an empty one of this node.
 
-The new disk takes over the number and the shards of the lost one, which may have
-been in another node; the shards are rebuilt from the other disks at once. If the
-lost disk returns, it is refused. A new disk that is not blank is destroyed only
+The old disk may be in another node. A new disk that is not blank is destroyed only
 with --force.
 
+If the old disk works, it serves until its shards have moved, so no volume is less
+redundant meanwhile; then the cluster forgets it. The new disk gets a number of its
+own. See 'clade moves'; 'clade disk replace DISK --undo' keeps both disks.
+
+If the old disk is lost, the new one takes over its number, and the shards are rebuilt
+from the other disks at once. If the lost disk returns, it is refused.
+
 Volumes without redundancy, and volumes that have lost too many disks, lose their
-data with the disk. The command names them, and goes on only if --give-up names them
+data with a lost disk. The command names them, and goes on only if --give-up names them
 too. They are then reported as lost until they are deleted. A volume that was just
 created or enlarged may still wait for the disk: --give-up has to name it as well, but
 it loses nothing.`,
 		Example: "  clade disk replace 3 /dev/sdc",
-		Args:    cli.ExactArgs(2),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if f.undo && len(args) == 1 {
+				return nil
+			}
+			return cli.ExactArgs(2)(cmd, args)
+		},
 		RunE: about(t, findDisk, func(cmd *cobra.Command, args []string, s *runtime.Status, d *report.DiskStatus) error {
+			if f.undo {
+				return f.empty(cmd, t, s, d)
+			}
 			path, err := filepath.Abs(args[1])
 			if err != nil {
 				return cli.Fail(cli.Usage, "", "%w", err)
@@ -183,7 +202,7 @@ it loses nothing.`,
 				return err
 			}
 			var r format.Added
-			q := disks.AddRequest{Path: path, Force: force, SizeBytes: bytes, Replace: uint32(d.ID), Destroy: destroy}
+			q := disks.AddRequest{Path: path, Force: force, SizeBytes: bytes, Replace: uint32(d.ID), Destroy: destroy, DryRun: f.dryRun}
 			for _, name := range giveUp {
 				v, err := findVolume(s, name)
 				if err != nil {
@@ -194,18 +213,44 @@ it loses nothing.`,
 			if err := t.call(cmd.Context(), http.MethodPost, admin.PathDisk, q, &r); err != nil {
 				return SayDestroy(cmd, args, err)
 			}
-			return t.Print(cmd, r, func(w io.Writer) {
-				PrintDiskAdded(w, &r)
-				fmt.Fprintln(w, "its shards are being rebuilt; follow it with: clade status --watch")
-			})
+			return printReplaced(cmd, t, &r, d, f.dryRun)
 		}),
 	}
+	f.add(cmd, "keep a disk that works in use")
 	cmd.Flags().BoolVar(&force, "force", false, "destroy the data on the device")
 	DestroyFlag(cmd, &destroy)
 	cmd.Flags().StringSliceVar(&giveUp, "give-up", nil, "volumes whose data are lost with the disk, as in db,logs")
 	cmd.Flags().StringVar(&size, "size", "", "if PATH does not exist, create a file of this size, as in 10GiB")
 	cli.OtherName(cmd, "disk-size", "size")
 	return cmd
+}
+
+// printReplaced says what becomes of a disk that was replaced, or would be.
+func printReplaced(cmd *cobra.Command, t *Target, r *format.Added, old *report.DiskStatus, dryRun bool) error {
+	out := struct {
+		*format.Added
+		Replaces raid.DiskID `json:"replaces"`
+		DryRun   bool        `json:"dry_run,omitempty"`
+	}{r, old.ID, dryRun}
+	how := fmt.Sprintf("%s of shards, which takes %s if hosts are busy, and less if not", humanize.IBytes(old.UsedMiB<<20),
+		report.About(report.UnderLoadNs(old.UsedMiB)))
+	if old.UsedMiB == 0 {
+		how = "no shards"
+	}
+	return t.Print(cmd, out, func(w io.Writer) {
+		if dryRun {
+			fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("%s can replace disk %d, and would get %s", r.Path, old.ID, how), "  ", cli.Columns))
+			fmt.Fprintln(w, "this was a dry run: nothing was changed")
+			return
+		}
+		PrintDiskAdded(w, r)
+		if r.Disk == uint32(old.ID) {
+			fmt.Fprintln(w, "its shards are being rebuilt; follow it with: clade status --watch")
+			return
+		}
+		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("moving disk %d to disk %d: %s. Disk %d serves until it is empty, then the cluster forgets it; "+
+			"follow it with: clade moves", old.ID, r.Disk, how, old.ID), "  ", cli.Columns))
+	})
 }
 
 // PrintDiskAdded shows a disk that was formatted.

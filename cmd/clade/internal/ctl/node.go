@@ -18,8 +18,8 @@ func NewNodeCommand() *cobra.Command {
 	var t Target
 	return t.group(&cobra.Command{
 		Use:   "node",
-		Short: "List, invite, remove and block nodes, and change their keys",
-	}, nodeListCommand(&t), nodeInviteCommand(&t), nodeRemoveCommand(&t), nodeRekeyCommand(&t), nodeBlockCommand(&t))
+		Short: "List, invite, retire, remove and block nodes, and change their keys",
+	}, nodeListCommand(&t), nodeInviteCommand(&t), nodeRetireCommand(&t), nodeRemoveCommand(&t), nodeRekeyCommand(&t), nodeBlockCommand(&t))
 }
 
 func nodeListCommand(t *Target) *cobra.Command {
@@ -38,7 +38,7 @@ func nodeRemoveCommand(t *Target) *cobra.Command {
 		Short: "Remove a node from the cluster for good",
 		Long: `Remove a node from the cluster for good.
 
-Its disks must not hold shards of any volume: see clade disk replace. Stop the node
+Its disks must not hold shards of any volume: see clade node retire. Stop the node
 when this command is done.`,
 		Args: cli.ExactArgs(1),
 		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *runtime.Status, n *report.NodeStatus) error {

@@ -48,6 +48,7 @@ Exit codes: 0 healthy, 3 the node does not answer, 4 degraded or down.`,
 			if err := t.Print(cmd, s, func(w io.Writer) {
 				printStatus(w, s, events)
 				printFilling(w, s)
+				printMoves(w, s)
 			}); err != nil {
 				return err
 			}
@@ -88,6 +89,7 @@ func watchStatus(cmd *cobra.Command, t *Target) error {
 			} else {
 				printStatus(&b, s, false)
 				rates.print(&b, s)
+				printMoves(&b, s)
 			}
 			if cli.IsTerminal(w) {
 				fmt.Fprint(w, "\x1b[H\x1b[2J")
@@ -267,6 +269,8 @@ func nodeNote(s *runtime.Status, n *report.NodeStatus) string {
 	}
 	if n.Leaving {
 		notes = append(notes, "leaving")
+	} else if n.Retiring {
+		notes = append(notes, "retiring")
 	} else if n.Draining {
 		notes = append(notes, "draining")
 	}

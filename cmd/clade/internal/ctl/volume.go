@@ -28,7 +28,7 @@ func NewVolumeCommand() *cobra.Command {
 		Use:   "volume",
 		Short: "Create, list, show, grow, widen, scrub, force and delete volumes",
 	}, volumeCreateCommand(&t), volumeListCommand(&t), volumeShowCommand(&t), volumeGrowCommand(&t), volumeWidenCommand(&t),
-		volumeScrubCommand(&t), volumeForceCommand(&t), volumeClientsCommand(&t), volumeDeleteCommand(&t))
+		volumeMoveCommand(&t), volumeScrubCommand(&t), volumeForceCommand(&t), volumeClientsCommand(&t), volumeDeleteCommand(&t))
 }
 
 // createFlags are the flags of volume create.

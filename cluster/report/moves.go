@@ -1,0 +1,357 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// Move is data that move for one reason, such as all that lie on a disk that is being replaced.
+type Move struct {
+	Reason  string      `json:"reason"` // heal, replace, empty, retire, room, volume, apart or spread
+	What    string      `json:"what"`   // for people: "disk 3 to disk 9"
+	Disk    raid.DiskID `json:"disk,omitempty"`
+	To      raid.DiskID `json:"to,omitempty"` // the disk that replaces it
+	Node    string      `json:"node,omitempty"`
+	Volume  string      `json:"volume,omitempty"`
+	Volumes []string    `json:"volumes"` // addresses of those that have yet to move
+
+	DoneMiB      uint64  `json:"done_mib"` // of shards; what was never written counts, and takes no time
+	TotalMiB     uint64  `json:"total_mib"`
+	MiBPerSecond float64 `json:"mib_per_second"` // in the last minute; 0: not known yet
+	LeftNs       int64   `json:"left_ns"`        // at that speed, or else at the least that hosts leave to moves
+	Waits        string  `json:"waits"`          // what it waits for; empty: it goes on
+	Held         bool    `json:"held"`           // it goes on only after an operator has done something
+	Ways         []Way   `json:"ways,omitempty"` // only in the answer to a dry run
+
+	leftMiB uint64
+	owners  []raid.NodeID
+	runs    bool // one of its rounds goes on
+}
+
+// Way is how much of a volume has yet to move from one disk to another.
+type Way struct {
+	Volume string      `json:"volume"`
+	From   raid.DiskID `json:"from"`
+	To     raid.DiskID `json:"to"`
+	MiB    uint64      `json:"mib"`
+}
+
+// Moving is what holds for all moves.
+type Moving struct {
+	Stopped bool `json:"stopped"`
+	Fast    bool `json:"fast"`
+	Spread  bool `json:"spread"`
+}
+
+// The reasons of moves. Those of membership that are not listed go by their own names.
+const (
+	MoveHeal    = "heal"
+	MoveReplace = "replace"
+	MoveEmpty   = "empty"
+	MoveRetire  = "retire"
+	MoveVolume  = "volume"
+	MoveSpread  = "spread"
+)
+
+// moveTexts are the words for moves that belong to no disk, node or volume.
+var moveTexts = map[string]string{
+	MoveSpread: "data to emptier disks",
+	"room":     "data that make room for others",
+	"apart":    "shards that share a machine",
+}
+
+// leastMiBPerSecond is what a node copies however busy its hosts are: see raid.Pace.
+const leastMiBPerSecond = 10
+
+// UnderLoadNs returns how long one node takes to move shards while its hosts are busy.
+func UnderLoadNs(mib uint64) int64 { return int64(min(mib, 1<<36)) * (1e9 / leastMiBPerSecond) }
+
+// moveList sums a plan and the rounds under way up by reason.
+type moveList struct {
+	w     *View
+	moves []*Move
+	byKey map[moveKey]*Move
+	ways  map[wayKey]int // index in Move.Ways; nil: they are not wanted
+}
+
+type moveKey struct {
+	reason string
+	id     uint64
+}
+
+type wayKey struct {
+	move     *Move
+	vol      raid.VolumeID
+	from, to raid.DiskID
+}
+
+// Foreseen returns all moves with their ways, for a view whose state is that after a command.
+func Foreseen(w *View) []Move {
+	return listMoves(w, membership.PlanMoves(w.State, membership.WholePlan(w.State)), true)
+}
+
+func listMoves(w *View, plan *membership.MovePlan, ways bool) []Move {
+	l, s := &moveList{w: w, byKey: map[moveKey]*Move{}}, w.State
+	if ways {
+		l.ways = map[wayKey]int{}
+	}
+	l.asked()
+	for i := range s.Volumes {
+		l.round(i)
+	}
+	for _, p := range plan.Moves {
+		v := s.Volume(p.Vol)
+		m := l.of(v, p.From, p.Why)
+		if l.add(m, v, p.From, p.To, p.MiB); p.Why == membership.MoveSpreads {
+			m.TotalMiB += p.MiB
+		}
+		if row := v.Data.Member(p.To); m.Waits == "" && row != nil && !row.InSync {
+			m.Waits = fmt.Sprintf("disk %d has to be in sync first", p.To)
+		}
+	}
+	for _, x := range plan.Stuck {
+		v := s.Volume(x.Vol)
+		m := l.of(v, x.Disk, x.Reason)
+		if l.add(m, v, x.Disk, 0, x.MiB); !m.Held {
+			m.Waits, m.Held = x.Why, true
+		}
+	}
+	out := make([]Move, 0, len(l.moves))
+	for _, m := range l.moves {
+		l.finish(m)
+		out = append(out, *m)
+	}
+	return out
+}
+
+// asked lists what operators have asked for and has not ended, even if no shard is left to move.
+func (l *moveList) asked() {
+	s := l.w.State
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Retires {
+			l.retire(n)
+		}
+	}
+	for i := range s.Disks {
+		d := &s.Disks[i]
+		if d.Leaves && (d.Removes || l.w.used(d.ID)) || s.Leaves(d) && d.KeepsMiB > 0 {
+			if m := l.of(nil, d.ID, membership.MoveLeaves); d.KeepsMiB > 0 {
+				m.Waits, m.Held = fmt.Sprintf("disk %d keeps data that the cluster lost track of in clade recover: clade disk forget %d", d.ID, d.ID), true
+			}
+		}
+	}
+	for _, v := range s.Volumes {
+		if v.Choice.Moves {
+			l.of(v, 0, membership.MoveChosen)
+		}
+	}
+}
+
+func (w *View) used(d raid.DiskID) bool {
+	return slices.ContainsFunc(w.State.Volumes, func(v *membership.Volume) bool { return v.Uses(d) })
+}
+
+// entry returns the move with a key. describe fills a new one in.
+func (l *moveList) entry(reason string, id uint64, describe func(m *Move)) *Move {
+	m := l.byKey[moveKey{reason, id}]
+	if m == nil {
+		m = &Move{Reason: reason, Volumes: []string{}}
+		describe(m)
+		l.byKey[moveKey{reason, id}], l.moves = m, append(l.moves, m)
+	}
+	return m
+}
+
+func (l *moveList) retire(n *membership.Node) *Move {
+	return l.entry(MoveRetire, uint64(n.ID), func(m *Move) {
+		m.What, m.Node = "node "+n.Name+" to other nodes", n.Name
+		for _, d := range l.w.State.DisksOf(n.ID) {
+			m.TotalMiB += l.w.State.Disk(d).LeavesMiB
+		}
+	})
+}
+
+// of returns the move to which a shard belongs.
+func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.MoveReason) *Move {
+	s := l.w.State
+	d := s.Disk(from)
+	switch {
+	case why == membership.MoveChosen:
+		return l.entry(MoveVolume, uint64(v.ID()), func(m *Move) {
+			m.Volume, m.TotalMiB = l.address(v), v.Choice.MiB
+			m.What = m.Volume + " to " + v.Choice.Disks.Text()
+		})
+	case why == membership.MoveSpreads:
+		return l.entry(MoveSpread, 0, func(m *Move) { m.What, m.TotalMiB = moveTexts[MoveSpread], s.Moving.SpreadMiB })
+	case d == nil || why != membership.MoveLost && why != membership.MoveLeaves:
+		return l.entry(string(why), 0, func(m *Move) { m.What = cmp.Or(moveTexts[m.Reason], "data") })
+	case s.Leaves(d) && !d.Leaves:
+		return l.retire(s.Node(d.Node))
+	}
+	reason := MoveEmpty
+	if d.Leaves && d.Heir != 0 {
+		reason = MoveReplace
+	} else if !d.Leaves && why == membership.MoveLost {
+		reason = MoveHeal
+	}
+	return l.entry(reason, uint64(from), func(m *Move) {
+		m.Disk, m.Node, m.TotalMiB, m.What = from, nodeName(s, d.Node), d.LeavesMiB, fmt.Sprintf("disk %d to other disks", from)
+		switch reason {
+		case MoveReplace:
+			m.To, m.What = d.Heir, fmt.Sprintf("disk %d to disk %d", from, d.Heir)
+		case MoveHeal:
+			m.What = "lost " + m.What
+		}
+	})
+}
+
+func (l *moveList) address(v *membership.Volume) string {
+	return fmt.Sprintf("e%d.%d", l.w.State.Shelf, v.Slot)
+}
+
+// add counts what has yet to move. to is 0 if it has no place.
+func (l *moveList) add(m *Move, v *membership.Volume, from, to raid.DiskID, mib uint64) {
+	m.leftMiB += mib
+	if seen := (moveKey{m.Reason + " " + m.What, uint64(v.ID())}); l.byKey[seen] == nil {
+		l.byKey[seen], m.Volumes = m, append(m.Volumes, l.address(v))
+		if !slices.Contains(m.owners, v.Data.Owner) {
+			m.owners = append(m.owners, v.Data.Owner)
+		}
+	}
+	if l.ways == nil || to == 0 {
+		return
+	}
+	k := wayKey{m, v.ID(), from, to}
+	if _, ok := l.ways[k]; !ok {
+		l.ways[k], m.Ways = len(m.Ways), append(m.Ways, Way{Volume: l.address(v), From: from, To: to})
+	}
+	m.Ways[l.ways[k]].MiB += mib
+}
+
+// round counts the round of volume i of the state, if it has one.
+func (l *moveList) round(i int) {
+	v := l.w.State.Volumes[i]
+	twins, why := v.Current()
+	if len(twins) == 0 {
+		return
+	}
+	r, full := l.w.said(i), uint64(v.Data.Copied)
+	if r != nil && v.Round == nil {
+		full = max(full, uint64(r.Move.Full)) // Raft hears of it every ten seconds only
+	}
+	waits, held := l.w.roundWaits(v, twins, r)
+	for _, t := range twins {
+		x := &v.Data.Extents[t.Extent]
+		done, from := min(full, uint64(x.Regions)), x.Shards[t.Position].Disk
+		full -= done
+		m := l.of(v, from, why)
+		l.add(m, v, from, t.Disk, uint64(x.Regions)-done)
+		if m.Disk == 0 && m.Node == "" && m.Volume == "" && m.Reason != MoveSpread { // the state does not say how much that was at first
+			m.TotalMiB += uint64(x.Regions)
+		}
+		if m.runs = m.runs || waits == ""; waits != "" && !m.Held {
+			m.Waits, m.Held = waits, held
+		}
+	}
+}
+
+// roundWaits says what a round waits for, and whether an operator has to act. r is the report of the volume's owner, nil if there is none.
+func (w *View) roundWaits(v *membership.Volume, twins []raid.Twin, r *wire.VolumeReport) (text string, held bool) {
+	for _, t := range twins {
+		if row := w.State.Disk(t.Disk); row != nil && w.DiskState(row) != "ok" {
+			return fmt.Sprintf("disk %d, to which shards move, %s", t.Disk, stateText(w.DiskState(row))), false
+		}
+	}
+	for i := range w.Heard {
+		if h := &w.Heard[i]; v.Round != nil && h.Said != nil && w.NowNs-h.AtNs < NodeDownNs {
+			if k := slices.IndexFunc(h.Said.NoRoom, func(x wire.NoRoomReport) bool { return x.Vol == v.ID() }); k >= 0 {
+				return h.Said.NoRoom[k].Why, false // it may be about to delete shards that have moved
+			}
+		}
+	}
+	switch {
+	case r == nil:
+	case r.Suspended != "":
+		return fmt.Sprintf("volume %s is suspended", v.Name), false
+	case len(r.Resync) > 0:
+		return fmt.Sprintf("disk %d is resynced first", r.Resync[0].Disk), false
+	case r.Move.Unreadable > 0:
+		return fmt.Sprintf("%d MiB of volume %s have blocks that no disk can read (the log names them), so their shard stays: bring missing disks back, "+
+			"or write these blocks again", r.Move.Unreadable, v.Name), true
+	}
+	return "", false
+}
+
+// finish computes what follows from the sums.
+func (l *moveList) finish(m *Move) {
+	s := l.w.State
+	slices.SortFunc(m.Volumes, bySlot)
+	m.TotalMiB = max(m.TotalMiB, m.leftMiB)
+	m.DoneMiB = m.TotalMiB - m.leftMiB
+	m.LeftNs = UnderLoadNs(m.leftMiB) / int64(max(len(m.owners), 1))
+	switch {
+	case m.Held:
+	case s.Moving.Stopped && m.leftMiB > 0:
+		m.Waits, m.Held = "all moves are stopped: clade moves go", true
+	case m.runs:
+		m.Waits = ""
+	case m.Waits != "":
+	case m.Reason == MoveSpread && !membership.Spreadable(s):
+		m.Waits = "all volumes must have all their disks first"
+	case m.Reason == MoveSpread && s.Moving.SpreadMiB == 0 && !s.Moving.Now:
+		m.Waits = "it begins when no disk has come or gone for half an hour; to begin now: clade moves go"
+	case m.Reason == MoveRetire && m.leftMiB == 0:
+		m.Waits = "the node gives up its volumes and its vote"
+	case m.leftMiB > 0 && slices.ContainsFunc(l.moves, func(o *Move) bool { return o.runs }):
+		m.Waits = "other moves go first"
+	}
+}
+
+// Text is the line of a move in the status.
+func (m *Move) Text() string {
+	text := fmt.Sprintf("moving %s: %s", m.What, Part(m.DoneMiB, m.TotalMiB))
+	if m.Waits != "" {
+		return text + "; waiting: " + m.Waits
+	}
+	if m.LeftNs > 0 {
+		text += ", " + About(m.LeftNs) + " left"
+	}
+	if m.Reason == MoveHeal {
+		return text
+	}
+	return text + "; all volumes keep their redundancy"
+}
+
+// Part names a part of a size, in the unit of the whole: "1.2 of 3.4 TiB".
+func Part(doneMiB, totalMiB uint64) string {
+	switch {
+	case totalMiB >= 1<<20:
+		return fmt.Sprintf("%.1f of %.1f TiB", float64(doneMiB)/(1<<20), float64(totalMiB)/(1<<20))
+	case totalMiB >= 10<<10:
+		return fmt.Sprintf("%.1f of %.1f GiB", float64(doneMiB)/(1<<10), float64(totalMiB)/(1<<10))
+	}
+	return fmt.Sprintf("%d of %d MiB", doneMiB, totalMiB)
+}
+
+// About names an estimate of a time no more exactly than it can be: "about 5 hours".
+func About(ns int64) string {
+	seconds := uint64(max(ns/1e9, 1))
+	for _, u := range []struct {
+		seconds uint64
+		name    string
+	}{{24 * 3600, "day"}, {3600, "hour"}, {60, "minute"}} {
+		if seconds >= 2*u.seconds {
+			return "about " + count((seconds+u.seconds/2)/u.seconds, u.name)
+		}
+	}
+	return "about " + count(seconds, "second")
+}
+
+func mibText(mib uint64) string { return humanize.IBytes(mib << 20) }

@@ -1,0 +1,187 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// MoveWatch adds the moves to a status. Unlike Judge it remembers: the plan, which takes long to make, and how fast each move has been. The zero value is
+// ready, and any goroutine may use it.
+type MoveWatch struct {
+	mu     sync.Mutex
+	memo   membership.MoveMemo
+	speeds map[string]*speed // by Move.What
+}
+
+// speed is how much a move had done at two times, the first of which is half a minute to a minute ago.
+type speed struct{ from, mid paceMark }
+
+// speedLeastNs is the least time over which a speed is told: rounds begin with a pause.
+const speedLeastNs = 2e9
+
+// Add completes what Judge has made of a view. Call it about once a second, also while no operator looks.
+func (t *MoveWatch) Add(w *View, out *Status) {
+	s := w.State
+	out.Moves, out.Moving = []Move{}, Moving{Stopped: s.Moving.Stopped, Fast: s.Moving.Fast, Spread: s.Moving.Spread}
+	if !membership.MovesMade(s) || s.Former(w.Self) {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	opt := membership.WholePlan(s)
+	opt.Spread = !s.Moving.Declined
+	plan := t.memo.Plan(s, opt)
+	if !s.Moving.Spread {
+		plan = out.wouldSpread(plan)
+	}
+	out.Moves = listMoves(w, plan, false)
+	t.measure(w.NowNs, out.Moves)
+	if !s.SiteOff() {
+		w.moveProblems(out)
+	}
+}
+
+// measure replaces the estimates of moves that go on by what their speed tells.
+func (t *MoveWatch) measure(nowNs int64, moves []Move) {
+	speeds := map[string]*speed{}
+	for i := range moves {
+		m := &moves[i]
+		x, now := t.speeds[m.What], paceMark{nowNs, int(m.DoneMiB)}
+		if x == nil || m.Waits != "" || now.copied < x.mid.copied {
+			x = &speed{now, now}
+		}
+		if speeds[m.What] = x; nowNs-x.mid.atNs >= paceNs {
+			x.from, x.mid = x.mid, now
+		}
+		if took := nowNs - x.from.atNs; took >= speedLeastNs && now.copied > x.from.copied {
+			m.MiBPerSecond = float64(int64(now.copied-x.from.copied)*1e10/took) / 10
+			m.LeftNs = int64(float64(m.leftMiB) * float64(took) / float64(now.copied-x.from.copied))
+		}
+	}
+	t.speeds = speeds
+}
+
+// wouldSpread tells an operator who has not decided yet what spreading would do, and returns the plan without that.
+func (s *Status) wouldSpread(plan *membership.MovePlan) *membership.MovePlan {
+	i := slices.IndexFunc(plan.Moves, func(m membership.PlannedMove) bool { return m.Why == membership.MoveSpreads })
+	if i < 0 {
+		return plan
+	}
+	mib := uint64(0)
+	for _, m := range plan.Moves[i:] {
+		mib += m.MiB
+	}
+	s.notice("spread", "to see which volumes would move: clade spread on --dry-run; to leave them where they are: clade spread off",
+		"some disks are much fuller than others: spreading would move %s to the emptier ones", mibText(mib))
+	return &membership.MovePlan{Moves: plan.Moves[:i], Stuck: plan.Stuck}
+}
+
+// moveProblems reports moves that need an operator, and disks and nodes that are done with.
+func (w *View) moveProblems(out *Status) {
+	s, problems := w.State, len(out.Problems)
+	for i := range out.Moves {
+		if m := &out.Moves[i]; m.Held && !s.Moving.Stopped {
+			what, do, _ := strings.Cut(m.Waits, ": ")
+			out.add(fmt.Sprintf("move-%s-%d-%s%s", m.Reason, m.Disk, m.Node, m.Volume), do+m.undoHint(), "moving %s cannot go on: %s", m.What, what)
+		}
+	}
+	heals := slices.ContainsFunc(out.Moves, func(m Move) bool { return m.Reason == MoveHeal })
+	switch {
+	case s.Moving.Stopped && heals:
+		out.add("moves-stopped", "clade moves go", "all moves are stopped, so the shards of a lost disk are not rebuilt, and volumes stay degraded")
+	case s.Moving.Stopped:
+		out.notice("moves-stopped", "clade moves go", "all moves are stopped: no disk is emptied, and the shards of a lost one would not be rebuilt on others")
+	}
+	w.emptyDisks(out)
+	w.healNotices(out)
+	if len(out.Problems) > problems {
+		out.judge()
+	}
+}
+
+// undoHint continues an advice with the command that ends a move.
+func (m *Move) undoHint() string {
+	switch m.Reason {
+	case MoveReplace, MoveEmpty:
+		return fmt.Sprintf("; to keep the disk: clade disk empty %d --undo", m.Disk)
+	case MoveRetire:
+		return "; to keep the node: clade node retire " + m.Node + " --undo"
+	case MoveVolume:
+		return "; to leave it where it is: clade volume move " + m.Volume + " --undo"
+	}
+	return ""
+}
+
+// emptyDisks names what can be pulled out.
+func (w *View) emptyDisks(out *Status) {
+	s := w.State
+	for i := range out.Disks {
+		d := &out.Disks[i]
+		row := s.Disk(d.ID)
+		if !row.Leaves && !row.Heals || row.Removes || row.KeepsMiB > 0 || w.used(d.ID) {
+			continue
+		}
+		if k := slices.IndexFunc(out.Problems, func(p Problem) bool { return p.Key == DiskKey(d.ID) }); k >= 0 {
+			out.Problems[k].Do = fmt.Sprintf("its shards have moved to other disks, so it is not needed: clade disk remove %d", d.ID)
+		} else if row.Leaves {
+			out.notice(fmt.Sprintf("empty-%d", d.ID), fmt.Sprintf("first: clade disk remove %d. To use it again: clade disk empty %d --undo", d.ID, d.ID),
+				"disk %d (%s on %s) is empty and can be pulled out", d.ID, d.Label, d.NodeName)
+		}
+	}
+	for _, g := range s.Moving.Gone {
+		reused := slices.ContainsFunc(out.Disks, func(d DiskStatus) bool { return d.NodeName == g.Node && d.Label == g.Label })
+		switch {
+		case g.Disk == 0 && s.NodeNamed(g.Node) == nil:
+			out.notice("retired-"+g.Node, "on that machine: systemctl disable --now clade", "node %s has retired, and can be switched off", g.Node)
+		case g.Disk != 0 && !reused && s.NodeNamed(g.Node) != nil:
+			out.notice(fmt.Sprintf("empty-%d", g.Disk), "", "disk %d (%s on %s) is empty and can be pulled out: another one has replaced it",
+				g.Disk, g.Label, g.Node)
+		}
+	}
+}
+
+// healNotices say when the cluster would not heal itself, although it has more disks than its layouts need.
+func (w *View) healNotices(out *Status) {
+	s, widest := w.State, 0
+	for _, v := range s.Volumes {
+		if v.Data.Layout.M > 0 {
+			widest = max(widest, v.Data.Layout.Width())
+		}
+	}
+	var largest *DiskStatus
+	free, working := uint64(0), 0
+	for i := range out.Disks {
+		if d := &out.Disks[i]; d.State == "ok" && !d.Emptying {
+			if free, working = free+d.FreeMiB, working+1; largest == nil || d.CapacityMiB > largest.CapacityMiB {
+				largest = d
+			}
+		}
+	}
+	lost := membership.Unhealed(s)
+	switch {
+	case widest == 0:
+	case len(lost) > 0 && working >= widest && slices.ContainsFunc(lost, func(d raid.DiskID) bool { return w.used(d) && !s.Leaves(s.Disk(d)) }):
+		out.notice("unhealed", "bring them back. If one is lost for good, and no spare takes its place: clade disk empty DISK",
+			"more than a quarter of all disks are lost (%s), so their shards are not rebuilt on the other disks without your word", lost.Text())
+	case s.Moving.Spread && working == len(out.Disks) && working > widest && free-largest.FreeMiB < largest.UsedMiB:
+		out.notice("heal-room", "add a disk, or keep an empty one at hand for clade disk replace",
+			"the free room would not bear the loss of disk %d: it has %s, the other disks have room for %s", largest.ID, mibText(largest.UsedMiB),
+			mibText(free-largest.FreeMiB))
+	}
+}
+
+// exchangeText says how a disk that still works is taken out of service.
+func (s *Status) exchangeText(d *DiskStatus) string {
+	switch {
+	case d.Emptying:
+		return "wait until it is empty (clade moves)"
+	case membership.MovesMade(&membership.State{FeatureLevel: s.FeatureLevel}):
+		return fmt.Sprintf("clade disk replace %d PATH on node %s, or let the other disks take its data: clade disk empty %d", d.ID, d.NodeName, d.ID)
+	}
+	return fmt.Sprintf("clade disk detach %d, then clade disk replace %d PATH", d.ID, d.ID)
+}

@@ -1,0 +1,222 @@
+package ctl
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"clade/cluster/admin"
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cluster/wire"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+)
+
+// moveFlags are the flags of commands that have data move.
+type moveFlags struct{ dryRun, undo, yes bool }
+
+// add gives a command the flags. undo says what --undo does; empty: it has none.
+func (f *moveFlags) add(cmd *cobra.Command, undo string) {
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only say what would move, and for how long")
+	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask at a terminal")
+	if undo != "" {
+		cmd.Flags().BoolVar(&f.undo, "undo", false, undo+"; what has moved stays")
+	}
+}
+
+// begun is what such a command prints with --json.
+type begun struct {
+	DryRun bool          `json:"dry_run"`
+	Undone bool          `json:"undone"`
+	Moves  []report.Move `json:"moves"` // those that it begins, with their ways
+}
+
+// plan asks the node which moves there would be after a command.
+func (t *Target) plan(ctx context.Context, c membership.Body) (moves []report.Move, err error) {
+	raw, err := json.Marshal(c)
+	if err != nil {
+		return nil, err
+	}
+	return moves, t.call(ctx, http.MethodPost, admin.PathPlan, wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: raw}, &moves)
+}
+
+// run plans a command, proposes it unless this is a dry run, and says what moves. its picks the command's moves; done says what holds from now on.
+func (f *moveFlags) run(cmd *cobra.Command, t *Target, c membership.Body, its func(*report.Move) bool, done string) error {
+	moves, err := t.plan(cmd.Context(), c)
+	if err != nil {
+		return err
+	}
+	out := begun{DryRun: f.dryRun, Undone: f.undo && !f.dryRun, Moves: []report.Move{}}
+	for i := range moves {
+		if !f.undo && its(&moves[i]) {
+			out.Moves = append(out.Moves, moves[i])
+		}
+	}
+	var plan strings.Builder
+	if !f.undo {
+		printPlan(&plan, out.Moves)
+	}
+	if f.dryRun {
+		return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintln(w, plan.String()+"this was a dry run: nothing was changed") })
+	}
+	// Nothing is lost, and it can be taken back: so scripts need no --yes.
+	if in, ok := cmd.InOrStdin().(*os.File); ok && term.IsTerminal(int(in.Fd())) && !f.yes && len(out.Moves) > 0 {
+		if err := cli.Confirm(cmd, false, "%s", strings.TrimSpace(plan.String())); err != nil {
+			return err
+		}
+		plan.Reset()
+	}
+	if _, err := t.propose(cmd.Context(), c); err != nil {
+		return err
+	}
+	if len(out.Moves) > 0 {
+		done += "; follow it with: clade moves"
+	}
+	return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintln(w, plan.String()+cli.Wrap(done, "  ", cli.Columns)) })
+}
+
+// waysShown bounds the lines of a plan.
+const waysShown = 12
+
+func printPlan(w io.Writer, moves []report.Move) {
+	moves = slices.DeleteFunc(slices.Clone(moves), func(m report.Move) bool { return m.TotalMiB == m.DoneMiB })
+	if len(moves) == 0 {
+		fmt.Fprintln(w, "no data have to move")
+	}
+	for i := range moves {
+		m := &moves[i]
+		for _, x := range m.Ways[:min(len(m.Ways), waysShown)] {
+			fmt.Fprintf(w, "  %s: %s from disk %d to disk %d\n", x.Volume, humanize.IBytes(x.MiB<<20), x.From, x.To)
+		}
+		if more := len(m.Ways) - waysShown; more > 0 {
+			fmt.Fprintf(w, "  and %d more: --json lists them\n", more)
+		}
+		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("%s of %s are to move. That takes %s if hosts are busy, and less if not.",
+			humanize.IBytes((m.TotalMiB-m.DoneMiB)<<20), strings.Join(m.Volumes, ", "), report.About(m.LeftNs)), "  ", cli.Columns))
+		if m.Held {
+			fmt.Fprintln(w, cli.Wrap("It waits: "+m.Waits, "  ", cli.Columns))
+		}
+	}
+}
+
+func diskEmptyCommand(t *Target) *cobra.Command {
+	var f moveFlags
+	cmd := &cobra.Command{
+		Use:   "empty DISK",
+		Short: "Move all data of a disk to the other disks while they are served",
+		Long: `Move all data of a disk to the other disks while they are served.
+
+The disk serves until it is empty, so no volume is less redundant meanwhile. It gets no
+new shards. If it is lost, its shards are rebuilt from the other disks. The command is
+refused if the others lack the room, or are too few for a volume's layout.
+
+The command returns at once. 'clade status' says when the disk can be pulled out.`,
+		Example: "  clade disk empty 3 --dry-run\n  clade disk empty 3\n  clade disk empty 3 --undo",
+		Args:    cli.ExactArgs(1),
+		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *runtime.Status, d *report.DiskStatus) error {
+			return f.empty(cmd, t, s, d)
+		}),
+	}
+	f.add(cmd, "keep the disk in use")
+	return cmd
+}
+
+func (f *moveFlags) empty(cmd *cobra.Command, t *Target, s *runtime.Status, d *report.DiskStatus) error {
+	done := fmt.Sprintf("disk %d is being emptied", d.ID)
+	if f.undo {
+		done = fmt.Sprintf("disk %d stays in use, and what has moved stays where it is", d.ID)
+	} else if d.UsedMiB == 0 {
+		done = fmt.Sprintf("disk %d is empty, and gets no shards; before you pull it out: clade disk remove %d", d.ID, d.ID)
+	}
+	c := &membership.DiskEmpty{Disk: d.ID, Gen: s.AttachGens[d.ID], Undo: f.undo}
+	return f.run(cmd, t, c, func(m *report.Move) bool { return m.Disk == d.ID }, done)
+}
+
+func nodeRetireCommand(t *Target) *cobra.Command {
+	var f moveFlags
+	cmd := &cobra.Command{
+		Use:   "retire NODE",
+		Short: "Move all data of a node to other nodes while they are served, then remove it",
+		Long: `Move all data of a node to other nodes while they are served, then remove it.
+
+The node hands its volumes over at once. Its disks serve until they are empty, so no
+volume is less redundant meanwhile. If it is lost, its shards are rebuilt from the other
+nodes. The command is refused if these lack the room, or are too few for a layout.
+
+The command returns at once. 'clade status' says when the machine can be switched off.`,
+		Example: "  clade node retire n1 --dry-run\n  clade node retire n1\n  clade node retire n1 --undo",
+		Args:    cli.ExactArgs(1),
+		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *runtime.Status, n *report.NodeStatus) error {
+			done := fmt.Sprintf("node %s is being retired, and leaves the cluster when it is empty", n.Name)
+			stay := slices.DeleteFunc(slices.Clone(s.Nodes), func(x report.NodeStatus) bool { return x.ID == n.ID || x.Retiring || x.Leaving })
+			if f.undo {
+				done = fmt.Sprintf("node %s stays in the cluster, and what has moved stays where it is", n.Name)
+			} else if len(stay) == 2 {
+				done += ". Both of the two nodes that are left must then be up: add a node or a witness (clade join --witness)"
+			}
+			return f.run(cmd, t, &membership.NodeRetire{Node: n.ID, Undo: f.undo},
+				func(m *report.Move) bool { return m.Node == n.Name }, done)
+		}),
+	}
+	f.add(cmd, "keep the node, unless it is empty already")
+	return cmd
+}
+
+func volumeMoveCommand(t *Target) *cobra.Command {
+	var f moveFlags
+	var disks []uint
+	var layout string
+	cmd := &cobra.Command{
+		Use:   "move VOLUME --disks DISKS",
+		Short: "Move a volume to other disks while it is served",
+		Long: `Move a volume to other disks while it is served.
+
+Its shards on all other disks move to those in --disks, and the volume keeps its
+redundancy meanwhile. From then on it is not spread over other disks, and is rebuilt on
+others only if these are full. The command returns at once: see 'clade moves'.
+
+--undo ends the move. Without a move, it lets Clade choose the volume's disks again.
+To have another node serve a volume, see 'clade handoff'.`,
+		Example: "  clade volume move e7.1 --disks 4,5,6 --dry-run\n  clade volume move e7.1 --disks 4,5,6",
+		Args:    cli.ExactArgs(1),
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
+			on, err := diskSet(cmd, disks)
+			if err == nil {
+				err = t.known(cmd.Context(), on)
+			}
+			switch {
+			case err != nil:
+				return err
+			case f.undo == (len(on) > 0 || layout != ""):
+				return cli.WrongUsage(cmd, "give either --disks, as in --disks 4,5,6, or --undo")
+			case layout != "" && layout != v.Layout:
+				return cli.Fail(cli.Refused, "Create a volume with that layout, and copy the data: clade initiator copy --help",
+					"the layout of volume %s cannot change from %s to %q", v.Address, v.Layout, layout)
+			case !f.undo && len(on) == 0:
+				return t.Print(cmd, begun{DryRun: f.dryRun, Moves: []report.Move{}}, func(w io.Writer) {
+					fmt.Fprintf(w, "volume %s has layout %s already\n", v.Address, v.Layout)
+				})
+			}
+			done := fmt.Sprintf("volume %s is to lie on %s", v.Address, on.Text())
+			if f.undo {
+				done = fmt.Sprintf("volume %s stays where it is now", v.Address)
+			}
+			return f.run(cmd, t, &membership.VolumeMove{Vol: v.ID, Disks: on, Undo: f.undo},
+				func(m *report.Move) bool { return m.Volume == v.Address }, done)
+		}),
+	}
+	cmd.Flags().UintSliceVar(&disks, "disks", nil, "the disks on which it is to lie, as in 4,5,6")
+	cmd.Flags().StringVar(&layout, "layout", "", "the layout that it is to have, as in 2+2")
+	f.add(cmd, "end the move")
+	return cmd
+}
