@@ -22,6 +22,10 @@ type Export struct {
 	ReadOnly bool
 	// Scratch takes all writes instead of the volume; nil: there is none.
 	Scratch *Scratch
+	// Grows lets a connection use what the volume gains later: the volume itself then refuses what lies beyond its end.
+	Grows bool
+	// AnnounceBytes is the size that clients are told, for those that cannot change theirs. It needs Grows. 0: the volume's.
+	AnnounceBytes int64
 	// Timeout fails a request that has had no answer for so long. 0: it waits until the volume is back.
 	Timeout time.Duration
 	// Memory is a file that has the volume's serial number while clients are connected. They may connect again to a server that was started anew, which must

@@ -2,11 +2,13 @@ package nbd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"strings"
 	"sync"
@@ -171,7 +173,10 @@ func (l *link) shakeHands(ctx context.Context) error {
 			return nil, err.Error()
 		}
 		l.export, l.traits = e, t
-		return &offer{name: e.Name, describe: "AoE volume " + e.Name, size: t.size, flags: t.flags()}, ""
+		if e.Grows {
+			l.traits.size = math.MaxInt64
+		}
+		return &offer{name: e.Name, describe: "AoE volume " + e.Name, size: cmp.Or(e.AnnounceBytes, t.size), flags: t.flags()}, ""
 	}
 	if _, err := l.conn.Write(appendGreeting(nil)); err != nil {
 		return err

@@ -32,6 +32,7 @@ type bench struct {
 	silent   atomic.Bool
 	export   *Export
 	features aoe.Features
+	sectors  uint64
 	socket   string
 	stop     context.CancelFunc
 	ended    chan error
@@ -49,7 +50,7 @@ func newBenchOf(t *testing.T, f aoe.Features, s *Scratch, timeout time.Duration,
 		must(t, err)
 		return p
 	}
-	b := &bench{t: t, features: f, socket: filepath.Join(t.TempDir(), "s"), ended: make(chan error, 1)}
+	b := &bench{t: t, sectors: volumeBytes / 512, features: f, socket: filepath.Join(t.TempDir(), "s"), ended: make(chan error, 1)}
 	b.serve(port(1), "first")
 	t.Cleanup(func() { b.target.Stop() })
 	var ports []aoelink.Port
@@ -76,7 +77,7 @@ func newBenchOf(t *testing.T, f aoe.Features, s *Scratch, timeout time.Duration,
 // serve starts a volume.
 func (b *bench) serve(port aoelink.Port, serial string) {
 	b.t.Helper()
-	b.target = &initiatortest.Target{Port: port, MAC: aoe.MAC{2, 0xae, 0, 0, 0, 1}, Shelf: 7, Slot: 1, Sectors: volumeBytes / 512, BufferCount: 32, SectorCount: 2, Serial: serial}
+	b.target = &initiatortest.Target{Port: port, MAC: aoe.MAC{2, 0xae, 0, 0, 0, 1}, Shelf: 7, Slot: 1, Sectors: b.sectors, BufferCount: 32, SectorCount: 2, Serial: serial}
 	b.target.Real, b.target.Features = b.features != aoe.Features{}, b.features
 	b.target.Fault = func(frame []byte, answer bool) int {
 		a, ata := aoe.ParseATA(frame)
