@@ -25,6 +25,8 @@ type adminOpen struct {
 	req  wire.AdminRequest
 	atNs int64
 	sent int64
+
+	fence fenceWait
 }
 
 func (a *adminOpen) is(r *wire.AdminRequest) bool { return a.req.From == r.From && a.req.ID == r.ID }
@@ -55,6 +57,9 @@ func (t *adminTable) applied(r *membership.Result, s *membership.State) (q wire.
 	if i < 0 || t.open[i].req.Kind == "delete" && !r.OK() { // the volume got a new owner first: adminStep tries again
 		return q, out, false
 	}
+	if t.open[i].accessApplied(r) {
+		return q, out, false
+	}
 	out = wire.AdminReply{Node: r.Node, Disk: r.Disk, Volume: r.Volume}
 	if r.Err != nil {
 		out.Err, out.Code = r.Err.Error(), refusal.CodeOf(r.Err)
@@ -78,7 +83,7 @@ var errVolumeGone = refusal.WithCode(refusal.NotFound, errors.New("this volume d
 // Admin starts an operator's request. Its reply comes in a later Turn, after ten seconds at the latest.
 func (n *Node) Admin(nowNs int64, r wire.AdminRequest) {
 	n.tick(nowNs)
-	r.From, r.Call, r.ID = n.opt.ID, r.ID, n.ready.ids.next()
+	r.From, r.Call, r.ID, r.Index = n.opt.ID, r.ID, n.ready.ids.next(), 0
 	if r.Control != nil { // a tag and digest of its own, by which Raft recognizes repetitions of this request only
 		c, id := *r.Control, n.ready.ids.next()
 		c.Src = aoe.MAC{}
@@ -113,6 +118,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	case r.Kind == "snapshot":
 		err = mayAskSnapshot(n.group.State(), r.Snapshot)
 	case r.Kind == "delete" || r.Kind == "control" || r.Kind == "scrub":
+	case r.Kind == kindFence && r.Index != 0:
 	default:
 		err = fmt.Errorf("unknown request %q", r.Kind)
 	}
@@ -140,6 +146,9 @@ func (n *Node) Removed() error {
 // adminEnd replies to a request and forgets it.
 func (n *Node) adminEnd(r wire.AdminRequest, out wire.AdminReply) {
 	n.admin.open = slices.DeleteFunc(n.admin.open, func(a adminOpen) bool { return a.is(&r) })
+	if r.Index != 0 && out.Err != "" {
+		out = unfenced(n.group.State(), &r)
+	}
 	out.ID = r.ID
 	if r.From == n.opt.ID {
 		out.ID = r.Call
@@ -158,7 +167,7 @@ func (n *Node) adminStep() {
 			n.adminEnd(a.req, wire.AdminReply{Err: whyNoAnswer(n.group.State(), a.req, lead), Code: refusal.NoAnswer})
 			continue
 		}
-		if a.sent != 0 && n.now-a.sent < adminRetryNs || lead == 0 {
+		if !accessStep(n, &a.req) || a.sent != 0 && n.now-a.sent < adminRetryNs || lead == 0 {
 			continue
 		}
 		if c, ok := a.req.Command.(roomy); ok && a.sent == 0 {

@@ -10,7 +10,7 @@
 //   - disks.go, keeps.go, grow.go: what this node's own disks have to hold
 //   - leader.go: what the leader decides, and who becomes leader
 //   - peers.go, peerbook.go: who is connected, and what was last heard of each node
-//   - admin.go: operators' requests
+//   - admin.go: operators' requests; access.go: those that let hosts in and shut them out
 //   - packages lease and paths: whether this process may answer now, and by which SAN ports it is heard
 //
 // View is what package report makes `clade status` from.

@@ -97,6 +97,7 @@ func (v *volume) report(nowNs int64, san *paths.Watch) wire.VolumeReport {
 		r.State, r.Suspended, r.Resync, r.Scrub, r.Commit, r.Awaited = s.State, s.Suspended, s.Resync, s.Scrub, s.Commit, s.Awaited
 		r.Unreached, r.CalmNs, r.Pool = san.Unreached(nowNs, v.MACs()), v.CalmNs(nowNs), v.Room
 		r.Move = s.Move
+		r.Throttle = v.Throttle(nowNs)
 	}
 	return r
 }

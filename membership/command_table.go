@@ -54,6 +54,12 @@ var commands = byName(
 	operators[Handoff]("handoff"),
 	core[Control]("control"),
 
+	operators[HostAdd]("host_add"),
+	operators[HostRemove]("host_remove"),
+	operators[VolumeAttach]("attach"),
+	operators[VolumeDetach]("detach"),
+	operators[SetLimit]("limit"),
+
 	core[VotersBegin]("voters_begin"),
 	core[VotersEnd]("voters_end"),
 	operators[SetFeatureLevel]("feature_level"),

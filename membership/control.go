@@ -60,6 +60,8 @@ func (c *Control) apply(s *State, h Header) Result {
 		return Result{Volume: c.Vol, Err: fmt.Errorf("volume %q: control request by node %d: %w", v.Name, h.By, ErrNotOwner)}
 	case !v.Data.Active:
 		return Result{Volume: c.Vol, Err: fmt.Errorf("volume %q: %w", v.Name, raid.ErrNotActive)}
+	case !byOperator(c.Req) && !v.Access.Admits(c.Req.Src) && !mutated("DETACH_CONTROL"): // it was detached while its request was on the way
+		return Result{Volume: c.Vol, Control: &ControlOutcome{Silent: true}}
 	}
 	if len(s.Dedupe) > 0 && s.TimeMs-s.Dedupe[0].AtMs >= dedupeLifeMs { // the oldest is the first
 		s.Dedupe = slices.DeleteFunc(s.Dedupe, func(d Dedupe) bool { return s.TimeMs-d.AtMs >= dedupeLifeMs })

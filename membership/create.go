@@ -41,14 +41,15 @@ type Create struct {
 	Identity  Identity      `json:"identity"`   // empty fields get defaults
 	CreatedMs int64         `json:"created_ms"` // Unix time; for people
 
-	Thin bool `json:"thin,omitempty"` // it takes room only for what is written; feature level 9
+	Thin   bool `json:"thin,omitempty"`   // it takes room only for what is written; feature level 9
+	Nobody bool `json:"nobody,omitempty"` // no host may use it until one is attached; feature level 9
 }
 
 // CommandType returns the tag on the wire.
 func (*Create) CommandType() string { return "create" }
 
 func (c *Create) level() int {
-	if c.Thin {
+	if c.Thin || c.Nobody {
 		return levelNext
 	}
 	if c.Identity.MACs > 0 { // even 1 needs the field, which older binaries do not know
@@ -79,6 +80,7 @@ func (c *Create) apply(s *State, h Header) Result {
 	slices.SortFunc(d.Members, func(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) })
 	v := &Volume{Data: d, Slot: c.Slot, Name: c.Name, Identity: c.identity(s, id), Domain: c.domain(), Strict: c.Strict, CreatedMs: c.CreatedMs}
 	c.pooled(v)
+	v.Access.Restricted = c.Nobody
 	v.sumUp()
 	s.NextVolume++
 	s.Volumes = append(s.Volumes, v)

@@ -80,6 +80,7 @@ type snapshotJSON struct {
 	Ancestors    []UUID           `json:"ancestors,omitempty"` // feature level 7
 	Unknown      []Unknown        `json:"unknown,omitempty"`   // feature level 7
 	Founded      uint64           `json:"founded,omitempty"`   // feature level 8
+	Hosts        Hosts            `json:"hosts,omitempty"`     // feature level 9
 	Moving       Moving           `json:"moving,omitzero"`     // feature level 9
 }
 
@@ -96,7 +97,7 @@ func (s *State) Snapshot() []byte {
 		SectorCount: s.SectorCount, TimeMs: s.TimeMs, NextNode: s.NextNode, NextDisk: s.NextDisk, NextVolume: s.NextVolume,
 		Voters: Voters{Cur: normalise(s.Voters.Cur), Prev: normalise(s.Voters.Prev), LV: s.Voters.LV},
 		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe), Invites: s.Invites, Tokens: s.Tokens, Ancestors: s.Ancestors,
-		Unknown: s.Unknown, Founded: s.Founded, Moving: s.Moving,
+		Unknown: s.Unknown, Founded: s.Founded, Moving: s.Moving, Hosts: s.Hosts,
 	}
 	for _, v := range s.Volumes {
 		d := *v.Data
@@ -180,7 +181,7 @@ func Restore(data []byte) (*State, error) {
 		Applied: j.Applied, Cluster: j.Cluster, Name: j.Name, Shelf: j.Shelf, FeatureLevel: j.FeatureLevel,
 		SectorCount: j.SectorCount, TimeMs: j.TimeMs, NextNode: j.NextNode, NextDisk: j.NextDisk, NextVolume: j.NextVolume,
 		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe, Invites: j.Invites, Tokens: j.Tokens, Ancestors: j.Ancestors,
-		Unknown: j.Unknown, Founded: j.Founded, Moving: j.Moving,
+		Unknown: j.Unknown, Founded: j.Founded, Moving: j.Moving, Hosts: j.Hosts,
 	}
 	for i := range j.Volumes {
 		v := &j.Volumes[i].Volume
@@ -211,7 +212,7 @@ func Restore(data []byte) (*State, error) {
 func (s *State) check() error {
 	bad := func(what string) error { return fmt.Errorf("%w: %s", ErrSnapshot, what) }
 	if len(s.Nodes) > MaxNodes || len(s.Disks) > MaxDisks || len(s.Volumes) > MaxVolumes || len(s.Dedupe) > maxDedupeNow ||
-		len(s.Tokens) > MaxTokens || len(s.Invites) > MaxInvites {
+		len(s.Tokens) > MaxTokens || len(s.Invites) > MaxInvites || !s.Hosts.valid(MaxHosts) {
 		return bad("too many rows")
 	}
 	if s.FeatureLevel < 0 || s.TimeMs < 0 || s.TimeMs > maxClockMs {
@@ -244,7 +245,8 @@ func (s *State) checkVolume(v *Volume) error {
 	if d.Layout.K < 1 || d.Layout.M < 0 || d.Layout.K > 32 || d.Layout.Width() > 32 || len(d.Extents) > MaxExtents {
 		return bad("layout")
 	}
-	if len(v.Control.Config) > aoe.StringBytesMax || len(v.Control.Mask) > aoe.MaskMax || len(v.Control.Reserved) > aoe.ReserveMax {
+	if len(v.Control.Config) > aoe.StringBytesMax || len(v.Control.Mask) > aoe.MaskMax || len(v.Control.Reserved) > aoe.ReserveMax ||
+		!v.Access.Hosts.valid(MaxAttached) || v.Limit.Valid() != nil {
 		return bad("control")
 	}
 	for i := range d.Members {

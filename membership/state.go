@@ -162,6 +162,9 @@ type Volume struct {
 
 	Pool *Pool `json:"pool,omitempty"` // nil: it is not thin, and never had a snapshot; feature level 9
 
+	Access Access `json:"access,omitzero"` // this and the following: feature level 9
+	Limit  Limit  `json:"limit,omitzero"`
+
 	known *extentTotals // of Data.Extents
 }
 
@@ -232,6 +235,7 @@ type State struct {
 	Tokens       []Token   // tokens of the admin API; a command replaces the slice
 	Ancestors    []UUID    // ids from each time that it was founded anew; nodes and disks know it by the last one: see ID
 	Unknown      []Unknown // ids of volumes that a former self may have had; a founding replaces the slice
+	Hosts        Hosts     // a command replaces the list; feature level 9
 	Moving       Moving    // feature level 9
 	Founded      uint64    // last command (its index) of its former self that the last founding knew; 0: not recorded; feature level 8
 }

@@ -192,11 +192,19 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 		refuse(w, http.StatusConflict, err)
 	case err != nil:
 		refuse(w, http.StatusServiceUnavailable, err)
+	case reply.Code == refusal.NoAnswer && changesAccess(&q): // time-outs of older commands stay 409, as scripts know them
+		refuse(w, http.StatusServiceUnavailable, failed)
 	case reply.Err != "":
 		refuse(w, http.StatusConflict, failed)
 	default:
 		answer(w, http.StatusOK, reply)
 	}
+}
+
+// changesAccess reports whether a request is an attach or a detach.
+func changesAccess(q *wire.AdminRequest) bool {
+	_, ok := q.Command.(membership.AccessChange)
+	return ok
 }
 
 // mayTokens refuses to create tokens on an address without authentication: they would remain valid after the address is closed. This applies to

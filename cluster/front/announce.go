@@ -60,7 +60,7 @@ func (fr *Front) announce() {
 			t.nextNs = fr.now + ms
 			continue
 		}
-		frames += v.Conf.Identity.MACsPerPath() + len(v.target.Control.Mask)
+		frames += v.Conf.Identity.MACsPerPath() + max(len(v.target.Control.Mask), len(v.access.macs))
 		if fr.Announce(v); !fr.settled(v) {
 			t.nextNs = fr.now + 10*ms // only switches have learned anything yet
 			continue
@@ -74,17 +74,18 @@ func (fr *Front) announce() {
 	}
 }
 
-// Announce announces a volume's MACs on every path. If it has a mask, excluded hosts must not even see it: the allowed ones get an announcement
-// from its first MAC, and switches learn all MACs from node beacons. Announcing each MAC to each host would be thousands of frames at once.
-// An announcement shows the config string, so switches get node beacons alone until that may be shown.
+// Announce announces a volume's MACs on every path. If it has a mask or attached hosts, the other hosts must not even see it: the allowed ones get an
+// announcement from its first MAC, and switches learn all MACs from node beacons. Announcing each MAC to each host would be thousands of frames at
+// once. An announcement shows the config string, so switches get node beacons alone until that may be shown.
 func (fr *Front) Announce(v *Volume) {
 	settled := fr.settled(v)
+	audience, all := v.audience()
 	for p, macs := range v.macs {
 		say := func(f []byte) {
 			fr.tx.stage(answer{v: v, frame: TxFrame{Path: p, Header: f}})
 		}
 		for _, self := range macs {
-			if len(v.target.Control.Mask) > 0 || !settled {
+			if !all || !settled {
 				b := fr.Known.Beacon
 				b.Path = uint8(p)
 				say(aoe.AppendNodeBeacon(nil, self, b))
@@ -93,7 +94,7 @@ func (fr *Front) Announce(v *Volume) {
 			}
 		}
 		if settled {
-			for _, dst := range v.target.Control.Mask {
+			for _, dst := range audience {
 				say(v.beacon(macs[0], dst))
 			}
 		}

@@ -121,6 +121,15 @@ func (fr *Front) followConf(v *Volume, now *membership.Volume, anew bool) {
 		v.settings = copyWait{fr.Known.Applied, v.Conf.Data.Layout.M, fr.now + copyPatienceNs}
 	}
 	v.target.Control = set
+	if v.access.follow(&now.Access) && !anew {
+		fr.Wants.Copies = true
+		v.startAnnouncing(fr.now) // to the hosts that are new
+	}
+	v.limiter.follow(now.Limit)
+	// A host that is shut out and let in again must not find that its former writes have waited for this.
+	v.limiter.drop(func(m aoe.MAC) bool {
+		return (!v.access.admits(m) || !set.Allows(m) || !set.MayUse(m)) && !mutated("LIMIT_FENCE")
+	})
 }
 
 // settled reports whether initiators may be shown the volume's settings: copies know them.

@@ -110,7 +110,7 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 	fr.openIntake(v)
 	room := fr.tx.header(replyRoom(v))
 	v.target.FrameBytes = fr.Known.FrameBytes[f.Path]
-	act := v.target.Handle(r, v.self(f.Path, r.Dst), room)
+	act := v.decide(r, v.self(f.Path, r.Dst), room)
 	if act.Kind != aoe.ActionWrite {
 		v.heard.askedNs = fr.now
 	}
@@ -141,6 +141,8 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 			fr.control(v, r, f, act.Control)
 		case !fr.Clients.mayUse(v, r, f.Path, act.Kind == aoe.ActionWrite, fr.now):
 			fr.Stats.DropOther++
+		case v.limiter.on():
+			fr.limited(v, r, f, &act)
 		default:
 			fr.submit(v, r, f, &act)
 		}
@@ -180,7 +182,7 @@ func (fr *Front) joins(v *Volume, r *aoe.Request, f *SANFrame) bool {
 func (fr *Front) wanted(v *Volume, r *aoe.Request, path int) aoe.Action {
 	room := fr.tx.header(replyRoom(v))
 	v.target.FrameBytes = fr.Known.FrameBytes[path]
-	act := v.target.Handle(r, v.self(path, r.Dst), room)
+	act := v.decide(r, v.self(path, r.Dst), room)
 	fr.tx.giveBack(room)
 	act.Reply = nil
 	return act
@@ -208,10 +210,13 @@ func (v *Volume) keepEarly(r *aoe.Request, f *SANFrame) bool {
 	return true
 }
 
-// Open begins to admit the frames that wait for the end of a takeover, if the owner does now. It reports whether that has just begun: the owner
+// Open admits the frames that wait for the end of a takeover or for the volume's limit, if their time has come. It reports whether it has: the owner
 // then has requests for disks.
 func (fr *Front) Open(v *Volume) bool {
-	if v.told.activeNs == 0 || v.opened || !v.Serving() || !fr.lease.Valid(fr.now) {
+	if v.opened {
+		return fr.release(v, false)
+	}
+	if v.told.activeNs == 0 || !v.Serving() || !fr.lease.Valid(fr.now) {
 		return false
 	}
 	fr.openIntake(v)

@@ -120,6 +120,9 @@ func (fr *Front) NextNs() (tickNs, formNs int64) {
 				formNs = fr.now
 			}
 		}
+		if ns := v.limiter.nextNs(); ns != 0 {
+			tickNs = min(tickNs, ns)
+		}
 		if v.told.nextNs != 0 && v.Serving() { // others do not announce
 			tickNs = min(tickNs, v.told.nextNs)
 		}

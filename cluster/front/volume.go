@@ -20,6 +20,9 @@ type Volume struct {
 	Map  *Mapped          // nil: the volume has no pool, or no Owner
 	Room *wire.PoolReport // what its map has told last, in this epoch or the one before; nil: nothing
 
+	access  access
+	limiter limiter
+
 	target aoe.Target
 	macs   [][]aoe.MAC // by path: the serving MACs
 	joined bool        // this node receives what is sent to them
@@ -146,6 +149,7 @@ func (fr *Front) Drop(v *Volume) {
 	v.Owner, v.Map, v.early, v.told.nextNs = nil, nil, nil, 0
 	fr.shareCache()
 	v.controls = nil
+	v.limiter.clear()
 	clear(v.queued)
 	fr.letGone(v)
 }

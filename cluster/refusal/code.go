@@ -50,6 +50,8 @@ func CodeOf(err error) Code {
 		return NoRoom
 	case errors.Is(err, membership.ErrInUse):
 		return InUse
+	case errors.Is(err, membership.ErrOpenToAll):
+		return OpenToAll
 	}
 	return ""
 }

@@ -22,6 +22,7 @@ func Judge(w *View) *Status {
 		out.Volumes = append(out.Volumes, w.volume(i))
 	}
 	w.rooms(out)
+	w.hosts(out)
 	out.forcings(s)
 	w.unreachable(out)
 	w.problems(out)
@@ -146,6 +147,7 @@ func (w *View) volume(i int) VolumeStatus {
 		}
 	}
 	r := w.said(i)
+	out.Limit = w.limit(i)
 	if r != nil {
 		out.Suspended, out.Resync, out.Scrub, out.Commit = r.Suspended, r.Resync, r.Scrub, r.Commit
 		if r.Awaited.Blocks > 0 {

@@ -25,6 +25,7 @@ type Status struct {
 	Nodes        []NodeStatus   `json:"nodes"`
 	Disks        []DiskStatus   `json:"disks"`
 	Volumes      []VolumeStatus `json:"volumes"`
+	Hosts        []HostStatus   `json:"hosts"`
 	TakenSlots   []int          `json:"taken_slots,omitempty"` // other targets on the SAN answer as these slots of the shelf
 	Problems     []Problem      `json:"problems"`              // each breaks HEALTHY
 	Notices      []Problem      `json:"notices"`               // lasting weaknesses that an operator chose: shown, but HEALTHY
@@ -118,6 +119,10 @@ type VolumeStatus struct {
 	Thin bool        `json:"thin"`
 	Room *VolumeRoom `json:"room,omitempty"` // nil: it is not thin, and never had a snapshot
 
+	Access   string       `json:"access"`          // who may use it: AccessOpen, AccessHosts or AccessNobody
+	Attached []string     `json:"attached"`        // names of the hosts that may
+	Limit    *LimitStatus `json:"limit,omitempty"` // nil: it has none
+
 	Clients []ClientStatus `json:"clients"` // hosts that use or used it; null: its release does not report them
 
 	Forcing *membership.Forcing `json:"forcing,omitempty"` // what clade volume force would do now; nil: the volume is served
@@ -144,6 +149,9 @@ type ClientStatus struct {
 	Reads      uint64 `json:"reads"`
 	Writes     uint64 `json:"writes"`
 	Resends    uint64 `json:"resends"` // requests that it sent again before they were answered
+
+	Host    string `json:"host,omitempty"`     // its name, if an operator has added it
+	ShutOut bool   `json:"shut_out,omitempty"` // it is not attached, so it can neither read nor write, even if it has the volume open
 }
 
 // Stats counts what a node has done and dropped. Counters only grow.

@@ -240,6 +240,7 @@ func collectVolumes(s *report.Status) []prometheus.Metric {
 			float64(v.Scrub.Bad+v.Scrub.Odd), "volume", v.Address),
 			gauge("clade_scrub_lost_rows", "Rows of blocks that scrubbing could not repair: too few good blocks are left.", float64(v.Scrub.Lost), "volume", v.Address))
 		out = append(out, collectProgress(&v)...)
+		out = append(out, collectLimit(&v)...)
 		for _, x := range v.Resync {
 			disk := strconv.FormatUint(uint64(x.Disk), 10)
 			out = append(out, gauge("clade_resync_done_mib", "Data that a resync has copied.", float64(x.Done), "volume", v.Address, "disk", disk),

@@ -24,6 +24,9 @@ type AdminRequest struct {
 
 	Snapshot *SnapshotRequest `json:"snapshot,omitempty"`
 
+	// Index is where in Raft's log an attach or detach has applied. Only nodes set it, and only they send the kind "fence", which waits for that.
+	Index uint64 `json:"index,omitempty"`
+
 	Call    uint64          `json:"-"` // the driver's ID; between nodes, ID is unique among all processes
 	Command membership.Body `json:"-"` // what Type and Body say, once Parse was called; only these two travel
 }

@@ -93,6 +93,7 @@ type VolumeReport struct {
 	Behind    raid.DiskSet       `json:",omitempty"` // it is not served: these disks lack writes that others know of
 	Unreached bool               `json:",omitempty"` // frames to its serving MACs are lost, though other frames arrive
 	Pool      *PoolReport        `json:",omitempty"`
+	Throttle  Throttle           `json:",omitzero"`
 }
 
 // DiskNote is what heartbeats say about a disk of the node, besides what the cluster has agreed on.

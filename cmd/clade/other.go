@@ -3,6 +3,8 @@
 package main
 
 import (
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"clade/cmd/clade/internal/cli"
@@ -10,8 +12,8 @@ import (
 
 // clientsOnly has the commands that need Linux say so, with any arguments.
 func clientsOnly(root *cobra.Command) {
-	for _, name := range []string{"init", "join", "serve", "check", "recover", "lab", "host"} {
-		if c, _, err := root.Find([]string{name}); err == nil && c != root {
+	for _, name := range []string{"init", "join", "serve", "check", "recover", "lab", "host setup", "host check"} {
+		if c, _, err := root.Find(strings.Fields(name)); err == nil && c != root {
 			c.Short += " (needs Linux)"
 			c.ResetCommands()
 			c.DisableFlagParsing = true

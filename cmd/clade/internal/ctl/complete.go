@@ -72,6 +72,10 @@ func complete(cmd *cobra.Command, argument string) (out []cobra.Completion, _ co
 		for _, v := range s.Volumes {
 			add(v.Address, "%s, %s, %s", v.Name, humanize.IBytes(v.SizeBytes), v.Health)
 		}
+	case "HOST", "HOST...":
+		for _, h := range s.Hosts {
+			add(h.Name, "%s", strings.Join(h.Volumes, " "))
+		}
 	case "NODE":
 		for _, n := range s.Nodes {
 			add(n.Name, "%s, %s", n.Addr, n.State)

@@ -301,6 +301,7 @@ func printVolumes(w io.Writer, s *runtime.Status, rowsMax int) {
 		tw.AppendRow(row)
 	}
 	tw.Render()
+	printLimited(w, s)
 }
 
 // WaitFor polls the status until done returns true, the time is over, or the command is interrupted.

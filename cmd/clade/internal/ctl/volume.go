@@ -26,9 +26,10 @@ func NewVolumeCommand() *cobra.Command {
 	var t Target
 	return t.group(&cobra.Command{
 		Use:   "volume",
-		Short: "Create, list, show, grow, widen, scrub, force and delete volumes",
+		Short: "Create, list, show, grow, widen, attach, limit, scrub, force and delete volumes",
 	}, volumeCreateCommand(&t), volumeListCommand(&t), volumeShowCommand(&t), volumeGrowCommand(&t), volumeWidenCommand(&t),
-		volumeMoveCommand(&t), volumeScrubCommand(&t), volumeForceCommand(&t), volumeClientsCommand(&t), volumeDeleteCommand(&t))
+		volumeMoveCommand(&t), volumeScrubCommand(&t), volumeForceCommand(&t), volumeClientsCommand(&t), volumeDeleteCommand(&t),
+		volumeAttachCommand(&t), volumeDetachCommand(&t), volumeLimitCommand(&t))
 }
 
 // createFlags are the flags of volume create.
@@ -274,6 +275,12 @@ func printVolume(w io.Writer, v *report.VolumeStatus) {
 	line("serial", "%s", v.Serial)
 	if v.Config != "" {
 		line("config", "%q", v.Config)
+	}
+	if v.Access != "" { // older nodes do not say
+		line("hosts", "%s", accessText(v))
+	}
+	if v.Limit != nil {
+		line("limit", "%s", limitText(v.Limit))
 	}
 	if len(v.Reserved) > 0 {
 		line("reserved", "for %v", v.Reserved)

@@ -51,11 +51,13 @@ func printClients(w io.Writer, v *report.VolumeStatus) {
 		switch {
 		case c.Former:
 			state = "has a deleted volume open"
+		case c.Open && c.ShutOut:
+			state = "open, but shut out"
 		case c.Open:
 			state = strings.Join(slices.DeleteFunc([]string{"open", silence(c.HeardAgeNs)}, func(s string) bool { return s == "" }), ", ")
 		}
 		paths := strings.Trim(strings.ReplaceAll(fmt.Sprint(c.Paths), " ", ","), "[]")
-		tw.AppendRow(table.Row{c.MAC, state, ago(c.IOAgeNs), paths, c.Reads, c.Writes, c.Resends})
+		tw.AppendRow(table.Row{strings.TrimSpace(c.MAC.String() + " " + c.Host), state, ago(c.IOAgeNs), paths, c.Reads, c.Writes, c.Resends})
 	}
 	tw.Render()
 }
@@ -96,7 +98,7 @@ func mayDelete(ctx context.Context, t *Target, v *report.VolumeStatus) error {
 			return true
 		}
 		for _, c := range now.Clients {
-			if !c.Open || c.Former {
+			if !c.Open || c.Former || c.ShutOut {
 				continue
 			}
 			why := silence(c.HeardAgeNs)

@@ -1,6 +1,5 @@
 //go:build linux
 
-// Package host has the commands that set up this host for the kernel's AoE driver, and check it.
 package host
 
 import (
@@ -16,6 +15,7 @@ import (
 
 	"clade/aoe/link"
 	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/initiator"
 	"clade/cmd/clade/internal/machine"
 )
@@ -33,10 +33,13 @@ func newCommand(h *hostOptions) *cobra.Command {
 	o.Timeout, o.Shelf, o.Slot = askTimes*askEach, -1, -1
 	cmd := &cobra.Command{
 		Use:   "host",
-		Short: "Set up this host for the kernel's AoE driver, and check it",
+		Short: short,
 		Args:  cli.Args(cobra.NoArgs),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		PersistentPreRunE: func(*cobra.Command, []string) error {
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			if f := cmd.Flags(); cmd.Flag("api") != nil && (f.Changed("interface") || f.Changed("root")) {
+				return cli.UsageError("--interface and --root belong to 'host setup' and 'host check'")
+			}
 			if i, err := os.Stat(h.root); err != nil || !i.IsDir() {
 				return cli.UsageError("--root %s: there is no such directory", h.root)
 			}
@@ -50,6 +53,7 @@ func newCommand(h *hostOptions) *cobra.Command {
 	setup, check := h.setupCommand(), h.checkCommand()
 	check.Flags().BoolVar(&o.JSON, "json", false, "print the result as JSON")
 	cmd.AddCommand(setup, check)
+	cmd.AddCommand(ctl.HostCommands()...)
 	return cmd
 }
 

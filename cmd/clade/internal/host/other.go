@@ -1,11 +1,18 @@
 //go:build !linux
 
-// Package host has the commands that set up this host for the kernel's AoE driver, and check it.
 package host
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/ctl"
+)
 
 // NewCommand returns the command without what it does on Linux.
 func NewCommand() *cobra.Command {
-	return &cobra.Command{Use: "host", Short: "Set up this host for the kernel's AoE driver, and check it"}
+	cmd := &cobra.Command{Use: "host", Short: short, Args: cli.Args(cobra.NoArgs), RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+	cmd.AddCommand(&cobra.Command{Use: "setup", Short: "Set up this host for the kernel's AoE driver"}, &cobra.Command{Use: "check", Short: "Check this host"})
+	cmd.AddCommand(ctl.HostCommands()...)
+	return cmd
 }

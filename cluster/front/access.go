@@ -1,0 +1,81 @@
+package front
+
+import (
+	"slices"
+
+	"clade/aoe"
+	"clade/membership"
+)
+
+// access is a volume's membership.Access in the form that each frame is checked against.
+type access struct {
+	macs     []aoe.MAC        // of the attached hosts
+	admitted map[aoe.MAC]bool // the same; nil: the volume is open to all
+	changed  uint64           // index of Raft's log at which it last changed
+}
+
+// follow takes the volume's new state, and reports whether its access has changed.
+func (a *access) follow(now *membership.Access) bool {
+	changed := max(now.LetIn, now.ShutOut)
+	if changed == a.changed && now.Restricted == a.restricted() {
+		return false
+	}
+	*a = access{changed: changed}
+	if now.Restricted {
+		a.admitted = map[aoe.MAC]bool{}
+	}
+	for _, h := range now.Hosts {
+		for _, m := range h.MACs {
+			a.macs, a.admitted[m] = append(a.macs, m), true
+		}
+	}
+	return true
+}
+
+func (a *access) restricted() bool { return a.admitted != nil }
+
+func (a *access) admits(mac aoe.MAC) bool { return a.admitted == nil || a.admitted[mac] }
+
+// audience returns the addresses to which the volume is announced. all says that it may be broadcast instead.
+func (v *Volume) audience() (macs []aoe.MAC, all bool) {
+	c := &v.target.Control
+	switch {
+	case !v.access.restricted():
+		return c.Mask, len(c.Mask) == 0
+	case len(c.Mask) == 0:
+		return v.access.macs, false
+	}
+	return slices.DeleteFunc(slices.Clone(c.Mask), func(m aoe.MAC) bool { return !v.access.admits(m) }), false
+}
+
+// decide returns what to do about a request. A host that is not attached does not find the volume by a search for all targets: Linux would make a
+// device of it, and hang in the search for partitions. A host that knows the address still gets the answers by which it closes the volume, and an
+// error for all that reads, writes or changes a setting, so that it fails at once.
+func (v *Volume) decide(r *aoe.Request, self aoe.MAC, room []byte) aoe.Action {
+	act := v.target.Handle(r, self, room)
+	switch {
+	case v.access.admits(r.Src) || act.Kind == aoe.ActionDrop || mutated("DETACHED"):
+		return act
+	case r.Wildcard():
+		return aoe.Action{Kind: aoe.ActionDrop}
+	case act.Kind == aoe.ActionReply:
+		return act
+	}
+	return v.target.Refuse(r, self, room)
+}
+
+// Fenced reports whether the owner here has ended all writes of the hosts that it does not admit any more. Writes of other hosts do not count, so
+// a volume that waits for a disk is fenced too, unless one of those writes waits with it.
+func (fr *Front) Fenced(v *Volume) bool {
+	if !v.Serving() {
+		return false // an owner that ends gives up writes which the next one may still commit
+	}
+	for i := range fr.tokens.rows {
+		t := &fr.tokens.rows[i]
+		harmless := t.kind == aoe.ActionRead || t.kind == aoe.ActionVerify || t.kind == aoe.ActionFlush || t.reply != nil || t.ctl != nil
+		if t.v == v && !harmless && !v.access.admits(aoe.MAC(t.header[6:12])) {
+			return mutated("DETACH_INFLIGHT")
+		}
+	}
+	return true
+}

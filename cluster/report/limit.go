@@ -1,0 +1,27 @@
+package report
+
+import "clade/membership"
+
+// LimitStatus is a volume's limit, and how much it holds back. The counts are those of the present owner, since its process began.
+type LimitStatus struct {
+	IOPS      uint32  `json:"iops"`       // 0: no limit
+	MBps      float64 `json:"mbps"`       // 1,000,000 bytes a second; 0: no limit
+	Throttled bool    `json:"throttled"`  // requests have waited for the limit in the last second
+	Waiting   int     `json:"waiting"`    // frames that wait now
+	Delayed   uint64  `json:"delayed"`    // frames that have waited
+	DelayedNs uint64  `json:"delayed_ns"` // for how long together
+}
+
+// limit returns the status of the limit of volume i of the state, nil if it has none.
+func (w *View) limit(i int) *LimitStatus {
+	l := w.State.Volumes[i].Limit
+	if l == (membership.Limit{}) {
+		return nil
+	}
+	out := &LimitStatus{IOPS: l.IOPS, MBps: l.MBps}
+	if r := w.said(i); r != nil {
+		t := r.Throttle
+		out.Throttled, out.Waiting, out.Delayed, out.DelayedNs = t.Lately, t.Waiting, t.Delayed, t.DelayedNs
+	}
+	return out
+}

@@ -1,0 +1,102 @@
+package ctl
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/cobra"
+
+	"clade/aoe"
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+)
+
+// HostCommands returns the subcommands of 'clade host' that talk to a node.
+func HostCommands() (out []*cobra.Command) {
+	for _, build := range []func(*Target) *cobra.Command{hostAddCommand, hostListCommand, hostRemoveCommand} {
+		t := &Target{}
+		cmd := cli.ExitByCode(build(t))
+		t.addFlags(cmd)
+		out = append(out, cmd)
+	}
+	return out
+}
+
+func hostAddCommand(t *Target) *cobra.Command {
+	var macs []string
+	var c membership.HostAdd
+	cmd := &cobra.Command{
+		Use: "add NAME --mac MAC,...", Short: "Make a host known to the cluster, so that volumes can be attached to it", Args: cli.ExactArgs(1),
+		Long: `Make a host known to the cluster, so that volumes can be attached to it.
+
+Give the MAC address of each of its interfaces on the SAN: 'ip link' on the host shows
+them, and 'clade volume clients' those that use a volume. Adding the same host again
+succeeds. No volume changes by this: see 'clade volume attach --help'.`,
+		Example: "  clade host add web1 --mac 52:54:00:12:34:56,52:54:00:12:34:57",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c.Name = args[0]
+			for _, text := range macs {
+				m, err := aoe.ParseMAC(strings.TrimSpace(text))
+				if err != nil {
+					return cli.WrongUsage(cmd, "--mac: %w", err)
+				}
+				c.MACs = append(c.MACs, m)
+			}
+			if err := c.Valid(); err != nil {
+				return cli.WrongUsage(cmd, "%w", err)
+			}
+			if _, err := t.propose(cmd.Context(), &c); err != nil {
+				return err
+			}
+			h := report.HostStatus{Name: c.Name, MACs: c.MACs, Volumes: []string{}}
+			if s, err := t.Status(cmd.Context()); err == nil { // otherwise the host is added all the same
+				if i := slices.IndexFunc(s.Hosts, func(x report.HostStatus) bool { return x.Name == c.Name }); i >= 0 {
+					h = s.Hosts[i]
+				}
+			}
+			return t.Print(cmd, h, func(w io.Writer) {
+				fmt.Fprintf(w, "host %s is known, with %s\n", h.Name, strings.Join(cli.Texts(h.MACs, cli.MACText), ", "))
+			})
+		},
+	}
+	cmd.Flags().StringSliceVar(&macs, "mac", nil, "addresses of its interfaces on the SAN")
+	cmd.Flags().BoolVar(&c.Replace, "replace", false, "if the host is known, give it these addresses in place of its own")
+	_ = cmd.MarkFlagRequired("mac") // fails only for a flag that does not exist
+	return cmd
+}
+
+func hostListCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List the hosts that the cluster knows, and their volumes", Args: cli.Args(cobra.NoArgs),
+		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
+			return t.Print(cmd, append([]report.HostStatus{}, s.Hosts...), func(w io.Writer) {
+				if len(s.Hosts) == 0 {
+					fmt.Fprintln(w, "no hosts: clade host add NAME --mac MAC,...")
+					return
+				}
+				tw := cli.PlainTable(w, "HOST", "MACS", "ATTACHED TO")
+				for _, h := range s.Hosts {
+					tw.AppendRow(table.Row{h.Name, strings.Join(cli.Texts(h.MACs, cli.MACText), ","), strings.Join(h.Volumes, " ")})
+				}
+				tw.Render()
+			})
+		}),
+	}
+}
+
+func hostRemoveCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "remove HOST", Aliases: []string{"rm"}, Short: "Forget a host that is attached to no volume", Args: cli.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if _, err := t.propose(cmd.Context(), &membership.HostRemove{Name: args[0]}); err != nil {
+				return err
+			}
+			return t.Print(cmd, map[string]any{"name": args[0], "removed": true}, func(w io.Writer) { fmt.Fprintf(w, "host %s is removed\n", args[0]) })
+		},
+	}
+}

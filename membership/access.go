@@ -1,0 +1,189 @@
+package membership
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"clade/aoe"
+	"clade/raid"
+)
+
+// MaxAttached bounds the hosts of one volume. The volume announces itself to each of them.
+const MaxAttached = 256
+
+// Access says which hosts may use a volume. Only operators change it: unlike the mask and the reservation, it is out of an initiator's reach. The
+// zero value admits every host.
+type Access struct {
+	Restricted bool  `json:"restricted,omitempty"` // only Hosts are admitted, which may be none
+	Hosts      Hosts `json:"hosts,omitempty"`
+
+	// The last commands, by their index in Raft's log, that were to let hosts in and to shut hosts out. See AccessChange.
+	LetIn   uint64 `json:"let_in,omitempty"`
+	ShutOut uint64 `json:"shut_out,omitempty"`
+}
+
+// Admits reports whether the host with an address may use the volume.
+func (a *Access) Admits(mac aoe.MAC) bool { return !a.Restricted || a.Hosts.At(mac) != nil }
+
+// ErrOvertaken says that an AccessChange was proposed before another one applied that it might undo. Its proposer makes a new attempt.
+var ErrOvertaken = errors.New("the volume's hosts have changed meanwhile")
+
+// ErrOpenToAll says that single hosts cannot be shut out of a volume that admits every host.
+var ErrOpenToAll = errors.New("open to all hosts")
+
+// AccessChange is a command that changes a volume's Access.
+//
+// A node repeats a proposal that seems lost, so a copy may apply long after its request was answered. A late copy of an attach must not let a host in
+// again that was detached since. So each proposal says how much of the log its node had seen, and has no effect if a change in the other direction
+// came later. Changes in the same direction never hinder each other.
+type AccessChange interface {
+	Command
+	// Volume returns the volume that it changes.
+	Volume() raid.VolumeID
+	// After sets the index of the last command that the proposer has applied.
+	After(index uint64)
+	// Spares reports whether the change would restrict a volume that is open to all, and has to be refused while other hosts than those returned have
+	// that open. The replicated state does not know who has.
+	Spares(s *State) (Hosts, bool)
+}
+
+// VolumeAttach lets hosts use a volume. The first attach shuts all other hosts out.
+type VolumeAttach struct {
+	Vol       raid.VolumeID `json:"vol"`
+	Hosts     []string      `json:"hosts,omitempty"`
+	Everybody bool          `json:"everybody,omitempty"` // instead of Hosts: the volume is open to all again
+	Force     bool          `json:"force,omitempty"`     // a first attach goes ahead though other hosts have the volume open
+	Exclusive bool          `json:"exclusive,omitempty"` // it is refused if any other host is attached
+	Seen      uint64        `json:"seen,omitempty"`      // the node sets it: see AccessChange
+}
+
+// CommandType returns the tag on the wire.
+func (*VolumeAttach) CommandType() string { return "attach" }
+
+func (*VolumeAttach) level() int { return levelNext }
+
+// Text names the volume and the hosts.
+func (c *VolumeAttach) Text(s *State) string {
+	return accessText("attach", s, c.Vol, c.Hosts) + flagText("everybody", c.Everybody) + flagText("force", c.Force) + flagText("exclusive", c.Exclusive)
+}
+
+// Volume implements AccessChange.
+func (c *VolumeAttach) Volume() raid.VolumeID { return c.Vol }
+
+// After implements AccessChange.
+func (c *VolumeAttach) After(index uint64) { c.Seen = index }
+
+// Spares implements AccessChange.
+func (c *VolumeAttach) Spares(s *State) (Hosts, bool) {
+	v, hosts, err := accessOf(s, c, c.Hosts, c.Everybody)
+	return hosts, err == nil && !v.Access.Restricted && !c.Everybody && !c.Force
+}
+
+func (c *VolumeAttach) apply(s *State, _ Header) Result {
+	v, hosts, err := accessOf(s, c, c.Hosts, c.Everybody)
+	if err != nil {
+		return Result{Err: err}
+	}
+	w, was := *v, &v.Access
+	others := was.Hosts.without(c.Hosts...)
+	switch {
+	case c.Everybody && c.Exclusive:
+		return void("a volume cannot be both exclusive and open to all: %w", ErrInvalid)
+	case (was.ShutOut > c.Seen || c.Everybody && was.LetIn > c.Seen) && !mutated("ATTACH_LATE"):
+		return Result{Err: ErrOvertaken}
+	case c.Everybody: // it ends the attachments too, so it counts in both directions
+		w.Access = Access{LetIn: s.Applied, ShutOut: s.Applied}
+	case c.Exclusive && len(others) > 0:
+		return void("volume %s is %w: it is attached to %s; detach first", Names{s}.Volume(c.Vol), ErrInUse, strings.Join(others.Names(), ", "))
+	case len(others)+len(hosts) > MaxAttached:
+		return void("volume %s may be attached to %d hosts at most: %w", Names{s}.Volume(c.Vol), MaxAttached, ErrNoSpace)
+	default:
+		for _, h := range hosts {
+			others = others.with(h)
+		}
+		w.Access = Access{Restricted: true, Hosts: others, LetIn: s.Applied, ShutOut: was.ShutOut}
+	}
+	s.putVolume(&w)
+	return Result{Volume: c.Vol}
+}
+
+// VolumeDetach shuts hosts out of a volume. It succeeds for hosts that are not attached. When the last host is detached, nobody may use the volume.
+type VolumeDetach struct {
+	Vol       raid.VolumeID `json:"vol"`
+	Hosts     []string      `json:"hosts,omitempty"`
+	Everybody bool          `json:"everybody,omitempty"` // instead of Hosts; also for a volume that is open to all
+	Force     bool          `json:"force,omitempty"`     // such a volume is closed though hosts have it open
+	By        string        `json:"by,omitempty"`        // it is refused unless this host is attached: of two that fence each other, only one succeeds
+	Seen      uint64        `json:"seen,omitempty"`      // the node sets it: see AccessChange
+}
+
+// CommandType returns the tag on the wire.
+func (*VolumeDetach) CommandType() string { return "detach" }
+
+func (*VolumeDetach) level() int { return levelNext }
+
+// Text names the volume and the hosts.
+func (c *VolumeDetach) Text(s *State) string {
+	return accessText("detach", s, c.Vol, c.Hosts) + flagText("everybody", c.Everybody) + flagText("force", c.Force) + flagText("by "+c.By, c.By != "")
+}
+
+// Volume implements AccessChange.
+func (c *VolumeDetach) Volume() raid.VolumeID { return c.Vol }
+
+// After implements AccessChange.
+func (c *VolumeDetach) After(index uint64) { c.Seen = index }
+
+// Spares implements AccessChange.
+func (c *VolumeDetach) Spares(s *State) (Hosts, bool) {
+	v, _, err := accessOf(s, c, c.Hosts, c.Everybody)
+	return nil, err == nil && !v.Access.Restricted && c.Everybody && !c.Force
+}
+
+func (c *VolumeDetach) apply(s *State, _ Header) Result {
+	v, _, err := accessOf(s, c, c.Hosts, c.Everybody)
+	if err != nil {
+		return Result{Err: err}
+	}
+	w, was := *v, &v.Access
+	switch {
+	case was.LetIn > c.Seen && !mutated("DETACH_LATE"):
+		return Result{Err: ErrOvertaken}
+	case !was.Restricted && !c.Everybody:
+		return void("volume %s is %w, so a single host cannot be shut out; first attach the hosts that may use it: clade volume attach %s HOST",
+			Names{s}.Volume(c.Vol), ErrOpenToAll, addressesText(s, []*Volume{v}))
+	case c.By != "" && was.Hosts.Named(c.By) == nil:
+		return void("volume %s is %w by others: host %.300q is not attached, so it may detach no host", Names{s}.Volume(c.Vol), ErrInUse, c.By)
+	}
+	w.Access = Access{Restricted: true, LetIn: was.LetIn, ShutOut: s.Applied}
+	if !c.Everybody {
+		w.Access.Hosts = was.Hosts.without(c.Hosts...)
+	}
+	s.putVolume(&w)
+	return Result{Volume: c.Vol}
+}
+
+// accessOf returns the volume and the hosts that a change names.
+func accessOf(s *State, c AccessChange, names []string, everybody bool) (v *Volume, hosts Hosts, err error) {
+	if err := FitsLevel(c, s.FeatureLevel); err != nil {
+		return nil, nil, err
+	}
+	if (len(names) > 0) == everybody || len(names) > MaxAttached {
+		return nil, nil, fmt.Errorf("%s needs either 1 to %d hosts, or everybody: %w", c.CommandType(), MaxAttached, ErrInvalid)
+	}
+	if v = s.Volume(c.Volume()); v == nil {
+		return nil, nil, fmt.Errorf("volume %d: %w", c.Volume(), ErrNotFound)
+	}
+	for _, name := range names {
+		h := s.Hosts.Named(name)
+		if h == nil {
+			return nil, nil, noHost(name)
+		}
+		hosts = hosts.with(*h)
+	}
+	return v, hosts, nil
+}
+
+func accessText(verb string, s *State, vol raid.VolumeID, hosts []string) string {
+	return strings.Join(append([]string{"volume", verb, Names{s}.Volume(vol)}, hosts...), " ")
+}

@@ -1,0 +1,221 @@
+package membership
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"clade/aoe"
+)
+
+// Limits of the table of hosts.
+const (
+	MaxHosts         = 1024
+	MaxHostMACs      = 16
+	MaxHostNameBytes = 253 // as a name in the DNS, which is what Kubernetes calls its nodes by
+)
+
+// Host is a machine that uses volumes, known by the addresses of its SAN interfaces. No address belongs to two hosts.
+type Host struct {
+	Name string    `json:"name"`
+	MACs []aoe.MAC `json:"macs"` // sorted
+}
+
+// Hosts is a list of hosts, sorted by name. It is never changed in place.
+type Hosts []Host
+
+func (l Hosts) index(name string) (int, bool) {
+	return slices.BinarySearchFunc(l, name, func(h Host, name string) int { return strings.Compare(h.Name, name) })
+}
+
+// Named returns the host of that name, or nil.
+func (l Hosts) Named(name string) *Host {
+	if i, ok := l.index(name); ok {
+		return &l[i]
+	}
+	return nil
+}
+
+// At returns the host that has an address, or nil.
+func (l Hosts) At(mac aoe.MAC) *Host {
+	for i := range l {
+		if slices.Contains(l[i].MACs, mac) {
+			return &l[i]
+		}
+	}
+	return nil
+}
+
+// Names returns the names of the hosts; it is never nil.
+func (l Hosts) Names() []string {
+	out := make([]string, len(l))
+	for i := range l {
+		out[i] = l[i].Name
+	}
+	return out
+}
+
+// with returns the list with a host, in place of one of the same name.
+func (l Hosts) with(h Host) Hosts {
+	out := l.without(h.Name)
+	i, _ := out.index(h.Name)
+	return slices.Insert(out, i, h)
+}
+
+// without returns a copy of the list that lacks the hosts of these names.
+func (l Hosts) without(names ...string) Hosts {
+	return normalise(slices.DeleteFunc(slices.Clone(l), func(h Host) bool { return slices.Contains(names, h.Name) }))
+}
+
+// valid reports whether commands can have made the list.
+func (l Hosts) valid(most int) bool {
+	for i := range l {
+		if len(l[i].MACs) > MaxHostMACs || i > 0 && l[i-1].Name >= l[i].Name {
+			return false
+		}
+	}
+	return len(l) <= most
+}
+
+// HostAdd makes a host known. Adding the same host again succeeds.
+type HostAdd struct {
+	Name    string    `json:"name"`
+	MACs    []aoe.MAC `json:"macs"`
+	Replace bool      `json:"replace,omitempty"` // a host of that name gets these addresses in place of its own
+}
+
+// CommandType returns the tag on the wire.
+func (*HostAdd) CommandType() string { return "host_add" }
+
+func (*HostAdd) level() int { return levelNext }
+
+// Text names the host and its addresses.
+func (c *HostAdd) Text(*State) string {
+	return fmt.Sprintf("host add %s --mac %s%s", c.Name, macsText(c.MACs), flagText("replace", c.Replace))
+}
+
+// Valid returns an error if no cluster would take the host.
+func (c *HostAdd) Valid() error {
+	// Names of hosts have the alphabet of all other names, and are longer.
+	named := len(c.Name) <= MaxHostNameBytes && validName(c.Name[:min(1, len(c.Name))])
+	for i := range len(c.Name) {
+		named = named && validName("a"+c.Name[i:i+1])
+	}
+	switch {
+	case !named:
+		return fmt.Errorf("host name %.300q: use up to %d letters, digits, dashes, dots and underscores, and begin with a letter or digit: %w",
+			c.Name, MaxHostNameBytes, ErrInvalid)
+	case len(c.MACs) == 0 || len(c.MACs) > MaxHostMACs:
+		return fmt.Errorf("host %q has %d addresses, and may have 1 to %d: %w", c.Name, len(c.MACs), MaxHostMACs, ErrInvalid)
+	}
+	for _, m := range c.MACs {
+		if m.IsGroup() || m == (aoe.MAC{}) {
+			return fmt.Errorf("%s is not the address of an interface: %w", m, ErrInvalid)
+		}
+	}
+	return nil
+}
+
+func (c *HostAdd) apply(s *State, _ Header) Result {
+	if err := FitsLevel(c, s.FeatureLevel); err != nil {
+		return Result{Err: err}
+	}
+	if err := c.Valid(); err != nil {
+		return Result{Err: err}
+	}
+	h := Host{c.Name, slices.Compact(slices.SortedFunc(slices.Values(c.MACs), func(a, b aoe.MAC) int { return bytes.Compare(a[:], b[:]) }))}
+	was := s.Hosts.Named(c.Name)
+	switch {
+	case was == nil && len(s.Hosts) >= MaxHosts:
+		return void("there are %d hosts: remove those that are gone: %w", len(s.Hosts), ErrNoSpace)
+	case was != nil && slices.Equal(was.MACs, h.MACs):
+		return Result{}
+	case was != nil && !c.Replace:
+		return void("host name %q is %w, with %s; to change its addresses: --replace", c.Name, ErrExists, macsText(was.MACs))
+	}
+	for _, m := range h.MACs {
+		if o := s.Hosts.At(m); o != nil && o != was {
+			return void("address %s is %w by host %q", m, ErrExists, o.Name)
+		}
+	}
+	on := volumesOf(s, c.Name)
+	// An address that loses its access has to be fenced, and only a detach waits for that.
+	if len(on) > 0 && slices.ContainsFunc(was.MACs, func(m aoe.MAC) bool { return !slices.Contains(h.MACs, m) }) {
+		return void("host %q is %w: it is attached to %s; detach it first, or keep its addresses %s in the list", c.Name, ErrInUse,
+			addressesText(s, on), macsText(was.MACs))
+	}
+	s.Hosts = s.Hosts.with(h)
+	for _, v := range on {
+		w := *v
+		w.Access.Hosts, w.Access.LetIn = v.Access.Hosts.with(h), s.Applied
+		s.putVolume(&w)
+	}
+	return Result{}
+}
+
+// HostRemove forgets a host that is attached to no volume.
+type HostRemove struct {
+	Name string `json:"name"`
+}
+
+// CommandType returns the tag on the wire.
+func (*HostRemove) CommandType() string { return "host_remove" }
+
+func (*HostRemove) level() int { return levelNext }
+
+// Text names the host.
+func (c *HostRemove) Text(*State) string { return "host remove " + c.Name }
+
+func (c *HostRemove) apply(s *State, _ Header) Result {
+	if err := FitsLevel(c, s.FeatureLevel); err != nil {
+		return Result{Err: err}
+	}
+	if s.Hosts.Named(c.Name) == nil {
+		return Result{Err: noHost(c.Name)}
+	}
+	if on := volumesOf(s, c.Name); len(on) > 0 {
+		return void("host %q is %w: it is attached to %s; detach it first: clade volume detach %s %s", c.Name, ErrInUse, addressesText(s, on),
+			addressesText(s, on[:1]), c.Name)
+	}
+	s.Hosts = s.Hosts.without(c.Name)
+	return Result{}
+}
+
+func noHost(name string) error {
+	return fmt.Errorf("host %.300q was %w; see: clade host list", name, ErrNotFound)
+}
+
+// volumesOf returns the volumes to which a host is attached.
+func volumesOf(s *State, host string) (out []*Volume) {
+	for _, v := range s.Volumes {
+		if v.Access.Hosts.Named(host) != nil {
+			out = append(out, v)
+		}
+	}
+	return out
+}
+
+func addressesText(s *State, volumes []*Volume) string {
+	var out []string
+	for _, v := range volumes {
+		out = append(out, fmt.Sprintf("e%d.%d", s.Shelf, v.Slot))
+	}
+	return strings.Join(out, ", ")
+}
+
+func macsText(macs []aoe.MAC) string {
+	var out []string
+	for _, m := range macs {
+		out = append(out, m.String())
+	}
+	return strings.Join(out, ",")
+}
+
+// flagText shows a flag of a command line if it is on.
+func flagText(name string, on bool) string {
+	if on {
+		return " --" + name
+	}
+	return ""
+}
