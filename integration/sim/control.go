@@ -149,6 +149,12 @@ func (c *controlHistory) emitted(h *history, v *volumeHistory, at int64, proc in
 		h.fail("slot %d: answer to a control request that was not delivered: tag %08x", v.slot, frameTag(b))
 		return
 	}
+	if b[offError] == errReserved && v.access.mayRefuse(r.mac, copyAt, at) {
+		return
+	}
+	if r.changes && b[offFlags]&flagError == 0 && v.access.fence(r.mac, r.startNs, at) < r.startNs {
+		h.fail("slot %d: %x was detached, its control request with tag %08x delivered later was executed", v.slot, r.mac, r.tag)
+	}
 	if b[offCommand] == cmdMask {
 		c.maskAnswer(h, v, r, copyAt, at, b, text)
 		return

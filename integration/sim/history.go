@@ -72,6 +72,7 @@ type volumeHistory struct {
 	sectors uint64 // as it said last, if it grows
 	control *controlHistory
 	losses  lossHistory
+	access  accessHistory
 }
 
 // answered is the answer to a write, and the copy that it was matched with.
@@ -230,6 +231,8 @@ func (h *history) emitted(readyNs int64, from place, b []byte) {
 		return
 	}
 	switch {
+	case b[offError] == errReserved && v.access.mayRefuse(c.initMAC, c.at, readyNs):
+		c.closedNs = c.at - 1
 	case b[offFlags]&flagError != 0:
 		v.control.refused(h, v, readyNs, c, b[offError])
 	case b[offATACmd]&ataBad != 0 && v.mayBeLost(h, c, b):
@@ -321,6 +324,11 @@ func (v *volumeHistory) record(h *history, at int64, proc int, c *dataCopy, b []
 			return
 		}
 	}
+	if fence := v.access.fence(c.initMAC, c.at, at); fence < c.at && !c.again {
+		h.fail("slot %d: %x was detached, its %02x of lba %d delivered later was executed", v.slot, c.initMAC, c.command, c.lba)
+	} else if c.write() {
+		end = min(end, fence)
+	}
 	for i := range c.sectors {
 		lba := c.lba + uint64(i)
 		op := register.Op{Start: c.at, End: end, Write: c.write()}
@@ -350,7 +358,7 @@ func (v *volumeHistory) add(lba uint64, op register.Op) {
 
 // closing returns when an unanswered copy could last take effect on a sector.
 func (v *volumeHistory) closing(c *dataCopy, lba uint64) int64 {
-	end := min(c.closedNs, v.control.closedFor(c))
+	end := min(c.closedNs, v.control.closedFor(c), v.access.fence(c.initMAC, c.at, forever))
 	for _, a := range v.answers[lba] {
 		if a.proc == c.proc && a.n > c.n {
 			end = min(end, a.at)
