@@ -24,8 +24,9 @@ const (
 	copyPatienceNs  = second // disks that take no copies must not stop a fence
 )
 
-// fenceWait is how far an attach or detach has come since it applied.
+// fenceWait is how far an attach or detach has come.
 type fenceWait struct {
+	retries   bool // this node sets the command's basis, since the operator has not
 	appliedNs int64
 	asked     raid.Epoch // whose owner was asked last
 }
@@ -37,7 +38,7 @@ func (a *adminOpen) accessApplied(r *membership.Result) bool {
 	case !ok:
 		return false
 	case a.req.Index != 0: // another copy of the proposal
-	case errors.Is(r.Err, membership.ErrOvertaken):
+	case a.fence.retries && errors.Is(r.Err, membership.ErrOvertaken):
 		a.sent = 0
 	case r.OK():
 		a.req.Vol, a.req.Index = c.Volume(), r.Index
@@ -63,6 +64,9 @@ func accessStep(n *Node, r *wire.AdminRequest) (propose bool) {
 		fenceStep(n, a)
 		return false
 	}
+	if c.Basis() > s.Applied { // it is from the status of a node that is ahead
+		return false
+	}
 	if spared, first := c.Spares(s); first {
 		others := slices.DeleteFunc(n.front.Clients.Of(n.now, n.vols.of(c.Volume()).Volume), func(x report.ClientStatus) bool {
 			return !x.Open || x.Former || spared.At(x.MAC) != nil
@@ -74,7 +78,9 @@ func accessStep(n *Node, r *wire.AdminRequest) (propose bool) {
 			return false
 		}
 	}
-	c.After(s.Applied)
+	if a.fence.retries = a.fence.retries || c.Basis() == 0; a.fence.retries {
+		c.After(s.Applied)
+	}
 	return true
 }
 

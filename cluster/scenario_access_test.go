@@ -269,6 +269,23 @@ func TestControllersDoNotUndoEachOther(t *testing.T) {
 	}
 }
 
+// An attach lies in the socket of a stopped node. Its sender gives up, and has the host detached through another node.
+func TestAnAttachFromAnOldStatusIsRefused(t *testing.T) {
+	l, vol, x, _, _, leader, third := attachedLab(t, false)
+	late := attach(vol, "h1")
+	late.After(third.status().Applied)
+	third.pause(2 * second)
+	reply := l.begin(third, late)
+	l.must(leader.id, detach(vol, "h1"))
+	if l.until("the node goes on", func() bool { return reply() != nil }); reply().Code != refusal.Changed {
+		t.Errorf("the late attach: %+v", reply())
+	}
+	x.mustBeShutOut(1)
+	late.After(leader.status().Applied)
+	l.must(third.id, late)
+	x.put(1, 0, 2)
+}
+
 // clade recover starts from the copies of the control state on the disks, so a detach waits for these.
 func TestDetachReturnsWhenDisksKnowIt(t *testing.T) {
 	l, vol, _, _, _, leader, _ := attachedLab(t, false)

@@ -27,7 +27,7 @@ type Access struct {
 func (a *Access) Admits(mac aoe.MAC) bool { return !a.Restricted || a.Hosts.At(mac) != nil }
 
 // ErrOvertaken says that an AccessChange was proposed before another one applied that it might undo. Its proposer makes a new attempt.
-var ErrOvertaken = errors.New("the volume's hosts have changed meanwhile")
+var ErrOvertaken = errors.New("the volume's hosts have changed meanwhile; read the status again")
 
 // ErrOpenToAll says that single hosts cannot be shut out of a volume that admits every host.
 var ErrOpenToAll = errors.New("open to all hosts")
@@ -37,12 +37,16 @@ var ErrOpenToAll = errors.New("open to all hosts")
 // A node repeats a proposal that seems lost, so a copy may apply long after its request was answered. A late copy of an attach must not let a host in
 // again that was detached since. So each proposal says how much of the log its node had seen, and has no effect if a change in the other direction
 // came later. Changes in the same direction never hinder each other.
+//
+// A request can be late too: it may lie in the socket of a stopped node long after its sender has given up. So the sender may set the index itself,
+// from the status. It then makes the new attempts, and the node makes none.
 type AccessChange interface {
 	Command
 	// Volume returns the volume that it changes.
 	Volume() raid.VolumeID
-	// After sets the index of the last command that the proposer has applied.
+	// After sets the index of the last command that the proposer has applied, and Basis returns it; 0: it is not set.
 	After(index uint64)
+	Basis() uint64
 	// Spares reports whether the change would restrict a volume that is open to all, and has to be refused while other hosts than those returned have
 	// that open. The replicated state does not know who has.
 	Spares(s *State) (Hosts, bool)
@@ -55,7 +59,7 @@ type VolumeAttach struct {
 	Everybody bool          `json:"everybody,omitempty"` // instead of Hosts: the volume is open to all again
 	Force     bool          `json:"force,omitempty"`     // a first attach goes ahead though other hosts have the volume open
 	Exclusive bool          `json:"exclusive,omitempty"` // it is refused if any other host is attached
-	Seen      uint64        `json:"seen,omitempty"`      // the node sets it: see AccessChange
+	Seen      uint64        `json:"seen,omitempty"`      // see AccessChange
 }
 
 // CommandType returns the tag on the wire.
@@ -73,6 +77,9 @@ func (c *VolumeAttach) Volume() raid.VolumeID { return c.Vol }
 
 // After implements AccessChange.
 func (c *VolumeAttach) After(index uint64) { c.Seen = index }
+
+// Basis implements AccessChange.
+func (c *VolumeAttach) Basis() uint64 { return c.Seen }
 
 // Spares implements AccessChange.
 func (c *VolumeAttach) Spares(s *State) (Hosts, bool) {
@@ -115,7 +122,7 @@ type VolumeDetach struct {
 	Everybody bool          `json:"everybody,omitempty"` // instead of Hosts; also for a volume that is open to all
 	Force     bool          `json:"force,omitempty"`     // such a volume is closed though hosts have it open
 	By        string        `json:"by,omitempty"`        // it is refused unless this host is attached: of two that fence each other, only one succeeds
-	Seen      uint64        `json:"seen,omitempty"`      // the node sets it: see AccessChange
+	Seen      uint64        `json:"seen,omitempty"`      // see AccessChange
 }
 
 // CommandType returns the tag on the wire.
@@ -133,6 +140,9 @@ func (c *VolumeDetach) Volume() raid.VolumeID { return c.Vol }
 
 // After implements AccessChange.
 func (c *VolumeDetach) After(index uint64) { c.Seen = index }
+
+// Basis implements AccessChange.
+func (c *VolumeDetach) Basis() uint64 { return c.Seen }
 
 // Spares implements AccessChange.
 func (c *VolumeDetach) Spares(s *State) (Hosts, bool) {

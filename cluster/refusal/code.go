@@ -16,6 +16,7 @@ const (
 	NoRoom    Code = "no_room"     // the disks are too full, or a table of the cluster is
 	InUse     Code = "in_use"      // something else depends on what the request would change
 	OpenToAll Code = "open_to_all" // a single host cannot be shut out of a volume that admits every host
+	Changed   Code = "changed"     // the request is based on a status that is out of date
 	NoAnswer  Code = "no_answer"   // the request timed out: it may have taken effect, or not
 )
 
@@ -52,6 +53,8 @@ func CodeOf(err error) Code {
 		return InUse
 	case errors.Is(err, membership.ErrOpenToAll):
 		return OpenToAll
+	case errors.Is(err, membership.ErrOvertaken):
+		return Changed
 	}
 	return ""
 }

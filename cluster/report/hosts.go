@@ -22,6 +22,7 @@ type HostStatus struct {
 // hosts lists the hosts, and says of each volume and each of its clients who may use it.
 func (w *View) hosts(out *Status) {
 	s := w.State
+	out.Applied = s.Applied
 	attached, named := map[string][]string{}, map[aoe.MAC]string{}
 	for _, h := range s.Hosts {
 		attached[h.Name] = []string{}

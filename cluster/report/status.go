@@ -25,6 +25,7 @@ type Status struct {
 	Nodes        []NodeStatus   `json:"nodes"`
 	Disks        []DiskStatus   `json:"disks"`
 	Volumes      []VolumeStatus `json:"volumes"`
+	Applied      uint64         `json:"applied"` // index of the last command in Raft's log that this status shows
 	Hosts        []HostStatus   `json:"hosts"`
 	TakenSlots   []int          `json:"taken_slots,omitempty"` // other targets on the SAN answer as these slots of the shelf
 	Problems     []Problem      `json:"problems"`              // each breaks HEALTHY

@@ -6,9 +6,11 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
@@ -25,9 +27,9 @@ A new volume is open to all hosts on the SAN. From the first attach on, only att
 hosts find and use it. That first attach is refused while other hosts have the volume
 open: name them too, or shut them out with --force. Later ones add hosts.`,
 		Example: "  clade volume attach e7.1 web1\n  clade volume attach e7.2 db1 db2\n  clade volume attach e7.1 --everybody",
-		RunE: about(t, findVolume, func(cmd *cobra.Command, args []string, _ *runtime.Status, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, args []string, s *runtime.Status, v *report.VolumeStatus) error {
 			c.Vol, c.Hosts = v.ID, args[1:]
-			return t.changeAccess(cmd, v, &c)
+			return t.printAccess(cmd, v, t.ChangeAccess(cmd.Context(), s, &c))
 		}),
 	}
 	cmd.Flags().BoolVar(&c.Force, "force", false, "shut out other hosts that have the volume open")
@@ -46,9 +48,9 @@ The command returns when no write of these hosts can take effect any more, so an
 host may take over at once. If it fails for lack of an answer, repeat it. When the last
 host is detached, nobody can use the volume.`,
 		Example: "  clade volume detach e7.1 web1\n  clade volume detach e7.1 --everybody",
-		RunE: about(t, findVolume, func(cmd *cobra.Command, args []string, _ *runtime.Status, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, args []string, s *runtime.Status, v *report.VolumeStatus) error {
 			c.Vol, c.Hosts = v.ID, args[1:]
-			return t.changeAccess(cmd, v, &c)
+			return t.printAccess(cmd, v, t.ChangeAccess(cmd.Context(), s, &c))
 		}),
 	}
 	cmd.Flags().BoolVar(&c.Everybody, "everybody", false, "instead of hosts: shut all hosts out, also of a volume that is open to all")
@@ -74,20 +76,36 @@ type volumeAccess struct {
 	Attached []string `json:"attached"`
 }
 
-// changeAccess proposes an attach or a detach, and prints who may use the volume then.
-func (t *Target) changeAccess(cmd *cobra.Command, v *report.VolumeStatus, c membership.AccessChange) error {
-	v, err := t.changeVolume(cmd.Context(), v, c)
+// contendMax is for how long an attach or detach is tried again while other operators change the same volume.
+const contendMax = 30 * time.Second
+
+// ChangeAccess has an attach or a detach executed that is based on the status s. So it can undo no later change, however long it takes to arrive.
+func (t *Target) ChangeAccess(ctx context.Context, s *runtime.Status, c membership.AccessChange) error {
+	for began := time.Now(); ; {
+		c.After(s.Applied)
+		_, err := t.propose(ctx, c)
+		if refusal.CodeOf(err) != refusal.Changed || time.Since(began) > contendMax {
+			return err
+		}
+		if s, err = t.Status(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// printAccess prints who may use a volume after a change, unless that has failed.
+func (t *Target) printAccess(cmd *cobra.Command, v *report.VolumeStatus, err error) error {
+	if err == nil {
+		v, err = t.changed(cmd.Context(), v)
+	}
 	if err != nil {
 		return err
 	}
 	return t.Print(cmd, volumeAccess{v.Address, v.Access, v.Attached}, func(w io.Writer) { fmt.Fprintf(w, "volume %s is %s\n", v.Address, accessText(v)) })
 }
 
-// changeVolume proposes a command about a volume, and returns the volume's status afterwards.
-func (t *Target) changeVolume(ctx context.Context, v *report.VolumeStatus, c membership.Body) (*report.VolumeStatus, error) {
-	if _, err := t.propose(ctx, c); err != nil {
-		return nil, err
-	}
+// changed returns the status of a volume that a command has just changed.
+func (t *Target) changed(ctx context.Context, v *report.VolumeStatus) (*report.VolumeStatus, error) {
 	s, err := t.Status(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("the change is made, but the result cannot be shown: %w", err)

@@ -46,7 +46,10 @@ into frames: consecutive full frames count as one request, up to 256KiB.`,
 				c.MBps = &to.MBps
 			}
 			if c.IOPS != nil || c.MBps != nil {
-				if v, err = t.changeVolume(cmd.Context(), v, &c); err != nil {
+				if _, err = t.propose(cmd.Context(), &c); err != nil {
+					return err
+				}
+				if v, err = t.changed(cmd.Context(), v); err != nil {
 					return err
 				}
 			}
