@@ -18,9 +18,10 @@ func (n *Node) bootStep() {
 		n.leader.revoke.Start(n.opt.ID, held)
 	}
 	if ask != nil {
-		ask.Info = n.opt.Info
+		ask.Info = n.opt.Info.At(n.group.State().FeatureLevel)
 		_, _ = n.ready.propose(ask) // lost: proposed again
 	}
+	n.book.machine.step(&n.ready, n.front, n.lease.Term(), n.opt.Info.Machine)
 }
 
 // termApplied is called when NodeBoot, NodeDead or NodeRevoke has applied. The id of a NodeBoot tells whether this process proposed it.

@@ -257,10 +257,10 @@ func (l *leaderDuty) standStep(nowNs int64, g *membership.Group) {
 }
 
 // stand makes this node a candidate if it is the lowest voter that is connected, and a majority of voters is. dead is a node that is not there,
-// whatever its connection says.
+// whatever its connection says. Its neighbours on the machine come last, as they may be gone, too.
 func (p *peerTable) stand(g *membership.Group, dead raid.NodeID) {
 	view := g.View()
-	voters, there, first := 0, 0, raid.NodeID(0)
+	voters, there, first, beside := 0, 0, raid.NodeID(0), raid.NodeID(0)
 	for _, m := range view.Members {
 		if m.Learner {
 			continue
@@ -268,10 +268,14 @@ func (p *peerTable) stand(g *membership.Group, dead raid.NodeID) {
 		voters++
 		if m.Node == p.self || m.Node != dead && p.up(m.Node) {
 			there++
-			first = cmp.Or(first, m.Node)
+			if g.State().Node(m.Node).Beside(g.State().Node(dead)) {
+				beside = cmp.Or(beside, m.Node)
+			} else {
+				first = cmp.Or(first, m.Node)
+			}
 		}
 	}
-	if first == p.self && 2*there > voters {
+	if cmp.Or(first, beside) == p.self && 2*there > voters {
 		g.Campaign()
 	}
 }

@@ -102,35 +102,35 @@ func (c *DiskAttach) apply(s *State, h Header) Result {
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
-// domainsHold reports whether no extent of failure domain node gets two shards on a node when disk d moves to n.
+// domainsHold reports whether no extent gets two shards in one of its failure domains when disk d moves to node n.
 func (s *State) domainsHold(d raid.DiskID, n raid.NodeID) error {
 	for _, v := range s.Volumes {
-		if v.Domain != DomainNode || !v.Uses(d) {
+		if v.Domain == DomainDisk || !v.Uses(d) {
 			continue
 		}
 		extents := v.allExtents()
 		for i := range extents {
-			if s.meets(extents[i].Shards, d, n) {
-				return fmt.Errorf("its node %s has another shard of extent %d of volume %q: %w", s.nodeName(n), i, v.Name, ErrInUse)
+			if s.meets(v.Domain, extents[i].Shards, d, n) {
+				return fmt.Errorf("its %s has another shard of extent %d of volume %q: %w", v.Domain.Text(s, n), i, v.Name, ErrInUse)
 			}
 		}
 		for _, t := range v.moving() { // and after the move
 			shards := slices.Clone(extents[t.Extent].Shards)
-			if shards[t.Position] = t.Placement; s.meets(shards, d, n) {
-				return fmt.Errorf("another shard of extent %d of volume %q is at its node %s, or moves there: %w", t.Extent, v.Name, s.nodeName(n), ErrInUse)
+			if shards[t.Position] = t.Placement; s.meets(v.Domain, shards, d, n) {
+				return fmt.Errorf("another shard of extent %d of volume %q is at its %s, or moves there: %w", t.Extent, v.Name, v.Domain.Text(s, n), ErrInUse)
 			}
 		}
 	}
 	return nil
 }
 
-// meets reports whether one of the shards is on disk d, and another one on a disk of node n.
-func (s *State) meets(shards []raid.Placement, d raid.DiskID, n raid.NodeID) bool {
+// meets reports whether one of the shards is on disk d, and another one in the failure domain of node n.
+func (s *State) meets(domain FailureDomain, shards []raid.Placement, d raid.DiskID, n raid.NodeID) bool {
 	has, other := false, false
 	for _, p := range shards {
 		has = has || p.Disk == d
 		o := s.Disk(p.Disk)
-		other = other || p.Disk != d && o != nil && o.Node == n
+		other = other || p.Disk != d && o != nil && domain.Joins(s, o.Node, n)
 	}
 	return has && other
 }

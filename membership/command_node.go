@@ -15,6 +15,8 @@ type NodeInfo struct {
 	Host       string `json:"host"`
 	MaxFeature int    `json:"max_feature"`
 	SANPaths   int    `json:"san_paths"`
+
+	Machine Machine `json:"machine,omitzero"` // feature level 9: see At
 }
 
 func (i NodeInfo) validate() error {
@@ -26,7 +28,7 @@ func (i NodeInfo) validate() error {
 	case i.SANPaths < 0 || i.SANPaths > MaxSANPaths:
 		return fmt.Errorf("%d SAN paths, at most %d: %w", i.SANPaths, MaxSANPaths, ErrInvalid)
 	}
-	return nil
+	return i.Machine.Valid()
 }
 
 // ClusterInit founds the cluster: the proposer becomes node 1 and the only voter.
@@ -74,6 +76,7 @@ func (c *ClusterInit) apply(s *State, h Header) Result {
 	s.NextDisk, s.NextVolume, s.NextNode = 1, 1, 2
 	s.Nodes = []Node{newNode(1, c.NodeName, c.NodeKey, c.Witness, c.Node)}
 	s.Nodes[0].Public = c.Public
+	s.Nodes[0].runsOn(s, c.Node.Machine)
 	s.Moving.Spread = c.Feature >= levelNext // an upgraded cluster does not know which disks were chosen for its volumes, so there an operator decides
 	s.Voters = Voters{Cur: []raid.NodeID{1}, LV: 1}
 	return Result{Node: 1}
@@ -102,9 +105,9 @@ func (*NodeJoin) CommandType() string { return "node_join" }
 
 func (c *NodeJoin) level() int {
 	if c.Public != (PublicKey{}) || c.Secret != (Hash{}) || c.NowMs != 0 {
-		return levelTrust
+		return max(levelTrust, c.Node.Machine.level())
 	}
-	return MinFeatureLevel
+	return c.Node.Machine.level()
 }
 
 func (c *NodeJoin) apply(s *State, h Header) Result {
@@ -143,6 +146,7 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 	n := newNode(id, c.Name, c.Key, c.Witness, c.Node)
 	n.Public = c.Public
 	s.Nodes = append(s.Nodes, n)
+	s.Node(id).runsOn(s, c.Node.Machine)
 	return Result{Node: id}
 }
 
@@ -262,6 +266,7 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 	n.Held = true
 	n.Addr, n.Host, n.MaxFeature, n.SANPaths = c.Info.Addr, c.Info.Host, c.Info.MaxFeature, c.Info.SANPaths
 	n.ClockMark = 0 // its host may have rebooted, which restarts the clock
+	n.runsOn(s, c.Info.Machine)
 	s.orphaned()
 	return Result{Node: n.ID, Term: n.Term}
 }
@@ -315,6 +320,8 @@ func (s *State) endTerm(id raid.NodeID, t raid.Term) Result {
 type SetDraining struct {
 	Node raid.NodeID `json:"node"`
 	On   bool        `json:"on"`
+
+	Machine bool `json:"machine,omitempty"` // all nodes on its machine; feature level 9
 }
 
 // CommandType returns the tag on the wire.
@@ -324,6 +331,9 @@ func (c *SetDraining) apply(s *State, h Header) Result {
 	n := s.Node(c.Node)
 	if n == nil {
 		return void("node %d: %w", c.Node, ErrNotFound)
+	}
+	if c.Machine {
+		return c.applyToMachine(s)
 	}
 	if n.Leaving && !c.On {
 		return void("node %q is leaving, and cannot be called back: %w", n.Name, ErrInUse)
@@ -364,6 +374,9 @@ func (c *SetFeatureLevel) apply(s *State, h Header) Result {
 		if err := s.takeKeys(c.Keys); err != nil {
 			return Result{Err: err}
 		}
+	}
+	if c.Level >= levelNext && s.FeatureLevel < levelNext {
+		c.raiseDomains(s)
 	}
 	s.FeatureLevel = c.Level
 	return Result{}

@@ -32,10 +32,14 @@ func (c *NodeLeave) Text(s *State) string { return "node remove " + Names{s}.Nod
 
 // Text names the node.
 func (c *SetDraining) Text(s *State) string {
-	if !c.On {
-		return "drain --undo " + Names{s}.Node(c.Node)
+	what := Names{s}.Node(c.Node)
+	if c.Machine {
+		what = "--machine " + what
 	}
-	return "drain " + Names{s}.Node(c.Node)
+	if !c.On {
+		return "drain --undo " + what
+	}
+	return "drain " + what
 }
 
 // Text names the disk and its node.

@@ -35,7 +35,7 @@ type Create struct {
 	SizeBytes uint64        `json:"size_bytes"` // multiple of 4 KiB
 	Layout    raid.Layout   `json:"layout"`
 	ExtentMiB uint32        `json:"extent_mib"` // logical; 0: 1024; rounded up to k whole regions
-	Domain    FailureDomain `json:"domain"`     // "": node
+	Domain    FailureDomain `json:"domain"`     // "": see domain
 	Disks     raid.DiskSet  `json:"disks"`      // empty: all
 	Strict    bool          `json:"strict"`
 	Identity  Identity      `json:"identity"`   // empty fields get defaults
@@ -49,7 +49,7 @@ type Create struct {
 func (*Create) CommandType() string { return "create" }
 
 func (c *Create) level() int {
-	if c.Thin || c.Nobody {
+	if c.Thin || c.Nobody || c.Domain == DomainMachine {
 		return levelNext
 	}
 	if c.Identity.MACs > 0 { // even 1 needs the field, which older binaries do not know
@@ -78,7 +78,7 @@ func (c *Create) apply(s *State, h Header) Result {
 		}
 	}
 	slices.SortFunc(d.Members, func(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) })
-	v := &Volume{Data: d, Slot: c.Slot, Name: c.Name, Identity: c.identity(s, id), Domain: c.domain(), Strict: c.Strict, CreatedMs: c.CreatedMs}
+	v := &Volume{Data: d, Slot: c.Slot, Name: c.Name, Identity: c.identity(s, id), Domain: c.domain(s), Strict: c.Strict, CreatedMs: c.CreatedMs}
 	c.pooled(v)
 	v.Access.Restricted = c.Nobody
 	v.sumUp()
@@ -94,9 +94,9 @@ func (c *Create) Prefer(s *State, work raid.DiskSet) {
 		return
 	}
 	narrow := *c
-	narrow.Disks = work
+	narrow.Disks, narrow.Domain = work, c.domain(s) // fewer disks must not weaken the default
 	if narrow.validate(s) == nil && narrow.fits(s) {
-		c.Disks = work
+		*c = narrow
 	}
 }
 
@@ -109,7 +109,7 @@ func (c *Create) fits(s *State) bool {
 	}
 	each, n := c.extents()
 	room := uint64(0)
-	for _, d := range newRoom(c.candidates(s), c.domain(), each).domains {
+	for _, d := range newRoom(c.candidates(s), c.domain(s), each).domains {
 		room += min(d.fits, n) // an extent has at most one shard there
 	}
 	return n <= MaxExtents && room >= n*uint64(c.Layout.Width())
@@ -120,13 +120,6 @@ func (c *Create) extents() (regions, n uint64) {
 	k, extentMiB := uint64(c.Layout.K), cmp.Or(uint64(c.ExtentMiB), DefaultExtentMiB)
 	regions = (extentMiB + k - 1) / k
 	return regions, (c.takesBytes() + regions*k<<20 - 1) / (regions * k << 20)
-}
-
-func (c *Create) domain() FailureDomain {
-	if c.Domain == "" {
-		return DomainNode
-	}
-	return c.Domain
 }
 
 // Valid returns what is wrong with the command itself, independent of the cluster.
@@ -147,8 +140,8 @@ func (c *Create) Valid() error {
 		return fmt.Errorf("a thin volume has %d TiB at most: %w", MappedBytesMax>>40, ErrInvalid)
 	case c.ExtentMiB > MaxExtentMiB:
 		return fmt.Errorf("extents of %d MiB: choose at most %d: %w", c.ExtentMiB, MaxExtentMiB, ErrInvalid)
-	case c.domain() != DomainNode && c.domain() != DomainDisk:
-		return fmt.Errorf("failure domain %q: choose node or disk: %w", c.Domain, ErrInvalid)
+	case c.Domain != "" && c.Domain.Valid() != nil:
+		return c.Domain.Valid()
 	case len(id.Serial) > 20 || !ataString(id.Serial):
 		return fmt.Errorf("serial %q: at most 20 ASCII characters: %w", id.Serial, ErrInvalid)
 	case len(id.Model) > 40 || len(id.Firmware) > 8 || !ataString(id.Model) || !ataString(id.Firmware):
@@ -163,7 +156,7 @@ func (c *Create) validate(s *State) error {
 	if err := c.Valid(); err != nil {
 		return err
 	}
-	if c.Thin && s.FeatureLevel < levelNext {
+	if (c.Thin || c.Domain == DomainMachine) && s.FeatureLevel < levelNext {
 		return FitsLevel(c, s.FeatureLevel)
 	}
 	if len(s.Volumes) >= MaxVolumes {
@@ -256,9 +249,11 @@ func (c *Create) place(s *State) ([]raid.Extent, error) {
 	if s.FeatureLevel < levelRoom {
 		each = 0
 	}
-	room := newRoom(c.candidates(s), c.domain(), each)
+	domain := c.domain(s)
+	room := newRoom(c.candidates(s), domain, each)
 	if len(room.domains) < w {
-		return nil, fmt.Errorf("layout %d+%d needs disks on %d different %ss, there are %d: %w", c.Layout.K, c.Layout.M, w, c.domain(), len(room.domains), ErrNoSpace)
+		return nil, fmt.Errorf("layout %d+%d needs disks on %d different %ss, there are %d: %w",
+			c.Layout.K, c.Layout.M, w, domain.Noun(s), len(room.domains), ErrNoSpace)
 	}
 	extents := make([]raid.Extent, 0, n)
 	pick := make([]*diskRoom, w)
@@ -285,14 +280,14 @@ func (c *Create) place(s *State) ([]raid.Extent, error) {
 
 type diskRoom struct {
 	disk    raid.DiskID
-	node    raid.NodeID
+	node    raid.NodeID // its own, or the one that stands for its machine
 	freeMiB uint64
 }
 
 // candidates returns the disks that may get new shards, with their free room.
 func (c *Create) candidates(s *State) []*diskRoom {
 	used := s.UsedByDisk()
-	only := raid.NewDiskSet(c.Disks...)
+	only, domain := raid.NewDiskSet(c.Disks...), c.domain(s)
 	var out []*diskRoom
 	for i := range s.Disks {
 		d := &s.Disks[i]
@@ -304,7 +299,7 @@ func (c *Create) candidates(s *State) []*diskRoom {
 		if u := used[d.ID] + d.KeepsMiB; u < d.CapacityMiB {
 			free = d.CapacityMiB - u
 		}
-		out = append(out, &diskRoom{disk: d.ID, node: d.Node, freeMiB: free})
+		out = append(out, &diskRoom{disk: d.ID, node: domain.of(s, d.Node), freeMiB: free})
 	}
 	return out
 }

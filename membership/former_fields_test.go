@@ -94,7 +94,7 @@ func TestWhatIsNewNeedsTheNewLevel(t *testing.T) {
 			var paths []string
 			fieldsOf(reflect.ValueOf(row.empty()), typ, "", func(path string, _ reflect.Value) { paths = append(paths, path) })
 			for _, path := range paths {
-				if slices.Contains(known, path) || slices.Contains(c.alone, path) {
+				if slices.Contains(known, path) || slices.Contains(c.alone, path) || strings.HasPrefix(path, "cluster_init node machine") { // as its key
 					continue
 				}
 				b := row.empty()

@@ -48,6 +48,9 @@ func TestMutationsOfTables(t *testing.T) {
 		"TWIN_APART":    "TestWhereShardsMayMove",
 		"TWIN_USES":     "TestADiskWithTwinsIsUsed",
 
+		"N1": "TestShardsLieOnDifferentMachines",
+		"N2": "TestVotesOutliveAnyMachine",
+
 		"TOKEN_TWICE": "TestATokenLetsOneNodeIn",
 
 		"WAKE_REVOKES":   "TestAVoterThatHasStoodStillListensFirst",

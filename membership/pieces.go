@@ -41,6 +41,7 @@ func (p Pieces) short(extents []raid.Extent) raid.DiskID {
 // fails anyway.
 func (c *Create) suits(s *State, p Pieces) raid.DiskID {
 	first, with := raid.DiskID(0), *c
+	with.Domain = c.domain(s) // fewer disks must not weaken the default
 	for range suitsTries {
 		extents, err := with.place(s)
 		if err != nil {
@@ -48,7 +49,7 @@ func (c *Create) suits(s *State, p Pieces) raid.DiskID {
 		}
 		d := p.short(extents)
 		if d == 0 {
-			c.Disks = with.Disks
+			c.Disks, c.Domain = with.Disks, with.Domain
 			return 0
 		}
 		if first == 0 {

@@ -139,6 +139,7 @@ type Planner struct {
 	weak      weakNodes
 	lost      []lostDisk
 	lastMove  int64
+	partedNs  int64
 	moves     moves
 }
 
@@ -178,6 +179,7 @@ func (p *Planner) Plan(s *State, h *Health, v *RaftView, nowNs int64) []Decision
 		return nil
 	}
 	p.made = slices.DeleteFunc(p.made, func(m madeDecision) bool { return nowNs-m.at >= proposeAgainNs })
+	h.shareFrames(s, nowNs)
 	var out []Decision
 	out = append(out, p.planRevoke(s, h, nowNs)...)
 	if s.SiteOff() {
@@ -189,6 +191,7 @@ func (p *Planner) Plan(s *State, h *Health, v *RaftView, nowNs int64) []Decision
 	out = append(out, p.planHandoff(s, h, nowNs)...)
 	out = append(out, p.planSpares(s, nowNs)...)
 	out = append(out, p.planMoves(s, nowNs)...)
+	out = append(out, p.planParted(s, nowNs)...)
 	return out
 }
 
@@ -214,7 +217,7 @@ func (p *Planner) planRevoke(s *State, h *Health, nowNs int64) []Decision {
 		if !n.Held || n.ID == h.Self {
 			continue
 		}
-		if why := suspicion(n, h, nowNs); why != "" && p.once(nowNs, keyOf("revoke", n.ID, n.Term)) {
+		if why := suspicion(s, n, h, nowNs); why != "" && p.once(nowNs, keyOf("revoke", n.ID, n.Term)) {
 			out = append(out, Decision{Revoke: &NodeTerm{n.ID, n.Term}, Why: why})
 		}
 	}
@@ -222,10 +225,10 @@ func (p *Planner) planRevoke(s *State, h *Health, nowNs int64) []Decision {
 }
 
 // suspicion returns why a node's term should be revoked, or "".
-func suspicion(n *Node, h *Health, nowNs int64) string {
+func suspicion(s *State, n *Node, h *Health, nowNs int64) string {
 	nh := h.node(n.ID)
 	heard := h.LeadNs + settleAfterLeadNs - SuspectNs // a new leader first listens for a while
-	if n.ID == h.Silent {
+	if n.Beside(s.Node(h.Silent)) {                   // its whole machine may be gone
 		heard = 0
 	}
 	if nh != nil && nh.Term >= n.Term {
@@ -246,5 +249,5 @@ func suspicion(n *Node, h *Health, nowNs int64) string {
 // Suspects reports whether a term should still be revoked, for Revocations.Stop.
 func (p *Planner) Suspects(s *State, h *Health, nowNs int64, t NodeTerm) bool {
 	n := s.Node(t.Node)
-	return n != nil && n.Held && n.Term == t.Term && suspicion(n, h, nowNs) != ""
+	return n != nil && n.Held && n.Term == t.Term && suspicion(s, n, h, nowNs) != ""
 }

@@ -83,6 +83,7 @@ func PlanMoves(s *State, opt MoveOptions) *MovePlan {
 		if v.Choice.Moves {
 			p.leave(v, v.Data.Disks().Minus(v.Choice.Disks).Minus(lost).Minus(leaving), MoveChosen)
 		}
+		p.part(v)
 	}
 	if opt.Spread && len(p.plan.Stuck) == 0 && !p.enough() {
 		newSpreader(p).spread(opt.Spreading)
@@ -117,6 +118,8 @@ type moverDisk struct {
 	size  int64
 	group *moverGroup // nil: it takes no shards
 	away  bool        // it would, but it or its node does not work now, or is drained
+
+	machine raid.NodeID // the node that stands for its machine
 }
 
 type extentKey struct {
@@ -131,7 +134,7 @@ func newMover(s *State, lost raid.DiskSet) *mover {
 		d := &s.Disks[i]
 		n := s.Node(d.Node)
 		x := &moverDisk{id: d.ID, node: d.Node, size: int64(d.CapacityMiB), free: int64(d.CapacityMiB) - int64(used[d.ID]+d.KeepsMiB)}
-		p.disks[d.ID] = x
+		p.disks[d.ID], x.machine = x, DomainMachine.of(s, d.Node)
 		works := d.State == DiskOK && n != nil && n.Held
 		if works {
 			p.working = append(p.working, d.ID)
@@ -208,7 +211,7 @@ func (p *mover) at(k extentKey) []raid.DiskID {
 // apart reports whether a shard of a volume may go from one disk to another as far as the other shards of its extent are concerned, which lie at these.
 func (p *mover) apart(v *Volume, at []raid.DiskID, from raid.DiskID, to *moverDisk) bool {
 	for _, d := range at {
-		if x := p.disk(d); d == to.id || d != from && x != nil && v.Domain == DomainNode && x.node == to.node {
+		if x := p.disk(d); d == to.id || d != from && x != nil && x.shares(v.Domain, to) {
 			return false
 		}
 	}
@@ -396,8 +399,9 @@ func (p *mover) whyStuck(k extentKey, from raid.DiskID, why MoveReason) (text st
 		}
 	}
 	width, has, unit, units := v.Data.Layout.Width(), disks, "disk", "disks"
-	if v.Domain == DomainNode {
-		has, unit, units = len(nodes), "node", "disks on %d nodes"
+	if v.Domain != DomainDisk {
+		has, unit = v.Domain.Count(p.s, nodes), v.Domain.Noun(p.s)
+		units = "disks on %d " + unit + "s"
 	}
 	needs := fmt.Sprintf("%d disks", width)
 	if unit != "disk" {

@@ -131,7 +131,7 @@ func ownedCounts(s *State) map[raid.NodeID]int {
 // nodes that have just failed, and weak ones. Those that have failed have to wait first.
 func (p *Planner) candidate(s *State, h *Health, v *Volume, owned map[raid.NodeID]int, nowNs int64) *Node {
 	var best *Node
-	var bestRank [6]int
+	var bestRank [8]int
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if !eligible(s, h, v, n, nowNs) {
@@ -142,7 +142,8 @@ func (p *Planner) candidate(s *State, h *Health, v *Volume, owned map[raid.NodeI
 			continue
 		}
 		deaf := p.lostAt(v.Data.ID, n.ID, nowNs) || sanOf(h, n.ID, nowNs).notDead == 0
-		rank := [6]int{boolRank(n.Draining), boolRank(n.ID != v.Handoff), boolRank(deaf), 0, boolRank(p.weak.shuns(n.ID, nowNs)), owned[n.ID]}
+		rank := [8]int{boolRank(n.Draining), boolRank(n.ID != v.Handoff), boolRank(deaf), 0, boolRank(p.weak.shuns(n.ID, nowNs)),
+			elsewhere(n, s.Node(v.Data.Owner)), owned[n.ID], Machines(s.Nodes).ownedBeside(n, owned)}
 		if t != nil {
 			rank[3] = t.failed
 		}
@@ -456,7 +457,7 @@ func (p *Planner) spread(s *State, h *Health, v *Volume, o *Node, owned map[raid
 		}
 	}
 	own := sanOf(h, o.ID, nowNs)
-	return best(s, h, v, o, owned, nowNs, func(n *Node) bool {
+	return search{}.best(s, h, v, o, owned, nowNs, func(n *Node) bool {
 		return owned[o.ID]-owned[n.ID] >= 2 && settled(h.node(n.ID), nowNs) && !p.weak.shuns(n.ID, nowNs) && p.mayGet(h, v, n, own, nowNs)
 	}), "it owns fewer volumes"
 }
@@ -470,15 +471,25 @@ func (p *Planner) mayGet(h *Health, v *Volume, n *Node, own sanView, nowNs int64
 // fail again.
 func settled(h *NodeHealth, nowNs int64) bool { return h != nil && nowNs-h.TermNs >= spreadSettleNs }
 
-// best returns the eligible node other than o with the fewest volumes for which ok is true.
+// best returns the eligible node other than o with the fewest volumes for which ok is true: on another machine, if there is one.
 func best(s *State, h *Health, v *Volume, o *Node, owned map[raid.NodeID]int, nowNs int64, ok func(*Node) bool) *Node {
+	return search{avoid: o}.best(s, h, v, o, owned, nowNs, ok)
+}
+
+// search is a search for a volume's next owner.
+type search struct {
+	avoid *Node // its machine comes last; nil: none does
+}
+
+func (q search) best(s *State, h *Health, v *Volume, o *Node, owned map[raid.NodeID]int, nowNs int64, ok func(*Node) bool) *Node {
 	var out *Node
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if n.ID == o.ID || !ok(n) || !eligible(s, h, v, n, nowNs) { // eligible goes through all shards, so it comes last
 			continue
 		}
-		if out == nil || cmp.Compare(owned[n.ID], owned[out.ID]) < 0 {
+		if out == nil || cmp.Or(elsewhere(n, q.avoid)-elsewhere(out, q.avoid), owned[n.ID]-owned[out.ID],
+			Machines(s.Nodes).ownedBeside(n, owned)-Machines(s.Nodes).ownedBeside(out, owned)) < 0 {
 			out = n
 		}
 	}

@@ -32,11 +32,11 @@ func (p *Planner) voterStep(s *State, h *Health, v *RaftView, nowNs int64) (Deci
 		return p.voterChangeStep(s, h, v, conf)
 	}
 	stay, lost := staying(s, h, nowNs)
+	shared := Machines(s.Nodes).Shared() && !mutated("N2")
 	for i := range s.Nodes { // outside of a change, Raft's voters and the lease voters are the same
 		n := &s.Nodes[i]
 		m := v.Member(n.ID)
 		votes := slices.Contains(s.Voters.Cur, n.ID)
-		nh := h.node(n.ID)
 		switch {
 		case m == nil && !n.Leaving:
 			return conf(ConfAddLearner, n, "joins, without a vote yet")
@@ -55,10 +55,14 @@ func (p *Planner) voterStep(s *State, h *Health, v *RaftView, nowNs int64) (Deci
 			return Decision{Propose: &VotersBegin{New: next, LV: s.Voters.LV}, Why: "node " + n.Name + " leaves, and gives its vote up first"}, keyOf("begin", s.Voters.LV)
 		case !n.Leaving && m != nil && m.Learner && votes:
 			return conf(ConfPromote, n, "has a vote")
-		case !n.Leaving && m != nil && m.Learner && len(stay) < p.opt.MaxVoters &&
-			m.Match+caughtUpEntries >= v.Last && m.Active && alive(n, nh, nowNs):
+		case !shared && !n.Leaving && len(stay) < p.opt.MaxVoters && mayVote(n, h, v, nowNs):
 			next := slices.Sorted(slices.Values(append(slices.Clone(stay), n.ID)))
 			return Decision{Propose: &VotersBegin{New: next, LV: s.Voters.LV}, Why: "node " + n.Name + " has caught up, and is to vote"}, keyOf("begin", s.Voters.LV)
+		}
+	}
+	if shared {
+		if next, why := p.spreadVotes(s, h, v, stay, lost, nowNs); next != nil {
+			return Decision{Propose: &VotersBegin{New: next, LV: s.Voters.LV}, Why: why}, keyOf("begin", s.Voters.LV)
 		}
 	}
 	if n := len(s.Voters.Cur); n > 3 && (lost > 1 || lost == 1 && n%2 == 0) { // without them a majority is one smaller
@@ -72,6 +76,12 @@ func (p *Planner) voterStep(s *State, h *Health, v *RaftView, nowNs int64) (Deci
 	return Decision{}, ""
 }
 
+// mayVote reports whether a node without a vote is up and has caught up.
+func mayVote(n *Node, h *Health, v *RaftView, nowNs int64) bool {
+	m := v.Member(n.ID)
+	return m != nil && m.Learner && m.Match+caughtUpEntries >= v.Last && m.Active && alive(n, h.node(n.ID), nowNs)
+}
+
 // voterLostNs is how long a voter has to be down before another node votes in its place, or none. Otherwise the cluster would lose its quorum with
 // the third loss, however many nodes it has, and a cluster of four with the second.
 const voterLostNs = 60e9
@@ -79,12 +89,7 @@ const voterLostNs = 60e9
 // staying returns the voters that remain if one more joins: all but the first lost one. lost is the number of lost ones.
 func staying(s *State, h *Health, nowNs int64) (stay []raid.NodeID, lost int) {
 	for _, id := range s.Voters.Cur {
-		n, nh := s.Node(id), h.node(id)
-		heard := h.LeadNs
-		if nh != nil {
-			heard = max(heard, nh.HeartbeatNs, nh.TermNs)
-		}
-		if n != nil && !n.Held && nowNs-heard >= voterLostNs {
+		if n := s.Node(id); n != nil && lostVoter(n, h, nowNs) {
 			if lost++; lost == 1 {
 				continue
 			}
@@ -92,6 +97,15 @@ func staying(s *State, h *Health, nowNs int64) (stay []raid.NodeID, lost int) {
 		stay = append(stay, id)
 	}
 	return stay, lost
+}
+
+// lostVoter reports whether a node has been down for voterLostNs.
+func lostVoter(n *Node, h *Health, nowNs int64) bool {
+	heard := h.LeadNs
+	if nh := h.node(n.ID); nh != nil {
+		heard = max(heard, nh.HeartbeatNs, nh.TermNs)
+	}
+	return !n.Held && nowNs-heard >= voterLostNs
 }
 
 // voterChangeStep changes Raft's voters to Cur, then ends the joint phase when every living term has reported it.

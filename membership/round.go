@@ -173,8 +173,8 @@ func (s *State) apart(v *Volume, m ShardMove, node raid.NodeID) error {
 		if p.Disk == m.To {
 			return fmt.Errorf("disk %d has another shard of it: %w", p.Disk, ErrInUse)
 		}
-		if o := s.Disk(p.Disk); v.Domain == DomainNode && p.Disk != m.From && o != nil && o.Node == node {
-			return fmt.Errorf("node %s has another shard of it, on disk %d: %w", s.nodeName(node), p.Disk, ErrInUse)
+		if o := s.Disk(p.Disk); p.Disk != m.From && o != nil && v.Domain.Joins(s, o.Node, node) {
+			return fmt.Errorf("%s has another shard of it, on disk %d: %w", v.Domain.Text(s, node), p.Disk, ErrInUse)
 		}
 	}
 	return nil

@@ -60,7 +60,7 @@ func (s *State) lost(d *Disk) bool {
 
 // fitsFor returns why a disk cannot take the place of a lost one, or nil.
 func (s *State) fitsFor(x, lost *Disk) error {
-	if n := s.Node(x.Node); x.State != DiskOK || n == nil || !n.Held || n.Draining || n.Leaving {
+	if n := s.Node(x.Node); x.State != DiskOK || n == nil || !n.Held || n.Draining || n.Leaving || promised(s, x) {
 		return fmt.Errorf("disk %d cannot be used now: %w", x.ID, ErrInvalid)
 	}
 	if x.KeepsMiB > 0 {
@@ -92,7 +92,7 @@ func (s *State) Unfit(lost raid.DiskID) (spare raid.DiskID, why error) {
 	for i := range s.Disks {
 		x := &s.Disks[i]
 		n := s.Node(x.Node)
-		if x == d || x.State != DiskOK || n == nil || !n.Held || n.Draining ||
+		if x == d || x.State != DiskOK || n == nil || !n.Held || n.Draining || promised(s, x) ||
 			slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Uses(x.ID) }) {
 			continue
 		}

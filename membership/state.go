@@ -78,6 +78,9 @@ type Node struct {
 	Public PublicKey `json:"public,omitzero"` // key by which other nodes know it
 
 	Retires bool `json:"retires,omitempty"` // its data move to other nodes, then it leaves; feature level 9
+
+	Machine Machine     `json:"machine,omitzero"` // feature level 9
+	Clone   raid.NodeID `json:"clone,omitempty"`  // differs between machines with equal firmware: see cloneOf; feature level 9
 }
 
 // DiskState says whether a disk can be used.
@@ -132,8 +135,9 @@ type FailureDomain string
 
 // The failure domains.
 const (
-	DomainNode FailureDomain = "node"
-	DomainDisk FailureDomain = "disk"
+	DomainMachine FailureDomain = "machine" // feature level 9
+	DomainNode    FailureDomain = "node"
+	DomainDisk    FailureDomain = "disk"
 )
 
 // Volume is a volume's replicated state. It is immutable once State holds it: a command replaces it.
@@ -143,10 +147,11 @@ type Volume struct {
 	Name      string        `json:"name"`
 	Identity  Identity      `json:"identity"`
 	Domain    FailureDomain `json:"domain"`
-	Strict    bool          `json:"strict"`           // strict lease: disks confirm each read (A.2, B: C18)
-	Handoff   raid.NodeID   `json:"handoff"`          // the owner should release the volume to this node; 0: none
-	Placed    raid.NodeID   `json:"placed,omitempty"` // node on which an operator has placed it; it stays there while that node serves it; 0: any
-	CreatedMs int64         `json:"created_ms"`       // Unix time by the proposer's clock; for people
+	Parting   bool          `json:"parting,omitempty"` // Domain is new, and shards that share one have yet to move apart; feature level 9
+	Strict    bool          `json:"strict"`            // strict lease: disks confirm each read (A.2, B: C18)
+	Handoff   raid.NodeID   `json:"handoff"`           // the owner should release the volume to this node; 0: none
+	Placed    raid.NodeID   `json:"placed,omitempty"`  // node on which an operator has placed it; it stays there while that node serves it; 0: any
+	CreatedMs int64         `json:"created_ms"`        // Unix time by the proposer's clock; for people
 	Control   aoe.Control   `json:"control"`
 	// GivenUp lists disks that were replaced while the volume needed them: their data are lost.
 	GivenUp raid.DiskSet `json:"given_up,omitempty"`

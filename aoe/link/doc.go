@@ -32,7 +32,8 @@
 // A serving MAC is joined with Join before it is announced. Frames for other
 // addresses may still be delivered (a switch floods what it does not know, and
 // a virtual Ethernet device filters nothing), so the receiver always compares
-// the destination itself.
+// the destination itself. Targets that share an interface get each other's
+// frames, too; ReceiveSlots has the kernel drop them.
 //
 // # Losing frames
 //

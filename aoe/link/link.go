@@ -162,6 +162,8 @@ type Config struct {
 	// net.core.rmem_max.
 	RcvBufBytes int
 	SndBufBytes int
+
+	slots *Slots // see ReceiveSlots; nil: all
 }
 
 // withDefaults returns the configuration with defaults filled in, or what is

@@ -31,6 +31,10 @@ import (
 // Name one in Config; the zero value is ready. It needs Linux 5.8, CAP_NET_ADMIN
 // and CAP_BPF. A port without these works, but not for its own machine.
 type OwnHost struct {
+	// Instance tells the ports of several programs on one interface apart, before Linux 6.6. There a port replaces what a former one with the same
+	// number has left at the interface. 0 means 1.
+	Instance uint32
+
 	mu      sync.Mutex // of the port's control; taken after its ctl
 	ifindex int        // where the program is attached; 0: nowhere
 	own     aoe.MAC
@@ -132,7 +136,7 @@ func (h *OwnHost) attach(fd, ifindex int, own aoe.MAC, joined []aoe.MAC, mapped 
 		return fmt.Errorf("needs Linux 5.8: %w", err)
 	}
 	defer program.Close() //nolint:errcheck // where it is attached it stays
-	if h.detach, err = attachAtExit(ifindex, program); err != nil {
+	if h.detach, err = attachAtExit(ifindex, program, max(h.Instance, 1)); err != nil {
 		return err
 	}
 	h.until.Store(memory)
@@ -143,7 +147,7 @@ var attachTCX = link.AttachTCX // a test replaces it by that of an older kernel
 
 // attachAtExit has all frames that leave an interface go through a program, and returns what ends that. From Linux 6.6 on it also
 // ends with this process.
-func attachAtExit(ifindex int, program *ebpf.Program) (detach func() error, err error) {
+func attachAtExit(ifindex int, program *ebpf.Program, handle uint32) (detach func() error, err error) {
 	l, err := attachTCX(link.TCXOptions{Interface: ifindex, Program: program, Attach: ebpf.AttachTCXEgress, Anchor: link.Head()})
 	if err == nil {
 		return l.Close, nil
@@ -151,18 +155,16 @@ func attachAtExit(ifindex int, program *ebpf.Program) (detach func() error, err 
 	if !errors.Is(err, ebpf.ErrNotSupported) {
 		return nil, err
 	}
-	return attachFilterAtExit(ifindex, program)
+	return attachFilterAtExit(ifindex, program, handle)
 }
 
-// Where the program is among the filters of an interface. A later port finds that of a process that was killed, and replaces it.
-const (
-	exitPriority = 0xC1A
-	exitHandle   = 1
-)
+// exitPriority is where the program is among the filters of an interface. A later port finds that of a process that was killed by its handle there,
+// and replaces it.
+const exitPriority = 0xC1A
 
 // attachFilterAtExit is attachAtExit for older kernels. The filter outlives a killed process. Then no process renews its time, and it
 // turns nothing round.
-func attachFilterAtExit(ifindex int, program *ebpf.Program) (detach func() error, err error) {
+func attachFilterAtExit(ifindex int, program *ebpf.Program, handle uint32) (detach func() error, err error) {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE) // in the namespace of this thread, also later
 	if err != nil {
 		return nil, fmt.Errorf("netlink: %w", err)
@@ -177,7 +179,7 @@ func attachFilterAtExit(ifindex int, program *ebpf.Program) (detach func() error
 		return nil, fmt.Errorf("clsact: %w", err)
 	}
 	f := &netlink.BpfFilter{Fd: program.FD(), Name: "clade_own_host", DirectAction: true, FilterAttrs: netlink.FilterAttrs{LinkIndex: ifindex,
-		Parent: netlink.HANDLE_MIN_EGRESS, Priority: exitPriority, Handle: exitHandle, Protocol: EtherTypeAoE}}
+		Parent: netlink.HANDLE_MIN_EGRESS, Priority: exitPriority, Handle: handle, Protocol: EtherTypeAoE}}
 	if err := h.FilterReplace(f); err != nil {
 		return nil, fmt.Errorf("filter: %w", err)
 	}

@@ -420,6 +420,19 @@ func (p *socketPort) ReceiveAll() error {
 	return nil
 }
 
+func (p *socketPort) receiveSlots(slots Slots) error {
+	p.ctl.Lock()
+	defer p.ctl.Unlock()
+	if p.control < 0 {
+		return p.wrap(ErrClosed)
+	}
+	p.cfg.slots = &slots
+	if err := filterSocket(p.aoeFD, &p.cfg, p.ifindex, EtherTypeAoE); err != nil {
+		return p.wrap(err)
+	}
+	return nil
+}
+
 func (p *socketPort) State() State {
 	p.ctl.Lock()
 	defer p.ctl.Unlock()

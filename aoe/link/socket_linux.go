@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"syscall"
 	"unsafe"
 
@@ -38,13 +39,29 @@ func openSocket(cfg *Config, ifindex int, etherType uint16) (int, error) {
 }
 
 func setUpSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
-	var filter *Filter
 	if etherType == EtherTypeAoE {
-		filter = cfg.Filter
 		growBuffer(fd, unix.SO_RCVBUFFORCE, unix.SO_RCVBUF, cfg.RcvBufBytes)
 		growBuffer(fd, unix.SO_SNDBUFFORCE, unix.SO_SNDBUF, cfg.SndBufBytes)
 	}
-	guard := append(ownDevice(ifindex), ownVLAN()...)
+	if err := filterSocket(fd, cfg, ifindex, etherType); err != nil {
+		return err
+	}
+	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS_NEW, 1); err != nil {
+		return fmt.Errorf("receive times (needs Linux 5.1): %w", err)
+	}
+	return nil
+}
+
+// filterSocket gives a socket its filter. The kernel exchanges it for a former one between two frames.
+func filterSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
+	var filter *Filter
+	var guard []bpf.Instruction
+	if etherType == EtherTypeAoE {
+		if filter = cfg.Filter; cfg.slots != nil {
+			guard = cfg.slots.guard() // first, as it may drop most frames
+		}
+	}
+	guard = slices.Concat(guard, ownDevice(ifindex), ownVLAN())
 	if cfg.OwnHost != nil && unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, ownMark) == nil { // else OwnHost tells
 		guard = append(guard, ownFrames()...)
 	}
@@ -54,9 +71,6 @@ func setUpSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
 	}
 	if err := attachFilter(fd, prog); err != nil {
 		return fmt.Errorf("attach filter: %w", err)
-	}
-	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS_NEW, 1); err != nil {
-		return fmt.Errorf("receive times (needs Linux 5.1): %w", err)
 	}
 	return nil
 }

@@ -39,6 +39,7 @@ const (
 // Config is a node's config.toml. Zero fields get the documented defaults.
 type Config struct {
 	Node      string   `toml:"node" comment:"name of this node in the cluster"`
+	Machine   string   `toml:"machine,omitempty" comment:"name of the machine that this node runs on, the same for all its nodes; default: the UUID of its firmware"`
 	Listen    string   `toml:"listen" comment:"cluster address (TCP) to listen on"`
 	Advertise string   `toml:"advertise" comment:"cluster address that other nodes connect to; default: listen, if that names a host"`
 	Peers     []string `toml:"peers,omitempty" comment:"new cluster addresses of the other nodes, needed only if all nodes have changed theirs at once"`
@@ -57,13 +58,18 @@ type Config struct {
 
 	// Notes say how the file was read where it may mean something else. A node starts with it all the same.
 	Notes []string `toml:"-"`
+	// Found is the result of FindMachine. It is not saved, as a data directory may move to another machine.
+	Found membership.Machine `toml:"-"`
 }
 
 // Cache bounds memory.
 type Cache struct {
-	Total  ByteSize `toml:"total" comment:"memory for the caches of all volumes that this node serves; default: 1/32 of the machine's memory, from 64MiB to 4GiB"`
+	Total  ByteSize `toml:"total,omitempty" comment:"memory for the caches of all volumes that this node serves; default: 1/32 of its share of the machine's memory, from 64MiB to 4GiB"`
 	Volume ByteSize `toml:"volume,omitempty" comment:"the most that one volume may take of it; default: all"`
 	Disk   ByteSize `toml:"disk" comment:"memory for the checksum tables of each disk"`
+
+	// Default says that Total is not the operator's, but that for a machine with one node: see Config.Share.
+	Default bool `toml:"-"`
 }
 
 // Log says what is logged to standard error, and how.
@@ -112,7 +118,7 @@ func (c Config) WithDefaults() Config {
 		}
 	}
 	if c.Cache.Total == 0 {
-		c.Cache.Total = defaultCache(MemoryBytes())
+		c.Cache.Total, c.Cache.Default = defaultCache(MemoryBytes()), true
 	}
 	if c.Cache.Disk == 0 {
 		c.Cache.Disk = defaultDiskMiB << 20
@@ -159,6 +165,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Node == "" {
 		bad("node", "is empty: give this node a name that no other node of the cluster has")
+	}
+	if m := c.machine(); m.Valid() != nil {
+		bad("machine", "%q: use up to %d letters, digits, '-', '_' and '.'", m.Name, membership.MaxNameBytes)
 	}
 	listens := func(key, addr, example string) {
 		if _, port, err := net.SplitHostPort(addr); err != nil {
@@ -233,6 +242,9 @@ func (c *Config) validateTiming(bad func(key, format string, args ...any)) {
 
 // Save writes config.toml of a new data directory.
 func Save(dir string, c Config) error {
+	if c.Cache.Default {
+		c.Cache.Total = 0 // it changes when further nodes join on this machine
+	}
 	raw, err := toml.Marshal(c)
 	if err != nil {
 		return fmt.Errorf("runtime: configuration: %w", err)

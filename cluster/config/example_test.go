@@ -35,7 +35,7 @@ func TestExampleConfig(t *testing.T) {
 	if len(full.Peers) == 0 || full.Notify == "" {
 		t.Error("no example of peers or notify")
 	}
-	full.Peers, full.Notify = nil, ""
+	full.Machine, full.Peers, full.Notify, full.Cache.Default = "", nil, "", true
 	full.Cache.Total, full.Disks = short.Cache.Total, short.Disks // of this machine; [] is none as well
 	if !reflect.DeepEqual(short, full) {
 		t.Errorf("what is commented out is not the default:\n%+v\n%+v", short, full)

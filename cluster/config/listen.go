@@ -43,5 +43,5 @@ func (c *Config) NodeInfo(paths int) membership.NodeInfo {
 	if err != nil {
 		host = "" // it is only for people
 	}
-	return membership.NodeInfo{Addr: c.Advertise, Host: host, MaxFeature: membership.MaxFeatureLevel, SANPaths: paths}
+	return membership.NodeInfo{Addr: c.Advertise, Host: host, MaxFeature: membership.MaxFeatureLevel, SANPaths: paths, Machine: c.machine()}
 }

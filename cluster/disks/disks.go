@@ -272,8 +272,9 @@ func (m *Manager) closeDevice(x *local) {
 
 // recover makes a disk of the device that a probe has opened.
 func (m *Manager) recover(x *local, o policy.Order) {
-	cfg := store.Config{Node: m.opt.ID.Node, BootID: m.opt.BootID, CacheBytes: int(m.opt.Config.Cache.Disk), LateBytes: m.lateBytes(),
-		KeptBytes: int64(config.MemoryBytes()) / 2 / int64(len(m.policy.Disks)), AttachGen: o.Identity.AttachGen, Patient: o.Patient,
+	memory, cache := m.opt.Config.Share(len(membership.Machines(m.opt.Node.State().Nodes).With(m.opt.ID.Node)))
+	cfg := store.Config{Node: m.opt.ID.Node, BootID: m.opt.BootID, CacheBytes: int(m.opt.Config.Cache.Disk), LateBytes: m.lateBytes(cache),
+		KeptBytes: int64(memory) / 2 / int64(len(m.policy.Disks)), AttachGen: o.Identity.AttachGen, Patient: o.Patient,
 		Format: m.opt.Node.State().DiskFormat()}
 	if o.Renamed {
 		cfg.Identity = &o.Identity
@@ -287,8 +288,8 @@ func (m *Manager) recover(x *local, o policy.Order) {
 
 // lateBytes returns how much of what a disk has in its journal may wait in memory to be written in place: all of them together a quarter of
 // the stripe caches.
-func (m *Manager) lateBytes() int {
-	return int(min(max(int64(m.opt.Config.Cache.Total)/4/int64(len(m.policy.Disks)), lateLeast), lateMost))
+func (m *Manager) lateBytes(cache config.ByteSize) int {
+	return int(min(max(int64(cache)/4/int64(len(m.policy.Disks)), lateLeast), lateMost))
 }
 
 // opened puts a recovered disk to work.

@@ -171,6 +171,14 @@ func (fr *Front) Step(v *Volume) {
 	}
 }
 
+// SetCacheBytes changes Config.CacheBytes.
+func (fr *Front) SetCacheBytes(n int) {
+	if n != fr.cfg.CacheBytes {
+		fr.cfg.CacheBytes = n
+		fr.shareCache()
+	}
+}
+
 // shareCache gives each owned volume an equal part of the cache. A block map takes a quarter of that.
 func (fr *Front) shareCache() {
 	owned := 0

@@ -20,7 +20,7 @@ const (
 	reachHurryNs  = 40 * ms  // and after a loss
 	reachMisses   = 5        // probes in a row that must be lost to count
 	reachHurryMax = 30       // a lost probe is repeated soon so many times, then at the usual pace
-	reachPeersMax = 3        // nodes that each node tests
+	reachPeersMax = 3        // nodes that test each node
 	reachMACsMax  = 32       // serving MACs of a port that a round tests; if there are more, they take turns
 	reachGoneNs   = 3 * second
 )
@@ -52,21 +52,24 @@ type link struct {
 	fullSize int // index in macs of the one that gets a full-size probe
 }
 
-// tests reports whether this node tests another's ports. Each node tests the next few in order of id, so every node is tested by some.
+// tests reports whether this node tests another's ports. Each node is tested by the few before it in order of id. Those on its own machine do
+// not count, as they may share its port, and then cannot send to it.
 func (w *Watch) tests(s *membership.State, id raid.NodeID) bool {
-	me, it, all := -1, -1, 0
-	for i := range s.Nodes {
-		if x := &s.Nodes[i]; x.Held && !x.Witness {
-			switch x.ID {
-			case w.cfg.Node:
-				me = all
-			case id:
-				it = all
-			}
-			all++
+	takesPart := func(x *membership.Node) bool { return x.Held && !x.Witness }
+	it := slices.IndexFunc(s.Nodes, func(x membership.Node) bool { return x.ID == id })
+	if it < 0 || !takesPart(&s.Nodes[it]) {
+		return false
+	}
+	for back, testers := 1, 0; back < len(s.Nodes) && testers < reachPeersMax; back++ {
+		switch x := &s.Nodes[(it-back+len(s.Nodes))%len(s.Nodes)]; {
+		case !takesPart(x):
+		case x.ID == w.cfg.Node:
+			return true
+		case !x.Beside(&s.Nodes[it]):
+			testers++
 		}
 	}
-	return me >= 0 && it >= 0 && (it-me+all)%all <= reachPeersMax
+	return false
 }
 
 // doubtful reports whether a probe was lost and should be repeated soon.

@@ -23,6 +23,7 @@ func Judge(w *View) *Status {
 	}
 	w.rooms(out)
 	w.hosts(out)
+	w.machines(out)
 	out.forcings(s)
 	w.unreachable(out)
 	w.problems(out)
@@ -51,7 +52,8 @@ func (w *View) nodes(out *Status) {
 	for i := range w.State.Nodes {
 		row := &w.State.Nodes[i]
 		x := NodeStatus{ID: row.ID, Name: row.Name, Addr: row.Addr, Witness: row.Witness, Draining: row.Draining, Leaving: row.Leaving, Term: row.Term,
-			HeardNs: -1, State: w.nodeState(row), Owns: owns[row.ID], MaxFeature: row.MaxFeature, PublicKey: row.Public, Retiring: row.Retires}
+			HeardNs: -1, State: w.nodeState(row), Owns: owns[row.ID], MaxFeature: row.MaxFeature, PublicKey: row.Public, Retiring: row.Retires,
+			Machine: row.MachineID()}
 		if h := w.heard(row.ID); h != nil {
 			x.HeardNs, x.Paths, x.Release = w.NowNs-h.AtNs, h.Said.Paths, h.Said.Release
 		}
@@ -137,6 +139,7 @@ func (w *View) volume(i int) VolumeStatus {
 		DisksBytes: v.TakesMiB() << 20, Layout: fmt.Sprintf("%d+%d", d.Layout.K, d.Layout.M), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch, Active: d.Active,
 		ServingMACs: w.macs(v), MACsPerPath: v.Identity.MACsPerPath(), InSync: d.InSync(), Serial: v.Identity.Serial,
 		Config: Printable(v.Control.Config), Reserved: v.Control.Reserved, Mask: v.Control.Mask, GivenUp: v.GivenUp, Clients: w.Volumes[i].Clients}
+	out.Domain, out.Parting = v.Domain, v.Parting
 	if s.OwnerLives(d) {
 		out.Owner, out.OwnerName = d.Owner, nodeName(s, d.Owner)
 	}

@@ -40,6 +40,8 @@ func (w *View) problems(out *Status) {
 	w.volumeProblems(out)
 	out.poolProblems()
 	w.drainProblems(out)
+	out.machineProblems()
+	w.machineNotices(out)
 	w.copyProblems(out)
 	w.stopProblems(out)
 	out.explain()

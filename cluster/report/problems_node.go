@@ -45,10 +45,10 @@ func (w *View) nodeProblems(out *Status) {
 		case x.ID != out.Self && x.State == "booting":
 			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers", "node %s runs, but is not admitted to the cluster yet", x.Name)
 		case x.ID != out.Self && out.Leader != 0:
-			out.add(nodeKey(x), "on that machine: systemctl start clade. If it is lost for good, a new one takes its place: clade node invite",
+			out.add(nodeKey(x), out.startAdvice(x)+". If it is lost for good, a new one takes its place: clade node invite",
 				"node %s is %s", x.Name, x.State).among("nodes are down", x.Name)
 		case x.ID != out.Self:
-			out.add(nodeKey(x), "on that machine: systemctl start clade", "node %s is %s", x.Name, x.State).among("nodes are down", x.Name)
+			out.add(nodeKey(x), out.startAdvice(x), "node %s is %s", x.Name, x.State).among("nodes are down", x.Name)
 		case !refused: // this node itself: it runs, since it answers
 			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers", "node %s is %s", x.Name, x.State)
 		}

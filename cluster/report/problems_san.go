@@ -81,6 +81,10 @@ func (w *View) onPath(out *Status, path int) (all []*NodeStatus) {
 // hearingProblems reports nodes whose interface does not reach the SAN: initiators get no answer there, and no volume stays with them.
 func (w *View) hearingProblems(out *Status, path int) {
 	all := w.onPath(out, path)
+	apart := slices.ContainsFunc(all, func(x *NodeStatus) bool { return !w.State.Node(x.ID).Beside(w.State.Node(all[0].ID)) })
+	if !apart && !slices.ContainsFunc(all, func(x *NodeStatus) bool { return x.Paths[path].BeaconAge >= 0 && x.Paths[path].BeaconAge <= unheardNs }) {
+		return // the nodes of one machine, which never hear each other through an interface that they share
+	}
 	deaf := slices.DeleteFunc(slices.Clone(all), func(x *NodeStatus) bool {
 		age := x.Paths[path].BeaconAge
 		return age >= 0 && age <= unheardNs

@@ -34,6 +34,8 @@ type Status struct {
 
 	Moves  []Move `json:"moves"` // see MoveWatch
 	Moving Moving `json:"moving"`
+
+	Machines []MachineStatus `json:"machines,omitempty"` // missing: each node has a machine of its own, and none of these has a name
 }
 
 // NodeStatus is one member.
@@ -41,7 +43,8 @@ type NodeStatus struct {
 	ID       raid.NodeID       `json:"id"`
 	Name     string            `json:"name"`
 	Addr     string            `json:"addr"`
-	State    string            `json:"state"` // up, down, booting
+	State    string            `json:"state"`             // up, down, booting
+	Machine  string            `json:"machine,omitempty"` // its name in config.toml, or else the UUID of its firmware; empty: not known
 	Witness  bool              `json:"witness"`
 	Draining bool              `json:"draining"`
 	Leaving  bool              `json:"leaving"`            // it is being removed: clade node remove
@@ -123,6 +126,10 @@ type VolumeStatus struct {
 	Access   string       `json:"access"`          // who may use it: AccessOpen, AccessHosts or AccessNobody
 	Attached []string     `json:"attached"`        // names of the hosts that may
 	Limit    *LimitStatus `json:"limit,omitempty"` // nil: it has none
+
+	Domain  membership.FailureDomain `json:"domain"`            // what the shards of an extent must not share
+	Parting bool                     `json:"parting,omitempty"` // shards that do are being moved apart
+	Crowded *Crowded                 `json:"crowded,omitempty"` // nil: no machine is known to have two shards of an extent
 
 	Clients []ClientStatus `json:"clients"` // hosts that use or used it; null: its release does not report them
 

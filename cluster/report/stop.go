@@ -10,7 +10,7 @@ import (
 	"clade/raid"
 )
 
-// StopStatus says whether a node that is up may be stopped now in the regular way (systemctl stop).
+// StopStatus says whether a node that is up, or all those of a machine, may be stopped now in the regular way (systemctl stop).
 type StopStatus struct {
 	May     bool     `json:"may"`               // every volume that is served now would still be served
 	Volumes []string `json:"volumes,omitempty"` // addresses of the volumes that would stop
@@ -38,54 +38,55 @@ type volumeStanding struct {
 	served  bool
 	whole   raid.DiskSet // disks that are complete
 	all     raid.DiskSet // all disks of the volume
-	// keeps reports whether the disks in, except those of node without, have enough shards of each extent.
-	keeps func(in raid.DiskSet, without raid.NodeID) bool
+	// keeps reports whether the disks in, except those of the nodes without, have enough shards of each extent.
+	keeps func(in raid.DiskSet, without []raid.NodeID) bool
 }
 
-// stopping says what would happen if a node stopped.
-func (s *standing) stopping(id raid.NodeID) *StopStatus {
+// stopping says what would happen if some nodes stopped together.
+func (s *standing) stopping(ids ...raid.NodeID) *StopStatus {
+	stays := func(id raid.NodeID) bool { return !slices.Contains(ids, id) }
 	var rest []*nodeStanding // nodes that would still hear a majority of the voters
 	for i := range s.nodes {
 		x := &s.nodes[i]
-		if x.up && x.id != id && s.voters.Majority(func(v raid.NodeID) bool { return v != id && s.hears(x, v, id) }) {
+		if x.up && stays(x.id) && s.voters.Majority(func(v raid.NodeID) bool { return stays(v) && s.hears(x, v, stays) }) {
 			rest = append(rest, x)
 		}
 	}
 	out := &StopStatus{May: len(rest) > 0}
 	for i := range s.volumes {
 		v := &s.volumes[i]
-		if v.served && !slices.ContainsFunc(rest, func(x *nodeStanding) bool { return x.serves && v.keeps(v.whole.And(x.reach), id) }) {
+		if v.served && !slices.ContainsFunc(rest, func(x *nodeStanding) bool { return x.serves && v.keeps(v.whole.And(x.reach), ids) }) {
 			out.May = false
 			out.Volumes = append(out.Volumes, v.address)
 		}
 	}
-	if !out.May && s.bears(id) {
-		out.After = s.waitFor(id)
+	if !out.May && s.bears(ids, stays) {
+		out.After = s.waitFor(stays)
 	}
 	return out
 }
 
-// bears reports whether the cluster tolerates the loss of a node when everything is in order. It does not if a layout has no parity, or with two
-// nodes.
-func (s *standing) bears(id raid.NodeID) bool {
-	if !s.voters.Majority(func(v raid.NodeID) bool { return v != id }) {
+// bears reports whether the cluster tolerates the loss of some nodes when everything is in order. It does not if a layout has no parity, or with
+// two nodes.
+func (s *standing) bears(ids []raid.NodeID, stays func(raid.NodeID) bool) bool {
+	if !s.voters.Majority(stays) {
 		return false
 	}
 	served := false
 	for i := range s.volumes {
 		v := &s.volumes[i]
-		if served = served || v.served; v.served && !v.keeps(v.all, id) {
+		if served = served || v.served; v.served && !v.keeps(v.all, ids) {
 			return false
 		}
 	}
-	return !served || slices.ContainsFunc(s.nodes, func(x nodeStanding) bool { return x.id != id && x.serves })
+	return !served || slices.ContainsFunc(s.nodes, func(x nodeStanding) bool { return stays(x.id) && x.serves })
 }
 
-// waitFor says what to wait for until a node may stop.
-func (s *standing) waitFor(id raid.NodeID) string {
+// waitFor says what to wait for until the nodes that do not stay may stop.
+func (s *standing) waitFor(stays func(raid.NodeID) bool) string {
 	var down []string
 	for i := range s.nodes {
-		if x := &s.nodes[i]; !x.up && x.id != id {
+		if x := &s.nodes[i]; !x.up && stays(x.id) {
 			down = append(down, x.name)
 		}
 	}
@@ -122,10 +123,10 @@ func enumerate(names []string) string {
 	return strings.Join(names[:last], ", ") + " and " + names[last]
 }
 
-// hears reports whether a node hears another without the node `without`: directly, or through one other node that relays their messages.
-func (s *standing) hears(a *nodeStanding, b, without raid.NodeID) bool {
+// hears reports whether a node hears another: directly, or through one other node that stays and relays their messages.
+func (s *standing) hears(a *nodeStanding, b raid.NodeID, stays func(raid.NodeID) bool) bool {
 	return a.id == b || s.linked(a.id, b) ||
-		slices.ContainsFunc(a.peers, func(via raid.NodeID) bool { return via != without && s.linked(a.id, via) && s.linked(via, b) })
+		slices.ContainsFunc(a.peers, func(via raid.NodeID) bool { return stays(via) && s.linked(a.id, via) && s.linked(via, b) })
 }
 
 // linked reports whether two nodes are up and have a connection.
@@ -171,18 +172,23 @@ func (w *View) stopProblems(out *Status) {
 			continue
 		}
 		if x.Stop = s.stopping(x.ID); well && x.Stop.After != "" {
-			out.add(nodeKey(x)+"-needed", "wait until this message is gone before you stop the node", "do not stop node %s now: that would stop %s", x.Name, out.standstill(x))
+			out.add(nodeKey(x)+"-needed", "wait until this message is gone before you stop the node", "do not stop node %s now: that would stop %s", x.Name, out.standstill(x.Stop))
+		}
+	}
+	for i := range out.Machines {
+		if m := &out.Machines[i]; slices.ContainsFunc(m.Nodes, func(id raid.NodeID) bool { return s.node(id).up }) {
+			m.Stop = s.stopping(m.Nodes...)
 		}
 	}
 }
 
-// standstill names the volumes that would stop with a node.
-func (s *Status) standstill(x *NodeStatus) string {
-	switch n := len(x.Stop.Volumes); {
+// standstill names the volumes that would stop with a node or a machine.
+func (s *Status) standstill(stop *StopStatus) string {
+	switch n := len(stop.Volumes); {
 	case n == 0:
 		return "the cluster"
 	case n == 1:
-		return x.Stop.Volumes[0]
+		return stop.Volumes[0]
 	case n == len(s.Volumes):
 		return fmt.Sprintf("all %d volumes", n)
 	default:
@@ -191,14 +197,16 @@ func (s *Status) standstill(x *NodeStatus) string {
 }
 
 // StopWarning says why a node should not be stopped now, and for how long; "" if it may.
-func (s *Status) StopWarning(x *NodeStatus) string {
+func (s *Status) StopWarning(x *NodeStatus) string { return s.warning(x.Name, x.Stop) }
+
+func (s *Status) warning(name string, stop *StopStatus) string {
 	switch {
-	case x.Stop == nil || x.Stop.May:
+	case stop == nil || stop.May:
 		return ""
-	case x.Stop.After == "":
-		return fmt.Sprintf("stopping %s also stops %s", x.Name, s.standstill(x))
+	case stop.After == "":
+		return fmt.Sprintf("stopping %s also stops %s", name, s.standstill(stop))
 	}
-	return fmt.Sprintf("do not stop %s before %s: that would stop %s", x.Name, x.Stop.After, s.standstill(x))
+	return fmt.Sprintf("do not stop %s before %s: that would stop %s", name, stop.After, s.standstill(stop))
 }
 
 // Node returns the status of a node, nil if there is none.
@@ -227,8 +235,11 @@ func (w *View) standing(st *Status) *standing {
 	for i := range st.Volumes {
 		x, mv := &st.Volumes[i], s.Volume(st.Volumes[i].ID)
 		out.volumes = append(out.volumes, volumeStanding{address: x.Address, served: x.Health == "healthy" || x.Health == "degraded", whole: mv.Whole(),
-			all: mv.Data.Disks(), keeps: func(in raid.DiskSet, without raid.NodeID) bool {
-				return mv.Data.EveryExtentKeeps(in.Minus(s.DisksOf(without)))
+			all: mv.Data.Disks(), keeps: func(in raid.DiskSet, without []raid.NodeID) bool {
+				for _, id := range without {
+					in = in.Minus(s.DisksOf(id))
+				}
+				return mv.Data.EveryExtentKeeps(in)
 			}})
 	}
 	return out

@@ -17,7 +17,9 @@ func threeStand() *standing {
 		s.nodes = append(s.nodes, nodeStanding{id: id, name: string(rune('a' + id - 1)), up: true, serves: true, peers: others, reach: disks})
 	}
 	s.volumes = []volumeStanding{{address: "e7.1", served: true, whole: disks, all: disks,
-		keeps: func(in raid.DiskSet, without raid.NodeID) bool { return len(in.Without(raid.DiskID(without))) >= 2 }}}
+		keeps: func(in raid.DiskSet, without []raid.NodeID) bool {
+			return len(in.Without(raid.DiskID(without[0]))) >= 2
+		}}}
 	return s
 }
 
@@ -45,11 +47,13 @@ func TestWhichNodesMayStop(t *testing.T) {
 		{"a disk is behind", func(s *standing) { s.volumes[0].whole = raid.DiskSet{1, 2} }, "c", "e7.1 is in sync"},
 		{"only one has a SAN", func(s *standing) { s.nodes[1].serves, s.nodes[2].serves = false, false }, "bc", ""},
 		{"no parity", func(s *standing) {
-			s.volumes[0].keeps = func(in raid.DiskSet, without raid.NodeID) bool { return len(in.Without(raid.DiskID(without))) == 3 }
+			s.volumes[0].keeps = func(in raid.DiskSet, without []raid.NodeID) bool {
+				return len(in.Without(raid.DiskID(without[0]))) == 3
+			}
 		}, "", ""},
 		{"two nodes", func(s *standing) {
 			s.voters.Cur, s.nodes = s.voters.Cur[:2], s.nodes[:2]
-			s.volumes[0].keeps = func(raid.DiskSet, raid.NodeID) bool { return true }
+			s.volumes[0].keeps = func(raid.DiskSet, []raid.NodeID) bool { return true }
 		}, "", ""},
 		{"a volume that stands still already needs nobody", func(s *standing) { s.volumes[0].served, s.volumes[0].whole = false, nil }, "abc", ""},
 		{"no volumes, one node down", func(s *standing) { s.volumes, s.nodes[0].up = nil, false }, "", "a is back"},

@@ -127,6 +127,7 @@ func (r *Runtime) mayEnter(ctx context.Context, h *mesh.Hello) error {
 		s := r.node.State()
 		if h.Join != nil {
 			h.Join.Public, h.Join.Secret, h.Join.NowMs = membership.PublicKey{}, membership.Hash{}, 0
+			h.Join.Node = h.Join.Node.At(s.FeatureLevel)
 		}
 		if !s.Trusts() {
 			return nil

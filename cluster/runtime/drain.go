@@ -113,11 +113,13 @@ func (r *Runtime) handLeaderOver(ctx context.Context) error {
 		if !r.node.Group().IsLeader() {
 			return true
 		}
-		view := r.node.Group().View()
-		for _, m := range view.Members {
-			if !asked && !m.Learner && m.Node != r.id.Node && r.peers.conns[m.Node] != nil {
-				asked = true
-				r.node.Group().TransferLeader(m.Node)
+		view, s := r.node.Group().View(), r.node.State()
+		for _, beside := range []bool{false, true} { // the nodes of this machine may be stopping, too
+			for _, m := range view.Members {
+				if !asked && !m.Learner && m.Node != r.id.Node && r.peers.conns[m.Node] != nil && s.Node(m.Node).Beside(s.Node(r.id.Node)) == beside {
+					asked = true
+					r.node.Group().TransferLeader(m.Node)
+				}
 			}
 		}
 		return !asked // no other node can lead

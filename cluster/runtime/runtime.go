@@ -161,7 +161,7 @@ func (r *Runtime) open() error {
 		r.cfg.Advertise = r.opt.Listener.Addr().String()
 	}
 	r.san, err = san.Open(san.Options{Interfaces: r.cfg.SAN, Ports: r.opt.Ports, Shelf: r.id.Shelf, SectorCount: r.id.SectorCount, Log: r.log, Errors: r.stats.sanErrors,
-		Hand: func(frames []front.SANFrame) { r.node.Frames(clock.NearBootNs(), frames) }})
+		Node: uint32(r.id.Node), Hand: func(frames []front.SANFrame) { r.node.Frames(clock.NearBootNs(), frames) }})
 	if err != nil {
 		return err
 	}
@@ -221,6 +221,7 @@ func (r *Runtime) newNode(caught bool) error {
 	if err == nil {
 		r.node.Machine().Settings = &wire.Settings{Lease: int64(t.Lease), Heartbeat: int64(t.Heartbeat), RaftTick: int64(t.RaftTick),
 			RaftHeartbeat: int64(t.RaftHeartbeat), Election: int64(t.Election), Spare: max(int64(r.cfg.Spare), 0)}
+		r.node.Machine().CacheBytes = r.cfg.Caches()
 		r.node.Copied(clock.BootNs(), []uint64{}) // until the copies on the disks have been looked at, no answer may count on them
 	}
 	return err

@@ -29,8 +29,9 @@ type path struct {
 	have   int
 	empty  bool // the kernel's queue was seen empty in this turn
 	joined []aoe.MAC
-	again  bool // the interface has refused one of joined: try again
-	all    bool // switch it to promiscuous mode
+	slots  *link.Slots // for which the port takes requests; nil: it has not been told
+	again  bool        // the interface has refused one of joined: try again
+	all    bool        // switch it to promiscuous mode
 	tx     []link.TxFrame
 	why    string // the last report of the watch
 	known  bool
@@ -185,7 +186,7 @@ func (p *path) receiveAll() error {
 
 // rejoin joins all serving MACs again: an interface may have refused one for lack of memory, and would then not receive the initiators' frames.
 func (p *path) rejoin() error {
-	var errs []error
+	errs := []error{p.filter(nil)}
 	for _, mac := range p.joined {
 		errs = append(errs, p.port.Join(mac))
 	}
@@ -199,7 +200,7 @@ func (p *path) rejoin() error {
 
 // open begins to use a port that was opened for this path.
 func (p *path) open(port link.Port) error {
-	p.port = port
+	p.port, p.slots = port, nil
 	p.clock.Boottime = clock.NearBootNs
 	if p.frames == nil {
 		p.frames = make([]link.RxFrame, receiveFrames)

@@ -25,6 +25,7 @@ import (
 type Options struct {
 	Interfaces  []string    // as configured, one per path
 	Ports       []link.Port // replaces them, for tests and labs
+	Node        uint32      // its id: other nodes of the machine may use the same interfaces
 	Shelf       uint16
 	SectorCount uint8
 	Log         *slog.Logger
@@ -57,7 +58,7 @@ func Open(opt Options) (*SAN, error) {
 		return s, s.newPoller()
 	}
 	for i, spec := range opt.Interfaces {
-		p := &path{index: i, spec: spec, sectorCount: opt.SectorCount, host: &link.OwnHost{}}
+		p := &path{index: i, spec: spec, sectorCount: opt.SectorCount, host: &link.OwnHost{Instance: opt.Node}}
 		s.paths = append(s.paths, p)
 		port, err := s.openPort(p)
 		if err == nil {
@@ -180,6 +181,11 @@ func (s *SAN) Send(frames []front.TxFrame, untilNs int64) {
 
 // Change has paths receive frames to other MACs than before.
 func (s *SAN) Change(changes []front.LinkChange) {
+	if len(changes) == 0 {
+		return
+	}
+	s.filter(changes)
+	defer s.filter(nil)
 	for _, c := range changes {
 		if c.Path >= len(s.paths) {
 			continue

@@ -69,6 +69,20 @@ func TestUnit(t *testing.T) {
 	}
 }
 
+// TestFurtherNodesHaveTheSameUnit: a right that one of the two units gets or loses, the other must, too.
+func TestFurtherNodesHaveTheSameUnit(t *testing.T) {
+	plain := func(path string) string {
+		text := strings.NewReplacer(" --dir /var/lib/clade-%i", "", "clade-%i", "clade").Replace(readText(t, path))
+		return regexp.MustCompile(`(?m)^Description=.*\n`).ReplaceAllString(text, "")
+	}
+	if first, further := plain("package/clade.service"), plain("package/clade@.service"); first != further {
+		t.Errorf("clade.service:\n%s\nclade@.service:\n%s", first, further)
+	}
+	if n := strings.Count(readText(t, "package/clade@.service"), "clade-%i"); n != 4 {
+		t.Errorf("%d of condition, owner, command and state directory name the node's own directory", n)
+	}
+}
+
 // TestTheUnitTakesOverRootsFiles: a unit of root's may have run the node since the directory was given to the package's user.
 func TestTheUnitTakesOverRootsFiles(t *testing.T) {
 	need.Root(t, "it changes the owner of files")
@@ -167,7 +181,7 @@ func TestGenerate(t *testing.T) {
 
 // TestFlagsWithFewValuesOfferThem to a shell, not the files of a directory.
 func TestFlagsWithFewValuesOfferThem(t *testing.T) {
-	for line, want := range map[string]string{"token create x --role": "metrics\nread\nadmin\n:4\n", "volume create --domain": "node\ndisk\n:4\n"} {
+	for line, want := range map[string]string{"token create x --role": "metrics\nread\nadmin\n:4\n", "volume create --domain": "machine\nnode\ndisk\n:4\n"} {
 		root := newRootCommand()
 		var out bytes.Buffer
 		root.SetOut(&out)

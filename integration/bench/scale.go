@@ -185,7 +185,8 @@ type scaleLab struct {
 func (s *scaler) startCluster(ctx context.Context, c *scaleCase) (*scaleLab, error) {
 	s.tell("%s: %d nodes, %d x %s", c.name, c.nodes, c.volumes, bytesText(c.sizeBytes))
 	name := fmt.Sprintf("s%d-%s", os.Getpid(), c.key)
-	l, err := lab.Up(ctx, lab.Spec{Name: name, Dir: filepath.Join(s.dir, c.key), Nodes: c.nodes, Slots: c.volumes, SizeBytes: c.sizeBytes, Binary: s.binary, Held: true}, nil)
+	l, err := lab.Up(ctx, lab.Spec{Name: name, Dir: filepath.Join(s.dir, c.key), Nodes: c.nodes, PerMachine: c.perMachine, Slots: c.volumes,
+		SizeBytes: c.sizeBytes, Binary: s.binary, Held: true}, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.name, err)
 	}
@@ -202,6 +203,11 @@ func (s *scaler) fill(ctx context.Context, at *scaleLab) error {
 	if err := at.look(ctx); err != nil {
 		return err
 	}
+	for i := range at.perMachine {
+		if err := at.place(ctx, uint8(i+1), at.lab.Nodes[i].Name); err != nil {
+			return err
+		}
+	}
 	if err := at.syncDisks(false); err != nil {
 		return err
 	}
@@ -211,4 +217,16 @@ func (s *scaler) fill(ctx context.Context, at *scaleLab) error {
 	healthy, cancel := context.WithTimeout(ctx, takeoverMax)
 	defer cancel()
 	return errors.Join(at.syncDisks(false), lab.AwaitHealthy(healthy, at.lab))
+}
+
+// place has a node serve a volume. The leader leaves it there.
+func (at *scaleLab) place(ctx context.Context, slot uint8, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, takeoverMax)
+	defer cancel()
+	for {
+		err := at.lab.Handoff(ctx, slot, node) // refused while the volume is on the move
+		if err == nil || pause(ctx, 100*time.Millisecond) != nil {
+			return err
+		}
+	}
 }

@@ -25,23 +25,25 @@ const (
 
 	idleTime      = 2 * time.Second
 	scaleWithin   = 0.75 // of the base case's operations per CPU second
+	sharedWithin  = 0.8  // the same, where the nodes of a machine share its interface
 	caseBase      = "3 nodes, 1 volume of 1 GiB, 1 MAC"
 	scaleSlackMiB = 32 // of RSS, that says nothing
 )
 
 // scaleCase is a cluster that differs from the base case in one thing.
 type scaleCase struct {
-	name      string
-	key       string // short, for names of labs
-	nodes     int
-	volumes   int
-	sizeBytes uint64 // of each
-	macs      int
-	spread    bool   // scalePlaces, spread over all of the volume
-	own       bool   // a cluster of its own: not the base case's
-	with      string // the case after which it is measured, on the same cluster; "": none
-	each      bool   // scaleDepth operations in flight on each volume, not in all
-	take      string
+	name       string
+	key        string // short, for names of labs
+	nodes      int
+	volumes    int
+	sizeBytes  uint64 // of each
+	macs       int
+	spread     bool   // scalePlaces, spread over all of the volume
+	own        bool   // a cluster of its own: not the base case's
+	with       string // the case after which it is measured, on the same cluster; "": none
+	each       bool   // scaleDepth operations in flight on each volume, not in all
+	take       string
+	perMachine int // nodes; the first machine's serve a volume each. 0: one
 }
 
 // The cases. The first is the base.
@@ -55,6 +57,7 @@ var scaleCases = []scaleCase{
 	{name: "16 volumes, each as busy", nodes: 3, volumes: 16, sizeBytes: gib, macs: 1, with: "16 volumes", each: true},
 	{name: "5 nodes", key: "five", nodes: 5, volumes: 1, sizeBytes: gib, macs: 1, own: true},
 	{name: "9 nodes", key: "nine", nodes: 9, volumes: 1, sizeBytes: gib, macs: 1, own: true},
+	{name: "2 nodes on a machine, each as busy", key: "two", nodes: 6, perMachine: 2, volumes: 2, sizeBytes: gib, macs: 1, own: true, each: true},
 	{name: "64 MiB", key: "small", nodes: 3, volumes: 1, sizeBytes: 64 * mib, macs: 1, own: true, take: takeSmall},
 	{name: "1 TiB", key: "large", nodes: 3, volumes: 1, sizeBytes: tib, macs: 1, spread: true, own: true, take: takeLarge},
 }

@@ -147,10 +147,13 @@ func (t *scale) growthMiB(name string) (grown, allowed float64, ok bool) {
 func judgeScale(t *scale) []verdict {
 	var out []verdict
 	for i := range scaleCases[1:] {
-		name := scaleCases[1+i].name
+		name, goal := scaleCases[1+i].name, scaleWithin
+		if scaleCases[1+i].perMachine > 1 {
+			goal = sharedWithin
+		}
 		for _, l := range scaleLoads {
 			v, ok := t.costRatio(name, l.name)
-			out = append(out, newVerdict(fmt.Sprintf("%s: %ss per CPU second, relative to the base case", name, l.op), "x", false, scaleWithin, v, ok))
+			out = append(out, newVerdict(fmt.Sprintf("%s: %ss per CPU second, relative to the base case", name, l.op), "x", false, goal, v, ok))
 		}
 	}
 	for i := range scaleCases[1:] {

@@ -13,6 +13,7 @@ x-clade: &clade
 
 x-node: &node
   <<: *clade
+  environment: {CLADE_MACHINE: ""} # each container plays a machine
   stop_grace_period: 20s # a node hands its volumes over first
   cpu_shares: 8192 # eight times what others get where processors are busy: a node that does not run loses its lease
   healthcheck: # of this node, not of the cluster: that the others are gone is no reason to restart it

@@ -29,6 +29,9 @@ func (l *Lab) disksOf(i int) []string {
 func (l *Lab) memberFlags(i int, disks []string) []string {
 	n := &l.Nodes[i]
 	args := []string{"--dir", l.nodeDir(n.Name), "--node", n.Name, "--advertise", l.clusterAddr(i)}
+	if n.Machine != "" {
+		args = append(args, "--machine", n.Machine)
+	}
 	for p := range l.Spec.SANPaths {
 		args = append(args, "--san", sanNIC(p))
 	}

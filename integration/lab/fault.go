@@ -39,30 +39,25 @@ func Faults() []Fault {
 // AllNodes stands for every node of a lab.
 const AllNodes = "all"
 
-// Do lets a fault happen to a node, or to AllNodes at once. Any goroutine may call it.
+// Do lets a fault happen to a node, or at once to those of a machine or to AllNodes. Any goroutine may call it.
 func (l *Lab) Do(f Fault, node string) error {
 	if !slices.Contains(Faults(), f) {
 		return &UsageError{fmt.Errorf("lab: no fault %q: there are %v", f, Faults())}
 	}
-	var hit []int
-	if node == AllNodes {
-		for i := range l.Nodes {
-			hit = append(hit, i)
-		}
-	} else {
-		i, err := l.index(node)
-		if err != nil {
-			return err
-		}
-		hit = []int{i}
+	hit, err := named(l.Nodes, node)
+	if err != nil {
+		return err
 	}
 	switch f {
 	case FaultKillAll, FaultPowerLoss:
 		return l.endAtOnce(hit)
 	}
+	cable := !slices.Contains([]Fault{FaultKill, FaultStop, FaultCont, FaultRestart}, f)
 	var errs []error
-	for _, i := range hit {
-		errs = append(errs, l.doOne(f, i, node))
+	for k, i := range hit {
+		if !cable || k == 0 || l.Nodes[i].Nth == 0 { // a machine's nodes share their cables
+			errs = append(errs, l.doOne(f, i, node))
+		}
 	}
 	if f == FaultKill && errors.Join(errs...) == nil { // the guardians exit by themselves; who restarts a node wants it to be gone
 		for _, i := range hit {
@@ -72,7 +67,7 @@ func (l *Lab) Do(f Fault, node string) error {
 	return errors.Join(errs...)
 }
 
-// doOne lets a fault happen to node i, which was asked for as node: by its name, or as AllNodes.
+// doOne lets a fault happen to node i, which was asked for as node: by its name, or among others.
 func (l *Lab) doOne(f Fault, i int, node string) error {
 	name := l.Nodes[i].Name
 	switch f {
@@ -88,7 +83,7 @@ func (l *Lab) doOne(f Fault, i int, node string) error {
 			return err
 		}
 		if len(ps) > 0 {
-			if node == AllNodes {
+			if node != name {
 				return nil
 			}
 			return fmt.Errorf("lab: %s runs already (process %d)", name, ps[0].Pid)
@@ -169,7 +164,7 @@ func (l *Lab) signalAll(hit []int, sig unix.Signal) error {
 
 // eachCable does something to the switches' ends of a node's cables.
 func (l *Lab) eachCable(i int, san, cluster bool, do func(*space, netlink.Link) error) error {
-	name := l.Nodes[i].Name
+	name := l.Nodes[i].Place()
 	for p := 0; san && p < l.Spec.SANPaths; p++ {
 		if err := oneCable(l.SANNamespace(), switchPort(name, p), do); err != nil {
 			return err
@@ -202,13 +197,14 @@ func (l *Lab) CutSANPath(node string, path int) error { return l.oneSANPath(node
 
 // oneSANPath does something to the switch's end of one of a node's SAN cables.
 func (l *Lab) oneSANPath(node string, path int, do func(*space, netlink.Link) error) error {
-	if _, err := l.index(node); err != nil {
+	hit, err := named(l.Nodes, node)
+	if err != nil {
 		return err
 	}
 	if path < 0 || path >= l.Spec.SANPaths {
 		return fmt.Errorf("lab: %s has no SAN path %d: it has %d", node, path, l.Spec.SANPaths)
 	}
-	return oneCable(l.SANNamespace(), switchPort(node, path), do)
+	return oneCable(l.SANNamespace(), switchPort(l.Nodes[hit[0]].Place(), path), do)
 }
 
 func cutCable(s *space, link netlink.Link) error { return s.handle.LinkSetDown(link) }

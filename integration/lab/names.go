@@ -28,7 +28,9 @@ func switchPort(member string, path int) string {
 func (l *Lab) clusterIP(i int) string { return fmt.Sprintf("10.77.0.%d", l.Nodes[i].Host) }
 
 // clusterAddr returns where the i-th node listens for its peers.
-func (l *Lab) clusterAddr(i int) string { return fmt.Sprintf("%s:%d", l.clusterIP(i), clusterPort) }
+func (l *Lab) clusterAddr(i int) string {
+	return fmt.Sprintf("%s:%d", l.clusterIP(i), clusterPort+machineStep*l.Nodes[i].Nth)
+}
 
 // SANBridge returns the name of the switch of a SAN path, from 0.
 func (l *Lab) SANBridge(path int) string { return sanBridge(path) }

@@ -108,7 +108,9 @@ func removeNamespace(name string) error {
 func (l *Lab) namespaces() []string {
 	out := []string{l.SANNamespace(), l.clusterNamespace(), l.InitiatorNamespace()}
 	for i := range l.Nodes {
-		out = append(out, l.nodeNamespace(i))
+		if l.Nodes[i].Nth == 0 {
+			out = append(out, l.nodeNamespace(i))
+		}
 	}
 	return out
 }
@@ -121,4 +123,4 @@ func (l *Lab) InitiatorNamespace() string { return l.Spec.namespace("ini") }
 
 func (l *Lab) clusterNamespace() string { return l.Spec.namespace("net") }
 
-func (l *Lab) nodeNamespace(i int) string { return l.Spec.namespace(l.Nodes[i].Name) }
+func (l *Lab) nodeNamespace(i int) string { return l.Spec.namespace(l.Nodes[i].Place()) }

@@ -75,7 +75,10 @@ func (l *Lab) buildNetwork() error {
 		return err
 	}
 	for i := range l.Nodes {
-		if err := l.plugSAN(san, l.nodeNamespace(i), l.Nodes[i].Name); err != nil {
+		if l.Nodes[i].Nth > 0 {
+			continue
+		}
+		if err := l.plugSAN(san, l.nodeNamespace(i), l.Nodes[i].Place()); err != nil {
 			return err
 		}
 		if err := l.plugCluster(cluster, i); err != nil {
@@ -143,7 +146,7 @@ func (l *Lab) plugCluster(cluster *space, i int) error {
 		return err
 	}
 	defer far.close()
-	if err := cluster.plug(clusterBridge, switchPort(l.Nodes[i].Name, -1), far, clusterNIC, 1500); err != nil {
+	if err := cluster.plug(clusterBridge, switchPort(l.Nodes[i].Place(), -1), far, clusterNIC, 1500); err != nil {
 		return err
 	}
 	link, err := far.handle.LinkByName(clusterNIC)

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"clade/cluster/config"
 )
 
 // markVariable is in the environment of all processes of a lab; its value is the lab's mark and the node's name.
@@ -139,7 +141,7 @@ func (l *Lab) command(node string, args []string) *exec.Cmd {
 	cmd.Dir = "/"
 	// The program's own variables would send its commands to other nodes than the lab's.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "CLADE_") })
-	cmd.Env = append(cmd.Env, l.markOf(node))
+	cmd.Env = append(cmd.Env, l.markOf(node), config.MachineVariable+"=") // each node plays a machine, unless its flags name one
 	// A session of its own: what happens at the terminal is for the maker, who takes everything down in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	return cmd

@@ -20,6 +20,9 @@ func (l *Lab) Replace(ctx context.Context, node string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if m := l.Nodes[i].Machine; m != "" {
+		return "", &UsageError{fmt.Errorf("lab: %s shares machine %s: only a lab without --per-machine replaces nodes", node, m)}
+	}
 	if len(l.Nodes) < 2 {
 		return "", fmt.Errorf("lab: %s is the only node: nobody has its data", node)
 	}

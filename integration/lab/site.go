@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"clade/cluster/report"
-	"clade/membership"
 	"clade/raid"
 )
 
@@ -37,11 +36,11 @@ func (l *Lab) Shape() Spec { return l.Spec }
 
 // Drain runs `clade drain` at some node that is not the one that is drained.
 func (l *Lab) Drain(ctx context.Context, node string, undo bool) error {
-	i, err := l.index(node)
+	hit, err := named(l.Nodes, node)
 	if err != nil {
 		return err
 	}
-	via := (i + 1) % len(l.Nodes)
+	via := (hit[len(hit)-1] + 1) % len(l.Nodes)
 	_, err = l.Run(ctx, via, l.drainArgs(l.Nodes[via].Name, node, undo))
 	return err
 }
@@ -151,11 +150,6 @@ func IsHealthy(spec Spec, s *NodeStatus) bool {
 	}
 	return !slices.ContainsFunc(s.Nodes, func(n report.NodeStatus) bool { return n.State != "up" }) &&
 		!slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Health != "healthy" })
-}
-
-// allVote reports whether all nodes vote that shall. One that has just joined does so a moment later: until then the cluster may not bear the loss of another.
-func allVote(s *NodeStatus) bool {
-	return s.Voters == nil || len(s.FormerVoters) == 0 && len(s.Voters) == min(len(s.Nodes), membership.DefaultMaxVoters)
 }
 
 // OwnerOf returns the name of the node that serves a slot, once one does, by its own word.

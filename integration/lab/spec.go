@@ -30,8 +30,9 @@ const (
 type Spec struct {
 	Name          string `json:"name"`           // default "lab"
 	Dir           string `json:"dir"`            // default DefaultDir(Name)
-	Nodes         int    `json:"nodes"`          // storage nodes; default 3
+	Nodes         int    `json:"nodes"`          // storage nodes; default: those of 3 machines
 	Witnesses     int    `json:"witnesses"`      // further nodes, without disks
+	PerMachine    int    `json:"per_machine"`    // storage nodes that share a machine; default 1
 	Disks         int    `json:"disks"`          // per storage node; default 1
 	Layout        string `json:"layout"`         // "k+m"; default 2+1
 	SizeBytes     uint64 `json:"size_bytes"`     // of each volume; default 1 GiB
@@ -72,7 +73,8 @@ func (s Spec) WithDefaults() Spec {
 		s.Dir = DefaultDir(s.Name)
 	}
 	s.Layout = cmp.Or(s.Layout, "2+1")
-	s.Nodes = cmp.Or(s.Nodes, 3)
+	s.PerMachine = cmp.Or(s.PerMachine, 1)
+	s.Nodes = cmp.Or(s.Nodes, 3*s.PerMachine)
 	s.Disks = cmp.Or(s.Disks, 1)
 	s.Slots = cmp.Or(s.Slots, 1)
 	s.MTU = cmp.Or(s.MTU, 9000)
@@ -95,6 +97,7 @@ func (s Spec) Validate() error {
 	if !nameForm.MatchString(s.Name) {
 		bad("name %q: use up to 32 small letters, digits and dashes", s.Name)
 	}
+	within("--per-machine", s.PerMachine, 1, perMachineMax)
 	within("--nodes", s.Nodes, 1, nodesMax)
 	within("--witness", s.Witnesses, 0, nodesMax)
 	within("--disks", s.Disks, 1, disksMax)
@@ -106,6 +109,8 @@ func (s Spec) Validate() error {
 		errs = append(errs, err)
 	} else if k+m > s.Nodes {
 		bad("--layout %s needs %d storage nodes, --nodes gives %d", s.Layout, k+m, s.Nodes)
+	} else if n := s.machines(); k+m > n && n > 1 {
+		bad("--layout %s needs %d machines, --nodes %d with --per-machine %d gives %d", s.Layout, k+m, s.Nodes, s.PerMachine, n)
 	}
 	if s.SizeBytes < mib || s.SizeBytes > 1<<44 {
 		bad("--size %s: choose 1MiB to 16TiB", humanize.IBytes(s.SizeBytes))
@@ -160,10 +165,9 @@ func (s Spec) blankMax() time.Duration {
 }
 
 // nodeNames returns the names of all nodes, witnesses last.
-func (s Spec) nodeNames() []string {
-	var out []string
-	for i := range s.Nodes + s.Witnesses {
-		out = append(out, fmt.Sprintf("n%d", i+1))
+func (s Spec) nodeNames() (out []string) {
+	for _, m := range s.members() {
+		out = append(out, m.Name)
 	}
 	return out
 }

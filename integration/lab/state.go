@@ -47,8 +47,10 @@ type Lab struct {
 type Member struct {
 	Name    string `json:"name"`
 	Witness bool   `json:"witness,omitempty"`
-	Host    int    `json:"host"`             // the last part of its address on the cluster network
-	Binary  string `json:"binary,omitempty"` // instead of Spec.Binary: see Install
+	Host    int    `json:"host"`              // the last part of its address on the cluster network
+	Binary  string `json:"binary,omitempty"`  // instead of Spec.Binary: see Install
+	Machine string `json:"machine,omitempty"` // that it shares with others; empty: it has one of its own
+	Nth     int    `json:"nth,omitempty"`     // so many nodes of its machine come before it
 	// Process is the last `clade serve` started for it: the guardian.
 	Process Process `json:"process"`
 }
@@ -95,9 +97,7 @@ func claim(spec Spec, tell func(string)) (*Lab, error) {
 		return nil, fmt.Errorf("lab: no random numbers: %w", err)
 	}
 	l.Mark = hex.EncodeToString(mark)
-	for i, name := range spec.nodeNames() {
-		l.Nodes = append(l.Nodes, Member{Name: name, Witness: i >= spec.Nodes, Host: i + 1})
-	}
+	l.Nodes = spec.members()
 	if err := os.MkdirAll(registryDir, 0o755); err != nil {
 		return nil, fmt.Errorf("lab: %w", err)
 	}

@@ -17,26 +17,27 @@ const exitMax = time.Minute
 type nemesis struct {
 	lab *lab.Lab
 	log func(format string, args ...any)
-	hit map[string]bool // nodes that are hurt now
+	hit map[string]bool // machines that are hurt now
 }
 
-// struck is an act with the node that it hit, "all" for all.
+// struck is an act with the node or machine that it hit, "all" for all.
 type struck struct {
 	act
-	node string
-	slot uint8 // of a handoff
-	path int   // of CutSANPath, SmallFrames and MACLost
+	node  string
+	place string // the machine of that node
+	slot  uint8  // of a handoff
+	path  int    // of CutSANPath, SmallFrames and MACLost
 }
 
 // choose says which node an act hits: one that nothing else happens to.
 func (n *nemesis) choose(ctx context.Context, a act) (struck, error) {
-	s := struck{act: a, node: lab.AllNodes, slot: uint8(1 + a.number%n.lab.Spec.Slots), path: a.number % n.lab.Spec.SANPaths}
+	s := struck{act: a, node: lab.AllNodes, place: lab.AllNodes, slot: uint8(1 + a.number%n.lab.Spec.Slots), path: a.number % n.lab.Spec.SANPaths}
 	if a.all {
 		return s, nil
 	}
 	if a.kind == DiskFull {
 		s.node = n.lab.SmallFSNode()
-		if n.hit[s.node] {
+		if s.place = n.lab.Nodes[lab.Named(n.lab.Nodes, s.node)[0]].Place(); n.hit[s.place] {
 			return s, errBusy
 		}
 		return s, nil
@@ -58,12 +59,26 @@ func (n *nemesis) choose(ctx context.Context, a act) (struck, error) {
 		}
 	}
 	for range nodes {
-		if s.node = n.lab.Nodes[at].Name; !n.hit[s.node] {
+		if s.node, s.place = n.lab.Nodes[at].Name, n.lab.Nodes[at].Place(); !n.hit[s.place] {
+			if hitsMachine(a) {
+				s.node = s.place
+			}
 			return s, nil
 		}
 		at = (at + 1) % nodes
 	}
 	return s, errBusy
+}
+
+// hitsMachine reports whether an act hits all nodes of a machine: its power and its cables are theirs together. A pause or a drain may be either's.
+func hitsMachine(a act) bool {
+	switch a.kind {
+	case KillWorker, Handoff, DiskReads, DiskWrites:
+		return false
+	case Pause, Drain:
+		return a.number>>10%2 == 0 // its low bits have chosen the node
+	}
+	return true
 }
 
 // errBusy says that every node that an act could hit is hurt already.
@@ -92,7 +107,7 @@ func (n *nemesis) find(ctx context.Context, a act, slot uint8) (string, error) {
 // begin lets an act happen.
 func (n *nemesis) begin(ctx context.Context, s struck) error {
 	n.log("%s: %s, for %s", s.node, s.kind, s.hold)
-	n.hit[s.node] = true
+	n.hit[s.place] = true
 	l := n.lab
 	switch s.kind {
 	case CutSANPath:
@@ -170,7 +185,7 @@ var faults = map[Kind]lab.Fault{
 
 // end takes an act back.
 func (n *nemesis) end(ctx context.Context, s struck) error {
-	delete(n.hit, s.node)
+	delete(n.hit, s.place)
 	l := n.lab
 	switch s.kind {
 	case Pause:
@@ -188,21 +203,16 @@ func (n *nemesis) end(ctx context.Context, s struck) error {
 		return n.again(s.node)
 	case DiskWrites, DiskReads:
 		return n.again(s.node) // the faults end with the process
-	case KillWorker, KillMachine, PowerLoss:
-		if err := l.AwaitExit(s.node, exitMax); err != nil {
-			return err
+	case KillWorker, KillMachine, PowerLoss, PowerLossAll, RestartAll:
+		for _, i := range lab.Named(l.Nodes, s.node) {
+			if err := l.AwaitExit(l.Nodes[i].Name, exitMax); err != nil {
+				return err
+			}
 		}
 		return l.Do(lab.FaultRestart, s.node)
 	case LoseMost:
 		_, err := l.Recover(ctx, l.Nodes[s.number%l.Spec.Nodes].Name)
 		return err
-	case PowerLossAll, RestartAll:
-		for i := range l.Nodes {
-			if err := l.AwaitExit(l.Nodes[i].Name, exitMax); err != nil {
-				return err
-			}
-		}
-		return l.Do(lab.FaultRestart, lab.AllNodes)
 	}
 	return fmt.Errorf("torture: %q has no end", s.kind)
 }

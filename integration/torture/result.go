@@ -22,6 +22,7 @@ type Result struct {
 	Shape          string      `json:"shape"`
 	Nodes          int         `json:"nodes"`
 	Witnesses      int         `json:"witnesses"`
+	PerMachine     int         `json:"per_machine"`
 	Layout         string      `json:"layout"`
 	SANPaths       int         `json:"san_paths"`
 	BlockDevices   bool        `json:"block_devices"`

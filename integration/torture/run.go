@@ -69,11 +69,15 @@ type run struct {
 	epochs map[uint8]uint64 // by slot: the highest seen
 }
 
-// Shape returns a short name for what a lab is like: 2+1, 1+1+witness, or 2+1+block for one on block devices.
+// Shape returns a short name for what a lab is like: 2+1, 1+1+witness, 2+1+block for one on block devices, or 2+1+machines for one
+// with several nodes on each.
 func Shape(s lab.Spec) string {
 	out := s.Layout
 	if s.Witnesses > 0 {
 		out += "+witness"
+	}
+	if s.PerMachine > 1 {
+		out += "+machines"
 	}
 	if s.BlockDevices {
 		out += "+block"
@@ -111,10 +115,13 @@ func newRun(cfg Config) (*run, error) {
 	*s = s.WithDefaults()
 	r := &run{cfg: cfg, rnd: rand.New(rand.NewPCG(cfg.Seed, 2)), epochs: map[uint8]uint64{}}
 	r.result = &Result{Shape: Shape(*s), Nodes: s.Nodes, Witnesses: s.Witnesses, Layout: s.Layout, SANPaths: s.SANPaths,
-		BlockDevices: s.BlockDevices, Seed: cfg.Seed}
+		PerMachine: s.PerMachine, BlockDevices: s.BlockDevices, Seed: cfg.Seed}
 	var k, m int
 	if _, err := fmt.Sscanf(s.Layout, "%d+%d", &k, &m); err != nil {
 		return nil, fmt.Errorf("torture: layout %q: %w", s.Layout, err)
+	}
+	if s.Nodes <= s.PerMachine && s.PerMachine > 1 {
+		return nil, &lab.UsageError{Err: fmt.Errorf("--nodes %d with --per-machine %d is one machine, and torture kills machines", s.Nodes, s.PerMachine)}
 	}
 	r.plan = newPlan(cfg.Seed, *s, m)
 	return r, nil

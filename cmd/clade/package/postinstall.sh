@@ -31,5 +31,11 @@ if [ -d /run/systemd/system ]; then
 	if systemctl --quiet is-active clade.service; then
 		echo "clade: this node still runs the former release. Once 'clade status' says HEALTHY: systemctl restart clade"
 	fi
+	for node in /var/lib/clade-*/node.json; do
+		name=${node#/var/lib/clade-}
+		if [ -e "$node" ] && systemctl --quiet is-active "clade@${name%/*}.service"; then
+			echo "clade: a further node runs the former release, too. Once 'clade status' says HEALTHY: systemctl restart clade@${name%/*}"
+		fi
+	done
 fi
 exit 0

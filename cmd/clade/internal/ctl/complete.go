@@ -33,7 +33,7 @@ func AddCompletions(cmd *cobra.Command) {
 	}
 	completeFlag(cmd, "disks", "DISK")
 	completeFlag(cmd, "give-up", "VOLUME")
-	for name, values := range map[string][]cobra.Completion{"role": {"metrics", "read", "admin"}, "domain": {"node", "disk"}} {
+	for name, values := range map[string][]cobra.Completion{"role": {"metrics", "read", "admin"}, "domain": {"machine", "node", "disk"}} {
 		_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // as in completeFlag
 	}
 }

@@ -62,30 +62,31 @@ notice a pause of some milliseconds.`,
 // NewDrainCommand returns 'clade drain'.
 func NewDrainCommand() *cobra.Command {
 	var t Target
-	var undo, wait bool
+	var undo, wait, machine bool
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
-		Short: "Move all volumes that a node serves to other nodes, before work on it",
+		Short: "Move all volumes that a node or machine serves to others, before work on it",
 		Long: `Move all volumes that a node serves to other nodes, before work on it, and wait
 until it serves none. A drained node serves no volume and gets no new shards; its
 disks keep their data and stay in use. Type --undo when the work is done.
 
 If the cluster needs the node now, because another one is down, a warning says what
-to wait for before you stop the node.`,
-		Example: "  clade drain n2\n  clade drain n2 --undo",
+to wait for before you stop the node.
+
+Before work on a machine with several nodes, drain them together: give the name of the
+machine, or --machine and one of its nodes.`,
+		Example: "  clade drain n2\n  clade drain n2 --undo\n  clade drain --machine n2",
 		Args:    cli.ExactArgs(1),
-		RunE: about(&t, findNode, func(cmd *cobra.Command, _ []string, _ *runtime.Status, n *report.NodeStatus) error {
+		RunE: about(&t, findNodeOrMachine, func(cmd *cobra.Command, args []string, s *runtime.Status, n *report.NodeStatus) error {
+			if _, err := findNode(s, args[0]); (machine || err != nil) && findMachine(s, args[0]) != nil {
+				return drainMachine(cmd, &t, s, findMachine(s, args[0]), undo, wait)
+			}
 			if _, err := t.propose(cmd.Context(), &membership.SetDraining{Node: n.ID, On: !undo}); err != nil {
 				return err
 			}
 			if wait && !undo {
-				still, err := waitDrained(cmd.Context(), cmd.ErrOrStderr(), &t, n.Name)
-				if err != nil {
+				if err := awaitDrained(cmd, &t, n.Name, "clade drain "+n.Name+" --undo"); err != nil {
 					return err
-				}
-				if len(still) > 0 {
-					fmt.Fprintf(cmd.ErrOrStderr(), "suspended volumes stay on the node, because no other node can serve them either: %s; see clade status\n",
-						strings.Join(still, ", "))
 				}
 			}
 			out := map[string]any{"node": n.Name, "draining": !undo}
@@ -109,6 +110,7 @@ to wait for before you stop the node.`,
 	}
 	t.addFlags(cmd)
 	cmd.Flags().BoolVar(&undo, "undo", false, "let the node serve volumes again")
+	cmd.Flags().BoolVar(&machine, "machine", false, "all nodes on the machine of that node")
 	cmd.Flags().BoolVar(&wait, "wait", true, "wait until the node serves no volume; --wait=false returns at once")
 	return cmd
 }
@@ -131,9 +133,19 @@ func takesVolumes(x *report.NodeStatus) bool {
 // drainSilence is how long a drain may take before its progress is printed.
 const drainSilence = 2 * time.Second
 
+// awaitDrained is waitDrained, and names the volumes that stay. back is the command that ends the drain.
+func awaitDrained(cmd *cobra.Command, t *Target, name, back string) error {
+	still, err := waitDrained(cmd.Context(), cmd.ErrOrStderr(), t, name, back)
+	if err == nil && len(still) > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "suspended volumes stay on the node, because no other node can serve them either: %s; see clade status\n",
+			strings.Join(still, ", "))
+	}
+	return err
+}
+
 // waitDrained waits until a node serves nothing, and prints how many volumes are left when that changes. It returns volumes that stay because no node
 // can serve them.
-func waitDrained(ctx context.Context, w io.Writer, t *Target, name string) (still []string, err error) {
+func waitDrained(ctx context.Context, w io.Writer, t *Target, name, back string) (still []string, err error) {
 	serves, said, alone, began := 0, 0, false, time.Now()
 	_, err = t.WaitFor(ctx, 60*time.Second, func(s *runtime.Status) bool {
 		n, err := findNode(s, name)
@@ -155,11 +167,11 @@ func waitDrained(ctx context.Context, w io.Writer, t *Target, name string) (stil
 		return alone || serves == 0 && (len(still) == 0 || time.Since(began) > runtime.StandstillSettles)
 	})
 	if alone {
-		return nil, cli.Fail(cli.Failed, "They move as soon as another node can serve them. To let it serve again: clade drain "+name+" --undo",
+		return nil, cli.Fail(cli.Failed, "They move as soon as another node can serve them. To let it serve again: "+back,
 			"node %s still serves %d volumes, and no other node can take them", name, serves)
 	}
 	if err != nil {
-		err = cli.Fail(cli.Failed, "Another node must be able to serve them. See: clade status. To let it serve again: clade drain "+name+" --undo",
+		err = cli.Fail(cli.Failed, "Another node must be able to serve them. See: clade status. To let it serve again: "+back,
 			"node %s still serves %d volumes: %w", name, serves, err)
 	}
 	return still, err

@@ -241,6 +241,7 @@ func printNodes(w io.Writer, s *runtime.Status, rowsMax int) {
 		tw.AppendRow(table.Row{cli.Cut(n.Name, 18), n.State, cli.Cut(n.Addr, 22), n.Owns, sanText(n.Paths), cli.Cut(nodeNote(s, &n), 30)})
 	}
 	tw.Render()
+	printMachines(w, s)
 }
 
 func sanText(paths []wire.PathReport) string {

@@ -55,6 +55,12 @@ func printStops(w io.Writer, s *runtime.Status) {
 	case s.LeaderName == "" || len(s.Nodes) < 2 || len(may)+len(not) == 0, // nothing to choose from
 		len(not) == 0 && s.Health == "down": // no volume is served that they could interrupt
 		return
+	case len(s.Machines) > 1 && len(may) > 0:
+		printMachineStops(w, s)
+		return
+	case len(not) == 0 && len(s.Machines) == 1:
+		fmt.Fprintln(w, "any one node may stop now, but not the machine that they all run on")
+		return
 	case len(not) == 0:
 		fmt.Fprintln(w, "any one node may stop now")
 		return

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -29,7 +30,7 @@ func NewVolumeCommand() *cobra.Command {
 		Short: "Create, list, show, grow, widen, attach, limit, scrub, force and delete volumes",
 	}, volumeCreateCommand(&t), volumeListCommand(&t), volumeShowCommand(&t), volumeGrowCommand(&t), volumeWidenCommand(&t),
 		volumeMoveCommand(&t), volumeScrubCommand(&t), volumeForceCommand(&t), volumeClientsCommand(&t), volumeDeleteCommand(&t),
-		volumeAttachCommand(&t), volumeDetachCommand(&t), volumeLimitCommand(&t))
+		volumeAttachCommand(&t), volumeDetachCommand(&t), volumeLimitCommand(&t), volumeDomainCommand(&t))
 }
 
 // createFlags are the flags of volume create.
@@ -49,9 +50,9 @@ func volumeCreateCommand(t *Target) *cobra.Command {
 		Short: "Create a volume",
 		Long: `Create a volume and wait until it is served.
 
-The layout K+M spreads K data shards and M parity shards over the disks of K+M nodes:
-any M of them may fail at once. Without --layout, the command chooses one that fits the
-nodes with disks; without --slot, the first free slot.`,
+The layout K+M spreads K data shards and M parity shards over the disks of K+M
+machines: any M of them may fail at once. Without --layout, the command chooses one that
+fits the machines with disks; without --slot, the first free slot.`,
 		Example: "  clade volume create --size 100GiB\n  clade volume create --slot 2 --size 1TiB --layout 4+2 --unit 128KiB --name db",
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -68,7 +69,7 @@ nodes with disks; without --slot, the first free slot.`,
 	fl.StringVar(&f.layout, "layout", "", "data+parity, as in 2+1 (default: what fits the nodes)")
 	fl.StringVar(&f.name, "name", "", "name (default: vol<slot>)")
 	fl.StringVar(&f.unit, "unit", "64KiB", "stripe unit, a power of two from 4KiB to 1MiB")
-	fl.StringVar(&f.domain, "domain", "node", "what the shards of an extent must not share: node or disk")
+	fl.StringVar(&f.domain, "domain", "", "what the shards of an extent must not share: machine, node or disk (default:\nmachine; node if all nodes run on one)")
 	fl.StringVar(&f.extent, "extent", "", "size of an extent (default 1GiB)")
 	fl.UintSliceVar(&f.disks, "disks", nil, "use only these disks")
 	fl.StringVar(&f.serial, "serial", "", "serial number that initiators see (default: made from the cluster's id)")
@@ -197,6 +198,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, c *membership.Create,
 		return cli.Fail(cli.Failed, "This may take a while. See what is wrong: clade status", "volume %q exists but is not served yet: %w", c.Name, err)
 	}
 	v := byID(s)
+	warnCrowded(cmd, c, v)
 	return t.Print(cmd, v, func(w io.Writer) {
 		fmt.Fprintf(w, "volume %s (%s), %s, layout %s", v.Address, v.Name, humanize.IBytes(v.SizeBytes), v.Layout)
 		if v.OwnerName != "" {
@@ -204,7 +206,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, c *membership.Create,
 		}
 		fmt.Fprintln(w)
 		if !cmd.Flags().Changed("layout") {
-			fmt.Fprintln(w, bears(c.Layout, c.Domain))
+			fmt.Fprintln(w, bears(s, c.Layout, cmp.Or(v.Domain, c.Domain)))
 			fmt.Fprintf(w, "\nTo use it, on a Linux host of the SAN:\n\n  modprobe aoe && sleep 1 && mkfs.ext4 /dev/etherd/%[1]s && mount /dev/etherd/%[1]s /mnt\n", v.Address)
 		}
 	})
@@ -246,6 +248,9 @@ func printVolume(w io.Writer, v *report.VolumeStatus) {
 		line("", "grows to %s: %s", humanize.IBytes(v.GrowsToBytes), v.Growing)
 	}
 	line("layout", "%s, unit %s", v.Layout, humanize.IBytes(uint64(v.UnitBytes)))
+	if v.Crowded != nil {
+		line("domain", "%s; machine %s has %d shards of an extent", v.Domain, v.Crowded.Machine, v.Crowded.Shards)
+	}
 	if v.OwnerName == "" {
 		line("owner", "none")
 	} else {

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/refusal"
+	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -37,7 +38,7 @@ func (f *createFlags) choose(cmd *cobra.Command, t *Target) error {
 	if err != nil {
 		return err
 	}
-	layout, domain, err := chooseLayout(s, on)
+	layout, domain, err := chooseLayout(s, on, f.domain == "" || f.domain == string(membership.DomainMachine))
 	if err == nil && !given("domain") {
 		f.domain = string(domain)
 	}
@@ -74,10 +75,10 @@ var layouts = []struct {
 	{2, raid.Layout{K: 1, M: 1}},
 }
 
-// chooseLayout returns the layout for the disks that work now, and what their shards must not share: with a single node that can only be disks.
-// Only disks in on count, if there are any.
-func chooseLayout(s *runtime.Status, on raid.DiskSet) (raid.Layout, membership.FailureDomain, error) {
-	disks, nodes := 0, map[raid.NodeID]bool{}
+// chooseLayout returns the layout for the disks that work now, and what their shards must not share, if not the default: on a single machine that
+// can only be nodes, on a single node disks. Only disks in on count, if there are any.
+func chooseLayout(s *runtime.Status, on raid.DiskSet, byMachine bool) (raid.Layout, membership.FailureDomain, error) {
+	disks, nodes, machines := 0, map[raid.NodeID]bool{}, map[*report.MachineStatus]bool{}
 	draining := map[raid.NodeID]bool{}
 	for i := range s.Nodes {
 		draining[s.Nodes[i].ID] = s.Nodes[i].Draining
@@ -85,12 +86,17 @@ func chooseLayout(s *runtime.Status, on raid.DiskSet) (raid.Layout, membership.F
 	for i := range s.Disks {
 		if d := &s.Disks[i]; d.State == "ok" && !draining[d.Node] && (len(on) == 0 || on.Has(d.ID)) {
 			disks++
-			nodes[d.Node] = true
+			nodes[d.Node], machines[s.MachineOf(d.Node)] = true, true
 		}
 	}
-	domain, n := membership.DomainNode, len(nodes)
-	if n == 1 && disks > 1 {
+	domain, n := membership.FailureDomain(""), len(nodes)
+	switch {
+	case n == 1 && disks > 1:
 		domain, n = membership.DomainDisk, disks
+	case byMachine && len(machines) > 1:
+		n = len(machines)
+	case n > 1 && len(machines) == 1 && len(s.Machines) > 1:
+		domain = membership.DomainNode
 	}
 	for _, l := range layouts {
 		if n >= l.nodes {
@@ -105,8 +111,11 @@ func chooseLayout(s *runtime.Status, on raid.DiskSet) (raid.Layout, membership.F
 }
 
 // bears says how many failures a layout survives.
-func bears(l raid.Layout, domain membership.FailureDomain) string {
+func bears(s *runtime.Status, l raid.Layout, domain membership.FailureDomain) string {
 	of, too := "nodes", ", disks included"
+	if domain == membership.DomainMachine && len(s.Machines) > 0 {
+		of = "machines"
+	}
 	if domain == membership.DomainDisk {
 		of, too = "disks", ""
 	}

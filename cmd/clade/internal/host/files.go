@@ -12,6 +12,9 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"clade/cluster/datadir"
+	"clade/cmd/clade/internal/cli"
 )
 
 // hostFile is a file that clade host setup writes on a client.
@@ -30,6 +33,9 @@ func (h *hostOptions) files(interfaces []string) []hostFile {
 	}
 	if isNode(h.root) {
 		out = append(out, nodeFile)
+	}
+	if further, _ := filepath.Glob(filepath.Join(h.root, cli.DefaultDir+"-*", datadir.IdentityFile)); len(further) > 0 { // the pattern is good
+		out = append(out, furtherNodesFile)
 	}
 	return out
 }

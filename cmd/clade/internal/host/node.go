@@ -39,6 +39,10 @@ OOMScoreAdjust=-900
 var nodeFile = hostFile{path: "/etc/systemd/system/clade.service.d/own-host.conf", text: nodeUnit,
 	why: "this host's own node serves it, too, also when memory is short"}
 
+// furtherNodesFile is the same for the further nodes of a machine.
+var furtherNodesFile = hostFile{path: "/etc/systemd/system/clade@.service.d/own-host.conf", text: nodeUnit,
+	why: "so do its further nodes, once each is restarted: systemctl restart clade@NAME"}
+
 // isNode reports whether a host has a node that systemd runs.
 func isNode(root string) bool {
 	_, err := os.Stat(filepath.Join(root, cli.DefaultDir, datadir.IdentityFile))

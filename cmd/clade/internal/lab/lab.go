@@ -85,7 +85,7 @@ func (o *labOptions) upCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "up", Short: "Create a lab and wait until its volumes are healthy", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			for _, name := range []string{"nodes", "disks", "mtu", "san-paths", "shelf"} {
+			for _, name := range []string{"nodes", "per-machine", "disks", "mtu", "san-paths", "shelf"} {
 				if cmd.Flag(name).Value.String() == "0" { // in a Spec that is the default
 					return cli.WrongUsage(cmd, "--%s 0: choose more", name)
 				}
@@ -99,6 +99,9 @@ func (o *labOptions) upCommand() *cobra.Command {
 				return fmt.Errorf("--disk-size: %w", err)
 			}
 			spec.Name, spec.SizeBytes, spec.Layout = o.name, bytes, layout
+			if !cmd.Flags().Changed("nodes") && spec.PerMachine > 0 {
+				spec.Nodes *= spec.PerMachine
+			}
 			if spec.Slots < 0 {
 				return cli.WrongUsage(cmd, "--slots %d: choose 0 or more", spec.Slots)
 			}
@@ -116,6 +119,7 @@ func (o *labOptions) upCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.IntVar(&spec.Nodes, "nodes", 3, "storage nodes")
+	f.IntVar(&spec.PerMachine, "per-machine", 1, "nodes that share a machine (m1, m2, ...); without --nodes there are three machines")
 	f.IntVar(&spec.Disks, "disks", 1, "disks of each")
 	f.StringVar(&diskSize, "disk-size", "", "size of each disk, a sparse file (default: room for the volumes twice, and 2GiB)")
 	f.StringVar(&layout, "layout", "2+1", "k+m: data and parity")
@@ -225,7 +229,8 @@ func (o *labOptions) faultCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "fault FAULT NODE",
 		Short: "Inject or heal a fault of a node, or of 'all'",
-		Long: `Inject or heal a fault of a node of a lab, or of 'all'.
+		Long: `Inject or heal a fault of a node of a lab, or of 'all'. In a lab with --per-machine,
+m1 stands for all nodes of the first machine, and they share their cables.
 
   kill                SIGKILL of the worker; its guardian tells the other nodes
                       that it is dead, and exits. --all-processes also kills the

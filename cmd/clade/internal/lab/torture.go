@@ -23,14 +23,15 @@ import (
 
 // tortureOptions are the flags of lab torture.
 type tortureOptions struct {
-	minutes   float64
-	layout    string
-	nodes     int
-	witnesses int
-	sanPaths  int
-	block     bool
-	seed      uint64
-	svg, keep string
+	minutes    float64
+	layout     string
+	nodes      int
+	witnesses  int
+	perMachine int
+	sanPaths   int
+	block      bool
+	seed       uint64
+	svg, keep  string
 }
 
 // tortureShapes are what a run without --layout goes through.
@@ -68,7 +69,8 @@ witness, and 2+1 on block devices; --minutes is the time for all of them togethe
 	f := cmd.Flags()
 	f.Float64Var(&t.minutes, "minutes", 10, "how long the nemesis is at work, in all")
 	f.StringVar(&t.layout, "layout", "", "k+m: one shape only")
-	f.IntVar(&t.nodes, "nodes", 0, "storage nodes (default k+m)")
+	f.IntVar(&t.nodes, "nodes", 0, "storage nodes (default: those of k+m machines)")
+	f.IntVar(&t.perMachine, "per-machine", 1, "nodes that share a machine, its power and its cables (default layout: 2+1)")
 	f.IntVar(&t.witnesses, "witness", 0, "further nodes without disks")
 	f.IntVar(&t.sanPaths, "san-paths", 2, "SAN switches, and interfaces of each node")
 	f.BoolVar(&t.block, "block-devices", false, "disks are loop devices (with --layout)")
@@ -80,19 +82,25 @@ witness, and 2+1 on block devices; --minutes is the time for all of them togethe
 
 // shapes returns the labs to be made.
 func (t *tortureOptions) shapes() ([]lab.Spec, error) {
+	if t.perMachine < 1 {
+		return nil, &lab.UsageError{Err: fmt.Errorf("--per-machine %d: choose 1 or more", t.perMachine)}
+	}
+	if t.layout == "" && t.perMachine > 1 {
+		t.layout = "2+1"
+	}
 	if t.layout == "" {
 		if t.nodes != 0 || t.witnesses != 0 || t.block {
 			return nil, &lab.UsageError{Err: errors.New("--nodes, --witness and --block-devices go with --layout")}
 		}
 		return tortureShapes, nil
 	}
-	s := lab.Spec{Layout: t.layout, Nodes: t.nodes, Witnesses: t.witnesses, BlockDevices: t.block}
+	s := lab.Spec{Layout: t.layout, Nodes: t.nodes, PerMachine: t.perMachine, Witnesses: t.witnesses, BlockDevices: t.block}
 	if s.Nodes == 0 {
 		var k, m int
 		if _, err := fmt.Sscanf(t.layout, "%d+%d", &k, &m); err != nil {
 			return nil, &lab.UsageError{Err: fmt.Errorf("--layout %q: write k+m, as in 2+1", t.layout)}
 		}
-		s.Nodes = k + m
+		s.Nodes = (k + m) * t.perMachine
 	}
 	return []lab.Spec{s}, nil
 }
@@ -184,6 +192,9 @@ func printTorture(w io.Writer, r *torture.Result) {
 	rerun := fmt.Sprintf("clade lab torture --layout %s --nodes %d --seed %d --minutes %.1f", r.Layout, r.Nodes, r.Seed, float64(r.DurationMs)/60000)
 	if r.Witnesses > 0 {
 		rerun += fmt.Sprintf(" --witness %d", r.Witnesses)
+	}
+	if r.PerMachine > 1 {
+		rerun += fmt.Sprintf(" --per-machine %d", r.PerMachine)
 	}
 	if r.BlockDevices {
 		rerun += " --block-devices"

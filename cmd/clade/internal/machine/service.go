@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 
 	"clade/cmd/clade/internal/cli"
@@ -12,6 +13,9 @@ import (
 
 // ServiceUnit is the packages' unit of systemd.
 const ServiceUnit = "clade.service"
+
+// furtherDir is the data directory of a further node of a machine, which an instance of the packages' clade@.service runs.
+var furtherDir = regexp.MustCompile(`^` + cli.DefaultDir + `-([A-Za-z0-9][A-Za-z0-9_.-]*)/?$`)
 
 // systemdRuns is there while systemd is the machine's first process.
 var systemdRuns = "/run/systemd/system"
@@ -28,13 +32,16 @@ func StartCommand(ctx context.Context, dir string) string {
 	if HasService(ctx, dir) {
 		return "systemctl enable --now clade"
 	}
+	if m := furtherDir.FindStringSubmatch(dir); m != nil && HasService(ctx, cli.DefaultDir) {
+		return "systemctl enable --now clade@" + m[1]
+	}
 	return "clade serve --dir " + dir
 }
 
 // AsService has an advice start the service of the packages, if that runs the node of the default directory.
 func AsService(advice string) string {
 	by := "clade serve --dir " + cli.DefaultDir
-	if !strings.Contains(advice, by) {
+	if !strings.Contains(advice, by) || strings.Contains(advice, by+"-") { // or the directory of a further node
 		return advice
 	}
 	return strings.ReplaceAll(strings.ReplaceAll(advice, "'"+by+"'", by), by, StartCommand(context.Background(), cli.DefaultDir))

@@ -25,6 +25,12 @@ func TestStartService(t *testing.T) {
 	if !HasService(t.Context(), cli.DefaultDir) || HasService(t.Context(), "/srv/other") {
 		t.Error("the service runs the node of the default directory, and no other")
 	}
+	if got := StartCommand(t.Context(), cli.DefaultDir+"-n2"); got != "systemctl enable --now clade@n2" {
+		t.Errorf("a further node is started by %s", got)
+	}
+	if advice := "run 'clade serve --dir " + cli.DefaultDir + "-n2'"; AsService(advice) != advice {
+		t.Errorf("a further node is taken for the first: %s", AsService(advice))
+	}
 	err := EnableService(t.Context())
 	if did, lerr := os.ReadFile(log); err != nil || lerr != nil || !strings.Contains(string(did), "enable --now clade.service") {
 		t.Errorf("%v, %v, did %s", err, lerr, did)

@@ -95,6 +95,7 @@ func (f *serveFlags) config() (config.Config, error) {
 	set(&c.Log.Level, f.logLevel)
 	set(&c.Log.Format, f.logFormat)
 	f.admin.apply(&c.Admin)
+	c.FindMachine()
 	if len(f.san) > 0 {
 		c.SAN = f.san
 	}

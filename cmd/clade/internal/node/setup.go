@@ -2,9 +2,11 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/signal"
 	"path/filepath"
 	"strings"
@@ -27,6 +29,7 @@ const joinAgain = time.Second
 // nodeFlags are what init and join ask of a new node.
 type nodeFlags struct {
 	dir, node, listen, advertise string
+	machine                      string
 	admin                        adminFlags
 	san, disks, destroy          []string
 	diskSize                     string
@@ -40,6 +43,7 @@ func (f *nodeFlags) add(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.StringVar(&f.dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory to prepare (also CLADE_DIR)")
 	fl.StringVar(&f.node, "node", cli.HostName(), "name of this node, unique in the cluster")
+	fl.StringVar(&f.machine, "machine", "", "name of this machine, the same for all its nodes (also CLADE_MACHINE;\ndefault: the UUID of its firmware)")
 	fl.StringVar(&f.listen, "listen", "", "cluster address to listen on (default: --advertise)")
 	fl.StringVar(&f.advertise, "advertise", "", "cluster address that other nodes connect to, host:port")
 	fl.StringSliceVar(&f.san, "san", nil, "SAN interface: a name, its MAC, or an IP prefix on it (repeat for several paths)")
@@ -67,7 +71,8 @@ func trimmed(list []string) (out []string) {
 // config turns the flags into a configuration.
 func (f *nodeFlags) config(cmd *cobra.Command) (config.Config, error) {
 	f.san, f.disks = trimmed(f.san), trimmed(f.disks)
-	c := config.Config{Node: f.node, Listen: f.listen, Advertise: f.advertise, SAN: f.san}
+	c := config.Config{Node: f.node, Machine: cmp.Or(f.machine, os.Getenv(config.MachineVariable)), Listen: f.listen, Advertise: f.advertise, SAN: f.san}
+	c.FindMachine()
 	f.admin.apply(&c.Admin)
 	if c.Listen == "" {
 		c.Listen = f.advertise

@@ -1,0 +1,164 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// MachineStatus is one machine with its nodes.
+type MachineStatus struct {
+	Name  string        `json:"name"`         // the one that an operator gave it, or else its host name
+	ID    string        `json:"id,omitempty"` // as in NodeStatus.Machine
+	Nodes []raid.NodeID `json:"nodes"`
+	Stop  *StopStatus   `json:"stop,omitempty"` // whether all its nodes may stop together; nil: none is up
+}
+
+// MachineOf returns the machine of a node; nil if the status lists no machines.
+func (s *Status) MachineOf(id raid.NodeID) *MachineStatus {
+	for i := range s.Machines {
+		if slices.Contains(s.Machines[i].Nodes, id) {
+			return &s.Machines[i]
+		}
+	}
+	return nil
+}
+
+// MachineWarning says why a machine should not be stopped now, and for how long; "" if it may.
+func (s *Status) MachineWarning(m *MachineStatus) string { return s.warning("machine "+m.Name, m.Stop) }
+
+func machineKey(m *MachineStatus) string { return fmt.Sprintf("machine-%d", m.Nodes[0]) }
+
+// machines lists the machines, unless nothing is to be said of them: each has one node, and none has a name.
+func (w *View) machines(out *Status) {
+	s, all := w.State, membership.Machines(w.State.Nodes)
+	if !all.Shared() && !slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Machine.Named }) {
+		return
+	}
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; all.Of(n.ID) == n.ID {
+			out.Machines = append(out.Machines, MachineStatus{Name: all.Name(n.ID), ID: n.MachineID(), Nodes: all.With(n.ID)})
+		}
+	}
+	for i, v := range s.Volumes {
+		if v.Domain == membership.DomainMachine && !v.Parting {
+			continue
+		}
+		if c := v.Crowding(s, membership.DomainMachine); c.Shards > 1 {
+			out.Volumes[i].Crowded = &Crowded{Machine: all.Name(c.Node), Shards: c.Shards}
+		}
+	}
+}
+
+// Crowded names the machine with the most shards of one extent of a volume.
+type Crowded struct {
+	Machine string `json:"machine"`
+	Shards  int    `json:"shards"` // 2 or more
+}
+
+// machineProblems makes one problem of what holds for all nodes of a machine. The nodes' own problems become its effects.
+func (s *Status) machineProblems() {
+	for i := range s.Machines {
+		m := &s.Machines[i]
+		if len(m.Nodes) < 2 || s.Leader == 0 {
+			continue
+		}
+		all := func(is func(*NodeStatus) bool) bool {
+			return !slices.ContainsFunc(m.Nodes, func(id raid.NodeID) bool { return !is(s.Node(id)) })
+		}
+		switch {
+		case all(func(x *NodeStatus) bool { return x.State == "down" }):
+			s.add(machineKey(m), "start that machine, or repair its cluster network; its nodes start with it", "machine %s is down", m.Name).
+				among("machines are down", m.Name)
+			s.blame(machineKey(m), m, "")
+		case all(func(x *NodeStatus) bool { return x.Draining && !x.Leaving && !x.Retiring }):
+			s.add(machineKey(m)+"-drain", "clade drain --undo --machine "+s.Node(m.Nodes[0]).Name+" when the work is done", "machine %s is draining", m.Name)
+			s.blame(machineKey(m)+"-drain", m, "-drain")
+		}
+	}
+}
+
+// blame names the cause of one problem of each node of a machine.
+func (s *Status) blame(cause string, m *MachineStatus, suffix string) {
+	for _, id := range m.Nodes {
+		if i := slices.IndexFunc(s.Problems, func(p Problem) bool { return p.Key == NodeKey(id)+suffix }); i >= 0 {
+			s.Problems[i].Cause = cause
+		}
+	}
+}
+
+// startAdvice says how a node is started.
+func (s *Status) startAdvice(x *NodeStatus) string {
+	if m := s.MachineOf(x.ID); m != nil && len(m.Nodes) > 1 {
+		return "on its machine: systemctl start clade, or for a further node there: systemctl start clade@" + x.Name
+	}
+	return "on that machine: systemctl start clade"
+}
+
+// machineNotices tells what the failure of one machine would stop, where the nodes' number hides it.
+func (w *View) machineNotices(out *Status) {
+	if len(out.Machines) == 2 && len(out.Nodes) > 2 {
+		out.notice("two-machines", "add a third machine, or a witness on one, which only votes and needs no disks: clade join --witness",
+			"the nodes run on two machines: if one with half of the votes or more fails, no volume is served")
+	}
+	var stops, weaker, parting []*VolumeStatus
+	for i, mv := range w.State.Volumes {
+		switch v, parity := &out.Volumes[i], mv.Data.Layout.M; {
+		case mv.Parting:
+			parting = append(parting, v)
+		case v.Crowded == nil || parity == 0 || mv.Domain == membership.DomainDisk:
+		case v.Crowded.Shards > parity:
+			stops = append(stops, v)
+		default:
+			weaker = append(weaker, v)
+		}
+	}
+	if len(parting) > 0 {
+		out.notice("parting", "nothing; if this lasts, the disks that could take them lack room, or moves are stopped",
+			"shards of %s are being moved apart", addresses(parting))
+	}
+	if all := slices.Concat(stops, weaker); len(out.Machines) == 1 && len(all) > 0 {
+		out.notice("one-machine", "nothing, for a trial. If these are several machines, write a name of its own into config.toml on each, "+
+			"as in machine = \"server1\", and restart the nodes. Otherwise add machines, then: clade volume domain "+all[0].Address+" machine",
+			"all %d nodes run on one machine: parity protects %s against the failure of a disk or a node, not against that of the machine",
+			len(out.Nodes), addresses(all))
+		return
+	}
+	if len(stops) > 0 {
+		out.notice("shards-on-one-machine", w.partAdvice(stops), "the failure of one machine would stop %s: machine %s has %d shards of an extent of %s",
+			addresses(stops), stops[0].Crowded.Machine, stops[0].Crowded.Shards, stops[0].Address)
+	}
+	if len(weaker) > 0 {
+		out.notice("shards-share-machines", w.partAdvice(weaker),
+			"fewer machines than nodes may fail at once for %s: machine %s has %d shards of an extent of %s",
+			addresses(weaker), weaker[0].Crowded.Machine, weaker[0].Crowded.Shards, weaker[0].Address)
+	}
+}
+
+// partAdvice says how volumes get their shards onto different machines.
+func (w *View) partAdvice(volumes []*VolumeStatus) string {
+	var nodes []raid.NodeID
+	for i := range w.State.Disks {
+		nodes = append(nodes, w.State.Disks[i].Node)
+	}
+	v := volumes[0]
+	do := "to move the shards apart while they are served: clade volume domain " + v.Address + " machine"
+	if len(volumes) > 1 {
+		do += ", and so for each"
+	}
+	if has, needs := membership.DomainMachine.Count(w.State, nodes), w.State.Volume(v.ID).Data.Layout.Width(); has < needs {
+		return fmt.Sprintf("layout %s needs disks on %d machines, there are %d: add machines; then, %s", v.Layout, needs, has, do)
+	}
+	return do
+}
+
+func addresses(volumes []*VolumeStatus) string {
+	all := make([]string, len(volumes))
+	for i, v := range volumes {
+		all[i] = v.Address
+	}
+	slices.SortFunc(all, bySlot)
+	return ranges(all)
+}

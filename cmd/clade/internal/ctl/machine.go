@@ -1,0 +1,170 @@
+package ctl
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+	"clade/raid"
+)
+
+// findMachine returns the machine with a name or id, or that of the node with that name; nil if the status lists none such.
+func findMachine(s *runtime.Status, name string) *report.MachineStatus {
+	if i := slices.IndexFunc(s.Machines, func(m report.MachineStatus) bool { return m.Name == name || m.ID == name && name != "" }); i >= 0 {
+		return &s.Machines[i]
+	}
+	if n, err := findNode(s, name); err == nil {
+		return s.MachineOf(n.ID)
+	}
+	return nil
+}
+
+// findNodeOrMachine is findNode, which also takes the name of a machine for its first node.
+func findNodeOrMachine(s *runtime.Status, name string) (*report.NodeStatus, error) {
+	n, err := findNode(s, name)
+	if m := findMachine(s, name); err != nil && m != nil {
+		return s.Node(m.Nodes[0]), nil
+	}
+	return n, err
+}
+
+// drainMachine is 'clade drain' for all nodes of a machine.
+func drainMachine(cmd *cobra.Command, t *Target, s *runtime.Status, m *report.MachineStatus, undo, wait bool) error {
+	ctx := cmd.Context()
+	if _, err := t.propose(ctx, &membership.SetDraining{Node: m.Nodes[0], On: !undo, Machine: true}); err != nil {
+		return err
+	}
+	names := cli.Texts(m.Nodes, func(id raid.NodeID) string { return s.Node(id).Name })
+	back := "clade drain --machine " + names[0] + " --undo"
+	// The node that answers has applied the command, so the status from now on knows it.
+	for i := 0; wait && !undo && i < len(names); i++ {
+		if err := awaitDrained(cmd, t, names[i], back); err != nil {
+			return err
+		}
+	}
+	out := map[string]any{"machine": m.Name, "nodes": names, "draining": !undo}
+	if now, err := t.Status(ctx); err == nil && !undo && now.MachineOf(m.Nodes[0]) != nil {
+		if why := now.MachineWarning(now.MachineOf(m.Nodes[0])); why != "" {
+			out["warning"] = why
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+why)
+		}
+	}
+	return t.Print(cmd, out, func(w io.Writer) {
+		who := fmt.Sprintf("machine %s (%s)", m.Name, strings.Join(names, ", "))
+		switch {
+		case undo:
+			fmt.Fprintf(w, "%s can serve volumes again\n", who)
+		case wait:
+			fmt.Fprintf(w, "%s serves no volume any more; when the work is done: %s\n", who, back)
+		default:
+			fmt.Fprintf(w, "%s is draining; see clade status\n", who)
+		}
+	})
+}
+
+// printMachineStops says which machines may stop now, and which nodes if not their whole machine.
+func printMachineStops(w io.Writer, s *runtime.Status) {
+	var may, alone, not []string
+	for i := range s.Machines {
+		m := &s.Machines[i]
+		switch {
+		case m.Stop == nil:
+		case m.Stop.May:
+			may = append(may, m.Name)
+		default:
+			not = append(not, s.MachineWarning(m))
+			for _, id := range m.Nodes {
+				if n := s.Node(id); n.Stop != nil && n.Stop.May {
+					alone = append(alone, n.Name)
+				}
+			}
+		}
+	}
+	lines := not[:min(len(not), statusProblemsMax)]
+	if len(alone) > 0 {
+		lines = slices.Insert(lines, 0, "nodes that may stop now without their machine, one at a time: "+strings.Join(alone, ", "))
+	}
+	switch {
+	case len(not) == 0:
+		lines = []string{"any one machine may stop now"}
+	case len(may) > 0:
+		lines = slices.Insert(lines, 0, "machines that may stop now, one at a time: "+strings.Join(may, ", "))
+	}
+	for _, line := range lines {
+		fmt.Fprintln(w, cli.Wrap(line, "  ", cli.Columns))
+	}
+}
+
+// printMachines lists the nodes of each machine, if some has several.
+func printMachines(w io.Writer, s *runtime.Status) {
+	if len(s.Machines) == 0 || len(s.Machines) == len(s.Nodes) {
+		return
+	}
+	each := cli.Texts(s.Machines, func(m report.MachineStatus) string {
+		return fmt.Sprintf("%s (%s)", m.Name, strings.Join(cli.Texts(m.Nodes, func(id raid.NodeID) string { return s.Node(id).Name }), ", "))
+	})
+	fmt.Fprintln(w, cli.Wrap("machines: "+strings.Join(each, ", "), "  ", cli.Columns))
+}
+
+// warnCrowded says what a new volume does not survive, if the cluster had too few machines for the default failure domain.
+func warnCrowded(cmd *cobra.Command, c *membership.Create, v *report.VolumeStatus) {
+	if v.Crowded == nil || v.Domain != membership.DomainNode || c.Layout.M == 0 || cmd.Flags().Changed("domain") {
+		return
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap(fmt.Sprintf("warning: there are too few machines for layout %s, so machine %s has %d shards of an extent. "+
+		"The volume tolerates the failure of disks and nodes; that of the machine counts %[3]d times. See: clade status",
+		v.Layout, v.Crowded.Machine, v.Crowded.Shards), "  ", cli.Columns))
+}
+
+func volumeDomainCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use:   "domain VOLUME machine|node|disk",
+		Short: "Change what the shards of an extent must not share",
+		Long: `Change a volume's failure domain: what the shards of an extent must not share.
+
+Shards that share a machine or a node against the new rule move to other disks while
+the volume is served; clade status says so until they all have. A weaker domain moves
+nothing, but lets later shards lie closer together.`,
+		Example: "  clade volume domain e7.1 machine",
+		Args:    cli.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			domain := membership.FailureDomain(args[1])
+			if err := domain.Valid(); err != nil {
+				return cli.WrongUsage(cmd, "%w", err)
+			}
+			return about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
+				return setDomain(cmd, t, v, domain)
+			})(cmd, args)
+		},
+	}
+}
+
+func setDomain(cmd *cobra.Command, t *Target, v *report.VolumeStatus, domain membership.FailureDomain) error {
+	if _, err := t.propose(cmd.Context(), &membership.SetDomain{Vol: v.ID, Domain: domain}); err != nil {
+		return err
+	}
+	_, err := t.WaitFor(cmd.Context(), 10*time.Second, func(s *runtime.Status) bool {
+		now, err := findVolume(s, v.Address)
+		if err == nil {
+			v = now
+		}
+		return v.Domain == domain
+	})
+	if err != nil {
+		return err
+	}
+	return t.Print(cmd, map[string]any{"volume": v.Address, "domain": domain, "parting": v.Parting}, func(w io.Writer) {
+		fmt.Fprintf(w, "%s has the failure domain %s\n", v.Address, domain)
+		if v.Parting {
+			fmt.Fprintf(w, "shards that share a %s now move apart while they are served; see clade status\n", domain)
+		}
+	})
+}

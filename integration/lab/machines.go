@@ -1,0 +1,88 @@
+package lab
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"clade/cluster/report"
+	"clade/membership"
+)
+
+// With Spec.PerMachine several nodes play one machine: they share a network namespace with its interfaces and its address, and know each other by the
+// machine's name. A fault of a cable hits them all.
+
+// perMachineMax is the most nodes of a machine.
+const perMachineMax = 8
+
+// machineStep is the distance between the cluster ports of a machine's nodes, which leaves room for their admin ports.
+const machineStep = 10
+
+// members returns the nodes of a new lab, witnesses last. Each witness has a machine of its own.
+func (s Spec) members() (out []Member) {
+	for i := range s.Nodes + s.Witnesses {
+		m := Member{Name: fmt.Sprintf("n%d", i+1), Witness: i >= s.Nodes, Host: i + 1}
+		if s.PerMachine > 1 && !m.Witness {
+			m.Machine, m.Nth = fmt.Sprintf("m%d", i/s.PerMachine+1), i%s.PerMachine
+			m.Host -= m.Nth
+		}
+		out = append(out, m)
+	}
+	return out
+}
+
+// machines returns the number of machines with disks.
+func (s Spec) machines() int {
+	per := max(s.PerMachine, 1)
+	return (s.Nodes + per - 1) / per
+}
+
+// Place returns the name of a node's machine, after which its namespace and its cables are named: its own if it is alone there.
+func (m *Member) Place() string { return cmp.Or(m.Machine, m.Name) }
+
+// Named returns the indexes of the nodes that a name stands for: that of a node, of a machine, or AllNodes.
+func Named(nodes []Member, name string) (out []int) {
+	for i := range nodes {
+		if name == AllNodes || nodes[i].Name == name || nodes[i].Place() == name {
+			out = append(out, i)
+		}
+	}
+	return out
+}
+
+// named is Named, with an error if there is none.
+func named(nodes []Member, name string) ([]int, error) {
+	if hit := Named(nodes, name); len(hit) > 0 {
+		return hit, nil
+	}
+	var names []string
+	for i := range nodes {
+		if names = append(names, nodes[i].Name); nodes[i].Machine != "" && nodes[i].Nth == 0 {
+			names = append(names, nodes[i].Machine)
+		}
+	}
+	return nil, &UsageError{fmt.Errorf("the lab has no node %q: it has %s", name, strings.Join(names, ", "))}
+}
+
+// allVote reports whether all nodes vote that shall. One that has just joined does so a moment later: until then the cluster may not bear the loss of
+// another. Of three or more machines, none may have half of the votes.
+func allVote(s *NodeStatus) bool {
+	switch {
+	case s.Voters == nil:
+		return true
+	case len(s.FormerVoters) > 0:
+		return false
+	case len(s.Machines) < 3 || len(s.Machines) == len(s.Nodes):
+		return len(s.Voters) == min(len(s.Nodes), membership.DefaultMaxVoters)
+	}
+	return !slices.ContainsFunc(s.Machines, func(m report.MachineStatus) bool {
+		votes := 0
+		for _, id := range m.Nodes {
+			if slices.Contains(s.Voters, id) {
+				votes++
+			}
+		}
+		return 2*votes >= len(s.Voters)
+	})
+}

@@ -1,0 +1,61 @@
+package membership
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/raid"
+)
+
+// MoveApart is the reason of a shard that shares its failure domain with another one of its extent, as an operator has changed that domain.
+const MoveApart MoveReason = "apart"
+
+// part plans moves for the shards of a volume that share a failure domain. Of two such shards either may go.
+func (p *mover) part(v *Volume) {
+	if !v.Parting || p.still(v) != "" {
+		return
+	}
+	for no := 0; no < len(v.Data.Extents) && !p.enough() && p.steps < searchMax; no++ {
+		k := extentKey{v, no}
+		disks := p.at(k)
+		for _, from := range slices.Backward(disks) {
+			if !p.crowded(k, from) {
+				continue
+			}
+			if to := p.best(k, from, 0); to != nil {
+				p.move(k, from, to.id, MoveApart)
+			} else {
+				p.steps += len(p.list)
+			}
+		}
+	}
+}
+
+// shares is FailureDomain.Joins for the many comparisons of a plan.
+func (x *moverDisk) shares(d FailureDomain, o *moverDisk) bool {
+	return x.machine == o.machine && (d == DomainMachine || d == DomainNode && x.node == o.node)
+}
+
+// crowded reports whether another shard of an extent lies in the failure domain of the one on a disk.
+func (p *mover) crowded(k extentKey, on raid.DiskID) bool {
+	x := p.disk(on)
+	return x != nil && slices.ContainsFunc(p.at(k), func(d raid.DiskID) bool {
+		o := p.disk(d)
+		return d != on && o != nil && x.shares(k.vol.Domain, o)
+	})
+}
+
+// planParted ends the parting of volumes whose shards all lie apart.
+func (p *Planner) planParted(s *State, nowNs int64) (out []Decision) {
+	if nowNs-p.partedNs < movesEveryNs {
+		return nil
+	}
+	p.partedNs = nowNs
+	for _, v := range s.Volumes {
+		if v.Parting && len(v.moving()) == 0 && v.Crowding(s, v.Domain).Shards == 1 {
+			out = append(out, Decision{Propose: &SetDomain{Vol: v.ID(), Domain: v.Domain, Was: v.Domain},
+				Why: fmt.Sprintf("all shards of volume %s lie on different %ss now", v.Name, v.Domain)})
+		}
+	}
+	return out
+}
