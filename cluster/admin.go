@@ -116,7 +116,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	case r.Kind == "control" && r.Control == nil:
 		err = errors.New("nothing to change is named")
 	case r.Kind == "snapshot":
-		err = mayAskSnapshot(n.group.State(), r.Snapshot)
+		err = mayAskSnapshot(n.group.State().FeatureLevel, r.Snapshot)
 	case r.Kind == "delete" || r.Kind == "control" || r.Kind == "scrub":
 	case r.Kind == kindFence && r.Index != 0:
 	default:

@@ -24,11 +24,11 @@ const (
 	askAgainNs     = 10 * ms    // between attempts of an owner to execute a request about snapshots
 )
 
-// mayAskSnapshot returns why a request about snapshots cannot be passed to an owner.
-func mayAskSnapshot(s *membership.State, q *wire.SnapshotRequest) error {
-	if needs := membership.LevelOf(&membership.GrowPool{}); s.FeatureLevel < needs {
+// mayAskSnapshot returns why a request about snapshots cannot be passed to an owner, at a feature level.
+func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
+	if needs := membership.LevelOf(&membership.GrowPool{}); level < needs {
 		return fmt.Errorf("snapshots need %w %d, the cluster is at %d; when all nodes run the new release: clade upgrade finish",
-			membership.ErrFeature, needs, s.FeatureLevel)
+			membership.ErrFeature, needs, level)
 	}
 	return front.CheckSnapshot(q)
 }

@@ -16,14 +16,18 @@ type Mapped struct {
 	again   bool // the owner has got requests since its last Turn
 	closed  int  // so many rollbacks keep hosts out
 
-	last   uint64 // token of the last Ask
+	last   uint64 // token of the last Ask or Inspect
 	asks   map[uint64]func(blockmap.Result)
+	reads  map[uint64]func(raid.Completion)
 	calls  []*snapshotCall
 	upkeep upkeep
 }
 
-// tokenOfMap is set in the tokens of requests that the owner has from the map. Other tokens are rows of the tokenTable.
-const tokenOfMap = 1 << 62
+// Tokens are rows of the tokenTable, unless they have one of these bits.
+const (
+	tokenOfMap     = 1 << 62 // the owner has the request from the map
+	tokenOfInspect = 1 << 61 // the map has it from Inspect
+)
 
 // mapWaitingMax bounds the requests that wait in a map, of all initiators.
 const mapWaitingMax = 2048
@@ -34,7 +38,7 @@ func newMapped(v *Volume) *Mapped {
 		return nil
 	}
 	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K, UnitBlocks: l.UnitBytes / raid.BlockBytes}
-	return &Mapped{Blocks: blockmap.New(cfg), asks: map[uint64]func(blockmap.Result){}}
+	return &Mapped{Blocks: blockmap.New(cfg), asks: map[uint64]func(blockmap.Result){}, reads: map[uint64]func(raid.Completion){}}
 }
 
 // Ask gives the keeper of snapshots a job, and returns its token. then gets the result, unless the owner ends first.
@@ -43,6 +47,13 @@ func (m *Mapped) Ask(start func(k *blockmap.Keeper, token uint64), then func(blo
 	m.asks[m.last], m.more = then, true
 	start(&m.Blocks.Snapshots, m.last)
 	return m.last
+}
+
+// Inspect reads from a snapshot, for the simulator's checks. The data are valid while then runs, which it does not if the owner ends first.
+func (m *Mapped) Inspect(gen uint32, offset uint64, bytes int, then func(raid.Completion)) {
+	m.last++
+	m.reads[m.last|tokenOfInspect], m.more = then, true
+	m.Blocks.Read(&raid.IO{Token: m.last | tokenOfInspect, Offset: offset, Bytes: bytes}, gen)
 }
 
 // admitting reports whether the volume takes a request of an initiator now.
@@ -129,7 +140,12 @@ func (fr *Front) Pump(v *Volume) bool {
 			v.hand(fr.now, &fx.Requests[i])
 		}
 		for _, c := range fx.Done {
-			fr.Finish(v, c)
+			if c.Token&tokenOfInspect == 0 {
+				fr.Finish(v, c)
+			} else if then := m.reads[c.Token]; then != nil {
+				delete(m.reads, c.Token)
+				then(c)
+			}
 		}
 		for i := range fx.Results {
 			if then := m.asks[fx.Results[i].Token]; then != nil {

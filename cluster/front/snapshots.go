@@ -168,13 +168,13 @@ func snapshotOf(_ *Volume, s *blockmap.Snapshot) wire.Snapshot {
 }
 
 // newSnapshot describes a snapshot that is taken now. Its id follows from what it is taken for, so a request that is repeated finds its own.
-func (fr *Front) newSnapshot(v *Volume, name string, by raid.NodeID, request uint64) blockmap.Snapshot {
+func (v *Volume) newSnapshot(fr *Front, name string, by raid.NodeID, request uint64) blockmap.Snapshot {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%x %d %d %d", fr.cfg.Cluster, v.ID, by, request))
-	return blockmap.Snapshot{ID: [16]byte(sum[:]), Name: name, TimeMs: fr.wallMs(), Size: v.Conf.SizeBytes()}
+	return blockmap.Snapshot{ID: [16]byte(sum[:]), Name: name, TimeMs: fr.Known.wallMs(fr.now), Size: v.Conf.SizeBytes()}
 }
 
 func (c *snapshotCall) create() {
-	s := c.fr.newSnapshot(c.v, c.q.Name, c.req.From, c.req.ID)
+	s := c.v.newSnapshot(c.fr, c.q.Name, c.req.From, c.req.ID)
 	c.ask(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) }, func(r blockmap.Result) { c.end(c.reply(r.Snapshots...), nil) })
 }
 
@@ -216,7 +216,7 @@ func (c *snapshotCall) schedule() {
 // rollback keeps all hosts out until it ends. First Raft notes it, so that every later owner refuses the hosts that have the volume open now.
 func (c *snapshotCall) rollback() {
 	c.list(func(r blockmap.Result) {
-		undo := c.fr.newSnapshot(c.v, freeName(r.Snapshots, "before-rollback-", c.fr.wallMs()), c.req.From, c.req.ID)
+		undo := c.v.newSnapshot(c.fr, freeName(r.Snapshots, "before-rollback-", c.fr.Known.wallMs(c.fr.now)), c.req.From, c.req.ID)
 		done := slices.IndexFunc(r.Snapshots, func(s blockmap.Snapshot) bool { return s.ID == undo.ID })
 		s, open := c.named(r.Snapshots), c.fr.Clients.open(c.v)
 		switch {

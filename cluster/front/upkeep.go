@@ -3,7 +3,6 @@ package front
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"clade/cluster/wire"
 	"clade/raid"
@@ -36,11 +35,11 @@ const (
 )
 
 // wallMs returns the time in ms since 1970; 0: it is not known yet.
-func (fr *Front) wallMs() int64 {
-	if fr.Known.WallNs == 0 {
+func (k *Known) wallMs(nowNs int64) int64 {
+	if k.WallNs == 0 {
 		return 0
 	}
-	return (fr.Known.WallNs + fr.now) / ms
+	return (k.WallNs + nowNs) / ms
 }
 
 // keepUp does what is due for a mapped volume.
@@ -82,8 +81,8 @@ func (fr *Front) keepUp(v *Volume) {
 		if u.have, u.known = k.Have(); !u.known {
 			return
 		}
-		if v.Room = m.report(fr.wallMs()); !u.busy {
-			fr.followSchedule(v)
+		if v.Room = m.report(fr.Known.wallMs(fr.now)); !u.busy {
+			v.followSchedule(fr)
 		}
 	}
 }
@@ -102,8 +101,8 @@ func (m *Mapped) full() bool {
 
 // followSchedule takes the snapshot that is due, or deletes one that the schedule has taken: because it is surplus, or because room is short. Those
 // that operators have taken always stay.
-func (fr *Front) followSchedule(v *Volume) {
-	m, u, nowMs := v.Map, &v.Map.upkeep, fr.wallMs()
+func (v *Volume) followSchedule(fr *Front) {
+	m, u, nowMs := v.Map, &v.Map.upkeep, fr.Known.wallMs(fr.now)
 	run := func(start func(k *blockmap.Keeper, token uint64), then func(error)) {
 		u.busy = true
 		m.Ask(start, func(r blockmap.Result) {
@@ -123,7 +122,7 @@ func (fr *Front) followSchedule(v *Volume) {
 	case drop:
 		run(func(k *blockmap.Keeper, token uint64) { k.Delete(token, gen) }, func(error) {})
 	case nowMs != 0 && (nowMs >= u.retryMs || nowMs < u.retryMs-60_000) && keep.Due(nowMs, u.have.TakenMs, m.short()):
-		s := fr.newSnapshot(v, freeName(u.have.Snapshots, "auto-", nowMs), 0, uint64(nowMs))
+		s := v.newSnapshot(fr, freeName(u.have.Snapshots, "auto-", nowMs), 0, uint64(nowMs))
 		s.Flags = blockmap.Scheduled
 		run(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) }, func(err error) {
 			if u.prune = true; err != nil {
@@ -135,12 +134,29 @@ func (fr *Front) followSchedule(v *Volume) {
 
 // freeName returns a name with the time in UTC that no snapshot has.
 func freeName(have []blockmap.Snapshot, prefix string, nowMs int64) string {
-	base := prefix + time.UnixMilli(nowMs).UTC().Format("20060102-150405")
+	base := prefix + stamp(nowMs)
 	name := base
 	for i := 2; slices.ContainsFunc(have, func(s blockmap.Snapshot) bool { return s.Name == name }); i++ {
 		name = fmt.Sprintf("%s-%d", base, i)
 	}
 	return name
+}
+
+// stamp writes a time in ms since 1970 as 20261225-183000, in UTC. Package time is out of reach for pure code.
+func stamp(ms int64) string {
+	days, secs := max(ms, 0)/dayMs, max(ms, 0)%dayMs/1000
+	for year := 1970; ; year++ {
+		lengths := [...]int64{31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31}
+		if year%4 == 0 && (year%100 != 0 || year%400 == 0) {
+			lengths[1]++
+		}
+		for month, n := range lengths {
+			if days < n {
+				return fmt.Sprintf("%d%02d%02d-%02d%02d%02d", year, month+1, days+1, secs/3600, secs/60%60, secs%60)
+			}
+			days -= n
+		}
+	}
 }
 
 // nextNs returns when a mapped volume needs the next turn at the latest, apart from its owner's ticks.

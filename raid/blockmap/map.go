@@ -108,6 +108,7 @@ type op struct {
 	token  uint64                        // the host's
 	then   func(raid.DoneKind, [][]byte) // the map's own; nil: a host's
 	round  uint32
+	always bool // then is called even if the map has forgotten since what a read was for
 
 	snap        uint32 // read: the snapshot that is read; 0: the present
 	first, last uint64 // logical blocks

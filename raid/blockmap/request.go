@@ -140,7 +140,7 @@ func (m *Map) Ended(c *raid.Completion) {
 	}
 	switch {
 	case o.then != nil:
-		then, current := o.then, o.round == m.round || !o.reads
+		then, current := o.then, o.round == m.round || !o.reads || o.always
 		m.ops.give(o)
 		if current {
 			then(kind, c.Data)

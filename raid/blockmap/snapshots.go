@@ -293,9 +293,23 @@ func (k *Keeper) List(token uint64) {
 		}
 		r, _ := k.Have()
 		r.Token = token
-		k.fence(r, nil)
+		k.confirm(r)
 		return true
 	})
+}
+
+// confirm answers the operator when the head has been read. That waits for all changes that were made so far (V2), and on a strict volume for the
+// disks' word that there is no later owner.
+func (k *Keeper) confirm(r Result) {
+	o, round := k.m.ops.take(Read), k.m.round
+	o.always = true
+	o.then = func(kind raid.DoneKind, _ [][]byte) {
+		if kind == raid.DoneDropped || round != k.m.round {
+			r = Result{Token: r.Token, Err: ErrBusy}
+		}
+		k.result(r)
+	}
+	k.m.hand(Read, o, raid.IO{Offset: k.m.cfg.Home * raid.BlockBytes, Bytes: raid.SectorBytes})
 }
 
 // Have returns at once what List would, with changes that have yet to commit. ok is false if it is not in memory.
