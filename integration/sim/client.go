@@ -44,17 +44,22 @@ const hungNs = 2 * second
 
 func (s *session) look() {
 	if len(s.out) > 0 && s.done == s.seen {
-		// Sent outside the device, whose window may be full of commands without an answer. The tag is one that no device reaches, of the half that it uses.
-		h := aoe.Header{Dst: broadcastMAC, Src: s.c.mac, Shelf: simShelf, Slot: s.vol.slot, Tag: [4]byte{0x7F, 'o', 'p', s.vol.slot}}
-		if s.c.shape.mode == initiator.ModeLibrary {
-			h.Tag[0] |= 0x80
-		}
-		for _, port := range s.c.ports {
-			port.send(aoe.AppendATARequest(nil, h, aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify}))
-		}
+		s.close()
 	}
 	s.seen = s.done
 	s.c.w.sched.after(hungNs, s.look)
+}
+
+// close tells the target that the host has closed the device.
+func (s *session) close() {
+	// Sent outside the device, whose window may be full of commands without an answer. The tag is one that no device reaches, of the half that it uses.
+	h := aoe.Header{Dst: broadcastMAC, Src: s.c.mac, Shelf: simShelf, Slot: s.vol.slot, Tag: [4]byte{0x7F, 'o', 'p', s.vol.slot}}
+	if s.c.shape.mode == initiator.ModeLibrary {
+		h.Tag[0] |= 0x80
+	}
+	for _, port := range s.c.ports {
+		port.send(aoe.AppendATARequest(nil, h, aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify}))
+	}
 }
 
 func newClient(w *world, index int, s initiatorShape) *client {
@@ -209,6 +214,9 @@ func (s *session) writeOf(lba, n uint64) *initiator.Op {
 	s.c.writes++
 	value := uint64(s.c.index)<<48 | s.c.writes
 	op := &initiator.Op{Kind: initiator.OpWrite, LBA: lba, Data: make([]byte, n*sectorBytes)}
+	if s.vol.snapshots && s.c.rnd.chance(0.15) { // zeros take no room
+		return op
+	}
 	for i := range n {
 		fillSector(op.Data[i*sectorBytes:(i+1)*sectorBytes], value, uint64(s.vol.slot), lba+i)
 	}

@@ -24,6 +24,11 @@
 //
 // In the profile bereft, volumes lose more disks than their layout tolerates, and an operator forces them (force.go). What they may have lost is in lost.go.
 //
+// # Snapshots
+//
+// Any profile can be snapshotted: an operator takes, deletes and rolls back snapshots (snapshots.go), and their contents are a part of the history
+// (moments.go).
+//
 // # What is checked
 //
 // At every frame that a node emits, with the knowledge of all deliveries, the history per sector must be linearizable, each

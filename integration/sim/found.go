@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 
@@ -61,7 +62,8 @@ func (w *world) found() {
 
 // diskAdd is the command that makes a formatted disk known.
 func (w *world) diskAdd(d *hostDisk) *membership.DiskAdd {
-	return &membership.DiskAdd{Node: d.h.id(), UUID: d.uuid, CapacityMiB: d.capacityMiB, Label: fmt.Sprintf("disk%d", d.number)}
+	mib := cmp.Or(w.shape.tightMiB(), d.capacityMiB)
+	return &membership.DiskAdd{Node: d.h.id(), UUID: d.uuid, CapacityMiB: mib, Label: fmt.Sprintf("disk%d", d.number)}
 }
 
 func nodeKey(n int) membership.UUID { return membership.UUID{'k', byte(n)} }

@@ -11,7 +11,7 @@ import (
 // soon as it is there.
 func (w *world) planGrowth() {
 	r := newRandom(w.shape.seed, "growth")
-	if w.script != nil || w.shape.faultEachNs <= 0 || !r.chance(0.4) {
+	if w.script != nil || w.shape.faultEachNs <= 0 || !r.chance(0.4) || w.shape.tightMiB() > 0 {
 		return
 	}
 	for range r.between(1, 2) {
@@ -19,7 +19,9 @@ func (w *world) planGrowth() {
 		if w.history.grows[uint8(slot)] = true; w.lasting == nil {
 			w.lasting = map[uint8]uint32{}
 		}
-		w.lasting[uint8(slot)] = uint32(w.shape.volumes[slot].sizeMiB / int(w.shape.volumes[slot].extentMiB))
+		if v := &w.shape.volumes[slot]; !v.snapshots {
+			w.lasting[uint8(slot)] = uint32(v.sizeMiB / int(v.extentMiB))
+		}
 		w.sched.after(r.Int64N(w.shape.safetyNs), func() {
 			if w.operator.busy() == "" && !w.inject.calm { // a larger volume begins an epoch: its owner would not know a liar any more
 				w.operator.grow(slot, by)
@@ -43,7 +45,7 @@ func (o *operator) ungrow(slot uint8) {
 	}
 	for _, h := range o.w.hosts {
 		if h.proc != nil && h.proc.current() && !h.proc.paused && s.Node(h.id()) != nil {
-			h.proc.ask(proposal("grow", &membership.Grow{Vol: mv.ID(), SizeBytes: mv.Data.Size}), func(r wire.AdminReply) {
+			h.proc.ask(proposal("grow", &membership.Grow{Vol: mv.ID(), SizeBytes: mv.SizeBytes()}), func(r wire.AdminReply) {
 				if r.Err == "" {
 					o.w.count.hit("growth taken back")
 				}
@@ -62,7 +64,7 @@ func (o *operator) grow(slot, extents int) {
 		what: fmt.Sprintf("the volume of slot %d grows to %d MiB", slot, want>>20),
 		done: func(s *membership.State) bool {
 			mv := s.Slot(uint8(slot))
-			return mv != nil && mv.Data.Size >= want
+			return mv != nil && mv.SizeBytes() >= want
 		},
 		next: func(s *membership.State) wire.AdminRequest {
 			g := &membership.Grow{SizeBytes: want}

@@ -73,6 +73,7 @@ type volumeHistory struct {
 	control *controlHistory
 	losses  lossHistory
 	access  accessHistory
+	moments moments
 }
 
 // answered is the answer to a write, and the copy that it was matched with.
@@ -400,6 +401,7 @@ func (v *volumeHistory) judge(h *history) int {
 				Label: fmt.Sprintf("slot %d lba %d tag %08x process %d", v.slot, lba, c.tag, c.proc)})
 		}
 	}
+	v.addMoments(h)
 	for _, lba := range v.touched {
 		v.ops[lba] = v.losses.old(v.ops[lba])
 		checked += len(v.ops[lba])

@@ -22,6 +22,7 @@ type operator struct {
 	clearing [256]bool              // slots whose mask is being emptied
 	doomed   map[raid.VolumeID]bool // volumes that were to be deleted
 	emptying map[raid.DiskID]bool   // disks for which a request is under way: whether they are to be emptied
+	keepers  []*keeper
 }
 
 // task is one thing that shall come about.
@@ -228,7 +229,7 @@ func (w *world) volumeOf(v volumeShape) *membership.Create {
 		domain = membership.DomainDisk
 	}
 	return &membership.Create{Slot: v.slot, Name: fmt.Sprintf("v%d", v.slot), SizeBytes: uint64(v.sizeMiB) << 20,
-		Layout: raid.Layout{K: v.k, M: v.m, UnitBytes: v.unitBytes}, ExtentMiB: v.extentMiB, Domain: domain, Strict: v.strict,
+		Layout: raid.Layout{K: v.k, M: v.m, UnitBytes: v.unitBytes}, ExtentMiB: v.extentMiB, Domain: domain, Strict: v.strict, Thin: v.thin,
 		Identity: membership.Identity{MACs: v.slot % 3}} // as many as is usual, one, or two
 }
 

@@ -65,7 +65,7 @@ func (r *recovery) disaster() {
 	w := r.w
 	w.inject.calm = true
 	w.note("disaster")
-	r.accepts = w.shape.seed >= newerSeeds && r.rnd.chance(0.5)
+	r.accepts = w.shape.seed >= newerSeeds && r.rnd.chance(0.5) && !w.shape.volumes[0].snapshots
 	spread := pick(r.rnd, 0, 0, 20*ms, 800*ms) // the last ones may go on alone
 	if w.shape.damage {
 		spread = 0

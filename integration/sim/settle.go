@@ -64,6 +64,11 @@ func (w *world) unwell(patient bool) string {
 			}
 		}
 	}
+	for _, k := range w.operator.keepers {
+		if why := k.unwell(); why != "" && !patient {
+			return why
+		}
+	}
 	if why := w.operator.busy(); why != "" && !patient {
 		return "an operator waits: " + why
 	}

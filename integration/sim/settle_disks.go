@@ -46,7 +46,13 @@ const regionMoved = "long write gave a region a new place"
 
 func (w *world) settleVolumes() {
 	for _, mv := range w.newestState().Volumes {
+		if mv.Pool == nil {
+			w.settleVolume(mv.Slot, mv.Data)
+			continue
+		}
+		w.history.volume(mv.Slot, uint64(mv.ID())).moments.image = map[uint64][]byte{}
 		w.settleVolume(mv.Slot, mv.Data)
+		w.settleMap(mv)
 	}
 }
 
@@ -158,6 +164,10 @@ func (w *world) settleBlock(slot uint8, v *raid.Volume, at uint64, b []byte) {
 		return
 	}
 	h := w.history.volume(slot, uint64(v.ID))
+	if h.moments.image != nil { // the map says what it is
+		h.moments.image[at/raid.BlockBytes] = bytes.Clone(b)
+		return
+	}
 	for i := 0; i < len(b); i += sectorBytes {
 		lba := (at + uint64(i)) / sectorBytes
 		value := readSector(b[i:i+sectorBytes], uint64(slot), lba)

@@ -16,6 +16,9 @@ type volumeShape struct {
 	extentMiB uint32
 	perDisk   bool // failure domain disk instead of node
 	strict    bool
+	thin      bool
+	snapshots bool // an operator takes some
+	tight     bool // the disks have little more room than it needs
 }
 
 // initiatorShape is one initiator and its habits.
@@ -182,6 +185,9 @@ func newShape(seed uint64, o options) shape {
 	if o.tweak != nil {
 		o.tweak(&s)
 	}
+	if seed >= snapshotSeeds && o.tweak == nil && o.script == nil && !s.loses && newRandom(seed, "snapshots").chance(0.5) {
+		snapshotted(&s)
+	}
 	if !s.damage {
 		s.rates[faultRot], s.rates[faultDiskGone], s.rates[faultLie], s.rates[faultReads] = 0, 0, 0, 0
 	}
@@ -303,6 +309,9 @@ func (s *shape) String() string {
 			domain = "disk"
 		}
 		fmt.Fprintf(&b, " slot %d %d+%d unit %d KiB %d MiB per %s;", v.slot, v.k, v.m, v.unitBytes>>10, v.sizeMiB, domain)
+		if v.snapshots {
+			fmt.Fprintf(&b, " snapshots, thin %t, tight %t;", v.thin, v.tight)
+		}
 	}
 	for i, n := range s.initiators {
 		fmt.Fprintf(&b, " i%d mode %d mtu %d depth %d;", i+1, n.mode, n.mtu, n.depth)

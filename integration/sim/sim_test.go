@@ -20,6 +20,7 @@ var (
 	forceFlag   = flag.Bool("force", false, "TestSeed, TestManySeeds: volumes lose more disks for good than they bear, and are forced")
 	standFlag   = flag.Bool("stand", false, "TestSeed, TestManySeeds: machines stand still without learning of it, and all volumes are strict")
 	moveFlag    = flag.Bool("move", false, "TestSeed, TestManySeeds: shards move to other disks all the time")
+	snapFlag    = flag.Bool("snap", false, "TestSeed, TestManySeeds: volumes may be thin, and have snapshots; also with -recover and -move")
 	linesFlag   = flag.Int("lines", 400, "lines of timeline to print for a failure")
 )
 
@@ -37,6 +38,9 @@ func runSeed(t *testing.T, seed uint64, o options) *result {
 	}
 	if *standFlag {
 		o.tweak, o.safetyNs = clocksStand, 5*second
+	}
+	if *snapFlag {
+		o.tweak = snapshotted
 	}
 	cryptotest.SetGlobalRandom(t, seed)
 	return run(seed, o)

@@ -101,6 +101,9 @@ func run(seed uint64, o options) *result {
 	if w.shape.stands {
 		r.flags = " -stand"
 	}
+	if w.shape.volumes[0].snapshots && seed < snapshotSeeds {
+		r.flags += " -snap"
+	}
 	if r.failure != "" {
 		r.timeline = w.tl.String()
 	}
@@ -164,6 +167,7 @@ func (w *world) play() {
 	for _, c := range w.clients {
 		c.start()
 	}
+	w.planSnapshots()
 	if w.script != nil {
 		w.script(w)
 	} else if w.shape.recovers {

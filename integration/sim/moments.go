@@ -1,0 +1,243 @@
+package sim
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"clade/aoe/initiator/load/register"
+	"clade/cluster/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// To the history a snapshot is one more read of all sectors, between the request and the moment when it was first seen. A rollback is a write of all
+// sectors. At the end the maps are read from the disks, by code of this file alone.
+
+// moment is a snapshot that was seen.
+type moment struct {
+	id, name     string
+	fromNs, toNs int64
+	values       map[uint64]uint64 // by sector, but for zeros; nil: it was not read
+	doomed       bool              // it may be deleted
+	gone         bool              // it was
+}
+
+// rollback is a request for one, from which on it may have taken effect.
+type rollback struct {
+	to           *moment
+	fromNs, toNs int64
+}
+
+// moments are the snapshots of a volume.
+type moments struct {
+	all       []*moment
+	byID      map[string]*moment
+	askedNs   map[string]int64 // by name
+	listedNs  int64            // when the last list was asked for
+	rolling   *rollback        // it is not known to have taken effect
+	rollbacks []*rollback
+	image     map[uint64][]byte // at the end: the blocks of a mapped volume as the disks have them
+}
+
+func (m *moments) asked(name string, nowNs int64) {
+	if m.askedNs == nil {
+		m.askedNs = map[string]int64{}
+	}
+	m.askedNs[name] = nowNs
+}
+
+// seen notes that a snapshot exists now.
+func (m *moments) seen(w *world, s *wire.Snapshot) {
+	if m.byID[s.ID] != nil {
+		return
+	}
+	x := &moment{id: s.ID, name: s.Name, fromNs: max(m.listedNs, m.askedNs[s.Name]), toNs: w.sched.nowNs, doomed: s.Scheduled}
+	switch {
+	case s.Scheduled:
+		w.count.hit("scheduled snapshot")
+	case !strings.HasPrefix(s.Name, "before-rollback-"):
+		w.count.hit("snapshot taken")
+	case m.rolling == nil:
+		w.fail("a rollback was done twice: %s", s.Name)
+	default:
+		w.count.hit("rolled back")
+		x.fromNs = max(x.fromNs, m.rolling.fromNs)
+		m.rolling.fromNs, m.rolling.toNs = x.fromNs, x.toNs
+		m.rollbacks, m.rolling = append(m.rollbacks, m.rolling), nil
+	}
+	if m.byID == nil {
+		m.byID = map[string]*moment{}
+	}
+	m.all, m.byID[s.ID] = append(m.all, x), x
+}
+
+// listed checks a list: no snapshot goes unasked, and none comes back.
+func (m *moments) listed(w *world, list []wire.Snapshot, askedNs int64) {
+	for i := range list {
+		m.seen(w, &list[i])
+	}
+	m.listedNs = askedNs
+	for _, x := range m.all {
+		there := slices.ContainsFunc(list, func(s wire.Snapshot) bool { return s.ID == x.id })
+		if there && x.gone || !there && !x.doomed {
+			w.fail("snapshot %s: deleted %t, listed %t", x.name, x.gone, there)
+		}
+		x.gone = !there
+	}
+}
+
+// saw takes what a snapshot holds. That never changes.
+func (x *moment) saw(w *world, values map[uint64]uint64, how string) {
+	if x.values == nil {
+		x.values = values
+	}
+	for _, lba := range slices.Sorted(maps.Keys(joined(x.values, values))) {
+		if x.values[lba] != values[lba] {
+			w.fail("snapshot %s has changed: sector %d had %s, and has %s (%s)", x.name, lba, valueName(x.values[lba]), valueName(values[lba]), how)
+		}
+	}
+}
+
+func joined(a, b map[uint64]uint64) map[uint64]uint64 {
+	out := maps.Clone(a)
+	maps.Copy(out, b)
+	return out
+}
+
+// noteSectors adds the sectors of some data that are not zeros.
+func noteSectors(values map[uint64]uint64, data []byte, slot uint8, lba uint64) {
+	for b := range slices.Chunk(data, sectorBytes) {
+		if value := readSector(b, uint64(slot), lba); value != 0 {
+			values[lba] = value
+		}
+		lba++
+	}
+}
+
+// sentBlocks returns the blocks for which a write has reached any node.
+func (v *volumeHistory) sentBlocks() map[uint64]bool {
+	out := map[uint64]bool{}
+	for _, c := range v.copies {
+		for b := c.lba / sectorsEach; b*sectorsEach < c.lba+uint64(c.sectors); b++ {
+			out[b] = true
+		}
+	}
+	return out
+}
+
+// addMoments adds snapshots and rollbacks to the operations of all sectors. A snapshot is of one moment: not earlier than any write that it has.
+func (v *volumeHistory) addMoments(h *history) {
+	type written struct{ lba, value uint64 }
+	firstNs := map[written]int64{}
+	for _, c := range v.copies {
+		for i, value := range c.values {
+			if k := (written{c.lba + uint64(i), value}); len(v.moments.all) > 0 && firstNs[k] == 0 {
+				firstNs[k] = c.at
+			}
+		}
+	}
+	for _, x := range v.moments.all {
+		from := x.fromNs
+		for _, lba := range slices.Sorted(maps.Keys(x.values)) {
+			at := firstNs[written{lba, x.values[lba]}]
+			if from = max(from, at); at == 0 || at > x.toNs {
+				h.fail("slot %d: sector %d of snapshot %s has %s, which was not written before", v.slot, lba, x.name, valueName(x.values[lba]))
+			}
+		}
+		for _, lba := range v.touched {
+			if x.values != nil {
+				v.add(lba, register.Op{Start: from, End: x.toNs, Value: x.values[lba], Label: "snapshot " + x.name})
+			}
+		}
+	}
+	for _, r := range v.moments.rollbacks {
+		for _, lba := range v.touched {
+			v.add(lba, register.Op{Start: r.fromNs, End: r.toNs, Write: true, Value: r.to.values[lba], Label: "rollback to " + r.to.name})
+		}
+	}
+}
+
+// foundMap is a block map as it lies on the disks.
+type foundMap struct {
+	w     *world
+	mv    *membership.Volume
+	image map[uint64][]byte
+	named map[uint64]bool // blocks that some tree has
+}
+
+// settleMap makes what the map of a volume says at the end one more read of the present and of each snapshot. Exactly the blocks that they have must
+// be in use.
+func (w *world) settleMap(mv *membership.Volume) {
+	h, le := w.history.volume(mv.Slot, uint64(mv.ID())), binary.LittleEndian
+	f := &foundMap{w: w, mv: mv, image: h.moments.image, named: map[uint64]bool{}}
+	h.moments.image = nil
+	head := f.image[mv.Pool.Home]
+	present := f.values(le.Uint64(head[40:]))
+	for lba := range mv.SizeBytes() / sectorBytes {
+		if value := present[lba]; value != 0 || len(h.ops[lba]) > 0 {
+			h.add(lba, register.Op{Start: w.sched.nowNs, End: w.sched.nowNs, Value: value, Label: fmt.Sprintf("lba %d on disk at the end", lba)})
+		}
+	}
+	for b := range uint64(63) {
+		for s := range slices.Chunk(f.image[mv.Pool.Home+1+b], 128) {
+			if le.Uint32(s) == 0 {
+				continue
+			}
+			values, deleted := f.values(le.Uint64(s[8:])), le.Uint32(s[56:])&4 != 0
+			if x := h.moments.byID[hex.EncodeToString(s[16:32])]; x != nil && !deleted {
+				x.saw(w, values, "on disk at the end")
+			}
+		}
+	}
+	if deleting, missed := le.Uint32(head[48:]), le.Uint64(head[144:]); deleting == 0 {
+		f.checkBitmaps(missed > 0)
+	}
+}
+
+// values returns the sectors below a root that are not zeros.
+func (f *foundMap) values(root uint64) map[uint64]uint64 {
+	out := map[uint64]uint64{}
+	for l := range max(f.mv.SizeBytes()/raid.BlockBytes, f.mv.Pool.Home) {
+		e := root
+		for shift := 27; shift >= 0 && e<<24 != 0; shift -= 9 {
+			place := e&(1<<40-1) - 1
+			f.named[place] = true
+			e = binary.LittleEndian.Uint64(f.image[place][8*(l>>shift&511):])
+		}
+		place := e&(1<<40-1) - 1
+		if e == 0 && l < f.mv.Pool.Home {
+			place = l
+		} else if e<<24 == 0 {
+			continue
+		}
+		f.named[place] = true
+		noteSectors(out, f.image[place], f.mv.Slot, l*sectorsEach)
+	}
+	return out
+}
+
+// checkBitmaps compares them with the trees. If the map says that it has passed over blocks that it could not read, some may be in use for nothing.
+func (f *foundMap) checkBitmaps(leaks bool) {
+	p, from := f.mv.Pool, uint64(0)
+	for i, end := range p.Parts {
+		meta, bitmap := from, from
+		if i == 0 {
+			meta, bitmap = p.Home, p.Home+64
+		}
+		for b := from; b < end; b++ {
+			if b >= meta && b <= bitmap+(end-from-1)>>15 {
+				continue
+			}
+			bit := b - from
+			used := f.image[bitmap+bit>>15][bit&(1<<15-1)/8]>>(bit%8)&1 != 0 != (b < p.Home)
+			if used != f.named[b] && !(used && leaks) {
+				f.w.fail("slot %d: block %d is in use: %t, and some tree has it: %t", f.mv.Slot, b, used, f.named[b])
+			}
+		}
+		from = end
+	}
+}

@@ -1,0 +1,302 @@
+package sim
+
+import (
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"clade/cluster"
+	"clade/cluster/refusal"
+	"clade/cluster/wire"
+	"clade/raid"
+)
+
+// snapshotSeeds is the first seed whose volumes may be thin, and have snapshots, without being told to.
+const snapshotSeeds = 5_000_000
+
+// snapshotted adds thin volumes and snapshots to any other profile but bereft. In a third of the runs the disks have room for few of them.
+func snapshotted(s *shape) {
+	r := newRandom(s.seed, "snapshotted")
+	s.rates[faultLie] = 0 // a pool that grows begins an epoch, whose owner would not know a liar any more
+	tight := r.chance(0.35) && s.rates[faultEmpty] == 0 && s.spareNs == 0 && !s.recovers
+	if tight {
+		s.volumes, s.initiators[0].streams = s.volumes[:1], true
+		s.initiators[0].thinkNs = max(s.initiators[0].thinkNs, 10*ms)
+	}
+	for i := range s.volumes {
+		v := &s.volumes[i]
+		v.snapshots, v.thin, v.tight = true, r.chance(0.5), tight
+	}
+}
+
+// tightMiB returns the room of each disk in a run whose disks run full: the volume fits with its map, and little else. 0: it is no such run.
+func (s *shape) tightMiB() uint64 {
+	v := &s.volumes[0]
+	if !v.tight {
+		return 0
+	}
+	return uint64((v.sizeMiB+v.k-1)/v.k + (2+v.k-1)/v.k)
+}
+
+// keeper is an operator who takes, deletes and rolls back the snapshots of one slot, one request after the other, whatever else happens. After each he
+// lists them, and reads those that are new. What he sees is judged with the history (moments.go).
+type keeper struct {
+	w      *world
+	rnd    random
+	slot   uint8
+	turn   int // what belongs to an earlier one is ignored
+	number int
+	idle   bool
+}
+
+// keeperPatienceNs is how long a keeper waits for an answer.
+const keeperPatienceNs = 3 * second
+
+// planSnapshots starts the keepers. Wall clocks then go fast, so that schedules have work.
+func (w *world) planSnapshots() {
+	for _, v := range w.shape.volumes {
+		if !v.snapshots {
+			continue
+		}
+		if w.lasting == nil {
+			w.lasting = map[uint8]uint32{}
+		}
+		w.lasting[v.slot] = 1
+		k := &keeper{w: w, rnd: newRandom(w.shape.seed, fmt.Sprint("keeper", v.slot)), slot: v.slot}
+		w.operator.keepers = append(w.operator.keepers, k)
+		k.later()
+	}
+}
+
+// later ends a turn, and begins the next one soon.
+func (k *keeper) later() {
+	k.turn++
+	k.w.sched.after(k.rnd.delay(100*ms), k.look)
+}
+
+// watch ends the turn if a process is gone, or silent for too long.
+func (k *keeper) watch(p *process) {
+	turn, until := k.turn, k.w.sched.nowNs+keeperPatienceNs
+	var look func()
+	look = func() {
+		switch {
+		case k.turn != turn:
+		case p.dead || k.w.sched.nowNs > until:
+			k.later()
+		default:
+			k.w.sched.after(50*ms, look)
+		}
+	}
+	look()
+}
+
+// ask puts a request to any node. then is not called if there is no answer in time.
+func (k *keeper) ask(h *volumeHistory, q wire.SnapshotRequest, then func(wire.AdminReply)) {
+	k.turn++
+	s, turn := k.w.newestState(), k.turn
+	var p *process
+	if s != nil {
+		p = k.w.operator.anyone(s)
+	}
+	if p == nil {
+		k.later()
+		return
+	}
+	p.ask(wire.AdminRequest{Kind: "snapshot", Vol: raid.VolumeID(h.vol), Snapshot: &q}, func(r wire.AdminReply) {
+		if q.Op != wire.SnapshotList {
+			k.w.note("keeper of slot %d: %s %s: %q", k.slot, q.Op, q.Name, r.Err)
+		}
+		if k.turn == turn {
+			then(r)
+		}
+	})
+	k.watch(p)
+}
+
+// look lists the snapshots.
+func (k *keeper) look() {
+	w := k.w
+	s := w.newestState()
+	if s == nil || s.Slot(k.slot) == nil {
+		k.later()
+		return
+	}
+	for _, h := range w.hosts {
+		if h.proc != nil && !w.inject.stopped {
+			h.proc.node.Machine().WallNs = 1e18 + 3000*w.sched.nowNs
+		}
+	}
+	h, askedNs := w.history.volume(k.slot, uint64(s.Slot(k.slot).ID())), w.sched.nowNs
+	k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotList}, func(r wire.AdminReply) {
+		if r.Err != "" {
+			k.later()
+			return
+		}
+		h.moments.listed(w, r.Snapshots.Snapshots, askedNs)
+		k.readNew(h, r.Snapshots.Snapshots)
+	})
+}
+
+// readNew reads a snapshot that was never read, or sometimes one that was. If there is none to read, it goes on to a change.
+func (k *keeper) readNew(h *volumeHistory, list []wire.Snapshot) {
+	i := slices.IndexFunc(list, func(s wire.Snapshot) bool { return h.moments.byID[s.ID].values == nil })
+	if i < 0 && len(list) > 0 && !k.w.inject.stopped && k.rnd.chance(0.2) {
+		i = k.rnd.IntN(len(list))
+	}
+	if i < 0 {
+		k.change(h, list)
+		return
+	}
+	mv := k.w.newestState().Volume(raid.VolumeID(h.vol))
+	if mv == nil || k.w.ownerOf(mv.Data) == nil {
+		k.later()
+		return
+	}
+	k.turn++
+	p, turn := k.w.ownerOf(mv.Data), k.turn
+	p.input(func(now int64) {
+		for _, o := range p.node.Owners(now) {
+			if o.Vol == mv.ID() && o.Map != nil && k.turn == turn {
+				k.read(h, &o, list, &list[i])
+			}
+		}
+	})
+	k.watch(p)
+}
+
+// read reads all blocks of a snapshot that initiators have ever sent a write for, a few at a time.
+func (k *keeper) read(h *volumeHistory, o *cluster.OwnerView, list []wire.Snapshot, s *wire.Snapshot) {
+	have, _ := o.Map.Blocks.Snapshots.Have()
+	gen := uint32(0)
+	for _, x := range have.Snapshots {
+		if hex.EncodeToString(x.ID[:]) == s.ID {
+			gen = x.Gen
+		}
+	}
+	if gen == 0 {
+		k.later()
+		return
+	}
+	blocks, values, turn := slices.Sorted(maps.Keys(h.sentBlocks())), map[uint64]uint64{}, k.turn
+	var next func()
+	next = func() {
+		if len(blocks) == 0 {
+			h.moments.byID[s.ID].saw(k.w, values, "read")
+			k.w.count.hit("snapshot read")
+			k.turn++
+			k.w.sched.after(0, func() { k.readNew(h, list) })
+			return
+		}
+		n := 1
+		for n < min(len(blocks), 64) && blocks[n] < blocks[0]+64 {
+			n++
+		}
+		first, last := blocks[0], blocks[n-1]
+		blocks = blocks[n:]
+		o.Map.Inspect(gen, first*raid.BlockBytes, int(last+1-first)*raid.BlockBytes, func(c raid.Completion) {
+			switch {
+			case k.turn != turn:
+			case c.Kind != raid.DoneRead: // the schedule may have deleted it
+				k.later()
+			default:
+				noteSectors(values, slices.Concat(c.Data...), k.slot, first*sectorsEach)
+				next()
+			}
+		})
+	}
+	next()
+}
+
+// change asks for one thing. When the faults are over it only makes room, if writes wait for that.
+func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
+	w, m := k.w, &h.moments
+	room := k.room()
+	full := room != nil && room.Full && !room.Deleting
+	if full {
+		w.count.hit("disks full")
+	}
+	x, now := k.rnd.IntN(20), w.sched.nowNs
+	switch k.idle = false; {
+	case len(list) > 0 && (full && (w.inject.stopped || x < 10) || !w.inject.stopped && (x < 5 || len(list) > 6)):
+		s := m.byID[list[k.rnd.IntN(len(list))].ID]
+		s.doomed = true
+		k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: s.name, ID: s.id}, func(r wire.AdminReply) {
+			if r.Err == "" {
+				s.gone = true
+				w.count.hit("snapshot deleted")
+			}
+			k.later()
+		})
+	case w.inject.stopped:
+		k.idle = true
+		k.later()
+	case len(list) > 0 && x < 8 && m.rolling == nil:
+		s := m.byID[list[k.rnd.IntN(len(list))].ID]
+		back := &rollback{to: s, fromNs: now}
+		m.rolling = back
+		k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: s.name, ID: s.id, Force: true}, func(r wire.AdminReply) {
+			if r.Err == "" {
+				m.seen(w, &r.Snapshots.Snapshots[0])
+				k.reopen()
+			}
+			k.later()
+		})
+	case x < 10:
+		keep := &wire.Schedule{Hourly: uint16(k.rnd.IntN(3)), Wait: k.rnd.chance(0.3)}
+		k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: keep}, func(wire.AdminReply) { k.later() })
+	default:
+		k.number++
+		name := fmt.Sprint("s", k.number)
+		m.asked(name, now)
+		k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: name}, func(r wire.AdminReply) {
+			if r.Err == "" {
+				m.seen(w, &r.Snapshots.Snapshots[0])
+			} else if r.Code == refusal.Exists || strings.Contains(r.Err, "cannot be read") {
+				w.fail("slot %d: snapshot %s: %s", k.slot, name, r.Err)
+			}
+			k.later()
+		})
+	}
+}
+
+// reopen has the hosts close the volume after a rollback, as they would when they get no answers.
+func (k *keeper) reopen() {
+	for _, c := range k.w.clients {
+		k.w.sched.after(k.rnd.delay(100*ms), c.sessions[k.slot].close)
+	}
+}
+
+// room returns what the volume's owner says of its pool, or nil.
+func (k *keeper) room() *wire.PoolReport {
+	s := k.w.newestState()
+	if s == nil || s.Slot(k.slot) == nil {
+		return nil
+	}
+	mv := s.Slot(k.slot)
+	p := k.w.ownerOf(mv.Data)
+	if p == nil {
+		return nil
+	}
+	for _, o := range p.node.Owners(p.now()) {
+		if o.Vol == mv.ID() {
+			return o.Room
+		}
+	}
+	return nil
+}
+
+// unwell returns what is still under way, or "".
+func (k *keeper) unwell() string {
+	mv := k.w.newestState().Slot(k.slot)
+	switch room := k.room(); {
+	case !k.idle:
+		return fmt.Sprintf("slot %d: its snapshots are not all listed and read", k.slot)
+	case mv.Growth != nil:
+		return fmt.Sprintf("slot %d: its pool grows", k.slot)
+	case mv.Pool != nil && (room == nil || room.Deleting):
+		return fmt.Sprintf("slot %d: a snapshot is being deleted", k.slot)
+	}
+	return ""
+}
