@@ -19,7 +19,7 @@ LABS    := -p 2
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 .DEFAULT_GOAL := help
-.PHONY: help build test check race sim soak mutations fuzz model initiators lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-compare ci clean
+.PHONY: help build test check race sim soak mutations fuzz model initiators csi lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-compare ci clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -69,6 +69,9 @@ initiators: ## real initiators against labs: aoetools, Linux' driver and iPXE in
 	  [ -z "$$need" ] || { apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends $$need; }
 	CI=true $(GO) test ./integration/initiators -count=1 -v
 	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 80m -guest.long
+
+csi: ## the CSI plugin: csi-sanity, every fault after every call, 255 volumes, the kernel's drivers in a guest (root; needs what .ci/run installs)
+	CI=true $(STATIC) test ./integration/csi -count=1 -v -timeout 60m -csi.long
 
 lint: ## golangci-lint with .golangci.yml
 	$(GOLANGCI) run --allow-parallel-runners ./...

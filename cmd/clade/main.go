@@ -10,6 +10,7 @@ import (
 
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/csi"
 	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/host"
 	"clade/cmd/clade/internal/initiator"
@@ -60,7 +61,7 @@ Exit codes:
 		ctl.NewVolumeCommand(), ctl.NewHandoffCommand(), ctl.NewDrainCommand(), node.NewCheckCommand(), newVersionCommand(), initiator.NewCommand(),
 		host.NewCommand(), initiator.NewBenchCommand(), lab.NewCommand(), ctl.NewUpgradeCommand(), ctl.NewTokenCommand(), node.NewRecoverCommand(),
 		node.NewStateCommand(), ctl.NewSnapshotCommand(),
-		ctl.NewSupportCommand(), ctl.NewSiteCommand(), newGenerateCommand())
+		ctl.NewSupportCommand(), ctl.NewSiteCommand(), csi.NewCommand(), newGenerateCommand())
 	clientsOnly(root)
 	ctl.AddCompletions(root)
 	root.InitDefaultCompletionCmd()

@@ -29,6 +29,7 @@ type Features struct {
 	XFS   bool // the file system and its tools
 	FIO   bool // the load generator: 70 MB of libraries
 	Node  bool // what a node needs of the kernel to serve its own host, and a client of NBD
+	CSI   bool // what the CSI plugin needs besides that
 }
 
 // tools are the host's programs that an image and a machine need, and the Debian package of each.
@@ -75,6 +76,9 @@ func BuildImage(ctx context.Context, cache string, f Features) (*Image, error) {
 		packages = append(packages, "nbd-client")
 		modules = append(modules, "sch_ingress", "cls_bpf", "nbd")
 		programs = append(programs, "nbd-client")
+	}
+	if f.CSI {
+		programs = append(programs, "blkid")
 	}
 	if f.XFS {
 		packages = append(packages, "xfsprogs")

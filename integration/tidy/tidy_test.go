@@ -87,6 +87,7 @@ var imports = map[string][]string{
 		"cluster/wire", "cluster/config", "cluster/format", "cluster/setup", "cluster/recovery", "cluster/disks", "cluster/runtime", "cluster/admin",
 		"store", "integration/lab/outside"},
 	"integration/debian":         {},
+	"integration/csi":            {},
 	"integration/page":           {},
 	"integration/torture":        {"aoe", "aoe/initiator", "aoe/initiator/load", "integration/lab"},
 	"integration/bench":          {"aoe/initiator/bench", "integration/lab"},
@@ -114,9 +115,13 @@ var imports = map[string][]string{
 		"cluster/config", "cmd/clade/internal/cli", "cmd/clade/internal/chunks"},
 	"cmd/clade/internal/host": {"aoe", "aoe/link", "aoe/initiator", "cluster/report", "cluster/datadir", "cluster/config", "cluster/runtime",
 		"cmd/clade/internal/cli", "cmd/clade/internal/machine", "cmd/clade/internal/ctl", "cmd/clade/internal/initiator"},
+	"cmd/clade/internal/csi": {"aoe", "aoe/link", "aoe/initiator", "aoe/initiator/nbd", "raid", "membership", "cluster/admin", "cluster/config",
+		"cluster/guardian", "cluster/refusal", "cluster/report", "cluster/runtime", "cluster/wire", "cmd/clade/internal/cli", "cmd/clade/internal/ctl",
+		"cmd/clade/internal/machine"},
 	"cmd/clade/internal/lab": {"aoe/initiator", "aoe/initiator/drivers", "integration/clients", "integration/lab", "integration/story",
 		"integration/torture", "cmd/clade/internal/cli", "cmd/clade/internal/chunks"},
-	"cmd/clade": {"membership", "cluster/wire", "cluster/config", "cluster/runtime", "cmd/clade/internal/cli", "cmd/clade/internal/machine",
+	"cmd/clade": {"cmd/clade/internal/csi",
+		"membership", "cluster/wire", "cluster/config", "cluster/runtime", "cmd/clade/internal/cli", "cmd/clade/internal/machine",
 		"cmd/clade/internal/ctl", "cmd/clade/internal/node", "cmd/clade/internal/initiator", "cmd/clade/internal/host", "cmd/clade/internal/lab"},
 }
 

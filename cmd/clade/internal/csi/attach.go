@@ -1,0 +1,188 @@
+//go:build linux
+
+package csi
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/membership"
+)
+
+// hostOf returns the host that a node id stands for. A bare name is that of a host which was added by hand, or of this process' own.
+func (c *controller) hostOf(s *runtime.Status, id string) host {
+	h := parseNodeID(id)
+	if len(h.macs) > 0 {
+		return h
+	}
+	if c.own != nil && c.own.name == id {
+		return *c.own
+	}
+	for _, known := range s.Hosts {
+		if known.Name == id {
+			h.macs = known.MACs
+		}
+	}
+	return h
+}
+
+// namesIn returns the cluster's hosts that have one of the host's MACs. The cluster fences by MAC, so names do not count: two machines may have
+// the same, and an operator may have chosen another.
+func (h *host) namesIn(s *runtime.Status) (names []string) {
+	for _, known := range s.Hosts {
+		if h.sends(known.MACs...) {
+			names = append(names, known.Name)
+		}
+	}
+	return names
+}
+
+// has reports whether the host has a volume open.
+func (h *host) has(v *report.VolumeStatus) bool {
+	return slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Open && !c.Former && h.sends(c.MAC) })
+}
+
+// register makes sure that the cluster knows all MACs of a host, and returns its name there.
+func (a *api) register(ctx context.Context, s *runtime.Status, h host) (string, error) {
+	names := h.namesIn(s)
+	if len(names) > 1 {
+		return "", status.Errorf(codes.FailedPrecondition, "the MACs of node %s belong to several hosts, %s. See: clade host list",
+			h.id(), strings.Join(names, " and "))
+	}
+	add := &membership.HostAdd{Name: h.name, MACs: slices.Clone(h.macs)}
+	for _, known := range s.Hosts {
+		switch {
+		case len(names) == 1 && known.Name == names[0]:
+			add.Name, add.Replace, add.MACs = known.Name, true, slices.Clone(known.MACs)
+			for _, mac := range h.macs {
+				if !slices.Contains(add.MACs, mac) {
+					add.MACs = append(add.MACs, mac)
+				}
+			}
+			if len(add.MACs) == len(known.MACs) {
+				return known.Name, nil
+			}
+		case len(names) == 0 && known.Name == h.name: // another machine, or this one's former card, which may still be attached
+			add.Name = fmt.Sprintf("%.200s-%x", h.name, h.macs[0][:])
+		}
+	}
+	return add.Name, a.propose(ctx, add)
+}
+
+// changeAccess proposes what was decided on the status s. The cluster refuses it if a change in the other direction came after that status, so a
+// request that was held up cannot undo a later one.
+func (a *api) changeAccess(ctx context.Context, s *runtime.Status, c membership.AccessChange) error {
+	c.After(s.Applied)
+	return a.propose(ctx, c)
+}
+
+// closeMax is how long a publication waits for a host to close the volume: its server notices a fence within a second.
+const closeMax = 5 * time.Second
+
+// ControllerPublishVolume attaches the node's host. Unless the access mode is for several nodes, the cluster refuses that while another is attached.
+func (c *controller) ControllerPublishVolume(ctx context.Context, req *spec.ControllerPublishVolumeRequest) (
+	*spec.ControllerPublishVolumeResponse, error) {
+	if err := required("volume_id", req.GetVolumeId(), "node_id", req.GetNodeId()); err != nil {
+		return nil, err
+	}
+	u, err := useOf(req.GetVolumeCapability())
+	if err != nil {
+		return nil, invalid("%v", err)
+	}
+	out := &spec.ControllerPublishVolumeResponse{}
+	return out, c.change(ctx, req.GetVolumeId(), func(a *api) error {
+		s, v, err := a.volume(ctx, req.GetVolumeId())
+		if err != nil {
+			return err
+		}
+		h := c.hostOf(s, req.GetNodeId())
+		if len(h.macs) == 0 {
+			return status.Errorf(codes.NotFound, "there is no node %q: give the id that NodeGetInfo returns, or a name of: clade host list", req.GetNodeId())
+		}
+		name, err := a.register(ctx, s, h)
+		if is(err, refusal.Exists) { // a call for another volume was quicker
+			if s, err = a.status(ctx); err == nil {
+				name, err = a.register(ctx, s, h)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if err := a.awaitClosed(ctx, v, h, name, u.shared); err != nil {
+			return err
+		}
+		out.PublishContext = map[string]string{addressKey: v.Address}
+		return a.changeAccess(ctx, s, &membership.VolumeAttach{Vol: v.ID, Hosts: []string{name}, Exclusive: !u.shared})
+	})
+}
+
+// awaitClosed refuses a host that was fenced and still has the volume open. It may hold writes from before, which the fence has kept off so far.
+func (a *api) awaitClosed(ctx context.Context, v *report.VolumeStatus, h host, name string, shared bool) error {
+	if !shared && len(v.Attached) > 0 && !slices.Contains(v.Attached, name) {
+		return status.Errorf(codes.FailedPrecondition, "%s is published to %s, and the access mode is for one node", v.Address, strings.Join(v.Attached, ", "))
+	}
+	v, safe, err := a.watch(ctx, v.Serial, closeMax, func(v *report.VolumeStatus) bool {
+		return v.Access == report.AccessOpen || slices.Contains(v.Attached, name) || !h.has(v)
+	})
+	if err != nil || safe {
+		return err
+	}
+	return status.Errorf(codes.FailedPrecondition, "host %s was fenced from %s and has not closed it since, so it may still hold old writes: "+
+		"unstage the volume there, or restart that host and its plugin. If it surely holds none: clade volume attach %[2]s %[1]s", name, v.Address)
+}
+
+// ControllerUnpublishVolume fences the node's host, or all hosts if no node is named. It does so whatever reason the caller gives, and returns
+// when no write of that host can arrive any more.
+func (c *controller) ControllerUnpublishVolume(ctx context.Context, req *spec.ControllerUnpublishVolumeRequest) (
+	*spec.ControllerUnpublishVolumeResponse, error) {
+	return &spec.ControllerUnpublishVolumeResponse{}, goneIsDone(c.change(ctx, req.GetVolumeId(), func(a *api) error {
+		s, v, err := a.volume(ctx, req.GetVolumeId())
+		if err != nil {
+			return err
+		}
+		if req.GetNodeId() == "" {
+			return a.changeAccess(ctx, s, &membership.VolumeDetach{Vol: v.ID, Everybody: true, Force: true})
+		}
+		h := c.hostOf(s, req.GetNodeId())
+		if len(h.namesIn(s)) == 0 || v.Access == report.AccessOpen { // nothing is concluded from a status that may lag
+			if _, err = a.latest(ctx); err == nil {
+				s, v, err = a.volume(ctx, req.GetVolumeId())
+			}
+			if err != nil {
+				return err
+			}
+			h = c.hostOf(s, req.GetNodeId())
+		}
+		if v.Access == report.AccessOpen {
+			return a.closeToAll(ctx, s, v, h)
+		}
+		if names := h.namesIn(s); len(names) > 0 {
+			return a.changeAccess(ctx, s, &membership.VolumeDetach{Vol: v.ID, Hosts: names})
+		}
+		return nil // a host that the cluster does not know is not attached
+	}))
+}
+
+// closeToAll fences a host from a volume that an operator has left open to all, which works only by shutting out everybody. That is not done to
+// other hosts that use it.
+func (a *api) closeToAll(ctx context.Context, s *runtime.Status, v *report.VolumeStatus, h host) error {
+	others := slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Open && !c.Former && !h.sends(c.MAC) })
+	switch {
+	case !others && len(h.macs) > 0:
+		return a.changeAccess(ctx, s, &membership.VolumeDetach{Vol: v.ID, Everybody: true, Force: h.has(v)})
+	case h.has(v):
+		return status.Errorf(codes.FailedPrecondition, "%s is open to all, and others use it too, so node %s cannot be fenced: "+
+			"attach those that shall keep it with clade volume attach --force", v.Address, h.id())
+	}
+	return nil // it was never published to this node, and the node does not use it
+}

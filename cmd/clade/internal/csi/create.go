@@ -1,0 +1,130 @@
+//go:build linux
+
+package csi
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/ctl"
+	"clade/membership"
+)
+
+// order is a CreateVolume request that was checked.
+type order struct {
+	name   string // in the cluster
+	size   uint64
+	within *spec.CapacityRange
+	*parameters
+}
+
+// usesOf checks capabilities, and returns the least size that suits them all.
+func usesOf(capabilities []*spec.VolumeCapability) (leastBytes int64, err error) {
+	for _, c := range capabilities {
+		u, err := useOf(c)
+		if err != nil {
+			return 0, err
+		}
+		leastBytes = max(leastBytes, u.leastBytes())
+	}
+	return leastBytes, nil
+}
+
+func orderOf(req *spec.CreateVolumeRequest) (*order, error) {
+	switch {
+	case req.GetName() == "":
+		return nil, invalid("name is missing")
+	case len(req.GetVolumeCapabilities()) == 0:
+		return nil, invalid("volume_capabilities are missing")
+	case len(req.GetMutableParameters()) > 0:
+		return nil, invalid("this plugin has no mutable parameters")
+	case req.GetVolumeContentSource() != nil:
+		return nil, invalid("this plugin makes only empty volumes")
+	}
+	least, err := usesOf(req.GetVolumeCapabilities())
+	if err != nil {
+		return nil, invalid("%v", err)
+	}
+	o := &order{name: cladeName(req.GetName()), within: req.GetCapacityRange()}
+	if o.parameters, err = parseParameters(req.GetParameters()); err != nil {
+		return nil, invalid("%v", err)
+	}
+	o.size, err = sizeIn(o.within, defaultBytes, least)
+	return o, err
+}
+
+// CreateVolume returns when the volume is served. No host may use it until it is published.
+func (c *controller) CreateVolume(ctx context.Context, req *spec.CreateVolumeRequest) (*spec.CreateVolumeResponse, error) {
+	o, err := orderOf(req)
+	if err != nil {
+		return nil, err
+	}
+	out := &spec.CreateVolumeResponse{}
+	return out, c.cluster.do(ctx, func(a *api) error {
+		v, err := c.findOrCreate(ctx, a, o)
+		if err != nil {
+			return err
+		}
+		if !within(v.SizeBytes, o.within) {
+			return status.Errorf(codes.AlreadyExists, "%s has that name and %d bytes", v.Address, v.SizeBytes)
+		}
+		if err := o.match(v); err != nil {
+			return status.Error(codes.AlreadyExists, err.Error())
+		}
+		v, served, err := a.watch(ctx, v.Serial, clusterMax, func(v *report.VolumeStatus) bool { return v.Active })
+		if err != nil {
+			return err
+		}
+		if !served {
+			return status.Errorf(codes.Unavailable, "%s exists, but is not served yet. See: clade status", v.Address)
+		}
+		out.Volume = volumeOf(v)
+		return nil
+	})
+}
+
+// findOrCreate returns the volume with the order's name. The cluster lets only one of several controllers have a name or a slot.
+func (c *controller) findOrCreate(ctx context.Context, a *api, o *order) (*report.VolumeStatus, error) {
+	unlock, err := c.names.lock(ctx, "") // calls of one process would all choose the same slot
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	var refused error
+	for range membership.MaxVolumes {
+		var s *runtime.Status
+		await(ctx, 10*time.Second, func() bool { // the layout is for good, so it is not chosen by a node that has just started
+			s, err = a.status(ctx)
+			return err != nil || o.layout.K != 0 || ctl.Settled(s)
+		})
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Name == o.name }); i >= 0 {
+			return &s.Volumes[i], nil
+		}
+		if refused != nil && !is(refused, refusal.Exists) { // the name is looked for once more: an earlier call may have taken the last room
+			return nil, a.tooLarge(ctx, o.size, refused)
+		}
+		create, err := o.command(s)
+		if err != nil {
+			return nil, err
+		}
+		if create.Slot, err = freeSlot(s); err != nil {
+			return nil, err
+		}
+		create.Name, create.SizeBytes, create.CreatedMs, create.Nobody = o.name, o.size, time.Now().UnixMilli(), true
+		if refused = a.propose(ctx, create); status.Code(refused) == codes.Unavailable {
+			return nil, refused
+		}
+	}
+	return nil, status.Errorf(codes.Aborted, "others take every slot first: %v", refused)
+}

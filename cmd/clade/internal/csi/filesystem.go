@@ -1,0 +1,253 @@
+//go:build linux
+
+package csi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"clade/aoe/initiator"
+)
+
+// formatting is a volume's config string from just before mkfs until just after it. If the host dies in between, the volume is neither blank nor
+// has it a file system, and the next host may format it only because of this mark.
+const formatting = "clade csi: formatting"
+
+// marked reports whether a volume has the mark.
+func (n *node) marked(ctx context.Context, s *session) (is bool, err error) {
+	_, err = n.ask(ctx, s.Address, s.Volume, func(ctx context.Context, c *initiator.Client) error {
+		config, err := c.Config(ctx, initiator.ConfigRead, nil)
+		is = string(config) == formatting
+		return err
+	})
+	return is, err
+}
+
+// mark sets the mark, unless the config string is in other use; or it removes the mark, if the volume has it.
+func (n *node) mark(ctx context.Context, s *session, on bool) error {
+	_, err := n.ask(ctx, s.Address, s.Volume, func(ctx context.Context, c *initiator.Client) error {
+		config, err := c.Config(ctx, initiator.ConfigRead, nil)
+		switch {
+		case err != nil:
+		case on && len(config) == 0:
+			_, err = c.Config(ctx, initiator.ConfigSet, []byte(formatting))
+		case !on && string(config) == formatting:
+			_, err = c.Config(ctx, initiator.ConfigForceSet, nil)
+		}
+		return err
+	})
+	return err
+}
+
+// mountStaging mounts the volume's file system at the staging path. It makes one if the volume is blank.
+func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
+	device := s.device()
+	if err := awaitUnclaimed(ctx, device); err != nil {
+		return err
+	}
+	found, err := signature(device)
+	if err != nil {
+		return err
+	}
+	if found == "" {
+		found = u.newFileSystem()
+		if err := n.format(ctx, s, u); err != nil {
+			return err
+		}
+	}
+	if !slices.Contains(fileSystems, found) || u.fs != "" && u.fs != found {
+		return status.Errorf(codes.FailedPrecondition, "%s holds %s, not %s, and is not formatted: ask for what it holds, or use it as a block volume",
+			s.Address, found, u.newFileSystem())
+	}
+	if err := n.mark(ctx, s, false); err != nil {
+		return err
+	}
+	options := slices.Clone(u.options)
+	if found == "xfs" {
+		options = append(options, "nouuid") // a clone has the UUID of its source, which may be mounted here
+	}
+	if u.readOnly {
+		options = append(options, "ro")
+	} else if found != "xfs" {
+		if err := checkExt(device); err != nil {
+			return err
+		}
+	}
+	if err := os.MkdirAll(s.Staging, 0o750); err != nil {
+		return err
+	}
+	if _, err := run("mount", "-t", found, "-o", cmp.Or(strings.Join(options, ","), "defaults"), device, s.Staging); err != nil {
+		return err
+	}
+	if !u.readOnly { // a clone may be larger than its source
+		if err := growFileSystem(found, device, s.Staging); err != nil {
+			n.log.Warn("the file system does not fill its volume", "volume", s.Volume, "err", err)
+		}
+	}
+	return nil
+}
+
+func (n *node) format(ctx context.Context, s *session, u *use) error {
+	device, fs := s.device(), u.newFileSystem()
+	if u.readOnly {
+		return status.Errorf(codes.FailedPrecondition, "%s has no file system, and none is made for read-only use", s.Address)
+	}
+	if err := hasProgram("mkfs." + fs); err != nil {
+		return status.Error(codes.FailedPrecondition, err.Error())
+	}
+	interrupted, err := n.marked(ctx, s)
+	if err != nil {
+		return err
+	}
+	if !interrupted {
+		at, err := firstData(device, deviceBytes(device))
+		if err != nil {
+			return err
+		}
+		if at >= 0 {
+			return status.Errorf(codes.FailedPrecondition, "%s has no file system, but holds data near byte %d, and is not formatted: "+
+				"use it as a block volume, or repair its file system", s.Address, at)
+		}
+	}
+	if err := n.mark(ctx, s, true); err != nil {
+		return err
+	}
+	args := []string{"-q", "-F", "-m", "0", "-E", "nodiscard", device}
+	if fs == "xfs" {
+		args = []string{"-q", "-f", "-K", device}
+	}
+	if _, err := run("mkfs."+fs, args...); err != nil {
+		return err
+	}
+	n.log.Info("formatted", "volume", s.Volume, "address", s.Address, "fs", fs)
+	return flush(device)
+}
+
+// signature names what blkid recognizes on a device; empty: nothing.
+func signature(device string) (string, error) {
+	out, err := run("blkid", "-p", "-o", "export", device)
+	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == 2 { // it also says so if it cannot read; then firstData fails
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	values := map[string]string{}
+	for _, line := range strings.Split(out, "\n") {
+		key, value, _ := strings.Cut(line, "=")
+		values[key] = value
+	}
+	if values["TYPE"] == "xfs" {
+		const inProgress = 126 // mkfs.xfs writes the superblock first, and clears this byte last
+		if head, err := readHead(device); err != nil || head[inProgress] != 0 {
+			return "", err
+		}
+	}
+	if values["TYPE"] == "" && values["PTTYPE"] != "" {
+		return "a partition table", nil
+	}
+	return values["TYPE"], nil
+}
+
+func readHead(device string) ([]byte, error) {
+	d, err := openDirect(device)
+	if err != nil {
+		return nil, err
+	}
+	defer d.close()
+	head, err := d.read(0, 4096)
+	return slices.Clone(head), err
+}
+
+// Reading a terabyte takes too long, so of a large volume firstData reads both ends, where every format keeps its labels, and samples between.
+const (
+	endBytes    = 64 << 20
+	samples     = 2048
+	sampleBytes = 64 << 10
+	wholeBytes  = 2*endBytes + samples*sampleBytes // a volume up to this size is read whole
+)
+
+// firstData returns an offset near which a device has something other than zeros; -1: it is blank.
+func firstData(device string, size int64) (int64, error) {
+	d, err := openDirect(device)
+	if err != nil {
+		return 0, err
+	}
+	defer d.close()
+	if size == 0 {
+		return 0, errors.New(device + " has no size")
+	}
+	zeros := make([]byte, directBytes)
+	for at := int64(0); at < size; {
+		n, next := min(directBytes, size-at), at+directBytes
+		if size > wholeBytes && at >= endBytes && at < size-endBytes {
+			n, next = sampleBytes, min(at+(size-2*endBytes)/samples&^4095, size-endBytes)
+		}
+		data, err := d.read(at, n)
+		if err != nil {
+			return 0, err
+		}
+		if !bytes.Equal(data, zeros[:n]) {
+			return at, nil
+		}
+		at = next
+	}
+	return -1, nil
+}
+
+// checkExt repairs what is safe to repair without a question, as a boot would. Without CAP_SYS_RESOURCE the kernel does not grow a mounted ext4,
+// so then it is grown here.
+func checkExt(device string) error {
+	grow := false
+	if held, err := mayGrowMountedExt(); err == nil && !held {
+		head, err := readHead(device)
+		if err != nil {
+			return err
+		}
+		super := head[1024:]
+		blocks := int64(binary.LittleEndian.Uint32(super[0x4:])) | int64(binary.LittleEndian.Uint32(super[0x150:]))<<32
+		grow = blocks<<(10+binary.LittleEndian.Uint32(super[0x18:]))+1<<20 <= deviceBytes(device)
+	}
+	args := []string{"-p", device}
+	if grow {
+		args = []string{"-p", "-f", device} // resize2fs insists on it
+	}
+	_, err := run("e2fsck", args...)
+	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() > 0 && exit.ExitCode() < 4 { // it has repaired something
+		err = nil
+	}
+	if err == nil && grow {
+		_, err = run("resize2fs", device)
+	}
+	return err
+}
+
+func mayGrowMountedExt() (bool, error) {
+	var data [2]unix.CapUserData
+	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &data[0])
+	return data[0].Effective&(1<<unix.CAP_SYS_RESOURCE) != 0, err
+}
+
+// growFileSystem lets a mounted file system fill its device. It does nothing to one that does.
+func growFileSystem(fs, device, mounted string) error {
+	if fs == "xfs" {
+		_, err := run("xfs_growfs", "-d", mounted)
+		return err
+	}
+	_, err := run("resize2fs", device)
+	if held, _ := mayGrowMountedExt(); err != nil && !held {
+		return status.Errorf(codes.FailedPrecondition, "the plugin lacks CAP_SYS_RESOURCE, so %s grows only when the volume is staged again: %v", fs, err)
+	}
+	return err
+}

@@ -1,0 +1,69 @@
+//go:build linux
+
+package csi
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"clade/aoe"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+)
+
+var (
+	hostName  = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,252}$`)
+	notInName = regexp.MustCompile(`[^a-zA-Z0-9._-]`)
+)
+
+// cladeName returns the name in the cluster for one that an orchestrator has chosen. The prefix keeps the plugin away from volumes that were made
+// by hand. A name that is too long or has other characters gets a hash, and a prefix of its own so that no plain name can equal it.
+func cladeName(name string) string {
+	if plain := "csi-" + name; len(plain) <= membership.MaxNameBytes && !notInName.MatchString(name) {
+		return plain
+	}
+	readable, sum := notInName.ReplaceAllString(name, "_"), sha256.Sum256([]byte(name))
+	return fmt.Sprintf("csi.%.27s-%x", readable, sum[:16])
+}
+
+// madeHere reports whether a name is one of cladeName.
+func madeHere(name string) bool {
+	return strings.HasPrefix(name, "csi-") || strings.HasPrefix(name, "csi.")
+}
+
+// host is a machine that uses volumes: what CSI calls a node.
+type host struct {
+	name string
+	macs []aoe.MAC
+}
+
+// nodeIDMax is the longest node id that CSI allows.
+const nodeIDMax = 256
+
+// id is the node id. It has the MACs, so that the controller can add the host to the cluster, and hosts need no token.
+func (h *host) id() string {
+	macs := "@" + strings.Join(cli.Texts(h.macs, cli.MACText), ",")
+	return h.name[:min(len(h.name), nodeIDMax-len(macs))] + macs
+}
+
+// parseNodeID is the reverse of id. What has not that form is taken for the name of a host, without MACs.
+func parseNodeID(id string) host {
+	name, list, _ := strings.Cut(id, "@")
+	h := host{name: name}
+	for text := range strings.SplitSeq(list, ",") {
+		mac, err := cli.ParseMAC(text)
+		if err != nil || !hostName.MatchString(name) {
+			return host{name: id}
+		}
+		h.macs = append(h.macs, mac)
+	}
+	return h
+}
+
+// sends reports whether one of some MACs is the host's.
+func (h *host) sends(macs ...aoe.MAC) bool {
+	return slices.ContainsFunc(macs, func(m aoe.MAC) bool { return slices.Contains(h.macs, m) })
+}

@@ -1,0 +1,170 @@
+//go:build linux
+
+package csi
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"clade/cmd/clade/internal/cli"
+)
+
+// node is the service that makes volumes usable on this host.
+type node struct {
+	spec.UnimplementedNodeServer
+	log        *slog.Logger
+	host       host
+	interfaces []string
+	transport  transport // of new sessions
+	state      string    // directory of the sessions
+	cgroup     string    // of servers; empty: the plugin's
+	boot       string
+	volumes    locks
+}
+
+func newNode(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
+	n := &node{log: log, boot: text("/proc/sys/kernel/random/boot_id")}
+	n.host.name = cmp.Or(o.name, strings.TrimLeft(notInName.ReplaceAllString(cli.HostName(), ""), "._-"), "host")
+	var err error
+	if n.interfaces, n.host.macs, err = findInterfaces(ctx, o.interfaces); err != nil {
+		return nil, err
+	}
+	const macsMax = 8 // they have to fit into the node id
+	if len(n.host.macs) > macsMax {
+		return nil, cli.UsageError("--interface: at most %d", macsMax)
+	}
+	if n.transport, err = chooseTransport(o.transport, n.interfaces); err != nil {
+		return nil, err
+	}
+	if n.state, err = filepath.Abs(o.state); err == nil {
+		err = os.MkdirAll(n.state, 0o700)
+	}
+	if err != nil {
+		return nil, cli.Fail(cli.Failed, "Choose another --state-dir.", "%w", err)
+	}
+	if o.cgroup != "" {
+		if n.cgroup, err = filepath.Abs(o.cgroup); err == nil {
+			err = exists(filepath.Join(filepath.Dir(n.cgroup), "cgroup.controllers"))
+		}
+		if err == nil {
+			err = os.MkdirAll(n.cgroup, 0o755)
+		}
+		if err != nil {
+			return nil, cli.Fail(cli.Failed, "Name a directory in the host's hierarchy of cgroup v2.", "--cgroup %s: %w", o.cgroup, err)
+		}
+	}
+	return n, nil
+}
+
+// NodeGetInfo implements spec.NodeServer.
+func (n *node) NodeGetInfo(context.Context, *spec.NodeGetInfoRequest) (*spec.NodeGetInfoResponse, error) {
+	return &spec.NodeGetInfoResponse{NodeId: n.host.id()}, nil
+}
+
+// NodeGetCapabilities implements spec.NodeServer.
+func (*node) NodeGetCapabilities(context.Context, *spec.NodeGetCapabilitiesRequest) (*spec.NodeGetCapabilitiesResponse, error) {
+	out := &spec.NodeGetCapabilitiesResponse{}
+	for _, t := range []spec.NodeServiceCapability_RPC_Type{
+		spec.NodeServiceCapability_RPC_STAGE_UNSTAGE_VOLUME, spec.NodeServiceCapability_RPC_GET_VOLUME_STATS,
+		spec.NodeServiceCapability_RPC_EXPAND_VOLUME, spec.NodeServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER,
+	} {
+		out.Capabilities = append(out.Capabilities,
+			&spec.NodeServiceCapability{Type: &spec.NodeServiceCapability_Rpc{Rpc: &spec.NodeServiceCapability_RPC{Type: t}}})
+	}
+	return out, nil
+}
+
+// at returns the working session through which a volume is staged or published at a path.
+func (n *node) at(volume, path string) (*session, error) {
+	if err := required("volume_id", volume, "volume_path", path); err != nil {
+		return nil, err
+	}
+	all, err := n.sessions(volume)
+	if err != nil {
+		return nil, err
+	}
+	path = filepath.Clean(path)
+	missing := status.Errorf(codes.NotFound, "volume %q is not at %s", volume, path)
+	for _, s := range all {
+		if _, published := s.Targets[path]; s.Boot != n.boot || !published && (!s.Staged || s.Staging != path) {
+			continue
+		}
+		if s.Retired || !s.works() {
+			missing = status.Errorf(codes.FailedPrecondition, "%s has lost volume %q, because this host was fenced or the volume's server has died: "+
+				"restart what uses it", path, volume)
+			continue
+		}
+		m, err := mountAt(path)
+		if err != nil {
+			return nil, err
+		}
+		if s.Block && path == s.Staging || s.owns(m) {
+			return s, nil
+		}
+	}
+	return nil, missing
+}
+
+// NodeGetVolumeStats implements spec.NodeServer. It takes no lock, so that a call that waits for the cluster does not hold it up.
+func (n *node) NodeGetVolumeStats(_ context.Context, req *spec.NodeGetVolumeStatsRequest) (*spec.NodeGetVolumeStatsResponse, error) {
+	s, err := n.at(req.GetVolumeId(), req.GetVolumePath())
+	if err != nil {
+		return nil, err
+	}
+	if s.Block {
+		return &spec.NodeGetVolumeStatsResponse{Usage: []*spec.VolumeUsage{{Unit: spec.VolumeUsage_BYTES, Total: deviceBytes(s.device())}}}, nil
+	}
+	var st unix.Statfs_t
+	if err := unix.Statfs(req.GetVolumePath(), &st); err != nil {
+		return nil, &os.PathError{Op: "statfs", Path: req.GetVolumePath(), Err: err}
+	}
+	return &spec.NodeGetVolumeStatsResponse{Usage: []*spec.VolumeUsage{
+		{Unit: spec.VolumeUsage_BYTES, Total: int64(st.Blocks) * st.Bsize, Used: int64(st.Blocks-st.Bfree) * st.Bsize, Available: int64(st.Bavail) * st.Bsize},
+		{Unit: spec.VolumeUsage_INODES, Total: int64(st.Files), Used: int64(st.Files - st.Ffree), Available: int64(st.Ffree)},
+	}}, nil
+}
+
+// NodeExpandVolume grows the device first, and then the file system if there is one.
+func (n *node) NodeExpandVolume(ctx context.Context, req *spec.NodeExpandVolumeRequest) (*spec.NodeExpandVolumeResponse, error) {
+	unlock, err := n.volumes.lock(ctx, req.GetVolumeId())
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	s, err := n.at(req.GetVolumeId(), req.GetVolumePath())
+	if err != nil {
+		return nil, err
+	}
+	size, err := n.ask(ctx, s.Address, s.Volume, nil)
+	if err != nil {
+		return nil, err
+	}
+	if wanted := req.GetCapacityRange().GetRequiredBytes(); wanted > size {
+		return nil, status.Errorf(codes.OutOfRange, "%s has %d bytes, not %d: ControllerExpandVolume comes first", s.Address, size, wanted)
+	}
+	if err := s.resize(ctx, size); err != nil {
+		return nil, err
+	}
+	if !s.Block {
+		m, err := mountAt(s.Staging)
+		if err != nil {
+			return nil, err
+		}
+		if !s.owns(m) || hasFailed(m, false) {
+			return nil, status.Errorf(codes.FailedPrecondition, "the file system of %s grows only while it is mounted for writing at %s", s.Address, s.Staging)
+		}
+		if err := growFileSystem(m.FSType, s.device(), s.Staging); err != nil {
+			return nil, err
+		}
+	}
+	return &spec.NodeExpandVolumeResponse{CapacityBytes: size}, nil
+}

@@ -1,0 +1,103 @@
+//go:build linux
+
+package csi
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"clade/cluster/config"
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/ctl"
+	"clade/membership"
+	"clade/raid"
+)
+
+// parameters are those of a storage class. They mean what the flags of 'clade volume create' mean; zero: not given.
+type parameters struct {
+	layout raid.Layout
+	domain membership.FailureDomain
+	thin   *bool
+}
+
+// kubernetesKeys is the prefix of the parameters that Kubernetes adds itself.
+const kubernetesKeys = "csi.storage.k8s.io/"
+
+const defaultUnit = 64 << 10
+
+var layoutForm = regexp.MustCompile(`^\s*([1-9]\d?)\s*\+\s*(\d\d?)\s*$`)
+
+func parseParameters(given map[string]string) (*parameters, error) {
+	p := &parameters{}
+	for key, value := range given {
+		switch key {
+		case "layout":
+			m := layoutForm.FindStringSubmatch(value)
+			if m == nil {
+				return nil, fmt.Errorf("parameter layout %q: write data+parity, as in 2+1", value)
+			}
+			p.layout.K, _ = strconv.Atoi(m[1]) // they are digits
+			p.layout.M, _ = strconv.Atoi(m[2])
+		case "unit":
+			unit, err := config.ParseSize(value)
+			if unit = cli.AsBinary(value, unit, cli.PowerOfTwo); err != nil || unit == 0 || unit > raid.RegionBytes {
+				return nil, fmt.Errorf("parameter unit %q: choose a power of two from 4KiB to 1MiB", value)
+			}
+			p.layout.UnitBytes = int(unit)
+		case "domain":
+			p.domain = membership.FailureDomain(value)
+		case "thin":
+			thin, err := strconv.ParseBool(value)
+			if err != nil {
+				return nil, fmt.Errorf("parameter thin %q: write true or false", value)
+			}
+			p.thin = &thin
+		default:
+			if !strings.HasPrefix(key, kubernetesKeys) {
+				return nil, fmt.Errorf("unknown parameter %q: there are layout, unit, domain and thin", key)
+			}
+		}
+	}
+	trial := membership.Create{Name: "trial", SizeBytes: mib, Domain: p.domain,
+		Layout: raid.Layout{K: max(p.layout.K, 1), M: p.layout.M, UnitBytes: cmp.Or(p.layout.UnitBytes, defaultUnit)}}
+	if err := trial.Valid(); err != nil {
+		return nil, fmt.Errorf("parameters: %s", cli.ForPeople(err.Error()))
+	}
+	return p, nil
+}
+
+// command returns what creates such a volume in a cluster, without name, size and slot.
+func (p *parameters) command(s *runtime.Status) (*membership.Create, error) {
+	c := &membership.Create{Layout: p.layout, Domain: p.domain, Thin: p.thin != nil && *p.thin}
+	if c.Layout.K == 0 {
+		layout, domain, err := ctl.UsualLayout(s, p.domain)
+		if err != nil {
+			return nil, status.Error(codes.ResourceExhausted, err.Error())
+		}
+		c.Layout.K, c.Layout.M, c.Domain = layout.K, layout.M, cmp.Or(c.Domain, domain)
+	}
+	c.Layout.UnitBytes = cmp.Or(c.Layout.UnitBytes, defaultUnit)
+	return c, nil
+}
+
+// match says how a volume differs from what the parameters ask for.
+func (p *parameters) match(v *report.VolumeStatus) error {
+	if layout := fmt.Sprintf("%d+%d", p.layout.K, p.layout.M); p.layout.K != 0 && layout != v.Layout {
+		return fmt.Errorf("%s has the layout %s, not %s", v.Address, v.Layout, layout)
+	}
+	if p.layout.UnitBytes != 0 && p.layout.UnitBytes != v.UnitBytes {
+		return fmt.Errorf("%s has a unit of %d bytes, not %d", v.Address, v.UnitBytes, p.layout.UnitBytes)
+	}
+	if p.thin != nil && *p.thin != v.Thin {
+		return fmt.Errorf("%s has thin=%t", v.Address, v.Thin)
+	}
+	return nil
+}

@@ -1,0 +1,141 @@
+//go:build linux
+
+package csi
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// retire ends a session for good, and may be repeated. It writes nothing out: see quiesce.
+func (n *node) retire(ctx context.Context, s *session) error {
+	if s.Boot == n.boot {
+		if err := s.stopIfUsed(ctx); err != nil {
+			return err
+		}
+	}
+	s.Retired = true
+	if err := s.save(); err != nil {
+		return err
+	}
+	return n.release(ctx, s)
+}
+
+// stopIfUsed cuts off the mounts that a session still has, and takes away the one at the staging path.
+func (s *session) stopIfUsed(ctx context.Context) error {
+	if s.Retired { // the AoE driver's device may be a later session's by now
+		return nil
+	}
+	m, err := mountAt(s.Staging)
+	if err != nil {
+		return err
+	}
+	if s.owns(m) && !s.Staged { // a plugin was killed right after mounting, or is unstaging
+		if err := unmount(m, false); err == nil {
+			m = nil
+		}
+	}
+	mounted := s.owns(m)
+	if mounted || len(s.Targets) > 0 {
+		if err := s.stopServer(ctx); err != nil {
+			return err
+		}
+	}
+	if mounted {
+		return unmount(m, true)
+	}
+	return nil
+}
+
+// release gives back what a retired session no longer needs: its device, its place among the volume's users, and at last its notes.
+func (n *node) release(ctx context.Context, s *session) error {
+	if exists(s.dir) != nil {
+		return nil
+	}
+	others, err := n.sessions("")
+	if err != nil {
+		return err
+	}
+	followed := slices.ContainsFunc(others, func(o *session) bool { return o.Address == s.Address && !o.Retired && o.Boot == n.boot })
+	if s.Boot != n.boot {
+		clear(s.Targets)
+	} else if err := s.forgetUnmounted(); err != nil {
+		return err
+	} else if len(s.Targets) == 0 && (s.Transport != overAoE || !followed) {
+		if err := s.disconnect(ctx); err != nil {
+			return err
+		}
+	}
+	s.Closed = s.Closed || followed || n.endUse(ctx, s.Address, s.Transport == overAoE && s.Boot != n.boot)
+	if s.Closed && !s.Staged && len(s.Targets) == 0 {
+		return s.remove()
+	}
+	return s.save()
+}
+
+// forgetUnmounted drops the targets at which nothing is mounted.
+func (s *session) forgetUnmounted() error {
+	for path := range s.Targets {
+		m, err := mountAt(path)
+		if err != nil {
+			return err
+		}
+		if m == nil {
+			delete(s.Targets, path)
+		}
+	}
+	return nil
+}
+
+// sweep tells the cluster of sessions that have ended without a call: the server was killed, or the host has restarted. Until the cluster has
+// heard that, the controller does not attach this host to their volumes again, so no call would come that could do it.
+func (n *node) sweep(ctx context.Context) {
+	for {
+		began := time.Now()
+		all, err := n.sessions("")
+		if err != nil {
+			n.log.Warn("the notes cannot be read", "err", err)
+		}
+		for _, s := range all {
+			if !n.hasEnded(s) {
+				continue
+			}
+			if unlock, _ := n.volumes.try(s.Volume); unlock != nil {
+				if err := n.sweepOne(ctx, s.dir); err != nil {
+					n.log.Warn("a session that has ended was not cleaned up", "volume", s.Volume, "err", err)
+				}
+				unlock()
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Second + 4*time.Since(began)): // a deleted volume never answers
+		}
+	}
+}
+
+func (n *node) hasEnded(s *session) bool {
+	return s.Boot != n.boot || !s.Closed && (s.Retired || s.Transport != overAoE && !s.serverRuns())
+}
+
+func (n *node) sweepOne(ctx context.Context, dir string) error {
+	s, err := loadSession(dir)
+	if err != nil || !n.hasEnded(s) { // a call was quicker
+		return nil
+	}
+	if s.Boot != n.boot {
+		s.Staged = false
+	}
+	if s.Retired || s.Boot != n.boot {
+		return n.retire(ctx, s)
+	}
+	// The dead mounts stay until a call comes: in their place a program would find an empty directory, and write into it.
+	if s.Closed = n.endUse(ctx, s.Address, false); s.Closed {
+		said := text(s.path(logFile))
+		n.log.Warn("a volume's server has ended: its mounts fail until the volume is published again", "volume", s.Volume,
+			"address", s.Address, "log", said[max(0, len(said)-300):])
+	}
+	return s.save()
+}

@@ -1,0 +1,210 @@
+//go:build linux
+
+package csi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"clade/cluster/admin"
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cluster/wire"
+)
+
+// snapshot is one with the serial number of its volume. It lies in that volume, so its CSI id names both.
+type snapshot struct {
+	volume string
+	wire.Snapshot
+}
+
+var snapshotID = regexp.MustCompile(`^(.+)@([0-9a-f]{32})$`)
+
+func (s *snapshot) id() string { return s.volume + "@" + s.ID }
+
+func (s *snapshot) message() *spec.Snapshot {
+	return &spec.Snapshot{SnapshotId: s.id(), SourceVolumeId: s.volume, SizeBytes: int64(s.SizeBytes), ReadyToUse: true,
+		CreationTime: timestamppb.New(time.UnixMilli(s.CreatedMs))}
+}
+
+// snapshots asks the owners of some volumes.
+func (a *api) snapshots(ctx context.Context, volumes ...report.VolumeStatus) ([]snapshot, error) {
+	each := make([][]snapshot, len(volumes))
+	asking, ctx := errgroup.WithContext(ctx)
+	asking.SetLimit(16)
+	for i := range volumes {
+		v := &volumes[i]
+		if v.Room == nil { // it never had one
+			continue
+		}
+		asking.Go(func() error {
+			var reply wire.SnapshotReply
+			err := a.call(ctx, 20*time.Second, http.MethodGet, fmt.Sprintf("%s?volume=%d", admin.PathSnapshots, v.ID), nil, &reply)
+			for _, s := range reply.Snapshots {
+				each[i] = append(each[i], snapshot{v.Serial, s})
+			}
+			return goneIsDone(err)
+		})
+	}
+	err := asking.Wait()
+	return slices.Concat(each...), err
+}
+
+// snapshot finds one by its CSI id.
+func (a *api) snapshot(ctx context.Context, id string) (*report.VolumeStatus, *snapshot, error) {
+	missing := status.Errorf(codes.NotFound, "there is no snapshot %q", id)
+	m := snapshotID.FindStringSubmatch(id)
+	if m == nil {
+		return nil, nil, missing
+	}
+	_, v, err := a.volume(ctx, m[1])
+	if err != nil {
+		return nil, nil, err
+	}
+	all, err := a.snapshots(ctx, *v)
+	if err != nil {
+		return nil, nil, err
+	}
+	if i := slices.IndexFunc(all, func(s snapshot) bool { return s.ID == m[2] }); i >= 0 {
+		return v, &all[i], nil
+	}
+	return nil, nil, missing
+}
+
+// keepsSnapshots refuses to delete a volume with snapshots that were made through CSI: they would go with it.
+func (a *api) keepsSnapshots(ctx context.Context, v *report.VolumeStatus) error {
+	all, err := a.snapshots(ctx, *v)
+	if i := slices.IndexFunc(all, func(s snapshot) bool { return madeHere(s.Name) }); i >= 0 {
+		return status.Errorf(codes.FailedPrecondition, "%s holds snapshots, such as %s: delete them first", v.Address, all[i].Name)
+	}
+	return err
+}
+
+// CreateSnapshot keeps the volume as it is at this moment, as a loss of power would leave it.
+func (c *controller) CreateSnapshot(ctx context.Context, req *spec.CreateSnapshotRequest) (*spec.CreateSnapshotResponse, error) {
+	if err := required("name", req.GetName(), "source_volume_id", req.GetSourceVolumeId()); err != nil {
+		return nil, err
+	}
+	for key := range req.GetParameters() {
+		if !strings.HasPrefix(key, kubernetesKeys) {
+			return nil, invalid("unknown parameter %q: snapshots have none", key)
+		}
+	}
+	name := cladeName(req.GetName())
+	unlock, err := c.names.lock(ctx, "@"+name)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	out := &spec.CreateSnapshotResponse{}
+	return out, c.change(ctx, req.GetSourceVolumeId(), func(a *api) error {
+		s, v, err := a.volume(ctx, req.GetSourceVolumeId())
+		if err != nil {
+			return err
+		}
+		// Names are unique in CSI, and in Clade only within a volume. One that is not served must not hold up the snapshots of all others.
+		served := slices.DeleteFunc(slices.Clone(s.Volumes), func(o report.VolumeStatus) bool { return !o.Active && o.ID != v.ID })
+		all, err := a.snapshots(ctx, served...)
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(all, func(s snapshot) bool { return s.Name == name }); i >= 0 {
+			if all[i].volume != v.Serial {
+				return status.Errorf(codes.AlreadyExists, "volume %q has a snapshot of that name", all[i].volume)
+			}
+			out.Snapshot = all[i].message()
+			return nil
+		}
+		made, err := a.takeSnapshot(ctx, v, name)
+		if err == nil {
+			out.Snapshot = made.message()
+		}
+		return err
+	})
+}
+
+// takeSnapshot returns the volume's snapshot of a name, which it takes if there is none.
+func (a *api) takeSnapshot(ctx context.Context, v *report.VolumeStatus, name string) (*snapshot, error) {
+	reply, err := a.request(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: name}})
+	if is(err, refusal.Exists) {
+		reply, err = a.request(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}})
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range cmp.Or(reply.Snapshots, &wire.SnapshotReply{}).Snapshots {
+		if s.Name == name {
+			return &snapshot{v.Serial, s}, nil
+		}
+	}
+	return nil, status.Errorf(codes.Aborted, "snapshot %s of %s is being deleted", name, v.Address)
+}
+
+func (a *api) deleteSnapshot(ctx context.Context, v *report.VolumeStatus, id string) error {
+	_, err := a.request(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotDelete, ID: id}})
+	return goneIsDone(err)
+}
+
+// DeleteSnapshot implements spec.ControllerServer.
+func (c *controller) DeleteSnapshot(ctx context.Context, req *spec.DeleteSnapshotRequest) (*spec.DeleteSnapshotResponse, error) {
+	if err := required("snapshot_id", req.GetSnapshotId()); err != nil {
+		return nil, err
+	}
+	m := snapshotID.FindStringSubmatch(req.GetSnapshotId())
+	if m == nil {
+		return &spec.DeleteSnapshotResponse{}, nil
+	}
+	return &spec.DeleteSnapshotResponse{}, goneIsDone(c.change(ctx, m[1], func(a *api) error {
+		_, v, err := a.volume(ctx, m[1])
+		if err != nil {
+			return err
+		}
+		return a.deleteSnapshot(ctx, v, m[2])
+	}))
+}
+
+// ListSnapshots lists all snapshots, also those of a schedule. A token is the id of the next one.
+func (c *controller) ListSnapshots(ctx context.Context, req *spec.ListSnapshotsRequest) (*spec.ListSnapshotsResponse, error) {
+	from := req.GetStartingToken()
+	if req.GetMaxEntries() < 0 {
+		return nil, invalid("max_entries is negative")
+	}
+	if from != "" && !snapshotID.MatchString(from) {
+		return nil, status.Errorf(codes.Aborted, "starting_token %q is none of this plugin: begin again without one", from)
+	}
+	out := &spec.ListSnapshotsResponse{}
+	return out, c.cluster.do(ctx, func(a *api) error {
+		s, err := a.status(ctx)
+		if err != nil {
+			return err
+		}
+		id, source := req.GetSnapshotId(), req.GetSourceVolumeId()
+		all, err := a.snapshots(ctx, slices.DeleteFunc(s.Volumes, func(v report.VolumeStatus) bool {
+			return source != "" && v.Serial != source || id != "" && !strings.HasPrefix(id, v.Serial+"@")
+		})...)
+		if err != nil {
+			return err
+		}
+		all = slices.DeleteFunc(all, func(s snapshot) bool { return id != "" && s.id() != id || s.id() < from })
+		slices.SortFunc(all, func(a, b snapshot) int { return cmp.Compare(a.id(), b.id()) })
+		if most := int(req.GetMaxEntries()); most > 0 && len(all) > most {
+			out.NextToken, all = all[most].id(), all[:most]
+		}
+		for i := range all {
+			out.Entries = append(out.Entries, &spec.ListSnapshotsResponse_Entry{Snapshot: all[i].message()})
+		}
+		return nil
+	})
+}

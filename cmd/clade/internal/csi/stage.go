@@ -1,0 +1,272 @@
+//go:build linux
+
+package csi
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"github.com/moby/sys/mountinfo"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"clade/aoe/initiator"
+	"clade/cmd/clade/internal/cli"
+)
+
+// addressKey is the key of a volume's address, as in e7.1, in the contexts that the controller hands to nodes.
+const addressKey = "address"
+
+// absolute checks a path of a request, and returns it in the form that the notes have.
+func absolute(field, path string) (string, error) {
+	if !filepath.IsAbs(path) || filepath.Clean(path) == "/" {
+		return "", invalid("%s %q: an absolute path is needed", field, path)
+	}
+	return filepath.Clean(path), nil
+}
+
+// NodeStageVolume connects a volume to a device, and mounts its file system at the staging path. A block volume leaves that path empty.
+func (n *node) NodeStageVolume(ctx context.Context, req *spec.NodeStageVolumeRequest) (*spec.NodeStageVolumeResponse, error) {
+	volume := req.GetVolumeId()
+	if err := required("volume_id", volume); err != nil {
+		return nil, err
+	}
+	staging, err := absolute("staging_target_path", req.GetStagingTargetPath())
+	if err != nil {
+		return nil, err
+	}
+	u, err := useOf(req.GetVolumeCapability())
+	if err != nil {
+		return nil, invalid("%v", err)
+	}
+	unlock, err := n.volumes.lock(ctx, volume)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	all, err := n.sessions(volume)
+	if err != nil {
+		return nil, err
+	}
+	at, err := cli.ParseAddress(req.GetPublishContext()[addressKey])
+	if err != nil {
+		if at, err = n.locate(ctx, volume); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := n.stage(ctx, all, &session{Volume: volume, Address: at, Staging: staging}, &u); err != nil {
+		return nil, err
+	}
+	return &spec.NodeStageVolumeResponse{}, nil
+}
+
+// current returns the session of this boot that is not retired; nil: there is none.
+func (n *node) current(all []*session) *session {
+	if i := slices.IndexFunc(all, func(s *session) bool { return !s.Retired && s.Boot == n.boot }); i >= 0 {
+		return all[i]
+	}
+	return nil
+}
+
+// stage returns a session that works, with its file system mounted. all are the volume's sessions; next has what a new one needs.
+func (n *node) stage(ctx context.Context, all []*session, next *session, u *use) (*session, error) {
+	if _, err := n.ask(ctx, next.Address, next.Volume, nil); err != nil {
+		return nil, err
+	}
+	// What was begun is finished, or taken back, also if the caller stops waiting: its next call then finds the volume ready.
+	ctx = context.WithoutCancel(ctx)
+	s := n.current(all)
+	if s != nil {
+		keep, err := n.reusable(ctx, s, next.Staging, u)
+		if err == nil && !keep {
+			s, err = nil, n.retire(ctx, s)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if s == nil {
+		s = next
+		if err := n.begin(ctx, all, s, u); err != nil {
+			return nil, err
+		}
+	}
+	if err := n.prepare(ctx, s, u); err != nil {
+		return nil, n.giveUp(ctx, s, err)
+	}
+	if s.Staged {
+		return s, nil
+	}
+	s.Staged = true
+	err := s.save()
+	for _, old := range all {
+		if old != s && old.Staged {
+			old.Staged = false
+			err = errors.Join(err, old.save(), n.release(ctx, old))
+		}
+	}
+	return s, err
+}
+
+// reusable reports whether a session can serve a request. That something is mounted does not say so: the mount may be dead.
+func (n *node) reusable(ctx context.Context, s *session, staging string, u *use) (bool, error) {
+	if !s.Staged || !s.works() {
+		return false, nil
+	}
+	if err := tryRead(ctx, s.device()); err != nil {
+		if await(ctx, 5*time.Second, func() bool { return !s.works() }) { // the server of a fenced host takes a moment to end
+			return false, nil
+		}
+		return false, err
+	}
+	switch {
+	case s.Staging != staging:
+		return false, status.Errorf(codes.FailedPrecondition, "volume %q is staged at %s already", s.Volume, s.Staging)
+	case s.Kind != u.kind():
+		return false, status.Errorf(codes.AlreadyExists, "volume %q is staged as %s, not as %s", s.Volume, s.Kind, u.kind())
+	case s.Block:
+		return true, nil
+	}
+	m, err := mountAt(s.Staging)
+	return !s.owns(m) || !hasFailed(m, u.readOnly), err
+}
+
+// begin notes a new session, and connects its device.
+func (n *node) begin(ctx context.Context, all []*session, s *session, u *use) error {
+	for _, old := range all {
+		if err := n.retire(ctx, old); err != nil { // finishes what a killed plugin has left: two servers must never run for one volume
+			return err
+		}
+	}
+	others, err := n.sessions("")
+	if err != nil {
+		return err
+	}
+	for _, o := range others {
+		// The driver has one device for an address, so what still holds it would get at this volume.
+		if o.Transport == overAoE && o.Address == s.Address && o.Boot == n.boot && (!o.Retired || len(o.Targets) > 0) {
+			return status.Errorf(codes.FailedPrecondition, "%s%s still belongs to an earlier use of volume %q: unpublish and unstage that first (%s %v)",
+				cli.Etherd, s.Address, o.Volume, o.Staging, slices.Sorted(maps.Keys(o.Targets)))
+		}
+	}
+	s.Transport, s.Interfaces, s.MACs, s.Boot = n.transport, n.interfaces, n.host.macs, n.boot
+	s.Kind, s.Block, s.Targets = u.kind(), u.block, map[string]bool{}
+	if err := s.create(n.state); err != nil {
+		return err
+	}
+	size, err := n.ask(ctx, s.Address, s.Volume, func(ctx context.Context, c *initiator.Client) error {
+		if err := c.EndUse(ctx); err != nil { // the cluster ignores a host that has not closed the slot's former volume
+			return err
+		}
+		return c.ReadAt(ctx, make([]byte, initiator.SectorBytes), 0) // is this host attached?
+	})
+	if err == nil && s.Transport == overAoE {
+		err = s.connectAoE(ctx, size)
+	} else if err == nil {
+		err = n.startServer(ctx, s)
+	}
+	if err != nil {
+		return n.giveUp(ctx, s, err)
+	}
+	return nil
+}
+
+// giveUp takes back a staging that has failed, since no NodeUnstageVolume need follow. It returns why.
+func (n *node) giveUp(ctx context.Context, s *session, why error) error {
+	if !s.Staged {
+		if err := n.retire(ctx, s); err != nil {
+			n.log.Warn("a staging that failed was not taken back", "volume", s.Volume, "err", err)
+		}
+	}
+	return why
+}
+
+// prepare makes a connected volume ready for targets.
+func (n *node) prepare(ctx context.Context, s *session, u *use) error {
+	if s.Block {
+		return n.mark(ctx, s, false) // from now on the volume may hold data of any form
+	}
+	m, err := mountAt(s.Staging)
+	switch {
+	case err != nil:
+		return err
+	case m == nil:
+		return n.mountStaging(ctx, s, u)
+	case !s.owns(m):
+		return status.Errorf(codes.AlreadyExists, "%s is mounted at %s, and is not volume %q", m.Source, s.Staging, s.Volume)
+	case u.fs != "" && u.fs != m.FSType:
+		return status.Errorf(codes.AlreadyExists, "volume %q is staged as %s, not as %s", s.Volume, m.FSType, u.fs)
+	}
+	return nil
+}
+
+// owns reports whether a mount is of the session's device.
+func (s *session) owns(m *mountinfo.Info) bool {
+	device := s.device()
+	return isOn(m, device) || m != nil && s.Block && isOn(m, readOnlyView(device))
+}
+
+// NodeUnstageVolume unmounts a volume and gives its device back.
+func (n *node) NodeUnstageVolume(ctx context.Context, req *spec.NodeUnstageVolumeRequest) (*spec.NodeUnstageVolumeResponse, error) {
+	if err := required("volume_id", req.GetVolumeId()); err != nil {
+		return nil, err
+	}
+	staging, err := absolute("staging_target_path", req.GetStagingTargetPath())
+	if err != nil {
+		return nil, err
+	}
+	unlock, err := n.volumes.lock(ctx, req.GetVolumeId())
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	all, err := n.sessions(req.GetVolumeId())
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range all {
+		if s.Staging != staging {
+			continue
+		}
+		if s == n.current(all) && s.works() {
+			if err := n.quiesce(s); err != nil {
+				return nil, err
+			}
+		}
+		s.Staged = false
+		if err := n.retire(context.WithoutCancel(ctx), s); err != nil {
+			return nil, err
+		}
+	}
+	return &spec.NodeUnstageVolumeResponse{}, n.unmountStray(req.GetVolumeId(), staging)
+}
+
+// quiesce brings everything that was written through a working session onto the volume.
+func (n *node) quiesce(s *session) error {
+	if err := s.forgetUnmounted(); err != nil {
+		return err
+	}
+	if len(s.Targets) > 0 {
+		return status.Errorf(codes.FailedPrecondition, "volume %q is still published at %v", s.Volume, slices.Sorted(maps.Keys(s.Targets)))
+	}
+	m, err := mountAt(s.Staging)
+	if err != nil {
+		return err
+	}
+	cached := s.device()
+	if s.owns(m) {
+		cached = s.Staging
+	}
+	if err := flush(cached); err != nil { // as on a fenced host: waiting does not help
+		n.log.Warn("cached writes are lost", "volume", s.Volume, "err", err)
+	}
+	if s.owns(m) {
+		return unmount(m, false)
+	}
+	return nil
+}

@@ -1,0 +1,192 @@
+package csi
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"syscall"
+	"testing"
+	"time"
+
+	"clade/integration/lab"
+)
+
+// life is a volume's from creation to deletion, on one host and then on another.
+type life struct {
+	*volume
+	hosts             [2]*host
+	at                *host
+	staged, published bool
+	written           []string // by piece
+}
+
+type step struct {
+	name string
+	call func() error
+	then func() // once, after the call has succeeded
+}
+
+func (l *life) steps() []step {
+	out := []step{{"create", l.create, nil}}
+	for i, h := range l.hosts {
+		on := func(call func(*host) error) func() error { return func() error { l.at = h; return call(h) } }
+		size := int64(400+i*200) * mib
+		out = append(out, step{"attach", on(l.attach), nil},
+			step{"stage", on(l.stage), func() { l.staged = true }},
+			step{"publish", on(l.publish), func() { l.published = true }},
+			step{"grow", func() error { return l.grow(size) }, nil},
+			step{"follow", on(l.follow), func() { l.fills(h) }},
+			step{"unpublish", on(l.unpublish), func() { l.published = false }},
+			step{"unstage", on(l.unstage), func() { l.staged = false }},
+			step{"detach", on(l.detach), nil})
+	}
+	return append(out, step{"delete", l.remove, nil})
+}
+
+// work compares all that was written so far, and writes more.
+func (l *life) work() {
+	l.t.Helper()
+	if !l.published {
+		return
+	}
+	for n, word := range l.written {
+		l.holds(l.at, int64(n), word)
+	}
+	word := fmt.Sprintf("%s-%d", l.name, len(l.written))
+	l.write(l.at, int64(len(l.written)), word)
+	l.written = append(l.written, word)
+}
+
+// fault makes one happen, and returns what ends it after the next call.
+type fault func(l *life) (end func())
+
+func killPlugins(l *life) func() {
+	for _, p := range []*plugin{l.controller, l.at.plugin} {
+		p.kill()
+	}
+	l.work() // the mounts work without them
+	l.controller.start()
+	l.at.plugin.start()
+	return func() {}
+}
+
+// killServer leaves dead mounts. The orchestrator only starts the program anew, and believes the volume to be staged.
+func killServer(l *life) func() {
+	eventually(l.t, "the servers have died", func() bool { return l.at.signalServers(syscall.SIGKILL) == 0 })
+	if l.published {
+		l.on(l.at, l.publish)
+	}
+	return func() {}
+}
+
+func killHost(l *life) func() {
+	l.at.reboot()
+	if l.staged {
+		l.on(l.at, l.stage)
+	}
+	if l.published {
+		l.on(l.at, l.publish)
+	}
+	return func() {}
+}
+
+// killOwner kills the node that serves the volume. In time that also is the one that the controller talks to.
+func killOwner(l *life) func() {
+	node := "n1"
+	if v := l.status(l.id); v != nil && v.OwnerName != "" {
+		node = v.OwnerName
+	}
+	must(l.t, l.lab.Do(lab.FaultKillAll, node))
+	restart := time.AfterFunc(3*time.Second, func() { l.lab.Do(lab.FaultRestart, node) }) // a growth waits for its disk
+	return func() {
+		restart.Stop()
+		eventually(l.t, "the node starts", func() bool { return l.lab.Do(lab.FaultRestart, node) == nil })
+		l.healthy()
+	}
+}
+
+// live makes every call twice, with a fault between the two, and with the fault still in force for the second.
+func (s *site) live(name, fs string, hosts [2]*host, faultAfter func(step int) fault) {
+	s.t.Helper()
+	l := &life{volume: s.volume(name, fs, oneNode), hosts: hosts, at: hosts[0]}
+	for i, step := range l.steps() {
+		s.t.Logf("%s: %s", name, step.name)
+		s.patiently(step.call)
+		if step.then != nil {
+			step.then()
+		}
+		end := faultAfter(i)(l)
+		s.patiently(step.call)
+		l.work()
+		end()
+	}
+	if s.status(l.id) != nil || len(l.written) < 6 {
+		s.t.Fatalf("%s is left, or only %d pieces were written", name, len(l.written))
+	}
+	hosts[0].isClean()
+	hosts[1].isClean()
+}
+
+func TestFaultsBetweenCalls(t *testing.T) {
+	s := newSite(t)
+	hosts := [2]*host{s.host("h1"), s.host("h2")}
+	faults := []fault{killPlugins, killServer, killHost, killOwner}
+	s.live("mixed", "xfs", hosts, func(step int) fault {
+		if step == 3 || step == 8 { // while it is mounted, and between the hosts
+			return killOwner
+		}
+		return faults[step%3]
+	})
+	if !*long {
+		return
+	}
+	for i, f := range faults {
+		for _, fs := range []string{"xfs", "block"} {
+			s.live(fmt.Sprintf("%s-%d", fs, i), fs, hosts, func(int) fault { return f })
+		}
+	}
+}
+
+// TestPluginsDieInCalls kills the plugin while a call runs. The call is then repeated, as an orchestrator does.
+func TestPluginsDieInCalls(t *testing.T) {
+	if !*long {
+		t.Skip("takes minutes: -csi.long")
+	}
+	s := newSite(t)
+	hosts := [2]*host{s.host("h1"), s.host("h2")}
+	seed := uint64(time.Now().UnixNano())
+	t.Logf("seed %d", seed)
+	random, cut := rand.New(rand.NewPCG(seed, 0)), 0
+	for round := range 6 {
+		l := &life{volume: s.volume(fmt.Sprint("cut-", round), []string{"xfs", "block"}[round%2], oneNode), hosts: hosts, at: hosts[0]}
+		for _, step := range l.steps() {
+			for delay := time.Millisecond; ; delay *= 3 {
+				done := make(chan error, 1)
+				go func() { done <- step.call() }()
+				select {
+				case err := <-done:
+					must(t, err)
+				case <-time.After(delay + time.Duration(random.Int64N(int64(2*delay)))):
+					all := []*plugin{s.controller, hosts[0].plugin, hosts[1].plugin}
+					for _, p := range all {
+						p.cmd.Process.Kill()
+					}
+					<-done
+					for _, p := range all {
+						p.kill()
+						p.start()
+					}
+					cut++
+					continue
+				}
+				break
+			}
+			if step.then != nil {
+				step.then()
+			}
+			l.work()
+		}
+		hosts[0].isClean()
+		hosts[1].isClean()
+	}
+	t.Logf("%d calls were cut short", cut)
+}

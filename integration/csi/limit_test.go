@@ -1,0 +1,52 @@
+package csi
+
+import (
+	"fmt"
+	"testing"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
+)
+
+func (s *site) capacity() int64 {
+	s.t.Helper()
+	out, err := s.api().GetCapacity(within(s.t), &spec.GetCapacityRequest{})
+	must(s.t, err)
+	return out.GetAvailableCapacity()
+}
+
+// TestLimits: capacity says what can be created, in bytes and in volumes.
+func TestLimits(t *testing.T) {
+	if !*long {
+		t.Skip("takes minutes: -csi.long")
+	}
+	s := newSite(t)
+	all := s.volume("all", "block", oneNode)
+	all.size = 1 << 50
+	refused(t, all.create(), codes.OutOfRange, "all disks together")
+	all.size = s.capacity() + 2*mib
+	refused(t, all.create(), codes.ResourceExhausted, "")
+	all.size = s.capacity()
+	s.patiently(all.create)
+	if left := s.capacity(); left != 0 {
+		t.Fatalf("%d bytes are left", left)
+	}
+	s.patiently(all.remove)
+
+	var v *volume
+	for i := range 256 {
+		if free := s.capacity(); (free > 0) != (i < 255) {
+			t.Fatalf("with %d volumes the capacity is %d", i, free)
+		}
+		if i < 255 {
+			v = s.volume(fmt.Sprint("v", i), "block", oneNode)
+			v.size = mib
+			s.patiently(v.create)
+		}
+	}
+	last := s.volume("one too many", "block", oneNode)
+	refused(t, last.create(), codes.ResourceExhausted, "at most 255 volumes")
+	s.patiently(v.create) // a repetition still succeeds
+	s.patiently(v.remove)
+	s.patiently(last.create)
+}
