@@ -61,7 +61,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 // new part cannot do without.
 func (n *Node) passToGrow(v *volume) {
 	c := v.Conf
-	turns := (c.Round != nil || len(c.Data.Twins) > 0) && n.group.State().Turns(c)
+	turns := (c.Round != nil || len(c.Data.Twins) > 0) && c.Turns(n.group.State())
 	if !turns {
 		v.turnsNs = 0
 	} else if v.turnsNs == 0 {

@@ -57,7 +57,7 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 	for _, id := range disks {
 		if d := s.Disk(id); d == nil {
 			return void("disk %d: %w", id, ErrNotFound)
-		} else if s.Leaves(d) && !c.Add {
+		} else if d.Leaving(s) && !c.Add {
 			return void("disk %d is being emptied, and takes no shards: %w", id, ErrInUse)
 		}
 	}

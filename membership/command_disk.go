@@ -251,7 +251,7 @@ func (c *DiskRemove) apply(s *State, h Header) Result {
 		return void("disk %d: %w", c.Disk, ErrNotFound)
 	}
 	for _, v := range s.Volumes {
-		if v.Uses(c.Disk) && MovesMade(s) {
+		if v.Uses(c.Disk) && (Moves{s}).Possible() {
 			return void("disk %d holds shards of volume %q: %w; to move them to other disks first: clade disk empty %d", d.ID, v.Name, ErrInUse, d.ID)
 		} else if v.Uses(c.Disk) {
 			return void("disk %d holds shards of volume %q: %w; detach it and replace it with another one instead", d.ID, v.Name, ErrInUse)

@@ -180,7 +180,7 @@ func (c *NodeLeave) apply(s *State, h Header) Result {
 func (s *State) nodeUnused(n *Node) error {
 	for _, v := range s.Volumes {
 		for _, id := range s.DisksOf(n.ID) {
-			if v.Uses(id) && MovesMade(s) {
+			if v.Uses(id) && (Moves{s}).Possible() {
 				return fmt.Errorf("disk %d of node %q holds shards of volume %q: %w; to move them to other nodes first: clade node retire %s",
 					id, n.Name, v.Name, ErrInUse, n.Name)
 			} else if v.Uses(id) {
@@ -267,7 +267,7 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 	n.Addr, n.Host, n.MaxFeature, n.SANPaths = c.Info.Addr, c.Info.Host, c.Info.MaxFeature, c.Info.SANPaths
 	n.ClockMark = 0 // its host may have rebooted, which restarts the clock
 	n.runsOn(s, c.Info.Machine)
-	s.orphaned()
+	Moves{s}.orphaned()
 	return Result{Node: n.ID, Term: n.Term}
 }
 
@@ -312,7 +312,7 @@ func (s *State) endTerm(id raid.NodeID, t raid.Term) Result {
 	}
 	n.Term++
 	n.Held = false
-	s.orphaned()
+	Moves{s}.orphaned()
 	return Result{Node: id, Term: n.Term}
 }
 

@@ -133,7 +133,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 	}
 	s.putVolume(&w)
 	if c.Kind == raid.CmdRelease {
-		s.orphaned()
+		Moves{s}.orphaned()
 	}
 	return Result{Volume: c.Vol}
 }
@@ -142,7 +142,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 // epoch, the target's term is living), so this saves a round of Raft. A volume that was released in order to grow stays with its owner.
 func (s *State) passOn(w *Volume) {
 	to := w.Handoff
-	if to == 0 && s.staysWith(w) {
+	if to == 0 && w.staysWithOwner(s) {
 		to = w.Data.Owner
 	}
 	n := s.Node(to)
@@ -154,13 +154,13 @@ func (s *State) passOn(w *Volume) {
 	w.Data, w.Handoff = d, 0
 }
 
-// staysWith reports whether a volume that is released goes on with its owner, who knows most of what other disks have missed. One that was never active may
+// staysWithOwner reports whether a volume that is released goes on with its owner, who knows most of what other disks have missed. One that was never active may
 // be cut off, and must not get it again and again; but after a failed exchange it has yet to try the former places.
-func (s *State) staysWith(v *Volume) bool {
+func (v *Volume) staysWithOwner(s *State) bool {
 	if s.FeatureLevel < levelNext { // as former releases decide
 		return v.Grows() || len(v.Data.GoneForGood) > 0
 	}
-	return v.Data.Swapped || v.Data.Active && (v.Grows() || len(v.Data.GoneForGood) > 0 || s.Turns(v))
+	return v.Data.Swapped || v.Data.Active && (v.Grows() || len(v.Data.GoneForGood) > 0 || v.Turns(s))
 }
 
 // Handoff asks the owner of (Vol, Epoch) to release the volume so that Target takes over; Target 0 cancels that.

@@ -292,7 +292,7 @@ func (c *Create) candidates(s *State) []*diskRoom {
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		n := s.Node(d.Node)
-		if d.State != DiskOK || n == nil || n.Draining || s.Leaves(d) || len(only) > 0 && !only.Has(d.ID) {
+		if d.State != DiskOK || n == nil || n.Draining || d.Leaving(s) || len(only) > 0 && !only.Has(d.ID) {
 			continue
 		}
 		free := uint64(0)

@@ -108,7 +108,7 @@ func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 	d.Ver++
 	came := raid.Epoch(0)
 	if s.FeatureLevel >= levelNext {
-		s.turn(v, d, handed)
+		v.turn(s, d, handed)
 		came = e
 	}
 	if !v.Grows() || s.FeatureLevel >= levelTrust && !v.GrowsOn(s.Working()) && !mutated("GROW_MISSING") {

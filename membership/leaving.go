@@ -33,19 +33,19 @@ type Gone struct {
 const goneMax = 16
 
 // promised reports whether a disk must not serve as a spare: it is being emptied, or is to take the data of a disk that it replaces.
-func promised(s *State, d *Disk) bool {
-	return s.Leaves(d) || slices.ContainsFunc(s.Disks, func(o Disk) bool { return o.Leaves && o.Heir == d.ID })
+func (d *Disk) promised(s *State) bool {
+	return d.Leaving(s) || slices.ContainsFunc(s.Disks, func(o Disk) bool { return o.Leaves && o.Heir == d.ID })
 }
 
 // beginsToLeave notes how much a disk has to give away, unless it is doing that already.
-func beginsToLeave(s *State, d *Disk) {
-	if !s.Leaves(d) && !d.Heals {
+func (d *Disk) beginsToLeave(s *State) {
+	if !d.Leaving(s) && !d.Heals {
 		d.LeavesMiB = s.UsedMiB(d.ID)
 	}
 }
 
-// Leaves reports whether all shards of a disk are to move to others.
-func (s *State) Leaves(d *Disk) bool {
+// Leaving reports whether all shards of a disk are to move to others.
+func (d *Disk) Leaving(s *State) bool {
 	n := s.Node(d.Node)
 	return d.Leaves || n != nil && n.Retires
 }
@@ -70,7 +70,7 @@ func (c *DiskEmpty) apply(s *State, _ Header) Result {
 	switch {
 	case err != nil:
 		return Result{Err: err}
-	case c.Undo && !d.Leaves && s.Leaves(d):
+	case c.Undo && !d.Leaves && d.Leaving(s):
 		return void("disk %d is being emptied because its node retires: %w; to keep the node: clade node retire %s --undo", d.ID, ErrInUse,
 			s.nodeName(d.Node))
 	case c.Undo && !d.Leaves:
@@ -78,10 +78,10 @@ func (c *DiskEmpty) apply(s *State, _ Header) Result {
 	case c.Undo:
 		d.Leaves, d.Heir, d.Removes = false, 0, false
 		return Result{Disk: d.ID, Node: d.Node}
-	case c.Heir != 0 && (heir == nil || heir == d || s.Leaves(heir)):
+	case c.Heir != 0 && (heir == nil || heir == d || heir.Leaving(s)):
 		return void("disk %d cannot take the data of disk %d: %w", c.Heir, d.ID, ErrInvalid)
 	}
-	beginsToLeave(s, d)
+	d.beginsToLeave(s)
 	d.Leaves, d.Heir, d.Removes = true, c.Heir, c.Remove
 	for _, v := range slices.Clone(s.Volumes) {
 		if c.Heir != 0 && v.Choice.Disks.Has(d.ID) {
@@ -119,7 +119,7 @@ func (c *NodeRetire) apply(s *State, _ Header) Result {
 		return void("node %q is the last one that can serve volumes: %w; add a node first", n.Name, ErrInUse)
 	}
 	for _, d := range s.DisksOf(n.ID) {
-		beginsToLeave(s, s.Disk(d))
+		s.Disk(d).beginsToLeave(s)
 	}
 	n.Retires, n.Draining = !c.Undo, !c.Undo
 	return Result{Node: n.ID}
@@ -151,20 +151,21 @@ func (c *SetMoving) apply(s *State, _ Header) Result {
 	}
 	if c.Spread != nil {
 		m.Spread, m.Declined, m.Now = *c.Spread, !*c.Spread, *c.Spread
-	} else if m.Spread && !m.Stopped && !asked(s) { // an operator who lets moves go on can mean no others than those that spread
+	} else if m.Spread && !m.Stopped && !(Moves{s}).asked() { // an operator who lets moves go on can mean no others than those that spread
 		m.Now = true
 	}
 	return Result{}
 }
 
 // asked reports whether shards have yet to move for another reason than spreading.
-func asked(s *State) bool {
+func (all Moves) asked() bool {
+	s := all.In
 	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Choice.Moves }) ||
-		slices.ContainsFunc(s.Disks, func(d Disk) bool { return (s.Leaves(&d) || d.Heals) && inUse(s, d.ID) })
+		slices.ContainsFunc(s.Disks, func(d Disk) bool { return (d.Leaving(s) || d.Heals) && all.uses(d.ID) })
 }
 
-func inUse(s *State, d raid.DiskID) bool {
-	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Uses(d) })
+func (all Moves) uses(d raid.DiskID) bool {
+	return slices.ContainsFunc(all.In.Volumes, func(v *Volume) bool { return v.Uses(d) })
 }
 
 // MovesDone ends what needs no more moves. The leader proposes it, with one of the fields; each has a guard, as an operator may have changed his mind since.

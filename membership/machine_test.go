@@ -68,7 +68,7 @@ func TestShardsLieOnDifferentMachines(t *testing.T) {
 	if r := m.apply(1, &DiskAttach{Disk: 3, Node: 2, Gen: 1}); !errors.Is(r.Err, ErrInUse) || !strings.Contains(r.Err.Error(), "machine a") {
 		t.Errorf("attached beside the other shard: %v", r.Err)
 	}
-	if _, err := m.s.mayMove(m.s.Volume(1), ShardMove{From: 3, To: 2}); !errors.Is(err, ErrInUse) {
+	if _, err := (ShardMove{From: 3, To: 2}).allowed(m.s, m.s.Volume(1)); !errors.Is(err, ErrInUse) {
 		t.Errorf("moved beside the other shard: %v", err)
 	}
 	m.s.Volume(1).Data.Members[1].InSync = false
@@ -145,13 +145,13 @@ func TestVolumesOfFormerReleasesLearnOfMachines(t *testing.T) {
 	if a, b := m.s.Volume(1).Domain, m.s.Volume(2).Domain; a != DomainNode || b != DomainMachine || untold.Due(m.s) {
 		t.Fatalf("the volume on two machines has the domain %s, that on three %s", a, b)
 	}
-	if plan := PlanMoves(m.s, MoveOptions{}); len(plan.Moves) > 0 {
+	if plan := (Moves{m.s}).Plan(MoveOptions{}); len(plan.Moves) > 0 {
 		t.Fatalf("data move that no operator has asked for: %+v", plan.Moves)
 	}
 
 	m.must(1, &SetDomain{Vol: 1, Domain: DomainMachine})
 	p := NewPlanner(PlannerOptions{})
-	v, plan := m.s.Volume(1), PlanMoves(m.s, MoveOptions{})
+	v, plan := m.s.Volume(1), (Moves{m.s}).Plan(MoveOptions{})
 	if !v.Parting || len(plan.Moves) != len(v.Data.Extents) || len(p.planParted(m.s, 10e9)) > 0 {
 		t.Fatalf("parting %v, moves %+v", v.Parting, plan.Moves)
 	}
@@ -159,7 +159,7 @@ func TestVolumesOfFormerReleasesLearnOfMachines(t *testing.T) {
 	w.Data = v.Data.Clone()
 	w.Data.Extents = slices.Clone(v.Data.Extents)
 	for _, x := range plan.Moves {
-		at, err := m.s.mayMove(v, x.ShardMove)
+		at, err := x.ShardMove.allowed(m.s, v)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -47,6 +47,8 @@ func TestMutationsOfTables(t *testing.T) {
 		"HEAL_ALL":      "TestTheClusterHealsWithoutASpare",
 		"TWIN_APART":    "TestWhereShardsMayMove",
 		"TWIN_USES":     "TestADiskWithTwinsIsUsed",
+		"SPREAD_CHOSEN": "TestChosenDisksStay",
+		"DROP_LAST":     "TestTwinsThatMayHaveTheLastCopyStay",
 
 		"N1": "TestShardsLieOnDifferentMachines",
 		"N2": "TestVotesOutliveAnyMachine",

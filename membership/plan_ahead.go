@@ -16,20 +16,20 @@ type MoveMemo struct {
 	plan *MovePlan
 }
 
-// Plan returns PlanMoves(s, opt). The result must not be changed.
+// Plan is Moves.Plan. The result must not be changed.
 func (m *MoveMemo) Plan(s *State, opt MoveOptions) *MovePlan {
-	if key := planKey(s, opt); m.plan == nil || !slices.Equal(key, m.key) {
-		m.key, m.plan = key, PlanMoves(s, opt)
+	if key := opt.key(s); m.plan == nil || !slices.Equal(key, m.key) {
+		m.key, m.plan = key, Moves{s}.Plan(opt)
 	}
 	return m.plan
 }
 
-// planKey lists all that a plan depends on. Extents change only with their number, or by rounds, which have generations.
-func planKey(s *State, opt MoveOptions) []uint64 {
+// key lists all that a plan depends on. Extents change only with their number, or by rounds, which have generations.
+func (opt MoveOptions) key(s *State) []uint64 {
 	key := []uint64{flags(opt.Spread, opt.Spreading), uint64(opt.Limit), uint64(len(s.Nodes)), uint64(len(s.Disks))}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		key = append(key, uint64(n.ID), uint64(n.Term), flags(n.Held, n.Draining, n.Leaving, n.Retires))
+		key = append(key, uint64(n.ID), uint64(Machines(s.Nodes).Of(n.ID)), flags(n.Held, n.Draining, n.Leaving, n.Retires))
 	}
 	for i := range s.Disks {
 		d := &s.Disks[i]
@@ -37,7 +37,8 @@ func planKey(s *State, opt MoveOptions) []uint64 {
 	}
 	for _, v := range s.Volumes {
 		d := v.Data
-		key = append(key, uint64(d.ID), uint64(len(d.Extents)), d.Moved, v.RoundUnderWay(), flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves))
+		key = append(key, uint64(d.ID), uint64(len(d.Extents)), d.Moved, v.RoundUnderWay(),
+			flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves, v.Parting, v.Domain == DomainNode, v.Domain == DomainDisk))
 		for _, g := range v.Making() {
 			key = append(key, g.Gen)
 		}
@@ -63,12 +64,13 @@ func flags(all ...bool) (out uint64) {
 	return out
 }
 
-// MovesMade reports whether the cluster's feature level lets shards move.
-func MovesMade(s *State) bool { return s.FeatureLevel >= levelNext }
+// Possible reports whether the cluster's feature level lets shards move.
+func (all Moves) Possible() bool { return all.In.FeatureLevel >= levelNext }
 
-// WholePlan returns the options for all that is going to move, as far as the state tells: only the leader knows for how long a disk has been lost, until
+// Whole returns the options for all that is going to move, as far as the state tells: only the leader knows for how long a disk has been lost, until
 // its shards begin to move.
-func WholePlan(s *State) MoveOptions {
+func (all Moves) Whole() MoveOptions {
+	s := all.In
 	opt := MoveOptions{Spread: s.Moving.Spread, Spreading: s.Moving.SpreadMiB > 0}
 	for i := range s.Disks {
 		if d := &s.Disks[i]; d.Heals && s.lost(d) {
@@ -80,9 +82,10 @@ func WholePlan(s *State) MoveOptions {
 
 // Unhealed returns the lost disks if they are too many to be rebuilt on other disks without an operator's word: more than a quarter of all. Then
 // something that they share has probably failed, and they may be back soon. Those whose shards have left do not count.
-func Unhealed(s *State) (lost raid.DiskSet) {
+func (all Moves) Unhealed() (lost raid.DiskSet) {
+	s := all.In
 	for i := range s.Disks {
-		if d := &s.Disks[i]; s.lost(d) && (!d.Heals && !d.Leaves || inUse(s, d.ID)) {
+		if d := &s.Disks[i]; s.lost(d) && (!d.Heals && !d.Leaves || all.uses(d.ID)) {
 			lost = append(lost, d.ID)
 		}
 	}
@@ -103,7 +106,8 @@ func aboutMoves(b Body) bool {
 
 // Foresee returns the state after a command about moves. It returns an error if the command would be refused, or if its moves could not end, or would keep
 // others from ending. The node that proposes the command asks that first; applying it does not, as releases may differ in how they plan.
-func Foresee(s *State, b Body) (*State, error) {
+func (all Moves) Foresee(b Body) (*State, error) {
+	s := all.In
 	if !aboutMoves(b) {
 		return nil, fmt.Errorf("%s moves no data: %w", b.CommandType(), ErrInvalid)
 	}
@@ -114,58 +118,60 @@ func Foresee(s *State, b Body) (*State, error) {
 	if err := b.apply(after, Header{}).Err; err != nil {
 		return nil, err
 	}
-	var its func(x *StuckMoves) bool
+	var its func(x StuckMoves) bool
 	switch c := b.(type) {
 	case *DiskEmpty:
 		if !c.Undo {
-			its = func(x *StuckMoves) bool { return x.Disk == c.Disk }
+			its = func(x StuckMoves) bool { return x.Disk == c.Disk }
 		}
 	case *NodeRetire:
 		if !c.Undo {
-			its = func(x *StuckMoves) bool { return s.DisksOf(c.Node).Has(x.Disk) }
+			its = func(x StuckMoves) bool { return s.DisksOf(c.Node).Has(x.Disk) }
 		}
 	case *VolumeMove:
 		if !c.Undo && !c.Add {
-			its = func(x *StuckMoves) bool { return x.Vol == c.Vol }
+			its = func(x StuckMoves) bool { return x.Vol == c.Vol }
 		}
 	}
 	if its == nil {
 		return after, nil
 	}
-	opt := MoveOptions{Lost: WholePlan(s).Lost}
-	before, plan := PlanMoves(s, opt), PlanMoves(after, opt)
-	for i := range plan.Stuck {
-		x := &plan.Stuck[i]
-		if its(x) || !slices.ContainsFunc(before.Stuck, func(o StuckMoves) bool { return o.Vol == x.Vol && o.Disk == x.Disk }) {
-			return nil, stuckError{x}
+	opt := MoveOptions{Lost: all.Whole().Lost}
+	before, plan := all.Plan(opt), Moves{after}.Plan(opt)
+	anew := func(x StuckMoves) bool {
+		return !slices.ContainsFunc(before.Stuck, func(o StuckMoves) bool { return o.Vol == x.Vol && o.Disk == x.Disk })
+	}
+	for _, is := range []func(StuckMoves) bool{its, anew} {
+		if i := slices.IndexFunc(plan.Stuck, is); i >= 0 {
+			return nil, stuckError{&plan.Stuck[i]}
 		}
 	}
 	return after, nil
 }
 
 // ForeseeHeir returns an error unless a disk that is yet to be added could replace one that works.
-func ForeseeHeir(s *State, add *DiskAdd, c DiskEmpty) error {
-	s = s.Clone()
+func (all Moves) ForeseeHeir(add *DiskAdd, c DiskEmpty) error {
+	s := all.In.Clone()
 	r := add.apply(s, Header{})
 	if r.Err != nil {
 		return r.Err
 	}
 	c.Heir = r.Disk
-	if err := takesAll(s, &c); err != nil { // first, as it says more than that the plan is stuck
+	if err := c.takesAll(s); err != nil { // first, as it says more than that the plan is stuck
 		return err
 	}
-	_, err := Foresee(s, &c)
+	_, err := Moves{s}.Foresee(&c)
 	return err
 }
 
 // takesAll returns an error unless the disk that replaces another can take all its shards.
-func takesAll(s *State, c *DiskEmpty) error {
+func (c *DiskEmpty) takesAll(s *State) error {
 	if s.Disk(c.Disk) == nil {
 		return fmt.Errorf("disk %d: %w", c.Disk, ErrNotFound)
 	}
 	heir, instead := s.Disk(c.Heir), fmt.Sprintf("to let other disks take a part: clade disk add PATH, then clade disk empty %d", c.Disk)
-	if used := s.UsedMiB(c.Disk); s.freeRoom()[c.Heir] < used {
-		return fmt.Errorf("disk %d has shards of %d MiB, the new disk has room for %d MiB: %w; %s", c.Disk, used, s.freeRoom()[c.Heir], ErrNoSpace, instead)
+	if used, free := s.UsedMiB(c.Disk), (Moves{s}).freeRoom()[c.Heir]; free < used {
+		return fmt.Errorf("disk %d has shards of %d MiB, the new disk has room for %d MiB: %w; %s", c.Disk, used, free, ErrNoSpace, instead)
 	}
 	if d := s.Disk(c.Disk); d.Node != heir.Node {
 		if err := s.domainsHold(d.ID, heir.Node); err != nil {

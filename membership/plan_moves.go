@@ -8,11 +8,11 @@ import (
 	"clade/raid"
 )
 
-// PlanMoves says which shards are to move where. It is a pure function of the state, plans to the end, and finds nothing more to do once its plan is
+// Moves.Plan says which shards are to move where. It is a pure function of the state, plans to the end, and finds nothing more to do once its plan is
 // carried out. First go the shards that must leave their disks, each to where a new extent would go; then those of volumes for which an operator has
 // chosen other disks. At last data spread over disks with much free room (plan_spread.go).
 //
-// Free room is measured as for new volumes: that of the node, then that of the disk. By that of disks alone, every second new cluster would begin to
+// Free room is measured as for new volumes: that of the machine, then that of the disk. By that of disks alone, every second new cluster would begin to
 // move data at once.
 
 // MoveReason says why a shard moves.
@@ -63,16 +63,20 @@ type MoveOptions struct {
 // leader otherwise.
 const searchMax = 1 << 20
 
-// PlanMoves plans moves.
-func PlanMoves(s *State, opt MoveOptions) *MovePlan {
-	p, lost := newMover(s, opt.Lost), opt.Lost
+// Moves are the moves of shards in a state: those under way, and those that are to come.
+type Moves struct{ In *State }
+
+// Plan plans moves.
+func (all Moves) Plan(opt MoveOptions) *MovePlan {
+	s := all.In
+	p, lost := all.mover(opt.Lost), opt.Lost
 	p.limit = opt.Limit
 	for _, v := range s.Volumes {
 		p.leave(v, lost, MoveLost)
 	}
 	var leaving raid.DiskSet
 	for i := range s.Disks {
-		if d := &s.Disks[i]; s.Leaves(d) && !lost.Has(d.ID) {
+		if d := &s.Disks[i]; d.Leaving(s) && !lost.Has(d.ID) {
 			leaving = append(leaving, d.ID)
 		}
 	}
@@ -99,13 +103,13 @@ type mover struct {
 	groups  []*moverGroup
 	working raid.DiskSet
 	moved   map[extentKey][]raid.DiskID // extents that do not lie where the state says
-	on      map[raid.DiskID][]extentKey // the extents with a shard there, once that is needed
+	indexed bool                        // see index
 	limit   int
 	steps   int // of searches
 	plan    MovePlan
 }
 
-// moverGroup are the disks of one node that may take shards.
+// moverGroup are the disks of one machine that may take shards.
 type moverGroup struct {
 	disks      []*moverDisk
 	free, size int64 // MiB
@@ -118,6 +122,7 @@ type moverDisk struct {
 	size  int64
 	group *moverGroup // nil: it takes no shards
 	away  bool        // it would, but it or its node does not work now, or is drained
+	on    []extentKey // those that have moved here; after index, all that have or had a shard here
 
 	machine raid.NodeID // the node that stands for its machine
 }
@@ -127,7 +132,8 @@ type extentKey struct {
 	no  int
 }
 
-func newMover(s *State, lost raid.DiskSet) *mover {
+func (all Moves) mover(lost raid.DiskSet) *mover {
+	s := all.In
 	p := &mover{s: s, disks: make([]*moverDisk, s.NextDisk), moved: map[extentKey][]raid.DiskID{}}
 	used := s.UsedByDisk()
 	for i := range s.Disks {
@@ -140,7 +146,7 @@ func newMover(s *State, lost raid.DiskSet) *mover {
 			p.working = append(p.working, d.ID)
 		}
 		switch {
-		case n == nil || n.Leaving || s.Leaves(d) || d.KeepsMiB > 0 || lost.Has(d.ID):
+		case n == nil || n.Leaving || d.Leaving(s) || d.KeepsMiB > 0 || lost.Has(d.ID):
 		case !works || n.Draining:
 			x.away = true
 		default:
@@ -155,6 +161,9 @@ func newMover(s *State, lost raid.DiskSet) *mover {
 			p.take(disks[t.Position], -p.mib(k))
 			disks[t.Position] = t.Disk
 			p.moved[k] = disks
+			if x := p.disk(t.Disk); x != nil {
+				x.on = append(x.on, k)
+			}
 		}
 		if len(twins) == 0 { // twins that were dropped, or former places: they are deleted in a moment
 			for _, t := range v.Data.Twins {
@@ -167,7 +176,7 @@ func newMover(s *State, lost raid.DiskSet) *mover {
 
 // admit adds a disk to those that may take shards.
 func (p *mover) admit(x *moverDisk) {
-	i := slices.IndexFunc(p.groups, func(g *moverGroup) bool { return g.disks[0].node == x.node })
+	i := slices.IndexFunc(p.groups, func(g *moverGroup) bool { return g.disks[0].machine == x.machine })
 	if i < 0 {
 		i, p.groups = len(p.groups), append(p.groups, &moverGroup{})
 	}
@@ -231,7 +240,7 @@ func (p *mover) best(k extentKey, from, heir raid.DiskID) (out *moverDisk) {
 	return out
 }
 
-// better orders disks by what operators have said, then by whether they can take a shard of the volume at once, by the room of their nodes, and by their own.
+// better orders disks by what operators have said, then by whether they can take a shard of the volume at once, by the room of their machines, and by their own.
 func better(v *Volume, a, b *moverDisk, heir raid.DiskID) bool {
 	rank := func(x *moverDisk) (n int) {
 		if x.id == heir {
@@ -254,9 +263,7 @@ func (p *mover) move(k extentKey, from, to raid.DiskID, why MoveReason) {
 	p.moved[k] = disks
 	p.take(from, -p.mib(k))
 	p.take(to, p.mib(k))
-	if p.on != nil {
-		p.on[to] = append(p.on[to], k)
-	}
+	p.disks[to].on = append(p.disks[to].on, k)
 	p.plan.Moves = append(p.plan.Moves, PlannedMove{ShardMove{uint32(k.no), from, to}, k.vol.ID(), uint64(p.mib(k)), why})
 }
 
@@ -326,7 +333,7 @@ func (p *mover) makeRoom(k extentKey, from raid.DiskID, why MoveReason) bool {
 			continue
 		}
 		p.index()
-		for _, other := range p.on[x.id] {
+		for _, other := range x.on {
 			if p.steps += len(p.list); p.steps > searchMax {
 				return false
 			}
@@ -346,15 +353,23 @@ func (p *mover) makeRoom(k extentKey, from raid.DiskID, why MoveReason) bool {
 
 // index lists the extents of each disk. Those that leave it later stay in its list.
 func (p *mover) index() {
-	if p.on != nil {
+	if p.indexed {
 		return
 	}
-	p.on = map[raid.DiskID][]extentKey{}
+	p.indexed = true
+	shards := 0
+	for _, v := range p.s.Volumes {
+		shards += len(v.Data.Extents) * v.Data.Layout.Width()
+	}
+	for _, x := range p.list { // most have about as many, and growing the lists would take longer than filling them
+		x.on = slices.Grow(x.on, shards/len(p.list)*5/4)
+	}
 	for _, v := range p.s.Volumes {
 		for no := range v.Data.Extents {
-			k := extentKey{v, no}
-			for _, d := range p.at(k) {
-				p.on[d] = append(p.on[d], k)
+			for _, at := range v.Data.Extents[no].Shards {
+				if x := p.disk(at.Disk); x != nil && x.group != nil {
+					x.on = append(x.on, extentKey{v, no})
+				}
 			}
 		}
 	}
@@ -408,7 +423,7 @@ func (p *mover) whyStuck(k extentKey, from raid.DiskID, why MoveReason) (text st
 		needs = fmt.Sprintf(units, width)
 	}
 	without := fmt.Sprintf("disk %d", from)
-	if d := p.s.Disk(from); d != nil && unit != "disk" && !slices.Contains(nodes, d.Node) && !inService(p.s, d.Node) {
+	if d := p.s.Disk(from); d != nil && unit != "disk" && !slices.Contains(nodes, d.Node) && !p.inService(d.Node) {
 		without = p.s.nodeName(d.Node)
 	} else if has+1 == width {
 		unit = "disk" // one beside it will do
@@ -425,7 +440,7 @@ func (p *mover) whyStuck(k extentKey, from raid.DiskID, why MoveReason) (text st
 }
 
 // inService reports whether a node is up, and is to stay.
-func inService(s *State, id raid.NodeID) bool {
-	n := s.Node(id)
+func (p *mover) inService(id raid.NodeID) bool {
+	n := p.s.Node(id)
 	return n != nil && n.Held && !n.Retires
 }

@@ -74,7 +74,7 @@ func TestPlansEnd(t *testing.T) {
 			continue
 		}
 		all := MoveOptions{Spread: true}
-		if p := PlanMoves(s, all); len(p.Moves)+len(p.Stuck) > 0 {
+		if p := (Moves{s}).Plan(all); len(p.Moves)+len(p.Stuck) > 0 {
 			t.Fatalf("seed %d: a new cluster: %+v", seed, p)
 		}
 		var leaves raid.DiskSet
@@ -95,9 +95,9 @@ func TestPlansEnd(t *testing.T) {
 			d.State, leaves = DiskFailed, raid.NewDiskSet(d.ID)
 			all.Lost = leaves
 		}
-		p := PlanMoves(s, all)
+		p := (Moves{s}).Plan(all)
 		now := carryOut(t, s, p)
-		if again := PlanMoves(now, all); len(again.Moves) > 0 {
+		if again := (Moves{now}).Plan(all); len(again.Moves) > 0 {
 			t.Fatalf("seed %d, change %d: after %d moves the plan has a sequel: %+v", seed, what, len(p.Moves), again.Moves[0])
 		}
 		for _, v := range now.Volumes {
@@ -125,7 +125,7 @@ func TestPlansEnd(t *testing.T) {
 		case len(p.Moves) > 0:
 			spread++
 		}
-		first := PlanMoves(s, MoveOptions{Lost: all.Lost, Spread: true, Limit: 3})
+		first := (Moves{s}).Plan(MoveOptions{Lost: all.Lost, Spread: true, Limit: 3})
 		if n := min(3, len(p.Moves)); len(first.Moves) < n || !slices.Equal(first.Moves[:n], p.Moves[:n]) {
 			t.Fatalf("seed %d: the first moves alone are other ones", seed)
 		}
@@ -156,7 +156,7 @@ func TestWhatCannotLeaveSaysWhy(t *testing.T) {
 		{func() { addDisk(s, 4, 40<<10) }, ""},
 	} {
 		c.change()
-		p := PlanMoves(s, MoveOptions{})
+		p := (Moves{s}).Plan(MoveOptions{})
 		why := ""
 		if len(p.Stuck) > 0 {
 			why = p.Stuck[0].Why
@@ -181,7 +181,7 @@ func TestADiskIsReplacedByItsHeir(t *testing.T) {
 	heir := addDisk(s, s.Disk(from).Node, 40<<10)
 	d := s.Disk(from)
 	d.Leaves, d.Heir = true, heir
-	p := PlanMoves(s, MoveOptions{})
+	p := (Moves{s}).Plan(MoveOptions{})
 	if len(p.Moves) == 0 || slices.ContainsFunc(p.Moves, func(m PlannedMove) bool { return m.From != from || m.To != heir || m.Why != MoveLeaves }) {
 		t.Errorf("%+v", p)
 	}

@@ -42,19 +42,19 @@ type roundWait struct {
 // lostForLong returns the disks whose shards are to move to others, as they are lost and no spare fits.
 func (p *Planner) lostForLong(s *State, nowNs int64) raid.DiskSet {
 	m := &p.moves
-	if p.opt.HealNs > 0 && nowNs-m.healNs >= healEveryNs {
+	if p.opt.HealNs > 0 && nowNs-m.healNs >= min(healEveryNs, p.opt.HealNs) {
 		m.healNs, m.heals = nowNs, nil
 		for _, l := range p.lost {
 			if d := s.Disk(l.disk); d != nil && nowNs-l.sinceNs >= p.opt.HealNs && s.UsedMiB(d.ID) > 0 && s.spareFor(d) == nil {
 				m.heals = m.heals.With(d.ID)
 			}
 		}
-		if len(m.heals) > 0 && len(Unhealed(s)) > 0 {
+		if len(m.heals) > 0 && len(Moves{s}.Unhealed()) > 0 {
 			m.heals = nil
 		}
 	}
 	m.heals = slices.DeleteFunc(m.heals, func(id raid.DiskID) bool { d := s.Disk(id); return d == nil || !s.lost(d) })
-	return m.heals.Union(WholePlan(s).Lost) // what a former leader has begun goes on
+	return m.heals.Union(Moves{s}.Whole().Lost) // what a former leader has begun goes on
 }
 
 // planMoves proposes the next round of moves for each volume that has none, takes those back that are not wanted any more, and ends what is done.
@@ -77,11 +77,11 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 	if len(out) > 0 {
 		return out
 	}
-	if out = emptied(s); s.Moving.Stopped {
+	if out = (Moves{s}).done(); s.Moving.Stopped {
 		return out
 	}
 	plan := m.memo.Plan(s, MoveOptions{Lost: lost, Spread: spread, Spreading: s.Moving.SpreadMiB > 0, Limit: movesAhead})
-	for _, c := range s.NextRounds(plan) {
+	for _, c := range (Moves{s}).nextRounds(plan) {
 		out = append(out, Decision{Propose: c, Why: fmt.Sprintf("%d shards of volume %s are to move: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)})
 	}
 	if len(out) == 0 && len(plan.Moves) == 0 && (spread || !s.Moving.Spread || s.Moving.SpreadMiB == 0 && !s.Moving.Now) {
@@ -92,9 +92,9 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 
 // maySpread reports whether data may spread now: not while anything is degraded, or soon after disks came or went.
 func (m *moves) maySpread(s *State, nowNs int64) bool {
-	whole, disks := Spreadable(s), 0
+	whole, disks := Moves{s}.Spreadable(), 0
 	for i := range s.Disks {
-		if !s.Leaves(&s.Disks[i]) {
+		if !s.Disks[i].Leaving(s) {
 			disks++
 		}
 	}
@@ -105,7 +105,8 @@ func (m *moves) maySpread(s *State, nowNs int64) bool {
 }
 
 // Spreadable reports whether all volumes have all their disks. Data spread only then: they need not, and refills would have to share the disks with them.
-func Spreadable(s *State) bool {
+func (all Moves) Spreadable() bool {
+	s := all.In
 	lacks := func(m raid.Member) bool {
 		d := s.Disk(m.Disk)
 		return !m.InSync || d == nil || d.State != DiskOK || s.lost(d)
@@ -153,11 +154,11 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 	switch {
 	case s.Moving.Stopped:
 		return "an operator has stopped all moves"
-	case some(func(_, to *Disk) bool { return s.Leaves(to) }):
+	case some(func(_, to *Disk) bool { return to.Leaving(s) }):
 		return "a disk to which shards move is to be emptied"
-	case why == MoveLeaves && some(func(from, _ *Disk) bool { return !s.Leaves(from) }):
+	case why == MoveLeaves && some(func(from, _ *Disk) bool { return !from.Leaving(s) }):
 		return "its disks are to be emptied no more"
-	case why == MoveLost && some(func(from, _ *Disk) bool { return !s.lost(from) && !s.Leaves(from) }):
+	case why == MoveLost && some(func(from, _ *Disk) bool { return !s.lost(from) && !from.Leaving(s) }):
 		return "the disk is back"
 	case why == MoveChosen && (!v.Choice.Moves || some(func(from, to *Disk) bool { return v.Choice.Disks.Has(from.ID) || !v.Choice.Disks.Has(to.ID) })):
 		return "an operator has chosen other disks"
@@ -171,14 +172,15 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 	return ""
 }
 
-// emptied returns the ends of what was asked for: a disk is forgotten that was replaced, a node leaves that has retired, a volume has arrived.
-func emptied(s *State) (out []Decision) {
+// done returns the ends of what was asked for: a disk is forgotten that was replaced, a node leaves that has retired, a volume has arrived.
+func (all Moves) done() (out []Decision) {
+	s := all.In
 	done := func(c MovesDone, format string, args ...any) {
 		out = append(out, Decision{Propose: &c, Why: fmt.Sprintf(format, args...)})
 	}
 	for i := range s.Disks {
 		switch d := &s.Disks[i]; {
-		case d.Leaves && d.Removes && d.KeepsMiB == 0 && !inUse(s, d.ID):
+		case d.Leaves && d.Removes && d.KeepsMiB == 0 && !all.uses(d.ID):
 			done(MovesDone{Disk: d.ID}, "disk %d was replaced, and is empty", d.ID)
 		case d.Heals && !s.lost(d):
 			done(MovesDone{Back: d.ID}, "disk %d is back: the rest of its shards stay", d.ID)
@@ -202,13 +204,14 @@ func emptied(s *State) (out []Decision) {
 	return out
 }
 
-// NextRounds returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes, unless that one
+// nextRounds returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes, unless that one
 // is less urgent or cannot go on. They need no room that others have yet to leave.
-func (s *State) NextRounds(plan *MovePlan) (out []*Move) {
+func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
+	s := all.In
 	if len(plan.Moves) == 0 {
 		return nil
 	}
-	free, working := s.freeRoom(), s.Working()
+	free, working := all.freeRoom(), s.Working()
 	busy, urgent := map[raid.NodeID]bool{}, map[raid.NodeID]bool{}
 	for _, v := range s.Volumes {
 		if twins, why := v.Current(); len(v.moving()) > 0 && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
@@ -227,7 +230,7 @@ func (s *State) NextRounds(plan *MovePlan) (out []*Move) {
 		case i < 0 && (urgent[owner] || busy[owner] && m.Why != MoveLost), i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == MaxRound):
 			continue
 		}
-		if _, err := s.mayMove(v, m.ShardMove); err != nil || free[m.To] < m.MiB {
+		if _, err := m.ShardMove.allowed(s, v); err != nil || free[m.To] < m.MiB {
 			continue
 		}
 		if i < 0 {

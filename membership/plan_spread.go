@@ -7,17 +7,17 @@ import (
 	"clade/raid"
 )
 
-// Spreading begins when free room differs by so many percent of the larger node or disk, and ends when it differs by less than spreadEnd.
+// Spreading begins when free room differs by so many percent of the larger machine or disk, and ends when it differs by less than spreadEnd.
 const (
 	spreadStart = 10
 	spreadEnd   = 3
 )
 
-// spreader evens out free room: first between nodes, then between the disks of each. No move tips the balance, so no shard comes back.
+// spreader evens out free room: first between machines, then between the disks of each. No move tips the balance, so no shard comes back.
 type spreader struct {
 	*mover
 	percent int64
-	passed  map[spreadWay]int // so many extents of a disk have been looked at for a node in this pass
+	passed  map[spreadWay]int // so many extents of a disk have been looked at for a machine in this pass
 }
 
 type spreadWay struct {
@@ -36,7 +36,7 @@ func (p *spreader) spread(already bool) {
 	}
 	for planned := -1; planned != len(p.plan.Moves); clear(p.passed) {
 		planned = len(p.plan.Moves)
-		for !p.enough() && p.betweenNodes() {
+		for !p.enough() && p.betweenMachines() {
 			p.percent = spreadEnd
 		}
 		for _, g := range p.groups {
@@ -47,8 +47,8 @@ func (p *spreader) spread(already bool) {
 	}
 }
 
-// betweenNodes plans the move of one shard from a fuller node to an emptier one, if their free room differs enough.
-func (p *spreader) betweenNodes() bool {
+// betweenMachines plans the move of one shard from a fuller machine to an emptier one, if their free room differs enough.
+func (p *spreader) betweenMachines() bool {
 	slices.SortStableFunc(p.groups, func(a, b *moverGroup) int { return cmp.Compare(a.free, b.free) })
 	for i, a := range p.groups {
 		for _, b := range slices.Backward(p.groups[i+1:]) {
@@ -73,20 +73,20 @@ func (p *spreader) one(a, b *moverGroup) bool {
 		}
 		p.index()
 		way := spreadWay{from.id, b}
-		for i := p.passed[way]; i < len(p.on[from.id]) && p.steps < searchMax; i++ {
-			k := p.on[from.id][i]
+		for i := p.passed[way]; i < len(from.on) && p.steps < searchMax; i++ {
+			k := from.on[i]
 			if to := p.taker(k, from, b); to != nil {
 				p.passed[way] = i + 1
 				p.move(k, from.id, to.id, MoveSpreads)
 				return true
 			}
 		}
-		p.passed[way] = len(p.on[from.id])
+		p.passed[way] = len(from.on)
 	}
 	return false
 }
 
-// taker returns the disk of a node to which a shard should spread, or nil.
+// taker returns the disk of a machine to which a shard should spread, or nil.
 func (p *spreader) taker(k extentKey, from *moverDisk, g *moverGroup) *moverDisk {
 	p.steps++
 	v, mib := k.vol, p.mib(k)
@@ -97,7 +97,7 @@ func (p *spreader) taker(k extentKey, from *moverDisk, g *moverGroup) *moverDisk
 	if !slices.Contains(at, from.id) {
 		return nil
 	}
-	byDisks := g == from.group || v.Domain == DomainDisk // such a volume was placed by the room of disks, without regard to nodes
+	byDisks := g == from.group || v.Domain == DomainDisk // such a volume was placed by the room of disks, without regard to machines
 	for _, to := range slices.Backward(g.disks) {
 		more := to.free - from.free
 		switch {

@@ -82,9 +82,9 @@ func (c *Move) apply(s *State, _ Header) Result {
 	w.Data = v.Data.Clone()
 	w.Data.Ver++
 	w.Round = &Round{Gen: w.Data.Ver, Index: s.Applied, Why: c.Why}
-	free := s.freeRoom()
+	free := Moves{s}.freeRoom()
 	for _, m := range c.Shards {
-		p, err := s.mayMove(v, m)
+		p, err := m.allowed(s, v)
 		if err != nil {
 			return Result{Err: fmt.Errorf("volume %q, extent %d, from disk %d to disk %d: %w", v.Name, m.Extent, m.From, m.To, err)}
 		}
@@ -115,7 +115,7 @@ func (c *Move) count(s *State, v *Volume) {
 	}
 	for _, m := range c.Shards {
 		if d := s.Disk(m.From); c.Why == MoveLost && d != nil {
-			beginsToLeave(s, d)
+			d.beginsToLeave(s)
 			d.Heals = true
 		}
 	}
@@ -139,8 +139,8 @@ func (v *Volume) Current() (twins []raid.Twin, why MoveReason) {
 	return v.Data.Twins, v.MovesFor
 }
 
-// mayMove returns the position of a shard that is to move, or why it must not go there.
-func (s *State) mayMove(v *Volume, m ShardMove) (position int, err error) {
+// allowed returns the position of a shard that is to move, or why it must not go there.
+func (m ShardMove) allowed(s *State, v *Volume) (position int, err error) {
 	if int(m.Extent) >= len(v.Data.Extents) {
 		return 0, ErrNotFound
 	}
@@ -152,7 +152,7 @@ func (s *State) mayMove(v *Volume, m ShardMove) (position int, err error) {
 	if to == nil {
 		return 0, fmt.Errorf("disk %d: %w", m.To, ErrNotFound)
 	}
-	if n := s.Node(to.Node); to.State != DiskOK || n == nil || !n.Held || n.Draining || n.Leaving || s.Leaves(to) {
+	if n := s.Node(to.Node); to.State != DiskOK || n == nil || !n.Held || n.Draining || n.Leaving || to.Leaving(s) {
 		return 0, fmt.Errorf("disk %d takes no shards now: %w", m.To, ErrInUse)
 	}
 	if row := v.Data.Member(m.To); row != nil && !row.InSync {
@@ -161,11 +161,11 @@ func (s *State) mayMove(v *Volume, m ShardMove) (position int, err error) {
 	if to.KeepsMiB > 0 {
 		return 0, fmt.Errorf("disk %d keeps data of former volumes: %w", m.To, ErrInUse)
 	}
-	return position, s.apart(v, m, to.Node)
+	return position, m.apart(s, v, to.Node)
 }
 
 // apart returns an error if a moving shard would share its new disk, or the failure domain there, with another shard of its extent.
-func (s *State) apart(v *Volume, m ShardMove, node raid.NodeID) error {
+func (m ShardMove) apart(s *State, v *Volume, node raid.NodeID) error {
 	if mutated("TWIN_APART") {
 		return nil
 	}
@@ -181,7 +181,8 @@ func (s *State) apart(v *Volume, m ShardMove, node raid.NodeID) error {
 }
 
 // freeRoom returns the room in MiB that each disk has for new shards.
-func (s *State) freeRoom() map[raid.DiskID]uint64 {
+func (all Moves) freeRoom() map[raid.DiskID]uint64 {
+	s := all.In
 	free, used := make(map[raid.DiskID]uint64, len(s.Disks)), s.UsedByDisk()
 	for i := range s.Disks {
 		d := &s.Disks[i]
@@ -216,7 +217,7 @@ func (v *Volume) twinMiB(d raid.DiskID) (mib uint64) {
 }
 
 // Begins reports whether the next epoch has the planned round as twins.
-func (s *State) Begins(v *Volume) bool {
+func (v *Volume) Begins(s *State) bool {
 	r := v.Round
 	if r == nil || v.Frozen() || !r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
 		return false
@@ -225,7 +226,7 @@ func (s *State) Begins(v *Volume) bool {
 }
 
 // Swaps reports whether the volume's twins can take the places of their shards when the owner hands the volume over to itself.
-func (s *State) Swaps(v *Volume) bool {
+func (v *Volume) Swaps(s *State) bool {
 	d := v.Data
 	if (!d.Full() && !mutated("SWAP_EARLY")) || len(d.Twins) == 0 || d.Swapped || v.Dropped || v.Frozen() {
 		return false
@@ -238,18 +239,18 @@ func (s *State) Swaps(v *Volume) bool {
 }
 
 // Turns reports whether the next epoch changes where the volume's shards lie, so the owner should hand the volume over to itself.
-func (s *State) Turns(v *Volume) bool {
-	return s.Swaps(v) || !v.Frozen() && v.Dropped && len(v.Data.Twins) > 0 || len(v.Data.Twins) == 0 && s.Begins(v)
+func (v *Volume) Turns(s *State) bool {
+	return v.Swaps(s) || !v.Frozen() && v.Dropped && len(v.Data.Twins) > 0 || len(v.Data.Twins) == 0 && v.Begins(s)
 }
 
 // turn brings the moves of a volume into the next epoch, d. handed says that the active owner hands the volume over to itself. Only then may the
 // exchange come: a former owner of any other kind may be asleep, and must find enough disks that refuse it among those that it knows.
-func (s *State) turn(v *Volume, d *raid.Volume, handed bool) {
+func (v *Volume) turn(s *State, d *raid.Volume, handed bool) {
 	if d.Swapped { // that epoch was never active: not all new disks were there
 		v.swapBack(d)
 		return
 	}
-	if (handed || mutated("SWAP_TAKEOVER")) && s.Swaps(v) {
+	if (handed || mutated("SWAP_TAKEOVER")) && v.Swaps(s) {
 		d.Exchange()
 		return
 	}
@@ -259,7 +260,7 @@ func (s *State) turn(v *Volume, d *raid.Volume, handed bool) {
 	if v.Dropped {
 		d.Twins, d.Copied, v.Dropped, v.Retries = nil, 0, false, 0
 	}
-	if begins := len(d.Twins) == 0 && s.Begins(v); begins {
+	if begins := len(d.Twins) == 0 && v.Begins(s); begins {
 		d.Twins, d.Copied, v.MovesFor, v.Round = v.Round.Twins, 0, v.Round.Why, nil
 	}
 	v.seat(d, d.Epoch)
@@ -275,7 +276,8 @@ func (v *Volume) swapBack(d *raid.Volume) {
 
 // orphaned brings the former places of volumes back whose owner's term has ended before an exchange was active: the leader judges by the places which node
 // can serve a volume.
-func (s *State) orphaned() {
+func (all Moves) orphaned() {
+	s := all.In
 	for _, v := range slices.Clone(s.Volumes) {
 		if !v.Data.Swapped || s.OwnerLives(v.Data) || mutated("SWAP_ORPHANED") {
 			continue

@@ -60,7 +60,7 @@ func (s *State) lost(d *Disk) bool {
 
 // fitsFor returns why a disk cannot take the place of a lost one, or nil.
 func (s *State) fitsFor(x, lost *Disk) error {
-	if n := s.Node(x.Node); x.State != DiskOK || n == nil || !n.Held || n.Draining || n.Leaving || promised(s, x) {
+	if n := s.Node(x.Node); x.State != DiskOK || n == nil || !n.Held || n.Draining || n.Leaving || x.promised(s) {
 		return fmt.Errorf("disk %d cannot be used now: %w", x.ID, ErrInvalid)
 	}
 	if x.KeepsMiB > 0 {
@@ -92,7 +92,7 @@ func (s *State) Unfit(lost raid.DiskID) (spare raid.DiskID, why error) {
 	for i := range s.Disks {
 		x := &s.Disks[i]
 		n := s.Node(x.Node)
-		if x == d || x.State != DiskOK || n == nil || !n.Held || n.Draining || promised(s, x) ||
+		if x == d || x.State != DiskOK || n == nil || !n.Held || n.Draining || x.promised(s) ||
 			slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Uses(x.ID) }) {
 			continue
 		}
@@ -137,7 +137,7 @@ func (p *Planner) planSpares(s *State, nowNs int64) []Decision {
 			continue
 		}
 		l.triedNs = nowNs
-		if d := s.Disk(l.disk); s.UsedMiB(d.ID) > 0 && !s.Leaves(d) { // else its shards move already
+		if d := s.Disk(l.disk); s.UsedMiB(d.ID) > 0 && !d.Leaving(s) { // else its shards move already
 			if x := s.spareFor(d); x != nil {
 				return []Decision{{Propose: &UseSpare{Disk: d.ID, Gen: d.AttachGen, Spare: x.ID, SpareGen: x.AttachGen},
 					Why: fmt.Sprintf("disk %d has been lost for long: disk %d takes its place", d.ID, x.ID)}}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"clade/cluster/refusal"
+	"clade/cluster/runtime"
 )
 
 // PathPlan is the route of dry runs: it takes a request about moves as PathRequest does, changes nothing, and answers with the moves that there would be.
@@ -18,7 +19,7 @@ func (s *Server) plan(w http.ResponseWriter, req *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
-	moves, err := s.node.PlanMoves(ctx, body.request())
+	moves, err := runtime.Moves{Node: s.node}.Plan(ctx, body.request())
 	var refused *refusal.Error
 	switch {
 	case errors.As(err, &refused):

@@ -105,6 +105,12 @@ func (m *Manager) add(ctx context.Context, q AddRequest) (format.Added, error) {
 	if q.Attach != 0 {
 		return m.attachDisk(ctx, path, raid.DiskID(q.Attach), others)
 	}
+	return m.takeNew(ctx, q, others)
+}
+
+// takeNew formats a device that this node does not use, unless that would destroy data without consent, and begins to use it.
+func (m *Manager) takeNew(ctx context.Context, q AddRequest, others others) (format.Added, error) {
+	path := q.Path
 	works, err := m.works(ctx, raid.DiskID(q.Replace))
 	if err != nil {
 		return format.Added{}, err

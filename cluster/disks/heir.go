@@ -45,7 +45,7 @@ func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev store.Devic
 	if err != nil {
 		return nil, err
 	}
-	if !membership.MovesMade(s) {
+	if !(membership.Moves{In: s}).Possible() {
 		return nil, refusal.New(fmt.Sprintf("when all nodes run the new release: clade upgrade finish; or give up redundancy meanwhile: clade disk detach %d", d),
 			"disk %d works, and its data cannot move before the upgrade is finished", d)
 	}
@@ -54,7 +54,7 @@ func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev store.Devic
 		c.Gen = row.AttachGen
 	}
 	add := &membership.DiskAdd{Node: m.opt.ID.Node, UUID: membership.UUID(uuid.New()), CapacityMiB: room}
-	if err := membership.ForeseeHeir(s, add, *c); err != nil {
+	if err := (membership.Moves{In: s}).ForeseeHeir(add, *c); err != nil {
 		return nil, refusal.WithCode(refusal.CodeOf(err), refusal.New("", "%v", err))
 	}
 	return c, nil

@@ -79,7 +79,7 @@ func (w *View) disks(out *Status) {
 		d := &s.Disks[i]
 		x := DiskStatus{ID: d.ID, UUID: UUIDText(d.UUID), Node: d.Node, NodeName: nodeName(s, d.Node), Label: d.Label,
 			State: w.DiskState(d), CapacityMiB: d.CapacityMiB, KeepsMiB: d.KeepsMiB, UsedMiB: used[d.ID] + d.KeepsMiB, NeededBy: needed[d.ID],
-			BadBlocks: d.Repairs.Blocks, BadPlaces: d.Repairs.Places, Emptying: s.Leaves(d)}
+			BadBlocks: d.Repairs.Blocks, BadPlaces: d.Repairs.Places, Emptying: d.Leaving(s)}
 		x.FreeMiB = x.CapacityMiB - min(x.UsedMiB, x.CapacityMiB)
 		if note := w.Note(d); note != nil && note.Room != nil {
 			written := min(note.Room.WrittenMiB, x.UsedMiB)

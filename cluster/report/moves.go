@@ -94,7 +94,7 @@ type wayKey struct {
 
 // Foreseen returns all moves with their ways, for a view whose state is that after a command.
 func Foreseen(w *View) []Move {
-	return listMoves(w, membership.PlanMoves(w.State, membership.WholePlan(w.State)), true)
+	return listMoves(w, w.moves().Plan(w.moves().Whole()), true)
 }
 
 func listMoves(w *View, plan *membership.MovePlan, ways bool) []Move {
@@ -141,7 +141,7 @@ func (l *moveList) asked() {
 	}
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		if d.Leaves && (d.Removes || l.w.used(d.ID)) || s.Leaves(d) && d.KeepsMiB > 0 {
+		if d.Leaves && (d.Removes || l.w.used(d.ID)) || d.Leaving(s) && d.KeepsMiB > 0 {
 			if m := l.of(nil, d.ID, membership.MoveLeaves); d.KeepsMiB > 0 {
 				m.Waits, m.Held = fmt.Sprintf("disk %d keeps data that the cluster lost track of in clade recover: clade disk forget %d", d.ID, d.ID), true
 			}
@@ -153,6 +153,8 @@ func (l *moveList) asked() {
 		}
 	}
 }
+
+func (w *View) moves() membership.Moves { return membership.Moves{In: w.State} }
 
 func (w *View) used(d raid.DiskID) bool {
 	return slices.ContainsFunc(w.State.Volumes, func(v *membership.Volume) bool { return v.Uses(d) })
@@ -192,7 +194,7 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 		return l.entry(MoveSpread, 0, func(m *Move) { m.What, m.TotalMiB = moveTexts[MoveSpread], s.Moving.SpreadMiB })
 	case d == nil || why != membership.MoveLost && why != membership.MoveLeaves:
 		return l.entry(string(why), 0, func(m *Move) { m.What = cmp.Or(moveTexts[m.Reason], "data") })
-	case s.Leaves(d) && !d.Leaves:
+	case d.Leaving(s) && !d.Leaves:
 		return l.retire(s.Node(d.Node))
 	}
 	reason := MoveEmpty
@@ -303,7 +305,7 @@ func (l *moveList) finish(m *Move) {
 	case m.runs:
 		m.Waits = ""
 	case m.Waits != "":
-	case m.Reason == MoveSpread && !membership.Spreadable(s):
+	case m.Reason == MoveSpread && !l.w.moves().Spreadable():
 		m.Waits = "all volumes must have all their disks first"
 	case m.Reason == MoveSpread && s.Moving.SpreadMiB == 0 && !s.Moving.Now:
 		m.Waits = "it begins when no disk has come or gone for half an hour; to begin now: clade moves go"

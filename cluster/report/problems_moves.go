@@ -4,16 +4,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"clade/membership"
 	"clade/raid"
 )
 
 // MoveWatch adds the moves to a status. Unlike Judge it remembers: the plan, which takes long to make, and how fast each move has been. The zero value is
-// ready, and any goroutine may use it.
+// ready.
 type MoveWatch struct {
-	mu     sync.Mutex
 	memo   membership.MoveMemo
 	speeds map[string]*speed // by Move.What
 }
@@ -28,12 +26,10 @@ const speedLeastNs = 2e9
 func (t *MoveWatch) Add(w *View, out *Status) {
 	s := w.State
 	out.Moves, out.Moving = []Move{}, Moving{Stopped: s.Moving.Stopped, Fast: s.Moving.Fast, Spread: s.Moving.Spread}
-	if !membership.MovesMade(s) || s.Former(w.Self) {
+	if !w.moves().Possible() || s.Former(w.Self) {
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	opt := membership.WholePlan(s)
+	opt := w.moves().Whole()
 	opt.Spread = !s.Moving.Declined
 	plan := t.memo.Plan(s, opt)
 	if !s.Moving.Spread {
@@ -162,10 +158,10 @@ func (w *View) healNotices(out *Status) {
 			}
 		}
 	}
-	lost := membership.Unhealed(s)
+	lost := w.moves().Unhealed()
 	switch {
 	case widest == 0:
-	case len(lost) > 0 && working >= widest && slices.ContainsFunc(lost, func(d raid.DiskID) bool { return w.used(d) && !s.Leaves(s.Disk(d)) }):
+	case len(lost) > 0 && working >= widest && slices.ContainsFunc(lost, func(d raid.DiskID) bool { return w.used(d) && !s.Disk(d).Leaving(s) }):
 		out.notice("unhealed", "bring them back. If one is lost for good, and no spare takes its place: clade disk empty DISK",
 			"more than a quarter of all disks are lost (%s), so their shards are not rebuilt on the other disks without your word", lost.Text())
 	case s.Moving.Spread && working == len(out.Disks) && working > widest && free-largest.FreeMiB < largest.UsedMiB:
@@ -180,7 +176,7 @@ func (s *Status) exchangeText(d *DiskStatus) string {
 	switch {
 	case d.Emptying:
 		return "wait until it is empty (clade moves)"
-	case membership.MovesMade(&membership.State{FeatureLevel: s.FeatureLevel}):
+	case s.FeatureLevel >= membership.LevelOf(&membership.DiskEmpty{}):
 		return fmt.Sprintf("clade disk replace %d PATH on node %s, or let the other disks take its data: clade disk empty %d", d.ID, d.NodeName, d.ID)
 	}
 	return fmt.Sprintf("clade disk detach %d, then clade disk replace %d PATH", d.ID, d.ID)

@@ -17,8 +17,8 @@ type looks struct {
 	mu    sync.Mutex
 	watch report.Watch
 	paces report.Paces
-	moves report.MoveWatch // has a lock of its own
-	last  *picture         // nil: there is none yet
+	moves report.MoveWatch
+	last  *picture // nil: there is none yet
 }
 
 // picture is the cluster as this node sees it.
@@ -43,9 +43,9 @@ func (r *Runtime) look(ctx context.Context, more func()) (*picture, error) {
 		return nil, err // the core may still write the others
 	}
 	p.status = report.Judge(view)
-	r.looks.moves.Add(view, p.status)
 	r.looks.mu.Lock()
 	defer r.looks.mu.Unlock()
+	r.looks.moves.Add(view, p.status)
 	for _, list := range p.lists() {
 		r.looks.watch.Ages(list, view.NowNs)
 	}

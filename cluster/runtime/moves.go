@@ -16,9 +16,13 @@ import (
 	"clade/raid"
 )
 
+// Moves is what a node does for commands that have data move.
+type Moves struct{ Node *Runtime }
+
 // foresee returns the cluster as it would be after a command about moves, or a refusal if these could not end. It plans outside of the core, as that takes
 // a while in a large cluster.
-func foresee(ctx context.Context, r *Runtime, c membership.Body) (*report.View, error) {
+func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, error) {
+	r := x.Node
 	w, err := inbox.Ask(ctx, &r.inbox, func() *report.View { return r.node.View(clock.BootNs()) })
 	if err != nil {
 		return nil, err
@@ -28,7 +32,7 @@ func foresee(ctx context.Context, r *Runtime, c membership.Body) (*report.View, 
 			return nil, err
 		}
 	}
-	if w.State, err = membership.Foresee(w.State, c); err != nil {
+	if w.State, err = (membership.Moves{In: w.State}).Foresee(c); err != nil {
 		return nil, refusal.WithCode(refusal.CodeOf(err), refusal.New("", "%v", err))
 	}
 	return w, nil
@@ -36,7 +40,8 @@ func foresee(ctx context.Context, r *Runtime, c membership.Body) (*report.View, 
 
 // rememberChoice tells the cluster that an operator has named the disks of a volume that was just created or enlarged, so that it is not spread over others.
 // The command itself cannot tell: the node narrows the disks of a new volume, too.
-func rememberChoice(ctx context.Context, r *Runtime, q *wire.AdminRequest, vol raid.VolumeID) {
+func (x Moves) rememberChoice(ctx context.Context, q *wire.AdminRequest, vol raid.VolumeID) {
+	r := x.Node
 	switch q.Command.(type) {
 	case *membership.Create, *membership.Grow:
 	default:
@@ -48,7 +53,7 @@ func rememberChoice(ctx context.Context, r *Runtime, q *wire.AdminRequest, vol r
 	if json.Unmarshal(q.Body, &typed) != nil || len(typed.Disks) == 0 {
 		return
 	}
-	if s, err := r.State(ctx); err != nil || !membership.MovesMade(s) {
+	if s, err := r.State(ctx); err != nil || !(membership.Moves{In: s}).Possible() {
 		return
 	}
 	if _, err := r.proposeCommand(ctx, &membership.VolumeMove{Vol: vol, Disks: typed.Disks, Add: true}); err != nil {
@@ -57,15 +62,15 @@ func rememberChoice(ctx context.Context, r *Runtime, q *wire.AdminRequest, vol r
 	}
 }
 
-// PlanMoves returns the moves that there would be after a command, and changes nothing. It refuses what Command would refuse.
-func (r *Runtime) PlanMoves(ctx context.Context, q wire.AdminRequest) ([]report.Move, error) {
+// Plan returns the moves that there would be after a command, and changes nothing. It refuses what Command would refuse.
+func (x Moves) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, error) {
 	if err := q.Parse(); err != nil {
 		return nil, refusal.New("", "%v", err)
 	}
 	if q.Command == nil {
 		return nil, refusal.New("", "a request of kind %q moves no data", q.Kind)
 	}
-	w, err := foresee(ctx, r, q.Command)
+	w, err := x.foresee(ctx, q.Command)
 	if err != nil {
 		return nil, err
 	}

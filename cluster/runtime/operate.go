@@ -34,7 +34,7 @@ func (r *Runtime) Command(ctx context.Context, q wire.AdminRequest) (wire.AdminR
 			err = mayLeave(w, c.Node)
 		}
 	case *membership.DiskEmpty, *membership.NodeRetire, *membership.VolumeMove, *membership.SetMoving:
-		_, err = foresee(ctx, r, c)
+		_, err = Moves{r}.foresee(ctx, c)
 	case *membership.DiskAttach:
 		err = r.disks.UntilLetGo(ctx, c.Disk)
 	case *membership.Note:
@@ -49,7 +49,7 @@ func (r *Runtime) Command(ctx context.Context, q wire.AdminRequest) (wire.AdminR
 	}
 	reply, err := r.Admin(ctx, q)
 	if err == nil && reply.Err == "" {
-		rememberChoice(ctx, r, &q, reply.Volume)
+		Moves{r}.rememberChoice(ctx, &q, reply.Volume)
 	}
 	return reply, err
 }

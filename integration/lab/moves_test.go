@@ -104,7 +104,7 @@ func (m *mover) join() string {
 	host := l.Nodes[i-1].Host + 1
 	l.Nodes, l.Spec.Nodes = append(l.Nodes, Member{Name: fmt.Sprintf("n%d", host), Host: host}), l.Spec.Nodes+1
 	must(m.t, l.save())
-	must(m.t, plugIn(l, i))
+	must(m.t, l.Nodes[i].plugIn(l))
 	token, err := l.invite(ctx, i-1)
 	must(m.t, err)
 	_, err = l.Run(ctx, i, append([]string{"join", token}, l.memberFlags(i, l.disksOf(i))...))

@@ -133,11 +133,15 @@ func (l *Lab) newMachine(i int) error {
 	if err != nil {
 		return err
 	}
-	return plugIn(l, i)
+	return l.Nodes[i].plugIn(l)
 }
 
-// plugIn makes the machine of the i-th member: namespace, cables, disks.
-func plugIn(l *Lab, i int) error {
+// plugIn makes the machine of a member of l: namespace, cables, disks.
+func (n *Member) plugIn(l *Lab) error {
+	i, err := l.index(n.Name)
+	if err != nil {
+		return err
+	}
 	if err := makeNamespace(l.nodeNamespace(i)); err != nil {
 		return err
 	}

@@ -1,0 +1,190 @@
+package membership
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/raid"
+)
+
+// foresee applies a command as a node does: unless its moves could not end.
+func (m *machine) foresee(c Body) error {
+	m.t.Helper()
+	if _, err := (Moves{m.s}).Foresee(c); err != nil {
+		return err
+	}
+	m.must(1, c)
+	return nil
+}
+
+func (m *machine) lose(d raid.DiskID) {
+	m.t.Helper()
+	m.must(1, &DiskSetState{Disk: d, Gen: 1, State: DiskFailed})
+	for _, v := range m.s.Volumes {
+		if v.Data.Member(d) != nil {
+			m.must(v.Data.Owner, volCmd(raid.VolumeCommand{Kind: raid.CmdStale, Vol: v.ID(), Epoch: v.Data.Epoch, Ver: v.Data.Ver, Disk: d}))
+		}
+	}
+}
+
+// TestChosenDisksStay: a volume moves onto the disks that an operator chooses, in few rounds, and is not spread until he lets it go.
+func TestChosenDisksStay(t *testing.T) {
+	m, now, p := fourNodes(t), int64(10e9), NewPlanner(PlannerOptions{})
+	chosen := raid.NewDiskSet(5, 6, 8)
+	for vol := range raid.VolumeID(2) {
+		if err := m.foresee(&VolumeMove{Vol: vol + 1, Disks: chosen}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	did := m.leads(p, &now, 2*3600e9)
+	for _, v := range m.s.Volumes {
+		if !slices.Equal(v.Data.Disks(), chosen) || v.Choice.Moves || strings.Count(strings.Join(did, " ")+" ", "move ") > 6 {
+			t.Fatalf("volume %d lies on %v after %v", v.ID(), v.Data.Disks(), did)
+		}
+	}
+	m.must(1, &VolumeMove{Vol: 1, Undo: true})
+	m.leads(p, &now, 60e9)
+	if a, b := m.s.Volume(1).Data.Disks(), m.s.Volume(2).Data.Disks(); len(a) < 5 || !slices.Equal(b, chosen) {
+		t.Errorf("the volumes lie on %v and %v", a, b)
+	}
+}
+
+// TestWhatCannotEndIsRefused, and changes nothing.
+func TestWhatCannotEndIsRefused(t *testing.T) {
+	for why, c := range map[string]struct {
+		before func(m *machine)
+		then   Body
+	}{
+		"needs disks on 3 nodes, without n2 there are 2: add a node first": {func(m *machine) { m.must(1, &NodeRetire{Node: 1}) }, &NodeRetire{Node: 2}},
+		"needs disks on 3 nodes, without disk 7 there are 2: add a disk first": {func(m *machine) {
+			m.must(1, &NodeRetire{Node: 1})
+			m.must(1, &DiskEmpty{Disk: 3, Gen: 1})
+		}, &DiskEmpty{Disk: 7, Gen: 1}},
+		"or node n2 is down or drained":       {func(m *machine) { m.must(1, &SetDraining{Node: 2, On: true}) }, &NodeRetire{Node: 1}},
+		"of those chosen there are 2":         {func(*machine) {}, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(1, 5, 2)}},
+		"the chosen disks have too little":    {func(m *machine) { m.s.Disk(8).CapacityMiB = 2000 }, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(5, 6, 8)}},
+		"disk 5 is being emptied":             {func(m *machine) { m.must(1, &NodeRetire{Node: 1}) }, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(5, 6, 8)}},
+		"is switched off":                     {func(m *machine) { m.must(1, &Handoff{Vol: 1, Epoch: 1, Rest: true}) }, &NodeRetire{Node: 1}},
+		"clade upgrade finish":                {func(m *machine) { m.s.FeatureLevel = levelFormat3 }, &DiskEmpty{Disk: 1, Gen: 1}},
+		"its node retires":                    {func(m *machine) { m.must(1, &NodeRetire{Node: 1}) }, &DiskEmpty{Disk: 1, Gen: 1, Undo: true}},
+		"name the disks":                      {func(*machine) {}, &VolumeMove{Vol: 1}},
+		"is not moving, and no disks were ch": {func(*machine) {}, &VolumeMove{Vol: 1, Undo: true}},
+	} {
+		m := fourNodes(t)
+		c.before(m)
+		was := m.s.Snapshot()
+		if err := m.foresee(c.then); err == nil || !strings.Contains(err.Error(), why) || !slices.Equal(was, m.s.Snapshot()) {
+			t.Errorf("%v, want %q", err, why)
+		}
+	}
+}
+
+// TestAnHeirTakesAllOrNothing, is no spare, and is waited for.
+func TestAnHeirTakesAllOrNothing(t *testing.T) {
+	m := fourNodes(t)
+	c := DiskEmpty{Disk: 3, Gen: 1, Remove: true}
+	add := &DiskAdd{Node: 3, UUID: UUID{99}, CapacityMiB: m.s.UsedMiB(3) - 1}
+	if err := (Moves{m.s}).ForeseeHeir(add, c); !errors.Is(err, ErrNoSpace) {
+		t.Errorf("a disk that is too small: %v", err)
+	}
+	add.CapacityMiB++
+	if err := (Moves{m.s}).ForeseeHeir(add, c); err != nil {
+		t.Fatal(err)
+	}
+	m.must(1, add)
+	c.Heir = 9
+	m.must(1, &c)
+	if !m.s.Disk(9).promised(m.s) {
+		t.Error("the new disk is a spare")
+	}
+	m.must(1, &DiskSetState{Disk: 9, Gen: 1, State: DiskFailed})
+	if p := (Moves{m.s}).Plan(MoveOptions{}); len(p.Moves) > 0 || len(p.Stuck) == 0 || !strings.Contains(p.Stuck[0].Why, "bring it back") {
+		t.Errorf("while it is away: %+v", p)
+	}
+}
+
+// TestTwinsThatMayHaveTheLastCopyStay, though an operator stops all moves.
+func TestTwinsThatMayHaveTheLastCopyStay(t *testing.T) {
+	m, yes, p := fourNodes(t), true, NewPlanner(PlannerOptions{})
+	m.must(1, &DiskEmpty{Disk: 1, Gen: 1})
+	c := p.planMoves(m.s, 10e9)[0].Propose.(*Move)
+	m.must(1, c)
+	for _, d := range m.s.Volume(c.Vol).Round.Disks() {
+		m.must(m.s.Disk(d).Node, &Grown{Vol: c.Vol, Gen: m.s.Volume(c.Vol).Round.Gen, Disk: d, UUID: m.s.Disk(d).UUID})
+	}
+	d := m.s.Volume(c.Vol).Data
+	m.must(d.Owner, volCmd(raid.VolumeCommand{Kind: raid.CmdRelease, Vol: c.Vol, Epoch: d.Epoch, Ver: d.Ver}))
+	for _, at := range d.Extents[c.Shards[0].Extent].Shards[:2] {
+		m.must(1, &DiskSetState{Disk: at.Disk, Gen: 1, State: DiskFailed})
+	}
+	m.must(1, &SetMoving{Stopped: &yes})
+	if out := p.planMoves(m.s, 20e9); len(out) > 0 || len(m.s.Volume(c.Vol).Data.Twins) == 0 {
+		t.Errorf("the leader decides %+v", out)
+	}
+}
+
+// TestHealingOutlastsTheLeader, and ends when the disk is back. What an operator has said for the time of the moves ends with them.
+func TestHealingOutlastsTheLeader(t *testing.T) {
+	m, now, yes := fourNodes(t), int64(10e9), true
+	opt := PlannerOptions{SpareNs: 60e9, HealNs: 60e9}
+	m.must(1, &SetMoving{Spread: new(bool), Fast: &yes})
+	m.lose(1)
+	had, p := m.s.UsedMiB(1), NewPlanner(opt)
+	p.planSpares(m.s, now)
+	c := p.planMoves(m.s, now+61e9)[0].Propose.(*Move)
+	c.Shards = c.Shards[:1]
+	m.must(1, c)
+	m.runRound(c.Vol)
+	if d := m.s.Disk(1); !d.Heals || d.LeavesMiB != had || !m.s.Moving.Fast {
+		t.Fatalf("%+v, %+v", d, m.s.Moving)
+	}
+	if m.leads(NewPlanner(opt), &now, 30e9); m.s.UsedMiB(1) > 0 || m.s.Moving.Fast {
+		t.Errorf("%d MiB are left; %+v", m.s.UsedMiB(1), m.s.Moving)
+	}
+	m.must(1, &DiskSetState{Disk: 1, Gen: 1, State: DiskOK})
+	if m.leads(p, &now, 120e9); m.s.Disk(1).Heals {
+		t.Error("it heals though it is back")
+	}
+}
+
+// TestAMemoPlansAsTheStateIs after each step of a node's retirement.
+func TestAMemoPlansAsTheStateIs(t *testing.T) {
+	m, now, p := fourNodes(t), int64(10e9), NewPlanner(PlannerOptions{})
+	var memo MoveMemo
+	for i, step := range []func(){
+		func() {}, func() { m.must(1, &NodeRetire{Node: 4}) }, func() { m.lose(1) }, func() { m.must(1, &Grow{Vol: 1, SizeBytes: 6 << 30}) },
+		func() { m.must(1, &Grow{Vol: 1, SizeBytes: 5 << 30}) }, func() { m.must(1, p.planMoves(m.s, now)[0].Propose) }, func() { m.leads(p, &now, 10e9) },
+	} {
+		step()
+		opt := Moves{m.s}.Whole()
+		if got, want := memo.Plan(m.s, opt), (Moves{m.s}).Plan(opt); !slices.Equal(got.Moves, want.Moves) || got != memo.Plan(m.s, opt) {
+			t.Errorf("step %d: %+v, want %+v", i, got, want)
+		}
+	}
+}
+
+// BenchmarkPlanSpreading plans as the leader does when a node is added to 16 with 60 disks each, which hold 100 TiB.
+func BenchmarkPlanSpreading(b *testing.B) {
+	s := clusterOf(rand.New(rand.NewPCG(1, 1)), 0)
+	add := func() {
+		n := addNode(s, nil, 0)
+		for range 60 {
+			addDisk(s, n, 1<<18)
+		}
+	}
+	for range 16 {
+		add()
+	}
+	if err := createCmd(1, 4, 2, 100<<20).apply(s, Header{}).Err; err != nil {
+		b.Fatal(err)
+	}
+	add()
+	for b.Loop() {
+		if p := (Moves{s}).Plan(MoveOptions{Spread: true, Limit: movesAhead}); len(p.Moves) < movesAhead {
+			b.Fatal(len(p.Moves))
+		}
+	}
+}
