@@ -44,6 +44,7 @@ type injector struct {
 	stopped bool
 	calm    bool     // a lie is out
 	undo    []func() // heals what is still broken, oldest first
+	moves   *mover   // nil: no command about moves was typed
 }
 
 func (j *injector) start() {
@@ -214,11 +215,7 @@ func (j *injector) injectOperation(kind faultKind, n int, d int64, hit func(stri
 		hit("operator moves a volume to node %d", n+1)
 		w.operator.handoff(n)
 	case faultEmpty:
-		if s := w.newestState(); s != nil && len(s.Disks) > 0 {
-			x := pick(j.rnd, s.Disks...).ID
-			hit("disk %d is to be emptied", x)
-			j.lasting(d+j.rnd.between(4, 15)*second, func() { w.operator.empties(x, true) }, func() { w.operator.empties(x, false) })
-		}
+		j.mover().command(hit)
 	case faultDrain:
 		hit("node %d is drained for %d ms", n+1, d/ms)
 		h := w.hosts[n]

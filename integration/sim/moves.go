@@ -2,16 +2,12 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
 )
-
-// decided is a request for a command that operators have no word for, as the node makes it itself.
-func decided(c membership.Body) wire.AdminRequest {
-	return wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Command: c}
-}
 
 // empty has all shards of a disk move to others while the volumes are served.
 func (o *operator) empty(d raid.DiskID) {
@@ -20,28 +16,207 @@ func (o *operator) empty(d raid.DiskID) {
 		what: fmt.Sprintf("disk %d is emptied", d),
 		done: func(s *membership.State) bool { return asked && s.UsedMiB(d) == 0 },
 		next: func(s *membership.State) wire.AdminRequest {
-			return decided(&membership.DiskEmpty{Disk: d, Gen: s.Disk(d).AttachGen})
+			return proposal("disk_empty", &membership.DiskEmpty{Disk: d, Gen: s.Disk(d).AttachGen})
 		},
 		then:    func() { o.w.count.hit("disk emptied") },
 		replied: func() { asked = true },
 	})
 }
 
-// empties has a disk emptied, or no more. What was asked for last counts.
-func (o *operator) empties(d raid.DiskID, on bool) {
-	if o.emptying == nil {
-		o.emptying = map[raid.DiskID]bool{}
+// mover is an operator who types the commands about moves at any moment, and changes his mind. When the faults are over, all that can end must end.
+type mover struct {
+	w     *world
+	rnd   random
+	asked []*process // those that have yet to answer, once for each request
+	moved map[raid.VolumeID]uint64
+}
+
+// moverLooksNs is how often the places of the shards are checked.
+const moverLooksNs = 20 * ms
+
+// mover returns the operator of moves. He begins with his first command.
+func (j *injector) mover() *mover {
+	if j.moves == nil {
+		j.moves = &mover{w: j.w, rnd: newRandom(j.w.shape.seed, "mover"), moved: map[raid.VolumeID]uint64{}}
+		j.undo = append(j.undo, j.moves.finish)
+		j.moves.look()
 	}
-	_, busy := o.emptying[d]
-	if o.emptying[d] = on; busy {
+	return j.moves
+}
+
+// command types one at random.
+func (m *mover) command(hit func(string, ...any)) {
+	s := m.w.newestState()
+	if s == nil || len(s.Disks) == 0 || len(s.Volumes) == 0 {
 		return
 	}
-	o.want(&task{
-		what: fmt.Sprintf("disk %d is to be emptied, or no more", d),
-		done: func(s *membership.State) bool { x := s.Disk(d); return x == nil || x.Leaves == o.emptying[d] },
-		next: func(s *membership.State) wire.AdminRequest {
-			return decided(&membership.DiskEmpty{Disk: d, Gen: s.Disk(d).AttachGen, Undo: !o.emptying[d]})
-		},
-		then: func() { delete(o.emptying, d) },
+	c := m.choose(s)
+	if _, err := (membership.Moves{In: s}).Foresee(c); err != nil && m.rnd.chance(0.8) { // else another command was faster
+		return
+	}
+	p := m.w.operator.anyone(s)
+	if p == nil {
+		return
+	}
+	hit("operator: %s", c.Text(s))
+	m.asked = append(m.asked, p)
+	p.ask(proposal(c.CommandType(), c), func(r wire.AdminReply) {
+		i := slices.Index(m.asked, p)
+		if m.asked = slices.Delete(m.asked, i, i+1); r.Err == "" {
+			m.w.count.hit(c.CommandType())
+		}
 	})
+}
+
+func (m *mover) choose(s *membership.State) membership.Command {
+	r, d, v := m.rnd, pick(m.rnd, s.Disks...), pick(m.rnd, s.Volumes...)
+	stay := m.w.shape.recovers || m.w.shape.loses // such runs take disks and nodes away by themselves
+	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1}) {
+	case 0:
+		return &membership.DiskEmpty{Disk: d.ID, Gen: d.AttachGen}
+	case 1:
+		if undo := m.undo(s, nil); undo != nil {
+			return undo
+		}
+	case 2:
+		heir := pick(r, s.DisksOf(d.Node)...)
+		return &membership.DiskEmpty{Disk: d.ID, Gen: d.AttachGen, Heir: heir, Remove: !stay && r.chance(0.3)}
+	case 3:
+		if !stay && len(s.Nodes) > 3 && !slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Retires }) {
+			return &membership.NodeRetire{Node: d.Node}
+		}
+	case 4:
+		c := &membership.VolumeMove{Vol: v.ID()}
+		for _, i := range r.Perm(len(s.Disks))[:min(len(s.Disks), v.Data.Layout.Width()+r.IntN(2))] {
+			c.Disks = c.Disks.With(s.Disks[i].ID)
+		}
+		return c
+	case 5:
+		return &membership.SetMoving{Stopped: new(true)}
+	case 6:
+		return &membership.SetMoving{Spread: new(r.chance(0.8))}
+	}
+	return &membership.SetMoving{Stopped: new(false), Fast: new(r.chance(0.5))}
+}
+
+// undo returns a command that takes back what was asked for, or nil if there is nothing. With stuck, only what cannot end.
+func (m *mover) undo(s *membership.State, stuck *membership.StuckMoves) membership.Command {
+	var all []membership.Command
+	for _, d := range s.Disks {
+		if n := s.Node(d.Node); stuck != nil && stuck.Disk != d.ID {
+			continue
+		} else if d.Leaves {
+			all = append(all, &membership.DiskEmpty{Disk: d.ID, Gen: d.AttachGen, Undo: true})
+		} else if n.Retires && !n.Leaving {
+			all = append(all, &membership.NodeRetire{Node: n.ID, Undo: true})
+		}
+	}
+	for _, v := range s.Volumes {
+		if stuck == nil && len(v.Choice.Disks) > 0 || stuck != nil && stuck.Vol == v.ID() && v.Choice.Moves {
+			all = append(all, &membership.VolumeMove{Vol: v.ID(), Undo: true})
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return pick(m.rnd, all...)
+}
+
+// finish lets the moves go on, takes back those that cannot end, and demands the end of all others.
+func (m *mover) finish() {
+	said, spread := false, m.rnd.chance(0.5)
+	quiet := func() bool { return !slices.ContainsFunc(m.asked, func(p *process) bool { return !p.dead }) }
+	late := false // the last request was sent when no other could come after it
+	m.w.operator.want(&task{
+		what: "all moves end",
+		done: func(s *membership.State) bool {
+			plan := membership.Moves{In: s}.Plan(membership.Moves{In: s}.Whole())
+			return said && !s.Moving.Stopped && len(plan.Moves)+len(plan.Stuck) == 0 &&
+				!slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Retires }) &&
+				!slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Removes || d.Heals }) &&
+				!slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Choice.Moves || v.Round != nil || len(v.Data.Twins) > 0 })
+		},
+		next: func(s *membership.State) wire.AdminRequest {
+			var c membership.Command = &membership.SetMoving{Stopped: new(false), Spread: &spread}
+			if plan := (membership.Moves{In: s}).Plan(membership.MoveOptions{}); said && len(plan.Stuck) > 0 && plan.Stuck[0].Room {
+				if undo := m.undo(s, &plan.Stuck[0]); undo != nil {
+					c = undo
+				}
+			}
+			late = quiet()
+			return proposal(c.CommandType(), c)
+		},
+		replied: func() { said = said || late },
+	})
+}
+
+// look checks that no failure domain has two shards of an extent, now or once the twins are in place, and switches retired nodes off.
+func (m *mover) look() {
+	m.w.sched.after(moverLooksNs, m.look)
+	s := m.w.newestState()
+	if s == nil {
+		return
+	}
+	for _, h := range m.w.hosts {
+		if !h.off && s.Former(h.id()) && h.index < m.w.shape.nodes && !m.w.shape.recovers && m.rnd.chance(0.1) {
+			m.w.count.hit("node retired")
+			h.switchOff()
+		}
+	}
+	for _, v := range s.Volumes {
+		after := v.Data.Clone()
+		after.Exchange()
+		for i := range after.Extents {
+			m.apart(s, v, v.Data.Extents[i].Shards)
+			m.apart(s, v, after.Extents[i].Shards)
+		}
+		if v.Data.Moved > m.moved[v.ID()] {
+			m.moved[v.ID()] = v.Data.Moved
+			m.w.count.hit("round ended: " + string(v.MovesFor))
+		}
+	}
+}
+
+func (m *mover) apart(s *membership.State, v *membership.Volume, shards []raid.Placement) {
+	for i, a := range shards {
+		for _, b := range shards[:i] {
+			x, y := s.Disk(a.Disk), s.Disk(b.Disk)
+			if x == nil || y == nil || x == y || !v.Parting && v.Domain.Joins(s, x.Node, y.Node) {
+				m.w.fail("slot %d: disks %d and %d of one extent lie in one failure domain, or are no more (T13)", v.Slot, a.Disk, b.Disk)
+			}
+		}
+	}
+}
+
+// moving has shards move to other disks all the time, beside the faults of one of the other profiles.
+func moving(s *shape) {
+	r := newRandom(s.seed, "moving")
+	base := r.weighted([]float64{4, 2, 2, 1, 1})
+	[]profile{stressed, damaged, spared, clocksStand, stressed}[base](s)
+	if base == 4 { // moves alone
+		s.rates = [faultKinds]float64{faultHandoff: 0.2}
+	}
+	s.nodes, s.disksPerNode, s.spares, s.safetyNs = int(r.between(3, 5)), pick(r, 1, 2, 2), 0, r.between(6, 12)*second
+	s.faultEachNs = r.between(100, 400) * ms
+	if v := &s.volumes[0]; r.chance(0.6) { // several extents, which fill their disks enough to be spread
+		v.extentMiB, v.sizeMiB, s.diskMiB = uint32(v.k), v.k*int(r.between(2, 4)), 40
+	}
+	withMoves(s)
+}
+
+// withMoves adds the commands about moves to the faults of a shape.
+func withMoves(s *shape) {
+	all := 0.0
+	for _, rate := range s.rates {
+		all += rate
+	}
+	s.rates[faultEmpty], s.livenessNs = max(all*0.7, 1), 30*second
+}
+
+// healNs is how long a disk is lost before its shards move to others; 0: they never do.
+func (s *shape) healNs() int64 {
+	if s.rates[faultEmpty] == 0 {
+		return 0
+	}
+	return s.spareNs
 }

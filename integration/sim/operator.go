@@ -21,7 +21,6 @@ type operator struct {
 	ticking  bool
 	clearing [256]bool              // slots whose mask is being emptied
 	doomed   map[raid.VolumeID]bool // volumes that were to be deleted
-	emptying map[raid.DiskID]bool   // disks for which a request is under way: whether they are to be emptied
 	keepers  []*keeper
 }
 

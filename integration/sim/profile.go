@@ -111,18 +111,6 @@ func failing(s *shape) {
 	s.rates = [faultKinds]float64{faultDiskFails: 1, faultReset: 0.1, faultHandoff: 0.1, faultCrash: 0.05, faultPower: 0.05}
 }
 
-// moving has shards move to other disks all the time.
-func moving(s *shape) {
-	stressed(s)
-	r := newRandom(s.seed, "moving")
-	s.nodes, s.disksPerNode, s.spares, s.safetyNs, s.livenessNs = int(r.between(3, 5)), pick(r, 1, 2, 2), 0, r.between(15, 30)*second, 30*second
-	s.faultEachNs = r.between(150, 600) * ms
-	s.rates[faultEmpty] = 1 + r.Float64()
-	if r.chance(0.3) { // moves alone
-		s.rates = [faultKinds]float64{faultEmpty: 1, faultHandoff: 0.2}
-	}
-}
-
 // controlled fights over the config string and the reservation.
 func controlled(s *shape) {
 	stressed(s)

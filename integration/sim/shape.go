@@ -67,7 +67,7 @@ const (
 	faultMACLost                       // a SAN port drops what is sent to one of the serving MACs
 	faultDiskFails                     // a disk fails, and comes back as it was
 	faultSlowRecovery                  // a disk takes longer to open
-	faultEmpty                         // an operator has a disk emptied, for a while
+	faultEmpty                         // an operator has data move, or changes his mind
 	faultKinds
 )
 
@@ -75,7 +75,7 @@ var faultNames = [faultKinds]string{"crash", "crash without proof", "power loss 
 	"machine frozen", "machine frozen, clock stands", "wall clock set",
 	"partition of one node", "one-way cut", "connection reset", "SAN port down", "SAN path down", "SAN storm", "slow disk",
 	"bad sectors", "disk gone", "disk that lied", "witness lost", "handoff", "drain", "node joins", "node leaves", "volume made anew",
-	"reads fail", "small frames only", "frames to one MAC lost", "disk fails and comes back", "slow recovery", "disk to be emptied"}
+	"reads fail", "small frames only", "frames to one MAC lost", "disk fails and comes back", "slow recovery", "command about moves"}
 
 // shape is what a seed chooses before anything runs.
 type shape struct {

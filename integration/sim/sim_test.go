@@ -33,7 +33,9 @@ func runSeed(t *testing.T, seed uint64, o options) *result {
 	if *forceFlag {
 		o.profile = bereft
 	}
-	if *moveFlag {
+	if base := o.profile; *moveFlag && (*recoverFlag || *forceFlag) {
+		o.profile = func(s *shape) { base(s); withMoves(s) }
+	} else if *moveFlag {
 		o.profile = moving
 	}
 	if *standFlag {

@@ -96,9 +96,8 @@ func run(seed uint64, o options) *result {
 		r.flags = " -force"
 	}
 	if w.shape.rates[faultEmpty] > 0 {
-		r.flags = " -move"
-	}
-	if w.shape.stands {
+		r.flags += " -move"
+	} else if w.shape.stands {
 		r.flags = " -stand"
 	}
 	if w.shape.volumes[0].snapshots && seed < snapshotSeeds {
