@@ -115,7 +115,7 @@ bench: build ## speed against vblade, the wire alone and the disk's limits, and 
 bench-scale: build ## what more volumes, nodes, bytes and initiators cost, takeovers, tail and resync: one table, under twelve minutes (root; ARGS="--cases 1.TiB")
 	$(GO) run ./integration/bench scale $(ARGS)
 
-bench-sustained: build ## writes to a whole volume for 30 s each: rates, and bytes to the disks for each byte, under ten minutes (root; ARGS="--against FILE")
+bench-sustained: build ## writes to a whole volume for 30 s each: rates, and bytes to the disks for each byte, also thin and with snapshots (root; ARGS="--against FILE", "--plain")
 	$(GO) run ./integration/bench sustained $(ARGS)
 
 bench-compare: ## Go benchmarks of the hot packages at REF=commit against this tree (COUNT=6, BENCH=regexp, PKGS="./raid")

@@ -116,7 +116,9 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	case r.Kind == "control" && r.Control == nil:
 		err = errors.New("nothing to change is named")
 	case r.Kind == "snapshot":
-		err = mayAskSnapshot(n.group.State().FeatureLevel, r.Snapshot)
+		if err = mayAskSnapshot(n.group.State().FeatureLevel, r.Snapshot); err == nil && r.Snapshot.Op == wire.SnapshotShow {
+			err = mayCreate(&n.san, n.now, n.opt.Shelf, uint8(*r.Snapshot.Slot))
+		}
 	case r.Kind == "delete" || r.Kind == "control" || r.Kind == "scrub":
 	case r.Kind == kindFence && r.Index != 0:
 	default:

@@ -287,7 +287,7 @@ func (n *Node) syncState() {
 func (n *Node) followSettings() {
 	s, k := n.group.State(), &n.front.Known
 	k.Cluster, k.Shelf, k.SectorCount, k.Applied = s.Cluster, s.Shelf, s.SectorCount, n.group.Applied()
-	k.PassesFrames = s.PassesFrames()
+	k.PassesFrames, k.NextVolume = s.PassesFrames(), s.NextVolume
 	var reticent []raid.NodeID
 	for i := range s.Nodes {
 		if !membership.TrustsAt(s.Nodes[i].MaxFeature) {

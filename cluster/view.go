@@ -28,6 +28,9 @@ func (n *Node) View(nowNs int64) *report.View {
 	}
 	for _, v := range n.vols { // sorted as State.Volumes are
 		known := report.KnownVolume{Clients: n.front.Clients.Of(nowNs, v.Volume)}
+		for _, x := range v.Snapshots() {
+			known.Shown = append(known.Shown, n.front.Clients.Of(nowNs, x))
+		}
 		if v.Owner != nil {
 			r := v.report(n.now, &n.san)
 			known.Owned = &r

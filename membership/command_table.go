@@ -55,6 +55,8 @@ var commands = byName(
 	core[VolumeCommand]("volume"),
 	operators[Handoff]("handoff"),
 	core[Control]("control"),
+	core[Show]("show"),
+	core[Hide]("hide"),
 
 	operators[HostAdd]("host_add"),
 	operators[HostRemove]("host_remove"),

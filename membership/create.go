@@ -162,6 +162,9 @@ func (c *Create) validate(s *State) error {
 	if len(s.Volumes) >= MaxVolumes {
 		return fmt.Errorf("%d volumes already: %w", len(s.Volumes), ErrNoSpace)
 	}
+	if err := notShownIn(s.Volumes, c.Slot); err != nil {
+		return err
+	}
 	for _, v := range s.Volumes {
 		if v.Slot == c.Slot {
 			return fmt.Errorf("slot %d is %w by volume %q", c.Slot, ErrExists, v.Name)

@@ -53,6 +53,7 @@ func TestMutationsOfTables(t *testing.T) {
 		"N1": "TestShardsLieOnDifferentMachines",
 		"N2": "TestVotesOutliveAnyMachine",
 
+		"SHOW_LATE":   "TestLateCopiesOfShowAndHideDoNothing",
 		"TOKEN_TWICE": "TestATokenLetsOneNodeIn",
 
 		"WAKE_REVOKES":   "TestAVoterThatHasStoodStillListensFirst",

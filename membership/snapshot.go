@@ -249,6 +249,9 @@ func (s *State) checkVolume(v *Volume) error {
 		!v.Access.Hosts.valid(MaxAttached) || v.Limit.Valid() != nil {
 		return bad("control")
 	}
+	if !v.shownFit(s) {
+		return bad("shown snapshots")
+	}
 	for i := range d.Members {
 		if d.Members[i].Disk == 0 || i > 0 && d.Members[i-1].Disk >= d.Members[i].Disk {
 			return bad("members")

@@ -170,6 +170,8 @@ type Volume struct {
 	Access Access `json:"access,omitzero"` // this and the following: feature level 9
 	Limit  Limit  `json:"limit,omitzero"`
 
+	Shown []Shown `json:"shown,omitempty"` // its snapshots that have a slot; a command replaces the slice; feature level 9
+
 	known *extentTotals // of Data.Extents
 }
 

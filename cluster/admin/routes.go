@@ -45,6 +45,8 @@ type Error struct {
 	// have them.
 	Next    string   `json:"next,omitempty"`
 	Destroy []string `json:"destroy,omitempty"`
+	// AtBytes is where a transfer of a snapshot that has stopped can go on.
+	AtBytes *uint64 `json:"at_bytes,omitempty"`
 }
 
 // handler returns what an entrance serves.
@@ -67,6 +69,7 @@ func (s *Server) handler(e *entrance) http.Handler {
 		route("POST "+PathPlan, membership.RoleAdmin, s.plan)
 		route("POST "+PathDisk, membership.RoleAdmin, s.disk)
 		route("POST "+PathDiskUse, membership.RoleAdmin, s.diskUse)
+		s.transfers.add(mux, route)
 		route("/debug/pprof/", membership.RoleAdmin, pprof.Index)
 		route("/debug/pprof/profile", membership.RoleAdmin, pprof.Profile)
 		route("/debug/pprof/symbol", membership.RoleAdmin, pprof.Symbol)
@@ -173,6 +176,10 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	q := body.request()
+	if q.Snapshot != nil && q.Snapshot.Transfer != nil {
+		refuse(w, http.StatusBadRequest, fmt.Errorf("request: snapshots are transferred by %s and %s", PathSend, PathReceive))
+		return
+	}
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
 	if err := mayTokens(callerOf(req), &q); err != nil {

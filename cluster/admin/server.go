@@ -17,6 +17,7 @@ import (
 	"clade/cluster/config"
 	"clade/cluster/refusal"
 	"clade/cluster/runtime"
+	"clade/cluster/transfers"
 )
 
 // Options says where a node's admin API is.
@@ -37,6 +38,7 @@ type Server struct {
 	cert      *certificate // of admin.https; nil: there is none
 	loads     loads
 	known     knownTokens
+	transfers transferRoutes
 	stop      context.CancelFunc
 	wg        sync.WaitGroup
 }
@@ -45,6 +47,7 @@ type Server struct {
 func Serve(opt Options) func(*runtime.Runtime) (io.Closer, error) {
 	return func(r *runtime.Runtime) (io.Closer, error) {
 		s := &Server{opt: opt, node: r, log: opt.Log}
+		s.transfers = transferRoutes{s, transfers.New(r.Command)}
 		if s.log == nil {
 			s.log = slog.New(slog.DiscardHandler)
 		}

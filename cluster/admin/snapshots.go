@@ -43,6 +43,8 @@ func describeSnapshot(volume string, q *wire.SnapshotRequest) string {
 		return "snapshot of " + volume
 	case q.Schedule != nil:
 		return fmt.Sprintf("snapshot %s %s --hourly %d --daily %d --weekly %d", q.Op, volume, q.Schedule.Hourly, q.Schedule.Daily, q.Schedule.Weekly)
+	case q.Slot != nil:
+		return fmt.Sprintf("snapshot %s %s@%s --slot %d", q.Op, volume, q.Called(), *q.Slot)
 	case q.Force:
 		return fmt.Sprintf("snapshot %s %s@%s --force", q.Op, volume, q.Called())
 	}

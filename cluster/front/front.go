@@ -48,6 +48,7 @@ type Known struct {
 
 	WallNs       int64          // how far the wall clock is ahead of the node's; 0: not known yet
 	Applied      uint64         // index of Raft's log up to which the volumes are as agreed
+	NextVolume   raid.VolumeID  // see membership.State
 	PassesFrames bool           // see membership.State.PassesFrames
 	Peers        []raid.NodeID  // nodes that are connected, sorted
 	Beacon       aoe.NodeBeacon // the node's last one

@@ -131,7 +131,7 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 			fr.Stats.DropInitiator++
 		}
 		fr.introduce(v, r, f)
-	case aoe.ActionRead, aoe.ActionWrite, aoe.ActionVerify, aoe.ActionFlush, aoe.ActionControl:
+	case aoe.ActionRead, aoe.ActionWrite, aoe.ActionVerify, aoe.ActionFlush, aoe.ActionControl, aoe.ActionFind:
 		switch {
 		case !v.opened:
 			if !v.keepEarly(r, f) {
@@ -213,14 +213,15 @@ func (v *Volume) keepEarly(r *aoe.Request, f *SANFrame) bool {
 // Open admits the frames that wait for the end of a takeover or for the volume's limit, if their time has come. It reports whether it has: the owner
 // then has requests for disks.
 func (fr *Front) Open(v *Volume) bool {
+	shown := v.openShown(fr)
 	if v.opened {
-		return fr.release(v, false)
+		return fr.release(v, false) || shown
 	}
 	if v.told.activeNs == 0 || !v.Serving() || !fr.lease.Valid(fr.now) {
 		return false
 	}
 	fr.openIntake(v)
-	return v.opened
+	return v.opened || shown
 }
 
 // openIntake begins to admit frames when the owner first does, and copies say where the volume lies. Frames that were kept and are still young come

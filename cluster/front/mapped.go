@@ -16,17 +16,19 @@ type Mapped struct {
 	again   bool // the owner has got requests since its last Turn
 	closed  int  // so many rollbacks keep hosts out
 
-	last   uint64 // token of the last Ask or Inspect
+	last   uint64 // token of the last Ask or tokenFor
 	asks   map[uint64]func(blockmap.Result)
-	reads  map[uint64]func(raid.Completion)
+	ios    map[uint64]func(raid.Completion)
 	calls  []*snapshotCall
 	upkeep upkeep
+
+	shows []proposedShow
 }
 
 // Tokens are rows of the tokenTable, unless they have one of these bits.
 const (
-	tokenOfMap     = 1 << 62 // the owner has the request from the map
-	tokenOfInspect = 1 << 61 // the map has it from Inspect
+	tokenOfMap  = 1 << 62 // the owner has the request from the map
+	tokenOfNode = 1 << 61 // the map has it from this node, not from a host: see tokenFor
 )
 
 // mapWaitingMax bounds the requests that wait in a map, of all initiators.
@@ -38,7 +40,7 @@ func newMapped(v *Volume) *Mapped {
 		return nil
 	}
 	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K, UnitBlocks: l.UnitBytes / raid.BlockBytes}
-	return &Mapped{Blocks: blockmap.New(cfg), asks: map[uint64]func(blockmap.Result){}, reads: map[uint64]func(raid.Completion){}}
+	return &Mapped{Blocks: blockmap.New(cfg), asks: map[uint64]func(blockmap.Result){}, ios: map[uint64]func(raid.Completion){}}
 }
 
 // Ask gives the keeper of snapshots a job, and returns its token. then gets the result, unless the owner ends first.
@@ -51,13 +53,21 @@ func (m *Mapped) Ask(start func(k *blockmap.Keeper, token uint64), then func(blo
 
 // Inspect reads from a snapshot, for the simulator's checks. The data are valid while then runs, which it does not if the owner ends first.
 func (m *Mapped) Inspect(gen uint32, offset uint64, bytes int, then func(raid.Completion)) {
+	m.Blocks.Read(&raid.IO{Token: m.tokenFor(then), Offset: offset, Bytes: bytes}, gen)
+}
+
+// tokenFor returns the token of a read or write that this node gives the map. then gets its end, unless the owner ends first.
+func (m *Mapped) tokenFor(then func(raid.Completion)) uint64 {
 	m.last++
-	m.reads[m.last|tokenOfInspect], m.more = then, true
-	m.Blocks.Read(&raid.IO{Token: m.last | tokenOfInspect, Offset: offset, Bytes: bytes}, gen)
+	m.ios[m.last|tokenOfNode], m.more = then, true
+	return m.last | tokenOfNode
 }
 
 // admitting reports whether the volume takes a request of an initiator now.
 func (v *Volume) admitting(read bool) bool {
+	if of := v.shown.of; of != nil {
+		return of.over.beganNs == 0 && of.admitting(read)
+	}
 	if m := v.Map; m != nil && (m.closed > 0 && !mutated("ROLLBACK_OPEN") || m.Blocks.Waiting() >= mapWaitingMax) {
 		return false
 	}
@@ -84,6 +94,10 @@ func (fr *Front) write(v *Volume, io *raid.IO) {
 
 // read admits a read.
 func (v *Volume) read(nowNs int64, io *raid.IO) {
+	if of := v.shown.of; of != nil {
+		of.Map.Blocks.ReadOf(io, v.shown.snapshot)
+		return
+	}
 	if v.Map == nil {
 		v.Owner.Read(nowNs, io)
 		return
@@ -140,10 +154,10 @@ func (fr *Front) Pump(v *Volume) bool {
 			v.hand(fr.now, &fx.Requests[i])
 		}
 		for _, c := range fx.Done {
-			if c.Token&tokenOfInspect == 0 {
+			if c.Token&tokenOfNode == 0 {
 				fr.Finish(v, c)
-			} else if then := m.reads[c.Token]; then != nil {
-				delete(m.reads, c.Token)
+			} else if then := m.ios[c.Token]; then != nil {
+				delete(m.ios, c.Token)
 				then(c)
 			}
 		}

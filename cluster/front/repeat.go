@@ -41,7 +41,10 @@ func (t *tagTable) of(h *aoe.ATAHeader) *int {
 // nothing may have been committed since the first frame came. A strict volume never does this: it does not trust its lease, and the disks have to
 // confirm the epoch after each request (B: C18).
 func (fr *Front) repeats(row int, v *Volume, f *SANFrame, act *aoe.Action) bool {
-	said := fr.Clients.ports.Asked(fr.now, f.Path, aoe.MAC(f.Data[6:12]), v.ID, act)
+	said := paths.PassageUnknown
+	if len(f.Data) > len(act.Data) { // zeros come in small frames, which show nothing
+		said = fr.Clients.ports.Asked(fr.now, f.Path, aoe.MAC(f.Data[6:12]), v.ID, act)
+	}
 	if said != paths.PassageUnknown && !FromOwnHost(fr.cfg.PathMACs, f) {
 		fr.Wants.Shown = append(fr.Wants.Shown, Shown{f.Path, said})
 	}

@@ -48,7 +48,7 @@ func (t *tokenTable) give(i int) {
 // release frees the requests of an owner that is gone.
 func (t *tokenTable) release(v *Volume) {
 	for i := range t.rows {
-		if t.rows[i].v == v {
+		if x := t.rows[i].v; x == v || x != nil && x.shown.of == v {
 			t.give(i)
 		}
 	}
@@ -56,7 +56,7 @@ func (t *tokenTable) release(v *Volume) {
 
 // submit passes a read, write, verify or flush to the owner.
 func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action) {
-	if !v.admitting(act.Kind == aoe.ActionRead || act.Kind == aoe.ActionVerify) {
+	if !v.admitting(act.Kind == aoe.ActionRead || act.Kind == aoe.ActionVerify || act.Kind == aoe.ActionFind) {
 		fr.Stats.DropClosed++
 		return
 	}
@@ -85,6 +85,8 @@ func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action)
 	case aoe.ActionFlush:
 		fr.Stats.Flushes++
 		v.barrier(fr.now, uint64(i))
+	case aoe.ActionFind:
+		v.find(io.Token, io.Offset)
 	case aoe.ActionWrite:
 		fr.Stats.Writes++
 		fr.Stats.WriteBytes += uint64(io.Bytes)
@@ -106,6 +108,9 @@ func (fr *Front) Finish(v *Volume, c raid.Completion) {
 		return
 	}
 	i := int(c.Token)
+	if i < len(fr.tokens.rows) && fr.tokens.rows[i].v != nil && fr.tokens.rows[i].v.shown.of == v {
+		v = fr.tokens.rows[i].v
+	}
 	if i >= len(fr.tokens.rows) || fr.tokens.rows[i].v != v {
 		panic(fmt.Sprintf("front: volume %d ended token %d, which it does not have", v.ID, i))
 	}
@@ -141,7 +146,7 @@ func (fr *Front) Finish(v *Volume, c raid.Completion) {
 		}
 		status, errReg = aoe.StatusError, aoe.ErrRegUNC
 	case raid.DoneRead:
-		if t.kind == aoe.ActionRead {
+		if t.kind == aoe.ActionRead || t.kind == aoe.ActionFind {
 			payload = fr.tx.payload(c.Data)
 		}
 	}

@@ -39,15 +39,20 @@ var snapshotOps = map[string]func(*snapshotCall){
 	wire.SnapshotDelete:   (*snapshotCall).remove,
 	wire.SnapshotRollback: (*snapshotCall).rollback,
 	wire.SnapshotSchedule: (*snapshotCall).schedule,
+	wire.SnapshotShow:     (*snapshotCall).show,
+	wire.SnapshotHide:     (*snapshotCall).hide,
+	wire.SnapshotTransfer: (*snapshotCall).transfer,
 }
 
 // CheckSnapshot returns what is wrong with a request itself.
 func CheckSnapshot(q *wire.SnapshotRequest) error {
 	switch {
-	case q == nil || snapshotOps[q.Op] == nil:
-		return errors.New(`a request about snapshots needs an "op": create, list, delete, rollback or schedule`)
-	case q.Op == wire.SnapshotList:
+	case q == nil || snapshotOps[q.Op] == nil || q.Op == wire.SnapshotTransfer && q.Transfer == nil:
+		return errors.New(`a request about snapshots needs an "op": create, list, delete, rollback, schedule, show or hide`)
+	case q.Op == wire.SnapshotList, q.Op == wire.SnapshotTransfer:
 		return nil
+	case q.Op == wire.SnapshotShow && (q.Slot == nil || *q.Slot < 0 || *q.Slot > membership.MaxSlot):
+		return fmt.Errorf(`the request needs a "slot" from 0 to %d`, membership.MaxSlot)
 	case q.Op == wire.SnapshotSchedule && q.Schedule == nil:
 		return errors.New(`the request has no "schedule"`)
 	case q.Op == wire.SnapshotSchedule:
@@ -162,9 +167,13 @@ func (c *snapshotCall) reply(have ...blockmap.Snapshot) *wire.SnapshotReply {
 	return out
 }
 
-func snapshotOf(_ *Volume, s *blockmap.Snapshot) wire.Snapshot {
-	return wire.Snapshot{Name: s.Name, ID: hex.EncodeToString(s.ID[:]), CreatedMs: s.TimeMs, SizeBytes: s.Size, WrittenBytes: s.Blocks * raid.BlockBytes,
+func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
+	out := wire.Snapshot{Name: s.Name, ID: hex.EncodeToString(s.ID[:]), CreatedMs: s.TimeMs, SizeBytes: s.Size, WrittenBytes: s.Blocks * raid.BlockBytes,
 		Scheduled: s.Flags&blockmap.Scheduled != 0, State: "ready"}
+	if x := v.Conf.ShownAs(s.ID); x != nil {
+		out.Slot, out.State = new(int(x.Slot)), "shown"
+	}
+	return out
 }
 
 // newSnapshot describes a snapshot that is taken now. Its id follows from what it is taken for, so a request that is repeated finds its own.
@@ -182,6 +191,7 @@ func (c *snapshotCall) listAll() {
 	c.list(func(r blockmap.Result) {
 		out, keep := c.reply(r.Snapshots...), wire.Schedule(r.Keep)
 		out.Schedule = &keep
+		out.Receiving, out.ClonedFrom = receiving(r.Copying)
 		c.end(out, nil)
 	})
 }

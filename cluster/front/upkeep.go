@@ -78,6 +78,9 @@ func (fr *Front) keepUp(v *Volume) {
 	m.Blocks.RefuseFull(u.fullNs != 0 && fr.now-u.fullNs > fullWaitNs)
 	if u.lookedNs == 0 || !u.known || fr.now-u.lookedNs >= lookNs {
 		u.lookedNs = fr.now
+		if len(m.shows) > 0 {
+			m.hold(fr, v.Conf)
+		}
 		if u.have, u.known = k.Have(); !u.known {
 			return
 		}
@@ -195,6 +198,7 @@ func (m *Mapped) report(nowMs int64) *wire.PoolReport {
 	r, u := m.Blocks.Room(), &m.upkeep
 	out := &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes, DayBytes: m.Blocks.Trend(nowMs) * raid.BlockBytes,
 		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting, Full: m.full() && u.cramped}
+	out.Receiving = u.have.Copying.ID != [16]byte{}
 	for i := range u.have.Snapshots {
 		s := &u.have.Snapshots[i]
 		if out.NewestMs = s.TimeMs; s.Flags&blockmap.Scheduled == 0 {

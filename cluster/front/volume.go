@@ -23,6 +23,7 @@ type Volume struct {
 	access  access
 	limiter limiter
 
+	shown  showing
 	target aoe.Target
 	macs   [][]aoe.MAC // by path: the serving MACs
 	joined bool        // this node receives what is sent to them
@@ -60,6 +61,7 @@ func (fr *Front) Add(mv *membership.Volume) *Volume {
 
 // Remove forgets a volume that was deleted.
 func (fr *Front) Remove(v *Volume) {
+	v.followShown(fr, nil)
 	if v.Owner != nil {
 		fr.tokens.release(v)
 		v.Owner, v.Map = nil, nil
@@ -79,7 +81,8 @@ func (fr *Front) Change(v *Volume, mv *membership.Volume, anew bool) {
 	fr.followConf(v, mv, anew)
 	v.Conf = mv
 	fr.setMACs(v)
-	v.target.Identity.Sectors = mv.SizeBytes() / raid.SectorBytes
+	v.target.Identity.Sectors, v.target.Identity.Features = mv.SizeBytes()/raid.SectorBytes, v.features()
+	v.followShown(fr, mv.Shown)
 }
 
 // setMACs updates the serving MACs. They only ever become more.
@@ -138,6 +141,9 @@ func (fr *Front) Take(v *Volume, cfg raid.OwnerConfig) {
 		v.Room = nil
 	}
 	v.Owner, v.Epoch, v.Map = raid.NewOwner(cfg, v.Conf.Data, fr.now), v.Conf.Data.Epoch, newMapped(v)
+	if v.Map != nil {
+		v.Map.hold(fr, v.Conf)
+	}
 	fr.shareCache()
 	v.early, v.opened, v.told = nil, false, announced{repeatedNs: v.told.repeatedNs}
 	v.receive(&fr.Wants, true)
@@ -145,6 +151,9 @@ func (fr *Front) Take(v *Volume, cfg raid.OwnerConfig) {
 
 // Drop ends an owner that is gone: there is another epoch, or our term is over.
 func (fr *Front) Drop(v *Volume) {
+	for _, x := range v.shown.slots {
+		fr.Drop(x)
+	}
 	fr.tokens.release(v)
 	v.Owner, v.Map, v.early, v.told.nextNs = nil, nil, nil, 0
 	fr.shareCache()
@@ -183,7 +192,7 @@ func (fr *Front) SetCacheBytes(n int) {
 func (fr *Front) shareCache() {
 	owned := 0
 	for _, v := range fr.vols {
-		if v.Owner != nil {
+		if v.Owner != nil && v.shown.of == nil {
 			owned++
 		}
 	}
@@ -195,7 +204,7 @@ func (fr *Front) shareCache() {
 		if v.Map != nil {
 			v.Map.Blocks.SetCacheBlocks(each / 4 / raid.BlockBytes)
 			v.Owner.SetCacheBytes(each - each/4)
-		} else if v.Owner != nil {
+		} else if v.Owner != nil && v.shown.of == nil {
 			v.Owner.SetCacheBytes(each)
 		}
 	}

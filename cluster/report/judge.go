@@ -149,6 +149,7 @@ func (w *View) volume(i int) VolumeStatus {
 			out.Stale = append(out.Stale, m.Disk)
 		}
 	}
+	out.Shown = w.Volumes[i].shown(s.Shelf, v.Shown)
 	r := w.said(i)
 	out.Limit = w.limit(i)
 	if r != nil {

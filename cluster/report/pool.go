@@ -26,7 +26,8 @@ type VolumeRoom struct {
 	Snapshots int           `json:"snapshots"`
 	NewestMs  int64         `json:"newest_ms,omitempty"` // when the newest snapshot was taken
 	Schedule  wire.Schedule `json:"schedule"`
-	Deleting  bool          `json:"deleting"` // deleted snapshots still take room
+	Deleting  bool          `json:"deleting"`  // deleted snapshots still take room
+	Receiving bool          `json:"receiving"` // it has a part of a snapshot that is being received or copied, and takes no writes of hosts
 
 	scheduled, dayOld int // as in wire.PoolReport
 }
@@ -61,7 +62,7 @@ func (w *View) rooms(out *Status) {
 		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes, p.FreeBytes+more
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs, p.Schedule, p.Deleting
-		x.scheduled, x.dayOld = p.Scheduled, p.DayOld
+		x.scheduled, x.dayOld, x.Receiving = p.Scheduled, p.DayOld, p.Receiving
 		if bounded := p.Snapshots == 0 && p.Schedule.Off() && v.LacksMiB()<<20 <= more; p.DayBytes > 0 && !bounded {
 			x.DaysLeft = max(float64(p.FreeBytes)/float64(p.DayBytes)+onDisks(v, more)/rates, 0.01)
 		}
@@ -82,6 +83,7 @@ func (s *Status) poolProblems() {
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		r := v.Room
+		s.receivingNotice(v)
 		if r == nil || !r.Known || r.Safe && !r.Full {
 			continue
 		}

@@ -133,6 +133,8 @@ type VolumeStatus struct {
 
 	Clients []ClientStatus `json:"clients"` // hosts that use or used it; null: its release does not report them
 
+	Shown []ShownStatus `json:"shown,omitempty"` // its snapshots that have a slot
+
 	Forcing *membership.Forcing `json:"forcing,omitempty"` // what clade volume force would do now; nil: the volume is served
 }
 

@@ -58,8 +58,9 @@ type Heard struct {
 type KnownVolume struct {
 	Owned   *wire.VolumeReport // nil: this node does not own it
 	Clients []ClientStatus
-	Narrow  []ClientPort // if it is owned here: its clients that seem to lose large frames
-	Former  []aoe.MAC    // if it is owned here: hosts that still have a deleted volume of its slot open, and use it
+	Shown   [][]ClientStatus // those of each of its shown snapshots
+	Narrow  []ClientPort     // if it is owned here: its clients that seem to lose large frames
+	Former  []aoe.MAC        // if it is owned here: hosts that still have a deleted volume of its slot open, and use it
 }
 
 // ClientPort is a host's interface on a SAN path.

@@ -9,6 +9,9 @@ const (
 	SnapshotDelete   = "delete"
 	SnapshotRollback = "rollback"
 	SnapshotSchedule = "schedule"
+	SnapshotShow     = "show"
+	SnapshotHide     = "hide"     // no error if it is not shown
+	SnapshotTransfer = "transfer" // of nodes alone
 )
 
 // SnapshotRequest is an AdminRequest of the kind "snapshot". The volume's owner executes it. Nodes repeat it until it is answered, also with the next
@@ -16,9 +19,12 @@ const (
 type SnapshotRequest struct {
 	Op       string    `json:"op"`
 	Name     string    `json:"name,omitempty"`
-	ID       string    `json:"id,omitempty"`       // delete, rollback: instead of the name. Deleting an id that is gone is no error
+	ID       string    `json:"id,omitempty"`       // delete, rollback, show, hide: instead of the name. Deleting an id that is gone is no error
 	Force    bool      `json:"force,omitempty"`    // rollback: although hosts have the volume open
 	Schedule *Schedule `json:"schedule,omitempty"` // schedule
+	Slot     *int      `json:"slot,omitempty"`     // show
+
+	Transfer *TransferRequest `json:"transfer,omitempty"`
 }
 
 // Called returns what the request calls its snapshot, for people.
@@ -27,8 +33,12 @@ func (q *SnapshotRequest) Called() string { return cmp.Or(q.Name, q.ID) }
 // SnapshotReply answers a SnapshotRequest.
 type SnapshotReply struct {
 	// Snapshots are all for list, the oldest first; for create the new one; for rollback the one that keeps the former state.
-	Snapshots []Snapshot `json:"snapshots"`
-	Schedule  *Schedule  `json:"schedule,omitempty"` // list, schedule
+	Snapshots  []Snapshot `json:"snapshots"`
+	Schedule   *Schedule  `json:"schedule,omitempty"`    // list, schedule
+	Receiving  *Receiving `json:"receiving,omitempty"`   // list
+	ClonedFrom string     `json:"cloned_from,omitempty"` // list: the id of the snapshot that the volume began as a whole copy of
+
+	Transfer *TransferReply `json:"transfer,omitempty"`
 }
 
 // Snapshot is one moment of a volume.
@@ -65,5 +75,6 @@ type PoolReport struct {
 	NewestMs  int64    `json:",omitempty"` // when the newest snapshot was taken
 	Schedule  Schedule `json:",omitzero"`
 	Deleting  bool     `json:",omitempty"` // deleted snapshots still take room
+	Receiving bool     `json:",omitempty"` // it has a part of a snapshot, and takes no writes of hosts
 	Full      bool     `json:",omitempty"` // writes that need room wait, or fail
 }

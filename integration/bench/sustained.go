@@ -27,6 +27,9 @@ type sustainer struct {
 	against string
 	limit   uint64 // bytes per second of the disk; 0: its own
 	result  sustained
+
+	plainOnly bool
+	mapped    []*mappedVolume
 }
 
 // sustained is the result.
@@ -34,6 +37,7 @@ type sustained struct {
 	Machine machine        `json:"machine"`
 	Limit   uint64         `json:"limit,omitempty"` // see --limit
 	Rows    []sustainedRow `json:"rows"`
+	Mapped  []sustainedRow `json:"mapped,omitempty"` // Program is the title of a mappedCase
 	Failed  []string       `json:"failed,omitempty"`
 }
 
@@ -61,11 +65,12 @@ func runSustained(ctx context.Context, stderr io.Writer, args []string) error {
 	rounds := f.Int("rounds", 2, "rounds")
 	limit := f.Uint64("limit", 0, "MB that the disk takes in a second, for all nodes together (default: as many as it can)")
 	loads := f.String("loads", "", "measure only these, of "+strings.Join(sustainedLoads, ","))
+	plainOnly := f.Bool("plain", false, "leave out the volumes with snapshots, and the thin one")
 	if err := f.Parse(args); err != nil {
 		return err
 	}
 	s := &sustainer{bencher: bencher{each: *each, rounds: *rounds, cols: pick(sustainedLoads, *loads), began: time.Now(), log: stderr}, limit: *limit * 1e6}
-	s.result.Limit = s.limit
+	s.result.Limit, s.plainOnly = s.limit, *plainOnly
 	if s.each <= 0 || s.rounds < 1 || len(s.cols) == 0 || f.NArg() > 0 {
 		return errors.New("nothing to measure: see --help")
 	}
@@ -122,12 +127,20 @@ func (s *sustainer) measureSustained(ctx context.Context) error {
 		}
 		sites = append(sites, at)
 	}
+	if !s.plainOnly {
+		if err := s.startMapped(ctx, sites[0]); err != nil {
+			return err
+		}
+	}
 	for _, name := range s.cols {
 		for range s.rounds {
 			for i, at := range sites {
 				if err := s.goOn(ctx, s.write(ctx, programs[i], at, findLoad(name))); err != nil {
 					return err
 				}
+			}
+			if err := s.writeMapped(ctx, findLoad(name)); err != nil {
+				return err
 			}
 		}
 	}
@@ -232,6 +245,7 @@ func (t *sustained) markdown() string {
 		}
 		fmt.Fprintf(&b, "- %s: %.2f times the rate of %s\n", l.title, a/c, filepath.Base(programs[1]))
 	}
+	t.mappedTable(&b)
 	for _, f := range t.Failed {
 		fmt.Fprintf(&b, "\nNot measured: %s\n", f)
 	}

@@ -18,6 +18,7 @@ import (
 type NodeStatus struct {
 	report.Status
 	Pid  int    `json:"pid"`  // of the worker
+	Dir  string `json:"dir"`  // its data directory
 	Page string `json:"page"` // where a browser sees all this
 
 	Voters       []raid.NodeID `json:"voters"` // nil: its release does not say

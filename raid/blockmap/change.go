@@ -117,8 +117,8 @@ func (m *Map) hand(kind Kind, o *op, io raid.IO) {
 	}
 	if kind == Read {
 		o.reads, o.half = true, m.room.rest.begin()
-		if o.snap != 0 {
-			m.readers[o.snap]++
+		if o.of.gen != 0 {
+			m.readers[o.of.gen]++
 		}
 	}
 	m.fx.Requests = append(m.fx.Requests, Request{Kind: kind, IO: io})

@@ -12,7 +12,7 @@ func (k *Keeper) Delete(token uint64, gen uint32) {
 			return false
 		case s == nil:
 			return j.fail(ErrNone)
-		case s.Flags&Shown != 0:
+		case k.holds(s):
 			return j.fail(ErrShown)
 		}
 		k.m.change.begin()

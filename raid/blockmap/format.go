@@ -68,7 +68,7 @@ type head struct {
 // Copy says how much has come of a snapshot that is being received. While one is, hosts cannot write to the volume.
 type Copy struct {
 	ID   [16]byte // 0: none is
-	Base [16]byte // the snapshot of which it has the changes; 0: it is whole
+	Base [16]byte // the snapshot of which it has the changes; 0: it is whole. Without ID: see Cloned
 	Done uint64   // bytes
 }
 
@@ -152,7 +152,7 @@ const (
 	Scheduled uint32 = 1 << iota // taken by the schedule, which may delete it
 	Undo                         // the present before a rollback
 	Deleted                      // hidden, and gone as soon as possible
-	Shown                        // served as a slot of its own: it cannot be deleted
+	Shown                        // in lists only, never stored: see Keeper.Hold
 )
 
 // Snapshot describes one.

@@ -110,7 +110,7 @@ type op struct {
 	round  uint32
 	always bool // then is called even if the map has forgotten since what a read was for
 
-	snap        uint32 // read: the snapshot that is read; 0: the present
+	of          subject
 	first, last uint64 // logical blocks
 	off         int    // where the data begin in the first one
 	bytes       int
@@ -120,14 +120,19 @@ type op struct {
 	old         [2][]byte // what the first and the last block had, if only a part of them is written (V10)
 	need        uint64    // waits for this block, +1
 
-	reads  bool     // the owner reads for it
-	half   int      // of the resting blocks, for a read
-	base   bool     // it changes the map
-	idle   bool     // write: zeros where there are some; the owner only reads
-	copies bool     // write: a part of the snapshot that is being received
-	gaps   bool     // write: some of its blocks are zeros and have no place
-	parts  []int    // read: bytes of data, then of zeros, and so on; empty: all are data
-	fresh  []uint64 // places that it has taken
+	reads bool     // the owner reads for it
+	half  int      // of the resting blocks, for a read
+	base  bool     // it changes the map
+	idle  bool     // write: zeros where there are some; the owner only reads
+	gaps  bool     // write: some of its blocks are zeros and have no place
+	parts []int    // read: bytes of data, then of zeros, and so on; empty: all are data
+	fresh []uint64 // places that it has taken
+}
+
+// subject is the snapshot that a request is about; zero: the present.
+type subject struct {
+	gen uint32   // read: its number
+	id  [16]byte // its id, for Receive and ReadOf
 }
 
 func (t *opTable) take(kind Kind) *op {

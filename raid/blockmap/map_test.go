@@ -224,7 +224,7 @@ func TestWhatOperatorsAreTold(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, r.Err, c.want)
 		}
 	}
-	s.ask(func(t uint64) { s.m.Snapshots.SetFlags(t, a, Shown, 0) })
+	s.m.Snapshots.Hold([][16]byte{{1}})
 	if r := s.ask(func(t uint64) { s.m.Snapshots.Delete(t, a) }); !errors.Is(r.Err, ErrShown) {
 		t.Errorf("a shown snapshot is deleted: %v", r.Err)
 	}
@@ -239,10 +239,11 @@ func TestWhatOperatorsAreTold(t *testing.T) {
 	keep := Schedule{Hourly: 24, Daily: 7, Weekly: 4, Wait: true}
 	s.ask(func(t uint64) { s.m.Snapshots.SetSchedule(t, keep) })
 	part := Copy{ID: [16]byte{4}, Base: [16]byte{1}, Done: 99}
-	s.ask(func(t uint64) { s.m.Snapshots.SetCopying(t, part) })
+	s.begin(part.ID, part.Base)
+	s.ask(func(t uint64) { s.m.Snapshots.NoteCopy(t, part.ID, part.Done) })
 	s.m = New(hundred) // the next owner
 	r := s.ask(s.m.Snapshots.List)
-	if l := r.Snapshots; len(l) != 1 || l[0].Name != "a" || l[0].Flags != Shown || !l[0].Same || r.Keep != keep || r.Copying != part {
+	if l := r.Snapshots; len(l) != 1 || l[0].Name != "a" || l[0].Flags != 0 || !l[0].Same || r.Keep != keep || r.Copying != part {
 		t.Errorf("the next owner lists %+v", r)
 	}
 	if s.write(0, filled(1)) == raid.DoneWrite {
@@ -252,9 +253,9 @@ func TestWhatOperatorsAreTold(t *testing.T) {
 		t.Errorf("half a copy becomes a snapshot: %v", r.Err)
 	}
 	s.token++
-	s.m.Receive(0, &raid.IO{Token: s.token, Bytes: raid.BlockBytes, Data: filled(1)})
+	s.m.Receive(0, &raid.IO{Token: s.token, Bytes: raid.BlockBytes, Data: filled(1)}, part.ID)
 	s.settle()
-	s.ask(func(t uint64) { s.m.Snapshots.Create(t, Snapshot{Name: "b", ID: part.ID}) })
+	s.ask(func(t uint64) { s.m.Snapshots.EndCopy(t, Snapshot{Name: "b", ID: part.ID}) })
 	if r = s.ask(s.m.Snapshots.List); len(r.Snapshots) != 2 || r.Copying != (Copy{}) || !r.Snapshots[1].Same || r.Snapshots[0].Same {
 		t.Errorf("after a copy has come to its end: %+v", r)
 	}

@@ -10,8 +10,9 @@ import (
 
 var (
 	most  = flag.Int64("most", 100, "histories that may pass before a rule's absence is noticed")
-	rules = flag.String("rules", "V1 V2 V3 V4 V4b V5 V6 V7 V8 V9 V10 V11 V12 V12b V13", "which rules are switched off, one after the other")
-	long  = flag.Bool("long", false, "have random histories alone notice all rules: V4b takes a thousand")
+	rules = flag.String("rules", "V1 V2 V3 V4 V4b V5 V6 V7 V8 V9 V10 V11 V12 V12b V13 "+
+		"V7_FIND HOLD COPY_WRITE COPY_NOTE COPY_END", "which rules are switched off, one after the other")
+	long = flag.Bool("long", false, "have random histories alone notice all rules: V4b takes a thousand")
 )
 
 // TestMutations: without any of the rules its story goes wrong, or else some random history.

@@ -12,14 +12,6 @@ func (m *Map) Write(nowNs int64, io *raid.IO) {
 	m.admit(m.host(Write, io, 0))
 }
 
-// Receive admits a write of the snapshot that is being received (SetCopying).
-func (m *Map) Receive(nowNs int64, io *raid.IO) {
-	m.now = nowNs
-	o := m.host(Write, io, 0)
-	o.copies = true
-	m.admit(o)
-}
-
 // Read admits a read of a host: of a snapshot, or of the present (0).
 func (m *Map) Read(io *raid.IO, snapshot uint32) {
 	m.admit(m.host(Read, io, snapshot))
@@ -35,7 +27,7 @@ func (m *Map) Barrier(token uint64) {
 
 func (m *Map) host(kind Kind, io *raid.IO, snapshot uint32) *op {
 	o := m.ops.take(kind)
-	if o.snap = snapshot; snapshot == 0 {
+	if o.of.gen = snapshot; snapshot == 0 {
 		m.ops.hosts++
 	}
 	o.token, o.bytes, o.data, o.req, o.atNs = io.Token, io.Bytes, io.Data, io.Req, m.now
@@ -65,7 +57,7 @@ func (m *Map) pump() {
 			return true
 		}
 		writes = writes || o.kind == Write
-		if o.kind != Barrier && o.snap == 0 {
+		if o.kind != Barrier && o.of.gen == 0 {
 			for l := o.first; l <= o.last; l++ {
 				m.busy[l] = true
 			}
@@ -78,10 +70,10 @@ func (m *Map) mayTry(o *op, writes bool) bool {
 	if o.kind == Barrier {
 		return !writes || mutated("V12b")
 	}
-	if o.need != 0 && m.loading[o.need-1] || o.snap == 0 && m.rolling {
+	if o.need != 0 && m.loading[o.need-1] || o.of.gen == 0 && m.rolling {
 		return false
 	}
-	if o.snap == 0 && !mutated("V12") {
+	if o.of.gen == 0 && !mutated("V12") {
 		for l := o.first; l <= o.last; l++ {
 			if m.busy[l] {
 				return false
@@ -129,9 +121,9 @@ func (m *Map) Ended(c *raid.Completion) {
 	o, kind := m.ops.list[c.Token], c.Kind
 	if o.reads {
 		m.room.rest.end(o.half)
-		if o.snap != 0 {
-			if m.readers[o.snap]--; m.readers[o.snap] == 0 {
-				delete(m.readers, o.snap)
+		if o.of.gen != 0 {
+			if m.readers[o.of.gen]--; m.readers[o.of.gen] == 0 {
+				delete(m.readers, o.of.gen)
 			}
 		}
 	}
@@ -147,6 +139,8 @@ func (m *Map) Ended(c *raid.Completion) {
 		}
 	case o.idle && kind == raid.DoneRead:
 		m.answer(o, raid.DoneWrite, nil)
+	case kind == raid.DoneRead && o.data != nil: // Find
+		m.answer(o, kind, [][]byte{o.data})
 	case kind == raid.DoneRead && len(o.parts) > 0:
 		m.answer(o, kind, o.gather(c.Data))
 	default:
@@ -235,7 +229,7 @@ func (m *Map) refuseAll(so func(*op) bool) {
 
 func (m *Map) answer(o *op, kind raid.DoneKind, data [][]byte) {
 	m.fx.Done = append(m.fx.Done, raid.Completion{Token: o.token, Kind: kind, Data: data})
-	if o.snap == 0 {
+	if o.of.gen == 0 {
 		m.ops.hosts--
 	}
 	m.ops.give(o)

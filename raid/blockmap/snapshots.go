@@ -42,9 +42,10 @@ type Keeper struct {
 	m       *Map
 	table   []Snapshot // by place in the volume; nil: not read
 	jobs    []*job
-	marking bool // the mark of a deletion has not committed
-	steps   bool // a step of a deletion is on its way
-	whole   bool // for that step, no disk is away
+	held    [][16]byte // see Hold
+	marking bool       // the mark of a deletion has not committed
+	steps   bool       // a step of a deletion is on its way
+	whole   bool       // for that step, no disk is away
 }
 
 // job is a request of an operator, or a step of what goes on by itself. run returns false if it has to read something first.
@@ -186,25 +187,25 @@ func CheckName(name string) error {
 // Create takes a snapshot. Tokens are never 0. Name, ID, TimeMs, Size and Flags of s are the caller's. It may be repeated: if there is one with the
 // same name and ID, that is the answer.
 func (k *Keeper) Create(token uint64, s Snapshot) {
-	k.do(token, func(j *job) bool {
-		if !k.snapshots() {
-			return false
-		}
-		if again, err := k.repeated(token, &s); again || err != nil {
-			return j.fail(err)
-		}
-		if err := k.keep(&s); err != nil {
-			return j.fail(err)
-		}
-		if s.Flags&Scheduled != 0 {
-			k.m.head.takenMs = s.TimeMs
-		}
-		if k.m.head.parent = s.Gen; k.m.head.copying.ID == s.ID {
-			k.m.head.copying = Copy{}
-		}
-		k.settle(Result{Token: token, Snapshots: []Snapshot{s}}, nil)
-		return true
-	})
+	k.do(token, func(j *job) bool { return k.snapshots() && k.create(j, s) })
+}
+
+// create ends a job that takes a snapshot.
+func (k *Keeper) create(j *job, s Snapshot) bool {
+	if again, err := k.repeated(j.token, &s); again || err != nil {
+		return j.fail(err)
+	}
+	if err := k.keep(&s); err != nil {
+		return j.fail(err)
+	}
+	if s.Flags&Scheduled != 0 {
+		k.m.head.takenMs = s.TimeMs
+	}
+	if k.m.head.parent = s.Gen; k.m.head.copying.ID == s.ID {
+		k.m.head.copying = Copy{}
+	}
+	k.settle(Result{Token: j.token, Snapshots: []Snapshot{s}}, nil)
+	return true
 }
 
 // repeated answers a request that has made its snapshot before. Another one must not have its name.
@@ -322,6 +323,9 @@ func (k *Keeper) Have() (r Result, ok bool) {
 	for i := range k.table {
 		if s := k.table[i]; s.Gen != 0 && s.Flags&Deleted == 0 {
 			s.Same = s.root == h.root // the first write since would have copied the root
+			if k.holds(&s) {
+				s.Flags |= Shown
+			}
 			r.Snapshots = append(r.Snapshots, s)
 		}
 	}
@@ -358,24 +362,6 @@ func (k *Keeper) Rollback(token uint64, gen uint32, undo Snapshot) {
 	})
 }
 
-// SetFlags sets and clears flags of a snapshot. A shown one must not be deleted, nor a deleted one be shown.
-func (k *Keeper) SetFlags(token uint64, gen, set, clear uint32) {
-	k.do(token, func(j *job) bool {
-		s, ok := k.snapshot(gen)
-		if !ok {
-			return false
-		}
-		if s == nil {
-			return j.fail(ErrNone)
-		}
-		k.m.change.begin()
-		s.Flags = s.Flags&^clear | set
-		k.tabled(k.slot(gen))
-		k.settle(Result{Token: token}, nil)
-		return true
-	})
-}
-
 // SetSchedule sets which snapshots are taken and kept without an operator.
 func (k *Keeper) SetSchedule(token uint64, keep Schedule) {
 	k.do(token, func(*job) bool {
@@ -384,20 +370,6 @@ func (k *Keeper) SetSchedule(token uint64, keep Schedule) {
 		}
 		k.m.change.begin()
 		k.m.head.keep = keep
-		k.settle(Result{Token: token}, nil)
-		return true
-	})
-}
-
-// SetCopying notes that a snapshot is being received, and how much of it has come: all of that has to have been answered. Create with its ID ends the
-// copy, and Rollback gives it up.
-func (k *Keeper) SetCopying(token uint64, c Copy) {
-	k.do(token, func(*job) bool {
-		if !k.m.ready() {
-			return false
-		}
-		k.m.change.begin()
-		k.m.head.copying = c
 		k.settle(Result{Token: token}, nil)
 		return true
 	})

@@ -24,7 +24,7 @@ func (m *Map) write(o *op) bool {
 	if !m.ready() {
 		return false
 	}
-	if o.copies != (m.head.copying.ID != [16]byte{}) { // a copy that somebody else has changed would pass for the original
+	if o.of.id != m.head.copying.ID && !mutated("COPY_WRITE") { // a copy that somebody else has changed would pass for the original
 		m.answer(o, raid.DoneUnreadable, nil)
 		return true
 	}
@@ -228,12 +228,12 @@ func (m *Map) fill(o *op) {
 
 // read hands a read to the owner.
 func (m *Map) read(o *op) bool {
-	if !m.ready() {
+	if !m.ready() || !m.Snapshots.number(o) {
 		return false
 	}
 	root := m.head.root
-	if o.snap != 0 {
-		s, ok := m.Snapshots.snapshot(o.snap)
+	if o.of.gen != 0 {
+		s, ok := m.Snapshots.snapshot(o.of.gen)
 		if !ok {
 			return false
 		}

@@ -1,6 +1,7 @@
 // The shelf as one picture: its volumes, the nodes that serve them, and the disks that hold them.
 import { $, bytes, command, count, el, lasting, part, put, room } from "./text.js";
 import { ask, dialog } from "./access.js";
+import { cramped, drawSnapshots, pool } from "./snapshots.js";
 
 const fewVolumes = 12; // of more, only those that are not in order are shown
 let chosen = 0; // volume whose disks are shown
@@ -12,9 +13,10 @@ export function drawShelf(s, acts) {
   if (!s.volumes.some((v) => v.id === chosen)) chosen = 0;
   $("shelf-title").textContent = `Shelf ${s.shelf}`;
   const picked = s.volumes.find((v) => v.id === chosen);
-  $("legend").textContent = picked ? `disks of ${picked.address} are lit` : s.volumes.length ? "choose a volume to see its disks" : "";
+  $("legend").textContent = picked ? `disks of ${picked.address} are lit` : s.volumes.length ? "choose a volume to see its disks and snapshots" : "";
   put($("volumes"), [acts, chosen, all, s.nodes.map((n) => [n.id, n.name, n.state, n.draining]), s.volumes, s.filling], () =>
     s.volumes.length ? volumes(s, acts) : [el("p", { class: "quiet" }, "No volumes yet: ", command("clade volume create --size 100GiB"))]);
+  drawSnapshots(picked);
   put($("nodes"), [acts, chosen, s.leader, s.filling, [...causes(s)], s.nodes.map((n) => ({ ...n, heard_ns: 0, paths: n.paths.map((p) => [p.carrier, p.mtu_ok]) })), s.disks,
     s.volumes.map((v) => [v.address, v.name, v.owner, v.health, v.in_sync, v.stale])], () => s.nodes.map((n) => node(s, n, picked, acts)));
 }
@@ -30,7 +32,7 @@ function volumes(s, acts) {
   const many = s.volumes.length > fewVolumes;
   $("volumes").classList.toggle("wall", many);
   if (!many) return s.volumes.map((v) => volume(s, v, acts));
-  const calm = (v) => v.health === "healthy" && !v.growing && !v.resync?.length;
+  const calm = (v) => v.health === "healthy" && !cramped(v) && !v.growing && !v.resync?.length;
   const [off, well] = [s.volumes.filter((v) => !calm(v)), s.volumes.filter(calm)];
   const tells = (v) => !calm(v) && (v.health !== "degraded" || v.growing || v.resync?.length); // more than its colour does
   const large = (v) => v.id === chosen || tells(v) && off.length <= fewVolumes;
@@ -47,13 +49,14 @@ function pick(v) {
 const small = (v) => el("article", { class: `volume small ${v.health}`, "data-volume": v.address }, pick(v));
 
 function volume(s, v, acts) {
-  const facts = [bytes(v.size_bytes), v.layout, `${bytes(v.disks_bytes)} on disks`];
+  const facts = [`${bytes(v.size_bytes)}${v.thin ? " thin" : ""}`, v.layout, `${bytes(v.disks_bytes)} on disks`];
   return el("article", { class: `volume ${v.health}${v.id === chosen ? " chosen" : ""}`, "data-volume": v.address },
     pick(v),
     el("p", { class: "quiet" }, facts.join(" · ")),
     el("p", { class: "server", title: v.owner_name }, v.owner_name ? ["served by ", el("b", {}, v.owner_name)] : "served by no node"),
     v.health === "healthy" ? null : el("p", { class: "state" }, v.suspended ? `${v.health}: ${v.suspended}` : v.health),
     v.growing ? el("p", { class: "quiet" }, `grows to ${bytes(v.grows_to_bytes)}: ${v.growing}`) : null,
+    pool(v),
     (v.resync ?? []).map((r) => resync(s, v, r)),
     acts ? el("p", { class: "acts" }, el("button", { type: "button", class: "plain", onclick: () => handOff(s, v) }, "Hand off"),
       el("button", { type: "button", class: "plain", onclick: () => grow(v) }, "Grow")) : null);

@@ -144,6 +144,8 @@ func messageBytes(m *wire.PeerMessage) int {
 		return small
 	case m.Reply != nil:
 		return small + len(m.Reply.Blocks)*raid.BlockBytes + len(m.Reply.Regions)*8
+	case m.TransferBytes() > 0:
+		return small + m.TransferBytes()
 	case m.Raft != nil:
 		n := small + min(len(m.Raft.GetSnapshot().GetData()), queueBytesMax/4) // one always finds room
 		for _, e := range m.Raft.GetEntries() {
@@ -156,4 +158,6 @@ func messageBytes(m *wire.PeerMessage) int {
 
 // isControl reports whether a message may overtake data: the lease and Raft must not wait behind megabytes. None of them has
 // an order against requests and replies, which take the way over other nodes as well.
-func isControl(m *wire.PeerMessage) bool { return m.Request == nil && m.Reply == nil }
+func isControl(m *wire.PeerMessage) bool {
+	return m.Request == nil && m.Reply == nil && m.TransferBytes() == 0
+}

@@ -8,14 +8,20 @@ import (
 	"clade/raid/blockmap"
 )
 
+// Reasons why a stream does not fit, that callers tell apart.
+var (
+	ErrOpen     = errors.New("a host has the volume open; close it there first")
+	ErrNotEmpty = errors.New("the volume has data; receive into a new one, or send what has changed since a snapshot that both have, with --from")
+)
+
 // Target is what a receiver knows of its volume.
 type Target struct {
-	Size uint64          // bytes
 	Has  blockmap.Result // of Keeper.List
 	Open bool            // a host has it open
 }
 
-// Fits returns why a stream cannot be received into a volume, or nil. done is true if the volume has the snapshot already.
+// Fits returns why a stream cannot be received into a volume, or nil; sizes do not count, as volumes can grow. done is true
+// if the volume has the snapshot already.
 func (t *Target) Fits(h *Header) (done bool, err error) {
 	with := func(id [16]byte) int {
 		return slices.IndexFunc(t.Has.Snapshots, func(s blockmap.Snapshot) bool { return s.ID == id })
@@ -25,9 +31,7 @@ func (t *Target) Fits(h *Header) (done bool, err error) {
 	case with(h.ID) >= 0:
 		return true, nil
 	case t.Open:
-		return false, errors.New("a host has the volume open; close it there first")
-	case h.Size > t.Size:
-		return false, fmt.Errorf("the snapshot has %d bytes, and the volume %d; enlarge it first with clade volume grow", h.Size, t.Size)
+		return false, ErrOpen
 	case slices.ContainsFunc(t.Has.Snapshots, func(s blockmap.Snapshot) bool { return s.Name == h.Name }):
 		return false, fmt.Errorf("the volume has another snapshot named %s; delete that first", h.Name)
 	case len(t.Has.Snapshots) >= blockmap.SnapshotsMax:
@@ -40,6 +44,8 @@ func (t *Target) Fits(h *Header) (done bool, err error) {
 		return false, nil
 	case h.From > 0:
 		return false, errors.New("the stream is the rest of a copy, of which the volume has no beginning; send it again without --at")
+	case part.ID != [16]byte{} && len(t.Has.Snapshots) == 0:
+		return false, errors.New("the volume has a part of another snapshot; send that one to its end, or delete the volume to give it up")
 	case part.ID != [16]byte{}:
 		return false, errors.New("the volume has a part of another snapshot; send that one to its end, or roll the volume back to give it up")
 	}
@@ -50,7 +56,7 @@ func (t *Target) Fits(h *Header) (done bool, err error) {
 func (t *Target) fitsBase(h *Header, i int) error {
 	switch {
 	case h.Base == [16]byte{} && (!t.Has.Empty || len(t.Has.Snapshots) > 0):
-		return errors.New("the volume has data; receive into a new one, or send what has changed since a snapshot that both have, with --from")
+		return ErrNotEmpty
 	case h.Base == [16]byte{}:
 		return nil
 	case i < 0 && len(t.Has.Snapshots) == 0:

@@ -77,7 +77,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		From: le.Uint64(b[16:]), Name: string(bytes.TrimRight(b[24:88], "\x00")), ID: [16]byte(b[88:]), Base: [16]byte(b[104:]),
 		Size: le.Uint64(b[120:]), TimeMs: int64(le.Uint64(b[128:])),
 	}
-	if err := s.Header.check(); err != nil {
+	if err := s.Header.Check(); err != nil {
 		return nil, fmt.Errorf("the stream is none that can be received: %w", err)
 	}
 	s.next, s.sum = s.Header.From, le.Uint32(b[headerBytes-4:])

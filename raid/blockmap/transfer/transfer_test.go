@@ -173,10 +173,10 @@ func TestForeignStreams(t *testing.T) {
 func TestWhatFits(t *testing.T) {
 	a, b, c := [16]byte{1}, [16]byte{2}, [16]byte{3}
 	has := func(same bool, part blockmap.Copy) Target {
-		return Target{Size: 100, Has: blockmap.Result{Snapshots: []blockmap.Snapshot{{ID: a, Name: "a", Same: same}}, Copying: part}}
+		return Target{Has: blockmap.Result{Snapshots: []blockmap.Snapshot{{ID: a, Name: "a", Same: same}}, Copying: part}}
 	}
 	ready, part := has(true, blockmap.Copy{}), has(false, blockmap.Copy{ID: b, Base: a, Done: 50})
-	empty := Target{Size: 100, Has: blockmap.Result{Empty: true}}
+	empty := Target{Has: blockmap.Result{Empty: true}}
 	for name, x := range map[string]struct {
 		t    Target
 		h    Header
@@ -193,7 +193,6 @@ func TestWhatFits(t *testing.T) {
 		"a rest of nothing":      {ready, Header{ID: b, Base: a, Size: 100, From: 9}, "without --at"},
 		"a gap":                  {ready, Header{ID: c, Base: b, Size: 100}, "one that both have"},
 		"changes without a base": {empty, Header{ID: b, Base: a}, "without --from"},
-		"too small":              {ready, Header{ID: b, Base: a, Size: 101}, "clade volume grow"},
 		"the same name":          {ready, Header{ID: b, Base: a, Name: "a"}, "named a"},
 		"changed":                {has(false, blockmap.Copy{}), Header{ID: b, Base: a}, "written to"},
 		"open":                   {Target{Open: true}, Header{ID: b}, "open"},

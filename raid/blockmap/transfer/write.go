@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -68,13 +69,15 @@ type Writer struct {
 	head  [recordBytes]byte
 }
 
-// check returns what is wrong with a header.
-func (h *Header) check() error {
+// Check returns what is wrong with a header.
+func (h *Header) Check() error {
 	switch {
 	case h.ID == [16]byte{}:
 		return errors.New("the snapshot has no id")
 	case h.Size%raid.SectorBytes != 0 || h.From%raid.SectorBytes != 0:
 		return errors.New("the size of a volume, and where a copy goes on, are multiples of 512 bytes")
+	case h.ID == h.Base:
+		return errors.New("the snapshot would be its own older one")
 	case h.From > h.Size:
 		return fmt.Errorf("the copy would go on at %d, and the snapshot has %d bytes", h.From, h.Size)
 	}
@@ -83,7 +86,7 @@ func (h *Header) check() error {
 
 // NewWriter begins a stream.
 func NewWriter(w io.Writer, h Header) (*Writer, error) {
-	if err := h.check(); err != nil {
+	if err := h.Check(); err != nil {
 		return nil, err
 	}
 	s, b := &Writer{w: w, hash: xxh3.New(), next: h.From, size: h.Size}, h.encode()
@@ -97,16 +100,35 @@ func (s *Writer) write(b []byte) error {
 	return err
 }
 
-// Data adds bytes of the volume. Offsets rise. Blocks of zeros take no room.
-func (s *Writer) Data(offset uint64, data []byte) error {
-	if offset < s.next || offset > s.size || uint64(len(data)) > s.size-offset {
-		return fmt.Errorf("%d bytes at %d are out of order, or beyond the end at %d", len(data), offset, s.size)
+// seek goes to where some bytes are to be added.
+func (s *Writer) seek(offset, n uint64) error {
+	if offset < s.next || offset > s.size || n > s.size-offset {
+		return fmt.Errorf("%d bytes at %d are out of order, or beyond the end at %d", n, offset, s.size)
 	}
 	if offset != s.next {
 		if err := s.flush(); err != nil {
 			return err
 		}
 		s.next = offset
+	}
+	return nil
+}
+
+// Zeros is Data for so many bytes of zeros.
+func (s *Writer) Zeros(offset, n uint64) error {
+	if err := s.seek(offset, n); err != nil {
+		return err
+	}
+	if s.zeros, s.next = s.zeros+n, s.next+n; s.zeros >= ZerosMax { // a receiver hears of a long run while it lasts
+		return s.flush()
+	}
+	return nil
+}
+
+// Data adds bytes of the volume. Offsets rise. Blocks of zeros take no room.
+func (s *Writer) Data(offset uint64, data []byte) error {
+	if err := s.seek(offset, uint64(len(data))); err != nil {
+		return err
 	}
 	for len(data) > 0 {
 		n := zerosIn(data)
@@ -131,14 +153,14 @@ func (s *Writer) Data(offset uint64, data []byte) error {
 	return nil
 }
 
+var zeroBlock [raid.BlockBytes]byte
+
 // zerosIn returns how many bytes of zeros data begin with, in whole blocks or to the end.
 func zerosIn(data []byte) (n int) {
 	for n < len(data) {
 		b := data[n:min(n+raid.BlockBytes, len(data))]
-		for _, c := range b {
-			if c != 0 {
-				return n
-			}
+		if !bytes.Equal(b, zeroBlock[:len(b)]) {
+			return n
 		}
 		n += len(b)
 	}

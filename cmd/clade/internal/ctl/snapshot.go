@@ -27,8 +27,9 @@ func NewSnapshotCommand() *cobra.Command {
 	var t Target
 	return cli.ExitByCode(t.group(&cobra.Command{
 		Use:   "snapshot",
-		Short: "Keep moments of a volume, and go back to them",
-	}, snapshotCreateCommand(&t), snapshotListCommand(&t), snapshotRollbackCommand(&t), snapshotDeleteCommand(&t), snapshotScheduleCommand(&t)))
+		Short: "Keep moments of a volume, go back to them, and copy them elsewhere",
+	}, snapshotCreateCommand(&t), snapshotListCommand(&t), snapshotRollbackCommand(&t), snapshotDeleteCommand(&t), snapshotScheduleCommand(&t),
+		snapshotShowCommand(&t), snapshotHideCommand(&t), snapshotSendCommand(&t), snapshotReceiveCommand(&t)))
 }
 
 // askSnapshot puts a request to a volume's owner.

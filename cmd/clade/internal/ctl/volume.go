@@ -37,7 +37,7 @@ func NewVolumeCommand() *cobra.Command {
 type createFlags struct {
 	slot                             int
 	name, size, layout, unit, domain string
-	extent, serial                   string
+	extent, serial, from             string
 	disks                            []uint
 	macs                             uint8
 	strict, noWait, thin             bool
@@ -52,10 +52,21 @@ func volumeCreateCommand(t *Target) *cobra.Command {
 
 The layout K+M spreads K data shards and M parity shards over the disks of K+M
 machines: any M of them may fail at once. Without --layout, the command chooses one that
-fits the machines with disks; without --slot, the first free slot.`,
+fits the machines with disks; without --slot, the first free slot.
+
+With --from, the volume is thin and begins as a full copy of a snapshot. The command
+ends when all is copied; until then hosts cannot write to the volume.`,
 		Example: "  clade volume create --size 100GiB\n  clade volume create --slot 2 --size 1TiB --layout 4+2 --unit 128KiB --name db",
 		Args:    cli.Args(cobra.NoArgs),
+		PreRun: func(cmd *cobra.Command, _ []string) {
+			if cmd.Flags().Changed("from") { // the snapshot has a size
+				delete(cmd.Flag("size").Annotations, cobra.BashCompOneRequiredFlag)
+			}
+		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("from") {
+				return f.createFrom(cmd, t)
+			}
 			c, reply, err := f.create(cmd, t)
 			if err != nil {
 				return err
@@ -76,6 +87,7 @@ fits the machines with disks; without --slot, the first free slot.`,
 	fl.Uint8Var(&f.macs, "macs", 0, "MACs that serve it on each SAN path: Linux keeps 64 frames going to each (default: enough\nfor 2MiB, at most 8)")
 	fl.BoolVar(&f.strict, "strict", false, "check the lease with the disks before each read: for nodes in virtual machines whose clock may stop")
 	fl.BoolVar(&f.thin, "thin", false, "take room only for what is written; the size may be more than the disks have")
+	fl.StringVar(&f.from, "from", "", "copy a snapshot into it, as in e7.1@monday (then --size may be left out)")
 	fl.BoolVar(&f.noWait, "no-wait", false, "do not wait until the volume is served")
 	_ = cmd.MarkFlagRequired("size") // fails only for a flag that does not exist
 	return cmd
@@ -205,7 +217,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, c *membership.Create,
 			fmt.Fprintf(w, ", served by %s", v.OwnerName)
 		}
 		fmt.Fprintln(w)
-		if !cmd.Flags().Changed("layout") {
+		if !cmd.Flags().Changed("layout") && f.from == "" { // a copy must not be formatted
 			fmt.Fprintln(w, bears(s, c.Layout, cmp.Or(v.Domain, c.Domain)))
 			fmt.Fprintf(w, "\nTo use it, on a Linux host of the SAN:\n\n  modprobe aoe && sleep 1 && mkfs.ext4 /dev/etherd/%[1]s && mount /dev/etherd/%[1]s /mnt\n", v.Address)
 		}
@@ -244,6 +256,9 @@ func printVolume(w io.Writer, v *report.VolumeStatus) {
 	line("size", "%s (%d bytes)", humanize.IBytes(v.SizeBytes), v.SizeBytes)
 	line("on disks", "%s", humanize.IBytes(v.DisksBytes))
 	printRoom(line, v)
+	for _, x := range v.Shown {
+		line("shown", "snapshot %s as %s", x.Name, x.Address)
+	}
 	if v.Growing != "" {
 		line("", "grows to %s: %s", humanize.IBytes(v.GrowsToBytes), v.Growing)
 	}
@@ -307,6 +322,9 @@ the same slot, until it has closed the device.`,
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
 			if !force {
 				if err := mayDelete(cmd.Context(), t, v); err != nil {
+					return err
+				}
+				if err := mayDeleteShown(cmd.Context(), t, v); err != nil {
 					return err
 				}
 			}

@@ -51,6 +51,9 @@ func chooseSlot(s *runtime.Status) (int, error) {
 	taken := map[uint8]bool{}
 	for i := range s.Volumes {
 		taken[s.Volumes[i].Slot] = true
+		for _, x := range s.Volumes[i].Shown {
+			taken[x.Slot] = true
+		}
 	}
 	for _, slot := range s.TakenSlots {
 		taken[uint8(slot)] = true

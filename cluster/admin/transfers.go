@@ -1,0 +1,153 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"clade/cluster/refusal"
+	"clade/cluster/transfers"
+	"clade/membership"
+	"clade/raid"
+)
+
+// Routes by which snapshots are sent, received, and copied into new volumes.
+const (
+	PathSend    = "/v1/snapshots/send"
+	PathReceive = "/v1/snapshots/receive"
+	PathClone   = "/v1/snapshots/clone"
+
+	// TrailerError follows a stream that has stopped early, and says why.
+	TrailerError = "Clade-Error"
+)
+
+// stallMax is how long the client of a transfer may neither send nor read.
+const stallMax = time.Hour
+
+// CloneRequest is the body of PathClone.
+type CloneRequest struct {
+	Vol     raid.VolumeID `json:"vol"` // thin, and never written
+	FromVol raid.VolumeID `json:"from_vol"`
+	Name    string        `json:"name"` // of the snapshot
+}
+
+// transferRoutes serves the transfers of a node.
+type transferRoutes struct {
+	*Server
+	run *transfers.Runner
+}
+
+// add adds the routes. A stream is not held in memory, and has no limit but stallMax.
+func (t *transferRoutes) add(mux *http.ServeMux, route func(string, membership.Role, http.HandlerFunc)) {
+	route("GET "+PathSend, membership.RoleAdmin, t.send)
+	route("POST "+PathClone, membership.RoleAdmin, t.clone)
+	mux.Handle("POST "+PathReceive, needs(membership.RoleAdmin, http.HandlerFunc(t.receive)))
+}
+
+// number reads a number of the query. If it returns false it has sent an error.
+func number(w http.ResponseWriter, req *http.Request, key, otherwise string) (uint64, bool) {
+	n, err := strconv.ParseUint(cmp.Or(req.URL.Query().Get(key), otherwise), 10, 64)
+	if err != nil {
+		refuse(w, http.StatusBadRequest, fmt.Errorf("request: it needs a number as %s=", key))
+	}
+	return n, err == nil
+}
+
+// volume names a volume for the log.
+func (t *transferRoutes) volume(ctx context.Context, id raid.VolumeID) string {
+	st, err := t.node.State(ctx)
+	if err != nil {
+		st = &membership.State{} // then its number has to do
+	}
+	return membership.Names{In: st}.Volume(id)
+}
+
+// failed answers a transfer that has failed.
+func failed(w http.ResponseWriter, err error) {
+	var stopped *transfers.Stopped
+	var refused *refusal.Error
+	switch {
+	case errors.As(err, &stopped):
+		answer(w, http.StatusInternalServerError, Error{Err: err.Error(), Code: refusal.CodeOf(err), AtBytes: &stopped.AtBytes})
+	case errors.As(err, &refused):
+		refuse(w, http.StatusConflict, err)
+	default:
+		refuse(w, http.StatusServiceUnavailable, err)
+	}
+}
+
+// flowing is the connection of a transfer. Each read and write puts its deadline off.
+type flowing struct {
+	w   http.ResponseWriter
+	req *http.Request
+}
+
+func (f flowing) Read(p []byte) (int, error) {
+	_ = http.NewResponseController(f.w).SetReadDeadline(time.Now().Add(stallMax)) // a connection has deadlines
+	return f.req.Body.Read(p)
+}
+
+func (f flowing) Write(p []byte) (int, error) {
+	_ = http.NewResponseController(f.w).SetWriteDeadline(time.Now().Add(stallMax)) // likewise
+	return f.w.Write(p)
+}
+
+func (t *transferRoutes) send(w http.ResponseWriter, req *http.Request) {
+	vol, ok := number(w, req, "volume", "")
+	if !ok {
+		return
+	}
+	at, ok := number(w, req, "at", "0")
+	if !ok {
+		return
+	}
+	ctx := req.Context()
+	s := transfers.Source{Vol: raid.VolumeID(vol), Name: req.URL.Query().Get("name"), From: req.URL.Query().Get("from"), At: at}
+	h, err := t.run.Describe(ctx, s)
+	t.record(req, fmt.Sprintf("snapshot send of %q of volume %s begins", s.Name, t.volume(ctx, s.Vol)), err)
+	if err != nil {
+		failed(w, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Trailer", TrailerError)
+	w.WriteHeader(http.StatusOK)
+	if err := t.run.Send(ctx, s.Vol, h, flowing{w, req}); err != nil {
+		w.Header().Set(TrailerError, oneLine(err.Error()))
+	}
+}
+
+func (t *transferRoutes) receive(w http.ResponseWriter, req *http.Request) {
+	vol, ok := number(w, req, "volume", "")
+	if !ok {
+		return
+	}
+	ctx := context.WithoutCancel(req.Context()) // what has come from a client that is gone is still written
+	got, err := t.run.Receive(ctx, raid.VolumeID(vol), flowing{w, req})
+	t.record(req, fmt.Sprintf("snapshot receive of %q into volume %s", got.Name, t.volume(ctx, raid.VolumeID(vol))), err)
+	w.Header().Set("Connection", "close") // so that the answer need not wait for the rest of a stream that is of no use
+	if err != nil {
+		failed(w, err)
+		return
+	}
+	answer(w, http.StatusOK, got)
+}
+
+func (t *transferRoutes) clone(w http.ResponseWriter, req *http.Request) {
+	var q CloneRequest
+	if !read(w, req, &q) {
+		return
+	}
+	ctx := req.Context()
+	what := fmt.Sprintf("snapshot %q of volume %s is copied into volume %s", q.Name, t.volume(ctx, q.FromVol), t.volume(ctx, q.Vol))
+	got, err := t.run.Clone(ctx, q.Vol, q.FromVol, q.Name)
+	if t.record(req, what, err); err != nil {
+		failed(w, err)
+		return
+	}
+	answer(w, http.StatusOK, got)
+}

@@ -1,0 +1,162 @@
+package front
+
+import (
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"clade/aoe"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// showing ties shown snapshots to their volume. A shown snapshot is a Volume to initiators, with its own identity, MACs and clients. But the node does
+// not know it: it borrows the Owner of its volume, and reads through that one's map.
+type showing struct {
+	of       *Volume   // of a shown snapshot: its volume
+	snapshot [16]byte  // and its id there
+	slots    []*Volume // of a volume: one for each of Conf.Shown
+}
+
+// Snapshots returns the volume's shown snapshots, in the order of Conf.Shown.
+func (v *Volume) Snapshots() []*Volume { return v.shown.slots }
+
+// features returns what IDENTIFY tells of a volume beyond ATA.
+func (v *Volume) features() aoe.Features {
+	return aoe.Features{Thin: v.Conf.Thin(), ReadOnly: v.shown.of != nil}
+}
+
+// shownConf describes a shown snapshot as a volume. It admits the hosts that its volume does. The reservation is left out: that keeps writers
+// apart, and a backup is usually made by another host.
+func shownConf(mv *membership.Volume, x *membership.Shown) *membership.Volume {
+	d := *mv.Data
+	d.ID, d.Size = x.ID, x.SizeBytes
+	c := &membership.Volume{Data: &d, Slot: x.Slot, Name: mv.Name + "@" + x.Name, Identity: x.Identity, Strict: mv.Strict, Access: mv.Access}
+	if !mutated("SHOWN_MASK") {
+		c.Control.Mask = mv.Control.Mask
+	}
+	return c
+}
+
+// followShown adds, changes and removes the shown snapshots of a volume, until they are those of a list. New ones get their owner in the next turn:
+// by then the former user of the slot has left its MACs.
+func (v *Volume) followShown(fr *Front, list []membership.Shown) {
+	was := v.shown.slots
+	v.shown.slots = nil
+	for _, x := range was {
+		if !slices.ContainsFunc(list, func(s membership.Shown) bool { return s.ID == x.ID }) {
+			x.Owner = nil // its reads that are under way keep their tokens, and get no answers
+			fr.Remove(x)
+		}
+	}
+	for i := range list {
+		conf := shownConf(v.Conf, &list[i])
+		k := slices.IndexFunc(was, func(x *Volume) bool { return x.ID == list[i].ID })
+		var x *Volume
+		if k >= 0 {
+			x = was[k]
+		} else {
+			x = fr.Add(conf)
+			x.shown = showing{of: v, snapshot: list[i].Snapshot}
+		}
+		fr.Change(x, conf, k < 0)
+		v.shown.slots = append(v.shown.slots, x)
+	}
+	if v.Map != nil {
+		v.Map.hold(fr, v.Conf)
+	}
+}
+
+// openShown lets the shown snapshots of a volume that is owned here follow its takeover. It reports whether one has begun to admit frames.
+func (v *Volume) openShown(fr *Front) (opened bool) {
+	for _, x := range v.shown.slots {
+		if x.Owner == nil {
+			x.Owner, x.Epoch, x.opened, x.told = v.Owner, v.Epoch, false, announced{}
+			x.receive(&fr.Wants, true)
+		}
+		if v.told.activeNs != 0 && x.told.activeNs == 0 {
+			x.Active(fr.now)
+		}
+		opened = fr.Open(x) || opened
+	}
+	return opened
+}
+
+// proposedShow is a Show that may still apply.
+type proposedShow struct {
+	snapshot [16]byte
+	id       raid.VolumeID // it cannot once the cluster has given this id away
+	untilNs  int64
+}
+
+// showLifeNs is how long a Show that was lost keeps its snapshot from being deleted. If it applies later after all, reads of the slot fail.
+const showLifeNs = 30 * second
+
+// hold tells the map which snapshots must stay: those that are shown, and those that may be in a moment.
+func (m *Mapped) hold(fr *Front, mv *membership.Volume) {
+	m.shows = slices.DeleteFunc(m.shows, func(p proposedShow) bool { return p.id < fr.Known.NextVolume || fr.now > p.untilNs })
+	var ids [][16]byte
+	for i := range mv.Shown {
+		ids = append(ids, mv.Shown[i].Snapshot)
+	}
+	for _, p := range m.shows {
+		if !mutated("HOLD_PROPOSED") {
+			ids = append(ids, p.snapshot)
+		}
+	}
+	m.Blocks.Snapshots.Hold(ids)
+}
+
+// show proposes a slot for a snapshot, and answers when that has applied.
+func (c *snapshotCall) show() {
+	c.list(func(r blockmap.Result) {
+		s, slot := c.named(r.Snapshots), uint8(*c.q.Slot)
+		if s == nil || !c.m.has(s.ID) { // a deletion may have come after the list
+			c.end(nil, blockmap.ErrNone)
+			return
+		}
+		switch x, taken := c.v.Conf.ShownAs(s.ID), c.fr.slots[slot]; {
+		case x != nil && x.Slot == slot:
+			c.end(c.reply(*s), nil)
+		case x != nil:
+			c.end(nil, fmt.Errorf("snapshot %q is %w for e%d.%d; hide that first", s.Name, membership.ErrExists, c.fr.Known.Shelf, x.Slot))
+		case taken != nil:
+			c.end(nil, fmt.Errorf("slot %d is %w by %q", slot, membership.ErrExists, taken.Conf.Name))
+		default:
+			id := c.fr.Known.NextVolume
+			c.m.shows = append(c.m.shows, proposedShow{s.ID, id, c.fr.now + showLifeNs})
+			c.m.hold(c.fr, c.v.Conf)
+			c.fr.Wants.Commands = append(c.fr.Wants.Commands,
+				&membership.Show{Vol: c.v.ID, Epoch: c.v.Epoch, ID: id, Slot: slot, Snapshot: s.ID, Name: s.Name, SizeBytes: s.Size})
+			c.when(func() bool { return c.fr.Known.NextVolume != id }, c.show)
+		}
+	})
+}
+
+// hide takes the slot of a snapshot away, if it has one. The owner does it, so that a deletion that follows the answer finds the snapshot free.
+func (c *snapshotCall) hide() {
+	for _, x := range c.v.Conf.Shown {
+		if c.m != nil && (c.q.ID == "" && x.Name == c.q.Name || c.q.ID == hex.EncodeToString(x.Snapshot[:])) {
+			c.fr.Wants.Commands = append(c.fr.Wants.Commands, &membership.Hide{Vol: c.v.ID, ID: x.ID})
+			c.when(func() bool { return !slices.Contains(c.v.Conf.Shown, x) }, func() { c.end(c.reply(), nil) })
+			return
+		}
+	}
+	c.end(c.reply(), nil)
+}
+
+// when goes on with a call once something is so.
+func (c *snapshotCall) when(so func() bool, then func()) {
+	if so() {
+		then()
+		return
+	}
+	c.next = func() { c.when(so, then) }
+}
+
+// has reports whether the volume has a snapshot, as far as the map knows now.
+func (m *Mapped) has(id [16]byte) bool {
+	r, known := m.Blocks.Snapshots.Have()
+	return !known || slices.ContainsFunc(r.Snapshots, func(s blockmap.Snapshot) bool { return s.ID == id })
+}

@@ -1,0 +1,42 @@
+package report
+
+import (
+	"encoding/hex"
+	"fmt"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// ShownStatus is a snapshot that hosts can read in a slot of its own.
+type ShownStatus struct {
+	ID        raid.VolumeID  `json:"id"` // numbered like volumes; each show gives a new one
+	Slot      uint8          `json:"slot"`
+	Address   string         `json:"address"`
+	Name      string         `json:"name"`
+	Snapshot  string         `json:"snapshot"` // its id
+	SizeBytes uint64         `json:"size_bytes"`
+	Serial    string         `json:"serial"`
+	Clients   []ClientStatus `json:"clients"`
+}
+
+// shown returns the status of the volume's shown snapshots.
+func (v *KnownVolume) shown(shelf uint16, list []membership.Shown) (out []ShownStatus) {
+	for i, x := range list {
+		row := ShownStatus{ID: x.ID, Slot: x.Slot, Address: fmt.Sprintf("e%d.%d", shelf, x.Slot), Name: x.Name,
+			Snapshot: hex.EncodeToString(x.Snapshot[:]), SizeBytes: x.SizeBytes, Serial: x.Identity.Serial, Clients: []ClientStatus{}}
+		if i < len(v.Shown) {
+			row.Clients = v.Shown[i]
+		}
+		out = append(out, row)
+	}
+	return out
+}
+
+// receivingNotice tells why a volume takes no writes, if it is receiving a snapshot. It stays if the transfer was interrupted.
+func (s *Status) receivingNotice(v *VolumeStatus) {
+	if v.Room != nil && v.Room.Receiving {
+		s.notice(volumeKey(v.ID)+"-receiving", "if the transfer has stopped, go on with it: clade snapshot receive "+v.Address+" --where",
+			"volume %s (%s) is receiving a snapshot: hosts cannot write to it until all has come", v.Address, v.Name)
+	}
+}

@@ -1,0 +1,203 @@
+package transfers
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"clade/cluster/refusal"
+	"clade/cluster/wire"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap/transfer"
+)
+
+// A receiver notes in the volume how far it has come after so many bytes, or so much time. That much is sent again if its node dies.
+const (
+	noteBytes = 64 << 20
+	noteEvery = 5 * time.Second
+)
+
+// scanMax is how long a host has a volume open that it has just discovered: Linux looks for partitions and file systems.
+const scanMax = 2 * time.Second
+
+// Received says what a volume has got.
+type Received struct {
+	Name  string `json:"name"` // of the snapshot
+	ID    string `json:"id"`
+	Bytes uint64 `json:"bytes"` // of data that were written
+	Had   bool   `json:"had"`   // the volume had all of it before; the stream was not read further than its header
+}
+
+// Stopped is the error of a transfer that had begun. The volume keeps what has come, and takes no writes of hosts until it has got the rest.
+type Stopped struct {
+	AtBytes uint64 // where it can go on
+	Cause   error
+}
+
+func (e *Stopped) Error() string {
+	return fmt.Sprintf("the transfer has stopped at byte %d: %v", e.AtBytes, e.Cause)
+}
+
+func (e *Stopped) Unwrap() error { return e.Cause }
+
+// Receive writes a stream into a volume, which gets the snapshot if the whole stream fits. A volume that is too small grows first. What has come of
+// a stream that breaks is written and noted, so ctx should outlive the stream.
+func (r *Runner) Receive(ctx context.Context, vol raid.VolumeID, stream io.Reader) (Received, error) {
+	in, err := transfer.NewReader(stream)
+	if err != nil {
+		return Received{}, refusal.New("", "%v", err)
+	}
+	x := &receiver{runner: r, vol: vol, header: in.Header}
+	if had, err := x.begin(ctx); had || err != nil {
+		return x.result(had), err
+	}
+	err = x.fill(ctx, in)
+	return x.result(false), err
+}
+
+// Clone copies a snapshot into a thin volume of the same cluster that was never written, and leaves that without a snapshot. If it is repeated, it
+// goes on where it had stopped, or finds that all is done.
+func (r *Runner) Clone(ctx context.Context, vol raid.VolumeID, from raid.VolumeID, name string) (Received, error) {
+	h, err := r.Describe(ctx, Source{Vol: from, Name: name})
+	if err != nil {
+		return Received{}, err
+	}
+	has, err := r.list(ctx, vol)
+	if err != nil {
+		return Received{}, err
+	}
+	if part := has.Receiving; part != nil && part.ID == hex.EncodeToString(h.ID[:]) {
+		h.From = part.AtBytes
+	}
+	x := &receiver{runner: r, vol: vol, header: h, clone: true}
+	if had, err := x.begin(ctx); had || err != nil {
+		return x.result(had), err
+	}
+	stream, w := io.Pipe()
+	defer stream.Close() //nolint:errcheck // it ends the sender, and never fails
+	go func() { _ = w.CloseWithError(r.Send(ctx, from, h, w)) }()
+	in, err := transfer.NewReader(stream)
+	if err != nil {
+		return Received{}, &Stopped{h.From, err}
+	}
+	err = x.fill(context.WithoutCancel(ctx), in)
+	return x.result(false), err
+}
+
+// receiver is one transfer into a volume.
+type receiver struct {
+	runner *Runner
+	vol    raid.VolumeID
+	header transfer.Header
+	clone  bool
+
+	written uint64 // bytes of data
+	done    uint64 // all before it is written
+	noted   uint64 // the volume knows that all before it is written
+	unnoted uint64 // bytes since then
+	notedAt time.Time
+}
+
+func (x *receiver) result(had bool) Received {
+	return Received{Name: x.header.Name, ID: hex.EncodeToString(x.header.ID[:]), Bytes: x.written, Had: had}
+}
+
+// begin makes the volume ready for the stream, unless it had all of it before.
+func (x *receiver) begin(ctx context.Context) (had bool, err error) {
+	var growing time.Time
+	for began := time.Now(); ; {
+		reply, err := x.runner.step(ctx, x.vol, &wire.TransferRequest{Step: wire.StepBegin, Stream: x.header, Clone: x.clone})
+		switch {
+		case refusal.CodeOf(err) == refusal.InUse && time.Since(began) < scanMax:
+			err = sleep(ctx, 5*pause)
+		case err != nil:
+			return false, err
+		case !reply.Small:
+			x.done, x.noted, x.notedAt = x.header.From, x.header.From, time.Now()
+			return reply.Has, nil
+		case growing.IsZero():
+			growing, err = time.Now(), x.grow(ctx)
+		case time.Since(growing) > patience:
+			err = refusal.New("see clade status, and try again when it has", "the volume has not grown to the snapshot's size yet")
+		default:
+			err = sleep(ctx, 5*pause)
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+}
+
+func (x *receiver) grow(ctx context.Context) error {
+	c := &membership.Grow{Vol: x.vol, SizeBytes: x.header.Size}
+	body, err := json.Marshal(c)
+	if err == nil {
+		_, err = x.runner.ask(ctx, wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: body})
+	}
+	if err != nil {
+		return fmt.Errorf("the volume has to grow to the snapshot's %d bytes: %w", x.header.Size, err)
+	}
+	return nil
+}
+
+// fill writes the records of a stream, and ends the transfer.
+func (x *receiver) fill(ctx context.Context, in *transfer.Reader) error {
+	pieces, cancel := context.WithCancel(ctx) // ends those that are under way after an error
+	defer cancel()
+	p := &pipeline{runner: x.runner, vol: x.vol, kind: wire.TransferRequest{Step: wire.StepWrite, Stream: transfer.Header{ID: x.header.ID}}}
+	p.take = func(c *piece) error {
+		last := c.Spans[len(c.Spans)-1]
+		x.done, x.written, x.unnoted = last.Offset+last.Bytes, x.written+uint64(len(c.Data)), x.unnoted+c.bytes
+		if x.unnoted < noteBytes && time.Since(x.notedAt) < noteEvery {
+			return nil
+		}
+		return x.note(ctx)
+	}
+	err := x.records(pieces, in, p)
+	if err == nil {
+		_, err = x.runner.step(ctx, x.vol, &wire.TransferRequest{Step: wire.StepEnd, Stream: x.header, Clone: x.clone})
+	}
+	if err == nil {
+		return nil
+	}
+	if cancel(); x.done > x.noted && refusal.CodeOf(err) != refusal.NoAnswer {
+		_ = x.note(ctx) // without it, more is sent again
+	}
+	return &Stopped{x.noted, err}
+}
+
+// records writes all good records. It returns nil if the stream has ended as it should.
+func (x *receiver) records(ctx context.Context, in *transfer.Reader, p *pipeline) error {
+	for {
+		rec, broken := in.Next()
+		if broken != nil {
+			if err := p.flush(ctx, 0); err != nil {
+				return err
+			}
+			if cut := (*transfer.Interrupted)(nil); errors.As(broken, &cut) {
+				x.done = max(x.done, cut.Next)
+				return cut.Cause
+			}
+			return nil
+		}
+		if rec.Data == nil && x.header.Base == [16]byte{} { // the volume began empty
+			continue
+		}
+		if err := p.add(ctx, wire.Span{Offset: rec.Offset, Bytes: rec.Bytes, Zeros: rec.Data == nil}, rec.Data); err != nil {
+			return err
+		}
+	}
+}
+
+func (x *receiver) note(ctx context.Context) error {
+	_, err := x.runner.step(ctx, x.vol, &wire.TransferRequest{Step: wire.StepNote, Stream: transfer.Header{ID: x.header.ID, From: x.done}})
+	if err == nil {
+		x.noted, x.unnoted, x.notedAt = x.done, 0, time.Now()
+	}
+	return err
+}

@@ -1,0 +1,71 @@
+package wire
+
+import (
+	"clade/raid"
+	"clade/raid/blockmap/transfer"
+)
+
+// A snapshot is sent or received in steps, each a request of its own to the volume's owner. The owner remembers nothing between them but what the
+// volume's head says, so any owner can do the next one, and each may be repeated.
+
+// Bounds of one step, so that it delays neither hosts nor the node's other messages for long.
+const (
+	PieceBytesMax = 256 << 10
+	PieceSpansMax = PieceBytesMax / raid.BlockBytes
+)
+
+// TransferStep says what a TransferRequest asks for.
+type TransferStep uint8
+
+// The steps. Part of the format.
+const (
+	StepChanges TransferStep = iota + 1 // where Stream.ID may differ from Stream.Base, from Stream.From on
+	StepRead                            // Spans of the snapshot Stream.ID
+	StepBegin                           // the volume begins to receive Stream, or goes on with it
+	StepWrite                           // Data into Spans, for Stream.ID
+	StepNote                            // all of Stream.ID before Stream.From is written
+	StepEnd                             // all of Stream is written
+)
+
+// Span is a part of a volume, in bytes.
+type Span struct {
+	Offset uint64 `json:"offset"`
+	Bytes  uint64 `json:"bytes"`
+	Zeros  bool   `json:"zeros,omitempty"` // StepWrite: Data has nothing for it
+}
+
+// TransferRequest is one step.
+type TransferRequest struct {
+	Step   TransferStep    `json:"step"`
+	Stream transfer.Header `json:"stream"`
+	Spans  []Span          `json:"spans,omitempty"`
+	Data   []byte          `json:"data,omitempty"`  // of the spans, in their order; immutable
+	Clone  bool            `json:"clone,omitempty"` // StepBegin, StepEnd: the volume gets the data, and no snapshot
+}
+
+// TransferReply ends a step.
+type TransferReply struct {
+	Spans []Span `json:"spans,omitempty"` // StepChanges
+	Next  uint64 `json:"next,omitempty"`  // StepChanges: where to go on
+	Data  []byte `json:"data,omitempty"`  // StepRead; none: all are zeros
+	Has   bool   `json:"has,omitempty"`   // StepBegin: the volume has all of it already
+	Small bool   `json:"small,omitempty"` // StepBegin: nothing was begun, because the volume has to grow first
+	Again bool   `json:"again,omitempty"` // the volume is busy, or waits for room: ask again a little later
+}
+
+// Receiving says that a volume is receiving a snapshot. Hosts cannot write to it meanwhile.
+type Receiving struct {
+	ID      string `json:"id"`       // of the snapshot
+	AtBytes uint64 `json:"at_bytes"` // where an interrupted transfer can go on
+}
+
+// TransferBytes returns how many bytes of a snapshot a message carries. Such a message must not get ahead of heartbeats.
+func (m *PeerMessage) TransferBytes() int {
+	switch {
+	case m.Admin != nil && m.Admin.Snapshot != nil && m.Admin.Snapshot.Transfer != nil:
+		return len(m.Admin.Snapshot.Transfer.Data)
+	case m.AdminReply != nil && m.AdminReply.Snapshots != nil && m.AdminReply.Snapshots.Transfer != nil:
+		return len(m.AdminReply.Snapshots.Transfer.Data)
+	}
+	return 0
+}

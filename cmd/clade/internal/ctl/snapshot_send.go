@@ -1,0 +1,130 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"clade/cluster/admin"
+	"clade/cluster/config"
+	"clade/cmd/clade/internal/cli"
+)
+
+func snapshotSendCommand(t *Target) *cobra.Command {
+	var from, at string
+	cmd := &cobra.Command{
+		Use: "send VOLUME@NAME", Short: "Write a snapshot to standard output, for clade snapshot receive", Args: cli.ExactArgs(1),
+		Long: `Write a snapshot to standard output, for clade snapshot receive in this or another
+cluster, or for a file. Zeros take no room in the stream.
+
+With --from, only what differs from an older snapshot is sent; the receiver has to
+have that one. To go on with a transfer that was interrupted, give the same --from
+again, and as --at the number that clade snapshot receive --where prints.`,
+		Example: `  clade snapshot send e7.1@monday | ssh far clade snapshot receive e9.3
+  clade snapshot send e7.1@tuesday --from monday | ssh far clade snapshot receive e9.3
+  clade snapshot send e7.1@monday | zstd > monday.zst`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			offset, err := parseOffset(cmd, at)
+			switch {
+			case err != nil:
+				return err
+			case cmd.Flags().Changed("from") && from == "":
+				return cli.WrongUsage(cmd, "--from needs the name of an older snapshot")
+			case atTerminal(cmd.OutOrStdout()):
+				return cli.Fail(cli.Usage, "Add: | ssh HOST clade snapshot receive VOLUME, or: > FILE", "a snapshot is not written to a terminal")
+			}
+			v, x, err := t.snapshot(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if volume, name, ok := strings.Cut(from, "@"); ok {
+				if from = name; volume != "" {
+					if of, err := t.volume(cmd.Context(), volume); err != nil || of.ID != v.ID {
+						return cli.WrongUsage(cmd, "--from %s@%s: name a snapshot of %s", volume, name, v.Address)
+					}
+				}
+			}
+			return t.send(cmd, url.Values{"volume": {fmt.Sprint(v.ID)}, "name": {x.Name}, "from": {from}, "at": {fmt.Sprint(offset)}})
+		},
+	}
+	cmd.Flags().StringVar(&from, "from", "", "send only what has changed since this snapshot of the volume")
+	cmd.Flags().StringVar(&at, "at", "0", "leave out what lies before this byte of the volume")
+	return cmd
+}
+
+// parseOffset reads --at: bytes, or a size with its unit.
+func parseOffset(cmd *cobra.Command, text string) (uint64, error) {
+	n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
+	if err != nil {
+		n, err = config.ParseSize(text)
+	}
+	if err != nil || text == "" {
+		return 0, cli.WrongUsage(cmd, "--at %q: write the number that clade snapshot receive --where prints", text)
+	}
+	return n, nil
+}
+
+// atTerminal reports whether a person is at the other end of a standard stream.
+func atTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// stream puts a request whose body or answer is a stream, which may take any time. The caller closes the answer.
+func (t *Target) stream(ctx context.Context, method, path string, query url.Values, body io.Reader) (*http.Response, error) {
+	client, base := t.client()
+	req, err := http.NewRequestWithContext(ctx, method, base+path+"?"+query.Encode(), body)
+	if err != nil {
+		return nil, cli.Fail(cli.Usage, "Write --api https://host:port.", "%w", err)
+	}
+	resp, err := client.Do(req)
+	if err != nil {
+		return nil, t.unreachable(err)
+	}
+	return resp, nil
+}
+
+// counted counts what is read for a progress bar.
+type counted struct {
+	io.Reader
+	bar *cli.Progress
+	err error // of the reader
+}
+
+func (c *counted) Read(p []byte) (n int, err error) {
+	n, c.err = c.Reader.Read(p)
+	c.bar.Add(n)
+	return n, c.err
+}
+
+func (t *Target) send(cmd *cobra.Command, query url.Values) error {
+	resp, err := t.stream(cmd.Context(), http.MethodGet, admin.PathSend, query, nil)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
+	if resp.StatusCode != http.StatusOK {
+		return apiError(resp)
+	}
+	in := &counted{Reader: resp.Body, bar: cli.NewProgress(cmd.ErrOrStderr(), atTerminal(cmd.ErrOrStderr()), "sent", -1)}
+	_, err = io.CopyBuffer(struct{ io.Writer }{cmd.OutOrStdout()}, in, make([]byte, 256<<10))
+	in.bar.Finish()
+	const goOn = "To go on, send it again, with the number that clade snapshot receive --where prints as --at."
+	switch why := resp.Trailer.Get(admin.TrailerError); {
+	case err != nil && in.err != nil && in.err != io.EOF: //nolint:errorlint // readers return it as it is
+		return cli.Fail(cli.Unreachable, goOn, "the node has stopped sending: %w", err)
+	case err != nil:
+		return cli.NoReader(err)
+	case why != "":
+		return cli.Fail(cli.Failed, goOn, "the stream is incomplete: %s", why)
+	}
+	return nil
+}

@@ -1,0 +1,193 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cluster/wire"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+)
+
+// appliedMax is how long the node that is asked may take to learn what a volume's owner has done.
+const appliedMax = 10 * time.Second
+
+func snapshotShowCommand(t *Target) *cobra.Command {
+	var slot int
+	cmd := &cobra.Command{
+		Use: "show VOLUME@NAME", Short: "Let hosts read a snapshot, in a slot of its own", Args: cli.ExactArgs(1),
+		Long: `Let hosts read a snapshot, in a slot of its own. It is read-only, open to the same
+hosts as its volume, and cannot be deleted until it is hidden again.
+
+A file system that was mounted when the snapshot was taken has to replay its journal.
+To mount it, use clade initiator nbd --scratch.`,
+		Example: "  clade snapshot show e7.1@monday --slot 8\n  clade initiator copy -i eth1 e7.8 monday.img\n  clade snapshot hide e7.8",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			given := cmd.Flags().Changed("slot")
+			if given && (slot < 0 || slot > membership.MaxSlot) {
+				return cli.WrongUsage(cmd, "--slot %d: 0 to %d", slot, membership.MaxSlot)
+			}
+			v, x, err := t.snapshot(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if !given && x.Slot != nil {
+				slot, given = *x.Slot, true
+			}
+			shown, err := t.show(cmd.Context(), v, x, slot, given)
+			if err != nil {
+				return err
+			}
+			return t.Print(cmd, shown, func(w io.Writer) {
+				fmt.Fprintf(w, "snapshot %s@%s is shown as %s, read-only\n", v.Address, x.Name, shown.Address)
+			})
+		},
+	}
+	cmd.Flags().IntVar(&slot, "slot", -1, "slot (AoE minor), 0 to 254 (default: the first free one from 1 up)")
+	return cmd
+}
+
+// show gives a snapshot a slot, and waits until this node knows that. Unless the slot is given it takes the first free one, or the next if another
+// command has just taken that.
+func (t *Target) show(ctx context.Context, v *report.VolumeStatus, x *wire.Snapshot, slot int, given bool) (*report.ShownStatus, error) {
+	for failed := error(nil); ; {
+		if !given {
+			s, err := t.Status(ctx)
+			if err != nil {
+				return nil, err
+			}
+			tried := slot
+			if slot, err = chooseSlot(s); err != nil {
+				return nil, err
+			}
+			if slot == tried {
+				return nil, failed
+			}
+		}
+		if _, failed = t.askSnapshot(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotShow, Name: x.Name, ID: x.ID, Slot: &slot}); failed == nil {
+			break
+		}
+		if given || refusal.CodeOf(failed) != refusal.Exists {
+			return nil, failed
+		}
+	}
+	var shown *report.ShownStatus
+	_, err := t.WaitFor(ctx, appliedMax, func(s *runtime.Status) bool {
+		_, shown = findShown(s, func(_ *report.VolumeStatus, y *report.ShownStatus) bool {
+			return y.Snapshot == x.ID && int(y.Slot) == slot
+		})
+		return shown != nil
+	})
+	return shown, err
+}
+
+// findShown returns the first shown snapshot that is wanted, and its volume; nil: there is none.
+func findShown(s *runtime.Status, wanted func(*report.VolumeStatus, *report.ShownStatus) bool) (*report.VolumeStatus, *report.ShownStatus) {
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		for k := range v.Shown {
+			if wanted(v, &v.Shown[k]) {
+				return v, &v.Shown[k]
+			}
+		}
+	}
+	return nil, nil
+}
+
+// shownNamed finds a shown snapshot by its address, its slot, or as VOLUME@NAME.
+func shownNamed(s *runtime.Status, arg string) (*report.VolumeStatus, *report.ShownStatus, error) {
+	at, bad := cli.ParseAddress(arg)
+	wanted := func(_ *report.VolumeStatus, x *report.ShownStatus) bool {
+		return bad == nil && x.Address == at.String() || fmt.Sprint(x.Slot) == arg
+	}
+	if volume, name, ok := strings.Cut(arg, "@"); ok {
+		of, err := findVolume(s, volume)
+		if err != nil {
+			return nil, nil, err
+		}
+		wanted = func(v *report.VolumeStatus, x *report.ShownStatus) bool { return v == of && x.Name == name }
+	}
+	if v, x := findShown(s, wanted); x != nil {
+		return v, x, nil
+	}
+	next := "No snapshot is shown now."
+	var all []string
+	for i := range s.Volumes {
+		for _, x := range s.Volumes[i].Shown {
+			all = append(all, fmt.Sprintf("%s (%s@%s)", x.Address, s.Volumes[i].Address, x.Name))
+			next = "Shown are: " + strings.Join(all, ", ")
+		}
+	}
+	return nil, nil, cli.Refuse(refusal.NotFound, next, "%q is no snapshot that is shown", arg)
+}
+
+func snapshotHideCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "hide ADDRESS", Short: "Take the slot of a shown snapshot away; the snapshot stays", Args: cli.ExactArgs(1),
+		Long: `Take the slot of a shown snapshot away; the snapshot stays. Name it by its address,
+or as VOLUME@NAME.
+
+Close it on all hosts first. A host that still has it open gets no answers from that
+slot, also after something else has got the slot, until it has closed the device.`,
+		Example: "  clade snapshot hide e7.8",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx := cmd.Context()
+			s, err := t.Status(ctx)
+			if err != nil {
+				return err
+			}
+			v, x, err := shownNamed(s, args[0])
+			if err != nil {
+				return err
+			}
+			if _, err := t.askSnapshot(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: x.Name, ID: x.Snapshot}); err != nil {
+				return err
+			}
+			if _, err := t.WaitFor(ctx, appliedMax, func(s *runtime.Status) bool {
+				_, still := findShown(s, func(_ *report.VolumeStatus, y *report.ShownStatus) bool { return y.ID == x.ID })
+				return still == nil
+			}); err != nil {
+				return err
+			}
+			if open := openOn(x); len(open) > 0 {
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s may still have %s open, and gets no answers from it until it has closed it\n", cli.SomeMACs(open), x.Address)
+			}
+			return t.Print(cmd, map[string]any{"address": x.Address, "volume": v.Address, "name": x.Name, "hidden": true},
+				func(w io.Writer) {
+					fmt.Fprintf(w, "snapshot %s@%s is hidden; %s is free\n", v.Address, x.Name, x.Address)
+				})
+		},
+	}
+}
+
+// openOn returns the hosts that have a shown snapshot open.
+func openOn(x *report.ShownStatus) []string {
+	open := slices.DeleteFunc(slices.Clone(x.Clients), func(c report.ClientStatus) bool { return !c.Open || c.Former })
+	return cli.Texts(open, func(c report.ClientStatus) string { return c.MAC.String() })
+}
+
+// mayDeleteShown refuses to delete a volume while a host has one of its snapshots open.
+func mayDeleteShown(ctx context.Context, t *Target, v *report.VolumeStatus) error {
+	if len(v.Shown) == 0 {
+		return nil
+	}
+	var open *report.ShownStatus
+	_, _ = t.WaitFor(ctx, closeMax, func(s *runtime.Status) bool { // what else is wrong shows when it is deleted
+		_, open = findShown(s, func(of *report.VolumeStatus, x *report.ShownStatus) bool { return of.ID == v.ID && len(openOn(x)) > 0 })
+		return open == nil
+	})
+	if open == nil {
+		return nil
+	}
+	return cli.Refuse(refusal.InUse, "Close it on that host, then try again. If the host is gone: clade snapshot hide "+open.Address,
+		"snapshot %s@%s is shown as %s, and may still be in use by %s", v.Address, open.Name, open.Address, cli.SomeMACs(openOn(open)))
+}

@@ -1,0 +1,147 @@
+package membership
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"clade/raid"
+)
+
+// errStale says that a Show was made for an older state. The owner proposes it again.
+var errStale = errors.New("the state has moved on")
+
+// Shown is a snapshot that hosts can read in a slot of its own. The owner of its volume serves it. The snapshot itself lies in the volume, and the
+// owner does not delete it while it is listed here.
+type Shown struct {
+	// ID is numbered like those of volumes, and never used again: a host that has kept the slot open gets no data of the slot's next user (B: M6).
+	ID        raid.VolumeID `json:"id"`
+	Slot      uint8         `json:"slot"`
+	Snapshot  UUID          `json:"snapshot"`
+	Name      string        `json:"name"`
+	SizeBytes uint64        `json:"size_bytes"`
+	Identity  Identity      `json:"identity"`
+}
+
+// ShownAs returns where a snapshot of the volume is shown, or nil.
+func (v *Volume) ShownAs(snapshot [16]byte) *Shown {
+	if i := slices.IndexFunc(v.Shown, func(x Shown) bool { return x.Snapshot == snapshot }); i >= 0 {
+		return &v.Shown[i]
+	}
+	return nil
+}
+
+// ShownIn returns the snapshot of some volumes that is shown in a slot, and its volume; nil: there is none.
+func ShownIn(volumes []*Volume, slot uint8) (*Volume, *Shown) {
+	for _, v := range volumes {
+		for i := range v.Shown {
+			if v.Shown[i].Slot == slot {
+				return v, &v.Shown[i]
+			}
+		}
+	}
+	return nil, nil
+}
+
+// notShownIn returns an error if a snapshot is shown in a slot.
+func notShownIn(volumes []*Volume, slot uint8) error {
+	if v, x := ShownIn(volumes, slot); x != nil {
+		return fmt.Errorf("slot %d is %w by snapshot %q of volume %q", slot, ErrExists, x.Name, v.Name)
+	}
+	return nil
+}
+
+// Show gives a snapshot a slot. The volume's owner proposes it with its epoch, while it keeps the snapshot from being deleted; a later owner finds
+// the result in its state.
+type Show struct {
+	Vol       raid.VolumeID `json:"vol"`
+	Epoch     raid.Epoch    `json:"epoch"`
+	ID        raid.VolumeID `json:"id"` // State.NextVolume, so that a late copy of this command does not undo a Hide
+	Slot      uint8         `json:"slot"`
+	Snapshot  UUID          `json:"snapshot"`
+	Name      string        `json:"name"`
+	SizeBytes uint64        `json:"size_bytes"`
+}
+
+// CommandType returns the tag on the wire.
+func (*Show) CommandType() string { return "show" }
+
+func (*Show) level() int { return levelNext }
+
+// check returns why the command would have no effect.
+func (c *Show) check(s *State) error {
+	if err := FitsLevel(c, s.FeatureLevel); err != nil {
+		return err
+	}
+	v, err := s.volumeAt(c.Vol, c.Epoch)
+	switch {
+	case err != nil:
+		return err
+	case c.ID != s.NextVolume && !mutated("SHOW_LATE"):
+		return fmt.Errorf("snapshot %q: %w", c.Name, errStale)
+	case c.Slot > MaxSlot:
+		return fmt.Errorf("slot %d, at most %d: %w", c.Slot, MaxSlot, ErrInvalid)
+	case c.Snapshot == UUID{} || len(c.Name) > MaxNameBytes || c.SizeBytes == 0 || c.SizeBytes > maxVolumeBytes:
+		return fmt.Errorf("snapshot %.64q of %d bytes: %w", c.Name, c.SizeBytes, ErrInvalid)
+	}
+	if x := v.ShownAs(c.Snapshot); x != nil {
+		return fmt.Errorf("snapshot %q is shown as e%d.%d: its id is %w", c.Name, s.Shelf, x.Slot, ErrExists)
+	}
+	if other := s.Slot(c.Slot); other != nil {
+		return fmt.Errorf("slot %d is %w by volume %q", c.Slot, ErrExists, other.Name)
+	}
+	return notShownIn(s.Volumes, c.Slot)
+}
+
+func (c *Show) apply(s *State, h Header) Result {
+	if err := c.check(s); err != nil {
+		return Result{Volume: c.Vol, Err: err}
+	}
+	w := *s.Volume(c.Vol)
+	if h.By != w.Data.Owner {
+		return Result{Volume: c.Vol, Err: fmt.Errorf("volume %q: snapshot shown by node %d: %w", w.Name, h.By, ErrNotOwner)}
+	}
+	id := s.NextVolume
+	s.NextVolume++
+	like := Create{Identity: Identity{Model: "Clade snapshot", BufCount: w.Identity.BufCount, MACs: w.Identity.MACs}}
+	w.Shown = append(slices.Clip(w.Shown),
+		Shown{ID: id, Slot: c.Slot, Snapshot: c.Snapshot, Name: c.Name, SizeBytes: c.SizeBytes, Identity: like.identity(s, id)})
+	s.putVolume(&w)
+	return Result{Volume: c.Vol}
+}
+
+// Hide takes the slot of a shown snapshot away.
+type Hide struct {
+	Vol raid.VolumeID `json:"vol"`
+	ID  raid.VolumeID `json:"id"` // Shown.ID
+}
+
+// CommandType returns the tag on the wire.
+func (*Hide) CommandType() string { return "hide" }
+
+func (*Hide) level() int { return levelNext }
+
+func (c *Hide) apply(s *State, _ Header) Result {
+	v, this := s.Volume(c.Vol), func(x Shown) bool { return x.ID == c.ID }
+	if v == nil || !slices.ContainsFunc(v.Shown, this) {
+		return Result{Volume: c.Vol, Err: fmt.Errorf("shown snapshot %d of volume %d: %w", c.ID, c.Vol, ErrNotFound)}
+	}
+	w := *v
+	w.Shown = normalise(slices.DeleteFunc(slices.Clone(v.Shown), this))
+	s.putVolume(&w)
+	return Result{Volume: c.Vol}
+}
+
+// shownFit reports whether each shown snapshot of a volume has a slot and an id of its own.
+func (v *Volume) shownFit(s *State) bool {
+	for i := range v.Shown {
+		x := &v.Shown[i]
+		if _, first := ShownIn(s.Volumes, x.Slot); first != x || x.Slot > MaxSlot || s.Slot(x.Slot) != nil {
+			return false
+		}
+		if x.ID == 0 || x.ID >= s.NextVolume || s.Volume(x.ID) != nil {
+			return false
+		}
+	}
+	return true
+}

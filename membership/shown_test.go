@@ -1,0 +1,59 @@
+package membership
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+)
+
+func showCmd(s *State, slot uint8, snapshot byte) *Show {
+	return &Show{Vol: 1, Epoch: 1, ID: s.NextVolume, Slot: slot, Snapshot: UUID{snapshot}, Name: "monday", SizeBytes: 1 << 30}
+}
+
+func TestAShownSnapshotHasASlotOfItsOwn(t *testing.T) {
+	if m := servedAt(t, levelFormat3); !errors.Is(m.apply(1, showCmd(m.s, 8, 1)).Err, ErrFeature) {
+		t.Error("a snapshot is shown before the upgrade is finished")
+	}
+	m := servedAt(t, levelNext)
+	before := m.s.Volume(1)
+	m.must(1, showCmd(m.s, 8, 1))
+	v, x := ShownIn(m.s.Volumes, 8)
+	if x == nil || x != v.ShownAs(UUID{1}) || x.Identity.Serial == v.Identity.Serial || x.Identity.MACs != v.Identity.MACs || len(before.Shown) > 0 {
+		t.Fatalf("shown as %+v", x)
+	}
+	old := showCmd(m.s, 9, 2)
+	old.Epoch = 0
+	for what, c := range map[string]Body{
+		"the slot of a volume": showCmd(m.s, 3, 2), "the slot of another snapshot": showCmd(m.s, 8, 2), "a second slot": showCmd(m.s, 9, 1),
+		"a volume in its slot": createCmd(8, 2, 1, 16), "the broadcast slot": showCmd(m.s, 255, 2), "a former owner's": old,
+	} {
+		if m.apply(1, c).OK() {
+			t.Errorf("%s is accepted", what)
+		}
+	}
+	if r := m.apply(2, showCmd(m.s, 9, 2)); !errors.Is(r.Err, ErrNotOwner) {
+		t.Errorf("by another node: %v", r.Err)
+	}
+	if s, err := Restore(m.s.Snapshot()); err != nil || !reflect.DeepEqual(s.Volume(1).Shown, v.Shown) {
+		t.Errorf("restored: %v", err)
+	}
+	m.must(1, &Hide{Vol: 1, ID: x.ID})
+	if r := m.must(1, createCmd(8, 2, 1, 16)); r.Volume <= x.ID || len(v.Shown) != 1 {
+		t.Errorf("the next user of the slot has id %d after %d", r.Volume, x.ID)
+	}
+}
+
+func TestLateCopiesOfShowAndHideDoNothing(t *testing.T) {
+	m := servedAt(t, levelNext)
+	show := showCmd(m.s, 8, 1)
+	hide := &Hide{Vol: 1, ID: show.ID}
+	m.must(1, show)
+	m.must(1, hide)
+	if m.apply(1, show).OK() {
+		t.Fatal("a snapshot that was hidden, and may be deleted, is shown again")
+	}
+	m.must(1, showCmd(m.s, 8, 2))
+	if m.apply(1, hide).OK() {
+		t.Error("the next snapshot in the slot is hidden")
+	}
+}

@@ -1,0 +1,62 @@
+package blockmap
+
+import "clade/raid"
+
+// findSteps bounds the blocks of the map that one Find looks at.
+const findSteps = 256
+
+// Find admits a host's question where a thin volume has data, in the logical blocks of within. It ends like a read, with the data that answer makes
+// of the next such range: the blocks before that are zeros. The range may include zeros, too, and is empty if Find has stopped looking there.
+//
+// As in V7, the host must not learn of zeros that a crash takes back. So Find reads the head, which each change of the map writes.
+func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
+	o := m.ops.take(Read)
+	m.ops.hosts++
+	o.token, o.atNs, o.data = token, m.now, answer(m.nextData(within))
+	if mutated("V7_FIND") {
+		m.answer(o, raid.DoneRead, [][]byte{o.data})
+		return
+	}
+	m.hand(Read, o, raid.IO{Offset: m.cfg.Home * raid.BlockBytes, Bytes: raid.SectorBytes})
+}
+
+// nextData returns the first range with data, within one leaf. It waits for nothing: where the map is not in memory, all may be data.
+func (m *Map) nextData(within Range) Range {
+	s, l := &m.shape, within.From
+	for step := 0; step < findSteps && l < within.To; step++ {
+		leaf := Range{l, min(s.end(s.levels-1, l), within.To)}
+		if !m.cfg.Thin() || !m.ready() {
+			return leaf
+		}
+		p, ok := m.walk(m.head.root, l)
+		if !ok {
+			return leaf
+		}
+		depth := 0
+		for depth < s.levels-1 && p[depth] != 0 {
+			depth++
+		}
+		if place, mapped := p[depth].place(); mapped {
+			if r := s.dataIn(m.block(place), leaf); r.From < r.To {
+				return r
+			}
+		}
+		l = min(s.end(depth, l), within.To)
+	}
+	return Range{l, l}
+}
+
+// dataIn narrows a range of a leaf to its first and last block with a place.
+func (s *shape) dataIn(leaf *block, r Range) Range {
+	placed := func(l uint64) bool {
+		_, has := leaf.entry(s.index(s.levels-1, l)).place()
+		return has
+	}
+	for r.From < r.To && !placed(r.From) {
+		r.From++
+	}
+	for r.From < r.To && !placed(r.To-1) {
+		r.To--
+	}
+	return r
+}

@@ -1,0 +1,130 @@
+package blockmap
+
+import (
+	"encoding/binary"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"testing"
+
+	"clade/raid"
+)
+
+var one, two = [16]byte{1: 1}, [16]byte{1: 2}
+
+func (s *straight) begin(id, base [16]byte) {
+	s.t.Helper()
+	if r := s.ask(func(t uint64) { s.m.Snapshots.BeginCopy(t, id, base, func(*Result) (bool, error) { return true, nil }) }); r.Err != nil {
+		s.t.Fatal(r.Err)
+	}
+}
+
+func (s *straight) receive(id [16]byte, c byte) raid.DoneKind {
+	s.token++
+	s.m.Receive(0, &raid.IO{Token: s.token, Bytes: raid.BlockBytes, Data: filled(c)}, id)
+	s.settle()
+	return s.done[s.token].Kind
+}
+
+func (s *straight) end(id [16]byte, name string) Result {
+	return s.ask(func(t uint64) { s.m.Snapshots.EndCopy(t, Snapshot{ID: id, Name: name}) })
+}
+
+// receivedOne returns a thin volume that has received the snapshot one.
+func receivedOne(t testing.TB) (*straight, uint32) {
+	s := newStraight(t, thin)
+	s.begin(one, [16]byte{})
+	s.receive(one, 1)
+	return s, s.end(one, "one").Snapshots[0].Gen
+}
+
+func (s *straight) find(token uint64, within Range) {
+	s.m.Find(token, within, func(r Range) []byte {
+		return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.From), r.To)
+	})
+}
+
+func init() {
+	maps.Copy(stories, map[string]func(t testing.TB) string{
+		"COPY_WRITE": func(t testing.TB) string {
+			s, _ := receivedOne(t)
+			s.begin(two, one)
+			s.receive(two, 2)
+			s.receive(one, 1) // it has been on its way for long
+			return s.has(s.end(two, "two").Snapshots[0].Gen, 2)
+		},
+		"COPY_NOTE": func(t testing.TB) string {
+			s, _ := receivedOne(t)
+			s.ask(func(t uint64) { s.m.Snapshots.NoteCopy(t, one, 4096) })
+			if s.write(0, filled(3)) != raid.DoneWrite {
+				return "a late note keeps hosts from writing"
+			}
+			return ""
+		},
+		"COPY_END": func(t testing.TB) string {
+			s, gen := receivedOne(t)
+			s.begin(two, one)
+			s.receive(two, 2)
+			s.ask(func(t uint64) { s.m.Snapshots.Rollback(t, gen, Snapshot{Name: "undo", ID: [16]byte{9}}) })
+			if !errors.Is(s.end(two, "two").Err, ErrGivenUp) || s.end(one, "one").Err != nil {
+				return "a copy that was given up becomes a snapshot, or a whole one cannot be ended again"
+			}
+			return ""
+		},
+		"HOLD": func(t testing.TB) string {
+			s, gen := receivedOne(t)
+			s.m = New(thin)
+			s.m.Snapshots.Hold([][16]byte{one})
+			s.ask(func(t uint64) { s.m.Snapshots.Delete(t, gen) })
+			s.m.ReadOf(&raid.IO{Token: 97, Bytes: raid.BlockBytes}, one)
+			s.m.ReadOf(&raid.IO{Token: 98, Bytes: raid.BlockBytes}, two)
+			if s.settle(); s.done[97].Kind != raid.DoneRead || s.done[97].Data[0][0] != 1 || s.done[98].Kind != raid.DoneUnreadable {
+				return "a shown snapshot is deleted, or one is read that is not there"
+			}
+			return ""
+		},
+		"V7_FIND": func(t testing.TB) string {
+			s := newStraight(t, thin)
+			s.write(0, filled(1))
+			s.late(func() { s.m.Write(0, &raid.IO{Token: 98, Bytes: raid.BlockBytes, Data: filled(0)}) })
+			s.late(func() { s.find(97, Range{0, gib}) })
+			if _, answered := s.done[97]; answered {
+				return "a host hears of zeros that a crash would take back"
+			}
+			return ""
+		},
+	})
+}
+
+// TestFindMissesNoData, also with a map that is not in memory. Its steps depend on where data are, not on the size.
+func TestFindMissesNoData(t *testing.T) {
+	const size, places = 10 << 10 * gib, 40
+	s, r, has := newStraight(t, thin), rand.New(rand.NewPCG(3, 4)), map[uint64]bool{}
+	for i := range places {
+		l := r.Uint64N(size >> (i % 30))
+		has[l] = true
+		if s.write(l*perBlock, filled(1)); i%4 == 0 {
+			delete(has, l)
+			s.write(l*perBlock, filled(0))
+		}
+	}
+	for _, cold := range []bool{false, true} {
+		if cold {
+			s.m = New(thin)
+		}
+		left, steps, blocks := maps.Clone(has), 0, uint64(0)
+		for at := uint64(0); at < size; steps++ {
+			s.find(1, Range{at, size})
+			s.settle()
+			from, to := binary.BigEndian.Uint64(s.done[1].Data[0]), binary.BigEndian.Uint64(s.done[1].Data[0][8:])
+			if from < at || to < from || to <= at || to > size {
+				t.Fatalf("from %d on: %d to %d", at, from, to)
+			}
+			maps.DeleteFunc(left, func(l uint64, _ bool) bool { return from <= l && l < to })
+			at, blocks = to, blocks+to-from
+		}
+		if len(left) > 0 || steps > 8*places || !cold && blocks > 2*512 {
+			t.Errorf("cold %t: %d steps name %d blocks, and miss %v", cold, steps, blocks, left)
+		}
+	}
+}

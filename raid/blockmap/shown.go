@@ -1,0 +1,49 @@
+package blockmap
+
+import (
+	"slices"
+
+	"clade/raid"
+)
+
+// Hold says which snapshots are shown, or about to be, by their ids. These cannot be deleted. The map keeps the list, and stores nothing of it: the
+// caller gives it to each new map before anything else.
+func (k *Keeper) Hold(ids [][16]byte) { k.held = ids }
+
+func (k *Keeper) holds(s *Snapshot) bool { return slices.Contains(k.held, s.ID) && !mutated("HOLD") }
+
+// unnumbered is the number of no snapshot.
+const unnumbered = generationMax + 1
+
+// ReadOf admits a read of the snapshot with an id. It fails if there is none. Other than its number, an id means the same to all owners, even if
+// the snapshot had not committed when it was named.
+func (m *Map) ReadOf(io *raid.IO, id [16]byte) {
+	o := m.host(Read, io, unnumbered)
+	o.of.id = id
+	m.admit(o)
+}
+
+// number gives a read of ReadOf the number of its snapshot. It returns false if the table has to be read first.
+func (k *Keeper) number(o *op) bool {
+	if o.of.id == [16]byte{} {
+		return true
+	}
+	if !k.snapshots() {
+		return false
+	}
+	o.of.gen = unnumbered
+	if s := k.withID(o.of.id); s != nil {
+		o.of.gen = s.Gen
+	}
+	return true
+}
+
+// withID returns the snapshot with an id; nil: there is none, or it is deleted. The table has to be known.
+func (k *Keeper) withID(id [16]byte) *Snapshot {
+	for i := range k.table {
+		if s := &k.table[i]; s.ID == id && s.Gen != 0 && s.Flags&Deleted == 0 {
+			return s
+		}
+	}
+	return nil
+}
