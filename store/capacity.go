@@ -1,6 +1,10 @@
 package store
 
-import "fmt"
+import (
+	"fmt"
+
+	"clade/raid"
+)
 
 // CapacityMiB returns how many MiB of shards a formatted device has room for.
 func CapacityMiB(dev Device) (uint64, error) {
@@ -49,6 +53,15 @@ func (d *Disk) Usage() Usage {
 
 // twice returns why long writes do not gain from format 4.
 func (d *Disk) twice() string {
+	free, pieces := uint64(0), 0
+	for _, r := range d.space.unused() {
+		free += r.n
+	}
+	for _, v := range d.vols {
+		for i := range v.shards {
+			pieces = max(pieces, len(v.shards[i].pieces))
+		}
+	}
 	switch {
 	case inMemory(d.dev):
 		return "the disk is in memory"
@@ -56,9 +69,11 @@ func (d *Disk) twice() string {
 		return "its room for checkpoints is full: delete a volume"
 	case d.super.version < formatLong:
 		return "it has the format of a former release until `clade upgrade finish`"
-	case len(d.space.unused()) == 0:
+	case free == 0:
 		return "it is full"
-	case d.long.pieces < 2 && d.saved.made > 2:
+	case free*raid.RegionBytes < d.super.journalBytes/8: // a chunk is taken once in two checkpoints, which are a quarter of the journal apart
+		return "it is nearly full"
+	case d.long.pieces < 2 && d.saved.made > 2, pieces+2 > piecesMax:
 		return "its volumes lie in too many pieces"
 	}
 	return ""

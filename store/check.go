@@ -1,8 +1,11 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"clade/raid"
 )
@@ -101,11 +104,15 @@ func checkSupers(dev Device, rep *CheckReport) {
 
 // scan reads the journal without executing it, and returns the blocks of which it holds newer versions.
 func (d *Disk) scan(img *imageState, rep *CheckReport) map[blockKey]bool {
-	pending := map[blockKey]bool{}
+	pending, beside := map[blockKey]bool{}, besideDamage{}
 	p, lost := d.jrn.each(func(e *entry, lsn uint64) {
 		if e.rec != nil {
 			rep.Records++
 		}
+		if len(e.long) > 0 && lsn <= img.lsn && img.wants(e, lsn) { // those of later groups have been read
+			_, _ = d.jrn.readBeside([]entry{*e}) // only a patient reader gets an error
+		}
+		beside.note(d.super, e)
 		if e.kind == entryShards && lsn > img.lsn {
 			d.vols.add(e.vol) // the next Open makes its shards again: nothing to judge
 		}
@@ -118,6 +125,7 @@ func (d *Disk) scan(img *imageState, rep *CheckReport) map[blockKey]bool {
 			pending[blockKey{e.vol, idOf(&b)}] = true
 		}
 	})
+	beside.report(rep)
 	d.jrn.head = p
 	rep.JournalUsed = d.jrn.used()
 	later, unread := d.jrn.laterThan(p.lsn)
@@ -128,6 +136,34 @@ func (d *Disk) scan(img *imageState, rep *CheckReport) map[blockKey]bool {
 		rep.add(Damage{Place: "journal", Offset: d.jrn.base + p.off, Text: fmt.Sprintf("group %d is damaged: all volumes of the disk will resync", p.lsn)})
 	}
 	return pending
+}
+
+// besideDamage has the blocks whose newest version lies beside the journal, and is damaged there.
+type besideDamage map[blockKey]Damage
+
+// note takes the journal's next entry. A block that does not fit is no damage if a later entry replaces it: that may have overwritten it.
+func (all besideDamage) note(s *super, e *entry) {
+	if e.kind == entryWipe || e.kind == entryRemove {
+		maps.DeleteFunc(all, func(k blockKey, _ Damage) bool {
+			in := func(x shard) bool { return x.Extent == k.id.extent && x.Gen == k.id.gen }
+			return k.vol == e.vol && (len(e.shards) == 0 || slices.ContainsFunc(e.shards, in))
+		})
+	}
+	blocks := e.data()
+	for i := range blocks {
+		k := blockKey{e.vol, idOf(&blocks[i])}
+		delete(all, k)
+		if chunk, long := longIn(e.long, i); long && blocks[i].Lost() && !mutated("LONG_UNCHECKED") {
+			all[k] = Damage{Place: "block", Volume: e.vol, Extent: k.id.extent, Region: k.id.no / raid.BlocksPerRegion, Block: k.id.no,
+				Offset: s.blockOffset(chunk, k.id.no%raid.BlocksPerRegion), Text: "checksum: the block is rebuilt when it is read"}
+		}
+	}
+}
+
+func (all besideDamage) report(rep *CheckReport) {
+	for _, x := range slices.SortedFunc(maps.Values(all), func(a, b Damage) int { return cmp.Compare(a.Offset, b.Offset) }) {
+		rep.add(x)
+	}
 }
 
 // checkOwners reports chunks that belong to two shards, or to none that the disk can have.

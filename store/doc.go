@@ -110,11 +110,13 @@
 //
 //	S18 A long write goes only to a chunk that neither checkpoint on the disk names, nor anything since. Recovery may use either checkpoint, and writes to all
 //	    chunks that it names. For the same reason a new shard does not get a chunk that a region has left since (ground.go).
-//	S19 A place in such a chunk is written once until the region has moved there. Then versions that are in the journal may overwrite it, but only after something
-//	    later has proved that the group of the long write was durable. Otherwise that group would look torn.
+//	S19 A place in such a chunk is written once until the region has moved there. Then versions that are in the journal may overwrite it, but
+//	    only after a later group has proved that the group of the long write was durable. Otherwise that group would look torn. A checkpoint is no
+//	    such proof, as it may rot.
 //	S20 A group whose long writes are not as its hashes say is torn if it is the last one. If not, the region has changed since, and the journal has that, or the
 //	    blocks are damaged.
 //	S21 A region moves when the journal has a live version of each of its blocks, and none that may yet be undone; not while a void one may be on its way.
+//	    One of them must lie in the new chunk: its record makes checkpoints name the chunk until the move has ended.
 //	S22 Recovery moves nothing. It writes what the journal names to the chunks that the checkpoint knows, so it can be interrupted and begin again.
 //
 // # Long work

@@ -28,10 +28,14 @@ func (g *ground) use(r run) {
 }
 
 // take returns a chunk for a long write: `near` if that is free, otherwise the first one. So the same ones are used again and again, and a disk in a sparse
-// file grows no more than it must. ok is false if there is none.
-func (g *ground) take(near, chunks uint64) (chunk uint64, ok bool) {
+// file grows no more than it must. But a stream goes on where it has room: two that took the first chunk by turns would make a piece of each
+// region. ok is false if there is none.
+func (g *ground) take(near, chunks uint64, stream bool) (chunk uint64, ok bool) {
 	if g.resting == nil {
 		return 0, false
+	}
+	if stream && (near >= chunks || !g.free(near)) {
+		near = g.wide(chunks)
 	}
 	if near >= chunks || !g.free(near) {
 		for near = 0; near < chunks && !g.free(near); {
@@ -48,6 +52,16 @@ func (g *ground) take(near, chunks uint64) (chunk uint64, ok bool) {
 	g.use(run{near, 1})
 	g.resting.add(near)
 	return near, true
+}
+
+// wide returns the first of 64 neighbouring chunks that are free; `chunks` if there are none.
+func (g *ground) wide(chunks uint64) uint64 {
+	for i := range chunks / 64 {
+		if g.word(i) == 0 {
+			return i * 64
+		}
+	}
+	return chunks
 }
 
 // word returns which of 64 chunks something names.

@@ -3,6 +3,8 @@ package store
 import (
 	"math/rand/v2"
 	"testing"
+
+	"clade/raid"
 )
 
 // TestGround compares with the plainest model: for each chunk, until which checkpoint it was in use.
@@ -22,7 +24,7 @@ func TestGround(t *testing.T) {
 			switch n := rng.IntN(10); {
 			case n < 4:
 				near := uint64(rng.IntN(2 * chunks))
-				got, ok := g.take(near, chunks)
+				got, ok := g.take(near, chunks, false)
 				first, found := uint64(chunks), false
 				for c := range uint64(chunks) {
 					if !inUse[c] && min(slots[0], slots[1]) >= last[c] {
@@ -99,6 +101,28 @@ func TestShardMoves(t *testing.T) {
 			}
 			if max(len(s.pieces), 1) != pieces {
 				t.Fatalf("%d pieces instead of %d", len(s.pieces), pieces)
+			}
+		}
+	}
+}
+
+// TestMovesCountTheirPieces: what a job expects its moves to add is what they add.
+func TestMovesCountTheirPieces(t *testing.T) {
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 2))
+		s := &shard{ShardRef: raid.ShardRef{Regions: 8}}
+		for job := range uint64(5) {
+			a, want := &applying{}, max(len(s.pieces), 1)
+			for _, region := range rng.Perm(8)[:1+rng.IntN(8)] {
+				m := move{id: regionID{region: uint32(region)}, to: 100*(job+1) + 20*rng.Uint64N(2) + uint64(region)}
+				want += a.breaks(s, m)
+				a.moves = append(a.moves, m)
+			}
+			for _, m := range a.moves {
+				s.move(m.id.region, m.to)
+			}
+			if got := max(len(s.pieces), 1); got != want {
+				t.Fatalf("seed %d: %d pieces, expected %d", seed, got, want)
 			}
 		}
 	}

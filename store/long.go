@@ -214,17 +214,17 @@ func (v *volume) heirFor(id regionID, first, end uint32, least int) *heir {
 
 // newHeir gives a region a chunk to which it may move; nil: none is free.
 func (w *longWriter) newHeir(v *volume, id regionID) *heir {
-	near := ^uint64(0)
+	near, stream := ^uint64(0), false
 	if id.region > 0 {
 		id.region--
 		if h := v.heirs[id]; h != nil {
-			near = h.chunk + 1
+			near, stream = h.chunk+1, !mutated("LONG_CROWDED")
 		} else if s := v.shard(id.extent, id.gen); s != nil && id.region < s.Regions {
 			near = s.at(id.region) + 1
 		}
 		id.region++
 	}
-	chunk, ok := w.take(near, w.super.regions)
+	chunk, ok := w.take(near, w.super.regions, stream)
 	if !ok {
 		return nil
 	}
@@ -402,17 +402,26 @@ func (s *space) hidden(refs []raid.ShardRef) bool {
 }
 
 // prove makes sure that a later group shows that all long writes of a volume have ended. What a resync writes in place could otherwise make the last group look as if
-// the power had failed within it.
+// the power had failed within it. A checkpoint is no such proof: if it rots, recovery judges the group again.
 func (d *Disk) prove(v *volume) error {
-	for v.longAt > d.jrn.vouched && !mutated("LONG_UNPROVEN") {
+	for !d.jrn.followed(v.longAt) && !mutated("LONG_UNPROVEN") {
 		if err := d.flush(); err != nil {
 			return err
 		}
-		if v.longAt > d.jrn.vouched {
+		if !d.jrn.followed(v.longAt) {
 			d.jrn.beginGroup()
 		}
 	}
 	return nil
+}
+
+// followed reports whether a group after lsn is durable; 0 is no group.
+func (j *journal) followed(lsn uint64) bool {
+	durable := j.head.lsn - 1
+	if j.inflight != nil {
+		durable = j.inflight.lsn - 1
+	}
+	return lsn == 0 || lsn < durable || mutated("LONG_VOUCHED") && lsn <= j.vouched
 }
 
 // quiet frees all chunks that long writes use and no region has moved to. Records that cannot be written in place yet go to the journal as a whole.

@@ -30,21 +30,53 @@ func (p *applier) moves(a *applying, v *volume, id blockID) bool {
 		return false
 	}
 	s := v.shard(id.extent, id.gen)
-	if p.long.pieces < 2 || s == nil || len(s.pieces)+2 > piecesMax || !v.entersLong() || !p.heirPuts(a, v, at, h) {
+	if s == nil || !v.entersLong() {
 		a.stays = h
 		return false
 	}
-	p.long.pieces -= 2
-	a.moves = append(a.moves, move{v, at, h.chunk})
+	m := move{v, at, h.chunk}
+	more := a.breaks(s, m)
+	if more > 0 && (more > p.long.pieces || len(s.pieces)+more > piecesMax) || !p.heirPuts(a, v, at, h) {
+		a.stays = h
+		return false
+	}
+	p.long.pieces -= max(more, 0)
+	a.moves = append(a.moves, m)
 	delete(v.heirs, at) // from now on blocks are overwritten there
 	return true
 }
 
+// breaks returns how many more pieces a shard has after a move, which follows the job's other moves. A move that adds none is always possible, so a
+// stream mends a shard that lies in too many pieces.
+func (a *applying) breaks(s *shard, m move) (more int) {
+	from := s.at(m.id.region)
+	for _, step := range [...]int64{-1, 1} {
+		region := int64(m.id.region) + step
+		if region < 0 || region >= int64(s.Regions) {
+			continue
+		}
+		next := s.at(uint32(region))
+		for _, o := range a.moves {
+			if o.v == m.v && o.id == (regionID{m.id.shardID, uint32(region)}) {
+				next = o.to
+			}
+		}
+		switch int64(next) - step {
+		case int64(from):
+			more++
+		case int64(m.to):
+			more--
+		}
+	}
+	return more
+}
+
 // heirPuts adds all blocks of a region as they are to be in its new chunk. It returns false if the region cannot move: one of them is not in the journal, or
-// has a version that may yet be undone.
+// has a version that may yet be undone. Nor does it move if none of them is there already. That would save nothing, and no record would
+// name the chunk: checkpoints that begin while the job runs would free it.
 func (p *applier) heirPuts(a *applying, v *volume, at regionID, h *heir) bool {
 	puts, there := len(a.puts), len(a.there)
-	newest, ok := raid.Seq(0), true
+	ok := true
 	for block := uint32(0); block < raid.BlocksPerRegion && ok; block++ {
 		var last image
 		v.overlay.each(blockID{at.gen, at.extent, at.region*raid.BlocksPerRegion + block}, func(im image) {
@@ -59,7 +91,6 @@ func (p *applier) heirPuts(a *applying, v *volume, at regionID, h *heir) bool {
 		if ok = ok && last.rec != nil && !last.rec.Blocks[last.at].Lost(); !ok {
 			break
 		}
-		newest = max(newest, last.rec.Seq)
 		q := p.putOf(v, h.chunk, block, &last.rec.Blocks[last.at], last.rec.Seq)
 		if in, long := longIn(last.rec.long, last.at); long && in == h.chunk {
 			a.there = append(a.there, q)
@@ -67,7 +98,7 @@ func (p *applier) heirPuts(a *applying, v *volume, at regionID, h *heir) bool {
 			a.puts = append(a.puts, q)
 		}
 	}
-	if !ok {
+	if ok = ok && (len(a.there) > there || mutated("LONG_UNNAMED")); !ok {
 		a.puts, a.there = a.puts[:puts], a.there[:there]
 	}
 	return ok

@@ -2,6 +2,7 @@ package disktest
 
 import (
 	"encoding/binary"
+	"slices"
 	"testing"
 
 	"clade/raid"
@@ -11,7 +12,12 @@ import (
 // longRig is a disk of format 4 with a volume that was written once.
 func longRig(t testing.TB) (*rig, *Device) {
 	t.Helper()
-	dev := New(64<<20, 3)
+	return longRigOf(t, 64<<20)
+}
+
+func longRigOf(t testing.TB, sizeBytes int64) (*rig, *Device) {
+	t.Helper()
+	dev := New(sizeBytes, 3)
 	r := &rig{t: t, dev: dev, epoch: map[raid.VolumeID]raid.Epoch{}, strm: map[raid.VolumeID]raid.Stream{}, prev: map[raid.VolumeID]raid.Seq{}, long: true}
 	if err := store.Format(dev, ID, store.FormatOptions{JournalBytes: 32 << 20}); err != nil {
 		t.Fatal(err)
@@ -259,9 +265,13 @@ func twiceInAGroup(t testing.TB) {
 }
 
 // TestResyncAfterALongWrite: likewise, a resync overwrites the long write, and another volume has a record in that group.
-func TestResyncAfterALongWrite(t *testing.T) { resyncAfterLong(t) }
+// That holds also if a checkpoint has covered the group, and rots.
+func TestResyncAfterALongWrite(t *testing.T) {
+	resyncAfterLong(t, false)
+	resyncAfterLong(t, true)
+}
 
-func resyncAfterLong(t testing.TB) {
+func resyncAfterLong(t testing.TB, rots bool) {
 	r, dev := longRig(t)
 	r.create(2)
 	r.post(&raid.ReqPrepare{Envelope: raid.Envelope{Vol: 2}, Rec: r.record(2, 1, 7, 1)})
@@ -270,9 +280,18 @@ func resyncAfterLong(t testing.TB) {
 	r.sync()
 	r.apply()
 	r.moved(1)
+	if rots {
+		r.checkpoint()
+	}
 	refill := fillOf(1, 1, 5, 0, 0, whole)
 	refill.Resync = true
 	r.want(refill, raid.RepFilled)
+	if rots {
+		if err := dev.Sync(); err != nil {
+			t.Fatal(err)
+		}
+		eraseNewest(t, dev)
+	}
 	r.crash(dev)
 	r.expect(2, 1, 7, 1)
 }
@@ -303,6 +322,20 @@ func (r *rig) checkpoint() {
 	}
 }
 
+// eraseNewest destroys the superblock of the newest checkpoint.
+func eraseNewest(t testing.TB, dev *Device) {
+	t.Helper()
+	both := make([]byte, 2*4096)
+	if _, err := dev.ReadAt(both, 0); err != nil {
+		t.Fatal(err)
+	}
+	if binary.LittleEndian.Uint64(both[16:]) > binary.LittleEndian.Uint64(both[4096+16:]) {
+		dev.Erase(0, 4096)
+	} else {
+		dev.Erase(4096, 4096)
+	}
+}
+
 // TestLongWriteAfterARottenCheckpoint: the newest checkpoint rots, and the power fails again while the disk recovers from the one before. That still gives regions
 // the chunks that they have left since, so no long write may lie there.
 func TestLongWriteAfterARottenCheckpoint(t *testing.T) { rottenAfterMove(t) }
@@ -317,15 +350,7 @@ func rottenAfterMove(t testing.TB) {
 	r.checkpoint()
 	r.write(2, 1, 0, whole, 0)
 	r.commit(2, 1)
-	newest := make([]byte, 2*4096)
-	if _, err := base.ReadAt(newest, 0); err != nil {
-		t.Fatal(err)
-	}
-	if binary.LittleEndian.Uint64(newest[16:]) > binary.LittleEndian.Uint64(newest[4096+16:]) {
-		base.Erase(0, 4096)
-	} else {
-		base.Erase(4096, 4096)
-	}
+	eraseNewest(t, base)
 	for n, crashed := 1, true; crashed; n++ {
 		dev := base.Clone(uint64(n))
 		dev.CrashAt(n)
@@ -340,6 +365,116 @@ func rottenAfterMove(t testing.TB) {
 		q := r.with(dev)
 		for _, no := range []uint32{0, whole - 1, whole, 2*whole - 1} {
 			q.expect(1+raid.VolumeID(no/whole), 1, no%whole, 1)
+		}
+	}
+}
+
+// TestCheckpointsDuringAMove: a region was given a chunk, and has now been written as a whole through the journal. While that is written in
+// place, the end of another volume's resync makes two checkpoints, which free the chunk. The two volumes do not come to share it.
+func TestCheckpointsDuringAMove(t *testing.T) { checkpointsWhileMoving(t) }
+
+func checkpointsWhileMoving(t testing.TB) {
+	r, _ := longRig(t)
+	r.create(2)
+	r.write(2, 1, 3*whole, 1, 0)
+	r.commit(2, 1)
+	r.write(1, 1, 0, whole/2, 0)
+	r.commit(1, 1)
+	r.apply()
+	refill := fillOf(2, 1, 1, 2, 0, 1)
+	refill.Resync = true
+	r.want(refill, raid.RepFilled)
+	r.post(&raid.ReqPrepare{Rec: r.record(1, 2, 0, whole)})
+	r.post(&raid.ReqPrepare{Rec: r.record(1, 3, 7, 1)}) // a block twice in a group: all goes to the journal
+	r.sync()
+	r.commit(1, 3)
+	job := r.placing()
+	r.want(&raid.ReqFill{Envelope: raid.Envelope{Vol: 2}, S: 1, Resync: true, Last: true}, raid.RepFilled)
+	r.write(2, 2, 0, whole, 1)
+	r.commit(2, 2)
+	r.disk.EndSync(job, job.Run())
+	r.apply()
+	r.expect(1, 3, 0, 2)
+	r.expect(2, 2, 0, 2)
+}
+
+// TestCheckFindsARottenLongWrite: before a checkpoint has covered its group, and after that. But a block that a later record has
+// overwritten is no damage.
+func TestCheckFindsARottenLongWrite(t *testing.T) { rottenLong(t) }
+
+func rottenLong(t testing.TB) {
+	r, dev := longRig(t)
+	areas, err := store.Areas(dev)
+	if err != nil {
+		t.Fatal(err)
+	}
+	finds := func(offsets ...int64) {
+		t.Helper()
+		rep, err := store.Check(dev, nil)
+		if err != nil || !slices.EqualFunc(rep.Damage, offsets, func(d store.Damage, off int64) bool { return d.Offset == off }) {
+			t.Errorf("want damage at %v: %v %+v", offsets, err, rep.Damage)
+		}
+	}
+	r.write(1, 1, 0, whole, 0)
+	r.commit(1, 1)
+	r.apply()
+	r.moved(1)
+	spoilt := &raid.ReqPrepare{Rec: r.record(1, 2, 9, 1)}
+	spoilt.Rec.Blocks[0].Data = make([]byte, raid.BlockBytes) // other versions of a block have the same checksum
+	r.want(spoilt, raid.RepAck)
+	r.commit(1, 2)
+	r.apply()
+	r.write(1, 3, whole, whole, 2)
+	r.write(1, 4, 3*whole, 1, 2)
+	finds()
+	at := areas.Data.Offset + 5*raid.RegionBytes + 3*raid.BlockBytes // the volume has four chunks, and record 1 has taken the next
+	dev.Rot(at, 1)
+	finds(at)
+	r.rest()
+	finds(at)
+}
+
+// TestStreamsKeepApart: two volumes are written from end to end at once. Their regions do not come to lie by turns: checkpoints
+// have room for only so many pieces.
+func TestStreamsKeepApart(t *testing.T) { twoStreams(t) }
+
+func twoStreams(t testing.TB) {
+	r, dev := longRigOf(t, 256<<20)
+	r.create(2)
+	for n := raid.Seq(1); n <= 4; n++ {
+		r.write(1, n, uint32(n-1)*whole, whole, n-1)
+		r.write(2, n, uint32(n-1)*whole, whole, n-1)
+	}
+	areas, err := store.Areas(dev)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for vol := raid.VolumeID(1); vol <= 2; vol++ {
+		has := func(off int64, n raid.Seq) bool {
+			b := make([]byte, raid.BlockBytes)
+			_, err := dev.ReadAt(b, off)
+			return err == nil && slices.Equal(b, data(vol, n, uint32(n-1)*whole))
+		}
+		off := areas.Data.Offset
+		for off < dev.Size() && !has(off, 2) {
+			off += raid.RegionBytes
+		}
+		if !has(off+raid.RegionBytes, 3) || !has(off+2*raid.RegionBytes, 4) {
+			t.Errorf("the last three regions of volume %d are no neighbours", vol)
+		}
+	}
+}
+
+// TestNearlyFullDiskSaysSo: with a few free chunks most long writes go through the journal.
+func TestNearlyFullDiskSaysSo(t *testing.T) {
+	r, _ := longRig(t)
+	for vol, want := range []string{"", "it is nearly full", "it is full"} {
+		if got := r.disk.Usage().Twice; got != want {
+			t.Errorf("with %+v: %q, want %q", r.disk.Status(), got, want)
+		}
+		if s := r.disk.Status(); s.RegionsUsed < s.Regions {
+			shard := raid.ShardRef{Gen: 1, Regions: uint32(max(s.Regions-s.RegionsUsed-2, 2))}
+			r.want(&raid.ReqShards{Envelope: raid.Envelope{Vol: raid.VolumeID(vol + 2)}, Shards: []raid.ShardRef{shard}}, raid.RepShards)
 		}
 	}
 }
