@@ -23,7 +23,7 @@ func TestRules(t *testing.T) {
 	}{
 		{"fence", aHungHostIsFenced}, {"lost", aLostHostReturns}, {"shared", twoHostsShareABlockVolume}, {"data", dataAreNotFormatted},
 		{"mkfs", anInterruptedMkfsIsRepeated}, {"serial", theSerialIsCompared}, {"mounts", mountsAreNotTakenOnTrust},
-		{"readonly", readOnlyTargets}, {"together", callsAtOnce}, {"snapshots", snapshotsKeepTheirVolume},
+		{"readonly", readOnlyTargets}, {"together", callsAtOnce}, {"snapshots", snapshotsAndClones},
 	} {
 		if !t.Run(c.name, func(sub *testing.T) {
 			use := func(t testing.TB) { s.t, one.t, two.t, s.controller.t, one.plugin.t, two.plugin.t = t, t, t, t, t, t }
@@ -306,7 +306,7 @@ func (s *site) removeSnapshot(id string) {
 	})
 }
 
-func snapshotsKeepTheirVolume(s *site, one, _ *host) {
+func snapshotsAndClones(s *site, one, _ *host) {
 	v := s.volume("source", "ext4", oneNode)
 	v.parameters = map[string]string{"thin": "true", "layout": "1+1"}
 	s.patiently(v.create)
@@ -322,9 +322,29 @@ func snapshotsKeepTheirVolume(s *site, one, _ *host) {
 	if first.GetSnapshotId() != again.GetSnapshotId() || first.GetSizeBytes() != v.size || !first.GetReadyToUse() {
 		s.t.Fatalf("the same snapshot twice: %v, %v", first, again)
 	}
+
+	restored, clone := s.volume("restored", "ext4", oneNode), s.volume("clone", "ext4", oneNode)
+	restored.size, restored.source = 64*mib, &spec.VolumeContentSource{Type: &spec.VolumeContentSource_Snapshot{
+		Snapshot: &spec.VolumeContentSource_SnapshotSource{SnapshotId: first.GetSnapshotId()}}}
+	clone.source = &spec.VolumeContentSource{Type: &spec.VolumeContentSource_Volume{Volume: &spec.VolumeContentSource_VolumeSource{VolumeId: v.id}}}
+	for word, w := range map[string]*volume{"then": restored, "now": clone} {
+		s.patiently(w.create)
+		w.bring(one) // beside its source
+		w.holds(one, 0, word)
+		w.fills(one)
+		w.write(one, 0, "its own")
+	}
+	refused(s.t, s.volume("restored", "ext4", oneNode).create(), codes.AlreadyExists, "another source")
+	v.holds(one, 0, "now")
 	v.take(one)
 	refused(s.t, v.remove(), codes.FailedPrecondition, "holds snapshots")
 	s.removeSnapshot(first.GetSnapshotId())
 	s.removeSnapshot(first.GetSnapshotId())
 	s.patiently(v.remove)
+	for _, w := range []*volume{restored, clone} {
+		s.patiently(w.create) // again, without its source
+		w.holds(one, 0, "its own")
+		w.take(one)
+		s.patiently(w.remove)
+	}
 }

@@ -163,7 +163,7 @@ func (a *api) call(ctx context.Context, limit time.Duration, method, path string
 		code = codes.Unauthenticated
 	case resp.StatusCode == http.StatusForbidden:
 		code = codes.PermissionDenied
-	case !e.Refused || e.Code == refusal.NoAnswer:
+	case !e.Refused && !known, e.Code == refusal.NoAnswer:
 		return silence(codes.Unavailable, "%s", why)
 	case strings.HasSuffix(e.Err, membership.ErrInvalid.Error()):
 		code = codes.InvalidArgument

@@ -24,7 +24,11 @@ type order struct {
 	size   uint64
 	within *spec.CapacityRange
 	*parameters
+
+	fromSnapshot, fromVolume string // at most one
 }
+
+func (o *order) copies() bool { return o.fromSnapshot != "" || o.fromVolume != "" }
 
 // usesOf checks capabilities, and returns the least size that suits them all.
 func usesOf(capabilities []*spec.VolumeCapability) (leastBytes int64, err error) {
@@ -46,8 +50,6 @@ func orderOf(req *spec.CreateVolumeRequest) (*order, error) {
 		return nil, invalid("volume_capabilities are missing")
 	case len(req.GetMutableParameters()) > 0:
 		return nil, invalid("this plugin has no mutable parameters")
-	case req.GetVolumeContentSource() != nil:
-		return nil, invalid("this plugin makes only empty volumes")
 	}
 	least, err := usesOf(req.GetVolumeCapabilities())
 	if err != nil {
@@ -57,19 +59,30 @@ func orderOf(req *spec.CreateVolumeRequest) (*order, error) {
 	if o.parameters, err = parseParameters(req.GetParameters()); err != nil {
 		return nil, invalid("%v", err)
 	}
+	if source := req.GetVolumeContentSource(); source != nil {
+		if o.fromSnapshot, o.fromVolume = source.GetSnapshot().GetSnapshotId(), source.GetVolume().GetVolumeId(); !o.copies() {
+			return nil, invalid("volume_content_source names neither a snapshot nor a volume")
+		}
+		o.thin = new(true) // the cluster copies only into thin volumes
+	}
 	o.size, err = sizeIn(o.within, defaultBytes, least)
 	return o, err
 }
 
-// CreateVolume returns when the volume is served. No host may use it until it is published.
+// CreateVolume returns when the volume is served, and has all data of its source. No host may use it until it is published.
 func (c *controller) CreateVolume(ctx context.Context, req *spec.CreateVolumeRequest) (*spec.CreateVolumeResponse, error) {
 	o, err := orderOf(req)
 	if err != nil {
 		return nil, err
 	}
+	unlock, err := c.names.lock(ctx, o.name)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
 	out := &spec.CreateVolumeResponse{}
 	return out, c.cluster.do(ctx, func(a *api) error {
-		v, err := c.findOrCreate(ctx, a, o)
+		v, made, err := c.findOrCreate(ctx, a, o)
 		if err != nil {
 			return err
 		}
@@ -86,16 +99,20 @@ func (c *controller) CreateVolume(ctx context.Context, req *spec.CreateVolumeReq
 		if !served {
 			return status.Errorf(codes.Unavailable, "%s exists, but is not served yet. See: clade status", v.Address)
 		}
+		if err := a.fill(ctx, o, v, made); err != nil {
+			return err
+		}
 		out.Volume = volumeOf(v)
+		out.Volume.ContentSource = req.GetVolumeContentSource()
 		return nil
 	})
 }
 
 // findOrCreate returns the volume with the order's name. The cluster lets only one of several controllers have a name or a slot.
-func (c *controller) findOrCreate(ctx context.Context, a *api, o *order) (*report.VolumeStatus, error) {
+func (c *controller) findOrCreate(ctx context.Context, a *api, o *order) (v *report.VolumeStatus, made bool, err error) {
 	unlock, err := c.names.lock(ctx, "") // calls of one process would all choose the same slot
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	defer unlock()
 	var refused error
@@ -106,25 +123,29 @@ func (c *controller) findOrCreate(ctx context.Context, a *api, o *order) (*repor
 			return err != nil || o.layout.K != 0 || ctl.Settled(s)
 		})
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		if i := slices.IndexFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Name == o.name }); i >= 0 {
-			return &s.Volumes[i], nil
+			return &s.Volumes[i], made, nil
 		}
 		if refused != nil && !is(refused, refusal.Exists) { // the name is looked for once more: an earlier call may have taken the last room
-			return nil, a.tooLarge(ctx, o.size, refused)
+			return nil, false, a.tooLarge(ctx, o.size, refused)
+		}
+		if err := a.measure(ctx, o); err != nil {
+			return nil, false, err
 		}
 		create, err := o.command(s)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		if create.Slot, err = freeSlot(s); err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		create.Name, create.SizeBytes, create.CreatedMs, create.Nobody = o.name, o.size, time.Now().UnixMilli(), true
 		if refused = a.propose(ctx, create); status.Code(refused) == codes.Unavailable {
-			return nil, refused
+			return nil, false, refused
 		}
+		made = refused == nil
 	}
-	return nil, status.Errorf(codes.Aborted, "others take every slot first: %v", refused)
+	return nil, false, status.Errorf(codes.Aborted, "others take every slot first: %v", refused)
 }

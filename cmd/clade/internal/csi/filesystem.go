@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"iter"
 	"os"
 	"os/exec"
 	"slices"
@@ -111,7 +112,7 @@ func (n *node) format(ctx context.Context, s *session, u *use) error {
 		return err
 	}
 	if !interrupted {
-		at, err := firstData(device, deviceBytes(device))
+		at, err := firstData(device)
 		if err != nil {
 			return err
 		}
@@ -170,7 +171,7 @@ func readHead(device string) ([]byte, error) {
 	return slices.Clone(head), err
 }
 
-// Reading a terabyte takes too long, so of a large volume firstData reads both ends, where every format keeps its labels, and samples between.
+// Reading a terabyte takes too long, so of a large volume both ends are read, where every format keeps its labels, and samples between them.
 const (
 	endBytes    = 64 << 20
 	samples     = 2048
@@ -178,30 +179,39 @@ const (
 	wholeBytes  = 2*endBytes + samples*sampleBytes // a volume up to this size is read whole
 )
 
+// blankChecks yields offset and length of the reads that decide whether a volume is blank.
+func blankChecks(size int64) iter.Seq2[int64, int64] {
+	return func(yield func(at, n int64) bool) {
+		for at := int64(0); at < size; {
+			n, next := min(directBytes, size-at), at+directBytes
+			if size > wholeBytes && at >= endBytes && at < size-endBytes {
+				apart := ((size-2*endBytes)/samples + 4095) &^ 4095
+				n, next = sampleBytes, min(at+apart, size-endBytes)
+			}
+			if !yield(at, n) {
+				return
+			}
+			at = next
+		}
+	}
+}
+
 // firstData returns an offset near which a device has something other than zeros; -1: it is blank.
-func firstData(device string, size int64) (int64, error) {
+func firstData(device string) (int64, error) {
+	size := deviceBytes(device)
+	if size == 0 {
+		return 0, errors.New(device + " has no size")
+	}
 	d, err := openDirect(device)
 	if err != nil {
 		return 0, err
 	}
 	defer d.close()
-	if size == 0 {
-		return 0, errors.New(device + " has no size")
-	}
 	zeros := make([]byte, directBytes)
-	for at := int64(0); at < size; {
-		n, next := min(directBytes, size-at), at+directBytes
-		if size > wholeBytes && at >= endBytes && at < size-endBytes {
-			n, next = sampleBytes, min(at+(size-2*endBytes)/samples&^4095, size-endBytes)
+	for at, n := range blankChecks(size) {
+		if data, err := d.read(at, n); err != nil || !bytes.Equal(data, zeros[:n]) {
+			return at, err
 		}
-		data, err := d.read(at, n)
-		if err != nil {
-			return 0, err
-		}
-		if !bytes.Equal(data, zeros[:n]) {
-			return at, nil
-		}
-		at = next
 	}
 	return -1, nil
 }

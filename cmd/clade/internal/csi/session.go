@@ -26,7 +26,7 @@ const (
 	lockFile    = "lock"         // locked as long as the server lives
 	stopFile    = "stop"         // tells the server to end
 	logFile     = "log"          // the server's
-	socketFile  = "nbd.sock"
+	socketFile  = "socket"       // nbd-client takes a name that begins with "nbd" for a device
 	fuseDir     = "fuse"
 )
 

@@ -85,6 +85,9 @@ func freeSlot(s *runtime.Status) (uint8, error) {
 	newest, from := raid.VolumeID(0), 0
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
+		for _, shown := range v.Shown {
+			taken[shown.Slot] = true
+		}
 		if taken[v.Slot] = true; v.ID > newest {
 			newest, from = v.ID, int(v.Slot)
 		}

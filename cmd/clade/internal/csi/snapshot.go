@@ -39,21 +39,25 @@ func (s *snapshot) message() *spec.Snapshot {
 		CreationTime: timestamppb.New(time.UnixMilli(s.CreatedMs))}
 }
 
-// snapshots asks the owners of some volumes.
+// listSnapshots asks a volume's owner, unless the volume never had a snapshot and is not thin.
+func (a *api) listSnapshots(ctx context.Context, v *report.VolumeStatus) (*wire.SnapshotReply, error) {
+	reply := &wire.SnapshotReply{}
+	if v.Room == nil {
+		return reply, nil
+	}
+	return reply, a.call(ctx, 20*time.Second, http.MethodGet, fmt.Sprintf("%s?volume=%d", admin.PathSnapshots, v.ID), nil, reply)
+}
+
+// snapshots returns those of some volumes.
 func (a *api) snapshots(ctx context.Context, volumes ...report.VolumeStatus) ([]snapshot, error) {
 	each := make([][]snapshot, len(volumes))
 	asking, ctx := errgroup.WithContext(ctx)
 	asking.SetLimit(16)
 	for i := range volumes {
-		v := &volumes[i]
-		if v.Room == nil { // it never had one
-			continue
-		}
 		asking.Go(func() error {
-			var reply wire.SnapshotReply
-			err := a.call(ctx, 20*time.Second, http.MethodGet, fmt.Sprintf("%s?volume=%d", admin.PathSnapshots, v.ID), nil, &reply)
+			reply, err := a.listSnapshots(ctx, &volumes[i])
 			for _, s := range reply.Snapshots {
-				each[i] = append(each[i], snapshot{v.Serial, s})
+				each[i] = append(each[i], snapshot{volumes[i].Serial, s})
 			}
 			return goneIsDone(err)
 		})

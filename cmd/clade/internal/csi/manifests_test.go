@@ -1,0 +1,102 @@
+//go:build linux
+
+package csi
+
+import (
+	"errors"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"clade/cluster/runtime"
+)
+
+func example(t *testing.T, name string) string {
+	raw, err := os.ReadFile("../../package/csi/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(raw)
+}
+
+// accepts checks a command line of the plugin, and that the paths which it names or uses by default are mounted.
+func accepts(t *testing.T, args, mounted []string) {
+	t.Helper()
+	cmd := NewCommand()
+	if err := cmd.ParseFlags(args[1:]); err != nil || args[0] != "csi" {
+		t.Fatalf("%q: %v", args, err)
+	}
+	flags := []string{"endpoint", "state-dir", "cgroup"}
+	if cmd.Flag("mode").Value.String() == "controller" {
+		flags = flags[:1]
+	}
+	for _, flag := range flags {
+		path, found := strings.TrimPrefix(cmd.Flag(flag).Value.String(), "unix://"), false
+		for _, dir := range mounted {
+			found = found || strings.HasPrefix(path+"/", dir+"/")
+		}
+		if !found {
+			t.Errorf("--%s %q is not in %q", flag, path, mounted)
+		}
+	}
+}
+
+func TestManifestsFitTheProgram(t *testing.T) {
+	driver, plugins := NewCommand().Flag("driver-name").DefValue, 0
+	for in := yaml.NewDecoder(strings.NewReader(example(t, "kubernetes.yaml"))); ; {
+		var doc struct {
+			Kind, Provisioner string
+			Metadata          struct{ Name string }
+			Parameters        map[string]string
+			Spec              struct {
+				Template struct {
+					Spec struct {
+						Containers []struct {
+							Name, Image string
+							Args        []string
+							Mounts      []map[string]any `yaml:"volumeMounts"`
+						}
+					}
+				}
+			}
+		}
+		if err := in.Decode(&doc); errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := parseParameters(doc.Parameters); err != nil || doc.Kind == "CSIDriver" && doc.Metadata.Name != driver ||
+			doc.Kind == "StorageClass" && doc.Provisioner != driver {
+			t.Errorf("%s %s: %v", doc.Kind, doc.Metadata.Name, err)
+		}
+		for _, c := range doc.Spec.Template.Spec.Containers {
+			if c.Name != "clade" {
+				continue
+			}
+			var mounted []string
+			for _, m := range c.Mounts {
+				mounted = append(mounted, m["mountPath"].(string))
+			}
+			accepts(t, c.Args, mounted)
+			if plugins++; !strings.HasSuffix(c.Image, ":"+runtime.Version) {
+				t.Errorf("the image %s is not of version %s", c.Image, runtime.Version)
+			}
+		}
+	}
+	if plugins != 2 {
+		t.Errorf("%d containers run the plugin", plugins)
+	}
+
+	job := example(t, "clade-csi.nomad.hcl")
+	all := func(pattern string) (out []string) {
+		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(job, -1) {
+			out = append(out, m[1])
+		}
+		return out
+	}
+	accepts(t, all(`(?m)^ +"(csi|--.*)",$`), append(all(`"/[^:"]+:(/[^:"]+)`), all(`mount_dir += "(.*)"`)...))
+}

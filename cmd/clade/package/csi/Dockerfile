@@ -1,0 +1,9 @@
+# The image of the CSI plugin: the program, and what it runs to connect, format and mount volumes. In this directory:
+#   cp /usr/bin/clade . && docker build -t REGISTRY/clade-csi:0.9.0 .
+# Debian 12, because newer versions of mkfs make file systems that older kernels cannot mount.
+FROM debian:12-slim
+RUN apt-get update -q \
+ && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends e2fsprogs xfsprogs util-linux mount kmod nbd-client libnbd-bin \
+ && rm -rf /var/lib/apt/lists
+COPY clade /usr/bin/clade
+ENTRYPOINT ["/usr/bin/clade"]
