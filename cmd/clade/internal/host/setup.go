@@ -124,10 +124,8 @@ func (h *hostOptions) setUp(cmd *cobra.Command) error {
 		}
 		fmt.Fprintf(w, "%s %s: %s\n", verb, filepath.Join(h.root, f.path), f.why)
 	}
-	if changed > 0 && lvmTakesAll(h.root) {
-		fmt.Fprintln(w, "\n"+cli.Wrap("! LVM activates the volume groups of all volumes that this host sees, now and at each boot, also those of other hosts and of guests. "+
-			"If several hosts see the same volumes, first set system_id_source = \"uname\" in the section global of /etc/lvm/lvm.conf, on each of them.",
-			"  ", cli.Columns))
+	if warning := lvmWarning(h.root); changed > 0 && warning != "" {
+		fmt.Fprintln(w, "\n"+cli.Wrap("! "+warning, "  ", cli.Columns))
 	}
 	if driverless {
 		return errors.Join(h.renew(w), noDriver())

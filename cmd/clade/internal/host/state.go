@@ -119,20 +119,6 @@ func (s *hostState) listed(options map[string]string) []string {
 	return strings.Fields(strings.ReplaceAll(options["aoe_iflist"], ",", " "))
 }
 
-// lvmTakesAll reports whether LVM on a host activates every volume group that it sees, also those of other hosts.
-func lvmTakesAll(root string) bool {
-	if found, _ := filepath.Glob(filepath.Join(root, "/usr/sbin/lvm")); len(found) == 0 { // the pattern is good
-		return false
-	}
-	for _, name := range []string{"lvm.conf", "lvmlocal.conf"} {
-		text, _ := os.ReadFile(filepath.Join(root, "/etc/lvm", name)) // not there: the defaults
-		if m := regexp.MustCompile(`(?m)^[^#\n]*\bsystem_id_source\s*=\s*"(\w+)"`).FindSubmatch(text); m != nil && string(m[1]) != "none" {
-			return false
-		}
-	}
-	return true
-}
-
 // openVolumes finds out which programs have AoE devices, or partitions of them, open.
 func openVolumes(root string) map[string][]string {
 	out := map[string][]string{}
