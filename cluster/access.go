@@ -73,7 +73,7 @@ func accessStep(n *Node, r *wire.AdminRequest) (propose bool) {
 		})
 		if len(others) > 0 {
 			if a.sent == 0 && n.now-a.atNs >= closePatienceNs { // a proposal that is on its way may still apply, so it cannot be refused then
-				n.adminEnd(a.req, wire.Failed(openElsewhere(s, c.Volume(), others)))
+				n.adminEnd(a.req, wire.Failed(openElsewhere(membership.Names{In: s}.Volume(c.Volume()), s.Hosts, others)))
 			}
 			return false
 		}
@@ -84,17 +84,17 @@ func accessStep(n *Node, r *wire.AdminRequest) (propose bool) {
 	return true
 }
 
-func openElsewhere(s *membership.State, vol raid.VolumeID, others []report.ClientStatus) error {
+func openElsewhere(volume string, known membership.Hosts, others []report.ClientStatus) error {
 	var names []string
 	for _, x := range others {
-		if h := s.Hosts.At(x.MAC); h != nil {
+		if h := known.At(x.MAC); h != nil {
 			names = append(names, fmt.Sprintf("%s (%s)", h.Name, x.MAC))
 		} else {
 			names = append(names, x.MAC.String())
 		}
 	}
 	return refusal.WithCode(refusal.InUse, refusal.New("close it there, attach these hosts in the same command, or shut them out with --force",
-		"volume %s is open on hosts that would lose it: %s", membership.Names{In: s}.Volume(vol), strings.Join(names, ", ")))
+		"volume %s is open on hosts that would lose it: %s", volume, strings.Join(names, ", ")))
 }
 
 // fenceStep ends a request whose command has applied, or asks the volume's owner whether it may end.
@@ -111,14 +111,15 @@ func fenceStep(n *Node, a *adminOpen) {
 	case v == nil: // it was deleted
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 	case mine && !n.front.Copies.Know(r.Index, v.Conf.Data.Layout.M) && n.now-a.fence.appliedNs < copyPatienceNs && !mutated("DETACH_UNCOPIED"):
-	case fenced(s, v.Conf) || n.front.Fenced(v.Volume):
+	case fenced(v.Conf, s.OwnerLives(v.Conf.Data)) || n.front.Fenced(v.Volume):
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 	case v.Conf.Data.Owner == n.opt.ID || !s.OwnerLives(v.Conf.Data):
 	case !mine: // the node that has asked will ask the new owner
 		n.admin.open = slices.DeleteFunc(n.admin.open, func(a adminOpen) bool { return a.is(&r) })
 	case a.fence.asked != v.Conf.Data.Epoch || n.now-a.sent >= adminRetryNs:
 		a.fence.asked, a.sent = v.Conf.Data.Epoch, n.now
-		n.peers.control(s, v.Conf.Data.Owner, &wire.PeerMessage{Admin: &wire.AdminRequest{ID: r.ID, From: r.From, Kind: kindFence, Vol: r.Vol, Index: r.Index}})
+		ask := wire.AdminRequest{ID: r.ID, From: r.From, Kind: kindFence, Vol: r.Vol, Index: r.Index}
+		n.peers.control(s, v.Conf.Data.Owner, &wire.PeerMessage{Admin: &ask})
 	}
 }
 
@@ -126,16 +127,16 @@ func fenceStep(n *Node, a *adminOpen) {
 // before its own Activate. Writes that a former owner has left unfinished take effect in the takeover or never, and so before any host can read.
 //
 // A strict volume does not trust leases. Its former owner may go on writing until a takeover has fenced the disks, unless it has released the volume.
-func fenced(s *membership.State, v *membership.Volume) bool {
+func fenced(v *membership.Volume, ownerLives bool) bool {
 	d := v.Data
 	if v.Strict && !mutated("DETACH_STRICT") {
 		return d.LastActive == 0 || d.Active && d.Released == d.Epoch
 	}
-	return !s.OwnerLives(d) || !d.Active || mutated("DETACH_UNASKED")
+	return !ownerLives || !d.Active || mutated("DETACH_UNASKED")
 }
 
 // unfenced is the reply to an attach or detach that has applied, and could not be confirmed.
-func unfenced(s *membership.State, r *wire.AdminRequest) wire.AdminReply {
+func unfenced(names membership.Names, r *wire.AdminRequest) wire.AdminReply {
 	return wire.AdminReply{Code: refusal.NoAnswer, Err: fmt.Sprintf("the change is recorded, but the owner of volume %s has not confirmed it, so writes "+
-		"of hosts that are shut out may still be in flight; see clade status, then repeat the command", membership.Names{In: s}.Volume(r.Vol))}
+		"of hosts that are shut out may still be in flight; see clade status, then repeat the command", names.Volume(r.Vol))}
 }

@@ -28,5 +28,14 @@ func TestMutations(t *testing.T) {
 		"STRAYS":         "TestPlan9WritesNothingToTheWrongPlace",
 		"REFUSE_UNASKED": "TestAFormerReservationRefusesNobody",
 		"OWN_HOST":       "TestADeafNodeIsNotSavedByItsOwnHost",
+
+		"DETACHED":        "TestADetachedHostCannotLetItselfIn",
+		"DETACH_INFLIGHT": "TestDetachWaitsForAWriteInFlight",
+		"DETACH_UNASKED":  "TestDetachWaitsForAWriteInFlight",
+		"DETACH_STRICT":   "TestDetachWithoutAnOwner",
+		"DETACH_UNCOPIED": "TestDetachReturnsWhenDisksKnowIt",
+		"LIMIT_REPEATS":   "TestAVolumeGetsItsLimit",
+		"LIMIT_FENCE":     "TestAFenceEndsWritesThatWaitForTheLimit",
+		"LIMIT_OVERTAKES": "TestNothingOvertakesARequestThatWaits",
 	})
 }

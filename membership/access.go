@@ -69,7 +69,8 @@ func (*VolumeAttach) level() int { return levelNext }
 
 // Text names the volume and the hosts.
 func (c *VolumeAttach) Text(s *State) string {
-	return accessText("attach", s, c.Vol, c.Hosts) + flagText("everybody", c.Everybody) + flagText("force", c.Force) + flagText("exclusive", c.Exclusive)
+	return Names{s}.accessText("attach", c.Vol, c.Hosts) + flagText("everybody", c.Everybody) +
+		flagText("force", c.Force) + flagText("exclusive", c.Exclusive)
 }
 
 // Volume implements AccessChange.
@@ -83,12 +84,12 @@ func (c *VolumeAttach) Basis() uint64 { return c.Seen }
 
 // Spares implements AccessChange.
 func (c *VolumeAttach) Spares(s *State) (Hosts, bool) {
-	v, hosts, err := accessOf(s, c, c.Hosts, c.Everybody)
+	v, hosts, err := Names{s}.resolve(c, c.Hosts, c.Everybody)
 	return hosts, err == nil && !v.Access.Restricted && !c.Everybody && !c.Force
 }
 
 func (c *VolumeAttach) apply(s *State, _ Header) Result {
-	v, hosts, err := accessOf(s, c, c.Hosts, c.Everybody)
+	v, hosts, err := Names{s}.resolve(c, c.Hosts, c.Everybody)
 	if err != nil {
 		return Result{Err: err}
 	}
@@ -132,7 +133,8 @@ func (*VolumeDetach) level() int { return levelNext }
 
 // Text names the volume and the hosts.
 func (c *VolumeDetach) Text(s *State) string {
-	return accessText("detach", s, c.Vol, c.Hosts) + flagText("everybody", c.Everybody) + flagText("force", c.Force) + flagText("by "+c.By, c.By != "")
+	return Names{s}.accessText("detach", c.Vol, c.Hosts) + flagText("everybody", c.Everybody) +
+		flagText("force", c.Force) + flagText("by "+c.By, c.By != "")
 }
 
 // Volume implements AccessChange.
@@ -146,12 +148,12 @@ func (c *VolumeDetach) Basis() uint64 { return c.Seen }
 
 // Spares implements AccessChange.
 func (c *VolumeDetach) Spares(s *State) (Hosts, bool) {
-	v, _, err := accessOf(s, c, c.Hosts, c.Everybody)
+	v, _, err := Names{s}.resolve(c, c.Hosts, c.Everybody)
 	return nil, err == nil && !v.Access.Restricted && c.Everybody && !c.Force
 }
 
 func (c *VolumeDetach) apply(s *State, _ Header) Result {
-	v, _, err := accessOf(s, c, c.Hosts, c.Everybody)
+	v, _, err := Names{s}.resolve(c, c.Hosts, c.Everybody)
 	if err != nil {
 		return Result{Err: err}
 	}
@@ -161,7 +163,7 @@ func (c *VolumeDetach) apply(s *State, _ Header) Result {
 		return Result{Err: ErrOvertaken}
 	case !was.Restricted && !c.Everybody:
 		return void("volume %s is %w, so a single host cannot be shut out; first attach the hosts that may use it: clade volume attach %s HOST",
-			Names{s}.Volume(c.Vol), ErrOpenToAll, addressesText(s, []*Volume{v}))
+			Names{s}.Volume(c.Vol), ErrOpenToAll, Names{s}.addresses(v))
 	case c.By != "" && was.Hosts.Named(c.By) == nil:
 		return void("volume %s is %w by others: host %.300q is not attached, so it may detach no host", Names{s}.Volume(c.Vol), ErrInUse, c.By)
 	}
@@ -173,8 +175,9 @@ func (c *VolumeDetach) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// accessOf returns the volume and the hosts that a change names.
-func accessOf(s *State, c AccessChange, names []string, everybody bool) (v *Volume, hosts Hosts, err error) {
+// resolve returns the volume and the hosts that a change names.
+func (n Names) resolve(c AccessChange, names []string, everybody bool) (v *Volume, hosts Hosts, err error) {
+	s := n.In
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {
 		return nil, nil, err
 	}
@@ -194,6 +197,6 @@ func accessOf(s *State, c AccessChange, names []string, everybody bool) (v *Volu
 	return v, hosts, nil
 }
 
-func accessText(verb string, s *State, vol raid.VolumeID, hosts []string) string {
-	return strings.Join(append([]string{"volume", verb, Names{s}.Volume(vol)}, hosts...), " ")
+func (n Names) accessText(verb string, vol raid.VolumeID, hosts []string) string {
+	return strings.Join(append([]string{"volume", verb, n.Volume(vol)}, hosts...), " ")
 }

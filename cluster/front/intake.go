@@ -142,7 +142,7 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 		case !fr.Clients.mayUse(v, r, f.Path, act.Kind == aoe.ActionWrite, fr.now):
 			fr.Stats.DropOther++
 		case v.limiter.on():
-			fr.limited(v, r, f, &act)
+			v.limiter.take(fr, v, r, f, &act)
 		default:
 			fr.submit(v, r, f, &act)
 		}
@@ -215,7 +215,7 @@ func (v *Volume) keepEarly(r *aoe.Request, f *SANFrame) bool {
 func (fr *Front) Open(v *Volume) bool {
 	shown := v.openShown(fr)
 	if v.opened {
-		return fr.release(v, false) || shown
+		return v.limiter.release(fr, v, false) || shown
 	}
 	if v.told.activeNs == 0 || !v.Serving() || !fr.lease.Valid(fr.now) {
 		return false

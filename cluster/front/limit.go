@@ -186,9 +186,8 @@ func (l *limiter) hold(nowNs int64, f *SANFrame) {
 	l.bytes += h.size()
 }
 
-// limited passes a request of a volume with a limit to the owner, or has it wait.
-func (fr *Front) limited(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action) {
-	l := &v.limiter
+// take passes a request of a volume with a limit to the owner, or has it wait.
+func (l *limiter) take(fr *Front, v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action) {
 	row := *fr.tokens.tags.of((*aoe.ATAHeader)(f.Data))
 	admitted := row != 0 && fr.tokens.rows[row-1].v == v && heldKeyOf(fr.tokens.rows[row-1].header[:]) == heldKeyOf(f.Data)
 	switch mine := l.each[r.Src]; {
@@ -206,8 +205,7 @@ func (fr *Front) limited(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action
 }
 
 // release passes the waiting requests whose time has come to the owner, or all of them. It reports whether there were any.
-func (fr *Front) release(v *Volume, all bool) (some bool) {
-	l := &v.limiter
+func (l *limiter) release(fr *Front, v *Volume, all bool) (some bool) {
 	switch {
 	case len(l.held) == 0 || fr.InDoubt():
 		return false
@@ -222,13 +220,13 @@ func (fr *Front) release(v *Volume, all bool) (some bool) {
 		l.held[0], l.held = nil, l.held[1:]
 		l.forget(h)
 		l.delayed, l.delayedNs = l.delayed+1, l.delayedNs+uint64(fr.now-h.firstNs) //nolint:gosec // time does not go back
-		fr.admitHeld(v, h)
+		l.admit(fr, v, h)
 	}
 	return some
 }
 
-// admitHeld passes a request that has waited to the owner.
-func (fr *Front) admitHeld(v *Volume, h *heldFrame) {
+// admit passes a request that has waited to the owner.
+func (l *limiter) admit(fr *Front, v *Volume, h *heldFrame) {
 	var r aoe.Request
 	if h.rxNs < fr.doubt.notBefore || aoe.ParseRequest(h.data, &r) != nil {
 		fr.Stats.DropOld++
@@ -239,7 +237,7 @@ func (fr *Front) admitHeld(v *Volume, h *heldFrame) {
 		fr.Stats.DropOther++
 		return
 	}
-	v.limiter.spend(fr.now, r.Src, &act, int(v.target.Identity.SectorCount))
+	l.spend(fr.now, r.Src, &act, int(v.target.Identity.SectorCount))
 	queued := v.queued[r.Src]
 	fr.submit(v, &r, &SANFrame{Path: int(h.path), RxNs: h.rxNs, Data: h.data}, &act)
 	if row := *fr.tokens.tags.of((*aoe.ATAHeader)(h.data)); v.queued[r.Src] > queued && row != 0 {

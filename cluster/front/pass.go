@@ -25,7 +25,7 @@ const finishMaxNs = 50 * ms
 // FollowHandoff begins a planned handover that has been agreed on, or ends one that was called off.
 func (fr *Front) FollowHandoff(v *Volume) {
 	if next := v.Conf.Handoff; next != 0 && next != fr.cfg.Node {
-		fr.release(v, true) // their hosts would have to repeat them, and have learned to wait long
+		v.limiter.release(fr, v, true) // their hosts would have to repeat them, and have learned to wait long
 		v.letGo(fr.now, fr.Known.PassesFrames)
 	} else if v.Conf.Data.Epoch == v.Epoch && v.Conf.Data.Released < v.Epoch {
 		v.over.beganNs = 0

@@ -12,6 +12,7 @@ import (
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/csi"
 	"clade/cmd/clade/internal/ctl"
+	"clade/cmd/clade/internal/fence"
 	"clade/cmd/clade/internal/host"
 	"clade/cmd/clade/internal/initiator"
 	"clade/cmd/clade/internal/lab"
@@ -35,7 +36,7 @@ With the package installed, init and join also start the node at a terminal.
 Otherwise run 'clade serve' after each of them.
 
 With --json, a command that fails without a result prints {"error": ..., "hint": ...},
-and a "code" if it is one of: exists, not_found, no_room, in_use, open_to_all, no_answer.
+and a "code" if it is one of: exists, not_found, no_room, in_use, open_to_all, changed, no_answer.
 
 Exit codes:
   0  done, healthy
@@ -61,7 +62,7 @@ Exit codes:
 		ctl.NewVolumeCommand(), ctl.NewHandoffCommand(), ctl.NewDrainCommand(), node.NewCheckCommand(), newVersionCommand(), initiator.NewCommand(),
 		host.NewCommand(), initiator.NewBenchCommand(), lab.NewCommand(), ctl.NewUpgradeCommand(), ctl.NewTokenCommand(), node.NewRecoverCommand(),
 		node.NewStateCommand(), ctl.NewSnapshotCommand(),
-		ctl.NewSupportCommand(), ctl.NewSiteCommand(), csi.NewCommand(), newGenerateCommand())
+		ctl.NewSupportCommand(), ctl.NewSiteCommand(), csi.NewCommand(), fence.NewCommand(), newGenerateCommand())
 	clientsOnly(root)
 	ctl.AddCompletions(root)
 	root.InitDefaultCompletionCmd()
@@ -72,4 +73,4 @@ Exit codes:
 	return root
 }
 
-func main() { os.Exit(cli.Run(newRootCommand(), os.Args[1:])) }
+func main() { os.Exit(cli.Run(newRootCommand(), fence.Arguments(os.Args))) }

@@ -39,10 +39,10 @@ func (l accessHistory) mayRefuse(mac aoe.MAC, from, to int64) bool {
 }
 
 // fence returns the time after which a request can no longer take effect because its host was detached, or forever. The request was delivered at
-// from, and answered at to, which may be forever.
+// from, and is not answered if to is forever. An answer that comes after the next attach may be one to a later copy with the same tag.
 func (l accessHistory) fence(mac aoe.MAC, from, to int64) int64 {
 	for _, c := range l {
-		if c.mac == mac && !c.admitted && (from < c.to-lingerNs || to < c.to) {
+		if c.mac == mac && !c.admitted && (to == forever && from < c.to-lingerNs || to < c.to) {
 			return c.from
 		}
 	}

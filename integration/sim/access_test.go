@@ -17,7 +17,7 @@ func TestFenceSeeds(t *testing.T) {
 	for seed := *startFlag; seed < *startFlag+*fenceSeeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := runSeed(t, seed, options{profile: fenced, safetyNs: 5 * second, script: (*world).fencing})
-			r.flags = fmt.Sprintf("; or rather: -run TestFenceSeeds -fence-seeds 1 -start %d", seed)
+			r.flags = fmt.Sprintf(" -run TestFenceSeeds -fence-seeds 1 -start %d", seed) // the last -run counts
 			printRun(t, r)
 			detached += r.faults.counts["detach"]
 		})

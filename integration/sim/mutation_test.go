@@ -153,6 +153,7 @@ func TestMutationsOfScenarios(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"LATE_DISK": "TestASpareDiskWorksOnWhenTheFormerOneRecoversLate",
 		"L11":       "TestTheAgeRuleStarvesNobodyWhenCommitsAreSlow_L11",
+		"DETACHED":  "TestFenceSeeds",
 		"UNCOPIED":  "TestAnAnsweredSettingOutlivesAllLogs",
 	}, "-lines", "1")
 }

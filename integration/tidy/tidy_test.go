@@ -120,9 +120,11 @@ var imports = map[string][]string{
 	"cmd/clade/internal/csi": {"aoe", "aoe/link", "aoe/initiator", "aoe/initiator/nbd", "raid", "membership", "cluster/admin", "cluster/config",
 		"cluster/guardian", "cluster/refusal", "cluster/report", "cluster/runtime", "cluster/wire", "cmd/clade/internal/cli", "cmd/clade/internal/ctl",
 		"cmd/clade/internal/machine"},
+	"cmd/clade/internal/fence": {"aoe", "raid", "membership", "cluster/report", "cluster/refusal", "cluster/datadir", "cluster/runtime",
+		"cmd/clade/internal/cli", "cmd/clade/internal/ctl"},
 	"cmd/clade/internal/lab": {"aoe/initiator", "aoe/initiator/drivers", "integration/clients", "integration/lab", "integration/story",
 		"integration/torture", "cmd/clade/internal/cli", "cmd/clade/internal/chunks"},
-	"cmd/clade": {"cmd/clade/internal/csi",
+	"cmd/clade": {"cmd/clade/internal/csi", "cmd/clade/internal/fence",
 		"membership", "cluster/wire", "cluster/config", "cluster/runtime", "cmd/clade/internal/cli", "cmd/clade/internal/machine",
 		"cmd/clade/internal/ctl", "cmd/clade/internal/node", "cmd/clade/internal/initiator", "cmd/clade/internal/host", "cmd/clade/internal/lab"},
 }

@@ -3,6 +3,7 @@ package ctl
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,7 +38,14 @@ type Target struct {
 	Dir  string
 	addr string // https://host:port of a node's admin.https, or host:port of its admin.tcp
 	JSON bool
-	cmd  *cobra.Command // whose standard error hears of long waits
+
+	tokenFile string         // empty: as the environment says
+	cmd       *cobra.Command // whose standard error hears of long waits
+}
+
+// TargetAt returns the node at an address of the admin API, or the one in dir if there is none.
+func TargetAt(dir, addr, tokenFile string) *Target {
+	return &Target{Dir: dir, addr: addr, tokenFile: tokenFile}
 }
 
 // addFlags gives a command the flags of a target.
@@ -53,7 +61,7 @@ func (t *Target) addFlags(cmd *cobra.Command) {
 // client returns the HTTP client of the node and its base URL.
 func (t *Target) client() (*http.Client, string) {
 	if strings.HasPrefix(t.addr, "https://") {
-		token, err := apiToken()
+		token, err := apiToken(t.tokenFile)
 		if err != nil {
 			return &http.Client{Transport: noToken{err}}, "https://node"
 		}
@@ -76,12 +84,11 @@ type noToken struct{ why error }
 func (n noToken) RoundTrip(*http.Request) (*http.Response, error) { return nil, n.why }
 
 // apiToken returns the token for https. It is never on a command line, where other users of the machine would see it.
-func apiToken() (string, error) {
-	if token := strings.TrimSpace(os.Getenv("CLADE_TOKEN")); token != "" {
+func apiToken(file string) (string, error) {
+	if token := strings.TrimSpace(os.Getenv("CLADE_TOKEN")); token != "" && file == "" {
 		return token, nil
 	}
-	file := os.Getenv("CLADE_TOKEN_FILE")
-	if file == "" {
+	if file = cmp.Or(file, os.Getenv("CLADE_TOKEN_FILE")); file == "" {
 		return "", cli.Fail(cli.Refused, "On a node: clade token create NAME --role admin. Store the token in a file, and set CLADE_TOKEN_FILE to the file's name.", "https needs a token")
 	}
 	raw, err := os.ReadFile(file)
@@ -240,6 +247,11 @@ func findVolume(s *runtime.Status, arg string) (*report.VolumeStatus, error) {
 		return found, nil
 	}
 	return nil, noVolume(s, arg)
+}
+
+// FindVolume finds a volume as all commands do.
+func FindVolume(s *runtime.Status, arg string) (*report.VolumeStatus, error) {
+	return findVolume(s, arg)
 }
 
 // findDisk finds a disk by number or UUID, or by its path on the node that answers.

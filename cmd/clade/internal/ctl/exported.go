@@ -9,7 +9,7 @@ import (
 // The CSI plugin has a client of its own, which runs for months and knows several nodes. With these it decides as the commands do.
 
 // Token returns the token for https, from the environment.
-func Token() (string, error) { return apiToken() }
+func Token() (string, error) { return apiToken("") }
 
 // UsualLayout returns the layout and the failure domain that 'clade volume create' chooses if no layout is given.
 func UsualLayout(s *runtime.Status, domain membership.FailureDomain) (raid.Layout, membership.FailureDomain, error) {

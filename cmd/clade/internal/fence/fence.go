@@ -1,0 +1,115 @@
+// Package fence is fence_clade, a fence agent for Pacemaker: it detaches a host from volumes, and attaches it again. It needs the admin API of any
+// node, and no access to the SAN.
+//
+// options.go reads what the agent is asked, metadata.go describes that to Pacemaker, agent.go does it, and watchdog.go notices that this host was
+// fenced.
+package fence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cmd/clade/internal/cli"
+)
+
+// Program is the name under which the clade program is the fence agent.
+const Program = "fence_clade"
+
+// The exit codes of fence agents. Wrong usage is a failure too, since 2 says that a host is fenced.
+const (
+	exitFailed = 1
+	exitOff    = 2
+)
+
+// errOff is the result of a question about a host that is fenced.
+var errOff = errors.New("the host is fenced")
+
+// Arguments returns the arguments of the clade program, given its whole command line. Under the agent's name they begin with the agent's command.
+func Arguments(line []string) []string {
+	if filepath.Base(line[0]) == Program {
+		return append([]string{"fence"}, line[1:]...)
+	}
+	return line[1:]
+}
+
+// NewCommand returns 'clade fence'.
+func NewCommand() *cobra.Command {
+	o := &options{}
+	cmd := &cobra.Command{
+		Use: "fence", Short: "The fence agent for Pacemaker, also called " + Program,
+		Long: `The fence agent for Pacemaker. The program is this command when it is called ` + Program + `.
+
+'off' detaches a host from the volumes, and succeeds only when none of its writes can
+take effect any more. 'on' attaches it. The hosts must be known: 'clade host add'.
+Without flags, options are read from standard input, as lines such as action=off.
+
+Actions: on, off, status, monitor, list, validate-all, metadata, and check. check is
+for the watchdog: has this host been fenced since its last 'on'?
+
+Exit codes:
+  0  done; status, check: the host is not fenced
+  1  failed, or wrong usage
+  2  status, check: the host is fenced`,
+		Example: `  ` + Program + ` --action status --plug db1 --volumes e7.1,e7.2 \
+    --api https://10.0.0.1:7772,https://10.0.0.2:7772 --token-file /etc/clade.token`,
+		DisableFlagParsing: true, // cobra's errors would end with exit code 2
+		RunE: func(cmd *cobra.Command, args []string) error {
+			err := o.read(cmd.Flags(), args, cmd.InOrStdin())
+			if help, _ := cmd.Flags().GetBool("help"); help && err == nil {
+				return cmd.Help()
+			}
+			if err == nil {
+				err = o.run(cmd.Context(), cmd.OutOrStdout())
+			}
+			switch {
+			case errors.Is(err, errOff):
+				return cli.Fail(exitOff, "", "")
+			case err != nil:
+				return cli.Fail(exitFailed, "", "%s", err)
+			}
+			return nil
+		},
+	}
+	o.addFlags(cmd.Flags())
+	return cmd
+}
+
+// run executes the action.
+func (o *options) run(ctx context.Context, out io.Writer) error {
+	if o.action == actionMetadata {
+		return writeMetadata(out)
+	}
+	if err := o.valid(); err != nil || o.action == actionValidate {
+		return err
+	}
+	if o.action == actionOff {
+		select {
+		case <-time.After(time.Duration(o.delay) * time.Second):
+		case <-ctx.Done():
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(o.timeout)*time.Second)
+	defer cancel()
+	a := &agent{Cluster: o.cluster, host: o.plug, self: o.self, volumes: o.volumes(), records: records(o.stateDir), out: out}
+	switch o.action {
+	case actionOn:
+		return a.insist(ctx, a.on)
+	case actionOff:
+		return a.insist(ctx, a.off)
+	case actionStatus:
+		return a.ask(ctx, a.status)
+	case actionMonitor:
+		return a.ask(ctx, a.monitor)
+	case actionList:
+		return a.ask(ctx, a.list)
+	case actionCheck:
+		return a.records.check(ctx, out)
+	}
+	return fmt.Errorf("action %q is not implemented", o.action)
+}

@@ -1,0 +1,182 @@
+package fence
+
+import (
+	"bytes"
+	"encoding/json"
+	"encoding/xml"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"clade/cluster/admin"
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+)
+
+// run calls the agent with flags, or with none and lines on standard input.
+func run(flags, stdin string) (int, string) {
+	cmd, out := NewCommand(), &bytes.Buffer{}
+	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	cmd.SetIn(strings.NewReader(stdin))
+	cmd.SetOut(out)
+	cmd.SetErr(out)
+	code := cli.Run(cmd, append([]string{}, strings.Fields(flags)...))
+	return code, strings.Join(strings.Fields(out.String()), " ")
+}
+
+// node stands for the admin API of a storage node. Its status changes only when the test says so.
+type node struct {
+	url string
+
+	mu       sync.Mutex
+	status   report.Status
+	requests []string
+	silent   bool // it cannot confirm a request
+}
+
+func newNode(t *testing.T, attached ...string) *node {
+	n := &node{status: report.Status{Cluster: "c", Leader: 1, LeaseValid: true, FeatureLevel: membership.MaxFeatureLevel, Applied: 50,
+		Hosts: []report.HostStatus{{Name: "a"}, {Name: "b"}},
+		Volumes: []report.VolumeStatus{
+			{ID: 2, Address: "e7.1", Slot: 1, Name: "one", Access: report.AccessHosts, Attached: attached},
+			{ID: 1, Address: "e7.2", Slot: 2, Name: "two", Access: report.AccessNobody},
+			{ID: 3, Address: "e7.3", Slot: 3, Name: "three", Access: report.AccessOpen}}}}
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		var answer any = runtime.Status{Status: &n.status}
+		if r.URL.Path == admin.PathRequest {
+			var q struct {
+				Type string
+				Body []byte
+			}
+			if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
+				t.Error(err)
+			}
+			if n.requests, answer = append(n.requests, q.Type+" "+string(q.Body)), (struct{}{}); n.silent {
+				w.WriteHeader(http.StatusServiceUnavailable)
+				answer = admin.Error{Err: "not confirmed", Code: refusal.NoAnswer}
+			}
+		}
+		_ = json.NewEncoder(w).Encode(answer) // the agent reports what is missing
+	}))
+	t.Cleanup(s.Close)
+	n.url = s.URL
+	return n
+}
+
+func (n *node) with(do func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	do()
+}
+
+// Exit code 2 says that a host is fenced, so nothing else may end with it.
+func TestActionsAndExitCodes(t *testing.T) {
+	api := " --api " + newNode(t, "a").url + " --self x"
+	for _, c := range []struct {
+		flags, stdin string
+		code         int
+		says         string
+	}{
+		{"-o status -n a --volumes e7.1,two" + api, "", 0, "Status: ON"},
+		{"-o status -n b --volumes /dev/etherd/e7.1,e7.2" + api, "", 2, "Status: OFF"},
+		{"-o status -n b --volumes e7.1,e7.3" + api, "", 0, "Status: ON"},
+		{"", "# from Pacemaker\n action = Status\nnodename=a\nport=b\npcmk_host_list=a b\nverbose=1\ndevices=\"e7.1\"\napi=" + strings.Fields(api)[1], 2, "OFF"},
+		{"-o status -n a.example --volumes e7.1" + api, "", 1, "no host"},
+		{"-o status -n a --volumes e7.9" + api, "", 1, "no volume"},
+		{"-o off -n a --volumes e7.1" + api, "", 1, "attached again"},
+		{"-o off -n b --volumes e7.1" + api + " --self b.example", "", 1, "does not fence itself"},
+		{"-o monitor --volumes e7.1" + api, "", 0, ""},
+		{"-o monitor --volumes e7.9" + api, "", 1, "no volume"},
+		{"-o monitor --dir " + t.TempDir(), "", 1, "does not answer"},
+		{"-o list" + api, "", 0, "a, b,"},
+		{"-o validate-all --volumes e7.9 --api n1.invalid:7771", "", 0, ""},
+		{"-o validate-all", "", 1, "--volumes"},
+		{"-o validate-all --volumes e7.1 --api ftp://n1.invalid:1", "", 1, "https://host:port"},
+		{"-o validate-all --volumes e7.1 --api https://n1.invalid:7772 --token-file " + t.TempDir() + "/none", "", 1, "token_file"},
+		{"-o reboot -n a --volumes e7.1", "", 1, "pcmk_reboot_action=off"},
+		{"-o dance", "", 1, "choose one of"},
+		{"--nonsense", "", 1, "--help"},
+		{"status", "", 1, "--action"},
+		{"", "", 1, "--plug"},
+		{"", "delay=soon", 1, "seconds"},
+		{"-h", "", 0, "Exit codes"},
+	} {
+		if code, out := run(c.flags, c.stdin); code != c.code || !strings.Contains(out, c.says) {
+			t.Errorf("%q %q: exit %d, want %d and %q:\n%s", c.flags, c.stdin, code, c.code, c.says, out)
+		}
+	}
+}
+
+func TestOffGoesThroughANodeThatCanConfirmIt(t *testing.T) {
+	cutOff, silent, good := newNode(t), newNode(t), newNode(t, "a")
+	cutOff.with(func() { cutOff.status.LeaseValid = false })
+	silent.with(func() { silent.silent = true })
+	flags := "-o off -n b --self a --volumes e7.1,e7.2 --api " + cutOff.url + "," + silent.url
+	if code, out := run(flags+" --power-timeout 1", ""); code != 1 {
+		t.Errorf("no node has confirmed it: exit %d: %s", code, out)
+	}
+	if code, out := run(flags+","+good.url, ""); code != 0 {
+		t.Errorf("exit %d: %s", code, out)
+	}
+	good.with(func() {
+		if want := []string{`detach {"vol":1,"hosts":["b"],"by":"a","seen":50}`, `detach {"vol":2,"hosts":["b"],"by":"a","seen":50}`}; !slices.Equal(good.requests, want) {
+			t.Errorf("the requests are %q", good.requests)
+		}
+	})
+}
+
+func TestTheWatchdogResetsOnlyAHostThatIsKnownToBeFenced(t *testing.T) {
+	n, dir := newNode(t, "a", "b"), t.TempDir()+"/state"
+	check := func(when string, want int, change func()) {
+		t.Helper()
+		n.with(change)
+		if code, out := run("-o check --state-dir "+dir, ""); code != want {
+			t.Errorf("%s: exit %d, want %d: %s", when, code, want, out)
+		}
+	}
+	on := func(host string) {
+		t.Helper()
+		if code, out := run("-o on -n "+host+" --self a --volumes e7.1 --state-dir "+dir+" --api "+n.url, ""); code != 0 {
+			t.Fatal(out)
+		}
+	}
+	s := &n.status
+	on("b")
+	if _, err := os.Stat(dir); err == nil {
+		t.Error("this machine watches another host")
+	}
+	check("never unfenced", 0, func() {})
+	on("a")
+	check("attached", 0, func() {})
+	check("the node lags", 0, func() { s.Volumes[0].Attached, s.Applied = nil, 49 })
+	check("the node has no quorum", 1, func() { s.Applied, s.Leader = 51, 0 })
+	check("fenced", 2, func() { s.Leader = 1 })
+	check("another volume is in the slot", 0, func() { s.Volumes[0].ID = 9 })
+}
+
+// The test with Pacemaker checks the metadata against the schema.
+func TestMetadataAsksForUnfencing(t *testing.T) {
+	code, out := run("", "action=metadata\n")
+	var m metadata
+	if err := xml.Unmarshal([]byte(out), &m); err != nil || code != 0 {
+		t.Fatalf("exit %d, %v: %s", code, err, out)
+	}
+	if m.Name != Program || m.Actions[0] != (action{"on", 1, 1}) || slices.ContainsFunc(m.Actions, func(a action) bool { return a.Name == "reboot" }) {
+		t.Errorf("%s has the actions %v", m.Name, m.Actions)
+	}
+	flags := NewCommand().Flags()
+	for _, p := range m.Parameters {
+		if flags.Lookup(p.Name) == nil || p.Content.Type == "" || p.Short.Text == "" {
+			t.Errorf("parameter %+v", p)
+		}
+	}
+}

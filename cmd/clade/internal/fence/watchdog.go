@@ -1,0 +1,87 @@
+package fence
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"clade/cluster/datadir"
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/ctl"
+	"clade/raid"
+)
+
+// A host that hung for a while may come back fenced without Pacemaker noticing. Its writes fail, or wait for ever. Only a restart helps, so 'on'
+// records what this host was attached to, and the watchdog has 'check' compare that with the cluster.
+
+// records is the directory of these records. It has to be emptied by a restart, as /run is.
+type records string
+
+// record says that this host was attached to volumes.
+type record struct {
+	Cluster Cluster         `json:"cluster"`
+	UUID    string          `json:"uuid"` // of the cluster
+	Host    string          `json:"host"`
+	Volumes []raid.VolumeID `json:"volumes"`
+	Applied uint64          `json:"applied"` // a status that is older does not show the attachments yet
+}
+
+// keep writes a record, in place of an earlier one about the same volumes.
+func (dir records) keep(c Cluster, host string, s *runtime.Status, volumes []*report.VolumeStatus) (err error) {
+	r := record{Cluster: c, UUID: s.Cluster, Host: host, Applied: s.Applied}
+	for _, path := range []*string{&r.Cluster.Dir, &r.Cluster.TokenFile} { // the watchdog runs in another directory
+		if *path != "" {
+			if *path, err = filepath.Abs(*path); err != nil {
+				return err
+			}
+		}
+	}
+	for _, v := range volumes {
+		r.Volumes = append(r.Volumes, v.ID)
+	}
+	if err := os.MkdirAll(string(dir), 0o700); err != nil {
+		return err
+	}
+	name := sha256.Sum256(fmt.Append(nil, r.UUID, r.Host, r.Volumes))
+	return datadir.WriteJSON(filepath.Join(string(dir), fmt.Sprintf("%x.json", name[:8])), r)
+}
+
+// check returns errOff if this host has lost a volume that a record names. A cluster that does not answer is another error: its outage must not
+// restart all hosts.
+func (dir records) check(ctx context.Context, out io.Writer) error {
+	entries, err := os.ReadDir(string(dir))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) != ".json" {
+			continue
+		}
+		var r record
+		failed := datadir.ReadJSON(filepath.Join(string(dir), e.Name()), &r)
+		if failed == nil {
+			failed = r.Cluster.ask(ctx, func(_ context.Context, _ *ctl.Target, s *runtime.Status) error { return r.compare(s, out) })
+		}
+		err = errors.Join(err, failed)
+	}
+	return err
+}
+
+func (r *record) compare(s *runtime.Status, out io.Writer) error {
+	if s.Cluster != r.UUID || s.Applied < r.Applied {
+		return nil
+	}
+	for i := range s.Volumes {
+		if v := &s.Volumes[i]; slices.Contains(r.Volumes, v.ID) && !admits(v, r.Host) {
+			fmt.Fprintf(out, "host %s was detached from %s, and has to restart\n", r.Host, v.Address)
+			return errOff
+		}
+	}
+	return nil
+}

@@ -1,0 +1,221 @@
+package lab
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"clade/aoe/initiator"
+)
+
+// operate runs a command of clade on the first node.
+func operate(t testing.TB, l *Lab, line string) string {
+	t.Helper()
+	out, err := l.Run(within(t, ample), 0, append(strings.Fields(line), "--dir", l.DataDir(l.Nodes[0].Name)))
+	must(t, err)
+	return out
+}
+
+// agentDir returns a directory that has the program under the name of the fence agent.
+func agentDir(t testing.TB, l *Lab) string {
+	dir := t.TempDir()
+	must(t, os.Symlink(l.Spec.Binary, filepath.Join(dir, "fence_clade")))
+	return dir
+}
+
+// exitOf runs a command, and returns its exit code and all that it has printed.
+func exitOf(t testing.TB, cmd *exec.Cmd) (int, string) {
+	t.Helper()
+	out, err := cmd.CombinedOutput()
+	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
+		t.Fatal(err)
+	}
+	return cmd.ProcessState.ExitCode(), string(out)
+}
+
+// counter is a host that writes ever higher numbers to the first blocks of a volume, several at a time, whatever the answers are.
+type counter struct{ done, refused atomic.Int64 }
+
+const counterBlocks = 4
+
+func startCounter(t testing.TB, c *initiator.Client) *counter {
+	n := &counter{}
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan struct{}, counterBlocks)
+	for i := range int64(counterBlocks) {
+		go func() {
+			defer func() { ended <- struct{}{} }()
+			block := make([]byte, 4096)
+			for x := uint64(1); ctx.Err() == nil; x++ {
+				binary.BigEndian.PutUint64(block, x)
+				if err := c.WriteAt(ctx, block, i*4096); err == nil {
+					n.done.Add(1)
+				} else if errors.Is(err, initiator.ErrReserved) {
+					n.refused.Add(1)
+					pause(ctx)
+				}
+			}
+		}()
+	}
+	t.Cleanup(func() {
+		cancel()
+		for range counterBlocks {
+			<-ended
+		}
+	})
+	return n
+}
+
+func pause(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(10 * time.Millisecond):
+	}
+}
+
+// eventually waits for a state.
+func eventually(t testing.TB, what string, so func() bool) {
+	t.Helper()
+	for ctx := within(t, ample); !so(); pause(ctx) {
+		if ctx.Err() != nil {
+			t.Fatalf("waited in vain until %s", what)
+		}
+	}
+}
+
+// grows waits until a count has grown by 20.
+func grows(t testing.TB, what string, n *atomic.Int64) {
+	t.Helper()
+	to := n.Load() + 20
+	eventually(t, what, func() bool { return n.Load() >= to })
+}
+
+func firstBlocks(t testing.TB, c *initiator.Client) []byte {
+	t.Helper()
+	b := make([]byte, counterBlocks*4096)
+	must(t, c.ReadAt(within(t, ample), b, 0))
+	return b
+}
+
+// The fence agent shuts out a host that goes on writing, while the volume's owner works, stands still or dies. The watchdog's script notices it, and
+// the host stays shut out when the cluster is recovered from its disks.
+func TestTheFenceAgentShutsAWritingHostOut(t *testing.T) {
+	l := newLab(t, Spec{})
+	h := openHost(t, l)
+	victim, survivor := clientOf(t, h, l, 1), clientOf(t, h, l, 1)
+	operate(t, l, "host add victim --mac "+victim.MAC().String())
+	operate(t, l, "host add survivor --mac "+survivor.MAC().String())
+	bin, state := agentDir(t, l), t.TempDir()
+	agent := func(node, self, action, host string, want int) {
+		t.Helper()
+		cmd := exec.Command(filepath.Join(bin, "fence_clade"))
+		cmd.Stdin = strings.NewReader(fmt.Sprintf("agent=fence_clade\naction=%s\nnodename=%s\nself=%s\nvolumes=e7.1\ndir=%s\nstate_dir=%s/%s\npower_timeout=200\n",
+			action, host, self, l.DataDir(node), state, self))
+		if code, out := exitOf(t, cmd); code != want {
+			t.Fatalf("%s %s, by %s: exit %d, want %d\n%s", action, host, self, code, want, out)
+		}
+	}
+	resets := func(host string) bool { // the daemon, which would do it, is not there
+		cmd := exec.Command("../../cmd/clade/package/fence_clade_check", "test")
+		cmd.Env = []string{"PATH=" + bin, "FENCE_CLADE_STATE_DIR=" + filepath.Join(state, host)}
+		code, out := exitOf(t, cmd)
+		if code != 0 && code != 254 {
+			t.Fatalf("the watchdog's script: exit %d\n%s", code, out)
+		}
+		return code == 254
+	}
+	writer := startCounter(t, victim)
+	grows(t, "the volume is open", &writer.done)
+	agent("n1", "survivor", "on", "survivor", 1) // it would shut the other one out
+	operate(t, l, "volume attach e7.1 victim")
+	agent("n1", "survivor", "on", "survivor", 0)
+
+	for _, fault := range []Fault{FaultHeal, FaultStop, FaultKillAll} {
+		hit := owner(t, l, 1)
+		asked := l.Nodes[slices.IndexFunc(l.Nodes, func(n Member) bool { return n.Name != hit })].Name
+		agent(asked, "victim", "on", "victim", 0)
+		grows(t, "the host writes", &writer.done)
+		if resets("victim") {
+			t.Fatal("the watchdog resets a host that is attached")
+		}
+		must(t, l.Do(fault, hit))
+		agent(asked, "survivor", "off", "victim", 0)
+		before := firstBlocks(t, survivor)
+		must(t, l.Do(map[Fault]Fault{FaultHeal: FaultHeal, FaultStop: FaultCont, FaultKillAll: FaultRestart}[fault], hit))
+		healthyAgain(t, l)
+		grows(t, "its writes are refused", &writer.refused)
+		if !bytes.Equal(before, firstBlocks(t, survivor)) {
+			t.Fatalf("%s: a write of the fenced host has landed", fault)
+		}
+		agent(asked, "victim", "off", "survivor", 1)
+		eventually(t, "the watchdog resets the fenced host", func() bool { return resets("victim") })
+		if resets("survivor") {
+			t.Fatal("the watchdog resets the other host")
+		}
+	}
+
+	before := firstBlocks(t, survivor)
+	_, err := l.LoseAndRecover(within(t, ample), 0)
+	must(t, err)
+	grows(t, "its writes are still refused", &writer.refused)
+	if !bytes.Equal(before, firstBlocks(t, survivor)) {
+		t.Fatal("a write of the fenced host has landed after the recovery")
+	}
+}
+
+var measureLimit = flag.Bool("lab.limit", false, "measure what a limit gives a volume and its neighbour; it needs a quiet machine")
+
+// TestWhatALimitGives limits a volume to a quarter of what it can do, and measures its neighbour alone and beside it, by turns.
+func TestWhatALimitGives(t *testing.T) {
+	if !*measureLimit {
+		t.Skip("a measurement: -lab.limit")
+	}
+	l := newLab(t, Spec{Slots: 2})
+	type result struct {
+		IOPS    float64                     `json:"iops"`
+		Latency struct{ Mean, P50 float64 } `json:"latency_us"`
+	}
+	bench := func(slot int, flags string) func() result {
+		var out bytes.Buffer
+		cmd := l.command("bench", strings.Fields(fmt.Sprintf("bench -i %s e7.%d --source-mac 02:00:00:00:77:0%[2]d --depth 16 --destroy --json --seconds 3 %s",
+			sanNIC(0), slot, flags)))
+		cmd.Stdout, cmd.Stderr = &out, os.Stderr
+		must(t, inside(l.InitiatorNamespace(), cmd.Start))
+		return func() (r result) {
+			must(t, cmd.Wait())
+			must(t, json.Unmarshal(out.Bytes(), &r))
+			return r
+		}
+	}
+	bench(1, "--fill --seconds 0.1")()
+	bench(2, "--fill --seconds 0.1")()
+	for _, op := range []string{"--op write", "--op read"} {
+		operate(t, l, "volume limit e7.1 --iops 0")
+		limit := max(1, int(bench(1, op)().IOPS/4))
+		operate(t, l, fmt.Sprint("volume limit e7.1 --iops ", limit))
+		var shares, means, medians []float64
+		for range 3 {
+			alone := bench(2, op)()
+			limited, beside := bench(1, op), bench(2, op)
+			shares = append(shares, 100*limited().IOPS/float64(limit))
+			r := beside()
+			means, medians = append(means, r.Latency.Mean/alone.Latency.Mean), append(medians, r.Latency.P50/alone.Latency.P50)
+		}
+		t.Logf("%s, limit %d: it gets %.1f %%; the neighbour's latency, relative to that alone: mean %.2f, median %.2f", op, limit, shares, means, medians)
+		if share := slices.Sorted(slices.Values(shares))[1]; share < 90 || share > 105 || slices.Sorted(slices.Values(means))[1] > 1.2 {
+			t.Errorf("%s: want 90 to 105 %%, and a mean of at most 1.2", op)
+		}
+	}
+}
