@@ -86,12 +86,12 @@ for n in dlm-control dlm-monitor dlm_plock; do ln -s ../$n /dev/misc/$n; done
 cat /dev/vda > /bin/clade
 cat > /etc/corosync/corosync.conf <<'end'
 %[2]send
-cat > /sbin/fence_clade <<'end'
+cat > /sbin/unreserve_clade <<'end'
 %[3]send
 cat > /sbin/reserve_clade <<'end'
 %[4]send
-chmod +x /bin/clade /sbin/fence_clade /sbin/reserve_clade
-echo fence_all /sbin/fence_clade > /etc/dlm/dlm.conf
+chmod +x /bin/clade /sbin/unreserve_clade /sbin/reserve_clade
+echo fence_all /sbin/unreserve_clade > /etc/dlm/dlm.conf
 printf '1 %[5]s\n2 %[6]s\n' > /etc/dlm/macs
 reserve_clade
 corosync`, number, corosyncConf, fenceAgent, reserveProgram, macs[0], macs[1])+found("e7.1"))

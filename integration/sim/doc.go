@@ -29,6 +29,10 @@
 // Any profile can be snapshotted: an operator takes, deletes and rolls back snapshots (snapshots.go), and their contents are a part of the history
 // (moments.go).
 //
+// # Attachments and limits
+//
+// In the profile fenced, an operator attaches and detaches the initiators and changes the volume's limit, at any moment (access.go).
+//
 // # What is checked
 //
 // At every frame that a node emits, with the knowledge of all deliveries, the history per sector must be linearizable, each
