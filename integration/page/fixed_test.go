@@ -50,6 +50,7 @@ func serveRecorded(t *testing.T, edit func(*runtime.Status), load func(nowMs int
 	mux.HandleFunc(admin.PathLoad, func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(load(time.Now().UnixMilli())) // Chromium may have left the page
 	})
+	mux.HandleFunc(admin.PathSnapshots, someSnapshots)
 	srv := httptest.NewServer(mux)
 	t.Cleanup(srv.Close)
 	return srv.URL

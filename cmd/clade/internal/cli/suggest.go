@@ -31,14 +31,14 @@ const (
 	noShrink = "Volumes only grow. To have a smaller one: clade volume create with the size that you want, copy the files on a host, then clade volume delete the larger one."
 	noMove   = "To have another node serve it: clade handoff VOLUME NODE. To empty a node before work on it: clade drain NODE. " +
 		"To exchange a disk that has its data: clade disk detach DISK, then clade disk replace DISK NEWPATH."
-	noSnapshot = "There are no snapshots. Copy the volume to a file while no host writes to it: clade initiator copy -i INTERFACE e7.1 backup.img"
+	bySnapshot = "Take a snapshot: clade snapshot create e7.1 NAME. To copy it: clade volume create --from e7.1@NAME, or clade snapshot send"
 )
 
 // instead says what is possible instead of what is not.
 var instead = map[string]string{
 	"volume rename": noRename, "rename": noRename, "volume shrink": noShrink, "volume reduce": noShrink,
 	"volume move": noMove, "volume mv": noMove, "volume migrate": noMove, "move": noMove,
-	"volume snapshot": noSnapshot, "volume clone": noSnapshot, "volume backup": noSnapshot, "snapshot": noSnapshot,
+	"volume snapshot": bySnapshot, "volume clone": bySnapshot, "volume backup": bySnapshot,
 	"stop":    "To stop this node: systemctl stop clade. It hands its volumes over first.",
 	"restart": "To restart this node: systemctl restart clade. It hands its volumes over first.",
 }

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"regexp"
 	"strconv"
+	"sync"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -104,7 +105,8 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 		return err
 	}
 	var head bytes.Buffer
-	in, err := transfer.NewReader(io.TeeReader(cmd.InOrStdin(), &head))
+	stdin := &lockedReader{r: cmd.InOrStdin()}
+	in, err := transfer.NewReader(io.TeeReader(stdin, &head))
 	switch {
 	case err != nil && head.Len() == 0:
 		return cli.Fail(cli.Refused, "Has clade snapshot send failed?", "nothing has come on standard input")
@@ -118,11 +120,11 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 		}
 	}
 	out.Volume = v.Address
-	if out.Received, err = t.pour(ctx, v, io.MultiReader(&head, cmd.InOrStdin())); err != nil {
+	if out.Received, err = t.pour(ctx, v, io.MultiReader(&head, stdin)); err != nil {
 		return err
 	}
 	if out.Had {
-		_, _ = io.Copy(io.Discard, cmd.InOrStdin()) // so that the sender succeeds, too
+		_, _ = io.Copy(io.Discard, stdin) // so that the sender succeeds, too
 	}
 	if keep > 0 {
 		if out.Deleted, err = t.prune(cmd, v, keep, out.ID); err != nil {
@@ -130,6 +132,18 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 		}
 	}
 	return t.Print(cmd, out, out.print)
+}
+
+// lockedReader may be read by two goroutines: the HTTP client goes on reading a body for a moment after an early answer.
+type lockedReader struct {
+	mu sync.Mutex
+	r  io.Reader
+}
+
+func (l *lockedReader) Read(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.r.Read(p)
 }
 
 func (r *received) print(w io.Writer) {
@@ -200,7 +214,7 @@ func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header) 
 func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, stream io.Reader) (got transfers.Received, err error) {
 	resp, err := t.stream(ctx, http.MethodPost, admin.PathReceive, url.Values{"volume": {fmt.Sprint(v.ID)}}, stream)
 	if err != nil {
-		return got, err
+		return got, fmt.Errorf("%s keeps what has come, see --where: %w", v.Address, err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
 	if resp.StatusCode == http.StatusOK {

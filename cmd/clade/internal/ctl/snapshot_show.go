@@ -191,3 +191,12 @@ func mayDeleteShown(ctx context.Context, t *Target, v *report.VolumeStatus) erro
 	return cli.Refuse(refusal.InUse, "Close it on that host, then try again. If the host is gone: clade snapshot hide "+open.Address,
 		"snapshot %s@%s is shown as %s, and may still be in use by %s", v.Address, open.Name, open.Address, cli.SomeMACs(openOn(open)))
 }
+
+// printShown names the slots that snapshots have.
+func printShown(w io.Writer, s *runtime.Status) {
+	for i := range s.Volumes {
+		for _, x := range s.Volumes[i].Shown {
+			fmt.Fprintf(w, "%s shows snapshot %s@%s, read-only\n", x.Address, s.Volumes[i].Address, x.Name)
+		}
+	}
+}

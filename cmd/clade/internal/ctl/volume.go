@@ -231,6 +231,7 @@ func volumeListCommand(t *Target) *cobra.Command {
 			return t.Print(cmd, s.Volumes, func(w io.Writer) {
 				printVolumes(w, s, 0)
 				printRooms(w, s)
+				printShown(w, s)
 				printTaken(w, s)
 			})
 		}),

@@ -1,0 +1,60 @@
+package admin
+
+import (
+	"bytes"
+	"crypto/tls"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"clade/cluster/config"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap/transfer"
+)
+
+// TestStreamsAreForAdminsAndOfAnyLength: other requests over https are cut off at a megabyte.
+func TestStreamsAreForAdminsAndOfAnyLength(t *testing.T) {
+	addr := freeAddr(t)
+	n := newNode(t, func(c *config.Config) { c.Admin.HTTPS = addr })
+	n.ready()
+	n.addDisk(n.dir + "/d1.img")
+	n.propose(&membership.Create{Slot: 1, Name: "far", SizeBytes: 100 << 40, Thin: true, Layout: raid.Layout{K: 1, UnitBytes: 16 << 10}})
+	admin, reader := n.token("ops", membership.RoleAdmin, time.Time{}), n.token("wall", membership.RoleRead, time.Time{})
+	var stream strings.Builder
+	w, err := transfer.NewWriter(&stream, transfer.Header{ID: [16]byte{1}, Name: "a&b ü", Size: 100 << 40})
+	if err != nil || w.Data(99<<40, bytes.Repeat([]byte{1}, 2*bodyMax)) != nil || w.Close() != nil {
+		t.Fatal("no stream was written: ", err)
+	}
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	send, receive := PathSend+"?volume=1&name=a%26b+%C3%BC", PathReceive+"?volume=1"
+	const step = `{"kind":"snapshot","vol":1,"snapshot":{"op":"transfer","transfer":{"step":3}}}`
+	var last string
+	for _, c := range []struct {
+		token, method, path, body string
+		want                      int
+	}{
+		{reader, "POST", receive, "", 403}, {reader, "GET", send, "", 403}, {reader, "POST", PathClone, "{}", 403},
+		{admin, "POST", PathRequest, step, 400}, {admin, "GET", PathSend, "", 400}, {admin, "GET", send, "", 409},
+		{admin, "POST", receive, "no stream", 409}, {admin, "POST", receive, stream.String(), 200},
+		{admin, "POST", PathClone, `{"vol":1,"from_vol":1,"name":"a&b ü"}`, 409}, {admin, "GET", send, "", 200},
+	} {
+		var code int
+		if code, last = ask(t, client, c.method, "https://"+addr+c.path, c.body, "Authorization", "Bearer "+c.token); code != c.want {
+			t.Fatalf("%s %s: %d, not %d: %.200s", c.method, c.path, code, c.want, last)
+		}
+	}
+	back, err := transfer.NewReader(strings.NewReader(last))
+	data := 0
+	for err == nil {
+		var r transfer.Record
+		if r, err = back.Next(); r.Offset >= 99<<40 {
+			data += bytes.Count(r.Data, []byte{1})
+		}
+	}
+	if err != io.EOF || data != 2*bodyMax { //nolint:errorlint // an Interrupted may wrap it
+		t.Errorf("%d bytes of data come back: %v", data, err)
+	}
+}
