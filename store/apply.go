@@ -42,10 +42,10 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 	if making && !full && !d.recordsFirst() {
 		return true, nil, nil
 	}
-	if d.jrn.inflight != nil || d.settled { // a disk that waits for a slow device is not idle, nor one whose write has only just ended
-		d.busyNs, d.settled = nowNs, false
+	if d.jrn.inflight != nil || d.busy.settled { // a disk that waits for a slow device is not idle, nor one whose write has only just ended
+		d.busy.ns, d.busy.settled = nowNs, false
 	}
-	idle := nowNs-max(d.lastNs, d.busyNs) >= idleNs
+	idle := nowNs-max(d.lastNs, d.busy.ns) >= idleNs
 	reading := d.regionsOn(idle) || making || closing
 	if d.applier.job != nil || nowNs < d.applier.pauseNs {
 		return reading, nil, nil

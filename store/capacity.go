@@ -33,7 +33,7 @@ type Usage struct {
 
 // Usage looks at all shards of the disk.
 func (d *Disk) Usage() Usage {
-	u := Usage{Pieces: d.Pieces(), Twice: d.twice()}
+	u := Usage{Pieces: d.Pieces(), Twice: d.saved.twice()}
 	for _, r := range d.space.taken() {
 		for at, end := r.at, r.at+r.n; at < end; {
 			from := min(d.pages.blank.next(at, false), end)
@@ -52,28 +52,28 @@ func (d *Disk) Usage() Usage {
 }
 
 // twice returns why long writes do not gain from format 4.
-func (d *Disk) twice() string {
+func (c *checkpoints) twice() string {
 	free, pieces := uint64(0), 0
-	for _, r := range d.space.unused() {
+	for _, r := range c.space.unused() {
 		free += r.n
 	}
-	for _, v := range d.vols {
+	for _, v := range *c.vols {
 		for i := range v.shards {
 			pieces = max(pieces, len(v.shards[i].pieces))
 		}
 	}
 	switch {
-	case inMemory(d.dev):
+	case inMemory(c.dev):
 		return "the disk is in memory"
-	case d.super.version < formatLong && d.pages.blank == nil && d.space.stateBytes(0, 0)+chunkSetBytes(d.super.regions) > d.super.imageBytes:
+	case c.super.version < formatLong && c.pages.blank == nil && c.space.stateBytes(0, 0)+chunkSetBytes(c.super.regions) > c.super.imageBytes:
 		return "its room for checkpoints is full: delete a volume"
-	case d.super.version < formatLong:
+	case c.super.version < formatLong:
 		return "it has the format of a former release until `clade upgrade finish`"
 	case free == 0:
 		return "it is full"
-	case free*raid.RegionBytes < d.super.journalBytes/8: // a chunk is taken once in two checkpoints, which are a quarter of the journal apart
+	case free*raid.RegionBytes < c.super.journalBytes/8: // a chunk is taken once in two checkpoints, which are a quarter of the journal apart
 		return "it is nearly full"
-	case d.long.pieces < 2 && d.saved.made > 2, pieces+2 > piecesMax:
+	case c.long.pieces < 2 && c.made > 2, pieces+2 > piecesMax:
 		return "its volumes lie in too many pieces"
 	}
 	return ""

@@ -73,7 +73,7 @@ func Check(dev Device, progress func(done, total uint64)) (CheckReport, error) {
 		for _, s := range v.shards {
 			rep.Shards++
 			for i := range s.Regions {
-				d.checkRegion(&rep, v, s, i, pending)
+				d.pages.checkRegion(&rep, v, s, i, pending)
 				rep.Regions++
 				if progress != nil {
 					progress(rep.Regions, total)
@@ -182,22 +182,22 @@ type blockKey struct {
 	id  blockID
 }
 
-func (d *Disk) checkRegion(rep *CheckReport, v *volume, s shard, region uint32, pending map[blockKey]bool) {
+func (c *checksums) checkRegion(rep *CheckReport, v *volume, s shard, region uint32, pending map[blockKey]bool) {
 	chunk := s.at(region)
-	if d.pages.blank.has(chunk) {
+	if c.blank.has(chunk) {
 		return
 	}
 	torn := false // the next Open writes it again
 	for at := range uint32(raid.BlocksPerRegion) {
 		torn = torn || pending[blockKey{v.id, blockID{s.Gen, s.Extent, region*raid.BlocksPerRegion + at}}]
 	}
-	p := readPage(d.dev, d.super, chunk, pageID{v.id, s.Extent, s.Gen, region}, torn)
+	p := readPage(c.dev, c.super, chunk, pageID{v.id, s.Extent, s.Gen, region}, torn)
 	if p.bad {
-		rep.add(Damage{Place: "page", Volume: v.id, Extent: s.Extent, Region: region, Offset: d.super.pageOffset(chunk, 0),
+		rep.add(Damage{Place: "page", Volume: v.id, Extent: s.Extent, Region: region, Offset: c.super.pageOffset(chunk, 0),
 			Text: "no whole page of checksums: the region's blocks are read from other disks"})
 		return
 	}
-	b := d.super.readRegion(d.dev, chunk)
+	b := c.super.readRegion(c.dev, chunk)
 	for at := range uint32(raid.BlocksPerRegion) {
 		no := region*raid.BlocksPerRegion + at
 		if !p.has(at) || pending[blockKey{v.id, blockID{s.Gen, s.Extent, no}}] {
@@ -205,7 +205,7 @@ func (d *Disk) checkRegion(rep *CheckReport, v *volume, s shard, region uint32, 
 		}
 		rep.Blocks++
 		if sum := raid.ChecksumOf(b[at*raid.BlockBytes : (at+1)*raid.BlockBytes]); sum != p.crc[at] {
-			x := Damage{Place: "block", Volume: v.id, Extent: s.Extent, Region: region, Block: no, Offset: d.super.blockOffset(chunk, at),
+			x := Damage{Place: "block", Volume: v.id, Extent: s.Extent, Region: region, Block: no, Offset: c.super.blockOffset(chunk, at),
 				Lost: p.crc[at] == ^sum, Text: "checksum: the block is rebuilt when it is read"}
 			if x.Lost {
 				x.Text = "marked as lost: the block is rebuilt when it is read, or fails until it is written if the volume was forced"

@@ -18,8 +18,14 @@ func (d *Disk) Convert(format uint32) (done bool, err error) {
 	if d.payOff(); d.failed != nil {
 		return false, d.failed
 	}
+	finish := func() (bool, error) {
+		if err := d.saved.beginLong(d.clockNs); err != nil {
+			return true, d.fail(err)
+		}
+		return true, nil
+	}
 	if format = min(format, formatNewest); d.super.version >= format {
-		return true, d.beginLong()
+		return finish()
 	}
 	if len(d.space.jobs) > 0 || d.pages.blank == nil && d.space.stateBytes(0, 0)+chunkSetBytes(d.super.regions) > d.super.imageBytes {
 		return false, nil
@@ -48,27 +54,27 @@ func (d *Disk) Convert(format uint32) (done bool, err error) {
 			break
 		}
 	}
-	return true, d.beginLong()
+	return finish()
 }
 
 // beginLong lets long writes go beside the journal from now on, if the disk has format 4. Two checkpoints say which chunks are free for them.
-func (d *Disk) beginLong() error {
-	if d.super.version < formatLong || d.long.resting != nil {
+func (c *checkpoints) beginLong(nowNs int64) error {
+	if c.super.version < formatLong || c.long.resting != nil {
 		return nil
 	}
-	d.long.ground = newGround(d.super.regions)
-	for _, v := range d.vols {
+	c.long.ground = newGround(c.super.regions)
+	for _, v := range *c.vols {
 		for _, r := range v.log {
 			for i := range r.long {
 				if !mutated("LONG_FORGOTTEN") {
-					d.long.resting.add(r.long[i].chunk)
+					c.long.resting.add(r.long[i].chunk)
 				}
 			}
 		}
 	}
-	for range d.long.named {
-		if err := d.saved.write(d.clockNs); err != nil {
-			return d.fail(err)
+	for range c.long.named {
+		if err := c.write(nowNs); err != nil {
+			return err
 		}
 	}
 	return nil

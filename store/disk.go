@@ -45,10 +45,15 @@ type Disk struct {
 	streamless bool  // the journal does not say where streams end, because an older release wrote it
 	lastNs     int64 // time of the last Step
 	clockNs    int64 // latest time passed to any method
-	busyNs     int64 // when Background last found that a group was being written
-	settled    bool  // a group has become durable since busyNs
+	busy       busy
 	stats      Stats
 	checkNs    int64
+}
+
+// busy says when a disk last wrote a group.
+type busy struct {
+	ns      int64 // when Background last found that one was being written
+	settled bool  // one has become durable since
 }
 
 // Stats counts what a disk has done. Counters only grow.
@@ -208,7 +213,7 @@ func (d *Disk) afterSync(covered slicedPhase) {
 // settle marks the inflight group durable and runs what waited for it. The answers go to ready.
 func (d *Disk) settle() {
 	g := d.jrn.inflight
-	d.jrn.inflight, d.settled = nil, true
+	d.jrn.inflight, d.busy.settled = nil, true
 	for i := range g.job.beside {
 		d.reads.passed(g.job.beside[i].off, len(g.job.beside[i].bytes))
 	}

@@ -65,16 +65,13 @@ func (d *Disk) payOff() {
 const nowBlocksMax = 1024
 
 // mayStepNow reports whether a holder in a hurry may try to execute a request: a read, or one for which the journal has room.
-func (d *Disk) mayStepNow(r raid.DiskRequest) bool {
-	if d.failed != nil {
-		return false
-	}
+func (j *journal) mayStepNow(r raid.DiskRequest) bool {
 	switch r.(type) {
 	case *raid.ReqRead:
 		return true
 	case *raid.ReqPrepare, *raid.ReqCommit:
-		n, meta := d.jrn.takes(r)
-		return meta <= metaBytesMax/2 && d.jrn.joins(n, meta) && d.jrn.fits(n, d.jrn.reserve())
+		n, meta := j.takes(r)
+		return meta <= metaBytesMax/2 && j.joins(n, meta) && j.fits(n, j.reserve())
 	}
 	return false
 }

@@ -145,7 +145,7 @@ func (j *journal) beginGroup() *SyncJob {
 			if v := j.vols.find(e.vol); v != nil {
 				if r := v.find(e.rec.Epoch, e.rec.Seq, e.rec.BID); r != nil {
 					if r.lsn = g.lsn; len(e.long) > 0 {
-						v.longAt = g.lsn
+						v.long.lsn = g.lsn
 					}
 				}
 			}

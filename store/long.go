@@ -49,6 +49,12 @@ type heir struct {
 	has   [raid.BlocksPerRegion / 8]byte // places that were written
 }
 
+// longWrites is what a volume has beside the journal.
+type longWrites struct {
+	heirs map[regionID]*heir
+	lsn   uint64 // of the newest group with long records
+}
+
 // sideWrite is a write beside the journal.
 type sideWrite struct {
 	off   int64
@@ -200,7 +206,7 @@ func (w *longWriter) region(out []sideWrite, room []byte, g *group, parts []long
 
 // heirFor returns the heir of a region that has room for these blocks, if there are enough or they continue what it has; otherwise nil.
 func (v *volume) heirFor(id regionID, first, end uint32, least int) *heir {
-	h := v.heirs[id]
+	h := v.long.heirs[id]
 	if h == nil || int(end-first) < least && (first == 0 || h.has[(first-1)/8]&(1<<((first-1)%8)) == 0) {
 		return nil
 	}
@@ -217,7 +223,7 @@ func (w *longWriter) newHeir(v *volume, id regionID) *heir {
 	near, stream := ^uint64(0), false
 	if id.region > 0 {
 		id.region--
-		if h := v.heirs[id]; h != nil {
+		if h := v.long.heirs[id]; h != nil {
 			near, stream = h.chunk+1, !mutated("LONG_CROWDED")
 		} else if s := v.shard(id.extent, id.gen); s != nil && id.region < s.Regions {
 			near = s.at(id.region) + 1
@@ -228,11 +234,11 @@ func (w *longWriter) newHeir(v *volume, id regionID) *heir {
 	if !ok {
 		return nil
 	}
-	if v.heirs == nil {
-		v.heirs = map[regionID]*heir{}
+	if v.long.heirs == nil {
+		v.long.heirs = map[regionID]*heir{}
 	}
 	h := &heir{chunk: chunk}
-	v.heirs[id] = h
+	v.long.heirs[id] = h
 	return h
 }
 
@@ -274,9 +280,9 @@ func (w *longWriter) names(s *space) chunkSet {
 				out.add(r.long[i].chunk)
 			}
 		}
-		for id, h := range v.heirs {
+		for id, h := range v.long.heirs {
 			if !used[h.chunk] {
-				delete(v.heirs, id)
+				delete(v.long.heirs, id)
 			}
 		}
 	}
@@ -403,13 +409,13 @@ func (s *space) hidden(refs []raid.ShardRef) bool {
 
 // prove makes sure that a later group shows that all long writes of a volume have ended. What a resync writes in place could otherwise make the last group look as if
 // the power had failed within it. A checkpoint is no such proof: if it rots, recovery judges the group again.
-func (d *Disk) prove(v *volume) error {
-	for !d.jrn.followed(v.longAt) && !mutated("LONG_UNPROVEN") {
-		if err := d.flush(); err != nil {
+func (j *journal) prove(v *volume, flush func() error) error {
+	for !j.followed(v.long.lsn) && !mutated("LONG_UNPROVEN") {
+		if err := flush(); err != nil {
 			return err
 		}
-		if !d.jrn.followed(v.longAt) {
-			d.jrn.beginGroup()
+		if !j.followed(v.long.lsn) {
+			j.beginGroup()
 		}
 	}
 	return nil
@@ -430,7 +436,7 @@ func (d *Disk) quiet() error {
 		return err
 	}
 	for _, v := range d.vols {
-		v.heirs = nil
+		v.long.heirs = nil
 	}
 	if err := d.jrn.copyWhile(d.vols.long); err != nil {
 		return err

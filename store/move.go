@@ -18,14 +18,14 @@ type move struct {
 
 // moves reports whether a job moves the region of a block, and plans that if it is possible. Then all of its blocks are seen to.
 func (p *applier) moves(a *applying, v *volume, id blockID) bool {
-	if len(v.heirs) == 0 && len(a.moves) == 0 {
+	if len(v.long.heirs) == 0 && len(a.moves) == 0 {
 		return false
 	}
 	at := regionID{shardID{id.extent, id.gen}, id.no / raid.BlocksPerRegion}
 	if slices.ContainsFunc(a.moves, func(m move) bool { return m.v == v && m.id == at }) {
 		return true
 	}
-	h := v.heirs[at]
+	h := v.long.heirs[at]
 	if h == nil || a.stays == h {
 		return false
 	}
@@ -42,7 +42,7 @@ func (p *applier) moves(a *applying, v *volume, id blockID) bool {
 	}
 	p.long.pieces -= max(more, 0)
 	a.moves = append(a.moves, m)
-	delete(v.heirs, at) // from now on blocks are overwritten there
+	delete(v.long.heirs, at) // from now on blocks are overwritten there
 	return true
 }
 

@@ -25,7 +25,7 @@ func (d *Disk) Step(nowNs int64, reqs []raid.DiskRequest) []raid.DiskReply {
 	}
 	copied := 0
 	for i, r := range reqs {
-		if d.left.hurried && (copied >= nowBlocksMax || !d.mayStepNow(r)) {
+		if d.left.hurried && (copied >= nowBlocksMax || d.failed != nil || !d.jrn.mayStepNow(r)) {
 			d.left.reqs = append(d.left.reqs, reqs[i:]...)
 			break
 		}
@@ -342,7 +342,7 @@ func (d *Disk) doFill(out []raid.DiskReply, v *volume, r *raid.ReqFill) []raid.D
 		d.closing = append(d.closing, r)                              // the next group begins a checkpoint
 		d.jrn.log(entry{kind: entryCommit, vol: v.id, seq: v.logged}) // the owner's credit depends on it
 	case r.Resync && !r.Last:
-		if err := d.prove(v); err != nil {
+		if err := d.jrn.prove(v, d.flush); err != nil {
 			return append(out, d.nack(r, raid.NackGone, d.fail(err).Error()))
 		}
 		e := fillEntry(v, r)

@@ -42,8 +42,7 @@ type volume struct {
 	held      held
 	roster    *raid.Roster // immutable; nil: none yet
 	filledTo  raid.Seq     // seq of the newest Fill
-	heirs     map[regionID]*heir
-	longAt    uint64 // lsn of the newest group with long records
+	long      longWrites
 
 	log      []*record // not applied, ascending seq
 	logRoom  []*record // the memory behind log
@@ -194,7 +193,7 @@ func (v *volume) redoStart(e *entry) {
 			if void, _ := v.beyond(r, e.hist); void {
 				v.drop(r)
 				if !mutated("LONG_VOID") {
-					v.heirs = nil // it may still be on its way to one of them
+					v.long.heirs = nil // it may still be on its way to one of them
 				}
 				continue
 			}
@@ -257,7 +256,7 @@ func (v *volume) redoWipe() {
 	for _, r := range v.log {
 		v.drop(r)
 	}
-	v.log, v.heirs = nil, nil
+	v.log, v.long.heirs = nil, nil
 	v.commit, v.logged, v.durable, v.applied, v.base, v.based = 0, 0, 0, 0, 0, 0
 	v.damaged, v.wiping = false, false
 	v.acked, v.told = 0, 0

@@ -214,7 +214,7 @@ func (h *History) write(v *volume) error {
 	if h.rng.IntN(10) == 0 {
 		n = 20 + h.rng.IntN(100)
 	}
-	if v.streaming {
+	if v.long.on {
 		n, away = streamBlocks, false
 	}
 	if free := v.credit(); !out && free < (n+3)*raid.BlockBytes && free < int(v.quota) { // one record may always be under way
@@ -230,15 +230,15 @@ func (h *History) write(v *volume) error {
 	if n >= 20 {
 		no -= no % raid.BlocksPerRegion
 	}
-	if v.streaming {
-		x, no = 0, v.streamed%(v.regions[0]*raid.BlocksPerRegion)
-		v.streamed += streamBlocks
+	if v.long.on {
+		x, no = 0, v.long.at%(v.regions[0]*raid.BlocksPerRegion)
+		v.long.at += streamBlocks
 	}
 	for i := range n {
 		p := place{x, no + uint32(i)}
 		rec.Blocks = append(rec.Blocks, raid.Block{Extent: x, Gen: v.gen, No: p.no, Data: pattern(v.id, p, rec.Seq, rec.BID)})
 		v.put(p, rec.Seq, rec.Blocks[i].Data)
-		if !v.streaming && h.rng.IntN(3) == 0 {
+		if !v.long.on && h.rng.IntN(3) == 0 {
 			no++
 		}
 	}
@@ -257,14 +257,14 @@ const streamBlocks = 64
 
 // stream continues a long write for a while.
 func (h *History) stream(v *volume) error {
-	v.streaming = true
-	defer func() { v.streaming = false }()
+	v.long.on = true
+	defer func() { v.long.on = false }()
 	n := 2 + h.rng.IntN(8)
 	if h.rng.IntN(4) > 0 {
-		v.streamed -= v.streamed % raid.BlocksPerRegion
+		v.long.at -= v.long.at % raid.BlocksPerRegion
 		n = raid.BlocksPerRegion / streamBlocks * (1 + h.rng.IntN(3))
 	}
-	for end := v.streamed + uint32(n)*streamBlocks; v.streamed < end && n > -10; n-- {
+	for end := v.long.at + uint32(n)*streamBlocks; v.long.at < end && n > -10; n-- {
 		if err := h.write(v); err != nil {
 			return err
 		}

@@ -49,8 +49,7 @@ type volume struct {
 	stale     raid.Seq // S[d]
 	knows     bool     // what the disk has missed since: it is given that, not whole regions
 	quota     uint64
-	streaming bool   // the next record is of a long write
-	streamed  uint32 // which has come so far
+	long      longWrite
 
 	sent   []*raid.Record // in this chain, ascending; what a Start or Wipe declared void is gone
 	acked  raid.Seq       // the disk has said that it has everything up to here
@@ -65,6 +64,12 @@ type volume struct {
 	joined       raid.Seq              // commit point when it joined last
 	joinedChange map[regionAt]raid.Seq // change, then
 	lost         map[place]bool        // a Fill has said so
+}
+
+// longWrite is a write that takes several records.
+type longWrite struct {
+	on bool   // the next record is of it
+	at uint32 // it has come so far
 }
 
 type place struct{ extent, no uint32 }
