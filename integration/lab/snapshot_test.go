@@ -70,14 +70,14 @@ func (o operator) read(h *Host, name string, at, n int) []byte {
 
 // A counter writes 1, 2, 3 and so on, one after the other, each into the next of some blocks. So a snapshot tells of which moment it is.
 const (
-	counterAt     = 32 * mib
-	counterBlocks = 251
+	numbersAt    = 32 * mib
+	numberBlocks = 251
 )
 
 func count(ctx context.Context, c *initiator.Client, answered *atomic.Uint64) error {
 	for n := uint64(1); ctx.Err() == nil; n++ {
 		block := bytes.Repeat(binary.BigEndian.AppendUint64(nil, n), 512)
-		if err := c.WriteAt(ctx, block, counterAt+int64(n%counterBlocks)*4096); err != nil && ctx.Err() == nil {
+		if err := c.WriteAt(ctx, block, numbersAt+int64(n%numberBlocks)*4096); err != nil && ctx.Err() == nil {
 			return err
 		}
 		answered.Store(n)
@@ -88,12 +88,12 @@ func count(ctx context.Context, c *initiator.Client, answered *atomic.Uint64) er
 // moment returns the last number that the counter's blocks have. They must have all that were written before, too.
 func moment(t *testing.T, data []byte) (last uint64) {
 	t.Helper()
-	for i := range counterBlocks {
+	for i := range numberBlocks {
 		last = max(last, binary.BigEndian.Uint64(data[i*4096:]))
 	}
-	for back := range min(last, counterBlocks) {
+	for back := range min(last, numberBlocks) {
 		n := last - back
-		if !bytes.Equal(data[n%counterBlocks*4096:][:4096], bytes.Repeat(binary.BigEndian.AppendUint64(nil, n), 512)) {
+		if !bytes.Equal(data[n%numberBlocks*4096:][:4096], bytes.Repeat(binary.BigEndian.AppendUint64(nil, n), 512)) {
 			t.Fatalf("a snapshot has write %d, and not write %d", last, n)
 		}
 	}
@@ -116,7 +116,7 @@ func TestSnapshotsWhileNodesDie(t *testing.T) {
 
 	var windows [][2]uint64 // by snapshot: the first and the last write that may be its last one
 	check := func(o operator, i int) {
-		if n := moment(t, o.read(h, fmt.Sprint("s", i), counterAt, counterBlocks*4096)); n < windows[i][0] || n > windows[i][1] {
+		if n := moment(t, o.read(h, fmt.Sprint("s", i), numbersAt, numberBlocks*4096)); n < windows[i][0] || n > windows[i][1] {
 			t.Fatalf("snapshot %d ends with write %d, and was taken between %v", i, n, windows[i])
 		}
 		o.run("snapshot delete 1@s%d --yes", i)
