@@ -111,7 +111,7 @@ func fenceStep(n *Node, a *adminOpen) {
 	case v == nil: // it was deleted
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 	case mine && !n.front.Copies.Know(r.Index, v.Conf.Data.Layout.M) && n.now-a.fence.appliedNs < copyPatienceNs && !mutated("DETACH_UNCOPIED"):
-	case fenced(v.Conf, s.OwnerLives(v.Conf.Data)) || n.front.Fenced(v.Volume):
+	case fenced(v.Conf, s.OwnerLives(v.Conf.Data)) || v.Fenced(n.front):
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 	case v.Conf.Data.Owner == n.opt.ID || !s.OwnerLives(v.Conf.Data):
 	case !mine: // the node that has asked will ask the new owner

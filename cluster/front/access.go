@@ -66,13 +66,14 @@ func (v *Volume) decide(r *aoe.Request, self aoe.MAC, room []byte) aoe.Action {
 
 // Fenced reports whether the owner here has ended all writes of the hosts that it does not admit any more. Writes of other hosts do not count, so
 // a volume that waits for a disk is fenced too, unless one of those writes waits with it.
-func (fr *Front) Fenced(v *Volume) bool {
+func (v *Volume) Fenced(fr *Front) bool {
 	if !v.Serving() {
 		return false // an owner that ends gives up writes which the next one may still commit
 	}
 	for i := range fr.tokens.rows {
 		t := &fr.tokens.rows[i]
-		harmless := t.kind == aoe.ActionRead || t.kind == aoe.ActionVerify || t.kind == aoe.ActionFlush || t.reply != nil || t.ctl != nil
+		harmless := t.kind == aoe.ActionRead || t.kind == aoe.ActionVerify || t.kind == aoe.ActionFind || t.kind == aoe.ActionFlush ||
+			t.reply != nil || t.ctl != nil
 		if t.v == v && !harmless && !v.access.admits(aoe.MAC(t.header[6:12])) {
 			return mutated("DETACH_INFLIGHT")
 		}

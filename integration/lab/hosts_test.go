@@ -48,13 +48,13 @@ func exitOf(t testing.TB, cmd *exec.Cmd) (int, string) {
 // counter is a host that writes ever higher numbers to the first blocks of a volume, several at a time, whatever the answers are.
 type counter struct{ done, refused atomic.Int64 }
 
-const counterBlocks = 4
+const hostBlocks = 4
 
 func startCounter(t testing.TB, c *initiator.Client) *counter {
 	n := &counter{}
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan struct{}, counterBlocks)
-	for i := range int64(counterBlocks) {
+	ended := make(chan struct{}, hostBlocks)
+	for i := range int64(hostBlocks) {
 		go func() {
 			defer func() { ended <- struct{}{} }()
 			block := make([]byte, 4096)
@@ -71,7 +71,7 @@ func startCounter(t testing.TB, c *initiator.Client) *counter {
 	}
 	t.Cleanup(func() {
 		cancel()
-		for range counterBlocks {
+		for range hostBlocks {
 			<-ended
 		}
 	})
@@ -104,7 +104,7 @@ func grows(t testing.TB, what string, n *atomic.Int64) {
 
 func firstBlocks(t testing.TB, c *initiator.Client) []byte {
 	t.Helper()
-	b := make([]byte, counterBlocks*4096)
+	b := make([]byte, hostBlocks*4096)
 	must(t, c.ReadAt(within(t, ample), b, 0))
 	return b
 }
