@@ -255,8 +255,8 @@ func (c *Create) place(s *State) ([]raid.Extent, error) {
 	domain := c.domain(s)
 	room := newRoom(c.candidates(s), domain, each)
 	if len(room.domains) < w {
-		return nil, fmt.Errorf("layout %d+%d needs disks on %d different %ss, there are %d: %w",
-			c.Layout.K, c.Layout.M, w, domain.Noun(s), len(room.domains), ErrNoSpace)
+		return nil, fmt.Errorf("layout %d+%d needs disks on %d different %ss, there are %d: %w%s",
+			c.Layout.K, c.Layout.M, w, domain.Noun(s), len(room.domains), ErrNoSpace, c.lessApart(s))
 	}
 	extents := make([]raid.Extent, 0, n)
 	pick := make([]*diskRoom, w)

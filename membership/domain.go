@@ -91,6 +91,16 @@ func (c *Create) domain(s *State) FailureDomain {
 	return DomainNode
 }
 
+// lessApart returns a further part for the error that a volume has too few failure domains: how to get by with nodes, if there are enough.
+func (c *Create) lessApart(s *State) string {
+	byNode := *c
+	byNode.Domain = DomainNode
+	if c.domain(s) != DomainMachine || len(newRoom(byNode.candidates(s), DomainNode, 0).domains) < c.Layout.Width() {
+		return ""
+	}
+	return "; with the failure domain node, one machine may have several shards (clade volume create --domain node, clade volume domain)"
+}
+
 // raiseDomains gives volumes of former releases the domain machine, when the cluster reaches the level that knows it. No node has told its machine
 // yet, so the promise holds.
 func (*SetFeatureLevel) raiseDomains(s *State) {

@@ -242,10 +242,7 @@ func (c *Config) validateTiming(bad func(key, format string, args ...any)) {
 
 // Save writes config.toml of a new data directory.
 func Save(dir string, c Config) error {
-	if c.Cache.Default {
-		c.Cache.Total = 0 // it changes when further nodes join on this machine
-	}
-	raw, err := toml.Marshal(c)
+	raw, err := toml.Marshal(c.Lasting())
 	if err != nil {
 		return fmt.Errorf("runtime: configuration: %w", err)
 	}

@@ -79,3 +79,11 @@ func (c *Config) Caches() []int {
 	}
 	return out
 }
+
+// Lasting returns c without the defaults that change when further nodes join on its machine: what is to be stored.
+func (c Config) Lasting() Config {
+	if c.Cache.Default {
+		c.Cache.Total = 0
+	}
+	return c
+}

@@ -23,7 +23,7 @@ func Judge(w *View) *Status {
 	}
 	w.rooms(out)
 	w.hosts(out)
-	w.machines(out)
+	out.machines(s)
 	out.forcings(s)
 	w.unreachable(out)
 	w.problems(out)

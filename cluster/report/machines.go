@@ -32,22 +32,22 @@ func (s *Status) MachineWarning(m *MachineStatus) string { return s.warning("mac
 func machineKey(m *MachineStatus) string { return fmt.Sprintf("machine-%d", m.Nodes[0]) }
 
 // machines lists the machines, unless nothing is to be said of them: each has one node, and none has a name.
-func (w *View) machines(out *Status) {
-	s, all := w.State, membership.Machines(w.State.Nodes)
-	if !all.Shared() && !slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Machine.Named }) {
+func (s *Status) machines(state *membership.State) {
+	all := membership.Machines(state.Nodes)
+	if !all.Shared() && !slices.ContainsFunc(state.Nodes, func(n membership.Node) bool { return n.Machine.Named }) {
 		return
 	}
-	for i := range s.Nodes {
-		if n := &s.Nodes[i]; all.Of(n.ID) == n.ID {
-			out.Machines = append(out.Machines, MachineStatus{Name: all.Name(n.ID), ID: n.MachineID(), Nodes: all.With(n.ID)})
+	for i := range state.Nodes {
+		if n := &state.Nodes[i]; all.Of(n.ID) == n.ID {
+			s.Machines = append(s.Machines, MachineStatus{Name: all.Name(n.ID), ID: n.MachineID(), Nodes: all.With(n.ID)})
 		}
 	}
-	for i, v := range s.Volumes {
+	for i, v := range state.Volumes {
 		if v.Domain == membership.DomainMachine && !v.Parting {
 			continue
 		}
-		if c := v.Crowding(s, membership.DomainMachine); c.Shards > 1 {
-			out.Volumes[i].Crowded = &Crowded{Machine: all.Name(c.Node), Shards: c.Shards}
+		if c := v.Crowding(state, membership.DomainMachine); c.Shards > 1 {
+			s.Volumes[i].Crowded = &Crowded{Machine: all.Name(c.Node), Shards: c.Shards}
 		}
 	}
 }
@@ -98,14 +98,14 @@ func (s *Status) startAdvice(x *NodeStatus) string {
 }
 
 // machineNotices tells what the failure of one machine would stop, where the nodes' number hides it.
-func (w *View) machineNotices(out *Status) {
-	if len(out.Machines) == 2 && len(out.Nodes) > 2 {
-		out.notice("two-machines", "add a third machine, or a witness on one, which only votes and needs no disks: clade join --witness",
+func (s *Status) machineNotices(state *membership.State) {
+	if len(s.Machines) == 2 && len(s.Nodes) > 2 {
+		s.notice("two-machines", "add a third machine, or a witness on one, which only votes and needs no disks: clade join --witness",
 			"the nodes run on two machines: if one with half of the votes or more fails, no volume is served")
 	}
 	var stops, weaker, parting []*VolumeStatus
-	for i, mv := range w.State.Volumes {
-		switch v, parity := &out.Volumes[i], mv.Data.Layout.M; {
+	for i, mv := range state.Volumes {
+		switch v, parity := &s.Volumes[i], mv.Data.Layout.M; {
 		case mv.Parting:
 			parting = append(parting, v)
 		case v.Crowded == nil || parity == 0 || mv.Domain == membership.DomainDisk:
@@ -116,39 +116,39 @@ func (w *View) machineNotices(out *Status) {
 		}
 	}
 	if len(parting) > 0 {
-		out.notice("parting", "nothing; if this lasts, the disks that could take them lack room, or moves are stopped",
+		s.notice("parting", "nothing; if this lasts, the disks that could take them lack room, or moves are stopped",
 			"shards of %s are being moved apart", addresses(parting))
 	}
-	if all := slices.Concat(stops, weaker); len(out.Machines) == 1 && len(all) > 0 {
-		out.notice("one-machine", "nothing, for a trial. If these are several machines, write a name of its own into config.toml on each, "+
+	if all := slices.Concat(stops, weaker); len(s.Machines) == 1 && len(all) > 0 {
+		s.notice("one-machine", "nothing, for a trial. If these are several machines, write a name of its own into config.toml on each, "+
 			"as in machine = \"server1\", and restart the nodes. Otherwise add machines, then: clade volume domain "+all[0].Address+" machine",
 			"all %d nodes run on one machine: parity protects %s against the failure of a disk or a node, not against that of the machine",
-			len(out.Nodes), addresses(all))
+			len(s.Nodes), addresses(all))
 		return
 	}
 	if len(stops) > 0 {
-		out.notice("shards-on-one-machine", w.partAdvice(stops), "the failure of one machine would stop %s: machine %s has %d shards of an extent of %s",
+		s.notice("shards-on-one-machine", s.partAdvice(state, stops), "the failure of one machine would stop %s: machine %s has %d shards of an extent of %s",
 			addresses(stops), stops[0].Crowded.Machine, stops[0].Crowded.Shards, stops[0].Address)
 	}
 	if len(weaker) > 0 {
-		out.notice("shards-share-machines", w.partAdvice(weaker),
+		s.notice("shards-share-machines", s.partAdvice(state, weaker),
 			"fewer machines than nodes may fail at once for %s: machine %s has %d shards of an extent of %s",
 			addresses(weaker), weaker[0].Crowded.Machine, weaker[0].Crowded.Shards, weaker[0].Address)
 	}
 }
 
 // partAdvice says how volumes get their shards onto different machines.
-func (w *View) partAdvice(volumes []*VolumeStatus) string {
+func (s *Status) partAdvice(state *membership.State, volumes []*VolumeStatus) string {
 	var nodes []raid.NodeID
-	for i := range w.State.Disks {
-		nodes = append(nodes, w.State.Disks[i].Node)
+	for i := range state.Disks {
+		nodes = append(nodes, state.Disks[i].Node)
 	}
 	v := volumes[0]
 	do := "to move the shards apart while they are served: clade volume domain " + v.Address + " machine"
 	if len(volumes) > 1 {
 		do += ", and so for each"
 	}
-	if has, needs := membership.DomainMachine.Count(w.State, nodes), w.State.Volume(v.ID).Data.Layout.Width(); has < needs {
+	if has, needs := membership.DomainMachine.Count(state, nodes), state.Volume(v.ID).Data.Layout.Width(); has < needs {
 		return fmt.Sprintf("layout %s needs disks on %d machines, there are %d: add machines; then, %s", v.Layout, needs, has, do)
 	}
 	return do

@@ -41,7 +41,7 @@ func (w *View) problems(out *Status) {
 	out.poolProblems()
 	w.drainProblems(out)
 	out.machineProblems()
-	w.machineNotices(out)
+	out.machineNotices(w.State)
 	w.copyProblems(out)
 	w.stopProblems(out)
 	out.explain()

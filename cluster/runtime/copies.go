@@ -148,7 +148,7 @@ func (k *copyKeeper) tell() {
 
 // encode adds to a copy which node made it, when, and that node's configuration: all that a new data directory needs.
 func (k *copyKeeper) encode(c *membership.Copy) ([]byte, error) {
-	cfg := k.r.cfg
+	cfg := k.r.cfg.Lasting()
 	cfg.Admin = config.Admin{} // credentials of the admin API do not belong on a disk
 	setup := &bytes.Buffer{}
 	if err := toml.NewEncoder(setup).Encode(cfg); err != nil {

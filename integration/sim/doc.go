@@ -33,6 +33,10 @@
 //
 // In the profile fenced, an operator attaches and detaches the initiators and changes the volume's limit, at any moment (access.go).
 //
+// # Machines
+//
+// In the profile crowded, several nodes share a machine with its power and its SAN ports (machines.go).
+//
 // # What is checked
 //
 // At every frame that a node emits, with the knowledge of all deliveries, the history per sector must be linearizable, each

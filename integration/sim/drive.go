@@ -108,7 +108,7 @@ func diskUUID(number int) membership.UUID {
 
 func newHostDisk(h *host, number int) *hostDisk {
 	d := &hostDisk{h: h, number: number, slow: 1, uuid: diskUUID(number), cluster: clusterID}
-	d.dev = disktest.New(int64(h.w.shape.diskMiB)<<20, h.w.shape.seed<<8+uint64(number))
+	d.dev = disktest.New(h.w.shape.disk.sizeMiB<<20, h.w.shape.seed<<8+uint64(number))
 	d.gate = &gate{Device: d.dev, left: -1}
 	if err := store.Format(d.dev, d.identity(), store.FormatOptions{JournalBytes: journalBytes}); err != nil {
 		panic(err)

@@ -143,7 +143,9 @@ func (j *injector) inject(kind faultKind) {
 			d += w.shape.spareNs + j.rnd.between(1000, 3000)*ms
 		}
 		hit("node %d: power lost, back in %d ms", n+1, d/ms)
-		h.powerLoss(d)
+		for i, o := range h.machine() {
+			o.powerLoss(d + int64(i)*30*ms)
+		}
 	case faultPowerAll:
 		if w.shape.damage {
 			return

@@ -14,7 +14,7 @@ var clusterID = membership.UUID{'c', 'l', 'a', 'd', 'e', ' ', 's', 'i', 'm'}
 
 func (w *world) nodeInfo(index int) membership.NodeInfo {
 	return membership.NodeInfo{Addr: fmt.Sprintf("node%d:7", index+1), Host: fmt.Sprintf("host%d", index+1),
-		MaxFeature: membership.MaxFeatureLevel, SANPaths: w.shape.paths}
+		MaxFeature: membership.MaxFeatureLevel, SANPaths: w.shape.paths, Machine: w.shape.machineOf(index)}
 }
 
 // found makes the cluster as an operator would: init on node 1, join, add disks, create volumes; then it waits until every

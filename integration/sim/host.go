@@ -61,13 +61,7 @@ func newHost(w *world, index int) *host {
 	h := &host{w: w, index: index, directory: directory{node: raid.NodeID(index + 1), cluster: clusterID, log: raftlog.NewMemory()}}
 	h.clock = clock{rate: w.shape.driftOf(index), baseNs: int64(index+1) * 100 * second}
 	h.newBoot()
-	for p := range w.shape.paths {
-		mac := aoe.MAC{0x02, 0x0E, 0, byte(p), 0, byte(index + 1)}
-		h.macs = append(h.macs, mac)
-		h.ports = append(h.ports, w.switches[p].plug(fmt.Sprintf("node %d", index+1),
-			func(dst aoe.MAC) bool { return h.proc != nil && h.proc.accepts(p, dst) },
-			func(frame []byte) { h.frame(p, frame) }))
-	}
+	h.plugIn()
 	h.off, h.witness = w.isSpare(index), w.isWitness(index) || w.isSpare(index) && index%2 == 1
 	if !h.off && !h.witness {
 		for d := range w.shape.disksPerNode {
@@ -227,8 +221,10 @@ func (h *host) pause(ns int64) {
 // carrier plugs a SAN cable in or out.
 func (h *host) carrier(path int, up bool) {
 	h.ports[path].setUp(up)
-	if h.proc != nil {
-		h.proc.pathState(path, up)
+	for _, o := range h.machine() {
+		if o.proc != nil {
+			o.proc.pathState(path, up)
+		}
 	}
 }
 

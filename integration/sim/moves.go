@@ -199,7 +199,7 @@ func moving(s *shape) {
 	s.nodes, s.disksPerNode, s.spares, s.safetyNs = int(r.between(3, 5)), pick(r, 1, 2, 2), 0, r.between(6, 12)*second
 	s.faultEachNs = r.between(100, 400) * ms
 	if v := &s.volumes[0]; r.chance(0.6) { // several extents, which fill their disks enough to be spread
-		v.extentMiB, v.sizeMiB, s.diskMiB = uint32(v.k), v.k*int(r.between(2, 4)), 40
+		v.extentMiB, v.sizeMiB, s.disk.sizeMiB = uint32(v.k), v.k*int(r.between(2, 4)), 40
 	}
 	withMoves(s)
 }

@@ -110,6 +110,8 @@ var mutations = []mutation{
 	{name: "FORCE_OLD", tweak: bereft, set: setRaid, rule: "old data are no source (A.4 Forced volumes)"},
 	{name: "FORCE_WITNESS", tweak: bereft, set: setRaid, rule: "who was filled without knowing knows nothing (A.4 Forced volumes)"},
 	{name: "FORCE_BARE", tweak: bereft, set: setRaid, rule: "a parity beside a hole is lost (A.4 Forced volumes)"},
+	{name: "N1", always: true, tweak: crowded, set: setMembership, rule: "the shards of an extent lie on different machines"},
+	{name: "N2", always: true, tweak: crowded, set: setMembership, rule: "no machine has half of the votes"},
 	{name: "LATE_DISK", always: true, tweak: failing, set: policy.Mutate, rule: "a late recovery takes no number from another disk"},
 	{name: "WON_FOR_EVER", tweak: controlled, set: setMembership, rule: "who won is told so only while it is true (A.1, C20)"},
 }

@@ -226,6 +226,8 @@ func (w *world) volumeOf(v volumeShape) *membership.Create {
 	domain := membership.DomainNode
 	if v.perDisk {
 		domain = membership.DomainDisk
+	} else if w.shape.machines != "" {
+		domain = "" // the default
 	}
 	return &membership.Create{Slot: v.slot, Name: fmt.Sprintf("v%d", v.slot), SizeBytes: uint64(v.sizeMiB) << 20,
 		Layout: raid.Layout{K: v.k, M: v.m, UnitBytes: v.unitBytes}, ExtentMiB: v.extentMiB, Domain: domain, Strict: v.strict, Thin: v.thin,

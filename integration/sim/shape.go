@@ -84,7 +84,7 @@ type shape struct {
 	witness      bool // the last node has no disks
 	spares       int  // hosts that may join and leave, without disks; every other one as a witness
 	disksPerNode int
-	diskMiB      int
+	machines     string // a letter for each node, the same for those of a machine; empty: each has its own
 	paths        int
 	volumes      []volumeShape
 	initiators   []initiatorShape
@@ -98,13 +98,13 @@ type shape struct {
 	damage       bool // data of the victims may be damaged; then only their nodes fail
 	ether        etherFaults
 	peerDelayNs  int64
-	disk         struct{ opNs, syncNs int64 } // how long disks take
-	cacheBytes   int                          // of each owner: small, so that reads and old bytes come from disks
-	lateBytes    int                          // that each disk leaves in its journal: few, so that records are written in place while others come
-	recovers     bool                         // it is founded anew, at least once
-	loses        bool                         // its volumes lose more disks for good than they bear
-	stands       bool                         // its machines stand still without learning of it
-	spareNs      int64                        // a disk that is lost for so long gets a spare one in its place; 0: none does
+	disk         struct{ opNs, syncNs, sizeMiB int64 } // how long disks take, and how large they are
+	cacheBytes   int                                   // of each owner: small, so that reads and old bytes come from disks
+	lateBytes    int                                   // that each disk leaves in its journal: few, so that records are written in place while others come
+	recovers     bool                                  // it is founded anew, at least once
+	loses        bool                                  // its volumes lose more disks for good than they bear
+	stands       bool                                  // its machines stand still without learning of it
+	spareNs      int64                                 // a disk that is lost for so long gets a spare one in its place; 0: none does
 }
 
 // options change what a seed would choose, for scenario tests and small runs.
@@ -120,7 +120,8 @@ type options struct {
 
 func newShape(seed uint64, o options) shape {
 	r := newRandom(seed, "shape")
-	s := shape{seed: seed, diskMiB: 64, livenessNs: 10 * second, safetyNs: r.between(4, 12) * second}
+	s := shape{seed: seed, livenessNs: 10 * second, safetyNs: r.between(4, 12) * second}
+	s.disk.sizeMiB = 64
 	s.nodes = pick(r, 1, 1, 2, 3, 3, 3, 4, 5, 5, 6, 7)
 	if o.nodes > 0 {
 		s.nodes = o.nodes
@@ -296,6 +297,9 @@ func (s *shape) chooseInitiators(r random) {
 func (s *shape) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d nodes", s.seed, s.nodes)
+	if s.machines != "" {
+		b.WriteString(" on the machines " + s.machines)
+	}
 	if s.witness {
 		b.WriteString(" (one a witness)")
 	}

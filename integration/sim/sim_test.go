@@ -12,16 +12,17 @@ import (
 )
 
 var (
-	seedFlag    = flag.Int64("seed", -1, "TestSeed: run this seed and print its timeline with -v")
-	seedsFlag   = flag.Int("seeds", 0, "TestManySeeds: run so many seeds")
-	startFlag   = flag.Uint64("start", 1, "TestManySeeds: the first seed")
-	stepFlag    = flag.Uint64("step", 1, "TestManySeeds: from one seed to the next; with 6 all have the same profile")
-	recoverFlag = flag.Bool("recover", false, "TestSeed, TestManySeeds: the cluster loses what makes it one, and is founded anew")
-	forceFlag   = flag.Bool("force", false, "TestSeed, TestManySeeds: volumes lose more disks for good than they bear, and are forced")
-	standFlag   = flag.Bool("stand", false, "TestSeed, TestManySeeds: machines stand still without learning of it, and all volumes are strict")
-	moveFlag    = flag.Bool("move", false, "TestSeed, TestManySeeds: shards move to other disks all the time")
-	snapFlag    = flag.Bool("snap", false, "TestSeed, TestManySeeds: volumes may be thin, and have snapshots; also with -recover and -move")
-	linesFlag   = flag.Int("lines", 400, "lines of timeline to print for a failure")
+	seedFlag     = flag.Int64("seed", -1, "TestSeed: run this seed and print its timeline with -v")
+	seedsFlag    = flag.Int("seeds", 0, "TestManySeeds: run so many seeds")
+	startFlag    = flag.Uint64("start", 1, "TestManySeeds: the first seed")
+	stepFlag     = flag.Uint64("step", 1, "TestManySeeds: from one seed to the next; with 6 all have the same profile")
+	recoverFlag  = flag.Bool("recover", false, "TestSeed, TestManySeeds: the cluster loses what makes it one, and is founded anew")
+	forceFlag    = flag.Bool("force", false, "TestSeed, TestManySeeds: volumes lose more disks for good than they bear, and are forced")
+	standFlag    = flag.Bool("stand", false, "TestSeed, TestManySeeds: machines stand still without learning of it, and all volumes are strict")
+	moveFlag     = flag.Bool("move", false, "TestSeed, TestManySeeds: shards move to other disks all the time")
+	snapFlag     = flag.Bool("snap", false, "TestSeed, TestManySeeds: volumes may be thin, and have snapshots; also with -recover and -move")
+	machinesFlag = flag.Bool("machines", false, "TestSeed, TestManySeeds: several nodes share a machine")
+	linesFlag    = flag.Int("lines", 400, "lines of timeline to print for a failure")
 )
 
 // runSeed runs one seed with all randomness under its control.
@@ -37,6 +38,9 @@ func runSeed(t *testing.T, seed uint64, o options) *result {
 		o.profile = func(s *shape) { base(s); withMoves(s) }
 	} else if *moveFlag {
 		o.profile = moving
+	}
+	if *machinesFlag {
+		o.profile = crowded
 	}
 	if *standFlag {
 		o.tweak, o.safetyNs = clocksStand, 5*second

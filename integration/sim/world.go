@@ -100,6 +100,9 @@ func run(seed uint64, o options) *result {
 	} else if w.shape.stands {
 		r.flags = " -stand"
 	}
+	if w.shape.machines != "" {
+		r.flags = " -machines"
+	}
 	if w.shape.volumes[0].snapshots && seed < snapshotSeeds {
 		r.flags += " -snap"
 	}
@@ -187,6 +190,7 @@ func (w *world) play() {
 	w.inject.stop()
 	w.heal()
 	w.live()
+	w.outlivesMachines()
 	if (w.shape.recovers || w.shape.loses) && !w.shape.damage { // thousands of them: what scrubbing does the others show
 		w.rest()
 		w.checks.everything()

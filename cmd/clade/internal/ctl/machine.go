@@ -119,9 +119,12 @@ func warnCrowded(cmd *cobra.Command, c *membership.Create, v *report.VolumeStatu
 	if v.Crowded == nil || v.Domain != membership.DomainNode || c.Layout.M == 0 || cmd.Flags().Changed("domain") {
 		return
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap(fmt.Sprintf("warning: there are too few machines for layout %s, so machine %s has %d shards of an extent. "+
-		"The volume tolerates the failure of disks and nodes; that of the machine counts %[3]d times. See: clade status",
-		v.Layout, v.Crowded.Machine, v.Crowded.Shards), "  ", cli.Columns))
+	then := "Fewer machines than nodes may fail at once"
+	if v.Crowded.Shards > c.Layout.M {
+		then = "The volume survives the failure of a disk or a node, but not that of this machine"
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap(fmt.Sprintf("warning: there are too few machines for layout %s, so machine %s has %d shards of an extent. %s.",
+		v.Layout, v.Crowded.Machine, v.Crowded.Shards, then), "  ", cli.Columns))
 }
 
 func volumeDomainCommand(t *Target) *cobra.Command {

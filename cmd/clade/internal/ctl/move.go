@@ -80,6 +80,8 @@ machine, or --machine and one of its nodes.`,
 		RunE: about(&t, findNodeOrMachine, func(cmd *cobra.Command, args []string, s *runtime.Status, n *report.NodeStatus) error {
 			if _, err := findNode(s, args[0]); (machine || err != nil) && findMachine(s, args[0]) != nil {
 				return drainMachine(cmd, &t, s, findMachine(s, args[0]), undo, wait)
+			} else if machine {
+				fmt.Fprintf(cmd.ErrOrStderr(), "no other node is known to share the machine of %s; if one does, see machines.md in the manual\n", n.Name)
 			}
 			if _, err := t.propose(cmd.Context(), &membership.SetDraining{Node: n.ID, On: !undo}); err != nil {
 				return err

@@ -1,0 +1,94 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/aoe"
+	"clade/membership"
+)
+
+// In the profile crowded, several hosts are the nodes of one machine. They lose power together and share their SAN ports: so they never hear each
+// other there, and during a handoff between them both receive the volume's frames.
+
+// crowded has machines with several nodes. The first five to join would give one machine half of the votes, or more.
+func crowded(s *shape) {
+	stressed(s)
+	r := newRandom(s.seed, "crowded")
+	s.machines = pick(r, "aabc", "aaabc", "aabbc", "aaabbc", "aabbcc", "aaaabc")
+	s.nodes, s.spares, s.drift, s.safetyNs = len(s.machines), 0, nil, 5*second
+	s.paths, s.guardian = pick(r, 1, 1, 2), r.chance(0.7)
+	s.rates[faultPower], s.rates[faultHandoff], s.rates[faultPort] = 0.3+r.Float64(), 0.3+r.Float64(), 0.3*r.Float64()
+	s.rates[faultEmpty] = pick(r, 0, 0, 0.3)
+	s.livenessNs = 30 * second // shards may be on the move
+}
+
+// machineOf returns what the node of a host says of its machine.
+func (s *shape) machineOf(host int) membership.Machine {
+	if host >= len(s.machines) {
+		return membership.Machine{}
+	}
+	return membership.Machine{Name: s.machines[host : host+1], Named: true}
+}
+
+// machine returns the hosts that make up the machine of h, so far as they exist yet.
+func (h *host) machine() []*host {
+	own := h.w.shape.machineOf(h.index)
+	if own.Name == "" {
+		return []*host{h}
+	}
+	return slices.DeleteFunc(slices.Clone(h.w.hosts), func(o *host) bool { return h.w.shape.machineOf(o.index) != own })
+}
+
+// plugIn gives a new host its SAN ports: those of its machine, if it has some already.
+func (h *host) plugIn() {
+	if before := h.machine(); len(before) > 0 && before[0] != h {
+		h.ports, h.macs = before[0].ports, before[0].macs
+		return
+	}
+	for p := range h.w.shape.paths {
+		var all []*host // known once all hosts exist
+		takes := func(o *host, dst aoe.MAC) bool { return o.proc != nil && o.proc.accepts(p, dst) }
+		h.macs = append(h.macs, aoe.MAC{0x02, 0x0E, 0, byte(p), 0, byte(h.index + 1)})
+		h.ports = append(h.ports, h.w.switches[p].plug(fmt.Sprintf("node %d", h.index+1),
+			func(dst aoe.MAC) bool {
+				if all == nil {
+					all = h.machine()
+				}
+				return slices.ContainsFunc(all, func(o *host) bool { return takes(o, dst) })
+			},
+			func(frame []byte) {
+				for _, o := range all {
+					if takes(o, frameDst(frame)) {
+						o.frame(p, frame)
+					}
+				}
+			}))
+	}
+}
+
+// outlivesMachines cuts the power of one machine after the other, when all is well. The volumes must be served without it.
+func (w *world) outlivesMachines() {
+	for _, h := range w.hosts {
+		if len(h.machine()) < 2 || h.machine()[0] != h {
+			continue
+		}
+		name := w.shape.machineOf(h.index).Name
+		w.sleep(2 * second) // votes have moved by then
+		w.note("machine %s loses its power", name)
+		for _, o := range h.machine() {
+			o.powerLoss(forever / 2)
+		}
+		w.sleep(2 * second)
+		if why := w.unserved(); why != "" {
+			w.fail("2 s after machine %s has lost its power, %s", name, why)
+		}
+		for _, v := range w.newestState().Volumes {
+			if !v.Data.Suffices(v.Whole().And(w.newestState().Working())) {
+				w.fail("without machine %s the volume of slot %d has too few disks", name, v.Slot)
+			}
+		}
+		w.heal()
+		w.demand(w.sched.nowNs+w.shape.livenessNs, false)
+	}
+}
