@@ -27,6 +27,9 @@ func TestMutations(t *testing.T) {
 		"PASS_LATE":      "TestAFrameThatIsPassedOnLateIsNotExecuted",
 		"STRAYS":         "TestPlan9WritesNothingToTheWrongPlace",
 		"REFUSE_UNASKED": "TestAFormerReservationRefusesNobody",
+		"HOLD_PROPOSED":  "TestASnapshotThatIsBeingShownIsNotDeleted",
+		"SHOWN_MASK":     "TestAShownSnapshotHasTheMaskOfItsVolume",
+		"PIECE_DROPPED":  "TestAPieceWithoutRoomIsNotTakenForWritten",
 		"OWN_HOST":       "TestADeafNodeIsNotSavedByItsOwnHost",
 
 		"DETACHED":        "TestADetachedHostCannotLetItselfIn",
