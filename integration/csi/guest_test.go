@@ -114,7 +114,7 @@ func TestKernelDrivers(t *testing.T) {
 		g.startPod(c.args)
 		for _, fs := range []string{"ext4", "block"} {
 			t.Logf("%s on %s", fs, c.device)
-			v := s.volume(fs, fs, oneNode) // it gets the slot of the one before, which the driver remembers
+			v := s.volume(fs, fs, oneNode) // as the only volume it gets the slot of an earlier one, which the driver remembers
 			s.patiently(v.create)
 			v.bring(g)
 			if mounted := g.sh("grep " + v.target(g) + " /proc/mounts"); !v.block() && !strings.HasPrefix(mounted, c.device) {
@@ -159,6 +159,9 @@ func TestKernelDrivers(t *testing.T) {
 	v.on(g, v.detach)
 	g.sh("(" + v.writing(g, 0, "late") + ") > /dev/null 2>&1 < /dev/null &")
 	eventually(t, "the write is under way", func() bool { return g.sh("awk '{ print $2 }' /sys/block/etherd*/inflight | sort | tail -n 1") != "0" })
+	refused(t, v.attach(g), codes.FailedPrecondition, "may still hold old writes")
+	g.sh("umount -l " + v.target(g)) // as if the program were in a container, with a device file of its own
+	v.on(g, v.unpublish, v.unstage)
 	refused(t, v.attach(g), codes.FailedPrecondition, "may still hold old writes")
 	machine.Close()
 	g, _ = s.guest()

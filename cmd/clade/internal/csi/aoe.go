@@ -78,6 +78,11 @@ func aoeIsUp(at cli.Address) bool {
 	return strings.HasPrefix(attribute(cli.Etherd+at.String(), "state"), "up")
 }
 
+// aoeIsBusy reports whether the driver has requests under way. It repeats those that are refused, so they would arrive after the next attach.
+func aoeIsBusy(at cli.Address) bool {
+	return strings.ContainsAny(attribute(cli.Etherd+at.String(), "inflight"), "123456789")
+}
+
 // revalidate has the driver ask a volume again who and how large it is.
 func revalidate(at cli.Address) error {
 	return os.WriteFile(cli.Etherd+"revalidate", []byte(at.String()), 0)

@@ -67,7 +67,9 @@ func (n *node) release(ctx context.Context, s *session) error {
 			return err
 		}
 	}
-	s.Closed = s.Closed || followed || n.endUse(ctx, s.Address, s.Transport == overAoE && s.Boot != n.boot)
+	driver := s.Transport == overAoE
+	repeats := driver && s.Boot == n.boot && aoeIsBusy(s.Address)
+	s.Closed = s.Closed || followed || !repeats && n.endUse(ctx, s.Address, driver && s.Boot != n.boot)
 	if s.Closed && !s.Staged && len(s.Targets) == 0 {
 		return s.remove()
 	}

@@ -163,7 +163,9 @@ func (n *node) begin(ctx context.Context, all []*session, s *session, u *use) er
 		if err := c.EndUse(ctx); err != nil { // the cluster ignores a host that has not closed the slot's former volume
 			return err
 		}
-		return c.ReadAt(ctx, make([]byte, initiator.SectorBytes), 0) // is this host attached?
+		// A host that is not attached is refused here. Otherwise the cluster counts the volume as open until endUse, since the client does not close
+		// after a flush. The AoE driver's own count would not do: it ends whenever no program has the device open, and with each revalidation.
+		return c.Flush(ctx)
 	})
 	if err == nil && s.Transport == overAoE {
 		err = s.connectAoE(ctx, size)
