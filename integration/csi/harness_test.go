@@ -97,7 +97,7 @@ func (s *site) plugin(name, namespace string, env []string, args ...string) *plu
 	s.t.Cleanup(func() {
 		p.kill()
 		if log, _ := os.ReadFile(p.socket + ".log"); s.t.Failed() {
-			s.t.Logf("log of %s:\n%s", name, log[max(0, len(log)-5000):])
+			s.t.Logf("log of %s:\n%s", name, log[max(0, len(log)-2500):])
 		}
 	})
 	p.start()

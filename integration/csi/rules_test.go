@@ -215,9 +215,17 @@ func mountsAreNotTakenOnTrust(s *site, one, _ *host) {
 	refused(s.t, v.unstage(one), codes.FailedPrecondition, "still published")
 	refused(s.t, v.as("block").stage(one), codes.AlreadyExists, "staged as a file system")
 	v.on(one, v.unpublish)
-	one.sh("umount " + v.staging(one))
+	elsewhere := one.dir + "/elsewhere" // as a copy in a container's mount namespace
+	hide := fmt.Sprintf("mkdir -p %[2]s; mount --bind %[1]s %[2]s; umount %[1]s", v.staging(one), elsewhere)
+	one.sh(hide)
 	v.on(one, v.publish) // must not hand out the empty directory
 	v.holds(one, 0, "there")
+
+	one.sh(pattern("cached") + " > " + v.target(one) + "/1; umount " + v.staging(one))
+	v.take(one)
+	one.sh("umount " + elsewhere)
+	v.bring(one)
+	v.holds(one, 1, "cached")
 	v.take(one)
 	s.patiently(v.remove)
 }

@@ -51,17 +51,20 @@ func (n *node) mark(ctx context.Context, s *session, on bool) error {
 	return err
 }
 
-// mountStaging mounts the volume's file system at the staging path. It makes one if the volume is blank.
+// mountStaging mounts the volume's file system at the staging path. It makes one if the volume is blank. A session that was staged before may
+// still have its file system mounted elsewhere, at a target or in another mount namespace, so that is neither made nor checked again.
 func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
-	device := s.device()
-	if err := awaitUnclaimed(ctx, device); err != nil {
-		return err
+	device, first := s.device(), !s.Staged
+	if first {
+		if err := awaitUnclaimed(ctx, device); err != nil {
+			return err
+		}
 	}
 	found, err := signature(device)
 	if err != nil {
 		return err
 	}
-	if found == "" {
+	if found == "" && first {
 		found = u.newFileSystem()
 		if err := n.format(ctx, s, u); err != nil {
 			return err
@@ -69,7 +72,7 @@ func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
 	}
 	if !slices.Contains(fileSystems, found) || u.fs != "" && u.fs != found {
 		return status.Errorf(codes.FailedPrecondition, "%s holds %s, not %s, and is not formatted: ask for what it holds, or use it as a block volume",
-			s.Address, found, u.newFileSystem())
+			s.Address, cmp.Or(found, "no known format"), u.newFileSystem())
 	}
 	if err := n.mark(ctx, s, false); err != nil {
 		return err
@@ -80,7 +83,7 @@ func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
 	}
 	if u.readOnly {
 		options = append(options, "ro")
-	} else if found != "xfs" {
+	} else if found != "xfs" && first {
 		if err := checkExt(device); err != nil {
 			return err
 		}

@@ -63,11 +63,11 @@ func unmount(m *mountinfo.Info, lazily bool) error {
 	return nil
 }
 
-// flush writes out what the page cache holds for a path's file system, or for a device. Unmounting does not while a copy of the mount exists in
-// another mount namespace.
+// flush writes out what the page cache holds for a path's file system, or for a device and the file system on it. Unmounting does not while a copy
+// of the mount exists in another mount namespace.
 func flush(path string) error {
 	if deviceNumber(path) != 0 {
-		return syncPath(path)
+		return withDevice(path, func(fd int) error { return errors.Join(unix.IoctlSetInt(fd, unix.BLKFLSBUF, 0), unix.Fsync(fd)) })
 	}
 	return withDevice(path, unix.Syncfs)
 }

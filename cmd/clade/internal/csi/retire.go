@@ -10,6 +10,9 @@ import (
 
 // retire ends a session for good, and may be repeated. It writes nothing out: see quiesce.
 func (n *node) retire(ctx context.Context, s *session) error {
+	if s.removed {
+		return nil
+	}
 	if s.Boot == n.boot {
 		if err := s.stopIfUsed(ctx); err != nil {
 			return err
@@ -50,9 +53,6 @@ func (s *session) stopIfUsed(ctx context.Context) error {
 
 // release gives back what a retired session no longer needs: its device, its place among the volume's users, and at last its notes.
 func (n *node) release(ctx context.Context, s *session) error {
-	if exists(s.dir) != nil {
-		return nil
-	}
 	others, err := n.sessions("")
 	if err != nil {
 		return err

@@ -33,7 +33,8 @@ const (
 // session is one connection of a volume to a block device of this host. A volume has at most one that is not retired. A retired one never
 // carries I/O again, but keeps its device while targets have it: a container knows a device by its number, which no other volume may get.
 type session struct {
-	dir string
+	dir     string
+	removed bool
 
 	Volume     string      `json:"volume"` // its serial number
 	Address    cli.Address `json:"address"`
@@ -60,13 +61,30 @@ func sessionPrefix(volume string) string { return hex.EncodeToString([]byte(volu
 // serialMax is the length of a serial number in ATA's IDENTIFY.
 const serialMax = 20
 
+// ownPrefix is how the paths of this host's sessions of a volume begin.
+func (n *node) ownPrefix(volume string) string {
+	return filepath.Join(n.state, fmt.Sprintf("%s%x.", sessionPrefix(volume), n.host.macs[0][:]))
+}
+
 // create makes the directory of a new session.
-func (s *session) create(state string) error {
-	s.dir = filepath.Join(state, sessionPrefix(s.Volume)+rand.Text()[:10])
+func (n *node) create(s *session) error {
+	s.dir = n.ownPrefix(s.Volume) + rand.Text()[:10]
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(s.save(), syncPath(state))
+	return errors.Join(s.save(), syncPath(n.state))
+}
+
+// dropUnnoted removes the directories without notes that a plugin leaves if it is killed while it makes or removes one.
+func (n *node) dropUnnoted(volume string) {
+	entries, _ := os.ReadDir(n.state) // they do no harm if they stay
+	for _, e := range entries {
+		dir := filepath.Join(n.state, e.Name())
+		if strings.HasPrefix(dir, n.ownPrefix(volume)) && errors.Is(exists(filepath.Join(dir, sessionFile)), fs.ErrNotExist) {
+			_ = os.Remove(filepath.Join(dir, sessionFile+".new"))
+			_ = os.Remove(dir)
+		}
+	}
 }
 
 func (s *session) save() error { return writeJSON(s.path(sessionFile), s) }
@@ -85,6 +103,7 @@ func (s *session) remove() error {
 	if err != nil {
 		return err
 	}
+	s.removed = true
 	return os.RemoveAll(s.dir)
 }
 

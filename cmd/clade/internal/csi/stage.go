@@ -156,7 +156,7 @@ func (n *node) begin(ctx context.Context, all []*session, s *session, u *use) er
 	}
 	s.Transport, s.Interfaces, s.MACs, s.Boot = n.transport, n.interfaces, n.host.macs, n.boot
 	s.Kind, s.Block, s.Targets = u.kind(), u.block, map[string]bool{}
-	if err := s.create(n.state); err != nil {
+	if err := n.create(s); err != nil {
 		return err
 	}
 	size, err := n.ask(ctx, s.Address, s.Volume, func(ctx context.Context, c *initiator.Client) error {
@@ -245,6 +245,7 @@ func (n *node) NodeUnstageVolume(ctx context.Context, req *spec.NodeUnstageVolum
 			return nil, err
 		}
 	}
+	n.dropUnnoted(req.GetVolumeId())
 	return &spec.NodeUnstageVolumeResponse{}, n.unmountStray(req.GetVolumeId(), staging)
 }
 
