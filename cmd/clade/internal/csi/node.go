@@ -51,7 +51,7 @@ func newNode(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 	if err != nil {
 		return nil, cli.Fail(cli.Failed, "Choose another --state-dir.", "%w", err)
 	}
-	if o.cgroup != "" {
+	if o.cgroup != "" && n.transport != overAoE {
 		if n.cgroup, err = filepath.Abs(o.cgroup); err == nil {
 			err = exists(filepath.Join(filepath.Dir(n.cgroup), "cgroup.controllers"))
 		}

@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -39,8 +40,9 @@ func (n *node) startServer(ctx context.Context, s *session) error {
 	if err != nil {
 		return errors.Join(err, lock.Close())
 	}
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CLADE_TOKEN") })
 	cmd := &exec.Cmd{Path: "/proc/self/exe", Args: []string{"clade", "csi", "server", s.dir, n.cgroup}, Dir: s.dir, Stdout: log, Stderr: log,
-		Env: []string{"PATH=" + os.Getenv("PATH")}, ExtraFiles: []*os.File{lock}, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
+		Env: env, ExtraFiles: []*os.File{lock}, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
 	if err = unix.Flock(int(lock.Fd()), unix.LOCK_EX); err == nil { // the server inherits the lock
 		err = cmd.Start()
 	}
