@@ -288,6 +288,7 @@ func collectCluster(s *report.Status) []prometheus.Metric {
 			"1 while a volume is not healthy because of something that is reported by itself, such as a node that is down.",
 			b2f(s.Explained(v)), "volume", v.Address))
 		out = append(out, gauge("clade_volume_size_bytes", "Size of a volume.", float64(v.SizeBytes), "volume", v.Address))
+		out = append(out, collectRoom(v)...)
 	}
 	return out
 }

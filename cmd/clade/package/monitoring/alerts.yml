@@ -60,6 +60,29 @@ groups:
           summary: Less than a tenth of the disks' room is free for new or larger volumes.
           command: clade disk list
 
+      - alert: CladeVolumeRoomLow
+        expr: max by (volume) (clade_volume_room_used_ratio) >= 0.75 < 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Volume {{ $labels.volume }} has used three quarters of the room that the disks have for it."
+          command: "clade volume show {{ $labels.volume }}"
+
+      - alert: CladeVolumeRoomCritical
+        expr: max by (volume) (clade_volume_room_used_ratio) >= 0.9 or max by (volume) (clade_volume_full) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Volume {{ $labels.volume }} has almost no room left: its scheduled snapshots are deleted, then writes wait."
+          command: "clade volume show {{ $labels.volume }}"
+
+      - alert: CladeVolumeRoomRunsOut
+        expr: min by (volume) (clade_volume_room_left_seconds) <= 14 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Volume {{ $labels.volume }} will have no room left within two weeks, at its recent rate."
+          command: "clade volume show {{ $labels.volume }}"
+
       - alert: CladeDataUnreadable
         expr: max by (volume) (clade_scrub_lost_rows) > 0
         labels: {severity: critical}

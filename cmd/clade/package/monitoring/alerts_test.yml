@@ -147,6 +147,33 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations: {summary: The nodes have run different releases for a day., command: clade upgrade status}
 
+  - name: thin volumes fill up
+    interval: 1m
+    input_series:
+      - {series: 'clade_volume_room_used_ratio{instance="a",volume="e7.1"}', values: "0.75x30"}
+      - {series: 'clade_volume_room_used_ratio{instance="a",volume="e7.2"}', values: "0.9x30"}
+      - {series: 'clade_volume_room_used_ratio{instance="a",volume="e7.3"}', values: "0.2x30"}
+      - {series: 'clade_volume_room_left_seconds{instance="a",volume="e7.1"}', values: "2000000x30"}
+      - {series: 'clade_volume_room_left_seconds{instance="a",volume="e7.3"}', values: "1000000x30"}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: CladeVolumeRoomLow
+        exp_alerts:
+          - exp_labels: {severity: warning, volume: e7.1}
+            exp_annotations: {summary: Volume e7.1 has used three quarters of the room that the disks have for it., command: clade volume show e7.1}
+      - eval_time: 20m
+        alertname: CladeVolumeRoomCritical
+        exp_alerts:
+          - exp_labels: {severity: critical, volume: e7.2}
+            exp_annotations:
+              summary: "Volume e7.2 has almost no room left: its scheduled snapshots are deleted, then writes wait."
+              command: clade volume show e7.2
+      - eval_time: 20m
+        alertname: CladeVolumeRoomRunsOut
+        exp_alerts:
+          - exp_labels: {severity: warning, volume: e7.3}
+            exp_annotations: {summary: "Volume e7.3 will have no room left within two weeks, at its recent rate.", command: clade volume show e7.3}
+
   - name: nothing is measured
     interval: 1m
     input_series: []
