@@ -88,7 +88,9 @@ func (t *localDisks) sendShards(s *membership.State, v *membership.Volume, d rai
 	}
 	gen := v.Data.Ver
 	for _, g := range v.Making() {
-		gen = min(gen, g.Gen-1) // shards that are being made do not count yet
+		if !g.Late {
+			gen = min(gen, g.Gen-1) // shards that are being made do not count yet
+		}
 	}
 	t.out.Disk = append(t.out.Disk, &raid.ReqShards{Envelope: t.own(v.Data.ID, d, v.Data.Epoch), Since: m.Since, Shards: v.Data.ShardsOn(d), Gen: gen,
 		Active: max(v.Data.LastActive, 1)})

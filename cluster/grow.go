@@ -28,11 +28,11 @@ const (
 
 // growStep lets local disks make the shards that a volume grows by, or that others move to, and tells the cluster when they have.
 func (t *localDisks) growStep(nowNs int64, s *membership.State, v *volume) {
-	if v.Conf.Growth == nil && v.Conf.Round == nil {
+	all := v.Conf.Making()
+	if len(all) == 0 {
 		v.making = nil
 		return
 	}
-	all := v.Conf.Making()
 	v.making = slices.DeleteFunc(v.making, func(m making) bool {
 		return !slices.ContainsFunc(all, func(g membership.Making) bool { return g.Gen == m.gen })
 	})

@@ -20,7 +20,6 @@ type poolGrowth struct {
 const (
 	poolAgainNs    = second     // between attempts to plan a part, if nothing has changed
 	poolPatienceNs = 3 * second // a part that disks have not made by then is planned anew
-	poolHasteNs    = second     // how long an urgent part waits for disks that can be reached, and have yet to make their shards
 	askAgainNs     = 10 * ms    // between attempts of an owner to execute a request about snapshots
 )
 
@@ -96,13 +95,19 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 	}
 }
 
-// takesPartIn reports whether the owner is to hand the volume over to itself now, for a part of its pool that is ready. settled is what it thinks of
-// the moment. A part waits for that, and for disks that are away, as long as writes do not have to wait for it.
-func (v *volume) takesPartIn(nowNs int64, reach raid.DiskSet, settled bool) bool {
-	late := v.Conf.Growth.Disks.Minus(v.Conf.Growth.Made)
-	if settled && len(late) == 0 {
-		return true
+// poolTurns reports whether the owner is to hand the volume over to itself for its pool, though a disk is being refilled. grows says that a part is
+// ready: that waits for a better moment only as long as writes do not have to wait for it.
+func (v *volume) poolTurns(grows bool) bool {
+	c := v.Conf
+	urgent := grows && !c.Enlarges() && (v.Map == nil || v.PoolWant().Urgent)
+	return (urgent || c.ShrinkStage() == membership.ShrinkKnown) && v.Owner.Admitting()
+}
+
+// followLate has the owner ask the disks at once that have just made their shards late.
+func (v *volume) followLate(nowNs int64, old *membership.Volume) {
+	for _, m := range old.Data.Members {
+		if old.Late(m.Disk) && !v.Conf.Late(m.Disk) {
+			v.Owner.Opened(nowNs, m.Disk)
+		}
 	}
-	urgent := v.Map == nil || v.PoolWant().Urgent
-	return urgent && v.Owner.Admitting() && (len(late.And(reach)) == 0 || nowNs-v.growsNs >= poolHasteNs)
 }

@@ -28,7 +28,7 @@ type volume struct {
 
 // volumeChanged updates a volume from its replicated state.
 func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
-	anew := v.fresh || regrown(v.Conf, mv)
+	old, anew := v.Conf, v.fresh || regrown(v.Conf, mv)
 	if anew {
 		for _, d := range n.disks.open { // it may have left the volume, or not join it after all
 			if v.Conf.MakesOn(d) || v.Conf.Data.Member(d) != nil && mv.Data.Member(d) == nil {
@@ -51,6 +51,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 	n.disks.growStep(n.now, n.group.State(), v)
 	if v.Owner != nil {
 		v.Owner.SetVolume(n.now, mv.Data)
+		v.followLate(n.now, old)
 		n.front.FollowHandoff(v.Volume)
 		n.passToGrow(v)
 	}
@@ -69,11 +70,7 @@ func (n *Node) passToGrow(v *volume) {
 	}
 	grows := v.growsNs != 0 && c.GrowsOn(n.reach().And(n.group.State().Working()))
 	turns = turns && n.now-v.turnsNs >= int64(c.Retries)*turnAgainNs
-	settled := (grows || turns) && v.Owner.Settled(n.now-max(v.growsNs, v.turnsNs) < growPatienceNs)
-	if grows && !c.Enlarges() {
-		settled = turns && settled || v.takesPartIn(n.now, n.reach(), settled)
-	}
-	if settled {
+	if (grows || turns) && v.Owner.Settled(n.now-max(v.growsNs, v.turnsNs) < growPatienceNs) || v.poolTurns(grows) {
 		v.Owner.Release(n.now)
 	}
 	v.poolStep(n.group.State(), n.reach, &n.ready)
@@ -205,7 +202,9 @@ func (n *Node) runOwner(v *volume) {
 func (n *Node) ownerTurn(v *volume) {
 	fx := v.Owner.Turn()
 	for _, r := range fx.Requests {
-		n.routeRequest(r)
+		if !v.Conf.Late(r.Env().Disk) {
+			n.routeRequest(r)
+		}
 	}
 	for _, c := range fx.Proposals {
 		_, _ = n.ready.propose(&membership.VolumeCommand{VolumeCommand: c}) // if it is lost the owner repeats it

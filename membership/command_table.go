@@ -39,6 +39,7 @@ var commands = byName(
 	operators[Grow]("grow"),
 	core[Grown]("grown"),
 	core[GrowPool]("grow_pool"),
+	core[ShrinkPool]("shrink_pool"),
 	core[Rollback]("rollback"),
 	operators[Widen]("widen"),
 	operators[SetDomain]("set_domain"),

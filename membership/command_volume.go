@@ -160,7 +160,7 @@ func (v *Volume) staysWithOwner(s *State) bool {
 	if s.FeatureLevel < levelNext { // as former releases decide
 		return v.Grows() || len(v.Data.GoneForGood) > 0
 	}
-	return v.Data.Swapped || v.Data.Active && (v.Grows() || len(v.Data.GoneForGood) > 0 || v.Turns(s))
+	return v.Data.Swapped || v.Data.Active && (v.Grows() || v.ShrinkStage() == ShrinkKnown || len(v.Data.GoneForGood) > 0 || v.Turns(s))
 }
 
 // Handoff asks the owner of (Vol, Epoch) to release the volume so that Target takes over; Target 0 cancels that.

@@ -63,7 +63,7 @@ func (c *Create) apply(s *State, h Header) Result {
 		return Result{Err: err}
 	}
 	id := s.NextVolume
-	extents, err := c.place(s)
+	extents, err := c.first(s).place(s)
 	if err != nil {
 		return Result{Err: fmt.Errorf("volume %q: %w", c.Name, err)}
 	}

@@ -110,6 +110,9 @@ func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 	if s.FeatureLevel >= levelNext {
 		v.turn(s, d, handed)
 		came = e
+		if v.ShrinkStage() == ShrinkKnown {
+			v.dropParts(d)
+		}
 	}
 	if !v.Grows() || s.FeatureLevel >= levelTrust && !v.GrowsOn(s.Working()) && !mutated("GROW_MISSING") {
 		return d
@@ -121,17 +124,20 @@ func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 // takeIn gives d, a copy of the volume's data, the extents and the size of its Growth. came is the epoch with which new disks come, from levelNext on.
 func (v *Volume) takeIn(d *raid.Volume, came raid.Epoch) {
 	g := v.Growth
+	var late raid.DiskSet
 	for _, disk := range g.Disks {
 		if m := d.Member(disk); m == nil {
 			d.Members = append(d.Members, raid.Member{Disk: disk, InSync: true, Came: came})
 			slices.SortFunc(d.Members, byDisk)
+		} else if !g.Made.Has(disk) && g.Mapped && came != 0 && !mutated("LATE") {
+			late = append(late, disk)
 		} else if !g.Made.Has(disk) {
 			m.Stale = 0
 		}
 	}
 	d.Extents, d.Size = append(d.Extents, g.Extents...), g.SizeBytes
 	if g.Mapped {
-		v.takeInPart(d, g)
+		v.takeInPart(d, g, late)
 	}
 	v.Growth = nil
 }
@@ -146,6 +152,10 @@ func (v *Volume) growing(s *State, sizeBytes uint64, extents []raid.Extent, mapp
 		for j := range extents[i].Shards {
 			extents[i].Shards[j].Gen = w.Data.Ver
 		}
+	}
+	if v.ShrinkStage() != ShrinkNone { // only the last parts can be given back
+		p := *v.Pool
+		w.Pool, p.Shrink = &p, nil
 	}
 	w.Growth = &Growth{SizeBytes: sizeBytes, Gen: w.Data.Ver, Extents: extents, Disks: disksOf(extents), Mapped: mapped}
 	if mapped && !mutated("POOL_UNCOPIED") {
@@ -189,6 +199,8 @@ func (c *Grow) apply(s *State, h Header) Result {
 		return void("volume %q has %d bytes, and cannot shrink to %d: %w", v.Name, v.SizeBytes(), c.SizeBytes, ErrInvalid)
 	case v.Growth != nil && v.Growth.SizeBytes == c.SizeBytes, !v.Enlarges() && v.SizeBytes() == c.SizeBytes:
 		return Result{Volume: c.Vol}
+	case v.ShrinkStage() >= ShrinkEmpty:
+		return void("volume %q is %w for a moment: it gives room back; try again", v.Name, ErrInUse)
 	case v.Enlarges() && c.SizeBytes != v.SizeBytes():
 		return void("volume %q is growing to %d bytes: %w; wait for that, or take it back by asking for the %d bytes that it has",
 			v.Name, v.Growth.SizeBytes, ErrExists, v.SizeBytes())
@@ -268,6 +280,8 @@ func (c *Grown) apply(s *State, h Header) Result {
 	switch {
 	case v != nil && v.Round != nil && v.Round.Gen == c.Gen:
 		return v.madeRound(s, c)
+	case v.madeLate(s, c):
+		return Result{Volume: c.Vol, Disk: c.Disk}
 	case v == nil || v.Growth == nil || v.Growth.Gen != c.Gen:
 		return void("volume %d does not grow by generation %d: %w", c.Vol, c.Gen, ErrNotFound)
 	case d == nil || d.UUID != c.UUID || !v.Growth.Disks.Has(c.Disk):

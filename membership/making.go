@@ -8,11 +8,13 @@ type Making struct {
 	Disks    raid.DiskSet
 	Made     raid.DiskSet // those of Disks that have said so
 	Index    uint64       // Raft's log up to which enough copies of the control state must go before the last disk says so; 0: they need not
+	Late     bool         // the volume has these shards already, and stale disks have yet to make theirs
 	ShardsOn func(*raid.Volume, raid.DiskID) []raid.ShardRef
 }
 
 // Making returns what disks are to make for the volume.
 func (v *Volume) Making() (out []Making) {
+	out = v.lateMaking()
 	if g := v.Growth; g != nil {
 		out = append(out, Making{Gen: g.Gen, Disks: g.Disks, Made: g.Made, Index: g.Index, ShardsOn: g.ShardsOn})
 	}

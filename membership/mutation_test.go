@@ -53,7 +53,11 @@ func TestMutationsOfTables(t *testing.T) {
 		"N1": "TestShardsLieOnDifferentMachines",
 		"N2": "TestVotesOutliveAnyMachine",
 
-		"SHOW_LATE":   "TestLateCopiesOfShowAndHideDoNothing",
+		"SHOW_LATE":      "TestLateCopiesOfShowAndHideDoNothing",
+		"V14":            "TestAFoundingFindsThePoolOrServesNothing",
+		"REFOUND_SHRUNK": "TestAFoundingFindsThePoolOrServesNothing",
+		"POOL_OLD_DATA":  "TestAMappedVolumeIsNotForcedWithOldData",
+
 		"TOKEN_TWICE": "TestATokenLetsOneNodeIn",
 
 		"WAKE_REVOKES":   "TestAVoterThatHasStoodStillListensFirst",

@@ -16,6 +16,8 @@ type Pool struct {
 	Home      uint64   `json:"home"`                // blocks before the pool; 0: the volume is thin
 	Parts     []uint64 `json:"parts"`               // the block at which each part ends
 	Rollbacks uint32   `json:"rollbacks,omitempty"` // see Rollback
+	Late      []Late   `json:"late,omitempty"`
+	Shrink    *Shrink  `json:"shrink,omitempty"` // nil: it gives no parts back
 }
 
 // MappedBytesMax is the size of the largest volume that can be thin, or have snapshots.
@@ -79,9 +81,11 @@ func mapMiB(bytes uint64) uint64 { return bytes>>20/500 + 2 }
 
 // LacksMiB returns by how much the pool has to grow until the volume can be written all over, once it has no snapshots.
 func (v *Volume) LacksMiB() uint64 {
-	need, has := (v.SizeBytes()+1<<20-1)>>20+mapMiB(v.SizeBytes()), extentsMiB(v.Data.Layout, v.Data.Extents)
-	return need - min(need, has)
+	return v.needsMiB() - min(v.needsMiB(), extentsMiB(v.Data.Layout, v.Data.Extents))
 }
+
+// needsMiB returns the room that all of the volume takes, with its map.
+func (v *Volume) needsMiB() uint64 { return (v.SizeBytes()+1<<20-1)>>20 + mapMiB(v.SizeBytes()) }
 
 func extentsMiB(l raid.Layout, extents []raid.Extent) (mib uint64) {
 	for i := range extents {
@@ -98,6 +102,20 @@ func (c *Create) takesBytes() uint64 {
 	return min(c.SizeBytes>>20/2+1, thinFirstMiB) << 20
 }
 
+// first returns a command that places what a new volume takes at once. A thin one takes a quarter of the room that is left at most.
+func (c *Create) first(s *State) *Create {
+	if !c.Thin {
+		return c
+	}
+	like, mib := *c, c.takesBytes()>>20
+	like.Thin = false
+	for like.SizeBytes = 4 * mib << 20; mib > 1 && !like.fits(s); like.SizeBytes = 4 * mib << 20 {
+		mib /= 2
+	}
+	like.SizeBytes = mib << 20
+	return &like
+}
+
 // pooled makes the extents of a new thin volume its pool.
 func (c *Create) pooled(v *Volume) {
 	if c.Thin {
@@ -107,7 +125,7 @@ func (c *Create) pooled(v *Volume) {
 }
 
 // takeInPart makes the extents of a Growth, which d has just got, a part of the pool.
-func (v *Volume) takeInPart(d *raid.Volume, g *Growth) {
+func (v *Volume) takeInPart(d *raid.Volume, g *Growth, late raid.DiskSet) {
 	d.Size = extentsMiB(d.Layout, d.Extents) << 20
 	p := Pool{Home: d.Size/raid.BlockBytes - extentsMiB(d.Layout, g.Extents)*blocksPerMiB}
 	if v.Pool != nil {
@@ -116,6 +134,7 @@ func (v *Volume) takeInPart(d *raid.Volume, g *Growth) {
 	if p.SizeBytes = g.SizeBytes; len(g.Extents) > 0 {
 		p.Parts, d.Pooled = append(slices.Clip(p.Parts), d.Size/raid.BlockBytes), uint32(g.Gen)
 	}
+	p.Late = stillLate(append(slices.Clip(p.Late), Late{g.Gen, late}), d)
 	v.Pool = &p
 }
 
@@ -127,6 +146,9 @@ func (p *Pool) fits(d *raid.Volume) bool {
 			return false
 		}
 		from = end
+	}
+	if s := p.Shrink; s != nil && (s.Parts < 1 || s.Parts >= len(p.Parts)) {
+		return false
 	}
 	return len(p.Parts) > 0 && from == extentsMiB(d.Layout, d.Extents)*blocksPerMiB && p.SizeBytes <= MappedBytesMax
 }
@@ -165,8 +187,8 @@ func (c *GrowPool) apply(s *State, _ Header) Result {
 		return void("volume %d: %w", c.Vol, ErrNotFound)
 	case c.Ver != v.Data.Ver:
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
-	case v.Enlarges():
-		return void("volume %q is growing: %w", v.Name, ErrInUse)
+	case v.Enlarges() || v.ShrinkStage() >= ShrinkEmpty:
+		return void("volume %q is growing, or giving room back: %w", v.Name, ErrInUse)
 	}
 	extents, err := c.place(s, v)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 func (f *Founding) grown(s *State) *State {
 	out := s
 	for i, v := range s.Volumes {
-		if v.Growth == nil && v.Round == nil && len(v.Data.Twins) == 0 {
+		if v.Growth == nil && v.Round == nil && len(v.Data.Twins) == 0 && v.ShrinkStage() < ShrinkEmpty {
 			continue
 		}
 		if out == s {
@@ -24,6 +24,9 @@ func (f *Founding) grown(s *State) *State {
 		}
 		w := *v
 		w.Data = v.Data.Clone()
+		if v.ShrinkStage() >= ShrinkEmpty && !mutated("REFOUND_SHRUNK") { // disks may have deleted them
+			w.dropParts(w.Data)
+		}
 		if v.Round != nil || len(v.Data.Twins) > 0 {
 			found, _ := f.of(s, v.ID())
 			w.movedSince(found.Roster)

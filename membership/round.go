@@ -75,6 +75,8 @@ func (c *Move) apply(s *State, _ Header) Result {
 		return void("an operator has stopped all moves: %w", ErrInUse)
 	case v.Frozen():
 		return void("volume %q has lost disks for good, or may have: %w; its shards stay where they are until it is whole", v.Name, ErrInUse)
+	case v.ShrinkStage() >= ShrinkEmpty:
+		return void("volume %q gives room back: %w", v.Name, ErrInUse)
 	case len(c.Shards) == 0 || len(c.Shards) > MaxRound:
 		return void("%d shards, at most %d: %w", len(c.Shards), MaxRound, ErrInvalid)
 	}

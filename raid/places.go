@@ -39,9 +39,9 @@ func (v *Volume) Elsewhere(p Places) bool {
 }
 
 // LacksPool reports whether the disks' rosters say that the volume has extents for a block map that its state does not know. Any block may lie there by
-// now. Without them the volume would show a mix of old and new data, so it is not served at all.
+// now. Without them the volume would show a mix of old and new data, so it is not served at all. Nor is it if it has given such extents back.
 func (v *Volume) LacksPool(p Places) bool {
-	return p.Extents > 0 && p.Pooled != v.Pooled && !mutated("V14")
+	return p.Extents > 0 && (p.Pooled != v.Pooled || v.Pooled != 0 && int(p.Extents) < len(v.Extents)) && !mutated("V14")
 }
 
 // since returns the places in the roster if it is of a later epoch than e.

@@ -21,6 +21,7 @@ type Mapped struct {
 	ios    map[uint64]func(raid.Completion)
 	calls  []*snapshotCall
 	upkeep upkeep
+	shrink shrinking
 
 	shows []proposedShow
 }
@@ -40,7 +41,9 @@ func newMapped(v *Volume) *Mapped {
 		return nil
 	}
 	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K, UnitBlocks: l.UnitBytes / raid.BlockBytes}
-	return &Mapped{Blocks: blockmap.New(cfg), asks: map[uint64]func(blockmap.Result){}, ios: map[uint64]func(raid.Completion){}}
+	blocks := blockmap.New(cfg)
+	blocks.Confine(confined(v.Conf))
+	return &Mapped{Blocks: blocks, asks: map[uint64]func(blockmap.Result){}, ios: map[uint64]func(raid.Completion){}}
 }
 
 // Ask gives the keeper of snapshots a job, and returns its token. then gets the result, unless the owner ends first.

@@ -76,6 +76,9 @@ func (fr *Front) keepUp(v *Volume) {
 		u.fullNs = fr.now
 	}
 	m.Blocks.RefuseFull(u.fullNs != 0 && fr.now-u.fullNs > fullWaitNs)
+	if u.known && m.Blocks.Room().Known {
+		v.shrinkStep(fr)
+	}
 	if u.lookedNs == 0 || !u.known || fr.now-u.lookedNs >= lookNs {
 		u.lookedNs = fr.now
 		if len(m.shows) > 0 {

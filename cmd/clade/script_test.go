@@ -131,6 +131,8 @@ var varying = []struct {
 	{regexp.MustCompile(`(?m)^( +\d+ +n\d +\w+) +(?:-|[0-9.]+ \w+) +[0-9.]+ \w+ +([0-9.]+ \w+ +[0-9.]+ \w+ +\S+)$`), "$1  TAKEN  $2"},
 	{regexp.MustCompile(`(?m)^waiting for the cluster\n`), ""}, // on a busy machine
 	{regexp.MustCompile(` since [0-9]{2}:[0-9]{2}\b`), " since TIME"},
+	{regexp.MustCompile(`\d{8}-\d{6}|\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(  | UTC)`), "TIME$1"}, // of snapshots
+	{regexp.MustCompile(`its \d+ snapshots`), "its N snapshots"},                          // a schedule takes one more when the hour turns
 	{regexp.MustCompile(` written [0-9-]+ [0-9:]+`), " written TIME"},
 }
 

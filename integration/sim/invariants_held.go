@@ -75,6 +75,9 @@ func (c *invariants) committedTo(v *membership.Volume, e raid.Epoch, commit raid
 		list = append(list, committedBatch{from + 1, *b})
 		c.committed[v.ID()] = list
 		for _, x := range b.extents {
+			if int(x) >= len(v.Data.Extents) { // a part of the pool that was given back
+				continue
+			}
 			found := false
 			for _, p := range v.Data.Extents[x].Shards {
 				found = found || b.parts.Has(p.Disk) && v.Data.Member(p.Disk).InSync

@@ -10,6 +10,7 @@ import (
 	"clade/cluster"
 	"clade/cluster/refusal"
 	"clade/cluster/wire"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -22,8 +23,10 @@ func snapshotted(s *shape) {
 	s.rates[faultLie] = 0 // a pool that grows begins an epoch, whose owner would not know a liar any more
 	tight := r.chance(0.35) && s.rates[faultEmpty] == 0 && s.spareNs == 0 && !s.recovers
 	if tight {
-		s.volumes, s.initiators[0].streams = s.volumes[:1], true
-		s.initiators[0].thinkNs = max(s.initiators[0].thinkNs, 10*ms)
+		s.volumes = s.volumes[:1]
+	}
+	if tight || r.chance(0.4) { // pools grow and shrink
+		s.initiators[0].streams, s.initiators[0].thinkNs = true, max(s.initiators[0].thinkNs, 10*ms)
 	}
 	for i := range s.volumes {
 		v := &s.volumes[i]
@@ -48,7 +51,9 @@ type keeper struct {
 	slot   uint8
 	turn   int // what belongs to an earlier one is ignored
 	number int
+	parts  int // of the pool, when he looked last
 	idle   bool
+	purges bool // he deletes all snapshots, and takes none for a while
 }
 
 // keeperPatienceNs is how long a keeper waits for an answer.
@@ -122,6 +127,14 @@ func (k *keeper) look() {
 	if s == nil || s.Slot(k.slot) == nil {
 		k.later()
 		return
+	}
+	if p := s.Slot(k.slot).Pool; p != nil {
+		if len(p.Parts) < k.parts {
+			w.count.hit("pool shrunk")
+		} else if len(p.Parts) > k.parts && len(p.Late) > 0 {
+			w.count.hit("pool grown without a disk")
+		}
+		k.parts = len(p.Parts)
 	}
 	for _, h := range w.hosts {
 		if h.proc != nil && !w.inject.stopped {
@@ -218,8 +231,9 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 		w.count.hit("disks full")
 	}
 	x, now := k.rnd.IntN(20), w.sched.nowNs
+	k.purges = k.purges != k.rnd.chance(0.08)
 	switch k.idle = false; {
-	case len(list) > 0 && (full && (w.inject.stopped || x < 10) || !w.inject.stopped && (x < 5 || len(list) > 6)):
+	case len(list) > 0 && (full && (w.inject.stopped || x < 10) || !w.inject.stopped && (x < 5 || len(list) > 6 || k.purges && len(list) > x%3)):
 		s := m.byID[list[k.rnd.IntN(len(list))].ID]
 		s.doomed = true
 		k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: s.name, ID: s.id}, func(r wire.AdminReply) {
@@ -231,6 +245,8 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 		})
 	case w.inject.stopped:
 		k.idle = true
+		k.later()
+	case k.purges:
 		k.later()
 	case len(list) > 0 && x < 8 && m.rolling == nil:
 		s := m.byID[list[k.rnd.IntN(len(list))].ID]
@@ -293,8 +309,8 @@ func (k *keeper) unwell() string {
 	switch room := k.room(); {
 	case !k.idle:
 		return fmt.Sprintf("slot %d: its snapshots are not all listed and read", k.slot)
-	case mv.Growth != nil:
-		return fmt.Sprintf("slot %d: its pool grows", k.slot)
+	case mv.Growth != nil || mv.ShrinkStage() != membership.ShrinkNone:
+		return fmt.Sprintf("slot %d: its pool grows or shrinks", k.slot)
 	case mv.Pool != nil && (room == nil || room.Deleting):
 		return fmt.Sprintf("slot %d: a snapshot is being deleted", k.slot)
 	}

@@ -26,4 +26,8 @@
 //	V11  A change of the map begins only if there is room for all of it, and all that it needs is in memory. Deleting takes no room.
 //	V12  Requests for the same block leave in the order of admission, and a barrier waits for the writes that wait here.
 //	V13  A free block that cannot be written, because its row has lost too many blocks, is passed over.
+//	V15  Data in a part of the pool that is being vacated are not overwritten in place: they may have been read for their move.
+//	V16  A block that moves is changed in all trees that name it, at once.
+//	V17  Parts count as vacated when their bitmaps say so.
+//	V18  No block is taken there. Every owner knows that from the replicated state, before its first write.
 package blockmap

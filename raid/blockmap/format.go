@@ -63,6 +63,7 @@ type head struct {
 	tables   uint32 // blocks of the table that were ever used
 	takenMs  int64  // when the last scheduled snapshot was taken, deleted or not
 	trend    trend
+	parts    uint32 // of the pool, in which blocks may lie
 }
 
 // Copy says how much has come of a snapshot that is being received. While one is, hosts cannot write to the volume.
@@ -94,6 +95,7 @@ const (
 	atMissed   = 144
 	atTakenMs  = 152
 	atTables   = 160
+	atParts    = 164
 	atTrend    = 168
 )
 
@@ -122,6 +124,7 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint64(b[atMissed:], h.missed)
 	le.PutUint64(b[atTakenMs:], uint64(h.takenMs))
 	le.PutUint32(b[atTables:], h.tables)
+	le.PutUint32(b[atParts:], h.parts)
 	h.trend.encode(b[atTrend:])
 }
 
@@ -144,6 +147,9 @@ func (h *head) decode(b []byte, c *Config) error {
 	h.copying = Copy{[16]byte(b[atCopyID:]), [16]byte(b[atCopyBase:]), le.Uint64(b[atCopyDone:])}
 	h.missed, h.takenMs, h.tables = le.Uint64(b[atMissed:]), int64(le.Uint64(b[atTakenMs:])), le.Uint32(b[atTables:])
 	h.trend.decode(b[atTrend:])
+	if h.parts = le.Uint32(b[atParts:]); int(h.parts) > len(c.Parts) { // the disks and the control state are from different times
+		return errNoMap
+	}
 	return nil
 }
 

@@ -46,6 +46,7 @@ type hostOp struct {
 	snap     uint32
 	barrier  bool
 	create   bool
+	vacates  bool
 	ended    raid.DoneKind
 }
 
@@ -61,21 +62,23 @@ type run struct {
 	owner *fakeOwner
 	m     *Map
 
-	now, barred int
-	last        int64
-	writes      [2 * logical][]value
-	least       []int // place of the oldest value that may still be read
-	times       map[int64][2]int
-	ops         map[uint64]*hostOp
-	token       uint64
-	moments     map[uint32]moment
-	fixed       map[uint32][]int64 // values of snapshots that were answered, or seen after a crash
-	deleted     map[uint32]bool
-	zeros       float64
-	lazy        float64 // how often the map is told late
-	count       map[string]int
-	actions     []action
-	weight      float64 // of all actions
+	now, barred       int
+	last              int64
+	writes            [2 * logical][]value
+	least             []int // place of the oldest value that may still be read
+	times             map[int64][2]int
+	ops               map[uint64]*hostOp
+	token             uint64
+	moments           map[uint32]moment
+	fixed             map[uint32][]int64 // values of snapshots that were answered, or seen after a crash
+	deleted           map[uint32]bool
+	zeros             float64
+	lazy              float64 // how often the map is told late
+	count             map[string]int
+	actions           []action
+	keep              int // parts that the map is confined to; 0: all
+	vacating, emptied bool
+	weight            float64 // of all actions
 }
 
 const never = 1 << 60
@@ -114,7 +117,8 @@ func newRun(seed int64) *run {
 func (r *run) takeover() {
 	s := small
 	s.stepMaps, s.stepPages = 4+r.rnd.IntN(5), 1+r.rnd.IntN(3)
-	r.m = newMap(r.cfg, s)
+	r.m, r.vacating = newMap(r.cfg, s), false
+	r.m.Confine(r.keep)
 	r.owner.committed = func(token uint64) {
 		o := r.m.ops.list[token]
 		if op := r.ops[o.token]; o.then == nil && op != nil && op.write && op.admitted < r.barred {
@@ -205,6 +209,9 @@ func (r *run) result(x Result) {
 	delete(r.ops, x.Token)
 	if x.Err != nil && o.snap != 0 {
 		delete(r.deleted, o.snap)
+	}
+	if o.vacates {
+		r.vacated(x)
 	}
 	if x.Err == nil && o.create {
 		r.count["snapshots"]++
@@ -362,10 +369,36 @@ func (r *run) grow() {
 	if len(r.cfg.Parts) == 4 {
 		return
 	}
+	r.keep, r.emptied = 0, false
 	r.crash()
 	r.cfg.Parts = append(slices.Clone(r.cfg.Parts), r.cfg.Parts[len(r.cfg.Parts)-1]+uint64(20+r.rnd.IntN(40)))
 	r.takeover()
 	r.count["grown"]++
+}
+
+// shrink begins to vacate the last parts of the pool, or goes on with that, or sometimes gives it up.
+func (r *run) shrink() {
+	switch {
+	case r.vacating || len(r.cfg.Parts) == 1 || len(r.owner.bad) > 0:
+	case r.emptied:
+		r.cfg.Parts, r.keep, r.emptied = r.cfg.Parts[:r.keep], 0, false
+		r.crash()
+		r.count["shrunk"]++
+	case r.keep == 0 || r.rnd.IntN(20) == 0:
+		r.keep = r.rnd.IntN(len(r.cfg.Parts))
+		r.m.Confine(r.keep)
+	default:
+		r.vacating = true
+		r.m.Snapshots.Vacate(r.op(&hostOp{vacates: true}), 0)
+	}
+}
+
+func (r *run) vacated(x Result) {
+	if r.vacating = x.More; x.More {
+		r.count["vacate steps"]++
+		r.m.Snapshots.Vacate(r.op(&hostOp{vacates: true}), x.Next)
+	}
+	r.emptied = x.Empty
 }
 
 // rollback: no host has the volume open.
@@ -423,6 +456,8 @@ func (r *run) rolled(to, undo uint32, now []int64) {
 // relieve: when all snapshots are deleted, there is room for each write.
 func (r *run) relieve() {
 	r.finish()
+	r.keep, r.emptied = 0, false
+	r.m.Confine(0)
 	for g := r.anySnapshot(); g != 0; g = r.anySnapshot() {
 		r.remove(g)
 		r.finish()
@@ -482,7 +517,8 @@ func (r *run) choose() {
 		{30, func() { r.write() }}, {12, r.read}, {1, func() { r.m.Barrier(r.op(&hostOp{barrier: true})) }},
 		{18, func() { r.owner.form() }}, {18, func() { r.owner.commit() }}, {25, func() { r.owner.answer() }},
 		{2, r.create}, {1.5, r.delete}, {5, func() { r.m.Snapshots.Step(true) }}, {0.4, r.rollback}, {0.1, r.relieve},
-		{0.5, func() { r.owner.closed = !r.owner.closed }}, {1, r.evict}, {0.5, r.dropQueued}, {0.3, r.dropOne}, {0.6, r.crash}, {0.1, r.grow},
+		{0.5, func() { r.owner.closed = !r.owner.closed }}, {1, r.evict}, {0.5, r.dropQueued}, {0.3, r.dropOne}, {0.6, r.crash}, {0.2, r.grow},
+		{2, r.shrink},
 	}
 	for i := range r.actions {
 		r.actions[i].weight *= pick(r.rnd, 0.2, 1, 1, 4)
@@ -519,7 +555,7 @@ func TestHistories(t *testing.T) {
 		}
 	}
 	t.Log(total)
-	for _, k := range []string{"written", "read", "snapshots", "deleted", "rollbacks", "crashes", "barriers", "grown", "relieved", "drops"} {
+	for _, k := range []string{"written", "read", "snapshots", "deleted", "rollbacks", "crashes", "barriers", "grown", "shrunk", "vacate steps", "relieved", "drops"} {
 		if total[k] == 0 && *seedFlag < 0 {
 			t.Errorf("no history has any %s", k)
 		}

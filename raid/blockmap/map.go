@@ -31,6 +31,7 @@ type Map struct {
 	room    room
 	change  change
 	wiped   wiped
+	vacate  vacating
 	readers map[uint32]int // reads that are under way, by snapshot
 
 	Snapshots Keeper
@@ -257,6 +258,7 @@ func (m *Map) forget() {
 	m.cache.clear()
 	m.known, m.rolling, m.Snapshots.table, m.Snapshots.marking = false, false, nil, false
 	clear(m.loading)
+	clear(m.vacate.staged)
 	clear(m.lost)
 	for i := range m.room.pages {
 		m.room.pages[i] = -1

@@ -96,7 +96,7 @@ func (m *Map) find(n int) (ok, full bool) {
 		}
 		bitmap := r.bitmapOf(page)
 		switch {
-		case r.stuck[bitmap]:
+		case r.stuck[bitmap] || m.leaves(bitmap) && !mutated("V18"):
 		case r.pages[page] > 0 || r.pages[page] < 0 && turn < nearPages:
 			b := m.cache.get(bitmap)
 			if b == nil && m.lost[bitmap] { // the blocks of this page are out of reach; there are others

@@ -21,6 +21,7 @@ var (
 	ErrShown   = errors.New("the snapshot is shown; hide it first")
 	ErrOpen    = errors.New("requests of hosts are under way; no host may have the volume open")
 	ErrCopying = errors.New("the volume is receiving another snapshot; let that end first, or roll the volume back")
+	ErrFull    = errors.New("the volume has no room for that")
 	ErrRetired = errors.New("the volume has had all the snapshots that it can number; copy it to a new one")
 )
 
@@ -32,9 +33,10 @@ type Result struct {
 	Keep      Schedule   // List
 	TakenMs   int64      // List: when the last scheduled snapshot was taken, deleted or not
 	Copying   Copy       // List
-	Empty     bool       // List: nothing was ever written
+	Empty     bool       // List: nothing was ever written; Vacate: see there
+	More      bool       // Vacate: the pass is not over
 	Ranges    []Range    // Changes
-	Next      uint64     // Changes: where to go on
+	Next      uint64     // Changes, Vacate: where to go on
 }
 
 // Keeper takes, lists and deletes the snapshots of a volume.

@@ -13,6 +13,7 @@ type item struct {
 	place    uint64 // where its data are now
 	has      bool   // it has a place
 	mine     bool   // the present alone has that place
+	leaves   bool   // the same, but it lies in a part that is being vacated, so it is not written in place (V15)
 	zeros    bool   // it needs no place any more
 	from, to int    // the bytes of the block that are written
 	data     []byte
@@ -64,14 +65,16 @@ func (m *Map) write(o *op) bool {
 		case x.zeros:
 			changes, o.gaps = true, true
 			m.set(x.l, zeros(m.head.gen))
-			if x.mine {
+			if x.mine || x.leaves {
 				m.release(x.place)
 			}
 		default:
 			changes = true
 			place := m.take()
 			m.set(x.l, at(m.head.gen, place))
-			m.head.written++
+			if m.head.written++; x.leaves {
+				m.release(x.place)
+			}
 			c.write(place*raid.BlockBytes+uint64(x.from), x.data)
 			x.place = place
 		}
@@ -101,6 +104,9 @@ func (m *Map) look(o *op) bool {
 		e := p[m.shape.levels]
 		x.place, x.has = m.where(e, l)
 		x.mine = x.has && e.gen() >= m.since(l+1)
+		if x.mine && m.leaves(x.place) && !mutated("V15") {
+			x.mine, x.leaves = false, true
+		}
 		if (!x.mine || m.cfg.Thin()) && isZero(x.data) {
 			if x.zeros, ok = m.allZeros(o, &x); !ok {
 				return false
@@ -192,7 +198,7 @@ func (m *Map) needs(o *op) (n int, ok bool) {
 				n++
 			}
 		}
-		if x.mine {
+		if x.mine || x.leaves {
 			if _, bitmap, _ := m.room.page(x.place); m.block(bitmap) == nil && !m.lost[bitmap] && !mutated("V11") { // it will become free
 				return 0, false
 			}

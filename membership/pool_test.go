@@ -1,0 +1,172 @@
+package membership
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"clade/raid"
+)
+
+// growPool plans the next part of the pool of volume 1.
+func (m *machine) growPool() {
+	m.t.Helper()
+	c, err := m.vol().NextPart(m.s, m.s.Working(), 1<<40)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	m.must(1, c)
+	if r := m.apply(1, c); r.OK() {
+		m.t.Fatal("a repetition has planned another part")
+	}
+}
+
+// poolHistory gives volume 1 three parts, one of which is planned twice, takes two back, and gives it another one.
+func poolHistory(t *testing.T) (all []moment, parts [][]uint64) {
+	m, least := servedAt(t, levelNext), 0
+	note := func(what string) {
+		v := m.vol()
+		x, ends := moment{what: what, state: m.s.Clone(), least: least}, []uint64(nil)
+		if n := len(all); !v.Data.Active {
+			x.roster, ends = all[n-1].roster, parts[n-1]
+		} else if x.roster = (&raid.Roster{Epoch: v.Data.Epoch, No: 1, In: v.Data.InSync(), Places: v.Data.Places()}); v.Pool != nil {
+			ends = v.Pool.Parts
+		}
+		if back, err := Restore(m.s.Snapshot()); err != nil || !bytes.Equal(back.Snapshot(), m.s.Snapshot()) {
+			t.Fatalf("%s: the state does not come back: %v", what, err)
+		}
+		all, parts = append(all, x), append(parts, ends)
+	}
+	turn := func() {
+		least = len(all) - 1
+		m.release()
+		note("handed over")
+		m.activate(m.vol().Data.InSync()...)
+		note("active")
+	}
+	grow := func() {
+		m.growPool()
+		note("planned")
+		for _, d := range m.vol().Growth.Disks {
+			m.grown(d)
+		}
+		turn()
+	}
+	note("plain")
+	grow()
+	m.growPool()
+	note("planned, in vain")
+	grow()
+	grow()
+	for _, stage := range []ShrinkStage{ShrinkLeaving, ShrinkEmpty} {
+		m.must(1, &ShrinkPool{Vol: 1, Ver: m.vol().Data.Ver, Parts: 1, Stage: stage})
+		note(fmt.Sprint("stage ", stage))
+	}
+	m.must(1, &ShrinkPool{Vol: 1, Ver: m.vol().Data.Ver, Parts: 1, Stage: ShrinkKnown})
+	turn()
+	grow()
+	return all, parts
+}
+
+// TestAFoundingFindsThePoolOrServesNothing: a state that copies had to know finds it. An older one is never taken for the truth.
+func TestAFoundingFindsThePoolOrServesNothing(t *testing.T) {
+	all, parts := poolHistory(t)
+	for j, now := range all {
+		for i, was := range all[:j+1] {
+			f := &Founding{Cluster: UUID{2}, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
+			for d := range was.state.Disks {
+				f.Disks = append(f.Disks, FoundDisk{UUID: was.state.Disks[d].UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1, Roster: now.roster}}})
+			}
+			name := fmt.Sprintf("state %d (%s), disks %d (%s)", i, was.what, j, now.what)
+			s, err := was.state.Refound(f)
+			if err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			v, loss := s.Volume(1), was.state.Fates(f)[0].Loss
+			var has []uint64
+			if v.Pool != nil {
+				has = v.Pool.Parts
+			}
+			refused := now.roster.Epoch > v.Data.LastActive && v.Data.Elsewhere(now.roster.Places) // as a takeover judges
+			fits := slices.Equal(has, parts[j]) || i >= now.least                                  // else it is ahead of the disks, by empty parts
+			switch {
+			case refused != (loss == LossPool) || !refused && loss != LossNone:
+				t.Errorf("%s: loss %q, and a takeover refuses: %t", name, loss, refused)
+			case refused && i >= now.least, !refused && !fits:
+				t.Errorf("%s: loss %q with parts %v, where the disks have %v", name, loss, has, parts[j])
+			case v.SizeBytes() != 2<<30:
+				t.Errorf("%s: hosts see %d bytes", name, v.SizeBytes())
+			}
+		}
+	}
+}
+
+// mapped returns a cluster of three nodes whose volume 1 has a pool.
+func mapped(t *testing.T) *machine {
+	m := servedAt(t, levelNext)
+	m.growPool()
+	for _, d := range m.vol().Growth.Disks {
+		m.grown(d)
+	}
+	m.release()
+	m.activate(1, 2, 3)
+	return m
+}
+
+func TestAMappedVolumeIsNotForcedWithOldData(t *testing.T) {
+	m := mapped(t)
+	d := m.vol().Data
+	if r := m.apply(1, &Force{Vol: 1, Epoch: d.Epoch, Ver: d.Ver, Gone: raid.DiskSet{2, 3}, OldData: true}); !errors.Is(r.Err, ErrInvalid) {
+		t.Errorf("with old data: %v", r.Err)
+	}
+	if f := m.vol().Forcing(raid.DiskSet{1}); f.SafeBytes != 0 || f.DoubtBytes != 2<<30 {
+		t.Errorf("it promises %+v", f)
+	}
+}
+
+// TestAMappedVolumeGrowsByRoomOfItsOwn: one that is not thin never lacks room once its snapshots are gone.
+func TestAMappedVolumeGrowsByRoomOfItsOwn(t *testing.T) {
+	m := mapped(t)
+	m.growPool()
+	if r := m.must(1, &Grow{Vol: 1, SizeBytes: 2 << 30}); r.Grows != 0 || m.vol().Growth == nil || m.vol().Enlarges() {
+		t.Fatalf("asking for its size has changed the pool's growth: %+v", m.vol().Growth)
+	}
+	if r := m.must(1, &Grow{Vol: 1, SizeBytes: 5 << 30, FromBytes: 2 << 30}); r.Grows != 3<<30 {
+		t.Fatalf("it grows by %d bytes", r.Grows)
+	}
+	for _, d := range m.vol().Growth.Disks {
+		m.grown(d)
+	}
+	m.release()
+	if v := m.vol(); v.SizeBytes() != 5<<30 || v.LacksMiB() != 0 || v.PartsNeeded(1<<40) != 2 {
+		t.Errorf("%d bytes, of which it lacks %d MiB: %+v", v.SizeBytes(), v.LacksMiB(), v.Pool)
+	}
+	if r := m.apply(1, &Grow{Vol: 1, SizeBytes: MappedBytesMax + 4096}); !errors.Is(r.Err, ErrInvalid) {
+		t.Errorf("beyond what a map covers: %v", r.Err)
+	}
+}
+
+// TestAPoolGrowsOnDisksThatHaveFailed, and on nodes that are drained, if there are no others.
+func TestAPoolGrowsOnDisksThatHaveFailed(t *testing.T) {
+	m := mapped(t)
+	m.must(1, &DiskSetState{Disk: 3, Gen: m.s.Disk(3).AttachGen, State: DiskFailed})
+	m.must(1, &SetDraining{Node: 2, On: true})
+	m.growPool()
+	if room := m.vol().RoomMiB(m.s, m.s.Working()); len(m.vol().Growth.Disks) != 3 || room < 17<<10 || room > 18<<10 {
+		t.Errorf("%+v, with room for %d MiB", m.vol().Growth, room)
+	}
+}
+
+func TestThinVolumesNeedTheirLevel(t *testing.T) {
+	c := createCmd(1, 2, 1, 100<<20)
+	c.Thin = true
+	if r := newClusterAt(t, levelFormat3, 3, 1).apply(1, c); !errors.Is(r.Err, ErrFeature) {
+		t.Errorf("at level 8: %v", r.Err)
+	}
+	m := newClusterAt(t, levelNext, 3, 1)
+	if m.must(1, c); m.vol().SizeBytes() != 100<<40 || m.s.UsedMiB(1) != thinFirstMiB/2 {
+		t.Errorf("%d bytes take %d MiB of a disk", m.vol().SizeBytes(), m.s.UsedMiB(1))
+	}
+}
