@@ -103,6 +103,9 @@ func newRun(seed int64) *run {
 		r.writes[i] = []value{{}}
 	}
 	r.owner = newFakeOwner(rnd, map[uint64][]byte{})
+	if rnd.IntN(3) == 0 {
+		r.cfg.Parts = append(r.cfg.Parts, end+40, end+80)
+	}
 	r.choose()
 	r.takeover()
 	if pool > logical+treeMaps+50 && rnd.IntN(2) == 0 {
@@ -384,6 +387,8 @@ func (r *run) shrink() {
 		r.cfg.Parts, r.keep, r.emptied = r.cfg.Parts[:r.keep], 0, false
 		r.crash()
 		r.count["shrunk"]++
+	case r.keep == 0 && r.rnd.IntN(3) > 0: // so that the last part gets blocks
+		r.m.head.next = uint64(r.m.room.parts[len(r.cfg.Parts)-1].page) << 32
 	case r.keep == 0 || r.rnd.IntN(20) == 0:
 		r.keep = r.rnd.IntN(len(r.cfg.Parts))
 		r.m.Confine(r.keep)

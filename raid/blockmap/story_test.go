@@ -51,6 +51,78 @@ var stories = map[string]func(t testing.TB) string{
 		}
 		return ""
 	},
+	"V15": func(t testing.TB) string {
+		s := newSpilt(t)
+		s.m.Confine(1)
+		s.owner.reads = s.late(func() { s.m.Snapshots.Vacate(99, 0) }).reads
+		s.owner.answer() // the block is read for its move, and the map has yet to hear that
+		s.write(0, filled(2))
+		s.vacate()
+		return s.has(0, 2)
+	},
+	"V16": func(t testing.TB) string {
+		s := newSpilt(t)
+		a := s.create("a")
+		s.write(perBlock, filled(2)) // two leaves name the first block now
+		s.m.Confine(1)
+		s.vacate()
+		if why := s.has(a, 1) + s.has(0, 1); why != "" {
+			return why
+		}
+		if s.ask(func(t uint64) { s.m.Snapshots.Delete(t, a) }); s.m.Room().Free != s.m.Room().Pool-10 {
+			return "the block was moved for each tree"
+		}
+		return ""
+	},
+}
+
+// newSpilt returns a thin volume whose first block lies in the second part of its pool. The first part has its map, and room.
+func newSpilt(t testing.TB) *straight {
+	c := thin
+	c.Parts = []uint64{1 + tableBlocks + 1 + 20, 200}
+	s := newStraight(t, c)
+	for l := range uint64(16) {
+		s.write((l+1)*perBlock, filled(9))
+	}
+	s.write(0, filled(1))
+	for l := range uint64(16) {
+		s.write((l+1)*perBlock, filled(0))
+	}
+	return s
+}
+
+// vacate empties the parts that the map is not confined to, and goes on without them.
+func (s *straight) vacate() {
+	s.t.Helper()
+	var r Result
+	for n := 0; !r.Empty; n++ {
+		if !r.More {
+			r.Next = 0
+		}
+		if r = s.ask(func(t uint64) { s.m.Snapshots.Vacate(t, r.Next) }); r.Err != nil || n > 100 {
+			s.t.Fatalf("step %d: %v", n, r.Err)
+		}
+	}
+	c := s.m.cfg
+	c.Parts = c.Parts[:s.m.vacate.parts]
+	for place := range s.owner.disk {
+		if place >= c.Parts[len(c.Parts)-1] {
+			delete(s.owner.disk, place)
+		}
+	}
+	s.m = New(c)
+}
+
+// TestAMapKnowsHowManyPartsItNeeds: with a control state that has fewer, it reads nothing rather than zeros.
+func TestAMapKnowsHowManyPartsItNeeds(t *testing.T) {
+	s := newSpilt(t)
+	c := s.m.cfg
+	c.Parts = c.Parts[:1]
+	s.m = New(c)
+	s.m.Read(&raid.IO{Token: 97, Bytes: raid.BlockBytes}, 0)
+	if s.settle(); s.done[97].Kind != raid.DoneUnreadable {
+		t.Errorf("a read ends with %d", s.done[97].Kind)
+	}
 }
 
 // late are requests that the owner has, and does not execute yet.
