@@ -19,19 +19,17 @@ type HostStatus struct {
 	Volumes []string  `json:"volumes"` // addresses of those to which it is attached
 }
 
-// hosts lists the hosts, and says of each volume and each of its clients who may use it.
-func (w *View) hosts(out *Status) {
-	s := w.State
-	out.Applied = s.Applied
+// addHosts lists the hosts, and says of each volume and each of its clients who may use it.
+func (s *Status) addHosts(hosts membership.Hosts, volumes []*membership.Volume) {
 	attached, named := map[string][]string{}, map[aoe.MAC]string{}
-	for _, h := range s.Hosts {
+	for _, h := range hosts {
 		attached[h.Name] = []string{}
 		for _, m := range h.MACs {
 			named[m] = h.Name
 		}
 	}
-	for i, v := range s.Volumes {
-		x := &out.Volumes[i]
+	for i, v := range volumes {
+		x := &s.Volumes[i]
 		x.Access, x.Attached = accessText(&v.Access), v.Access.Hosts.Names()
 		for _, name := range x.Attached {
 			attached[name] = append(attached[name], x.Address)
@@ -42,9 +40,9 @@ func (w *View) hosts(out *Status) {
 			c.Host, c.ShutOut = named[c.MAC], !v.Access.Admits(c.MAC)
 		}
 	}
-	out.Hosts = make([]HostStatus, 0, len(s.Hosts))
-	for _, h := range s.Hosts {
-		out.Hosts = append(out.Hosts, HostStatus{h.Name, h.MACs, attached[h.Name]})
+	s.Hosts = make([]HostStatus, 0, len(hosts))
+	for _, h := range hosts {
+		s.Hosts = append(s.Hosts, HostStatus{h.Name, h.MACs, attached[h.Name]})
 	}
 }
 

@@ -22,7 +22,8 @@ func Judge(w *View) *Status {
 		out.Volumes = append(out.Volumes, w.volume(i))
 	}
 	w.rooms(out)
-	w.hosts(out)
+	out.addHosts(s.Hosts, s.Volumes)
+	out.Applied = s.Applied
 	out.machines(s)
 	out.forcings(s)
 	w.unreachable(out)
@@ -151,7 +152,7 @@ func (w *View) volume(i int) VolumeStatus {
 	}
 	out.Shown = w.Volumes[i].shown(s.Shelf, v.Shown)
 	r := w.said(i)
-	out.Limit = w.limit(i)
+	out.Limit = limitStatus(v.Limit, r)
 	if r != nil {
 		out.Suspended, out.Resync, out.Scrub, out.Commit = r.Suspended, r.Resync, r.Scrub, r.Commit
 		if r.Awaited.Blocks > 0 {

@@ -1,6 +1,9 @@
 package report
 
-import "clade/membership"
+import (
+	"clade/cluster/wire"
+	"clade/membership"
+)
 
 // LimitStatus is a volume's limit, and how much it holds back. The counts are those of the present owner, since its process began.
 type LimitStatus struct {
@@ -12,14 +15,13 @@ type LimitStatus struct {
 	DelayedNs uint64  `json:"delayed_ns"` // for how long together
 }
 
-// limit returns the status of the limit of volume i of the state, nil if it has none.
-func (w *View) limit(i int) *LimitStatus {
-	l := w.State.Volumes[i].Limit
+// limitStatus returns the status of a volume's limit, nil if it has none. r is the last report of its owner, or nil.
+func limitStatus(l membership.Limit, r *wire.VolumeReport) *LimitStatus {
 	if l == (membership.Limit{}) {
 		return nil
 	}
 	out := &LimitStatus{IOPS: l.IOPS, MBps: l.MBps}
-	if r := w.said(i); r != nil {
+	if r != nil {
 		t := r.Throttle
 		out.Throttled, out.Waiting, out.Delayed, out.DelayedNs = t.Lately, t.Waiting, t.Delayed, t.DelayedNs
 	}

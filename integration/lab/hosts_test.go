@@ -188,13 +188,15 @@ func TestWhatALimitGives(t *testing.T) {
 		Latency struct{ Mean, P50 float64 } `json:"latency_us"`
 	}
 	bench := func(slot int, flags string) func() result {
-		var out bytes.Buffer
+		var out, said bytes.Buffer
 		cmd := l.command("bench", strings.Fields(fmt.Sprintf("bench -i %s e7.%d --source-mac 02:00:00:00:77:0%[2]d --depth 16 --destroy --json --seconds 3 %s",
 			sanNIC(0), slot, flags)))
-		cmd.Stdout, cmd.Stderr = &out, os.Stderr
+		cmd.Stdout, cmd.Stderr = &out, &said
 		must(t, inside(l.InitiatorNamespace(), cmd.Start))
 		return func() (r result) {
-			must(t, cmd.Wait())
+			if err := cmd.Wait(); err != nil {
+				t.Fatalf("%v: %s", err, &said)
+			}
 			must(t, json.Unmarshal(out.Bytes(), &r))
 			return r
 		}

@@ -49,12 +49,13 @@ func (l accessHistory) fence(mac aoe.MAC, from, to int64) int64 {
 	return forever
 }
 
-// fenced is the profile for this operator: volumes stay, and a quarter of the clusters have machines whose clocks stand still.
+// fenced is the profile for this operator: volumes stay, a third of them are thin, and a quarter of the clusters have machines whose clocks stand
+// still.
 func fenced(s *shape) {
 	if stressed(s); s.seed%4 == 3 {
 		clocksStand(s)
 	}
-	s.rates[faultRecreate] = 0
+	s.rates[faultRecreate], s.volumes[0].thin = 0, s.seed%3 == 1
 	s.initiators[1].mode = pick(newRandom(s.seed, "fenced"), initiator.ModeLibrary, initiator.ModeLinux, initiator.ModeIPXE)
 	s.initiators[2].control = 0.05
 }

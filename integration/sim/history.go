@@ -326,7 +326,7 @@ func (v *volumeHistory) record(h *history, at int64, proc int, c *dataCopy, b []
 		}
 	}
 	if fence := v.access.fence(c.initMAC, c.at, at); fence < c.at && !c.again {
-		h.fail("slot %d: %x was detached, its %02x of lba %d delivered later was executed", v.slot, c.initMAC, c.command, c.lba)
+		h.fail("slot %d: %v was detached, its %02x of lba %d delivered later was executed", v.slot, c.initMAC, c.command, c.lba)
 	} else if c.write() {
 		end = min(end, fence)
 	}
