@@ -85,7 +85,7 @@ func (c *Show) check(s *State) error {
 		return fmt.Errorf("snapshot %.64q of %d bytes: %w", c.Name, c.SizeBytes, ErrInvalid)
 	}
 	if x := v.ShownAs(c.Snapshot); x != nil {
-		return fmt.Errorf("snapshot %q is shown as e%d.%d: its id is %w", c.Name, s.Shelf, x.Slot, ErrExists)
+		return fmt.Errorf("another slot is %w for snapshot %q: e%d.%d", ErrExists, c.Name, s.Shelf, x.Slot)
 	}
 	if other := s.Slot(c.Slot); other != nil {
 		return fmt.Errorf("slot %d is %w by volume %q", c.Slot, ErrExists, other.Name)

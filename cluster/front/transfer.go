@@ -102,18 +102,18 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 	c.step(out, func(k *blockmap.Keeper, token uint64) { k.BeginCopy(token, h.ID, h.Base, begins) })
 }
 
-// pieceFits reports whether the spans of a step are whole sectors of a volume, within the bounds, and have their data. bytes is their sum.
-func pieceFits(t *wire.TransferRequest, size uint64) (bytes uint64, ok bool) {
+// pieceFits reports whether the spans of a step are whole sectors of a volume, within the bounds, and have their data. sum is their length.
+func pieceFits(t *wire.TransferRequest, size uint64) (sum uint64, ok bool) {
 	data := uint64(0)
 	for _, s := range t.Spans {
 		if s.Bytes == 0 || s.Offset > size || s.Bytes > min(size-s.Offset, wire.PieceBytesMax) || (s.Offset|s.Bytes)%raid.SectorBytes != 0 {
 			return 0, false
 		}
-		if bytes += s.Bytes; t.Step == wire.StepWrite && !s.Zeros {
+		if sum += s.Bytes; t.Step == wire.StepWrite && !s.Zeros {
 			data += s.Bytes
 		}
 	}
-	return bytes, bytes > 0 && bytes <= wire.PieceBytesMax && len(t.Spans) <= wire.PieceSpansMax && data == uint64(len(t.Data))
+	return sum, sum > 0 && sum <= wire.PieceBytesMax && len(t.Spans) <= wire.PieceSpansMax && data == uint64(len(t.Data))
 }
 
 // piece reads or writes the spans of a step. Hosts come first: it is put off while the owner's queue is crowded.
@@ -128,10 +128,7 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 		c.end(nil, blockmap.ErrBusy)
 		return
 	}
-	p := &pieceCall{snapshotCall: c, left: 1}
-	if reads {
-		p.read = make([]byte, size)
-	}
+	p := &pieceCall{snapshotCall: c, reads: reads, size: size, left: 1}
 	c.fr.Pump(v) // so that the map knows whether the owner admits writes
 	at, data := uint64(0), t.Data
 	for _, s := range t.Spans {
@@ -158,7 +155,9 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 // pieceCall is a step whose reads or writes are under way.
 type pieceCall struct {
 	*snapshotCall
-	read   []byte
+	reads  bool
+	size   uint64
+	read   []byte // nil: only zeros have come
 	left   int
 	again  bool   // one was dropped
 	failed uint64 // 1 + the offset of one that has failed
@@ -171,7 +170,13 @@ func (p *pieceCall) token(at, offset uint64) uint64 {
 		switch c.Kind {
 		case raid.DoneRead:
 			for _, b := range c.Data {
-				at += uint64(copy(p.read[at:], b))
+				if p.read == nil && !bytes.HasPrefix(zeroPiece[:], b) {
+					p.read = make([]byte, p.size)
+				}
+				if p.read != nil {
+					copy(p.read[at:], b)
+				}
+				at += uint64(len(b))
 			}
 		case raid.DoneWrite:
 		case raid.DoneUnreadable:
@@ -191,10 +196,11 @@ func (p *pieceCall) ended() {
 		p.end(nil, err)
 		return
 	}
-	if p.again && !mutated("PIECE_DROPPED") || bytes.Equal(p.read, zeroPiece[:len(p.read)]) {
-		p.read = nil
+	out := &wire.TransferReply{Data: p.read}
+	if p.again && !mutated("PIECE_DROPPED") {
+		out = &wire.TransferReply{Again: true}
 	}
-	p.end(&wire.SnapshotReply{Transfer: &wire.TransferReply{Data: p.read, Again: p.again && !mutated("PIECE_DROPPED")}}, nil)
+	p.end(&wire.SnapshotReply{Transfer: out}, nil)
 }
 
 // failure returns why it is of no use to repeat the step, or nil.
@@ -203,14 +209,14 @@ func (p *pieceCall) failure() error {
 	switch {
 	case p.failed == 0 && !p.again:
 		return nil
-	case p.read == nil && p.m.full() && u.cramped && !u.deleting && u.fullNs != 0 && p.fr.now-u.fullNs > roomPatienceNs:
+	case !p.reads && p.m.full() && u.cramped && !u.deleting && u.fullNs != 0 && p.fr.now-u.fullNs > roomPatienceNs:
 		return fmt.Errorf("%w on the disks; delete snapshots or volumes, or add disks", membership.ErrNoSpace)
 	case p.failed == 0:
 		return nil
-	case p.read != nil && !p.m.has(id):
+	case p.reads && !p.m.has(id):
 		return errDeleted
 	}
-	if has, known := p.m.Blocks.Snapshots.Have(); p.read == nil && known && has.Copying.ID != id {
+	if has, known := p.m.Blocks.Snapshots.Have(); !p.reads && known && has.Copying.ID != id {
 		return blockmap.ErrGivenUp
 	}
 	return fmt.Errorf("its blocks near byte %d are lost; see clade status", p.failed-1)
