@@ -31,7 +31,7 @@ func (v *Volume) features() aoe.Features {
 // apart, and a backup is usually made by another host.
 func shownConf(mv *membership.Volume, x *membership.Shown) *membership.Volume {
 	d := *mv.Data
-	d.ID, d.Size = x.ID, x.SizeBytes
+	d.ID, d.Size, d.Extents = x.ID, x.SizeBytes, nil // where it lies is its volume's concern
 	c := &membership.Volume{Data: &d, Slot: x.Slot, Name: mv.Name + "@" + x.Name, Identity: x.Identity, Strict: mv.Strict, Access: mv.Access}
 	if !mutated("SHOWN_MASK") {
 		c.Control.Mask = mv.Control.Mask

@@ -349,6 +349,9 @@ func (p *process) judgeFrames(frames []front.TxFrame) {
 	p.w.history.uncopied = p.node.CopiesLate()
 	for _, f := range frames {
 		if b := gather(f); frameType(b) == etherTypeAoE && b[offFlags]&flagResponse != 0 { // nodes discover other targets, too
+			if p.judgeShown(f.Path, b) {
+				continue
+			}
 			v := p.node.State().Slot(b[offSlot])
 			if v == nil {
 				p.w.fail("node %d answers for slot %d, which is empty", p.index+1, b[offSlot])

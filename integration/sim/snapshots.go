@@ -53,7 +53,9 @@ type keeper struct {
 	number int
 	parts  int // of the pool, when he looked last
 	idle   bool
-	purges bool // he deletes all snapshots, and takes none for a while
+	next   func()  // begins a turn
+	viewer *viewer // of the same slot
+	purges bool    // he deletes all snapshots, and takes none for a while
 }
 
 // keeperPatienceNs is how long a keeper waits for an answer.
@@ -70,6 +72,7 @@ func (w *world) planSnapshots() {
 		}
 		w.lasting[v.slot] = 1
 		k := &keeper{w: w, rnd: newRandom(w.shape.seed, fmt.Sprint("keeper", v.slot)), slot: v.slot}
+		k.next, k.viewer = k.look, newViewer(w, v.slot)
 		w.operator.keepers = append(w.operator.keepers, k)
 		k.later()
 	}
@@ -78,7 +81,7 @@ func (w *world) planSnapshots() {
 // later ends a turn, and begins the next one soon.
 func (k *keeper) later() {
 	k.turn++
-	k.w.sched.after(k.rnd.delay(100*ms), k.look)
+	k.w.sched.after(k.rnd.delay(100*ms), k.next)
 }
 
 // watch ends the turn if a process is gone, or silent for too long.
@@ -307,6 +310,8 @@ func (k *keeper) room() *wire.PoolReport {
 func (k *keeper) unwell() string {
 	mv := k.w.newestState().Slot(k.slot)
 	switch room := k.room(); {
+	case !k.viewer.idle:
+		return fmt.Sprintf("slot %d: a shown snapshot is not read, or not hidden", k.slot)
 	case !k.idle:
 		return fmt.Sprintf("slot %d: its snapshots are not all listed and read", k.slot)
 	case mv.Growth != nil || mv.ShrinkStage() != membership.ShrinkNone:

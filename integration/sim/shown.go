@@ -1,0 +1,162 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"clade/aoe"
+	"clade/aoe/initiator"
+	"clade/cluster/refusal"
+	"clade/cluster/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// viewer is a backup host with its operator. It has a snapshot of its keeper's slot shown, reads it over the SAN, and has it hidden again, while the
+// keeper goes on deleting and rolling back. From the answer to its show until it asks for the hide, the snapshot has to stay, and to be served.
+type viewer struct {
+	keeper // for its requests
+	ports  []*etherPort
+	mac    aoe.MAC
+	dev    *initiator.Device // nil: it does not read
+	tried  map[string]bool   // each snapshot is shown once, so that no late hide is meant for it
+}
+
+// Each viewer uses so many slots by turns, from viewerSlot on.
+const (
+	viewerSlot  = 32
+	viewerSlots = 24
+)
+
+func newViewer(w *world, slot uint8) *viewer {
+	v := &viewer{keeper: keeper{w: w, rnd: newRandom(w.shape.seed, fmt.Sprint("viewer", slot)), slot: slot}, tried: map[string]bool{}}
+	v.next = v.choose
+	for p := range w.shape.paths {
+		v.ports = append(v.ports, w.switches[p].plug("viewer", func(dst aoe.MAC) bool { return v.dev != nil && dst == v.mac }, func(frame []byte) {
+			v.dev.Receive(w.sched.nowNs, p, frame)
+			v.send()
+		}))
+	}
+	v.later()
+	return v
+}
+
+// choose hides what is shown, or else shows another snapshot.
+func (v *viewer) choose() {
+	w := v.w
+	v.dev, v.idle = nil, false
+	s := w.newestState()
+	if s == nil || s.Slot(v.slot) == nil {
+		v.later()
+		return
+	}
+	mv := s.Slot(v.slot)
+	h := w.history.volume(v.slot, uint64(mv.ID()))
+	if len(mv.Shown) > 0 {
+		v.ask(h, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: mv.Shown[0].Name, ID: fmt.Sprintf("%x", mv.Shown[0].Snapshot)},
+			func(wire.AdminReply) { v.later() })
+		return
+	}
+	fresh := slices.DeleteFunc(slices.Clone(h.moments.all), func(x *moment) bool { return x.gone || v.tried[x.id] })
+	if v.idle = w.inject.stopped; v.idle || len(fresh) == 0 || v.rnd.chance(0.5) {
+		v.later()
+		return
+	}
+	x := pick(v.rnd, fresh...)
+	v.tried[x.id] = true
+	v.number++
+	slot := viewerSlot + viewerSlots*int(v.slot) + v.number%viewerSlots
+	v.ask(h, wire.SnapshotRequest{Op: wire.SnapshotShow, Name: x.name, ID: x.id, Slot: &slot}, func(r wire.AdminReply) {
+		if r.Code == refusal.NotFound && !x.doomed && !w.operator.doomed[mv.ID()] {
+			w.fail("slot %d: snapshot %s is not found", v.slot, x.name)
+		}
+		if r.Err != "" {
+			v.later()
+			return
+		}
+		v.open(h, x, uint8(slot), r.Snapshots.Snapshots[0].SizeBytes)
+	})
+}
+
+// open reads all blocks of a shown snapshot that initiators have ever sent a write for.
+func (v *viewer) open(h *volumeHistory, x *moment, slot uint8, size uint64) {
+	w := v.w
+	w.count.hit("snapshot shown")
+	v.turn++
+	v.mac = aoe.MAC{0x02, 0x1B, 0, v.slot, byte(v.number >> 8), byte(v.number)} // a host that has no former snapshot of the slot open
+	v.dev = initiator.NewDevice(initiator.Config{MAC: v.mac, Shelf: simShelf, Slot: slot, DiscoverEachNs: 200 * ms,
+		MTUs: slices.Repeat([]int{w.shape.initiators[0].mtu}, len(v.ports))})
+	var reads []*initiator.Op
+	for _, b := range slices.Sorted(maps.Keys(h.sentBlocks())) {
+		if b < size/raid.BlockBytes {
+			reads = append(reads, &initiator.Op{Kind: initiator.OpRead, LBA: b * sectorsEach, Data: make([]byte, raid.BlockBytes)})
+		}
+	}
+	v.follow(h, x, slot, reads, 0)
+}
+
+// viewerDepth is how many reads a viewer has under way.
+const viewerDepth = 16
+
+// follow looks after the reads every few milliseconds. So many of them have been submitted.
+func (v *viewer) follow(h *volumeHistory, x *moment, slot uint8, reads []*initiator.Op, submitted int) {
+	w, now := v.w, v.w.sched.nowNs
+	if x.gone && !w.shape.recovers {
+		w.fail("slot %d: snapshot %s was deleted while it was shown", v.slot, x.name)
+	}
+	if s := w.newestState(); s != nil && !v.served(s.Volume(raid.VolumeID(h.vol)), slot) {
+		v.later()
+		return
+	}
+	for ; submitted < len(reads) && v.dev.Pending() < viewerDepth; submitted++ {
+		v.dev.Submit(now, reads[submitted])
+	}
+	v.dev.Tick(now)
+	if v.send(); v.dev.Pending() > 0 || submitted < len(reads) {
+		w.sched.after(5*ms, func() { v.follow(h, x, slot, reads, submitted) })
+		return
+	}
+	values := map[uint64]uint64{}
+	for _, op := range reads {
+		if lost := (*initiator.ATAError)(nil); errors.As(op.Err, &lost) && !w.shape.damage && !w.shape.recovers {
+			w.fail("slot %d: shown snapshot %s: %v", v.slot, x.name, op.Err)
+		}
+		if op.Err != nil { // or the host was detached
+			v.later()
+			return
+		}
+		noteSectors(values, op.Data, v.slot, op.LBA)
+	}
+	x.saw(w, values, "shown")
+	w.count.hit("shown snapshot read")
+	v.later()
+}
+
+// served reports whether the viewer can expect answers from a slot. The state may be older than the answer to its show.
+func (v *viewer) served(mv *membership.Volume, slot uint8) bool {
+	if mv == nil || !mv.Control.Allows(v.mac) || !mv.Access.Admits(v.mac) {
+		return false
+	}
+	_, x := membership.ShownIn([]*membership.Volume{mv}, slot)
+	return x != nil
+}
+
+func (v *viewer) send() {
+	for _, f := range v.dev.Take().Frames {
+		v.ports[f.Interface].send(slices.Concat(f.Header, f.Payload))
+	}
+}
+
+// judgeShown reports whether a process has answered for a shown snapshot. Only the owner of its volume may, from the snapshot's own MACs.
+func (p *process) judgeShown(path int, frame []byte) bool {
+	mv, x := membership.ShownIn(p.node.State().Volumes, frame[offSlot])
+	if x == nil {
+		return false
+	}
+	if mv.Data.Owner != p.h.id() || !slices.Contains(macsOf(&membership.Volume{Slot: x.Slot, Identity: x.Identity}, path), frameSrc(frame)) {
+		p.w.fail("node %d answers for the snapshot in slot %d from %v; node %d owns its volume", p.index+1, x.Slot, frameSrc(frame), mv.Data.Owner)
+	}
+	return true
+}
