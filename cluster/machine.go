@@ -32,8 +32,8 @@ func (m *Machine) wallMs(nowNs int64) int64 {
 	return (m.WallNs + nowNs) / ms
 }
 
-// step tells the cluster on which machine this node runs, if it could not be told when the node got its term. It also follows the number of nodes that
-// share the machine's memory.
+// step tells the cluster on which machine this node runs, if it could not be told when the node got its term. It also follows the number of nodes
+// that share the machine's memory.
 func (m *Machine) step(out *outlet, fr *front.Front, term raid.Term, self membership.Machine) {
 	s := out.group.State()
 	if c := (membership.NodeMachine{Node: out.self, Term: term, Machine: self}); c.Due(s) && (m.toldNs == 0 || out.now-m.toldNs > 200*ms) {

@@ -7,8 +7,8 @@ import (
 	"clade/raid"
 )
 
-// A volume's failure domain is a promise about all its extents: no two shards of one lie in the same domain. Each command that places a shard or moves a
-// disk keeps it. If nodes turn out to share a machine, volumes that cannot keep it get the domain node, and status names them.
+// A volume's failure domain is a promise about all its extents: no two shards of one lie in the same domain. Each command that places a shard or
+// moves a disk keeps it. If nodes turn out to share a machine, volumes that cannot keep it get the domain node, and status names them.
 
 // Valid returns an error if there is no such failure domain.
 func (d FailureDomain) Valid() error {
@@ -74,8 +74,8 @@ func nodesWith(all []Disk, only raid.DiskSet) (out []raid.NodeID) {
 }
 
 // domain returns the failure domain of the new volume. The default is the machine. Disks count whether they work now or not, so that a failure never
-// weakens a new volume. With too few machines the default is the node, as in releases that knew no machines: people try Clade on one machine, and their
-// scripts have to keep working. But an operator who has named several machines means them, and has to ask for less.
+// weakens a new volume. With too few machines the default is the node, as in releases that knew no machines: people try Clade on one machine, and
+// their scripts have to keep working. But an operator who has named several machines means them, and has to ask for less.
 func (c *Create) domain(s *State) FailureDomain {
 	if c.Domain != "" {
 		return c.Domain
@@ -172,8 +172,8 @@ func (v *Volume) Crowding(s *State, d FailureDomain) Crowd {
 	return most
 }
 
-// SetDomain changes a volume's failure domain. Shards that share one of the new domains then move apart while they are served. Repeated after the last
-// move, it ends Volume.Parting: the leader does that.
+// SetDomain changes a volume's failure domain. Shards that share one of the new domains then move apart while they are served. Repeated after the
+// last move, it ends Volume.Parting: the leader does that.
 type SetDomain struct {
 	Vol    raid.VolumeID `json:"vol"`
 	Domain FailureDomain `json:"domain"`

@@ -19,8 +19,8 @@ func (m Machines) ownedBeside(n *Node, owned map[raid.NodeID]int) (sum int) {
 }
 
 // shareFrames lets the initiators' frames that one node has received count for its neighbours, on paths where no beacon tells them apart. Nodes that
-// share an interface never hear each other, and each gets the requests for its own volumes only. Without another machine on the SAN, the busy one would
-// seem to be the only one that can be reached, and get all volumes.
+// share an interface never hear each other, and each gets the requests for its own volumes only. Without another machine on the SAN, the busy one
+// would seem to be the only one that can be reached, and get all volumes.
 func (h *Health) shareFrames(s *State, nowNs int64) {
 	alone := func(p *PathHealth) bool { return p.BeaconNs == 0 || nowNs-p.BeaconNs > seenRecentNs }
 	for i := range h.Nodes {

@@ -7,8 +7,8 @@ import (
 	"clade/raid"
 )
 
-// Where machines have several nodes, the votes are spread over the machines. From three machines on, a majority of the voters then outlives any one of
-// them, even if that takes fewer voters: of four nodes on three machines, three vote.
+// Where machines have several nodes, the votes are spread over the machines. From three machines on, a majority of the voters then outlives any one
+// of them, even if that takes fewer voters: of four nodes on three machines, three vote.
 
 // spreadVotes returns the voters after the next step towards wantedVoters, and why; nil if nothing is to change. stay and lost are the results of
 // staying. A step adds one voter at most and takes one away at most, so that each configuration that Raft passes through has a majority that is up.
@@ -45,8 +45,8 @@ func (p *Planner) spreadVotes(s *State, h *Health, v *RaftView, stay []raid.Node
 	return next, why
 }
 
-// wantedVoters chooses among the nodes that are fit: one of each machine, then a second one of each, and so on. Those that vote already come first, and
-// among them the leader, so the result does not change when it has been reached.
+// wantedVoters chooses among the nodes that are fit: one of each machine, then a second one of each, and so on. Those that vote already come first,
+// and among them the leader, so the result does not change when it has been reached.
 func wantedVoters(cur []raid.NodeID, fit []*Node, leader raid.NodeID, most int) []raid.NodeID {
 	fit = slices.Clone(fit)
 	slices.SortStableFunc(fit, func(a, b *Node) int {

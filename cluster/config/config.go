@@ -39,7 +39,7 @@ const (
 // Config is a node's config.toml. Zero fields get the documented defaults.
 type Config struct {
 	Node      string   `toml:"node" comment:"name of this node in the cluster"`
-	Machine   string   `toml:"machine,omitempty" comment:"name of the machine that this node runs on, the same for all its nodes; default: the UUID of its firmware"`
+	Machine   string   `toml:"machine,omitempty" comment:"name of its machine, the same for all nodes there; default: the firmware's UUID"`
 	Listen    string   `toml:"listen" comment:"cluster address (TCP) to listen on"`
 	Advertise string   `toml:"advertise" comment:"cluster address that other nodes connect to; default: listen, if that names a host"`
 	Peers     []string `toml:"peers,omitempty" comment:"new cluster addresses of the other nodes, needed only if all nodes have changed theirs at once"`

@@ -11,8 +11,8 @@ import (
 	"clade/membership"
 )
 
-// MachineVariable is the environment variable that names the machine of a node whose config.toml does not. If it is set and empty, the firmware is not
-// asked, and the node counts as a machine of its own: labs and demos play several machines on one.
+// MachineVariable is the environment variable that names the machine of a node whose config.toml does not. If it is set and empty, the firmware is
+// not asked, and the node counts as a machine of its own: labs and demos play several machines on one.
 const MachineVariable = "CLADE_MACHINE"
 
 // FindMachine finds out on which machine this process runs, unless the configuration names it.

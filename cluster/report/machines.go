@@ -127,7 +127,8 @@ func (s *Status) machineNotices(state *membership.State) {
 		return
 	}
 	if len(stops) > 0 {
-		s.notice("shards-on-one-machine", s.partAdvice(state, stops), "the failure of one machine would stop %s: machine %s has %d shards of an extent of %s",
+		s.notice("shards-on-one-machine", s.partAdvice(state, stops),
+			"the failure of one machine would stop %s: machine %s has %d shards of an extent of %s",
 			addresses(stops), stops[0].Crowded.Machine, stops[0].Crowded.Shards, stops[0].Address)
 	}
 	if len(weaker) > 0 {

@@ -6,8 +6,8 @@ import (
 	"clade/cluster/front"
 )
 
-// A node's sockets take requests only for the slots whose MACs it has joined: other nodes of its machine may share the interface. The set grows before
-// a MAC is joined, and shrinks after it is left. Otherwise the first frames after a takeover would be lost.
+// A node's sockets take requests only for the slots whose MACs it has joined: other nodes of its machine may share the interface. The set grows
+// before a MAC is joined, and shrinks after it is left. Otherwise the first frames after a takeover would be lost.
 
 // slotOf returns the slot that a MAC serves: see aoe.ServingMAC.
 func slotOf(mac aoe.MAC) uint8 { return mac[5] }

@@ -39,6 +39,7 @@ type script struct {
 	work  string
 	host  string
 	sw    *link.Switch
+	joins bool // its nodes listen at their addresses, so that others can join
 	nodes map[string]*runtime.Runtime
 }
 
@@ -187,7 +188,10 @@ func (s *script) start(dir string) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if !s.joins {
+		cfg.Listen = "127.0.0.1:0"
+	}
+	l, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -189,6 +189,12 @@ func newShape(seed uint64, o options) shape {
 	if seed >= snapshotSeeds && o.tweak == nil && o.script == nil && !s.loses && newRandom(seed, "snapshots").chance(0.5) {
 		snapshotted(&s)
 	}
+	s.dropImpossible()
+	return s
+}
+
+// dropImpossible takes the faults out that the rest of the shape rules out.
+func (s *shape) dropImpossible() {
 	if !s.damage {
 		s.rates[faultRot], s.rates[faultDiskGone], s.rates[faultLie], s.rates[faultReads] = 0, 0, 0, 0
 	}
@@ -203,7 +209,6 @@ func newShape(seed uint64, o options) shape {
 	if s.spares == 0 {
 		s.rates[faultJoin], s.rates[faultLeave] = 0, 0
 	}
-	return s
 }
 
 // chooseNewer chooses what earlier seeds do not know.

@@ -123,8 +123,9 @@ func warnCrowded(cmd *cobra.Command, c *membership.Create, v *report.VolumeStatu
 	if v.Crowded.Shards > c.Layout.M {
 		then = "The volume survives the failure of a disk or a node, but not that of this machine"
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap(fmt.Sprintf("warning: there are too few machines for layout %s, so machine %s has %d shards of an extent. %s.",
-		v.Layout, v.Crowded.Machine, v.Crowded.Shards, then), "  ", cli.Columns))
+	text := fmt.Sprintf("warning: there are too few machines for layout %s, so machine %s has %d shards of an extent. %s.",
+		v.Layout, v.Crowded.Machine, v.Crowded.Shards, then)
+	fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap(text, "  ", cli.Columns))
 }
 
 func volumeDomainCommand(t *Target) *cobra.Command {

@@ -80,7 +80,8 @@ ends when all is copied; until then hosts cannot write to the volume.`,
 	fl.StringVar(&f.layout, "layout", "", "data+parity, as in 2+1 (default: what fits the nodes)")
 	fl.StringVar(&f.name, "name", "", "name (default: vol<slot>)")
 	fl.StringVar(&f.unit, "unit", "64KiB", "stripe unit, a power of two from 4KiB to 1MiB")
-	fl.StringVar(&f.domain, "domain", "", "what the shards of an extent must not share: machine, node or disk (default:\nmachine; node if all nodes run on one)")
+	fl.StringVar(&f.domain, "domain", "",
+		"what the shards of an extent must not share: machine, node or disk (default:\nmachine; node if all nodes run on one)")
 	fl.StringVar(&f.extent, "extent", "", "size of an extent (default 1GiB)")
 	fl.UintSliceVar(&f.disks, "disks", nil, "use only these disks")
 	fl.StringVar(&f.serial, "serial", "", "serial number that initiators see (default: made from the cluster's id)")
