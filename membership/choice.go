@@ -3,7 +3,6 @@ package membership
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"clade/raid"
 )
@@ -14,7 +13,14 @@ type Choice struct {
 	Disks raid.DiskSet `json:"disks,omitempty"` // none: Clade chooses
 	Moves bool         `json:"moves,omitempty"` // the shards on other disks are moving onto these
 	MiB   uint64       `json:"mib,omitempty"`   // with it: how much that was at first
+
+	Parity    int          `json:"parity,omitempty"`     // it is getting more parity, so many shards in all: see MoveParity
+	For       raid.DiskSet `json:"for,omitempty"`        // with it: the disks that are set aside for the new shards
+	ParityMiB uint64       `json:"parity_mib,omitempty"` // with it: how much had to be copied at first
 }
+
+// busy reports whether what the operator has asked for has yet to end.
+func (c *Choice) busy() bool { return c.Moves || c.Parity > 0 }
 
 // OutsideMiB returns how much of a volume lies on other disks than the chosen ones, or is to lie there when it has grown.
 func (v *Volume) OutsideMiB() (mib uint64) {
@@ -28,12 +34,19 @@ func (v *Volume) OutsideMiB() (mib uint64) {
 	return mib
 }
 
-// VolumeMove chooses the disks of a volume, and has its shards move there while it is served.
+// UsedMiB returns how much room of a disk the volume's shards take.
+func (v *Volume) UsedMiB(d raid.DiskID) uint64 { return v.totals()[0].used[d] }
+
+// VolumeMove has the shards of a volume move to the disks that an operator chooses, or gives it more parity, while it is served.
 type VolumeMove struct {
 	Vol   raid.VolumeID `json:"vol"`
 	Disks raid.DiskSet  `json:"disks,omitempty"`
 	Add   bool          `json:"add,omitempty"`  // nothing moves: the disks are chosen besides those that it has, as when it was created or enlarged on them
 	Undo  bool          `json:"undo,omitempty"` // the move ends, and what has moved stays; if there is none, Clade chooses the disks from now on
+
+	Parity int          `json:"parity,omitempty"` // the number of parity shards that it is to have, if that is more than it has
+	For    raid.DiskSet `json:"for,omitempty"`    // with it: the disks for the new ones. The node that proposes it fills this in, and the next
+	MiB    uint64       `json:"mib,omitempty"`    // with it: how much has to be copied
 }
 
 // CommandType returns the tag on the wire.
@@ -48,35 +61,67 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 		return void("volume_move: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
-	case c.Undo == (len(c.Disks) > 0):
-		return void("name the disks of volume %q, or undo its move: %w", v.Name, ErrInvalid)
-	case c.Undo && len(v.Choice.Disks) == 0:
-		return void("volume %q is not moving, and no disks were chosen for it: %w", v.Name, ErrNotFound)
 	}
-	disks := raid.NewDiskSet(c.Disks...)
-	for _, id := range disks {
-		if d := s.Disk(id); d == nil {
-			return void("disk %d: %w", id, ErrNotFound)
-		} else if d.Leaving(s) && !c.Add {
-			return void("disk %d is being emptied, and takes no shards: %w", id, ErrInUse)
-		}
+	if err := c.valid(s, v); err != nil {
+		return Result{Err: err}
 	}
-	w := *v
-	switch {
-	case c.Undo && v.Choice.Moves:
-		w.Choice = Choice{Disks: v.Choice.Disks.Union(v.Data.Disks())}
+	w, disks, more := *v, raid.NewDiskSet(c.Disks...), c.Parity > v.Data.Layout.M
+	if more && len(c.For) == 0 {
+		return void("no disks are set aside for more parity: %w", ErrInvalid)
+	}
+	switch x := &w.Choice; {
+	case c.Undo && x.busy() && len(x.Disks) > 0:
+		*x = Choice{Disks: x.Disks.Union(v.Data.Disks())}
 	case c.Undo:
-		w.Choice = Choice{}
-	case c.Add && v.Choice.Moves:
-		w.Choice.Disks = v.Choice.Disks.Union(disks)
+		*x = Choice{}
+	case c.Add && x.Moves:
+		x.Disks = x.Disks.Union(disks)
 	case c.Add:
-		w.Choice.Disks = v.Choice.Disks.Union(v.Data.Disks()).Union(disks)
-	case !v.Choice.Moves || !slices.Equal(disks, v.Choice.Disks):
-		w.Choice = Choice{Disks: disks, Moves: true}
-		w.Choice.MiB = w.OutsideMiB()
+		x.Disks = x.Disks.Union(v.Data.Disks()).Union(disks)
+	case len(disks) > 0 && (!x.Moves || !slices.Equal(disks, x.Disks)):
+		x.Disks, x.Moves = disks, true
+		x.MiB = w.OutsideMiB()
+	}
+	if x := &w.Choice; more {
+		if x.Parity, x.For, x.ParityMiB = c.Parity, raid.NewDiskSet(c.For...), c.MiB; len(x.Disks) > 0 {
+			x.Disks = x.Disks.Union(x.For)
+		}
 	}
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
+}
+
+func (c *VolumeMove) valid(s *State, v *Volume) error {
+	l := v.Data.Layout
+	switch {
+	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0) || c.Add && c.Parity != 0:
+		return fmt.Errorf("name the disks or the parity of volume %q, or undo its move: %w", v.Name, ErrInvalid)
+	case c.Undo && len(v.Choice.Disks) == 0 && !v.Choice.busy():
+		return fmt.Errorf("volume %q is not moving, and no disks were chosen for it: %w", v.Name, ErrNotFound)
+	case c.Parity != 0 && (c.Parity < l.M || c.Parity > raid.ShardsMax-l.K):
+		return fmt.Errorf("volume %q is %d+%d, and can get up to %d parity shards, but no fewer: %w", v.Name, l.K, l.M, raid.ShardsMax-l.K, ErrInvalid)
+	case len(v.Data.Extents)*(c.Parity-l.M) > parityShardsMax:
+		return fmt.Errorf("volume %q would get %d shards at once, at most %d: %w", v.Name, len(v.Data.Extents)*(c.Parity-l.M), parityShardsMax, ErrInvalid)
+	}
+	for _, id := range slices.Concat(c.Disks, c.For) {
+		if d := s.Disk(id); d == nil {
+			return fmt.Errorf("disk %d: %w", id, ErrNotFound)
+		} else if d.Leaving(s) && !c.Add {
+			return fmt.Errorf("disk %d is being emptied, and takes no shards: %w", id, ErrInUse)
+		}
+	}
+	return nil
+}
+
+// arrived returns the volume's choice without what has ended, and whether that is anything.
+func (v *Volume) arrived() (c Choice, ended bool) {
+	if c = v.Choice; c.Moves && v.OutsideMiB() == 0 {
+		c.Moves, c.MiB, ended = false, 0, true
+	}
+	if c.Parity > 0 && v.parityDone() {
+		c.Parity, c.For, c.ParityMiB, ended = 0, nil, 0, true
+	}
+	return c, ended
 }
 
 // Text is the command line.
@@ -84,9 +129,12 @@ func (c *VolumeMove) Text(s *State) string {
 	if c.Undo {
 		return "volume move --undo " + Names{s}.Volume(c.Vol)
 	}
-	list := make([]string, len(c.Disks))
+	text := "volume move " + Names{s}.Volume(c.Vol)
 	for i, d := range c.Disks {
-		list[i] = fmt.Sprint(d)
+		text += map[bool]string{true: " --disks ", false: ","}[i == 0] + fmt.Sprint(d)
 	}
-	return fmt.Sprintf("volume move %s --disks %s", Names{s}.Volume(c.Vol), strings.Join(list, ","))
+	if v := s.Volume(c.Vol); v != nil && c.Parity != 0 {
+		text += fmt.Sprintf(" --layout %d+%d", v.Data.Layout.K, c.Parity)
+	}
+	return text
 }

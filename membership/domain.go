@@ -165,8 +165,7 @@ func (v *Volume) Crowding(s *State, d FailureDomain) Crowd {
 		count(extents[i].Shards)
 	}
 	for _, t := range v.moving() {
-		shards := slices.Clone(extents[t.Extent].Shards)
-		shards[t.Position] = t.Placement
+		shards := v.with(t)
 		count(shards)
 	}
 	return most

@@ -120,12 +120,14 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 	out.Needless, out.OldDataOnly = len(out.Gone) == 0 || !d.Unsure && d.EveryExtentKeeps(out.Whole), len(out.Whole) == 0
 	out.Refilling = out.Needless && d.Active && d.Short()
 	there = there.Union(out.Whole).Union(out.Gone.And(works)) // the last ones are new, in a lost one's place
-	k, width := uint64(d.Layout.K), uint64(d.Layout.Width())
+	k, width := uint64(d.Layout.K), uint64(d.Layout.Width()-d.Unrotated)
 	for i := range d.Extents {
-		whole, all := 0, 0
-		for _, p := range d.Extents[i].Shards {
+		whole, data, all := 0, 0, 0
+		for at, p := range d.Extents[i].Shards {
 			if out.Whole.Has(p.Disk) {
-				whole++
+				if whole++; at < int(width) { // the others have parities only
+					data++
+				}
 			}
 			if there.Has(p.Disk) {
 				all++
@@ -134,7 +136,7 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 		out.Empty = max(out.Empty, int(k)-all)
 		bytes := uint64(d.Extents[i].Regions) * k * raid.RegionBytes
 		if whole < int(k) { // each disk has data in k of so many regions, and parities in the others
-			bytes = uint64(d.Extents[i].Regions) * k / width * uint64(whole) * raid.RegionBytes
+			bytes = uint64(d.Extents[i].Regions) * k / width * uint64(data) * raid.RegionBytes
 		}
 		out.SafeBytes += bytes
 	}

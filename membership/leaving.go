@@ -160,7 +160,7 @@ func (c *SetMoving) apply(s *State, _ Header) Result {
 // asked reports whether shards have yet to move for another reason than spreading.
 func (all Moves) asked() bool {
 	s := all.In
-	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Choice.Moves }) ||
+	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Choice.busy() }) ||
 		slices.ContainsFunc(s.Disks, func(d Disk) bool { return (d.Leaving(s) || d.Heals) && all.uses(d.ID) })
 }
 
@@ -173,7 +173,7 @@ type MovesDone struct {
 	Disk   raid.DiskID   `json:"disk,omitempty"`   // it was replaced, and is empty: the cluster forgets it
 	Back   raid.DiskID   `json:"back,omitempty"`   // it was lost, and is back: the rest of its shards stay
 	Node   raid.NodeID   `json:"node,omitempty"`   // it has retired, and is empty: it leaves
-	Vol    raid.VolumeID `json:"vol,omitempty"`    // it lies on the disks that were chosen for it
+	Vol    raid.VolumeID `json:"vol,omitempty"`    // it lies on the disks that were chosen for it, or has its new parity
 	All    bool          `json:"all,omitempty"`    // nothing moves any more: what operators have said for the time of the moves ends
 	Forget bool          `json:"forget,omitempty"` // operators have had time to see Moving.Gone
 	Said   uint64        `json:"said,omitempty"`   // with the last two: Moving.Said
@@ -196,9 +196,9 @@ func (c *MovesDone) apply(s *State, h Header) Result {
 		return m.left(Gone{Node: n.Name}, (&NodeLeave{Node: n.ID}).apply(s, h))
 	case back != nil && back.Heals && !s.lost(back):
 		back.Heals = false
-	case v != nil && v.Choice.Moves && v.OutsideMiB() == 0:
+	case v != nil:
 		w := *v
-		w.Choice.Moves, w.Choice.MiB = false, 0
+		w.Choice, _ = v.arrived()
 		s.putVolume(&w)
 	case c.All && c.Said == m.Said:
 		m.Fast, m.Now, m.Begun, m.SpreadMiB = false, false, false, 0

@@ -18,7 +18,11 @@ func (v *Volume) movedSince(r *raid.Roster) {
 		return
 	}
 	for _, gen := range []uint64{r.Places.Moved, r.Places.Moving} {
-		if planned != nil && planned.Gen == gen {
+		if planned != nil && planned.Gen == gen && planned.Parity > 0 {
+			if len(planned.Twins) == len(d.Extents)*(planned.Parity-d.Layout.M) && d.Moved != gen {
+				planned.widen(d, 0)
+			}
+		} else if planned != nil && planned.Gen == gen {
 			d.Twins, d.Copied = planned.Twins, 0
 		}
 		if gen == r.Places.Moved && len(d.Twins) > 0 && d.Twins[0].Gen == gen {

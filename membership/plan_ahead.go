@@ -45,6 +45,9 @@ func (opt MoveOptions) key(s *State) []uint64 {
 		for _, disk := range v.Choice.Disks {
 			key = append(key, 1<<32|uint64(disk))
 		}
+		for _, disk := range v.Choice.For {
+			key = append(key, uint64(4+v.Choice.Parity)<<32|uint64(disk))
+		}
 		for _, m := range d.Members {
 			if !m.InSync {
 				key = append(key, 2<<32|uint64(m.Disk))
@@ -106,6 +109,7 @@ func aboutMoves(b Body) bool {
 
 // Foresee returns the state after a command about moves. It returns an error if the command would be refused, or if its moves could not end, or would keep
 // others from ending. The node that proposes the command asks that first; applying it does not, as releases may differ in how they plan.
+// For more parity, it fills in the disks of the command.
 func (all Moves) Foresee(b Body) (*State, error) {
 	s := all.In
 	if !aboutMoves(b) {
@@ -113,6 +117,11 @@ func (all Moves) Foresee(b Body) (*State, error) {
 	}
 	if err := FitsLevel(b, s.FeatureLevel); err != nil {
 		return nil, err
+	}
+	if c, ok := b.(*VolumeMove); ok {
+		if err := c.setAside(s); err != nil {
+			return nil, err
+		}
 	}
 	after := s.Clone()
 	if err := b.apply(after, Header{}).Err; err != nil {

@@ -88,6 +88,7 @@ func (all Moves) Plan(opt MoveOptions) *MovePlan {
 			p.leave(v, v.Data.Disks().Minus(v.Choice.Disks).Minus(lost).Minus(leaving), MoveChosen)
 		}
 		p.part(v)
+		p.parity(v)
 	}
 	if opt.Spread && len(p.plan.Stuck) == 0 && !p.enough() {
 		newSpreader(p).spread(opt.Spreading)
@@ -156,6 +157,9 @@ func (all Moves) mover(lost raid.DiskSet) *mover {
 	for _, v := range s.Volumes { // what moves already has arrived
 		twins, _ := v.Current()
 		for _, t := range twins {
+			if v.From(t) == 0 {
+				continue
+			}
 			k := extentKey{v, int(t.Extent)}
 			disks := slices.Clone(p.at(k))
 			p.take(disks[t.Position], -p.mib(k))
@@ -209,7 +213,10 @@ func (p *mover) at(k extentKey) []raid.DiskID {
 	if d := p.moved[k]; d != nil {
 		return d
 	}
-	shards := k.vol.Data.Extents[k.no].Shards
+	return disksAt(k.vol.Data.Extents[k.no].Shards)
+}
+
+func disksAt(shards []raid.Placement) []raid.DiskID {
 	out := make([]raid.DiskID, len(shards))
 	for i := range shards {
 		out[i] = shards[i].Disk
@@ -219,12 +226,21 @@ func (p *mover) at(k extentKey) []raid.DiskID {
 
 // apart reports whether a shard of a volume may go from one disk to another as far as the other shards of its extent are concerned, which lie at these.
 func (p *mover) apart(v *Volume, at []raid.DiskID, from raid.DiskID, to *moverDisk) bool {
+	if v.lacksParity() > 0 && slices.ContainsFunc(v.Choice.For, func(d raid.DiskID) bool { return d == to.id || p.aside(v, d, from, to) }) {
+		return false
+	}
 	for _, d := range at {
 		if x := p.disk(d); d == to.id || d != from && x != nil && x.shares(v.Domain, to) {
 			return false
 		}
 	}
 	return true
+}
+
+// aside reports whether a shard would come into the failure domain of a disk that is set aside for more parity.
+func (p *mover) aside(v *Volume, d, from raid.DiskID, to *moverDisk) bool {
+	x, was := p.disk(d), p.disk(from)
+	return x != nil && x.shares(v.Domain, to) && (v.Choice.For.Has(from) || was == nil || !was.shares(v.Domain, to))
 }
 
 func (p *mover) mib(k extentKey) int64 { return int64(k.vol.Data.Extents[k.no].Regions) }

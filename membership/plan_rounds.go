@@ -82,7 +82,11 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 	}
 	plan := m.memo.Plan(s, MoveOptions{Lost: lost, Spread: spread, Spreading: s.Moving.SpreadMiB > 0, Limit: movesAhead})
 	for _, c := range (Moves{s}).nextRounds(plan) {
-		out = append(out, Decision{Propose: c, Why: fmt.Sprintf("%d shards of volume %s are to move: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)})
+		why := fmt.Sprintf("%d shards of volume %s are to move: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)
+		if c.Parity {
+			why = fmt.Sprintf("volume %s is to get more parity", s.Volume(c.Vol).Name)
+		}
+		out = append(out, Decision{Propose: c, Why: why})
 	}
 	if len(out) == 0 && len(plan.Moves) == 0 && (spread || !s.Moving.Spread || s.Moving.SpreadMiB == 0 && !s.Moving.Now) {
 		return m.ended(s, nowNs)
@@ -147,8 +151,8 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 	}
 	some := func(bad func(from, to *Disk) bool) bool {
 		return slices.ContainsFunc(twins, func(t raid.Twin) bool {
-			from, to := s.Disk(v.Data.Extents[t.Extent].Shards[t.Position].Disk), s.Disk(t.Disk)
-			return from != nil && to != nil && bad(from, to)
+			from, to := s.Disk(v.From(t)), s.Disk(t.Disk)
+			return to != nil && (from != nil || why == MoveParity) && bad(from, to)
 		})
 	}
 	switch {
@@ -162,6 +166,8 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 		return "the disk is back"
 	case why == MoveChosen && (!v.Choice.Moves || some(func(from, to *Disk) bool { return v.Choice.Disks.Has(from.ID) || !v.Choice.Disks.Has(to.ID) })):
 		return "an operator has chosen other disks"
+	case why == MoveParity && (v.lacksParity() == 0 || v.Round != nil && v.Round.Parity > 0 && (v.Round.Parity != v.Choice.Parity || !v.widens())):
+		return "it is to get no more parity, or has changed since that was planned"
 	case why == MoveSpreads && (!s.Moving.Spread || len(v.Choice.Disks) > 0):
 		return "it is to spread no more"
 	case why == MoveSpreads && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool { return lost.Has(x.Disk) && v.twinMiB(x.Disk) == 0 }):
@@ -197,8 +203,8 @@ func (all Moves) done() (out []Decision) {
 		}
 	}
 	for _, v := range s.Volumes {
-		if v.Choice.Moves && len(v.moving()) == 0 && v.OutsideMiB() == 0 {
-			done(MovesDone{Vol: v.ID()}, "volume %s lies on the disks that were chosen for it", v.Name)
+		if _, ended := v.arrived(); ended && len(v.moving()) == 0 {
+			done(MovesDone{Vol: v.ID()}, "volume %s has the disks or the layout that were chosen for it", v.Name)
 		}
 	}
 	return out
@@ -228,6 +234,13 @@ func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
 		case later || full[m.Vol] >= roundMiB || len(v.moving()) > 0 || v.Frozen() || v.Resting() || !v.Data.Active || !s.OwnerLives(v.Data):
 			continue
 		case i < 0 && (urgent[owner] || busy[owner] && m.Why != MoveLost), i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == MaxRound):
+			continue
+		}
+		if m.From == 0 { // all new parity shards are one round, which copies nothing
+			if _, err := v.parityTwins(s); err == nil && i < 0 {
+				out = append(out, &Move{Vol: m.Vol, Why: m.Why, Parity: true})
+			}
+			full[m.Vol] = roundMiB
 			continue
 		}
 		if _, err := m.ShardMove.allowed(s, v); err != nil || free[m.To] < m.MiB {

@@ -25,6 +25,8 @@ type Round struct {
 	Made  raid.DiskSet `json:"made,omitempty"`  // the disks that have made their shards
 	Index uint64       `json:"index,omitempty"` // of Raft's log: a copy of the control state up to there knows the round
 	Why   MoveReason   `json:"why,omitempty"`
+
+	Parity int `json:"parity,omitempty"` // above 0: Twins are new shards, with which the volume has so many parities (parity.go)
 }
 
 // MaxRound bounds the shards of a round, and with that the length of Move.
@@ -48,6 +50,7 @@ type Move struct {
 	Vol    raid.VolumeID `json:"vol"`
 	Shards []ShardMove   `json:"shards"`
 	Why    MoveReason    `json:"why,omitempty"`
+	Parity bool          `json:"parity,omitempty"` // instead of Shards: the volume gets the parity that an operator has asked for
 }
 
 // ShardMove is the way of one shard. No extent has two shards on a disk.
@@ -77,7 +80,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 		return void("volume %q has lost disks for good, or may have: %w; its shards stay where they are until it is whole", v.Name, ErrInUse)
 	case v.ShrinkStage() >= ShrinkEmpty:
 		return void("volume %q gives room back: %w", v.Name, ErrInUse)
-	case len(c.Shards) == 0 || len(c.Shards) > MaxRound:
+	case c.Parity != (len(c.Shards) == 0) || len(c.Shards) > MaxRound:
 		return void("%d shards, at most %d: %w", len(c.Shards), MaxRound, ErrInvalid)
 	}
 	w := *v
@@ -102,6 +105,16 @@ func (c *Move) apply(s *State, _ Header) Result {
 		if w.Round.Twins[i-1].Extent == w.Round.Twins[i].Extent { // their disks would have to be compared with each other as well
 			return void("volume %q: two shards of extent %d in a round: %w", v.Name, w.Round.Twins[i].Extent, ErrInvalid)
 		}
+	}
+	if c.Parity {
+		twins, err := v.parityTwins(s)
+		if err != nil {
+			return void("volume %q: %w", v.Name, err)
+		}
+		for i := range twins {
+			twins[i].Gen = w.Round.Gen
+		}
+		w.Round.Twins, w.Round.Parity = twins, v.Choice.Parity
 	}
 	c.count(s, &w)
 	s.putVolume(&w)
@@ -154,7 +167,7 @@ func (m ShardMove) allowed(s *State, v *Volume) (position int, err error) {
 	if to == nil {
 		return 0, fmt.Errorf("disk %d: %w", m.To, ErrNotFound)
 	}
-	if n := s.Node(to.Node); to.State != DiskOK || n == nil || !n.Held || n.Draining || n.Leaving || to.Leaving(s) {
+	if !to.takesShards(s) {
 		return 0, fmt.Errorf("disk %d takes no shards now: %w", m.To, ErrInUse)
 	}
 	if row := v.Data.Member(m.To); row != nil && !row.InSync {
@@ -164,6 +177,12 @@ func (m ShardMove) allowed(s *State, v *Volume) (position int, err error) {
 		return 0, fmt.Errorf("disk %d keeps data of former volumes: %w", m.To, ErrInUse)
 	}
 	return position, m.apart(s, v, to.Node)
+}
+
+// takesShards reports whether a disk works, and is to stay in service.
+func (d *Disk) takesShards(s *State) bool {
+	n := s.Node(d.Node)
+	return d.State == DiskOK && n != nil && n.Held && !n.Draining && !n.Leaving && !d.Leaving(s)
 }
 
 // apart returns an error if a moving shard would share its new disk, or the failure domain there, with another shard of its extent.
@@ -221,7 +240,7 @@ func (v *Volume) twinMiB(d raid.DiskID) (mib uint64) {
 // Begins reports whether the next epoch has the planned round as twins.
 func (v *Volume) Begins(s *State) bool {
 	r := v.Round
-	if r == nil || v.Frozen() || !r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
+	if r == nil || v.Frozen() || r.Parity > 0 && !v.widens() || !r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
 		return false
 	}
 	return !slices.ContainsFunc(r.Disks(), func(d raid.DiskID) bool { m := v.Data.Member(d); return m != nil && !m.InSync })
@@ -262,8 +281,13 @@ func (v *Volume) turn(s *State, d *raid.Volume, handed bool) {
 	if v.Dropped {
 		d.Twins, d.Copied, v.Dropped, v.Retries = nil, 0, false, 0
 	}
-	if begins := len(d.Twins) == 0 && v.Begins(s); begins {
+	switch {
+	case len(d.Twins) > 0 || !v.Begins(s):
+	case v.Round.Parity == 0:
 		d.Twins, d.Copied, v.MovesFor, v.Round = v.Round.Twins, 0, v.Round.Why, nil
+	case handed: // as for the exchange: from now on a former owner would not know all the disks that may go on without it
+		v.Round.widen(d, d.Epoch)
+		v.MovesFor, v.Round = v.Round.Why, nil
 	}
 	v.seat(d, d.Epoch)
 }

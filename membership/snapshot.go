@@ -242,7 +242,7 @@ func (s *State) check() error {
 func (s *State) checkVolume(v *Volume) error {
 	d := v.Data
 	bad := func(what string) error { return fmt.Errorf("%w: volume %d: %s", ErrSnapshot, d.ID, what) }
-	if d.Layout.K < 1 || d.Layout.M < 0 || d.Layout.K > 32 || d.Layout.Width() > 32 || len(d.Extents) > MaxExtents {
+	if d.Layout.K < 1 || d.Layout.M < 0 || d.Layout.K > 32 || d.Layout.Width() > 32 || d.Unrotated < 0 || d.Unrotated > d.Layout.M || len(d.Extents) > MaxExtents {
 		return bad("layout")
 	}
 	if len(v.Control.Config) > aoe.StringBytesMax || len(v.Control.Mask) > aoe.MaskMax || len(v.Control.Reserved) > aoe.ReserveMax ||
@@ -273,7 +273,7 @@ func (s *State) checkVolume(v *Volume) error {
 		return bad("pool")
 	}
 	for _, t := range v.moving() {
-		if int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() || t.Disk == 0 {
+		if int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() && !v.Round.hasParity(d, t) || t.Disk == 0 {
 			return bad("moves")
 		}
 	}

@@ -180,6 +180,9 @@ const hopeNs = 40 * second
 // beyondHope reports whether blocks for a joining disk are lost: every in-sync disk has been asked, repeatedly. One corrupt block on a source must
 // not keep the disk from its redundancy.
 func (c *copyJob) beyondHope(at *shardMap, nowNs int64) bool {
+	if c.move != nil { // its shard stays instead (T14)
+		return mutated("T14")
+	}
 	return c.join != nil && c.join.lacking[c.key] != 0 && nowNs-c.join.lacking[c.key] >= hopeNs && c.heardAll(at)
 }
 

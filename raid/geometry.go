@@ -48,11 +48,13 @@ type Geometry struct {
 	starts  []uint64 // first byte of each extent, and the end of the last
 	extents []Extent
 	twins   []Twin // those that batches go to
+	rotated int    // so many positions take turns with their roles
 }
 
 // NewGeometry returns the geometry of v. It keeps v.Extents, which is immutable.
 func NewGeometry(v *Volume) *Geometry {
 	g := &Geometry{layout: v.Layout, extents: v.Extents, starts: make([]uint64, len(v.Extents)+1)}
+	g.rotated = v.Layout.Width() - v.Unrotated
 	for i, x := range v.Extents {
 		g.starts[i+1] = g.starts[i] + uint64(x.Regions)*RegionBytes*uint64(v.Layout.K)
 	}
@@ -139,12 +141,18 @@ func (g *Geometry) Address(ext, no uint32, role int) uint64 { return g.address(r
 
 // position returns where in Extent.Shards a role's block lies in region r: parity rotates by region.
 func (g *Geometry) position(region uint32, role int) int {
-	return int((uint32(role) + region) % uint32(g.layout.Width()))
+	if role >= g.rotated {
+		return role
+	}
+	return int((uint32(role) + region) % uint32(g.rotated))
 }
 
 // roleOf is the inverse of position.
 func (g *Geometry) roleOf(region uint32, pos int) int {
-	w := uint32(g.layout.Width())
+	if pos >= g.rotated {
+		return pos
+	}
+	w := uint32(g.rotated)
 	return int((uint32(pos) + w - region%w) % w)
 }
 

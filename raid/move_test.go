@@ -22,7 +22,7 @@ func (w *tracedOwner) reads() map[DiskID]int {
 }
 
 // begun is the volume of moving before anything is copied.
-func begun(t *testing.T) (*trace, *tracedOwner) {
+func begun(t testing.TB) (*trace, *tracedOwner) {
 	tr := newTrace21(t)
 	w := tr.serve()
 	w.write(0, 1)
@@ -64,7 +64,7 @@ func TestAMoveOutlivesTheOldDisk(t *testing.T) {
 }
 
 // A block that no disk can read stays with its shard: nothing is called lost because it moves, and nothing is exchanged (T14).
-func TestWhatCannotBeReadDoesNotMove(t *testing.T) {
+func whatCannotBeReadDoesNotMove(t testing.TB) {
 	tr, w := begun(t)
 	tr.disk(diskA).Spoil(0)
 	tr.disk(diskC).Spoil(0)
@@ -85,6 +85,18 @@ func TestWhatCannotBeReadDoesNotMove(t *testing.T) {
 		tr.disk(d).Mend()
 	}
 	tr.moved(w)
+}
+
+// A twin that is half full does not make up for a disk: with A alone besides it, a write would be in one shard of which it takes two (T5).
+func aTwinIsNoneOfK(t testing.TB) {
+	tr, w := moving(t, 1)
+	tr.lose(diskB)
+	tr.until("B is out", func() bool { return tr.inSync(diskA, diskC, diskD) })
+	tr.lose(diskC)
+	tr.pass(5 * second)
+	if !tr.inSync(diskA, diskC, diskD) || w.o.Status().Suspended == "" {
+		t.Fatalf("it goes on with %v", tr.v.InSync())
+	}
 }
 
 // While shards move, a disk that is back is refilled first.

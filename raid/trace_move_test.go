@@ -16,8 +16,10 @@ func init() {
 		story{"T2", whatIsOnItsWayIsNotCopied},
 		story{"T3", nothingMovesHalfCopied},
 		story{"T4", theTwinOfADiskThatWasAway},
+		story{"T5", aTwinIsNoneOfK},
 		story{"T7", theNewDiskDiesAtTheExchange},
-		story{"T9", theDiskThatCameBackAsNew})
+		story{"T9", theDiskThatCameBackAsNew},
+		story{"T14", whatCannotBeReadDoesNotMove})
 }
 
 const diskD DiskID = 4

@@ -75,6 +75,10 @@ type Volume struct {
 	Moved   uint64 `json:"moved,omitempty"`   // generation of the twins that have taken their shards' places last
 	Swapped bool   `json:"swapped,omitempty"` // this epoch is to begin with the exchange: until Activate, Twins are the former places
 
+	// Unrotated is how many parities the volume has got after it was created. They are the last shards of each extent, and have the same role in all
+	// regions, so that the others keep theirs. Feature level 9.
+	Unrotated int `json:"unrotated,omitempty"`
+
 	Pooled uint32 `json:"pooled,omitempty"` // lower half of the generation of the newest extents that it got for a block map; feature level 9
 }
 
@@ -141,6 +145,9 @@ func (v *Volume) EveryExtentKeeps(s DiskSet) bool {
 			if int(p.Disk) < len(in) && in[p.Disk] {
 				n++
 			}
+		}
+		if mutated("T5") && slices.ContainsFunc(v.Twins, func(t Twin) bool { return int(t.Extent) == i && s.Has(t.Disk) }) {
+			n++ // a twin is half full, and so none of the k
 		}
 		if n < v.Layout.K {
 			return false

@@ -14,7 +14,7 @@ import (
 
 // Move is data that move for one reason, such as all that lie on a disk that is being replaced.
 type Move struct {
-	Reason  string      `json:"reason"` // heal, replace, empty, retire, room, volume, apart or spread
+	Reason  string      `json:"reason"` // heal, replace, empty, retire, room, volume, parity, apart or spread
 	What    string      `json:"what"`   // for people: "disk 3 to disk 9"
 	Disk    raid.DiskID `json:"disk,omitempty"`
 	To      raid.DiskID `json:"to,omitempty"` // the disk that replaces it
@@ -33,12 +33,13 @@ type Move struct {
 	leftMiB uint64
 	owners  []raid.NodeID
 	runs    bool // one of its rounds goes on
+	filling bool // it has become a resync, which no operator stops
 }
 
 // Way is how much of a volume has yet to move from one disk to another.
 type Way struct {
 	Volume string      `json:"volume"`
-	From   raid.DiskID `json:"from"`
+	From   raid.DiskID `json:"from"` // 0: it is new parity
 	To     raid.DiskID `json:"to"`
 	MiB    uint64      `json:"mib"`
 }
@@ -58,6 +59,7 @@ const (
 	MoveRetire  = "retire"
 	MoveVolume  = "volume"
 	MoveSpread  = "spread"
+	MoveParity  = "parity"
 )
 
 // moveTexts are the words for moves that belong to no disk, node or volume.
@@ -147,11 +149,36 @@ func (l *moveList) asked() {
 			}
 		}
 	}
-	for _, v := range s.Volumes {
+	for i, v := range s.Volumes {
 		if v.Choice.Moves {
 			l.of(v, 0, membership.MoveChosen)
 		}
+		if v.Choice.Parity > 0 {
+			l.parity(v, l.w.said(i))
+		}
 	}
+}
+
+// parity counts what the disks with a volume's new parity shards lack. r is the report of its owner, nil if there is none.
+func (l *moveList) parity(v *membership.Volume, r *wire.VolumeReport) {
+	m := l.of(v, 0, membership.MoveParity)
+	if v.Data.Layout.M < v.Choice.Parity {
+		return
+	}
+	for _, d := range v.Choice.For.And(v.Data.Disks()).Minus(v.Data.InSync()) {
+		left := v.UsedMiB(d)
+		if r != nil {
+			if i := slices.IndexFunc(r.Resync, func(x raid.ResyncStatus) bool { return x.Disk == d && x.Total > 0 }); i >= 0 {
+				left = min(left, uint64(max(r.Resync[i].Total-r.Resync[i].Done, 0)))
+			}
+		}
+		if l.add(m, v, 0, d, left); l.w.Working().Has(d) {
+			m.runs = true
+		} else {
+			m.Waits = fmt.Sprintf("disk %d, which gets the new parity, cannot be used", d)
+		}
+	}
+	m.filling = true
 }
 
 func (w *View) moves() membership.Moves { return membership.Moves{In: w.State} }
@@ -189,6 +216,11 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 		return l.entry(MoveVolume, uint64(v.ID()), func(m *Move) {
 			m.Volume, m.TotalMiB = l.address(v), v.Choice.MiB
 			m.What = m.Volume + " to " + v.Choice.Disks.Text()
+		})
+	case why == membership.MoveParity:
+		return l.entry(MoveParity, uint64(v.ID()), func(m *Move) {
+			m.Volume, m.TotalMiB = l.address(v), v.Choice.ParityMiB
+			m.What = fmt.Sprintf("%s to layout %d+%d", m.Volume, v.Data.Layout.K, max(v.Choice.Parity, v.Data.Layout.M))
 		})
 	case why == membership.MoveSpreads:
 		return l.entry(MoveSpread, 0, func(m *Move) { m.What, m.TotalMiB = moveTexts[MoveSpread], s.Moving.SpreadMiB })
@@ -251,7 +283,7 @@ func (l *moveList) round(i int) {
 	waits, held := l.w.roundWaits(v, twins, r)
 	for _, t := range twins {
 		x := &v.Data.Extents[t.Extent]
-		done, from := min(full, uint64(x.Regions)), x.Shards[t.Position].Disk
+		done, from := min(full, uint64(x.Regions)), v.From(t)
 		full -= done
 		m := l.of(v, from, why)
 		l.add(m, v, from, t.Disk, uint64(x.Regions)-done)
@@ -300,7 +332,7 @@ func (l *moveList) finish(m *Move) {
 	m.LeftNs = UnderLoadNs(m.leftMiB) / int64(max(len(m.owners), 1))
 	switch {
 	case m.Held:
-	case s.Moving.Stopped && m.leftMiB > 0:
+	case s.Moving.Stopped && m.leftMiB > 0 && !m.filling:
 		m.Waits, m.Held = "all moves are stopped: clade moves go", true
 	case m.runs:
 		m.Waits = ""

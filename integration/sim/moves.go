@@ -71,7 +71,7 @@ func (m *mover) command(hit func(string, ...any)) {
 func (m *mover) choose(s *membership.State) membership.Command {
 	r, d, v := m.rnd, pick(m.rnd, s.Disks...), pick(m.rnd, s.Volumes...)
 	stay := m.w.shape.recovers || m.w.shape.loses // such runs take disks and nodes away by themselves
-	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1}) {
+	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1, 1.5}) {
 	case 0:
 		return &membership.DiskEmpty{Disk: d.ID, Gen: d.AttachGen}
 	case 1:
@@ -95,6 +95,8 @@ func (m *mover) choose(s *membership.State) membership.Command {
 		return &membership.SetMoving{Stopped: new(true)}
 	case 6:
 		return &membership.SetMoving{Spread: new(r.chance(0.8))}
+	case 8:
+		return &membership.VolumeMove{Vol: v.ID(), Parity: v.Data.Layout.M + pick(r, 1, 1, 1, 2)}
 	}
 	return &membership.SetMoving{Stopped: new(false), Fast: new(r.chance(0.5))}
 }
@@ -107,12 +109,12 @@ func (m *mover) undo(s *membership.State, stuck *membership.StuckMoves) membersh
 			continue
 		} else if d.Leaves {
 			all = append(all, &membership.DiskEmpty{Disk: d.ID, Gen: d.AttachGen, Undo: true})
-		} else if n.Retires && !n.Leaving {
+		} else if n != nil && n.Retires && !n.Leaving {
 			all = append(all, &membership.NodeRetire{Node: n.ID, Undo: true})
 		}
 	}
 	for _, v := range s.Volumes {
-		if stuck == nil && len(v.Choice.Disks) > 0 || stuck != nil && stuck.Vol == v.ID() && v.Choice.Moves {
+		if busy := v.Choice.Moves || v.Choice.Parity > 0; stuck == nil && (busy || len(v.Choice.Disks) > 0) || busy && stuck.Vol == v.ID() {
 			all = append(all, &membership.VolumeMove{Vol: v.ID(), Undo: true})
 		}
 	}
@@ -134,7 +136,9 @@ func (m *mover) finish() {
 			return said && !s.Moving.Stopped && len(plan.Moves)+len(plan.Stuck) == 0 &&
 				!slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Retires }) &&
 				!slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Removes || d.Heals }) &&
-				!slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Choice.Moves || v.Round != nil || len(v.Data.Twins) > 0 })
+				!slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool {
+					return v.Choice.Moves || v.Choice.Parity > 0 || v.Round != nil || len(v.Data.Twins) > 0
+				})
 		},
 		next: func(s *membership.State) wire.AdminRequest {
 			var c membership.Command = &membership.SetMoving{Stopped: new(false), Spread: &spread}
@@ -172,6 +176,9 @@ func (m *mover) look() {
 		}
 		if v.Data.Moved > m.moved[v.ID()] {
 			m.moved[v.ID()] = v.Data.Moved
+			if v.Data.Unrotated > 0 {
+				m.w.count.hit("round with more parity ended")
+			}
 			m.w.count.hit("round ended: " + string(v.MovesFor))
 		}
 	}

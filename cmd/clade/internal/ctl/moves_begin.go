@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -20,6 +21,7 @@ import (
 	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
+	"clade/raid"
 )
 
 // moveFlags are the flags of commands that have data move.
@@ -96,7 +98,11 @@ func printPlan(w io.Writer, moves []report.Move) {
 	for i := range moves {
 		m := &moves[i]
 		for _, x := range m.Ways[:min(len(m.Ways), waysShown)] {
-			fmt.Fprintf(w, "  %s: %s from disk %d to disk %d\n", x.Volume, humanize.IBytes(x.MiB<<20), x.From, x.To)
+			from := fmt.Sprintf("from disk %d", x.From)
+			if x.From == 0 {
+				from = "of new parity"
+			}
+			fmt.Fprintf(w, "  %s: %s %s to disk %d\n", x.Volume, humanize.IBytes(x.MiB<<20), from, x.To)
 		}
 		if more := len(m.Ways) - waysShown; more > 0 {
 			fmt.Fprintf(w, "  and %d more: --json lists them\n", more)
@@ -177,46 +183,85 @@ func volumeMoveCommand(t *Target) *cobra.Command {
 	var disks []uint
 	var layout string
 	cmd := &cobra.Command{
-		Use:   "move VOLUME --disks DISKS",
-		Short: "Move a volume to other disks while it is served",
-		Long: `Move a volume to other disks while it is served.
+		Use:   "move VOLUME",
+		Short: "Move a volume to other disks, or give it more parity, while it is served",
+		Long: `Move a volume to other disks, or give it more parity, while it is served.
 
-Its shards on all other disks move to those in --disks, and the volume keeps its
+With --disks, its shards on all other disks move to these, and the volume keeps its
 redundancy meanwhile. From then on it is not spread over other disks, and is rebuilt on
-others only if these are full. The command returns at once: see 'clade moves'.
+others only if these are full.
 
---undo ends the move. Without a move, it lets Clade choose the volume's disks again.
-To have another node serve a volume, see 'clade handoff'.`,
-		Example: "  clade volume move e7.1 --disks 4,5,6 --dry-run\n  clade volume move e7.1 --disks 4,5,6",
+With --layout it gets more parity shards, as from 2+1 to 2+2. It counts as degraded
+until they are filled, and is as redundant as before meanwhile. For fewer of them, or
+another number of data shards, copy the data to a new volume.
+
+The command returns at once: see 'clade moves'. --undo ends the move. Without a move,
+it lets Clade choose the volume's disks again. To have another node serve a volume, see
+'clade handoff'.`,
+		Example: "  clade volume move e7.1 --disks 4,5,6 --dry-run\n  clade volume move e7.1 --layout 2+2",
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
 			on, err := diskSet(cmd, disks)
 			if err == nil {
 				err = t.known(cmd.Context(), on)
 			}
+			if err == nil && f.undo == (len(on) > 0 || layout != "") {
+				err = cli.WrongUsage(cmd, "give --disks, as in --disks 4,5,6, or --layout, as in --layout 2+2; or --undo alone")
+			}
+			c := &membership.VolumeMove{Vol: v.ID, Disks: on, Undo: f.undo}
+			if err == nil && layout != "" {
+				c.Parity, err = moreParity(cmd, v, layout)
+			}
+			done := "volume " + v.Address
 			switch {
 			case err != nil:
 				return err
-			case f.undo == (len(on) > 0 || layout != ""):
-				return cli.WrongUsage(cmd, "give either --disks, as in --disks 4,5,6, or --undo")
-			case layout != "" && layout != v.Layout:
-				return cli.Fail(cli.Refused, "Create a volume with that layout, and copy the data: clade initiator copy --help",
-					"the layout of volume %s cannot change from %s to %q", v.Address, v.Layout, layout)
-			case !f.undo && len(on) == 0:
+			case f.undo:
+				done += " stays where it is now"
+			case c.Parity > 0:
+				done += " is to get layout " + layout
+			case len(on) > 0:
+				done += " is to lie on " + on.Text()
+			default:
 				return t.Print(cmd, begun{DryRun: f.dryRun, Moves: []report.Move{}}, func(w io.Writer) {
-					fmt.Fprintf(w, "volume %s has layout %s already\n", v.Address, v.Layout)
+					fmt.Fprintf(w, "%s has layout %s already\n", done, v.Layout)
 				})
 			}
-			done := fmt.Sprintf("volume %s is to lie on %s", v.Address, on.Text())
-			if f.undo {
-				done = fmt.Sprintf("volume %s stays where it is now", v.Address)
-			}
-			return f.run(cmd, t, &membership.VolumeMove{Vol: v.ID, Disks: on, Undo: f.undo},
-				func(m *report.Move) bool { return m.Volume == v.Address }, done)
+			return f.run(cmd, t, c, func(m *report.Move) bool { return m.Volume == v.Address }, done)
 		}),
 	}
 	cmd.Flags().UintSliceVar(&disks, "disks", nil, "the disks on which it is to lie, as in 4,5,6")
-	cmd.Flags().StringVar(&layout, "layout", "", "the layout that it is to have, as in 2+2")
+	cmd.Flags().StringVar(&layout, "layout", "", "data+parity, as in 2+2: the data shards that it has, and more parity")
 	f.add(cmd, "end the move")
 	return cmd
+}
+
+// moreParity returns the parity shards of the layout that a volume is to get; 0 if it has that layout.
+func moreParity(cmd *cobra.Command, v *report.VolumeStatus, layout string) (int, error) {
+	want, err := parseLayout(cmd, layout)
+	if err != nil {
+		return 0, err
+	}
+	has, err := parseLayout(cmd, v.Layout)
+	switch {
+	case err != nil || want == has:
+		return 0, err
+	case want.K != has.K || want.M < has.M:
+		return 0, cli.Fail(cli.Refused, fmt.Sprintf("Copy it while no host uses it: clade volume create --size %dB --layout %d+%d, then on a host with both "+
+			"volumes: dd if=/dev/etherd/%s of=/dev/etherd/NEW bs=4M conv=sparse,fsync", v.SizeBytes, want.K, want.M, v.Address),
+			"volume %s cannot change from %s to %d+%d: a volume can get more parity, but not less, and keeps its number of data shards",
+			v.Address, v.Layout, want.K, want.M)
+	}
+	return want.M, nil
+}
+
+func parseLayout(cmd *cobra.Command, text string) (l raid.Layout, err error) {
+	k, m, _ := strings.Cut(text, "+")
+	if l.K, err = strconv.Atoi(strings.TrimSpace(k)); err == nil {
+		l.M, err = strconv.Atoi(strings.TrimSpace(m))
+	}
+	if err != nil || l.K < 1 || l.M < 0 || l.K > raid.ShardsMax || l.M > raid.ShardsMax-l.K {
+		return l, cli.WrongUsage(cmd, "--layout %q: write data+parity, as in 2+2, with %d shards in all at most", text, raid.ShardsMax)
+	}
+	return l, nil
 }
