@@ -108,7 +108,9 @@ func (c *invariants) shadowOf(d raid.DiskID, vol raid.VolumeID) *shadow {
 func (c *invariants) tookOver(s *membership.State, d *hostDisk, as raid.DiskID) {
 	for _, v := range s.Volumes {
 		if m := v.Data.Member(as); m != nil && !m.InSync {
-			c.shadow(d.number, v.ID()).rolled = true
+			x := c.shadow(d.number, v.ID())
+			x.forget() // it may have been the volume's before its shards moved, and has deleted what it had
+			x.rolled = true
 		}
 	}
 }

@@ -1,0 +1,94 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// movingCluster has four nodes with a disk of 100 GiB each. A 2+1 volume has 40 shards of 1 GiB on each of the first three.
+func movingCluster() *View {
+	s := &membership.State{FeatureLevel: membership.MaxFeatureLevel, Shelf: 7, NextDisk: 5, NextNode: 5}
+	d := &raid.Volume{ID: 1, Layout: raid.Layout{K: 2, M: 1}, Owner: 1, OwnerTerm: 1, Epoch: 1, Active: true}
+	w := &View{State: s, Self: 1, Leader: 1, Open: raid.NewDiskSet(1, 2, 3, 4), Volumes: make([]KnownVolume, 1)}
+	for i := range raid.DiskID(4) {
+		s.Nodes = append(s.Nodes, membership.Node{ID: raid.NodeID(i + 1), Name: fmt.Sprint("n", i+1), Held: true, Term: 1})
+		s.Disks = append(s.Disks, membership.Disk{ID: i + 1, Node: raid.NodeID(i + 1), CapacityMiB: 100 << 10, State: membership.DiskOK, Label: "/dev/sdb"})
+		if i < 3 {
+			d.Members = append(d.Members, raid.Member{Disk: i + 1, InSync: true})
+		}
+	}
+	for range 40 {
+		d.Extents = append(d.Extents, raid.Extent{Regions: 1024, Shards: []raid.Placement{{Disk: 1}, {Disk: 2}, {Disk: 3}}})
+	}
+	s.Volumes = []*membership.Volume{{Data: d, Slot: 1, Name: "v", Domain: membership.DomainNode}}
+	return w
+}
+
+func (t *MoveWatch) look(w *View) *Status {
+	out := &Status{Leader: 1, FeatureLevel: w.State.FeatureLevel}
+	w.disks(out)
+	t.Add(w, out)
+	return out
+}
+
+// TestAMoveSaysHowFarItIs: first by the least speed, then by its own.
+func TestAMoveSaysHowFarItIs(t *testing.T) {
+	w, watch := movingCluster(), &MoveWatch{}
+	w.Self, w.State.Disks[3].Node = 3, 3
+	old, d := &w.State.Disks[2], w.State.Volumes[0].Data
+	old.Leaves, old.Heir, old.Removes, old.LeavesMiB = true, 4, true, 50<<10
+	d.Twins, w.State.Volumes[0].MovesFor = []raid.Twin{{Position: 2, Placement: raid.Placement{Disk: 4, Gen: 2}}}, membership.MoveLeaves
+	for _, c := range []struct {
+		copied uint32
+		want   string
+	}{{0, "10.0 of 50.0 GiB, about 68 minutes left"}, {1000, "11.0 of 50.0 GiB, about 7 minutes left"}} {
+		d.Copied, w.NowNs = c.copied, w.NowNs+10e9
+		s := watch.look(w)
+		if len(s.Moves) != 1 || s.Moves[0].Text() != "moving disk 3 to disk 4: "+c.want+"; all volumes keep their redundancy" || len(s.Problems) > 0 {
+			t.Fatalf("%+v, want %s", s.Moves, c.want)
+		}
+	}
+	w.State.Disks[3].State = membership.DiskFailed
+	if s := watch.look(w); s.Health != "degraded" || !s.Moves[0].Held || !strings.Contains(s.Problems[0].Do, "clade disk empty 3") {
+		t.Errorf("the new disk has failed: %+v", s.Problems)
+	}
+}
+
+// TestSpreadingIsOfferedOnce to an upgraded cluster, and planned in a new one.
+func TestSpreadingIsOfferedOnce(t *testing.T) {
+	w, watch := movingCluster(), &MoveWatch{}
+	if s := watch.look(w); len(s.Moves) > 0 || len(s.Notices) != 1 || !strings.Contains(s.Notices[0].What, "would move 29 GiB") {
+		t.Errorf("upgraded: %+v, %+v", s.Moves, s.Notices)
+	}
+	w.State.Moving.Declined = true
+	if s := watch.look(w); len(s.Moves)+len(s.Notices) > 0 {
+		t.Errorf("switched off: %+v, %+v", s.Moves, s.Notices)
+	}
+	w.State.Moving = membership.Moving{Spread: true}
+	if s := watch.look(w); len(s.Moves) != 1 || s.Moves[0].TotalMiB != 29<<10 || !strings.Contains(s.Moves[0].Waits, "half an hour") {
+		t.Errorf("new: %+v", s.Moves)
+	}
+}
+
+// TestStoppedHealingIsAProblem, as the volume stays degraded.
+func TestStoppedHealingIsAProblem(t *testing.T) {
+	w := movingCluster()
+	w.State.Disks[2].State, w.State.Disks[2].Heals, w.State.Moving.Stopped = membership.DiskFailed, true, true
+	if s := new(MoveWatch).look(w); len(s.Problems) != 1 || s.Problems[0].Do != "clade moves go" || s.Moves[0].Reason != MoveHeal {
+		t.Errorf("%+v, %+v", s.Problems, s.Moves)
+	}
+}
+
+// TestADiskThatRotsIsEmptied by the commands that the cluster's feature level has.
+func TestADiskThatRotsIsEmptied(t *testing.T) {
+	for level, want := range map[int]string{8: "clade disk detach 2", 9: "clade disk replace 2 PATH on node n2, or let the other disks take its data"} {
+		s := Status{FeatureLevel: level}
+		if s.badBlocks(&DiskStatus{ID: 2, NodeName: "n2", State: "ok", BadBlocks: 9, BadPlaces: 9}); !strings.Contains(s.Problems[0].Do, want) {
+			t.Errorf("level %d: %s", level, s.Problems[0].Do)
+		}
+	}
+}
