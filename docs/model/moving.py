@@ -64,9 +64,13 @@ class Volume:
             self.twins[i], self.extents[x][at] = (x, at, self.extents[x][at]), place
         self.swapped = not self.swapped
 
-    def exchanged(self):
+    def clone(self):
         v = copy.copy(self)
-        v.extents, v.twins = [list(e) for e in self.extents], list(self.twins)
+        v.extents, v.twins, v.members = [list(e) for e in self.extents], list(self.twins), {d: copy.copy(m) for d, m in self.members.items()}
+        return v
+
+    def exchanged(self):
+        v = self.clone()
         v.exchange()
         return v
 
@@ -113,13 +117,13 @@ class World:
         self.seq, self.batch, self.fill, self.at, self.active = 0, None, None, 0, True
         self.asleep, self.unreadable, self.rosters, self.exchanges = [], None, 0, 0
         for d, disk in enumerate(self.disks):
-            disk.copy = copy.deepcopy(self.v)
+            disk.copy = self.v.clone()
             for shard in self.v.held(d):
                 disk.make(shard)
                 disk.fence = disk.start = 1
         self.call_roll()
-        steps = [(self.write, 8), (self.deliver, 30), (self.drop_disk, 6), (self.resync, 4), (self.plan, 4), (self.drop_round, 1.5),
-                 (self.copy_region, 16), (self.tell_copied, 6), (self.hand_over, 6), (self.take_over, 2), (self.flicker, 5), (self.darken, 0.5),
+        steps = [(self.write, 8), (self.deliver, 30), (self.drop_disk, 10), (self.resync, 12), (self.plan, 4), (self.drop_round, 0.5),
+                 (self.copy_region, 25), (self.tell_copied, 6), (self.hand_over, 6), (self.take_over, 2), (self.flicker, 3), (self.darken, 0.3),
                  (self.tidy, 6), (self.save_copy, 5), (self.strict_read, 3), (self.found_anew, 2)]
         self.steps, self.weights = [s for s, _ in steps], [w * self.rnd.choice((0.3, 1, 1, 3)) for _, w in steps]
 
@@ -154,7 +158,10 @@ class World:
         self.batch = Batch(v.epoch, self.seq, x, self.rnd.randrange(ROWS), {d: gen for d, gen in places if v.members[d].in_sync})
 
     def deliver(self):
-        (d, disk), b = self.any_disk(), self.batch
+        for d in self.rnd.sample(range(DISKS), 3):
+            self.deliver_to(d, self.disks[d], self.batch)
+
+    def deliver_to(self, d, disk, b):
         if not self.active or not disk.up:
             return
         if self.fill and self.fill[0] == d:
@@ -320,15 +327,17 @@ class World:
 
     def flicker(self):
         _, disk = self.any_disk()
-        disk.up = not disk.up or self.rnd.random() < 0.6
+        disk.up, self.unreadable = self.rnd.random() < 0.6, None
+        for other in self.disks:
+            other.up = other.up or other is not disk and self.rnd.random() < 0.4
 
     def darken(self):
-        self.unreadable = None if self.unreadable else (self.rnd.randrange(EXTENTS), self.rnd.randrange(ROWS))
+        self.unreadable = (self.rnd.randrange(EXTENTS), self.rnd.randrange(ROWS))
 
     def save_copy(self):
-        _, disk = self.any_disk()
-        if disk.up and disk.copy.index != self.v.index:
-            disk.copy = copy.deepcopy(self.v)
+        now = self.v.clone()
+        for disk in self.rnd.sample(self.disks, 2):
+            disk.copy = now if disk.up else disk.copy
 
     def tidy(self):
         """A node has its disk delete what its state does not name. After a restart that state may be an old one."""
@@ -355,7 +364,7 @@ class World:
         """All logs are lost, and some disks: what would clade recover serve?"""
         gone = set(self.rnd.sample(range(DISKS), self.rnd.choice((1, 1, 2, 3))))
         there = [disk for d, disk in enumerate(self.disks) if d not in gone]
-        v = copy.deepcopy(max((disk.copy for disk in there), key=lambda c: c.index))
+        v = max((disk.copy for disk in there), key=lambda c: c.index).clone()
         rosters = [disk.roster for disk in there if disk.roster]
         if not rosters or not self.active:
             return
@@ -364,7 +373,8 @@ class World:
             v.exchange()
         if epoch < v.last_active:
             return  # the state is newer than all disks that were found: Raft's own list counts, as ever
-        for gen in (moved, moving) if epoch > v.last_active and self.on('T11') else ():
+        told = epoch > v.last_active and self.on('T11')
+        for gen in (moved, moving) if told else ():
             if v.round and v.round[0][2][1] == gen and v.widens():
                 v.widen()
             elif v.round and v.round[0][2][1] == gen:
@@ -372,12 +382,12 @@ class World:
             if gen == moved and v.twins and v.twins[0][2][1] == gen:
                 v.exchange()
                 v.twins, v.swapped, v.moved = [], False, gen
-        if self.on('T11') and (moved != v.moved or moving and not (v.twins and v.twins[0][2][1] == moving)):
+        if told and (moved != v.moved or moving and not (v.twins and v.twins[0][2][1] == moving)):
             if len(gone) == 1:
                 raise Found('no copy knows where the data lie, though only one disk is lost')
             return
         missing = in_sync & gone
-        alone = v.keeps(missing) or moving and self.on('T11b') and v.exchanged().keeps(missing)
+        alone = v.keeps(missing) or self.on('T11b') and v.exchanged().keeps(missing)
         whole = {d for d in in_sync - gone if v.held(d) <= set(self.disks[d].shards)}
         if not alone and v.keeps(whole):
             self.check(v, whole, 'after a founding')

@@ -229,6 +229,25 @@ func TestDisksAreReplacedEmptiedAndHealed(t *testing.T) {
 	m.same()
 }
 
+// TestAVolumeGetsMoreParity under load, and is then read from the new parity and one other shard.
+func TestAVolumeGetsMoreParity(t *testing.T) {
+	t.Parallel()
+	m := newMover(t, Spec{Nodes: 5, DiskBytes: 128 * mib}, 32)
+	v := startLoad(t, m.h, m.l, 1, nil)
+	m.refused("can get more parity, but not less", "n1", "volume", "move", "e7.1", "--layout", "4+1")
+	m.refused("needs disks on 6 nodes, there are 5", "n1", "volume", "move", "e7.1", "--layout", "2+4")
+	m.clade("n1", "volume", "move", "e7.1", "--layout", "2+2")
+	m.clade("n1", "moves", "--wait")
+	if s := m.ended(); s.Volumes[0].Layout != "2+2" {
+		t.Fatalf("the layout is %s", s.Volumes[0].Layout)
+	}
+	must(t, m.l.Do(FaultKill, "n1"))
+	must(t, m.l.Do(FaultKill, "n2"))
+	v.progress(100)
+	v.stop()
+	m.same()
+}
+
 // BenchmarkEmptyADisk reports how many times as long it takes to empty a disk as to copy as many bytes from its file to a new one.
 func BenchmarkEmptyADisk(b *testing.B) {
 	const sizeMiB = 1024

@@ -3,6 +3,7 @@ package page
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -13,6 +14,24 @@ import (
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 )
+
+// TestPageOfMoves: each move has its progress, and what is left or what it waits for.
+func TestPageOfMoves(t *testing.T) {
+	b := openBrowser(t)
+	b.open(t, serveRecorded(t, func(s *runtime.Status) {
+		s.Moves = []report.Move{{Reason: report.MoveReplace, What: "disk 3 to disk 9", DoneMiB: 40, TotalMiB: 100, LeftNs: 95e9},
+			{Reason: report.MoveRetire, What: "node <b>n1</b> to other nodes", TotalMiB: 100, Waits: "other moves go first"}}
+	}, working))
+	const want = "moving disk 3 to disk 9: 40 of 100 MiB, 1m35s left|moving node <b>n1</b> to other nodes: 0 of 100 MiB; waiting: other moves go first"
+	eventually(t, func() error {
+		var shown string
+		err := b.eval(`[...document.querySelectorAll("#moves:not([hidden]) p")].map((p) => p.textContent).join("|")`, &shown)
+		if err == nil && shown != want {
+			err = fmt.Errorf("the page shows %q", shown)
+		}
+		return err
+	})
+}
 
 // serveRecorded serves the files of the page with a status that does not change: testdata/resync.json, after edit. `clade status --json` has printed
 // that file while a volume of three nodes was resyncing. The node's Content-Security-Policy is not there, so nothing stops code that gets into the page.

@@ -1,6 +1,7 @@
 // The shelf as one picture: its volumes, the nodes that serve them, and the disks that hold them.
 import { $, bytes, command, count, el, lasting, part, put, room } from "./text.js";
 import { ask, dialog } from "./access.js";
+import { drawMoves } from "./moves.js";
 import { cramped, drawSnapshots, pool } from "./snapshots.js";
 
 const fewVolumes = 12; // of more, only those that are not in order are shown
@@ -17,6 +18,7 @@ export function drawShelf(s, acts) {
   put($("volumes"), [acts, chosen, all, s.nodes.map((n) => [n.id, n.name, n.state, n.draining]), s.volumes, s.filling], () =>
     s.volumes.length ? volumes(s, acts) : [el("p", { class: "quiet" }, "No volumes yet: ", command("clade volume create --size 100GiB"))]);
   drawSnapshots(picked);
+  drawMoves(s);
   put($("nodes"), [acts, chosen, s.leader, s.filling, [...causes(s)], s.nodes.map((n) => ({ ...n, heard_ns: 0, paths: n.paths.map((p) => [p.carrier, p.mtu_ok]) })), s.disks,
     s.volumes.map((v) => [v.address, v.name, v.owner, v.health, v.in_sync, v.stale])], () => s.nodes.map((n) => node(s, n, picked, acts)));
 }
@@ -83,7 +85,7 @@ function fills(filling) {
 const causes = (s) => new Set(s.findings.flatMap((f) => f.keys));
 
 function node(s, n, picked, acts) {
-  const tags = [n.id === s.self && "this node", n.id === s.leader && "leader", n.witness && "witness", n.leaving ? "leaving" : n.draining && "draining"].filter(Boolean);
+  const tags = [n.id === s.self && "this node", n.id === s.leader && "leader", n.witness && "witness", n.leaving ? "leaving" : n.retiring ? "retiring" : n.draining && "draining"].filter(Boolean);
   const serves = s.volumes.filter((v) => v.owner === n.id);
   const cables = n.paths.filter((p) => !p.carrier || !p.mtu_ok).length;
   const disks = s.disks.filter((d) => d.node === n.id);
@@ -99,7 +101,7 @@ function node(s, n, picked, acts) {
       el("span", { class: "room quiet" }, room(disks))) : null,
     filling.length ? fills(filling) : null,
     cables && n.state === "up" ? el("p", { class: "state" }, `${cables} of ${n.paths.length} SAN paths do not work`) : null,
-    acts && !n.witness && !n.leaving ? el("p", { class: "acts" }, el("button", { type: "button", class: "plain", onclick: () => drain(n) }, n.draining ? "Let it serve again" : "Drain")) : null);
+    acts && !n.witness && !n.leaving && !n.retiring ? el("p", { class: "acts" }, el("button", { type: "button", class: "plain", onclick: () => drain(n) }, n.draining ? "Let it serve again" : "Drain")) : null);
 }
 
 // bay is a disk as a drive bay, filled as far as it is used.

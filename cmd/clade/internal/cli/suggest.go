@@ -23,6 +23,8 @@ var meant = map[string]string{
 	"node status": "node list", "node ls": "node list", "volume ls": "volume list",
 	"node rm": "node remove", "node delete": "node remove", "start": "serve", "run": "serve", "create": "volume create", "leave": "node remove",
 	"ls": "volume list", "list": "volume list", "ps": "status", "health": "status", "discover": "initiator discover", "migrate": "handoff",
+	"disk drain": "disk empty", "disk evacuate": "disk empty", "node decommission": "node retire", "rebalance": "spread", "balance": "spread",
+	"moves pause": "moves stop", "moves resume": "moves go", "moves start": "moves go",
 }
 
 const (
@@ -30,7 +32,7 @@ const (
 		"copy the data on a host, then clade volume delete OLD."
 	noShrink = "Volumes only grow. To have a smaller one: clade volume create with the size that you want, copy the files on a host, then clade volume delete the larger one."
 	noMove   = "To have another node serve it: clade handoff VOLUME NODE. To empty a node before work on it: clade drain NODE. " +
-		"To exchange a disk that has its data: clade disk detach DISK, then clade disk replace DISK NEWPATH."
+		"To move its data to other disks: clade volume move VOLUME --disks DISKS, or clade disk empty DISK."
 	bySnapshot = "Take a snapshot: clade snapshot create e7.1 NAME. To copy it: clade volume create --from e7.1@NAME, or clade snapshot send"
 )
 
@@ -93,6 +95,9 @@ func UnknownFlag(cmd *cobra.Command, err error) error {
 	e := (*Error)(nil)
 	if !errors.As(err, &none) || !errors.As(wrong, &e) {
 		return wrong
+	}
+	if _, path, _ := strings.Cut(cmd.CommandPath(), " "); instead[path] != "" { // the command exists, but other systems mean something else by it
+		e.Next = instead[path] + "\n" + e.Next
 	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
