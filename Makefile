@@ -42,9 +42,9 @@ check: ## a quick look between commits: format, vet, and short tests of all pack
 race: ## the tests that use goroutines, under the race detector
 	$(GO) test -race -timeout 30m $$($(GO) list ./aoe/... ./cluster/... ./cmd/... | grep -vxE 'clade/(aoe|cluster)') ./store ./store/raftlog
 
-sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from the first; RECOVER=1: they are founded anew, FORCE=1: they lose too many disks, SNAP=1: they have snapshots
-	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(SNAP),-snap); \
-	else $(GO) test ./integration/sim -count=1 -timeout 0 -run TestManySeeds -seeds $(SEEDS) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(SNAP),-snap); fi
+sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from the first; RECOVER=1: they are founded anew, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots
+	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap); \
+	else $(GO) test ./integration/sim -count=1 -timeout 0 -run TestManySeeds -seeds $(SEEDS) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap); fi
 
 soak: ## fresh simulated clusters for MINUTES=n, a process a core
 	$(GO) test -c -o bin/sim.test ./integration/sim

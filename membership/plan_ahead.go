@@ -37,7 +37,7 @@ func (opt MoveOptions) key(s *State) []uint64 {
 	}
 	for _, v := range s.Volumes {
 		d := v.Data
-		key = append(key, uint64(d.ID), uint64(len(d.Extents)), d.Moved, v.RoundUnderWay(),
+		key = append(key, uint64(d.ID), uint64(len(d.Extents)), uint64(d.Pooled), d.Moved, v.RoundUnderWay(),
 			flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves, v.Parting, v.Domain == DomainNode, v.Domain == DomainDisk))
 		for _, g := range v.Making() {
 			key = append(key, g.Gen)

@@ -233,6 +233,8 @@ func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
 		switch {
 		case later || full[m.Vol] >= roundMiB || len(v.moving()) > 0 || v.Frozen() || v.Resting() || !v.Data.Active || !s.OwnerLives(v.Data):
 			continue
+		case v.ShrinkStage() >= ShrinkEmpty:
+			continue
 		case i < 0 && (urgent[owner] || busy[owner] && m.Why != MoveLost), i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == MaxRound):
 			continue
 		}

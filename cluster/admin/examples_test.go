@@ -20,6 +20,7 @@ import (
 var refusedExamples = map[string]string{
 	"handoff":      "moved on", // node 2 is not up, and the epoch may be a later one
 	"force":        "moved on", // the epoch, or the version, which changes when the volume has just come up
+	"node_retire":  "add a",    // the only disk is there
 	"cluster_init": "initialised already",
 	"node_join":    "", "disk_add": "", "disk_replace": "", // the page shows no complete ones
 }
@@ -31,7 +32,7 @@ func TestExamplesOfTheAdminAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := string(raw)
-	for _, path := range []string{PathStatus, PathRequest, PathDisk, PathFault, PathLoad, PathTokens, PathDiskUse, pathMetrics, pathHealth, pathProof} {
+	for _, path := range []string{PathStatus, PathRequest, PathDisk, PathFault, PathLoad, PathTokens, PathDiskUse, PathPlan, pathMetrics, pathHealth, pathProof} {
 		if !strings.Contains(page, path) {
 			t.Errorf("the page does not have %s", path)
 		}

@@ -66,7 +66,8 @@ class Volume:
 
     def clone(self):
         v = copy.copy(self)
-        v.extents, v.twins, v.members = [list(e) for e in self.extents], list(self.twins), {d: copy.copy(m) for d, m in self.members.items()}
+        v.extents, v.twins, v.round = [list(e) for e in self.extents], list(self.twins), list(self.round)
+        v.members = {d: copy.copy(m) for d, m in self.members.items()}
         return v
 
     def exchanged(self):

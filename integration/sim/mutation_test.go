@@ -112,6 +112,13 @@ var mutations = []mutation{
 	{name: "FORCE_BARE", tweak: bereft, set: setRaid, rule: "a parity beside a hole is lost (A.4 Forced volumes)"},
 	{name: "N1", always: true, tweak: crowded, set: setMembership, rule: "the shards of an extent lie on different machines"},
 	{name: "N2", always: true, tweak: crowded, set: setMembership, rule: "no machine has half of the votes"},
+	{name: "T1", always: true, tweak: moving, set: setRaid, rule: "every batch goes to the twins, too (A.6)"},
+	{name: "T2", tweak: moving, set: setRaid, rule: "a region counts as copied when its disk has it (A.6)"},
+	{name: "T3", tweak: moving, set: setRaid, rule: "no exchange before all is copied (A.6)"},
+	{name: "T4", tweak: moving, set: setRaid, rule: "a twin is refilled with its disk (A.6)"},
+	{name: "T5", tweak: moving, set: setRaid, rule: "a twin is none of the k (A.6)"},
+	{name: "TWIN_APART", tweak: moving, set: setMembership, rule: "a twin meets no other shard of its extent (A.6, T13)"},
+	{name: "PARITY_IN_SYNC", tweak: moving, set: setMembership, rule: "new parity is stale until it is filled (A.6, T15)"},
 	{name: "LATE_DISK", always: true, tweak: failing, set: policy.Mutate, rule: "a late recovery takes no number from another disk"},
 	{name: "WON_FOR_EVER", tweak: controlled, set: setMembership, rule: "who won is told so only while it is true (A.1, C20)"},
 }
@@ -154,6 +161,7 @@ func TestMutations(t *testing.T) {
 func TestMutationsOfScenarios(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"LATE_DISK": "TestASpareDiskWorksOnWhenTheFormerOneRecoversLate",
+		"T10":       "TestNoRoundBeginsBeforeCopiesKnowIt",
 		"L11":       "TestTheAgeRuleStarvesNobodyWhenCommitsAreSlow_L11",
 		"DETACHED":  "TestFenceSeeds",
 		"UNCOPIED":  "TestAnAnsweredSettingOutlivesAllLogs",
