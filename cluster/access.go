@@ -111,7 +111,7 @@ func fenceStep(n *Node, a *adminOpen) {
 	case v == nil: // it was deleted
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 	case mine && !n.front.Copies.Know(r.Index, v.Conf.Data.Layout.M) && n.now-a.fence.appliedNs < copyPatienceNs && !mutated("DETACH_UNCOPIED"):
-	case fenced(v.Conf, s.OwnerLives(v.Conf.Data)) || v.Fenced(n.front):
+	case v.fenced(s.OwnerLives(v.Conf.Data)) || v.Fenced(n.front):
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 	case v.Conf.Data.Owner == n.opt.ID || !s.OwnerLives(v.Conf.Data):
 	case !mine: // the node that has asked will ask the new owner
@@ -127,9 +127,9 @@ func fenceStep(n *Node, a *adminOpen) {
 // before its own Activate. Writes that a former owner has left unfinished take effect in the takeover or never, and so before any host can read.
 //
 // A strict volume does not trust leases. Its former owner may go on writing until a takeover has fenced the disks, unless it has released the volume.
-func fenced(v *membership.Volume, ownerLives bool) bool {
-	d := v.Data
-	if v.Strict && !mutated("DETACH_STRICT") {
+func (v *volume) fenced(ownerLives bool) bool {
+	d := v.Conf.Data
+	if v.Conf.Strict && !mutated("DETACH_STRICT") {
 		return d.LastActive == 0 || d.Active && d.Released == d.Epoch
 	}
 	return !ownerLives || !d.Active || mutated("DETACH_UNASKED")
