@@ -6,9 +6,13 @@ import (
 	"testing"
 
 	"clade/integration/rules"
+	"clade/membership"
 )
 
-func init() { Mutate(rules.Off()) }
+func init() {
+	Mutate(rules.Off())
+	membership.Mutation = rules.Off()
+}
 
 // TestMutations runs the scenarios once more, each with the rule switched off that it is there for: it must fail.
 func TestMutations(t *testing.T) {

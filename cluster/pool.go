@@ -35,7 +35,7 @@ func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 // askSnapshot lets the owner here execute a request. A volume's first snapshot waits for its pool; the error says why there will be none.
 func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership.State, reach raid.DiskSet, out *outlet) error {
 	if v.Map != nil || !front.NeedsPool(r.Snapshot) {
-		fr.Snapshot(v.Volume, r)
+		v.Snapshot(fr, r)
 		return nil
 	}
 	if v.Conf.Growth != nil || !v.pool.due(out.now, v.Conf) {
@@ -56,7 +56,7 @@ func (p *poolGrowth) due(nowNs int64, mv *membership.Volume) bool {
 // planPart proposes the next part of the pool, if there is room for one.
 func (v *volume) planPart(s *membership.State, works raid.DiskSet, mostMiB uint64, out *outlet) error {
 	v.pool.askedNs, v.pool.ver = out.now, v.Conf.Data.Ver
-	c, err := v.Conf.NextPart(s, works, mostMiB)
+	c, err := v.Conf.Pooling().NextPart(s, works, mostMiB)
 	if err == nil {
 		_, _ = out.propose(c) // lost: proposed again
 	}

@@ -190,9 +190,9 @@ const mapTurnsMax = 8
 
 // runOwner executes the effects of one owner, and of its block map.
 func (n *Node) runOwner(v *volume) {
-	n.front.Pump(v.Volume)
+	v.Pump(n.front)
 	for range mapTurnsMax {
-		if n.ownerTurn(v); !n.front.Pump(v.Volume) {
+		if n.ownerTurn(v); !v.Pump(n.front) {
 			break
 		}
 	}

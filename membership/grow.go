@@ -111,7 +111,7 @@ func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 		v.turn(s, d, handed)
 		came = e
 		if v.ShrinkStage() == ShrinkKnown {
-			v.dropParts(d)
+			v.Pooling().dropParts(d)
 		}
 	}
 	if !v.Grows() || s.FeatureLevel >= levelTrust && !v.GrowsOn(s.Working()) && !mutated("GROW_MISSING") {
@@ -137,7 +137,7 @@ func (v *Volume) takeIn(d *raid.Volume, came raid.Epoch) {
 	}
 	d.Extents, d.Size = append(d.Extents, g.Extents...), g.SizeBytes
 	if g.Mapped {
-		v.takeInPart(d, g, late)
+		v.Pooling().takeInPart(d, g, late)
 	}
 	v.Growth = nil
 }
@@ -222,7 +222,7 @@ func (c *Grow) apply(s *State, h Header) Result {
 // place finds room for the extents that are missing, on the volume's own disks and on those of living nodes.
 func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 	d := v.Data
-	more, eachMiB := v.moreBytes(c.SizeBytes), uint64(DefaultExtentMiB)
+	more, eachMiB := v.Pooling().moreBytes(c.SizeBytes), uint64(DefaultExtentMiB)
 	if more == 0 {
 		return nil, nil
 	}
@@ -280,7 +280,7 @@ func (c *Grown) apply(s *State, h Header) Result {
 	switch {
 	case v != nil && v.Round != nil && v.Round.Gen == c.Gen:
 		return v.madeRound(s, c)
-	case v.madeLate(s, c):
+	case v.Pooling().madeLate(s, c):
 		return Result{Volume: c.Vol, Disk: c.Disk}
 	case v == nil || v.Growth == nil || v.Growth.Gen != c.Gen:
 		return void("volume %d does not grow by generation %d: %w", c.Vol, c.Gen, ErrNotFound)

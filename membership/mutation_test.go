@@ -9,7 +9,10 @@ import (
 	"clade/raid"
 )
 
-func init() { Mutation = rules.Off() }
+func init() {
+	Mutation = rules.Off()
+	raid.Mutate(rules.Off())
+}
 
 // TestMutationsOfTables runs the test of a rule once more with the rule switched off: it must fail.
 func TestMutationsOfTables(t *testing.T) {

@@ -33,6 +33,12 @@ const (
 
 const blocksPerMiB = 1 << 20 / raid.BlockBytes
 
+// Pooling has the rules by which a volume's pool grows and shrinks. The volume need not have one yet.
+type Pooling struct{ v *Volume }
+
+// Pooling returns them.
+func (v *Volume) Pooling() Pooling { return Pooling{v} }
+
 // SizeBytes returns the size that hosts see.
 func (v *Volume) SizeBytes() uint64 {
 	if v.Pool != nil {
@@ -80,12 +86,12 @@ func (p *Pool) Low(freeBytes uint64) bool {
 func mapMiB(bytes uint64) uint64 { return bytes>>20/500 + 2 }
 
 // LacksMiB returns by how much the pool has to grow until the volume can be written all over, once it has no snapshots.
-func (v *Volume) LacksMiB() uint64 {
-	return v.needsMiB() - min(v.needsMiB(), extentsMiB(v.Data.Layout, v.Data.Extents))
+func (x Pooling) LacksMiB() uint64 {
+	return x.needsMiB() - min(x.needsMiB(), extentsMiB(x.v.Data.Layout, x.v.Data.Extents))
 }
 
 // needsMiB returns the room that all of the volume takes, with its map.
-func (v *Volume) needsMiB() uint64 { return (v.SizeBytes()+1<<20-1)>>20 + mapMiB(v.SizeBytes()) }
+func (x Pooling) needsMiB() uint64 { return (x.v.SizeBytes()+1<<20-1)>>20 + mapMiB(x.v.SizeBytes()) }
 
 func extentsMiB(l raid.Layout, extents []raid.Extent) (mib uint64) {
 	for i := range extents {
@@ -125,7 +131,8 @@ func (c *Create) pooled(v *Volume) {
 }
 
 // takeInPart makes the extents of a Growth, which d has just got, a part of the pool.
-func (v *Volume) takeInPart(d *raid.Volume, g *Growth, late raid.DiskSet) {
+func (x Pooling) takeInPart(d *raid.Volume, g *Growth, late raid.DiskSet) {
+	v := x.v
 	d.Size = extentsMiB(d.Layout, d.Extents) << 20
 	p := Pool{Home: d.Size/raid.BlockBytes - extentsMiB(d.Layout, g.Extents)*blocksPerMiB}
 	if v.Pool != nil {
@@ -168,12 +175,13 @@ func (*GrowPool) level() int { return levelNext }
 
 // NextPart returns the command by which a volume gets the next part of its pool, of mostMiB at most, or why there is no room for one. A part takes a
 // quarter of the room that is left at most, so that other volumes get some.
-func (v *Volume) NextPart(s *State, works raid.DiskSet, mostMiB uint64) (*GrowPool, error) {
+func (x Pooling) NextPart(s *State, works raid.DiskSet, mostMiB uint64) (*GrowPool, error) {
+	v := x.v
 	c := &GrowPool{Vol: v.ID(), Ver: v.Data.Ver, Works: works, MiB: min(v.SizeBytes()>>20/2, partUsualMiB) + mapMiB(v.SizeBytes())}
 	if v.Pool != nil {
 		c.MiB = v.Pool.stepMiB()
 	}
-	c.MiB = min(c.MiB, mostMiB, max(v.RoomMiB(s, works)/4, partLeastMiB))
+	c.MiB = min(c.MiB, mostMiB, max(x.RoomMiB(s, works)/4, partLeastMiB))
 	_, err := c.place(s, v)
 	return c, err
 }
@@ -208,7 +216,7 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 	if v.SizeBytes() > MappedBytesMax {
 		return nil, fmt.Errorf("volume %q is larger than %d TiB, so it cannot have snapshots: %w", v.Name, MappedBytesMax>>40, ErrInvalid)
 	}
-	for _, on := range v.poolChoices(s, raid.NewDiskSet(c.Works...)) {
+	for _, on := range v.Pooling().poolChoices(s, raid.NewDiskSet(c.Works...)) {
 		for mib := max(min(c.MiB, partMaxMiB), least); len(on.disks) > 0; mib = max(mib/2, least) {
 			like := Create{SizeBytes: mib << 20, Layout: v.Data.Layout, Domain: v.Domain, Disks: on.disks}
 			extents, err := like.place(on.state)
@@ -234,7 +242,8 @@ type poolChoice struct {
 // poolChoices returns where a part may go, the best first. It stays on the disks that an operator has chosen, and snapshots on those of their
 // volume, while these have room. The last choice has the volume's own disks even if they are away, have failed or are being drained: with as many
 // nodes as shards there are no others, and writes would stop.
-func (v *Volume) poolChoices(s *State, works raid.DiskSet) []poolChoice {
+func (x Pooling) poolChoices(s *State, works raid.DiskSet) []poolChoice {
+	v := x.v
 	if v.Growth != nil { // it gives its room back
 		w := *v
 		w.Growth, s = nil, s.Clone()
@@ -259,8 +268,9 @@ func (v *Volume) poolChoices(s *State, works raid.DiskSet) []poolChoice {
 }
 
 // RoomMiB returns by how much the disks that work, and the volume's own, could still enlarge its pool.
-func (v *Volume) RoomMiB(s *State, works raid.DiskSet) uint64 {
-	all := v.poolChoices(s, works)
+func (x Pooling) RoomMiB(s *State, works raid.DiskSet) uint64 {
+	v := x.v
+	all := x.poolChoices(s, works)
 	on := all[len(all)-1]
 	var free []uint64 // by failure domain
 	for _, d := range newRoom((&Create{Disks: on.disks}).candidates(on.state), v.Domain, 1).domains {
@@ -281,7 +291,8 @@ func (v *Volume) RoomMiB(s *State, works raid.DiskSet) uint64 {
 }
 
 // moreBytes returns the room that a volume needs in new extents to grow to a size. A thin one needs none yet.
-func (v *Volume) moreBytes(size uint64) uint64 {
+func (x Pooling) moreBytes(size uint64) uint64 {
+	v := x.v
 	has := extentsMiB(v.Data.Layout, v.Data.Extents) << 20
 	switch {
 	case v.Pool == nil:

@@ -26,7 +26,8 @@ func (v *Volume) Late(d raid.DiskID) bool {
 }
 
 // lateMaking returns what late disks are to make.
-func (v *Volume) lateMaking() (out []Making) {
+func (x Pooling) lateMaking() (out []Making) {
+	v := x.v
 	if v.Pool == nil {
 		return nil
 	}
@@ -40,7 +41,8 @@ func (v *Volume) lateMaking() (out []Making) {
 }
 
 // madeLate takes a late disk's word. It reports whether the command is one.
-func (v *Volume) madeLate(s *State, c *Grown) bool {
+func (x Pooling) madeLate(s *State, c *Grown) bool {
+	v := x.v
 	d := s.Disk(c.Disk)
 	if v == nil || v.Pool == nil || d == nil || d.UUID != c.UUID {
 		return false

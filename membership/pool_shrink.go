@@ -37,26 +37,27 @@ func (v *Volume) ShrinkStage() ShrinkStage {
 }
 
 // MayShrink reports whether the pool can give parts back now: nothing else changes where the volume lies, and all disks have the newest map.
-func (v *Volume) MayShrink() bool {
+func (x Pooling) MayShrink() bool {
+	v := x.v
 	return v.Pool != nil && v.Growth == nil && len(v.moving()) == 0 && !v.Frozen() && len(v.Data.InSync()) == len(v.Data.Members)
 }
 
 // Does reports whether a pool with so many free bytes would do with its first parts, and not have to grow. One that is not thin keeps the room that
 // it needs without snapshots.
-func (v *Volume) Does(parts int, freeBytes uint64) bool {
-	p := v.Pool
+func (x Pooling) Does(parts int, freeBytes uint64) bool {
+	p := x.v.Pool
 	rest, end := &Pool{Home: p.Home, Parts: p.Parts[:parts]}, p.Parts[parts-1]
 	given := (p.Parts[len(p.Parts)-1] - end) * raid.BlockBytes
-	return freeBytes > given && !rest.Low(freeBytes-given) && (v.Thin() || end/blocksPerMiB >= v.needsMiB())
+	return freeBytes > given && !rest.Low(freeBytes-given) && (x.v.Thin() || end/blocksPerMiB >= x.needsMiB())
 }
 
 // PartsNeeded returns how many parts a pool with so many free bytes should keep. It keeps half as much again free as it must, so that it does not grow
 // and shrink by turns.
-func (v *Volume) PartsNeeded(freeBytes uint64) int {
-	p := v.Pool
+func (x Pooling) PartsNeeded(freeBytes uint64) int {
+	p := x.v.Pool
 	for n := 1; n < len(p.Parts); n++ {
 		given := (p.Parts[len(p.Parts)-1] - p.Parts[n-1]) * raid.BlockBytes
-		if freeBytes > given && v.Does(n, given+(freeBytes-given)/3*2) {
+		if freeBytes > given && x.Does(n, given+(freeBytes-given)/3*2) {
 			return n
 		}
 	}
@@ -88,7 +89,7 @@ func (c *ShrinkPool) apply(s *State, _ Header) Result {
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
 	case c.Parts < 1 || c.Parts >= len(v.Pool.Parts) || !next && (c.Stage != ShrinkNone || now != ShrinkLeaving):
 		return void("volume %q: stage %d with %d parts after stage %d: %w", v.Name, c.Stage, c.Parts, now, ErrInvalid)
-	case c.Stage == ShrinkEmpty && !v.MayShrink():
+	case c.Stage == ShrinkEmpty && !v.Pooling().MayShrink():
 		return void("volume %q grows, moves or lacks a disk: %w", v.Name, ErrInUse)
 	}
 	w, p := *v, *v.Pool
@@ -102,7 +103,8 @@ func (c *ShrinkPool) apply(s *State, _ Header) Result {
 }
 
 // dropParts takes the parts that are empty out of the pool and of d, a copy of the volume's data. Disks that had nothing else leave the volume.
-func (v *Volume) dropParts(d *raid.Volume) {
+func (x Pooling) dropParts(d *raid.Volume) {
+	v := x.v
 	p := *v.Pool
 	p.Parts, p.Shrink = slices.Clip(p.Parts[:p.Shrink.Parts]), nil
 	n, end := 0, p.Parts[len(p.Parts)-1]*raid.BlockBytes

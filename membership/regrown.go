@@ -25,7 +25,7 @@ func (f *Founding) grown(s *State) *State {
 		w := *v
 		w.Data = v.Data.Clone()
 		if v.ShrinkStage() >= ShrinkEmpty && !mutated("REFOUND_SHRUNK") { // disks may have deleted them
-			w.dropParts(w.Data)
+			w.Pooling().dropParts(w.Data)
 		}
 		if v.Round != nil || len(v.Data.Twins) > 0 {
 			found, _ := f.of(s, v.ID())

@@ -81,17 +81,17 @@ func (v *Volume) admitting(read bool) bool {
 }
 
 // write admits a write. Its data are not needed after the call.
-func (fr *Front) write(v *Volume, io *raid.IO) {
+func (v *Volume) write(fr *Front, io *raid.IO) {
 	m := v.Map
 	if m == nil {
 		v.Owner.Write(fr.now, io)
 		return
 	}
 	if !m.admits {
-		fr.Pump(v)
+		v.Pump(fr)
 	}
 	if m.Blocks.Write(fr.now, io); m.Blocks.Waiting() == 0 { // otherwise the map has copied the data
-		fr.Pump(v)
+		v.Pump(fr)
 	}
 }
 
@@ -141,7 +141,7 @@ func (v *Volume) drained() bool {
 
 // Pump lets a volume's map go on: its requests go to the owner, and its answers to initiators and operators. It has to be called before each Turn of
 // the owner, and after Finish was called for all that the Turn has ended. It reports whether the owner needs another Turn.
-func (fr *Front) Pump(v *Volume) bool {
+func (v *Volume) Pump(fr *Front) bool {
 	m := v.Map
 	if m == nil {
 		return false

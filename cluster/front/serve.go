@@ -92,7 +92,7 @@ func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action)
 		fr.Stats.WriteBytes += uint64(io.Bytes)
 		io.Data = act.Data
 		io.Req = raid.ReqHeader{Path: t.path, AgeUs: uint32((fr.now - f.RxNs) / 1000), Header: t.header}
-		fr.write(v, &io)
+		v.write(fr, &io)
 	default:
 		fr.Stats.Reads++
 		fr.Stats.ReadBytes += uint64(io.Bytes)

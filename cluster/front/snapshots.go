@@ -75,7 +75,7 @@ func NeedsPool(q *wire.SnapshotRequest) bool {
 }
 
 // Snapshot takes an operator's request that has passed CheckSnapshot, and the same one again until it is answered by one of Wants.Ended.
-func (fr *Front) Snapshot(v *Volume, r wire.AdminRequest) {
+func (v *Volume) Snapshot(fr *Front, r wire.AdminRequest) {
 	c := &snapshotCall{fr: fr, v: v, m: v.Map, req: r, q: r.Snapshot, untilNs: fr.now + callLifeNs}
 	if c.m != nil {
 		same := func(x *snapshotCall) bool { return x.req.From == r.From && x.req.ID == r.ID }

@@ -129,7 +129,7 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 		return
 	}
 	p := &pieceCall{snapshotCall: c, reads: reads, size: size, left: 1}
-	c.fr.Pump(v) // so that the map knows whether the owner admits writes
+	v.Pump(c.fr) // so that the map knows whether the owner admits writes
 	at, data := uint64(0), t.Data
 	for _, s := range t.Spans {
 		for end := s.Offset + s.Bytes; s.Offset < end; {
@@ -148,7 +148,7 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 			s.Offset, at = s.Offset+n, at+n
 		}
 	}
-	c.fr.Pump(v)
+	v.Pump(c.fr)
 	p.ended()
 }
 

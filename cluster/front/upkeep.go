@@ -43,7 +43,7 @@ func (k *Known) wallMs(nowNs int64) int64 {
 }
 
 // keepUp does what is due for a mapped volume.
-func (fr *Front) keepUp(v *Volume) {
+func (v *Volume) keepUp(fr *Front) {
 	m, u := v.Map, &v.Map.upkeep
 	if fr.now < u.nextNs {
 		return
@@ -186,7 +186,7 @@ func (v *Volume) PoolWant() PoolWant {
 	if !r.Known || !m.upkeep.known || !p.Low(r.Free*raid.BlockBytes) {
 		return PoolWant{}
 	}
-	w := PoolWant{MostMiB: v.Conf.LacksMiB(), Urgent: p.Low(2 * r.Free * raid.BlockBytes)}
+	w := PoolWant{MostMiB: v.Conf.Pooling().LacksMiB(), Urgent: p.Low(2 * r.Free * raid.BlockBytes)}
 	if len(m.upkeep.have.Snapshots) > 0 || m.full() && !m.upkeep.deleting {
 		w.MostMiB = 1 << 40
 	}

@@ -176,7 +176,7 @@ func (fr *Front) Step(v *Volume) {
 		v.letGo(fr.now, fr.Known.PassesFrames)
 	}
 	if v.Owner.Tick(fr.now); v.Map != nil {
-		fr.keepUp(v)
+		v.keepUp(fr)
 	}
 }
 

@@ -21,7 +21,7 @@ func Judge(w *View) *Status {
 	for i := range s.Volumes {
 		out.Volumes = append(out.Volumes, w.volume(i))
 	}
-	w.rooms(out)
+	out.rooms(w)
 	out.addHosts(s.Hosts, s.Volumes)
 	out.Applied = s.Applied
 	out.machines(s)

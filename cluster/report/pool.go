@@ -40,37 +40,37 @@ const (
 )
 
 // rooms adds their room to the volumes that have a pool.
-func (w *View) rooms(out *Status) {
-	s, works := w.State, w.Working()
+func (s *Status) rooms(w *View) {
+	works := w.Working()
 	rates := 0.0 // bytes of the disks that all pools take in a day
-	for i, v := range s.Volumes {
+	for i, v := range w.State.Volumes {
 		if r := w.said(i); r != nil && r.Pool != nil && !safe(v, r.Pool) {
 			rates += onDisks(v, r.Pool.DayBytes)
 		}
 	}
-	for i, v := range s.Volumes {
+	for i, v := range w.State.Volumes {
 		if v.Pool == nil {
 			continue
 		}
 		x := &VolumeRoom{PoolBytes: v.Pool.MiB() << 20}
-		out.Volumes[i].Thin, out.Volumes[i].Room = v.Thin(), x
+		s.Volumes[i].Thin, s.Volumes[i].Room = v.Thin(), x
 		r := w.said(i)
 		if r == nil || r.Pool == nil {
 			continue
 		}
-		p, more := r.Pool, v.RoomMiB(s, works)<<20
+		p, more := r.Pool, v.Pooling().RoomMiB(w.State, works)<<20
 		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes, p.FreeBytes+more
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs, p.Schedule, p.Deleting
 		x.scheduled, x.dayOld, x.Receiving = p.Scheduled, p.DayOld, p.Receiving
-		if bounded := p.Snapshots == 0 && p.Schedule.Off() && v.LacksMiB()<<20 <= more; p.DayBytes > 0 && !bounded {
+		if bounded := p.Snapshots == 0 && p.Schedule.Off() && v.Pooling().LacksMiB()<<20 <= more; p.DayBytes > 0 && !bounded {
 			x.DaysLeft = max(float64(p.FreeBytes)/float64(p.DayBytes)+onDisks(v, more)/rates, 0.01)
 		}
 	}
 }
 
 func safe(v *membership.Volume, p *wire.PoolReport) bool {
-	return p.Snapshots == 0 && p.Schedule.Off() && v.LacksMiB() == 0
+	return p.Snapshots == 0 && p.Schedule.Off() && v.Pooling().LacksMiB() == 0
 }
 
 // onDisks returns the room that some bytes of a volume take with their parity.

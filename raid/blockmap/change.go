@@ -63,7 +63,7 @@ func (c *change) request(fx *Effects) (io raid.IO) {
 func (m *Map) commit(o *op) {
 	c := &m.change
 	m.head.changes++
-	m.head.parts = max(m.head.parts, uint32(m.usable()))
+	m.head.parts = max(m.head.parts, uint32(m.room.usable()))
 	if !mutated("V2") || m.rooted() {
 		b := m.cache.put(m.cfg.Home, nil)
 		m.head.encode(b.data, &m.cfg)

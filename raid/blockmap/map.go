@@ -31,7 +31,6 @@ type Map struct {
 	room    room
 	change  change
 	wiped   wiped
-	vacate  vacating
 	readers map[uint32]int // reads that are under way, by snapshot
 
 	Snapshots Keeper
@@ -258,7 +257,7 @@ func (m *Map) forget() {
 	m.cache.clear()
 	m.known, m.rolling, m.Snapshots.table, m.Snapshots.marking = false, false, nil, false
 	clear(m.loading)
-	clear(m.vacate.staged)
+	clear(m.room.vacate.staged)
 	clear(m.lost)
 	for i := range m.room.pages {
 		m.room.pages[i] = -1

@@ -29,6 +29,7 @@ type room struct {
 	single int             // so many pages are counted one by one, as they could not be read together
 	found  []uint64        // free blocks for the change that is being made
 	taken  int             // of found
+	vacate vacating
 }
 
 func newRoom(cfg *Config, s *shape) room {
@@ -96,7 +97,7 @@ func (m *Map) find(n int) (ok, full bool) {
 		}
 		bitmap := r.bitmapOf(page)
 		switch {
-		case r.stuck[bitmap] || m.leaves(bitmap) && !mutated("V18"):
+		case r.stuck[bitmap] || m.room.leaves(bitmap) && !mutated("V18"):
 		case r.pages[page] > 0 || r.pages[page] < 0 && turn < nearPages:
 			b := m.cache.get(bitmap)
 			if b == nil && m.lost[bitmap] { // the blocks of this page are out of reach; there are others

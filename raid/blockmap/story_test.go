@@ -104,7 +104,7 @@ func (s *straight) vacate() {
 		}
 	}
 	c := s.m.cfg
-	c.Parts = c.Parts[:s.m.vacate.parts]
+	c.Parts = c.Parts[:s.m.room.vacate.parts]
 	for place := range s.owner.disk {
 		if place >= c.Parts[len(c.Parts)-1] {
 			delete(s.owner.disk, place)

@@ -104,11 +104,11 @@ func (m *Map) look(o *op) bool {
 		e := p[m.shape.levels]
 		x.place, x.has = m.where(e, l)
 		x.mine = x.has && e.gen() >= m.since(l+1)
-		if x.mine && m.leaves(x.place) && !mutated("V15") {
+		if x.mine && m.room.leaves(x.place) && !mutated("V15") {
 			x.mine, x.leaves = false, true
 		}
 		if (!x.mine || m.cfg.Thin()) && isZero(x.data) {
-			if x.zeros, ok = m.allZeros(o, &x); !ok {
+			if x.zeros, ok = m.wiped.allZeros(m, o, &x); !ok {
 				return false
 			}
 		}
@@ -123,8 +123,8 @@ type wiped [64]uint64
 
 // allZeros reports whether a block has only zeros once a write has put zeros into it. ok is false if its other parts have to be read first. That is
 // worth it for the last part of a block whose first part was zeros too.
-func (m *Map) allZeros(o *op, x *item) (yes, ok bool) {
-	last := &m.wiped[x.l%uint64(len(m.wiped))]
+func (w *wiped) allZeros(m *Map, o *op, x *item) (yes, ok bool) {
+	last := &w[x.l%uint64(len(w))]
 	switch {
 	case len(x.data) == raid.BlockBytes || !x.has:
 		return true, true
@@ -134,14 +134,14 @@ func (m *Map) allZeros(o *op, x *item) (yes, ok bool) {
 	case x.to < raid.BlockBytes || *last != x.l+1:
 		return false, true
 	}
-	if !m.readOld(o, x) {
+	if !o.readOld(m, x) {
 		return false, false
 	}
 	return isZero(o.old[x.old][:x.from]), true
 }
 
 // readOld reports whether it is known what a block has of which a write changes a part. If not, it is read.
-func (m *Map) readOld(o *op, x *item) bool {
+func (o *op) readOld(m *Map, x *item) bool {
 	if o.old[x.old] != nil {
 		return true
 	}
@@ -207,7 +207,7 @@ func (m *Map) needs(o *op) (n int, ok bool) {
 			continue
 		}
 		n++
-		if len(x.data) < raid.BlockBytes && x.has && !mutated("V10") && !m.readOld(o, x) {
+		if len(x.data) < raid.BlockBytes && x.has && !mutated("V10") && !o.readOld(m, x) {
 			return 0, false
 		}
 	}

@@ -25,22 +25,22 @@ const (
 
 // Confine says that only the first parts of the pool get blocks from now on; 0: all do.
 func (m *Map) Confine(parts int) {
-	if parts != m.vacate.parts {
-		m.vacate = vacating{parts: parts, staged: map[uint64][]byte{}}
+	if parts != m.room.vacate.parts {
+		m.room.vacate = vacating{parts: parts, staged: map[uint64][]byte{}}
 	}
 }
 
 // usable returns how many parts get blocks.
-func (m *Map) usable() int {
-	if m.vacate.parts != 0 {
-		return m.vacate.parts
+func (r *room) usable() int {
+	if r.vacate.parts != 0 {
+		return r.vacate.parts
 	}
-	return len(m.cfg.Parts)
+	return len(r.cfg.Parts)
 }
 
 // leaves reports whether a block lies in a part that is being vacated.
-func (m *Map) leaves(place uint64) bool {
-	return m.vacate.parts != 0 && place >= m.cfg.Parts[m.vacate.parts-1]
+func (r *room) leaves(place uint64) bool {
+	return r.vacate.parts != 0 && place >= r.cfg.Parts[r.vacate.parts-1]
 }
 
 // Vacate moves some blocks out of the parts that the map is not confined to, from a logical block on. If the result has More, Next says where
@@ -51,17 +51,17 @@ func (k *Keeper) Vacate(token, from uint64) {
 		switch {
 		case !k.snapshots():
 			return false
-		case m.vacate.parts == 0 || m.head.deleting != 0: // a tree that is half deleted names blocks that are free
+		case m.room.vacate.parts == 0 || m.head.deleting != 0: // a tree that is half deleted names blocks that are free
 			return j.fail(ErrBusy)
 		}
 		if from == 0 {
-			empty, ok := m.vacated()
+			empty, ok := k.vacated()
 			if !ok {
 				return false
 			}
 			if empty {
 				m.change.begin()
-				m.head.parts = uint32(m.vacate.parts)
+				m.head.parts = uint32(m.room.vacate.parts)
 				k.settle(Result{Token: token, Empty: true}, nil)
 				return true
 			}
@@ -72,9 +72,9 @@ func (k *Keeper) Vacate(token, from uint64) {
 }
 
 // vacated reports whether the bitmaps of the parts that are being vacated have no block in use. ok is false if some have to be read first.
-func (m *Map) vacated() (empty, ok bool) {
-	r := &m.room
-	for page := r.parts[m.vacate.parts].page; page < len(r.pages); page++ {
+func (k *Keeper) vacated() (empty, ok bool) {
+	m, r := k.m, &k.m.room
+	for page := r.parts[m.room.vacate.parts].page; page < len(r.pages); page++ {
 		p, from, to := r.bounds(page)
 		if place := r.bitmapOf(page); r.pages[page] < 0 {
 			m.load(place, min(p.start-place, 64), func(uint64, []byte) {}, nil)
@@ -144,7 +144,7 @@ func placed(entries []entry) []entry {
 
 func (s *vacateStep) leaves(e entry) bool {
 	place, has := e.place()
-	return has && s.m.leaves(place)
+	return has && s.m.room.leaves(place)
 }
 
 // blocks returns the map blocks that entries name. Those that are missing are read.
@@ -274,7 +274,7 @@ func (s *vacateStep) moveMap(above []*block, depth int, e entry) bool {
 
 // moveData reads data, then moves them.
 func (s *vacateStep) moveData(above []*block, moves []move) bool {
-	m, staged, ok := s.m, s.m.vacate.staged, true
+	m, staged, ok := s.m, s.m.room.vacate.staged, true
 	for _, x := range moves {
 		if place, _ := x.from.place(); staged[place] == nil {
 			ok = false
