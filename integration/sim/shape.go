@@ -186,9 +186,7 @@ func newShape(seed uint64, o options) shape {
 	if o.tweak != nil {
 		o.tweak(&s)
 	}
-	if seed >= snapshotSeeds && o.tweak == nil && o.script == nil && !s.loses && newRandom(seed, "snapshots").chance(0.5) {
-		snapshotted(&s)
-	}
+	s.maySnapshot(&o)
 	s.dropImpossible()
 	return s
 }

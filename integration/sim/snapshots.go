@@ -17,6 +17,13 @@ import (
 // snapshotSeeds is the first seed whose volumes may be thin, and have snapshots, without being told to.
 const snapshotSeeds = 5_000_000
 
+// maySnapshot gives half of these seeds snapshots, unless a test has shaped the run.
+func (s *shape) maySnapshot(o *options) {
+	if s.seed >= snapshotSeeds && o.tweak == nil && o.script == nil && !s.loses && newRandom(s.seed, "snapshots").chance(0.5) {
+		snapshotted(s)
+	}
+}
+
 // snapshotted adds thin volumes and snapshots to any other profile but bereft. In a third of the runs the disks have room for few of them.
 func snapshotted(s *shape) {
 	r := newRandom(s.seed, "snapshotted")
