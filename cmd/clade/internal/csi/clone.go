@@ -15,7 +15,6 @@ import (
 
 	"clade/cluster/admin"
 	"clade/cluster/report"
-	"clade/cluster/wire"
 )
 
 // A volume with a content source is a thin volume into which the cluster copies a snapshot. The volume itself knows which snapshot it is receiving
@@ -86,7 +85,7 @@ func (a *api) giveUpCopy(ctx context.Context, o *order, v *report.VolumeStatus, 
 	now, err := a.listSnapshots(ctx, v)
 	unfit := !made && status.Code(why) == codes.FailedPrecondition
 	if err == nil && now.ClonedFrom == "" && !unfit && (made || now.Receiving != nil) {
-		_, err = a.request(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID})
+		err = a.delete(ctx, v)
 	}
 	switch err = errors.Join(err, a.dropCopySnapshot(ctx, o, v)); {
 	case err != nil:

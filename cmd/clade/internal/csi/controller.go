@@ -100,9 +100,21 @@ func (c *controller) DeleteVolume(ctx context.Context, req *spec.DeleteVolumeReq
 		if err := a.keepsSnapshots(ctx, v); err != nil {
 			return err
 		}
-		_, err = a.request(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID})
-		return err
+		return a.delete(ctx, v)
 	}))
+}
+
+// delete returns when this node has heard of the deletion, too. The leader answers the request, and a moment later a new volume of the same name
+// would be taken for the old one.
+func (a *api) delete(ctx context.Context, v *report.VolumeStatus) error {
+	_, err := a.request(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID})
+	if goneIsDone(err) == nil && !await(ctx, clusterMax, func() bool {
+		s, err := a.status(ctx)
+		return err == nil && !slices.ContainsFunc(s.Volumes, func(o report.VolumeStatus) bool { return o.ID == v.ID })
+	}) {
+		return silence(codes.Unavailable, "%s still lists %s", a.name, v.Address)
+	}
+	return goneIsDone(err)
 }
 
 // ValidateVolumeCapabilities implements spec.ControllerServer.

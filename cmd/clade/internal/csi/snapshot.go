@@ -39,10 +39,10 @@ func (s *snapshot) message() *spec.Snapshot {
 		CreationTime: timestamppb.New(time.UnixMilli(s.CreatedMs))}
 }
 
-// listSnapshots asks a volume's owner, unless the volume never had a snapshot and is not thin.
+// listSnapshots asks a volume's owner: the status may not show yet that a volume has its first snapshot.
 func (a *api) listSnapshots(ctx context.Context, v *report.VolumeStatus) (*wire.SnapshotReply, error) {
 	reply := &wire.SnapshotReply{}
-	if v.Room == nil {
+	if v.Room == nil && !v.Active {
 		return reply, nil
 	}
 	return reply, a.call(ctx, 20*time.Second, http.MethodGet, fmt.Sprintf("%s?volume=%d", admin.PathSnapshots, v.ID), nil, reply)
@@ -54,6 +54,9 @@ func (a *api) snapshots(ctx context.Context, volumes ...report.VolumeStatus) ([]
 	asking, ctx := errgroup.WithContext(ctx)
 	asking.SetLimit(16)
 	for i := range volumes {
+		if len(volumes) > 1 && volumes[i].Room == nil { // it never had one
+			continue
+		}
 		asking.Go(func() error {
 			reply, err := a.listSnapshots(ctx, &volumes[i])
 			for _, s := range reply.Snapshots {
@@ -144,6 +147,9 @@ func (a *api) takeSnapshot(ctx context.Context, v *report.VolumeStatus, name str
 	reply, err := a.request(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: name}})
 	if is(err, refusal.Exists) {
 		reply, err = a.request(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}})
+	}
+	if err == nil { // so that lists of all volumes have it
+		_, _, err = a.watch(ctx, v.Serial, clusterMax, func(v *report.VolumeStatus) bool { return v.Room != nil })
 	}
 	if err != nil {
 		return nil, err
