@@ -49,7 +49,11 @@ func (n *Node) noteHealth(from raid.NodeID, hb *wire.Heartbeat) {
 		n.book.last(from).aheadMs = hb.WallMs - wall
 	}
 	if hb.Load != nil {
-		n.book.last(from).strain.Note(n.now, hb, n.opt.HeartbeatNs)
+		every := n.opt.HeartbeatNs
+		if hb.Settings != nil && hb.Settings.Heartbeat > 0 {
+			every = hb.Settings.Heartbeat
+		}
+		n.book.last(from).strain.Note(n.now, hb, every)
 	}
 	if from == n.leader.silent {
 		n.leader.silent = 0

@@ -126,8 +126,11 @@ func (b *peerBook) judge(h *membership.Health, s *membership.State) {
 					BeaconNs: since(x.heard, p.BeaconAge), InitiatorNs: since(x.heard, p.InitiatorAge), Full: p.Full, SmallOnly: p.SmallOnly, Clients: p.Clients})
 			}
 			for _, q := range x.hb.Silent {
-				m.Heard = append(m.Heard, membership.HeardBeacon{Node: q.Node, Path: int(q.Path), AtNs: since(x.heard, max(q.Ns, 0)),
-					Missed: int(q.Missed)})
+				heard := membership.HeardBeacon{Node: q.Node, Path: int(q.Path), AtNs: since(x.heard, max(q.Ns, 0)), Missed: -1}
+				if q.Counts {
+					heard.Missed = int(q.Missed)
+				}
+				m.Heard = append(m.Heard, heard)
 			}
 			for _, v := range x.hb.Volumes {
 				said := membership.VolumeHealth{Vol: v.Vol, FenceSeen: v.FenceSeen}

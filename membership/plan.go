@@ -44,7 +44,7 @@ type HeardBeacon struct {
 	Path int
 	AtNs int64 // by the reader's clock
 
-	Missed int // of the last 50
+	Missed int // of the last 50; below 0: unknown
 }
 
 // NodeHealth is what the leader knows of a node.

@@ -19,6 +19,9 @@ const (
 	// A node that is relieved of its volumes may look well because it is idle. So it gets none back for a time, which doubles if it proves weak again.
 	shunMinNs = 600e9
 	shunMaxNs = 86400e9
+
+	// The load of its volumes may be what makes a node weak. So it is judged anew after it has given up one, three, seven of them, and so on.
+	judgeAnewNs = 2.5e9
 )
 
 // weakNodes are the nodes that are weak, or that volumes were taken from for that reason.
@@ -29,6 +32,10 @@ type weakNode struct {
 	why     string // what is wrong with it now
 	times   int    // how often it was relieved of volumes
 	untilNs int64  // when it may get volumes again
+
+	given  int           // number of volumes that it has given up since it was last shunned
+	last   raid.VolumeID // of these
+	nextNs int64         // when it may give up another one
 }
 
 func (all *weakNodes) of(n raid.NodeID) *weakNode {
@@ -59,9 +66,14 @@ func (all *weakNodes) shuns(n raid.NodeID, nowNs int64) bool {
 }
 
 // relieve notes that a volume is taken from the node.
-func (w *weakNode) relieve(nowNs int64) {
+func (w *weakNode) relieve(v raid.VolumeID, nowNs int64) {
 	if nowNs >= w.untilNs {
-		w.times++
+		w.times, w.given, w.last = w.times+1, 0, 0
+	}
+	if w.last != v {
+		if w.given, w.last = w.given+1, v; w.given&(w.given+1) == 0 {
+			w.nextNs = nowNs + judgeAnewNs
+		}
 	}
 	w.untilNs = nowNs + backoff(shunMinNs, shunMaxNs, w.times)
 }
@@ -103,7 +115,7 @@ func lossy(h *Health, n *NodeHealth, path int, nowNs int64) bool {
 	return false
 }
 
-// missed returns how many of another node's last beacons this one has missed; below 0: it does not hear that node.
+// missed returns how many of another node's last beacons this one has missed; below 0: it does not hear that node, or does not count.
 func (n *NodeHealth) missed(from raid.NodeID, path int, nowNs int64) int {
 	for _, b := range n.Heard {
 		if b.Node == from && b.Path == path && nowNs-b.AtNs <= 2*seenDeadNs {
@@ -133,7 +145,7 @@ func (n *NodeHealth) cleanFrom(o *NodeHealth, path int, nowNs int64) bool {
 // offWeak: the owner is weak, and another node is not.
 func (p *Planner) offWeak(s *State, h *Health, v *Volume, o *Node, owned map[raid.NodeID]int, nowNs int64) (*Node, string) {
 	w := p.weak.of(o.ID)
-	if w == nil || w.why == "" {
+	if w == nil || w.why == "" || nowNs < w.nextNs {
 		return nil, ""
 	}
 	own := sanOf(h, o.ID, nowNs)
@@ -142,7 +154,7 @@ func (p *Planner) offWeak(s *State, h *Health, v *Volume, o *Node, owned map[rai
 		return mutated("ALL_WEAK") || nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) && p.mayGet(h, v, n, own, nowNs)
 	})
 	if n != nil {
-		w.relieve(nowNs)
+		w.relieve(v.Data.ID, nowNs)
 	}
 	return n, "its owner " + w.why
 }

@@ -27,10 +27,12 @@ func TestAWeakOwnerGivesUpItsVolumes(t *testing.T) {
 	w := weakWorld(t, 2, noLoss)
 	w.node(1).Starved, w.node(1).Prompt = true, false
 	w.node(3).Prompt = false
-	for v := raid.VolumeID(1); v <= 2; v++ {
-		w.want("starved", map[raid.VolumeID]string{1: "handoff v1 n2", 2: "handoff v2 n2"}[v])
-		w.own(v, 2)
-	}
+	w.want("starved", "handoff v1 n2")
+	w.own(1, 2)
+	w.want("one volume less may be enough", "")
+	w.tell(judgeAnewNs, 1, 2, 3)
+	w.want("still starved", "handoff v2 n2")
+	w.own(2, 2)
 	w.node(3).Paths[0].Carrier = false
 	w.node(1).Starved, w.node(1).Prompt = false, true
 	w.tell(shunMinNs-1e9, 1, 2, 3)
@@ -52,12 +54,13 @@ func TestALossyPortIsToldFromALossyNetwork(t *testing.T) {
 		missed func(from, to int) int
 		plan   string
 	}{
-		"it sends badly":       {func(from, _ int) int { return 15 * boolRank(from == 1) }, "handoff v1 n2"},
-		"it receives badly":    {func(_, to int) int { return 15 * boolRank(to == 1) }, "handoff v1 n2"},
-		"one interruption":     {func(from, _ int) int { return 3 * boolRank(from == 1) }, ""},
-		"another node's port":  {func(from, to int) int { return 15 * boolRank(from == 2 || to == 2) }, ""},
-		"all lose many":        {func(int, int) int { return 15 }, ""},
-		"the others lose some": {func(from, _ int) int { return 4 + 4*boolRank(from == 1) }, ""},
+		"it sends badly":          {func(from, _ int) int { return 15 * boolRank(from == 1) }, "handoff v1 n2"},
+		"it receives badly":       {func(_, to int) int { return 15 * boolRank(to == 1) }, "handoff v1 n2"},
+		"one interruption":        {func(from, _ int) int { return 3 * boolRank(from == 1) }, ""},
+		"another node's port":     {func(from, to int) int { return 15 * boolRank(from == 2 || to == 2) }, ""},
+		"the others do not count": {func(_, to int) int { return 16*boolRank(to == 1) - 1 }, ""},
+		"all lose many":           {func(int, int) int { return 15 }, ""},
+		"the others lose some":    {func(from, _ int) int { return 4 + 4*boolRank(from == 1) }, ""},
 	} {
 		weakWorld(t, 1, c.missed).want(name, c.plan)
 	}

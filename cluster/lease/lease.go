@@ -35,6 +35,7 @@ type Lease struct {
 	lv     uint64 // see version
 	slew   int64  // see Slewed
 	need   need
+	nowNs  int64 // see Passed
 	wokeNs int64 // see WokeNs
 }
 
@@ -153,6 +154,7 @@ func (l *Lease) Ended(s *membership.State) bool {
 // End gives up the term. The same process may then ask for a new one.
 func (l *Lease) End() {
 	if l.holder != nil {
+		l.need.waited(l.nowNs, l.nowNs-l.holder.SinceNs()) // a longer promise might have saved the term
 		l.holder.TermBumped()
 	}
 	l.term, l.holder, l.boot.askedNs, l.boot.write = 0, nil, 0, 0

@@ -51,7 +51,7 @@ func (n *need) ns(nowNs int64) int64 {
 
 // Passed says that ns have passed since the node's last input. If that is long, the process or its machine has stood still.
 func (l *Lease) Passed(nowNs, ns int64) {
-	if ns >= pauseNs {
+	if l.nowNs = nowNs; ns >= pauseNs {
 		l.wokeNs = nowNs
 		l.need.waited(nowNs, ns)
 		l.voter.Woke(nowNs)

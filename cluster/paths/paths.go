@@ -203,7 +203,7 @@ func (w *Watch) Silence(nowNs int64, s *membership.State) []wire.SilenceReport {
 		}
 	}
 	for _, h := range w.heard {
-		out = append(out, wire.SilenceReport{Node: h.node, Path: h.path, Ns: nowNs - h.ns, Lost: h.loss.percent, Missed: h.loss.missed()})
+		out = append(out, wire.SilenceReport{Node: h.node, Path: h.path, Ns: nowNs - h.ns, Lost: h.loss.percent, Counts: true, Missed: h.loss.missed()})
 	}
 	return out
 }

@@ -74,6 +74,7 @@ type SilenceReport struct {
 	Ns   int64
 	Lost uint8 `json:",omitempty"` // percent of the beacons that it has sent lately
 
+	Counts bool  `json:",omitempty"` // the sender's release tells Missed
 	Missed uint8 `json:",omitempty"` // of its last 50 beacons
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
+	"clade/raid"
 )
 
 var roundsFlag = flag.Int("rounds", 1, "TestStalls: how often each fault happens")
@@ -170,6 +171,26 @@ func TestAPauseOfAllNodesMovesNoVolume(t *testing.T) {
 		}
 		if w.sleep(2 * second); w.newestState().Slot(0).Data.Epoch != epoch {
 			w.fail("the volume has moved")
+		}
+	})
+}
+
+// TestANetworkThatStallsMovesAVolumeOnce: the node learns that it needs a longer promise.
+func TestANetworkThatStallsMovesAVolumeOnce(t *testing.T) {
+	scenario(t, linuxHost, func(w *world) {
+		w.sleep(500 * ms)
+		w.lead(false)
+		h := w.owner()
+		stall := func() raid.Term {
+			w.sleep(1500 * ms)
+			w.cutAll(h.index, true)
+			w.sleep(350 * ms)
+			w.cutAll(h.index, false)
+			w.sleep(300 * ms)
+			return h.proc.bootedTerm
+		}
+		if first := stall(); stall() != first {
+			w.fail("the second stall has ended a term, too")
 		}
 	})
 }
