@@ -82,7 +82,7 @@ var imports = map[string][]string{
 	"cluster/transfers": {"raid", "raid/blockmap/transfer", "membership", "cluster/wire", "cluster/refusal"},
 	"cluster/admin": {"aoe", "raid", "membership", "cluster/report", "cluster/wire", "cluster/refusal", "cluster/datadir",
 		"cluster/config", "cluster/disks", "cluster/runtime", "cluster/transfers"},
-	"integration/sim": {"cluster/front", "cluster/policy", "aoe", "aoe/link", "aoe/initiator", "aoe/initiator/load",
+	"integration/sim": {"cluster/front", "cluster/refusal", "cluster/policy", "aoe", "aoe/link", "aoe/initiator", "aoe/initiator/load",
 		"aoe/initiator/load/register", "raid", "store", "store/disktest", "store/raftlog", "membership", "cluster", "cluster/report", "cluster/wire"},
 	"integration/lab/outside": {"cluster/admin"},
 	"integration/lab": {"aoe", "aoe/link", "aoe/initiator", "aoe/initiator/load", "raid", "membership", "cluster/report",
