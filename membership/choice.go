@@ -118,7 +118,7 @@ func (v *Volume) arrived() (c Choice, ended bool) {
 	if c = v.Choice; c.Moves && v.OutsideMiB() == 0 {
 		c.Moves, c.MiB, ended = false, 0, true
 	}
-	if c.Parity > 0 && v.parityDone() {
+	if c.Parity > 0 && v.parity().done() {
 		c.Parity, c.For, c.ParityMiB, ended = 0, nil, 0, true
 	}
 	return c, ended

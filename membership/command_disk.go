@@ -115,7 +115,7 @@ func (s *State) domainsHold(d raid.DiskID, n raid.NodeID) error {
 			}
 		}
 		for _, t := range v.moving() { // and after the move
-			if s.meets(v.Domain, v.with(t), d, n) {
+			if s.meets(v.Domain, v.Rounds().with(t), d, n) {
 				return fmt.Errorf("another shard of extent %d of volume %q is at its %s, or moves there: %w", t.Extent, v.Name, v.Domain.Text(s, n), ErrInUse)
 			}
 		}

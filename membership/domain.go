@@ -165,7 +165,7 @@ func (v *Volume) Crowding(s *State, d FailureDomain) Crowd {
 		count(extents[i].Shards)
 	}
 	for _, t := range v.moving() {
-		shards := v.with(t)
+		shards := v.Rounds().with(t)
 		count(shards)
 	}
 	return most

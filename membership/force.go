@@ -68,8 +68,8 @@ func (v *Volume) rescued(works raid.DiskSet) *Volume {
 	if !w.Data.EveryExtentKeeps(v.Whole().And(works)) {
 		return nil
 	}
-	w.seat(w.Data, 0)
-	w.unmake(d.Disks().Minus(w.Data.Disks()))
+	w.Rounds().seat(w.Data, 0)
+	w.Rounds().unmake(d.Disks().Minus(w.Data.Disks()))
 	w.Retries = 0
 	return &w
 }

@@ -108,7 +108,7 @@ func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 	d.Ver++
 	came := raid.Epoch(0)
 	if s.FeatureLevel >= levelNext {
-		v.turn(s, d, handed)
+		v.Rounds().turn(s, d, handed)
 		came = e
 		if v.ShrinkStage() == ShrinkKnown {
 			v.Pooling().dropParts(d)
@@ -279,7 +279,7 @@ func (c *Grown) apply(s *State, h Header) Result {
 	v, d := s.Volume(c.Vol), s.Disk(c.Disk)
 	switch {
 	case v != nil && v.Round != nil && v.Round.Gen == c.Gen:
-		return v.madeRound(s, c)
+		return v.Rounds().madeRound(s, c)
 	case v.Pooling().madeLate(s, c):
 		return Result{Volume: c.Vol, Disk: c.Disk}
 	case v == nil || v.Growth == nil || v.Growth.Gen != c.Gen:

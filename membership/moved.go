@@ -7,7 +7,8 @@ import "clade/raid"
 // disks are lost, and the volume waits for a newer state.
 
 // movedSince brings the moves that an old state knows up to date. r is the volume's newest roster, or nil. What was only planned is forgotten.
-func (v *Volume) movedSince(r *raid.Roster) {
+func (of Rounds) movedSince(r *raid.Roster) {
+	v := of.v
 	d := v.Data // a clone
 	planned, told := v.Round, r != nil && r.Epoch > d.LastActive && r.Places.Extents > 0 && !mutated("MOVED_SINCE")
 	v.Round, v.Dropped, v.Retries = nil, false, 0
@@ -32,7 +33,7 @@ func (v *Volume) movedSince(r *raid.Roster) {
 	if r.Places.Moving == 0 {
 		d.Twins, d.Copied = nil, 0
 	}
-	v.seat(d, 0)
+	of.seat(d, 0)
 }
 
 // settleTwins puts the twins of d, a clone, in the places of their shards for good.
@@ -44,20 +45,22 @@ func settleTwins(d *raid.Volume) {
 
 // placedBy brings the moves of a volume up to date when its disks have found out that Raft has forgotten something. Its shards change only between epochs:
 // this one is over if they do.
-func (v *Volume) placedBy(p raid.Places) {
+func (of Rounds) placedBy(p raid.Places) {
+	v := of.v
 	if p == (raid.Places{}) {
 		return
 	}
 	v.Data = v.Data.Clone()
 	was := v.Data.Places()
-	v.movedSince(&raid.Roster{Epoch: v.Data.LastActive + 1, Places: p})
+	of.movedSince(&raid.Roster{Epoch: v.Data.LastActive + 1, Places: p})
 	if v.Data.Places() != was {
 		v.Data.Released = v.Data.Epoch
 	}
 }
 
 // extentsSince returns how many extents the volume had when its disks got their newest roster, if that is of a later epoch than the state, and says so.
-func (v *Volume) extentsSince(r *raid.Roster) (n int, told bool) {
+func (of Rounds) extentsSince(r *raid.Roster) (n int, told bool) {
+	v := of.v
 	if r == nil || r.Epoch <= v.Data.LastActive || r.Places.Extents == 0 {
 		return 0, false
 	}

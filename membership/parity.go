@@ -21,16 +21,26 @@ const MoveParity MoveReason = "parity"
 // parityShardsMax bounds the new shards: the state lists each until the volume has them.
 const parityShardsMax = 1 << 15
 
-// lacksParity returns how many more parity shards each extent is to get.
-func (v *Volume) lacksParity() int { return max(v.Choice.Parity-v.Data.Layout.M, 0) }
+// parity is a volume that may be getting more parity.
+type parity struct{ v *Volume }
 
-// parityDone reports whether the volume has the parity that an operator has asked for, and all of it is filled.
-func (v *Volume) parityDone() bool {
-	return v.lacksParity() == 0 && v.Choice.For.And(v.Data.Disks()).SubsetOf(v.Data.InSync())
+func (v *Volume) parity() parity { return parity{v} }
+
+// lacks returns how many more parity shards each extent is to get.
+func (of parity) lacks() int {
+	v := of.v
+	return max(v.Choice.Parity-v.Data.Layout.M, 0)
+}
+
+// done reports whether the volume has the parity that an operator has asked for, and all of it is filled.
+func (of parity) done() bool {
+	v := of.v
+	return of.lacks() == 0 && v.Choice.For.And(v.Data.Disks()).SubsetOf(v.Data.InSync())
 }
 
 // From returns the disk of the shard whose place a twin takes; 0: it is a new parity shard.
-func (v *Volume) From(t raid.Twin) raid.DiskID {
+func (of Rounds) From(t raid.Twin) raid.DiskID {
+	v := of.v
 	if shards := v.Data.Extents[t.Extent].Shards; t.Position < len(shards) {
 		return shards[t.Position].Disk
 	}
@@ -38,7 +48,8 @@ func (v *Volume) From(t raid.Twin) raid.DiskID {
 }
 
 // with returns the shards of an extent once a twin is one of them.
-func (v *Volume) with(t raid.Twin) []raid.Placement {
+func (of Rounds) with(t raid.Twin) []raid.Placement {
+	v := of.v
 	shards := slices.Clone(v.Data.Extents[t.Extent].Shards)
 	if t.Position >= len(shards) {
 		return append(shards, t.Placement)
@@ -47,9 +58,10 @@ func (v *Volume) with(t raid.Twin) []raid.Placement {
 	return shards
 }
 
-// placeParity chooses for each new shard the one of some disks that has the most room, and takes that from free. at returns the disks of an extent. It
+// place chooses for each new shard the one of some disks that has the most room, and takes that from free. at returns the disks of an extent. It
 // returns nil if a shard finds no place.
-func (v *Volume) placeParity(s *State, more int, on raid.DiskSet, free map[raid.DiskID]uint64, at func(no int) []raid.DiskID) (out []raid.Twin) {
+func (of parity) place(s *State, more int, on raid.DiskSet, free map[raid.DiskID]uint64, at func(no int) []raid.DiskID) (out []raid.Twin) {
+	v := of.v
 	domain := make(map[raid.DiskID]uint64, len(s.Disks))
 	for i := range s.Disks {
 		d := &s.Disks[i]
@@ -78,8 +90,9 @@ func (v *Volume) placeParity(s *State, more int, on raid.DiskSet, free map[raid.
 	return out
 }
 
-// parityTwins returns the new shards for a round that may be planned now, or why none may.
-func (v *Volume) parityTwins(s *State) ([]raid.Twin, error) {
+// twins returns the new shards for a round that may be planned now, or why none may.
+func (of parity) twins(s *State) ([]raid.Twin, error) {
+	v := of.v
 	var on raid.DiskSet
 	for _, id := range v.Choice.For {
 		if v.Uses(id) {
@@ -89,10 +102,10 @@ func (v *Volume) parityTwins(s *State) ([]raid.Twin, error) {
 			on = append(on, id)
 		}
 	}
-	if v.lacksParity() == 0 || v.Growth != nil || len(v.Data.Extents)*v.lacksParity() > parityShardsMax {
+	if of.lacks() == 0 || v.Growth != nil || len(v.Data.Extents)*of.lacks() > parityShardsMax {
 		return nil, fmt.Errorf("it is to get no more parity, or grows: %w", ErrInUse)
 	}
-	twins := v.placeParity(s, v.lacksParity(), on, Moves{s}.freeRoom(), func(no int) []raid.DiskID { return disksAt(v.Data.Extents[no].Shards) })
+	twins := of.place(s, of.lacks(), on, Moves{s}.freeRoom(), func(no int) []raid.DiskID { return disksAt(v.Data.Extents[no].Shards) })
 	if twins == nil {
 		return nil, fmt.Errorf("more parity: %w", ErrNoSpace)
 	}
@@ -105,7 +118,8 @@ func (r *Round) hasParity(d *raid.Volume, t raid.Twin) bool {
 }
 
 // widens reports whether the volume still is as it was when its round for more parity was planned.
-func (v *Volume) widens() bool {
+func (of parity) widens() bool {
+	v := of.v
 	r := v.Round
 	return v.Growth == nil && len(r.Twins) == len(v.Data.Extents)*(r.Parity-v.Data.Layout.M) && len(r.Disks().And(v.Data.Disks())) == 0
 }
@@ -129,7 +143,7 @@ func (r *Round) widen(d *raid.Volume, came raid.Epoch) {
 
 // parity plans what gives a volume more parity: its shards leave the disks that are set aside, then these get the new ones.
 func (p *mover) parity(v *Volume) {
-	if v.lacksParity() == 0 || v.Round != nil && v.Round.Parity > 0 {
+	if v.parity().lacks() == 0 || v.Round != nil && v.Round.Parity > 0 {
 		return
 	}
 	stuck := len(p.plan.Stuck)
@@ -142,9 +156,9 @@ func (p *mover) parity(v *Volume) {
 			free[id] = uint64(max(x.free, 0))
 		}
 	}
-	why, twins := p.still(v), v.placeParity(p.s, v.lacksParity(), v.Choice.For, free, func(no int) []raid.DiskID { return p.at(extentKey{v, no}) })
+	why, twins := p.still(v), v.parity().place(p.s, v.parity().lacks(), v.Choice.For, free, func(no int) []raid.DiskID { return p.at(extentKey{v, no}) })
 	if why != "" || twins == nil {
-		p.plan.Stuck = append(p.plan.Stuck, StuckMoves{Vol: v.ID(), MiB: v.shardMiB() * uint64(v.lacksParity()), Reason: MoveParity, Room: why == "",
+		p.plan.Stuck = append(p.plan.Stuck, StuckMoves{Vol: v.ID(), MiB: v.parity().shardMiB() * uint64(v.parity().lacks()), Reason: MoveParity, Room: why == "",
 			Why: cmp.Or(why, fmt.Sprintf("%s needs %s for more parity, which cannot take it now: bring back what is missing, or repeat the command",
 				p.name(v), v.Choice.For.Text()))})
 		return
@@ -157,7 +171,8 @@ func (p *mover) parity(v *Volume) {
 }
 
 // shardMiB returns how much room one shard of each extent takes.
-func (v *Volume) shardMiB() (mib uint64) {
+func (of parity) shardMiB() (mib uint64) {
+	v := of.v
 	for i := range v.Data.Extents {
 		mib += uint64(v.Data.Extents[i].Regions)
 	}
@@ -215,7 +230,7 @@ func (c *VolumeMove) setAside(s *State) error {
 		why = fmt.Sprintf("%s needs disks on %d %ss, there are %d that work: add a %s first", name, l.K+c.Parity, unit, len(domains), unit)
 	default:
 		why = fmt.Sprintf("%s needs %d MiB more, on disks that have nothing else of it, and there is too little room: add a disk first", name,
-			v.shardMiB()*uint64(c.Parity-l.M))
+			v.parity().shardMiB()*uint64(c.Parity-l.M))
 	}
 	return stuckError{&StuckMoves{Why: why, Room: true}}
 }

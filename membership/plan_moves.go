@@ -155,9 +155,9 @@ func (all Moves) mover(lost raid.DiskSet) *mover {
 		}
 	}
 	for _, v := range s.Volumes { // what moves already has arrived
-		twins, _ := v.Current()
+		twins, _ := v.Rounds().Current()
 		for _, t := range twins {
-			if v.From(t) == 0 {
+			if v.Rounds().From(t) == 0 {
 				continue
 			}
 			k := extentKey{v, int(t.Extent)}
@@ -226,7 +226,7 @@ func disksAt(shards []raid.Placement) []raid.DiskID {
 
 // apart reports whether a shard of a volume may go from one disk to another as far as the other shards of its extent are concerned, which lie at these.
 func (p *mover) apart(v *Volume, at []raid.DiskID, from raid.DiskID, to *moverDisk) bool {
-	if v.lacksParity() > 0 && slices.ContainsFunc(v.Choice.For, func(d raid.DiskID) bool { return d == to.id || p.aside(v, d, from, to) }) {
+	if v.parity().lacks() > 0 && slices.ContainsFunc(v.Choice.For, func(d raid.DiskID) bool { return d == to.id || p.aside(v, d, from, to) }) {
 		return false
 	}
 	for _, d := range at {
@@ -249,7 +249,7 @@ func (p *mover) mib(k extentKey) int64 { return int64(k.vol.Data.Extents[k.no].R
 func (p *mover) best(k extentKey, from, heir raid.DiskID) (out *moverDisk) {
 	at := p.at(k)
 	for _, x := range p.list {
-		if x.id != from && x.free >= p.mib(k) && (out == nil || better(k.vol, x, out, heir)) && p.apart(k.vol, at, from, x) {
+		if x.id != from && x.free >= p.mib(k) && (out == nil || x.better(k.vol, out, heir)) && p.apart(k.vol, at, from, x) {
 			out = x
 		}
 	}
@@ -257,7 +257,7 @@ func (p *mover) best(k extentKey, from, heir raid.DiskID) (out *moverDisk) {
 }
 
 // better orders disks by what operators have said, then by whether they can take a shard of the volume at once, by the room of their machines, and by their own.
-func better(v *Volume, a, b *moverDisk, heir raid.DiskID) bool {
+func (x *moverDisk) better(v *Volume, o *moverDisk, heir raid.DiskID) bool {
 	rank := func(x *moverDisk) (n int) {
 		if x.id == heir {
 			n += 4
@@ -270,7 +270,7 @@ func better(v *Volume, a, b *moverDisk, heir raid.DiskID) bool {
 		}
 		return n
 	}
-	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.group.free, b.group.free), cmp.Compare(a.free, b.free), cmp.Compare(b.id, a.id)) > 0
+	return cmp.Or(cmp.Compare(rank(x), rank(o)), cmp.Compare(x.group.free, o.group.free), cmp.Compare(x.free, o.free), cmp.Compare(o.id, x.id)) > 0
 }
 
 func (p *mover) move(k extentKey, from, to raid.DiskID, why MoveReason) {

@@ -57,7 +57,7 @@ func carryOut(t *testing.T, s *State, plan *MovePlan) *State {
 		w.Data.Twins, w.Round = w.Round.Twins, nil
 		w.Data.Exchange()
 		w.Data.Twins, w.Data.Swapped = nil, false
-		w.seat(w.Data, 0)
+		w.Rounds().seat(w.Data, 0)
 		s.putVolume(&w)
 	}
 	return s

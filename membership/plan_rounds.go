@@ -70,7 +70,7 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 	lost, spread := p.lostForLong(s, nowNs), m.maySpread(s, nowNs)
 	for _, v := range s.Volumes {
 		if why := m.unwanted(s, v, lost, nowNs); why != "" {
-			twins, _ := v.Current()
+			twins, _ := v.Rounds().Current()
 			out = append(out, Decision{Propose: &MoveDrop{Vol: v.ID(), Gen: twins[0].Gen}, Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)})
 		}
 	}
@@ -133,7 +133,7 @@ func (m *moves) ended(s *State, nowNs int64) []Decision {
 
 // unwanted returns why the moves of a volume that are planned or under way should be taken back, or "".
 func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) string {
-	twins, why := v.Current()
+	twins, why := v.Rounds().Current()
 	i := slices.IndexFunc(m.waits, func(w roundWait) bool { return w.vol == v.ID() })
 	if len(twins) == 0 {
 		m.waits = slices.DeleteFunc(m.waits, func(w roundWait) bool { return w.vol == v.ID() || s.Volume(w.vol) == nil })
@@ -151,7 +151,7 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 	}
 	some := func(bad func(from, to *Disk) bool) bool {
 		return slices.ContainsFunc(twins, func(t raid.Twin) bool {
-			from, to := s.Disk(v.From(t)), s.Disk(t.Disk)
+			from, to := s.Disk(v.Rounds().From(t)), s.Disk(t.Disk)
 			return to != nil && (from != nil || why == MoveParity) && bad(from, to)
 		})
 	}
@@ -166,7 +166,7 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 		return "the disk is back"
 	case why == MoveChosen && (!v.Choice.Moves || some(func(from, to *Disk) bool { return v.Choice.Disks.Has(from.ID) || !v.Choice.Disks.Has(to.ID) })):
 		return "an operator has chosen other disks"
-	case why == MoveParity && (v.lacksParity() == 0 || v.Round != nil && v.Round.Parity > 0 && (v.Round.Parity != v.Choice.Parity || !v.widens())):
+	case why == MoveParity && (v.parity().lacks() == 0 || v.Round != nil && v.Round.Parity > 0 && (v.Round.Parity != v.Choice.Parity || !v.parity().widens())):
 		return "it is to get no more parity, or has changed since that was planned"
 	case why == MoveSpreads && (!s.Moving.Spread || len(v.Choice.Disks) > 0):
 		return "it is to spread no more"
@@ -220,7 +220,7 @@ func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
 	free, working := all.freeRoom(), s.Working()
 	busy, urgent := map[raid.NodeID]bool{}, map[raid.NodeID]bool{}
 	for _, v := range s.Volumes {
-		if twins, why := v.Current(); len(v.moving()) > 0 && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+		if twins, why := v.Rounds().Current(); len(v.moving()) > 0 && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
 			busy[v.Data.Owner], urgent[v.Data.Owner] = true, urgent[v.Data.Owner] || why == MoveLost
 		}
 	}
@@ -239,7 +239,7 @@ func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
 			continue
 		}
 		if m.From == 0 { // all new parity shards are one round, which copies nothing
-			if _, err := v.parityTwins(s); err == nil && i < 0 {
+			if _, err := v.parity().twins(s); err == nil && i < 0 {
 				out = append(out, &Move{Vol: m.Vol, Why: m.Why, Parity: true})
 			}
 			full[m.Vol] = roundMiB

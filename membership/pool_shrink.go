@@ -112,5 +112,5 @@ func (x Pooling) dropParts(d *raid.Volume) {
 		d.Size += extentsMiB(d.Layout, d.Extents[n:n+1]) << 20
 	}
 	d.Extents, v.Pool = slices.Clip(d.Extents[:n]), &p
-	v.seat(d, 0)
+	v.Rounds().seat(d, 0)
 }

@@ -29,7 +29,7 @@ func (f *Founding) grown(s *State) *State {
 		}
 		if v.Round != nil || len(v.Data.Twins) > 0 {
 			found, _ := f.of(s, v.ID())
-			w.movedSince(found.Roster)
+			w.Rounds().movedSince(found.Roster)
 		}
 		if v.Growth == nil {
 		} else if f.tookIn(s, v) && !mutated("REFOUND_PLANNED") {
@@ -52,7 +52,7 @@ func (f *Founding) grown(s *State) *State {
 func (f *Founding) tookIn(s *State, v *Volume) bool {
 	g := v.Growth
 	found, _ := f.of(s, v.ID())
-	if n, told := v.extentsSince(found.Roster); told {
+	if n, told := v.Rounds().extentsSince(found.Roster); told {
 		if g.Mapped { // another part may have been planned instead
 			return len(g.Extents) > 0 && found.Roster.Places.Pooled == uint32(g.Gen)
 		}

@@ -29,6 +29,12 @@ type Round struct {
 	Parity int `json:"parity,omitempty"` // above 0: Twins are new shards, with which the volume has so many parities (parity.go)
 }
 
+// Rounds is a volume as its rounds of moves see and change it.
+type Rounds struct{ v *Volume }
+
+// Rounds returns that view of a volume.
+func (v *Volume) Rounds() Rounds { return Rounds{v} }
+
 // MaxRound bounds the shards of a round, and with that the length of Move.
 const MaxRound = 512
 
@@ -107,7 +113,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 		}
 	}
 	if c.Parity {
-		twins, err := v.parityTwins(s)
+		twins, err := v.parity().twins(s)
 		if err != nil {
 			return void("volume %q: %w", v.Name, err)
 		}
@@ -126,7 +132,7 @@ func (c *Move) count(s *State, v *Volume) {
 	s.Moving.Begun = true
 	s.Moving.Said++
 	if c.Why == MoveSpreads {
-		s.Moving.SpreadMiB += twinsMiB(v, v.Round.Twins)
+		s.Moving.SpreadMiB += v.Rounds().mib(v.Round.Twins)
 	}
 	for _, m := range c.Shards {
 		if d := s.Disk(m.From); c.Why == MoveLost && d != nil {
@@ -136,7 +142,8 @@ func (c *Move) count(s *State, v *Volume) {
 	}
 }
 
-func twinsMiB(v *Volume, twins []raid.Twin) (mib uint64) {
+func (of Rounds) mib(twins []raid.Twin) (mib uint64) {
+	v := of.v
 	for _, t := range twins {
 		mib += uint64(v.Data.Extents[t.Extent].Regions)
 	}
@@ -144,7 +151,8 @@ func twinsMiB(v *Volume, twins []raid.Twin) (mib uint64) {
 }
 
 // Current returns the round of a volume that is planned or under way, and why; none if it has been dropped, or its twins have taken their places.
-func (v *Volume) Current() (twins []raid.Twin, why MoveReason) {
+func (of Rounds) Current() (twins []raid.Twin, why MoveReason) {
+	v := of.v
 	switch {
 	case v.Round != nil:
 		return v.Round.Twins, v.Round.Why
@@ -238,16 +246,18 @@ func (v *Volume) twinMiB(d raid.DiskID) (mib uint64) {
 }
 
 // Begins reports whether the next epoch has the planned round as twins.
-func (v *Volume) Begins(s *State) bool {
+func (of Rounds) Begins(s *State) bool {
+	v := of.v
 	r := v.Round
-	if r == nil || v.Frozen() || r.Parity > 0 && !v.widens() || !r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
+	if r == nil || v.Frozen() || r.Parity > 0 && !v.parity().widens() || !r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
 		return false
 	}
 	return !slices.ContainsFunc(r.Disks(), func(d raid.DiskID) bool { m := v.Data.Member(d); return m != nil && !m.InSync })
 }
 
 // Swaps reports whether the volume's twins can take the places of their shards when the owner hands the volume over to itself.
-func (v *Volume) Swaps(s *State) bool {
+func (of Rounds) Swaps(s *State) bool {
+	v := of.v
 	d := v.Data
 	if (!d.Full() && !mutated("SWAP_EARLY")) || len(d.Twins) == 0 || d.Swapped || v.Dropped || v.Frozen() {
 		return false
@@ -260,18 +270,20 @@ func (v *Volume) Swaps(s *State) bool {
 }
 
 // Turns reports whether the next epoch changes where the volume's shards lie, so the owner should hand the volume over to itself.
-func (v *Volume) Turns(s *State) bool {
-	return v.Swaps(s) || !v.Frozen() && v.Dropped && len(v.Data.Twins) > 0 || len(v.Data.Twins) == 0 && v.Begins(s)
+func (of Rounds) Turns(s *State) bool {
+	v := of.v
+	return of.Swaps(s) || !v.Frozen() && v.Dropped && len(v.Data.Twins) > 0 || len(v.Data.Twins) == 0 && of.Begins(s)
 }
 
 // turn brings the moves of a volume into the next epoch, d. handed says that the active owner hands the volume over to itself. Only then may the
 // exchange come: a former owner of any other kind may be asleep, and must find enough disks that refuse it among those that it knows.
-func (v *Volume) turn(s *State, d *raid.Volume, handed bool) {
+func (of Rounds) turn(s *State, d *raid.Volume, handed bool) {
+	v := of.v
 	if d.Swapped { // that epoch was never active: not all new disks were there
-		v.swapBack(d)
+		of.swapBack(d)
 		return
 	}
-	if (handed || mutated("SWAP_TAKEOVER")) && v.Swaps(s) {
+	if (handed || mutated("SWAP_TAKEOVER")) && of.Swaps(s) {
 		d.Exchange()
 		return
 	}
@@ -282,18 +294,19 @@ func (v *Volume) turn(s *State, d *raid.Volume, handed bool) {
 		d.Twins, d.Copied, v.Dropped, v.Retries = nil, 0, false, 0
 	}
 	switch {
-	case len(d.Twins) > 0 || !v.Begins(s):
+	case len(d.Twins) > 0 || !of.Begins(s):
 	case v.Round.Parity == 0:
 		d.Twins, d.Copied, v.MovesFor, v.Round = v.Round.Twins, 0, v.Round.Why, nil
 	case handed: // as for the exchange: from now on a former owner would not know all the disks that may go on without it
 		v.Round.widen(d, d.Epoch)
 		v.MovesFor, v.Round = v.Round.Why, nil
 	}
-	v.seat(d, d.Epoch)
+	of.seat(d, d.Epoch)
 }
 
 // swapBack brings the former places back after an epoch that was to begin with the exchange.
-func (v *Volume) swapBack(d *raid.Volume) {
+func (of Rounds) swapBack(d *raid.Volume) {
+	v := of.v
 	if !mutated("SWAP_STAYS") {
 		d.Exchange()
 		v.Retries = min(v.Retries, 1<<7) + 1
@@ -311,13 +324,14 @@ func (all Moves) orphaned() {
 		w := *v
 		w.Data = v.Data.Clone()
 		w.Data.Ver++
-		w.swapBack(w.Data)
+		w.Rounds().swapBack(w.Data)
 		s.putVolume(&w)
 	}
 }
 
 // unmake forgets that disks have made their shards of the volume's growth or next round: they have just given away all that they had of it.
-func (v *Volume) unmake(disks raid.DiskSet) {
+func (of Rounds) unmake(disks raid.DiskSet) {
+	v := of.v
 	if v.Growth != nil && len(v.Growth.Made.And(disks)) > 0 {
 		g := *v.Growth
 		g.Made = g.Made.Minus(disks)
@@ -331,7 +345,8 @@ func (v *Volume) unmake(disks raid.DiskSet) {
 }
 
 // seat takes the disks out of d that have given away their last shard of the volume, and adds those that come with its twins, or are new in its extents.
-func (v *Volume) seat(d *raid.Volume, came raid.Epoch) {
+func (of Rounds) seat(d *raid.Volume, came raid.Epoch) {
+	v := of.v
 	used := totalsOf(v.known, d.Extents).used
 	d.Members = slices.DeleteFunc(d.Members, func(m raid.Member) bool {
 		return used[m.Disk] == 0 && !slices.ContainsFunc(d.Twins, func(t raid.Twin) bool { return t.Disk == m.Disk })
@@ -351,7 +366,8 @@ func (v *Volume) seat(d *raid.Volume, came raid.Epoch) {
 func byDisk(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) }
 
 // madeRound is the effect of Grown for a planned round.
-func (v *Volume) madeRound(s *State, c *Grown) Result {
+func (of Rounds) madeRound(s *State, c *Grown) Result {
+	v := of.v
 	d := s.Disk(c.Disk)
 	if d == nil || d.UUID != c.UUID || !v.Round.Disks().Has(c.Disk) {
 		return void("disk %d of volume %q: %w", c.Disk, v.Name, ErrNotFound)
@@ -393,8 +409,8 @@ func (c *MoveDrop) apply(s *State, _ Header) Result {
 	default:
 		return void("volume %q has no moves of generation %d: %w", v.Name, c.Gen, ErrNotFound)
 	}
-	if twins, why := v.Current(); why == MoveSpreads {
-		s.Moving.SpreadMiB -= min(s.Moving.SpreadMiB, twinsMiB(v, twins))
+	if twins, why := v.Rounds().Current(); why == MoveSpreads {
+		s.Moving.SpreadMiB -= min(s.Moving.SpreadMiB, v.Rounds().mib(twins))
 	}
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}

@@ -272,7 +272,7 @@ func (l *moveList) add(m *Move, v *membership.Volume, from, to raid.DiskID, mib 
 // round counts the round of volume i of the state, if it has one.
 func (l *moveList) round(i int) {
 	v := l.w.State.Volumes[i]
-	twins, why := v.Current()
+	twins, why := v.Rounds().Current()
 	if len(twins) == 0 {
 		return
 	}
@@ -283,7 +283,7 @@ func (l *moveList) round(i int) {
 	waits, held := l.w.roundWaits(v, twins, r)
 	for _, t := range twins {
 		x := &v.Data.Extents[t.Extent]
-		done, from := min(full, uint64(x.Regions)), v.From(t)
+		done, from := min(full, uint64(x.Regions)), v.Rounds().From(t)
 		full -= done
 		m := l.of(v, from, why)
 		l.add(m, v, from, t.Disk, uint64(x.Regions)-done)
