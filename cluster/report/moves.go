@@ -137,7 +137,7 @@ func listMoves(w *View, plan *membership.MovePlan, ways bool) []Move {
 func (l *moveList) asked() {
 	s := l.w.State
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.Retires {
+		if n := &s.Nodes[i]; n.Retires && (!n.Leaving || n.ID != l.w.Self) { // a node may never hear of its own removal
 			l.retire(n)
 		}
 	}

@@ -117,7 +117,7 @@ func (m *mover) join() string {
 // scrap takes the first machine away with its disks.
 func (m *mover) scrap() {
 	m.t.Helper()
-	must(m.t, m.l.endAtOnce([]int{0}))
+	must(m.t, m.l.killAll(m.l.Nodes[0].Name))
 	must(m.t, removeNamespace(m.l.nodeNamespace(0)))
 	must(m.t, m.l.removeFiles(0))
 	m.l.Nodes, m.l.Spec.Nodes = m.l.Nodes[1:], m.l.Spec.Nodes-1
