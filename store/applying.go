@@ -37,7 +37,7 @@ type applier struct {
 	late       int64     // Config.LateBytes
 	journal    int64     // its size
 	job        *SyncJob  // nil: none
-	spare      *applying // for the next one, nil: none
+	free       *applying // for the next one, nil: none
 	turn       int       // rotates among the volumes
 	pauseNs    int64     // nothing is written in place before this time, because the last job failed to finish
 	unreadable bool      // set if that was because checksums could not be read
@@ -67,8 +67,8 @@ func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 	if len(p.waiting) > 0 && !recordsFirst {
 		return p.beginRefills(), nil
 	}
-	a := p.spare
-	if p.spare = nil; a == nil {
+	a := p.free
+	if p.free = nil; a == nil {
 		a = &applying{}
 	}
 	for range *p.vols {
@@ -87,7 +87,7 @@ func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 		}
 	}
 	if len(a.parts) == 0 {
-		p.spare = a
+		p.free = a
 		if len(p.waiting) > 0 {
 			return p.beginRefills(), nil
 		}
@@ -253,7 +253,7 @@ func (p *applier) giveBack(a *applying) {
 	a.refills, a.moves, a.stays = nil, nil, nil
 	if cap(a.puts) <= 2*applyBlocks && cap(a.dead) <= 2*applyBlocks && cap(a.there) <= 2*applyBlocks {
 		*a = applying{parts: a.parts[:0], puts: a.puts[:0], dead: a.dead[:0], there: a.there[:0]}
-		p.spare = a
+		p.free = a
 	}
 }
 

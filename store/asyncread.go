@@ -53,7 +53,7 @@ type reader struct {
 	next  []*DeviceRead      // to be started at the end of this Step
 	begun []*DeviceRead      // started, and not executed yet
 	ended []*DeviceRead      // to be executed
-	spare []*DeviceRead      // for reuse
+	free  []*DeviceRead      // for reuse
 	again []raid.DiskRequest // to be executed by a goroutine that may wait
 	wait  bool               // set while such a one is being executed
 	late  bool               // the current Read arrived before requests that were executed already
@@ -103,12 +103,12 @@ func (a *reader) leave(r *raid.ReqRead, off int64, n int, whole bool) bool {
 	if !whole {
 		a.once.add(off, a.dev.Size(), a.cache)
 	}
-	if len(a.spare) == 0 {
-		a.spare = append(a.spare, &DeviceRead{})
+	if len(a.free) == 0 {
+		a.free = append(a.free, &DeviceRead{})
 	}
-	last := len(a.spare) - 1
-	x := a.spare[last]
-	a.spare = a.spare[:last]
+	last := len(a.free) - 1
+	x := a.free[last]
+	a.free = a.free[:last]
 	*x = DeviceRead{P: loan.Bytes, Off: off, req: r, loan: loan, written: a.pages.written}
 	a.next = append(a.next, x)
 	return true
@@ -205,7 +205,7 @@ func (a *reader) start() {
 // EndReads executes the Reads whose data the device has read, and those that were left over, and returns the replies. A holder in a hurry leaves those
 // that take long.
 func (d *Disk) EndReads() []raid.DiskReply {
-	out := d.endReads(d.out.spare())
+	out := d.endReads(d.out.free())
 	if !d.left.hurried {
 		d.readAgainNow()
 	}
@@ -251,7 +251,7 @@ func (a *reader) giveBack(x *DeviceRead) {
 	a.begun[slices.Index(a.begun, x)], a.begun[last] = a.begun[last], nil
 	a.begun = a.begun[:last]
 	*x = DeviceRead{}
-	a.spare = append(a.spare, x)
+	a.free = append(a.free, x)
 }
 
 // readAgainNow executes the Reads for which the device's data were outdated.

@@ -263,7 +263,7 @@ func (c *checkpoints) writeImage(nowNs int64) error {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
 	c.room = img
-	if err := next.writeSpare(c.dev, img); err != nil {
+	if err := next.writeMirror(c.dev, img); err != nil {
 		return err
 	}
 	if err := writeFull(c.dev, next.encode(), int64(next.seq%2)*pageBytes); err != nil {

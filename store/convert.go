@@ -12,7 +12,7 @@ const (
 // Convert brings the disk to a newer format, which former releases cannot read, and reports whether it has that now. It takes a few syncs. While pages of shards
 // are being made, or if there is no room for what the format adds to a checkpoint, the disk stays as it is, and the caller may try again.
 //
-// Checkpoints of the new format follow each other, with no group in between, until they have replaced both superblocks and spares of the old one. If the
+// Checkpoints of the new format follow each other, with no group in between, until they have replaced both superblocks and mirrors of the old one. If the
 // power fails before, an older release opens the disk with the other superblock and finds everything that was acknowledged.
 func (d *Disk) Convert(format uint32) (done bool, err error) {
 	if d.payOff(); d.failed != nil {

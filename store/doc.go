@@ -28,7 +28,7 @@
 //	      journal        journalBytes, circular
 //	      pages          two copies of 4 KiB per region, written alternately
 //	      data           1 MiB per region; such a place is a chunk, and has two pages of its own
-//	      spares         copies of superblock and image, in the room that is left before and behind the data (spare.go); beside them a page for
+//	      mirrors        copies of superblock and image, in the room that is left before and behind the data (mirror.go); beside them a page for
 //	                     marks, which show that two devices are the same storage (shared.go)
 //
 // Superblock; the rest of its 4 KiB is zero:
@@ -75,8 +75,8 @@
 //
 // New disks have version 2, which every release reads. Their node converts them when no node goes back to a release that cannot read them (convert.go).
 //
-// Partitioning tools overwrite the beginning of a disk, and with it both superblocks. They are then restored from a spare copy, or on disks that
-// were only used by releases without spares, from the images and the journal (remains.go).
+// Partitioning tools overwrite the beginning of a disk, and with it both superblocks. They are then restored from a mirror, or on disks that
+// were only used by releases without mirrors, from the images and the journal (remains.go).
 //
 // # Rules
 //

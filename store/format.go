@@ -55,15 +55,15 @@ func Format(dev Device, id Identity, opt FormatOptions) error {
 	if err := clearEnds(dev); err != nil {
 		return fmt.Errorf("store: format: %w", err)
 	}
-	if err := clearSpares(dev, s); err != nil {
+	if err := clearMirrors(dev, s); err != nil {
 		return fmt.Errorf("store: format: %w", err)
 	}
 	img := encodeImage(nil)
 	s.imageLen, s.imageCRC, s.tail.lsn = uint32(len(img)), raid.ChecksumOf(img), 1
 	zero := make([]byte, pageBytes)
 	writes := []patch{{0, zero}, {pageBytes, zero}, {s.imageAt(0), wholePages(img)}, {s.journalOffset(), zero}}
-	if places := s.sparePlaces(); places != nil {
-		writes = append(writes, patch{places[s.seq%2], encodeSpare(s, img)})
+	if places := s.mirrorPlaces(); places != nil {
+		writes = append(writes, patch{places[s.seq%2], encodeMirror(s, img)})
 	}
 	for _, w := range writes {
 		if err := writeFull(dev, w.b, w.off); err != nil {
@@ -116,7 +116,7 @@ func Wipe(dev Device) error {
 		layouts = []*super{s}
 	}
 	for _, s := range layouts { // first: otherwise a power cut could leave a disk that Repair restores
-		err := clearSpares(dev, s)
+		err := clearMirrors(dev, s)
 		if err == nil {
 			err = writeFull(dev, make([]byte, pageBytes), s.journalOffset())
 		}

@@ -14,7 +14,7 @@ const (
 	groupMagic       = 0x5247_4C43 // "CLGR"
 	groupHeaderBytes = 64
 	metaBytesMax     = 16 << 20
-	spareEntriesMax  = 1 << 12
+	freeEntriesMax   = 1 << 12
 	bufBytesMin      = 256 << 10
 	bufBytesMax      = 4 << 20 // kept for the next group
 )
@@ -68,7 +68,7 @@ type journal struct {
 	// Group commit: what is logged while a group is being written becomes the next one.
 	building *group
 	inflight *group // nil: none is being written
-	spare    *group // memory for the next one; nil: none
+	free     *group // memory for the next one; nil: none
 	formed   uint64 // how many groups there were
 	sealing  bool   // write an empty group if need be: it proves that the last one was durable
 	vouched  uint64 // up to this lsn, something durable and later proves that the groups were durable
@@ -99,19 +99,19 @@ func (j *journal) idle() bool { return j.inflight == nil && len(j.building.entri
 
 // giveBack keeps the memory of a group for the next one, when its job has ended.
 func (j *journal) giveBack(g *group) {
-	if j.spare != nil || cap(g.entries) > spareEntriesMax {
+	if j.free != nil || cap(g.entries) > freeEntriesMax {
 		return
 	}
 	clear(g.entries)
 	clear(g.done)
 	*g = group{entries: g.entries[:0], done: g.done[:0]}
-	j.spare = g
+	j.free = g
 }
 
 // newGroup returns an empty group.
 func (j *journal) newGroup() *group {
-	g := j.spare
-	if j.spare = nil; g == nil {
+	g := j.free
+	if j.free = nil; g == nil {
 		g = &group{}
 	}
 	return g

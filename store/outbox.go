@@ -27,18 +27,18 @@ func (o *outbox) with(out []raid.DiskReply) []raid.DiskReply {
 	return append(out, o.take()...)
 }
 
-// spare returns an empty slice whose memory can be reused for replies, or nil.
-func (o *outbox) spare() (spare []raid.DiskReply) {
+// free returns an empty slice whose memory can be reused for replies, or nil.
+func (o *outbox) free() (free []raid.DiskReply) {
 	if len(o.ready) == 0 {
-		spare, o.ready = o.ready, nil
+		free, o.ready = o.ready, nil
 	}
-	return spare
+	return free
 }
 
 // reuse takes back an empty slice, to reuse its memory.
-func (o *outbox) reuse(spare []raid.DiskReply) {
+func (o *outbox) reuse(free []raid.DiskReply) {
 	if o.ready == nil {
-		o.ready = spare
+		o.ready = free
 	}
 }
 

@@ -12,19 +12,19 @@ import (
 
 // joining is what a volume's owner knows of a disk that has missed writes and is being refilled.
 type joining struct {
-	stale   raid.Seq       // it has all up to here
-	from    raid.Seq       // the first record that it gets again
-	prev    raid.Seq       // its newest one
-	acked   raid.Seq       // the newest one that is durable there
-	taken   bool           // by another owner, who does not know which blocks it has missed
-	whole   map[place]bool // regions that are filled whole from now on
-	todo    []place
+	stale   raid.Seq          // it has all up to here
+	from    raid.Seq          // the first record that it gets again
+	prev    raid.Seq          // its newest one
+	acked   raid.Seq          // the newest one that is durable there
+	taken   bool              // by another owner, who does not know which blocks it has missed
+	whole   map[regionAt]bool // regions that are filled whole from now on
+	todo    []regionAt
 	under   int  // Fills
 	closing bool // the last one is
 	filled  bool // it has been answered
 }
 
-type place struct{ extent, region uint32 }
+type regionAt struct{ extent, region uint32 }
 
 // leave has the disk miss some writes.
 func (l *life) leave(v *owned) {
@@ -39,7 +39,7 @@ func (l *life) leave(v *owned) {
 	}
 	clear(l.waits)
 	v.commit = v.acked
-	v.join = &joining{stale: v.acked, whole: map[place]bool{}}
+	v.join = &joining{stale: v.acked, whole: map[regionAt]bool{}}
 	for range l.rng.IntN(6) {
 		l.missed(v)
 	}
@@ -75,14 +75,14 @@ func (l *life) rejoin(v *owned) {
 		j.stale, j.taken = 0, true
 	}
 	j.prev, j.from, j.acked, j.todo, j.under, j.closing, j.filled = r.EndSeq, v.end+1, 0, nil, 0, false, false
-	held, some := map[place]raid.Seq{}, false
+	held, some := map[regionAt]raid.Seq{}, false
 	for _, s := range v.shards() {
 		if r.Damaged {
 			break
 		}
 		q := &raid.ReqHeld{Stale: j.stale, Extent: s.Extent, Gen: s.Gen}
 		for i, seq := range l.ask(v, q, raid.RepRegions).Regions {
-			held[place{s.Extent, uint32(i)}] = seq
+			held[regionAt{s.Extent, uint32(i)}] = seq
 			some = some || seq > 0
 		}
 	}
@@ -93,7 +93,7 @@ func (l *life) rejoin(v *owned) {
 	}
 	for _, s := range v.shards() {
 		for region := range s.Regions {
-			p := place{s.Extent, region}
+			p := regionAt{s.Extent, region}
 			if v.changed(s, region, v.end) > max(j.stale, held[p]) {
 				j.todo = append(j.todo, p)
 			}
@@ -159,7 +159,7 @@ func (l *life) joinOn(v *owned) {
 }
 
 // refill sends all of a region, or what the disk has missed of it.
-func (l *life) refill(v *owned, p place) {
+func (l *life) refill(v *owned, p regionAt) {
 	j, s := v.join, v.shards()[p.extent]
 	q := v.fill(s, p.region*raid.BlocksPerRegion, raid.BlocksPerRegion)
 	q.Resync, q.Touch = true, v.changed(s, p.region, j.from-1)

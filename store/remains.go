@@ -12,10 +12,10 @@ import (
 
 // Remains is a disk whose superblocks are lost while the rest is intact.
 type Remains struct {
-	Identity          // only the UUID if there is no spare, as on disks that were only used by older releases
+	Identity          // only the UUID if there is no mirror, as on disks that were only used by older releases
 	Covered  string   // what overwrote the beginning; empty: zeros
 	layout   *super   // the disk's layout
-	spares   []spare  // newest first
+	mirrors  []mirror // newest first
 	uuid     [16]byte // UUID in the journal's groups
 }
 
@@ -29,15 +29,15 @@ func FindRemains(dev Device) *Remains {
 	if err != nil {
 		return nil
 	}
-	r := &Remains{layout: layout, spares: readSpares(dev, layout)}
+	r := &Remains{layout: layout, mirrors: readMirrors(dev, layout)}
 	b := make([]byte, pageBytes) // each round of the journal begins with a group here
 	if readFull(dev, b, layout.journalOffset()) == nil && binary.LittleEndian.Uint32(b) == groupMagic {
 		r.uuid = [16]byte(b[8:24])
 	}
-	slices.SortFunc(r.spares, func(a, b spare) int { return cmp.Compare(b.super.seq, a.super.seq) })
+	slices.SortFunc(r.mirrors, func(a, b mirror) int { return cmp.Compare(b.super.seq, a.super.seq) })
 	switch {
-	case len(r.spares) > 0:
-		r.Identity = r.spares[0].super.Identity
+	case len(r.mirrors) > 0:
+		r.Identity = r.mirrors[0].super.Identity
 	case r.uuid != [16]byte{}:
 		r.UUID = r.uuid
 	default:
@@ -64,21 +64,21 @@ type Repair struct {
 // ErrUnknown says that nothing on a device tells which disk it is.
 var ErrUnknown = errors.New("nothing on it says which disk of which cluster it is")
 
-// Plan finds out how to restore the disk, and writes nothing. known is its identity according to its node or cluster; the identity in a spare takes
+// Plan finds out how to restore the disk, and writes nothing. known is its identity according to its node or cluster; the identity in a mirror takes
 // precedence.
 func (r *Remains) Plan(dev Device, known Identity) (*Repair, error) {
 	id := r.Identity
-	if len(r.spares) == 0 {
+	if len(r.mirrors) == 0 {
 		if known.Cluster == [16]byte{} || known.UUID != r.UUID {
 			return nil, ErrUnknown
 		}
 		id = known
 	}
 	var best *Repair
-	for _, s := range r.spares {
+	for _, s := range r.mirrors {
 		best = better(best, try(dev, s))
 	}
-	if best == nil || !best.Whole { // an older release without spares may have used the disk last
+	if best == nil || !best.Whole { // an older release without mirrors may have used the disk last
 		for _, s := range r.rebuilt(dev, id) {
 			best = better(best, try(dev, s))
 		}
@@ -103,8 +103,8 @@ func better(a, b *Repair) *Repair {
 	return a
 }
 
-// try reads the disk as if its head were restored from a spare; nil: its checkpoint is not valid.
-func try(dev Device, s spare) *Repair {
+// try reads the disk as if its head were restored from a mirror; nil: its checkpoint is not valid.
+func try(dev Device, s mirror) *Repair {
 	x := &Repair{super: s.super}
 	place := make([]byte, s.super.imageLen)
 	if readFull(dev, place, s.super.imageAt(s.super.image)) != nil || raid.ChecksumOf(place) != s.super.imageCRC {
@@ -125,7 +125,7 @@ func (x *Repair) writes() []patch {
 	return []patch{{x.super.imageAt(x.super.image), wholePages(x.image)}, {(1 - which) * pageBytes, make([]byte, pageBytes)}, {which * pageBytes, x.super.encode()}}
 }
 
-// Write restores the head. If power fails at any moment, the disk is either intact or can be repaired again: spares, journal and the other image stay
+// Write restores the head. If power fails at any moment, the disk is either intact or can be repaired again: mirrors, journal and the other image stay
 // unchanged.
 func (x *Repair) Write(dev Device) error {
 	for _, w := range x.writes() {
@@ -165,9 +165,9 @@ func (p *patched) ReadAt(b []byte, off int64) (int, error) {
 	return n, err
 }
 
-// rebuilt reconstructs superblocks if there is no spare: from the images, which say which state they hold, and the journal, which continues from
+// rebuilt reconstructs superblocks if there is no mirror: from the images, which say which state they hold, and the journal, which continues from
 // there.
-func (r *Remains) rebuilt(dev Device, id Identity) (out []spare) {
+func (r *Remains) rebuilt(dev Device, id Identity) (out []mirror) {
 	s := *r.layout
 	s.Identity = id
 	j := journal{dev: dev, base: s.journalOffset(), size: int64(s.journalBytes), uuid: r.uuid}
@@ -195,7 +195,7 @@ func (r *Remains) rebuilt(dev Device, id Identity) (out []spare) {
 		for _, tail := range tails(img, groups) {
 			x := s
 			x.tail, x.incarnation = tail.position, tail.incarnation
-			out = append(out, spare{&x, nil})
+			out = append(out, mirror{&x, nil})
 		}
 	}
 	return out

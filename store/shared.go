@@ -10,15 +10,15 @@ import (
 // One device may have several names: a LUN that is reached by two cables, a file behind two loop devices. Neither the locks of the kernel nor the
 // contents tell that from a copy. A mark does: it is written under one name and looked for under the other.
 
-// markPlace returns the offset of a page that never holds anything: beside the spares, in the gaps before and behind the regions. 0: there is none.
+// markPlace returns the offset of a page that never holds anything: beside the mirrors, in the gaps before and behind the regions. 0: there is none.
 func (s *super) markPlace() int64 {
-	spares := s.sparePlaces()
+	mirrors := s.mirrorPlaces()
 	gaps := [][2]int64{{s.pagesOffset() + 2*pageBytes*int64(s.regions), s.dataOffset(0)}, {s.dataOffset(s.regions), int64(s.deviceBytes) - endBytes}}
 	for _, gap := range gaps {
 		for at := gap[0]; at+pageBytes <= gap[1]; at += pageBytes {
 			free := true
-			for _, spare := range spares {
-				free = free && (at+pageBytes <= spare || at >= spare+spareBytes)
+			for _, mirror := range mirrors {
+				free = free && (at+pageBytes <= mirror || at >= mirror+mirrorBytes)
 			}
 			if free {
 				return at

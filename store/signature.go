@@ -32,9 +32,9 @@ func clearEnds(dev Device) error {
 	return nil
 }
 
-// clearSpares removes the spares of an earlier disk: with a higher checkpoint number they would seem newer than those of the next disk.
-func clearSpares(dev Device, s *super) error {
-	for _, at := range s.sparePlaces() {
+// clearMirrors removes the mirrors of an earlier disk: with a higher checkpoint number they would seem newer than those of the next disk.
+func clearMirrors(dev Device, s *super) error {
+	for _, at := range s.mirrorPlaces() {
 		if err := writeFull(dev, make([]byte, pageBytes), at); err != nil {
 			return err
 		}

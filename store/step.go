@@ -20,7 +20,7 @@ func (d *Disk) Step(nowNs int64, reqs []raid.DiskRequest) []raid.DiskReply {
 	var out []raid.DiskReply
 	if len(reqs) > 0 {
 		if _, ok := reqs[0].(*raid.ReqRead); ok { // others are seldom answered at once
-			out = d.out.spare()
+			out = d.out.free()
 		}
 	}
 	copied := 0

@@ -15,41 +15,41 @@ import (
 // Frames stay where they are until they are released. While any is not, the socket is readable for poll(2).
 type mappedRing struct {
 	mem        []byte
-	slotBytes  int
-	blockSlots int // slots do not cross the borders of blocks
-	slots      int
-	next       int // the slot that the kernel fills next, of what is known here
-	held       int // slots before next that were handed out
+	cellBytes  int
+	blockCells int // cells do not cross the borders of blocks
+	cells      int
+	next       int // the cell that the kernel fills next, of what is known here
+	held       int // cells before next that were handed out
 }
 
 const (
 	mappedBlockBytes = 64 << 10
-	// slotHeadBytes is what lies before a frame's payload: the kernel's header, the sender's address, and the Ethernet header.
-	slotHeadBytes = 80
-	// slotBytesMax is the longest frame for which there are slots. Each frame takes a slot, however short it is: with 64 KiB per slot the queue would
+	// cellHeadBytes is what lies before a frame's payload: the kernel's header, the sender's address, and the Ethernet header.
+	cellHeadBytes = 80
+	// cellBytesMax is the longest frame for which there are cells. Each frame takes a cell, however short it is: with 64 KiB per cell the queue would
 	// be filled by a single batch that is still in use.
-	slotBytesMax = 16 << 10
+	cellBytesMax = 16 << 10
 )
 
-// slotBytes is the room that frames of an MTU take.
-func slotBytes(mtu int) int {
-	return (slotHeadBytes + mtu + tagBytes + unix.TPACKET_ALIGNMENT - 1) &^ (unix.TPACKET_ALIGNMENT - 1)
+// cellBytes is the room that frames of an MTU take.
+func cellBytes(mtu int) int {
+	return (cellHeadBytes + mtu + tagBytes + unix.TPACKET_ALIGNMENT - 1) &^ (unix.TPACKET_ALIGNMENT - 1)
 }
 
 // newMappedRing gives a socket that is not bound yet a queue of about the given number of bytes. Its memory stays valid until close, even if fd is
 // closed earlier.
 func newMappedRing(fd, bytes, mtu int) (*mappedRing, error) {
-	r := &mappedRing{slotBytes: slotBytes(mtu)}
-	if r.slotBytes > slotBytesMax {
+	r := &mappedRing{cellBytes: cellBytes(mtu)}
+	if r.cellBytes > cellBytesMax {
 		return nil, fmt.Errorf("mapped receive queue: an MTU of %d leaves room for few frames", mtu)
 	}
-	r.blockSlots = mappedBlockBytes / r.slotBytes
+	r.blockCells = mappedBlockBytes / r.cellBytes
 	blocks := max(bytes/mappedBlockBytes, 1)
-	r.slots = blocks * r.blockSlots
+	r.cells = blocks * r.blockCells
 	if err := unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_VERSION, unix.TPACKET_V2); err != nil {
 		return nil, fmt.Errorf("mapped receive queue: %w", err)
 	}
-	req := unix.TpacketReq{Block_size: uint32(mappedBlockBytes), Block_nr: uint32(blocks), Frame_size: uint32(r.slotBytes), Frame_nr: uint32(r.slots)}
+	req := unix.TpacketReq{Block_size: uint32(mappedBlockBytes), Block_nr: uint32(blocks), Frame_size: uint32(r.cellBytes), Frame_nr: uint32(r.cells)}
 	if err := unix.SetsockoptTpacketReq(fd, unix.SOL_PACKET, unix.PACKET_RX_RING, &req); err != nil {
 		return nil, fmt.Errorf("mapped receive queue of %d KiB: %w", blocks*mappedBlockBytes>>10, err)
 	}
@@ -61,19 +61,19 @@ func newMappedRing(fd, bytes, mtu int) (*mappedRing, error) {
 	return r, nil
 }
 
-// slot returns where a slot begins.
-func (r *mappedRing) slot(i int) *unix.Tpacket2Hdr {
-	return (*unix.Tpacket2Hdr)(unsafe.Pointer(&r.mem[i/r.blockSlots*mappedBlockBytes+i%r.blockSlots*r.slotBytes]))
+// cell returns where a cell begins.
+func (r *mappedRing) cell(i int) *unix.Tpacket2Hdr {
+	return (*unix.Tpacket2Hdr)(unsafe.Pointer(&r.mem[i/r.blockCells*mappedBlockBytes+i%r.blockCells*r.cellBytes]))
 }
 
 // receive is rxRing's. What it returns stays valid until release.
 func (r *mappedRing) receive(fd int, frames []RxFrame) (res rxResult) {
-	for res.frames < len(frames) && r.held < r.slots {
-		h := r.slot(r.next)
+	for res.frames < len(frames) && r.held < r.cells {
+		h := r.cell(r.next)
 		if atomic.LoadUint32(&h.Status)&unix.TP_STATUS_USER == 0 {
 			break
 		}
-		if r.next++; r.next == r.slots {
+		if r.next++; r.next == r.cells {
 			r.next = 0
 		}
 		r.held++
@@ -94,14 +94,14 @@ func (r *mappedRing) receive(fd int, frames []RxFrame) (res rxResult) {
 	return res
 }
 
-// release gives the slots back that were handed out.
+// release gives the cells back that were handed out.
 func (r *mappedRing) release() {
 	for ; r.held > 0; r.held-- {
 		i := r.next - r.held
 		if i < 0 {
-			i += r.slots
+			i += r.cells
 		}
-		atomic.StoreUint32(&r.slot(i).Status, unix.TP_STATUS_KERNEL)
+		atomic.StoreUint32(&r.cell(i).Status, unix.TP_STATUS_KERNEL)
 	}
 }
 

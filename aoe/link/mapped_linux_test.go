@@ -136,7 +136,7 @@ func TestMappedReleased(t *testing.T) {
 	}
 }
 
-// TestMappedGrows: the size of slots cannot change, so State makes a new queue when frames of a larger MTU have to fit. It keeps the port's
+// TestMappedGrows: the size of cells cannot change, so State makes a new queue when frames of a larger MTU have to fit. It keeps the port's
 // interface, although that has been renamed since the port was opened.
 func TestMappedGrows(t *testing.T) {
 	w := newWire(t, 1500)

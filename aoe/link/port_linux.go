@@ -449,8 +449,8 @@ func (p *socketPort) State() State {
 	}
 	facts.mac = p.facts.Load().mac
 	p.facts.Store(&facts)
-	if p.mapped != nil && facts.mtu <= mtuMax && slotBytes(facts.mtu) > p.mapped.slotBytes {
-		// The size of slots cannot change: a new queue. Not by Reopen, because Config.Interface may mean another interface by now.
+	if p.mapped != nil && facts.mtu <= mtuMax && cellBytes(facts.mtu) > p.mapped.cellBytes {
+		// The size of cells cannot change: a new queue. Not by Reopen, because Config.Interface may mean another interface by now.
 		_ = p.start(ifindex, &facts) // else it is tried again the next time
 	}
 	if !facts.lower {
@@ -483,7 +483,7 @@ func (p *socketPort) Stats() Stats {
 	s.RcvBufBytes, s.SndBufBytes = p.rcvBuf, p.sndBuf
 	s.RxQueueFrames = queueFrames(p.rcvBuf, p.MTU()+HeaderBytes)
 	if p.mapped != nil {
-		s.RcvBufBytes, s.RxQueueFrames, s.Mapped = len(p.mapped.mem), p.mapped.slots, true
+		s.RcvBufBytes, s.RxQueueFrames, s.Mapped = len(p.mapped.mem), p.mapped.cells, true
 	}
 	s.JoinedMACs, s.Promiscuous = len(p.joins.macs), p.joins.promiscuous
 	s.InterfaceIndex = p.ifindex

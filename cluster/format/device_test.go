@@ -111,7 +111,7 @@ func TestADiskWithTheOnlyCopyIsNotFormattedByForce(t *testing.T) {
 	}
 }
 
-// member makes a disk that has been used, and has no spare superblocks.
+// member makes a disk that has been used, and has no mirrors.
 func member(t *testing.T, path string, uuid membership.UUID) {
 	t.Helper()
 	if err := MakeFile(path, 64<<20); err != nil {

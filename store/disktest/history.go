@@ -437,7 +437,7 @@ func (h *History) readRange(v *volume, x, first, n uint32) error {
 			return fmt.Errorf("volume %d: read as of %d: r = %d, %d blocks", v.id, s, rep.R, len(rep.Blocks))
 		}
 		for i, b := range rep.Blocks {
-			p := place{x, first + uint32(i)}
+			p := blockID{x, first + uint32(i)}
 			want := v.orZeros(p, s)
 			if v.lost[p] && b == nil {
 				continue
@@ -490,7 +490,7 @@ func (h *History) regions(v *volume) error {
 }
 
 // whose describes wrong bytes: which version they are.
-func (v *volume) whose(p place, b []byte) string {
+func (v *volume) whose(p blockID, b []byte) string {
 	out := fmt.Sprintf("versions %v; got ", seqs(v.truth[p]))
 	switch {
 	case b == nil:

@@ -235,7 +235,7 @@ func (h *History) write(v *volume) error {
 		v.long.at += streamBlocks
 	}
 	for i := range n {
-		p := place{x, no + uint32(i)}
+		p := blockID{x, no + uint32(i)}
 		rec.Blocks = append(rec.Blocks, raid.Block{Extent: x, Gen: v.gen, No: p.no, Data: pattern(v.id, p, rec.Seq, rec.BID)})
 		v.put(p, rec.Seq, rec.Blocks[i].Data)
 		if !v.long.on && h.rng.IntN(3) == 0 {
@@ -333,11 +333,11 @@ func (h *History) fill(v *volume, r regionAt, blocks []uint32) error {
 	req := &raid.ReqFill{S: v.commit, R: v.change[r], Extent: r.extent, Gen: v.gen, Region: r.region,
 		Resync: v.phase == copying}
 	for _, no := range blocks {
-		p := place{r.extent, no}
+		p := blockID{r.extent, no}
 		data := v.orZeros(p, v.commit)
 		if h.Rot && req.Resync && len(blocks) == raid.BlocksPerRegion && h.rng.IntN(4) == 0 && bytes.Equal(data, v.orZeros(p, v.joined)) { // no write has brought it since
 			req.Touch, p.no, data = v.joinedChange[r], p.no|raid.LostBlock, make([]byte, raid.BlockBytes)
-			v.lost[place{p.extent, no}] = true
+			v.lost[blockID{p.extent, no}] = true
 		}
 		req.Blocks = append(req.Blocks, raid.Block{Extent: p.extent, Gen: v.gen, No: p.no, Data: data})
 	}
@@ -457,7 +457,7 @@ func (h *History) copy(v *volume) error {
 		blocks := blocksFrom(r.region*raid.BlocksPerRegion, raid.BlocksPerRegion)
 		if v.knows && v.stale != 0 {
 			h.Counts["missed"]++
-			blocks = slices.DeleteFunc(blocks, func(no uint32) bool { return !v.changedSince(place{r.extent, no}, v.stale) })
+			blocks = slices.DeleteFunc(blocks, func(no uint32) bool { return !v.changedSince(blockID{r.extent, no}, v.stale) })
 		}
 		return h.fill(v, r, blocks)
 	}

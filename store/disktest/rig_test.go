@@ -117,7 +117,7 @@ func (r *rig) record(vol raid.VolumeID, n raid.Seq, first, count uint32) *raid.R
 }
 
 func data(vol raid.VolumeID, n raid.Seq, no uint32) []byte {
-	return pattern(vol, place{0, no}, n, 77)
+	return pattern(vol, blockID{0, no}, n, 77)
 }
 
 func (r *rig) write(vol raid.VolumeID, n raid.Seq, first, count uint32, commit raid.Seq) raid.DiskReply {

@@ -56,14 +56,14 @@ type volume struct {
 	told   raid.Seq       // the disk has said that this commit point is durable
 	base   raid.Seq       // of the last Fill with Last that it confirmed
 	based  raid.Seq       // sent, maybe not confirmed
-	truth  map[place][]version
+	truth  map[blockID][]version
 	change map[regionAt]raid.Seq
 	todo   []regionAt            // regions to copy
 	held   map[regionAt]raid.Seq // what the disk has of an earlier resync
 
 	joined       raid.Seq              // commit point when it joined last
 	joinedChange map[regionAt]raid.Seq // change, then
-	lost         map[place]bool        // a Fill has said so
+	lost         map[blockID]bool      // a Fill has said so
 }
 
 // longWrite is a write that takes several records.
@@ -72,14 +72,14 @@ type longWrite struct {
 	at uint32 // it has come so far
 }
 
-type place struct{ extent, no uint32 }
+type blockID struct{ extent, no uint32 }
 
 type regionAt struct{ extent, region uint32 }
 
-func (p place) region() regionAt { return regionAt{p.extent, p.no / raid.BlocksPerRegion} }
+func (p blockID) region() regionAt { return regionAt{p.extent, p.no / raid.BlocksPerRegion} }
 
 func newVolume(id raid.VolumeID, regions ...uint32) *volume {
-	return &volume{id: id, regions: regions, gen: 1, epoch: 0, next: 1, truth: map[place][]version{}, lost: map[place]bool{}, change: map[regionAt]raid.Seq{}}
+	return &volume{id: id, regions: regions, gen: 1, epoch: 0, next: 1, truth: map[blockID][]version{}, lost: map[blockID]bool{}, change: map[regionAt]raid.Seq{}}
 }
 
 func (v *volume) shards() []raid.ShardRef {
@@ -91,7 +91,7 @@ func (v *volume) shards() []raid.ShardRef {
 }
 
 // at returns a block's bytes as of s; nil is zeros.
-func (v *volume) at(p place, s raid.Seq) []byte {
+func (v *volume) at(p blockID, s raid.Seq) []byte {
 	var out []byte
 	for _, x := range v.truth[p] {
 		if x.seq <= s {
@@ -101,19 +101,19 @@ func (v *volume) at(p place, s raid.Seq) []byte {
 	return out
 }
 
-func (v *volume) changedSince(p place, s raid.Seq) bool {
+func (v *volume) changedSince(p blockID, s raid.Seq) bool {
 	list := v.truth[p]
 	return len(list) > 0 && list[len(list)-1].seq > s
 }
 
-func (v *volume) orZeros(p place, s raid.Seq) []byte {
+func (v *volume) orZeros(p blockID, s raid.Seq) []byte {
 	if b := v.at(p, s); b != nil {
 		return b
 	}
 	return make([]byte, raid.BlockBytes)
 }
 
-func (v *volume) put(p place, s raid.Seq, data []byte) {
+func (v *volume) put(p blockID, s raid.Seq, data []byte) {
 	v.truth[p] = append(v.truth[p], version{s, data})
 	v.change[p.region()] = s
 }
@@ -170,7 +170,7 @@ func recordBytes(r *raid.Record) int { return 4096 + len(r.Blocks)*raid.BlockByt
 
 // pattern returns a block's bytes that nothing else has. They end with their own checksum, as what initiators write may: so the CRC32C of all of
 // them is the same, and does not tell one version of a block from another.
-func pattern(vol raid.VolumeID, p place, seq raid.Seq, bid uint64) []byte {
+func pattern(vol raid.VolumeID, p blockID, seq raid.Seq, bid uint64) []byte {
 	b := make([]byte, raid.BlockBytes)
 	x := uint64(vol)<<48 ^ uint64(p.extent)<<40 ^ uint64(p.no)<<20 ^ uint64(seq) ^ bid
 	for i := 0; i < len(b); i += 8 {

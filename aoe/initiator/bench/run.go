@@ -25,7 +25,7 @@ type engine struct {
 	ports    []*port
 	sessions []*session
 	byName   map[sessionName]*session
-	pool     []slot // with Config.TotalDepth: all operations but those that fill
+	pool     []lane // with Config.TotalDepth: all operations but those that fill
 	turn     int    // the session that gets the next of them
 	poller   *link.Poller
 	rx       []link.RxFrame
@@ -80,7 +80,7 @@ type sessionName struct {
 type session struct {
 	dev    *initiator.Device
 	volume Volume
-	slots  []slot
+	lanes  []lane
 	rng    *rand.PCG
 	nextNs int64 // when its timers want to be looked at
 	dirty  bool
@@ -92,8 +92,8 @@ type session struct {
 	filledB        uint64
 }
 
-// slot is one operation of the depth.
-type slot struct {
+// lane is one operation of the depth.
+type lane struct {
 	op      initiator.Op
 	session *session // with Config.TotalDepth: of the last operation
 	buf     []byte   // at least Config.SizeBytes; for filling, larger
@@ -120,7 +120,7 @@ func Run(cfg Config) (*Result, error) {
 		return nil, err
 	}
 	if cfg.Fill {
-		e.begin(phase{name: "fill", op: Write, size: cap(e.sessions[0].slots[0].buf), submit: true, fill: true, endNs: 1<<63 - 1})
+		e.begin(phase{name: "fill", op: Write, size: cap(e.sessions[0].lanes[0].buf), submit: true, fill: true, endNs: 1<<63 - 1})
 		if err := e.drain(); err != nil {
 			return nil, err
 		}
@@ -295,15 +295,15 @@ func (e *engine) layOut() error {
 	if c.Fill {
 		bufBytes = e.fillBytes()
 	}
-	e.makeSlots(bufBytes)
+	e.makeLanes(bufBytes)
 	return nil
 }
 
-// makeSlots makes the operations and their buffers; those that fill are larger.
-func (e *engine) makeSlots(bufBytes int) {
+// makeLanes makes the operations and their buffers; those that fill are larger.
+func (e *engine) makeLanes(bufBytes int) {
 	c := &e.cfg
 	var slab []byte
-	make1 := func(sl *slot, s *session, want int) {
+	make1 := func(sl *lane, s *session, want int) {
 		if len(slab) < want {
 			slab = make([]byte, max(want, 8<<20))
 			fillRandom(slab, s.rng)
@@ -313,23 +313,23 @@ func (e *engine) makeSlots(bufBytes int) {
 		slab = slab[want:]
 	}
 	for _, s := range e.sessions {
-		s.slots = make([]slot, e.slotsEach())
-		for d := range s.slots {
+		s.lanes = make([]lane, e.lanesEach())
+		for d := range s.lanes {
 			want := c.SizeBytes
 			if d < e.fillDepth() {
 				want = bufBytes
 			}
-			make1(&s.slots[d], s, want)
+			make1(&s.lanes[d], s, want)
 		}
 	}
-	e.pool = make([]slot, c.TotalDepth)
+	e.pool = make([]lane, c.TotalDepth)
 	for i := range e.pool {
 		make1(&e.pool[i], e.sessions[0], c.SizeBytes)
 	}
 }
 
-// slotsEach is how many operations a session has of its own.
-func (e *engine) slotsEach() int {
+// lanesEach is how many operations a session has of its own.
+func (e *engine) lanesEach() int {
 	switch {
 	case e.cfg.TotalDepth == 0:
 		return e.cfg.Depth

@@ -21,10 +21,10 @@ func (e *engine) begin(p phase) {
 	p.beganNs = now
 	e.phase = p
 	e.toldNs, e.toldOps = now, e.ops
-	start := func(slots []slot) {
-		for i := range slots {
-			if op := &slots[i].op; op.SubmitNs == 0 || op.DoneNs != 0 { // else it is in flight from the phase before
-				e.next(now, &slots[i])
+	start := func(lanes []lane) {
+		for i := range lanes {
+			if op := &lanes[i].op; op.SubmitNs == 0 || op.DoneNs != 0 { // else it is in flight from the phase before
+				e.next(now, &lanes[i])
 			}
 		}
 	}
@@ -32,9 +32,9 @@ func (e *engine) begin(p phase) {
 		switch {
 		case p.fill:
 			s.filledB = 0
-			start(s.slots[:e.fillDepth()])
+			start(s.lanes[:e.fillDepth()])
 		case e.cfg.TotalDepth == 0:
-			start(s.slots)
+			start(s.lanes)
 		}
 	}
 	if !p.fill {
@@ -171,7 +171,7 @@ func (e *engine) settle(now int64) {
 
 // ended counts an operation and begins the next.
 func (e *engine) ended(now int64, op *initiator.Op) {
-	sl, ok := op.User.(*slot)
+	sl, ok := op.User.(*lane)
 	if !ok {
 		return // identify
 	}
@@ -199,21 +199,21 @@ func (e *engine) ended(now int64, op *initiator.Op) {
 // stands still at the end would look as fast as before.
 func (e *engine) countWaiting(now int64) {
 	longest := e.latency.MaxNs()
-	count := func(slots []slot) {
-		for i := range slots {
-			if op := &slots[i].op; op.SubmitNs > 0 && op.DoneNs == 0 && now-op.SubmitNs > longest {
+	count := func(lanes []lane) {
+		for i := range lanes {
+			if op := &lanes[i].op; op.SubmitNs > 0 && op.DoneNs == 0 && now-op.SubmitNs > longest {
 				e.latency.Add(now - op.SubmitNs)
 			}
 		}
 	}
 	for _, s := range e.sessions {
-		count(s.slots)
+		count(s.lanes)
 	}
 	count(e.pool)
 }
 
-// next begins the next operation of a session in a free slot; none when a volume is filled.
-func (e *engine) next(now int64, sl *slot) {
+// next begins the next operation of a session in a free lane; none when a volume is filled.
+func (e *engine) next(now int64, sl *lane) {
 	if e.cfg.TotalDepth > 0 && !e.phase.fill {
 		sl.session = e.sessions[e.turn]
 		e.turn = (e.turn + 1) % len(e.sessions)

@@ -66,7 +66,7 @@ type Disk struct {
 
 	mu      sync.Mutex
 	queue   []raid.DiskRequest
-	spare   []raid.DiskRequest // the queue's former slice, for reuse
+	free    []raid.DiskRequest // the queue's former slice, for reuse
 	stopped bool
 	wake    chan struct{} // capacity 1
 
@@ -328,7 +328,7 @@ func (w *Disk) take() ([]raid.DiskRequest, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	reqs := w.queue
-	w.queue, w.spare = w.spare[:0], nil
+	w.queue, w.free = w.free[:0], nil
 	return reqs, !w.stopped
 }
 
@@ -336,7 +336,7 @@ func (w *Disk) giveBack(reqs []raid.DiskRequest) {
 	clear(reqs)
 	w.mu.Lock()
 	if cap(reqs) <= 4096 {
-		w.spare = reqs[:0]
+		w.free = reqs[:0]
 	}
 	w.mu.Unlock()
 }

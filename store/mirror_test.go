@@ -62,7 +62,7 @@ func headless(t *testing.T, more int) (*user, *disktest.Device, func(epoch raid.
 }
 
 // TestAHeadIsWrittenBack: a partition table, or zeros, over the beginning of a disk cost nothing; nor does a power cut at any point of the repair.
-// Disks that only releases without spares have written come back as well.
+// Disks that only releases without mirrors have written come back as well.
 func TestAHeadIsWrittenBack(t *testing.T) {
 	alone(t)
 	known := store.Identity{Cluster: [16]byte{1}, UUID: [16]byte{2}, Disk: 3}
@@ -70,13 +70,13 @@ func TestAHeadIsWrittenBack(t *testing.T) {
 		name string
 		b    []byte
 	}{{"table", table()}, {"zeros", make([]byte, 1<<20)}} {
-		for _, spares := range []bool{true, false} {
+		for _, mirrors := range []bool{true, false} {
 			for more := range 4 {
-				t.Run(fmt.Sprintf("%s/spares=%v/%d", damage.name, spares, more), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s/mirrors=%v/%d", damage.name, mirrors, more), func(t *testing.T) {
 					u, dev, check := headless(t, more)
 					dev.Crash()
-					if !spares {
-						forgetSpares(t, dev)
+					if !mirrors {
+						forgetMirrors(t, dev)
 					}
 					if _, err := dev.WriteAt(damage.b, 0); err != nil {
 						t.Fatal(err)
@@ -116,12 +116,12 @@ func TestAHeadIsWrittenBack(t *testing.T) {
 	}
 }
 
-// forgetSpares leaves a disk as one that has no spares.
-func forgetSpares(t *testing.T, dev store.Device) {
+// forgetMirrors leaves a disk as one that has no mirrors.
+func forgetMirrors(t *testing.T, dev store.Device) {
 	t.Helper()
 	places := pagesAt(t, dev, []byte("CLADESPR"))
 	if len(places) != 2 {
-		t.Fatalf("spares at %v; want two", places)
+		t.Fatalf("mirrors at %v; want two", places)
 	}
 	for _, at := range places {
 		if _, err := dev.WriteAt(make([]byte, 128<<10), at); err != nil {
@@ -130,8 +130,8 @@ func forgetSpares(t *testing.T, dev store.Device) {
 	}
 }
 
-// TestSparesFitEveryDisk, whatever its size: two places of their own.
-func TestSparesFitEveryDisk(t *testing.T) {
+// TestMirrorsFitEveryDisk, whatever its size: two places of their own.
+func TestMirrorsFitEveryDisk(t *testing.T) {
 	alone(t)
 	rng := rand.New(rand.NewPCG(1, 1))
 	for range 12 {
@@ -139,12 +139,12 @@ func TestSparesFitEveryDisk(t *testing.T) {
 		u := newUser(t, dev, 0)
 		u.open() // and another checkpoint
 		if places := pagesAt(t, dev, []byte("CLADESPR")); len(places) != 2 {
-			t.Errorf("%d bytes: spares at %v", dev.Size(), places)
+			t.Errorf("%d bytes: mirrors at %v", dev.Size(), places)
 		}
 	}
 }
 
-// TestNothingIsLeftOfAFormerDisk: neither its spares nor its journal bring it back.
+// TestNothingIsLeftOfAFormerDisk: neither its mirrors nor its journal bring it back.
 func TestNothingIsLeftOfAFormerDisk(t *testing.T) {
 	for _, again := range []func(store.Device) error{
 		store.Wipe,
@@ -238,15 +238,15 @@ func olderImage(t *testing.T, dev store.Device) int64 {
 	return 8192 + int64(1-le.Uint32(b[108:]))*int64(le.Uint64(b[76:]))
 }
 
-// TestUnreadableSectorsHealWhereADiskWritesItsState: in its spares, and in the older image.
+// TestUnreadableSectorsHealWhereADiskWritesItsState: in its mirrors, and in the older image.
 func TestUnreadableSectorsHealWhereADiskWritesItsState(t *testing.T) {
 	alone(t)
-	for _, what := range []string{"spares", "image"} {
+	for _, what := range []string{"mirrors", "image"} {
 		t.Run(what, func(t *testing.T) {
 			u, dev, check := headless(t, 2)
 			dev.Crash()
 			bad := &badSectors{Device: dev, bad: map[int64]bool{}}
-			if what == "spares" {
+			if what == "mirrors" {
 				for _, at := range pagesAt(t, dev, []byte("CLADESPR")) {
 					for page := range int64(3) {
 						bad.bad[at/4096+page] = true

@@ -8,38 +8,38 @@ import (
 	"clade/raid"
 )
 
-// Spares are copies of a disk's head: the superblock of a checkpoint and the beginning of its image. Partitioning tools, installers and firmware
+// Mirrors are copies of a disk's head: the superblock of a checkpoint and the beginning of its image. Partitioning tools, installers and firmware
 // overwrite the first sectors of a device without asking, and with them both superblocks, while the rest of the disk stays intact. Repair then
-// restores the head from a spare.
+// restores the head from a mirror.
 //
 //	0  magic "CLADESPR"      12  image bytes that follow u32      4096  the superblock, 4 KiB
 //	8  crc u32 of 12..end    16  zero                             8192  the image's beginning, with what lies behind the image
 //
-// There are two spares, written alternately with the superblocks. They lie where there are no regions and where older releases write nothing: between
+// There are two mirrors, written alternately with the superblocks. They lie where there are no regions and where older releases write nothing: between
 // the pages and the data, and between the data and the device's end. Format rounds both to a MiB, so together these gaps have at least 1 MiB.
 const (
-	spareMagic      = "CLADESPR"
-	spareHeadBytes  = 2 * pageBytes
-	spareBytes      = 128 << 10
-	spareImageBytes = spareBytes - spareHeadBytes
-	// endBytes at the device's end hold no spare: partition tables, and the superblocks of some RAIDs, go there.
+	mirrorMagic      = "CLADESPR"
+	mirrorHeadBytes  = 2 * pageBytes
+	mirrorBytes      = 128 << 10
+	mirrorImageBytes = mirrorBytes - mirrorHeadBytes
+	// endBytes at the device's end hold no mirror: partition tables, and the superblocks of some RAIDs, go there.
 	endBytes = 128 << 10
 )
 
-// sparePlaces returns the offsets of the spares: one in each gap, or both in the only one that is large enough. It returns nil if a layout has no
+// mirrorPlaces returns the offsets of the mirrors: one in each gap, or both in the only one that is large enough. It returns nil if a layout has no
 // room.
-func (s *super) sparePlaces() []int64 {
+func (s *super) mirrorPlaces() []int64 {
 	front, frontEnd := s.pagesOffset()+2*pageBytes*int64(s.regions), s.dataOffset(0)
 	back, backEnd := s.dataOffset(s.regions), int64(s.deviceBytes)-endBytes
 	places := make([]int64, 0, 4)
-	for _, at := range []int64{front, front + spareBytes} {
-		if at+spareBytes <= frontEnd {
+	for _, at := range []int64{front, front + mirrorBytes} {
+		if at+mirrorBytes <= frontEnd {
 			places = append(places, at)
 		}
 	}
-	for i, at := range []int64{back, back + spareBytes} {
+	for i, at := range []int64{back, back + mirrorBytes} {
 		switch {
-		case at+spareBytes > backEnd:
+		case at+mirrorBytes > backEnd:
 		case i == 0 && len(places) == 2: // one at each end of the disk
 			places[1] = at
 		case len(places) < 2:
@@ -52,21 +52,21 @@ func (s *super) sparePlaces() []int64 {
 	return places
 }
 
-// writeSpare writes the spare of a checkpoint whose image, and what lies behind it, is img. It is durable when the superblock is.
-func (s *super) writeSpare(dev Device, img []byte) error {
-	places := s.sparePlaces()
+// writeMirror writes the mirror of a checkpoint whose image, and what lies behind it, is img. It is durable when the superblock is.
+func (s *super) writeMirror(dev Device, img []byte) error {
+	places := s.mirrorPlaces()
 	if places == nil {
 		return nil
 	}
-	if err := writeFull(dev, encodeSpare(s, img), places[s.seq%2]); err != nil {
-		return fmt.Errorf("checkpoint: spare: %w", err)
+	if err := writeFull(dev, encodeMirror(s, img), places[s.seq%2]); err != nil {
+		return fmt.Errorf("checkpoint: mirror: %w", err)
 	}
 	return nil
 }
 
-func encodeSpare(s *super, img []byte) []byte {
-	n := min(len(img), spareImageBytes)
-	b := append(make([]byte, 0, spareHeadBytes+n), spareMagic...)
+func encodeMirror(s *super, img []byte) []byte {
+	n := min(len(img), mirrorImageBytes)
+	b := append(make([]byte, 0, mirrorHeadBytes+n), mirrorMagic...)
 	le := binary.LittleEndian
 	b = le.AppendUint32(b, 0)
 	b = le.AppendUint32(b, uint32(n))
@@ -81,29 +81,29 @@ func encodeSpare(s *super, img []byte) []byte {
 // disk out, again and again. To write the whole page heals it.
 func wholePages(b []byte) []byte { return append(b, make([]byte, -len(b)&(pageBytes-1))...) }
 
-// spare is a spare that was read.
-type spare struct {
+// mirror is a copy of the head, as it was read.
+type mirror struct {
 	super *super
 	image []byte // its beginning, or all of it with the lists behind it
 }
 
-// readSpares returns the valid spares of a device with the layout s.
-func readSpares(dev Device, s *super) (out []spare) {
-	for _, at := range s.sparePlaces() {
-		head := make([]byte, spareHeadBytes)
-		if readFull(dev, head, at) != nil || !bytes.HasPrefix(head, []byte(spareMagic)) {
+// readMirrors returns the valid mirrors of a device with the layout s.
+func readMirrors(dev Device, s *super) (out []mirror) {
+	for _, at := range s.mirrorPlaces() {
+		head := make([]byte, mirrorHeadBytes)
+		if readFull(dev, head, at) != nil || !bytes.HasPrefix(head, []byte(mirrorMagic)) {
 			continue
 		}
 		n := binary.LittleEndian.Uint32(head[12:])
-		if n > spareImageBytes {
+		if n > mirrorImageBytes {
 			continue
 		}
-		b := make([]byte, spareHeadBytes+int(n))
+		b := make([]byte, mirrorHeadBytes+int(n))
 		if readFull(dev, b, at) != nil || raid.ChecksumOf(b[12:]) != binary.LittleEndian.Uint32(b[8:]) {
 			continue
 		}
 		if x, err := decodeSuper(b[pageBytes:]); err == nil {
-			out = append(out, spare{x, b[spareHeadBytes:]})
+			out = append(out, mirror{x, b[mirrorHeadBytes:]})
 		}
 	}
 	return out
