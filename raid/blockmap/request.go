@@ -196,14 +196,6 @@ func (m *Map) Waiting() int { return len(m.waiting) }
 // SetCacheBlocks says how many blocks of the map are kept in memory from now on.
 func (m *Map) SetCacheBlocks(n int) { m.cache.limit = max(n, cacheMin) }
 
-// Held returns how many bytes of writes wait here. They count as admitted.
-func (m *Map) Held() (n int) {
-	for _, o := range m.waiting {
-		n += len(o.data)
-	}
-	return n
-}
-
 // Drop drops the requests of hosts that wait here, as raid.Owner.DropQueued does with the others.
 func (m *Map) Drop() { m.refuseAll(func(*op) bool { return true }) }
 
