@@ -412,8 +412,8 @@ func (p *mover) still(v *Volume) string {
 func (p *mover) whyStuck(k extentKey, from raid.DiskID, why MoveReason) (text string, room bool) {
 	v, at := k.vol, p.at(k)
 	if x := p.heir(from); x != nil && x.away {
-		return fmt.Sprintf("disk %d, which replaces disk %d, cannot be used now: bring it back, or let other disks take the data: clade disk empty %d",
-			x.id, from, from), false
+		return fmt.Sprintf("the disk that replaces disk %d does not work, or node %s is down or drained: bring it back, "+
+			"or let other disks take the data: clade disk empty %d", from, p.s.nodeName(x.node), from), false
 	}
 	var nodes []raid.NodeID
 	disks := 0

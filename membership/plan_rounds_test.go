@@ -147,13 +147,9 @@ func TestTheClusterHealsWithoutASpare(t *testing.T) {
 	for lost := 1; lost <= 3; lost += 2 {
 		m, now := fourNodes(t), int64(10e9)
 		p := NewPlanner(PlannerOptions{SpareNs: DefaultSpareNs, HealNs: DefaultSpareNs})
-		for _, d := range []raid.DiskID{1, 5, 2}[:lost] {
-			m.must(1, &DiskSetState{Disk: d, Gen: 1, State: DiskFailed})
-			for _, v := range m.s.Volumes {
-				if row := v.Data.Member(d); row != nil && lost == 1 {
-					m.must(v.Data.Owner, volCmd(raid.VolumeCommand{Kind: raid.CmdStale, Vol: v.ID(), Epoch: v.Data.Epoch, Ver: v.Data.Ver, Disk: d}))
-				}
-			}
+		m.must(1, &DiskAdd{Node: 1, UUID: UUID{90}, CapacityMiB: 1})
+		for _, d := range m.s.DisksOf(1)[:lost] { // all of one node, so the volumes are still served
+			m.lose(d)
 		}
 		if did := m.leads(p, &now, 29*60e9); len(did) > 0 {
 			t.Fatalf("too early: %v", did)
