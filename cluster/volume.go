@@ -79,7 +79,7 @@ func (n *Node) passToGrow(v *volume) {
 // checkOwners creates and ends owners according to the applied state, and notes when a volume became free.
 func (n *Node) checkOwners() {
 	s := n.group.State()
-	n.front.Hurry(s.Moving.Fast)
+	n.front.Known.FastMoves = s.Moving.Fast
 	for _, v := range n.vols {
 		d := v.Conf.Data
 		if s.OwnerLives(d) {

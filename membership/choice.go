@@ -42,7 +42,10 @@ type VolumeMove struct {
 	Vol   raid.VolumeID `json:"vol"`
 	Disks raid.DiskSet  `json:"disks,omitempty"`
 	Add   bool          `json:"add,omitempty"`  // nothing moves: the disks are chosen besides those that it has, as when it was created or enlarged on them
-	Undo  bool          `json:"undo,omitempty"` // the move ends, and what has moved stays; if there is none, Clade chooses the disks from now on
+	Undo  bool          `json:"undo,omitempty"` // the move ends, and what has moved stays
+
+	// Forget, with Undo, lets Clade choose the disks from now on. The node that proposes it sets this if there is no move: a repeated Undo must not.
+	Forget bool `json:"forget,omitempty"`
 
 	Parity int          `json:"parity,omitempty"` // the number of parity shards that it is to have, if that is more than it has
 	For    raid.DiskSet `json:"for,omitempty"`    // with it: the disks for the new ones. The node that proposes it fills this in, and the next
@@ -70,6 +73,7 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 		return void("no disks are set aside for more parity: %w", ErrInvalid)
 	}
 	switch x := &w.Choice; {
+	case c.Undo && !x.busy() && !c.Forget:
 	case c.Undo && x.busy() && len(x.Disks) > 0:
 		*x = Choice{Disks: x.Disks.Union(v.Data.Disks())}
 	case c.Undo:

@@ -45,7 +45,12 @@ func TestChosenDisksStay(t *testing.T) {
 			t.Fatalf("volume %d lies on %v after %v", v.ID(), v.Data.Disks(), did)
 		}
 	}
-	m.must(1, &VolumeMove{Vol: 1, Undo: true})
+	if m.must(1, &VolumeMove{Vol: 1, Undo: true}); len(m.s.Volume(1).Choice.Disks) == 0 {
+		t.Fatal("the repetition of a command that has ended a move lets the volume go")
+	}
+	if err := m.foresee(&VolumeMove{Vol: 1, Undo: true}); err != nil {
+		t.Fatal(err)
+	}
 	m.leads(p, &now, 60e9)
 	if a, b := m.s.Volume(1).Data.Disks(), m.s.Volume(2).Data.Disks(); len(a) < 5 || !slices.Equal(b, chosen) {
 		t.Errorf("the volumes lie on %v and %v", a, b)

@@ -242,6 +242,12 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 	if len(like.Disks) == 0 {
 		return nil, fmt.Errorf("none of its disks, nor any of a node that is up: %w", ErrNoSpace)
 	}
+	if rest := v.parity().without(s, like.Disks); rest != nil {
+		first := like
+		if first.Disks = rest; first.fits(s) {
+			like = first
+		}
+	}
 	extents, err := like.place(s)
 	if err != nil {
 		return nil, err

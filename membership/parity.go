@@ -38,6 +38,24 @@ func (of parity) done() bool {
 	return of.lacks() == 0 && v.Choice.For.And(v.Data.Disks()).SubsetOf(v.Data.InSync())
 }
 
+// without returns those of some disks on which new extents are not in the way of the parity that the volume is to get: outside of the failure domains that
+// are set aside, if that leaves enough. It returns nil if nothing is set aside, or no disk is left.
+func (of parity) without(s *State, disks raid.DiskSet) raid.DiskSet {
+	v := of.v
+	if of.lacks() == 0 {
+		return nil
+	}
+	disks = disks.Minus(v.Choice.For)
+	aside := nodesWith(s.Disks, v.Choice.For)
+	apart := slices.DeleteFunc(slices.Clone(disks), func(d raid.DiskID) bool {
+		return slices.ContainsFunc(aside, func(n raid.NodeID) bool { return v.Domain.Joins(s, n, s.Disk(d).Node) })
+	})
+	if len(apart) > 0 && v.Domain.Count(s, nodesWith(s.Disks, apart)) >= v.Data.Layout.Width() {
+		return apart
+	}
+	return normalise(disks)
+}
+
 // From returns the disk of the shard whose place a twin takes; 0: it is a new parity shard.
 func (of Rounds) From(t raid.Twin) raid.DiskID {
 	v := of.v
@@ -52,7 +70,12 @@ func (of Rounds) with(t raid.Twin) []raid.Placement {
 	v := of.v
 	shards := slices.Clone(v.Data.Extents[t.Extent].Shards)
 	if t.Position >= len(shards) {
-		return append(shards, t.Placement)
+		all := v.Round.Twins // the extent may get several
+		i, _ := slices.BinarySearchFunc(all, t.Extent, func(o raid.Twin, x uint32) int { return cmp.Compare(o.Extent, x) })
+		for ; i < len(all) && all[i].Extent == t.Extent; i++ {
+			shards = append(shards, all[i].Placement)
+		}
+		return shards
 	}
 	shards[t.Position] = t.Placement
 	return shards
@@ -117,11 +140,12 @@ func (r *Round) hasParity(d *raid.Volume, t raid.Twin) bool {
 	return r != nil && len(d.Twins) == 0 && t.Position-d.Layout.K < r.Parity && r.Parity <= raid.ShardsMax-d.Layout.K
 }
 
-// widens reports whether the volume still is as it was when its round for more parity was planned.
+// widens reports whether the volume, and what is asked for it, still are as they were when its round for more parity was planned.
 func (of parity) widens() bool {
 	v := of.v
 	r := v.Round
-	return v.Growth == nil && len(r.Twins) == len(v.Data.Extents)*(r.Parity-v.Data.Layout.M) && len(r.Disks().And(v.Data.Disks())) == 0
+	return r.Parity == v.Choice.Parity && v.Growth == nil && len(r.Twins) == len(v.Data.Extents)*(r.Parity-v.Data.Layout.M) &&
+		len(r.Disks().And(v.Data.Disks())) == 0
 }
 
 // widen gives d, a clone, the parity shards of a round. Their disks have none of its data yet.

@@ -73,3 +73,29 @@ func TestAFoundingKnowsOfMoreParity(t *testing.T) {
 		t.Errorf("%+v, want %+v", d, is)
 	}
 }
+
+// TestWhatIsSetAsideForParityStaysFree while the volume grows. A round for it does not begin once an operator has taken it back.
+func TestWhatIsSetAsideForParityStaysFree(t *testing.T) {
+	m, p := fourNodes(t), NewPlanner(PlannerOptions{})
+	c := &VolumeMove{Vol: 1, Parity: 2}
+	if err := m.foresee(c); err != nil {
+		t.Fatal(err)
+	}
+	m.must(1, &Grow{Vol: 1, SizeBytes: 9 << 30})
+	if on := m.s.Volume(1).Growth.Disks; len(on.And(m.s.DisksOf(m.s.Disk(c.For[0]).Node))) > 0 {
+		t.Errorf("it grows onto %v, and %v are set aside", on, c.For)
+	}
+	m.must(1, &Grow{Vol: 1, SizeBytes: 5 << 30})
+	for now := int64(10e9); now < 60e9; now += 1e9 {
+		for _, d := range p.planMoves(m.s, now) {
+			m.must(1, d.Propose)
+		}
+		if r := m.s.Volume(1).Round; r != nil && r.Parity > 0 {
+			m.must(1, &VolumeMove{Vol: 1, Undo: true})
+		}
+		m.runRound(1)
+	}
+	if v := m.s.Volume(1); v.Data.Layout.M != 1 || v.Round != nil || v.Choice.busy() {
+		t.Errorf("layout %+v, round %+v, choice %+v", v.Data.Layout, v.Round, v.Choice)
+	}
+}

@@ -109,7 +109,7 @@ func aboutMoves(b Body) bool {
 
 // Foresee returns the state after a command about moves. It returns an error if the command would be refused, or if its moves could not end, or would keep
 // others from ending. The node that proposes the command asks that first; applying it does not, as releases may differ in how they plan.
-// For more parity, it fills in the disks of the command.
+// It fills in those fields of a VolumeMove that are the proposer's.
 func (all Moves) Foresee(b Body) (*State, error) {
 	s := all.In
 	if !aboutMoves(b) {
@@ -119,6 +119,7 @@ func (all Moves) Foresee(b Body) (*State, error) {
 		return nil, err
 	}
 	if c, ok := b.(*VolumeMove); ok {
+		c.Forget = c.Undo && s.Volume(c.Vol) != nil && !s.Volume(c.Vol).Choice.busy()
 		if err := c.setAside(s); err != nil {
 			return nil, err
 		}

@@ -166,7 +166,7 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 		return "the disk is back"
 	case why == MoveChosen && (!v.Choice.Moves || some(func(from, to *Disk) bool { return v.Choice.Disks.Has(from.ID) || !v.Choice.Disks.Has(to.ID) })):
 		return "an operator has chosen other disks"
-	case why == MoveParity && (v.parity().lacks() == 0 || v.Round != nil && v.Round.Parity > 0 && (v.Round.Parity != v.Choice.Parity || !v.parity().widens())):
+	case why == MoveParity && (v.parity().lacks() == 0 || v.Round != nil && v.Round.Parity > 0 && !v.parity().widens()):
 		return "it is to get no more parity, or has changed since that was planned"
 	case why == MoveSpreads && (!s.Moving.Spread || len(v.Choice.Disks) > 0):
 		return "it is to spread no more"

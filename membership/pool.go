@@ -264,6 +264,9 @@ func (x Pooling) poolChoices(s *State, works raid.DiskSet) []poolChoice {
 	} else if !v.Thin() {
 		out = slices.Insert(out, 0, poolChoice{s, works.And(own)})
 	}
+	if rest := v.parity().without(s, out[0].disks); rest != nil {
+		out = slices.Insert(out, 0, poolChoice{s, rest})
+	}
 	return out
 }
 

@@ -249,7 +249,8 @@ func (v *Volume) twinMiB(d raid.DiskID) (mib uint64) {
 func (of Rounds) Begins(s *State) bool {
 	v := of.v
 	r := v.Round
-	if r == nil || v.Frozen() || r.Parity > 0 && !v.parity().widens() || !r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
+	if r == nil || v.Frozen() || r.Parity > 0 && (s.Moving.Stopped || !v.parity().widens()) ||
+		!r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
 		return false
 	}
 	return !slices.ContainsFunc(r.Disks(), func(d raid.DiskID) bool { m := v.Data.Member(d); return m != nil && !m.InSync })

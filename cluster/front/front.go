@@ -50,6 +50,7 @@ type Known struct {
 	Applied      uint64         // index of Raft's log up to which the volumes are as agreed
 	NextVolume   raid.VolumeID  // see membership.State
 	PassesFrames bool           // see membership.State.PassesFrames
+	FastMoves    bool           // shards move as fast as they can, at the cost of initiators
 	Peers        []raid.NodeID  // nodes that are connected, sorted
 	Beacon       aoe.NodeBeacon // the node's last one
 	FrameBytes   []int          // by path: the longest frame that its interface sends; 0: unknown

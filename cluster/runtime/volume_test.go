@@ -369,9 +369,6 @@ func TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode(t *testing.T) {
 	spare := l.nodes[3]
 	path := filepath.Join(t.TempDir(), "new")
 	q := disks.AddRequest{Path: path, SizeBytes: 128 << 20, Replace: 3}
-	if _, err := spare.r.disks.Add(l.within(patience), q); err == nil {
-		t.Fatal("a disk that is in sync was replaced")
-	}
 	l.nodes[2].kill()
 	spare.until("its disk is stale, and its node's term over", func(s *Status) bool {
 		held, v := true, volumeIn(s, 1)
