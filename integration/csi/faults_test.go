@@ -3,6 +3,7 @@ package csi
 import (
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -96,10 +97,11 @@ func killOwner(l *life) func() {
 		node = v.OwnerName
 	}
 	must(l.t, l.lab.Do(lab.FaultKillAll, node))
-	restart := time.AfterFunc(3*time.Second, func() { l.lab.Do(lab.FaultRestart, node) }) // a growth waits for its disk
+	restart := sync.OnceValue(func() error { return l.lab.Do(lab.FaultRestart, node) })
+	timer := time.AfterFunc(3*time.Second, func() { restart() }) // a growth waits for its disk
 	return func() {
-		restart.Stop()
-		eventually(l.t, "the node starts", func() bool { return l.lab.Do(lab.FaultRestart, node) == nil })
+		timer.Stop()
+		must(l.t, restart())
 		l.healthy()
 	}
 }
