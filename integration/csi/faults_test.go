@@ -129,6 +129,7 @@ func (s *site) live(name, fs string, hosts [2]*host, faultAfter func(step int) f
 }
 
 func TestFaultsBetweenCalls(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	hosts := [2]*host{s.host("h1"), s.host("h2")}
 	faults := []fault{killPlugins, killServer, killHost, killOwner}

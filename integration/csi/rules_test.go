@@ -15,6 +15,7 @@ import (
 
 // TestRules runs its cases on one lab, which takes longer to make than most of them take.
 func TestRules(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	one, two := s.host("h1"), s.host("h2")
 	for _, c := range []struct {
@@ -185,7 +186,13 @@ func theSerialIsCompared(s *site, one, _ *host) {
 
 	static := s.volume("static", "ext4", oneNode)
 	static.id = "by hand"
+	stranger := &host{id: "stranger@02:00:00:00:00:99"} // the cluster has never heard of it
+	static.on(stranger, static.detach, static.detach)
+	if access := s.status(static.id).Access; access != report.AccessNobody {
+		s.t.Fatalf("after a detach, a volume that was open to all admits: %s", access)
+	}
 	static.on(one, static.attach)
+	static.on(stranger, static.detach)
 	static.context = nil // the node finds it by its serial number
 	static.on(one, static.stage, static.publish)
 	static.write(one, 0, "static")

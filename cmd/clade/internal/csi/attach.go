@@ -145,44 +145,39 @@ func (a *api) awaitClosed(ctx context.Context, v *report.VolumeStatus, h host, n
 // when no write of that host can arrive any more.
 func (c *controller) ControllerUnpublishVolume(ctx context.Context, req *spec.ControllerUnpublishVolumeRequest) (
 	*spec.ControllerUnpublishVolumeResponse, error) {
-	return &spec.ControllerUnpublishVolumeResponse{}, goneIsDone(c.change(ctx, req.GetVolumeId(), func(a *api) error {
+	return &spec.ControllerUnpublishVolumeResponse{}, c.change(ctx, req.GetVolumeId(), func(a *api) error {
 		s, v, err := a.volume(ctx, req.GetVolumeId())
 		if err != nil {
-			return err
+			return goneIsDone(err)
 		}
-		if req.GetNodeId() == "" {
-			return a.changeAccess(ctx, s, &membership.VolumeDetach{Vol: v.ID, Everybody: true, Force: true})
+		fence, err := c.fenceOf(s, v, req.GetNodeId())
+		if err == nil {
+			err = a.changeAccess(ctx, s, fence)
 		}
-		h := c.hostOf(s, req.GetNodeId())
-		if len(h.namesIn(s)) == 0 || v.Access == report.AccessOpen { // nothing is concluded from a status that may lag
-			if _, err = a.latest(ctx); err == nil {
-				s, v, err = a.volume(ctx, req.GetVolumeId())
-			}
-			if err != nil {
-				return err
-			}
-			h = c.hostOf(s, req.GetNodeId())
+		if is(err, refusal.NotFound) { // the volume or a host has just been removed: the next status says which
+			return &apiError{kind: refusal.Changed, status: status.Convert(err)}
 		}
-		if v.Access == report.AccessOpen {
-			return a.closeToAll(ctx, s, v, h)
-		}
-		if names := h.namesIn(s); len(names) > 0 {
-			return a.changeAccess(ctx, s, &membership.VolumeDetach{Vol: v.ID, Hosts: names})
-		}
-		return nil // a host that the cluster does not know is not attached
-	}))
+		return err
+	})
 }
 
-// closeToAll fences a host from a volume that an operator has left open to all, which works only by shutting out everybody. That is not done to
-// other hosts that use it.
-func (a *api) closeToAll(ctx context.Context, s *runtime.Status, v *report.VolumeStatus, h host) error {
-	others := slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Open && !c.Former && !h.sends(c.MAC) })
-	switch {
-	case !others && len(h.macs) > 0:
-		return a.changeAccess(ctx, s, &membership.VolumeDetach{Vol: v.ID, Everybody: true, Force: h.has(v)})
-	case h.has(v):
-		return status.Errorf(codes.FailedPrecondition, "%s is open to all, and others use it too, so node %s cannot be fenced: "+
-			"attach those that shall keep it with clade volume attach --force", v.Address, h.id())
+// fenceOf returns the command after which a node cannot write to a volume. There is one also if the node is not attached: an earlier command may
+// have shut it out without having waited for its writes, and the cluster refuses a command that was decided on an outdated status.
+func (c *controller) fenceOf(s *runtime.Status, v *report.VolumeStatus, node string) (membership.AccessChange, error) {
+	h := c.hostOf(s, node)
+	switch names := h.namesIn(s); {
+	case node == "":
+		return &membership.VolumeDetach{Vol: v.ID, Everybody: true, Force: true}, nil
+	case v.Access == report.AccessOpen: // an operator has left it so, and one host can then be fenced only with all others
+		if slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Open && !c.Former && !h.sends(c.MAC) }) {
+			return nil, status.Errorf(codes.FailedPrecondition, "%s is open to all, and others use it, so node %q cannot be fenced: "+
+				"attach those that shall keep it with clade volume attach --force", v.Address, node)
+		}
+		return &membership.VolumeDetach{Vol: v.ID, Everybody: true, Force: h.has(v)}, nil
+	case len(names) > 0:
+		return &membership.VolumeDetach{Vol: v.ID, Hosts: names}, nil
+	case len(v.Attached) > 0: // this changes nothing, and waits for the writes of all other hosts
+		return &membership.VolumeAttach{Vol: v.ID, Hosts: v.Attached, Exclusive: true}, nil
 	}
-	return nil // it was never published to this node, and the node does not use it
+	return &membership.VolumeDetach{Vol: v.ID, Everybody: true}, nil
 }

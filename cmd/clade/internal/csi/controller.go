@@ -104,10 +104,21 @@ func (c *controller) DeleteVolume(ctx context.Context, req *spec.DeleteVolumeReq
 	}))
 }
 
-// delete returns when this node has heard of the deletion, too. The leader answers the request, and a moment later a new volume of the same name
-// would be taken for the old one.
+// delete deletes a volume that no host has. It returns when this node has heard of that, too: the leader answers the request, and a moment later
+// a new volume of the same name would be taken for the old one.
 func (a *api) delete(ctx context.Context, v *report.VolumeStatus) error {
-	_, err := a.request(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID})
+	s, v, err := a.volume(ctx, v.Serial)
+	if err != nil {
+		return goneIsDone(err)
+	}
+	if len(v.Attached) > 0 {
+		return status.Errorf(codes.FailedPrecondition, "%s is in use by %s", v.Address, strings.Join(v.Attached, ", "))
+	}
+	// The cluster would delete an attached volume. It refuses this detach if a host was attached after the status, which may lag.
+	if err := a.changeAccess(ctx, s, &membership.VolumeDetach{Vol: v.ID, Everybody: true}); goneIsDone(err) != nil {
+		return err
+	}
+	_, err = a.request(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID})
 	if goneIsDone(err) == nil && !await(ctx, clusterMax, func() bool {
 		s, err := a.status(ctx)
 		return err == nil && !slices.ContainsFunc(s.Volumes, func(o report.VolumeStatus) bool { return o.ID == v.ID })
