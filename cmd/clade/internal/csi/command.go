@@ -151,9 +151,10 @@ func (o *options) run(cmd *cobra.Command) error {
 	case <-ctx.Done():
 	}
 	stop()
-	go func() { server.GracefulStop(); served <- nil }()
+	stopped := make(chan struct{})
+	go func() { server.GracefulStop(); close(stopped) }()
 	select {
-	case <-served:
+	case <-stopped:
 	case <-time.After(stopMax):
 	}
 	return nil
