@@ -168,7 +168,8 @@ func (all Moves) uses(d raid.DiskID) bool {
 	return slices.ContainsFunc(all.In.Volumes, func(v *Volume) bool { return v.Uses(d) })
 }
 
-// MovesDone ends what needs no more moves. The leader proposes it, with one of the fields; each has a guard, as an operator may have changed his mind since.
+// MovesDone ends what needs no more moves. The leader proposes it, with one of the fields; each has a guard, as an operator may have changed his mind
+// since.
 type MovesDone struct {
 	Disk   raid.DiskID   `json:"disk,omitempty"`   // it was replaced, and is empty: the cluster forgets it
 	Back   raid.DiskID   `json:"back,omitempty"`   // it was lost, and is back: the rest of its shards stay

@@ -2,9 +2,9 @@ package membership
 
 import "clade/raid"
 
-// The state from which a cluster is founded anew may be older than the last moves. The disks' newest roster says with which places the volume was served
-// then (raid.Places). No round begins before copies of the control state know it, so the state knows the places of the last one; if it does not, too many
-// disks are lost, and the volume waits for a newer state.
+// The state from which a cluster is founded anew may be older than the last moves. The disks' newest roster says with which places the volume was
+// served then (raid.Places). No round begins before copies of the control state know it, so the state knows the places of the last one; if it does
+// not, too many disks are lost, and the volume waits for a newer state.
 
 // movedSince brings the moves that an old state knows up to date. r is the volume's newest roster, or nil. What was only planned is forgotten.
 func (of Rounds) movedSince(r *raid.Roster) {
@@ -43,8 +43,8 @@ func settleTwins(d *raid.Volume) {
 	d.Twins, d.Copied, d.Swapped, d.Moved = nil, 0, false, gen
 }
 
-// placedBy brings the moves of a volume up to date when its disks have found out that Raft has forgotten something. Its shards change only between epochs:
-// this one is over if they do.
+// placedBy brings the moves of a volume up to date when its disks have found out that Raft has forgotten something. Its shards change only between
+// epochs: this one is over if they do.
 func (of Rounds) placedBy(p raid.Places) {
 	v := of.v
 	if p == (raid.Places{}) {
@@ -58,7 +58,8 @@ func (of Rounds) placedBy(p raid.Places) {
 	}
 }
 
-// extentsSince returns how many extents the volume had when its disks got their newest roster, if that is of a later epoch than the state, and says so.
+// extentsSince returns how many extents the volume had when its disks got their newest roster, if that is of a later epoch than the state, and says
+// so.
 func (of Rounds) extentsSince(r *raid.Roster) (n int, told bool) {
 	v := of.v
 	if r == nil || r.Epoch <= v.Data.LastActive || r.Places.Extents == 0 {

@@ -38,8 +38,8 @@ func (of parity) done() bool {
 	return of.lacks() == 0 && v.Choice.For.And(v.Data.Disks()).SubsetOf(v.Data.InSync())
 }
 
-// without returns those of some disks on which new extents are not in the way of the parity that the volume is to get: outside of the failure domains that
-// are set aside, if that leaves enough. It returns nil if nothing is set aside, or no disk is left.
+// without returns those of some disks on which new extents are not in the way of the parity that the volume is to get: outside of the failure domains
+// that are set aside, if that leaves enough. It returns nil if nothing is set aside, or no disk is left.
 func (of parity) without(s *State, disks raid.DiskSet) raid.DiskSet {
 	v := of.v
 	if of.lacks() == 0 {
@@ -203,8 +203,8 @@ func (of parity) shardMiB() (mib uint64) {
 	return mib
 }
 
-// setAside chooses the disks for more parity, and how much has to be copied for it, unless the command names them. It tries those that have nothing of
-// the volume, then whole failure domains, from the one with the least of it on.
+// setAside chooses the disks for more parity, and how much has to be copied for it, unless the command names them. It tries those that have nothing
+// of the volume, then whole failure domains, from the one with the least of it on.
 func (c *VolumeMove) setAside(s *State) error {
 	v := s.Volume(c.Vol)
 	if v == nil || c.Parity <= v.Data.Layout.M || len(c.For) > 0 || c.valid(s, v) != nil {

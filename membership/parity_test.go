@@ -43,8 +43,8 @@ func TestAVolumeGetsMoreParity(t *testing.T) {
 	}
 }
 
-// TestAFoundingKnowsOfMoreParity from the rosters, if its state has planned it. An older state must not serve the volume: the new disk may have gone on
-// with one of the others.
+// TestAFoundingKnowsOfMoreParity from the rosters, if its state has planned it. An older state must not serve the volume: the new disk may have gone
+// on with one of the others.
 func TestAFoundingKnowsOfMoreParity(t *testing.T) {
 	m, p := fourNodes(t), NewPlanner(PlannerOptions{})
 	if err := m.foresee(&VolumeMove{Vol: 1, Parity: 2}); err != nil {

@@ -10,7 +10,8 @@ import (
 
 // Every node can plan moves as the leader does: to show how much is left, and to refuse at once what could not end.
 
-// MoveMemo remembers a plan for as long as nothing changes that it depends on. A large cluster takes tens of milliseconds to plan. The zero value is ready.
+// MoveMemo remembers a plan for as long as nothing changes that it depends on. A large cluster takes tens of milliseconds to plan. The zero value is
+// ready.
 type MoveMemo struct {
 	key  []uint64
 	plan *MovePlan
@@ -107,9 +108,9 @@ func aboutMoves(b Body) bool {
 	return false
 }
 
-// Foresee returns the state after a command about moves. It returns an error if the command would be refused, or if its moves could not end, or would keep
-// others from ending. The node that proposes the command asks that first; applying it does not, as releases may differ in how they plan.
-// It fills in those fields of a VolumeMove that are the proposer's.
+// Foresee returns the state after a command about moves. It returns an error if the command would be refused, or if its moves could not end, or would
+// keep others from ending. The node that proposes the command asks that first; applying it does not, as releases may differ in how they plan. It
+// fills in those fields of a VolumeMove that are the proposer's.
 func (all Moves) Foresee(b Body) (*State, error) {
 	s := all.In
 	if !aboutMoves(b) {

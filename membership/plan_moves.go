@@ -12,8 +12,8 @@ import (
 // carried out. First go the shards that must leave their disks, each to where a new extent would go; then those of volumes for which an operator has
 // chosen other disks. At last data spread over disks with much free room (plan_spread.go).
 //
-// Free room is measured as for new volumes: that of the machine, then that of the disk. By that of disks alone, every second new cluster would begin to
-// move data at once.
+// Free room is measured as for new volumes: that of the machine, then that of the disk. By that of disks alone, every second new cluster would begin
+// to move data at once.
 
 // MoveReason says why a shard moves.
 type MoveReason string
@@ -59,8 +59,8 @@ type MoveOptions struct {
 	Limit     int          // so many moves suffice; 0: all
 }
 
-// searchMax bounds the search for shards that could make room or spread. A cluster that is full and has hundreds of thousands of extents would hold up its
-// leader otherwise.
+// searchMax bounds the search for shards that could make room or spread. A cluster that is full and has hundreds of thousands of extents would hold
+// up its leader otherwise.
 const searchMax = 1 << 20
 
 // Moves are the moves of shards in a state: those under way, and those that are to come.
@@ -224,7 +224,8 @@ func disksAt(shards []raid.Placement) []raid.DiskID {
 	return out
 }
 
-// apart reports whether a shard of a volume may go from one disk to another as far as the other shards of its extent are concerned, which lie at these.
+// apart reports whether a shard of a volume may go from one disk to another as far as the other shards of its extent are concerned, which lie at
+// these.
 func (p *mover) apart(v *Volume, at []raid.DiskID, from raid.DiskID, to *moverDisk) bool {
 	if v.parity().lacks() > 0 && slices.ContainsFunc(v.Choice.For, func(d raid.DiskID) bool { return d == to.id || p.aside(v, d, from, to) }) {
 		return false
@@ -256,7 +257,8 @@ func (p *mover) best(k extentKey, from, heir raid.DiskID) (out *moverDisk) {
 	return out
 }
 
-// better orders disks by what operators have said, then by whether they can take a shard of the volume at once, by the room of their machines, and by their own.
+// better orders disks by what operators have said, then by whether they can take a shard of the volume at once, by the room of their machines, and by
+// their own.
 func (x *moverDisk) better(v *Volume, o *moverDisk, heir raid.DiskID) bool {
 	rank := func(x *moverDisk) (n int) {
 		if x.id == heir {

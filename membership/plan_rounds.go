@@ -108,7 +108,8 @@ func (m *moves) maySpread(s *State, nowNs int64) bool {
 	return s.Moving.Spread && whole && (s.Moving.Now || s.Moving.SpreadMiB > 0 || nowNs-m.settledNs >= settleNs)
 }
 
-// Spreadable reports whether all volumes have all their disks. Data spread only then: they need not, and refills would have to share the disks with them.
+// Spreadable reports whether all volumes have all their disks. Data spread only then: they need not, and refills would have to share the disks with
+// them.
 func (all Moves) Spreadable() bool {
 	s := all.In
 	lacks := func(m raid.Member) bool {
@@ -210,8 +211,8 @@ func (all Moves) done() (out []Decision) {
 	return out
 }
 
-// nextRounds returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes, unless that one
-// is less urgent or cannot go on. They need no room that others have yet to leave.
+// nextRounds returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes, unless that
+// one is less urgent or cannot go on. They need no room that others have yet to leave.
 func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
 	s := all.In
 	if len(plan.Moves) == 0 {

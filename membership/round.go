@@ -314,8 +314,8 @@ func (of Rounds) swapBack(d *raid.Volume) {
 	}
 }
 
-// orphaned brings the former places of volumes back whose owner's term has ended before an exchange was active: the leader judges by the places which node
-// can serve a volume.
+// orphaned brings the former places of volumes back whose owner's term has ended before an exchange was active: the leader judges by the places which
+// node can serve a volume.
 func (all Moves) orphaned() {
 	s := all.In
 	for _, v := range slices.Clone(s.Volumes) {
@@ -345,7 +345,8 @@ func (of Rounds) unmake(disks raid.DiskSet) {
 	}
 }
 
-// seat takes the disks out of d that have given away their last shard of the volume, and adds those that come with its twins, or are new in its extents.
+// seat takes the disks out of d that have given away their last shard of the volume, and adds those that come with its twins, or are new in its
+// extents.
 func (of Rounds) seat(d *raid.Volume, came raid.Epoch) {
 	v := of.v
 	used := totalsOf(v.known, d.Extents).used

@@ -120,8 +120,8 @@ func (m *mover) busy() (n int) {
 	return n
 }
 
-// choose returns the region that is to be copied next, or nil. Regions that were never written are zeros in both places, and skipped; with all that is
-// not known. If ask is true, the disks of the region's extent have to be asked first when its regions changed.
+// choose returns the region that is to be copied next, or nil. Regions that were never written are zeros in both places, and skipped; with all that
+// is not known. If ask is true, the disks of the region's extent have to be asked first when its regions changed.
 func (m *mover) choose(nowNs int64, all bool) (r *moving, ask bool) {
 	for _, r := range m.under {
 		if r.job == nil && nowNs >= r.dueNs {

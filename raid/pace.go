@@ -1,7 +1,7 @@
 package raid
 
-// Pace slows down the copying of regions (resync, moves and scrubbing) in favour of initiators. All owners of a node share one, as they share processors and
-// disks. One goroutine calls them. The zero value is ready.
+// Pace slows down the copying of regions (resync, moves and scrubbing) in favour of initiators. All owners of a node share one, as they share
+// processors and disks. One goroutine calls them. The zero value is ready.
 //
 // While initiators are active, one region is copied at a time, or parts of several that amount to one. After each there is a rest of four times the
 // time that it took, or five times after scrubbing: so a busy machine slows the copying down by itself. A rest is at most paceRestMaxNs, so a disk is

@@ -9,7 +9,8 @@ import (
 	"clade/cluster/runtime"
 )
 
-// PathPlan is the route of dry runs: it takes a request about moves as PathRequest does, changes nothing, and answers with the moves that there would be.
+// PathPlan is the route of dry runs: it takes a request about moves as PathRequest does, changes nothing, and answers with the moves that there would
+// be.
 const PathPlan = "/v1/plan"
 
 func (s *Server) plan(w http.ResponseWriter, req *http.Request) {

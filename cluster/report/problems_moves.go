@@ -9,8 +9,8 @@ import (
 	"clade/raid"
 )
 
-// MoveWatch adds the moves to a status. Unlike Judge it remembers: the plan, which takes long to make, and how fast each move has been. The zero value is
-// ready.
+// MoveWatch adds the moves to a status. Unlike Judge it remembers: the plan, which takes long to make, and how fast each move has been. The zero
+// value is ready.
 type MoveWatch struct {
 	memo   membership.MoveMemo
 	speeds map[string]*speed // by Move.What

@@ -19,8 +19,8 @@ import (
 // Moves is what a node does for commands that have data move.
 type Moves struct{ Node *Runtime }
 
-// foresee returns the cluster as it would be after a command about moves, or a refusal if these could not end. It plans outside of the core, as that takes
-// a while in a large cluster.
+// foresee returns the cluster as it would be after a command about moves, or a refusal if these could not end. It plans outside of the core, as that
+// takes a while in a large cluster.
 func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, error) {
 	r := x.Node
 	w, err := inbox.Ask(ctx, &r.inbox, func() *report.View { return r.node.View(clock.BootNs()) })
@@ -38,8 +38,8 @@ func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, er
 	return w, nil
 }
 
-// rememberChoice tells the cluster that an operator has named the disks of a volume that was just created or enlarged, so that it is not spread over others.
-// The command itself cannot tell: the node narrows the disks of a new volume, too.
+// rememberChoice tells the cluster that an operator has named the disks of a volume that was just created or enlarged, so that it is not spread over
+// others. The command itself cannot tell: the node narrows the disks of a new volume, too.
 func (x Moves) rememberChoice(ctx context.Context, q *wire.AdminRequest, vol raid.VolumeID) {
 	r := x.Node
 	switch q.Command.(type) {

@@ -116,6 +116,7 @@ class World:
         self.v, self.disks = Volume(), [Disk() for _ in range(DISKS)]
         self.answered = [[0] * ROWS for _ in range(EXTENTS)]
         self.seq, self.batch, self.fill, self.at, self.active = 0, None, None, 0, True
+        self.hears, self.dies, self.last_new = self.rnd.choice((0.98, 0.9, 0.7)), self.rnd.choice((0.1, 0.6)), 3  # of takeovers; the last disk with twins
         self.asleep, self.unreadable, self.rosters, self.exchanges = [], None, 0, 0
         for d, disk in enumerate(self.disks):
             disk.copy = self.v.clone()
@@ -123,8 +124,8 @@ class World:
                 disk.make(shard)
                 disk.fence = disk.start = 1
         self.call_roll()
-        steps = [(self.write, 8), (self.deliver, 30), (self.drop_disk, 10), (self.resync, 12), (self.plan, 4), (self.drop_round, 0.5),
-                 (self.copy_region, 25), (self.tell_copied, 6), (self.hand_over, 6), (self.take_over, 2), (self.flicker, 3), (self.darken, 0.3),
+        steps = [(self.write, 5), (self.deliver, 30), (self.drop_disk, 10), (self.resync, 12), (self.plan, 4), (self.drop_round, 0.5),
+                 (self.copy_region, 25), (self.tell_copied, 6), (self.hand_over, 6), (self.take_over, 2), (self.flicker, 2), (self.recover, 6), (self.darken, 0.3),
                  (self.tidy, 6), (self.save_copy, 5), (self.strict_read, 3), (self.found_anew, 2)]
         self.steps, self.weights = [s for s, _ in steps], [w * self.rnd.choice((0.3, 1, 1, 3)) for _, w in steps]
 
@@ -181,8 +182,8 @@ class World:
             b.answered, self.answered[b.x][b.row] = True, b.seq
 
     def drop_disk(self):
-        (d, disk), v = self.any_disk(), self.v
-        rest = v.in_sync() - {d}
+        v, d = self.v, self.rnd.choice([d for d in range(DISKS) if not self.disks[d].up] or [0])
+        disk, rest = self.disks[d], v.in_sync() - {d}
         if not self.active or disk.up or d not in v.in_sync() or not self.suffice(rest) or not all(self.disks[o].up for o in rest):
             return
         v.members[d].in_sync, v.members[d].stale = False, self.seq - self.busy()
@@ -198,8 +199,9 @@ class World:
         return got[0] if len(got) >= K and self.unreadable != (x, row) else None
 
     def resync(self):
-        (d, disk), v = self.any_disk(), self.v
-        m = v.members.get(d)
+        v = self.v
+        d = self.rnd.choice(sorted(set(v.members) - v.in_sync()) or [0])
+        disk, m = self.disks[d], v.members.get(d)
         if not self.active or self.busy() or m is None or m.in_sync or not all(self.disks[o].up for o in v.in_sync() | {d}) or self.unreadable:
             return
         for x, gen in v.held(d, twins=self.on('T4')):
@@ -238,12 +240,17 @@ class World:
 
     def plan(self):
         v, rnd = self.v, self.rnd
-        d, disk = self.any_disk()
+        d = self.last_new = rnd.choice((self.last_new, rnd.randrange(DISKS))) if not v.round and not v.twins else self.last_new
+        disk = self.disks[d]
         if v.round or v.twins or not disk.up or d in v.members and not v.members[d].in_sync:
             return
         at, extents = rnd.randrange(len(v.extents[0])), rnd.sample(range(EXTENTS), rnd.choice((1, 2, 2)))
         if len(v.extents[0]) == 3 and d not in v.members and rnd.random() < 0.05:  # more parity
             at, extents = 3, range(EXTENTS)
+        self.plan_round(d, at, extents)
+
+    def plan_round(self, d, at, extents):
+        v, disk = self.v, self.disks[d]
         v.gen += 1
         v.round = [(x, at, (d, v.gen)) for x in sorted(extents) if all(o != d for o, _ in v.extents[x])]
         v.index += 1
@@ -290,12 +297,12 @@ class World:
         v.epoch += 1
         v.index += 1
         self.turn(handed)
-        heard = {d for d in v.members if self.disks[d].up and self.rnd.random() < 0.95}
+        heard = {d for d in v.members if self.disks[d].up and self.rnd.random() < self.hears}
         for d in heard:
             self.disks[d].fence = v.epoch
         fenced = heard & v.in_sync()
         new = {v.extents[x][at][0] for x, at, _ in v.twins} if v.swapped else set()
-        if not v.keeps(fenced) or not new <= fenced and self.on('T7') or self.rnd.random() < 0.1:
+        if not v.keeps(fenced) or not new <= fenced and self.on('T7') or self.rnd.random() < self.dies * (not handed):
             return
         stale = self.seq - (b is not None)
         if b and any(d not in b.before for d in set(b.parts) & fenced if v.members[d].came <= b.epoch or not self.on('T9')):
@@ -328,9 +335,12 @@ class World:
 
     def flicker(self):
         _, disk = self.any_disk()
-        disk.up, self.unreadable = self.rnd.random() < 0.6, None
-        for other in self.disks:
-            other.up = other.up or other is not disk and self.rnd.random() < 0.4
+        disk.up, self.unreadable = self.rnd.random() < 0.2, None
+
+    def recover(self):
+        self.rnd.choice([disk for disk in self.disks if not disk.up] or self.disks).up = True
+        if not self.active:
+            self.take_over()
 
     def darken(self):
         self.unreadable = (self.rnd.randrange(EXTENTS), self.rnd.randrange(ROWS))
@@ -361,14 +371,14 @@ class World:
             if any(blocks is None or any(seq < want for seq, want in zip(blocks, self.answered[x])) for blocks in mine):
                 raise Found('%s: a shard of extent %d lacks an answered write' % (who, x))
 
-    def found_anew(self):
+    def found_anew(self, gone=None):
         """All logs are lost, and some disks: what would clade recover serve?"""
-        gone = set(self.rnd.sample(range(DISKS), self.rnd.choice((1, 1, 2, 3))))
+        gone = gone or self.rnd.choice((self.v.in_sync(), set(self.rnd.sample(range(DISKS), self.rnd.choice((1, 1, 2))))))
         there = [disk for d, disk in enumerate(self.disks) if d not in gone]
-        v = max((disk.copy for disk in there), key=lambda c: c.index).clone()
         rosters = [disk.roster for disk in there if disk.roster]
         if not rosters or not self.active:
             return
+        v = max((disk.copy for disk in there), key=lambda c: c.index).clone()
         _, epoch, in_sync, moved, moving = max(rosters, key=lambda r: r[0])
         if v.swapped:
             v.exchange()
@@ -404,12 +414,57 @@ class World:
         return self.exchanges
 
 
+# Two rules need a longer chain of events than chance finds soon. Disk 3 gets twins of the shards on disk 2.
+
+def begin_round(w, handed):
+    w.hears, w.dies = 1, 0
+    w.plan_round(3, 2, range(EXTENTS))
+    for disk in w.disks:
+        disk.copy = w.v.clone()
+    w.take_over(handed)
+
+
+def write_everywhere(w):
+    w.write()
+    for d, disk in enumerate(w.disks):
+        w.deliver_to(d, disk, w.batch)
+
+
+def disk_returns_as_new(w):
+    """A batch that names disk 3 is answered without it. The round is dropped, and the next one makes the disk a new, in-sync member."""
+    begin_round(w, True)
+    w.disks[3].up = False
+    write_everywhere(w)
+    w.drop_disk()
+    w.v.dropped, w.dies = True, 1
+    w.take_over()
+    w.disks[3].up = True
+    begin_round(w, False)
+    w.check(w.v, w.v.in_sync(), 'after the takeover')
+
+
+def twins_go_on_alone(w):
+    """Disks 1 and 2 miss the exchange, and are the only ones that a founding finds."""
+    begin_round(w, True)
+    while not w.v.copied == EXTENTS * ROWS:
+        w.copy_region()
+        w.deliver_to(3, w.disks[3], None)
+        w.tell_copied()
+    w.disks[1].up = w.disks[2].up = False
+    w.take_over(handed=True)
+    write_everywhere(w)
+    w.found_anew({0, 3})
+
+
+STORIES = {'T9': disk_returns_as_new, 'T11b': twins_go_on_alone}
+
+
 def mutations(runs, rules):
     unnoticed = 0
     for rule in rules or RULES:
         for seed in range(runs):
             try:
-                World(seed, rule).run()
+                STORIES.get(rule, World.run)(World(seed, rule))
             except Found as e:
                 print('%-5s run %5d: %s (without: %s)' % (rule, seed, e, RULES[rule]), flush=True)
                 break
@@ -421,6 +476,8 @@ def mutations(runs, rules):
 
 def search(seconds, first):
     end, seed, exchanges = time.process_time() + seconds, first, 0
+    for story in STORIES.values():
+        story(World(first, None))
     while time.process_time() < end:
         try:
             exchanges += World(seed, None).run()

@@ -248,28 +248,65 @@ func TestAVolumeGetsMoreParity(t *testing.T) {
 	m.same()
 }
 
-// BenchmarkEmptyADisk reports how many times as long it takes to empty a disk as to copy as many bytes from its file to a new one.
-func BenchmarkEmptyADisk(b *testing.B) {
-	const sizeMiB = 1024
-	l := newLab(b, Spec{Nodes: 4, SizeBytes: sizeMiB * mib})
-	data := make([]byte, sizeMiB*mib)
+// benchMiB is the size of the volume in fullLab: each of its three shards has half of it.
+const benchMiB = 512
+
+// fullLab has a full 2+1 volume on three of four disks. clade types a command; disk returns one with a shard.
+func fullLab(b *testing.B) (l *Lab, h *Host, clade func(...string), disk func() string) {
+	l = newLab(b, Spec{Nodes: 4, SizeBytes: benchMiB * mib})
+	h = openHost(b, l)
+	data := make([]byte, benchMiB*mib)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // never fails
-	must(b, clientOf(b, openHost(b, l), l, 1).WriteAt(within(b, ample), data, 0))
-	var moved, copied time.Duration
-	for b.Loop() {
+	must(b, clientOf(b, h, l, 1).WriteAt(within(b, ample), data, 0))
+	clade = func(args ...string) {
+		_, err := l.Run(within(b, ample), 0, append(args, l.via("n1")...))
+		must(b, err)
+	}
+	clade("spread", "off")
+	return l, h, clade, func() string {
 		s, err := l.AskCluster(within(b, ample))
 		must(b, err)
-		disk, began := fmt.Sprint(s.Volumes[0].InSync[0]), time.Now()
-		for _, args := range [][]string{{"disk", "empty", disk}, {"moves", "--wait"}, {"disk", "empty", disk, "--undo"}} {
-			_, err := l.Run(within(b, ample), 0, append(args, l.via("n1")...))
-			must(b, err)
-		}
-		moved, began = moved+time.Since(began), time.Now()
-		plainCopy(b, l.diskPath("n2", 0), l.path("copy"), sizeMiB/2*mib)
+		return fmt.Sprint(s.Volumes[0].InSync[0])
+	}
+}
+
+// BenchmarkEmptyADisk reports how many times as long it takes to empty a disk as to copy as many bytes from its file to a new one.
+func BenchmarkEmptyADisk(b *testing.B) {
+	l, _, clade, disk := fullLab(b)
+	var moved, copied time.Duration
+	for b.Loop() {
+		d, began := disk(), time.Now()
+		clade("disk", "empty", d)
+		clade("moves", "--wait")
+		moved += time.Since(began)
+		clade("disk", "empty", d, "--undo")
+		began = time.Now()
+		plainCopy(b, l.diskPath("n2", 0), l.path("copy"), benchMiB/2*mib)
 		copied += time.Since(began)
 	}
 	b.ReportMetric(float64(moved)/float64(copied), "times-a-copy")
-	b.ReportMetric(float64(b.N)*sizeMiB/2/moved.Seconds(), "MiB/s")
+	b.ReportMetric(float64(b.N)*benchMiB/2/moved.Seconds(), "MiB/s")
+}
+
+// BenchmarkRateDuringAMove reports the rate of hosts that use a shard while it moves, as a share of their rate without a move, by turns.
+func BenchmarkRateDuringAMove(b *testing.B) {
+	l, h, clade, disk := fullLab(b)
+	v := startLoad(b, h, l, 1, nil)
+	answered := func() float64 {
+		time.Sleep(time.Second) // the round begins, or ends
+		before := v.rec.Answered()
+		time.Sleep(2 * time.Second)
+		return float64(v.rec.Answered() - before)
+	}
+	var with, without float64
+	for b.Loop() {
+		without += answered()
+		d := disk()
+		clade("disk", "empty", d)
+		with += answered()
+		clade("disk", "empty", d, "--undo")
+	}
+	b.ReportMetric(with/without, "of-the-rate")
 }
 
 func plainCopy(b *testing.B, from, to string, n int64) {

@@ -33,8 +33,8 @@ func TestMoveSeeds(t *testing.T) {
 	}
 }
 
-// TestNoRoundBeginsBeforeCopiesKnowIt, though the disks that take these copies are slow. So the cluster can be founded anew as soon as the round has begun,
-// without any log (T10).
+// TestNoRoundBeginsBeforeCopiesKnowIt, though the disks that take these copies are slow. So the cluster can be founded anew as soon as the round has
+// begun, without any log (T10).
 func TestNoRoundBeginsBeforeCopiesKnowIt(t *testing.T) {
 	tweak := func(s *shape) {
 		calm(4, 2, 1)(s)
