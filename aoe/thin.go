@@ -13,18 +13,21 @@ const (
 
 // Words of IDENTIFY DEVICE that ATA leaves to vendors.
 const (
-	wordMaker    = 129
-	wordFeatures = 130
-	makerClade   = 0xC1AD
+	wordMaker     = 129
+	wordFeatures  = 130
+	wordRollbacks = 131 // and 132
+	makerClade    = 0xC1AD
 
 	featureThin     = 1 << 0
 	featureReadOnly = 1 << 1
 )
 
-// Features are what a volume of Clade tells of itself beyond ATA. They never change.
+// Features are what a volume of Clade tells of itself beyond ATA. Only Rollbacks ever changes.
 type Features struct {
 	Thin     bool `json:"thin,omitempty"`      // it knows ATAZeroExt and ATAFindData
 	ReadOnly bool `json:"read_only,omitempty"` // it aborts writes, and refuses to change its config string, mask and reservation
+	// Rollbacks counts how often it was rolled back to a snapshot. What a host has cached under another count is void.
+	Rollbacks uint32 `json:"rollbacks,omitempty"`
 }
 
 // put adds the features to an IDENTIFY block. That of a volume without any stays as former releases have sent it.
@@ -36,9 +39,10 @@ func (f Features) put(identify []byte) {
 	if f.ReadOnly {
 		bits |= featureReadOnly
 	}
-	if bits != 0 {
+	if f != (Features{}) {
 		binary.LittleEndian.PutUint16(identify[2*wordMaker:], makerClade)
 		binary.LittleEndian.PutUint16(identify[2*wordFeatures:], bits)
+		binary.LittleEndian.PutUint32(identify[2*wordRollbacks:], f.Rollbacks)
 	}
 }
 
@@ -48,7 +52,8 @@ func ParseFeatures(identify []byte) Features {
 		return Features{}
 	}
 	bits := binary.LittleEndian.Uint16(identify[2*wordFeatures:])
-	return Features{Thin: bits&featureThin != 0, ReadOnly: bits&featureReadOnly != 0}
+	return Features{Thin: bits&featureThin != 0, ReadOnly: bits&featureReadOnly != 0,
+		Rollbacks: binary.LittleEndian.Uint32(identify[2*wordRollbacks:])}
 }
 
 // DataRange answers ATAFindData, in sectors. Those from the command's LBA up to From are zeros and take no room. Those from From up to To may have

@@ -159,6 +159,9 @@ func TestAHostThatMissedARollbackStaysOut(t *testing.T) {
 		l.moveTo(vol, 1, l.server(1).id%3+1)
 	}
 	l.station(2).expect(0, 1, 1)
+	if f := aoe.ParseFeatures(l.station(2).identity(1)); f.Rollbacks != 1 {
+		t.Errorf("IDENTIFY says %+v", f)
+	}
 	s.shut()
 	s.fill(0, 1, 4)
 }

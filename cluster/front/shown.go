@@ -24,7 +24,7 @@ func (v *Volume) Snapshots() []*Volume { return v.shown.slots }
 
 // features returns what IDENTIFY tells of a volume beyond ATA.
 func (v *Volume) features() aoe.Features {
-	return aoe.Features{Thin: v.Conf.Thin(), ReadOnly: v.shown.of != nil}
+	return aoe.Features{Thin: v.Conf.Thin(), ReadOnly: v.shown.of != nil, Rollbacks: v.Conf.Rollbacks()}
 }
 
 // shownConf describes a shown snapshot as a volume. It admits the hosts that its volume does. The reservation is left out: that keeps writers

@@ -29,7 +29,7 @@ type Export struct {
 	// Timeout fails a request that has had no answer for so long. 0: it waits until the volume is back.
 	Timeout time.Duration
 	// Memory is a file that has the volume's serial number while clients are connected. They may connect again to a server that was started anew, which must
-	// not serve them another volume then. Empty: there is none.
+	// not serve them another volume then, nor one that was rolled back. Empty: there is none.
 	Memory string
 
 	order  order
@@ -90,12 +90,13 @@ func (e *Export) ask(ctx context.Context) (t traits, err error) {
 	}
 	const word, writeCache = 85, 1 << 5
 	t = traits{id.Bytes(), binary.LittleEndian.Uint16(op.Data[2*word:])&writeCache != 0, aoe.ParseFeatures(op.Data)}
+	rollbacks := t.Rollbacks
 	if e.Scratch != nil {
 		t = traits{size: t.size}
 		id.Serial += scratchMark + e.Scratch.id
 	}
 	t.ReadOnly = t.ReadOnly || e.ReadOnly
-	return t, e.volume.check(e.Name, e.Memory, id.Serial)
+	return t, e.volume.check(e.Name, e.Memory, id.Serial, rollbacks)
 }
 
 // courtesyMax is how long requests may take whose answer is only useful, not needed.
@@ -127,17 +128,23 @@ func (e *Export) look(ctx context.Context) {
 	}
 }
 
-// open begins a client's use of the volume. done ends it; the client may come back if it is the server that ends.
-func (e *Export) open(ctx context.Context) (done func(mayReturn bool)) {
+// open begins a client's use of the volume. done ends it; the client may come back if it is the server that ends. left says that it has
+// taken its leave.
+func (e *Export) open(ctx context.Context) (done func(mayReturn, left bool)) {
 	e.users.Add(1)
-	e.volume.remember(e.Memory, &e.users)
+	e.volume.remember(e.Memory, &e.users, false)
 	e.touch(ctx)
-	return func(mayReturn bool) {
+	return func(mayReturn, left bool) {
 		if e.users.Add(-1) > 0 {
 			return
 		}
 		if !mayReturn {
-			e.volume.remember(e.Memory, &e.users)
+			if !left { // it may have given up waiting for a volume that was rolled back
+				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), courtesyMax)
+				_, _ = e.ask(ctx) // the volume notes the answer
+				cancel()
+			}
+			e.volume.remember(e.Memory, &e.users, left && e.Scratch == nil)
 		}
 		// Once the volume is closed, its slot's next volume takes what this host writes: no copy of a write may be on its way any more.
 		e.order.settle()

@@ -144,9 +144,9 @@ func (s *Server) serveConn(ctx context.Context, conn net.Conn) error {
 		return err
 	}
 	done := l.export.open(connected)
-	defer func() { done(ctx.Err() != nil) }()
 	var running sync.WaitGroup
 	err := l.requests(connected, &running)
+	defer func() { done(ctx.Err() != nil, err == nil) }()
 	if err != nil && ctx.Err() == nil {
 		gone()
 	}

@@ -3,7 +3,9 @@ package nbd
 import (
 	"bytes"
 	"errors"
+	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -64,6 +66,60 @@ func TestAServerThatIsStartedAnew(t *testing.T) {
 		if time.Since(began) > patience {
 			t.Fatalf("after the last client has left: %v", err)
 		}
+	}
+}
+
+// rollBack makes the volume one that has had one more rollback, and answers no I/O until the host has closed it.
+func (b *bench) rollBack() {
+	b.idle.Store(true)
+	b.target.Stop()
+	b.features.Rollbacks++
+	b.serve(b.target.Port, "first")
+}
+
+// TestAClientThatMissedARollback writes nothing over the old state: not by a new connection, nor through a server that is started anew.
+func TestAClientThatMissedARollback(t *testing.T) {
+	t.Parallel()
+	b := newBenchOf(t, aoe.Features{Thin: true}, nil, 0)
+	c := b.open(true)
+	c.do(cmdRead, 0, 512, nil)
+	b.rollBack()
+	must(t, c.Close())
+	for began := time.Now(); b.idle.Load(); time.Sleep(time.Millisecond) {
+		if time.Since(began) > patience {
+			t.Fatal("the server does not close the volume")
+		}
+	}
+	if kinds, answers := b.dial().option(optGo, infoOf("")); kinds[0] < repError {
+		t.Errorf("a new connection: %x %q", kinds, answers)
+	}
+	again := func() error {
+		_, err := (&Export{Name: "e7.1", Aside: b.export.Aside, Memory: b.export.Memory}).identify(t.Context())
+		return err
+	}
+	if err := again(); !errors.Is(err, errRolledBack) || !strings.Contains(err.Error(), "remove "+b.export.Memory) {
+		t.Fatalf("a server that is started anew: %v", err)
+	}
+	must(t, os.Remove(b.export.Memory))
+	must(t, again())
+}
+
+// TestARollbackBetweenClients needs no new server. One under a client fails its requests.
+func TestARollbackBetweenClients(t *testing.T) {
+	t.Parallel()
+	b := newBenchOf(t, aoe.Features{Thin: true}, nil, 0)
+	c := b.open(true)
+	c.send(0, cmdDisconnect, 1, 0, 0, nil)
+	_, _ = c.Read(make([]byte, 1)) // until the server has ended the connection
+	b.rollBack()
+	b.idle.Store(false)
+	c = b.open(true)
+	if code, _ := c.do(cmdWrite, 0, 512, make([]byte, 512)); code != 0 {
+		t.Fatalf("the next client's write: error %d", code)
+	}
+	b.rollBack()
+	if code, _ := c.do(cmdWrite, 0, 512, make([]byte, 512)); code != uint32(errIO) {
+		t.Errorf("a write after a rollback: error %d", code)
 	}
 }
 
