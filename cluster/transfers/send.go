@@ -45,7 +45,11 @@ func (r *Runner) Describe(ctx context.Context, s Source) (h transfer.Header, err
 	case s.From == s.Name:
 		return h, refusal.New("name an older one that the receiver has", "the changes since %q would be those up to itself", s.From)
 	case s.From != "":
-		_, h.Base, err = named(s.From)
+		var base *wire.Snapshot
+		if base, h.Base, err = named(s.From); err == nil && base.SizeBytes > h.Size { // the copy would keep what that has behind the end
+			return h, refusal.New("name one from before the volume grew, or send all, without --from",
+				"the changes since %q cannot be sent: it is larger than %q", s.From, s.Name)
+		}
 	}
 	return h, err
 }

@@ -128,6 +128,7 @@ func TestSendAndReceive(t *testing.T) {
 		t.Errorf("the streams have %d and %d bytes", len(whole), len(changes))
 	}
 	n.fails(nil, "snapshot send e7.1@b --from c", 6, `no snapshot "c"`)
+	n.fails(nil, "snapshot send e7.1@a --from b", 4, "it is larger")
 	n.fails(nil, "snapshot send e7.1@b --at 7", 4, "multiple of 512")
 	n.fails(nil, "snapshot receive e7.3", 4, "nothing has come")
 	n.fails(image, "snapshot receive e7.3", 4, "this is no snapshot")
