@@ -159,11 +159,12 @@ func TestAPieceWithoutRoomIsNotTakenForWritten(t *testing.T) {
 	l.must(1, &membership.Create{Slot: 2, Name: "rest", SizeBytes: 1936 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}})
 	vol := l.createThin(1, 1<<30)
 	h := transfer.Header{ID: [16]byte{1}, Name: "far", Size: 1 << 30}
+	var gen uint32
 	step := func(q wire.TransferRequest) wire.AdminReply {
-		q.Stream = h
+		q.Stream, q.Gen = h, gen
 		return l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &q})
 	}
-	step(wire.TransferRequest{Step: wire.StepBegin})
+	gen = step(wire.TransferRequest{Step: wire.StepBegin}).Snapshots.Transfer.Gen
 	for _, bad := range []wire.Span{{Bytes: 512}, {Offset: 1 << 30, Bytes: 512, Zeros: true}, {Offset: 1, Bytes: 512, Zeros: true}, {Bytes: 1 << 20, Zeros: true}} {
 		if step(wire.TransferRequest{Step: wire.StepWrite, Spans: []wire.Span{bad}}).Err == "" {
 			t.Errorf("%+v is written", bad)

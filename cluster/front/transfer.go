@@ -39,12 +39,12 @@ func (c *snapshotCall) transfer() {
 	case t.Step == wire.StepBegin:
 		c.begin(t)
 	case t.Step == wire.StepNote:
-		c.step(&wire.TransferReply{}, func(k *blockmap.Keeper, token uint64) { k.NoteCopy(token, t.Stream.ID, t.Stream.From) })
+		c.step(&wire.TransferReply{}, func(k *blockmap.Keeper, token uint64) { k.NoteCopy(token, t.Stream.ID, t.Gen, t.Stream.From) })
 	case t.Step == wire.StepEnd && t.Clone:
 		c.step(&wire.TransferReply{}, func(k *blockmap.Keeper, token uint64) { k.EndClone(token, t.Stream.ID) })
 	case t.Step == wire.StepEnd:
 		s := blockmap.Snapshot{ID: t.Stream.ID, Name: t.Stream.Name, TimeMs: t.Stream.TimeMs, Size: t.Stream.Size}
-		c.step(&wire.TransferReply{}, func(k *blockmap.Keeper, token uint64) { k.EndCopy(token, s) })
+		c.step(&wire.TransferReply{}, func(k *blockmap.Keeper, token uint64) { k.EndCopy(token, t.Gen, s) })
 	default:
 		c.end(nil, errStep)
 	}
@@ -96,7 +96,7 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 		case errors.Is(err, transfer.ErrOpen):
 			err = fmt.Errorf("it is %w by %v; close it on these hosts first (if they are gone: clade snapshot rollback --force)", membership.ErrInUse, open)
 		}
-		out.Small = !out.Has && h.Size > c.v.Conf.SizeBytes()
+		out.Gen, out.Small = has.Gen, !out.Has && h.Size > c.v.Conf.SizeBytes()
 		return !out.Has && !out.Small, err
 	}
 	c.step(out, func(k *blockmap.Keeper, token uint64) { k.BeginCopy(token, h.ID, h.Base, begins) })
@@ -143,7 +143,7 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 				io.Data, data = data[:n], data[n:]
 				fallthrough
 			default:
-				c.m.Blocks.Receive(c.fr.now, &io, t.Stream.ID)
+				c.m.Blocks.Receive(c.fr.now, &io, t.Stream.ID, t.Gen)
 			}
 			s.Offset, at = s.Offset+n, at+n
 		}
@@ -216,7 +216,7 @@ func (p *pieceCall) failure() error {
 	case p.reads && !p.m.has(id):
 		return errDeleted
 	}
-	if has, known := p.m.Blocks.Snapshots.Have(); !p.reads && known && has.Copying.ID != id {
+	if has, known := p.m.Blocks.Snapshots.Have(); !p.reads && known && (has.Copying.ID != id || has.Gen != p.q.Transfer.Gen) {
 		return blockmap.ErrGivenUp
 	}
 	return fmt.Errorf("its blocks near byte %d are lost; see clade status", p.failed-1)

@@ -95,6 +95,7 @@ type receiver struct {
 	vol    raid.VolumeID
 	header transfer.Header
 	clone  bool
+	gen    uint32 // see wire.TransferReply
 
 	written uint64 // bytes of data
 	done    uint64 // all before it is written
@@ -118,7 +119,7 @@ func (x *receiver) begin(ctx context.Context) (had bool, err error) {
 		case err != nil:
 			return false, err
 		case !reply.Small:
-			x.done, x.noted, x.notedAt = x.header.From, x.header.From, time.Now()
+			x.gen, x.done, x.noted, x.notedAt = reply.Gen, x.header.From, x.header.From, time.Now()
 			return reply.Has, nil
 		case growing.IsZero():
 			growing, err = time.Now(), x.grow(ctx)
@@ -149,7 +150,7 @@ func (x *receiver) grow(ctx context.Context) error {
 func (x *receiver) fill(ctx context.Context, in *transfer.Reader) error {
 	pieces, cancel := context.WithCancel(ctx) // ends those that are under way after an error
 	defer cancel()
-	p := &pipeline{runner: x.runner, vol: x.vol, kind: wire.TransferRequest{Step: wire.StepWrite, Stream: transfer.Header{ID: x.header.ID}}}
+	p := &pipeline{runner: x.runner, vol: x.vol, kind: wire.TransferRequest{Step: wire.StepWrite, Gen: x.gen, Stream: transfer.Header{ID: x.header.ID}}}
 	p.take = func(c *piece) error {
 		last := c.Spans[len(c.Spans)-1]
 		x.done, x.written, x.unnoted = last.Offset+last.Bytes, x.written+uint64(len(c.Data)), x.unnoted+c.bytes
@@ -160,7 +161,7 @@ func (x *receiver) fill(ctx context.Context, in *transfer.Reader) error {
 	}
 	err := x.records(pieces, in, p)
 	if err == nil {
-		_, err = x.runner.step(ctx, x.vol, &wire.TransferRequest{Step: wire.StepEnd, Stream: x.header, Clone: x.clone})
+		_, err = x.runner.step(ctx, x.vol, &wire.TransferRequest{Step: wire.StepEnd, Gen: x.gen, Stream: x.header, Clone: x.clone})
 	}
 	if err == nil {
 		return nil
@@ -195,7 +196,7 @@ func (x *receiver) records(ctx context.Context, in *transfer.Reader, p *pipeline
 }
 
 func (x *receiver) note(ctx context.Context) error {
-	_, err := x.runner.step(ctx, x.vol, &wire.TransferRequest{Step: wire.StepNote, Stream: transfer.Header{ID: x.header.ID, From: x.done}})
+	_, err := x.runner.step(ctx, x.vol, &wire.TransferRequest{Step: wire.StepNote, Gen: x.gen, Stream: transfer.Header{ID: x.header.ID, From: x.done}})
 	if err == nil {
 		x.noted, x.unnoted, x.notedAt = x.done, 0, time.Now()
 	}

@@ -41,6 +41,7 @@ type TransferRequest struct {
 	Spans  []Span          `json:"spans,omitempty"`
 	Data   []byte          `json:"data,omitempty"`  // of the spans, in their order; immutable
 	Clone  bool            `json:"clone,omitempty"` // StepBegin, StepEnd: the volume gets the data, and no snapshot
+	Gen    uint32          `json:"gen,omitempty"`   // StepWrite, StepNote, StepEnd: what StepBegin has answered
 }
 
 // TransferReply ends a step.
@@ -48,6 +49,7 @@ type TransferReply struct {
 	Spans []Span `json:"spans,omitempty"` // StepChanges
 	Next  uint64 `json:"next,omitempty"`  // StepChanges: where to go on
 	Data  []byte `json:"data,omitempty"`  // StepRead; none: all are zeros
+	Gen   uint32 `json:"gen,omitempty"`   // StepBegin: tells this transfer from one that a rollback has given up
 	Has   bool   `json:"has,omitempty"`   // StepBegin: the volume has all of it already
 	Small bool   `json:"small,omitempty"` // StepBegin: nothing was begun, because the volume has to grow first
 	Again bool   `json:"again,omitempty"` // the volume is busy, or waits for room: ask again a little later

@@ -131,8 +131,9 @@ type op struct {
 
 // subject is the snapshot that a request is about; zero: the present.
 type subject struct {
-	gen uint32   // read: its number
-	id  [16]byte // its id, for Receive and ReadOf
+	gen   uint32   // read: its number
+	id    [16]byte // its id, for Receive and ReadOf
+	began uint32   // Receive: the generation in which the copy began
 }
 
 func (t *opTable) take(kind Kind) *op {

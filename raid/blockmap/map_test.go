@@ -240,7 +240,7 @@ func TestWhatOperatorsAreTold(t *testing.T) {
 	s.ask(func(t uint64) { s.m.Snapshots.SetSchedule(t, keep) })
 	part := Copy{ID: [16]byte{4}, Base: [16]byte{1}, Done: 99}
 	s.begin(part.ID, part.Base)
-	s.ask(func(t uint64) { s.m.Snapshots.NoteCopy(t, part.ID, part.Done) })
+	s.ask(func(t uint64) { s.m.Snapshots.NoteCopy(t, part.ID, s.m.head.gen, part.Done) })
 	s.m = New(hundred) // the next owner
 	r := s.ask(s.m.Snapshots.List)
 	if l := r.Snapshots; len(l) != 1 || l[0].Name != "a" || l[0].Flags != 0 || !l[0].Same || r.Keep != keep || r.Copying != part {
@@ -253,9 +253,9 @@ func TestWhatOperatorsAreTold(t *testing.T) {
 		t.Errorf("half a copy becomes a snapshot: %v", r.Err)
 	}
 	s.token++
-	s.m.Receive(0, &raid.IO{Token: s.token, Bytes: raid.BlockBytes, Data: filled(1)}, part.ID)
+	s.m.Receive(0, &raid.IO{Token: s.token, Bytes: raid.BlockBytes, Data: filled(1)}, part.ID, s.m.head.gen)
 	s.settle()
-	s.ask(func(t uint64) { s.m.Snapshots.EndCopy(t, Snapshot{Name: "b", ID: part.ID}) })
+	s.ask(func(t uint64) { s.m.Snapshots.EndCopy(t, s.m.head.gen, Snapshot{Name: "b", ID: part.ID}) })
 	if r = s.ask(s.m.Snapshots.List); len(r.Snapshots) != 2 || r.Copying != (Copy{}) || !r.Snapshots[1].Same || r.Snapshots[0].Same {
 		t.Errorf("after a copy has come to its end: %+v", r)
 	}

@@ -9,17 +9,23 @@ import (
 // ErrGivenUp answers a step of a copy that the volume does not receive any more.
 var ErrGivenUp = errors.New("the volume does not receive this snapshot any more: it was rolled back meanwhile")
 
+// receives reports whether the volume receives a snapshot, by a copy that began in a generation; without an id, whether it receives none. Only a
+// rollback ends a generation during a copy. The same snapshot may be sent again afterwards, and what the former sender had written is gone then.
+func (h *head) receives(id [16]byte, began uint32) bool {
+	return h.copying.ID == id && (id == [16]byte{} || began == h.gen || mutated("COPY_AGAIN"))
+}
+
 // Receive admits a write of the snapshot that is being received. It fails if the volume receives another one, or none: a request that comes late
 // must not change what follows.
-func (m *Map) Receive(nowNs int64, io *raid.IO, id [16]byte) {
+func (m *Map) Receive(nowNs int64, io *raid.IO, id [16]byte, began uint32) {
 	m.now = nowNs
 	o := m.host(Write, io, 0)
-	o.of.id = id
+	o.of.id, o.of.began = id, began
 	m.admit(o)
 }
 
 // BeginCopy notes that a snapshot is being received, if begins says so of what Have returns. From then on hosts cannot write, until EndCopy
-// or Rollback. What has come of the same snapshot before stays valid.
+// or Rollback. What has come of the same snapshot before stays valid. The steps that follow name the Gen that begins has seen.
 func (k *Keeper) BeginCopy(token uint64, id, base [16]byte, begins func(has *Result) (bool, error)) {
 	k.do(token, func(j *job) bool {
 		if !k.snapshots() {
@@ -39,13 +45,13 @@ func (k *Keeper) BeginCopy(token uint64, id, base [16]byte, begins func(has *Res
 }
 
 // NoteCopy notes how much of a snapshot has come. All those writes have to have been answered.
-func (k *Keeper) NoteCopy(token uint64, id [16]byte, done uint64) {
+func (k *Keeper) NoteCopy(token uint64, id [16]byte, began uint32, done uint64) {
 	k.do(token, func(j *job) bool {
 		if !k.m.ready() {
 			return false
 		}
 		c := k.m.head.copying
-		if c.ID != id && !mutated("COPY_NOTE") {
+		if !k.m.head.receives(id, began) && !mutated("COPY_NOTE") {
 			return j.fail(ErrGivenUp)
 		}
 		c.ID, c.Done = id, max(c.Done, done)
@@ -55,12 +61,12 @@ func (k *Keeper) NoteCopy(token uint64, id [16]byte, done uint64) {
 }
 
 // EndCopy makes what was received the snapshot s. It may be repeated.
-func (k *Keeper) EndCopy(token uint64, s Snapshot) {
+func (k *Keeper) EndCopy(token uint64, began uint32, s Snapshot) {
 	k.do(token, func(j *job) bool {
 		if !k.snapshots() {
 			return false
 		}
-		if k.m.head.copying.ID != s.ID && k.withID(s.ID) == nil && !mutated("COPY_END") {
+		if !k.m.head.receives(s.ID, began) && k.withID(s.ID) == nil && !mutated("COPY_END") {
 			return j.fail(ErrGivenUp)
 		}
 		return k.create(j, s)

@@ -21,13 +21,13 @@ func (s *straight) begin(id, base [16]byte) {
 
 func (s *straight) receive(id [16]byte, c byte) raid.DoneKind {
 	s.token++
-	s.m.Receive(0, &raid.IO{Token: s.token, Bytes: raid.BlockBytes, Data: filled(c)}, id)
+	s.m.Receive(0, &raid.IO{Token: s.token, Bytes: raid.BlockBytes, Data: filled(c)}, id, s.m.head.gen)
 	s.settle()
 	return s.done[s.token].Kind
 }
 
 func (s *straight) end(id [16]byte, name string) Result {
-	return s.ask(func(t uint64) { s.m.Snapshots.EndCopy(t, Snapshot{ID: id, Name: name}) })
+	return s.ask(func(t uint64) { s.m.Snapshots.EndCopy(t, s.m.head.gen, Snapshot{ID: id, Name: name}) })
 }
 
 // receivedOne returns a thin volume that has received the snapshot one.
@@ -55,7 +55,7 @@ func init() {
 		},
 		"COPY_NOTE": func(t testing.TB) string {
 			s, _ := receivedOne(t)
-			s.ask(func(t uint64) { s.m.Snapshots.NoteCopy(t, one, 4096) })
+			s.ask(func(t uint64) { s.m.Snapshots.NoteCopy(t, one, s.m.head.gen, 4096) })
 			if s.write(0, filled(3)) != raid.DoneWrite {
 				return "a late note keeps hosts from writing"
 			}
@@ -70,6 +70,22 @@ func init() {
 				return "a copy that was given up becomes a snapshot, or a whole one cannot be ended again"
 			}
 			return ""
+		},
+		"COPY_AGAIN": func(t testing.TB) string {
+			s, gen := receivedOne(t)
+			s.begin(two, one)
+			s.receive(two, 2)
+			former := s.m.head.gen
+			s.ask(func(t uint64) { s.m.Snapshots.Rollback(t, gen, Snapshot{Name: "undo", ID: [16]byte{9}}) })
+			s.begin(two, one)
+			s.m.Receive(0, &raid.IO{Token: 98, Bytes: raid.BlockBytes, Data: filled(2)}, two, former)
+			note := s.ask(func(t uint64) { s.m.Snapshots.NoteCopy(t, two, former, 4096) })
+			end := s.ask(func(t uint64) { s.m.Snapshots.EndCopy(t, former, Snapshot{ID: two, Name: "two"}) })
+			if s.done[98].Kind != raid.DoneUnreadable || !errors.Is(note.Err, ErrGivenUp) || !errors.Is(end.Err, ErrGivenUp) {
+				return "a sender that was given up goes on with the next copy of the same snapshot"
+			}
+			s.receive(two, 3)
+			return s.has(s.end(two, "two").Snapshots[0].Gen, 3)
 		},
 		"HOLD": func(t testing.TB) string {
 			s, gen := receivedOne(t)

@@ -33,6 +33,7 @@ type Result struct {
 	Keep      Schedule   // List
 	TakenMs   int64      // List: when the last scheduled snapshot was taken, deleted or not
 	Copying   Copy       // List
+	Gen       uint32     // List: the generation of the present
 	Empty     bool       // List: nothing was ever written; Vacate: see there
 	More      bool       // Vacate: the pass is not over
 	Ranges    []Range    // Changes
@@ -321,7 +322,7 @@ func (k *Keeper) Have() (r Result, ok bool) {
 		return r, false
 	}
 	h := &k.m.head
-	r = Result{Keep: h.keep, TakenMs: h.takenMs, Copying: h.copying, Empty: h.root == 0 && k.m.cfg.Thin()}
+	r = Result{Keep: h.keep, TakenMs: h.takenMs, Copying: h.copying, Gen: h.gen, Empty: h.root == 0 && k.m.cfg.Thin()}
 	for i := range k.table {
 		if s := k.table[i]; s.Gen != 0 && s.Flags&Deleted == 0 {
 			s.Same = s.root == h.root // the first write since would have copied the root

@@ -25,7 +25,7 @@ func (m *Map) write(o *op) bool {
 	if !m.ready() {
 		return false
 	}
-	if o.of.id != m.head.copying.ID && !mutated("COPY_WRITE") { // a copy that somebody else has changed would pass for the original
+	if !m.head.receives(o.of.id, o.of.began) && !mutated("COPY_WRITE") { // a copy that a host has changed would pass for the original
 		m.answer(o, raid.DoneUnreadable, nil)
 		return true
 	}
