@@ -81,7 +81,13 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 			p.gen, p.sinceNs = g.Gen, out.now
 		}
 		cramped = out.now-p.sinceNs > poolPatienceNs && (len(c.Waits()) > 0 || !c.GrowsOn(reach().And(s.Working())))
-		if cramped && !c.Enlarges() && p.due(out.now, c) {
+		switch {
+		case !cramped || c.Enlarges() && want.MostMiB == 0:
+		case c.Enlarges() && !p.due(out.now, c):
+			return
+		case c.Enlarges():
+			cramped = !v.displaceGrowth(s, reach().Minus(c.Waits()), want, out)
+		case p.due(out.now, c):
 			_ = v.planPart(s, reach().Minus(c.Waits()), max(g.MiB(c.Data.Layout)/2, 1), out) // without other room it goes on waiting
 		}
 	case want.MostMiB == 0:
@@ -93,6 +99,19 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 	if v.Map != nil {
 		v.Map.Cramped(cramped)
 	}
+}
+
+// displaceGrowth reports whether there is room for the part that the pool wants while an operator's growth hangs. A volume has one Growth at a time, so
+// the part takes that one's place before writes have to wait: the operator can ask again, but snapshots that are deleted for room do not come back.
+func (v *volume) displaceGrowth(s *membership.State, works raid.DiskSet, want front.PoolWant, out *outlet) bool {
+	v.pool.askedNs, v.pool.ver = out.now, v.Conf.Data.Ver
+	c, err := v.Conf.Pooling().NextPart(s, works, want.MostMiB)
+	if err == nil && want.Urgent {
+		_, _ = out.propose(c) // lost: proposed again
+		out.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
+			Text: "its growth is cancelled: that waits for disks, and its snapshots need room now; repeat clade volume grow"})
+	}
+	return err == nil
 }
 
 // poolTurns reports whether the owner is to hand the volume over to itself for its pool, though a disk is being refilled. grows says that a part is

@@ -163,7 +163,7 @@ func (p *Pool) fits(d *raid.Volume) bool {
 // GrowPool plans the next part of a volume's pool, or the first one. The owner proposes it. If the part does not fit, it is made smaller.
 type GrowPool struct {
 	Vol   raid.VolumeID `json:"vol"`
-	Ver   uint64        `json:"ver"` // of the volume, so that a repetition has no effect. A part that is only planned is replaced
+	Ver   uint64        `json:"ver"` // of the volume, so that a repetition has no effect. It replaces any Growth of that version
 	MiB   uint64        `json:"mib"`
 	Works raid.DiskSet  `json:"works"` // the disks that the owner can use
 }
@@ -195,8 +195,8 @@ func (c *GrowPool) apply(s *State, _ Header) Result {
 		return void("volume %d: %w", c.Vol, ErrNotFound)
 	case c.Ver != v.Data.Ver:
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
-	case v.Enlarges() || v.ShrinkStage() >= ShrinkEmpty:
-		return void("volume %q is growing, or giving room back: %w", v.Name, ErrInUse)
+	case v.ShrinkStage() >= ShrinkEmpty:
+		return void("volume %q is giving room back: %w", v.Name, ErrInUse)
 	}
 	extents, err := c.place(s, v)
 	if err != nil {
