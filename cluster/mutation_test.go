@@ -51,6 +51,7 @@ func TestMutations(t *testing.T) {
 		"DETACH_UNCOPIED": "TestDetachReturnsWhenDisksKnowIt",
 		"LIMIT_REPEATS":   "TestAVolumeGetsItsLimit",
 		"LIMIT_FENCE":     "TestAFenceEndsWritesThatWaitForTheLimit",
+		"LIMIT_ROLLBACK":  "TestARollbackEndsWritesThatWaitForTheLimit",
 		"LIMIT_OVERTAKES": "TestNothingOvertakesARequestThatWaits",
 	})
 }

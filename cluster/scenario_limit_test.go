@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"clade/aoe"
+	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
 )
@@ -210,4 +211,16 @@ func TestNothingOvertakesARequestThatWaits(t *testing.T) {
 	if got := y.read(1, 0); got != 9 {
 		t.Errorf("read %d, want the newest write", got)
 	}
+}
+
+func TestARollbackEndsWritesThatWaitForTheLimit(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol, s := l.create(1, 2, 1), l.station(1)
+	s.fill(0, 1, 1)
+	l.mustSnap(vol, wire.SnapshotCreate, "one")
+	waitingWrites(l, vol, s, 20)
+	l.mustSnap(vol, wire.SnapshotRollback, "one")
+	l.pass(3 * second)
+	l.station(2).expect(0, 1, 1)
 }

@@ -129,6 +129,9 @@ func (fr *Front) followConf(v *Volume, now *membership.Volume, anew bool) {
 		v.startAnnouncing(fr.now) // to the hosts that are new
 	}
 	v.limiter.follow(now.Limit)
+	if !anew && now.Rollbacks() != v.Conf.Rollbacks() && !mutated("LIMIT_ROLLBACK") {
+		v.limiter.clear() // these writes were meant for what the volume had before
+	}
 	// A host that is shut out and let in again must not find that its former writes have waited for this.
 	v.limiter.drop(func(m aoe.MAC) bool {
 		return (!v.access.admits(m) || !set.Allows(m) || !set.MayUse(m)) && !mutated("LIMIT_FENCE")

@@ -83,6 +83,8 @@ type heldFrame struct {
 	earlyFrame
 	firstNs int64
 	before  []sentBefore
+
+	from, to uint64 // the sectors of a write
 }
 
 // heldKey is what a request and its repeats have in common, besides their data: the source and the ATA registers.
@@ -160,6 +162,9 @@ func (l *limiter) joins(nowNs int64, f *SANFrame, act *aoe.Action) bool {
 	if h == nil || nowNs-h.firstNs < repeatNs || !bytes.HasPrefix(h.data[aoe.ATAHeaderBytes:], act.Data) || mutated("LIMIT_REPEATS") {
 		return false
 	}
+	if act.Kind == aoe.ActionWrite && l.overwritten(h) {
+		return false // it may be a new write of the same data, which has to come last
+	}
 	if was := aoe.ATAHeader(h.data); was != aoe.ATAHeader(f.Data) {
 		h.before = slices.DeleteFunc(h.before, func(c sentBefore) bool { return nowNs-c.rxNs > IntakeAgeNs })
 		if len(h.before) == beforeMax {
@@ -172,8 +177,21 @@ func (l *limiter) joins(nowNs int64, f *SANFrame, act *aoe.Action) bool {
 	return true
 }
 
+// overwritten reports whether another write to some of its sectors waits behind a write.
+func (l *limiter) overwritten(h *heldFrame) bool {
+	for _, x := range slices.Backward(l.held) {
+		if x == h {
+			break
+		}
+		if x.from < h.to && h.from < x.to {
+			return true
+		}
+	}
+	return false
+}
+
 // hold puts a frame at the end of the queue.
-func (l *limiter) hold(nowNs int64, f *SANFrame) {
+func (l *limiter) hold(nowNs int64, f *SANFrame, act *aoe.Action) {
 	if l.newest == nil {
 		l.newest, l.each = map[heldKey]*heldFrame{}, map[aoe.MAC]int{}
 	}
@@ -181,6 +199,9 @@ func (l *limiter) hold(nowNs int64, f *SANFrame) {
 		l.pausedNs = nowNs
 	}
 	h := &heldFrame{earlyFrame: earlyFrame{uint8(f.Path), f.RxNs, bytes.Clone(f.Data)}, firstNs: nowNs}
+	if act.Kind == aoe.ActionWrite {
+		h.from, h.to = act.LBA, act.LBA+uint64(act.Sectors)
+	}
 	l.held, l.newest[heldKeyOf(h.data)] = append(l.held, h), h
 	l.each[h.src()]++
 	l.bytes += h.size()
@@ -200,7 +221,7 @@ func (l *limiter) take(fr *Front, v *Volume, r *aoe.Request, f *SANFrame, act *a
 	case mine >= v.framesMax() || l.bytes >= heldBytesMax || mine >= int(v.target.Identity.BufCount) && l.bytes >= heldBytesMax/2:
 		fr.Stats.DropInitiator++
 	default:
-		l.hold(fr.now, f)
+		l.hold(fr.now, f, act)
 	}
 }
 
