@@ -110,12 +110,12 @@ func (s *State) domainsHold(d raid.DiskID, n raid.NodeID) error {
 		}
 		extents := v.allExtents()
 		for i := range extents {
-			if s.meets(v.Domain, extents[i].Shards, d, n) {
+			if v.Domain.meets(s, extents[i].Shards, d, n) {
 				return fmt.Errorf("its %s has another shard of extent %d of volume %q: %w", v.Domain.Text(s, n), i, v.Name, ErrInUse)
 			}
 		}
 		for _, t := range v.moving() { // and after the move
-			if s.meets(v.Domain, v.Rounds().with(t), d, n) {
+			if v.Domain.meets(s, v.Rounds().with(t), d, n) {
 				return fmt.Errorf("another shard of extent %d of volume %q is at its %s, or moves there: %w", t.Extent, v.Name, v.Domain.Text(s, n), ErrInUse)
 			}
 		}
@@ -123,13 +123,13 @@ func (s *State) domainsHold(d raid.DiskID, n raid.NodeID) error {
 	return nil
 }
 
-// meets reports whether one of the shards is on disk d, and another one in the failure domain of node n.
-func (s *State) meets(domain FailureDomain, shards []raid.Placement, d raid.DiskID, n raid.NodeID) bool {
+// meets reports whether one of the shards is on a disk, and another one in the failure domain of node n.
+func (d FailureDomain) meets(s *State, shards []raid.Placement, disk raid.DiskID, n raid.NodeID) bool {
 	has, other := false, false
 	for _, p := range shards {
-		has = has || p.Disk == d
+		has = has || p.Disk == disk
 		o := s.Disk(p.Disk)
-		other = other || p.Disk != d && o != nil && domain.Joins(s, o.Node, n)
+		other = other || p.Disk != disk && o != nil && d.Joins(s, o.Node, n)
 	}
 	return has && other
 }

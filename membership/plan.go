@@ -217,7 +217,7 @@ func (p *Planner) planRevoke(s *State, h *Health, nowNs int64) []Decision {
 		if !n.Held || n.ID == h.Self {
 			continue
 		}
-		if why := suspicion(s, n, h, nowNs); why != "" && p.once(nowNs, keyOf("revoke", n.ID, n.Term)) {
+		if why := h.suspicion(s, n, nowNs); why != "" && p.once(nowNs, keyOf("revoke", n.ID, n.Term)) {
 			out = append(out, Decision{Revoke: &NodeTerm{n.ID, n.Term}, Why: why})
 		}
 	}
@@ -225,7 +225,7 @@ func (p *Planner) planRevoke(s *State, h *Health, nowNs int64) []Decision {
 }
 
 // suspicion returns why a node's term should be revoked, or "".
-func suspicion(s *State, n *Node, h *Health, nowNs int64) string {
+func (h *Health) suspicion(s *State, n *Node, nowNs int64) string {
 	nh := h.node(n.ID)
 	heard := h.LeadNs + settleAfterLeadNs - SuspectNs // a new leader first listens for a while
 	if n.Beside(s.Node(h.Silent)) {                   // its whole machine may be gone
@@ -249,5 +249,5 @@ func suspicion(s *State, n *Node, h *Health, nowNs int64) string {
 // Suspects reports whether a term should still be revoked, for Revocations.Stop.
 func (p *Planner) Suspects(s *State, h *Health, nowNs int64, t NodeTerm) bool {
 	n := s.Node(t.Node)
-	return n != nil && n.Held && n.Term == t.Term && suspicion(s, n, h, nowNs) != ""
+	return n != nil && n.Held && n.Term == t.Term && h.suspicion(s, n, nowNs) != ""
 }
