@@ -99,7 +99,9 @@ func (u *upgrading) work(ctx context.Context) error {
 		func(ctx context.Context) error { return u.install(ctx, "n1", u.before) },
 		u.without3,
 		func(ctx context.Context) error { return u.install(ctx, "n3", u.now) },
+		u.refusesTheNew,
 		u.finish,
+		u.usesTheNew,
 		func(ctx context.Context) error { return u.install(ctx, "n2", u.now) }, // the nodes find one another by their keys alone
 	} {
 		if err := step(ctx); err != nil {

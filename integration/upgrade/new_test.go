@@ -1,0 +1,66 @@
+package upgrade
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"clade/cluster/report"
+	"clade/integration/lab"
+)
+
+// clade runs a command of the new release at n1.
+func (u *upgrading) clade(ctx context.Context, line string) (string, error) {
+	return u.o.Lab.Run(ctx, 0, append(strings.Fields(line), "--dir", u.o.Lab.DataDir("n1")))
+}
+
+// refusesTheNew checks that nothing can be stored which the former release could not read, as long as nodes may go back to it.
+func (u *upgrading) refusesTheNew(ctx context.Context) error {
+	for _, line := range []string{"snapshot create e7.4 early", "volume create --thin --size 1GiB", "disk empty 1 --yes", "spread on --yes",
+		"host add h --mac 02:00:00:00:00:01", "volume limit e7.4 --iops 100"} {
+		if _, err := u.clade(ctx, line); err == nil || !strings.Contains(err.Error(), "clade upgrade finish") {
+			u.t.Errorf("clade %s, before the upgrade is finished: %v", line, err)
+		}
+	}
+	return ctx.Err()
+}
+
+// usesTheNew has the disks and a volume of the former release do what only this one can, under load: long writes are written once, a snapshot keeps
+// the former data, and a disk is emptied onto the one that was added.
+func (u *upgrading) usesTheNew(ctx context.Context) error {
+	return u.o.Step(ctx, "used in the new way", "n1", func() error {
+		err := lab.Await(ctx, u.o.Lab, "disks that write long writes once", func(s *lab.NodeStatus) bool {
+			return !slices.ContainsFunc(s.Disks, func(d report.DiskStatus) bool { return d.WrittenMiB == nil || d.Twice != "" })
+		})
+		if err != nil {
+			return err
+		}
+		if _, err := u.clade(ctx, "snapshot create e7.4 former"); err != nil {
+			return err
+		}
+		former, data := u.kept.sum, slices.Repeat([]byte("new way "), keptBytes/8)
+		u.kept.sum = sha256.Sum256(data)
+		if err := errors.Join(u.kept.in.WriteAt(ctx, data, 0), u.empty(ctx), u.kept.check(ctx)); err != nil {
+			return err
+		}
+		if _, err := u.clade(ctx, "snapshot rollback e7.4@former --yes --force"); err != nil {
+			return err
+		}
+		u.kept.sum = former
+		return u.kept.in.EndUse(ctx) // a host that has missed a rollback gets no answers until it has closed the volume
+	})
+}
+
+// empty moves all shards off the first disk of n1.
+func (u *upgrading) empty(ctx context.Context) error {
+	if _, err := u.clade(ctx, "moves fast"); err != nil {
+		return err
+	}
+	if _, err := u.clade(ctx, "disk empty 1 --yes"); err != nil {
+		return fmt.Errorf("with a second disk on n1: %w", err)
+	}
+	return lab.Await(ctx, u.o.Lab, "an empty disk 1", func(s *lab.NodeStatus) bool { return len(s.Moves) == 0 && s.Disks[0].UsedMiB == 0 })
+}
