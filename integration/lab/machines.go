@@ -39,7 +39,7 @@ func (s Spec) machines() int {
 }
 
 // Place returns the name of a node's machine, after which its namespace and its cables are named: its own if it is alone there.
-func (m *Member) Place() string { return cmp.Or(m.Machine, m.Name) }
+func (n *Member) Place() string { return cmp.Or(n.Machine, n.Name) }
 
 // Named returns the indexes of the nodes that a name stands for: that of a node, of a machine, or AllNodes.
 func Named(nodes []Member, name string) (out []int) {

@@ -149,7 +149,7 @@ func (p *pacemakerHost) boot() {
 	must(p.t, err)
 	log, err := os.OpenFile(filepath.Join(p.work, p.name+".log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	must(p.t, err)
-	defer log.Close() //nolint:errcheck // the machine has it
+	defer log.Close() // the machine has it
 	p.init = exec.Command("sh", "-c", pacemakerBoot)
 	p.init.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "NAME=" + p.name, "WORK=" + p.work, "FILES=" + *pacemakerFiles, "CHECK=" + check,
 		"CLADE=" + p.l.Spec.Binary, "NODE=" + p.l.DataDir("n1")}
