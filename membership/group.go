@@ -79,7 +79,7 @@ type Group struct {
 	conf    *raftpb.ConfState
 	lastNs  int64
 	quiet   int64  // at least so many ticks have passed since Raft's election timer was reset
-	spare   int64  // further ticks that would change nothing: see look
+	idle    int64  // further ticks that would change nothing: see look
 	applied uint64 // last applied index, conf changes and empty entries included
 	term    uint64 // Raft term of that entry
 	last    uint64 // last index of the log, unstable entries included
@@ -207,7 +207,7 @@ func (g *Group) ticks(n int64) {
 
 // catchUp makes up for the ticks that RestNs has skipped, because Raft's answer to a message may depend on them.
 func (g *Group) catchUp(nowNs int64) {
-	if n := min((nowNs-g.lastNs)/g.opt.TickNs, g.spare); n > 0 {
+	if n := min((nowNs-g.lastNs)/g.opt.TickNs, g.idle); n > 0 {
 		g.lastNs += n * g.opt.TickNs
 		g.ticks(n)
 	}
@@ -225,9 +225,9 @@ func (g *Group) heard(m *raftpb.Message) {
 
 // look counts the ticks that would change nothing: a follower does not campaign until ElectionTicks have passed without a message from its leader.
 func (g *Group) look() {
-	g.spare = 0
+	g.idle = 0
 	if st := g.rn.BasicStatus(); st.RaftState == raft.StateFollower && st.Lead != raft.None {
-		g.spare = max(0, int64(g.opt.ElectionTicks)-1-g.quiet)
+		g.idle = max(0, int64(g.opt.ElectionTicks)-1-g.quiet)
 	}
 }
 
@@ -266,7 +266,7 @@ type sendingSnapshot struct {
 func (g *Group) NextTickNs() int64 { return g.lastNs + g.opt.TickNs }
 
 // RestNs is like NextTickNs, but leaves out ticks that only count. A follower that hears its leader has no others.
-func (g *Group) RestNs() int64 { return g.lastNs + (1+g.spare)*g.opt.TickNs }
+func (g *Group) RestNs() int64 { return g.lastNs + (1+g.idle)*g.opt.TickNs }
 
 // Step takes a message. from is the node that made it, also if a third node relayed it (B: L2). No message can stop the node: one that would make
 // Raft panic is dropped with an error, which the caller counts.

@@ -6,7 +6,7 @@ import (
 )
 
 // startCopy locks the region, so that everything is read as of one commit point with no batch in flight.
-func (o *Owner) startCopy(c *copyJob) {
+func (o *Owner) startCopy(c *fillJob) {
 	c.got = make([][][]byte, o.v.Layout.Width())
 	o.copies = append(o.copies, c)
 	if c.join != nil {
@@ -26,7 +26,7 @@ func (o *Owner) startCopy(c *copyJob) {
 }
 
 // readCopy reads the blocks from k disks, or from all to compare them.
-func (o *Owner) readCopy(c *copyJob) {
+func (o *Owner) readCopy(c *fillJob) {
 	c.s, c.wait, c.src = o.commit, 0, 0
 	clear(c.got)
 	sourceless := c.join != nil && o.refill.short && o.shards.sourceless(c.key.ext, c.x)
@@ -54,7 +54,7 @@ func (o *Owner) readCopy(c *copyJob) {
 }
 
 // moreSources reads from n further disks. It reports whether there were so many.
-func (o *Owner) moreSources(c *copyJob, n int) bool {
+func (o *Owner) moreSources(c *fillJob, n int) bool {
 	for range n {
 		role, ok := c.source(&o.shards)
 		if !ok {
@@ -98,7 +98,7 @@ func (o *Owner) copySourceLost(out *readOut) {
 }
 
 // copyHeard continues when all sources have replied.
-func (o *Owner) copyHeard(c *copyJob) {
+func (o *Owner) copyHeard(c *fillJob) {
 	if c.x == nil {
 		o.compare(c)
 		return
@@ -116,14 +116,14 @@ func (o *Owner) copyHeard(c *copyJob) {
 }
 
 // copied ends the copy of a region that a joining disk has now.
-func (o *Owner) copied(c *copyJob) {
+func (o *Owner) copied(c *fillJob) {
 	o.endCopy(c)
 	c.join.copied(c.key)
 	o.cfg.Pace.ended(o.now, o.now-c.beganNs)
 }
 
 // sendFill rebuilds the disk's blocks and sends them on the stream of its Prepares: later records follow it (B: C13).
-func (o *Owner) sendFill(c *copyJob) {
+func (o *Owner) sendFill(c *fillJob) {
 	req, lost := c.fill(&o.shards, o.code, o.cache, o.cfg.Lend)
 	if len(lost) > 0 && c.join != nil && o.moves != nil && o.moves.again(c.x, c.key) { // its shard may have what is missing, now or later (T14)
 		c.forgetRead()
@@ -148,7 +148,7 @@ func (o *Owner) sendFill(c *copyJob) {
 	o.releaseCopy(c)
 }
 
-func (o *Owner) releaseCopy(c *copyJob) {
+func (o *Owner) releaseCopy(c *fillJob) {
 	if c.locked {
 		c.locked = false
 		o.queue.dirty = o.locks.unlock(c.key) || o.queue.dirty
@@ -156,7 +156,7 @@ func (o *Owner) releaseCopy(c *copyJob) {
 }
 
 // endCopy ends a job and removes it from the list.
-func (o *Owner) endCopy(c *copyJob) {
+func (o *Owner) endCopy(c *fillJob) {
 	if c.over {
 		return
 	}
@@ -166,7 +166,7 @@ func (o *Owner) endCopy(c *copyJob) {
 	}
 	c.over = true
 	o.releaseCopy(c)
-	o.copies = slices.DeleteFunc(o.copies, func(x *copyJob) bool { return x == c })
+	o.copies = slices.DeleteFunc(o.copies, func(x *fillJob) bool { return x == c })
 	if c.join != nil {
 		c.join.under -= c.cost()
 	}
@@ -203,7 +203,7 @@ func (o *Owner) copyFilled(x *disk, r *DiskReply) {
 }
 
 // copyFailed gives up a job for now: a repair until the block is read again, a region for a joining disk for a moment.
-func (o *Owner) copyFailed(c *copyJob) {
+func (o *Owner) copyFailed(c *fillJob) {
 	o.endCopy(c)
 	heard := c.heardAll(&o.shards)
 	if c.join != nil && c.join.failed(c.key, heard, o.now) || c.move != nil && c.move.fails == 1 { // nothing is called lost in order to move it (T14)
@@ -264,7 +264,7 @@ func (o *Owner) refused(x *disk, r *DiskReply) {
 // repair rebuilds a bad block of a disk in W from the others (A.4.7).
 func (o *Owner) repair(k rowKey, role int) {
 	if x := o.shards.disk(k, role); x.readable() && !o.copies.repairs(x, k) {
-		o.startCopy(&copyJob{x: x, key: k.region(), first: k.no, count: 1, only: []uint32{k.no}, why: x.why, bad: 1})
+		o.startCopy(&fillJob{x: x, key: k.region(), first: k.no, count: 1, only: []uint32{k.no}, why: x.why, bad: 1})
 		o.scrub.suspect(k.region())
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// reader fetches old blocks into the cache, and knows all Reads in flight: those of its fetches, and those that copy whole regions (copyJob).
+// reader fetches old blocks into the cache, and knows all Reads in flight: those of its fetches, and those that copy whole regions (fillJob).
 type reader struct {
 	*progress
 	shards *shardMap

@@ -193,14 +193,14 @@ func (m *shardMap) sourceless(ext uint32, x *disk) bool {
 
 // keepsOld reports whether a stale disk keeps its blocks of a region, because the operator prefers old data to errors. A parity is useless then, as
 // it does not fit data that have changed since.
-func (c *copyJob) keepsOld(v *Volume, g *Geometry) bool {
+func (c *fillJob) keepsOld(v *Volume, g *Geometry) bool {
 	role, _ := g.held(c.x.id, c.key)
 	return v.OldData && c.join.stale != 0 && (v.Layout.K == 1 || role < v.Layout.K)
 }
 
 // keepOld leaves a joining disk its blocks, and marks every parity of their rows as lost. Parities belong to newer data, so a block rebuilt with them
 // would be neither old nor new.
-func (o *Owner) keepOld(c *copyJob) {
+func (o *Owner) keepOld(c *fillJob) {
 	j, blocks := c.join, slices.DeleteFunc(slices.Clone(c.blocks()), func(no uint32) bool { return !c.lacks(no) })
 	o.copied(c)
 	if o.v.Layout.K == 1 || mutated("FORCE_OLD") {
@@ -209,7 +209,7 @@ func (o *Owner) keepOld(c *copyJob) {
 	for role := o.v.Layout.K; role < o.v.Layout.Width(); role++ {
 		if y := o.shards.disk(rowKey{c.key.ext, c.first}, role); y.inSync {
 			j.spoiling++
-			o.startCopy(&copyJob{x: y, spoils: j, key: c.key, first: c.first, count: c.count, only: blocks, why: "its data are older than it is"})
+			o.startCopy(&fillJob{x: y, spoils: j, key: c.key, first: c.first, count: c.count, only: blocks, why: "its data are older than it is"})
 		}
 	}
 }

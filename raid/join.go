@@ -264,10 +264,10 @@ func (j *join) more(window int) bool {
 }
 
 // next returns the copy of the region that is next.
-func (j *join) next(nowNs int64) *copyJob {
+func (j *join) next(nowNs int64) *fillJob {
 	k := j.todo[0]
 	j.todo = j.todo[1:]
-	c := &copyJob{x: j.x, join: j, key: k, first: k.region * BlocksPerRegion, count: BlocksPerRegion, beganNs: nowNs}
+	c := &fillJob{x: j.x, join: j, key: k, first: k.region * BlocksPerRegion, count: BlocksPerRegion, beganNs: nowNs}
 	if j.missed != nil {
 		c.narrow(j.missed.ranges(k))
 	}
@@ -302,7 +302,7 @@ func (j *join) failed(k regionKey, heardAll bool, nowNs int64) (first bool) {
 
 // refused takes a disk's refusal of a copy. It reports whether the copy was of a part of a region: then the whole region is copied, because the disk
 // has lost the checksums of the rest.
-func (j *join) refused(c *copyJob, nowNs int64) bool {
+func (j *join) refused(c *fillJob, nowNs int64) bool {
 	if j.missed == nil {
 		return false
 	}

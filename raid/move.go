@@ -23,7 +23,7 @@ type moving struct {
 	to    DiskID
 	key   regionKey
 	last  Seq      // when the region changed last, before the copying began
-	job   *copyJob // nil: it is to be copied at dueNs
+	job   *fillJob // nil: it is to be copied at dueNs
 	dueNs int64
 	fails int // in a row
 }
@@ -149,7 +149,7 @@ func (m *mover) choose(nowNs int64, all bool) (r *moving, ask bool) {
 }
 
 // ended takes the end of a copy. One that did not succeed is tried again.
-func (m *mover) ended(c *copyJob, nowNs int64) {
+func (m *mover) ended(c *fillJob, nowNs int64) {
 	r := c.move
 	if !c.filled {
 		r.job, r.dueNs = nil, nowNs+moveAgainNs<<min(r.fails, 6)
@@ -184,7 +184,7 @@ func (o *Owner) moveStep() {
 			continue
 		}
 		o.cfg.Pace.begun(o.now)
-		r.job = &copyJob{x: x, move: r, key: r.key, first: r.key.region * BlocksPerRegion, count: BlocksPerRegion, beganNs: o.now}
+		r.job = &fillJob{x: x, move: r, key: r.key, first: r.key.region * BlocksPerRegion, count: BlocksPerRegion, beganNs: o.now}
 		o.startCopy(r.job)
 	}
 }

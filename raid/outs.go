@@ -11,7 +11,7 @@ type readOut struct {
 	ext     uint32
 	first   uint32
 	fetches []readWant // by block; none for a copy
-	copy    *copyJob
+	copy    *fillJob
 	role    int
 	req     *ReqRead // reused once it is answered
 }
@@ -75,7 +75,7 @@ func (l *outs) take(x *disk, id uint64) *readOut {
 }
 
 // forget removes all Reads of a copy from one source, and returns their number.
-func (l *outs) forget(c *copyJob, role int) (n int) {
+func (l *outs) forget(c *fillJob, role int) (n int) {
 	for i := 0; i < len(l.list); i++ { // take empties the list with the last one
 		if out := l.list[i].out; out != nil && out.copy == c && out.role == role {
 			l.take(out.x, out.id)

@@ -10,7 +10,7 @@ import "slices"
 //
 // The files: fencing.go takes over, disks.go keeps the streams, queue.go the requests. form.go turns writes into batches, encode.go computes their blocks,
 // commit.go settles them. read.go and fetch.go get old blocks, ahead.go before they are asked for, lock.go locks regions, members.go drops disks.
-// resync.go and copy.go refill disks that return: join.go, lastchange.go and missed.go say what these lack, copyjob.go rebuilds it. move.go fills the
+// resync.go and copy.go refill disks that return: join.go, lastchange.go and missed.go say what these lack, filljob.go rebuilds it. move.go fills the
 // twins of shards that move. scrubber.go and scrub.go compare disks.
 type Owner struct {
 	cfg   OwnerConfig
@@ -22,8 +22,8 @@ type Owner struct {
 	state OwnerState
 	dead  string // why, once DEAD
 
-	fx, spare Effects // one is being filled, the caller has the other
-	alone     bool    // its Blocks are not shared
+	fx, free Effects // one is being filled, the caller has the other
+	alone    bool    // its Blocks are not shared
 
 	fence fencing
 
@@ -294,9 +294,9 @@ func (o *Owner) Turn() *Effects {
 		o.deadStep()
 	}
 	disorder(o)
-	o.fx, o.spare = o.spare, o.fx
+	o.fx, o.free = o.free, o.fx
 	o.fx.reset()
-	return &o.spare
+	return &o.free
 }
 
 func (e *Effects) reset() {

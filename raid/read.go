@@ -91,7 +91,7 @@ const copyTimeoutNs = 2 * second
 
 // patienceNs returns how long this copy waits for a source. A drive may retry a bad sector for seconds, each time it is read. So a resync doubles the
 // time after each failure, or it would never learn which blocks can be read. Such a drive holds up writes anyway.
-func (c *copyJob) patienceNs() int64 {
+func (c *fillJob) patienceNs() int64 {
 	if c.move != nil {
 		return copyTimeoutNs << min(c.move.fails, 4)
 	}

@@ -96,7 +96,7 @@ func (o *Owner) passEnded(ended bool) {
 }
 
 // compare checks a region that was read from all disks as of one commit point, and has bad blocks rebuilt.
-func (o *Owner) compare(c *copyJob) {
+func (o *Owner) compare(c *fillJob) {
 	o.endCopy(c) // the repairs need the region's lock
 	if slices.ContainsFunc(c.got, func(blocks [][]byte) bool { return blocks == nil }) {
 		o.passEnded(o.scrub.end(o.now, false, 0)) // a disk did not answer
@@ -110,7 +110,7 @@ func (o *Owner) compare(c *copyJob) {
 	for role, w := range wrong {
 		at := rowKey{c.key.ext, c.first}
 		if x := o.shards.disk(at, role); len(w.blocks) > 0 && x.readable() { // it may have gone since it answered
-			o.startCopy(&copyJob{x: x, key: c.key, first: c.first, count: c.count, only: w.blocks, why: x.why, bad: w.bad})
+			o.startCopy(&fillJob{x: x, key: c.key, first: c.first, count: c.count, only: w.blocks, why: x.why, bad: w.bad})
 		}
 		if t := o.shards.twin(at, role); t != nil && len(w.blocks) > 0 {
 			o.moves.again(t.x, c.key) // it may have been copied with a parity that did not fit
@@ -127,7 +127,7 @@ type wrongBlocks struct {
 
 // check returns what is wrong in a region that was read from all disks, and by role the blocks to rebuild. Parities that do not fit are computed from
 // the data: that is what initiators read now, and they would read something else after the loss of a disk.
-func (c *copyJob) check(code *Coder) (wrong []wrongBlocks, found ScrubStatus) {
+func (c *fillJob) check(code *Coder) (wrong []wrongBlocks, found ScrubStatus) {
 	width := code.k + code.m
 	wrong = make([]wrongBlocks, width)
 	row, room := make([][]byte, width), make([]byte, code.m*BlockBytes)

@@ -12,7 +12,7 @@ type scrubber struct {
 
 	dueNs  int64    // when the next region is due, unless a pass was requested
 	turnNs int64    // when the last region was read: see Pace
-	job    *copyJob // the region that is being read
+	job    *fillJob // the region that is being read
 	look   *look    // the region of job
 	next   *look    // state of the next region; nil: not read yet
 
@@ -35,7 +35,7 @@ func (l *look) anew() { *l = look{key: l.key} }
 
 // scrubTask is what a scrubber wants its owner to do.
 type scrubTask struct {
-	read  *copyJob // start this, and compare what it reads
+	read  *fillJob // start this, and compare what it reads
 	ask   bool     // ask the disks of extent ext when its regions last changed, and begin the table with these requests
 	ext   uint32
 	ended bool // a requested pass has ended
@@ -163,9 +163,9 @@ func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 }
 
 // begin returns the job that reads a region from all its disks.
-func (s *scrubber) begin(nowNs int64, l *look) *copyJob {
+func (s *scrubber) begin(nowNs int64, l *look) *fillJob {
 	s.turnNs, s.look = nowNs, l
-	s.job = &copyJob{key: l.key, first: l.key.region * BlocksPerRegion, count: BlocksPerRegion}
+	s.job = &fillJob{key: l.key, first: l.key.region * BlocksPerRegion, count: BlocksPerRegion}
 	return s.job
 }
 

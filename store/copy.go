@@ -36,11 +36,11 @@ var ErrCopyRoom = errors.New("no room for a copy of the control state")
 type savedCopy struct {
 	seq   uint64
 	bytes int64    // its length on the disk, with its last page; 0: there is none
-	job   *CopyJob // the job that writes it; nil: it is durable
+	job   *FillJob // the job that writes it; nil: it is durable
 }
 
-// CopyJob makes one copy durable. The holder of the disk begins and ends it; any goroutine may run it.
-type CopyJob struct {
+// FillJob makes one copy durable. The holder of the disk begins and ends it; any goroutine may run it.
+type FillJob struct {
 	dev   Device
 	data  []byte
 	uuid  [16]byte
@@ -52,7 +52,7 @@ type CopyJob struct {
 }
 
 // Run does the job, once. Its error goes to EndCopy.
-func (j *CopyJob) Run() error {
+func (j *FillJob) Run() error {
 	j.once.Do(func() {
 		b := encodeCopy(j.data, j.seq, j.uuid)
 		j.err = writeDurable(j.dev, b, j.end-int64(len(b)))
@@ -81,7 +81,7 @@ func encodeCopy(data []byte, seq uint64, uuid [16]byte) []byte {
 
 // BeginCopy returns a job that makes data durable as the disk's newest copy of the control state. The previous copy stays until it has ended. Only
 // one job may exist at a time.
-func (d *Disk) BeginCopy(data []byte) (*CopyJob, error) {
+func (d *Disk) BeginCopy(data []byte) (*FillJob, error) {
 	if d.failed != nil {
 		return nil, d.failed
 	}
@@ -93,13 +93,13 @@ func (d *Disk) BeginCopy(data []byte) (*CopyJob, error) {
 	if takes > free {
 		return nil, fmt.Errorf("store: disk %d has %w: that takes %d KiB, and there are %d", d.super.Disk, ErrCopyRoom, takes>>10, max(free, 0)>>10)
 	}
-	job := &CopyJob{dev: d.dev, data: data, uuid: d.super.UUID, seq: 1 + max(copies[0].seq, copies[1].seq), end: d.super.copyEnd(at), which: at}
+	job := &FillJob{dev: d.dev, data: data, uuid: d.super.UUID, seq: 1 + max(copies[0].seq, copies[1].seq), end: d.super.copyEnd(at), which: at}
 	copies[at] = savedCopy{seq: job.seq, bytes: takes, job: job}
 	return job, nil
 }
 
 // EndCopy ends a job. After an error the previous copy is still there, and the disk stays in use: only errors of the journal count against it.
-func (d *Disk) EndCopy(job *CopyJob, err error) {
+func (d *Disk) EndCopy(job *FillJob, err error) {
 	c := &d.saved.copies[job.which]
 	switch {
 	case c.job != job: // an image needed the place

@@ -8,7 +8,7 @@ import (
 	"clade/store/disktest"
 )
 
-// after runs the disk's background work as a worker does, at times that lie so long after the last request.
+// after runs the disk's background work as a runner does, at times that lie so long after the last request.
 func (u *user) after(ns int64) {
 	u.t.Helper()
 	for range 50 {

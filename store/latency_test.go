@@ -11,7 +11,7 @@ import (
 )
 
 // BenchmarkCheckpointBump measures how long single group commits take while the journal fills and is trimmed again and again, as a
-// worker drives a disk: the sync beside, Background at least every 4 ms. max/p50 is the bump that a checkpoint makes.
+// runner drives a disk: the sync beside, Background at least every 4 ms. max/p50 is the bump that a checkpoint makes.
 func BenchmarkCheckpointBump(b *testing.B) {
 	path := filepath.Join(b.TempDir(), "disk")
 	if err := store.CreateFile(path, 3<<30); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"clade/cluster/clock"
-	"clade/cluster/disks/worker"
+	"clade/cluster/disks/runner"
 	"clade/cluster/format"
 	"clade/cluster/inbox"
 	"clade/cluster/ownuse"
@@ -257,7 +257,7 @@ func (m *Manager) attachDisk(ctx context.Context, path string, d raid.DiskID, ot
 	}
 	if err == nil && gone != nil { // it had another path before
 		err = m.opt.Inbox.Do(ctx, func() {
-			if s := m.byID[d]; s != nil && s.worker == gone {
+			if s := m.byID[d]; s != nil && s.runner == gone {
 				m.policy.Stop(s.Disk, "its device is gone")
 				m.Follow(m.opt.Node.State())
 			}
@@ -280,12 +280,12 @@ func usedElsewhere(path string, d raid.DiskID, names []string) error {
 
 // answers reports whether a disk that this node uses is really there, so that another device with its UUID is a copy. A disk that was unplugged for
 // a moment returns under another name, and its old path fails only at the next write. Then the other device is the disk itself, and gone is its
-// worker.
-func (m *Manager) answers(ctx context.Context, x store.Identity) (there bool, gone *worker.Disk, err error) {
-	w, err := inbox.Ask(ctx, m.opt.Inbox, func() *worker.Disk {
+// runner.
+func (m *Manager) answers(ctx context.Context, x store.Identity) (there bool, gone *runner.Disk, err error) {
+	w, err := inbox.Ask(ctx, m.opt.Inbox, func() *runner.Disk {
 		for _, s := range m.byID {
 			if s.Ident.UUID == x.UUID {
-				return s.worker
+				return s.runner
 			}
 		}
 		return nil

@@ -1,5 +1,5 @@
-// Package disks decides which disks a node uses, and brings them into use: it finds them, recovers them, gives them to a worker each (package
-// worker), takes failed ones out, and adds or replaces disks when an operator asks for it.
+// Package disks decides which disks a node uses, and brings them into use: it finds them, recovers them, gives them to a runner each (package
+// runner), takes failed ones out, and adds or replaces disks when an operator asks for it.
 package disks
 
 import (
@@ -18,7 +18,7 @@ import (
 	"clade/cluster/clock"
 	"clade/cluster/config"
 	"clade/cluster/datadir"
-	"clade/cluster/disks/worker"
+	"clade/cluster/disks/runner"
 	"clade/cluster/inbox"
 	"clade/cluster/policy"
 	"clade/cluster/wire"
@@ -38,9 +38,9 @@ const (
 // their own, which post what they found.
 type local struct {
 	*policy.Disk
-	dev    store.Device    // nil: it is closed, or the worker's
+	dev    store.Device    // nil: it is closed, or the runner's
 	closed <-chan struct{} // closed when the device that it had before is; nil: it had none
-	worker *worker.Disk
+	runner *runner.Disk
 	use    use
 	found  found
 	room   room
@@ -73,7 +73,7 @@ type Options struct {
 	Inbox  *inbox.Inbox
 	Poller *link.Poller
 
-	Stats   func(disk string) worker.Stats
+	Stats   func(disk string) runner.Stats
 	Propose func(context.Context, membership.Body) (wire.AdminReply, error) // commits a command
 	Raise   func(ctx context.Context, level int) error                      // raises the cluster's feature level
 	Cut     func(raid.NodeID)                                               // breaks the connection to a node
@@ -93,7 +93,7 @@ type Manager struct {
 	byID   map[raid.DiskID]*local // those that are open
 	batch  []raid.DiskRequest
 	bell   link.Source    // an eventfd that wakes the core when the kernel has ended an asynchronous read or write of a disk; FD -1: none
-	wg     sync.WaitGroup // probes, recoveries, workers and syncers
+	wg     sync.WaitGroup // probes, recoveries, runners and syncers
 
 	pacedNs int64 // when the speed of the disks was last measured
 	notedNs int64 // when the cluster was last told about the disks
@@ -119,10 +119,10 @@ func New(opt Options) *Manager {
 	return m
 }
 
-// Workers iterates over the workers of all disks that volumes can use now. What is on the others is unknown.
-func (m *Manager) Workers(yield func(*worker.Disk) bool) {
+// Runners iterates over the runners of all disks that volumes can use now. What is on the others is unknown.
+func (m *Manager) Runners(yield func(*runner.Disk) bool) {
 	for _, s := range m.byID {
-		if !s.use.full && !s.use.leftOut && !yield(s.worker) {
+		if !s.use.full && !s.use.leftOut && !yield(s.runner) {
 			return
 		}
 	}
@@ -140,7 +140,7 @@ func (m *Manager) Collect() {
 	var count [8]byte
 	_, _ = unix.Read(m.bell.FD, count[:]) // resets the eventfd; the count does not matter
 	for _, s := range m.byID {
-		s.worker.CollectNow()
+		s.runner.CollectNow()
 	}
 }
 
@@ -204,11 +204,11 @@ const convertAgainNs = int64(30 * time.Second)
 // convert lets a disk in use have a newer format, after all nodes have been upgraded.
 func (m *Manager) convert(x *local, format uint32, now int64) {
 	x.use.convertNs = now + convertAgainNs
-	w := x.worker
+	w := x.runner
 	m.wg.Go(func() {
 		if w.Convert(format) {
 			m.opt.Inbox.Put(func() {
-				if x.worker == w && x.State == policy.Open {
+				if x.runner == w && x.State == policy.Open {
 					x.use.format, x.use.convertNs = format, 0
 					m.opt.Node.DiskHasRoom(clock.BootNs(), x.ID) // volumes that fit in pieces only may have waited for this
 				}
@@ -301,12 +301,12 @@ func (m *Manager) opened(s *local) {
 		return
 	}
 	s.dev, s.use = nil, use{} // the device is the disk's now
-	s.worker = worker.New(x.disk, worker.Options{ID: s.ID, Path: s.Path, Bell: m.bell.FD, Stats: m.opt.Stats(strconv.FormatUint(uint64(s.ID), 10)),
-		Post: func(e *worker.Event) { m.opt.Inbox.Put(e) }, PostNow: func(e *worker.Event) { m.opt.Inbox.Add(e) }})
+	s.runner = runner.New(x.disk, runner.Options{ID: s.ID, Path: s.Path, Bell: m.bell.FD, Stats: m.opt.Stats(strconv.FormatUint(uint64(s.ID), 10)),
+		Post: func(e *runner.Event) { m.opt.Inbox.Put(e) }, PostNow: func(e *runner.Event) { m.opt.Inbox.Add(e) }})
 	m.byID[s.ID] = s
 	m.hold(s.Path, s.Ident)
 	has := x.disk.Holdings()
-	s.worker.Start(&m.wg)
+	s.runner.Start(&m.wg)
 	m.opt.Log.Info("a disk is in use", "disk", s.ID, "path", s.Path, "volumes", len(has))
 	m.tell(s.ID, true, has, "in use: "+s.Path)
 }
@@ -321,23 +321,23 @@ func (m *Manager) tell(d raid.DiskID, up bool, has []raid.Holding, why string) {
 func (m *Manager) release(s *local, id raid.DiskID, why string) {
 	delete(m.byID, id)
 	m.tell(id, false, nil, why)
-	s.worker.Stop()
-	s.closed = s.worker.Done() // until then its device is locked, also for this node
+	s.runner.Stop()
+	s.closed = s.runner.Done() // until then its device is locked, also for this node
 }
 
-// Event handles an event of a disk's worker.
-func (m *Manager) Event(now int64, e *worker.Event) {
-	s := m.byID[e.Worker.ID]
-	if s == nil || s.worker != e.Worker {
+// Event handles an event of a disk's runner.
+func (m *Manager) Event(now int64, e *runner.Event) {
+	s := m.byID[e.Runner.ID]
+	if s == nil || s.runner != e.Runner {
 		return // it was taken out of use
 	}
 	if e.Failed == nil {
 		m.opt.Node.DiskReplies(now, e.Replies)
-		s.worker.Recycle(e)
+		s.runner.Recycle(e)
 		return
 	}
 	delete(m.byID, s.ID)
-	s.closed = e.Worker.Done() // as in release
+	s.closed = e.Runner.Done() // as in release
 	m.policy.Failed(now, s.Disk, failure(s.Disk, e.Failed))
 	m.opt.Log.Error("a disk has failed", "disk", s.ID, "path", s.Path, "err", e.Failed)
 	m.tell(s.ID, false, nil, "failed: "+e.Failed.Error())
@@ -356,10 +356,10 @@ func (m *Manager) report(c membership.DiskSetState) {
 // Tick does what is due: it tries again to open disks that could not be used, and uses disks whose queue has room again.
 func (m *Manager) Tick(now int64) {
 	for _, s := range m.byID {
-		if !s.use.full || s.worker.Depth() > worker.QueueMax/2 {
+		if !s.use.full || s.runner.Depth() > runner.QueueMax/2 {
 			continue
 		}
-		if has, ok := s.worker.Holdings(); ok {
+		if has, ok := s.runner.Holdings(); ok {
 			s.use.full = false
 			if !s.use.leftOut { // else it is used again when it is fast enough
 				m.tell(s.ID, true, has, "its queue is served again")
@@ -375,13 +375,13 @@ func (m *Manager) Tick(now int64) {
 		m.triedNs = now
 		for _, s := range m.byID {
 			if s.use.leftOut {
-				s.worker.TryWrite()
+				s.runner.TryWrite()
 			}
 		}
 	}
 }
 
-// Enqueue hands requests to the workers, keeping the order of each disk's. It returns whether another goroutine has become ready to run.
+// Enqueue hands requests to the runners, keeping the order of each disk's. It returns whether another goroutine has become ready to run.
 func (m *Manager) Enqueue(reqs []raid.DiskRequest) (woke bool) {
 	for len(reqs) > 0 {
 		id, rest := reqs[0].Env().Disk, reqs[:0]
@@ -398,9 +398,9 @@ func (m *Manager) Enqueue(reqs []raid.DiskRequest) (woke bool) {
 		if s == nil {
 			continue
 		}
-		wait, begun := s.worker.StepNow(m.batch)
+		wait, begun := s.runner.StepNow(m.batch)
 		woke = woke || begun || len(wait) > 0
-		if len(wait) > 0 && !s.worker.Enqueue(wait...) && !s.worker.Stopped() && !s.use.full { // else its last event, which is under way, says so
+		if len(wait) > 0 && !s.runner.Enqueue(wait...) && !s.runner.Stopped() && !s.use.full { // else its last event, which is under way, says so
 			m.overflow(s, wait)
 		}
 	}
@@ -410,7 +410,7 @@ func (m *Manager) Enqueue(reqs []raid.DiskRequest) (woke bool) {
 // overflow handles requests for which a disk's queue has no room. It breaks their streams: the connection to the peer that sent them, or the local
 // one.
 func (m *Manager) overflow(s *local, reqs []raid.DiskRequest) {
-	m.opt.Log.Error("a disk's queue is full: its streams are restarted", "disk", s.ID, "queued", s.worker.Depth())
+	m.opt.Log.Error("a disk's queue is full: its streams are restarted", "disk", s.ID, "queued", s.runner.Depth())
 	for _, q := range reqs {
 		m.opt.Cut(q.Env().From)
 	}
@@ -421,8 +421,8 @@ func (m *Manager) overflow(s *local, reqs []raid.DiskRequest) {
 // Close stops and closes all disks. Call it when the core has ended.
 func (m *Manager) Close() {
 	for _, s := range m.locals {
-		if s.worker != nil {
-			s.worker.Stop()
+		if s.runner != nil {
+			s.runner.Stop()
 		}
 	}
 	m.wg.Wait()

@@ -41,7 +41,7 @@ func (m *Manager) noteDisks(now int64) {
 	m.pacedNs = now
 	us := map[raid.DiskID]uint32{}
 	for id, x := range m.byID {
-		us[id] = x.worker.Pace()
+		us[id] = x.runner.Pace()
 	}
 	out := m.opt.Node.DiskPace(now, us)
 	for id, x := range m.byID {
@@ -50,7 +50,7 @@ func (m *Manager) noteDisks(now int64) {
 			x.use.leftOut = true
 			m.tell(id, false, nil, "it is slow: volumes go on without it")
 		case !out.Has(id) && x.use.leftOut && !x.use.full:
-			if has, ok := x.worker.Holdings(); ok {
+			if has, ok := x.runner.Holdings(); ok {
 				x.use.leftOut = false
 				m.tell(id, true, has, "it is used again")
 			}
@@ -82,7 +82,7 @@ func (x *local) look(used uint64) *store.Usage {
 		r.used, r.after = used, 0
 	}
 	if r.after++; r.after <= roomLooks || r.after%roomEvery == 0 {
-		if u, ok := x.worker.Usage(); ok {
+		if u, ok := x.runner.Usage(); ok {
 			u.Pieces = u.Pieces[:min(len(u.Pieces), wire.PiecesMax)]
 			r.usage = &u
 		}

@@ -33,7 +33,7 @@ func (m *Manager) List() []Local {
 			d.UUID = uuid.UUID(s.Ident.UUID).String()
 		}
 		if s.State == policy.Open {
-			d.Queued = m.locals[s].worker.Depth()
+			d.Queued = m.locals[s].runner.Depth()
 		}
 		out = append(out, d)
 	}
@@ -51,7 +51,7 @@ func (m *Manager) Metrics() (out []prometheus.Metric) {
 		id, up := strconv.FormatUint(uint64(s.ID), 10), 0.
 		if s.State == policy.Open {
 			up = 1
-			out = append(out, prometheus.MustNewConstMetric(queueMetric, prometheus.GaugeValue, float64(m.locals[s].worker.Depth()), id))
+			out = append(out, prometheus.MustNewConstMetric(queueMetric, prometheus.GaugeValue, float64(m.locals[s].runner.Depth()), id))
 		}
 		if up == 1 || !m.policy.LetGo(m.opt.Node.State(), s) {
 			out = append(out, prometheus.MustNewConstMetric(upMetric, prometheus.GaugeValue, up, id, s.Path))

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"clade/cluster/disks/worker"
+	"clade/cluster/disks/runner"
 	"clade/cluster/format"
 	"clade/cluster/inbox"
 	"clade/cluster/policy"
@@ -20,7 +20,7 @@ import (
 type named struct {
 	path string
 	id   raid.DiskID // 0: the cluster has not given it to this node
-	w    *worker.Disk
+	w    *runner.Disk
 }
 
 // twice returns the refusal to use a path that leads to such a disk.
@@ -42,7 +42,7 @@ func (m *Manager) others(ctx context.Context, path string) (others, error) {
 			if s.Path != path && (s.dev != nil || s.State == policy.Open) {
 				x := named{path: s.Path, id: s.ID}
 				if s.State == policy.Open {
-					x.w = s.worker
+					x.w = s.runner
 				}
 				out = append(out, x)
 			}

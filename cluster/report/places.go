@@ -5,11 +5,11 @@ import "clade/raid"
 // diskPlaces labels each disk with the path that it has now, or had when its node was last heard: operators pull disks out by that. A disk that is missing
 // may have had a name that another one has now.
 func (w *View) diskPlaces(out *Status) {
-	type place struct {
+	type location struct {
 		node raid.NodeID
 		path string
 	}
-	at := map[place]raid.DiskID{}
+	at := map[location]raid.DiskID{}
 	for i := range out.Disks {
 		d := &out.Disks[i]
 		notes := w.Notes
@@ -21,12 +21,12 @@ func (w *View) diskPlaces(out *Status) {
 		}
 		if x := NoteOn(notes, d.ID); x != nil && x.Path != "" {
 			d.Label = x.Path
-			at[place{d.Node, x.Path}] = d.ID
+			at[location{d.Node, x.Path}] = d.ID
 		}
 	}
 	for i := range out.Disks {
 		d := &out.Disks[i]
-		if other := at[place{d.Node, d.Label}]; other != 0 && other != d.ID {
+		if other := at[location{d.Node, d.Label}]; other != 0 && other != d.ID {
 			d.Label = "formerly " + d.Label
 		}
 	}

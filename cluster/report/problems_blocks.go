@@ -16,7 +16,7 @@ func (s *Status) badBlocks(d *DiskStatus) {
 	}
 	key := fmt.Sprintf("disk-%d-rots", d.ID)
 	exchange := fmt.Sprintf("%s. To go on with it: clade disk dismiss %d", s.exchangeText(d), d.ID)
-	what := fmt.Sprintf("disk %d (%s) has had %s in %s. %s rebuilt from other disks", d.ID, d.place(), count(d.BadBlocks, "bad block"),
+	what := fmt.Sprintf("disk %d (%s) has had %s in %s. %s rebuilt from other disks", d.ID, d.location(), count(d.BadBlocks, "bad block"),
 		count(d.BadPlaces, "place"), map[bool]string{true: "It was", false: "They were"}[d.BadBlocks == 1])
 	if d.BadPlaces < rottenPlaces {
 		s.notice(key, "watch it (smartctl -a shows its errors). To replace it: "+exchange, "%s", what)

@@ -30,7 +30,7 @@ func (w *View) diskProblems(out *Status) {
 		if x != nil && len(x.Unknown) > 0 {
 			d.Keeps = x.Unknown
 			out.notice(fmt.Sprintf("unknown-%d", d.ID), fmt.Sprintf("to delete these data: clade disk forget %d; to read them first: clade disk detach %d, then clade recover with that disk alone, on a machine that cannot reach the cluster; until then also keep the control state elsewhere: clade state export FILE, on a node with another disk", d.ID, d.ID),
-				"disk %d (%s) holds data of %s that the cluster lost track of in clade recover, so the disk takes no copies of the control state", d.ID, d.place(), out.KeptText(x.Unknown))
+				"disk %d (%s) holds data of %s that the cluster lost track of in clade recover, so the disk takes no copies of the control state", d.ID, d.location(), out.KeptText(x.Unknown))
 		}
 	}
 	out.sharedProblems(cut)
@@ -107,16 +107,16 @@ func (s *Status) diskProblem(d *DiskStatus, x *wire.DiskNote, unused bool) {
 		if d.Node != s.Self { // its commands are for the machine that has the disk
 			do = "on node " + d.NodeName + ": " + do
 		}
-		s.add(key, do, "disk %d (%s) %s: %s", d.ID, d.place(), stateText(d.State), x.Err)
+		s.add(key, do, "disk %d (%s) %s: %s", d.ID, d.location(), stateText(d.State), x.Err)
 	case d.State == "missing", d.State == "failed":
 		s.add(key, fmt.Sprintf("connect it again; if it is in another machine now, or has another name, type there: clade disk attach %d PATH; if it is lost, put an empty disk in its place: clade disk replace %d PATH",
-			d.ID, d.ID), "disk %d (%s) %s", d.ID, d.place(), stateText(d.State))
+			d.ID, d.ID), "disk %d (%s) %s", d.ID, d.location(), stateText(d.State))
 	case d.State == "detached" && unused:
 		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d; if it is gone for good: clade disk remove %d", d.ID, d.ID),
-			"disk %d (%s) is detached", d.ID, d.place())
+			"disk %d (%s) is detached", d.ID, d.location())
 	case d.State == "detached":
 		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d", d.ID),
-			"disk %d (%s) is detached", d.ID, d.place())
+			"disk %d (%s) is detached", d.ID, d.location())
 	}
 }
 
@@ -128,8 +128,8 @@ func stateText(state string) string {
 	return "is " + state
 }
 
-// place says where a disk is or was. Its node may have left the cluster since.
-func (d *DiskStatus) place() string {
+// location says where a disk is or was. Its node may have left the cluster since.
+func (d *DiskStatus) location() string {
 	if d.NodeName == "" {
 		return d.Label + " of a node that has left"
 	}
@@ -181,5 +181,5 @@ func (w *View) spareProblem(out *Status, d *DiskStatus) {
 	}
 	out.notice(fmt.Sprintf("spare-%d", d.ID),
 		fmt.Sprintf("put an empty disk in its place, on a node that has no other shards of these volumes: clade disk replace %d PATH", d.ID),
-		"the spare disk %d does not take the place of disk %d (%s): %v", spare, d.ID, d.place(), why)
+		"the spare disk %d does not take the place of disk %d (%s): %v", spare, d.ID, d.location(), why)
 }

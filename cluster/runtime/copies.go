@@ -15,7 +15,7 @@ import (
 	"clade/aoe/link"
 	"clade/cluster/clock"
 	"clade/cluster/config"
-	"clade/cluster/disks/worker"
+	"clade/cluster/disks/runner"
 	"clade/cluster/policy"
 	"clade/cluster/report"
 	"clade/membership"
@@ -26,7 +26,7 @@ import (
 // belong to its goroutine.
 type copyKeeper struct {
 	r       *Runtime
-	policy  policy.Copies[*worker.Disk]
+	policy  policy.Copies[*runner.Disk]
 	ended   chan copyEnded
 	told    []uint64 // what the node was told last
 	notices atomic.Pointer[[]report.Problem]
@@ -40,7 +40,7 @@ func newCopyKeeper(r *Runtime) *copyKeeper {
 
 // copyEnded is the outcome of one copy.
 type copyEnded struct {
-	w     *worker.Disk
+	w     *runner.Disk
 	index uint64
 	err   error
 }
@@ -79,11 +79,11 @@ func (k *copyKeeper) run() {
 func (k *copyKeeper) keep() {
 	began := clock.BootNs()
 	var c *membership.Copy
-	var behind []*worker.Disk
+	var behind []*runner.Disk
 	if err := k.r.inbox.Do(context.Background(), func() {
 		g := k.r.node.Group()
-		alone := func(w *worker.Disk) bool { return len(k.r.node.UnknownOn(w.ID)) > 0 }
-		behind = k.policy.Look(g.Applied(), slices.Collect(k.r.disks.Workers), alone)
+		alone := func(w *runner.Disk) bool { return len(k.r.node.UnknownOn(w.ID)) > 0 }
+		behind = k.policy.Look(g.Applied(), slices.Collect(k.r.disks.Runners), alone)
 		if len(behind) > 0 && g.State().Initialised() {
 			c = g.Copy()
 		}
@@ -109,7 +109,7 @@ func (k *copyKeeper) keep() {
 func (k *copyKeeper) end(e copyEnded) {
 	tight := errors.Is(e.err, store.ErrCopyRoom)
 	switch {
-	case errors.Is(e.err, worker.ErrOver):
+	case errors.Is(e.err, runner.ErrOver):
 		k.policy.Left(e.w)
 		return
 	case tight:
@@ -134,7 +134,7 @@ func (k *copyKeeper) count() {
 // tell makes the status report disks that take no copy.
 func (k *copyKeeper) tell() {
 	var out []report.Problem
-	for _, x := range k.policy.Troubled(func(a, b *worker.Disk) int { return cmp.Compare(a.ID, b.ID) }) {
+	for _, x := range k.policy.Troubled(func(a, b *runner.Disk) int { return cmp.Compare(a.ID, b.ID) }) {
 		p := report.Problem{Key: fmt.Sprintf("copy:%d", x.Disk.ID), Do: "keep a copy elsewhere: clade state export FILE",
 			What: fmt.Sprintf("disk %d (%s) is too small for a copy of the cluster's control state", x.Disk.ID, x.Disk.Path)}
 		if x.Err != nil {

@@ -9,7 +9,7 @@ import (
 
 	"clade/cluster"
 	"clade/cluster/clock"
-	"clade/cluster/disks/worker"
+	"clade/cluster/disks/runner"
 	"clade/cluster/inbox"
 	"clade/cluster/peer/mesh"
 	"clade/cluster/san"
@@ -110,7 +110,7 @@ func (r *Runtime) feed(item any) {
 	case mesh.Frames:
 		r.peers.frames(x)
 		x.Conn.Consumed(&x)
-	case *worker.Event:
+	case *runner.Event:
 		r.disks.Event(now, x)
 	case storageDone:
 		r.stored(now, x)

@@ -23,7 +23,7 @@
 //	           which it reads itself. Every queue below wakes it.
 //	storage    the Raft log and small durable values: one bbolt transaction for everything that is queued. Raft's limit of uncommitted bytes
 //	           bounds the queue.
-//	disk       one per disk: passes its queue to store.Disk.Step. The owners' credit bounds it (A.3 Quota); a queue beyond worker.QueueMax
+//	disk       one per disk: passes its queue to store.Disk.Step. The owners' credit bounds it (A.3 Quota); a queue beyond runner.QueueMax
 //	           breaks the disk's stream.
 //	sync       three per disk: run store.SyncJob, while disk goes on with the next Step, if the kernel cannot write by itself: a checkpoint's
 //	           sync, or all jobs where there is no O_DIRECT. Writes by the kernel ring the core's bell.

@@ -14,7 +14,7 @@ import (
 
 	"clade/aoe/link"
 	"clade/cluster"
-	"clade/cluster/disks/worker"
+	"clade/cluster/disks/runner"
 	"clade/cluster/front"
 	"clade/cluster/report"
 	"clade/cluster/wire"
@@ -74,8 +74,8 @@ func (m *metrics) event(e *cluster.Event) {
 }
 
 // disk returns the counters of one disk.
-func (m *metrics) disk(id string) worker.Stats {
-	return worker.Stats{Step: m.stepSecs.WithLabelValues(id), Sync: m.syncSecs.WithLabelValues(id), Requests: m.requests.WithLabelValues(id)}
+func (m *metrics) disk(id string) runner.Stats {
+	return runner.Stats{Step: m.stepSecs.WithLabelValues(id), Sync: m.syncSecs.WithLabelValues(id), Requests: m.requests.WithLabelValues(id)}
 }
 
 // handler serves /metrics.

@@ -19,7 +19,7 @@ import (
 	"clade/cluster/config"
 	"clade/cluster/datadir"
 	"clade/cluster/disks"
-	"clade/cluster/disks/worker"
+	"clade/cluster/disks/runner"
 	"clade/cluster/format"
 	"clade/cluster/front"
 	"clade/cluster/peer/mesh"
@@ -251,11 +251,11 @@ func TestADiskThatCameBackUnderAnotherNameIsAttached(t *testing.T) {
 	}
 }
 
-// worker returns the worker of a node's disk.
-func (n *labNode) worker() (w *worker.Disk) {
+// runner returns the runner of a node's disk.
+func (n *labNode) runner() (w *runner.Disk) {
 	n.lab.t.Helper()
 	if err := n.r.inspect(n.lab.t.Context(), func(r *Runtime) {
-		for w = range r.disks.Workers {
+		for w = range r.disks.Runners {
 		}
 	}); err != nil {
 		n.lab.t.Fatal(err)
@@ -263,8 +263,8 @@ func (n *labNode) worker() (w *worker.Disk) {
 	return w
 }
 
-// hold has a disk's worker stand still, as if its device did not answer, until release is called.
-func hold(w *worker.Disk) (release func()) {
+// hold has a disk's runner stand still, as if its device did not answer, until release is called.
+func hold(w *runner.Disk) (release func()) {
 	held, end := make(chan struct{}), make(chan struct{})
 	go w.Use(func(*store.Disk) {
 		close(held)
@@ -281,9 +281,9 @@ func TestAFullQueueDoesNotKeepTheCoreBusy(t *testing.T) {
 	l.withDisks(1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	n, c := l.nodes[0], l.open(1)
-	w := n.worker()
+	w := n.runner()
 	release := hold(w) // its goroutine waits for the device, as for a sector that cannot be read
-	q := make([]raid.DiskRequest, worker.QueueMax)
+	q := make([]raid.DiskRequest, runner.QueueMax)
 	for i := range q {
 		q[i] = &raid.ReqVerify{Envelope: raid.Envelope{Vol: 99, Disk: 1}}
 	}
@@ -323,7 +323,7 @@ func TestADiskThatHasFailedIsReplacedWhenItIsClosed(t *testing.T) {
 	if err := n.r.disks.SetFault(disks.FaultRequest{Path: path, Sync: true}); err != nil {
 		t.Fatal(err)
 	}
-	w := n.worker()
+	w := n.runner()
 	w.Enqueue(&raid.ReqShards{Envelope: raid.Envelope{Vol: 99, Disk: 1}, Shards: []raid.ShardRef{{Gen: 1, Regions: 1}}})
 	free := sync.OnceFunc(func() { close(end) })
 	defer free() // whatever happens
@@ -341,9 +341,9 @@ func TestADeletedVolumeLeavesADiskWhoseQueueWasFull(t *testing.T) {
 	l.withDisks(1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	n, c := l.nodes[0], l.open(1)
-	w := n.worker()
+	w := n.runner()
 	release := hold(w) // its goroutine waits for the device
-	q := make([]raid.DiskRequest, worker.QueueMax)
+	q := make([]raid.DiskRequest, runner.QueueMax)
 	for i := range q {
 		q[i] = &raid.ReqVerify{Envelope: raid.Envelope{Vol: 99, Disk: 1}}
 	}

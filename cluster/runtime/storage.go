@@ -24,7 +24,7 @@ type storageWork struct {
 	meta   []cluster.MetaWrite
 }
 
-// storageDone is the storage worker's message to the core; err is final.
+// storageDone is the storage goroutine's message to the core; err is final.
 type storageDone struct {
 	seq   uint64   // all StorageWrites up to here are durable; 0: none new
 	meta  []uint64 // these MetaWrites are durable
@@ -32,7 +32,7 @@ type storageDone struct {
 	err   error
 }
 
-// storage is the worker that makes the node's own state durable: one transaction, and so one commit, for everything that is queued.
+// storage is the goroutine that makes the node's own state durable: one transaction, and so one commit, for everything that is queued.
 type storage struct {
 	log   *raftlog.Log
 	state *guardian.StateFile
@@ -66,7 +66,7 @@ func (s *storage) ring() {
 	}
 }
 
-// stop ends the worker when the present queue is written.
+// stop ends the goroutine when the present queue is written.
 func (s *storage) stop() {
 	s.mu.Lock()
 	s.stopped = true
@@ -75,7 +75,7 @@ func (s *storage) stop() {
 	<-s.done
 }
 
-// run is the worker's goroutine.
+// run is that goroutine.
 func (s *storage) run() {
 	defer close(s.done)
 	for {

@@ -59,16 +59,16 @@ func TestHistoryNoticesAValueOfAnotherSector(t *testing.T) {
 func TestHistoryNoticesDataOfADeletedVolume(t *testing.T) {
 	s := newScripted()
 	s.write(10, 1, macX, 1, 5, 100)
-	s.history.delivered(20, place{1, 2, 1}, true, request(macX, 2, ataRead, 5, 0))
-	s.history.emitted(25, place{1, 2, 1}, answer(macX, 2, 5, 100, true))
+	s.history.delivered(20, server{1, 2, 1}, true, request(macX, 2, ataRead, 5, 0))
+	s.history.emitted(25, server{1, 2, 1}, answer(macX, 2, 5, 100, true))
 	s.want(t, "volume 2 sector 5 is not linearizable")
 }
 
 func TestHistoryNoticesAnAnswerOfADeletedVolume(t *testing.T) {
 	s := newScripted()
 	s.delivered(10, 1, 1, true, request(macX, 1, ataRead, 5, 0))
-	s.history.delivered(20, place{2, 2, 1}, true, request(macX, 2, ataRead, 5, 0))
-	s.history.emitted(25, place{2, 2, 1}, answer(macX, 2, 5, 0, true))
+	s.history.delivered(20, server{2, 2, 1}, true, request(macX, 2, ataRead, 5, 0))
+	s.history.emitted(25, server{2, 2, 1}, answer(macX, 2, 5, 0, true))
 	s.emitted(30, 1, 1, answer(macX, 1, 5, 0, true))
 	s.want(t, "which was deleted")
 }
@@ -76,7 +76,7 @@ func TestHistoryNoticesAnAnswerOfADeletedVolume(t *testing.T) {
 func TestHistoryNoticesAFrameForTheFormerVolumeExecutedInTheNewOne(t *testing.T) {
 	s := newScripted()
 	s.delivered(10, 1, 1, true, request(macX, 1, ataWrite, 5, 100))
-	s.history.emitted(20, place{1, 2, 1}, answer(macX, 1, 5, 0, false))
+	s.history.emitted(20, server{1, 2, 1}, answer(macX, 1, 5, 0, false))
 	s.want(t, "an answer to nothing that was delivered")
 }
 

@@ -49,7 +49,7 @@ type sectorAnswer struct {
 }
 
 // place tells which process, by its number, received or sent a frame, and which volume and epoch the slot had for that process.
-type place struct {
+type server struct {
 	proc  int
 	vol   uint64 // 0: none
 	epoch uint64
@@ -176,7 +176,7 @@ func frameLBA(b []byte) uint64 {
 }
 
 // delivered records that a request has reached a process: its kernel has stamped it.
-func (h *history) delivered(at int64, to place, eligible bool, b []byte) {
+func (h *history) delivered(at int64, to server, eligible bool, b []byte) {
 	if len(b) < 24 || frameType(b) != etherTypeAoE || b[offFlags]&flagResponse != 0 || int(b[offSlot]) >= len(h.slots) || to.vol == 0 {
 		return
 	}
@@ -209,7 +209,7 @@ func (h *history) delivered(at int64, to place, eligible bool, b []byte) {
 }
 
 // emitted checks an answer that a process sent. readyNs is the time at which its content was complete.
-func (h *history) emitted(readyNs int64, from place, b []byte) {
+func (h *history) emitted(readyNs int64, from server, b []byte) {
 	if len(b) < 24 || frameType(b) != etherTypeAoE || int(b[offSlot]) >= len(h.slots) {
 		h.fail("a process sent a frame for no slot of ours: % x", b[:min(len(b), 36)])
 		return

@@ -22,11 +22,11 @@ func newScripted() *scriptedHistory {
 }
 
 func (s *scriptedHistory) delivered(at int64, proc int, epoch uint64, eligible bool, b []byte) {
-	s.history.delivered(at, place{proc, 1, epoch}, eligible, b)
+	s.history.delivered(at, server{proc, 1, epoch}, eligible, b)
 }
 
 func (s *scriptedHistory) emitted(at int64, proc int, epoch uint64, b []byte) {
-	s.history.emitted(at, place{proc, 1, epoch}, b)
+	s.history.emitted(at, server{proc, 1, epoch}, b)
 }
 
 var (

@@ -210,18 +210,18 @@ func (p *process) frame(path int, b []byte) {
 
 // mayExecute says whether a frame for a slot that this process receives now may ever be executed by it: it is the owner, or
 // it has applied the end of the former owner's term (A.4.12).
-func (p *process) mayExecute(slot uint8) (to place, eligible bool) {
+func (p *process) mayExecute(slot uint8) (to server, eligible bool) {
 	s := p.node.State()
 	v := s.Slot(slot)
 	if v == nil {
-		return place{}, false
+		return server{}, false
 	}
 	own := v.Data.Owner == p.h.id() && v.Data.OwnerTerm == p.bootedTerm
-	return p.place(v), p.current() && (own || !s.OwnerLives(v.Data))
+	return p.server(v), p.current() && (own || !s.OwnerLives(v.Data))
 }
 
-func (p *process) place(v *membership.Volume) place {
-	return place{p.number, uint64(v.ID()), uint64(v.Data.Epoch)}
+func (p *process) server(v *membership.Volume) server {
+	return server{p.number, uint64(v.ID()), uint64(v.Data.Epoch)}
 }
 
 func (p *process) peerUp(peer raid.NodeID) {
@@ -360,7 +360,7 @@ func (p *process) judgeFrames(frames []front.TxFrame) {
 				p.w.fail("node %d answers for slot %d on path %d from %v", p.index+1, b[offSlot], f.Path, frameSrc(b))
 			}
 			p.w.history.sender = v.Data
-			p.w.history.emitted(p.w.sched.nowNs, p.place(v), b)
+			p.w.history.emitted(p.w.sched.nowNs, p.server(v), b)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func TestARefillOutlivesTheNewestCheckpoint(t *testing.T) {
 	}
 }
 
-// whileRefilled refills a volume without a pause while f runs, and drives the disk as a worker does, until done returns true.
+// whileRefilled refills a volume without a pause while f runs, and drives the disk as a runner does, until done returns true.
 func (r *rig) whileRefilled(vol raid.VolumeID, what string, f func(), done func([]raid.DiskReply) bool) {
 	r.t.Helper()
 	r.post(refillOf(vol, 1, 0))

@@ -2,9 +2,9 @@ package raid
 
 import "slices"
 
-// copyJob rebuilds blocks of one region for one disk and sends them as a Fill: a region for a joining disk, or bad blocks that a read or scrub has
+// fillJob rebuilds blocks of one region for one disk and sends them as a Fill: a region for a joining disk, or bad blocks that a read or scrub has
 // found (A.4.5, A.4.7). Without a disk it reads the region from all disks to compare them.
-type copyJob struct {
+type fillJob struct {
 	x      *disk
 	join   *join   // nil: a repair
 	spoils *join   // a repair that only calls blocks lost: see keepOld
@@ -33,7 +33,7 @@ type copyJob struct {
 }
 
 // copies are the jobs in progress.
-type copies []*copyJob
+type copies []*fillJob
 
 // to returns the jobs for a disk, in a new slice.
 func (l copies) to(x *disk) (out copies) {
@@ -46,8 +46,8 @@ func (l copies) to(x *disk) (out copies) {
 }
 
 // sent returns the job whose Fill to x has this id, nil if there is none.
-func (l copies) sent(x *disk, id uint64) *copyJob {
-	i := slices.IndexFunc(l, func(c *copyJob) bool { return c.x == x && c.id == id && id != 0 }) // 0: the Fill is not sent yet
+func (l copies) sent(x *disk, id uint64) *fillJob {
+	i := slices.IndexFunc(l, func(c *fillJob) bool { return c.x == x && c.id == id && id != 0 }) // 0: the Fill is not sent yet
 	if i < 0 {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (l copies) repairs(x *disk, k rowKey) bool {
 const repairsMax = 16
 
 // narrow restricts a copy to some ranges of its region.
-func (c *copyJob) narrow(ranges []blockRange) {
+func (c *fillJob) narrow(ranges []blockRange) {
 	c.ranges = ranges
 	for _, r := range ranges {
 		for i := range r.count {
@@ -84,14 +84,14 @@ func (c *copyJob) narrow(ranges []blockRange) {
 const rangeCost = 4
 
 // cost returns the size of a copy in blocks, with its overhead.
-func (c *copyJob) cost() int {
+func (c *fillJob) cost() int {
 	if c.ranges == nil {
 		return BlocksPerRegion
 	}
 	return len(c.only) + rangeCost*len(c.ranges)
 }
 
-func (c *copyJob) toRead() []blockRange {
+func (c *fillJob) toRead() []blockRange {
 	if c.ranges != nil {
 		return c.ranges
 	}
@@ -99,7 +99,7 @@ func (c *copyJob) toRead() []blockRange {
 }
 
 // blocks returns the block numbers that the Fill will carry.
-func (c *copyJob) blocks() []uint32 {
+func (c *fillJob) blocks() []uint32 {
 	if c.only != nil {
 		return c.only
 	}
@@ -112,7 +112,7 @@ func (c *copyJob) blocks() []uint32 {
 
 // lacks reports whether the disk may lack the current version of a block. Blocks between the missed ones are copied along, although the disk may hold
 // their only good copy.
-func (c *copyJob) lacks(no uint32) bool {
+func (c *fillJob) lacks(no uint32) bool {
 	if c.join == nil || c.join.missed == nil {
 		return true
 	}
@@ -121,7 +121,7 @@ func (c *copyJob) lacks(no uint32) bool {
 }
 
 // source returns a further role to read; ok is false if there is none.
-func (c *copyJob) source(at *shardMap) (role int, ok bool) {
+func (c *fillJob) source(at *shardMap) (role int, ok bool) {
 	for _, itself := range []bool{true, false} {
 		for role := range at.geo.layout.Width() {
 			x := at.disk(rowKey{c.key.ext, c.first}, role)
@@ -135,7 +135,7 @@ func (c *copyJob) source(at *shardMap) (role int, ok bool) {
 }
 
 // take keeps the blocks of a reply.
-func (c *copyJob) take(out *readOut, r *DiskReply) {
+func (c *fillJob) take(out *readOut, r *DiskReply) {
 	if r.Done != nil {
 		c.read = append(c.read, r.Done)
 	}
@@ -150,13 +150,13 @@ func (c *copyJob) take(out *readOut, r *DiskReply) {
 }
 
 // lose drops a source: what it has returned does not count, and its other replies are not waited for.
-func (c *copyJob) lose(role int, reads *outs) {
+func (c *fillJob) lose(role int, reads *outs) {
 	c.lost, c.got[role] = c.lost.with(role), nil
 	c.wait -= reads.forget(c, role)
 }
 
 // forgetRead releases the blocks that were read.
-func (c *copyJob) forgetRead() {
+func (c *fillJob) forgetRead() {
 	c.got = nil
 	for _, done := range c.read {
 		done()
@@ -165,7 +165,7 @@ func (c *copyJob) forgetRead() {
 }
 
 // heardAll reports whether every in-sync disk has replied.
-func (c *copyJob) heardAll(at *shardMap) bool {
+func (c *fillJob) heardAll(at *shardMap) bool {
 	for role := range c.got {
 		if x := at.disk(rowKey{c.key.ext, c.first}, role); x != c.x && x.inSync && c.got[role] == nil {
 			return false
@@ -179,7 +179,7 @@ const hopeNs = 40 * second
 
 // beyondHope reports whether blocks for a joining disk are lost: every in-sync disk has been asked, repeatedly. One corrupt block on a source must
 // not keep the disk from its redundancy.
-func (c *copyJob) beyondHope(at *shardMap, nowNs int64) bool {
+func (c *fillJob) beyondHope(at *shardMap, nowNs int64) bool {
 	if c.move != nil { // its shard stays instead (T14)
 		return mutated("T14")
 	}
@@ -187,7 +187,7 @@ func (c *copyJob) beyondHope(at *shardMap, nowNs int64) bool {
 }
 
 // good puts the good blocks of a row that were read into shards, by role, at most k. It returns their number.
-func (c *copyJob) good(no uint32, shards [][]byte, k int) (n int) {
+func (c *fillJob) good(no uint32, shards [][]byte, k int) (n int) {
 	clear(shards)
 	for role, blocks := range c.got {
 		if n < k && blocks != nil && len(blocks[no-c.first]) == BlockBytes {
@@ -199,7 +199,7 @@ func (c *copyJob) good(no uint32, shards [][]byte, k int) (n int) {
 }
 
 // shortBy returns how many further sources the row with the fewest good blocks needs.
-func (c *copyJob) shortBy(k int) (worst int) {
+func (c *fillJob) shortBy(k int) (worst int) {
 	shards := make([][]byte, len(c.got))
 	for _, no := range c.blocks() {
 		if !c.lacks(no) {
@@ -220,7 +220,7 @@ var lostData = make([]byte, BlockBytes)
 
 // fill returns the message that brings the disk its blocks, rebuilt from what was read and from the cache, and the numbers of those that are lost. For
 // whole regions the memory is lent.
-func (c *copyJob) fill(at *shardMap, code *Coder, cache *cache, lend func(bytes int) *Loan) (req *ReqFill, lost []uint32) {
+func (c *fillJob) fill(at *shardMap, code *Coder, cache *cache, lend func(bytes int) *Loan) (req *ReqFill, lost []uint32) {
 	role, gen := at.geo.held(c.x.id, c.key)
 	req = &ReqFill{S: c.s, R: c.s, Extent: c.key.ext, Gen: gen, Region: c.key.region}
 	var given touched

@@ -1,6 +1,6 @@
-// Package worker runs one open disk: it passes requests to store.Disk and returns the replies, in order. The core, which is the goroutine that runs the
-// node, executes short requests itself; the worker's own goroutines execute the rest. The package knows nothing of the cluster, nor why the disk is open.
-package worker
+// Package runner runs one open disk: it passes requests to store.Disk and returns the replies, in order. The core, which is the goroutine that runs the
+// node, executes short requests itself; the runner's own goroutines execute the rest. The package knows nothing of the cluster, nor why the disk is open.
+package runner
 
 import (
 	"errors"
@@ -26,14 +26,14 @@ const (
 	backgroundBusy = time.Millisecond
 )
 
-// Event is a message from a disk's worker to the core.
+// Event is a message from a disk's runner to the core.
 type Event struct {
-	Worker  *Disk
+	Runner  *Disk
 	Replies []raid.DiskReply // valid until Recycle
-	Failed  error            // the disk has failed; the last event of a worker
+	Failed  error            // the disk has failed; the last event of a runner
 }
 
-// Options says which disk it is, and how the worker reaches the core.
+// Options says which disk it is, and how the runner reaches the core.
 type Options struct {
 	ID      raid.DiskID
 	Path    string
@@ -77,7 +77,7 @@ type Disk struct {
 	pace pace
 }
 
-// New returns a worker that Start has yet to start.
+// New returns a runner that Start has yet to start.
 func New(disk *store.Disk, opt Options) *Disk {
 	if opt.Bell >= 0 {
 		disk.ReadAsync(opt.Bell)
@@ -88,7 +88,7 @@ func New(disk *store.Disk, opt Options) *Disk {
 	}
 }
 
-// Start starts the goroutines. They end, and close the disk, when the worker is stopped or the disk fails.
+// Start starts the goroutines. They end, and close the disk, when the runner is stopped or the disk fails.
 func (w *Disk) Start(all *sync.WaitGroup) {
 	all.Go(w.run)
 	all.Go(w.syncer)
@@ -117,7 +117,7 @@ func (w *Disk) StepNow(reqs []raid.DiskRequest) (rest []raid.DiskRequest, begun 
 	return nil, begun || w.disk.Left()
 }
 
-// idle reports whether nothing is queued and the worker has not stopped.
+// idle reports whether nothing is queued and the runner has not stopped.
 func (w *Disk) idle() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -243,7 +243,7 @@ func (w *Disk) begin(post func(*Event)) *store.SyncJob {
 	return w.disk.BeginSync()
 }
 
-// Enqueue queues requests; false if the queue is full or the worker has stopped: the caller treats the stream as broken.
+// Enqueue queues requests; false if the queue is full or the runner has stopped: the caller treats the stream as broken.
 func (w *Disk) Enqueue(reqs ...raid.DiskRequest) bool {
 	w.mu.Lock()
 	if w.stopped || len(w.queue)+len(reqs) > QueueMax {
@@ -307,7 +307,7 @@ func (w *Disk) Convert(format uint32) bool {
 	return done
 }
 
-// Stop ends the worker after the requests that it has begun. Queued requests are dropped.
+// Stop ends the runner after the requests that it has begun. Queued requests are dropped.
 func (w *Disk) Stop() {
 	w.mu.Lock()
 	w.stopped = true
@@ -316,14 +316,14 @@ func (w *Disk) Stop() {
 	w.ring()
 }
 
-// Stopped reports whether the worker takes no more requests.
+// Stopped reports whether the runner takes no more requests.
 func (w *Disk) Stopped() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.stopped
 }
 
-// take returns all queued requests, and false if the worker was stopped.
+// take returns all queued requests, and false if the runner was stopped.
 func (w *Disk) take() ([]raid.DiskRequest, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -399,14 +399,14 @@ func (w *Disk) background(now int64) (more bool, job *store.SyncJob) {
 	return more, job
 }
 
-// over reports whether the worker was stopped or the disk has failed, so no new job may start. The caller holds own.
+// over reports whether the runner was stopped or the disk has failed, so no new job may start. The caller holds own.
 func (w *Disk) over() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.stopped || w.disk.Failed() != nil
 }
 
-// run is the worker's goroutine; it ends when the worker is stopped or the disk fails, and closes the disk.
+// run is the runner's goroutine; it ends when the runner is stopped or the disk fails, and closes the disk.
 func (w *Disk) run() {
 	defer close(w.done)
 	err := w.work()
@@ -416,10 +416,10 @@ func (w *Disk) run() {
 	w.mu.Unlock()
 	close(w.jobs)
 	if err != nil { // report it first: closing the device may take long
-		w.Post(&Event{Worker: w, Failed: err})
+		w.Post(&Event{Runner: w, Failed: err})
 	}
 	if cerr := w.disk.Close(); cerr != nil && err == nil {
-		w.Post(&Event{Worker: w, Failed: cerr})
+		w.Post(&Event{Runner: w, Failed: cerr})
 	}
 	w.own.Unlock()
 }
@@ -521,7 +521,7 @@ func (w *Disk) reply(replies []raid.DiskReply, post func(*Event)) {
 	if w.event = nil; e == nil {
 		e = &Event{}
 	}
-	*e = Event{Worker: w, Replies: replies}
+	*e = Event{Runner: w, Replies: replies}
 	post(e)
 }
 

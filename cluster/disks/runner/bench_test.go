@@ -1,4 +1,4 @@
-package worker
+package runner
 
 import (
 	"fmt"
@@ -17,7 +17,7 @@ import (
 	"clade/store"
 )
 
-// BenchmarkDiskStream measures what a node's disk worker does with a stream of 4 KiB Prepares, so many of them outstanding, over files
+// BenchmarkDiskStream measures what a node's disk runner does with a stream of 4 KiB Prepares, so many of them outstanding, over files
 // in TMPDIR: one disk, and three on one machine at the same time. Applying and checkpoints are part of it. ns/op is per Prepare of any
 // disk; to be compared with store's BenchmarkRaw of the same run.
 func BenchmarkDiskStream(b *testing.B) {
@@ -30,7 +30,7 @@ func BenchmarkDiskStream(b *testing.B) {
 
 // streamer is an owner that keeps depth Prepares with a disk.
 type streamer struct {
-	worker  *Disk
+	runner  *Disk
 	replies chan raid.DiskReply
 	reqs    []raid.DiskRequest
 	sentNs  []int64
@@ -86,15 +86,15 @@ func newStreamer(b *testing.B, path string, prepares int) *streamer {
 	if s.disk, err = store.Open(s.dev, store.Config{}); err != nil {
 		b.Fatal(err)
 	}
-	s.worker = newWorker(path, s.disk, -1, func(e *Event) {
+	s.runner = newRunner(path, s.disk, -1, func(e *Event) {
 		for i := range e.Replies {
 			s.replies <- e.Replies[i]
 		}
 	})
 	var wg sync.WaitGroup
-	s.worker.Start(&wg)
+	s.runner.Start(&wg)
 	b.Cleanup(func() {
-		s.worker.Stop()
+		s.runner.Stop()
 		wg.Wait()
 	})
 	s.ask(&raid.ReqShards{Shards: []raid.ShardRef{{Gen: 1, Regions: streamRegions}}})
@@ -118,7 +118,7 @@ func newStreamer(b *testing.B, path string, prepares int) *streamer {
 // ask sends a request and waits for its answer.
 func (s *streamer) ask(r raid.DiskRequest) {
 	r.Env().Vol, r.Env().Epoch, r.Env().Disk = 1, 1, 3
-	s.worker.Enqueue(r)
+	s.runner.Enqueue(r)
 	<-s.replies
 }
 
@@ -132,7 +132,7 @@ func (s *streamer) run(depth int) error {
 			p.Commit, p.Touch = raid.Seq(acked), raid.Seq(acked)
 			s.sentNs[sent] = clock.BootNs()
 		}
-		s.worker.Enqueue(s.reqs[from:sent]...)
+		s.runner.Enqueue(s.reqs[from:sent]...)
 		r := <-s.replies
 		if r.Kind != raid.RepAck {
 			return fmt.Errorf("not an acknowledgement: %+v", r)

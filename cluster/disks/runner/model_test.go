@@ -1,4 +1,4 @@
-package worker
+package runner
 
 import (
 	"bytes"
@@ -19,7 +19,7 @@ import (
 	"clade/store"
 )
 
-// diskUser gives a disk's worker what owners of several volumes would, and knows what each block has to be. One goroutine is the owners and the
+// diskUser gives a disk's runner what owners of several volumes would, and knows what each block has to be. One goroutine is the owners and the
 // core; another one does what the core does when the bell rings.
 type diskUser struct {
 	t     *testing.T
@@ -125,7 +125,7 @@ func (u *diskUser) open(path string) (end func()) {
 	if err != nil {
 		u.t.Fatal(err)
 	}
-	u.w = newWorker(path, disk, bell, u.posted)
+	u.w = newRunner(path, disk, bell, u.posted)
 	var wg sync.WaitGroup
 	quiet := listen(u.t, bell, func() { u.w.CollectNow() })
 	u.w.Start(&wg)
@@ -145,7 +145,7 @@ func (u *diskUser) posted(e *Event) {
 	u.came.Broadcast()
 }
 
-// ask gives a request to the disk, partly to the core, partly to the worker.
+// ask gives a request to the disk, partly to the core, partly to the runner.
 func (u *diskUser) ask(v *modelVolume, r raid.DiskRequest) {
 	u.id++
 	r.Env().Vol, r.Env().Disk, r.Env().Epoch, r.Env().Stream, r.Env().ID = v.id, 3, u.epoch, 1, u.id

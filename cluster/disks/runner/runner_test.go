@@ -1,4 +1,4 @@
-package worker
+package runner
 
 import (
 	"errors"
@@ -18,8 +18,8 @@ import (
 	"clade/store"
 )
 
-// testWorker is a disk's worker and what it has posted.
-type testWorker struct {
+// testRunner is a disk's runner and what it has posted.
+type testRunner struct {
 	*Disk
 	faults *store.FaultDevice
 	wg     sync.WaitGroup
@@ -47,17 +47,17 @@ func newFormatted(t *testing.T) (string, store.Device) {
 	return path, dev
 }
 
-// newWorker returns the worker of disk 3, which posts to one place from all goroutines.
-func newWorker(path string, disk *store.Disk, bell int, post func(*Event)) *Disk {
+// newRunner returns the runner of disk 3, which posts to one place from all goroutines.
+func newRunner(path string, disk *store.Disk, bell int, post func(*Event)) *Disk {
 	took := func() prometheus.Observer { return prometheus.NewHistogram(prometheus.HistogramOpts{}) }
 	return New(disk, Options{ID: 3, Path: path, Bell: bell, Post: post, PostNow: post, Stats: Stats{took(), took(), prometheus.NewCounter(prometheus.CounterOpts{})}})
 }
 
-// newTestWorker returns a worker of a new disk. bell: the disk may do writes by itself.
-func newTestWorker(t *testing.T, bell bool) *testWorker {
+// newTestRunner returns a runner of a new disk. bell: the disk may do writes by itself.
+func newTestRunner(t *testing.T, bell bool) *testRunner {
 	t.Helper()
 	path, dev := newFormatted(t)
-	w := &testWorker{faults: store.NewFaultDevice(dev)}
+	w := &testRunner{faults: store.NewFaultDevice(dev)}
 	w.arrived = sync.NewCond(&w.mu)
 	disk, err := store.Open(w.faults, store.Config{})
 	if err != nil {
@@ -69,7 +69,7 @@ func newTestWorker(t *testing.T, bell bool) *testWorker {
 			t.Fatal(err)
 		}
 	}
-	w.Disk = newWorker(path, disk, fd, w.posted)
+	w.Disk = newRunner(path, disk, fd, w.posted)
 	if bell {
 		t.Cleanup(listen(t, fd, func() {
 			w.rung.Add(1)
@@ -111,7 +111,7 @@ func listen(t *testing.T, bell int, ring func()) (end func()) {
 	}
 }
 
-func (w *testWorker) posted(e *Event) {
+func (w *testRunner) posted(e *Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.events = append(w.events, *e)
@@ -119,7 +119,7 @@ func (w *testWorker) posted(e *Event) {
 }
 
 // give does what the core does with requests. It reports whether the core has executed some of them.
-func (w *testWorker) give(reqs ...raid.DiskRequest) bool {
+func (w *testRunner) give(reqs ...raid.DiskRequest) bool {
 	address(reqs)
 	n := len(reqs)
 	if reqs, _ = w.StepNow(reqs); len(reqs) > 0 {
@@ -128,8 +128,8 @@ func (w *testWorker) give(reqs ...raid.DiskRequest) bool {
 	return len(reqs) < n
 }
 
-// giveCore waits until the core has executed r: the worker's goroutine may hold an idle disk for a moment.
-func (w *testWorker) giveCore(r raid.DiskRequest) {
+// giveCore waits until the core has executed r: the runner's goroutine may hold an idle disk for a moment.
+func (w *testRunner) giveCore(r raid.DiskRequest) {
 	reqs := []raid.DiskRequest{r}
 	address(reqs)
 	for len(reqs) > 0 {
@@ -145,7 +145,7 @@ func address(reqs []raid.DiskRequest) {
 }
 
 // replies returns the answers so far. Under mu.
-func (w *testWorker) replies() []raid.DiskReply {
+func (w *testRunner) replies() []raid.DiskReply {
 	var out []raid.DiskReply
 	for _, e := range w.events {
 		out = append(out, e.Replies...)
@@ -153,7 +153,7 @@ func (w *testWorker) replies() []raid.DiskReply {
 	return out
 }
 
-func (w *testWorker) until(done func() bool) {
+func (w *testRunner) until(done func() bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for !done() {
@@ -161,14 +161,14 @@ func (w *testWorker) until(done func() bool) {
 	}
 }
 
-func (w *testWorker) wait(replies int) { w.until(func() bool { return len(w.replies()) >= replies }) }
+func (w *testRunner) wait(replies int) { w.until(func() bool { return len(w.replies()) >= replies }) }
 
-// TestCoreAndWorkerShareADisk gives a stream of records and reads to a disk, partly to the core, partly to the worker: each record must find the
+// TestCoreAndRunnerShareADisk gives a stream of records and reads to a disk, partly to the core, partly to the runner: each record must find the
 // one before it, and each read what was written before it, or is refused for no reason.
-func TestCoreAndWorkerShareADisk(t *testing.T) {
-	t.Run("goroutines wait", func(t *testing.T) { shareADisk(t, newTestWorker(t, false)) })
+func TestCoreAndRunnerShareADisk(t *testing.T) {
+	t.Run("goroutines wait", func(t *testing.T) { shareADisk(t, newTestRunner(t, false)) })
 	t.Run("the disk rings", func(t *testing.T) {
-		w := newTestWorker(t, true)
+		w := newTestRunner(t, true)
 		shareADisk(t, w)
 		if w.rung.Load() == 0 {
 			needDirect(t)
@@ -176,11 +176,11 @@ func TestCoreAndWorkerShareADisk(t *testing.T) {
 	})
 }
 
-func shareADisk(t *testing.T, w *testWorker) {
+func shareADisk(t *testing.T, w *testRunner) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(1, 1))
 	const records = 1500
-	byCore, byWorker, id := 0, 0, uint64(0)
+	byCore, byRunner, id := 0, 0, uint64(0)
 	var converted chan bool // meanwhile the disk gets another format
 	for seq := raid.Seq(1); seq <= records; {
 		var reqs []raid.DiskRequest
@@ -200,7 +200,7 @@ func shareADisk(t *testing.T, w *testWorker) {
 		if w.give(reqs...) {
 			byCore++
 		} else {
-			byWorker++
+			byRunner++
 		}
 		if rng.IntN(4) == 0 {
 			w.until(func() bool { return acked(w.replies()) >= seq-1 })
@@ -225,8 +225,8 @@ func shareADisk(t *testing.T, w *testWorker) {
 			t.Fatalf("read %d finds %d, of a region that changed at %d", r.ID, found, r.R)
 		}
 	}
-	if byCore == 0 || byWorker == 0 {
-		t.Errorf("%d times the core, %d times the worker: one of the two is not tried", byCore, byWorker)
+	if byCore == 0 || byRunner == 0 {
+		t.Errorf("%d times the core, %d times the runner: one of the two is not tried", byCore, byRunner)
 	}
 }
 
@@ -252,7 +252,7 @@ func reads(rs []raid.DiskReply) (n uint64) {
 
 // What the disk has to read the device reads by itself, and the core answers it when the bell rings; if it cannot, somebody else reads.
 func TestTheDeviceReads(t *testing.T) {
-	w := newTestWorker(t, true)
+	w := newTestRunner(t, true)
 	const blocks = 100
 	rec := &raid.Record{Epoch: 1, Seq: 1, BID: 1, Parts: raid.DiskSet{3}}
 	for no := range uint32(blocks) {
@@ -296,11 +296,11 @@ func needDirect(t *testing.T) {
 
 func TestADiskFailsWhileTheCoreUsesIt(t *testing.T) {
 	for _, bell := range []bool{false, true} {
-		failWhileUsed(t, newTestWorker(t, bell))
+		failWhileUsed(t, newTestRunner(t, bell))
 	}
 }
 
-func failWhileUsed(t *testing.T, w *testWorker) {
+func failWhileUsed(t *testing.T, w *testRunner) {
 	t.Helper()
 	w.faults.Set(store.Faults{Sync: unix.EIO})
 	rec := &raid.Record{Epoch: 1, Seq: 1, BID: 1, Parts: raid.DiskSet{3}, Blocks: []raid.Block{{Gen: 1, Data: make([]byte, raid.BlockBytes)}}}
@@ -323,9 +323,9 @@ func failWhileUsed(t *testing.T, w *testWorker) {
 }
 
 // What the device has begun is not forgotten for a later job: its outcome may have been taken by a flush in another call, but it counts until
-// it is ended, and a worker does not stop before.
+// it is ended, and a runner does not stop before.
 func TestAStartedJobIsKept(t *testing.T) {
-	w := newTestWorker(t, true)
+	w := newTestRunner(t, true)
 	w.own.Lock()
 	defer w.own.Unlock()
 	w.await()
@@ -343,7 +343,7 @@ func TestAStartedJobIsKept(t *testing.T) {
 	w.end(next, next.Run(), clock.NearBootNs(), w.posted)
 }
 
-// Whoever has written records in place goes on with the next ones: else a disk that is far behind gets on by one piece each time that its worker
+// Whoever has written records in place goes on with the next ones: else a disk that is far behind gets on by one piece each time that its runner
 // happens to wake.
 func TestWhoWritesInPlaceGoesOn(t *testing.T) {
 	path, dev := newFormatted(t)
@@ -352,7 +352,7 @@ func TestWhoWritesInPlaceGoesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer disk.Close()
-	w := newWorker(path, disk, -1, func(*Event) {}) // without goroutines: the test is the one that writes
+	w := newRunner(path, disk, -1, func(*Event) {}) // without goroutines: the test is the one that writes
 	const records, blocks = 10, 50
 	reqs := []raid.DiskRequest{&raid.ReqShards{Shards: []raid.ShardRef{{Gen: 1, Regions: 2}}}, &raid.ReqFence{}, &raid.ReqStart{Envelope: raid.Envelope{Stream: 1}}}
 	for seq := range raid.Seq(records) {
@@ -386,7 +386,7 @@ func TestTheCoreLeavesNoMoreThanTheQueueTakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer disk.Close()
-	w := newWorker(path, disk, -1, func(*Event) {}) // run does not get the processor
+	w := newRunner(path, disk, -1, func(*Event) {}) // run does not get the processor
 	var reqs []raid.DiskRequest
 	for range stepNowMax {
 		reqs = append(reqs, &raid.ReqVerify{})
@@ -420,7 +420,7 @@ func TestADiskThatIsSlowToCloseHasFailedAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	failed := make(chan error, 1)
-	w := newWorker(path, disk, -1, func(e *Event) {
+	w := newRunner(path, disk, -1, func(e *Event) {
 		if e.Failed != nil {
 			failed <- e.Failed
 		}

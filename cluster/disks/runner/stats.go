@@ -1,4 +1,4 @@
-package worker
+package runner
 
 import (
 	"slices"
@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Stats holds the counters of a disk's worker.
+// Stats holds the counters of a disk's runner.
 type Stats struct {
 	Step, Sync prometheus.Observer // durations
 	Requests   prometheus.Counter
