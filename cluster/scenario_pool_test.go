@@ -82,6 +82,41 @@ func TestAPartComesAndGoesWhenCopiesKnowIt(t *testing.T) {
 	waits("comes", 1)
 }
 
+// TestASizeAndARollbackWaitForCopies: a cluster that is founded anew would hide what lies behind the former size, and admit hosts with old caches.
+func TestASizeAndARollbackWaitForCopies(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol, s := l.createThin(1, 4<<20), l.station(1)
+	copied := func() {
+		for _, b := range l.boxes {
+			b.node.Copied(l.now, []uint64{b.node.Group().Applied()})
+		}
+	}
+	waits := func(what string, frame []byte) {
+		l.transmit(nil, frame)
+		if l.pass(200 * ms); s.answer(frame) != nil {
+			t.Errorf("a host uses %s that no copy knows", what)
+		}
+		copied()
+	}
+	s.fill(0, 1, 1)
+	l.mustSnap(vol, wire.SnapshotCreate, "one")
+	copied()
+	l.must(2, &membership.Grow{Vol: vol, SizeBytes: 8 << 20})
+	l.until("it has grown", func() bool { return l.server(1) != nil && l.conf(vol).SizeBytes() == 8<<20 })
+	waits("a size", s.write(1, 8*1024, 2))
+	s.fill(1024, 1025, 2)
+	s.shut()
+	b := l.server(1)
+	b.input(func(now int64) {
+		b.node.Admin(now, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: "one"}})
+	})
+	l.until("Raft has noted it", func() bool { return b.node.State().Volume(vol).Rollbacks() == 1 })
+	l.pass(100 * ms)
+	waits("a rollback", s.write(1, 8, 3))
+	s.expect(1024, 1025, 0)
+}
+
 // TestADiskThatMissesAPartKeepsWhatItHas: it is not refilled from nothing.
 func TestADiskThatMissesAPartKeepsWhatItHas(t *testing.T) {
 	l := newLab(t, 3)

@@ -114,7 +114,8 @@ func (fr *Front) followConf(v *Volume, now *membership.Volume, anew bool) {
 	if r := now.Round; !anew && r != nil && (v.Conf.Round == nil || v.Conf.Round.Gen != r.Gen) {
 		fr.Wants.Copies = true // so does a round of moves (T10)
 	}
-	if anew && now.Data.LastActive == 0 || !anew && len(v.Conf.Data.Extents) != len(now.Data.Extents) && now.Pool == nil {
+	grown := len(v.Conf.Data.Extents) != len(now.Data.Extents) && now.Pool == nil || now.Thin() && v.Conf.SizeBytes() != now.SizeBytes()
+	if anew && now.Data.LastActive == 0 || !anew && grown {
 		fr.Wants.Copies = true
 		v.placed = fr.Copies.wait(fr.now, fr.Known.Applied, now.Data.Layout.M)
 	}

@@ -243,22 +243,25 @@ func (c *snapshotCall) rollback() {
 			c.m.closed++
 			count := c.v.Conf.Rollbacks()
 			c.fr.Wants.Commands = append(c.fr.Wants.Commands, &membership.Rollback{Vol: c.v.ID, Epoch: c.v.Epoch, Count: count})
-			c.next = func() { c.rollBackAfter(count, s.Gen, undo) }
+			c.when(func() bool { return c.v.Conf.Rollbacks() != count }, func() { c.copied(func() { c.rollBackTo(s.Gen, undo) }) })
 		}
 	})
 }
 
-// rollBackAfter rolls the volume back once Raft has noted that, and the requests of hosts have ended.
-func (c *snapshotCall) rollBackAfter(count, gen uint32, undo blockmap.Snapshot) {
-	again := func() { c.rollBackAfter(count, gen, undo) }
-	if c.v.Conf.Rollbacks() == count {
-		c.next = again
-		return
-	}
+// copied goes on with a call once copies of the control state know what has applied: a cluster that is founded anew from them then knows it too.
+func (c *snapshotCall) copied(then func()) {
+	fr := c.fr
+	fr.Wants.Copies = true
+	w := fr.Copies.wait(fr.now, fr.Known.Applied, c.v.Conf.Data.Layout.M)
+	c.when(func() bool { return fr.Copies.over(fr.now, w) }, then)
+}
+
+// rollBackTo rolls the volume back once the requests of hosts have ended.
+func (c *snapshotCall) rollBackTo(gen uint32, undo blockmap.Snapshot) {
 	c.token = c.m.Ask(func(k *blockmap.Keeper, token uint64) { k.Rollback(token, gen, undo) }, func(r blockmap.Result) {
 		switch {
 		case errors.Is(r.Err, blockmap.ErrOpen):
-			c.next = again
+			c.next = func() { c.rollBackTo(gen, undo) }
 		case errors.Is(r.Err, blockmap.ErrExists): // the name was taken meanwhile
 			c.end(nil, blockmap.ErrBusy)
 		default:
