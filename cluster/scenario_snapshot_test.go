@@ -230,8 +230,12 @@ func (l *lab) crowd(leftMiB uint64) raid.VolumeID {
 
 func (l *lab) roomProblem() string {
 	l.room()
-	for _, p := range l.box(1).status().Problems {
+	s := l.box(1).status()
+	for _, p := range append(s.Problems, s.Notices...) {
 		if _, stage, ok := strings.Cut(p.Key, "-room-"); ok {
+			if early := stage == "soon" || stage == "75"; early != (s.Health == "healthy") {
+				l.t.Errorf("at the stage %q the cluster is %s", stage, s.Health)
+			}
 			return stage
 		}
 	}

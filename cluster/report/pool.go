@@ -78,8 +78,10 @@ func onDisks(v *membership.Volume, bytes uint64) float64 {
 	return float64(bytes) * float64(v.Data.Layout.Width()) / float64(v.Data.Layout.K)
 }
 
-// poolProblems reports the volumes that are running out of room. Each stage has a key of its own, so that each is a notification.
+// poolProblems reports the volumes that are running out of room. The early stages are notes, one for all volumes, which share the room. Each later
+// one has a key of its own, so that each is a notification.
 func (s *Status) poolProblems() {
+	var much, soon []Problem
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		r := v.Room
@@ -100,12 +102,26 @@ func (s *Status) poolProblems() {
 		case r.Percent >= roomUrgentPercent:
 			s.add(key+"90", do, "%s%s", left, r.relief()).urgent().among("volumes have used 90 % of their room", v.Address)
 		case r.Percent >= roomWarnPercent:
-			s.add(key+"75", do, "%s", left).among("volumes have used 75 % of their room", v.Address)
+			much = append(much, Problem{Key: key + "75", Do: do, What: left, Of: v.Address})
 		case r.DaysLeft > 0 && r.DaysLeft <= roomWarnDays:
-			s.add(key+"soon", do, "volume %s (%s) will have no room left in %.1f days, if the volumes go on growing as they did lately",
-				v.Address, v.Name, r.DaysLeft).among("volumes will have no room left within two weeks", v.Address)
+			soon = append(soon, Problem{Key: key + "soon", Do: do, Of: v.Address, What: fmt.Sprintf(
+				"volume %s (%s) will have no room left in %.1f days, if the volumes go on growing as they did lately", v.Address, v.Name, r.DaysLeft)})
 		}
 	}
+	s.noticeOnce(much)
+	s.noticeOnce(soon)
+}
+
+// noticeOnce makes one note of several of a kind: the first, with the names of the others.
+func (s *Status) noticeOnce(all []Problem) {
+	if len(all) == 0 {
+		return
+	}
+	what, between := all[0].What, "; likewise "
+	for _, p := range all[1:] {
+		what, between = what+between+p.Of, ", "
+	}
+	s.notice(all[0].Key, all[0].Do, "%s", what)
 }
 
 // relief says what becomes of scheduled snapshots when the room is used up.

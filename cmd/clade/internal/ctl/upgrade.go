@@ -28,6 +28,10 @@ var finishBrings = map[int][]string{
 	8: {"volumes of any size are created at once, and use free space in pieces; disks are converted while they are in use"},
 	9: {
 		"data move to other disks while hosts use them: volumes regain their redundancy after the loss of a disk for which there is no spare",
+		"disks are replaced and emptied while they work, and nodes retire: clade moves",
+		"snapshots and thin volumes: clade snapshot",
+		"volumes are attached to hosts, and may have a limit: clade volume attach, clade volume limit",
+		"nodes that share a machine count as one in placement and votes",
 		"disks write long requests once, not twice",
 	},
 }
