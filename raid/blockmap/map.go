@@ -124,7 +124,7 @@ type op struct {
 	half  int      // of the resting blocks, for a read
 	base  bool     // it changes the map
 	idle  bool     // write: zeros where there are some; the owner only reads
-	gaps  bool     // write: some of its blocks are zeros and have no place
+	gaps  bool     // write: some of its blocks are zeros and have no place, or have left theirs since
 	parts []int    // read: bytes of data, then of zeros, and so on; empty: all are data
 	fresh []uint64 // places that it has taken
 }
@@ -147,6 +147,16 @@ func (t *opTable) take(kind Kind) *op {
 	t.number++
 	o.kind, o.number = kind, t.number
 	return o
+}
+
+// pass notes that a write changes where its blocks lie. It may commit before earlier writes to their former places, so no new request counts as a
+// repeat of those: it would be answered last, and yet be overwritten.
+func (t *opTable) pass(o *op) {
+	for _, x := range t.list {
+		if x.kind == Write && x.number < o.number && x.first <= o.last && o.first <= x.last && x.number != 0 && !mutated("REPEAT_PASSED") {
+			x.gaps = true
+		}
+	}
 }
 
 // give keeps an op for reuse.

@@ -51,6 +51,16 @@ var stories = map[string]func(t testing.TB) string{
 		}
 		return ""
 	},
+	"REPEAT_PASSED": func(t testing.TB) string {
+		s := newStraight(t, thin)
+		s.write(0, filled(1))
+		s.late(func() { s.m.Write(0, &raid.IO{Token: 98, Bytes: raid.BlockBytes, Data: filled(2)}) })
+		s.write(0, filled(0))
+		if _, _, ask := s.m.Repeats(98, filled(2)); ask {
+			return "a write that comes after the zeros were answered is taken for one from before them"
+		}
+		return ""
+	},
 	"V15": func(t testing.TB) string {
 		s := newSpilt(t)
 		s.m.Confine(1)

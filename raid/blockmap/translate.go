@@ -85,6 +85,7 @@ func (m *Map) write(o *op) bool {
 		m.hand(Write, o, io)
 		return true
 	}
+	m.ops.pass(o)
 	m.fill(o)
 	m.commit(o)
 	return true
