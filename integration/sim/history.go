@@ -427,6 +427,8 @@ func (v *volumeHistory) identified(h *history, b []byte) string {
 	b = slices.Clone(b)
 	clear(b[120:124])
 	clear(b[200:208])
+	clear(b[2*129 : 2*130]) // the first rollback makes a volume tell its features, and each one counts (aoe.Features)
+	clear(b[2*131 : 2*133])
 	return string(b)
 }
 

@@ -343,7 +343,7 @@ func TestAStartedJobIsKept(t *testing.T) {
 	w.end(next, next.Run(), clock.NearBootNs(), w.posted)
 }
 
-// Whoever has written records in place goes on with the next ones: else a disk that is far behind gets on by one piece each time that its runner
+// The goroutine that has written records in place goes on with the next ones: else a disk that is far behind gets on by one piece each time that its runner
 // happens to wake.
 func TestWhoWritesInPlaceGoesOn(t *testing.T) {
 	path, dev := newFormatted(t)
