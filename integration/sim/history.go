@@ -416,6 +416,9 @@ func (v *volumeHistory) judge(h *history) int {
 
 // identified checks what a volume has reported about itself. Its size may grow while an operator makes it larger, but never falls.
 func (v *volumeHistory) identified(h *history, b []byte) string {
+	b = slices.Clone(b)
+	clear(b[2*129 : 2*130]) // the first rollback makes a volume tell its features, and each one counts (aoe.Features)
+	clear(b[2*131 : 2*133])
 	if !h.grows[v.slot] {
 		return string(b)
 	}
@@ -424,11 +427,8 @@ func (v *volumeHistory) identified(h *history, b []byte) string {
 		h.fail("slot %d volume %d has shrunk from %d to %d sectors", v.slot, v.vol, v.sectors, sectors)
 	}
 	v.sectors = sectors
-	b = slices.Clone(b)
 	clear(b[120:124])
 	clear(b[200:208])
-	clear(b[2*129 : 2*130]) // the first rollback makes a volume tell its features, and each one counts (aoe.Features)
-	clear(b[2*131 : 2*133])
 	return string(b)
 }
 
