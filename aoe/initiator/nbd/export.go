@@ -129,19 +129,20 @@ func (e *Export) look(ctx context.Context) {
 }
 
 // open begins a client's use of the volume. done ends it; the client may come back if it is the server that ends. left says that it has
-// taken its leave.
-func (e *Export) open(ctx context.Context) (done func(mayReturn, left bool)) {
+// ended the connection with no request open, and said that it has announced that.
+func (e *Export) open(ctx context.Context) (done func(mayReturn, left, said bool)) {
 	e.users.Add(1)
 	e.volume.remember(e.Memory, &e.users, false)
 	e.touch(ctx)
-	return func(mayReturn, left bool) {
+	return func(mayReturn, left, said bool) {
 		if e.users.Add(-1) > 0 {
 			return
 		}
 		if !mayReturn {
-			if !left { // it may have given up waiting for a volume that was rolled back
+			if !said { // it may have given up waiting for a volume that was rolled back
 				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), courtesyMax)
-				_, _ = e.ask(ctx) // the volume notes the answer
+				_, err := e.ask(ctx) // the volume notes the answer
+				left = left && err == nil
 				cancel()
 			}
 			e.volume.remember(e.Memory, &e.users, left && e.Scratch == nil)

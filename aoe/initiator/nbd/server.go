@@ -12,6 +12,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -130,7 +131,8 @@ type link struct {
 	traits     traits
 	structured bool
 	ahead      *semaphore.Weighted
-	out        sync.Mutex // one answer at a time
+	out        sync.Mutex   // one answer at a time
+	open       atomic.Int32 // requests that have yet to be carried out
 }
 
 func (s *Server) serveConn(ctx context.Context, conn net.Conn) error {
@@ -146,7 +148,9 @@ func (s *Server) serveConn(ctx context.Context, conn net.Conn) error {
 	done := l.export.open(connected)
 	var running sync.WaitGroup
 	err := l.requests(connected, &running)
-	defer func() { done(ctx.Err() != nil, err == nil) }()
+	// Some clients, such as nbdfuse, leave without a word. One that gives up on the server and connects again has requests open.
+	left := err == nil || errors.Is(err, io.EOF) && l.open.Load() == 0
+	defer func() { done(ctx.Err() != nil, left, err == nil) }()
 	if err != nil && ctx.Err() == nil {
 		gone()
 	}
@@ -265,6 +269,7 @@ func (l *link) requests(connected context.Context, running *sync.WaitGroup) erro
 			}
 			continue
 		}
+		l.open.Add(1)
 		var data []byte
 		weight := int64(requestWeight)
 		if r.kind == cmdRead || r.kind == cmdWrite {
@@ -288,7 +293,7 @@ func (l *link) requests(connected context.Context, running *sync.WaitGroup) erro
 
 func (l *link) carryOut(connected context.Context, r *request, data []byte) {
 	err := l.export.do(connected, r, data, &l.traits)
-	if connected.Err() != nil {
+	if l.open.Add(-1); connected.Err() != nil {
 		return
 	}
 	code, why := errorOf(err)
