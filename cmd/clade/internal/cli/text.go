@@ -56,13 +56,18 @@ func ShortDuration(ms int64) string {
 	return d.String()
 }
 
-// Wrap breaks a line at spaces so that no part is wider than width columns.
+// Wrap breaks a line at spaces so that no part is wider than width columns. The name of a command stays on one line, to be found and copied.
 func Wrap(text, indent string, width int) string {
 	var b strings.Builder
 	col := 0
-	for i, word := range strings.Split(text, " ") {
+	words := strings.Split(text, " ")
+	for i, word := range words {
 		if i > 0 {
-			if col+1+len(word) > width {
+			whole := word
+			if name := strings.Join(words[i:min(i+3, len(words))], " "); word == "clade" && len(indent)+len(name) <= width {
+				whole = name
+			}
+			if col+1+len(whole) > width {
 				b.WriteString("\n" + indent)
 				col = len(indent)
 			} else {

@@ -17,3 +17,9 @@ func TestWrapKeepsLinesWithinTheColumns(t *testing.T) {
 		t.Errorf("wrapping changed the words: %q", got)
 	}
 }
+
+func TestWrapKeepsACommandsNameTogether(t *testing.T) {
+	if got := Wrap("then type: clade upgrade finish", "  ", 24); got != "then type:\n  clade upgrade finish" {
+		t.Errorf("%q", got)
+	}
+}

@@ -44,8 +44,8 @@ func TestProblemsOfOneKindAreOneLine(t *testing.T) {
 ! node n3 is down
   -> start it
   so 3 volumes are not served: e7.90 to e7.92
-     -> for each, as for e7.90: if disk 3 is lost for good, to go on with what is left: clade volume
-        force e7.90
+     -> for each, as for e7.90: if disk 3 is lost for good, to go on with what is left:
+        clade volume force e7.90
 ! 59 volumes are degraded: e7.1 to e7.16, e7.18 to e7.60 (for 1m0s)
   -> nothing: it resyncs by itself
 `
