@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"clade/aoe/initiator"
 	"clade/cluster/report"
 	"clade/integration/lab"
 )
@@ -46,12 +47,33 @@ func (u *upgrading) usesTheNew(ctx context.Context) error {
 		if err := errors.Join(u.kept.in.WriteAt(ctx, data, 0), u.empty(ctx), u.kept.check(ctx)); err != nil {
 			return err
 		}
-		if _, err := u.clade(ctx, "snapshot rollback e7.4@former --yes --force"); err != nil {
-			return err
-		}
-		u.kept.sum = former
-		return u.kept.in.EndUse(ctx) // a host that has missed a rollback gets no answers until it has closed the volume
+		return u.snapshotHas(ctx, former)
 	})
+}
+
+// snapshotHas reads the snapshot over the SAN.
+func (u *upgrading) snapshotHas(ctx context.Context, sum [sha256.Size]byte) error {
+	if _, err := u.clade(ctx, "snapshot show e7.4@former --slot 9"); err != nil {
+		return err
+	}
+	host, err := u.o.Lab.OpenHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	c, err := host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: u.o.Lab.Spec.Shelf, Slot: 9})
+	if err != nil {
+		return err
+	}
+	data := make([]byte, keptBytes)
+	if err := c.ReadAt(ctx, data, 0); err != nil {
+		return err
+	}
+	if sha256.Sum256(data) != sum {
+		return errors.New("the snapshot's data are not what was written with the former release")
+	}
+	_, err = u.clade(ctx, "snapshot hide e7.9")
+	return err
 }
 
 // empty moves all shards off the first disk of n1.
