@@ -68,6 +68,9 @@ func TestATargetOfAnotherMakeWithOurAddress(t *testing.T) {
 
 // TestOurOwnVolumesAreNoOtherTargets: nodes of release 093e526 answer the discovery of newer ones, from any of a volume's MACs.
 func TestOurOwnVolumesAreNoOtherTargets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	l, _ := reachLab(t)
 	for path := range uint8(2) {
 		for which := range uint8(aoe.ServingMACsMax) {

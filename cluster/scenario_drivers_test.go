@@ -83,6 +83,9 @@ var stallMax = map[string]int64{"linux": 2 * second, "ipxe": 4 * second, "winaoe
 //
 // OpenBSD's is left out: it knows the volume e4.3 only, which the lab has not.
 func TestOtherInitiatorsNoticeNoFault(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	for mtu, names := range map[int][]string{1500: {"winvblock", "9front", "macos"}, 9000: {"winaoe", "plan9", "illumos", "linux", "ipxe"}} {
 		l := newLab(t, 3)
 		l.found()

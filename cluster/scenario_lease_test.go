@@ -511,6 +511,9 @@ func TestLostVotersAreReplaced(t *testing.T) {
 // TestALostVoterDoesNotCountForEver: of four or five voters three have to be up. So nodes may be lost one after the other until two are left only if
 // those before have no vote by then.
 func TestALostVoterDoesNotCountForEver(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	for n := 4; n <= 5; n++ {
 		l := newLab(t, n)
 		l.found()

@@ -218,6 +218,9 @@ func strike(t testing.TB, seed uint64) {
 }
 
 func TestDisasters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	first, n := uint64(1), uint64(histories())
 	if *seedFlag != 0 {
 		first, n = *seedFlag, 1

@@ -44,12 +44,18 @@ func (h *history) garble(l *link, r *DiskReply) *DiskReply {
 
 // TestGarbledHistories: answers that come twice or do not fit cost time, never data, and no request ends twice.
 func TestGarbledHistories(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	live(t, 1000, func(h *history) { h.garbling = true })
 }
 
 // TestSuspendedHistories: all disks may be away at a time, or one for a moment though its node goes on. When they are back, everything goes on,
 // whatever they have answered.
 func TestSuspendedHistories(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	live(t, 5000, func(h *history) { h.many, h.garbling = true, h.rng.IntN(2) == 0 })
 }
 

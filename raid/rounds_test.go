@@ -98,6 +98,9 @@ func (h *history) calm() {
 }
 
 func TestHistoriesThatMoveShards(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	first, n := uint64(1), uint64(cmp.Or(*seedsFlag, 4))
 	if *seedFlag != 0 {
 		first, n = *seedFlag, 1

@@ -153,6 +153,9 @@ func TestABlockDeviceIsNotInMemory(t *testing.T) {
 // No good block of a block device is called bad, and none is an old one, whatever is read beside the places that are being written: Linux then keeps
 // what was there before, in pieces that it drops as a whole or not at all.
 func TestGoodBlocksOfABlockDeviceAreNotBad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	u := newBlockDisk(t)
 	for r := range uint32(blockRegions) {
 		var nos []uint32

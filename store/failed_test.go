@@ -11,6 +11,9 @@ import (
 // TestAFailedSyncIsNotBelievedLater: a node that starts again, or that is told to use the disk again, finds in the kernel's memory what a
 // failed sync has not written. If it counts on that, a power cut while it writes the other copy costs both.
 func TestAFailedSyncIsNotBelievedLater(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	alone(t)
 	lost, zeros, cuts := 0, 0, 0
 	for seed := uint64(1); seed <= 200; seed++ {

@@ -67,6 +67,9 @@ func TestHugeRequestsTinyJournal(t *testing.T) {
 // A volume of very many shards is made, narrowed and wiped in pieces on a disk whose journal is full of what cannot be applied. What
 // that logs in the end waits until there is room.
 func TestManyShardsFullJournal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	alone(t)
 	const most = 12_000
 	refs := make([]raid.ShardRef, most)

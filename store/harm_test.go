@@ -133,6 +133,9 @@ func pagesAt(t *testing.T, dev store.Device, what []byte) (at []int64) {
 
 // A group torn at the journal's end and the next one at its start: the stale header must not hide what was acknowledged.
 func TestTornThenWrapped(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	alone(t)
 	tried, lost := 0, 0
 	for seed := uint64(1); seed < 40; seed++ {
@@ -347,6 +350,9 @@ func TestRottenPage(t *testing.T) {
 
 // Batches that nobody commits must not fill the journal beyond what can be handled.
 func TestNoCommit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	alone(t)
 	for _, vols := range []int{1, 4, 40} {
 		func() {
@@ -381,6 +387,9 @@ func TestNoCommit(t *testing.T) {
 
 // The quotas are all used up at every position of the head, then another volume goes on.
 func TestPinned(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	alone(t)
 	for lead := range 12 {
 		func() {

@@ -40,6 +40,9 @@ func journalAt(t *testing.T, dev store.Device) int64 {
 // The last group of a disk that has been idle for a moment is not taken for a torn one when it rots: what was acknowledged is there, or
 // the disk says that it is damaged. With commits that came and without, when nothing can be applied.
 func TestLastGroupRots(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	alone(t)
 	for _, blocks := range []int{1, 40} {
 		for _, commit := range []bool{false, true} {

@@ -226,6 +226,9 @@ func TestAnIdleDiskDoesNotWriteForEver(t *testing.T) {
 
 // TestChecksumsThatAreJustNotReadableAreNotMadeAnew: both copies of them would be written at once, and a power cut could tear both (S5).
 func TestChecksumsThatAreJustNotReadableAreNotMadeAnew(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	alone(t)
 	for _, asked := range []bool{false, true} {
 		lost := 0

@@ -382,6 +382,7 @@ func TestAStoppedNodeHasNoDiskOpen(t *testing.T) {
 
 // A node that has lost power may begin with an older state than its disk has seen: it hears of the disk's last attachment a little later.
 func TestADiskThatKnowsMoreThanItsNodeIsUsedWhenTheNodeHasHeardOfIt(t *testing.T) {
+	waitsLong(t)
 	t.Parallel()
 	l := newLab(t, 1, 1)
 	l.withDisks(1)
@@ -412,6 +413,7 @@ func TestADiskThatKnowsMoreThanItsNodeIsUsedWhenTheNodeHasHeardOfIt(t *testing.T
 
 // TestADiskThatCannotBeReadForAMoment when its node starts is tried again, and has lost nothing: there is no other copy of it.
 func TestADiskThatCannotBeReadForAMoment(t *testing.T) {
+	waitsLong(t)
 	n, path, data, loose := newLoose(t)
 	l := n.lab
 	n.until("it is not used", func(s *Status) bool {

@@ -59,11 +59,11 @@ const labDiskBytes = 96 << 20
 // patience is how long tests wait for what must come. Reaching it is a failure, so it is only long.
 const patience = 3 * time.Minute
 
-// waitsLong skips a test with -short that waits a dozen seconds or more, as a node does before it gives up a disk.
+// waitsLong skips a test with -short that waits for many seconds, as a node does before it gives up a disk.
 func waitsLong(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("waits for a dozen seconds")
+		t.Skip("waits for many seconds")
 	}
 }
 
@@ -427,6 +427,7 @@ func TestNothingInTheStatusIsNull(t *testing.T) {
 
 // TestAProblemThatComesBackIsNew, however long ago somebody saw it last.
 func TestAProblemThatComesBackIsNew(t *testing.T) {
+	waitsLong(t)
 	t.Parallel()
 	l := newLab(t, 3, 0)
 	l.allUp()

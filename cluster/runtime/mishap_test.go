@@ -32,6 +32,7 @@ import (
 
 // A disk that was unplugged for a moment has another name, and the node has not noticed yet that the former one is dead.
 func TestForceSparesADiskThatCameBackUnderAnotherName(t *testing.T) {
+	waitsLong(t)
 	t.Parallel()
 	l := newLab(t, 1, 1)
 	l.withDisks(1)
@@ -59,6 +60,7 @@ func TestForceSparesADiskThatCameBackUnderAnotherName(t *testing.T) {
 
 // The patience of a former outage is not that of this one.
 func TestEachOutageOfADiskIsWaitedFor(t *testing.T) {
+	waitsLong(t)
 	n, path, data, loose := newLoose(t)
 	l := n.lab
 	n.until("it is not used", func(s *Status) bool { return strings.Contains(localDisk(s, path).Err, store.ErrUnread.Error()) })
@@ -233,6 +235,7 @@ func TestThePeersAreKeptForTheGuardianWhenThereIsRoomAgain(t *testing.T) {
 
 // The way that docs/operations.md names for a disk that has another name now.
 func TestADiskThatCameBackUnderAnotherNameIsAttached(t *testing.T) {
+	waitsLong(t)
 	t.Parallel()
 	l := newLab(t, 1, 1)
 	l.withDisks(1)

@@ -258,6 +258,7 @@ func (d *slowDevice) WriteThrough(p []byte, off int64) (int, error) {
 }
 
 func TestASlowDiskIsLeftOutAndComesBack(t *testing.T) {
+	waitsLong(t)
 	slow := make(chan *slowDevice, 8)
 	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
 	l.wrap = func(node int, _ string, dev store.Device) store.Device {

@@ -11,6 +11,9 @@ func longHistory(seed uint64) (*History, *Device) {
 
 // Long writes that lie beside the journal do not change what a disk does in a random life with power cuts.
 func TestLongHistories(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	seeds := uint64(6)
 	if *manySeeds > 0 {
 		seeds = *manySeeds
@@ -30,6 +33,9 @@ func TestLongHistories(t *testing.T) {
 
 // The power may fail at any write or sync, also while long writes are on their way beside the journal.
 func TestCrashDuringLongWrites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	seeds, step := uint64(1), 3
 	if *manySeeds > 0 {
 		seeds, step = *manySeeds, 1

@@ -13,6 +13,9 @@ import (
 // damaged: never older or other bytes, never zeros. Only the journal's very last group may be lost like a torn one, as nothing is
 // left that could tell the two apart before the disk has been idle for a moment (S11, B: C15).
 func TestSpoiltAnywhere(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	lives := uint64(3)
 	if *manySeeds > 0 {
 		lives = *manySeeds

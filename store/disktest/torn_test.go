@@ -95,6 +95,9 @@ func tornGroup(t testing.TB) {
 // A disk has been idle for long, and its newest checkpoint has rotted unnoticed. A power cut in the midst of the next one does not cost the other, too: that
 // would be the disk.
 func TestACheckpointInPlaceOfARottenOne(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
 	for i := range int64(40) {
 		place := i % 4
 		for n := 1; ; n++ {
