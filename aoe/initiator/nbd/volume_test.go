@@ -48,6 +48,7 @@ func TestAServerThatIsStartedAnew(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, 0)
 	c := b.open(true)
+	c.do(cmdRead, 0, 512, nil) // the server notes its client after the handshake, before it reads a request
 	b.target.Stop()
 	b.serve(b.target.Port, "second")
 	again := func() error {
