@@ -1,5 +1,7 @@
 package raid
 
+import "bytes"
+
 // Memory for blocks is reused, because each MiB passes through half a dozen buffers, and touching new memory may cost more than everything else.
 // There are two kinds: a Loan goes from one goroutine to another (store.Lend), and Blocks is the free list of the owners, which share a goroutine.
 //
@@ -62,15 +64,20 @@ func (b *Blocks) Turn() {
 }
 
 // SpoilMemory makes Spoil overwrite memory, in the whole process and for good, so that tests notice when memory is used after it was given back.
-func SpoilMemory() { spoiling = true }
+func SpoilMemory() { spoilt = bytes.Repeat([]byte{0xDB}, BlockBytes) }
 
-var spoiling bool
+// spoilt is what Spoil writes; nil if it is off.
+var spoilt []byte
 
 // Spoil is called with memory that is no longer used.
 func Spoil(b []byte) {
-	if spoiling {
-		for i := range b {
-			b[i] = 0xDB
-		}
+	if spoilt != nil {
+		spoil(b)
+	}
+}
+
+func spoil(b []byte) {
+	for len(b) > 0 {
+		b = b[copy(b, spoilt):]
 	}
 }

@@ -137,8 +137,8 @@ type packet struct {
 
 func newPacket(m *wire.PeerMessage, reads wire.Reads) (packet, error) {
 	head, payload, err := wire.EncodeMessage(nil, nil, m, reads)
-	for _, b := range payload {
-		head = append(head, b...)
+	if len(payload) > 0 {
+		head = bytes.Join(append([][]byte{head}, payload...), nil)
 	}
 	return packet{m, reads, head}, err
 }
@@ -148,8 +148,12 @@ func (p *packet) changed() bool {
 	if p.msg.Request == nil {
 		return false
 	}
-	now, err := newPacket(p.msg, p.reads)
-	return err != nil || !bytes.Equal(now.data, p.data)
+	head, payload, err := wire.EncodeMessage(nil, nil, p.msg, p.reads)
+	rest, same := bytes.CutPrefix(p.data, head)
+	for i := 0; same && i < len(payload); i++ {
+		rest, same = bytes.CutPrefix(rest, payload[i])
+	}
+	return err != nil || !same || len(rest) > 0
 }
 
 // send puts a message into the stream of from's connection to a node; without one it is lost.

@@ -1,9 +1,6 @@
 package sim
 
-import (
-	"container/heap"
-	"math/rand/v2"
-)
+import "math/rand/v2"
 
 // Nanoseconds.
 const (
@@ -25,26 +22,42 @@ type event struct {
 	run func()
 }
 
+func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.n < o.n }
+
+// eventHeap is a binary heap. container/heap would allocate twice for each event.
 type eventHeap []event
 
-func (h eventHeap) Len() int { return len(h) }
-func (h eventHeap) Less(i, j int) bool {
-	return h[i].at < h[j].at || h[i].at == h[j].at && h[i].n < h[j].n
+func (h *eventHeap) push(e event) {
+	q := append(*h, e)
+	i := len(q) - 1
+	for ; i > 0 && e.before(&q[(i-1)/2]); i = (i - 1) / 2 {
+		q[i] = q[(i-1)/2]
+	}
+	q[i], *h = e, q
 }
-func (h eventHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *eventHeap) Push(x any)   { *h = append(*h, x.(event)) }
-func (h *eventHeap) Pop() any {
-	old := *h
-	e := old[len(old)-1]
-	old[len(old)-1] = event{}
-	*h = old[:len(old)-1]
-	return e
+
+func (h *eventHeap) pop() event {
+	q, n := *h, len(*h)-1
+	first, last := q[0], q[n]
+	i := 0
+	for child := 1; child < n; i, child = child, 2*child+1 {
+		if child+1 < n && q[child+1].before(&q[child]) {
+			child++
+		}
+		if !q[child].before(&last) {
+			break
+		}
+		q[i] = q[child]
+	}
+	q[i] = last
+	q[n], *h = event{}, q[:n]
+	return first
 }
 
 // at runs f at a true time, or now if that has passed.
 func (s *scheduler) at(ns int64, f func()) {
 	s.count++
-	heap.Push(&s.heap, event{at: max(ns, s.nowNs), n: s.count, run: f})
+	s.heap.push(event{at: max(ns, s.nowNs), n: s.count, run: f})
 }
 
 // after runs f in d ns.
@@ -55,7 +68,7 @@ func (s *scheduler) step(until int64) bool {
 	if len(s.heap) == 0 || s.heap[0].at > until {
 		return false
 	}
-	e := heap.Pop(&s.heap).(event)
+	e := s.heap.pop()
 	s.nowNs = e.at
 	e.run()
 	return true

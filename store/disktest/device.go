@@ -1,6 +1,7 @@
 package disktest
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -27,9 +28,9 @@ type Device struct {
 	mu      sync.Mutex
 	size    int64
 	rng     *rand.Rand
-	sectors map[int64]*[sectorBytes]byte // durable; absent: zeros. The arrays are never changed, only replaced
-	cache   map[int64]*[sectorBytes]byte // newest version of what is not durable
-	pending []write                      // every version of it, in order
+	sectors sectors // durable; absent: zeros. The arrays are never changed, only replaced
+	cache   sectors // newest version of what is not durable
+	pending []write // every version of it, in order
 	latent  map[int64]bool
 	off     bool // no power
 	crashAt int  // operation at which the power fails; 0: never
@@ -46,10 +47,7 @@ type write struct {
 
 // New returns a device of sizeBytes zeros.
 func New(sizeBytes int64, seed uint64) *Device {
-	return &Device{
-		size: sizeBytes, rng: rand.New(rand.NewPCG(seed, 0xd15c)),
-		sectors: map[int64]*[sectorBytes]byte{}, cache: map[int64]*[sectorBytes]byte{}, latent: map[int64]bool{},
-	}
+	return &Device{size: sizeBytes, rng: rand.New(rand.NewPCG(seed, 0xd15c)), latent: map[int64]bool{}}
 }
 
 // Size returns the bytes the device has.
@@ -129,10 +127,10 @@ func (d *Device) EndedReads(out []*store.DeviceRead) []*store.DeviceRead {
 }
 
 func (d *Device) at(sector int64) *[sectorBytes]byte {
-	if b := d.cache[sector]; b != nil {
+	if b := d.cache.at(sector); b != nil {
 		return b
 	}
-	return d.sectors[sector]
+	return d.sectors.at(sector)
 }
 
 // WriteAt keeps p in the cache. If the power fails at this operation, any part of it may be there afterwards.
@@ -148,22 +146,36 @@ func (d *Device) WriteAt(p []byte, off int64) (int, error) {
 	for at := 0; at < len(p); {
 		sector, in := (off+int64(at))/sectorBytes, int((off+int64(at))%sectorBytes)
 		part := min(sectorBytes-in, len(p)-at)
-		b := new([sectorBytes]byte)
-		if part < sectorBytes {
+		if part == sectorBytes {
+			part = (len(p) - at) / sectorBytes * sectorBytes
+			d.keep(sector, p[at:at+part])
+		} else {
+			var b [sectorBytes]byte
 			if old := d.at(sector); old != nil {
-				*b = *old
+				b = *old
 			}
+			copy(b[in:], p[at:at+part])
+			d.keep(sector, b[:])
 		}
-		copy(b[in:], p[at:at+part])
-		d.cache[sector] = b
-		d.pending = append(d.pending, write{sector, b})
-		delete(d.latent, sector)
 		at += part
 	}
 	if d.count() {
 		return 0, ErrCrashed
 	}
 	return len(p), nil
+}
+
+// keep puts a copy of whole sectors into the cache.
+func (d *Device) keep(sector int64, p []byte) {
+	for page := range slices.Chunk(p, 8*sectorBytes) { // one allocation for all would live as long as any of its sectors
+		for b := range slices.Chunk(bytes.Clone(page), sectorBytes) {
+			w := write{sector, (*[sectorBytes]byte)(b)}
+			d.cache.set(sector, w.data)
+			d.pending = append(d.pending, w)
+			delete(d.latent, sector)
+			sector++
+		}
+	}
 }
 
 // WriteThrough makes p durable, and nothing else: what the cache holds of other sectors stays there. If the power fails at this
@@ -178,13 +190,7 @@ func (d *Device) WriteThrough(p []byte, off int64) (int, error) {
 		return 0, io.ErrShortWrite
 	}
 	first, end := off/sectorBytes, (off+int64(len(p)))/sectorBytes
-	for s := first; s < end; s++ {
-		b := new([sectorBytes]byte)
-		copy(b[:], p[(s-first)*sectorBytes:])
-		d.cache[s] = b
-		d.pending = append(d.pending, write{s, b})
-		delete(d.latent, s)
-	}
+	d.keep(first, p)
 	if d.count() {
 		return 0, ErrCrashed
 	}
@@ -198,8 +204,8 @@ func (d *Device) WriteThrough(p []byte, off int64) (int, error) {
 	clear(d.pending[len(rest):])
 	d.pending = rest
 	for s := first; s < end; s++ {
-		d.sectors[s] = d.cache[s]
-		delete(d.cache, s)
+		d.sectors.set(s, d.cache.at(s))
+		d.cache.set(s, nil)
 	}
 	return len(p), nil
 }
@@ -213,15 +219,18 @@ func (d *Device) Sync() error {
 	}
 	d.syncs++
 	for _, w := range d.pending {
-		d.sectors[w.sector] = w.data
+		d.sectors.set(w.sector, w.data)
 	}
 	d.forget()
 	return nil
 }
 
 func (d *Device) forget() {
-	clear(d.cache)
-	d.pending = nil
+	for _, w := range d.pending {
+		d.cache.set(w.sector, nil)
+	}
+	clear(d.pending)
+	d.pending = d.pending[:0]
 }
 
 // count counts an operation and reports whether the power fails at it.
@@ -287,7 +296,7 @@ func (d *Device) lose() {
 	}
 	for i, w := range d.pending {
 		if keep(i) {
-			d.sectors[w.sector] = w.data
+			d.sectors.set(w.sector, w.data)
 		}
 	}
 	d.forget()
@@ -326,12 +335,12 @@ func (d *Device) Erase(off, n int64) {
 }
 
 func (d *Device) put(s int64, b *[sectorBytes]byte) {
-	if d.cache[s] != nil {
-		d.cache[s] = b
+	if d.cache.at(s) != nil {
+		d.cache.set(s, b)
 		d.pending = append(d.pending, write{s, b})
 		return
 	}
-	d.sectors[s] = b
+	d.sectors.set(s, b)
 }
 
 // Clone returns a device with the same durable contents and what is in the cache, and another seed: for trying several futures of
@@ -340,12 +349,7 @@ func (d *Device) Clone(seed uint64) *Device {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := New(d.size, seed)
-	for s, b := range d.sectors { // a map from a map: order does not matter
-		c.sectors[s] = b
-	}
-	for s, b := range d.cache {
-		c.cache[s] = b
-	}
+	c.sectors, c.cache = d.sectors.clone(), d.cache.clone()
 	for s := range d.latent {
 		c.latent[s] = true
 	}

@@ -9,7 +9,6 @@ package register
 
 import (
 	"cmp"
-	"maps"
 	"math/bits"
 	"slices"
 )
@@ -94,13 +93,12 @@ func (c *slots) count() int {
 	return n
 }
 
-// sortedConfigs returns those that have used the least first: they dominate.
-func sortedConfigs(set map[config]bool) []config {
-	out := slices.Collect(maps.Keys(set))
+// sortedConfigs returns each once, those that have used the least first: they dominate.
+func sortedConfigs(out []config) []config {
 	slices.SortFunc(out, func(a, b config) int {
 		return cmp.Or(cmp.Compare(a.done.count(), b.done.count()), cmp.Compare(a.value, b.value), slices.Compare(a.done[:], b.done[:]))
 	})
-	return out
+	return slices.Compact(out)
 }
 
 // openMax bounds the operations open at once on one register.
@@ -140,18 +138,19 @@ func Check(initial uint64, ops []Op) *Violation {
 	for i := range open {
 		open[i] = -1
 	}
-	configs := map[config]bool{{value: initial}: true}
+	configs, top := []config{{value: initial}}, 0 // all slots from top on are free
+	var room search
 	for _, e := range edges {
 		if !e.end {
 			slot := slices.Index(open[:], -1)
 			if slot < 0 {
 				return undecided(ops, &open)
 			}
-			open[slot], slotOf[e.index] = e.index, slot
+			open[slot], slotOf[e.index], top = e.index, slot, max(top, slot+1)
 			continue
 		}
 		slot := slotOf[e.index]
-		next, ok := closeOp(configs, ops, &open, slot)
+		next, ok := room.closeOp(configs, ops, open[:top], slot)
 		if !ok {
 			return undecided(ops, &open)
 		}
@@ -159,7 +158,10 @@ func Check(initial uint64, ops []Op) *Violation {
 			return unexplained(ops, e.index, configs)
 		}
 		open[slot] = -1
-		configs = next
+		for top > 0 && open[top-1] < 0 {
+			top--
+		}
+		configs, room.next = next, configs
 	}
 	return nil
 }
@@ -174,10 +176,10 @@ func undecided(ops []Op, open *[openMax]int) *Violation {
 	return v
 }
 
-func unexplained(ops []Op, bad int, configs map[config]bool) *Violation {
+func unexplained(ops []Op, bad int, configs []config) *Violation {
 	const around = int64(5e9)
 	v := &Violation{Op: ops[bad]}
-	for c := range configs {
+	for _, c := range configs {
 		v.Possible = append(v.Possible, c.value)
 	}
 	slices.Sort(v.Possible)
@@ -192,67 +194,90 @@ func unexplained(ops []Op, bad int, configs map[config]bool) *Violation {
 	return v
 }
 
-// closeOp returns the states possible after the operation in slot has ended.
-func closeOp(configs map[config]bool, ops []Op, open *[openMax]int, slot int) (map[config]bool, bool) {
-	op := ops[open[slot]]
-	top := len(open)
-	for top > 0 && open[top-1] < 0 {
-		top--
+// search is the memory that closeOp uses again.
+type search struct {
+	work, next []config
+	// What differs only in the optional operations that have taken effect is dominated by what has used fewer of them.
+	seen map[config][]slots // by the state without them; nil while work is short enough to be searched
+}
+
+// shortWork is the number of states up to which a list is faster than a map. Most operations overlap with few others.
+const shortWork = 16
+
+// add appends a state to the work, unless one that is there dominates it.
+func (r *search) add(c config, optional *slots) {
+	split := func(c *config) (config, slots) {
+		key := config{c.value, c.done.minus(optional)}
+		return key, c.done.minus(&key.done)
 	}
+	key, used := split(&c)
+	if r.seen == nil && len(r.work) >= shortWork {
+		r.seen = map[config][]slots{}
+		for i := range r.work {
+			k, u := split(&r.work[i])
+			r.seen[k] = append(r.seen[k], u)
+		}
+	}
+	if r.seen != nil {
+		if slices.ContainsFunc(r.seen[key], func(u slots) bool { return u.within(&used) }) {
+			return
+		}
+		r.seen[key] = append(r.seen[key], used)
+	}
+	for i := 0; r.seen == nil && i < len(r.work); i++ {
+		if r.work[i].value != c.value {
+			continue
+		}
+		if k, u := split(&r.work[i]); k == key && u.within(&used) {
+			return
+		}
+	}
+	r.work = append(r.work, c)
+}
+
+// closeOp returns the states possible after the operation in slot has ended.
+func (r *search) closeOp(configs []config, ops []Op, open []int, slot int) ([]config, bool) {
+	op := &ops[open[slot]]
 	var optional slots // slots of optional operations
-	for s, i := range open[:top] {
+	for s, i := range open {
 		if i >= 0 && ops[i].Optional {
 			optional.set(s)
 		}
 	}
-	next := make(map[config]bool, len(configs))
-	// What differs only in the optional operations that have taken effect is dominated by what has used fewer of them.
-	seen := make(map[config][]slots, len(configs))
-	states := 0
-	work := make([]config, 0, len(configs))
+	r.work, r.next, r.seen = r.work[:0], r.next[:0], nil
 	push := func(c config) {
 		// A read changes nothing, so it takes effect as soon as it can: only the order of writes is searched.
-		for s, i := range open[:top] {
+		for s, i := range open {
 			if i >= 0 && !ops[i].Write && !c.done.has(s) {
 				if _, ok := ops[i].apply(c.value); ok {
 					c.done.set(s)
 				}
 			}
 		}
-		key := config{c.value, c.done.minus(&optional)}
-		used := c.done.minus(&key.done)
-		for _, u := range seen[key] {
-			if u.within(&used) {
-				return
-			}
-		}
-		seen[key] = append(seen[key], used)
-		states++
-		work = append(work, c)
+		r.add(c, &optional)
 	}
-	for _, c := range sortedConfigs(configs) {
+	for _, c := range configs {
 		push(c)
 	}
-	for len(work) > 0 {
-		c := work[0]
-		work = work[1:]
+	for at := 0; at < len(r.work); at++ {
+		c := r.work[at]
 		if c.done.has(slot) {
 			c.done.clear(slot)
-			next[c] = true
+			r.next = append(r.next, c)
 			continue
 		}
 		if op.Optional { // it may end without ever having taken effect
-			next[c] = true
+			r.next = append(r.next, c)
 		}
-		for s, i := range open[:top] {
-			if i < 0 || c.done.has(s) || !ops[i].Write || ops[i].unread && s != slot || !ops[i].unread && idle(&c, ops, open[:top], s) {
+		for s, i := range open {
+			if i < 0 || c.done.has(s) || !ops[i].Write || ops[i].unread && s != slot || !ops[i].unread && idle(&c, ops, open, s) {
 				continue
 			}
 			if value, ok := ops[i].apply(c.value); ok {
 				n := c
 				n.value = value
 				n.done.set(s)
-				for t, j := range open[:top] { // what nobody reads comes right before it
+				for t, j := range open { // what nobody reads comes right before it
 					if j >= 0 && ops[j].unread {
 						n.done.set(t)
 					}
@@ -260,11 +285,11 @@ func closeOp(configs map[config]bool, ops []Op, open *[openMax]int, slot int) (m
 				push(n)
 			}
 		}
-		if states > statesMax {
+		if len(r.work) > statesMax {
 			return nil, false
 		}
 	}
-	return next, true
+	return sortedConfigs(r.next), true
 }
 
 // idle reports whether letting the write in slot s take effect now can be left out: it may as well never do so and would change
