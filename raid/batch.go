@@ -62,6 +62,7 @@ type forming struct {
 	waiting bool // writes are waiting for more writes: see worthwhile
 	company company
 	stream  stream
+	mirror  *mirror // nil: the volume is not getting another layout
 }
 
 const (

@@ -34,6 +34,11 @@ func (r *row) latest(role int) []byte {
 	return r.comm[role]
 }
 
+// pinned reports whether the row has to stay in the cache.
+func (r *row) pinned(commit Seq) bool {
+	return r.refs != 0 || r.fetch != nil || r.pendSeq > commit || len(r.queued) > 0
+}
+
 // cache is the stripe cache, bounded by the number of committed blocks. Rows that are pinned (refs, fetch or a pending batch) stay beyond that bound;
 // the owner's queue limits bound their number.
 type cache struct {
@@ -156,7 +161,7 @@ func (c *cache) shrink(commit Seq) {
 			r.unlink()
 			c.first(r)
 			spared++
-		case r.refs != 0 || r.fetch != nil || r.pendSeq > commit || len(r.queued) > 0:
+		case r.pinned(commit):
 		default:
 			c.forget(r)
 			spared = 0

@@ -135,6 +135,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 		if m.InSync {
 			return nil, ErrSet
 		}
+		n.rewind(c.Disk, m.Stale)
 		m.InSync, m.Since, m.Stale = true, v.Epoch, 0
 		n.OldData = n.OldData && n.Short()
 	default:
@@ -188,6 +189,9 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 	n.Active, n.LastActive, n.Forced, n.Unsure, n.GoneForGood = true, v.Epoch, false, false, nil
 	if n.Swapped {
 		n.moved()
+	}
+	if n.Recodes() && (v.Unsure || v.Forced || n.Short()) && !mutated("RECODE_UNSURE") { // Raft may have forgotten what disks have missed
+		n.Copied, n.Recoding.Had = 0, 0
 	}
 	if n.Short() {
 		n.Holes, n.ForcedIn = true, v.Epoch

@@ -170,8 +170,10 @@ func (o *Owner) endCopy(c *fillJob) {
 	if c.join != nil {
 		c.join.under -= c.cost()
 	}
-	if c.move != nil {
-		o.moves.ended(c, o.now)
+	if c.move != nil && c.move.recode != nil {
+		o.moves.recoder.filled(o, c)
+	} else if c.move != nil {
+		o.moves.ended(c.move, c.filled, o.now)
 	}
 }
 

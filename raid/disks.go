@@ -16,6 +16,8 @@ type disk struct {
 	roll   rollCall
 	away   absence
 
+	refilled []ShardRef // those of its shards that a resync fills
+
 	inSync   bool // copy of Raft's list in the owner's volume
 	inW, inJ bool
 	damaged  bool // it has reported that it is damaged

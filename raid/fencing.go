@@ -445,7 +445,10 @@ func (o *Owner) activate(before DiskSet) {
 	}
 	o.disks = slices.DeleteFunc(o.disks, func(x *disk) bool { return o.v.Member(x.id) == nil }) // it was emptied
 	o.state, o.end, o.commit, o.next, o.commitMoved = OwnerActive, end, end, end+1, o.now
-	o.moves = newMover(o.v)
+	if o.moves = newMover(o.v); o.v.Recodes() {
+		o.moves.recoder = newRecoder(o)
+		o.forming.mirror = &o.moves.recoder.mirror
+	}
 	o.forced, o.refill = o.fence.choice.forced, refill{sinceNs: o.now, short: o.v.Short()}
 	o.reads.short = o.refill.short
 	kept := o.fence.keptRecords(o.v, f, end)

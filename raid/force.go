@@ -92,13 +92,14 @@ type refill struct {
 // Missed is what an owner knows about the blocks that stale disks have missed. The next owner uses it if it is in the same process.
 type Missed struct {
 	epoch Epoch
+	of    Layout
 	disks map[DiskID]*missed
 	stale map[DiskID]Seq
 }
 
 // Missed returns this knowledge for the next owner in this process. This owner must be dead.
 func (o *Owner) Missed() *Missed {
-	m := &Missed{epoch: o.epoch, disks: map[DiskID]*missed{}, stale: map[DiskID]Seq{}}
+	m := &Missed{epoch: o.epoch, of: o.geo.layout, disks: map[DiskID]*missed{}, stale: map[DiskID]Seq{}}
 	if o.state != OwnerDead || o.v.LastActive != o.epoch {
 		return nil
 	}
@@ -110,8 +111,11 @@ func (o *Owner) Missed() *Missed {
 	return m
 }
 
-// Outdated reports whether another owner may have been active since. Then this is of no use any more, and may take 20 MiB for each disk.
-func (m *Missed) Outdated(v *Volume) bool { return m != nil && (m.epoch != v.LastActive || v.Unsure) }
+// Outdated reports whether another owner may have been active since, or the rows are others. Then this is of no use any more, and may take 20 MiB
+// for each disk.
+func (m *Missed) Outdated(v *Volume) bool {
+	return m != nil && (m.epoch != v.LastActive || v.Unsure || m.of != v.Layout)
+}
 
 // passOn gives this knowledge to the disks of the next owner.
 func (m *Missed) passOn(l disks, v *Volume) {

@@ -18,13 +18,16 @@ func (o *Owner) form() {
 		if !ok {
 			return
 		}
-		take := f.choose(o.v, q.first(rows, o.cfg.BatchBytesMax))
+		take := f.choose(o.v, f.first(rows, o.cfg.BatchBytesMax))
 		for _, x := range f.lacks {
 			o.reads.fetch(x, x.need) // if they are rebuilt from memory at once, q is dirty again
 		}
 		if len(take) > 0 {
 			o.makeBatch(take)
 			q.dirty = true
+		}
+		if f.mirror != nil {
+			f.mirror.fetch(&o.reads)
 		}
 	}
 }
@@ -49,8 +52,11 @@ func batchRoom(disks []*disk) (rows int, ok bool) {
 }
 
 // first returns the first writes, as many as one batch may carry.
-func (q *queue) first(rowsMax, bytesMax int) []*request {
-	bytes, rows := 0, 0
+func (f *forming) first(rowsMax, bytesMax int) []*request {
+	if f.mirror != nil { // a disk may get a block of each row of both layouts
+		rowsMax /= 2
+	}
+	q, bytes, rows := f.queue, 0, 0
 	for i, r := range q.writes {
 		bytes += r.bytes
 		rows += len(r.rows)
@@ -225,7 +231,7 @@ func (f *forming) mustWait(v *Volume, r *request, turn uint64, fetch bool) bool 
 			}
 		}
 	}
-	return wait
+	return f.mirror != nil && f.mirror.waits(r, f.pass, fetch) || wait
 }
 
 // needsLost reports whether writes, taken together, need lost blocks of a row. Writes that overwrite all of them do not, and make the row good again.
@@ -295,6 +301,9 @@ func (f *forming) partsOf(b *batch, disks []*disk) DiskSet {
 			}
 		}
 	}
+	if f.mirror != nil {
+		f.mirror.encode(b)
+	}
 	f.parts = f.parts[:0]
 	for _, x := range disks {
 		if x.part.seq == b.seq {
@@ -308,13 +317,19 @@ func (f *forming) partsOf(b *batch, disks []*disk) DiskSet {
 // getsBlock notes that a batch changes the disk's block of a row.
 func (x *disk) getsBlock(key rowKey, n Seq) {
 	x.away.misses(key)
+	x.takesBlock(n)
+}
+
+// takesBlock reports whether the disk takes part in batches, and then notes that batch n has a block for it.
+func (x *disk) takesBlock(n Seq) bool {
 	if !x.inW && !x.inJ {
-		return
+		return false
 	}
 	if x.part.seq != n {
 		x.part.seq, x.part.blocks = n, 0
 	}
 	x.part.blocks++
+	return true
 }
 
 // address makes a record of the batch for each participant, which is its disk's part. The batch id is the same in all.
@@ -355,6 +370,9 @@ func (f *forming) address(b *batch, disks []*disk, epoch Epoch) {
 				t.x.part.prepare.rec.Blocks = append(t.x.part.prepare.rec.Blocks, at)
 			}
 		}
+	}
+	if f.mirror != nil {
+		f.mirror.address()
 	}
 }
 

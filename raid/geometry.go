@@ -3,6 +3,7 @@ package raid
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 )
 
 // ShardsMax bounds k+m.
@@ -46,19 +47,21 @@ type span struct {
 type Geometry struct {
 	layout  Layout
 	starts  []uint64 // first byte of each extent, and the end of the last
+	firsts  []uint64 // likewise the number of its first region, over all extents
 	extents []Extent
-	twins   []Twin // those that batches go to
+	twins   []Twin // those that batches go to as they are
 	rotated int    // so many positions take turns with their roles
 }
 
 // NewGeometry returns the geometry of v. It keeps v.Extents, which is immutable.
 func NewGeometry(v *Volume) *Geometry {
 	g := &Geometry{layout: v.Layout, extents: v.Extents, starts: make([]uint64, len(v.Extents)+1)}
-	g.rotated = v.Layout.Width() - v.Unrotated
+	g.rotated, g.firsts = v.Layout.Width()-v.Unrotated, make([]uint64, len(v.Extents)+1)
 	for i, x := range v.Extents {
-		g.starts[i+1] = g.starts[i] + uint64(x.Regions)*RegionBytes*uint64(v.Layout.K)
+		g.starts[i+1] = g.starts[i] + x.MiB(v.Layout)*RegionBytes
+		g.firsts[i+1] = g.firsts[i] + uint64(x.Regions)
 	}
-	if !v.Swapped {
+	if !v.Swapped && !v.Recodes() {
 		g.twins = v.Twins
 	}
 	return g
@@ -79,15 +82,12 @@ func (g *Geometry) extentAt(off uint64) int {
 }
 
 // regions returns the number of regions of the volume, over all extents.
-func (g *Geometry) regions() uint64 {
-	return g.starts[len(g.extents)] / (RegionBytes * uint64(g.layout.K))
-}
+func (g *Geometry) regions() uint64 { return g.firsts[len(g.extents)] }
 
 // regionAt returns the n-th region of the volume, over all extents.
 func (g *Geometry) regionAt(n uint64) regionKey {
-	row := RegionBytes * uint64(g.layout.K)
-	x := g.extentAt(n * row)
-	return regionKey{uint32(x), uint32(n - g.starts[x]/row)}
+	behind, _ := slices.BinarySearch(g.firsts, n+1)
+	return regionKey{uint32(behind - 1), uint32(n - g.firsts[behind-1])}
 }
 
 // spans appends the parts of [off, off+n) to dst, in order of address, each within one block.
@@ -138,6 +138,11 @@ func (g *Geometry) address(key rowKey, role int) uint64 {
 
 // Address returns the first byte of the volume that data role `role` holds in block no of an extent's shards.
 func (g *Geometry) Address(ext, no uint32, role int) uint64 { return g.address(rowKey{ext, no}, role) }
+
+// Holds reports whether that block has an address at all: see Extent.Unused.
+func (g *Geometry) Holds(ext, no uint32, role int) bool {
+	return g.Address(ext, no, role) < g.starts[ext+1]
+}
 
 // position returns where in Extent.Shards a role's block lies in region r: parity rotates by region.
 func (g *Geometry) position(region uint32, role int) int {

@@ -141,7 +141,7 @@ func (j *join) ask() []regionsAsk {
 // askHeld returns the questions to the disk about what an interrupted resync has left. Disks of the first release refuse, as they do not keep that.
 func (j *join) askHeld(nowNs int64) (asks []regionsAsk) {
 	j.step, j.againNs, j.held = joinResuming, nowNs+heldAgainNs, map[regionKey]Seq{}
-	for _, s := range j.x.shards {
+	for _, s := range j.x.refilled {
 		asks = append(asks, regionsAsk{x: j.x, shard: s, s: j.stale, held: true})
 	}
 	return asks
@@ -150,7 +150,7 @@ func (j *join) askHeld(nowNs int64) (asks []regionsAsk) {
 // askChanged returns the questions when each region last changed, to every in-sync disk of the extents of which the disk has missed something. ready is
 // false if one of its sources cannot be asked: then the join waits until that returns, or leaves the in-sync set.
 func (j *join) askChanged(commit Seq, nowNs int64, at *shardMap) (asks []regionsAsk, ready bool) {
-	shards := j.x.shards
+	shards := j.x.refilled
 	if j.x.away.complete(j.stale) {
 		shards = nil // there is nothing to copy
 	}
@@ -230,7 +230,7 @@ const planMax = 1 << 12
 // wiped) these are all regions that ever changed. A region that no in-sync disk saw change is zeros on both sides. It is called until copying may begin.
 func (j *join) plan(geo *Geometry, doubted DiskSet, commit Seq) {
 	if j.step == joinAsking {
-		j.step, j.againNs, j.shards = joinPlanning, 0, j.x.shards
+		j.step, j.againNs, j.shards = joinPlanning, 0, j.x.refilled
 	}
 	for n := 0; len(j.shards) > 0; j.shards, j.region = j.shards[1:], 0 {
 		s := &j.shards[0]

@@ -234,6 +234,9 @@ func (o *Owner) membersChanged(old *Volume) {
 	}
 	o.refill.short = o.v.Short()
 	o.reads.short = o.refill.short
+	if o.forming.mirror != nil {
+		o.moves.recoder.follow(o.v)
+	}
 	o.callRoll()
 	o.queue.dirty = true
 }

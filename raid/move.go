@@ -11,10 +11,12 @@ type mover struct {
 	twins []Twin
 	ends  []uint32  // by twin: the number behind that of its last region
 	next  uint32    // the first region that was not looked at
-	under []*moving // those before it that are not full yet, in order
+	under []*moving // those before it that are not full yet, and those that are reopened, in order
 	table regionTable
 
 	toldNs int64 // when the progress was last proposed
+
+	recoder *recoder // if the twins have another layout it does the copying, and twins is nil
 }
 
 // moving is a region that has to be copied.
@@ -26,6 +28,8 @@ type moving struct {
 	job   *fillJob // nil: it is to be copied at dueNs
 	dueNs int64
 	fails int // in a row
+
+	recode *recodeJob // with another layout, instead of job
 }
 
 const (
@@ -43,9 +47,12 @@ func newMover(v *Volume) *mover {
 	}
 	m := &mover{twins: v.Twins, next: v.Copied}
 	n := uint32(0)
-	for _, t := range v.Twins {
-		n += v.Extents[t.Extent].Regions
+	for i := 0; i < len(v.Twins); i += v.twinsAtOnce() {
+		n += v.Twins[i].MiB(v)
 		m.ends = append(m.ends, n)
+	}
+	if v.Recodes() {
+		m.twins = nil
 	}
 	return m
 }
@@ -55,7 +62,7 @@ func (m *mover) full() uint32 {
 	if len(m.under) == 0 || mutated("T2") {
 		return m.next
 	}
-	return m.under[0].no
+	return min(m.under[0].no, m.next)
 }
 
 // MoveStatus is how far an owner has come with the twins of its volume.
@@ -89,8 +96,7 @@ func (m *mover) again(x *disk, k regionKey) bool {
 	from := uint32(0)
 	for i, t := range m.twins {
 		if no := from + k.region; t.Disk == x.id && t.Extent == k.ext {
-			at, known := slices.BinarySearchFunc(m.under, no, func(r *moving, no uint32) int { return cmp.Compare(r.no, no) })
-			if no < m.next && !known {
+			if at, known := m.find(no); no < m.next && !known {
 				m.under = slices.Insert(m.under, at, &moving{no: no, to: x.id, key: k})
 			}
 			return true
@@ -98,6 +104,30 @@ func (m *mover) again(x *disk, k regionKey) bool {
 		from = m.ends[i]
 	}
 	return false
+}
+
+// find returns the place of a region in under, and whether it is there.
+func (m *mover) find(no uint32) (at int, known bool) {
+	return slices.BinarySearchFunc(m.under, no, func(r *moving, no uint32) int { return cmp.Compare(r.no, no) })
+}
+
+// open returns a region of twins with another layout, as one that has to be copied.
+func (m *mover) open(k regionKey) *moving {
+	no := uint32(m.recoder.geo.firsts[k.ext]) + k.region
+	at, known := m.find(no)
+	if !known {
+		m.under = slices.Insert(m.under, at, &moving{no: no, key: k})
+	}
+	return m.under[at]
+}
+
+// reopen is like open, but a copy that was sent already does not count. It returns the region's number.
+func (m *mover) reopen(k regionKey) uint32 {
+	r := m.open(k)
+	if r.recode != nil {
+		r.recode.failed = true
+	}
+	return r.no
 }
 
 // at returns a region by its number.
@@ -149,9 +179,8 @@ func (m *mover) choose(nowNs int64, all bool) (r *moving, ask bool) {
 }
 
 // ended takes the end of a copy. One that did not succeed is tried again.
-func (m *mover) ended(c *fillJob, nowNs int64) {
-	r := c.move
-	if !c.filled {
+func (m *mover) ended(r *moving, full bool, nowNs int64) {
+	if !full {
 		r.job, r.dueNs = nil, nowNs+moveAgainNs<<min(r.fails, 6)
 		r.fails++
 		return
@@ -162,6 +191,10 @@ func (m *mover) ended(c *fillJob, nowNs int64) {
 // moveStep continues to fill the twins. A disk that is to be refilled goes first, as the volume lacks redundancy until then.
 func (o *Owner) moveStep() {
 	m := o.moves
+	if m != nil && m.recoder != nil {
+		m.recoder.step(o)
+		return
+	}
 	if m == nil || o.release.on || o.suspendedNs != 0 {
 		return
 	}

@@ -9,7 +9,8 @@ package raid
 //
 // It does not count copies, so one that disappears with its owner blocks no other.
 type Pace struct {
-	Fast bool // shards that move take no rests
+	Fast    bool // shards that move take no rests
+	Stopped bool // no copying to another layout begins. Other moves are taken back instead
 
 	busyNs int64 // when an initiator's request was last admitted, plus 1, as 0 means never
 	freeNs int64 // when the next copy may begin while initiators are busy

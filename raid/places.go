@@ -12,8 +12,8 @@ type Places struct {
 // Places returns the places of an active volume.
 func (v *Volume) Places() Places {
 	p := Places{Extents: uint32(len(v.Extents)), Moved: v.Moved, Pooled: v.Pooled}
-	if len(v.Twins) > 0 && !mutated("PLACES_MOVING") {
-		p.Moving = v.Twins[0].Gen
+	if !mutated("PLACES_MOVING") {
+		p.Moving = v.MovingGen()
 	}
 	return p
 }
@@ -23,7 +23,7 @@ func (v *Volume) MayGoOn(disks DiskSet) bool {
 	if v.EveryExtentKeeps(disks) {
 		return true
 	}
-	if len(v.Twins) == 0 || mutated("TWINS_ALONE") {
+	if !v.Exchangeable() || mutated("TWINS_ALONE") {
 		return false
 	}
 	n := v.Clone()

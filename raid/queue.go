@@ -26,6 +26,8 @@ type request struct {
 	base     bool // write: if it is dropped, so are all others of its era
 	mapped   bool // write: its header does not say where it lies
 	era      uint32
+
+	beside []neighbour // write: see mirror
 }
 
 // queue holds the admitted requests in order, and answers them: writes, which become batches, and reads until their data are there.
@@ -100,6 +102,9 @@ func (o *Owner) Write(nowNs int64, io *IO) {
 	o.tick(nowNs)
 	if r := o.queue.admit(o.now, io, o.Admitting()); r != nil {
 		o.queue.addWrite(r, io)
+		if m := o.forming.mirror; m != nil {
+			m.admit(r)
+		}
 		if len(io.Pieces) == 0 {
 			o.forming.stream.follow(io.Offset, io.Bytes)
 		}
@@ -236,6 +241,9 @@ func (q *queue) passBarriers() {
 func (q *queue) finish(r *request, kind DoneKind, data [][]byte) {
 	for _, x := range r.rows {
 		x.refs--
+	}
+	for _, n := range r.beside {
+		n.row.refs--
 	}
 	q.bytes -= r.bytes
 	if r.write {

@@ -42,6 +42,15 @@ func newShardMap(v *Volume, g *Geometry, l disks) shardMap {
 			x.shards = append(x.shards, ShardRef{Extent: t.Extent, Gen: t.Gen, Regions: v.Extents[t.Extent].Regions})
 		}
 	}
+	for _, x := range l {
+		x.refilled = x.shards
+	}
+	if v.Recodes() && !v.Swapped { // these count for damage, and are wiped, but a resync leaves them out (T18)
+		for _, t := range v.Twins {
+			x := byID[t.Disk]
+			x.shards = append(x.shards, ShardRef{Extent: t.Extent, Gen: t.Gen, Regions: t.Regions})
+		}
+	}
 	return m
 }
 

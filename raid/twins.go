@@ -14,19 +14,44 @@ type Twin struct {
 	Extent   uint32 `json:"extent"`
 	Position int    `json:"position"` // index in Extent.Shards
 	Placement
+
+	Regions uint32 `json:"regions,omitempty"` // of a twin with another layout (Recoding); 0: as many as its extent has
 }
 
-// TwinRegions returns how many regions the twins have together. Volume.Copied counts them in this order: by twin, then by region.
+// MiB returns the size of a twin of volume v.
+func (t *Twin) MiB(v *Volume) uint32 { return cmp.Or(t.Regions, v.Extents[t.Extent].Regions) }
+
+// MovingGen returns the generation of the newest twins, 0 if there are none.
+func (v *Volume) MovingGen() uint64 {
+	if len(v.Twins) == 0 {
+		return 0
+	}
+	return v.Twins[len(v.Twins)-1].Gen
+}
+
+// DropTwins forgets the twins. v must be a Clone.
+func (v *Volume) DropTwins() { v.Twins, v.Copied, v.Swapped, v.Recoding = nil, 0, false, Recoding{} }
+
+// Exchangeable reports whether the volume has twins, and would be whole with these in place: with another layout every extent needs them.
+func (v *Volume) Exchangeable() bool {
+	return len(v.Twins) > 0 && (!v.Recodes() || v.Recoded() == len(v.Extents))
+}
+
+// twinsAtOnce returns how many twins that follow each other are filled together: one, or all of an extent if they have another layout.
+func (v *Volume) twinsAtOnce() int { return max(v.Recoding.Layout.Width(), 1) }
+
+// TwinRegions returns how many regions the twins have together. Volume.Copied counts them in this order: by twin, then by region. With another
+// layout, the twins of an extent count as one.
 func (v *Volume) TwinRegions() (n uint32) {
-	for _, t := range v.Twins {
-		n += v.Extents[t.Extent].Regions
+	for i := 0; i < len(v.Twins); i += v.twinsAtOnce() {
+		n += v.Twins[i].MiB(v)
 	}
 	return n
 }
 
 // Full reports whether the volume has twins that could take the places of their shards.
 func (v *Volume) Full() bool {
-	return len(v.Twins) > 0 && !v.Swapped && (v.Copied == v.TwinRegions() || mutated("T3"))
+	return v.Exchangeable() && !v.Swapped && (v.Copied == v.TwinRegions() || mutated("T3"))
 }
 
 // endsBy reports whether the exchange gives a volume that has too few disks enough of them; s are those that answer.
@@ -41,6 +66,10 @@ func (v *Volume) endsBy(s DiskSet) bool {
 
 // Exchange puts each twin in its shard's place, and the other way round. Done twice it changes nothing. v must be a Clone.
 func (v *Volume) Exchange() {
+	if v.Swapped = !v.Swapped; v.Recodes() {
+		v.exchangeLayouts()
+		return
+	}
 	extents, twins := slices.Clone(v.Extents), slices.Clone(v.Twins) // others share them
 	for i := range twins {
 		t := &twins[i]
@@ -48,14 +77,14 @@ func (v *Volume) Exchange() {
 		x.Shards = slices.Clone(x.Shards)
 		t.Placement, x.Shards[t.Position] = x.Shards[t.Position], t.Placement
 	}
-	v.Extents, v.Twins, v.Swapped = extents, twins, !v.Swapped
+	v.Extents, v.Twins = extents, twins
 }
 
 // TwinsOn returns the twins that v places on disk d, or after an exchange the shards that twins have replaced there, in order of extent.
 func (v *Volume) TwinsOn(d DiskID) (out []ShardRef) {
 	for _, t := range v.Twins {
 		if t.Disk == d {
-			out = append(out, ShardRef{Extent: t.Extent, Gen: t.Gen, Regions: v.Extents[t.Extent].Regions})
+			out = append(out, ShardRef{Extent: t.Extent, Gen: t.Gen, Regions: t.MiB(v)})
 		}
 	}
 	slices.SortFunc(out, func(a, b ShardRef) int { return cmp.Compare(a.Extent, b.Extent) })
@@ -65,12 +94,23 @@ func (v *Volume) TwinsOn(d DiskID) (out []ShardRef) {
 // newPlaces returns the disks onto which shards move with this epoch. It begins only with all of them (T7): else the former places, which were
 // complete until now, would be given up for a disk that has just failed.
 func (v *Volume) newPlaces() (s DiskSet) {
-	if v.Swapped && !mutated("T7") {
-		for _, t := range v.Twins {
-			s = append(s, v.Extents[t.Extent].Shards[t.Position].Disk)
+	if !v.Swapped || mutated("T7") {
+		return nil
+	}
+	for _, t := range v.Twins {
+		shards := v.Extents[t.Extent].Shards
+		if !v.Recodes() {
+			shards = shards[t.Position:][:1]
+		} else if t.Position > 0 {
+			continue
+		}
+		for _, p := range shards {
+			if !s.Has(p.Disk) {
+				s = s.With(p.Disk)
+			}
 		}
 	}
-	return NewDiskSet(s...)
+	return s
 }
 
 // emptied returns the disks that have no shard any more once this epoch has begun with the exchange.
@@ -94,9 +134,12 @@ func (v *Volume) emptied() map[DiskID]bool {
 func (v *Volume) moved() {
 	left := v.emptied()
 	v.Members = slices.DeleteFunc(v.Members, func(m Member) bool { return left[m.Disk] })
-	t := &v.Twins[0]
+	t := v.Twins[len(v.Twins)-1]
+	if v.Recodes() {
+		t.Position = 0 // all shards are new, and they may be fewer
+	}
 	v.Moved = v.Extents[t.Extent].Shards[t.Position].Gen
-	v.Twins, v.Copied, v.Swapped = nil, 0, false
+	v.DropTwins()
 }
 
 // since reports whether disk d was the volume's when epoch e began. If it came later, it has none of that epoch's batches, though another round may
@@ -106,9 +149,10 @@ func (v *Volume) since(d DiskID, e Epoch) bool {
 	return m == nil || e >= m.Came || mutated("T9")
 }
 
-// copied is the effect of Copied: so many regions of the twins are full. The number falls when one has to be copied again.
+// copied is the effect of Copied: so many regions of the twins are full. The number falls when one has to be copied again. With another
+// layout it may stay, too: that makes an earlier proposal void.
 func (v *Volume) copied(n uint32) (*Volume, error) {
-	if len(v.Twins) == 0 || v.Swapped || n == v.Copied || n > v.TwinRegions() {
+	if len(v.Twins) == 0 || v.Swapped || n == v.Copied && !v.Recodes() || n > v.TwinRegions() || n > v.Copied && v.Recodes() && !v.mayRecode() {
 		return nil, ErrSet
 	}
 	c := v.Clone()

@@ -24,8 +24,12 @@ type Placement struct {
 
 // Extent is one slice of a volume. Its index is its place in Volume.Extents.
 type Extent struct {
-	Regions uint32      `json:"regions"` // 1 MiB regions per shard; the extent holds K*Regions MiB of the volume
+	Regions uint32      `json:"regions"` // 1 MiB regions per shard; the extent holds K*Regions MiB of the volume, less Unused
 	Shards  []Placement `json:"shards"`  // k+m placements on as many different disks; index = position
+
+	// Unused is how many MiB at the end of its last regions have no address, less than k. An extent keeps its size when it gets another layout, whose k
+	// may not divide it. Feature level 9.
+	Unused uint8 `json:"unused,omitempty"`
 }
 
 // HistRange says that the epochs From..To ended at seq End: records x:n of them with n > End are void (A.1 hist).
@@ -74,6 +78,8 @@ type Volume struct {
 	Copied  uint32 `json:"copied,omitempty"`  // regions of the twins that are full, see TwinRegions
 	Moved   uint64 `json:"moved,omitempty"`   // generation of the twins that have taken their shards' places last
 	Swapped bool   `json:"swapped,omitempty"` // this epoch is to begin with the exchange: until Activate, Twins are the former places
+
+	Recoding Recoding `json:"recoding,omitzero"` // if set, Twins are all the shards of another layout; feature level 9
 
 	// Unrotated is how many parities the volume has got after it was created. They are the last shards of each extent, and have the same role in all
 	// regions, so that the others keep theirs. Feature level 9.
@@ -180,7 +186,8 @@ type ShardRef struct {
 	Regions uint32 `json:"regions"`
 }
 
-// ShardsOn returns the live shards and twins that v places on disk d, in order of extent. No disk has two of one extent.
+// ShardsOn returns the live shards and twins that v places on disk d, in order of extent. Only twins with another layout share a disk with a shard of
+// their extent.
 func (v *Volume) ShardsOn(d DiskID) []ShardRef {
 	out := v.TwinsOn(d)
 	for i, x := range v.Extents {

@@ -1,0 +1,269 @@
+package raid
+
+import (
+	"fmt"
+	"slices"
+)
+
+// recoder fills twins with another layout. A region of theirs is k MiB of the volume, on all their disks. It is read through the cache, as hosts read
+// it, so bad blocks and missing disks are dealt with as ever. Then the present regions with these addresses are locked, until the Fills are sent.
+type recoder struct {
+	mirror
+	running bool // see Volume.mayRecode
+	jobs    []*recodeJob
+}
+
+// recodeJob is the copy of one region.
+type recodeJob struct {
+	r       *moving
+	blocks  []neighbour // its data by role, then by row; without a row: zeros
+	have    int         // so many of them are in the cache
+	locks   []*recodeLock
+	fills   int  // that their disks have yet to answer
+	failed  bool // one of them has not arrived, or a write has left the twins out since they were sent
+	beganNs int64
+}
+
+// recodeLock is a lock that a job has asked for.
+type recodeLock struct {
+	key     regionKey
+	granted bool
+	over    bool // the job needs it no more
+}
+
+// newRecoder returns the recoder of an active volume whose twins have another layout.
+func newRecoder(o *Owner) *recoder {
+	l := o.v.Recoding.Layout
+	geo := NewGeometry(&Volume{Layout: l, Extents: o.v.recodedExtents()})
+	c := &recoder{mirror: mirror{old: o.geo, geo: geo, code: NewCoder(l), cache: o.cache, disks: o.disks, moves: o.moves, seen: map[rowKey]bool{}}}
+	c.follow(o.v)
+	return c
+}
+
+// follow notes the volume's state after an applied command.
+func (c *recoder) follow(v *Volume) {
+	c.mirror.follow(v)
+	c.running = v.mayRecode() && !v.Holes
+}
+
+// step tells Raft the progress, continues the jobs, and begins further ones.
+func (c *recoder) step(o *Owner) {
+	for _, j := range slices.Clone(c.jobs) {
+		c.continues(o, j)
+	}
+	if o.release.on {
+		return
+	}
+	m := c.moves
+	n, due := m.news(o.v, o.now)
+	if (due && c.running || n < c.claimed) && o.mayPropose() {
+		if m.toldNs, c.claimed = o.now, max(c.claimed, n); !c.running {
+			n = min(n, o.v.Copied)
+		}
+		o.propose(VolumeCommand{Kind: CmdCopied, Copied: n})
+	}
+	window := max(2*o.cfg.ResyncWindow/c.code.k, 1)
+	for c.running && !o.cfg.Pace.Stopped && o.suspendedNs == 0 && len(o.joins) == 0 && len(c.jobs) < window && o.cfg.Pace.mayMove(o.now) {
+		r := c.choose(o)
+		if r == nil {
+			return
+		}
+		o.cfg.Pace.begun(o.now)
+		c.begin(o, r)
+	}
+}
+
+// sources returns the first and the last region of the present layout that have addresses of a region of the twins.
+func (c *recoder) sources(k regionKey) (first, last uint32) {
+	from, to := uint64(c.old.layout.K), uint64(c.code.k)
+	return uint32(uint64(k.region) * to / from), min(uint32((uint64(k.region+1)*to-1)/from), c.old.extents[k.ext].Regions-1)
+}
+
+// choose returns the region that is to be copied next, or nil. It skips those that were never written, or that the twins have from an earlier pass.
+func (c *recoder) choose(o *Owner) *moving {
+	m := c.moves
+	for _, r := range m.under {
+		if r.recode == nil && o.now >= r.dueNs {
+			return r
+		}
+	}
+	for i := 0; i < moveSkipsMax && m.next < m.ends[len(m.ends)-1] && len(m.under) < movingMax; i++ {
+		k := c.geo.regionAt(uint64(m.next))
+		if !m.table.knows(k.ext) {
+			if m.table.due(o.now, k.ext) {
+				o.askRegions(&m.table, k.ext)
+			}
+			return nil
+		}
+		has := Seq(0)
+		if m.next < o.v.Recoding.Had {
+			has = o.v.Recoding.AsOf
+		}
+		m.next++
+		if first, last := c.sources(k); slices.Max(m.table.changed[first:last+1]) > has {
+			if r := m.open(k); r.recode == nil {
+				return r
+			}
+		}
+	}
+	return nil
+}
+
+// begin starts to read the data of a region.
+func (c *recoder) begin(o *Owner, r *moving) {
+	j := &recodeJob{r: r, blocks: make([]neighbour, c.code.k*BlocksPerRegion), beganNs: o.now}
+	r.recode, c.jobs = j, append(c.jobs, j)
+	for i := range j.blocks {
+		if s, ok := c.sourceOf(rowKey{r.key.ext, r.key.region*BlocksPerRegion + uint32(i%BlocksPerRegion)}, i/BlocksPerRegion); ok {
+			x := c.cache.get(s.key)
+			x.refs++
+			j.blocks[i] = neighbour{row: x, role: s.role}
+		}
+	}
+	wanted := map[*row]roles{}
+	for _, b := range j.blocks {
+		if b.row != nil && b.row.comm[b.role] == nil {
+			wanted[b.row] = wanted[b.row].with(b.role)
+		}
+	}
+	for _, b := range j.blocks { // all that is wanted of a row at once: a block that has to be rebuilt needs the others
+		if want := wanted[b.row]; want != 0 {
+			delete(wanted, b.row)
+			o.reads.fetch(b.row, want)
+		}
+	}
+	c.continues(o, j)
+}
+
+// continues brings a job as far as it can come now.
+func (c *recoder) continues(o *Owner, j *recodeJob) {
+	if j.fills > 0 {
+		return
+	}
+	for ; j.have < len(j.blocks); j.have++ {
+		switch b := j.blocks[j.have]; {
+		case b.row == nil || b.row.comm[b.role] != nil:
+		case b.row.fetch != nil:
+			return
+		default: // nothing is called lost in order to move it (T14)
+			if c.end(o, j, false); j.r.fails == 1 {
+				o.event(OwnerEvent{Kind: EventUnreadable, Text: fmt.Sprintf("the block at volume offset %d cannot be read, so it cannot get the new layout now",
+					c.old.address(b.row.key, b.role))})
+			}
+			return
+		}
+	}
+	if j.locks == nil { // all at once, so that two jobs do not wait for each other
+		first, last := c.sources(j.r.key)
+		for region := first; region <= last; region++ {
+			l := &recodeLock{key: regionKey{j.r.key.ext, region}}
+			j.locks = append(j.locks, l)
+			l.ask(o)
+		}
+	}
+	if j.locked() {
+		c.send(o, j)
+	}
+}
+
+func (l *recodeLock) ask(o *Owner) {
+	if mutated("T19") {
+		l.granted, l.over = true, true
+		return
+	}
+	o.locks.lock(l.key, func() {
+		if l.granted = true; l.over {
+			o.queue.dirty = o.locks.unlock(l.key) || o.queue.dirty
+		}
+	})
+}
+
+// release ends the lock, now or when it is granted.
+func (l *recodeLock) release(o *Owner) {
+	if l.granted && !l.over {
+		o.queue.dirty = o.locks.unlock(l.key) || o.queue.dirty
+	}
+	l.over = true
+}
+
+// locked reports whether a job has its data, no batch in flight changes them, and it has yet to send them.
+func (j *recodeJob) locked() bool {
+	return len(j.locks) > 0 && !slices.ContainsFunc(j.locks, func(l *recodeLock) bool { return !l.granted })
+}
+
+// ready reports whether a job could go on: writes wait for it. It works for nil, too.
+func (c *recoder) ready() bool { return c != nil && slices.ContainsFunc(c.jobs, (*recodeJob).locked) }
+
+// send encodes a region, and sends each disk its part on the stream of its Prepares: later records follow it (T19).
+func (c *recoder) send(o *Owner, j *recodeJob) {
+	k := j.r.key
+	first := rowKey{k.ext, k.region * BlocksPerRegion}
+	if slices.ContainsFunc(c.geo.extents[k.ext].Shards, func(p Placement) bool { return !c.disks.find(p.Disk).readable() }) {
+		c.end(o, j, false)
+		j.r.fails = 0 // it is no matter of its blocks
+		return
+	}
+	shards, fills := make([][]byte, c.code.k+c.code.m), make([]*fillJob, c.code.k+c.code.m)
+	for role := range shards {
+		fills[role] = &fillJob{x: c.disks.find(c.geo.placement(first, role).Disk), move: j.r, key: k, beganNs: j.beganNs}
+		if o.cfg.Lend == nil {
+			shards[role] = make([]byte, RegionBytes)
+		} else {
+			fills[role].room = o.cfg.Lend(RegionBytes)
+			shards[role] = fills[role].room.Bytes[:RegionBytes]
+		}
+	}
+	for i, b := range j.blocks {
+		if to := shards[i/BlocksPerRegion][i%BlocksPerRegion*BlockBytes:][:BlockBytes]; b.row == nil {
+			clear(to)
+		} else {
+			copy(to, b.row.comm[b.role])
+		}
+	}
+	c.code.Encode(shards)
+	for role, f := range fills {
+		req := &ReqFill{S: o.commit, R: o.commit, Extent: k.ext, Gen: c.geo.placement(first, role).Gen, Region: k.region}
+		req.Blocks = make([]Block, BlocksPerRegion)
+		for i := range req.Blocks {
+			data := shards[role][i*BlockBytes : (i+1)*BlockBytes : (i+1)*BlockBytes]
+			req.Blocks[i] = Block{Extent: k.ext, Gen: req.Gen, No: first.no + uint32(i), Sum: ChecksumOf(data), Data: data}
+		}
+		f.id, o.copies = o.newID(), append(o.copies, f)
+		o.ask(f.x, f.id, req)
+	}
+	j.fills, j.failed = len(fills), false
+	c.letGo(o, j)
+}
+
+// letGo releases a job's locks and rows. Rows that no batch has changed leave the cache at once, or the copying would push out all that hosts need.
+func (c *recoder) letGo(o *Owner, j *recodeJob) {
+	for _, l := range j.locks {
+		l.release(o)
+	}
+	for _, b := range j.blocks {
+		if x := b.row; x != nil {
+			if x.refs--; x.commSeq == 0 && !x.pinned(o.commit) {
+				c.cache.forget(x)
+			}
+		}
+	}
+	j.locks, j.blocks = nil, nil
+}
+
+// filled takes the end of one of a job's Fills.
+func (c *recoder) filled(o *Owner, f *fillJob) {
+	j := f.move.recode
+	j.failed = j.failed || !f.filled
+	if j.fills--; j.fills == 0 {
+		c.end(o, j, !j.failed)
+		j.r.fails = 0
+	}
+}
+
+// end ends a job. A region that is not full is tried again.
+func (c *recoder) end(o *Owner, j *recodeJob, full bool) {
+	c.letGo(o, j)
+	c.jobs = slices.DeleteFunc(c.jobs, func(x *recodeJob) bool { return x == j })
+	j.r.recode = nil
+	c.moves.ended(j.r, full, o.now)
+}
