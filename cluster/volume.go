@@ -79,7 +79,7 @@ func (n *Node) passToGrow(v *volume) {
 // checkOwners creates and ends owners according to the applied state, and notes when a volume became free.
 func (n *Node) checkOwners() {
 	s := n.group.State()
-	n.front.Known.FastMoves = s.Moving.Fast
+	n.front.Known.FastMoves, n.front.Known.MovesStopped = s.Moving.Fast, s.Moving.Stopped
 	for _, v := range n.vols {
 		d := v.Conf.Data
 		if s.OwnerLives(d) {

@@ -17,10 +17,12 @@ type Choice struct {
 	Parity    int          `json:"parity,omitempty"`     // it is getting more parity, so many shards in all: see MoveParity
 	For       raid.DiskSet `json:"for,omitempty"`        // with it: the disks that are set aside for the new shards
 	ParityMiB uint64       `json:"parity_mib,omitempty"` // with it: how much had to be copied at first
+
+	Layout raid.Layout `json:"layout,omitzero"` // instead of Parity: it is getting this layout, see MoveLayout
 }
 
-// busy reports whether what the operator has asked for has yet to end.
-func (c *Choice) busy() bool { return c.Moves || c.Parity > 0 }
+// Busy reports whether what the operator has asked for has yet to end.
+func (c *Choice) Busy() bool { return c.Moves || c.Parity > 0 || c.Layout.K > 0 }
 
 // OutsideMiB returns how much of a volume lies on other disks than the chosen ones, or is to lie there when it has grown.
 func (v *Volume) OutsideMiB() (mib uint64) {
@@ -37,7 +39,7 @@ func (v *Volume) OutsideMiB() (mib uint64) {
 // UsedMiB returns how much room of a disk the volume's shards take.
 func (v *Volume) UsedMiB(d raid.DiskID) uint64 { return v.totals()[0].used[d] }
 
-// VolumeMove has the shards of a volume move to the disks that an operator chooses, or gives it more parity, while it is served.
+// VolumeMove has the shards of a volume move to the disks that an operator chooses, or gives it another layout, while it is served.
 type VolumeMove struct {
 	Vol   raid.VolumeID `json:"vol"`
 	Disks raid.DiskSet  `json:"disks,omitempty"`
@@ -50,6 +52,8 @@ type VolumeMove struct {
 	Parity int          `json:"parity,omitempty"` // the number of parity shards that it is to have, if that is more than it has
 	For    raid.DiskSet `json:"for,omitempty"`    // with it: the disks for the new ones. The node that proposes it fills this in, and the next
 	MiB    uint64       `json:"mib,omitempty"`    // with it: how much has to be copied
+
+	Layout raid.Layout `json:"layout,omitzero"` // instead of Parity: any layout that it is to have. It keeps its stripe unit
 }
 
 // CommandType returns the tag on the wire.
@@ -73,8 +77,8 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 		return void("no disks are set aside for more parity: %w", ErrInvalid)
 	}
 	switch x := &w.Choice; {
-	case c.Undo && !x.busy() && !c.Forget:
-	case c.Undo && x.busy() && len(x.Disks) > 0:
+	case c.Undo && !x.Busy() && !c.Forget:
+	case c.Undo && x.Busy() && len(x.Disks) > 0:
 		*x = Choice{Disks: x.Disks.Union(v.Data.Disks())}
 	case c.Undo:
 		*x = Choice{}
@@ -86,7 +90,9 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 		x.Disks, x.Moves = disks, true
 		x.MiB = w.OutsideMiB()
 	}
-	if x := &w.Choice; more {
+	if x := &w.Choice; c.Layout.K > 0 {
+		x.Parity, x.For, x.ParityMiB, x.Layout = 0, nil, 0, c.layout(v)
+	} else if more {
 		if x.Parity, x.For, x.ParityMiB = c.Parity, raid.NewDiskSet(c.For...), c.MiB; len(x.Disks) > 0 {
 			x.Disks = x.Disks.Union(x.For)
 		}
@@ -95,12 +101,31 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-func (c *VolumeMove) valid(s *State, v *Volume) error {
+// layout returns the layout that a volume is to have.
+func (c *VolumeMove) layout(v *Volume) raid.Layout {
+	return raid.Layout{K: c.Layout.K, M: c.Layout.M, UnitBytes: v.Data.Layout.UnitBytes}
+}
+
+// chooseWay has a volume that keeps its data shards get more parity beside them, which copies less, unless it is on its way to another layout.
+func (c *VolumeMove) chooseWay(v *Volume) {
 	l := v.Data.Layout
+	if c.Parity == 0 && c.Layout.K == l.K && c.Layout.M > l.M && v.Choice.Layout.K == 0 && !v.Relayout().begun() {
+		c.Parity, c.Layout = c.Layout.M, raid.Layout{}
+	}
+}
+
+func (c *VolumeMove) valid(s *State, v *Volume) error {
+	l, layout := v.Data.Layout, c.Layout != raid.Layout{}
 	switch {
-	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0) || c.Add && c.Parity != 0:
-		return fmt.Errorf("name the disks or the parity of volume %q, or undo its move: %w", v.Name, ErrInvalid)
-	case c.Undo && len(v.Choice.Disks) == 0 && !v.Choice.busy():
+	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0 || layout) || c.Add && (c.Parity != 0 || layout) || layout && c.Parity != 0:
+		return fmt.Errorf("name the disks, and the layout or the parity of volume %q, or undo its move: %w", v.Name, ErrInvalid)
+	case layout && (c.Layout.K > raid.ShardsMax || c.Layout.M > raid.ShardsMax || c.layout(v).Validate() != nil):
+		return fmt.Errorf("layout %d+%d: choose 1 or more data shards, and %d shards in all at most: %w", c.Layout.K, c.Layout.M, raid.ShardsMax, ErrInvalid)
+	case layout && c.Layout.UnitBytes != 0 && c.Layout.UnitBytes != l.UnitBytes:
+		return fmt.Errorf("volume %q keeps its stripe unit of %d bytes: %w", v.Name, l.UnitBytes, ErrInvalid)
+	case c.Parity != 0 && (v.Choice.Layout.K > 0 || v.Relayout().begun()):
+		return fmt.Errorf("volume %q is getting another layout: %w; name the whole layout that it is to have", v.Name, ErrInUse)
+	case c.Undo && len(v.Choice.Disks) == 0 && !v.Choice.Busy():
 		return fmt.Errorf("volume %q is not moving, and no disks were chosen for it: %w", v.Name, ErrNotFound)
 	case c.Parity != 0 && (c.Parity < l.M || c.Parity > raid.ShardsMax-l.K):
 		return fmt.Errorf("volume %q is %d+%d, and can get up to %d parity shards, but no fewer: %w", v.Name, l.K, l.M, raid.ShardsMax-l.K, ErrInvalid)
@@ -125,6 +150,9 @@ func (v *Volume) arrived() (c Choice, ended bool) {
 	if c.Parity > 0 && v.parity().done() {
 		c.Parity, c.For, c.ParityMiB, ended = 0, nil, 0, true
 	}
+	if c.Layout.K > 0 && !v.Relayout().Wanted() && !v.Relayout().begun() {
+		c.Layout, ended = raid.Layout{}, true
+	}
 	return c, ended
 }
 
@@ -139,6 +167,8 @@ func (c *VolumeMove) Text(s *State) string {
 	}
 	if v := s.Volume(c.Vol); v != nil && c.Parity != 0 {
 		text += fmt.Sprintf(" --layout %d+%d", v.Data.Layout.K, c.Parity)
+	} else if c.Layout.K > 0 {
+		text += fmt.Sprintf(" --layout %d+%d", c.Layout.K, c.Layout.M)
 	}
 	return text
 }

@@ -64,7 +64,7 @@ func (v *Volume) rescued(works raid.DiskSet) *Volume {
 	}
 	w := *v
 	w.Data = d.Clone()
-	settleTwins(w.Data)
+	w.Rounds().settleTwins()
 	if !w.Data.EveryExtentKeeps(v.Whole().And(works)) {
 		return nil
 	}
@@ -134,9 +134,9 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 			}
 		}
 		out.Empty = max(out.Empty, int(k)-all)
-		bytes := uint64(d.Extents[i].Regions) * k * raid.RegionBytes
+		bytes := d.Extents[i].MiB(d.Layout) * raid.RegionBytes
 		if whole < int(k) { // each disk has data in k of so many regions, and parities in the others
-			bytes = uint64(d.Extents[i].Regions) * k / width * uint64(data) * raid.RegionBytes
+			bytes = d.Extents[i].MiB(d.Layout) / width * uint64(data) * raid.RegionBytes
 		}
 		out.SafeBytes += bytes
 	}

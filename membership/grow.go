@@ -201,6 +201,8 @@ func (c *Grow) apply(s *State, h Header) Result {
 		return Result{Volume: c.Vol}
 	case v.ShrinkStage() >= ShrinkEmpty:
 		return void("volume %q is %w for a moment: it gives room back; try again", v.Name, ErrInUse)
+	case v.Relayout().exchanging():
+		return void("volume %q is %w for a moment: it changes to its new layout; try again", v.Name, ErrInUse)
 	case v.Enlarges() && c.SizeBytes != v.SizeBytes():
 		return void("volume %q is growing to %d bytes: %w; wait for that, or take it back by asking for the %d bytes that it has",
 			v.Name, v.Growth.SizeBytes, ErrExists, v.SizeBytes())
@@ -227,7 +229,7 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 		return nil, nil
 	}
 	for i := range d.Extents {
-		eachMiB = max(eachMiB, uint64(d.Extents[i].Regions)*uint64(d.Layout.K))
+		eachMiB = max(eachMiB, d.Extents[i].MiB(d.Layout))
 	}
 	for more>>20/eachMiB >= uint64(MaxExtents-len(d.Extents)) && eachMiB <= MaxExtentMiB/2 {
 		eachMiB *= 2

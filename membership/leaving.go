@@ -160,7 +160,7 @@ func (c *SetMoving) apply(s *State, _ Header) Result {
 // asked reports whether shards have yet to move for another reason than spreading.
 func (all Moves) asked() bool {
 	s := all.In
-	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Choice.busy() }) ||
+	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Choice.Busy() }) ||
 		slices.ContainsFunc(s.Disks, func(d Disk) bool { return (d.Leaving(s) || d.Heals) && all.uses(d.ID) })
 }
 

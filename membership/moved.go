@@ -23,24 +23,29 @@ func (of Rounds) movedSince(r *raid.Roster) {
 			if len(planned.Twins) == len(d.Extents)*(planned.Parity-d.Layout.M) && d.Moved != gen {
 				planned.widen(d, 0)
 			}
-		} else if planned != nil && planned.Gen == gen {
-			d.Twins, d.Copied = planned.Twins, 0
+		} else if planned != nil && planned.Gen == gen && (planned.Layout.K == 0 || planned.follows(d)) {
+			planned.begin(d)
 		}
-		if gen == r.Places.Moved && len(d.Twins) > 0 && d.Twins[0].Gen == gen {
-			settleTwins(d)
+		if gen == r.Places.Moved && d.Exchangeable() && d.MovingGen() == gen {
+			of.settleTwins()
 		}
 	}
 	if r.Places.Moving == 0 {
-		d.Twins, d.Copied = nil, 0
+		d.DropTwins()
 	}
 	of.seat(d, 0)
 }
 
-// settleTwins puts the twins of d, a clone, in the places of their shards for good.
-func settleTwins(d *raid.Volume) {
-	gen := d.Twins[0].Gen
+// settleTwins puts the twins of the volume, whose Data is a clone, in the places of their shards for good.
+func (of Rounds) settleTwins() {
+	d := of.v.Data
+	gen := d.MovingGen()
+	if d.Recodes() {
+		of.v.Growth = nil // it has the former layout (T20)
+	}
 	d.Exchange()
-	d.Twins, d.Copied, d.Swapped, d.Moved = nil, 0, false, gen
+	d.DropTwins()
+	d.Moved = gen
 }
 
 // placedBy brings the moves of a volume up to date when its disks have found out that Raft has forgotten something. Its shards change only between

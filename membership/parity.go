@@ -56,10 +56,10 @@ func (of parity) without(s *State, disks raid.DiskSet) raid.DiskSet {
 	return normalise(disks)
 }
 
-// From returns the disk of the shard whose place a twin takes; 0: it is a new parity shard.
+// From returns the disk of the shard whose place a twin takes; 0: it is a new parity shard, or one of another layout.
 func (of Rounds) From(t raid.Twin) raid.DiskID {
 	v := of.v
-	if shards := v.Data.Extents[t.Extent].Shards; t.Position < len(shards) {
+	if shards := v.Data.Extents[t.Extent].Shards; t.Position < len(shards) && t.Regions == 0 {
 		return shards[t.Position].Disk
 	}
 	return 0
@@ -69,15 +69,19 @@ func (of Rounds) From(t raid.Twin) raid.DiskID {
 func (of Rounds) with(t raid.Twin) []raid.Placement {
 	v := of.v
 	shards := slices.Clone(v.Data.Extents[t.Extent].Shards)
-	if t.Position >= len(shards) {
-		all := v.Round.Twins // the extent may get several
-		i, _ := slices.BinarySearchFunc(all, t.Extent, func(o raid.Twin, x uint32) int { return cmp.Compare(o.Extent, x) })
-		for ; i < len(all) && all[i].Extent == t.Extent; i++ {
-			shards = append(shards, all[i].Placement)
-		}
+	if t.Regions > 0 { // another layout keeps none of them
+		shards = nil
+	} else if t.Position < len(shards) {
+		shards[t.Position] = t.Placement
 		return shards
 	}
-	shards[t.Position] = t.Placement
+	all := raid.TwinsOf(v.Data.Twins, t.Extent) // the extent may get several
+	if len(all) == 0 {
+		all = raid.TwinsOf(v.Round.Twins, t.Extent)
+	}
+	for i := range all {
+		shards = append(shards, all[i].Placement)
+	}
 	return shards
 }
 

@@ -33,7 +33,7 @@ func TestAVolumeGetsMoreParity(t *testing.T) {
 	for _, d := range v.Data.Disks().Minus(v.Data.InSync()) {
 		m.must(v.Data.Owner, volCmd(raid.VolumeCommand{Kind: raid.CmdInSync, Vol: 1, Epoch: v.Data.Epoch, Ver: m.s.Volume(1).Data.Ver, Disk: d}))
 	}
-	if m.leads(p, &now, 60e9); m.s.Volume(1).Choice.busy() {
+	if m.leads(p, &now, 60e9); m.s.Volume(1).Choice.Busy() {
 		t.Errorf("it does not end: %+v", m.s.Volume(1).Choice)
 	}
 	for why, parity := range map[string]int{"needs disks on 5 nodes, there are 4 that work: add a node first": 3, "but no fewer": 1, "up to 30": 31} {
@@ -95,7 +95,7 @@ func TestWhatIsSetAsideForParityStaysFree(t *testing.T) {
 		}
 		m.runRound(1)
 	}
-	if v := m.s.Volume(1); v.Data.Layout.M != 1 || v.Round != nil || v.Choice.busy() {
+	if v := m.s.Volume(1); v.Data.Layout.M != 1 || v.Round != nil || v.Choice.Busy() {
 		t.Errorf("layout %+v, round %+v, choice %+v", v.Data.Layout, v.Round, v.Choice)
 	}
 }

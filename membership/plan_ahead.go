@@ -40,6 +40,7 @@ func (opt MoveOptions) key(s *State) []uint64 {
 		d := v.Data
 		key = append(key, uint64(d.ID), uint64(len(d.Extents)), uint64(d.Pooled), d.Moved, v.RoundUnderWay(),
 			flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves, v.Parting, v.Domain == DomainNode, v.Domain == DomainDisk))
+		key = append(key, uint64(v.Choice.Layout.K)<<8|uint64(v.Choice.Layout.M))
 		for _, g := range v.Making() {
 			key = append(key, g.Gen)
 		}
@@ -119,8 +120,9 @@ func (all Moves) Foresee(b Body) (*State, error) {
 	if err := FitsLevel(b, s.FeatureLevel); err != nil {
 		return nil, err
 	}
-	if c, ok := b.(*VolumeMove); ok {
-		c.Forget = c.Undo && s.Volume(c.Vol) != nil && !s.Volume(c.Vol).Choice.busy()
+	if c, ok := b.(*VolumeMove); ok && s.Volume(c.Vol) != nil {
+		c.Forget = c.Undo && !s.Volume(c.Vol).Choice.Busy()
+		c.chooseWay(s.Volume(c.Vol))
 		if err := c.setAside(s); err != nil {
 			return nil, err
 		}

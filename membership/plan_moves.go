@@ -9,7 +9,8 @@ import (
 )
 
 // Moves.Plan says which shards are to move where. It is a pure function of the state, plans to the end, and finds nothing more to do once its plan is
-// carried out. First go the shards that must leave their disks, each to where a new extent would go; then those of volumes for which an operator has
+// carried out. Volumes that are to get another layout are placed anew, whatever else is to happen to their shards (layout.go). Then go the
+// shards that must leave their disks, each to where a new extent would go; then those of volumes for which an operator has
 // chosen other disks. At last data spread over disks with much free room (plan_spread.go).
 //
 // Free room is measured as for new volumes: that of the machine, then that of the disk. By that of disks alone, every second new cluster would begin
@@ -72,6 +73,9 @@ func (all Moves) Plan(opt MoveOptions) *MovePlan {
 	p, lost := all.mover(opt.Lost), opt.Lost
 	p.limit = opt.Limit
 	for _, v := range s.Volumes {
+		p.anew[v] = p.relayout(v)
+	}
+	for _, v := range s.Volumes {
 		p.leave(v, lost, MoveLost)
 	}
 	var leaving raid.DiskSet
@@ -84,6 +88,9 @@ func (all Moves) Plan(opt MoveOptions) *MovePlan {
 		p.leave(v, leaving, MoveLeaves)
 	}
 	for _, v := range s.Volumes {
+		if p.anew[v] {
+			continue
+		}
 		if v.Choice.Moves {
 			p.leave(v, v.Data.Disks().Minus(v.Choice.Disks).Minus(lost).Minus(leaving), MoveChosen)
 		}
@@ -91,6 +98,7 @@ func (all Moves) Plan(opt MoveOptions) *MovePlan {
 		p.parity(v)
 	}
 	if opt.Spread && len(p.plan.Stuck) == 0 && !p.enough() {
+		p.relaid()
 		newSpreader(p).spread(opt.Spreading)
 	}
 	return &p.plan
@@ -104,6 +112,7 @@ type mover struct {
 	groups  []*moverGroup
 	working raid.DiskSet
 	moved   map[extentKey][]raid.DiskID // extents that do not lie where the state says
+	anew    map[*Volume]bool            // volumes that get another layout, and with it new places
 	indexed bool                        // see index
 	limit   int
 	steps   int // of searches
@@ -135,7 +144,7 @@ type extentKey struct {
 
 func (all Moves) mover(lost raid.DiskSet) *mover {
 	s := all.In
-	p := &mover{s: s, disks: make([]*moverDisk, s.NextDisk), moved: map[extentKey][]raid.DiskID{}}
+	p := &mover{s: s, disks: make([]*moverDisk, s.NextDisk), moved: map[extentKey][]raid.DiskID{}, anew: map[*Volume]bool{}}
 	used := s.UsedByDisk()
 	for i := range s.Disks {
 		d := &s.Disks[i]
@@ -155,6 +164,9 @@ func (all Moves) mover(lost raid.DiskSet) *mover {
 		}
 	}
 	for _, v := range s.Volumes { // what moves already has arrived
+		if v.Relayout().begun() {
+			continue
+		}
 		twins, _ := v.Rounds().Current()
 		for _, t := range twins {
 			if v.Rounds().From(t) == 0 {
@@ -287,7 +299,7 @@ func (p *mover) move(k extentKey, from, to raid.DiskID, why MoveReason) {
 
 // leave plans moves for all shards of a volume that are on some disks.
 func (p *mover) leave(v *Volume, disks raid.DiskSet, why MoveReason) {
-	if !slices.ContainsFunc(disks, v.Uses) {
+	if p.anew[v] || !slices.ContainsFunc(disks, v.Uses) {
 		return
 	}
 	stuck, still := map[raid.DiskID]*StuckMoves{}, p.still(v)
@@ -356,7 +368,7 @@ func (p *mover) makeRoom(k extentKey, from raid.DiskID, why MoveReason) bool {
 				return false
 			}
 			v := other.vol
-			if other == k || why == MoveChosen && v != k.vol || x.free+p.mib(other) < p.mib(k) || v.Frozen() || !slices.Contains(p.at(other), x.id) {
+			if other == k || p.anew[v] || why == MoveChosen && v != k.vol || x.free+p.mib(other) < p.mib(k) || v.Frozen() || !slices.Contains(p.at(other), x.id) {
 				continue
 			}
 			if to := p.best(other, x.id, 0); to != nil && (len(v.Choice.Disks) == 0 || v.Choice.Disks.Has(to.id)) {

@@ -71,7 +71,8 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 	for _, v := range s.Volumes {
 		if why := m.unwanted(s, v, lost, nowNs); why != "" {
 			twins, _ := v.Rounds().Current()
-			out = append(out, Decision{Propose: &MoveDrop{Vol: v.ID(), Gen: twins[0].Gen}, Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)})
+			out = append(out, Decision{Propose: &MoveDrop{Vol: v.ID(), Gen: twins[len(twins)-1].Gen},
+				Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)})
 		}
 	}
 	if len(out) > 0 {
@@ -85,6 +86,8 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 		why := fmt.Sprintf("%d shards of volume %s are to move: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)
 		if c.Parity {
 			why = fmt.Sprintf("volume %s is to get more parity", s.Volume(c.Vol).Name)
+		} else if c.Why == MoveLayout {
+			why = fmt.Sprintf("volume %s is to get another layout", s.Volume(c.Vol).Name)
 		}
 		out = append(out, Decision{Propose: c, Why: why})
 	}
@@ -147,17 +150,18 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 	if w.gen != twins[0].Gen || v.Round == nil && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
 		w.gen, w.sinceNs = twins[0].Gen, nowNs
 	}
-	if v.Round == nil && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) && !mutated("DROP_LAST") {
+	last := why != MoveLayout || v.Data.Unsure || v.Data.Full() && !v.Frozen() // the shards of another layout are of use only when they are full
+	if v.Round == nil && last && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) && !mutated("DROP_LAST") {
 		return "" // a twin may have the last copy
 	}
 	some := func(bad func(from, to *Disk) bool) bool {
 		return slices.ContainsFunc(twins, func(t raid.Twin) bool {
 			from, to := s.Disk(v.Rounds().From(t)), s.Disk(t.Disk)
-			return to != nil && (from != nil || why == MoveParity) && bad(from, to)
+			return to != nil && (from != nil || why == MoveParity || why == MoveLayout) && bad(from, to)
 		})
 	}
 	switch {
-	case s.Moving.Stopped:
+	case s.Moving.Stopped && why != MoveLayout: // that is one long round, which only rests
 		return "an operator has stopped all moves"
 	case some(func(_, to *Disk) bool { return to.Leaving(s) }):
 		return "a disk to which shards move is to be emptied"
@@ -169,6 +173,10 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 		return "an operator has chosen other disks"
 	case why == MoveParity && (v.parity().lacks() == 0 || v.Round != nil && v.Round.Parity > 0 && !v.parity().widens()):
 		return "it is to get no more parity, or has changed since that was planned"
+	case why == MoveLayout && v.Choice.Moves && some(func(_, to *Disk) bool { return !v.Choice.Disks.Has(to.ID) }):
+		return "an operator has chosen other disks"
+	case why == MoveLayout && v.Relayout().unwanted() != "":
+		return v.Relayout().unwanted()
 	case why == MoveSpreads && (!s.Moving.Spread || len(v.Choice.Disks) > 0):
 		return "it is to spread no more"
 	case why == MoveSpreads && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool { return lost.Has(x.Disk) && v.twinMiB(x.Disk) == 0 }):
@@ -211,6 +219,12 @@ func (all Moves) done() (out []Decision) {
 	return out
 }
 
+// mayBegin reports whether the volume is served, and its shards may move.
+func (of Rounds) mayBegin(s *State) bool {
+	v := of.v
+	return !v.Frozen() && !v.Resting() && v.Data.Active && s.OwnerLives(v.Data) && v.ShrinkStage() < ShrinkEmpty
+}
+
 // nextRounds returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes, unless that
 // one is less urgent or cannot go on. They need no room that others have yet to leave.
 func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
@@ -221,6 +235,9 @@ func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
 	free, working := all.freeRoom(), s.Working()
 	busy, urgent := map[raid.NodeID]bool{}, map[raid.NodeID]bool{}
 	for _, v := range s.Volumes {
+		if v.Relayout().begun() { // it may take days, so it shares the time with other moves
+			continue
+		}
 		if twins, why := v.Rounds().Current(); len(v.moving()) > 0 && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
 			busy[v.Data.Owner], urgent[v.Data.Owner] = true, urgent[v.Data.Owner] || why == MoveLost
 		}
@@ -229,12 +246,19 @@ func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
 	for _, m := range plan.Moves {
 		v := s.Volume(m.Vol)
 		i, owner, k := slices.IndexFunc(out, func(c *Move) bool { return c.Vol == m.Vol }), v.Data.Owner, extentKey{v, int(m.Extent)}
+		if m.Why == MoveLayout {
+			if full[m.Vol] == 0 && v.Rounds().mayBegin(s) {
+				if _, err := v.Relayout().twins(s); err == nil {
+					out = append(out, &Move{Vol: m.Vol, Why: m.Why})
+				}
+			}
+			full[m.Vol] = roundMiB
+			continue
+		}
 		later := seen[k] // the moves of one extent go in their order, each in another round
 		seen[k] = true
 		switch {
-		case later || full[m.Vol] >= roundMiB || len(v.moving()) > 0 || v.Frozen() || v.Resting() || !v.Data.Active || !s.OwnerLives(v.Data):
-			continue
-		case v.ShrinkStage() >= ShrinkEmpty:
+		case later || full[m.Vol] >= roundMiB || len(v.moving()) > 0 || !v.Rounds().mayBegin(s):
 			continue
 		case i < 0 && (urgent[owner] || busy[owner] && m.Why != MoveLost), i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == MaxRound):
 			continue

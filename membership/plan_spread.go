@@ -90,7 +90,7 @@ func (p *spreader) one(a, b *moverGroup) bool {
 func (p *spreader) taker(k extentKey, from *moverDisk, g *moverGroup) *moverDisk {
 	p.steps++
 	v, mib := k.vol, p.mib(k)
-	if len(v.Choice.Disks) > 0 && !mutated("SPREAD_CHOSEN") || v.Frozen() || v.Choice.busy() || g != from.group && g.free-from.group.free < 2*mib {
+	if len(v.Choice.Disks) > 0 && !mutated("SPREAD_CHOSEN") || v.Frozen() || v.Choice.Busy() || g != from.group && g.free-from.group.free < 2*mib {
 		return nil
 	}
 	at := p.at(k)

@@ -95,7 +95,7 @@ func (x Pooling) needsMiB() uint64 { return (x.v.SizeBytes()+1<<20-1)>>20 + mapM
 
 func extentsMiB(l raid.Layout, extents []raid.Extent) (mib uint64) {
 	for i := range extents {
-		mib += uint64(extents[i].Regions) * uint64(l.K)
+		mib += extents[i].MiB(l)
 	}
 	return mib
 }
@@ -197,6 +197,8 @@ func (c *GrowPool) apply(s *State, _ Header) Result {
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
 	case v.ShrinkStage() >= ShrinkEmpty:
 		return void("volume %q is giving room back: %w", v.Name, ErrInUse)
+	case v.Relayout().exchanging():
+		return void("volume %q is changing to its new layout: %w", v.Name, ErrInUse)
 	}
 	extents, err := c.place(s, v)
 	if err != nil {

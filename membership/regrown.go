@@ -31,7 +31,7 @@ func (f *Founding) grown(s *State) *State {
 			found, _ := f.of(s, v.ID())
 			w.Rounds().movedSince(found.Roster)
 		}
-		if v.Growth == nil {
+		if w.Growth == nil {
 		} else if f.tookIn(s, v) && !mutated("REFOUND_PLANNED") {
 			w.takeIn(w.Data, 0)
 		} else {

@@ -27,6 +27,8 @@ type Round struct {
 	Why   MoveReason   `json:"why,omitempty"`
 
 	Parity int `json:"parity,omitempty"` // above 0: Twins are new shards, with which the volume has so many parities (parity.go)
+
+	Layout raid.Layout `json:"layout,omitzero"` // if set, Twins are the shards of that layout (layout.go)
 }
 
 // Rounds is a volume as its rounds of moves see and change it.
@@ -39,12 +41,7 @@ func (v *Volume) Rounds() Rounds { return Rounds{v} }
 const MaxRound = 512
 
 // Disks returns the disks with shards of the round.
-func (r *Round) Disks() (out raid.DiskSet) {
-	for i := range r.Twins {
-		out = out.With(r.Twins[i].Disk)
-	}
-	return out
-}
+func (r *Round) Disks() raid.DiskSet { return raid.TwinDisks(r.Twins) }
 
 // ShardsOn returns the shards of v that the round places on a disk.
 func (r *Round) ShardsOn(v *raid.Volume, d raid.DiskID) []raid.ShardRef {
@@ -55,7 +52,7 @@ func (r *Round) ShardsOn(v *raid.Volume, d raid.DiskID) []raid.ShardRef {
 type Move struct {
 	Vol    raid.VolumeID `json:"vol"`
 	Shards []ShardMove   `json:"shards"`
-	Why    MoveReason    `json:"why,omitempty"`
+	Why    MoveReason    `json:"why,omitempty"`    // MoveLayout, without Shards: the volume gets the layout that an operator has asked for
 	Parity bool          `json:"parity,omitempty"` // instead of Shards: the volume gets the parity that an operator has asked for
 }
 
@@ -78,7 +75,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 		return void("move: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
-	case v.Round != nil || len(v.Data.Twins) > 0: // copies of the control state that know the next round must know how the last one has ended
+	case v.Round != nil || len(v.Data.Twins) > 0 && c.Why != MoveLayout: // copies of the state that know a round must know how the last has ended
 		return void("shards of volume %q are moving already: %w", v.Name, ErrExists)
 	case s.Moving.Stopped:
 		return void("an operator has stopped all moves: %w", ErrInUse)
@@ -86,7 +83,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 		return void("volume %q has lost disks for good, or may have: %w; its shards stay where they are until it is whole", v.Name, ErrInUse)
 	case v.ShrinkStage() >= ShrinkEmpty:
 		return void("volume %q gives room back: %w", v.Name, ErrInUse)
-	case c.Parity != (len(c.Shards) == 0) || len(c.Shards) > MaxRound:
+	case (c.Parity != (c.Why == MoveLayout)) != (len(c.Shards) == 0) || c.Parity && c.Why == MoveLayout || len(c.Shards) > MaxRound:
 		return void("%d shards, at most %d: %w", len(c.Shards), MaxRound, ErrInvalid)
 	}
 	w := *v
@@ -112,15 +109,19 @@ func (c *Move) apply(s *State, _ Header) Result {
 			return void("volume %q: two shards of extent %d in a round: %w", v.Name, w.Round.Twins[i].Extent, ErrInvalid)
 		}
 	}
-	if c.Parity {
-		twins, err := v.parity().twins(s)
-		if err != nil {
-			return void("volume %q: %w", v.Name, err)
-		}
-		for i := range twins {
-			twins[i].Gen = w.Round.Gen
-		}
-		w.Round.Twins, w.Round.Parity = twins, v.Choice.Parity
+	var err error
+	if r := w.Round; c.Parity {
+		r.Twins, err = v.parity().twins(s)
+		r.Parity = v.Choice.Parity
+	} else if c.Why == MoveLayout {
+		r.Twins, err = v.Relayout().twins(s)
+		r.Layout = v.Choice.Layout
+	}
+	if err != nil {
+		return void("volume %q: %w", v.Name, err)
+	}
+	for i := range w.Round.Twins {
+		w.Round.Twins[i].Gen = w.Round.Gen
 	}
 	c.count(s, &w)
 	s.putVolume(&w)
@@ -145,7 +146,7 @@ func (c *Move) count(s *State, v *Volume) {
 func (of Rounds) mib(twins []raid.Twin) (mib uint64) {
 	v := of.v
 	for _, t := range twins {
-		mib += uint64(v.Data.Extents[t.Extent].Regions)
+		mib += uint64(t.MiB(v.Data))
 	}
 	return mib
 }
@@ -239,7 +240,7 @@ func (v *Volume) moving() []raid.Twin {
 func (v *Volume) twinMiB(d raid.DiskID) (mib uint64) {
 	for _, t := range v.moving() {
 		if t.Disk == d {
-			mib += uint64(v.Data.Extents[t.Extent].Regions)
+			mib += uint64(t.MiB(v.Data))
 		}
 	}
 	return mib
@@ -250,6 +251,7 @@ func (of Rounds) Begins(s *State) bool {
 	v := of.v
 	r := v.Round
 	if r == nil || v.Frozen() || r.Parity > 0 && (s.Moving.Stopped || !v.parity().widens()) ||
+		r.Layout.K == 0 && len(v.Data.Twins) > 0 || r.Layout.K > 0 && !r.follows(v.Data) ||
 		!r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
 		return false
 	}
@@ -263,24 +265,30 @@ func (of Rounds) Swaps(s *State) bool {
 	if (!d.Full() && !mutated("SWAP_EARLY")) || len(d.Twins) == 0 || d.Swapped || v.Dropped || v.Frozen() {
 		return false
 	}
-	working := s.Working()
-	return !slices.ContainsFunc(d.Twins, func(t raid.Twin) bool {
-		m := d.Member(t.Disk)
-		return m == nil || !m.InSync || !working.Has(t.Disk)
-	})
+	if d.Recodes() && (!d.Exchangeable() || !v.Relayout().swaps()) {
+		return false
+	}
+	return raid.TwinDisks(d.Twins).SubsetOf(d.InSync().And(s.Working()))
 }
 
 // Turns reports whether the next epoch changes where the volume's shards lie, so the owner should hand the volume over to itself.
 func (of Rounds) Turns(s *State) bool {
 	v := of.v
-	return of.Swaps(s) || !v.Frozen() && v.Dropped && len(v.Data.Twins) > 0 || len(v.Data.Twins) == 0 && of.Begins(s)
+	return of.Swaps(s) || of.drops() || of.Begins(s) || v.Data.Recoding.Halted
+}
+
+// drops reports whether the next epoch begins without the volume's twins. While it is frozen they may have the last copy of a shard. Those with another
+// layout are of no use then, unless only the disks know where the data lie.
+func (of Rounds) drops() bool {
+	v := of.v
+	return v.Dropped && len(v.Data.Twins) > 0 && (!v.Frozen() || v.Data.Recodes() && !v.Data.Unsure)
 }
 
 // turn brings the moves of a volume into the next epoch, d. handed says that the active owner hands the volume over to itself. Only then may the
 // exchange come: a former owner of any other kind may be asleep, and must find enough disks that refuse it among those that it knows.
 func (of Rounds) turn(s *State, d *raid.Volume, handed bool) {
 	v := of.v
-	if d.Swapped { // that epoch was never active: not all new disks were there
+	if d.Recoding.Halted = false; d.Swapped { // that epoch was never active: not all new disks were there
 		of.swapBack(d)
 		return
 	}
@@ -288,16 +296,16 @@ func (of Rounds) turn(s *State, d *raid.Volume, handed bool) {
 		d.Exchange()
 		return
 	}
-	if v.Frozen() {
-		return
-	}
-	if v.Dropped {
-		d.Twins, d.Copied, v.Dropped, v.Retries = nil, 0, false, 0
-	}
 	switch {
-	case len(d.Twins) > 0 || !of.Begins(s):
+	case of.drops():
+		d.DropTwins()
+		v.Dropped, v.Retries = false, 0
+	case v.Frozen():
+		return
+	case !of.Begins(s):
 	case v.Round.Parity == 0:
-		d.Twins, d.Copied, v.MovesFor, v.Round = v.Round.Twins, 0, v.Round.Why, nil
+		v.Round.begin(d)
+		v.MovesFor, v.Round = v.Round.Why, nil
 	case handed: // as for the exchange: from now on a former owner would not know all the disks that may go on without it
 		v.Round.widen(d, d.Epoch)
 		v.MovesFor, v.Round = v.Round.Why, nil
@@ -349,15 +357,9 @@ func (of Rounds) unmake(disks raid.DiskSet) {
 // extents.
 func (of Rounds) seat(d *raid.Volume, came raid.Epoch) {
 	v := of.v
-	used := totalsOf(v.known, d.Extents).used
-	d.Members = slices.DeleteFunc(d.Members, func(m raid.Member) bool {
-		return used[m.Disk] == 0 && !slices.ContainsFunc(d.Twins, func(t raid.Twin) bool { return t.Disk == m.Disk })
-	})
-	now := slices.Sorted(maps.Keys(used))
-	for _, t := range d.Twins {
-		now = append(now, t.Disk)
-	}
-	for _, disk := range now {
+	used, twins := totalsOf(v.known, d.Extents).used, raid.TwinDisks(d.Twins)
+	d.Members = slices.DeleteFunc(d.Members, func(m raid.Member) bool { return used[m.Disk] == 0 && !twins.Has(m.Disk) })
+	for _, disk := range slices.Concat(slices.Sorted(maps.Keys(used)), twins) {
 		if d.Member(disk) == nil {
 			d.Members = append(d.Members, raid.Member{Disk: disk, InSync: true, Came: came})
 			slices.SortFunc(d.Members, byDisk)
@@ -406,7 +408,7 @@ func (c *MoveDrop) apply(s *State, _ Header) Result {
 	switch {
 	case v.Round != nil && v.Round.Gen == c.Gen:
 		w.Round = nil
-	case v.RoundUnderWay() == c.Gen && c.Gen != 0 && !v.Dropped:
+	case v.RoundUnderWay() == c.Gen && c.Gen != 0 && !v.Dropped && v.Round == nil:
 		w.Dropped = true
 	default:
 		return void("volume %q has no moves of generation %d: %w", v.Name, c.Gen, ErrNotFound)
@@ -418,10 +420,10 @@ func (c *MoveDrop) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// RoundUnderWay returns the generation of the volume's twins; 0: it has none, or they are in the places of their shards.
+// RoundUnderWay returns the generation of the volume's newest twins; 0: it has none, or they are in the places of their shards.
 func (v *Volume) RoundUnderWay() uint64 {
-	if len(v.Data.Twins) == 0 || v.Data.Swapped {
+	if v.Data.Swapped {
 		return 0
 	}
-	return v.Data.Twins[0].Gen
+	return v.Data.MovingGen()
 }

@@ -260,7 +260,7 @@ func (s *State) checkVolume(v *Volume) error {
 	extents := v.allExtents()
 	for i := range extents {
 		x := &extents[i]
-		if len(x.Shards) != d.Layout.Width() || x.Regions == 0 {
+		if len(x.Shards) != d.Layout.Width() || x.Regions == 0 || int(x.Unused) >= d.Layout.K {
 			return bad("extents")
 		}
 		for _, p := range x.Shards {
@@ -272,10 +272,11 @@ func (s *State) checkVolume(v *Volume) error {
 	if v.Pool != nil && !v.Pool.fits(d) {
 		return bad("pool")
 	}
-	for _, t := range v.moving() {
-		if int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() && !v.Round.hasParity(d, t) || t.Disk == 0 {
-			return bad("moves")
-		}
+	misplaced := func(t raid.Twin) bool {
+		return int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() && !v.Round.hasParity(d, t) || t.Disk == 0 || t.Regions > 0
+	}
+	if !v.Relayout().sound() || !v.Relayout().begun() && slices.ContainsFunc(v.moving(), misplaced) {
+		return bad("moves")
 	}
 	for i, h := range d.Hist {
 		if h.From == 0 || h.From > h.To || i > 0 && d.Hist[i-1].To >= h.From {
@@ -285,12 +286,15 @@ func (s *State) checkVolume(v *Volume) error {
 	return nil
 }
 
+// unusedShift is where Extent.Unused lies in the number of an extent's shards, from feature level 9 on.
+const unusedShift = 6
+
 // packExtents encodes: count, then per extent regions, number of shards, and per shard disk and generation; all varints.
 func packExtents(xs []raid.Extent) []byte {
 	out := binary.AppendUvarint(make([]byte, 0, 16*(len(xs)+1)), uint64(len(xs)))
 	for i := range xs {
 		out = binary.AppendUvarint(out, uint64(xs[i].Regions))
-		out = binary.AppendUvarint(out, uint64(len(xs[i].Shards)))
+		out = binary.AppendUvarint(out, uint64(len(xs[i].Shards))|uint64(xs[i].Unused)<<unusedShift)
 		for _, p := range xs[i].Shards {
 			out = binary.AppendUvarint(out, uint64(p.Disk))
 			out = binary.AppendUvarint(out, p.Gen)
@@ -318,11 +322,12 @@ func unpackExtents(b []byte) ([]raid.Extent, error) {
 	out := make([]raid.Extent, count)
 	for i := range out {
 		out[i].Regions = uint32(next(math.MaxUint32))
-		out[i].Shards = make([]raid.Placement, next(32))
+		n := next(raid.ShardsMax<<unusedShift - 1)
+		out[i].Shards, out[i].Unused = make([]raid.Placement, n&(1<<unusedShift-1)), uint8(n>>unusedShift)
 		for j := range out[i].Shards {
 			out[i].Shards[j] = raid.Placement{Disk: raid.DiskID(next(math.MaxUint32)), Gen: next(math.MaxUint64)}
 		}
-		if !ok {
+		if !ok || len(out[i].Shards) > raid.ShardsMax {
 			return nil, bad
 		}
 	}

@@ -390,7 +390,7 @@ func (s *State) UsedByDisk() map[raid.DiskID]uint64 {
 			}
 		}
 		for _, t := range v.moving() {
-			used[t.Disk] += uint64(v.Data.Extents[t.Extent].Regions)
+			used[t.Disk] += uint64(t.MiB(v.Data))
 		}
 	}
 	return used

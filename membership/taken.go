@@ -8,7 +8,7 @@ func (v *Volume) TakesMiB() (mib uint64) {
 		}
 	}
 	for _, t := range v.moving() {
-		mib += uint64(v.Data.Extents[t.Extent].Regions)
+		mib += uint64(t.MiB(v.Data))
 	}
 	return mib
 }

@@ -58,7 +58,7 @@ func (fr *Front) ClockJumped(asked bool) {
 // Begin begins a turn. It releases or drops what has waited once the voters have answered, or should have, and returns the frames to be taken now.
 func (fr *Front) Begin() []SANFrame {
 	fr.blocks.Turn()
-	fr.pace.Fast = fr.Known.FastMoves
+	fr.pace.Fast, fr.pace.Stopped = fr.Known.FastMoves, fr.Known.MovesStopped
 	d := &fr.doubt
 	if !d.asked || fr.InDoubt() {
 		return nil

@@ -51,6 +51,7 @@ type Known struct {
 	NextVolume   raid.VolumeID  // see membership.State
 	PassesFrames bool           // see membership.State.PassesFrames
 	FastMoves    bool           // shards move as fast as they can, at the cost of initiators
+	MovesStopped bool           // an operator has stopped all moves
 	Peers        []raid.NodeID  // nodes that are connected, sorted
 	Beacon       aoe.NodeBeacon // the node's last one
 	FrameBytes   []int          // by path: the longest frame that its interface sends; 0: unknown

@@ -137,14 +137,14 @@ func (w *View) volume(i int) VolumeStatus {
 	s, v := w.State, w.State.Volumes[i]
 	d := v.Data
 	out := VolumeStatus{ID: d.ID, Name: v.Name, Slot: v.Slot, Address: fmt.Sprintf("e%d.%d", s.Shelf, v.Slot), SizeBytes: v.SizeBytes(),
-		DisksBytes: v.TakesMiB() << 20, Layout: fmt.Sprintf("%d+%d", d.Layout.K, d.Layout.M), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch, Active: d.Active,
+		DisksBytes: v.TakesMiB() << 20, Layout: layoutText(d.Layout), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch, Active: d.Active,
 		ServingMACs: w.macs(v), MACsPerPath: v.Identity.MACsPerPath(), InSync: d.InSync(), Serial: v.Identity.Serial,
 		Config: Printable(v.Control.Config), Reserved: v.Control.Reserved, Mask: v.Control.Mask, GivenUp: v.GivenUp, Clients: w.Volumes[i].Clients}
 	out.Domain, out.Parting = v.Domain, v.Parting
 	if s.OwnerLives(d) {
 		out.Owner, out.OwnerName = d.Owner, nodeName(s, d.Owner)
 	}
-	out.ChosenDisks = v.Choice.Disks
+	out.ChosenDisks, out.NextLayout = v.Choice.Disks, nextLayout(v)
 	for _, m := range d.Members {
 		if !m.InSync {
 			out.Stale = append(out.Stale, m.Disk)

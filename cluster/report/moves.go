@@ -14,7 +14,7 @@ import (
 
 // Move is data that move for one reason, such as all that lie on a disk that is being replaced.
 type Move struct {
-	Reason  string      `json:"reason"` // heal, replace, empty, retire, room, volume, parity, apart or spread
+	Reason  string      `json:"reason"` // heal, replace, empty, retire, room, volume, parity, layout, apart or spread
 	What    string      `json:"what"`   // for people: "disk 3 to disk 9"
 	Disk    raid.DiskID `json:"disk,omitempty"`
 	To      raid.DiskID `json:"to,omitempty"` // the disk that replaces it
@@ -39,7 +39,7 @@ type Move struct {
 // Way is how much of a volume has yet to move from one disk to another.
 type Way struct {
 	Volume string      `json:"volume"`
-	From   raid.DiskID `json:"from"` // 0: it is new parity
+	From   raid.DiskID `json:"from"` // 0: it is new parity, or of another layout
 	To     raid.DiskID `json:"to"`
 	MiB    uint64      `json:"mib"`
 }
@@ -60,6 +60,7 @@ const (
 	MoveVolume  = "volume"
 	MoveSpread  = "spread"
 	MoveParity  = "parity"
+	MoveLayout  = "layout"
 )
 
 // moveTexts are the words for moves that belong to no disk, node or volume.
@@ -156,7 +157,37 @@ func (l *moveList) asked() {
 		if v.Choice.Parity > 0 {
 			l.parity(v, l.w.said(i))
 		}
+		if v.Choice.Layout.K > 0 {
+			l.layout(v, l.w.said(i))
+		}
 	}
+}
+
+// layout counts what the shards of a volume's new layout lack, as far as they have their places. r is as for parity.
+func (l *moveList) layout(v *membership.Volume, r *wire.VolumeReport) {
+	m, twins := l.of(v, 0, membership.MoveLayout), v.Relayout().Kept(l.w.State)
+	if len(twins) == 0 {
+		return
+	}
+	full := uint64(v.Data.Copied)
+	if r != nil && v.Data.Recodes() {
+		full = max(full, uint64(r.Move.Full))
+	}
+	left := map[raid.DiskID]uint64{}
+	for shards := range slices.Chunk(twins, v.Choice.Layout.Width()) { // those of an extent are filled together
+		done := min(full, uint64(shards[0].Regions))
+		full -= done
+		for _, t := range shards {
+			left[t.Disk] += uint64(t.Regions) - done
+		}
+	}
+	for _, d := range raid.TwinDisks(twins) {
+		l.add(m, v, 0, d, left[d])
+	}
+	if m.Waits, m.Held = l.w.roundWaits(v, twins, r); m.Waits == "" && v.Data.Full() && v.Growth != nil {
+		m.Waits = fmt.Sprintf("volume %s grows first", v.Name)
+	}
+	m.runs = m.Waits == ""
 }
 
 // parity counts what the disks with a volume's new parity shards lack. r is the report of its owner, nil if there is none.
@@ -222,6 +253,11 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 			m.Volume, m.TotalMiB = l.address(v), v.Choice.ParityMiB
 			m.What = fmt.Sprintf("%s to layout %d+%d", m.Volume, v.Data.Layout.K, max(v.Choice.Parity, v.Data.Layout.M))
 		})
+	case why == membership.MoveLayout:
+		return l.entry(MoveLayout, uint64(v.ID()), func(m *Move) {
+			m.Volume, m.TotalMiB = l.address(v), v.Relayout().MiB(v.Choice.Layout)
+			m.What = m.Volume + " to layout " + layoutText(v.Choice.Layout)
+		})
 	case why == membership.MoveSpreads:
 		return l.entry(MoveSpread, 0, func(m *Move) { m.What, m.TotalMiB = moveTexts[MoveSpread], s.Moving.SpreadMiB })
 	case d == nil || why != membership.MoveLost && why != membership.MoveLeaves:
@@ -273,7 +309,7 @@ func (l *moveList) add(m *Move, v *membership.Volume, from, to raid.DiskID, mib 
 func (l *moveList) round(i int) {
 	v := l.w.State.Volumes[i]
 	twins, why := v.Rounds().Current()
-	if len(twins) == 0 {
+	if len(twins) == 0 || why == membership.MoveLayout {
 		return
 	}
 	r, full := l.w.said(i), uint64(v.Data.Copied)
@@ -343,7 +379,7 @@ func (l *moveList) finish(m *Move) {
 		m.Waits = "it begins when no disk has come or gone for half an hour; to begin now: clade moves go"
 	case m.Reason == MoveRetire && m.leftMiB == 0:
 		m.Waits = "the node gives up its volumes and its vote"
-	case m.leftMiB > 0 && slices.ContainsFunc(l.moves, func(o *Move) bool { return o.runs }):
+	case m.leftMiB > 0 && m.Reason != MoveLayout && slices.ContainsFunc(l.moves, func(o *Move) bool { return o.runs }):
 		m.Waits = "other moves go first"
 	}
 }
@@ -357,8 +393,11 @@ func (m *Move) Text() string {
 	if m.LeftNs > 0 {
 		text += ", " + About(m.LeftNs) + " left"
 	}
-	if m.Reason == MoveHeal {
+	switch m.Reason {
+	case MoveHeal:
 		return text
+	case MoveLayout:
+		return text + "; it keeps its present redundancy until then"
 	}
 	return text + "; all volumes keep their redundancy"
 }
@@ -386,6 +425,19 @@ func About(ns int64) string {
 		}
 	}
 	return "about " + count(seconds, "second")
+}
+
+func layoutText(l raid.Layout) string { return fmt.Sprintf("%d+%d", l.K, l.M) }
+
+// nextLayout returns the layout that an operator has asked for, if the volume does not have it yet.
+func nextLayout(v *membership.Volume) string {
+	switch {
+	case v.Relayout().Wanted():
+		return layoutText(v.Choice.Layout)
+	case v.Choice.Parity > v.Data.Layout.M:
+		return layoutText(raid.Layout{K: v.Data.Layout.K, M: v.Choice.Parity})
+	}
+	return ""
 }
 
 func mibText(mib uint64) string { return humanize.IBytes(mib << 20) }

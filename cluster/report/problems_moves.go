@@ -107,7 +107,7 @@ func (m *Move) undoHint() string {
 		return fmt.Sprintf("; to keep the disk: clade disk empty %d --undo", m.Disk)
 	case MoveRetire:
 		return "; to keep the node: clade node retire " + m.Node + " --undo"
-	case MoveVolume, MoveParity:
+	case MoveVolume, MoveParity, MoveLayout:
 		return "; to leave it where it is: clade volume move " + m.Volume + " --undo"
 	}
 	return ""

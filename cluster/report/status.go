@@ -106,6 +106,7 @@ type VolumeStatus struct {
 	InSync       raid.DiskSet        `json:"in_sync"`
 	Stale        []raid.DiskID       `json:"stale"`
 	ChosenDisks  raid.DiskSet        `json:"chosen_disks,omitempty"` // by an operator: it is not spread over others
+	NextLayout   string              `json:"next_layout,omitempty"`  // that it is getting
 	Health       string              `json:"health"`                 // healthy, degraded, suspended, down or lost
 	Unreached    bool                `json:"unreached,omitempty"`    // it is served, but no host can reach it; then its health is down
 	GivenUp      raid.DiskSet        `json:"given_up,omitempty"`     // disks that were replaced although it needed them

@@ -17,6 +17,7 @@ type lossHistory struct {
 	backs  []goneBack
 	rows   map[uint64][]uint64 // by block: those of its row
 	rowsOf uint64              // the size that rows is for
+	rowsK  int                 // and its data shards
 }
 
 // goneBack is a time at which every sector may have got an older value: one that it had at some time since.
@@ -71,14 +72,16 @@ func (l *lossHistory) hole(block uint64, v *raid.Volume) bool {
 	if l.filled && l.held[block] >= v.ForcedIn {
 		return false
 	}
-	if l.rowsOf != v.Size {
-		l.rowsOf, l.rows = v.Size, map[uint64][]uint64{}
+	if l.rowsOf != v.Size || l.rowsK != v.Layout.K {
+		l.rowsOf, l.rowsK, l.rows = v.Size, v.Layout.K, map[uint64][]uint64{}
 		geo := raid.NewGeometry(v)
 		for x := range v.Extents {
 			for no := range v.Extents[x].Regions * raid.BlocksPerRegion {
 				var row []uint64
 				for role := range v.Layout.K {
-					row = append(row, geo.Address(uint32(x), no, role)/raid.BlockBytes)
+					if geo.Holds(uint32(x), no, role) {
+						row = append(row, geo.Address(uint32(x), no, role)/raid.BlockBytes)
+					}
 				}
 				for _, at := range row {
 					l.rows[at] = row

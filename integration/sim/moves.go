@@ -71,7 +71,7 @@ func (m *mover) command(hit func(string, ...any)) {
 func (m *mover) choose(s *membership.State) membership.Command {
 	r, d, v := m.rnd, pick(m.rnd, s.Disks...), pick(m.rnd, s.Volumes...)
 	stay := m.w.shape.recovers || m.w.shape.loses // such runs take disks and nodes away by themselves
-	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1, 1.5}) {
+	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1, 1.5, 4}) {
 	case 0:
 		return &membership.DiskEmpty{Disk: d.ID, Gen: d.AttachGen}
 	case 1:
@@ -97,8 +97,25 @@ func (m *mover) choose(s *membership.State) membership.Command {
 		return &membership.SetMoving{Spread: new(r.chance(0.8))}
 	case 8:
 		return &membership.VolumeMove{Vol: v.ID(), Parity: v.Data.Layout.M + pick(r, 1, 1, 1, 2)}
+	case 9:
+		return &membership.VolumeMove{Vol: v.ID(), Layout: m.layout(s, v)}
 	}
 	return &membership.SetMoving{Stopped: new(false), Fast: new(r.chance(0.5))}
+}
+
+// layout returns one that the cluster may be able to hold. It has the parity with which the volume began at least: the faults count on that.
+func (m *mover) layout(s *membership.State, v *membership.Volume) raid.Layout {
+	l, domains := raid.Layout{M: v.Data.Layout.M}, len(s.Nodes)
+	for _, x := range m.w.shape.volumes {
+		if x.slot == v.Slot {
+			l.M = x.m + pick(m.rnd, 0, 0, 1)
+		}
+	}
+	if v.Domain == membership.DomainDisk {
+		domains = len(s.Disks)
+	}
+	l.K = 1 + m.rnd.IntN(min(max(domains-l.M, 1), 5))
+	return l
 }
 
 // undo returns a command that takes back what was asked for, or nil if there is nothing. With stuck, only what cannot end.
@@ -114,7 +131,7 @@ func (m *mover) undo(s *membership.State, stuck *membership.StuckMoves) membersh
 		}
 	}
 	for _, v := range s.Volumes {
-		if busy := v.Choice.Moves || v.Choice.Parity > 0; stuck == nil && (busy || len(v.Choice.Disks) > 0) || busy && stuck.Vol == v.ID() {
+		if busy := v.Choice.Busy(); stuck == nil && (busy || len(v.Choice.Disks) > 0) || busy && stuck.Vol == v.ID() {
 			all = append(all, &membership.VolumeMove{Vol: v.ID(), Undo: true})
 		}
 	}
@@ -137,7 +154,7 @@ func (m *mover) finish() {
 				!slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Retires }) &&
 				!slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Removes || d.Heals }) &&
 				!slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool {
-					return v.Choice.Moves || v.Choice.Parity > 0 || v.Round != nil || len(v.Data.Twins) > 0
+					return v.Choice.Busy() || v.Round != nil || len(v.Data.Twins) > 0
 				})
 		},
 		next: func(s *membership.State) wire.AdminRequest {
@@ -169,7 +186,15 @@ func (m *mover) look() {
 	}
 	for _, v := range s.Volumes {
 		after := v.Data.Clone()
-		after.Exchange()
+		if after.Exchangeable() {
+			after.Exchange()
+		}
+		if v.Data.Recodes() && !v.Data.Exchangeable() {
+			m.w.count.hit("volume grew on its way to another layout")
+		}
+		if v.Data.Recoding.Had > 0 {
+			m.w.count.hit("copying to another layout began anew")
+		}
 		for i := range after.Extents {
 			m.apart(s, v, v.Data.Extents[i].Shards)
 			m.apart(s, v, after.Extents[i].Shards)

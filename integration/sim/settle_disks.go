@@ -153,7 +153,9 @@ func (w *world) settleRegion(slot uint8, v *raid.Volume, geo *raid.Geometry, cod
 			}
 		}
 		for role := range k {
-			w.settleBlock(slot, v, geo.Address(x, row, role), byRole[role][i])
+			if geo.Holds(x, row, role) {
+				w.settleBlock(slot, v, geo.Address(x, row, role), byRole[role][i])
+			}
 		}
 	}
 }

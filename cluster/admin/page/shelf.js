@@ -51,7 +51,8 @@ function pick(v) {
 const small = (v) => el("article", { class: `volume small ${v.health}`, "data-volume": v.address }, pick(v));
 
 function volume(s, v, acts) {
-  const facts = [`${bytes(v.size_bytes)}${v.thin ? " thin" : ""}`, v.layout, `${bytes(v.disks_bytes)} on disks`];
+  const layout = v.next_layout ? `${v.layout}, moving to ${v.next_layout}` : v.layout;
+  const facts = [`${bytes(v.size_bytes)}${v.thin ? " thin" : ""}`, layout, `${bytes(v.disks_bytes)} on disks`];
   return el("article", { class: `volume ${v.health}${v.id === chosen ? " chosen" : ""}`, "data-volume": v.address },
     pick(v),
     el("p", { class: "quiet" }, facts.join(" · ")),

@@ -99,7 +99,9 @@ func printPlan(w io.Writer, moves []report.Move) {
 		m := &moves[i]
 		for _, x := range m.Ways[:min(len(m.Ways), waysShown)] {
 			from := fmt.Sprintf("from disk %d", x.From)
-			if x.From == 0 {
+			if m.Reason == report.MoveLayout {
+				from = "of the new layout"
+			} else if x.From == 0 {
 				from = "of new parity"
 			}
 			fmt.Fprintf(w, "  %s: %s %s to disk %d\n", x.Volume, humanize.IBytes(x.MiB<<20), from, x.To)
@@ -184,21 +186,22 @@ func volumeMoveCommand(t *Target) *cobra.Command {
 	var layout string
 	cmd := &cobra.Command{
 		Use:   "move VOLUME",
-		Short: "Move a volume to other disks, or give it more parity, while it is served",
-		Long: `Move a volume to other disks, or give it more parity, while it is served.
+		Short: "Move a volume to other disks, or give it another layout, while it is served",
+		Long: `Move a volume to other disks, or give it another layout, while it is served.
 
 With --disks, its shards on all other disks move to these, and the volume keeps its
 redundancy meanwhile. From then on it is not spread over other disks, and is rebuilt on
 others only if these are full.
 
-With --layout it gets more parity shards, as from 2+1 to 2+2. It counts as degraded
-until they are filled, and is as redundant as before meanwhile. For fewer of them, or
-another number of data shards, copy the data to a new volume.
+With --layout it gets any other layout, as from 2+1 to 4+2, and is as redundant as
+before meanwhile. The disks need room for the whole new layout beside the old one. More
+parity alone, as from 2+1 to 2+2, needs only the room for that; the volume then counts
+as degraded until the new parity is filled.
 
 The command returns at once: see 'clade moves'. --undo ends the move. Without a move,
 it lets Clade choose the volume's disks again. To have another node serve a volume, see
 'clade handoff'.`,
-		Example: "  clade volume move e7.1 --disks 4,5,6 --dry-run\n  clade volume move e7.1 --layout 2+2",
+		Example: "  clade volume move e7.1 --disks 4,5,6 --dry-run\n  clade volume move e7.1 --layout 4+2",
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
 			on, err := diskSet(cmd, disks)
@@ -209,17 +212,17 @@ it lets Clade choose the volume's disks again. To have another node serve a volu
 				err = cli.WrongUsage(cmd, "give --disks, as in --disks 4,5,6, or --layout, as in --layout 2+2; or --undo alone")
 			}
 			c := &membership.VolumeMove{Vol: v.ID, Disks: on, Undo: f.undo}
+			done, gets := "volume "+v.Address, ""
 			if err == nil && layout != "" {
-				c.Parity, err = moreParity(cmd, v, layout)
+				c.Layout, gets, err = newLayout(cmd, v, layout)
 			}
-			done := "volume " + v.Address
 			switch {
 			case err != nil:
 				return err
 			case f.undo:
 				done += " stays where it is now"
-			case c.Parity > 0:
-				done += " is to get layout " + layout
+			case gets != "":
+				done += gets
 			case len(on) > 0:
 				done += " is to lie on " + on.Text()
 			default:
@@ -231,28 +234,30 @@ it lets Clade choose the volume's disks again. To have another node serve a volu
 		}),
 	}
 	cmd.Flags().UintSliceVar(&disks, "disks", nil, "the disks on which it is to lie, as in 4,5,6")
-	cmd.Flags().StringVar(&layout, "layout", "", "data+parity, as in 2+2: the data shards that it has, and more parity")
+	cmd.Flags().StringVar(&layout, "layout", "", "the layout that it is to get: data+parity, as in 4+2")
 	f.add(cmd, "end the move")
 	return cmd
 }
 
-// moreParity returns the parity shards of the layout that a volume is to get; 0 if it has that layout.
-func moreParity(cmd *cobra.Command, v *report.VolumeStatus, layout string) (int, error) {
+// newLayout returns the layout that a volume is to get, and says so; the zero value if it has that layout, and is getting no other.
+func newLayout(cmd *cobra.Command, v *report.VolumeStatus, layout string) (l raid.Layout, text string, err error) {
 	want, err := parseLayout(cmd, layout)
 	if err != nil {
-		return 0, err
+		return l, "", err
 	}
 	has, err := parseLayout(cmd, v.Layout)
+	text = fmt.Sprintf(" is to get layout %d+%d", want.K, want.M)
 	switch {
-	case err != nil || want == has:
-		return 0, err
-	case want.K != has.K || want.M < has.M:
-		return 0, cli.Fail(cli.Refused, fmt.Sprintf("Copy it while no host uses it: clade volume create --size %dB --layout %d+%d, then on a host with both "+
-			"volumes: dd if=/dev/etherd/%s of=/dev/etherd/NEW bs=4M conv=sparse,fsync", v.SizeBytes, want.K, want.M, v.Address),
-			"volume %s cannot change from %s to %d+%d: a volume can get more parity, but not less, and keeps its number of data shards",
-			v.Address, v.Layout, want.K, want.M)
+	case err != nil || want == has && v.NextLayout == "":
+		return l, "", err
+	case want == has:
+		text = " keeps layout " + v.Layout
+	case want.M == 0 && has.M > 0:
+		text += ", without redundancy: any disk that fails then loses its data"
+	case want.M < has.M:
+		text += fmt.Sprintf(", of whose disks %d may fail instead of %d", want.M, has.M)
 	}
-	return want.M, nil
+	return want, text, nil
 }
 
 func parseLayout(cmd *cobra.Command, text string) (l raid.Layout, err error) {

@@ -265,6 +265,9 @@ func printVolume(w io.Writer, v *report.VolumeStatus) {
 		line("", "grows to %s: %s", humanize.IBytes(v.GrowsToBytes), v.Growing)
 	}
 	line("layout", "%s, unit %s", v.Layout, humanize.IBytes(uint64(v.UnitBytes)))
+	if v.NextLayout != "" {
+		line("", "moves to %s: see clade moves", v.NextLayout)
+	}
 	if v.Crowded != nil {
 		line("domain", "%s; machine %s has %d shards of an extent", v.Domain, v.Crowded.Machine, v.Crowded.Shards)
 	}

@@ -1,0 +1,283 @@
+package membership
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"clade/raid"
+)
+
+// A volume gets any other layout in one round, whose twins are all the shards of that layout (raid.Recoding). So it is there twice until the exchange,
+// and never has two layouts. If it grows meanwhile, the new extents have the present layout, and a further round adds their twins to the others.
+
+// MoveLayout is the reason of the shards of another layout.
+const MoveLayout MoveReason = "layout"
+
+// layoutShardsMax bounds the shards of the new layout: the state lists each until the exchange.
+const layoutShardsMax = 1 << 16
+
+// Relayout is a volume that may be getting another layout.
+type Relayout struct{ v *Volume }
+
+// Relayout returns that view of a volume.
+func (v *Volume) Relayout() Relayout { return Relayout{v} }
+
+// Wanted reports whether an operator has asked for another layout than the volume has.
+func (of Relayout) Wanted() bool {
+	l := of.v.Choice.Layout
+	return l.K > 0 && l != of.v.Data.Layout
+}
+
+// Parities returns the most parity shards that the volume has, or is about to have. So many disks may fail, with their copies of the control state.
+func (of Relayout) Parities() int {
+	if r := of.v.Round; r != nil {
+		return max(of.v.Data.Layout.M, r.Layout.M)
+	}
+	return of.v.Data.Layout.M
+}
+
+// exchanging reports whether the present epoch is to begin with another layout, and may yet fall back to the former one.
+func (of Relayout) exchanging() bool { return of.v.Data.Swapped && of.v.Data.Recodes() }
+
+// begun reports whether the volume has twins with another layout, or these are planned.
+func (of Relayout) begun() bool {
+	return of.v.Data.Recodes() || of.v.Round != nil && of.v.Round.Layout.K > 0
+}
+
+// goesOn reports whether the volume has twins with the layout that is wanted, and keeps them.
+func (of Relayout) goesOn() bool {
+	d := of.v.Data
+	return d.Recodes() && !d.Swapped && !of.v.Dropped && d.Recoding.Layout == of.v.Choice.Layout
+}
+
+// swaps reports whether nothing but the twins themselves stands in the way of the exchange. Extents that are planned have the present layout (T20).
+func (of Relayout) swaps() bool { return of.goesOn() && (of.v.Growth == nil || mutated("T20")) }
+
+// follows reports whether a planned round for another layout fits to the twins that d has: it is the first one, or adds to them.
+func (r *Round) follows(d *raid.Volume) bool {
+	if len(d.Twins) == 0 {
+		return r.Twins[0].Extent == 0
+	}
+	return !d.Swapped && d.Recoding.Layout == r.Layout && int(r.Twins[0].Extent) == d.Recoded()
+}
+
+// begin gives d, a clone, the twins of a round.
+func (r *Round) begin(d *raid.Volume) {
+	if r.Twins[0].Extent == 0 || r.Layout.K == 0 {
+		d.DropTwins()
+	}
+	d.Twins, d.Recoding.Layout = slices.Concat(d.Twins, r.Twins), r.Layout
+}
+
+// valid reports whether twins are all the shards of layout l for the extents from one on.
+func (of Relayout) valid(twins []raid.Twin, l raid.Layout, from int) bool {
+	d := of.v.Data
+	if l.Validate() != nil || len(twins) == 0 || len(twins)%l.Width() != 0 || from+len(twins)/l.Width() > len(d.Extents) {
+		return false
+	}
+	for i, t := range twins {
+		x := from + i/l.Width()
+		if int(t.Extent) != x || t.Position != i%l.Width() || t.Disk == 0 || t.Regions != d.Extents[x].As(d.Layout, l).Regions {
+			return false
+		}
+	}
+	return true
+}
+
+// sound reports whether what a restored volume has of another layout is possible.
+func (of Relayout) sound() bool {
+	d, r := of.v.Data, of.v.Round
+	if l := of.v.Choice.Layout; l != (raid.Layout{}) && l.Validate() != nil {
+		return false
+	}
+	if d.Recodes() && (!of.valid(d.Twins, d.Recoding.Layout, 0) || d.Swapped && !d.Exchangeable() ||
+		d.Recoding.Unrotated < 0 || d.Recoding.Unrotated > d.Recoding.Layout.M) {
+		return false
+	}
+	return r == nil || r.Layout.K == 0 && !d.Recodes() || len(r.Twins) > 0 && of.valid(r.Twins, r.Layout, int(r.Twins[0].Extent))
+}
+
+// MiB returns how much room the volume's extents take with a layout.
+func (of Relayout) MiB(l raid.Layout) (mib uint64) {
+	d := of.v.Data
+	for i := range d.Extents {
+		mib += uint64(d.Extents[i].As(d.Layout, l).Regions) * uint64(l.Width())
+	}
+	return mib
+}
+
+// place chooses disks for the shards of the wanted layout, for the extents from one on, as for a new volume. free is the room of the disks that may take
+// them. They stay on those that an operator has chosen if they can, and must if the operator has just said so. It returns nil if there is no room.
+func (of Relayout) place(s *State, from int, free map[raid.DiskID]uint64) []raid.Twin {
+	c := &of.v.Choice
+	if len(c.Disks) > 0 {
+		if twins := of.placeOn(s, from, free, c.Disks); twins != nil || c.Moves {
+			return twins
+		}
+	}
+	return of.placeOn(s, from, free, nil)
+}
+
+// room returns the free room of some disks by failure domain; only is nil for all of them.
+func (of Relayout) room(s *State, free map[raid.DiskID]uint64, only raid.DiskSet, each uint64) *clusterRoom {
+	var disks []*diskRoom
+	for i := range s.Disks {
+		d := &s.Disks[i]
+		if mib, ok := free[d.ID]; ok && (only == nil || only.Has(d.ID)) {
+			disks = append(disks, &diskRoom{disk: d.ID, node: of.v.Domain.of(s, d.Node), freeMiB: mib})
+		}
+	}
+	return newRoom(disks, of.v.Domain, each)
+}
+
+func (of Relayout) placeOn(s *State, from int, free map[raid.DiskID]uint64, only raid.DiskSet) (out []raid.Twin) {
+	d, l := of.v.Data, of.v.Choice.Layout
+	each := uint32(1)
+	for i := range d.Extents {
+		each = max(each, d.Extents[i].As(d.Layout, l).Regions)
+	}
+	room, pick := of.room(s, free, only, uint64(each)), make([]*diskRoom, l.Width())
+	if len(room.domains) < len(pick) || len(d.Extents)*len(pick) > layoutShardsMax {
+		return nil
+	}
+	for no := from; no < len(d.Extents); no++ {
+		regions := d.Extents[no].As(d.Layout, l).Regions
+		if room.pick(pick); slices.ContainsFunc(pick, func(x *diskRoom) bool { return x.freeMiB < uint64(regions) }) {
+			return nil
+		}
+		room.take(pick, uint64(regions))
+		slices.SortFunc(pick, func(a, b *diskRoom) int { return cmp.Compare(a.disk, b.disk) })
+		for pos := range pick {
+			at := raid.Placement{Disk: pick[(pos+no)%len(pick)].disk}
+			out = append(out, raid.Twin{Extent: uint32(no), Position: pos, Placement: at, Regions: regions})
+		}
+	}
+	return out
+}
+
+// twins returns the new shards for a round that may be planned now, or why none may.
+func (of Relayout) twins(s *State) ([]raid.Twin, error) {
+	v := of.v
+	if !of.Wanted() || v.Round != nil || len(v.Data.Twins) > 0 && (!of.goesOn() || v.Data.Exchangeable()) {
+		return nil, fmt.Errorf("it is to get no other layout, or its shards are moving already: %w", ErrExists)
+	}
+	free := Moves{s}.freeRoom()
+	for i := range s.Disks {
+		if d := &s.Disks[i]; !d.takesShards(s) || d.KeepsMiB > 0 {
+			delete(free, d.ID)
+		}
+	}
+	twins := of.place(s, v.Data.Recoded(), free)
+	if twins == nil {
+		return nil, fmt.Errorf("another layout: %w", ErrNoSpace)
+	}
+	return twins, nil
+}
+
+// Kept returns the twins with the wanted layout that are to stay: those under way, then the planned ones.
+func (of Relayout) Kept(s *State) []raid.Twin {
+	v := of.v
+	all := v.moving()
+	if !of.Wanted() || !of.begun() || v.Dropped || v.Data.Swapped || v.Data.Recodes() && !of.goesOn() || v.Round != nil && v.Round.Layout != v.Choice.Layout ||
+		slices.ContainsFunc(raid.TwinDisks(all), func(d raid.DiskID) bool {
+			return s.Disk(d) == nil || s.Disk(d).Leaving(s) || v.Choice.Moves && !v.Choice.Disks.Has(d)
+		}) {
+		return nil
+	}
+	return all
+}
+
+// relayout plans the shards of another layout for a volume: one move for each disk that gets some. It reports whether the volume is on its way then.
+// All its present shards are given up in the end, so no other moves are planned for them.
+func (p *mover) relayout(v *Volume) bool {
+	of := v.Relayout()
+	kept := of.Kept(p.s)
+	from := len(kept) / max(v.Choice.Layout.Width(), 1)
+	if of.begun() && from == 0 { // twins that are dropped, or former places: they are deleted in a moment
+		for _, t := range v.moving() {
+			p.take(t.Disk, -int64(t.MiB(v.Data)))
+		}
+	}
+	if !of.Wanted() {
+		return false
+	}
+	if from == len(v.Data.Extents) {
+		return true
+	}
+	free := map[raid.DiskID]uint64{}
+	for _, x := range p.list {
+		free[x.id] = uint64(max(x.free, 0))
+	}
+	why, twins := p.still(v), of.place(p.s, from, free)
+	if why != "" || twins == nil {
+		mib := of.MiB(v.Choice.Layout) - v.Rounds().mib(kept)
+		x := StuckMoves{Vol: v.ID(), MiB: mib, Reason: MoveLayout, Why: why}
+		if why == "" {
+			x.Why, x.Room = of.whyStuck(p.s, free, mib), true
+		}
+		p.plan.Stuck = append(p.plan.Stuck, x)
+		return from > 0
+	}
+	gets := map[raid.DiskID]uint64{}
+	for _, t := range twins {
+		gets[t.Disk] += uint64(t.Regions)
+	}
+	for _, d := range raid.TwinDisks(twins) {
+		p.take(d, int64(gets[d]))
+		p.plan.Moves = append(p.plan.Moves, PlannedMove{ShardMove{To: d}, v.ID(), gets[d], MoveLayout})
+	}
+	return true
+}
+
+// relaid gives the room back that volumes leave when they have their new layouts. Moves that must end soon do not count on it, but spreading does: it
+// would move data to and fro otherwise.
+func (p *mover) relaid() {
+	for _, v := range p.s.Volumes {
+		if p.anew[v] {
+			for _, d := range v.Data.Disks() {
+				p.take(d, -int64(v.UsedMiB(d)))
+			}
+		}
+	}
+}
+
+// whyStuck says what an operator has to do so that shards of so many MiB find their places.
+func (of Relayout) whyStuck(s *State, free map[raid.DiskID]uint64, mib uint64) string {
+	v, l := of.v, of.v.Choice.Layout
+	var only raid.DiskSet
+	if v.Choice.Moves {
+		only = v.Choice.Disks
+	}
+	name, unit, has := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, l.M), v.Domain.Noun(s), len(of.room(s, free, only, 0).domains)
+	needs := fmt.Sprintf("disks on %d %ss", l.Width(), unit)
+	if v.Domain == DomainDisk {
+		needs = fmt.Sprintf("%d disks", l.Width())
+	}
+	switch shards := len(v.Data.Extents) * l.Width(); {
+	case shards > layoutShardsMax:
+		return fmt.Sprintf("%s would get %d shards at once, at most %d: copy it to a new volume", name, shards, layoutShardsMax)
+	case has < l.Width() && only != nil:
+		return fmt.Sprintf("%s needs %s, of those chosen there are %d: choose more disks", name, needs, has)
+	case has < l.Width():
+		return fmt.Sprintf("%s needs %s, there are %d that work: add a %s first", name, needs, has, unit)
+	case only != nil:
+		return fmt.Sprintf("%s needs %d MiB beside its present shards, and the chosen disks have too little room: choose more disks", name, mib)
+	}
+	return fmt.Sprintf("%s needs %d MiB beside its present shards, in equal parts on %d %ss, and there is too little room: add a disk first",
+		name, mib, l.Width(), unit)
+}
+
+// unwanted returns why a round for another layout should be taken back, apart from the reasons that hold for all rounds; or "".
+func (of Relayout) unwanted() string {
+	v := of.v
+	switch r := v.Round; {
+	case r != nil && r.Layout != v.Choice.Layout, v.Data.Recodes() && !of.goesOn():
+		return "it is to get that layout no more"
+	case r != nil && !r.follows(v.Data):
+		return "it has changed since that was planned"
+	case v.Frozen() && !v.Data.Unsure:
+		return "it has lost disks for good"
+	}
+	return ""
+}
