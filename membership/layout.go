@@ -51,8 +51,8 @@ func (of Relayout) goesOn() bool {
 	return d.Recodes() && !d.Swapped && !of.v.Dropped && d.Recoding.Layout == of.v.Choice.Layout
 }
 
-// swaps reports whether nothing but the twins themselves stands in the way of the exchange. Extents that are planned have the present layout (T20).
-func (of Relayout) swaps() bool { return of.goesOn() && (of.v.Growth == nil || mutated("T20")) }
+// swaps reports whether nothing but the twins themselves stands in the way of the exchange. Extents that are planned have the present layout (T19).
+func (of Relayout) swaps() bool { return of.goesOn() && (of.v.Growth == nil || mutated("T19")) }
 
 // follows reports whether a planned round for another layout fits to the twins that d has: it is the first one, or adds to them.
 func (r *Round) follows(d *raid.Volume) bool {

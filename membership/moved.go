@@ -40,8 +40,8 @@ func (of Rounds) movedSince(r *raid.Roster) {
 func (of Rounds) settleTwins() {
 	d := of.v.Data
 	gen := d.MovingGen()
-	if d.Recodes() {
-		of.v.Growth = nil // it has the former layout (T20)
+	if g := of.v.Growth; g != nil && len(g.Extents) > 0 && d.Recodes() {
+		of.v.Growth = nil // its extents have the former layout (T19)
 	}
 	d.Exchange()
 	d.DropTwins()

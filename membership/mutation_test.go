@@ -53,6 +53,7 @@ func TestMutationsOfTables(t *testing.T) {
 		"SPREAD_CHOSEN":  "TestChosenDisksStay",
 		"PARITY_IN_SYNC": "TestAVolumeGetsMoreParity",
 		"PARITY_UNTOLD":  "TestAFoundingKnowsOfMoreParity",
+		"T19":            "TestAVolumeGrowsOnItsWayToAnotherLayout",
 		"DROP_LAST":      "TestTwinsThatMayHaveTheLastCopyStay",
 
 		"N1": "TestShardsLieOnDifferentMachines",

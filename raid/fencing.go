@@ -447,7 +447,7 @@ func (o *Owner) activate(before DiskSet) {
 	o.state, o.end, o.commit, o.next, o.commitMoved = OwnerActive, end, end, end+1, o.now
 	if o.moves = newMover(o.v); o.v.Recodes() {
 		o.moves.recoder = newRecoder(o)
-		o.forming.mirror = &o.moves.recoder.mirror
+		o.forming.rewriter = &o.moves.recoder.rewriter
 	}
 	o.forced, o.refill = o.fence.choice.forced, refill{sinceNs: o.now, short: o.v.Short()}
 	o.reads.short = o.refill.short

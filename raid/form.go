@@ -18,7 +18,7 @@ func (o *Owner) form() {
 		if !ok {
 			return
 		}
-		take := f.choose(o.v, f.first(rows, o.cfg.BatchBytesMax))
+		take := f.choose(o.v, q.first(f.rowsFor(rows), o.cfg.BatchBytesMax))
 		for _, x := range f.lacks {
 			o.reads.fetch(x, x.need) // if they are rebuilt from memory at once, q is dirty again
 		}
@@ -26,8 +26,8 @@ func (o *Owner) form() {
 			o.makeBatch(take)
 			q.dirty = true
 		}
-		if f.mirror != nil {
-			f.mirror.fetch(&o.reads)
+		if f.rewriter != nil {
+			f.rewriter.fetch(&o.reads)
 		}
 	}
 }
@@ -51,12 +51,17 @@ func batchRoom(disks []*disk) (rows int, ok bool) {
 	return rows, true
 }
 
-// first returns the first writes, as many as one batch may carry.
-func (f *forming) first(rowsMax, bytesMax int) []*request {
-	if f.mirror != nil { // a disk may get a block of each row of both layouts
-		rowsMax /= 2
+// rowsFor returns how many rows writes may have so that no disk gets more blocks than so many. With another layout it may get one of each row of both.
+func (f *forming) rowsFor(blocks int) int {
+	if f.rewriter != nil {
+		return blocks / 2
 	}
-	q, bytes, rows := f.queue, 0, 0
+	return blocks
+}
+
+// first returns the first writes, as many as one batch may carry.
+func (q *queue) first(rowsMax, bytesMax int) []*request {
+	bytes, rows := 0, 0
 	for i, r := range q.writes {
 		bytes += r.bytes
 		rows += len(r.rows)
@@ -231,7 +236,7 @@ func (f *forming) mustWait(v *Volume, r *request, turn uint64, fetch bool) bool 
 			}
 		}
 	}
-	return f.mirror != nil && f.mirror.waits(r, f.pass, fetch) || wait
+	return f.rewriter != nil && f.rewriter.waits(r, f.pass, fetch) || wait
 }
 
 // needsLost reports whether writes, taken together, need lost blocks of a row. Writes that overwrite all of them do not, and make the row good again.
@@ -301,8 +306,8 @@ func (f *forming) partsOf(b *batch, disks []*disk) DiskSet {
 			}
 		}
 	}
-	if f.mirror != nil {
-		f.mirror.encode(b)
+	if f.rewriter != nil {
+		f.rewriter.encode(b)
 	}
 	f.parts = f.parts[:0]
 	for _, x := range disks {
@@ -371,8 +376,8 @@ func (f *forming) address(b *batch, disks []*disk, epoch Epoch) {
 			}
 		}
 	}
-	if f.mirror != nil {
-		f.mirror.address()
+	if f.rewriter != nil {
+		f.rewriter.address()
 	}
 }
 

@@ -11,7 +11,7 @@ import "slices"
 // The files: fencing.go takes over, disks.go keeps the streams, queue.go the requests. form.go turns writes into batches, encode.go computes their blocks,
 // commit.go settles them. read.go and fetch.go get old blocks, ahead.go before they are asked for, lock.go locks regions, members.go drops disks.
 // resync.go and copy.go refill disks that return: join.go, lastchange.go and missed.go say what these lack, filljob.go rebuilds it. move.go fills the
-// twins of shards that move, mirror.go and recode.go those with another layout. scrubber.go and scrub.go compare disks.
+// twins of shards that move, rewrite.go and recode.go those with another layout. scrubber.go and scrub.go compare disks.
 type Owner struct {
 	cfg   OwnerConfig
 	v     *Volume

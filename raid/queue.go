@@ -27,7 +27,7 @@ type request struct {
 	mapped   bool // write: its header does not say where it lies
 	era      uint32
 
-	beside []neighbour // write: see mirror
+	beside []neighbour // write: see rewriter
 }
 
 // queue holds the admitted requests in order, and answers them: writes, which become batches, and reads until their data are there.
@@ -102,7 +102,7 @@ func (o *Owner) Write(nowNs int64, io *IO) {
 	o.tick(nowNs)
 	if r := o.queue.admit(o.now, io, o.Admitting()); r != nil {
 		o.queue.addWrite(r, io)
-		if m := o.forming.mirror; m != nil {
+		if m := o.forming.rewriter; m != nil {
 			m.admit(r)
 		}
 		if len(io.Pieces) == 0 {

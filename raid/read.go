@@ -167,7 +167,7 @@ func (o *Owner) fetchFailed(f *fetch) {
 		}
 	}
 	rows, _ := batchRoom(o.disks)
-	if !o.forming.needsLost(o.v, x, o.forming.first(rows, o.cfg.BatchBytesMax)...) {
+	if !o.forming.needsLost(o.v, x, o.queue.first(o.forming.rowsFor(rows), o.cfg.BatchBytesMax)...) {
 		return
 	}
 	era := o.queue.era

@@ -8,7 +8,7 @@ import (
 // recoder fills twins with another layout. A region of theirs is k MiB of the volume, on all their disks. It is read through the cache, as hosts read
 // it, so bad blocks and missing disks are dealt with as ever. Then the present regions with these addresses are locked, until the Fills are sent.
 type recoder struct {
-	mirror
+	rewriter
 	running bool // see Volume.mayRecode
 	jobs    []*recodeJob
 }
@@ -35,14 +35,14 @@ type recodeLock struct {
 func newRecoder(o *Owner) *recoder {
 	l := o.v.Recoding.Layout
 	geo := NewGeometry(&Volume{Layout: l, Extents: o.v.recodedExtents()})
-	c := &recoder{mirror: mirror{old: o.geo, geo: geo, code: NewCoder(l), cache: o.cache, disks: o.disks, moves: o.moves, seen: map[rowKey]bool{}}}
+	c := &recoder{rewriter: rewriter{old: o.geo, geo: geo, code: NewCoder(l), cache: o.cache, disks: o.disks, moves: o.moves, seen: map[rowKey]bool{}}}
 	c.follow(o.v)
 	return c
 }
 
 // follow notes the volume's state after an applied command.
 func (c *recoder) follow(v *Volume) {
-	c.mirror.follow(v)
+	c.rewriter.follow(v)
 	c.running = v.mayRecode() && !v.Holes
 }
 
@@ -167,7 +167,7 @@ func (c *recoder) continues(o *Owner, j *recodeJob) {
 }
 
 func (l *recodeLock) ask(o *Owner) {
-	if mutated("T19") {
+	if mutated("FILL_UNLOCKED") {
 		l.granted, l.over = true, true
 		return
 	}
@@ -194,7 +194,7 @@ func (j *recodeJob) locked() bool {
 // ready reports whether a job could go on: writes wait for it. It works for nil, too.
 func (c *recoder) ready() bool { return c != nil && slices.ContainsFunc(c.jobs, (*recodeJob).locked) }
 
-// send encodes a region, and sends each disk its part on the stream of its Prepares: later records follow it (T19).
+// send encodes a region, and sends each disk its part on the stream of its Prepares: later records follow it (B: C13).
 func (c *recoder) send(o *Owner, j *recodeJob) {
 	k := j.r.key
 	first := rowKey{k.ext, k.region * BlocksPerRegion}

@@ -7,7 +7,7 @@ import (
 
 // A volume gets another layout while it is served. Each extent gets a twin for every shard of the new layout, so that it is there twice, and holds the
 // same addresses both times. The exchange then replaces all shards and the layout at once. Until then these twins are only written, never read: all
-// that they get is computed from the present shards (mirror.go, recode.go). So the volume does not depend on them, however many of their disks fail.
+// that they get is computed from the present shards (rewrite.go, recode.go). So the volume does not depend on them, however many of their disks fail.
 
 // Recoding is a volume's way to another layout. Feature level 9.
 type Recoding struct {

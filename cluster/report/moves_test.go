@@ -92,3 +92,28 @@ func TestADiskThatRotsIsEmptied(t *testing.T) {
 		}
 	}
 }
+
+// TestAnotherLayoutSaysHowFarItIs, from the command on.
+func TestAnotherLayoutSaysHowFarItIs(t *testing.T) {
+	w := movingCluster()
+	v := w.State.Volumes[0]
+	w.State.Moving.Declined, v.Choice.Layout = true, raid.Layout{K: 3, M: 1}
+	says := func(want string) {
+		t.Helper()
+		s := new(MoveWatch).look(w)
+		if len(s.Moves) != 1 || !strings.HasPrefix(s.Moves[0].Text(), "moving e7.1 to layout 3+1: "+want) || nextLayout(v) != "3+1" {
+			t.Fatalf("%+v, want %s", s.Moves, want)
+		}
+	}
+	says("0.0 of 106.7 GiB, about 3 hours left")
+	for i := range w.State.Disks { // this node hears no other
+		w.State.Disks[i].Node = 1
+	}
+	for i := range 40 * 4 {
+		v.Data.Twins = append(v.Data.Twins, raid.Twin{Extent: uint32(i / 4), Position: i % 4, Placement: raid.Placement{Disk: raid.DiskID(i%4 + 1)}, Regions: 683})
+	}
+	v.Data.Recoding.Layout, v.Data.Copied, v.MovesFor = v.Choice.Layout, 10*683, membership.MoveLayout
+	says("26.7 of 106.7 GiB, about 2 hours left")
+	w.State.Moving.Stopped = true
+	says("26.7 of 106.7 GiB; waiting: all moves are stopped")
+}

@@ -234,13 +234,46 @@ func TestAVolumeGetsMoreParity(t *testing.T) {
 	t.Parallel()
 	m := newMover(t, Spec{Nodes: 5, DiskBytes: 128 * mib}, 32)
 	v := startLoad(t, m.h, m.l, 1, nil)
-	m.refused("can get more parity, but not less", "n1", "volume", "move", "e7.1", "--layout", "4+1")
 	m.refused("needs disks on 6 nodes, there are 5", "n1", "volume", "move", "e7.1", "--layout", "2+4")
 	m.clade("n1", "volume", "move", "e7.1", "--layout", "2+2")
 	m.clade("n1", "moves", "--wait")
 	if s := m.ended(); s.Volumes[0].Layout != "2+2" {
 		t.Fatalf("the layout is %s", s.Volumes[0].Layout)
 	}
+	must(t, m.l.Do(FaultKill, "n1"))
+	must(t, m.l.Do(FaultKill, "n2"))
+	v.progress(100)
+	v.stop()
+	m.same()
+}
+
+// TestAVolumeGetsOtherLayouts under load: more data shards while its owner dies, then a number that does not divide its extents, with a snapshot. It
+// is then read without as many nodes as may fail.
+func TestAVolumeGetsOtherLayouts(t *testing.T) {
+	t.Parallel()
+	m := newMover(t, Spec{Nodes: 6, DiskBytes: 128 * mib}, 32)
+	v := startLoad(t, m.h, m.l, 1, nil)
+	gets := func(layout string, meanwhile func(*NodeStatus)) {
+		t.Helper()
+		m.clade("n1", "volume", "move", "e7.1", "--layout", layout)
+		meanwhile(m.await("the round", func(s *NodeStatus) bool { return len(s.Moves) == 0 || s.Moves[0].DoneMiB > 0 }))
+		m.clade("n1", "moves", "--wait")
+		if x := m.ended().Volumes[0]; x.Layout != layout || x.NextLayout != "" || x.SizeBytes != 32*mib {
+			t.Fatalf("after the move to %s: %+v", layout, x)
+		}
+		m.same()
+	}
+	m.refused("needs disks on 7 nodes, there are 6", "n1", "volume", "move", "e7.1", "--layout", "5+2")
+	if out := m.clade("n1", "volume", "move", "e7.1", "--layout", "4+2", "--dry-run"); !strings.Contains(out, "96 MiB of e7.1 are to move") {
+		t.Error("the dry run does not say how much moves")
+	}
+	gets("4+2", func(s *NodeStatus) {
+		must(t, m.l.Do(FaultKill, s.Volumes[0].OwnerName))
+		must(t, m.l.Do(FaultRestart, s.Volumes[0].OwnerName))
+		healthyAgain(t, m.l)
+	})
+	m.clade("n1", "snapshot", "create", "e7.1", "before")
+	gets("3+2", func(*NodeStatus) {})
 	must(t, m.l.Do(FaultKill, "n1"))
 	must(t, m.l.Do(FaultKill, "n2"))
 	v.progress(100)

@@ -29,6 +29,8 @@ type mover struct {
 	rnd   random
 	asked []*process // those that have yet to answer, once for each request
 	moved map[raid.VolumeID]uint64
+
+	layouts float64 // how often he asks for another layout, beside the other commands: some do little else
 }
 
 // moverLooksNs is how often the places of the shards are checked.
@@ -38,6 +40,7 @@ const moverLooksNs = 20 * ms
 func (j *injector) mover() *mover {
 	if j.moves == nil {
 		j.moves = &mover{w: j.w, rnd: newRandom(j.w.shape.seed, "mover"), moved: map[raid.VolumeID]uint64{}}
+		j.moves.layouts = pick(j.moves.rnd, 0.5, 4, 40)
 		j.undo = append(j.undo, j.moves.finish)
 		j.moves.look()
 	}
@@ -71,7 +74,7 @@ func (m *mover) command(hit func(string, ...any)) {
 func (m *mover) choose(s *membership.State) membership.Command {
 	r, d, v := m.rnd, pick(m.rnd, s.Disks...), pick(m.rnd, s.Volumes...)
 	stay := m.w.shape.recovers || m.w.shape.loses // such runs take disks and nodes away by themselves
-	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1, 1.5, 4}) {
+	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1, 1.5, m.layouts}) {
 	case 0:
 		return &membership.DiskEmpty{Disk: d.ID, Gen: d.AttachGen}
 	case 1:
@@ -98,7 +101,10 @@ func (m *mover) choose(s *membership.State) membership.Command {
 	case 8:
 		return &membership.VolumeMove{Vol: v.ID(), Parity: v.Data.Layout.M + pick(r, 1, 1, 1, 2)}
 	case 9:
-		return &membership.VolumeMove{Vol: v.ID(), Layout: m.layout(s, v)}
+		if v.Choice.Layout.K == 0 || r.chance(0.15) {
+			return &membership.VolumeMove{Vol: v.ID(), Layout: m.layout(s, v)}
+		}
+		return &membership.SetMoving{Stopped: new(r.chance(0.3))} // the copying rests, and more can happen meanwhile
 	}
 	return &membership.SetMoving{Stopped: new(false), Fast: new(r.chance(0.5))}
 }

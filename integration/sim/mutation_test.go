@@ -119,6 +119,8 @@ var mutations = []mutation{
 	{name: "T5", tweak: moving, set: setRaid, rule: "a twin is none of the k (A.6)"},
 	{name: "TWIN_APART", tweak: moving, set: setMembership, rule: "a twin meets no other shard of its extent (A.6, T13)"},
 	{name: "PARITY_IN_SYNC", tweak: moving, set: setMembership, rule: "new parity is stale until it is filled (A.6, T15)"},
+	{name: "T16", tweak: moving, set: setRaid, rule: "every batch goes to the twins of another layout, too (A.6)"},
+	{name: "T18", tweak: moving, set: setRaid, rule: "what a disk has missed of these is copied again (A.6)"},
 	{name: "LATE_DISK", always: true, tweak: failing, set: policy.Mutate, rule: "a late recovery takes no number from another disk"},
 	{name: "WON_FOR_EVER", tweak: controlled, set: setMembership, rule: "who won is told so only while it is true (A.1, C20)"},
 }

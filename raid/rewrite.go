@@ -2,9 +2,9 @@ package raid
 
 import "slices"
 
-// mirror brings each batch to twins with another layout (T16). A block that the batch changes lies in a row of that layout, too. The parities of that
+// rewriter brings each batch to twins with another layout (T16). A block that the batch changes lies in a row of that layout, too. The parities of that
 // row are computed from all its data blocks, and these are taken from the present layout, like the old bytes of a write.
-type mirror struct {
+type rewriter struct {
 	old   *Geometry
 	geo   *Geometry // of the twins
 	code  *Coder
@@ -35,13 +35,13 @@ type twinBlock struct {
 }
 
 // locate returns where the block at an address lies.
-func (m *mirror) locate(g *Geometry, off uint64) span {
+func (m *rewriter) locate(g *Geometry, off uint64) span {
 	m.spans = g.spans(m.spans[:0], off, BlockBytes)
 	return m.spans[0]
 }
 
 // twinOf returns where a block of the present layout lies in the other one; ok is false if its extent has no twins yet.
-func (m *mirror) twinOf(key rowKey, role int) (s span, ok bool) {
+func (m *rewriter) twinOf(key rowKey, role int) (s span, ok bool) {
 	if int(key.ext) >= len(m.geo.extents) {
 		return s, false
 	}
@@ -49,7 +49,7 @@ func (m *mirror) twinOf(key rowKey, role int) (s span, ok bool) {
 }
 
 // sourceOf is the inverse of twinOf; ok is false for a block behind the end of its extent, which is zeros.
-func (m *mirror) sourceOf(key rowKey, role int) (s span, ok bool) {
+func (m *rewriter) sourceOf(key rowKey, role int) (s span, ok bool) {
 	if !m.geo.Holds(key.ext, key.no, role) {
 		return s, false
 	}
@@ -57,7 +57,7 @@ func (m *mirror) sourceOf(key rowKey, role int) (s span, ok bool) {
 }
 
 // admit finds the neighbours of a write, and keeps their rows in the cache.
-func (m *mirror) admit(r *request) {
+func (m *rewriter) admit(r *request) {
 	if m.code.m == 0 {
 		return
 	}
@@ -77,7 +77,7 @@ func (m *mirror) admit(r *request) {
 //
 // A neighbour that no disk can read must not keep a host from writing. The write then leaves the twins out, but only when Raft no longer counts their
 // region as full: this owner may die in the next moment (T17).
-func (m *mirror) waits(r *request, pass uint64, fetch bool) (wait bool) {
+func (m *rewriter) waits(r *request, pass uint64, fetch bool) (wait bool) {
 	for _, n := range r.beside {
 		switch x := n.row; {
 		case x.latest(n.role) != nil, x.pass == pass && x.cover[n.role] == fullCover:
@@ -93,7 +93,7 @@ func (m *mirror) waits(r *request, pass uint64, fetch bool) (wait bool) {
 }
 
 // fetch starts to read the neighbours that writes wait for.
-func (m *mirror) fetch(reads *reader) {
+func (m *rewriter) fetch(reads *reader) {
 	for _, n := range m.lacks {
 		if x := n.row; x.latest(n.role) == nil && (x.fetch == nil || !(x.fetch.want | x.fetch.more).has(n.role)) {
 			reads.fetch(x, roles(0).with(n.role))
@@ -104,14 +104,14 @@ func (m *mirror) fetch(reads *reader) {
 }
 
 // follow notes the volume's state after an applied command: proposals for former versions are void now.
-func (m *mirror) follow(v *Volume) {
+func (m *rewriter) follow(v *Volume) {
 	if v.Ver != m.ver {
 		m.ver, m.claimed = v.Ver, v.Copied
 	}
 }
 
 // encode computes what a batch changes in the twins, and makes their disks participants.
-func (m *mirror) encode(b *batch) {
+func (m *rewriter) encode(b *batch) {
 	clear(m.seen)
 	for i := range b.rows {
 		br := &b.rows[i]
@@ -128,7 +128,7 @@ func (m *mirror) encode(b *batch) {
 }
 
 // encodeRow does that for one row of the twins. Its blocks are copies: the cache reuses its own when the disks of the present layout have them.
-func (m *mirror) encodeRow(key rowKey, n Seq) {
+func (m *rewriter) encodeRow(key rowKey, n Seq) {
 	shards, changed := make([][]byte, m.code.k+m.code.m), roles(0)
 	for role := range m.code.k {
 		s, ok := m.sourceOf(key, role)
@@ -157,7 +157,7 @@ func (m *mirror) encodeRow(key rowKey, n Seq) {
 }
 
 // address adds these blocks to the records of the batch.
-func (m *mirror) address() {
+func (m *rewriter) address() {
 	for _, b := range m.blocks {
 		rec := &b.x.part.prepare.rec
 		rec.Blocks = append(rec.Blocks, b.Block)

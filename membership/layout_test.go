@@ -1,0 +1,178 @@
+package membership
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/raid"
+)
+
+// sixNodes is like fourNodes.
+func sixNodes(t *testing.T) *machine { return volumesOn(newClusterAt(t, levelNext, 6, 1)) }
+
+func (m *machine) asksLayout(k, parity int) {
+	m.t.Helper()
+	if err := m.foresee(&VolumeMove{Vol: 1, Layout: raid.Layout{K: k, M: parity}}); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// restores checks that the state comes back from a snapshot as it is.
+func (m *machine) restores() {
+	m.t.Helper()
+	back, err := Restore(m.s.Snapshot())
+	if err != nil || !slices.Equal(back.Snapshot(), m.s.Snapshot()) || !reflect.DeepEqual(back.Volume(1).Data.Extents, m.vol().Data.Extents) {
+		m.t.Fatalf("the snapshot: %v", err)
+	}
+}
+
+// beginsLayout lets the next round for volume 1 begin.
+func (m *machine) beginsLayout() {
+	m.t.Helper()
+	m.must(1, &Move{Vol: 1, Why: MoveLayout})
+	m.restores()
+	for _, d := range m.vol().Round.Disks() {
+		m.makeRound(d)
+	}
+	m.release()
+	m.activate(m.vol().Data.InSync()...)
+	m.restores()
+}
+
+func (m *machine) copies() {
+	m.t.Helper()
+	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()}); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// TestAVolumeGetsAnyLayout, one after the other, and keeps its size.
+func TestAVolumeGetsAnyLayout(t *testing.T) {
+	m, now, p := sixNodes(t), int64(10e9), NewPlanner(PlannerOptions{})
+	for _, l := range [][2]int{{4, 2}, {3, 2}, {3, 1}, {5, 1}, {1, 0}, {2, 1}} {
+		m.asksLayout(l[0], l[1])
+		m.leads(p, &now, 60e9)
+		v := m.vol()
+		d := v.Data
+		if err := soundPlaces(m.s, v); err != nil || d.Layout.K != l[0] || d.Layout.M != l[1] || v.Choice.Busy() || len(v.moving()) > 0 {
+			t.Fatalf("%v: %v: %+v, %+v", l, err, d.Layout, v.Choice)
+		}
+		if d.Size != 5<<30 || extentsMiB(d.Layout, d.Extents) != 5<<10 || v.TakesMiB() != v.Relayout().MiB(d.Layout) {
+			t.Fatalf("%v: %d bytes in %+v", l, d.Size, d.Extents)
+		}
+		m.restores()
+	}
+}
+
+// TestALayoutThatCannotBeHadIsRefused with the reason.
+func TestALayoutThatCannotBeHadIsRefused(t *testing.T) {
+	m := sixNodes(t)
+	refused := func(why string, c *VolumeMove) {
+		t.Helper()
+		if err := m.foresee(c); err == nil || !strings.Contains(err.Error(), why) {
+			t.Errorf("%v, want %q", err, why)
+		}
+	}
+	refused("needs disks on 7 nodes, there are 6 that work: add a node first", &VolumeMove{Vol: 1, Layout: raid.Layout{K: 5, M: 2}})
+	refused("of those chosen there are 3", &VolumeMove{Vol: 1, Layout: raid.Layout{K: 3, M: 1}, Disks: raid.DiskSet{1, 2, 3}})
+	refused("32 shards in all at most", &VolumeMove{Vol: 1, Layout: raid.Layout{K: 31, M: 2}})
+	refused("1 or more data shards", &VolumeMove{Vol: 1, Layout: raid.Layout{M: 2}})
+	refused("keeps its stripe unit", &VolumeMove{Vol: 1, Layout: raid.Layout{K: 3, M: 1, UnitBytes: 1 << 20}})
+	m.s.Disks[0].CapacityMiB = m.s.UsedMiB(1) + 1279
+	refused("needs 7680 MiB beside its present shards", &VolumeMove{Vol: 1, Layout: raid.Layout{K: 4, M: 2}})
+	m.s.Disks[0].CapacityMiB++
+	m.asksLayout(4, 2)
+}
+
+// TestAnotherLayoutIsTakenBack by --undo, or by asking for the present one. It only rests while all moves are stopped.
+func TestAnotherLayoutIsTakenBack(t *testing.T) {
+	for _, c := range []*VolumeMove{{Vol: 1, Undo: true}, {Vol: 1, Layout: raid.Layout{K: 2, M: 1}}} {
+		m, now, p := sixNodes(t), int64(10e9), NewPlanner(PlannerOptions{})
+		had := m.vol().TakesMiB()
+		m.asksLayout(4, 2)
+		m.beginsLayout()
+		m.must(1, &SetMoving{Stopped: new(true)})
+		if did := m.leads(p, &now, 60e9); len(did) > 0 {
+			t.Fatalf("moves are stopped: %v", did)
+		}
+		m.copies()
+		if err := m.foresee(c); err != nil {
+			t.Fatal(err)
+		}
+		m.runRound(1)
+		m.leads(p, &now, 60e9)
+		if v := m.vol(); v.Data.Layout.K != 2 || v.TakesMiB() != had || v.Choice.Busy() || v.Data.Recodes() {
+			t.Errorf("%s: %+v, %+v", c.Text(m.s), v.Data, v.Choice)
+		}
+	}
+}
+
+// TestAVolumeGrowsOnItsWayToAnotherLayout: the exchange waits for the new extents, and for their twins. What is copied stays.
+func TestAVolumeGrowsOnItsWayToAnotherLayout(t *testing.T) {
+	m, now, p := sixNodes(t), int64(10e9), NewPlanner(PlannerOptions{})
+	m.asksLayout(3, 2)
+	m.beginsLayout()
+	m.copies()
+	copied := m.vol().Data.Copied
+	m.must(1, &Grow{Vol: 1, SizeBytes: 7 << 30})
+	if m.vol().Rounds().Swaps(m.s) {
+		t.Fatal("the planned extents would have the former layout")
+	}
+	g := m.vol().Growth
+	for _, d := range g.Disks {
+		m.must(m.s.Disk(d).Node, &Grown{Vol: 1, Gen: g.Gen, Disk: d, UUID: m.s.Disk(d).UUID})
+	}
+	m.release()
+	m.activate(m.vol().Data.InSync()...)
+	if v := m.vol(); v.Data.Size != 7<<30 || v.Rounds().Turns(m.s) {
+		t.Fatalf("the new extents have no twins yet: %+v", v.Data)
+	}
+	if m.beginsLayout(); m.vol().Data.Copied != copied || m.vol().Data.Full() {
+		t.Fatalf("%d regions are full, %d were", m.vol().Data.Copied, copied)
+	}
+	m.copies()
+	m.release()
+	if r := m.apply(1, &Grow{Vol: 1, SizeBytes: 8 << 30}); r.OK() {
+		t.Error("it grows with a layout that may yet be taken back")
+	}
+	m.restores()
+	m.activate(m.vol().Data.InSync()...)
+	if m.leads(p, &now, 60e9); m.vol().Data.Layout.K != 3 || m.vol().Choice.Busy() || soundPlaces(m.s, m.vol()) != nil {
+		t.Errorf("%+v", m.vol().Data)
+	}
+}
+
+// TestAFoundingKnowsOfAnotherLayout from the rosters, if its state has planned it. An older state must not serve the volume.
+func TestAFoundingKnowsOfAnotherLayout(t *testing.T) {
+	m := sixNodes(t)
+	m.asksLayout(3, 2)
+	older := m.vol()
+	m.must(1, &Move{Vol: 1, Why: MoveLayout})
+	m.must(1, &Grow{Vol: 1, SizeBytes: 7 << 30})
+	planned := *m.vol()
+	m.must(1, &Grow{Vol: 1, SizeBytes: 5 << 30})
+	m.runRound(1)
+	is := m.vol().Data
+	if is.Layout.K != 3 || !older.Data.Elsewhere(is.Places()) {
+		t.Error("a state that knows nothing of it serves the volume")
+	}
+	planned.Data = planned.Data.Clone()
+	planned.Rounds().movedSince(&raid.Roster{Epoch: is.Epoch, Places: is.Places()})
+	if d := planned.Data; d.Layout != is.Layout || d.Places() != is.Places() || !reflect.DeepEqual(d.Extents, is.Extents) || planned.Growth != nil {
+		t.Errorf("%+v, want %+v", d, is)
+	}
+}
+
+// TestFewerShardsDoWithoutALostDisk, for which there is no other place.
+func TestFewerShardsDoWithoutALostDisk(t *testing.T) {
+	m, now, p := sixNodes(t), int64(10e9), NewPlanner(PlannerOptions{})
+	m.asksLayout(4, 2)
+	m.leads(p, &now, 60e9)
+	m.lose(6)
+	m.asksLayout(3, 2)
+	if m.leads(p, &now, 60e9); m.vol().Data.Layout.K != 3 || m.vol().Uses(6) {
+		t.Errorf("%+v", m.vol().Data)
+	}
+}
