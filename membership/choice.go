@@ -151,7 +151,9 @@ func (v *Volume) arrived() (c Choice, ended bool) {
 		c.Parity, c.For, c.ParityMiB, ended = 0, nil, 0, true
 	}
 	if c.Layout.K > 0 && !v.Relayout().Wanted() && !v.Relayout().begun() {
-		c.Layout, ended = raid.Layout{}, true
+		if c.Layout, ended = (raid.Layout{}), true; len(c.Disks) > 0 && !c.Moves { // the layout may have needed more than the chosen disks
+			c.Disks = c.Disks.Union(v.Data.Disks())
+		}
 	}
 	return c, ended
 }

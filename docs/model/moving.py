@@ -5,6 +5,8 @@ A volume of two extents begins as 2+1 on six disks. Coding is left out: a batch 
 So "any k shards give the newest data" becomes: each shard on an in-sync disk has every answered write. One batch is under way at a time; a resync is one
 step; rosters reach all in-sync disks at once; a founding is only judged, not carried on with. Failure domains (T13) are the simulator's matter.
 
+Another layout (T16 to T19) has a smaller model of its own, Relayout: there it matters which blocks share a row. Takeovers and foundings are as above.
+
   moving.py [seconds] [first seed]       random runs with all rules
   moving.py mutations [runs] [rule ...]  each rule switched off in turn: which run notices first
 """
@@ -31,6 +33,10 @@ RULES = {
     'T12': 'a disk that comes to the volume is fenced at once',
     'T14': 'nothing is marked as lost in order to move it',
     'T15': 'new parity lies on disks that begin as stale ones',
+    'T16': 'batches go to the twins of another layout, with parities of the whole row',
+    'T17': 'a write leaves these out only when Raft cannot count their row as full',
+    'T18': 'what their disk has missed is copied again',
+    'T19': 'no exchange while extents with the former layout are planned',
 }
 
 
@@ -414,6 +420,128 @@ class World:
         return self.exchanges
 
 
+class Relayout:
+    """The present layout is a list of blocks, each the seq of its last write. The twins are 2+1 on three disks, and a row is a region. A parity is the
+    pair of its data. Rows from `twinned` on have no twins yet: the volume has grown by them."""
+
+    def __init__(self, seed, off):
+        self.rnd, self.off = random.Random(seed), off
+        self.blocks, self.seq, self.unreadable = [0] * 4, 0, None
+        self.twins, self.stale = [[0] * 2, [0] * 2, [(0, 0)] * 2], {}  # by disk; as of when a disk is stale
+        self.ver, self.copied, self.had, self.as_of, self.halted, self.planned = 0, 0, 0, 0, False, False  # in Raft
+        self.proposals, self.exchanges = [], 0
+        self.take_over()
+
+    def on(self, rule):
+        return rule != self.off
+
+    def twinned(self):
+        return len(self.twins[0])
+
+    def row(self, r):
+        a, b = self.blocks[2 * r:2 * r + 2]
+        return a, b, (a, b)
+
+    def full(self):
+        return min(self.open | {self.next})
+
+    def changed(self):
+        self.ver += 1
+        self.claimed = self.copied
+
+    def take_over(self):
+        self.changed()
+        self.next, self.open, self.halted = self.copied, set(), False
+
+    def write(self):
+        at = self.rnd.randrange(len(self.blocks))
+        r = at // 2
+        left_out = r < self.twinned() and self.unreadable == at ^ 1
+        if left_out:
+            self.open.add(r)
+            if r < self.claimed and self.on('T17'):
+                return
+        self.seq += 1
+        self.blocks[at] = self.seq
+        for d in {at % 2, 2} - set(self.stale) if r < self.twinned() and not left_out and self.on('T16') else ():
+            self.twins[d][r] = self.row(r)[d]
+
+    def copy(self):
+        if self.stale or self.halted:
+            return
+        if self.next < self.twinned():
+            if max(self.row(self.next)[2]) > (self.as_of if self.next < self.had else 0):
+                self.open.add(self.next)
+            self.next += 1
+        for r in sorted(self.open)[:self.rnd.randrange(2)]:
+            if self.unreadable not in (2 * r, 2 * r + 1):
+                self.open.remove(r)
+                for d, block in enumerate(self.row(r)):
+                    self.twins[d][r] = block
+
+    def propose(self):
+        self.proposals.append((self.ver, self.full()))
+        self.claimed = max(self.claimed, self.full())
+
+    def apply(self):
+        """Proposals apply late, and in any order."""
+        if self.proposals:
+            ver, n = self.proposals.pop(self.rnd.randrange(len(self.proposals)))
+            if ver == self.ver and (n <= self.copied or not self.stale and not self.halted):
+                self.copied = n
+                self.changed()
+
+    def disk_goes(self):
+        d = self.rnd.randrange(3)
+        self.stale.setdefault(d, self.seq)
+        if self.rnd.random() < 0.3:  # it is wiped
+            self.stale[d], self.twins[d] = 0, [(0, 0) if d == 2 else 0] * self.twinned()
+        self.changed()
+
+    def disk_returns(self):
+        for d in sorted(self.stale)[:1]:
+            s = self.stale.pop(d)
+            if self.on('T18'):
+                self.as_of = min(s, self.as_of) if self.had > self.copied else s
+                self.had, self.copied, self.halted = max(self.had, self.copied), 0, True
+            self.changed()
+
+    def darken(self):
+        self.unreadable = self.rnd.choice((None, None, self.rnd.randrange(len(self.blocks))))
+
+    def grow(self):
+        """One step of three: the extent is planned, it is taken in, it gets twins."""
+        if 2 * self.twinned() < len(self.blocks):
+            for d, zeros in enumerate((0, 0, (0, 0))):
+                self.twins[d].append(zeros)
+        elif self.planned:
+            self.blocks, self.planned = self.blocks + [0, 0], False
+        else:
+            self.planned = len(self.blocks) < 8
+            return
+        self.take_over()
+
+    def exchange(self):
+        """Is only judged: the run goes on as if the exchange had been taken back."""
+        if 2 * self.copied < len(self.blocks) or self.stale or self.planned and self.on('T19'):
+            return
+        if self.planned:
+            raise Found('the volume would have extents of two layouts')
+        if any(twin[r] != self.row(r)[d] for d, twin in enumerate(self.twins) for r in range(self.twinned())):
+            raise Found('the new layout lacks an answered write')
+        self.exchanges += 1
+
+    def run(self):
+        steps = {self.write: 4, self.copy: 12, self.propose: 5, self.apply: 6, self.take_over: 2, self.disk_goes: 0.5, self.disk_returns: 3, self.darken: 2,
+                 self.grow: 0.3, self.exchange: 8}
+        for step in self.rnd.choices(list(steps), list(steps.values()), k=STEPS):
+            step()
+        return self.exchanges
+
+
+LAYOUT_RULES = ('T16', 'T17', 'T18', 'T19')
+
+
 # Two rules need a longer chain of events than chance finds soon. Disk 3 gets twins of the shards on disk 2.
 
 def begin_round(w, handed):
@@ -464,7 +592,10 @@ def mutations(runs, rules):
     for rule in rules or RULES:
         for seed in range(runs):
             try:
-                STORIES.get(rule, World.run)(World(seed, rule))
+                if rule in LAYOUT_RULES:
+                    Relayout(seed, rule).run()
+                else:
+                    STORIES.get(rule, World.run)(World(seed, rule))
             except Found as e:
                 print('%-5s run %5d: %s (without: %s)' % (rule, seed, e, RULES[rule]), flush=True)
                 break
@@ -481,6 +612,7 @@ def search(seconds, first):
     while time.process_time() < end:
         try:
             exchanges += World(seed, None).run()
+            Relayout(seed, None).run()
         except Found as e:
             print('run %d: %s' % (seed, e))
             return 1
