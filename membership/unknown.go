@@ -103,10 +103,11 @@ func (s *State) Keeps(d raid.DiskID, h *raid.Holding) bool {
 
 // Stray reports whether a disk that is not the volume's was written to as one of its disks, before the cluster was founded anew. The state may have
 // known that growth as planned, so that its generation is none of those that were left out. This cluster's own disks begin in an epoch that makes
-// them members. A disk that was replaced has nothing but what the volume has.
+// them members. A disk that was replaced has nothing but what the volume has, and generation 0 is that of no growth, even if all those
+// shards have moved since.
 func (v *Volume) Stray(d raid.DiskID, h *raid.Holding) bool {
 	n := len(v.Unknown)
-	if n == 0 || v.Data.Member(d) != nil || h.Start == 0 || h.Gen == 0 && h.MiB == 0 || h.Start > v.Data.Epoch || h.Gen >= v.Unknown[n-1].End || mutated("STRAY_GROWTH") {
+	if n == 0 || v.Data.Member(d) != nil || h.Start == 0 || h.Gen == 0 || h.Start > v.Data.Epoch || h.Gen >= v.Unknown[n-1].End || mutated("STRAY_GROWTH") {
 		return false
 	}
 	return !slices.ContainsFunc(v.Data.Extents, func(x raid.Extent) bool {

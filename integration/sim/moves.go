@@ -215,11 +215,12 @@ func (m *mover) look() {
 	}
 }
 
+// apart checks the shards of an extent. Disks that a founding has not found are on no node.
 func (m *mover) apart(s *membership.State, v *membership.Volume, shards []raid.Placement) {
 	for i, a := range shards {
 		for _, b := range shards[:i] {
 			x, y := s.Disk(a.Disk), s.Disk(b.Disk)
-			if x == nil || y == nil || x == y || !v.Parting && v.Domain.Joins(s, x.Node, y.Node) {
+			if x == nil || y == nil || x == y || !v.Parting && x.Node != 0 && v.Domain.Joins(s, x.Node, y.Node) {
 				m.w.fail("slot %d: disks %d and %d of one extent lie in one failure domain, or are no more (T13)", v.Slot, a.Disk, b.Disk)
 			}
 		}

@@ -32,6 +32,9 @@ func (w *world) scrub() {
 func (w *world) rotMuch() {
 	var bearable []*hostDisk
 	for _, h := range w.hosts {
+		if w.shape.damage && w.shape.rates[faultEmpty] > 0 && !w.atlas.victim(h.index) {
+			continue // moves write whole regions, so a victim's rot would soon meet this in one row
+		}
 		for _, d := range h.disks {
 			only := func(v *membership.Volume) bool { return v.Data.Layout.M == 0 && v.Data.Member(d.id) != nil }
 			if d.id != 0 && !slices.ContainsFunc(w.newestState().Volumes, only) {
