@@ -249,6 +249,9 @@ func (c *fillJob) fill(at *shardMap, code *Coder, cache *cache, lend func(bytes 
 		if x := cache.rows[rowKey{c.key.ext, no}]; have < code.k && x != nil {
 			have += addCached(shards, x)
 		}
+		if have < code.k && !mutated("UNUSED_LOST") {
+			have += addUnused(shards, at.geo, rowKey{c.key.ext, no})
+		}
 		if have < code.k && shards[role] == nil {
 			if !given.gave.has(no) && c.lacks(no) { // otherwise the disk has the current version
 				req.Blocks = append(req.Blocks, Block{Extent: c.key.ext, Gen: gen, No: no | LostBlock, Data: lostData})
@@ -266,6 +269,18 @@ func (c *fillJob) fill(at *shardMap, code *Coder, cache *cache, lend func(bytes 
 		req.Blocks = append(req.Blocks, Block{Extent: c.key.ext, Gen: gen, No: no, Sum: ChecksumOf(shards[role]), Data: shards[role]})
 	}
 	return req, lost
+}
+
+// addUnused adds the blocks of a row that have no address, and returns their number. They are zeros, and must never be called lost: no host could
+// write them again.
+func addUnused(shards [][]byte, g *Geometry, key rowKey) (n int) {
+	for role := range g.layout.K {
+		if shards[role] == nil && !g.Holds(key.ext, key.no, role) {
+			shards[role] = lostData
+			n++
+		}
+	}
+	return n
 }
 
 // addCached adds cached blocks of a row to the good ones, and returns their number. While the region is locked these are the committed versions.

@@ -2,6 +2,7 @@ package raid_test
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 
 	. "clade/raid"
@@ -15,6 +16,7 @@ func init() {
 		story{"T16", writesGoToTheOtherLayout},
 		story{"T17", aNeighbourCannotBeRead},
 		story{"T18", theOtherLayoutOfADiskThatWasAway},
+		story{"UNUSED_LOST", whatHasNoAddressIsNeverLost},
 		story{"RECODE_UNSURE", anUnsureVolumeCopiesAnew})
 }
 
@@ -139,6 +141,29 @@ func anUnsureVolumeCopiesAnew(t testing.TB) {
 	v, err := v.Apply(VolumeCommand{Kind: CmdActivate, Epoch: v.Epoch, Ver: v.Ver, F: v.Disks()})
 	if err != nil || v.Copied > 0 {
 		t.Fatalf("%v: %+v", err, v)
+	}
+}
+
+// A disk is refilled while no other can read the region at the end of an extent. Of its blocks only those are lost that a host can write again.
+func whatHasNoAddressIsNeverLost(t testing.TB) {
+	tr, w := recoding(t, 3, 1)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	tr.handOver(w)
+	tr.lose(diskD)
+	tr.until("D is out", func() bool { return !tr.v.Member(diskD).InSync })
+	tr.disks[diskD-1] = raidtest.New(diskD)
+	tr.disk(diskD).Damage()
+	tr.disk(diskD+1).SpoilPage(0, 1)
+	lost := 0
+	tr.owners[len(tr.owners)-1].held = func(r DiskRequest) bool {
+		if f, ok := r.(*ReqFill); ok {
+			lost += len(slices.DeleteFunc(slices.Clone(f.Blocks), func(b Block) bool { return !b.Lost() }))
+		}
+		return false
+	}
+	tr.restore(diskD)
+	if tr.until("D is back", func() bool { return tr.v.Member(diskD).InSync }); lost != (BlocksPerRegion+2)/3 {
+		t.Fatalf("%d blocks are lost of a region whose rows have %d blocks with an address", lost, BlocksPerRegion)
 	}
 }
 

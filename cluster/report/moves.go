@@ -397,7 +397,7 @@ func (m *Move) Text() string {
 	case MoveHeal:
 		return text
 	case MoveLayout:
-		return text + "; it keeps its present redundancy until then"
+		return text + "; as redundant as before"
 	}
 	return text + "; all volumes keep their redundancy"
 }

@@ -255,7 +255,7 @@ func newLayout(cmd *cobra.Command, v *report.VolumeStatus, layout string) (l rai
 	case want.M == 0 && has.M > 0:
 		text += ", without redundancy: any disk that fails then loses its data"
 	case want.M < has.M:
-		text += fmt.Sprintf(", of whose disks %d may fail instead of %d", want.M, has.M)
+		text += fmt.Sprintf(", which bears the loss of fewer disks: %d instead of %d", want.M, has.M)
 	}
 	return want, text, nil
 }
