@@ -1,53 +1,53 @@
 package disktest
 
-// runSectors is the length of a run.
-const runSectors = 64
+// trackSectors is the length of a track.
+const trackSectors = 64
 
-// run holds neighbouring sectors.
-type run [runSectors]*[sectorBytes]byte
+// track holds neighbouring sectors.
+type track [trackSectors]*[sectorBytes]byte
 
-// sectors is a sparse array of sectors. It looks up runs of them, and remembers the last: with a map of single sectors, the simulator
+// sectors is a sparse array of sectors. It looks up tracks of them, and remembers the last: with a map of single sectors, the simulator
 // spent a tenth of its time hashing.
 type sectors struct {
-	runs   map[int64]*run
-	last   *run // nil if there is none at lastAt
+	tracks map[int64]*track
+	last   *track // nil if there is none at lastAt
 	lastAt int64
 }
 
-func (s *sectors) runOf(sector int64) *run {
-	if n := sector / runSectors; n != s.lastAt {
-		s.last, s.lastAt = s.runs[n], n
+func (s *sectors) trackOf(sector int64) *track {
+	if n := sector / trackSectors; n != s.lastAt {
+		s.last, s.lastAt = s.tracks[n], n
 	}
 	return s.last
 }
 
 // at returns a sector, or nil.
 func (s *sectors) at(sector int64) *[sectorBytes]byte {
-	if r := s.runOf(sector); r != nil {
-		return r[sector%runSectors]
+	if r := s.trackOf(sector); r != nil {
+		return r[sector%trackSectors]
 	}
 	return nil
 }
 
 func (s *sectors) set(sector int64, b *[sectorBytes]byte) {
-	if s.runOf(sector) == nil {
-		if s.runs == nil {
-			s.runs = map[int64]*run{}
+	if s.trackOf(sector) == nil {
+		if s.tracks == nil {
+			s.tracks = map[int64]*track{}
 		}
-		s.last = new(run)
-		s.runs[s.lastAt] = s.last
+		s.last = new(track)
+		s.tracks[s.lastAt] = s.last
 	}
-	s.last[sector%runSectors] = b
+	s.last[sector%trackSectors] = b
 }
 
 // clone returns another array of the same sectors.
 func (s *sectors) clone() sectors {
-	c := sectors{runs: make(map[int64]*run, len(s.runs))}
-	for n, r := range s.runs {
-		if *r != (run{}) {
-			c.runs[n] = new(*r)
+	c := sectors{tracks: make(map[int64]*track, len(s.tracks))}
+	for n, r := range s.tracks {
+		if *r != (track{}) {
+			c.tracks[n] = new(*r)
 		}
 	}
-	c.last = c.runs[0]
+	c.last = c.tracks[0]
 	return c
 }
