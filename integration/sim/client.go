@@ -181,7 +181,7 @@ func (s *session) choose() *initiator.Op {
 		return &initiator.Op{Kind: initiator.OpIdentify, Data: make([]byte, sectorBytes)}
 	}
 	sectors := uint64(c.w.shape.volumes[s.vol.slot].sizeMiB) << 20 / sectorBytes // it may have grown
-	if c.shape.streams && r.chance(0.8) {
+	if c.shape.streams && c.w.streaming() && r.chance(0.8) {
 		lba := s.wrote % sectors
 		n := min(streamSectors, sectors-lba)
 		s.wrote = lba + n
@@ -204,6 +204,11 @@ func (s *session) choose() *initiator.Op {
 		return s.writeOf(lba, n)
 	}
 	return op
+}
+
+// streaming reports whether it is the time for long writes.
+func (w *world) streaming() bool {
+	return w.shape.seed < burstSeeds || w.sched.nowNs%(2*second) < 400*ms
 }
 
 // streamSectors is the length of a long write.

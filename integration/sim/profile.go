@@ -17,6 +17,10 @@ const newestSeeds = 2_000_000
 // latestSeeds is the same for what was added after that.
 const latestSeeds = 3_000_000
 
+// burstSeeds is the first seed whose long writes come in bursts, and whose disks may be full while shards move. A stream without pauses
+// takes five times the processor time of all the rest, and meets no more faults.
+const burstSeeds = 9_000_000
+
 // profileOf returns the profile of a seed: every third one is general.
 func profileOf(seed uint64) profile {
 	if seed >= latestSeeds && seed%7 == 1 {

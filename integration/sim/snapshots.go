@@ -28,12 +28,15 @@ func (s *shape) maySnapshot(o *options) {
 func snapshotted(s *shape) {
 	r := newRandom(s.seed, "snapshotted")
 	s.rates[faultLie] = 0 // a pool that grows begins an epoch, whose owner would not know a liar any more
-	tight := r.chance(0.35) && s.rates[faultEmpty] == 0 && s.spareNs == 0 && !s.recovers
+	tight := r.chance(0.35) && (s.rates[faultEmpty] == 0 || s.seed >= burstSeeds) && s.spareNs == 0 && !s.recovers
 	if tight {
 		s.volumes = s.volumes[:1]
 	}
 	if tight || r.chance(0.4) { // pools grow and shrink
 		s.initiators[0].streams, s.initiators[0].thinkNs = true, max(s.initiators[0].thinkNs, 10*ms)
+		if s.seed >= burstSeeds { // regions get new places
+			s.lateBytes = 32 << 20
+		}
 	}
 	for i := range s.volumes {
 		v := &s.volumes[i]
