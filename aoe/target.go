@@ -47,13 +47,6 @@ var drop = Action{Kind: ActionDrop}
 // Handle decides what to do about a request that came in on the path whose serving MAC is self. An answer is appended to dst. Only control requests
 // allocate memory. Frames for other destinations, shelves or slots are dropped here. Trap numbers are those of docs/dev/wire.md.
 func (t *Target) Handle(r *Request, self MAC, dst []byte) Action {
-	if t.Identity.ReadOnly {
-		return t.readOnly(t.handle(r, self, dst), r, self, dst)
-	}
-	return t.handle(r, self, dst)
-}
-
-func (t *Target) handle(r *Request, self MAC, dst []byte) Action {
 	if r.Dst != self && r.Dst != Broadcast || r.Src.IsGroup() || r.Src == (MAC{}) || !r.Matches(t.Identity.Shelf, t.Identity.Slot) {
 		return drop
 	}
@@ -86,6 +79,14 @@ func (t *Target) fail(r *Request, self MAC, dst []byte, aoeError uint8) Action {
 	return Action{Kind: ActionReply, Reply: appendError(dst, r, self, &t.Identity, aoeError)}
 }
 
+// change passes on a request that would change Control, unless the volume is read-only.
+func (t *Target) change(r *Request, self MAC, dst []byte, req *ControlRequest) Action {
+	if t.Identity.ReadOnly {
+		return t.fail(r, self, dst, ErrorArgument)
+	}
+	return Action{Kind: ActionControl, Control: *req}
+}
+
 // ataReply answers an ATA command without data.
 func (t *Target) ataReply(r *Request, self MAC, dst []byte, status, errReg uint8) Action {
 	return Action{Kind: ActionReply, Reply: AppendATAReply(dst, (*ATAHeader)(r.Frame), self, &t.Identity, status, errReg, false)}
@@ -103,15 +104,15 @@ func (t *Target) handleATA(r *Request, self MAC, dst []byte) Action {
 		return drop // a write to all slots at once is never intended
 	}
 	switch a.Command {
-	case ATARead, ATAReadExt, ATAWrite, ATAWriteExt, ATAVerify, ATAVerifyExt, ATAFlush, ATAFlushExt:
+	case ATARead, ATAReadExt, ATAWrite, ATAWriteExt, ATAVerify, ATAVerifyExt:
 		if !t.Control.MayUse(r.Src) {
 			return t.fail(r, self, dst, ErrorReserved)
 		}
-	}
-	switch a.Command {
-	case ATARead, ATAReadExt, ATAWrite, ATAWriteExt, ATAVerify, ATAVerifyExt:
 		return t.transfer(r, &a, self, dst)
 	case ATAFlush, ATAFlushExt:
+		if !t.Control.MayUse(r.Src) {
+			return t.fail(r, self, dst, ErrorReserved)
+		}
 		return Action{Kind: ActionFlush}
 	case ATAZeroExt, ATAFindData:
 		return t.thin(r, &a, self, dst)
@@ -156,6 +157,9 @@ func (t *Target) transfer(r *Request, a *ATA, self MAC, dst []byte) Action {
 	if act.Kind == ActionWrite {
 		if len(a.Data) < n*SectorBytes {
 			return t.fail(r, self, dst, ErrorArgument)
+		}
+		if t.Identity.ReadOnly {
+			return t.ataReply(r, self, dst, StatusError, ErrRegAbort)
 		}
 		act.Data = a.Data[:n*SectorBytes]
 	}
@@ -243,8 +247,8 @@ func (t *Target) handleConfig(r *Request, self MAC, dst []byte) Action {
 		if ccmd == ConfigForceSet {
 			kind = ControlConfigForce
 		}
-		return Action{Kind: ActionControl, Control: ControlRequest{Kind: kind, Src: r.Src, Tag: r.Tag,
-			Digest: digest(CommandConfig, f[29:32+n]), Config: append([]byte(nil), s...)}}
+		return t.change(r, self, dst, &ControlRequest{Kind: kind, Src: r.Src, Tag: r.Tag,
+			Digest: digest(CommandConfig, f[29:32+n]), Config: append([]byte(nil), s...)})
 	}
 	if r.Wildcard() {
 		return drop
@@ -283,7 +287,7 @@ func (t *Target) handleMask(r *Request, self MAC, dst []byte) Action {
 			d := f[28+8*i:]
 			req.Directives = append(req.Directives, Directive{Command: d[1], MAC: MAC(d[2:8])})
 		}
-		return Action{Kind: ActionControl, Control: req}
+		return t.change(r, self, dst, &req)
 	}
 	if r.Wildcard() {
 		return drop
@@ -315,7 +319,7 @@ func (t *Target) handleReserve(r *Request, self MAC, dst []byte) Action {
 		for i := range n {
 			req.MACs = append(req.MACs, MAC(f[26+6*i:]))
 		}
-		return Action{Kind: ActionControl, Control: req}
+		return t.change(r, self, dst, &req)
 	}
 	if r.Wildcard() {
 		return drop

@@ -93,20 +93,10 @@ func (t *Target) thin(r *Request, a *ATA, self MAC, dst []byte) Action {
 		return t.fail(r, self, dst, ErrorArgument)
 	case act.LBA >= t.Identity.Sectors || uint64(n) > t.Identity.Sectors-act.LBA:
 		return t.ataReply(r, self, dst, StatusError, ErrRegNotFound)
+	case a.Command == ATAZeroExt && t.Identity.ReadOnly:
+		return t.ataReply(r, self, dst, StatusError, ErrRegAbort)
 	case a.Command == ATAZeroExt:
 		act.Kind, act.Data = ActionWrite, zeroSectors[:n*SectorBytes]
 	}
 	return act
-}
-
-// readOnly replaces what would change a volume that is read-only by its refusal.
-func (t *Target) readOnly(act Action, r *Request, self MAC, dst []byte) Action {
-	switch act.Kind {
-	case ActionWrite:
-		return t.ataReply(r, self, dst, StatusError, ErrRegAbort)
-	case ActionControl:
-		return t.fail(r, self, dst, ErrorArgument)
-	default:
-		return act
-	}
 }
