@@ -50,7 +50,7 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 	if d.applier.job != nil || nowNs < d.applier.pauseNs {
 		return reading, nil, nil
 	}
-	if idle || full || d.applier.much() {
+	if idle || full || d.applier.much() || d.applier.streamed() {
 		n := d.applier.piece(idle, full)
 		if d.applier.memory() { // waking a goroutine would take longer
 			more, err = d.apply(n)

@@ -16,6 +16,37 @@ type move struct {
 	to uint64
 }
 
+// A long write gains nothing by waiting in memory once its region is complete, and memory that is used again soon is still in the processor's
+// cache. So only this much of them waits, and some more for each region that is being filled: each stream needs time to complete its own.
+const (
+	streamedBytes     = 8 << 20
+	streamedBytesEach = 2 << 20
+)
+
+// streamed reports whether more long writes can be applied than have to wait.
+func (p *applier) streamed() bool {
+	beside, keep := 0, streamedBytes
+	for _, v := range *p.vols {
+		if len(v.long.heirs) == 0 {
+			continue
+		}
+		for _, h := range v.long.heirs {
+			if h.has[len(h.has)-1] != 0xFF {
+				keep += streamedBytesEach
+			}
+		}
+		for _, r := range v.log {
+			if !p.mayApply(v, r) {
+				break
+			}
+			for _, l := range r.long {
+				beside += int(l.n) * raid.BlockBytes
+			}
+		}
+	}
+	return beside > keep
+}
+
 // moves reports whether a job moves the region of a block, and plans that if it is possible. Then all of its blocks are seen to.
 func (p *applier) moves(a *applying, v *volume, id blockID) bool {
 	if len(v.long.heirs) == 0 && len(a.moves) == 0 {

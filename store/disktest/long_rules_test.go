@@ -478,3 +478,32 @@ func TestNearlyFullDiskSaysSo(t *testing.T) {
 		}
 	}
 }
+
+// TestLongWritesDoNotWaitInMemory: on a disk that is never idle, regions move long before the limit for small writes is reached.
+func TestLongWritesDoNotWaitInMemory(t *testing.T) {
+	const regions = 20
+	dev := New(512<<20, 3)
+	r := &rig{t: t, dev: dev, epoch: map[raid.VolumeID]raid.Epoch{}, strm: map[raid.VolumeID]raid.Stream{}, prev: map[raid.VolumeID]raid.Seq{}, long: true}
+	if err := store.Format(dev, ID, store.FormatOptions{JournalBytes: 256 << 20}); err != nil {
+		t.Fatal(err)
+	}
+	r.open()
+	for vol := raid.VolumeID(1); vol <= regions/4; vol++ {
+		r.create(vol)
+	}
+	for vol := raid.VolumeID(1); vol <= regions/4; vol++ {
+		for n := raid.Seq(1); n <= 4; n++ {
+			r.write(vol, n, uint32(n-1)*whole, whole, n-1)
+		}
+		r.commit(vol, 4)
+		for more := true; more; {
+			var err error
+			if more, err = r.disk.Background(r.now); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if n := r.disk.Status().Moved; n < regions/2 || n == regions {
+		t.Errorf("%d of %d regions have moved", n, regions)
+	}
+}
