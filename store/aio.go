@@ -41,69 +41,104 @@ const (
 	iocbEventfd = 1 // IOCB_FLAG_RESFD
 )
 
-// aioWrite is a write that the kernel executes in the background (Linux' native AIO), one at a time. The holder of the disk uses it.
+// togetherMax is the most writes that are started at once: a group, and its long writes in a few regions.
+const togetherMax = 8
+
+// aioWrite is a write, or a few that belong together, that the kernel executes in the background (Linux' native AIO). Others begin only when they have
+// ended. The holder of the disk uses it.
 type aioWrite struct {
-	ctx   uintptr // the kernel's io_context, 0: not made yet
-	never bool    // not supported by this machine, file system or device
-	p     []byte  // being written: the kernel reads it until the outcome is taken; nil: none
-	cb    iocb
-	event ioEvent
+	ctx    uintptr     // the kernel's io_context, 0: not made yet
+	never  bool        // not supported by this machine, file system or device
+	single bool        // only the journal is written this way: see stale
+	writes []sideWrite // the kernel reads their memory until the outcome is taken; empty: there are none
+	begun  int         // so many of them the kernel has accepted
+	ended  int         // and so many events have been taken
+	cbs    [togetherMax]iocb
+	list   [togetherMax]*iocb
+	events [togetherMax]ioEvent
 }
 
 // open makes the io_context on first use. If that fails, or a sandbox forbids it, it is not tried again.
 func (a *aioWrite) open() bool {
 	if a.ctx == 0 && !a.never {
-		_, _, errno := unix.Syscall(unix.SYS_IO_SETUP, 1, uintptr(unsafe.Pointer(&a.ctx)), 0)
+		_, _, errno := unix.Syscall(unix.SYS_IO_SETUP, togetherMax, uintptr(unsafe.Pointer(&a.ctx)), 0)
 		a.never = errno != 0
 	}
 	return !a.never
 }
 
-// submit starts writing p. With RWF_NOWAIT the kernel gives up instead of sleeping on an inode's lock or a full queue, at once or by way of the
-// event. So the call never blocks, and the Go runtime need not be told of a system call.
-func (a *aioWrite) submit(fd uintptr, p []byte, off int64, bell int) error {
-	a.cb = iocb{
-		rwFlags: unix.RWF_NOWAIT, opcode: iocbPwrite, fd: uint32(fd),
-		buf: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(p)))), bytes: uint64(len(p)), offset: off,
-		flags: iocbEventfd, eventfd: uint32(bell),
+// submit starts writes. With RWF_NOWAIT the kernel gives up instead of sleeping on an inode's lock or a full queue, at once or by way of the
+// event. So the call never blocks, and the Go runtime need not be told of a system call. After an error none has begun.
+func (a *aioWrite) submit(fd uintptr, writes []sideWrite, bell int) error {
+	for i, w := range writes {
+		a.cbs[i] = iocb{
+			data: uint64(i), rwFlags: unix.RWF_NOWAIT, opcode: iocbPwrite, fd: uint32(fd),
+			buf: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(w.bytes)))), bytes: uint64(len(w.bytes)), offset: w.off,
+			flags: iocbEventfd, eventfd: uint32(bell),
+		}
+		a.list[i] = &a.cbs[i]
 	}
-	a.p = p
-	list := &a.cb
-	if _, _, errno := syscall.RawSyscall(unix.SYS_IO_SUBMIT, a.ctx, 1, uintptr(unsafe.Pointer(&list))); errno != 0 {
-		a.p = nil
+	a.writes = append(a.writes, writes...)
+	n, _, errno := syscall.RawSyscall(unix.SYS_IO_SUBMIT, a.ctx, uintptr(len(writes)), uintptr(unsafe.Pointer(&a.list)))
+	if errno != 0 {
+		a.forget()
 		return errno
 	}
+	a.begun, a.ended = int(n), 0
 	return nil
 }
 
-// take takes the event of the write, and reports whether there is one yet. After an error of its own, p still belongs to the kernel.
-func (a *aioWrite) take(wait bool) (bool, error) {
-	for {
-		var n uintptr
-		var errno syscall.Errno
-		if wait {
-			n, _, errno = syscall.Syscall6(unix.SYS_IO_GETEVENTS, a.ctx, 1, 1, uintptr(unsafe.Pointer(&a.event)), 0, 0)
-		} else {
-			var atOnce unix.Timespec
-			n, _, errno = syscall.RawSyscall6(unix.SYS_IO_GETEVENTS, a.ctx, 0, 1, uintptr(unsafe.Pointer(&a.event)), uintptr(unsafe.Pointer(&atOnce)), 0)
-		}
-		switch {
-		case errno == 0 && (n > 0 || !wait):
-			return n > 0, nil
-		case errno != 0 && errno != unix.EINTR:
-			return false, errno
-		}
-	}
+// forget lets go of the memory of writes that the kernel no longer has.
+func (a *aioWrite) forget() {
+	clear(a.writes)
+	a.writes = a.writes[:0]
 }
 
-// close ends the io_context, which waits for a write in flight. Its memory may be freed afterwards.
+// take takes the events of the writes, and reports whether it has all of them. After an error of its own, their memory still belongs to the kernel.
+func (a *aioWrite) take(wait bool) (bool, error) {
+	for a.ended < a.begun {
+		var n uintptr
+		var errno syscall.Errno
+		left, to := uintptr(a.begun-a.ended), unsafe.Pointer(&a.events[a.ended])
+		if wait {
+			n, _, errno = syscall.Syscall6(unix.SYS_IO_GETEVENTS, a.ctx, left, left, uintptr(to), 0, 0)
+		} else {
+			var atOnce unix.Timespec
+			n, _, errno = syscall.RawSyscall6(unix.SYS_IO_GETEVENTS, a.ctx, 0, left, uintptr(to), uintptr(unsafe.Pointer(&atOnce)), 0)
+		}
+		switch {
+		case errno == unix.EINTR:
+		case errno != 0:
+			return false, errno
+		default:
+			if a.ended += int(n); !wait {
+				return a.ended == a.begun, nil
+			}
+		}
+	}
+	return true, nil
+}
+
+// stale reports whether the page cache of a block device may have old versions of what was written beside the journal (see aioPlaces.dropKept).
+func (a *aioWrite) stale(fd uintptr) bool {
+	for _, w := range a.writes[:len(a.writes)-1] {
+		var kept unix.Cachestat_t
+		a.single = unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(w.off), Len: uint64(len(w.bytes))}, &kept, 0) != nil
+		if a.single || kept.Cache > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// close ends the io_context, which waits for writes in flight. Their memory may be freed afterwards.
 func (a *aioWrite) close() error {
 	ctx := a.ctx
 	a.ctx, a.never = 0, true
 	if err := destroyContext(ctx); err != nil {
-		return err // p still belongs to the kernel
+		return err // the memory still belongs to the kernel
 	}
-	a.p = nil
+	a.forget()
 	return nil
 }
 
@@ -121,25 +156,35 @@ func destroyContext(ctx uintptr) error {
 // StartThrough starts a background write of p, if the kernel can write it past the page cache and without blocking the caller. A write through the
 // cache would be executed within the call.
 func (d *fileDevice) StartThrough(p []byte, off int64, bell int) bool {
-	whole := (uint64(uintptr(unsafe.Pointer(unsafe.SliceData(p))))|uint64(len(p))|uint64(off))%pageBytes == 0
-	if !whole || len(p) == 0 || off < 0 || off+int64(len(p)) > d.size {
+	return d.startTogether([]sideWrite{{off, p}}, bell)
+}
+
+// startTogether is the same for a group of the journal, which is the last of the writes, and what lies beside it.
+func (d *fileDevice) startTogether(writes []sideWrite, bell int) bool {
+	for _, w := range writes {
+		whole := aligned(w.bytes) && (int64(len(w.bytes))|w.off)%pageBytes == 0
+		if !whole || len(w.bytes) == 0 || w.off < 0 || w.off+int64(len(w.bytes)) > d.size {
+			return false
+		}
+	}
+	if len(writes) > togetherMax || len(writes) > 1 && d.aio.single {
 		return false
 	}
-	if d.memory || !d.direct.Load() || d.aio.p != nil || d.fault() != nil || !d.aio.open() {
+	if d.memory || !d.direct.Load() || len(d.aio.writes) > 0 || d.fault() != nil || !d.aio.open() {
 		return false
 	}
-	err := d.aio.submit(d.through.Fd(), p, off, bell)
+	err := d.aio.submit(d.through.Fd(), writes, bell)
 	if err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.ENOMEM) {
 		d.aio.never = true
 	}
 	return err == nil
 }
 
-// EndThrough takes the outcome. WriteThrough has to repeat what the kernel did only in part, or not at all because it would have had to wait, and
-// writes that are not supported here. Every other error is final.
+// EndThrough takes the outcome, and returns the length of the last write. WriteThrough has to repeat all of them if the kernel did one only in part, or
+// not at all because it would have had to wait, or does not support it here. Every other error is final.
 func (d *fileDevice) EndThrough(wait bool) (int, error) {
 	a := &d.aio
-	if a.p == nil {
+	if len(a.writes) == 0 {
 		return 0, os.ErrClosed // Close has waited for it, and its outcome is unknown
 	}
 	ended, err := a.take(wait)
@@ -151,25 +196,25 @@ func (d *fileDevice) EndThrough(wait bool) (int, error) {
 	case !ended:
 		return 0, errUnderWay
 	}
-	n, whole := a.event.res, int64(len(a.p))
-	a.p = nil
-	if n == whole {
-		return int(n), nil
+	defer a.forget()
+	again := a.begun < len(a.writes)
+	for _, e := range a.events[:a.begun] {
+		switch errno := unix.Errno(-e.res); {
+		case e.res == int64(len(a.writes[e.data].bytes)):
+		case e.res >= 0, errno == unix.EAGAIN, errno == unix.EINTR:
+			again = true
+		case errno == unix.EOPNOTSUPP, errno == unix.EINVAL:
+			again, a.never = true, true
+		default:
+			err := &os.PathError{Op: "write", Path: d.through.Name(), Err: errno}
+			d.fail(err)
+			return 0, err
+		}
 	}
-	if n >= 0 {
+	if again || d.placed.block && a.stale(d.through.Fd()) {
 		return 0, errAgain
 	}
-	switch errno := unix.Errno(-n); errno {
-	case unix.EOPNOTSUPP, unix.EINVAL:
-		a.never = true
-		return 0, errAgain
-	case unix.EAGAIN, unix.EINTR:
-		return 0, errAgain
-	default:
-		err := &os.PathError{Op: "write", Path: d.through.Name(), Err: errno}
-		d.fail(err)
-		return 0, err
-	}
+	return len(a.writes[len(a.writes)-1].bytes), nil
 }
 
 // folioBytesMax is the largest piece in which the page cache keeps data. Such a piece is only dropped as a whole.

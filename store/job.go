@@ -55,11 +55,14 @@ func (j *SyncJob) Applies() bool { return j.apply != nil }
 // At the end the device signals the eventfd bell; then call Ended. It signals it for every started job, even if a flush within another call has
 // already called Run, but not after Close.
 func (j *SyncJob) Start(bell int) bool {
-	if j.g == nil || j.state != jobIdle || len(j.beside) > 0 {
+	if j.g == nil || j.state != jobIdle {
 		return false
 	}
-	s, ok := j.dev.(starter)
-	if !ok || !s.StartThrough(j.bytes, j.off, bell) {
+	if len(j.beside) > 0 {
+		if s, ok := j.dev.(sideStarter); !ok || !s.startTogether(append(j.beside, sideWrite{j.off, j.bytes}), bell) {
+			return false
+		}
+	} else if s, ok := j.dev.(starter); !ok || !s.StartThrough(j.bytes, j.off, bell) {
 		return false
 	}
 	j.state = jobStarted
