@@ -7,6 +7,7 @@ import (
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/blockmap"
 )
 
 // Volume is one volume as initiators see it. All volumes of the cluster are here, because frames for one that moves may come to any node.
@@ -188,7 +189,7 @@ func (fr *Front) SetCacheBytes(n int) {
 	}
 }
 
-// shareCache gives each owned volume an equal part of the cache. A block map takes a quarter of that.
+// shareCache gives each owned volume an equal part of the cache. A block map takes what it can use of that, a quarter at most.
 func (fr *Front) shareCache() {
 	owned := 0
 	for _, v := range fr.vols {
@@ -202,8 +203,9 @@ func (fr *Front) shareCache() {
 	}
 	for _, v := range fr.vols {
 		if v.Map != nil {
-			v.Map.Blocks.SetCacheBlocks(each / 4 / raid.BlockBytes)
-			v.Owner.SetCacheBytes(each - each/4)
+			maps := int(min(uint64(each/4), blockmap.CacheBytesFor(v.Conf.SizeBytes())))
+			v.Map.Blocks.SetCacheBlocks(maps / raid.BlockBytes)
+			v.Owner.SetCacheBytes(each - maps)
 		} else if v.Owner != nil && v.shown.of == nil {
 			v.Owner.SetCacheBytes(each)
 		}

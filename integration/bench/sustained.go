@@ -28,8 +28,8 @@ type sustainer struct {
 	limit   uint64 // bytes per second of the disk; 0: its own
 	result  sustained
 
-	plainOnly bool
-	mapped    []*mappedVolume
+	plainOnly  bool
+	mappedEach time.Duration
 }
 
 // sustained is the result.
@@ -61,7 +61,7 @@ func runSustained(ctx context.Context, stderr io.Writer, args []string) error {
 	against := f.String("against", "", "another program, such as an older release, to be measured by turns with it")
 	out := f.String("out", "bin", "where bench-sustained.md and bench-sustained.json go")
 	docs := f.Bool("docs", false, "also write docs/dev/performance-sustained.md")
-	each := f.Duration("each", 30*time.Second, "time of one measurement")
+	each := f.Duration("each", 30*time.Second, "time of one measurement; those of volumes with snapshots take a fifth of it")
 	rounds := f.Int("rounds", 2, "rounds")
 	limit := f.Uint64("limit", 0, "MB that the disk takes in a second, for all nodes together (default: as many as it can)")
 	loads := f.String("loads", "", "measure only these, of "+strings.Join(sustainedLoads, ","))
@@ -70,7 +70,7 @@ func runSustained(ctx context.Context, stderr io.Writer, args []string) error {
 		return err
 	}
 	s := &sustainer{bencher: bencher{each: *each, rounds: *rounds, cols: pick(sustainedLoads, *loads), began: time.Now(), log: stderr}, limit: *limit * 1e6}
-	s.result.Limit, s.plainOnly = s.limit, *plainOnly
+	s.result.Limit, s.plainOnly, s.mappedEach = s.limit, *plainOnly, *each/5
 	if s.each <= 0 || s.rounds < 1 || len(s.cols) == 0 || f.NArg() > 0 {
 		return errors.New("nothing to measure: see --help")
 	}
@@ -127,11 +127,6 @@ func (s *sustainer) measureSustained(ctx context.Context) error {
 		}
 		sites = append(sites, at)
 	}
-	if !s.plainOnly {
-		if err := s.startMapped(ctx, sites[0]); err != nil {
-			return err
-		}
-	}
 	for _, name := range s.cols {
 		for range s.rounds {
 			for i, at := range sites {
@@ -139,12 +134,12 @@ func (s *sustainer) measureSustained(ctx context.Context) error {
 					return err
 				}
 			}
-			if err := s.writeMapped(ctx, findLoad(name)); err != nil {
-				return err
-			}
 		}
 	}
-	return nil
+	if s.plainOnly {
+		return nil
+	}
+	return s.compareMapped(ctx, sites[0])
 }
 
 // startProgram makes a lab of a program.

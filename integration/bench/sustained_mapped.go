@@ -10,7 +10,8 @@ import (
 	"clade/aoe/initiator/bench"
 )
 
-// mappedCase is a volume with a block map. It lies in the same cluster as the plain one, and is measured by turns with it.
+// mappedCase is a volume with a block map, or the plain one with which these are measured by turns. With the volume of the other rows they are six:
+// so each of the three nodes serves two, and all have the same share of a cache.
 type mappedCase struct {
 	title     string
 	thin      bool
@@ -20,6 +21,7 @@ type mappedCase struct {
 }
 
 var mappedCases = []mappedCase{
+	{title: "plain"},
 	{title: "after a snapshot", snapshots: 1, goal: 0.9},
 	{title: "first writes after a snapshot", first: true, goal: 0.6},
 	{title: "30 snapshots", snapshots: 30, goal: 0.9},
@@ -89,32 +91,32 @@ func (s *sustainer) makeMapped(ctx context.Context, at *site, c mappedCase, slot
 	return v, nil
 }
 
-// startMapped makes the volumes of all cases in the cluster of a site.
-func (s *sustainer) startMapped(ctx context.Context, at *site) error {
+// compareMapped makes the volumes of all cases in the cluster of a site, and writes to them by turns.
+func (s *sustainer) compareMapped(ctx context.Context, at *site) error {
+	var volumes []*mappedVolume
 	for i, c := range mappedCases {
 		v, err := s.makeMapped(ctx, at, c, 2+i)
 		if v != nil {
-			s.mapped = append(s.mapped, v)
+			volumes = append(volumes, v)
 		}
 		if err := s.goOn(ctx, err); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// writeMapped measures one load on each of them.
-func (s *sustainer) writeMapped(ctx context.Context, l *load) error {
-	for _, v := range s.mapped {
-		if err := s.goOn(ctx, s.measureMapped(ctx, v, l)); err != nil {
-			return err
+	for _, name := range s.cols {
+		for range s.rounds {
+			for _, v := range volumes {
+				if err := s.goOn(ctx, s.measureMapped(ctx, v, findLoad(name))); err != nil {
+					return err
+				}
+			}
 		}
 	}
 	return nil
 }
 
 func (s *sustainer) measureMapped(ctx context.Context, v *mappedVolume, l *load) error {
-	each, warmUp := s.each, newTime
+	each, warmUp := s.mappedEach, newTime
 	if v.first {
 		each, warmUp = min(each, firstTime), 0
 		if err := v.snapshot(ctx); err != nil {
@@ -130,23 +132,23 @@ func (s *sustainer) measureMapped(ctx context.Context, v *mappedVolume, l *load)
 	return nil
 }
 
-// mappedTable compares the volumes with a block map to the plain one of the first program.
+// mappedTable compares the volumes with a block map to the plain one.
 func (t *sustained) mappedTable(b *strings.Builder) {
-	if len(t.Mapped) == 0 || len(t.Rows) == 0 {
+	if len(t.Mapped) == 0 {
 		return
 	}
 	b.WriteString("\n| volume | load | rate | of a plain volume | goal | bytes to the disks for each byte | p99.9 ms |\n|---|---|---:|---:|---|---:|---:|\n")
 	rows := sustained{Rows: t.Mapped}
 	for _, name := range sustainedLoads {
 		l := findLoad(name)
-		plain, _ := t.median(t.Rows[0].Program, name, l.rate)
+		plain, _ := rows.median(mappedCases[0].title, name, l.rate)
 		for _, c := range mappedCases {
 			rate, ok := rows.median(c.title, name, l.rate)
 			if !ok || plain == 0 {
 				continue
 			}
 			goal := ""
-			if !l.large {
+			if !l.large && c.goal > 0 {
 				v := newVerdict("", "", false, c.goal, rate/plain, true)
 				goal = fmt.Sprintf("%.1f: %s", c.goal, v.word())
 			}

@@ -29,6 +29,11 @@ type cache struct {
 	free  [][]byte
 }
 
+// CacheBytesFor returns the memory beyond which a map gains little: it holds the whole tree of a volume of this size, and that of a snapshot.
+func CacheBytesFor(sizeBytes uint64) uint64 {
+	return 2*sizeBytes>>fullShape.fanBits + cacheMin*raid.BlockBytes
+}
+
 func newCache(limit int) cache { return cache{limit: limit, known: map[uint64]*block{}} }
 
 // get returns the block at a place, or nil.
