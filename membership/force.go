@@ -121,15 +121,16 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 	out.Refilling = out.Needless && d.Active && d.Short()
 	there = there.Union(out.Whole).Union(out.Gone.And(works)) // the last ones are new, in a lost one's place
 	k, width := uint64(d.Layout.K), uint64(d.Layout.Width()-d.Unrotated)
+	isWhole, isThere := out.Whole.Table(), there.Table()
 	for i := range d.Extents {
 		whole, data, all := 0, 0, 0
 		for at, p := range d.Extents[i].Shards {
-			if out.Whole.Has(p.Disk) {
+			if isWhole.Has(p.Disk) {
 				if whole++; at < int(width) { // the others have parities only
 					data++
 				}
 			}
-			if there.Has(p.Disk) {
+			if isThere.Has(p.Disk) {
 				all++
 			}
 		}

@@ -30,7 +30,11 @@ func totalsOf(known *extentTotals, list []raid.Extent) *extentTotals {
 
 // totals returns the totals of the volume's extents and, if it grows, of the new ones.
 func (v *Volume) totals() []*extentTotals {
-	out := []*extentTotals{totalsOf(v.known, v.Data.Extents)}
+	return v.appendTotals(make([]*extentTotals, 0, 2)) // short enough to be inlined, so the list stays on the caller's stack
+}
+
+func (v *Volume) appendTotals(out []*extentTotals) []*extentTotals {
+	out = append(out, totalsOf(v.known, v.Data.Extents))
 	if v.Growth != nil {
 		out = append(out, totalsOf(v.Growth.known, v.Growth.Extents))
 	}

@@ -78,6 +78,24 @@ func (s DiskSet) Has(d DiskID) bool {
 	return ok
 }
 
+// DiskTable is a DiskSet for loops over all shards of a volume: it takes a byte for each disk number, and no search.
+type DiskTable []bool
+
+// Table returns s as a DiskTable.
+func (s DiskSet) Table() DiskTable {
+	if len(s) == 0 {
+		return nil
+	}
+	t := make(DiskTable, s[len(s)-1]+1)
+	for _, d := range s {
+		t[d] = true
+	}
+	return t
+}
+
+// Has reports whether d is in t.
+func (t DiskTable) Has(d DiskID) bool { return uint64(d) < uint64(len(t)) && t[d] }
+
 // With returns s ∪ {d}.
 func (s DiskSet) With(d DiskID) DiskSet {
 	i, ok := slices.BinarySearch(s, d)

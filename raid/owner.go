@@ -303,6 +303,9 @@ func (o *Owner) Turn() *Effects {
 }
 
 func (e *Effects) reset() {
+	if len(e.Requests)+len(e.Proposals)+len(e.Done)+len(e.Forward)+len(e.Events)+len(e.parts) == 0 {
+		return // as in most turns of most volumes
+	}
 	clear(e.Requests)
 	clear(e.Done)
 	clear(e.parts)

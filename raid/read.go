@@ -103,6 +103,9 @@ func (c *fillJob) patienceNs() int64 {
 
 // sendReads sends the planned reads.
 func (o *Owner) sendReads() {
+	if len(o.reads.want) == 0 {
+		return
+	}
 	for _, out := range o.reads.merge() {
 		o.sendRead(out, uint32(len(out.fetches)), out.fetches[0].f.asOf)
 	}

@@ -96,7 +96,8 @@ func (s *strays) stray(v *Volume, r *aoe.Request, act *aoe.Action, nowNs int64) 
 		s.table = make([]strayWrite, strayPlaces)
 	}
 	now := strayWrite{src: r.Src, tag: r.Tag, vol: v.ID, lba: act.LBA, sum: sumOf(act.Data), ns: nowNs}
-	at := (crc32.Update(crc32.Checksum(r.Tag[:], hostSums), hostSums, r.Src[:]) ^ uint32(act.LBA)) % (strayPlaces / strayWays) * strayWays
+	tag, src := r.Tag, r.Src // crc32 makes what it reads escape, which for r would cost every frame of every host an allocation
+	at := (crc32.Update(crc32.Checksum(tag[:], hostSums), hostSums, src[:]) ^ uint32(act.LBA)) % (strayPlaces / strayWays) * strayWays
 	oldest := &s.table[at]
 	for i := range s.table[at : at+strayWays] {
 		w := &s.table[int(at)+i]

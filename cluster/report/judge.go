@@ -107,19 +107,17 @@ func Needed(d *raid.Volume, in raid.DiskSet) (out raid.DiskSet) {
 	if len(in) == 0 || len(in) == len(d.Members) && d.Layout.M > 0 {
 		return nil // each extent has a shard to spare
 	}
-	has, needs := make([]bool, in[len(in)-1]+1), make([]bool, in[len(in)-1]+1)
-	for _, id := range in {
-		has[id] = true
-	}
+	has := in.Table()
+	needs := make(raid.DiskTable, len(has))
 	for i := range d.Extents {
 		n := 0
 		for _, p := range d.Extents[i].Shards {
-			if int(p.Disk) < len(has) && has[p.Disk] {
+			if has.Has(p.Disk) {
 				n++
 			}
 		}
 		for _, p := range d.Extents[i].Shards {
-			if n <= d.Layout.K && int(p.Disk) < len(has) && has[p.Disk] {
+			if n <= d.Layout.K && has.Has(p.Disk) {
 				needs[p.Disk] = true
 			}
 		}

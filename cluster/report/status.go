@@ -1,7 +1,7 @@
 package report
 
 import (
-	"fmt"
+	"encoding/hex"
 
 	"clade/aoe"
 	"clade/cluster/wire"
@@ -144,7 +144,11 @@ const NodeDownNs = 500e6
 
 // UUIDText formats a UUID in the usual way.
 func UUIDText(u [16]byte) string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", u[0:4], u[4:6], u[6:8], u[8:10], u[10:16])
+	text := hex.AppendEncode(make([]byte, 0, 36), u[:4])
+	for _, part := range [...][]byte{u[4:6], u[6:8], u[8:10], u[10:]} {
+		text = hex.AppendEncode(append(text, '-'), part)
+	}
+	return string(text)
 }
 
 // ClientStatus is a host that uses a volume, known by its source MAC.
