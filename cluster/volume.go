@@ -190,13 +190,17 @@ const mapTurnsMax = 8
 
 // runOwner executes the effects of one owner, and of its block map.
 func (n *Node) runOwner(v *volume) {
-	v.Pump(n.front)
+	if v.Map != nil {
+		v.Pump(n.front)
+	}
 	for range mapTurnsMax {
-		if n.ownerTurn(v); !v.Pump(n.front) {
+		if n.ownerTurn(v); v.Map == nil || !v.Pump(n.front) {
 			break
 		}
 	}
-	n.takeFront()
+	if n.front.Wants.Any() {
+		n.takeFront()
+	}
 }
 
 func (n *Node) ownerTurn(v *volume) {

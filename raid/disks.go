@@ -296,7 +296,7 @@ func (o *Owner) nackReply(x *disk, r *DiskReply) {
 // records to make room (B: L4).
 func (o *Owner) tellCommit() {
 	for _, x := range o.disks {
-		if x.takesPart() && x.chain.told < o.commit && (o.now-o.commitMoved >= o.cfg.CommitIdleNs || x.credit.low()) && !mutated("L4") {
+		if x.chain.told < o.commit && x.takesPart() && (o.now-o.commitMoved >= o.cfg.CommitIdleNs || x.credit.low()) && !mutated("L4") {
 			o.send(x, x.chain.committed(o.commit))
 		}
 	}

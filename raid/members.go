@@ -61,6 +61,11 @@ func (l disks) hangs(x *disk, t *clock, hangNs int64) bool {
 		!slices.ContainsFunc(l, func(y *disk) bool { return y != x && y.inW && (!y.link.started || y.overdueNs(t) > hangNs/4) })
 }
 
+// calm reports whether a disk can be reached, owes nothing, and is not about to be dropped: as all disks of an idle volume, in each turn of the node.
+func (x *disk) calm() bool {
+	return x.link.up && x.link.started && !x.link.nodeDead && x.away.drop == dropNone && len(x.chain.sent) == 0 && x.roll.sent <= x.roll.has && x.triedNs == 0
+}
+
 // backOff sets when a disk may join again: later each time, so that a flapping disk does not cost redundancy again and again (B: L5).
 func (a *absence) backOff(nowNs, firstNs, limit int64) {
 	if a.backoffNs == 0 || a.steady(nowNs) {
@@ -105,7 +110,7 @@ func (o *Owner) giveUp(x *disk, why dropReason, text string) {
 func (o *Owner) watchMembers() {
 	var slowest *disk
 	for _, x := range o.disks {
-		if !x.inW && !x.inJ {
+		if !x.inW && !x.inJ || x.calm() {
 			continue
 		}
 		overdue := x.overdueNs(&o.clock)

@@ -191,11 +191,11 @@ func (m *mover) ended(r *moving, full bool, nowNs int64) {
 // moveStep continues to fill the twins. A disk that is to be refilled goes first, as the volume lacks redundancy until then.
 func (o *Owner) moveStep() {
 	m := o.moves
-	if m != nil && m.recoder != nil {
+	if m.recoder != nil {
 		m.recoder.step(o)
 		return
 	}
-	if m == nil || o.release.on || o.suspendedNs != 0 {
+	if o.release.on || o.suspendedNs != 0 {
 		return
 	}
 	if n, ok := m.news(o.v, o.now); ok && o.mayPropose() {

@@ -263,7 +263,7 @@ func (o *Owner) NextTickNs() int64 {
 	}
 	if o.state == OwnerActive && len(o.queue.batches) == 0 {
 		for _, x := range o.disks {
-			if x.takesPart() && x.chain.told < o.commit { // as in tellCommit
+			if x.chain.told < o.commit && x.takesPart() { // as in tellCommit
 				t = min(t, max(o.now, o.commitMoved+o.cfg.CommitIdleNs))
 			}
 		}
@@ -323,8 +323,12 @@ func (o *Owner) activeStep() {
 	o.watchMembers()
 	o.settle()
 	o.resyncStep()
-	o.moveStep()
-	o.fx.Forward = append(o.fx.Forward, o.roster.answerable(o.disks)...)
+	if o.moves != nil {
+		o.moveStep()
+	}
+	if len(o.roster.forward) > 0 {
+		o.fx.Forward = append(o.fx.Forward, o.roster.answerable(o.disks)...)
+	}
 	if o.roster.date(o.disks, &o.progress) {
 		o.callRoll()
 	}

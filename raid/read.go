@@ -191,6 +191,9 @@ func (o *Owner) fetchFailed(f *fetch) {
 
 // startReads completes the reads whose blocks are in the committed view, and starts fetching for the others.
 func (o *Owner) startReads() {
+	if len(o.queue.reads) == 0 {
+		return
+	}
 	o.queue.reads = slices.DeleteFunc(o.queue.reads, func(r *request) bool {
 		if !r.settled && !r.settle() || o.commit < r.waitSeq && !mutated("READ_UNCOMMITTED") {
 			return false

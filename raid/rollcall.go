@@ -115,7 +115,7 @@ func (r *rosters) rollForward(kept []*RecordID) {
 
 // answerable returns the writes that the takeover rolled forward, once they may be answered.
 func (r *rosters) answerable(l disks) (out []RolledForward) {
-	if len(r.forward) > 0 && r.begun(l) {
+	if r.begun(l) {
 		out, r.forward = r.forward, nil
 	}
 	return out

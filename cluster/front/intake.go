@@ -213,9 +213,9 @@ func (v *Volume) keepEarly(r *aoe.Request, f *SANFrame) bool {
 // Open admits the frames that wait for the end of a takeover or for the volume's limit, if their time has come. It reports whether it has: the owner
 // then has requests for disks.
 func (fr *Front) Open(v *Volume) bool {
-	shown := v.openShown(fr)
+	shown := len(v.shown.slots) > 0 && v.openShown(fr)
 	if v.opened {
-		return v.limiter.release(fr, v, false) || shown
+		return len(v.limiter.held) > 0 && v.limiter.release(fr, v, false) || shown
 	}
 	if v.told.activeNs == 0 || !v.Serving() || !fr.lease.Valid(fr.now) {
 		return false
