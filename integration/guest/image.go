@@ -28,6 +28,7 @@ type Features struct {
 	LVM   bool // volume groups that several hosts share: LVM, its lock daemon, sanlock, and a watchdog
 	XFS   bool // the file system and its tools
 	FIO   bool // the load generator: 70 MB of libraries
+	SQL   bool // SQLite
 	Node  bool // what a node needs of the kernel to serve its own host, and a client of NBD
 	CSI   bool // what the CSI plugin needs besides that
 }
@@ -84,6 +85,10 @@ func BuildImage(ctx context.Context, cache string, f Features) (*Image, error) {
 		packages = append(packages, "xfsprogs")
 		modules = append(modules, "xfs")
 		programs = append(programs, "mkfs.xfs", "xfs_repair")
+	}
+	if f.SQL {
+		packages = append(packages, "sqlite3")
+		programs = append(programs, "sqlite3")
 	}
 	if f.FIO {
 		packages = append(packages, "fio")
