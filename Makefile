@@ -118,7 +118,7 @@ bench-scale: build ## what more volumes, nodes, bytes and initiators cost, takeo
 bench-sustained: build ## writes to a whole volume for 30 s each: rates, and bytes to the disks for each byte, also thin and with snapshots (root; ARGS="--against FILE", "--plain")
 	$(GO) run ./integration/bench sustained $(ARGS)
 
-bench-compare: ## Go benchmarks of the hot packages at REF=commit against this tree (COUNT=6, BENCH=regexp, PKGS="./raid")
+bench-compare: ## Go benchmarks of the hot packages at REF=commit against this tree (COUNT=6, BENCH=regexp, BENCHTIME=1s, PKGS="./raid")
 	@[ -n "$(REF)" ] || { echo "which commit? make bench-compare REF=HEAD~10"; exit 2; }
 	integration/bench/compare.sh "$(REF)" "$(COUNT)" "$(BENCH)" $(PKGS)
 

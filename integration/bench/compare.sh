@@ -35,7 +35,7 @@ former() {
 measure() {
   local run
   run=$(binary "$1" "$2")
-  (cd "$1/$2" && "$run" -test.run '^$' -test.bench "$3" -test.benchmem) | sed "s|^pkg: .*|pkg: clade/$4|" || echo "compare: $2 failed" >&2
+  (cd "$1/$2" && "$run" -test.run '^$' -test.bench "$3" -test.benchmem -test.benchtime "${BENCHTIME:-1s}") | sed "s|^pkg: .*|pkg: clade/$4|" || echo "compare: $2 failed" >&2
 }
 
 inner=${bench#"${bench%%/*}"} # a part after a slash chooses among the cases of a benchmark
