@@ -120,7 +120,8 @@ func (c *VolumeMove) valid(s *State, v *Volume) error {
 	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0 || layout) || c.Add && (c.Parity != 0 || layout) || layout && c.Parity != 0:
 		return fmt.Errorf("name the disks, and the layout or the parity of volume %q, or undo its move: %w", v.Name, ErrInvalid)
 	case layout && (c.Layout.K > raid.ShardsMax || c.Layout.M > raid.ShardsMax || c.layout(v).Validate() != nil):
-		return fmt.Errorf("layout %d+%d: choose 1 or more data shards, and %d shards in all at most: %w", c.Layout.K, c.Layout.M, raid.ShardsMax, ErrInvalid)
+		return fmt.Errorf("layout %d+%d: choose 1 or more data shards, and %d shards in all at most: %w",
+			c.Layout.K, c.Layout.M, raid.ShardsMax, ErrInvalid)
 	case layout && c.Layout.UnitBytes != 0 && c.Layout.UnitBytes != l.UnitBytes:
 		return fmt.Errorf("volume %q keeps its stripe unit of %d bytes: %w", v.Name, l.UnitBytes, ErrInvalid)
 	case c.Parity != 0 && (v.Choice.Layout.K > 0 || v.Relayout().begun()):

@@ -8,8 +8,8 @@ import (
 	"clade/raid"
 )
 
-// A volume gets any other layout in one round, whose twins are all the shards of that layout (raid.Recoding). So it is there twice until the exchange,
-// and never has two layouts. If it grows meanwhile, the new extents have the present layout, and a further round adds their twins to the others.
+// A volume gets any other layout in one round, whose twins are all the shards of that layout (raid.Recoding). So it is there twice until the
+// exchange, and all its extents always have one layout. If it grows meanwhile, a further round adds the twins of the new extents to the others.
 
 // MoveLayout is the reason of the shards of another layout.
 const MoveLayout MoveReason = "layout"
@@ -107,8 +107,8 @@ func (of Relayout) MiB(l raid.Layout) (mib uint64) {
 	return mib
 }
 
-// place chooses disks for the shards of the wanted layout, for the extents from one on, as for a new volume. free is the room of the disks that may take
-// them. They stay on those that an operator has chosen if they can, and must if the operator has just said so. It returns nil if there is no room.
+// place chooses disks for the shards of the wanted layout, for the extents from one on, as for a new volume. free is the room of the disks that may
+// take them. They stay on those that an operator has chosen if they can, and must if the volume is moving there. It returns nil without room.
 func (of Relayout) place(s *State, from int, free map[raid.DiskID]uint64) []raid.Twin {
 	c := &of.v.Choice
 	if len(c.Disks) > 0 {
@@ -179,7 +179,8 @@ func (of Relayout) twins(s *State) ([]raid.Twin, error) {
 func (of Relayout) Kept(s *State) []raid.Twin {
 	v := of.v
 	all := v.moving()
-	if !of.Wanted() || !of.begun() || v.Dropped || v.Data.Swapped || v.Data.Recodes() && !of.goesOn() || v.Round != nil && v.Round.Layout != v.Choice.Layout ||
+	if !of.Wanted() || !of.begun() || v.Dropped || v.Data.Swapped || v.Data.Recodes() && !of.goesOn() ||
+		v.Round != nil && v.Round.Layout != v.Choice.Layout ||
 		slices.ContainsFunc(raid.TwinDisks(all), func(d raid.DiskID) bool {
 			return s.Disk(d) == nil || s.Disk(d).Leaving(s) || v.Choice.Moves && !v.Choice.Disks.Has(d)
 		}) {

@@ -26,7 +26,7 @@ func (of Rounds) movedSince(r *raid.Roster) {
 		} else if planned != nil && planned.Gen == gen && (planned.Layout.K == 0 || planned.follows(d)) {
 			planned.begin(d)
 		}
-		if gen == r.Places.Moved && d.Exchangeable() && d.MovingGen() == gen {
+		if gen == r.Places.Moved && d.Exchangeable() && raid.NewestGen(d.Twins) == gen {
 			of.settleTwins()
 		}
 	}
@@ -39,7 +39,7 @@ func (of Rounds) movedSince(r *raid.Roster) {
 // settleTwins puts the twins of the volume, whose Data is a clone, in the places of their shards for good.
 func (of Rounds) settleTwins() {
 	d := of.v.Data
-	gen := d.MovingGen()
+	gen := raid.NewestGen(d.Twins)
 	if g := of.v.Growth; g != nil && len(g.Extents) > 0 && d.Recodes() {
 		of.v.Growth = nil // its extents have the former layout (T19)
 	}

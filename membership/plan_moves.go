@@ -368,7 +368,8 @@ func (p *mover) makeRoom(k extentKey, from raid.DiskID, why MoveReason) bool {
 				return false
 			}
 			v := other.vol
-			if other == k || p.anew[v] || why == MoveChosen && v != k.vol || x.free+p.mib(other) < p.mib(k) || v.Frozen() || !slices.Contains(p.at(other), x.id) {
+			if other == k || p.anew[v] || why == MoveChosen && v != k.vol || x.free+p.mib(other) < p.mib(k) || v.Frozen() ||
+				!slices.Contains(p.at(other), x.id) {
 				continue
 			}
 			if to := p.best(other, x.id, 0); to != nil && (len(v.Choice.Disks) == 0 || v.Choice.Disks.Has(to.id)) {

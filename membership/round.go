@@ -277,8 +277,8 @@ func (of Rounds) Turns(s *State) bool {
 	return of.Swaps(s) || of.drops() || of.Begins(s) || v.Data.Recoding.Halted
 }
 
-// drops reports whether the next epoch begins without the volume's twins. While it is frozen they may have the last copy of a shard. Those with another
-// layout are of no use then, unless only the disks know where the data lie.
+// drops reports whether the next epoch begins without the volume's twins. While it is frozen they may have the last copy of a shard. Those with
+// another layout are of no use then, unless only the disks know where the data lie.
 func (of Rounds) drops() bool {
 	v := of.v
 	return v.Dropped && len(v.Data.Twins) > 0 && (!v.Frozen() || v.Data.Recodes() && !v.Data.Unsure)
@@ -425,5 +425,5 @@ func (v *Volume) RoundUnderWay() uint64 {
 	if v.Data.Swapped {
 		return 0
 	}
-	return v.Data.MovingGen()
+	return raid.NewestGen(v.Data.Twins)
 }

@@ -273,7 +273,8 @@ func (s *State) checkVolume(v *Volume) error {
 		return bad("pool")
 	}
 	misplaced := func(t raid.Twin) bool {
-		return int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() && !v.Round.hasParity(d, t) || t.Disk == 0 || t.Regions > 0
+		return int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() && !v.Round.hasParity(d, t) ||
+			t.Disk == 0 || t.Regions > 0
 	}
 	if !v.Relayout().sound() || !v.Relayout().begun() && slices.ContainsFunc(v.moving(), misplaced) {
 		return bad("moves")

@@ -107,7 +107,8 @@ func (s *State) Keeps(d raid.DiskID, h *raid.Holding) bool {
 // shards have moved since.
 func (v *Volume) Stray(d raid.DiskID, h *raid.Holding) bool {
 	n := len(v.Unknown)
-	if n == 0 || v.Data.Member(d) != nil || h.Start == 0 || h.Gen == 0 || h.Start > v.Data.Epoch || h.Gen >= v.Unknown[n-1].End || mutated("STRAY_GROWTH") {
+	if n == 0 || v.Data.Member(d) != nil || h.Start == 0 || h.Gen == 0 || h.Start > v.Data.Epoch || h.Gen >= v.Unknown[n-1].End ||
+		mutated("STRAY_GROWTH") {
 		return false
 	}
 	return !slices.ContainsFunc(v.Data.Extents, func(x raid.Extent) bool {

@@ -59,10 +59,9 @@ type forming struct {
 	prepares []*prepare // for reuse
 	room     int        // number of blocks for which prepares has room
 
-	waiting  bool // writes are waiting for more writes: see worthwhile
-	company  company
-	stream   stream
-	rewriter *rewriter // nil: the volume is not getting another layout
+	waiting bool // writes are waiting for more writes: see worthwhile
+	company company
+	stream  stream
 }
 
 const (

@@ -135,7 +135,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 		if m.InSync {
 			return nil, ErrSet
 		}
-		n.rewind(c.Disk, m.Stale)
+		otherLayout{n}.rewind(c.Disk, m.Stale)
 		m.InSync, m.Since, m.Stale = true, v.Epoch, 0
 		n.OldData = n.OldData && n.Short()
 	default:

@@ -446,8 +446,8 @@ func (o *Owner) activate(before DiskSet) {
 	o.disks = slices.DeleteFunc(o.disks, func(x *disk) bool { return o.v.Member(x.id) == nil }) // it was emptied
 	o.state, o.end, o.commit, o.next, o.commitMoved = OwnerActive, end, end, end+1, o.now
 	if o.moves = newMover(o.v); o.v.Recodes() {
-		o.moves.recoder = newRecoder(o)
-		o.forming.rewriter = &o.moves.recoder.rewriter
+		o.moves.recoder = otherLayout{o.v}.recoder(o)
+		o.shards.rewriter = &o.moves.recoder.rewriter
 	}
 	o.forced, o.refill = o.fence.choice.forced, refill{sinceNs: o.now, short: o.v.Short()}
 	o.reads.short = o.refill.short

@@ -26,8 +26,8 @@ func (o *Owner) form() {
 			o.makeBatch(take)
 			q.dirty = true
 		}
-		if f.rewriter != nil {
-			f.rewriter.fetch(&o.reads)
+		if f.shards.rewriter != nil {
+			f.shards.rewriter.fetch(&o.reads)
 		}
 	}
 }
@@ -51,9 +51,9 @@ func batchRoom(disks []*disk) (rows int, ok bool) {
 	return rows, true
 }
 
-// rowsFor returns how many rows writes may have so that no disk gets more blocks than so many. With another layout it may get one of each row of both.
+// rowsFor returns how many rows a batch may have if a disk is to get so many blocks at most. With two layouts it may get one of each row of both.
 func (f *forming) rowsFor(blocks int) int {
-	if f.rewriter != nil {
+	if f.shards.rewriter != nil {
 		return blocks / 2
 	}
 	return blocks
@@ -236,7 +236,7 @@ func (f *forming) mustWait(v *Volume, r *request, turn uint64, fetch bool) bool 
 			}
 		}
 	}
-	return f.rewriter != nil && f.rewriter.waits(r, f.pass, fetch) || wait
+	return f.shards.rewriter != nil && f.shards.rewriter.waits(r, f.pass, fetch) || wait
 }
 
 // needsLost reports whether writes, taken together, need lost blocks of a row. Writes that overwrite all of them do not, and make the row good again.
@@ -306,8 +306,8 @@ func (f *forming) partsOf(b *batch, disks []*disk) DiskSet {
 			}
 		}
 	}
-	if f.rewriter != nil {
-		f.rewriter.encode(b)
+	if f.shards.rewriter != nil {
+		f.shards.rewriter.encode(b)
 	}
 	f.parts = f.parts[:0]
 	for _, x := range disks {
@@ -376,8 +376,8 @@ func (f *forming) address(b *batch, disks []*disk, epoch Epoch) {
 			}
 		}
 	}
-	if f.rewriter != nil {
-		f.rewriter.address()
+	if f.shards.rewriter != nil {
+		f.shards.rewriter.address()
 	}
 }
 

@@ -239,7 +239,7 @@ func (o *Owner) membersChanged(old *Volume) {
 	}
 	o.refill.short = o.v.Short()
 	o.reads.short = o.refill.short
-	if o.forming.rewriter != nil {
+	if o.shards.rewriter != nil {
 		o.moves.recoder.follow(o.v)
 	}
 	o.callRoll()

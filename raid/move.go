@@ -47,7 +47,7 @@ func newMover(v *Volume) *mover {
 	}
 	m := &mover{twins: v.Twins, next: v.Copied}
 	n := uint32(0)
-	for i := 0; i < len(v.Twins); i += v.twinsAtOnce() {
+	for i := 0; i < len(v.Twins); i += v.Recoding.atOnce() {
 		n += v.Twins[i].MiB(v)
 		m.ends = append(m.ends, n)
 	}

@@ -13,7 +13,7 @@ type Places struct {
 func (v *Volume) Places() Places {
 	p := Places{Extents: uint32(len(v.Extents)), Moved: v.Moved, Pooled: v.Pooled}
 	if !mutated("PLACES_MOVING") {
-		p.Moving = v.MovingGen()
+		p.Moving = NewestGen(v.Twins)
 	}
 	return p
 }

@@ -102,7 +102,7 @@ func (o *Owner) Write(nowNs int64, io *IO) {
 	o.tick(nowNs)
 	if r := o.queue.admit(o.now, io, o.Admitting()); r != nil {
 		o.queue.addWrite(r, io)
-		if m := o.forming.rewriter; m != nil {
+		if m := o.shards.rewriter; m != nil {
 			m.admit(r)
 		}
 		if len(io.Pieces) == 0 {

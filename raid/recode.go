@@ -9,7 +9,7 @@ import (
 // it, so bad blocks and missing disks are dealt with as ever. Then the present regions with these addresses are locked, until the Fills are sent.
 type recoder struct {
 	rewriter
-	running bool // see Volume.mayRecode
+	running bool // see otherLayout.mayFill
 	jobs    []*recodeJob
 }
 
@@ -31,10 +31,10 @@ type recodeLock struct {
 	over    bool // the job needs it no more
 }
 
-// newRecoder returns the recoder of an active volume whose twins have another layout.
-func newRecoder(o *Owner) *recoder {
-	l := o.v.Recoding.Layout
-	geo := NewGeometry(&Volume{Layout: l, Extents: o.v.recodedExtents()})
+// recoder returns the recoder for an owner that has just become active.
+func (of otherLayout) recoder(o *Owner) *recoder {
+	l := of.v.Recoding.Layout
+	geo := NewGeometry(&Volume{Layout: l, Extents: of.extents()})
 	c := &recoder{rewriter: rewriter{old: o.geo, geo: geo, code: NewCoder(l), cache: o.cache, disks: o.disks, moves: o.moves, seen: map[rowKey]bool{}}}
 	c.follow(o.v)
 	return c
@@ -43,7 +43,7 @@ func newRecoder(o *Owner) *recoder {
 // follow notes the volume's state after an applied command.
 func (c *recoder) follow(v *Volume) {
 	c.rewriter.follow(v)
-	c.running = v.mayRecode() && !v.Holes
+	c.running = otherLayout{v}.mayFill() && !v.Holes
 }
 
 // step tells Raft the progress, continues the jobs, and begins further ones.

@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// A volume gets another layout while it is served. Each extent gets a twin for every shard of the new layout, so that it is there twice, and holds the
-// same addresses both times. The exchange then replaces all shards and the layout at once. Until then these twins are only written, never read: all
-// that they get is computed from the present shards (rewrite.go, recode.go). So the volume does not depend on them, however many of their disks fail.
+// A volume gets another layout while it is served. Each extent gets a twin for every shard of the new layout, so that it is there twice, and holds
+// the same addresses both times. The exchange then replaces all shards and the layout at once. Until then these twins are only written, never read:
+// all that they get is computed from the present shards (rewrite.go, recode.go). So the volume does not depend on them, however many of their disks
+// fail.
 
 // Recoding is a volume's way to another layout. Feature level 9.
 type Recoding struct {
@@ -19,6 +20,12 @@ type Recoding struct {
 	AsOf   Seq    `json:"as_of,omitempty"`  // with it
 	Halted bool   `json:"halted,omitempty"` // such a disk has returned in this epoch: the copying goes on in the next one
 }
+
+// atOnce returns how many twins that follow each other are filled together: one, or all of an extent if they have another layout.
+func (r *Recoding) atOnce() int { return max(r.Layout.Width(), 1) }
+
+// otherLayout is a volume whose twins have another layout.
+type otherLayout struct{ v *Volume }
 
 // Recodes reports whether the volume's twins are the shards of another layout.
 func (v *Volume) Recodes() bool { return v.Recoding.Layout.K > 0 }
@@ -41,9 +48,9 @@ func (v *Volume) Recoded() int {
 	return len(v.Twins) / v.Recoding.Layout.Width()
 }
 
-// recodedExtents returns the extents that the twins make up.
-func (v *Volume) recodedExtents() []Extent {
-	l := v.Recoding.Layout
+// extents returns the extents that the twins make up.
+func (of otherLayout) extents() []Extent {
+	v, l := of.v, of.v.Recoding.Layout
 	extents, shards := make([]Extent, v.Recoded()), make([]Placement, len(v.Twins))
 	for i := range v.Twins {
 		shards[i] = v.Twins[i].Placement
@@ -55,8 +62,9 @@ func (v *Volume) recodedExtents() []Extent {
 	return extents
 }
 
-// exchangeLayouts is Exchange for twins with another layout, which all extents must have.
-func (v *Volume) exchangeLayouts() {
+// exchange is Volume.Exchange for these twins, which all extents must have.
+func (of otherLayout) exchange() {
+	v := of.v
 	twins := make([]Twin, 0, len(v.Extents)*v.Layout.Width())
 	for i, x := range v.Extents {
 		for pos, p := range x.Shards {
@@ -64,7 +72,7 @@ func (v *Volume) exchangeLayouts() {
 		}
 	}
 	r := &v.Recoding
-	v.Extents, v.Twins = v.recodedExtents(), twins
+	v.Extents, v.Twins = of.extents(), twins
 	v.Layout, r.Layout = r.Layout, v.Layout
 	v.Unrotated, r.Unrotated = r.Unrotated, v.Unrotated
 }
@@ -87,13 +95,15 @@ func TwinsOf(twins []Twin, extent uint32) []Twin {
 	return twins[from:to]
 }
 
-// mayRecode reports whether twins with another layout may be filled now: their disks take part in every batch, and have done so throughout this epoch.
-func (v *Volume) mayRecode() bool {
+// mayFill reports whether the twins may be filled now: their disks take part in every batch, and have done so throughout this epoch.
+func (of otherLayout) mayFill() bool {
+	v := of.v
 	return !v.Recoding.Halted && TwinDisks(v.Twins).SubsetOf(v.InSync())
 }
 
-// rewind is called when disk d is in sync again, and was complete up to s. If it has twins with another layout, these lack all that came later (T18).
-func (v *Volume) rewind(d DiskID, s Seq) {
+// rewind is called when disk d is in sync again, and was complete up to s. If it has such twins, these lack all that came later (T18).
+func (of otherLayout) rewind(d DiskID, s Seq) {
+	v := of.v
 	if !v.Recodes() || !TwinDisks(v.Twins).Has(d) || mutated("T18") {
 		return
 	}

@@ -2,8 +2,8 @@ package raid
 
 import "slices"
 
-// rewriter brings each batch to twins with another layout (T16). A block that the batch changes lies in a row of that layout, too. The parities of that
-// row are computed from all its data blocks, and these are taken from the present layout, like the old bytes of a write.
+// rewriter brings each batch to twins with another layout (T16). A block that the batch changes lies in a row of that layout, too. The parities of
+// that row are computed from all its data blocks, and these are taken from the present layout, like the old bytes of a write.
 type rewriter struct {
 	old   *Geometry
 	geo   *Geometry // of the twins

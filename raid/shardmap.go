@@ -7,6 +7,8 @@ type shardMap struct {
 	at  []*disk // by extent and position
 
 	twins []*twinPlace // likewise; nil: the volume has none
+
+	rewriter *rewriter // knows where twins with another layout lie, once the owner is active; nil: there are none
 }
 
 // twinPlace is where a twin lies.

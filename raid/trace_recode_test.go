@@ -108,7 +108,8 @@ func aNeighbourCannotBeRead(t testing.TB) {
 	tr.recoded(w)
 }
 
-// A disk of the new layout misses a write. Its resync leaves that out, so the copying goes over the volume once more, and takes only what has changed (T18).
+// A disk of the new layout misses a write. Its resync leaves that out, so the copying goes over the volume once more, and takes only what has
+// changed (T18).
 func theOtherLayoutOfADiskThatWasAway(t testing.TB) {
 	tr, w := recoding(t, 3, 1)
 	tr.until("all is copied", func() bool { return tr.v.Full() })

@@ -21,12 +21,12 @@ type Twin struct {
 // MiB returns the size of a twin of volume v.
 func (t *Twin) MiB(v *Volume) uint32 { return cmp.Or(t.Regions, v.Extents[t.Extent].Regions) }
 
-// MovingGen returns the generation of the newest twins, 0 if there are none.
-func (v *Volume) MovingGen() uint64 {
-	if len(v.Twins) == 0 {
+// NewestGen returns the generation of the newest twins of a volume, 0 if there are none.
+func NewestGen(twins []Twin) uint64 {
+	if len(twins) == 0 {
 		return 0
 	}
-	return v.Twins[len(v.Twins)-1].Gen
+	return twins[len(twins)-1].Gen
 }
 
 // DropTwins forgets the twins. v must be a Clone.
@@ -37,13 +37,10 @@ func (v *Volume) Exchangeable() bool {
 	return len(v.Twins) > 0 && (!v.Recodes() || v.Recoded() == len(v.Extents))
 }
 
-// twinsAtOnce returns how many twins that follow each other are filled together: one, or all of an extent if they have another layout.
-func (v *Volume) twinsAtOnce() int { return max(v.Recoding.Layout.Width(), 1) }
-
 // TwinRegions returns how many regions the twins have together. Volume.Copied counts them in this order: by twin, then by region. With another
 // layout, the twins of an extent count as one.
 func (v *Volume) TwinRegions() (n uint32) {
-	for i := 0; i < len(v.Twins); i += v.twinsAtOnce() {
+	for i := 0; i < len(v.Twins); i += v.Recoding.atOnce() {
 		n += v.Twins[i].MiB(v)
 	}
 	return n
@@ -67,7 +64,7 @@ func (v *Volume) endsBy(s DiskSet) bool {
 // Exchange puts each twin in its shard's place, and the other way round. Done twice it changes nothing. v must be a Clone.
 func (v *Volume) Exchange() {
 	if v.Swapped = !v.Swapped; v.Recodes() {
-		v.exchangeLayouts()
+		otherLayout{v}.exchange()
 		return
 	}
 	extents, twins := slices.Clone(v.Extents), slices.Clone(v.Twins) // others share them
@@ -152,7 +149,8 @@ func (v *Volume) since(d DiskID, e Epoch) bool {
 // copied is the effect of Copied: so many regions of the twins are full. The number falls when one has to be copied again. With another
 // layout it may stay, too: that makes an earlier proposal void.
 func (v *Volume) copied(n uint32) (*Volume, error) {
-	if len(v.Twins) == 0 || v.Swapped || n == v.Copied && !v.Recodes() || n > v.TwinRegions() || n > v.Copied && v.Recodes() && !v.mayRecode() {
+	if len(v.Twins) == 0 || v.Swapped || n == v.Copied && !v.Recodes() || n > v.TwinRegions() ||
+		n > v.Copied && v.Recodes() && !(otherLayout{v}).mayFill() {
 		return nil, ErrSet
 	}
 	c := v.Clone()

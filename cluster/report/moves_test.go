@@ -110,7 +110,8 @@ func TestAnotherLayoutSaysHowFarItIs(t *testing.T) {
 		w.State.Disks[i].Node = 1
 	}
 	for i := range 40 * 4 {
-		v.Data.Twins = append(v.Data.Twins, raid.Twin{Extent: uint32(i / 4), Position: i % 4, Placement: raid.Placement{Disk: raid.DiskID(i%4 + 1)}, Regions: 683})
+		at := raid.Placement{Disk: raid.DiskID(i%4 + 1)}
+		v.Data.Twins = append(v.Data.Twins, raid.Twin{Extent: uint32(i / 4), Position: i % 4, Placement: at, Regions: 683})
 	}
 	v.Data.Recoding.Layout, v.Data.Copied, v.MovesFor = v.Choice.Layout, 10*683, membership.MoveLayout
 	says("26.7 of 106.7 GiB, about 2 hours left")
