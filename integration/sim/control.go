@@ -66,6 +66,8 @@ type controlCopy struct {
 }
 
 type controlHistory struct {
+	foundedNs int64 // when the cluster was last founded anew; 0: never
+
 	requests  []*controlRequest
 	byKey     map[string]*controlRequest
 	strings   *interned

@@ -65,6 +65,14 @@ func (c *controlHistory) maskOp(r *controlRequest, end int64, label string) regi
 	return register.Op{Start: r.startNs, End: end, Write: true, Label: label, Edit: func(s uint64) uint64 { return c.edited(s, body) }}
 }
 
+// mayHaveEdited notes that a request without an answer may take effect once in the cluster's present life. Its former lives have copies of their
+// own: if all began with the request, the checker would have to try too many orders.
+func (c *controlHistory) mayHaveEdited(r *controlRequest, end int64, label string) {
+	op := c.maskOp(r, end, label)
+	op.Start, op.Optional = max(op.Start, c.foundedNs), true
+	c.mask = append(c.mask, op)
+}
+
 func (c *controlHistory) maskAnswer(h *history, v *volumeHistory, r *controlRequest, copyAt, at int64, b []byte, text string) {
 	label := fmt.Sprintf("mask %d by %x tag %08x -> %x", r.sub, r.mac[5], r.tag, text)
 	if b[offFlags]&flagError != 0 || b[26] != 0 {
@@ -101,9 +109,7 @@ func (c *controlHistory) masked(mac aoe.MAC, from, to int64, what byte) {
 func (c *controlHistory) judgeMask(h *history, v *volumeHistory) {
 	for _, r := range c.requests {
 		if r.command == cmdMask && r.changes && !r.answered {
-			op := c.maskOp(r, forever, "mask edit never answered")
-			op.Optional = true
-			c.mask = append(c.mask, op)
+			c.mayHaveEdited(r, forever, "mask edit never answered")
 		}
 	}
 	for _, op := range c.operator {

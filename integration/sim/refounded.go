@@ -60,15 +60,14 @@ func (c *controlHistory) refounded(now *aoe.Control, lastNs, atNs int64, all boo
 			case cmdReserve:
 				c.reserve = append(c.reserve, c.earlier(r, c.lists.id(r.text), atNs, label))
 			case cmdMask:
-				op := c.maskOp(r, atNs, label)
-				op.Optional = true
-				c.mask = append(c.mask, op)
+				c.mayHaveEdited(r, atNs, label)
 			}
 		}
 		if r.answered && (r.uncopied && r.firstNs > from || !all) {
 			r.answered, r.lapsed = false, true
 		}
 	}
+	c.foundedNs = atNs
 }
 
 // lastKept returns the time after the newest answer that promises that a setting is kept.

@@ -103,7 +103,7 @@ func run(seed uint64, o options) *result {
 	if w.shape.machines != "" {
 		r.flags = " -machines"
 	}
-	if w.shape.volumes[0].snapshots && seed < snapshotSeeds {
+	if w.shape.volumes[0].snapshots {
 		r.flags += " -snap"
 	}
 	if r.failure != "" {
