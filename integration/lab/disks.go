@@ -21,7 +21,12 @@ import (
 // DiskFault lets a node's disk (from 0) fail reads, writes or syncs; all false ends that. The lab must have been made with
 // Spec.DiskFaults. A node that has seen its disk fail does not use it again before it is restarted.
 func (l *Lab) DiskFault(ctx context.Context, node string, disk int, read, write, sync bool) error {
-	body, err := json.Marshal(disks.FaultRequest{Path: l.diskPath(node, disk), Read: read, Write: write, Sync: sync})
+	return setFault(ctx, l.adminSocket(node), node, disks.FaultRequest{Path: l.diskPath(node, disk), Read: read, Write: write, Sync: sync})
+}
+
+// setFault replaces the faults of one of a node's disks.
+func setFault(ctx context.Context, socket, node string, q disks.FaultRequest) error {
+	body, err := json.Marshal(q)
 	if err != nil {
 		return fmt.Errorf("lab: %w", err)
 	}
@@ -30,7 +35,7 @@ func (l *Lab) DiskFault(ctx context.Context, node string, disk int, read, write,
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			var d net.Dialer
-			return d.DialContext(ctx, "unix", l.adminSocket(node))
+			return d.DialContext(ctx, "unix", socket)
 		}}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node"+admin.PathFault, bytes.NewReader(body))
 	if err != nil {
@@ -38,12 +43,12 @@ func (l *Lab) DiskFault(ctx context.Context, node string, disk int, read, write,
 	}
 	resp, err := client.Do(req)
 	if err != nil {
-		return fmt.Errorf("lab: fault of disk %d of %s: %w", disk+1, node, err)
+		return fmt.Errorf("lab: fault of %s on %s: %w", q.Path, node, err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // only read
 	if resp.StatusCode != http.StatusOK {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, errorBodyMax)) // it is for people
-		return fmt.Errorf("lab: fault of disk %d of %s: %s: %s", disk+1, node, resp.Status, text)
+		return fmt.Errorf("lab: fault of %s on %s: %s: %s", q.Path, node, resp.Status, text)
 	}
 	return nil
 }
