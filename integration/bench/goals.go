@@ -7,14 +7,12 @@ import (
 // timesCeph is how many times Ceph's rate is wanted, and what that was (RBD 2+1 on three file-backed OSDs, as in ceph.go) on a machine of the
 // same make: it stands in where Ceph itself is not measured.
 var timesCeph = map[string]struct{ times, rate float64 }{
-	"w1": {3, 158}, "w16": {20, 343}, "w64": {40, 520}, "r1": {10, 777}, "r16": {10, 1723}, "r64": {10, 2380}, "sw": {2, 143}, "sr": {2, 412},
+	"w1": {6, 158}, "w16": {20, 343}, "w64": {40, 520}, "r1": {24, 777}, "r16": {30, 1723}, "r64": {27, 2380}, "sw": {2, 143}, "sr": {2, 412},
 }
 
-// The shares of the wire alone are those that ggaoed, the fastest AoE target there is, reached of the null target on that machine.
-var (
-	ggaoedOfWire = map[string]float64{"r1": 23695.0 / 25136, "r16": 139622.0 / 232305, "r64": 208246.0 / 259369}
-	goalOfGgaoed = 0.8
-)
+// ofWire is the share of the null target's reads that is wanted. On that machine ggaoed, the fastest other AoE target, got 0.94, 0.60 and 0.80 of them
+// at the depths 1, 16 and 64.
+const ofWire = 0.75
 
 // goal is one line of the list: a measured value against a limit, both in the same unit.
 type goal struct {
@@ -60,7 +58,7 @@ func judge(t *table) []verdict {
 	return out
 }
 
-// goals lists them in the order of the report.
+// goals lists them in the order of the report. Those that are met lie about a fifth below what was measured, so that a loss shows.
 func goals() []goal {
 	var out []goal
 	add := func(more ...goal) { out = append(out, more...) }
@@ -68,7 +66,7 @@ func goals() []goal {
 		add(aheadOfCeph(c))
 	}
 	for _, c := range []string{"w1", "w16", "w64"} {
-		add(share(row21Small, row21, c, 0.5))
+		add(share(row21Small, row21, c, 0.75))
 	}
 	add(goal{text: row21 + ": latency of a 4 KiB write at qd 1 against one fdatasync'd append with three in parallel", unit: "µs", most: true,
 		measure: func(t *table) (float64, float64, bool) {
@@ -78,15 +76,13 @@ func goals() []goal {
 			}
 			return r.Latency.P50, 1.5 * l.P50Us, true
 		}})
+	add(share(rowRAM, rowVblade, "r1", 1), share(rowRAM, rowVblade, "r16", 1.6), share(rowRAM, rowVblade, "r64", 2))
 	for _, c := range []string{"r1", "r16", "r64"} {
-		add(share(rowRAM, rowVblade, c, 1))
+		add(share(rowRAM, rowNull, c, ofWire))
 	}
-	for _, c := range []string{"r1", "r16", "r64"} {
-		add(share(rowRAM, rowNull, c, goalOfGgaoed*ggaoedOfWire[c]))
-	}
-	add(share(rowRAM, rowVblade, "w16", 1), share(rowRAM, rowVblade, "w64", 1))
-	add(cpu(row21, "w64", 60), cpu(row21, "r64", 20), cpu(row21, "d64", 40))
-	add(share(row42, row12, "w1", 0.7), share(row42, row12, "w64", 0.6))
+	add(share(rowRAM, rowVblade, "w16", 1), share(rowRAM, rowVblade, "w64", 1.2))
+	add(cpu(row21, "w64", 40), cpu(row21, "r64", 5), cpu(row21, "d64", 26))
+	add(share(row42, row12, "w1", 0.85), share(row42, row12, "w64", 0.6))
 	for _, row := range []string{rowRAM, row21} {
 		add(tail(row, "w16"), tail(row, "r16"))
 	}

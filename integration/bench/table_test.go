@@ -28,8 +28,11 @@ func measured() *table {
 			continue
 		}
 		for i := range loads {
-			r := &bench.Result{IOPS: 100_000, MBps: 2000, FramesSent: 1000, TargetUsPerIO: 10, ClientUsPerIO: 3, Targets: []bench.Target{{Pid: 1}},
+			r := &bench.Result{IOPS: 100_000, MBps: 2000, FramesSent: 1000, TargetUsPerIO: 4, ClientUsPerIO: 3, Targets: []bench.Target{{Pid: 1}},
 				Latency: bench.Latency{P50: 100, P99: 200, P999: 300}}
+			if row == rowVblade {
+				r.IOPS = 40_000
+			}
 			t.add(row, loads[i].name, r)
 		}
 	}
@@ -72,25 +75,25 @@ func TestGoalsNotice(t *testing.T) {
 		change func(r *bench.Result)
 		missed bool
 	}{
-		{[]string{"Clade 2+1: 4 KiB write, qd 1"}, row21, "w1", func(r *bench.Result) { r.IOPS = 474 }, false},
-		{[]string{"Clade 2+1: 4 KiB write, qd 1"}, row21, "w1", func(r *bench.Result) { r.IOPS = 473 }, true},
+		{[]string{"Clade 2+1: 4 KiB write, qd 1"}, row21, "w1", func(r *bench.Result) { r.IOPS = 948 }, false},
+		{[]string{"Clade 2+1: 4 KiB write, qd 1"}, row21, "w1", func(r *bench.Result) { r.IOPS = 947 }, true},
 		{[]string{"Clade 2+1: 4 KiB write, qd 16"}, row21, "w16", func(r *bench.Result) { r.IOPS = 6859 }, true},
 		{[]string{"Clade 2+1: 4 KiB write, qd 64"}, row21, "w64", func(r *bench.Result) { r.IOPS = 20_799 }, true},
-		{[]string{"Clade 2+1: 4 KiB read, qd 16"}, row21, "r16", func(r *bench.Result) { r.IOPS = 17_229 }, true},
+		{[]string{"Clade 2+1: 4 KiB read, qd 16"}, row21, "r16", func(r *bench.Result) { r.IOPS = 51_689 }, true},
 		{[]string{"Clade 2+1: 1 MiB sequential write"}, row21, "sw", func(r *bench.Result) { r.MBps = 285 }, true},
 		{[]string{"Clade 2+1: 1 MiB sequential read"}, row21, "sr", func(r *bench.Result) { r.MBps = 824 }, false},
-		{[]string{"MTU 1500: 4 KiB write, qd 64"}, row21Small, "w64", func(r *bench.Result) { r.IOPS = 49_999 }, true},
-		{[]string{"MTU 1500: 4 KiB write, qd 64"}, row21Small, "w64", func(r *bench.Result) { r.IOPS = 50_000 }, false},
+		{[]string{"MTU 1500: 4 KiB write, qd 64"}, row21Small, "w64", func(r *bench.Result) { r.IOPS = 74_999 }, true},
+		{[]string{"MTU 1500: 4 KiB write, qd 64"}, row21Small, "w64", func(r *bench.Result) { r.IOPS = 75_000 }, false},
 		{[]string{"latency", "fdatasync"}, row21, "w1", func(r *bench.Result) { r.Latency.P50 = 300 }, false},
 		{[]string{"latency", "fdatasync"}, row21, "w1", func(r *bench.Result) { r.Latency.P50 = 301 }, true},
-		{[]string{"on tmpfs: 4 KiB read, qd 1,", rowVblade}, rowRAM, "r1", func(r *bench.Result) { r.IOPS = 99_999 }, true},
-		{[]string{"on tmpfs: 4 KiB read, qd 1,", rowNull}, rowRAM, "r1", func(r *bench.Result) { r.IOPS = 75_500 }, false},
-		{[]string{"on tmpfs: 4 KiB read, qd 1,", rowNull}, rowRAM, "r1", func(r *bench.Result) { r.IOPS = 75_400 }, true},
-		{[]string{"on tmpfs: 4 KiB write, qd 64,", rowVblade}, rowRAM, "w64", func(r *bench.Result) { r.IOPS = 99_999 }, true},
-		{[]string{"CPU", "write, qd 64"}, row21, "w64", func(r *bench.Result) { r.TargetUsPerIO = 61 }, true},
-		{[]string{"CPU", "read, qd 64"}, row21, "r64", func(r *bench.Result) { r.TargetUsPerIO = 21 }, true},
-		{[]string{"CPU", "read from disk, qd 64"}, row21, "d64", func(r *bench.Result) { r.TargetUsPerIO = 41 }, true},
-		{[]string{"Clade 4+2: 4 KiB write, qd 1,"}, row42, "w1", func(r *bench.Result) { r.IOPS = 69_999 }, true},
+		{[]string{"on tmpfs: 4 KiB read, qd 1,", rowVblade}, rowRAM, "r1", func(r *bench.Result) { r.IOPS = 39_999 }, true},
+		{[]string{"on tmpfs: 4 KiB read, qd 1,", rowNull}, rowRAM, "r1", func(r *bench.Result) { r.IOPS = 75_000 }, false},
+		{[]string{"on tmpfs: 4 KiB read, qd 1,", rowNull}, rowRAM, "r1", func(r *bench.Result) { r.IOPS = 74_999 }, true},
+		{[]string{"on tmpfs: 4 KiB write, qd 64,", rowVblade}, rowRAM, "w64", func(r *bench.Result) { r.IOPS = 47_999 }, true},
+		{[]string{"CPU", "write, qd 64"}, row21, "w64", func(r *bench.Result) { r.TargetUsPerIO = 41 }, true},
+		{[]string{"CPU", "read, qd 64"}, row21, "r64", func(r *bench.Result) { r.TargetUsPerIO = 6 }, true},
+		{[]string{"CPU", "read from disk, qd 64"}, row21, "d64", func(r *bench.Result) { r.TargetUsPerIO = 27 }, true},
+		{[]string{"Clade 4+2: 4 KiB write, qd 1,"}, row42, "w1", func(r *bench.Result) { r.IOPS = 84_999 }, true},
 		{[]string{"Clade 4+2: 4 KiB write, qd 64,"}, row42, "w64", func(r *bench.Result) { r.IOPS = 60_001 }, false},
 		{[]string{"Clade 2+1: p99.9", "write, qd 16"}, row21, "w16", func(r *bench.Result) { r.Latency.P999 = 1001 }, true},
 	} {
