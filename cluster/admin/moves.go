@@ -2,10 +2,8 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"net/http"
 
-	"clade/cluster/refusal"
 	"clade/cluster/runtime"
 )
 
@@ -21,13 +19,5 @@ func (s *Server) plan(w http.ResponseWriter, req *http.Request) {
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
 	moves, err := runtime.Moves{Node: s.node}.Plan(ctx, body.request())
-	var refused *refusal.Error
-	switch {
-	case errors.As(err, &refused):
-		refuse(w, http.StatusConflict, err)
-	case err != nil:
-		refuse(w, http.StatusServiceUnavailable, err)
-	default:
-		answer(w, http.StatusOK, moves)
-	}
+	conclude(w, moves, err, http.StatusServiceUnavailable)
 }

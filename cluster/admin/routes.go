@@ -122,6 +122,19 @@ func refuse(w http.ResponseWriter, code int, err error) {
 	answer(w, code, out)
 }
 
+// conclude sends a result, or its error: a refusal as a conflict, any other with the status failed.
+func conclude(w http.ResponseWriter, result any, err error, failed int) {
+	var refused *refusal.Error
+	switch {
+	case errors.As(err, &refused):
+		refuse(w, http.StatusConflict, err)
+	case err != nil:
+		refuse(w, failed, err)
+	default:
+		answer(w, http.StatusOK, result)
+	}
+}
+
 // read parses a body. If it returns false it has sent an error.
 func read(w http.ResponseWriter, req *http.Request, v any) bool {
 	d := json.NewDecoder(http.MaxBytesReader(w, req.Body, bodyMax))
@@ -233,15 +246,7 @@ func (s *Server) disk(w http.ResponseWriter, req *http.Request) {
 	}
 	reply, err := s.node.Disks().Add(req.Context(), q)
 	s.record(req, describeDisk(&q), err)
-	var refused *refusal.Error
-	switch {
-	case errors.As(err, &refused):
-		refuse(w, http.StatusConflict, err)
-	case err != nil:
-		refuse(w, http.StatusInternalServerError, err)
-	default:
-		answer(w, http.StatusOK, reply)
-	}
+	conclude(w, reply, err, http.StatusInternalServerError)
 }
 
 // diskUse says what a disk is to the cluster that somebody wants to make blank. It changes nothing.
