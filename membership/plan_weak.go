@@ -48,9 +48,14 @@ func (all *weakNodes) of(n raid.NodeID) *weakNode {
 // judge finds the nodes that are weak now.
 func (all *weakNodes) judge(h *Health, nowNs int64) {
 	*all = slices.DeleteFunc(*all, func(w weakNode) bool { return w.times == 0 || nowNs-w.untilNs > shunMaxNs })
+	loses := slices.ContainsFunc(h.Nodes, func(n NodeHealth) bool {
+		return slices.ContainsFunc(n.Heard, func(b HeardBeacon) bool { return b.Missed >= lossyBeacons })
+	})
 	for i := range h.Nodes {
-		n := &h.Nodes[i]
-		why := weakness(h, n, nowNs)
+		n, why := &h.Nodes[i], ""
+		if n.Starved || loses { // seldom, and it looks at all pairs of nodes
+			why = weakness(h, n, nowNs)
+		}
 		if w := all.of(n.Node); w != nil {
 			w.why = why
 		} else if why != "" {

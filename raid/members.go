@@ -61,9 +61,10 @@ func (l disks) hangs(x *disk, t *clock, hangNs int64) bool {
 		!slices.ContainsFunc(l, func(y *disk) bool { return y != x && y.inW && (!y.link.started || y.overdueNs(t) > hangNs/4) })
 }
 
-// calm reports whether a disk can be reached, owes nothing, and is not about to be dropped: as all disks of an idle volume, in each turn of the node.
+// calm reports whether a disk can be reached, owes nothing, and is not about to be dropped. So are all disks of an idle volume.
 func (x *disk) calm() bool {
-	return x.link.up && x.link.started && !x.link.nodeDead && x.away.drop == dropNone && len(x.chain.sent) == 0 && x.roll.sent <= x.roll.has && x.triedNs == 0
+	return x.link.up && x.link.started && !x.link.nodeDead && x.away.drop == dropNone &&
+		len(x.chain.sent) == 0 && x.roll.sent <= x.roll.has && x.triedNs == 0
 }
 
 // backOff sets when a disk may join again: later each time, so that a flapping disk does not cost redundancy again and again (B: L5).
