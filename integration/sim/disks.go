@@ -258,7 +258,10 @@ func (o *operator) reuse(d *hostDisk) {
 		}
 		o.want(&task{
 			what: fmt.Sprintf("disk %d is added", d.number),
-			done: func(s *membership.State) bool { return d.id != 0 || s.DiskUUID(d.uuid) != nil },
+			done: func(s *membership.State) bool {
+				retired := o.w.shape.rates[faultEmpty] > 0 && !o.w.shape.recovers && s.Former(d.h.id())
+				return d.id != 0 || s.DiskUUID(d.uuid) != nil || retired
+			},
 			next: func(*membership.State) wire.AdminRequest { return proposal("disk_add", o.w.diskAdd(d)) },
 		})
 	})
