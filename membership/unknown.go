@@ -111,6 +111,10 @@ func (v *Volume) Stray(d raid.DiskID, h *raid.Holding) bool {
 		mutated("STRAY_GROWTH") {
 		return false
 	}
+	first := slices.IndexFunc(v.Unknown, func(u UnknownGrowth) bool { return h.Gen < u.End })
+	if v.Data.Moved != 0 && h.Start <= v.Unknown[first].Epoch { // the old state knew all that the disk has, and it has moved away since
+		return false
+	}
 	return !slices.ContainsFunc(v.Data.Extents, func(x raid.Extent) bool {
 		return slices.ContainsFunc(x.Shards, func(p raid.Placement) bool { return p.Gen == h.Gen })
 	})
