@@ -158,6 +158,12 @@ func TestAFoundingKnowsOfAnotherLayout(t *testing.T) {
 	if is.Layout.K != 3 || !older.Data.Elsewhere(is.Places()) {
 		t.Error("a state that knows nothing of it serves the volume")
 	}
+	begun := planned
+	begun.Data = planned.Data.Clone()
+	begun.Rounds().movedSince(&raid.Roster{Epoch: is.Epoch, Places: raid.Places{Extents: is.Places().Extents, Moving: is.Moved}})
+	if _, why := begun.Rounds().Current(); why != MoveLayout {
+		t.Errorf("the round under way is for %q, so nothing would take it back", why)
+	}
 	planned.Data = planned.Data.Clone()
 	planned.Rounds().movedSince(&raid.Roster{Epoch: is.Epoch, Places: is.Places()})
 	if d := planned.Data; d.Layout != is.Layout || d.Places() != is.Places() || !reflect.DeepEqual(d.Extents, is.Extents) || planned.Growth != nil {

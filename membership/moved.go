@@ -25,6 +25,7 @@ func (of Rounds) movedSince(r *raid.Roster) {
 			}
 		} else if planned != nil && planned.Gen == gen && (planned.Layout.K == 0 || planned.follows(d)) {
 			planned.begin(d)
+			v.MovesFor = planned.Why
 		}
 		if gen == r.Places.Moved && d.Exchangeable() && raid.NewestGen(d.Twins) == gen {
 			of.settleTwins()
