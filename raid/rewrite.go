@@ -26,6 +26,7 @@ type neighbour struct {
 	row  *row // refs keeps it in the cache
 	role int
 	of   regionKey // of that other row
+	lost bool      // it could not be read. The row itself knows that only of the blocks that its last fetch has tried
 }
 
 // twinBlock is a block for a disk.
@@ -67,7 +68,7 @@ func (m *rewriter) admit(r *request) {
 			if from, ok := m.sourceOf(t.key, role); ok && role != t.role {
 				x := m.cache.get(from.key)
 				x.refs++
-				r.beside = append(r.beside, neighbour{x, from.role, t.key.region()})
+				r.beside = append(r.beside, neighbour{row: x, role: from.role, of: t.key.region()})
 			}
 		}
 	}
@@ -78,14 +79,16 @@ func (m *rewriter) admit(r *request) {
 // A neighbour that no disk can read must not keep a host from writing. The write then leaves the twins out, but only when Raft no longer counts their
 // region as full: this owner may die in the next moment (T17).
 func (m *rewriter) waits(r *request, pass uint64, fetch bool) (wait bool) {
-	for _, n := range r.beside {
+	for i := range r.beside {
+		n := &r.beside[i]
 		switch x := n.row; {
 		case x.latest(n.role) != nil, x.pass == pass && x.cover[n.role] == fullCover:
-		case x.lost.has(n.role):
+		case x.lost.has(n.role), n.lost && !mutated("LOST_BY_TURNS"):
+			n.lost = true
 			wait = m.moves.reopen(n.of) < m.claimed && !mutated("T17") || wait
 		default:
 			if wait = true; fetch {
-				m.lacks = append(m.lacks, n)
+				m.lacks = append(m.lacks, *n)
 			}
 		}
 	}

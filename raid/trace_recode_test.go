@@ -15,6 +15,7 @@ func init() {
 	stories = append(stories,
 		story{"T16", writesGoToTheOtherLayout},
 		story{"T17", aNeighbourCannotBeRead},
+		story{"LOST_BY_TURNS", twoNeighboursCannotBeRead},
 		story{"T18", theOtherLayoutOfADiskThatWasAway},
 		story{"UNUSED_LOST", whatHasNoAddressIsNeverLost},
 		story{"RECODE_UNSURE", anUnsureVolumeCopiesAnew})
@@ -196,4 +197,28 @@ func TestAnExchangeOfLayoutsKeepsAllAddresses(t *testing.T) {
 			t.Errorf("k = %d: %+v, want %+v", k, v, tr.v)
 		}
 	}
+}
+
+// Blocks 2 and 3 share a row, and neither can be read. Without a parity, the failed read of one tells nothing of the other. Block 0 has both
+// beside it in its new row, and can still be written (T17).
+func twoNeighboursCannotBeRead(t testing.TB) {
+	tr, w := recoding(t, 4, 1)
+	tr.lose(diskC)
+	tr.until("C is out", func() bool { return !tr.v.Member(diskC).InSync })
+	v := tr.v.Clone()
+	v.Member(diskC).Stale = 0 // nothing is awaited of it
+	tr.set(v)
+	w = tr.anew(w)
+	tr.disk(diskA).Spoil(1)
+	tr.disk(diskB).Spoil(1)
+	reads := 0
+	w.held = func(r DiskRequest) bool {
+		if _, ok := r.(*ReqRead); ok {
+			reads++
+		}
+		return reads > 100 // or the story would never end
+	}
+	token := w.begin(0, 77)
+	tr.pass(second)
+	w.mustAck(token, 0, 77)
 }
