@@ -81,7 +81,9 @@ func (s *scrubber) start(nowNs int64, seed uint64) {
 		s.Total = total
 	}
 	if s.Total != total || s.Next >= total {
-		s.ScrubStatus = ScrubStatus{Next: seed % max(total, 1), Total: total}
+		if s.Next, s.Total = seed%max(total, 1), total; s.Left > 0 { // its regions are others now, and an operator waits for a whole pass
+			s.Left = total
+		}
 	}
 	s.dueNs = nowNs + s.everyNs()
 }

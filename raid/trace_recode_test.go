@@ -222,3 +222,15 @@ func twoNeighboursCannotBeRead(t testing.TB) {
 	tr.pass(second)
 	w.mustAck(token, 0, 77)
 }
+
+// A scrub that an operator waits for is not taken for finished when the exchange has replaced the shards that it was to read.
+func TestAScrubGoesOnWithAnotherLayout(t *testing.T) {
+	tr, w := recoding(t, 4, 1)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	tr.scrub = ScrubStatus{Total: 2, Left: 2, Asked: 3}
+	w = tr.handOver(w)
+	tr.until("the pass is over", func() bool { return w.o.Status().Scrub.Left == 0 })
+	if s := w.o.Status().Scrub; s.Asked != 4 || w.count(EventScrubbed) != 1 {
+		t.Errorf("%+v after %d passes", s, w.count(EventScrubbed))
+	}
+}
