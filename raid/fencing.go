@@ -88,13 +88,13 @@ func (f *fencing) decide(v *Volume, nowNs, waitNs int64, dead func(DiskID) bool)
 	if v.Unsure {
 		asked = v.Disks() // any of them may know most
 	}
-	heard, waiting := DiskSet{}, false
+	heard, waiting, emptied := DiskSet{}, false, v.emptied()
 	for _, d := range asked {
 		r := f.of(d)
 		switch {
 		case r != nil && !r.gone:
 			heard = append(heard, d)
-		case r == nil && (!f.aliveKnown || f.alive.Has(d)) && !dead(d) && !v.emptied()[d]:
+		case r == nil && (!f.aliveKnown || f.alive.Has(d)) && !dead(d) && !emptied[d]:
 			waiting = true
 		}
 	}

@@ -234,3 +234,22 @@ func TestAScrubGoesOnWithAnotherLayout(t *testing.T) {
 		t.Errorf("%+v after %d passes", s, w.count(EventScrubbed))
 	}
 }
+
+// An exchange has 0.3 s, so a turn must not go through all shards once for each disk that has yet to report.
+func TestAnExchangeIsNoSlowerWithManyDisks(t *testing.T) {
+	const disks = 64
+	v := &Volume{ID: 1, Layout: Layout{K: 1, UnitBytes: BlockBytes}, Epoch: 2, Owner: 1}
+	v.Recoding.Layout = Layout{K: 2, UnitBytes: BlockBytes}
+	for i := range disks {
+		v.Members = append(v.Members, Member{Disk: DiskID(i + 1), InSync: true})
+		v.Extents = append(v.Extents, Extent{Regions: 2, Shards: []Placement{{Disk: DiskID(i + 1)}}})
+		for pos := range 2 {
+			v.Twins = append(v.Twins, Twin{Extent: uint32(i), Position: pos, Placement: Placement{Disk: DiskID(pos + 1), Gen: 2}, Regions: 1})
+		}
+	}
+	v.Exchange()
+	o := NewOwner(OwnerConfig{Node: 1}, v, 0)
+	if n := testing.AllocsPerRun(1, func() { o.Turn() }); n >= disks || o.State() != OwnerFencing {
+		t.Errorf("%v allocations in a turn, state %v", n, o.State())
+	}
+}
