@@ -25,7 +25,11 @@ import (
 )
 
 // moveFlags are the flags of commands that have data move.
-type moveFlags struct{ dryRun, undo, yes bool }
+type moveFlags struct {
+	dryRun, undo, yes bool
+
+	warning string // ends the plan, so that it is read before the command is confirmed
+}
 
 // add gives a command the flags. undo says what --undo does; empty: it has none.
 func (f *moveFlags) add(cmd *cobra.Command, undo string) {
@@ -67,6 +71,9 @@ func (f *moveFlags) run(cmd *cobra.Command, t *Target, c membership.Body, its fu
 	var plan strings.Builder
 	if !f.undo {
 		printPlan(&plan, out.Moves)
+	}
+	if f.warning != "" {
+		fmt.Fprintln(&plan, cli.Wrap("warning: "+f.warning, "  ", cli.Columns))
 	}
 	if f.dryRun {
 		return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintln(w, plan.String()+"this was a dry run: nothing was changed") })
@@ -214,7 +221,7 @@ it lets Clade choose the volume's disks again. To have another node serve a volu
 			c := &membership.VolumeMove{Vol: v.ID, Disks: on, Undo: f.undo}
 			done, gets := "volume "+v.Address, ""
 			if err == nil && layout != "" {
-				c.Layout, gets, err = newLayout(cmd, v, layout)
+				c.Layout, gets, err = f.newLayout(cmd, v, layout)
 			}
 			switch {
 			case err != nil:
@@ -240,7 +247,8 @@ it lets Clade choose the volume's disks again. To have another node serve a volu
 }
 
 // newLayout returns the layout that a volume is to get, and says so; the zero value if it has that layout, and is getting no other.
-func newLayout(cmd *cobra.Command, v *report.VolumeStatus, layout string) (l raid.Layout, text string, err error) {
+// It sets the warning if fewer disks may fail then.
+func (f *moveFlags) newLayout(cmd *cobra.Command, v *report.VolumeStatus, layout string) (l raid.Layout, text string, err error) {
 	want, err := parseLayout(cmd, layout)
 	if err != nil {
 		return l, "", err
@@ -253,9 +261,9 @@ func newLayout(cmd *cobra.Command, v *report.VolumeStatus, layout string) (l rai
 	case want == has:
 		text = " keeps layout " + v.Layout
 	case want.M == 0 && has.M > 0:
-		text += ", without redundancy: any disk that fails then loses its data"
+		f.warning = "it then has no redundancy: any disk that fails loses its data"
 	case want.M < has.M:
-		text += fmt.Sprintf(", which bears the loss of fewer disks: %d instead of %d", want.M, has.M)
+		f.warning = fmt.Sprintf("it then bears the loss of fewer disks: %d instead of %d", want.M, has.M)
 	}
 	return want, text, nil
 }

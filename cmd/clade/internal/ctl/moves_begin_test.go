@@ -1,0 +1,33 @@
+package ctl
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"clade/cluster/admin"
+)
+
+// TestAPlanSaysThatRedundancyIsGivenUp: a dry run shows the plan, and so does the question at a terminal. Afterwards it may be too late.
+func TestAPlanSaysThatRedundancyIsGivenUp(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if req.URL.Path == admin.PathPlan {
+			fmt.Fprint(w, `[]`)
+			return
+		}
+		fmt.Fprint(w, `{"shelf": 7, "volumes": [{"id": 1, "slot": 1, "address": "e7.1", "layout": "2+2"}]}`)
+	}))
+	defer node.Close()
+	for layout, want := range map[string]string{"3+0": "no redundancy", "3+1": "1 instead of 2", "3+2": ""} {
+		var out strings.Builder
+		cmd := volumeMoveCommand(&Target{addr: strings.TrimPrefix(node.URL, "http://")})
+		cmd.SetOut(&out)
+		cmd.SetArgs([]string{"e7.1", "--layout", layout, "--dry-run"})
+		err := cmd.ExecuteContext(t.Context())
+		if err != nil || !strings.Contains(out.String(), want) || strings.Contains(out.String(), "warning") != (want != "") {
+			t.Errorf("%s: %v: %s", layout, err, &out)
+		}
+	}
+}
