@@ -193,8 +193,8 @@ func TestWhatALimitGives(t *testing.T) {
 	}
 	bench := func(slot int, flags string) func() result {
 		var out, said bytes.Buffer
-		cmd := l.command("bench", strings.Fields(fmt.Sprintf("bench -i %s e7.%d --source-mac 02:00:00:00:77:0%[2]d --depth 16 --destroy --json --seconds 2 --warm-up 0.3 %s",
-			sanNIC(0), slot, flags)))
+		line := fmt.Sprintf("bench -i %s e7.%d --source-mac 02:00:00:00:77:0%[2]d --depth 16 --destroy --json", sanNIC(0), slot)
+		cmd := l.command("bench", strings.Fields(line+" --seconds 2 --warm-up 0.3 "+flags))
 		cmd.Stdout, cmd.Stderr = &out, &said
 		must(t, inside(l.InitiatorNamespace(), cmd.Start))
 		return func() (r result) {
