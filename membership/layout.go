@@ -210,13 +210,16 @@ func (p *mover) relayout(v *Volume) bool {
 	for _, x := range p.list {
 		free[x.id] = uint64(max(x.free, 0))
 	}
-	why, twins := p.still(v), of.place(p.s, from, free)
-	if why != "" || twins == nil {
-		mib := of.MiB(v.Choice.Layout) - v.Rounds().mib(kept)
-		x := StuckMoves{Vol: v.ID(), MiB: mib, Reason: MoveLayout, Why: why}
-		if why == "" {
-			x.Why, x.Room = of.whyStuck(p.s, free, mib), true
-		}
+	x := StuckMoves{Vol: v.ID(), MiB: of.MiB(v.Choice.Layout) - v.Rounds().mib(kept), Reason: MoveLayout, Why: p.still(v)}
+	twins := of.place(p.s, from, free)
+	switch {
+	case x.Why != "":
+	case twins == nil:
+		x.Why, x.Room = of.whyStuck(p.s, free, x.MiB), true
+	default:
+		x.Why, x.Room = p.cramps(v, kept, twins), true
+	}
+	if x.Why != "" {
 		p.plan.Stuck = append(p.plan.Stuck, x)
 		return from > 0
 	}

@@ -177,6 +177,8 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 		return "an operator has chosen other disks"
 	case why == MoveLayout && v.Relayout().unwanted() != "":
 		return v.Relayout().unwanted()
+	case why == MoveLayout && !v.Rounds().Swaps(s) && v.Relayout().crampsWith(s, nil) != "": // the exchange frees room as well
+		return "a volume that is thin or has snapshots needs the room"
 	case why == MoveSpreads && (!s.Moving.Spread || len(v.Choice.Disks) > 0):
 		return "it is to spread no more"
 	case why == MoveSpreads && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool { return lost.Has(x.Disk) && v.twinMiB(x.Disk) == 0 }):
@@ -248,7 +250,7 @@ func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
 		i, owner, k := slices.IndexFunc(out, func(c *Move) bool { return c.Vol == m.Vol }), v.Data.Owner, extentKey{v, int(m.Extent)}
 		if m.Why == MoveLayout {
 			if full[m.Vol] == 0 && v.Rounds().mayBegin(s) {
-				if _, err := v.Relayout().twins(s); err == nil {
+				if twins, err := v.Relayout().twins(s); err == nil && v.Relayout().crampsWith(s, twins) == "" {
 					out = append(out, &Move{Vol: m.Vol, Why: m.Why})
 				}
 			}

@@ -274,11 +274,16 @@ func (x Pooling) poolChoices(s *State, works raid.DiskSet) []poolChoice {
 
 // RoomMiB returns by how much the disks that work, and the volume's own, could still enlarge its pool.
 func (x Pooling) RoomMiB(s *State, works raid.DiskSet) uint64 {
-	v := x.v
 	all := x.poolChoices(s, works)
 	on := all[len(all)-1]
+	return x.fitMiB(newRoom((&Create{Disks: on.disks}).candidates(on.state), x.v.Domain, 1))
+}
+
+// fitMiB returns by how much some room, counted in shards of 1 MiB, could enlarge the pool.
+func (x Pooling) fitMiB(room *clusterRoom) uint64 {
+	v := x.v
 	var free []uint64 // by failure domain
-	for _, d := range newRoom((&Create{Disks: on.disks}).candidates(on.state), v.Domain, 1).domains {
+	for _, d := range room.domains {
 		free = append(free, d.fits)
 	}
 	total := uint64(0)
