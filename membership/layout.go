@@ -190,12 +190,10 @@ func (of Relayout) Kept(s *State) []raid.Twin {
 }
 
 // relayout plans the shards of another layout for a volume: one move for each disk that gets some. It reports whether the volume is on its way then.
-// All its present shards are given up in the end, so no other moves are planned for them.
-func (p *mover) relayout(v *Volume) bool {
+// All its present shards are given up in the end, so no other moves are planned for them, but for those on lost disks.
+func (p *mover) relayout(v *Volume, lost raid.DiskSet) bool {
 	of := v.Relayout()
-	kept := of.Kept(p.s)
-	from := len(kept) / max(v.Choice.Layout.Width(), 1)
-	if of.begun() && from == 0 { // twins that are dropped, or former places: they are deleted in a moment
+	if of.begun() { // twins that do not stay, or former places, are deleted in a moment
 		for _, t := range v.moving() {
 			p.take(t.Disk, -int64(t.MiB(v.Data)))
 		}
@@ -203,6 +201,14 @@ func (p *mover) relayout(v *Volume) bool {
 	if !of.Wanted() {
 		return false
 	}
+	kept := of.Kept(p.s)
+	if p.healFirst(v, lost) {
+		kept = nil
+	}
+	for _, t := range kept {
+		p.take(t.Disk, int64(t.MiB(v.Data)))
+	}
+	from := len(kept) / v.Choice.Layout.Width()
 	if from == len(v.Data.Extents) {
 		return true
 	}
@@ -232,6 +238,16 @@ func (p *mover) relayout(v *Volume) bool {
 		p.plan.Moves = append(p.plan.Moves, PlannedMove{ShardMove{To: d}, v.ID(), gets[d], MoveLayout})
 	}
 	return true
+}
+
+// healFirst plans moves for the shards that a volume has on lost disks, and reports whether there are any. Another layout may take days, or wait for
+// an operator, so it begins anew after them. Shards that find no place are not stuck: that layout may do without their disks.
+func (p *mover) healFirst(v *Volume, lost raid.DiskSet) bool {
+	moves, stuck := len(p.plan.Moves), p.plan.Stuck
+	p.anew[v] = false
+	p.leave(v, lost, MoveLost)
+	p.plan.Stuck = stuck
+	return len(p.plan.Moves) > moves
 }
 
 // relaid gives the room back that volumes leave when they have their new layouts. Moves that must end soon do not count on it, but spreading does: it

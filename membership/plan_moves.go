@@ -9,8 +9,8 @@ import (
 )
 
 // Moves.Plan says which shards are to move where. It is a pure function of the state, plans to the end, and finds nothing more to do once its plan is
-// carried out. Volumes that are to get another layout are placed anew, whatever else is to happen to their shards (layout.go). Then go the
-// shards that must leave their disks, each to where a new extent would go; then those of volumes for which an operator has
+// carried out. Volumes that are to get another layout are healed, and then placed anew, whatever else is to happen to their shards (layout.go).
+// Then go the shards that must leave their disks, each to where a new extent would go; then those of volumes for which an operator has
 // chosen other disks. At last data spread over disks with much free room (plan_spread.go).
 //
 // Free room is measured as for new volumes: that of the machine, then that of the disk. By that of disks alone, every second new cluster would begin
@@ -52,6 +52,11 @@ type MovePlan struct {
 	Stuck []StuckMoves
 }
 
+// Heals reports whether the plan rebuilds shards of a volume that are on a lost disk.
+func (p *MovePlan) Heals(vol raid.VolumeID) bool {
+	return slices.ContainsFunc(p.Moves, func(m PlannedMove) bool { return m.Vol == vol && m.Why == MoveLost })
+}
+
 // MoveOptions says what to plan.
 type MoveOptions struct {
 	Lost      raid.DiskSet // disks that have been lost for long and that no spare replaces
@@ -73,7 +78,10 @@ func (all Moves) Plan(opt MoveOptions) *MovePlan {
 	p, lost := all.mover(opt.Lost), opt.Lost
 	p.limit = opt.Limit
 	for _, v := range s.Volumes {
-		p.anew[v] = p.relayout(v)
+		p.anew[v] = v.Relayout().Wanted() // their shards make no room for others
+	}
+	for _, v := range s.Volumes {
+		p.anew[v] = p.relayout(v, lost)
 	}
 	for _, v := range s.Volumes {
 		p.leave(v, lost, MoveLost)

@@ -70,9 +70,7 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 	lost, spread := p.lostForLong(s, nowNs), m.maySpread(s, nowNs)
 	for _, v := range s.Volumes {
 		if why := m.unwanted(s, v, lost, nowNs); why != "" {
-			twins, _ := v.Rounds().Current()
-			out = append(out, Decision{Propose: &MoveDrop{Vol: v.ID(), Gen: twins[len(twins)-1].Gen},
-				Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)})
+			out = append(out, dropRound(v, why))
 		}
 	}
 	if len(out) > 0 {
@@ -82,6 +80,12 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 		return out
 	}
 	plan := m.memo.Plan(s, MoveOptions{Lost: lost, Spread: spread, Spreading: s.Moving.SpreadMiB > 0, Limit: movesAhead})
+	for _, v := range s.Volumes {
+		twins, why := v.Rounds().Current()
+		if len(twins) > 0 && why == MoveLayout && plan.Heals(v.ID()) && (!v.Rounds().Swaps(s) || v.Retries > 0) {
+			out = append(out, dropRound(v, "the shards of a lost disk go first"))
+		}
+	}
 	for _, c := range (Moves{s}).nextRounds(plan) {
 		why := fmt.Sprintf("%d shards of volume %s are to move: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)
 		if c.Parity {
@@ -95,6 +99,12 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 		return m.ended(s, nowNs)
 	}
 	return out
+}
+
+// dropRound takes the newest round of a volume back.
+func dropRound(v *Volume, why string) Decision {
+	twins, _ := v.Rounds().Current()
+	return Decision{Propose: &MoveDrop{Vol: v.ID(), Gen: raid.NewestGen(twins)}, Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)}
 }
 
 // maySpread reports whether data may spread now: not while anything is degraded, or soon after disks came or went.
@@ -244,17 +254,17 @@ func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
 			busy[v.Data.Owner], urgent[v.Data.Owner] = true, urgent[v.Data.Owner] || why == MoveLost
 		}
 	}
-	full, seen := map[raid.VolumeID]uint64{}, map[extentKey]bool{}
+	full, seen, tried := map[raid.VolumeID]uint64{}, map[extentKey]bool{}, map[raid.VolumeID]bool{}
 	for _, m := range plan.Moves {
 		v := s.Volume(m.Vol)
 		i, owner, k := slices.IndexFunc(out, func(c *Move) bool { return c.Vol == m.Vol }), v.Data.Owner, extentKey{v, int(m.Extent)}
 		if m.Why == MoveLayout {
-			if full[m.Vol] == 0 && v.Rounds().mayBegin(s) {
+			if v.Rounds().mayBegin(s) && !tried[m.Vol] && !plan.Heals(m.Vol) {
 				if twins, err := v.Relayout().twins(s); err == nil && v.Relayout().crampsWith(s, twins) == "" {
 					out = append(out, &Move{Vol: m.Vol, Why: m.Why})
 				}
 			}
-			full[m.Vol] = roundMiB
+			tried[m.Vol] = true
 			continue
 		}
 		later := seen[k] // the moves of one extent go in their order, each in another round

@@ -118,6 +118,9 @@ func listMoves(w *View, plan *membership.MovePlan, ways bool) []Move {
 		if row := v.Data.Member(p.To); m.Waits == "" && row != nil && !row.InSync {
 			m.Waits = fmt.Sprintf("disk %d has to be in sync first", p.To)
 		}
+		if m.Waits == "" && p.Why == membership.MoveLayout && plan.Heals(p.Vol) {
+			m.Waits = "the shards of a lost disk go first"
+		}
 	}
 	for _, x := range plan.Stuck {
 		v := s.Volume(x.Vol)
