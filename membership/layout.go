@@ -157,14 +157,14 @@ func (of Relayout) placeOn(s *State, from int, free map[raid.DiskID]uint64, only
 }
 
 // twins returns the new shards for a round that may be planned now, or why none may.
-func (of Relayout) twins(s *State) ([]raid.Twin, error) {
+func (of Relayout) twins(s *State, avoid raid.DiskSet) ([]raid.Twin, error) {
 	v := of.v
 	if !of.Wanted() || v.Round != nil || len(v.Data.Twins) > 0 && (!of.goesOn() || v.Data.Exchangeable()) {
 		return nil, fmt.Errorf("it is to get no other layout, or its shards are moving already: %w", ErrExists)
 	}
 	free := Moves{s}.freeRoom()
 	for i := range s.Disks {
-		if d := &s.Disks[i]; !d.takesShards(s) || d.KeepsMiB > 0 {
+		if d := &s.Disks[i]; !d.takesShards(s) || d.KeepsMiB > 0 || avoid.Has(d.ID) {
 			delete(free, d.ID)
 		}
 	}
@@ -173,6 +173,17 @@ func (of Relayout) twins(s *State) ([]raid.Twin, error) {
 		return nil, fmt.Errorf("another layout: %w", ErrNoSpace)
 	}
 	return twins, nil
+}
+
+// nextRound returns the command for a round that may be planned now, or nil. It does without some disks if it can.
+func (of Relayout) nextRound(s *State, avoid raid.DiskSet) *Move {
+	if twins, err := of.twins(s, avoid); err == nil && of.crampsWith(s, twins) == "" {
+		return &Move{Vol: of.v.ID(), Why: MoveLayout, Avoid: avoid}
+	}
+	if len(avoid) > 0 {
+		return of.nextRound(s, nil)
+	}
+	return nil
 }
 
 // Kept returns the twins with the wanted layout that are to stay: those under way, then the planned ones.

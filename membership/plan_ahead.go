@@ -34,7 +34,8 @@ func (opt MoveOptions) key(s *State) []uint64 {
 	}
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		key = append(key, uint64(d.ID), d.AttachGen, d.KeepsMiB, uint64(d.Heir), flags(d.State == DiskOK, d.Leaves, opt.Lost.Has(d.ID)))
+		key = append(key, uint64(d.ID), d.AttachGen, d.KeepsMiB, uint64(d.Heir), flags(d.State == DiskOK, d.Leaves, opt.Lost.Has(d.ID),
+			opt.Avoid.Has(d.ID)))
 	}
 	for _, v := range s.Volumes {
 		d := v.Data

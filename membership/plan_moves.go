@@ -60,6 +60,7 @@ func (p *MovePlan) Heals(vol raid.VolumeID) bool {
 // MoveOptions says what to plan.
 type MoveOptions struct {
 	Lost      raid.DiskSet // disks that have been lost for long and that no spare replaces
+	Avoid     raid.DiskSet // disks that get shards only if others will not do
 	Spread    bool         // data spread by themselves
 	Spreading bool         // they do already: it ends later than it begins
 	Limit     int          // so many moves suffice; 0: all
@@ -77,6 +78,9 @@ func (all Moves) Plan(opt MoveOptions) *MovePlan {
 	s := all.In
 	p, lost := all.mover(opt.Lost), opt.Lost
 	p.limit = opt.Limit
+	for _, x := range p.list {
+		x.avoided = opt.Avoid.Has(x.id)
+	}
 	for _, v := range s.Volumes {
 		p.anew[v] = v.Relayout().Wanted() // their shards make no room for others
 	}
@@ -143,6 +147,7 @@ type moverDisk struct {
 	on    []extentKey // those that have moved here; after index, all that have or had a shard here
 
 	machine raid.NodeID // the node that stands for its machine
+	avoided bool        // see MoveOptions
 }
 
 type extentKey struct {
@@ -282,9 +287,12 @@ func (p *mover) best(k extentKey, from, heir raid.DiskID) (out *moverDisk) {
 func (x *moverDisk) better(v *Volume, o *moverDisk, heir raid.DiskID) bool {
 	rank := func(x *moverDisk) (n int) {
 		if x.id == heir {
-			n += 4
+			n += 8
 		}
 		if v.Choice.Disks.Has(x.id) {
+			n += 4
+		}
+		if !x.avoided {
 			n += 2
 		}
 		if row := v.Data.Member(x.id); row == nil || row.InSync {

@@ -10,10 +10,11 @@ import (
 // Times of the leader's decisions about moves.
 const (
 	movesEveryNs = 3e8
-	healEveryNs  = 5e9       // the search for a spare takes long
-	roundStuckNs = 10 * 60e9 // then moves whose disk is away are planned anew
-	settleNs     = 30 * 60e9 // for so long no disk has to come or go before data spread: several new disks make one plan
-	awaitMovesNs = 10 * 60e9 // for so long what an operator has said for the time of the moves holds though none have begun
+	healEveryNs  = 5e9        // the search for a spare takes long
+	roundStuckNs = 10 * 60e9  // then moves whose disk is away are planned anew
+	settleNs     = 30 * 60e9  // for so long no disk has to come or go before data spread: several new disks make one plan
+	awaitMovesNs = 10 * 60e9  // for so long what an operator has said for the time of the moves holds though none have begun
+	avoidNs      = 2 * 3600e9 // for so long disks that have made no shards for a round are the last choice
 	goneNs       = 24 * 3600e9
 	roundMiB     = 9 << 10 // about what is copied in a quarter of an hour under load
 	movesAhead   = 4 * MaxRound
@@ -30,6 +31,9 @@ type moves struct {
 	heals     raid.DiskSet
 	said      uint64 // Moving.Said
 	saidNs    int64  // since when it has that value
+
+	avoid   raid.DiskSet // disks for whose shards a round has waited in vain
+	avoidNs int64        // when the first of them was added
 }
 
 // roundWait is since when a round waits for a disk.
@@ -67,6 +71,9 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 	if m.saidNs == 0 || m.said != s.Moving.Said {
 		m.said, m.saidNs = s.Moving.Said, nowNs
 	}
+	if len(m.avoid) == 0 || nowNs-m.avoidNs >= avoidNs {
+		m.avoid, m.avoidNs = nil, nowNs
+	}
 	lost, spread := p.lostForLong(s, nowNs), m.maySpread(s, nowNs)
 	for _, v := range s.Volumes {
 		if why := m.unwanted(s, v, lost, nowNs); why != "" {
@@ -79,14 +86,14 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 	if out = (Moves{s}).done(); s.Moving.Stopped {
 		return out
 	}
-	plan := m.memo.Plan(s, MoveOptions{Lost: lost, Spread: spread, Spreading: s.Moving.SpreadMiB > 0, Limit: movesAhead})
+	plan := m.memo.Plan(s, MoveOptions{Lost: lost, Avoid: m.avoid, Spread: spread, Spreading: s.Moving.SpreadMiB > 0, Limit: movesAhead})
 	for _, v := range s.Volumes {
 		twins, why := v.Rounds().Current()
 		if len(twins) > 0 && why == MoveLayout && plan.Heals(v.ID()) && (!v.Rounds().Swaps(s) || v.Retries > 0) {
 			out = append(out, dropRound(v, "the shards of a lost disk go first"))
 		}
 	}
-	for _, c := range (Moves{s}).nextRounds(plan) {
+	for _, c := range (Moves{s}).nextRounds(plan, m.avoid) {
 		why := fmt.Sprintf("%d shards of volume %s are to move: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)
 		if c.Parity {
 			why = fmt.Sprintf("volume %s is to get more parity", s.Volume(c.Vol).Name)
@@ -194,6 +201,9 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 	case why == MoveSpreads && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool { return lost.Has(x.Disk) && v.twinMiB(x.Disk) == 0 }):
 		return "the shards of a lost disk go first"
 	case nowNs-w.sinceNs >= roundStuckNs:
+		if r := v.Round; r != nil {
+			m.avoid = m.avoid.Union(r.Disks().Minus(r.Made))
+		}
 		return "a disk to which shards move has been away for long"
 	}
 	return ""
@@ -239,7 +249,7 @@ func (of Rounds) mayBegin(s *State) bool {
 
 // nextRounds returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes, unless that
 // one is less urgent or cannot go on. They need no room that others have yet to leave.
-func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
+func (all Moves) nextRounds(plan *MovePlan, avoid raid.DiskSet) (out []*Move) {
 	s := all.In
 	if len(plan.Moves) == 0 {
 		return nil
@@ -260,8 +270,8 @@ func (all Moves) nextRounds(plan *MovePlan) (out []*Move) {
 		i, owner, k := slices.IndexFunc(out, func(c *Move) bool { return c.Vol == m.Vol }), v.Data.Owner, extentKey{v, int(m.Extent)}
 		if m.Why == MoveLayout {
 			if v.Rounds().mayBegin(s) && !tried[m.Vol] && !plan.Heals(m.Vol) {
-				if twins, err := v.Relayout().twins(s); err == nil && v.Relayout().crampsWith(s, twins) == "" {
-					out = append(out, &Move{Vol: m.Vol, Why: m.Why})
+				if c := v.Relayout().nextRound(s, avoid); c != nil {
+					out = append(out, c)
 				}
 			}
 			tried[m.Vol] = true

@@ -191,3 +191,27 @@ func TestDataSpreadOverNewDisks(t *testing.T) {
 		t.Errorf("it moves again: %v", did)
 	}
 }
+
+// TestARoundAvoidsADiskThatMadeNoShards for the last one.
+func TestARoundAvoidsADiskThatMadeNoShards(t *testing.T) {
+	for _, c := range []Body{&VolumeMove{Vol: 1, Layout: raid.Layout{K: 3, M: 1}}, &DiskEmpty{Disk: 3, Gen: 1}} {
+		m, p := sixNodes(t), NewPlanner(PlannerOptions{})
+		m.must(1, c)
+		var rounds []raid.DiskSet
+		for now := int64(10e9); now < 15*60e9; now += 5e9 {
+			for _, d := range p.planMoves(m.s, now) {
+				m.must(1, d.Propose)
+				if c, ok := d.Propose.(*Move); ok && c.Vol == 1 {
+					rounds = append(rounds, m.vol().Round.Disks())
+					for _, disk := range m.vol().Round.Disks().Minus(rounds[0][:1]) {
+						m.makeRound(disk)
+					}
+				}
+			}
+			m.runRound(2)
+		}
+		if len(rounds) != 2 || rounds[1].Has(rounds[0][0]) {
+			t.Errorf("%s: the first disk refuses, and the rounds have the disks %v", c.CommandType(), rounds)
+		}
+	}
+}

@@ -32,7 +32,9 @@ func (of Relayout) cramps(s *State, free map[raid.DiskID]uint64, twins []raid.Tw
 			continue
 		}
 		disks := open.Union(v.Data.Disks()) // see poolChoices
-		room := func(free map[raid.DiskID]uint64) uint64 { return v.Pooling().fitMiB(v.Relayout().room(s, free, disks, 1)) }
+		room := func(free map[raid.DiskID]uint64) uint64 {
+			return v.Pooling().fitMiB(v.Relayout().room(s, free, disks, 1))
+		}
 		if mib := room(left); mib < v.Pool.stepMiB() && mib*crampedShare < room(free) {
 			l := of.v.Choice.Layout
 			return fmt.Sprintf("e%d.%d as %d+%d would take the room that e%d.%d needs to grow, as it is thin or has had snapshots: add a disk first",

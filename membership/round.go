@@ -54,6 +54,7 @@ type Move struct {
 	Shards []ShardMove   `json:"shards"`
 	Why    MoveReason    `json:"why,omitempty"`    // MoveLayout, without Shards: the volume gets the layout that an operator has asked for
 	Parity bool          `json:"parity,omitempty"` // instead of Shards: the volume gets the parity that an operator has asked for
+	Avoid  raid.DiskSet  `json:"avoid,omitempty"`  // with MoveLayout: disks that get none of its shards
 }
 
 // ShardMove is the way of one shard. No extent has two shards on a disk.
@@ -114,7 +115,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 		r.Twins, err = v.parity().twins(s)
 		r.Parity = v.Choice.Parity
 	} else if c.Why == MoveLayout {
-		r.Twins, err = v.Relayout().twins(s)
+		r.Twins, err = v.Relayout().twins(s, raid.NewDiskSet(c.Avoid...))
 		r.Layout = v.Choice.Layout
 	}
 	if err != nil {
