@@ -144,7 +144,7 @@ func (w *View) volume(i int) VolumeStatus {
 	}
 	out.ChosenDisks, out.NextLayout = v.Choice.Disks, nextLayout(v)
 	for _, m := range d.Members {
-		if !m.InSync {
+		if !m.InSync && (!d.Recodes() || v.UsedMiB(m.Disk) > 0) { // the volume does not depend on the shards of another layout
 			out.Stale = append(out.Stale, m.Disk)
 		}
 	}
