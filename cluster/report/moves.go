@@ -357,7 +357,8 @@ func (w *View) roundWaits(v *membership.Volume, twins []raid.Twin, r *wire.Volum
 		return fmt.Sprintf("disk %d is resynced first", r.Resync[0].Disk), false
 	case r.Move.Unreadable > 0:
 		return fmt.Sprintf("%d MiB of volume %s have blocks that no disk can read (the log names them), so their shard stays: bring missing disks back, "+
-			"or write these blocks again", r.Move.Unreadable, v.Name), true
+			"or write these blocks again; if no host can write them, copy the volume to a new one with clade initiator copy, and delete it",
+			r.Move.Unreadable, v.Name), true
 	}
 	return "", false
 }
