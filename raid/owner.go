@@ -92,6 +92,9 @@ func NewOwner(cfg OwnerConfig, v *Volume, nowNs int64) *Owner {
 		o.cfg.Missed = nil
 	}
 	o.scrub = scrubber{ScrubStatus: cfg.Scrub, geo: o.geo, pace: o.cfg.Pace, passNs: cfg.ScrubNs} // its status is passed on if this never becomes active
+	if v.Swapped && v.Recodes() {
+		o.scrub.restart(o.cfg.Seed)
+	}
 	o.fence.startNs = nowNs
 	return o
 }

@@ -81,11 +81,17 @@ func (s *scrubber) start(nowNs int64, seed uint64) {
 		s.Total = total
 	}
 	if s.Total != total || s.Next >= total {
-		if s.Next, s.Total = seed%max(total, 1), total; s.Left > 0 { // its regions are others now, and an operator waits for a whole pass
-			s.Left = total
-		}
+		s.restart(seed)
 	}
 	s.dueNs = nowNs + s.everyNs()
+}
+
+// restart forgets how far the pass has come: the volume's regions are others now, as after a change of layout. A requested pass reads them all.
+func (s *scrubber) restart(seed uint64) {
+	total := s.geo.regions()
+	if s.Next, s.Total = seed%max(total, 1), total; s.Left > 0 {
+		s.Left = total
+	}
 }
 
 // everyNs returns the time between two regions of a normal pass, 0 if there is none.

@@ -253,3 +253,26 @@ func TestAnExchangeIsNoSlowerWithManyDisks(t *testing.T) {
 		t.Errorf("%v allocations in a turn, state %v", n, o.State())
 	}
 }
+
+// With fewer data shards the volume has more regions, as if it had grown. But the pass has read none of them.
+func TestAScrubReadsAllOfAnotherLayout(t *testing.T) {
+	tr, w := recoding(t, 1, 1)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	w.kill()
+	v := tr.v.Clone()
+	v.Exchange()
+	tr.set(v)
+	tr.scrub = ScrubStatus{Next: 1, Total: 2, Left: 1}
+	w = tr.takeover()
+	read := map[uint32]bool{}
+	w.held = func(r DiskRequest) bool {
+		if q, ok := r.(*ReqRead); ok {
+			read[q.First/BlocksPerRegion] = true
+		}
+		return false
+	}
+	tr.until("the pass is over", func() bool { return w.count(EventScrubbed) == 1 })
+	if !read[0] || !read[3] {
+		t.Errorf("regions 0 and 3 have data, and these were read: %v", read)
+	}
+}
