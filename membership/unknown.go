@@ -63,8 +63,12 @@ func (s *State) UnknownVolume(id raid.VolumeID) bool {
 
 // skipGrowths remembers the generations between those of an old state, with what the disks that are there have, and those of the new cluster.
 func (v *Volume) skipGrowths(old *raid.Volume, found raid.Found) {
+	known := old.Epoch
+	if old.Full() { // a later epoch may have become active with the twins in place, and then their disks alone have its writes
+		known = old.LastActive
+	}
 	if !mutated("REFOUND_GROWTH") {
-		v.Unknown = append(slices.Clip(v.Unknown), UnknownGrowth{From: max(old.Ver, found.Gen) + 1, End: v.Data.Ver + 1, Epoch: old.Epoch})
+		v.Unknown = append(slices.Clip(v.Unknown), UnknownGrowth{From: max(old.Ver, found.Gen) + 1, End: v.Data.Ver + 1, Epoch: known})
 	}
 }
 
