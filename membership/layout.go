@@ -213,7 +213,7 @@ func (p *mover) relayout(v *Volume, lost raid.DiskSet) bool {
 		return false
 	}
 	kept := of.Kept(p.s)
-	if p.healFirst(v, lost) {
+	if !mutated("HEAL_FIRST") && p.healFirst(v, lost) {
 		kept = nil
 	}
 	for _, t := range kept {

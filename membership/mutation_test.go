@@ -54,6 +54,9 @@ func TestMutationsOfTables(t *testing.T) {
 		"PARITY_IN_SYNC": "TestAVolumeGetsMoreParity",
 		"PARITY_UNTOLD":  "TestAFoundingKnowsOfMoreParity",
 		"T19":            "TestAVolumeGrowsOnItsWayToAnotherLayout",
+		"POOL_FIRST":     "TestAnotherLayoutGivesWayToAPool",
+		"HEAL_FIRST":     "TestHealingGoesBeforeAnotherLayout",
+		"TWINS_SERVED":   "TestTwinsThatMayHaveServedAreKept",
 		"DROP_LAST":      "TestTwinsThatMayHaveTheLastCopyStay",
 
 		"N1": "TestShardsLieOnDifferentMachines",

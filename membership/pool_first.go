@@ -28,7 +28,7 @@ func (of Relayout) cramps(s *State, free map[raid.DiskID]uint64, twins []raid.Tw
 		}
 	}
 	for _, v := range s.Volumes {
-		if v.Pool == nil {
+		if v.Pool == nil || mutated("POOL_FIRST") {
 			continue
 		}
 		disks := open.Union(v.Data.Disks()) // see poolChoices

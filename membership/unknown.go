@@ -64,7 +64,8 @@ func (s *State) UnknownVolume(id raid.VolumeID) bool {
 // skipGrowths remembers the generations between those of an old state, with what the disks that are there have, and those of the new cluster.
 func (v *Volume) skipGrowths(old *raid.Volume, found raid.Found) {
 	known := old.Epoch
-	if old.Full() { // a later epoch may have become active with the twins in place, and then their disks alone have its writes
+	// A later epoch may have become active with the twins in place, and then their disks alone have its writes.
+	if old.Full() && !mutated("TWINS_SERVED") {
 		known = old.LastActive
 	}
 	if !mutated("REFOUND_GROWTH") {
