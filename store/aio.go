@@ -44,8 +44,8 @@ const (
 // togetherMax is the most writes that are started at once: a group, and its long writes in a few regions.
 const togetherMax = 8
 
-// aioWrite is a write, or a few that belong together, that the kernel executes in the background (Linux' native AIO). Others begin only when they have
-// ended. The holder of the disk uses it.
+// aioWrite is a write, or a few that belong together, that the kernel executes in the background (Linux' native AIO). Others begin only when
+// they have ended. The holder of the disk uses it.
 type aioWrite struct {
 	ctx    uintptr     // the kernel's io_context, 0: not made yet
 	never  bool        // not supported by this machine, file system or device
@@ -180,8 +180,8 @@ func (d *fileDevice) startTogether(writes []sideWrite, bell int) bool {
 	return err == nil
 }
 
-// EndThrough takes the outcome, and returns the length of the last write. WriteThrough has to repeat all of them if the kernel did one only in part, or
-// not at all because it would have had to wait, or does not support it here. Every other error is final.
+// EndThrough takes the outcome, and returns the length of the last write. WriteThrough has to repeat all of them if the kernel did one only
+// in part, or not at all because it would have had to wait, or does not support it here. Every other error is final.
 func (d *fileDevice) EndThrough(wait bool) (int, error) {
 	a := &d.aio
 	if len(a.writes) == 0 {

@@ -102,7 +102,8 @@ type starter interface {
 	EndThrough(wait bool) (int, error)
 }
 
-// sideStarter is a starter that can also start a group of the journal, the last of the writes, together with its long writes. EndThrough ends all of them.
+// sideStarter is a starter that can also start a group of the journal, the last of the writes, together with its long writes.
+// EndThrough ends all of them.
 type sideStarter interface {
 	startTogether(writes []sideWrite, bell int) bool
 }

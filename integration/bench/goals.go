@@ -10,8 +10,8 @@ var timesCeph = map[string]struct{ times, rate float64 }{
 	"w1": {6, 158}, "w16": {20, 343}, "w64": {40, 520}, "r1": {24, 777}, "r16": {30, 1723}, "r64": {27, 2380}, "sw": {2, 143}, "sr": {2, 412},
 }
 
-// ofWire is the share of the null target's reads that is wanted. On that machine ggaoed, the fastest other AoE target, got 0.94, 0.60 and 0.80 of them
-// at the depths 1, 16 and 64.
+// ofWire is the share of the null target's reads that is wanted. On that machine ggaoed, the fastest other AoE target, got 0.94, 0.60
+// and 0.80 of them at the depths 1, 16 and 64.
 const ofWire = 0.75
 
 // goal is one line of the list: a measured value against a limit, both in the same unit.

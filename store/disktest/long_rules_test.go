@@ -12,14 +12,14 @@ import (
 // longRig is a disk of format 4 with a volume that was written once.
 func longRig(t testing.TB) (*rig, *Device) {
 	t.Helper()
-	return longRigOf(t, 64<<20)
+	return longRigOf(t, 64<<20, 32<<20)
 }
 
-func longRigOf(t testing.TB, sizeBytes int64) (*rig, *Device) {
+func longRigOf(t testing.TB, sizeBytes, journalBytes int64) (*rig, *Device) {
 	t.Helper()
 	dev := New(sizeBytes, 3)
 	r := &rig{t: t, dev: dev, epoch: map[raid.VolumeID]raid.Epoch{}, strm: map[raid.VolumeID]raid.Stream{}, prev: map[raid.VolumeID]raid.Seq{}, long: true}
-	if err := store.Format(dev, ID, store.FormatOptions{JournalBytes: 32 << 20}); err != nil {
+	if err := store.Format(dev, ID, store.FormatOptions{JournalBytes: journalBytes}); err != nil {
 		t.Fatal(err)
 	}
 	r.open()
@@ -439,7 +439,7 @@ func rottenLong(t testing.TB) {
 func TestStreamsKeepApart(t *testing.T) { twoStreams(t) }
 
 func twoStreams(t testing.TB) {
-	r, dev := longRigOf(t, 256<<20)
+	r, dev := longRigOf(t, 256<<20, 32<<20)
 	r.create(2)
 	for n := raid.Seq(1); n <= 4; n++ {
 		r.write(1, n, uint32(n-1)*whole, whole, n-1)
@@ -482,13 +482,8 @@ func TestNearlyFullDiskSaysSo(t *testing.T) {
 // TestLongWritesDoNotWaitInMemory: on a disk that is never idle, regions move long before the limit for small writes is reached.
 func TestLongWritesDoNotWaitInMemory(t *testing.T) {
 	const regions = 20
-	dev := New(512<<20, 3)
-	r := &rig{t: t, dev: dev, epoch: map[raid.VolumeID]raid.Epoch{}, strm: map[raid.VolumeID]raid.Stream{}, prev: map[raid.VolumeID]raid.Seq{}, long: true}
-	if err := store.Format(dev, ID, store.FormatOptions{JournalBytes: 256 << 20}); err != nil {
-		t.Fatal(err)
-	}
-	r.open()
-	for vol := raid.VolumeID(1); vol <= regions/4; vol++ {
+	r, _ := longRigOf(t, 512<<20, 256<<20)
+	for vol := raid.VolumeID(2); vol <= regions/4; vol++ {
 		r.create(vol)
 	}
 	for vol := raid.VolumeID(1); vol <= regions/4; vol++ {
