@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	. "clade/raid"
+	"clade/raid/raidtest"
 )
 
-func init() { stories = append(stories, story{"OLD_COPY", anOldCopyIsNoDisk}) }
+func init() {
+	stories = append(stories, story{"OLD_COPY", anOldCopyIsNoDisk}, story{"PREDECESSOR", aReplacedDiskIsAnOldCopy})
+}
 
 // writesFor has a host write for some seconds. All disks put everything in place, so that no record is left.
 func (tr *trace) writesFor(w *tracedOwner, seconds int, val byte) {
@@ -30,6 +33,36 @@ func anOldCopyIsNoDisk(t testing.TB) {
 	tr.writesFor(w, 3, 100)
 	w.kill()
 	tr.disks[diskB-1] = old
+	w = tr.serve()
+	for block, val := range tr.want {
+		w.mustRead(block, val)
+	}
+	tr.heal()
+}
+
+// aReplacedDiskIsAnOldCopy: B is lost, misses a few writes within one step, and a blank disk takes its number. Then the cluster goes on from a state that does not
+// know of that, and finds the lost disk again.
+func aReplacedDiskIsAnOldCopy(t testing.TB) {
+	tr := newTrace21(t)
+	tr.rosters = true
+	w := tr.serve()
+	tr.writesFor(w, 1, 1)
+	tr.pass(second)
+	lost := tr.disk(diskB).Copy()
+	tr.disks[diskB-1] = raidtest.New(diskB)
+	w.cut(diskB)
+	tr.until("B is stale", func() bool { return !tr.v.InSync().Has(diskB) })
+	for block := range 8 {
+		w.write(block, 100)
+	}
+	w.connect(diskB)
+	tr.until("B is in sync", func() bool { return tr.v.InSync().Has(diskB) })
+	tr.pass(100 * ms)
+	for _, m := range tr.disks {
+		tr.applyOn(m.ID())
+	}
+	w.kill()
+	tr.disks[diskB-1] = lost
 	w = tr.serve()
 	for block, val := range tr.want {
 		w.mustRead(block, val)

@@ -28,6 +28,9 @@ func (o *Owner) resyncStep() {
 		if !may {
 			continue
 		}
+		if stale == 0 {
+			o.roster.outdate()
+		}
 		j := newJoin(x, stale)
 		o.joins = append(o.joins, j)
 		o.event(OwnerEvent{Kind: EventRejoin, Disk: x.id})

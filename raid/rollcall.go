@@ -22,6 +22,7 @@ type rosters struct {
 	forward []RolledForward // writes of the former epoch that are answered when all of W has started
 	dates   bool            // see date
 	places  bool            // rosters say where the data lie
+	owed    uint64          // steps that it must have before a disk is named: see outdate
 	dated   Seq             // commit point at the last step
 	datedNs int64
 }
@@ -61,7 +62,8 @@ func (r *rosters) change(in DiskSet) {
 // date adds a step to the number of the roster while the volume is written to, if all of W has the present one. So the disks of W are never two
 // steps apart, and a disk that is was restored from an old copy (Outdated).
 func (r *rosters) date(l disks, t *progress) bool {
-	if !r.on || !r.dates || t.commit == r.dated || t.now-r.datedNs < datedEveryNs || !r.heard(l, r.now.No) {
+	due := t.commit != r.dated && t.now-r.datedNs >= datedEveryNs || r.now.steps() < r.owed
+	if !r.on || !r.dates || !due || !r.heard(l, r.now.No) {
 		return false
 	}
 	r.now.No = r.now.stepped()
@@ -69,7 +71,15 @@ func (r *rosters) date(l disks, t *progress) bool {
 	return true
 }
 
-// datedEveryNs is the least time between two steps.
+// outdate is called when a disk begins to be filled from nothing. It may have taken the number of a lost one, which an older state takes for the
+// disk that rosters name. So two steps come before the next name: then the lost disk looks like the old copy that it is.
+func (r *rosters) outdate() {
+	if r.on && r.dates && !mutated("PREDECESSOR") {
+		r.owed = r.now.steps() + 2
+	}
+}
+
+// datedEveryNs is the least time between two steps that writes cause.
 const datedEveryNs = 500 * ms
 
 // tell returns the roster that a disk is sent now, in the request with this id; nil if rosters are not in use.
@@ -91,7 +101,9 @@ func (r *rosters) begun(l disks) bool { return !r.on || l.chained() || mutated("
 
 // mayName reports whether a disk that has caught up may be named (R2): one that has not started may hold a batch that is void in this epoch and in
 // which x takes no part.
-func (r *rosters) mayName(x *disk, l disks) bool { return !r.on || x.roll.named || l.chained() }
+func (r *rosters) mayName(x *disk, l disks) bool {
+	return !r.on || x.roll.named || l.chained() && (r.owed == 0 || r.now.steps() >= r.owed && r.heard(l, r.now.No))
+}
 
 // heard reports whether all of W has this roster or a later one.
 func (r *rosters) heard(l disks, no uint64) bool {
