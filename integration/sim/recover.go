@@ -88,8 +88,8 @@ func (r *recovery) disaster() {
 		}
 	}
 	for !r.recover(there) {
-		if len(away) == 0 && w.shape.damage && !r.accepts {
-			r.accepts = true // what a damaged disk knew alone nobody can tell
+		if len(away) == 0 && (w.shape.damage || w.shape.spareNs > 0) && !r.accepts {
+			r.accepts = true // nobody can tell what a disk knew alone that is damaged, or that a spare has replaced
 			continue
 		}
 		if len(away) == 0 {
@@ -194,6 +194,12 @@ func (r *recovery) recover(there []*host) bool {
 		sources = append(sources, r.find(h, i, f)...)
 	}
 	chosen, err := membership.Choose(sources)
+	if drill := (*membership.DrillError)(nil); errors.As(err, &drill) { // a former node was started later: the operator knows that it was no drill
+		sources = slices.DeleteFunc(sources, func(x membership.Source) bool {
+			return slices.ContainsFunc(drill.Former, func(y membership.Source) bool { return x.Where == y.Where })
+		})
+		chosen, err = membership.Choose(sources)
+	}
 	switch {
 	case errors.Is(err, membership.ErrNoSource):
 		return false

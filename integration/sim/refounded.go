@@ -23,6 +23,13 @@ func (c *invariants) refounded(s *membership.State) {
 	for _, x := range c.shadows {
 		x.held, x.verified = nil, 0
 	}
+	for _, v := range s.Volumes {
+		for _, m := range v.Data.Members { // a disk that has given all its shards away may have deleted the volume, and makes it again
+			if x := c.shadowOf(m.Disk, v.ID()); x != nil && v.UsedMiB(m.Disk) == 0 {
+				x.comes = true
+			}
+		}
+	}
 }
 
 // settingsLostNs is how old a config string, mask or reservation may be that is lost with all logs, if nobody was told that it is set: disks have a

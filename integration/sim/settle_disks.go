@@ -31,7 +31,11 @@ func (w *world) settle() {
 			if x == nil || x.failed {
 				continue
 			}
-			if x.disk.Status().RegionsUsed != s.UsedMiB(x.id) {
+			placed, kept := s.UsedMiB(x.id), uint64(0)
+			if row := s.Disk(x.id); row != nil {
+				kept = row.KeepsMiB // of a former self of the cluster, until an operator lets it go
+			}
+			if has := x.disk.Status().RegionsUsed; has < placed || has > placed+kept {
 				w.fail("disk %d holds %d regions, %d are placed there", d.number, x.disk.Status().RegionsUsed, s.UsedMiB(x.id))
 			}
 			if x.disk.Status().Moved > 0 {
