@@ -246,7 +246,7 @@ func (c *controlHistory) answer(h *history, v *volumeHistory, r *controlRequest,
 		*ops = append(*ops, register.Op{Start: copyAt, End: at, Value: mine, Label: label + " (again)"})
 	default:
 		*ops = append(*ops, register.Op{Start: r.startNs, End: at, Value: now, Label: label})
-		if !r.answered && r.copies > 1 && now != mine {
+		if !r.answered && r.copies > 1 && (now != mine || r.command == cmdReserve) { // the list in an answer may be newer than its refusal
 			*ops = append(*ops, c.earlier(r, mine, at, label))
 		}
 	}

@@ -346,7 +346,7 @@ func (p *process) inboxWaits() bool {
 // judgeFrames hands every answer to the history at the moment when its content was complete.
 func (p *process) judgeFrames(frames []front.TxFrame) {
 	p.w.history.stood = p.w.sched.nowNs < p.h.staleNs
-	p.w.history.uncopied = p.node.CopiesLate()
+	p.w.history.uncopied = p.node.CopiesLate() || !p.w.anyDiskWorks()
 	for _, f := range frames {
 		if b := gather(f); frameType(b) == etherTypeAoE && b[offFlags]&flagResponse != 0 { // nodes discover other targets, too
 			if p.judgeShown(f.Path, b) {

@@ -32,6 +32,21 @@ func (c *invariants) refounded(s *membership.State) {
 	}
 }
 
+// anyDiskWorks reports whether a disk could take a copy of the control state. Without one, answers do not wait for copies.
+func (w *world) anyDiskWorks() bool {
+	for _, h := range w.hosts {
+		if h.proc == nil {
+			continue
+		}
+		for _, d := range h.disks {
+			if x := h.proc.driver(d); x != nil && !x.failed {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // settingsLostNs is how old a config string, mask or reservation may be that is lost with all logs, if nobody was told that it is set: disks have a
 // copy of the control state that is a second old at most, while nodes live.
 const settingsLostNs = second
