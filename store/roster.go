@@ -43,6 +43,7 @@ type heldName struct {
 const (
 	heldNameBytes = 28
 
+	heldNoDisk  raid.DiskID = 0         // the roster names none: all disks of a forced volume are being filled
 	heldPlaces  raid.DiskID = 1<<32 - 1 // Places.Moved in epoch, Places.Moving in no
 	heldExtents raid.DiskID = 1<<32 - 2 // extentsWord in no
 )
@@ -55,7 +56,10 @@ func (vs volumes) heldNames() (out []heldName) {
 		for _, x := range v.roster.In {
 			out = append(out, heldName{v.id, v.roster.Epoch, v.roster.No, x})
 		}
-		if p := v.roster.Places; p != (raid.Places{}) { // behind the disks
+		if p := v.roster.Places; p != (raid.Places{}) { // behind the disks, whose names have the roster's epoch and number
+			if len(v.roster.In) == 0 {
+				out = append(out, heldName{v.id, v.roster.Epoch, v.roster.No, heldNoDisk})
+			}
 			out = append(out, heldName{v.id, raid.Epoch(p.Moved), p.Moving, heldPlaces}, heldName{v.id, 0, extentsWord(p), heldExtents})
 		}
 	}
@@ -80,6 +84,8 @@ func (vs volumes) keepNames(names []heldName) {
 		if v.roster == nil {
 			v.roster = &raid.Roster{Epoch: n.epoch, No: n.no}
 		}
-		v.roster.In = v.roster.In.With(n.disk)
+		if n.disk != heldNoDisk {
+			v.roster.In = v.roster.In.With(n.disk)
+		}
 	}
 }

@@ -31,6 +31,7 @@ func TestARosterStays(t *testing.T) {
 	u.do(&raid.ReqStart{Envelope: raid.Envelope{Epoch: 2, Stream: 1}, Roster: first})
 	for i, r := range []*raid.Roster{first, {Epoch: 2, No: 1<<32 | 7200, In: first.In}, {Epoch: 2, No: 2, In: raid.DiskSet{3, 9}},
 		{Epoch: 2, No: 3, In: raid.DiskSet{3, 9}, Places: raid.Places{Extents: 3, Moved: 7, Moving: 1 << 40}}, {Epoch: 2, No: 4, In: raid.DiskSet{3}, Places: raid.Places{Extents: 1}},
+		{Epoch: 2, No: 5, Places: raid.Places{Extents: 1, Moved: 19}}, // of a forced volume: no disk is in sync yet
 		{Epoch: 2, No: 7, In: raid.DiskSet{1, 2, 3, 4, 5, 6, 7, 8, 9}}} {
 		if i > 0 {
 			out := u.do(&raid.ReqRoster{Envelope: raid.Envelope{Epoch: 2, Stream: 1, ID: 5}, Roster: r})
