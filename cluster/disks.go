@@ -95,3 +95,14 @@ func (t *localDisks) sendShards(s *membership.State, v *membership.Volume, d rai
 	t.out.Disk = append(t.out.Disk, &raid.ReqShards{Envelope: t.own(v.Data.ID, d, v.Data.Epoch), Since: m.Since, Shards: v.Data.ShardsOn(d), Gen: gen,
 		Active: max(v.Data.LastActive, 1)})
 }
+
+// sendKept tells local disks their shards again once the state has caught up with a disk that has kept some.
+func (t *localDisks) sendKept(s *membership.State, v *volume) {
+	if v.keptTo == 0 || v.Conf.Data.LastActive < v.keptTo {
+		return
+	}
+	v.keptTo = 0
+	for _, d := range t.open {
+		t.sendShards(s, v.Conf, d)
+	}
+}

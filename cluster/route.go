@@ -156,6 +156,10 @@ func (n *Node) DiskReplies(nowNs int64, replies []raid.DiskReply) {
 				n.ready.event(Event{Kind: EventVolume, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Conf.Data.Epoch, Disk: r.Disk,
 					Text: "cannot make its new shards: " + why, Bad: true})
 			}
+			if v != nil && r.Kind == raid.RepShards && r.Fence != 0 {
+				v.keptTo = max(v.keptTo, r.Fence)
+				n.disks.sendKept(n.group.State(), v)
+			}
 			if made || r.Kind == raid.RepShards {
 				continue
 			}

@@ -20,9 +20,10 @@ type volume struct {
 	scrubbed raid.ScrubStatus // progress of scrubbing when this node last owned it
 	missed   *raid.Missed     // likewise
 	lossy    lossReports
-	making   []making // shards that local disks make for its growth
-	growsNs  int64    // since when the next epoch will have the new size; 0: it will not
-	turnsNs  int64    // likewise, other places for shards that move
+	keptTo   raid.Epoch // local disks keep shards that are no longer named until the state knows this epoch as active; 0: they keep none
+	making   []making   // shards that local disks make for its growth
+	growsNs  int64      // since when the next epoch will have the new size; 0: it will not
+	turnsNs  int64      // likewise, other places for shards that move
 	pool     poolGrowth
 }
 
@@ -48,6 +49,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 			n.disks.sendShards(n.group.State(), mv, d)
 		}
 	}
+	n.disks.sendKept(n.group.State(), v)
 	n.disks.growStep(n.now, n.group.State(), v)
 	if v.Owner != nil {
 		v.Owner.SetVolume(n.now, mv.Data)

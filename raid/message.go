@@ -118,7 +118,7 @@ type DiskReply struct {
 	To     NodeID // DiskRequest.From
 
 	Nack    NackReason
-	Fence   Epoch  // NackFence
+	Fence   Epoch  // NackFence; Shards: the disk has kept shards that were not named, until a state knows this epoch as active
 	Err     string // Nack: why; Read: what is wrong with the first block that it goes without
 	Report  *Report
 	EndSeq  Seq    // Started, NackGap, Ack

@@ -13,12 +13,11 @@ import (
 // volume is deleted.
 func (d *Disk) doShards(out []raid.DiskReply, r *raid.ReqShards) []raid.DiskReply {
 	v := d.vols.find(r.Vol)
-	if v != nil && r.Active != 0 && v.start > r.Active && !mutated("T8") {
-		return d.shardsDone(out, r) // the state has forgotten epochs, in which shards may have moved
+	if v.ahead(r) {
+		return d.removeUnnamed(out, v, r) // it only answers
 	}
 	if later := func(s shard) bool { return s.Gen > r.Gen }; len(r.Shards) == 0 && v != nil && slices.ContainsFunc(v.shards, later) {
-		d.removeUnnamed(v, r) // shards for a growth may have been made since
-		return d.shardsDone(out, r)
+		return d.removeUnnamed(out, v, r) // shards for a growth may have been made since
 	}
 	if len(r.Shards) == 0 {
 		return d.doDelete(out, r)
@@ -53,7 +52,7 @@ func (d *Disk) doShards(out []raid.DiskReply, r *raid.ReqShards) []raid.DiskRepl
 		return d.refuse(out, r, "%v", err)
 	}
 	if v = d.vols.find(r.Vol); v != nil {
-		d.removeUnnamed(v, r)
+		return d.removeUnnamed(out, v, r)
 	}
 	return d.shardsDone(out, r)
 }
@@ -75,6 +74,20 @@ func (d *Disk) doDelete(out []raid.DiskReply, r raid.DiskRequest) []raid.DiskRep
 func (d *Disk) shardsDone(out []raid.DiskReply, r raid.DiskRequest) []raid.DiskReply {
 	d.jrn.hold(&out, func() []raid.DiskReply { return []raid.DiskReply{d.reply(r, raid.RepShards)} })
 	return out
+}
+
+// keeps returns the answer to a request from a state that is older than the disk, which deletes nothing. It says from which epoch on the node has to
+// ask again; otherwise shards that are no longer named would take room until the disk is opened again.
+func (v *volume) keeps(r *raid.ReqShards, rep raid.DiskReply) []raid.DiskReply {
+	if v.frees(r) {
+		rep.Fence = v.fence
+	}
+	return []raid.DiskReply{rep}
+}
+
+// ahead reports whether the disk was started for an epoch that a state has yet to learn of, or has forgotten: shards may have moved in it (T8).
+func (v *volume) ahead(r *raid.ReqShards) bool {
+	return v != nil && r.Active != 0 && v.start > r.Active && !mutated("T8")
 }
 
 // doMake makes shards for a volume that grows or moves, which may be new on this disk. They do not count until the next epoch names them.
@@ -116,10 +129,12 @@ func (d *Disk) doMake(out []raid.DiskReply, r *raid.ReqMake) []raid.DiskReply {
 	return d.shardsDone(out, r)
 }
 
-// removeUnnamed deletes shards that the applied state no longer names. Records about them keep their identity.
-func (d *Disk) removeUnnamed(v *volume, r *raid.ReqShards) {
-	if r.Epoch < v.fence {
-		return // the node has yet to learn what was added since
+// removeUnnamed deletes shards that the applied state no longer names, and answers. Records about them keep their identity.
+func (d *Disk) removeUnnamed(out []raid.DiskReply, v *volume, r *raid.ReqShards) []raid.DiskReply {
+	if r.Epoch < v.fence || v.ahead(r) { // the node has yet to learn what was added since
+		rep := v.keeps(r, d.reply(r, raid.RepShards))
+		d.jrn.hold(&out, func() []raid.DiskReply { return rep })
+		return out
 	}
 	e := entry{kind: entryRemove, vol: v.id}
 	e.shards = slices.DeleteFunc(v.unnamed(r.Shards), func(s shard) bool { return s.Gen > r.Gen })
@@ -130,6 +145,7 @@ func (d *Disk) removeUnnamed(v *volume, r *raid.ReqShards) {
 			job.shards, job.shard, job.region = slices.Clone(v.shards), 0, 0
 		}
 	}
+	return d.shardsDone(out, r)
 }
 
 // unnamed returns the shards that are not among refs, in the order of v.shards. There may be a hundred thousand of each.

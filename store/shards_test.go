@@ -42,3 +42,21 @@ func TestAFillOfADeletedVolume(t *testing.T) {
 		}
 	}
 }
+
+// A disk that is ahead of its node's state keeps shards that this no longer names, and says when the node has to ask again.
+func TestADiskSaysThatItHasKeptShards(t *testing.T) {
+	u := newUser(t, disktest.New(64<<20, 1), 8<<20)
+	u.make(7)
+	u.do(&raid.ReqMake{Envelope: raid.Envelope{Epoch: 1}, Shards: []raid.ShardRef{{Extent: 1, Gen: 5, Regions: 3}}})
+	u.do(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 3}})
+	u.do(&raid.ReqStart{Envelope: raid.Envelope{Epoch: 3, Stream: 1}})
+	for _, c := range []struct {
+		epoch, active, until raid.Epoch
+		left                 uint64
+	}{{2, 2, 3, 7}, {3, 2, 3, 7}, {3, 3, 0, 4}, {3, 2, 0, 4}} {
+		out := u.do(&raid.ReqShards{Envelope: raid.Envelope{Epoch: c.epoch}, Since: 1, Shards: fourRegions, Gen: 6, Active: c.active})
+		if used := u.d.Status().RegionsUsed; len(out) != 1 || out[0].Fence != c.until || used != c.left {
+			t.Errorf("%+v: %d regions are left, and it answers %+v", c, used, out)
+		}
+	}
+}
