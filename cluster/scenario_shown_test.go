@@ -190,3 +190,19 @@ func TestAPieceWithoutRoomIsNotTakenForWritten(t *testing.T) {
 	}
 	l.station(1).expect(h.From/raid.BlockBytes-2, h.From/raid.BlockBytes, 7)
 }
+
+// A node that has yet to learn of a volume does not say that it is gone: a controller would take that for "deleted".
+func TestANodeThatIsBehindWaitsForAVolume(t *testing.T) {
+	l := newLab(t, 4)
+	l.boxes[3].witness = true
+	l.found()
+	l.isolate(l.box(4), true)
+	vol := l.create(1, 2, 1)
+	l.after(3*second, func() { l.isolate(l.box(4), false) })
+	if r := l.snap(4, vol, wire.SnapshotRequest{Op: wire.SnapshotList}); r.Err != "" {
+		t.Errorf("a volume that it did not know: %+v", r)
+	}
+	if r := l.snap(4, vol+1, wire.SnapshotRequest{Op: wire.SnapshotList}); r.Code != refusal.NotFound {
+		t.Errorf("a volume that there is not: %+v", r)
+	}
+}
