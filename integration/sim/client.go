@@ -36,6 +36,8 @@ type session struct {
 	identity  int    // operations until the next IDENTIFY
 
 	seen int // done when that was looked at last
+
+	reserveTag [4]byte // of the last request about the reservation
 }
 
 // hungNs is the time without any answer after which an operator at the host closes the device and opens it again. By then the slot may have another
@@ -128,6 +130,9 @@ func (s *session) pump() {
 	for _, f := range fx.Frames {
 		b := make([]byte, 0, len(f.Header)+len(f.Payload))
 		b = append(append(b, f.Header...), f.Payload...)
+		if b[offCommand] == aoe.CommandReserve {
+			s.reserveTag = [4]byte(b[offTag:])
+		}
 		s.c.w.tl.mix(now, colClient, 'f', b)
 		s.c.ports[f.Interface].send(b)
 	}

@@ -23,6 +23,7 @@ type shadow struct {
 	rolled    bool     // its contents have gone back in time, or it is in another's place: until it is wiped nothing says what it holds
 	unknown   raid.Seq // applied before all that was known of it was forgotten
 	comes     bool     // it is told to make shards of a volume that it does not belong to
+	left      bool     // it was told to delete the volume, which no longer has it
 }
 
 type heldRecord struct {
@@ -127,6 +128,10 @@ func (c *invariants) look(d *driver, s *shadow, v store.VolumeView) {
 	if s.comes && v.Start == 0 { // what it had of the volume is gone
 		*s = shadow{disk: s.disk, vol: s.vol, fenceSaid: s.fenceSaid}
 	}
+	if s.left && v.Fence == 0 && v.Damaged { // its node has started anew with an older state, by which the disk lacks its shards
+		s.forget()
+	}
+	s.left = s.left && v.Fence <= s.view.Fence
 	was := s.view
 	s.view, s.seen = v, true
 	if v.Fence < was.Fence || v.Start < was.Start || v.Start > v.Fence {
@@ -211,6 +216,10 @@ func (c *invariants) beforeStep(d *driver, reqs []raid.DiskRequest) []asked {
 			out[i].start = true
 		case *raid.ReqFill, *raid.ReqRoster:
 			out[i].fill = true
+		case *raid.ReqShards:
+			if mv := d.p.node.State().Volume(r.Vol); len(r.Shards) == 0 && mv != nil && mv.Data.Member(r.Disk) == nil {
+				c.shadow(d.hd.number, r.Vol).left = true
+			}
 		case *raid.ReqMake:
 			if r.New {
 				c.shadow(d.hd.number, r.Vol).comes = true

@@ -89,7 +89,7 @@ func (r *recovery) disaster() {
 	}
 	for !r.recover(there) {
 		if len(away) == 0 && (w.shape.damage || w.shape.spareNs > 0) && !r.accepts {
-			r.accepts = true // nobody can tell what a disk knew alone that is damaged, or that a spare has replaced
+			r.accepts = true // it is unknown what only a damaged disk knew, or one that a spare has replaced
 			continue
 		}
 		if len(away) == 0 {

@@ -277,7 +277,7 @@ func (r *search) closeOp(configs []config, ops []Op, open []int, slot int) ([]co
 				n := c
 				n.value = value
 				n.done.set(s)
-				for t, j := range open { // what nobody reads comes right before it
+				for t, j := range open { // a write that no read sees comes right before it
 					if j >= 0 && ops[j].unread {
 						n.done.set(t)
 					}
@@ -297,7 +297,7 @@ func (r *search) closeOp(configs []config, ops []Op, open []int, slot int) ([]co
 // anyway.
 func idle(c *config, ops []Op, open []int, s int) bool {
 	o := &ops[open[s]]
-	hides := false // something that nobody reads, which can come right before it
+	hides := false // a write that no read sees, which can come right before it
 	for t, i := range open {
 		hides = hides || i >= 0 && ops[i].unread && !c.done.has(t)
 	}
