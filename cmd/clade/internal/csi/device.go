@@ -166,7 +166,7 @@ func (s *session) resize(ctx context.Context, size int64) error {
 		case overNBD:
 			err = resizeNBD(device, size)
 		case overFUSE:
-			err = resizeLoop(device, size)
+			err = writeJSON(s.path(sizeFile), size)
 		}
 		if err != nil {
 			return fmt.Errorf("resize %s: %w", device, err)

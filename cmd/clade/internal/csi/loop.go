@@ -64,14 +64,27 @@ func detachLoop(device string) error {
 	return nil
 }
 
-func resizeLoop(device string, size int64) error {
+// growLoop gives the loop device the size that the plugin has asked for. The server does it, because the kernel asks nbdfuse for the file's size
+// meanwhile, and takes 0 if the caller is killed just then. A mounted file system would not survive that death of the plugin.
+func (s *session) growLoop() error {
+	var size int64
+	if readJSON(s.path(sizeFile), &size) != nil {
+		return nil
+	}
+	device := s.device()
+	if device == "" || deviceBytes(device) >= size {
+		return nil
+	}
 	return withDevice(device, func(fd int) error {
 		info, err := unix.IoctlLoopGetStatus64(fd)
 		if err != nil {
 			return err
 		}
 		info.Sizelimit = uint64(size)
-		return unix.IoctlLoopSetStatus64(fd, info)
+		if err := unix.IoctlLoopSetStatus64(fd, info); err != nil {
+			return err
+		}
+		return unix.IoctlSetInt(fd, unix.LOOP_SET_CAPACITY, 0) // a limit that was set before changes nothing
 	})
 }
 

@@ -139,7 +139,7 @@ func (s *session) serve(ctx context.Context, log *slog.Logger) error {
 	}
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	go s.watch(ctx, e.Aside, end)
+	go s.watch(ctx, e.Aside, end, log)
 	server := &nbd.Server{Exports: []*nbd.Export{e}, Log: func(format string, args ...any) { log.Warn(fmt.Sprintf(format, args...)) }}
 	served := make(chan struct{})
 	go func() {
@@ -160,14 +160,17 @@ func (s *session) serve(ctx context.Context, log *slog.Logger) error {
 	return nil
 }
 
-// watch ends the server when the plugin says so, when the host is fenced, and when the volume is gone.
-func (s *session) watch(ctx context.Context, c *initiator.Client, end context.CancelCauseFunc) {
+// watch ends the server when the plugin says so, when the host is fenced, and when the volume is gone. It also lets a loop device grow.
+func (s *session) watch(ctx context.Context, c *initiator.Client, end context.CancelCauseFunc, log *slog.Logger) {
 	const each = 250 * time.Millisecond
 	sector := make([]byte, initiator.SectorBytes)
 	for ctx.Err() == nil {
 		if _, err := os.Stat(stopFile); err == nil {
 			end(errStopped)
 			return
+		}
+		if err := s.growLoop(); err != nil {
+			log.Warn("the loop device does not grow", "err", err)
 		}
 		look, cancel := context.WithTimeout(ctx, 8*each)
 		if id, err := c.Identify(look); err == nil && id.Serial != s.Volume {

@@ -25,6 +25,7 @@ const (
 	deviceFile  = "device.json"  // written by the server when the device is ready
 	lockFile    = "lock"         // locked as long as the server lives
 	stopFile    = "stop"         // tells the server to end
+	sizeFile    = "size.json"    // tells the server to give its loop device so many bytes
 	logFile     = "log"          // the server's
 	socketFile  = "socket"       // nbd-client takes a name that begins with "nbd" for a device
 	fuseDir     = "fuse"
