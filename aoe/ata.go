@@ -36,6 +36,10 @@ type ATA struct {
 	Data    []byte // view of what follows the 36 bytes, with padding
 }
 
+// FeatureForDriver in an IDENTIFY by which a program closes a volume says that the kernel's driver of its host has closed it, too. ATA gives the
+// register no meaning there.
+const FeatureForDriver = 0xC1
+
 // ParseATA reads the ATA argument of a frame of at least 36 bytes; ok is false for a shorter one. It returns all six LBA bytes, although some
 // commands use only the lower four.
 func ParseATA(frame []byte) (a ATA, ok bool) {

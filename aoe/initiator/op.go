@@ -49,6 +49,9 @@ type Op struct {
 	// Closes makes an identify end this host's use of the volume, see
 	// Client.EndUse. ModeLinux and ModeIPXE send no others.
 	Closes bool
+	// ForDriver makes it end the use by the kernel's driver as well, see
+	// Client.EndDriverUse.
+	ForDriver bool
 	// User is the caller's own.
 	User any
 

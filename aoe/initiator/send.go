@@ -165,7 +165,11 @@ func (d *Device) sendData(nowNs int64, c *command, p *path) {
 	d.flight.add(c)
 
 	from := len(d.arena)
-	d.arena = aoe.AppendATARequest(d.arena, d.header(p.mac, c.tag), ataOf(c.kind, c.lba, c.sectors))
+	ata := ataOf(c.kind, c.lba, c.sectors)
+	if c.kind == OpIdentify && c.op != nil && c.op.ForDriver {
+		ata.Feature = aoe.FeatureForDriver
+	}
+	d.arena = aoe.AppendATARequest(d.arena, d.header(p.mac, c.tag), ata)
 	var payload []byte
 	switch {
 	case c.probe:

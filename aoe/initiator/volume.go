@@ -22,6 +22,17 @@ func (c *Client) EndUse(ctx context.Context) error {
 	return nil
 }
 
+// EndDriverUse is like EndUse, and also speaks for the kernel's driver on the
+// session's MAC, after a restart of the host. The driver does not see the answer:
+// it would take one with a tag of its own half for a request that it sent minutes
+// ago, and wait as long before it repeats the next one.
+func (c *Client) EndDriverUse(ctx context.Context) error {
+	if err := c.Do(ctx, &Op{Kind: OpIdentify, Data: make([]byte, SectorBytes), Closes: true, ForDriver: true}); err != nil {
+		return c.wrap("identify", err)
+	}
+	return nil
+}
+
 // Identify asks the volume for its size and names.
 func (c *Client) Identify(ctx context.Context) (Identity, error) {
 	op := &Op{Kind: OpIdentify, Data: make([]byte, SectorBytes)}

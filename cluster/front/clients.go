@@ -204,7 +204,7 @@ func (t *Clients) asked(v *Volume, r *aoe.Request, nowNs int64) (tell bool) {
 		if c.mac != r.Src && (tool || c.askedNs == 0 || nowNs-c.askedNs > closeTogetherNs || c.ioNs > c.askedNs) {
 			continue
 		}
-		driver, tools := c.use.Driver && tool, c.use.Tools && !tool
+		driver, tools := c.use.Driver && tool && a.Feature != aoe.FeatureForDriver, c.use.Tools && !tool
 		former := c.use.Open() && !v.is(c.use)
 		if driver == c.use.Driver && tools == c.use.Tools && (former || v.is(c.use)) {
 			continue

@@ -53,6 +53,22 @@ func TestAHostClosesAVolumeByAllItsInterfaces(t *testing.T) {
 	}
 }
 
+// A program closes a volume for the kernel's driver only if it says so.
+func TestAProgramSpeaksForTheDriver(t *testing.T) {
+	var c Clients
+	v := &Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}
+	r := &aoe.Request{Src: aoe.MAC{2, 1}, Shelf: 7, Slot: 1}
+	c.mayUse(v, r, 0, true, second)
+	r.Tag = [4]byte{0x80}
+	for _, feature := range []uint8{0, aoe.FeatureForDriver} {
+		r.Frame = aoe.AppendATARequest(nil, aoe.Header{Src: r.Src, Shelf: 7, Slot: 1}, aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify, Feature: feature})
+		c.asked(v, r, 2*second)
+		if u := c.slots[1].find(r.Src).use; u.Open() != (feature == 0) {
+			t.Errorf("after an IDENTIFY with feature %#x: %+v", feature, u)
+		}
+	}
+}
+
 // TestClientsTakeBoundedMemory: of too many the closed ones are forgotten first.
 func TestClientsTakeBoundedMemory(t *testing.T) {
 	var c Clients

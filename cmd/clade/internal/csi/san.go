@@ -164,15 +164,12 @@ func (n *node) endUse(ctx context.Context, at cli.Address, forDriver bool) bool 
 	defer s.close()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	senders := []initiator.Config{{MAC: s.ports[0].MAC()}}
-	for _, p := range s.ports {
-		if forDriver {
-			senders = append(senders, initiator.Config{MAC: p.MAC(), KernelTags: true})
-		}
+	ports, end := s.ports[:1], (*initiator.Client).EndUse
+	if forDriver {
+		ports, end = s.ports, (*initiator.Client).EndDriverUse
 	}
-	for _, cfg := range senders {
-		cfg.Shelf, cfg.Slot = at.Shelf, at.Slot
-		if c, err := s.NewClient(cfg); err != nil || c.EndUse(ctx) != nil {
+	for _, p := range ports {
+		if c, err := s.NewClient(initiator.Config{MAC: p.MAC(), Shelf: at.Shelf, Slot: at.Slot}); err != nil || end(c, ctx) != nil {
 			return false
 		}
 	}
