@@ -76,7 +76,7 @@ const (
 	adminMax       = 256
 	adminTimeoutNs = 10 * second
 	adminRetryNs   = second
-	catchUpNs      = 2 * second // a node that has a lease after so long knows what was applied before
+	catchUpNs      = 2 * second // a node that has a lease after so long, and whose log works, knows what was applied before
 )
 
 var errVolumeGone = refusal.WithCode(refusal.NotFound, errors.New("this volume does not exist any more"))
@@ -173,7 +173,8 @@ func (n *Node) adminStep() {
 		if !accessStep(n, &a.req) || a.sent != 0 && n.now-a.sent < adminRetryNs || lead == 0 {
 			continue
 		}
-		if a.req.Kind != "propose" && a.req.Vol >= n.group.State().NextVolume && (n.now-a.atNs < catchUpNs || !n.lease.Valid(n.now)) {
+		current := n.now-a.atNs >= catchUpNs && n.lease.Valid(n.now) && !n.lease.Log.Behind(n.now-catchUpNs/2)
+		if a.req.Kind != "propose" && a.req.Vol >= n.group.State().NextVolume && !current {
 			continue // another node may know the volume already: "not found" would pass for "deleted"
 		}
 		if c, ok := a.req.Command.(roomy); ok && a.sent == 0 {
