@@ -131,7 +131,9 @@ func (c *invariants) look(d *driver, s *shadow, v store.VolumeView) {
 	if s.left && v.Fence == 0 && v.Damaged { // its node has started anew with an older state, by which the disk lacks its shards
 		s.forget()
 	}
-	s.left = s.left && v.Fence <= s.view.Fence
+	if s.seen && v.Start > s.view.Start { // it is the volume's again
+		s.left, s.comes = false, false
+	}
 	was := s.view
 	s.view, s.seen = v, true
 	if v.Fence < was.Fence || v.Start < was.Start || v.Start > v.Fence {

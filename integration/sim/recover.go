@@ -88,7 +88,7 @@ func (r *recovery) disaster() {
 		}
 	}
 	for !r.recover(there) {
-		if len(away) == 0 && (w.shape.damage || w.shape.spareNs > 0) && !r.accepts {
+		if len(away) == 0 && (w.shape.damage || w.count.counts["spare disk used"] > 0) && !r.accepts {
 			r.accepts = true // it is unknown what only a damaged disk knew, or one that a spare has replaced
 			continue
 		}
@@ -194,7 +194,7 @@ func (r *recovery) recover(there []*host) bool {
 		sources = append(sources, r.find(h, i, f)...)
 	}
 	chosen, err := membership.Choose(sources)
-	if drill := (*membership.DrillError)(nil); errors.As(err, &drill) { // a former node was started later: the operator knows that it was no drill
+	if drill := (*membership.DrillError)(nil); errors.As(err, &drill) && r.founded > 0 { // a former node was started later: the operator knows that it was no drill
 		sources = slices.DeleteFunc(sources, func(x membership.Source) bool {
 			return slices.ContainsFunc(drill.Former, func(y membership.Source) bool { return x.Where == y.Where })
 		})
