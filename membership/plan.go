@@ -156,6 +156,7 @@ type hold struct {
 	evens bool // see handoffRule
 
 	urgentNs int64 // instead of forNs, if the owner cannot be reached
+	loses    bool  // its owners have lost large frames since before the move
 }
 
 // try is a takeover that the planner has proposed, and its outcome.

@@ -201,6 +201,10 @@ func (p *Planner) planHandoff(s *State, h *Health, nowNs int64) []Decision {
 	p.holds = slices.DeleteFunc(p.holds, func(o hold) bool {
 		return s.Volume(o.vol) == nil || h.volume(o.vol).CalmNs >= handoffCalmNs && nowNs-o.since >= o.forNs
 	})
+	for i := range p.holds {
+		o := &p.holds[i]
+		o.loses = o.loses && losesLarge(h, s.Volume(o.vol).Data.Owner)
+	}
 	owned := ownedCounts(s)
 	for _, v := range s.Volumes {
 		if p.moving(s, h, v, owned, nowNs) {
@@ -224,7 +228,7 @@ func (p *Planner) planHandoff(s *State, h *Health, nowNs int64) []Decision {
 		}
 		if found != nil && p.once(nowNs, keyOf("handoff", found.Data.ID, found.Data.Epoch)) {
 			if rule.flaps {
-				p.moved(found.Data.ID, nowNs, rule.evens)
+				p.moved(found.Data.ID, nowNs, rule.evens, losesLarge(h, found.Data.Owner))
 			}
 			return []Decision{{Propose: &Handoff{Vol: found.Data.ID, Epoch: found.Data.Epoch, Target: target.ID, Auto: true},
 				Why: fmt.Sprintf("volume %s moves to node %s: %s", found.Name, target.Name, why)}}
@@ -266,16 +270,16 @@ func (p *Planner) recall(s *State, h *Health, nowNs int64) []Decision {
 }
 
 // held reports whether a volume has to stay with its owner for now. If the owner cannot be reached the time is short: an unsuccessful move costs only
-// some tens of milliseconds.
+// some tens of milliseconds. It is short for the first guess at a port that loses large frames, too.
 func (p *Planner) held(h *Health, v raid.VolumeID, owner raid.NodeID, nowNs int64, evens bool) bool {
 	i := slices.IndexFunc(p.holds, func(o hold) bool { return o.vol == v })
 	if i < 0 || p.holds[i].evens && !evens {
 		return false
 	}
-	forNs := p.holds[i].forNs
-	if !evens && (sanOf(h, owner, nowNs).notDead == 0 || losesFrames(h, v, owner, nowNs)) {
+	forNs, guess := p.holds[i].forNs, guessed(h, owner, nowNs)
+	if !evens && (sanOf(h, owner, nowNs).notDead == 0 || losesFrames(h, v, owner, nowNs) || guess && !p.holds[i].loses) {
 		forNs = p.holds[i].urgentNs
-	} else if guessed(h, owner, nowNs) {
+	} else if guess {
 		forNs = min(forNs, guessHoldMaxNs)
 	}
 	return nowNs-p.holds[i].since < forNs
@@ -283,18 +287,18 @@ func (p *Planner) held(h *Health, v raid.VolumeID, owner raid.NodeID, nowNs int6
 
 // moved starts the volume's hold-off, twice as long as the last one. The urgent one grows only while moves follow each other at once: then every
 // owner seems unreachable, and moving does not help.
-func (p *Planner) moved(v raid.VolumeID, nowNs int64, evens bool) {
+func (p *Planner) moved(v raid.VolumeID, nowNs int64, evens, loses bool) {
 	for i := range p.holds {
 		if o := &p.holds[i]; o.vol == v {
 			urgent := int64(urgentHoldMinNs)
 			if nowNs-o.since < o.urgentNs+urgentAgainNs {
 				urgent = min(2*o.urgentNs, handoffHoldMinNs)
 			}
-			*o = hold{v, nowNs, min(2*o.forNs, handoffHoldMaxNs), evens, urgent}
+			*o = hold{v, nowNs, min(2*o.forNs, handoffHoldMaxNs), evens, urgent, loses}
 			return
 		}
 	}
-	p.holds = append(p.holds, hold{v, nowNs, handoffHoldMinNs, evens, urgentHoldMinNs})
+	p.holds = append(p.holds, hold{v, nowNs, handoffHoldMinNs, evens, urgentHoldMinNs, loses})
 }
 
 // sanView summarises the SAN paths of a node.

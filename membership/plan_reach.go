@@ -28,9 +28,15 @@ func narrow(h *Health, id raid.NodeID, path int, p PathHealth, nowNs int64) bool
 }
 
 const (
-	guessAfterNs   = 1e9
-	guessHoldMaxNs = 60e9 // the longest that a host waits that begins to write meanwhile
+	guessAfterNs   = 250e6 // hosts that are at work have shown by then whether large frames reach the owner
+	guessHoldMaxNs = 60e9  // the longest that a host waits that begins to write meanwhile
 )
+
+// losesLarge reports whether large frames are lost between a node and some other, whichever port is at fault.
+func losesLarge(h *Health, id raid.NodeID) bool {
+	o := h.node(id)
+	return o != nil && slices.ContainsFunc(o.Paths, func(p PathHealth) bool { return p.SmallOnly > 0 })
+}
 
 // guessed reports whether a volume's owner loses large frames while it is unknown whether its own port or that of the only other node is at fault.
 func guessed(h *Health, owner raid.NodeID, nowNs int64) bool {

@@ -75,6 +75,12 @@ func TestPlanFindsOutWhichOfTwoPortsLosesLargeFrames(t *testing.T) {
 		}
 		w.own(1, 3-w.s.Volume(1).Data.Owner)
 	}
+	for _, smallOnly := range []int{0, 1} { // the port is mended, and another one fails: the former moves do not delay the first guess
+		w.node(1).Paths[0].SmallOnly, w.node(2).Paths[0].SmallOnly = smallOnly, smallOnly
+		if after, said := next(1000 * ms); (said != "") != (smallOnly > 0) {
+			t.Fatalf("%d ports lose large frames: %q after %d ms", smallOnly, said, after/ms)
+		}
+	}
 }
 
 // A volume leaves an owner that frames to its MACs do not reach, and does not come back while that may still be so.
