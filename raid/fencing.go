@@ -3,6 +3,7 @@ package raid
 import (
 	"cmp"
 	"slices"
+	"sort"
 )
 
 // fencing holds the reports of the disks that a new owner has fenced, and decides from them how its epoch begins (A.4 FENCING).
@@ -287,13 +288,19 @@ func hasSeq(rep *Report, id RecordID) bool {
 
 // at returns the records with a seq.
 func (r *Report) at(n Seq) []RecordID {
-	bySeq := func(a RecordID, n Seq) int { return cmp.Compare(a.Seq, n) }
-	from, _ := slices.BinarySearchFunc(r.Records, n, bySeq)
+	all := r.Records
+	if len(all) == 0 || n < all[0].Seq {
+		return nil
+	}
+	from := int(min(n-all[0].Seq, Seq(len(all)-1))) // right if the disk takes part in every batch, as most do
+	if all[from].Seq != n || from > 0 && all[from-1].Seq == n {
+		from = sort.Search(len(all), func(i int) bool { return all[i].Seq >= n })
+	}
 	to := from
-	for to < len(r.Records) && r.Records[to].Seq == n {
+	for to < len(all) && all[to].Seq == n {
 		to++
 	}
-	return r.Records[from:to]
+	return all[from:to]
 }
 
 // knownCommitted returns the largest seq of which the volume's state says that it was committed. Where too many disks are lost, none may be left that has

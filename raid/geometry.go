@@ -55,8 +55,9 @@ type Geometry struct {
 
 // NewGeometry returns the geometry of v. It keeps v.Extents, which is immutable.
 func NewGeometry(v *Volume) *Geometry {
-	g := &Geometry{layout: v.Layout, extents: v.Extents, starts: make([]uint64, len(v.Extents)+1)}
-	g.rotated, g.firsts = v.Layout.Width()-v.Unrotated, make([]uint64, len(v.Extents)+1)
+	n := len(v.Extents) + 1
+	sums := make([]uint64, 2*n)
+	g := &Geometry{layout: v.Layout, extents: v.Extents, starts: sums[:n], firsts: sums[n:], rotated: v.Layout.Width() - v.Unrotated}
 	for i, x := range v.Extents {
 		g.starts[i+1] = g.starts[i] + x.MiB(v.Layout)*RegionBytes
 		g.firsts[i+1] = g.firsts[i] + uint64(x.Regions)

@@ -118,6 +118,7 @@ func (r *rosters) rolled(l disks) bool {
 
 // rollForward lists the writes that a takeover has kept, so that nodes that received their Prepare lately can answer them (A.4.12).
 func (r *rosters) rollForward(kept []*RecordID) {
+	r.forward = slices.Grow(r.forward, len(kept))
 	for _, id := range kept {
 		for _, req := range id.Reqs {
 			r.forward = append(r.forward, RolledForward{ID: *id, Req: req})
