@@ -26,7 +26,8 @@ type adminOpen struct {
 	atNs int64
 	sent int64
 
-	fence fenceWait
+	current bool // this node has applied all that was agreed before the request came: see adminStep
+	fence   fenceWait
 }
 
 func (a *adminOpen) is(r *wire.AdminRequest) bool { return a.req.From == r.From && a.req.ID == r.ID }
@@ -54,6 +55,11 @@ func (t *adminTable) sent(nowNs int64, r wire.AdminRequest, id uint64) {
 // applied returns the request whose command has applied, and the answer to it.
 func (t *adminTable) applied(r *membership.Result, s *membership.State) (q wire.AdminRequest, out wire.AdminReply, ok bool) {
 	i := slices.IndexFunc(t.open, func(a adminOpen) bool { return slices.Contains(a.ids, r.ID) })
+	if i >= 0 && t.open[i].req.Kind != "propose" && r.Type == (&membership.NodeDead{}).CommandType() {
+		a := &t.open[i]
+		a.current, a.ids, a.sent = true, nil, 0
+		return q, out, false
+	}
 	if i < 0 || t.open[i].req.Kind == "delete" && !r.OK() { // the volume got a new owner first: adminStep tries again
 		return q, out, false
 	}
@@ -76,7 +82,6 @@ const (
 	adminMax       = 256
 	adminTimeoutNs = 10 * second
 	adminRetryNs   = second
-	catchUpNs      = 2 * second // a node that has a lease after so long, and whose log works, knows what was applied before
 )
 
 var errVolumeGone = refusal.WithCode(refusal.NotFound, errors.New("this volume does not exist any more"))
@@ -173,9 +178,12 @@ func (n *Node) adminStep() {
 		if !accessStep(n, &a.req) || a.sent != 0 && n.now-a.sent < adminRetryNs || lead == 0 {
 			continue
 		}
-		current := n.now-a.atNs >= catchUpNs && n.lease.Valid(n.now) && !n.lease.Log.Behind(n.now-catchUpNs/2)
-		if a.req.Kind != "propose" && a.req.Vol >= n.group.State().NextVolume && !current {
-			continue // another node may know the volume already: "not found" would pass for "deleted"
+		if a.req.Kind != "propose" && a.req.Vol >= n.group.State().NextVolume && !a.current {
+			// Other nodes may know the volume already, and "not found" would pass for "deleted". This command has no effect, as no node holds
+			// term 0, but once it has applied here, so has all that was agreed before the request.
+			id, _ := n.ready.propose(&membership.NodeDead{Node: n.opt.ID}) // it is repeated
+			n.admin.sent(n.now, a.req, id)
+			continue
 		}
 		if c, ok := a.req.Command.(roomy); ok && a.sent == 0 {
 			p, settled := piecesOf(n.View(n.now))

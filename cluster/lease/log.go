@@ -41,9 +41,6 @@ func (g *Log) Slow(nowNs int64) bool {
 	return g.slowNs != 0 && nowNs-g.slowNs < 2*logHangsNs
 }
 
-// Behind reports whether a write has been in flight since a time: the node has not applied what the others may have agreed on by then.
-func (g *Log) Behind(sinceNs int64) bool { return g.sinceNs != 0 && g.sinceNs <= sinceNs }
-
 // Hangs reports whether the node should give up leadership and volumes if other nodes can take them over.
 func (g *Log) Hangs(nowNs int64) bool { return g.sinceNs != 0 && nowNs-g.sinceNs >= logHangsNs }
 
