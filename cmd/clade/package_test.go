@@ -40,6 +40,9 @@ func TestMonitoringNamesMetrics(t *testing.T) {
 }
 
 func TestAlertRules(t *testing.T) {
+	if testing.Short() {
+		t.Skip("promtool takes ten seconds")
+	}
 	t.Parallel()
 	cmd := exec.Command(need.Program(t, "promtool", "prometheus"), "test", "rules", "alerts_test.yml")
 	cmd.Dir = "package/monitoring"

@@ -19,6 +19,9 @@ import (
 // TestOtherSystems: the program builds as a client for systems that have no nodes. Its sources are checked with their types, which takes a fraction
 // of the time of compiling them; of Go's own packages only what others can use is. Under the race detector it would take minutes.
 func TestOtherSystems(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks the types of the whole program for each system")
+	}
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // nothing becomes garbage before the end
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
@@ -26,9 +29,6 @@ func TestOtherSystems(t *testing.T) {
 	}
 	own := filepath.Join(strings.TrimSpace(string(root)), "src") + string(filepath.Separator)
 	systems := []string{"darwin", "freebsd", "openbsd"}
-	if testing.Short() {
-		systems = systems[:1]
-	}
 	for _, system := range systems {
 		t.Run(system, func(t *testing.T) {
 			cfg := &sources.Config{Mode: sources.LoadAllSyntax, Env: append(os.Environ(), "CGO_ENABLED=0", "GOARCH=arm64", "GOOS="+system)}

@@ -131,6 +131,9 @@ func TestBenchSaysWhatItDestroys(t *testing.T) {
 
 // TestBenchOnAWire runs both commands as processes, with the null target for a target, as `make bench` does.
 func TestBenchOnAWire(t *testing.T) {
+	if testing.Short() {
+		t.Skip("keeps the processors busy for ten seconds")
+	}
 	need.Root(t, "for network namespaces")
 	need.Program(t, "ip", "iproute2")
 	ip := func(args ...string) {
