@@ -16,6 +16,7 @@ import (
 	"clade/cluster/clock"
 	"clade/cluster/config"
 	"clade/cluster/disks/runner"
+	"clade/cluster/inbox"
 	"clade/cluster/policy"
 	"clade/cluster/report"
 	"clade/membership"
@@ -78,20 +79,29 @@ func (k *copyKeeper) run() {
 // keep has each disk write a copy that lacks the newest state, but for those that are writing one.
 func (k *copyKeeper) keep() {
 	began := clock.BootNs()
-	var c *membership.Copy
-	var behind []*runner.Disk
-	if err := k.r.inbox.Do(context.Background(), func() {
-		g := k.r.node.Group()
-		alone := func(w *runner.Disk) bool { return len(k.r.node.UnknownOn(w.ID)) > 0 }
-		behind = k.policy.Look(g.Applied(), slices.Collect(k.r.disks.Runners), alone)
-		if len(behind) > 0 && g.State().Initialised() {
-			c = g.Copy()
+	var applied uint64
+	var disks []*runner.Disk
+	alone := map[*runner.Disk]bool{}
+	if err := k.r.inbox.Do(context.Background(), func() { // it may still run when the node stops, so it must not touch the policy
+		applied, disks = k.r.node.Group().Applied(), slices.Collect(k.r.disks.Runners)
+		for _, w := range disks {
+			alone[w] = len(k.r.node.UnknownOn(w.ID)) > 0
 		}
 	}); err != nil {
 		return
 	}
+	behind := k.policy.Look(applied, disks, func(w *runner.Disk) bool { return alone[w] })
 	defer k.count()
-	if c == nil {
+	if len(behind) == 0 {
+		return
+	}
+	c, err := inbox.Ask(context.Background(), &k.r.inbox, func() *membership.Copy {
+		if g := k.r.node.Group(); g.State().Initialised() {
+			return g.Copy()
+		}
+		return nil
+	})
+	if err != nil || c == nil {
 		return
 	}
 	data, err := k.encode(c)
