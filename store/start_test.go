@@ -429,7 +429,8 @@ func TestStartedHistory(t *testing.T) {
 		}
 		groups := int(u.d.Status().Groups - began.Groups)
 		t.Logf("%s: of %d groups %d were started, %d of them had not ended at once, %d were written again", name, groups, started, waited, again)
-		if started-again < groups/2 || waited == 0 || u.d.Status().Syncs-began.Syncs == uint64(groups) || name == "late" && started != groups {
+		// A real disk may have ended each write before this test gets the processor back.
+		if started-again < groups/2 || u.d.Status().Syncs-began.Syncs == uint64(groups) || name == "late" && (started != groups || waited == 0) {
 			t.Errorf("%s: %d jobs for %d groups", name, u.d.Status().Syncs-began.Syncs, groups)
 		}
 		wantEnd(t, u.dev, seq)

@@ -84,7 +84,8 @@ func TestFromOneMachineToThree(t *testing.T) {
 	does("volume domain e7.1 machine"+at, "now move apart")
 	s.until("apart and settled", func() string {
 		out := s.run(strings.Fields("status" + at))
-		if strings.Contains(out, "any one machine may stop now") && !strings.Contains(out, "note:") {
+		strained := strings.Count(out, "times in the last ten minutes") // a busy machine has ended leases: that note stays for long
+		if strings.Contains(out, "any one machine may stop now") && strings.Count(out, "note:") == strained {
 			return "apart and settled"
 		}
 		return out
