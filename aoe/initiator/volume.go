@@ -15,19 +15,16 @@ import (
 // does: a target may refuse to delete a volume that is in use. The session stays
 // open, and its next read or write uses the volume again. End it only when no
 // other program of this host uses the volume.
-func (c *Client) EndUse(ctx context.Context) error {
-	if err := c.Do(ctx, &Op{Kind: OpIdentify, Data: make([]byte, SectorBytes), Closes: true}); err != nil {
-		return c.wrap("identify", err)
-	}
-	return nil
-}
+func (c *Client) EndUse(ctx context.Context) error { return c.endUse(ctx, false) }
 
 // EndDriverUse is like EndUse, and also speaks for the kernel's driver on the
 // session's MAC, after a restart of the host. The driver does not see the answer:
 // it would take one with a tag of its own half for a request that it sent minutes
 // ago, and wait as long before it repeats the next one.
-func (c *Client) EndDriverUse(ctx context.Context) error {
-	if err := c.Do(ctx, &Op{Kind: OpIdentify, Data: make([]byte, SectorBytes), Closes: true, ForDriver: true}); err != nil {
+func (c *Client) EndDriverUse(ctx context.Context) error { return c.endUse(ctx, true) }
+
+func (c *Client) endUse(ctx context.Context, forDriver bool) error {
+	if err := c.Do(ctx, &Op{Kind: OpIdentify, Data: make([]byte, SectorBytes), Closes: true, ForDriver: forDriver}); err != nil {
 		return c.wrap("identify", err)
 	}
 	return nil
