@@ -35,7 +35,7 @@ test: ## every test that this machine can run; namespaces need root
 check: ## a quick look between commits: format, vet, and short tests of all packages but those in integration
 	@u=$$(gofmt -l $$(git ls-files "*.go")); [ -z "$$u" ] || { echo "gofmt these: $$u"; exit 1; }
 	$(STATIC) vet ./...
-	$(STATIC) test -short $(WAITING) -p 4 $$($(GO) list ./... | grep -v /integration/)
+	$(STATIC) test -short -p 4 -parallel 4 $$($(GO) list ./... | grep -v /integration/)
 	$(STATIC) test ./integration/tidy -lower
 
 # Pure packages have no goroutines, which integration/tidy checks.
