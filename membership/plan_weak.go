@@ -13,7 +13,7 @@ const (
 	lossyBeacons = 8 // of the last 50: a port loses frames
 	cleanBeacons = 1 // and does not
 
-	// UnsteadyBeacons missed of the last 50 are more than one interruption explains. Frames may then be lost several times in a row by chance.
+	// UnsteadyBeacons missed of the last 50 are more than interruptions explain. Frames may then be lost several times in a row by chance.
 	UnsteadyBeacons = 4
 
 	// A node that is relieved of its volumes may look well because it is idle. So it gets none back for a time, which doubles if it proves weak again.

@@ -1,6 +1,10 @@
 package paths
 
-import "math/bits"
+import (
+	"math/bits"
+
+	"clade/membership"
+)
 
 // loss counts the beacons of another node that do not arrive. They are numbered, so a node that sends none is not blamed for it.
 type loss struct {
@@ -23,6 +27,15 @@ const (
 // missed returns how many of the last beacons did not arrive.
 func (l *loss) missed() uint8 { return uint8(bits.OnesCount64(l.recent & (1<<recentCount - 1))) }
 
+// weigh returns how many beacons of a gap count as missed. On a steady link a longer gap is an interruption, as when a cable is pulled, and counts
+// once. Otherwise two of them would make the link unsteady, and a fault right after them would be noticed seconds late.
+func (l *loss) weigh(gap uint64) uint64 {
+	if gap >= recentRun && l.missed() < membership.UnsteadyBeacons {
+		return 1
+	}
+	return min(gap, recentRun)
+}
+
 // beacon notes that a beacon has arrived. It may be the second one of its number, sent from another address.
 func (l *loss) beacon(seq uint64) {
 	switch {
@@ -31,7 +44,7 @@ func (l *loss) beacon(seq uint64) {
 	case seq < l.seq || seq-l.seq > lossGap: // the node has started anew, or was silent
 		l.due, l.came, l.gaps, l.recent = 0, 0, 0, 0
 	default:
-		l.recent = l.recent<<(seq-l.seq) | (1<<min(seq-l.seq-1, recentRun)-1)<<1
+		l.recent = l.recent<<(seq-l.seq) | (1<<l.weigh(seq-l.seq-1)-1)<<1
 		if seq-l.seq > 1 {
 			l.gaps++
 		}

@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"slices"
+	"strings"
 	"testing"
 
 	"clade/aoe"
@@ -66,56 +67,103 @@ func (w *world) repair() {
 	}
 }
 
-// TestStalls measures how long a fault of the owner makes a Linux host wait, in simulated time. With -v it prints the table.
-func TestStalls(t *testing.T) {
+// movedLately has the volume come to its owner 300 ms before, because of a cut cable.
+func movedLately(w *world) {
+	former := w.owner()
+	cutCable(w, former)
+	w.await("the volume has moved", second, func() bool { return w.unserved() == "" && w.owner() != former })
+	w.repair()
+	w.sleep(300*ms + w.rnd.between(0, 100*ms))
+}
+
+// interruptedLately has the other nodes' cables cut twice within the last seconds, so that the owner has missed beacons.
+func interruptedLately(w *world) {
+	for range 2 {
+		for _, h := range w.others(w.owner()) {
+			cutCable(w, h)
+		}
+		w.sleep(700 * ms)
+		w.repair()
+		w.sleep(500*ms + w.rnd.between(0, 100*ms))
+	}
+}
+
+// stall is a fault of the owner, and how long it may make a host wait.
+type stall struct {
+	name            string
+	leads           bool         // the owner leads Raft
+	before          func(*world) // nil: all has been calm
+	fault           func(*world, *host)
+	median, longest int64 // in ms
+}
+
+func stalls() []stall {
 	dead := func(_ *world, h *host) { h.powerLoss(2 * second) }
 	paused := func(_ *world, h *host) { h.pause(1200 * ms) }
 	deaf := dropFrames(func(h *host, b []byte) bool { return !sentBy(h, b) })
 	small := dropFrames(func(_ *host, b []byte) bool { return len(b) > 1514 })
-	for _, c := range []struct {
-		name            string
-		leads, moved    bool // the owner leads Raft; the volume has come to it 300 ms before, because of a cut cable
-		fault           func(*world, *host)
-		median, longest int64 // in ms
-	}{
-		{"host dead", false, false, dead, 330, 400},
-		{"host dead, it led", true, false, dead, 330, 400},
-		{"paused", false, false, paused, 330, 400},
-		{"paused, it led", true, false, paused, 330, 400},
-		{"cable cut", false, false, cutCable, 130, 200},
-		{"cable cut, soon after a move", false, true, cutCable, 150, 200},
-		{"deaf on the SAN", false, false, deaf, 700, 800},
-		{"deaf on the SAN, soon after a move", false, true, deaf, 700, 800},
-		{"mute on the SAN", false, false, dropFrames(sentBy), 700, 800},
-		{"small frames only", false, false, small, 700, 800},
-		{"small frames only, soon after a move", false, true, small, 700, 800},
-		{"frames to its MACs lost", false, false, dropFrames(func(h *host, b []byte) bool {
+	return []stall{
+		{"host dead", false, nil, dead, 330, 400},
+		{"host dead, it led", true, nil, dead, 330, 400},
+		{"paused", false, nil, paused, 330, 400},
+		{"paused, it led", true, nil, paused, 330, 400},
+		{"cable cut", false, nil, cutCable, 130, 200},
+		{"cable cut, soon after a move", false, movedLately, cutCable, 150, 200},
+		{"deaf on the SAN", false, nil, deaf, 700, 800},
+		{"deaf on the SAN, soon after a move", false, movedLately, deaf, 700, 800},
+		{"deaf on the SAN, after two interruptions", false, interruptedLately, deaf, 700, 800},
+		{"mute on the SAN", false, nil, dropFrames(sentBy), 700, 800},
+		{"small frames only", false, nil, small, 700, 800},
+		{"small frames only, soon after a move", false, movedLately, small, 700, 800},
+		{"small frames only, after two interruptions", false, interruptedLately, small, 700, 800},
+		{"frames to its MACs lost", false, nil, dropFrames(func(h *host, b []byte) bool {
 			return slices.Contains(h.proc.joined[0], frameDst(b)) || frameDst(b) == aoe.ServingMAC(clusterID, simShelf, 0, 0, 0)
 		}), 700, 900},
-	} {
-		var waits []int64
-		for seed := range uint64(*roundsFlag) {
-			printRun(t, runSeed(t, seed+1, options{quiet: true, nodes: 3, tweak: linuxHost, script: func(w *world) {
-				w.sleep(500 * ms)
-				w.lead(c.leads)
-				w.sleep(2500*ms + w.rnd.between(0, 300*ms)) // the driver's timer needs a thousand answers to settle
-				if former := w.owner(); c.moved {
-					cutCable(w, former)
-					w.await("the volume has moved", second, func() bool { return w.unserved() == "" && w.owner() != former })
-					w.repair()
-					w.sleep(300*ms + w.rnd.between(0, 100*ms))
-				}
-				c.fault(w, w.owner())
-				waits = append(waits, w.longestWait(1200*ms)/ms)
-				w.repair()
-			}}))
+	}
+}
+
+// TestStalls measures how long a fault of the owner makes a Linux host wait, in simulated time. With -v it prints the table.
+func TestStalls(t *testing.T) {
+	for _, c := range stalls() {
+		c.measure(t, linuxHost)
+	}
+}
+
+// TestStallsOfTwoNodes has no third node that could tell whose SAN port is at fault.
+func TestStallsOfTwoNodes(t *testing.T) {
+	for _, c := range stalls() {
+		if !strings.HasPrefix(c.name, "small") && !strings.HasPrefix(c.name, "deaf") {
+			continue
 		}
-		slices.Sort(waits)
-		median, longest := waits[len(waits)/2], waits[len(waits)-1]
-		t.Logf("%-40s median %4d ms, longest %4d ms", c.name, median, longest)
-		if longest > c.longest || len(waits) >= 8 && median > c.median {
-			t.Errorf("%s: waits of %v ms, want at most %d in the median and %d in all", c.name, waits, c.median, c.longest)
-		}
+		c.median, c.longest = 900, 1000
+		c.measure(t, func(s *shape) {
+			linuxHost(s)
+			s.witness, s.volumes[0].k = true, 1
+		})
+	}
+}
+
+func (c stall) measure(t *testing.T, tweak func(*shape)) {
+	t.Helper()
+	var waits []int64
+	for seed := range uint64(*roundsFlag) {
+		printRun(t, runSeed(t, seed+1, options{quiet: true, nodes: 3, tweak: tweak, script: func(w *world) {
+			w.sleep(500 * ms)
+			w.lead(c.leads)
+			w.sleep(2500*ms + w.rnd.between(0, 300*ms)) // the driver's timer needs a thousand answers to settle
+			if c.before != nil {
+				c.before(w)
+			}
+			c.fault(w, w.owner())
+			waits = append(waits, w.longestWait(1200*ms)/ms)
+			w.repair()
+		}}))
+	}
+	slices.Sort(waits)
+	median, longest := waits[len(waits)/2], waits[len(waits)-1]
+	t.Logf("%-45s median %4d ms, longest %4d ms", c.name, median, longest)
+	if longest > c.longest || len(waits) >= 8 && median > c.median {
+		t.Errorf("%s: waits of %v ms, want at most %d in the median and %d in all", c.name, waits, c.median, c.longest)
 	}
 }
 
