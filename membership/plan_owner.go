@@ -196,7 +196,7 @@ type handoffRule struct {
 	evens  bool // it only evens out numbers, which must not delay a later move away from a failing SAN side
 }
 
-// planHandoff moves at most one volume of the cluster at a time, by the most urgent reason.
+// planHandoff moves at most one volume of the cluster at a time, by the most urgent reason. Only those that no host can reach move together.
 func (p *Planner) planHandoff(s *State, h *Health, nowNs int64) []Decision {
 	p.holds = slices.DeleteFunc(p.holds, func(o hold) bool {
 		return s.Volume(o.vol) == nil || h.volume(o.vol).CalmNs >= handoffCalmNs && nowNs-o.since >= o.forNs
@@ -206,6 +206,9 @@ func (p *Planner) planHandoff(s *State, h *Health, nowNs int64) []Decision {
 		o.loses = o.loses && losesLarge(h, s.Volume(o.vol).Data.Owner)
 	}
 	owned := ownedCounts(s)
+	if out := p.rescue(s, h, owned, nowNs); len(out) > 0 {
+		return out
+	}
 	for _, v := range s.Volumes {
 		if p.moving(s, h, v, owned, nowNs) {
 			return p.recall(s, h, nowNs) // one move at a time
@@ -230,14 +233,18 @@ func (p *Planner) planHandoff(s *State, h *Health, nowNs int64) []Decision {
 			if rule.flaps {
 				p.moved(found.Data.ID, nowNs, rule.evens, losesLarge(h, found.Data.Owner))
 			}
-			return []Decision{{Propose: &Handoff{Vol: found.Data.ID, Epoch: found.Data.Epoch, Target: target.ID, Auto: true},
-				Why: fmt.Sprintf("volume %s moves to node %s: %s", found.Name, target.Name, why)}}
+			return []Decision{handOff(found, target, why)}
 		}
 		if found != nil {
 			return nil
 		}
 	}
 	return nil
+}
+
+func handOff(v *Volume, target *Node, why string) Decision {
+	return Decision{Propose: &Handoff{Vol: v.Data.ID, Epoch: v.Data.Epoch, Target: target.ID, Auto: true},
+		Why: fmt.Sprintf("volume %s moves to node %s: %s", v.Name, target.Name, why)}
 }
 
 // moving reports whether a volume is changing its owner. A volume that no node can serve does not count: it may lack a disk for days, and must not
@@ -389,6 +396,12 @@ func (p *Planner) betterSAN(s *State, h *Health, v *Volume, o *Node, owned map[r
 	n := best(s, h, v, o, owned, nowNs, func(n *Node) bool {
 		return !n.Draining && !p.lostAt(v.Data.ID, n.ID, nowNs) && more(sanOf(h, n.ID, nowNs), own)
 	})
+	if n == nil && own.notDead == 0 { // any node that hosts may reach is better
+		n = best(s, h, v, o, owned, nowNs, func(n *Node) bool {
+			it := sanOf(h, n.ID, nowNs)
+			return it.recent > 0 && more(it, own)
+		})
+	}
 	if n == nil {
 		p.doubts = slices.DeleteFunc(p.doubts, func(d doubt) bool { return d.vol == v.Data.ID })
 		return nil, ""
@@ -431,14 +444,16 @@ func found(list *[]doubt, v raid.VolumeID, nowNs int64) int64 {
 	return (*list)[i].sinceNs
 }
 
-// offDraining: the owner is draining.
+// offDraining: the owner is draining. No volume goes to a node that hosts cannot reach, from where it would have to come back.
 func (p *Planner) offDraining(s *State, h *Health, v *Volume, o *Node, owned map[raid.NodeID]int, nowNs int64) (*Node, string) {
 	if !o.Draining {
 		return nil, ""
 	}
-	n := best(s, h, v, o, owned, nowNs, func(n *Node) bool { return !n.Draining && !p.weak.shuns(n.ID, nowNs) })
+	reached := sanOf(h, o.ID, nowNs).notDead > 0
+	may := func(n *Node) bool { return !n.Draining && (!reached || sanOf(h, n.ID, nowNs).notDead > 0) }
+	n := best(s, h, v, o, owned, nowNs, func(n *Node) bool { return may(n) && !p.weak.shuns(n.ID, nowNs) })
 	if n == nil {
-		n = best(s, h, v, o, owned, nowNs, func(n *Node) bool { return !n.Draining })
+		n = best(s, h, v, o, owned, nowNs, may)
 	}
 	return n, "the owner is draining"
 }

@@ -6,14 +6,21 @@ import (
 	"clade/raid"
 )
 
-// unreachedNs is how long a volume is not given back to a node that frames to its serving MACs did not reach.
-const unreachedNs = 600e9
+const (
+	// unreachedNs is how long a volume is not given back to a node that frames to its serving MACs did not reach.
+	unreachedNs = 600e9
+	// If they do not reach its present owner either, and no other node is left, the time is shorter. It doubles each time.
+	unreachedAgainNs    = 8e9
+	unreachedAgainMaxNs = 120e9
+)
 
 // unreached is a node that frames to a volume's serving MACs did not reach.
 type unreached struct {
-	vol     raid.VolumeID
-	node    raid.NodeID
-	untilNs int64
+	vol   raid.VolumeID
+	node  raid.NodeID
+	epoch raid.Epoch // the last one in which that was so
+	times int        // the number of such epochs
+	atNs  int64      // when it was last said
 }
 
 // smallOnly reports whether a path exchanges small frames with other nodes, but full-size frames with none.
@@ -78,15 +85,61 @@ func (p *Planner) reachable(s *State, h *Health, v *Volume, o *Node, owned map[r
 		return nil, ""
 	}
 	own := sanOf(h, o.ID, nowNs)
-	p.unreached = slices.DeleteFunc(p.unreached, func(u unreached) bool {
-		return nowNs >= u.untilNs || u.vol == v.Data.ID && u.node == o.ID
-	})
-	p.unreached = append(p.unreached, unreached{v.Data.ID, o.ID, nowNs + unreachedNs})
-	return best(s, h, v, o, owned, nowNs, func(n *Node) bool { return p.mayGet(h, v, n, own, nowNs) }),
-		"frames to its serving MACs do not reach its owner"
+	p.noteUnreached(v, nowNs)
+	n := best(s, h, v, o, owned, nowNs, func(n *Node) bool { return p.mayGet(h, v, n, own, nowNs) })
+	if n == nil {
+		n = best(s, h, v, o, owned, nowNs, func(n *Node) bool {
+			u := p.unreachedAt(v.Data.ID, n.ID)
+			return u != nil && nowNs-u.atNs >= backoff(unreachedAgainNs, unreachedAgainMaxNs, u.times) && !n.Draining && !more(own, sanOf(h, n.ID, nowNs))
+		})
+	}
+	return n, "frames to its serving MACs do not reach its owner"
+}
+
+// rescue hands off all volumes of owners whose whole SAN side is dead. Their hosts wait already: one move at a time would have the last ones wait
+// for seconds.
+func (p *Planner) rescue(s *State, h *Health, owned map[raid.NodeID]int, nowNs int64) (out []Decision) {
+	for i := range s.Nodes {
+		o := &s.Nodes[i]
+		if owned[o.ID] == 0 || sanOf(h, o.ID, nowNs).notDead > 0 {
+			continue
+		}
+		for _, v := range s.Volumes {
+			d := v.Data
+			if d.Owner != o.ID || v.Handoff != 0 || v.Resting() || !s.OwnerLives(d) || !d.Active || p.held(h, d.ID, o.ID, nowNs, false) {
+				continue
+			}
+			if n, why := p.betterSAN(s, h, v, o, owned, nowNs); n != nil && p.once(nowNs, keyOf("handoff", d.ID, d.Epoch)) {
+				p.moved(d.ID, nowNs, false, losesLarge(h, o.ID))
+				owned[n.ID]++
+				out = append(out, handOff(v, n, why))
+			}
+		}
+	}
+	return out
+}
+
+// noteUnreached remembers that frames to a volume's serving MACs do not reach its owner.
+func (p *Planner) noteUnreached(v *Volume, nowNs int64) {
+	p.unreached = slices.DeleteFunc(p.unreached, func(u unreached) bool { return nowNs-u.atNs >= unreachedNs })
+	u := p.unreachedAt(v.Data.ID, v.Data.Owner)
+	if u == nil {
+		p.unreached = append(p.unreached, unreached{vol: v.Data.ID, node: v.Data.Owner})
+		u = &p.unreached[len(p.unreached)-1]
+	}
+	u.times += boolRank(u.epoch != v.Data.Epoch)
+	u.epoch, u.atNs = v.Data.Epoch, nowNs
+}
+
+func (p *Planner) unreachedAt(v raid.VolumeID, n raid.NodeID) *unreached {
+	if i := slices.IndexFunc(p.unreached, func(u unreached) bool { return u.vol == v && u.node == n }); i >= 0 {
+		return &p.unreached[i]
+	}
+	return nil
 }
 
 // lostAt reports whether frames to a volume's serving MACs were lately lost at a node.
 func (p *Planner) lostAt(v raid.VolumeID, n raid.NodeID, nowNs int64) bool {
-	return slices.ContainsFunc(p.unreached, func(u unreached) bool { return u.vol == v && u.node == n && nowNs < u.untilNs })
+	u := p.unreachedAt(v, n)
+	return u != nil && nowNs-u.atNs < unreachedNs
 }

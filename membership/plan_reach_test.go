@@ -105,3 +105,62 @@ func TestPlanTakesAVolumeFromWhereItsMACsAreFiltered(t *testing.T) {
 		t.Errorf("evened out to where it was lost: %q", got)
 	}
 }
+
+// filteredOnBoth returns a cluster whose volume has left node 1 for node 2 because its MACs were filtered. Node 3 has no SAN.
+func filteredOnBoth(t *testing.T) *world {
+	w := newWorld(t, 3, 1)
+	w.node(3).Paths = nil
+	w.h.Volumes = []VolumeHealth{{Vol: 1, Unreached: true}}
+	w.want("filtered", "handoff v1 n2")
+	w.own(1, 2)
+	w.tell(3000*ms, 1, 2, 3)
+	w.want("there as well", "")
+	return w
+}
+
+func TestPlanTriesANodeAgainWhereMACsWereFiltered(t *testing.T) {
+	w := filteredOnBoth(t)
+	w.tell(unreachedAgainNs, 1, 2, 3)
+	w.want("a little later", "handoff v1 n1")
+	w.own(1, 1)
+	moves := 0
+	for range 3600 {
+		if w.tell(1000*ms, 1, 2, 3); w.plan() != "" {
+			w.own(1, 3-w.s.Volume(1).Data.Owner)
+			moves++
+		}
+	}
+	if moves < 10 || moves > 40 {
+		t.Errorf("%d moves in an hour in which both ports filter, want one in about two minutes", moves)
+	}
+
+	w = filteredOnBoth(t)
+	w.h.Volumes, w.node(2).Paths[0].Carrier = nil, false
+	w.plan()
+	w.tell(25*ms, 1, 2, 3)
+	w.want("the owner's cable is cut", "handoff v1 n1")
+}
+
+func TestPlanPrefersADrainingNodeToADeafOne(t *testing.T) {
+	w := newWorld(t, 3, 1)
+	w.node(3).Paths, w.node(1).Paths[0].BeaconNs = nil, 0
+	w.must(1, &SetDraining{Node: 2, On: true})
+	w.plan()
+	w.tell(25*ms, 1, 2, 3)
+	w.want("the owner is deaf", "handoff v1 n2")
+	w.own(1, 2)
+	w.tell(3000*ms, 1, 2, 3)
+	w.want("it still is", "")
+	w.node(1).Paths[0].BeaconNs = w.now
+	w.want("it hears again", "handoff v1 n1")
+}
+
+func TestPlanTakesAllVolumesFromACutCableAtOnce(t *testing.T) {
+	w := newWorld(t, 3, 4)
+	w.p.opt.NoSpread = true
+	w.node(1).Paths[0].Carrier = false
+	w.want("the switch may have died", "")
+	w.tell(25*ms, 1, 2, 3)
+	w.want("it has not", "handoff v1 n2, handoff v2 n3, handoff v3 n2, handoff v4 n3")
+	w.want("they are proposed", "")
+}
