@@ -127,15 +127,18 @@ func (c *Clients) Asked(nowNs int64, path int, mac aoe.MAC, vol raid.VolumeID, a
 func (w *Watch) Showed(nowNs int64, path int, p Passage) { w.ports[path].passages[p] = nowNs }
 
 // clientsSay sums up the evidence of clients for a path: above 0, large frames pass; below 0, they do not; 0: unknown. Evidence from
-// before sinceNs, when probes began to be lost, does not count.
+// before sinceNs, when probes began to be lost, does not count. Nor do reads if large writes have stopped at that moment: a client reads on, too, if
+// it gets its answers on another path.
 func (p *port) clientsSay(nowNs, sinceNs int64) int {
 	young := func(kind Passage) bool { return p.passages[kind] > sinceNs && nowNs-p.passages[kind] < clientsSayNs }
+	wrote := p.passages[PassageWrite]
+	stopped := wrote != 0 && wrote <= sinceNs && sinceNs-wrote < clientsSayNs
 	switch {
 	case young(PassageWrite):
 		return 1
 	case young(PassageNone):
 		return -1
-	case young(PassageRead):
+	case young(PassageRead) && !stopped:
 		return 1
 	}
 	return 0

@@ -76,3 +76,22 @@ func TestClientsShowWhetherLargeFramesPass(t *testing.T) {
 		}
 	}
 }
+
+func TestReadsProveNothingWhereWritesHaveStopped(t *testing.T) {
+	const lostNs, nowNs = 10 * second, 12 * second
+	for name, c := range map[string]struct {
+		wroteNs int64
+		want    int
+	}{
+		"nobody writes":                    {0, 1},
+		"the last write is long ago":       {lostNs - 5*second, 1},
+		"writes stop when probes are lost": {lostNs - 200*ms, 0},
+		"a write has come since":           {lostNs + 200*ms, 1},
+	} {
+		var p port
+		p.passages[PassageWrite], p.passages[PassageRead] = c.wroteNs, nowNs
+		if got := p.clientsSay(nowNs, lostNs); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}

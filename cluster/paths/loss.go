@@ -21,17 +21,17 @@ const (
 	lossGaps  = 5   // fewer gaps are moments in which one of the two machines stood still
 
 	recentCount = 50 // beacons by which the leader judges whether a port loses many frames
-	recentRun   = 3  // of a gap, at most so many count there: one interruption is no lossy port
+	recentRun   = 3  // of a gap, at most so many count there
 )
 
 // missed returns how many of the last beacons did not arrive.
 func (l *loss) missed() uint8 { return uint8(bits.OnesCount64(l.recent & (1<<recentCount - 1))) }
 
-// weigh returns how many beacons of a gap count as missed. On a steady link a longer gap is an interruption, as when a cable is pulled, and counts
-// once. Otherwise two of them would make the link unsteady, and a fault right after them would be noticed seconds late.
+// weigh returns how many beacons of a gap count as missed. While a link stays steady a gap counts once, as it may be an interruption, such as a
+// pulled cable. Otherwise two of them would make the link unsteady, and a fault right after them would be noticed seconds late.
 func (l *loss) weigh(gap uint64) uint64 {
-	if gap >= recentRun && l.missed() < membership.UnsteadyBeacons {
-		return 1
+	if l.missed()+1 < membership.UnsteadyBeacons {
+		return min(gap, 1)
 	}
 	return min(gap, recentRun)
 }

@@ -34,6 +34,8 @@ func TestMissedBeacons(t *testing.T) {
 		"a fifth is lost":  {func(seq uint64) bool { return seq%5 != 2 }, 10},
 		"one interruption": {func(seq uint64) bool { return seq < 160 || seq > 180 }, 1},
 		"two of them":      {func(seq uint64) bool { return seq < 160 || seq%20 > 8 }, 2},
+		"two short ones":   {func(seq uint64) bool { return seq < 160 || seq%20 > 1 }, 2},
+		"bursts":           {func(seq uint64) bool { return seq%14 > 3 }, 9},
 		"most are lost":    {func(seq uint64) bool { return seq%4 == 3 }, 37},
 		"long ago":         {func(seq uint64) bool { return seq%2 == 0 || seq > 140 }, 0},
 	} {
