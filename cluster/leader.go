@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/cluster/lease"
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
@@ -96,7 +97,7 @@ func (n *Node) leaderChanged(lead raid.NodeID) {
 // leaderStep does the leader's work. Every node repeats proofs of death here until they have applied.
 func (n *Node) leaderStep() {
 	l := &n.leader
-	if at := l.giveUpNs(n.group.State(), n.lease.WokeNs()); at != 0 && n.now >= at {
+	if at := l.giveUpNs(n.group.State(), &n.lease); at != 0 && n.now >= at {
 		l.silent, l.quietNs = l.was, n.book.last(l.was).heard
 		n.leaderLost(l.was)
 	}
@@ -227,13 +228,22 @@ func (n *Node) deadFrom(t membership.NodeTerm) {
 const electionNs = 50 * ms
 
 // giveUpNs returns when this node gives up its leader unless another heartbeat comes; 0: never. That is just before the promises to the leader run
-// out, so that a new leader is there to end its term. wokeNs is when this node last went on after a pause.
-func (l *leaderDuty) giveUpNs(s *membership.State, wokeNs int64) int64 {
+// out, so that a new leader is there to end its term. The time counts from this node's own last pause, if that was later.
+func (l *leaderDuty) giveUpNs(s *membership.State, own *lease.Lease) int64 {
 	row, h := s.Node(l.was), l.peers.book.last(l.was)
-	if l.was == l.peers.self || row == nil || !row.Held || h == nil || h.hb == nil || h.term != row.Term || h.heard == l.quietNs || h.hb.NeedNs == 0 {
+	if l.was == l.peers.self || row == nil || !row.Held || h == nil || h.hb == nil || h.term != row.Term || h.heard == l.quietNs {
 		return 0
 	}
-	return max(h.heard, wokeNs) + h.hb.NeedNs - electionNs
+	return max(h.heard, own.WokeNs()) + cmp.Or(h.hb.NeedNs, own.MostNs()) - electionNs
+}
+
+// follow notes that Raft has another leader, or none. If the former one has long been silent, as when Raft's own time-out came before giveUpNs, it is
+// not listened for again. wokeNs is when this node last went on after a pause.
+func (l *leaderDuty) follow(lead raid.NodeID, nowNs, wokeNs int64) {
+	if h := l.peers.book.last(l.was); l.was != l.peers.self && h != nil && nowNs-max(h.heard, wokeNs) >= membership.SuspectNs {
+		l.silent = l.was
+	}
+	l.was = lead
 }
 
 // leaderLost starts an election at once after the leader's process has ended, or has fallen silent: followers forget the leader, and the one with the lowest id stands.

@@ -213,7 +213,7 @@ func (n *Node) takeGroup() {
 		}
 	}
 	if lead, _ := n.group.Leader(); lead != n.leader.was {
-		n.leader.was = lead
+		n.leader.follow(lead, n.now, n.lease.WokeNs())
 		n.leaderChanged(lead)
 	}
 }

@@ -62,7 +62,7 @@ func (n *Node) nextNs() int64 {
 			t = min(t, end)
 		}
 	}
-	if at := l.giveUpNs(n.group.State(), n.lease.WokeNs()); at != 0 {
+	if at := l.giveUpNs(n.group.State(), &n.lease); at != 0 {
 		t = min(t, at)
 	}
 	tick, form := n.front.NextNs()

@@ -60,3 +60,6 @@ func (l *Lease) Passed(nowNs, ns int64) {
 
 // WokeNs returns when this process last went on after it had stood still; 0: never. What it has not heard before that proves nothing.
 func (l *Lease) WokeNs() int64 { return l.wokeNs }
+
+// MostNs returns the configured promise, which a node gets that asks for no shorter one.
+func (l *Lease) MostNs() int64 { return l.need.mostNs }

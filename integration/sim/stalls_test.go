@@ -88,6 +88,12 @@ func interruptedLately(w *world) {
 	}
 }
 
+// pausedLately has the owner stand still for a moment, after which it asks for the longest promises.
+func pausedLately(w *world) {
+	w.owner().proc.stop(170 * ms)
+	w.sleep(600*ms + w.rnd.between(0, 100*ms))
+}
+
 // stall is a fault of the owner, and how long it may make a host wait.
 type stall struct {
 	name            string
@@ -105,6 +111,7 @@ func stalls() []stall {
 	return []stall{
 		{"host dead", false, nil, dead, 330, 400},
 		{"host dead, it led", true, nil, dead, 330, 400},
+		{"host dead, it led and had paused", true, pausedLately, dead, 580, 650},
 		{"paused", false, nil, paused, 330, 400},
 		{"paused, it led", true, nil, paused, 330, 400},
 		{"cable cut", false, nil, cutCable, 130, 200},
@@ -125,7 +132,7 @@ func stalls() []stall {
 // TestStalls measures how long a fault of the owner makes a Linux host wait, in simulated time. With -v it prints the table.
 func TestStalls(t *testing.T) {
 	for _, c := range stalls() {
-		c.measure(t, linuxHost)
+		c.measure(t, *roundsFlag, linuxHost)
 	}
 }
 
@@ -136,17 +143,17 @@ func TestStallsOfTwoNodes(t *testing.T) {
 			continue
 		}
 		c.median, c.longest = 900, 1000
-		c.measure(t, func(s *shape) {
+		c.measure(t, *roundsFlag, func(s *shape) {
 			linuxHost(s)
 			s.witness, s.volumes[0].k = true, 1
 		})
 	}
 }
 
-func (c stall) measure(t *testing.T, tweak func(*shape)) {
+func (c stall) measure(t *testing.T, rounds int, tweak func(*shape)) {
 	t.Helper()
 	var waits []int64
-	for seed := range uint64(*roundsFlag) {
+	for seed := range uint64(rounds) {
 		printRun(t, runSeed(t, seed+1, options{quiet: true, nodes: 3, tweak: tweak, script: func(w *world) {
 			w.sleep(500 * ms)
 			w.lead(c.leads)
@@ -240,5 +247,17 @@ func TestANetworkThatStallsMovesAVolumeOnce(t *testing.T) {
 		if first := stall(); stall() != first {
 			w.fail("the second stall has ended a term, too")
 		}
+	})
+}
+
+// TestAReaderWithTwoPathsHidesNoFaultyPort: its reads go on arriving at a port that loses large frames, as it repeats them on the other path. The
+// Linux driver stays on its path for ten seconds.
+func TestAReaderWithTwoPathsHidesNoFaultyPort(t *testing.T) {
+	c := stall{name: "small frames only on one of two paths", median: 900, longest: 1000,
+		fault: dropFrames(func(_ *host, b []byte) bool { return len(b) > 1514 })}
+	c.measure(t, max(*roundsFlag, 3), func(s *shape) {
+		linuxHost(s)
+		s.witness, s.volumes[0].k, s.paths = true, 1, 2
+		s.initiators = append(s.initiators, initiatorShape{mode: initiator.ModeLibrary, mtu: 9000, depth: 2, reads: 1, sectorsMax: 16, hot: 200, thinkNs: ms})
 	})
 }
