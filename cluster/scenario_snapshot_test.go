@@ -231,7 +231,7 @@ func (l *lab) crowd(leftMiB uint64) raid.VolumeID {
 func (l *lab) roomProblem() string {
 	l.room()
 	s := l.box(1).status()
-	for _, p := range append(s.Problems, s.Notices...) {
+	for _, p := range s.Alerts() {
 		if _, stage, ok := strings.Cut(p.Key, "-room-"); ok {
 			if early := stage == "soon" || stage == "75"; early != (s.Health == "healthy") {
 				l.t.Errorf("at the stage %q the cluster is %s", stage, s.Health)

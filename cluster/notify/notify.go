@@ -173,7 +173,7 @@ func (o *Operator) Notify(stop <-chan struct{}) {
 			continue // stopping
 		}
 		now := link.BoottimeNs()
-		news := all.step(now, s.Problems)
+		news := all.step(now, s.Alerts())
 		if !speaks(s) {
 			news = nil
 		}

@@ -2,6 +2,8 @@ package report
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/dustin/go-humanize"
 
@@ -110,6 +112,17 @@ func (s *Status) poolProblems() {
 	}
 	s.noticeOnce(much)
 	s.noticeOnce(soon)
+}
+
+// Alerts returns what an operator is told without looking: all problems, and the notes that a volume's room runs short.
+func (s *Status) Alerts() []Problem {
+	out := slices.Clone(s.Problems)
+	for _, p := range s.Notices {
+		if strings.HasSuffix(p.Key, "-room-75") || strings.HasSuffix(p.Key, "-room-soon") {
+			out = append(out, p)
+		}
+	}
+	return out
 }
 
 // noticeOnce makes one note of several of a kind: the first, with the names of the others.
