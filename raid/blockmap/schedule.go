@@ -87,14 +87,13 @@ func (s Schedule) Surplus(have []Snapshot) (gen uint32, ok bool) {
 }
 
 // Relief returns the scheduled snapshot that is to be deleted because the disks are full: the oldest. With Wait, the newest one that is older than a
-// day stays, and writes wait.
+// day stays, or the oldest if none is, and writes wait.
 func (s Schedule) Relief(nowMs int64, have []Snapshot) (gen uint32, ok bool) {
 	list := scheduled(have)
 	last := uint32(0)
 	if s.Wait {
 		for _, x := range list {
-			if nowMs-x.TimeMs > dayMs {
-				last = x.Gen
+			if last = x.Gen; nowMs-x.TimeMs > dayMs {
 				break
 			}
 		}

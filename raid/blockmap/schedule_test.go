@@ -80,3 +80,14 @@ func TestRelief(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitingKeepsASnapshotOnTheFirstDay(t *testing.T) {
+	s := Schedule{Hourly: 24, Wait: true}
+	have := []Snapshot{{Gen: 1, TimeMs: start, Flags: Scheduled}, {Gen: 2, TimeMs: start + hourMs, Flags: Scheduled}}
+	if gen, ok := s.Relief(start+2*hourMs, have); !ok || gen != 2 {
+		t.Errorf("of two, %d is deleted (%v), want the newer one", gen, ok)
+	}
+	if gen, ok := s.Relief(start+2*hourMs, have[:1]); ok {
+		t.Errorf("the last one is deleted: %d", gen)
+	}
+}

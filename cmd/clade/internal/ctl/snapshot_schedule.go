@@ -32,8 +32,8 @@ The first one is taken at once. Numbers that you leave out stay as they are. Sna
 that you take yourself are never deleted.
 
 When the disks are full, scheduled snapshots are deleted, the oldest first, all of them
-if need be. With --when-full wait the newest one that is older than a day stays, and
-writes that need room wait instead.`,
+if need be. With --when-full wait the newest one that is older than a day stays (the
+oldest, if none is), and writes that need room wait instead.`,
 		Example: "  clade snapshot schedule e7.1 --hourly 24 --daily 7 --weekly 4\n  clade snapshot schedule e7.1 --off",
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
