@@ -87,7 +87,7 @@ func chooseLayout(s *runtime.Status, on raid.DiskSet, byMachine bool) (raid.Layo
 		draining[s.Nodes[i].ID] = s.Nodes[i].Draining
 	}
 	for i := range s.Disks {
-		if d := &s.Disks[i]; d.State == "ok" && !draining[d.Node] && (len(on) == 0 || on.Has(d.ID)) {
+		if d := &s.Disks[i]; d.State == "ok" && !d.Emptying && !draining[d.Node] && (len(on) == 0 || on.Has(d.ID)) {
 			disks++
 			nodes[d.Node], machines[s.MachineOf(d.Node)] = true, true
 		}
