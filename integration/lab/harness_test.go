@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -37,7 +38,7 @@ func TestMain(m *testing.M) {
 func newLab(t testing.TB, spec Spec) *Lab {
 	t.Helper()
 	need.Root(t, "for network namespaces")
-	spec.Binary, spec.Held = need.Clade(t), true
+	spec.Binary, spec.Held = cmp.Or(spec.Binary, need.Clade(t)), true
 	dir, err := os.MkdirTemp("", "cl-") //nolint:usetesting // its name is the lab's, and short
 	if err != nil {
 		t.Fatal(err)

@@ -77,3 +77,11 @@ func sentBytes(t testing.TB, l *Lab, node string) (sum int64) {
 	}
 	return sum
 }
+
+// back starts a dead node again.
+func (l *Lab) back(node string) error {
+	if err := l.AwaitExit(node, killMax); err != nil {
+		return err
+	}
+	return l.Do(FaultRestart, node)
+}

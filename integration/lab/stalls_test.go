@@ -1,7 +1,9 @@
 package lab
 
 import (
-	"context"
+	"errors"
+	"flag"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -9,68 +11,86 @@ import (
 	"clade/aoe/initiator"
 )
 
+var against = flag.String("lab.against", "", "TestStalls: the program of another release, which is measured by turns")
+
+// stall is a fault of a volume's owner.
+type stall struct {
+	name  string
+	leads bool // the owner leads Raft
+	hurt  func(t *testing.T, l *Lab, node string) error
+}
+
+// faults lets these happen, one right after the other.
+func faults(list ...Fault) func(*testing.T, *Lab, string) error {
+	return func(_ *testing.T, l *Lab, node string) (err error) {
+		for _, f := range list {
+			err = errors.Join(err, l.Do(f, node))
+		}
+		return err
+	}
+}
+
 // TestStalls measures how long a disk stands still, with -lab.long. It asserts that the disk goes on, not how soon: that
 // depends on the machine.
 func TestStalls(t *testing.T) {
 	if !*long {
 		t.Skip("measures, with -lab.long")
 	}
-	ctx := context.Background()
-	for _, c := range []struct {
-		name  string
-		times int
-		hurt  func(l *Lab, node string) error
-		heal  func(l *Lab, node string) error
-	}{
-		{"kill -9 of the worker", 8, func(l *Lab, n string) error { return l.Do(FaultKill, n) }, (*Lab).back},
-		{"death of the machine", 8, func(l *Lab, n string) error { return l.Do(FaultKillAll, n) }, (*Lab).back},
-		{"pause", 8, func(l *Lab, n string) error { return l.Do(FaultStop, n) }, func(l *Lab, n string) error { return l.Do(FaultCont, n) }},
-		{"drain", 4, func(l *Lab, n string) error { return l.Drain(ctx, n, false) }, func(l *Lab, n string) error { return l.Drain(ctx, n, true) }},
-		{"SAN cable pulled", 2, func(l *Lab, n string) error { return l.Do(FaultCutSAN, n) }, func(l *Lab, n string) error { return l.Do(FaultHeal, n) }},
-		{"deaf on the SAN", 2, func(l *Lab, n string) error { return l.Do(FaultCutSANOneway, n) }, func(l *Lab, n string) error { return l.Do(FaultHeal, n) }},
+	const times = 8
+	programs := []string{""}
+	if *against != "" {
+		programs = append(programs, *against)
+	}
+	dead := faults(FaultStop, FaultCutCluster) // a host without power resets no connection, as killed processes do
+	for _, c := range []stall{
+		{"worker killed", false, faults(FaultKill)},
+		{"host dead", false, dead},
+		{"host dead, it led", true, dead},
+		{"drain", false, func(t *testing.T, l *Lab, node string) error { return l.Drain(within(t, ample), node, false) }},
+		{"SAN cable cut", false, faults(FaultCutSAN)},
+		{"deaf on the SAN", false, faults(FaultCutSANOneway)},
+		{"small frames only", false, faults(FaultSmallFrames)},
+		{"deaf on the cluster network", false, faults(FaultCutClusterOneway)},
 	} {
-		t.Run(c.name, func(t *testing.T) { measureStalls(ctx, t, c.times, c.hurt, c.heal) })
+		t.Run(c.name, func(t *testing.T) {
+			seen := map[string][]time.Duration{}
+			for range times {
+				for _, p := range programs {
+					t.Run("round", func(t *testing.T) { seen[p] = append(seen[p], c.measure(t, p)) })
+				}
+			}
+			for p, waits := range seen {
+				slices.Sort(waits)
+				t.Logf("median %s, longest %s; %v %s", waits[len(waits)/2], waits[len(waits)-1], waits, p)
+			}
+		})
 	}
 }
 
-// measureStalls hurts the owner a few times. The lab is new: each planned handoff makes the next one of the volume wait longer.
-func measureStalls(ctx context.Context, t *testing.T, times int, hurt, heal func(*Lab, string) error) {
-	l := newLab(t, Spec{Nodes: 3})
-	h := openHost(t, l)
-	modes := []initiator.Mode{initiator.ModeLibrary, initiator.ModeLinux}
-	var probers []*Prober
-	for i, mode := range modes {
-		p, err := StartProber(ctx, h, l.Spec.Shelf, 1, int64(i)<<20, mode)
-		must(t, err)
-		t.Cleanup(func() { _ = p.Close() })
-		must(t, p.Await(within(t, ample), WarmUpWrites))
-		probers = append(probers, p)
-	}
-	var seen [2][]time.Duration
-	for range times {
-		name := owner(t, l, 1)
-		for _, p := range probers {
-			p.Reset()
-		}
-		must(t, hurt(l, name))
-		must(t, movedAway(t, l, name))
-		for i, p := range probers {
-			must(t, p.Await(within(t, ample), 50))
-			seen[i] = append(seen[i], p.Longest().Round(time.Millisecond))
-		}
-		must(t, heal(l, name))
-		healthyAgain(t, l)
-	}
-	for i := range seen {
-		slices.Sort(seen[i])
-		t.Logf("%-14s median %s, longest %s; %v", []string{"library timing", "Linux timing"}[i], seen[i][len(seen[i])/2], seen[i][len(seen[i])-1], seen[i])
-	}
+// measure returns how long a host with the Linux driver's timing waits. The lab is new, as each handoff makes the next one wait longer.
+func (c stall) measure(t *testing.T, program string) time.Duration {
+	l := newLab(t, Spec{Nodes: 3, Binary: program})
+	name := placeOwner(t, l, c.leads)
+	p, err := StartProber(t.Context(), openHost(t, l), l.Spec.Shelf, 1, 0, initiator.ModeLinux)
+	must(t, err)
+	t.Cleanup(func() { _ = p.Close() })
+	must(t, p.Await(within(t, ample), WarmUpWrites))
+	time.Sleep(rand.N(100 * time.Millisecond)) // the driver's timer ticks ten times a second
+	p.Reset()
+	must(t, c.hurt(t, l, name))
+	must(t, movedAway(t, l, name))
+	must(t, p.Await(within(t, ample), 50))
+	return p.Longest().Round(time.Millisecond)
 }
 
-// back starts a dead node again.
-func (l *Lab) back(node string) error {
-	if err := l.AwaitExit(node, killMax); err != nil {
-		return err
+// placeOwner hands slot 1 to Raft's leader, or to another node, and returns its owner.
+func placeOwner(t *testing.T, l *Lab, leads bool) string {
+	st, err := l.AskCluster(within(t, ample))
+	must(t, err)
+	name := owner(t, l, 1)
+	if (name == st.LeaderName) != leads {
+		name = l.Nodes[slices.IndexFunc(l.Nodes, func(n Member) bool { return (n.Name == st.LeaderName) == leads })].Name
+		must(t, l.Handoff(within(t, ample), 1, name))
 	}
-	return l.Do(FaultRestart, node)
+	return name
 }

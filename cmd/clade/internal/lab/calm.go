@@ -75,7 +75,7 @@ func (o *labOptions) calm(ctx context.Context, cmd *cobra.Command, cfg torture.C
 	}
 	if o.json {
 		err = errors.Join(err, cli.PrintJSON(cmd.OutOrStdout(), res))
-	} else if err == nil || len(res.Violations) > 0 {
+	} else if err == nil || len(res.Violations) > 0 || ctx.Err() != nil && res.DurationMs > 0 {
 		printCalm(cmd.OutOrStdout(), res)
 	}
 	if n := len(res.Violations); n > 0 {
@@ -90,7 +90,9 @@ func printCalm(w io.Writer, r *torture.CalmResult) {
 	for _, x := range r.Leases {
 		t.AppendRow(table.Row{x.Node, story.InMs(time.Duration(x.LeastMs) * time.Millisecond), x.Terms})
 	}
-	t.Render()
+	if len(r.Leases) > 0 { // an interrupted run has not asked
+		t.Render()
+	}
 	c := &r.Counts
 	fmt.Fprintf(w, "%s, %d busy processes, %.3g %% of the frames lost, %.0f s: owner changes: %d, leader changes: %d; longest stall %d ms (Linux timing: %d ms); %d operations, violations: %d\n",
 		r.Shape, r.Busy, r.Loss*100, float64(r.DurationMs)/1000, len(r.Changes), r.Leaders, r.LongestMs, r.LongestLinuxMs, c.Operations(),
