@@ -46,7 +46,7 @@ type Config struct {
 	SAN       []string `toml:"san" comment:"SAN interfaces, one per path: a name, a MAC, or an IP prefix on it"`
 	Disks     []string `toml:"disks" comment:"paths of further disks, besides those added with 'clade disk add'"`
 	Scrub     Duration `toml:"scrub" comment:"time for one pass that compares all data with its parity and repairs corrupt blocks; -1s: only when asked to"`
-	Spare     Duration `toml:"spare" comment:"how long a disk must be lost before an unused disk of the cluster replaces it; -1s: never"`
+	Spare     Duration `toml:"spare" comment:"how long a disk must be lost before an unused disk, or free room on the others, replaces it; -1s: never"`
 	Notify    string   `toml:"notify,omitempty" comment:"a shell command that runs when a problem begins and when it ends: see monitoring.md in the manual, /usr/share/doc/clade"`
 	Priority  string   `toml:"priority" comment:"high: run before other programs on this host, so that a busy host does not cost the node its lease; as-started: keep the priority that it was started with"`
 	Plain     bool     `toml:"plain,omitempty" comment:"do not encrypt connections to nodes that also have this setting: only for a cable between two hosts"`

@@ -104,7 +104,7 @@ func (w *View) strainProblems(out *Status, links map[raid.NodeID]string) {
 		}
 		if h.Starts >= strainTimes {
 			out.notice(nodeKey(x)+"-restarts", "see why on that machine: journalctl -u clade",
-				"node %s has started %d times in the last ten minutes", x.Name, h.Starts)
+				"node %s has started %d times in the last ten minutes, or lost its lease as often", x.Name, h.Starts)
 		}
 		if x.State != "up" {
 			continue

@@ -112,7 +112,7 @@ function bay(s, d, picked) {
   const lit = !picked ? "" : picked.stale.includes(d.id) ? " stale" : picked.in_sync.includes(d.id) ? " lit" : " dim";
   const state = busy ? "resync" : d.state;
   return el("span", { class: `bay ${state}${lit}`, "data-disk": d.id, tabindex: "0", role: "img", "aria-label": `disk ${d.id}, ${state}`,
-    title: `disk ${d.id}: ${d.label}\n${state}; ${room([d])} taken${d.written_mib === undefined ? "" : `, of which ${bytes(d.written_mib * 2 ** 20)} written`}, ${bytes(d.free_mib * 2 ** 20)} free` },
+    title: `disk ${d.id}: ${d.label}\n${state}; ${room([d])} taken${d.written_mib === undefined ? "" : ` (${bytes(d.written_mib * 2 ** 20)} written, ${bytes((d.used_mib - d.written_mib) * 2 ** 20)} promised)`}, ${bytes(d.free_mib * 2 ** 20)} free` },
   el("i", { class: "fill", style: { height: `${Math.round(share * 100)}%` } }), el("span", {}, String(d.id)));
 }
 

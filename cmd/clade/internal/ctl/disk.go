@@ -36,6 +36,10 @@ func NewDiskCommand() *cobra.Command {
 func diskListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List the disks of the cluster, and problems with those of this node", Args: cli.Args(cobra.NoArgs),
+		Long: `List the disks of the cluster, and problems with those of this node.
+
+WRITTEN is the room that holds data, PROMISED what volumes have taken but not yet
+written, and FREE what is left for new volumes and snapshots. They add up to CAPACITY.`,
 		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
 			all := struct {
 				Disks []report.DiskStatus `json:"disks"`
@@ -217,6 +221,7 @@ it loses nothing.`,
 		}),
 	}
 	f.add(cmd, "keep a disk that works in use")
+	cmd.Flags().Lookup("yes").Usage = "accepted as by the other moves; this one does not ask"
 	cmd.Flags().BoolVar(&force, "force", false, "destroy the data on the device")
 	DestroyFlag(cmd, &destroy)
 	cmd.Flags().StringSliceVar(&giveUp, "give-up", nil, "volumes whose data are lost with the disk, as in db,logs")
