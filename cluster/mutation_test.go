@@ -31,6 +31,7 @@ func TestMutations(t *testing.T) {
 		"PASS_LATE":       "TestAFrameThatIsPassedOnLateIsNotExecuted",
 		"STRAYS":          "TestPlan9WritesNothingToTheWrongPlace",
 		"REFUSE_UNASKED":  "TestAFormerReservationRefusesNobody",
+		"BEYOND_UNASKED":  "TestAFormerSizeRefusesNobody",
 		"HOLD_PROPOSED":   "TestASnapshotThatIsBeingShownIsNotDeleted",
 		"SHOWN_MASK":      "TestAShownSnapshotHasTheMaskOfItsVolume",
 		"PIECE_DROPPED":   "TestAPieceWithoutRoomIsNotTakenForWritten",

@@ -31,13 +31,39 @@ func TestAFormerReservationRefusesNobody(t *testing.T) {
 		t.Fatalf("the reservation cannot be forced: error %d", r.Error)
 	}
 	y.put(1, 0, 2)
+	l.wakeUnaware(owner, stood, y.readRequest(1, 0), y.write(1, 0, 3), aoe.AppendReserveRequest(nil, y.header(1), aoe.ReserveRead, nil))
+}
+
+// TestAFormerSizeRefusesNobody (C18): the volume grows while the machine stands still, and a host uses the new room.
+func TestAFormerSizeRefusesNobody(t *testing.T) {
+	const sectors = 8 << 20 / 512
+	l := newLab(t, 3)
+	l.found()
+	l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, Strict: true})
+	l.until("the volume is served", func() bool { return l.server(1) != nil })
+	x := l.station(1)
+	if a, _ := aoe.ParseATA(x.ask(x.readRequest(1, sectors)).Frame); a.Feature != aoe.ErrRegNotFound {
+		t.Fatalf("a read beyond the end: error register %#x", a.Feature)
+	}
+	owner := l.server(1)
+	other := owner.id%3 + 1
+	owner.paused = true
+	stood := l.now
+	x.put(1, 0, 2)
+	l.must(other, &membership.Grow{Vol: owner.node.State().Slot(1).ID(), SizeBytes: 16 << 20})
+	l.until("it has grown", func() bool { return l.box(other).node.State().Slot(1).SizeBytes() == 16<<20 })
+	l.wakeUnaware(owner, stood, x.readRequest(1, sectors), x.write(1, sectors, 3))
+}
+
+// wakeUnaware lets a former owner go on as if no time had passed since it stood still, and gives it requests. It must answer none.
+func (l *lab) wakeUnaware(owner *box, stoodNs int64, late ...[]byte) {
+	l.t.Helper()
 	now := l.now
-	l.now = stood + ms
+	l.now = stoodNs + ms
 	owner.paused, owner.held = false, nil
 	if !owner.node.leaseValidAt(l.now) {
-		t.Fatal("the former owner knows that its lease is over: the scenario tests nothing")
+		l.t.Fatal("the former owner knows that its lease is over: the scenario tests nothing")
 	}
-	late := [][]byte{y.readRequest(1, 0), y.write(1, 0, 3), aoe.AppendReserveRequest(nil, y.header(1), aoe.ReserveRead, nil)}
 	for _, f := range late {
 		owner.node.Frames(l.now, []front.SANFrame{{RxNs: l.now, Data: f}})
 	}
@@ -47,7 +73,7 @@ func TestAFormerReservationRefusesNobody(t *testing.T) {
 	for _, h := range l.air {
 		for _, f := range late {
 			if h.from == owner.id && [4]byte(h.frame[20:24]) == [4]byte(f[20:24]) {
-				t.Errorf("the former owner answers command %d by a reservation that is over: error %d", f[19], h.frame[15])
+				l.t.Errorf("the former owner answers command %d by what it knew: error %d", f[19], h.frame[15])
 			}
 		}
 	}

@@ -7,16 +7,24 @@ import (
 )
 
 // A machine that stood still, and its clock with it, believes in its lease for a while although another node has taken its volumes over.
-// What it knows of a strict volume's mask and reservation may then be out of date. So answers that go by these wait for the disks, as
-// reads do (B: C18): an initiator that has just got the reservation would otherwise be refused, and take that for an error of its disk.
+// What it knows of a strict volume's mask, reservation and size may then be out of date. So answers that go by these wait for the disks, as
+// reads do (B: C18): an initiator that has just got the reservation, or uses new room, would otherwise be refused, and take that for an error
+// of its disk.
 // Config strings and IDENTIFY do not wait: initiators find volumes by them, also while too few disks answer.
 
 // confirms reports whether the disks have to confirm an answer: one of a strict volume that shows the mask or the reservation, or refuses
-// a command because of the reservation.
+// a command because of the reservation or the size.
 func (v *Volume) confirms(r *aoe.Request, reply []byte) bool {
 	const failure = 15
-	return v.Conf.Strict && !mutated("REFUSE_UNASKED") &&
-		(r.Command == aoe.CommandMask || r.Command == aoe.CommandReserve || r.Command == aoe.CommandATA && reply[failure] == aoe.ErrorReserved)
+	switch {
+	case !v.Conf.Strict || mutated("REFUSE_UNASKED"):
+		return false
+	case r.Command != aoe.CommandATA:
+		return r.Command == aoe.CommandMask || r.Command == aoe.CommandReserve
+	}
+	a, _ := aoe.ParseATA(reply)
+	beyond := a.Command == aoe.StatusError && a.Feature == aoe.ErrRegNotFound
+	return reply[failure] == aoe.ErrorReserved || beyond && !mutated("BEYOND_UNASKED")
 }
 
 // confirm keeps an answer until the disks have confirmed the epoch. If they do not, there is none, and the initiator asks again, maybe
