@@ -1,6 +1,7 @@
 package paths
 
 import (
+	"cmp"
 	"slices"
 
 	"clade/aoe"
@@ -20,7 +21,7 @@ const (
 	reachHurryNs  = 40 * ms  // and after a loss
 	reachMisses   = 5        // probes in a row that must be lost to count
 	reachHurryMax = 30       // a lost probe is repeated soon so many times, then at the usual pace
-	reachPeersMax = 3        // nodes that test each node
+	reachPeersMax = 3        // nodes that each node tests, unless they share a machine
 	reachMACsMax  = 32       // serving MACs of a port that a round tests; if there are more, they take turns
 	reachGoneNs   = 3 * second
 )
@@ -52,21 +53,24 @@ type link struct {
 	fullSize int // index in macs of the one that gets a full-size probe
 }
 
-// tests reports whether this node tests another's ports. Each node is tested by the few before it in order of id. Those on its own machine do
-// not count, as they may share its port, and then cannot send to it.
+// tests reports whether this node tests another's ports. It tests the few after it in order of id, and goes on until these are on two machines:
+// if all were behind one faulty port, it would blame its own. Those on its own machine do not count, as they may share its port, and then cannot
+// be sent to.
 func (w *Watch) tests(s *membership.State, id raid.NodeID) bool {
 	takesPart := func(x *membership.Node) bool { return x.Held && !x.Witness }
-	it := slices.IndexFunc(s.Nodes, func(x membership.Node) bool { return x.ID == id })
-	if it < 0 || !takesPart(&s.Nodes[it]) {
+	at := slices.IndexFunc(s.Nodes, func(x membership.Node) bool { return x.ID == w.cfg.Node })
+	if at < 0 || !takesPart(&s.Nodes[at]) {
 		return false
 	}
-	for back, testers := 1, 0; back < len(s.Nodes) && testers < reachPeersMax; back++ {
-		switch x := &s.Nodes[(it-back+len(s.Nodes))%len(s.Nodes)]; {
+	var first *membership.Node
+	for on, tested, apart := 1, 0, false; on < len(s.Nodes) && (tested < reachPeersMax || !apart); on++ {
+		switch x := &s.Nodes[(at+on)%len(s.Nodes)]; {
 		case !takesPart(x):
-		case x.ID == w.cfg.Node:
+		case x.ID == id:
 			return true
-		case !x.Beside(&s.Nodes[it]):
-			testers++
+		case !x.Beside(&s.Nodes[at]):
+			first = cmp.Or(first, x)
+			tested, apart = tested+1, apart || !x.Beside(first)
 		}
 	}
 	return false
