@@ -449,8 +449,7 @@ func (p *Planner) offDraining(s *State, h *Health, v *Volume, o *Node, owned map
 	if !o.Draining {
 		return nil, ""
 	}
-	reached := sanOf(h, o.ID, nowNs).notDead > 0
-	may := func(n *Node) bool { return !n.Draining && (!reached || sanOf(h, n.ID, nowNs).notDead > 0) }
+	may := func(n *Node) bool { return !n.Draining && !cutOffBeside(h, n.ID, o.ID, nowNs) }
 	n := best(s, h, v, o, owned, nowNs, func(n *Node) bool { return may(n) && !p.weak.shuns(n.ID, nowNs) })
 	if n == nil {
 		n = best(s, h, v, o, owned, nowNs, may)

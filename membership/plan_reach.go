@@ -96,6 +96,22 @@ func (p *Planner) reachable(s *State, h *Health, v *Volume, o *Node, owned map[r
 	return n, "frames to its serving MACs do not reach its owner"
 }
 
+// cutOffBeside reports whether a node's SAN side is dead, while the owner's works or has heard a host since. Where nodes never hear each other, as on
+// isolated switch ports, a node without volumes hears nothing, and that proves nothing.
+func cutOffBeside(h *Health, id, owner raid.NodeID, nowNs int64) bool {
+	last := func(id raid.NodeID) (beaconNs, anyNs int64) {
+		if n := h.node(id); n != nil {
+			for _, p := range n.Paths {
+				beaconNs, anyNs = max(beaconNs, p.BeaconNs), max(anyNs, p.BeaconNs, p.InitiatorNs)
+			}
+		}
+		return beaconNs, anyNs
+	}
+	itsBeacon, its := last(id)
+	ownBeacon, own := last(owner)
+	return max(itsBeacon, ownBeacon) != 0 && sanOf(h, id, nowNs).notDead == 0 && (sanOf(h, owner, nowNs).notDead > 0 || own > its+seenDeadNs)
+}
+
 // rescue hands off all volumes of owners whose whole SAN side is dead. Their hosts wait already: one move at a time would have the last ones wait
 // for seconds.
 func (p *Planner) rescue(s *State, h *Health, owned map[raid.NodeID]int, nowNs int64) (out []Decision) {

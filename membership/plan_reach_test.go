@@ -151,8 +151,21 @@ func TestPlanPrefersADrainingNodeToADeafOne(t *testing.T) {
 	w.own(1, 2)
 	w.tell(3000*ms, 1, 2, 3)
 	w.want("it still is", "")
+	w.now += 1000 * ms
+	w.node(1).HeartbeatNs, w.node(2).HeartbeatNs, w.node(3).HeartbeatNs = w.now, w.now, w.now
+	w.want("the SAN is quiet", "")
 	w.node(1).Paths[0].BeaconNs = w.now
 	w.want("it hears again", "handoff v1 n1")
+}
+
+func TestPlanDrainsANodeOnAnIsolatedPort(t *testing.T) {
+	w := newWorld(t, 3, 1)
+	for n := 1; n <= 3; n++ {
+		w.node(n).Paths[0].BeaconNs = 0
+	}
+	w.node(1).Paths[0].InitiatorNs = w.now
+	w.must(1, &SetDraining{Node: 1, On: true})
+	w.want("only the owner hears its hosts", "handoff v1 n2")
 }
 
 func TestPlanTakesAllVolumesFromACutCableAtOnce(t *testing.T) {
