@@ -88,8 +88,10 @@ const (
 	PassageNone            // large answers do not arrive
 )
 
-// clientsSayNs is how long a request counts as evidence.
-const clientsSayNs = second
+const (
+	clientsSayNs = second     // how long a request counts as evidence
+	stoppedNs    = 3 * second // and writes that have stopped: another node has tried by then, and they may have ended by chance
+)
 
 // Asked notes a read or write, and returns what it shows.
 func (c *Clients) Asked(nowNs int64, path int, mac aoe.MAC, vol raid.VolumeID, act *aoe.Action) Passage {
@@ -132,7 +134,7 @@ func (w *Watch) Showed(nowNs int64, path int, p Passage) { w.ports[path].passage
 func (p *port) clientsSay(nowNs, sinceNs int64) int {
 	young := func(kind Passage) bool { return p.passages[kind] > sinceNs && nowNs-p.passages[kind] < clientsSayNs }
 	wrote := p.passages[PassageWrite]
-	stopped := wrote != 0 && wrote <= sinceNs && sinceNs-wrote < clientsSayNs
+	stopped := wrote != 0 && wrote <= sinceNs && sinceNs-wrote < clientsSayNs && nowNs-sinceNs < stoppedNs
 	switch {
 	case young(PassageWrite):
 		return 1

@@ -93,5 +93,9 @@ func TestReadsProveNothingWhereWritesHaveStopped(t *testing.T) {
 		if got := p.clientsSay(nowNs, lostNs); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
+		p.passages[PassageRead] += stoppedNs
+		if got := p.clientsSay(nowNs+stoppedNs, lostNs); got != 1 {
+			t.Errorf("%s: reads do not count later on", name)
+		}
 	}
 }
