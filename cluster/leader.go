@@ -234,7 +234,7 @@ func (l *leaderDuty) giveUpNs(s *membership.State, own *lease.Lease) int64 {
 	if l.was == l.peers.self || row == nil || !row.Held || h == nil || h.hb == nil || h.term != row.Term || h.heard == l.quietNs {
 		return 0
 	}
-	return max(h.heard, own.WokeNs()) + cmp.Or(h.hb.NeedNs, own.MostNs()) - electionNs
+	return max(h.heard, own.WokeNs()) + cmp.Or(h.hb.NeedNs, max(own.MostNs(), membership.DefaultPromiseNs)) - electionNs
 }
 
 // follow notes that Raft has another leader, or none. If the former one has long been silent, as when Raft's own time-out came before giveUpNs, it is
