@@ -67,14 +67,18 @@ const (
 	everythingEvery = 64 // of those
 )
 
-// afterStep checks everything after every few steps of any process.
-func (c *invariants) afterStep(p *process) {
+// afterStep checks everything after every few steps of any process. After an event it always checks the process's volumes: an epoch may be so short
+// that it would be missed, and its batches be compared with the places of a later one.
+func (c *invariants) afterStep(p *process, event bool) {
 	if !p.current() { // a node of a former cluster may do what it likes, but for serving
 		c.oneServes()
 		return
 	}
 	c.steps++
 	c.follow(p.node.State())
+	if event {
+		c.owner(p)
+	}
 	if c.steps%checkEverySteps == 0 {
 		c.owner(p)
 		c.oneServes()

@@ -283,7 +283,7 @@ func (p *process) diskDown(d raid.DiskID, err error) {
 func (p *process) ready() {
 	p.between = false
 	r := p.node.Turn(p.now())
-	p.w.checks.afterStep(p)
+	p.w.checks.afterStep(p, len(r.Events) > 0)
 	for _, e := range r.Events {
 		p.event(e)
 	}

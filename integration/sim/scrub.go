@@ -13,7 +13,7 @@ import (
 // not fit ends the run wherever it is found.
 func (w *world) scrub() {
 	w.rotMuch()
-	w.runUntil(w.sched.nowNs+second, nil) // until all is in place: what the journal still has would hide it
+	w.emptyJournals()
 
 	for range 6 { // an owner may change, and the next one not have heard of it
 		for _, mv := range w.newestState().Volumes {
@@ -26,6 +26,19 @@ func (w *world) scrub() {
 		}
 	}
 	w.fail("a minute after all is well %s", w.unscrubbed())
+}
+
+// emptyJournals lets a second pass in which idle disks write everything in place, as a node's timer has them do. A scrub reads from memory what a
+// journal still has, and would miss rot beneath it.
+func (w *world) emptyJournals() {
+	for range 20 {
+		w.runUntil(w.sched.nowNs+50*ms, nil)
+		for i := range w.newestState().Disks {
+			if d := w.driverOf(w.newestState().Disks[i].ID); d != nil {
+				d.maybeIdle()
+			}
+		}
+	}
 }
 
 // rotMuch damages data all over one disk, of which no volume has the only copy.
