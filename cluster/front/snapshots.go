@@ -184,7 +184,7 @@ func (v *Volume) newSnapshot(fr *Front, name string, by raid.NodeID, request uin
 
 func (c *snapshotCall) create() {
 	s := c.v.newSnapshot(c.fr, c.q.Name, c.req.From, c.req.ID)
-	c.ask(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) }, func(r blockmap.Result) { c.end(c.reply(r.Snapshots...), nil) })
+	c.ask(func(k *blockmap.Keeper, token uint64) { k.Take(token, s) }, func(r blockmap.Result) { c.end(c.reply(r.Snapshots...), nil) })
 }
 
 func (c *snapshotCall) listAll() {

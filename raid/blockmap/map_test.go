@@ -207,6 +207,27 @@ func TestRowsAreFilledFirst(t *testing.T) {
 	}
 }
 
+func TestARepeatedRequestBringsNoDeletedSnapshotBack(t *testing.T) {
+	s := newStraight(t, hundred)
+	take := func() Snapshot {
+		r := s.ask(func(t uint64) { s.m.Snapshots.Take(t, Snapshot{Name: "a", ID: [16]byte{7}}) })
+		if r.Err != nil {
+			t.Fatal(r.Err)
+		}
+		return r.Snapshots[0]
+	}
+	first := take()
+	if again := take(); again.ID != first.ID || again.Gen != first.Gen {
+		t.Fatalf("the repetition has taken another snapshot: %+v after %+v", again, first)
+	}
+	if r := s.ask(func(t uint64) { s.m.Snapshots.Delete(t, first.Gen) }); r.Err != nil {
+		t.Fatal(r.Err)
+	}
+	if later := take(); later.ID == first.ID {
+		t.Errorf("a later moment has the id of the deleted snapshot: %x", later.ID)
+	}
+}
+
 func TestWhatOperatorsAreTold(t *testing.T) {
 	s := newStraight(t, hundred)
 	a := s.create("a")

@@ -1,6 +1,7 @@
 package blockmap
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -191,6 +192,25 @@ func CheckName(name string) error {
 // same name and ID, that is the answer.
 func (k *Keeper) Create(token uint64, s Snapshot) {
 	k.do(token, func(j *job) bool { return k.snapshots() && k.create(j, s) })
+}
+
+// Take is Create for an operator's request, which may come again after its snapshot was deleted. The end of the ID becomes the generation, so that
+// what is taken then does not pass for the former snapshot, of which another cluster may have a copy.
+func (k *Keeper) Take(token uint64, s Snapshot) {
+	const own = 12 // bytes of the ID that stay the caller's
+	k.do(token, func(j *job) bool {
+		if !k.snapshots() {
+			return false
+		}
+		gen := k.m.head.gen
+		for i := range k.table {
+			if t := &k.table[i]; t.Gen != 0 && t.Flags&Deleted == 0 && [own]byte(t.ID[:]) == [own]byte(s.ID[:]) {
+				gen = t.Gen
+			}
+		}
+		binary.BigEndian.PutUint32(s.ID[own:], gen)
+		return k.create(j, s)
+	})
 }
 
 // create ends a job that takes a snapshot.
