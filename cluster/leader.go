@@ -230,6 +230,9 @@ const electionNs = 50 * ms
 // giveUpNs returns when this node gives up its leader unless another heartbeat comes; 0: never. That is just before the promises to the leader run
 // out, so that a new leader is there to end its term. The time counts from this node's own last pause, if that was later.
 func (l *leaderDuty) giveUpNs(s *membership.State, own *lease.Lease) int64 {
+	if s.Former(l.peers.self) { // nobody sends it heartbeats any more
+		return 0
+	}
 	row, h := s.Node(l.was), l.peers.book.last(l.was)
 	if l.was == l.peers.self || row == nil || !row.Held || h == nil || h.hb == nil || h.term != row.Term || h.heard == l.quietNs {
 		return 0
