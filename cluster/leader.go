@@ -230,7 +230,7 @@ const electionNs = 50 * ms
 // giveUpNs returns when this node gives up its leader unless another heartbeat comes; 0: never. That is just before the promises to the leader run
 // out, so that a new leader is there to end its term. The time counts from this node's own last pause, if that was later.
 func (l *leaderDuty) giveUpNs(s *membership.State, own *lease.Lease) int64 {
-	if s.Former(l.peers.self) { // nobody sends it heartbeats any more
+	if s.Former(l.peers.self) { // the leader sends no heartbeats to a removed node
 		return 0
 	}
 	row, h := s.Node(l.was), l.peers.book.last(l.was)

@@ -83,7 +83,7 @@ func TestReadsProveNothingWhereWritesHaveStopped(t *testing.T) {
 		wroteNs int64
 		want    int
 	}{
-		"nobody writes":                    {0, 1},
+		"no host writes":                   {0, 1},
 		"the last write is long ago":       {lostNs - 5*second, 1},
 		"writes stop when probes are lost": {lostNs - 200*ms, 0},
 		"a write has come since":           {lostNs + 200*ms, 1},

@@ -76,11 +76,11 @@ func (c *invariants) afterStep(p *process, event bool) {
 	}
 	c.steps++
 	c.follow(p.node.State())
-	if event {
+	due := c.steps%checkEverySteps == 0
+	if due || event {
 		c.owner(p)
 	}
-	if c.steps%checkEverySteps == 0 {
-		c.owner(p)
+	if due {
 		c.oneServes()
 		c.ends(p)
 		c.w.stats.checks++
