@@ -227,7 +227,7 @@ func (c *snapshotCall) schedule() {
 func (c *snapshotCall) rollback() {
 	c.list(func(r blockmap.Result) {
 		undo := c.v.newSnapshot(c.fr, freeName(r.Snapshots, "before-rollback-", c.fr.Known.wallMs(c.fr.now)), c.req.From, c.req.ID)
-		done := slices.IndexFunc(r.Snapshots, func(s blockmap.Snapshot) bool { return s.ID == undo.ID })
+		done := slices.IndexFunc(r.Snapshots, func(s blockmap.Snapshot) bool { return s.SameRequest(&undo) })
 		s, open := c.named(r.Snapshots), c.fr.Clients.open(c.v)
 		switch {
 		case done >= 0:

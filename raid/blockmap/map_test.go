@@ -208,23 +208,30 @@ func TestRowsAreFilledFirst(t *testing.T) {
 }
 
 func TestARepeatedRequestBringsNoDeletedSnapshotBack(t *testing.T) {
-	s := newStraight(t, hundred)
-	take := func() Snapshot {
-		r := s.ask(func(t uint64) { s.m.Snapshots.Take(t, Snapshot{Name: "a", ID: [16]byte{7}}) })
-		if r.Err != nil {
-			t.Fatal(r.Err)
+	asked := Snapshot{Name: "a", ID: [16]byte{7}}
+	for name, request := range map[string]func(k *Keeper, token uint64, older uint32){
+		"take":     func(k *Keeper, token uint64, _ uint32) { k.Take(token, asked) },
+		"rollback": func(k *Keeper, token uint64, older uint32) { k.Rollback(token, older, asked) },
+	} {
+		s := newStraight(t, hundred)
+		older := s.create("older")
+		take := func() Snapshot {
+			r := s.ask(func(t uint64) { request(&s.m.Snapshots, t, older) })
+			if r.Err != nil {
+				t.Fatal(name, r.Err)
+			}
+			return r.Snapshots[0]
 		}
-		return r.Snapshots[0]
-	}
-	first := take()
-	if again := take(); again.ID != first.ID || again.Gen != first.Gen {
-		t.Fatalf("the repetition has taken another snapshot: %+v after %+v", again, first)
-	}
-	if r := s.ask(func(t uint64) { s.m.Snapshots.Delete(t, first.Gen) }); r.Err != nil {
-		t.Fatal(r.Err)
-	}
-	if later := take(); later.ID == first.ID {
-		t.Errorf("a later moment has the id of the deleted snapshot: %x", later.ID)
+		first := take()
+		if again := take(); again.ID != first.ID || again.Gen != first.Gen || !again.SameRequest(&asked) {
+			t.Fatalf("%s: the repetition has taken another snapshot: %+v after %+v", name, again, first)
+		}
+		if r := s.ask(func(t uint64) { s.m.Snapshots.Delete(t, first.Gen) }); r.Err != nil {
+			t.Fatal(name, r.Err)
+		}
+		if later := take(); later.ID == first.ID {
+			t.Errorf("%s: a later moment has the id of the deleted snapshot: %x", name, later.ID)
+		}
 	}
 }
 

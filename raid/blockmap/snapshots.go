@@ -194,23 +194,30 @@ func (k *Keeper) Create(token uint64, s Snapshot) {
 	k.do(token, func(j *job) bool { return k.snapshots() && k.create(j, s) })
 }
 
-// Take is Create for an operator's request, which may come again after its snapshot was deleted. The end of the ID becomes the generation, so that
-// what is taken then does not pass for the former snapshot, of which another cluster may have a copy.
+// Take is Create for an operator's request, which may come again after its snapshot was deleted. See numbered for what becomes of the ID.
 func (k *Keeper) Take(token uint64, s Snapshot) {
-	const own = 12 // bytes of the ID that stay the caller's
-	k.do(token, func(j *job) bool {
-		if !k.snapshots() {
-			return false
+	k.do(token, func(j *job) bool { return k.snapshots() && k.create(j, k.numbered(s)) })
+}
+
+// requestBytes of an ID follow from the operator's request.
+const requestBytes = 12
+
+// SameRequest reports whether Take or Rollback has made s for the request that asks for another.
+func (s *Snapshot) SameRequest(another *Snapshot) bool {
+	return [requestBytes]byte(s.ID[:]) == [requestBytes]byte(another.ID[:])
+}
+
+// numbered ends the ID of a snapshot with its generation. So what a repeated request takes after its first snapshot was deleted does not pass for
+// that one, of which another cluster may have a copy.
+func (k *Keeper) numbered(s Snapshot) Snapshot {
+	gen := k.m.head.gen
+	for i := range k.table {
+		if t := &k.table[i]; t.Gen != 0 && t.Flags&Deleted == 0 && t.SameRequest(&s) {
+			gen = t.Gen
 		}
-		gen := k.m.head.gen
-		for i := range k.table {
-			if t := &k.table[i]; t.Gen != 0 && t.Flags&Deleted == 0 && [own]byte(t.ID[:]) == [own]byte(s.ID[:]) {
-				gen = t.Gen
-			}
-		}
-		binary.BigEndian.PutUint32(s.ID[own:], gen)
-		return k.create(j, s)
-	})
+	}
+	binary.BigEndian.PutUint32(s.ID[requestBytes:], gen)
+	return s
 }
 
 // create ends a job that takes a snapshot.
@@ -357,7 +364,7 @@ func (k *Keeper) Have() (r Result, ok bool) {
 }
 
 // Rollback makes the present what a snapshot is. The former present stays as the snapshot undo, so that this can be undone. No host may have the
-// volume open: its cache would be written over the old state. It may be repeated like Create.
+// volume open: its cache would be written over the old state. It may be repeated like Take.
 func (k *Keeper) Rollback(token uint64, gen uint32, undo Snapshot) {
 	k.do(token, func(j *job) bool {
 		s, ok := k.snapshot(gen)
@@ -367,6 +374,7 @@ func (k *Keeper) Rollback(token uint64, gen uint32, undo Snapshot) {
 		case s == nil:
 			return j.fail(ErrNone)
 		}
+		undo = k.numbered(undo)
 		if again, err := k.repeated(token, &undo); again || err != nil {
 			return j.fail(err)
 		}
