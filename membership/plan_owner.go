@@ -216,35 +216,32 @@ func (p *Planner) planHandoff(s *State, h *Health, nowNs int64) []Decision {
 	}
 	for _, rule := range []handoffRule{{choose: p.moreDisks}, {choose: p.reachable, flaps: true}, {choose: p.betterSAN, flaps: true},
 		{choose: p.otherPort, flaps: true}, {choose: p.offDraining}, {choose: p.offWeak}, {choose: p.spread, flaps: true, evens: true}} {
-		var found *Volume
-		var target *Node
-		var why string
 		for _, v := range s.Volumes {
-			o := s.Node(v.Data.Owner)
-			if o == nil || v.Resting() || !s.OwnerLives(v.Data) || !v.Data.Active || rule.flaps && p.held(h, v.Data.ID, o.ID, nowNs, rule.evens) {
-				continue
+			if out, wanted := p.handOff(rule, s, h, v, owned, nowNs); wanted {
+				return out
 			}
-			if n, w := rule.choose(s, h, v, o, owned, nowNs); n != nil {
-				found, target, why = v, n, w
-				break
-			}
-		}
-		if found != nil && p.once(nowNs, keyOf("handoff", found.Data.ID, found.Data.Epoch)) {
-			if rule.flaps {
-				p.moved(found.Data.ID, nowNs, rule.evens, losesLarge(h, found.Data.Owner))
-			}
-			return []Decision{handOff(found, target, why)}
-		}
-		if found != nil {
-			return nil
 		}
 	}
 	return nil
 }
 
-func handOff(v *Volume, target *Node, why string) Decision {
-	return Decision{Propose: &Handoff{Vol: v.Data.ID, Epoch: v.Data.Epoch, Target: target.ID, Auto: true},
-		Why: fmt.Sprintf("volume %s moves to node %s: %s", v.Name, target.Name, why)}
+// handOff applies a rule to a volume. wanted says whether the rule moves it; there is no decision if that was just proposed. owned counts the volume
+// at its new owner, too.
+func (p *Planner) handOff(rule handoffRule, s *State, h *Health, v *Volume, owned map[raid.NodeID]int, nowNs int64) (out []Decision, wanted bool) {
+	d, o := v.Data, s.Node(v.Data.Owner)
+	if o == nil || v.Resting() || !s.OwnerLives(d) || !d.Active || rule.flaps && p.held(h, d.ID, o.ID, nowNs, rule.evens) {
+		return nil, false
+	}
+	target, why := rule.choose(s, h, v, o, owned, nowNs)
+	if target == nil || !p.once(nowNs, keyOf("handoff", d.ID, d.Epoch)) {
+		return nil, target != nil
+	}
+	if rule.flaps {
+		p.moved(d.ID, nowNs, rule.evens, losesLarge(h, o.ID))
+	}
+	owned[target.ID]++
+	return []Decision{{Propose: &Handoff{Vol: d.ID, Epoch: d.Epoch, Target: target.ID, Auto: true},
+		Why: fmt.Sprintf("volume %s moves to node %s: %s", v.Name, target.Name, why)}}, true
 }
 
 // moving reports whether a volume is changing its owner. A volume that no node can serve does not count: it may lack a disk for days, and must not

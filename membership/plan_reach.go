@@ -121,14 +121,9 @@ func (p *Planner) rescue(s *State, h *Health, owned map[raid.NodeID]int, nowNs i
 			continue
 		}
 		for _, v := range s.Volumes {
-			d := v.Data
-			if d.Owner != o.ID || v.Handoff != 0 || v.Resting() || !s.OwnerLives(d) || !d.Active || p.held(h, d.ID, o.ID, nowNs, false) {
-				continue
-			}
-			if n, why := p.betterSAN(s, h, v, o, owned, nowNs); n != nil && p.once(nowNs, keyOf("handoff", d.ID, d.Epoch)) {
-				p.moved(d.ID, nowNs, false, losesLarge(h, o.ID))
-				owned[n.ID]++
-				out = append(out, handOff(v, n, why))
+			if v.Data.Owner == o.ID && v.Handoff == 0 {
+				move, _ := p.handOff(handoffRule{choose: p.betterSAN, flaps: true}, s, h, v, owned, nowNs)
+				out = append(out, move...)
 			}
 		}
 	}
