@@ -3,7 +3,6 @@ package report
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/dustin/go-humanize"
 
@@ -110,23 +109,23 @@ func (s *Status) poolProblems() {
 				"volume %s (%s) will have no room left in %.1f days, if the volumes go on growing as they did lately", v.Address, v.Name, r.DaysLeft)})
 		}
 	}
-	s.noticeOnce(much)
-	s.noticeOnce(soon)
+	s.alertOnce(much)
+	s.alertOnce(soon)
 }
 
 // Alerts returns what an operator is told without looking: all problems, and the notes that a volume's room runs short.
 func (s *Status) Alerts() []Problem {
 	out := slices.Clone(s.Problems)
 	for _, p := range s.Notices {
-		if strings.HasSuffix(p.Key, "-room-75") || strings.HasSuffix(p.Key, "-room-soon") {
+		if p.alerts {
 			out = append(out, p)
 		}
 	}
 	return out
 }
 
-// noticeOnce makes one note of several of a kind: the first, with the names of the others.
-func (s *Status) noticeOnce(all []Problem) {
+// alertOnce makes one note of several of a kind, the first with the names of the others, and counts it among the alerts.
+func (s *Status) alertOnce(all []Problem) {
 	if len(all) == 0 {
 		return
 	}
@@ -134,7 +133,7 @@ func (s *Status) noticeOnce(all []Problem) {
 	for _, p := range all[1:] {
 		what, between = what+between+p.Of, ", "
 	}
-	s.notice(all[0].Key, all[0].Do, "%s", what)
+	s.notice(all[0].Key, all[0].Do, "%s", what).alerts = true
 }
 
 // relief says what becomes of scheduled snapshots when the room is used up.

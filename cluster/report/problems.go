@@ -17,6 +17,8 @@ type Problem struct {
 	Kind   string `json:"kind,omitempty"`   // problems of one kind share one line: "3 volumes are degraded: e7.1 to e7.3"
 	Of     string `json:"of,omitempty"`     // what this problem is about: "e7.1"
 	Cause  string `json:"cause,omitempty"`  // key of the problem that explains this one; empty: none does
+
+	alerts bool // a notice that is sent to operators as problems are
 }
 
 // problems lists what is wrong and what to do, by topic: each has a file problems_*.go. Causes come before their effects.
