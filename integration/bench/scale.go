@@ -167,6 +167,9 @@ func (s *scaler) oneCase(ctx context.Context, base *scaleLab, c *scaleCase) erro
 }
 
 func (s *scaler) allRounds(ctx context.Context, base, at *scaleLab) error {
+	if at.ofOne {
+		base = at.firstAlone()
+	}
 	for turn := range s.rounds {
 		if err := s.round(ctx, base, at, turn); err != nil {
 			return err

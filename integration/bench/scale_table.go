@@ -65,7 +65,7 @@ func (t *scale) cell(name, load string) *cellPair { return t.Cells[cellName(name
 // ofBase returns what was measured of the base case by turns with all others, in their order, but where it was used less for their sake.
 func (t *scale) ofBase(load string) (out []*bench.Result) {
 	for i := range scaleCases {
-		if c := t.cell(scaleCases[i].name, load); c != nil && scaleCases[i].usedBytes() == scaleSpan {
+		if c := t.cell(scaleCases[i].name, load); c != nil && scaleCases[i].usedBytes() == scaleSpan && !scaleCases[i].ofOne {
 			out = append(out, c.Base...)
 		}
 	}
@@ -147,13 +147,16 @@ func (t *scale) growthMiB(name string) (grown, allowed float64, ok bool) {
 func judgeScale(t *scale) []verdict {
 	var out []verdict
 	for i := range scaleCases[1:] {
-		name, goal := scaleCases[1+i].name, scaleWithin
-		if scaleCases[1+i].perMachine > 1 {
+		c, goal, other := &scaleCases[1+i], scaleWithin, "the base case"
+		if c.perMachine > 1 {
 			goal = sharedWithin
 		}
+		if c.ofOne {
+			other = "one volume of the same cluster"
+		}
 		for _, l := range scaleLoads {
-			v, ok := t.costRatio(name, l.name)
-			out = append(out, newVerdict(fmt.Sprintf("%s: %ss per CPU second, relative to the base case", name, l.op), "x", false, goal, v, ok))
+			v, ok := t.costRatio(c.name, l.name)
+			out = append(out, newVerdict(fmt.Sprintf("%s: %ss per CPU second, relative to %s", c.name, l.op, other), "x", false, goal, v, ok))
 		}
 	}
 	for i := range scaleCases[1:] {

@@ -75,6 +75,7 @@ func TestScaleGoalsNotice(t *testing.T) {
 	}{
 		{[]string{"16 volumes: writes per CPU second"}, slow("16 volumes", "w16"), 133, 134},
 		{[]string{"9 nodes: reads per CPU second"}, slow("9 nodes", "r16"), 133, 134},
+		{[]string{"against one: reads", "same cluster"}, slow("2 nodes on a machine, both busy against one", "r16"), 125, 126},
 		{[]string{"1 TiB: reads per CPU second"}, slow("1 TiB", "r16"), 20, 134},
 		{[]string{"takeover", takeFull}, gap(takeFull), 1200, 1201},
 		{[]string{"takeover", takeLarge}, gap(takeLarge), 100, 1201},
