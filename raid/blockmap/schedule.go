@@ -61,8 +61,8 @@ func (s Schedule) Due(nowMs, lastMs int64, full bool) bool {
 }
 
 // Surplus returns the scheduled snapshot that is to be deleted after one was taken; ok is false if there is none. The schedule keeps the first
-// snapshot of each of the last hours, days and weeks that have any. It counts snapshots, and returns one at most, so a clock that jumps cannot empty
-// the list.
+// snapshot of each of the last hours, days and weeks that have any. It counts each of these once, and returns one snapshot at most, so neither a clock
+// that jumps nor owners whose clocks differ can empty the list.
 func (s Schedule) Surplus(have []Snapshot) (gen uint32, ok bool) {
 	list := scheduled(have)
 	kept := map[uint32]bool{}
@@ -70,12 +70,14 @@ func (s Schedule) Surplus(have []Snapshot) (gen uint32, ok bool) {
 		length int64
 		n      uint16
 	}{{hourMs, s.Hourly}, {dayMs, s.Daily}, {weekMs, s.Weekly}} {
-		n := p.n
-		for i, x := range list {
-			if n > 0 && (i == len(list)-1 || period(list[i+1].TimeMs, p.length) != period(x.TimeMs, p.length)) {
-				kept[x.Gen] = true
-				n--
+		first := map[int64]uint32{} // by period
+		for _, x := range list {
+			if at := period(x.TimeMs, p.length); first[at] != 0 || len(first) < int(p.n) {
+				first[at] = x.Gen
 			}
+		}
+		for _, gen := range first {
+			kept[gen] = true
 		}
 	}
 	for i := len(list) - 1; i > 0; i-- { // the newest always stays

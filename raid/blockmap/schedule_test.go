@@ -57,6 +57,25 @@ func TestSchedule(t *testing.T) {
 	}
 }
 
+// TestClocksThatDifferKeepTheOldSnapshots: the volume goes to and fro between two owners, of which one is still in the week before.
+func TestClocksThatDifferKeepTheOldSnapshots(t *testing.T) {
+	s, midnight := Schedule{Daily: 7, Weekly: 4}, period(start, weekMs)*weekMs+monday+8*weekMs
+	before := play(s, nil, midnight-8*weekMs, midnight+1)
+	have := slices.Clone(before)
+	for range 10 {
+		have = play(s, have, midnight-1000, midnight)
+		have = play(s, have, midnight, midnight+1)
+	}
+	for _, x := range before {
+		if !slices.Contains(have, x) {
+			t.Errorf("the snapshot of %d days ago is gone", (midnight-x.TimeMs)/dayMs)
+		}
+	}
+	if len(have) > len(before)+1 {
+		t.Errorf("%d snapshots became %d", len(before), len(have))
+	}
+}
+
 // TestRelief: when the disks are full, scheduled snapshots go, oldest first. With Wait, one from before the last day stays.
 func TestRelief(t *testing.T) {
 	var have []Snapshot
