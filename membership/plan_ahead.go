@@ -87,11 +87,12 @@ func (all Moves) Whole() MoveOptions {
 }
 
 // Unhealed returns the lost disks if they are too many to be rebuilt on other disks without an operator's word: more than a quarter of all. Then
-// something that they share has probably failed, and they may be back soon. Those whose shards have left do not count.
+// something that they share has probably failed, and they may be back soon. Those whose shards have left do not count, nor those of nodes that retire.
 func (all Moves) Unhealed() (lost raid.DiskSet) {
 	s := all.In
 	for i := range s.Disks {
-		if d := &s.Disks[i]; s.lost(d) && (!d.Heals && !d.Leaves || all.uses(d.ID)) {
+		d := &s.Disks[i]
+		if n := s.Node(d.Node); s.lost(d) && (n == nil || !n.Retires) && (!d.Heals && !d.Leaves || all.uses(d.ID)) {
 			lost = append(lost, d.ID)
 		}
 	}

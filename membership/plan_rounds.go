@@ -43,18 +43,20 @@ type roundWait struct {
 	sinceNs int64
 }
 
-// lostForLong returns the disks whose shards are to move to others, as they are lost and no spare fits.
+// lostForLong returns the disks whose shards are to move to others, as they are lost and no spare fits. For one that an operator empties, no spare is
+// used and no further word awaited.
 func (p *Planner) lostForLong(s *State, nowNs int64) raid.DiskSet {
 	m := &p.moves
 	if p.opt.HealNs > 0 && nowNs-m.healNs >= min(healEveryNs, p.opt.HealNs) {
 		m.healNs, m.heals = nowNs, nil
 		for _, l := range p.lost {
-			if d := s.Disk(l.disk); d != nil && nowNs-l.sinceNs >= p.opt.HealNs && s.UsedMiB(d.ID) > 0 && s.spareFor(d) == nil {
+			d := s.Disk(l.disk)
+			if d != nil && nowNs-l.sinceNs >= p.opt.HealNs && s.UsedMiB(d.ID) > 0 && (d.Leaving(s) || s.spareFor(d) == nil) {
 				m.heals = m.heals.With(d.ID)
 			}
 		}
 		if len(m.heals) > 0 && len(Moves{s}.Unhealed()) > 0 {
-			m.heals = nil
+			m.heals = slices.DeleteFunc(m.heals, func(id raid.DiskID) bool { return !s.Disk(id).Leaving(s) })
 		}
 	}
 	m.heals = slices.DeleteFunc(m.heals, func(id raid.DiskID) bool { d := s.Disk(id); return d == nil || !s.lost(d) })

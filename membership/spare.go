@@ -52,10 +52,10 @@ func (c *UseSpare) apply(s *State, h Header) Result {
 }
 
 // lost reports whether a disk cannot be used until an operator acts: it has failed, or its node is down. A disk that was detached, or belongs to a
-// draining node, is away on purpose.
+// draining node, is away on purpose. A node that retires drains, too, but nobody has promised that it comes back.
 func (s *State) lost(d *Disk) bool {
 	n := s.Node(d.Node)
-	return d.State == DiskFailed || d.State == DiskOK && n != nil && !n.Held && !n.Draining
+	return d.State == DiskFailed || d.State == DiskOK && n != nil && !n.Held && (!n.Draining || n.Retires)
 }
 
 // fitsFor returns why a disk cannot take the place of a lost one, or nil.
