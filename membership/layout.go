@@ -120,24 +120,34 @@ func (of Relayout) place(s *State, from int, free map[raid.DiskID]uint64) []raid
 }
 
 // room returns the free room of some disks by failure domain; only is nil for all of them.
-func (of Relayout) room(s *State, free map[raid.DiskID]uint64, only raid.DiskSet, each uint64) *clusterRoom {
+func (of Relayout) room(s *State, domain FailureDomain, free map[raid.DiskID]uint64, only raid.DiskSet, each uint64) *clusterRoom {
 	var disks []*diskRoom
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		if mib, ok := free[d.ID]; ok && (only == nil || only.Has(d.ID)) {
-			disks = append(disks, &diskRoom{disk: d.ID, node: of.v.Domain.of(s, d.Node), freeMiB: mib})
+			disks = append(disks, &diskRoom{disk: d.ID, node: domain.of(s, d.Node), freeMiB: mib})
 		}
 	}
-	return newRoom(disks, of.v.Domain, each)
+	return newRoom(disks, domain, each)
 }
 
-func (of Relayout) placeOn(s *State, from int, free map[raid.DiskID]uint64, only raid.DiskSet) (out []raid.Twin) {
+// placeOn is place for some disks. A volume whose present layout is too wide for the machines gets its new shards on different ones if it can.
+func (of Relayout) placeOn(s *State, from int, free map[raid.DiskID]uint64, only raid.DiskSet) []raid.Twin {
+	if of.v.Domain == DomainNode && Machines(s.Nodes).Shared() {
+		if twins := of.placeApart(s, DomainMachine, from, free, only); twins != nil {
+			return twins
+		}
+	}
+	return of.placeApart(s, of.v.Domain, from, free, only)
+}
+
+func (of Relayout) placeApart(s *State, domain FailureDomain, from int, free map[raid.DiskID]uint64, only raid.DiskSet) (out []raid.Twin) {
 	d, l := of.v.Data, of.v.Choice.Layout
 	each := uint32(1)
 	for i := range d.Extents {
 		each = max(each, d.Extents[i].As(d.Layout, l).Regions)
 	}
-	room, pick := of.room(s, free, only, uint64(each)), make([]*diskRoom, l.Width())
+	room, pick := of.room(s, domain, free, only, uint64(each)), make([]*diskRoom, l.Width())
 	if len(room.domains) < len(pick) || len(d.Extents)*len(pick) > layoutShardsMax {
 		return nil
 	}
@@ -261,6 +271,24 @@ func (p *mover) healFirst(v *Volume, lost raid.DiskSet) bool {
 	return len(p.plan.Moves) > moves
 }
 
+// later lists what a volume that is on its way to another layout has on disks that are being emptied.
+func (p *mover) later(v *Volume) {
+	for _, id := range v.Data.Disks() {
+		if d := p.s.Disk(id); d == nil || !d.Leaving(p.s) {
+			continue
+		}
+		x := LaterMoves{Vol: v.ID(), Disk: id}
+		for no := range v.Data.Extents {
+			if k := (extentKey{v, no}); slices.Contains(p.at(k), id) {
+				x.MiB += uint64(p.mib(k))
+			}
+		}
+		if x.MiB > 0 {
+			p.plan.Later = append(p.plan.Later, x)
+		}
+	}
+}
+
 // relaid gives the room back that volumes leave when they have their new layouts. Moves that must end soon do not count on it, but spreading does: it
 // would move data to and fro otherwise.
 func (p *mover) relaid() {
@@ -280,7 +308,7 @@ func (of Relayout) whyStuck(s *State, free map[raid.DiskID]uint64, mib uint64) s
 	if v.Choice.Moves {
 		only = v.Choice.Disks
 	}
-	name, unit, has := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, l.M), v.Domain.Noun(s), len(of.room(s, free, only, 0).domains)
+	name, unit, has := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, l.M), v.Domain.Noun(s), len(of.room(s, v.Domain, free, only, 0).domains)
 	needs := fmt.Sprintf("disks on %d %ss", l.Width(), unit)
 	if v.Domain == DomainDisk {
 		needs = fmt.Sprintf("%d disks", l.Width())

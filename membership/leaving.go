@@ -27,6 +27,8 @@ type Gone struct {
 	Disk  raid.DiskID `json:"disk,omitempty"` // 0: the whole node
 	Label string      `json:"label,omitempty"`
 	Node  string      `json:"node"`
+
+	Shared bool `json:"shared,omitempty"` // of a node: others run on its machine
 }
 
 // goneMax bounds Moving.Gone.
@@ -194,7 +196,7 @@ func (c *MovesDone) apply(s *State, h Header) Result {
 		gone := Gone{Disk: d.ID, Label: d.Label, Node: s.nodeName(d.Node)} // the command removes the row
 		return m.left(gone, (&DiskRemove{Disk: d.ID}).apply(s, h))
 	case n != nil && n.Retires && !n.Leaving:
-		return m.left(Gone{Node: n.Name}, (&NodeLeave{Node: n.ID}).apply(s, h))
+		return m.left(Gone{Node: n.Name, Shared: len(Machines(s.Nodes).With(n.ID)) > 1}, (&NodeLeave{Node: n.ID}).apply(s, h))
 	case back != nil && back.Heals && !s.lost(back):
 		back.Heals = false
 	case v != nil:

@@ -46,10 +46,18 @@ type StuckMoves struct {
 	Room   bool       // there are too few disks, or too little room on them
 }
 
+// LaterMoves are shards of a volume that stay on a disk that is being emptied until the volume has another layout.
+type LaterMoves struct {
+	Vol  raid.VolumeID
+	Disk raid.DiskID
+	MiB  uint64
+}
+
 // MovePlan is a whole plan, in order. A move may need the room that an earlier one leaves.
 type MovePlan struct {
 	Moves []PlannedMove
 	Stuck []StuckMoves
+	Later []LaterMoves
 }
 
 // Heals reports whether the plan rebuilds shards of a volume that are on a lost disk.
@@ -101,6 +109,7 @@ func (all Moves) Plan(opt MoveOptions) *MovePlan {
 	}
 	for _, v := range s.Volumes {
 		if p.anew[v] {
+			p.later(v)
 			continue
 		}
 		if v.Choice.Moves {
@@ -263,6 +272,24 @@ func (p *mover) apart(v *Volume, at []raid.DiskID, from raid.DiskID, to *moverDi
 	return true
 }
 
+// crowds reports whether a shard would put more shards of its extent on one machine than any has now. A volume with the failure domain node has no
+// promise about machines, but may well survive the failure of one, and a move should not end that.
+func (p *mover) crowds(v *Volume, at []raid.DiskID, from raid.DiskID, to *moverDisk) bool {
+	if was := p.disk(from); v.Domain != DomainNode || was == nil || was.machine == to.machine {
+		return false
+	}
+	on := func(machine raid.NodeID) (n int) {
+		for _, d := range at {
+			if x := p.disk(d); x != nil && x.machine == machine {
+				n++
+			}
+		}
+		return n
+	}
+	there := on(to.machine)
+	return there > 0 && !slices.ContainsFunc(at, func(d raid.DiskID) bool { x := p.disk(d); return x != nil && on(x.machine) > there })
+}
+
 // aside reports whether a shard would come into the failure domain of a disk that is set aside for more parity.
 func (p *mover) aside(v *Volume, d, from raid.DiskID, to *moverDisk) bool {
 	x, was := p.disk(d), p.disk(from)
@@ -271,36 +298,31 @@ func (p *mover) aside(v *Volume, d, from raid.DiskID, to *moverDisk) bool {
 
 func (p *mover) mib(k extentKey) int64 { return int64(k.vol.Data.Extents[k.no].Regions) }
 
-// best returns the disk to which a shard should go, as for a new extent; nil: none has room. heir comes first.
+// best returns the disk to which a shard should go, as for a new extent; nil: none has room. It goes by their rank, then by the room of their
+// machines, and by their own.
 func (p *mover) best(k extentKey, from, heir raid.DiskID) (out *moverDisk) {
-	at := p.at(k)
+	at, outRank := p.at(k), 0
 	for _, x := range p.list {
-		if x.id != from && x.free >= p.mib(k) && (out == nil || x.better(k.vol, out, heir)) && p.apart(k.vol, at, from, x) {
-			out = x
+		if x.id == from || x.free < p.mib(k) {
+			continue
+		}
+		rank := x.rank(k.vol, heir, p.crowds(k.vol, at, from, x))
+		better := out == nil ||
+			cmp.Or(cmp.Compare(rank, outRank), cmp.Compare(x.group.free, out.group.free), cmp.Compare(x.free, out.free), cmp.Compare(out.id, x.id)) > 0
+		if better && p.apart(k.vol, at, from, x) {
+			out, outRank = x, rank
 		}
 	}
 	return out
 }
 
-// better orders disks by what operators have said, then by whether they can take a shard of the volume at once, by the room of their machines, and by
-// their own.
-func (x *moverDisk) better(v *Volume, o *moverDisk, heir raid.DiskID) bool {
-	rank := func(x *moverDisk) (n int) {
-		if x.id == heir {
-			n += 8
-		}
-		if v.Choice.Disks.Has(x.id) {
-			n += 4
-		}
-		if !x.avoided {
-			n += 2
-		}
-		if row := v.Data.Member(x.id); row == nil || row.InSync {
-			n++
-		}
-		return n
+// rank is the higher the better a disk suits a shard: first by what operators have said, last by whether it can take one of the volume at once.
+func (x *moverDisk) rank(v *Volume, heir raid.DiskID, crowds bool) (n int) {
+	row := v.Data.Member(x.id)
+	for _, good := range [...]bool{x.id == heir, v.Choice.Disks.Has(x.id), !x.avoided, !crowds, row == nil || row.InSync} {
+		n = 2*n + boolRank(good)
 	}
-	return cmp.Or(cmp.Compare(rank(x), rank(o)), cmp.Compare(x.group.free, o.group.free), cmp.Compare(x.free, o.free), cmp.Compare(o.id, x.id)) > 0
+	return n
 }
 
 func (p *mover) move(k extentKey, from, to raid.DiskID, why MoveReason) {
@@ -355,10 +377,11 @@ func (p *mover) heir(from raid.DiskID) *moverDisk {
 	return nil
 }
 
-// place plans the move of a shard that must leave its disk, and reports whether there is a place for it.
+// place plans the move of a shard that must leave its disk, and reports whether there is a place for it. Only those of a disk that has not been lost
+// for long wait for an heir that is away.
 func (p *mover) place(k extentKey, from raid.DiskID, why MoveReason) bool {
 	heir := raid.DiskID(0)
-	if x := p.heir(from); x != nil && x.away {
+	if x := p.heir(from); x != nil && x.away && why != MoveLost {
 		return false
 	} else if x != nil {
 		heir = x.id

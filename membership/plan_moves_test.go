@@ -185,4 +185,11 @@ func TestADiskIsReplacedByItsHeir(t *testing.T) {
 	if len(p.Moves) == 0 || slices.ContainsFunc(p.Moves, func(m PlannedMove) bool { return m.From != from || m.To != heir || m.Why != MoveLeaves }) {
 		t.Errorf("%+v", p)
 	}
+	s.Node(s.Disk(heir).Node).Held = false
+	if p = (Moves{s}).Plan(MoveOptions{}); len(p.Moves) > 0 {
+		t.Errorf("the heir may yet return: %+v", p)
+	}
+	if p = (Moves{s}).Plan(MoveOptions{Lost: raid.NewDiskSet(from)}); len(p.Moves) == 0 || len(p.Stuck) > 0 {
+		t.Errorf("both have been away for long, and the volume stays degraded: %+v", p)
+	}
 }

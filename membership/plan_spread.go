@@ -103,7 +103,7 @@ func (p *spreader) taker(k extentKey, from *moverDisk, g *moverGroup) *moverDisk
 		switch {
 		case to.free < mib || byDisks && more < 2*mib:
 			return nil
-		case (!byDisks || p.differs(more, max(from.size, to.size))) && p.apart(v, at, from.id, to):
+		case (!byDisks || p.differs(more, max(from.size, to.size))) && p.apart(v, at, from.id, to) && !p.crowds(v, at, from.id, to):
 			return to
 		}
 		p.steps++

@@ -129,6 +129,13 @@ func listMoves(w *View, plan *membership.MovePlan, ways bool) []Move {
 			m.Waits, m.Held = x.Why, true
 		}
 	}
+	for _, x := range plan.Later {
+		v := s.Volume(x.Vol)
+		m := l.of(v, x.Disk, membership.MoveLeaves)
+		if l.add(m, v, x.Disk, 0, x.MiB); m.Waits == "" {
+			m.Waits = l.address(v) + " gets its new layout first"
+		}
+	}
 	out := make([]Move, 0, len(l.moves))
 	for _, m := range l.moves {
 		l.finish(m)

@@ -118,3 +118,22 @@ func TestAnotherLayoutSaysHowFarItIs(t *testing.T) {
 	w.State.Moving.Stopped = true
 	says("26.7 of 106.7 GiB; waiting: all moves are stopped")
 }
+
+// TestADiskIsNotEmptyBeforeItsVolumeHasAnotherLayout, although none of its shards moves: an operator would pull it out.
+func TestADiskIsNotEmptyBeforeItsVolumeHasAnotherLayout(t *testing.T) {
+	w := movingCluster()
+	w.State.Moving.Declined, w.State.Volumes[0].Choice.Layout = true, raid.Layout{K: 1, M: 1}
+	w.State.Disks[2].Leaves, w.State.Disks[2].LeavesMiB = true, 40<<10
+	s, want := new(MoveWatch).look(w), "moving disk 3 to other disks: 0.0 of 40.0 GiB; waiting: e7.1 gets its new layout first"
+	if len(s.Moves) != 2 || s.Moves[0].Text() != want {
+		t.Errorf("%+v, want %s", s.Moves, want)
+	}
+}
+
+func TestTheMachineOfARetiredNodeMayStillBeNeeded(t *testing.T) {
+	w := movingCluster()
+	w.State.Moving.Declined, w.State.Moving.Gone = true, []membership.Gone{{Node: "n1b", Shared: true}}
+	if n := new(MoveWatch).look(w).Notices; len(n) != 1 || !strings.Contains(n[0].Do, "--now clade@n1b") || strings.Contains(n[0].What, "switched off") {
+		t.Errorf("%+v", n)
+	}
+}

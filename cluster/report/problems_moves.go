@@ -74,7 +74,7 @@ func (s *Status) wouldSpread(plan *membership.MovePlan) *membership.MovePlan {
 	}
 	s.notice("spread", "to see which volumes would move: clade spread on --dry-run; to leave them where they are: clade spread off",
 		"some disks are much fuller than others: spreading would move %s to the emptier ones", mibText(mib))
-	return &membership.MovePlan{Moves: plan.Moves[:i], Stuck: plan.Stuck}
+	return &membership.MovePlan{Moves: plan.Moves[:i], Stuck: plan.Stuck, Later: plan.Later}
 }
 
 // moveProblems reports moves that need an operator, and disks and nodes that are done with.
@@ -132,6 +132,9 @@ func (w *View) emptyDisks(out *Status) {
 	for _, g := range s.Moving.Gone {
 		reused := slices.ContainsFunc(out.Disks, func(d DiskStatus) bool { return d.NodeName == g.Node && d.Label == g.Label })
 		switch {
+		case g.Shared && s.NodeNamed(g.Node) == nil:
+			out.notice("retired-"+g.Node, "if it was a further node there: systemctl disable --now clade@"+g.Node+"; only if it was the first, the unit is clade",
+				"node %s has retired, and can be stopped, but its machine has other nodes", g.Node)
 		case g.Disk == 0 && s.NodeNamed(g.Node) == nil:
 			out.notice("retired-"+g.Node, "on that machine: systemctl disable --now clade", "node %s has retired, and can be switched off", g.Node)
 		case g.Disk != 0 && !reused && s.NodeNamed(g.Node) != nil:

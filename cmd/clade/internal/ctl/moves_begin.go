@@ -79,7 +79,7 @@ func (f *moveFlags) run(cmd *cobra.Command, t *Target, c membership.Body, its fu
 		return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintln(w, plan.String()+"this was a dry run: nothing was changed") })
 	}
 	// Nothing is lost, and it can be taken back: so scripts need no --yes.
-	if in, ok := cmd.InOrStdin().(*os.File); ok && term.IsTerminal(int(in.Fd())) && !f.yes && len(out.Moves) > 0 {
+	if in, ok := cmd.InOrStdin().(*os.File); ok && term.IsTerminal(int(in.Fd())) && !f.yes && (len(out.Moves) > 0 || f.warning != "") {
 		if err := cli.Confirm(cmd, false, "%s", strings.TrimSpace(plan.String())); err != nil {
 			return err
 		}
@@ -118,7 +118,7 @@ func printPlan(w io.Writer, moves []report.Move) {
 		}
 		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("%s of %s are to move. That takes %s if hosts are busy, and less if not.",
 			humanize.IBytes((m.TotalMiB-m.DoneMiB)<<20), strings.Join(m.Volumes, ", "), report.About(m.LeftNs)), "  ", cli.Columns))
-		if m.Held {
+		if m.Held || len(m.Ways) == 0 && m.Waits != "" {
 			fmt.Fprintln(w, cli.Wrap("It waits: "+m.Waits, "  ", cli.Columns))
 		}
 	}
@@ -168,7 +168,7 @@ The node hands its volumes over at once. Its disks serve until they are empty, s
 volume is less redundant meanwhile. If it is lost, its shards are rebuilt from the other
 nodes. The command is refused if these lack the room, or are too few for a layout.
 
-The command returns at once. 'clade status' says when the machine can be switched off.`,
+The command returns at once. 'clade status' says when the node can be switched off.`,
 		Example: "  clade node retire n1 --dry-run\n  clade node retire n1\n  clade node retire n1 --undo",
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *runtime.Status, n *report.NodeStatus) error {
@@ -177,7 +177,8 @@ The command returns at once. 'clade status' says when the machine can be switche
 			if f.undo {
 				done = fmt.Sprintf("node %s stays in the cluster, and what has moved stays where it is", n.Name)
 			} else if len(stay) == 2 {
-				done += ". Both of the two nodes that are left must then be up: add a node or a witness (clade join --witness)"
+				f.warning = "both of the two nodes that are left must then be up: add a node or a witness (clade join --witness). " +
+					"Once the node is empty, this cannot be undone"
 			}
 			return f.run(cmd, t, &membership.NodeRetire{Node: n.ID, Undo: f.undo},
 				func(m *report.Move) bool { return m.Node == n.Name }, done)

@@ -1,0 +1,77 @@
+package membership
+
+import (
+	"testing"
+
+	"clade/raid"
+)
+
+// wideOn returns a cluster whose first six nodes, two on each of three machines, have a volume of 4+2. Its failure domain is the node, but it
+// survives the failure of any machine. The disks of further nodes are empty.
+func wideOn(t *testing.T, machines string) *machine {
+	t.Helper()
+	m := onMachines(t, machines, 1)
+	c := createCmd(1, 4, 2, 2*m.s.Disk(1).CapacityMiB)
+	c.Domain, c.Disks = DomainNode, raid.DiskSet{1, 2, 3, 4, 5, 6}
+	m.must(1, c)
+	m.vol().Choice = Choice{}
+	if most := mostOnOne(m.s, m.vol()); most != 2 {
+		t.Fatalf("%d shards on a machine", most)
+	}
+	return m
+}
+
+func TestSpreadingCrowdsNoMachine(t *testing.T) {
+	m := wideOn(t, "aabbcca")
+	p := (Moves{m.s}).Plan(MoveOptions{Spread: true})
+	if now := carryOut(t, m.s, p); mostOnOne(now, now.Volume(1)) != 2 || now.UsedMiB(7) == 0 {
+		t.Errorf("%d shards on a machine, %d MiB on the new disk", mostOnOne(now, now.Volume(1)), now.UsedMiB(7))
+	}
+}
+
+func TestEmptyingCrowdsAMachineOnlyIfItMust(t *testing.T) {
+	for machines, want := range map[string]int{"aabbccac": 2, "aabbcca": 3} {
+		m := wideOn(t, machines)
+		m.s.Disk(7).CapacityMiB *= 4
+		m.must(1, &DiskEmpty{Disk: 6, Gen: 1})
+		now := carryOut(t, m.s, (Moves{m.s}).Plan(MoveOptions{}))
+		if most := mostOnOne(now, now.Volume(1)); most != want || now.UsedMiB(6) > 0 {
+			t.Errorf("%s: %d shards on a machine, want %d; %d MiB are left", machines, most, want, now.UsedMiB(6))
+		}
+	}
+}
+
+func TestANarrowerLayoutLiesOnDifferentMachines(t *testing.T) {
+	m := wideOn(t, "aabbcc")
+	for i := range m.s.Disks {
+		m.s.Disks[i].CapacityMiB *= 8 - uint64(i)
+	}
+	m.asksLayout(2, 1)
+	twins, err := m.vol().Relayout().twins(m.s, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	type place struct {
+		extent  uint32
+		machine string
+	}
+	taken := map[place]bool{}
+	for _, x := range twins {
+		at := place{x.Extent, m.s.Node(m.s.Disk(x.Disk).Node).Machine.Name}
+		if taken[at] {
+			t.Fatalf("two shards at %+v", at)
+		}
+		taken[at] = true
+	}
+}
+
+func TestARetiredNodeRemembersThatItHadANeighbour(t *testing.T) {
+	m := onMachines(t, "aabc", 1)
+	for _, n := range []raid.NodeID{2, 4} {
+		m.must(1, &NodeRetire{Node: n})
+		m.must(1, &MovesDone{Node: n})
+	}
+	if g := m.s.Moving.Gone; len(g) != 2 || !g[0].Shared || g[1].Shared {
+		t.Errorf("%+v", g)
+	}
+}
