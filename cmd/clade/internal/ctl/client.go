@@ -235,7 +235,7 @@ func findVolume(s *runtime.Status, arg string) (*report.VolumeStatus, error) {
 	at, err := cli.ParseAddress(arg)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
-		if v.Address != at.String() && (err == nil || v.Name != arg && fmt.Sprint(v.Slot) != arg) {
+		if err == nil && v.Address != at.String() || err != nil && v.Name != arg && fmt.Sprint(v.Slot) != arg {
 			continue
 		}
 		if found != nil {

@@ -120,6 +120,16 @@ func TestNamesThatLookLikeOthers(t *testing.T) {
 	}
 }
 
+// TestNoNameMeansTheVolumeAtZero, whose address is also what is left of one that cannot be parsed.
+func TestNoNameMeansTheVolumeAtZero(t *testing.T) {
+	s := &runtime.Status{Status: &report.Status{Volumes: []report.VolumeStatus{{Address: "e0.0", Name: "db"}, {Address: "e0.1", Slot: 1, Name: "web"}}}}
+	for arg, want := range map[string]string{"tmp": "", "7": "", "web": "e0.1", "1": "e0.1", "db": "e0.0", "0": "e0.0", "e0.0": "e0.0"} {
+		if v, err := findVolume(s, arg); (err != nil) != (want == "") || err == nil && v.Address != want {
+			t.Errorf("volume %q is %+v, not %q: %v", arg, v, want, err)
+		}
+	}
+}
+
 // TestANodeThatHasJustJoinedIsGivenTimeToHearOfADisk: until then it knows none, and says nothing about the cluster's.
 func TestANodeThatHasJustJoinedIsGivenTimeToHearOfADisk(t *testing.T) {
 	var asked atomic.Int32
