@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -168,8 +169,9 @@ func TestSendAndReceive(t *testing.T) {
 
 	n.fails(nil, "volume create --from e7.1@b --size 1MiB", 2, "less than")
 	n.ok(nil, "volume create --from e7.1@b --slot 5")
-	n.change(5, second, 4*kib, 12*kib, false)
-	if n.has(5, second); n.names("e7.5") != "" {
+	third := bytes.Clone(second)
+	n.change(5, third, 4*kib, 12*kib, false)
+	if n.has(5, third); n.names("e7.5") != "" {
 		t.Errorf("a new volume has the snapshots %s", n.names("e7.5"))
 	}
 	n.fails(whole, "snapshot receive e7.5", 4, "has data")
@@ -178,4 +180,12 @@ func TestSendAndReceive(t *testing.T) {
 	n.fails(whole[:mib], "snapshot receive copy", 1, "--at") // a copy that has stopped looks like this
 	n.ok(nil, "volume create --from e7.1@a --name copy")
 	n.has(2, first)
+
+	both := slices.Concat(whole, changes)
+	n.fails(slices.Concat(whole, image), "snapshot receive e7.9", 1, "e7.9@a is received, but not what follows it")
+	n.fails(both[:len(both)-1], "snapshot receive e7.9", 1, "ends before its end")
+	if out := n.ok(both, "snapshot receive e7.9"); !bytes.Contains(out, []byte("@a was there already\nsnapshot e7.9@b is received")) {
+		t.Errorf("two streams: %s", out)
+	}
+	n.has(9, second)
 }

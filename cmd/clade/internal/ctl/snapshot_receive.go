@@ -1,14 +1,17 @@
 package ctl
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -32,6 +35,8 @@ type received struct {
 	transfers.Received
 	Created bool     `json:"created"` // the volume
 	Deleted []string `json:"deleted"` // snapshots, by --keep
+
+	Before []transfers.Received `json:"before,omitempty"` // of several streams, all but the last
 }
 
 func snapshotReceiveCommand(t *Target) *cobra.Command {
@@ -45,7 +50,7 @@ no such volume, a thin one is made; one that is too small grows.
 A whole snapshot needs a new volume, or a thin one that was never written. Changes
 (send --from) need the older snapshot here, and no writes since. No host may have the
 volume open, and none can write to it until the whole stream has come. Only then the
-volume gets the snapshot.
+volume gets the snapshot. Several streams may follow each other.
 
 What has come of an interrupted stream is kept: --where prints the number to give to
 clade snapshot send --at, 0 if there is nothing to go on with.`,
@@ -104,27 +109,26 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 	if err != nil {
 		return err
 	}
-	var head bytes.Buffer
-	stdin := &lockedReader{r: cmd.InOrStdin()}
-	in, err := transfer.NewReader(io.TeeReader(stdin, &head))
-	switch {
-	case err != nil && head.Len() == 0:
+	stdin := bufio.NewReader(cmd.InOrStdin())
+	if _, err := stdin.Peek(1); errors.Is(err, io.EOF) {
 		return cli.Fail(cli.Refused, "Has clade snapshot send failed?", "nothing has come on standard input")
-	case err != nil:
+	}
+	stream, err := transfer.NewCutter(stdin)
+	if err != nil {
 		return cli.Fail(cli.Refused, "Nothing was changed.", "standard input: %w", err)
 	}
 	out := received{Created: v == nil, Deleted: []string{}}
 	if v == nil {
-		if v, err = t.createFor(ctx, arg, &in.Header); err != nil {
+		if v, err = t.createFor(ctx, arg, stream.Header()); err != nil {
 			return err
 		}
 	}
 	out.Volume = v.Address
-	if out.Received, err = t.pour(ctx, v, io.MultiReader(&head, stdin)); err != nil {
+	if out.Received, err = t.pour(ctx, v, stream); err != nil {
 		return err
 	}
-	if out.Had {
-		_, _ = io.Copy(io.Discard, stdin) // so that the sender succeeds, too
+	if err := t.receiveRest(ctx, v, stdin, &out); err != nil {
+		return fmt.Errorf("snapshot %s@%s is received, but not what follows it on standard input: %w", v.Address, out.Name, err)
 	}
 	if keep > 0 {
 		if out.Deleted, err = t.prune(cmd, v, keep, out.ID); err != nil {
@@ -132,6 +136,24 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 		}
 	}
 	return t.Print(cmd, out, out.print)
+}
+
+// receiveRest receives the streams that follow the first one, as when files are given to cat.
+func (t *Target) receiveRest(ctx context.Context, v *report.VolumeStatus, stdin *bufio.Reader, out *received) error {
+	for {
+		if _, err := stdin.Peek(1); errors.Is(err, io.EOF) {
+			return nil
+		}
+		stream, err := transfer.NewCutter(stdin)
+		if err != nil {
+			return err
+		}
+		got, err := t.pour(ctx, v, stream)
+		if err != nil {
+			return err
+		}
+		out.Before, out.Received = append(out.Before, out.Received), got
+	}
 }
 
 // lockedReader may be read by two goroutines: the HTTP client goes on reading a body for a moment after an early answer.
@@ -150,10 +172,12 @@ func (r *received) print(w io.Writer) {
 	if r.Created {
 		fmt.Fprintf(w, "volume %s is made, thin\n", r.Volume)
 	}
-	if r.Had {
-		fmt.Fprintf(w, "snapshot %s@%s was there already\n", r.Volume, r.Name)
-	} else {
-		fmt.Fprintf(w, "snapshot %s@%s is received, with %s of data\n", r.Volume, r.Name, humanize.IBytes(r.Bytes))
+	for _, x := range append(slices.Clone(r.Before), r.Received) {
+		if x.Had {
+			fmt.Fprintf(w, "snapshot %s@%s was there already\n", r.Volume, x.Name)
+		} else {
+			fmt.Fprintf(w, "snapshot %s@%s is received, with %s of data\n", r.Volume, x.Name, humanize.IBytes(x.Bytes))
+		}
 	}
 	for _, name := range r.Deleted {
 		fmt.Fprintf(w, "snapshot %s@%s is deleted\n", r.Volume, name)
@@ -210,15 +234,18 @@ func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header) 
 	return v, err
 }
 
-// pour sends a stream to a volume.
-func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, stream io.Reader) (got transfers.Received, err error) {
+// pour sends a stream to a volume. If it succeeds, all of the stream has been read, also if the volume had it: so its sender succeeds, too.
+func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, one *transfer.Cutter) (got transfers.Received, err error) {
+	stream := &lockedReader{r: one}
 	resp, err := t.stream(ctx, http.MethodPost, admin.PathReceive, url.Values{"volume": {fmt.Sprint(v.ID)}}, stream)
 	if err != nil {
 		return got, fmt.Errorf("%s keeps what has come, see --where: %w", v.Address, err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
 	if resp.StatusCode == http.StatusOK {
-		return got, json.NewDecoder(resp.Body).Decode(&got)
+		err := json.NewDecoder(resp.Body).Decode(&got)
+		_, _ = io.Copy(io.Discard, stream) // nothing of it is needed
+		return got, err
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if e := (admin.Error{}); err == nil && json.Unmarshal(body, &e) == nil && e.AtBytes != nil {
