@@ -84,16 +84,24 @@ func failed(w http.ResponseWriter, err error) {
 type flowing struct {
 	w   http.ResponseWriter
 	req *http.Request
+
+	flushed time.Time
 }
 
-func (f flowing) Read(p []byte) (int, error) {
+func (f *flowing) Read(p []byte) (int, error) {
 	_ = http.NewResponseController(f.w).SetReadDeadline(time.Now().Add(stallMax)) // a connection has deadlines
 	return f.req.Body.Read(p)
 }
 
-func (f flowing) Write(p []byte) (int, error) {
-	_ = http.NewResponseController(f.w).SetWriteDeadline(time.Now().Add(stallMax)) // likewise
-	return f.w.Write(p)
+// Write holds nothing back for long: a long run of zeros takes a few bytes of the stream, by which the receiver knows that the sender lives.
+func (f *flowing) Write(p []byte) (int, error) {
+	conn := http.NewResponseController(f.w)
+	_ = conn.SetWriteDeadline(time.Now().Add(stallMax)) // likewise
+	n, err := f.w.Write(p)
+	if err == nil && time.Since(f.flushed) >= time.Second {
+		f.flushed, err = time.Now(), conn.Flush()
+	}
+	return n, err
 }
 
 func (t *transferRoutes) send(w http.ResponseWriter, req *http.Request) {
@@ -116,7 +124,7 @@ func (t *transferRoutes) send(w http.ResponseWriter, req *http.Request) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Trailer", TrailerError)
 	w.WriteHeader(http.StatusOK)
-	if err := t.run.Send(ctx, s.Vol, h, flowing{w, req}); err != nil {
+	if err := t.run.Send(ctx, s.Vol, h, &flowing{w: w, req: req}); err != nil {
 		w.Header().Set(TrailerError, oneLine(err.Error()))
 	}
 }
@@ -127,7 +135,7 @@ func (t *transferRoutes) receive(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	ctx := context.WithoutCancel(req.Context()) // what has come from a client that is gone is still written
-	got, err := t.run.Receive(ctx, raid.VolumeID(vol), flowing{w, req})
+	got, err := t.run.Receive(ctx, raid.VolumeID(vol), &flowing{w: w, req: req})
 	t.record(req, fmt.Sprintf("snapshot receive of %q into volume %s", got.Name, t.volume(ctx, raid.VolumeID(vol))), err)
 	w.Header().Set("Connection", "close") // so that the answer need not wait for the rest of a stream that is of no use
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -56,5 +57,14 @@ func TestStreamsAreForAdminsAndOfAnyLength(t *testing.T) {
 	}
 	if err != io.EOF || data != 2*bodyMax { //nolint:errorlint // an Interrupted may wrap it
 		t.Errorf("%d bytes of data come back: %v", data, err)
+	}
+}
+
+// TestAFewBytesAreNotHeldBack: a gigabyte of zeros takes 16 of them, and a receiver that hears nothing gives up.
+func TestAFewBytesAreNotHeldBack(t *testing.T) {
+	w := httptest.NewRecorder()
+	f := &flowing{w: w, flushed: time.Now().Add(-time.Minute)}
+	if _, err := f.Write(make([]byte, 16)); err != nil || !w.Flushed {
+		t.Errorf("flushed: %v, %v", w.Flushed, err)
 	}
 }
