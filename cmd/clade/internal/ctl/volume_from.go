@@ -53,10 +53,23 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 	}
 	var got transfers.Received
 	if err := t.call(ctx, http.MethodPost, admin.PathClone, admin.CloneRequest{Vol: id, FromVol: of.ID, Name: x.Name}, &got); err != nil {
-		next := fmt.Sprintf("To go on, repeat the command with --slot %d. To give it up: clade volume delete %s", c.Slot, c.Name)
-		return refusal.WithCode(refusal.CodeOf(err), cli.Fail(cli.Failed, next, "volume %q is made, but its data are incomplete: %v", c.Name, err))
+		has, unknown := t.snapshots(ctx, &report.VolumeStatus{ID: id})
+		if next := afterCopy(c, x, has, unknown == nil); next != "" {
+			return refusal.WithCode(refusal.CodeOf(err), cli.Fail(cli.Failed, next, "volume %q is made, but the copy has failed: %v", c.Name, err))
+		}
 	}
 	return f.await(cmd, t, c, id)
+}
+
+// afterCopy says what to do after a copy of x has failed, by what the new volume has, if that is known. It returns "" if only the answer was lost.
+func afterCopy(c *membership.Create, x *wire.Snapshot, has *wire.SnapshotReply, known bool) string {
+	switch {
+	case known && has.ClonedFrom == x.ID:
+		return ""
+	case known && has.Receiving == nil:
+		return fmt.Sprintf("Nothing was copied. Before you repeat the command: clade volume delete %s", c.Name)
+	}
+	return fmt.Sprintf("To go on, repeat the command with --slot %d. To give it up: clade volume delete %s", c.Slot, c.Name)
 }
 
 // stoppedCopy returns the volume that the flags name, if it has a part of a snapshot; nil: there is none.
