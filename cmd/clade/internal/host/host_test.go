@@ -253,6 +253,7 @@ func TestHostSetupWarnsOfLVM(t *testing.T) {
 // TestHostFilesAreValid: systemd reads the unit without complaint.
 func TestHostFilesAreValid(t *testing.T) {
 	need.Program(t, "systemd-analyze", "systemd")
+	need.Program(t, "/sbin/modprobe", "kmod") // it looks for the unit's commands
 	root := t.TempDir()
 	runHost(t, root, nil, "setup")
 	out, err := exec.Command("systemd-analyze", "verify", "--man=no", filepath.Join(root, "/etc/systemd/system/aoe.service")).CombinedOutput()
