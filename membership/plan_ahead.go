@@ -87,7 +87,8 @@ func (all Moves) Whole() MoveOptions {
 }
 
 // Unhealed returns the lost disks if they are too many to be rebuilt on other disks without an operator's word: more than a quarter of all. Then
-// something that they share has probably failed, and they may be back soon. Those whose shards have left do not count, nor those of nodes that retire.
+// something that they share has probably failed, and they may be back soon. Those whose shards have left do not count, nor those of
+// nodes that retire.
 func (all Moves) Unhealed() (lost raid.DiskSet) {
 	s := all.In
 	for i := range s.Disks {

@@ -133,8 +133,8 @@ func (w *View) emptyDisks(out *Status) {
 		reused := slices.ContainsFunc(out.Disks, func(d DiskStatus) bool { return d.NodeName == g.Node && d.Label == g.Label })
 		switch {
 		case g.Shared && s.NodeNamed(g.Node) == nil:
-			out.notice("retired-"+g.Node, "if it was a further node there: systemctl disable --now clade@"+g.Node+"; only if it was the first, the unit is clade",
-				"node %s has retired, and can be stopped, but its machine has other nodes", g.Node)
+			do := "if it was a further node there: systemctl disable --now clade@" + g.Node + "; only if it was the first, the unit is clade"
+			out.notice("retired-"+g.Node, do, "node %s has retired, and can be stopped, but its machine has other nodes", g.Node)
 		case g.Disk == 0 && s.NodeNamed(g.Node) == nil:
 			out.notice("retired-"+g.Node, "on that machine: systemctl disable --now clade", "node %s has retired, and can be switched off", g.Node)
 		case g.Disk != 0 && !reused && s.NodeNamed(g.Node) != nil:

@@ -167,7 +167,7 @@ func (s *scaler) oneCase(ctx context.Context, base *scaleLab, c *scaleCase) erro
 }
 
 func (s *scaler) allRounds(ctx context.Context, base, at *scaleLab) error {
-	if at.ofOne {
+	if at.ofOne() {
 		base = at.firstAlone()
 	}
 	for turn := range s.rounds {

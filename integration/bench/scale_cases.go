@@ -43,8 +43,7 @@ type scaleCase struct {
 	with       string // the case after which it is measured, on the same cluster; "": none
 	each       bool   // scaleDepth operations in flight on each volume, not in all
 	take       string
-	perMachine int  // nodes; the first machine's serve a volume each. 0: one
-	ofOne      bool // it is compared with a load on its own first volume, not with the base case, whose cluster has fewer idle nodes
+	perMachine int // nodes; the first machine's serve a volume each. 0: one
 }
 
 // The cases. The first is the base.
@@ -60,7 +59,7 @@ var scaleCases = []scaleCase{
 	{name: "9 nodes", key: "nine", nodes: 9, volumes: 1, sizeBytes: gib, macs: 1, own: true},
 	{name: "2 nodes on a machine, each as busy", key: "two", nodes: 6, perMachine: 2, volumes: 2, sizeBytes: gib, macs: 1, own: true, each: true},
 	{name: "2 nodes on a machine, both busy against one", nodes: 6, perMachine: 2, volumes: 2, sizeBytes: gib, macs: 1,
-		with: "2 nodes on a machine, each as busy", each: true, ofOne: true},
+		with: "2 nodes on a machine, each as busy", each: true},
 	{name: "64 MiB", key: "small", nodes: 3, volumes: 1, sizeBytes: 64 * mib, macs: 1, own: true, take: takeSmall},
 	{name: "1 TiB", key: "large", nodes: 3, volumes: 1, sizeBytes: tib, macs: 1, spread: true, own: true, take: takeLarge},
 }
@@ -98,6 +97,9 @@ func (c *scaleCase) depth() int {
 	}
 	return scaleDepth
 }
+
+// ofOne reports whether a case is compared with a load on its own first volume, not with the base case, whose cluster has fewer idle nodes.
+func (c *scaleCase) ofOne() bool { return c.perMachine > 1 && !c.own }
 
 // firstAlone returns the same cluster with a load on its first volume only.
 func (at *scaleLab) firstAlone() *scaleLab {

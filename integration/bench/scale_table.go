@@ -65,7 +65,7 @@ func (t *scale) cell(name, load string) *cellPair { return t.Cells[cellName(name
 // ofBase returns what was measured of the base case by turns with all others, in their order, but where it was used less for their sake.
 func (t *scale) ofBase(load string) (out []*bench.Result) {
 	for i := range scaleCases {
-		if c := t.cell(scaleCases[i].name, load); c != nil && scaleCases[i].usedBytes() == scaleSpan && !scaleCases[i].ofOne {
+		if c := t.cell(scaleCases[i].name, load); c != nil && scaleCases[i].usedBytes() == scaleSpan && !scaleCases[i].ofOne() {
 			out = append(out, c.Base...)
 		}
 	}
@@ -151,7 +151,7 @@ func judgeScale(t *scale) []verdict {
 		if c.perMachine > 1 {
 			goal = sharedWithin
 		}
-		if c.ofOne {
+		if c.ofOne() {
 			other = "one volume of the same cluster"
 		}
 		for _, l := range scaleLoads {

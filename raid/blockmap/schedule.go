@@ -61,8 +61,8 @@ func (s Schedule) Due(nowMs, lastMs int64, full bool) bool {
 }
 
 // Surplus returns the scheduled snapshot that is to be deleted after one was taken; ok is false if there is none. The schedule keeps the first
-// snapshot of each of the last hours, days and weeks that have any. It counts each of these once, and returns one snapshot at most, so neither a clock
-// that jumps nor owners whose clocks differ can empty the list.
+// snapshot of each of the last hours, days and weeks that have any. It counts each of these once, and returns one snapshot at most, so
+// neither a clock that jumps nor owners whose clocks differ can empty the list.
 func (s Schedule) Surplus(have []Snapshot) (gen uint32, ok bool) {
 	list := scheduled(have)
 	kept := map[uint32]bool{}
