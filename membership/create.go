@@ -241,7 +241,21 @@ func (c *Widen) apply(s *State, _ Header) Result {
 
 // place chooses k+m disks of different failure domains for each extent: those with the most free room. This fills all domains evenly, and from
 // levelRoom on finds a placement whenever there is one for equal extents. Positions rotate from extent to extent, so that data and parity are spread.
-func (c *Create) place(s *State) ([]raid.Extent, error) {
+func (c *Create) place(s *State) ([]raid.Extent, error) { return c.placeAtMost(s, 0) }
+
+// placeMore is place for further extents of a volume. One with the failure domain node may survive the failure of a machine all the same, so no
+// machine gets more shards of an extent than one has now, while there is room for that.
+func (c *Create) placeMore(s *State, v *Volume) ([]raid.Extent, error) {
+	if v.Domain == DomainNode && Machines(s.Nodes).Shared() {
+		if extents, err := c.placeAtMost(s, v.Crowding(s, DomainMachine).Shards); err == nil {
+			return extents, nil
+		}
+	}
+	return c.place(s)
+}
+
+// placeAtMost gives no machine more than so many shards of an extent; 0: any number.
+func (c *Create) placeAtMost(s *State, most int) ([]raid.Extent, error) {
 	k, w := uint64(c.Layout.K), c.Layout.Width()
 	regions, n := c.extents()
 	extentBytes := regions * k << 20
@@ -254,7 +268,7 @@ func (c *Create) place(s *State) ([]raid.Extent, error) {
 	}
 	domain := c.domain(s)
 	room := newRoom(c.candidates(s), domain, each)
-	if len(room.domains) < w {
+	if room.most = most; len(room.domains) < w {
 		return nil, fmt.Errorf("layout %d+%d needs disks on %d different %ss, there are %d: %w%s",
 			c.Layout.K, c.Layout.M, w, domain.Noun(s), len(room.domains), ErrNoSpace, c.lessApart(s))
 	}
@@ -265,7 +279,9 @@ func (c *Create) place(s *State) ([]raid.Extent, error) {
 		if left := c.takesBytes() - i*extentBytes; left < extentBytes {
 			r = (left + k<<20 - 1) / (k << 20)
 		}
-		room.pick(pick)
+		if !room.pick(pick) {
+			return nil, fmt.Errorf("too few machines for %d shards on each: %w", most, ErrNoSpace)
+		}
 		if short := pick[w-1]; short.freeMiB < r {
 			return nil, fmt.Errorf("%w: with this layout there is room for %d MiB more (disk %d has %d MiB left)",
 				ErrNoSpace, (i*regions+short.freeMiB)*k, short.disk, short.freeMiB)
@@ -285,6 +301,8 @@ type diskRoom struct {
 	disk    raid.DiskID
 	node    raid.NodeID // its own, or the one that stands for its machine
 	freeMiB uint64
+
+	machine raid.NodeID // the node that stands for its machine, whatever the failure domain
 }
 
 // candidates returns the disks that may get new shards, with their free room.
@@ -302,7 +320,7 @@ func (c *Create) candidates(s *State) []*diskRoom {
 		if u := used[d.ID] + d.KeepsMiB; u < d.CapacityMiB {
 			free = d.CapacityMiB - u
 		}
-		out = append(out, &diskRoom{disk: d.ID, node: domain.of(s, d.Node), freeMiB: free})
+		out = append(out, &diskRoom{disk: d.ID, node: domain.of(s, d.Node), freeMiB: free, machine: DomainMachine.of(s, d.Node)})
 	}
 	return out
 }

@@ -250,7 +250,7 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 			like = first
 		}
 	}
-	extents, err := like.place(s)
+	extents, err := like.placeMore(s, v)
 	if err != nil {
 		return nil, err
 	}

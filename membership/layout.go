@@ -120,40 +120,44 @@ func (of Relayout) place(s *State, from int, free map[raid.DiskID]uint64) []raid
 }
 
 // room returns the free room of some disks by failure domain; only is nil for all of them.
-func (of Relayout) room(s *State, domain FailureDomain, free map[raid.DiskID]uint64, only raid.DiskSet, each uint64) *clusterRoom {
+func (of Relayout) room(s *State, free map[raid.DiskID]uint64, only raid.DiskSet, each uint64) *clusterRoom {
 	var disks []*diskRoom
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		if mib, ok := free[d.ID]; ok && (only == nil || only.Has(d.ID)) {
-			disks = append(disks, &diskRoom{disk: d.ID, node: domain.of(s, d.Node), freeMiB: mib})
+			disks = append(disks, &diskRoom{disk: d.ID, node: of.v.Domain.of(s, d.Node), freeMiB: mib, machine: DomainMachine.of(s, d.Node)})
 		}
 	}
-	return newRoom(disks, domain, each)
+	return newRoom(disks, of.v.Domain, each)
 }
 
-// placeOn is place for some disks. A volume whose present layout is too wide for the machines gets its new shards on different ones if it can.
+// placeOn is place for some disks. With the failure domain node, each machine gets as few shards of an extent as the room allows.
 func (of Relayout) placeOn(s *State, from int, free map[raid.DiskID]uint64, only raid.DiskSet) []raid.Twin {
-	if of.v.Domain == DomainNode && Machines(s.Nodes).Shared() {
-		if twins := of.placeApart(s, DomainMachine, from, free, only); twins != nil {
+	nodes := 1 // of the largest machine
+	for i := 0; of.v.Domain == DomainNode && i < len(s.Nodes); i++ {
+		nodes = max(nodes, len(Machines(s.Nodes).With(s.Nodes[i].ID)))
+	}
+	for most := 1; most < min(nodes, of.v.Choice.Layout.Width()); most++ {
+		if twins := of.placeAtMost(s, from, free, only, most); twins != nil {
 			return twins
 		}
 	}
-	return of.placeApart(s, of.v.Domain, from, free, only)
+	return of.placeAtMost(s, from, free, only, 0)
 }
 
-func (of Relayout) placeApart(s *State, domain FailureDomain, from int, free map[raid.DiskID]uint64, only raid.DiskSet) (out []raid.Twin) {
+func (of Relayout) placeAtMost(s *State, from int, free map[raid.DiskID]uint64, only raid.DiskSet, most int) (out []raid.Twin) {
 	d, l := of.v.Data, of.v.Choice.Layout
 	each := uint32(1)
 	for i := range d.Extents {
 		each = max(each, d.Extents[i].As(d.Layout, l).Regions)
 	}
-	room, pick := of.room(s, domain, free, only, uint64(each)), make([]*diskRoom, l.Width())
-	if len(room.domains) < len(pick) || len(d.Extents)*len(pick) > layoutShardsMax {
+	room, pick := of.room(s, free, only, uint64(each)), make([]*diskRoom, l.Width())
+	if room.most = most; len(room.domains) < len(pick) || len(d.Extents)*len(pick) > layoutShardsMax {
 		return nil
 	}
 	for no := from; no < len(d.Extents); no++ {
 		regions := d.Extents[no].As(d.Layout, l).Regions
-		if room.pick(pick); slices.ContainsFunc(pick, func(x *diskRoom) bool { return x.freeMiB < uint64(regions) }) {
+		if !room.pick(pick) || slices.ContainsFunc(pick, func(x *diskRoom) bool { return x.freeMiB < uint64(regions) }) {
 			return nil
 		}
 		room.take(pick, uint64(regions))
@@ -308,7 +312,7 @@ func (of Relayout) whyStuck(s *State, free map[raid.DiskID]uint64, mib uint64) s
 	if v.Choice.Moves {
 		only = v.Choice.Disks
 	}
-	name, unit, has := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, l.M), v.Domain.Noun(s), len(of.room(s, v.Domain, free, only, 0).domains)
+	name, unit, has := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, l.M), v.Domain.Noun(s), len(of.room(s, free, only, 0).domains)
 	needs := fmt.Sprintf("disks on %d %ss", l.Width(), unit)
 	if v.Domain == DomainDisk {
 		needs = fmt.Sprintf("%d disks", l.Width())

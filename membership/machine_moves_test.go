@@ -29,6 +29,23 @@ func TestSpreadingCrowdsNoMachine(t *testing.T) {
 	}
 }
 
+func TestGrowthCrowdsAMachineOnlyIfItMust(t *testing.T) {
+	m := wideOn(t, "aabbcca")
+	own := m.s.Disk(1).CapacityMiB
+	m.s.Disk(1).CapacityMiB, m.s.Disk(2).CapacityMiB = 2*own, 2*own
+	for moreMiB, want := range map[uint64]int{own: 2, 2*own + own/2: 3} {
+		part, err := (&Grow{SizeBytes: m.vol().SizeBytes() + moreMiB<<20}).place(m.s, m.vol())
+		if most := mostOnOne(m.s, &Volume{Data: &raid.Volume{Extents: part}}); err != nil || most != want {
+			t.Errorf("%d MiB more: %d shards on a machine, want %d: %v", moreMiB, most, want, err)
+		}
+	}
+	m.vol().Choice.Disks = m.s.Working()
+	part, err := (&GrowPool{MiB: 4096, Works: m.s.Working()}).place(m.s, m.vol())
+	if most := mostOnOne(m.s, &Volume{Data: &raid.Volume{Extents: part}}); err != nil || most != 2 {
+		t.Errorf("a part of its pool has %d shards on a machine: %v", most, err)
+	}
+}
+
 func TestEmptyingCrowdsAMachineOnlyIfItMust(t *testing.T) {
 	for machines, want := range map[string]int{"aabbccac": 2, "aabbcca": 3} {
 		m := wideOn(t, machines)
@@ -41,27 +58,21 @@ func TestEmptyingCrowdsAMachineOnlyIfItMust(t *testing.T) {
 	}
 }
 
-func TestANarrowerLayoutLiesOnDifferentMachines(t *testing.T) {
-	m := wideOn(t, "aabbcc")
-	for i := range m.s.Disks {
-		m.s.Disks[i].CapacityMiB *= 8 - uint64(i)
-	}
-	m.asksLayout(2, 1)
-	twins, err := m.vol().Relayout().twins(m.s, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	type place struct {
-		extent  uint32
-		machine string
-	}
-	taken := map[place]bool{}
-	for _, x := range twins {
-		at := place{x.Extent, m.s.Node(m.s.Disk(x.Disk).Node).Machine.Name}
-		if taken[at] {
-			t.Fatalf("two shards at %+v", at)
+func TestAnotherLayoutCrowdsNoMachineNeedlessly(t *testing.T) {
+	for want, l := range map[int]raid.Layout{1: {K: 2, M: 1}, 2: {K: 3, M: 2}} {
+		m := wideOn(t, "aabbcca")
+		for i := range m.s.Disks {
+			m.s.Disks[i].CapacityMiB *= []uint64{8, 8, 5, 5, 4, 4, 8}[i]
 		}
-		taken[at] = true
+		m.asksLayout(l.K, l.M)
+		twins, err := m.vol().Relayout().twins(m.s, nil)
+		extents := make([]raid.Extent, len(m.vol().Data.Extents))
+		for _, x := range twins {
+			extents[x.Extent].Shards = append(extents[x.Extent].Shards, x.Placement)
+		}
+		if most := mostOnOne(m.s, &Volume{Data: &raid.Volume{Extents: extents}}); err != nil || most != want {
+			t.Errorf("%d+%d: %d shards on a machine, want %d: %v", l.K, l.M, most, want, err)
+		}
 	}
 }
 

@@ -33,7 +33,7 @@ func (of Relayout) cramps(s *State, free map[raid.DiskID]uint64, twins []raid.Tw
 		}
 		disks := open.Union(v.Data.Disks()) // see poolChoices
 		room := func(free map[raid.DiskID]uint64) uint64 {
-			return v.Pooling().fitMiB(v.Relayout().room(s, v.Domain, free, disks, 1))
+			return v.Pooling().fitMiB(v.Relayout().room(s, free, disks, 1))
 		}
 		if mib := room(left); mib < v.Pool.stepMiB() && mib*crampedShare < room(free) {
 			l := of.v.Choice.Layout

@@ -12,6 +12,9 @@ import (
 type clusterRoom struct {
 	domains []domainRoom
 	each    uint64 // MiB of a shard; 0 (below levelRoom): domains are compared by their disk with the most room, not by how many shards fit
+
+	most  int // shards that pick gives a machine; 0: any number
+	taken int // domains that pick has moved to the end of the heap
 }
 
 type domainRoom struct {
@@ -62,26 +65,41 @@ func byFit(a, b domainRoom) int {
 	return byRoom(a.disks[0], b.disks[0])
 }
 
-// pick fills out with the disk with the most room from each of len(out) domains. It moves these domains to the end of the heap; take puts them back.
-func (c *clusterRoom) pick(out []*diskRoom) {
-	h := c.domains
-	for i := range out {
-		n := len(h) - 1 - i
-		out[i] = h[0].disks[0]
+// pick fills out with the disk with the most room from each of len(out) domains. It moves the domains that it has looked at to the end of the heap;
+// take puts them back. It fails if the machines are too few.
+func (c *clusterRoom) pick(out []*diskRoom) bool {
+	h, found := c.domains, 0
+	for c.taken = 0; found < len(out) && c.taken < len(h); c.taken++ {
+		n := len(h) - 1 - c.taken
+		if d := h[0].disks[0]; c.most == 0 || beside(out[:found], d) < c.most {
+			out[found] = d
+			found++
+		}
 		h[0], h[n] = h[n], h[0]
 		siftDown(h[:n], domainBefore)
 	}
+	return found == len(out)
+}
+
+// beside counts those of some disks that are in the machine of d.
+func beside(disks []*diskRoom, d *diskRoom) (n int) {
+	for _, x := range disks {
+		n += boolRank(x.machine == d.machine)
+	}
+	return n
 }
 
 // take allocates room on the disks that pick has just returned.
 func (c *clusterRoom) take(picked []*diskRoom, mib uint64) {
 	h := c.domains
-	for i := len(picked) - 1; i >= 0; i-- {
-		n := len(h) - 1 - i
-		h[n].fits -= c.fit(picked[i])
-		picked[i].freeMiB -= mib
-		h[n].fits += c.fit(picked[i])
-		siftDown(h[n].disks, diskBefore)
+	for n := len(h) - c.taken; n < len(h); n++ {
+		if last := len(picked) - 1; last >= 0 && picked[last] == h[n].disks[0] {
+			h[n].fits -= c.fit(picked[last])
+			picked[last].freeMiB -= mib
+			h[n].fits += c.fit(picked[last])
+			siftDown(h[n].disks, diskBefore)
+			picked = picked[:last]
+		}
 		siftUp(h[:n+1], domainBefore)
 	}
 }

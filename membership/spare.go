@@ -83,10 +83,10 @@ func (s *State) fitsFor(x, lost *Disk) error {
 	return nil
 }
 
-// Unfit returns a spare disk that cannot take the place of a lost one, and why; 0 if one can, or if there is none.
+// Unfit returns a spare disk that cannot take the place of a lost one, and why; 0 if one can, or if there is none, or none is wanted.
 func (s *State) Unfit(lost raid.DiskID) (spare raid.DiskID, why error) {
 	d := s.Disk(lost)
-	if d == nil || !s.lost(d) || s.UsedMiB(lost) == 0 || s.FeatureLevel < levelGrow {
+	if d == nil || !s.lost(d) || d.Leaving(s) || s.UsedMiB(lost) == 0 || s.FeatureLevel < levelGrow {
 		return 0, nil
 	}
 	for i := range s.Disks {
