@@ -25,6 +25,7 @@ type pressure struct {
 	sectors   uint8
 	stride    uint64 // sectors from one frame to the next
 	writes    bool
+	zeros     bool
 	timeoutNs int64
 
 	sent, done, failed int
@@ -65,6 +66,9 @@ func (p *pressure) step() {
 		var data []byte
 		if p.writes {
 			a.AFlags, a.Command, data = a.AFlags|aoe.AFlagWrite, aoe.ATAWriteExt, make([]byte, int(p.sectors)*aoe.SectorBytes)
+		}
+		if p.zeros {
+			a.Command = aoe.ATAZeroExt
 		}
 		x := &pressed{frame: append(aoe.AppendATARequest(nil, p.header(1), a), data...)}
 		p.open = append(p.open, x)
@@ -117,6 +121,17 @@ func TestAVolumeGetsItsLimit(t *testing.T) {
 				t.Errorf("frames were dropped: %+v", s)
 			}
 		})
+	}
+}
+
+// A trim over NBD becomes requests for zeros. If their repeats counted, no answer would reach the host in time.
+func TestRepeatedZerosCostNothingOfALimit(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.limit(l.createThin(1, 8<<20), 200, 0)
+	p := &pressure{station: l.station(1), depth: 64, sectors: 8, stride: 40, zeros: true, timeoutNs: 30 * ms}
+	if got := p.rate(2 * second); got < 190 || got > 210 || p.failed > 0 {
+		t.Errorf("%.0f requests a second, want 200; %d have failed", got, p.failed)
 	}
 }
 

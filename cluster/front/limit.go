@@ -159,7 +159,10 @@ func (l *limiter) forget(h *heldFrame) {
 // whose time-out is shorter than the wait would spend its limit on copies.
 func (l *limiter) joins(nowNs int64, f *SANFrame, act *aoe.Action) bool {
 	h := l.newest[heldKeyOf(f.Data)]
-	if h == nil || nowNs-h.firstNs < repeatNs || !bytes.HasPrefix(h.data[aoe.ATAHeaderBytes:], act.Data) || mutated("LIMIT_REPEATS") {
+	if h == nil || nowNs-h.firstNs < repeatNs || mutated("LIMIT_REPEATS") {
+		return false
+	}
+	if len(f.Data) > len(act.Data) && !bytes.HasPrefix(h.data[aoe.ATAHeaderBytes:], act.Data) { // a request for zeros has none in its frame
 		return false
 	}
 	if act.Kind == aoe.ActionWrite && l.overwritten(h) {
