@@ -68,9 +68,13 @@ func accessStep(n *Node, r *wire.AdminRequest) (propose bool) {
 		return false
 	}
 	if spared, first := c.Spares(s); first {
-		others := slices.DeleteFunc(n.front.Clients.Of(n.now, n.vols.of(c.Volume()).Volume), func(x report.ClientStatus) bool {
-			return !x.Open || x.Former || spared.At(x.MAC) != nil
-		})
+		var others []report.ClientStatus
+		v := n.vols.of(c.Volume()).Volume
+		for _, slot := range append(slices.Clone(v.Snapshots()), v) { // shown snapshots admit the same hosts
+			others = append(others, slices.DeleteFunc(n.front.Clients.Of(n.now, slot), func(x report.ClientStatus) bool {
+				return !x.Open || x.Former || spared.At(x.MAC) != nil
+			})...)
+		}
 		if len(others) > 0 {
 			if a.sent == 0 && n.now-a.atNs >= closePatienceNs { // a proposal that is on its way may still apply, so it cannot be refused then
 				n.adminEnd(a.req, wire.Failed(openElsewhere(membership.Names{In: s}.Volume(c.Volume()), s.Hosts, others)))
@@ -94,7 +98,7 @@ func openElsewhere(volume string, known membership.Hosts, others []report.Client
 		}
 	}
 	return refusal.WithCode(refusal.InUse, refusal.New("close it there, attach these hosts in the same command, or shut them out with --force",
-		"volume %s is open on hosts that would lose it: %s", volume, strings.Join(names, ", ")))
+		"volume %s is open on hosts that would lose it: %s", volume, strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")))
 }
 
 // fenceStep ends a request whose command has applied, or asks the volume's owner whether it may end.

@@ -94,6 +94,18 @@ func TestAHostDoesNotMixTwoSnapshotsOfASlot(t *testing.T) {
 	l.station(3).put(8, 0, 5)
 }
 
+func TestTheFirstAttachSparesReadersOfAShownSnapshot(t *testing.T) {
+	l, vol, _ := shownLab(t)
+	l.host(1)
+	l.host(2).read(8, 0)
+	for _, b := range l.boxes {
+		if r := l.command(b.id, attach(vol, "h1")); r.Code != refusal.InUse {
+			t.Fatalf("through node %d, the reader is cut off: %+v", b.id, r)
+		}
+	}
+	l.must(1, attach(vol, "h1", "h2"))
+}
+
 func TestAShownSnapshotHasTheMaskOfItsVolume(t *testing.T) {
 	l, vol, s := shownLab(t)
 	other, control := l.station(2), func(c aoe.ControlRequest) {
