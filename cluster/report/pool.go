@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/dustin/go-humanize"
@@ -44,9 +45,13 @@ const (
 func (s *Status) rooms(w *View) {
 	works := w.Working()
 	rates := 0.0 // bytes of the disks that all pools take in a day
+	lacks := 0.0 // and those that the growing ones can take at most: snapshots have no bound
 	for i, v := range w.State.Volumes {
-		if r := w.said(i); r != nil && r.Pool != nil && !safe(v, r.Pool) {
-			rates += onDisks(v, r.Pool.DayBytes)
+		if r := w.said(i); r != nil && r.Pool != nil && r.Pool.DayBytes > 0 && !safe(v, r.Pool) {
+			rates, lacks = rates+onDisks(v, r.Pool.DayBytes), lacks+onDisks(v, v.Pooling().LacksMiB()<<20)
+			if r.Pool.Snapshots > 0 || !r.Pool.Schedule.Off() {
+				lacks = math.Inf(1)
+			}
 		}
 	}
 	for i, v := range w.State.Volumes {
@@ -64,7 +69,7 @@ func (s *Status) rooms(w *View) {
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs, p.Schedule, p.Deleting
 		x.scheduled, x.dayOld, x.Receiving = p.Scheduled, p.DayOld, p.Receiving
-		if bounded := p.Snapshots == 0 && p.Schedule.Off() && v.Pooling().LacksMiB()<<20 <= more; p.DayBytes > 0 && !bounded {
+		if p.DayBytes > 0 && !x.Safe && lacks > onDisks(v, more) {
 			x.DaysLeft = max(float64(p.FreeBytes)/float64(p.DayBytes)+onDisks(v, more)/rates, 0.01)
 		}
 	}
