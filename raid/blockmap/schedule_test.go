@@ -110,3 +110,21 @@ func TestWaitingKeepsASnapshotOnTheFirstDay(t *testing.T) {
 		t.Errorf("the last one is deleted: %d", gen)
 	}
 }
+
+func TestAScheduleThatIsSwitchedOnAgainBeginsAtOnce(t *testing.T) {
+	s, weekly := newStraight(t, hundred), Schedule{Weekly: 4}
+	set := func(keep Schedule) (due bool) {
+		s.ask(func(t uint64) { s.m.Snapshots.SetSchedule(t, keep) })
+		return keep.Due(start+1, s.ask(s.m.Snapshots.List).TakenMs, false)
+	}
+	set(weekly)
+	s.ask(func(t uint64) {
+		s.m.Snapshots.Create(t, Snapshot{Name: "auto", ID: [16]byte{1}, TimeMs: start, Flags: Scheduled})
+	})
+	if set(Schedule{Weekly: 5}) {
+		t.Error("a change of the schedule takes a snapshot")
+	}
+	if set(Schedule{}); !set(weekly) {
+		t.Error("the first snapshot waits for next week")
+	}
+}

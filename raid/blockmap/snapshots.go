@@ -400,6 +400,9 @@ func (k *Keeper) SetSchedule(token uint64, keep Schedule) {
 			return false
 		}
 		k.m.change.begin()
+		if k.m.head.keep.Off() {
+			k.m.head.takenMs = 0 // the first snapshot is due at once
+		}
 		k.m.head.keep = keep
 		k.settle(Result{Token: token}, nil)
 		return true
