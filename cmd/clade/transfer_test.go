@@ -183,6 +183,7 @@ func TestSendAndReceive(t *testing.T) {
 
 	both := slices.Concat(whole, changes)
 	n.fails(slices.Concat(whole, image), "snapshot receive e7.9", 1, "e7.9@a is received, but not what follows it")
+	n.fails(slices.Concat(whole[:kib], changes), "snapshot receive e7.9", 1, "was there already, but the stream")
 	n.fails(both[:len(both)-1], "snapshot receive e7.9", 1, "ends before its end")
 	if out := n.ok(both, "snapshot receive e7.9"); !bytes.Contains(out, []byte("@a was there already\nsnapshot e7.9@b is received")) {
 		t.Errorf("two streams: %s", out)

@@ -244,7 +244,10 @@ func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, one *transfer
 	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
 	if resp.StatusCode == http.StatusOK {
 		err := json.NewDecoder(resp.Body).Decode(&got)
-		_, _ = io.Copy(io.Discard, stream) // nothing of it is needed
+		if _, _ = io.Copy(io.Discard, stream); err == nil && one.Broken() != nil {
+			err = cli.Fail(cli.Failed, "Whatever was to follow it has not been received.", "snapshot %s@%s was there already, but %w",
+				v.Address, got.Name, one.Broken())
+		}
 		return got, err
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
