@@ -34,6 +34,7 @@ type Move struct {
 	owners  []raid.NodeID
 	runs    bool // one of its rounds goes on
 	filling bool // it has become a resync, which no operator stops
+	heals   bool // shards of a disk that does not work are among it
 }
 
 // Way is how much of a volume has yet to move from one disk to another.
@@ -135,6 +136,9 @@ func listMoves(w *View, plan *membership.MovePlan, ways bool) []Move {
 		if l.add(m, v, x.Disk, 0, x.MiB); m.Waits == "" {
 			m.Waits = l.address(v) + " gets its new layout first"
 		}
+		if layout := l.of(v, 0, membership.MoveLayout); layout.Held && !m.Held {
+			m.Waits, m.Held = layout.Waits, true
+		}
 	}
 	out := make([]Move, 0, len(l.moves))
 	for _, m := range l.moves {
@@ -148,7 +152,11 @@ func listMoves(w *View, plan *membership.MovePlan, ways bool) []Move {
 func (l *moveList) asked() {
 	s := l.w.State
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.Retires && (!n.Leaving || n.ID != l.w.Self) { // a node may never hear of its own removal
+		switch n := &s.Nodes[i]; {
+		case n.Retires && n.Leaving && voteNeeded(s, n.ID):
+			m := l.retire(n)
+			m.Waits, m.Held = "too few of the other nodes that vote are up: start them before you stop this one", true
+		case n.Retires && (!n.Leaving || n.ID != l.w.Self): // a node may never hear of its own removal
 			l.retire(n)
 		}
 	}
@@ -171,6 +179,17 @@ func (l *moveList) asked() {
 			l.layout(v, l.w.said(i))
 		}
 	}
+}
+
+// voteNeeded reports whether a node votes, and the others that do would have no majority.
+func voteNeeded(s *membership.State, id raid.NodeID) bool {
+	up := 0
+	for _, other := range s.Voters.Cur {
+		if n := s.Node(other); other != id && n != nil && n.Held {
+			up++
+		}
+	}
+	return slices.Contains(s.Voters.Cur, id) && 2*up < len(s.Voters.Cur)
 }
 
 // layout counts what the shards of a volume's new layout lack, as far as they have their places. r is as for parity.
@@ -299,6 +318,9 @@ func (l *moveList) address(v *membership.Volume) string {
 // add counts what has yet to move. to is 0 if it has no place.
 func (l *moveList) add(m *Move, v *membership.Volume, from, to raid.DiskID, mib uint64) {
 	m.leftMiB += mib
+	if s, d := l.w.State, l.w.State.Disk(from); d != nil && (d.State != membership.DiskOK || s.Node(d.Node) == nil || !s.Node(d.Node).Held) {
+		m.heals = true
+	}
 	if seen := (moveKey{m.Reason + " " + m.What, uint64(v.ID())}); l.byKey[seen] == nil {
 		l.byKey[seen], m.Volumes = m, append(m.Volumes, l.address(v))
 		if !slices.Contains(m.owners, v.Data.Owner) {
@@ -404,10 +426,10 @@ func (m *Move) Text() string {
 	if m.LeftNs > 0 {
 		text += ", " + About(m.LeftNs) + " left"
 	}
-	switch m.Reason {
-	case MoveHeal:
+	switch {
+	case m.Reason == MoveHeal || m.heals:
 		return text
-	case MoveLayout:
+	case m.Reason == MoveLayout:
 		return text + "; as redundant as before"
 	}
 	return text + "; all volumes keep their redundancy"

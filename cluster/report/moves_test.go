@@ -137,3 +137,26 @@ func TestTheMachineOfARetiredNodeMayStillBeNeeded(t *testing.T) {
 		t.Errorf("%+v", n)
 	}
 }
+
+// TestAMoveThatNeedsAnOperatorSaysSo: clade moves --wait goes by that.
+func TestAMoveThatNeedsAnOperatorSaysSo(t *testing.T) {
+	w := movingCluster()
+	s := w.State
+	s.Moving.Declined, s.Voters.Cur, w.Self = true, []raid.NodeID{2, 3, 4}, 4
+	s.Nodes[3].Retires, s.Nodes[3].Leaving = true, true
+	if moves := new(MoveWatch).look(w).Moves; len(moves) > 0 {
+		t.Errorf("the node may never hear that it has left: %+v", moves)
+	}
+	s.Nodes[2].Held = false
+	if moves := new(MoveWatch).look(w).Moves; len(moves) != 1 || !moves[0].Held {
+		t.Errorf("without its vote there is no majority: %+v", moves)
+	}
+}
+
+func TestEmptyingALostDiskPromisesNoRedundancy(t *testing.T) {
+	w := movingCluster()
+	w.State.Moving.Declined, w.State.Disks[2].Leaves, w.State.Disks[2].State = true, true, membership.DiskFailed
+	if moves := new(MoveWatch).look(w).Moves; len(moves) != 1 || strings.Contains(moves[0].Text(), "redundancy") {
+		t.Errorf("%+v", moves)
+	}
+}

@@ -86,7 +86,7 @@ func (w *View) moveProblems(out *Status) {
 			out.add(fmt.Sprintf("move-%s-%d-%s%s", m.Reason, m.Disk, m.Node, m.Volume), do+m.undoHint(), "moving %s cannot go on: %s", m.What, what)
 		}
 	}
-	heals := slices.ContainsFunc(out.Moves, func(m Move) bool { return m.Reason == MoveHeal })
+	heals := slices.ContainsFunc(out.Moves, func(m Move) bool { return m.Reason == MoveHeal || m.heals })
 	switch {
 	case s.Moving.Stopped && heals:
 		out.add("moves-stopped", "clade moves go", "all moves are stopped, so the shards of a lost disk are not rebuilt, and volumes stay degraded")
@@ -106,6 +106,9 @@ func (m *Move) undoHint() string {
 	case MoveReplace, MoveEmpty:
 		return fmt.Sprintf("; to keep the disk: clade disk empty %d --undo", m.Disk)
 	case MoveRetire:
+		if m.leftMiB == 0 { // an empty node may be leaving for good
+			return ""
+		}
 		return "; to keep the node: clade node retire " + m.Node + " --undo"
 	case MoveVolume, MoveParity, MoveLayout:
 		return "; to leave it where it is: clade volume move " + m.Volume + " --undo"
