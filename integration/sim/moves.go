@@ -109,7 +109,8 @@ func (m *mover) choose(s *membership.State) membership.Command {
 	return &membership.SetMoving{Stopped: new(false), Fast: new(r.chance(0.5))}
 }
 
-// layout returns one that the cluster may be able to hold. It has the parity with which the volume began at least: the faults count on that.
+// layout returns one that the cluster may be able to hold. It has the parity with which the volume began at least: the faults count on that. On tight
+// disks a thin volume gets no larger shards: it would fit while it is empty, and its hosts would wait for room later, rightly.
 func (m *mover) layout(s *membership.State, v *membership.Volume) raid.Layout {
 	l, domains := raid.Layout{M: v.Data.Layout.M}, len(s.Nodes)
 	for _, x := range m.w.shape.volumes {
@@ -121,6 +122,9 @@ func (m *mover) layout(s *membership.State, v *membership.Volume) raid.Layout {
 		domains = len(s.Disks)
 	}
 	l.K = 1 + m.rnd.IntN(min(max(domains-l.M, 1), 5))
+	if first := &m.w.shape.volumes[0]; first.tight && first.thin {
+		l.K = max(l.K, first.k)
+	}
 	return l
 }
 
