@@ -103,6 +103,7 @@ func (s *Status) machineNotices(state *membership.State) {
 		s.notice("two-machines", "add a third machine, or a witness on one, which only votes and needs no disks: clade join --witness",
 			"the nodes run on two machines: if one with half of the votes or more fails, no volume is served")
 	}
+	s.unnamedNotices(state)
 	var stops, weaker, parting []*VolumeStatus
 	for i, mv := range state.Volumes {
 		switch v, parity := &s.Volumes[i], mv.Data.Layout.M; {
@@ -135,6 +136,19 @@ func (s *Status) machineNotices(state *membership.State) {
 		s.notice("shards-share-machines", s.partAdvice(state, weaker),
 			"fewer machines than nodes may fail at once for %s: machine %s has %d shards of an extent of %s",
 			addresses(weaker), weaker[0].Crowded.Machine, weaker[0].Crowded.Shards, weaker[0].Address)
+	}
+}
+
+// unnamedNotices finds a further node that was not told the name of its machine. It counts as another one, so it may get a second shard of an extent.
+func (s *Status) unnamedNotices(state *membership.State) {
+	for i := range state.Nodes {
+		n := &state.Nodes[i]
+		k := slices.IndexFunc(state.Nodes, func(o membership.Node) bool { return o.Machine.Named && o.Host == n.Host })
+		if k >= 0 && n.Host != "" && n.Machine.Name != "" && !n.Machine.Named {
+			o := &state.Nodes[k]
+			do := fmt.Sprintf("if it is the same, write machine = %q into its config.toml, otherwise another name; then restart it", o.Machine.Name)
+			s.notice("unnamed-"+n.Name, do, "node %s has the host name of %s, but counts as another machine than %s", n.Name, o.Name, o.Machine.Name)
+		}
 	}
 }
 

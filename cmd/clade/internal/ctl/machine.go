@@ -172,3 +172,25 @@ func setDomain(cmd *cobra.Command, t *Target, v *report.VolumeStatus, domain mem
 		}
 	})
 }
+
+// neighbours returns the names of the other nodes on a node's machine.
+func neighbours(s *runtime.Status, n *report.NodeStatus) (names []string) {
+	if m := s.MachineOf(n.ID); m != nil {
+		for _, id := range m.Nodes {
+			if id != n.ID {
+				names = append(names, s.Node(id).Name)
+			}
+		}
+	}
+	return names
+}
+
+// onlyTheNode warns an operator who may have meant the machine: by default, that and its first node are both named after the host. It returns "" if
+// the name is not that of a machine with further nodes.
+func onlyTheNode(s *runtime.Status, n *report.NodeStatus, name string) string {
+	others := neighbours(s, n)
+	if len(others) == 0 || s.MachineOf(n.ID).Name != name {
+		return ""
+	}
+	return fmt.Sprintf("this is about node %s alone, not about %s on the same machine; for all of them, add --machine", name, strings.Join(others, ", "))
+}

@@ -82,6 +82,8 @@ machine, or --machine and one of its nodes.`,
 				return drainMachine(cmd, &t, s, findMachine(s, args[0]), undo, wait)
 			} else if machine {
 				fmt.Fprintf(cmd.ErrOrStderr(), "no other node is known to share the machine of %s; if one does, see machines.md in the manual\n", n.Name)
+			} else if why := onlyTheNode(s, n, args[0]); why != "" {
+				fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap("warning: "+why, "  ", cli.Columns))
 			}
 			if _, err := t.propose(cmd.Context(), &membership.SetDraining{Node: n.ID, On: !undo}); err != nil {
 				return err

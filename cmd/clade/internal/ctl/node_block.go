@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,6 +24,7 @@ else controls it.
 
 The cluster forgets the node's key. All other nodes end their connections to the
 machine, and refuse it from then on. It can only return as a new node, with a token.
+If the machine has several nodes, block each of them.
 
 The node stays in the list, and its disks count as lost, until you have replaced them:
 clade disk replace. Then: clade node remove NODE.`,
@@ -40,8 +42,14 @@ clade disk replace. Then: clade node remove NODE.`,
 			if _, err := t.propose(cmd.Context(), key); err != nil {
 				return err
 			}
-			return t.Print(cmd, map[string]any{"node": n.Name, "blocked": true}, func(w io.Writer) {
-				fmt.Fprintf(w, "all nodes refuse the machine of node %s\n", n.Name)
+			out, what := map[string]any{"node": n.Name, "blocked": true}, "the machine of node "
+			if others := neighbours(s, n); len(others) > 0 {
+				why := "its machine also has the keys of " + strings.Join(others, ", ") + ", and is locked out only when each of them is blocked"
+				out["warning"], what = why, "node "
+				fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap("warning: "+why, "  ", cli.Columns))
+			}
+			return t.Print(cmd, out, func(w io.Writer) {
+				fmt.Fprintf(w, "all nodes refuse %s%s\n", what, n.Name)
 				fmt.Fprintf(cmd.ErrOrStderr(), "next: clade disk replace for each of its disks, then clade node remove %s\n", n.Name)
 			})
 		}),

@@ -145,7 +145,8 @@ func missingFor(s *report.Status) (out []string) {
 		n := &s.Nodes[i]
 		switch former := slices.Contains(behind, n.Name); {
 		case former && n.State == "up":
-			out = append(out, fmt.Sprintf("Upgrade node %s: install the new release there, then: systemctl restart clade.", n.Name))
+			out = append(out, fmt.Sprintf("Upgrade node %s: install the new release there, then: systemctl restart clade "+
+				"(for a further node of a machine: clade@%[1]s).", n.Name))
 		case former: // when it was up last; it may be starting with the new release now
 			out = append(out, fmt.Sprintf("Upgrade node %s, which has not answered yet: start it with the new release; or if it will never come back: clade node remove %s.", n.Name, n.Name))
 		case n.State != "up":

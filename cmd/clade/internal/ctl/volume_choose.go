@@ -82,12 +82,16 @@ var layouts = []struct {
 // can only be nodes, on a single node disks. Only disks in on count, if there are any.
 func chooseLayout(s *runtime.Status, on raid.DiskSet, byMachine bool) (raid.Layout, membership.FailureDomain, error) {
 	disks, nodes, machines := 0, map[raid.NodeID]bool{}, map[*report.MachineStatus]bool{}
-	draining := map[raid.NodeID]bool{}
+	all, draining := map[*report.MachineStatus]bool{}, map[raid.NodeID]bool{}
 	for i := range s.Nodes {
 		draining[s.Nodes[i].ID] = s.Nodes[i].Draining
 	}
 	for i := range s.Disks {
-		if d := &s.Disks[i]; d.State == "ok" && !d.Emptying && !draining[d.Node] && (len(on) == 0 || on.Has(d.ID)) {
+		d := &s.Disks[i]
+		if d.Emptying || len(on) > 0 && !on.Has(d.ID) {
+			continue
+		}
+		if all[s.MachineOf(d.Node)] = true; d.State == "ok" && !draining[d.Node] {
 			disks++
 			nodes[d.Node], machines[s.MachineOf(d.Node)] = true, true
 		}
@@ -98,6 +102,8 @@ func chooseLayout(s *runtime.Status, on raid.DiskSet, byMachine bool) (raid.Layo
 		domain, n = membership.DomainDisk, disks
 	case byMachine && len(machines) > 1:
 		n = len(machines)
+	case byMachine && n > 1 && len(all) > 1: // the cluster refuses it: a machine that is away must not weaken the volume for good
+		n = len(all)
 	case n > 1 && len(machines) == 1 && len(s.Machines) > 1:
 		domain = membership.DomainNode
 	}

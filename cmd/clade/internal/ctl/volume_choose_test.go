@@ -5,6 +5,7 @@ import (
 
 	"clade/cluster/report"
 	"clade/cluster/runtime"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -18,5 +19,16 @@ func TestTheDefaultLayoutLeavesOutDisksThatAreEmptied(t *testing.T) {
 			t.Errorf("%v (%v), want %v", got, err, want)
 		}
 		s.Disks[2].Emptying = true
+	}
+}
+
+func TestAMachineThatIsAwayGetsNoMirrorOntoTheOther(t *testing.T) {
+	s := twoMachines()
+	s.Nodes[2].Draining, s.Nodes[3].Draining = true, true
+	if l, domain, err := chooseLayout(s, nil, true); err != nil || l != (raid.Layout{K: 1, M: 1}) || domain != "" {
+		t.Errorf("%v, domain %q: %v", l, domain, err)
+	}
+	if _, domain, err := chooseLayout(s, raid.NewDiskSet(1, 2), true); err != nil || domain != membership.DomainNode {
+		t.Errorf("on the chosen disks of one machine, domain %q: %v", domain, err)
 	}
 }
