@@ -11,6 +11,7 @@ func TestHealingGoesBeforeAnotherLayout(t *testing.T) {
 	for name, loses := range map[string]func(*machine){
 		"it fails": func(m *machine) { m.lose(3) },
 		"it is being emptied, and a spare would fit": func(m *machine) {
+			m.s.Volumes = m.s.Volumes[:1] // the other one would move onto the spare
 			addDisk(m.s, 3, m.s.Disk(3).CapacityMiB)
 			m.lose(3)
 			m.must(1, &DiskEmpty{Disk: 3, Gen: 1})
