@@ -102,6 +102,9 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 	d := v.Data
 	out := Forcing{Epoch: d.Epoch, Ver: d.Ver, Whole: v.Whole().And(works), Unsure: d.Unsure}
 	out.Gone = d.InSync().Minus(out.Whole)
+	if !d.Unsure {
+		out.Whole = out.Whole.Minus(raid.TwinsOnly(d.Twins, d.Extents))
+	}
 	if d.Unsure { // who is in sync is what the disks say
 		out.Gone = d.Disks().Minus(works).Union(v.GivenUp)
 	}

@@ -203,6 +203,32 @@ func TestForceUsesFullTwins(t *testing.T) {
 	}
 }
 
+// TestForceTakesNoHalfTwinForAWholeDisk: the last old copy would be emptied without --old-data.
+func TestForceTakesNoHalfTwinForAWholeDisk(t *testing.T) {
+	m := newClusterAt(t, levelNext, 3, 1)
+	c := createCmd(3, 1, 1, 1024)
+	c.Disks = raid.NewDiskSet(1, 2)
+	m.must(1, c)
+	m.must(1, &Takeover{Vol: 1, Next: 1, Node: 1, Term: 1})
+	m.activate(1, 2)
+	m.must(1, &Move{Vol: 1, Shards: []ShardMove{{From: 1, To: 3}}})
+	m.makeRound(3)
+	m.release()
+	m.activate(1, 2, 3)
+	if err := m.do(raid.VolumeCommand{Kind: raid.CmdStale, Disk: 1}); err != nil {
+		t.Fatal(err)
+	}
+	m.must(1, &DiskSetState{Disk: 2, Gen: 1, State: DiskFailed})
+	f := m.vol().Forcing(m.s.Working())
+	if !f.OldDataOnly || len(f.Whole) > 0 || !slices.Equal(f.Gone, raid.DiskSet{2}) {
+		t.Errorf("%+v", f)
+	}
+	if err := m.apply(1, &Force{Vol: 1, Epoch: f.Epoch, Ver: f.Ver, Gone: f.Gone}).Err; !errors.Is(err, raid.ErrNothingLeft) {
+		t.Errorf("without --old-data: %v", err)
+	}
+	m.must(1, &Force{Vol: 1, Epoch: f.Epoch, Ver: f.Ver, Gone: f.Gone, OldData: true})
+}
+
 // TestWhereShardsMayMove: no disk and no failure domain gets two shards of an extent, now or when a disk is attached to another node.
 func TestWhereShardsMayMove(t *testing.T) {
 	for _, c := range []struct {

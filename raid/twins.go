@@ -158,3 +158,16 @@ func (v *Volume) copied(n uint32) (*Volume, error) {
 	c.Ver++
 	return c, nil
 }
+
+// TwinsOnly returns the disks that have twins, and no shard. They count as in sync, but none of the volume's data can be read from them.
+func TwinsOnly(twins []Twin, extents []Extent) DiskSet {
+	only := TwinDisks(twins)
+	for i := 0; i < len(extents) && len(only) > 0; i++ {
+		for _, p := range extents[i].Shards {
+			if only.Has(p.Disk) {
+				only = only.Without(p.Disk)
+			}
+		}
+	}
+	return only
+}
