@@ -25,9 +25,10 @@ func (s *Status) forcings(state *membership.State) {
 	}
 }
 
-// mayForce reports whether an operator can make a volume go on without the missing disks.
+// mayForce reports whether an operator can make a volume go on without the missing disks. One with a pool cannot go on with old data.
 func (s *Status) mayForce(v *VolumeStatus) bool {
-	return v.Forcing != nil && !v.Forcing.Needless && !(v.Forcing.OldDataOnly && len(v.Forcing.Behind) == 0) && s.FeatureLevel >= membership.LevelOf(&membership.Force{})
+	f := v.Forcing
+	return f != nil && !f.Needless && (!f.OldDataOnly || len(f.Behind) > 0 && v.Room == nil) && s.FeatureLevel >= membership.LevelOf(&membership.Force{})
 }
 
 // forceHint returns the advice to force a volume whose disks are dead. It is silent while they are only on a node that is down, because they may be

@@ -94,6 +94,11 @@ func mayForce(s *runtime.Status, v *report.VolumeStatus, oldData bool) error {
 	case f.OldDataOnly && len(f.Behind) == 0:
 		return cli.Fail(cli.Refused, fmt.Sprintf("Bring back one of %s. If all are lost for good: clade volume delete %s", f.Gone.Text(), v.Address),
 			"no disk that works has data of volume %s", v.Address)
+	case f.OldDataOnly && v.Room != nil:
+		return cli.Fail(cli.Refused, fmt.Sprintf("Bring back one of %s. If all are lost for good: clade volume delete %s", f.Gone.Text(), v.Address),
+			"no disk that works has all writes of volume %s, and one that is thin or has had snapshots cannot go on with old data", v.Address)
+	case oldData && v.Room != nil:
+		return cli.Fail(cli.Refused, "Leave out --old-data.", "volume %s is thin, or has had snapshots, so it cannot go on with old data", v.Address)
 	case f.OldDataOnly && !oldData:
 		return cli.Fail(cli.Refused, fmt.Sprintf("To use these old data: clade volume force %s --old-data", v.Address),
 			"no disk that works has all writes of volume %s; %s old data", v.Address, have(f.Behind))

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/report"
+	"clade/cluster/runtime"
 	"clade/membership"
 	"clade/raid"
 )
@@ -17,6 +19,17 @@ func TestAForcePlanPromisesNothingThatOnlyDisksKnow(t *testing.T) {
 		p.write(&out, true)
 		if got := strings.Contains(out.String(), "The whole volume will have"); got == unsure {
 			t.Errorf("unsure %v: %s", unsure, &out)
+		}
+	}
+}
+
+// The cluster refuses old data for a volume with a pool, so no plan promises them, and no advice names them.
+func TestOldDataAreNotOfferedForAVolumeWithAPool(t *testing.T) {
+	s := &runtime.Status{Status: &report.Status{FeatureLevel: membership.MaxFeatureLevel}}
+	for _, c := range []struct{ only, asked, may bool }{{true, false, false}, {true, true, false}, {false, true, false}, {false, false, true}} {
+		v := &report.VolumeStatus{Room: &report.VolumeRoom{}, Forcing: &membership.Forcing{Behind: raid.DiskSet{1}, OldDataOnly: c.only}}
+		if err := mayForce(s, v, c.asked); (err == nil) != c.may || err != nil && !strings.Contains(err.Error(), "cannot go on with old data") {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }
