@@ -17,7 +17,8 @@ func TestASiteInUseStaysOn(t *testing.T) {
 		if req.Method != http.MethodGet {
 			asked = req.URL.Path
 		}
-		_, _ = w.Write([]byte(`{"volumes": [{"address": "e7.1", "clients": [{"mac": "02:00:00:00:00:01", "open": true}, {"mac": "02:00:00:00:00:02"}]}, {"address": "e7.2"}]}`))
+		_, _ = w.Write([]byte(`{"volumes": [{"address": "e7.1", "clients": [{"mac": "02:00:00:00:00:01", "open": true}, {"mac": "02:00:00:00:00:02"}]},
+			{"address": "e7.2", "shown": [{"address": "e7.8", "clients": [{"mac": "02:00:00:00:00:03", "open": true}]}]}]}`))
 	}))
 	defer node.Close()
 	root := newRootCommand()
@@ -25,7 +26,8 @@ func TestASiteInUseStaysOn(t *testing.T) {
 	root.SetOut(&out)
 	root.SetErr(&out)
 	code := cli.Run(root, []string{"site", "off", "--yes", "--api", strings.TrimPrefix(node.URL, "http://")})
-	if code != cli.Refused || asked != "" || !strings.Contains(out.String(), "e7.1 by 02:00:00:00:00:01\n") {
+	said := strings.Join(strings.Fields(out.String()), " ")
+	if code != cli.Refused || asked != "" || !strings.Contains(said, "e7.1 by 02:00:00:00:00:01; e7.8 by 02:00:00:00:00:03") {
 		t.Errorf("code %d, asked for %q:\n%s", code, asked, out.String())
 	}
 }

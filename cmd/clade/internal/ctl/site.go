@@ -250,22 +250,30 @@ func siteLacks(s *runtime.Status, without []string) (nodes []string, text string
 	return nodes, strings.Join(parts, ", ")
 }
 
-// siteUsers names the volumes that hosts have open, and these hosts.
+// usedSlot is what the status says of the hosts of a volume, or of a shown snapshot.
+type usedSlot struct {
+	Address string `json:"address"`
+	Clients []struct {
+		MAC        string `json:"mac"`
+		Open       bool   `json:"open"`
+		HeardAgeNs int64  `json:"heard_age_ns"`
+	} `json:"clients"`
+	Shown []usedSlot `json:"shown"`
+}
+
+// siteUsers names the volumes and shown snapshots that hosts have open, and these hosts.
 func (t *Target) siteUsers(ctx context.Context) (out []string, err error) {
 	var s struct {
-		Volumes []struct {
-			Address string `json:"address"`
-			Clients []struct {
-				MAC        string `json:"mac"`
-				Open       bool   `json:"open"`
-				HeardAgeNs int64  `json:"heard_age_ns"`
-			} `json:"clients"`
-		} `json:"volumes"`
+		Volumes []usedSlot `json:"volumes"`
 	}
 	if err := t.call(ctx, http.MethodGet, admin.PathStatus, nil, &s); err != nil {
 		return nil, err
 	}
+	var slots []usedSlot
 	for _, v := range s.Volumes {
+		slots = append(append(slots, v), v.Shown...)
+	}
+	for _, v := range slots {
 		var hosts []string
 		for _, c := range v.Clients {
 			if why := silence(c.HeardAgeNs); c.Open && why != "" {
