@@ -172,7 +172,7 @@ func freeByDomain(s *runtime.Status, domain membership.FailureDomain) (out []uin
 		} else if domain == membership.DomainDisk {
 			key = d.ID
 		}
-		if d.State == "ok" && !leaves[d.Node] {
+		if d.State == "ok" && !d.Emptying && !leaves[d.Node] {
 			free[key] += d.FreeMiB
 		}
 	}
