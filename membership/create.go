@@ -243,13 +243,23 @@ func (c *Widen) apply(s *State, _ Header) Result {
 // levelRoom on finds a placement whenever there is one for equal extents. Positions rotate from extent to extent, so that data and parity are spread.
 func (c *Create) place(s *State) ([]raid.Extent, error) { return c.placeAtMost(s, 0) }
 
-// placeMore is place for further extents of a volume. One with the failure domain node may survive the failure of a machine all the same, so no
-// machine gets more shards of an extent than one has now, while there is room for that.
-func (c *Create) placeMore(s *State, v *Volume) ([]raid.Extent, error) {
-	if v.Domain == DomainNode && Machines(s.Nodes).Shared() {
-		if extents, err := c.placeAtMost(s, v.Crowding(s, DomainMachine).Shards); err == nil {
-			return extents, nil
-		}
+// mostBeside returns how many shards of a further extent a machine should get; 0: the volume's failure domain says all. One with the domain node may
+// survive the failure of a machine all the same, and should go on doing so.
+func (d FailureDomain) mostBeside(s *State, v *Volume) int {
+	if d != DomainNode || !Machines(s.Nodes).Shared() {
+		return 0
+	}
+	return v.Crowding(s, DomainMachine).Shards
+}
+
+// placeMore is place for further extents of a volume. It keeps to mostBeside while there is room for that.
+func (c *Create) placeMore(s *State, most int) ([]raid.Extent, error) {
+	first := *c
+	if most == 1 { // by the room of whole machines, a placement is found whenever there is one
+		first.Domain = DomainMachine
+	}
+	if extents, err := first.placeAtMost(s, most); err == nil || most == 0 {
+		return extents, err
 	}
 	return c.place(s)
 }
@@ -283,8 +293,7 @@ func (c *Create) placeAtMost(s *State, most int) ([]raid.Extent, error) {
 			return nil, fmt.Errorf("too few machines for %d shards on each: %w", most, ErrNoSpace)
 		}
 		if short := pick[w-1]; short.freeMiB < r {
-			return nil, fmt.Errorf("%w: with this layout there is room for %d MiB more (disk %d has %d MiB left)",
-				ErrNoSpace, (i*regions+short.freeMiB)*k, short.disk, short.freeMiB)
+			return nil, &noRoomError{(i*regions + short.freeMiB) * k, *short}
 		}
 		room.take(pick, r)
 		slices.SortFunc(pick, func(a, b *diskRoom) int { return cmp.Compare(a.disk, b.disk) })
@@ -296,6 +305,18 @@ func (c *Create) placeAtMost(s *State, most int) ([]raid.Extent, error) {
 	}
 	return extents, nil
 }
+
+// noRoomError says how much would fit.
+type noRoomError struct {
+	fitsMiB uint64
+	short   diskRoom
+}
+
+func (e *noRoomError) Error() string {
+	return fmt.Sprintf("%v: with this layout there is room for %d MiB more (disk %d has %d MiB left)", ErrNoSpace, e.fitsMiB, e.short.disk, e.short.freeMiB)
+}
+
+func (*noRoomError) Unwrap() error { return ErrNoSpace }
 
 type diskRoom struct {
 	disk    raid.DiskID

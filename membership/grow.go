@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -250,7 +251,10 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 			like = first
 		}
 	}
-	extents, err := like.placeMore(s, v)
+	extents, err := like.placeMore(s, v.Domain.mostBeside(s, v))
+	if short := (*noRoomError)(nil); v.Pool != nil && errors.As(err, &short) { // its map grows, too
+		short.fitsMiB -= min(short.fitsMiB, mapMiB(short.fitsMiB<<20))
+	}
 	if err != nil {
 		return nil, err
 	}

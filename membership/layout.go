@@ -146,6 +146,10 @@ func (of Relayout) placeOn(s *State, from int, free map[raid.DiskID]uint64, only
 }
 
 func (of Relayout) placeAtMost(s *State, from int, free map[raid.DiskID]uint64, only raid.DiskSet, most int) (out []raid.Twin) {
+	if most == 1 { // as in Create.placeMore
+		apart := *of.v
+		apart.Domain, of.v = DomainMachine, &apart
+	}
 	d, l := of.v.Data, of.v.Choice.Layout
 	each := uint32(1)
 	for i := range d.Extents {

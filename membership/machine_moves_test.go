@@ -76,6 +76,19 @@ func TestAnotherLayoutCrowdsNoMachineNeedlessly(t *testing.T) {
 	}
 }
 
+// The room of machine a is divided among three nodes, each of which has less than the other machines.
+func TestShardsFindAMachineWithSmallNodes(t *testing.T) {
+	m := onMachines(t, "aaabcd", 1)
+	for i := range m.s.Disks {
+		m.s.Disks[i].CapacityMiB = []uint64{100, 100, 100, 200, 200, 200}[i]
+	}
+	c := &Create{SizeBytes: 28 * 20 << 20, Layout: raid.Layout{K: 2, M: 1}, ExtentMiB: 20, Domain: DomainNode}
+	extents, err := c.placeMore(m.s, 1)
+	if most := mostOnOne(m.s, &Volume{Data: &raid.Volume{Extents: extents}}); err != nil || most != 1 {
+		t.Errorf("%d shards on a machine: %v", most, err)
+	}
+}
+
 func TestARetiredNodeRemembersThatItHadANeighbour(t *testing.T) {
 	m := onMachines(t, "aabc", 1)
 	for _, n := range []raid.NodeID{2, 4} {

@@ -218,10 +218,11 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 	if v.SizeBytes() > MappedBytesMax {
 		return nil, fmt.Errorf("volume %q is larger than %d TiB, so it cannot have snapshots: %w", v.Name, MappedBytesMax>>40, ErrInvalid)
 	}
+	most := v.Domain.mostBeside(s, v)
 	for _, on := range v.Pooling().poolChoices(s, raid.NewDiskSet(c.Works...)) {
 		for mib := max(min(c.MiB, partMaxMiB), least); len(on.disks) > 0; mib = max(mib/2, least) {
 			like := Create{SizeBytes: mib << 20, Layout: v.Data.Layout, Domain: v.Domain, Disks: on.disks}
-			extents, err := like.placeMore(on.state, v)
+			extents, err := like.placeMore(on.state, most)
 			w := Volume{Data: v.Data, GivenUp: v.GivenUp, Growth: &Growth{Extents: extents, Disks: disksOf(extents)}}
 			if err == nil && len(extents)+len(v.Data.Extents) <= MaxExtents && w.GrowsOn(s.Working()) {
 				return extents, nil

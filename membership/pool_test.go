@@ -149,6 +149,22 @@ func TestAMappedVolumeGrowsByRoomOfItsOwn(t *testing.T) {
 }
 
 // TestAPoolGrowsOnDisksThatHaveFailed, and on nodes that are drained, if there are no others.
+func TestAMappedVolumeIsToldASizeThatFits(t *testing.T) {
+	m := servedAt(t, levelNext)
+	m.vol().Pool = &Pool{SizeBytes: m.vol().SizeBytes(), Home: 1}
+	grow := func(mib uint64) error {
+		_, err := (&Grow{SizeBytes: m.vol().SizeBytes() + mib<<20}).place(m.s, m.vol())
+		return err
+	}
+	var short *noRoomError
+	if err := grow(10 << 20); !errors.As(err, &short) || short.fitsMiB == 0 {
+		t.Fatal(err)
+	}
+	if err := grow(short.fitsMiB); err != nil {
+		t.Errorf("%d MiB were to fit: %v", short.fitsMiB, err)
+	}
+}
+
 func TestAPoolGrowsOnDisksThatHaveFailed(t *testing.T) {
 	m := mapped(t)
 	m.must(1, &DiskSetState{Disk: 3, Gen: m.s.Disk(3).AttachGen, State: DiskFailed})
