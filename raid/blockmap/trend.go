@@ -18,8 +18,8 @@ func (t *trend) decode(b []byte) {
 	}
 }
 
-// freedShare: when more than such a part of the room was freed, the samples begin anew. They would hide the growth for two days otherwise. Less is
-// what a schedule frees in any case, and a trend from there would be too steep.
+// freedShare: when more than such a part of all blocks in use was freed, the samples begin anew. They would hide the growth for two days
+// otherwise. Less is what a schedule frees in any case, and a trend from there would be too steep.
 const freedShare = 8
 
 // Trend returns by how many blocks a day the room in use has grown over the last one or two days; 0: it has not, or less than an hour is known. It
@@ -30,7 +30,7 @@ func (m *Map) Trend(nowMs int64) (blocksPerDay uint64) {
 	case !m.known || nowMs <= 0:
 		return 0
 	case t[1].ms == 0 || nowMs < t[1].ms-hourMs, // the first sample, or a clock was wrong
-		m.head.taken < t[0].taken-t[0].taken/freedShare:
+		m.head.taken < t[0].taken-(t[0].taken+int64(m.cfg.Home))/freedShare:
 		t[1].ms, t[1].taken = nowMs, m.head.taken
 		t[0] = t[1]
 	case nowMs-t[1].ms >= dayMs:

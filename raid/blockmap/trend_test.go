@@ -21,3 +21,16 @@ func TestTheTrendReturnsSoonAfterRoomWasFreed(t *testing.T) {
 		t.Errorf("%d blocks a day, three hours after snapshots were deleted", got)
 	}
 }
+
+// TestRoutineDeletionsKeepTheTrend of a volume that is not thin, whose pool is empty without snapshots, or has less than nothing after zeros.
+func TestRoutineDeletionsKeepTheTrend(t *testing.T) {
+	for _, empty := range []int64{0, -800} {
+		m := &Map{known: true, cfg: Config{Home: 100_000}}
+		at := func(hours, taken int64) uint64 { m.head.taken = empty + taken; return m.Trend(start + hours*hourMs) }
+		at(0, 100)
+		at(11, 0)
+		if got := at(12, 200); got != 200 {
+			t.Errorf("from %d: %d blocks a day", empty, got)
+		}
+	}
+}
