@@ -273,14 +273,14 @@ func (c *controlHistory) admits(list uint64, mac aoe.MAC) bool {
 }
 
 // refused checks an AoE error in the answer to a data command: only a reservation causes one.
-func (c *controlHistory) refused(h *history, v *volumeHistory, at int64, d *dataCopy, code byte) {
+func (c *controlHistory) refused(h *history, v *volumeHistory, since, at int64, d *dataCopy, code byte) {
 	if code != errReserved {
 		h.fail("slot %d: AoE error %d to command %02x", v.slot, code, d.command)
 		return
 	}
 	mac := d.initMAC
 	d.closedNs = d.at - 1
-	c.reserve = append(c.reserve, register.Op{Start: d.at, End: at, Pre: func(s uint64) bool { return !c.admits(s, mac) },
+	c.reserve = append(c.reserve, register.Op{Start: since, End: at, Pre: func(s uint64) bool { return !c.admits(s, mac) },
 		Label: fmt.Sprintf("command %02x of %x refused", d.command, mac[5])})
 }
 

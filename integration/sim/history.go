@@ -235,7 +235,7 @@ func (h *history) emitted(readyNs int64, from server, b []byte) {
 	case b[offError] == errReserved && v.access.mayRefuse(c.initMAC, c.at, readyNs):
 		c.closedNs = c.at - 1
 	case b[offFlags]&flagError != 0:
-		v.control.refused(h, v, readyNs, c, b[offError])
+		v.control.refused(h, v, v.refusedSince(h, c), readyNs, c, b[offError])
 	case b[offATACmd]&ataBad != 0 && v.mayBeLost(h, c, b):
 	case b[offATACmd]&ataBad != 0:
 		v.lastErr = fmt.Sprintf("ATA status %02x error %02x for command %02x lba %d", b[offATACmd], b[25], c.command, c.lba)
@@ -283,6 +283,17 @@ func (v *volumeHistory) match(h *history, proc int, b []byte) *dataCopy {
 		v.said[k] = answered{h.lastNs, c}
 	}
 	return c
+}
+
+// refusedSince returns the earliest time at which a refusal can have been made that was matched with c. A strict volume sends it only when its disks
+// have confirmed the epoch, so it may be for an older copy of the tag.
+func (v *volumeHistory) refusedSince(h *history, c *dataCopy) int64 {
+	for _, older := range v.byTag[tagKey{c.initMAC, c.tag}] {
+		if h.strict && older.proc == c.proc {
+			return min(older.at, c.at)
+		}
+	}
+	return c.at
 }
 
 func (v *volumeHistory) sawEpoch(h *history, at int64, proc int, epoch uint64) {
