@@ -194,3 +194,12 @@ func onlyTheNode(s *runtime.Status, n *report.NodeStatus, name string) string {
 	}
 	return fmt.Sprintf("this is about node %s alone, not about %s on the same machine; for all of them, add --machine", name, strings.Join(others, ", "))
 }
+
+// machinesOf counts the machines of some nodes; 1 if the status lists none.
+func machinesOf(s *runtime.Status, nodes []report.NodeStatus) int {
+	all := map[*report.MachineStatus]bool{}
+	for i := range nodes {
+		all[s.MachineOf(nodes[i].ID)] = true
+	}
+	return len(all)
+}

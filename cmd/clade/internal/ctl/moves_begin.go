@@ -179,6 +179,9 @@ The command returns at once. 'clade status' says when the node can be switched o
 			} else if len(stay) == 2 {
 				f.warning = "both of the two nodes that are left must then be up: add a node or a witness (clade join --witness). " +
 					"Once the node is empty, this cannot be undone"
+			} else if machinesOf(s, stay) == 2 && machinesOf(s, s.Nodes) > 2 {
+				f.warning = "only two machines are left then, and the failure of one can stop all volumes: add a machine, or a witness on one " +
+					"(clade join --witness). Once the node is empty, this cannot be undone"
 			}
 			return f.run(cmd, t, &membership.NodeRetire{Node: n.ID, Undo: f.undo},
 				func(m *report.Move) bool { return m.Node == n.Name }, done)

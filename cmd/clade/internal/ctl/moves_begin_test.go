@@ -34,19 +34,25 @@ func TestAPlanSaysThatRedundancyIsGivenUp(t *testing.T) {
 
 // TestRetiringWarnsOfTwoVotersBeforehand: a node without data leaves at once, and for good.
 func TestRetiringWarnsOfTwoVotersBeforehand(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if req.URL.Path == admin.PathPlan {
-			fmt.Fprint(w, `[]`)
-			return
+	const three = `"nodes": [{"id": 1, "name": "n1"}, {"id": 2, "name": "n2"}, {"id": 3, "name": "w"}`
+	for status, want := range map[string]string{
+		three + `]`: "warning: both of the two nodes",
+		three + `, {"id": 4}], "machines": [{"nodes": [1, 4]}, {"nodes": [2]}, {"nodes": [3]}]`: "warning: only two machines",
+	} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			if req.URL.Path == admin.PathPlan {
+				fmt.Fprint(w, `[]`)
+				return
+			}
+			fmt.Fprint(w, "{"+status+"}")
+		}))
+		t.Cleanup(node.Close)
+		var out strings.Builder
+		cmd := nodeRetireCommand(&Target{addr: strings.TrimPrefix(node.URL, "http://")})
+		cmd.SetOut(&out)
+		cmd.SetArgs([]string{"w", "--dry-run"})
+		if err := cmd.ExecuteContext(t.Context()); err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("%v: %s", err, &out)
 		}
-		fmt.Fprint(w, `{"shelf": 7, "nodes": [{"id": 1, "name": "n1"}, {"id": 2, "name": "n2"}, {"id": 3, "name": "w"}]}`)
-	}))
-	defer node.Close()
-	var out strings.Builder
-	cmd := nodeRetireCommand(&Target{addr: strings.TrimPrefix(node.URL, "http://")})
-	cmd.SetOut(&out)
-	cmd.SetArgs([]string{"w", "--dry-run"})
-	if err := cmd.ExecuteContext(t.Context()); err != nil || !strings.Contains(out.String(), "warning: both of the two nodes") {
-		t.Errorf("%v: %s", err, &out)
 	}
 }
