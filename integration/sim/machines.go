@@ -67,8 +67,18 @@ func (h *host) plugIn() {
 	}
 }
 
-// outlivesMachines cuts the power of one machine after the other, when all is well. The volumes must be served without it.
+// outlivesMachines cuts the power of one machine after the other, when all is well. The volumes must be served without it, unless nodes have
+// retired and left only two machines: then one has half of the votes.
 func (w *world) outlivesMachines() {
+	left := map[membership.Machine]bool{}
+	for _, h := range w.hosts {
+		if w.newestState().Node(h.id()) != nil {
+			left[w.shape.machineOf(h.index)] = true
+		}
+	}
+	if len(left) < 3 {
+		return
+	}
 	for _, h := range w.hosts {
 		if len(h.machine()) < 2 || h.machine()[0] != h {
 			continue

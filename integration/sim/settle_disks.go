@@ -82,6 +82,9 @@ func (w *world) restless() string {
 			return fmt.Sprintf("the owner of slot %d is not at rest", mv.Slot)
 		}
 		for _, m := range v.Members {
+			if !m.InSync { // it may have missed a write just before it came back
+				return fmt.Sprintf("slot %d: disk %d is not in sync", mv.Slot, m.Disk)
+			}
 			if d := w.driverOf(m.Disk); d == nil || len(d.queue) > 0 || d.streams[v.ID] == nil || d.streams[v.ID].Env().Epoch != v.Epoch {
 				return fmt.Sprintf("slot %d: disk %d does not hear the owner of epoch %d", mv.Slot, m.Disk, v.Epoch)
 			}
