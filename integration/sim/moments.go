@@ -159,6 +159,12 @@ func (v *volumeHistory) addMoments(h *history) {
 			v.add(lba, register.Op{Start: r.fromNs, End: r.toNs, Write: true, Value: r.to.values[lba], Label: "rollback to " + r.to.name})
 		}
 	}
+	// If the volume was deleted before the keeper looked again, a rollback without an answer may have taken effect.
+	if r, all := v.moments.rolling, h.slots[v.slot]; r != nil && all[len(all)-1] != v {
+		for _, lba := range v.touched {
+			v.add(lba, register.Op{Start: r.fromNs, End: forever, Optional: true, Write: true, Value: r.to.values[lba], Label: "rollback to " + r.to.name})
+		}
+	}
 }
 
 // foundMap is a block map as it lies on the disks.
