@@ -23,7 +23,7 @@ func NewCutter(r io.Reader) (*Cutter, error) {
 // Header returns the header of the stream.
 func (c *Cutter) Header() *Header { return &c.in.Header }
 
-// Broken returns why the stream has not ended as it should, once all has been read; then nobody knows where the next one begins.
+// Broken returns why the stream has not ended as it should, once all has been read. A broken stream hides where the next one begins.
 func (c *Cutter) Broken() error {
 	if cut := (*Interrupted)(nil); errors.As(c.err, &cut) {
 		return cut.Cause
