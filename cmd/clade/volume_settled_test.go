@@ -57,7 +57,8 @@ func TestANodeThatHasJustStartedChoosesNoPoorLayout(t *testing.T) {
 		root.SetOut(&out)
 		root.SetErr(&out)
 		cli.Run(root, []string{"volume", "create", "--size", "4MiB", "--slot", "1", "--api", strings.TrimPrefix(srv.URL, "http://")})
-		if poor := made.Layout.M == 0; poor != (lateMs > 0) {
+		refused := made.Layout.K == 0 && strings.Contains(out.String(), "default layout 2+1 needs 3 nodes")
+		if refused != (lateMs > 0) || !refused && (made.Layout.K != 2 || made.Layout.M != 1) {
 			t.Errorf("others away for %d ms: layout %+v\n%s", lateMs, made.Layout, out.String())
 		}
 	}

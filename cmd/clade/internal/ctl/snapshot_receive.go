@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/dustin/go-humanize"
@@ -33,8 +34,9 @@ import (
 type received struct {
 	Volume string `json:"volume"`
 	transfers.Received
-	Created bool     `json:"created"` // the volume
-	Deleted []string `json:"deleted"` // snapshots, by --keep
+	Created bool     `json:"created"`          // the volume
+	Layout  string   `json:"layout,omitempty"` // of the volume, if it was created
+	Deleted []string `json:"deleted"`          // snapshots, by --keep
 
 	Before []transfers.Received `json:"before,omitempty"` // of several streams, all but the last
 }
@@ -122,6 +124,7 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 		if v, err = t.createFor(ctx, arg, stream.Header()); err != nil {
 			return err
 		}
+		out.Layout = v.Layout
 	}
 	out.Volume = v.Address
 	if out.Received, err = t.pour(ctx, v, stream); err != nil {
@@ -170,7 +173,10 @@ func (l *lockedReader) Read(p []byte) (int, error) {
 
 func (r *received) print(w io.Writer) {
 	if r.Created {
-		fmt.Fprintf(w, "volume %s is made, thin\n", r.Volume)
+		fmt.Fprintf(w, "created thin volume %s, layout %s\n", r.Volume, r.Layout)
+		if strings.HasSuffix(r.Layout, "+0") {
+			fmt.Fprintln(w, "warning: this layout has no redundancy: if a disk fails, the volume loses data")
+		}
 	}
 	for _, x := range append(slices.Clone(r.Before), r.Received) {
 		if x.Had {

@@ -78,45 +78,76 @@ var layouts = []struct {
 	{2, raid.Layout{K: 1, M: 1}},
 }
 
-// chooseLayout returns the layout for the disks that work now, and what their shards must not share, if not the default: on a single machine that
-// can only be nodes, on a single node disks. Only disks in on count, if there are any.
+// chooseLayout returns the default layout, and the failure domain if that is not the default: on a
+// single machine it is the node, on a single node the disk. If on is not empty, only its disks
+// count. A volume keeps its layout, so nodes and disks that are down or drained count too. If the
+// layout does not fit on the available ones, chooseLayout refuses rather than choose a weaker one.
 func chooseLayout(s *runtime.Status, on raid.DiskSet, byMachine bool) (raid.Layout, membership.FailureDomain, error) {
-	disks, nodes, machines := 0, map[raid.NodeID]bool{}, map[*report.MachineStatus]bool{}
-	all, draining := map[*report.MachineStatus]bool{}, map[raid.NodeID]bool{}
-	for i := range s.Nodes {
-		draining[s.Nodes[i].ID] = s.Nodes[i].Draining
-	}
+	var all, available []*report.DiskStatus
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		if d.Emptying || len(on) > 0 && !on.Has(d.ID) {
 			continue
 		}
-		if all[s.MachineOf(d.Node)] = true; d.State == "ok" && !draining[d.Node] {
-			disks++
-			nodes[d.Node], machines[s.MachineOf(d.Node)] = true, true
+		all = append(all, d)
+		if n := s.Node(d.Node); d.State == "ok" && (n == nil || !n.Draining) {
+			available = append(available, d)
 		}
 	}
-	domain, n := membership.FailureDomain(""), len(nodes)
+	if len(available) == 0 {
+		return raid.Layout{}, "", cli.Refuse(refusal.NoRoom,
+			"To add a disk: clade disk add PATH. To see why others are not in use: clade status",
+			"no disk is available for a new volume")
+	}
+	countBy, domain := membership.DomainNode, membership.FailureDomain("")
+	nodes, machines := domains(s, all, membership.DomainNode), domains(s, all, membership.DomainMachine)
 	switch {
-	case n == 1 && disks > 1:
-		domain, n = membership.DomainDisk, disks
-	case byMachine && len(machines) > 1:
-		n = len(machines)
-	case byMachine && n > 1 && len(all) > 1: // the cluster refuses it: a machine that is away must not weaken the volume for good
-		n = len(all)
-	case n > 1 && len(machines) == 1 && len(s.Machines) > 1:
+	case nodes == 1 && len(all) > 1:
+		countBy, domain = membership.DomainDisk, membership.DomainDisk
+	case byMachine && machines > 1:
+		countBy = membership.DomainMachine
+	case nodes > 1 && machines == 1 && len(s.Machines) > 1:
 		domain = membership.DomainNode
 	}
-	for _, l := range layouts {
-		if n >= l.nodes {
-			return l.layout, domain, nil
+	layout, usable := layoutFor(domains(s, all, countBy)), domains(s, available, countBy)
+	if usable >= layout.Width() {
+		return layout, domain, nil
+	}
+	weaker := layoutFor(usable)
+	next := fmt.Sprintf("Wait until they are back (see clade status), or choose a narrower layout: "+
+		"clade volume create --layout %d+%d", weaker.K, weaker.M)
+	if weaker.M == 0 {
+		next += " (no redundancy)"
+	}
+	return raid.Layout{}, "", cli.Refuse(refusal.NoRoom, next,
+		"the default layout %d+%d needs %d %ss, but only %d can take data now: the rest are down or drained",
+		layout.K, layout.M, layout.Width(), countBy, usable)
+}
+
+// domains counts the failure domains that the disks belong to.
+func domains(s *runtime.Status, disks []*report.DiskStatus, domain membership.FailureDomain) int {
+	seen := map[any]bool{}
+	for _, d := range disks {
+		switch domain {
+		case membership.DomainMachine:
+			seen[s.MachineOf(d.Node)] = true
+		case membership.DomainNode:
+			seen[d.Node] = true
+		default:
+			seen[d.ID] = true
 		}
 	}
-	if n == 0 {
-		return raid.Layout{}, "", cli.Refuse(refusal.NoRoom, "To add a disk: clade disk add PATH. To see why others are not in use: clade status",
-			"no disk of the cluster can take a volume now")
+	return len(seen)
+}
+
+// layoutFor returns the default layout for n failure domains.
+func layoutFor(n int) raid.Layout {
+	for _, l := range layouts {
+		if n >= l.nodes {
+			return l.layout
+		}
 	}
-	return raid.Layout{K: 1}, domain, nil
+	return raid.Layout{K: 1}
 }
 
 // bears says how many failures a layout survives.

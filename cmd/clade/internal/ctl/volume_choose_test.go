@@ -1,8 +1,10 @@
 package ctl
 
 import (
+	"strings"
 	"testing"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/membership"
@@ -25,10 +27,45 @@ func TestTheDefaultLayoutLeavesOutDisksThatAreEmptied(t *testing.T) {
 func TestAMachineThatIsAwayGetsNoMirrorOntoTheOther(t *testing.T) {
 	s := twoMachines()
 	s.Nodes[2].Draining, s.Nodes[3].Draining = true, true
-	if l, domain, err := chooseLayout(s, nil, true); err != nil || l != (raid.Layout{K: 1, M: 1}) || domain != "" {
+	if l, domain, err := chooseLayout(s, nil, true); err == nil ||
+		!strings.Contains(err.Error(), "1+1 needs 2 machines") {
 		t.Errorf("%v, domain %q: %v", l, domain, err)
 	}
 	if _, domain, err := chooseLayout(s, raid.NewDiskSet(1, 2), true); err != nil || domain != membership.DomainNode {
 		t.Errorf("on the chosen disks of one machine, domain %q: %v", domain, err)
+	}
+}
+
+func TestAnOutageNeverChangesTheDefaultLayout(t *testing.T) {
+	outages := map[string]func(s *report.Status){
+		"drained":  func(s *report.Status) { s.Nodes[0].Draining = true },
+		"down":     func(s *report.Status) { s.Disks[0].State = "unreachable" },
+		"missing":  func(s *report.Status) { s.Disks[0].State = "missing" },
+		"detached": func(s *report.Status) { s.Disks[0].State = "detached" },
+	}
+	for name, outage := range outages {
+		for nodes := 1; nodes <= 8; nodes++ {
+			for disksEach := 1; disksEach <= 3; disksEach++ {
+				s := &runtime.Status{Status: &report.Status{}}
+				for n := range nodes {
+					s.Nodes = append(s.Nodes, report.NodeStatus{ID: raid.NodeID(n + 1)})
+					for range disksEach {
+						id := raid.DiskID(len(s.Disks) + 1)
+						s.Disks = append(s.Disks, report.DiskStatus{ID: id, Node: raid.NodeID(n + 1), State: "ok"})
+					}
+				}
+				want, wantDomain, err := chooseLayout(s, nil, true)
+				if err != nil {
+					t.Fatal(err)
+				}
+				outage(s.Status)
+				got, domain, err := chooseLayout(s, nil, true)
+				refused, spare := refusal.CodeOf(err) == refusal.NoRoom, nodes > want.Width()
+				if refused && spare || !refused && (got != want || domain != wantDomain) {
+					t.Errorf("%d nodes with %d disks each, one %s: %v %q (%v), want %v %q",
+						nodes, disksEach, name, got, domain, err, want, wantDomain)
+				}
+			}
+		}
 	}
 }
