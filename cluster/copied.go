@@ -6,6 +6,7 @@ import (
 
 	"clade/cluster/front"
 	"clade/cluster/wire"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -58,7 +59,8 @@ func (c *copies) count(all *front.Copies, open raid.DiskSet, others []*wire.Hear
 }
 
 func (n *Node) copiesStep() {
-	n.copies.count(&n.front.Copies, n.disks.open, n.book.present(n.now, n.opt.ID), n.group.State().KeepsRosters())
+	rosters := n.group.State().Has(membership.CapRecovery)
+	n.copies.count(&n.front.Copies, n.disks.open, n.book.present(n.now, n.opt.ID), rosters)
 	n.front.CopyStep()
 	n.takeFront()
 }

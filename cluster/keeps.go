@@ -90,7 +90,7 @@ func (t *localDisks) dropStray(v *volume, d raid.DiskID) {
 
 // keepsStep tells the cluster how much room local disks have lost to what they keep, so that new shards go where there is room.
 func (t *localDisks) keepsStep(nowNs int64, s *membership.State) {
-	if !s.KeepsRosters() || nowNs-t.keepsNs < keepsAgainNs { // such a cluster was never founded anew
+	if !s.Has(membership.CapRecovery) || nowNs-t.keepsNs < keepsAgainNs { // such a cluster was never founded anew
 		return
 	}
 	for _, d := range t.open {

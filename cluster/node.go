@@ -287,12 +287,12 @@ func (n *Node) syncState() {
 func (n *Node) followSettings() {
 	s, k := n.group.State(), &n.front.Known
 	k.Cluster, k.Shelf, k.SectorCount, k.Applied = s.Cluster, s.Shelf, s.SectorCount, n.group.Applied()
-	k.PassesFrames, k.NextVolume = s.PassesFrames(), s.NextVolume
+	k.PassesFrames, k.NextVolume = s.Has(membership.CapPassFrames), s.NextVolume
 	var reticent []raid.NodeID
 	for i := range s.Nodes {
-		if !membership.TrustsAt(s.Nodes[i].MaxFeature) {
+		if !membership.CapKeys.At(s.Nodes[i].MaxFeature) {
 			reticent = append(reticent, s.Nodes[i].ID)
 		}
 	}
-	n.front.Clients.Follow(s.Trusts(), reticent)
+	n.front.Clients.Follow(s.Has(membership.CapKeys), reticent)
 }

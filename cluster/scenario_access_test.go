@@ -307,7 +307,7 @@ func TestDetachReturnsWhenDisksKnowIt(t *testing.T) {
 
 func TestHostsNeedTheUpgradeFinished(t *testing.T) {
 	l := newLab(t, 3)
-	l.level = membership.MaxFeatureLevel - 1
+	l.level = int(membership.CapHosts) - 1
 	l.found()
 	vol := l.create(1, 2, 1)
 	for _, c := range []membership.Body{&membership.HostAdd{Name: "h1", MACs: []aoe.MAC{{2, 1}}}, &membership.HostRemove{Name: "h1"}, attach(vol, "h1"),

@@ -102,12 +102,12 @@ func (n *Node) checkOwners() {
 		if mine && v.Owner == nil {
 			n.takeOver(v)
 		}
-		if v.Owner != nil && s.KeepsRosters() {
+		if v.Owner != nil && s.Has(membership.CapRecovery) {
 			v.Owner.KeepRosters(n.now)
-			if s.DatesRosters() {
+			if s.Has(membership.CapDatedRosters) {
 				v.Owner.DateRosters()
 			}
-			if s.PlacesRosters() {
+			if s.Has(membership.CapPlacedRosters) {
 				v.Owner.PlaceRosters()
 			}
 		}

@@ -65,7 +65,7 @@ type VolumeAttach struct {
 // CommandType returns the tag on the wire.
 func (*VolumeAttach) CommandType() string { return "attach" }
 
-func (*VolumeAttach) level() int { return levelNext }
+func (*VolumeAttach) needs() Capability { return CapHosts }
 
 // Text names the volume and the hosts.
 func (c *VolumeAttach) Text(s *State) string {
@@ -129,7 +129,7 @@ type VolumeDetach struct {
 // CommandType returns the tag on the wire.
 func (*VolumeDetach) CommandType() string { return "detach" }
 
-func (*VolumeDetach) level() int { return levelNext }
+func (*VolumeDetach) needs() Capability { return CapHosts }
 
 // Text names the volume and the hosts.
 func (c *VolumeDetach) Text(s *State) string {

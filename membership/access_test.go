@@ -14,7 +14,7 @@ import (
 
 // withHosts returns a cluster that serves volume 1, and knows the hosts x and y.
 func withHosts(t *testing.T) *machine {
-	m := servedAt(t, levelNext)
+	m := servedAt(t, levelMoves)
 	m.must(1, &HostAdd{Name: "x", MACs: []aoe.MAC{macX}})
 	m.must(1, &HostAdd{Name: "y", MACs: []aoe.MAC{macY}})
 	return m
@@ -143,7 +143,8 @@ func TestAccessAndLimitSurviveACopyAndAFounding(t *testing.T) {
 	if err != nil || !bytes.Equal(restored.Snapshot(), m.s.Snapshot()) {
 		t.Fatalf("the snapshot is not restored as it was: %v", err)
 	}
-	s, err := restored.Refound(&Founding{Cluster: UUID{9}, Nodes: []FoundingNode{{Name: "n9", Info: infoAt(9, levelNext)}}})
+	nodes := []FoundingNode{{Name: "n9", Info: infoAt(9, levelMoves)}}
+	s, err := restored.Refound(&Founding{Cluster: UUID{9}, Nodes: nodes})
 	if err != nil {
 		t.Fatal(err)
 	}

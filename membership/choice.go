@@ -59,12 +59,12 @@ type VolumeMove struct {
 // CommandType returns the tag on the wire.
 func (*VolumeMove) CommandType() string { return "volume_move" }
 
-func (*VolumeMove) level() int { return levelNext }
+func (*VolumeMove) needs() Capability { return CapMigration }
 
 func (c *VolumeMove) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
 	switch {
-	case s.FeatureLevel < levelNext:
+	case !s.Has(CapMigration):
 		return void("volume_move: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)

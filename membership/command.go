@@ -177,38 +177,4 @@ func (s *State) advanceClock(h Header) {
 	n.ClockMark = h.ClockMs
 }
 
-// LevelOf returns the feature level that a command needs; 0: none.
-func LevelOf(b Body) int {
-	if l, ok := b.(interface{ level() int }); ok {
-		return l.level()
-	}
-	return 0
-}
-
-// FitsLevel returns an error if a command must not be proposed at a feature level: older binaries would stop at it (B: L8).
-func FitsLevel(b Body, level int) error {
-	needs := LevelOf(b)
-	if needs <= level {
-		return nil
-	}
-	next := ""
-	if needs > autoLevel {
-		next = "; when all nodes run the new release: clade upgrade finish"
-	}
-	return fmt.Errorf("%s needs %w %d, the cluster is at %d%s", b.CommandType(), ErrFeature, needs, level, next)
-}
-
-// LevelFor returns the lowest feature level, from that of s on, at which a command takes effect, or the error if it would not at any level that may
-// be raised automatically. A higher level than needed would lock out older binaries. s is changed.
-func LevelFor(s *State, b Body) (int, error) {
-	if err := FitsLevel(b, max(s.FeatureLevel, autoLevel)); err != nil {
-		return s.FeatureLevel, err
-	}
-	for s.FeatureLevel = max(s.FeatureLevel, LevelOf(b)); ; s.FeatureLevel++ {
-		if err := b.apply(s, Header{}).Err; err == nil || s.FeatureLevel >= autoLevel {
-			return s.FeatureLevel, err
-		}
-	}
-}
-
 func void(format string, args ...any) Result { return Result{Err: fmt.Errorf(format, args...)} }

@@ -61,17 +61,14 @@ type DiskAttach struct {
 	Label string `json:"label,omitempty"` // its path there; empty: as before; level 2
 }
 
-// LabelledAttach reports whether all nodes understand a DiskAttach with a label.
-func (s *State) LabelledAttach() bool { return s.FeatureLevel >= levelGiveUp }
-
 // CommandType returns the tag on the wire.
 func (*DiskAttach) CommandType() string { return "disk_attach" }
 
-func (c *DiskAttach) level() int {
+func (c *DiskAttach) needs() Capability {
 	if c.Label != "" {
-		return levelGiveUp
+		return CapAttachLabels
 	}
-	return MinFeatureLevel
+	return capBase
 }
 
 func (c *DiskAttach) apply(s *State, h Header) Result {
@@ -152,11 +149,11 @@ type DiskReplace struct {
 // CommandType returns the tag on the wire.
 func (*DiskReplace) CommandType() string { return "disk_replace" }
 
-func (c *DiskReplace) level() int {
+func (c *DiskReplace) needs() Capability {
 	if len(c.GiveUp) > 0 {
-		return levelGiveUp
+		return CapGiveUp
 	}
-	return MinFeatureLevel
+	return capBase
 }
 
 func (c *DiskReplace) apply(s *State, h Header) Result {
@@ -250,7 +247,7 @@ func (c *DiskRemove) apply(s *State, h Header) Result {
 		return void("disk %d: %w", c.Disk, ErrNotFound)
 	}
 	for _, v := range s.Volumes {
-		if v.Uses(c.Disk) && (Moves{s}).Possible() {
+		if v.Uses(c.Disk) && s.Has(CapMigration) {
 			return void("disk %d holds shards of volume %q: %w; to move them to other disks first: clade disk empty %d", d.ID, v.Name, ErrInUse, d.ID)
 		} else if v.Uses(c.Disk) {
 			return void("disk %d holds shards of volume %q: %w; detach it and replace it with another one instead", d.ID, v.Name, ErrInUse)

@@ -77,7 +77,8 @@ func (c *ClusterInit) apply(s *State, h Header) Result {
 	s.Nodes = []Node{newNode(1, c.NodeName, c.NodeKey, c.Witness, c.Node)}
 	s.Nodes[0].Public = c.Public
 	s.Nodes[0].runsOn(s, c.Node.Machine)
-	s.Moving.Spread = c.Feature >= levelNext // an upgraded cluster does not know which disks were chosen for its volumes, so there an operator decides
+	// In an upgraded cluster the operator decides, because earlier choices of disks are unknown.
+	s.Moving.Spread = CapMigration.At(c.Feature)
 	s.Voters = Voters{Cur: []raid.NodeID{1}, LV: 1}
 	return Result{Node: 1}
 }
@@ -103,11 +104,11 @@ type NodeJoin struct {
 // CommandType returns the tag on the wire.
 func (*NodeJoin) CommandType() string { return "node_join" }
 
-func (c *NodeJoin) level() int {
+func (c *NodeJoin) needs() Capability {
 	if c.Public != (PublicKey{}) || c.Secret != (Hash{}) || c.NowMs != 0 {
-		return max(levelTrust, c.Node.Machine.level())
+		return max(CapKeys, c.Node.Machine.needs())
 	}
-	return c.Node.Machine.level()
+	return c.Node.Machine.needs()
 }
 
 func (c *NodeJoin) apply(s *State, h Header) Result {
@@ -135,7 +136,7 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 	if len(s.Nodes) >= MaxNodes {
 		return void("%d nodes already: %w", len(s.Nodes), ErrNoSpace)
 	}
-	if s.Trusts() {
+	if s.Has(CapKeys) {
 		if err := s.admits(c); err != nil {
 			return Result{Err: err}
 		}
@@ -180,7 +181,7 @@ func (c *NodeLeave) apply(s *State, h Header) Result {
 func (s *State) nodeUnused(n *Node) error {
 	for _, v := range s.Volumes {
 		for _, id := range s.DisksOf(n.ID) {
-			if v.Uses(id) && (Moves{s}).Possible() {
+			if v.Uses(id) && s.Has(CapMigration) {
 				return fmt.Errorf("disk %d of node %q holds shards of volume %q: %w; to move them to other nodes first: clade node retire %s",
 					id, n.Name, v.Name, ErrInUse, n.Name)
 			} else if v.Uses(id) {
@@ -370,12 +371,12 @@ func (c *SetFeatureLevel) apply(s *State, h Header) Result {
 	if c.Level > MaxFeatureLevel {
 		return Result{Stop: fmt.Errorf("membership: feature level %d, this binary has %d: %w", c.Level, MaxFeatureLevel, errUnknown)}
 	}
-	if c.Level >= levelTrust && !s.Trusts() {
+	if CapKeys.At(c.Level) && !s.Has(CapKeys) {
 		if err := s.takeKeys(c.Keys); err != nil {
 			return Result{Err: err}
 		}
 	}
-	if c.Level >= levelNext && s.FeatureLevel < levelNext {
+	if CapMachines.At(c.Level) && !s.Has(CapMachines) {
 		c.raiseDomains(s)
 	}
 	s.FeatureLevel = c.Level

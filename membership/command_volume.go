@@ -86,14 +86,14 @@ type VolumeCommand struct {
 // CommandType returns the tag on the wire.
 func (*VolumeCommand) CommandType() string { return "volume" }
 
-func (c *VolumeCommand) level() int {
+func (c *VolumeCommand) needs() Capability {
 	switch {
 	case c.Kind >= raid.CmdCopied || c.Copied > 0 || c.Places != raid.Places{}:
-		return levelNext
+		return CapMigration
 	case c.Kind >= raid.CmdHistTrim || len(c.Begun) > 0:
-		return levelTrust
+		return CapRecovery
 	}
-	return MinFeatureLevel
+	return capBase
 }
 
 func (c *VolumeCommand) apply(s *State, h Header) Result {
@@ -104,7 +104,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 	if h.By != v.Data.Owner {
 		return void("volume %q: %s by node %d: %w", v.Name, c.Kind, h.By, ErrNotOwner)
 	}
-	if s.FeatureLevel < c.level() {
+	if !s.Has(c.needs()) {
 		return void("volume %q: %s: %w", v.Name, c.Kind, ErrFeature)
 	}
 	cmd := c.VolumeCommand
@@ -158,7 +158,7 @@ func (s *State) passOn(w *Volume) {
 // be cut off, and must not get it again and again; but after a failed exchange it has yet to try the former places.
 func (of Rounds) staysWithOwner(s *State) bool {
 	v := of.v
-	if s.FeatureLevel < levelNext { // as former releases decide
+	if !s.Has(CapMigration) { // as former releases decide
 		return v.Grows() || len(v.Data.GoneForGood) > 0
 	}
 	return v.Data.Swapped || v.Data.Active && (v.Grows() || v.ShrinkStage() == ShrinkKnown || len(v.Data.GoneForGood) > 0 || of.Turns(s))
@@ -176,11 +176,11 @@ type Handoff struct {
 // CommandType returns the tag on the wire.
 func (*Handoff) CommandType() string { return "handoff" }
 
-func (c *Handoff) level() int {
+func (c *Handoff) needs() Capability {
 	if c.Rest {
-		return levelTrust
+		return CapSiteOff
 	}
-	return MinFeatureLevel
+	return capBase
 }
 
 func (c *Handoff) apply(s *State, h Header) Result {

@@ -10,8 +10,8 @@ import (
 
 // Bounds of the table of recent control requests (B: C20).
 const (
-	maxDedupe       = 4096  // before levelTrust
-	maxDedupeLater  = 16384 // before levelFormat3
+	maxDedupe       = 4096  // before CapLargeDedupe
+	maxDedupeLater  = 16384 // before CapDedupeQuota
 	maxDedupeNow    = 65536
 	maxDedupePerMAC = 64
 	maxDedupeBusy   = 4096 // of one host for one volume: 50 requests a second
@@ -104,9 +104,9 @@ func (c *Control) apply(s *State, h Header) Result {
 func (s *State) remembers(mine, here int) bool {
 	all, each := maxDedupeNow, maxDedupeBusy
 	switch {
-	case s.FeatureLevel < levelTrust:
+	case !s.Has(CapLargeDedupe):
 		return mine < maxDedupePerMAC && len(s.Dedupe) < maxDedupe
-	case s.FeatureLevel < levelFormat3:
+	case !s.Has(CapDedupeQuota):
 		all, each = maxDedupeLater, maxDedupePerMAC
 	}
 	return len(s.Dedupe) < all && (mine < maxDedupePerMAC || here < each && len(s.Dedupe) < all/2)

@@ -21,7 +21,7 @@ const (
 
 // windowBytes is how much an initiator should be able to keep in flight on each SAN path. Linux keeps at most defaultBufCount frames in flight to
 // each MAC (aoe_maxout), which is too little for disks and network, so a volume has several MACs. windowBytes and defaultMACsMax are part of feature
-// level levelMACs: all replicas must compute the same.
+// level CapMACs: all replicas must compute the same.
 const (
 	windowBytes    = 2 << 20
 	defaultMACsMax = 8
@@ -48,14 +48,18 @@ type Create struct {
 // CommandType returns the tag on the wire.
 func (*Create) CommandType() string { return "create" }
 
-func (c *Create) level() int {
-	if c.Thin || c.Nobody || c.Domain == DomainMachine {
-		return levelNext
+func (c *Create) needs() Capability {
+	switch {
+	case c.Thin:
+		return CapSnapshots
+	case c.Nobody:
+		return CapHosts
+	case c.Domain == DomainMachine:
+		return CapMachines
+	case c.Identity.MACs > 0: // even 1 needs the field, which older binaries do not know
+		return CapMACs
 	}
-	if c.Identity.MACs > 0 { // even 1 needs the field, which older binaries do not know
-		return levelMACs
-	}
-	return MinFeatureLevel
+	return capBase
 }
 
 func (c *Create) apply(s *State, h Header) Result {
@@ -103,7 +107,7 @@ func (c *Create) Prefer(s *State, work raid.DiskSet) {
 // fits reports whether place would find room, assuming that the last extent is as large as the others. Placing a large volume just to find out takes
 // too long.
 func (c *Create) fits(s *State) bool {
-	if s.FeatureLevel < levelRoom { // below that level, place may fail although there is room
+	if !s.Has(CapFitPlacement) { // below that level, place may fail although there is room
 		_, err := c.place(s)
 		return err == nil
 	}
@@ -156,7 +160,7 @@ func (c *Create) validate(s *State) error {
 	if err := c.Valid(); err != nil {
 		return err
 	}
-	if (c.Thin || c.Domain == DomainMachine) && s.FeatureLevel < levelNext {
+	if c.Thin && !s.Has(CapSnapshots) || c.Domain == DomainMachine && !s.Has(CapMachines) {
 		return FitsLevel(c, s.FeatureLevel)
 	}
 	if len(s.Volumes) >= MaxVolumes {
@@ -194,7 +198,7 @@ func (c *Create) identity(s *State, id raid.VolumeID) Identity {
 	out.Model = cmp.Or(out.Model, "Clade volume")
 	out.Firmware = cmp.Or(out.Firmware, "1")
 	out.BufCount = cmp.Or(out.BufCount, defaultBufCount)
-	if out.MACs == 0 && s.FeatureLevel >= levelMACs {
+	if out.MACs == 0 && s.Has(CapMACs) {
 		out.MACs = s.usualMACs(out.BufCount)
 	}
 	return out
@@ -214,7 +218,7 @@ type Widen struct {
 // CommandType returns the tag on the wire.
 func (*Widen) CommandType() string { return "widen" }
 
-func (*Widen) level() int { return levelMACs }
+func (*Widen) needs() Capability { return CapMACs }
 
 func (c *Widen) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
@@ -239,8 +243,10 @@ func (c *Widen) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// place chooses k+m disks of different failure domains for each extent: those with the most free room. This fills all domains evenly, and from
-// levelRoom on finds a placement whenever there is one for equal extents. Positions rotate from extent to extent, so that data and parity are spread.
+// place chooses k+m disks of different failure domains for each extent: those with the most free
+// room. This fills all domains evenly, and from CapFitPlacement on finds a placement whenever there
+// is one for equal extents. Positions rotate from extent to extent, so that data and parity are
+// spread.
 func (c *Create) place(s *State) ([]raid.Extent, error) { return c.placeAtMost(s, 0) }
 
 // mostBeside returns how many shards of a further extent a machine should get; 0: the volume's failure domain says all. One with the domain node may
@@ -273,7 +279,7 @@ func (c *Create) placeAtMost(s *State, most int) ([]raid.Extent, error) {
 		return nil, fmt.Errorf("%d extents, at most %d; take larger extents: %w", n, MaxExtents, ErrInvalid)
 	}
 	each := regions
-	if s.FeatureLevel < levelRoom {
+	if !s.Has(CapFitPlacement) {
 		each = 0
 	}
 	domain := c.domain(s)

@@ -26,10 +26,10 @@ type DiskRepaired struct {
 // CommandType returns the tag on the wire.
 func (*DiskRepaired) CommandType() string { return "disk_repaired" }
 
-func (*DiskRepaired) level() int { return levelFormat3 }
+func (*DiskRepaired) needs() Capability { return CapRepairCounts }
 
 func (c *DiskRepaired) apply(s *State, _ Header) Result {
-	d, err := s.attachedSince(levelFormat3, c, c.Disk, c.Gen)
+	d, err := s.attached(c, c.Disk, c.Gen)
 	switch {
 	case err != nil:
 		return Result{Err: err}
@@ -57,16 +57,13 @@ type DiskDismiss struct {
 // CommandType returns the tag on the wire.
 func (*DiskDismiss) CommandType() string { return "disk_dismiss" }
 
-func (*DiskDismiss) level() int { return levelFormat3 }
+func (*DiskDismiss) needs() Capability { return CapRepairCounts }
 
 func (c *DiskDismiss) apply(s *State, _ Header) Result {
-	d, err := s.attachedSince(levelFormat3, c, c.Disk, c.Gen)
+	d, err := s.attached(c, c.Disk, c.Gen)
 	if err != nil {
 		return Result{Err: err}
 	}
 	d.Repairs = Repairs{}
 	return Result{Disk: d.ID, Node: d.Node}
 }
-
-// CountsRepairs reports whether all nodes know Repairs.
-func (s *State) CountsRepairs() bool { return s.FeatureLevel >= levelFormat3 }

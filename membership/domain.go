@@ -80,7 +80,7 @@ func (c *Create) domain(s *State) FailureDomain {
 	if c.Domain != "" {
 		return c.Domain
 	}
-	if s.FeatureLevel < levelNext {
+	if !s.Has(CapMachines) {
 		return DomainNode
 	}
 	nodes := nodesWith(s.Disks, c.Disks)
@@ -182,7 +182,7 @@ type SetDomain struct {
 // CommandType returns the tag on the wire.
 func (*SetDomain) CommandType() string { return "set_domain" }
 
-func (*SetDomain) level() int { return levelNext }
+func (*SetDomain) needs() Capability { return CapMachines }
 
 // Text names the volume and the domain.
 func (c *SetDomain) Text(s *State) string {
@@ -192,7 +192,7 @@ func (c *SetDomain) Text(s *State) string {
 func (c *SetDomain) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
 	switch {
-	case s.FeatureLevel < levelNext:
+	case !s.Has(CapMachines):
 		return void("set_domain: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)

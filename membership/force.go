@@ -20,10 +20,10 @@ type Force struct {
 // CommandType returns the tag on the wire.
 func (*Force) CommandType() string { return "force" }
 
-func (*Force) level() int { return levelTrust }
+func (*Force) needs() Capability { return CapRecovery }
 
 func (c *Force) apply(s *State, h Header) Result {
-	if s.FeatureLevel < levelTrust { // the same error as from binaries that do not know the command
+	if !s.Has(CapRecovery) { // the same error as from binaries that do not know the command
 		return void("force: %w", ErrNotRelease)
 	}
 	v, err := s.volumeAt(c.Vol, c.Epoch)

@@ -74,7 +74,8 @@ func TestWhatIsNewNeedsTheNewLevel(t *testing.T) {
 			"feature_level keys node", "feature_level keys public", // said with the new level only: see provenKeys in cluster/runtime
 			"volume upto", // of a kind that is new itself
 		}},
-		{"fields-level8.txt", levelNext, nil},
+		{"fields-level8.txt", levelMoves, nil},
+		{"fields-level9.txt", levelMoves + 1, nil},
 	} {
 		text, err := os.ReadFile("testdata/" + c.file)
 		if err != nil {

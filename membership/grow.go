@@ -102,27 +102,28 @@ func (s *State) Working() (out raid.DiskSet) {
 
 // nextEpoch returns a copy of a volume's data for epoch e, with its moves (turn), and its Growth if that is ready. Disks that are new to the volume are in sync, as
 // their shards are empty. A stale disk that has not made its new shards is to be copied whole, since it could not tell them from lost ones. Binaries
-// below levelTrust take a growth in though its disks are gone.
+// below CapRecovery take a growth in though its disks are gone.
 func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 	d := v.Data.Clone()
 	d.Epoch, d.Active = e, false
 	d.Ver++
 	came := raid.Epoch(0)
-	if s.FeatureLevel >= levelNext {
+	if s.Has(CapMigration) {
 		v.Rounds().turn(s, d, handed)
 		came = e
 		if v.ShrinkStage() == ShrinkKnown {
 			v.Pooling().dropParts(d)
 		}
 	}
-	if !v.Grows() || s.FeatureLevel >= levelTrust && !v.GrowsOn(s.Working()) && !mutated("GROW_MISSING") {
+	if !v.Grows() || s.Has(CapRecovery) && !v.GrowsOn(s.Working()) && !mutated("GROW_MISSING") {
 		return d
 	}
 	v.takeIn(d, came)
 	return d
 }
 
-// takeIn gives d, a copy of the volume's data, the extents and the size of its Growth. came is the epoch with which new disks come, from levelNext on.
+// takeIn gives d, a copy of the volume's data, the extents and the size of its Growth. came is the
+// epoch with which new disks come, from CapMigration on.
 func (v *Volume) takeIn(d *raid.Volume, came raid.Epoch) {
 	g := v.Growth
 	var late raid.DiskSet
@@ -176,17 +177,17 @@ type Grow struct {
 // CommandType returns the tag on the wire.
 func (*Grow) CommandType() string { return "grow" }
 
-func (c *Grow) level() int {
+func (c *Grow) needs() Capability {
 	if c.FromBytes != 0 {
-		return levelFrom
+		return CapGrowFrom
 	}
-	return levelGrow
+	return CapGrow
 }
 
 func (c *Grow) apply(s *State, h Header) Result {
 	v := s.Volume(c.Vol)
 	switch {
-	case s.FeatureLevel < c.level(): // the same error as from binaries that do not know the command
+	case !s.Has(c.needs()): // the same error as from binaries that do not know the command
 		return void("grow: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
@@ -285,7 +286,7 @@ type Grown struct {
 // CommandType returns the tag on the wire.
 func (*Grown) CommandType() string { return "grown" }
 
-func (*Grown) level() int { return levelGrow }
+func (*Grown) needs() Capability { return CapGrow }
 
 func (c *Grown) apply(s *State, h Header) Result {
 	v, d := s.Volume(c.Vol), s.Disk(c.Disk)

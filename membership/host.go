@@ -88,7 +88,7 @@ type HostAdd struct {
 // CommandType returns the tag on the wire.
 func (*HostAdd) CommandType() string { return "host_add" }
 
-func (*HostAdd) level() int { return levelNext }
+func (*HostAdd) needs() Capability { return CapHosts }
 
 // Text names the host and its addresses.
 func (c *HostAdd) Text(*State) string {
@@ -162,7 +162,7 @@ type HostRemove struct {
 // CommandType returns the tag on the wire.
 func (*HostRemove) CommandType() string { return "host_remove" }
 
-func (*HostRemove) level() int { return levelNext }
+func (*HostRemove) needs() Capability { return CapHosts }
 
 // Text names the host.
 func (c *HostRemove) Text(*State) string { return "host remove " + c.Name }

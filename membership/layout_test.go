@@ -10,7 +10,7 @@ import (
 )
 
 // sixNodes is like fourNodes.
-func sixNodes(t *testing.T) *machine { return volumesOn(newClusterAt(t, levelNext, 6, 1)) }
+func sixNodes(t *testing.T) *machine { return volumesOn(newClusterAt(t, levelMoves, 6, 1)) }
 
 func (m *machine) asksLayout(k, parity int) {
 	m.t.Helper()

@@ -64,10 +64,10 @@ type DiskEmpty struct {
 // CommandType returns the tag on the wire.
 func (*DiskEmpty) CommandType() string { return "disk_empty" }
 
-func (*DiskEmpty) level() int { return levelNext }
+func (*DiskEmpty) needs() Capability { return CapMigration }
 
 func (c *DiskEmpty) apply(s *State, _ Header) Result {
-	d, err := s.attachedSince(levelNext, c, c.Disk, c.Gen)
+	d, err := s.attached(c, c.Disk, c.Gen)
 	heir := s.Disk(c.Heir)
 	switch {
 	case err != nil:
@@ -104,12 +104,12 @@ type NodeRetire struct {
 // CommandType returns the tag on the wire.
 func (*NodeRetire) CommandType() string { return "node_retire" }
 
-func (*NodeRetire) level() int { return levelNext }
+func (*NodeRetire) needs() Capability { return CapMigration }
 
 func (c *NodeRetire) apply(s *State, _ Header) Result {
 	n := s.Node(c.Node)
 	switch {
-	case s.FeatureLevel < levelNext:
+	case !s.Has(CapMigration):
 		return void("node_retire: %w", ErrNotRelease)
 	case n == nil:
 		return void("node %d: %w", c.Node, ErrNotFound)
@@ -137,10 +137,10 @@ type SetMoving struct {
 // CommandType returns the tag on the wire.
 func (*SetMoving) CommandType() string { return "set_moving" }
 
-func (*SetMoving) level() int { return levelNext }
+func (*SetMoving) needs() Capability { return CapMigration }
 
 func (c *SetMoving) apply(s *State, _ Header) Result {
-	if s.FeatureLevel < levelNext {
+	if !s.Has(CapMigration) {
 		return void("set_moving: %w", ErrNotRelease)
 	}
 	m := &s.Moving
@@ -185,12 +185,12 @@ type MovesDone struct {
 // CommandType returns the tag on the wire.
 func (*MovesDone) CommandType() string { return "moves_done" }
 
-func (*MovesDone) level() int { return levelNext }
+func (*MovesDone) needs() Capability { return CapMigration }
 
 func (c *MovesDone) apply(s *State, h Header) Result {
 	m, d, back, n, v := &s.Moving, s.Disk(c.Disk), s.Disk(c.Back), s.Node(c.Node), s.Volume(c.Vol)
 	switch {
-	case s.FeatureLevel < levelNext:
+	case !s.Has(CapMigration):
 		return void("moves_done: %w", ErrNotRelease)
 	case d != nil && d.Leaves && d.Removes:
 		gone := Gone{Disk: d.ID, Label: d.Label, Node: s.nodeName(d.Node)} // the command removes the row

@@ -6,10 +6,21 @@ import (
 	"testing"
 )
 
+// The feature levels at which tests create clusters.
+const (
+	levelGrow    = int(CapGrow)
+	levelRoom    = int(CapFitPlacement)
+	levelFrom    = int(CapGrowFrom)
+	levelMACs    = int(CapMACs)
+	levelTrust   = int(CapKeys)
+	levelFormat3 = int(CapFormat3)
+	levelMoves   = int(CapMigration)
+)
+
 // later is a command that only this release knows.
 type later struct{ Delete }
 
-func (*later) level() int { return levelTrust }
+func (*later) needs() Capability { return CapKeys }
 
 // TestLevelIsNotRaisedPastTheFormerRelease: until an operator finishes an upgrade, every node can go back.
 func TestLevelIsNotRaisedPastTheFormerRelease(t *testing.T) {

@@ -24,18 +24,18 @@ func (m Machine) Valid() error {
 	return nil
 }
 
-func (m Machine) level() int {
+func (m Machine) needs() Capability {
 	if m != (Machine{}) {
-		return levelNext
+		return CapMachines
 	}
-	return MinFeatureLevel
+	return capBase
 }
 
-func (c *NodeBoot) level() int { return c.Info.Machine.level() }
+func (c *NodeBoot) needs() Capability { return c.Info.Machine.needs() }
 
 // At returns the part of i that a cluster at a feature level may be told.
 func (i NodeInfo) At(level int) NodeInfo {
-	if level < levelNext {
+	if !CapMachines.At(level) {
 		i.Machine = Machine{}
 	}
 	return i
@@ -118,12 +118,12 @@ type NodeMachine struct {
 // CommandType returns the tag on the wire.
 func (*NodeMachine) CommandType() string { return "node_machine" }
 
-func (*NodeMachine) level() int { return levelNext }
+func (*NodeMachine) needs() Capability { return CapMachines }
 
 func (c *NodeMachine) apply(s *State, _ Header) Result {
 	n := s.Node(c.Node)
 	switch {
-	case s.FeatureLevel < levelNext:
+	case !s.Has(CapMachines):
 		return void("node_machine: %w", ErrNotRelease)
 	case n == nil:
 		return void("node %d: %w", c.Node, ErrNotFound)
@@ -140,7 +140,7 @@ func (c *NodeMachine) apply(s *State, _ Header) Result {
 // Due reports whether the command would tell the cluster anything new.
 func (c *NodeMachine) Due(s *State) bool {
 	n := s.Node(c.Node)
-	return s.FeatureLevel >= levelNext && n != nil && n.Held && n.Term == c.Term && !n.knows(c.Machine)
+	return s.Has(CapMachines) && n != nil && n.Held && n.Term == c.Term && !n.knows(c.Machine)
 }
 
 // knows reports whether m is no news. Only root can ask the firmware, so a node that says nothing stays on the machine on which it has joined.
@@ -148,7 +148,7 @@ func (n *Node) knows(m Machine) bool { return n.Machine == m || m == (Machine{})
 
 // runsOn records the machine of node n, a row of s.
 func (n *Node) runsOn(s *State, m Machine) {
-	if s.FeatureLevel < levelNext || n.knows(m) {
+	if !s.Has(CapMachines) || n.knows(m) {
 		return
 	}
 	was := *n
@@ -192,16 +192,16 @@ func (n *Node) cloneOf(s *State, m Machine) raid.NodeID {
 	return 0
 }
 
-func (c *SetDraining) level() int {
+func (c *SetDraining) needs() Capability {
 	if c.Machine {
-		return levelNext
+		return CapMachines
 	}
-	return MinFeatureLevel
+	return capBase
 }
 
 // applyToMachine marks all nodes of a machine in one step. One by one, a volume could move to each of them before it leaves the machine.
 func (c *SetDraining) applyToMachine(s *State) Result {
-	if s.FeatureLevel < levelNext {
+	if !s.Has(CapMachines) {
 		return void("set_draining of a machine: %w", ErrNotRelease)
 	}
 	for _, id := range Machines(s.Nodes).With(c.Node) {

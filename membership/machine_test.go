@@ -24,9 +24,9 @@ func (m *machine) seat(machines string) {
 func levelNextCluster(t *testing.T, n, d int) *machine {
 	t.Helper()
 	m := newCluster(t, n, d)
-	m.s.FeatureLevel = levelNext
+	m.s.FeatureLevel = levelMoves
 	for i := range m.s.Nodes {
-		m.s.Nodes[i].MaxFeature = levelNext
+		m.s.Nodes[i].MaxFeature = levelMoves
 	}
 	return m
 }
@@ -130,14 +130,14 @@ func TestVolumesOfFormerReleasesLearnOfMachines(t *testing.T) {
 	}
 	m.s.FeatureLevel = levelFormat3
 	for i := range m.s.Nodes {
-		m.s.Nodes[i].MaxFeature = levelNext
+		m.s.Nodes[i].MaxFeature = levelMoves
 	}
 	told := Machine{Name: "a", Named: true}
 	untold := &NodeMachine{Node: 1, Term: 1, Machine: told}
 	if untold.Due(m.s) || (NodeInfo{Machine: told}).At(levelFormat3) != (NodeInfo{}) {
 		t.Fatal("a machine is told to nodes that would stop at it")
 	}
-	m.must(1, &SetFeatureLevel{Level: levelNext})
+	m.must(1, &SetFeatureLevel{Level: levelMoves})
 	if !untold.Due(m.s) {
 		t.Fatal("the machine is not told after the upgrade")
 	}
@@ -216,7 +216,7 @@ func TestClonesAreMachinesOfTheirOwn(t *testing.T) {
 func machineWorld(t *testing.T, machines string, volumes int) *world {
 	t.Helper()
 	w := newWorld(t, len(machines), volumes)
-	w.s.FeatureLevel, w.p = levelNext, NewPlanner(PlannerOptions{})
+	w.s.FeatureLevel, w.p = levelMoves, NewPlanner(PlannerOptions{})
 	w.seat(machines)
 	return w
 }
@@ -292,7 +292,8 @@ func TestVotesOutliveAnyMachine(t *testing.T) {
 		}
 		check("with a machine lost for long", lost)
 		for _, id := range Machines(w.s.Nodes).With(raid.NodeID(len(machines))) {
-			w.must(id, &NodeBoot{Node: id, Term: 2, Info: NodeInfo{Addr: w.s.Node(id).Addr, MaxFeature: levelNext, Machine: w.s.Node(id).Machine}})
+			info := NodeInfo{Addr: w.s.Node(id).Addr, MaxFeature: levelMoves, Machine: w.s.Node(id).Machine}
+			w.must(id, &NodeBoot{Node: id, Term: 2, Info: info})
 		}
 		check("when it is back", 0)
 	}

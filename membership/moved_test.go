@@ -118,7 +118,7 @@ func TestAFoundingKnowsWhereShardsHaveMoved(t *testing.T) {
 
 // TestMissingDisksMayHaveGoneOnWithTheTwins: disk 2 and a mirror's twin on disk 4 may have, while disk 1 is all that is there.
 func TestMissingDisksMayHaveGoneOnWithTheTwins(t *testing.T) {
-	m := newClusterAt(t, levelNext, 5, 1)
+	m := newClusterAt(t, levelMoves, 5, 1)
 	m.must(1, &Create{Slot: 1, Name: "v", SizeBytes: 1 << 30, Layout: raid.Layout{K: 2, M: 2, UnitBytes: 4096}, Disks: raid.NewDiskSet(1, 2, 3, 4)})
 	m.must(1, &Takeover{Vol: 1, Next: 1, Node: 1, Term: 1})
 	m.activate(1, 2, 3, 4)

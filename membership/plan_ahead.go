@@ -70,9 +70,6 @@ func flags(all ...bool) (out uint64) {
 	return out
 }
 
-// Possible reports whether the cluster's feature level lets shards move.
-func (all Moves) Possible() bool { return all.In.FeatureLevel >= levelNext }
-
 // Whole returns the options for all that is going to move, as far as the state tells: only the leader knows for how long a disk has been lost, until
 // its shards begin to move.
 func (all Moves) Whole() MoveOptions {

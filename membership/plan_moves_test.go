@@ -12,7 +12,7 @@ import (
 
 // clusterOf returns a state with so many disks on each node, each of 40 or 80 GiB, and random volumes.
 func clusterOf(r *rand.Rand, nodes int) *State {
-	s := &State{FeatureLevel: levelNext, NextVolume: 1, NextDisk: 1, NextNode: 1, Shelf: 7, SectorCount: 16}
+	s := &State{FeatureLevel: levelMoves, NextVolume: 1, NextDisk: 1, NextNode: 1, Shelf: 7, SectorCount: 16}
 	for range nodes {
 		addNode(s, r, 1+r.IntN(3))
 	}
@@ -29,7 +29,7 @@ func clusterOf(r *rand.Rand, nodes int) *State {
 func addNode(s *State, r *rand.Rand, disks int) raid.NodeID {
 	n := s.NextNode
 	s.NextNode++
-	s.Nodes = append(s.Nodes, Node{ID: n, Name: fmt.Sprint("n", n), Held: true, Term: 1, MaxFeature: levelNext})
+	s.Nodes = append(s.Nodes, Node{ID: n, Name: fmt.Sprint("n", n), Held: true, Term: 1, MaxFeature: levelMoves})
 	for range disks {
 		addDisk(s, n, uint64(40+40*r.IntN(2))<<10)
 	}

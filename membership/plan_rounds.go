@@ -66,7 +66,7 @@ func (p *Planner) lostForLong(s *State, nowNs int64) raid.DiskSet {
 // planMoves proposes the next round of moves for each volume that has none, takes those back that are not wanted any more, and ends what is done.
 func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 	m := &p.moves
-	if s.FeatureLevel < levelNext || nowNs-m.lookedNs < movesEveryNs {
+	if !s.Has(CapMigration) || nowNs-m.lookedNs < movesEveryNs {
 		return nil
 	}
 	m.lookedNs = nowNs

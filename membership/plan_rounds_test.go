@@ -46,7 +46,7 @@ func (m *machine) runRound(id raid.VolumeID) {
 }
 
 // fourNodes is a cluster of four nodes with two disks each, and two 2+1 volumes that are served.
-func fourNodes(t *testing.T) *machine { return volumesOn(newClusterAt(t, levelNext, 4, 2)) }
+func fourNodes(t *testing.T) *machine { return volumesOn(newClusterAt(t, levelMoves, 4, 2)) }
 
 func volumesOn(m *machine) *machine {
 	for i := range raid.VolumeID(2) {
@@ -164,7 +164,7 @@ func TestTheClusterHealsWithoutASpare(t *testing.T) {
 // TestDataSpreadOverNewDisks once nothing has changed for a while, if an operator wants it.
 func TestDataSpreadOverNewDisks(t *testing.T) {
 	on, off := true, false
-	m, now := newClusterAt(t, levelNext, 5, 2), int64(10e9)
+	m, now := newClusterAt(t, levelMoves, 5, 2), int64(10e9)
 	m.must(1, &SetMoving{Spread: &off})
 	for _, d := range m.s.DisksOf(5) {
 		m.must(1, &DiskRemove{Disk: d})

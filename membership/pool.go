@@ -171,7 +171,7 @@ type GrowPool struct {
 // CommandType returns the tag on the wire.
 func (*GrowPool) CommandType() string { return "grow_pool" }
 
-func (*GrowPool) level() int { return levelNext }
+func (*GrowPool) needs() Capability { return CapSnapshots }
 
 // NextPart returns the command by which a volume gets the next part of its pool, of mostMiB at most, or why there is no room for one. A part takes a
 // quarter of the room that is left at most, so that other volumes get some.
@@ -189,7 +189,7 @@ func (x Pooling) NextPart(s *State, works raid.DiskSet, mostMiB uint64) (*GrowPo
 func (c *GrowPool) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
 	switch {
-	case s.FeatureLevel < levelNext:
+	case !s.Has(CapSnapshots):
 		return void("grow_pool: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
@@ -326,7 +326,7 @@ type Rollback struct {
 // CommandType returns the tag on the wire.
 func (*Rollback) CommandType() string { return "rollback" }
 
-func (*Rollback) level() int { return levelNext }
+func (*Rollback) needs() Capability { return CapSnapshots }
 
 func (c *Rollback) apply(s *State, _ Header) Result {
 	v, err := s.volumeAt(c.Vol, c.Epoch)

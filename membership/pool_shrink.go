@@ -75,7 +75,7 @@ type ShrinkPool struct {
 // CommandType returns the tag on the wire.
 func (*ShrinkPool) CommandType() string { return "shrink_pool" }
 
-func (*ShrinkPool) level() int { return levelNext }
+func (*ShrinkPool) needs() Capability { return CapSnapshots }
 
 func (c *ShrinkPool) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)

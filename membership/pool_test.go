@@ -25,7 +25,7 @@ func (m *machine) growPool() {
 
 // poolHistory gives volume 1 three parts, one of which is planned twice, takes two back, and gives it another one.
 func poolHistory(t *testing.T) (all []moment, parts [][]uint64) {
-	m, least := servedAt(t, levelNext), 0
+	m, least := servedAt(t, levelMoves), 0
 	note := func(what string) {
 		v := m.vol()
 		x, ends := moment{what: what, state: m.s.Clone(), least: least}, []uint64(nil)
@@ -105,7 +105,7 @@ func TestAFoundingFindsThePoolOrServesNothing(t *testing.T) {
 
 // mapped returns a cluster of three nodes whose volume 1 has a pool.
 func mapped(t *testing.T) *machine {
-	m := servedAt(t, levelNext)
+	m := servedAt(t, levelMoves)
 	m.growPool()
 	for _, d := range m.vol().Growth.Disks {
 		m.grown(d)
@@ -150,7 +150,7 @@ func TestAMappedVolumeGrowsByRoomOfItsOwn(t *testing.T) {
 
 // TestAPoolGrowsOnDisksThatHaveFailed, and on nodes that are drained, if there are no others.
 func TestAMappedVolumeIsToldASizeThatFits(t *testing.T) {
-	m := servedAt(t, levelNext)
+	m := servedAt(t, levelMoves)
 	m.vol().Pool = &Pool{SizeBytes: m.vol().SizeBytes(), Home: 1}
 	grow := func(mib uint64) error {
 		_, err := (&Grow{SizeBytes: m.vol().SizeBytes() + mib<<20}).place(m.s, m.vol())
@@ -181,7 +181,7 @@ func TestThinVolumesNeedTheirLevel(t *testing.T) {
 	if r := newClusterAt(t, levelFormat3, 3, 1).apply(1, c); !errors.Is(r.Err, ErrFeature) {
 		t.Errorf("at level 8: %v", r.Err)
 	}
-	m := newClusterAt(t, levelNext, 3, 1)
+	m := newClusterAt(t, levelMoves, 3, 1)
 	if m.must(1, c); m.vol().SizeBytes() != 100<<40 || m.s.UsedMiB(1) != thinFirstMiB/2 {
 		t.Errorf("%d bytes take %d MiB of a disk", m.vol().SizeBytes(), m.s.UsedMiB(1))
 	}

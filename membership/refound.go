@@ -91,8 +91,8 @@ func (s *State) Refound(f *Founding) (*State, error) {
 	s = f.grown(s)
 	out := s.Clone()
 	out.Ancestors = append(s.former(f), f.Cluster)
-	out.FeatureLevel = max(s.FeatureLevel, levelTrust) // older binaries would serve from other MACs
-	if out.FeatureLevel >= levelFormat3 {
+	out.FeatureLevel = max(s.FeatureLevel, int(CapRecovery)) // older binaries would serve from other MACs
+	if out.Has(CapRecoveryIndex) {
 		out.Founded = s.Applied
 	}
 	if out.Nodes = nil; mutated("REFOUND_NODES") {

@@ -11,7 +11,7 @@ import (
 // extents over up to thousands of disks, placed while the node waits: sorting for each extent would take seconds.
 type clusterRoom struct {
 	domains []domainRoom
-	each    uint64 // MiB of a shard; 0 (below levelRoom): domains are compared by their disk with the most room, not by how many shards fit
+	each    uint64 // MiB of a shard; 0: domains are ranked by their emptiest disk
 
 	most  int // shards that pick gives a machine; 0: any number
 	taken int // domains that pick has moved to the end of the heap

@@ -67,12 +67,12 @@ type ShardMove struct {
 // CommandType returns the tag on the wire.
 func (*Move) CommandType() string { return "move" }
 
-func (*Move) level() int { return levelNext }
+func (*Move) needs() Capability { return CapMigration }
 
 func (c *Move) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
 	switch {
-	case s.FeatureLevel < levelNext: // the same error as from binaries that do not know the command
+	case !s.Has(CapMigration): // the same error as from binaries that do not know the command
 		return void("move: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
@@ -393,12 +393,12 @@ type MoveDrop struct {
 // CommandType returns the tag on the wire.
 func (*MoveDrop) CommandType() string { return "move_drop" }
 
-func (*MoveDrop) level() int { return levelNext }
+func (*MoveDrop) needs() Capability { return CapMigration }
 
 func (c *MoveDrop) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
 	switch {
-	case s.FeatureLevel < levelNext:
+	case !s.Has(CapMigration):
 		return void("move_drop: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)

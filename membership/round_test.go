@@ -14,7 +14,7 @@ import (
 // moving returns a cluster of five nodes with volume 1 (2+1) on disks 1 to 3, active at node 1. Its shards on disk 3 are planned to move to disk 4.
 func moving(t *testing.T) *machine {
 	t.Helper()
-	m := newClusterAt(t, levelNext, 5, 1)
+	m := newClusterAt(t, levelMoves, 5, 1)
 	c := createCmd(3, 2, 1, 2048)
 	c.Disks = raid.NewDiskSet(1, 2, 3)
 	m.must(1, c)
@@ -187,7 +187,7 @@ func TestForceUsesFullTwins(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.must(2, &NodeDead{Node: 1, Term: 1})
-	m.must(1, &NodeBoot{Node: 1, Term: 2, Info: infoAt(1, levelNext)})
+	m.must(1, &NodeBoot{Node: 1, Term: 2, Info: infoAt(1, levelMoves)})
 	m.must(1, &DiskSetState{Disk: 3, Gen: 1, State: DiskFailed})
 	works := m.s.Working().Without(2)
 	f := m.vol().Forcing(works)
@@ -205,7 +205,7 @@ func TestForceUsesFullTwins(t *testing.T) {
 
 // TestForceTakesNoHalfTwinForAWholeDisk: the last old copy would be emptied without --old-data.
 func TestForceTakesNoHalfTwinForAWholeDisk(t *testing.T) {
-	m := newClusterAt(t, levelNext, 3, 1)
+	m := newClusterAt(t, levelMoves, 3, 1)
 	c := createCmd(3, 1, 1, 1024)
 	c.Disks = raid.NewDiskSet(1, 2)
 	m.must(1, c)
@@ -254,7 +254,7 @@ func TestWhereShardsMayMove(t *testing.T) {
 			m.s.putVolume(&w)
 		}},
 	} {
-		m := newClusterAt(t, levelNext, 5, 2)
+		m := newClusterAt(t, levelMoves, 5, 2)
 		create := createCmd(3, 2, 1, 2048)
 		create.Disks = raid.NewDiskSet(1, 2, 3)
 		m.must(1, create)
@@ -271,7 +271,7 @@ func TestWhereShardsMayMove(t *testing.T) {
 			t.Errorf("a second round while one is %s: %v", name, r.Err)
 		}
 	}
-	m.s.FeatureLevel = levelNext - 1
+	m.s.FeatureLevel = levelMoves - 1
 	if r := m.apply(1, &Move{Vol: 1, Shards: []ShardMove{{0, 1, 5}}}); !errors.Is(r.Err, ErrNotRelease) {
 		t.Errorf("beside former releases: %v", r.Err)
 	}
@@ -338,7 +338,7 @@ func TestRandomMoves(t *testing.T) {
 	moved, back := 0, 0
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 9))
-		m := newClusterAt(t, levelNext, 5, 2)
+		m := newClusterAt(t, levelMoves, 5, 2)
 		m.must(1, createCmd(3, 2, 1, 4096))
 		for i := range 300 {
 			v := m.vol()
@@ -352,7 +352,7 @@ func TestRandomMoves(t *testing.T) {
 				}
 			case 1, 2:
 				for n := range raid.NodeID(5) {
-					m.apply(n+1, &NodeBoot{Node: n + 1, Term: m.s.Node(n + 1).Term, Info: infoAt(int(n+1), levelNext)})
+					m.apply(n+1, &NodeBoot{Node: n + 1, Term: m.s.Node(n + 1).Term, Info: infoAt(int(n+1), levelMoves)})
 				}
 			case 3, 4:
 				n := m.s.Node(raid.NodeID(1 + r.IntN(5)))

@@ -66,7 +66,7 @@ type Show struct {
 // CommandType returns the tag on the wire.
 func (*Show) CommandType() string { return "show" }
 
-func (*Show) level() int { return levelNext }
+func (*Show) needs() Capability { return CapSnapshots }
 
 // check returns why the command would have no effect.
 func (c *Show) check(s *State) error {
@@ -119,7 +119,7 @@ type Hide struct {
 // CommandType returns the tag on the wire.
 func (*Hide) CommandType() string { return "hide" }
 
-func (*Hide) level() int { return levelNext }
+func (*Hide) needs() Capability { return CapSnapshots }
 
 func (c *Hide) apply(s *State, _ Header) Result {
 	v, this := s.Volume(c.Vol), func(x Shown) bool { return x.ID == c.ID }

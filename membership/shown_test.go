@@ -14,7 +14,7 @@ func TestAShownSnapshotHasASlotOfItsOwn(t *testing.T) {
 	if m := servedAt(t, levelFormat3); !errors.Is(m.apply(1, showCmd(m.s, 8, 1)).Err, ErrFeature) {
 		t.Error("a snapshot is shown before the upgrade is finished")
 	}
-	m := servedAt(t, levelNext)
+	m := servedAt(t, levelMoves)
 	before := m.s.Volume(1)
 	m.must(1, showCmd(m.s, 8, 1))
 	v, x := ShownIn(m.s.Volumes, 8)
@@ -44,7 +44,7 @@ func TestAShownSnapshotHasASlotOfItsOwn(t *testing.T) {
 }
 
 func TestLateCopiesOfShowAndHideDoNothing(t *testing.T) {
-	m := servedAt(t, levelNext)
+	m := servedAt(t, levelMoves)
 	show := showCmd(m.s, 8, 1)
 	hide := &Hide{Vol: 1, ID: show.ID}
 	m.must(1, show)

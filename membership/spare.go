@@ -23,12 +23,12 @@ type UseSpare struct {
 // CommandType returns the tag on the wire.
 func (*UseSpare) CommandType() string { return "use_spare" }
 
-func (*UseSpare) level() int { return levelGrow }
+func (*UseSpare) needs() Capability { return CapSpares }
 
 func (c *UseSpare) apply(s *State, h Header) Result {
 	d, x := s.Disk(c.Disk), s.Disk(c.Spare)
 	switch {
-	case s.FeatureLevel < levelGrow:
+	case !s.Has(CapSpares):
 		return void("use_spare: %w", ErrNotRelease)
 	case d == nil || x == nil || d == x:
 		return void("disks %d and %d: %w", c.Disk, c.Spare, ErrNotFound)
@@ -86,7 +86,7 @@ func (s *State) fitsFor(x, lost *Disk) error {
 // Unfit returns a spare disk that cannot take the place of a lost one, and why; 0 if one can, or if there is none, or none is wanted.
 func (s *State) Unfit(lost raid.DiskID) (spare raid.DiskID, why error) {
 	d := s.Disk(lost)
-	if d == nil || !s.lost(d) || d.Leaving(s) || s.UsedMiB(lost) == 0 || s.FeatureLevel < levelGrow {
+	if d == nil || !s.lost(d) || d.Leaving(s) || s.UsedMiB(lost) == 0 || !s.Has(CapSpares) {
 		return 0, nil
 	}
 	for i := range s.Disks {
@@ -121,7 +121,7 @@ const spareAgainNs = 5e9
 
 // planSpares replaces disks that have been lost for long by the smallest spare that suffices.
 func (p *Planner) planSpares(s *State, nowNs int64) []Decision {
-	if p.opt.SpareNs <= 0 || s.FeatureLevel < levelGrow {
+	if p.opt.SpareNs <= 0 || !s.Has(CapSpares) {
 		return nil
 	}
 	p.lost = slices.DeleteFunc(p.lost, func(l lostDisk) bool { d := s.Disk(l.disk); return d == nil || !s.lost(d) })

@@ -9,24 +9,6 @@ import (
 	"clade/raid"
 )
 
-// Feature levels that this binary supports (B: L8). A command or snapshot of a higher level stops it. A cluster begins at the level of the binary
-// that founds it. Up to autoLevel it is raised when an operator's request needs that. Higher levels are raised by `clade upgrade finish` only: until
-// then every node can go back to the former release.
-const (
-	MinFeatureLevel = 1
-	MaxFeatureLevel = levelNext
-	autoLevel       = levelMACs
-
-	levelGiveUp  = 2 // DiskReplace.GiveUp, Volume.GivenUp, DiskAttach.Label
-	levelGrow    = 3 // Grow, Grown, Volume.Growth, UseSpare, Disk.Former
-	levelRoom    = 4 // where new extents go: see clusterRoom
-	levelFrom    = 5 // Grow.FromBytes
-	levelMACs    = 6 // Identity.MACs, Widen
-	levelTrust   = 7 // keys, tokens, rosters
-	levelFormat3 = 8 // format 3 of disks, and what came with it
-	levelNext    = 9 // what this release adds to the replicated state
-)
-
 // Limits of the replicated state. They bound memory and the length of a snapshot, whatever is proposed.
 const (
 	MaxNodes        = 64

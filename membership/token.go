@@ -49,13 +49,13 @@ type TokenCreate struct {
 // CommandType returns the tag on the wire.
 func (*TokenCreate) CommandType() string { return "token_create" }
 
-func (*TokenCreate) level() int { return levelTrust }
+func (*TokenCreate) needs() Capability { return CapTokens }
 
 func (c *TokenCreate) apply(s *State, _ Header) Result {
 	t := c.Token
 	switch {
-	case s.FeatureLevel < levelTrust:
-		return void("tokens need %w %d", ErrFeature, levelTrust)
+	case !s.Has(CapTokens):
+		return void("tokens need %w %d", ErrFeature, CapTokens)
 	case !validName(t.Name):
 		return void("token name %q: use up to %d letters, digits, dashes and dots: %w", t.Name, MaxNameBytes, ErrInvalid)
 	case !slices.Contains(Roles, t.Role):
@@ -86,11 +86,11 @@ type TokenRevoke struct {
 // CommandType returns the tag on the wire.
 func (*TokenRevoke) CommandType() string { return "token_revoke" }
 
-func (*TokenRevoke) level() int { return levelTrust }
+func (*TokenRevoke) needs() Capability { return CapTokens }
 
 func (c *TokenRevoke) apply(s *State, _ Header) Result {
-	if s.FeatureLevel < levelTrust {
-		return void("tokens need %w %d", ErrFeature, levelTrust)
+	if !s.Has(CapTokens) {
+		return void("tokens need %w %d", ErrFeature, CapTokens)
 	}
 	kept := slices.DeleteFunc(slices.Clone(s.Tokens), func(t Token) bool { return t.Name == c.Name })
 	if len(kept) == len(s.Tokens) {

@@ -40,14 +40,8 @@ func unhex(into, text []byte) error {
 	return nil
 }
 
-// Trusts reports whether nodes are known by their keys. They then refuse all other connections.
-func (s *State) Trusts() bool { return TrustsAt(s.FeatureLevel) }
-
-// TrustsAt is Trusts for a cluster of that feature level.
-func TrustsAt(level int) bool { return level >= levelTrust }
-
 // Open reports whether any machine may join without an invite: until the first volume is made there are no data to protect.
-func (s *State) Open() bool { return !s.Trusts() || s.NextVolume <= 1 }
+func (s *State) Open() bool { return !s.Has(CapKeys) || s.NextVolume <= 1 }
 
 // Invite lets one machine join until UntilMs.
 type Invite struct {
@@ -67,11 +61,11 @@ type NodeInvite struct {
 // CommandType returns the tag on the wire.
 func (*NodeInvite) CommandType() string { return "node_invite" }
 
-func (*NodeInvite) level() int { return levelTrust }
+func (*NodeInvite) needs() Capability { return CapKeys }
 
 func (c *NodeInvite) apply(s *State, h Header) Result {
 	switch {
-	case s.FeatureLevel < levelTrust: // as binaries that do not know the command say
+	case !s.Has(CapKeys): // as binaries that do not know the command say
 		return void("node_invite: %w", ErrNotRelease)
 	case c.Secret == Hash{} || c.UntilMs <= c.NowMs:
 		return void("invite: %w", ErrInvalid)
@@ -122,12 +116,12 @@ type NodeKey struct {
 // CommandType returns the tag on the wire.
 func (*NodeKey) CommandType() string { return "node_key" }
 
-func (*NodeKey) level() int { return levelTrust }
+func (*NodeKey) needs() Capability { return CapKeys }
 
 func (c *NodeKey) apply(s *State, h Header) Result {
 	n := s.Node(c.Node)
 	switch {
-	case s.FeatureLevel < levelTrust:
+	case !s.Has(CapKeys):
 		return void("node_key: %w", ErrNotRelease)
 	case n == nil:
 		return void("node %d: %w", c.Node, ErrNotFound)
@@ -143,7 +137,7 @@ func (c *NodeKey) apply(s *State, h Header) Result {
 
 // Keys returns the keys by which the nodes are known; nothing before the cluster goes by keys.
 func (s *State) Keys() (out []KeyOf) {
-	if s.Trusts() {
+	if s.Has(CapKeys) {
 		for i := range s.Nodes {
 			out = append(out, KeyOf{Node: s.Nodes[i].ID, Public: s.Nodes[i].Public})
 		}

@@ -153,7 +153,7 @@ type DiskKeeps struct {
 // CommandType returns the tag on the wire.
 func (*DiskKeeps) CommandType() string { return "disk_keeps" }
 
-func (*DiskKeeps) level() int { return levelTrust }
+func (*DiskKeeps) needs() Capability { return CapRecovery }
 
 func (c *DiskKeeps) apply(s *State, _ Header) Result {
 	d, err := s.attached(c, c.Disk, c.Gen)
@@ -173,7 +173,7 @@ type DiskForget struct {
 // CommandType returns the tag on the wire.
 func (*DiskForget) CommandType() string { return "disk_forget" }
 
-func (*DiskForget) level() int { return levelTrust }
+func (*DiskForget) needs() Capability { return CapRecovery }
 
 func (c *DiskForget) apply(s *State, _ Header) Result {
 	d, err := s.attached(c, c.Disk, c.Gen)
@@ -184,15 +184,11 @@ func (c *DiskForget) apply(s *State, _ Header) Result {
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
-// attached returns the disk of a command that is known from feature level 7 on.
+// attached returns the disk that command b is about, if it is still at attach generation gen.
 func (s *State) attached(b Body, id raid.DiskID, gen uint64) (*Disk, error) {
-	return s.attachedSince(levelTrust, b, id, gen)
-}
-
-func (s *State) attachedSince(level int, b Body, id raid.DiskID, gen uint64) (*Disk, error) {
 	d := s.Disk(id)
 	switch {
-	case s.FeatureLevel < level: // as binaries that do not know the command say
+	case s.FeatureLevel < LevelOf(b): // as binaries that do not know the command say
 		return nil, fmt.Errorf("%s: %w", b.CommandType(), ErrNotRelease)
 	case d == nil:
 		return nil, fmt.Errorf("disk %d: %w", id, ErrNotFound)

@@ -9,7 +9,7 @@ import (
 // The old state knows the epoch of an exchange, but not that it became active. The disks of the new layout are missing at the founding, and the
 // volume goes on without them. They alone have what hosts wrote in that epoch.
 func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
-	m, c := newClusterAt(t, levelNext, 6, 1), createCmd(1, 2, 1, 5<<10)
+	m, c := newClusterAt(t, levelMoves, 6, 1), createCmd(1, 2, 1, 5<<10)
 	c.Disks = raid.NewDiskSet(1, 2, 3)
 	m.must(1, c)
 	m.must(1, &Takeover{Vol: 1, Next: 1, Node: 1, Term: 1})

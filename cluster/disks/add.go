@@ -235,7 +235,7 @@ func (m *Manager) attachDisk(ctx context.Context, path string, d raid.DiskID, ot
 			return
 		}
 		out.UUID, out.CapacityMiB = uuid.UUID(row.UUID).String(), row.CapacityMiB
-		if s.LabelledAttach() {
+		if s.Has(membership.CapAttachLabels) {
 			c.Label = membership.DiskLabel(path)
 		}
 		c.Gen, mine = row.AttachGen, row.Node == m.opt.ID.Node && row.State != membership.DiskDetached

@@ -45,7 +45,7 @@ func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev store.Devic
 	if err != nil {
 		return nil, err
 	}
-	if !(membership.Moves{In: s}).Possible() {
+	if !s.Has(membership.CapMigration) {
 		return nil, refusal.New(fmt.Sprintf("when all nodes run the new release: clade upgrade finish; or give up redundancy meanwhile: clade disk detach %d", d),
 			"disk %d works, and its data cannot move before the upgrade is finished", d)
 	}

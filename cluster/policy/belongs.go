@@ -13,7 +13,7 @@ import (
 // at the next one: then an operator's word counts, from feature level 7 on. Before that, a volume's history does not say that what such a
 // founding has written is void, and the disk would pass as one that has only missed something.
 func (p *Policy) ours(s *membership.State, x store.Identity) bool {
-	return p.named[x.UUID] && s.KeepsRosters() || p.Born(s, x)
+	return p.named[x.UUID] && s.Has(membership.CapRecovery) || p.Born(s, x)
 }
 
 // Born reports whether a disk belongs to this cluster, or to one of its former identities. A node that joined later knows those from the
@@ -26,7 +26,7 @@ func (p *Policy) Born(s *membership.State, x store.Identity) bool {
 // notOurs says what to do about a disk of another cluster. If this one knows the disk, that may have been founded from it, and may be lost or alive.
 func notOurs(s *membership.State, d *Disk) string {
 	do := "connect it to a node of that cluster"
-	if row := s.DiskUUID(membership.UUID(d.Ident.UUID)); row != nil && s.KeepsRosters() {
+	if row := s.DiskUUID(membership.UUID(d.Ident.UUID)); row != nil && s.Has(membership.CapRecovery) {
 		do += fmt.Sprintf("; if that cluster is lost for good, use the disk here: clade disk attach %d %s", row.ID, d.Path)
 	}
 	return do + "; to have this node forget the path, take it out of disks.json in the data directory, and of disks in config.toml, and restart it"

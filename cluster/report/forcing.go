@@ -28,7 +28,8 @@ func (s *Status) forcings(state *membership.State) {
 // mayForce reports whether an operator can make a volume go on without the missing disks. One with a pool cannot go on with old data.
 func (s *Status) mayForce(v *VolumeStatus) bool {
 	f := v.Forcing
-	return f != nil && !f.Needless && (!f.OldDataOnly || len(f.Behind) > 0 && v.Room == nil) && s.FeatureLevel >= membership.LevelOf(&membership.Force{})
+	return f != nil && !f.Needless && (!f.OldDataOnly || len(f.Behind) > 0 && v.Room == nil) &&
+		membership.CapRecovery.At(s.FeatureLevel)
 }
 
 // forceHint returns the advice to force a volume whose disks are dead. It is silent while they are only on a node that is down, because they may be

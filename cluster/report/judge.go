@@ -29,7 +29,7 @@ func Judge(w *View) *Status {
 	w.unreachable(out)
 	w.problems(out)
 	out.upgradeNotice()
-	if s.Trusts() && s.Open() {
+	if s.Has(membership.CapKeys) && s.Open() {
 		out.notice("open", "create the first volume when all machines have joined; from then on a machine needs a token to join: clade node invite",
 			"any machine that reaches this cluster can join it until the first volume is created")
 	}

@@ -26,7 +26,7 @@ const speedLeastNs = 2e9
 func (t *MoveWatch) Add(w *View, out *Status) {
 	s := w.State
 	out.Moves, out.Moving = []Move{}, Moving{Stopped: s.Moving.Stopped, Fast: s.Moving.Fast, Spread: s.Moving.Spread}
-	if !w.moves().Possible() || s.Former(w.Self) {
+	if !s.Has(membership.CapMigration) || s.Former(w.Self) {
 		return
 	}
 	opt := w.moves().Whole()
@@ -182,7 +182,7 @@ func (s *Status) exchangeText(d *DiskStatus) string {
 	switch {
 	case d.Emptying:
 		return "wait until it is empty (clade moves)"
-	case s.FeatureLevel >= membership.LevelOf(&membership.DiskEmpty{}):
+	case membership.CapMigration.At(s.FeatureLevel):
 		return fmt.Sprintf("clade disk replace %d PATH on node %s, or let the other disks take its data: clade disk empty %d", d.ID, d.NodeName, d.ID)
 	}
 	return fmt.Sprintf("clade disk detach %d, then clade disk replace %d PATH", d.ID, d.ID)

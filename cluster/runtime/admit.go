@@ -62,7 +62,7 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 func (r *Runtime) completeKey(ctx context.Context, id raid.NodeID, key membership.PublicKey) error {
 	lacks, err := inbox.Ask(ctx, &r.inbox, func() bool {
 		row := r.node.State().Node(id)
-		return r.node.State().Trusts() && row != nil && row.Public == membership.PublicKey{}
+		return r.node.State().Has(membership.CapKeys) && row != nil && row.Public == membership.PublicKey{}
 	})
 	if err != nil || !lacks {
 		return err
@@ -100,7 +100,8 @@ func (r *Runtime) recordAdmission(h *mesh.Hello) {
 func (r *Runtime) addForeignDisk(ctx context.Context, h *mesh.Hello) (wire.AdminReply, error) {
 	known, err := inbox.Ask(ctx, &r.inbox, func() bool {
 		row := r.node.State().Node(h.DiskAdd.Node)
-		return row != nil && row.Key == h.Key && !row.Held && (!r.node.State().Trusts() || row.Public == h.From)
+		return row != nil && row.Key == h.Key && !row.Held &&
+			(!r.node.State().Has(membership.CapKeys) || row.Public == h.From)
 	})
 	if err != nil {
 		return wire.AdminReply{}, err
@@ -129,7 +130,7 @@ func (r *Runtime) mayEnter(ctx context.Context, h *mesh.Hello) error {
 			h.Join.Public, h.Join.Secret, h.Join.NowMs = membership.PublicKey{}, membership.Hash{}, 0
 			h.Join.Node = h.Join.Node.At(s.FeatureLevel)
 		}
-		if !s.Trusts() {
+		if !s.Has(membership.CapKeys) {
 			return nil
 		}
 		secret, now := membership.Hash{}, link.RealtimeNs()/1e6
@@ -176,7 +177,7 @@ func (r *Runtime) addKeys(ctx context.Context, q *wire.AdminRequest) error {
 
 // provenKeys returns the keys that the nodes prove now, when the cluster is to go by them from that feature level on. In the core's goroutine.
 func (r *Runtime) provenKeys(level int) []membership.KeyOf {
-	if s := r.node.State(); s.Trusts() || !membership.TrustsAt(level) {
+	if s := r.node.State(); s.Has(membership.CapKeys) || !membership.CapKeys.At(level) {
 		return nil
 	}
 	out := []membership.KeyOf{{Node: r.id.Node, Public: r.keys.Own().Public}}

@@ -53,7 +53,7 @@ func (x Moves) rememberChoice(ctx context.Context, q *wire.AdminRequest, vol rai
 	if json.Unmarshal(q.Body, &typed) != nil || len(typed.Disks) == 0 {
 		return
 	}
-	if s, err := r.State(ctx); err != nil || !(membership.Moves{In: s}).Possible() {
+	if s, err := r.State(ctx); err != nil || !s.Has(membership.CapMigration) {
 		return
 	}
 	if _, err := r.proposeCommand(ctx, &membership.VolumeMove{Vol: vol, Disks: typed.Disks, Add: true}); err != nil {

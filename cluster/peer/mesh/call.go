@@ -44,7 +44,7 @@ func (x Caller) reach(ctx context.Context, addr string, small bool, h Hello) (*c
 				return nil, err
 			}
 			out, err = Caller{Transport: x.Transport}.reach(ctx, addr, small, h)
-			if err == nil && h.Purpose == ForPeer && membership.TrustsAt(out.welcome.Feature) {
+			if err == nil && h.Purpose == ForPeer && membership.CapKeys.At(out.welcome.Feature) {
 				_ = out.Close() // nothing was said on it
 				x.Plain = false // it has a key, and had hung up for another reason, as a node does that is being restarted
 				return x.reach(ctx, addr, small, h)

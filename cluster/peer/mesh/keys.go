@@ -75,7 +75,7 @@ func (k *Keys) fits(id raid.NodeID, public membership.PublicKey) bool {
 
 // Follow takes over the keys in the applied state, and returns whether they have changed. Call it in the core's goroutine.
 func (k *Keys) Follow(s *membership.State, self raid.NodeID) bool {
-	if !s.Trusts() {
+	if !s.Has(membership.CapKeys) {
 		return false
 	}
 	if row := s.Node(self); row != nil {

@@ -34,6 +34,9 @@ var finishBrings = map[int][]string{
 		"nodes that share a machine count as one in placement and votes",
 		"disks write long requests once, not twice",
 	},
+	10: {
+		"new shards are spread over as many machines as possible",
+	},
 }
 
 // upgradeStatus is what 'clade upgrade status' prints as JSON.

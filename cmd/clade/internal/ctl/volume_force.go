@@ -83,7 +83,7 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 func mayForce(s *runtime.Status, v *report.VolumeStatus, oldData bool) error {
 	f := v.Forcing
 	switch {
-	case s.FeatureLevel < membership.LevelOf(&membership.Force{}):
+	case !membership.CapRecovery.At(s.FeatureLevel):
 		return cli.Fail(cli.Refused, "See what is missing: clade upgrade status", "volumes can be forced only when the cluster's upgrade is finished")
 	case f == nil:
 		return cli.Fail(cli.Refused, "", "volume %s is served, so it need not be forced", v.Address)

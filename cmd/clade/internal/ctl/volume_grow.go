@@ -96,7 +96,7 @@ func (t *Target) growBy(cmd *cobra.Command, v *report.VolumeStatus, more uint64,
 		}
 		bytes := v.SizeBytes + more
 		c := &membership.Grow{Vol: v.ID, SizeBytes: bytes, Disks: on}
-		if s, serr := t.Status(cmd.Context()); serr == nil && s.FeatureLevel >= membership.LevelOf(&membership.Grow{FromBytes: 1}) {
+		if s, serr := t.Status(cmd.Context()); serr == nil && membership.CapGrowFrom.At(s.FeatureLevel) {
 			c.FromBytes = v.SizeBytes
 		}
 		reply, err := t.propose(cmd.Context(), c)

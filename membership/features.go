@@ -1,0 +1,111 @@
+package membership
+
+import "fmt"
+
+// The feature level says what every node of a cluster understands (B: L8). A command or snapshot of
+// a higher level than MaxFeatureLevel stops this binary. A new cluster starts at the level of the
+// binary that creates it. Up to autoLevel the level is raised when an operator's request needs it.
+// Higher levels are raised only by `clade upgrade finish`: until then, every node can be downgraded
+// to the previous release.
+const (
+	MinFeatureLevel = 1
+	MaxFeatureLevel = 10
+	autoLevel       = 6
+)
+
+// Capability is a feature that all nodes understand from a certain feature level on. Its value is
+// that level, and never changes once it is released.
+type Capability int
+
+// The capabilities, by level.
+const (
+	capBase Capability = MinFeatureLevel
+
+	CapGiveUp       Capability = 2 // DiskReplace.GiveUp, Volume.GivenUp
+	CapAttachLabels Capability = 2 // DiskAttach.Label
+
+	CapGrow   Capability = 3 // Grow, Grown, Volume.Growth
+	CapSpares Capability = 3 // UseSpare, Disk.Former
+
+	CapFitPlacement Capability = 4 // failure domains are ranked by how many shards fit in them
+	CapGrowFrom     Capability = 5 // Grow.FromBytes
+	CapMACs         Capability = 6 // Identity.MACs, Widen
+
+	CapKeys        Capability = 7 // nodes are known by their public keys, and join by invitation
+	CapTokens      Capability = 7 // tokens of the admin API
+	CapAuditLog    Capability = 7 // Note
+	CapRecovery    Capability = 7 // on-disk in-sync lists, Force, orphaned data
+	CapSiteOff     Capability = 7 // Handoff.Rest
+	CapPassFrames  Capability = 7 // during a handoff, the old owner forwards frames to the new one
+	CapLargeDedupe Capability = 7 // a larger table of recent control requests
+
+	CapFormat3       Capability = 8 // disk format 3
+	CapDatedRosters  Capability = 8 // the number of an on-disk in-sync list tells its age
+	CapRepairCounts  Capability = 8 // Disk.Repairs
+	CapDedupeQuota   Capability = 8 // each host has a quota in the table of control requests
+	CapRecoveryIndex Capability = 8 // State.Founded
+
+	CapFormat4       Capability = 9 // disk format 4
+	CapMigration     Capability = 9 // shards move between disks, and volumes change their layout
+	CapPlacedRosters Capability = 9 // an on-disk in-sync list says where the shards are
+	CapSnapshots     Capability = 9 // snapshots and thin volumes
+	CapMachines      Capability = 9 // Node.Machine, DomainMachine
+	CapHosts         Capability = 9 // hosts and attachments
+	CapLimits        Capability = 9 // QoS limits
+
+	CapMachineSpread Capability = 10 // every placement spreads an extent's shards over machines
+)
+
+// At reports whether a cluster at the given feature level has the capability.
+func (c Capability) At(level int) bool { return level >= int(c) }
+
+// Has reports whether all nodes of the cluster understand c.
+func (s *State) Has(c Capability) bool { return c.At(s.FeatureLevel) }
+
+// DiskFormat returns the newest disk format that every release can read to which a node may still
+// be downgraded.
+func (s *State) DiskFormat() uint32 {
+	switch {
+	case s.Has(CapFormat4):
+		return 4
+	case s.Has(CapFormat3):
+		return 3
+	}
+	return 2
+}
+
+// LevelOf returns the feature level that a command needs, or 0 if every level has the command.
+func LevelOf(b Body) int {
+	if c, ok := b.(interface{ needs() Capability }); ok {
+		return int(c.needs())
+	}
+	return 0
+}
+
+// FitsLevel returns an error if a command must not be proposed at a feature level, because older
+// binaries would stop at it (B: L8).
+func FitsLevel(b Body, level int) error {
+	needs := LevelOf(b)
+	if needs <= level {
+		return nil
+	}
+	next := ""
+	if needs > autoLevel {
+		next = "; when all nodes run the new release: clade upgrade finish"
+	}
+	return fmt.Errorf("%s needs %w %d, the cluster is at %d%s", b.CommandType(), ErrFeature, needs, level, next)
+}
+
+// LevelFor returns the lowest feature level, starting from that of s, at which a command takes
+// effect. It returns the command's error if no level that is raised automatically would do. A
+// higher level than necessary would lock out older binaries. LevelFor modifies s.
+func LevelFor(s *State, b Body) (int, error) {
+	if err := FitsLevel(b, max(s.FeatureLevel, autoLevel)); err != nil {
+		return s.FeatureLevel, err
+	}
+	for s.FeatureLevel = max(s.FeatureLevel, LevelOf(b)); ; s.FeatureLevel++ {
+		if err := b.apply(s, Header{}).Err; err == nil || s.FeatureLevel >= autoLevel {
+			return s.FeatureLevel, err
+		}
+	}
+}
