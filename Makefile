@@ -8,6 +8,7 @@ LAYOUT ?= 2+1
 NODES ?= 3
 FUZZTIME ?= 30s
 COUNT ?= 6
+PREFIX ?= /usr/local
 BENCH ?= .
 PKGS ?= ./aoe ./aoe/link ./raid ./store ./cluster ./cluster/wire
 # All that is built and tested has the same settings, so that Go compiles each package once. Only the race detector needs C.
@@ -16,10 +17,11 @@ STATIC  := CGO_ENABLED=0 $(GO)
 # deadlines are too many.
 WAITING := -p 3 -parallel 4
 LABS    := -p 2
+TEST     = $(STATIC) test -json -timeout 30m $(if $(ALL),,-short)
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 .DEFAULT_GOAL := help
-.PHONY: help build test check race sim soak mutations fuzz model initiators csi lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-compare ci clean
+.PHONY: help build install uninstall test check race sim soak mutations fuzz model initiators csi lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-compare ci clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -27,10 +29,22 @@ help: ## this list
 build: ## bin/clade, a static binary
 	$(STATIC) build -o bin/clade ./cmd/clade
 
-test: ## every test that this machine can run; namespaces need root
+install: build ## install the program as PREFIX/bin/clade (PREFIX=/usr/local, DESTDIR=)
+	install -d "$(DESTDIR)$(PREFIX)/bin"
+	install -m 755 bin/clade "$(DESTDIR)$(PREFIX)/bin/clade"
+
+uninstall: ## remove what make install has installed
+	rm -f "$(DESTDIR)$(PREFIX)/bin/clade"
+
+# Both runs feed one summary, so that the list of skipped tests is complete and comes last.
+test: ## the tests that this machine can run, then a list of the skipped ones; ALL=1 adds the slow ones, and those that download guests or use Docker
 	$(STATIC) vet ./...
-	$(STATIC) test -timeout 30m $(WAITING) $$($(GO) list ./... | grep -v /integration/) ./integration/sim
-	$(STATIC) test -timeout 30m $(LABS) $$($(GO) list ./integration/... | grep -v /sim$$)
+	$(STATIC) build -o bin/test-summary ./integration/need/summary
+	@set -o pipefail; export CLADE_TEST_ALL=$(if $(ALL),1); { failed=0; \
+	  $(TEST) $(WAITING) $$($(GO) list ./... | grep -v /integration/) ./integration/sim || failed=1; \
+	  $(TEST) $(LABS) $$($(GO) list ./integration/... | grep -v /sim$$) || failed=1; \
+	  exit $$failed; } | bin/test-summary
+	@$(if $(ALL),,echo "The tests that were skipped for their duration run with: make test ALL=1")
 
 check: ## a quick look between commits: format, vet, and short tests of all packages but those in integration
 	@u=$$(gofmt -l $$(git ls-files "*.go")); [ -z "$$u" ] || { echo "gofmt these: $$u"; exit 1; }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/cpu"
+
+	"clade/integration/need"
 )
 
 func testKey(t testing.TB) *Key {
@@ -215,7 +217,7 @@ func (r *recorded) SetWriteDeadline(time.Time) error { return nil }
 // TestRecordsUseTheProcessorsAES where it has any: all else costs several times as much.
 func TestRecordsUseTheProcessorsAES(t *testing.T) {
 	if !cpu.X86.HasAES && !cpu.ARM64.HasAES {
-		t.Skip("this processor has no AES")
+		need.Missing(t, "a CPU with AES instructions")
 	}
 	client, server := pair(t)
 	here, there := meet(t, client, server, testKey(t), testKey(t))

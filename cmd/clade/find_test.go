@@ -24,9 +24,7 @@ import (
 // loopDevice makes a disk of 96 MiB, blank but for what is given.
 func loopDevice(t *testing.T, at int64, data string) string {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		need.Missing(t, "root")
-	}
+	need.Root(t, "for loop devices")
 	file := filepath.Join(t.TempDir(), "disk")
 	f, err := os.Create(file)
 	if err == nil {
@@ -148,9 +146,7 @@ func atTerminal(t *testing.T, netns, answer string, args ...string) (string, int
 // twoMachines makes two network namespaces with a cluster network and a SAN between them.
 func twoMachines(t *testing.T) (a, b string) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		need.Missing(t, "root")
-	}
+	need.Namespaces(t)
 	ip := func(args ...string) {
 		t.Helper()
 		if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {

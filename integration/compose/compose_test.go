@@ -63,6 +63,8 @@ func TestDemoInContainers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes a minute")
 	}
+	need.Consent(t, "uses a Docker engine, or starts one")
+	need.Root(t, "to start a Docker engine")
 	dir, err := os.MkdirTemp("/var/tmp", "clade-") //nolint:usetesting // t.TempDir is too long for a socket
 	if err != nil {
 		t.Fatal(err)

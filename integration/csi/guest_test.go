@@ -62,6 +62,7 @@ func (r relayed) Invoke(ctx context.Context, method string, in, out any, _ ...gr
 func (s *site) guest() (*host, *guest.Machine) {
 	s.t.Helper()
 	need.Program(s.t, "qemu-system-x86_64", "qemu-system-x86")
+	need.Consent(s.t, "downloads Debian packages for a guest")
 	cache, err := os.UserCacheDir()
 	must(s.t, err)
 	image, err := guest.BuildImage(s.t.Context(), filepath.Join(cache, "clade-guest"), guest.Features{Node: true, CSI: true})

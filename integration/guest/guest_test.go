@@ -37,6 +37,7 @@ func needPrograms(t testing.TB, programs map[string]string) {
 // imageWith returns an image for guests, and ends a test on a machine that cannot build it.
 func imageWith(t testing.TB, f Features) *Image {
 	t.Helper()
+	need.Consent(t, "downloads Debian packages for a guest")
 	img, err := BuildImage(within(t, 10*time.Minute), cacheDir(t), f)
 	if err != nil {
 		need.Missing(t, "an image for guests: "+err.Error())
@@ -76,6 +77,7 @@ func newSite(t testing.TB, spec lab.Spec) *site {
 	t.Helper()
 	need.Root(t, "for network namespaces")
 	needPrograms(t, tools)
+	need.Consent(t, "downloads Debian packages for a guest")
 	dir, err := os.MkdirTemp("", "cg-") //nolint:usetesting // short, for the paths of sockets
 	must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) }) // in the directory for temporary files

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"clade/integration/lab/outside"
 )
 
@@ -24,14 +26,28 @@ const (
 // ErrNeedsRoot says that namespaces cannot be made.
 var ErrNeedsRoot = errors.New("a lab needs root, for network namespaces: run it with sudo")
 
+// CheckPrivileges returns an error that wraps ErrNeedsRoot unless this process can build a lab.
+func CheckPrivileges() error {
+	if os.Geteuid() != 0 {
+		return ErrNeedsRoot
+	}
+	const needed = 1<<unix.CAP_SYS_ADMIN | 1<<unix.CAP_NET_ADMIN | 1<<unix.CAP_NET_RAW
+	var sets [2]unix.CapUserData
+	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
+	if err == nil && sets[0].Effective&needed != needed {
+		return fmt.Errorf("%w; a container also needs CAP_SYS_ADMIN, CAP_NET_ADMIN and CAP_NET_RAW", ErrNeedsRoot)
+	}
+	return nil
+}
+
 // Up builds a lab and returns it when all its volumes are healthy. It removes everything again when it fails or when ctx ends. tell, if not nil, is
 // called with each step.
 func Up(ctx context.Context, spec Spec, tell func(string)) (*Lab, error) {
 	if tell == nil {
 		tell = func(string) {}
 	}
-	if os.Geteuid() != 0 {
-		return nil, ErrNeedsRoot
+	if err := CheckPrivileges(); err != nil {
+		return nil, err
 	}
 	spec = spec.WithDefaults()
 	if err := spec.Validate(); err != nil {

@@ -99,6 +99,7 @@ var imports = map[string][]string{
 	"integration/guest/agent":   {},
 	"integration/initiators":    {},
 	"integration/need":          {}, // for tests alone
+	"integration/need/summary":  {},
 	"integration/rules":         {}, // for tests alone
 	"integration/story":         {},
 	"integration/tidy":          {},

@@ -19,9 +19,7 @@ import (
 // spec returns a lab's shape with the program of this tree.
 func spec(t testing.TB, s lab.Spec) lab.Spec {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		need.Missing(t, "root, for network namespaces")
-	}
+	need.Root(t, "for network namespaces")
 	dir, err := os.MkdirTemp("", "tt-") //nolint:usetesting // its name is the lab's, and short
 	if err != nil {
 		t.Fatal(err)

@@ -39,9 +39,7 @@ func TestUpgradeUnderLoad(t *testing.T) {
 }
 
 func upgradeUnderLoad(t *testing.T, before, now string) {
-	if os.Geteuid() != 0 {
-		need.Missing(t, "root, for network namespaces")
-	}
+	need.Root(t, "for network namespaces")
 	dir, err := os.MkdirTemp("", "up-") //nolint:usetesting // its name is the lab's, and short
 	if err != nil {
 		t.Fatal(err)

@@ -15,9 +15,7 @@ import (
 // clade, and status says what to do about a disk that is a file elsewhere.
 func TestRootsDirectoryGetsAUser(t *testing.T) {
 	before, now := programs(t, Former)
-	if os.Geteuid() != 0 {
-		need.Missing(t, "root, to run a node as another user")
-	}
+	need.Root(t, "to run a node as another user")
 	const nobody = 65534
 	n := newNode(t, "n1")
 	disk := filepath.Join(t.TempDir(), "disk")

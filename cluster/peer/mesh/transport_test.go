@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"clade/integration/need"
 	"clade/membership"
 )
 
@@ -25,7 +26,7 @@ func retransmitMin(t *testing.T, c net.Conn) int {
 		t.Fatal(cerr)
 	}
 	if errors.Is(err, unix.ENOPROTOOPT) {
-		t.Skip("this kernel has no TCP_RTO_MIN_US (Linux 6.11)")
+		need.Missing(t, "a kernel with TCP_RTO_MIN_US (Linux 6.11)")
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -136,7 +137,7 @@ func TestAPeersConnectionIsNotPaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	if set != nil {
-		t.Skip("this kernel has no BBR (or does not let us choose it)")
+		need.Missing(t, "permission to use the congestion control BBR")
 	}
 	tune(c)
 	if err := raw.Control(func(fd uintptr) {

@@ -77,7 +77,7 @@ Without root it does the same with nodes in this process and a switch in memory.
 			ctx, cancel = context.WithTimeout(ctx, demoMax)
 			defer cancel()
 			d := &demo{Story: story.Story{W: cmd.OutOrStdout(), Began: time.Now(), Rows: []story.Row{}}, ctx: ctx,
-				bar: cli.IsTerminal(cmd.ErrOrStderr()), slot: 1, real: os.Geteuid() == 0 && !memory}
+				bar: cli.IsTerminal(cmd.ErrOrStderr()), slot: 1, real: lab.CheckPrivileges() == nil && !memory}
 			d.name, d.keep = o.name, keep
 			if !cmd.Flags().Changed("name") {
 				d.name = fmt.Sprintf("demo-%d", os.Getpid()) // beside any other demo

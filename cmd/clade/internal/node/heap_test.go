@@ -12,6 +12,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"clade/integration/need"
 )
 
 // mapping is a stretch of this process' memory as the kernel sees it.
@@ -54,10 +56,10 @@ func TestAHeapIsPrepared(t *testing.T) {
 		return
 	}
 	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err != nil {
-		t.Skip("this kernel has no transparent huge pages")
+		need.Missing(t, "a kernel with transparent huge pages")
 	}
 	if reservableBytes() < 1<<30 {
-		t.Skip("addresses are limited here")
+		need.Missing(t, "an unlimited address space (ulimit -v)")
 	}
 	h := prepareHeap(512<<20, slog.New(slog.DiscardHandler))
 	defer h.hold()

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package need
+
+func missingPrivilege() string { return "Linux capabilities" }

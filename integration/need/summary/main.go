@@ -1,0 +1,112 @@
+// Command summary reads the output of `go test -json`. It prints what plain `go test` would print,
+// and ends with the skipped tests, grouped by reason. It exits with 1 if a package has failed.
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// event is a line of `go test -json`: see `go doc test2json`.
+type event struct{ Action, Package, Test, Output string }
+
+type testID struct{ pkg, name string }
+
+type summary struct {
+	out     io.Writer
+	pending map[testID][]string // output of the tests and packages that are still running
+	skipped map[string][]string // test names by reason
+	failed  []string
+}
+
+// logPrefix begins a message of t.Log or t.Skip.
+var logPrefix = regexp.MustCompile(`^\s+\S+\.go:\d+: `)
+
+func (s *summary) add(e event) {
+	id := testID{e.Package, e.Test}
+	name := strings.TrimSpace(strings.TrimPrefix(e.Package, "clade/") + " " + e.Test)
+	switch e.Action {
+	case "build-output":
+		fmt.Fprint(s.out, e.Output)
+	case "output":
+		if !strings.HasPrefix(e.Output, "=== ") && e.Output != "PASS\n" {
+			s.pending[id] = append(s.pending[id], e.Output)
+		}
+	case "fail":
+		s.failed = append(s.failed, name)
+		// A panic or a timeout leaves tests without a verdict. Their output holds the cause.
+		for other := range s.pending {
+			if e.Test == "" && other.pkg == e.Package && other != id {
+				s.print(other)
+			}
+		}
+		s.print(id)
+	case "pass", "skip":
+		if lines := s.pending[id]; e.Test == "" && len(lines) > 0 {
+			fmt.Fprint(s.out, lines[len(lines)-1]) // the package's verdict
+		} else if e.Test != "" && e.Action == "skip" {
+			reason := skipReason(lines)
+			s.skipped[reason] = append(s.skipped[reason], name)
+		}
+		delete(s.pending, id)
+	}
+}
+
+func (s *summary) print(id testID) {
+	fmt.Fprint(s.out, strings.Join(s.pending[id], ""))
+	delete(s.pending, id)
+}
+
+// skipReason returns the first line of a skipped test's last message.
+func skipReason(output []string) string {
+	for _, line := range slices.Backward(output) {
+		if prefix := logPrefix.FindString(line); prefix != "" {
+			return strings.TrimSpace(line[len(prefix):])
+		}
+	}
+	return "no reason given"
+}
+
+// summarize copies the events of in to out as text, and reports whether all packages have passed.
+func summarize(in io.Reader, out io.Writer) bool {
+	s := &summary{out: out, pending: map[testID][]string{}, skipped: map[string][]string{}}
+	lines := bufio.NewScanner(in)
+	lines.Buffer(nil, 16<<20)
+	for lines.Scan() {
+		var e event
+		if json.Unmarshal(lines.Bytes(), &e) != nil {
+			fmt.Fprintln(out, lines.Text())
+			continue
+		}
+		s.add(e)
+	}
+	if err := lines.Err(); err != nil {
+		s.failed = append(s.failed, "reading the output of go test: "+err.Error())
+	}
+	if len(s.failed) > 0 {
+		fmt.Fprintf(out, "\nFailed:\n    %s\n", strings.Join(s.failed, "\n    "))
+	}
+	if len(s.skipped) == 0 {
+		fmt.Fprintln(out, "\nNo tests were skipped.")
+	} else {
+		fmt.Fprintln(out, "\nSkipped tests, by reason:")
+	}
+	for _, reason := range slices.Sorted(maps.Keys(s.skipped)) {
+		slices.Sort(s.skipped[reason])
+		fmt.Fprintf(out, "  %s\n    %s\n", reason, strings.Join(s.skipped[reason], "\n    "))
+	}
+	return len(s.failed) == 0
+}
+
+func main() {
+	if !summarize(os.Stdin, os.Stdout) {
+		os.Exit(1)
+	}
+}
