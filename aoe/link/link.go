@@ -145,6 +145,9 @@ type Config struct {
 	// Filter lets only requests for one shelf through, as a target wants; nil
 	// lets every AoE frame through, as an initiator needs.
 	Filter *Filter
+	// Volume, if set, lets the kernel drop the AoE frames of all other volumes, so that an
+	// initiator for one volume does not pay for its neighbours. Only Linux does that.
+	Volume *Volume
 	// Beacons also receives frames of EtherTypeBeacon. Sending them needs no
 	// option.
 	Beacons bool

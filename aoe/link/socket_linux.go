@@ -60,6 +60,9 @@ func filterSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
 		if filter = cfg.Filter; cfg.slots != nil {
 			guard = cfg.slots.guard() // first, as it may drop most frames
 		}
+		if cfg.Volume != nil {
+			guard = append(guard, cfg.Volume.guard()...)
+		}
 	}
 	guard = slices.Concat(guard, ownDevice(ifindex), ownVLAN())
 	if cfg.OwnHost != nil && unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, ownMark) == nil { // else OwnHost tells
