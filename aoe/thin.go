@@ -11,6 +11,16 @@ const (
 	ATAFindData = 0x8D
 )
 
+// ZeroAllocate is a vendor-specific bit in the feature register of ATAZeroExt: the zeroed blocks
+// are allocated instead of freed.
+const ZeroAllocate = 0x80
+
+// Allocates reports whether a request is an ATAZeroExt with ZeroAllocate.
+func Allocates(h *ATAHeader) bool {
+	const feature, command = 25, 27
+	return h[command] == ATAZeroExt && h[feature]&ZeroAllocate != 0
+}
+
 // Words of IDENTIFY DEVICE that ATA leaves to vendors.
 const (
 	wordMaker     = 129

@@ -41,6 +41,9 @@ type Op struct {
 	Data []byte
 	// Zeros is how many sectors OpZero makes zeros. It has no Data.
 	Zeros int
+	// Allocate makes OpZero allocate its blocks instead of freeing them. Targets of earlier
+	// releases ignore it.
+	Allocate bool
 	// Request is the body of a control command (config, mask, reserve), the
 	// bytes behind the 24-byte header; see ConfigRequest and its like.
 	Request []byte

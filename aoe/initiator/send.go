@@ -169,6 +169,9 @@ func (d *Device) sendData(nowNs int64, c *command, p *path) {
 	if c.kind == OpIdentify && c.op != nil && c.op.ForDriver {
 		ata.Feature = aoe.FeatureForDriver
 	}
+	if c.kind == OpZero && c.op != nil && c.op.Allocate {
+		ata.Feature = aoe.ZeroAllocate
+	}
 	d.arena = aoe.AppendATARequest(d.arena, d.header(p.mac, c.tag), ata)
 	var payload []byte
 	switch {

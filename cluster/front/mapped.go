@@ -1,6 +1,7 @@
 package front
 
 import (
+	"clade/aoe"
 	"clade/raid"
 	"clade/raid/blockmap"
 )
@@ -90,7 +91,12 @@ func (v *Volume) write(fr *Front, io *raid.IO) {
 	if !m.admits {
 		v.Pump(fr)
 	}
-	if m.Blocks.Write(fr.now, io); m.Blocks.Waiting() == 0 { // otherwise the map has copied the data
+	if aoe.Allocates(&io.Req.Header) {
+		m.Blocks.Allocate(fr.now, io)
+	} else {
+		m.Blocks.Write(fr.now, io)
+	}
+	if m.Blocks.Waiting() == 0 { // otherwise the map has copied the data
 		v.Pump(fr)
 	}
 }

@@ -120,6 +120,7 @@ type op struct {
 	old         [2][]byte // what the first and the last block had, if only a part of them is written (V10)
 	need        uint64    // waits for this block, +1
 
+	keep  bool     // write: blocks of zeros are stored like data
 	reads bool     // the owner reads for it
 	half  int      // of the resting blocks, for a read
 	base  bool     // it changes the map

@@ -250,3 +250,11 @@ func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	*f = Effects{Requests: f.Requests[:0], Done: f.Done[:0], Results: f.Results[:0], memory: f.memory[:0], pieces: f.pieces[:0]}
 	return m.out
 }
+
+// Allocate is like Write, but stores blocks of zeros instead of freeing them.
+func (m *Map) Allocate(nowNs int64, io *raid.IO) {
+	m.now = nowNs
+	o := m.host(Write, io, 0)
+	o.keep = true
+	m.admit(o)
+}

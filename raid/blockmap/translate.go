@@ -108,7 +108,7 @@ func (m *Map) look(o *op) bool {
 		if x.mine && m.room.leaves(x.place) && !mutated("V15") {
 			x.mine, x.leaves = false, true
 		}
-		if (!x.mine || m.cfg.Thin()) && isZero(x.data) {
+		if (!x.mine || m.cfg.Thin()) && !o.keep && isZero(x.data) {
 			if x.zeros, ok = m.wiped.allZeros(m, o, &x); !ok {
 				return false
 			}

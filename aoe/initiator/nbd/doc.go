@@ -6,6 +6,7 @@
 // An answered write is durable, on volumes of Clade without any flush. All connections use one session with the volume, which has no
 // cache, so a write that one connection was told of is seen and covered by a flush on every other (NBD_FLAG_CAN_MULTI_CONN).
 //
-// Thin volumes are offered with TRIM. It makes zeros exactly as WRITE_ZEROES does, and both give the room back. Other volumes and targets of other
-// makes get their zeros written, and have no TRIM.
+// Thin volumes support TRIM and report their holes as block status (base:allocation). TRIM and
+// WRITE_ZEROES both zero a range and free its space, unless NO_HOLE is set. Other volumes and other
+// targets get their zeros written, and have no TRIM.
 package nbd

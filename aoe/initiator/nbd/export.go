@@ -52,6 +52,7 @@ const sector = initiator.SectorBytes
 type traits struct {
 	size   int64
 	cached bool // it has a write cache that needs to be flushed
+	mapped bool // the client may ask for block status
 	aoe.Features
 }
 
@@ -89,7 +90,8 @@ func (e *Export) ask(ctx context.Context) (t traits, err error) {
 		return t, err
 	}
 	const word, writeCache = 85, 1 << 5
-	t = traits{id.Bytes(), binary.LittleEndian.Uint16(op.Data[2*word:])&writeCache != 0, aoe.ParseFeatures(op.Data)}
+	t = traits{size: id.Bytes(), Features: aoe.ParseFeatures(op.Data)}
+	t.cached = binary.LittleEndian.Uint16(op.Data[2*word:])&writeCache != 0
 	rollbacks := t.Rollbacks
 	if e.Scratch != nil {
 		t = traits{size: t.size}
@@ -98,6 +100,9 @@ func (e *Export) ask(ctx context.Context) (t traits, err error) {
 	t.ReadOnly = t.ReadOnly || e.ReadOnly
 	return t, e.volume.check(e.Name, e.Memory, id.Serial, rollbacks)
 }
+
+// Err returns why the export has failed permanently: its volume was replaced or rolled back.
+func (e *Export) Err() error { return e.volume.gone() }
 
 // courtesyMax is how long requests may take whose answer is only useful, not needed.
 const courtesyMax = 300 * time.Millisecond
@@ -195,7 +200,7 @@ func (e *Export) do(connected context.Context, r *request, data []byte, t *trait
 	case !write:
 		err = e.read(ctx, data, from, first, last)
 	case r.kind == cmdWriteZeroes || r.kind == cmdTrim:
-		err = e.zero(ctx, place, from, to, t.Thin)
+		err = e.zero(ctx, place, from, to, t.Thin, r.flags&cmdFlagNoHole != 0)
 	default:
 		err = e.write(ctx, place, data, from)
 	}

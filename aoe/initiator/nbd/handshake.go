@@ -20,6 +20,7 @@ type handshake struct {
 	find       func(name string) (*offer, string)
 	noZeroes   bool
 	structured bool
+	mapped     string // the export for which base:allocation was selected
 	chosen     *offer
 }
 
@@ -88,6 +89,8 @@ func (h *handshake) option(dst []byte, option uint32, data []byte) ([]byte, afte
 		}
 		h.structured = true
 		return appendOption(dst, option, repAck), afterMore
+	case optListMeta, optSetMeta:
+		return h.metaContext(dst, option, data), afterMore
 	case optInfo, optGo:
 		name, wanted, ok := parseInfo(data)
 		if !ok {

@@ -20,10 +20,13 @@ const (
 	optInfo       = 6
 	optGo         = 7
 	optStructured = 8
+	optListMeta   = 9
+	optSetMeta    = 10
 
 	repAck       = 1
 	repServer    = 2
 	repInfo      = 3
+	repMeta      = 4
 	repError     = 1 << 31
 	repUnsup     = repError + 1
 	repInvalid   = repError + 3
@@ -50,26 +53,30 @@ const (
 	cmdFlush       = 3
 	cmdTrim        = 4
 	cmdWriteZeroes = 6
+	cmdBlockStatus = 7
 
 	cmdFlagFUA    = 1 << 0
 	cmdFlagNoHole = 1 << 1
 	cmdFlagDF     = 1 << 2
+	cmdFlagOne    = 1 << 3
 	cmdFlagFast   = 1 << 4
 
-	chunkDone  = 1 << 0 // flag: the last chunk of an answer
-	chunkData  = 1
-	chunkError = 1<<15 + 1
+	chunkDone   = 1 << 0 // flag: the last chunk of an answer
+	chunkData   = 1
+	chunkStatus = 5
+	chunkError  = 1<<15 + 1
 )
 
 // errno is an error as the protocol numbers them.
 type errno uint32
 
 const (
-	errPerm     errno = 1
-	errIO       errno = 5
-	errInvalid  errno = 22
-	errNoSpace  errno = 28
-	errOverflow errno = 75
+	errPerm         errno = 1
+	errIO           errno = 5
+	errInvalid      errno = 22
+	errNoSpace      errno = 28
+	errOverflow     errno = 75
+	errNotSupported errno = 95
 )
 
 // Sizes that the server announces and keeps to.
@@ -120,6 +127,9 @@ func (r *request) check(t *traits, structured bool) (errno, string) {
 		if t.Thin {
 			allowed |= cmdFlagFast
 		}
+		if t.Thin && r.flags&cmdFlagFast != 0 && r.flags&cmdFlagNoHole != 0 {
+			return errNotSupported, "allocating zeros is no faster than writing them"
+		}
 	case cmdTrim:
 		if !t.Thin && !t.ReadOnly {
 			return errInvalid, "only thin volumes can be trimmed"
@@ -127,6 +137,11 @@ func (r *request) check(t *traits, structured bool) (errno, string) {
 		allowed = cmdFlagFUA
 	case cmdFlush:
 		allowed = cmdFlagFUA
+	case cmdBlockStatus:
+		if !t.mapped {
+			return errInvalid, "no metadata context was selected"
+		}
+		allowed = cmdFlagFUA | cmdFlagOne
 	default:
 		return errInvalid, "unknown command"
 	}
@@ -136,17 +151,18 @@ func (r *request) check(t *traits, structured bool) (errno, string) {
 	if r.kind == cmdFlush {
 		return 0, ""
 	}
-	if t.ReadOnly && r.kind != cmdRead {
+	reads := r.kind == cmdRead || r.kind == cmdBlockStatus
+	if t.ReadOnly && !reads {
 		return errPerm, "the export is read-only"
 	}
 	if r.length == 0 {
 		return errInvalid, "a length of 0"
 	}
-	if r.length > requestMax && r.kind != cmdWriteZeroes && r.kind != cmdTrim {
+	if r.length > requestMax && (r.kind == cmdRead || r.kind == cmdWrite) {
 		return errOverflow, "more than 32 MiB in a request"
 	}
 	if end := r.offset + uint64(r.length); end < r.offset || end > uint64(t.size) {
-		if r.kind == cmdRead || r.kind == cmdTrim {
+		if reads || r.kind == cmdTrim {
 			return errInvalid, "beyond the end of the volume"
 		}
 		return errNoSpace, "beyond the end of the volume"

@@ -73,7 +73,7 @@ func (s *Server) watch(ctx context.Context, e *Export) {
 	look := time.NewTicker(time.Second)
 	defer look.Stop()
 	defer context.AfterFunc(e.volume.life(), func() { s.log("%v", e.volume.gone()) })()
-	since, silent := time.Time{}, false
+	var o outage
 	for {
 		select {
 		case <-look.C:
@@ -83,14 +83,28 @@ func (s *Server) watch(ctx context.Context, e *Export) {
 		if e.users.Load() > 0 {
 			e.look(ctx)
 		}
-		oldest := e.order.oldest()
-		switch {
-		case !silent && oldest > silentAfter:
-			silent, since = true, time.Now().Add(-oldest)
-			s.log("%s has not answered for %s; requests wait for it", e.Name, oldest.Round(time.Second))
-		case silent && oldest < silentAfter:
-			silent = false
-			s.log("%s answers again, after %s", e.Name, time.Since(since).Round(time.Second))
+		s.report(ctx, e, &o, e.order.oldest())
+	}
+}
+
+// outage is a period in which a volume does not answer.
+type outage struct {
+	since time.Time // zero: the volume answers
+}
+
+// report logs the start and the end of an outage. oldest is the age of the oldest open request.
+// Requests also end when their client leaves, so only a reply from the volume ends the outage.
+func (s *Server) report(ctx context.Context, e *Export, o *outage, oldest time.Duration) {
+	switch {
+	case o.since.IsZero() && oldest > silentAfter:
+		o.since = time.Now().Add(-oldest)
+		s.log("%s has not answered for %s; requests wait for it", e.Name, oldest.Round(time.Second))
+	case !o.since.IsZero() && oldest < silentAfter:
+		ctx, cancel := context.WithTimeout(ctx, lookMax)
+		defer cancel()
+		if _, err := e.ask(ctx); err == nil {
+			s.log("%s answers again, after %s", e.Name, time.Since(o.since).Round(time.Second))
+			o.since = time.Time{}
 		}
 	}
 }
@@ -224,6 +238,7 @@ func (l *link) shakeHands(ctx context.Context) error {
 		l.export = nil
 	}
 	l.structured = h.structured
+	l.traits.mapped = h.chosen != nil && h.mapped == h.chosen.name
 	return nil
 }
 
@@ -292,7 +307,12 @@ func (l *link) requests(connected context.Context, running *sync.WaitGroup) erro
 }
 
 func (l *link) carryOut(connected context.Context, r *request, data []byte) {
-	err := l.export.do(connected, r, data, &l.traits)
+	var err error
+	if r.kind == cmdBlockStatus {
+		data, err = l.export.blockStatus(connected, r, l.traits.Thin)
+	} else {
+		err = l.export.do(connected, r, data, &l.traits)
+	}
 	if l.open.Add(-1); connected.Err() != nil {
 		return
 	}
@@ -300,7 +320,7 @@ func (l *link) carryOut(connected context.Context, r *request, data []byte) {
 	if err != nil && !errors.Is(err, errReplaced) { // that was logged once
 		l.server.log("%v", err)
 	}
-	if r.kind != cmdRead || err != nil {
+	if r.kind == cmdWrite || err != nil {
 		data = nil
 	}
 	if l.answer(r, code, why, data) != nil {
@@ -310,6 +330,9 @@ func (l *link) carryOut(connected context.Context, r *request, data []byte) {
 
 func (l *link) answer(r *request, code errno, why string, data []byte) error {
 	head := appendAnswer(nil, r, l.structured, code, why)
+	if r.kind == cmdBlockStatus && code == 0 {
+		head = appendStatusHead(nil, r, len(data))
+	}
 	l.out.Lock()
 	defer l.out.Unlock()
 	buffers := net.Buffers{head, data}

@@ -36,6 +36,8 @@ type bench struct {
 	socket   string
 	stop     context.CancelFunc
 	ended    chan error
+
+	allocated atomic.Int64 // sectors that were zeroed with aoe.ZeroAllocate
 }
 
 // The host has one interface, or one for each wrapper.
@@ -84,6 +86,9 @@ func (b *bench) serve(port aoelink.Port, serial string) {
 		ata = ata && frame[19] == aoe.CommandATA && !answer
 		if ata && a.Command == aoe.ATAIdentify && len(frame) <= aoe.FrameBytesMin {
 			b.idle.Store(false)
+		}
+		if ata && aoe.Allocates((*aoe.ATAHeader)(frame)) {
+			b.allocated.Add(int64(a.Sectors))
 		}
 		if b.silent.Load() || b.idle.Load() && ata && a.Command != aoe.ATAIdentify {
 			return 0
@@ -230,7 +235,8 @@ func TestHandshake(t *testing.T) {
 			t.Errorf("INFO %q: %x %q, want %x", name, got, answers, want)
 		}
 	}
-	for option, want := range map[uint32]uint32{5: repUnsup, 9: repUnsup, 11: repUnsup, 77: repUnsup, optGo: repInvalid} {
+	refusals := map[uint32]uint32{5: repUnsup, 11: repUnsup, 77: repUnsup, optGo: repInvalid, optListMeta: repInvalid}
+	for option, want := range refusals {
 		if kinds, _ := c.option(option, []byte{1}); kinds[0] != want {
 			t.Errorf("option %d: %x, want %x", option, kinds, want)
 		}

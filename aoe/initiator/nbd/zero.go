@@ -11,7 +11,7 @@ var zeros [4 << 20]byte
 
 // zero makes the bytes from..to zeros, for WRITE_ZEROES and for TRIM. The protocol would let TRIM do nothing, but nbdfuse turns a punched hole into
 // TRIM, and mkfs relies on the zeros of a hole. So TRIM is offered only where zeroing is cheap, and then it is exact.
-func (e *Export) zero(ctx context.Context, place *span, from, to int64, thin bool) error {
+func (e *Export) zero(ctx context.Context, place *span, from, to int64, thin, allocate bool) error {
 	first, last := (from+sector-1)/sector*sector, to/sector*sector
 	if !thin || first >= last {
 		return e.writeZeros(ctx, place, from, to)
@@ -19,7 +19,11 @@ func (e *Export) zero(ctx context.Context, place *span, from, to int64, thin boo
 	if err := e.writeZeros(ctx, place, from, first); err != nil {
 		return err
 	}
-	if err := e.discard(ctx, place, first, last); err != nil {
+	whole := e.discard
+	if allocate {
+		whole = e.allocate
+	}
+	if err := whole(ctx, place, first, last); err != nil {
 		return err
 	}
 	return e.writeZeros(ctx, place, last, to)
@@ -29,6 +33,18 @@ func (e *Export) writeZeros(ctx context.Context, place *span, from, to int64) (e
 	for at := from; at < to && err == nil; {
 		n := min(to-at, int64(len(zeros))-at%sector)
 		err = e.write(ctx, place, zeros[:n], at)
+		at += n
+	}
+	return err
+}
+
+// allocate zeroes whole sectors of a thin volume and keeps them allocated, for NO_HOLE. An ordinary
+// write of zeros would free them.
+func (e *Export) allocate(ctx context.Context, place *span, at, end int64) (err error) {
+	for at < end && err == nil {
+		n := min(end-at, int64(len(zeros))-at%int64(len(zeros)))
+		op := &initiator.Op{Kind: initiator.OpZero, LBA: uint64(at) / sector, Zeros: int(n / sector), Allocate: true}
+		err = e.change(ctx, place, op)
 		at += n
 	}
 	return err

@@ -31,6 +31,7 @@ func (o *Options) copyCommand() *cobra.Command {
 address, as in e7.1; write the name of a file that looks like one as ./e7.1.
 The file - is standard input or output.
 
+The holes of a thin volume are skipped, and files are written sparse.
 With --verify everything is read back and its SHA-256 compared.`,
 		Example: "  clade initiator copy -i eth1 disk.img e7.1 --verify\n  clade initiator copy -i eth1 e7.1 - | gzip >backup.img.gz\n" +
 			"  gunzip <backup.img.gz | clade initiator copy -i eth1 - e7.1",
@@ -86,7 +87,8 @@ func (o *Options) copyToVolume(cmd *cobra.Command, t *transferOptions, file, vol
 			return cli.UsageError("%s has %d bytes, %s only %d", file, size, v.at, v.volume.Size())
 		}
 		started := time.Now()
-		done, err := v.pieces(ctx, "copy to "+v.at.String(), 0, roundUp(size), func(ctx context.Context, off int64, p []byte) error {
+		title, find := "copy to "+v.at.String(), either(v.findData, fileData(f)) // old data must be zeroed
+		done, err := v.pieces(ctx, title, roundUp(size), find, func(ctx context.Context, off int64, p []byte) error {
 			n, err := f.ReadAt(p, off)
 			if err != nil && !(errors.Is(err, io.EOF) && off+int64(n) == size) {
 				return fmt.Errorf("%s at %d: %w", file, off, err)
@@ -112,15 +114,22 @@ func (o *Options) copyToFile(cmd *cobra.Command, t *transferOptions, volume, fil
 		}
 		defer func() { err = errors.Join(err, f.Close()) }()
 		size := v.volume.Size()
-		if st, serr := f.Stat(); serr == nil && st.Mode().IsRegular() {
-			if err := f.Truncate(size); err != nil {
+		st, err := f.Stat()
+		sparse, find := err == nil && st.Mode().IsRegular(), dataFinder(allData)
+		if sparse { // a block device needs its zeros written
+			if err := errors.Join(f.Truncate(0), f.Truncate(size)); err != nil {
 				return err
 			}
+			find = v.findData
 		}
 		started := time.Now()
-		done, err := v.pieces(ctx, "copy from "+v.at.String(), 0, size, func(ctx context.Context, off int64, p []byte) error {
+		title := "copy from " + v.at.String()
+		done, err := v.pieces(ctx, title, size, find, func(ctx context.Context, off int64, p []byte) error {
 			if err := v.read(ctx, p, off); err != nil {
 				return err
+			}
+			if sparse {
+				return writeSparse(f, p, off)
 			}
 			_, err := f.WriteAt(p, off)
 			return err

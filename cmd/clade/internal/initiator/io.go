@@ -94,6 +94,7 @@ type connected struct {
 	at     cli.Address
 	errOut io.Writer
 	began  time.Time
+	thin   bool
 }
 
 // withVolume runs work with a volume that answers.
@@ -113,19 +114,20 @@ func (t *transferOptions) connect(ctx context.Context, cmd *cobra.Command, c *in
 	defer cancel()
 	shelf, slot := c.Address()
 	at := cli.Address{Shelf: shelf, Slot: slot}
-	_, err := c.Identify(first)
+	thin, err := isThin(first, c)
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted; %s had not answered yet", at)
 	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("initiator: %s: identify: %w", at, err)
 	}
 	letIn(first, c)
 	v, err := c.Volume(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &connected{transferOptions: t, client: c, volume: v, at: at, errOut: cmd.ErrOrStderr(), began: time.Now()}, nil
+	return &connected{transferOptions: t, client: c, volume: v, at: at, errOut: cmd.ErrOrStderr(),
+		began: time.Now(), thin: thin}, nil
 }
 
 // letInMax is how long letIn waits for its read.
@@ -156,17 +158,21 @@ func (r *transferred) print(w io.Writer) {
 	}
 }
 
-// pieces runs work on all chunks of a range, depth at a time, in no order, and returns how many bytes are done.
-func (v *connected) pieces(ctx context.Context, title string, from, bytes int64,
+// pieces runs work on the chunks of the first bytes in which find sees data, depth at a time and in
+// no order. It returns how many bytes are done.
+func (v *connected) pieces(ctx context.Context, title string, bytes int64, find dataFinder,
 	work func(ctx context.Context, off int64, p []byte) error) (int64, error) {
 	bar := v.o.newProgress(v.errOut, title, bytes)
 	defer bar.Finish()
-	err := chunks.Each(ctx, from, bytes, v.chunk, v.depth, func(ctx context.Context, off int64, p []byte) error {
-		err := work(ctx, off, p)
-		if err == nil {
-			bar.Add(len(p))
-		}
-		return err
+	skip := func(_, n int64) error { bar.Add(int(n)); return nil }
+	err := eachRun(ctx, find, 0, bytes, skip, func(off, n int64) error {
+		return chunks.Each(ctx, off, n, v.chunk, v.depth, func(ctx context.Context, off int64, p []byte) error {
+			err := work(ctx, off, p)
+			if err == nil {
+				bar.Add(len(p))
+			}
+			return err
+		})
 	})
 	return bar.Count(), err // all workers have ended
 }
@@ -196,14 +202,24 @@ func (v *connected) hash(ctx context.Context, from, bytes int64) (string, error)
 func (v *connected) stream(ctx context.Context, title string, from, bytes int64, w io.Writer) (int64, error) {
 	bar := v.o.newProgress(v.errOut, title, bytes)
 	defer bar.Finish()
-	err := chunks.Ordered(ctx, from, bytes, v.chunk, v.depth, func(ctx context.Context, off int64, n int64) ([]byte, error) {
+	get := func(ctx context.Context, off int64, n int64) ([]byte, error) {
 		p := make([]byte, roundUp(n))
 		err := v.read(ctx, p, off)
 		return p[:n], err
-	}, func(p []byte) error {
+	}
+	put := func(p []byte) error {
 		n, err := w.Write(p)
 		bar.Add(n)
 		return err
+	}
+	hole := func(_, n int64) (err error) {
+		for ; n > 0 && err == nil; n -= int64(len(zeros)) {
+			err = cmp.Or(put(zeros[:min(n, int64(len(zeros)))]), ctx.Err())
+		}
+		return err
+	}
+	err := eachRun(ctx, v.findData, from, from+bytes, hole, func(off, n int64) error {
+		return chunks.Ordered(ctx, off, n, v.chunk, v.depth, get, put)
 	})
 	return bar.Count(), err
 }

@@ -42,7 +42,7 @@ If a volume does not answer, requests and new connections wait for it. An answer
 write is durable. Clients may use several connections. When a volume has grown, new
 connections see its new size: connect again.
 
-Thin volumes are offered with TRIM, which gives their room back. A shown snapshot is
+Thin volumes support TRIM and block status (nbdinfo --map). An exported snapshot is
 read-only. To mount one, its file system has to replay its journal: --scratch keeps
 all writes in a temporary file (in TMPDIR), which is gone when the server ends.
 
