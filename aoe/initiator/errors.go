@@ -3,6 +3,8 @@ package initiator
 import (
 	"errors"
 	"fmt"
+
+	"clade/aoe"
 )
 
 // Errors that callers test for with errors.Is.
@@ -21,6 +23,10 @@ var (
 	// ErrRange: an operation beyond what 48 bits of sectors address, of a
 	// length that is not a whole number of sectors, or of no sectors at all.
 	ErrRange = errors.New("not a range of whole sectors of the volume")
+	// ErrNoSpace: a write needs space, and the cluster has none left.
+	ErrNoSpace = errors.New("no space left in the cluster")
+	// ErrIncomplete: the volume holds an unfinished copy of a snapshot, and refuses I/O.
+	ErrIncomplete = errors.New("the volume holds an unfinished copy of a snapshot")
 	// ErrRunt: a read was answered with too little data. The Linux driver
 	// makes an I/O error of it, and so do we.
 	ErrRunt = errors.New("the answer to a read carries too little data")
@@ -85,6 +91,17 @@ type ATAError struct {
 	Err     uint8 // ATA error register
 }
 
+// Is makes errors.Is(err, ErrNoSpace) and errors.Is(err, ErrIncomplete) work.
+func (e *ATAError) Is(target error) bool {
+	switch target {
+	case ErrNoSpace:
+		return e.Err == aoe.ErrRegNoSpace
+	case ErrIncomplete:
+		return e.Err == aoe.ErrRegIncomplete
+	}
+	return false
+}
+
 func (e *ATAError) Error() string {
 	verb := "read"
 	if e.Write {
@@ -92,6 +109,10 @@ func (e *ATAError) Error() string {
 	}
 	reason := ""
 	switch {
+	case e.Is(ErrNoSpace):
+		reason = ", " + ErrNoSpace.Error()
+	case e.Is(ErrIncomplete):
+		reason = ", " + ErrIncomplete.Error()
 	case e.Err&0x40 != 0:
 		reason = ", uncorrectable data"
 	case e.Err&0x10 != 0:

@@ -306,7 +306,7 @@ func errorOf(err error) (errno, string) {
 		return 0, ""
 	case errors.Is(err, initiator.ErrReserved):
 		return errPerm, err.Error()
-	case errors.Is(err, syscall.ENOSPC): // for the scratch file
+	case errors.Is(err, initiator.ErrNoSpace), errors.Is(err, syscall.ENOSPC): // the latter: scratch file
 		return errNoSpace, err.Error()
 	}
 	return errIO, fmt.Sprintf("%.200s", err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"clade/aoe"
+	"clade/aoe/initiator"
 	"clade/integration/need"
 )
 
@@ -117,5 +118,22 @@ func TestAClientThatLeavesIsNoReplyFromTheVolume(t *testing.T) {
 	}
 	if len(lines) != 2 || !strings.Contains(lines[1], "answers again") {
 		t.Errorf("after the volume has returned: %q", lines)
+	}
+}
+
+// QEMU pauses a guest on ENOSPC, and passes other errors on to it.
+func TestAFullClusterIsENOSPC(t *testing.T) {
+	for register, want := range map[uint8]struct {
+		code errno
+		text string
+	}{
+		aoe.ErrRegNoSpace:    {errNoSpace, "no space left"},
+		aoe.ErrRegIncomplete: {errIO, "unfinished copy"},
+		aoe.ErrRegAbort:      {errIO, "aborted"},
+	} {
+		code, why := errorOf(fmt.Errorf("write: %w", &initiator.ATAError{Write: true, Err: register}))
+		if code != want.code || !strings.Contains(why, want.text) {
+			t.Errorf("ATA error %#x: %d, %s", register, code, why)
+		}
 	}
 }

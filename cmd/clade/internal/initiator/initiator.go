@@ -108,6 +108,10 @@ func explain(err error) error {
 		return err
 	case errors.Is(err, initiator.ErrTimeout):
 		return &cli.Error{Code: cli.NotFound, Err: err, Next: "Is the volume served, and is this the right interface? Try: clade initiator discover"}
+	case errors.Is(err, initiator.ErrNoSpace):
+		return &cli.Error{Code: cli.Failed, Err: err, Next: "Delete snapshots or add disks. On a node: clade status"}
+	case errors.Is(err, initiator.ErrIncomplete):
+		return &cli.Error{Code: cli.Failed, Err: err, Next: "Finish or discard the copy. On a node: clade status"}
 	case errors.Is(err, initiator.ErrConfigPresent):
 		return &cli.Error{Code: cli.Refused, Err: err, Next: "To replace the string in force, use --force-set."}
 	case errors.Is(err, initiator.ErrReserved):
