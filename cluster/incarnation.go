@@ -99,7 +99,7 @@ func (n *Node) beatAfter(ns int64) {
 		Paths: n.san.Report(n.now, n.group.State()), Silent: n.san.Silence(n.now, n.group.State()),
 		Disks: n.disks.open, Reach: n.reach(), Copied: n.copies.own, Peers: slices.Clone(n.peers.conn),
 		Volumes: n.vols.reports(n.now, &n.san), NoRoom: n.vols.noRoom(),
-		Clients: n.front.Clients.Reports(n.now), Load: n.book.load(n.now, n.opt.ID, n.front),
+		Clients: n.front.Clients.Reports(n.now), Load: n.book.load(n.now, n.opt.ID, n.front, n.vols, n.disks.notes),
 		Room: m.ScantRoom, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
 	for i := range n.group.State().Nodes {
 		if id := n.group.State().Nodes[i].ID; id != n.opt.ID {

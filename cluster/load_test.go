@@ -1,6 +1,10 @@
 package cluster
 
-import "testing"
+import (
+	"testing"
+
+	"clade/cluster/report"
+)
 
 // TestEveryNodeKnowsTheLoadOfAll whichever of them served it.
 func TestEveryNodeKnowsTheLoadOfAll(t *testing.T) {
@@ -22,6 +26,11 @@ func TestEveryNodeKnowsTheLoadOfAll(t *testing.T) {
 		}
 		if len(loads) != 3 || written < 3*512 || served < 2 {
 			t.Errorf("node %d knows of %d nodes, %d bytes written to %d", b.id, len(loads), written, served)
+		}
+		for _, v := range report.Judge(b.node.View(b.node.now)).Volumes {
+			if v.IO.Writes == 0 || v.IO.WriteBytes != written/3 || v.IO.Reads > 0 {
+				t.Errorf("node %d, volume %s: %+v", b.id, v.Address, v.IO)
+			}
 		}
 	}
 }

@@ -10,7 +10,8 @@ import (
 const loadEveryNs = 2 * second
 
 // load returns the load of this node if it is time to send it with the next heartbeat, otherwise nil.
-func (b *peerBook) load(nowNs int64, self raid.NodeID, fr *front.Front) *wire.Load {
+func (b *peerBook) load(nowNs int64, self raid.NodeID, fr *front.Front, vols volumes,
+	notes []wire.DiskNote) *wire.Load {
 	if b.toldNs != 0 && nowNs-b.toldNs < loadEveryNs {
 		return nil
 	}
@@ -18,6 +19,18 @@ func (b *peerBook) load(nowNs int64, self raid.NodeID, fr *front.Front) *wire.Lo
 	l := &wire.Load{Node: self, AtNs: nowNs, ReadBytes: fr.Stats.ReadBytes, WriteBytes: fr.Stats.WriteBytes}
 	for i := range l.Requests {
 		l.Requests[i] = fr.Latencies.Read.Counts[i] + fr.Latencies.Write.Counts[i] + fr.Latencies.Flush.Counts[i]
+	}
+	for _, v := range vols {
+		share := wire.VolumeLoad{Vol: v.ID, IO: v.IO}
+		for i := range notes {
+			if room := notes[i].Room; room != nil {
+				share.ShardsMiB += room.ByVolume[v.ID].MiB
+				share.WrittenMiB += room.ByVolume[v.ID].WrittenMiB
+			}
+		}
+		if share != (wire.VolumeLoad{Vol: v.ID}) {
+			l.Volumes = append(l.Volumes, share)
+		}
 	}
 	return l
 }

@@ -27,6 +27,7 @@ type peerRow struct {
 	lv     uint64
 	hb     *wire.Heartbeat
 	load   *wire.Load // as told last; nil: never
+	before *wire.Load // the load before that; nil: none
 	strain report.Strain
 
 	aheadMs int64 // how far its wall clock is ahead of this node's
@@ -72,7 +73,7 @@ func (b *peerBook) heard(nowNs int64, from raid.NodeID, hb *wire.Heartbeat) (bef
 	}
 	r.term, r.heard, r.resets, r.lv, r.hb = hb.Term, nowNs, false, hb.LV, hb
 	if hb.Load != nil {
-		r.load = hb.Load
+		r.before, r.load = r.load, hb.Load
 		r.load.Node = from
 	}
 	return before, true

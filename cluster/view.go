@@ -21,13 +21,14 @@ func (n *Node) View(nowNs int64) *report.View {
 	for i := range n.book.rows {
 		x := &n.book.rows[i]
 		w.Heard = append(w.Heard, report.Heard{Node: x.id, Term: x.term, TermNs: x.termNs, AtNs: x.heard, Said: x.hb,
+			Load: x.load, LoadBefore: x.before,
 			Waited: x.strain.Waited(nowNs), Starved: x.strain.Starved(nowNs), Starts: x.strain.Starts(nowNs), Beats: x.strain.Beats(), AheadMs: x.aheadMs})
 	}
 	for _, o := range n.san.Others(nowNs) {
 		w.Others = append(w.Others, report.OtherTarget{Slot: o.Slot, MAC: o.MAC})
 	}
 	for _, v := range n.vols { // sorted as State.Volumes are
-		known := report.KnownVolume{Clients: n.front.Clients.Of(nowNs, v.Volume)}
+		known := report.KnownVolume{Clients: n.front.Clients.Of(nowNs, v.Volume), IO: v.IO}
 		for _, x := range v.Snapshots() {
 			known.Shown = append(known.Shown, n.front.Clients.Of(nowNs, x))
 		}

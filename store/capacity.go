@@ -29,26 +29,40 @@ type Usage struct {
 	Pieces     []uint64 // see Disk.Pieces
 	WrittenMiB uint64   // of its shards, what has ever been written
 	Twice      string   // why long writes are written twice: to the journal, then in place; empty: they are not
+
+	ByVolume map[raid.VolumeID]raid.ShardUsage
 }
 
 // Usage looks at all shards of the disk.
 func (d *Disk) Usage() Usage {
-	u := Usage{Pieces: d.Pieces(), Twice: d.saved.twice()}
-	for _, r := range d.space.taken() {
-		for at, end := r.at, r.at+r.n; at < end; {
-			from := min(d.pages.blank.next(at, false), end)
-			if d.pages.blank == nil { // it is not known
-				from = at
-			}
-			to := min(max(d.pages.blank.next(from, true), from), end)
-			if d.pages.blank == nil {
-				to = end
-			}
-			u.WrittenMiB += to - from
-			at = max(to, from)
+	u := Usage{Pieces: d.Pieces(), Twice: d.saved.twice(), ByVolume: map[raid.VolumeID]raid.ShardUsage{}}
+	for _, v := range *d.space.vols {
+		var runs []run
+		for i := range v.shards {
+			runs = v.shards[i].runs(runs)
 		}
+		var sum raid.ShardUsage
+		for _, r := range runs {
+			sum.MiB += r.n
+			sum.WrittenMiB += r.written(d.pages.blank)
+		}
+		u.ByVolume[v.id] = sum
+		u.WrittenMiB += sum.WrittenMiB
 	}
 	return u
+}
+
+// written returns how many chunks of a run are not blank. If blank is nil, any may hold data.
+func (r run) written(blank chunkSet) (n uint64) {
+	if blank == nil {
+		return r.n
+	}
+	for at, end := r.at, r.at+r.n; at < end; {
+		from := min(blank.next(at, false), end)
+		at = min(max(blank.next(from, true), from), end)
+		n += at - from
+	}
+	return n
 }
 
 // twice returns why long writes do not gain from format 4.

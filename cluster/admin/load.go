@@ -22,6 +22,7 @@ type LoadHistory struct {
 	AtMs       []int64   `json:"at_ms"`
 	ReadBytes  []float64 `json:"read_bytes"` // a second
 	WriteBytes []float64 `json:"write_bytes"`
+	IOPS       []float64 `json:"iops"`
 	TypicalNs  []int64   `json:"typical_ns"` // latency of the median; 0: no requests
 	SlowNs     []int64   `json:"slow_ns"`    // of 99 %
 	SlowestNs  []int64   `json:"slowest_ns"`
@@ -29,7 +30,7 @@ type LoadHistory struct {
 
 type loadPoint struct {
 	atMs                     int64
-	read, write              float64
+	read, write, iops        float64
 	typical, slow, slowestNs int64
 }
 
@@ -39,6 +40,8 @@ type loads struct {
 	ring []loadPoint
 	at   int
 	last map[raid.NodeID]wire.Load // latest counters of each node
+
+	volumes volumeLoads
 }
 
 // watchLoad reads all nodes' counters regularly, until ctx ends.
@@ -64,7 +67,7 @@ func (l *loads) add(at time.Time, now []wire.Load) {
 	p, requests := loadPoint{atMs: at.UnixMilli()}, wire.LoadCounts{}
 	first := l.last == nil
 	if first {
-		l.last = map[raid.NodeID]wire.Load{}
+		l.last, l.volumes = map[raid.NodeID]wire.Load{}, volumeLoads{}
 	}
 	for _, n := range now {
 		was, known := l.last[n.Node]
@@ -79,7 +82,12 @@ func (l *loads) add(at time.Time, now []wire.Load) {
 		p.read += float64(n.ReadBytes-was.ReadBytes) / seconds
 		p.write += float64(n.WriteBytes-was.WriteBytes) / seconds
 		requests.Add(&was.Requests, &n.Requests)
+		for i, count := range n.Requests {
+			p.iops += float64(count-was.Requests[i]) / seconds
+		}
+		l.volumes.add(p.atMs, &was, &n, seconds)
 	}
+	l.volumes.expire(at)
 	p.typical, p.slow, p.slowestNs = requests.Quantiles()
 	switch {
 	case first:
@@ -96,12 +104,14 @@ func (l *loads) since(ms int64) *LoadHistory {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := &LoadHistory{AtMs: []int64{}, ReadBytes: []float64{}, WriteBytes: []float64{}, TypicalNs: []int64{}, SlowNs: []int64{}, SlowestNs: []int64{}}
+	h.IOPS = []float64{}
 	for i := range l.ring {
 		p := &l.ring[(l.at+i)%len(l.ring)]
 		if p.atMs <= ms {
 			continue
 		}
 		h.AtMs, h.ReadBytes, h.WriteBytes = append(h.AtMs, p.atMs), append(h.ReadBytes, p.read), append(h.WriteBytes, p.write)
+		h.IOPS = append(h.IOPS, p.iops)
 		h.TypicalNs, h.SlowNs, h.SlowestNs = append(h.TypicalNs, p.typical), append(h.SlowNs, p.slow), append(h.SlowestNs, p.slowestNs)
 	}
 	return h
@@ -115,6 +125,15 @@ func (s *Server) load(w http.ResponseWriter, req *http.Request) {
 			refuse(w, http.StatusBadRequest, fmt.Errorf("since_ms %q: write a Unix time in ms", text))
 			return
 		}
+	}
+	if text := req.URL.Query().Get("volume"); text != "" {
+		id, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			refuse(w, http.StatusBadRequest, fmt.Errorf("volume %q: give the numeric id of a volume", text))
+			return
+		}
+		answer(w, http.StatusOK, s.loads.ofVolume(raid.VolumeID(id), since))
+		return
 	}
 	answer(w, http.StatusOK, s.loads.since(since))
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -37,5 +38,29 @@ func TestLoadIsTheClusters(t *testing.T) {
 	}
 	if len(h.AtMs) != 3 || len(l.since(h.AtMs[1]).AtMs) != 1 {
 		t.Errorf("%d points", len(h.AtMs))
+	}
+}
+
+func TestLoadOfAVolume(t *testing.T) {
+	var l loads
+	at := time.Unix(1000, 0)
+	tell := func(reads uint64) {
+		at = at.Add(loadEvery)
+		io := wire.IOCounters{Read: wire.OpCounters{Ops: reads, Bytes: reads * 512, LatencyNs: reads * 7000}}
+		l.add(at, []wire.Load{{Node: 1, AtNs: at.UnixNano(), Volumes: []wire.VolumeLoad{{Vol: 4, IO: io}}}})
+	}
+	for _, reads := range []uint64{500, 1500, 1500} {
+		tell(reads)
+	}
+	h := l.ofVolume(4, 0)
+	if !slices.Equal(h.ReadIOPS, []float64{100, 0}) || h.ReadBytes[0] != 51200 || h.ReadLatencyNs[0] != 7000 {
+		t.Errorf("%+v", h)
+	}
+	if idle := l.ofVolume(5, 0); !slices.Equal(idle.ReadIOPS, []float64{0, 0}) {
+		t.Errorf("an idle volume: %+v", idle)
+	}
+	at = at.Add(volumeLoadKept)
+	if tell(1500); len(l.volumes) > 0 {
+		t.Errorf("old points are kept: %+v", l.volumes)
 	}
 }

@@ -29,7 +29,8 @@ func (m *Manager) noteDisks(now int64) {
 			note.Cut = d.Cut && note.Err != ""
 			note.Unknown = m.opt.Node.UnknownOn(row.ID)
 			if r := m.locals[d].look(s.UsedMiB(row.ID)); r != nil {
-				note.Pieces, note.Room = r.Pieces, &wire.DiskRoom{WrittenMiB: r.WrittenMiB, Twice: r.Twice}
+				note.Pieces = r.Pieces
+				note.Room = &wire.DiskRoom{WrittenMiB: r.WrittenMiB, Twice: r.Twice, ByVolume: r.ByVolume}
 			}
 			notes = append(notes, note)
 		}
@@ -65,10 +66,12 @@ type room struct {
 	after int          // looks since: the disk may have yet to make or delete these shards
 }
 
-// roomLooks is how often a disk is asked after something has changed; then it is asked once a minute.
+// A disk is asked roomLooks times after something has changed. Then the interval grows with the
+// work: by a second for each roomStepMiB on the disk, up to roomEvery seconds.
 const (
-	roomLooks = 10
-	roomEvery = 60
+	roomLooks   = 10
+	roomEvery   = 60
+	roomStepMiB = 16 << 10
 )
 
 // look returns how the disk's room is used now; nil: that is not known.
@@ -81,7 +84,7 @@ func (x *local) look(used uint64) *store.Usage {
 	if used != r.used {
 		r.used, r.after = used, 0
 	}
-	if r.after++; r.after <= roomLooks || r.after%roomEvery == 0 {
+	if r.after++; r.after <= roomLooks || r.after%int(min(2+used/roomStepMiB, roomEvery)) == 0 {
 		if u, ok := x.runner.Usage(); ok {
 			u.Pieces = u.Pieces[:min(len(u.Pieces), wire.PiecesMax)]
 			r.usage = &u

@@ -13,7 +13,6 @@ type Latency struct {
 }
 
 func (l *Latency) observe(ns int64) {
-	ns = max(ns, 0)
 	l.Counts[wire.LatencyBucket(ns)]++
 	l.SumNs += ns
 }
@@ -29,4 +28,28 @@ func (l *Latencies) of(kind aoe.ActionKind) *Latency {
 		return &l.Flush
 	}
 	return &l.Read // also for verify
+}
+
+// counters returns where a volume's requests of one kind are counted. Those to an exported snapshot
+// count for its volume, whose owner and disks do the work.
+func (v *Volume) counters(kind aoe.ActionKind) *wire.OpCounters {
+	if v.shown.of != nil {
+		v = v.shown.of
+	}
+	switch kind {
+	case aoe.ActionWrite:
+		return &v.IO.Write
+	case aoe.ActionFlush:
+		return &v.IO.Flush
+	}
+	return &v.IO.Read
+}
+
+// observe counts an answer that leaves now, for the node and for its volume.
+func (a *answer) observe(nowNs int64, node *Latencies) {
+	ns := max(nowNs-a.rxNs, 0)
+	node.of(a.counted).observe(ns)
+	c := a.v.counters(a.counted)
+	c.Ops++
+	c.LatencyNs += uint64(ns)
 }

@@ -90,12 +90,14 @@ func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action)
 	case aoe.ActionWrite:
 		fr.Stats.Writes++
 		fr.Stats.WriteBytes += uint64(io.Bytes)
+		v.counters(act.Kind).Bytes += uint64(io.Bytes)
 		io.Data = act.Data
 		io.Req = raid.ReqHeader{Path: t.path, AgeUs: uint32((fr.now - f.RxNs) / 1000), Header: t.header}
 		v.write(fr, &io)
 	default:
 		fr.Stats.Reads++
 		fr.Stats.ReadBytes += uint64(io.Bytes)
+		v.counters(act.Kind).Bytes += uint64(io.Bytes)
 		t.seen = v.Owner.Committed()
 		v.read(fr.now, &io)
 	}
@@ -150,15 +152,16 @@ func (fr *Front) Finish(v *Volume, c raid.Completion) {
 			payload = fr.tx.payload(c.Data)
 		}
 	}
-	reply := func(path uint8, h *aoe.ATAHeader, latency *Latency) {
+	reply := func(path uint8, h *aoe.ATAHeader, counted aoe.ActionKind) {
 		head := aoe.AppendATAReply(fr.tx.header(aoe.FrameBytesMin), h, v.self(int(path), aoe.MAC(h[0:6])), &v.target.Identity, status, errReg,
 			payload != nil)
-		fr.tx.stage(answer{v: v, latency: latency, rxNs: t.rxNs, frame: TxFrame{Path: int(path), Header: head, Payload: payload}})
+		frame := TxFrame{Path: int(path), Header: head, Payload: payload}
+		fr.tx.stage(answer{v: v, counted: counted, rxNs: t.rxNs, frame: frame})
 	}
-	reply(t.path, &t.header, fr.Latencies.of(t.kind))
+	reply(t.path, &t.header, t.kind)
 	for i := range t.before {
 		if c := &t.before[i]; fr.now-c.rxNs <= IntakeAgeNs {
-			reply(c.path, &c.header, nil)
+			reply(c.path, &c.header, 0)
 		}
 	}
 }

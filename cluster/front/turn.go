@@ -1,5 +1,7 @@
 package front
 
+import "clade/aoe"
+
 // TxFrame is a frame to send: Header and the slices of Payload, gathered.
 type TxFrame struct {
 	Path    int
@@ -22,9 +24,9 @@ type buffers struct {
 // answer is a staged frame of a volume.
 type answer struct {
 	v       *Volume
-	latency *Latency // where its latency is counted; nil: nowhere
-	rxNs    int64    // when the request came
-	probe   bool     // see AnswerProbe
+	counted aoe.ActionKind // as what it is counted; 0: not at all
+	rxNs    int64          // when the request came
+	probe   bool           // see AnswerProbe
 	frame   TxFrame
 }
 
@@ -44,8 +46,8 @@ func (fr *Front) Turn(nowNs int64, out []TxFrame) []TxFrame {
 			continue
 		}
 		fr.Stats.FramesOut++
-		if a.latency != nil {
-			a.latency.observe(nowNs - a.rxNs)
+		if a.counted != 0 {
+			a.observe(nowNs, &fr.Latencies)
 		}
 		out = append(out, a.frame)
 	}

@@ -20,6 +20,7 @@ type Volume struct {
 
 	Map  *Mapped          // nil: the volume has no pool, or no Owner
 	Room *wire.PoolReport // what its map has told last, in this epoch or the one before; nil: nothing
+	IO   wire.IOCounters  // what this process has served, in all epochs
 
 	access  access
 	limiter limiter

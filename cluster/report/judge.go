@@ -18,10 +18,15 @@ func Judge(w *View) *Status {
 		TakenSlots: w.takenSlots(), Problems: []Problem{}, Notices: []Problem{}}
 	w.nodes(out)
 	w.disks(out)
-	for i := range s.Volumes {
-		out.Volumes = append(out.Volumes, w.volume(i))
+	working := w.Working()
+	for i, v := range s.Volumes {
+		x := w.volume(i)
+		x.IO = volumeIO(w.Heard, w.NowNs, x.ID, w.Volumes[i].IO)
+		x.Tolerates = max(tolerates(v.Data, v.Whole().And(working)), 0)
+		out.Volumes = append(out.Volumes, x)
 	}
 	out.rooms(w)
+	addCapacity(w, out)
 	out.addHosts(s.Hosts, s.Volumes)
 	out.Applied = s.Applied
 	out.machines(s)

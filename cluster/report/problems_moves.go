@@ -14,6 +14,8 @@ import (
 type MoveWatch struct {
 	memo   membership.MoveMemo
 	speeds map[string]*speed // by Move.What
+
+	rebuilds rebuildWatch
 }
 
 // speed is how much a move had done at two times, the first of which is half a minute to a minute ago.
@@ -26,6 +28,9 @@ const speedLeastNs = 2e9
 func (t *MoveWatch) Add(w *View, out *Status) {
 	s := w.State
 	out.Moves, out.Moving = []Move{}, Moving{Stopped: s.Moving.Stopped, Fast: s.Moving.Fast, Spread: s.Moving.Spread}
+	if out.Capacity != nil {
+		out.Capacity.Rebuild = t.rebuilds.verdict(s)
+	}
 	if !s.Has(membership.CapMigration) || s.Former(w.Self) {
 		return
 	}

@@ -32,6 +32,8 @@ type Status struct {
 	Notices      []Problem      `json:"notices"`               // lasting weaknesses that an operator chose: shown, but HEALTHY
 	Stats        Stats          `json:"stats"`
 
+	Capacity *Capacity `json:"capacity,omitempty"` // nil: the node's release does not report it
+
 	Moves  []Move `json:"moves"` // see MoveWatch
 	Moving Moving `json:"moving"`
 
@@ -120,6 +122,11 @@ type VolumeStatus struct {
 	Config       string              `json:"config"`
 	Reserved     []aoe.MAC           `json:"reserved,omitempty"`
 	Mask         []aoe.MAC           `json:"mask,omitempty"`
+
+	AllocatedBytes uint64    `json:"allocated_bytes"` // see Capacity
+	WrittenBytes   uint64    `json:"written_bytes"`
+	Tolerates      int       `json:"tolerates"`    // how many more of its disks may fail, whichever they are
+	IO             *VolumeIO `json:"io,omitempty"` // nil: the node's release does not report it
 
 	Thin bool        `json:"thin"`
 	Room *VolumeRoom `json:"room,omitempty"` // nil: it is not thin, and never had a snapshot

@@ -48,6 +48,8 @@ type Heard struct {
 	AtNs   int64           // when Said came
 	Said   *wire.Heartbeat // its last one; nil: none came
 
+	Load, LoadBefore *wire.Load // its last two; nil: none came
+
 	Waited, Starved, Starts int // see Strain
 	Beats                   int // heartbeats a second while it is starved
 
@@ -57,6 +59,7 @@ type Heard struct {
 // KnownVolume is what a node knows of a volume besides the replicated state.
 type KnownVolume struct {
 	Owned   *wire.VolumeReport // nil: this node does not own it
+	IO      wire.IOCounters    // what this node has served
 	Clients []ClientStatus
 	Shown   [][]ClientStatus // those of each of its shown snapshots
 	Narrow  []ClientPort     // if it is owned here: its clients that seem to lose large frames

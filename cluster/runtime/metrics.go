@@ -98,7 +98,8 @@ func (c *nodeCollector) Collect(out chan<- prometheus.Metric) {
 	if err != nil {
 		return // stopping: nothing to tell
 	}
-	for _, m := range slices.Concat(ms, collectVolumes(p.status), collectMoves(p.status)) {
+	s := p.status
+	for _, m := range slices.Concat(ms, collectVolumes(s), collectMoves(s), collectVolumeIO(s), collectCapacity(s)) {
 		out <- m
 	}
 }

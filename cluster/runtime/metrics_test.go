@@ -66,6 +66,13 @@ func (n *labNode) wrongMetrics(written float64) (wrong []string) {
 	}
 	writes, bytes := value(`clade_io_total{kind="write"}`), value(`clade_io_bytes_total{kind="write"}`)
 	is(writes >= 1 && bytes >= written, "%v writes of %v bytes are counted for %v bytes", writes, bytes, written)
+	const ofVolume = `{kind="write",name="v1",volume="e7.1"}`
+	ops, seconds := value("clade_volume_io_total"+ofVolume), value("clade_volume_io_seconds_total"+ofVolume)
+	is(ops >= 1 && ops <= writes && seconds > 0, "the volume has %v of %v writes, in %v s", ops, writes, seconds)
+	is(value("clade_volume_io_bytes_total"+ofVolume) == bytes, "the only volume does not have all %v bytes", bytes)
+	stored := value(`clade_volume_written_bytes{name="v1",volume="e7.1"}`)
+	is(stored >= written && stored <= 2*written, "%v bytes count as written after a write of %v", stored, written)
+	is(value("clade_capacity_provisioned_bytes") == 8<<20, "the provisioned space is not the volume's size")
 	took := value(`clade_io_seconds_count{kind="write"}`)
 	is(took >= 1 && took <= writes, "%v latencies of %v writes", took, writes)
 	sum := value(`clade_io_seconds_sum{kind="write"}`)

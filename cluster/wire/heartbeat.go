@@ -117,6 +117,9 @@ type DiskNote struct {
 type DiskRoom struct {
 	WrittenMiB uint64 `json:",omitempty"` // of its shards, what was ever written
 	Twice      string `json:",omitempty"` // why long writes are written twice; empty: they are not
+
+	// ByVolume is not sent with each heartbeat. The node sums it over its disks into Load.
+	ByVolume map[raid.VolumeID]raid.ShardUsage `json:"-"`
 }
 
 // PiecesMax bounds DiskNote.Pieces. Where there are more, new volumes are not checked against them.

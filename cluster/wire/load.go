@@ -13,6 +13,8 @@ type Load struct {
 	ReadBytes  uint64      `json:"read_bytes"`
 	WriteBytes uint64      `json:"write_bytes"`
 	Requests   LoadCounts  `json:"requests"`
+
+	Volumes []VolumeLoad `json:"volumes,omitempty"` // sorted; those in which the node has no share are left out
 }
 
 // LoadCounts counts requests by how long they took, not cumulatively.

@@ -1,0 +1,165 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// Capacity is the space of the whole cluster. The figures add up:
+//
+//	raw    = usable + parity + unusable
+//	usable = allocated + free
+//
+// Allocated, written and provisioned space are the sums over all volumes.
+type Capacity struct {
+	RawBytes    uint64 `json:"raw_bytes"`    // of all disks
+	UsableBytes uint64 `json:"usable_bytes"` // what volumes can hold, without parity
+	ParityBytes uint64 `json:"parity_bytes"` // for allocated and free space, and copies made by migrations
+	// UnusableBytes is raw space that no volume of Layout can get: on disks that are being
+	// evacuated or are gone, under orphaned data, or on a node that is much larger than the others.
+	UnusableBytes uint64 `json:"unusable_bytes"`
+
+	AllocatedBytes uint64 `json:"allocated_bytes"` // reserved for volumes and snapshots, written or not
+	FreeBytes      uint64 `json:"free_bytes"`      // what volumes of Layout can still allocate
+	WrittenBytes   uint64 `json:"written_bytes"`   // the part of the allocated space that holds data
+
+	ProvisionedBytes uint64  `json:"provisioned_bytes"` // the sizes of all volumes, as hosts see them
+	Overcommit       float64 `json:"overcommit"`        // provisioned / usable; above 1 the disks can fill up
+
+	// Layout is the one with the most provisioned space, or the default if there is no volume.
+	Layout  string  `json:"layout"`
+	Rebuild Rebuild `json:"rebuild"`
+}
+
+// Text summarizes the capacity in one line.
+func (c *Capacity) Text() string {
+	text := fmt.Sprintf("%s usable of %s raw: %s allocated (%s written), %s free; %s provisioned",
+		humanize.IBytes(c.UsableBytes), humanize.IBytes(c.RawBytes), humanize.IBytes(c.AllocatedBytes),
+		humanize.IBytes(c.WrittenBytes), humanize.IBytes(c.FreeBytes), humanize.IBytes(c.ProvisionedBytes))
+	if c.Overcommit > 1 {
+		text += fmt.Sprintf(", overcommitted %.2fx", c.Overcommit)
+	}
+	return text
+}
+
+// addCapacity fills in the space of each volume and of the cluster. MoveWatch adds Rebuild.
+func addCapacity(w *View, out *Status) {
+	c, disks := &Capacity{}, raid.DiskSet{}
+	for i := range out.Disks {
+		d := &out.Disks[i]
+		c.RawBytes += d.CapacityMiB << 20
+		// A disk that is away, or will be replaced, still counts: a reboot does not change the
+		// capacity.
+		if !d.Emptying && (d.State == "ok" || d.State == "unreachable" || d.UsedMiB > d.KeepsMiB) {
+			disks = append(disks, d.ID)
+		}
+	}
+	taken := uint64(0)
+	for i, v := range w.State.Volumes {
+		x := &out.Volumes[i]
+		x.AllocatedBytes = allocatedBytes(v)
+		x.WrittenBytes = min(writtenBytes(w.Heard, x), x.AllocatedBytes)
+		c.AllocatedBytes += x.AllocatedBytes
+		c.WrittenBytes += x.WrittenBytes
+		c.ProvisionedBytes += x.SizeBytes
+		taken += x.DisksBytes
+	}
+	layout, domain := typicalLayout(w.State, disks)
+	c.Layout, c.FreeBytes = layoutText(layout), freeMiB(w.State, disks, layout, domain)<<20
+	c.UsableBytes = c.AllocatedBytes + c.FreeBytes
+	taken = min(taken+c.FreeBytes/uint64(layout.K)*uint64(layout.Width()), c.RawBytes)
+	c.ParityBytes, c.UnusableBytes = taken-min(c.UsableBytes, taken), c.RawBytes-taken
+	if c.UsableBytes > 0 {
+		c.Overcommit = float64(c.ProvisionedBytes) / float64(c.UsableBytes)
+	}
+	out.Capacity = c
+}
+
+// allocatedBytes returns the space that is reserved for a volume and its snapshots, without parity.
+func allocatedBytes(v *membership.Volume) uint64 {
+	mib := uint64(0)
+	for i := range v.Data.Extents {
+		mib += v.Data.Extents[i].MiB(v.Data.Layout)
+	}
+	if v.Growth != nil {
+		mib += v.Growth.MiB(v.Data.Layout)
+	}
+	return mib << 20
+}
+
+// writtenBytes returns how much of a volume's allocated space holds data. The block map of a thin
+// volume knows that exactly. For the others, the disks know which 1 MiB regions they have written.
+func writtenBytes(heard []Heard, v *VolumeStatus) uint64 {
+	if v.Thin && v.Room.Known {
+		return v.Room.UsedBytes
+	}
+	var shards, written uint64
+	for i := range heard {
+		share := heard[i].Load.Volume(v.ID)
+		shards, written = shards+share.ShardsMiB, written+share.WrittenMiB
+	}
+	return uint64(float64(v.AllocatedBytes) * float64(written) / float64(max(shards, 1)))
+}
+
+// freeMiB returns how much a volume with the given layout could allocate on some disks.
+func freeMiB(s *membership.State, disks raid.DiskSet, l raid.Layout, domain membership.FailureDomain) uint64 {
+	if len(disks) == 0 {
+		return 0
+	}
+	probe := &membership.Volume{Data: &raid.Volume{Layout: l}, Domain: domain}
+	for _, d := range disks {
+		probe.Data.Members = append(probe.Data.Members, raid.Member{Disk: d})
+	}
+	return probe.Pooling().RoomMiB(s, disks)
+}
+
+// typicalLayout returns the layout and failure domain with the most provisioned space.
+func typicalLayout(s *membership.State, disks raid.DiskSet) (raid.Layout, membership.FailureDomain) {
+	type scheme struct {
+		k, m   int
+		domain membership.FailureDomain
+	}
+	sizes, best := map[scheme]uint64{}, scheme{}
+	for _, v := range s.Volumes {
+		x := scheme{v.Data.Layout.K, v.Data.Layout.M, v.Domain}
+		if sizes[x] += v.SizeBytes(); best.k == 0 || sizes[x] > sizes[best] {
+			best = x
+		}
+	}
+	if best.k > 0 {
+		return raid.Layout{K: best.k, M: best.m}, best.domain
+	}
+	var nodes []raid.NodeID
+	for _, d := range disks {
+		if n := s.Disk(d).Node; !slices.Contains(nodes, n) {
+			nodes = append(nodes, n)
+		}
+	}
+	for _, domain := range []membership.FailureDomain{membership.DomainMachine, membership.DomainNode} {
+		if n := domain.Count(s, nodes); n > 1 {
+			return DefaultLayout(n), domain
+		}
+	}
+	return DefaultLayout(len(disks)), membership.DomainDisk
+}
+
+// DefaultLayout returns the layout that a new volume gets in a cluster with n failure domains. It
+// leaves a domain out where that tolerates as many failures, so that a rebuild has a destination.
+func DefaultLayout(n int) raid.Layout {
+	switch {
+	case n >= 6:
+		return raid.Layout{K: 4, M: 2}
+	case n == 5:
+		return raid.Layout{K: 3, M: 2}
+	case n >= 3:
+		return raid.Layout{K: 2, M: 1}
+	case n == 2:
+		return raid.Layout{K: 1, M: 1}
+	}
+	return raid.Layout{K: 1}
+}

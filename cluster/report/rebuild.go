@@ -1,0 +1,135 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// Rebuild says whether the cluster could restore full redundancy on its other disks after the
+// failure of any one disk that works now.
+type Rebuild struct {
+	Possible bool     `json:"possible"`
+	Reason   string   `json:"reason,omitempty"`  // why not, for the first such disk
+	Volumes  []string `json:"volumes,omitempty"` // addresses of the volumes that could not be rebuilt
+}
+
+// Text returns the verdict as a sentence without a period.
+func (r *Rebuild) Text() string {
+	if r.Possible {
+		return "a failed disk could be rebuilt on the other disks"
+	}
+	return "a failed disk could not be rebuilt on the other disks: " + r.Reason
+}
+
+// rebuildWatch asks the planner what would happen if each disk failed. A plan takes long in a large
+// cluster, so the answers are kept, and each call renews only as many as planBudget allows.
+type rebuildWatch struct {
+	byDisk map[raid.DiskID]rebuildTrial
+	next   int // index of the disk to try first
+}
+
+type rebuildTrial struct {
+	applied uint64 // of the state that was tried
+	Rebuild
+}
+
+// planBudget is the number of extents that one call may plan over, summed over its trials.
+const planBudget = 20_000
+
+func (t *rebuildWatch) verdict(s *membership.State) Rebuild {
+	cost, lost := 1, lostDisks(s)
+	for _, v := range s.Volumes {
+		cost += len(v.Data.Extents) + len(v.Data.Members)
+	}
+	if t.byDisk == nil {
+		t.byDisk = map[raid.DiskID]rebuildTrial{}
+	}
+	for spent, n := 0, 0; n < len(s.Disks) && spent < planBudget; n++ {
+		t.next = (t.next + 1) % len(s.Disks)
+		d := s.Disks[t.next].ID
+		if was, ok := t.byDisk[d]; !ok || was.applied != s.Applied {
+			t.byDisk[d], spent = rebuildTrial{s.Applied, tryRebuild(s, lost.With(d), raid.DiskSet{d})}, spent+cost
+		}
+	}
+	out, seen := Rebuild{Possible: true}, map[string]bool{}
+	for i := range s.Disks {
+		trial, ok := t.byDisk[s.Disks[i].ID]
+		if !ok || trial.Possible || lost.Has(s.Disks[i].ID) {
+			continue
+		}
+		if out.Possible {
+			out.Possible, out.Reason = false, trial.Reason
+		}
+		for _, address := range trial.Volumes {
+			if !seen[address] {
+				seen[address], out.Volumes = true, append(out.Volumes, address)
+			}
+		}
+	}
+	return out
+}
+
+// tryRebuild plans the rebuild of all lost disks, and judges the outcome for those in subject.
+func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
+	out := Rebuild{Possible: true}
+	stuck, left := membership.Moves{In: s}.Plan(membership.MoveOptions{Lost: lost}).Stuck, s.Working().Minus(lost)
+	for _, v := range s.Volumes {
+		if !slices.ContainsFunc(subject, v.Uses) {
+			continue
+		}
+		address, layout, reason := fmt.Sprintf("e%d.%d", s.Shelf, v.Slot), layoutText(v.Data.Layout), ""
+		i := slices.IndexFunc(stuck, func(x membership.StuckMoves) bool {
+			return x.Vol == v.ID() && subject.Has(x.Disk)
+		})
+		switch {
+		case v.Data.Layout.M == 0:
+			reason = fmt.Sprintf("%s (%s) has no redundancy", address, layout)
+		case !v.Data.EveryExtentKeeps(v.Whole().And(left)):
+			reason = fmt.Sprintf("%s (%s) would have too few disks left to rebuild from", address, layout)
+		case i >= 0:
+			reason = stuck[i].Why
+		default:
+			continue
+		}
+		if out.Volumes = append(out.Volumes, address); out.Possible {
+			out.Possible, out.Reason = false, reason
+		}
+	}
+	return out
+}
+
+// lostDisks returns the disks that the leader will rebuild unless they return: those that have
+// failed, and those of nodes that went down without being drained.
+func lostDisks(s *membership.State) (out raid.DiskSet) {
+	for i := range s.Disks {
+		d := &s.Disks[i]
+		n := s.Node(d.Node)
+		down := n != nil && !n.Held && (!n.Draining || n.Retires)
+		if d.State == membership.DiskFailed || d.State == membership.DiskOK && down {
+			out = append(out, d.ID)
+		}
+	}
+	return out
+}
+
+// tolerates returns how many more disks of a volume may fail, whichever they are, if in are the
+// disks that work and are in sync. It is negative if some extent cannot be read now.
+func tolerates(d *raid.Volume, in raid.DiskSet) int {
+	if len(in) == len(d.Members) {
+		return d.Layout.M
+	}
+	has, least := in.Table(), d.Layout.Width()
+	for i := range d.Extents {
+		n := 0
+		for _, p := range d.Extents[i].Shards {
+			if has.Has(p.Disk) {
+				n++
+			}
+		}
+		least = min(least, n)
+	}
+	return least - d.Layout.K
+}

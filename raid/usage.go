@@ -1,0 +1,7 @@
+package raid
+
+// ShardUsage is the space that one volume has on a disk.
+type ShardUsage struct {
+	MiB        uint64
+	WrittenMiB uint64 // the part that has ever been written
+}
