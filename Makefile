@@ -10,7 +10,7 @@ FUZZTIME ?= 30s
 COUNT ?= 6
 PREFIX ?= /usr/local
 BENCH ?= .
-PKGS ?= ./aoe ./aoe/link ./raid ./store ./cluster ./cluster/wire
+PKGS ?= ./aoe ./aoe/link ./raid/owner ./store ./cluster ./cluster/wire
 # All that is built and tested has the same settings, so that Go compiles each package once. Only the race detector needs C.
 STATIC  := CGO_ENABLED=0 $(GO)
 # Most tests wait: for disks, leases and time-outs. So more of them run at once than there are processors; so many that nodes miss their
@@ -54,7 +54,7 @@ check: ## a quick look between commits: format, vet, and short tests of all pack
 
 # Pure packages have no goroutines, which integration/tidy checks.
 race: ## the tests that use goroutines, under the race detector
-	$(GO) test -race -timeout 30m $$($(GO) list ./aoe/... ./cluster/... ./cmd/... | grep -vxE 'clade/(aoe|cluster)') ./store ./store/raftlog
+	$(GO) test -race -timeout 30m $$($(GO) list ./aoe/... ./cluster/... ./cmd/... | grep -vxE 'clade/(aoe|cluster)') ./store ./store/device ./store/raftlog
 
 sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from the first; RECOVER=1: they are founded anew, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots
 	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap); \
@@ -67,7 +67,7 @@ soak: ## fresh simulated clusters for MINUTES=n, a process a core
 	done; wait
 
 mutations: ## switch the protocol's rules off one by one: the tests must notice each
-	$(GO) test -tags mutation -count=1 -p 1 -run 'Mutation' ./raid ./raid/blockmap ./store/disktest ./membership ./cluster ./cluster/front ./cluster/policy ./cluster/peer/... ./cluster/guardian ./integration/sim
+	$(GO) test -tags mutation -count=1 -p 1 -run 'Mutation' ./raid/owner ./raid/blockmap ./store/disktest ./membership ./cluster ./cluster/front ./cluster/policy ./cluster/peer/... ./cluster/guardian ./integration/sim
 
 fuzz: ## every fuzz target for FUZZTIME=30s
 	@set -e; $(GO) list ./... | while read -r p; do \
@@ -132,7 +132,7 @@ bench-scale: build ## what more volumes, nodes, bytes and initiators cost, takeo
 bench-sustained: build ## writes to a whole volume for 30 s each: rates, and bytes to the disks for each byte, also thin and with snapshots (root; ARGS="--against FILE", "--plain")
 	$(GO) run ./integration/bench sustained $(ARGS)
 
-bench-compare: ## Go benchmarks of the hot packages at REF=commit against this tree (COUNT=6, BENCH=regexp, BENCHTIME=1s, PKGS="./raid")
+bench-compare: ## Go benchmarks of the hot packages at REF=commit against this tree (COUNT=6, BENCH=regexp, BENCHTIME=1s, PKGS="./store")
 	@[ -n "$(REF)" ] || { echo "which commit? make bench-compare REF=HEAD~10"; exit 2; }
 	integration/bench/compare.sh "$(REF)" "$(COUNT)" "$(BENCH)" $(PKGS)
 

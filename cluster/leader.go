@@ -9,6 +9,7 @@ import (
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/owner"
 )
 
 // leaderDuty is what the leader does about the others' health, and what every node does for it.
@@ -72,7 +73,7 @@ func (n *Node) noteHealth(from raid.NodeID, hb *wire.Heartbeat) {
 	}
 	for _, d := range hb.Disks {
 		if before == nil || !before.Disks.Has(d) {
-			n.vols.tell(d, func(o *raid.Owner) { o.Opened(n.now, d) })
+			n.vols.tell(d, func(o *owner.Owner) { o.Opened(n.now, d) })
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/owner"
 )
 
 const (
@@ -43,7 +44,7 @@ type Options struct {
 
 	CacheVolumeBytes int // the largest part of CacheBytes for one volume; 0: no bound
 	Planner          membership.PlannerOptions
-	Owner            raid.OwnerConfig // timing and memory only
+	Owner            owner.Config // timing and memory only
 }
 
 // Node is one process of the cluster. It only combines its parts: each concern has a struct of its own.

@@ -7,6 +7,7 @@ import (
 
 	"clade/cluster/wire"
 	"clade/raid"
+	"clade/raid/owner"
 )
 
 // PeerUp says that a peer is connected.
@@ -57,7 +58,7 @@ func (n *Node) diskMoved(d raid.DiskID) {
 	if row.Node == n.opt.ID {
 		up = n.disks.open.Has(d)
 	}
-	n.vols.tell(d, func(o *raid.Owner) { o.Connected(n.now, d, up) })
+	n.vols.tell(d, func(o *owner.Owner) { o.Connected(n.now, d, up) })
 }
 
 // reach returns the disks that this node can use now.
@@ -82,7 +83,7 @@ func (n *Node) DiskState(nowNs int64, d raid.DiskID, up bool, has []raid.Holding
 	}
 	n.ready.event(Event{Kind: EventDisk, Disk: d, Text: why, Bad: !up})
 	if row := n.group.State().Disk(d); row == nil || row.Node == n.opt.ID { // otherwise its number belongs to a disk of another node by now
-		n.vols.tell(d, func(o *raid.Owner) { o.Connected(n.now, d, up) })
+		n.vols.tell(d, func(o *owner.Owner) { o.Connected(n.now, d, up) })
 	}
 	n.disks.odd = slices.DeleteFunc(n.disks.odd, func(o oddShards) bool { return o.disk == d })
 	for _, v := range n.vols {

@@ -7,6 +7,7 @@ import (
 	"clade/cluster/front"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/owner"
 )
 
 // volume is what a node keeps of one volume, besides what initiators see of it.
@@ -18,7 +19,7 @@ type volume struct {
 	fence    raid.Epoch       // highest fence of a disk that refused our owner (B: L7)
 	behind   raid.DiskSet     // disks that were too old for our last owner; none once the volume is served
 	scrubbed raid.ScrubStatus // progress of scrubbing when this node last owned it
-	missed   *raid.Missed     // likewise
+	missed   *owner.Missed    // likewise
 	lossy    lossReports
 	keptTo   raid.Epoch // local disks keep shards that are no longer named until the state knows this epoch as active; 0: they keep none
 	making   []making   // shards that local disks make for its growth

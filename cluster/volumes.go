@@ -7,6 +7,7 @@ import (
 	"clade/cluster/paths"
 	"clade/cluster/wire"
 	"clade/raid"
+	"clade/raid/owner"
 )
 
 // volumes are those of the applied state, sorted by id. Its methods concern those whose owner is this node.
@@ -22,7 +23,7 @@ func (l volumes) of(id raid.VolumeID) *volume {
 }
 
 // tell calls tell for the owners of the volumes that a disk belongs to.
-func (l volumes) tell(d raid.DiskID, tell func(*raid.Owner)) {
+func (l volumes) tell(d raid.DiskID, tell func(*owner.Owner)) {
 	for _, v := range l {
 		if v.Owner != nil && v.Conf.Data.Member(d) != nil {
 			tell(v.Owner)

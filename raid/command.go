@@ -135,7 +135,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 		if m.InSync {
 			return nil, ErrSet
 		}
-		otherLayout{n}.rewind(c.Disk, m.Stale)
+		n.rewind(c.Disk, m.Stale)
 		m.InSync, m.Since, m.Stale = true, v.Epoch, 0
 		n.OldData = n.OldData && n.Short()
 	default:
@@ -155,7 +155,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 	if !f.SubsetOf(may) || len(f.And(z)) != 0 || c.C0 > c.End {
 		return nil, ErrSet
 	}
-	if !v.newPlaces().SubsetOf(f) {
+	if !v.CutoverDisks().SubsetOf(f) {
 		return nil, ErrTooFew
 	}
 	if !v.Suffices(f) && !(v.Unsure && len(v.GoneForGood) > 0) { // then only the disks know who is left

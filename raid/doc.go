@@ -1,12 +1,19 @@
-// Package raid is the data path of one volume: the arithmetic of extents, rows and regions, Reed-Solomon coding, and the Owner, which orders a
-// volume's reads and writes, replicates them to disks, and refills disks that return.
+// Package raid defines what all parts of Clade share about an erasure-coded volume: identifiers, the
+// volume's replicated state, its geometry, Reed-Solomon coding, and the messages between its owner
+// and its disks. The data path itself is in package owner. Both packages are pure: they have no
+// goroutine, clock, socket or file.
 //
-// It is pure: no goroutine, clock, socket or file. Events and the time go in; messages to disks, proposals to Raft and completed requests come
-// out. So production and the simulator run the same code. It knows nothing of AoE, leases or Raft itself: package cluster decides when an
-// owner's answers may leave, package membership applies its proposals, package store is the disks.
+// The rules are in docs/dev/protocol.md. Labels such as A.4.5, C18 and I4 in comments refer to that
+// page, and "B:" to its second part, reasons.md.
 //
-// The rules are in docs/dev/protocol.md; names such as A.4.5, C18 and I4 in comments refer to it, "B:" to its part B, reasons.md. Start reading with owner.go,
-// which lists the other files, and owner_api.go, which has its inputs and outputs. One write goes through queue.go, form.go and commit.go.
+// # Files
+//
+// Read ids.go, volume.go and geometry.go first.
+//
+//	state     volume.go, and command.go, which changes it; epochs.go, force.go, insynclist.go,
+//	          migration.go, relayout.go. Raft applies this code, so it is part of the format.
+//	data      geometry.go, coding.go, buffers.go
+//	messages  request.go and message.go (owner and disks); io.go and status.go (owner and node)
 //
 // # Layout
 //

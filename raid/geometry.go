@@ -20,36 +20,40 @@ func (l Layout) Validate() error {
 	return nil
 }
 
-// rowKey names a row: the k+m blocks with one block number in an extent's shards.
-type rowKey struct {
-	ext uint32
-	no  uint32
+// RowKey names a row: the k+m blocks with one block number in an extent's shards.
+type RowKey struct {
+	Extent uint32
+	Block  uint32
 }
 
-// regionKey names the region in which a row lies, over all shards of the extent.
-type regionKey struct {
-	ext    uint32
-	region uint32
+// RegionKey names the region in which a row lies, over all shards of the extent.
+type RegionKey struct {
+	Extent uint32
+	Region uint32
 }
 
-func (k rowKey) region() regionKey { return regionKey{k.ext, k.no / BlocksPerRegion} }
+// Region returns the region that contains the row.
+func (k RowKey) Region() RegionKey { return RegionKey{k.Extent, k.Block / BlocksPerRegion} }
 
-// span is the part of a request that lies in one block of one row.
-type span struct {
-	key  rowKey
-	role int // data role, 0..k-1
-	off  int // byte offset in the block
-	n    int // bytes
-	at   int // byte offset in the request's data
+// Row returns the row with index i within the region.
+func (k RegionKey) Row(i uint32) RowKey { return RowKey{k.Extent, k.Region*BlocksPerRegion + i} }
+
+// Span is the part of a request that lies in one block of one row.
+type Span struct {
+	Key   RowKey
+	Role  int // data role, 0..k-1
+	Off   int // byte offset in the block
+	Bytes int // bytes
+	At    int // byte offset in the request's data
 }
 
 // Geometry converts between a volume's addresses and its shards. No other file does. It is immutable.
 type Geometry struct {
-	layout  Layout
-	starts  []uint64 // first byte of each extent, and the end of the last
-	firsts  []uint64 // likewise the number of its first region, over all extents
-	extents []Extent
-	twins   []Twin // those that batches go to as they are
+	Layout  Layout
+	Starts  []uint64 // first byte of each extent, and the end of the last
+	Firsts  []uint64 // likewise the number of its first region, over all extents
+	Extents []Extent
+	Twins   []Twin // those that batches go to as they are
 	rotated int    // so many positions take turns with their roles
 }
 
@@ -57,23 +61,23 @@ type Geometry struct {
 func NewGeometry(v *Volume) *Geometry {
 	n := len(v.Extents) + 1
 	sums := make([]uint64, 2*n)
-	g := &Geometry{layout: v.Layout, extents: v.Extents, starts: sums[:n], firsts: sums[n:], rotated: v.Layout.Width() - v.Unrotated}
+	g := &Geometry{Layout: v.Layout, Extents: v.Extents, Starts: sums[:n], Firsts: sums[n:], rotated: v.Layout.Width() - v.Unrotated}
 	for i, x := range v.Extents {
-		g.starts[i+1] = g.starts[i] + x.MiB(v.Layout)*RegionBytes
-		g.firsts[i+1] = g.firsts[i] + uint64(x.Regions)
+		g.Starts[i+1] = g.Starts[i] + x.MiB(v.Layout)*RegionBytes
+		g.Firsts[i+1] = g.Firsts[i] + uint64(x.Regions)
 	}
 	if !v.Swapped && !v.Recodes() {
-		g.twins = v.Twins
+		g.Twins = v.Twins
 	}
 	return g
 }
 
-// extentAt returns the index of the extent that holds byte off.
-func (g *Geometry) extentAt(off uint64) int {
-	lo, hi := 0, len(g.extents)
+// ExtentAt returns the index of the extent that holds byte off.
+func (g *Geometry) ExtentAt(off uint64) int {
+	lo, hi := 0, len(g.Extents)
 	for hi-lo > 1 {
 		mid := (lo + hi) / 2
-		if g.starts[mid] <= off {
+		if g.Starts[mid] <= off {
 			lo = mid
 		} else {
 			hi = mid
@@ -82,71 +86,69 @@ func (g *Geometry) extentAt(off uint64) int {
 	return lo
 }
 
-// regions returns the number of regions of the volume, over all extents.
-func (g *Geometry) regions() uint64 { return g.firsts[len(g.extents)] }
+// Regions returns the number of regions of the volume, over all extents.
+func (g *Geometry) Regions() uint64 { return g.Firsts[len(g.Extents)] }
 
-// regionAt returns the n-th region of the volume, over all extents.
-func (g *Geometry) regionAt(n uint64) regionKey {
-	behind, _ := slices.BinarySearch(g.firsts, n+1)
-	return regionKey{uint32(behind - 1), uint32(n - g.firsts[behind-1])}
+// RegionAt returns the n-th region of the volume, over all extents.
+func (g *Geometry) RegionAt(n uint64) RegionKey {
+	behind, _ := slices.BinarySearch(g.Firsts, n+1)
+	return RegionKey{uint32(behind - 1), uint32(n - g.Firsts[behind-1])}
 }
 
-// spans appends the parts of [off, off+n) to dst, in order of address, each within one block.
-func (g *Geometry) spans(dst []span, off uint64, n int) []span {
-	unit, k := uint64(g.layout.UnitBytes), uint64(g.layout.K)
+// Spans appends the parts of [off, off+n) to dst, in order of address, each within one block.
+func (g *Geometry) Spans(dst []Span, off uint64, n int) []Span {
+	unit, k := uint64(g.Layout.UnitBytes), uint64(g.Layout.K)
 	for at := 0; at < n; {
-		x := g.extentAt(off)
-		in := off - g.starts[x]
+		x := g.ExtentAt(off)
+		in := off - g.Starts[x]
 		u := in / unit
 		shardOff := u/k*unit + in%unit
-		s := span{
-			key:  rowKey{uint32(x), uint32(shardOff / BlockBytes)},
-			role: int(u % k),
-			off:  int(shardOff % BlockBytes),
-			at:   at,
+		s := Span{
+			Key:  RowKey{uint32(x), uint32(shardOff / BlockBytes)},
+			Role: int(u % k),
+			Off:  int(shardOff % BlockBytes),
+			At:   at,
 		}
-		s.n = min(BlockBytes-s.off, n-at)
+		s.Bytes = min(BlockBytes-s.Off, n-at)
 		dst = append(dst, s)
-		at += s.n
-		off += uint64(s.n)
+		at += s.Bytes
+		off += uint64(s.Bytes)
 	}
 	return dst
 }
 
-// spansOf appends the parts of a request to dst, in the order of its data.
-func (g *Geometry) spansOf(dst []span, io *IO) []span {
+// SpansOf appends the parts of a request to dst, in the order of its data.
+func (g *Geometry) SpansOf(dst []Span, io *IO) []Span {
 	if len(io.Pieces) == 0 {
-		return g.spans(dst, io.Offset, io.Bytes)
+		return g.Spans(dst, io.Offset, io.Bytes)
 	}
 	at := 0
 	for _, p := range io.Pieces {
 		from := len(dst)
-		dst = g.spans(dst, p.Offset, p.Bytes)
+		dst = g.Spans(dst, p.Offset, p.Bytes)
 		for i := range dst[from:] {
-			dst[from+i].at += at
+			dst[from+i].At += at
 		}
 		at += p.Bytes
 	}
 	return dst
 }
 
-// address returns the first byte of the volume that the block of a data role in a row holds: the inverse of spans.
-func (g *Geometry) address(key rowKey, role int) uint64 {
-	unit, k := uint64(g.layout.UnitBytes), uint64(g.layout.K)
-	shardOff := uint64(key.no) * BlockBytes
-	return g.starts[key.ext] + (shardOff/unit*k+uint64(role))*unit + shardOff%unit
+// Address returns the first byte of the volume that the block of a data role in a row holds: the inverse of spans.
+func (g *Geometry) Address(key RowKey, role int) uint64 {
+	unit, k := uint64(g.Layout.UnitBytes), uint64(g.Layout.K)
+	shardOff := uint64(key.Block) * BlockBytes
+	return g.Starts[key.Extent] + (shardOff/unit*k+uint64(role))*unit + shardOff%unit
 }
 
-// Address returns the first byte of the volume that data role `role` holds in block no of an extent's shards.
-func (g *Geometry) Address(ext, no uint32, role int) uint64 { return g.address(rowKey{ext, no}, role) }
-
-// Holds reports whether that block has an address at all: see Extent.Unused.
+// Holds reports whether the block of a data role in row no of an extent has
+// an address at all: see Extent.Unused.
 func (g *Geometry) Holds(ext, no uint32, role int) bool {
-	return g.Address(ext, no, role) < g.starts[ext+1]
+	return g.Address(RowKey{ext, no}, role) < g.Starts[ext+1]
 }
 
-// position returns where in Extent.Shards a role's block lies in region r: parity rotates by region.
-func (g *Geometry) position(region uint32, role int) int {
+// Position returns where in Extent.Shards a role's block lies in region r: parity rotates by region.
+func (g *Geometry) Position(region uint32, role int) int {
 	if role >= g.rotated {
 		return role
 	}
@@ -162,14 +164,14 @@ func (g *Geometry) roleOf(region uint32, pos int) int {
 	return int((uint32(pos) + w - region%w) % w)
 }
 
-// placement returns where the block of a role in a row lies.
-func (g *Geometry) placement(key rowKey, role int) Placement {
-	return g.extents[key.ext].Shards[g.position(key.no/BlocksPerRegion, role)]
+// Placement returns where the block of a role in a row lies.
+func (g *Geometry) Placement(key RowKey, role int) Placement {
+	return g.Extents[key.Extent].Shards[g.Position(key.Block/BlocksPerRegion, role)]
 }
 
 // RoleOn returns the role that disk d plays in a region of an extent, or -1.
 func (g *Geometry) RoleOn(d DiskID, ext, region uint32) int {
-	for pos, p := range g.extents[ext].Shards {
+	for pos, p := range g.Extents[ext].Shards {
 		if p.Disk == d {
 			return g.roleOf(region, pos)
 		}
@@ -177,24 +179,24 @@ func (g *Geometry) RoleOn(d DiskID, ext, region uint32) int {
 	return -1
 }
 
-// held returns what disk d has of a region of an extent, in its shard or twin: which role, and the generation; role -1: nothing.
-func (g *Geometry) held(d DiskID, k regionKey) (role int, gen uint64) {
-	for pos, p := range g.extents[k.ext].Shards {
+// Held returns what disk d has of a region of an extent, in its shard or twin: which role, and the generation; role -1: nothing.
+func (g *Geometry) Held(d DiskID, k RegionKey) (role int, gen uint64) {
+	for pos, p := range g.Extents[k.Extent].Shards {
 		if p.Disk == d {
-			return g.roleOf(k.region, pos), p.Gen
+			return g.roleOf(k.Region, pos), p.Gen
 		}
 	}
-	for _, t := range g.twins {
-		if t.Disk == d && t.Extent == k.ext {
-			return g.roleOf(k.region, t.Position), t.Gen
+	for _, t := range g.Twins {
+		if t.Disk == d && t.Extent == k.Extent {
+			return g.roleOf(k.Region, t.Position), t.Gen
 		}
 	}
 	return -1, 0
 }
 
-// rowText tells an operator of a row that cannot be read.
-func (g *Geometry) rowText(k rowKey) string {
-	return fmt.Sprintf("extent %d block %d (volume offset %d) has fewer than %d good blocks", k.ext, k.no, g.address(k, 0), g.layout.K)
+// RowText tells an operator of a row that cannot be read.
+func (g *Geometry) RowText(k RowKey) string {
+	return fmt.Sprintf("extent %d block %d (volume offset %d) has fewer than %d good blocks", k.Extent, k.Block, g.Address(k, 0), g.Layout.K)
 }
 
 // ExtentRegions returns the number of 1 MiB regions of each shard of extents for a volume of sizeBytes when an extent holds
@@ -212,7 +214,6 @@ func ExtentRegions(l Layout, sizeBytes, extentBytes uint64) []uint32 {
 	return out
 }
 
-// BlockPlacement returns where the block of a role in a row lies: roles below k carry data.
-func (g *Geometry) BlockPlacement(extent, block uint32, role int) Placement {
-	return g.placement(rowKey{extent, block}, role)
-}
+// RowSpread returns the distance between a row's first and last data block. An initiator with a smaller window sends the last only when the first is
+// answered: at an MTU of 1500 the 64 frames of Linux are 64 KiB, one stripe unit.
+func (g *Geometry) RowSpread() uint64 { return uint64(g.Layout.K-1) * uint64(g.Layout.UnitBytes) }

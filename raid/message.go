@@ -15,7 +15,8 @@ type Block struct {
 // then. The disk keeps a version that an earlier write has brought, if no later write can have passed it by (Touch). Older disks refuse such a Fill,
 // as they know no such block.
 //
-// In a record it says that a parity fits its data no more: the row has holes, and was written beside them (holes.go). From feature level 7 on.
+// In a record it says that a parity fits its data no more: the row has holes, and was written
+// beside them (raid/owner/encode.go). From feature level 7 on.
 const LostBlock = 1 << 31
 
 // Lost reports whether the data of the block are lost.
@@ -133,4 +134,12 @@ type DiskReply struct {
 	R       Seq      // Read: seq of the last change applied in place in that region
 
 	Done func() // Read: to be called when nobody refers to its blocks any more; nil: nobody waits for that
+}
+
+// Holding describes what a disk has of a volume when its node begins to use it.
+type Holding struct {
+	Vol   VolumeID
+	Gen   uint64 // the highest generation of its shards
+	Start Epoch  // the last epoch that the disk was started in
+	MiB   uint64 // size of its shards
 }

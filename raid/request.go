@@ -138,3 +138,6 @@ type ReqMake struct {
 	New    bool       // the disk is none of the volume's yet: what it has of it is left over, and it is fenced for Epoch (T12)
 	Active Epoch      // as in ReqShards
 }
+
+// MissedBlocksMax is the most blocks of a region that are copied individually. A Fill with more is of the whole region, except for lost blocks.
+const MissedBlocksMax = BlocksPerRegion / 2

@@ -5,36 +5,19 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
-// A Read that would have to wait for the device is left to it, while the disk executes the next requests. So the device has as many reads in flight
-// as were requested. When it has read the data, the Read is executed as if it had just arrived. If the data are outdated by then, a goroutine that
-// may wait executes it.
-//
-// By then the disk may no longer have the versions as of S, as later records and Fills have overwritten them. So the reply contains what is committed
-// now, and r tells the owner if any of that is later than S (B: C14).
-
-// DeviceRead is one asynchronous read of a device. P belongs to the device until the read has ended; Err is its result.
-type DeviceRead struct {
-	P   []byte // whole pages, from where one begins in memory
-	Off int64
-	Err error
-
+// pendingRead is a Read request whose data the device is reading.
+type pendingRead struct {
+	io      device.Read // its Context points back here
 	req     *raid.ReqRead
 	loan    *raid.Loan // the loan behind P; nil: a reply refers to it
 	written uint64     // pages of checksums until it began
 	passed  bool       // something was written there since, so the data may be old
 }
 
-// asyncReader is a Device that reads by itself, past its cache. StartReads starts the first reads of list and returns their number; 0 if it cannot do
-// that at all. Each rings bell, an eventfd, at its end. EndedReads appends those that have ended, in any order, and does not wait.
-type asyncReader interface {
-	StartReads(list []*DeviceRead, bell int) int
-	EndedReads(list []*DeviceRead) []*DeviceRead
-}
-
 const (
-	asyncReadsMax    = 128      // in flight at a time
 	readNowBytesMax  = 64 << 10 // longer ones are executed by a goroutine that may take its time
 	onceReadBitsMax  = 1 << 25  // 4 MiB for 128 GiB
 	onceReadBitsWord = 64
@@ -42,22 +25,22 @@ const (
 
 // reader executes Reads, and holds those that were left to the device.
 type reader struct {
-	dev   Device
+	dev   device.Device
 	super *super
 	pages *checksums
 	left  *left
-	cache int64       // bytes of the device that the kernel should be able to cache
-	async asyncReader // nil: the device does not read by itself
+	cache int64              // bytes of the device that the kernel should be able to cache
+	async device.AsyncReader // nil: the device does not read by itself
 	bell  int
 	under int
-	next  []*DeviceRead      // to be started at the end of this Step
-	begun []*DeviceRead      // started, and not executed yet
-	ended []*DeviceRead      // to be executed
-	free  []*DeviceRead      // for reuse
+	next  []*device.Read     // to be started at the end of this Step
+	begun []*pendingRead     // started, and not executed yet
+	ended []*device.Read     // to be executed
+	free  []*pendingRead     // for reuse
 	again []raid.DiskRequest // to be executed by a goroutine that may wait
 	wait  bool               // set while such a one is being executed
 	late  bool               // the current Read arrived before requests that were executed already
-	have  *DeviceRead        // data that were read for the current Read; nil: none
+	have  *pendingRead       // data that were read for the current Read; nil: none
 	once  onceRead
 
 	slices [][]byte   // for the blocks of the next answers
@@ -70,7 +53,7 @@ type reader struct {
 // ReadAsync lets the device read asynchronously if it can, and signal the eventfd bell at the end; then call EndReads. Call ReadAsync before the first
 // Step.
 func (d *Disk) ReadAsync(bell int) {
-	if dev, ok := d.dev.(asyncReader); ok && !inMemory(d.dev) {
+	if dev, ok := d.dev.(device.AsyncReader); ok && !device.InMemory(d.dev) {
 		d.reads.async, d.reads.bell = dev, bell
 	}
 }
@@ -82,7 +65,7 @@ func (a *reader) kept(off int64, n int) *raid.Loan {
 		return nil
 	}
 	loan := Lend(n)
-	if !readCached(a.dev, loan.Bytes, off) {
+	if !device.ReadCached(a.dev, loan.Bytes, off) {
 		loan.Done()
 		return nil
 	}
@@ -91,7 +74,7 @@ func (a *reader) kept(off int64, n int) *raid.Loan {
 
 // mayLeave reports whether the device can take another read.
 func (a *reader) mayLeave() bool {
-	return a.async != nil && !a.wait && a.have == nil && a.under+len(a.next) < asyncReadsMax
+	return a.async != nil && !a.wait && a.have == nil && a.under+len(a.next) < device.AsyncReadsMax
 }
 
 // leave lets the device read n bytes at off for r. It returns false if that is not possible or not worthwhile.
@@ -104,13 +87,14 @@ func (a *reader) leave(r *raid.ReqRead, off int64, n int, whole bool) bool {
 		a.once.add(off, a.dev.Size(), a.cache)
 	}
 	if len(a.free) == 0 {
-		a.free = append(a.free, &DeviceRead{})
+		a.free = append(a.free, &pendingRead{})
 	}
 	last := len(a.free) - 1
 	x := a.free[last]
 	a.free = a.free[:last]
-	*x = DeviceRead{P: loan.Bytes, Off: off, req: r, loan: loan, written: a.pages.written}
-	a.next = append(a.next, x)
+	*x = pendingRead{req: r, loan: loan, written: a.pages.written}
+	x.io = device.Read{P: loan.Bytes, Off: off, Context: x}
+	a.next = append(a.next, &x.io)
 	return true
 }
 
@@ -135,32 +119,32 @@ func (a *reader) prefetch(vols volumes, reqs []raid.DiskRequest) {
 			continue
 		}
 		if p := a.pages.cached(chunk, id.page(v.id)); p != nil && p.has(block) && v.newest(id, r.S) == nil {
-			prefetch(a.dev, a.super.blockOffset(chunk, block), int64(r.Count)*raid.BlockBytes)
+			device.Prefetch(a.dev, a.super.blockOffset(chunk, block), int64(r.Count)*raid.BlockBytes)
 		}
 	}
 }
 
 // got returns the n bytes at off if they were read for the current Read.
 func (a *reader) got(off int64, n int) []byte {
-	if a.have == nil || a.have.passed || off < a.have.Off || off+int64(n) > a.have.Off+int64(len(a.have.P)) {
+	if a.have == nil || a.have.passed || off < a.have.io.Off || off+int64(n) > a.have.io.Off+int64(len(a.have.io.P)) {
 		return nil
 	}
-	at := off - a.have.Off
-	return a.have.P[at : at+int64(n) : at+int64(n)]
+	at := off - a.have.io.Off
+	return a.have.io.P[at : at+int64(n) : at+int64(n)]
 }
 
 // pass notes that sorted blocks were written in place. Data that were read there meanwhile may be older, and no checksum tells (B: C33).
 func (a *reader) pass(puts []put) {
 	for _, x := range a.begun {
-		i, _ := slices.BinarySearchFunc(puts, x.Off, func(q put, off int64) int { return cmp.Compare(q.off, off) })
-		x.passed = x.passed || i < len(puts) && puts[i].off < x.Off+int64(len(x.P)) && !mutated("C33a")
+		i, _ := slices.BinarySearchFunc(puts, x.io.Off, func(q put, off int64) int { return cmp.Compare(q.off, off) })
+		x.passed = x.passed || i < len(puts) && puts[i].off < x.io.Off+int64(len(x.io.P)) && !mutated("C33a")
 	}
 }
 
 // passed is like pass for n bytes that were written beside the journal.
 func (a *reader) passed(off int64, n int) {
 	for _, x := range a.begun {
-		x.passed = x.passed || off < x.Off+int64(len(x.P)) && x.Off < off+int64(n)
+		x.passed = x.passed || off < x.io.Off+int64(len(x.io.P)) && x.io.Off < off+int64(n)
 	}
 }
 
@@ -191,8 +175,11 @@ func (a *reader) start() {
 	}
 	n := a.async.StartReads(a.next, a.bell)
 	a.under += n
-	a.begun = append(a.begun, a.next[:n]...)
-	for _, x := range a.next[n:] {
+	for _, r := range a.next[:n] {
+		a.begun = append(a.begun, r.Context.(*pendingRead))
+	}
+	for _, r := range a.next[n:] {
+		x := r.Context.(*pendingRead)
 		x.loan.Done()
 		a.again = append(a.again, x.req)
 	}
@@ -221,15 +208,16 @@ func (d *Disk) endReads(out []raid.DiskReply) []raid.DiskReply {
 	}
 	left := a.ended[:0]
 	a.late = true
-	for _, x := range a.ended {
-		if d.left.hurried && len(x.P) > readNowBytesMax {
-			left = append(left, x)
+	for _, r := range a.ended {
+		x := r.Context.(*pendingRead)
+		if d.left.hurried && len(x.io.P) > readNowBytesMax {
+			left = append(left, r)
 			continue
 		}
-		if a.have = x; x.Err == nil {
+		if a.have = x; x.io.Err == nil {
 			out = d.step(out, x.req)
 		}
-		if a.have = nil; x.Err != nil || d.left.waits {
+		if a.have = nil; x.io.Err != nil || d.left.waits {
 			d.left.waits = false
 			a.again = append(a.again, x.req)
 		}
@@ -242,15 +230,15 @@ func (d *Disk) endReads(out []raid.DiskReply) []raid.DiskReply {
 	return out
 }
 
-// giveBack keeps a DeviceRead for reuse.
-func (a *reader) giveBack(x *DeviceRead) {
+// giveBack keeps a pendingRead for reuse.
+func (a *reader) giveBack(x *pendingRead) {
 	if x.loan != nil {
 		x.loan.Done()
 	}
 	last := len(a.begun) - 1
 	a.begun[slices.Index(a.begun, x)], a.begun[last] = a.begun[last], nil
 	a.begun = a.begun[:last]
-	*x = DeviceRead{}
+	*x = pendingRead{}
 	a.free = append(a.free, x)
 }
 

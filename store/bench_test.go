@@ -8,6 +8,7 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // BenchmarkPrepare measures durable Prepares per second with so many in each group commit, and the share of what the same device
@@ -22,10 +23,10 @@ func BenchmarkPrepare(b *testing.B) {
 // benchPrepare writes to so many places.
 func benchPrepare(b *testing.B, records, blocks int, places uint32) {
 	path := filepath.Join(b.TempDir(), "disk")
-	if err := store.CreateFile(path, 512<<20); err != nil {
+	if err := device.CreateFile(path, 512<<20); err != nil {
 		b.Fatal(err)
 	}
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -82,7 +83,7 @@ func benchPrepare(b *testing.B, records, blocks int, places uint32) {
 }
 
 // rawTime returns how long a sequential write of n bytes and a sync take, at the best of several tries of many.
-func rawTime(b *testing.B, dev store.Device, n int) time.Duration {
+func rawTime(b *testing.B, dev device.Device, n int) time.Duration {
 	b.Helper()
 	buf := make([]byte, n)
 	for i := range buf {

@@ -5,8 +5,10 @@ import (
 	"math/bits"
 )
 
-// A region that was never written has no checksums on the device: the checkpoint says so, with a bit for each chunk. So shards of any size are made and
-// emptied at once, and their first write makes the page. Disks of format 2 have no such bits, and write a page for each region of a new shard (fresh.go).
+// A region that was never written has no checksums on the device: the checkpoint says so, with a
+// bit for each chunk. So shards of any size are made and emptied at once, and their first write
+// makes the page. Disks of format 2 have no such bits, and write a page for each region of a new
+// shard (shardinit.go).
 
 // chunkSet is a set of chunks of the disk. nil is the empty set, which cannot change.
 type chunkSet []uint64

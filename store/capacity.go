@@ -4,10 +4,11 @@ import (
 	"fmt"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 // CapacityMiB returns how many MiB of shards a formatted device has room for.
-func CapacityMiB(dev Device) (uint64, error) {
+func CapacityMiB(dev device.Device) (uint64, error) {
 	all, err := readSupers(dev)
 	if err != nil {
 		return 0, fmt.Errorf("store: %w", err)
@@ -16,7 +17,7 @@ func CapacityMiB(dev Device) (uint64, error) {
 }
 
 // Room returns what CapacityMiB will be once Format has made a device a disk.
-func Room(dev Device) (uint64, error) {
+func Room(dev device.Device) (uint64, error) {
 	s, err := plan(dev.Size(), 0)
 	if err != nil {
 		return 0, err
@@ -77,7 +78,7 @@ func (c *checkpoints) twice() string {
 		}
 	}
 	switch {
-	case inMemory(c.dev):
+	case device.InMemory(c.dev):
 		return "the disk is in memory"
 	case c.super.version < formatLong && c.pages.blank == nil && c.space.stateBytes(0, 0)+chunkSetBytes(c.super.regions) > c.super.imageBytes:
 		return "its room for checkpoints is full: delete a volume"

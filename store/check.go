@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 // Damage is one inconsistency.
@@ -49,7 +50,7 @@ func (r *CheckReport) add(d Damage) {
 // Check reads a disk that is not open and compares every structure and every block with its checksum. It writes nothing. An error means that it could
 // not continue; inconsistencies are in the report. Blocks that the next Open will write again from the journal are not judged in place. progress is
 // called with the number of regions done and in all.
-func Check(dev Device, progress func(done, total uint64)) (CheckReport, error) {
+func Check(dev device.Device, progress func(done, total uint64)) (CheckReport, error) {
 	var rep CheckReport
 	checkSupers(dev, &rep)
 	d, img, err := load(dev, Config{CacheBytes: 1 << 20})
@@ -85,11 +86,11 @@ func Check(dev Device, progress func(done, total uint64)) (CheckReport, error) {
 }
 
 // checkSupers reports invalid superblocks and images. A power cut may tear one of two; if both are invalid that is damage.
-func checkSupers(dev Device, rep *CheckReport) {
+func checkSupers(dev device.Device, rep *CheckReport) {
 	valid := 0
 	for i := range int64(2) {
 		b := make([]byte, pageBytes)
-		if err := readFull(dev, b, i*pageBytes); err != nil {
+		if err := device.ReadFull(dev, b, i*pageBytes); err != nil {
 			rep.add(Damage{Place: "superblock", Offset: i * pageBytes, Text: err.Error()})
 		} else if _, err := decodeSuper(b); err == nil {
 			valid++
@@ -216,9 +217,9 @@ func (c *checksums) checkRegion(rep *CheckReport, v *volume, s shard, region uin
 }
 
 // readRegion reads a region, block by block if reading all of it fails.
-func (s *super) readRegion(dev Device, chunk uint64) []byte {
+func (s *super) readRegion(dev device.Device, chunk uint64) []byte {
 	b := make([]byte, raid.RegionBytes)
-	if err := readFull(dev, b, s.dataOffset(chunk)); err != nil {
+	if err := device.ReadFull(dev, b, s.dataOffset(chunk)); err != nil {
 		b, _ = s.readBlocks(dev, chunk, 0, raid.BlocksPerRegion)
 	}
 	return b

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 // Under load a checkpoint is done in steps, so that no group waits for it (S4): 1. With a group, the state of the volumes is copied. 2. When that
@@ -42,7 +43,7 @@ type sliced struct {
 // checkpoints makes what is in place durable, then the state of the volumes, and then frees the journal (S4). It knows the newest checkpoint and the
 // one in progress.
 type checkpoints struct {
-	dev      Device
+	dev      device.Device
 	super    *super // of the newest
 	pages    *checksums
 	jrn      *journal
@@ -259,14 +260,14 @@ func (c *checkpoints) writeImage(nowNs int64) error {
 	next.incarnation = c.jrn.incarnation
 	behind := encodeHeld(c.cp.held, &next, c.roomBehind(next.image, len(img)))
 	img = append(img, behind...)
-	if err := writeFull(c.dev, wholePages(img), next.imageAt(next.image)); err != nil {
+	if err := device.WriteFull(c.dev, wholePages(img), next.imageAt(next.image)); err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
 	c.room = img
 	if err := next.writeMirror(c.dev, img); err != nil {
 		return err
 	}
-	if err := writeFull(c.dev, next.encode(), int64(next.seq%2)*pageBytes); err != nil {
+	if err := device.WriteFull(c.dev, next.encode(), int64(next.seq%2)*pageBytes); err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
 	c.cp.next, c.cp.phase = &next, slicedImage

@@ -6,12 +6,13 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 // checksums has the pages of a disk's regions: some in memory, all on the device. It knows which of them cannot be read now.
 type checksums struct {
 	pageCache
-	dev       Device
+	dev       device.Device
 	super     *super // of the newest checkpoint
 	vols      *volumes
 	nowNs     int64             // the disk's clock
@@ -164,7 +165,7 @@ func (c *checksums) write(n int) error {
 			p.stamp = c.super.seq + 1
 			p.which = 1 - p.which
 			p.encode(b)
-			if err := writeFull(c.dev, b, c.super.pageOffset(p.chunk, p.which)); err != nil {
+			if err := device.WriteFull(c.dev, b, c.super.pageOffset(p.chunk, p.which)); err != nil {
 				return fmt.Errorf("checkpoint: %w", err)
 			}
 		}

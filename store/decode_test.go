@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 // sliceDevice is bytes in memory.
@@ -110,7 +111,7 @@ func someGroup() *group {
 // formed appends a group and writes it.
 func formed(j *journal, g *group) error {
 	b, off := j.form(g)
-	return writeDurable(j.dev, b, off)
+	return device.WriteDurable(j.dev, b, off)
 }
 
 // A group comes back as it was written.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 // Config holds the options for opening a disk. Zero fields get the documented defaults.
@@ -23,7 +24,7 @@ type Config struct {
 
 // Disk is an open disk. One goroutine at a time, the holder of the disk, calls its methods. Only SyncJob.Run may run in others.
 type Disk struct {
-	dev     Device
+	dev     device.Device
 	cfg     Config
 	super   *super // of the newest checkpoint
 	jrn     journal
@@ -157,7 +158,7 @@ func (d *Disk) endSync(job *SyncJob, err error) {
 	if !ok {
 		return
 	}
-	if full := d.jrn.used() > d.jrn.size*3/8; d.left.hurried && (full || !inMemory(d.dev)) {
+	if full := d.jrn.used() > d.jrn.size*3/8; d.left.hurried && (full || !device.InMemory(d.dev)) {
 		d.left.sync = true
 		d.left.soon = full || d.saved.writing()
 		return
@@ -215,7 +216,7 @@ func (d *Disk) settle() {
 	g := d.jrn.inflight
 	d.jrn.inflight, d.busy.settled = nil, true
 	for i := range g.job.beside {
-		d.reads.passed(g.job.beside[i].off, len(g.job.beside[i].bytes))
+		d.reads.passed(g.job.beside[i].Off, len(g.job.beside[i].Bytes))
 	}
 	d.jrn.vouched = max(d.jrn.vouched, g.lsn-1)
 	if len(g.entries) == 0 {

@@ -6,6 +6,7 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/disktest"
 )
 
@@ -134,7 +135,7 @@ func TestCheckFindsWhatWasSpoilt(t *testing.T) {
 }
 
 // find returns where the block lies in the data area: its last copy on the device.
-func find(t *testing.T, dev store.Device, block []byte) int64 {
+func find(t *testing.T, dev device.Device, block []byte) int64 {
 	t.Helper()
 	b := make([]byte, len(block))
 	for off := dev.Size() - 4096; off >= 0; off -= 4096 {

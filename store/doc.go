@@ -2,15 +2,24 @@
 // checksum for every block. It implements the disk's side of the protocol, A.3 in docs/dev/protocol.md: which requests of a volume's owner a disk
 // accepts, and how it answers. It does not know nodes, networks or Raft, and never decides by itself what data are valid.
 //
-// Start reading with step.go, which executes requests. The disk's parts own their state: the journal (journal.go, and room.go, which divides it among
-// volumes), checkpoints, checksums, the applier, which writes blocks in place (applying.go), the reader (inplace.go, asyncread.go), and the space for
-// shards. apply.go says when they work in the background, open.go recovers a disk, and hurry.go says who may wait.
+// Read step.go first, which executes requests, then disk.go and journal.go. Files and block devices
+// are in package device.
+//
+//	journal     journal.go, entry.go, record.go, overlay.go, quota.go, syncjob.go
+//	write-back  background.go, writeback.go, checkpoints.go, resync.go, resyncprogress.go
+//	write once  longwrites.go, regionmove.go, freechunks.go
+//	reads       read.go, asyncread.go, checksums.go, page.go, regionscan.go
+//	allocation  volume.go, shards.go, shard.go, shardinit.go, space.go, blank.go, capacity.go
+//	format      super.go, format.go, convert.go, mirror.go, insynclist.go, metadatabackup.go
+//	recovery    open.go, check.go, salvage.go, survey.go
+//	identity    signature.go, partitions.go, multipath.go
+//	blocking    nonblocking.go says which callers may wait for the device
 //
 // A Disk has no goroutine and no clock. Step takes requests. BeginSync forms a group of the journal from what they have logged and returns a
 // SyncJob that writes it; EndSync returns the answers that had to wait until that was durable. Background applies, checkpoints and trims in
 // bounded pieces. The same device contents and calls give the same results.
 //
-// Only a SyncJob may run in another goroutine; records are written in place that way while the disk goes on (applying.go). Waking a goroutine
+// Only a SyncJob may run in another goroutine; records are written in place that way while the disk goes on (writeback.go). Waking a goroutine
 // takes about as long as many devices take to write, so there are two ways without: Start lets the kernel write the group and ring an eventfd
 // at the end, if the device bypasses the page cache; and a group that is Quick, on a disk in memory, is run at once. Everything else, and what
 // the kernel gives back because it would block, goes to a goroutine that may block.
@@ -22,14 +31,14 @@
 //
 //	   0  superblock A   4 KiB
 //	4096  superblock B   4 KiB    written alternately, unless one is corrupt; the valid one with the larger seq counts, if its image is valid
-//	8192  image A        imageBytes: the state of all volumes as of a checkpoint; behind it, what resyncs have filled (heldrun.go),
-//	                            and at its end a copy of the cluster's control state (copy.go)
+//	8192  image A        imageBytes: the state of all volumes as of a checkpoint; behind it, what resyncs have filled (resyncprogress.go),
+//	                            and at its end a copy of the cluster's control state (metadatabackup.go)
 //	      image B        imageBytes
 //	      journal        journalBytes, circular
 //	      pages          two copies of 4 KiB per region, written alternately
 //	      data           1 MiB per region; such a place is a chunk, and has two pages of its own
 //	      mirrors        copies of superblock and image, in the room that is left before and behind the data (mirror.go); beside them a page for
-//	                     marks, which show that two devices are the same storage (shared.go)
+//	                     marks, which show that two devices are the same storage (multipath.go)
 //
 // Superblock; the rest of its 4 KiB is zero:
 //
@@ -69,14 +78,14 @@
 // blank: its chunk's pages count for nothing, and it reads as zeros. So shards are made and emptied without writing pages. Behind the volumes an image has a
 // length u32, and the set of chunks of blank regions (blank.go). Journal entries are the same; those that make or empty shards make their regions blank.
 //
-// Version 4 differs in the journal. Of a record, long runs of blocks may lie in a free chunk, each block at the place that it has in its region (long.go). Such a record
+// Version 4 differs in the journal. Of a record, long runs of blocks may lie in a free chunk, each block at the place that it has in its region (longwrites.go). Such a record
 // has an entry of its own kind, which ends with a count u32 and for each run: its first block in the record u32, their number u32, the chunk u64, and the XXH3 of the
 // blocks u64. Neither the header's number of blocks nor its hash counts them. When a chunk has come to hold a whole region, that moves there: images show it.
 //
 // New disks have version 2, which every release reads. Their node converts them when no node goes back to a release that cannot read them (convert.go).
 //
 // Partitioning tools overwrite the beginning of a disk, and with it both superblocks. They are then restored from a mirror, or on disks that
-// were only used by releases without mirrors, from the images and the journal (remains.go).
+// were only used by releases without mirrors, from the images and the journal (salvage.go).
 //
 // # Rules
 //
@@ -92,7 +101,7 @@
 //	S7  After a failed write or sync the disk is not used again until it has been opened anew: the kernel may have dropped the data, and a
 //	    second sync would report success. The disk answers NackGone to everything.
 //	S8  Journal space is reserved before anything is logged. The quotas that owners were told add up to less than the journal can hold back,
-//	    whatever volumes came and went (room.go, B: L4, L12).
+//	    whatever volumes came and went (quota.go, B: L4, L12).
 //	S9  Before a Wipe overwrites or drops the first page, the volume is durably marked as damaged; the Wipe's own entry ends that.
 //	S10 All groups after a checkpoint belong to the same life of the disk, that is the time between two openings: a life begins with a
 //	    checkpoint before it appends anything.
@@ -109,7 +118,7 @@
 //	S17 Between the last checkpoint of one version and the first two of the next there is no group: a former release either finds everything or no disk.
 //
 //	S18 A long write goes only to a chunk that neither checkpoint on the disk names, nor anything since. Recovery may use either checkpoint, and writes to all
-//	    chunks that it names. For the same reason a new shard does not get a chunk that a region has left since (ground.go).
+//	    chunks that it names. For the same reason a new shard does not get a chunk that a region has left since (freechunks.go).
 //	S19 A place in such a chunk is written once until the region has moved there. Then versions that are in the journal may overwrite it, but
 //	    only after a later group has proved that the group of the long write was durable. Otherwise that group would look torn. A checkpoint is no
 //	    such proof, as it may rot.

@@ -7,16 +7,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"clade/store/device"
 )
 
 // TestADeviceWithALabelAtItsEndIsNotBlank, though its first MiB is.
 func TestADeviceWithALabelAtItsEndIsNotBlank(t *testing.T) {
 	const size = 70<<20 + 5*512
 	path := filepath.Join(t.TempDir(), "disk")
-	if err := CreateFile(path, size); err != nil {
+	if err := device.CreateFile(path, size); err != nil {
 		t.Fatal(err)
 	}
-	dev, err := OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +31,7 @@ func TestADeviceWithALabelAtItsEndIsNotBlank(t *testing.T) {
 			x.from += size
 		}
 		for _, test := range []struct{ write, want string }{{x.magic, x.what}, {strings.Repeat("\x00", len(x.magic)), ""}} {
-			if err := writeFull(dev, []byte(test.write), x.from); err != nil {
+			if err := device.WriteFull(dev, []byte(test.write), x.from); err != nil {
 				t.Fatal(err)
 			}
 			what, err := Occupied(dev)
@@ -41,7 +43,7 @@ func TestADeviceWithALabelAtItsEndIsNotBlank(t *testing.T) {
 			}
 		}
 	}
-	if err := writeFull(dev, []byte("former data"), size/2); err != nil {
+	if err := device.WriteFull(dev, []byte("former data"), size/2); err != nil {
 		t.Fatal(err)
 	}
 	if what, err := Occupied(dev); what != "" || err != nil {
@@ -73,14 +75,14 @@ func TestLabelsLieWhereOtherToolsWriteThem(t *testing.T) {
 		{2483200, 0x100000, "\x0d\xd0\x01\xc0", "VMware"},
 	} {
 		path := filepath.Join(t.TempDir(), "disk")
-		if err := CreateFile(path, x.size); err != nil {
+		if err := device.CreateFile(path, x.size); err != nil {
 			t.Fatal(err)
 		}
-		dev, err := OpenFile(path)
+		dev, err := device.OpenFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := writeFull(dev, []byte(x.bytes), x.at); err != nil {
+		if err := device.WriteFull(dev, []byte(x.bytes), x.at); err != nil {
 			t.Fatal(err)
 		}
 		if what, err := Occupied(dev); err != nil || !strings.Contains(what, x.want) {

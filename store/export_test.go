@@ -1,7 +1,9 @@
 package store
 
+import "clade/store/device"
+
 // StateRoom returns how many volumes without shards, or shards of 256 volumes, a checkpoint of a disk has room for.
-func StateRoom(dev Device) (volumes, shards uint64, err error) {
+func StateRoom(dev device.Device) (volumes, shards uint64, err error) {
 	all, err := readSupers(dev)
 	if err != nil {
 		return 0, 0, err
@@ -17,12 +19,6 @@ func (d *Disk) JournalHead() int64 { return d.jrn.head.off }
 func PinnedMaxOf(size int64) int64 { return (&journal{size: size}).pinnedBytesMax() }
 
 // On returns the job as it would be done on another device: a copy of the disk's, for a power cut in the midst of it.
-func (j *SyncJob) On(dev Device) *SyncJob {
+func (j *SyncJob) On(dev device.Device) *SyncJob {
 	return &SyncJob{dev: dev, g: j.g, bytes: j.bytes, off: j.off}
 }
-
-// What a device says of a write that was started and has not ended.
-var (
-	ErrUnderWay = errUnderWay
-	ErrAgain    = errAgain
-)

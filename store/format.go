@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 // FormatOptions says how a device is laid out; zero fields get the documented defaults.
@@ -36,7 +37,7 @@ func plan(size, j int64) (*super, error) {
 }
 
 // Format makes a device an empty disk. Unless forced, it refuses a device that holds any data; the error says which.
-func Format(dev Device, id Identity, opt FormatOptions) error {
+func Format(dev device.Device, id Identity, opt FormatOptions) error {
 	if what, err := Occupied(dev); err != nil {
 		return fmt.Errorf("store: %w", err)
 	} else if what != "" && !opt.Force {
@@ -47,8 +48,8 @@ func Format(dev Device, id Identity, opt FormatOptions) error {
 		return err
 	}
 	s.Identity = id
-	if p, ok := dev.(prewriter); ok {
-		if err := p.prewrite(s.journalOffset(), int64(s.journalBytes)); err != nil {
+	if p, ok := dev.(device.Prewriter); ok {
+		if err := p.Prewrite(s.journalOffset(), int64(s.journalBytes)); err != nil {
 			return fmt.Errorf("store: format: journal: %w", err)
 		}
 	}
@@ -66,25 +67,25 @@ func Format(dev Device, id Identity, opt FormatOptions) error {
 		writes = append(writes, patch{places[s.seq%2], encodeMirror(s, img)})
 	}
 	for _, w := range writes {
-		if err := writeFull(dev, w.b, w.off); err != nil {
+		if err := device.WriteFull(dev, w.b, w.off); err != nil {
 			return fmt.Errorf("store: format: %w", err)
 		}
 	}
 	if err := dev.Sync(); err != nil {
 		return fmt.Errorf("store: format: sync: %w", err)
 	}
-	if err := writeFull(dev, s.encode(), int64(s.seq%2)*pageBytes); err != nil {
+	if err := device.WriteFull(dev, s.encode(), int64(s.seq%2)*pageBytes); err != nil {
 		return fmt.Errorf("store: format: %w", err)
 	}
 	if err := dev.Sync(); err != nil {
 		return fmt.Errorf("store: format: sync: %w", err)
 	}
-	forgetPartitions(dev)
+	device.ForgetPartitions(dev)
 	return nil
 }
 
 // ReadIdentity returns which disk a device holds.
-func ReadIdentity(dev Device) (Identity, error) {
+func ReadIdentity(dev device.Device) (Identity, error) {
 	all, err := readSupers(dev)
 	if err != nil {
 		return Identity{}, fmt.Errorf("store: %w", err)
@@ -93,13 +94,13 @@ func ReadIdentity(dev Device) (Identity, error) {
 }
 
 // SetIdentity gives a formatted disk that is not open another identity, which the cluster has assigned.
-func SetIdentity(dev Device, id Identity) error {
+func SetIdentity(dev device.Device, id Identity) error {
 	_, err := Open(dev, Config{Identity: &id}) // a power cut may have interrupted a checkpoint: only recovery tells which one counts
 	return err
 }
 
 // VolumesOn returns how many volumes have shards on a disk that is not open.
-func VolumesOn(dev Device) (int, error) {
+func VolumesOn(dev device.Device) (int, error) {
 	has, err := HoldingsOn(dev)
 	return len(has), err
 }
@@ -108,7 +109,7 @@ func VolumesOn(dev Device) (int, error) {
 const blankBytes = 1 << 20
 
 // Wipe makes a device blank, so that no later search finds what it held.
-func Wipe(dev Device) error {
+func Wipe(dev device.Device) error {
 	var layouts []*super
 	if all, err := readSupers(dev); err == nil {
 		layouts = all[:1]
@@ -118,7 +119,7 @@ func Wipe(dev Device) error {
 	for _, s := range layouts { // first: otherwise a power cut could leave a disk that Repair restores
 		err := clearMirrors(dev, s)
 		if err == nil {
-			err = writeFull(dev, make([]byte, pageBytes), s.journalOffset())
+			err = device.WriteFull(dev, make([]byte, pageBytes), s.journalOffset())
 		}
 		if err != nil {
 			return fmt.Errorf("store: wipe: %w", err)
@@ -130,13 +131,13 @@ func Wipe(dev Device) error {
 	if err := dev.Sync(); err != nil {
 		return fmt.Errorf("store: wipe: sync: %w", err)
 	}
-	forgetPartitions(dev)
+	device.ForgetPartitions(dev)
 	return nil
 }
 
 // Occupied says in words what a device holds. It returns "" if it is blank: its first MiB is all zeros, no overwritten disk is behind that, and no
 // label that is known lies further back.
-func Occupied(dev Device) (string, error) {
+func Occupied(dev device.Device) (string, error) {
 	if dev.Size() < blankBytes {
 		return "", nil
 	}
@@ -151,4 +152,32 @@ func Occupied(dev Device) (string, error) {
 		return what, err
 	}
 	return endSignature(dev)
+}
+
+// Area is a part of a formatted device, in bytes.
+type Area struct {
+	Offset, Bytes int64
+}
+
+// DiskAreas says what lies where on a formatted device.
+type DiskAreas struct {
+	Image   Area // both copies of the state as of a checkpoint
+	Journal Area
+	Pages   Area // both copies of every region's checksums
+	Data    Area
+}
+
+// Areas returns what lies where, for tests that damage a disk in a place of their choice.
+func Areas(dev device.Device) (DiskAreas, error) {
+	all, err := readSupers(dev)
+	if err != nil {
+		return DiskAreas{}, fmt.Errorf("store: %w", err)
+	}
+	s := all[0]
+	return DiskAreas{
+		Image:   Area{s.imageAt(0), 2 * int64(s.imageBytes)},
+		Journal: Area{s.journalOffset(), int64(s.journalBytes)},
+		Pages:   Area{s.pagesOffset(), 2 * pageBytes * int64(s.regions)},
+		Data:    Area{s.dataOffset(0), s.dataOffset(s.regions) - s.dataOffset(0)},
+	}, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/disktest"
 )
 
@@ -15,11 +16,11 @@ var fourRegions = []raid.ShardRef{{Extent: 0, Gen: 1, Regions: 4}}
 // user drives one disk with one or more volumes as an owner would.
 type user struct {
 	t   *testing.T
-	dev store.Device
+	dev device.Device
 	d   *store.Disk
 }
 
-func newUser(t *testing.T, dev store.Device, journal int64) *user {
+func newUser(t *testing.T, dev device.Device, journal int64) *user {
 	t.Helper()
 	id := store.Identity{Cluster: [16]byte{1}, UUID: [16]byte{2}, Disk: 3}
 	if err := store.Format(dev, id, store.FormatOptions{JournalBytes: journal}); err != nil {
@@ -116,7 +117,7 @@ func (u *user) read(vol raid.VolumeID, e raid.Epoch, s raid.Seq, first, n uint32
 }
 
 // pagesAt returns where in the device a sequence of bytes begins.
-func pagesAt(t *testing.T, dev store.Device, what []byte) (at []int64) {
+func pagesAt(t *testing.T, dev device.Device, what []byte) (at []int64) {
 	for off := int64(0); off < dev.Size(); off += 1 << 20 {
 		b := make([]byte, min(1<<20, dev.Size()-off))
 		if _, err := dev.ReadAt(b, off); err != nil {

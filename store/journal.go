@@ -8,6 +8,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 const (
@@ -50,7 +51,7 @@ func (g *group) large() bool { return g.bytes() > bufBytesMax }
 
 // journal is the circular log. The groups from tail to head count.
 type journal struct {
-	dev         Device
+	dev         device.Device
 	vols        *volumes // whose records it keeps
 	base, size  int64
 	uuid        [16]byte
@@ -58,7 +59,7 @@ type journal struct {
 	current     uint64 // lsn of the first group after the checkpoint; the life that made the checkpoint wrote it (S10)
 	tail, head  position
 	buf         []byte     // of length 0, for form: that of the group being written
-	puts        []put      // for formApart: those of the group being written
+	apart       [][]byte   // for formApart: the blocks of the group being written
 	starts      []position // where each group from tail to head begins
 	fullAt      uint64     // lsn of the head when the journal was last full of records that cannot be applied
 	super       *super     // says where chunks are, for what lies beside the journal; nil: nothing does
@@ -130,10 +131,10 @@ func (j *journal) beginGroup() *SyncJob {
 	g := j.building
 	j.building = j.newGroup()
 	g.job = SyncJob{dev: j.dev, g: g}
-	if _, ok := j.dev.(gatherer); ok && inMemory(j.dev) {
+	if _, ok := j.dev.(device.Gatherer); ok && device.InMemory(j.dev) {
 		g.job.apart = j.formApart(g)
 	} else {
-		if j.long != nil && !inMemory(j.dev) {
+		if j.long != nil && !device.InMemory(j.dev) {
 			g.job.beside = j.long.plan(g, j.vols, j.size)
 		}
 		g.job.bytes, g.job.off = j.form(g)
@@ -211,25 +212,25 @@ func (j *journal) form(g *group) (bytes []byte, off int64) {
 }
 
 // formApart is like form, but does not copy the blocks: the result refers to their own memory.
-func (j *journal) formApart(g *group) span {
+func (j *journal) formApart(g *group) device.Span {
 	meta, off := j.formMeta(g)
-	clear(j.puts) // do not keep the last group's blocks alive
-	j.puts = j.puts[:0]
+	clear(j.apart) // do not keep the last group's blocks alive
+	j.apart = j.apart[:0]
 	for ; len(meta) > 0; meta = meta[pageBytes:] {
-		j.puts = append(j.puts, put{data: meta[:pageBytes]})
+		j.apart = append(j.apart, meta[:pageBytes])
 	}
 	for i := range g.entries {
 		for _, b := range g.entries[i].data() {
-			j.puts = append(j.puts, put{data: b.Data})
+			j.apart = append(j.apart, b.Data)
 		}
 	}
-	return span{off, j.puts}
+	return device.Span{Off: off, Blocks: j.apart}
 }
 
 // formMeta appends a group and returns its meta part, behind which there is room for the blocks.
 func (j *journal) formMeta(g *group) (bytes []byte, off int64) {
 	if int64(cap(j.buf)) < g.bytes() {
-		j.buf = alignedBytes(int(max(g.bytes(), bufBytesMin)))
+		j.buf = device.AlignedBytes(int(max(g.bytes(), bufBytesMin)))
 	}
 	w := buf{b: j.buf[:groupHeaderBytes]}
 	if cap(j.buf) > bufBytesMax {
@@ -292,7 +293,7 @@ func (j *journal) readHeader(off int64) (h header, ok bool, err error) {
 		return h, false, nil
 	}
 	b := make([]byte, pageBytes)
-	if err := readFull(j.dev, b, j.base+off); err != nil {
+	if err := device.ReadFull(j.dev, b, j.base+off); err != nil {
 		return h, false, err
 	}
 	return j.parseHeader(b, off)
@@ -312,7 +313,7 @@ func (j *journal) parseHeader(b []byte, off int64) (h header, ok bool, err error
 	h.body = b
 	if padded > pageBytes {
 		h.body = make([]byte, padded)
-		if err := readFull(j.dev, h.body, j.base+off); err != nil {
+		if err := device.ReadFull(j.dev, h.body, j.base+off); err != nil {
 			return h, false, err
 		}
 	}
@@ -383,7 +384,7 @@ func (j *journal) parse(h *header, blocksAt int64) (entries []entry, ok bool, er
 		return nil, false, nil
 	}
 	data := make([]byte, h.blocks*pageBytes)
-	if err := readFull(j.dev, data, j.base+blocksAt); err != nil && h.blocks > 0 {
+	if err := device.ReadFull(j.dev, data, j.base+blocksAt); err != nil && h.blocks > 0 {
 		return nil, false, err
 	}
 	for i := range entries {
@@ -417,10 +418,10 @@ func (j *journal) laterThan(lsn uint64) (later bool, unread int) {
 	b, mine := make([]byte, chunk), j.incarnation
 	for off := int64(0); off < j.size; off += chunk {
 		part := b[:min(chunk, j.size-off)]
-		each := readFull(j.dev, part, j.base+off) != nil
+		each := device.ReadFull(j.dev, part, j.base+off) != nil
 		for at := 0; at < len(part); at += pageBytes {
 			page := part[at : at+pageBytes]
-			if each && readFull(j.dev, page, j.base+off+int64(at)) != nil {
+			if each && device.ReadFull(j.dev, page, j.base+off+int64(at)) != nil {
 				unread++
 				continue
 			}

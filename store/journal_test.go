@@ -5,6 +5,7 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/disktest"
 )
 
@@ -28,7 +29,7 @@ func (u *user) after(ns int64) {
 }
 
 // journalAt returns where the journal of newUser's disks begins: at the first group.
-func journalAt(t *testing.T, dev store.Device) int64 {
+func journalAt(t *testing.T, dev device.Device) int64 {
 	t.Helper()
 	at := pagesAt(t, dev, []byte("CLGR"))
 	if len(at) == 0 {

@@ -5,12 +5,13 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/disktest"
 )
 
 // counter counts the bytes that are written to a device.
 type counter struct {
-	store.Device
+	device.Device
 	written int64
 }
 

@@ -8,16 +8,17 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // BenchmarkCheckpointBump measures how long single group commits take while the journal fills and is trimmed again and again, as a
 // runner drives a disk: the sync beside, Background at least every 4 ms. max/p50 is the bump that a checkpoint makes.
 func BenchmarkCheckpointBump(b *testing.B) {
 	path := filepath.Join(b.TempDir(), "disk")
-	if err := store.CreateFile(path, 3<<30); err != nil {
+	if err := device.CreateFile(path, 3<<30); err != nil {
 		b.Fatal(err)
 	}
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		b.Fatal(err)
 	}

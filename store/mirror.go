@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 // Mirrors are copies of a disk's head: the superblock of a checkpoint and the beginning of its image. Partitioning tools, installers and firmware
@@ -53,12 +54,12 @@ func (s *super) mirrorPlaces() []int64 {
 }
 
 // writeMirror writes the mirror of a checkpoint whose image, and what lies behind it, is img. It is durable when the superblock is.
-func (s *super) writeMirror(dev Device, img []byte) error {
+func (s *super) writeMirror(dev device.Device, img []byte) error {
 	places := s.mirrorPlaces()
 	if places == nil {
 		return nil
 	}
-	if err := writeFull(dev, encodeMirror(s, img), places[s.seq%2]); err != nil {
+	if err := device.WriteFull(dev, encodeMirror(s, img), places[s.seq%2]); err != nil {
 		return fmt.Errorf("checkpoint: mirror: %w", err)
 	}
 	return nil
@@ -88,10 +89,10 @@ type mirror struct {
 }
 
 // readMirrors returns the valid mirrors of a device with the layout s.
-func readMirrors(dev Device, s *super) (out []mirror) {
+func readMirrors(dev device.Device, s *super) (out []mirror) {
 	for _, at := range s.mirrorPlaces() {
 		head := make([]byte, mirrorHeadBytes)
-		if readFull(dev, head, at) != nil || !bytes.HasPrefix(head, []byte(mirrorMagic)) {
+		if device.ReadFull(dev, head, at) != nil || !bytes.HasPrefix(head, []byte(mirrorMagic)) {
 			continue
 		}
 		n := binary.LittleEndian.Uint32(head[12:])
@@ -99,7 +100,7 @@ func readMirrors(dev Device, s *super) (out []mirror) {
 			continue
 		}
 		b := make([]byte, mirrorHeadBytes+int(n))
-		if readFull(dev, b, at) != nil || raid.ChecksumOf(b[12:]) != binary.LittleEndian.Uint32(b[8:]) {
+		if device.ReadFull(dev, b, at) != nil || raid.ChecksumOf(b[12:]) != binary.LittleEndian.Uint32(b[8:]) {
 			continue
 		}
 		if x, err := decodeSuper(b[pageBytes:]); err == nil {

@@ -10,6 +10,7 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/disktest"
 )
 
@@ -117,7 +118,7 @@ func TestAHeadIsWrittenBack(t *testing.T) {
 }
 
 // forgetMirrors leaves a disk as one that has no mirrors.
-func forgetMirrors(t *testing.T, dev store.Device) {
+func forgetMirrors(t *testing.T, dev device.Device) {
 	t.Helper()
 	places := pagesAt(t, dev, []byte("CLADESPR"))
 	if len(places) != 2 {
@@ -146,9 +147,9 @@ func TestMirrorsFitEveryDisk(t *testing.T) {
 
 // TestNothingIsLeftOfAFormerDisk: neither its mirrors nor its journal bring it back.
 func TestNothingIsLeftOfAFormerDisk(t *testing.T) {
-	for _, again := range []func(store.Device) error{
+	for _, again := range []func(device.Device) error{
 		store.Wipe,
-		func(dev store.Device) error {
+		func(dev device.Device) error {
 			return store.Format(dev, store.Identity{UUID: [16]byte{9}, Disk: 4}, store.FormatOptions{Force: true})
 		},
 	} {
@@ -185,7 +186,7 @@ func TestABackupTableIsCleared(t *testing.T) {
 
 // badSectors is a device with pages that cannot be read until they are written anew. Like the kernel, it reads a page before it writes a part of it.
 type badSectors struct {
-	store.Device
+	device.Device
 	bad map[int64]bool // by page
 }
 
@@ -226,7 +227,7 @@ func (d *badSectors) WriteAt(p []byte, off int64) (int, error) {
 }
 
 // olderImage returns where the next checkpoint writes its image.
-func olderImage(t *testing.T, dev store.Device) int64 {
+func olderImage(t *testing.T, dev device.Device) int64 {
 	t.Helper()
 	b, le := make([]byte, 8192), binary.LittleEndian
 	if _, err := dev.ReadAt(b, 0); err != nil {

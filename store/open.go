@@ -5,12 +5,13 @@ import (
 	"fmt"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 // Open recovers a disk from the newest checkpoint and the journal since. Records at or below the commit point are written in place again, whole
 // blocks and checksums, without reading what is there (B: C11). Errors: ErrNotFormatted, ErrSuperblock, ErrTooSmall, ErrGeneration, ErrUnread, or the
 // device's. Unreadable data count as damaged from then on, unless cfg is Patient.
-func Open(dev Device, cfg Config) (*Disk, error) {
+func Open(dev device.Device, cfg Config) (*Disk, error) {
 	if cfg.CacheBytes == 0 {
 		cfg.CacheBytes = 16 << 20
 	}
@@ -27,7 +28,7 @@ func Open(dev Device, cfg Config) (*Disk, error) {
 		cfg.AtOnce = freshAtOnce
 	}
 	// After a failed sync the kernel's cache may hold data that never reached the device. The journal is written past the cache, so drop it.
-	uncache(dev, 0, dev.Size())
+	device.Uncache(dev, 0, dev.Size())
 	d, img, err := load(dev, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("store: %w", err)
@@ -76,14 +77,14 @@ func Open(dev Device, cfg Config) (*Disk, error) {
 	if _, err := d.Convert(cfg.Format); err != nil {
 		return nil, err
 	}
-	uncache(dev, d.jrn.base, d.jrn.size) // the journal was read once and will not be read again
+	device.Uncache(dev, d.jrn.base, d.jrn.size) // the journal was read once and will not be read again
 	return d, nil
 }
 
 // load reads the superblocks and the newest valid image.
-func load(dev Device, cfg Config) (*Disk, *imageState, error) {
+func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 	if cfg.Patient { // otherwise one of the two suffices
-		if err := readFull(dev, make([]byte, 2*pageBytes), 0); err != nil {
+		if err := device.ReadFull(dev, make([]byte, 2*pageBytes), 0); err != nil {
 			return nil, nil, fmt.Errorf("superblocks: %w: %w", ErrUnread, err)
 		}
 	}
@@ -97,7 +98,7 @@ func load(dev Device, cfg Config) (*Disk, *imageState, error) {
 			return nil, nil, fmt.Errorf("the device has shrunk from %d to %d bytes: %w", s.deviceBytes, dev.Size(), ErrTooSmall)
 		}
 		b := make([]byte, s.imageLen)
-		if err := readFull(dev, b, s.imageAt(s.image)); err != nil {
+		if err := device.ReadFull(dev, b, s.imageAt(s.image)); err != nil {
 			if cfg.Patient {
 				return nil, nil, fmt.Errorf("checkpoint: %w: %w", ErrUnread, err)
 			}

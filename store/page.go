@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 const pageMagic = 0x4750_4C43 // "CLPG"
@@ -97,12 +98,12 @@ func decodePage(b []byte, id pageID) (p page, ok bool) {
 // readPage reads a region's page from the device. Normally both copies are valid. An unfinished checkpoint may tear one, but the journal has what
 // that covers: so while the journal is replayed (torn) the other copy counts. At any other time an invalid copy is damage, since the remaining one
 // may be the older, which calls written blocks never written (S6).
-func readPage(dev Device, s *super, chunk uint64, id pageID, torn bool) *page {
+func readPage(dev device.Device, s *super, chunk uint64, id pageID, torn bool) *page {
 	b, unread := make([]byte, 2*pageBytes), false
-	if readFull(dev, b, s.pageOffset(chunk, 0)) != nil {
+	if device.ReadFull(dev, b, s.pageOffset(chunk, 0)) != nil {
 		for which := range 2 {
 			half := b[which*pageBytes : (which+1)*pageBytes]
-			if readFull(dev, half, s.pageOffset(chunk, which)) != nil {
+			if device.ReadFull(dev, half, s.pageOffset(chunk, which)) != nil {
 				clear(half) // a read error costs the page, not the disk
 				unread = true
 			}

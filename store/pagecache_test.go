@@ -4,19 +4,21 @@ import (
 	"errors"
 	"maps"
 	"slices"
+
+	"clade/store/device"
 )
 
 // PageCache is what Linux keeps of a file or block device. A Sync that fails leaves what it was to write in memory, as if it had been written:
 // the next one finds nothing wrong. Pages that are not dirty can be dropped (posix_fadvise).
 type PageCache struct {
-	Device
+	device.Device
 	Lose  bool // the next Sync fails
 	pages map[int64][]byte
 	dirty map[int64]bool
 }
 
 // NewPageCache returns a cache of dev.
-func NewPageCache(dev Device) *PageCache {
+func NewPageCache(dev device.Device) *PageCache {
 	return &PageCache{Device: dev, pages: map[int64][]byte{}, dirty: map[int64]bool{}}
 }
 
@@ -25,7 +27,7 @@ func (c *PageCache) page(no int64) ([]byte, error) {
 		return b, nil
 	}
 	b := make([]byte, pageBytes)
-	if err := readFull(c.Device, b, no*pageBytes); err != nil {
+	if err := device.ReadFull(c.Device, b, no*pageBytes); err != nil {
 		return nil, err
 	}
 	c.pages[no] = b
@@ -71,14 +73,14 @@ func (c *PageCache) Sync() error {
 		return errors.New("EIO")
 	}
 	for _, no := range dirty {
-		if err := writeFull(c.Device, c.pages[no], no*pageBytes); err != nil {
+		if err := device.WriteFull(c.Device, c.pages[no], no*pageBytes); err != nil {
 			return err
 		}
 	}
 	return c.Device.Sync()
 }
 
-func (c *PageCache) uncache(off, n int64) {
+func (c *PageCache) Uncache(off, n int64) {
 	for no := range c.pages {
 		if !c.dirty[no] && no*pageBytes < off+n && (no+1)*pageBytes > off {
 			delete(c.pages, no)

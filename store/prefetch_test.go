@@ -6,6 +6,7 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/disktest"
 )
 
@@ -18,7 +19,7 @@ type aheadDevice struct {
 	full bool // its queue: it reads nothing by itself
 }
 
-func (d *aheadDevice) EndedReads(out []*store.DeviceRead) []*store.DeviceRead {
+func (d *aheadDevice) EndedReads(out []*device.Read) []*device.Read {
 	out = d.Device.EndedReads(out)
 	for _, r := range out {
 		if d.full {

@@ -8,6 +8,7 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // joining is what a volume's owner knows of a disk that has missed writes and is being refilled.
@@ -236,9 +237,9 @@ func (l *life) failWrites() {
 	}
 	areas, _ := store.Areas(l.mem)
 	a := []store.Area{areas.Pages, areas.Journal, areas.Data, areas.Image, {Bytes: 8192}}[l.rng.IntN(5)]
-	f := store.Faults{Write: errors.New("no space"), From: a.Offset + l.rng.Int64N(a.Bytes), To: a.Offset + a.Bytes}
+	f := device.Faults{Write: errors.New("no space"), From: a.Offset + l.rng.Int64N(a.Bytes), To: a.Offset + a.Bytes}
 	if l.rng.IntN(3) == 0 {
-		f = store.Faults{Sync: errors.New("lost")}
+		f = device.Faults{Sync: errors.New("lost")}
 	}
 	l.failing = true
 	l.dev.Set(f)
@@ -255,11 +256,11 @@ func (l *life) failWrites() {
 		l.drive([]int64{1e6, 1e9}[l.rng.IntN(2)])
 	}
 	if l.d.Failed() != nil {
-		l.dev.Set(store.Faults{})
+		l.dev.Set(device.Faults{})
 		l.reopen()
 	}
 	l.failing = false
 	if l.outage == 0 {
-		l.dev.Set(store.Faults{})
+		l.dev.Set(device.Faults{})
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/disktest"
 )
 
@@ -29,7 +30,7 @@ func TestRandomLives(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		mem := disktest.New(48<<20, seed)
 		mem.Memory = seed%3 == 0
-		dev := store.NewFaultDevice(mem)
+		dev := device.NewFaultDevice(mem)
 		l := &life{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), mem: mem, dev: dev, d: newUser(t, dev, 8<<20).d, now: 1e12}
 		l.run(1500)
 	}
@@ -41,7 +42,7 @@ type life struct {
 	seed    uint64
 	rng     *rand.Rand
 	mem     *disktest.Device
-	dev     *store.FaultDevice
+	dev     *device.FaultDevice
 	d       *store.Disk
 	now     int64
 	vols    []*owned
@@ -175,13 +176,13 @@ func (l *life) run(steps int) {
 func (l *life) toggleReads() {
 	if l.outage != 0 {
 		l.outage = 0
-		l.dev.Set(store.Faults{})
+		l.dev.Set(device.Faults{})
 		return
 	}
 	areas, _ := store.Areas(l.mem)
 	a := []store.Area{areas.Pages, areas.Pages, areas.Journal, areas.Data, areas.Image}[l.rng.IntN(5)]
 	from := a.Offset + l.rng.Int64N(a.Bytes)
-	l.dev.Set(store.Faults{Read: errors.New("no answer"), From: from, To: from + 1 + l.rng.Int64N(a.Offset+a.Bytes-from)})
+	l.dev.Set(device.Faults{Read: errors.New("no answer"), From: from, To: from + 1 + l.rng.Int64N(a.Offset+a.Bytes-from)})
 	l.outage = l.now
 	for _, v := range l.vols {
 		if v.join == nil {

@@ -109,7 +109,7 @@ func benchRaw(b *testing.B, files []*os.File, size int, fsync, appends bool) {
 	b.ReportMetric(float64(cpuTime()-cpu)/float64(b.N)/1e3, "cpu-us/write")
 }
 
-// alignedBytes returns n bytes at an address that O_DIRECT takes.
+// AlignedBytes returns n bytes at an address that O_DIRECT takes.
 func alignedBytes(n int) []byte {
 	b := make([]byte, n+4096)
 	skip := -int(uintptr(unsafe.Pointer(&b[0]))) & 4095

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+
+	"clade/store/device"
 )
 
 // What a device says of its contents lies at its ends: libblkid, and so mount, udev and installers, knows no signature that lies further from
@@ -15,16 +17,16 @@ const (
 
 // clearEnds removes all signatures. The backup of a partition table at the end of a device suffices for a tool or firmware to restore the table one
 // day, over the data.
-func clearEnds(dev Device) error {
+func clearEnds(dev device.Device) error {
 	size := dev.Size()
 	zeros, now := make([]byte, 1<<20), make([]byte, 1<<20)
 	for _, r := range [][2]int64{{0, min(headBytes, size)}, {max(size-tailBytes, 0), size}} {
 		for at := r[0]; at < r[1]; at += int64(len(zeros)) {
 			n := min(int64(len(zeros)), r[1]-at)
-			if readFull(dev, now[:n], at) == nil && bytes.Equal(now[:n], zeros[:n]) {
+			if device.ReadFull(dev, now[:n], at) == nil && bytes.Equal(now[:n], zeros[:n]) {
 				continue // usually blank: nothing to write
 			}
-			if err := writeFull(dev, zeros[:n], at); err != nil {
+			if err := device.WriteFull(dev, zeros[:n], at); err != nil {
 				return err
 			}
 		}
@@ -33,23 +35,13 @@ func clearEnds(dev Device) error {
 }
 
 // clearMirrors removes the mirrors of an earlier disk: with a higher checkpoint number they would seem newer than those of the next disk.
-func clearMirrors(dev Device, s *super) error {
+func clearMirrors(dev device.Device, s *super) error {
 	for _, at := range s.mirrorPlaces() {
-		if err := writeFull(dev, make([]byte, pageBytes), at); err != nil {
+		if err := device.WriteFull(dev, make([]byte, pageBytes), at); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// partitioned is a Device for which the kernel keeps a partition table. forgetPartitions makes it read the table again, which is gone now.
-// Otherwise /dev/sdb1 would still overlap the disk's data.
-type partitioned interface{ forgetPartitions() }
-
-func forgetPartitions(dev Device) {
-	if d, ok := dev.(partitioned); ok {
-		d.forgetPartitions()
-	}
 }
 
 var tableMagic = []byte("EFI PART")
@@ -57,13 +49,13 @@ var tableMagic = []byte("EFI PART")
 // clearBackupTable removes the header of a backup partition table from the last sector of a disk in use, because tools that find it write the table
 // over the disk's head. No region reaches that sector. The table's entries may lie within a region and are left alone: without the header they have
 // no effect.
-func clearBackupTable(dev Device, s *super) error {
+func clearBackupTable(dev device.Device, s *super) error {
 	for _, sector := range []int64{512, 4096} {
 		at, b := dev.Size()-sector, make([]byte, 512)
-		if at < s.dataOffset(s.regions) || at%512 != 0 || readFull(dev, b, at) != nil || !bytes.HasPrefix(b, tableMagic) {
+		if at < s.dataOffset(s.regions) || at%512 != 0 || device.ReadFull(dev, b, at) != nil || !bytes.HasPrefix(b, tableMagic) {
 			continue
 		}
-		if err := writeFull(dev, make([]byte, len(b)), at); err != nil {
+		if err := device.WriteFull(dev, make([]byte, len(b)), at); err != nil {
 			return fmt.Errorf("store: backup partition table: %w", err)
 		}
 		if err := dev.Sync(); err != nil {
@@ -74,9 +66,9 @@ func clearBackupTable(dev Device, s *super) error {
 }
 
 // signature names what a device holds that is not a disk of Clade.
-func signature(dev Device) (string, error) {
+func signature(dev device.Device) (string, error) {
 	b := make([]byte, blankBytes)
-	if err := readFull(dev, b, 0); err != nil {
+	if err := device.ReadFull(dev, b, 0); err != nil {
 		return "", err
 	}
 	switch {
@@ -103,3 +95,98 @@ func signature(dev Device) (string, error) {
 	}
 	return "", nil
 }
+
+// Some tools write nothing, or only a copy, to a device's beginning: RAID controllers and Linux' first RAID formats keep what they know at its end.
+// Installers and people zero the first MiB. So a device whose first MiB is blank may still be in use by somebody.
+
+// label is what a format writes at a place that says so. from is where it lies: from the end if it is negative.
+type label struct {
+	from  int64
+	magic string
+	what  string
+}
+
+// roundedTo returns the offset of the whole unit that ends at, or last before, the end of a device.
+func roundedTo(size, unit int64) int64 { return size/unit*unit - unit }
+
+const (
+	mdMagic    = "\xfc\x4e\x2b\xa9" // Linux md, little endian
+	mdSwapped  = "\xa9\x2b\x4e\xfc"
+	ddfMagic   = "\xde\x11\xde\x11"
+	isMember   = "a member of a RAID"
+	isLinuxMD  = isMember + " (Linux md)"
+	isZFS      = "a member of a ZFS pool"
+	isDRBD     = "a device of DRBD"
+	isVMFS     = "a datastore of VMware"
+	isBackupPT = "the backup of a partition table"
+)
+
+// endLabels returns the labels that a device of that size may have beyond its first MiB.
+func endLabels(size int64) []label {
+	md0, md1 := roundedTo(size, 64<<10), size/4096*4096-8192
+	out := []label{
+		{md0, mdMagic, isLinuxMD}, {md0, mdSwapped, isLinuxMD}, {md1, mdMagic, isLinuxMD},
+		{-512, ddfMagic, isMember + " (DDF)"}, {-257 * 512, ddfMagic, isMember + " (DDF)"},
+		{-512, "$XIDE$", isMember + " (LSI)"}, {-512, "\x37\xfc\x4d\x1e", isMember + " (Adaptec)"},
+		{-512 + 0x60, "\x00\x00\x00\x2f", isMember + " (Silicon Image)"},
+		{-2 * 512, "NVIDIA", isMember + " (NVIDIA)"}, {-11 * 512, "\xf3\x16\x78\x5a", isMember + " (HighPoint)"},
+		{-512, "JM", isMember + " (JMicron)"}, {-512, "\x55\xaa", isMember + " (VIA)"},
+		{-512, "GEOM::", "a provider of FreeBSD's GEOM"}, {roundedTo(size, 4096) + 6, "\x34\x34", "a NILFS2 file system"},
+		{1 << 20, "\x0d\xd0\x01\xc0", isVMFS}, {2 << 20, "\x5e\xf1\xab\x2f", isVMFS},
+	}
+	for _, sector := range []int64{512, 4096} {
+		out = append(out, label{-sector, string(tableMagic), isBackupPT}, label{-2 * sector, "Intel Raid ISM Cfg Sig. ", isMember + " (Intel)"})
+	}
+	for _, sectors := range []int64{63, 255, 256, 16, 399, 591, 675, 735, 911, 974, 991, 951, 3087} {
+		out = append(out, label{-sectors * 512, "Promise Technology, Inc.", isMember + " (Promise)"})
+	}
+	for _, magic := range []string{"\x83\x74\x02\x6b", "\x83\x74\x02\x6c", "\x83\x74\x02\x6d"} {
+		out = append(out, label{roundedTo(size, 4096) + 60, magic, isDRBD})
+	}
+	for at := int64(blankBytes); at <= 4<<20; at *= 2 { // the second header of a volume lies behind the first, which may be large
+		out = append(out, label{at, "SKUL\xba\xbe", "an encrypted volume (LUKS)"})
+	}
+	return append(out, label{64<<20 + 64, "_BHRfS_M", "a btrfs file system"})
+}
+
+// endSignature names what a device holds according to labels beyond its first MiB; "": nothing that is known.
+func endSignature(dev device.Device) (string, error) {
+	size := dev.Size()
+	for _, x := range endLabels(size) {
+		if x.from < 0 {
+			x.from += size
+		}
+		b := make([]byte, len(x.magic))
+		if x.from < blankBytes || x.from+int64(len(b)) > size {
+			continue
+		}
+		if err := device.ReadFull(dev, b, x.from); err != nil {
+			return "", err
+		}
+		if string(b) == x.magic {
+			return x.what, nil
+		}
+	}
+	tail := make([]byte, min(tailBytes, size-blankBytes))
+	if err := device.ReadFull(dev, tail, size-int64(len(tail))); err != nil {
+		return "", fmt.Errorf("its end: %w", err)
+	}
+	if bytes.Contains(tail, []byte("\x20LVM2\x20x[5A%r0N*>")) { // the second copy of a volume group's description
+		return "an LVM physical volume", nil
+	}
+	// ZFS writes two of its four labels to the last 512 KiB. In the second half of each there is a list of blocks that begin with a number.
+	for at := size/(256<<10)*(256<<10) - 512<<10; at+256<<10 <= size; at += 256 << 10 {
+		for block := at + 128<<10; block < at+256<<10; block += 1 << 10 {
+			i := block - (size - int64(len(tail)))
+			if i < 0 {
+				continue
+			}
+			if n := tail[i:]; binary.LittleEndian.Uint64(n) == zfsMagic || binary.BigEndian.Uint64(n) == zfsMagic {
+				return isZFS, nil
+			}
+		}
+	}
+	return "", nil
+}
+
+const zfsMagic = 0x00bab10c

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"clade/integration/need"
+	"clade/store/device"
 )
 
 // tool runs a program that the test cannot do without.
@@ -32,14 +33,14 @@ func tool(t *testing.T, stdin, name string, args ...string) string {
 func TestNoSignatureIsLeft(t *testing.T) {
 	path := blockDevice(t, 64<<20)
 	for _, made := range [][]string{{"sgdisk", "-n", "1:0:0", path}, {"mkfs.ext4", "-qF", path}, {"mkswap", path}} {
-		for name, again := range map[string]func(Device) error{"wipe": Wipe, "format": func(dev Device) error {
+		for name, again := range map[string]func(device.Device) error{"wipe": Wipe, "format": func(dev device.Device) error {
 			return Format(dev, Identity{UUID: [16]byte{2}, Disk: 3}, FormatOptions{Force: true})
 		}} {
 			tool(t, "", made[0], made[1:]...)
 			if tool(t, "", "wipefs", "-n", path) == "" {
 				t.Fatalf("%s has left nothing to remove", made[0])
 			}
-			dev, err := OpenFile(path)
+			dev, err := device.OpenFile(path)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -56,7 +57,7 @@ func TestNoSignatureIsLeft(t *testing.T) {
 // TestADiskThatGdiskHasRepaired: from a backup table at its end, which the release before this one left there.
 func TestADiskThatGdiskHasRepaired(t *testing.T) {
 	path := t.TempDir() + "/disk"
-	if err := CreateFile(path, 64<<20); err != nil {
+	if err := device.CreateFile(path, 64<<20); err != nil {
 		t.Fatal(err)
 	}
 	tool(t, "", "sgdisk", "-n", "1:0:0", path)
@@ -64,7 +65,7 @@ func TestADiskThatGdiskHasRepaired(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dev, err := OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +84,7 @@ func TestADiskThatGdiskHasRepaired(t *testing.T) {
 		t.Fatal(err)
 	}
 	said := tool(t, "1\nr\nb\nc\nY\nw\nY\n", "gdisk", path)
-	if dev, err = OpenFile(path); err != nil {
+	if dev, err = device.OpenFile(path); err != nil {
 		t.Fatal(err)
 	}
 	defer dev.Close()

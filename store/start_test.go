@@ -17,12 +17,13 @@ import (
 	"clade/integration/need"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/disktest"
 )
 
-// starter is a device that can begin a write.
+// Starter is a device that can begin a write.
 type starter interface {
-	store.Device
+	device.Device
 	StartThrough(p []byte, off int64, bell int) bool
 	EndThrough(wait bool) (int, error)
 }
@@ -75,10 +76,10 @@ const writtenMax = 4 << 20
 func createIn(t *testing.T, dir string, size int64) (path string, dev starter) {
 	t.Helper()
 	path = filepath.Join(dir, "disk")
-	if err := store.CreateFile(path, size); err != nil {
+	if err := device.CreateFile(path, size); err != nil {
 		t.Fatal(err)
 	}
-	d, err := store.OpenFile(path)
+	d, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +109,7 @@ func startingFile(t *testing.T, size int64) (path string, dev starter) {
 
 // late is a device that begins writes, and ends them when somebody waits or when it is told to.
 type late struct {
-	store.Device
+	device.Device
 	t       *testing.T
 	bell    int
 	p, was  []byte // nil: none under way
@@ -150,7 +151,7 @@ func (d *late) EndThrough(wait bool) (int, error) {
 		return 0, os.ErrClosed
 	}
 	if !d.ended && !wait {
-		return 0, store.ErrUnderWay
+		return 0, device.ErrUnderWay
 	}
 	if !d.ended {
 		d.end()
@@ -162,7 +163,7 @@ func (d *late) EndThrough(wait bool) (int, error) {
 	d.p, d.was = nil, nil
 	switch {
 	case d.again:
-		return 0, store.ErrAgain
+		return 0, device.ErrAgain
 	case d.err != nil:
 		return 0, d.err
 	}
@@ -209,7 +210,7 @@ func (u *user) wantAcked(out []raid.DiskReply, seq raid.Seq) {
 }
 
 // wantEnd opens the disk again, on dev, and looks how far it has come.
-func wantEnd(t *testing.T, dev store.Device, seq raid.Seq) {
+func wantEnd(t *testing.T, dev device.Device, seq raid.Seq) {
 	t.Helper()
 	u := &user{t: t, dev: dev}
 	u.open()
@@ -440,16 +441,16 @@ func TestStartedHistory(t *testing.T) {
 // A fault that is set fails the job whether it is started or not.
 func TestStartWithFaults(t *testing.T) {
 	broken := errors.New("broken")
-	for name, f := range map[string]store.Faults{"write": {Write: broken}, "sync": {Sync: broken}, "here": {Write: broken, To: 64 << 20}} {
+	for name, f := range map[string]device.Faults{"write": {Write: broken}, "sync": {Sync: broken}, "here": {Write: broken, To: 64 << 20}} {
 		for _, after := range []bool{false, true} {
 			inner, _ := newLate(t)
-			dev := store.NewFaultDevice(inner)
+			dev := device.NewFaultDevice(inner)
 			u := &user{t: t, dev: dev}
 			u.open()
 			u.takeover(7, 2, 1, nil, 0)
 			u.send(&raid.ReqPrepare{Envelope: raid.Envelope{Epoch: 2, Stream: 1}, Rec: rec(2, 1, 0, 1)})
 			job := u.d.BeginSync()
-			dev.Set(store.Faults{Read: broken, Write: broken, From: 63 << 20, To: 64 << 20}) // not where the journal is
+			dev.Set(device.Faults{Read: broken, Write: broken, From: 63 << 20, To: 64 << 20}) // not where the journal is
 			if !after {
 				dev.Set(f)
 			}
@@ -508,7 +509,7 @@ func TestStartThroughOfAFile(t *testing.T) {
 			t.Fatalf("%d: no bell", i)
 		}
 		n, err := dev.EndThrough(false)
-		if errors.Is(err, store.ErrAgain) {
+		if errors.Is(err, device.ErrAgain) {
 			again++
 			n, err = dev.WriteThrough(p, off)
 		}
@@ -595,9 +596,9 @@ func TestStartThroughSaysNo(t *testing.T) {
 }
 
 // quickIn looks which jobs are quick on a device in memory.
-func quickIn(t *testing.T, memory store.Device) {
+func quickIn(t *testing.T, memory device.Device) {
 	t.Helper()
-	u := newUser(t, store.NewFaultDevice(memory), 8<<20)
+	u := newUser(t, device.NewFaultDevice(memory), 8<<20)
 	u.make(7)
 	for seq, c := range []struct {
 		blocks int

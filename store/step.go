@@ -321,7 +321,7 @@ func (j *journal) logCommit(v *volume) {
 }
 
 // doFill accepts blocks as of s (A.3 Fill). Normally they are logged, and written in place when that is durable. Those of a resync go straight to
-// their places (refill.go).
+// their places (resync.go).
 func (d *Disk) doFill(out []raid.DiskReply, v *volume, r *raid.ReqFill) []raid.DiskReply {
 	if bad := d.jrn.misfit(v, r.Blocks); bad != "" {
 		return d.refuse(out, r, "volume %d fill: %s", v.id, bad)

@@ -7,14 +7,15 @@ import (
 	"fmt"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 const (
-	pageBytes     = 4096
+	pageBytes     = device.PageBytes
 	superMagic    = "CLADEDSK"
 	formatVersion = 2 // of new disks, until their node lets them use formatBlank
 	formatBlank   = 3 // checkpoints say which regions were never written (blank.go), and shards may lie in pieces
-	formatLong    = 4 // the journal says where long writes are (long.go)
+	formatLong    = 4 // the journal says where long writes are (longwrites.go)
 	formatNewest  = formatLong
 	imageOffset   = 2 * pageBytes
 )
@@ -133,7 +134,7 @@ func (s *super) blockOffset(chunk uint64, block uint32) int64 {
 
 // readSupers returns the valid superblocks, newest first. One that cannot be read counts as invalid. Only if neither can be read is the device's
 // error returned.
-func readSupers(dev Device) ([]*super, error) {
+func readSupers(dev device.Device) ([]*super, error) {
 	if dev.Size() < 2*pageBytes {
 		return nil, ErrNotFormatted
 	}
@@ -141,7 +142,7 @@ func readSupers(dev Device) ([]*super, error) {
 	var errs [2]error
 	for i := range 2 {
 		b := make([]byte, pageBytes)
-		if errs[i] = readFull(dev, b, int64(i)*pageBytes); errs[i] != nil {
+		if errs[i] = device.ReadFull(dev, b, int64(i)*pageBytes); errs[i] != nil {
 			continue
 		}
 		var s *super
@@ -165,16 +166,16 @@ func readSupers(dev Device) ([]*super, error) {
 }
 
 // now reads the newest superblock from the device itself, past its cache.
-func (s *super) now(dev Device) (*super, error) {
-	b := alignedBytes(pageBytes)[:pageBytes]
-	if err := readPast(dev, b, int64(s.seq%2)*pageBytes); err != nil {
+func (s *super) now(dev device.Device) (*super, error) {
+	b := device.AlignedBytes(pageBytes)[:pageBytes]
+	if err := device.ReadPast(dev, b, int64(s.seq%2)*pageBytes); err != nil {
 		return nil, err
 	}
 	return decodeSuper(b)
 }
 
 // answers checks in the same way that the device still is this disk.
-func (s *super) answers(dev Device) error {
+func (s *super) answers(dev device.Device) error {
 	now, err := s.now(dev)
 	if err == nil && now.UUID != s.UUID {
 		err = ErrForeign
@@ -183,12 +184,12 @@ func (s *super) answers(dev Device) error {
 }
 
 // isWhole checks in the same way whether the newest checkpoint is still valid.
-func (s *super) isWhole(dev Device) bool {
+func (s *super) isWhole(dev device.Device) bool {
 	now, err := s.now(dev)
 	if err != nil || now.seq != s.seq {
 		return false
 	}
 	n := int(s.imageLen)
-	b := alignedBytes((n + pageBytes - 1) / pageBytes * pageBytes)
-	return readPast(dev, b[:cap(b)], s.imageAt(s.image)) == nil && raid.ChecksumOf(b[:n]) == s.imageCRC
+	b := device.AlignedBytes((n + pageBytes - 1) / pageBytes * pageBytes)
+	return device.ReadPast(dev, b[:cap(b)], s.imageAt(s.image)) == nil && raid.ChecksumOf(b[:n]) == s.imageCRC
 }

@@ -1,9 +1,11 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 
 	"clade/raid"
+	"clade/store/device"
 )
 
 // Survey is what a disk tells about itself when its cluster is lost.
@@ -25,7 +27,7 @@ type VolumeFound struct {
 }
 
 // Look surveys a disk that is not open, from the newest checkpoint and the journal since. It writes nothing.
-func Look(dev Device) (*Survey, error) {
+func Look(dev device.Device) (*Survey, error) {
 	d, img, err := load(dev, Config{CacheBytes: 1 << 20})
 	if err != nil {
 		return nil, fmt.Errorf("store: %w", err)
@@ -94,4 +96,44 @@ func (d *Disk) lookAt(e *entry) {
 	case entryRemove:
 		d.redoRemove(v, e)
 	}
+}
+
+// Holdings describes the volumes of which the disk holds anything.
+func (d *Disk) Holdings() []raid.Holding {
+	var out []raid.Holding
+	for _, v := range d.vols {
+		h := raid.Holding{Vol: v.id, Start: v.start}
+		for _, s := range v.shards {
+			h.Gen, h.MiB = max(h.Gen, s.Gen), h.MiB+uint64(s.Regions)
+		}
+		out = append(out, h)
+	}
+	return out
+}
+
+// ErrJournal says that a part of a disk's journal is damaged: nobody knows what it said.
+var ErrJournal = errors.New("its journal is damaged")
+
+// HoldingsOn does the same for a disk that is not open: from the newest checkpoint and the journal since. After ErrJournal there may be more.
+func HoldingsOn(dev device.Device) ([]raid.Holding, error) {
+	d, img, err := load(dev, Config{CacheBytes: 1 << 20})
+	if err != nil {
+		return nil, fmt.Errorf("store: %w", err)
+	}
+	if _, whole := d.look(img); !whole {
+		return d.Holdings(), fmt.Errorf("store: disk %d: %w", d.super.Disk, ErrJournal)
+	}
+	return d.Holdings(), nil
+}
+
+// Holdings does the same for a disk whose beginning was overwritten. It changes nothing.
+func (r *Remains) Holdings(dev device.Device) ([]raid.Holding, error) {
+	plan, err := r.Plan(dev, r.Identity)
+	if err != nil {
+		return nil, err
+	}
+	if !plan.Whole {
+		return nil, fmt.Errorf("store: disk %d: %w", plan.Disk, ErrJournal)
+	}
+	return HoldingsOn(&patched{dev, plan.writes()})
 }

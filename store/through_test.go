@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"clade/store"
+	"clade/store/device"
 	"clade/store/disktest"
 )
 
@@ -57,10 +57,10 @@ func TestWriteThroughOfAFile(t *testing.T) {
 		}
 		t.Cleanup(func() { _ = os.RemoveAll(dir) })
 		path := filepath.Join(dir, "disk")
-		if err := store.CreateFile(path, 1<<20); err != nil {
+		if err := device.CreateFile(path, 1<<20); err != nil {
 			t.Fatal(err)
 		}
-		dev, err := store.OpenFile(path)
+		dev, err := device.OpenFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/disktest"
 )
 
@@ -37,7 +38,7 @@ func TestReadsFailForAWhile(t *testing.T) {
 				step(10e9)
 			}
 		}
-		dev.Set(store.Faults{})
+		dev.Set(device.Faults{})
 		step(2e9)
 		u.quiesce()
 		b := u.read(7, 2, 2, 1, 3)
@@ -61,7 +62,7 @@ func TestAWholeRegionNeedsNoChecksums(t *testing.T) {
 	if out := u.do(fill); len(out) != 1 || out[0].Kind != raid.RepFilled {
 		t.Fatalf("%+v", out)
 	}
-	dev.Set(store.Faults{})
+	dev.Set(device.Faults{})
 	u.quiesce()
 	u.open()
 	u.takeover(7, 3, 2, []raid.HistRange{{From: 1, To: 1, End: 1}, {From: 2, To: 2, End: 1}}, 1)
@@ -75,16 +76,16 @@ func TestAWholeRegionNeedsNoChecksums(t *testing.T) {
 // TestAFullJournalDoesNotWaitForChecksums: records have to go in place then, whether or not the checksums there can be read.
 func TestAFullJournalDoesNotWaitForChecksums(t *testing.T) {
 	u, dev := unreadable(t)
-	dev.Set(store.Faults{})
+	dev.Set(device.Faults{})
 	at := pagesAt(t, dev, []byte("CLPG"))[0]
-	dev.Set(store.Faults{Read: errors.New("bad sectors"), From: at, To: at + 8192})
+	dev.Set(device.Faults{Read: errors.New("bad sectors"), From: at, To: at + 8192})
 	n := raid.Seq(2)
 	for before := u.d.Status().Checkpoints; u.d.Status().Checkpoints == before; n++ {
 		if out := u.prepare(7, n-1, n-1, rec(2, n, n-1, 1)); len(out) != 1 || out[0].Kind != raid.RepAck || n > 1e5 {
 			t.Fatalf("seq %d: %+v", n, out)
 		}
 	}
-	dev.Set(store.Faults{})
+	dev.Set(device.Faults{})
 	b := u.read(7, 2, n-2, 1, 2)
 	if b[0] == nil || b[0][4] != byte(n-2) {
 		t.Error("what was written meanwhile is lost")
@@ -115,7 +116,7 @@ func TestAnOutageCostsNoBlocks(t *testing.T) {
 	if s := u.d.Status(); s.JournalBytes < s.JournalSize/2 {
 		t.Errorf("refused with %d of %d bytes in use", s.JournalBytes, s.JournalSize)
 	}
-	dev.Set(store.Faults{})
+	dev.Set(device.Faults{})
 	last := n - 2
 	for range 4 {
 		now += 1e9
@@ -145,13 +146,13 @@ func TestAnAnswerSaysWhyItGoesWithoutABlock(t *testing.T) {
 		}
 	}
 	u, dev := unreadable(t)
-	dev.Set(store.Faults{})
+	dev.Set(device.Faults{})
 	why(u, "")
 	at := pagesAt(t, dev, rec(1, 1, 0, 3).Blocks[0].Data)
 	place := at[len(at)-1] // before it comes the journal
-	dev.Set(store.Faults{Read: errors.New("bad sector"), From: place, To: place + 1})
+	dev.Set(device.Faults{Read: errors.New("bad sector"), From: place, To: place + 1})
 	why(u, "block 3 cannot be read")
-	dev.Set(store.Faults{})
+	dev.Set(device.Faults{})
 	if _, err := dev.WriteAt([]byte{0xFF}, place+7); err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +161,7 @@ func TestAnAnswerSaysWhyItGoesWithoutABlock(t *testing.T) {
 }
 
 // newWritten returns a disk with a volume of which some blocks are in place.
-func newWritten(t *testing.T, dev store.Device, blocks ...uint32) *user {
+func newWritten(t *testing.T, dev device.Device, blocks ...uint32) *user {
 	u := newUser(t, dev, 8<<20)
 	u.make(7)
 	u.prepare(7, 0, 0, rec(1, 1, 0, blocks...))
@@ -170,12 +171,12 @@ func newWritten(t *testing.T, dev store.Device, blocks ...uint32) *user {
 }
 
 // unreadable returns a disk with a volume of blocks 1 to 3 in epoch 2, and nothing in its caches, that cannot read.
-func unreadable(t *testing.T) (*user, *store.FaultDevice) {
-	dev := store.NewFaultDevice(disktest.New(64<<20, 1))
+func unreadable(t *testing.T) (*user, *device.FaultDevice) {
+	dev := device.NewFaultDevice(disktest.New(64<<20, 1))
 	u := newWritten(t, dev, 1, 2, 3)
 	u.open()
 	u.takeover(7, 2, 1, []raid.HistRange{{From: 1, To: 1, End: 1}}, 1)
-	dev.Set(store.Faults{Read: errors.New("no answer")})
+	dev.Set(device.Faults{Read: errors.New("no answer")})
 	return u, dev
 }
 
@@ -196,7 +197,7 @@ func TestEachOutageIsWaitedFor(t *testing.T) {
 	}
 	read(1e12)          // fails
 	read(1e12 + 3600e9) // an hour later, again for a moment
-	dev.Set(store.Faults{})
+	dev.Set(device.Faults{})
 	for i, b := range read(1e12 + 3601e9) {
 		if b == nil {
 			t.Errorf("block %d is given up", i+1)
@@ -234,13 +235,13 @@ func TestChecksumsThatAreJustNotReadableAreNotMadeAnew(t *testing.T) {
 		lost := 0
 		for seed := uint64(1); seed <= 300; seed++ {
 			mem := disktest.New(64<<20, seed)
-			dev := store.NewFaultDevice(mem)
+			dev := device.NewFaultDevice(mem)
 			u := newWritten(t, dev, 1, 100, 200)
 			u.read(7, 1, 1, 1, 3)
 			if asked {
-				dev.Set(store.Faults{Read: errors.New("no answer")})
+				dev.Set(device.Faults{Read: errors.New("no answer")})
 				u.do(&raid.ReqRegions{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, S: 1, Gen: 1})
-				dev.Set(store.Faults{})
+				dev.Set(device.Faults{})
 			}
 			u.prepare(7, 1, 1, rec(1, 2, 1, 600)) // another region
 			u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 2, Touch: 2})
@@ -269,7 +270,7 @@ func TestChecksumsThatAreJustNotReadableAreNotMadeAnew(t *testing.T) {
 func TestAPatientOpen(t *testing.T) {
 	for _, what := range []string{"checksums", "journal"} {
 		for _, patient := range []bool{true, false} {
-			dev := store.NewFaultDevice(disktest.New(64<<20, 1))
+			dev := device.NewFaultDevice(disktest.New(64<<20, 1))
 			u := newWritten(t, dev, 1, 2, 3)
 			u.prepare(7, 1, 1, rec(1, 2, 1, 1))
 			u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 2, Touch: 2})
@@ -281,11 +282,11 @@ func TestAPatientOpen(t *testing.T) {
 			if what == "journal" {
 				a = areas.Journal
 			}
-			dev.Set(store.Faults{Read: errors.New("no answer"), From: a.Offset, To: a.Offset + a.Bytes})
+			dev.Set(device.Faults{Read: errors.New("no answer"), From: a.Offset, To: a.Offset + a.Bytes})
 			if _, err := store.Open(dev, store.Config{Patient: patient}); errors.Is(err, store.ErrUnread) != patient || !patient && err != nil {
 				t.Fatalf("%s, patient %v: %v", what, patient, err)
 			}
-			dev.Set(store.Faults{})
+			dev.Set(device.Faults{})
 			u.open()
 			rep, _ := u.takeover(7, 2, 1, []raid.HistRange{{From: 1, To: 1, End: 2}}, 2)
 			if lost := rep.Damaged || u.read(7, 2, 2, 2, 1)[0] == nil; lost == patient {

@@ -23,6 +23,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // Names of the files in a data directory.
@@ -143,7 +144,7 @@ func WriteDurably(path string, data []byte) error {
 		err = os.Rename(tmp, path)
 	}
 	if err == nil {
-		err = store.SyncDir(filepath.Dir(path))
+		err = device.SyncDir(filepath.Dir(path))
 	}
 	if err != nil {
 		return fmt.Errorf("runtime: write %s: %w", path, err)

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"clade/membership"
-	"clade/store"
+	"clade/store/device"
 )
 
 // Founded is the part of node.json about a cluster that was founded anew. It names the log with which the new cluster begins. Until node.json has
@@ -62,7 +62,7 @@ func FinishFounding(dir string) error {
 		err = os.Rename(path, filepath.Join(dir, RaftFile))
 	}
 	if err == nil {
-		err = store.SyncDir(dir)
+		err = device.SyncDir(dir)
 	}
 	if err != nil {
 		return fmt.Errorf("runtime: data directory: %w", err)

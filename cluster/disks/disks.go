@@ -25,6 +25,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 const (
@@ -38,7 +39,7 @@ const (
 // their own, which post what they found.
 type local struct {
 	*policy.Disk
-	dev    store.Device    // nil: it is closed, or the runner's
+	dev    device.Device   // nil: it is closed, or the runner's
 	closed <-chan struct{} // closed when the device that it had before is; nil: it had none
 	runner *runner.Disk
 	use    use
@@ -56,7 +57,7 @@ type use struct {
 
 // found is what goroutines that probe or recover a disk leave for the core.
 type found struct {
-	dev   store.Device
+	dev   device.Device
 	ident store.Identity
 	disk  *store.Disk
 	err   error
@@ -79,7 +80,7 @@ type Options struct {
 	Cut     func(raid.NodeID)                                               // breaks the connection to a node
 
 	// The rest is for tests and labs: see runtime.Options.
-	WrapDevice    func(path string, dev store.Device) store.Device
+	WrapDevice    func(path string, dev device.Device) device.Device
 	Faults        bool
 	VolatileCache bool
 }
@@ -102,7 +103,7 @@ type Manager struct {
 	adding sync.Map // paths for which Add is running
 
 	faultMu sync.Mutex
-	faults  map[string]*store.FaultDevice // by path
+	faults  map[string]*device.FaultDevice // by path
 }
 
 // New returns a manager that Start has yet to start.
@@ -227,7 +228,7 @@ func (m *Manager) probe(x *local) {
 		out := &x.found
 		if out.err = lockedBy(x.Path, earlier, nil); out.err != nil { // of two paths to one disk the first is used, whichever is read first
 			out.dev = nil
-		} else if out.dev, out.err = m.openDevice(x.Path); errors.Is(out.err, store.ErrLocked) {
+		} else if out.dev, out.err = m.openDevice(x.Path); errors.Is(out.err, device.ErrLocked) {
 			out.err = lockedBy(x.Path, others, out.err)
 		}
 		if out.err == nil {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"clade/store"
+	"clade/store/device"
 )
 
 // FaultRequest injects faults into a disk of this node, for labs. Faults that it does not name end.
@@ -24,8 +24,8 @@ type FaultRequest struct {
 var errInjected = errors.New("injected fault")
 
 // openDevice opens a disk's file with what labs and tests put around it.
-func (m *Manager) openDevice(path string) (store.Device, error) {
-	dev, err := store.OpenFile(path)
+func (m *Manager) openDevice(path string) (device.Device, error) {
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		return nil, err
 	}
@@ -36,18 +36,18 @@ func (m *Manager) openDevice(path string) (store.Device, error) {
 		dev = m.fault(path, dev)
 	}
 	if m.opt.VolatileCache {
-		dev = store.VolatileCache(dev)
+		dev = device.VolatileCache(dev)
 	}
 	return dev, nil
 }
 
 // fault wraps a disk's device, so that SetFault can find it by its path.
-func (m *Manager) fault(path string, dev store.Device) store.Device {
-	f := store.NewFaultDevice(dev)
+func (m *Manager) fault(path string, dev device.Device) device.Device {
+	f := device.NewFaultDevice(dev)
 	m.faultMu.Lock()
 	defer m.faultMu.Unlock()
 	if m.faults == nil {
-		m.faults = map[string]*store.FaultDevice{}
+		m.faults = map[string]*device.FaultDevice{}
 	}
 	m.faults[path] = f
 	return f
@@ -61,7 +61,7 @@ func (m *Manager) SetFault(q FaultRequest) error {
 	if f == nil {
 		return fmt.Errorf("no disk %s that takes faults: is it open, and the node started with --fault-socket?", q.Path)
 	}
-	x := store.Faults{From: q.From, To: q.To}
+	x := device.Faults{From: q.From, To: q.To}
 	if q.DelayMs > 0 {
 		x.Slow = func() { time.Sleep(time.Duration(q.DelayMs) * time.Millisecond) }
 	}

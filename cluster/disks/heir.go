@@ -13,6 +13,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // A disk that works is replaced in another way than a lost one. The new disk, its heir, gets a number of its own, and the shards move there while the
@@ -36,7 +37,7 @@ func working(w *report.View, d raid.DiskID) bool {
 
 // mayInherit returns the command that has the shards of a disk move to a device, without the number that the device will get. It is called before
 // anything is destroyed.
-func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev store.Device) (*membership.DiskEmpty, error) {
+func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev device.Device) (*membership.DiskEmpty, error) {
 	room, err := store.Room(dev)
 	if err != nil {
 		return nil, err

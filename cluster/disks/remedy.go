@@ -14,6 +14,7 @@ import (
 	"clade/cluster/policy"
 	"clade/cluster/refusal"
 	"clade/store"
+	"clade/store/device"
 )
 
 // Advice about disks that cannot be used. Any of them may hold the only copy of data, so no advice here destroys anything.
@@ -44,7 +45,7 @@ func remedy(d *policy.Disk, err error) string {
 		return "connect the disk, or remove its path from disks.json in the data directory and restart the node"
 	case errors.As(err, new(*twiceError)):
 		return "remove one of the two paths from disks.json in the data directory, or from disks in config.toml, and restart the node"
-	case errors.Is(err, store.ErrLocked):
+	case errors.Is(err, device.ErrLocked):
 		return refusal.EndUse(d.Path) + ": the disk is then used again by itself"
 	case errors.Is(err, os.ErrPermission):
 		return giveAccess(d.Path) + ": the disk is then used again by itself"
@@ -69,7 +70,7 @@ func trouble(d *policy.Disk, err error) *policy.Trouble {
 
 // cut reports whether a disk's cable, controller or power may be the cause of an error.
 func cut(err error) bool {
-	return !noRoom(err) && !errors.As(err, new(*headlessError)) && !errors.As(err, new(*twiceError)) && !errors.Is(err, store.ErrLocked) &&
+	return !noRoom(err) && !errors.As(err, new(*headlessError)) && !errors.As(err, new(*twiceError)) && !errors.Is(err, device.ErrLocked) &&
 		!errors.Is(err, os.ErrPermission) && !errors.Is(err, store.ErrNotFormatted)
 }
 

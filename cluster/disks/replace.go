@@ -13,6 +13,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 
 // awaitReplaceable calls replaceable until it agrees or refuses for good, and raises the cluster's feature level if the request needs that. After a
 // node's death it takes a moment until its disks have left the in-sync sets. The operator should not have to repeat the command for that.
-func (m *Manager) awaitReplaceable(ctx context.Context, q *AddRequest, dev store.Device) (c membership.DiskReplace, err error) {
+func (m *Manager) awaitReplaceable(ctx context.Context, q *AddRequest, dev device.Device) (c membership.DiskReplace, err error) {
 	room, err := store.Room(dev)
 	if err != nil {
 		return c, err

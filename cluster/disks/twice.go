@@ -11,6 +11,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // A disk may have several names: links, bind mounts, two cables to a LUN, two loop devices on one file, a partition and the whole device. Used
@@ -54,7 +55,7 @@ func (m *Manager) others(ctx context.Context, path string) (others, error) {
 // refusePath refuses a path if the kernel says that it leads to one of these disks.
 func (o others) refusePath(path string) error {
 	for _, x := range o {
-		if store.Overlap(x.path, path) {
+		if device.Overlap(x.path, path) {
 			return x.twice(path)
 		}
 	}
@@ -101,7 +102,7 @@ func (e *twiceError) Error() string { return "it leads to the same disk as " + e
 // lockedBy returns the reason why a path is locked: one of the node's other paths, if the kernel says that it leads to the same disk, or else err.
 func lockedBy(path string, others []string, err error) error {
 	for _, o := range others {
-		if store.Overlap(o, path) {
+		if device.Overlap(o, path) {
 			return &twiceError{o}
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/store"
+	"clade/store/device"
 )
 
 // Consent is what the operator has agreed to destroy.
@@ -32,7 +33,7 @@ type Consent struct {
 // Device is an opened device that may be formatted.
 type Device struct {
 	Path  string
-	Dev   store.Device
+	Dev   device.Device
 	Ident store.Identity      // identity of the Clade disk on it; zero: none. If its head is lost the cluster may be missing
 	Has   membership.Holdings // as far as that can be read
 	Holds string              // what formatting would destroy; empty: nothing
@@ -53,15 +54,15 @@ func (p *Device) close() error {
 
 // Probe opens a device, to make it a disk of that cluster, and finds out what it holds.
 func Probe(path string, cluster membership.UUID) (*Device, error) {
-	if other := store.HeldAs(path); other != "" {
+	if other := device.HeldAs(path); other != "" {
 		return nil, refusal.New(refusal.EndUse(other), "disk %s is in use, or mounted, under another name: %s", path, other)
 	}
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, refusal.New("name a block device or a file; a file is made by giving its size as well", "disk %s does not exist", path)
 	}
-	if errors.Is(err, store.ErrLocked) {
-		return nil, refusal.New(refusal.EndUse(path), "disk %s is %v", path, store.ErrLocked)
+	if errors.Is(err, device.ErrLocked) {
+		return nil, refusal.New(refusal.EndUse(path), "disk %s is %v", path, device.ErrLocked)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("disk %s: %w", path, err)
@@ -288,7 +289,7 @@ func Wipe(opt WipeOptions) (held string, err error) {
 	id, _ := datadir.LoadIdentity(opt.Dir) // usually there is no node in the directory
 	var used []string
 	if !awaitFree(path) && datadir.ReadJSON(filepath.Join(opt.Dir, datadir.DisksFile), &used) == nil &&
-		slices.ContainsFunc(used, func(o string) bool { return store.Overlap(o, path) }) {
+		slices.ContainsFunc(used, func(o string) bool { return device.Overlap(o, path) }) {
 		return "", refusal.New("if the cluster can do without it: clade disk remove DISK; clade disk list shows its number",
 			"disk %s is in use by the node of this machine", path)
 	}
@@ -323,11 +324,11 @@ const (
 // awaitFree waits for a moment if a device is in use, and reports whether that has ended.
 func awaitFree(path string) bool {
 	for range letsGo / lookAgain {
-		dev, err := store.OpenFile(path)
+		dev, err := device.OpenFile(path)
 		if err == nil {
 			_ = dev.Close() // nothing was written
 		}
-		if !errors.Is(err, store.ErrLocked) {
+		if !errors.Is(err, device.ErrLocked) {
 			return true
 		}
 		time.Sleep(lookAgain) //nolint:forbidigo // another process ends meanwhile

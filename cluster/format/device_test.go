@@ -19,6 +19,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // TestADiskWithoutItsHeadIsProtected, whether a partitioning tool or only zeros have taken the head's place: the data are whole, so --force does
@@ -117,7 +118,7 @@ func member(t *testing.T, path string, uuid membership.UUID) {
 	if err := MakeFile(path, 64<<20); err != nil {
 		t.Fatal(err)
 	}
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +206,7 @@ func TestADiskInAPartitionIsProtected(t *testing.T) {
 func TestADiskThatItsNodeIsAboutToLetGoOfIsWiped(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "disk")
 	member(t, path, membership.UUID{1})
-	used, err := store.OpenFile(path)
+	used, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/store"
+	"clade/store/device"
 )
 
 // Added is the outcome of a DiskAddRequest.
@@ -44,7 +45,7 @@ func ProbeAll(paths []string, sizeBytes uint64, cluster, key membership.UUID, ma
 				return out, err
 			}
 		}
-		if j := slices.IndexFunc(paths[:i], func(other string) bool { return store.Overlap(other, path) }); j >= 0 {
+		if j := slices.IndexFunc(paths[:i], func(other string) bool { return device.Overlap(other, path) }); j >= 0 {
 			return out, listedTwice(paths[j], path)
 		}
 		p, err := Probe(path, cluster)
@@ -66,12 +67,12 @@ func ProbeAll(paths []string, sizeBytes uint64, cluster, key membership.UUID, ma
 			return out, err
 		}
 	}
-	devs := make([]store.Device, 0, len(out))
+	devs := make([]device.Device, 0, len(out))
 	for _, p := range out {
 		devs = append(devs, p.Dev)
 	}
 	if !may.Force {
-		if i, err := store.Fit(devs); err != nil {
+		if i, err := device.Fit(devs); err != nil {
 			return out, noRoom(paths[i], err)
 		}
 	}
@@ -126,8 +127,8 @@ func MakeFile(path string, sizeBytes uint64) error {
 	if sizeBytes < diskFileLeast {
 		return refusal.New("give it 16MiB at least", "a disk of %d bytes is too small", sizeBytes)
 	}
-	err := store.CreateFile(path, int64(sizeBytes))
-	var lacks *store.NoRoomError
+	err := device.CreateFile(path, int64(sizeBytes))
+	var lacks *device.NoRoomError
 	if errors.As(err, &lacks) {
 		return refusal.New("make room there, or give a smaller size", "disk %s: %v", path, lacks)
 	}
@@ -137,14 +138,14 @@ func MakeFile(path string, sizeBytes uint64) error {
 // Fits refuses a disk file that cannot be written everywhere, as its file system has too little room: it would fail one day, with others on that
 // file system.
 func (p *Device) Fits() error {
-	if _, err := store.Fit([]store.Device{p.Dev}); err != nil {
+	if _, err := device.Fit([]device.Device{p.Dev}); err != nil {
 		return noRoom(p.Path, err)
 	}
 	return nil
 }
 
 func noRoom(path string, err error) error {
-	var lacks *store.NoRoomError
+	var lacks *device.NoRoomError
 	if !errors.As(err, &lacks) {
 		return fmt.Errorf("disk %s: %w", path, err)
 	}

@@ -19,6 +19,7 @@ import (
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/owner"
 )
 
 const (
@@ -72,7 +73,7 @@ type Front struct {
 	vols   []*Volume    // sorted by id
 	slots  [256]*Volume // the same by slot
 	blocks raid.Blocks  // pool for the blocks that the owners write
-	pace   raid.Pace    // paces the copying of all owners
+	pace   owner.Pace   // paces the copying of all owners
 
 	tokens   tokenTable
 	tx       txQueue

@@ -7,6 +7,7 @@ import (
 	"clade/cluster/lease"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/owner"
 	"clade/raid/raidtest"
 )
 
@@ -49,7 +50,7 @@ func served(t *testing.T, slot uint8, record *lease.Record) (*Front, *Volume) {
 	fr.Known.Cluster, fr.Known.Shelf, fr.Known.SectorCount = s.Cluster, s.Shelf, s.SectorCount
 	v := fr.Add(s.Volumes[0])
 	fr.Change(v, s.Volumes[0], true)
-	fr.Take(v, raid.OwnerConfig{Local: raid.DiskSet{1}})
+	fr.Take(v, owner.Config{Local: raid.DiskSet{1}})
 	v.Owner.Connected(fr.now, 1, true)
 	disk := raidtest.New(1)
 	for range 20 {

@@ -8,13 +8,14 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/owner"
 )
 
 // Volume is one volume as initiators see it. All volumes of the cluster are here, because frames for one that moves may come to any node.
 type Volume struct {
 	ID     raid.VolumeID
 	Conf   *membership.Volume // as applied
-	Owner  *raid.Owner        // nil: another node owns the volume
+	Owner  *owner.Owner       // nil: another node owns the volume
 	Epoch  raid.Epoch         // of Owner, or of the last one here
 	FreeNs int64              // when the former owner's end applied here; 0: the volume has a living owner
 
@@ -137,12 +138,12 @@ func (v *Volume) CalmNs(nowNs int64) int64 {
 
 // Take begins to own a volume in a new epoch. The MACs are joined at once, to receive frames that initiators send meanwhile. They are executed only
 // after Activate (B: L3).
-func (fr *Front) Take(v *Volume, cfg raid.OwnerConfig) {
+func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Pace, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.pace, writtenBy
 	if v.Conf.Data.Epoch != v.Epoch+1 {
 		v.Room = nil
 	}
-	v.Owner, v.Epoch, v.Map = raid.NewOwner(cfg, v.Conf.Data, fr.now), v.Conf.Data.Epoch, newMapped(v)
+	v.Owner, v.Epoch, v.Map = owner.New(cfg, v.Conf.Data, fr.now), v.Conf.Data.Epoch, newMapped(v)
 	if v.Map != nil {
 		v.Map.hold(fr, v.Conf)
 	}

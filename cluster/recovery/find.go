@@ -25,6 +25,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/raftlog"
 )
 
@@ -230,8 +231,8 @@ func (m *remains) readDisk(path string, from diskFrom, until time.Time) (*member
 	case errors.Is(err, errOverwritten):
 		m.Notes = append(m.Notes, fmt.Sprintf("disk %s is left out: %v. To restore it: clade disk repair %s", path, err, path))
 		return nil, nil
-	case errors.Is(err, store.ErrLocked) && from != seenDisk:
-		return nil, refusal.New(refusal.EndUse(path), "disk %s is %v", path, store.ErrLocked)
+	case errors.Is(err, device.ErrLocked) && from != seenDisk:
+		return nil, refusal.New(refusal.EndUse(path), "disk %s is %v", path, device.ErrLocked)
 	case err != nil && from == namedDisk:
 		return nil, refusal.New("name a disk of the cluster, or leave it out", "disk %s: %v", path, err)
 	case err != nil:
@@ -285,7 +286,7 @@ func cladeDevices() (out []string) {
 }
 
 func overwritten(path string) bool {
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil { // something else uses it
 		return false
 	}

@@ -8,15 +8,16 @@ import (
 
 	"clade/cluster/refusal"
 	"clade/store"
+	"clade/store/device"
 )
 
 // The paths under a multipath device are in use by it. Where all devices are looked through they are noted; one that somebody named must be free.
 func TestADiskInUseIsNotedUnlessItWasNamed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "disk")
-	if err := store.CreateFile(path, 64<<20); err != nil {
+	if err := device.CreateFile(path, 64<<20); err != nil {
 		t.Fatal(err)
 	}
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,11 +37,11 @@ func TestADiskInUseIsNotedUnlessItWasNamed(t *testing.T) {
 func TestADiskThatIsAboutToBeFreeIsWaitedFor(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "disk")
-	if err := store.CreateFile(path, 64<<20); err != nil {
+	if err := device.CreateFile(path, 64<<20); err != nil {
 		t.Fatal(err)
 	}
 	for _, from := range []diskFrom{seenDisk, listedDisk, namedDisk} {
-		dev, err := store.OpenFile(path)
+		dev, err := device.OpenFile(path)
 		if err == nil && from == seenDisk {
 			err = store.Format(dev, store.Identity{Cluster: [16]byte{1}, UUID: [16]byte{2}, Disk: 1}, store.FormatOptions{})
 		}

@@ -15,6 +15,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // A machine offers its disks, loses power, and starts again with other device names: each disk stays the one that it was.
@@ -26,11 +27,11 @@ func TestDisksAreToldByWhatTheyAre(t *testing.T) {
 	x := Recovered{Disks: map[string]store.Identity{}, Identity: datadir.Founded{Log: "raft-02.db", Identity: datadir.Identity{Cluster: now, Node: 2, Name: "n2"}}}
 	for i, path := range paths {
 		id := store.Identity{Cluster: former, UUID: membership.UUID{byte(10 + i)}, Disk: raid.DiskID(i + 1)}
-		err := store.CreateFile(path, 64<<20)
+		err := device.CreateFile(path, 64<<20)
 		if err != nil {
 			t.Fatal(err)
 		}
-		dev, err := store.OpenFile(path)
+		dev, err := device.OpenFile(path)
 		if err == nil {
 			err = store.Format(dev, id, store.FormatOptions{})
 		}
@@ -53,7 +54,7 @@ func TestDisksAreToldByWhatTheyAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, path := range paths {
-		dev, err := store.OpenFile(path)
+		dev, err := device.OpenFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}

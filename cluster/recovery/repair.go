@@ -18,6 +18,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // RepairOptions says for which disks to restore the beginning.
@@ -76,7 +77,7 @@ func repairDisk(opt *RepairOptions, path string, held map[string]store.Identity)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return out, refusal.New(nothingToRepair, "disk %s does not exist", path)
-	case errors.Is(err, store.ErrLocked):
+	case errors.Is(err, device.ErrLocked):
 		return out, refusal.New(nothingToRepair, "disk %s is in use", path)
 	case err != nil:
 		return out, fmt.Errorf("disk %s: %w", path, err)
@@ -105,10 +106,10 @@ func repairDisk(opt *RepairOptions, path string, held map[string]store.Identity)
 }
 
 // openSoon opens a disk. A node that was just stopped holds the disk's lock for a moment, as does one that misses the disk and looks at it.
-func openSoon(path string, until time.Time) (store.Device, error) {
+func openSoon(path string, until time.Time) (device.Device, error) {
 	for {
-		dev, err := store.OpenFile(path)
-		if !errors.Is(err, store.ErrLocked) || !time.Now().Before(until) {
+		dev, err := device.OpenFile(path)
+		if !errors.Is(err, device.ErrLocked) || !time.Now().Before(until) {
 			return dev, err
 		}
 		time.Sleep(time.Millisecond)

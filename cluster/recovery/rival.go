@@ -18,6 +18,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/store"
+	"clade/store/device"
 )
 
 // An operator may type clade recover on two machines without --with, so that both would found the cluster. So each clade recover first listens at its cluster
@@ -164,7 +165,7 @@ func (c *claim) err() error {
 
 // heldDisk is a disk of this machine while it changes its cluster.
 type heldDisk struct {
-	dev  store.Device
+	dev  device.Device
 	path string
 	id   store.Identity // what it becomes
 }

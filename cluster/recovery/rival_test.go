@@ -14,6 +14,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/store"
+	"clade/store/device"
 )
 
 // founder is a clade recover on a machine of a cluster of two, which listens.
@@ -120,10 +121,10 @@ func TestADiskThatWasTakenIsNotTakenAgain(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "disk")
-	if err := store.CreateFile(path, 64<<20); err != nil {
+	if err := device.CreateFile(path, 64<<20); err != nil {
 		t.Fatal(err)
 	}
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err == nil {
 		err = errors.Join(store.Format(dev, store.Identity{Cluster: membership.UUID{1}, UUID: membership.UUID{9}, Disk: 1}, store.FormatOptions{}), dev.Close())
 	}
@@ -154,7 +155,7 @@ func TestADiskThatWasTakenIsNotTakenAgain(t *testing.T) {
 	if id := datadir.LoadFounded(filepath.Join(dir, "n2")); id.Node != 0 {
 		t.Errorf("its directory belongs to %+v", id)
 	}
-	if dev, err = store.OpenFile(path); err != nil {
+	if dev, err = device.OpenFile(path); err != nil {
 		t.Fatal(err)
 	}
 	defer dev.Close()

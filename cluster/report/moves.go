@@ -71,7 +71,7 @@ var moveTexts = map[string]string{
 	"apart":    "shards that share a machine",
 }
 
-// leastMiBPerSecond is what a node copies however busy its hosts are: see raid.Pace.
+// leastMiBPerSecond is what a node copies however busy its hosts are: see owner.Pace.
 const leastMiBPerSecond = 10
 
 // UnderLoadNs returns how long one node takes to move shards while its hosts are busy.

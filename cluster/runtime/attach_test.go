@@ -24,6 +24,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // localDisk returns what a node says of one of its paths.
@@ -72,7 +73,7 @@ func TestANodeStartsWithoutTheDisksThatItMustNotUseAndSaysWhy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dev, err := store.OpenFile(paths["foreign"])
+	dev, err := device.OpenFile(paths["foreign"])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +83,7 @@ func TestANodeStartsWithoutTheDisksThatItMustNotUseAndSaysWhy(t *testing.T) {
 	if err := dev.Close(); err != nil {
 		t.Fatal(err)
 	}
-	locked, err := store.OpenFile(paths["locked"])
+	locked, err := device.OpenFile(paths["locked"])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +175,7 @@ func TestADiskThatComesBackIsUsedAgain(t *testing.T) {
 
 // shrunkDevice is smaller than it was while it is told to.
 type shrunkDevice struct {
-	store.Device
+	device.Device
 	shrunk *atomic.Bool
 }
 
@@ -190,7 +191,7 @@ func (d *shrunkDevice) Size() int64 {
 func TestADiskThatCannotBeOpenedKeepsWhatItHolds(t *testing.T) {
 	shrunk, tries := new(atomic.Bool), new(atomic.Int64)
 	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
-	l.wrap = func(_ int, _ string, dev store.Device) store.Device {
+	l.wrap = func(_ int, _ string, dev device.Device) device.Device {
 		tries.Add(1)
 		return &shrunkDevice{dev, shrunk}
 	}
@@ -303,7 +304,7 @@ func TestADetachedDiskIsLetGoOfAndUsedAgainWhenAttached(t *testing.T) {
 
 // gated is a device that is closed when the gate is.
 type gated struct {
-	store.Device
+	device.Device
 	gate chan struct{}
 }
 
@@ -321,7 +322,7 @@ func TestADetachedDiskIsAttachedBeforeItsDeviceIsClosed(t *testing.T) {
 	open := sync.OnceFunc(func() { close(gate) })
 	defer open()
 	n.kill()
-	l.wrap = func(_ int, _ string, dev store.Device) store.Device { return &gated{dev, gate} }
+	l.wrap = func(_ int, _ string, dev device.Device) device.Device { return &gated{dev, gate} }
 	n.start()
 	l.withDisks(1)
 	path := filepath.Join(n.dir, "disk")
@@ -371,7 +372,7 @@ func TestAStoppedNodeHasNoDiskOpen(t *testing.T) {
 	}
 	<-n.r.Done()
 	n.kill()
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -389,7 +390,7 @@ func TestADiskThatKnowsMoreThanItsNodeIsUsedWhenTheNodeHasHeardOfIt(t *testing.T
 	n := l.nodes[0]
 	path := filepath.Join(n.dir, "disk")
 	n.kill()
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -442,12 +443,12 @@ func newLoose(t *testing.T) (n *labNode, path string, data []byte, loose *atomic
 	}
 	n.kill()
 	loose.Store(true)
-	l.wrap = func(_ int, _ string, dev store.Device) store.Device {
-		f := store.NewFaultDevice(dev)
+	l.wrap = func(_ int, _ string, dev device.Device) device.Device {
+		f := device.NewFaultDevice(dev)
 		if a, err := store.Areas(dev); err != nil {
 			t.Error(err)
 		} else if loose.Load() {
-			f.Set(store.Faults{Read: errors.New("no answer"), From: a.Journal.Offset, To: a.Journal.Offset + a.Journal.Bytes})
+			f.Set(device.Faults{Read: errors.New("no answer"), From: a.Journal.Offset, To: a.Journal.Offset + a.Journal.Bytes})
 		}
 		return f
 	}
@@ -457,7 +458,7 @@ func newLoose(t *testing.T) (n *labNode, path string, data []byte, loose *atomic
 
 // slowRecovery is a device of which nothing but the superblocks can be read before the gate is open.
 type slowRecovery struct {
-	store.Device
+	device.Device
 	gate chan struct{}
 }
 
@@ -477,7 +478,7 @@ func TestANodeStopsWhileADiskRecovers(t *testing.T) {
 	n.kill()
 	var log logged
 	l.log = slog.New(slog.NewTextHandler(&log, nil))
-	l.wrap = func(_ int, _ string, dev store.Device) store.Device { return &slowRecovery{dev, gate} }
+	l.wrap = func(_ int, _ string, dev device.Device) device.Device { return &slowRecovery{dev, gate} }
 	n.start()
 	n.until("it recovers", func(s *Status) bool { return localDisk(s, filepath.Join(n.dir, "disk")).State == "recovering" })
 	n.r.begin()
@@ -502,7 +503,7 @@ func TestADiskOfALostFoundingIsAttachedByName(t *testing.T) {
 	l.stopAll()
 	n := l.nodes[0]
 	path := filepath.Join(n.dir, "disk")
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}

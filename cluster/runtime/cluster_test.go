@@ -26,7 +26,7 @@ import (
 	"clade/integration/need"
 	"clade/membership"
 	"clade/raid"
-	"clade/store"
+	"clade/store/device"
 )
 
 // lab is a cluster whose nodes all run in this process: SAN frames go through a switch in memory, peers over loopback TCP.
@@ -35,7 +35,7 @@ type lab struct {
 	sw       *link.Switch
 	nodes    []*labNode
 	log      *slog.Logger // of nodes that start from now on; nil: none
-	wrap     func(node int, path string, dev store.Device) store.Device
+	wrap     func(node int, path string, dev device.Device) device.Device
 	wrapPort func(link.Port) link.Port
 	edit     func(*config.Config) // nil: as they are
 }
@@ -169,7 +169,7 @@ func (n *labNode) run(listener net.Listener) {
 		opt.Log = n.lab.log
 	}
 	if n.lab.wrap != nil {
-		opt.WrapDevice = func(path string, dev store.Device) store.Device { return n.lab.wrap(n.index, path, dev) }
+		opt.WrapDevice = func(path string, dev device.Device) device.Device { return n.lab.wrap(n.index, path, dev) }
 	}
 	if n.r, err = Start(opt); err != nil {
 		t.Fatalf("node %d: %v", n.index+1, err)

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/store"
+	"clade/store/device"
 )
 
 // copied waits until all disks of a node have a copy of the state that it has now.
@@ -35,7 +36,7 @@ func TestEachDiskHasTheControlState(t *testing.T) {
 	want := l.nodes[0].r.Identity().Cluster
 	l.stopAll()
 	for _, n := range l.nodes {
-		dev, err := store.OpenFile(filepath.Join(n.dir, "disk"))
+		dev, err := device.OpenFile(filepath.Join(n.dir, "disk"))
 		if err != nil {
 			t.Fatal(err)
 		}

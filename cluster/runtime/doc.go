@@ -13,7 +13,7 @@
 //   - Intake. A turn of the core takes the frames of all SAN ports that the kernel received before the turn began, merged by receive time. Later
 //     ones wait for the next turn (A.4.1).
 //   - In order or broken. Requests to a disk or a peer arrive in order. If that fails, the node hears that the stream broke before it hears of the
-//     next one (raid.Owner.Connected).
+//     next one (owner.Owner.Connected).
 //
 // # Goroutines
 //

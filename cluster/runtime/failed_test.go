@@ -14,15 +14,15 @@ import (
 	"clade/aoe/link"
 	"clade/cluster/disks"
 	"clade/raid"
-	"clade/store"
+	"clade/store/device"
 )
 
 // TestADiskThatHasFailedComesBackByItself when what ailed it is over; nobody is told to replace one that only lacks room.
 func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
-	var dev atomic.Pointer[store.FaultDevice]
+	var dev atomic.Pointer[device.FaultDevice]
 	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
-	l.wrap = func(_ int, _ string, d store.Device) store.Device {
-		f := store.NewFaultDevice(d)
+	l.wrap = func(_ int, _ string, d device.Device) device.Device {
+		f := device.NewFaultDevice(d)
 		dev.Store(f)
 		return f
 	}
@@ -37,14 +37,14 @@ func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
 		advice string
 		not    string
 	}{{unix.ENOSPC, "make room", "replace"}, {unix.EIO, "the node tries the disk again", "restart"}} {
-		dev.Load().Set(store.Faults{Write: x.err, Sync: x.err})
+		dev.Load().Set(device.Faults{Write: x.err, Sync: x.err})
 		data, wrote := pattern(64<<10, uint64(i)), make(chan error, 1)
 		go func() { wrote <- c.WriteAt(l.within(patience), data, 0) }()
 		s := n.until("the disk has failed", func(s *Status) bool { return localDisk(s, path).State == "failed" })
 		if do := localDisk(s, path).Do; !strings.Contains(do, x.advice) || strings.Contains(do, x.not) {
 			t.Errorf("%v: %q", x.err, do)
 		}
-		dev.Load().Set(store.Faults{})
+		dev.Load().Set(device.Faults{})
 		if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(time.Minute) }); err != nil { // else it takes half a minute
 			t.Fatal(err)
 		}
@@ -64,14 +64,14 @@ func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
 func TestADiskThatRecoversLateLeavesItsSuccessorAlone(t *testing.T) {
 	t.Parallel()
 	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
-	var first atomic.Pointer[store.FaultDevice]
+	var first atomic.Pointer[device.FaultDevice]
 	recovers := make(chan struct{})
 	recoverNow := sync.OnceFunc(func() { close(recovers) })
-	l.wrap = func(node int, path string, d store.Device) store.Device {
+	l.wrap = func(node int, path string, d device.Device) device.Device {
 		if node != 2 || filepath.Base(path) != "disk" {
 			return d
 		}
-		f := store.NewFaultDevice(d)
+		f := device.NewFaultDevice(d)
 		if first.CompareAndSwap(nil, f) {
 			return f
 		}
@@ -86,7 +86,7 @@ func TestADiskThatRecoversLateLeavesItsSuccessorAlone(t *testing.T) {
 	l.create(1, layout21, 4<<20)
 	n, c := l.nodes[2], l.open(1)
 	path, next := filepath.Join(n.dir, "disk"), filepath.Join(n.dir, "next")
-	first.Load().Set(store.Faults{Write: unix.EIO, Sync: unix.EIO})
+	first.Load().Set(device.Faults{Write: unix.EIO, Sync: unix.EIO})
 	data := pattern(64<<10, 1)
 	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
 		t.Fatal(err)

@@ -28,6 +28,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // A disk that was unplugged for a moment has another name, and the node has not noticed yet that the former one is dead.
@@ -95,7 +96,7 @@ func TestEachOutageOfADiskIsWaitedFor(t *testing.T) {
 
 // slowClose is a block device whose last user has to wait until what is in its cache is written, or given up: until end is closed.
 type slowClose struct {
-	store.Device
+	device.Device
 	begun *atomic.Bool
 	end   chan struct{}
 }
@@ -110,7 +111,7 @@ func (d *slowClose) Close() error {
 func TestADiskThatIsSlowToCloseHoldsNobodyUp(t *testing.T) {
 	shrunk, closing, end := new(atomic.Bool), new(atomic.Bool), make(chan struct{})
 	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
-	l.wrap = func(_ int, _ string, dev store.Device) store.Device {
+	l.wrap = func(_ int, _ string, dev device.Device) device.Device {
 		if !shrunk.Load() {
 			return dev
 		}
@@ -318,7 +319,7 @@ func (n *labNode) hasNoRoomFor(c *initiator.Client) {
 func TestADiskThatHasFailedIsReplacedWhenItIsClosed(t *testing.T) {
 	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
 	closing, end := new(atomic.Bool), make(chan struct{})
-	l.wrap = func(_ int, _ string, dev store.Device) store.Device { return &slowClose{dev, closing, end} }
+	l.wrap = func(_ int, _ string, dev device.Device) device.Device { return &slowClose{dev, closing, end} }
 	l.stopsAtTheEnd()
 	n := l.add(true)
 	l.withDisks(1)

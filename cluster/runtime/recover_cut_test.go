@@ -13,6 +13,7 @@ import (
 	"clade/cluster/recovery"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // The power fails while a cluster is founded anew: before node.json has its name, or before a disk has been told. Each time the same command, or the
@@ -43,7 +44,7 @@ func TestRecoverAfterAPowerCut(t *testing.T) {
 		if err := r.Close(); err != nil {
 			t.Fatal(err)
 		}
-		dev, err := store.OpenFile(disk)
+		dev, err := device.OpenFile(disk)
 		if err == nil {
 			err = errors.Join(store.SetIdentity(dev, was), dev.Close())
 		}
@@ -74,7 +75,7 @@ func TestRecoverAfterAPowerCut(t *testing.T) {
 
 func (n *labNode) diskIdentity() store.Identity {
 	n.lab.t.Helper()
-	dev, err := store.OpenFile(filepath.Join(n.dir, "disk"))
+	dev, err := device.OpenFile(filepath.Join(n.dir, "disk"))
 	if err != nil {
 		n.lab.t.Fatal(err)
 	}

@@ -22,6 +22,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // loses deletes a node's data directory, but for the disk in it.
@@ -287,7 +288,7 @@ func TestRecoveredDisksRefuseFormerNodes(t *testing.T) {
 	l.recoverAll(l.nodes[0])
 	l.withDisks(1)
 	l.stopAll()
-	dev, err := store.OpenFile(filepath.Join(l.nodes[0].dir, "disk"))
+	dev, err := device.OpenFile(filepath.Join(l.nodes[0].dir, "disk"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,8 +29,9 @@ import (
 	"clade/cluster/san"
 	"clade/cluster/wire"
 	"clade/membership"
-	"clade/raid"
+	"clade/raid/owner"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/raftlog"
 )
 
@@ -45,7 +46,7 @@ type Options struct {
 	Listener  net.Listener
 	Transport mesh.Transport // how to reach the other nodes; the zero value is TCP
 	// WrapDevice, if set, wraps the device of every disk.
-	WrapDevice func(path string, dev store.Device) store.Device
+	WrapDevice func(path string, dev device.Device) device.Device
 	// VolatileCache keeps unsynced writes in memory, so that a killed process loses them as in a power cut.
 	VolatileCache bool
 	// FaultSocket lets the admin API inject faults into disks.
@@ -149,7 +150,7 @@ func (r *Runtime) open() error {
 	if err != nil {
 		return err
 	}
-	if err := store.SyncDir(r.opt.Dir); err != nil { // the log file may be new: its name must be durable before the node votes
+	if err := device.SyncDir(r.opt.Dir); err != nil { // the log file may be new: its name must be durable before the node votes
 		return fmt.Errorf("runtime: data directory: %w", err)
 	}
 	if r.opt.Listener == nil {
@@ -211,7 +212,7 @@ func (r *Runtime) newNode(caught bool) error {
 		Group: membership.GroupOptions{TickNs: int64(t.RaftTick), ElectionTicks: int(t.Election / t.RaftTick),
 			HeartbeatTicks: int(t.RaftHeartbeat / t.RaftTick)},
 		Lease:   membership.VoterOptions{PromiseNs: int64(t.Lease)},
-		Owner:   raid.OwnerConfig{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
+		Owner:   owner.Config{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
 		Planner: membership.PlannerOptions{SpareNs: max(int64(r.cfg.Spare), 0), HealNs: max(int64(r.cfg.Spare), 0), Restored: caught},
 	}
 	r.node, err = cluster.New(clock.BootNs(), opt)

@@ -19,6 +19,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // onlyThirdKnows has three nodes do something that only the third one's disk still knows afterwards. That disk is missing when the cluster is founded anew. It
@@ -91,7 +92,7 @@ func TestAReturningDiskKeepsUnknownVolumes(t *testing.T) {
 		t.Errorf("another volume has the id %d", id)
 	}
 
-	dev, err := store.OpenFile(left) // the former cluster has attached it again and again
+	dev, err := device.OpenFile(left) // the former cluster has attached it again and again
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ import (
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
-	"clade/store"
+	"clade/store/device"
 )
 
 // create makes volume e7.<slot> and waits until it is served and healthy.
@@ -229,7 +229,7 @@ func TestADrainDoesNotWaitForWhatNobodyCanServe(t *testing.T) {
 
 // slowDevice delays its syncs while it is told to.
 type slowDevice struct {
-	store.Device
+	device.Device
 	mu    sync.Mutex
 	delay time.Duration
 }
@@ -261,7 +261,7 @@ func TestASlowDiskIsLeftOutAndComesBack(t *testing.T) {
 	waitsLong(t)
 	slow := make(chan *slowDevice, 8)
 	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
-	l.wrap = func(node int, _ string, dev store.Device) store.Device {
+	l.wrap = func(node int, _ string, dev device.Device) device.Device {
 		if node != 2 {
 			return dev
 		}

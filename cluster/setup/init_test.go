@@ -17,6 +17,7 @@ import (
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/store"
+	"clade/store/device"
 )
 
 func TestSectorsFollowTheSmallestMTU(t *testing.T) {
@@ -102,7 +103,7 @@ func TestInitCanBeUndone(t *testing.T) {
 	if out, err := Undo(dir, func(*Undone) error { return nil }); err != nil || len(out.Disks) != 1 {
 		t.Fatalf("%+v, %v", out, err)
 	}
-	dev, err := store.OpenFile(disk)
+	dev, err := device.OpenFile(disk)
 	if err != nil {
 		t.Fatal(err)
 	}

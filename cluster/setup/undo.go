@@ -15,6 +15,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/raftlog"
 )
 
@@ -101,7 +102,7 @@ func Undo(dir string, agreed func(*Undone) error) (*Undone, error) {
 			return nil, fmt.Errorf("runtime: data directory: %w", err)
 		}
 	}
-	return out, store.SyncDir(dir)
+	return out, device.SyncDir(dir)
 }
 
 // aloneAndEmpty returns an error if the cluster has more than its first node, or a volume.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"clade/cluster/runtime"
-	"clade/store"
+	"clade/store/device"
 )
 
 // Slow makes each durable write to the disks of a node take so much longer, from its next start on; 0: they are quick again, at once. What is over in an
@@ -22,9 +22,9 @@ func (n *memoryNode) slow(opt *runtime.Options) {
 	if n.pause.Load() == 0 {
 		return
 	}
-	opt.WrapDevice = func(_ string, dev store.Device) store.Device {
-		f := store.NewFaultDevice(dev)
-		f.Set(store.Faults{Slow: func() { time.Sleep(time.Duration(n.pause.Load())) }})
+	opt.WrapDevice = func(_ string, dev device.Device) device.Device {
+		f := device.NewFaultDevice(dev)
+		f.Set(device.Faults{Slow: func() { time.Sleep(time.Duration(n.pause.Load())) }})
 		return f
 	}
 }

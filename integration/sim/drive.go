@@ -7,6 +7,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/disktest"
 )
 
@@ -74,10 +75,10 @@ func (g *gate) ReadCached(p []byte, off int64) bool {
 }
 
 // StartReads starts reads in the background. They fail if the process or the disk fails meanwhile.
-func (g *gate) StartReads(list []*store.DeviceRead, _ int) int { return g.Reads.Start(g, list) }
+func (g *gate) StartReads(list []*device.Read, _ int) int { return g.Reads.Start(g, list) }
 
 // EndedReads returns some of the reads that have ended.
-func (g *gate) EndedReads(out []*store.DeviceRead) []*store.DeviceRead { return g.Reads.Ended(g, out) }
+func (g *gate) EndedReads(out []*device.Read) []*device.Read { return g.Reads.Ended(g, out) }
 
 func (g *gate) WriteAt(p []byte, off int64) (int, error) {
 	if err := g.pass(); err != nil {

@@ -80,7 +80,7 @@ func (l *lossHistory) hole(block uint64, v *raid.Volume) bool {
 				var row []uint64
 				for role := range v.Layout.K {
 					if geo.Holds(uint32(x), no, role) {
-						row = append(row, geo.Address(uint32(x), no, role)/raid.BlockBytes)
+						row = append(row, geo.Address(raid.RowKey{Extent: uint32(x), Block: no}, role)/raid.BlockBytes)
 					}
 				}
 				for _, at := range row {

@@ -12,7 +12,7 @@ import (
 	"clade/cluster/policy"
 	"clade/integration/rules"
 	"clade/membership"
-	"clade/raid"
+	"clade/raid/owner"
 	"clade/store"
 )
 
@@ -32,7 +32,7 @@ type mutation struct {
 	always bool
 }
 
-func setRaid(name string)       { raid.Mutate(name) }
+func setRaid(name string)       { owner.MutateAll(name) }
 func setMembership(name string) { membership.Mutation = name }
 func setCluster(name string)    { cluster.Mutate(name) }
 func setStore(name string)      { store.Mutate(name) }

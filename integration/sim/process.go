@@ -12,6 +12,7 @@ import (
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/owner"
 	"clade/store"
 	"clade/store/raftlog"
 )
@@ -65,7 +66,7 @@ func newProcess(h *host, number int, proof raid.Term) (*process, error) {
 	p.node, err = cluster.New(p.now(), cluster.Options{
 		ID: h.id(), Cluster: h.cluster, Shelf: simShelf, Info: w.nodeInfo(h.index), Storage: h.log, Revoked: h.revoked(),
 		ProofTerm: proof, Paths: w.shape.paths, PathMACs: h.macs, Seed: p.rnd.Uint64(), CacheBytes: w.shape.cacheBytes,
-		Owner:   raid.OwnerConfig{AheadAfter: 4096, HistKept: 3, ScrubNs: 5 * second, Lend: store.Lend},
+		Owner:   owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: 5 * second, Lend: store.Lend},
 		Planner: membership.PlannerOptions{NoSpread: w.shape.rates[faultLie] > 0, SpareNs: w.shape.spareNs, HealNs: w.shape.healNs()},
 	})
 	if err == nil && w.shape.recovers {

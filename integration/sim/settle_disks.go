@@ -161,7 +161,7 @@ func (w *world) settleRegion(slot uint8, v *raid.Volume, geo *raid.Geometry, cod
 		}
 		for role := range k {
 			if geo.Holds(x, row, role) {
-				w.settleBlock(slot, v, geo.Address(x, row, role), byRole[role][i])
+				w.settleBlock(slot, v, geo.Address(raid.RowKey{Extent: x, Block: row}, role), byRole[role][i])
 			}
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// TestNamesExist: what pages and comments call by name is there: files, and identifiers of our packages such as raid.Owner or raid.Owner.Turn.
+// TestNamesExist: what pages and comments call by name is there: files, and identifiers of our packages such as owner.Owner or owner.Owner.Turn.
 // A reader looks for them.
 func TestNamesExist(t *testing.T) {
 	root, err := filepath.Abs("../..")
@@ -73,7 +73,7 @@ type text struct {
 type dictionary struct {
 	files    map[string]bool // by path, and by each end of it that begins after a slash
 	packages map[string]bool
-	declared map[string]bool // raid.Owner, raid.Owner.Turn
+	declared map[string]bool // owner.Owner, owner.Owner.Turn
 }
 
 func (d dictionary) addFile(name string) {

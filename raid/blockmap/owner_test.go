@@ -7,7 +7,7 @@ import (
 	"clade/raid"
 )
 
-// fakeOwner is what the map may rely on of raid.Owner: a request lies in one batch; writes that share a block keep their order; batches commit in
+// fakeOwner is what the map may rely on of owner.Owner: a request lies in one batch; writes that share a block keep their order; batches commit in
 // order, and a crash keeps the first ones; a read waits for all earlier writes of its blocks. If a write is dropped on which others rely (Base), so
 // is all that has no batch, and all that comes later in its era.
 type fakeOwner struct {

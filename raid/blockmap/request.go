@@ -175,7 +175,7 @@ func (m *Map) RefuseFull(yes bool) { m.refuses = yes }
 // Retry is called when a disk is back: blocks that could not be written may be written again.
 func (m *Map) Retry() { clear(m.room.stuck) }
 
-// Repeats reports whether a waiting write has these data. If the owner has that write, ask is true: raid.Owner.Repeats tells, by the token inner.
+// Repeats reports whether a waiting write has these data. If the owner has that write, ask is true: owner.Owner.Repeats tells, by the token inner.
 func (m *Map) Repeats(token uint64, data []byte) (same bool, inner uint64, ask bool) {
 	for _, o := range m.waiting {
 		if o.kind == Write && o.token == token {
@@ -196,7 +196,7 @@ func (m *Map) Waiting() int { return len(m.waiting) }
 // SetCacheBlocks says how many blocks of the map are kept in memory from now on.
 func (m *Map) SetCacheBlocks(n int) { m.cache.limit = max(n, cacheMin) }
 
-// Drop drops the requests of hosts that wait here, as raid.Owner.DropQueued does with the others.
+// Drop drops the requests of hosts that wait here, as owner.Owner.DropQueued does with the others.
 func (m *Map) Drop() { m.refuseAll(func(*op) bool { return true }) }
 
 // refuse ends what waits for a block that the owner does not read now. Hosts send their requests again.

@@ -7,6 +7,7 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // aside returns the job that writes in place what may be.
@@ -95,13 +96,13 @@ func TestWritesWhileApplied(t *testing.T) {
 
 // A disk that cannot write in place has failed, and has lost nothing when it can again.
 func TestFailureWhileApplied(t *testing.T) {
-	dev := store.NewFaultDevice(memory())
+	dev := device.NewFaultDevice(memory())
 	r := newRig(t, dev)
 	r.create(1)
 	r.write(1, 1, 5, 1, 0)
 	r.commit(1, 1)
 	job := r.aside()
-	dev.Set(store.Faults{Write: errors.New("no sector left")})
+	dev.Set(device.Faults{Write: errors.New("no sector left")})
 	r.disk.EndSync(job, job.Run())
 	if !errors.Is(r.disk.Failed(), store.ErrFailed) {
 		t.Fatalf("failed: %v", r.disk.Failed())
@@ -109,7 +110,7 @@ func TestFailureWhileApplied(t *testing.T) {
 	if out := r.post(&raid.ReqRead{Envelope: raid.Envelope{Vol: 1}, S: 1, Gen: 1, First: 5, Count: 1}); len(out) != 1 || out[0].Nack != raid.NackGone {
 		t.Fatalf("%+v", out)
 	}
-	dev.Set(store.Faults{})
+	dev.Set(device.Faults{})
 	r.open()
 	r.takeover(1, 1, []raid.HistRange{{From: 0, To: 1, End: 1}}, 1)
 	r.expect(1, 1, 5, 1)

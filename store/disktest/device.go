@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"clade/store"
+	"clade/store/device"
 )
 
 const sectorBytes = 512
@@ -119,10 +119,10 @@ func (d *Device) ReadCached(p []byte, off int64) bool {
 }
 
 // StartReads starts reads that run by themselves.
-func (d *Device) StartReads(list []*store.DeviceRead, _ int) int { return d.Reads.Start(d, list) }
+func (d *Device) StartReads(list []*device.Read, _ int) int { return d.Reads.Start(d, list) }
 
 // EndedReads returns some of them.
-func (d *Device) EndedReads(out []*store.DeviceRead) []*store.DeviceRead {
+func (d *Device) EndedReads(out []*device.Read) []*device.Read {
 	return d.Reads.Ended(d, out)
 }
 

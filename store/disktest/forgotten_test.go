@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"clade/raid"
-	"clade/store"
+	"clade/store/device"
 )
 
 // What Raft has forgotten (docs/dev/lost-state.md), and a disk that cannot be read as a whole.
@@ -88,14 +88,14 @@ func emptiedDisk(t testing.TB) {
 func TestADeafDiskHasNoBadBlocks(t *testing.T) { deafDisk(t) }
 
 func deafDisk(t testing.TB) {
-	dev := store.NewFaultDevice(memory())
+	dev := device.NewFaultDevice(memory())
 	r := newRig(t, dev)
 	r.create(1)
 	r.write(1, 1, 0, 4, 0)
 	r.commit(1, 1)
 	r.rest()
-	dev.Set(store.Faults{Read: errors.New("no answer")})
+	dev.Set(device.Faults{Read: errors.New("no answer")})
 	r.want(&raid.ReqRead{S: 1, Gen: 1, Count: 1}, raid.RepNack)
-	dev.Set(store.Faults{})
+	dev.Set(device.Faults{})
 	r.expect(1, 1, 0, 1)
 }

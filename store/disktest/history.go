@@ -8,20 +8,21 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 func init() { raid.SpoilMemory() }
 
 // Crasher is a device that can lose power.
 type Crasher interface {
-	store.Device
+	device.Device
 	Crash()
 }
 
 // History is one random life of a disk: owners that keep the rules of A.4 use it, its power fails, and whatever it says or returns
 // is compared with the plainest possible model. It depends on nothing but its fields and the device.
 type History struct {
-	Dev     store.Device
+	Dev     device.Device
 	Seed    uint64
 	Volumes int
 	Crashes bool // power cuts now and then; Dev must be a Crasher

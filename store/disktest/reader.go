@@ -1,6 +1,8 @@
 package disktest
 
-import "clade/store"
+import (
+	"clade/store/device"
+)
 
 // Reader adds reads in the background to a device that has none. Every second read returns the data from its beginning, the others those from their
 // end, and they end in another order and with different delays.
@@ -10,12 +12,12 @@ type Reader struct {
 }
 
 type underWay struct {
-	*store.DeviceRead
+	*device.Read
 	read bool
 }
 
 // Start is the device's StartReads.
-func (r *Reader) Start(dev store.Device, list []*store.DeviceRead) int {
+func (r *Reader) Start(dev device.Device, list []*device.Read) int {
 	for _, x := range list {
 		r.n++
 		r.under = append(r.under, underWay{x, r.n%2 == 0})
@@ -27,14 +29,14 @@ func (r *Reader) Start(dev store.Device, list []*store.DeviceRead) int {
 }
 
 // Ended is the device's EndedReads.
-func (r *Reader) Ended(dev store.Device, out []*store.DeviceRead) []*store.DeviceRead {
+func (r *Reader) Ended(dev device.Device, out []*device.Read) []*device.Read {
 	left := len(r.under) / 3
 	for i := len(r.under) - 1; i >= left; i-- {
 		x := r.under[i]
 		if !x.read {
 			_, x.Err = dev.ReadAt(x.P, x.Off)
 		}
-		out = append(out, x.DeviceRead)
+		out = append(out, x.Read)
 	}
 	r.under = r.under[:left]
 	return out

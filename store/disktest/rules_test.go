@@ -7,6 +7,7 @@ import (
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 func memory() *Device { return New(testBytes, 1) }
@@ -16,15 +17,15 @@ func memory() *Device { return New(testBytes, 1) }
 func TestFailureIsFinal(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		fault store.Faults
+		fault device.Faults
 	}{
-		{"sync EIO", store.Faults{Sync: syscall.EIO}},
-		{"write EIO", store.Faults{Write: syscall.EIO}},
-		{"write ENOSPC", store.Faults{Write: syscall.ENOSPC}},
+		{"sync EIO", device.Faults{Sync: syscall.EIO}},
+		{"write EIO", device.Faults{Write: syscall.EIO}},
+		{"write ENOSPC", device.Faults{Write: syscall.ENOSPC}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dev := memory()
-			faulty := store.NewFaultDevice(dev)
+			faulty := device.NewFaultDevice(dev)
 			r := newRig(t, faulty)
 			r.create(1)
 			r.write(1, 1, 0, 2, 0)
@@ -38,7 +39,7 @@ func TestFailureIsFinal(t *testing.T) {
 			if err := r.disk.Failed(); !errors.Is(err, store.ErrFailed) {
 				t.Fatalf("Failed() = %v", err)
 			}
-			faulty.Set(store.Faults{})
+			faulty.Set(device.Faults{})
 			for _, q := range []raid.DiskRequest{
 				&raid.ReqFence{Shards: rigShards}, &raid.ReqStart{Shards: rigShards}, &raid.ReqPrepare{Rec: r.record(1, 3, 0, 1)},
 				&raid.ReqRead{Gen: 1, Count: 1}, &raid.ReqVerify{}, &raid.ReqShards{Shards: rigShards},

@@ -4,11 +4,12 @@ import (
 	"testing"
 
 	"clade/store"
+	"clade/store/device"
 )
 
 // Run lets every kind of device show that a disk on it does what the model does: newDevice returns a fresh one of the given size,
 // all zeros. A device that is a Crasher loses power now and then.
-func Run(t *testing.T, newDevice func(t *testing.T, sizeBytes int64) store.Device) {
+func Run(t *testing.T, newDevice func(t *testing.T, sizeBytes int64) device.Device) {
 	for seed := range uint64(3) {
 		dev := newDevice(t, 40<<20)
 		_, crashes := dev.(Crasher)

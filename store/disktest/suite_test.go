@@ -7,15 +7,15 @@ import (
 	"testing"
 
 	"clade/integration/need"
-	"clade/store"
+	"clade/store/device"
 )
 
 func TestMemory(t *testing.T) {
-	Run(t, func(_ *testing.T, size int64) store.Device { return New(size, 5) })
+	Run(t, func(_ *testing.T, size int64) device.Device { return New(size, 5) })
 }
 
 func TestFile(t *testing.T) {
-	Run(t, func(t *testing.T, size int64) store.Device { return openFile(t, size) })
+	Run(t, func(t *testing.T, size int64) device.Device { return openFile(t, size) })
 }
 
 // A file in memory is written where it is mapped, and its groups are not copied together before.
@@ -26,7 +26,7 @@ func TestMappedFile(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	n := 0
-	Run(t, func(t *testing.T, size int64) store.Device {
+	Run(t, func(t *testing.T, size int64) device.Device {
 		n++
 		return openIn(t, filepath.Join(dir, strconv.Itoa(n)), size)
 	})
@@ -34,30 +34,30 @@ func TestMappedFile(t *testing.T) {
 
 // unplugged is a file with a volatile cache whose process is killed.
 type unplugged struct {
-	store.Device
-	file store.Device
+	device.Device
+	file device.Device
 }
 
-func (u *unplugged) Crash() { u.Device = store.VolatileCache(u.file) }
+func (u *unplugged) Crash() { u.Device = device.VolatileCache(u.file) }
 
 func TestVolatileFile(t *testing.T) {
-	Run(t, func(t *testing.T, size int64) store.Device {
+	Run(t, func(t *testing.T, size int64) device.Device {
 		f := openFile(t, size)
-		return &unplugged{store.VolatileCache(f), f}
+		return &unplugged{device.VolatileCache(f), f}
 	})
 }
 
-func openFile(t *testing.T, size int64) store.Device {
+func openFile(t *testing.T, size int64) device.Device {
 	t.Helper()
 	return openIn(t, filepath.Join(t.TempDir(), "disk"), size)
 }
 
-func openIn(t *testing.T, path string, size int64) store.Device {
+func openIn(t *testing.T, path string, size int64) device.Device {
 	t.Helper()
-	if err := store.CreateFile(path, size); err != nil {
+	if err := device.CreateFile(path, size); err != nil {
 		t.Fatal(err)
 	}
-	f, err := store.OpenFile(path)
+	f, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}

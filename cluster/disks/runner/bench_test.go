@@ -15,6 +15,7 @@ import (
 	"clade/cluster/clock"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // BenchmarkDiskStream measures what a node's disk runner does with a stream of 4 KiB Prepares, so many of them outstanding, over files
@@ -41,7 +42,7 @@ type streamer struct {
 
 // countedDevice counts what a disk asks of its device.
 type countedDevice struct {
-	store.Device
+	device.Device
 	writes, bytes, syncs, through atomic.Int64
 }
 
@@ -72,10 +73,10 @@ const streamRegions = 1024
 
 func newStreamer(b *testing.B, path string, prepares int) *streamer {
 	b.Helper()
-	if err := store.CreateFile(path, 2<<30); err != nil {
+	if err := device.CreateFile(path, 2<<30); err != nil {
 		b.Fatal(err)
 	}
-	raw, err := store.OpenFile(path)
+	raw, err := device.OpenFile(path)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"clade/integration/need"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // diskUser gives a disk's runner what owners of several volumes would, and knows what each block has to be. One goroutine is the owners and the
@@ -113,7 +114,7 @@ func spoilt(blocks []raid.Block) func() {
 // open begins a life of the disk; the returned function ends it.
 func (u *diskUser) open(path string) (end func()) {
 	u.t.Helper()
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		u.t.Fatal(err)
 	}
@@ -351,10 +352,10 @@ func TestADiskHasWhatItWasGiven(t *testing.T) {
 }
 
 func useADisk(t *testing.T, path string) {
-	if err := store.CreateFile(path, modelDiskBytes); err != nil {
+	if err := device.CreateFile(path, modelDiskBytes); err != nil {
 		t.Fatal(err)
 	}
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}

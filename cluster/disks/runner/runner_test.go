@@ -16,12 +16,13 @@ import (
 	"clade/integration/need"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // testRunner is a disk's runner and what it has posted.
 type testRunner struct {
 	*Disk
-	faults *store.FaultDevice
+	faults *device.FaultDevice
 	wg     sync.WaitGroup
 	rung   atomic.Int64
 
@@ -31,13 +32,13 @@ type testRunner struct {
 }
 
 // newFormatted returns the device of a new disk, and its path.
-func newFormatted(t *testing.T) (string, store.Device) {
+func newFormatted(t *testing.T) (string, device.Device) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "disk")
-	if err := store.CreateFile(path, 64<<20); err != nil {
+	if err := device.CreateFile(path, 64<<20); err != nil {
 		t.Fatal(err)
 	}
-	dev, err := store.OpenFile(path)
+	dev, err := device.OpenFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +58,7 @@ func newRunner(path string, disk *store.Disk, bell int, post func(*Event)) *Disk
 func newTestRunner(t *testing.T, bell bool) *testRunner {
 	t.Helper()
 	path, dev := newFormatted(t)
-	w := &testRunner{faults: store.NewFaultDevice(dev)}
+	w := &testRunner{faults: device.NewFaultDevice(dev)}
 	w.arrived = sync.NewCond(&w.mu)
 	disk, err := store.Open(w.faults, store.Config{})
 	if err != nil {
@@ -302,7 +303,7 @@ func TestADiskFailsWhileTheCoreUsesIt(t *testing.T) {
 
 func failWhileUsed(t *testing.T, w *testRunner) {
 	t.Helper()
-	w.faults.Set(store.Faults{Sync: unix.EIO})
+	w.faults.Set(device.Faults{Sync: unix.EIO})
 	rec := &raid.Record{Epoch: 1, Seq: 1, BID: 1, Parts: raid.DiskSet{3}, Blocks: []raid.Block{{Gen: 1, Data: make([]byte, raid.BlockBytes)}}}
 	w.giveCore(&raid.ReqPrepare{Envelope: raid.Envelope{Stream: 1}, Rec: rec})
 	<-w.done
@@ -401,7 +402,7 @@ func TestTheCoreLeavesNoMoreThanTheQueueTakes(t *testing.T) {
 
 // slowClose is a block device whose last user has to wait until what is in its cache is written, or given up: until end is closed.
 type slowClose struct {
-	store.Device
+	device.Device
 	end chan struct{}
 }
 
@@ -414,7 +415,7 @@ func (d *slowClose) Close() error {
 func TestADiskThatIsSlowToCloseHasFailedAtOnce(t *testing.T) {
 	path, dev := newFormatted(t)
 	closes := make(chan struct{})
-	f := store.NewFaultDevice(&slowClose{dev, closes})
+	f := device.NewFaultDevice(&slowClose{dev, closes})
 	disk, err := store.Open(f, store.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -430,7 +431,7 @@ func TestADiskThatIsSlowToCloseHasFailedAtOnce(t *testing.T) {
 		close(closes)
 		<-w.done
 	}()
-	f.Set(store.Faults{Sync: unix.EIO})
+	f.Set(device.Faults{Sync: unix.EIO})
 	reqs := []raid.DiskRequest{&raid.ReqShards{Shards: []raid.ShardRef{{Gen: 1, Regions: 2}}}}
 	address(reqs)
 	w.Enqueue(reqs...)

@@ -12,6 +12,7 @@ import (
 	"clade/cmd/clade/internal/ctl"
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // NewCheckCommand returns 'clade check'.
@@ -32,8 +33,8 @@ Exit codes: 0 sound, 1 the check could not be made, 4 damage was found.`,
 }
 
 func checkDisk(cmd *cobra.Command, t *ctl.Target, path string) error {
-	dev, err := store.OpenFile(path)
-	if errors.Is(err, store.ErrLocked) {
+	dev, err := device.OpenFile(path)
+	if errors.Is(err, device.ErrLocked) {
 		return cli.Fail(cli.Failed, "Stop the node that uses it first, or name another disk.", "%w", err)
 	}
 	if err != nil {

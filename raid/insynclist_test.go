@@ -1,0 +1,71 @@
+package raid
+
+import (
+	"errors"
+	"testing"
+)
+
+func mirror() *Volume {
+	return &Volume{ID: 1, Layout: Layout{K: 1, M: 2, UnitBytes: BlockBytes}, Extents: []Extent{{Regions: 1, Shards: []Placement{{1, 1}, {2, 1}, {3, 1}}}},
+		Members: []Member{{Disk: 1, InSync: true, Since: 4}, {Disk: 2, InSync: true, Since: 4}, {Disk: 3, Stale: 7}},
+		Epoch:   4, Ver: 9, Owner: 2, OwnerTerm: 3, Released: 3, Active: true, LastActive: 4, Forced: true, Hist: []HistRange{{1, 3, 7}}}
+}
+
+// The disks decide who is in sync, whatever Raft had. Those that they do not name are copied whole.
+func TestAnUnsureVolumeIsActivatedWithWhomTheDisksName(t *testing.T) {
+	v := mirror()
+	v.Active = false
+	c := VolumeCommand{Kind: CmdActivate, Epoch: 4, Ver: 9, F: DiskSet{3}, Z: DiskSet{1}, C0: 20, End: 22}
+	if _, err := v.Apply(c); !errors.Is(err, ErrSet) {
+		t.Errorf("a stale disk was activated: %v", err)
+	}
+	u, err := v.Apply(VolumeCommand{Kind: CmdUnsure, Epoch: 4, Ver: 9})
+	if err != nil || !u.Unsure || u.Ver != 10 {
+		t.Fatalf("%+v, %v", u, err)
+	}
+	c.Ver = 10
+	if u, err = u.Apply(c); err != nil {
+		t.Fatal(err)
+	}
+	want := []Member{{Disk: 1, Since: 4}, {Disk: 2, Since: 4, Stale: 20}, {Disk: 3, InSync: true, Since: 4}}
+	for i, m := range want {
+		if u.Members[i] != m {
+			t.Errorf("disk %d: %+v, want %+v", m.Disk, u.Members[i], m)
+		}
+	}
+	if u.Unsure || !u.Active {
+		t.Errorf("%+v", u)
+	}
+	if _, err := u.Apply(VolumeCommand{Kind: CmdUnsure, Epoch: 4, Ver: 11}); !errors.Is(err, ErrActive) {
+		t.Errorf("an active volume became unsure: %v", err)
+	}
+}
+
+func TestRostersAreOrderedByEpochThenListThenStep(t *testing.T) {
+	list := []*Roster{nil, {Epoch: 3, No: 9<<32 | 9}, {Epoch: 4, No: 1}, {Epoch: 4, No: 1<<32 | 1}, {Epoch: 4, No: 1<<32 | 7200}, {Epoch: 4, No: 2},
+		{Epoch: 4, No: 2<<32 | 5}, {Epoch: 4, No: 3}}
+	for i, a := range list {
+		for j, b := range list {
+			if got := a.Compare(b); (got < 0) != (i < j) || (got > 0) != (i > j) {
+				t.Errorf("%v against %v: %d", a, b, got)
+			}
+		}
+	}
+}
+
+// Below feature level 8 numbers have no steps. From the first step on they count as later ones of the same list.
+func TestARosterIsDatedInTheMiddleOfAnEpoch(t *testing.T) {
+	r := Roster{Epoch: 4, No: 1}
+	r.No = r.NextList()
+	old := r
+	for range 3 {
+		r.No = r.NextStep()
+	}
+	if r.list() != 2 || r.Steps() != 3 || r.Compare(&old) <= 0 {
+		t.Errorf("%x after %x", r.No, old.No)
+	}
+	r.No, r.In = r.NextList(), DiskSet{1}
+	if r.list() != 3 || r.Steps() != 3 || !old.Outdated(1, &r) || r.Outdated(1, &old) {
+		t.Errorf("%x after %x", r.No, old.No)
+	}
+}

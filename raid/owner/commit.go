@@ -1,0 +1,94 @@
+package owner
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/raid"
+)
+
+// settle commits batch commit+1, and so on, when every participant that is in W now has acknowledged it (A.4.3).
+func (o *Owner) settle() {
+	if len(o.queue.batches) > 0 && !o.roster.rolled(o.disks) {
+		return // the disks left in W have yet to hear that another one is out (R3)
+	}
+	for len(o.queue.batches) > 0 {
+		b := o.queue.batches[0]
+		acked, all := b.acked()
+		if !all {
+			return
+		}
+		if acked == 0 {
+			// I12: the guard of Stale keeps k of every extent in-sync and every row's parities are parts, so one is left.
+			panic(fmt.Sprintf("raid: volume %d epoch %d: batch %d has no part left in W", o.v.ID, o.epoch, b.seq))
+		}
+		o.queue.batches = slices.Delete(o.queue.batches, 0, 1)
+		o.committed(b)
+		o.forming.give(b)
+	}
+}
+
+// acked returns how many participants in W have acknowledged the batch, and whether all have.
+func (b *batch) acked() (n int, all bool) {
+	for _, x := range b.disks {
+		switch {
+		case !x.inW:
+		case x.chain.acked < b.seq:
+			return n, false
+		default:
+			n++
+		}
+	}
+	return n, true
+}
+
+// committed makes a batch visible: its participants learn of it with their next message, reads see it, initiators are answered.
+func (o *Owner) committed(b *batch) {
+	if b.seq != o.commit+1 {
+		panic(fmt.Sprintf("raid: volume %d epoch %d: commit %d after %d", o.v.ID, o.epoch, b.seq, o.commit))
+	}
+	o.commit, o.commitMoved = b.seq, o.now
+	o.forming.company.committed(o.now, o.now-b.atNs, len(b.reqs)+len(o.queue.writes), b.bytes)
+	for _, x := range b.disks {
+		if (x.inW || x.inJ) && b.seq >= x.chain.from {
+			x.chain.touch = b.seq
+		}
+	}
+	b.findDone(o.disks)
+	for _, br := range b.rows {
+		for role, block := range br.fresh {
+			if isNoParity(block) {
+				o.cache.drop(br.row, role)
+			} else if block != nil {
+				done := o.shards.disk(br.row.key, role).part.done
+				if t := o.shards.twin(br.row.key, role); t != nil {
+					done = done && t.x.part.done
+				}
+				o.cache.install(br.row, role, block, done)
+			}
+		}
+		br.row.commSeq = b.seq
+		if br.row.pendSeq == b.seq {
+			clear(br.row.pend)
+		}
+		o.locks.landed(br.row.key.Region())
+		o.reads.away.written(br.row.key)
+	}
+	for _, r := range b.reqs {
+		o.queue.finish(r, raid.DoneWrite, nil)
+	}
+	o.queue.dirty = true
+}
+
+// findDone notes for every disk whether the owner may reuse the memory of its part of the batch. If one disk may still refer to its part, the shared
+// request headers are left to the garbage collector.
+func (b *batch) findDone(disks []*disk) {
+	for _, x := range disks {
+		x.part.done = true
+	}
+	for _, x := range b.disks {
+		if x.part.done = x.chain.done(b.seq); !x.part.done {
+			b.headers = nil
+		}
+	}
+}

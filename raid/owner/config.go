@@ -1,0 +1,89 @@
+package owner
+
+import "clade/raid"
+
+// Effects are the results of Take. They and their slices are valid until the next call of any method of the owner. What requests point to is
+// immutable; for a Prepare, until its disk has acknowledged it.
+type Effects struct {
+	Requests  []raid.DiskRequest
+	Proposals []raid.VolumeCommand
+	Done      []raid.Completion
+	Forward   []raid.RolledForward
+	Events    []raid.OwnerEvent
+
+	parts [][]byte // of Done's Data
+}
+
+func (e *Effects) done(token uint64, kind raid.DoneKind, data [][]byte) {
+	e.Done = append(e.Done, raid.Completion{Token: token, Kind: kind, Data: data})
+}
+
+// Config holds the options of an owner. Zero values mean the documented defaults.
+type Config struct {
+	Node          raid.NodeID
+	Local         raid.DiskSet               // disks of this node: preferred for reads
+	Seed          uint64                     // for batch ids; must differ between incarnations
+	Strict        bool                       // reads are confirmed by the disks (A.2 Strict lease)
+	CacheBytes    int                        // stripe cache; default 64 MiB
+	BatchBytesMax int                        // data bytes in one batch; default 1 MiB
+	QueueBytesMax int                        // data of admitted, unfinished requests; default 32 MiB
+	InflightMax   int                        // batches between Prepare and commit; default 64
+	AckTimeoutNs  int64                      // a disk in W that owes an acknowledgement for this long is dropped; default 3 s
+	HangNs        int64                      // the same if it is the only one, and was not dropped lately; default 1 s
+	DisconnectNs  int64                      // a disk in W whose stream is broken this long is dropped; default 150 ms
+	FenceWaitNs   int64                      // T of A.4 FENCING; default 3 s
+	ReadTimeoutNs int64                      // after this time a read goes to other disks; default 300 ms
+	CommitIdleNs  int64                      // after this time Commit is sent alone; default 20 ms
+	HistKept      int                        // ranges of the history of epochs before it is trimmed; default 16
+	RejoinBaseNs  int64                      // first hold-off before a dropped disk is taken back; default 200 ms, doubling to 5 min
+	AheadAfter    int                        // bytes read sequentially before reading ahead begins; default 32 KiB
+	ResyncWindow  int                        // regions of a joining disk that are copied at once while initiators are idle; default 4
+	Blocks        *raid.Blocks               // pool for written blocks; shared by the owners of a node, which calls Turn; default: its own
+	Lend          func(bytes int) *raid.Loan // returns memory to rebuild a region in; nil: newly allocated
+	Pace          *Pace                      // shared by the owners of a node; default: one of its own
+	ScrubNs       int64                      // duration of a normal scrubbing pass; 0: only requested ones
+	Scrub         raid.ScrubStatus           // progress of a former owner; the zero value: unknown
+	Missed        *Missed                    // of the last owner, if that was in this process; nil: nobody knows
+
+	// Written returns the bytes of the volume that a write changes, by its header; 0 bytes: unknown. nil: always unknown.
+	Written func(*raid.ReqHeader) (off uint64, bytes int)
+}
+
+const (
+	ms     = int64(1_000_000)
+	second = 1000 * ms
+)
+
+func (c Config) withDefaults() Config {
+	def := func(p *int64, v int64) {
+		if *p == 0 {
+			*p = v
+		}
+	}
+	defi := func(p *int, v int) {
+		if *p == 0 {
+			*p = v
+		}
+	}
+	defi(&c.CacheBytes, 64<<20)
+	defi(&c.BatchBytesMax, 1<<20)
+	defi(&c.QueueBytesMax, 32<<20)
+	defi(&c.InflightMax, 64)
+	defi(&c.AheadAfter, 32<<10)
+	defi(&c.ResyncWindow, 4)
+	defi(&c.HistKept, 16)
+	if c.Blocks == nil {
+		c.Blocks = &raid.Blocks{}
+	}
+	if c.Pace == nil {
+		c.Pace = &Pace{}
+	}
+	def(&c.AckTimeoutNs, 3*second)
+	def(&c.HangNs, second)
+	def(&c.DisconnectNs, 150*ms)
+	def(&c.FenceWaitNs, 3*second)
+	def(&c.ReadTimeoutNs, 300*ms)
+	def(&c.CommitIdleNs, 20*ms)
+	def(&c.RejoinBaseNs, 200*ms)
+	return c
+}

@@ -1,0 +1,29 @@
+package owner_test
+
+import (
+	"testing"
+
+	. "clade/raid"
+)
+
+// The last copy's disk says that it cannot be read now. Its initiator waits, and gets no error: that would make its file system read-only.
+func TestAReadWaitsForTheLastDisk(t *testing.T) {
+	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
+	tr.serve().write(0, 1)
+	tr.pass(second)
+	tr.lose(diskB)
+	tr.until("B is stale", func() bool { return tr.inSync(diskA) })
+	tr.owners[0].kill()
+	w := tr.serve() // that has nothing in its cache
+	w.refuse = is[*ReqRead]
+	w.o.Read(tr.now, &IO{Token: 999, Bytes: BlockBytes})
+	tr.pass(5 * second)
+	if kind := w.done[999].Kind; kind != 0 {
+		t.Fatalf("it was answered with %d", kind)
+	}
+	w.refuse = nil
+	tr.pass(2 * second)
+	if val, ok := w.answer(999); !ok || val != 1 {
+		t.Fatalf("it reads as %d (%v): %+v", val, ok, w.o.Status())
+	}
+}

@@ -1,0 +1,99 @@
+package owner
+
+import (
+	"testing"
+
+	"clade/raid"
+)
+
+// sentTo returns a disk in W that owes acknowledgements for records 5 and 7; it had all up to 4.
+func sentTo() *disk {
+	x := &disk{inW: true, link: diskLink{up: true, started: true}, chain: chain{known: true, prev: 4, acked: 4}}
+	for _, n := range []raid.Seq{5, 7} {
+		x.extend(&prepare{rec: raid.Record{Seq: n}}, int64(n)*second)
+	}
+	return x
+}
+
+func TestStreamResumesWhereTheChainEnds(t *testing.T) {
+	for _, c := range []struct {
+		endseq raid.Seq
+		again  int
+		fits   bool
+	}{{4, 2, true}, {5, 1, true}, {7, 0, true}, {3, 0, false}, {6, 0, false}, {9, 0, false}} {
+		x := sentTo()
+		x.stop(0)
+		x.answered(&raid.DiskReply{EndSeq: c.endseq}, 8)
+		again, fits := x.resume(c.endseq, 0, &forming{})
+		if len(again) != c.again || fits != c.fits {
+			t.Errorf("a chain that ends at %d: %d records again, fits %v", c.endseq, len(again), fits)
+		}
+		if x.damaged != (c.endseq >= 8) {
+			t.Errorf("a chain that ends at %d: damaged %v", c.endseq, x.damaged)
+		}
+	}
+}
+
+func TestOnlyADiskThatHangsAloneIsGivenUpEarly(t *testing.T) {
+	now := &clock{now: 7 * second, longNs: second}
+	x, y := sentTo(), &disk{inW: true, link: diskLink{up: true, started: true}}
+	l := disks{x, y}
+	if !l.hangs(x, now, second) || l.hangs(x, now, 3*second) || l.hangs(y, now, second) {
+		t.Error("a disk that has been silent for 2 s hangs, the other one does not")
+	}
+	y.link.started = false
+	if l.hangs(x, now, second) {
+		t.Error("another disk is silent, too: the cause may be here")
+	}
+	y.link.started = true
+	now.tick(9 * second)
+	if l.hangs(x, now, second) {
+		t.Error("this process was paused: the answer may be unread")
+	}
+	now.tick(9*second + second/10)
+	x.away.backOff(now.now, 1, second)
+	if now.now += 2 * second; l.hangs(x, now, second) {
+		t.Error("a disk that was given up lately is slow, and gets the full time")
+	}
+}
+
+func TestDiskIsTakenBackLaterEachTime(t *testing.T) {
+	x := &disk{}
+	for i, want := range []int64{1, 2, 4, 5, 5} {
+		if x.away.backOff(0, second, 5*second); x.away.rejoinNs != want*second {
+			t.Errorf("time %d: after %d ms", i, x.away.rejoinNs/ms)
+		}
+	}
+	x.away.inSyncNs = 1
+	if x.away.backOff(2*steadyNs, second, 5*second); x.away.rejoinNs != 2*steadyNs+second {
+		t.Error("a disk that was in sync for long starts anew")
+	}
+}
+
+func TestRosterPrecedesWhatComesAfterALoss(t *testing.T) {
+	a, b, c := &disk{id: 1, inW: true}, &disk{id: 2, inW: true}, &disk{id: 3, inW: true}
+	l, r := disks{a, b, c}, &rosters{on: true}
+	r.first(&raid.Volume{Epoch: 9}, raid.DiskSet{1, 2, 3})
+	tell := func(to ...*disk) {
+		for _, x := range to {
+			r.tell(x, 0, 0)
+			x.roll.stored()
+		}
+	}
+	if tell(a, b); r.rolled(l) {
+		t.Fatal("disk 3 has no roster yet")
+	}
+	if tell(c); !r.rolled(l) {
+		t.Fatal("all have the first roster")
+	}
+	c.inW = false
+	if r.change(raid.DiskSet{1, 2}); r.rolled(l) {
+		t.Fatal("the others have yet to hear that disk 3 is out")
+	}
+	if tell(a, b); !r.rolled(l) || r.now.No != 2 {
+		t.Fatal("they have heard it")
+	}
+	if r.change(raid.DiskSet{1, 2, 3}); !r.rolled(l) || r.heard(l, r.now.No) {
+		t.Fatal("batches need not wait until all know that a disk is back; its InSync does")
+	}
+}

@@ -1,0 +1,517 @@
+package owner
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"clade/raid"
+)
+
+// fencing holds the reports of the disks that a new owner has fenced, and decides from them how its epoch begins (A.4 FENCING).
+type fencing struct {
+	startNs    int64
+	alive      raid.DiskSet
+	aliveKnown bool
+	reports    []diskReport // by disk, sorted
+	choice     *choice      // proposed
+	since      uint64       // ignore answers to requests up to this id
+	why        string       // why the reports allow no choice yet
+	behind     raid.DiskSet // disks that lack what others know was committed, if these are too many
+}
+
+type diskReport struct {
+	disk raid.DiskID
+	gone bool
+	rep  *raid.Report
+}
+
+// choice is the result of reconciling the reports: the contents of the Activate.
+type choice struct {
+	f, liars raid.DiskSet
+	c0, end  raid.Seq
+	forced   bool
+	unsure   bool
+	short    bool         // too many disks are gone for good
+	begun    []raid.Epoch // if unsure: see begun
+}
+
+// again forgets the reports: a disk was replaced, and its report is about the lost one. Answers to requests up to lastID no longer count.
+func (f *fencing) again(lastID uint64) { f.reports, f.choice, f.since = nil, nil, lastID }
+
+func (f *fencing) of(d raid.DiskID) *diskReport {
+	for i := range f.reports {
+		if f.reports[i].disk == d {
+			return &f.reports[i]
+		}
+	}
+	return nil
+}
+
+// giveUpNs is how long a candidate with fewer than k disks of some extent waits before it releases the volume, so that another node may try (B: L7).
+const giveUpNs = 5 * second
+
+// newPlaceNs is how long a candidate waits for the disks onto which shards move. Then it releases the volume, which brings back the former places.
+const newPlaceNs = 300 * ms
+
+// retryNs is the time after which an unanswered Fence or Start is sent again: a node may learn of the volume later than its owner.
+const retryNs = 200 * ms
+
+// take notes a disk's reply to a Fence.
+func (f *fencing) take(r *raid.DiskReply) {
+	switch {
+	case r.ID != 0 && r.ID <= f.since:
+		return
+	case r.Kind == raid.RepReport && r.Report != nil:
+	case r.Kind == raid.RepNack && r.Nack == raid.NackGone:
+	default:
+		return
+	}
+	if r.Report != nil {
+		// They should be sorted already; recordsAt relies on it.
+		slices.SortStableFunc(r.Report.Records, func(a, b raid.RecordID) int { return cmp.Compare(a.Seq, b.Seq) })
+	}
+	if old := f.of(r.Disk); old != nil {
+		old.gone, old.rep = r.Kind == raid.RepNack, r.Report
+		return
+	}
+	f.reports = append(f.reports, diskReport{disk: r.Disk, gone: r.Kind == raid.RepNack, rep: r.Report})
+	slices.SortFunc(f.reports, func(a, b diskReport) int { return int(a.disk) - int(b.disk) })
+}
+
+// lacks reports whether a disk has yet to report.
+func (f *fencing) lacks(d raid.DiskID) bool {
+	r := f.of(d)
+	return r == nil || r.gone
+}
+
+// decide returns the command to propose, or nil if it is too early: disks that may still report are waited for until waitNs have passed, but for those
+// whose node is dead. If hopeless is not empty it says why the volume should be released.
+func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.DiskID) bool) (c *raid.VolumeCommand, hopeless string) {
+	asked := v.InSync()
+	if v.Unsure {
+		asked = v.Disks() // any of them may know most
+	}
+	heard, waiting, emptied := raid.DiskSet{}, false, v.Emptied()
+	for _, d := range asked {
+		r := f.of(d)
+		switch {
+		case r != nil && !r.gone:
+			heard = append(heard, d)
+		case r == nil && (!f.aliveKnown || f.alive.Has(d)) && !dead(d) && !emptied[d]:
+			waiting = true
+		}
+	}
+	waited := nowNs - f.startNs
+	if !v.CutoverDisks().SubsetOf(heard) {
+		if waited >= newPlaceNs {
+			hopeless = "a disk onto which a shard was to move does not answer"
+		}
+		return nil, hopeless
+	}
+	if !v.SufficesOf(asked, heard) {
+		if waited >= giveUpNs {
+			hopeless = "fewer than k in-sync disks of an extent answered the fence"
+		}
+		return nil, hopeless
+	}
+	waiting = waiting || len(v.GoneForGood) > 0 && !v.EveryExtentKeeps(heard) // one of those may be back after all
+	if waiting && waited < waitNs {
+		return nil, ""
+	}
+	if contradicted(v, f.reports) {
+		return &raid.VolumeCommand{Kind: raid.CmdUnsure, Places: newestRoster(f.reports).PlacesAfter(v.LastActive)}, ""
+	}
+	var best *choice
+	if best, f.why = reconcile(v, f.reports); best == nil {
+		f.behind = behind(v, f.reports)
+		if waited >= giveUpNs {
+			hopeless = f.why
+		}
+		return nil, hopeless
+	}
+	if !v.CutoverDisks().SubsetOf(best.f) {
+		return nil, "a disk onto which a shard was to move has lost data"
+	}
+	f.choice = best
+	return best.command(v), ""
+}
+
+// command returns the Activate.
+func (c *choice) command(v *raid.Volume) *raid.VolumeCommand {
+	f, s, z := c.f, c.c0, c.liars
+	if mutated("KEEP_UNREACHED") {
+		f = v.InSync()
+	}
+	if mutated("S_END") {
+		s = c.end
+	}
+	if mutated("C32") {
+		z = nil
+	}
+	return &raid.VolumeCommand{Kind: raid.CmdActivate, F: f, Z: z, C0: s, End: c.end, Begun: c.begun}
+}
+
+// chainEnds returns for each disk that has reported the least endseq that it must have when it is started.
+func (f *fencing) chainEnds(v *raid.Volume) map[raid.DiskID]raid.Seq {
+	out := map[raid.DiskID]raid.Seq{}
+	for _, r := range f.reports {
+		if r.rep != nil {
+			out[r.disk] = chainEnd(v, r.rep, f.choice.end)
+		}
+	}
+	return out
+}
+
+// chainEnd returns the least endseq that a disk must have when it is started after an epoch that ended at end.
+func chainEnd(v *raid.Volume, rep *raid.Report, end raid.Seq) raid.Seq {
+	n := max(rep.Applied, rep.Base)
+	for _, id := range rep.Records {
+		if id.Seq <= end && counts(v, rep, id) {
+			n = max(n, id.Seq)
+		}
+	}
+	return n
+}
+
+// reconcile decides from the reports which disks are kept and where the former epoch ends; nil, and why, if fewer than k disks of an extent can be
+// trusted. No batch at or below c0 is ever cut; each batch above is kept whole or dropped whole (B: C1, C2, C15, L6).
+func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
+	insync := v.InSync()
+	var in []diskReport
+	c = &choice{forced: v.Forced && !v.Unsure, unsure: v.Unsure} // for an unsure volume, Forced only says which disks not to wait for: see whoCounts
+	if v.Unsure {
+		if insync, why = whoCounts(v, reports); why != "" {
+			return nil, why
+		}
+	}
+	for _, r := range reports {
+		if !r.gone && r.rep != nil && insync.Has(r.disk) {
+			in = append(in, r)
+			if (c.forced || !r.rep.Damaged) && r.rep.Commit > c.c0 {
+				c.c0 = r.rep.Commit
+			}
+		}
+	}
+	if c.short = !v.EveryExtentKeeps(insync.Minus(goneOf(v, in))); c.short && !mutated("FORCE_SEQ") {
+		c.c0 = max(c.c0, knownCommitted(v, reports))
+	}
+	if !c.forced && !mutated("C15a") {
+		c.liars = liars(v, in, c.c0)
+	}
+	f1, f2 := raid.DiskSet{}, raid.DiskSet{}
+	for _, r := range in {
+		if c.liars.Has(r.disk) {
+			continue
+		}
+		f1 = append(f1, r.disk)
+		if r.rep.BootStart == r.rep.BootNow {
+			f2 = append(f2, r.disk)
+		}
+	}
+	if !v.SufficesOf(insync, f1) {
+		return nil, "fewer than k trustworthy in-sync disks of an extent answered the fence"
+	}
+	c.f, c.end = f1, endOf(v, in, f1, c.c0, c.short)
+	if len(f2) < len(f1) && v.SufficesOf(insync, f2) && !mutated("C15b") {
+		// A disk whose host rebooted may have lost a cache: leave it out rather than cut what others kept (B: C15b).
+		if end := endOf(v, in, f2, c.c0, c.short); end > c.end {
+			c.f, c.end = f2, end
+		}
+	}
+	if v.Unsure {
+		c.begun = begun(reports, c.f)
+		c.liars = c.liars.Union(unplaced(v, reports, insync))
+		if (v.Forced || v.FoundedSince(c.begun)) && !mutated("ACCEPTED") {
+			c.liars = v.Disks().Minus(c.f) // they may have gone on alone
+		}
+	}
+	return c, ""
+}
+
+// behind returns the in-sync disks that are whole, and yet lack what others know was committed. If too many of them are, they are from different
+// times: their machines were restored from copies that were taken one after the other.
+func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
+	insync, c0 := v.InSync(), raid.Seq(0)
+	var in []diskReport
+	for _, r := range reports {
+		if !r.gone && r.rep != nil && !r.rep.Damaged && insync.Has(r.disk) {
+			in, c0 = append(in, r), max(c0, r.rep.Commit)
+		}
+	}
+	for _, r := range in {
+		if lacksCommitted(v, in, r, c0) || r.rep.Roster.Outdated(r.disk, newestRoster(in)) {
+			out = append(out, r.disk)
+		}
+	}
+	return out
+}
+
+// liars returns the disks that are damaged, or lack a batch at or below c0 in which another disk's report says they take part (B: C15). If a disk was
+// started in an epoch that Raft does not know as active, a majority of nodes has lost its memory. Disks that were not started in that epoch have
+// missed it.
+func liars(v *raid.Volume, in []diskReport, c0 raid.Seq) raid.DiskSet {
+	var out raid.DiskSet
+	forgotten := v.LastActive
+	for _, r := range in {
+		forgotten = max(forgotten, r.rep.Start)
+	}
+	known := v.Unsure && newestRoster(in) != nil // then the roster tells which disks have missed it
+	for _, r := range in {
+		missed := forgotten > v.LastActive && r.rep.Start < forgotten && !known
+		if r.rep.Damaged || missed || lacksCommitted(v, in, r, c0) || r.rep.Roster.Outdated(r.disk, newestRoster(in)) {
+			out = append(out, r.disk)
+		}
+	}
+	return out
+}
+
+func lacksCommitted(v *raid.Volume, in []diskReport, r diskReport, c0 raid.Seq) bool {
+	for _, other := range in {
+		if other.disk == r.disk {
+			continue
+		}
+		for _, id := range other.rep.Records {
+			if id.Seq <= c0 && counts(v, other.rep, id) && id.Parts.Has(r.disk) && v.HadDiskIn(r.disk, id.Epoch) &&
+				id.Seq > r.rep.Applied && id.Seq > r.rep.Base && !hasSeq(r.rep, id) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func hasSeq(rep *raid.Report, id raid.RecordID) bool {
+	for _, have := range recordsAt(rep, id.Seq) {
+		if have.Epoch == id.Epoch && have.BID == id.BID {
+			return true
+		}
+	}
+	return false
+}
+
+// recordsAt returns the records with a seq.
+func recordsAt(r *raid.Report, n raid.Seq) []raid.RecordID {
+	all := r.Records
+	if len(all) == 0 || n < all[0].Seq {
+		return nil
+	}
+	from := int(min(n-all[0].Seq, raid.Seq(len(all)-1))) // right if the disk takes part in every batch, as most do
+	if all[from].Seq != n || from > 0 && all[from-1].Seq == n {
+		from = sort.Search(len(all), func(i int) bool { return all[i].Seq >= n })
+	}
+	to := from
+	for to < len(all) && all[to].Seq == n {
+		to++
+	}
+	return all[from:to]
+}
+
+// knownCommitted returns the largest seq of which the volume's state says that it was committed. Where too many disks are lost, none may be left that has
+// heard so: were seqs given anew below it, a disk that is stale as of later would not be told what they change. Nor would one that was being filled, and has
+// heard of more than it is stale as of.
+func knownCommitted(v *raid.Volume, reports []diskReport) (c raid.Seq) {
+	if n := len(v.Hist); n > 0 {
+		c = v.Hist[n-1].End
+	}
+	for _, r := range reports {
+		if !r.gone && r.rep != nil {
+			c = max(c, r.rep.Commit)
+		}
+	}
+	for _, m := range v.Members {
+		if !m.InSync {
+			c = max(c, m.Stale)
+		}
+	}
+	return c
+}
+
+// endOf returns the last seq of the longest run after c0 in which every participant among f reports the same batch. If the volume is short, batches may have
+// been answered that only lost disks had: those are passed over.
+func endOf(v *raid.Volume, in []diskReport, f raid.DiskSet, c0 raid.Seq, short bool) raid.Seq {
+	end := c0
+	for n := c0 + 1; ; n++ {
+		id, ok := newestAt(v, in, f, n)
+		if !ok && short && !mutated("FORCE_GAP") {
+			if n = nextRecord(in, f, n); n != 0 {
+				id, ok = newestAt(v, in, f, n)
+			}
+		}
+		if !ok {
+			return end
+		}
+		for _, r := range in {
+			if f.Has(r.disk) && id.Parts.Has(r.disk) && v.HadDiskIn(r.disk, id.Epoch) && !reportsCounted(v, r, id) {
+				return end
+			}
+		}
+		end = n
+	}
+}
+
+// nextRecord returns the lowest seq above n of a record in the reports of f, 0 if there is none.
+func nextRecord(in []diskReport, f raid.DiskSet, n raid.Seq) (next raid.Seq) {
+	for _, r := range in {
+		if !f.Has(r.disk) {
+			continue
+		}
+		for _, id := range r.rep.Records {
+			if id.Seq > n && (next == 0 || id.Seq < next) {
+				next = id.Seq
+			}
+		}
+	}
+	return next
+}
+
+// newestAt returns the record at seq n with the highest epoch in the reports of f.
+func newestAt(v *raid.Volume, in []diskReport, f raid.DiskSet, n raid.Seq) (raid.RecordID, bool) {
+	var best raid.RecordID
+	found := false
+	for _, r := range in {
+		if !f.Has(r.disk) {
+			continue
+		}
+		for _, id := range recordsAt(r.rep, n) {
+			if counts(v, r.rep, id) && (!found || id.Epoch > best.Epoch) {
+				best, found = id, true
+			}
+		}
+	}
+	return best, found
+}
+
+func reportsCounted(v *raid.Volume, r diskReport, id raid.RecordID) bool {
+	for _, have := range recordsAt(r.rep, id.Seq) {
+		if have.Epoch == id.Epoch && have.BID == id.BID && counts(v, r.rep, have) {
+			return true
+		}
+	}
+	return false
+}
+
+// counts reports whether a record may be part of the history. Those that a later Activate declared void are ignored, even if the disk has yet to get
+// that Activate's Start (B: C10).
+func counts(v *raid.Volume, rep *raid.Report, id raid.RecordID) bool {
+	if mutated("RECON_NOHIST") {
+		return true
+	}
+	if id.Epoch < rep.Start {
+		return true
+	}
+	end, closed := raid.EndOf(v.Hist, id.Epoch)
+	return !closed || id.Seq <= end
+}
+
+func (o *Owner) sendFence(x *disk) {
+	m := o.v.Member(x.id)
+	x.link.askedNs = o.now
+	o.ask(x, o.newID(), &raid.ReqFence{Since: m.Since, Shards: x.shards})
+}
+
+// fencingStep repeats unanswered requests, and proposes Activate when enough is known.
+func (o *Owner) fencingStep() {
+	for _, x := range o.disks {
+		if x.link.up && o.fence.lacks(x.id) && (x.link.askedNs == 0 || o.now-x.link.askedNs >= retryNs) {
+			o.sendFence(x)
+		}
+	}
+	if o.v.Active || !o.mayPropose() {
+		return
+	}
+	c, hopeless := o.fence.decide(o.v, o.now, o.cfg.FenceWaitNs, func(d raid.DiskID) bool { return o.disks.find(d).link.nodeDead })
+	o.suspendedFor = o.fence.why
+	switch {
+	case hopeless != "":
+		o.die(hopeless)
+		if len(o.fence.behind) > 0 {
+			o.event(raid.OwnerEvent{Kind: raid.EventBehind, Disks: o.fence.behind,
+				Text: o.fence.behind.Text() + " lack writes that others know of: the disks are from different times"})
+		}
+		return
+	case c == nil:
+		return
+	case c.Kind == raid.CmdActivate:
+		if o.roster.on {
+			c.Begun = begun(o.fence.reports, c.F)
+		}
+		for d, end := range o.fence.chainEnds(o.v) {
+			o.disks.find(d).chain.reported = end
+		}
+	}
+	o.propose(*c)
+}
+
+// activate begins ACTIVE when the Activate command has applied. before is the in-sync set until then.
+func (o *Owner) activate(before raid.DiskSet) {
+	f := o.v.InSync()
+	end := raid.Seq(0)
+	if e, ok := raid.EndOf(o.v.Hist, o.epoch-1); ok {
+		end = e
+	}
+	if c := o.fence.choice; c == nil || end != c.end && o.epoch > 1 {
+		o.die("somebody else activated this epoch")
+		return
+	}
+	o.disks = slices.DeleteFunc(o.disks, func(x *disk) bool { return o.v.Member(x.id) == nil }) // it was emptied
+	o.state, o.end, o.commit, o.next, o.commitMoved = raid.OwnerActive, end, end, end+1, o.now
+	if o.moves = newMover(o.v); o.v.Recodes() {
+		o.moves.recoder = newRecoder(o.v, o.geo, o.cache, o.disks, o.moves)
+		o.shards.rewriter = &o.moves.recoder.rewriter
+	}
+	o.forced, o.refill = o.fence.choice.forced, refill{sinceNs: o.now, short: o.v.Short()}
+	o.reads.short = o.refill.short
+	kept := o.fence.keptRecords(o.v, f, end)
+	for _, x := range o.disks {
+		x.inW, x.link.owesNs = f.Has(x.id), o.now
+		x.roll.named = x.inW
+	}
+	o.roster.first(o.v, f)
+	for _, x := range o.disks {
+		x.forgive = x.inW && o.forced
+		if !x.inW && before.Has(x.id) && o.cfg.Written != nil {
+			x.followLeft(o.v, o.fence.choice, kept, o.cfg.Written, &o.shards)
+		}
+		if x.link.up {
+			o.openStream(x)
+		} else {
+			x.link.downNs = o.now
+		}
+	}
+	if !o.fence.choice.unsure { // else there may have been another owner since
+		o.cfg.Missed.passOn(o.disks, o.v)
+	}
+	o.cfg.Missed = nil
+	if !o.refill.short { // else part of a write may be lost: its initiator sends it again
+		o.roster.rollForward(kept)
+	}
+	o.fence.reports = nil
+	o.scrub.start(o.now, o.cfg.Seed)
+	o.event(raid.OwnerEvent{Kind: raid.EventActive, Disks: f})
+}
+
+// keptRecords returns the records up to end that the disks of in have reported and that count, each once.
+func (f *fencing) keptRecords(v *raid.Volume, in raid.DiskSet, end raid.Seq) (out []*raid.RecordID) {
+	type name struct {
+		epoch raid.Epoch
+		seq   raid.Seq
+		bid   uint64
+	}
+	done := map[name]bool{}
+	for _, r := range f.reports {
+		if r.gone || !in.Has(r.disk) {
+			continue
+		}
+		for i := range r.rep.Records {
+			id := &r.rep.Records[i]
+			n := name{id.Epoch, id.Seq, id.BID}
+			if id.Seq > end || done[n] || !counts(v, r.rep, *id) {
+				continue
+			}
+			done[n] = true
+			out = append(out, id)
+		}
+	}
+	return out
+}

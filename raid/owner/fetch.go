@@ -1,0 +1,332 @@
+package owner
+
+import (
+	"cmp"
+	"slices"
+
+	"clade/raid"
+)
+
+// reader fetches old blocks into the cache, and knows all Reads in flight: those of its fetches, and those that copy whole regions (fillJob).
+type reader struct {
+	*progress
+	shards *shardMap
+	cache  *cache
+	code   *raid.Coder
+	locks  *locks
+	queue  *queue
+	local  raid.DiskSet           // disks of this node: preferred
+	repair func(raid.RowKey, int) // has a bad block rebuilt on its disk
+	ahead  sequences
+	short  bool // no k in-sync disks are left: a stale one that is being filled up may have what is missing
+	away   awaited
+
+	under  outs
+	want   []readWant // blocks to request this turn
+	sends  []*readOut // the Reads made of them
+	stuck  []*fetch   // waiting: too few disks can be read now
+	failed []*fetch   // too few good blocks: their requests end after this turn's loops
+	ending []*readOut // answered, and being processed
+	free   readFree
+}
+
+// fetch reads missing committed blocks of one row into the cache, from their own disks or rebuilt from k others, all as of one committed seq (A.4.6).
+type fetch struct {
+	row     *row
+	want    raid.Roles
+	more    raid.Roles // requested meanwhile
+	src     raid.Roles
+	bad     raid.Roles // bad blocks
+	got     [][]byte
+	asOf    raid.Seq
+	tooNew  bool // the region of a reply had changed in place after asOf
+	decode  bool
+	waiting int
+	tries   int
+	locked  bool
+	partly  bool // the other blocks cannot be read now
+}
+
+// fetch starts to read the wanted blocks of a row into the cache.
+func (l *reader) fetch(x *row, want raid.Roles) {
+	if x.fetch != nil {
+		x.fetch.more |= want
+		return
+	}
+	x.fetch = l.free.fetch(l.shards.geo.Layout.Width())
+	x.fetch.row, x.fetch.want, x.fetch.bad = x, want, l.away.bad(x.key, want, l.now)
+	x.refs++
+	l.plan(x.fetch)
+}
+
+// usable reports whether a fetch may read from the disk of a role.
+func (l *reader) usable(f *fetch, role int) bool {
+	x := l.shards.disk(f.row.key, role)
+	return !f.bad.Has(role) && x.readable() && x.readFailed <= l.now
+}
+
+// sources returns the roles to read for a fetch, and whether the wanted blocks have to be rebuilt; ok is false if too few disks can be read now. Then
+// src are the wanted roles whose own disks can be read: reads of these blocks need not wait.
+func (l *reader) sources(f *fetch) (src raid.Roles, decode, ok bool) {
+	k, width := l.shards.geo.Layout.K, l.shards.geo.Layout.Width()
+	missing, direct := raid.Roles(0), raid.Roles(0)
+	for role := range width {
+		if f.want.Has(role) && f.row.comm[role] == nil { // otherwise a batch has installed it meanwhile
+			missing = missing.With(role)
+			if l.usable(f, role) {
+				direct = direct.With(role)
+			}
+		}
+	}
+	if direct == missing {
+		return missing, false, true
+	}
+	have := 0
+	for _, b := range f.row.comm {
+		if b != nil {
+			have++
+		}
+	}
+	for _, local := range []bool{true, false} {
+		for role := range width {
+			d := l.shards.geo.Placement(f.row.key, role).Disk
+			if have < k && f.row.comm[role] == nil && l.local.Has(d) == local && l.usable(f, role) {
+				src = src.With(role)
+				have++
+			}
+		}
+	}
+	if have < k {
+		return direct, false, false
+	}
+	return src, true, true
+}
+
+// plan chooses the disks to read from, as of the present commit point.
+func (l *reader) plan(f *fetch) {
+	src, decode, ok := l.sources(f)
+	switch f.partly = !ok; {
+	case ok || src != 0:
+	case l.exhausted(f):
+		l.failed = append(l.failed, f)
+		return
+	default:
+		l.stuck = append(l.stuck, f)
+		return
+	}
+	f.src, f.decode, f.asOf, f.tooNew, f.waiting = src, decode, l.commit, false, 0
+	clear(f.got)
+	for role := range l.shards.geo.Layout.Width() {
+		if src.Has(role) {
+			f.waiting++
+			l.want = append(l.want, readWant{f: f, x: l.shards.disk(f.row.key, role), key: f.row.key, role: role})
+		}
+	}
+	if f.waiting == 0 {
+		l.fetched(f)
+	}
+}
+
+// exhausted reports whether every in-sync disk of the row has replied: only then is the row unreadable.
+func (l *reader) exhausted(f *fetch) bool {
+	if l.short && !mutated("FORCE_UNC") {
+		return false
+	}
+	for role := range l.shards.geo.Layout.Width() {
+		if !f.bad.Has(role) && f.row.comm[role] == nil && l.shards.disk(f.row.key, role).inSync && !l.usable(f, role) {
+			return false
+		}
+	}
+	return true
+}
+
+// answered takes the blocks of a reply.
+func (l *reader) answered(out *readOut, r *raid.DiskReply) {
+	l.ending = append(l.ending, out)
+	for i := range out.fetches {
+		w := &out.fetches[i]
+		b := r.Blocks[i]
+		switch {
+		case w.f == nil: // planned again, perhaps because of an earlier block
+			continue
+		case len(b) != raid.BlockBytes, r.R > l.commit: // nothing above the commit point is ever in place, so this would never be old enough
+			w.f.bad = w.f.bad.With(w.role)
+		default:
+			w.f.got[w.role] = l.cache.memory.Copy(b)
+		}
+		if r.R > w.f.asOf {
+			w.f.tooNew = true
+		}
+		if w.f.waiting--; w.f.waiting == 0 {
+			l.fetched(w.f)
+		}
+	}
+	l.ending, l.free.endedOuts = l.ending[:len(l.ending)-1], append(l.free.endedOuts, out)
+}
+
+// fetched continues when all disks have replied.
+func (l *reader) fetched(f *fetch) {
+	x := f.row
+	if f.src&f.bad != 0 {
+		l.plan(f)
+		return
+	}
+	if f.decode && (f.tooNew || x.commSeq > f.asOf) && !mutated("READ_MIX") || x.bare > f.asOf && x.bare <= l.commit { // a parity may be the one before
+		l.again(f)
+		return
+	}
+	if f.decode {
+		for role, b := range x.comm {
+			if b != nil {
+				f.got[role] = b
+			} else if f.want.Has(role) && f.got[role] == nil {
+				f.got[role] = l.cache.memory.Take()[:0]
+			}
+		}
+		l.code.Rebuild(f.got, f.want)
+	}
+	for role, b := range f.got {
+		// A block that a batch has installed since is newer than what was read as of asOf (A.4.2).
+		if b != nil && x.comm[role] == nil {
+			l.cache.install(x, role, b, true)
+		}
+	}
+	if f.partly {
+		l.plan(f)
+		return
+	}
+	l.done(f)
+	for role := range l.shards.geo.Layout.Width() {
+		if f.bad.Has(role) {
+			l.repair(x.key, role)
+		}
+	}
+}
+
+// again reads at a newer seq. The third time it locks the region, so that it cannot go on for ever.
+func (l *reader) again(f *fetch) {
+	if f.tries++; f.tries < 2 || f.locked {
+		l.plan(f)
+		return
+	}
+	l.locks.lock(f.row.key.Region(), func() {
+		f.locked = true
+		l.plan(f)
+	})
+}
+
+// done ends a fetch, and begins the next one if the row lacks more.
+func (l *reader) done(f *fetch) {
+	x := f.row
+	x.fetch = nil
+	x.refs--
+	l.free.endedFetches = append(l.free.endedFetches, f)
+	l.queue.dirty = true
+	if f.locked {
+		l.locks.unlock(x.key.Region())
+	}
+	var again raid.Roles
+	for role := range l.shards.geo.Layout.Width() {
+		if f.more.Has(role) && x.comm[role] == nil {
+			again = again.With(role)
+		}
+	}
+	if again != 0 {
+		l.fetch(x, again)
+	}
+}
+
+// replan plans the fetches of a Read again that will not be answered.
+func (l *reader) replan(out *readOut) {
+	out.req = &raid.ReqRead{} // the old message may still be in flight
+	l.ending = append(l.ending, out)
+	for i := range out.fetches {
+		if f := out.fetches[i].f; f != nil {
+			// Replies of this plan's other sources must not mix with those of the next plan.
+			l.forget(f)
+			l.plan(f)
+		}
+	}
+	l.ending, l.free.endedOuts = l.ending[:len(l.ending)-1], append(l.free.endedOuts, out)
+}
+
+// avoid reads elsewhere what would have been requested of x.
+func (l *reader) avoid(x *disk) {
+	for _, w := range slices.Clone(l.want) {
+		if w.x == x {
+			l.forget(w.f)
+			l.plan(w.f)
+		}
+	}
+}
+
+// forget removes a fetch from every Read in flight.
+func (l *reader) forget(f *fetch) {
+	l.want = slices.DeleteFunc(l.want, func(w readWant) bool { return w.f == f })
+	for _, r := range l.under.list {
+		if r.out != nil {
+			r.out.forget(f)
+		}
+	}
+	for _, out := range l.ending {
+		out.forget(f)
+	}
+}
+
+func (out *readOut) forget(f *fetch) {
+	for i := range out.fetches {
+		if out.fetches[i].f == f {
+			out.fetches[i].f = nil
+		}
+	}
+}
+
+// retry plans the fetches again that too few disks could be read for.
+func (l *reader) retry() {
+	stuck := l.stuck
+	l.stuck = nil
+	for _, f := range stuck {
+		f.want, f.more = f.want|f.more, 0 // some of it may be readable now
+		l.plan(f)
+	}
+}
+
+// otherSources reports whether all that a Read still has to bring can be read from other disks.
+func (l *reader) otherSources(out *readOut) bool {
+	return !slices.ContainsFunc(out.fetches, func(w readWant) bool {
+		if w.f == nil {
+			return false
+		}
+		_, _, ok := l.sources(w.f)
+		return !ok
+	})
+}
+
+// merge makes Reads of what is wanted, each of neighbouring blocks of one disk and region. They are valid until the next call.
+func (l *reader) merge() []*readOut {
+	want := l.want
+	slices.SortFunc(want, func(a, b readWant) int { // no two are equal
+		if a.x != b.x {
+			return cmp.Compare(a.x.id, b.x.id)
+		}
+		return cmp.Compare(uint64(a.key.Extent)<<32|uint64(a.key.Block), uint64(b.key.Extent)<<32|uint64(b.key.Block))
+	})
+	clear(l.sends)
+	l.sends = l.sends[:0]
+	for i := 0; i < len(want); {
+		a := &want[i]
+		j := i + 1
+		for j < len(want) && want[j].x == a.x && want[j].f.asOf == a.f.asOf && want[j].key.Region() == a.key.Region() &&
+			want[j].key.Block == a.key.Block+uint32(j-i) {
+			j++
+		}
+		out := l.free.out()
+		out.x, out.ext, out.first, out.role = a.x, a.key.Extent, a.key.Block, a.role
+		out.fetches = append(out.fetches, want[i:j]...)
+		l.sends = append(l.sends, out)
+		i = j
+	}
+	clear(want)
+	l.want = want[:0]
+	return l.sends
+}

@@ -1,0 +1,175 @@
+package owner_test
+
+import (
+	"testing"
+
+	. "clade/raid"
+	"clade/raid/raidtest"
+)
+
+// reads counts from which disks blocks are read.
+func (w *tracedOwner) reads() map[DiskID]int {
+	n := map[DiskID]int{}
+	seen := map[uint64]bool{}
+	w.held = func(r DiskRequest) bool {
+		if q, ok := r.(*ReqRead); ok && !seen[q.ID] {
+			seen[q.ID] = true
+			n[q.Disk] += int(q.Count)
+		}
+		return false
+	}
+	return n
+}
+
+// begun is the volume of moving before anything is copied.
+func begun(t testing.TB) (*trace, *tracedOwner) {
+	tr := newTrace21(t)
+	w := tr.serve()
+	w.write(0, 1)
+	w.write(2, 2)
+	w.write(3, 3)
+	tr.pass(second)
+	for _, d := range []DiskID{diskA, diskB, diskC} {
+		tr.applyOn(d)
+	}
+	w.kill()
+	return tr, tr.moves(2)
+}
+
+// A shard that can be read is copied from its own disk alone, and a region that was never written not at all.
+func TestAMoveReadsTheShardItself(t *testing.T) {
+	tr, w := begun(t)
+	n := w.reads()
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	if len(n) != 1 || n[diskC] != BlocksPerRegion {
+		t.Errorf("blocks read by disk: %v, want one region of disk %d", n, diskC)
+	}
+	tr.moved(w)
+}
+
+// A disk that rots has bad blocks: those are rebuilt from the others.
+func TestAMoveRebuildsBadBlocks(t *testing.T) {
+	tr, w := begun(t)
+	tr.disk(diskC).Spoil(0)
+	tr.moved(w)
+}
+
+// The disk of a shard that moves dies: the move goes on with the others.
+func TestAMoveOutlivesTheOldDisk(t *testing.T) {
+	tr, w := begun(t)
+	tr.lose(diskC)
+	tr.until("C is out", func() bool { return tr.inSync(diskA, diskB, diskD) })
+	w.write(0, 9)
+	tr.moved(w)
+}
+
+// A block that no disk can read stays with its shard: nothing is called lost because it moves, and nothing is exchanged (T14).
+func whatCannotBeReadDoesNotMove(t testing.TB) {
+	tr, w := begun(t)
+	tr.disk(diskA).Spoil(0)
+	tr.disk(diskC).Spoil(0)
+	tr.pass(90 * second)
+	if tr.v.Full() {
+		t.Fatal("the shard is called copied")
+	}
+	told := 0
+	for _, e := range w.events {
+		if e.Kind == EventUnreadable && e.Disk == diskD {
+			told++
+		}
+	}
+	if told != 1 {
+		t.Errorf("the operator is told %d times", told)
+	}
+	for _, d := range []DiskID{diskA, diskC} {
+		tr.disk(d).Mend()
+	}
+	tr.moved(w)
+}
+
+// A twin that is half full does not make up for a disk: with A alone besides it, a write would be in one shard of which it takes two (T5).
+func aTwinIsNoneOfK(t testing.TB) {
+	tr, w := moving(t, 1)
+	tr.lose(diskB)
+	tr.until("B is out", func() bool { return tr.inSync(diskA, diskC, diskD) })
+	tr.lose(diskC)
+	tr.pass(5 * second)
+	if !tr.inSync(diskA, diskC, diskD) || w.o.Status().Suspended == "" {
+		t.Fatalf("it goes on with %v", tr.v.InSync())
+	}
+}
+
+// While shards move, a disk that is back is refilled first.
+func TestARefillGoesBeforeAMove(t *testing.T) {
+	tr := newTrace21(t)
+	w := tr.serve()
+	w.write(0, 1)
+	w.write(3*BlocksPerRegion, 2)
+	tr.lose(diskB)
+	tr.until("B is out", func() bool { return tr.inSync(diskA, diskC) })
+	w.write(0, 3)
+	w.write(1, 4)
+	w.kill()
+	w = tr.moves(2)
+	w.held = func(r DiskRequest) bool { f, ok := r.(*ReqFill); return ok && f.Disk == diskD }
+	tr.restore(diskB)
+	tr.until("B is back", func() bool { return tr.inSync(diskA, diskB, diskC, diskD) })
+	w.held = nil
+	tr.moved(w)
+}
+
+// What a copy says of a region is when it changed last, not when it was copied: a disk that returns would otherwise seem to have missed it.
+func TestAMoveDoesNotChangeARegion(t *testing.T) {
+	tr, w := begun(t)
+	var said Seq
+	w.held = func(r DiskRequest) bool {
+		if f, ok := r.(*ReqFill); ok && f.Disk == diskD && len(f.Blocks) > 0 {
+			said = f.R
+		}
+		return false
+	}
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	if said != 3 {
+		t.Errorf("the region has changed at %d, says the copy; the last of 3 writes changed it", said)
+	}
+}
+
+// While a twin's disk is refilled, a block of the twin cannot be read anywhere: it is not lost, as its shard may be readable again.
+func TestARefillCallsNothingLostInATwin(t *testing.T) {
+	tr, w := begun(t)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	tr.lose(diskD)
+	tr.until("D is out", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.disks[diskD-1] = raidtest.New(diskD)
+	tr.disk(diskD).Damage()
+	tr.disk(diskA).Spoil(0)
+	tr.disk(diskC).Spoil(0)
+	tr.restore(diskD)
+	tr.until("D is back", func() bool { return tr.inSync(diskA, diskB, diskC, diskD) })
+	if tr.v.Full() {
+		t.Fatal("the twin counts as full, without that block")
+	}
+	for _, d := range []DiskID{diskA, diskC} {
+		tr.disk(d).Mend()
+	}
+	tr.moved(w)
+}
+
+// A suspended volume does not wait for a refill that cannot end, if the exchange gives it enough disks.
+func TestTheExchangeEndsASuspension(t *testing.T) {
+	tr, w := begun(t)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	tr.lose(diskB)
+	tr.until("B is out", func() bool { return tr.inSync(diskA, diskC, diskD) })
+	if w.o.Settled(false) != true {
+		t.Error("without B it could be handed over")
+	}
+	tr.lose(diskC)
+	tr.until("it is suspended", func() bool { return w.o.Status().Suspended != "" })
+	if !w.o.Settled(true) {
+		t.Fatal("the exchange is put off, though it gives the volume two disks")
+	}
+	w = tr.handOver(w)
+	tr.until("it takes writes", w.o.Admitting)
+	w.write(0, 9)
+}

@@ -1,0 +1,92 @@
+package owner_test
+
+import (
+	"slices"
+	"testing"
+
+	. "clade/raid"
+	"clade/raid/raidtest"
+)
+
+func init() {
+	stories = append(stories, story{"OLD_COPY", anOldCopyIsNoDisk}, story{"PREDECESSOR", aReplacedDiskIsAnOldCopy})
+}
+
+// writesFor has a host write for some seconds. All disks put everything in place, so that no record is left.
+func (tr *trace) writesFor(w *tracedOwner, seconds int, val byte) {
+	for i := range 4 * seconds {
+		w.write(i%8, val+byte(i))
+		tr.pass(250 * ms)
+	}
+	for _, m := range tr.disks {
+		tr.applyOn(m.ID())
+	}
+}
+
+// anOldCopyIsNoDisk: all machines restart, and B's was restored from a copy that is some seconds old. No record is left that B should have.
+func anOldCopyIsNoDisk(t testing.TB) {
+	tr := newTrace21(t)
+	tr.rosters = true
+	w := tr.serve()
+	tr.writesFor(w, 2, 1)
+	old := tr.disk(diskB).Copy()
+	tr.writesFor(w, 3, 100)
+	w.kill()
+	tr.disks[diskB-1] = old
+	w = tr.serve()
+	for block, val := range tr.want {
+		w.mustRead(block, val)
+	}
+	tr.heal()
+}
+
+// aReplacedDiskIsAnOldCopy: B is lost, misses a few writes within one step, and a blank disk takes its number. Then the cluster goes on from a state that does not
+// know of that, and finds the lost disk again.
+func aReplacedDiskIsAnOldCopy(t testing.TB) {
+	tr := newTrace21(t)
+	tr.rosters = true
+	w := tr.serve()
+	tr.writesFor(w, 1, 1)
+	tr.pass(second)
+	lost := tr.disk(diskB).Copy()
+	tr.disks[diskB-1] = raidtest.New(diskB)
+	w.cut(diskB)
+	tr.until("B is stale", func() bool { return !tr.v.InSync().Has(diskB) })
+	for block := range 8 {
+		w.write(block, 100)
+	}
+	w.connect(diskB)
+	tr.until("B is in sync", func() bool { return tr.v.InSync().Has(diskB) })
+	tr.pass(100 * ms)
+	for _, m := range tr.disks {
+		tr.applyOn(m.ID())
+	}
+	w.kill()
+	tr.disks[diskB-1] = lost
+	w = tr.serve()
+	for block, val := range tr.want {
+		w.mustRead(block, val)
+	}
+	tr.heal()
+}
+
+// TestDisksOfDifferentTimes: all machines were restored from copies that were taken one after the other, while a host wrote. Two disks lack what the
+// newest one says was committed. No k disks fit together, so nothing is served, and the owner says which disks are too old.
+func TestDisksOfDifferentTimes(t *testing.T) {
+	tr := newTrace21(t)
+	tr.rosters = true
+	w := tr.serve()
+	copies := slices.Clone(tr.disks)
+	for i, m := range tr.disks {
+		tr.writesFor(w, 3, byte(10*i+1))
+		copies[i] = m.Copy()
+	}
+	w.kill()
+	tr.disks = copies
+	w = tr.takeover()
+	tr.until("the owner gives up", func() bool { return w.o.State() == OwnerDead })
+	i := slices.IndexFunc(w.events, func(e OwnerEvent) bool { return e.Kind == EventBehind })
+	if i < 0 || !slices.Equal(w.events[i].Disks, DiskSet{diskA, diskB}) {
+		t.Fatalf("%+v", w.events)
+	}
+}

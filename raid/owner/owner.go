@@ -1,0 +1,505 @@
+package owner
+
+import (
+	"slices"
+
+	"clade/raid"
+)
+
+// Owner is the owner of one volume in one epoch (A.4). All its state is volatile. It lives from Takeover to release, revocation or the end of the
+// process, and never again with the same epoch.
+//
+// One goroutine calls its methods, with a clock that never falls. Inputs only change state. Take does the work (forms batches, sends what can be
+// sent) and returns the effects. All requests to one disk form one FIFO.
+type Owner struct {
+	cfg   Config
+	v     *raid.Volume
+	geo   *raid.Geometry
+	code  *raid.Coder
+	epoch raid.Epoch
+	progress
+	state raid.OwnerState
+	dead  string // why, once DEAD
+
+	fx, free Effects // one is being filled, the caller has the other
+	alone    bool    // its Blocks are not shared
+
+	fence fencing
+
+	disks  disks
+	shards shardMap
+	stream raid.Stream // last σ given out
+	lastID uint64
+
+	forced bool     // this epoch began with a forced Activate (A.4)
+	end    raid.Seq // end of the former epoch
+	next   raid.Seq // of the next batch
+
+	cache   *cache
+	forming forming
+	queue   queue
+	locks   locks
+	reads   reader
+
+	roster rosters
+
+	proposal     raid.VolumeCommand // the latest, while Ver still fits
+	proposedNs   int64
+	proposed     bool
+	suspendedNs  int64 // 0: not suspended
+	suspendedFor string
+	release      release
+	commitMoved  int64 // when the commit point last moved
+	joins        joins
+	copies       copies
+	scrub        scrubber
+	refill       refill
+	moves        *mover // nil: no shard moves
+}
+
+// release says whether the owner is ending on request, and since when.
+type release struct {
+	on      bool
+	sinceNs int64
+}
+
+// progress is how far an owner has come. Its parts read it, the owner alone moves on.
+type progress struct {
+	clock
+	commit raid.Seq
+}
+
+// New begins the life of the owner of (v, v.Epoch) in FENCING. v.Owner is cfg.Node; v is kept and stays immutable.
+func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
+	o := &Owner{
+		cfg: cfg.withDefaults(), v: v, geo: raid.NewGeometry(v), code: raid.NewCoder(v.Layout), epoch: v.Epoch,
+		state: raid.OwnerFencing, locks: locks{held: map[raid.RegionKey]*lock{}, inflight: map[raid.RegionKey]int{}},
+	}
+	o.clock = clock{now: nowNs, longNs: o.cfg.AckTimeoutNs / 2}
+	o.alone = cfg.Blocks == nil
+	o.cache = newCache(v.Layout, o.cfg.CacheBytes, o.cfg.Blocks)
+	for _, m := range v.Members {
+		o.disks = append(o.disks, &disk{id: m.Disk, inSync: m.InSync, link: diskLink{downNs: nowNs}})
+	}
+	o.shards = newShardMap(v, o.geo, o.disks)
+	o.queue = queue{geo: o.geo, cache: o.cache, pace: o.cfg.Pace, fx: &o.fx}
+	o.reads = reader{progress: &o.progress, shards: &o.shards, cache: o.cache, code: o.code, locks: &o.locks, queue: &o.queue,
+		local: o.cfg.Local, repair: o.repair, ahead: sequences{after: uint64(o.cfg.AheadAfter)}}
+	o.forming = forming{progress: &o.progress, shards: &o.shards, queue: &o.queue, locks: &o.locks,
+		encoder: encoder{&o.shards, o.code, o.cfg.Blocks, make([][]byte, v.Layout.K+v.Layout.Width())}, bids: cfg.Seed ^ uint64(v.ID)<<40 ^ uint64(v.Epoch)}
+	if o.cfg.Missed.Outdated(v) {
+		o.cfg.Missed = nil
+	}
+	o.scrub = scrubber{ScrubStatus: cfg.Scrub, geo: o.geo, pace: o.cfg.Pace, passNs: cfg.ScrubNs} // its status is passed on if this never becomes active
+	if v.Swapped && v.Recodes() {
+		o.scrub.restart(o.cfg.Seed)
+	}
+	o.fence.startNs = nowNs
+	return o
+}
+
+func (o *Owner) event(e raid.OwnerEvent) { o.fx.Events = append(o.fx.Events, e) }
+
+func (o *Owner) newID() uint64 { o.lastID++; return o.lastID }
+
+// SetCacheBytes says how large the stripe cache may be from now on; Config says how large it is at first.
+func (o *Owner) SetCacheBytes(bytes int) { o.cache.bound(bytes) }
+
+// SetVolume gives the owner the volume's state after an applied command. Only here does a disk that has left the in-sync set leave W (I1).
+func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
+	o.tick(nowNs)
+	old := o.v
+	for _, x := range o.disks {
+		m := v.Member(x.id)
+		x.inSync = m != nil && m.InSync
+	}
+	if v.Epoch != o.epoch || v.Owner != o.cfg.Node || v.ID != old.ID {
+		o.v = v
+		o.die("the volume has another owner")
+		return
+	}
+	o.v = v
+	if v.Ver != old.Ver || v.Active != old.Active {
+		o.proposed = false
+		o.reads.away.volumeChanged(v)
+	}
+	switch {
+	case o.state == raid.OwnerDead:
+	case o.state == raid.OwnerFencing && v.Active:
+		o.activate(old.InSync())
+	case o.state == raid.OwnerFencing && v.Ver != old.Ver:
+		o.fence.again(o.lastID)
+		for _, x := range o.disks {
+			x.link.askedNs = 0 // ask it once more
+		}
+	case o.state == raid.OwnerActive:
+		o.membersChanged(old)
+	}
+	if len(v.GoneForGood) > 0 && o.state == raid.OwnerActive {
+		o.die("an operator has it go on without disks that are lost for good")
+	}
+	if v.Released >= o.epoch && o.state != raid.OwnerDead {
+		o.die("released")
+	}
+}
+
+// Connected says that a FIFO to d can be opened, or that the one there was has broken.
+func (o *Owner) Connected(nowNs int64, d raid.DiskID, up bool) {
+	o.tick(nowNs)
+	x := o.disks.find(d)
+	if x == nil || x.link.up == up && !up || o.state == raid.OwnerDead {
+		return
+	}
+	if x.link.up {
+		o.streamBroken(x)
+	}
+	if up && !x.link.up && o.now-x.link.downNs >= o.cfg.DisconnectNs {
+		x.link.backNs = o.now
+	}
+	x.link.up, x.link.downNs = up, o.now
+	if !up {
+		return
+	}
+	x.link.nodeDead = false
+	switch o.state {
+	case raid.OwnerFencing:
+		o.sendFence(x)
+	case raid.OwnerActive:
+		o.openStream(x)
+	}
+}
+
+// Opened says that a disk can be used whose node was already reachable: it is asked now, not at the next retry.
+func (o *Owner) Opened(nowNs int64, d raid.DiskID) {
+	o.tick(nowNs)
+	x := o.disks.find(d)
+	if x == nil || !x.link.up || x.link.started {
+		return
+	}
+	x.link.askedNs, x.link.asks = 0, min(x.link.asks, 1)
+}
+
+// NodeDead says that the node of these disks has lost its lease term: they are given up without a time-out.
+func (o *Owner) NodeDead(nowNs int64, disks raid.DiskSet) {
+	o.tick(nowNs)
+	for _, d := range disks {
+		if x := o.disks.find(d); x != nil {
+			x.link.nodeDead = true
+		}
+	}
+}
+
+// NodeAlive names all disks of nodes that are known to live; FENCING waits for them, and only for them.
+func (o *Owner) NodeAlive(nowNs int64, disks raid.DiskSet) {
+	o.tick(nowNs)
+	for _, d := range disks {
+		if x := o.disks.find(d); x != nil {
+			x.link.nodeDead = false
+		}
+	}
+	o.fence.alive, o.fence.aliveKnown = disks, true
+}
+
+// Reply takes a disk's answer. Answers of former streams and epochs are ignored.
+func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
+	o.tick(nowNs)
+	x := o.disks.find(r.Disk)
+	if x == nil || r.Vol != o.v.ID || r.Epoch != o.epoch || o.state == raid.OwnerDead {
+		return
+	}
+	if r.Kind == raid.RepNack && r.Nack == raid.NackFence && r.Fence > o.epoch {
+		o.fx.Events = append(o.fx.Events, raid.OwnerEvent{Kind: raid.EventFenced, Disk: x.id, Fence: r.Fence})
+		o.die("a disk is fenced for a later epoch")
+		return
+	}
+	if o.state == raid.OwnerFencing && r.Report != nil && r.Report.Start >= o.epoch && !mutated("BEGUN_TWICE") {
+		o.event(raid.OwnerEvent{Kind: raid.EventFenced, Disk: x.id, Fence: r.Report.Start + 1}) // so that the next epoch but one is taken
+		o.die("a disk has started this epoch before: Raft has forgotten it")
+		return
+	}
+	if o.state == raid.OwnerFencing {
+		o.fence.take(r)
+		return
+	}
+	if r.Stream != x.link.stream {
+		return
+	}
+	o.activeReply(x, r)
+}
+
+func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
+	switch r.Kind {
+	case raid.RepStarted:
+		o.startedReply(x, r)
+	case raid.RepAck:
+		x.chain.acknowledge(r.Seq, o.now, &o.forming)
+		if x.credit.repay(r.Commit) { // it can apply records up to there, and free their space
+			o.queue.dirty = true
+		}
+	case raid.RepRead:
+		o.readReply(x, r)
+	case raid.RepRegions:
+		o.regionsReply(x, r)
+	case raid.RepWiped:
+		if j := o.joins.of(x); j != nil && j.step == joinWiping && r.ID == j.id {
+			x.chain.prev, x.credit.durable, x.chain.told, x.damaged = 0, 0, 0, false
+			j.enter(o.next)
+		}
+	case raid.RepFilled:
+		o.filledReply(x, r)
+	case raid.RepVerified:
+		o.verified(x, r)
+	case raid.RepNack:
+		o.nackReply(x, r)
+	}
+}
+
+// Tick lets time pass. The owner wants it at NextTickNs at the latest.
+func (o *Owner) Tick(nowNs int64) { o.tick(nowNs) }
+
+// NextTickNs returns when Tick should be called next, at the latest.
+func (o *Owner) NextTickNs() int64 {
+	t := o.now + 50*ms
+	if at := o.FormNs(); at != 0 {
+		t = min(t, at)
+	}
+	if o.state == raid.OwnerActive && len(o.queue.batches) == 0 {
+		for _, x := range o.disks {
+			if x.chain.told < o.commit && x.takesPart() { // as in tellCommit
+				t = min(t, max(o.now, o.commitMoved+o.cfg.CommitIdleNs))
+			}
+		}
+	}
+	if o.state == raid.OwnerActive && o.moves != nil && o.moves.recoder.ready() {
+		return o.now
+	}
+	for _, j := range o.joins {
+		if j.step == joinPlanning {
+			return o.now
+		}
+		if j.more(o.cfg.ResyncWindow) && !o.cfg.Pace.may(o.now) {
+			t = min(t, o.cfg.Pace.freeNs)
+		}
+	}
+	return t
+}
+
+// Turn does what is due and returns the effects. They are valid until the next call of any method.
+func (o *Owner) Turn() *Effects {
+	if o.alone {
+		o.cfg.Blocks.Turn()
+	}
+	switch o.state {
+	case raid.OwnerFencing:
+		o.fencingStep()
+	case raid.OwnerActive:
+		o.activeStep()
+	}
+	if o.state == raid.OwnerDead {
+		o.deadStep()
+	}
+	disorder(o)
+	o.fx, o.free = o.free, o.fx
+	o.fx.reset()
+	return &o.free
+}
+
+func (e *Effects) reset() {
+	if len(e.Requests)+len(e.Proposals)+len(e.Done)+len(e.Forward)+len(e.Events)+len(e.parts) == 0 {
+		return // as in most turns of most volumes
+	}
+	clear(e.Requests)
+	clear(e.Done)
+	clear(e.parts)
+	*e = Effects{Requests: e.Requests[:0], Proposals: e.Proposals[:0], Done: e.Done[:0], Forward: e.Forward[:0], Events: e.Events[:0], parts: e.parts[:0]}
+}
+
+// activeStep is one turn of an ACTIVE owner. Members first: a disk given up may let batches commit.
+func (o *Owner) activeStep() {
+	o.reads.free.turn()
+	for _, x := range o.disks {
+		if x.link.silent(o.now) {
+			o.openStream(x)
+		}
+	}
+	o.watchMembers()
+	o.settle()
+	o.resyncStep()
+	if o.moves != nil {
+		o.moveStep()
+	}
+	if len(o.roster.forward) > 0 {
+		o.fx.Forward = append(o.fx.Forward, o.roster.answerable(o.disks)...)
+	}
+	if o.roster.date(o.disks, &o.progress) {
+		o.callRoll()
+	}
+	o.form()
+	o.scrubStep() // it locks regions for which writes may be waiting
+	o.startReads()
+	o.reads.readAhead(o.v.Size)
+	o.settle()
+	o.reads.retry()
+	o.overdueReads()
+	o.sendReads()
+	o.verifyStep()
+	o.endFailed()
+	if len(o.queue.barriers) > 0 && o.suspendedNs == 0 && o.roster.begun(o.disks) { // control requests are not answered while suspended (A.4.4)
+		o.queue.passBarriers()
+	}
+	o.tellCommit()
+	o.trimStep()
+	if o.refill.whole && o.v.Holes && o.mayPropose() { // the volume was forced, and has no holes left
+		o.propose(raid.VolumeCommand{Kind: raid.CmdWhole})
+	}
+	o.releaseStep()
+	o.cache.shrink(o.commit)
+}
+
+// die ends this owner: it admits, answers and sends nothing more.
+func (o *Owner) die(why string) {
+	if o.state == raid.OwnerDead {
+		return
+	}
+	o.state, o.dead = raid.OwnerDead, why
+	o.queue.end()
+	for _, j := range o.joins {
+		j.x.away.backMissed(j.missed) // for the next owner, see Missed: the disk may lack all that was to be copied
+	}
+	o.joins, o.copies = nil, nil
+	o.event(raid.OwnerEvent{Kind: raid.EventDead, Text: why})
+}
+
+// deadStep proposes Release until it has applied or is void. Otherwise no node could take the volume over while this node's term lives (B: L9).
+func (o *Owner) deadStep() {
+	if o.v.Epoch != o.epoch || o.v.Owner != o.cfg.Node || o.v.Released >= o.epoch || mutated("L9") {
+		return
+	}
+	if o.proposed && o.proposal.Kind == raid.CmdRelease && o.now-o.proposedNs < 300*ms {
+		return
+	}
+	o.propose(raid.VolumeCommand{Kind: raid.CmdRelease})
+}
+
+// propose sends a command with the epoch and version that the owner knows. At most one is in flight per version; SetVolume shows its outcome.
+func (o *Owner) propose(c raid.VolumeCommand) {
+	c.Vol, c.Epoch, c.Ver = o.v.ID, o.epoch, o.v.Ver
+	o.proposal, o.proposed, o.proposedNs = c, true, o.now
+	o.fx.Proposals = append(o.fx.Proposals, c)
+}
+
+// mayPropose reports whether no proposal is in flight, or the last one seems lost. Repeating it is safe: the version makes the second one void.
+func (o *Owner) mayPropose() bool { return !o.proposed || o.now-o.proposedNs > 500*ms }
+
+// Release begins a planned handoff: admit nothing more, drop requests without a seq, finish the batches in flight, then propose Release (A.4.9).
+func (o *Owner) Release(nowNs int64) {
+	o.tick(nowNs)
+	switch {
+	case o.state == raid.OwnerFencing:
+		o.die("released before it was active")
+	case o.state == raid.OwnerActive && !o.release.on:
+		o.release = release{true, o.now}
+		o.queue.drop()
+	}
+}
+
+// Settled reports whether this is a good moment for a Release that can wait: no disk is being refilled, which the next owner would have to restart,
+// and no disk is missing. soon: also wait for disks that have returned and will be refilled soon.
+//
+// A volume that is suspended need not wait if the exchange with its twins ends that.
+func (o *Owner) Settled(soon bool) bool {
+	if o.state != raid.OwnerActive || o.release.on {
+		return false
+	}
+	if o.suspendedNs != 0 || len(o.joins) > 0 {
+		return o.suspendedNs != 0 && o.v.EndsBy(o.disks.where((*disk).readable))
+	}
+	return !soon || !slices.ContainsFunc(o.disks, func(x *disk) bool { return !x.inSync && x.link.up && (x.link.started || x.link.asks <= 1) })
+}
+
+func (o *Owner) releaseStep() {
+	if !o.release.on || o.state != raid.OwnerActive {
+		return
+	}
+	done := o.next == o.commit+1
+	if !done && o.now-o.release.sinceNs < second {
+		return
+	}
+	if o.moves != nil && o.moves.full() < o.v.Copied && !o.v.Swapped { // or the next epoch would begin with the exchange
+		if o.mayPropose() {
+			o.propose(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: o.moves.full()})
+		}
+		return
+	}
+	if done && len(o.fx.Done) > 0 {
+		return // send the answers first: from the proposal on nothing may be answered (B: M8)
+	}
+	for _, x := range o.disks {
+		if x.takesPart() {
+			o.send(x, x.chain.committed(o.commit))
+		}
+	}
+	o.event(raid.OwnerEvent{Kind: raid.EventReleased})
+	o.die("released")
+}
+
+// State returns where the owner is in its life.
+func (o *Owner) State() raid.OwnerState { return o.state }
+
+// Committed returns the seq up to which all batches are committed.
+func (o *Owner) Committed() raid.Seq { return o.commit }
+
+// Status returns a snapshot.
+func (o *Owner) Status() raid.OwnerStatus {
+	s := raid.OwnerStatus{State: o.state, InSync: o.v.InSync(), Commit: o.commit, Next: o.next, Suspended: o.suspendedFor,
+		Waiting: o.disks.where(func(x *disk) bool { return x.inW }), Joining: o.disks.where(func(x *disk) bool { return x.inJ }),
+		Queued: len(o.queue.writes) + len(o.queue.reads), CacheRows: len(o.cache.rows), Forced: o.forced, Scrub: o.scrub.ScrubStatus,
+		Awaited: o.reads.away.status(o.v.Layout.K), Move: o.moves.status()}
+	for _, j := range o.joins {
+		s.Resync = append(s.Resync, raid.ResyncStatus{Disk: j.x.id, Done: j.done, Total: j.total})
+	}
+	return s
+}
+
+// The history of epochs grows with every takeover and is sent with every Start. What it says of an epoch is needed as long as a disk may hold records
+// of that epoch, or an earlier one, without having been told whether they count (B: M9).
+
+// histMax is the length at which the history is trimmed even if stale disks are then copied whole.
+const histMax = 1000
+
+// trimStep proposes HistTrim once every in-sync disk has started this epoch: a Start vouches for all records of the epochs before.
+func (o *Owner) trimStep() {
+	if len(o.v.Hist) <= o.cfg.HistKept || !o.roster.on || !o.disks.chained() || len(o.joins) > 0 || o.suspendedNs != 0 || !o.mayPropose() {
+		return
+	}
+	upto := o.epoch - 2
+	for _, m := range o.v.Members {
+		if !m.InSync && len(o.v.Hist) <= histMax {
+			upto = min(upto, max(m.Since, 1)-1)
+		}
+	}
+	if upto >= o.v.Hist[len(o.v.Hist)/2].To {
+		o.propose(raid.VolumeCommand{Kind: raid.CmdHistTrim, Upto: upto})
+	}
+}
+
+// clock is an owner's time. It never falls, and knows when the process was paused.
+type clock struct {
+	now     int64
+	wokeNs  int64 // when a pause of the process ended: replies that came meanwhile may be unread
+	sleptNs int64 // the same for a pause so long that disks would seem overdue
+	longNs  int64 // the length of such a pause
+}
+
+// pauseNs is longer than any time between two ticks, unless the process was paused.
+const pauseNs = 250 * ms
+
+func (t *clock) tick(nowNs int64) {
+	if nowNs-t.now > pauseNs {
+		t.wokeNs = nowNs
+	}
+	if nowNs-t.now > t.longNs {
+		t.sleptNs = nowNs
+	}
+	t.now = max(t.now, nowNs)
+}

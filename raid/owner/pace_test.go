@@ -1,0 +1,220 @@
+package owner_test
+
+import (
+	"testing"
+
+	. "clade/raid"
+	. "clade/raid/owner"
+)
+
+// twoRegionsStale brings C to be stale with a change in each of its two regions, and back, with its Fills held. The owner does not know which blocks
+// these are.
+func twoRegionsStale(t *testing.T) (*trace, *tracedOwner) {
+	tr, w := staleC(t)
+	w.write(2*BlocksPerRegion+2, 3)
+	w.kill()
+	w = tr.serve()
+	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqFill](r) }
+	tr.restore(diskC)
+	return tr, w
+}
+
+func (w *tracedOwner) fills() (n int) {
+	for _, r := range w.wires[diskC].reqs {
+		if is[*ReqFill](r) {
+			n++
+		}
+	}
+	return n
+}
+
+// TestCopiesYieldToInitiators: one at a time while they want anything, and a rest after it of four times what it took.
+func TestCopiesYieldToInitiators(t *testing.T) {
+	tr, w := twoRegionsStale(t)
+	use := func() {
+		tr.now += 10 * ms
+		if _, ok := w.read(1); !ok {
+			t.Fatal("a read waits for a resync of another region")
+		}
+	}
+	for n := 0; w.fills() == 0; n++ {
+		if use(); n == 1000 {
+			t.Fatal("nothing is copied")
+		}
+	}
+	use()
+	use()
+	if n := w.fills(); n != 1 {
+		t.Fatalf("%d regions are copied at once", n)
+	}
+	let := w.fills() // this one arrives now, 20 ms after it was begun
+	w.held = func(r DiskRequest) bool {
+		if r.Env().Disk == diskC && is[*ReqFill](r) && let > 0 {
+			let--
+			return false
+		}
+		return r.Env().Disk == diskC && is[*ReqFill](r)
+	}
+	tr.run()
+	for range 7 {
+		use()
+		if n := w.fills(); n != 0 {
+			t.Fatal("the next region is copied without a rest")
+		}
+	}
+	use()
+	if n := w.fills(); n != 1 {
+		t.Fatalf("after the rest %d regions are copied", n)
+	}
+	w.held = nil
+	tr.heal()
+}
+
+// TestCopiesDoNotWaitForNobody: with nobody else there, many regions are copied at once.
+func TestCopiesDoNotWaitForNobody(t *testing.T) {
+	tr, w := twoRegionsStale(t)
+	tr.pass(second)
+	if n := w.fills(); n != 2 {
+		t.Fatalf("%d regions are copied at once", n)
+	}
+	w.held = nil
+	tr.heal()
+}
+
+// TestCopiesRestOnlySoLong: a copy that took long, or never ends, does not hold up the others for ever.
+func TestCopiesRestOnlySoLong(t *testing.T) {
+	tr, w := twoRegionsStale(t)
+	for n := 0; w.fills() < 1; n++ {
+		if tr.now += 10 * ms; n == 1000 {
+			t.Fatal("nothing is copied")
+		}
+		w.read(1)
+	}
+	began := tr.now
+	for w.fills() < 2 {
+		if tr.now += 10 * ms; tr.now > began+100*ms {
+			break
+		}
+		w.read(1)
+	}
+	if n := w.fills(); n != 2 || tr.now > began+100*ms {
+		t.Fatalf("%d regions are copied after %d ms", n, (tr.now-began)/ms)
+	}
+	w.held = nil
+	tr.heal()
+}
+
+// TestOwnersOfANodeShareThePace: the copies of one volume yield to the initiators of another.
+func TestOwnersOfANodeShareThePace(t *testing.T) {
+	var p Pace
+	tr := newTrace21(t)
+	tr.pace = &p
+	w := tr.serve()
+	other := newTrace21(t)
+	other.pace, other.now = &p, tr.now
+	busy := other.serve()
+	w.write(0, 1)
+	tr.lose(diskC)
+	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	w.write(2, 2)
+	w.write(2*BlocksPerRegion+2, 3)
+	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqFill](r) }
+	tr.restore(diskC)
+	for range 200 {
+		other.now = tr.now
+		busy.write(0, 1)
+		tr.pass(10 * ms)
+		if w.fills() > 0 {
+			break
+		}
+	}
+	if n := w.fills(); n != 1 {
+		t.Fatalf("%d regions are copied at once", n)
+	}
+	w.held = nil
+	tr.heal()
+}
+
+// TestScrubbingYieldsToResync: a volume that lacks a disk goes before one that is scrubbed, also if it comes after it on its node.
+func TestScrubbingYieldsToResync(t *testing.T) {
+	var p Pace
+	first, scrubbed := scrubbedTrace(t)
+	first.scrub, first.pace = ScrubStatus{}, &p
+	scrubbed.kill()
+	scrubbed = first.serve()
+	tr := newTrace21(t)
+	tr.pace, tr.now = &p, first.now
+	w := tr.serve()
+	w.write(0, 1)
+	tr.lose(diskC)
+	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	w.write(2, 2)
+	w.write(2*BlocksPerRegion+2, 3)
+	tr.restore(diskC)
+	sent := map[uint64]int64{} // each read takes its time
+	scrubbed.held = func(r DiskRequest) bool {
+		if is[*ReqRead](r) && sent[r.Env().ID] == 0 {
+			sent[r.Env().ID] = first.now
+		}
+		return is[*ReqRead](r) && first.now < sent[r.Env().ID]+5*ms
+	}
+	for range 2000 {
+		if tr.inSync(diskA, diskB, diskC) {
+			return
+		}
+		if scrubbed.o.Status().Scrub.Left == 0 {
+			scrubbed.o.Scrub(tr.now) // much is left to do
+		}
+		tr.now += 10 * ms
+		first.now = tr.now
+		first.run()
+		w.write(0, 1) // initiators are there all the time
+	}
+	t.Errorf("in 20 s the disk is not refilled: %+v", w.o.Status().Resync)
+}
+
+// TestFewRegionsAreScrubbedAtOnce: each takes k+m MiB of memory, and a node may have hundreds of volumes. All of them get their turns.
+func TestFewRegionsAreScrubbedAtOnce(t *testing.T) {
+	var p Pace
+	most, volumes, owners := 0, []*trace{}, []*tracedOwner{}
+	for range 50 {
+		tr, w := scrubbedTrace(t)
+		w.kill()
+		tr.pace, tr.scrub = &p, ScrubStatus{}
+		w = tr.serve()
+		w.o.Scrub(tr.now)
+		since := map[uint64]int64{}
+		w.held = func(r DiskRequest) bool { // a region takes 20 ms
+			if is[*ReqRead](r) && since[r.Env().ID] == 0 {
+				since[r.Env().ID] = tr.now
+			}
+			return is[*ReqRead](r) && tr.now < since[r.Env().ID]+20*ms
+		}
+		volumes, owners = append(volumes, tr), append(owners, w)
+	}
+	for n, left := 0, 1; left > 0; n++ {
+		if n > 10000 {
+			t.Fatalf("%d volumes are not scrubbed", left)
+		}
+		under, least, much := 0, uint64(2), uint64(0)
+		left = 0
+		for i, tr := range volumes {
+			tr.now += 10 * ms
+			tr.run()
+			if len(owners[i].wires[diskB].reqs) > 0 {
+				under++
+			}
+			s := owners[i].o.Status().Scrub
+			if least, much = min(least, s.Left), max(much, s.Left); s.Left > 0 {
+				left++
+			}
+		}
+		if much > least+1 {
+			t.Fatalf("one volume has %d regions left, another %d", least, much)
+		}
+		most = max(most, under)
+	}
+	if most > 2 {
+		t.Errorf("%d regions at once", most)
+	}
+}

@@ -1,0 +1,150 @@
+package owner_test
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	. "clade/raid"
+)
+
+func init() { stories = append(stories, story{"ERA", whatReliesOnADroppedWrite}) }
+
+// scattered are parts of a volume that lie in several rows, on all disks, and in two extents: the second part of a block comes before its first.
+var scattered = []Piece{
+	{Offset: 9*BlockBytes + 1024, Bytes: BlockBytes - 1024},
+	{Offset: 2 * BlockBytes, Bytes: 2 * BlockBytes},
+	{Offset: 4*RegionBytes + 5*BlockBytes, Bytes: BlockBytes},
+	{Offset: 9 * BlockBytes, Bytes: 1024},
+	{Offset: 4 * RegionBytes, Bytes: BlockBytes},
+}
+
+const scatteredBytes = 5 * BlockBytes
+
+// scatter admits a write to all of them; each of its blocks has another value.
+func (w *tracedOwner) scatter(val byte) (token uint64, data []byte) {
+	w.tr.tokens++
+	for _, p := range scattered {
+		for off := p.Offset; off < p.Offset+uint64(p.Bytes); off += SectorBytes {
+			data = append(data, slices.Repeat([]byte{val + byte(off/BlockBytes%50)}, SectorBytes)...)
+		}
+	}
+	w.o.Write(w.tr.now, &IO{Token: w.tr.tokens, Bytes: len(data), Data: data, Pieces: scattered})
+	return w.tr.tokens, data
+}
+
+// gather reads all of them.
+func (w *tracedOwner) gather() []byte {
+	w.tr.tokens++
+	id := w.tr.tokens
+	w.o.Read(w.tr.now, &IO{Token: id, Bytes: scatteredBytes, Pieces: scattered})
+	w.tr.run()
+	if w.done[id].Kind != DoneRead {
+		w.tr.t.Fatalf("the read is not answered: %+v", w.o.Status())
+	}
+	return slices.Concat(w.done[id].Data...)
+}
+
+func newTwoExtents(t testing.TB) *trace {
+	tr := newTrace21(t)
+	x := tr.v.Extents[0]
+	x.Shards = slices.Clone(x.Shards)
+	for i := range x.Shards {
+		x.Shards[i].Gen = 2
+	}
+	tr.v.Extents, tr.v.Size = append(tr.v.Extents, x), 2*tr.v.Size
+	return tr
+}
+
+// The pieces of a request are one request: each gets its own bytes, and the next owner finds all of them or none, whichever disk has missed its part.
+func TestPiecesCommitTogether(t *testing.T) {
+	for _, missed := range []DiskSet{{}, {diskA}, {diskB}, {diskC}, {diskA, diskB}, {diskA, diskC}, {diskB, diskC}, {diskA, diskB, diskC}} {
+		tr := newTwoExtents(t)
+		w := tr.serve()
+		first, old := w.scatter(10)
+		tr.run()
+		if !w.acked(first) || !bytes.Equal(w.gather(), old) {
+			t.Fatalf("the write is not answered, or reads as something else")
+		}
+		w.held = func(r DiskRequest) bool {
+			p, ok := r.(*ReqPrepare)
+			return ok && missed.Has(p.Disk)
+		}
+		second, fresh := w.scatter(100)
+		for _, n := range []int{1024, BlockBytes, len(fresh)} { // what follows the host's data is the caller's own
+			if !w.o.Repeats(second, slices.Clip(fresh[:n])) {
+				t.Errorf("a copy of the write with %d bytes is not taken for one", n)
+			}
+		}
+		if w.o.Repeats(second, old[:BlockBytes]) {
+			t.Error("another write is taken for a copy")
+		}
+		tr.run()
+		answered := w.acked(second)
+		if answered != (len(missed) == 0) {
+			t.Fatalf("without %v: answered: %v", missed, answered)
+		}
+		w.kill()
+		w = tr.serve()
+		if got := w.gather(); !bytes.Equal(got, fresh) && (answered || !bytes.Equal(got, old)) {
+			t.Errorf("without %v the next owner has a mix of two writes, or an old one", missed)
+		}
+		tr.heal()
+	}
+}
+
+// A single block that pieces share with a plain write keeps the order of admission.
+func TestPiecesKeepTheirPlaceInTheOrder(t *testing.T) {
+	tr := newTwoExtents(t)
+	w := tr.serve()
+	w.scatter(10)
+	w.begin(2, 1)
+	_, last := w.scatter(100)
+	w.begin(3, 2)
+	tr.run()
+	copy(last[2*BlockBytes-1024:], slices.Repeat([]byte{2}, BlockBytes))
+	if !bytes.Equal(w.gather(), last) {
+		t.Error("a later write was overwritten by an earlier one")
+	}
+	w.mustRead(3, 2)
+}
+
+// whatReliesOnADroppedWrite: an index was changed, and later writes go by it. If that change cannot be made, they must not be made either, nor may
+// those that come before the caller has heard of it.
+func whatReliesOnADroppedWrite(t testing.TB) {
+	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
+	o := tr.serve()
+	for block := range 9 {
+		o.write(block, 1)
+	}
+	tr.pass(second)
+	tr.lose(diskB)
+	tr.until("the other is stale", func() bool { return tr.inSync(diskA) })
+	o.write(0, 2)
+	tr.pass(second)
+	w := tr.giveUp(true, diskA)
+	tr.blank(diskB)
+	tr.serves(w)
+	write := func(block int, era uint32, pieces ...Piece) uint64 {
+		tr.tokens++
+		io := &IO{Token: tr.tokens, Offset: uint64(block) * BlockBytes, Bytes: BlockBytes, Data: make([]byte, BlockBytes), Era: era}
+		if len(pieces) > 0 {
+			io.Base, io.Offset, io.Pieces = true, 0, pieces
+		}
+		w.o.Write(tr.now, io)
+		return tr.tokens
+	}
+	lost := write(0, 0, Piece{Offset: 0, Bytes: SectorBytes}, Piece{Offset: 7 * BlockBytes, Bytes: BlockBytes - SectorBytes}) // the rest of block 0 is gone
+	relies := write(7, 0)
+	tr.pass(second)
+	late, fresh := write(7, 0), write(7, 1)
+	tr.pass(second)
+	if got := w.done[lost].Stuck; got != 1 {
+		t.Fatalf("block 0 has ended the write, and it says %d", got)
+	}
+	for id, want := range map[uint64]DoneKind{lost: DoneUnreadable, relies: DoneDropped, late: DoneDropped, fresh: DoneWrite} {
+		if got := w.done[id].Kind; got != want {
+			t.Fatalf("write %d ends with %d, want %d", id-lost+1, got, want)
+		}
+	}
+}

@@ -1,0 +1,44 @@
+package owner_test
+
+import (
+	"testing"
+
+	. "clade/raid"
+	"clade/raid/raidtest"
+)
+
+func init() {
+	stories = append(stories, story{"TWINS_ALONE", missingDisksMayHaveTwins}, story{"PLACES_MOVING", theRosterNamesTheRound}, story{"PLACES_OLD", nothingIsServedFromFormerPlaces})
+}
+
+// missingDisksMayHaveTwins (TWINS_ALONE): with the twin on disk 4 in place, disks 1 and 4 have two of three shards, though disk 4 has none yet.
+func missingDisksMayHaveTwins(t testing.TB) {
+	v := raidtest.MigratingVolume()
+	if v.EveryExtentKeeps(DiskSet{1, 4}) || !v.MayGoOn(DiskSet{1, 4}) || v.MayGoOn(DiskSet{3, 4}) {
+		t.Fatal("disks 1 and 4 cannot have gone on alone, or disks 3 and 4 can")
+	}
+}
+
+// theRosterNamesTheRound (PLACES_MOVING): else a founding from a state that knows it as planned would take the old shards for all there is.
+func theRosterNamesTheRound(t testing.TB) {
+	if p := raidtest.MigratingVolume().Places(); p != (Places{Extents: 2, Moving: 6}) {
+		t.Fatalf("%+v", p)
+	}
+}
+
+// nothingIsServedFromFormerPlaces (PLACES_OLD): the disks say that a round is over of which the state knows nothing.
+func nothingIsServedFromFormerPlaces(t testing.TB) {
+	v := raidtest.MigratingVolume()
+	if now := v.Places(); v.Elsewhere(now) || v.Elsewhere(Places{}) || !v.Elsewhere(Places{Extents: 2, Moved: 6}) || !v.Elsewhere(Places{Extents: 2, Moving: 7}) {
+		t.Fatalf("with %+v", now)
+	}
+	if v.Forced = true; v.Elsewhere(Places{Extents: 2, Moving: 7}) || !v.Elsewhere(Places{Extents: 2, Moved: 6}) {
+		t.Fatal("an operator has accepted that newer writes are lost, not that others are mixed with them")
+	}
+}
+
+func TestPlaces(t *testing.T) {
+	missingDisksMayHaveTwins(t)
+	theRosterNamesTheRound(t)
+	nothingIsServedFromFormerPlaces(t)
+}

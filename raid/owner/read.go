@@ -1,0 +1,255 @@
+package owner
+
+import (
+	"slices"
+
+	"clade/raid"
+)
+
+// readReply takes the blocks of one reply, whose memory goes back to its pool.
+func (o *Owner) readReply(x *disk, r *raid.DiskReply) {
+	out := o.reads.under.take(x, r.ID)
+	if out == nil {
+		return
+	}
+	x.why = r.Err
+	if out.copy != nil {
+		x.readFailed = 0
+		o.copyRead(out, r)
+		return
+	}
+	if !out.fits(r) { // the reply would be the same if it were asked at once
+		x.readFailed = o.now + second
+		o.reads.replan(out)
+		return
+	}
+	x.readFailed = 0
+	o.reads.answered(out, r)
+	if r.Done != nil {
+		r.Done()
+	}
+}
+
+// fits reports whether a reply is about the requested blocks.
+func (out *readOut) fits(r *raid.DiskReply) bool {
+	return len(r.Blocks) == int(out.req.Count) && r.Extent == out.ext && r.First == out.first
+}
+
+// requeue reads from other disks what a Read should have brought, as it will not be answered.
+func (o *Owner) requeue(out *readOut) {
+	if out.copy != nil {
+		o.copySourceLost(out)
+		return
+	}
+	o.reads.replan(out)
+}
+
+// readsLost reads from other disks what was requested of x.
+func (o *Owner) readsLost(x *disk) {
+	for _, out := range o.reads.under.all() {
+		if out.x == x && o.reads.under.take(x, out.id) != nil {
+			o.requeue(out)
+		}
+	}
+	o.reads.avoid(x)
+}
+
+// overdueReads looks for other sources for blocks with which a disk takes too long.
+func (o *Owner) overdueReads() {
+	if out := o.reads.under.oldest(); out == nil || o.now-out.sentNs < min(o.cfg.ReadTimeoutNs, copyTimeoutNs) {
+		return // no later one is overdue either
+	}
+	for _, out := range o.reads.under.all() {
+		switch wait := o.now - out.sentNs; {
+		case o.reads.under.find(out.x, out.id) < 0: // it has ended meanwhile
+			continue
+		case out.copy != nil: // it holds a region's lock, which must not last for ever
+			if wait > out.copy.patienceNs() {
+				o.reads.under.take(out.x, out.id)
+				if j := out.copy.join; j != nil {
+					j.slow[out.copy.key]++
+					o.tryOut(out.x)
+				}
+				o.copySourceLost(out)
+			}
+			continue
+		case wait < o.cfg.ReadTimeoutNs:
+			continue
+		}
+		if out.late { // while it owes this reply it is no source for the same block
+			out.x.readFailed = max(out.x.readFailed, o.now+1)
+		} else {
+			out.x.readFailed = o.now + second
+		}
+		if !o.reads.otherSources(out) {
+			out.late = true
+			continue
+		}
+		o.reads.under.take(out.x, out.id)
+		o.requeue(out)
+	}
+}
+
+// copyTimeoutNs is how long a copy waits for a source before it looks for another, or gives up for now.
+const copyTimeoutNs = 2 * second
+
+// patienceNs returns how long this copy waits for a source. A drive may retry a bad sector for seconds, each time it is read. So a resync doubles the
+// time after each failure, or it would never learn which blocks can be read. Such a drive holds up writes anyway.
+func (c *fillJob) patienceNs() int64 {
+	if c.move != nil {
+		return copyTimeoutNs << min(c.move.fails, 4)
+	}
+	if c.join == nil {
+		return copyTimeoutNs
+	}
+	return copyTimeoutNs << min(c.join.slow[c.key], 4)
+}
+
+// sendReads sends the planned reads.
+func (o *Owner) sendReads() {
+	if len(o.reads.want) == 0 {
+		return
+	}
+	for _, out := range o.reads.merge() {
+		o.sendRead(out, uint32(len(out.fetches)), out.fetches[0].f.asOf)
+	}
+}
+
+// sendRead sends a Read. All its blocks have one role in one region.
+func (o *Owner) sendRead(out *readOut, count uint32, asOf raid.Seq) {
+	out.id, out.sentNs = o.newID(), o.now
+	o.reads.under.add(out)
+	*out.req = raid.ReqRead{Envelope: raid.Envelope{ID: out.id}, S: asOf, Touch: out.x.chain.touch, Extent: out.ext,
+		Gen: o.geo.Placement(raid.RowKey{Extent: out.ext, Block: out.first}, out.role).Gen, First: out.first, Count: count}
+	o.send(out.x, out.req)
+}
+
+// endFailed ends the requests that need a row with fewer than k good blocks: the only case of ATA UNC, unless a disk is away that may have them.
+func (o *Owner) endFailed() {
+	l := &o.reads
+	if len(l.failed) == 0 {
+		return
+	}
+	for len(l.failed) > 0 {
+		f := l.failed[0]
+		l.failed = l.failed[1:]
+		o.fetchFailed(f)
+	}
+	o.form() // writes that waited behind them, or need no old bytes, can go now
+	o.sendReads()
+}
+
+func (o *Owner) fetchFailed(f *fetch) {
+	x := f.row
+	f.more = 0
+	o.reads.done(f)
+	kind, lostVer := raid.DoneUnreadable, o.v.Ver
+	if from := o.reads.elsewhere(f, o.v, o.joins); len(from) > 0 {
+		lostVer = 0 // writes must not take for lost what is only away: see oldNeeded
+		first, long := o.reads.away.add(f, from, o.now)
+		if long {
+			o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: o.geo.RowText(x.key) + ": requests for it have waited too long for " + from.Text()})
+		} else {
+			kind = raid.DoneDropped
+		}
+		if first {
+			o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: o.geo.RowText(x.key) + ": requests for it wait for " + from.Text()})
+		}
+	} else {
+		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: o.geo.RowText(x.key)})
+	}
+	o.queue.reads = slices.DeleteFunc(o.queue.reads, func(r *request) bool {
+		for i, s := range r.spans {
+			if r.rows[i] == x && f.want.Has(s.Role) && x.comm[s.Role] == nil {
+				o.queue.finish(r, kind, nil)
+				return true
+			}
+		}
+		return false
+	})
+	x.lost, x.lostVer = 0, lostVer
+	for role := range o.v.Layout.Width() {
+		if x.comm[role] == nil && !o.reads.usable(f, role) {
+			x.lost = x.lost.With(role)
+		}
+	}
+	rows, _ := batchRoom(o.disks)
+	if !o.forming.needsLost(o.v, x, o.queue.first(o.forming.rowsFor(rows), o.cfg.BatchBytesMax)...) {
+		return
+	}
+	era := o.queue.era
+	o.queue.writes = slices.DeleteFunc(o.queue.writes, func(r *request) bool {
+		if !slices.Contains(r.rows, x) || !o.forming.needsLost(o.v, x, r) {
+			return false
+		}
+		stuck := r.in(x, o.geo)
+		r.leave()
+		o.queue.finish(r, kind, nil)
+		o.fx.Done[len(o.fx.Done)-1].Stuck = stuck
+		return true
+	})
+	if o.queue.era != era && !mutated("ERA") {
+		o.queue.drop()
+	}
+}
+
+// startReads completes the reads whose blocks are in the committed view, and starts fetching for the others.
+func (o *Owner) startReads() {
+	if len(o.queue.reads) == 0 {
+		return
+	}
+	o.queue.reads = slices.DeleteFunc(o.queue.reads, func(r *request) bool {
+		if !r.settled && !r.settle() || o.commit < r.waitSeq && !mutated("READ_UNCOMMITTED") {
+			return false
+		}
+		ready := true
+		for i, s := range r.spans {
+			if x := r.rows[i]; x.visible(s.Role) == nil {
+				if x.fetch == nil || !x.fetch.want.Has(s.Role) {
+					o.reads.fetch(x, raid.Roles(0).With(s.Role))
+				}
+				ready = ready && x.visible(s.Role) != nil // it may have been rebuilt from cached blocks
+			}
+		}
+		if ready && o.cfg.Strict {
+			o.queue.verifying.add(r)
+		} else if ready {
+			o.queue.finish(r, raid.DoneRead, o.fx.gather(r))
+		}
+		return ready
+	})
+}
+
+// visible returns a block's committed version, or nil.
+func (r *row) visible(role int) []byte {
+	if mutated("READ_UNCOMMITTED") {
+		return r.latest(role)
+	}
+	return r.comm[role]
+}
+
+// settle finds out for which seq a read has to wait: that of the last write to its rows that was admitted before it. It returns false while such a
+// write has no seq.
+func (r *request) settle() bool {
+	for _, x := range r.rows {
+		if len(x.queued) > 0 && x.queued[0] < r.order {
+			return false
+		}
+	}
+	for i, s := range r.spans {
+		if x := r.rows[i]; x.pend[s.Role] != nil {
+			r.waitSeq = max(r.waitSeq, x.pendSeq)
+		}
+	}
+	r.settled = true
+	return true
+}
+
+// gather returns the data of a read, valid as long as the effects.
+func (e *Effects) gather(r *request) [][]byte {
+	at := len(e.parts)
+	for i, s := range r.spans {
+		e.parts = append(e.parts, r.rows[i].visible(s.Role)[s.Off:s.Off+s.Bytes])
+	}
+	return e.parts[at:len(e.parts):len(e.parts)]
+}

@@ -1,0 +1,92 @@
+package owner
+
+import "clade/raid"
+
+// Reading ahead. Initiators read large amounts in small frames, one after the other, so disks would be asked for a few blocks at a time. When reads
+// follow each other and the cache lacks their data, the next blocks are fetched in long runs before they are requested. These fetches follow the same
+// rules as all others (A.4.6).
+
+const (
+	sequencesMax   = 16      // sequences of one volume that are tracked at a time
+	aheadBytesMax  = 2 << 20 // the most that is read ahead
+	aheadCachePart = 32      // each sequence gets this part of the cache, so all together at most half
+)
+
+// sequence is a series of reads that each begin where the last one ended.
+type sequence struct {
+	next   uint64 // where the next read would begin
+	length uint64 // bytes read so far
+	ahead  uint64 // end of what was read ahead; 0: the cache had everything
+	usedAt uint64 // admission number of its last read
+}
+
+// sequences holds the most recent sequences.
+type sequences struct {
+	list [sequencesMax]sequence
+	due  []*sequence // those that got further in this turn
+
+	after uint64      // bytes read in order before reading ahead begins
+	spans []raid.Span // of what is being looked at
+}
+
+// follow notes a read of n bytes at off, the one with that admission number.
+func (q *sequences) follow(off uint64, n int, order uint64) {
+	oldest := &q.list[0]
+	for i := range q.list {
+		s := &q.list[i]
+		if s.length > 0 && s.next == off {
+			s.next += uint64(n)
+			s.length += uint64(n)
+			if s.usedAt = order; len(q.due) == 0 || q.due[len(q.due)-1] != s {
+				q.due = append(q.due, s)
+			}
+			return
+		}
+		if s.usedAt < oldest.usedAt {
+			oldest = s
+		}
+	}
+	*oldest = sequence{next: off + uint64(n), length: uint64(n), usedAt: order}
+}
+
+// wants returns the range to read ahead, if window bytes may be. due is false while enough of them are.
+func (s *sequence) wants(window, size uint64) (from, to uint64, due bool) {
+	return max(s.ahead, s.next), min(s.next+window, size), s.ahead <= s.next+window/2
+}
+
+// readAhead fetches what will probably be read next of a volume of this size. It runs after the reads of this turn have requested the blocks that they
+// lack.
+func (l *reader) readAhead(size uint64) {
+	q := &l.ahead
+	for _, s := range q.due {
+		if s.length < q.after || s.ahead == 0 && !l.lacking(s.next) || len(l.stuck) > 0 {
+			continue
+		}
+		window := min(s.length, aheadBytesMax, uint64(l.cache.limit)*raid.BlockBytes/aheadCachePart)
+		if from, to, due := s.wants(window, size); due {
+			if s.ahead = 0; from < to && l.fetchRange(from, int(to-from)) {
+				s.ahead = to
+			}
+		}
+	}
+	q.due = q.due[:0]
+}
+
+// lacking reports whether the data before off are still being fetched.
+func (l *reader) lacking(off uint64) bool {
+	l.ahead.spans = l.shards.geo.Spans(l.ahead.spans[:0], off-raid.SectorBytes, raid.SectorBytes)
+	x := l.cache.rows[l.ahead.spans[0].Key]
+	return x != nil && x.fetch != nil
+}
+
+// fetchRange starts to fetch the blocks of a range that the cache lacks, and reports whether there are any.
+func (l *reader) fetchRange(off uint64, n int) (any bool) {
+	l.ahead.spans = l.shards.geo.Spans(l.ahead.spans[:0], off, n)
+	for _, s := range l.ahead.spans {
+		if x := l.cache.get(s.Key); x.comm[s.Role] == nil && (x.fetch == nil || !(x.fetch.want | x.fetch.more).Has(s.Role)) {
+			l.fetch(x, raid.Roles(0).With(s.Role))
+			any = true
+		}
+	}
+	return any
+}

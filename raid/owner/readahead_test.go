@@ -1,0 +1,42 @@
+package owner_test
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	. "clade/raid"
+)
+
+// asked counts what disks are asked to read.
+func (e *echoed) asked(depth, reads int, offset func() uint64) (requests, blocks int) {
+	e.onRead = func(r *ReqRead) { requests, blocks = requests+1, blocks+int(r.Count) }
+	e.keep(depth, e.done+reads, func(token uint64) {
+		e.o.Read(e.now, &IO{Token: token, Offset: offset(), Bytes: 2 * BlockBytes})
+	})
+	e.onRead = nil
+	return requests, blocks
+}
+
+// What is read in order comes from the disks in long stretches, once; what is read at random comes alone.
+func TestReadAhead(t *testing.T) {
+	for _, l := range []Layout{{K: 1, M: 0, UnitBytes: 65536}, {K: 2, M: 1, UnitBytes: 65536}, {K: 4, M: 2, UnitBytes: 4096}} {
+		const size, reads = 1 << 30, 4096
+		e := newEchoed(l, size)
+		next := uint64(0)
+		inOrder := func() uint64 { next += 2 * BlockBytes; return next - 2*BlockBytes }
+		requests, blocks := e.asked(64, reads, inOrder)
+		if requests > reads/16 || blocks > 2*reads+1024 {
+			t.Errorf("%+v: %d reads of 2 blocks in order take %d requests for %d blocks", l, reads, requests, blocks)
+		}
+		next = 0
+		if _, blocks := e.asked(64, reads/2, inOrder); blocks > 1024 { // those that go on from the first time
+			t.Errorf("%+v: what was read takes %d blocks the second time", l, blocks)
+		}
+		rng := rand.New(rand.NewPCG(1, 1))
+		const far = size / 2
+		_, blocks = e.asked(64, reads, func() uint64 { return far + rng.Uint64N(far/BlockBytes/2)*2*BlockBytes })
+		if blocks > 2*reads {
+			t.Errorf("%+v: %d reads of 2 blocks at random places take %d blocks", l, reads, blocks)
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package owner
+
+import "testing"
+
+// In a volume that has lost too many disks, the stale disk that has missed the least is refilled first.
+func TestShortVolumeRefillsTheNewestDiskFirst(t *testing.T) {
+	v, l, _ := threeDisks(1)
+	old, newer := l[1], l[2]
+	for _, x := range []*disk{old, newer} {
+		x.inSync, x.inW = false, false
+		v.Member(x.id).InSync = false
+	}
+	v.Member(old.id).Stale, v.Member(newer.id).Stale = 5, 8
+	r := &refill{short: true}
+	turn := func(x *disk, joining joins, nowNs int64) (bool, *disk) { return r.turn(x, l, joining, v, nowNs) }
+	if may, _ := turn(old, nil, 0); may {
+		t.Error("the newer disk is there, and goes first")
+	}
+	if may, _ := turn(newer, nil, 0); !may {
+		t.Error("the newer disk may begin")
+	}
+	if may, instead := turn(newer, joins{newJoin(old, 5)}, 0); may || instead != old {
+		t.Error("the older disk does not make way")
+	}
+	newer.link.started = false
+	if may, _ := turn(old, nil, comeNs-1); may {
+		t.Error("the newer disk may still be opened")
+	}
+	if may, _ := turn(old, nil, comeNs); !may {
+		t.Error("the newer disk has been waited for long enough")
+	}
+	r.short, newer.link.started = false, true
+	if may, _ := turn(old, nil, 0); !may {
+		t.Error("otherwise the order does not matter")
+	}
+}
+
+// Several disks may lack blocks of the same rows. What is lost is counted exactly by a scrubbing pass when all disks are filled.
+func TestLostRowsAreCountedWhenAllDisksAreFilled(t *testing.T) {
+	v, l, _ := threeDisks(1)
+	r, a, b := &refill{short: true}, newJoin(l[1], 0), newJoin(l[2], 0)
+	if n := r.lose(a, 3) + r.lose(a, 2) + r.lose(b, 4) + r.lose(b, 2); n != 6 || r.lostRows != 6 {
+		t.Errorf("%d rows, %d in all: the second disk lacks one more than the first", n, r.lostRows)
+	}
+	v.Member(3).InSync = false
+	if r.filled(a, v) {
+		t.Error("disk 3 is not filled yet")
+	}
+	if v.Member(3).InSync = true; !r.filled(b, v) || r.filled(nil, v) {
+		t.Error("one pass has to count them")
+	}
+}

@@ -1,0 +1,279 @@
+package owner
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/raid"
+)
+
+// startCopy locks the region, so that everything is read as of one commit point with no batch in flight.
+func (o *Owner) startCopy(c *fillJob) {
+	c.got = make([][][]byte, o.v.Layout.Width())
+	o.copies = append(o.copies, c)
+	if c.join != nil {
+		c.join.under += c.cost()
+	}
+	if mutated("FILL_UNLOCKED") {
+		o.readCopy(c)
+		return
+	}
+	o.locks.lock(c.key, func() {
+		if c.locked = true; c.over {
+			o.releaseCopy(c)
+			return
+		}
+		o.readCopy(c)
+	})
+}
+
+// readCopy reads the blocks from k disks, or from all to compare them.
+func (o *Owner) readCopy(c *fillJob) {
+	c.s, c.wait, c.src = o.commit, 0, 0
+	clear(c.got)
+	sourceless := c.join != nil && o.refill.short && o.shards.sourceless(c.key.Extent, c.x)
+	if sourceless && c.keepsOld(o.v, o.geo) {
+		o.keepOld(c)
+		return
+	}
+	if sourceless || c.spoils != nil {
+		o.sendFill(c)
+		return
+	}
+	n := o.v.Layout.K
+	switch {
+	case c.x == nil:
+		n = o.v.Layout.Width()
+	case c.move != nil:
+		role, _ := o.geo.Held(c.x.id, c.key)
+		if c.moves = raid.Roles(0).With(role); o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role).readable() {
+			n = 1 // the shard itself, instead of k others
+		}
+	}
+	if !o.moreSources(c, n) {
+		o.copyFailed(c)
+	}
+}
+
+// moreSources reads from n further disks. It reports whether there were so many.
+func (o *Owner) moreSources(c *fillJob, n int) bool {
+	for range n {
+		role, ok := c.source(&o.shards)
+		if !ok {
+			return false
+		}
+		for _, r := range c.toRead() {
+			c.wait++
+			x := o.shards.disk(c.key.Row(0), role)
+			out := &readOut{x: x, ext: c.key.Extent, first: r.first, copy: c, role: role, req: &raid.ReqRead{}}
+			o.sendRead(out, r.count, c.s)
+		}
+	}
+	return true
+}
+
+func (o *Owner) copyRead(out *readOut, r *raid.DiskReply) {
+	c := out.copy
+	if c.over {
+		return
+	}
+	c.wait--
+	if !out.fits(r) || r.R > c.s && !mutated("READ_MIX") {
+		c.lose(out.role, &o.reads.under)
+	} else {
+		c.take(out, r)
+	}
+	if c.wait == 0 {
+		o.copyHeard(c)
+	}
+}
+
+// copySourceLost looks for another source after a disk has gone.
+func (o *Owner) copySourceLost(out *readOut) {
+	c := out.copy
+	if c.over {
+		return
+	}
+	c.wait--
+	c.lose(out.role, &o.reads.under)
+	if !o.moreSources(c, 1) && c.wait == 0 {
+		o.copyFailed(c)
+	}
+}
+
+// copyHeard continues when all sources have replied.
+func (o *Owner) copyHeard(c *fillJob) {
+	if c.x == nil {
+		o.compare(c)
+		return
+	}
+	n := c.shortBy(o.v.Layout.K)
+	switch {
+	case n > 0 && (o.moreSources(c, n) || c.wait > 0):
+	case n > 0 && c.join != nil && c.join.missedNothing(c.key):
+		o.copied(c)
+	case n > 0 && !c.beyondHope(&o.shards, o.now):
+		o.copyFailed(c)
+	default:
+		o.sendFill(c)
+	}
+}
+
+// copied ends the copy of a region that a joining disk has now.
+func (o *Owner) copied(c *fillJob) {
+	o.endCopy(c)
+	c.join.copied(c.key)
+	o.cfg.Pace.ended(o.now, o.now-c.beganNs)
+}
+
+// sendFill rebuilds the disk's blocks and sends them on the stream of its Prepares: later records follow it (B: C13).
+func (o *Owner) sendFill(c *fillJob) {
+	req, lost := c.fill(&o.shards, o.code, o.cache, o.cfg.Lend)
+	if len(lost) > 0 && c.join != nil && o.moves != nil && o.moves.again(c.x, c.key) { // its shard may have what is missing, now or later (T14)
+		c.forgetRead()
+		o.copied(c)
+		return
+	}
+	if c.join == nil && c.move == nil {
+		role, _ := o.geo.Held(c.x.id, c.key)
+		o.cache.correct(req, role)
+	}
+	if len(lost) > 0 && c.join != nil {
+		o.scrub.Lost += o.refill.lose(c.join, len(lost))
+		c.join.lost.add(c.key, lost)
+	}
+	if len(lost) > 0 && !o.refill.short { // else it is told of all together
+		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(
+			"%d blocks of extent %d are lost, the first is %d (volume offset %d): "+
+				"disk %d goes on without those that it has not got itself",
+			len(lost), c.key.Extent, lost[0], o.geo.Address(raid.RowKey{Extent: c.key.Extent, Block: lost[0]}, 0), c.x.id)})
+	}
+	c.id = o.newID()
+	o.ask(c.x, c.id, req)
+	c.forgetRead()
+	o.releaseCopy(c)
+}
+
+func (o *Owner) releaseCopy(c *fillJob) {
+	if c.locked {
+		c.locked = false
+		o.queue.dirty = o.locks.unlock(c.key) || o.queue.dirty
+	}
+}
+
+// endCopy ends a job and removes it from the list.
+func (o *Owner) endCopy(c *fillJob) {
+	if c.over {
+		return
+	}
+	if c.spoils != nil {
+		c.spoils.spoiling--
+		c.spoils.spoiled = c.spoils.spoiled || !c.filled
+	}
+	c.over = true
+	o.releaseCopy(c)
+	o.copies = slices.DeleteFunc(o.copies, func(x *fillJob) bool { return x == c })
+	if c.join != nil {
+		c.join.under -= c.cost()
+	}
+	if c.move != nil && c.move.recode != nil {
+		o.moves.recoder.filled(o, c)
+	} else if c.move != nil {
+		o.moves.ended(c.move, c.filled, o.now)
+	}
+}
+
+func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
+	c := o.copies.sent(x, r.ID)
+	if c == nil {
+		return
+	}
+	c.filled = true
+	if c.room != nil {
+		c.room.Done()
+	}
+	if c.join != nil {
+		o.copied(c)
+		return
+	}
+	o.endCopy(c)
+	if c.move != nil {
+		o.cfg.Pace.ended(o.now, o.now-c.beganNs)
+		return
+	}
+	if c.spoils == nil {
+		text := fmt.Sprintf("extent %d, %d of the blocks %d to %d", c.key.Extent, len(c.only), c.only[0], c.only[len(c.only)-1])
+		if c.why != "" {
+			text += ": " + c.why
+		}
+		o.event(raid.OwnerEvent{Kind: raid.EventRepaired, Disk: x.id, Blocks: c.bad, Text: text})
+	}
+}
+
+// copyFailed gives up a job for now: a repair until the block is read again, a region for a joining disk for a moment.
+func (o *Owner) copyFailed(c *fillJob) {
+	o.endCopy(c)
+	heard := c.heardAll(&o.shards)
+	if c.join != nil && c.join.failed(c.key, heard, o.now) || c.move != nil && c.move.fails == 1 { // nothing is called lost in order to move it (T14)
+		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(
+			"too few disks, or good blocks, to rebuild extent %d region %d (volume offset %d) for disk %d now",
+			c.key.Extent, c.key.Region, o.geo.Address(raid.RowKey{Extent: c.key.Extent, Block: c.first}, 0), c.x.id)})
+	}
+}
+
+// copiesLost ends the copies to x: its stream has broken, and with it the order of Fills and Prepares.
+func (o *Owner) copiesLost(x *disk) {
+	for _, c := range o.copies.to(x) {
+		o.endCopy(c)
+	}
+	if o.joins.of(x) != nil && !x.inW { // a disk in W has acknowledged its last Fill: it continues like other disks of W, where its chain ends
+		limit := backoffOtherMaxNs
+		if len(x.chain.sent) > 0 && o.now-x.chain.sent[0].sentNs > o.cfg.HangNs/4 {
+			limit = backoffSlowMaxNs // writes may have waited for its credit: wait longer each time
+		}
+		x.away.backOff(o.now, o.cfg.RejoinBaseNs, limit)
+		x.reset()
+		o.queue.dirty = true // writes may have waited for its credit
+		o.endJoin(x)
+	}
+	o.joins.askAnew()
+}
+
+// refused takes a Nack of Fill, Read, Wipe or Prepare.
+func (o *Owner) refused(x *disk, r *raid.DiskReply) {
+	if r.ID == x.tryID {
+		x.triedNs = 0 // it may have no room in its journal, but it answers
+	}
+	if out := o.reads.under.take(x, r.ID); out != nil {
+		x.readFailed = o.now + second
+		o.requeue(out)
+		return
+	}
+	if j := o.joins.asking(x, r.ID); j != nil && j.step == joinResuming {
+		j.answered(r, o.now)
+		o.told(j)
+		return
+	} else if j != nil {
+		o.leave(j.x, fmt.Sprintf("disk %d does not tell what changed: %s", x.id, r.Err))
+		return
+	}
+	j, c := o.joins.of(x), o.copies.sent(x, r.ID)
+	switch {
+	case j != nil && !x.inW && (c == nil || !j.refused(c, o.now)):
+		o.leave(x, "it refused: "+r.Err)
+		return
+	case x.inW && (r.ID == 0 || r.ID == x.roll.id): // a Prepare or a roster; other requests with an id were repeated elsewhere meanwhile, or are Fills
+		o.giveUp(x, dropGap, "it refused: "+r.Err)
+	}
+	if c != nil {
+		o.endCopy(c)
+	}
+}
+
+// repair rebuilds a bad block of a disk in W from the others (A.4.7).
+func (o *Owner) repair(k raid.RowKey, role int) {
+	if x := o.shards.disk(k, role); x.readable() && !o.copies.repairs(x, k) {
+		o.startCopy(&fillJob{x: x, key: k.Region(), first: k.Block, count: 1, only: []uint32{k.Block}, why: x.why, bad: 1})
+		o.scrub.suspect(k.Region())
+	}
+}

@@ -1,0 +1,299 @@
+package owner
+
+import (
+	"slices"
+
+	"clade/raid"
+)
+
+// fillJob rebuilds blocks of one region for one disk and sends them as a Fill: a region for a joining disk, or bad blocks that a read or scrub has
+// found (A.4.5, A.4.7). Without a disk it reads the region from all disks to compare them.
+type fillJob struct {
+	x      *disk
+	join   *join      // nil: a repair
+	spoils *join      // a repair that only calls blocks lost: see keepOld
+	move   *moving    // a region for a twin
+	moves  raid.Roles // with it: the role of the shard that moves. A good block of it needs no others
+	key    raid.RegionKey
+	first  uint32
+	count  uint32
+	only   []uint32     // exactly these block numbers; nil: all
+	ranges []blockRange // for a join that knows which blocks its disk has missed: the blocks to read; nil: first and count
+	s      raid.Seq
+	src    raid.Roles
+	lost   raid.Roles // roles of which a block was bad or whose disk did not answer
+	got    [][][]byte
+	read   []func()   // Done functions of the replies in got
+	room   *raid.Loan // pooled memory of the Fill; nil: left to the garbage collector
+	wait   int
+	locked bool
+	over   bool   // cancelled
+	filled bool   // the disk has it
+	why    string // repair: what the disk reported as wrong, if anything
+	bad    int    // repair: how many of its blocks the disk could not read, or not as they were written
+	id     uint64
+
+	beganNs int64 // of a join
+}
+
+// copies are the jobs in progress.
+type copies []*fillJob
+
+// to returns the jobs for a disk, in a new slice.
+func (l copies) to(x *disk) (out copies) {
+	for _, c := range l {
+		if c.x == x {
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+// sent returns the job whose Fill to x has this id, nil if there is none.
+func (l copies) sent(x *disk, id uint64) *fillJob {
+	i := slices.IndexFunc(l, func(c *fillJob) bool { return c.x == x && c.id == id && id != 0 }) // 0: the Fill is not sent yet
+	if i < 0 {
+		return nil
+	}
+	return l[i]
+}
+
+// repairs reports whether a bad block of x needs no further job: it is being rebuilt, or there are too many jobs.
+func (l copies) repairs(x *disk, k raid.RowKey) bool {
+	n := 0
+	for _, c := range l {
+		if c.join == nil && c.move == nil {
+			n++
+		}
+		if c.join == nil && c.x == x && c.key == k.Region() && slices.Contains(c.only, k.Block) {
+			return true
+		}
+	}
+	return n >= repairsMax
+}
+
+const repairsMax = 16
+
+// narrow restricts a copy to some ranges of its region.
+func (c *fillJob) narrow(ranges []blockRange) {
+	c.ranges = ranges
+	for _, r := range ranges {
+		for i := range r.count {
+			c.only = append(c.only, r.first+i)
+		}
+	}
+}
+
+// rangeCost is the overhead of each range, in blocks.
+const rangeCost = 4
+
+// cost returns the size of a copy in blocks, with its overhead.
+func (c *fillJob) cost() int {
+	if c.ranges == nil {
+		return raid.BlocksPerRegion
+	}
+	return len(c.only) + rangeCost*len(c.ranges)
+}
+
+func (c *fillJob) toRead() []blockRange {
+	if c.ranges != nil {
+		return c.ranges
+	}
+	return []blockRange{{c.first, c.count}}
+}
+
+// blocks returns the block numbers that the Fill will carry.
+func (c *fillJob) blocks() []uint32 {
+	if c.only != nil {
+		return c.only
+	}
+	out := make([]uint32, c.count)
+	for i := range out {
+		out[i] = c.first + uint32(i)
+	}
+	return out
+}
+
+// lacks reports whether the disk may lack the current version of a block. Blocks between the missed ones are copied along, although the disk may hold
+// their only good copy.
+func (c *fillJob) lacks(no uint32) bool {
+	if c.join == nil || c.join.missed == nil {
+		return true
+	}
+	set := c.join.missed.regions[c.key]
+	return set.has(no)
+}
+
+// source returns a further role to read; ok is false if there is none.
+func (c *fillJob) source(at *shardMap) (role int, ok bool) {
+	for _, itself := range []bool{true, false} {
+		for role := range at.geo.Layout.Width() {
+			x := at.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role)
+			if c.moves.Has(role) == itself && x != c.x && !c.src.Has(role) && (!c.lost.Has(role) || c.got[role] != nil) && x.readable() {
+				c.src = c.src.With(role)
+				return role, true
+			}
+		}
+	}
+	return 0, false
+}
+
+// take keeps the blocks of a reply.
+func (c *fillJob) take(out *readOut, r *raid.DiskReply) {
+	if r.Done != nil {
+		c.read = append(c.read, r.Done)
+	}
+	if c.ranges == nil {
+		c.got[out.role] = r.Blocks
+		return
+	}
+	if c.got[out.role] == nil {
+		c.got[out.role] = make([][]byte, c.count)
+	}
+	copy(c.got[out.role][out.first-c.first:], r.Blocks)
+}
+
+// lose drops a source: what it has returned does not count, and its other replies are not waited for.
+func (c *fillJob) lose(role int, reads *outs) {
+	c.lost, c.got[role] = c.lost.With(role), nil
+	c.wait -= reads.forget(c, role)
+}
+
+// forgetRead releases the blocks that were read.
+func (c *fillJob) forgetRead() {
+	c.got = nil
+	for _, done := range c.read {
+		done()
+	}
+	c.read = nil
+}
+
+// heardAll reports whether every in-sync disk has replied.
+func (c *fillJob) heardAll(at *shardMap) bool {
+	for role := range c.got {
+		if x := at.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); x != c.x && x.inSync && c.got[role] == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// hopeNs is how long a joining disk waits for blocks that its sources cannot read: a disk may be unreadable for a while.
+const hopeNs = 40 * second
+
+// beyondHope reports whether blocks for a joining disk are lost: every in-sync disk has been asked, repeatedly. One corrupt block on a source must
+// not keep the disk from its redundancy.
+func (c *fillJob) beyondHope(at *shardMap, nowNs int64) bool {
+	if c.move != nil { // its shard stays instead (T14)
+		return mutated("T14")
+	}
+	return c.join != nil && c.join.lacking[c.key] != 0 && nowNs-c.join.lacking[c.key] >= hopeNs && c.heardAll(at)
+}
+
+// good puts the good blocks of a row that were read into shards, by role, at most k. It returns their number.
+func (c *fillJob) good(no uint32, shards [][]byte, k int) (n int) {
+	clear(shards)
+	for role, blocks := range c.got {
+		if n < k && blocks != nil && len(blocks[no-c.first]) == raid.BlockBytes {
+			shards[role] = blocks[no-c.first]
+			n++
+		}
+	}
+	return n
+}
+
+// shortBy returns how many further sources the row with the fewest good blocks needs.
+func (c *fillJob) shortBy(k int) (worst int) {
+	shards := make([][]byte, len(c.got))
+	for _, no := range c.blocks() {
+		if !c.lacks(no) {
+			continue
+		}
+		n := c.good(no, shards, k)
+		for role := range shards {
+			if c.moves.Has(role) && shards[role] != nil {
+				n = k
+			}
+		}
+		worst = max(worst, k-n)
+	}
+	return worst
+}
+
+var lostData = make([]byte, raid.BlockBytes)
+
+// fill returns the message that brings the disk its blocks, rebuilt from what was read and from the cache, and the numbers of those that are lost. For
+// whole regions the memory is lent.
+func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(bytes int) *raid.Loan) (req *raid.ReqFill, lost []uint32) {
+	role, gen := at.geo.Held(c.x.id, c.key)
+	req = &raid.ReqFill{S: c.s, R: c.s, Extent: c.key.Extent, Gen: gen, Region: c.key.Region}
+	var given touched
+	if c.join != nil {
+		req.Resync, req.Touch = true, c.join.changed[c.key].sure
+		given = c.join.touched[c.key]
+		req.R = min(max(c.join.changed[c.key].any, given.last), c.s) // a damaged page answers the largest seq
+	}
+	if c.move != nil && c.move.last > 0 { // what has changed it since is in records of the twin's disk, or was refilled
+		req.R = min(c.move.last, c.s)
+	}
+	if mutated("C16b") {
+		req.R = 0
+	}
+	shards, blocks := make([][]byte, code.K+code.M), c.blocks()
+	var room []byte
+	if bytes := len(blocks) * raid.BlockBytes; bytes != raid.RegionBytes || c.join == nil && c.move == nil || lend == nil {
+		room = make([]byte, bytes)
+	} else {
+		c.room = lend(bytes)
+		room = c.room.Bytes
+	}
+	req.Blocks = make([]raid.Block, 0, len(blocks))
+	for i, no := range blocks {
+		have := c.good(no, shards, code.K)
+		if x := cache.rows[raid.RowKey{Extent: c.key.Extent, Block: no}]; have < code.K && x != nil {
+			have += addCached(shards, x)
+		}
+		if have < code.K && !mutated("UNUSED_LOST") {
+			have += addUnused(shards, at.geo, raid.RowKey{Extent: c.key.Extent, Block: no})
+		}
+		if have < code.K && shards[role] == nil {
+			if !given.gave.has(no) && c.lacks(no) { // otherwise the disk has the current version
+				req.Blocks = append(req.Blocks, raid.Block{Extent: c.key.Extent, Gen: gen, No: no | raid.LostBlock, Data: lostData})
+				lost = append(lost, no)
+			}
+			continue
+		}
+		own := room[i*raid.BlockBytes : i*raid.BlockBytes : (i+1)*raid.BlockBytes]
+		if shards[role] == nil {
+			shards[role] = own
+			code.Rebuild(shards, raid.Roles(0).With(role))
+		} else { // from the cache, whose memory may be reused before the disk gets this
+			shards[role] = append(own, shards[role]...)
+		}
+		req.Blocks = append(req.Blocks, raid.Block{Extent: c.key.Extent, Gen: gen, No: no, Sum: raid.ChecksumOf(shards[role]), Data: shards[role]})
+	}
+	return req, lost
+}
+
+// addUnused adds the blocks of a row that have no address, and returns their number. They are zeros, and must never be called lost: no host could
+// write them again.
+func addUnused(shards [][]byte, g *raid.Geometry, key raid.RowKey) (n int) {
+	for role := range g.Layout.K {
+		if shards[role] == nil && !g.Holds(key.Extent, key.Block, role) {
+			shards[role] = lostData
+			n++
+		}
+	}
+	return n
+}
+
+// addCached adds cached blocks of a row to the good ones, and returns their number. While the region is locked these are the committed versions.
+func addCached(shards [][]byte, x *row) (n int) {
+	for role, b := range x.comm {
+		if shards[role] == nil && b != nil {
+			shards[role] = b
+			n++
+		}
+	}
+	return n
+}

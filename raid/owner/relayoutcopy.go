@@ -1,0 +1,275 @@
+package owner
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/raid"
+)
+
+// recoder fills twins with another layout. A region of theirs is k MiB of the volume, on all their disks. It is read through the cache, as hosts read
+// it, so bad blocks and missing disks are dealt with as ever. Then the present regions with these addresses are locked, until the Fills are sent.
+type recoder struct {
+	rewriter
+	running bool // see raid.Volume.MayRecode
+	jobs    []*recodeJob
+}
+
+// recodeJob is the copy of one region.
+type recodeJob struct {
+	r       *moving
+	blocks  []neighbour // its data by role, then by row; without a row: zeros
+	have    int         // so many of them are in the cache
+	locks   []*recodeLock
+	fills   int  // that their disks have yet to answer
+	failed  bool // one of them has not arrived, or a write has left the twins out since they were sent
+	beganNs int64
+}
+
+// recodeLock is a lock that a job has asked for.
+type recodeLock struct {
+	key     raid.RegionKey
+	granted bool
+	over    bool // the job needs it no more
+}
+
+// newRecoder returns the recoder for an owner that has just become active.
+func newRecoder(v *raid.Volume, old *raid.Geometry, cache *cache, disks disks, moves *mover) *recoder {
+	l := v.Recoding.Layout
+	geo := raid.NewGeometry(&raid.Volume{Layout: l, Extents: v.TwinExtents()})
+	c := &recoder{rewriter: rewriter{
+		old: old, geo: geo, code: raid.NewCoder(l), cache: cache, disks: disks, moves: moves,
+		seen: map[raid.RowKey]bool{},
+	}}
+	c.follow(v)
+	return c
+}
+
+// follow notes the volume's state after an applied command.
+func (c *recoder) follow(v *raid.Volume) {
+	c.rewriter.follow(v)
+	c.running = v.MayRecode() && !v.Holes
+}
+
+// step tells Raft the progress, continues the jobs, and begins further ones.
+func (c *recoder) step(o *Owner) {
+	for _, j := range slices.Clone(c.jobs) {
+		c.continues(o, j)
+	}
+	if o.release.on {
+		return
+	}
+	m := c.moves
+	n, due := m.news(o.v, o.now)
+	if (due && c.running || n < c.claimed) && o.mayPropose() {
+		if m.toldNs, c.claimed = o.now, max(c.claimed, n); !c.running {
+			n = min(n, o.v.Copied)
+		}
+		o.propose(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: n})
+	}
+	window := max(2*o.cfg.ResyncWindow/c.code.K, 1)
+	for c.running && !o.cfg.Pace.Stopped && o.suspendedNs == 0 && len(o.joins) == 0 && len(c.jobs) < window && o.cfg.Pace.mayMove(o.now) {
+		r := c.choose(o)
+		if r == nil {
+			return
+		}
+		o.cfg.Pace.begun(o.now)
+		c.begin(o, r)
+	}
+}
+
+// sources returns the first and the last region of the present layout that have addresses of a region of the twins.
+func (c *recoder) sources(k raid.RegionKey) (first, last uint32) {
+	from, to := uint64(c.old.Layout.K), uint64(c.code.K)
+	return uint32(uint64(k.Region) * to / from), min(uint32((uint64(k.Region+1)*to-1)/from), c.old.Extents[k.Extent].Regions-1)
+}
+
+// choose returns the region that is to be copied next, or nil. It skips those that were never written, or that the twins have from an earlier pass.
+func (c *recoder) choose(o *Owner) *moving {
+	m := c.moves
+	for _, r := range m.under {
+		if r.recode == nil && o.now >= r.dueNs {
+			return r
+		}
+	}
+	for i := 0; i < moveSkipsMax && m.next < m.ends[len(m.ends)-1] && len(m.under) < movingMax; i++ {
+		k := c.geo.RegionAt(uint64(m.next))
+		if !m.table.knows(k.Extent) {
+			if m.table.due(o.now, k.Extent) {
+				o.askRegions(&m.table, k.Extent)
+			}
+			return nil
+		}
+		has := raid.Seq(0)
+		if m.next < o.v.Recoding.Had {
+			has = o.v.Recoding.AsOf
+		}
+		m.next++
+		if first, last := c.sources(k); slices.Max(m.table.changed[first:last+1]) > has {
+			if r := m.open(k); r.recode == nil {
+				return r
+			}
+		}
+	}
+	return nil
+}
+
+// begin starts to read the data of a region.
+func (c *recoder) begin(o *Owner, r *moving) {
+	j := &recodeJob{r: r, blocks: make([]neighbour, c.code.K*raid.BlocksPerRegion), beganNs: o.now}
+	r.recode, c.jobs = j, append(c.jobs, j)
+	for i := range j.blocks {
+		if s, ok := c.sourceOf(r.key.Row(uint32(i%raid.BlocksPerRegion)), i/raid.BlocksPerRegion); ok {
+			x := c.cache.get(s.Key)
+			x.refs++
+			j.blocks[i] = neighbour{row: x, role: s.Role}
+		}
+	}
+	wanted := map[*row]raid.Roles{}
+	for _, b := range j.blocks {
+		if b.row != nil && b.row.comm[b.role] == nil {
+			wanted[b.row] = wanted[b.row].With(b.role)
+		}
+	}
+	for _, b := range j.blocks { // all that is wanted of a row at once: a block that has to be rebuilt needs the others
+		if want := wanted[b.row]; want != 0 {
+			delete(wanted, b.row)
+			o.reads.fetch(b.row, want)
+		}
+	}
+	c.continues(o, j)
+}
+
+// continues brings a job as far as it can come now.
+func (c *recoder) continues(o *Owner, j *recodeJob) {
+	if j.fills > 0 {
+		return
+	}
+	for ; j.have < len(j.blocks); j.have++ {
+		switch b := j.blocks[j.have]; {
+		case b.row == nil || b.row.comm[b.role] != nil:
+		case b.row.fetch != nil:
+			return
+		default: // nothing is called lost in order to move it (T14)
+			if c.end(o, j, false); j.r.fails == 1 {
+				o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: fmt.Sprintf(
+					"the block at volume offset %d cannot be read, so it cannot get the new layout now",
+					c.old.Address(b.row.key, b.role))})
+			}
+			return
+		}
+	}
+	if j.locks == nil { // all at once, so that two jobs do not wait for each other
+		first, last := c.sources(j.r.key)
+		for region := first; region <= last; region++ {
+			l := &recodeLock{key: raid.RegionKey{Extent: j.r.key.Extent, Region: region}}
+			j.locks = append(j.locks, l)
+			l.ask(o)
+		}
+	}
+	if j.locked() {
+		c.send(o, j)
+	}
+}
+
+func (l *recodeLock) ask(o *Owner) {
+	if mutated("FILL_UNLOCKED") {
+		l.granted, l.over = true, true
+		return
+	}
+	o.locks.lock(l.key, func() {
+		if l.granted = true; l.over {
+			o.queue.dirty = o.locks.unlock(l.key) || o.queue.dirty
+		}
+	})
+}
+
+// release ends the lock, now or when it is granted.
+func (l *recodeLock) release(o *Owner) {
+	if l.granted && !l.over {
+		o.queue.dirty = o.locks.unlock(l.key) || o.queue.dirty
+	}
+	l.over = true
+}
+
+// locked reports whether a job has its data, no batch in flight changes them, and it has yet to send them.
+func (j *recodeJob) locked() bool {
+	return len(j.locks) > 0 && !slices.ContainsFunc(j.locks, func(l *recodeLock) bool { return !l.granted })
+}
+
+// ready reports whether a job could go on: writes wait for it. It works for nil, too.
+func (c *recoder) ready() bool { return c != nil && slices.ContainsFunc(c.jobs, (*recodeJob).locked) }
+
+// send encodes a region, and sends each disk its part on the stream of its Prepares: later records follow it (B: C13).
+func (c *recoder) send(o *Owner, j *recodeJob) {
+	k := j.r.key
+	first := raid.RowKey{Extent: k.Extent, Block: k.Region * raid.BlocksPerRegion}
+	if slices.ContainsFunc(c.geo.Extents[k.Extent].Shards, func(p raid.Placement) bool { return !c.disks.find(p.Disk).readable() }) {
+		c.end(o, j, false)
+		j.r.fails = 0 // it is no matter of its blocks
+		return
+	}
+	shards, fills := make([][]byte, c.code.K+c.code.M), make([]*fillJob, c.code.K+c.code.M)
+	for role := range shards {
+		fills[role] = &fillJob{x: c.disks.find(c.geo.Placement(first, role).Disk), move: j.r, key: k, beganNs: j.beganNs}
+		if o.cfg.Lend == nil {
+			shards[role] = make([]byte, raid.RegionBytes)
+		} else {
+			fills[role].room = o.cfg.Lend(raid.RegionBytes)
+			shards[role] = fills[role].room.Bytes[:raid.RegionBytes]
+		}
+	}
+	for i, b := range j.blocks {
+		if to := shards[i/raid.BlocksPerRegion][i%raid.BlocksPerRegion*raid.BlockBytes:][:raid.BlockBytes]; b.row == nil {
+			clear(to)
+		} else {
+			copy(to, b.row.comm[b.role])
+		}
+	}
+	c.code.Encode(shards)
+	for role, f := range fills {
+		req := &raid.ReqFill{S: o.commit, R: o.commit, Extent: k.Extent, Gen: c.geo.Placement(first, role).Gen, Region: k.Region}
+		req.Blocks = make([]raid.Block, raid.BlocksPerRegion)
+		for i := range req.Blocks {
+			data := shards[role][i*raid.BlockBytes : (i+1)*raid.BlockBytes : (i+1)*raid.BlockBytes]
+			req.Blocks[i] = raid.Block{Extent: k.Extent, Gen: req.Gen, No: first.Block + uint32(i), Sum: raid.ChecksumOf(data), Data: data}
+		}
+		f.id, o.copies = o.newID(), append(o.copies, f)
+		o.ask(f.x, f.id, req)
+	}
+	j.fills, j.failed = len(fills), false
+	c.letGo(o, j)
+}
+
+// letGo releases a job's locks and rows. Rows that no batch has changed leave the cache at once, or the copying would push out all that hosts need.
+func (c *recoder) letGo(o *Owner, j *recodeJob) {
+	for _, l := range j.locks {
+		l.release(o)
+	}
+	for _, b := range j.blocks {
+		if x := b.row; x != nil {
+			if x.refs--; x.commSeq == 0 && !x.pinned(o.commit) {
+				c.cache.forget(x)
+			}
+		}
+	}
+	j.locks, j.blocks = nil, nil
+}
+
+// filled takes the end of one of a job's Fills.
+func (c *recoder) filled(o *Owner, f *fillJob) {
+	j := f.move.recode
+	j.failed = j.failed || !f.filled
+	if j.fills--; j.fills == 0 {
+		c.end(o, j, !j.failed)
+		j.r.fails = 0
+	}
+}
+
+// end ends a job. A region that is not full is tried again.
+func (c *recoder) end(o *Owner, j *recodeJob, full bool) {
+	c.letGo(o, j)
+	c.jobs = slices.DeleteFunc(c.jobs, func(x *recodeJob) bool { return x == j })
+	j.r.recode = nil
+	c.moves.ended(j.r, full, o.now)
+}

@@ -1,0 +1,219 @@
+package owner
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/raid"
+)
+
+// resyncStep starts joins for disks that have returned, and continues all joins.
+func (o *Owner) resyncStep() {
+	for _, x := range o.disks {
+		if x.inSync || x.inW || x.inJ || !x.link.started || o.now < x.away.rejoinNs || o.joins.of(x) != nil || o.release.on {
+			continue
+		}
+		stale := o.v.Member(x.id).Stale
+		if o.suspendedNs != 0 && !o.refill.short && !x.away.complete(stale) { // no other disk could supply what it lacks
+			continue
+		}
+		if x.damaged && stale != 0 { // its data are worthless: Raft must say so first (B: C26)
+			if o.mayPropose() {
+				o.propose(raid.VolumeCommand{Kind: raid.CmdDamaged, Disk: x.id})
+			}
+			continue
+		}
+		may, instead := o.refill.turn(x, o.disks, o.joins, o.v, o.now)
+		if instead != nil {
+			o.leave(instead, fmt.Sprintf("disk %d has missed less, and goes first", x.id))
+		}
+		if !may {
+			continue
+		}
+		if stale == 0 {
+			o.roster.outdate()
+		}
+		j := newJoin(x, stale)
+		o.joins = append(o.joins, j)
+		o.event(raid.OwnerEvent{Kind: raid.EventRejoin, Disk: x.id})
+		if x.damaged {
+			o.told(j) // it holds nothing
+		} else {
+			o.inquire(j, j.askHeld(o.now))
+		}
+	}
+	for _, j := range append(joins(nil), o.joins...) {
+		o.joinOn(j)
+	}
+}
+
+// inquire asks questions about regions. The join goes on when all are answered.
+func (o *Owner) inquire(j *join, asks []regionsAsk) {
+	j.asks, j.asked = asks, map[uint64]regionsAsk{}
+	o.told(j)
+}
+
+// told continues a join whose questions are all answered. A disk that holds nothing and is stale as of 0 is wiped.
+func (o *Owner) told(j *join) {
+	for _, a := range j.ask() {
+		id := o.newID()
+		j.asked[id] = a
+		o.ask(a.x, id, a.request())
+	}
+	switch {
+	case len(j.asked) > 0:
+	case j.step == joinAsking:
+		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.f), o.commit)
+	case j.stale == 0 && len(j.held) == 0:
+		j.step, j.id = joinWiping, o.newID()
+		j.x.chain.said, j.x.chain.reported = 0, 0
+		o.ask(j.x, j.id, &raid.ReqWipe{Shards: j.x.shards})
+	default:
+		j.enter(o.next)
+	}
+}
+
+func (o *Owner) joinOn(j *join) {
+	if j.step == joinPlanning {
+		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.f), o.commit)
+	}
+	switch j.step {
+	case joinResuming:
+		if o.now >= j.againNs {
+			o.inquire(j, j.askHeld(o.now))
+		}
+	case joinSettling:
+		if o.commit+1 < j.j && !mutated("JOIN_INFLIGHT") {
+			return
+		}
+		if asks, ready := j.askChanged(o.commit, o.now, &o.shards); ready {
+			o.inquire(j, asks)
+		}
+	case joinAsking:
+		if o.now < j.againNs {
+			return
+		}
+		for _, id := range j.repeat(o.now) {
+			a := j.asked[id]
+			o.ask(a.x, id, a.request())
+			o.tryOut(a.x)
+		}
+	case joinCopying:
+		if o.now < j.againNs && j.under == 0 {
+			return // scrubbing of other volumes need not wait
+		}
+		o.cfg.Pace.need(o.now)
+		o.copyOn(j)
+		if j.spoiled {
+			o.leave(j.x, "a parity that does not fit its data could not be called lost")
+		} else if j.filled() {
+			o.lastFill(j)
+		}
+	case joinCatching:
+		o.proposeInSync(j.x)
+	}
+}
+
+// copyOn starts copies as far as the window allows. Each permission of Pace is for one region, or as many parts of regions as amount to one.
+func (o *Owner) copyOn(j *join) {
+	left := 0
+	for o.now >= j.againNs && j.more(o.cfg.ResyncWindow) && o.joins.of(j.x) == j { // a copy may fail immediately
+		if left <= 0 {
+			if !o.cfg.Pace.may(o.now) {
+				return
+			}
+			left = raid.BlocksPerRegion
+		}
+		c := j.next(o.now)
+		left -= c.cost()
+		o.cfg.Pace.begun(o.now)
+		o.startCopy(c)
+	}
+}
+
+// regionsReply takes a disk's answer about the regions of a shard.
+func (o *Owner) regionsReply(x *disk, r *raid.DiskReply) {
+	j := o.joins.asking(x, r.ID)
+	if j == nil {
+		o.scrub.table.answered(r)
+		if o.moves != nil {
+			o.moves.table.answered(r)
+		}
+		return
+	}
+	if why := j.answered(r, o.now); why != "" {
+		o.leave(j.x, why)
+		return
+	}
+	o.told(j)
+}
+
+// lastFill makes the disk raise its base and commit point: everything up to s that it was given is committed (B: C9).
+func (o *Owner) lastFill(j *join) {
+	x := j.x
+	j.step, j.id = joinClosing, o.newID()
+	o.ask(x, j.id, &raid.ReqFill{S: o.commit, Last: true})
+	if !mutated("L10") {
+		x.chain.prev = max(x.chain.prev, o.commit) // or the chain would break at the next Prepare (B: L10)
+	}
+	if mutated("ADMIT_EARLY") {
+		j.step = joinCatching
+	}
+}
+
+// filledReply takes the answer to a Fill or a roster.
+func (o *Owner) filledReply(x *disk, r *raid.DiskReply) {
+	if r.ID == x.tryID {
+		x.triedNs = 0
+	}
+	if r.ID == x.roll.id {
+		x.roll.stored()
+		o.queue.dirty = true
+		o.callRoll()
+		return
+	}
+	j := o.joins.of(x)
+	if j == nil || j.step != joinClosing || r.ID != j.id {
+		o.copyFilled(x, r)
+		return
+	}
+	x.chain.said = max(x.chain.said, r.Seq) // its chain now ends there or later: if the disk falls back behind that, it has lost data (B: C15, C26)
+	x.inW = true                            // commits wait for it from now on; InSync is proposed only when it has caught up (B: C8)
+	o.roster.known = false
+	if mutated("R2") {
+		x.roll.named = true
+		o.callRoll()
+	}
+	j.step = joinCatching
+}
+
+// proposeInSync asks Raft to list the disk as in sync when it has acknowledged every batch up to the commit point, and all of W has a roster that names
+// it.
+func (o *Owner) proposeInSync(x *disk) {
+	if len(x.chain.sent) > 0 && x.chain.sent[0].rec.Seq <= o.commit && !mutated("ADMIT_EARLY") {
+		return
+	}
+	if x.away.drop != dropNone || !x.link.started || !o.roster.mayName(x, o.disks) || o.moves != nil && o.moves.full() < o.v.Copied {
+		return
+	}
+	x.roll.named = true
+	o.callRoll()
+	if o.roster.heard(o.disks, o.roster.now.No) && o.mayPropose() {
+		x.away.inSyncVer = o.v.Ver
+		o.propose(raid.VolumeCommand{Kind: raid.CmdInSync, Disk: x.id})
+	}
+}
+
+// endJoin ends a disk's join and its copies.
+func (o *Owner) endJoin(x *disk) {
+	j := o.joins.of(x)
+	if j == nil {
+		return
+	}
+	i := slices.Index(o.joins, j)
+	o.joins = slices.Concat(o.joins[:i], o.joins[i+1:]) // first: a copy that ends may end another join
+	x.away.backMissed(j.missed)
+	for _, c := range o.copies.to(x) {
+		o.endCopy(c)
+	}
+}

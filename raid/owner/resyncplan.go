@@ -1,0 +1,392 @@
+package owner
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"clade/raid"
+)
+
+// joinStep is the state of a joining disk (A.4.5).
+type joinStep uint8
+
+const (
+	joinResuming joinStep = iota + 1 // asking the disk what an earlier resync has left
+	joinWiping
+	joinSettling // waiting until the batches formed without it have committed
+	joinAsking   // asking all in-sync disks which regions have changed
+	joinPlanning // finding out which of them to copy
+	joinCopying
+	joinClosing // waiting for the last Fill
+	joinCatching
+)
+
+// join is the resync of one disk: the regions that have changed since it went stale, and how many are copied. The owner sends what it asks for.
+type join struct {
+	x       *disk
+	step    joinStep
+	stale   raid.Seq                      // S[d] at the beginning
+	j       raid.Seq                      // first batch that was formed with it
+	asks    []regionsAsk                  // questions that have yet to be asked
+	asked   map[uint64]regionsAsk         // questions that have yet to be answered, by request
+	held    map[raid.RegionKey]raid.Seq   // as of when an earlier resync filled each region, as the disk reports
+	told    map[uint32]regionReplies      // replies by extent, until the copies are planned
+	shards  []raid.ShardRef               // those whose copies have yet to be planned
+	region  uint32                        // the next one of the first of them
+	changed map[raid.RegionKey]lastChange // last change of each region to copy, before j
+	touched map[raid.RegionKey]touched    // changes by batches since j
+	todo    []raid.RegionKey
+	missed  *missed                  // the blocks to copy of these regions; nil: all
+	lacking map[raid.RegionKey]int64 // since when all sources of a region have replied without sufficing
+	slow    map[raid.RegionKey]int   // how often a source has not replied in time
+	under   int                      // size of the copies in progress, see cost
+	againNs int64                    // no copy begins before this time, because the last one found too few sources; while disks are being asked: when to repeat that
+	vain    int                      // how often they were asked again which regions changed
+	stuck   bool                     // sources have been insufficient
+
+	spoiling int        // see keepOld: parities that are to be called lost, and are not yet
+	spoiled  bool       // one of them could not be
+	lost     lostBlocks // rows of which the disk has no block any more
+	done     int
+	total    int
+	id       uint64 // of the Wipe or last Fill
+}
+
+// touched says what batches have changed in a region since the disk takes part.
+type touched struct {
+	last raid.Seq
+	gave blockSet // blocks that they have brought to the disk
+}
+
+// regionsAsk is a question to a disk about one of its shards: when its regions last changed, as of s, or which of them a resync since s has filled.
+type regionsAsk struct {
+	x     *disk
+	shard raid.ShardRef
+	s     raid.Seq
+	held  bool
+}
+
+func (a *regionsAsk) request() raid.DiskRequest {
+	if a.held {
+		return &raid.ReqHeld{Stale: a.s, Extent: a.shard.Extent, Gen: a.shard.Gen}
+	}
+	return &raid.ReqRegions{S: a.s, Touch: a.x.chain.touch, Extent: a.shard.Extent, Gen: a.shard.Gen}
+}
+
+// joins are the disks that are being refilled.
+type joins []*join
+
+// of returns the join of a disk, or nil.
+func (l joins) of(x *disk) *join {
+	if i := slices.IndexFunc(l, func(j *join) bool { return j.x == x }); i >= 0 {
+		return l[i]
+	}
+	return nil
+}
+
+// asking returns the join that waits for x to answer this question, or nil.
+func (l joins) asking(x *disk, id uint64) *join {
+	if i := slices.IndexFunc(l, func(j *join) bool { return j.asked[id].x == x }); i >= 0 {
+		return l[i]
+	}
+	return nil
+}
+
+// askAnew makes joins begin anew that have asked disks which regions changed: one of these is gone.
+func (l joins) askAnew() {
+	for _, j := range l {
+		if j.step == joinAsking {
+			j.x.away.backMissed(j.missed)
+			j.step, j.asks, j.asked, j.missed = joinSettling, nil, nil, nil
+		}
+	}
+}
+
+// touched notes for all joins that a batch changes a row.
+func (l joins) touched(br *batchRow, n raid.Seq, at *shardMap) {
+	for _, j := range l {
+		k := br.row.key
+		t := j.touched[k.Region()]
+		t.last = n
+		for role, block := range br.fresh {
+			if block != nil && !isNoParity(block) && j.x.inJ && at.on(j.x, k, role) {
+				t.gave.add(k.Block)
+			}
+		}
+		j.touched[k.Region()] = t
+	}
+}
+
+func newJoin(x *disk, stale raid.Seq) *join {
+	return &join{x: x, stale: stale, touched: map[raid.RegionKey]touched{}, lacking: map[raid.RegionKey]int64{}, slow: map[raid.RegionKey]int{}}
+}
+
+// heldAgainNs is the time after which a disk is asked again what it holds. It may be busy, so its silence does not mean that it holds nothing: then
+// it would be wiped.
+const heldAgainNs = 10 * second
+
+// changedAgainNs is the time without replies after which the disks are asked again; it doubles each time. A large shard takes minutes.
+const changedAgainNs = 10 * second
+
+// asksMax is how many questions of a join are open at a time: a disk's queue is limited, and may get a hundred thousand of a large volume.
+const asksMax = 1 << 12
+
+// ask returns the questions to be asked now.
+func (j *join) ask() []regionsAsk {
+	n := min(len(j.asks), asksMax-len(j.asked))
+	now := j.asks[:n]
+	j.asks = j.asks[n:]
+	return now
+}
+
+// askHeld returns the questions to the disk about what an interrupted resync has left. Disks of the first release refuse, as they do not keep that.
+func (j *join) askHeld(nowNs int64) (asks []regionsAsk) {
+	j.step, j.againNs, j.held = joinResuming, nowNs+heldAgainNs, map[raid.RegionKey]raid.Seq{}
+	for _, s := range j.x.refilled {
+		asks = append(asks, regionsAsk{x: j.x, shard: s, s: j.stale, held: true})
+	}
+	return asks
+}
+
+// askChanged returns the questions when each region last changed, to every in-sync disk of the extents of which the disk has missed something. ready is
+// false if one of its sources cannot be asked: then the join waits until that returns, or leaves the in-sync set.
+func (j *join) askChanged(commit raid.Seq, nowNs int64, at *shardMap) (asks []regionsAsk, ready bool) {
+	shards := j.x.refilled
+	if j.x.away.complete(j.stale) {
+		shards = nil // there is nothing to copy
+	}
+	for _, s := range shards {
+		for pos, y := range at.extent(s.Extent) {
+			if y == j.x || !y.inSync {
+				continue
+			}
+			if !y.readable() {
+				return nil, false
+			}
+			shard := raid.ShardRef{Extent: s.Extent, Gen: at.geo.Extents[s.Extent].Shards[pos].Gen, Regions: s.Regions}
+			asks = append(asks, regionsAsk{x: y, shard: shard, s: min(commit, j.j-1)})
+		}
+	}
+	if j.missed = j.x.away.handMissed(j.stale); j.missed != nil { // to answer, a disk reads all checksums of a shard
+		some := map[uint32]bool{}
+		for k := range j.missed.regions {
+			some[k.Extent] = true
+		}
+		asks = slices.DeleteFunc(asks, func(a regionsAsk) bool { return !some[a.shard.Extent] })
+	}
+	j.step, j.changed, j.told = joinAsking, map[raid.RegionKey]lastChange{}, map[uint32]regionReplies{}
+	j.againNs, j.vain = nowNs+changedAgainNs, 0
+	return asks, true
+}
+
+// repeat returns the first unanswered question to each disk, by request: of two replies the first counts. A disk that no longer knows its stream says
+// so, and then the stream is opened again.
+func (j *join) repeat(nowNs int64) (ids []uint64) {
+	j.vain++
+	j.againNs = nowNs + changedAgainNs<<min(j.vain, 6)
+	var asked raid.DiskSet
+	for _, id := range slices.Sorted(maps.Keys(j.asked)) {
+		if d := j.asked[id].x.id; !asked.Has(d) {
+			asked = asked.With(d)
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// answered takes the reply to a question. It returns why the join cannot go on: a region of which an in-sync disk does not tell would not be copied.
+func (j *join) answered(r *raid.DiskReply, nowNs int64) (why string) {
+	a := j.asked[r.ID]
+	delete(j.asked, r.ID)
+	if a.held {
+		j.againNs = nowNs + heldAgainNs
+	}
+	fits := r.Extent == a.shard.Extent && len(r.Regions) == int(a.shard.Regions)
+	switch {
+	case a.held && fits:
+		for i, s := range r.Regions {
+			if s > 0 {
+				j.held[raid.RegionKey{Extent: r.Extent, Region: uint32(i)}] = s
+			}
+		}
+	case a.held:
+	case !fits:
+		return fmt.Sprintf("disk %d does not tell of all regions of extent %d what changed", a.x.id, a.shard.Extent)
+	default:
+		j.againNs = nowNs + changedAgainNs<<min(j.vain, 6)
+		j.told[r.Extent] = append(j.told[r.Extent], regionReply{a.x.id, a.s, r.Regions})
+	}
+	return ""
+}
+
+// enter makes the disk take part in every batch from next on.
+func (j *join) enter(next raid.Seq) {
+	j.x.inJ, j.x.chain.known, j.x.chain.from = true, true, next
+	j.j, j.step = next, joinSettling
+}
+
+// planMax is how many regions are planned in one turn: a disk may have millions, and the node has a lease to renew.
+const planMax = 1 << 12
+
+// plan lists the regions to copy: those that changed after the disk went stale, and after an earlier resync filled them. For an empty disk (S = 0,
+// wiped) these are all regions that ever changed. A region that no in-sync disk saw change is zeros on both sides. It is called until copying may begin.
+func (j *join) plan(geo *raid.Geometry, doubted raid.DiskSet, commit raid.Seq) {
+	if j.step == joinAsking {
+		j.step, j.againNs, j.shards = joinPlanning, 0, j.x.refilled
+	}
+	for n := 0; len(j.shards) > 0; j.shards, j.region = j.shards[1:], 0 {
+		s := &j.shards[0]
+		for ; j.region < s.Regions; j.region++ {
+			if n++; n > planMax {
+				return
+			}
+			k := raid.RegionKey{Extent: s.Extent, Region: j.region}
+			if j.missed != nil && j.missed.nothingOf(k) {
+				continue // only other disks' blocks have changed
+			}
+			has := max(j.stale, j.held[k])
+			if c := j.told[s.Extent].last(geo, k, has, doubted); c.any > has && commit > 0 {
+				j.todo = append(j.todo, k)
+				j.changed[k] = c
+			}
+		}
+		delete(j.told, s.Extent)
+	}
+	j.step, j.total = joinCopying, len(j.todo)
+}
+
+// missedNothing reports whether a joining disk already has all of a region that was to be copied. Its copy is then as good as that of the sources.
+func (j *join) missedNothing(k raid.RegionKey) bool {
+	return j.changed[k].sure <= max(j.stale, j.held[k])
+}
+
+// more reports whether there is more to copy, and room in the window of so many regions.
+func (j *join) more(window int) bool {
+	return j.step == joinCopying && len(j.todo) > 0 && j.under < window*raid.BlocksPerRegion
+}
+
+// next returns the copy of the region that is next.
+func (j *join) next(nowNs int64) *fillJob {
+	k := j.todo[0]
+	j.todo = j.todo[1:]
+	c := &fillJob{x: j.x, join: j, key: k, first: k.Region * raid.BlocksPerRegion, count: raid.BlocksPerRegion, beganNs: nowNs}
+	if j.missed != nil {
+		c.narrow(j.missed.ranges(k))
+	}
+	return c
+}
+
+// filled reports whether all regions are copied.
+func (j *join) filled() bool { return j.under == 0 && len(j.todo) == 0 && j.spoiling == 0 }
+
+// copied notes that the disk has a region.
+func (j *join) copied(k raid.RegionKey) {
+	j.done++
+	delete(j.lacking, k)
+}
+
+// failed notes that a region could not be copied now; heardAll says that every source has replied. It is copied later. What the disk has got so far
+// stays good, since it takes part in every batch. The first time failed reports true.
+func (j *join) failed(k raid.RegionKey, heardAll bool, nowNs int64) (first bool) {
+	j.todo = append(j.todo, k)
+	switch {
+	case !heardAll:
+		delete(j.lacking, k) // a disk that was away may take as long to become readable again
+	case j.lacking[k] == 0:
+		j.lacking[k] = nowNs
+	}
+	if !heardAll || len(j.lacking) >= len(j.todo) { // else the others come first
+		j.againNs = nowNs + second
+	}
+	first, j.stuck = !j.stuck, true
+	return first
+}
+
+// refused takes a disk's refusal of a copy. It reports whether the copy was of a part of a region: then the whole region is copied, because the disk
+// has lost the checksums of the rest.
+func (j *join) refused(c *fillJob, nowNs int64) bool {
+	if j.missed == nil {
+		return false
+	}
+	if c.ranges == nil {
+		j.missed.hopeless(c.key, nowNs)
+		return false
+	}
+	j.missed.copyWhole(c.key)
+	j.todo = append(j.todo, c.key)
+	return true
+}
+
+// lastChange bounds when a region last changed.
+type lastChange struct {
+	any  raid.Seq // not later than this, by all replies
+	sure raid.Seq // nor later than this, by a disk that knows every change. A damaged page elsewhere raises any, not this
+}
+
+// unknownChange is the last change of a region if no remaining disk can know it.
+const unknownChange = raid.Seq(1) << 62
+
+// regionReplies is what in-sync disks reply about the regions of one extent. A single one would not do: a disk that was rebuilt lately, or was out of
+// sync at the time, may not know of a change (B: C16).
+type regionReplies []regionReply
+
+// regionReply is one disk's reply: when the regions of the extent last changed, as of s.
+type regionReply struct {
+	disk    raid.DiskID
+	s       raid.Seq
+	changed []raid.Seq
+}
+
+// complete reports whether the disks, but for the doubted ones, know all changes of a region: one parity does, as it takes part in every change, or
+// all data together (B: C24).
+func (l regionReplies) complete(geo *raid.Geometry, k raid.RegionKey, doubted raid.DiskSet) bool {
+	data := 0
+	for i := range l {
+		if doubted.Has(l[i].disk) {
+			continue
+		}
+		if geo.RoleOn(l[i].disk, k.Extent, k.Region) >= geo.Layout.K {
+			return true
+		}
+		data++
+	}
+	return data >= geo.Layout.K || mutated("FORCE_MIX")
+}
+
+// last returns when a region last changed. has is how far the disk that is refilled has it. A reply of s itself may mean that its page is damaged.
+func (l regionReplies) last(geo *raid.Geometry, k raid.RegionKey, has raid.Seq, doubted raid.DiskSet) (c lastChange) {
+	if !l.complete(geo, k, nil) {
+		return lastChange{unknownChange, unknownChange}
+	}
+	known := false
+	for i := range l {
+		seq := l[i].changed[k.Region]
+		c.any = max(c.any, seq)
+		if seq < l[i].s && geo.RoleOn(l[i].disk, k.Extent, k.Region) >= geo.Layout.K {
+			c.sure, known = max(c.sure, seq), true
+		}
+	}
+	if !known {
+		c.sure = c.any
+	}
+	if len(doubted) > 0 && !l.complete(geo, k, doubted) { // it may have changed later
+		if c.sure = unknownChange; c.any == has && has > 0 {
+			c.any = unknownChange
+		}
+	}
+	return c
+}
+
+// doubted returns the disks whose word on when regions last changed is not enough for disk d. If d was stale when the volume was forced, some may
+// have been filled since without knowing. They say that a region changed at the commit point of then, up to which d may have all, too. f are the
+// disks with which this epoch began.
+func doubted(v *raid.Volume, d raid.DiskID, f raid.DiskSet) raid.DiskSet {
+	switch {
+	case v.Member(d).Since >= v.ForcedIn || mutated("FORCE_WITNESS"):
+		return nil
+	case v.ForcedIn != v.Epoch:
+		return v.Disks()
+	}
+	return v.Disks().Minus(f)
+}

@@ -1,0 +1,149 @@
+package owner
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/raid"
+)
+
+// Scrub asks for a pass over the whole volume, now.
+func (o *Owner) Scrub(nowNs int64) {
+	o.tick(nowNs)
+	o.scrub.request()
+}
+
+// scrubStep does what the scrubber wants.
+func (o *Owner) scrubStep() {
+	if o.scrub.broken() {
+		o.passEnded(o.scrub.end(o.now, false, 0))
+	}
+	if !o.scrub.due(o.now) || !o.mayScrub() {
+		return
+	}
+	do := o.scrub.choose(o.now)
+	o.passEnded(do.ended)
+	if do.ask { // all disks of an extent, when its regions last changed
+		o.askRegions(&o.scrub.table, do.ext)
+	}
+	if do.read != nil {
+		o.startCopy(do.read)
+	}
+}
+
+// askRegions asks all in-sync disks of an extent when its regions last changed, and begins the table with these requests. It waits while one of them
+// cannot be read.
+func (o *Owner) askRegions(t *regionTable, ext uint32) {
+	x, asked := &o.v.Extents[ext], map[uint64]raid.DiskID{}
+	if slices.ContainsFunc(o.shards.extent(ext), func(d *disk) bool { return d.inSync && !d.readable() }) {
+		return
+	}
+	for pos, d := range o.shards.extent(ext) {
+		if d.inSync {
+			id := o.newID()
+			asked[id] = d.id
+			o.ask(d, id, &raid.ReqRegions{S: o.commit, Touch: d.chain.touch, Extent: ext, Gen: x.Shards[pos].Gen})
+		}
+	}
+	t.begin(o.now, ext, x.Regions, asked)
+}
+
+// mayScrub reports whether all disks can be compared, and no more urgent work needs them.
+func (o *Owner) mayScrub() bool {
+	if o.suspendedNs != 0 || o.release.on || len(o.joins) > 0 || len(o.copies) > 0 || !o.cfg.Pace.mayWait(o.now) {
+		return false
+	}
+	for _, x := range o.disks {
+		if !x.readable() {
+			return false
+		}
+	}
+	return true
+}
+
+// passEnded tells the operator what a requested pass has found, if it has ended.
+func (o *Owner) passEnded(ended bool) {
+	if ended {
+		s := &o.scrub.ScrubStatus
+		o.refill.whole = s.Lost+s.Kept == 0
+		o.event(raid.OwnerEvent{Kind: raid.EventScrubbed, Text: s.Found()})
+	}
+}
+
+// compare checks a region that was read from all disks as of one commit point, and has bad blocks rebuilt.
+func (o *Owner) compare(c *fillJob) {
+	o.endCopy(c) // the repairs need the region's lock
+	if slices.ContainsFunc(c.got, func(blocks [][]byte) bool { return blocks == nil }) {
+		o.passEnded(o.scrub.end(o.now, false, 0)) // a disk did not answer
+		return
+	}
+	wrong, found := c.check(o.code)
+	c.forgetRead()
+	if o.scrub.count(found) {
+		o.fx.Events = append(o.fx.Events, scrubEvents(&found, c.key, o.geo)...)
+	}
+	for role, w := range wrong {
+		at := raid.RowKey{Extent: c.key.Extent, Block: c.first}
+		if x := o.shards.disk(at, role); len(w.blocks) > 0 && x.readable() { // it may have gone since it answered
+			o.startCopy(&fillJob{x: x, key: c.key, first: c.first, count: c.count, only: w.blocks, why: x.why, bad: w.bad})
+		}
+		if t := o.shards.twin(at, role); t != nil && len(w.blocks) > 0 {
+			o.moves.again(t.x, c.key) // it may have been copied with a parity that did not fit
+		}
+	}
+	o.passEnded(o.scrub.end(o.now, true, found.Bad+found.Odd))
+}
+
+// wrongBlocks are the blocks of a disk that have to be rebuilt in a region. So many are bad; the others are parities that do not fit.
+type wrongBlocks struct {
+	blocks []uint32
+	bad    int
+}
+
+// check returns what is wrong in a region that was read from all disks, and by role the blocks to rebuild. Parities that do not fit are computed from
+// the data: that is what initiators read now, and they would read something else after the loss of a disk.
+func (c *fillJob) check(code *raid.Coder) (wrong []wrongBlocks, found raid.ScrubStatus) {
+	width := code.K + code.M
+	wrong = make([]wrongBlocks, width)
+	row, room := make([][]byte, width), make([]byte, code.M*raid.BlockBytes)
+	for i := range c.count {
+		missing := 0
+		for role := range row {
+			if row[role] = c.got[role][i]; len(row[role]) != raid.BlockBytes {
+				row[role] = nil
+				missing++
+			}
+		}
+		switch {
+		case missing > code.M:
+			found.Lost++
+			continue
+		case missing == 0:
+			found.Odd += code.TakeMisfits(row, room)
+		default:
+			found.Bad += uint64(missing)
+		}
+		for role, block := range row {
+			if block == nil {
+				w := &wrong[role]
+				if w.blocks = append(w.blocks, c.first+i); missing > 0 {
+					w.bad++
+				}
+			}
+		}
+	}
+	return wrong, found
+}
+
+// scrubEvents describes for the operator what was found in a region.
+func scrubEvents(s *raid.ScrubStatus, k raid.RegionKey, g *raid.Geometry) (out []raid.OwnerEvent) {
+	where := fmt.Sprintf("extent %d region %d (volume offset %d)", k.Extent, k.Region, g.Address(k.Row(0), 0))
+	if s.Odd > 0 {
+		out = append(out, raid.OwnerEvent{Kind: raid.EventOdd, Text: fmt.Sprintf("%d parities of %s did not fit the data", s.Odd, where)})
+	}
+	if s.Lost > 0 {
+		out = append(out, raid.OwnerEvent{Kind: raid.EventUnreadable,
+			Text: fmt.Sprintf("%d rows of %s have fewer than %d good blocks", s.Lost, where, g.Layout.K)})
+	}
+	return out
+}

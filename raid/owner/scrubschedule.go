@@ -1,0 +1,286 @@
+package owner
+
+import (
+	"slices"
+
+	"clade/raid"
+)
+
+// scrubber decides when each region of a volume is read from all its disks, and counts what is found. A pass takes at most Config.ScrubNs; an
+// operator can request one at once. The owner reads the regions and compares them, see scrub.go.
+type scrubber struct {
+	raid.ScrubStatus
+	geo    *raid.Geometry
+	pace   *Pace
+	passNs int64 // duration of a normal pass; 0: only requested ones
+
+	dueNs  int64    // when the next region is due, unless a pass was requested
+	turnNs int64    // when the last region was read: see Pace
+	job    *fillJob // the region that is being read
+	look   *look    // the region of job
+	next   *look    // state of the next region; nil: not read yet
+
+	ending   bool    // a requested pass ends when no suspect is left
+	suspects []*look // regions that are read first: a read has found a bad block there, or a repair has failed
+	table    regionTable
+}
+
+// look is the state of one region until it is whole.
+type look struct {
+	key    raid.RegionKey
+	tries  int   // immediate retries
+	told   bool  // its problems have been reported
+	dueNs  int64 // not before: see again
+	rounds int   // of unsuccessful tries
+}
+
+// anew forgets all but the region: its problems are reported again.
+func (l *look) anew() { *l = look{key: l.key} }
+
+// scrubTask is what a scrubber wants its owner to do.
+type scrubTask struct {
+	read  *fillJob // start this, and compare what it reads
+	ask   bool     // ask the disks of extent ext when its regions last changed, and begin the table with these requests
+	ext   uint32
+	ended bool // a requested pass has ended
+}
+
+// scrubSkips is how many regions that were never written are skipped in one turn: there may be millions.
+const scrubSkips = 1 << 14
+
+// scrubTries is how often a region that is not whole is read before the next one is.
+const scrubTries = 3
+
+// Such a region is read again after 5, 10, 20 and 40 s. A disk that cannot read a region's checksums refuses repairs there for half a minute, as they
+// may become readable.
+const (
+	againFirstNs = 5 * second
+	againRounds  = 4
+)
+
+// suspectsMax bounds the regions that are read out of turn.
+const suspectsMax = 256
+
+// request begins a pass over the whole volume, now.
+func (s *scrubber) request() {
+	s.ScrubStatus = raid.ScrubStatus{Next: s.Next, Total: s.Total, Left: s.Total, Asked: s.Asked}
+	s.ending = false
+	s.table.forget()
+	for _, l := range s.suspects {
+		l.anew()
+	}
+	if s.next != nil { // it may be read for the second time now
+		s.next.anew()
+	}
+}
+
+// start continues where a former owner was, if that is known. Otherwise it starts anywhere, as seed has it: in a cluster that is often switched off,
+// the same regions would never be reached.
+func (s *scrubber) start(nowNs int64, seed uint64) {
+	total := s.geo.Regions()
+	if s.Total > 0 && s.Total < total { // the volume has grown at its end
+		if s.Left > 0 {
+			s.Left += total - s.Total
+		}
+		s.Total = total
+	}
+	if s.Total != total || s.Next >= total {
+		s.restart(seed)
+	}
+	s.dueNs = nowNs + s.everyNs()
+}
+
+// restart forgets how far the pass has come: the volume's regions are others now, as after a change of layout. A requested pass reads them all.
+func (s *scrubber) restart(seed uint64) {
+	total := s.geo.Regions()
+	if s.Next, s.Total = seed%max(total, 1), total; s.Left > 0 {
+		s.Left = total
+	}
+}
+
+// everyNs returns the time between two regions of a normal pass, 0 if there is none.
+func (s *scrubber) everyNs() int64 { return s.passNs / int64(max(s.Total, 1)) }
+
+// suspect makes a region be read soon in which a block was bad: the same cause may have damaged others that are never read until they are needed.
+func (s *scrubber) suspect(k raid.RegionKey) { s.keep(s.lookAt(k)) }
+
+// lookAt returns the pending look of a region, or a new one.
+func (s *scrubber) lookAt(k raid.RegionKey) *look {
+	if i := slices.IndexFunc(s.suspects, func(l *look) bool { return l.key == k }); i >= 0 {
+		return s.suspects[i]
+	}
+	return &look{key: k}
+}
+
+// keep adds a region to those read out of turn. It reports false if there are too many.
+func (s *scrubber) keep(l *look) bool {
+	if slices.Contains(s.suspects, l) {
+		return true
+	}
+	if len(s.suspects) == suspectsMax {
+		return false
+	}
+	s.suspects = append(s.suspects, l)
+	return true
+}
+
+// due reports whether there is anything to do.
+func (s *scrubber) due(nowNs int64) bool {
+	return s.job == nil && (s.passDue(nowNs) || s.suspectDue(nowNs) != nil)
+}
+
+// passDue reports whether the next region of a pass is due.
+func (s *scrubber) passDue(nowNs int64) bool { return s.Left > 0 || s.passNs != 0 && nowNs >= s.dueNs }
+
+// suspectDue returns the first suspect that is due, or nil.
+func (s *scrubber) suspectDue(nowNs int64) *look {
+	for _, l := range s.suspects {
+		if nowNs >= l.dueNs {
+			return l
+		}
+	}
+	return nil
+}
+
+// choose returns what to do next. Regions that were never written are skipped.
+func (s *scrubber) choose(nowNs int64) (do scrubTask) {
+	if l := s.suspectDue(nowNs); l != nil {
+		if s.pace.turn(nowNs, s.turnNs) {
+			do.read = s.begin(nowNs, l)
+		}
+		return do
+	}
+	for i := 0; i < scrubSkips && s.passDue(nowNs); i++ {
+		if s.ending {
+			do.ended = s.endPass()
+			return do
+		}
+		k := s.geo.RegionAt(s.Next)
+		if !s.table.knows(k.Extent) {
+			do.ask, do.ext = s.table.due(nowNs, k.Extent), k.Extent
+			return do
+		}
+		if s.table.changed[k.Region] > 0 {
+			if s.pace.turn(nowNs, s.turnNs) {
+				if s.next == nil {
+					s.next = s.lookAt(k)
+				}
+				do.read = s.begin(nowNs, s.next)
+			}
+			return do
+		}
+		do.ended = s.advance() || do.ended
+	}
+	return do
+}
+
+// begin returns the job that reads a region from all its disks.
+func (s *scrubber) begin(nowNs int64, l *look) *fillJob {
+	s.turnNs, s.look = nowNs, l
+	s.job = &fillJob{key: l.key, first: l.key.Region * raid.BlocksPerRegion, count: raid.BlocksPerRegion}
+	return s.job
+}
+
+// broken reports whether the job has ended without its blocks having been compared: a disk did not answer.
+func (s *scrubber) broken() bool { return s.job != nil && s.job.over }
+
+// count adds up the problems of the region that was read. It reports whether there are any that the operator has yet to be told.
+func (s *scrubber) count(found raid.ScrubStatus) bool {
+	l := s.look
+	if l.told {
+		return false
+	}
+	l.told = found != raid.ScrubStatus{}
+	s.Bad, s.Odd, s.Lost = s.Bad+found.Bad, s.Odd+found.Odd, s.Lost+found.Lost
+	return l.told
+}
+
+// end ends the reading of a region. heard: all disks have answered, and so many blocks were wrong. If the region is not whole it is read again, after
+// some tries only later. It reports whether that ends a requested pass.
+func (s *scrubber) end(nowNs int64, heard bool, wrong uint64) bool {
+	s.pace.turned(nowNs, nowNs-s.turnNs)
+	l, whole := s.look, heard && wrong == 0
+	s.job, s.look = nil, nil
+	if l.tries++; !whole && l.tries < scrubTries {
+		return false
+	}
+	if wrong > 0 && l.rounds < againRounds && s.keep(l) {
+		l.tries, l.dueNs = 0, nowNs+againFirstNs<<l.rounds
+		l.rounds++
+	} else {
+		s.Kept += wrong
+		s.suspects = slices.DeleteFunc(s.suspects, func(x *look) bool { return x == l })
+	}
+	return l == s.next && s.advance()
+}
+
+// advance moves on to the next region. It reports whether that ends a requested pass.
+func (s *scrubber) advance() bool {
+	s.next = nil
+	s.dueNs += s.everyNs()
+	if s.Next++; s.Next == s.Total {
+		s.Next = 0
+	}
+	if s.geo.RegionAt(s.Next).Region == 0 {
+		s.table.forget() // much may have been written since
+	}
+	if s.Left > 1 {
+		s.Left--
+		return false
+	}
+	s.ending = s.Left == 1
+	return s.ending && s.endPass()
+}
+
+// endPass ends a requested pass if everything that was found is repaired or given up, and reports whether that is so.
+func (s *scrubber) endPass() bool {
+	if len(s.suspects) > 0 {
+		return false
+	}
+	s.ending, s.Left = false, 0
+	s.Asked++
+	return true
+}
+
+// regionTable says when each region of an extent last changed on any disk, once all in-sync disks have answered.
+type regionTable struct {
+	ext     uint32
+	changed []raid.Seq // 0: never written
+	askedNs int64
+	asked   map[uint64]raid.DiskID // disks that have yet to answer, by request
+	asks    int                    // unsuccessful requests for this table
+}
+
+func (t *regionTable) forget() { t.changed, t.asked = nil, nil }
+
+// knows reports whether all disks of an extent have answered.
+func (t *regionTable) knows(ext uint32) bool {
+	return t.ext == ext && t.changed != nil && len(t.asked) == 0
+}
+
+// due reports whether the disks of an extent have to be asked. With large extents they take long, and start again when they are asked again, so the
+// time doubles with each attempt.
+func (t *regionTable) due(nowNs int64, ext uint32) bool {
+	return t.ext != ext || len(t.asked) == 0 || nowNs-t.askedNs >= copyTimeoutNs<<min(t.asks, 12)
+}
+
+// begin notes that the disks of an extent of so many regions are asked, by these requests.
+func (t *regionTable) begin(nowNs int64, ext, regions uint32, asked map[uint64]raid.DiskID) {
+	if t.ext != ext || len(t.asked) == 0 {
+		t.asks = 0
+	} else {
+		t.asks++
+	}
+	t.ext, t.changed, t.asked, t.askedNs = ext, make([]raid.Seq, regions), asked, nowNs
+}
+
+// answered takes one disk's answer. One that does not fit is ignored: the disk will be asked again.
+func (t *regionTable) answered(r *raid.DiskReply) {
+	if d, ok := t.asked[r.ID]; !ok || d != r.Disk || r.Extent != t.ext || len(r.Regions) != len(t.changed) {
+		return
+	}
+	delete(t.asked, r.ID)
+	for i, seq := range r.Regions {
+		t.changed[i] = max(t.changed[i], seq)
+	}
+}

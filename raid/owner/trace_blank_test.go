@@ -1,0 +1,69 @@
+package owner_test
+
+import (
+	"testing"
+
+	. "clade/raid"
+	"clade/raid/raidtest"
+)
+
+// What a blank disk says to an owner that was replaced while its machine stood still. Disk A was lost after the takeover, and an empty disk has
+// its number. It knows no later epoch.
+
+func init() { stories = append(stories, story{"BLANK_VERIFIES", aBlankDiskConfirmsNothing}) }
+
+// pausedOwner tells how it comes to that: O serves without the last disk of the layout, and is paused. N fences the others, has the last one
+// refilled, loses disk A, and overwrites what O has in its cache. Then O goes on, cut off from Raft, with the blank disk alone.
+func pausedOwner(t testing.TB, l Layout, strict bool) (*trace, *tracedOwner) {
+	tr := newTrace(t, l)
+	tr.strict = strict
+	o := tr.serve()
+	o.write(0, 1)
+	tr.pass(second)
+	last := DiskID(l.Width())
+	tr.lose(last)
+	tr.until("the last disk is stale", func() bool { return !tr.v.InSync().Has(last) })
+	if got, ok := o.read(0); !ok || got != 1 {
+		t.Fatalf("block 0 reads as %d (answered: %v)", got, ok)
+	}
+	o.paused = true
+	n := tr.serve()
+	tr.restore(last)
+	tr.until("the last disk is back", func() bool { return tr.v.InSync().Has(last) })
+	tr.lose(diskA)
+	tr.until("A is stale", func() bool { return !tr.v.InSync().Has(diskA) })
+	n.write(0, 3)
+	tr.disks[diskA-1] = raidtest.New(diskA)
+	tr.gone = tr.gone.Without(diskA) // N has yet to hear of it
+	for d := range o.wires {
+		o.cut(d)
+	}
+	o.paused, o.cutOff = false, true
+	o.connect(diskA)
+	return tr, o
+}
+
+// aBlankDiskConfirmsNothing (C18): O asks the disks whether its epoch still stands before it answers a read from its cache.
+func aBlankDiskConfirmsNothing(t testing.TB) {
+	tr, o := pausedOwner(t, Layout{K: 2, M: 1, UnitBytes: 4096}, true)
+	o.read(0)
+	id := tr.tokens
+	tr.pass(second)
+	if got, ok := o.answer(id); ok {
+		t.Fatalf("block 0 reads as %d, the last acknowledged write there was %d", got, tr.want[0])
+	}
+	tr.heal()
+}
+
+// TestABlankDiskCommitsNothing: O has the blank disk alone in its wait set, so no other one could refuse the write.
+func TestABlankDiskCommitsNothing(t *testing.T) {
+	tr, o := pausedOwner(t, Layout{K: 1, M: 1, UnitBytes: 4096}, false)
+	before := o.begin(0, 4)
+	tr.pass(second)
+	after := o.begin(1, 4)
+	tr.pass(second)
+	if o.acked(before) || o.acked(after) {
+		t.Fatal("a write is answered that the volume's owner does not know")
+	}
+	tr.heal()
+}

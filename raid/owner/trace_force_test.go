@@ -1,0 +1,441 @@
+package owner_test
+
+import (
+	"errors"
+	"testing"
+
+	. "clade/raid"
+	"clade/raid/raidtest"
+)
+
+// Stories of volumes that have lost more than m disks for good (docs/dev/lost-state.md). What is read then is right, or an error.
+
+func init() {
+	stories = append(stories, []story{
+		{"FORCE_MIX", nobodyKnowsWhatHasChanged},
+		{"FORCE_GAP", whatIsWholeAfterAGapCounts},
+		{"FORCE_SEQ", seqsGoOnAboveWhatIsKnown},
+		{"FORCE_EARLY", nothingIsWrittenToTooFew},
+		{"FORCE_RETURN", whoIsGivenUpComesBackEmpty},
+		{"FORCE_ORDER", whoHasMissedLeastGoesFirst},
+		{"FORCE_UNC", noErrorBeforeAllHaveTheirSay},
+		{"FORCE_OLD", oldDataAreNoSource},
+		{"FORCE_BARE", parityBesideHolesIsLost},
+	}...)
+}
+
+// giveUp says that disks are gone for good, and lets another owner take over.
+func (tr *trace) giveUp(oldData bool, gone ...DiskID) *tracedOwner {
+	tr.t.Helper()
+	for _, d := range gone {
+		tr.lose(d)
+	}
+	v, err := tr.v.Force(NewDiskSet(gone...), oldData)
+	if err != nil {
+		tr.t.Fatal(err)
+	}
+	tr.set(v)
+	tr.run()
+	for _, w := range tr.owners {
+		if !w.over && w.o.State() == OwnerActive {
+			tr.t.Fatal("the owner goes on as if nothing had been said")
+		}
+		w.kill()
+	}
+	return tr.takeover()
+}
+
+// blank puts an empty disk in the place of one that is lost.
+func (tr *trace) blank(d DiskID) {
+	tr.disks[d-1] = raidtest.New(d)
+	tr.restore(d)
+}
+
+// look reads a block: ok is false if the answer is an error.
+func (w *tracedOwner) look(block int) (val byte, ok bool) {
+	w.tr.t.Helper()
+	w.tr.tokens++
+	id := w.tr.tokens
+	w.o.Read(w.tr.now, &IO{Token: id, Offset: uint64(block) * BlockBytes, Bytes: BlockBytes})
+	w.tr.pass(10 * ms)
+	switch w.done[id].Kind {
+	case DoneRead:
+		return w.answer(id)
+	case DoneUnreadable:
+		return 0, false
+	}
+	w.tr.t.Fatalf("block %d is not answered: %+v", block, w.o.Status())
+	return 0, false
+}
+
+// rightOrLost reads all that was written, and returns how many blocks are errors. No other value than the last one may be seen.
+func (tr *trace) rightOrLost(w *tracedOwner) (lost int) {
+	tr.t.Helper()
+	for block := range int(tr.v.Size / BlockBytes) {
+		want, written := tr.want[block]
+		if !written {
+			continue
+		}
+		if got, ok := w.look(block); !ok {
+			lost++
+		} else if got != want {
+			tr.t.Fatalf("block %d reads as %d, the last acknowledged write there was %d", block, got, want)
+		}
+	}
+	return lost
+}
+
+// again writes everything anew: nothing is lost any more.
+func (tr *trace) again(w *tracedOwner) {
+	tr.t.Helper()
+	for block := range tr.want {
+		tr.want[block]++
+	}
+	for range 2 { // whole rows at once: a block beside a lost one cannot be written alone
+		tokens := map[int]uint64{}
+		for block := range int(tr.v.Size / BlockBytes) {
+			if val, written := tr.want[block]; written {
+				tokens[block] = w.begin(block, val)
+			}
+		}
+		tr.pass(second)
+	}
+	if n := tr.rightOrLost(w); n > 0 {
+		tr.t.Fatalf("%d blocks are lost though they were written anew", n)
+	}
+}
+
+// serves waits until the volume takes writes.
+func (tr *trace) serves(w *tracedOwner) {
+	tr.t.Helper()
+	tr.until("the volume takes writes", func() bool { return w.o.State() == OwnerActive && w.o.Admitting() })
+}
+
+// nobodyKnowsWhatHasChanged (FORCE_MIX): C is stale, then B's block changes, of which B alone has the new one. B is lost for good. A has seen no
+// change, and with C's parity it gives the old block.
+func nobodyKnowsWhatHasChanged(t testing.TB) {
+	tr, o := leftC(t)
+	o.write(1, 2)
+	tr.pass(second)
+	w := tr.giveUp(false, diskB)
+	tr.restore(diskC)
+	tr.serves(w)
+	if n := tr.rightOrLost(w); n != 1 {
+		t.Fatalf("%d blocks are errors, not the one that is lost", n)
+	}
+	tr.blank(diskB)
+	tr.until("B is filled", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	if n := tr.rightOrLost(w); n != 1 {
+		t.Fatalf("%d blocks are errors, not the one that is lost", n)
+	}
+	tr.again(w)
+	tr.heal()
+}
+
+// whatIsWholeAfterAGapCounts (FORCE_GAP): 3 is on B alone, 4 on A. Both are answered, and A has not heard yet that they are committed.
+func whatIsWholeAfterAGapCounts(t testing.TB) {
+	tr, o := leftC(t)
+	tr.pass(second)
+	o.mute = func(r *DiskReply) bool { return r.Disk == diskB && r.Kind == RepAck }
+	first := o.begin(1, 2)
+	tr.run()
+	then := o.begin(0, 2)
+	tr.pass(10 * ms)
+	o.mute = nil
+	tr.run()
+	o.mustAck(first, 1, 2)
+	o.mustAck(then, 0, 2)
+	w := tr.giveUp(false, diskB)
+	tr.restore(diskC)
+	tr.serves(w)
+	if n := tr.rightOrLost(w); n != 1 {
+		t.Fatalf("%d blocks are errors, not the one that is lost", n)
+	}
+}
+
+// seqsGoOnAboveWhatIsKnown (FORCE_SEQ): B and C have written up to 4, and C is stale as of then. A has heard of no more than 2. Were 3 and 4 given
+// anew, C would not be told what they change.
+func seqsGoOnAboveWhatIsKnown(t testing.TB) {
+	tr := newTrace21(t)
+	o := tr.serve()
+	o.write(0, 1)
+	tr.pass(second)
+	for val := byte(1); val < 5; val++ {
+		o.write(1, val)
+	}
+	tr.lose(diskC)
+	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	s := tr.v.Member(diskC).Stale
+	w := tr.giveUp(false, diskB)
+	tr.until("A goes on", func() bool { return w.o.State() == OwnerActive })
+	if at := w.o.Committed(); at < s {
+		t.Fatalf("C is stale as of %d, and seqs go on at %d", s, at+1)
+	}
+	tr.restore(diskC)
+	tr.serves(w)
+	tr.rightOrLost(w)
+}
+
+// nothingIsWrittenToTooFew (FORCE_EARLY): only A is left. A write of B's block would be nowhere.
+func nothingIsWrittenToTooFew(t testing.TB) {
+	tr, _ := leftC(t)
+	w := tr.giveUp(false, diskB)
+	tr.until("A goes on", func() bool { return w.o.State() == OwnerActive })
+	tr.pass(second)
+	w.mustRead(0, 1)
+	token := w.begin(1, 9)
+	tr.pass(second)
+	if w.acked(token) {
+		t.Fatal("a write was answered that no disk has")
+	}
+	tr.restore(diskC)
+	tr.serves(w)
+	tr.rightOrLost(w)
+}
+
+// whoIsGivenUpComesBackEmpty (FORCE_RETURN): B is stale when its block changes, so that C alone has that, in the parity. C is given up, and B keeps
+// the old block. When C comes back, its parity fits nothing any more.
+func whoIsGivenUpComesBackEmpty(t testing.TB) {
+	tr := newTrace21(t)
+	o := tr.serve()
+	o.write(0, 1)
+	o.write(1, 1)
+	tr.pass(second)
+	tr.lose(diskB)
+	tr.until("B is stale", func() bool { return tr.inSync(diskA, diskC) })
+	o.write(1, 7)
+	tr.pass(second)
+	w := tr.giveUp(true, diskC)
+	tr.restore(diskB)
+	tr.serves(w)
+	w.mustRead(1, 1)
+	tr.restore(diskC)
+	tr.until("C is filled", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	w.kill()
+	tr.lose(diskA)
+	tr.serve().mustRead(0, 1)
+	tr.heal()
+}
+
+// whoHasMissedLeastGoesFirst (FORCE_ORDER): of RS(2+2) disk 3 has missed a write, and 4 has its parity. Were 3 filled first, its block would be an
+// error until 4 is there, though nothing is lost.
+func whoHasMissedLeastGoesFirst(t testing.TB) {
+	tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
+	o := tr.serve()
+	at := 2 * BlocksPerRegion // there 2 and 3 have the data, 4 and 1 the parities
+	o.write(at, 1)
+	o.write(at+1, 1)
+	tr.pass(second)
+	tr.lose(3)
+	tr.until("3 is stale", func() bool { return tr.inSync(1, 2, 4) })
+	o.write(at+1, 2)
+	tr.pass(second)
+	tr.lose(4)
+	tr.until("4 is stale", func() bool { return tr.inSync(1, 2) })
+	w := tr.giveUp(false, 2)
+	w.held = func(r DiskRequest) bool { return r.Env().Disk == 4 && last(r) }
+	tr.restore(3)
+	tr.restore(4)
+	tr.pass(20 * second)
+	if w.o.Admitting() {
+		tr.mustLackNothing(w)
+	}
+	w.held = nil
+	tr.serves(w)
+	tr.mustLackNothing(w)
+}
+
+func (tr *trace) mustLackNothing(w *tracedOwner) {
+	if n := tr.rightOrLost(w); n != 0 {
+		tr.t.Fatalf("%d blocks are errors though enough disks have them", n)
+	}
+}
+
+// noErrorBeforeAllHaveTheirSay (FORCE_UNC): C is late. What it has is no error meanwhile.
+func noErrorBeforeAllHaveTheirSay(t testing.TB) {
+	tr, _ := leftC(t)
+	w := tr.giveUp(false, diskB)
+	tr.until("A goes on", func() bool { return w.o.State() == OwnerActive })
+	w.o.Read(tr.now, &IO{Token: 999, Offset: BlockBytes, Bytes: BlockBytes})
+	tr.pass(second)
+	if kind := w.done[999].Kind; kind != 0 {
+		t.Fatalf("a read was answered with %d before C was there", kind)
+	}
+}
+
+// oldDataAreNoSource (FORCE_OLD): the operator rather has old data than errors. C keeps its old block, and the parity on A is of the new one: what B
+// had must not be made of these two.
+func oldDataAreNoSource(t testing.TB) {
+	tr := newTrace21(t)
+	o := tr.serve()
+	at := 2 * 2 * BlocksPerRegion / 2 // in region 1 B and C have the data, and A the parity
+	o.write(at, 1)
+	o.write(at+1, 1)
+	tr.pass(second)
+	tr.lose(diskC)
+	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	o.write(at+1, 7)
+	tr.pass(second)
+	w := tr.giveUp(true, diskB)
+	tr.restore(diskC)
+	tr.serves(w)
+	tr.blank(diskB)
+	tr.until("B is filled", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	if got, ok := w.look(at + 1); !ok || got != 1 {
+		t.Fatalf("C's old block reads as %d (%v)", got, ok)
+	}
+	if got, ok := w.look(at); ok && got != 1 {
+		t.Fatalf("B's block reads as %d, a mix of old and new", got)
+	}
+}
+
+// parityBesideHolesIsLost (FORCE_BARE): of RS(4+1) two data blocks of a row are lost. The other two are written, then one of the lost ones: were the
+// parity left as it is, the last one would be made of new and old.
+func parityBesideHolesIsLost(t testing.TB) {
+	tr := newTrace(t, Layout{K: 4, M: 1, UnitBytes: 4096})
+	o := tr.serve()
+	for block := range 4 {
+		o.write(block, 1)
+	}
+	tr.pass(second)
+	w := tr.giveUp(false, 3, 4)
+	tr.blank(3)
+	tr.blank(4)
+	tr.serves(w)
+	tr.until("all are filled", func() bool { return tr.inSync(1, 2, 3, 4, 5) })
+	if n := tr.rightOrLost(w); n != 2 {
+		t.Fatalf("%d blocks are errors, not the two that are lost", n)
+	}
+	w.write(0, 2)
+	w.write(1, 2)
+	w.write(2, 2)
+	if got, ok := w.look(3); ok {
+		t.Fatalf("a block that is lost reads as %d", got)
+	}
+	w.write(3, 2)
+	tr.lose(1)
+	tr.until("disk 1 is stale", func() bool { return tr.inSync(2, 3, 4, 5) })
+	w.mustRead(0, 2) // and the row is whole again
+	tr.restore(1)
+	tr.again(w)
+	for block := range int(tr.v.Size / BlockBytes) { // never written, and unknown all the same
+		w.begin(block, 1)
+		tr.run()
+	}
+	tr.until("all disks are in-sync", func() bool { return tr.inSync(1, 2, 3, 4, 5) })
+	w.o.Scrub(tr.now)
+	tr.until("it has no holes", func() bool { return !tr.v.Holes })
+}
+
+// Of a mirror that is lost but for a stale copy nothing is known. Old data are all that can be had, and only on demand.
+func TestAStaleMirrorIsOldData(t *testing.T) {
+	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
+	o := tr.serve()
+	o.write(0, 1)
+	o.write(1, 1)
+	tr.pass(second)
+	tr.lose(diskB)
+	tr.until("B is stale", func() bool { return tr.inSync(diskA) })
+	o.write(0, 2)
+	tr.pass(second)
+	if _, err := tr.v.Force(DiskSet{diskA}, false); !errors.Is(err, ErrNothingLeft) {
+		t.Fatalf("all of it would be errors: %v", err)
+	}
+	w := tr.giveUp(true, diskA)
+	tr.restore(diskB)
+	tr.serves(w)
+	w.mustRead(0, 1)
+	w.mustRead(1, 1)
+	w.write(0, 3)
+	tr.restore(diskA) // its newer data are not wanted any more
+	tr.heal()
+}
+
+// An empty disk in a lost one's place has no old data: those are on B alone. It may be there before the next owner asks.
+func TestAnEmptyDiskHasNoOldData(t *testing.T) {
+	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
+	o := tr.serve()
+	o.write(0, 1)
+	tr.pass(second)
+	tr.lose(diskB)
+	tr.until("B is stale", func() bool { return tr.inSync(diskA) })
+	o.write(0, 2)
+	tr.pass(second)
+	tr.lose(diskA)
+	v, err := tr.v.Force(DiskSet{diskA}, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tr.set(v)
+	tr.run()
+	o.kill()
+	tr.blank(diskA)
+	tr.restore(diskB)
+	w := tr.takeover()
+	tr.serves(w)
+	w.mustRead(0, 1)
+	tr.heal()
+}
+
+// The owner that has seen C leave knows which blocks C has missed. The next one in the same process goes on with that, and calls nothing else lost.
+func TestOnlyWhatWasMissedIsLost(t *testing.T) {
+	for _, memory := range []bool{false, true} {
+		tr := newTrace21(t)
+		tr.memory = memory
+		o := tr.serve()
+		for block := range 40 {
+			o.write(block, 1)
+		}
+		tr.pass(second)
+		tr.lose(diskC)
+		tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+		o.write(1, 2)
+		tr.pass(second)
+		w := tr.giveUp(false, diskB)
+		tr.restore(diskC)
+		tr.serves(w)
+		want := 20 // B's
+		if memory {
+			want = 1
+		}
+		if n := tr.rightOrLost(w); n != want {
+			t.Errorf("memory %t: %d of 40 blocks are lost, not %d", memory, n, want)
+		}
+	}
+}
+
+// If the disk is back when the volume is taken over, the operator's word is void.
+func TestWhoIsBackInTimeIsNotGivenUp(t *testing.T) {
+	tr, o := leftC(t)
+	o.write(1, 2)
+	tr.pass(second)
+	tr.lose(diskB)
+	tr.pass(second)
+	v, err := tr.v.Force(DiskSet{diskB}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tr.set(v)
+	tr.run()
+	tr.restore(diskB)
+	o.kill()
+	w := tr.serve()
+	w.mustRead(1, 2)
+	if !tr.inSync(diskA, diskB) || tr.v.GoneForGood != nil {
+		t.Fatalf("%+v", tr.v)
+	}
+	tr.heal()
+}
+
+func TestForceIsForWhatLacksDisks(t *testing.T) {
+	tr, _ := leftC(t)
+	if _, err := tr.v.Force(DiskSet{diskC}, false); !errors.Is(err, ErrEnough) {
+		t.Errorf("without a stale disk: %v", err)
+	}
+	if _, err := tr.v.Force(DiskSet{9}, false); !errors.Is(err, ErrSet) {
+		t.Errorf("without a disk that is not its own: %v", err)
+	}
+	if _, err := tr.v.Force(DiskSet{diskA, diskB}, false); !errors.Is(err, ErrNothingLeft) {
+		t.Errorf("without any: %v", err)
+	}
+}

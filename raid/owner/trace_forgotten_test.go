@@ -1,0 +1,319 @@
+package owner_test
+
+import (
+	"testing"
+
+	. "clade/raid"
+	"clade/raid/raidtest"
+)
+
+// Stories of disks that return from a history that Raft has forgotten, and the volume has not gone on with (docs/dev/lost-state.md).
+
+func init() {
+	stories = append(stories, []story{
+		{"VOID", whatWasForgottenIsNotKept},
+		{"VOID", whatAnotherHistoryHasFilledIsNotKept},
+		{"NEXT_EPOCH", lastForgottenEpochIsVoid},
+		{"VOID_SKIPPED", whatADrillHasWrittenIsNotKept},
+		{"BEGUN_TWICE", forgottenEpochIsNotBegunAgain},
+		{"SAME_EPOCH", forgottenEpochHadTheSameNumber},
+		{"STEPS_OUTRANK", forgottenEpochWasLonger},
+		{"KEEP_STALE", staleDiskKeepsWhatItHas},
+	}...)
+}
+
+// onlyAKeepsTwo has a takeover keep the unanswered write of 2, which A alone applies: C is away, and B does not hear of that epoch.
+func onlyAKeepsTwo(t testing.TB, tr *trace, o *tracedOwner) *tracedOwner {
+	t.Helper()
+	o.held = func(r DiskRequest) bool { return r.Env().Disk == diskC }
+	o.begin(0, 2)
+	tr.run()
+	o.kill()
+	tr.lose(diskC)
+	n := tr.takeover()
+	n.held = func(r DiskRequest) bool { return is[*ReqStart](r) && r.Env().Disk == diskB }
+	tr.run()
+	tr.applyOn(diskA)
+	if n.o.State() != OwnerActive || len(n.forward) > 0 {
+		t.Fatalf("not what was to be told: %+v", n.o.Status())
+	}
+	// C was about to be in sync again. By the epoch's first roster A would show that the epoch is forgotten (SAME_EPOCH).
+	r := tr.disk(diskA).Roster()
+	tr.disk(diskA).LearnRoster(&Roster{Epoch: r.Epoch, No: r.No + 1, In: r.In.With(diskC)})
+	return n
+}
+
+// whatWasForgottenIsNotKept (VOID): a takeover keeps 2, which A has, and C, that takes part as well, is away. A applies it. Raft forgets that
+// takeover while A is away, so 2 never was: the volume goes on with B and C, and nobody there knows that A's region 0 has changed.
+func whatWasForgottenIsNotKept(t testing.TB) {
+	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	onlyAKeepsTwo(t, tr, o)
+	n := tr.forget(0, diskA)
+	tr.serves(n)
+	for i := range 4 {
+		n.write(2*BlocksPerRegion+i, 3) // in region 1
+	}
+	tr.heal()
+}
+
+// whatAnotherHistoryHasFilledIsNotKept (VOID): of three copies, B has 2 and 3 of epoch 1, which A and C never had. A goes on without them, and has
+// filled C anew as of
+// 3. Then A and C are given up, and B goes on with its own 2 and 3.
+func whatAnotherHistoryHasFilledIsNotKept(t testing.TB) {
+	tr, o := rostered(t, Layout{K: 1, M: 2, UnitBytes: 4096})
+	o.held = func(r DiskRequest) bool { return r.Env().Disk != diskB }
+	for val := byte(2); val <= 3; val++ {
+		o.begin(0, val)
+		tr.pass(10 * ms)
+	}
+	o.kill()
+	tr.lose(diskB)
+	tr.disk(diskC).Damage()
+	n := tr.takeover()
+	closing := false
+	n.held = func(r DiskRequest) bool {
+		ends := r.Env().Disk == diskC && last(r)
+		closing = closing || ends
+		return r.Env().Disk == diskC && (ends || is[*ReqWipe](r) && n.o.Committed() < 3)
+	}
+	tr.serves(n)
+	n.write(0, 7)
+	n.write(1, 7)
+	tr.until("C is about to be filled", func() bool { return closing })
+	tr.accepted = true
+	n = tr.forget(0, diskA, diskC)
+	tr.serves(n)
+	tr.want = map[int]byte{0: 3, 1: 0}
+	n.mustRead(0, 3)
+	tr.restore(diskC)
+	tr.heal()
+}
+
+// lastForgottenEpochIsVoid (NEXT_EPOCH): all logs come from backups, and know epoch 1 only. All disks have started epoch 2. As in the story of VOID,
+// A alone has started epoch 3, which keeps 2, and is away.
+func lastForgottenEpochIsVoid(t testing.TB) {
+	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	backup := tr.v
+	o.kill()
+	o = tr.serve()
+	tr.pass(second)
+	n := onlyAKeepsTwo(t, tr, o)
+	n.kill()
+	n.pending = nil
+	tr.gone = DiskSet{diskA}
+	v := backup.Clone()
+	v.Epoch, v.Ver = v.NextEpoch(tr.disk(diskB).Fence())-1, tr.v.Ver+1
+	tr.set(v)
+	n = tr.takeover()
+	tr.serves(n)
+	for i := range 4 {
+		n.write(2*BlocksPerRegion+i, 3) // in region 1
+	}
+	tr.heal()
+}
+
+// staleDiskKeepsWhatItHas (KEEP_STALE): C has left before block 1 changed. Then B is lost, and Raft's state with it. To give B up costs what C has
+// missed, not all that it has.
+func staleDiskKeepsWhatItHas(t testing.TB) {
+	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	o.write(1, 1)
+	for i := range 8 {
+		o.write(2*BlocksPerRegion+i, 1) // there B and C have the data
+	}
+	tr.pass(second)
+	tr.lose(diskC)
+	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	o.write(1, 2)
+	tr.pass(second)
+	tr.forget(len(tr.versions)-1, diskB).kill()
+	w := tr.giveUp(false, diskB)
+	tr.serves(w)
+	if n := tr.rightOrLost(w); n != 1 {
+		t.Fatalf("%d blocks are errors, not the one that is lost", n)
+	}
+	tr.blank(diskB)
+	tr.until("B is filled", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.again(w)
+	tr.heal()
+}
+
+// A and C have gone on without B, and C has left as of 2. Then both are given up, and B goes on. The state of that cluster is lost, too: the
+// newest one that is left knows C as stale, but what C has up to 2 is not what B has.
+func TestWhatWasGivenUpStaysSo(t *testing.T) {
+	tr, o := rostered(t, Layout{K: 1, M: 2, UnitBytes: 4096})
+	tr.lose(diskB)
+	tr.until("B is stale", func() bool { return tr.inSync(diskA, diskC) })
+	o.write(0, 7)
+	tr.pass(second)
+	tr.lose(diskC)
+	tr.until("C is stale", func() bool { return tr.inSync(diskA) })
+	old := len(tr.versions) - 1
+	tr.accepted = true
+	n := tr.forget(0, diskA, diskC)
+	tr.serves(n)
+	tr.want = map[int]byte{0: 1}
+	for i := range 4 {
+		n.write(BlocksPerRegion+i, 3) // in region 1
+	}
+	tr.accepted = false
+	tr.serves(tr.forget(old, diskA))
+	tr.heal()
+}
+
+// Raft remembers that C has all up to some time. It was wiped since, and is not filled yet.
+func TestAnEmptiedDiskIsNotStale(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+		o.write(1, 1)
+		tr.lose(diskC)
+		tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+		old := len(tr.versions) - 1
+		closing := false
+		o.held = func(r DiskRequest) bool {
+			ends := r.Env().Disk == diskC && is[*ReqFill](r)
+			closing = closing || ends
+			return ends
+		}
+		tr.disk(diskC).Damage()
+		tr.restore(diskC)
+		tr.until("C is wiped", func() bool { return closing })
+		var away DiskSet
+		if late {
+			away = DiskSet{diskC}
+		}
+		n := tr.forget(old, away...)
+		tr.serves(n)
+		tr.heal()
+	}
+}
+
+// goesOnWithout has the volume go on from a state that does not know the last writes. They are only on disks that are away, and are void. Region 1
+// is written.
+func (tr *trace) goesOnWithout(known *Volume, away ...DiskID) *tracedOwner {
+	tr.want = map[int]byte{0: 1, 1: 1}
+	tr.gone = NewDiskSet(away...)
+	v := known.Clone()
+	v.Ver = tr.v.Ver + 1
+	tr.set(v)
+	n := tr.takeover()
+	tr.serves(n)
+	for i := range 4 {
+		n.write(BlocksPerRegion+i, 3)
+	}
+	return n
+}
+
+// whatADrillHasWrittenIsNotKept (VOID_SKIPPED): B has left a mirror. A cluster is founded from B alone, elsewhere, gets a new disk in A's place, and
+// writes. It is discarded, and B attached at home again, where A has gone on. B's roster is not the first of its epoch, so it does not show that the
+// epoch is forgotten (SAME_EPOCH).
+func whatADrillHasWrittenIsNotKept(t testing.TB) {
+	tr, o := rostered(t, Layout{K: 1, M: 1, UnitBytes: 4096})
+	o.write(1, 1)
+	tr.pass(second)
+	tr.lose(diskB)
+	tr.until("B is stale", func() bool { return tr.inSync(diskA) })
+	home := tr.v
+	tr.accepted = true
+	drill := tr.forget(len(tr.versions)-1, diskA)
+	tr.serves(drill)
+	drill.write(0, 9)
+	atHome := tr.disk(diskA)
+	tr.disks[diskA-1] = raidtest.New(diskA)
+	tr.restore(diskA)
+	tr.until("a new disk is in sync in A's place", func() bool { return tr.inSync(diskA, diskB) })
+	tr.pass(second)
+	tr.applyOn(diskB)
+	drill.kill()
+	drill.pending = nil
+	tr.disks[diskA-1] = atHome
+	n := tr.goesOnWithout(home, diskB)
+	tr.restore(diskB)
+	tr.until("B refuses the owner", func() bool { return n.o.State() == OwnerDead })
+	v := tr.v.Clone()
+	v.Epoch, v.Ver = v.NextEpoch(tr.disk(diskB).Fence())-1, v.Ver+1
+	tr.set(v)
+	tr.serves(tr.takeover())
+	tr.heal()
+}
+
+// forgottenEpochIsNotBegunAgain (BEGUN_TWICE): all logs come from backups, from before the volume's first epoch. The disks have started that.
+func forgottenEpochIsNotBegunAgain(t testing.TB) {
+	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	o.write(1, 1)
+	tr.pass(second)
+	o.kill()
+	o.pending = nil
+	v := tr.versions[0].Clone()
+	v.Ver = tr.v.Ver + 1
+	tr.set(v)
+	n := tr.takeover()
+	tr.pass(second)
+	if n.o.State() != OwnerDead {
+		t.Fatalf("epoch %d begins a second time", tr.v.Epoch)
+	}
+	var fenced Epoch
+	for _, e := range n.events {
+		fenced = max(fenced, e.Fence)
+	}
+	v = tr.v.Clone()
+	v.Epoch, v.Ver = v.NextEpoch(fenced)-1, v.Ver+1
+	tr.set(v)
+	tr.serves(tr.takeover())
+	tr.heal()
+}
+
+// forgottenEpochHadTheSameNumber (SAME_EPOCH): B alone has started epoch 2, and written. All logs come from backups that know epoch 1 only, and B is
+// away: A begins another epoch 2.
+func forgottenEpochHadTheSameNumber(t testing.TB) {
+	for _, later := range []bool{false, true} {
+		tr, o := rostered(t, Layout{K: 1, M: 1, UnitBytes: 4096})
+		o.write(1, 1)
+		tr.pass(second)
+		backup := tr.v
+		o.kill()
+		tr.lose(diskA)
+		o = tr.takeover()
+		tr.serves(o)
+		o.write(0, 9)
+		tr.pass(second)
+		tr.applyOn(diskB)
+		o.kill()
+		o.pending = nil
+		n := tr.goesOnWithout(backup, diskB)
+		if later {
+			n.kill()
+			tr.serves(tr.takeover())
+		}
+		tr.restore(diskB)
+		tr.heal()
+	}
+}
+
+// forgottenEpochWasLonger (STEPS_OUTRANK): the same with three copies. B and C have served the forgotten epoch 2 for longer than A serves the other
+// one. B is refilled while C stays away. The next owner must take A's word, not what B was told in the forgotten epoch.
+func forgottenEpochWasLonger(t testing.TB) {
+	tr, o := rostered(t, Layout{K: 1, M: 2, UnitBytes: 4096})
+	o.write(1, 1)
+	tr.pass(second)
+	backup := tr.v
+	o.kill()
+	tr.lose(diskA)
+	o = tr.takeover()
+	tr.serves(o)
+	tr.writesFor(o, 5, 9)
+	o.kill()
+	o.pending = nil
+	n := tr.goesOnWithout(backup, diskB, diskC)
+	tr.restore(diskB)
+	tr.until("B is refilled", func() bool { return tr.inSync(diskA, diskB) })
+	n.write(0, 2)
+	n.kill()
+	n = tr.takeover()
+	tr.serves(n)
+	if !tr.inSync(diskA, diskB) {
+		t.Fatalf("in sync: %v", tr.v.InSync())
+	}
+	n.mustRead(0, 2)
+	tr.restore(diskC)
+	tr.heal()
+}

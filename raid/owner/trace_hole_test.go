@@ -1,0 +1,152 @@
+package owner_test
+
+import (
+	"testing"
+
+	. "clade/raid"
+)
+
+// part begins a write of a block's first sector.
+func (w *tracedOwner) part(block int, val byte) uint64 {
+	w.tr.tokens++
+	data := make([]byte, SectorBytes)
+	for i := range data {
+		data[i] = val
+	}
+	off := uint64(block) * BlockBytes
+	w.o.Write(w.tr.now, &IO{Token: w.tr.tokens, Offset: off, Bytes: SectorBytes, Data: data, Req: ReqHeader{AgeUs: uint32(val), Header: headerOf(off, SectorBytes)}})
+	return w.tr.tokens
+}
+
+// A write of a part of a lost block needs the rest: it fails at once, whatever else goes on.
+func TestAPartOfALostBlockCannotBeWritten(t *testing.T) {
+	for _, m := range []int{1, 3} {
+		tr := newTrace(t, Layout{K: 1, M: m, UnitBytes: 4096})
+		o := tr.serve()
+		for block := range 9 {
+			o.write(block, 1)
+		}
+		tr.pass(second)
+		for d := DiskID(2); int(d) <= m+1; d++ {
+			tr.lose(d)
+		}
+		tr.until("the others are stale", func() bool { return tr.inSync(diskA) })
+		o.write(0, 2)
+		tr.pass(second)
+		w := tr.giveUp(true, diskA)
+		tr.blank(diskB)
+		tr.serves(w)
+		for step := range 60 {
+			if step == 3 {
+				for d := DiskID(1); int(d) <= m+1; d++ {
+					if d != diskB {
+						tr.blank(d)
+					}
+				}
+			}
+			for block := range 3 {
+				token := w.part(block, 3)
+				tr.pass(second)
+				if kind := w.done[token].Kind; kind != DoneUnreadable {
+					t.Fatalf("1+%d, step %d, block %d: it ended with %d: %+v", m, step, block, kind, w.o.Status())
+				}
+			}
+		}
+	}
+}
+
+// joinsAlone is half of a mirror that is being filled again when the other half is lost for good: it has taken part in everything since, and knows
+// that.
+func joinsAlone(t *testing.T, writes int) (tr *trace, commit Seq) {
+	tr = newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
+	o := tr.serve()
+	o.write(0, 1)
+	tr.pass(second)
+	tr.lose(diskB)
+	tr.until("B is stale", func() bool { return tr.inSync(diskA) })
+	o.write(0, 2)
+	tr.pass(second)
+	o.shelve = func(c VolumeCommand) bool { return c.Kind == CmdInSync }
+	tr.restore(diskB)
+	tr.pass(10 * second)
+	for i := range writes {
+		o.write(1, byte(i))
+		tr.pass(30 * ms)
+	}
+	tr.pass(second)
+	return tr, o.o.Committed()
+}
+
+// A disk that was being filled has heard of more commits than of those that it is stale as of. No seq below them may be given anew.
+func TestSeqsGoOnAboveWhatAJoiningDiskHasHeard(t *testing.T) {
+	tr, commit := joinsAlone(t, 9)
+	w := tr.giveUp(true, diskA)
+	tr.serves(w)
+	if at := w.o.Committed(); at < commit {
+		t.Fatalf("B knows that %d is committed, and seqs go on at %d", commit, at+1)
+	}
+}
+
+// A disk that comes back wiped has heard of more commits than there are now. What it owes is counted from its new beginning, or the volume would
+// stand still when the disk's quota is used up.
+func TestAWipedDiskOwesWhatItIsSentSince(t *testing.T) {
+	tr, commit := joinsAlone(t, 600)
+	tr.blank(diskB)
+	tr.lose(diskB) // nobody is left who knows that
+	w := tr.giveUp(true, diskA)
+	tr.blank(diskB)
+	tr.serves(w)
+	tr.restore(diskA)
+	tr.until("A is filled", func() bool { return tr.inSync(diskA, diskB) })
+	if at := w.o.Committed(); at >= commit {
+		t.Fatalf("seqs go on at %d, above %d", at, commit)
+	}
+	for i := range 500 {
+		w.write(i%7, byte(i))
+		tr.pass(30 * ms)
+	}
+}
+
+// Of RS(2+2) disk 3 has missed the least, and its connection breaks again and again. Disk 4 needs longer to be filled than disk 3 is there. It must
+// not have to begin anew each time, or the volume would never take writes.
+func TestADiskThatComesAndGoesHoldsUpNobody(t *testing.T) {
+	tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
+	o := tr.serve()
+	o.write(0, 1)
+	o.write(1, 1)
+	tr.pass(second)
+	for _, d := range []DiskID{4, 3} {
+		tr.lose(d)
+		tr.until("it is stale", func() bool { return !tr.inSync(d) })
+		o.write(0, 2)
+		o.write(1, byte(d))
+		tr.pass(second)
+	}
+	w := tr.giveUp(false, 2)
+	began, tries := int64(0), 0
+	w.held = func(r DiskRequest) bool {
+		if !last(r) || r.Env().Disk == 3 {
+			return last(r)
+		}
+		n := 0
+		for _, e := range w.events {
+			if e.Kind == EventRejoin && e.Disk == 4 {
+				n++
+			}
+		}
+		if n != tries {
+			tries, began = n, tr.now
+		}
+		return tr.now-began < 20*second
+	}
+	tr.restore(4)
+	for end := tr.now + 300*second; tr.now < end && !w.o.Admitting(); tr.pass(5 * second) {
+		tr.restore(3)
+		tr.pass(2 * second)
+		tr.lose(3)
+	}
+	if !w.o.Admitting() {
+		t.Fatalf("not after five minutes, and %d attempts to fill disk 4: %+v", tries, w.o.Status())
+	}
+	tr.rightOrLost(w)
+}

@@ -1,0 +1,125 @@
+package owner_test
+
+import (
+	"testing"
+
+	. "clade/raid"
+)
+
+func init() {
+	stories = append(stories, story{"FORCE_WITNESS", oldParitiesAreNoWitnesses})
+}
+
+// TestAnInterruptedResyncIsRemembered: the owner's term ends while it refills C, and its node owns the volume again. The new owner knows from the
+// last one what C lacks, also what had not been copied yet.
+func TestAnInterruptedResyncIsRemembered(t *testing.T) {
+	tr, w := leftC(t)
+	tr.memory = true
+	w.write(0, 2)
+	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqFill](r) }
+	tr.restore(diskC)
+	tr.until("C is being filled", func() bool { return w.fills() > 0 })
+	w.write(20, 3)
+	w.o.Release(tr.now)
+	tr.until("the owner has released the volume", func() bool { return w.o.State() == OwnerDead && tr.v.Released == tr.v.Epoch })
+	w = tr.takeover()
+	tr.returnsC(w, 0, 10)
+}
+
+// TestLostWhileADiskWasAway: the volume was forced once, so it may have holes. A's block is corrupt and read while B is away: that is an error. When
+// B is back the block can be rebuilt, and a write of B's block must not take the parity for lost.
+func TestLostWhileADiskWasAway(t *testing.T) {
+	tr := newTrace21(t)
+	tr.v.Holes = true
+	w := tr.serve()
+	w.write(0, 1)
+	w.write(1, 2)
+	tr.pass(second)
+	for _, m := range tr.disks {
+		tr.applyOn(m.ID())
+	}
+	w.kill()
+	w = tr.serve() // with an empty cache
+	tr.lose(diskB)
+	tr.until("B is stale", func() bool { return tr.inSync(diskA, diskC) })
+	tr.disk(diskA).Spoil(0)
+	if _, ok := w.look(0); ok {
+		t.Fatal("a block is read that is corrupt")
+	}
+	tr.restore(diskB)
+	tr.until("B is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	w.begin(1, 3)
+	tr.pass(second)
+	w.mustRead(1, 3)
+	w.mustRead(0, 1)
+}
+
+// TestALostDiskThatIsBackReplacesNone: C is stale, B was given up and is back, but A is away. A alone may have writes that were answered.
+func TestALostDiskThatIsBackReplacesNone(t *testing.T) {
+	tr, _ := leftC(t)
+	v, err := tr.v.Force(DiskSet{diskB}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	v.Epoch, v.Active = v.Epoch+1, false
+	for _, f := range []DiskSet{{diskB}, {diskA}, {diskA, diskB}} {
+		_, err := v.Apply(VolumeCommand{Kind: CmdActivate, Epoch: v.Epoch, Ver: v.Ver, F: f, End: 9})
+		if ok := f.Has(diskA); ok != (err == nil) {
+			t.Errorf("the volume goes on with disks %v: %v", f, err)
+		}
+	}
+}
+
+// oldParitiesAreNoWitnesses (FORCE_WITNESS): of RS(2+2) the disks 3 and 4 are stale as of the same batch, then disk 2's block changes, of which no
+// other disk has anything. Disk 2 is lost for good. The parity on 3 is called lost, and that on 4 must not give the old block, whichever owner fills
+// it.
+func oldParitiesAreNoWitnesses(t testing.TB) {
+	for _, another := range []bool{false, true} {
+		tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
+		o := tr.serve()
+		o.write(0, 1)
+		o.write(1, 1)
+		tr.pass(second)
+		tr.lose(3)
+		tr.lose(4)
+		tr.until("both are stale", func() bool { return tr.inSync(1, 2) })
+		o.held = func(r DiskRequest) bool { return r.Env().Disk == 1 } // it does not hear that this is committed
+		o.write(1, 2)
+		w := tr.giveUp(false, 2)
+		tr.restore(3)
+		tr.serves(w)
+		if another {
+			w.kill()
+			w = tr.serve()
+		}
+		tr.restore(4)
+		tr.until("both are filled", func() bool { return tr.inSync(1, 3, 4) })
+		tr.rightOrLost(w)
+	}
+}
+
+// TestAHalfFilledParityIsNoWitness is the same for what batches have brought disk 4 while it was being filled: it is older than the block that is
+// lost.
+func TestAHalfFilledParityIsNoWitness(t *testing.T) {
+	tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
+	o := tr.serve()
+	o.write(0, 1)
+	o.write(1, 1)
+	tr.pass(second)
+	tr.lose(3)
+	tr.lose(4)
+	tr.until("both are stale", func() bool { return tr.inSync(1, 2) })
+	o.write(0, 2)
+	o.mute = func(r *DiskReply) bool { return r.Disk == 4 && r.Kind == RepFilled }
+	tr.restore(4)
+	tr.until("4 takes part", func() bool { return o.o.Status().Joining.Has(4) })
+	tr.pass(second)
+	o.write(1, 2)
+	tr.pass(second)
+	o.held = func(r DiskRequest) bool { return r.Env().Disk != 2 }
+	o.write(1, 3)
+	w := tr.giveUp(false, 2)
+	tr.restore(3)
+	tr.until("all are filled", func() bool { return tr.inSync(1, 3, 4) })
+	tr.rightOrLost(w)
+}

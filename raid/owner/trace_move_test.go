@@ -1,0 +1,200 @@
+package owner_test
+
+import (
+	"slices"
+	"testing"
+
+	. "clade/raid"
+	"clade/raid/raidtest"
+)
+
+// Stories of shards that move to another disk while the volume is served (A.6).
+
+func init() {
+	stories = append(stories,
+		story{"T1", writesGoToTheTwin},
+		story{"T2", whatIsOnItsWayIsNotCopied},
+		story{"T3", nothingMovesHalfCopied},
+		story{"T4", theTwinOfADiskThatWasAway},
+		story{"T5", aTwinIsNoneOfK},
+		story{"T7", theNewDiskDiesAtTheExchange},
+		story{"T9", theDiskThatCameBackAsNew},
+		story{"T14", whatCannotBeReadDoesNotMove})
+}
+
+const diskD DiskID = 4
+
+// moves begins an epoch in which C's shard has a twin on disk D, which is new to the volume.
+func (tr *trace) moves(gen uint64) *tracedOwner {
+	v := tr.v.Clone()
+	if len(tr.disks) < int(diskD) {
+		tr.disks = append(tr.disks, raidtest.New(diskD))
+	}
+	if v.Member(diskD) == nil {
+		v.Members = append(v.Members, Member{Disk: diskD, InSync: true, Came: v.Epoch + 1})
+	}
+	v.Twins, v.Copied = []Twin{{Extent: 0, Position: 2, Placement: Placement{Disk: diskD, Gen: gen}}}, 0
+	tr.set(v)
+	return tr.takeover()
+}
+
+// moving is a volume with data in both regions, of which a shard moves. Its owner is active. Nothing comes to rest before the copies of these regions
+// have ended, but for those that are held.
+func moving(t testing.TB, held ...uint32) (*trace, *tracedOwner) {
+	tr := newTrace21(t)
+	w := tr.serve()
+	for _, block := range []int{0, 1, 2, 3, 2 * BlocksPerRegion, 2*BlocksPerRegion + 1} {
+		w.write(block, byte(10+block%7))
+	}
+	tr.pass(second)
+	w.kill()
+	w = tr.moves(2)
+	w.held = func(r DiskRequest) bool {
+		f, ok := r.(*ReqFill)
+		return ok && f.Disk == diskD && slices.Contains(held, f.Region)
+	}
+	tr.run()
+	if w.o.State() != OwnerActive {
+		t.Fatalf("epoch %d does not become active: %+v", tr.v.Epoch, w.o.Status())
+	}
+	return tr, w
+}
+
+// handOver has an owner release the volume to itself. The next epoch begins with the exchange if all is copied. If that epoch does not become active, the
+// one after it has the former places.
+func (tr *trace) handOver(w *tracedOwner) *tracedOwner {
+	w.o.Release(tr.now)
+	tr.until("it is released", func() bool { return tr.v.Released == tr.v.Epoch })
+	w.kill()
+	if tr.v.Full() {
+		v := tr.v.Clone()
+		v.Exchange()
+		tr.set(v)
+	}
+	w = tr.takeover()
+	tr.until("the next epoch is active, or given up", func() bool { return w.o.State() != OwnerFencing })
+	if tr.v.Swapped {
+		w.kill()
+		v := tr.v.Clone()
+		v.Exchange()
+		tr.set(v)
+		w = tr.takeover()
+		tr.until("the former places are back", func() bool { return w.o.State() == OwnerActive })
+	}
+	return w
+}
+
+// moved hands over when all is copied, and lets the volume live from the new place: without A, D's blocks are needed.
+func (tr *trace) moved(w *tracedOwner) {
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	w = tr.handOver(w)
+	if tr.v.Extents[0].Shards[2].Disk != diskD || tr.v.Member(diskC) != nil || len(tr.v.Twins) > 0 {
+		tr.t.Fatalf("after the exchange: %+v", tr.v)
+	}
+	tr.livesWithoutA(w)
+}
+
+func (tr *trace) livesWithoutA(w *tracedOwner) {
+	tr.lose(diskA)
+	tr.until("A is out", func() bool { return !tr.v.Member(diskA).InSync })
+	w.kill() // the next owner has an empty cache
+	w = tr.takeover()
+	tr.until("an owner without A is active", func() bool { return w.o.State() == OwnerActive && w.o.AdmittingReads() })
+	for block, want := range tr.want {
+		var got byte
+		token := tr.tokens + 1
+		w.read(block)
+		tr.until("a block is read", func() (ok bool) { got, ok = w.answer(token); return ok })
+		if got != want {
+			tr.t.Fatalf("without A block %d reads as %d, not %d", block, got, want)
+		}
+	}
+	tr.heal()
+}
+
+func TestAShardMoves(t *testing.T) {
+	tr, w := moving(t)
+	w.write(2, 40)
+	tr.moved(w)
+}
+
+// writesGoToTheTwin (T1): a block is written after its region was copied.
+func writesGoToTheTwin(t testing.TB) {
+	tr, w := moving(t)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	w.write(0, 50)
+	w.write(2*BlocksPerRegion, 51)
+	tr.moved(w)
+}
+
+// whatIsOnItsWayIsNotCopied (T2): D falls out with a Fill in its queue, and the next owner goes on after the regions that are full.
+func whatIsOnItsWayIsNotCopied(t testing.TB) {
+	tr, w := moving(t, 1)
+	tr.pass(15 * second)
+	if n := tr.v.Copied; n > 1 {
+		t.Logf("%d regions count, though one is on its way", n)
+	}
+	w.kill()
+	w = tr.serve()
+	tr.moved(w)
+}
+
+// nothingMovesHalfCopied (T3): the owner hands over for some other reason.
+func nothingMovesHalfCopied(t testing.TB) {
+	tr, w := moving(t, 0, 1)
+	tr.pass(second)
+	w = tr.handOver(w)
+	tr.livesWithoutA(w)
+}
+
+// theTwinOfADiskThatWasAway (T4): D misses a write for the twin, and is in sync again.
+func theTwinOfADiskThatWasAway(t testing.TB) {
+	tr, w := moving(t)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	tr.lose(diskD)
+	tr.until("D is out", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	w.write(0, 60)
+	w.write(2*BlocksPerRegion+1, 61)
+	tr.restore(diskD)
+	tr.until("D is back", func() bool { return tr.inSync(diskA, diskB, diskC, diskD) })
+	tr.moved(w)
+}
+
+// theNewDiskDiesAtTheExchange (T7): C, complete until now, is not given up for it.
+func theNewDiskDiesAtTheExchange(t testing.TB) {
+	tr, w := moving(t)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	tr.lose(diskD)
+	before := tr.now
+	w = tr.handOver(w)
+	if wait := tr.now - before; wait > second {
+		t.Fatalf("initiators waited for %d ms", wait/ms)
+	}
+	if tr.v.Extents[0].Shards[2].Disk != diskC {
+		t.Fatal("C's shard was given up for that of a disk that is away")
+	}
+	tr.livesWithoutA(w)
+}
+
+// theDiskThatCameBackAsNew (T9): D is cut off while a write is on its way to its twin. The write is answered without D, and the owner dies before any
+// disk hears that it has committed. The next epoch begins another round, with D as a new disk.
+func theDiskThatCameBackAsNew(t testing.TB) {
+	tr, w := moving(t)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskD || is[*ReqCommit](r) }
+	token := w.begin(0, 70)
+	tr.run()
+	tr.lose(diskD)
+	tr.until("it is answered without D", func() bool { return w.acked(token) })
+	w.mustAck(token, 0, 70)
+	w.kill()
+	v := tr.v.Clone()
+	v.Members, v.Twins, v.Copied = v.Members[:3], nil, 0
+	tr.set(v)
+	tr.disks[diskD-1] = raidtest.New(diskD)
+	tr.restore(diskD)
+	w = tr.moves(3)
+	tr.until("the next epoch is active", func() bool { return w.o.State() == OwnerActive })
+	w.mustRead(0, 70)
+	tr.moved(w)
+}

@@ -1,0 +1,279 @@
+package owner_test
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	. "clade/raid"
+	. "clade/raid/owner"
+	"clade/raid/raidtest"
+)
+
+// Stories of a volume that gets another layout while it is served (A.6).
+
+func init() {
+	stories = append(stories,
+		story{"T16", writesGoToTheOtherLayout},
+		story{"T17", aNeighbourCannotBeRead},
+		story{"LOST_BY_TURNS", twoNeighboursCannotBeRead},
+		story{"T18", theOtherLayoutOfADiskThatWasAway},
+		story{"UNUSED_LOST", whatHasNoAddressIsNeverLost},
+		story{"RECODE_UNSURE", anUnsureVolumeCopiesAnew})
+}
+
+// lastBlock is the last one of the stories' volume. With three data shards its row has two blocks without an address.
+const lastBlock = 4*BlocksPerRegion - 1
+
+// recoding is a volume with data at both ends whose owner has begun to give it the layout k+m, on further disks from D on.
+func recoding(t testing.TB, k, m int) (*trace, *tracedOwner) {
+	tr := newTrace21(t)
+	w := tr.serve()
+	for _, block := range []int{0, 1, 2, 3, lastBlock} {
+		w.write(block, byte(10+block%7))
+	}
+	tr.pass(second)
+	for _, d := range tr.v.Disks() {
+		tr.applyOn(d)
+	}
+	w.kill()
+	v := tr.v.Clone()
+	v.Recoding.Layout = Layout{K: k, M: m, UnitBytes: BlockBytes}
+	for pos := range k + m {
+		d := diskD + DiskID(pos)
+		tr.disks = append(tr.disks, raidtest.New(d))
+		v.Members = append(v.Members, Member{Disk: d, InSync: true, Came: v.Epoch + 1})
+		v.Twins = append(v.Twins, Twin{Position: pos, Placement: Placement{Disk: d, Gen: 2}, Regions: v.Extents[0].As(v.Layout, v.Recoding.Layout).Regions})
+	}
+	tr.set(v)
+	return tr, tr.serve()
+}
+
+// anew ends an owner's process. The next one has an empty cache.
+func (tr *trace) anew(w *tracedOwner) *tracedOwner {
+	w.kill()
+	v := tr.v.Clone()
+	v.Recoding.Halted = false
+	tr.set(v)
+	return tr.serve()
+}
+
+// recoded hands over when all is copied. The new layout then has every acknowledged write, and parities that fit.
+func (tr *trace) recoded(w *tracedOwner) {
+	want := tr.v.Recoding.Layout
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	if w = tr.handOver(w); tr.v.Layout != want || tr.v.Member(diskA) != nil || len(tr.v.Twins) > 0 || tr.v.Moved != 2 {
+		tr.t.Fatalf("after the exchange: %+v", tr.v)
+	}
+	for block, val := range tr.want {
+		w.mustRead(block, val)
+	}
+	tr.check(w)
+}
+
+// A block is written after its region was copied, by an owner that has to read the others of its new row first (T16).
+func writesGoToTheOtherLayout(t testing.TB) {
+	for _, l := range []Layout{{K: 3, M: 1}, {K: 1, M: 2}, {K: 2, M: 0}, {K: 5, M: 2}} {
+		tr, w := recoding(t, l.K, l.M)
+		tr.until("all is copied", func() bool { return tr.v.Full() })
+		w = tr.anew(w)
+		w.write(0, 77)
+		w.write(lastBlock, 78)
+		w.write(lastBlock-2*BlocksPerRegion, 79)
+		tr.recoded(w)
+	}
+}
+
+// Block 2 cannot be read, and shares its new row with block 0. That can still be written, but only when Raft knows that its region is to be copied
+// again (T17): the first owner dies before.
+func aNeighbourCannotBeRead(t testing.TB) {
+	tr, w := recoding(t, 3, 1)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	w = tr.anew(w)
+	tr.disk(diskA).Spoil(1)
+	tr.disk(diskC).Spoil(1)
+	w.shelve = func(c VolumeCommand) bool { return c.Kind == CmdCopied }
+	token := w.begin(0, 77)
+	if tr.pass(second); w.acked(token) {
+		t.Fatal("the write has left out twins that Raft counts as full")
+	}
+	w = tr.anew(w)
+	token = w.begin(0, 78)
+	tr.pass(second)
+	w.mustAck(token, 0, 78)
+	if tr.pass(90 * second); tr.v.Full() || w.o.Status().Move.Unreadable != 1 {
+		t.Fatalf("block 2 is not copied, and %d regions count as full: %+v", tr.v.Copied, w.o.Status().Move)
+	}
+	tr.disk(diskA).Mend()
+	tr.disk(diskC).Mend()
+	tr.pass(70 * second)
+	tr.recoded(w)
+}
+
+// A disk of the new layout misses a write. Its resync leaves that out, so the copying goes over the volume once more, and takes only what has
+// changed (T18).
+func theOtherLayoutOfADiskThatWasAway(t testing.TB) {
+	tr, w := recoding(t, 3, 1)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	tr.lose(diskD)
+	tr.until("D is out", func() bool { return !tr.v.Member(diskD).InSync })
+	w.write(0, 77)
+	tr.restore(diskD)
+	tr.until("D is back", func() bool { return tr.v.Member(diskD).InSync })
+	tr.pass(20 * second)
+	w.kill()
+	v := tr.v.Clone()
+	v.Recoding.Halted = false
+	tr.set(v)
+	w = tr.takeover()
+	w.held = func(r DiskRequest) bool {
+		if f, ok := r.(*ReqFill); ok && f.Region > 0 {
+			t.Fatalf("region %d has not changed, and is copied again", f.Region)
+		}
+		return false
+	}
+	tr.recoded(w)
+}
+
+// A cluster that is founded anew from an older state does not know what disks have missed since.
+func anUnsureVolumeCopiesAnew(t testing.TB) {
+	tr, _ := recoding(t, 3, 1)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	v := tr.v.Refound(Found{})
+	v.Epoch++
+	v, err := v.Apply(VolumeCommand{Kind: CmdActivate, Epoch: v.Epoch, Ver: v.Ver, F: v.Disks()})
+	if err != nil || v.Copied > 0 {
+		t.Fatalf("%v: %+v", err, v)
+	}
+}
+
+// A disk is refilled while no other can read the region at the end of an extent. Of its blocks only those are lost that a host can write again.
+func whatHasNoAddressIsNeverLost(t testing.TB) {
+	tr, w := recoding(t, 3, 1)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	tr.handOver(w)
+	tr.lose(diskD)
+	tr.until("D is out", func() bool { return !tr.v.Member(diskD).InSync })
+	tr.disks[diskD-1] = raidtest.New(diskD)
+	tr.disk(diskD).Damage()
+	tr.disk(diskD+1).SpoilPage(0, 1)
+	lost := 0
+	tr.owners[len(tr.owners)-1].held = func(r DiskRequest) bool {
+		if f, ok := r.(*ReqFill); ok {
+			lost += len(slices.DeleteFunc(slices.Clone(f.Blocks), func(b Block) bool { return !b.Lost() }))
+		}
+		return false
+	}
+	tr.restore(diskD)
+	if tr.until("D is back", func() bool { return tr.v.Member(diskD).InSync }); lost != (BlocksPerRegion+2)/3 {
+		t.Fatalf("%d blocks are lost of a region whose rows have %d blocks with an address", lost, BlocksPerRegion)
+	}
+}
+
+// However many disks of the new layout fail, the volume takes writes. One of the old layout may fail as ever, and the copying does without it.
+func TestAVolumeDoesNotDependOnItsNextLayout(t *testing.T) {
+	tr, w := recoding(t, 3, 1)
+	for _, d := range tr.v.Disks().Minus(DiskSet{diskB, diskC}) {
+		tr.lose(d)
+	}
+	tr.until("only B and C are left", func() bool { return tr.inSync(diskB, diskC) })
+	w.write(1, 77)
+	for _, d := range TwinDisks(tr.v.Twins) {
+		tr.restore(d)
+	}
+	tr.until("the new disks are back", func() bool { return len(tr.v.InSync()) == 6 })
+	tr.recoded(tr.anew(w))
+}
+
+// An exchange can be taken back, whatever the sizes are.
+func TestAnExchangeOfLayoutsKeepsAllAddresses(t *testing.T) {
+	for k := 1; k < 9; k++ {
+		tr, _ := recoding(t, k, 1)
+		v := tr.v.Clone()
+		v.Exchange()
+		if x := &v.Extents[0]; x.MiB(v.Layout) != 4 || int(x.Unused) >= k || len(x.Shards) != k+1 {
+			t.Errorf("k = %d: %+v", k, x)
+		}
+		if v.Exchange(); !reflect.DeepEqual(v, tr.v) {
+			t.Errorf("k = %d: %+v, want %+v", k, v, tr.v)
+		}
+	}
+}
+
+// Blocks 2 and 3 share a row, and neither can be read. Without a parity, the failed read of one tells nothing of the other. Block 0 has both
+// beside it in its new row, and can still be written (T17).
+func twoNeighboursCannotBeRead(t testing.TB) {
+	tr, w := recoding(t, 4, 1)
+	tr.lose(diskC)
+	tr.until("C is out", func() bool { return !tr.v.Member(diskC).InSync })
+	v := tr.v.Clone()
+	v.Member(diskC).Stale = 0 // nothing is awaited of it
+	tr.set(v)
+	w = tr.anew(w)
+	tr.disk(diskA).Spoil(1)
+	tr.disk(diskB).Spoil(1)
+	reads := 0
+	w.held = func(r DiskRequest) bool {
+		if _, ok := r.(*ReqRead); ok {
+			reads++
+		}
+		return reads > 100 // or the story would never end
+	}
+	token := w.begin(0, 77)
+	tr.pass(second)
+	w.mustAck(token, 0, 77)
+}
+
+// A scrub that an operator waits for is not taken for finished when the exchange has replaced the shards that it was to read.
+func TestAScrubGoesOnWithAnotherLayout(t *testing.T) {
+	tr, w := recoding(t, 4, 1)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	tr.scrub = ScrubStatus{Total: 2, Left: 2, Asked: 3}
+	w = tr.handOver(w)
+	tr.until("the pass is over", func() bool { return w.o.Status().Scrub.Left == 0 })
+	if s := w.o.Status().Scrub; s.Asked != 4 || w.count(EventScrubbed) != 1 {
+		t.Errorf("%+v after %d passes", s, w.count(EventScrubbed))
+	}
+}
+
+// An exchange has 0.3 s, so a turn must not go through all shards once for each disk that has yet to report.
+func TestAnExchangeIsNoSlowerWithManyDisks(t *testing.T) {
+	const disks = 64
+	v := &Volume{ID: 1, Layout: Layout{K: 1, UnitBytes: BlockBytes}, Epoch: 2, Owner: 1}
+	v.Recoding.Layout = Layout{K: 2, UnitBytes: BlockBytes}
+	for i := range disks {
+		v.Members = append(v.Members, Member{Disk: DiskID(i + 1), InSync: true})
+		v.Extents = append(v.Extents, Extent{Regions: 2, Shards: []Placement{{Disk: DiskID(i + 1)}}})
+		for pos := range 2 {
+			v.Twins = append(v.Twins, Twin{Extent: uint32(i), Position: pos, Placement: Placement{Disk: DiskID(pos + 1), Gen: 2}, Regions: 1})
+		}
+	}
+	v.Exchange()
+	o := New(Config{Node: 1}, v, 0)
+	if n := testing.AllocsPerRun(1, func() { o.Turn() }); n >= disks || o.State() != OwnerFencing {
+		t.Errorf("%v allocations in a turn, state %v", n, o.State())
+	}
+}
+
+// With fewer data shards the volume has more regions, as if it had grown. But the pass has read none of them.
+func TestAScrubReadsAllOfAnotherLayout(t *testing.T) {
+	tr, w := recoding(t, 1, 1)
+	tr.until("all is copied", func() bool { return tr.v.Full() })
+	w.kill()
+	v := tr.v.Clone()
+	v.Exchange()
+	tr.set(v)
+	tr.scrub = ScrubStatus{Next: 1, Total: 2, Left: 1}
+	w = tr.takeover()
+	read := map[uint32]bool{}
+	w.held = func(r DiskRequest) bool {
+		if q, ok := r.(*ReqRead); ok {
+			read[q.First/BlocksPerRegion] = true
+		}
+		return false
+	}
+	tr.until("the pass is over", func() bool { return w.count(EventScrubbed) == 1 })
+	if !read[0] || !read[3] {
+		t.Errorf("regions 0 and 3 have data, and these were read: %v", read)
+	}
+}

@@ -1,0 +1,153 @@
+package owner_test
+
+import (
+	"slices"
+	"testing"
+
+	. "clade/raid"
+)
+
+// A block cannot be read although all in-sync disks have answered: A has a bad sector, and B is away.
+
+func init() {
+	stories = append(stories, story{"AWAY_IS_LOST", aDiskThatIsAwayIsWaitedFor}, story{"AWAITED_FOR_EVER", hostsAreToldInTime})
+}
+
+// badWithoutB brings a volume to that state. Its owner has nothing in its cache.
+func badWithoutB(t testing.TB) (*trace, *tracedOwner) {
+	tr := newTrace21(t)
+	w := tr.serve()
+	w.write(0, 1)
+	w.write(1, 2)
+	w.write(2, 3)
+	tr.pass(second)
+	tr.applyOn(diskA)
+	w.kill()
+	tr.lose(diskB)
+	w = tr.takeover()
+	tr.until("the volume goes on without B", func() bool { return w.o.State() == OwnerActive })
+	tr.disk(diskA).Spoil(0)
+	return tr, w
+}
+
+// ends returns how a request ends that needs no time.
+func (w *tracedOwner) ends(token uint64) DoneKind {
+	w.tr.pass(10 * ms)
+	return w.done[token].Kind
+}
+
+// aDiskThatIsAwayIsWaitedFor: hosts are told nothing, and so ask again until B is back. Reads and writes of other rows go on.
+func aDiskThatIsAwayIsWaitedFor(t testing.TB) {
+	tr, w := badWithoutB(t)
+	for range 3 {
+		w.read(0)
+		if kind := w.ends(tr.tokens); kind != DoneDropped {
+			t.Fatalf("the read of a block that B can rebuild ends as %d", kind)
+		}
+		if kind := w.ends(w.begin(1, 9)); kind != DoneDropped { // its parity needs what A cannot read
+			t.Fatalf("a write beside it ends as %d", kind)
+		}
+		tr.pass(5 * second)
+	}
+	if s := w.o.Status().Awaited; s.Blocks != 1 || !slices.Equal(s.Disks, DiskSet{diskB}) {
+		t.Fatalf("status: %+v", s)
+	}
+	w.mustRead(2, 3)
+	w.write(4, 5)
+	tr.restore(diskB)
+	tr.until("B is in sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	w.mustRead(0, 1)
+	w.write(1, 9)
+	if s := w.o.Status().Awaited; s.Blocks != 0 {
+		t.Fatalf("status when B is back: %+v", s)
+	}
+	tr.heal()
+}
+
+// hostsAreToldInTime (AWAITED_FOR_EVER): B stays away for longer than a host waits before it gives up the whole device. Meanwhile the volume's state
+// changes for another reason.
+func hostsAreToldInTime(t testing.TB) {
+	tr, w := badWithoutB(t)
+	began := tr.now
+	ask := func() (read, write DoneKind) {
+		tr.tokens++
+		id := tr.tokens
+		w.o.Read(tr.now, &IO{Token: id, Bytes: BlockBytes})
+		read = w.ends(id)
+		return read, w.ends(w.begin(1, 9)) // its parity needs what A cannot read
+	}
+	for tr.now < began+180*second {
+		want := DoneDropped
+		if tr.now >= began+120*second {
+			want = DoneUnreadable
+		}
+		if read, write := ask(); read != want || write != want {
+			t.Fatalf("after %d s the read ends as %d, and the write beside it as %d", (tr.now-began)/second, read, write)
+		}
+		if tr.now >= began+60*second && tr.now < began+65*second {
+			v := tr.v.Clone()
+			v.Ver++
+			tr.set(v)
+		}
+		tr.pass(5 * second)
+	}
+	w.mustRead(2, 3)
+	tr.restore(diskB)
+	tr.until("B is in sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	w.mustRead(0, 1)
+	w.write(1, 9)
+	tr.heal()
+}
+
+// TestABlankDiskEndsTheWait: B is lost for good, and replaced. Now it is an error, as no disk has the block any more.
+func TestABlankDiskEndsTheWait(t *testing.T) {
+	tr, w := badWithoutB(t)
+	w.read(0)
+	if kind := w.ends(tr.tokens); kind != DoneDropped {
+		t.Fatalf("the read ends as %d while B is away", kind)
+	}
+	tr.blank(diskB)
+	tr.pass(second)
+	if _, ok := w.look(0); ok {
+		t.Fatal("a block is read that no disk has")
+	}
+	w.mustRead(2, 3)
+}
+
+// TestAWriteEndsTheWait: the host overwrites the block, which heals the sector.
+func TestAWriteEndsTheWait(t *testing.T) {
+	tr, w := badWithoutB(t)
+	delete(tr.want, 0)
+	w.read(0)
+	if kind := w.ends(tr.tokens); kind != DoneDropped {
+		t.Fatalf("the read ends as %d while B is away", kind)
+	}
+	both := []uint64{w.begin(0, 7), w.begin(1, 8)} // together they need nothing old
+	tr.pass(second)
+	w.mustAck(both[0], 0, 7)
+	w.mustAck(both[1], 1, 8)
+	w.mustRead(0, 7)
+	if s := w.o.Status().Awaited; s.Blocks != 0 {
+		t.Fatalf("status: %+v", s)
+	}
+	tr.heal()
+}
+
+// TestWhatADiskHasMissedIsNotAwaited: B was away when the only other copy of a block changed, so its return helps nobody.
+func TestWhatADiskHasMissedIsNotAwaited(t *testing.T) {
+	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
+	w := tr.serve()
+	w.write(0, 1)
+	tr.lose(2)
+	tr.until("disk 2 is stale", func() bool { return tr.inSync(1) })
+	w.write(0, 2)
+	tr.pass(second)
+	tr.applyOn(1)
+	for block := range 300 { // more than the cache has room for
+		w.write(1+block, 1)
+	}
+	tr.disk(1).Spoil(0)
+	if _, ok := w.look(0); ok {
+		t.Fatal("a block is read that no disk has")
+	}
+}

@@ -1,0 +1,35 @@
+package store
+
+import (
+	"math/bits"
+	"sync"
+
+	"clade/raid"
+	"clade/store/device"
+)
+
+// loans are the pools of free memory, by size: 1, 2, 4 .. 256 pages, which is a region, and loanBytesMax.
+var loans [10]sync.Pool
+
+// loanBytesMax is the length of a region and of what a message has besides.
+const loanBytesMax = raid.RegionBytes + 4*pageBytes
+
+// Lend returns memory of n bytes. Up to loanBytesMax it is pooled. Any goroutine may call it. The rule for its use is at raid.Loan.
+func Lend(n int) *raid.Loan {
+	if n > loanBytesMax {
+		return &raid.Loan{Bytes: device.AlignedBytes(n)[:n], Done: func() {}}
+	}
+	size := bits.Len(uint(max(n-1, 0)) / pageBytes)
+	l, ok := loans[size].Get().(*raid.Loan)
+	if !ok {
+		whole := min(pageBytes<<size, loanBytesMax)
+		l = &raid.Loan{Bytes: device.AlignedBytes(whole)[:whole]}
+		l.Done = func() {
+			l.Bytes = l.Bytes[:cap(l.Bytes)]
+			raid.Spoil(l.Bytes)
+			loans[size].Put(l)
+		}
+	}
+	l.Bytes = l.Bytes[:n]
+	return l
+}

@@ -1,0 +1,38 @@
+package store
+
+import (
+	"runtime"
+	"testing"
+
+	"clade/raid"
+	"clade/store/device"
+)
+
+// A loan is memory like any other: as long as was asked for, at a page boundary, nobody else's, and kept while somebody has a part of it.
+func TestLoans(t *testing.T) {
+	var loans []*raid.Loan
+	var parts [][]byte
+	for i := range 200 {
+		n := 1 + i*997
+		l := Lend(n)
+		if len(l.Bytes) != n || !device.Aligned(l.Bytes) {
+			t.Fatalf("%d bytes, want %d, at a page boundary: %t", len(l.Bytes), n, device.Aligned(l.Bytes))
+		}
+		for k := range l.Bytes {
+			l.Bytes[k] = byte(i)
+		}
+		if i%3 == 0 {
+			l.Done() // the next one may get it
+			continue
+		}
+		loans, parts = append(loans, l), append(parts, l.Bytes[n-1:])
+		if i%20 == 0 {
+			runtime.GC()
+		}
+	}
+	for i, l := range loans {
+		if b := l.Bytes; b[0] != b[len(b)-1] || parts[i][0] != b[0] || i > 0 && b[0] == loans[i-1].Bytes[0] {
+			t.Fatalf("loan %d has become another's: %d, %d, %d", i, b[0], b[len(b)-1], parts[i][0])
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package device
+
+import "fmt"
+
+// NoRoomError says that a file cannot get all of its size, because its file system is too full.
+type NoRoomError struct{ Lacks, Free int64 }
+
+func (e *NoRoomError) Error() string {
+	return fmt.Sprintf("it still needs %s, and its file system has %s free", inWords(e.Lacks), inWords(e.Free))
+}
+
+// inWords returns a size for people.
+func inWords(bytes int64) string {
+	if bytes < 10<<30 {
+		return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20)
+	}
+	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
+}
+
+// roomy is a Device whose room may be taken by others: see the Room of a file.
+type roomy interface {
+	Room() (lacks, free int64, on uint64, err error)
+}
+
+// Fit returns a NoRoomError, and the index of a disk, if the file systems of disk files lack the room for all of them together.
+func Fit(devs []Device) (int, error) {
+	used := map[uint64]int64{}
+	for i, dev := range devs {
+		d, ok := dev.(roomy)
+		if !ok {
+			continue
+		}
+		lacks, free, on, err := d.Room()
+		if err != nil {
+			return i, fmt.Errorf("store: %w", err)
+		}
+		if used[on] += lacks; lacks > 0 && used[on] > free {
+			return i, &NoRoomError{lacks, max(0, free-(used[on]-lacks))}
+		}
+	}
+	return -1, nil
+}

@@ -1,0 +1,429 @@
+package store
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+
+	"clade/raid"
+	"clade/store/device"
+)
+
+// Long writes are written once (format 4). Their blocks do not go to the journal, but to a free chunk, each to the place in it that it has in its region. The
+// journal only says where. When the chunk has the newest version of each block, the region moves there and its old chunk is free. What does not come to that is
+// written in place later, from memory, like any other record.
+//
+// Recovery moves nothing: it reads what the journal names, and writes that to the places that the checkpoint knows.
+
+// longRun says that neighbouring blocks of a record lie beside the journal.
+type longRun struct {
+	from, n uint32 // in the record
+	chunk   uint64
+	hash    uint64 // XXH3 of the blocks together
+}
+
+// longRunBytes is what a run takes in the journal.
+const longRunBytes = 24
+
+// longBlocks is how many neighbouring blocks a group must have for it to be worth a write of its own.
+const longBlocks = 32
+
+// longPartsMin is how many neighbouring blocks there have to be on average before a group is looked at more closely.
+const longPartsMin = 4
+
+// longIn returns the chunk where a record's block lies beside the journal.
+func longIn(runs []longRun, at int) (chunk uint64, ok bool) {
+	for i := range runs {
+		if r := &runs[i]; uint32(at)-r.from < r.n {
+			return r.chunk, true
+		}
+	}
+	return 0, false
+}
+
+// heir is the chunk to which a region may move.
+type heir struct {
+	chunk uint64
+	has   [raid.BlocksPerRegion / 8]byte // places that were written
+}
+
+// longWrites is what a volume has beside the journal.
+type longWrites struct {
+	heirs map[regionID]*heir
+	lsn   uint64 // of the newest group with long records
+}
+
+// longWriter decides what goes beside the journal.
+type longWriter struct {
+	ground
+	super *super
+	least int   // Config.LongBlocks
+	since int64 // bytes written since the last checkpoint began
+	buf   []byte
+	parts []longPart
+
+	pieces int // into so many more pieces may regions that move break their shards: checkpoints have to have room for them
+}
+
+// longPart is a run of neighbouring blocks of one region within a record.
+type longPart struct {
+	v     *volume
+	r     *record
+	e     *entry
+	id    regionID
+	first uint32 // in the region
+	from  uint32 // in the record
+	n     uint32
+}
+
+// entersLong reports whether the volume's writes may go beside the journal. During a resync blocks come to their places by other ways, too.
+func (v *volume) entersLong() bool {
+	return !v.damaged && !v.wiping && !v.held.unfinished() && v.refilled == 0
+}
+
+// split adds the parts of a record.
+func (w *longWriter) split(out []longPart, v *volume, r *record, e *entry) []longPart {
+	blocks := r.Blocks
+	for i := 0; i < len(blocks); {
+		b, n := &blocks[i], 1
+		for i+n < len(blocks) && !blocks[i+n].Lost() && blocks[i+n].No == b.No+uint32(n) && blocks[i+n].Extent == b.Extent && blocks[i+n].Gen == b.Gen &&
+			blocks[i+n].No%raid.BlocksPerRegion != 0 {
+			n++
+		}
+		if !b.Lost() {
+			out = append(out, longPart{v, r, e, regionID{shardID{b.Extent, b.Gen}, b.No / raid.BlocksPerRegion}, b.No % raid.BlocksPerRegion, uint32(i), uint32(n)})
+		}
+		i += n
+	}
+	return out
+}
+
+// long reports whether a group has long writes: it is asked for each group, also of small ones.
+func (g *group) long() bool {
+	runs := 0
+	for i := range g.entries {
+		blocks := g.entries[i].data()
+		for k := range blocks {
+			if k == 0 || blocks[k].No != blocks[k-1].No+1 {
+				runs++
+			}
+		}
+	}
+	return runs*longPartsMin <= g.blocks
+}
+
+// plan chooses what of a group goes beside the journal, and returns those writes. Their memory is reused for the next group.
+func (w *longWriter) plan(g *group, vols *volumes, journal int64) (out []device.Write) {
+	if w.resting == nil || g.blocks < w.least || w.since >= journal/2 || !g.long() { // recovery has to read all that was written since a checkpoint
+		return nil
+	}
+	parts := w.parts[:0]
+	defer func() { clear(w.parts) }() // they refer to records
+	for i := range g.entries {
+		e := &g.entries[i]
+		if e.rec == nil || e.kind != entryRecord {
+			continue
+		}
+		if v := vols.find(e.vol); v != nil && v.entersLong() {
+			if r := v.find(e.rec.Epoch, e.rec.Seq, e.rec.BID); r != nil && r.Record == e.rec {
+				parts = w.split(parts, v, r, e)
+			}
+		}
+	}
+	w.parts = parts
+	slices.SortStableFunc(parts, func(a, b longPart) int {
+		return cmp.Or(cmp.Compare(a.v.id, b.v.id), cmp.Compare(a.id.extent, b.id.extent), cmp.Compare(a.id.gen, b.id.gen), cmp.Compare(a.id.region, b.id.region),
+			cmp.Compare(a.first, b.first))
+	})
+	if n := g.blocks * raid.BlockBytes; cap(w.buf) < n {
+		w.buf = device.AlignedBytes(n)
+	}
+	room := w.buf[:0]
+	if cap(w.buf) > bufBytesMax {
+		w.buf = nil
+	}
+	for len(parts) > 0 {
+		n, twice := 1, false
+		for ; n < len(parts) && parts[n].v == parts[0].v && parts[n].id == parts[0].id; n++ {
+			twice = twice || parts[n].first < parts[n-1].first+parts[n-1].n
+		}
+		if !twice || mutated("LONG_TWICE") { // otherwise an older version of a block could be written last
+			out, room = w.region(out, room, g, parts[:n])
+		}
+		parts = parts[n:]
+	}
+	for i := range g.entries {
+		slices.SortFunc(g.entries[i].long, func(a, b longRun) int { return cmp.Compare(a.from, b.from) })
+	}
+	return out
+}
+
+// region puts the long runs among a region's parts beside the journal.
+func (w *longWriter) region(out []device.Write, room []byte, g *group, parts []longPart) ([]device.Write, []byte) {
+	for len(parts) > 0 {
+		n, end := 1, parts[0].first+parts[0].n
+		for ; n < len(parts) && parts[n].first == end; n++ {
+			end += parts[n].n
+		}
+		v, id, first := parts[0].v, parts[0].id, parts[0].first
+		if h := v.heirFor(id, first, end, w.least); h != nil || int(end-first) >= w.least {
+			if h == nil {
+				h = w.newHeir(v, id)
+			}
+			if h == nil {
+				return out, room
+			}
+			at := len(room)
+			for i := range parts[:n] {
+				p := &parts[i]
+				begin := len(room)
+				for _, b := range p.r.Blocks[p.from : p.from+p.n] {
+					room = append(room, b.Data...)
+				}
+				p.r.long = append(p.r.long, longRun{p.from, p.n, h.chunk, xxh3.Hash(room[begin:])})
+				p.e.long = p.r.long
+				g.meta += longRunBytes
+			}
+			for b := first; b < end; b++ {
+				h.has[b/8] |= 1 << (b % 8)
+			}
+			out = append(out, device.Write{Off: w.super.blockOffset(h.chunk, first), Bytes: room[at:len(room):len(room)]})
+			g.blocks -= int(end - first)
+			w.since += int64(len(room) - at)
+		}
+		parts = parts[n:]
+	}
+	return out, room
+}
+
+// heirFor returns the heir of a region that has room for these blocks, if there are enough or they continue what it has; otherwise nil.
+func (v *volume) heirFor(id regionID, first, end uint32, least int) *heir {
+	h := v.long.heirs[id]
+	if h == nil || int(end-first) < least && (first == 0 || h.has[(first-1)/8]&(1<<((first-1)%8)) == 0) {
+		return nil
+	}
+	for b := first; b < end; b++ {
+		if h.has[b/8]&(1<<(b%8)) != 0 && !mutated("LONG_AGAIN") {
+			return nil // a place is written once until the region has moved (S19)
+		}
+	}
+	return h
+}
+
+// newHeir gives a region a chunk to which it may move; nil: none is free.
+func (w *longWriter) newHeir(v *volume, id regionID) *heir {
+	near, stream := ^uint64(0), false
+	if id.region > 0 {
+		id.region--
+		if h := v.long.heirs[id]; h != nil {
+			near, stream = h.chunk+1, !mutated("LONG_CROWDED")
+		} else if s := v.shard(id.extent, id.gen); s != nil && id.region < s.Regions {
+			near = s.at(id.region) + 1
+		}
+		id.region++
+	}
+	chunk, ok := w.take(near, w.super.regions, stream)
+	if !ok {
+		return nil
+	}
+	if v.long.heirs == nil {
+		v.long.heirs = map[regionID]*heir{}
+	}
+	h := &heir{chunk: chunk}
+	v.long.heirs[id] = h
+	return h
+}
+
+// due reports whether a checkpoint is wanted: it frees chunks, and bounds what recovery has to read.
+func (w *longWriter) due(journal int64) bool { return w.since >= journal/4 }
+
+// cutNow notes that a checkpoint begins. Heirs that no record uses any more are given up.
+func (w *longWriter) cutNow(s *space) {
+	if w.resting == nil {
+		return
+	}
+	w.begin(w.names(s))
+	w.since = 0
+	size, pieces := int64(w.super.imageBytes), int64(0)
+	for _, v := range *s.vols {
+		pieces += int64(shardsBytes(v.shards) - shardStateBytes*len(v.shards))
+	}
+	w.pieces = int(max(min(size/piecesShare-pieces, (size-int64(s.stateBytes(0, 0)))/2), 0) / pieceStateBytes)
+}
+
+// piecesShare is the part of an image that shards in pieces may take: the rest is for volumes to come, and a copy of the cluster's control state.
+const piecesShare = 32
+
+// names returns the chunks that a checkpoint names which begins now.
+func (w *longWriter) names(s *space) chunkSet {
+	out := newChunkSet(w.super.regions)
+	var runs []run
+	for _, v := range *s.vols {
+		for i := range v.shards {
+			runs = v.shards[i].runs(runs[:0])
+			for _, r := range runs {
+				out.addRun(r)
+			}
+		}
+		used := map[uint64]bool{}
+		for _, r := range v.log {
+			for i := range r.long {
+				used[r.long[i].chunk] = true
+				out.add(r.long[i].chunk)
+			}
+		}
+		for id, h := range v.long.heirs {
+			if !used[h.chunk] {
+				delete(v.long.heirs, id)
+			}
+		}
+	}
+	return out
+}
+
+func (w *buf) longRuns(list []longRun) {
+	w.u32(uint32(len(list)))
+	for i := range list {
+		w.u32(list[i].from)
+		w.u32(list[i].n)
+		w.u64(list[i].chunk)
+		w.u64(list[i].hash)
+	}
+}
+
+// longRuns reads the runs of a record of so many blocks.
+func (r *view) longRuns(blocks int) (out []longRun) {
+	end := uint32(0)
+	for range r.count(longRunBytes) {
+		x := longRun{r.u32(), r.u32(), r.u64(), r.u64()}
+		if r.bad = r.bad || x.from < end || x.n == 0 || x.n > raid.BlocksPerRegion || uint64(x.from)+uint64(x.n) > uint64(blocks); r.bad {
+			return nil
+		}
+		end = x.from + x.n
+		out = append(out, x)
+	}
+	return out
+}
+
+// inGroup iterates over the blocks that lie in the journal.
+func (e *entry) inGroup(yield func(*raid.Block) bool) {
+	blocks, runs := e.data(), e.long
+	for i := 0; i < len(blocks); i++ {
+		if len(runs) > 0 && runs[0].from == uint32(i) {
+			i += int(runs[0].n) - 1
+			runs = runs[1:]
+		} else if !yield(&blocks[i]) {
+			return
+		}
+	}
+}
+
+// readBeside reads the blocks of a group that lie beside the journal. torn says that one of these writes is not as it was: the power failed before it had ended,
+// or the region has moved there and changed since. Then its blocks that do not fit their checksums are lost, or a later entry has them.
+func (j *journal) readBeside(entries []entry) (torn bool, err error) {
+	for i := range entries {
+		e := &entries[i]
+		for _, l := range e.long {
+			blocks := e.rec.Blocks[l.from : l.from+l.n]
+			if j.super == nil || l.chunk >= j.super.regions || blocks[0].No%raid.BlocksPerRegion+l.n > raid.BlocksPerRegion {
+				return true, nil
+			}
+			at := blocks[0].No % raid.BlocksPerRegion
+			b, bad := make([]byte, len(blocks)*raid.BlockBytes), []bool(nil)
+			if err := device.ReadFull(j.dev, b, j.super.blockOffset(l.chunk, at)); err != nil {
+				if j.patient {
+					return false, err
+				}
+				b, bad = j.super.readBlocks(j.dev, l.chunk, at, len(blocks))
+			} else if xxh3.Hash(b) != l.hash {
+				torn = true
+			}
+			for k := range blocks {
+				x := &blocks[k]
+				x.Data = b[k*raid.BlockBytes : (k+1)*raid.BlockBytes : (k+1)*raid.BlockBytes]
+				if bad != nil && bad[k] || raid.ChecksumOf(x.Data) != x.Sum {
+					x.No, x.Sum = x.No|raid.LostBlock, 0
+				}
+			}
+		}
+	}
+	return torn, nil
+}
+
+// begins reports whether a group was begun at p. Then all before it had ended (S1).
+func (j *journal) begins(p position) bool {
+	for _, off := range []int64{p.off, 0} {
+		if h, whole, err := j.readHeader(off); err == nil && whole && h.lsn == p.lsn && h.chain == p.chain && j.mine(h) {
+			return true
+		}
+	}
+	return false
+}
+
+// hidden reports whether shards would fit if no chunks were kept from them.
+func (s *space) hidden(refs []raid.ShardRef) bool {
+	if s.long.resting == nil {
+		return false
+	}
+	all, free, need := uint64(0), uint64(0), uint64(0)
+	for _, r := range s.unused() {
+		all += r.n
+	}
+	for _, r := range s.freeRuns() {
+		free += r.n
+	}
+	for _, ref := range refs {
+		need += uint64(ref.Regions)
+	}
+	return free < need && need <= all
+}
+
+// prove makes sure that a later group shows that all long writes of a volume have ended. What a resync writes in place could otherwise make the last group look as if
+// the power had failed within it. A checkpoint is no such proof: if it rots, recovery judges the group again.
+func (j *journal) prove(v *volume, flush func() error) error {
+	for !j.followed(v.long.lsn) && !mutated("LONG_UNPROVEN") {
+		if err := flush(); err != nil {
+			return err
+		}
+		if !j.followed(v.long.lsn) {
+			j.beginGroup()
+		}
+	}
+	return nil
+}
+
+// followed reports whether a group after lsn is durable; 0 is no group.
+func (j *journal) followed(lsn uint64) bool {
+	durable := j.head.lsn - 1
+	if j.inflight != nil {
+		durable = j.inflight.lsn - 1
+	}
+	return lsn == 0 || lsn < durable || mutated("LONG_VOUCHED") && lsn <= j.vouched
+}
+
+// quiet frees all chunks that long writes use and no region has moved to. Records that cannot be written in place yet go to the journal as a whole.
+func (d *Disk) quiet() error {
+	if err := d.reclaim(); err != nil {
+		return err
+	}
+	for _, v := range d.vols {
+		v.long.heirs = nil
+	}
+	if err := d.jrn.copyWhile(d.vols.long); err != nil {
+		return err
+	}
+	for range d.long.named {
+		if err := d.saved.write(d.clockNs); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// long reports whether a record that is not in place lies beside the journal.
+func (vs volumes) long() bool {
+	return slices.ContainsFunc(vs, func(v *volume) bool {
+		return slices.ContainsFunc(v.log, func(r *record) bool { return len(r.long) > 0 })
+	})
+}

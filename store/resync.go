@@ -1,0 +1,189 @@
+package store
+
+import (
+	"slices"
+
+	"clade/raid"
+)
+
+// Fills of a resync go straight to their places, not through the journal, which halves what the device has to write. They are answered when they are
+// written, durable or not. After a power cut such a region may hold old data, new data, or bad blocks. The disk is not in sync, so the owner
+// continues from the last checkpoint and fills those regions again. The last Fill promises that all Fills are durable, so checkpoints cover them
+// before it is answered (B: C9).
+
+// refill is such a Fill in flight. Until it has ended, the images that it replaces count (S4).
+type refill struct {
+	v   *volume
+	e   entry
+	req *raid.ReqFill
+}
+
+// closing has the last Fills of resyncs that wait for a checkpoint.
+type closing []*raid.ReqFill
+
+// refilledMax is the number of refilled regions after which a checkpoint writes their checksums, even if the journal is not filling.
+const refilledMax = 1024
+
+// refillCheckpoints is the number of checkpoints that must cover refilled regions before the resync ends. If the newest superblock becomes corrupt,
+// the one before it is used, and the journal does not contain these regions.
+const refillCheckpoints = 2
+
+// recordsFirst reports whether refills must wait until Background has written records in place. If refills followed each other without a pause the
+// journal would fill, and then all writes would wait. While this is true Background must write records.
+func (d *Disk) recordsFirst() bool {
+	return len(d.applier.waiting) > 0 && d.applier.refilled && d.clockNs >= d.applier.pauseNs && (d.saved.late() || d.applier.much())
+}
+
+// refillOlder reports whether a refill that is not in place yet may be older than a record. It must not overwrite the record.
+func (p *applier) refillOlder(v *volume, r *record) bool {
+	return slices.ContainsFunc(p.waiting, func(f refill) bool { return f.v == v && f.e.seq < r.Seq })
+}
+
+// beginRefills returns a job that writes all waiting refills in place. No two of them are for the same region.
+func (p *applier) beginRefills() *SyncJob {
+	a := &applying{refills: p.waiting}
+	p.waiting = nil
+	for i := range a.refills {
+		f := &a.refills[i]
+		a.puts = p.fillPuts(a.puts, f.v, &f.e)
+	}
+	return p.start(a)
+}
+
+// endRefills answers the Fills whose blocks have been written.
+func (d *Disk) endRefills(list []refill) {
+	for i := range list {
+		f := &list[i]
+		f.v.kill(f.e.blocks, f.e.seq)
+		f.v.refilled, f.v.covering = refillCheckpoints, false
+		f.v.held.note(f.v, f)
+		d.pages.fillEnded(f.v, &f.e)
+		rep := d.reply(f.req, raid.RepFilled)
+		rep.Seq = f.req.S
+		d.out.ready = append(d.out.ready, rep)
+		if f.req.Done != nil {
+			f.req.Done()
+		}
+	}
+	if d.saved.filled += len(list); d.saved.filled >= refilledMax && len(list) > 0 {
+		d.saved.ask()
+	}
+}
+
+// refilling reports whether a request has to wait for refills in flight: it brings a newer version of a region, or frees its place.
+func (p *applier) refilling(v *volume, r raid.DiskRequest) bool {
+	var under []refill
+	if p.job != nil {
+		under = p.job.apply.refills
+	}
+	if len(under)+len(p.waiting) == 0 {
+		return false
+	}
+	fill, _ := r.(*raid.ReqFill)
+	for _, list := range [][]refill{under, p.waiting} {
+		for i := range list {
+			if f := &list[i]; f.v == v && (fill != nil && (fill.Last || f.e.region == fill.Region && f.e.extent == fill.Extent && f.e.gen == fill.Gen) || v.frees(r)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// closeRefills answers the last Fills of resyncs whose other Fills are durable, and requests the next checkpoint for the others. That is done in
+// steps. The disk's other volumes do not wait for it, nor does it wait for what is being written in place for them, which may take hours.
+func (d *Disk) closeRefills() {
+	if len(d.closing) == 0 {
+		return
+	}
+	reqs := d.closing
+	d.closing = nil
+	for _, r := range reqs {
+		switch v := d.vols.find(r.Vol); {
+		case v == nil:
+		case v.refilled > 0 || !d.jrn.joins(closingBytes, closingBytes) || !d.jrn.fits(closingBytes, 0):
+			d.closing = append(d.closing, r)
+		default:
+			d.logFill(&d.out.ready, v, r)
+		}
+	}
+	if len(d.closing) > 0 {
+		d.saved.ask()
+	}
+}
+
+// closingBytes is more than a last Fill takes in the journal.
+const closingBytes = 256
+
+// closingOn continues the end of resyncs if no job does. more says that there is some left.
+func (d *Disk) closingOn() (more bool, err error) {
+	if len(d.closing) == 0 {
+		return false, nil
+	}
+	switch reserve := d.jrn.reserve(); {
+	case d.saved.writing():
+		_, err = d.saved.next(slicedCut, d.clockNs)
+	case d.saved.cp == nil && !d.jrn.fits(0, reserve):
+		_, err = d.admitBytes(closingBytes, closingBytes, reserve) // writes wait for room now, too
+	}
+	if err != nil {
+		return false, d.fail(err)
+	}
+	d.closeRefills()
+	return d.saved.writing(), nil
+}
+
+// reopen takes back a last Fill that is not durable yet, because its stream has ended. It was not answered, and what was filled stays.
+func (c *closing) reopen(v *volume) {
+	i := slices.IndexFunc(*c, func(r *raid.ReqFill) bool { return r.Vol == v.id })
+	if i >= 0 {
+		*c = slices.Delete(*c, i, i+1)
+		v.base = v.based
+	}
+}
+
+// fillOverlay makes a Fill's blocks visible to reads until they are in place.
+func (v *volume) fillOverlay(e *entry) {
+	rec := &record{Record: &raid.Record{Seq: e.seq, Blocks: e.blocks}}
+	for i := range e.blocks {
+		if !e.blocks[i].Lost() {
+			v.overlay.add(idOf(&e.blocks[i]), image{rec, i})
+		}
+	}
+}
+
+// fillInPlace writes a durable Fill.
+func (d *Disk) fillInPlace(v *volume, e *entry) error {
+	puts := d.applier.fillPuts(nil, v, e)
+	sortPuts(puts)
+	err := writePuts(d.dev, puts, new(writeScratch))
+	if err == nil {
+		d.reads.pass(puts)
+		d.pages.note(puts)
+	}
+	d.pages.fillEnded(v, e)
+	return err
+}
+
+// fillPuts appends the blocks of a Fill that have a place. The shard of others was deleted meanwhile.
+func (p *applier) fillPuts(puts []put, v *volume, e *entry) []put {
+	for i := range e.blocks {
+		b := &e.blocks[i]
+		if chunk, block, ok := v.chunkOf(idOf(b)); ok && !b.Lost() {
+			puts = append(puts, p.putOf(v, chunk, block, b, e.r))
+		}
+	}
+	return puts
+}
+
+// fillEnded makes reads use a Fill's blocks in place, and treat those as bad that it calls lost.
+func (c *checksums) fillEnded(v *volume, e *entry) {
+	for i := range e.blocks {
+		b := &e.blocks[i]
+		id := idOf(b)
+		if chunk, block, ok := v.chunkOf(id); ok && b.Lost() {
+			c.lose(chunk, block, id.page(v.id), e.r)
+		}
+		v.overlay.drop(id, func(im image) bool { return &im.rec.Blocks[im.at] == b })
+	}
+}
