@@ -188,7 +188,7 @@ func (c *controlHistory) match(proc int, b []byte, body string) (*controlRequest
 // readConfig records an answer that tells the config string. A machine whose clock stood still believes in its lease for a while, so it may tell an
 // old one: strict volumes ask the disks before they answer reads of data, but not before they tell this. Such runs do not check it.
 func (c *controlHistory) readConfig(h *history, op register.Op) {
-	if !h.stood {
+	if !h.exempt.when(stoppedClock, h.stood) {
 		c.config = append(c.config, op)
 	}
 }
@@ -247,11 +247,13 @@ func (c *controlHistory) answer(h *history, v *volumeHistory, r *controlRequest,
 	default:
 		*ops = append(*ops, register.Op{Start: r.startNs, End: at, Value: now, Label: label})
 		if !r.answered && r.copies > 1 && (now != mine || r.command == cmdReserve) { // the list in an answer may be newer than its refusal
+			h.exempt[formerCopy]++
 			*ops = append(*ops, c.earlier(r, mine, at, label))
 		}
 	}
 	if !r.answered {
-		r.answered, r.firstNs, r.won, r.uncopied = true, at, !failed, h.uncopied
+		r.answered, r.firstNs, r.won = true, at, !failed
+		r.uncopied = h.exempt.when(settingWithoutBackup, h.uncopied)
 	}
 }
 

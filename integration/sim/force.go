@@ -101,7 +101,7 @@ func (f *forcer) take(id raid.DiskID) {
 				p.driver(d).fail(errGone)
 			}
 		}
-		if f.w.shape.seed >= newerSeeds && f.rnd.chance(0.7) { // nothing can be read before anybody notices
+		if generation(f.w.shape.seed) >= genSpares && f.rnd.chance(0.7) { // reads fail before anybody notices
 			f.w.sched.after(f.rnd.delay(300*ms), notice)
 			return
 		}

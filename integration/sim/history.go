@@ -117,6 +117,7 @@ type history struct {
 	lastNs   int64             // of the newest answer
 	identity map[string]string // what must not change, by slot and kind
 	grows    map[uint8]bool    // slots whose volume is made larger in this run
+	exempt   exemptions
 	fail     func(format string, args ...any)
 }
 
@@ -226,6 +227,7 @@ func (h *history) emitted(readyNs int64, from server, b []byte) {
 	if c == nil {
 		// Allowed: a new owner answers a kept write that the former one had answered just before it died or released (A.4.12).
 		if a, ok := v.said[tagKey{frameDst(b), frameTag(b)}]; ok && readyNs-a.at < againNs {
+			h.exempt[repeatedAnswer]++
 			return
 		}
 		h.fail("slot %d: an answer to nothing that was delivered: tag %08x", v.slot, frameTag(b))
@@ -236,7 +238,7 @@ func (h *history) emitted(readyNs int64, from server, b []byte) {
 		c.closedNs = c.at - 1
 	case b[offFlags]&flagError != 0:
 		v.control.refused(h, v, v.refusedSince(h, c), readyNs, c, b[offError])
-	case b[offATACmd]&ataBad != 0 && v.mayBeLost(h, c, b):
+	case b[offATACmd]&ataBad != 0 && h.exempt.when(lostData, v.mayBeLost(h, c, b)):
 	case b[offATACmd]&ataBad != 0:
 		v.lastErr = fmt.Sprintf("ATA status %02x error %02x for command %02x lba %d", b[offATACmd], b[25], c.command, c.lba)
 		h.fail("slot %d: %s", v.slot, v.lastErr)
@@ -289,7 +291,7 @@ func (v *volumeHistory) match(h *history, proc int, b []byte) *dataCopy {
 // have confirmed the epoch, so it may be for an older copy of the tag.
 func (v *volumeHistory) refusedSince(h *history, c *dataCopy) int64 {
 	for _, older := range v.byTag[tagKey{c.initMAC, c.tag}] {
-		if h.strict && older.proc == c.proc {
+		if h.exempt.when(lateRefusal, h.strict && older.proc == c.proc) {
 			return min(older.at, c.at)
 		}
 	}
@@ -413,6 +415,7 @@ func (v *volumeHistory) judge(h *history) int {
 		}
 	}
 	v.addMoments(h)
+	h.exempt[oldData] += len(v.losses.backs)
 	for _, lba := range v.touched {
 		v.ops[lba] = v.losses.old(v.ops[lba])
 		checked += len(v.ops[lba])
@@ -434,7 +437,7 @@ func (v *volumeHistory) identified(h *history, b []byte) string {
 		return string(b)
 	}
 	sectors := binary.LittleEndian.Uint64(b[200:])
-	if sectors < v.sectors && !h.stood {
+	if sectors < v.sectors && !h.exempt.when(stoppedClock, h.stood) {
 		h.fail("slot %d volume %d has shrunk from %d to %d sectors", v.slot, v.vol, v.sectors, sectors)
 	}
 	v.sectors = sectors

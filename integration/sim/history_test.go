@@ -180,20 +180,24 @@ func TestHistoryAcceptsALateRefusalOnlyOfAnOlderCopy(t *testing.T) {
 		want          string
 	}{{true, true, ""}, {true, false, "reservation"}, {false, true, "reservation"}} {
 		s := newScripted()
-		s.strict = c.strict
-		s.delivered(11, 1, 1, true, reserveFrame(macY, 7, false, macY))
-		s.emitted(20, 1, 1, reserveFrame(macY, 7, true, macY))
-		if c.older {
-			s.delivered(30, 1, 1, true, request(macX, 1, ataWrite, 5, 100))
-		}
-		s.delivered(31, 1, 1, true, reserveFrame(macX, 8, false, macX))
-		s.emitted(40, 1, 1, reserveFrame(macX, 8, true, macX))
-		s.delivered(50, 1, 1, true, request(macX, 1, ataWrite, 5, 100))
-		refusal := answer(macX, 1, 5, 0, false)
-		refusal[offFlags], refusal[offError] = refusal[offFlags]|flagError, errReserved
-		s.emitted(60, 1, 1, refusal)
+		s.lateRefusal(c.strict, c.older)
 		s.want(t, c.want)
 	}
+}
+
+func (s *scriptedHistory) lateRefusal(strict, older bool) {
+	s.strict = strict
+	s.delivered(11, 1, 1, true, reserveFrame(macY, 7, false, macY))
+	s.emitted(20, 1, 1, reserveFrame(macY, 7, true, macY))
+	if older {
+		s.delivered(30, 1, 1, true, request(macX, 1, ataWrite, 5, 100))
+	}
+	s.delivered(31, 1, 1, true, reserveFrame(macX, 8, false, macX))
+	s.emitted(40, 1, 1, reserveFrame(macX, 8, true, macX))
+	s.delivered(50, 1, 1, true, request(macX, 1, ataWrite, 5, 100))
+	refusal := answer(macX, 1, 5, 0, false)
+	refusal[offFlags], refusal[offError] = refusal[offFlags]|flagError, errReserved
+	s.emitted(60, 1, 1, refusal)
 }
 
 func configFrame(mac aoe.MAC, tag uint32, ccmd byte, text string, response, failed bool) []byte {

@@ -67,16 +67,22 @@ func (h *host) plugIn() {
 	}
 }
 
-// outlivesMachines cuts the power of one machine after the other, when all is well. The volumes must be served without it, unless nodes have
-// retired and left only two machines: then one has half of the votes.
-func (w *world) outlivesMachines() {
+// tooFewMachines reports whether nodes have retired and left only two machines. One of these has at
+// least half of the votes.
+func (w *world) tooFewMachines(s *membership.State) bool {
 	left := map[membership.Machine]bool{}
 	for _, h := range w.hosts {
-		if w.newestState().Node(h.id()) != nil {
+		if s.Node(h.id()) != nil {
 			left[w.shape.machineOf(h.index)] = true
 		}
 	}
-	if len(left) < 3 {
+	return w.exempt.when(twoMachines, len(left) < 3)
+}
+
+// outlivesMachines cuts the power of one machine after the other, when all is well. The volumes
+// must be served without that machine.
+func (w *world) outlivesMachines() {
+	if w.shape.machines == "" || w.tooFewMachines(w.newestState()) {
 		return
 	}
 	for _, h := range w.hosts {

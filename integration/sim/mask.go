@@ -82,7 +82,7 @@ func (c *controlHistory) maskAnswer(h *history, v *volumeHistory, r *controlRequ
 	c.mask = append(c.mask, register.Op{Start: copyAt, End: at, Value: c.masks.id(text), Label: label})
 	if r.changes && !r.answered {
 		c.mask = append(c.mask, c.maskOp(r, at, label))
-		r.answered, r.firstNs, r.won, r.uncopied = true, at, true, h.uncopied
+		r.answered, r.firstNs, r.won, r.uncopied = true, at, true, h.exempt.when(settingWithoutBackup, h.uncopied)
 	}
 }
 

@@ -161,6 +161,7 @@ func (v *volumeHistory) addMoments(h *history) {
 	}
 	// If the volume was deleted before the keeper looked again, a rollback without an answer may have taken effect.
 	if r, all := v.moments.rolling, h.slots[v.slot]; r != nil && all[len(all)-1] != v {
+		h.exempt[unansweredRollback]++
 		for _, lba := range v.touched {
 			v.add(lba, register.Op{Start: r.fromNs, End: forever, Optional: true, Write: true, Value: r.to.values[lba], Label: "rollback to " + r.to.name})
 		}
@@ -240,7 +241,7 @@ func (f *foundMap) checkBitmaps(leaks bool) {
 			}
 			bit := b - from
 			used := f.image[bitmap+bit>>15][bit&(1<<15-1)/8]>>(bit%8)&1 != 0 != (b < p.Home)
-			if used != f.named[b] && !(used && leaks) {
+			if used != f.named[b] && !f.w.exempt.when(leakedBlock, used && leaks) {
 				f.w.fail("slot %d: block %d is in use: %t, and some tree has it: %t", f.mv.Slot, b, used, f.named[b])
 			}
 		}

@@ -8,25 +8,12 @@ type profile func(*shape)
 // general changes nothing: anything may happen.
 func general(*shape) {}
 
-// newerSeeds is the first seed that may choose what was added after all others: seeds below keep their meaning.
-const newerSeeds = 1_000_000
-
-// newestSeeds is the same for what was added after that.
-const newestSeeds = 2_000_000
-
-// latestSeeds is the same for what was added after that.
-const latestSeeds = 3_000_000
-
-// burstSeeds is the first seed whose long writes come in bursts, and whose disks may be full while shards move. A stream without pauses
-// takes five times the processor time of all the rest, and meets no more faults.
-const burstSeeds = 9_000_000
-
 // profileOf returns the profile of a seed: every third one is general.
 func profileOf(seed uint64) profile {
-	if seed >= latestSeeds && seed%7 == 1 {
+	if generation(seed) >= genFailingDisk && seed%7 == 1 {
 		return failing
 	}
-	if seed >= newerSeeds && seed%7 == 0 {
+	if generation(seed) >= genSpares && seed%7 == 0 {
 		return spared
 	}
 	return [...]profile{general, stressed, damaged, leased, general, controlled}[seed%6]
@@ -144,7 +131,8 @@ func refounded(s *shape) {
 		s.initiators[0].control, s.initiators[1].control = 0.2, 0.2
 	}
 	s.rates = [faultKinds]float64{faultCrash: 0.5, faultCrashNoProof: 0.3, faultPower: 0.6, faultPowerAll: 0.1, faultPartition: 0.4, faultReset: 0.3, faultPause: 0.2, faultHandoff: 0.3, faultSlowDisk: 0.2}
-	if s.seed >= newerSeeds && r.chance(0.3) { // disks are damaged, too: as in damaged, only the victims' nodes fail
+	// Disks are damaged, too. As in the profile damaged, only the victims' nodes fail.
+	if generation(s.seed) >= genSpares && r.chance(0.3) {
 		s.damage = true
 		s.rates = [faultKinds]float64{faultRot: 1, faultDiskGone: 0.2, faultPower: 0.3, faultCrash: 0.3, faultPartition: 0.2, faultReset: 0.2, faultSlowDisk: 0.2}
 	}

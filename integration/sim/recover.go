@@ -65,7 +65,7 @@ func (r *recovery) disaster() {
 	w := r.w
 	w.inject.calm = true
 	w.note("disaster")
-	r.accepts = w.shape.seed >= newerSeeds && r.rnd.chance(0.5) && !w.shape.volumes[0].snapshots
+	r.accepts = generation(w.shape.seed) >= genSpares && r.rnd.chance(0.5) && !w.shape.volumes[0].snapshots
 	spread := pick(r.rnd, 0, 0, 20*ms, 800*ms) // the last ones may go on alone
 	if w.shape.damage {
 		spread = 0
@@ -88,8 +88,8 @@ func (r *recovery) disaster() {
 		}
 	}
 	for !r.recover(there) {
-		if len(away) == 0 && (w.shape.damage || w.count.counts["spare disk used"] > 0) && !r.accepts {
-			r.accepts = true // it is unknown what only a damaged disk knew, or one that a spare has replaced
+		if len(away) == 0 && !r.accepts && r.lossIsUnavoidable() {
+			r.accepts = true
 			continue
 		}
 		if len(away) == 0 {
@@ -111,6 +111,16 @@ func (r *recovery) disaster() {
 	}
 	w.inject.calm = false
 }
+
+// lossIsUnavoidable reports whether a recovery may need --accept-loss although all machines take
+// part: nobody knows what only a damaged or replaced disk held.
+func (r *recovery) lossIsUnavoidable() bool {
+	return r.w.exempt.when(unavoidableLoss, r.w.shape.damage || r.w.count.counts["spare disk used"] > 0)
+}
+
+// recoveredBefore reports whether an earlier recovery can look like a drill, because one of the
+// previous nodes ran after it. The operator knows that it was none.
+func (r *recovery) recoveredBefore() bool { return r.w.exempt.when(notADrill, r.founded > 0) }
 
 // halt ends a host that stays off until somebody starts it.
 func (h *host) halt(power bool) {
@@ -194,7 +204,7 @@ func (r *recovery) recover(there []*host) bool {
 		sources = append(sources, r.find(h, i, f)...)
 	}
 	chosen, err := membership.Choose(sources)
-	if drill := (*membership.DrillError)(nil); errors.As(err, &drill) && r.founded > 0 { // a former node was started later: the operator knows that it was no drill
+	if drill := (*membership.DrillError)(nil); errors.As(err, &drill) && r.recoveredBefore() {
 		sources = slices.DeleteFunc(sources, func(x membership.Source) bool {
 			return slices.ContainsFunc(drill.Former, func(y membership.Source) bool { return x.Where == y.Where })
 		})

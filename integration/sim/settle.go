@@ -46,11 +46,11 @@ func (w *world) unserved() string {
 
 // overtaken reports whether a session waits only for its last release of the reservation, which has applied, and which another initiator's request
 // has undone before it was answered. By C20 it gets no answer until the table of recent requests has forgotten it.
-func (s *session) overtaken() bool {
-	state := s.c.w.newestState()
+func (s *session) overtaken(state *membership.State) bool {
 	v := state.Slot(s.vol.slot)
-	return len(s.out) == 1 && s.out[0].Kind == initiator.OpReserve && v != nil && len(v.Control.Reserved) > 0 &&
+	waits := len(s.out) == 1 && s.out[0].Kind == initiator.OpReserve && v != nil && len(v.Control.Reserved) > 0 &&
 		slices.ContainsFunc(state.Dedupe, func(d membership.Dedupe) bool { return d.Vol == v.ID() && d.Src == s.c.mac && d.Tag == s.reserveTag })
+	return s.c.w.exempt.when(overtakenRelease, waits)
 }
 
 // unwell returns what is not as it must be ten seconds after the last fault, or "". Initiators with the timers of Linux and
@@ -84,7 +84,7 @@ func (w *world) unwell(patient bool) string {
 	}
 	for _, c := range w.clients {
 		for _, s := range c.sessions {
-			if len(s.out) > 0 && (!patient || c.shape.mode == initiator.ModeLibrary && !s.overtaken()) {
+			if len(s.out) > 0 && (!patient || c.shape.mode == initiator.ModeLibrary && !s.overtaken(w.newestState())) {
 				o := s.out[0]
 				return fmt.Sprintf("initiator %d (mode %d) waits for %d operations on slot %d, the first a %s of lba %d, %d sectors, begun at %.3f s, %d frames sent",
 					c.index, c.shape.mode, len(s.out), s.vol.slot, o.Kind, o.LBA, o.Sectors(), float64(o.SubmitNs)/1e9, o.FramesSent)

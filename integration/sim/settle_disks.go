@@ -31,17 +31,23 @@ func (w *world) settle() {
 			if x == nil || x.failed {
 				continue
 			}
-			placed, kept := s.UsedMiB(x.id), uint64(0)
+			orphaned := uint64(0)
 			if row := s.Disk(x.id); row != nil {
-				kept = row.KeepsMiB // of a former self of the cluster, until an operator lets it go
+				orphaned = row.KeepsMiB
 			}
-			if has := x.disk.Status().RegionsUsed; has < placed || has > placed+kept {
-				w.fail("disk %d holds %d regions, %d are placed there", d.number, x.disk.Status().RegionsUsed, s.UsedMiB(x.id))
-			}
+			w.checkRegions(d, x.disk.Status().RegionsUsed, s.UsedMiB(x.id), orphaned)
 			if x.disk.Status().Moved > 0 {
 				w.count.hit(regionMoved)
 			}
 		}
+	}
+}
+
+// checkRegions checks that a disk holds the regions that are placed on it. Orphaned data from
+// before a recovery may stay until an operator discards it.
+func (w *world) checkRegions(d *hostDisk, held, placed, orphaned uint64) {
+	if held != placed && !w.exempt.when(orphanedRegions, held > placed && held <= placed+orphaned) {
+		w.fail("disk %d holds %d regions, %d are placed there", d.number, held, placed)
 	}
 }
 

@@ -211,17 +211,17 @@ func (s *shape) dropImpossible() {
 
 // chooseNewer chooses what earlier seeds do not know.
 func (s *shape) chooseNewer() {
-	if s.spareNs == 0 && !s.damage && s.seed >= newerSeeds {
+	if s.spareNs == 0 && !s.damage && generation(s.seed) >= genSpares {
 		s.spareNs = pick(newRandom(s.seed, "spare disks"), 0, 0, 300*ms, second)
 	}
-	if s.damage && s.seed >= newerSeeds {
+	if s.damage && generation(s.seed) >= genSpares {
 		s.rates[faultReads] = newRandom(s.seed, "reads fail").Float64()
 	}
-	if s.seed >= newestSeeds {
+	if generation(s.seed) >= genFrameLoss {
 		r := newRandom(s.seed, "frames lost")
 		s.rates[faultSmallOnly], s.rates[faultMACLost] = r.Float64(), r.Float64()
 	}
-	if s.seed >= latestSeeds {
+	if generation(s.seed) >= genFailingDisk {
 		r := newRandom(s.seed, "disks fail")
 		s.rates[faultDiskFails], s.rates[faultSlowRecovery] = max(s.rates[faultDiskFails], r.Float64()), r.Float64()/2
 	}

@@ -25,29 +25,37 @@ var (
 	linesFlag    = flag.Int("lines", 400, "lines of timeline to print for a failure")
 )
 
+// modes are the flags that shape a run.
+type modes struct{ recover, force, move, machines, stand, snap bool }
+
+func (m modes) apply(o options) options {
+	if m.recover {
+		o.profile = refounded
+	}
+	if m.force {
+		o.profile = bereft
+	}
+	if base := o.profile; m.move && (m.recover || m.force) {
+		o.profile = func(s *shape) { base(s); withMoves(s) }
+	} else if m.move {
+		o.profile = moving
+	}
+	if m.machines {
+		o.profile = crowded
+	}
+	if m.stand {
+		o.tweak, o.safetyNs = clocksStand, 5*second
+	}
+	if m.snap {
+		o.tweak = snapshotted
+	}
+	return o
+}
+
 // runSeed runs one seed with all randomness under its control.
 func runSeed(t *testing.T, seed uint64, o options) *result {
 	t.Helper()
-	if *recoverFlag {
-		o.profile = refounded
-	}
-	if *forceFlag {
-		o.profile = bereft
-	}
-	if base := o.profile; *moveFlag && (*recoverFlag || *forceFlag) {
-		o.profile = func(s *shape) { base(s); withMoves(s) }
-	} else if *moveFlag {
-		o.profile = moving
-	}
-	if *machinesFlag {
-		o.profile = crowded
-	}
-	if *standFlag {
-		o.tweak, o.safetyNs = clocksStand, 5*second
-	}
-	if *snapFlag {
-		o.tweak = snapshotted
-	}
+	o = modes{*recoverFlag, *forceFlag, *moveFlag, *machinesFlag, *standFlag, *snapFlag}.apply(o)
 	cryptotest.SetGlobalRandom(t, seed)
 	return run(seed, o)
 }
@@ -160,11 +168,15 @@ type totals struct {
 	ops, checked   uint64
 	kinds          []string
 	faults         map[string]int
+	exempt         exemptions
 	failedExamples []uint64
 }
 
 func (t *totals) add(r *result) {
 	t.seeds++
+	for e, n := range r.exempt {
+		t.exempt[e] += n
+	}
 	t.virtualNs += r.virtualNs
 	t.ops += uint64(r.stats.ops)
 	t.checked += uint64(r.checked)
@@ -190,5 +202,5 @@ func (t *totals) line(wall time.Duration) string {
 	for _, k := range t.kinds {
 		fmt.Fprintf(&b, " %s %d,", k, t.faults[k])
 	}
-	return b.String()
+	return b.String() + " exemptions: " + t.exempt.String()
 }

@@ -14,12 +14,11 @@ import (
 	"clade/raid"
 )
 
-// snapshotSeeds is the first seed whose volumes may be thin, and have snapshots, without being told to.
-const snapshotSeeds = 5_000_000
-
-// maySnapshot gives half of these seeds snapshots, unless a test has shaped the run.
+// maySnapshot gives snapshots to half of the seeds from genSnapshots on, unless a test has shaped
+// the run.
 func (s *shape) maySnapshot(o *options) {
-	if s.seed >= snapshotSeeds && o.tweak == nil && o.script == nil && !s.loses && newRandom(s.seed, "snapshots").chance(0.5) {
+	if generation(s.seed) >= genSnapshots && o.tweak == nil && o.script == nil && !s.loses &&
+		newRandom(s.seed, "snapshots").chance(0.5) {
 		snapshotted(s)
 	}
 }
@@ -28,13 +27,14 @@ func (s *shape) maySnapshot(o *options) {
 func snapshotted(s *shape) {
 	r := newRandom(s.seed, "snapshotted")
 	s.rates[faultLie] = 0 // a pool that grows begins an epoch, whose owner would not know a liar any more
-	tight := r.chance(0.35) && (s.rates[faultEmpty] == 0 || s.seed >= burstSeeds) && s.spareNs == 0 && !s.recovers
+	bursts := generation(s.seed) >= genBursts
+	tight := r.chance(0.35) && (s.rates[faultEmpty] == 0 || bursts) && s.spareNs == 0 && !s.recovers
 	if tight {
 		s.volumes = s.volumes[:1]
 	}
 	if tight || r.chance(0.4) { // pools grow and shrink
 		s.initiators[0].streams, s.initiators[0].thinkNs = true, max(s.initiators[0].thinkNs, 10*ms)
-		if s.seed >= burstSeeds { // regions get new places
+		if bursts { // regions get new places
 			s.lateBytes = 32 << 20
 		}
 	}

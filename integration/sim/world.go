@@ -18,6 +18,7 @@ type world struct {
 	rnd      random // for everything that has no source of its own
 	tl       *timeline
 	count    faultCount
+	exempt   *exemptions
 	stats    stats
 	hosts    []*host
 	clients  []*client
@@ -35,6 +36,8 @@ type world struct {
 	script   func(*world)              // instead of random faults
 	cluster  membership.UUID           // as it was founded last
 	recovery *recovery
+
+	intervened bool // the operator has had the one chance to help: see intervene
 
 	failure  string
 	failedNs int64
@@ -62,13 +65,15 @@ type result struct {
 	virtualNs int64
 	stats     stats
 	faults    faultCount
+	exempt    *exemptions
 	checked   int
 }
 
 // summary is one line about a run.
 func (r *result) summary() string {
 	return fmt.Sprintf("%s\n%.1f virtual seconds, %d operations, %d process steps, %d effects, hash %016x, %d register operations checked, faults %v",
-		r.shape, float64(r.virtualNs)/1e9, r.stats.ops, r.stats.steps, r.effects, r.hash, r.checked, r.faults.counts)
+		r.shape, float64(r.virtualNs)/1e9, r.stats.ops, r.stats.steps, r.effects, r.hash, r.checked, r.faults.counts) +
+		"\nexemptions: " + r.exempt.String()
 }
 
 // run plays one seed from beginning to end. The caller has put crypto/rand under the seed's control.
@@ -88,7 +93,7 @@ func run(seed uint64, o options) *result {
 		checked = w.history.judge()
 	}()
 	r := &result{seed: seed, shape: w.shape.String(), failure: w.failure, failedNs: w.failedNs, hash: w.tl.hash, effects: w.tl.n,
-		virtualNs: w.sched.nowNs, stats: w.stats, faults: w.count, checked: checked}
+		virtualNs: w.sched.nowNs, stats: w.stats, faults: w.count, checked: checked, exempt: w.exempt}
 	if w.shape.recovers {
 		r.flags = " -recover"
 	}
@@ -130,6 +135,7 @@ func newWorld(seed uint64, o options) *world {
 	w.tl = newTimeline(20000, w.shape.nodes)
 	w.tl.echo, w.script = o.echo, o.script
 	w.history = newHistory(len(w.shape.volumes), w.fail)
+	w.exempt = &w.history.exempt
 	w.checks = newInvariants(w)
 	for p := range w.shape.paths {
 		w.switches = append(w.switches, &etherSwitch{sched: &w.sched, rnd: newRandom(seed, fmt.Sprint("ether", p)), faults: w.shape.ether, count: &w.count})
@@ -247,6 +253,11 @@ func (w *world) demand(until int64, patient bool) {
 	from := w.sched.nowNs
 	if !w.runUntil(until, func() bool { return w.stats.steps%16 == 0 && w.unwell(patient) == "" }) {
 		if why := w.unwell(patient); why != "" {
+			if !w.intervened && w.intervene() {
+				w.intervened = true
+				w.demand(w.sched.nowNs+until-from, patient)
+				return
+			}
 			w.fail("liveness: %.0f s after the load has ended %s", float64(until-from)/1e9, why)
 		}
 	}

@@ -1,0 +1,90 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+)
+
+// An exemption is a situation in which the checker accepts what it otherwise reports. Every use is
+// counted and printed with the run, so that an exemption cannot disable a check unnoticed.
+// TestExemptions demands for each one a violation that is still caught.
+type exemption int
+
+const (
+	repeatedAnswer exemption = iota
+	lateRefusal
+	formerCopy
+	stoppedClock
+	settingWithoutBackup
+	lostData
+	oldData
+	unansweredRollback
+	remadeVolume
+	leftVolume
+	deletedVolume
+	rottenJournal
+	abandonedDisk
+	voidEpoch
+	laterMember
+	untrustedDisk
+	leakedBlock
+	orphanedRegions
+	overtakenRelease
+	twoMachines
+	notADrill
+	unavoidableLoss
+	forgottenDisk
+	damagedBeforeActive
+	exemptionKinds
+)
+
+var exemptionNames = [exemptionKinds]string{
+	repeatedAnswer:       "new owner repeats an answer",
+	lateRefusal:          "strict volume refuses an older copy",
+	formerCopy:           "refused request has won before",
+	stoppedClock:         "stale metadata from a stopped clock",
+	settingWithoutBackup: "setting answered without a metadata backup",
+	lostData:             "read error in a forced volume",
+	oldData:              "old data after an accepted loss",
+	unansweredRollback:   "unanswered rollback of a deleted volume",
+	remadeVolume:         "disk creates a volume again",
+	leftVolume:           "disk has left a volume",
+	deletedVolume:        "disk forgets a deleted volume",
+	rottenJournal:        "disk loses a volume with its journal",
+	abandonedDisk:        "abandoned disk applies old records",
+	voidEpoch:            "disk applies a void epoch",
+	laterMember:          "disk joined after the batch",
+	untrustedDisk:        "disk is damaged or replaced",
+	leakedBlock:          "block leaked below an unreadable map block",
+	orphanedRegions:      "disk holds orphaned data",
+	overtakenRelease:     "overtaken release of a reservation",
+	twoMachines:          "only two machines are left",
+	notADrill:            "operator says that a recovery was no drill",
+	unavoidableLoss:      "operator must accept a loss with all machines present",
+	forgottenDisk:        "operator replaces a disk that recovery has not found",
+	damagedBeforeActive:  "operator abandons a disk that was damaged after recovery",
+}
+
+// exemptions counts how often each exemption has applied.
+type exemptions [exemptionKinds]int
+
+// when returns applies, and counts e if it is true.
+func (c *exemptions) when(e exemption, applies bool) bool {
+	if applies {
+		c[e]++
+	}
+	return applies
+}
+
+func (c *exemptions) String() string {
+	var used []string
+	for e, n := range c {
+		if n > 0 {
+			used = append(used, fmt.Sprintf("%s %d", exemptionNames[e], n))
+		}
+	}
+	if used == nil {
+		return "none"
+	}
+	return strings.Join(used, ", ")
+}

@@ -1,0 +1,262 @@
+package sim
+
+import (
+	"strings"
+	"testing"
+
+	"clade/aoe"
+	"clade/aoe/initiator"
+	"clade/membership"
+	"clade/raid"
+	"clade/store"
+)
+
+// An exemptionCase plays a situation that an exemption excuses if legal is true. Otherwise it plays
+// the nearest real violation. It returns the checker's verdict and the counts.
+type exemptionCase struct {
+	violation string // part of the verdict
+	play      func(t *testing.T, legal bool) (string, *exemptions)
+}
+
+func choose[T any](legal bool, ifLegal, otherwise T) T {
+	if legal {
+		return ifLegal
+	}
+	return otherwise
+}
+
+func historyCase(violation string, play func(s *scriptedHistory, legal bool)) exemptionCase {
+	return exemptionCase{violation, func(_ *testing.T, legal bool) (string, *exemptions) {
+		s := newScripted()
+		play(s, legal)
+		s.judge()
+		return strings.Join(s.failures, "\n"), &s.exempt
+	}}
+}
+
+func stateCase(violation string, play func(b *badState, legal bool)) exemptionCase {
+	return exemptionCase{violation, func(t *testing.T, legal bool) (string, *exemptions) {
+		b := newBadState(t)
+		return b.outcome(func() { play(b, legal) }), b.w.exempt
+	}}
+}
+
+// predicateCase is for an exemption that is a predicate: the check that it guards runs if it is
+// false.
+func predicateCase(excuses func(b *badState, legal bool) bool) exemptionCase {
+	return stateCase("not excused", func(b *badState, legal bool) {
+		if !excuses(b, legal) {
+			b.w.fail("not excused")
+		}
+	})
+}
+
+// config plays a successful config command that is answered with text.
+func (s *scriptedHistory) config(at int64, mac aoe.MAC, tag uint32, ccmd byte, text string) {
+	s.delivered(at, 1, 1, true, configFrame(mac, tag, ccmd, text, false, false))
+	s.emitted(at+5, 1, 1, configFrame(mac, tag, ccmd, text, true, false))
+}
+
+var historyExemptions = map[exemption]exemptionCase{
+	repeatedAnswer: historyCase("an answer to nothing", func(s *scriptedHistory, legal bool) {
+		s.write(10, 1, macX, 1, 5, 100)
+		s.emitted(choose(legal, second, 2*againNs), 2, 2, answer(macX, 1, 5, 0, false))
+	}),
+	lateRefusal: historyCase("reservation", func(s *scriptedHistory, legal bool) { s.lateRefusal(true, legal) }),
+	formerCopy: historyCase("config string", func(s *scriptedHistory, legal bool) {
+		for i := range choose(legal, 2, 1) {
+			s.delivered(10+int64(i), 1, 1, true, configFrame(macX, 1, 3, "x", false, false))
+		}
+		s.config(20, macY, 2, 0, "x")
+		s.config(30, macY, 3, 4, "y")
+		s.emitted(40, 1, 1, configFrame(macX, 1, 3, "y", true, true))
+	}),
+	stoppedClock: historyCase("config string", func(s *scriptedHistory, legal bool) {
+		s.stood = true
+		s.config(10, macX, 1, 3, "x")
+		s.config(20, macY, 2, choose[byte](legal, 0, 3), "y") // a stale read, or a second winner
+	}),
+	settingWithoutBackup: historyCase("config string", func(s *scriptedHistory, legal bool) {
+		s.uncopied = true
+		s.config(10, macX, 1, 4, "x")
+		s.volume(0, 1).control.refounded(&aoe.Control{}, choose(legal, 20, 2*settingsLostNs), 3*second, true)
+	}),
+	lostData: historyCase("ATA status", func(s *scriptedHistory, legal bool) {
+		s.sender = &raid.Volume{Layout: raid.Layout{K: 1, UnitBytes: 4096}, Size: 1 << 20, Epoch: 1, ForcedIn: 1,
+			Holes: true, Extents: []raid.Extent{{Regions: 1, Shards: []raid.Placement{{Disk: 1}}}}}
+		if !legal {
+			s.write(10, 1, macX, 1, 5, 100)
+		}
+		s.delivered(20, 1, 1, true, request(macX, 2, ataRead, 5, 0))
+		failure := answer(macX, 2, 5, 0, false)
+		failure[offATACmd], failure[offATAErr] = ataStatusErr, ataErrorUNC
+		s.emitted(30, 1, 1, failure)
+	}),
+	oldData: historyCase("not linearizable", func(s *scriptedHistory, legal bool) {
+		s.write(10, 1, macX, 1, 5, 100)
+		s.write(30, 1, macX, 2, 5, 200)
+		s.volume(0, 1).losses.backs = []goneBack{{since: choose[int64](legal, 25, 45), at: 50}}
+		s.read(60, 1, macX, 3, 5, 100)
+	}),
+	unansweredRollback: historyCase("not linearizable", func(s *scriptedHistory, legal bool) {
+		s.write(10, 1, macX, 1, 5, 100)
+		s.write(20, 1, macX, 2, 5, 200)
+		s.volume(0, 1).moments.rolling = &rollback{to: &moment{values: map[uint64]uint64{5: 100}}, fromNs: 30}
+		s.read(40, 1, macX, 3, 5, choose[uint64](legal, 100, 0))
+		s.volume(0, 2)
+	}),
+}
+
+func (b *badState) look(fence, start raid.Epoch, damaged bool) {
+	b.c.look(b.d, b.s, store.VolumeView{Vol: 1, Fence: fence, Start: start, Damaged: damaged})
+}
+
+// victim makes the disk's node one that the run may damage, or one that it must not.
+func (b *badState) victim(is bool) {
+	b.w.shape.damage = true
+	b.w.atlas.victims = map[bool][]int{true: {0}, false: {1}}[is]
+}
+
+var diskExemptions = map[exemption]exemptionCase{
+	remadeVolume: stateCase("I6", func(b *badState, legal bool) {
+		b.look(3, 3, false)
+		b.s.comes = true
+		b.look(2, choose[raid.Epoch](legal, 0, 2), false)
+	}),
+	leftVolume: stateCase("I6", func(b *badState, legal bool) {
+		b.look(3, 3, false)
+		b.s.left = true
+		b.look(0, 0, legal)
+	}),
+	deletedVolume: stateCase("I6", func(b *badState, legal bool) {
+		b.s.fenceSaid, b.w.operator.doomed[choose[raid.VolumeID](legal, 1, 2)] = 3, true
+		b.c.opened(b.d)
+		b.look(0, 0, false)
+	}),
+	rottenJournal: stateCase("I6", func(b *badState, legal bool) {
+		b.victim(legal)
+		b.s.fenceSaid = 3
+		b.c.opened(b.d)
+		b.look(0, 0, false)
+	}),
+	abandonedDisk: stateCase("I3", func(b *badState, legal bool) {
+		epoch := choose[raid.Epoch](legal, 1, 2)
+		b.s.rolled, b.c.forcedIn[1], b.c.ended[ownerKey{1, epoch}] = true, 2, 4
+		b.c.applied(b.s, 5, epoch)
+	}),
+	voidEpoch: stateCase("I3", func(b *badState, legal bool) {
+		b.c.begun, b.c.ended[ownerKey{1, 1}] = map[raid.VolumeID]raid.Epoch{}, choose[raid.Seq](legal, 0, 4)
+		b.c.applied(b.s, 5, 1)
+	}),
+	laterMember: stateCase("I4", func(b *badState, legal bool) {
+		b.mv.Data.Members[0].Came = choose[raid.Epoch](legal, 2, 1)
+		b.prepare(1, 1, 9, 1, 3)
+		b.c.committedTo(b.mv, 1, 1)
+	}),
+	untrustedDisk: stateCase("I4", func(b *badState, legal bool) {
+		b.victim(legal)
+		b.prepare(1, 1, 9, 1, 3)
+		b.c.committedTo(b.mv, 1, 1)
+	}),
+}
+
+var finalExemptions = map[exemption]exemptionCase{
+	leakedBlock: stateCase("block 96 is in use: false", func(b *badState, legal bool) {
+		bitmap := make([]byte, raid.BlockBytes)
+		bitmap[96/8] = choose[byte](legal, 1, 0)
+		b.mv.Pool = &membership.Pool{Parts: []uint64{128}}
+		f := &foundMap{w: b.w, mv: b.mv, image: map[uint64][]byte{64: bitmap}, named: map[uint64]bool{96: !legal}}
+		f.checkBitmaps(true)
+	}),
+	orphanedRegions: stateCase("holds 13 regions", func(b *badState, legal bool) {
+		b.w.checkRegions(b.d.hd, choose[uint64](legal, 12, 13), 10, 2)
+	}),
+	overtakenRelease: predicateCase(func(b *badState, legal bool) bool {
+		s := b.w.clients[0].sessions[0]
+		s.out, s.reserveTag = []*initiator.Op{{Kind: initiator.OpReserve}}, [4]byte{choose[byte](legal, 1, 2)}
+		b.mv.Control.Reserved = []aoe.MAC{macY}
+		return s.overtaken(&membership.State{Volumes: []*membership.Volume{b.mv},
+			Dedupe: []membership.Dedupe{{Vol: 1, Src: s.c.mac, Tag: [4]byte{1}}}})
+	}),
+	twoMachines: predicateCase(func(b *badState, legal bool) bool {
+		b.w.shape.machines = "abc"
+		nodes := []membership.Node{{ID: 1}, {ID: 2}, {ID: 3}}
+		return b.w.tooFewMachines(&membership.State{Nodes: nodes[:choose(legal, 2, 3)]})
+	}),
+	notADrill: predicateCase(func(b *badState, legal bool) bool {
+		return (&recovery{w: b.w, founded: choose(legal, 1, 0)}).recoveredBefore()
+	}),
+	unavoidableLoss: predicateCase(func(b *badState, legal bool) bool {
+		b.w.shape.damage = legal
+		return (&recovery{w: b.w}).lossIsUnavoidable()
+	}),
+	// A disk is newer than the recovered metadata, or is simply gone.
+	forgottenDisk: recoveryCase("is not in-sync", 2, func(w *world, d *hostDisk, legal bool) func() {
+		w.disks++
+		d.number, d.id, d.gen, d.uuid = w.disks, 0, 0, diskUUID(w.disks)
+		d.replace(blank(d))
+		if !legal {
+			d.h.disks = nil
+		}
+		return func() {}
+	}),
+	// Half of a mirror is damaged right after the recovery, or merely does not answer.
+	damagedBeforeActive: recoveryCase("no active owner", 1, func(w *world, d *hostDisk, legal bool) func() {
+		return func() {
+			w.shape.damage, w.atlas.victims = true, []int{d.h.index}
+			if d.replace(blank(d)); !legal {
+				d.h.disks = nil
+			}
+			w.checks.forgetDisk(d)
+		}
+	}),
+}
+
+// recoveryCase recovers a k+1 volume from its disks. harm is called for one of these before the
+// recovery, and its result after the recovery.
+func recoveryCase(violation string, k int, harm func(w *world, d *hostDisk, legal bool) func()) exemptionCase {
+	tweak := func(s *shape) {
+		calm(3, k, 1)(s)
+		s.recovers, s.spareNs, s.afterNs, s.livenessNs = true, 300*ms, 100*ms, 7*second
+	}
+	return exemptionCase{violation, func(t *testing.T, legal bool) (string, *exemptions) {
+		r := runSeed(t, 1, options{quiet: true, nodes: 3, tweak: tweak, script: func(w *world) {
+			w.sleep(300 * ms)
+			d := w.called[w.newestState().Slot(0).Data.Members[1].Disk]
+			for _, h := range w.hosts {
+				h.halt(true)
+				h.lost = true
+			}
+			later := harm(w, d, legal)
+			if !(&recovery{w: w, rnd: newRandom(w.shape.seed, "recover")}).recover(w.hosts) {
+				w.fail("the cluster is not recovered")
+			}
+			later()
+		}})
+		return r.failure, r.exempt
+	}}
+}
+
+// TestExemptions shows that each exemption is counted when it applies, and that the checker still
+// catches a real violation beside it.
+func TestExemptions(t *testing.T) {
+	for e := range exemptionKinds {
+		t.Run(exemptionNames[e], func(t *testing.T) {
+			var c exemptionCase
+			for _, table := range []map[exemption]exemptionCase{historyExemptions, diskExemptions, finalExemptions} {
+				if found, ok := table[e]; ok {
+					c = found
+				}
+			}
+			if c.play == nil || exemptionNames[e] == "" {
+				t.Fatal("an exemption needs a name and a case")
+			}
+			if verdict, counts := c.play(t, true); verdict != "" || counts[e] == 0 {
+				t.Errorf("the legal case: verdict %q, exemptions: %s", verdict, counts)
+			}
+			if verdict, _ := c.play(t, false); !strings.Contains(verdict, c.violation) {
+				t.Errorf("the violation: verdict %q, want %q", verdict, c.violation)
+			}
+		})
+	}
+}

@@ -1,0 +1,49 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestGenerationOfASeed(t *testing.T) {
+	for seed, want := range map[uint64]generationID{1: genFirst, 999_999: genFirst, 1_000_000: genSpares,
+		4_999_999: genFailingDisk, 9_000_000: genBursts, 1 << 60: generationID(len(firstSeeds) - 1)} {
+		if got := generation(seed); got != want {
+			t.Errorf("seed %d is of generation %d, want %d", seed, got, want)
+		}
+	}
+}
+
+// TestEveryGeneration runs fixed seeds of each generation with snapshots, data migration, shared
+// machines and recovery. A new generation is included automatically.
+func TestEveryGeneration(t *testing.T) {
+	var total totals
+	for g, first := range firstSeeds {
+		if testing.Short() && g < len(firstSeeds)-1 {
+			continue
+		}
+		for i, m := range []modes{{snap: true, move: true}, {machines: true}, {snap: true, move: true, recover: true}} {
+			seed := first + 1 + uint64(i)
+			t.Run(fmt.Sprint(seed), func(t *testing.T) {
+				r := runSeed(t, seed, m.apply(options{}))
+				total.add(r)
+				printRun(t, r)
+			})
+		}
+	}
+	t.Log("exemptions:", &total.exempt)
+	for _, what := range []string{"snapshot taken", "founded anew", "shards moved"} {
+		if total.faults[what] == 0 && !testing.Short() {
+			t.Errorf("these seeds never have: %s", what)
+		}
+	}
+}
+
+// TestSeedsThatNeededAnOperator runs the two seeds that intervene.go explains.
+func TestSeedsThatNeededAnOperator(t *testing.T) {
+	for _, seed := range []uint64{9005493, 9009589} {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			printRun(t, runSeed(t, seed, modes{snap: true, move: true, recover: true}.apply(options{})))
+		})
+	}
+}
