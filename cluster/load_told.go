@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"cmp"
+
 	"clade/cluster/front"
 	"clade/cluster/wire"
 	"clade/raid"
@@ -15,8 +17,9 @@ func (b *peerBook) load(nowNs int64, self raid.NodeID, fr *front.Front, vols vol
 	if b.toldNs != 0 && nowNs-b.toldNs < loadEveryNs {
 		return nil
 	}
-	b.toldNs = nowNs
+	b.toldNs, b.firstNs = nowNs, cmp.Or(b.firstNs, nowNs)
 	l := &wire.Load{Node: self, AtNs: nowNs, ReadBytes: fr.Stats.ReadBytes, WriteBytes: fr.Stats.WriteBytes}
+	l.StartedNs = b.firstNs
 	for i := range l.Requests {
 		l.Requests[i] = fr.Latencies.Read.Counts[i] + fr.Latencies.Write.Counts[i] + fr.Latencies.Flush.Counts[i]
 	}

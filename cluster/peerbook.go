@@ -14,6 +14,7 @@ import (
 type peerBook struct {
 	rows    []peerRow // sorted by node
 	toldNs  int64     // when this node last told its load
+	firstNs int64     // and when it first did
 	machine Machine   // what this node tells of its own
 }
 

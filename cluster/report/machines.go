@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
@@ -74,7 +75,8 @@ func (s *Status) machineProblems() {
 				among("machines are down", m.Name)
 			s.blame(machineKey(m), m, "")
 		case all(func(x *NodeStatus) bool { return x.Draining && !x.Leaving && !x.Retiring }):
-			s.add(machineKey(m)+"-drain", "clade drain --undo --machine "+s.Node(m.Nodes[0]).Name+" when the work is done", "machine %s is draining", m.Name)
+			undo := refusal.Command("drain", "--undo", "--machine", s.Node(m.Nodes[0]).Name)
+			s.add(machineKey(m)+"-drain", undo+" when the work is done", "machine %s is draining", m.Name)
 			s.blame(machineKey(m)+"-drain", m, "-drain")
 		}
 	}
@@ -92,7 +94,8 @@ func (s *Status) blame(cause string, m *MachineStatus, suffix string) {
 // startAdvice says how a node is started.
 func (s *Status) startAdvice(x *NodeStatus) string {
 	if m := s.MachineOf(x.ID); m != nil && len(m.Nodes) > 1 {
-		return "on its machine: systemctl start clade, or for a further node there: systemctl start clade@" + x.Name
+		return "on its machine: systemctl start clade, or for an additional node there: " +
+			refusal.Shell("systemctl", "start", "clade@"+x.Name)
 	}
 	return "on that machine: systemctl start clade"
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"clade/cluster/refusal"
 	"clade/membership"
-	"clade/raid"
 )
 
 // MoveWatch adds the moves to a status. Unlike Judge it remembers: the plan, which takes long to make, and how fast each move has been. The zero
@@ -16,6 +16,7 @@ type MoveWatch struct {
 	speeds map[string]*speed // by Move.What
 
 	rebuilds rebuildWatch
+	losses   lossWatch
 }
 
 // speed is how much a move had done at two times, the first of which is half a minute to a minute ago.
@@ -44,6 +45,7 @@ func (t *MoveWatch) Add(w *View, out *Status) {
 	t.measure(w.NowNs, out.Moves)
 	if !s.SiteOff() {
 		w.moveProblems(out)
+		t.losses.notices(out, s, w.NowNs, rebuildDelayNs(w.heard(w.Leader)))
 	}
 }
 
@@ -114,7 +116,7 @@ func (m *Move) undoHint() string {
 		if m.leftMiB == 0 { // an empty node may be leaving for good
 			return ""
 		}
-		return "; to keep the node: clade node retire " + m.Node + " --undo"
+		return "; to keep the node: " + refusal.Command("node", "retire", m.Node, "--undo")
 	case MoveVolume, MoveParity, MoveLayout:
 		return "; to leave it where it is: clade volume move " + m.Volume + " --undo"
 	}
@@ -141,7 +143,8 @@ func (w *View) emptyDisks(out *Status) {
 		reused := slices.ContainsFunc(out.Disks, func(d DiskStatus) bool { return d.NodeName == g.Node && d.Label == g.Label })
 		switch {
 		case g.Shared && s.NodeNamed(g.Node) == nil:
-			do := "if it was a further node there: systemctl disable --now clade@" + g.Node + "; only if it was the first, the unit is clade"
+			do := "if it was an additional node there: " +
+				refusal.Shell("systemctl", "disable", "--now", "clade@"+g.Node) + "; the first node has the unit clade"
 			out.notice("retired-"+g.Node, do, "node %s has retired, and can be stopped, but its machine has other nodes", g.Node)
 		case g.Disk == 0 && s.NodeNamed(g.Node) == nil:
 			out.notice("retired-"+g.Node, "on that machine: systemctl disable --now clade", "node %s has retired, and can be switched off", g.Node)
@@ -169,16 +172,11 @@ func (w *View) healNotices(out *Status) {
 			}
 		}
 	}
-	lost := w.moves().Unhealed()
-	switch {
-	case widest == 0:
-	case len(lost) > 0 && working >= widest && slices.ContainsFunc(lost, func(d raid.DiskID) bool { return w.used(d) && !s.Disk(d).Leaving(s) }):
-		out.notice("unhealed", "bring them back. If one is lost for good, and no spare takes its place: clade disk empty DISK",
-			"more than a quarter of all disks are lost (%s), so their shards are not rebuilt on the other disks without your word", lost.Text())
-	case s.Moving.Spread && working == len(out.Disks) && working > widest && free-largest.FreeMiB < largest.UsedMiB:
+	if widest > 0 && s.Moving.Spread && working == len(out.Disks) && working > widest &&
+		free-largest.FreeMiB < largest.UsedMiB {
 		out.notice("heal-room", "add a disk, or keep an empty one at hand for clade disk replace",
-			"the free room would not bear the loss of disk %d: it has %s, the other disks have room for %s", largest.ID, mibText(largest.UsedMiB),
-			mibText(free-largest.FreeMiB))
+			"there is too little free space to rebuild disk %d if it fails: it holds %s, the other disks have %s free",
+			largest.ID, mibText(largest.UsedMiB), mibText(free-largest.FreeMiB))
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"clade/cluster/refusal"
 )
 
 // admissionProblems reports why this node is not a working member.
@@ -45,7 +47,8 @@ func (w *View) nodeProblems(out *Status) {
 		case x.ID != out.Self && x.State == "booting":
 			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers", "node %s runs, but is not admitted to the cluster yet", x.Name)
 		case x.ID != out.Self && out.Leader != 0:
-			out.add(nodeKey(x), out.startAdvice(x)+". If it is lost for good, a new one takes its place: clade node invite",
+			out.add(nodeKey(x), out.startAdvice(x)+". If it is running, check its cluster network. "+
+				"If it is lost permanently, replace it with a new node: clade node invite",
 				"node %s is %s", x.Name, x.State).among("nodes are down", x.Name)
 		case x.ID != out.Self:
 			out.add(nodeKey(x), out.startAdvice(x), "node %s is %s", x.Name, x.State).among("nodes are down", x.Name)
@@ -111,6 +114,7 @@ func (s *Status) drainProblem(x *NodeStatus) {
 	case x.Leaving:
 		s.add(key, "nothing: it is removed as soon as the voters agree", "node %s is leaving", x.Name)
 	default:
-		s.add(key, "clade drain --undo "+x.Name+" when the work is done", "node %s is draining", x.Name)
+		s.add(key, refusal.Command("drain", "--undo", x.Name)+" when the work is done",
+			"node %s is draining", x.Name)
 	}
 }

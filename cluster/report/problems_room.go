@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/cluster/refusal"
 	"clade/cluster/wire"
 )
 
@@ -23,7 +24,7 @@ func (w *View) roomProblems(out *Status) {
 
 func (s *Status) roomProblem(x *NodeStatus, left *wire.Room) {
 	key, place := fmt.Sprintf("node-%d-room", x.ID), fmt.Sprintf("the file system of %s on node %s", left.Dir, x.Name)
-	do := "make room there: du -xh " + left.Dir + " /var/log | sort -h shows what is large"
+	do := "free up space there: " + refusal.Shell("du", "-xh", left.Dir, "/var/log") + " | sort -h shows what is large"
 	if x.State == "up" {
 		if left.MiB < fullMiB {
 			s.add(key, do, "%s is full", place)

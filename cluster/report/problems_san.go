@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/aoe"
+	"clade/cluster/refusal"
 )
 
 // sanProblems reports what is wrong on the SAN.
@@ -49,7 +50,8 @@ func (s *Status) pathProblems(x *NodeStatus) {
 				say = s.notice
 			}
 			say(fmt.Sprintf("%s-mac-%s", nodeKey(x), u.MAC),
-				fmt.Sprintf("let its switch port accept more MAC addresses (port security, MAC filters); then: clade handoff %s %s", at, x.Name),
+				"let its switch port accept more MAC addresses (port security, MAC filters); then: "+
+					refusal.Command("handoff", at, x.Name),
 				"node %s does not receive frames to %s, a MAC of volume %s, on SAN path %d, but receives others", x.Name, u.MAC, at, p).
 				among(fmt.Sprintf("volumes have MACs whose frames do not reach node %s on SAN path %d, though others do", x.Name, p), at)
 		}

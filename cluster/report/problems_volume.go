@@ -39,10 +39,13 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 			return
 		}
 		do := "start the nodes that are down: they have its in-sync disks. Hosts can then use it again by themselves"
+		allUp := !slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State != "up" })
+		if allUp {
+			do = "all nodes are up, so a failover should end this in a moment; if not, see the other problems"
+		}
 		if s.Leader != 0 && !slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State == "up" && len(x.Paths) > 0 }) {
 			do = "no running node has a SAN interface: name one in san of a node's config.toml, and restart that node"
 		}
-		allUp := !slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State != "up" })
 		if lost := s.lostOf(v.InSync); allUp && len(lost) > 0 {
 			do = fmt.Sprintf("bring back %s: this list also says what is wrong with each. Hosts can then use the volume again", lost.Text())
 		}
@@ -82,8 +85,13 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		if d := s.keeper(v.ID, v.Stale); d != 0 {
 			do = keeperText(d)
 		}
-		s.add(key, do, "volume %s (%s) is degraded: hosts can use it, but fewer disks may fail until %s in sync again%s", v.Address, v.Name, areText(v.Stale), progress(v.Resync)).
-			among("volumes are degraded", v.Address)
+		left, kind := "has no redundancy left", "volumes are degraded, with no redundancy left"
+		if v.Tolerates > 0 {
+			failures := count(uint64(v.Tolerates), "more disk failure")
+			left, kind = "tolerates only "+failures, "volumes are degraded, and tolerate only "+failures
+		}
+		s.add(key, do, "volume %s (%s) is degraded: hosts can use it, but it %s until %s in sync again%s",
+			v.Address, v.Name, left, areText(v.Stale), progress(v.Resync)).among(kind, v.Address)
 	}
 }
 

@@ -15,6 +15,9 @@ type StopStatus struct {
 	May     bool     `json:"may"`               // every volume that is served now would still be served
 	Volumes []string `json:"volumes,omitempty"` // addresses of the volumes that would stop
 	After   string   `json:"after,omitempty"`   // what to wait for until it may: "n3 is back"; empty: waiting does not help
+	// AtRisk says that Volumes would still be served, but could not repair the bad blocks of a
+	// disk.
+	AtRisk bool `json:"at_risk,omitempty"`
 }
 
 // standing holds everything that this depends on. Its methods change nothing.
@@ -22,6 +25,7 @@ type standing struct {
 	voters  membership.Voters
 	nodes   []nodeStanding
 	volumes []volumeStanding
+	rotting raid.DiskSet // disks with so many bad blocks that they must be replaced
 }
 
 type nodeStanding struct {
@@ -63,7 +67,23 @@ func (s *standing) stopping(ids ...raid.NodeID) *StopStatus {
 	if !out.May && s.bears(ids, stays) {
 		out.After = s.waitFor(stays)
 	}
+	if out.May && len(s.rotting) > 0 {
+		if risky := s.relyOnRotting(ids); len(risky) > 0 {
+			return &StopStatus{Volumes: risky, After: areText(s.rotting) + " replaced", AtRisk: true}
+		}
+	}
 	return out
+}
+
+// relyOnRotting returns the volumes that would depend on a rotting disk if some nodes stopped.
+func (s *standing) relyOnRotting(ids []raid.NodeID) (addresses []string) {
+	for i := range s.volumes {
+		v := &s.volumes[i]
+		if sound := v.whole.Minus(s.rotting); v.served && v.keeps(sound, nil) && !v.keeps(sound, ids) {
+			addresses = append(addresses, v.address)
+		}
+	}
+	return addresses
 }
 
 // bears reports whether the cluster tolerates the loss of some nodes when everything is in order. It does not if a layout has no parity, or with
@@ -203,6 +223,9 @@ func (s *Status) warning(name string, stop *StopStatus) string {
 	switch {
 	case stop == nil || stop.May:
 		return ""
+	case stop.AtRisk:
+		return fmt.Sprintf("do not stop %s before %s: bad blocks in %s could not be repaired meanwhile", name,
+			stop.After, s.standstill(stop))
 	case stop.After == "":
 		return fmt.Sprintf("stopping %s also stops %s", name, s.standstill(stop))
 	}
@@ -223,6 +246,11 @@ func (s *Status) Node(id raid.NodeID) *NodeStatus {
 func (w *View) standing(st *Status) *standing {
 	s := w.State
 	out := &standing{voters: s.Voters}
+	for i := range st.Disks {
+		if d := &st.Disks[i]; d.State == "ok" && d.BadPlaces >= rottenPlaces {
+			out.rotting = append(out.rotting, d.ID)
+		}
+	}
 	for i := range st.Nodes {
 		x := &st.Nodes[i]
 		row := nodeStanding{id: x.ID, name: x.Name, up: x.State == "up"}

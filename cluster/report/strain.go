@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/cluster/refusal"
 	"clade/cluster/wire"
 	"clade/raid"
 )
@@ -15,6 +16,7 @@ type Strain struct {
 	waited []int64         // when loads came between which requests had waited for a second or longer
 	starve []int64         // when loads came between which the node had sent too few heartbeats
 	starts []int64         // when its terms began
+	lapses []int64         // when a process of the node was seen to have outlived its lease term
 	beats  int             // number of heartbeats a second between the last two loads of that kind
 	inRow  int             // number of loads in a row of that kind
 	prompt bool            // between the last two loads it sent nearly all heartbeats
@@ -34,6 +36,9 @@ func (s *Strain) Note(nowNs int64, hb *wire.Heartbeat, everyNs int64) {
 	s.waited, s.starve = slices.DeleteFunc(s.waited, old), slices.DeleteFunc(s.starve, old)
 	inRow := s.inRow
 	s.inRow, s.prompt = 0, false
+	if was != nil && was.Term != hb.Term && hb.Load.StartedNs != 0 && hb.Load.StartedNs == was.Load.StartedNs {
+		s.lapses = append(slices.DeleteFunc(s.lapses, func(at int64) bool { return nowNs-at > restartsNs }), nowNs)
+	}
 	if was != nil && was.Term == hb.Term && hb.Load.Follows(was.Load) {
 		var served wire.LoadCounts
 		served.Add(&was.Load.Requests, &hb.Load.Requests)
@@ -72,7 +77,10 @@ func (s *Strain) Started(nowNs int64) {
 	s.starts = append(slices.DeleteFunc(s.starts, func(at int64) bool { return nowNs-at > restartsNs }), nowNs)
 }
 
-// Starts returns how often the node has started lately.
+// Lapses returns how many of the recent Starts followed a lost lease, and not a restart.
+func (s *Strain) Lapses(nowNs int64) int { return lately(s.lapses, nowNs, restartsNs) }
+
+// Starts returns how often the node has begun a lease term lately.
 func (s *Strain) Starts(nowNs int64) int { return lately(s.starts, nowNs, restartsNs) }
 
 // Waited returns how often requests to the node's volumes had to wait for a second or longer in the last minute.
@@ -103,8 +111,8 @@ func (w *View) strainProblems(out *Status, links map[raid.NodeID]string) {
 			continue
 		}
 		if h.Starts >= strainTimes {
-			out.notice(nodeKey(x)+"-restarts", "see why on that machine: journalctl -u clade",
-				"node %s has started %d times in the last ten minutes, or lost its lease as often", x.Name, h.Starts)
+			what, do := termsText(h)
+			out.notice(nodeKey(x)+"-restarts", do, "node %s %s in the last ten minutes", x.Name, what)
 		}
 		if x.State != "up" {
 			continue
@@ -116,7 +124,7 @@ func (w *View) strainProblems(out *Status, links map[raid.NodeID]string) {
 				say = out.add
 			}
 			say(nodeKey(x)+"-starved", "see what else uses its processors (top), and in a virtual machine, how much time its hypervisor gives it; "+
-				"to take its volumes from it: clade drain "+x.Name,
+				"to take its volumes from it: "+refusal.Command("drain", x.Name),
 				"node %s gets too little processor time: it wakes up %d times a second instead of %d", x.Name, h.Beats, w.BeatsPerSecond)
 		}
 		if h.Waited >= strainTimes && !starved {
@@ -124,6 +132,24 @@ func (w *View) strainProblems(out *Status, links map[raid.NodeID]string) {
 				"requests to volumes on node %s wait for more than a second, %d times in the last minute", x.Name, h.Waited).Cause = links[x.ID]
 		}
 	}
+}
+
+// termsText says why a node has had many lease terms, and where to look for the cause.
+func termsText(h *Heard) (what, do string) {
+	const log = "see why on that machine: journalctl -u clade"
+	lapses := min(h.Lapses, h.Starts)
+	times := func(n int) string { return count(uint64(n), "time") }
+	switch {
+	case h.Load == nil || h.Load.StartedNs == 0: // an older release
+		return "has restarted or lost its lease " + times(h.Starts), log
+	case lapses == 0:
+		return "has started " + times(h.Starts), log
+	}
+	what = "has lost its lease " + times(lapses)
+	if restarts := h.Starts - lapses; restarts > 1 { // one may be the first start
+		what += " and started " + times(restarts)
+	}
+	return what, "look for pauses of that machine and for packet loss on its cluster network; " + log
 }
 
 // waitAdvice says where to look for what slows down a node's volumes.
@@ -144,5 +170,5 @@ func (w *View) waitAdvice(out *Status, x *NodeStatus) string {
 		return fmt.Sprintf("%s slow: see there", areText(slow))
 	}
 	return fmt.Sprintf("look for lost packets between %s and the other nodes (ip -s link, nstat TcpRetransSegs), and for other users of its disks; "+
-		"elsewhere the volumes may be faster: clade drain %s", x.Name, x.Name)
+		"elsewhere the volumes may be faster: %s", x.Name, refusal.Command("drain", x.Name))
 }

@@ -80,6 +80,27 @@ func TestANodeThatStartsAgainAndAgain(t *testing.T) {
 	}
 }
 
+// A process that outlives its lease term has not restarted, and its log shows no start.
+func TestALostLeaseIsNoRestart(t *testing.T) {
+	for want, started := range map[string][]int64{
+		"has lost its lease 3 times":                    {1, 1, 1, 1},
+		"has started 3 times":                           {1, 2, 3, 4},
+		"has lost its lease 1 time and started 2 times": {1, 1, 2, 3},
+		"has restarted or lost its lease 3 times":       {0, 0, 0, 0},
+	} {
+		var s Strain
+		hb := &wire.Heartbeat{}
+		for i, ns := range started {
+			hb = &wire.Heartbeat{Load: &wire.Load{StartedNs: ns}}
+			hb.Term = raid.Term(i + 1)
+			s.Note(int64(i)*10e9, hb, 50e6)
+		}
+		if got, _ := termsText(&Heard{Load: hb.Load, Starts: 3, Lapses: s.Lapses(40e9)}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func keys(list []Problem) string {
 	var out []string
 	for _, p := range list {

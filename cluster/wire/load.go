@@ -9,7 +9,8 @@ import (
 // Load is how much a node has served since its process began. Nodes exchange it, so each can show the load of the whole cluster.
 type Load struct {
 	Node       raid.NodeID `json:"node"`
-	AtNs       int64       `json:"at_ns"` // the node's own clock
+	AtNs       int64       `json:"at_ns"`                // the node's own clock
+	StartedNs  int64       `json:"started_ns,omitempty"` // AtNs of the process's first load; 0: an older release
 	ReadBytes  uint64      `json:"read_bytes"`
 	WriteBytes uint64      `json:"write_bytes"`
 	Requests   LoadCounts  `json:"requests"`

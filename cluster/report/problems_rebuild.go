@@ -1,0 +1,96 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+)
+
+// lossWatch follows the lost disks, to tell when their rebuild starts and what it will leave out.
+type lossWatch struct {
+	leader  raid.NodeID           // a new leader starts its countdown from the beginning
+	sinceNs map[raid.DiskID]int64 // since when each disk has been lost under that leader
+
+	applied uint64 // of the state for which outcome was planned
+	outcome *Rebuild
+}
+
+// step notes the lost disks, and returns those that hold data and whose rebuild has not started.
+func (t *lossWatch) step(s *membership.State, leader raid.NodeID, nowNs int64) (waiting raid.DiskSet) {
+	since := map[raid.DiskID]int64{}
+	for _, id := range lostDisks(s) {
+		ns, known := t.sinceNs[id]
+		if !known || leader != t.leader {
+			ns = nowNs
+		}
+		since[id] = ns
+		if d := s.Disk(id); !d.Heals && !d.Leaving(s) && s.UsedMiB(id) > 0 {
+			waiting = append(waiting, id)
+		}
+	}
+	t.leader, t.sinceNs = leader, since
+	return waiting
+}
+
+// notices says what becomes of the data on lost disks. delayNs is the leader's setting "spare".
+func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int64) {
+	waiting := t.step(s, out.Leader, nowNs)
+	if len(waiting) == 0 || out.Leader == 0 {
+		return
+	}
+	if t.outcome == nil || t.applied != s.Applied {
+		outcome := tryRebuild(s, lostDisks(s), waiting)
+		t.applied, t.outcome = s.Applied, &outcome
+	}
+	first := waiting[0]
+	if !t.outcome.Possible {
+		blocked := slices.SortedFunc(slices.Values(t.outcome.Volumes), bySlot)
+		out.notice("rebuild-blocked", fmt.Sprintf("bring %s back, or replace what is lost permanently: %s",
+			waiting.Text(), refusal.Command("disk", "replace", first, "PATH")),
+			"%s cannot be rebuilt on the other disks; %s", ranges(blocked), t.outcome.Reason)
+	}
+	rebuilt := 0
+	for _, v := range s.Volumes {
+		if slices.ContainsFunc(waiting, v.Uses) {
+			rebuilt++
+		}
+	}
+	if rebuilt -= len(t.outcome.Volumes); rebuilt == 0 || s.Moving.Stopped {
+		return
+	}
+	do := "to start the rebuild now: " + refusal.Command("disk", "evacuate", first)
+	if len(waiting) > 1 {
+		do += ", and likewise for the other disks"
+	}
+	what := fmt.Sprintf("the rebuild of %s (%s)", waiting.Text(), count(uint64(rebuilt), "volume"))
+	leftNs := delayNs - (nowNs - t.sinceNs[first])
+	switch {
+	case delayNs == 0:
+		out.notice("rebuild", do, "%s does not start automatically, because spare is off in config.toml", what)
+	case len(membership.Moves{In: s}.Unhealed()) > 0 && !hasSpare(out, s, first):
+		out.notice("unhealed", do, "%s does not start automatically, because more than a quarter of all disks "+
+			"are lost", what)
+	case leftNs <= 0:
+		out.notice("rebuild", do, "%s is about to start", what)
+	default:
+		out.notice("rebuild", do, "%s starts automatically in %s, unless the disk is back by then", what, About(leftNs))
+	}
+}
+
+// hasSpare reports whether an unused disk can take the place of a lost one.
+func hasSpare(out *Status, s *membership.State, lost raid.DiskID) bool {
+	unused := func(d DiskStatus) bool { return d.State == "ok" && !d.Emptying && d.UsedMiB == 0 }
+	unfit, _ := s.Unfit(lost)
+	return unfit == 0 && slices.ContainsFunc(out.Disks, unused)
+}
+
+// rebuildDelayNs returns how long the leader waits for a lost disk; 0: for ever.
+func rebuildDelayNs(leader *Heard) int64 {
+	if leader == nil || leader.Said.Settings == nil {
+		return membership.DefaultSpareNs
+	}
+	return leader.Said.Settings.Spare
+}

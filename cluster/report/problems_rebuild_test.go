@@ -1,0 +1,117 @@
+package report
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// noticeText returns the text and the advice of the notice with a key, or "".
+func noticeText(s *Status, key string) string {
+	if i := slices.IndexFunc(s.Notices, func(p Problem) bool { return p.Key == key }); i >= 0 {
+		return s.Notices[i].What + " -> " + s.Notices[i].Do
+	}
+	return ""
+}
+
+// withWideVolume adds e7.2, a 2+2 volume that needs all four nodes.
+func withWideVolume(w *View) *View {
+	d := &raid.Volume{ID: 2, Layout: raid.Layout{K: 2, M: 2}, Owner: 1, OwnerTerm: 1, Epoch: 1, Active: true}
+	d.Extents = []raid.Extent{{Regions: 1024}}
+	for _, id := range w.Open {
+		d.Members = append(d.Members, raid.Member{Disk: id, InSync: true})
+		d.Extents[0].Shards = append(d.Extents[0].Shards, raid.Placement{Disk: id})
+	}
+	w.State.Volumes = append(w.State.Volumes, &membership.Volume{Data: d, Slot: 2, Domain: membership.DomainNode})
+	w.Volumes = append(w.Volumes, KnownVolume{})
+	return w
+}
+
+// loseNode3 takes n3 down, and lets the volumes continue without its disk.
+func loseNode3(w *View) *View {
+	w.State.Nodes[2].Held = false
+	for _, v := range w.State.Volumes {
+		v.Data.Members[2].InSync = false
+	}
+	return hearAll(w)
+}
+
+func TestStatusAnnouncesTheRebuild(t *testing.T) {
+	w, watch := loseNode3(withWideVolume(movingCluster())), &MoveWatch{}
+	after := func(minutes int64) *Status {
+		w.NowNs += minutes * 60e9
+		s := Judge(hearAll(w))
+		watch.Add(w, s)
+		return s
+	}
+	want := "the rebuild of disk 3 (1 volume) starts automatically in about 30 minutes, " +
+		"unless the disk is back by then -> to start the rebuild now: clade disk evacuate 3"
+	s := after(0)
+	if got := noticeText(s, "rebuild"); got != want {
+		t.Errorf("got %q", got)
+	}
+	if got := noticeText(s, "rebuild-blocked"); !strings.HasPrefix(got, "e7.2 cannot be rebuilt") ||
+		!strings.Contains(got, "needs disks on 4 nodes") {
+		t.Errorf("got %q", got)
+	}
+	if got := noticeText(after(20), "rebuild"); !strings.Contains(got, "in about 10 minutes") {
+		t.Errorf("20 minutes later: %q", got)
+	}
+	w.Leader = 2
+	if got := noticeText(after(1), "rebuild"); !strings.Contains(got, "in about 30 minutes") {
+		t.Errorf("under a new leader: %q", got)
+	}
+	w.State.Nodes[2].Draining = true
+	if got := noticeText(after(1), "rebuild"); got != "" {
+		t.Errorf("the disks of a drained node are not rebuilt: %q", got)
+	}
+}
+
+func TestStatusPromisesNoRebuildThatWillNotStart(t *testing.T) {
+	w := loseNode3(movingCluster())
+	w.Heard[0].Said.Settings.Spare = 0
+	if got := noticeText(fullStatus(w), "rebuild"); !strings.Contains(got, "does not start automatically") {
+		t.Errorf("with spare off: %q", got)
+	}
+	w = loseNode3(movingCluster())
+	w.State.Disks = w.State.Disks[:3]
+	if s := fullStatus(w); noticeText(s, "rebuild")+noticeText(s, "unhealed") != "" ||
+		noticeText(s, "rebuild-blocked") == "" {
+		t.Errorf("without a destination: %+v", s.Notices)
+	}
+}
+
+func TestDegradedVolumesSayWhatTheyTolerate(t *testing.T) {
+	s := Judge(loseNode3(withWideVolume(movingCluster())))
+	effects := Findings(s.Problems)[0].Effects
+	if len(effects) != 2 || !strings.Contains(effects[0].What, "has no redundancy left") ||
+		!strings.Contains(effects[1].What, "tolerates only 1 more disk failure") || s.Volumes[1].Tolerates != 1 {
+		t.Errorf("%+v", effects)
+	}
+}
+
+// A bad block can be repaired only from the other shards, so none of them may be away.
+func TestOnlyTheNodeOfARottingDiskMayStop(t *testing.T) {
+	w := hearAll(movingCluster())
+	w.State.Voters.Cur = []raid.NodeID{1, 2, 3}
+	w.State.Disks[1].Repairs.Blocks, w.State.Disks[1].Repairs.Places = 100, rottenPlaces
+	s := Judge(w)
+	const want = "before disk 2 is replaced: bad blocks in e7.1 could not be repaired meanwhile"
+	for i, needed := range []bool{true, false, true, false} {
+		x := &s.Nodes[i]
+		if got := s.StopWarning(x); x.Stop.May == needed || strings.HasSuffix(got, want) != needed {
+			t.Errorf("%s: %+v: %q", x.Name, x.Stop, got)
+		}
+	}
+}
+
+func TestAVolumeBetweenOwnersBlamesNoNode(t *testing.T) {
+	w := hearAll(movingCluster())
+	w.State.Volumes[0].Data.Active = false
+	if p := Judge(w).Problems[0]; p.Key != "volume-1" || strings.Contains(p.Do, "nodes that are down") {
+		t.Errorf("%+v", p)
+	}
+}
