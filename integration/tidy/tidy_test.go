@@ -46,6 +46,7 @@ var imports = map[string][]string{
 	"store/disktest":                 {"store/device", "raid", "store"},
 	"store/raftlog":                  {},
 	"membership":                     {"raid", "aoe"},
+	"membership/statetest":           {"raid", "aoe", "membership"},
 	"cluster/front": {"aoe", "raid", "raid/blockmap", "membership", "cluster/wire", "cluster/lease", "cluster/paths", "cluster/report",
 		"raid/blockmap/transfer", "cluster/refusal", "raid/owner"},
 	"cluster/report":        {"aoe", "raid", "membership", "cluster/wire", "cluster/refusal"},
@@ -306,7 +307,8 @@ func TestTopLevelIsFixed(t *testing.T) {
 	if err != nil {
 		t.Skipf("no git checkout to look at: %v", err)
 	}
-	allowed := strings.Fields("cmd cluster raid store aoe membership integration docs go.mod go.sum Makefile README.md")
+	allowed := strings.Fields("cmd cluster raid store aoe membership integration docs " +
+		"go.mod go.sum Makefile README.md LICENSE")
 	for name := range strings.FieldsSeq(string(out)) {
 		if !strings.HasPrefix(name, ".") && !slices.Contains(allowed, name) {
 			t.Errorf("%s does not belong at the top", name)

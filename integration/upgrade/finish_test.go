@@ -11,7 +11,7 @@ import (
 func TestLevelWaitsForFinish(t *testing.T) {
 	for _, r := range releases {
 		t.Run(r.name, func(t *testing.T) {
-			before, now := programs(t, r.build)
+			before, now := programs(t, r.program)
 			levelWaits(t, before, now, r.level, r.tooOld)
 		})
 	}

@@ -10,31 +10,38 @@ import (
 	"sync"
 )
 
-// former is the commit of the oldest release that people may upgrade from, and latest that of the newest one.
-const (
-	former = "093e526d8f6177092c65039a5c4b2042425d1460"
-	latest = "6c6bec45c2e79654d92e96733bf784949f309f71"
-)
+// release is a released commit from which users may upgrade.
+type release struct {
+	name, commit string
+	level        int    // its highest feature level
+	tooOld       string // what it prints when a cluster refuses it as too old to join
+}
+
+// releases lists all releases, oldest first.
+var releases = []release{
+	{"093e526", "093e526d8f6177092c65039a5c4b2042425d1460", 6, "install the release"},
+	{"6c6bec4", "6c6bec45c2e79654d92e96733bf784949f309f71", 7, "upgrade it first"},
+	{"e6853411", "e685341167ebfc8d2ae9ba7a39c19e5040e762db", 9, "upgrade it first"},
+}
 
 // ErrNoHistory says that git's history lacks the former release, as in a shallow clone.
 var ErrNoHistory = errors.New("needs the project's git history, for the former release: git fetch --unshallow")
 
-// Former returns the path of the oldest release's program, and Latest that of the newest one.
-var (
-	Former = sync.OnceValues(func() (string, error) { return program(former) })
-	Latest = sync.OnceValues(func() (string, error) { return program(latest) })
-)
+// Former returns the path of the oldest release's program.
+var Former = sync.OnceValues(releases[0].program)
 
-// program builds a release's program from git's history, whose source never changes, and keeps it in the user's cache.
-func program(release string) (string, error) {
-	if exec.Command("git", "cat-file", "-e", release+"^{tree}").Run() != nil { //nolint:gosec // a constant
+func inHistory(commit string) bool { return run("", "git", "cat-file", "-e", commit+"^{tree}") == nil }
+
+// program builds the release's program from git's history, and keeps it in the user's cache.
+func (r release) program() (string, error) {
+	if !inHistory(r.commit) {
 		return "", ErrNoHistory
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", fmt.Errorf("upgrade: %w", err)
 	}
-	kept := filepath.Join(cache, "clade-test", "clade-"+release[:12])
+	kept := filepath.Join(cache, "clade-test", "clade-"+r.commit[:12])
 	if run("", kept, "version") == nil {
 		return kept, nil
 	}
@@ -46,7 +53,7 @@ func program(release string) (string, error) {
 		return "", fmt.Errorf("upgrade: %w", err)
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // in the directory for temporary files
-	if err := formerSource(release, dir); err != nil {
+	if err := formerSource(r.commit, dir); err != nil {
 		return "", err
 	}
 	fresh := fmt.Sprintf("%s.%d", kept, os.Getpid())

@@ -9,7 +9,7 @@ import (
 // TestMachinesAreToldAfterTheUpgrade: nodes that know their machine keep it to themselves while a former release is in the cluster, and tell it
 // without a restart when the upgrade is finished. Then a volume of the former release is named that has all its shards there.
 func TestMachinesAreToldAfterTheUpgrade(t *testing.T) {
-	before, now := programs(t, Latest)
+	before, now := programs(t, releases[1].program) // the last one that knows no machines
 	n1, n2, n3 := newNode(t, "n1"), newNode(t, "n2"), newNode(t, "n3")
 	flags := func(n *node) []string {
 		return []string{"--node", n.name, "--advertise", n.addr, "--disk", n.dir + ".disk", "--disk-size", "64MiB"}

@@ -11,6 +11,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/cluster/report"
 	"clade/integration/lab"
+	"clade/membership"
 )
 
 // clade runs a command of the new release at n1.
@@ -18,12 +19,34 @@ func (u *upgrading) clade(ctx context.Context, line string) (string, error) {
 	return u.o.Lab.Run(ctx, 0, append(strings.Fields(line), "--dir", u.o.Lab.DataDir("n1")))
 }
 
-// refusesTheNew checks that nothing can be stored which the former release could not read, as long as nodes may go back to it.
+// usesTheOld has a release that knows snapshots take one, and then overwrite the volume. The new
+// release must find both the snapshot's data and the volume's in that release's block map.
+func (u *upgrading) usesTheOld(ctx context.Context) error {
+	if !membership.CapSnapshots.At(u.level) {
+		return nil
+	}
+	if err := run("", u.before, "snapshot", "create", "e7.4", "old", "--dir", u.o.Lab.DataDir("n1")); err != nil {
+		return err
+	}
+	data := slices.Repeat([]byte("old way "), keptBytes/8)
+	u.kept.oldSum, u.kept.sum = u.kept.sum, sha256.Sum256(data)
+	return u.kept.in.WriteAt(ctx, data, 0)
+}
+
+// newCommands store something that only releases of a certain feature level can read.
+var newCommands = map[int][]string{
+	9: {"snapshot create e7.4 early", "volume create --thin --size 1GiB", "disk empty 1 --yes", "spread on --yes",
+		"host add h --mac 02:00:00:00:00:01", "volume limit e7.4 --iops 100"},
+}
+
+// refusesTheNew checks that nothing can be stored which the former release could not read, as long
+// as nodes may be downgraded to it.
 func (u *upgrading) refusesTheNew(ctx context.Context) error {
-	for _, line := range []string{"snapshot create e7.4 early", "volume create --thin --size 1GiB", "disk empty 1 --yes", "spread on --yes",
-		"host add h --mac 02:00:00:00:00:01", "volume limit e7.4 --iops 100"} {
-		if _, err := u.clade(ctx, line); err == nil || !strings.Contains(err.Error(), "clade upgrade finish") {
-			u.t.Errorf("clade %s, before the upgrade is finished: %v", line, err)
+	for level := u.level + 1; level <= membership.MaxFeatureLevel; level++ {
+		for _, line := range newCommands[level] {
+			if _, err := u.clade(ctx, line); err == nil || !strings.Contains(err.Error(), "clade upgrade finish") {
+				u.t.Errorf("clade %s, before the upgrade is finished: %v", line, err)
+			}
 		}
 	}
 	return ctx.Err()
@@ -47,13 +70,18 @@ func (u *upgrading) usesTheNew(ctx context.Context) error {
 		if err := errors.Join(u.kept.in.WriteAt(ctx, data, 0), u.empty(ctx), u.kept.check(ctx)); err != nil {
 			return err
 		}
-		return u.snapshotHas(ctx, former)
+		if membership.CapSnapshots.At(u.level) {
+			if err := u.snapshotHas(ctx, "old", u.kept.oldSum); err != nil {
+				return err
+			}
+		}
+		return u.snapshotHas(ctx, "former", former)
 	})
 }
 
 // snapshotHas reads the snapshot over the SAN.
-func (u *upgrading) snapshotHas(ctx context.Context, sum [sha256.Size]byte) error {
-	if _, err := u.clade(ctx, "snapshot show e7.4@former --slot 9"); err != nil {
+func (u *upgrading) snapshotHas(ctx context.Context, name string, sum [sha256.Size]byte) error {
+	if _, err := u.clade(ctx, "snapshot show e7.4@"+name+" --slot 9"); err != nil {
 		return err
 	}
 	host, err := u.o.Lab.OpenHost()

@@ -30,14 +30,6 @@ var newer = sync.OnceValues(func() (string, error) {
 	return path, run("", "go", "build", "-o", path, "clade/cmd/clade")
 })
 
-// releases are those that people may upgrade from, each with its feature level, and what it says when it is too old to join.
-var releases = []struct {
-	name   string
-	build  func() (string, error)
-	level  int
-	tooOld string
-}{{"oldest", Former, 6, "install the release"}, {"latest", Latest, 7, "upgrade it first"}}
-
 // programs returns the programs of a release and of this tree. Without the project's history the test is skipped, also in CI: no package has it.
 func programs(t testing.TB, release func() (string, error)) (before, now string) {
 	t.Helper()

@@ -1,51 +1,73 @@
 package upgrade
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"clade/membership/statetest"
 )
 
-// TestBothReleasesAgree: nodes of two releases apply the same log side by side, and read each other's snapshots. So random histories of commands, at all
-// feature levels that the former release knows, lead to the same state with its program, byte by byte.
+// TestBothReleasesAgree: nodes of two releases apply the same log side by side, and read each
+// other's snapshots. So each release must compute the same states from random logs as this tree,
+// byte for byte, at all feature levels that it knows.
 func TestBothReleasesAgree(t *testing.T) {
-	if _, err := Former(); err != nil {
-		t.Skip(err)
+	for _, r := range releases {
+		t.Run(r.name, func(t *testing.T) {
+			cmd := exec.Command(buildReplay(t, r.commit))
+			cmd.Stdin = histories(t, r.level)
+			out, err := cmd.CombinedOutput()
+			if err != nil {
+				t.Fatalf("%v\n%.20000s", err, out)
+			}
+			t.Log(strings.TrimSpace(string(out)))
+		})
 	}
-	dir := t.TempDir()
-	histories, replay := filepath.Join(dir, "histories"), filepath.Join(dir, "replay")
-	if err := run("", "go", "test", "clade/membership", "-count=1", "-run=^TestFormerLevel$", "-histories="+histories); err != nil {
-		t.Fatal(err)
+}
+
+// histories returns the input of testdata/replay.
+func histories(t *testing.T, level int) *bytes.Buffer {
+	type entry struct {
+		Seed, Index            uint64
+		OK                     bool
+		Command, Sum, Snapshot []byte
 	}
-	src := filepath.Join(dir, "former")
-	program, err := os.ReadFile("testdata/replay/main.go")
+	var out bytes.Buffer
+	for seed := uint64(1000); seed < 1030; seed++ { // other seeds than those of the digests
+		statetest.History(seed, level, 400, func(step statetest.Step) {
+			snapshot := step.State.Snapshot()
+			sum := sha256.Sum256(snapshot)
+			e := entry{Seed: seed, Index: step.Result.Index, OK: step.Result.OK(), Command: step.Command, Sum: sum[:]}
+			if e.Index%50 == 0 { // the release continues from this snapshot
+				e.Snapshot = snapshot
+			}
+			if err := json.NewEncoder(&out).Encode(e); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+	return &out
+}
+
+// buildReplay compiles testdata/replay against the source of a release.
+func buildReplay(t *testing.T, commit string) string {
+	if !inHistory(commit) {
+		t.Skip(ErrNoHistory)
+	}
+	src := t.TempDir()
+	dir, replay := filepath.Join(src, "replay"), filepath.Join(src, "replay.bin")
+	err := errors.Join(formerSource(commit, src), os.CopyFS(dir, os.DirFS("testdata/replay")))
 	if err == nil {
-		err = os.MkdirAll(filepath.Join(src, "cmd", "replay"), 0o755)
-	}
-	if err == nil {
-		err = formerSource(former, src)
-	}
-	if err == nil {
-		err = os.WriteFile(filepath.Join(src, "cmd", "replay", "main.go"), program, 0o600)
-	}
-	if err == nil {
-		err = run(src, "go", "build", "-trimpath", "-buildvcs=false", "-o", replay, "./cmd/replay")
+		err = run(dir, "go", "build", "-trimpath", "-buildvcs=false", "-o", replay)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	in, err := os.Open(histories)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer in.Close()
-	cmd := exec.Command(replay)
-	cmd.Stdin = in
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("the former release: %v\n%.20000s", err, out)
-	}
-	t.Log(strings.TrimSpace(string(out)))
+	return replay
 }

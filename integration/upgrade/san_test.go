@@ -32,13 +32,13 @@ const keptSlot = 4
 func TestUpgradeUnderLoad(t *testing.T) {
 	for _, r := range releases {
 		t.Run(r.name, func(t *testing.T) {
-			before, now := programs(t, r.build)
-			upgradeUnderLoad(t, before, now)
+			before, now := programs(t, r.program)
+			upgradeUnderLoad(t, before, now, r.level)
 		})
 	}
 }
 
-func upgradeUnderLoad(t *testing.T, before, now string) {
+func upgradeUnderLoad(t *testing.T, before, now string, level int) {
 	need.Root(t, "for network namespaces")
 	dir, err := os.MkdirTemp("", "up-") //nolint:usetesting // its name is the lab's, and short
 	if err != nil {
@@ -49,7 +49,7 @@ func upgradeUnderLoad(t *testing.T, before, now string) {
 		Spec: lab.Spec{Name: filepath.Base(dir), Dir: filepath.Join(dir, "lab"), Binary: before, Nodes: 3, Witnesses: 1, Slots: keptSlot}}
 	t.Logf("seed %d", cfg.Seed)
 	res, err := torture.Operate(t.Context(), cfg, func(ctx context.Context, o *torture.Operator) error {
-		u := &upgrading{t: t, o: o, before: before, now: now}
+		u := &upgrading{t: t, o: o, before: before, now: now, level: level}
 		return u.work(ctx)
 	})
 	if err != nil {
@@ -79,6 +79,7 @@ type upgrading struct {
 	t           *testing.T
 	o           *torture.Operator
 	before, now string
+	level       int // of the former release
 	kept        *kept
 }
 
@@ -92,6 +93,7 @@ func (u *upgrading) work(ctx context.Context) error {
 		return err
 	}
 	for _, step := range []func(context.Context) error{
+		u.usesTheOld,
 		func(ctx context.Context) error { return u.install(ctx, "n1", u.now) },
 		u.halfWay,
 		func(ctx context.Context) error { return u.install(ctx, "n1", u.before) },
@@ -247,6 +249,7 @@ func (u *upgrading) finish(ctx context.Context) error {
 type kept struct {
 	in, out *initiator.Client // who may use it, and who may not
 	sum     [sha256.Size]byte
+	oldSum  [sha256.Size]byte // of the snapshot that the former release took, if it could
 }
 
 const keptBytes = 8 << 20

@@ -28,6 +28,7 @@ func replay(from io.Reader) (n int, err error) {
 	for ; ; n++ {
 		var x struct {
 			Seed, Index            uint64
+			OK                     bool
 			Command, Sum, Snapshot []byte
 		}
 		if err := in.Decode(&x); errors.Is(err, io.EOF) {
@@ -40,6 +41,8 @@ func replay(from io.Reader) (n int, err error) {
 		}
 		if r := s.Apply(x.Index, x.Command); r.Stop != nil {
 			return n, fmt.Errorf("seed %d, command %d: %w\n%s", x.Seed, x.Index, r.Stop, x.Command)
+		} else if r.OK() != x.OK {
+			return n, fmt.Errorf("seed %d, command %d: the result differs: %w\n%s", x.Seed, x.Index, r.Err, x.Command)
 		}
 		snap := s.Snapshot()
 		if sum := sha256.Sum256(snap); !bytes.Equal(sum[:], x.Sum) {

@@ -1,0 +1,93 @@
+package membership_test
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/membership"
+	"clade/membership/statetest"
+	"clade/raid"
+)
+
+// errorKinds are the errors that callers tell apart. Their positions are part of the digests; their
+// texts are not.
+var errorKinds = []error{
+	membership.ErrNotInit, membership.ErrInvalid, membership.ErrNotFound, membership.ErrExists, membership.ErrTerm,
+	membership.ErrHeld, membership.ErrOwned, membership.ErrNotOwner, membership.ErrVotes, membership.ErrInUse,
+	membership.ErrNoSpace, membership.ErrFeature, membership.ErrNotRelease, membership.ErrToken,
+	membership.ErrOvertaken, raid.ErrEpoch, raid.ErrVersion, raid.ErrNotActive, raid.ErrActive, raid.ErrTooFew,
+	raid.ErrSet, raid.ErrEnough, raid.ErrNothingLeft,
+}
+
+// TestApplyIsUnchangedAtReleasedLevels: during a rolling upgrade, replicas of different releases
+// apply the same log. Any difference in their results would split the cluster without an error.
+func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
+	effective := map[string]int{}
+	for _, c := range []struct{ level, seeds int }{{6, 10}, {7, 10}, {8, 10}, {9, 120}} {
+		var digests []string
+		for seed := range c.seeds {
+			sum := sha256.New()
+			statetest.History(uint64(seed), c.level, 500, func(step statetest.Step) {
+				r := step.Result
+				if r.Stop != nil {
+					t.Fatalf("level %d, seed %d: %v", c.level, seed, r.Stop)
+				}
+				kind := slices.IndexFunc(errorKinds, func(kind error) bool { return errors.Is(r.Err, kind) })
+				values := []any{r.Index, r.Type, r.OK(), kind, r.Node, r.Term, r.Disk, r.Volume, r.Grows}
+				if err := json.NewEncoder(sum).Encode(append(values, r.Control, r.Note)); err != nil {
+					t.Fatal(err)
+				}
+				snapshot := step.State.Snapshot()
+				sum.Write(snapshot)
+				if r.Index%100 == 0 {
+					if _, err := membership.Restore(snapshot); err != nil {
+						t.Fatalf("level %d, seed %d, index %d: %v", c.level, seed, r.Index, err)
+					}
+				}
+				if r.OK() {
+					effective[r.Type]++
+					countMigrations(effective, step)
+				}
+			})
+			digests = append(digests, fmt.Sprintf("seed %d %.12x", seed, sum.Sum(nil)))
+		}
+		t.Run(fmt.Sprint("level", c.level), func(t *testing.T) {
+			statetest.CompareDigests(t, fmt.Sprintf("testdata/apply-level%d.txt", c.level), digests,
+				"Never regenerate these digests: put the change behind a capability of a new feature level.")
+		})
+	}
+	fields, err := os.ReadFile("testdata/fields-level9.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	wanted := []string{"cutover", "cutover to a new layout", "added parity", "shrunk pool"}
+	for line := range strings.Lines(string(fields)) {
+		wanted = append(wanted, strings.Fields(line)[0])
+	}
+	for _, what := range slices.Compact(wanted) {
+		if effective[what] < 5 {
+			t.Errorf("%s took effect only %d times: the digests hardly cover it", what, effective[what])
+		}
+	}
+}
+
+// countMigrations counts states that only a long sequence of effective commands reaches.
+func countMigrations(counts map[string]int, step statetest.Step) {
+	switch v := step.State.Volume(step.Result.Volume); {
+	case v == nil:
+	case v.Data.Swapped && v.Data.Recodes():
+		counts["cutover to a new layout"]++
+	case v.Data.Swapped:
+		counts["cutover"]++
+	case v.ShrinkStage() == membership.ShrinkKnown:
+		counts["shrunk pool"]++
+	case v.Data.Unrotated > 0:
+		counts["added parity"]++
+	}
+}
