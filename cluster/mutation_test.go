@@ -45,6 +45,13 @@ func TestMutations(t *testing.T) {
 		"RELIEF":          "TestAScheduleKeepsItsNumberAndGivesWay",
 		"OWN_HOST":        "TestADeafNodeIsNotSavedByItsOwnHost",
 
+		"RECLAIM_OTHERS": "TestOtherVolumesScheduledSnapshotsGiveWay",
+		"RECLAIM_GAIN":   "TestNoHistoryIsDeletedForNothing",
+		"RECLAIM_ORDER":  "TestAnUnfinishedCopyGivesWayFirst",
+		"COPY_HEADROOM":  "TestACopyLeavesHeadroom",
+		"COPY_OPTIONAL":  "TestACopyDeletesNoSnapshot",
+		"DELETE_PACE":    "TestADeletionRunsWithoutPauses",
+
 		"DETACHED":        "TestADetachedHostCannotLetItselfIn",
 		"DETACH_INFLIGHT": "TestDetachWaitsForAWriteInFlight",
 		"DETACH_UNASKED":  "TestDetachWaitsForAWriteInFlight",

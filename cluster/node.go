@@ -67,6 +67,8 @@ type Node struct {
 	handed   Effects // result of the last Turn
 	free     lists
 	heard    uint64 // last index of the Raft log when this process began: notes up to there are old
+
+	reclaimNs int64 // when reclaimStep is due
 }
 
 // New creates a node from its storage. It serves nothing before its own NodeBoot has applied.
@@ -147,6 +149,7 @@ func (n *Node) Tick(nowNs int64) {
 	}
 	n.copiesStep()
 	n.disks.keepsStep(n.now, n.group.State())
+	reclaimStep(n)
 	for _, v := range n.vols {
 		n.disks.growStep(n.now, n.group.State(), v)
 		if v.Owner != nil {

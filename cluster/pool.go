@@ -15,6 +15,9 @@ type poolGrowth struct {
 	ver     uint64 // the volume's version then
 	gen     uint64 // of the part that is planned
 	sinceNs int64  // when this node first saw that one
+
+	reservedMiB uint64 // of the free space, what a copy into this volume leaves to other volumes
+	offeredNs   int64  // when another volume last offered space while this one was short
 }
 
 const (
@@ -29,11 +32,19 @@ func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 		return fmt.Errorf("snapshots need %w %d, the cluster is at %d; when all nodes run the new release: clade upgrade finish",
 			membership.ErrFeature, needs, level)
 	}
+	if needs := membership.CapDiscardCopy; q != nil && !needs.At(level) &&
+		(q.Op == wire.SnapshotKeep || q.Op == wire.SnapshotAbort) {
+		return fmt.Errorf("this needs %w %d, the cluster is at %d; when all nodes run the new release: "+
+			"clade upgrade finish", membership.ErrFeature, needs, level)
+	}
 	return front.CheckSnapshot(q)
 }
 
 // askSnapshot lets the owner here execute a request. A volume's first snapshot waits for its pool; the error says why there will be none.
 func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership.State, reach raid.DiskSet, out *outlet) error {
+	if t := r.Snapshot.Transfer; v.Map != nil && t != nil && t.NeedBytes > 0 {
+		v.Map.SetSpare(v.spareMiB(s) << 20)
+	}
 	if v.Map != nil || !front.NeedsPool(r.Snapshot) {
 		v.Snapshot(fr, r)
 		return nil
@@ -94,7 +105,11 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 	case !p.due(out.now, c):
 		return
 	default:
-		cramped = v.planPart(s, reach(), want.MostMiB, out) != nil
+		if v.Map.Receiving() && p.reservedMiB > 0 {
+			want.MostMiB = min(want.MostMiB, v.spareMiB(s))
+		}
+		p.askedNs, p.ver = out.now, c.Data.Ver
+		cramped = want.MostMiB == 0 || v.planPart(s, reach(), want.MostMiB, out) != nil
 	}
 	if v.Map != nil {
 		v.Map.Cramped(cramped)

@@ -200,7 +200,14 @@ func TestAPieceWithoutRoomIsNotTakenForWritten(t *testing.T) {
 	if got := l.snap(3, vol, wire.SnapshotRequest{Op: wire.SnapshotList}).Snapshots.Receiving; got == nil || *got != want {
 		t.Errorf("the list says %+v", got)
 	}
-	l.station(1).expect(h.From/raid.BlockBytes-2, h.From/raid.BlockBytes, 7)
+	s := l.station(1)
+	for _, frame := range [][]byte{s.readRequest(1, 0), s.write(1, 0, 1)} {
+		if got := s.ask(frame).Frame[25]; got != aoe.ErrRegIncomplete {
+			t.Errorf("a host's request ends with error %#x", got)
+		}
+	}
+	step(wire.TransferRequest{Step: wire.StepEnd})
+	s.expect(h.From/raid.BlockBytes-2, h.From/raid.BlockBytes, 7)
 }
 
 // A node that has yet to learn of a volume does not say that it is gone: a controller would take that for "deleted".

@@ -53,6 +53,7 @@ const (
 	CapHosts         Capability = 9 // hosts and attachments
 	CapLimits        Capability = 9 // QoS limits
 
+	CapDiscardCopy   Capability = 10 // unfinished copies can be discarded, and scheduled snapshots kept
 	CapMachineSpread Capability = 10 // every placement spreads an extent's shards over machines
 )
 

@@ -12,7 +12,8 @@ import (
 	"clade/raid"
 )
 
-// PathSnapshots lists the snapshots of the volume whose id is the parameter "volume".
+// PathSnapshots lists the snapshots of the volume whose id is the parameter "volume". With
+// "usage=true" it also counts what deleting each one would free.
 const PathSnapshots = "/v1/snapshots"
 
 // snapshots changes nothing, so it is not recorded.
@@ -24,7 +25,8 @@ func (s *Server) snapshots(w http.ResponseWriter, req *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
-	reply, err := s.node.Command(ctx, wire.AdminRequest{Kind: "snapshot", Vol: raid.VolumeID(id), Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}})
+	list := &wire.SnapshotRequest{Op: wire.SnapshotList, Usage: req.URL.Query().Get("usage") == "true"}
+	reply, err := s.node.Command(ctx, wire.AdminRequest{Kind: "snapshot", Vol: raid.VolumeID(id), Snapshot: list})
 	switch {
 	case err != nil:
 		refuse(w, http.StatusServiceUnavailable, err)
@@ -41,6 +43,8 @@ func describeSnapshot(volume string, q *wire.SnapshotRequest) string {
 	switch {
 	case q == nil:
 		return "snapshot of " + volume
+	case q.Op == wire.SnapshotAbort:
+		return "snapshot receive " + volume + " --abort"
 	case q.Schedule != nil:
 		return fmt.Sprintf("snapshot %s %s --hourly %d --daily %d --weekly %d", q.Op, volume, q.Schedule.Hourly, q.Schedule.Daily, q.Schedule.Weekly)
 	case q.Slot != nil:

@@ -48,12 +48,15 @@ type run struct {
 func (b *budget) dueNs() int64 { return max(b.opsNs, b.bytesNs) }
 
 // spend pays for a frame that passes now. full is the number of sectors of the volume's largest frames.
-func (b *budget) spend(nowNs int64, src aoe.MAC, act *aoe.Action, full int) {
+func (b *budget) spend(nowNs int64, r *aoe.Request, act *aoe.Action, full int) {
 	if act.Kind == aoe.ActionFlush {
 		return
 	}
-	size := 0
-	if act.Kind == aoe.ActionRead || act.Kind == aoe.ActionWrite || act.Kind == aoe.ActionVerify {
+	src, size := r.Src, 0
+	switch {
+	case len(act.Data) > len(r.Frame): // a trim carries no data, and changes only the block map
+		size = raid.SectorBytes
+	case act.Kind == aoe.ActionRead || act.Kind == aoe.ActionWrite || act.Kind == aoe.ActionVerify:
 		size = act.Sectors * raid.SectorBytes
 	}
 	if b.limit.MBps > 0 {
@@ -219,7 +222,7 @@ func (l *limiter) take(fr *Front, v *Volume, r *aoe.Request, f *SANFrame, act *a
 		fr.Stats.Repeats++
 		fr.Clients.slots[v.Conf.Slot].resent(r.Src)
 	case (len(l.held) == 0 || mutated("LIMIT_OVERTAKES")) && l.dueNs() <= fr.now:
-		l.spend(fr.now, r.Src, act, int(v.target.Identity.SectorCount))
+		l.spend(fr.now, r, act, int(v.target.Identity.SectorCount))
 		fr.submit(v, r, f, act)
 	case mine >= v.framesMax() || l.bytes >= heldBytesMax || mine >= int(v.target.Identity.BufCount) && l.bytes >= heldBytesMax/2:
 		fr.Stats.DropInitiator++
@@ -261,7 +264,7 @@ func (l *limiter) admit(fr *Front, v *Volume, h *heldFrame) {
 		fr.Stats.DropOther++
 		return
 	}
-	l.spend(fr.now, r.Src, &act, int(v.target.Identity.SectorCount))
+	l.spend(fr.now, &r, &act, int(v.target.Identity.SectorCount))
 	queued := v.queued[r.Src]
 	fr.submit(v, &r, &SANFrame{Path: int(h.path), RxNs: h.rxNs, Data: h.data}, &act)
 	if row := *fr.tokens.tags.of((*aoe.ATAHeader)(h.data)); v.queued[r.Src] > queued && row != 0 {

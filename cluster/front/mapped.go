@@ -2,6 +2,7 @@ package front
 
 import (
 	"clade/aoe"
+	"clade/cluster/wire"
 	"clade/raid"
 	"clade/raid/blockmap"
 )
@@ -24,6 +25,9 @@ type Mapped struct {
 	upkeep upkeep
 	shrink shrinking
 
+	reclaim reclaiming
+	usage   usageCache
+
 	shows []proposedShow
 }
 
@@ -44,7 +48,9 @@ func newMapped(v *Volume) *Mapped {
 	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K, UnitBlocks: l.UnitBytes / raid.BlockBytes}
 	blocks := blockmap.New(cfg)
 	blocks.Confine(confined(v.Conf))
-	return &Mapped{Blocks: blocks, asks: map[uint64]func(blockmap.Result){}, ios: map[uint64]func(raid.Completion){}}
+	m := &Mapped{Blocks: blocks, asks: map[uint64]func(blockmap.Result){}, ios: map[uint64]func(raid.Completion){}}
+	m.reclaim.declinedNs = map[wire.ReclaimStep]int64{}
+	return m
 }
 
 // Ask gives the keeper of snapshots a job, and returns its token. then gets the result, unless the owner ends first.
@@ -88,7 +94,7 @@ func (v *Volume) write(fr *Front, io *raid.IO) {
 		v.Owner.Write(fr.now, io)
 		return
 	}
-	if !m.admits {
+	if m.reclaim.wroteNs = fr.now; !m.admits {
 		v.Pump(fr)
 	}
 	if aoe.Allocates(&io.Req.Header) {
@@ -158,6 +164,11 @@ func (v *Volume) Pump(fr *Front) bool {
 	m.pumping, m.again = true, false
 	for m.more {
 		m.more, m.admits = false, v.Owner.Admitting() && fr.lease.Valid(fr.now)
+		// Deletion has to keep up with the hosts' writes, so its steps follow each other without a
+		// pause.
+		if m.Blocks.Snapshots.Advanced() && v.over.beganNs == 0 && !v.Owner.Crowded() && !mutated("DELETE_PACE") {
+			v.deletionStep()
+		}
 		fx := m.Blocks.Take(fr.now, m.admits)
 		for i := range fx.Requests {
 			v.hand(fr.now, &fx.Requests[i])

@@ -5,6 +5,7 @@ import (
 
 	"clade/aoe"
 	"clade/raid"
+	"clade/raid/blockmap"
 )
 
 // token is an initiator's request in progress.
@@ -103,6 +104,13 @@ func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action)
 	}
 }
 
+// errorRegisters holds the ATA error for each way in which a request can fail.
+var errorRegisters = map[raid.DoneKind]uint8{
+	raid.DoneUnreadable:     aoe.ErrRegUNC,
+	blockmap.DoneNoSpace:    aoe.ErrRegNoSpace,
+	blockmap.DoneIncomplete: aoe.ErrRegIncomplete,
+}
+
 // Finish answers a request that the owner has completed, or drops it.
 func (fr *Front) Finish(v *Volume, c raid.Completion) {
 	if c.Token&tokenOfMap != 0 {
@@ -142,11 +150,11 @@ func (fr *Front) Finish(v *Volume, c raid.Completion) {
 		if mutated("L11") && fr.now-t.rxNs > IntakeAgeNs {
 			return
 		}
-	case raid.DoneUnreadable:
+	case raid.DoneUnreadable, blockmap.DoneNoSpace, blockmap.DoneIncomplete:
 		if fr.heedless.has(src, fr.now) {
 			return
 		}
-		status, errReg = aoe.StatusError, aoe.ErrRegUNC
+		status, errReg = aoe.StatusError, errorRegisters[c.Kind]
 	case raid.DoneRead:
 		if t.kind == aoe.ActionRead || t.kind == aoe.ActionFind {
 			payload = fr.tx.payload(c.Data)

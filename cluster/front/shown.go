@@ -120,7 +120,8 @@ func (c *snapshotCall) show() {
 		case x != nil && x.Slot == slot:
 			c.end(c.reply(*s), nil)
 		case x != nil:
-			c.end(nil, fmt.Errorf("another slot is %w for snapshot %q: e%d.%d; hide that first", membership.ErrExists, s.Name, c.fr.Known.Shelf, x.Slot))
+			c.end(nil, fmt.Errorf("another slot is %w for snapshot %q: e%d.%d; unexport that first",
+				membership.ErrExists, s.Name, c.fr.Known.Shelf, x.Slot))
 		case taken != nil:
 			c.end(nil, fmt.Errorf("slot %d is %w by %q", slot, membership.ErrExists, taken.Conf.Name))
 		default:

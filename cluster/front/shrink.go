@@ -24,6 +24,9 @@ const (
 	passesMax = 3 // the second one finds that they are empty
 )
 
+// rests reports whether the pool has lately failed to empty its last parts.
+func (s *shrinking) rests(nowMs int64) bool { return nowMs < s.restMs && nowMs >= s.restMs-restMs }
+
 // confined returns to how many parts of its pool a volume is confined; 0: to none.
 func confined(mv *membership.Volume) int {
 	if s := mv.Pool.Shrink; s != nil {
@@ -45,7 +48,7 @@ func (v *Volume) shrinkStep(fr *Front) {
 			s.sinceMs = 0
 		case s.sinceMs == 0 || nowMs < s.sinceMs:
 			s.sinceMs = nowMs
-		case nowMs-s.sinceMs >= spareMs && (nowMs >= s.restMs || nowMs < s.restMs-restMs):
+		case nowMs-s.sinceMs >= spareMs && !s.rests(nowMs):
 			v.proposeShrink(fr, parts, membership.ShrinkLeaving)
 		}
 	case membership.ShrinkLeaving:

@@ -42,14 +42,17 @@ var snapshotOps = map[string]func(*snapshotCall){
 	wire.SnapshotShow:     (*snapshotCall).show,
 	wire.SnapshotHide:     (*snapshotCall).hide,
 	wire.SnapshotTransfer: (*snapshotCall).transfer,
+	wire.SnapshotKeep:     (*snapshotCall).keep,
+	wire.SnapshotAbort:    (*snapshotCall).abort,
 }
 
 // CheckSnapshot returns what is wrong with a request itself.
 func CheckSnapshot(q *wire.SnapshotRequest) error {
 	switch {
 	case q == nil || snapshotOps[q.Op] == nil || q.Op == wire.SnapshotTransfer && q.Transfer == nil:
-		return errors.New(`a request about snapshots needs an "op": create, list, delete, rollback, schedule, show or hide`)
-	case q.Op == wire.SnapshotList, q.Op == wire.SnapshotTransfer:
+		return errors.New(`a request about snapshots needs an "op": ` +
+			"create, list, delete, rollback, schedule, show, hide, keep or abort")
+	case q.Op == wire.SnapshotList, q.Op == wire.SnapshotTransfer, q.Op == wire.SnapshotAbort:
 		return nil
 	case q.Op == wire.SnapshotShow && (q.Slot == nil || *q.Slot < 0 || *q.Slot > membership.MaxSlot):
 		return fmt.Errorf(`the request needs a "slot" from 0 to %d`, membership.MaxSlot)
@@ -120,7 +123,7 @@ func (c *snapshotCall) explain(err error) error {
 		return fmt.Errorf("snapshot %q of volume %q: %w", c.q.Called(), name, membership.ErrNotFound)
 	case errors.Is(err, blockmap.ErrExists):
 		return fmt.Errorf("the name %q is %w by another snapshot of volume %q", c.q.Name, membership.ErrExists, name)
-	case errors.Is(err, blockmap.ErrShown), errors.Is(err, blockmap.ErrCopying):
+	case errors.Is(err, blockmap.ErrShown), errors.Is(err, blockmap.ErrBase), errors.Is(err, blockmap.ErrCopying):
 		return fmt.Errorf("volume %q is %w: %w", name, membership.ErrInUse, err)
 	case errors.Is(err, blockmap.ErrMany), errors.Is(err, blockmap.ErrRetired):
 		return fmt.Errorf("volume %q: %w: %w", name, membership.ErrNoSpace, err)
@@ -171,7 +174,7 @@ func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
 	out := wire.Snapshot{Name: s.Name, ID: hex.EncodeToString(s.ID[:]), CreatedMs: s.TimeMs, SizeBytes: s.Size, WrittenBytes: s.Blocks * raid.BlockBytes,
 		Scheduled: s.Flags&blockmap.Scheduled != 0, State: "ready"}
 	if x := v.Conf.ShownAs(s.ID); x != nil {
-		out.Slot, out.State = new(int(x.Slot)), "shown"
+		out.Slot, out.State, out.PinnedBy = new(int(x.Slot)), "shown", []string{"export"}
 	}
 	return out
 }
@@ -192,7 +195,52 @@ func (c *snapshotCall) listAll() {
 		out, keep := c.reply(r.Snapshots...), wire.Schedule(r.Keep)
 		out.Schedule = &keep
 		out.Receiving, out.ClonedFrom = receiving(r.Copying)
-		c.end(out, nil)
+		for i := range r.Snapshots {
+			s, x := &r.Snapshots[i], &out.Snapshots[i]
+			if x.WrittenAfterBytes = new(s.BlocksAfter * raid.BlockBytes); r.Copying.BuildsOn(s) {
+				x.PinnedBy = append(x.PinnedBy, "receive")
+			}
+		}
+		if !c.q.Usage || c.m == nil {
+			c.end(out, nil)
+			return
+		}
+		tallies := c.m.talliesFor(&r)
+		c.count(tallies, c.fr.now+usagePatienceNs, func() {
+			for i, t := range tallies {
+				if t.Done() {
+					out.Snapshots[i].FreesBytes = new(t.Blocks * raid.BlockBytes)
+				}
+			}
+			c.end(out, nil)
+		})
+	})
+}
+
+// keep turns a scheduled snapshot into a manual one.
+func (c *snapshotCall) keep() {
+	c.list(func(r blockmap.Result) {
+		s := c.named(r.Snapshots)
+		if s == nil {
+			c.end(nil, blockmap.ErrNone)
+			return
+		}
+		c.ask(func(k *blockmap.Keeper, token uint64) { k.Retain(token, s.Gen) },
+			func(r blockmap.Result) { c.end(c.reply(r.Snapshots...), nil) })
+	})
+}
+
+// abort discards an unfinished copy. Unlike a rollback it need not exclude hosts: none has been
+// able to read the volume since the copy began.
+func (c *snapshotCall) abort() {
+	c.list(func(r blockmap.Result) {
+		id := r.Copying.ID
+		if !r.Copying.Unfinished() || c.q.ID != "" && c.q.ID != hex.EncodeToString(id[:]) {
+			c.end(c.reply(), nil)
+			return
+		}
+		c.ask(func(k *blockmap.Keeper, token uint64) { k.Discard(token, id) },
+			func(blockmap.Result) { c.end(&wire.SnapshotReply{Discarded: true}, nil) })
 	})
 }
 
@@ -265,7 +313,9 @@ func (c *snapshotCall) rollBackTo(gen uint32, undo blockmap.Snapshot) {
 		case errors.Is(r.Err, blockmap.ErrExists): // the name was taken meanwhile
 			c.end(nil, blockmap.ErrBusy)
 		default:
-			c.end(c.reply(r.Snapshots...), r.Err)
+			out := c.reply(r.Snapshots...)
+			out.Discarded = r.Copying.Unfinished()
+			c.end(out, r.Err)
 		}
 	})
 }

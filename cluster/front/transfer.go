@@ -41,7 +41,7 @@ func (c *snapshotCall) transfer() {
 	case t.Step == wire.StepNote:
 		c.step(&wire.TransferReply{}, func(k *blockmap.Keeper, token uint64) { k.NoteCopy(token, t.Stream.ID, t.Gen, t.Stream.From) })
 	case t.Step == wire.StepEnd && t.Clone:
-		c.step(&wire.TransferReply{}, func(k *blockmap.Keeper, token uint64) { k.EndClone(token, t.Stream.ID) })
+		c.step(&wire.TransferReply{}, func(k *blockmap.Keeper, token uint64) { k.EndClone(token, t.Stream.ID, t.Gen) })
 	case t.Step == wire.StepEnd:
 		s := blockmap.Snapshot{ID: t.Stream.ID, Name: t.Stream.Name, TimeMs: t.Stream.TimeMs, Size: t.Stream.Size}
 		c.step(&wire.TransferReply{}, func(k *blockmap.Keeper, token uint64) { k.EndCopy(token, t.Gen, s) })
@@ -70,8 +70,10 @@ func (c *snapshotCall) changes(h *transfer.Header, have []blockmap.Snapshot) {
 		c.end(nil, errDeleted)
 		return
 	}
+	c.m.upkeep.noteSending(c.fr.now, h.ID)
+	c.m.upkeep.noteSending(c.fr.now, h.Base)
 	c.ask(func(k *blockmap.Keeper, token uint64) { k.Changes(token, older, newer, h.From/raid.BlockBytes) }, func(r blockmap.Result) {
-		out := &wire.TransferReply{Next: r.Next * raid.BlockBytes}
+		out := &wire.TransferReply{Next: r.Next * raid.BlockBytes, Exact: older == 0 && c.v.Conf.Thin()}
 		for _, x := range r.Ranges {
 			if from, to := max(x.From*raid.BlockBytes, h.From), min(x.To*raid.BlockBytes, h.Size); from < to {
 				out.Spans = append(out.Spans, wire.Span{Offset: from, Bytes: to - from})
@@ -95,11 +97,24 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 			err = transfer.ErrNotEmpty
 		case errors.Is(err, transfer.ErrOpen):
 			err = fmt.Errorf("it is %w by %v; close it on these hosts first (if they are gone: clade snapshot rollback --force)", membership.ErrInUse, open)
+		case err == nil && !out.Has:
+			err = c.m.fits(t.NeedBytes)
 		}
 		out.Gen, out.Small = has.Gen, !out.Has && h.Size > c.v.Conf.SizeBytes()
 		return !out.Has && !out.Small, err
 	}
 	c.step(out, func(k *blockmap.Keeper, token uint64) { k.BeginCopy(token, h.ID, h.Base, begins) })
+}
+
+// fits refuses a copy that would run out of space, before it takes any.
+func (m *Mapped) fits(dataBytes uint64) error {
+	need := dataBytes + dataBytes/500 // with its block map
+	available := m.Blocks.Room().Free*raid.BlockBytes + m.upkeep.spareBytes
+	if need <= available || m.Blocks.Snapshots.Deleting() { // deletions will free an unknown amount
+		return nil
+	}
+	return fmt.Errorf("%w: the copy needs %d MiB, and only %d MiB is available for it",
+		membership.ErrNoSpace, (need+1<<20-1)>>20, available>>20)
 }
 
 // pieceFits reports whether the spans of a step are whole sectors of a volume, within the bounds, and have their data. sum is their length.
@@ -129,6 +144,9 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 		return
 	}
 	p := &pieceCall{snapshotCall: c, reads: reads, size: size, left: 1}
+	if reads && c.m.upkeep.sending[t.Stream.ID] {
+		c.m.upkeep.sentNs = c.fr.now
+	}
 	v.Pump(c.fr) // so that the map knows whether the owner admits writes
 	at, data := uint64(0), t.Data
 	for _, s := range t.Spans {
@@ -179,7 +197,7 @@ func (p *pieceCall) token(at, offset uint64) uint64 {
 				at += uint64(len(b))
 			}
 		case raid.DoneWrite:
-		case raid.DoneUnreadable:
+		case raid.DoneUnreadable, blockmap.DoneIncomplete:
 			p.failed = offset + 1
 		default:
 			p.again = true
@@ -226,7 +244,7 @@ func (p *pieceCall) failure() error {
 func receiving(c blockmap.Copy) (part *wire.Receiving, clonedFrom string) {
 	switch {
 	case c.ID != [16]byte{}:
-		return &wire.Receiving{ID: hex.EncodeToString(c.ID[:]), AtBytes: c.Done}, ""
+		return &wire.Receiving{ID: hex.EncodeToString(c.ID[:]), AtBytes: c.Done, Discarded: c.Discarded}, ""
 	case c.Base != [16]byte{}:
 		return nil, hex.EncodeToString(c.Base[:])
 	}

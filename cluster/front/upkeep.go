@@ -9,8 +9,8 @@ import (
 	"clade/raid/blockmap"
 )
 
-// upkeep is what the owner of a mapped volume does unasked: it gives back the room of deleted snapshots, follows the schedule, and makes room when the
-// disks are full.
+// upkeep is the background work of a mapped volume's owner: it frees the blocks of deleted
+// snapshots, and follows the schedule.
 type upkeep struct {
 	nextNs   int64
 	lookedNs int64           // when have was looked up; 0: it has changed
@@ -23,12 +23,17 @@ type upkeep struct {
 	cramped  bool   // the pool cannot grow
 	fullNs   int64  // since when writes find no room; 0: they do
 	ver      uint64 // of the volume
+
+	spareBytes uint64            // see SetSpare
+	sending    map[[16]byte]bool // snapshots that transfers have read lately
+	sentNs     int64             // the last such read
 }
 
 const (
-	upkeepNs   = 10 * ms      // between steps of a deletion, unless room is short
+	upkeepNs   = 10 * ms      // between steps of a deletion while the owner is crowded
 	lookNs     = 250 * ms     // between looks at the schedule
 	fullWaitNs = 120 * second // writes without room fail after this: Linux gives up the whole device after three minutes without an answer
+	sendingNs  = 30 * second  // a transfer that has read nothing for this long has ended
 	dayMs      = 24 * 3600_000
 
 	fullBlocks = 64 // with more free blocks a write that found no room will find some when it is sent again
@@ -66,9 +71,7 @@ func (v *Volume) keepUp(fr *Front) {
 		m.Blocks.Retry()
 	}
 	if u.deleting = k.Deleting(); u.deleting {
-		if k.Step(len(d.InSync()) == len(d.Members)); m.short() {
-			u.nextNs = fr.now
-		}
+		v.deletionStep()
 	}
 	if !m.full() {
 		u.fullNs = 0
@@ -87,10 +90,16 @@ func (v *Volume) keepUp(fr *Front) {
 		if u.have, u.known = k.Have(); !u.known {
 			return
 		}
-		if v.Room = m.report(fr.Known.wallMs(fr.now)); !u.busy {
+		if v.Room = v.report(fr); !u.busy {
 			v.followSchedule(fr)
 		}
 	}
+}
+
+// deletionStep frees the next blocks of deleted snapshots.
+func (v *Volume) deletionStep() {
+	d := v.Conf.Data
+	v.Map.Blocks.Snapshots.Step(len(d.InSync()) == len(d.Members))
 }
 
 // short reports whether the pool is nearly used up, and cannot grow.
@@ -105,32 +114,51 @@ func (m *Mapped) full() bool {
 	return r.Full && (!r.Known || r.Free < fullBlocks)
 }
 
-// followSchedule takes the snapshot that is due, or deletes one that the schedule has taken: because it is surplus, or because room is short. Those
-// that operators have taken always stay.
+// runJob takes or deletes a snapshot in the background. Only one such job runs at a time.
+func (m *Mapped) runJob(start func(k *blockmap.Keeper, token uint64), then func(error)) {
+	u := &m.upkeep
+	u.busy = true
+	m.Ask(start, func(r blockmap.Result) {
+		u.busy, u.lookedNs = false, 0
+		then(r.Err)
+	})
+}
+
+// expire deletes a scheduled snapshot.
+func (m *Mapped) expire(gen uint32) {
+	m.runJob(func(k *blockmap.Keeper, token uint64) { k.Expire(token, gen) }, func(error) {})
+}
+
+// noteSending notes that a transfer reads a snapshot, so that retention waits for the transfer.
+func (u *upkeep) noteSending(nowNs int64, id [16]byte) {
+	if u.sending == nil || nowNs-u.sentNs > sendingNs {
+		u.sending = map[[16]byte]bool{}
+	}
+	u.sending[id], u.sentNs = true, nowNs
+}
+
+// isSending reports whether a transfer may still need a snapshot.
+func (u *upkeep) isSending(nowNs int64, gen uint32) bool {
+	return nowNs-u.sentNs <= sendingNs &&
+		slices.ContainsFunc(u.have.Snapshots, func(s blockmap.Snapshot) bool { return s.Gen == gen && u.sending[s.ID] })
+}
+
+// followSchedule takes the snapshot that is due, or deletes a scheduled one that is past its
+// retention. Manual snapshots always stay.
 func (v *Volume) followSchedule(fr *Front) {
 	m, u, nowMs := v.Map, &v.Map.upkeep, fr.Known.wallMs(fr.now)
-	run := func(start func(k *blockmap.Keeper, token uint64), then func(error)) {
-		u.busy = true
-		m.Ask(start, func(r blockmap.Result) {
-			u.busy, u.lookedNs = false, 0
-			then(r.Err)
-		})
-	}
 	keep, gen, drop := u.have.Keep, uint32(0), false
 	if u.prune && !keep.Off() {
 		gen, drop = keep.Surplus(u.have.Snapshots)
 		u.prune = drop
 	}
-	if !drop && m.short() && !u.deleting && nowMs != 0 && !mutated("RELIEF") {
-		gen, drop = keep.Relief(nowMs, u.have.Snapshots)
-	}
 	switch {
-	case drop:
-		run(func(k *blockmap.Keeper, token uint64) { k.Delete(token, gen) }, func(error) {})
+	case drop && !u.isSending(fr.now, gen):
+		m.expire(gen)
 	case nowMs != 0 && (nowMs >= u.retryMs || nowMs < u.retryMs-60_000) && keep.Due(nowMs, u.have.TakenMs, m.short()):
 		s := v.newSnapshot(fr, freeName(u.have.Snapshots, "auto-", nowMs), 0, uint64(nowMs))
 		s.Flags = blockmap.Scheduled
-		run(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) }, func(err error) {
+		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) }, func(err error) {
 			if u.prune = true; err != nil {
 				u.retryMs = nowMs + 5000
 			}
@@ -196,12 +224,18 @@ func (v *Volume) PoolWant() PoolWant {
 // Cramped says whether the disks have no room for the part that the pool wants.
 func (m *Mapped) Cramped(yes bool) { m.upkeep.cramped = yes }
 
-// report returns what status tells of the volume's room.
-func (m *Mapped) report(nowMs int64) *wire.PoolReport {
+// SetSpare says by how much the pool could grow for the copy that is about to begin.
+func (m *Mapped) SetSpare(bytes uint64) { m.upkeep.spareBytes = bytes }
+
+// report returns what status and the other nodes learn of the volume's space.
+func (v *Volume) report(fr *Front) *wire.PoolReport {
+	m, nowMs := v.Map, fr.Known.wallMs(fr.now)
 	r, u := m.Blocks.Room(), &m.upkeep
 	out := &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes, DayBytes: m.Blocks.Trend(nowMs) * raid.BlockBytes,
 		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting, Full: m.full() && u.cramped}
-	out.Receiving = u.have.Copying.ID != [16]byte{}
+	out.Receiving, out.Parts, out.Offer = m.Receiving(), len(v.Conf.Pool.Parts), v.offer(fr)
+	out.Short = m.Short() && m.reclaim.wroteNs != 0 && fr.now-m.reclaim.wroteNs < writingNs
+	out.Relieves = u.deleting || u.busy || len(u.have.Keep.Expendable(nowMs, u.have.Snapshots, false)) > 0
 	for i := range u.have.Snapshots {
 		s := &u.have.Snapshots[i]
 		if out.NewestMs = s.TimeMs; s.Flags&blockmap.Scheduled == 0 {

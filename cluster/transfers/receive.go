@@ -33,7 +33,8 @@ type Received struct {
 	Had   bool   `json:"had"`   // the volume had all of it before; the stream was not read further than its header
 }
 
-// Stopped is the error of a transfer that had begun. The volume keeps what has come, and takes no writes of hosts until it has got the rest.
+// Stopped is the error of a transfer that had begun. Unless the copy was discarded, the volume
+// keeps what has arrived, and stays closed to hosts until it has the rest.
 type Stopped struct {
 	AtBytes uint64 // where it can go on
 	Cause   error
@@ -62,6 +63,9 @@ func (r *Runner) Receive(ctx context.Context, vol raid.VolumeID, stream io.Reade
 
 // Clone copies a snapshot into a thin volume of the same cluster that was never written, and leaves that without a snapshot. If it is repeated, it
 // goes on where it had stopped, or finds that all is done.
+//
+// A copy that is known not to fit is refused before it begins. One that runs out of space or loses
+// its source is discarded, because it would only hold space that other volumes need.
 func (r *Runner) Clone(ctx context.Context, vol raid.VolumeID, from raid.VolumeID, name string) (Received, error) {
 	h, err := r.Describe(ctx, Source{Vol: from, Name: name})
 	if err != nil {
@@ -75,6 +79,9 @@ func (r *Runner) Clone(ctx context.Context, vol raid.VolumeID, from raid.VolumeI
 		h.From = part.AtBytes
 	}
 	x := &receiver{runner: r, vol: vol, header: h, clone: true}
+	if x.need, err = r.dataBytes(ctx, from, h); err != nil {
+		return Received{}, err
+	}
 	if had, err := x.begin(ctx); had || err != nil {
 		return x.result(had), err
 	}
@@ -86,7 +93,29 @@ func (r *Runner) Clone(ctx context.Context, vol raid.VolumeID, from raid.VolumeI
 		return Received{}, &Stopped{h.From, err}
 	}
 	err = x.fill(context.WithoutCancel(ctx), in)
+	if code := refusal.CodeOf(err); code == refusal.NoRoom || code == refusal.NotFound {
+		abort := &wire.SnapshotRequest{Op: wire.SnapshotAbort, ID: hex.EncodeToString(h.ID[:])}
+		if _, failed := r.ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: abort}); failed == nil {
+			err = &Stopped{0, errors.Unwrap(err)}
+		}
+	}
 	return x.result(false), err
+}
+
+// dataBytes returns how much data a full stream has. It returns 0 if only reading all of it would
+// tell, as with a thick volume, whose blocks may be zeros.
+func (r *Runner) dataBytes(ctx context.Context, vol raid.VolumeID, h transfer.Header) (sum uint64, err error) {
+	for h.From < h.Size {
+		changes, err := r.step(ctx, vol, &wire.TransferRequest{Step: wire.StepChanges, Stream: h})
+		if err != nil || !changes.Exact {
+			return 0, err
+		}
+		for _, s := range changes.Spans {
+			sum += s.Bytes
+		}
+		h.From = changes.Next
+	}
+	return sum, nil
 }
 
 // receiver is one transfer into a volume.
@@ -95,6 +124,7 @@ type receiver struct {
 	vol    raid.VolumeID
 	header transfer.Header
 	clone  bool
+	need   uint64 // bytes of data that will come; 0: unknown
 	gen    uint32 // see wire.TransferReply
 
 	written uint64 // bytes of data
@@ -112,7 +142,8 @@ func (x *receiver) result(had bool) Received {
 func (x *receiver) begin(ctx context.Context) (had bool, err error) {
 	var growing time.Time
 	for began := time.Now(); ; {
-		reply, err := x.runner.step(ctx, x.vol, &wire.TransferRequest{Step: wire.StepBegin, Stream: x.header, Clone: x.clone})
+		q := &wire.TransferRequest{Step: wire.StepBegin, Stream: x.header, Clone: x.clone, NeedBytes: x.need}
+		reply, err := x.runner.step(ctx, x.vol, q)
 		switch {
 		case refusal.CodeOf(err) == refusal.InUse && time.Since(began) < scanMax:
 			err = sleep(ctx, 5*pause)

@@ -12,6 +12,8 @@ const (
 	SnapshotShow     = "show"
 	SnapshotHide     = "hide"     // no error if it is not shown
 	SnapshotTransfer = "transfer" // of nodes alone
+	SnapshotKeep     = "keep"     // a scheduled snapshot becomes a manual one
+	SnapshotAbort    = "abort"    // discards the unfinished copy, or only the one with ID; no error if there is none
 )
 
 // SnapshotRequest is an AdminRequest of the kind "snapshot". The volume's owner executes it. Nodes repeat it until it is answered, also with the next
@@ -23,6 +25,7 @@ type SnapshotRequest struct {
 	Force    bool      `json:"force,omitempty"`    // rollback: although hosts have the volume open
 	Schedule *Schedule `json:"schedule,omitempty"` // schedule
 	Slot     *int      `json:"slot,omitempty"`     // show
+	Usage    bool      `json:"usage,omitempty"`    // list: also count Snapshot.FreesBytes, which may take a second
 
 	Transfer *TransferRequest `json:"transfer,omitempty"`
 }
@@ -38,6 +41,10 @@ type SnapshotReply struct {
 	Receiving  *Receiving `json:"receiving,omitempty"`   // list
 	ClonedFrom string     `json:"cloned_from,omitempty"` // list: the id of the snapshot that the volume began as a whole copy of
 
+	// Discarded says that a rollback or an abort has dropped an unfinished copy. Such a rollback
+	// makes no snapshot: Snapshots has the last complete state.
+	Discarded bool `json:"discarded,omitempty"`
+
 	Transfer *TransferReply `json:"transfer,omitempty"`
 }
 
@@ -51,6 +58,14 @@ type Snapshot struct {
 	Scheduled    bool   `json:"scheduled"`     // the schedule has taken it, and will delete it
 	Slot         *int   `json:"slot"`          // where it is shown; null: nowhere
 	State        string `json:"state"`         // ready or shown
+
+	// WrittenAfterBytes is the space allocated after this snapshot, until the next one or until
+	// now. FreesBytes is what deleting only this snapshot would free. Both are missing if unknown.
+	WrittenAfterBytes *uint64 `json:"written_after_bytes,omitempty"`
+	FreesBytes        *uint64 `json:"frees_bytes,omitempty"`
+	// PinnedBy says what keeps the snapshot from being deleted: "export", or an unfinished
+	// "receive".
+	PinnedBy []string `json:"pinned_by,omitempty"`
 }
 
 // Schedule says how many snapshots are taken and kept without an operator.
@@ -75,6 +90,28 @@ type PoolReport struct {
 	NewestMs  int64    `json:",omitempty"` // when the newest snapshot was taken
 	Schedule  Schedule `json:",omitzero"`
 	Deleting  bool     `json:",omitempty"` // deleted snapshots still take room
-	Receiving bool     `json:",omitempty"` // it has a part of a snapshot, and takes no writes of hosts
+	Receiving bool     `json:",omitempty"` // it holds an unfinished copy, and is closed to hosts
 	Full      bool     `json:",omitempty"` // writes that need room wait, or fail
+
+	Parts    int   `json:",omitempty"` // of the pool when this was reported
+	Short    bool  `json:",omitempty"` // hosts are writing, and the pool is nearly full and cannot grow
+	Relieves bool  `json:",omitempty"` // it is deleting snapshots, or has scheduled ones that it can delete
+	Offer    Offer `json:",omitzero"`
+}
+
+// ReclaimStep is a way in which a volume can return space to the disks. The values are part of the
+// format, and lower ones are taken first.
+type ReclaimStep uint8
+
+// The steps.
+const (
+	ReclaimUnused   ReclaimStep = iota + 1 // return the parts of its pool that are free, or are becoming free
+	ReclaimCopy                            // discard its unfinished copy
+	ReclaimSnapshot                        // delete its oldest scheduled snapshot
+)
+
+// Offer is the next step that a volume could take for another one that is short of space.
+type Offer struct {
+	Step     ReclaimStep // 0: none
+	OldestMs int64       `json:",omitempty"` // ReclaimSnapshot: when that snapshot was taken
 }

@@ -42,6 +42,8 @@ type TransferRequest struct {
 	Data   []byte          `json:"data,omitempty"`  // of the spans, in their order; immutable
 	Clone  bool            `json:"clone,omitempty"` // StepBegin, StepEnd: the volume gets the data, and no snapshot
 	Gen    uint32          `json:"gen,omitempty"`   // StepWrite, StepNote, StepEnd: what StepBegin has answered
+
+	NeedBytes uint64 `json:"need_bytes,omitempty"` // StepBegin: data that will be written; 0: unknown
 }
 
 // TransferReply ends a step.
@@ -53,12 +55,17 @@ type TransferReply struct {
 	Has   bool   `json:"has,omitempty"`   // StepBegin: the volume has all of it already
 	Small bool   `json:"small,omitempty"` // StepBegin: nothing was begun, because the volume has to grow first
 	Again bool   `json:"again,omitempty"` // the volume is busy, or waits for room: ask again a little later
+	Exact bool   `json:"exact,omitempty"` // StepChanges without a base: Spans hold data, and no unwritten blocks
 }
 
-// Receiving says that a volume is receiving a snapshot. Hosts cannot write to it meanwhile.
+// Receiving says that a volume is receiving a snapshot. Hosts can neither read nor write it
+// meanwhile.
 type Receiving struct {
 	ID      string `json:"id"`       // of the snapshot
 	AtBytes uint64 `json:"at_bytes"` // where an interrupted transfer can go on
+
+	// Discarded says that the received data was dropped, and that there was no base to return to.
+	Discarded bool `json:"discarded,omitempty"`
 }
 
 // TransferBytes returns how many bytes of a snapshot a message carries. Such a message must not get ahead of heartbeats.

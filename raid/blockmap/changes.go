@@ -38,8 +38,8 @@ func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 			theirs = a.root
 		}
 		d := difference{m: k.m, from: from, maps: k.m.shape.stepMaps, full: func() bool { return len(r.Ranges) >= rangesMax }}
-		d.visit = func(depth int, l uint64, _, _ entry) {
-			if depth == k.m.shape.levels {
+		d.visit = func(depth int, l uint64, mine, _ entry) {
+			if _, hasData := mine.place(); depth == k.m.shape.levels && (hasData || older != 0) {
 				add(l, l+1)
 			}
 		}

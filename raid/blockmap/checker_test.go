@@ -70,7 +70,7 @@ func (r *run) seen(reg int, v int64, least int) int {
 
 func (r *run) check(answered uint32, crash bool) {
 	h, table := r.committed()
-	if crash {
+	if crash && !h.copying.Unfinished() {
 		for reg, v := range r.values(h.root) {
 			i := r.seen(reg, v, r.least[reg])
 			r.writes[reg] = r.writes[reg][:i+1] // what was not committed is gone

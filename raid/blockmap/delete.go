@@ -4,16 +4,23 @@ package blockmap
 // says how far it has come, so the next owner goes on.
 
 // Delete deletes a snapshot. It is hidden at once; its room is given back by Step.
-func (k *Keeper) Delete(token uint64, gen uint32) {
+func (k *Keeper) Delete(token uint64, gen uint32) { k.deleteIf(token, gen, 0) }
+
+// Expire deletes a scheduled snapshot. It fails if Retain has made the snapshot manual since the
+// caller chose it.
+func (k *Keeper) Expire(token uint64, gen uint32) { k.deleteIf(token, gen, Scheduled) }
+
+// deleteIf deletes a snapshot that has the given flags.
+func (k *Keeper) deleteIf(token uint64, gen, flags uint32) {
 	k.do(token, func(j *job) bool {
 		s, ok := k.snapshot(gen)
 		switch {
 		case !ok:
 			return false
-		case s == nil:
+		case s == nil, s.Flags&flags != flags && !mutated("RETAINED"):
 			return j.fail(ErrNone)
-		case k.holds(s):
-			return j.fail(ErrShown)
+		case k.pin(s) != nil:
+			return j.fail(k.pin(s))
 		}
 		k.m.change.begin()
 		s.Flags |= Deleted
@@ -36,7 +43,7 @@ func (k *Keeper) beginDeletion(s *Snapshot) bool {
 
 // settleMark commits a change that may mark a snapshot as being deleted.
 func (k *Keeper) settleMark(r Result, mark bool) {
-	k.settle(r, func() { k.marking = k.marking && !mark })
+	k.settle(r, func() { k.marking, k.advanced = k.marking && !mark, true })
 }
 
 // Step goes on with deletions. The caller calls it whenever it has time for that. whole says that no disk of the volume is away: then a part of the
@@ -46,6 +53,14 @@ func (k *Keeper) Step(whole bool) {
 		k.steps, k.whole = true, whole
 		k.do(0, func(*job) bool { return k.snapshots() && k.step() })
 	}
+}
+
+// Advanced reports whether a deletion has made progress since the last call. The next Step can then
+// follow immediately; after a step that had to wait, that would be a busy loop.
+func (k *Keeper) Advanced() bool {
+	advanced := k.advanced
+	k.advanced = false
+	return advanced
 }
 
 // Deleting reports whether there may be something to do for Step.
@@ -98,7 +113,7 @@ func (k *Keeper) step() bool {
 	if d.lost {
 		k.m.head.missed++
 	}
-	k.settle(Result{}, nil)
+	k.settle(Result{}, func() { k.advanced = true })
 	return true
 }
 
@@ -108,10 +123,7 @@ func (k *Keeper) onlyIn(s *Snapshot) (gone []uint64, to uint64, d *difference) {
 	size := &k.m.shape
 	d = &difference{m: k.m, from: k.m.head.cursor, floor: s.Parent, maps: size.stepMaps, full: func() bool { return len(pages) >= size.stepPages }}
 	d.visit = func(depth int, l uint64, mine, _ entry) {
-		place, has := mine.place()
-		if depth == k.m.shape.levels {
-			place, has = k.m.where(mine, l)
-		}
+		place, has := k.m.named(depth, l, mine)
 		if !has {
 			return
 		}
@@ -146,12 +158,12 @@ func (k *Keeper) remove(s *Snapshot) {
 	gen, parent := s.Gen, s.Parent
 	for i := range k.table {
 		if t := &k.table[i]; t.Gen != 0 && t.Parent == gen {
-			t.Parent = parent
+			t.Parent, t.Blocks = parent, t.Blocks+s.Blocks
 			k.tabled(i)
 		}
 	}
 	if k.m.head.parent == gen {
-		k.m.head.parent = parent
+		k.m.head.parent, k.m.head.written = parent, k.m.head.written+s.Blocks
 	}
 	k.m.head.deleting, k.m.head.below, k.m.head.cursor = 0, 0, 0
 	i := k.slot(gen)

@@ -30,4 +30,6 @@
 //	V16  A block that moves is changed in all trees that name it, at once.
 //	V17  Parts count as vacated when their bitmaps say so.
 //	V18  No block is taken there. Every owner knows that from the replicated state, before its first write.
+//
+// The rules of unfinished copies are in receive.go, and their mutations are named COPY and CLONE.
 package blockmap

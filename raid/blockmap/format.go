@@ -66,11 +66,25 @@ type head struct {
 	parts    uint32 // of the pool, in which blocks may lie
 }
 
-// Copy says how much has come of a snapshot that is being received. While one is, hosts cannot write to the volume.
+// Copy is the progress of a snapshot that is being received. Meanwhile, hosts can neither read nor
+// write the volume.
 type Copy struct {
 	ID   [16]byte // 0: none is
 	Base [16]byte // the snapshot of which it has the changes; 0: it is whole. Without ID: see Cloned
 	Done uint64   // bytes
+
+	// Discarded says that the received data was dropped and that there was no base to return to.
+	// The volume stays closed to hosts, which would take it for an empty disk, until a new copy
+	// completes.
+	Discarded bool
+}
+
+// Unfinished reports whether the volume is closed to hosts because of the copy.
+func (c *Copy) Unfinished() bool { return c.ID != [16]byte{} }
+
+// BuildsOn reports whether the copy is unfinished and holds the changes since s.
+func (c *Copy) BuildsOn(s *Snapshot) bool {
+	return c.Unfinished() && c.Base != [16]byte{} && c.Base == s.ID
 }
 
 // Where the fields of the head are.
@@ -97,6 +111,8 @@ const (
 	atTables   = 160
 	atParts    = 164
 	atTrend    = 168
+
+	atCopyDiscarded = 200 // only set at feature level 10, because earlier releases do not preserve it
 )
 
 var errNoMap = errors.New("the volume's block map is damaged: its first block is none")
@@ -121,6 +137,9 @@ func (h *head) encode(b []byte, c *Config) {
 	copy(b[atCopyID:], h.copying.ID[:])
 	copy(b[atCopyBase:], h.copying.Base[:])
 	le.PutUint64(b[atCopyDone:], h.copying.Done)
+	if h.copying.Discarded {
+		b[atCopyDiscarded] = 1
+	}
 	le.PutUint64(b[atMissed:], h.missed)
 	le.PutUint64(b[atTakenMs:], uint64(h.takenMs))
 	le.PutUint32(b[atTables:], h.tables)
@@ -144,7 +163,8 @@ func (h *head) decode(b []byte, c *Config) error {
 		changes: le.Uint64(b[atChanges:]), next: le.Uint64(b[atNext:]), taken: int64(le.Uint64(b[atTaken:])), written: le.Uint64(b[atWritten:]),
 	}
 	h.keep.decode(b[atKeep:])
-	h.copying = Copy{[16]byte(b[atCopyID:]), [16]byte(b[atCopyBase:]), le.Uint64(b[atCopyDone:])}
+	h.copying = Copy{ID: [16]byte(b[atCopyID:]), Base: [16]byte(b[atCopyBase:]), Done: le.Uint64(b[atCopyDone:]),
+		Discarded: b[atCopyDiscarded] == 1}
 	h.missed, h.takenMs, h.tables = le.Uint64(b[atMissed:]), int64(le.Uint64(b[atTakenMs:])), le.Uint32(b[atTables:])
 	h.trend.decode(b[atTrend:])
 	if h.parts = le.Uint32(b[atParts:]); int(h.parts) > len(c.Parts) { // the disks and the control state are from different times
@@ -158,7 +178,7 @@ const (
 	Scheduled uint32 = 1 << iota // taken by the schedule, which may delete it
 	Undo                         // the present before a rollback
 	Deleted                      // hidden, and gone as soon as possible
-	Shown                        // in lists only, never stored: see Keeper.Hold
+	Pinned                       // in lists only, never stored: see Keeper.pin
 )
 
 // Snapshot describes one.
@@ -172,6 +192,8 @@ type Snapshot struct {
 	Blocks uint64 // places taken since the snapshot before it
 	Flags  uint32
 	Same   bool // List: the volume is as it was then
+
+	BlocksAfter uint64 // List: places taken after it, until the next snapshot or until now
 
 	root entry
 }

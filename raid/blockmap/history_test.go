@@ -47,6 +47,7 @@ type hostOp struct {
 	barrier  bool
 	create   bool
 	vacates  bool
+	copies   bool // it is admitted during an unfinished copy
 	ended    raid.DoneKind
 }
 
@@ -190,6 +191,7 @@ func (r *run) answered(c raid.Completion) {
 	delete(r.ops, c.Token)
 	o.ended = c.Kind
 	switch {
+	case o.copies && c.Kind != raid.DoneRead:
 	case c.Kind == raid.DoneWrite:
 		r.times[o.val] = [2]int{o.admitted, r.now}
 		for reg, i := range o.regs {
@@ -202,7 +204,7 @@ func (r *run) answered(c raid.Completion) {
 	case c.Kind == raid.DoneBarrier:
 		r.barred = max(r.barred, o.admitted)
 		r.count["barriers"]++
-	case c.Kind == raid.DoneUnreadable && !r.deleted[o.snap]:
+	case c.Kind == raid.DoneUnreadable && !r.deleted[o.snap], c.Kind == DoneIncomplete:
 		panic(fmt.Sprintf("a request ends as unreadable: %+v", *o))
 	}
 }
@@ -467,13 +469,7 @@ func (r *run) relieve() {
 		r.remove(g)
 		r.finish()
 	}
-	for n := 0; r.m.Snapshots.Deleting(); n++ {
-		if n > 2000 {
-			panic("the snapshots cannot be deleted")
-		}
-		r.m.Snapshots.Step(true)
-		r.finish()
-	}
+	r.drain()
 	r.count["relieved"]++
 	for n, failed := 0, 0; n < 10; n++ {
 		o := r.write()
@@ -523,7 +519,7 @@ func (r *run) choose() {
 		{18, func() { r.owner.form() }}, {18, func() { r.owner.commit() }}, {25, func() { r.owner.answer() }},
 		{2, r.create}, {1.5, r.delete}, {5, func() { r.m.Snapshots.Step(true) }}, {0.4, r.rollback}, {0.1, r.relieve},
 		{0.5, func() { r.owner.closed = !r.owner.closed }}, {1, r.evict}, {0.5, r.dropQueued}, {0.3, r.dropOne}, {0.6, r.crash}, {0.2, r.grow},
-		{2, r.shrink},
+		{2, r.shrink}, {0.2, r.abortedCopy}, {0.1, r.predictedDeletion},
 	}
 	for i := range r.actions {
 		r.actions[i].weight *= pick(r.rnd, 0.2, 1, 1, 4)
@@ -560,7 +556,8 @@ func TestHistories(t *testing.T) {
 		}
 	}
 	t.Log(total)
-	for _, k := range []string{"written", "read", "snapshots", "deleted", "rollbacks", "crashes", "barriers", "grown", "shrunk", "vacate steps", "relieved", "drops"} {
+	for _, k := range []string{"written", "read", "snapshots", "deleted", "rollbacks", "crashes", "barriers", "grown",
+		"shrunk", "vacate steps", "relieved", "drops", "discards", "blocks tallied"} {
 		if total[k] == 0 && *seedFlag < 0 {
 			t.Errorf("no history has any %s", k)
 		}

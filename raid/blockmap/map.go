@@ -42,7 +42,7 @@ type Map struct {
 	lost    map[uint64]bool // blocks that could not be read
 	lack    uint64          // what the last attempt lacked, +1
 	round   uint32          // grows when the map forgets what it knows: raid.IO.Era
-	rolling bool            // a rollback has not committed: hosts wait
+	rolling int             // uncommitted changes that replace the volume's contents: hosts wait
 	full    bool            // the last write that needed room found none
 	refuses bool            // such writes end with errors
 
@@ -83,6 +83,13 @@ type Effects struct {
 	memory []byte // of the requests' data
 	pieces []raid.Piece
 }
+
+// Besides the outcomes of the volume's owner, a request can end in two ways that only the map
+// knows.
+const (
+	DoneNoSpace    raid.DoneKind = 0x80 + iota // the write needs a free block: see RefuseFull
+	DoneIncomplete                             // the volume holds an unfinished copy: see Copy
+)
 
 // Kind says which method of the owner a request is for.
 type Kind uint8
@@ -267,7 +274,7 @@ func (m *Map) forget() {
 	}
 	m.round++
 	m.cache.clear()
-	m.known, m.rolling, m.Snapshots.table, m.Snapshots.marking = false, false, nil, false
+	m.known, m.rolling, m.Snapshots.table, m.Snapshots.marking = false, 0, nil, false
 	clear(m.loading)
 	clear(m.room.vacate.staged)
 	clear(m.lost)

@@ -271,7 +271,8 @@ func TestWhatOperatorsAreTold(t *testing.T) {
 	s.ask(func(t uint64) { s.m.Snapshots.NoteCopy(t, part.ID, s.m.head.gen, part.Done) })
 	s.m = New(hundred) // the next owner
 	r := s.ask(s.m.Snapshots.List)
-	if l := r.Snapshots; len(l) != 1 || l[0].Name != "a" || l[0].Flags != 0 || !l[0].Same || r.Keep != keep || r.Copying != part {
+	if l := r.Snapshots; len(l) != 1 || l[0].Name != "a" || l[0].Flags != Pinned || !l[0].Same ||
+		r.Keep != keep || r.Copying != part {
 		t.Errorf("the next owner lists %+v", r)
 	}
 	if s.write(0, filled(1)) == raid.DoneWrite {

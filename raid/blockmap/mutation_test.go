@@ -11,7 +11,8 @@ import (
 var (
 	most  = flag.Int64("most", 100, "histories that may pass before a rule's absence is noticed")
 	rules = flag.String("rules", "V1 V2 V3 V4 V4b V5 V6 V7 V8 V9 V10 V11 V12 V12b V13 V15 V16 V17 V18 REPEAT_PASSED "+
-		"V7_FIND HOLD COPY_WRITE COPY_NOTE COPY_END COPY_AGAIN", "which rules are switched off, one after the other")
+		"V7_FIND HOLD COPY_WRITE COPY_NOTE COPY_END COPY_AGAIN COPY_READ COPY_BASE COPY_TORN CLONE_END CLONE_OPEN "+
+		"RETAINED", "which rules are switched off, one after the other")
 	long = flag.Bool("long", false, "have random histories alone notice all rules: V4b takes a thousand")
 )
 

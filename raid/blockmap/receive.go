@@ -6,11 +6,20 @@ import (
 	"clade/raid"
 )
 
-// ErrGivenUp answers a step of a copy that the volume does not receive any more.
-var ErrGivenUp = errors.New("the volume does not receive this snapshot any more: it was rolled back meanwhile")
+// Why a step of a copy is refused.
+var (
+	ErrGivenUp  = errors.New("the transfer was aborted: the volume was rolled back, or the copy was discarded")
+	ErrBaseGone = errors.New("the base of the unfinished receive no longer exists; roll back to another snapshot")
+)
 
-// receives reports whether the volume receives a snapshot, by a copy that began in a generation; without an id, whether it receives none. Only a
-// rollback ends a generation during a copy. The same snapshot may be sent again afterwards, and what the former sender had written is gone then.
+// incomplete reports whether hosts must not read the volume: it is part old and part new.
+func (m *Map) incomplete() bool {
+	return m.known && m.head.copying.Unfinished() && !mutated("COPY_READ")
+}
+
+// receives reports whether the volume is receiving a snapshot by a copy that began in the given
+// generation; without an id, whether it is receiving none. Only discarding a copy ends its
+// generation. The same snapshot may then be sent again, and the previous sender's data is gone.
 func (h *head) receives(id [16]byte, began uint32) bool {
 	return h.copying.ID == id && (id == [16]byte{} || began == h.gen || mutated("COPY_AGAIN"))
 }
@@ -24,8 +33,9 @@ func (m *Map) Receive(nowNs int64, io *raid.IO, id [16]byte, began uint32) {
 	m.admit(o)
 }
 
-// BeginCopy notes that a snapshot is being received, if begins says so of what Have returns. From then on hosts cannot write, until EndCopy
-// or Rollback. What has come of the same snapshot before stays valid. The steps that follow name the Gen that begins has seen.
+// BeginCopy notes that a snapshot is being received, if begins agrees given what Have returns. The
+// volume is then closed to hosts until the copy ends or is discarded. Data that has already arrived
+// of the same snapshot stays valid. The following steps name the Gen that begins has seen.
 func (k *Keeper) BeginCopy(token uint64, id, base [16]byte, begins func(has *Result) (bool, error)) {
 	k.do(token, func(j *job) bool {
 		if !k.snapshots() {
@@ -35,7 +45,7 @@ func (k *Keeper) BeginCopy(token uint64, id, base [16]byte, begins func(has *Res
 		switch yes, err := begins(&has); {
 		case err != nil:
 			return j.fail(err)
-		case !yes || k.m.head.copying.ID == id:
+		case !yes || k.m.head.copying.ID == id && !k.m.head.copying.Discarded:
 			k.confirm(Result{Token: token})
 		default:
 			k.setCopying(token, Copy{ID: id, Base: base})
@@ -74,17 +84,69 @@ func (k *Keeper) EndCopy(token uint64, began uint32, s Snapshot) {
 }
 
 // EndClone leaves what was received to the hosts, without a snapshot. It may be repeated.
-func (k *Keeper) EndClone(token uint64, id [16]byte) {
+func (k *Keeper) EndClone(token uint64, id [16]byte, began uint32) {
 	k.do(token, func(j *job) bool {
 		if !k.m.ready() {
 			return false
 		}
-		if c := &k.m.head.copying; c.ID != id && !c.Cloned(id) {
+		if h := &k.m.head; !h.receives(id, began) && !h.copying.Cloned(id) && !mutated("CLONE_END") {
 			return j.fail(ErrGivenUp)
 		}
-		k.setCopying(token, Copy{Base: id})
+		if mutated("CLONE_OPEN") {
+			k.setCopying(token, Copy{Base: id})
+			return true
+		}
+		// A host's write in place could commit before this change, and a resumed copy would undo
+		// it.
+		k.m.change.begin()
+		k.m.head.copying = Copy{Base: id}
+		k.settleClosed(Result{Token: token})
 		return true
 	})
+}
+
+// Discard drops what has arrived of the snapshot with the given id, if that copy is unfinished. The
+// volume returns to the copy's base; without one it stays closed to hosts. It may be repeated.
+func (k *Keeper) Discard(token uint64, id [16]byte) {
+	k.do(token, func(j *job) bool {
+		if !k.snapshots() {
+			return false
+		}
+		switch c, base := &k.m.head.copying, k.base(); {
+		case !c.Unfinished() || c.ID != id || c.Discarded:
+			k.confirm(Result{Token: token})
+			return true
+		case base == nil && c.Base != [16]byte{}: // earlier releases did not pin it
+			return j.fail(ErrBaseGone)
+		default:
+			return j.fail(k.discard(Result{Token: token}, base))
+		}
+	})
+}
+
+// base returns the snapshot that the unfinished copy builds on, or nil.
+func (k *Keeper) base() *Snapshot {
+	if id := k.m.head.copying.Base; id != [16]byte{} {
+		return k.withID(id)
+	}
+	return nil
+}
+
+// discard replaces an unfinished copy with the contents of a snapshot, or with nothing. The copy's
+// tree enters the table as a snapshot that is already deleted, so the usual deletion frees it, and
+// the new generation stops late writers.
+func (k *Keeper) discard(r Result, to *Snapshot) error {
+	h := &k.m.head
+	if err := k.keep(&Snapshot{Name: "discarded", Flags: Undo | Deleted}); err != nil {
+		return err
+	}
+	if r.Copying = h.copying; to != nil {
+		h.parent, h.root, h.copying = to.Gen, to.root, Copy{}
+	} else {
+		h.parent, h.root, h.copying = 0, 0, Copy{ID: h.copying.ID, Discarded: true}
+	}
+	k.settleClosed(r)
+	return nil
 }
 
 // Cloned reports whether the volume began as a whole copy of a snapshot.

@@ -44,6 +44,15 @@ func (s *straight) find(token uint64, within Range) {
 	})
 }
 
+// closed reports whether a host's read and its search for data both fail as incomplete.
+func (s *straight) closed() bool {
+	s.m.Read(&raid.IO{Token: 96, Bytes: raid.BlockBytes}, 0)
+	s.settle()
+	s.find(97, Range{0, gib})
+	s.settle()
+	return s.done[96].Kind == DoneIncomplete && s.done[97].Kind == DoneIncomplete
+}
+
 func init() {
 	maps.Copy(stories, map[string]func(t testing.TB) string{
 		"COPY_WRITE": func(t testing.TB) string {
@@ -81,11 +90,65 @@ func init() {
 			s.m.Receive(0, &raid.IO{Token: 98, Bytes: raid.BlockBytes, Data: filled(2)}, two, former)
 			note := s.ask(func(t uint64) { s.m.Snapshots.NoteCopy(t, two, former, 4096) })
 			end := s.ask(func(t uint64) { s.m.Snapshots.EndCopy(t, former, Snapshot{ID: two, Name: "two"}) })
-			if s.done[98].Kind != raid.DoneUnreadable || !errors.Is(note.Err, ErrGivenUp) || !errors.Is(end.Err, ErrGivenUp) {
+			if s.done[98].Kind != DoneIncomplete || !errors.Is(note.Err, ErrGivenUp) ||
+				!errors.Is(end.Err, ErrGivenUp) {
 				return "a sender that was given up goes on with the next copy of the same snapshot"
 			}
 			s.receive(two, 3)
 			return s.has(s.end(two, "two").Snapshots[0].Gen, 3)
+		},
+		"COPY_READ": func(t testing.TB) string {
+			s, gen := receivedOne(t)
+			s.begin(two, one)
+			s.receive(two, 2)
+			if !s.closed() {
+				return "a host reads an unfinished copy, or learns where its data is"
+			}
+			return s.has(gen, 1)
+		},
+		"CLONE_END": func(t testing.TB) string {
+			s := newStraight(t, thin)
+			s.begin(one, [16]byte{})
+			s.receive(one, 1)
+			began := s.m.head.gen
+			s.ask(func(t uint64) { s.m.Snapshots.Discard(t, one) })
+			s.m = New(thin)
+			late := s.ask(func(t uint64) { s.m.Snapshots.EndClone(t, one, began) })
+			if !errors.Is(late.Err, ErrGivenUp) || !s.closed() {
+				return "a discarded copy is opened to hosts, which read zeros"
+			}
+			for s.m.Snapshots.Deleting() {
+				s.m.Snapshots.Step(true)
+				s.settle()
+			}
+			if room := s.m.Room(); room.Free != room.Pool {
+				return "a discarded copy keeps blocks"
+			}
+			s.begin(one, [16]byte{})
+			s.receive(one, 2)
+			return s.has(s.end(one, "one").Snapshots[0].Gen, 2)
+		},
+		"CLONE_OPEN": func(t testing.TB) string {
+			s := newStraight(t, thin)
+			s.begin(one, [16]byte{})
+			s.receive(one, 1)
+			end := s.late(func() { s.m.Snapshots.EndClone(99, one, s.m.head.gen) })
+			s.late(func() { s.m.Write(0, &raid.IO{Token: 98, Bytes: raid.BlockBytes, Data: filled(2)}) }).pass(s, end)
+			if _, answered := s.done[98]; answered {
+				return "a host's write is acknowledged while the next owner would still resume the copy"
+			}
+			return ""
+		},
+		"RETAINED": func(t testing.TB) string {
+			s := newStraight(t, thin)
+			auto := s.ask(func(t uint64) { s.m.Snapshots.Create(t, Snapshot{Name: "auto", Flags: Scheduled}) })
+			gen := auto.Snapshots[0].Gen
+			s.ask(func(t uint64) { s.m.Snapshots.Retain(t, gen) })
+			s.m = New(thin)
+			if s.ask(func(t uint64) { s.m.Snapshots.Expire(t, gen) }).Err == nil {
+				return "the schedule deletes a snapshot that an operator has kept"
+			}
+			return ""
 		},
 		"HOLD": func(t testing.TB) string {
 			s, gen := receivedOne(t)

@@ -38,7 +38,7 @@ func (m *Map) host(kind Kind, io *raid.IO, snapshot uint32) *op {
 
 // admit lets a request go, or keeps it until it can.
 func (m *Map) admit(o *op) {
-	if len(m.waiting) == 0 && !m.rolling && m.attempt(o) {
+	if len(m.waiting) == 0 && m.rolling == 0 && m.attempt(o) {
 		return
 	}
 	o.data = slices.Clone(o.data)
@@ -70,7 +70,7 @@ func (m *Map) mayTry(o *op, writes bool) bool {
 	if o.kind == Barrier {
 		return !writes || mutated("V12b")
 	}
-	if o.need != 0 && m.loading[o.need-1] || o.of.gen == 0 && m.rolling {
+	if o.need != 0 && m.loading[o.need-1] || o.of.gen == 0 && m.rolling > 0 {
 		return false
 	}
 	if o.of.gen == 0 && !mutated("V12") {

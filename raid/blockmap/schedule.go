@@ -1,6 +1,9 @@
 package blockmap
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // Schedule says how many snapshots are taken and kept without an operator. The zero value takes none.
 type Schedule struct {
@@ -88,9 +91,11 @@ func (s Schedule) Surplus(have []Snapshot) (gen uint32, ok bool) {
 	return 0, false
 }
 
-// Relief returns the scheduled snapshot that is to be deleted because the disks are full: the oldest. With Wait, the newest one that is older than a
-// day stays, or the oldest if none is, and writes wait.
-func (s Schedule) Relief(nowMs int64, have []Snapshot) (gen uint32, ok bool) {
+// Expendable returns the scheduled snapshots that may be deleted when the disks are full, oldest
+// first. With Wait, the newest one that is older than a day stays, or the oldest if none is. When
+// the space is for another volume, the newest stays too, so that one runaway volume cannot erase
+// the history of the whole cluster.
+func (s Schedule) Expendable(nowMs int64, have []Snapshot, forOther bool) (out []Snapshot) {
 	list := scheduled(have)
 	last := uint32(0)
 	if s.Wait {
@@ -100,18 +105,18 @@ func (s Schedule) Relief(nowMs int64, have []Snapshot) (gen uint32, ok bool) {
 			}
 		}
 	}
-	for i := len(list) - 1; i >= 0; i-- {
-		if list[i].Gen != last {
-			return list[i].Gen, true
+	for i, x := range slices.Backward(list) {
+		if x.Gen != last && (i > 0 || !forOther) {
+			out = append(out, x)
 		}
 	}
-	return 0, false
+	return out
 }
 
 // scheduled returns the snapshots that the schedule has taken and may delete, from the newest to the oldest.
 func scheduled(have []Snapshot) (list []Snapshot) {
 	for i := len(have) - 1; i >= 0; i-- {
-		if f := have[i].Flags; f&Scheduled != 0 && f&(Shown|Deleted) == 0 {
+		if f := have[i].Flags; f&Scheduled != 0 && f&(Pinned|Deleted) == 0 {
 			list = append(list, have[i])
 		}
 	}

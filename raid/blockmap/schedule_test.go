@@ -85,14 +85,16 @@ func TestRelief(t *testing.T) {
 	have[2].Flags = 0
 	now := start + 41*hourMs
 	for _, c := range []struct {
-		s    Schedule
-		want []uint32
-	}{{Schedule{Hourly: 1}, []uint32{1, 2, 4, 5}}, {Schedule{Hourly: 1, Wait: true}, []uint32{1, 4, 5}}} {
+		s        Schedule
+		forOther bool
+		want     []uint32
+	}{
+		{Schedule{Hourly: 1}, false, []uint32{1, 2, 4, 5}}, {Schedule{Hourly: 1, Wait: true}, false, []uint32{1, 4, 5}},
+		{Schedule{Hourly: 1}, true, []uint32{1, 2, 4}}, {Schedule{Hourly: 1, Wait: true}, true, []uint32{1, 4}},
+	} {
 		var gone []uint32
-		left := slices.Clone(have)
-		for g, ok := c.s.Relief(now, left); ok; g, ok = c.s.Relief(now, left) {
-			gone = append(gone, g)
-			left = slices.DeleteFunc(left, func(x Snapshot) bool { return x.Gen == g })
+		for _, x := range c.s.Expendable(now, have, c.forOther) {
+			gone = append(gone, x.Gen)
 		}
 		if !slices.Equal(gone, c.want) {
 			t.Errorf("%+v: deleted %v, want %v", c.s, gone, c.want)
@@ -103,11 +105,11 @@ func TestRelief(t *testing.T) {
 func TestWaitingKeepsASnapshotOnTheFirstDay(t *testing.T) {
 	s := Schedule{Hourly: 24, Wait: true}
 	have := []Snapshot{{Gen: 1, TimeMs: start, Flags: Scheduled}, {Gen: 2, TimeMs: start + hourMs, Flags: Scheduled}}
-	if gen, ok := s.Relief(start+2*hourMs, have); !ok || gen != 2 {
-		t.Errorf("of two, %d is deleted (%v), want the newer one", gen, ok)
+	if gone := s.Expendable(start+2*hourMs, have, false); len(gone) != 1 || gone[0].Gen != 2 {
+		t.Errorf("of two, %v are deleted, want the newer one", gone)
 	}
-	if gen, ok := s.Relief(start+2*hourMs, have[:1]); ok {
-		t.Errorf("the last one is deleted: %d", gen)
+	if gone := s.Expendable(start+2*hourMs, have[:1], false); len(gone) > 0 {
+		t.Errorf("the last one is deleted: %v", gone)
 	}
 }
 

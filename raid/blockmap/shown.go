@@ -10,7 +10,17 @@ import (
 // caller gives it to each new map before anything else.
 func (k *Keeper) Hold(ids [][16]byte) { k.held = ids }
 
-func (k *Keeper) holds(s *Snapshot) bool { return slices.Contains(k.held, s.ID) && !mutated("HOLD") }
+// pin returns why a snapshot cannot be deleted, or nil. It is the only such check: operators, the
+// schedule and the reclaiming of space all go through it.
+func (k *Keeper) pin(s *Snapshot) error {
+	switch {
+	case slices.Contains(k.held, s.ID) && !mutated("HOLD"):
+		return ErrShown
+	case k.m.head.copying.BuildsOn(s) && !mutated("COPY_BASE"):
+		return ErrBase
+	}
+	return nil
+}
 
 // unnumbered is the number of no snapshot.
 const unnumbered = generationMax + 1

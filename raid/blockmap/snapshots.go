@@ -1,6 +1,7 @@
 package blockmap
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -19,11 +20,12 @@ var (
 	ErrNone    = errors.New("there is no such snapshot")
 	ErrExists  = errors.New("the volume has another snapshot of that name")
 	ErrMany    = fmt.Errorf("a volume can have %d snapshots; delete one first", SnapshotsMax)
-	ErrShown   = errors.New("the snapshot is shown; hide it first")
+	ErrShown   = errors.New("the snapshot is exported; unexport it first")
+	ErrBase    = errors.New("the snapshot is the base of an unfinished receive; finish or abort the receive first")
 	ErrOpen    = errors.New("requests of hosts are under way; no host may have the volume open")
-	ErrCopying = errors.New("the volume is receiving another snapshot; let that end first, or roll the volume back")
-	ErrFull    = errors.New("the volume has no room for that")
-	ErrRetired = errors.New("the volume has had all the snapshots that it can number; copy it to a new one")
+	ErrCopying = errors.New("the volume is receiving a snapshot; finish or abort the receive first")
+	ErrFull    = errors.New("the volume does not have enough free space")
+	ErrRetired = errors.New("the volume has used up its snapshot numbers; copy it to a new volume")
 )
 
 // Result answers an operator's request.
@@ -33,7 +35,8 @@ type Result struct {
 	Snapshots []Snapshot // List: from the oldest to the newest; Create, Rollback: the new one
 	Keep      Schedule   // List
 	TakenMs   int64      // List: when the last scheduled snapshot was taken, deleted or not
-	Copying   Copy       // List
+	Copying   Copy       // List; Rollback, Discard: the unfinished copy that was discarded, if any
+	Written   uint64     // List: places taken since the newest snapshot
 	Gen       uint32     // List: the generation of the present
 	Empty     bool       // List: nothing was ever written; Vacate: see there
 	More      bool       // Vacate: the pass is not over
@@ -50,6 +53,8 @@ type Keeper struct {
 	marking bool       // the mark of a deletion has not committed
 	steps   bool       // a step of a deletion is on its way
 	whole   bool       // for that step, no disk is away
+
+	advanced bool // see Advanced
 }
 
 // job is a request of an operator, or a step of what goes on by itself. run returns false if it has to read something first.
@@ -349,12 +354,19 @@ func (k *Keeper) Have() (r Result, ok bool) {
 		return r, false
 	}
 	h := &k.m.head
-	r = Result{Keep: h.keep, TakenMs: h.takenMs, Copying: h.copying, Gen: h.gen, Empty: h.root == 0 && k.m.cfg.Thin()}
+	r = Result{Keep: h.keep, TakenMs: h.takenMs, Copying: h.copying, Gen: h.gen, Written: h.written,
+		Empty: h.root == 0 && k.m.cfg.Thin()}
+	after := map[uint32]uint64{h.parent: h.written}
+	for i := range k.table {
+		if s := &k.table[i]; s.Gen != 0 && s.Flags&(Undo|Deleted) != Undo|Deleted {
+			after[s.Parent] += s.Blocks
+		}
+	}
 	for i := range k.table {
 		if s := k.table[i]; s.Gen != 0 && s.Flags&Deleted == 0 {
 			s.Same = s.root == h.root // the first write since would have copied the root
-			if k.holds(&s) {
-				s.Flags |= Shown
+			if s.BlocksAfter = after[s.Gen]; k.pin(&s) != nil {
+				s.Flags |= Pinned
 			}
 			r.Snapshots = append(r.Snapshots, s)
 		}
@@ -365,6 +377,9 @@ func (k *Keeper) Have() (r Result, ok bool) {
 
 // Rollback makes the present what a snapshot is. The former present stays as the snapshot undo, so that this can be undone. No host may have the
 // volume open: its cache would be written over the old state. It may be repeated like Take.
+//
+// An unfinished copy is discarded instead of kept. The result then names the last complete state:
+// the copy's base, or else the target.
 func (k *Keeper) Rollback(token uint64, gen uint32, undo Snapshot) {
 	k.do(token, func(j *job) bool {
 		s, ok := k.snapshot(gen)
@@ -381,14 +396,42 @@ func (k *Keeper) Rollback(token uint64, gen uint32, undo Snapshot) {
 		if k.m.ops.hosts > 0 {
 			return j.fail(ErrOpen)
 		}
+		if k.m.head.copying.Unfinished() && !mutated("COPY_TORN") {
+			last := cmp.Or(k.base(), s)
+			return j.fail(k.discard(Result{Token: token, Snapshots: []Snapshot{*last}}, s))
+		}
 		undo.Flags |= Undo
 		root := s.root
 		if err := k.keep(&undo); err != nil {
 			return j.fail(err)
 		}
 		k.m.head.parent, k.m.head.root, k.m.head.copying = gen, root, Copy{}
-		k.m.rolling = true // hosts would see the old state, and the next owner may have the new one
-		k.settle(Result{Token: token, Snapshots: []Snapshot{undo}}, func() { k.m.rolling = false })
+		k.settleClosed(Result{Token: token, Snapshots: []Snapshot{undo}})
+		return true
+	})
+}
+
+// settleClosed commits a change while hosts wait. Otherwise they could use contents that the next
+// owner does not have.
+func (k *Keeper) settleClosed(r Result) {
+	k.m.rolling++
+	k.settle(r, func() { k.m.rolling-- })
+}
+
+// Retain turns a scheduled snapshot into a manual one, which is never deleted automatically.
+func (k *Keeper) Retain(token uint64, gen uint32) {
+	k.do(token, func(j *job) bool {
+		s, ok := k.snapshot(gen)
+		switch {
+		case !ok:
+			return false
+		case s == nil:
+			return j.fail(ErrNone)
+		}
+		k.m.change.begin()
+		s.Flags &^= Scheduled
+		k.tabled(k.slot(gen))
+		k.settle(Result{Token: token, Snapshots: []Snapshot{*s}}, nil)
 		return true
 	})
 }

@@ -26,7 +26,7 @@ func (m *Map) write(o *op) bool {
 		return false
 	}
 	if !m.head.receives(o.of.id, o.of.began) && !mutated("COPY_WRITE") { // a copy that a host has changed would pass for the original
-		m.answer(o, raid.DoneUnreadable, nil)
+		m.answer(o, DoneIncomplete, nil)
 		return true
 	}
 	if !m.look(o) {
@@ -49,7 +49,7 @@ func (m *Map) write(o *op) bool {
 	}
 	if !ok {
 		if full && m.refuses {
-			m.answer(o, raid.DoneUnreadable, nil)
+			m.answer(o, DoneNoSpace, nil)
 		} else if full { // as in a suspension: the host sends it again
 			m.answer(o, raid.DoneDropped, nil)
 		}
@@ -237,6 +237,10 @@ func (m *Map) fill(o *op) {
 func (m *Map) read(o *op) bool {
 	if !m.ready() || !m.Snapshots.number(o) {
 		return false
+	}
+	if o.of.gen == 0 && m.incomplete() {
+		m.answer(o, DoneIncomplete, nil)
+		return true
 	}
 	root := m.head.root
 	if o.of.gen != 0 {

@@ -10,7 +10,7 @@ type shape struct {
 	stepPages int // blocks of the bitmap that it changes
 }
 
-var fullShape = shape{fanBits: 9, levels: 4, pageBits: 1 << 15, stepMaps: 64, stepPages: 8}
+var fullShape = shape{fanBits: 9, levels: 4, pageBits: 1 << 15, stepMaps: 64, stepPages: 64}
 
 const levelsMax = 4
 
@@ -49,6 +49,14 @@ func (m *Map) walk(root entry, l uint64) (p path, ok bool) {
 func (m *Map) where(e entry, l uint64) (place uint64, ok bool) {
 	if e == 0 {
 		return l, l < m.cfg.Home
+	}
+	return e.place()
+}
+
+// named returns the block that an entry at any depth names: a block of the map, or the data of l.
+func (m *Map) named(depth int, l uint64, e entry) (place uint64, ok bool) {
+	if depth == m.shape.levels {
+		return m.where(e, l)
 	}
 	return e.place()
 }

@@ -26,7 +26,10 @@ func (t *Target) Fits(h *Header) (done bool, err error) {
 	with := func(id [16]byte) int {
 		return slices.IndexFunc(t.Has.Snapshots, func(s blockmap.Snapshot) bool { return s.ID == id })
 	}
-	part := &t.Has.Copying
+	part := t.Has.Copying
+	if part.Discarded {
+		part = blockmap.Copy{}
+	}
 	switch {
 	case with(h.ID) >= 0:
 		return true, nil
@@ -44,10 +47,9 @@ func (t *Target) Fits(h *Header) (done bool, err error) {
 		return false, nil
 	case h.From > 0:
 		return false, errors.New("the stream is the rest of a copy, of which the volume has no beginning; send it again without --at")
-	case part.ID != [16]byte{} && len(t.Has.Snapshots) == 0:
-		return false, errors.New("the volume has a part of another snapshot; send that one to its end, or delete the volume to give it up")
-	case part.ID != [16]byte{}:
-		return false, errors.New("the volume has a part of another snapshot; send that one to its end, or roll the volume back to give it up")
+	case part.Unfinished():
+		return false, errors.New("the volume has a part of another snapshot; finish that transfer, " +
+			"or discard it with clade snapshot receive --abort")
 	}
 	return false, t.fitsBase(h, with(h.Base))
 }

@@ -36,6 +36,7 @@ var finishBrings = map[int][]string{
 	},
 	10: {
 		"new shards are spread over as many machines as possible",
+		"'clade snapshot keep' and 'clade snapshot receive --abort'; unfinished copies give way when space runs out",
 	},
 }
 

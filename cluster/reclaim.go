@@ -1,0 +1,183 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"clade/cluster/front"
+	"clade/cluster/wire"
+	"clade/membership"
+)
+
+// When hosts' writes leave a volume short of space, things give way in one order for the whole
+// cluster, one step at a time:
+//
+//  1. Other volumes return the parts of their pools that they do not use.
+//  2. Unfinished copies are discarded.
+//  3. The short volume's own scheduled snapshots are deleted.
+//  4. Other volumes' scheduled snapshots are deleted, the oldest first.
+//
+// Heartbeats carry each volume's need and offer to all nodes. Every node derives the same order
+// from them and acts only on the volumes that it owns, so no step needs a message or a leader.
+
+const (
+	reclaimEveryNs = 100 * ms
+	// releaseLagNs is how long this node's state may take to show space that a volume has released.
+	releaseLagNs = 500 * ms
+)
+
+// poolView is a volume with a pool, and what its owner has last reported of it.
+type poolView struct {
+	*membership.Volume
+	wire.PoolReport
+}
+
+// poolViews returns all volumes that have a pool. The report is empty if it is missing or outdated.
+func poolViews(n *Node) (out []poolView) {
+	for _, v := range n.vols {
+		c := v.Conf
+		if c.Pool == nil {
+			continue
+		}
+		view := poolView{Volume: c}
+		if r := v.poolReport(n); r != nil && r.Parts == len(c.Pool.Parts) {
+			view.PoolReport = *r
+		}
+		switch {
+		case c.ShrinkStage() != membership.ShrinkNone:
+			view.Offer = wire.Offer{Step: wire.ReclaimUnused}
+		case view.Offer.Step == wire.ReclaimCopy && !n.group.State().Has(membership.CapDiscardCopy):
+			view.Offer = wire.Offer{}
+		}
+		out = append(out, view)
+	}
+	return out
+}
+
+// poolReport returns what the volume's owner says of its pool, or nil.
+func (v *volume) poolReport(n *Node) *wire.PoolReport {
+	if v.Owner != nil {
+		return v.Room
+	}
+	owner := n.book.last(v.Conf.Data.Owner)
+	if owner == nil || owner.hb == nil || !n.Hears(owner.id, n.now) {
+		return nil
+	}
+	for i := range owner.hb.Volumes {
+		if r := &owner.hb.Volumes[i]; r.Vol == v.ID {
+			return r.Pool
+		}
+	}
+	return nil
+}
+
+// reclaimStep does what the order asks of the volumes that are owned here.
+func reclaimStep(n *Node) {
+	if n.now < n.reclaimNs {
+		return
+	}
+	n.reclaimNs = n.now + reclaimEveryNs
+	if !slices.ContainsFunc(n.vols, func(v *volume) bool { return v.Map != nil }) {
+		return
+	}
+	s, pools := n.group.State(), poolViews(n)
+	needy := neediest(s, pools)
+	giver := nextToGive(pools, needy)
+	tight := slices.DeleteFunc(slices.Clone(pools), func(p poolView) bool { return p.headroomMiB() == 0 })
+	for _, v := range n.vols {
+		if v.Map == nil || !v.Serving() {
+			continue
+		}
+		v.pool.reservedMiB = reservedMiB(v.Conf, tight)
+		log := func(text string) {
+			n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
+				Text: text})
+		}
+		if v.Map.Short() && !v.waitsForOthers(n.now, pools) {
+			v.Relieve(n.front, log)
+		}
+		if giver != nil && giver.ID() == v.ID {
+			v.GiveWay(n.front, giver.Offer.Step, front.Need{
+				Address: fmt.Sprintf("e%d.%d", s.Shelf, needy.Slot),
+				Helps:   func(parts int) bool { return needy.Pooling().GrowsIfShrunk(s, v.Conf, parts) },
+			}, log)
+		}
+	}
+}
+
+// neediest returns a volume for which others have to give way, or nil. One that has no snapshots of
+// its own to delete comes first. A growth that merely waits for a disk affects no other volume.
+func neediest(s *membership.State, pools []poolView) *poolView {
+	for _, relieves := range []bool{false, true} {
+		for i := range pools {
+			p := &pools[i]
+			if p.Short && p.Relieves == relieves && p.Growth == nil && p.Pooling().RoomMiB(s, s.Working()) == 0 {
+				return p
+			}
+		}
+	}
+	return nil
+}
+
+// nextToGive returns the volume whose turn it is to give way for the needy one, or nil.
+func nextToGive(pools []poolView, needy *poolView) (next *poolView) {
+	if needy == nil || mutated("RECLAIM_OTHERS") {
+		return nil
+	}
+	for i := range pools {
+		p := &pools[i]
+		if p == needy || p.Offer.Step == 0 || p.Offer.Step == wire.ReclaimSnapshot && needy.Relieves {
+			continue
+		}
+		if next == nil ||
+			cmp.Or(cmp.Compare(p.Offer.Step, next.Offer.Step), cmp.Compare(p.Offer.OldestMs, next.Offer.OldestMs)) < 0 {
+			next = p
+		}
+	}
+	return next
+}
+
+// waitsForOthers reports whether a short volume keeps its scheduled snapshots for now, because
+// another volume may release space at a smaller cost, or has just done so.
+func (v *volume) waitsForOthers(nowNs int64, pools []poolView) bool {
+	if v.Conf.Growth != nil || v.Map.Stalled(nowNs) || mutated("RECLAIM_ORDER") {
+		return false
+	}
+	if slices.ContainsFunc(pools, func(p poolView) bool {
+		return p.ID() != v.ID && p.Offer.Step != 0 && p.Offer.Step < wire.ReclaimSnapshot
+	}) {
+		v.pool.offeredNs = nowNs
+	}
+	return v.pool.offeredNs != 0 && v.pool.askedNs < v.pool.offeredNs+releaseLagNs
+}
+
+// headroomMiB returns the raw disk space that has to stay free for the volume to remain below the
+// 90 % at which status raises an alert.
+func (p *poolView) headroomMiB() uint64 {
+	tenth := (p.Bytes - min(p.FreeBytes, p.Bytes)) / 9
+	mib := (tenth - min(p.FreeBytes, tenth)) >> 20
+	if mib == 0 || p.Receiving {
+		return 0
+	}
+	if p.Snapshots == 0 && p.Schedule.Off() {
+		mib = min(mib, p.Pooling().LacksMiB())
+	}
+	return mib * uint64(p.Data.Layout.Width()) / uint64(p.Data.Layout.K)
+}
+
+// reservedMiB returns how much of the free space a copy into a volume has to leave to the others.
+func reservedMiB(v *membership.Volume, pools []poolView) (mib uint64) {
+	for i := range pools {
+		if p := &pools[i]; p.ID() != v.ID() && !mutated("COPY_HEADROOM") {
+			mib = max(mib, p.headroomMiB())
+		}
+	}
+	return mib * uint64(v.Data.Layout.K) / uint64(v.Data.Layout.Width())
+}
+
+// spareMiB returns by how much the pool may grow for a copy of a snapshot.
+func (v *volume) spareMiB(s *membership.State) uint64 {
+	room := v.Conf.Pooling().RoomMiB(s, s.Working())
+	return room - min(room, v.pool.reservedMiB)
+}
