@@ -74,6 +74,9 @@ func (c *Copy) Encode() ([]byte, error) {
 	return b, nil
 }
 
+// IsCopy reports whether head is the beginning of an encoded Copy.
+func IsCopy(head []byte) bool { return bytes.HasPrefix(head, copyMagic[:]) }
+
 // DecodeCopy returns what Encode was given; b may be anything.
 func DecodeCopy(b []byte) (*Copy, error) {
 	if len(b) < copyFixedBytes || [4]byte(b[:4]) != copyMagic || crc32.Checksum(b[8:], castagnoli) != binary.BigEndian.Uint32(b[4:]) {

@@ -10,11 +10,11 @@ import (
 type Admin struct {
 	Socket  string `toml:"socket" comment:"unix socket; default: admin.sock in the data directory"`
 	Page    string `toml:"page,omitempty" comment:"address of the page for browsers on this machine; default: the first free port from 127.0.0.1:8770 on; none: no page"`
-	HTTPS   string `toml:"https,omitempty" comment:"page, commands and metrics for other machines, with tokens (clade token create), as in 10.0.0.1:7772"`
-	Cert    string `toml:"cert,omitempty" comment:"PEM files with the certificate for https and its key; default: the node creates its own"`
-	Key     string `toml:"key,omitempty"`
-	Metrics string `toml:"metrics,omitempty" comment:"metrics and nothing else, for Prometheus, as in 10.0.0.1:7773"`
-	TCP     string `toml:"tcp" comment:"everything, without authentication, for everybody who can reach it: use https instead"`
+	HTTPS   string `toml:"https,omitempty" comment:"address for web UI, API and metrics, with tokens; default: off"`
+	Cert    string `toml:"cert,omitempty" comment:"PEM file with the certificate for https; default: self-signed"`
+	Key     string `toml:"key,omitempty" comment:"PEM file with the private key of cert"`
+	Metrics string `toml:"metrics,omitempty" comment:"address that serves only Prometheus metrics; default: off"`
+	TCP     string `toml:"tcp" comment:"address for the admin API without authentication; prefer https"`
 }
 
 // validate reports invalid addresses.

@@ -44,9 +44,9 @@ type Config struct {
 	Advertise string   `toml:"advertise" comment:"cluster address that other nodes connect to; default: listen, if that names a host"`
 	Peers     []string `toml:"peers,omitempty" comment:"new cluster addresses of the other nodes, needed only if all nodes have changed theirs at once"`
 	SAN       []string `toml:"san" comment:"SAN interfaces, one per path: a name, a MAC, or an IP prefix on it"`
-	Disks     []string `toml:"disks" comment:"paths of further disks, besides those added with 'clade disk add'"`
-	Scrub     Duration `toml:"scrub" comment:"time for one pass that compares all data with its parity and repairs corrupt blocks; -1s: only when asked to"`
-	Spare     Duration `toml:"spare" comment:"how long a disk must be lost before an unused disk, or free room on the others, replaces it; -1s: never"`
+	Disks     []string `toml:"disks" comment:"paths of disks in addition to those of 'clade disk add'"`
+	Scrub     Duration `toml:"scrub" comment:"duration of one automatic scrub of all data; -1s: only manual scrubs"`
+	Spare     Duration `toml:"spare" comment:"delay before a lost disk is rebuilt automatically; -1s: never"`
 	Notify    string   `toml:"notify,omitempty" comment:"a shell command that runs when a problem begins and when it ends: see monitoring.md in the manual, /usr/share/doc/clade"`
 	Priority  string   `toml:"priority" comment:"high: run before other programs on this host, so that a busy host does not cost the node its lease; as-started: keep the priority that it was started with"`
 	Plain     bool     `toml:"plain,omitempty" comment:"do not encrypt connections to nodes that also have this setting: only for a cable between two hosts"`
@@ -65,7 +65,7 @@ type Config struct {
 // Cache bounds memory.
 type Cache struct {
 	Total  ByteSize `toml:"total,omitempty" comment:"memory for the caches of all volumes that this node serves; default: 1/32 of its share of the machine's memory, from 64MiB to 4GiB"`
-	Volume ByteSize `toml:"volume,omitempty" comment:"the most that one volume may take of it; default: all"`
+	Volume ByteSize `toml:"volume,omitempty" comment:"maximum of total that one volume may use; default: all"`
 	Disk   ByteSize `toml:"disk" comment:"memory for the checksum tables of each disk"`
 
 	// Default says that Total is not the operator's, but that for a machine with one node: see Config.Share.
@@ -74,18 +74,18 @@ type Cache struct {
 
 // Log says what is logged to standard error, and how.
 type Log struct {
-	Level  string `toml:"level" comment:"debug, info, warn or error"`
-	Format string `toml:"format" comment:"text or json"`
+	Level  string `toml:"level" comment:"minimum level of logged messages: debug, info, warn or error"`
+	Format string `toml:"format" comment:"format of log lines: text or json"`
 }
 
 // Timing holds the lease's and Raft's times.
 type Timing struct {
 	Lease         Duration `toml:"lease" comment:"duration of a lease: other nodes serve the volumes of a dead host after about this time"`
-	Heartbeat     Duration `toml:"heartbeat"`
-	RaftTick      Duration `toml:"raft_tick"`
-	RaftHeartbeat Duration `toml:"raft_heartbeat"`
-	Election      Duration `toml:"election"`
-	Drain         Duration `toml:"drain" comment:"the most time that a stop may take to hand volumes over; -1s: stop at once"`
+	Heartbeat     Duration `toml:"heartbeat" comment:"interval between lease renewals; at most lease / 3"`
+	RaftTick      Duration `toml:"raft_tick" comment:"resolution of the Raft timers"`
+	RaftHeartbeat Duration `toml:"raft_heartbeat" comment:"interval between the Raft leader's heartbeats"`
+	Election      Duration `toml:"election" comment:"Raft election timeout; at least 3 * raft_heartbeat"`
+	Drain         Duration `toml:"drain" comment:"time limit for handoffs when the node stops; -1s: no handoff"`
 }
 
 // WithDefaults returns c with its zero fields filled in.

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"strings"
 	"testing"
 
 	"clade/cluster/datadir"
@@ -36,8 +37,30 @@ func TestExampleConfig(t *testing.T) {
 		t.Error("no example of peers or notify")
 	}
 	full.Machine, full.Peers, full.Notify, full.Cache.Default = "", nil, "", true
+	full.Admin, full.Cache.Volume = Admin{Socket: full.Admin.Socket, TCP: full.Admin.TCP}, 0
 	full.Cache.Total, full.Disks = short.Cache.Total, short.Disks // of this machine; [] is none as well
 	if !reflect.DeepEqual(short, full) {
 		t.Errorf("what is commented out is not the default:\n%+v\n%+v", short, full)
 	}
+}
+
+func TestExampleExplainsEveryKey(t *testing.T) {
+	raw, err := Example()
+	if err != nil {
+		t.Fatal(err)
+	}
+	explained, table, previous := map[string]bool{}, "", ""
+	for line := range strings.Lines(string(raw)) {
+		if strings.HasPrefix(line, "[") {
+			table = strings.Trim(line, "[]\n") + "."
+		} else if m := regexp.MustCompile(`^#?(\w+) = `).FindStringSubmatch(line); m != nil {
+			explained[table+m[1]] = strings.HasPrefix(previous, "# ")
+		}
+		previous = line
+	}
+	new(Config).eachKey(func(key string, _ any) {
+		if !explained[key] {
+			t.Errorf("the example does not explain %s", key)
+		}
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -22,13 +21,19 @@ import (
 // change it.
 func Load(dir string) (Config, error) {
 	path := filepath.Join(dir, datadir.ConfigFile)
-	raw, err := os.ReadFile(path)
+	c, err := LoadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Config{}, fmt.Errorf("%s does not exist: run 'clade init' or 'clade join' with --dir %s first. "+
+		return c, fmt.Errorf("%s does not exist: run 'clade init' or 'clade join' with --dir %s first. "+
 			"If the node's data directory is lost, recover its contents from the disks: clade recover", path, dir)
 	}
+	return c, err
+}
+
+// LoadFile is Load for a file of any name.
+func LoadFile(path string) (Config, error) {
+	raw, err := datadir.ReadFile(path, datadir.SmallFileBytes)
 	if err != nil {
-		return Config{}, fmt.Errorf("runtime: configuration: %w", err)
+		return Config{}, fmt.Errorf("cannot read the configuration: %w", err)
 	}
 	c, err := parse(raw)
 	if err != nil {
@@ -40,6 +45,9 @@ func Load(dir string) (Config, error) {
 // parse reads a configuration, tolerating what people and editors do to such files. Its errors are continued after the file's name.
 func parse(raw []byte) (Config, error) {
 	text, notes := datadir.Text(raw)
+	if countItems(text) > itemsMax {
+		return Config{}, fmt.Errorf(" has more than %d keys and values, so it is not a node's configuration", itemsMax)
+	}
 	c, tree, err := decodeText(text)
 	if err != nil {
 		plain := plainQuotes(text)
@@ -53,6 +61,25 @@ func parse(raw []byte) (Config, error) {
 		c.checkValues(tree)
 	}
 	return c, err
+}
+
+const (
+	// itemsMax bounds the time for decoding, which is quadratic in the number of keys.
+	itemsMax = 2000
+	// unknownKeysShown is how many unknown keys an error lists.
+	unknownKeysShown = 10
+)
+
+// countItems returns an upper bound for the number of keys, tables and nested values in text.
+func countItems(text []byte) (n int) {
+	for line := range bytes.Lines(text) {
+		if !bytes.HasPrefix(bytes.TrimSpace(line), []byte("#")) {
+			for _, mark := range []string{"=", "[", "."} {
+				n += bytes.Count(line, []byte(mark))
+			}
+		}
+	}
+	return n
 }
 
 // plainQuotes replaces typographic quotes and spaces, as word processors and web pages insert them, by plain ones.
@@ -143,6 +170,10 @@ func decodeMisplaced(text []byte, strict *toml.StrictMissingError) (c Config, tr
 	var known, notes, unknown []string
 	c.eachKey(func(key string, _ any) { known = append(known, key) })
 	for i := range strict.Errors {
+		if len(unknown) == unknownKeysShown {
+			unknown = append(unknown, fmt.Sprintf("and %d more", len(strict.Errors)-i))
+			break
+		}
 		key := strict.Errors[i].Key()
 		row, _ := strict.Errors[i].Position()
 		name, last := strings.Join(key, "."), key[len(key)-1]
@@ -152,7 +183,7 @@ func decodeMisplaced(text []byte, strict *toml.StrictMissingError) (c Config, tr
 			if near := Nearest(name, known); near != "" {
 				did = ": did you mean " + near + "?"
 			}
-			unknown = append(unknown, fmt.Sprintf("line %d: there is no key %s%s", row, name, did))
+			unknown = append(unknown, fmt.Sprintf("line %d: there is no key %.80s%s", row, name, did))
 			continue
 		}
 		if _, twice := tree[last]; twice {

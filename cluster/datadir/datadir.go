@@ -90,7 +90,7 @@ func Disks(dir string) (paths []string, held map[string]store.Identity, err erro
 
 // ReadJSON reads a file that people may have edited.
 func ReadJSON(path string, v any) error {
-	raw, err := os.ReadFile(path)
+	raw, err := ReadFile(path, jsonFileBytes)
 	if err != nil {
 		return fmt.Errorf("runtime: %w", err)
 	}

@@ -92,9 +92,9 @@ func findRemains(opt *Options) (*remains, error) {
 		out.Notes = append(out.Notes, fmt.Sprintf("%s cannot be read: %v", opt.Dir, err))
 	}
 	if opt.State != "" {
-		raw, err := os.ReadFile(opt.State)
+		raw, err := readStateFile(opt.State)
 		if err != nil {
-			return nil, refusal.New("name a file that clade state export has written", "the state in %s: %v", opt.State, err)
+			return nil, err
 		}
 		out.Sources = append(out.Sources, remainingState{Where: opt.State, Copy: raw})
 	}
@@ -276,7 +276,7 @@ func cladeDevices() (out []string) {
 		if err != nil {
 			continue
 		}
-		head := make([]byte, 8192)
+		head := make([]byte, diskHeadBytes)
 		if _, err := io.ReadFull(f, head); err == nil && (store.IsDisk(head) || overwritten(path)) {
 			out = append(out, path)
 		}

@@ -61,7 +61,7 @@ Exit codes:
 		ctl.NewDiskCommand(), ctl.NewMovesCommand(), ctl.NewSpreadCommand(),
 		ctl.NewVolumeCommand(), ctl.NewHandoffCommand(), ctl.NewDrainCommand(), node.NewCheckCommand(), newVersionCommand(), initiator.NewCommand(),
 		host.NewCommand(), initiator.NewBenchCommand(), lab.NewCommand(), ctl.NewUpgradeCommand(), ctl.NewTokenCommand(), node.NewRecoverCommand(),
-		node.NewStateCommand(), ctl.NewSnapshotCommand(),
+		node.NewStateCommand(), node.NewConfigCommand(), ctl.NewSnapshotCommand(),
 		ctl.NewSupportCommand(), ctl.NewSiteCommand(), csi.NewCommand(), fence.NewCommand(), newGenerateCommand())
 	clientsOnly(root)
 	ctl.AddCompletions(root)

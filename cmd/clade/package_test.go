@@ -54,6 +54,18 @@ func TestAlertRules(t *testing.T) {
 	}
 }
 
+// An aggregation or a match without job would mix the series of different clusters.
+func TestAlertRulesKeepClustersApart(t *testing.T) {
+	grouping := regexp.MustCompile(`\b(max|min|sum|count|avg) ?\(|\b(by|on) ?\([^)]*\)`)
+	for line := range strings.Lines(readText(t, "package/monitoring/alerts.yml")) {
+		for _, clause := range grouping.FindAllString(line, -1) {
+			if strings.Contains(line, "expr:") && !strings.Contains(clause, "job") {
+				t.Errorf("%q lacks job in %s", clause, line)
+			}
+		}
+	}
+}
+
 func TestUnit(t *testing.T) {
 	analyze := need.Program(t, "systemd-analyze", "systemd")
 	dir := t.TempDir()

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Boots a Debian as a container with systemd as its first process, and stays until it ends.
-# Environment: NAME, BASE (its file system, which is not changed), DIR (where its changes go), SPACE (network namespace), DISKS (block devices it has)
+# Environment: NAME, BASE (its file system, which is not changed), DIR (where its changes go), SPACE (network namespace), DISKS (block devices it has),
+# INIT (variables and command of its first process; default: /sbin/init)
 set -e
 # systemd wants a cgroup of its own, of version 2.
 group=$(awk '$3 == "cgroup2" {print $2; exit}' /proc/mounts)/clade-$SPACE
@@ -38,5 +39,5 @@ exec nsenter --net="/run/netns/$SPACE" unshare --mount --pid --fork --kill-child
 	mount -t tmpfs tmp tmp
 	mkdir -p mnt/host
 	pivot_root . mnt/host
-	exec chroot . sh -c "umount -l /mnt/host; exec env -i container=clade-test PATH=/usr/sbin:/usr/bin:/sbin:/bin /sbin/init"
+	exec chroot . sh -c "umount -l /mnt/host; exec env -i container=clade-test PATH=/usr/sbin:/usr/bin:/sbin:/bin ${INIT:-/sbin/init}"
 ' </dev/null

@@ -64,6 +64,12 @@ type machine struct {
 // boot starts a machine with an empty disk, an address on the LAN, which is also its way out, and an interface on the SAN.
 func (s *site) boot(name, release string, number int) *machine {
 	s.t.Helper()
+	return s.start(name, number, "BASE="+bare(s.t, release))
+}
+
+// start is boot with the variables BASE and INIT of machine.sh.
+func (s *site) start(name string, number int, env ...string) *machine {
+	s.t.Helper()
 	space, dir := s.space+name, filepath.Join(s.dir, name)
 	s.addSpace(space)
 	for i, net := range []string{"lan", "san"} {
@@ -76,7 +82,7 @@ func (s *site) boot(name, release string, number int) *machine {
 	s.t.Cleanup(func() { s.sh(`losetup --detach $0`, disk) })
 
 	cmd := exec.Command("sh", "-c", machineScript)
-	cmd.Env = append(os.Environ(), "NAME="+name, "BASE="+bare(s.t, release), "DIR="+dir, "SPACE="+space, "DISKS="+disk)
+	cmd.Env = append(append(os.Environ(), "NAME="+name, "DIR="+dir, "SPACE="+space, "DISKS="+disk), env...)
 	var log bytes.Buffer // read when it has ended
 	cmd.Stdout, cmd.Stderr = &log, &log
 	must(s.t, cmd.Start())
@@ -100,7 +106,7 @@ func (s *site) boot(name, release string, number int) *machine {
 		m.pid = strings.TrimSpace(string(children))
 		if m.pid != "" {
 			if out, _ := m.command("systemctl", "is-system-running", "--wait").Output(); len(out) > 0 && string(out) != "offline\n" { // it says so until it is up
-				s.t.Logf("%s is up: Debian %s, %s", name, release, bytes.TrimSpace(out))
+				s.t.Logf("%s is up: %s", name, bytes.TrimSpace(out))
 				return m
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -73,7 +72,7 @@ func LoadKey(path string) (*peer.Key, error) {
 
 // loadKeys reads a file of one key or more.
 func loadKeys(path string) (out []*peer.Key, err error) {
-	raw, err := os.ReadFile(path)
+	raw, err := datadir.ReadFile(path, datadir.SmallFileBytes)
 	if err != nil {
 		return nil, fmt.Errorf("runtime: this node's key: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"time"
@@ -142,6 +143,8 @@ func (f *serveFlags) runGuardian(cmd *cobra.Command) error {
 	if err != nil {
 		return cli.Fail(cli.Usage, "", "%w", err)
 	}
+	// A Go program that crashes exits with 2, which tells systemd that a restart is useless.
+	debug.SetTraceback("crash")
 	guardian.StandShortMemory(log)
 	self, err := os.Executable()
 	if err != nil {
@@ -223,11 +226,13 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 		defer close(stop)
 		go bePatient(stop, log)
 	}
+	systemd := takeServiceManager()
 	r, err := runtime.Start(runtime.Options{Dir: f.dir, Config: c, Log: log, VolatileCache: f.volatileCache, FaultSocket: f.faultSocket,
 		Admin: OpenAdmin})
 	if err != nil {
 		return ctl.LocalError(err)
 	}
+	systemd.ready(log)
 	select {
 	case <-r.Done():
 		return ctl.LocalError(r.Err()) // a second process of the same node is refused, not restarted

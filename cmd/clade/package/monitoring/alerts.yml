@@ -1,11 +1,12 @@
 # Alert rules for Prometheus. Each names the command to type next, on any node.
 # A cause is reported, not each volume that it affects: a node that is down, for example.
 # Cluster-wide metrics come from every node; the rules take the word of the nodes that see more of the cluster.
+# The label job identifies a cluster: give all nodes of a cluster the same job, and each cluster its own.
 groups:
   - name: clade
     rules:
       - alert: CladeNotMeasured
-        expr: absent(clade_build_info)
+        expr: absent(clade_build_info) or (max by (job) (max_over_time(clade_build_info[1d])) unless on (job) clade_build_info)
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -13,7 +14,7 @@ groups:
           command: clade status
 
       - alert: CladeNoQuorum
-        expr: max(clade_quorum) == 0
+        expr: max by (job) (clade_quorum) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -21,7 +22,7 @@ groups:
           command: clade status
 
       - alert: CladeVolumeDown
-        expr: max by (volume) (clade_volume_health{health=~"healthy|degraded"}) == 0 unless on () max(clade_quorum) == 0
+        expr: max by (job, volume) (clade_volume_health{health=~"healthy|degraded"}) == 0 unless on (job) max by (job) (clade_quorum) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -29,7 +30,7 @@ groups:
           command: clade status
 
       - alert: CladeVolumeDegraded
-        expr: max by (volume) (clade_volume_health{health="degraded"}) == 1 unless on (volume) max by (volume) (clade_volume_explained) == 1
+        expr: max by (job, volume) (clade_volume_health{health="degraded"}) == 1 unless on (job, volume) max by (job, volume) (clade_volume_explained) == 1
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -37,7 +38,7 @@ groups:
           command: "clade volume show {{ $labels.volume }}"
 
       - alert: CladeNodeDown
-        expr: max by (node) (clade_node_up) == 0
+        expr: max by (job, node) (clade_node_up) == 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -45,7 +46,7 @@ groups:
           command: "systemctl start clade   # on {{ $labels.node }}"
 
       - alert: CladeDiskDown
-        expr: max by (disk, node) (clade_disk_usable) == 0 and on (node) max by (node) (clade_node_up) == 1
+        expr: max by (job, disk, node) (clade_disk_usable) == 0 and on (job, node) max by (job, node) (clade_node_up) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -53,7 +54,7 @@ groups:
           command: clade status
 
       - alert: CladeNoRoom
-        expr: sum(max by (disk) (clade_disk_used_bytes)) / sum(max by (disk) (clade_disk_capacity_bytes)) > 0.9
+        expr: sum by (job) (max by (job, disk) (clade_disk_used_bytes)) / sum by (job) (max by (job, disk) (clade_disk_capacity_bytes)) > 0.9
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -61,7 +62,7 @@ groups:
           command: clade disk list
 
       - alert: CladeVolumeRoomLow
-        expr: max by (volume) (clade_volume_room_used_ratio) >= 0.75 < 0.9
+        expr: max by (job, volume) (clade_volume_room_used_ratio) >= 0.75 < 0.9
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -69,14 +70,14 @@ groups:
           command: "clade volume show {{ $labels.volume }}"
 
       - alert: CladeVolumeRoomCritical
-        expr: max by (volume) (clade_volume_room_used_ratio) >= 0.9 or max by (volume) (clade_volume_full) > 0
+        expr: max by (job, volume) (clade_volume_room_used_ratio) >= 0.9 or max by (job, volume) (clade_volume_full) > 0
         labels: {severity: critical}
         annotations:
           summary: "Volume {{ $labels.volume }} has almost no room left: its scheduled snapshots are deleted, then writes wait."
           command: "clade volume show {{ $labels.volume }}"
 
       - alert: CladeVolumeRoomRunsOut
-        expr: min by (volume) (clade_volume_room_left_seconds) <= 14 * 86400
+        expr: min by (job, volume) (clade_volume_room_left_seconds) <= 14 * 86400
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -84,21 +85,21 @@ groups:
           command: "clade volume show {{ $labels.volume }}"
 
       - alert: CladeDataUnreadable
-        expr: max by (volume) (clade_scrub_lost_rows) > 0
+        expr: max by (job, volume) (clade_scrub_lost_rows) > 0
         labels: {severity: critical}
         annotations:
           summary: "Volume {{ $labels.volume }} has blocks that can neither be read nor rebuilt."
           command: "clade volume show {{ $labels.volume }}"
 
       - alert: CladeRottenBlocks
-        expr: max by (volume) (clade_scrub_bad_blocks) > 0
+        expr: max by (job, volume) (clade_scrub_bad_blocks) > 0
         labels: {severity: warning}
         annotations:
           summary: "Scrubbing has found and rebuilt {{ $value }} damaged blocks of volume {{ $labels.volume }}: a disk may be failing."
           command: "clade volume show {{ $labels.volume }}"
 
       - alert: CladeSlowWrites
-        expr: histogram_quantile(0.99, sum by (le) (rate(clade_io_seconds_bucket{kind="write"}[5m]))) > 0.5
+        expr: histogram_quantile(0.99, sum by (job, le) (rate(clade_io_seconds_bucket{kind="write"}[5m]))) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -106,7 +107,7 @@ groups:
           command: clade status
 
       - alert: CladeHostBusy
-        expr: histogram_quantile(0.99, sum by (le, instance) (rate(clade_core_late_seconds_bucket[10m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (job, le, instance) (rate(clade_core_late_seconds_bucket[10m]))) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -114,7 +115,7 @@ groups:
           command: clade status
 
       - alert: CladeUpgradeUnfinished
-        expr: count(count by (version) (clade_build_info)) > 1
+        expr: count by (job) (count by (job, version) (clade_build_info)) > 1
         for: 1d
         labels: {severity: warning}
         annotations:
@@ -122,7 +123,7 @@ groups:
           command: clade upgrade status
 
       - alert: CladeProblem
-        expr: max(clade_problems) > 0
+        expr: max by (job) (clade_problems) > 0
         for: 1h
         labels: {severity: warning}
         annotations:

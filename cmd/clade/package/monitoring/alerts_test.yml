@@ -183,3 +183,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations: {summary: Prometheus reaches no Clade node., command: clade status}
+
+  - name: a healthy cluster does not hide the problems of another cluster
+    interval: 1m
+    input_series:
+      - {series: 'clade_build_info{job="east",instance="a"}', values: "1x20"}
+      - {series: 'clade_build_info{job="north",instance="c"}', values: "1x2"}
+      - {series: 'clade_quorum{job="east",instance="a"}', values: "1x20"}
+      - {series: 'clade_quorum{job="west",instance="b"}', values: "0x20"}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: CladeNoQuorum
+        exp_alerts:
+          - exp_labels: {severity: critical, job: west}
+            exp_annotations: {summary: "No majority of Clade's voters is up, so all volumes stand still.", command: clade status}
+      - eval_time: 18m
+        alertname: CladeNotMeasured
+        exp_alerts:
+          - exp_labels: {severity: critical, job: north}
+            exp_annotations: {summary: Prometheus reaches no Clade node., command: clade status}

@@ -1,0 +1,108 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"clade/aoe/link"
+	"clade/cluster/config"
+	"clade/cluster/datadir"
+	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/ctl"
+)
+
+// NewConfigCommand returns 'clade config'.
+func NewConfigCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "config",
+		Short: "Check a node's configuration file",
+		Args:  cli.Args(cobra.NoArgs),
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newConfigCheckCommand())
+	return cmd
+}
+
+// configCheck is the result of 'clade config check' for a valid file.
+type configCheck struct {
+	File     string   `json:"file"`
+	Valid    bool     `json:"valid"`
+	Warnings []string `json:"warnings"`
+}
+
+func newConfigCheckCommand() *cobra.Command {
+	var t ctl.Target
+	cmd := &cobra.Command{
+		Use:   "check [FILE]",
+		Short: "Validate config.toml without starting or changing the node",
+		Long: `Validate config.toml as 'clade serve' does. Run this before you restart a node: a node
+with an invalid configuration does not start. FILE defaults to config.toml in the data
+directory.
+
+SAN interfaces, disks and certificates that this machine lacks are reported as warnings.
+
+Exit codes: 0 the file is valid, 2 it is invalid or cannot be read.`,
+		Example: "  clade config check && systemctl restart clade\n  clade config check new-config.toml",
+		Args:    cli.Args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			path := filepath.Join(t.Dir, datadir.ConfigFile)
+			if len(args) > 0 {
+				path = args[0]
+			}
+			c, err := config.LoadFile(path)
+			if errors.Is(err, fs.ErrNotExist) {
+				return cli.Fail(cli.Usage, "Name the file, or the node's data directory with --dir.", "%w", err)
+			}
+			if err != nil {
+				return cli.Fail(cli.Usage, "", "%w", err)
+			}
+			c.FindMachine()
+			if err := c.Validate(); err != nil {
+				return cli.Fail(cli.Usage, "", "%s: %w", path, err)
+			}
+			result := configCheck{File: path, Valid: true, Warnings: configWarnings(&c, filepath.Dir(path))}
+			return t.Print(cmd, result, func(w io.Writer) {
+				for _, warning := range result.Warnings {
+					fmt.Fprintln(w, cli.Wrap("warning: "+warning, "  ", cli.Columns))
+				}
+				fmt.Fprintf(w, "%s is valid\n", path)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&t.Dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory (also CLADE_DIR)")
+	cmd.Flags().BoolVar(&t.JSON, "json", false, "print the result as JSON")
+	return cmd
+}
+
+// configWarnings returns the ambiguous values of a valid configuration, and the things that it
+// names but this machine lacks. Relative paths are taken from dir.
+func configWarnings(c *config.Config, dir string) []string {
+	warnings := append([]string{}, c.Notes...)
+	for _, spec := range c.SAN {
+		if _, err := link.Resolve(spec); errors.Is(err, link.ErrGone) {
+			warnings = append(warnings, fmt.Sprintf("san: this machine has no interface %q; see: ip link", spec))
+		} else if err != nil {
+			warnings = append(warnings, "san: "+err.Error())
+		}
+	}
+	exist := func(key string, paths ...string) {
+		for _, path := range paths {
+			if path != "" && !filepath.IsAbs(path) {
+				path = filepath.Join(dir, path)
+			}
+			if _, err := os.Stat(path); path != "" && err != nil {
+				warnings = append(warnings, key+": "+err.Error())
+			}
+		}
+	}
+	exist("disks", c.Disks...)
+	exist("admin.cert", c.Admin.Cert)
+	exist("admin.key", c.Admin.Key)
+	return warnings
+}

@@ -1,0 +1,103 @@
+package debian
+
+import (
+	"bytes"
+	"crypto/rand"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"clade/integration/need"
+)
+
+// bootWithUnit boots this computer's own systemd on an overlay of its root file system. That
+// systemd knows the packaged clade.service and no other service.
+func (s *site) bootWithUnit() *machine {
+	s.t.Helper()
+	need.Program(s.t, "/lib/systemd/systemd", "systemd")
+	need.Program(s.t, "losetup", "mount")
+	// The overlay's changes must not be stored on the file system below it.
+	dir := filepath.Join(s.dir, "n1")
+	s.sh(`mkdir $0; mount -t tmpfs changes $0`, dir)
+	s.t.Cleanup(func() { s.sh(`umount $0`, dir) })
+	probe := `grep -qw cgroup2 /proc/mounts; losetup --find; cd $0; mkdir a b c
+		unshare -m mount -t overlay -o lowerdir=/,upperdir=a,workdir=b overlay c`
+	if out, err := exec.Command("sh", "-ec", probe, dir).CombinedOutput(); err != nil {
+		need.Missing(s.t, "cgroup2, loop devices and an overlay of the root file system: "+string(out))
+	}
+	s.sh(`install -D $1 $0/usr/bin/clade; mkdir -p $0/units/clade.service.d; cd $0/units; cp $2/clade.service $2/postinstall.sh .
+		for target in default sysinit basic; do printf '[Unit]\nDefaultDependencies=no\n' >$target.target; done
+		printf '[Service]\nStandardOutput=append:/unit.log\nStandardError=inherit\n' >clade.service.d/log.conf`,
+		filepath.Join(dir, "changes"), need.Clade(s.t), s.sh(`realpath ../../cmd/clade/package`))
+	m := s.start("n1", 2, "BASE=/", "INIT=SYSTEMD_UNIT_PATH=/units SYSTEMD_GENERATOR_PATH=/units/none /lib/systemd/systemd")
+	m.run(`rm -rf /var/lib/clade; mkdir /var/lib/clade; sh /units/postinstall.sh`)
+	return m
+}
+
+// ioCalls matches the system calls of disk I/O in the output of strace, and their results.
+var ioCalls = regexp.MustCompile(`(?m)\b(cachestat|syscall_0x1c3|io_submit)(?:\(| resumed>).* = (\d|-1 EPERM|-1 ENOSYS)`)
+
+// ioPath writes to the volume e7.1, and returns the kinds of I/O calls that the running node makes
+// for that. It fails the test if a system call is forbidden.
+func (s *site) ioPath(m *machine) []string {
+	s.t.Helper()
+	m.run(`clade status --wait 3m`)
+	strace := m.command("sh", "-c", `exec strace -f -e raw=all -o /trace -p `+workerPid)
+	m.run(`rm -f /trace`)
+	must(s.t, strace.Start())
+	m.run(`for i in $(seq 1200); do [ ! -s /trace ] || exit 0; sleep 0.1; done; exit 1`)
+	data := make([]byte, 8<<20)
+	rand.Read(data)
+	write := exec.Command("ip", "netns", "exec", s.space, need.Clade(s.t), "initiator", "copy", "-i", "san", "-", "e7.1")
+	write.Stdin = bytes.NewReader(data)
+	if out, err := write.CombinedOutput(); err != nil {
+		s.t.Fatalf("%v\n%s", err, out)
+	}
+	m.run("kill " + workerPid) // it writes back all data, and exits
+	must(s.t, strace.Wait())
+	trace := m.run(`cat /trace`)
+	if denied := regexp.MustCompile(`(?m)^.* = -1 EPERM.*`).FindString(trace); denied != "" {
+		s.t.Errorf("a system call is forbidden: %s", denied)
+	}
+	var calls []string
+	for _, call := range ioCalls.FindAllStringSubmatch(trace, -1) {
+		calls = append(calls, call[1]+strings.TrimLeft(call[2], "-0123456789"))
+	}
+	slices.Sort(calls)
+	return slices.Compact(calls)
+}
+
+// TestNodeUnderThePackagedUnit runs one node first as a lab does, as root without a sandbox, and
+// then under the packaged unit.
+func TestNodeUnderThePackagedUnit(t *testing.T) {
+	need.Namespaces(t)
+	need.Program(t, "strace", "strace")
+	s := newSite(t)
+	m := s.bootWithUnit()
+	m.run(`clade init --cluster lab --shelf 7 --node n1 --advertise 192.168.7.2:7770 --san eth1 --disk /dev/loop[0-9]*
+		clade serve >/lab.log 2>&1 &
+		clade status --wait 3m; clade volume create --slot 1 --size 64MiB --layout 1+0`)
+	inLab := s.ioPath(m)
+	if !slices.Contains(inLab, "io_submit") {
+		t.Fatalf("the lab node uses no asynchronous I/O: %q\n%s", inLab, m.run(`cat /lab.log`))
+	}
+
+	// With Type=notify, the admin socket answers as soon as the start has returned.
+	m.run(`systemctl start clade || { cat /unit.log; exit 1; }; clade status --json | grep -q '"pid"'`)
+	if inUnit := s.ioPath(m); !slices.Equal(inUnit, inLab) {
+		t.Errorf("I/O calls under the unit: %q, in a lab: %q\n%s", inUnit, inLab, m.run(`cat /unit.log`))
+	}
+	t.Logf("I/O calls: %q", inLab)
+
+	m.run(`systemctl stop clade; systemctl reset-failed; echo 'colour = "red"' >>/var/lib/clade/config.toml
+		if systemctl start clade; then exit 1; fi`)
+	time.Sleep(2 * time.Second) // RestartSec is 1
+	m.run(`systemctl is-failed clade; test $(grep -c 'no key.*colour' /unit.log) = 1`)
+}
+
+// workerPid is a shell expression for the process id of the node's worker.
+const workerPid = `$(clade status --json | sed -n 's/.*"pid": *\([0-9]*\).*/\1/p')`
