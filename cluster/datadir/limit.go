@@ -12,7 +12,7 @@ import (
 
 // Limits for ReadFile.
 const (
-	// SmallFileBytes is for files that people write or copy: configuration, keys, certificates, tokens.
+	// SmallFileBytes is for configuration files, keys, certificates and tokens.
 	SmallFileBytes = 1 << 20
 	jsonFileBytes  = 64 << 20
 )

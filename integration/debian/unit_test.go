@@ -29,30 +29,34 @@ func (s *site) bootWithUnit() *machine {
 	if out, err := exec.Command("sh", "-ec", probe, dir).CombinedOutput(); err != nil {
 		need.Missing(s.t, "cgroup2, loop devices and an overlay of the root file system: "+string(out))
 	}
-	s.sh(`install -D $1 $0/usr/bin/clade; mkdir -p $0/units/clade.service.d; cd $0/units; cp $2/clade.service $2/postinstall.sh .
+	s.sh(`install -D $1 $0/usr/bin/clade; mkdir -p $0/units/clade.service.d; cd $0/units
+		cp $2/clade.service $2/postinstall.sh .
 		for target in default sysinit basic; do printf '[Unit]\nDefaultDependencies=no\n' >$target.target; done
 		printf '[Service]\nStandardOutput=append:/unit.log\nStandardError=inherit\n' >clade.service.d/log.conf`,
 		filepath.Join(dir, "changes"), need.Clade(s.t), s.sh(`realpath ../../cmd/clade/package`))
-	m := s.start("n1", 2, "BASE=/", "INIT=SYSTEMD_UNIT_PATH=/units SYSTEMD_GENERATOR_PATH=/units/none /lib/systemd/systemd")
+	m := s.start("n1", 2, "BASE=/",
+		"INIT=SYSTEMD_UNIT_PATH=/units SYSTEMD_GENERATOR_PATH=/units/none /lib/systemd/systemd")
 	m.run(`rm -rf /var/lib/clade; mkdir /var/lib/clade; sh /units/postinstall.sh`)
 	return m
 }
 
 // ioCalls matches the system calls of disk I/O in the output of strace, and their results.
-var ioCalls = regexp.MustCompile(`(?m)\b(cachestat|syscall_0x1c3|io_submit)(?:\(| resumed>).* = (\d|-1 EPERM|-1 ENOSYS)`)
+var ioCalls = regexp.MustCompile(
+	`(?m)\b(cachestat|syscall_0x1c3|io_submit)(?:\(| resumed>).* = (\d|-1 EPERM|-1 ENOSYS)`)
 
 // ioPath writes to the volume e7.1, and returns the kinds of I/O calls that the running node makes
 // for that. It fails the test if a system call is forbidden.
 func (s *site) ioPath(m *machine) []string {
 	s.t.Helper()
-	m.run(`clade status --wait 3m`)
+	m.run(untilHealthy)
 	strace := m.command("sh", "-c", `exec strace -f -e raw=all -o /trace -p `+workerPid)
 	m.run(`rm -f /trace`)
 	must(s.t, strace.Start())
 	m.run(`for i in $(seq 1200); do [ ! -s /trace ] || exit 0; sleep 0.1; done; exit 1`)
 	data := make([]byte, 8<<20)
 	rand.Read(data)
-	write := exec.Command("ip", "netns", "exec", s.space, need.Clade(s.t), "initiator", "copy", "-i", "san", "-", "e7.1")
+	write := exec.Command("ip", "netns", "exec", s.space,
+		need.Clade(s.t), "initiator", "copy", "-i", "san", "-", "e7.1")
 	write.Stdin = bytes.NewReader(data)
 	if out, err := write.CombinedOutput(); err != nil {
 		s.t.Fatalf("%v\n%s", err, out)
@@ -60,8 +64,11 @@ func (s *site) ioPath(m *machine) []string {
 	m.run("kill " + workerPid) // it writes back all data, and exits
 	must(s.t, strace.Wait())
 	trace := m.run(`cat /trace`)
-	if denied := regexp.MustCompile(`(?m)^.* = -1 EPERM.*`).FindString(trace); denied != "" {
-		s.t.Errorf("a system call is forbidden: %s", denied)
+	for line := range strings.Lines(trace) {
+		// Go tries to poll every file that it opens, and epoll answers EPERM for regular files.
+		if strings.Contains(line, "= -1 EPERM") && !strings.Contains(line, "epoll_ctl") {
+			s.t.Errorf("a system call is forbidden: %s", line)
+		}
 	}
 	var calls []string
 	for _, call := range ioCalls.FindAllStringSubmatch(trace, -1) {
@@ -80,7 +87,7 @@ func TestNodeUnderThePackagedUnit(t *testing.T) {
 	m := s.bootWithUnit()
 	m.run(`clade init --cluster lab --shelf 7 --node n1 --advertise 192.168.7.2:7770 --san eth1 --disk /dev/loop[0-9]*
 		clade serve >/lab.log 2>&1 &
-		clade status --wait 3m; clade volume create --slot 1 --size 64MiB --layout 1+0`)
+		` + untilHealthy + `; clade volume create --slot 1 --size 64MiB --layout 1+0`)
 	inLab := s.ioPath(m)
 	if !slices.Contains(inLab, "io_submit") {
 		t.Fatalf("the lab node uses no asynchronous I/O: %q\n%s", inLab, m.run(`cat /lab.log`))
@@ -101,3 +108,5 @@ func TestNodeUnderThePackagedUnit(t *testing.T) {
 
 // workerPid is a shell expression for the process id of the node's worker.
 const workerPid = `$(clade status --json | sed -n 's/.*"pid": *\([0-9]*\).*/\1/p')`
+
+const untilHealthy = `for i in $(seq 600); do clade status >/dev/null 2>&1 && break; sleep 0.2; done; clade status`
