@@ -16,7 +16,8 @@ func BenchmarkOwnHostProgram(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer m.close()
-	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{Type: ebpf.SchedCLS, Instructions: m.turnRound([6]byte{2, 1, 1, 1, 1, 2})})
+	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{Type: ebpf.SchedCLS,
+		Instructions: m.turnRound(1, [6]byte{2, 1, 1, 1, 1, 2})})
 	if err != nil {
 		b.Fatal(err)
 	}

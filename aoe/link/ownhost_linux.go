@@ -60,16 +60,17 @@ type ownMaps struct {
 type attachFailure struct{ error }
 
 const (
-	// ownMark marks the frames of a port that serves its own machine. Its filter knows them by it when a copy comes back, as no port
-	// hears itself.
-	ownMark = 0xC1ADE
-
 	joinedMax  = 4096 // addresses
 	sendersMax = 4096 // then the oldest are forgotten
 	// senderNs is how long answers go to a sender on this machine: longer than an initiator waits until it asks again, and short enough for
 	// a virtual machine that has moved to another host.
 	senderNs = 2e9
 )
+
+// ownMark marks the frames of the ports on one interface that serve their own machine. A port's
+// filter drops frames with its mark, because they are looped-back copies. The mark survives a veth
+// or a bridge within one network namespace, so each interface has its own.
+func ownMark(ifindex int) int { return ifindex&0x7FF<<20 | 0xC1ADE }
 
 // Renew lets the machine's requests come to the port until a time on CLOCK_BOOTTIME. Later ones leave for the wire, where another target may
 // have the address by then. One goroutine may call it, as often as it likes: nearly always it costs nothing.
@@ -116,7 +117,7 @@ func (h *OwnHost) attach(fd, ifindex int, own aoe.MAC, joined []aoe.MAC, mapped 
 		// data.
 		return errors.New("the port has no receive queue in shared memory")
 	}
-	if mark, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK); err != nil || mark != ownMark {
+	if mark, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK); err != nil || mark != ownMark(ifindex) {
 		return fmt.Errorf("the port's frames cannot be marked: %w", errors.Join(err, unix.EPERM))
 	}
 	if err := h.maps.make(); err != nil {
@@ -131,7 +132,8 @@ func (h *OwnHost) attach(fd, ifindex int, own aoe.MAC, joined []aoe.MAC, mapped 
 			return err
 		}
 	}
-	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "clade_own_host", Type: ebpf.SchedCLS, Instructions: h.maps.turnRound(own)})
+	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "clade_own_host", Type: ebpf.SchedCLS,
+		Instructions: h.maps.turnRound(ifindex, own)})
 	if err != nil {
 		return fmt.Errorf("needs Linux 5.8: %w", err)
 	}

@@ -13,10 +13,10 @@ import (
 )
 
 // ownFrames is the beginning of a Linux program that drops the port's own frames, of which copies come back to the machine.
-func ownFrames() []bpf.Instruction {
+func ownFrames(ifindex int) []bpf.Instruction {
 	return []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtMark},
-		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: ownMark, SkipTrue: 1},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(ownMark(ifindex)), SkipTrue: 1},
 		bpf.RetConstant{Val: 0},
 	}
 }
@@ -85,7 +85,8 @@ func heal(label string) (out asm.Instructions) {
 }
 
 // turnRound is the program for an interface whose own address is given. An AoE frame costs one look into a map.
-func (m *ownMaps) turnRound(own aoe.MAC) asm.Instructions {
+func (m *ownMaps) turnRound(ifindex int, own aoe.MAC) asm.Instructions {
+	mark := int32(ownMark(ifindex))
 	return join(
 		asm.Instructions{
 			asm.Mov.Reg(asm.R6, asm.R1),
@@ -97,7 +98,7 @@ func (m *ownMaps) turnRound(own aoe.MAC) asm.Instructions {
 		},
 		loadAddress(varDst, 0),
 		asm.Instructions{asm.LoadMem(asm.R0, asm.R10, varDst, asm.Byte), asm.And.Imm(asm.R0, groupBit), asm.JNE.Imm(asm.R0, 0, "everybody")},
-		asm.Instructions{asm.JEq.Imm(asm.R7, ownMark, "answer")},
+		asm.Instructions{asm.JEq.Imm(asm.R7, mark, "answer")},
 		lookUpKey(m.joined, varDst),
 		asm.Instructions{asm.JEq.Imm(asm.R0, 0, "pass")},
 		readClock(),
@@ -128,7 +129,7 @@ func (m *ownMaps) turnRound(own aoe.MAC) asm.Instructions {
 			asm.Ja.Label("pass"),
 		},
 
-		asm.Instructions{asm.JEq.Imm(asm.R7, ownMark, "copy").WithSymbol("everybody")},
+		asm.Instructions{asm.JEq.Imm(asm.R7, mark, "copy").WithSymbol("everybody")},
 		readClock(),
 		m.remember("copy"),
 		heal("copy"),

@@ -65,8 +65,9 @@ func filterSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
 		}
 	}
 	guard = slices.Concat(guard, ownDevice(ifindex), ownVLAN())
-	if cfg.OwnHost != nil && unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, ownMark) == nil { // else OwnHost tells
-		guard = append(guard, ownFrames()...)
+	// If the mark cannot be set, OwnHost reports that.
+	if cfg.OwnHost != nil && unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, ownMark(ifindex)) == nil {
+		guard = append(guard, ownFrames(ifindex)...)
 	}
 	prog, err := assemble(guard, filter)
 	if err != nil {

@@ -1,0 +1,34 @@
+package link_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"clade/aoe"
+	"clade/aoe/link"
+	"clade/aoe/link/linktest"
+)
+
+// Nodes in one network namespace, each with its own veth, must receive each other's frames.
+func TestOwnHostHearsAnotherInterfaceOfItsNamespace(t *testing.T) {
+	w := newWire(t, 1500)
+	must(t, w.handles[0].LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "a"}, PeerName: "b"}))
+	var ports []link.Port
+	for _, name := range []string{"a", "b"} {
+		must(t, w.handles[0].LinkSetUp(w.link(t, 0, name)))
+		port := w.open(t, 0, openMapped, link.Config{Interface: name, OwnHost: &link.OwnHost{}})
+		defer port.Close()
+		ports = append(ports, port)
+	}
+	batch := make([]link.RxFrame, 8)
+	for limit := time.Now().Add(20 * time.Second); time.Now().Before(limit); time.Sleep(10 * time.Millisecond) {
+		// Frames are lost until the kernel has noticed the carrier.
+		_, _ = ports[0].Send([]link.TxFrame{{Header: linktest.Frame(aoe.Broadcast, ports[0].MAC(), 0, 7, 1, 64)}})
+		if n, _ := ports[1].Receive(batch); n > 0 {
+			return
+		}
+	}
+	t.Error("no frame arrives")
+}
