@@ -206,7 +206,8 @@ func (n *Node) adminStep() {
 				continue
 			}
 			id, err := n.ready.propose(a.req.Command)
-			if errors.Is(err, membership.ErrFeature) || errors.Is(err, membership.ErrNoSpace) {
+			if errors.Is(err, membership.ErrFeature) || errors.Is(err, membership.ErrNoSpace) ||
+				errors.Is(err, membership.ErrInvalid) {
 				n.adminEnd(a.req, wire.Failed(err))
 			} else if err == nil {
 				n.admin.sent(n.now, a.req, id)

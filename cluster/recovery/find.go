@@ -62,7 +62,11 @@ type remainingState struct {
 	Node    raid.NodeID     `json:"node,omitempty"`
 	Log     []byte          `json:"log,omitempty"`
 	Copy    []byte          `json:"copy,omitempty"`
+	File    bool            `json:"file,omitempty"` // Copy is from a file of clade state export
 }
+
+// where names a source among those of all machines.
+func (m *remains) where(s remainingState) string { return m.Name + ": " + s.Where }
 
 type remainingDisk struct {
 	Path    string                   `json:"path"`
@@ -96,7 +100,7 @@ func findRemains(opt *Options) (*remains, error) {
 		if err != nil {
 			return nil, err
 		}
-		out.Sources = append(out.Sources, remainingState{Where: opt.State, Copy: raw})
+		out.Sources = append(out.Sources, remainingState{Where: opt.State, Copy: raw, File: true})
 	}
 	rest := listedDisk
 	if len(paths) == 0 && !out.Witness {
@@ -299,7 +303,7 @@ func sourcesOf(machines []*remains) (out []membership.Source, notes []string) {
 	notes = []string{}
 	for _, m := range machines {
 		for _, s := range m.Sources {
-			x, err := membership.Source{Where: m.Name + ": " + s.Where, Cluster: s.Cluster, Node: s.Node}, error(nil)
+			x, err := membership.Source{Where: m.where(s), Cluster: s.Cluster, Node: s.Node}, error(nil)
 			if s.Log != nil {
 				x.Log, err = membership.DecodeLog(s.Log)
 			} else {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/google/uuid"
 
 	"clade/cluster/refusal"
@@ -135,9 +136,34 @@ func planRecovery(machines []*remains) (*Plan, error) {
 			v.Address, v.Name = fmt.Sprintf("e%d.%d", s.Shelf, x.Volume.Slot), x.Volume.Name
 		}
 		v.Says = v.says()
+		if x.Volume != nil && x.Volume.Pool != nil && outdated(x.Volume, chosen, machines) {
+			p.Notes = append(p.Notes, sizeWarning(&v, x.Volume.SizeBytes()))
+		}
 		p.Volumes = append(p.Volumes, v)
 	}
 	return p, nil
+}
+
+// outdated reports whether a volume may have been in use after the chosen metadata was written: the
+// metadata is from a backup file, or a disk has seen a later epoch of the volume.
+func outdated(v *membership.Volume, chosen *membership.Chosen, machines []*remains) bool {
+	later := func(x membership.FoundVolume) bool { return x.ID == v.ID() && x.Fence > v.Data.Epoch }
+	for _, m := range machines {
+		isChosenFile := func(s remainingState) bool { return s.File && m.where(s) == chosen.Where }
+		if slices.ContainsFunc(m.Sources, isChosenFile) ||
+			slices.ContainsFunc(m.Disks, func(d remainingDisk) bool { return slices.ContainsFunc(d.Volumes, later) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// sizeWarning is for a thin or snapshotted volume. Only the cluster metadata records the size of
+// such a volume, so the disks cannot tell whether it has grown.
+func sizeWarning(v *Volume, sizeBytes uint64) string {
+	return fmt.Sprintf("%s gets the size that this older metadata records, %s. If the volume was enlarged since, "+
+		"restore its size before hosts use it, or its end is cut off: %s --size SIZE",
+		v.Title(), humanize.IBytes(sizeBytes), refusal.Command("volume", "grow", v.Address))
 }
 
 // perhapsDrill has the operator say with which of two selves a cluster goes on. Either may hold the newest data, so all disks must stay as they are.

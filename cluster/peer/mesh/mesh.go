@@ -135,6 +135,8 @@ type member struct {
 	cancel context.CancelFunc
 	small  bool // the last connection was brief: the next one makes do with small segments
 
+	timedOut time.Time // when a new connection with large segments timed out: see suspectMTU
+
 	refusal string // what it said last when it refused this node; empty: it did not
 	saidNs  int64  // when the log said so
 }
@@ -298,6 +300,7 @@ func (m *Mesh) serve(p *Conn) {
 	}
 	m.conns[p] = true
 	m.count(p.ID, 1)
+	m.suspectMTU(p.ID)
 	m.mu.Unlock()
 	m.opt.Put(Up{p})
 	written := make(chan struct{})
@@ -361,9 +364,19 @@ func (m *Mesh) broke(id raid.NodeID, ageNs int64, err error) {
 	}
 	was := mp.small
 	mp.small = ageNs < briefNs && (errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.ECONNRESET)) // of the side that has sent, and of the other
-	if mp.small && !was {
-		m.opt.Log.Warn("a connection to a peer broke soon after it was made; the next one uses small packets, in case large ones are lost on the way: "+
-			"do all cluster interfaces and switches have the same MTU?", "peer", id, "addr", mp.addr, "err", err)
+	mp.timedOut = time.Time{}
+	if mp.small && !was && errors.Is(err, syscall.ETIMEDOUT) {
+		mp.timedOut = time.Now()
+	}
+}
+
+// suspectMTU warns if a peer is reachable right after a new connection to it has timed out. A peer
+// that has died resets the connection, or stays away for longer. The caller holds m.mu.
+func (m *Mesh) suspectMTU(id raid.NodeID) {
+	if mp := m.peers[id]; mp != nil && time.Since(mp.timedOut) < userTimeout {
+		mp.timedOut = time.Time{}
+		m.opt.Log.Warn("large packets to a peer may be lost; using small packets", "peer", id, "addr", mp.addr,
+			"hint", "check that all cluster interfaces and switches have the same MTU")
 	}
 }
 

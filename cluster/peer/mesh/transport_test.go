@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"clade/integration/need"
 	"clade/membership"
+	"clade/raid"
 )
 
 // retransmitMin returns the least retransmission time-out of a connection in µs.
@@ -147,5 +151,22 @@ func TestAPeersConnectionIsNotPaced(t *testing.T) {
 	}
 	if name == "bbr" {
 		t.Error("the connection is paced by BBR")
+	}
+}
+
+func TestTheMTUIsNotBlamedForADeadPeer(t *testing.T) {
+	for _, c := range []struct {
+		err  error
+		away time.Duration
+		hint bool
+	}{{syscall.ETIMEDOUT, 0, true}, {syscall.ETIMEDOUT, time.Minute, false}, {syscall.ECONNRESET, 0, false}} {
+		var log strings.Builder
+		m := &Mesh{peers: map[raid.NodeID]*member{2: {}}}
+		m.opt.Log = slog.New(slog.NewTextHandler(&log, nil))
+		m.broke(2, 1, c.err)
+		m.peers[2].timedOut = m.peers[2].timedOut.Add(-c.away)
+		if m.suspectMTU(2); strings.Contains(log.String(), "MTU") != c.hint {
+			t.Errorf("%v, back after %s: %q", c.err, c.away, log.String())
+		}
 	}
 }
