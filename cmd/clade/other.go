@@ -12,7 +12,10 @@ import (
 
 // clientsOnly has the commands that need Linux say so, with any arguments.
 func clientsOnly(root *cobra.Command) {
-	for _, name := range []string{"init", "join", "serve", "check", "recover", "lab", "csi", "host setup", "host check"} {
+	for _, name := range []string{
+		"init", "join", "serve", "check", "recover", "lab", "csi",
+		"host setup", "host check", "host connect", "host disconnect", "host devices",
+	} {
 		if c, _, err := root.Find(strings.Fields(name)); err == nil && c != root {
 			c.Short += " (needs Linux)"
 			c.ResetCommands()

@@ -25,6 +25,9 @@ func TestRules(t *testing.T) {
 		{"fence", aHungHostIsFenced}, {"lost", aLostHostReturns}, {"shared", twoHostsShareABlockVolume}, {"data", dataAreNotFormatted},
 		{"mkfs", anInterruptedMkfsIsRepeated}, {"serial", theSerialIsCompared}, {"mounts", mountsAreNotTakenOnTrust},
 		{"readonly", readOnlyTargets}, {"together", callsAtOnce}, {"snapshots", snapshotsAndClones},
+		{"san", aLostSANIsReported}, {"mac", aNodeChangesItsMAC}, {"stats", blockVolumesHaveStats},
+		{"blank", aBlankThinVolumeIsNotRead}, {"deadline", aCloneOutlivesItsCaller},
+		{"match", requestsMustMatchTheVolume},
 	} {
 		if !t.Run(c.name, func(sub *testing.T) {
 			use := func(t testing.TB) { s.t, one.t, two.t, s.controller.t, one.plugin.t, two.plugin.t = t, t, t, t, t, t }

@@ -4,7 +4,6 @@ package csi
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -73,7 +72,7 @@ func (a *api) register(ctx context.Context, s *runtime.Status, h host) (string, 
 				return known.Name, nil
 			}
 		case len(names) == 0 && known.Name == h.name: // another machine, or this one's former card, which may still be attached
-			add.Name = fmt.Sprintf("%.200s-%x", h.name, h.macs[0][:])
+			add.Name = h.distinctName()
 		}
 	}
 	return add.Name, a.propose(ctx, add)
@@ -150,7 +149,11 @@ func (c *controller) ControllerUnpublishVolume(ctx context.Context, req *spec.Co
 		if err != nil {
 			return goneIsDone(err)
 		}
-		fence, err := c.fenceOf(s, v, req.GetNodeId())
+		former, err := a.formerSelves(ctx, s, v, c.hostOf(s, req.GetNodeId()))
+		if err != nil {
+			return goneIsDone(err)
+		}
+		fence, err := c.fenceOf(s, v, req.GetNodeId(), former)
 		if err == nil {
 			err = a.changeAccess(ctx, s, fence)
 		}
@@ -163,9 +166,10 @@ func (c *controller) ControllerUnpublishVolume(ctx context.Context, req *spec.Co
 
 // fenceOf returns the command after which a node cannot write to a volume. There is one also if the node is not attached: an earlier command may
 // have shut it out without having waited for its writes, and the cluster refuses a command that was decided on an outdated status.
-func (c *controller) fenceOf(s *runtime.Status, v *report.VolumeStatus, node string) (membership.AccessChange, error) {
+func (c *controller) fenceOf(s *runtime.Status, v *report.VolumeStatus, node string, former []string) (
+	membership.AccessChange, error) {
 	h := c.hostOf(s, node)
-	switch names := h.namesIn(s); {
+	switch names := append(h.namesIn(s), former...); {
 	case node == "":
 		return &membership.VolumeDetach{Vol: v.ID, Everybody: true, Force: true}, nil
 	case v.Access == report.AccessOpen: // an operator has left it so, and one host can then be fenced only with all others

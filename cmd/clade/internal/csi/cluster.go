@@ -30,6 +30,7 @@ import (
 	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
+	"clade/cmd/clade/internal/machine"
 	"clade/membership"
 )
 
@@ -176,7 +177,7 @@ func (a *api) call(ctx context.Context, limit time.Duration, method, path string
 // status returns the cluster as the node sees it. A node without a leader may know nothing of what the others have decided.
 func (a *api) status(ctx context.Context) (s *runtime.Status, err error) {
 	const electionMax = 5 * time.Second
-	if !await(ctx, electionMax, func() bool {
+	if !machine.Await(ctx, electionMax, func() bool {
 		s = &runtime.Status{Status: &report.Status{}}
 		err = a.call(ctx, 10*time.Second, http.MethodGet, admin.PathStatus, nil, s)
 		return err != nil || s.Leader != 0
@@ -237,7 +238,7 @@ func (a *api) volume(ctx context.Context, id string) (*runtime.Status, *report.V
 // watch returns a volume once it is as wanted. If the time is over before, it returns the volume as it is, and false.
 func (a *api) watch(ctx context.Context, id string, limit time.Duration, wanted func(*report.VolumeStatus) bool) (
 	v *report.VolumeStatus, ok bool, err error) {
-	ok = await(ctx, limit, func() bool {
+	ok = machine.Await(ctx, limit, func() bool {
 		_, v, err = a.volume(ctx, id)
 		return err != nil || wanted(v)
 	})

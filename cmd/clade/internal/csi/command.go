@@ -3,6 +3,7 @@
 package csi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -24,6 +25,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -75,7 +78,7 @@ The id of a volume is its serial number. A cluster has at most 255 volumes.`,
 	f.StringVar(&o.transport, "transport", "auto", "how volumes become block devices: aoe, nbd, nbdfuse, or auto for the first that works here")
 	f.StringVar(&o.state, "state-dir", "/var/lib/clade-csi", "where the node service keeps its notes; they must survive a restart of the host")
 	f.StringVar(&o.cgroup, "cgroup", "", "put NBD servers into this cgroup (v2) so that they outlive a container, as in /sys/fs/cgroup/clade-csi")
-	cmd.AddCommand(newServerCommand())
+	cmd.AddCommand(newServerCommand(), newPingCommand())
 	return cmd
 }
 
@@ -84,26 +87,35 @@ var driverName = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]{0,61}[a-zA-Z0-9]
 // socketPathMax is the longest path that the kernel takes for a Unix socket.
 const socketPathMax = 107
 
-// socket checks the flags that need no look at the machine, and returns the path of the endpoint.
-func (o *options) socket() (string, error) {
-	socket := strings.TrimPrefix(strings.TrimPrefix(o.endpoint, "unix:"), "//")
+// socketOf returns the path of an endpoint.
+func socketOf(endpoint string) (string, error) {
+	socket := strings.TrimPrefix(strings.TrimPrefix(endpoint, "unix:"), "//")
 	switch {
 	case socket == "":
 		return "", cli.UsageError("which socket? Give --endpoint unix:///PATH, or set CSI_ENDPOINT")
 	case strings.Contains(socket, "://"):
-		return "", cli.UsageError("--endpoint %s: CSI has no authentication, so only a Unix socket is served: write unix:///PATH", o.endpoint)
+		return "", cli.UsageError(
+			"--endpoint %s: CSI has no authentication, so only a Unix socket is served: write unix:///PATH", endpoint)
 	case len(socket) > socketPathMax:
 		return "", cli.UsageError("--endpoint: the path of a socket has at most %d bytes, this one has %d", socketPathMax, len(socket))
+	}
+	return socket, nil
+}
+
+// socket checks the flags that need no look at the machine, and returns the path of the endpoint.
+func (o *options) socket() (string, error) {
+	socket, err := socketOf(o.endpoint)
+	switch {
+	case err != nil:
+		return "", err
 	case !slices.Contains([]string{"all", "controller", "node"}, o.mode):
 		return "", cli.UsageError("--mode %q: choose controller, node or all", o.mode)
-	case o.transport != "auto" && !slices.Contains(transports, transport(o.transport)):
-		return "", cli.UsageError("--transport %q: choose aoe, nbd, nbdfuse or auto", o.transport)
 	case !driverName.MatchString(o.driver):
 		return "", cli.UsageError("--driver-name %q: up to 63 letters and digits, with '-' and '.' between them", o.driver)
 	case o.name != "" && !hostName.MatchString(o.name):
 		return "", cli.UsageError("--node-id %q: up to 253 letters, digits, '-', '_' and '.', beginning with a letter or digit", o.name)
 	}
-	return socket, nil
+	return socket, blockdev.CheckTransport(o.transport)
 }
 
 func (o *options) run(cmd *cobra.Command) error {
@@ -128,7 +140,7 @@ func (o *options) run(cmd *cobra.Command) error {
 		if id.cluster, err = newCluster(ctx, o, log); err != nil {
 			return err
 		}
-		c := &controller{cluster: id.cluster}
+		c := &controller{cluster: id.cluster, log: log}
 		if n != nil {
 			c.own = &n.host
 		}
@@ -141,6 +153,7 @@ func (o *options) run(cmd *cobra.Command) error {
 	if n != nil {
 		log.Info("node service", "node_id", n.host.id(), "interfaces", strings.Join(n.interfaces, ","), "transport", n.transport)
 		go n.sweep(ctx)
+		go n.monitor(ctx)
 	}
 	log.Info("listening", "endpoint", "unix://"+socket, "driver", o.driver, "mode", o.mode)
 	served := make(chan error, 1)
@@ -184,6 +197,11 @@ func listen(socket string) (net.Listener, error) {
 	return net.Listen("unix", socket)
 }
 
+// nodeCodes translates the errors of package blockdev.
+var nodeCodes = map[refusal.Code]codes.Code{
+	refusal.NoAnswer: codes.Unavailable, refusal.NotFound: codes.NotFound, refusal.InUse: codes.FailedPrecondition,
+}
+
 // logCalls logs failures and changes, and gives every error a code. It logs no whole request: secrets and mount options may be in there.
 func logCalls(log *slog.Logger) grpc.UnaryServerInterceptor {
 	asks := regexp.MustCompile(`Get|List|Probe|Validate`)
@@ -210,7 +228,7 @@ func logCalls(log *slog.Logger) grpc.UnaryServerInterceptor {
 		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 			s = status.FromContextError(err)
 		} else if !coded {
-			s = status.New(codes.Internal, cli.ForPeople(err.Error()))
+			s = status.New(cmp.Or(nodeCodes[refusal.CodeOf(err)], codes.Internal), cli.ForPeople(err.Error()))
 		}
 		about.Warn(call, "code", s.Code(), "err", s.Message())
 		return nil, s.Err()

@@ -5,6 +5,8 @@ package csi
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +19,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/wire"
+	"clade/cmd/clade/internal/machine"
 	"clade/membership"
 )
 
@@ -24,6 +27,7 @@ import (
 type controller struct {
 	spec.UnimplementedControllerServer
 	cluster *cluster
+	log     *slog.Logger
 	own     *host // that of this process' node service; nil: it has none
 	volumes locks // by id
 	names   locks // of what is being created
@@ -58,7 +62,7 @@ func (c *controller) change(ctx context.Context, id string, job func(*api) error
 		return err
 	}
 	defer unlock()
-	if !await(ctx, clusterMax, func() bool { err = c.cluster.do(ctx, job); return !is(err, refusal.Changed) }) {
+	if !machine.Await(ctx, clusterMax, func() bool { err = c.cluster.do(ctx, job); return !is(err, refusal.Changed) }) {
 		return status.Errorf(codes.Aborted, "others change this volume at the same time: %v", err)
 	}
 	return err
@@ -119,7 +123,7 @@ func (a *api) delete(ctx context.Context, v *report.VolumeStatus) error {
 		return err
 	}
 	_, err = a.request(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID})
-	if goneIsDone(err) == nil && !await(ctx, clusterMax, func() bool {
+	if goneIsDone(err) == nil && !machine.Await(ctx, clusterMax, func() bool {
 		s, err := a.status(ctx)
 		return err == nil && !slices.ContainsFunc(s.Volumes, func(o report.VolumeStatus) bool { return o.ID == v.ID })
 	}) {
@@ -145,7 +149,7 @@ func (c *controller) ValidateVolumeCapabilities(ctx context.Context, req *spec.V
 	if err == nil {
 		var p *parameters
 		if p, err = parseParameters(req.GetParameters()); err == nil {
-			err = p.match(v)
+			err = cmp.Or(p.match(v), matchContext(v, req.GetVolumeContext()))
 		}
 	}
 	if err != nil {
@@ -153,6 +157,18 @@ func (c *controller) ValidateVolumeCapabilities(ctx context.Context, req *spec.V
 	}
 	return &spec.ValidateVolumeCapabilitiesResponse{Confirmed: &spec.ValidateVolumeCapabilitiesResponse_Confirmed{
 		VolumeContext: req.GetVolumeContext(), VolumeCapabilities: req.GetVolumeCapabilities(), Parameters: req.GetParameters()}}, nil
+}
+
+// matchContext says how a volume context differs from the one that CreateVolume has returned.
+// Kubernetes adds keys with a prefix of its own.
+func matchContext(v *report.VolumeStatus, given map[string]string) error {
+	own := volumeOf(v).GetVolumeContext()
+	for key, value := range given {
+		if want, known := own[key]; known && value != want || !known && !strings.Contains(key, ".io/") {
+			return fmt.Errorf("the volume context of %s does not have %s=%q", v.Address, key, value)
+		}
+	}
+	return nil
 }
 
 // ListVolumes lists all volumes of the cluster, since those that were made by hand can be used as well. A token is the number of the next volume,

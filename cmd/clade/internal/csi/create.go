@@ -15,6 +15,7 @@ import (
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/ctl"
+	"clade/cmd/clade/internal/machine"
 	"clade/membership"
 )
 
@@ -79,9 +80,35 @@ func (c *controller) CreateVolume(ctx context.Context, req *spec.CreateVolumeReq
 	if err != nil {
 		return nil, err
 	}
-	defer unlock()
 	out := &spec.CreateVolumeResponse{}
-	return out, c.cluster.do(ctx, func(a *api) error {
+	if !o.copies() {
+		defer unlock()
+		return out, c.provide(ctx, o, out)
+	}
+	// A copy may take longer than the caller waits. It continues, and a repeated call waits for it.
+	done := make(chan error, 1)
+	go func() {
+		defer unlock()
+		err := c.provide(context.WithoutCancel(ctx), o, out)
+		if err == nil {
+			out.Volume.ContentSource = req.GetVolumeContentSource()
+			c.log.Info("a copy has finished", "name", req.GetName())
+		} else if ctx.Err() != nil {
+			c.log.Warn("a copy has failed after its caller had left", "name", req.GetName(), "err", err)
+		}
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return out, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// provide creates and fills the order's volume, or checks the one that has its name.
+func (c *controller) provide(ctx context.Context, o *order, out *spec.CreateVolumeResponse) error {
+	return c.cluster.do(ctx, func(a *api) error {
 		v, made, err := c.findOrCreate(ctx, a, o)
 		if err != nil {
 			return err
@@ -103,7 +130,6 @@ func (c *controller) CreateVolume(ctx context.Context, req *spec.CreateVolumeReq
 			return err
 		}
 		out.Volume = volumeOf(v)
-		out.Volume.ContentSource = req.GetVolumeContentSource()
 		return nil
 	})
 }
@@ -118,7 +144,7 @@ func (c *controller) findOrCreate(ctx context.Context, a *api, o *order) (v *rep
 	var refused error
 	for range membership.MaxVolumes {
 		var s *runtime.Status
-		await(ctx, 10*time.Second, func() bool { // the layout is for good, so it is not chosen by a node that has just started
+		machine.Await(ctx, 10*time.Second, func() bool { // a node that has just started would choose badly
 			s, err = a.status(ctx)
 			return err != nil || o.layout.K != 0 || ctl.Settled(s)
 		})

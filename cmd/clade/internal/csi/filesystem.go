@@ -3,12 +3,10 @@
 package csi
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
-	"iter"
 	"os"
 	"os/exec"
 	"slices"
@@ -19,6 +17,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"clade/aoe/initiator"
+	"clade/cmd/clade/internal/blockdev"
+	"clade/cmd/clade/internal/machine"
 )
 
 // formatting is a volume's config string from just before mkfs until just after it. If the host dies in between, the volume is neither blank nor
@@ -27,7 +27,7 @@ const formatting = "clade csi: formatting"
 
 // marked reports whether a volume has the mark.
 func (n *node) marked(ctx context.Context, s *session) (is bool, err error) {
-	_, err = n.ask(ctx, s.Address, s.Volume, func(ctx context.Context, c *initiator.Client) error {
+	_, err = n.ask(ctx, s, func(ctx context.Context, c *initiator.Client) error {
 		config, err := c.Config(ctx, initiator.ConfigRead, nil)
 		is = string(config) == formatting
 		return err
@@ -37,7 +37,7 @@ func (n *node) marked(ctx context.Context, s *session) (is bool, err error) {
 
 // mark sets the mark, unless the config string is in other use; or it removes the mark, if the volume has it.
 func (n *node) mark(ctx context.Context, s *session, on bool) error {
-	_, err := n.ask(ctx, s.Address, s.Volume, func(ctx context.Context, c *initiator.Client) error {
+	_, err := n.ask(ctx, s, func(ctx context.Context, c *initiator.Client) error {
 		config, err := c.Config(ctx, initiator.ConfigRead, nil)
 		switch {
 		case err != nil:
@@ -54,9 +54,9 @@ func (n *node) mark(ctx context.Context, s *session, on bool) error {
 // mountStaging mounts the volume's file system at the staging path. It makes one if the volume is blank. A session that was staged before may
 // still have its file system mounted elsewhere, at a target or in another mount namespace, so that is neither made nor checked again.
 func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
-	device, first := s.device(), !s.Staged
+	device, first := s.Path(), !s.Staged
 	if first {
-		if err := awaitUnclaimed(ctx, device); err != nil {
+		if err := blockdev.AwaitUnclaimed(ctx, device); err != nil {
 			return err
 		}
 	}
@@ -91,7 +91,8 @@ func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
 	if err := os.MkdirAll(s.Staging, 0o750); err != nil {
 		return err
 	}
-	if _, err := run("mount", "-t", found, "-o", cmp.Or(strings.Join(options, ","), "defaults"), device, s.Staging); err != nil {
+	list := cmp.Or(strings.Join(options, ","), "defaults")
+	if _, err := machine.Run("mount", "-t", found, "-o", list, device, s.Staging); err != nil {
 		return err
 	}
 	if !u.readOnly { // a clone may be larger than its source
@@ -103,11 +104,11 @@ func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
 }
 
 func (n *node) format(ctx context.Context, s *session, u *use) error {
-	device, fs := s.device(), u.newFileSystem()
+	device, fs := s.Path(), u.newFileSystem()
 	if u.readOnly {
 		return status.Errorf(codes.FailedPrecondition, "%s has no file system, and none is made for read-only use", s.Address)
 	}
-	if err := hasProgram("mkfs." + fs); err != nil {
+	if err := machine.NeedProgram("mkfs." + fs); err != nil {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
 	interrupted, err := n.marked(ctx, s)
@@ -115,7 +116,7 @@ func (n *node) format(ctx context.Context, s *session, u *use) error {
 		return err
 	}
 	if !interrupted {
-		at, err := firstData(device)
+		at, err := n.firstData(ctx, s)
 		if err != nil {
 			return err
 		}
@@ -131,7 +132,7 @@ func (n *node) format(ctx context.Context, s *session, u *use) error {
 	if fs == "xfs" {
 		args = []string{"-q", "-f", "-K", device}
 	}
-	if _, err := run("mkfs."+fs, args...); err != nil {
+	if _, err := machine.Run("mkfs."+fs, args...); err != nil {
 		return err
 	}
 	n.log.Info("formatted", "volume", s.Volume, "address", s.Address, "fs", fs)
@@ -140,7 +141,7 @@ func (n *node) format(ctx context.Context, s *session, u *use) error {
 
 // signature names what blkid recognizes on a device; empty: nothing.
 func signature(device string) (string, error) {
-	out, err := run("blkid", "-p", "-o", "export", device)
+	out, err := machine.Run("blkid", "-p", "-o", "export", device)
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == 2 { // it also says so if it cannot read; then firstData fails
 		return "", nil
 	}
@@ -164,61 +165,6 @@ func signature(device string) (string, error) {
 	return values["TYPE"], nil
 }
 
-func readHead(device string) ([]byte, error) {
-	d, err := openDirect(device)
-	if err != nil {
-		return nil, err
-	}
-	defer d.close()
-	head, err := d.read(0, 4096)
-	return slices.Clone(head), err
-}
-
-// Reading a terabyte takes too long, so of a large volume both ends are read, where every format keeps its labels, and samples between them.
-const (
-	endBytes    = 64 << 20
-	samples     = 2048
-	sampleBytes = 64 << 10
-	wholeBytes  = 2*endBytes + samples*sampleBytes // a volume up to this size is read whole
-)
-
-// blankChecks yields offset and length of the reads that decide whether a volume is blank.
-func blankChecks(size int64) iter.Seq2[int64, int64] {
-	return func(yield func(at, n int64) bool) {
-		for at := int64(0); at < size; {
-			n, next := min(directBytes, size-at), at+directBytes
-			if size > wholeBytes && at >= endBytes && at < size-endBytes {
-				apart := ((size-2*endBytes)/samples + 4095) &^ 4095
-				n, next = sampleBytes, min(at+apart, size-endBytes)
-			}
-			if !yield(at, n) {
-				return
-			}
-			at = next
-		}
-	}
-}
-
-// firstData returns an offset near which a device has something other than zeros; -1: it is blank.
-func firstData(device string) (int64, error) {
-	size := deviceBytes(device)
-	if size == 0 {
-		return 0, errors.New(device + " has no size")
-	}
-	d, err := openDirect(device)
-	if err != nil {
-		return 0, err
-	}
-	defer d.close()
-	zeros := make([]byte, directBytes)
-	for at, n := range blankChecks(size) {
-		if data, err := d.read(at, n); err != nil || !bytes.Equal(data, zeros[:n]) {
-			return at, err
-		}
-	}
-	return -1, nil
-}
-
 // checkExt repairs what is safe to repair without a question, as a boot would. Without CAP_SYS_RESOURCE the kernel does not grow a mounted ext4,
 // so then it is grown here.
 func checkExt(device string) error {
@@ -230,18 +176,18 @@ func checkExt(device string) error {
 		}
 		super := head[1024:]
 		blocks := int64(binary.LittleEndian.Uint32(super[0x4:])) | int64(binary.LittleEndian.Uint32(super[0x150:]))<<32
-		grow = blocks<<(10+binary.LittleEndian.Uint32(super[0x18:]))+1<<20 <= deviceBytes(device)
+		grow = blocks<<(10+binary.LittleEndian.Uint32(super[0x18:]))+1<<20 <= blockdev.Bytes(device)
 	}
 	args := []string{"-p", device}
 	if grow {
 		args = []string{"-p", "-f", device} // resize2fs insists on it
 	}
-	_, err := run("e2fsck", args...)
+	_, err := machine.Run("e2fsck", args...)
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() > 0 && exit.ExitCode() < 4 { // it has repaired something
 		err = nil
 	}
 	if err == nil && grow {
-		_, err = run("resize2fs", device)
+		_, err = machine.Run("resize2fs", device)
 	}
 	return err
 }
@@ -255,10 +201,10 @@ func mayGrowMountedExt() (bool, error) {
 // growFileSystem lets a mounted file system fill its device. It does nothing to one that does.
 func growFileSystem(fs, device, mounted string) error {
 	if fs == "xfs" {
-		_, err := run("xfs_growfs", "-d", mounted)
+		_, err := machine.Run("xfs_growfs", "-d", mounted)
 		return err
 	}
-	_, err := run("resize2fs", device)
+	_, err := machine.Run("resize2fs", device)
 	if held, _ := mayGrowMountedExt(); err != nil && !held {
 		return status.Errorf(codes.FailedPrecondition, "the plugin lacks CAP_SYS_RESOURCE, so %s grows only when the volume is staged again: %v", fs, err)
 	}

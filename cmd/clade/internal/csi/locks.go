@@ -5,7 +5,6 @@ package csi
 import (
 	"context"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -50,20 +49,4 @@ func (l *locks) lock(ctx context.Context, key string) (unlock func(), err error)
 			return nil, status.Error(codes.Aborted, "another call for this volume is still running")
 		}
 	}
-}
-
-// await looks again and again until done says yes, and reports whether that happened within the limit. It looks often at first.
-func await(ctx context.Context, limit time.Duration, done func() bool) bool {
-	end := time.Now().Add(limit)
-	for pause := 5 * time.Millisecond; !done(); pause = min(2*pause, 200*time.Millisecond) {
-		if time.Now().After(end) {
-			return false
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
 }

@@ -13,6 +13,9 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"clade/cmd/clade/internal/blockdev"
+	"clade/cmd/clade/internal/machine"
 )
 
 // mountAt returns the uppermost mount at a path; nil: there is none. It does not touch the path itself, where a dead file system may be.
@@ -40,13 +43,15 @@ func mountAt(path string) (*mountinfo.Info, error) {
 
 // isOn reports whether a mount is a file system on a device, or the file of that device.
 func isOn(m *mountinfo.Info, device string) bool {
-	number := deviceNumber(device)
-	return m != nil && number != 0 && (unix.Mkdev(uint32(m.Major), uint32(m.Minor)) == number || deviceNumber(m.Mountpoint) == number)
+	number := blockdev.Number(device)
+	return m != nil && number != 0 && (unix.Mkdev(uint32(m.Major), uint32(m.Minor)) == number ||
+		blockdev.Number(m.Mountpoint) == number)
 }
 
 // hasFailed reports whether a file system has given up after errors: XFS shuts down, and ext4 stops writing.
 func hasFailed(m *mountinfo.Info, readOnly bool) bool {
-	return exists(m.Mountpoint) != nil || slices.ContainsFunc(strings.Split(m.VFSOptions, ","), func(option string) bool {
+	options := strings.Split(m.VFSOptions, ",")
+	return !machine.Exists(m.Mountpoint) || slices.ContainsFunc(options, func(option string) bool {
 		return option == "ro" && !readOnly || option == "emergency_ro" || option == "shutdown"
 	})
 }
@@ -66,10 +71,12 @@ func unmount(m *mountinfo.Info, lazily bool) error {
 // flush writes out what the page cache holds for a path's file system, or for a device and the file system on it. Unmounting does not while a copy
 // of the mount exists in another mount namespace.
 func flush(path string) error {
-	if deviceNumber(path) != 0 {
-		return withDevice(path, func(fd int) error { return errors.Join(unix.IoctlSetInt(fd, unix.BLKFLSBUF, 0), unix.Fsync(fd)) })
+	if blockdev.Number(path) != 0 {
+		return blockdev.WithFile(path, func(fd int) error {
+			return errors.Join(unix.IoctlSetInt(fd, unix.BLKFLSBUF, 0), unix.Fsync(fd))
+		})
 	}
-	return withDevice(path, unix.Syncfs)
+	return blockdev.WithFile(path, unix.Syncfs)
 }
 
 // bind makes a directory or a device file appear at a target, which it creates.

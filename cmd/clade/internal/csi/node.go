@@ -5,6 +5,7 @@ package csi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -15,7 +16,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/machine"
 )
 
 // node is the service that makes volumes usable on this host.
@@ -24,25 +27,28 @@ type node struct {
 	log        *slog.Logger
 	host       host
 	interfaces []string
-	transport  transport // of new sessions
-	state      string    // directory of the sessions
-	cgroup     string    // of servers; empty: the plugin's
+	transport  blockdev.Transport // of new sessions
+	state      string             // directory of the sessions
+	cgroup     string             // of servers; empty: the plugin's
 	boot       string
 	volumes    locks
 }
 
 func newNode(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
-	n := &node{log: log, boot: text("/proc/sys/kernel/random/boot_id")}
+	n := &node{log: log, boot: machine.Text("/proc/sys/kernel/random/boot_id")}
 	n.host.name = cmp.Or(o.name, strings.TrimLeft(notInName.ReplaceAllString(cli.HostName(), ""), "._-"), "host")
 	var err error
-	if n.interfaces, n.host.macs, err = findInterfaces(ctx, o.interfaces); err != nil {
+	if n.interfaces, n.host.macs, err = blockdev.FindInterfaces(ctx, o.interfaces); err != nil {
+		if known := (*cli.Error)(nil); errors.As(err, &known) {
+			known.Next += "\nA controller needs no SAN: --mode controller"
+		}
 		return nil, err
 	}
 	const macsMax = 8 // they have to fit into the node id
 	if len(n.host.macs) > macsMax {
 		return nil, cli.UsageError("--interface: at most %d", macsMax)
 	}
-	if n.transport, err = chooseTransport(o.transport, n.interfaces); err != nil {
+	if n.transport, err = blockdev.ChooseTransport(o.transport, n.interfaces); err != nil {
 		return nil, err
 	}
 	if n.state, err = filepath.Abs(o.state); err == nil {
@@ -51,9 +57,9 @@ func newNode(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 	if err != nil {
 		return nil, cli.Fail(cli.Failed, "Choose another --state-dir.", "%w", err)
 	}
-	if o.cgroup != "" && n.transport != overAoE {
+	if o.cgroup != "" && n.transport != blockdev.AoE {
 		if n.cgroup, err = filepath.Abs(o.cgroup); err == nil {
-			err = exists(filepath.Join(filepath.Dir(n.cgroup), "cgroup.controllers"))
+			_, err = os.Stat(filepath.Join(filepath.Dir(n.cgroup), "cgroup.controllers"))
 		}
 		if err == nil {
 			err = os.MkdirAll(n.cgroup, 0o755)
@@ -76,6 +82,7 @@ func (*node) NodeGetCapabilities(context.Context, *spec.NodeGetCapabilitiesReque
 	for _, t := range []spec.NodeServiceCapability_RPC_Type{
 		spec.NodeServiceCapability_RPC_STAGE_UNSTAGE_VOLUME, spec.NodeServiceCapability_RPC_GET_VOLUME_STATS,
 		spec.NodeServiceCapability_RPC_EXPAND_VOLUME, spec.NodeServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER,
+		spec.NodeServiceCapability_RPC_GET_VOLUME_HEALTH, volumeConditionCapability,
 	} {
 		out.Capabilities = append(out.Capabilities,
 			&spec.NodeServiceCapability{Type: &spec.NodeServiceCapability_Rpc{Rpc: &spec.NodeServiceCapability_RPC{Type: t}}})
@@ -95,42 +102,56 @@ func (n *node) at(volume, path string) (*session, error) {
 	path = filepath.Clean(path)
 	missing := status.Errorf(codes.NotFound, "volume %q is not at %s", volume, path)
 	for _, s := range all {
-		if _, published := s.Targets[path]; s.Boot != n.boot || !published && (!s.Staged || s.Staging != path) {
+		_, published := s.Targets[path]
+		// The kubelet names a block volume by a bind mount of its own.
+		bound := s.Block && blockdev.Number(path) != 0 && s.isDevice(path)
+		if s.Boot != n.boot || !published && !bound && (!s.Staged || s.Staging != path) {
 			continue
 		}
-		if s.Retired || !s.works() {
-			missing = status.Errorf(codes.FailedPrecondition, "%s has lost volume %q, because this host was fenced or the volume's server has died: "+
-				"restart what uses it", path, volume)
+		if s.Retired || !s.Works() {
+			missing = status.Errorf(codes.FailedPrecondition, "%s has lost volume %q, %s", path, volume, whyLost)
 			continue
 		}
 		m, err := mountAt(path)
 		if err != nil {
 			return nil, err
 		}
-		if s.Block && path == s.Staging || s.owns(m) {
+		if bound || s.Block && path == s.Staging || s.owns(m) {
 			return s, nil
 		}
 	}
 	return nil, missing
 }
 
-// NodeGetVolumeStats implements spec.NodeServer. It takes no lock, so that a call that waits for the cluster does not hold it up.
-func (n *node) NodeGetVolumeStats(_ context.Context, req *spec.NodeGetVolumeStatsRequest) (*spec.NodeGetVolumeStatsResponse, error) {
+// isDevice reports whether a device file is that of the session, or of its read-only view.
+func (s *session) isDevice(path string) bool {
+	number, device := blockdev.Number(path), s.Path()
+	return number == blockdev.Number(device) || number == blockdev.Number(blockdev.ReadOnlyView(device))
+}
+
+// NodeGetVolumeStats implements spec.NodeServer. It takes no lock, so that a call that waits for
+// the cluster does not delay it.
+func (n *node) NodeGetVolumeStats(ctx context.Context, req *spec.NodeGetVolumeStatsRequest) (
+	*spec.NodeGetVolumeStatsResponse, error) {
 	s, err := n.at(req.GetVolumeId(), req.GetVolumePath())
 	if err != nil {
 		return nil, err
 	}
-	if s.Block {
-		return &spec.NodeGetVolumeStatsResponse{Usage: []*spec.VolumeUsage{{Unit: spec.VolumeUsage_BYTES, Total: deviceBytes(s.device())}}}, nil
+	c := n.conditionOf(ctx, s)
+	stats := &spec.NodeGetVolumeStatsResponse{
+		Usage: []*spec.VolumeUsage{{Unit: spec.VolumeUsage_BYTES, Total: blockdev.Bytes(s.Path())}}}
+	if c.attachTo(stats); s.Block || c.reason != "" { // statfs could block
+		return stats, nil
 	}
 	var st unix.Statfs_t
 	if err := unix.Statfs(req.GetVolumePath(), &st); err != nil {
 		return nil, &os.PathError{Op: "statfs", Path: req.GetVolumePath(), Err: err}
 	}
-	return &spec.NodeGetVolumeStatsResponse{Usage: []*spec.VolumeUsage{
+	stats.Usage = []*spec.VolumeUsage{
 		{Unit: spec.VolumeUsage_BYTES, Total: int64(st.Blocks) * st.Bsize, Used: int64(st.Blocks-st.Bfree) * st.Bsize, Available: int64(st.Bavail) * st.Bsize},
 		{Unit: spec.VolumeUsage_INODES, Total: int64(st.Files), Used: int64(st.Files - st.Ffree), Available: int64(st.Ffree)},
-	}}, nil
+	}
+	return stats, nil
 }
 
 // NodeExpandVolume grows the device first, and then the file system if there is one.
@@ -144,14 +165,14 @@ func (n *node) NodeExpandVolume(ctx context.Context, req *spec.NodeExpandVolumeR
 	if err != nil {
 		return nil, err
 	}
-	size, err := n.ask(ctx, s.Address, s.Volume, nil)
+	size, err := n.ask(ctx, s, nil)
 	if err != nil {
 		return nil, err
 	}
 	if wanted := req.GetCapacityRange().GetRequiredBytes(); wanted > size {
 		return nil, status.Errorf(codes.OutOfRange, "%s has %d bytes, not %d: ControllerExpandVolume comes first", s.Address, size, wanted)
 	}
-	if err := s.resize(ctx, size); err != nil {
+	if err := s.Resize(ctx, size); err != nil {
 		return nil, err
 	}
 	if !s.Block {
@@ -162,7 +183,7 @@ func (n *node) NodeExpandVolume(ctx context.Context, req *spec.NodeExpandVolumeR
 		if !s.owns(m) || hasFailed(m, false) {
 			return nil, status.Errorf(codes.FailedPrecondition, "the file system of %s grows only while it is mounted for writing at %s", s.Address, s.Staging)
 		}
-		if err := growFileSystem(m.FSType, s.device(), s.Staging); err != nil {
+		if err := growFileSystem(m.FSType, s.Path(), s.Staging); err != nil {
 			return nil, err
 		}
 	}

@@ -96,6 +96,9 @@ func (p *parameters) match(v *report.VolumeStatus) error {
 	if p.layout.UnitBytes != 0 && p.layout.UnitBytes != v.UnitBytes {
 		return fmt.Errorf("%s has a unit of %d bytes, not %d", v.Address, v.UnitBytes, p.layout.UnitBytes)
 	}
+	if p.domain != "" && p.domain != v.Domain {
+		return fmt.Errorf("%s has the failure domain %s, not %s", v.Address, v.Domain, p.domain)
+	}
 	if p.thin != nil && *p.thin != v.Thin {
 		return fmt.Errorf("%s has thin=%t", v.Address, v.Thin)
 	}

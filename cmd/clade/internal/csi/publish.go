@@ -9,14 +9,13 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"github.com/moby/sys/mountinfo"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/blockdev"
 )
 
 // NodePublishVolume makes a staged volume appear at a target path. If the staged mount has died, it is made anew first: an orchestrator that
@@ -43,7 +42,7 @@ func (n *node) NodePublishVolume(ctx context.Context, req *spec.NodePublishVolum
 	if err != nil {
 		return nil, err
 	}
-	if s := n.current(all); s != nil && u.alone && s.works() {
+	if s := n.current(all); s != nil && u.alone && s.Works() {
 		if err := s.forgetUnmounted(); err != nil {
 			return nil, err
 		}
@@ -64,7 +63,7 @@ func (n *node) NodePublishVolume(ctx context.Context, req *spec.NodePublishVolum
 	if all[i].Kind != u.kind() {
 		return nil, status.Errorf(codes.FailedPrecondition, "volume %q is staged as %s, not as %s", volume, all[i].Kind, u.kind())
 	}
-	s, err := n.stage(ctx, all, &session{Volume: volume, Address: all[i].Address, Staging: staging}, &u)
+	s, err := n.stage(ctx, all, n.newSession(volume, all[i].Address, staging), &u)
 	if err != nil {
 		return nil, err
 	}
@@ -110,17 +109,17 @@ func (s *session) publish(target string, readOnly bool) error {
 
 // source returns what is bound to a target.
 func (s *session) source(readOnly bool) (string, error) {
-	device := s.device()
+	device := s.Path()
 	switch {
 	case !s.Block:
 		return s.Staging, nil
 	case !readOnly:
 		return device, nil
 	}
-	if view := readOnlyView(device); view != "" {
+	if view := blockdev.ReadOnlyView(device); view != "" {
 		return view, nil
 	}
-	return attachLoop(device, "--read-only")
+	return blockdev.AttachLoop(device, "--read-only")
 }
 
 // NodeUnpublishVolume unmounts a target and removes it. It needs no answer from the cluster.
@@ -178,7 +177,7 @@ func (n *node) unpublish(ctx context.Context, s *session, target string) error {
 		return err
 	}
 	if s.Boot == n.boot && s.owns(m) {
-		if err := unmount(m, s.Retired || !s.works()); err != nil {
+		if err := unmount(m, s.Retired || !s.Works()); err != nil {
 			return err
 		}
 	}
@@ -210,9 +209,8 @@ func (n *node) unmountStray(volume, path string) error {
 // mayBeOf judges a mount by its device. Only a loop device says which volume it has.
 func mayBeOf(m *mountinfo.Info, volume string) bool {
 	device := m.Source
-	if deviceNumber(m.Mountpoint) != 0 {
+	if blockdev.Number(m.Mountpoint) != 0 {
 		device = "/dev" + m.Root
 	}
-	return strings.HasPrefix(device, cli.Etherd) || nbdDevice.MatchString(device) ||
-		strings.Contains(attribute(device, "loop/backing_file"), "/"+fusePrefix+sessionPrefix(volume))
+	return blockdev.MayBelongTo(device, sessionPrefix(volume))
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"clade/cmd/clade/internal/blockdev"
 )
 
 // retire ends a session for good, and may be repeated. It writes nothing out: see quiesce.
@@ -41,7 +43,7 @@ func (s *session) stopIfUsed(ctx context.Context) error {
 	}
 	mounted := s.owns(m)
 	if mounted || len(s.Targets) > 0 {
-		if err := s.stopServer(ctx); err != nil {
+		if err := s.StopServer(ctx); err != nil {
 			return err
 		}
 	}
@@ -62,14 +64,14 @@ func (n *node) release(ctx context.Context, s *session) error {
 		clear(s.Targets)
 	} else if err := s.forgetUnmounted(); err != nil {
 		return err
-	} else if len(s.Targets) == 0 && (s.Transport != overAoE || !followed) {
-		if err := s.disconnect(ctx); err != nil {
+	} else if len(s.Targets) == 0 && (s.Transport != blockdev.AoE || !followed) {
+		if err := s.Disconnect(ctx); err != nil {
 			return err
 		}
 	}
-	driver := s.Transport == overAoE
-	repeats := driver && s.Boot == n.boot && aoeIsBusy(s.Address)
-	s.Closed = s.Closed || followed || !repeats && n.endUse(ctx, s.Address, driver && s.Boot != n.boot)
+	driver := s.Transport == blockdev.AoE
+	repeats := driver && s.Boot == n.boot && blockdev.AoEIsBusy(s.Address)
+	s.Closed = s.Closed || followed || !repeats && s.EndUse(ctx, driver && s.Boot != n.boot)
 	if s.Closed && !s.Staged && len(s.Targets) == 0 {
 		return s.remove()
 	}
@@ -104,7 +106,7 @@ func (n *node) sweep(ctx context.Context) {
 				continue
 			}
 			if unlock, _ := n.volumes.try(s.Volume); unlock != nil {
-				if err := n.sweepOne(ctx, s.dir); err != nil {
+				if err := n.sweepOne(ctx, s.Dir); err != nil {
 					n.log.Warn("a session that has ended was not cleaned up", "volume", s.Volume, "err", err)
 				}
 				unlock()
@@ -119,7 +121,7 @@ func (n *node) sweep(ctx context.Context) {
 }
 
 func (n *node) hasEnded(s *session) bool {
-	return s.Boot != n.boot || !s.Closed && (s.Retired || s.Transport != overAoE && !s.serverRuns())
+	return s.Boot != n.boot || !s.Closed && (s.Retired || s.Transport != blockdev.AoE && !s.ServerRuns())
 }
 
 func (n *node) sweepOne(ctx context.Context, dir string) error {
@@ -127,17 +129,16 @@ func (n *node) sweepOne(ctx context.Context, dir string) error {
 	if err != nil || !n.hasEnded(s) { // a call was quicker
 		return nil
 	}
-	if s.Boot != n.boot {
+	if s.Interfaces = n.interfaces; s.Boot != n.boot {
 		s.Staged = false
 	}
 	if s.Retired || s.Boot != n.boot {
 		return n.retire(ctx, s)
 	}
 	// The dead mounts stay until a call comes: in their place a program would find an empty directory, and write into it.
-	if s.Closed = n.endUse(ctx, s.Address, false); s.Closed {
-		said := text(s.path(logFile))
+	if s.Closed = s.EndUse(ctx, false); s.Closed {
 		n.log.Warn("a volume's server has ended: its mounts fail until the volume is published again", "volume", s.Volume,
-			"address", s.Address, "log", said[max(0, len(said)-300):])
+			"address", s.Address, "log", s.LogTail(300))
 	}
 	return s.save()
 }

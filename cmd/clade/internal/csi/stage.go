@@ -15,8 +15,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"clade/aoe/initiator"
+	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/machine"
 )
 
 // addressKey is the key of a volume's address, as in e7.1, in the contexts that the controller hands to nodes.
@@ -55,11 +56,11 @@ func (n *node) NodeStageVolume(ctx context.Context, req *spec.NodeStageVolumeReq
 	}
 	at, err := cli.ParseAddress(req.GetPublishContext()[addressKey])
 	if err != nil {
-		if at, err = n.locate(ctx, volume); err != nil {
+		if at, err = blockdev.Locate(ctx, n.interfaces, volume); err != nil {
 			return nil, err
 		}
 	}
-	if _, err := n.stage(ctx, all, &session{Volume: volume, Address: at, Staging: staging}, &u); err != nil {
+	if _, err := n.stage(ctx, all, n.newSession(volume, at, staging), &u); err != nil {
 		return nil, err
 	}
 	return &spec.NodeStageVolumeResponse{}, nil
@@ -75,7 +76,7 @@ func (n *node) current(all []*session) *session {
 
 // stage returns a session that works, with its file system mounted. all are the volume's sessions; next has what a new one needs.
 func (n *node) stage(ctx context.Context, all []*session, next *session, u *use) (*session, error) {
-	if _, err := n.ask(ctx, next.Address, next.Volume, nil); err != nil {
+	if _, err := n.ask(ctx, next, nil); err != nil {
 		return nil, err
 	}
 	// What was begun is finished, or taken back, also if the caller stops waiting: its next call then finds the volume ready.
@@ -115,11 +116,12 @@ func (n *node) stage(ctx context.Context, all []*session, next *session, u *use)
 
 // reusable reports whether a session can serve a request. That something is mounted does not say so: the mount may be dead.
 func (n *node) reusable(ctx context.Context, s *session, staging string, u *use) (bool, error) {
-	if !s.Staged || !s.works() {
+	if !s.Staged || !s.Works() {
 		return false, nil
 	}
-	if err := tryRead(ctx, s.device()); err != nil {
-		if await(ctx, 5*time.Second, func() bool { return !s.works() }) { // the server of a fenced host takes a moment to end
+	if err := tryRead(ctx, s.Path()); err != nil {
+		// The server of a fenced host takes a moment to exit.
+		if machine.Await(ctx, 5*time.Second, func() bool { return !s.Works() }) {
 			return false, nil
 		}
 		return false, err
@@ -149,7 +151,8 @@ func (n *node) begin(ctx context.Context, all []*session, s *session, u *use) er
 	}
 	for _, o := range others {
 		// The driver has one device for an address, so what still holds it would get at this volume.
-		if o.Transport == overAoE && o.Address == s.Address && o.Boot == n.boot && (!o.Retired || len(o.Targets) > 0) {
+		if o.Transport == blockdev.AoE && o.Address == s.Address && o.Boot == n.boot &&
+			(!o.Retired || len(o.Targets) > 0) {
 			return status.Errorf(codes.FailedPrecondition, "%s%s still belongs to an earlier use of volume %q: unpublish and unstage that first (%s %v)",
 				cli.Etherd, s.Address, o.Volume, o.Staging, slices.Sorted(maps.Keys(o.Targets)))
 		}
@@ -159,18 +162,11 @@ func (n *node) begin(ctx context.Context, all []*session, s *session, u *use) er
 	if err := n.create(s); err != nil {
 		return err
 	}
-	size, err := n.ask(ctx, s.Address, s.Volume, func(ctx context.Context, c *initiator.Client) error {
-		if err := c.EndUse(ctx); err != nil { // the cluster ignores a host that has not closed the slot's former volume
-			return err
-		}
-		// A host that is not attached is refused here. Otherwise the cluster counts the volume as open until endUse, since the client does not close
-		// after a flush. The AoE driver's own count would not do: it ends whenever no program has the device open, and with each revalidation.
-		return c.Flush(ctx)
-	})
-	if err == nil && s.Transport == overAoE {
-		err = s.connectAoE(ctx, size)
+	size, err := n.ask(ctx, s, blockdev.Open)
+	if err == nil && s.Transport == blockdev.AoE {
+		err = s.ConnectAoE(ctx, size)
 	} else if err == nil {
-		err = n.startServer(ctx, s)
+		err = s.StartServer(ctx, "csi", "server", s.Dir, n.cgroup)
 	}
 	if err != nil {
 		return n.giveUp(ctx, s, err)
@@ -209,8 +205,8 @@ func (n *node) prepare(ctx context.Context, s *session, u *use) error {
 
 // owns reports whether a mount is of the session's device.
 func (s *session) owns(m *mountinfo.Info) bool {
-	device := s.device()
-	return isOn(m, device) || m != nil && s.Block && isOn(m, readOnlyView(device))
+	device := s.Path()
+	return isOn(m, device) || m != nil && s.Block && isOn(m, blockdev.ReadOnlyView(device))
 }
 
 // NodeUnstageVolume unmounts a volume and gives its device back.
@@ -235,7 +231,7 @@ func (n *node) NodeUnstageVolume(ctx context.Context, req *spec.NodeUnstageVolum
 		if s.Staging != staging {
 			continue
 		}
-		if s == n.current(all) && s.works() {
+		if s == n.current(all) && s.Works() {
 			if err := n.quiesce(s); err != nil {
 				return nil, err
 			}
@@ -261,7 +257,7 @@ func (n *node) quiesce(s *session) error {
 	if err != nil {
 		return err
 	}
-	cached := s.device()
+	cached := s.Path()
 	if s.owns(m) {
 		cached = s.Staging
 	}

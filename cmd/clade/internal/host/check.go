@@ -77,7 +77,7 @@ func judgeHost(s *hostState, asked, unused []string, answers []*hostAnswer) (out
 func (s *hostState) judgeOptions(add func(do, what string, args ...any)) {
 	const setup = "clade host setup"
 	if !s.available {
-		add("clade initiator nbd --help", "This kernel has no AoE driver. Volumes can be served to programs, and mounted, over NBD instead.")
+		add("clade host connect --help", "This kernel has no AoE driver. Connect volumes over NBD instead.")
 		return
 	}
 	if s.loaded == nil {

@@ -52,7 +52,7 @@ func newCommand(h *hostOptions) *cobra.Command {
 	f.StringVar(&h.root, "root", "/", "work on the system below this directory, such as the image of another host")
 	setup, check := h.setupCommand(), h.checkCommand()
 	check.Flags().BoolVar(&o.JSON, "json", false, "print the result as JSON")
-	cmd.AddCommand(setup, check)
+	cmd.AddCommand(h.connectCommand(), h.disconnectCommand(), h.devicesCommand(), h.serverCommand(), setup, check)
 	cmd.AddCommand(ctl.HostCommands()...)
 	return cmd
 }

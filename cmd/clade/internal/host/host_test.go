@@ -303,7 +303,7 @@ func TestHostCheck(t *testing.T) {
 			"/proc/411/fd/5": "-> /dev/etherd/e7.9"}, []string{"a"}, nil,
 			[]string{"waits for it: pvcreate (process 411)", "clade status"}},
 		{"no driver", map[string]string{aoeParameters + "/aoe_deadsecs": "-", aoeParameters + "/aoe_iflist": "-"}, []string{"a"}, nil,
-			[]string{"no AoE driver", "clade initiator nbd"}},
+			[]string{"no AoE driver", "clade host connect"}},
 		{"another volume in the slot", nil, []string{"new"}, nil,
 			[]string{"aoe-Clade_a", "umount /srv; udevadm trigger --action=change --sysname-match='etherd!e7.1*'"}},
 		{"no cable", map[string]string{"/sys/class/net/san/operstate": "down"}, []string{"a"}, nil,

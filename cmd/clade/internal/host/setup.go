@@ -144,7 +144,7 @@ func (h *hostOptions) setUp(cmd *cobra.Command) error {
 
 // noDriver is the end of a setup for a driver that the kernel does not have.
 func noDriver() error {
-	return cli.Fail(cli.Refused, "Volumes can be served to programs, and mounted, over NBD instead: clade initiator nbd --help",
+	return cli.Fail(cli.Refused, "Connect volumes over NBD instead: clade host connect --help",
 		"this host's kernel has no AoE driver")
 }
 

@@ -1,0 +1,50 @@
+//go:build linux
+
+package csi
+
+import (
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"clade/cmd/clade/internal/blockdev"
+)
+
+// readHead reads the first block of a device, bypassing the page cache.
+func readHead(device string) ([]byte, error) {
+	f, err := os.OpenFile(device, os.O_RDONLY|unix.O_DIRECT, 0)
+	if err != nil {
+		return nil, err
+	}
+	// Direct I/O needs an aligned buffer.
+	buf, err := unix.Mmap(-1, 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	_, err = f.ReadAt(buf, 0)
+	head := append([]byte(nil), buf...)
+	return head, errors.Join(err, f.Close(), unix.Munmap(buf))
+}
+
+// tryRead finds out whether a device really reaches its volume. The kernel's AoE driver lets a
+// fenced host wait, and such a read cannot be canceled.
+func tryRead(ctx context.Context, device string) error {
+	done := make(chan error, 1)
+	go func() {
+		_, err := readHead(device)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(blockdev.AnswerMax):
+	case <-ctx.Done():
+	}
+	return status.Errorf(codes.Unavailable,
+		"a read of %s gets no answer: is the volume published to this node? See: clade host check", device)
+}

@@ -1,0 +1,233 @@
+//go:build linux
+
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"clade/aoe/initiator"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/blockdev"
+	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/machine"
+)
+
+// runDir has a directory for each connected volume.
+const runDir = "/run/clade-host"
+
+// deviceDir returns the directory of a volume's device. Network namespaces share runDir, but each
+// may be on a different SAN.
+func deviceDir(address string) string {
+	var namespace unix.Stat_t
+	_ = unix.Stat("/proc/self/ns/net", &namespace) // without namespaces there is only one
+	return filepath.Join(runDir, fmt.Sprintf("%s@%010d", address, namespace.Ino))
+}
+
+// exclusively runs a change while no other connect or disconnect works on the same address.
+func exclusively(at cli.Address, change func() error) error {
+	if err := os.MkdirAll(runDir, 0o700); err != nil {
+		return err
+	}
+	lock, err := os.Create(filepath.Join(runDir, at.String()+".lock"))
+	if err != nil {
+		return err
+	}
+	if err = unix.Flock(int(lock.Fd()), unix.LOCK_EX); err == nil {
+		err = change()
+	}
+	return errors.Join(err, lock.Close())
+}
+
+// onThisHost refuses what connect, disconnect and devices cannot do.
+func (h *hostOptions) onThisHost(*cobra.Command, []string) error {
+	if !h.running() {
+		return cli.UsageError("--root belongs to 'host setup' and 'host check'")
+	}
+	if os.Geteuid() != 0 {
+		return cli.Fail(cli.Failed, "Try: sudo", "this command needs root")
+	}
+	return nil
+}
+
+// connectOptions are the flags of connect.
+type connectOptions struct {
+	*hostOptions
+	transport  string
+	persistent bool
+	timeout    time.Duration
+}
+
+func (h *hostOptions) connectCommand() *cobra.Command {
+	o := &connectOptions{hostOptions: h}
+	cmd := &cobra.Command{
+		Use:   "connect VOLUME",
+		Short: connectShort,
+		Long: `Connect a volume to a block device of this host, and print the device. VOLUME is an
+address such as e7.1, or a serial number. Connecting it again prints the same device.
+
+The first transport that the host supports is used: the kernel's AoE driver (aoe), its
+NBD driver (nbd), or FUSE with a loop device (nbdfuse). The device grows with the
+volume. Thin volumes support discard with nbd and nbdfuse.
+
+With --persistent, a systemd service connects the volume at every boot as
+/dev/clade/ADDRESS, and waits if the cluster is not up yet. In /etc/fstab, write:
+
+  /dev/clade/e7.1 /srv ext4 _netdev,nofail,x-systemd.device-timeout=infinity 0 0`,
+		Example: "  mkfs.ext4 $(clade host connect -i eth1 e7.1)\n  clade host connect -i eth1 e7.1 --persistent",
+		Args:    cli.ExactArgs(1),
+		PreRunE: h.onThisHost,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			d, err := o.connect(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			row := describe(d)
+			if h.JSON {
+				return cli.PrintJSON(cmd.OutOrStdout(), row)
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), row.name())
+			return err
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.transport, "transport", "auto", "aoe, nbd, nbdfuse, or auto for the first that works here")
+	f.BoolVar(&o.persistent, "persistent", false, "connect the volume at every boot, too (needs systemd)")
+	f.DurationVar(&o.timeout, "timeout", 10*time.Second, "fail if the volume does not answer for this long")
+	f.BoolVar(&h.JSON, "json", false, "print the result as JSON")
+	return cli.ExitByCode(cmd)
+}
+
+func (o *connectOptions) connect(ctx context.Context, volume string) (*blockdev.Device, error) {
+	if err := blockdev.CheckTransport(o.transport); err != nil {
+		return nil, err
+	}
+	if o.timeout <= 0 {
+		return nil, cli.UsageError("--timeout %s: choose more than 0", o.timeout)
+	}
+	if o.persistent && !machine.HasSystemd() {
+		return nil, cli.Fail(cli.Failed, "Run the command without --persistent, at each boot.",
+			"--persistent needs systemd, and the host's own network namespace")
+	}
+	d, err := o.identify(ctx, volume)
+	if err != nil {
+		return nil, err
+	}
+	return d, exclusively(d.Address, func() error {
+		old, err := blockdev.Load(d.Dir)
+		if err == nil {
+			err = o.replace(ctx, old, d)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if !d.Works() {
+			if err := o.start(ctx, d); err != nil {
+				return err
+			}
+		}
+		if o.persistent {
+			return persist(d)
+		}
+		return nil
+	})
+}
+
+// identify finds the volume that an argument names.
+func (o *connectOptions) identify(ctx context.Context, volume string) (*blockdev.Device, error) {
+	interfaces, _, err := blockdev.FindInterfaces(ctx, o.Interfaces)
+	if err != nil {
+		return nil, err
+	}
+	at, err := cli.ParseAddress(volume)
+	if err != nil {
+		if at, err = blockdev.Locate(ctx, interfaces, volume); refusal.CodeOf(err) == refusal.NotFound {
+			return nil, cli.Refuse(refusal.NotFound,
+				"Give the volume's address, as in e7.1: hosts do not see volume names. See: clade initiator discover",
+				"%w", err)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	d := &blockdev.Device{Dir: deviceDir(at.String()), Address: at, Interfaces: interfaces, Standalone: true}
+	_, err = d.Ask(ctx, o.timeout, nil)
+	return d, err
+}
+
+// replace lets d continue an earlier connection of its address, or removes that connection.
+func (o *connectOptions) replace(ctx context.Context, old, d *blockdev.Device) error {
+	disconnect := "First disconnect it: " + refusal.Command("host", "disconnect", old.Address)
+	switch {
+	case old.Volume != d.Volume && (old.ServerRuns() || isPersistent(old.Address)):
+		return cli.Refuse(refusal.Exists, disconnect,
+			"%s is connected as the volume with the serial number %q, which it no longer is", old.Address, old.Volume)
+	case old.Volume != d.Volume || !old.Works() && !old.Resumable():
+		if err := o.open(ctx, d); err != nil { // first, or a refusal would cost the service
+			return err
+		}
+		o.persistent = o.persistent || isPersistent(old.Address)
+		return remove(ctx, old)
+	case o.transport != "auto" && o.transport != string(old.Transport):
+		return cli.Refuse(refusal.Exists, disconnect,
+			"%s is connected with the transport %s", old.Address, old.Transport)
+	}
+	*d = *old
+	return nil
+}
+
+// open checks that the volume admits this host.
+func (o *connectOptions) open(ctx context.Context, d *blockdev.Device) error {
+	_, err := d.Ask(ctx, o.timeout, blockdev.Open)
+	if errors.Is(err, initiator.ErrReserved) {
+		return cli.Fail(cli.Refused, "On a node, see: clade volume attach --help",
+			"%s refuses this host: it is not attached, or another host has reserved the volume", d.Address)
+	}
+	return err
+}
+
+// start starts the server, and waits for the device.
+func (o *connectOptions) start(ctx context.Context, d *blockdev.Device) (err error) {
+	resumes := d.Transport != ""
+	if !resumes {
+		if d.Transport, err = blockdev.ChooseTransport(o.transport, d.Interfaces); err != nil {
+			return err
+		}
+		if err := o.open(ctx, d); err != nil {
+			return err
+		}
+		if err := save(d); err != nil {
+			return err
+		}
+	}
+	args := []string{"host", "server", d.Address.String(), "--serial=" + d.Volume, "--transport=" + o.transport}
+	interfaces := o.Interfaces // a MAC or an IP prefix survives the renaming of an interface
+	if len(interfaces) == 0 {
+		interfaces = d.Interfaces
+	}
+	args = append(args, "--interface="+strings.Join(interfaces, ","))
+	if machine.HasSystemd() {
+		err = startService(ctx, d, args)
+	} else {
+		err = d.StartServer(ctx, args...)
+	}
+	if err != nil && !resumes {
+		err = errors.Join(err, remove(ctx, d))
+	}
+	return err
+}
+
+func save(d *blockdev.Device) error {
+	if err := os.MkdirAll(d.Dir, 0o700); err != nil {
+		return err
+	}
+	return blockdev.WriteJSON(filepath.Join(d.Dir, blockdev.StateFile), d)
+}

@@ -1,0 +1,142 @@
+package csi
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"clade/integration/lab"
+)
+
+// connector runs 'clade host' in a lab's host namespace. It shares its code with the plugin.
+type connector struct{ *site }
+
+func (c connector) try(args string) (string, error) {
+	return shell(c.t, fmt.Sprintf("nsenter --net=/run/netns/%s %s host %s", c.lab.InitiatorNamespace(), c.binary, args))
+}
+
+func (c connector) run(code int, args string) string {
+	c.t.Helper()
+	out, err := c.try(args)
+	got := 0
+	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
+		got = exit.ExitCode()
+	}
+	if got != code {
+		c.t.Fatalf("clade host %s: exit code %d, want %d\n%s", args, got, code, out)
+	}
+	return strings.Join(strings.Fields(out), " ")
+}
+
+func (c connector) sh(script string) string {
+	c.t.Helper()
+	out, err := shell(c.t, script)
+	if err != nil {
+		c.t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	return out
+}
+
+func (c connector) state() string {
+	c.t.Helper()
+	var rows []struct{ State, Transport string }
+	must(c.t, json.Unmarshal([]byte(c.run(0, "devices --json")), &rows))
+	if len(rows) == 0 {
+		return "none"
+	}
+	return rows[0].Transport + " " + rows[0].State
+}
+
+// killServers kills the servers of the volume with a serial number, and returns their number.
+func killServers(serial string) (n int) {
+	lines, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	for _, path := range lines {
+		line, _ := os.ReadFile(path)
+		if strings.HasPrefix(string(line), "clade\x00host\x00server\x00e7.1\x00--serial="+serial+"\x00") {
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
+			syscall.Kill(pid, syscall.SIGKILL)
+			n++
+		}
+	}
+	return n
+}
+
+func TestHostConnect(t *testing.T) {
+	t.Parallel()
+	c := connector{newSite(t)}
+	serial, dir := filepath.Base(c.dir), filepath.Join(c.dir, "mnt")
+	c.clade("volume", "create", "--slot", "1", "--size", "32MiB", "--thin", "--serial", serial)
+	const connect = "connect -i san0 --transport nbdfuse "
+	says := func(out, want string) {
+		t.Helper()
+		if !strings.Contains(out, want) {
+			t.Fatalf("want %q in: %s", want, out)
+		}
+	}
+	says(c.run(3, connect+"e7.9 --timeout 300ms"), "does not answer")
+	says(c.run(2, "connect -i san0 --transport iscsi e7.1"), "choose aoe")
+	says(c.run(1, connect+"e7.1 --persistent"), "needs systemd")
+	says(c.run(6, "disconnect e7.1"), "not connected")
+
+	device := c.run(0, connect+"e7.1")
+	t.Cleanup(func() {
+		syscall.Unmount(dir, syscall.MNT_DETACH)
+		c.try("disconnect e7.1")
+		killServers(serial)
+	})
+	if again := c.run(0, connect+serial); again != device || c.state() != "nbdfuse connected" {
+		t.Fatalf("connected as %s, then as %s: %s", device, again, c.state())
+	}
+
+	t.Log("discard")
+	allocated := func() uint64 { return c.status(serial).Room.UsedBytes }
+	c.sh("yes | dd of=" + device + " bs=1M count=8 iflag=fullblock oflag=direct")
+	eventually(t, "the data is allocated", func() bool { return allocated() >= 8*mib })
+	c.sh("blkdiscard " + device)
+	eventually(t, "the space is free", func() bool { return allocated() < 4*mib })
+
+	t.Log("growth under a mount")
+	c.sh(fmt.Sprintf("mkfs.ext4 -q %[1]s; mkdir %[2]s; mount %[1]s %[2]s", device, dir))
+	c.sh(fmt.Sprintf("echo kept > %[1]s/file; sync %[1]s/file", dir))
+	says(c.run(8, "disconnect e7.1"), "is mounted at "+dir)
+	says(c.run(0, "devices"), dir)
+	c.clade("volume", "grow", "e7.1", "--size", "64MiB")
+	eventually(t, "the device has grown", func() bool {
+		return c.sh("blockdev --getsize64 "+device) == fmt.Sprint(64*mib)
+	})
+
+	t.Log("a killed server")
+	eventually(t, "the server has died", func() bool {
+		return killServers(serial) == 0 &&
+			c.state() == "nbdfuse failed"
+	})
+	says(c.run(8, connect+"e7.1"), "Unmount it first")
+	c.sh("umount " + dir)
+	device = c.run(0, connect+"e7.1")
+	says(c.sh(fmt.Sprintf("mount %s %s; cat %[2]s/file; umount %[2]s", device, dir)), "kept")
+
+	t.Log("a fence")
+	c.clade("host", "add", "other", "--mac", "02:00:00:00:02:01")
+	c.clade("volume", "attach", "e7.1", "other", "--force")
+	eventually(t, "the device has failed", func() bool { return c.state() == "nbdfuse failed" })
+	says(c.run(4, connect+"e7.1"), "refuses this host")
+	c.clade("volume", "create", "--slot", "2", "--size", "16MiB")
+	c.run(0, "disconnect "+device)
+
+	t.Log("an outage")
+	device = c.run(0, connect+"e7.2")
+	t.Cleanup(func() {
+		c.try("disconnect e7.2")
+	})
+	must(t, c.lab.Do(lab.FaultKillAll, lab.AllNodes))
+	says(c.state(), "unreachable")
+	c.run(0, "disconnect e7.2")
+	says(c.state(), "none")
+}

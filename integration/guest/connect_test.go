@@ -1,0 +1,100 @@
+package guest
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"clade/integration/lab"
+)
+
+// TestHostConnectPersistent follows a volume on a Debian host without the aoe module, from
+// 'clade host connect --persistent' to 'clade host disconnect'.
+func TestHostConnectPersistent(t *testing.T) {
+	if !*debian {
+		t.Skip("takes ten minutes: -guest.debian")
+	}
+	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: 64 << 20, Slots: 1})
+	clade := func(args string) {
+		t.Helper()
+		_, err := s.lab.Run(within(t, 5*time.Minute), 0, append(strings.Fields(args), "--dir", s.lab.DataDir("n1")))
+		must(t, err)
+	}
+	clade("volume create --slot 2 --size 128MiB --thin")
+	clade("volume create --slot 3 --size 32MiB")
+	i := s.install()
+	i.on()
+	t.Cleanup(func() {
+		if t.Failed() && i.m != nil {
+			const evidence = "clade host devices; journalctl -n 60 -u 'clade-volume-*'; dmesg | tail -n 30"
+			out, _ := i.m.Run(within(t, time.Minute), evidence)
+			t.Log(out)
+		}
+	})
+	i.sh(`set -e
+[ $(clade host connect -i eth0 e7.3 --persistent) = /dev/clade/e7.3 ]; clade host devices | grep 'aoe.*connected'
+[ $(readlink -f /dev/clade/e7.3) = /dev/etherd/e7.3 ]`)
+	clade("volume grow e7.3 --size 48MiB")
+	i.eventually(2*time.Minute, "[ $(blockdev --getsize64 /dev/clade/e7.3) = 50331648 ]")
+	i.sh(`set -e
+clade host disconnect e7.3; rmmod aoe; echo 'install aoe /bin/false' > /etc/modprobe.d/no-aoe.conf
+clade host connect -i eth0 e7.1 | grep /dev/nbd; clade host connect -i eth0 e7.2
+[ $(clade host connect -i eth0 e7.2 --persistent) = /dev/clade/e7.2 ]
+mkfs.ext4 -q /dev/clade/e7.2; mkdir -p /srv
+echo '/dev/clade/e7.2 /srv ext4 _netdev,nofail,x-systemd.device-timeout=infinity 0 0' >> /etc/fstab
+systemctl daemon-reload; mount /srv; echo unsynced > /srv/file; clade host devices
+if clade host disconnect e7.2; then exit 1; fi`)
+
+	t.Log("a reboot while the cluster is down")
+	i.off()
+	i.shelf(false)
+	i.on()
+	i.sh("clade host devices | grep 'e7.2.*waiting' && ! clade host devices | grep e7.1")
+	i.shelf(true)
+	i.eventually(5*time.Minute, "grep -q unsynced /srv/file")
+
+	ctx := within(t, 30*time.Minute)
+	must(t, i.m.Start(ctx, Load{Name: "files", Kind: "files", Path: "/srv/files", Bytes: 16 << 20, Seed: 7}))
+	progresses := func() {
+		t.Helper()
+		i.sh("dd if=/dev/urandom of=/srv/probe bs=64k count=64 conv=fsync")
+		first, err := i.m.Take(ctx, "files")
+		must(t, err)
+		for m := first; m.Operations < first.Operations+5; time.Sleep(200 * time.Millisecond) {
+			m, err = i.m.Take(ctx, "files")
+			must(t, err)
+			if errs := append(first.Errors, m.Errors...); len(errs) > 0 {
+				t.Fatal(errs)
+			}
+		}
+	}
+	for _, fault := range []string{"kill -s KILL", "kill -s KILL", "restart"} {
+		progresses()
+		i.sh("systemctl " + fault + " clade-volume-e7.2")
+	}
+	progresses()
+
+	t.Log("an outage that is longer than the kernel's request timeout")
+	i.shelf(false)
+	time.Sleep(45 * time.Second)
+	i.shelf(true)
+	progresses()
+
+	clade("volume grow e7.2 --size 256MiB")
+	i.eventually(2*time.Minute, "[ $(blockdev --getsize64 /dev/clade/e7.2) = 268435456 ]")
+	i.sh("resize2fs /dev/clade/e7.2 && fstrim -v /srv")
+	m, err := i.m.Stop(ctx, "files")
+	if must(t, err); len(m.Errors) > 0 {
+		t.Error(m.Errors)
+	}
+	i.sh("! dmesg | grep 'I/O error' && umount /srv && e2fsck -fn /dev/clade/e7.2 && mount /srv")
+
+	t.Log("a fence")
+	clade("host add other --mac 02:00:00:00:02:01")
+	clade("volume attach e7.2 other --force")
+	i.eventually(2*time.Minute, "clade host devices | grep 'e7.2.*failed'")
+	i.sh(`set -e
+if dd if=/dev/zero of=/srv/late bs=4k count=1 conv=fsync; then exit 1; fi
+umount /srv; clade host disconnect e7.2; clade host devices | grep 'No volume'
+[ ! -e /dev/clade/e7.2 ]; ! ls /etc/systemd/system/clade-volume-* /sys/block/nbd*/pid`)
+}
