@@ -3,10 +3,14 @@
 package csi
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -99,4 +103,42 @@ func TestManifestsFitTheProgram(t *testing.T) {
 		return out
 	}
 	accepts(t, all(`(?m)^ +"(csi|--.*)",$`), append(all(`"/[^:"]+:(/[^:"]+)`), all(`mount_dir += "(.*)"`)...))
+}
+
+// The checksum lets this test notice an outdated manifest without Helm.
+func TestTheManifestIsGeneratedFromTheChart(t *testing.T) {
+	var files []string
+	err := fs.WalkDir(os.DirFS("../../package/csi"), "chart", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			files = append(files, path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	sum := sha256.New()
+	for _, name := range slices.Sorted(slices.Values(files)) {
+		sum.Write([]byte(example(t, name)))
+	}
+	if !strings.Contains(example(t, "kubernetes.yaml"), fmt.Sprintf("checksum %x.", sum.Sum(nil)[:8])) {
+		t.Error("the chart has changed: make manifest")
+	}
+}
+
+func TestDeploymentsRecoverAutomatically(t *testing.T) {
+	for file, wanted := range map[string]map[string]int{
+		"kubernetes.yaml": {
+			`[clade, csi, ping, "unix:///csi/csi.sock"]`: 2, "requiredDuringScheduling": 1, "maxSurge: 0": 1,
+			"kind: VolumeSnapshotClass": 1, "--extra-create-metadata": 1,
+		},
+		"clade-csi.nomad.hcl": {`mode = "delay"`: 1, "health_timeout =": 1},
+	} {
+		text := strings.Join(strings.Fields(example(t, file)), " ")
+		for words, n := range wanted {
+			if got := strings.Count(text, words); got != n {
+				t.Errorf("%s has %q %d times, want %d", file, words, got, n)
+			}
+		}
+	}
 }

@@ -19,6 +19,14 @@ job "clade-csi" {
   priority = 90
 
   group "plugin" {
+    # The plugin is not ready until Clade is up, which may be long after the clients have started.
+    restart {
+      mode     = "delay"
+      attempts = 10
+      interval = "5m"
+      delay    = "15s"
+    }
+
     task "clade" {
       driver = "docker"
 
@@ -45,9 +53,10 @@ job "clade-csi" {
       }
 
       csi_plugin {
-        id        = "clade"
-        type      = "monolith"
-        mount_dir = "/csi"
+        id             = "clade"
+        type           = "monolith"
+        mount_dir      = "/csi"
+        health_timeout = "10m"
       }
 
       env {

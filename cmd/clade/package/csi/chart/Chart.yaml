@@ -1,0 +1,7 @@
+apiVersion: v2
+name: clade-csi
+description: The CSI driver for Clade, a clustered ATA-over-Ethernet target
+type: application
+version: 0.9.0
+appVersion: 0.9.0
+kubeVersion: ">=1.31.0-0"

@@ -1,0 +1,32 @@
+{{- range .Values.storageClasses }}
+---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata:
+  name: {{ .name }}
+  {{- if .default }}
+  annotations:
+    storageclass.kubernetes.io/is-default-class: "true"
+  {{- end }}
+provisioner: {{ $.Values.driverName }}
+allowVolumeExpansion: true
+reclaimPolicy: {{ .reclaimPolicy | default "Delete" }}
+volumeBindingMode: {{ .volumeBindingMode | default "Immediate" }}
+{{- with .parameters }}
+parameters:
+  {{- range $key, $value := . }}
+  {{ $key }}: {{ quote $value }}
+  {{- end }}
+{{- end }}
+{{- end }}
+{{- $offline := not (lookup "v1" "Namespace" "" "kube-system") }}
+{{- if and .Values.volumeSnapshotClass.create (or $offline (.Capabilities.APIVersions.Has "snapshot.storage.k8s.io/v1")) }}
+---
+# Kubernetes rejects this class, and nothing else, if the snapshot CRDs are not installed.
+apiVersion: snapshot.storage.k8s.io/v1
+kind: VolumeSnapshotClass
+metadata:
+  name: {{ .Values.volumeSnapshotClass.name }}
+driver: {{ .Values.driverName }}
+deletionPolicy: {{ .Values.volumeSnapshotClass.deletionPolicy }}
+{{- end }}

@@ -1,0 +1,66 @@
+# The replicas run on different hosts: a lost host's volumes are detached only while a controller runs.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: controller
+  namespace: {{ .Release.Namespace }}
+spec:
+  replicas: {{ .Values.controller.replicas }}
+  strategy:
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1} # there may be no host for an additional replica
+  selector:
+    matchLabels: {app: clade-csi-controller}
+  template:
+    metadata:
+      labels: {app: clade-csi-controller}
+      annotations:
+        checksum/config: {{ include "clade.config" . | sha256sum }}
+    spec:
+      serviceAccountName: controller
+      priorityClassName: system-cluster-critical
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app: clade-csi-controller}
+      {{- include "clade.scheduling" (list .Values .Values.controller) | nindent 6 }}
+      containers:
+        - name: clade
+          {{- include "clade.container" . | nindent 10 }}
+          args: [csi, --mode=controller, --endpoint=unix:///csi/csi.sock, --driver-name={{ .Values.driverName }}]
+          env:
+            - name: CLADE_API
+              valueFrom:
+                configMapKeyRef: {name: clade, key: api}
+            - name: CLADE_TOKEN_FILE
+              value: /etc/clade/token
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+            - {name: token, mountPath: /etc/clade, readOnly: true}
+        - name: provisioner
+          image: {{ .Values.sidecars.provisioner }}
+          args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=5m, --extra-create-metadata]
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+        - name: attacher
+          image: {{ .Values.sidecars.attacher }}
+          args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=2m, --retry-interval-max=30s]
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+        - name: resizer
+          image: {{ .Values.sidecars.resizer }}
+          args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=2m, --handle-volume-inuse-error=false]
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+        # It has nothing to do, and says so in its log, unless the cluster has the snapshot controller and its resource definitions.
+        - name: snapshotter
+          image: {{ .Values.sidecars.snapshotter }}
+          args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=2m]
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+      volumes:
+        - name: socket
+          emptyDir: {}
+        - name: token
+          secret: {secretName: {{ .Values.tokenSecret }} }

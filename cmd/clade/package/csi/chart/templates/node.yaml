@@ -1,0 +1,68 @@
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: node
+  namespace: {{ .Release.Namespace }}
+spec:
+  selector:
+    matchLabels: {app: clade-csi-node}
+  template:
+    metadata:
+      labels: {app: clade-csi-node}
+      annotations:
+        checksum/config: {{ include "clade.config" . | sha256sum }}
+    spec:
+      automountServiceAccountToken: false
+      priorityClassName: system-node-critical
+      hostNetwork: true # the SAN
+      hostPID: true # with --cgroup, this lets NBD servers outlive the pod
+      {{- include "clade.scheduling" (list .Values .Values.node) | nindent 6 }}
+      containers:
+        - name: clade
+          {{- include "clade.container" . | nindent 10 }}
+          args:
+            - csi
+            - --mode=node
+            - --endpoint=unix:///csi/csi.sock
+            - --driver-name={{ .Values.driverName }}
+            - --transport={{ .Values.transport }}
+            - --node-id=$(NODE_NAME)
+            - --interface=$(SAN)
+            - --cgroup=/host/cgroup/clade-csi
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef: {fieldPath: spec.nodeName}
+            - name: SAN
+              valueFrom:
+                configMapKeyRef: {name: clade, key: interface}
+          securityContext: {privileged: true}
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+            - {name: kubelet, mountPath: {{ .Values.kubeletDir }}, mountPropagation: Bidirectional}
+            - {name: state, mountPath: /var/lib/clade-csi}
+            - {name: dev, mountPath: /dev}
+            - {name: cgroup, mountPath: /host/cgroup}
+            - {name: modules, mountPath: /lib/modules, readOnly: true}
+        - name: registrar
+          image: {{ .Values.sidecars.registrar }}
+          args: [--csi-address=/csi/csi.sock, --kubelet-registration-path={{ .Values.kubeletDir }}/plugins/{{ .Values.driverName }}/csi.sock]
+          securityContext: {privileged: true} # for SELinux: the socket belongs to a privileged container
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+            - {name: registry, mountPath: /registration}
+      volumes:
+        - name: socket
+          hostPath: {path: {{ .Values.kubeletDir }}/plugins/{{ .Values.driverName }}, type: DirectoryOrCreate}
+        - name: registry
+          hostPath: {path: {{ .Values.kubeletDir }}/plugins_registry, type: Directory}
+        - name: kubelet
+          hostPath: {path: {{ .Values.kubeletDir }}, type: Directory}
+        - name: state # the plugin's notes must outlive the pod
+          hostPath: {path: {{ .Values.stateDir }}, type: DirectoryOrCreate}
+        - name: dev
+          hostPath: {path: /dev, type: Directory}
+        - name: cgroup
+          hostPath: {path: /sys/fs/cgroup, type: Directory}
+        - name: modules
+          hostPath: {path: /lib/modules}

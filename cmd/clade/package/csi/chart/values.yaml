@@ -1,0 +1,49 @@
+image:
+  repository: clade-csi # the name that 'make image' gives it
+  tag: "" # default: the chart's appVersion
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The admin API (admin.https) of several Clade nodes, such as [https://10.0.0.1:7772, https://10.0.0.2:7772].
+api: []
+# The hosts' SAN interface: a name or an IP prefix on it. Separate several paths with commas.
+# If both api and interface are empty, create the ConfigMap "clade" with these two keys yourself.
+interface: ""
+# An existing Secret whose key "token" holds a token with the role admin.
+tokenSecret: clade
+
+# A second Clade cluster needs a second release, with its own namespace, driverName, stateDir and class names.
+driverName: csi.clade
+transport: auto # aoe, nbd or nbdfuse
+stateDir: /var/lib/clade-csi
+kubeletDir: /var/lib/kubelet
+createNamespace: false
+
+# Each class also accepts default, reclaimPolicy and volumeBindingMode.
+# The parameters layout, unit, domain and thin mean the same as the flags of 'clade volume create'.
+storageClasses:
+  - name: clade
+    parameters:
+      csi.storage.k8s.io/fstype: ext4
+
+# It is left out if the cluster lacks the snapshot CRDs.
+volumeSnapshotClass:
+  create: true
+  name: clade
+  deletionPolicy: Delete
+
+controller:
+  replicas: 2 # each runs on a different host
+  nodeSelector: {}
+  tolerations: []
+node:
+  nodeSelector: {} # set it if only some hosts are on the SAN
+  tolerations:
+    - operator: Exists
+
+sidecars:
+  provisioner: registry.k8s.io/sig-storage/csi-provisioner:v5.3.0
+  attacher: registry.k8s.io/sig-storage/csi-attacher:v4.9.0
+  resizer: registry.k8s.io/sig-storage/csi-resizer:v1.14.0
+  snapshotter: registry.k8s.io/sig-storage/csi-snapshotter:v8.3.0
+  registrar: registry.k8s.io/sig-storage/csi-node-driver-registrar:v2.14.0
