@@ -14,23 +14,23 @@ func TestHostConnectPersistent(t *testing.T) {
 	if !*debian {
 		t.Skip("takes ten minutes: -guest.debian")
 	}
-	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: 64 << 20, Slots: 1})
+	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: 32 << 20, Slots: 3})
 	clade := func(args string) {
 		t.Helper()
 		_, err := s.lab.Run(within(t, 5*time.Minute), 0, append(strings.Fields(args), "--dir", s.lab.DataDir("n1")))
 		must(t, err)
 	}
+	clade("volume delete e7.2 --yes")
 	clade("volume create --slot 2 --size 128MiB --thin")
-	clade("volume create --slot 3 --size 32MiB")
 	i := s.install()
 	i.on()
-	t.Cleanup(func() {
+	defer func() {
 		if t.Failed() && i.m != nil {
 			const evidence = "clade host devices; journalctl -n 60 -u 'clade-volume-*'; dmesg | tail -n 30"
 			out, _ := i.m.Run(within(t, time.Minute), evidence)
 			t.Log(out)
 		}
-	})
+	}()
 	i.sh(`set -e
 [ $(clade host connect -i eth0 e7.3 --persistent) = /dev/clade/e7.3 ]; clade host devices | grep 'aoe.*connected'
 [ $(readlink -f /dev/clade/e7.3) = /dev/etherd/e7.3 ]`)
@@ -79,6 +79,7 @@ if clade host disconnect e7.2; then exit 1; fi`)
 	time.Sleep(45 * time.Second)
 	i.shelf(true)
 	progresses()
+	i.sh("journalctl -b -u clade-volume-e7.2")
 
 	clade("volume grow e7.2 --size 256MiB")
 	i.eventually(2*time.Minute, "[ $(blockdev --getsize64 /dev/clade/e7.2) = 268435456 ]")
@@ -96,5 +97,5 @@ if clade host disconnect e7.2; then exit 1; fi`)
 	i.sh(`set -e
 if dd if=/dev/zero of=/srv/late bs=4k count=1 conv=fsync; then exit 1; fi
 umount /srv; clade host disconnect e7.2; clade host devices | grep 'No volume'
-[ ! -e /dev/clade/e7.2 ]; ! ls /etc/systemd/system/clade-volume-* /sys/block/nbd*/pid`)
+[ -z "$(ls -d /dev/clade/e7.2 /etc/systemd/system/clade-volume-* /sys/block/nbd*/pid 2> /dev/null)" ]`)
 }
