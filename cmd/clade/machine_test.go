@@ -81,7 +81,7 @@ func TestFromOneMachineToThree(t *testing.T) {
 	does("drain a"+at, "warning: stopping machine a also stops e7.1")
 	does("drain a --undo --json"+at, `"draining": false`)
 	does("drain rack9"+at, `there is no node "rack9"`, "[exit 4]")
-	does("volume domain e7.1 machine"+at, "now move apart")
+	does("volume domain e7.1 machine"+at, "now migrated apart")
 	s.until("apart and settled", func() string {
 		out := s.run(strings.Fields("status" + at))
 		strained := strings.Count(out, "times in the last ten minutes") // a busy machine has ended leases: that note stays for long

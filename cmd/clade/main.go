@@ -24,13 +24,13 @@ func newRootCommand() *cobra.Command {
 		Use:   "clade",
 		Short: "A clustered ATA-over-Ethernet target",
 		Long: `Clade presents one ATA-over-Ethernet shelf from several nodes. Every volume is
-erasure coded across the nodes' disks, and moves to another node when its node
-fails, so fast that an initiator sees a slow disk and never a lost one.
+erasure coded across the nodes' disks, and fails over to another node so quickly
+that an initiator sees a slow request, never a lost disk.
 
 A first cluster, on machines with an empty disk each:
   n1# clade init          # shows what it found, and asks before it changes anything
   n2# clade join ...      # the command that init printed
-  n1# clade volume create --size 100GiB
+  n1# clade volume create db --size 100GiB
 
 With the package installed, init and join also start the node at a terminal.
 Otherwise run 'clade serve' after each of them.
@@ -46,7 +46,7 @@ Exit codes:
   4  refused by the cluster, or unhealthy; serve: starting again will not help
   5  it exists already  | instead of 4, from the commands about hosts, attachments,
   6  it was not found   | limits and snapshots; older commands say it by the
-  7  there is no room   | "code" of --json alone
+  7  there is no space  | "code" of --json alone
   8  it is in use       |
  10  serve: the worker died and --restart was not given`,
 		SilenceUsage: true, SilenceErrors: true,
@@ -57,12 +57,8 @@ Exit codes:
 	root.SetVersionTemplate("clade {{.Version}}\n")
 	root.SetFlagErrorFunc(cli.UnknownFlag)
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(node.NewInitCommand(), node.NewJoinCommand(), node.NewServeCommand(), ctl.NewStatusCommand(), ctl.NewNodeCommand(),
-		ctl.NewDiskCommand(), ctl.NewMovesCommand(), ctl.NewSpreadCommand(),
-		ctl.NewVolumeCommand(), ctl.NewHandoffCommand(), ctl.NewDrainCommand(), node.NewCheckCommand(), newVersionCommand(), initiator.NewCommand(),
-		host.NewCommand(), initiator.NewBenchCommand(), lab.NewCommand(), ctl.NewUpgradeCommand(), ctl.NewTokenCommand(), node.NewRecoverCommand(),
-		node.NewStateCommand(), node.NewConfigCommand(), ctl.NewSnapshotCommand(),
-		ctl.NewSupportCommand(), ctl.NewSiteCommand(), csi.NewCommand(), fence.NewCommand(), newGenerateCommand())
+	addCommands(root)
+	cli.AddSynonyms(root)
 	clientsOnly(root)
 	ctl.AddCompletions(root)
 	root.InitDefaultCompletionCmd()
@@ -71,6 +67,27 @@ Exit codes:
 	}
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", cli.Columns)))
 	return root
+}
+
+// addCommands adds all commands, in the groups of the top-level help.
+func addCommands(root *cobra.Command) {
+	group := func(title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+		for _, c := range commands {
+			c.GroupID = title
+			root.AddCommand(c)
+		}
+	}
+	group("Monitoring", ctl.NewStatusCommand(), ctl.NewDFCommand(), ctl.NewTopCommand())
+	group("Storage", ctl.NewVolumeCommand(), ctl.NewSnapshotCommand(), ctl.NewDiskCommand(),
+		ctl.NewMovesCommand(), ctl.NewSpreadCommand())
+	group("Cluster setup", node.NewInitCommand(), node.NewJoinCommand(), node.NewServeCommand(),
+		node.NewConfigCommand(), ctl.NewNodeCommand(), ctl.NewTokenCommand())
+	group("Maintenance", ctl.NewDrainCommand(), ctl.NewHandoffCommand(), ctl.NewUpgradeCommand(), ctl.NewSiteCommand())
+	group("Hosts and integrations", host.NewCommand(), initiator.NewCommand(), csi.NewCommand(), fence.NewCommand())
+	group("Recovery and diagnostics", node.NewRecoverCommand(), node.NewStateCommand(), node.NewCheckCommand(),
+		ctl.NewSupportCommand(), initiator.NewBenchCommand(), lab.NewCommand())
+	root.AddCommand(newVersionCommand(), newGenerateCommand())
 }
 
 func main() { os.Exit(cli.Run(newRootCommand(), fence.Arguments(os.Args))) }

@@ -11,9 +11,11 @@ import (
 // TestWhatIsPossibleInsteadIsSaidWithFlagsToo: people type an unknown command with the flags that it would have.
 func TestWhatIsPossibleInsteadIsSaidWithFlagsToo(t *testing.T) {
 	for line, want := range map[string]string{
-		"volume shrink e7.1 --size 1GiB":     "Volumes only grow",
-		"volume shrink --json e7.1 --size=1": "Volumes only grow",
-		"volume rename e7.1 --name db":       "A volume keeps its name",
+		"volume shrink e7.1 --size 1GiB":     "Volumes cannot shrink",
+		"volume shrink --json e7.1 --size=1": "Volumes cannot shrink",
+		"volume limit e7.1 --mbps fast":      "or add a unit, as in 20MiB",
+		"volume limit e7.1 --iops 2k":        "write a whole number",
+		"volume grow e7.1 --disks a":         "numbers separated by commas",
 		"volume move e7.1 --to n2":           "clade handoff VOLUME NODE",
 		"move e7.1 -n n2":                    "clade handoff VOLUME NODE",
 		"volume resize e7.1 --size 2GiB":     "Did you mean: clade volume grow",

@@ -22,6 +22,7 @@ import (
 
 	"clade/cluster/config"
 	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/cli"
 )
 
 var releaseSurface = flag.Bool("surface.release", false, "add what is new to testdata/surface.txt, as a release does: from then on it stays")
@@ -49,7 +50,7 @@ func TestSurfaceStays(t *testing.T) {
 // surface lists what programs may rely on.
 func surface(t *testing.T) (out []string) {
 	t.Helper()
-	commands(newRootCommand(), &out)
+	commands("clade", newRootCommand(), &out)
 	jsonKeys("json status", reflect.TypeFor[runtime.Status](), &out)
 	configKeys("config ", reflect.TypeFor[config.Config](), &out)
 	literals(t, &out)
@@ -60,18 +61,23 @@ func surface(t *testing.T) (out []string) {
 	return slices.Compact(out)
 }
 
-func commands(c *cobra.Command, out *[]string) {
+// commands lists a command with its flags and subcommands, under every name that they have.
+func commands(path string, c *cobra.Command, out *[]string) {
 	if c.Hidden {
 		return
 	}
-	*out = append(*out, "command "+c.CommandPath())
+	*out = append(*out, "command "+path)
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden {
-			*out = append(*out, "flag "+c.CommandPath()+" --"+f.Name)
+		for _, name := range append([]string{f.Name}, cli.OtherNames(f)...) {
+			if !f.Hidden {
+				*out = append(*out, "flag "+path+" --"+name)
+			}
 		}
 	})
 	for _, sub := range c.Commands() {
-		commands(sub, out)
+		for _, name := range append([]string{sub.Name()}, sub.Aliases...) {
+			commands(path+" "+name, sub, out)
+		}
 	}
 }
 

@@ -61,7 +61,7 @@ func TestScrubSaysWhatItWaitsFor(t *testing.T) {
 	defer time.AfterFunc(30*time.Second, func() { _ = errOut.Close() }).Stop() // it may say nothing
 	line, _ := bufio.NewReader(said).ReadString('\n')
 	go io.Copy(io.Discard, said)
-	if !strings.Contains(line, "e7.1 is degraded, and waits") {
+	if !strings.Contains(line, "e7.1 (vol1) is degraded, and waits") {
 		t.Errorf("scrub said %q", line)
 	}
 	do("disk attach 2")

@@ -3,24 +3,30 @@ package cli
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 )
 
-// Confirm asks before something that cannot be taken back. Without a terminal to ask at, --yes is needed.
+// Confirm asks before an irreversible change. Without a terminal to ask at, --yes is needed.
 func Confirm(cmd *cobra.Command, yes bool, format string, args ...any) error {
 	if yes {
 		return nil
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), format+" Go on? [y/N] ", args...)
-	line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
+	fmt.Fprintf(cmd.ErrOrStderr(), format+" Continue? [y/N] ", args...)
+	line, err := ReadAnswer(cmd)
 	if err != nil && line == "" {
 		fmt.Fprintln(cmd.ErrOrStderr())
-		return Fail(Refused, "In a script, say --yes.", "not confirmed; nothing was done")
+		return Fail(Refused, "In a script, add --yes.", "not confirmed; nothing was done")
 	}
 	if a := strings.ToLower(strings.TrimSpace(line)); a != "y" && a != "yes" {
 		return Fail(Refused, "", "not confirmed; nothing was done")
 	}
 	return nil
+}
+
+// ReadAnswer reads one line of limited length from standard input.
+func ReadAnswer(cmd *cobra.Command) (string, error) {
+	return bufio.NewReader(io.LimitReader(cmd.InOrStdin(), 4096)).ReadString('\n')
 }

@@ -78,7 +78,9 @@ func refusedWith(cmd *cobra.Command, code refusal.Code) int {
 }
 
 // ErrLinux is what a command returns that needs Linux. On other systems the program is a client: it talks to nodes and to volumes.
-var ErrLinux = Fail(Failed, "Run it on a node. For the commands that talk to one, name it: --api https://HOST:PORT.", "this command needs Linux")
+var ErrLinux = Fail(Failed,
+	"Run it on a node. Commands that use the admin API work from here, with --api https://HOST:PORT.",
+	"this command needs Linux")
 
 // seeHelp, as the next step, stands for the help of the command that was called.
 const seeHelp = "See: --help"

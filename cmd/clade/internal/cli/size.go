@@ -1,9 +1,13 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"math/bits"
 	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -49,13 +53,44 @@ func MultipleOf(bytes uint64) func(uint64) bool { return func(n uint64) bool { r
 // PowerOfTwo is for AsBinary.
 func PowerOfTwo(n uint64) bool { return bits.OnesCount64(n) == 1 }
 
-// WholeBlocks rounds a volume's size up to whole blocks, and prints that. Usually the size was given in units of 1000.
+// WholeBlocks rounds a volume's size up to whole blocks. It prints a note if it has rounded, or if
+// the unit is one that other tools read as binary.
 func WholeBlocks(cmd *cobra.Command, text string, bytes uint64) uint64 {
 	over := bytes % raid.BlockBytes
-	if over == 0 {
-		return bytes
+	if over != 0 {
+		bytes += raid.BlockBytes - over
+		fmt.Fprintf(cmd.ErrOrStderr(), "--size %s was rounded up to %d bytes (%s), a multiple of 4KiB\n",
+			text, bytes, humanize.IBytes(bytes))
 	}
-	bytes += raid.BlockBytes - over
-	fmt.Fprintf(cmd.ErrOrStderr(), "--size %s was rounded up to %d bytes (%s), a multiple of 4KiB\n", text, bytes, humanize.IBytes(bytes))
+	if unit := decimalUnit.FindStringSubmatchIndex(text); unit != nil {
+		binary := text[:unit[0]] + strings.ToUpper(text[unit[2]:unit[3]]) + "iB"
+		fmt.Fprintf(cmd.ErrOrStderr(),
+			"note: %s is a decimal size (%s); for what zfs, lvcreate and qemu-img mean, write %s\n",
+			text, humanize.IBytes(bytes), binary)
+	}
 	return bytes
+}
+
+// Bandwidth is a flag for megabytes (1,000,000 bytes) per second. It also accepts a unit: 20MiB or
+// 20MiB/s.
+type Bandwidth float64
+
+// Type implements pflag.Value.
+func (*Bandwidth) Type() string { return "rate" }
+
+func (b *Bandwidth) String() string { return strconv.FormatFloat(float64(*b), 'f', -1, 64) }
+
+// Set implements pflag.Value.
+func (b *Bandwidth) Set(text string) error {
+	mb, err := strconv.ParseFloat(text, 64)
+	if err != nil {
+		size := strings.TrimSuffix(text, "/s")
+		bytes, err := config.ParseSize(size)
+		if err != nil || !strings.ContainsFunc(size, unicode.IsLetter) {
+			return errors.New("write megabytes per second, as in 20, or add a unit, as in 20MiB")
+		}
+		mb = float64(bytes) / 1e6
+	}
+	*b = Bandwidth(mb)
+	return nil
 }

@@ -2,47 +2,48 @@ package cli
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"clade/cluster/config"
+	"clade/cluster/refusal"
 )
 
-// meant names the command that does what another word asks for. Other storage systems have these words.
+// meant maps the words of other storage systems to the command that does the same.
 var meant = map[string]string{
-	"volume new": "volume create", "volume add": "volume create", "volume resize": "volume grow", "volume expand": "volume grow",
-	"volume extend": "volume grow",
-	"volume rm":     "volume delete", "volume remove": "volume delete", "volume destroy": "volume delete", "volume info": "volume show",
-	"volume status": "volume show",
-	"disk rm":       "disk remove", "disk delete": "disk remove", "disk format": "disk add", "node add": "join", "node join": "join",
-	"node drain": "drain",
-	"disk show":  "disk list", "disk info": "disk list", "disk status": "disk list", "disk ls": "disk list", "node show": "node list",
-	"node info":   "node list",
-	"node status": "node list", "node ls": "node list", "volume ls": "volume list",
-	"node rm": "node remove", "node delete": "node remove", "start": "serve", "run": "serve", "create": "volume create", "leave": "node remove",
-	"ls": "volume list", "list": "volume list", "ps": "status", "health": "status", "discover": "initiator discover", "migrate": "handoff",
-	"disk drain": "disk empty", "disk evacuate": "disk empty", "node decommission": "node retire", "rebalance": "spread", "balance": "spread",
-	"moves pause": "moves stop", "moves resume": "moves go", "moves start": "moves go",
+	"volume new": "volume create", "volume add": "volume create", "create": "volume create",
+	"volume resize": "volume grow", "volume expand": "volume grow", "volume extend": "volume grow",
+	"volume destroy": "volume delete", "volume info": "volume show", "volume status": "volume show",
+	"volume qos": "volume limit", "rename": "volume rename", "ls": "volume list", "list": "volume list",
+	"disk format": "disk add", "disk info": "disk show", "disk status": "disk show", "disk drain": "disk evacuate",
+	"node add": "join", "node join": "join", "node drain": "drain", "node info": "node show",
+	"node status": "node show", "node decommission": "node retire", "node evacuate": "node retire",
+	"leave": "node remove", "start": "serve", "run": "serve", "ps": "status", "health": "status",
+	"discover": "initiator discover", "balance": "rebalance", "rebalance start": "rebalance on",
+	"rebalance stop": "rebalance off", "migration start": "migration resume",
+	"capacity": "df", "du": "df", "iostat": "top",
 }
 
 const (
-	noRename = "A volume keeps its name; hosts know it by its address anyway. To have its data under another name: clade volume create --name NEW, " +
-		"copy the data on a host, then clade volume delete OLD."
-	noShrink = "Volumes only grow. To have a smaller one: clade volume create with the size that you want, copy the files on a host, then clade volume delete the larger one."
-	noMove   = "To have another node serve it: clade handoff VOLUME NODE. To empty a node before work on it: clade drain NODE. " +
-		"To move its data to other disks: clade volume move VOLUME --disks DISKS, or clade disk empty DISK."
-	bySnapshot = "Take a snapshot: clade snapshot create e7.1 NAME. To copy it: clade volume create --from e7.1@NAME, or clade snapshot send"
+	noShrink = "Volumes cannot shrink. Create a smaller volume, copy the files on a host, " +
+		"then delete the larger volume."
+	noMove = "To have another node serve a volume: clade handoff VOLUME NODE. " +
+		"To prepare a node for maintenance: clade drain NODE. " +
+		"To migrate data to other disks: clade volume migrate VOLUME --disks DISKS, or clade disk evacuate DISK."
+	bySnapshot = "Take a snapshot: clade snapshot create e7.1 NAME. " +
+		"To copy it: clade volume create --from e7.1@NAME, or clade snapshot send"
 )
 
-// instead says what is possible instead of what is not.
+// instead has the advice for words that no single command answers to.
 var instead = map[string]string{
-	"volume rename": noRename, "rename": noRename, "volume shrink": noShrink, "volume reduce": noShrink,
-	"volume move": noMove, "volume mv": noMove, "volume migrate": noMove, "move": noMove,
+	"volume shrink": noShrink, "volume reduce": noShrink,
+	"volume migrate": noMove, "volume mv": noMove, "move": noMove, "migrate": noMove,
 	"volume snapshot": bySnapshot, "volume clone": bySnapshot, "volume backup": bySnapshot,
-	"stop":    "To stop this node: systemctl stop clade. It hands its volumes over first.",
-	"restart": "To restart this node: systemctl restart clade. It hands its volumes over first.",
+	"stop":    "To stop this node: systemctl stop clade. It hands off its volumes first.",
+	"restart": "To restart this node: systemctl restart clade. It hands off its volumes first.",
 }
 
 // unknownCommand is the error for a word that is no command of cmd.
@@ -84,11 +85,7 @@ func UnknownFlag(cmd *cobra.Command, err error) error {
 		return unknownCommand(cmd, cmd.Flags().Arg(0))
 	}
 	if bad := (*pflag.InvalidValueError)(nil); errors.As(err, &bad) {
-		want := map[string]string{"int": "a number", "uint": "a number", "uint16": "a number", "bool": "true or false, or no value",
-			"duration": "a time, as in 2s"}
-		if w := want[bad.GetFlag().Value.Type()]; w != "" {
-			return WrongUsage(cmd, "--%s %s: write %s", bad.GetFlag().Name, bad.GetValue(), w)
-		}
+		return WrongUsage(cmd, "--%s %s: %s", bad.GetFlag().Name, refusal.Quote(bad.GetValue()), expected(bad))
 	}
 	wrong := WrongUsage(cmd, "%w", err)
 	var none *pflag.NotExistError
@@ -109,4 +106,23 @@ func UnknownFlag(cmd *cobra.Command, err error) error {
 		e.Next = "Did you mean: --" + near + "\n" + e.Next
 	}
 	return e
+}
+
+// expected says what a flag accepts, in place of the error of Go's parser.
+func expected(bad *pflag.InvalidValueError) string {
+	switch kind := bad.GetFlag().Value.Type(); {
+	case errors.Is(bad, strconv.ErrRange):
+		return "the number is out of range"
+	case kind == "bool":
+		return "write true or false, or no value"
+	case kind == "duration":
+		return "write a time, as in 2s"
+	case !errors.Is(bad, strconv.ErrSyntax):
+		return bad.Unwrap().Error()
+	case strings.HasSuffix(kind, "Slice"):
+		return "write numbers separated by commas, as in 4,5,6"
+	case strings.HasPrefix(kind, "uint"):
+		return "write a whole number, 0 or more"
+	}
+	return "write a number"
 }

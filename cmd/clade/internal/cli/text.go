@@ -4,8 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
+
+	"clade/cluster/refusal"
 )
 
 // PrintJSON writes a result for scripts.
@@ -23,17 +27,6 @@ func Texts[T any](list []T, text func(T) string) []string {
 		out[i] = text(x)
 	}
 	return out
-}
-
-// Quote writes a word so that a shell reads it as it is.
-func Quote(word string) string {
-	special := func(r rune) bool {
-		return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:,+@%=", r)
-	}
-	if word != "" && !strings.ContainsFunc(word, special) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 // Plural returns a number and what is counted, as in: 2 disks.
@@ -56,18 +49,18 @@ func ShortDuration(ms int64) string {
 	return d.String()
 }
 
-// Wrap breaks a line at spaces so that no part is wider than width columns. The name of a command stays on one line, to be found and copied.
+// Wrap breaks a line at spaces so that no part is wider than width columns. A suggested command
+// stays on one line if it fits, because a shell would run each part of a broken one separately.
+// Quoted arguments are never broken.
 func Wrap(text, indent string, width int) string {
 	var b strings.Builder
 	col := 0
-	words := strings.Split(text, " ")
-	for i, word := range words {
+	words := splitWords(text)
+	for i := 0; i < len(words); {
+		n := unbroken(words[i:], width-len(indent))
+		word := strings.Join(words[i:i+n], " ")
 		if i > 0 {
-			whole := word
-			if name := strings.Join(words[i:min(i+3, len(words))], " "); word == "clade" && len(indent)+len(name) <= width {
-				whole = name
-			}
-			if col+1+len(whole) > width {
+			if col+1+len(word) > width {
 				b.WriteString("\n" + indent)
 				col = len(indent)
 			} else {
@@ -76,15 +69,49 @@ func Wrap(text, indent string, width int) string {
 			}
 		}
 		b.WriteString(word)
-		col += len(word)
+		col, i = col+len(word), i+n
 	}
 	return b.String()
 }
 
-// Cut shortens a text to n columns.
-func Cut(s string, n int) string {
-	if len(s) <= n {
-		return s
+// shellQuoted matches an argument as refusal.Quote writes it, at the start of a text.
+var shellQuoted = regexp.MustCompile(`^'[^']*'(\\''[^']*')*`)
+
+// splitWords splits a text at spaces, except inside the quoted arguments of a command.
+func splitWords(text string) (words []string) {
+	for more := true; more; {
+		quoted := shellQuoted.FindString(text)
+		var rest string
+		rest, text, more = strings.Cut(text[len(quoted):], " ")
+		words = append(words, quoted+rest)
 	}
-	return s[:n-1] + "~"
+	return words
 }
+
+// unbroken returns how many of the first words belong on one line: a whole command, or else its
+// name, if that has at most limit columns. A command ends at punctuation.
+func unbroken(words []string, limit int) int {
+	if words[0] == "clade" || words[0] == "systemctl" {
+		last := slices.IndexFunc(words, func(w string) bool { return strings.TrimRight(w, ".,;:)") != w })
+		if last < 0 {
+			last = len(words) - 1
+		}
+		for _, n := range []int{last + 1, min(3, len(words))} {
+			if len(strings.Join(words[:n], " ")) <= limit {
+				return n
+			}
+		}
+	}
+	return 1
+}
+
+// Cut shortens a name to n columns if w is a terminal. In a pipe, grep needs the whole name.
+func Cut(w io.Writer, name string, n int) string {
+	if runes := []rune(name); len(runes) > n && IsTerminal(w) {
+		return string(runes[:n-1]) + "~"
+	}
+	return name
+}
+
+// Quote is refusal.Quote.
+func Quote(word string) string { return refusal.Quote(word) }

@@ -53,15 +53,15 @@ func TestAGrowthThatIsHeldIsNotAwaitedForEver(t *testing.T) {
 		_, err := c.awaitGrowth(ctx, io.Discard, &report.VolumeStatus{Address: "e7.1"}, 8192)
 		var e *cli.Error
 		if !errors.As(err, &e) || e.Code != code || !strings.Contains(err.Error(), want) ||
-			!strings.Contains(err.Error(), "volume e7.1 still grows to 8.0 KiB: waits") {
+			!strings.Contains(err.Error(), " is still growing to 8.0 KiB: waits") {
 			t.Errorf("%v", err)
 		}
 	}
-	wait(t.Context(), cli.Refused, "once that is over")
+	wait(t.Context(), cli.Refused, "once that is resolved")
 	held = false
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	wait(ctx, cli.Failed, "It goes on by itself. To take it back: clade volume grow e7.1 --size 4096")
+	wait(ctx, cli.Failed, "It continues automatically. To cancel it: clade volume grow e7.1 --size 4096")
 }
 
 // TestAScrubGoesOnWhereAVolumeHasMovedTo: nobody has to ask again because a cluster spreads its volumes.

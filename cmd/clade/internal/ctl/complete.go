@@ -4,11 +4,16 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
+
+	"clade/cluster/admin"
+	"clade/cluster/refusal"
+	"clade/cluster/runtime"
 )
 
 // completeMax is how long shell completion waits for a node that does not answer, while the user is typing.
@@ -25,28 +30,48 @@ func AddCompletions(cmd *cobra.Command) {
 	if cmd.Flag("api") == nil || cmd.HasSubCommands() {
 		return
 	}
-	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if words := strings.Fields(cmd.Use)[1:]; len(args) < len(words) {
-			return complete(cmd, strings.Trim(words[len(args)], "[]"))
-		}
-		return nil, cobra.ShellCompDirectiveNoFileComp
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) (
+		[]cobra.Completion, cobra.ShellCompDirective) {
+		return complete(cmd, argumentAt(cmd.Use, len(args)), typed)
 	}
-	completeFlag(cmd, "disks", "DISK")
-	completeFlag(cmd, "give-up", "VOLUME")
-	for name, values := range map[string][]cobra.Completion{"role": {"metrics", "read", "admin"}, "domain": {"machine", "node", "disk"}} {
-		_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // as in completeFlag
+	for name, argument := range map[string]string{"disks": "DISK", "give-up": "VOLUME", "by": "HOST",
+		"without": "NODE"} {
+		completeFlag(cmd, name, argument)
 	}
+	if cmd.Name() == "create" { // other commands mean something else by --from
+		completeFlag(cmd, "from", "VOLUME@NAME")
+	}
+	completeFlag(cmd, "role", "metrics|read|admin")
+	completeFlag(cmd, "domain", "machine|node|disk")
+	completeFlag(cmd, "sort", "iops|throughput|latency|name")
+}
+
+// argumentAt returns what a usage line calls the argument with the given index, or "".
+func argumentAt(use string, index int) string {
+	use, _, _ = strings.Cut(use, " --")
+	words := strings.Fields(strings.NewReplacer("[", "", "]", "").Replace(use))[1:]
+	if len(words) == 0 || index >= len(words) && !strings.HasSuffix(words[len(words)-1], "...") {
+		return ""
+	}
+	return strings.TrimSuffix(words[min(index, len(words)-1)], "...")
 }
 
 // completeFlag offers for a flag what complete offers for an argument.
 func completeFlag(cmd *cobra.Command, name, argument string) {
-	_ = cmd.RegisterFlagCompletionFunc(name, func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return complete(cmd, argument)
+	_ = cmd.RegisterFlagCompletionFunc(name, func(cmd *cobra.Command, _ []string, typed string) (
+		[]cobra.Completion, cobra.ShellCompDirective) {
+		return complete(cmd, argument, typed)
 	}) // fails only if the command has no such flag, or shares it with one that was here before
 }
 
 // complete lists what an argument may be that is called so in a usage line; nothing if no node answers.
-func complete(cmd *cobra.Command, argument string) (out []cobra.Completion, _ cobra.ShellCompDirective) {
+func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completion, _ cobra.ShellCompDirective) {
+	if argument == "" {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	if strings.Contains(argument, "|") {
+		return strings.Split(argument, "|"), cobra.ShellCompDirectiveNoFileComp
+	}
 	if argument == "PATH" {
 		return nil, cobra.ShellCompDirectiveDefault
 	}
@@ -68,11 +93,26 @@ func complete(cmd *cobra.Command, argument string) (out []cobra.Completion, _ co
 		out = append(out, cobra.CompletionWithDesc(name, fmt.Sprintf(format, args...)))
 	}
 	switch argument {
-	case "VOLUME":
-		for _, v := range s.Volumes {
-			add(v.Address, "%s, %s, %s", v.Name, humanize.IBytes(v.SizeBytes), v.Health)
+	case "VOLUME", "PATTERN":
+		return completeVolume(s, "", typed), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
+	case "VOLUME@NAME":
+		if !strings.Contains(typed, "@") {
+			return completeVolume(s, "@", typed), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 		}
-	case "HOST", "HOST...":
+		out = completeSnapshot(ctx, &t, s, typed)
+	case "ADDRESS":
+		for i := range s.Volumes {
+			for _, x := range s.Volumes[i].Shown {
+				add(x.Address, "%s@%s", s.Volumes[i].Name, x.Name)
+			}
+		}
+	case "TOKEN-NAME":
+		var tokens []admin.TokenInfo
+		_ = t.call(ctx, http.MethodGet, admin.PathTokens, nil, &tokens) // else there is nothing to offer
+		for _, x := range tokens {
+			add(x.Name, "%s", x.Role)
+		}
+	case "HOST":
 		for _, h := range s.Hosts {
 			add(h.Name, "%s", strings.Join(h.Volumes, " "))
 		}
@@ -86,4 +126,39 @@ func complete(cmd *cobra.Command, argument string) (out []cobra.Completion, _ co
 		}
 	}
 	return out, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
+}
+
+// completeVolume offers the names and the addresses of the volumes.
+func completeVolume(s *runtime.Status, suffix, typed string) (out []cobra.Completion) {
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		facts := fmt.Sprintf(", %s, %s", humanize.IBytes(v.SizeBytes), v.Health)
+		if strings.HasPrefix(v.Name, typed) {
+			out = append(out, cobra.CompletionWithDesc(v.Name+suffix, v.Address+facts))
+		}
+		if strings.HasPrefix(v.Address, typed) {
+			out = append(out, cobra.CompletionWithDesc(v.Address+suffix, v.Name+facts))
+		}
+	}
+	return out
+}
+
+// completeSnapshot offers the snapshots of the volume that stands before the @.
+func completeSnapshot(ctx context.Context, t *Target, s *runtime.Status, typed string) (out []cobra.Completion) {
+	volume, _, _ := strings.Cut(typed, "@")
+	v, err := findVolume(s, volume)
+	if err != nil {
+		return nil
+	}
+	have, err := t.snapshots(ctx, v)
+	if err != nil {
+		return nil
+	}
+	for i := range have.Snapshots {
+		// Cobra's scripts expand what they are offered, and a name may come from a received stream.
+		if word := volume + "@" + have.Snapshots[i].Name; refusal.Quote(word) == word {
+			out = append(out, word)
+		}
+	}
+	return out
 }

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -27,19 +28,20 @@ func NewDiskCommand() *cobra.Command {
 	var t Target
 	return t.group(&cobra.Command{
 		Use:   "disk",
-		Short: "List, add, replace, empty, move and remove disks",
-	}, diskListCommand(&t), diskAddCommand(&t), diskReplaceCommand(&t), diskAttachCommand(&t), diskDetachCommand(&t), diskRemoveCommand(&t),
+		Short: "Add, replace, evacuate and remove disks",
+	}, diskListCommand(&t), diskShowCommand(&t), diskAddCommand(&t), diskReplaceCommand(&t),
+		diskAttachCommand(&t), diskDetachCommand(&t), diskRemoveCommand(&t),
 		diskWipeCommand(&t), diskRepairCommand(&t), diskForgetCommand(&t),
-		diskDismissCommand(&t), diskEmptyCommand(&t))
+		diskDismissCommand(&t), diskEvacuateCommand(&t))
 }
 
 func diskListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the disks of the cluster, and problems with those of this node", Args: cli.Args(cobra.NoArgs),
-		Long: `List the disks of the cluster, and problems with those of this node.
+		Use: "list", Short: "List disks", Args: cli.Args(cobra.NoArgs),
+		Long: `List the disks of the cluster, and problems with the disks of this node.
 
-WRITTEN is the room that holds data, PROMISED what volumes have taken but not yet
-written, and FREE what is left for new volumes and snapshots. They add up to CAPACITY.`,
+ALLOCATED is the space reserved for volumes and snapshots, and WRITTEN the part of it
+that holds data. ALLOCATED and FREE add up to CAPACITY. All figures include parity.`,
 		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
 			all := struct {
 				Disks []report.DiskStatus `json:"disks"`
@@ -51,19 +53,12 @@ written, and FREE what is left for new volumes and snapshots. They add up to CAP
 }
 
 func printDisks(w io.Writer, s *runtime.Status) {
-	tw := cli.PlainTable(w, "DISK", "NODE", "STATE", "WRITTEN", "PROMISED", "FREE", "CAPACITY", "PATH")
+	tw := cli.PlainTable(w, "DISK", "NODE", "STATE", "WRITTEN", "ALLOCATED", "FREE", "CAPACITY", "PATH")
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		written, promised := "-", d.UsedMiB // not known
-		if d.WrittenMiB != nil {
-			written, promised = humanize.IBytes(*d.WrittenMiB<<20), d.UsedMiB-*d.WrittenMiB
-		}
-		state := d.State
-		if d.Emptying && state == "ok" {
-			state = map[bool]string{true: "empty", false: "emptying"}[d.UsedMiB == 0]
-		}
-		tw.AppendRow(table.Row{d.ID, cli.Cut(d.NodeName, 16), state, written, humanize.IBytes(promised << 20), humanize.IBytes(d.FreeMiB << 20),
-			humanize.IBytes(d.CapacityMiB << 20), endOf(d.Label, 24)})
+		tw.AppendRow(table.Row{d.ID, d.NodeName, diskState(d), cmp.Or(writtenText(d), "-"),
+			humanize.IBytes(d.UsedMiB << 20), humanize.IBytes(d.FreeMiB << 20), humanize.IBytes(d.CapacityMiB << 20),
+			d.Label})
 	}
 	tw.Render()
 	printTwice(w, s.Disks)
@@ -92,36 +87,9 @@ func printTwice(w io.Writer, list []report.DiskStatus) {
 		if len(by[why]) > 1 {
 			what = "disks "
 		}
-		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("Long writes take twice their size on %s%s: %s", what, strings.Join(by[why], ", "), why), "  ", cli.Columns))
+		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("Large writes are written twice on %s%s: %s",
+			what, strings.Join(by[why], ", "), why), "  ", cli.Columns))
 	}
-}
-
-// printTaken says how the room of all disks together is used.
-func printTaken(w io.Writer, s *runtime.Status) {
-	taken, kept, free, all := uint64(0), uint64(0), uint64(0), uint64(0)
-	for i := range s.Volumes {
-		taken += s.Volumes[i].DisksBytes
-	}
-	for i := range s.Disks {
-		kept, free, all = kept+s.Disks[i].KeepsMiB<<20, free+s.Disks[i].FreeMiB<<20, all+s.Disks[i].CapacityMiB<<20
-	}
-	if len(s.Disks) == 0 {
-		return
-	}
-	more := ""
-	if kept > 0 {
-		more = fmt.Sprintf(", data of unknown volumes %s", humanize.IBytes(kept))
-	}
-	fmt.Fprintf(w, "On the disks, with redundancy: volumes take %s%s, %s of %s are free\n", humanize.IBytes(taken), more, humanize.IBytes(free),
-		humanize.IBytes(all))
-}
-
-// endOf shortens a path to n columns. Its end tells disks apart.
-func endOf(path string, n int) string {
-	if len(path) <= n {
-		return path
-	}
-	return "~" + path[len(path)-n+1:]
 }
 
 func diskAddCommand(t *Target) *cobra.Command {
@@ -168,23 +136,22 @@ func diskReplaceCommand(t *Target) *cobra.Command {
 	var f moveFlags
 	cmd := &cobra.Command{
 		Use:   "replace DISK PATH",
-		Short: "Replace a disk, lost or working, by an empty one of this node",
-		Long: `Replace a disk, lost or working, by an empty one of this node.
+		Short: "Replace a failed or working disk with an empty disk on this node",
+		Long: `Replace a failed or working disk with an empty disk on this node.
 
-The old disk may be in another node. A new disk that is not blank is destroyed only
-with --force.
+The old disk may be on another node. A new disk that is not blank requires --force.
 
-If the old disk works, it serves until its shards have moved, so no volume is less
-redundant meanwhile; then the cluster forgets it. The new disk gets a number of its
-own. See 'clade moves'; 'clade disk replace DISK --undo' keeps both disks.
+If the old disk works, it stays in use until its data has been migrated, so no volume
+loses redundancy; then it is removed from the cluster. The new disk gets a new number.
+See 'clade migration'; 'clade disk replace DISK --undo' keeps both disks.
 
-If the old disk is lost, the new one takes over its number, and the shards are rebuilt
-from the other disks at once. If the lost disk returns, it is refused.
+If the old disk has failed, the new disk takes over its number, and the rebuild starts
+immediately. If the failed disk returns, it is rejected.
 
-Volumes without redundancy, and volumes that have lost too many disks, lose their
-data with a lost disk. The command names them, and goes on only if --give-up names them
-too. They are then reported as lost until they are deleted. A volume that was just
-created or enlarged may still wait for the disk: --give-up has to name it as well, but
+Volumes without redundancy, and volumes that have lost too many disks, lose their data
+with a failed disk. The command names them, and continues only if --give-up names them
+too. They are then reported as lost until you delete them. A volume that was just
+created or grown may still be waiting for the disk: --give-up must name it as well, but
 it loses nothing.`,
 		Example: "  clade disk replace 3 /dev/sdc",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -195,7 +162,7 @@ it loses nothing.`,
 		},
 		RunE: about(t, findDisk, func(cmd *cobra.Command, args []string, s *runtime.Status, d *report.DiskStatus) error {
 			if f.undo {
-				return f.empty(cmd, t, s, d)
+				return f.evacuate(cmd, t, s, d)
 			}
 			path, err := filepath.Abs(args[1])
 			if err != nil {
@@ -220,11 +187,11 @@ it loses nothing.`,
 			return printReplaced(cmd, t, &r, d, f.dryRun)
 		}),
 	}
-	f.add(cmd, "keep a disk that works in use")
-	cmd.Flags().Lookup("yes").Usage = "accepted as by the other moves; this one does not ask"
+	f.add(cmd, "cancel the replacement of a working disk")
+	cmd.Flags().Lookup("yes").Usage = "has no effect: this command does not ask"
 	cmd.Flags().BoolVar(&force, "force", false, "destroy the data on the device")
 	DestroyFlag(cmd, &destroy)
-	cmd.Flags().StringSliceVar(&giveUp, "give-up", nil, "volumes whose data are lost with the disk, as in db,logs")
+	cmd.Flags().StringSliceVar(&giveUp, "give-up", nil, "volumes whose data is lost with the disk, as in db,logs")
 	cmd.Flags().StringVar(&size, "size", "", "if PATH does not exist, create a file of this size, as in 10GiB")
 	cli.OtherName(cmd, "disk-size", "size")
 	return cmd
@@ -253,14 +220,14 @@ func printReplaced(cmd *cobra.Command, t *Target, r *format.Added, old *report.D
 			fmt.Fprintln(w, "its shards are being rebuilt; follow it with: clade status --watch")
 			return
 		}
-		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("moving disk %d to disk %d: %s. Disk %d serves until it is empty, then the cluster forgets it; "+
-			"follow it with: clade moves", old.ID, r.Disk, how, old.ID), "  ", cli.Columns))
+		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("migrating disk %d to disk %d: %s. Disk %d stays in use until it is "+
+			"empty, and is then removed; follow it with: clade migration", old.ID, r.Disk, how, old.ID), "  ", cli.Columns))
 	})
 }
 
 // PrintDiskAdded shows a disk that was formatted.
 func PrintDiskAdded(w io.Writer, r *format.Added) {
-	fmt.Fprintf(w, "disk %d: %s, %s for shards\n", r.Disk, r.Path, humanize.IBytes(r.CapacityMiB<<20))
+	fmt.Fprintf(w, "disk %d: %s, capacity %s\n", r.Disk, r.Path, humanize.IBytes(r.CapacityMiB<<20))
 	if r.Destroyed != "" {
 		fmt.Fprintf(w, "destroyed there: %s\n", r.Destroyed)
 	}
@@ -269,12 +236,12 @@ func PrintDiskAdded(w io.Writer, r *format.Added) {
 func diskAttachCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "attach DISK [PATH]",
-		Short: "Move a disk that is now in this node's machine to this node",
-		Long: `Move a disk that is now in this node's machine to this node.
+		Short: "Attach a disk of the cluster that has been moved to this machine",
+		Long: `Attach a disk of the cluster that has been moved to this node's machine.
 
-The former node must have released it: that node is down, or the disk was detached.
-PATH says where the disk is now. Leave it out if this node knows the path, because
-the disk was attached here before, or because config.toml names it.`,
+The previous node must have released the disk: that node is down, or the disk was
+detached. PATH is where the disk is now. Omit it if the disk was attached here before,
+or if config.toml names it.`,
 		Example: "  clade disk attach 3 /dev/sdc",
 		Args:    cli.Args(cobra.RangeArgs(1, 2)),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, args []string, s *runtime.Status, d *report.DiskStatus) error {
@@ -310,11 +277,11 @@ func diskDetachCommand(t *Target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "detach DISK",
-		Short: "Stop using a disk, so that it can be moved to another node",
-		Long: `Stop using a disk, so that it can be moved to another node.
+		Short: "Take a disk offline, so that it can be moved to another node",
+		Long: `Take a disk offline, so that it can be moved to another node.
 
-Nothing is read from it or written to it until it is attached again, to this node or
-another: clade disk attach. Volumes that cannot do without it stop until then.`,
+The disk is neither read nor written until you attach it again, to this node or another,
+with 'clade disk attach'. Volumes that depend on it stop until then.`,
 		Args: cli.ExactArgs(1),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *runtime.Status, d *report.DiskStatus) error {
 			if err := cli.Confirm(cmd, yes, "Disk %d (%s on node %s) is not used until it is attached again. %s", d.ID, d.Label, d.NodeName,
@@ -330,7 +297,7 @@ another: clade disk attach. Volumes that cannot do without it stop until then.`,
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -352,21 +319,24 @@ func stopText(volumes []string) string {
 func diskRemoveCommand(t *Target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "remove DISK", Short: "Forget a disk that no volume uses", Args: cli.ExactArgs(1),
+		Use: "remove DISK", Short: "Remove an unused disk from the cluster", Args: cli.ExactArgs(1),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, _ *runtime.Status, d *report.DiskStatus) error {
 			kept := ""
 			if d.KeepsMiB > 0 {
-				kept = fmt.Sprintf(" It may have the only copy of %s of data that the cluster lost track of in clade recover.", humanize.IBytes(d.KeepsMiB<<20))
+				kept = fmt.Sprintf(" It may have the only copy of %s of orphaned data, left from clade recover.",
+					humanize.IBytes(d.KeepsMiB<<20))
 			}
-			if err := cli.Confirm(cmd, yes, "The cluster forgets disk %d (%s on node %s).%s", d.ID, d.Label, d.NodeName, kept); err != nil {
+			if err := cli.Confirm(cmd, yes, "Disk %d (%s on node %s) will be removed from the cluster.%s",
+				d.ID, d.Label, d.NodeName, kept); err != nil {
 				return err
 			}
 			if _, err := t.propose(cmd.Context(), &membership.DiskRemove{Disk: d.ID}); err != nil {
 				return err
 			}
-			return t.Print(cmd, map[string]any{"disk": d.ID, "removed": true}, func(w io.Writer) { fmt.Fprintf(w, "disk %d is forgotten\n", d.ID) })
+			return t.Print(cmd, map[string]any{"disk": d.ID, "removed": true},
+				func(w io.Writer) { fmt.Fprintf(w, "disk %d is removed\n", d.ID) })
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }

@@ -15,11 +15,11 @@ import (
 func diskDismissCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "dismiss DISK",
-		Short: "Go on with a disk that has had bad blocks",
-		Long: `Go on with a disk that has had bad blocks.
+		Short: "Clear the bad block count of a disk, and keep using it",
+		Long: `Clear the bad block count of a disk, and keep using it.
 
-clade status names a disk that could not read some blocks, or not as they were written,
-until it is replaced or you dismiss that. Bad blocks are then counted anew.`,
+clade status warns about a disk with read or checksum errors until you replace the disk
+or dismiss the warning.`,
 		Example: "  clade disk dismiss 3",
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *runtime.Status, d *report.DiskStatus) error {
@@ -29,7 +29,7 @@ until it is replaced or you dismiss that. Bad blocks are then counted anew.`,
 				}
 			}
 			return t.Print(cmd, map[string]any{"disk": d.ID, "dismissed": d.BadBlocks}, func(w io.Writer) {
-				fmt.Fprintf(w, "disk %d: bad blocks are counted anew; there were %d\n", d.ID, d.BadBlocks)
+				fmt.Fprintf(w, "disk %d: the bad block count is cleared; it was %d\n", d.ID, d.BadBlocks)
 			})
 		}),
 	}

@@ -18,17 +18,17 @@ func diskForgetCommand(t *Target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "forget DISK",
-		Short: "Delete data on a disk that the cluster lost track of in clade recover",
-		Long: `Delete data on a disk that the cluster lost track of in clade recover.
+		Short: "Delete the orphaned data that clade recover left on a disk",
+		Long: `Delete the orphaned data that clade recover left on a disk.
 
-A disk that was missing during clade recover may hold volumes, or parts of volumes,
-that no other disk knew of. When it returns, it keeps these data, and clade status
-names the disk. This command deletes only these data, and nothing else on the disk.`,
+A disk that was missing during clade recover may hold volumes, or parts of volumes, that
+the recovered cluster does not know. When the disk returns, it keeps that data, and
+clade status reports it. This command deletes the orphaned data and nothing else.`,
 		Example: "  clade disk forget 3",
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *runtime.Status, d *report.DiskStatus) error {
 			if len(d.Keeps) == 0 {
-				return cli.Fail(cli.Refused, "See what is wrong: clade status", "disk %d has no data that the cluster lost track of", d.ID)
+				return cli.Fail(cli.Refused, "See what is wrong: clade status", "disk %d has no orphaned data", d.ID)
 			}
 			if err := cli.Confirm(cmd, yes, "Disk %d (%s on node %s) may have the only copy of %s: it will be lost.", d.ID, d.Label, d.NodeName,
 				s.KeptText(d.Keeps)); err != nil {
@@ -41,10 +41,10 @@ names the disk. This command deletes only these data, and nothing else on the di
 				return err
 			}
 			return t.Print(cmd, map[string]any{"disk": d.ID, "forgotten": true},
-				func(w io.Writer) { fmt.Fprintf(w, "disk %d has deleted these data\n", d.ID) })
+				func(w io.Writer) { fmt.Fprintf(w, "disk %d has deleted its orphaned data\n", d.ID) })
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -60,7 +60,8 @@ func (t *Target) awaitForgotten(ctx context.Context, d *report.DiskStatus) error
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil && last != nil:
-		return cli.Fail(cli.Failed, "See: clade status", "disk %d has not deleted these data yet; it does so as soon as its node runs", d.ID)
+		return cli.Fail(cli.Failed, "See: clade status",
+			"disk %d has not deleted its orphaned data yet; it does so as soon as its node runs", d.ID)
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"clade/cluster/disks"
 	"clade/cluster/recovery"
+	"clade/cluster/refusal"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/machine"
@@ -25,14 +26,14 @@ func diskRepairCommand(t *Target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "repair [PATH]",
-		Short: "Restore the beginning of a disk that was overwritten",
-		Long: `Restore the beginning of a disk that was overwritten.
+		Short: "Restore the overwritten header of a disk",
+		Long: `Restore the overwritten header of a disk.
 
-Partitioning tools, installers and firmware may write over the first sectors of a
+Partitioning tools, installers and firmware may overwrite the first sectors of a
 disk. The rest of the disk is then intact, and holds a copy of these sectors.
 Run this on the machine that has the disk, whether or not the node runs. Without
 PATH it repairs all disks of the node that need it. The node then uses them again
-by itself.`,
+automatically.`,
 		Example: "  clade disk repair\n  clade disk repair /dev/sdb --yes",
 		Args:    cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -59,7 +60,7 @@ by itself.`,
 			return t.Print(cmd, map[string]any{"repaired": orNone(done)}, func(w io.Writer) { printRepaired(cmd.Context(), w, t, done) })
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -111,7 +112,8 @@ func printRepaired(ctx context.Context, w io.Writer, t *Target, done []recovery.
 		case inUse(s, r.UUID):
 			fmt.Fprintf(w, "disk %d (%s) is repaired, and in use\n", r.Disk, r.Path)
 		default:
-			fmt.Fprintf(w, "disk %d (%s) is repaired; if this node does not use it soon: clade disk attach %d %s\n", r.Disk, r.Path, r.Disk, r.Path)
+			fmt.Fprintf(w, "disk %d (%s) is repaired; if this node does not use it soon: %s\n", r.Disk, r.Path,
+				refusal.Command("disk", "attach", r.Disk, r.Path))
 		}
 	}
 }

@@ -56,7 +56,7 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 			return t.Print(cmd, done, func(w io.Writer) { fmt.Fprintf(w, "%s is blank; destroyed there: %s\n", path, held) })
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	DestroyFlag(cmd, &destroy)
 	return cmd
 }
@@ -73,12 +73,16 @@ func SayDestroy(cmd *cobra.Command, args []string, err error) error {
 		return LocalError(err)
 	}
 	next := "Next: " + refused.Next + "."
-	return cli.Fail(cli.Refused, next+"\nIf that is to be destroyed for good: "+typed(cmd, args, refused.Destroy), "%s", refused.What)
+	return cli.Fail(cli.Refused, next+"\nTo destroy that data permanently: "+typed(cmd, args, refused.Destroy),
+		"%s", refused.What)
 }
 
 // typed returns a command line as it was given, with what it destroys.
 func typed(cmd *cobra.Command, args, destroy []string) string {
-	line := append(strings.Fields(cmd.CommandPath()), cli.Texts(args, cli.Quote)...)
+	var line []any
+	for _, word := range slices.Concat(strings.Fields(cmd.CommandPath())[1:], args) {
+		line = append(line, word)
+	}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		list, many := f.Value.(pflag.SliceValue)
 		switch {
@@ -86,13 +90,15 @@ func typed(cmd *cobra.Command, args, destroy []string) string {
 			destroy = slices.Concat(list.GetSlice(), destroy)
 		case f.Value.Type() == "bool" && f.Value.String() == "true":
 			line = append(line, "--"+f.Name)
+		case f.Value.Type() == "bool": // a separate value would be read as an argument
+			line = append(line, "--"+f.Name+"=false")
 		case many:
 			for _, v := range list.GetSlice() {
-				line = append(line, "--"+f.Name, cli.Quote(v))
+				line = append(line, "--"+f.Name, v)
 			}
 		default:
-			line = append(line, "--"+f.Name, cli.Quote(f.Value.String()))
+			line = append(line, "--"+f.Name, f.Value.String())
 		}
 	})
-	return strings.Join(append(line, "--destroy", cli.Quote(strings.Join(destroy, ","))), " ")
+	return refusal.Command(append(line, "--destroy", strings.Join(destroy, ","))...)
 }

@@ -31,12 +31,13 @@ func hostAddCommand(t *Target) *cobra.Command {
 	var macs []string
 	var c membership.HostAdd
 	cmd := &cobra.Command{
-		Use: "add NAME --mac MAC,...", Short: "Make a host known to the cluster, so that volumes can be attached to it", Args: cli.ExactArgs(1),
-		Long: `Make a host known to the cluster, so that volumes can be attached to it.
+		Use: "add NAME --mac MAC,...", Short: "Register a host, so that volumes can be attached to it",
+		Args: cli.ExactArgs(1),
+		Long: `Register a host, so that volumes can be attached to it.
 
-Give the MAC address of each of its interfaces on the SAN: 'ip link' on the host shows
-them, and 'clade volume clients' those that use a volume. Adding the same host again
-succeeds. No volume changes by this: see 'clade volume attach --help'.`,
+Give the MAC address of each of its SAN interfaces. 'ip link' on the host shows them, and
+'clade volume clients' shows those that use a volume. Adding the same host again
+succeeds. No volume is affected until you attach it: see 'clade volume attach --help'.`,
 		Example: "  clade host add web1 --mac 52:54:00:12:34:56,52:54:00:12:34:57",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.Name = args[0]
@@ -60,19 +61,20 @@ succeeds. No volume changes by this: see 'clade volume attach --help'.`,
 				}
 			}
 			return t.Print(cmd, h, func(w io.Writer) {
-				fmt.Fprintf(w, "host %s is known, with %s\n", h.Name, strings.Join(cli.Texts(h.MACs, cli.MACText), ", "))
+				fmt.Fprintf(w, "host %s is registered, with %s\n", h.Name,
+					strings.Join(cli.Texts(h.MACs, cli.MACText), ", "))
 			})
 		},
 	}
-	cmd.Flags().StringSliceVar(&macs, "mac", nil, "addresses of its interfaces on the SAN")
-	cmd.Flags().BoolVar(&c.Replace, "replace", false, "if the host is known, give it these addresses in place of its own")
+	cmd.Flags().StringSliceVar(&macs, "mac", nil, "MAC addresses of the host's SAN interfaces")
+	cmd.Flags().BoolVar(&c.Replace, "replace", false, "if the host is already registered, replace its addresses")
 	_ = cmd.MarkFlagRequired("mac") // fails only for a flag that does not exist
 	return cmd
 }
 
 func hostListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the hosts that the cluster knows, and their volumes", Args: cli.Args(cobra.NoArgs),
+		Use: "list", Short: "List registered hosts and their volumes", Args: cli.Args(cobra.NoArgs),
 		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
 			return t.Print(cmd, append([]report.HostStatus{}, s.Hosts...), func(w io.Writer) {
 				if len(s.Hosts) == 0 {
@@ -91,7 +93,7 @@ func hostListCommand(t *Target) *cobra.Command {
 
 func hostRemoveCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
-		Use: "remove HOST", Aliases: []string{"rm"}, Short: "Forget a host that is attached to no volume", Args: cli.ExactArgs(1),
+		Use: "remove HOST", Short: "Unregister a host that is attached to no volume", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := t.propose(cmd.Context(), &membership.HostRemove{Name: args[0]}); err != nil {
 				return err

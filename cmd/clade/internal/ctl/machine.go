@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
@@ -43,7 +44,7 @@ func drainMachine(cmd *cobra.Command, t *Target, s *runtime.Status, m *report.Ma
 		return err
 	}
 	names := cli.Texts(m.Nodes, func(id raid.NodeID) string { return s.Node(id).Name })
-	back := "clade drain --machine " + names[0] + " --undo"
+	back := refusal.Command("drain", "--machine", names[0], "--undo")
 	// The node that answers has applied the command, so the status from now on knows it.
 	for i := 0; wait && !undo && i < len(names); i++ {
 		if err := awaitDrained(cmd, t, names[i], back); err != nil {
@@ -63,7 +64,7 @@ func drainMachine(cmd *cobra.Command, t *Target, s *runtime.Status, m *report.Ma
 		case undo:
 			fmt.Fprintf(w, "%s can serve volumes again\n", who)
 		case wait:
-			fmt.Fprintf(w, "%s serves no volume any more; when the work is done: %s\n", who, back)
+			fmt.Fprintf(w, "%s serves no volume any more; after the maintenance: %s\n", who, back)
 		default:
 			fmt.Fprintf(w, "%s is draining; see clade status\n", who)
 		}
@@ -119,24 +120,24 @@ func warnCrowded(cmd *cobra.Command, c *membership.Create, v *report.VolumeStatu
 	if v.Crowded == nil || v.Domain != membership.DomainNode || c.Layout.M == 0 || cmd.Flags().Changed("domain") {
 		return
 	}
-	then := "Fewer machines than nodes may fail at once"
+	then := "Fewer machines than nodes may fail simultaneously"
 	if v.Crowded.Shards > c.Layout.M {
 		then = "The volume survives the failure of a disk or a node, but not that of this machine"
 	}
-	text := fmt.Sprintf("warning: there are too few machines for layout %s, so machine %s has %d shards of an extent. %s.",
+	text := fmt.Sprintf("there are too few machines for layout %s, so machine %s has %d shards of an extent. %s.",
 		v.Layout, v.Crowded.Machine, v.Crowded.Shards, then)
-	fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap(text, "  ", cli.Columns))
+	warn(cmd, text)
 }
 
 func volumeDomainCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "domain VOLUME machine|node|disk",
-		Short: "Change what the shards of an extent must not share",
-		Long: `Change a volume's failure domain: what the shards of an extent must not share.
+		Short: "Change the failure domain of a volume",
+		Long: `Change the failure domain of a volume: no two shards of an extent may share one.
 
-Shards that share a machine or a node against the new rule move to other disks while
-the volume is served; clade status says so until they all have. A weaker domain moves
-nothing, but lets later shards lie closer together.`,
+Shards that violate the new rule are migrated to other disks online; clade status shows
+the progress. A weaker domain migrates nothing, but lets new shards be placed closer
+together.`,
 		Example: "  clade volume domain e7.1 machine",
 		Args:    cli.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -166,9 +167,9 @@ func setDomain(cmd *cobra.Command, t *Target, v *report.VolumeStatus, domain mem
 		return err
 	}
 	return t.Print(cmd, map[string]any{"volume": v.Address, "domain": domain, "parting": v.Parting}, func(w io.Writer) {
-		fmt.Fprintf(w, "%s has the failure domain %s\n", v.Address, domain)
+		fmt.Fprintf(w, "%s has the failure domain %s\n", named(v), domain)
 		if v.Parting {
-			fmt.Fprintf(w, "shards that share a %s now move apart while they are served; see clade status\n", domain)
+			fmt.Fprintf(w, "shards that share a %s are now migrated apart online; see clade status\n", domain)
 		}
 	})
 }

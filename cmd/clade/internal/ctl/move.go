@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cluster/wire"
@@ -22,9 +23,9 @@ func NewHandoffCommand() *cobra.Command {
 	var t Target
 	cmd := &cobra.Command{
 		Use:   "handoff VOLUME NODE",
-		Short: "Move a volume to another node",
-		Long: `Move a volume to another node, and wait until that node serves it. Initiators
-notice a pause of some milliseconds.`,
+		Short: "Hand off a volume to another node",
+		Long: `Hand off a volume to another node, and wait until that node serves it. No data is
+copied. Hosts see a pause of less than 0.15 s.`,
 		Example: "  clade handoff e7.1 n2",
 		Args:    cli.ExactArgs(2),
 		RunE: about(&t, findVolume, func(cmd *cobra.Command, args []string, s *runtime.Status, v *report.VolumeStatus) error {
@@ -33,11 +34,14 @@ notice a pause of some milliseconds.`,
 				return err
 			}
 			if n.Draining { // it would come back at once
-				return cli.Fail(cli.Refused, "To let it serve again: clade drain "+n.Name+" --undo", "node %s is draining", n.Name)
+				return cli.Fail(cli.Refused, "To let it serve again: "+refusal.Command("drain", n.Name, "--undo"),
+					"node %s is draining", n.Name)
 			}
 			out := map[string]any{"volume": v.Address, "node": n.Name}
 			if v.Owner == n.ID && v.Active {
-				return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintf(w, "%s is served by %s already\n", v.Address, n.Name) })
+				return t.Print(cmd, out, func(w io.Writer) {
+					fmt.Fprintf(w, "%s is served by %s already\n", named(v), n.Name)
+				})
 			}
 			began := time.Now()
 			if _, err := t.propose(cmd.Context(), &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Target: n.ID}); err != nil {
@@ -48,10 +52,11 @@ notice a pause of some milliseconds.`,
 				return err == nil && x.Owner == n.ID && x.Active
 			})
 			if err != nil {
-				return cli.Fail(cli.Failed, "See: clade status", "%s does not serve %s yet: %w", n.Name, v.Address, err)
+				return cli.Fail(cli.Failed, "See: clade status", "%s does not serve %s yet: %w", n.Name, named(v), err)
 			}
 			return t.Print(cmd, out, func(w io.Writer) {
-				fmt.Fprintf(w, "%s is served by %s (this took %s)\n", v.Address, n.Name, time.Since(began).Round(time.Millisecond))
+				fmt.Fprintf(w, "%s is served by %s (this took %s)\n", named(v), n.Name,
+					time.Since(began).Round(time.Millisecond))
 			})
 		}),
 	}
@@ -62,34 +67,35 @@ notice a pause of some milliseconds.`,
 // NewDrainCommand returns 'clade drain'.
 func NewDrainCommand() *cobra.Command {
 	var t Target
-	var undo, wait, machine bool
+	var undo, noWait, machine bool
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
-		Short: "Move all volumes that a node or machine serves to others, before work on it",
-		Long: `Move all volumes that a node serves to other nodes, before work on it, and wait
-until it serves none. A drained node serves no volume and gets no new shards; its
-disks keep their data and stay in use. Type --undo when the work is done.
+		Short: "Hand off all volumes of a node or machine, before maintenance",
+		Long: `Hand off all volumes that a node serves to other nodes before maintenance, and wait
+until it serves none. A drained node serves no volume and gets no new shards; its disks
+keep their data and stay in use. Run the command with --undo after the maintenance.
 
-If the cluster needs the node now, because another one is down, a warning says what
-to wait for before you stop the node.
+If the cluster needs the node because another one is down, a warning says what to wait
+for before you stop the node.
 
-Before work on a machine with several nodes, drain them together: give the name of the
-machine, or --machine and one of its nodes.`,
+To drain all nodes of a machine together, give the name of the machine, or --machine
+and one of its nodes.`,
 		Example: "  clade drain n2\n  clade drain n2 --undo\n  clade drain --machine n2",
 		Args:    cli.ExactArgs(1),
 		RunE: about(&t, findNodeOrMachine, func(cmd *cobra.Command, args []string, s *runtime.Status, n *report.NodeStatus) error {
+			wait, undrain := !noWait, refusal.Command("drain", n.Name, "--undo")
 			if _, err := findNode(s, args[0]); (machine || err != nil) && findMachine(s, args[0]) != nil {
 				return drainMachine(cmd, &t, s, findMachine(s, args[0]), undo, wait)
 			} else if machine {
 				fmt.Fprintf(cmd.ErrOrStderr(), "no other node is known to share the machine of %s; if one does, see machines.md in the manual\n", n.Name)
 			} else if why := onlyTheNode(s, n, args[0]); why != "" {
-				fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap("warning: "+why, "  ", cli.Columns))
+				warn(cmd, why)
 			}
 			if _, err := t.propose(cmd.Context(), &membership.SetDraining{Node: n.ID, On: !undo}); err != nil {
 				return err
 			}
 			if wait && !undo {
-				if err := awaitDrained(cmd, &t, n.Name, "clade drain "+n.Name+" --undo"); err != nil {
+				if err := awaitDrained(cmd, &t, n.Name, undrain); err != nil {
 					return err
 				}
 			}
@@ -105,7 +111,7 @@ machine, or --machine and one of its nodes.`,
 				case undo:
 					fmt.Fprintf(w, "node %s can serve volumes again\n", n.Name)
 				case wait:
-					fmt.Fprintf(w, "node %s serves no volume any more; when the work is done: clade drain %s --undo\n", n.Name, n.Name)
+					fmt.Fprintf(w, "node %s serves no volume any more; after the maintenance: %s\n", n.Name, undrain)
 				default:
 					fmt.Fprintf(w, "node %s is draining; see clade status\n", n.Name)
 				}
@@ -114,8 +120,8 @@ machine, or --machine and one of its nodes.`,
 	}
 	t.addFlags(cmd)
 	cmd.Flags().BoolVar(&undo, "undo", false, "let the node serve volumes again")
-	cmd.Flags().BoolVar(&machine, "machine", false, "all nodes on the machine of that node")
-	cmd.Flags().BoolVar(&wait, "wait", true, "wait until the node serves no volume; --wait=false returns at once")
+	cmd.Flags().BoolVar(&machine, "machine", false, "drain all nodes on the same machine")
+	cli.WaitFlags(cmd, &noWait, "the node serves no volume")
 	return cmd
 }
 
@@ -171,7 +177,8 @@ func waitDrained(ctx context.Context, w io.Writer, t *Target, name, back string)
 		return alone || serves == 0 && (len(still) == 0 || time.Since(began) > runtime.StandstillSettles)
 	})
 	if alone {
-		return nil, cli.Fail(cli.Failed, "They move as soon as another node can serve them. To let it serve again: "+back,
+		return nil, cli.Fail(cli.Failed,
+			"They are handed off as soon as another node can serve them. To let it serve again: "+back,
 			"node %s still serves %d volumes, and no other node can take them", name, serves)
 	}
 	if err != nil {

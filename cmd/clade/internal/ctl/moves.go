@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -17,7 +18,7 @@ import (
 	"clade/membership"
 )
 
-// movesResult is what 'clade moves' and its subcommands print with --json.
+// movesResult is what 'clade migration' and its subcommands print with --json.
 type movesResult struct {
 	report.Moving
 	Moves []report.Move `json:"moves"`
@@ -27,7 +28,7 @@ func movesOf(s *runtime.Status) movesResult {
 	return movesResult{s.Moving, append([]report.Move{}, s.Moves...)} // a node of a former release has none
 }
 
-// NewMovesCommand returns 'clade moves'.
+// NewMovesCommand returns 'clade migration'.
 func NewMovesCommand() *cobra.Command {
 	var t Target
 	var wait bool
@@ -40,28 +41,32 @@ func NewMovesCommand() *cobra.Command {
 		return t.Print(cmd, movesOf(s), func(w io.Writer) { printMoveTable(w, s) })
 	})
 	yes, no := true, false
+	pause := setMovingCommand(&t, "pause", "Pause all migrations until 'clade migration resume', even across restarts",
+		&membership.SetMoving{Stopped: &yes, Fast: &no},
+		"all migrations are paused, and keep their progress; to continue: clade migration resume")
+	resume := setMovingCommand(&t, "resume", "Run migrations at normal priority, below host I/O",
+		&membership.SetMoving{Stopped: &no, Fast: &no}, "migrations run at normal priority, below host I/O")
+	fast := setMovingCommand(&t, "fast", "Run the current migrations at full speed, at the expense of host I/O",
+		&membership.SetMoving{Stopped: &no, Fast: &yes}, fastText)
+	pause.Aliases, resume.Aliases = []string{"stop"}, []string{"go"}
 	cmd := t.group(&cobra.Command{
-		Use:   "moves",
-		Short: "List the data that are moving between disks; stop, resume or hurry them",
-		Long: `List the data that are moving between disks; stop, resume or hurry them.
+		Use: "migration", Aliases: []string{"migrations", "moves"},
+		Short: "List, pause, resume or speed up data migrations",
+		Long: `List, pause, resume or speed up data migrations.
 
-Data move while they are served: when a disk is replaced or emptied, a node retires,
-a volume gets other disks, a lost disk is rebuilt without a spare, or data spread over
-new disks. Requests of hosts go first, so a full disk may take days under load.`,
-		Example: "  clade moves\n  clade moves stop\n  clade moves --wait",
-	},
-		&cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the moves", Args: cli.Args(cobra.NoArgs), RunE: list},
-		setMovingCommand(&t, "stop", "Stop all moves until 'clade moves go', also over restarts", &membership.SetMoving{Stopped: &yes, Fast: &no},
-			"all moves are stopped, and what has moved stays; to go on: clade moves go"),
-		setMovingCommand(&t, "go", "Let moves go on, behind the requests of hosts", &membership.SetMoving{Stopped: &no, Fast: &no},
-			"moves go on, behind the requests of hosts"),
-		setMovingCommand(&t, "fast", "Let moves go as fast as they can until they have ended, at the cost of hosts",
-			&membership.SetMoving{Stopped: &no, Fast: &yes},
-			"moves go as fast as they can until they have ended, and hosts are slower; to take that back: clade moves go"))
+Data is migrated online when a disk is replaced or evacuated, a node retires, a volume
+gets other disks or another layout, a failed disk is rebuilt without a spare, or the
+cluster rebalances. Host I/O has priority, so a full disk may take days under load.`,
+		Example: "  clade migration\n  clade migration pause\n  clade migration --wait",
+	}, &cobra.Command{Use: "list", Short: "List data migrations", Args: cli.Args(cobra.NoArgs), RunE: list},
+		pause, resume, fast)
 	cmd.RunE = list
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all moves have ended; exit code 4 if one needs an operator")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all migrations are complete; exit code 4 if one is blocked")
 	return cmd
 }
+
+const fastText = "the current migrations run at full speed, which slows hosts down; " +
+	"to give hosts priority again: clade migration resume"
 
 func setMovingCommand(t *Target, use, short string, c *membership.SetMoving, done string) *cobra.Command {
 	return &cobra.Command{
@@ -79,37 +84,37 @@ func setMovingCommand(t *Target, use, short string, c *membership.SetMoving, don
 	}
 }
 
-// NewSpreadCommand returns 'clade spread'.
+// NewSpreadCommand returns 'clade rebalance'.
 func NewSpreadCommand() *cobra.Command {
 	var t Target
 	var f moveFlags
 	yes, no := true, false
 	on := &cobra.Command{
-		Use: "on", Short: "Let data spread over new disks by themselves, and begin now", Args: cli.Args(cobra.NoArgs),
+		Use: "on", Short: "Turn automatic rebalancing on, and start now", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.run(cmd, &t, &membership.SetMoving{Spread: &yes}, func(m *report.Move) bool { return m.Reason == report.MoveSpread },
-				"spreading is on")
+				"automatic rebalancing is on")
 		},
 	}
 	f.add(on, "")
 	cmd := t.group(&cobra.Command{
-		Use:   "spread",
-		Short: "Say whether data spread over new disks by themselves",
-		Long: `Say whether data spread over new disks by themselves.
+		Use: "rebalance", Aliases: []string{"spread"},
+		Short: "Turn automatic rebalancing on or off",
+		Long: `Turn automatic rebalancing on or off, or show whether it is on.
 
-If the free room of nodes, or of the disks of a node, differs by more than 10 %, shards
-move to the emptier ones until it differs by less than 3 %. That begins when no disk has
-come or gone for half an hour, or at once with 'clade spread on'. Volumes that were
-given --disks stay where they are.
+If the free space of nodes, or of the disks of a node, differs by more than 10 %, shards
+are migrated until it differs by less than 3 %. Rebalancing starts 30 minutes after the
+last disk was added or removed, or immediately with 'clade rebalance on'. Volumes that
+were pinned with --disks stay where they are.
 
-It is on in new clusters. Upgraded ones do not know which volumes were given --disks,
-so it is off there: first pin those with 'clade volume move VOLUME --disks'.`,
-		Example: "  clade spread on --dry-run\n  clade spread off",
-	}, on, setMovingCommand(&t, "off", "Leave data where they are; new disks take only new data", &membership.SetMoving{Spread: &no},
-		"spreading is off, and what has moved stays"))
+Rebalancing is on in new clusters. It may be off in upgraded ones, which do not know the
+pinned volumes: pin those first, with 'clade volume migrate VOLUME --disks DISKS'.`,
+		Example: "  clade rebalance on --dry-run\n  clade rebalance off",
+	}, on, setMovingCommand(&t, "off", "Turn automatic rebalancing off; new disks get only new data",
+		&membership.SetMoving{Spread: &no}, "automatic rebalancing is off; migrated data stays where it is"))
 	cmd.RunE = t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
 		return t.Print(cmd, movesOf(s), func(w io.Writer) {
-			fmt.Fprintf(w, "spreading is %s\n", map[bool]string{true: "on", false: "off"}[s.Moving.Spread])
+			fmt.Fprintf(w, "automatic rebalancing is %s\n", map[bool]string{true: "on", false: "off"}[s.Moving.Spread])
 		})
 	})
 	return cmd
@@ -121,40 +126,46 @@ func printMoves(w io.Writer, s *runtime.Status) {
 		if i == 0 {
 			fmt.Fprintln(w)
 		} else if i == statusProblemsMax {
-			fmt.Fprintf(w, "%d more moves: see clade moves\n", len(s.Moves)-i)
+			fmt.Fprintf(w, "%d more migrations: see clade migration\n", len(s.Moves)-i)
 			return
 		}
 		fmt.Fprintln(w, cli.Wrap(s.Moves[i].Text(), "  ", cli.Columns))
 	}
 }
 
+// reasonWords translates the reasons whose JSON values differ from the documented terms.
+var reasonWords = map[string]string{
+	report.MoveHeal: "rebuild", report.MoveEmpty: "evacuate", report.MoveSpread: "rebalance", "room": "free space",
+}
+
 func printMoveTable(w io.Writer, s *runtime.Status) {
 	if len(s.Moves) == 0 {
-		fmt.Fprintln(w, "no data are moving")
+		fmt.Fprintln(w, "no migration is in progress")
 	} else {
 		tw := cli.PlainTable(w, "REASON", "WHAT", "DONE", "SPEED", "LEFT")
 		for i := range s.Moves {
-			m, speed, left := &s.Moves[i], "-", "waits"
+			m, speed, left := &s.Moves[i], "-", "waiting"
 			if m.MiBPerSecond > 0 {
 				speed = fmt.Sprintf("%.0f MiB/s", m.MiBPerSecond)
 			}
 			if m.Waits == "" {
 				left = strings.TrimPrefix(report.About(m.LeftNs), "about ")
 			}
-			tw.AppendRow(table.Row{m.Reason, cli.Cut(m.What, 30), report.Part(m.DoneMiB, m.TotalMiB), speed, left})
+			tw.AppendRow(table.Row{cmp.Or(reasonWords[m.Reason], m.Reason), m.What,
+				report.Part(m.DoneMiB, m.TotalMiB), speed, left})
 		}
 		tw.Render()
 	}
 	for i := range s.Moves {
 		if m := &s.Moves[i]; m.Waits != "" {
-			fmt.Fprintln(w, cli.Wrap("moving "+m.What+" waits: "+m.Waits, "  ", cli.Columns))
+			fmt.Fprintln(w, cli.Wrap("the migration of "+m.What+" is waiting: "+m.Waits, "  ", cli.Columns))
 		}
 	}
 	switch {
 	case s.Moving.Stopped && len(s.Moves) == 0:
-		fmt.Fprintln(w, "all moves are stopped: clade moves go")
+		fmt.Fprintln(w, "all migrations are paused; to continue: clade migration resume")
 	case s.Moving.Fast:
-		fmt.Fprintln(w, "moves go as fast as they can until they have ended; to let hosts go first: clade moves go")
+		fmt.Fprintln(w, cli.Wrap(fastText, "  ", cli.Columns))
 	}
 }
 
@@ -177,7 +188,8 @@ func (t *Target) awaitMoves(cmd *cobra.Command) (*runtime.Status, error) {
 			if i := slices.IndexFunc(s.Moves, func(m report.Move) bool { return !m.Held }); i >= 0 {
 				went = time.Now()
 			} else {
-				err = cli.Fail(cli.Refused, "See: clade status", "moving %s waits: %s", s.Moves[0].What, s.Moves[0].Waits)
+				err = cli.Fail(cli.Refused, "See: clade status",
+					"the migration of %s is blocked: %s", s.Moves[0].What, s.Moves[0].Waits)
 			}
 			if time.Since(said) >= movesSayEvery {
 				said = time.Now()

@@ -33,10 +33,10 @@ type moveFlags struct {
 
 // add gives a command the flags. undo says what --undo does; empty: it has none.
 func (f *moveFlags) add(cmd *cobra.Command, undo string) {
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only say what would move, and for how long")
-	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask at a terminal")
+	cli.DryRunFlag(cmd, &f.dryRun, "show what would be migrated and how long it would take, and change nothing")
+	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 	if undo != "" {
-		cmd.Flags().BoolVar(&f.undo, "undo", false, undo+"; what has moved stays")
+		cmd.Flags().BoolVar(&f.undo, "undo", false, undo+"; migrated data stays where it is")
 	}
 }
 
@@ -89,7 +89,7 @@ func (f *moveFlags) run(cmd *cobra.Command, t *Target, c membership.Body, its fu
 		return err
 	}
 	if len(out.Moves) > 0 {
-		done += "; follow it with: clade moves"
+		done += "; follow it with: clade migration"
 	}
 	return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintln(w, plan.String()+cli.Wrap(done, "  ", cli.Columns)) })
 }
@@ -100,7 +100,7 @@ const waysShown = 12
 func printPlan(w io.Writer, moves []report.Move) {
 	moves = slices.DeleteFunc(slices.Clone(moves), func(m report.Move) bool { return m.TotalMiB == m.DoneMiB })
 	if len(moves) == 0 {
-		fmt.Fprintln(w, "no data have to move")
+		fmt.Fprintln(w, "no data has to be migrated")
 	}
 	for i := range moves {
 		m := &moves[i]
@@ -116,40 +116,40 @@ func printPlan(w io.Writer, moves []report.Move) {
 		if more := len(m.Ways) - waysShown; more > 0 {
 			fmt.Fprintf(w, "  and %d more: --json lists them\n", more)
 		}
-		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("%s of %s are to move. That takes %s if hosts are busy, and less if not.",
+		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("%s of %s to migrate. That takes %s if hosts are busy, and less if not.",
 			humanize.IBytes((m.TotalMiB-m.DoneMiB)<<20), strings.Join(m.Volumes, ", "), report.About(m.LeftNs)), "  ", cli.Columns))
 		if m.Held || len(m.Ways) == 0 && m.Waits != "" {
-			fmt.Fprintln(w, cli.Wrap("It waits: "+m.Waits, "  ", cli.Columns))
+			fmt.Fprintln(w, cli.Wrap("It is waiting: "+m.Waits, "  ", cli.Columns))
 		}
 	}
 }
 
-func diskEmptyCommand(t *Target) *cobra.Command {
+func diskEvacuateCommand(t *Target) *cobra.Command {
 	var f moveFlags
 	cmd := &cobra.Command{
-		Use:   "empty DISK",
-		Short: "Move all data of a disk to the other disks while they are served",
-		Long: `Move all data of a disk to the other disks while they are served.
+		Use: "evacuate DISK", Aliases: []string{"empty"},
+		Short: "Migrate all data from a disk to the other disks, online",
+		Long: `Migrate all data from a disk to the other disks, while the volumes stay online.
 
-The disk serves until it is empty, so no volume is less redundant meanwhile. It gets no
-new shards. If it is lost, its shards are rebuilt from the other disks. The command is
-refused if the others lack the room, or are too few for a volume's layout.
+The disk stays in use until it is empty, so no volume loses redundancy, but it gets no
+new shards. If the disk has failed, its shards are rebuilt from the other disks. The
+command refuses if the other disks lack the space, or are too few for a volume's layout.
 
-The command returns at once. 'clade status' says when the disk can be pulled out.`,
-		Example: "  clade disk empty 3 --dry-run\n  clade disk empty 3\n  clade disk empty 3 --undo",
+The command returns immediately. 'clade status' says when you can pull the disk.`,
+		Example: "  clade disk evacuate 3 --dry-run\n  clade disk evacuate 3\n  clade disk evacuate 3 --undo",
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *runtime.Status, d *report.DiskStatus) error {
-			return f.empty(cmd, t, s, d)
+			return f.evacuate(cmd, t, s, d)
 		}),
 	}
 	f.add(cmd, "keep the disk in use")
 	return cmd
 }
 
-func (f *moveFlags) empty(cmd *cobra.Command, t *Target, s *runtime.Status, d *report.DiskStatus) error {
-	done := fmt.Sprintf("disk %d is being emptied", d.ID)
+func (f *moveFlags) evacuate(cmd *cobra.Command, t *Target, s *runtime.Status, d *report.DiskStatus) error {
+	done := fmt.Sprintf("disk %d is being evacuated", d.ID)
 	if f.undo {
-		done = fmt.Sprintf("disk %d stays in use, and what has moved stays where it is", d.ID)
+		done = fmt.Sprintf("disk %d stays in use; migrated data stays where it is", d.ID)
 	} else if d.UsedMiB == 0 {
 		done = fmt.Sprintf("disk %d is empty, and gets no shards; before you pull it out: clade disk remove %d", d.ID, d.ID)
 	}
@@ -161,23 +161,23 @@ func nodeRetireCommand(t *Target) *cobra.Command {
 	var f moveFlags
 	cmd := &cobra.Command{
 		Use:   "retire NODE",
-		Short: "Move all data of a node to other nodes while they are served, then remove it",
-		Long: `Move all data of a node to other nodes while they are served, then remove it.
+		Short: "Evacuate a node online, then remove it from the cluster",
+		Long: `Evacuate a node while the volumes stay online, then remove it from the cluster.
 
-The node hands its volumes over at once. Its disks serve until they are empty, so no
-volume is less redundant meanwhile. If it is lost, its shards are rebuilt from the other
-nodes. The command is refused if these lack the room, or are too few for a layout.
+The node hands off its volumes immediately. Its disks stay in use until they are empty,
+so no volume loses redundancy. If the node has failed, its shards are rebuilt from the
+other nodes. The command refuses if those lack the space, or are too few for a layout.
 
-The command returns at once. 'clade status' says when the node can be switched off.`,
+The command returns immediately. 'clade status' says when you can power the node off.`,
 		Example: "  clade node retire n1 --dry-run\n  clade node retire n1\n  clade node retire n1 --undo",
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *runtime.Status, n *report.NodeStatus) error {
 			done := fmt.Sprintf("node %s is being retired, and leaves the cluster when it is empty", n.Name)
 			stay := slices.DeleteFunc(slices.Clone(s.Nodes), func(x report.NodeStatus) bool { return x.ID == n.ID || x.Retiring || x.Leaving })
 			if f.undo {
-				done = fmt.Sprintf("node %s stays in the cluster, and what has moved stays where it is", n.Name)
+				done = fmt.Sprintf("node %s stays in the cluster; migrated data stays where it is", n.Name)
 			} else if len(stay) == 2 {
-				f.warning = "both of the two nodes that are left must then be up: add a node or a witness (clade join --witness). " +
+				f.warning = "both remaining nodes must then be up: add a node or a witness (clade join --witness). " +
 					"Once the node is empty, this cannot be undone"
 			} else if machinesOf(s, stay) == 2 && machinesOf(s, s.Nodes) > 2 {
 				f.warning = "only two machines are left then, and the failure of one can stop all volumes: add a machine, or a witness on one " +
@@ -196,23 +196,23 @@ func volumeMoveCommand(t *Target) *cobra.Command {
 	var disks []uint
 	var layout string
 	cmd := &cobra.Command{
-		Use:   "move VOLUME",
-		Short: "Move a volume to other disks, or give it another layout, while it is served",
-		Long: `Move a volume to other disks, or give it another layout, while it is served.
+		Use: "migrate VOLUME", Aliases: []string{"move"},
+		Short: "Migrate a volume to other disks or another layout, online",
+		Long: `Migrate a volume to other disks or another layout, while it stays online.
 
-With --disks, its shards on all other disks move to these, and the volume keeps its
-redundancy meanwhile. From then on it is not spread over other disks, and is rebuilt on
-others only if these are full.
+With --disks, the volume is migrated to those disks without losing redundancy, and is
+then pinned to them: rebalancing skips it, and a rebuild uses other disks only if the
+pinned ones are full.
 
-With --layout it gets any other layout, as from 2+1 to 4+2, and is as redundant as
-before meanwhile. The disks need room for the whole new layout beside the old one. More
-parity alone, as from 2+1 to 2+2, needs only the room for that; the volume then counts
-as degraded until the new parity is filled.
+With --layout, the volume is converted, for example from 2+1 to 4+2, and keeps its
+redundancy meanwhile. The disks need space for the whole new layout beside the old one.
+Adding parity, as from 2+1 to 2+2, needs space only for that parity; the volume counts
+as degraded until the parity is written.
 
-The command returns at once: see 'clade moves'. --undo ends the move. Without a move,
-it lets Clade choose the volume's disks again. To have another node serve a volume, see
+The command returns immediately: see 'clade migration'. --undo cancels the migration
+or, if there is none, unpins the volume. To have another node serve a volume, see
 'clade handoff'.`,
-		Example: "  clade volume move e7.1 --disks 4,5,6 --dry-run\n  clade volume move e7.1 --layout 4+2",
+		Example: "  clade volume migrate e7.1 --disks 4,5,6 --dry-run\n  clade volume migrate e7.1 --layout 4+2",
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
 			on, err := diskSet(cmd, disks)
@@ -223,7 +223,7 @@ it lets Clade choose the volume's disks again. To have another node serve a volu
 				err = cli.WrongUsage(cmd, "give --disks, as in --disks 4,5,6, or --layout, as in --layout 2+2; or --undo alone")
 			}
 			c := &membership.VolumeMove{Vol: v.ID, Disks: on, Undo: f.undo}
-			done, gets := "volume "+v.Address, ""
+			done, gets := "volume "+named(v), ""
 			if err == nil && layout != "" {
 				c.Layout, gets, err = f.newLayout(cmd, v, layout)
 			}
@@ -235,7 +235,7 @@ it lets Clade choose the volume's disks again. To have another node serve a volu
 			case gets != "":
 				done += gets
 			case len(on) > 0:
-				done += " is to lie on " + on.Text()
+				done += " is migrating to " + on.Text()
 			default:
 				return t.Print(cmd, begun{DryRun: f.dryRun, Moves: []report.Move{}}, func(w io.Writer) {
 					fmt.Fprintf(w, "%s has layout %s already\n", done, v.Layout)
@@ -244,9 +244,9 @@ it lets Clade choose the volume's disks again. To have another node serve a volu
 			return f.run(cmd, t, c, func(m *report.Move) bool { return m.Volume == v.Address }, done)
 		}),
 	}
-	cmd.Flags().UintSliceVar(&disks, "disks", nil, "the disks on which it is to lie, as in 4,5,6")
-	cmd.Flags().StringVar(&layout, "layout", "", "the layout that it is to get: data+parity, as in 4+2")
-	f.add(cmd, "end the move")
+	cmd.Flags().UintSliceVar(&disks, "disks", nil, "the destination disks, as in 4,5,6")
+	cmd.Flags().StringVar(&layout, "layout", "", "the new layout: data+parity, as in 4+2")
+	f.add(cmd, "cancel the migration")
 	return cmd
 }
 
@@ -258,16 +258,16 @@ func (f *moveFlags) newLayout(cmd *cobra.Command, v *report.VolumeStatus, layout
 		return l, "", err
 	}
 	has, err := parseLayout(cmd, v.Layout)
-	text = fmt.Sprintf(" is to get layout %d+%d", want.K, want.M)
+	text = fmt.Sprintf(" is migrating to layout %d+%d", want.K, want.M)
 	switch {
 	case err != nil || want == has && v.NextLayout == "":
 		return l, "", err
 	case want == has:
 		text = " keeps layout " + v.Layout
 	case want.M == 0 && has.M > 0:
-		f.warning = "it then has no redundancy: any disk that fails loses its data"
+		f.warning = "the volume then has no redundancy: if a disk fails, it loses data"
 	case want.M < has.M:
-		f.warning = fmt.Sprintf("it then bears the loss of fewer disks: %d instead of %d", want.M, has.M)
+		f.warning = fmt.Sprintf("the volume then tolerates fewer disk failures: %d instead of %d", want.M, has.M)
 	}
 	return want, text, nil
 }

@@ -36,7 +36,7 @@ func TestAPlanSaysThatRedundancyIsGivenUp(t *testing.T) {
 func TestRetiringWarnsOfTwoVotersBeforehand(t *testing.T) {
 	const three = `"nodes": [{"id": 1, "name": "n1"}, {"id": 2, "name": "n2"}, {"id": 3, "name": "w"}`
 	for status, want := range map[string]string{
-		three + `]`: "warning: both of the two nodes",
+		three + `]`: "warning: both remaining nodes",
 		three + `, {"id": 4}], "machines": [{"nodes": [1, 4]}, {"nodes": [2]}, {"nodes": [3]}]`: "warning: only two machines",
 	} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {

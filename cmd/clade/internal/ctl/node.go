@@ -18,13 +18,14 @@ func NewNodeCommand() *cobra.Command {
 	var t Target
 	return t.group(&cobra.Command{
 		Use:   "node",
-		Short: "List, invite, retire, remove and block nodes, and change their keys",
-	}, nodeListCommand(&t), nodeInviteCommand(&t), nodeRetireCommand(&t), nodeRemoveCommand(&t), nodeRekeyCommand(&t), nodeBlockCommand(&t))
+		Short: "Manage the nodes of the cluster",
+	}, nodeListCommand(&t), nodeShowCommand(&t), nodeInviteCommand(&t), nodeRetireCommand(&t),
+		nodeRemoveCommand(&t), nodeRekeyCommand(&t), nodeBlockCommand(&t))
 }
 
 func nodeListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the nodes", Args: cli.Args(cobra.NoArgs),
+		Use: "list", Short: "List nodes", Args: cli.Args(cobra.NoArgs),
 		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
 			return t.Print(cmd, s.Nodes, func(w io.Writer) { printNodes(w, s, 0) })
 		}),
@@ -35,8 +36,8 @@ func nodeRemoveCommand(t *Target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Remove a node from the cluster for good",
-		Long: `Remove a node from the cluster for good.
+		Short: "Remove a node from the cluster permanently",
+		Long: `Remove a node from the cluster permanently.
 
 Its disks must not hold shards of any volume: see clade node retire. Stop the node
 when this command is done.`,
@@ -44,9 +45,11 @@ when this command is done.`,
 		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *runtime.Status, n *report.NodeStatus) error {
 			warning := ""
 			if len(s.Nodes) == 3 {
-				warning = " Both of the two nodes that are left must then be up. To tolerate the loss of one, add a node or a witness (clade join --witness)."
+				warning = " Both remaining nodes must then be up. " +
+					"To tolerate the loss of one, add a node or a witness (clade join --witness)."
 			}
-			if err := cli.Confirm(cmd, yes, "Node %s and its disks leave cluster %s for good.%s", n.Name, s.Name, warning); err != nil {
+			if err := cli.Confirm(cmd, yes, "Node %s and its disks leave cluster %s permanently.%s",
+				n.Name, s.Name, warning); err != nil {
 				return err
 			}
 			if _, err := t.propose(cmd.Context(), &membership.NodeLeave{Node: n.ID}); err != nil {
@@ -62,7 +65,8 @@ when this command is done.`,
 					return true
 				})
 				if err != nil {
-					return cli.Fail(cli.Failed, "It goes on by itself. See: clade status", "node %s is still a member: %w", n.Name, err)
+					return cli.Fail(cli.Failed, "The removal continues automatically. See: clade status",
+						"node %s is still a member: %w", n.Name, err)
 				}
 			}
 			return t.Print(cmd, map[string]any{"node": n.Name, "removed": true}, func(w io.Writer) {
@@ -70,6 +74,6 @@ when this command is done.`,
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
@@ -34,8 +35,8 @@ func nodeInviteCommand(t *Target) *cobra.Command {
 		Short: "Print the command that lets another machine join",
 		Long: `Print the command that lets another machine join.
 
-The command contains a token that works once, within a day. The token proves the
-machine to the cluster and the cluster to the machine, so keep it secret. The machine
+The command contains a token that works once, within a day. The token authenticates
+the machine and the cluster to each other, so keep it secret. The machine
 joins through the node that prints the command; that node must be running.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -43,7 +44,7 @@ joins through the node that prints the command; that node must be running.`,
 			if err != nil {
 				return err
 			}
-			out := map[string]any{"token": self.Addr, "command": "clade join " + self.Addr}
+			out := map[string]any{"token": self.Addr, "command": refusal.Command("join", self.Addr)}
 			note := "Any machine can join until the upgrade of this cluster is finished: clade upgrade finish"
 			if self.PublicKey != (membership.PublicKey{}) {
 				token, c, err := setup.NewInvite(self.Addr, self.PublicKey)
@@ -53,8 +54,9 @@ joins through the node that prints the command; that node must be running.`,
 				if _, err := t.propose(cmd.Context(), c); err != nil {
 					return err
 				}
-				out = map[string]any{"token": token, "command": "clade join " + token, "until_ms": c.UntilMs}
-				note = "Type this on the new machine. It works once, until " + time.UnixMilli(c.UntilMs).Format("2006-01-02 15:04") + "."
+				out = map[string]any{"token": token, "command": refusal.Command("join", token), "until_ms": c.UntilMs}
+				note = "Run this on the new machine. It works once, until " +
+					time.UnixMilli(c.UntilMs).Format("2006-01-02 15:04") + "."
 			}
 			return t.Print(cmd, out, func(w io.Writer) {
 				fmt.Fprintln(w, out["command"])
@@ -67,12 +69,12 @@ joins through the node that prints the command; that node must be running.`,
 func nodeRekeyCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rekey",
-		Short: "Give this node a new key, if others may have read its data directory",
-		Long: `Give this node a new key.
+		Short: "Rotate the key of this node",
+		Long: `Rotate the key of this node.
 
-Do this if others may have read its data directory: with the old key, their machine
-can act as this node. The node goes on serving. The other nodes refuse the old key at
-once.`,
+Do this if others may have read its data directory: with the old key, their machine can
+impersonate this node. The node keeps serving. The other nodes reject the old key
+immediately.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			self, err := t.self(cmd.Context())

@@ -26,15 +26,15 @@ func NewSiteCommand() *cobra.Command {
 	var t Target
 	return t.group(&cobra.Command{
 		Use:   "site",
-		Short: "Switch the whole site off, and on again",
-		Long: `Switch the whole site off, and on again.
+		Short: "Shut down the whole cluster cleanly, and start it again",
+		Long: `Shut down the whole cluster cleanly, and start it again.
 
   1. Unmount the volumes on all hosts.
   2. On any node: clade site off
-  3. Switch the machines off, in any order, over hours if necessary.
-  4. Later switch them all on. On any node: clade site on
+  3. Power the machines off, in any order, over hours if necessary.
+  4. Later, power them all on. On any node: clade site on
 
-After step 2 no volume is served, and no node takes over volumes. So all disks are
+After step 2 no volume is served, and no failover happens. So all disks are
 still in sync when the machines are back. A power cut in between does no harm:
 'clade status' says whether the site is off.`,
 	}, siteOffCommand(&t), siteOnCommand(&t))
@@ -74,8 +74,8 @@ func siteOffCommand(t *Target) *cobra.Command {
 	var yes, force bool
 	cmd := &cobra.Command{
 		Use:   "off",
-		Short: "Stop all volumes, so that every machine can be switched off",
-		Long: `Stop all volumes, so that every machine can be switched off, in any order.
+		Short: "Stop all volumes, so that every machine can be powered off",
+		Long: `Stop all volumes, so that every machine can be powered off, in any order.
 
 This is refused while hosts use volumes: they would lose data that they have not
 written yet. --force stops the volumes anyway, for instance before a UPS is empty.`,
@@ -89,13 +89,13 @@ written yet. --force stops the volumes anyway, for instance before a UPS is empt
 			}
 			return t.Print(cmd, map[string]any{"site": "off"}, func(w io.Writer) {
 				fmt.Fprintln(w, "the site is off: no volume is served, and all data is on disk")
-				fmt.Fprintf(w, "now switch the machines off, in any order: %s\n",
+				fmt.Fprintf(w, "now power the machines off, in any order: %s\n",
 					strings.Join(cli.Texts(s.Nodes, func(n report.NodeStatus) string { return n.Name }), ", "))
 				fmt.Fprintln(w, "when they all run again: clade site on")
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&force, "force", false, "stop the volumes even if hosts use them")
 	return cmd
 }
@@ -106,7 +106,8 @@ func (t *Target) stopSite(cmd *cobra.Command, s *runtime.Status, yes, force bool
 		return err
 	}
 	if len(used) > 0 && !force {
-		return cli.Refuse(refusal.InUse, "Unmount them there, then try again. To stop the volumes anyway: clade site off --force",
+		return cli.Refuse(refusal.InUse, "Unmount them there, and stop any 'clade initiator nbd'. Then try again. "+
+			"To stop the volumes anyway: clade site off --force",
 			"hosts still use volumes: %s", strings.Join(used, "; "))
 	}
 	if err := cli.Confirm(cmd, yes, "The volumes of cluster %s stop (%d), and hosts cannot use them until 'clade site on'.", s.Name,
@@ -131,7 +132,8 @@ func (t *Target) stopSite(cmd *cobra.Command, s *runtime.Status, yes, force bool
 				still = append(still, fmt.Sprintf("%s on %s", v.Address, v.OwnerName))
 			}
 		}
-		return cli.Fail(cli.Failed, "They stop by themselves: type this again. To keep the site on: clade site on",
+		return cli.Fail(cli.Failed,
+			"They stop automatically: run this command again. To keep the site on: clade site on",
 			"volumes that have not stopped yet: %s", strings.Join(still, ", "))
 	}
 	return err
@@ -174,7 +176,7 @@ run it at boot, on all nodes: if the site is on already, it does nothing.`,
 		},
 	}
 	cmd.Flags().StringSliceVar(&without, "without", nil, "do not wait for this node (repeat for several)")
-	cmd.Flags().DurationVar(&wait, "wait", 10*time.Minute, "how long to wait for nodes and disks")
+	cli.TimeoutFlag(cmd, &wait, 10*time.Minute, "how long to wait for nodes and disks")
 	return cmd
 }
 
@@ -211,10 +213,11 @@ func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Durat
 			}
 			next := "Is the node running? systemctl status clade"
 			if len(nodes) > 0 {
-				next = "Switch them on. To go on without them: clade site on --without " + strings.Join(nodes, ",")
+				next = "Power them on. To continue without them: " +
+					refusal.Command("site", "on", "--without", strings.Join(nodes, ","))
 			}
 			if s != nil && err == nil && s.Leader == 0 {
-				next = "Switch them on: a majority of the nodes must run."
+				next = "Power them on: a majority of the nodes must run."
 			}
 			return nil, cli.Fail(cli.Unreachable, next, "the site stays off: after %s it still waits for %s", wait, said)
 		case <-time.After(200 * time.Millisecond):

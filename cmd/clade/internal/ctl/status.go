@@ -1,12 +1,12 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,6 +24,7 @@ const (
 	statusProblemsMax = 6
 	statusRowsMax     = 10
 	watchEvery        = time.Second
+	clearScreen       = "\x1b[H\x1b[2J"
 )
 
 // NewStatusCommand returns 'clade status'.
@@ -32,8 +33,8 @@ func NewStatusCommand() *cobra.Command {
 	var watch, events bool
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the cluster's health: what is wrong, since when, and what to do",
-		Long: `Show the cluster's health: what is wrong, since when, and what to do.
+		Short: "Show the health of the cluster, its problems, and what to do about them",
+		Long: `Show the health of the cluster, its problems, and what to do about them.
 
 Exit codes: 0 healthy, 3 the node does not answer, 4 degraded or down.`,
 		Args: cli.Args(cobra.NoArgs),
@@ -59,8 +60,8 @@ Exit codes: 0 healthy, 3 the node does not answer, 4 degraded or down.`,
 		},
 	}
 	t.addFlags(cmd)
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every second, with the speed of resyncs, until interrupted")
-	cmd.Flags().BoolVar(&events, "events", false, "also show the newest events of this node")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every second, with the resync rate, until interrupted")
+	cmd.Flags().BoolVar(&events, "events", false, "also show the latest events of this node")
 	return cmd
 }
 
@@ -92,7 +93,7 @@ func watchStatus(cmd *cobra.Command, t *Target) error {
 				printMoves(&b, s)
 			}
 			if cli.IsTerminal(w) {
-				fmt.Fprint(w, "\x1b[H\x1b[2J")
+				fmt.Fprint(w, clearScreen)
 			}
 			fmt.Fprint(w, b.String())
 		}
@@ -137,7 +138,7 @@ func printFilling(w io.Writer, s *runtime.Status) {
 		if i == 0 {
 			fmt.Fprintln(w)
 		}
-		fmt.Fprintf(w, "disk %d is being filled: %d of %d MiB%s\n", f.Disk, f.DoneMiB, f.TotalMiB, left)
+		fmt.Fprintf(w, "disk %d is being resynced: %d of %d MiB%s\n", f.Disk, f.DoneMiB, f.TotalMiB, left)
 	}
 }
 
@@ -168,9 +169,10 @@ func printStatus(w io.Writer, s *runtime.Status, events bool) {
 	fmt.Fprintf(w, "cluster %s, shelf %d: %s\n", s.Name, s.Shelf, strings.ToUpper(s.Health))
 	fmt.Fprintf(w, "leader %s; this node %s\n", leader, lease(s.LeaseValid))
 	if s.Page != "" {
-		fmt.Fprintf(w, "in a browser on this machine: %s\n", s.Page)
+		fmt.Fprintf(w, "web UI, on this machine: %s\n", s.Page)
 	}
 	printStops(w, s)
+	printCapacity(w, s)
 	if len(s.Problems) > 0 {
 		fmt.Fprintln(w)
 		printProblems(w, s)
@@ -187,12 +189,12 @@ func printStatus(w io.Writer, s *runtime.Status, events bool) {
 	}
 	if len(s.Volumes) > 0 {
 		fmt.Fprintln(w)
-		printVolumes(w, s, statusRowsMax)
+		printVolumes(w, s)
 	}
 	if len(s.Nodes) > 0 && len(s.Disks) == 0 {
 		fmt.Fprintln(w, "\nno disks yet: clade disk add PATH")
 	} else if len(s.Volumes) == 0 && len(s.Disks) > 0 {
-		fmt.Fprintln(w, "\nno volumes yet: clade volume create --size 100GiB")
+		fmt.Fprintln(w, "\nno volumes yet: clade volume create NAME --size 100GiB")
 	}
 	if !events {
 		return
@@ -238,7 +240,11 @@ func printNodes(w io.Writer, s *runtime.Status, rowsMax int) {
 			tw.AppendRow(table.Row{fmt.Sprintf("+%d more", len(s.Nodes)-i), "", "see clade node list"})
 			break
 		}
-		tw.AppendRow(table.Row{cli.Cut(n.Name, 18), n.State, cli.Cut(n.Addr, 22), n.Owns, sanText(n.Paths), cli.Cut(nodeNote(s, &n), 30)})
+		name, addr := n.Name, n.Addr
+		if rowsMax > 0 {
+			name, addr = cli.Cut(w, name, 18), cli.Cut(w, addr, 22)
+		}
+		tw.AppendRow(table.Row{name, n.State, addr, n.Owns, sanText(n.Paths), nodeNote(s, &n)})
 	}
 	tw.Render()
 	printMachines(w, s)
@@ -278,28 +284,17 @@ func nodeNote(s *runtime.Status, n *report.NodeStatus) string {
 	return strings.Join(notes, ", ")
 }
 
-func printVolumes(w io.Writer, s *runtime.Status, rowsMax int) {
-	columns, whole := []any{"VOLUME", "NAME", "SIZE", "LAYOUT", "HEALTH", "OWNER", "IN SYNC"}, rowsMax == 0
-	if whole {
-		columns = slices.Insert(columns, 3, any("ON DISKS"))
-	}
-	tw := cli.PlainTable(w, columns...)
-	for i, v := range s.Volumes {
-		if rowsMax > 0 && i == rowsMax && len(s.Volumes) > rowsMax+1 {
+// printVolumes prints the short table of the status.
+func printVolumes(w io.Writer, s *runtime.Status) {
+	tw := cli.PlainTable(w, "VOLUME", "NAME", "SIZE", "LAYOUT", "HEALTH", "OWNER", "IN SYNC")
+	for i := range s.Volumes {
+		if i == statusRowsMax && len(s.Volumes) > statusRowsMax+1 {
 			tw.AppendRow(table.Row{fmt.Sprintf("+%d more", len(s.Volumes)-i), "see clade volume list"})
 			break
 		}
-		owner := v.OwnerName
-		if owner == "" {
-			owner = "-"
-		}
-		row := table.Row{v.Address, cli.Cut(v.Name, 24), humanize.IBytes(v.SizeBytes), v.Layout, v.Health, cli.Cut(owner, 20),
-			fmt.Sprintf("%d/%d", len(v.InSync), len(v.InSync)+len(v.Stale))}
-		if whole {
-			row[5] = cli.Cut(owner, 15)
-			row = slices.Insert(row, 3, any(humanize.IBytes(v.DisksBytes)))
-		}
-		tw.AppendRow(row)
+		v := &s.Volumes[i]
+		tw.AppendRow(table.Row{v.Address, cli.Cut(w, v.Name, 24), humanize.IBytes(v.SizeBytes), v.Layout, v.Health,
+			cli.Cut(w, cmp.Or(v.OwnerName, "-"), 20), inSyncCell(v)})
 	}
 	tw.Render()
 	printLimited(w, s)

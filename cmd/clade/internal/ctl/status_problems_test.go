@@ -87,7 +87,8 @@ func TestStatusSaysWhichNodesMayStop(t *testing.T) {
 func TestStatusSaysHowLongFillingTakes(t *testing.T) {
 	var b strings.Builder
 	printFilling(&b, &runtime.Status{Filling: []report.Filling{{Disk: 3, DoneMiB: 40, TotalMiB: 100, LeftNs: 95e9}, {Disk: 4, TotalMiB: 7}}})
-	if want := "\ndisk 3 is being filled: 40 of 100 MiB, 1m35s left\ndisk 4 is being filled: 0 of 7 MiB\n"; b.String() != want {
+	if want := "\ndisk 3 is being resynced: 40 of 100 MiB, 1m35s left\n" +
+		"disk 4 is being resynced: 0 of 7 MiB\n"; b.String() != want {
 		t.Errorf("printed %q", b.String())
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"regexp"
 	"strings"
 	"testing"
@@ -31,8 +32,8 @@ func TestStatusHasOneStyleOfKeys(t *testing.T) {
 	}
 }
 
-// TestTablesFitTheScreen has the widest rows that a cluster can have.
-func TestTablesFitTheScreen(t *testing.T) {
+// In a pipe, grep has to find every name, however long. The status still fits on one screen.
+func TestTablesCutNoNamesInAPipe(t *testing.T) {
 	long := strings.Repeat("n", 64)
 	s := &runtime.Status{Status: &report.Status{Name: "lab"}}
 	for i := range 40 {
@@ -49,12 +50,15 @@ func TestTablesFitTheScreen(t *testing.T) {
 	if n := strings.Count(b.String(), "\n"); n > 55 {
 		t.Errorf("status has %d lines", n)
 	}
-	printNodes(&b, s, 0)
-	printVolumes(&b, s, 0)
-	printDisks(&b, s)
-	for _, line := range strings.Split(b.String(), "\n") {
-		if len(line) > 100 {
-			t.Errorf("%d columns: %s", len(line), line)
+	for name, table := range map[string]func(w io.Writer){
+		"status":      func(w io.Writer) { printStatus(w, s, false) },
+		"node list":   func(w io.Writer) { printNodes(w, s, 0) },
+		"volume list": func(w io.Writer) { printVolumeList(w, s, true) },
+		"disk list":   func(w io.Writer) { printDisks(w, s) },
+	} {
+		b.Reset()
+		if table(&b); strings.Contains(b.String(), "~") || !strings.Contains(b.String(), long) {
+			t.Errorf("%s cuts names:\n%s", name, b.String())
 		}
 	}
 }

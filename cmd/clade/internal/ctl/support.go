@@ -44,8 +44,8 @@ func NewSupportCommand() *cobra.Command {
 	var output string
 	cmd := &cobra.Command{
 		Use:   "support",
-		Short: "Pack this node's logs and state into a file for support",
-		Long: `Pack this node's logs and state into a file for support.
+		Short: "Collect this node's logs and state into a support bundle",
+		Long: `Collect this node's logs and state into a support bundle.
 
 It works whether or not the node runs. Run it on each node that is involved in the
 problem. The file contains the names, addresses and MACs of your nodes and hosts, but

@@ -24,9 +24,9 @@ func NewTokenCommand() *cobra.Command {
 		Short: "Manage tokens for the admin API, which other machines need",
 		Long: `Manage tokens for the admin API, which other machines need.
 
-With a token, people and programs on other machines can use the page, the commands
+With a token, people and programs on other machines can use the web UI, the commands
 and the metrics of every node, at the address in admin.https of its config.toml. The
-role says what the token allows: metrics; read, which adds status and the page; or
+role says what the token allows: metrics; read, which adds status and the web UI; or
 admin, which allows everything. The cluster stores only a hash of the token.`,
 		Example: `  clade token create laptop --role admin > ~/.clade-token
   CLADE_TOKEN_FILE=~/.clade-token clade status --api https://10.0.0.1:7772`,
@@ -63,7 +63,8 @@ func tokenCreateCommand(t *Target) *cobra.Command {
 			return t.Print(cmd, out, func(w io.Writer) {
 				fmt.Fprintln(w, token)
 				fmt.Fprintf(cmd.ErrOrStderr(), "Token %s is valid for %s, %s. It is not shown again. Store it in a file, and set CLADE_TOKEN_FILE to the file's name.\n",
-					out.Name, map[membership.Role]string{membership.RoleMetrics: "metrics", membership.RoleRead: "status and the page",
+					out.Name, map[membership.Role]string{membership.RoleMetrics: "metrics",
+						membership.RoleRead:  "status and the web UI",
 						membership.RoleAdmin: "everything"}[out.Role],
 					expiryText(&out.TokenInfo, now))
 			})
@@ -88,7 +89,7 @@ func expiryText(t *admin.TokenInfo, now time.Time) string {
 
 func tokenListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the tokens, without their secrets", Args: cli.Args(cobra.NoArgs),
+		Use: "list", Short: "List tokens, without their secrets", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			tokens := []admin.TokenInfo{}
 			if err := t.call(cmd.Context(), http.MethodGet, admin.PathTokens, nil, &tokens); err != nil {
@@ -96,10 +97,10 @@ func tokenListCommand(t *Target) *cobra.Command {
 			}
 			return t.Print(cmd, tokens, func(w io.Writer) {
 				if len(tokens) == 0 {
-					fmt.Fprintln(w, "no tokens: clade token create NAME --role "+strings.Join([]string{"metrics", "read", "admin"}, "|"))
+					fmt.Fprintln(w, "no tokens: clade token create NAME --role metrics|read|admin")
 					return
 				}
-				tw := cli.PlainTable(w, "TOKEN", "ROLE", "CREATED", "GOOD")
+				tw := cli.PlainTable(w, "TOKEN", "ROLE", "CREATED", "VALID")
 				for i := range tokens {
 					x := &tokens[i]
 					tw.AppendRow(table.Row{x.Name, x.Role, time.UnixMilli(x.CreatedMs).Format(time.DateOnly), expiryText(x, time.Now())})
@@ -112,7 +113,8 @@ func tokenListCommand(t *Target) *cobra.Command {
 
 func tokenRevokeCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke NAME", Short: "Revoke a token at once, on all nodes", Args: cli.ExactArgs(1),
+		Use: "revoke TOKEN-NAME", Aliases: []string{"delete", "remove", "rm"},
+		Short: "Revoke a token immediately, on all nodes", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := t.propose(cmd.Context(), &membership.TokenRevoke{Name: args[0]}); err != nil {
 				return err

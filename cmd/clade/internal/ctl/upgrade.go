@@ -9,6 +9,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
@@ -21,18 +22,19 @@ var finishBrings = map[int][]string{
 		"nodes authenticate each other by their keys, and accept no other connections",
 		"once the cluster has had a volume, machines need a token to join: clade node invite",
 		"people and programs on other machines can use the admin API with tokens: clade token create",
-		"'clade site off' and 'clade site on'; and every node logs who typed which command",
-		"a volume that has lost more disks than its layout tolerates can go on without them: clade volume force",
-		"a cluster that has lost its Raft logs can be recovered from its disks, even from older copies of its state",
+		"'clade site off' and 'clade site on'; and every node logs who ran which command",
+		"a volume that has lost more disks than its layout tolerates can continue without them: clade volume force",
+		"a cluster that has lost its Raft logs can be recovered from its disks, even from older metadata backups",
 	},
-	8: {"volumes of any size are created at once, and use free space in pieces; disks are converted while they are in use"},
+	8: {"volumes of any size are created immediately, in non-contiguous space; disks are converted while they are " +
+		"in use"},
 	9: {
-		"data move to other disks while hosts use them: volumes regain their redundancy after the loss of a disk for which there is no spare",
-		"disks are replaced and emptied while they work, and nodes retire: clade moves",
+		"online data migration: after a disk failure, volumes are rebuilt even without a spare",
+		"working disks can be replaced or evacuated, and nodes retired: clade migration",
 		"snapshots and thin volumes: clade snapshot",
-		"volumes are attached to hosts, and may have a limit: clade volume attach, clade volume limit",
+		"volumes are attached to hosts, and may have a QoS limit: clade volume attach, clade volume limit",
 		"nodes that share a machine count as one in placement and votes",
-		"disks write long requests once, not twice",
+		"disks write large requests once, not twice",
 	},
 	10: {
 		"new shards are spread over as many machines as possible",
@@ -65,9 +67,9 @@ func NewUpgradeCommand() *cobra.Command {
 		Long: `Show the progress of an upgrade, and finish it.
 
 A cluster is upgraded node by node: wait until 'clade status' says HEALTHY, install
-the new release, and restart the node: systemctl restart clade. It hands its volumes
-to other nodes first. Until 'clade upgrade finish', every node can go back to the
-former release.`,
+the new release, and restart the node: systemctl restart clade. It hands off its volumes
+first. Until 'clade upgrade finish', every node can be downgraded to the
+previous release.`,
 	}, upgradeStatusCommand(&t), upgradeFinishCommand(&t))
 }
 
@@ -88,11 +90,11 @@ func upgradeFinishCommand(t *Target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "finish",
-		Short: "Enable the new release's functions; no node can go back after that",
-		Long: `Enable the new release's functions.
+		Short: "Enable the features of the new release; this ends the option to downgrade",
+		Long: `Enable the new release's features.
 
-All nodes must run the new release. After this no node can go back to the former
-release, and no machine that runs the former release can join.`,
+All nodes must run the new release. After this no node can be downgraded,
+and no machine that runs the previous release can join.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
 			u, err := upgradeOf(s)
@@ -102,8 +104,9 @@ release, and no machine that runs the former release can join.`,
 			case len(u.Missing) > 0:
 				return cli.Fail(cli.Refused, strings.Join(u.Missing, "\n"), "the upgrade cannot be finished yet; nothing was done")
 			case !u.Finished:
-				if err := cli.Confirm(cmd, yes, "%sNo node of cluster %s can run the former release after this, and none can join with it.", u.brings(),
-					s.Name); err != nil {
+				if err := cli.Confirm(cmd, yes,
+					"%sNo node of cluster %s can run the previous release after this, and none can join with it.",
+					u.brings(), s.Name); err != nil {
 					return err
 				}
 				if _, err := t.propose(cmd.Context(), &membership.SetFeatureLevel{Level: u.Highest}); err != nil {
@@ -116,7 +119,7 @@ release, and no machine that runs the former release can join.`,
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -147,14 +150,16 @@ func missingFor(s *report.Status) (out []string) {
 	behind := s.Behind()
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
+		remove := "if it will never come back: " + refusal.Command("node", "remove", n.Name)
 		switch former := slices.Contains(behind, n.Name); {
 		case former && n.State == "up":
 			out = append(out, fmt.Sprintf("Upgrade node %s: install the new release there, then: systemctl restart clade "+
 				"(for a further node of a machine: clade@%[1]s).", n.Name))
 		case former: // when it was up last; it may be starting with the new release now
-			out = append(out, fmt.Sprintf("Upgrade node %s, which has not answered yet: start it with the new release; or if it will never come back: clade node remove %s.", n.Name, n.Name))
+			out = append(out, fmt.Sprintf("Upgrade node %s, which has not answered yet: "+
+				"start it with the new release; or %s.", n.Name, remove))
 		case n.State != "up":
-			out = append(out, fmt.Sprintf("Start node %s, which is %s; or if it will never come back: clade node remove %s.", n.Name, n.State, n.Name))
+			out = append(out, fmt.Sprintf("Start node %s, which is %s; or %s.", n.Name, n.State, remove))
 		}
 	}
 	return out
@@ -171,22 +176,22 @@ func (u *upgradeStatus) brings() string {
 	if out == "" {
 		return ""
 	}
-	return "This switches on:\n" + out
+	return "This enables:\n" + out
 }
 
 func (u *upgradeStatus) print(w io.Writer, s *runtime.Status) {
-	tw := cli.PlainTable(w, "NODE", "STATE", "RELEASE", "KNOWS LEVEL")
+	tw := cli.PlainTable(w, "NODE", "STATE", "RELEASE", "MAX LEVEL")
 	for _, n := range u.Nodes {
 		release := n.Release
 		switch {
 		case release == "" && n.State != "up":
 			release = "no answer yet"
 		case release == "" && n.MaxFeature < u.Highest:
-			release = "former"
+			release = "previous"
 		case release == "":
 			release = "-"
 		}
-		tw.AppendRow(table.Row{cli.Cut(n.Name, 40), n.State, cli.Cut(release, 30), n.MaxFeature})
+		tw.AppendRow(table.Row{n.Name, n.State, release, n.MaxFeature})
 	}
 	tw.Render()
 	fmt.Fprintln(w)
@@ -196,7 +201,7 @@ func (u *upgradeStatus) print(w io.Writer, s *runtime.Status) {
 	}
 	fmt.Fprintf(w, "cluster %s runs at feature level %d; 'clade upgrade finish' raises it to %d\n", s.Name, u.FeatureLevel, u.Highest)
 	fmt.Fprint(w, u.brings())
-	fmt.Fprintln(w, "After that no node can run the former release, and none can join with it.")
+	fmt.Fprintln(w, "After that no node can run the previous release, and none can join with it.")
 	if len(u.Missing) == 0 {
 		fmt.Fprintln(w, "\nAll nodes run the new release. When you are sure of it: clade upgrade finish")
 		return

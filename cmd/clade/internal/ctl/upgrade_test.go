@@ -26,7 +26,7 @@ func TestUpgradeStatusOfABootingNode(t *testing.T) {
 	var out strings.Builder
 	u.print(&out, s)
 	lines := strings.Split(out.String(), "\n")
-	for node, release := range map[string]string{"n1": "2.0", "n2": "former", "n3": "no answer yet", "n4": "no answer yet"} {
+	for node, release := range map[string]string{"n1": "2.0", "n2": "previous", "n3": "no answer yet", "n4": "no answer yet"} {
 		if !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, node+" ") && strings.Contains(l, release) }) {
 			t.Errorf("%s is not shown with %q:\n%s", node, release, out.String())
 		}
@@ -35,7 +35,7 @@ func TestUpgradeStatusOfABootingNode(t *testing.T) {
 		strings.Contains(m, "Upgrade node n3: install") {
 		t.Errorf("before finish:\n%s", m)
 	}
-	if !strings.Contains(out.String(), "long requests once") || strings.Contains(out.String(), "clade volume force") {
+	if !strings.Contains(out.String(), "large requests once") || strings.Contains(out.String(), "clade volume force") {
 		t.Errorf("what finish switches on is not that of this release:\n%s", out.String())
 	}
 }

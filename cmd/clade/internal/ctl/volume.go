@@ -14,6 +14,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cluster/wire"
@@ -27,7 +28,7 @@ func NewVolumeCommand() *cobra.Command {
 	var t Target
 	return t.group(&cobra.Command{
 		Use:   "volume",
-		Short: "Create, list, show, grow, widen, attach, limit, scrub, force and delete volumes",
+		Short: "Create and manage volumes",
 	}, volumeCreateCommand(&t), volumeListCommand(&t), volumeShowCommand(&t), volumeGrowCommand(&t), volumeWidenCommand(&t),
 		volumeMoveCommand(&t), volumeScrubCommand(&t), volumeForceCommand(&t), volumeClientsCommand(&t), volumeDeleteCommand(&t),
 		volumeAttachCommand(&t), volumeDetachCommand(&t), volumeLimitCommand(&t), volumeDomainCommand(&t))
@@ -46,24 +47,34 @@ type createFlags struct {
 func volumeCreateCommand(t *Target) *cobra.Command {
 	var f createFlags
 	cmd := &cobra.Command{
-		Use:   "create --size SIZE",
+		Use:   "create [NAME] --size SIZE",
 		Short: "Create a volume",
 		Long: `Create a volume and wait until it is served.
 
-The layout K+M spreads K data shards and M parity shards over the disks of K+M
-machines: any M of them may fail at once. Without --layout, the command chooses one that
-fits the machines with disks; without --slot, the first free slot.
+The layout K+M stores K data shards and M parity shards on the disks of K+M machines,
+so M machines may fail simultaneously. The default layout depends on how many machines
+have disks, including those that are down or drained. The default slot is the first
+free one.
 
-With --from, the volume is thin and begins as a full copy of a snapshot. The command
-ends when all is copied; until then hosts cannot write to the volume.`,
-		Example: "  clade volume create --size 100GiB\n  clade volume create --slot 2 --size 1TiB --layout 4+2 --unit 128KiB --name db",
-		Args:    cli.Args(cobra.NoArgs),
+A volume is thick-provisioned unless you add --thin: it reserves its full capacity now.
+
+With --from, the volume is thin and starts as a full copy of a snapshot. The command
+returns when the copy is complete; until then, hosts cannot use the volume.`,
+		Example: `  clade volume create db --size 100GiB
+  clade volume create archive --size 1TiB --thin --layout 4+2 --slot 2`,
+		Args: cli.Args(cobra.MaximumNArgs(1)),
 		PreRun: func(cmd *cobra.Command, _ []string) {
 			if cmd.Flags().Changed("from") { // the snapshot has a size
 				delete(cmd.Flag("size").Annotations, cobra.BashCompOneRequiredFlag)
 			}
 		},
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				if f.name != "" && f.name != args[0] {
+					return cli.WrongUsage(cmd, "two names were given: %q and --name %q", args[0], f.name)
+				}
+				f.name = args[0]
+			}
 			if cmd.Flags().Changed("from") {
 				return f.createFrom(cmd, t)
 			}
@@ -77,19 +88,21 @@ ends when all is copied; until then hosts cannot write to the volume.`,
 	fl := cmd.Flags()
 	fl.IntVar(&f.slot, "slot", -1, "slot (AoE minor), 0 to 254 (default: the first free one from 1 up)")
 	fl.StringVar(&f.size, "size", "", "size, as in 10GiB"+cli.SizeUnits)
-	fl.StringVar(&f.layout, "layout", "", "data+parity, as in 2+1 (default: what fits the nodes)")
-	fl.StringVar(&f.name, "name", "", "name (default: vol<slot>)")
+	fl.StringVar(&f.layout, "layout", "", "data+parity, as in 2+1 (default: chosen by the number of nodes)")
+	fl.StringVar(&f.name, "name", "", "name, like the argument (default: vol<slot>)")
 	fl.StringVar(&f.unit, "unit", "64KiB", "stripe unit, a power of two from 4KiB to 1MiB")
 	fl.StringVar(&f.domain, "domain", "",
-		"what the shards of an extent must not share: machine, node or disk (default:\nmachine; node if all nodes run on one)")
+		"failure domain: machine, node or disk (default: machine, or node if all nodes run on one machine)")
 	fl.StringVar(&f.extent, "extent", "", "size of an extent (default 1GiB)")
 	fl.UintSliceVar(&f.disks, "disks", nil, "use only these disks")
-	fl.StringVar(&f.serial, "serial", "", "serial number that initiators see (default: made from the cluster's id)")
-	fl.Uint8Var(&f.macs, "macs", 0, "MACs that serve it on each SAN path: Linux keeps 64 frames going to each (default: enough\nfor 2MiB, at most 8)")
+	fl.StringVar(&f.serial, "serial", "", "serial number that initiators see (default: generated)")
+	fl.Uint8Var(&f.macs, "macs", 0,
+		"MAC addresses on each SAN path; Linux queues 64 frames for each (default: enough for 2MiB, at most 8)")
 	fl.BoolVar(&f.strict, "strict", false, "check the lease with the disks before each read: for nodes in virtual machines whose clock may stop")
-	fl.BoolVar(&f.thin, "thin", false, "take room only for what is written; the size may be more than the disks have")
+	fl.BoolVar(&f.thin, "thin", false,
+		"thin provisioning: allocate space on write; the size may exceed the capacity")
 	fl.StringVar(&f.from, "from", "", "copy a snapshot into it, as in e7.1@monday (then --size may be left out)")
-	fl.BoolVar(&f.noWait, "no-wait", false, "do not wait until the volume is served")
+	cli.WaitFlags(cmd, &f.noWait, "the volume is served")
 	_ = cmd.MarkFlagRequired("size") // fails only for a flag that does not exist
 	return cmd
 }
@@ -145,7 +158,7 @@ func (f *createFlags) command(cmd *cobra.Command) (*membership.Create, error) {
 		return nil, err
 	}
 	if _, err := cli.ParseAddress(f.name); err == nil || strings.Trim(f.name, "0123456789") == "" && f.name != "" {
-		return nil, cli.WrongUsage(cmd, "--name %s would be taken for a volume's address or slot: choose another", f.name)
+		return nil, cli.WrongUsage(cmd, "the name %s looks like an address or a slot: choose another", f.name)
 	}
 	size = cli.WholeBlocks(cmd, f.size, size)
 	unit, extent = cli.AsBinary(f.unit, unit, cli.PowerOfTwo), cli.AsBinary(f.extent, extent, cli.MultipleOf(1<<20))
@@ -212,118 +225,36 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, c *membership.Create,
 	}
 	v := byID(s)
 	warnCrowded(cmd, c, v)
+	unprotected := strings.HasSuffix(v.Layout, "+0")
+	if unprotected {
+		warn(cmd, fmt.Sprintf("layout %s has no redundancy: if a disk fails, the volume loses data. To add parity later: %s",
+			v.Layout, refusal.Command("volume", "migrate", v.Address, "--layout",
+				strings.TrimSuffix(v.Layout, "0")+"1")))
+	}
 	return t.Print(cmd, v, func(w io.Writer) {
-		fmt.Fprintf(w, "volume %s (%s), %s, layout %s", v.Address, v.Name, humanize.IBytes(v.SizeBytes), v.Layout)
+		fmt.Fprintf(w, "volume %s, %s, layout %s", named(v), humanize.IBytes(v.SizeBytes), v.Layout)
 		if v.OwnerName != "" {
 			fmt.Fprintf(w, ", served by %s", v.OwnerName)
 		}
 		fmt.Fprintln(w)
 		if !cmd.Flags().Changed("layout") && f.from == "" { // a copy must not be formatted
-			fmt.Fprintln(w, bears(s, c.Layout, cmp.Or(v.Domain, c.Domain)))
+			if !unprotected {
+				fmt.Fprintln(w, tolerance(s, c.Layout, cmp.Or(v.Domain, c.Domain)))
+			}
 			fmt.Fprintf(w, "\nTo use it, on a Linux host of the SAN:\n\n  modprobe aoe && sleep 1 && mkfs.ext4 /dev/etherd/%[1]s && mount /dev/etherd/%[1]s /mnt\n", v.Address)
 		}
 	})
-}
-
-func volumeListCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the volumes", Args: cli.Args(cobra.NoArgs),
-		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
-			return t.Print(cmd, s.Volumes, func(w io.Writer) {
-				printVolumes(w, s, 0)
-				printRooms(w, s)
-				printShown(w, s)
-				printTaken(w, s)
-			})
-		}),
-	}
-}
-
-func volumeShowCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
-		Use: "show VOLUME", Short: "Show one volume: e7.1, its name, or its slot", Args: cli.ExactArgs(1),
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
-			return t.Print(cmd, v, func(w io.Writer) { printVolume(w, v) })
-		}),
-	}
-}
-
-func printVolume(w io.Writer, v *report.VolumeStatus) {
-	line := func(key, format string, args ...any) { fmt.Fprintf(w, "%-10s%s\n", key, fmt.Sprintf(format, args...)) }
-	line("volume", "%s (%s)", v.Address, v.Name)
-	line("health", "%s", v.Health)
-	if v.Suspended != "" {
-		line("", "%s", v.Suspended)
-	}
-	line("size", "%s (%d bytes)", humanize.IBytes(v.SizeBytes), v.SizeBytes)
-	line("on disks", "%s", humanize.IBytes(v.DisksBytes))
-	printRoom(line, v)
-	for _, x := range v.Shown {
-		line("shown", "snapshot %s as %s", x.Name, x.Address)
-	}
-	if v.Growing != "" {
-		line("", "grows to %s: %s", humanize.IBytes(v.GrowsToBytes), v.Growing)
-	}
-	line("layout", "%s, unit %s", v.Layout, humanize.IBytes(uint64(v.UnitBytes)))
-	if v.NextLayout != "" {
-		line("", "moves to %s: see clade moves", v.NextLayout)
-	}
-	if v.Crowded != nil {
-		line("domain", "%s; machine %s has %d shards of an extent", v.Domain, v.Crowded.Machine, v.Crowded.Shards)
-	}
-	if v.OwnerName == "" {
-		line("owner", "none")
-	} else {
-		line("owner", "%s, epoch %d", v.OwnerName, v.Epoch)
-	}
-	line("in sync", "%s", v.InSync.Text())
-	if len(v.Stale) > 0 {
-		line("stale", "%s, until resynced", raid.DiskSet(v.Stale).Text())
-	}
-	for _, r := range v.Resync {
-		line("resync", "disk %d %s", r.Disk, bar(r.Done, r.Total, 30))
-	}
-	if v.Scrub.Total > 0 {
-		line("scrubbed", "%s", scrubText(&v.Scrub))
-	}
-	path := 0
-	for macs := range slices.Chunk(v.ServingMACs, max(1, v.MACsPerPath)) {
-		line("MACs", "on SAN path %d:", path)
-		for some := range slices.Chunk(cli.Texts(macs, cli.MACText), 4) {
-			line("", "%s", strings.Join(some, " "))
-		}
-		path++
-	}
-	if v.MACsPerPath == 1 {
-		line("", "one MAC limits how many requests hosts keep in flight: see 'clade volume widen --help'")
-	}
-	line("serial", "%s", v.Serial)
-	if v.Config != "" {
-		line("config", "%q", v.Config)
-	}
-	if v.Access != "" { // older nodes do not say
-		line("hosts", "%s", accessText(v))
-	}
-	if v.Limit != nil {
-		line("limit", "%s", limitText(v.Limit))
-	}
-	if len(v.Reserved) > 0 {
-		line("reserved", "for %v", v.Reserved)
-	}
-	if len(v.Mask) > 0 {
-		line("mask", "%v", v.Mask)
-	}
 }
 
 func volumeDeleteCommand(t *Target) *cobra.Command {
 	var yes, force bool
 	cmd := &cobra.Command{
 		Use: "delete VOLUME", Short: "Delete a volume and all its data", Args: cli.ExactArgs(1),
-		Long: `Delete a volume and all its data.
+		Long: `Delete a volume, its snapshots and all its data.
 
-This is refused while a host has the volume open: see clade volume clients. With
---force it is deleted anyway. That host then gets no answers, also from a new volume in
-the same slot, until it has closed the device.`,
+The command refuses while a host has the volume open (see clade volume clients), unless
+you add --force. That host then gets no responses, even from a new volume in the same
+slot, until it has closed the device.`,
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
 			if !force {
 				if err := mayDelete(cmd.Context(), t, v); err != nil {
@@ -341,10 +272,10 @@ the same slot, until it has closed the device.`,
 				return err
 			}
 			return t.Print(cmd, map[string]any{"volume": v.Address, "deleted": true},
-				func(w io.Writer) { fmt.Fprintf(w, "volume %s is deleted\n", v.Address) })
+				func(w io.Writer) { fmt.Fprintf(w, "volume %s is deleted\n", named(v)) })
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&force, "force", false, "delete it even if a host has it open")
 	return cmd
 }

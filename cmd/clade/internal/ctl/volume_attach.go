@@ -20,41 +20,44 @@ import (
 func volumeAttachCommand(t *Target) *cobra.Command {
 	var c membership.VolumeAttach
 	cmd := &cobra.Command{
-		Use: "attach VOLUME HOST...", Short: "Let hosts use a volume, and no others", Args: hostArgs(&c.Everybody),
-		Long: `Let hosts use a volume, and no others. 'clade host add' makes hosts known.
+		Use: "attach VOLUME HOST...", Short: "Allow only the given hosts to use a volume", Args: hostArgs(&c.Everybody),
+		Long: `Allow only the given hosts to use a volume. Register hosts first with 'clade host add'.
 
-A new volume is open to all hosts on the SAN. From the first attach on, only attached
-hosts find and use it. That first attach is refused while other hosts have the volume
-open: name them too, or shut them out with --force. Later ones add hosts.`,
+A new volume is open to all hosts on the SAN. After the first attach, only attached hosts
+can discover and use it. The first attach is refused while other hosts have the volume
+open: name them too, or fence them with --force. Later attaches add hosts.`,
 		Example: "  clade volume attach e7.1 web1\n  clade volume attach e7.2 db1 db2\n  clade volume attach e7.1 --everybody",
 		RunE: about(t, findVolume, func(cmd *cobra.Command, args []string, s *runtime.Status, v *report.VolumeStatus) error {
 			c.Vol, c.Hosts = v.ID, args[1:]
 			return t.printAccess(cmd, v, t.ChangeAccess(cmd.Context(), s, &c))
 		}),
 	}
-	cmd.Flags().BoolVar(&c.Force, "force", false, "shut out other hosts that have the volume open")
+	cmd.Flags().BoolVar(&c.Force, "force", false, "fence other hosts that have the volume open")
 	cmd.Flags().BoolVar(&c.Exclusive, "exclusive", false, "refuse if any other host is attached")
-	cmd.Flags().BoolVar(&c.Everybody, "everybody", false, "instead of hosts: end all attachments, and open the volume to all hosts again")
+	cmd.Flags().BoolVar(&c.Everybody, "everybody", false,
+		"remove all attachments, and open the volume to all hosts again")
 	return cli.ExitByCode(cmd)
 }
 
 func volumeDetachCommand(t *Target) *cobra.Command {
 	var c membership.VolumeDetach
 	cmd := &cobra.Command{
-		Use: "detach VOLUME HOST...", Short: "Shut hosts out of a volume", Args: hostArgs(&c.Everybody),
-		Long: `Shut hosts out of a volume, even if they have it open. Unmount it there first, if you can.
+		Use: "detach VOLUME HOST...", Short: "Revoke the access of hosts to a volume (fence them)",
+		Args: hostArgs(&c.Everybody),
+		Long: `Revoke the access of hosts to a volume, even if they have it open. If you can, unmount
+the volume on those hosts first.
 
-The command returns when no write of these hosts can take effect any more, so another
-host may take over at once. If it fails for lack of an answer, repeat it. When the last
-host is detached, nobody can use the volume.`,
+The command returns when the hosts are fenced: none of their writes can take effect any
+more, so another host may take over immediately. If the command times out, repeat it.
+After the last host is detached, no host can use the volume.`,
 		Example: "  clade volume detach e7.1 web1\n  clade volume detach e7.1 --everybody",
 		RunE: about(t, findVolume, func(cmd *cobra.Command, args []string, s *runtime.Status, v *report.VolumeStatus) error {
 			c.Vol, c.Hosts = v.ID, args[1:]
 			return t.printAccess(cmd, v, t.ChangeAccess(cmd.Context(), s, &c))
 		}),
 	}
-	cmd.Flags().BoolVar(&c.Everybody, "everybody", false, "instead of hosts: shut all hosts out, also of a volume that is open to all")
-	cmd.Flags().BoolVar(&c.Force, "force", false, "close a volume that is open to all though hosts have it open")
+	cmd.Flags().BoolVar(&c.Everybody, "everybody", false, "detach all hosts, even from a volume that is open to all")
+	cmd.Flags().BoolVar(&c.Force, "force", false, "close a volume that is open to all, even if hosts use it")
 	cmd.Flags().StringVar(&c.By, "by", "", "refuse unless this host is attached: of two hosts that fence each other, only one succeeds")
 	return cli.ExitByCode(cmd)
 }
@@ -101,7 +104,9 @@ func (t *Target) printAccess(cmd *cobra.Command, v *report.VolumeStatus, err err
 	if err != nil {
 		return err
 	}
-	return t.Print(cmd, volumeAccess{v.Address, v.Access, v.Attached}, func(w io.Writer) { fmt.Fprintf(w, "volume %s is %s\n", v.Address, accessText(v)) })
+	return t.Print(cmd, volumeAccess{v.Address, v.Access, v.Attached}, func(w io.Writer) {
+		fmt.Fprintf(w, "volume %s is %s\n", named(v), accessText(v))
+	})
 }
 
 // changed returns the status of a volume that a command has just changed.

@@ -150,8 +150,8 @@ func layoutFor(n int) raid.Layout {
 	return raid.Layout{K: 1}
 }
 
-// bears says how many failures a layout survives.
-func bears(s *runtime.Status, l raid.Layout, domain membership.FailureDomain) string {
+// tolerance says how many failures a layout with parity survives.
+func tolerance(s *runtime.Status, l raid.Layout, domain membership.FailureDomain) string {
 	of, too := "nodes", ", disks included"
 	if domain == membership.DomainMachine && len(s.Machines) > 0 {
 		of = "machines"
@@ -159,11 +159,8 @@ func bears(s *runtime.Status, l raid.Layout, domain membership.FailureDomain) st
 	if domain == membership.DomainDisk {
 		of, too = "disks", ""
 	}
-	switch l.M {
-	case 0:
-		return "if a disk fails, the volume loses data. For redundancy, create it on disks of more nodes, with --layout 1+1 or 2+1"
-	case 1:
+	if l.M == 1 {
 		return fmt.Sprintf("any one of its %d %s may fail%s", l.Width(), of, too)
 	}
-	return fmt.Sprintf("any %d of its %d %s may fail at once%s", l.M, l.Width(), of, too)
+	return fmt.Sprintf("any %d of its %d %s may fail simultaneously%s", l.M, l.Width(), of, too)
 }

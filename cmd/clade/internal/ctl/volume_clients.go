@@ -21,14 +21,14 @@ import (
 func volumeClientsCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "clients VOLUME", Short: "List the hosts that use a volume", Args: cli.ExactArgs(1),
-		Long: `List the hosts that use a volume, by the MACs that they send from.
+		Long: `List the hosts that use a volume, by source MAC address.
 
-A host has the volume open if it has sent I/O since its last IDENTIFY: the Linux
-driver sends one when the last user has closed the device. RESENDS are requests
-that came again before they were answered.
+A host has the volume open if it has sent I/O since its last IDENTIFY: the Linux driver
+sends one when the last user closes the device. RESENDS counts requests that the host
+retransmitted before they were answered.
 
-A host that was not heard for some minutes is switched off or cut off, or uses the
-volume by a program that is silent while it has nothing to do (clade initiator nbd).`,
+A host that has not been heard from for minutes is powered off or disconnected, or uses
+an initiator that is silent when idle (clade initiator nbd).`,
 		Example: "  clade volume clients e7.1",
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
 			if v.Clients == nil {
@@ -42,7 +42,7 @@ volume by a program that is silent while it has nothing to do (clade initiator n
 
 func printClients(w io.Writer, v *report.VolumeStatus) {
 	if len(v.Clients) == 0 {
-		fmt.Fprintf(w, "no host has used %s since its nodes were started\n", v.Address)
+		fmt.Fprintf(w, "no host has used %s since its nodes were started\n", named(v))
 		return
 	}
 	tw := cli.PlainTable(w, "HOST", "STATE", "LAST I/O", "PATHS", "READS", "WRITES", "RESENDS")
@@ -54,7 +54,7 @@ func printClients(w io.Writer, v *report.VolumeStatus) {
 		case c.Former:
 			state = "has a deleted volume open"
 		case c.Open && c.ShutOut:
-			state = "open, but shut out"
+			state = "open, but fenced"
 		case c.Open:
 			state = strings.Join(slices.DeleteFunc([]string{"open", silence(c.HeardAgeNs)}, func(s string) bool { return s == "" }), ", ")
 		}
@@ -89,7 +89,8 @@ func ago(ns int64) string {
 // closeMax is how long it may take until all nodes know that a host has unmounted a volume.
 const closeMax = time.Second
 
-// mayDelete refuses to delete a volume that a host still has open: it would go on writing, and see a device that has gone dumb.
+// mayDelete refuses to delete a volume that a host still has open: it would keep writing to a
+// device that no longer answers.
 func mayDelete(ctx context.Context, t *Target, v *report.VolumeStatus) error {
 	var open []string
 	var silent int
@@ -114,11 +115,18 @@ func mayDelete(ctx context.Context, t *Target, v *report.VolumeStatus) error {
 	if err == nil || len(open) == 0 { // what else is wrong shows when it is deleted
 		return nil
 	}
+	force := refusal.Command("volume", "delete", v.Address, "--force")
 	if silent == len(open) {
-		return cli.Refuse(refusal.InUse, "If they are gone for good: clade volume delete "+v.Address+
-			" --force. If they are only switched off, they still need the volume when they return",
-			"volume %s is still open on hosts that do not answer: %s", v.Address, strings.Join(open, ", "))
+		return cli.Refuse(refusal.InUse, "If they are gone permanently: "+force+
+			". If they are only powered off, they will need the volume when they return",
+			"volume %s is still open on hosts that do not answer: %s", named(v), strings.Join(open, ", "))
 	}
-	return cli.Refuse(refusal.InUse, "On that host: umount /dev/etherd/"+v.Address+". Then try again. If the host is gone, or shall lose it: clade volume delete "+v.Address+" --force",
-		"volume %s may still be in use by %s", v.Address, strings.Join(open, ", "))
+	return cli.Refuse(refusal.InUse, releaseAdvice(v.Address)+" If the host is gone, or may lose the volume: "+force,
+		"volume %s may still be in use by %s", named(v), strings.Join(open, ", "))
+}
+
+// releaseAdvice says how a host closes a volume. The cluster cannot tell which initiator it runs.
+func releaseAdvice(address string) string {
+	return "On that host, unmount " + cli.Etherd + address + "; if the host uses NBD, unmount and disconnect the " +
+		"NBD device, and stop 'clade initiator nbd'. Then try again."
 }

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
@@ -18,7 +18,7 @@ import (
 	"clade/raid"
 )
 
-// forcePlan is what clade volume force --plan --json prints.
+// forcePlan is what clade volume force --dry-run --json prints.
 type forcePlan struct {
 	Volume string `json:"volume"`
 	Name   string `json:"name"`
@@ -31,19 +31,21 @@ func volumeForceCommand(t *Target) *cobra.Command {
 	var plan, oldData bool
 	var name string
 	cmd := &cobra.Command{
-		Use: "force VOLUME", Short: "Serve a volume again that has lost too many disks for good", Args: cli.ExactArgs(1),
-		Long: `Serve a volume again that has lost more disks for good than its layout tolerates.
+		Use: "force VOLUME", Short: "Bring a volume back online after it has permanently lost too many disks",
+		Args: cli.ExactArgs(1),
+		Long: `Bring a volume back online after it has permanently lost more disks than its layout
+tolerates.
 
-Reading data that are lost fails until they are written again; it never returns old
+Reads of lost blocks fail until the blocks are written again; they never return stale
 data or zeros. The command shows how much may be lost, and asks before it changes
-anything. The missing disks are given up: if one returns, it is emptied. So if you can
-bring one back, do that instead.
+anything. The missing disks are discarded: if one returns, its shards are erased. If you
+can bring a disk back, do that instead.
 
-With --old-data, disks that missed the newest writes keep what they have. Lost parts of
-the volume then have old contents, next to newer ones: check file systems afterwards.
+With --old-data, disks that missed the newest writes keep their contents. Lost parts of
+the volume then hold stale data next to newer data: check file systems afterwards.
 
 Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possible.`,
-		Example: "  clade volume force db --plan\n  clade volume force db\n  clade volume force db --confirm db",
+		Example: "  clade volume force db --dry-run\n  clade volume force db\n  clade volume force db --confirm db",
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, s *runtime.Status, v *report.VolumeStatus) error {
 			if err := mayForce(s, v, oldData); err != nil {
 				return err
@@ -55,7 +57,8 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 			if name == "" {
 				p.write(cmd.ErrOrStderr(), oldData)
 				var err error
-				if name, err = AskName(cmd, fmt.Sprintf("To give up %s for good, type %s: ", v.Forcing.Gone.Text(), v.Name), v.Name); err != nil {
+				question := fmt.Sprintf("To discard %s permanently, type %s: ", v.Forcing.Gone.Text(), v.Name)
+				if name, err = AskName(cmd, question, v.Name); err != nil {
 					return err
 				}
 			}
@@ -73,35 +76,44 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 			return t.Print(cmd, v, func(w io.Writer) { fmt.Fprintln(w, cli.Wrap(forcedText(v), "  ", cli.Columns)) })
 		}),
 	}
-	cmd.Flags().BoolVar(&plan, "plan", false, "show what would be lost, and change nothing")
+	cli.DryRunFlag(cmd, &plan, "show what would be lost, and change nothing")
 	cmd.Flags().StringVar(&name, "confirm", "", "name of the volume, instead of typing it when asked")
-	cmd.Flags().BoolVar(&oldData, "old-data", false, "where data are lost, return old data instead of errors if a disk has any")
+	cmd.Flags().BoolVar(&oldData, "old-data", false,
+		"where data is lost, return stale data instead of errors, if a disk has any")
 	return cmd
 }
 
 // mayForce says why a volume is not forced.
 func mayForce(s *runtime.Status, v *report.VolumeStatus, oldData bool) error {
 	f := v.Forcing
+	bringBack := func() string {
+		return "Bring back one of " + f.Gone.Text() + ". If all are lost permanently: " +
+			refusal.Command("volume", "delete", v.Address)
+	}
 	switch {
 	case !membership.CapRecovery.At(s.FeatureLevel):
 		return cli.Fail(cli.Refused, "See what is missing: clade upgrade status", "volumes can be forced only when the cluster's upgrade is finished")
 	case f == nil:
-		return cli.Fail(cli.Refused, "", "volume %s is served, so it need not be forced", v.Address)
+		return cli.Fail(cli.Refused, "", "volume %s is served, so it need not be forced", named(v))
 	case f.Refilling:
 		return cli.Fail(cli.Refused, "", "%s", forcedText(v))
 	case f.Needless:
-		return cli.Fail(cli.Refused, "See why it is not served: clade status", "volume %s has enough disks: forcing it would only lose data", v.Address)
+		return cli.Fail(cli.Refused, "See why it is not served: clade status",
+			"volume %s has enough disks: forcing it would only lose data", named(v))
 	case f.OldDataOnly && len(f.Behind) == 0:
-		return cli.Fail(cli.Refused, fmt.Sprintf("Bring back one of %s. If all are lost for good: clade volume delete %s", f.Gone.Text(), v.Address),
-			"no disk that works has data of volume %s", v.Address)
+		return cli.Fail(cli.Refused, bringBack(),
+			"no working disk has data of volume %s", named(v))
 	case f.OldDataOnly && v.Room != nil:
-		return cli.Fail(cli.Refused, fmt.Sprintf("Bring back one of %s. If all are lost for good: clade volume delete %s", f.Gone.Text(), v.Address),
-			"no disk that works has all writes of volume %s, and one that is thin or has had snapshots cannot go on with old data", v.Address)
+		return cli.Fail(cli.Refused, bringBack(),
+			"no working disk has all writes of volume %s, and a thin or snapshotted volume cannot use old data",
+			named(v))
 	case oldData && v.Room != nil:
-		return cli.Fail(cli.Refused, "Leave out --old-data.", "volume %s is thin, or has had snapshots, so it cannot go on with old data", v.Address)
+		return cli.Fail(cli.Refused, "Omit --old-data.",
+			"volume %s is thin or has had snapshots, so it cannot use old data", named(v))
 	case f.OldDataOnly && !oldData:
-		return cli.Fail(cli.Refused, fmt.Sprintf("To use these old data: clade volume force %s --old-data", v.Address),
-			"no disk that works has all writes of volume %s; %s old data", v.Address, have(f.Behind))
+		return cli.Fail(cli.Refused,
+			"To use the old data: "+refusal.Command("volume", "force", v.Address, "--old-data"),
+			"no working disk has all writes of volume %s; %s old data", named(v), have(f.Behind))
 	}
 	return nil
 }
@@ -158,10 +170,13 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 		says = append(says, fmt.Sprintf("Disk %d is missing%s.", d, sinceText(p.GoneSinceMs[d])))
 	}
 	line := func(f string, a ...any) { fmt.Fprintln(w, cli.Wrap(fmt.Sprintf(f, a...), "  ", cli.Columns)) }
-	line("%s %s: %s", p.Volume, p.Name, strings.Join(says, " "))
+	line("%s (%s): %s", p.Volume, p.Name, strings.Join(says, " "))
 	switch {
 	case p.Unsure:
-		line("This list may be wrong, because the cluster was recovered from an older control state. What the disks have decides. Disks that have missed writes according to this list keep their data; other disks that have missed writes are emptied, and data that only they had are lost. If no disk has all writes, nothing is changed%s.",
+		line("This list may be wrong, because the cluster was recovered from older metadata; the contents of the "+
+			"disks decide. Disks that have missed writes according to this list keep their data. Other disks that "+
+			"have missed writes are erased, and data that only they had is lost. "+
+			"If no disk has all writes, nothing is changed%s.",
 			map[bool]string{true: ", unless a disk of the first kind works"}[oldData])
 	case p.OldDataOnly:
 		line("The whole volume will have the contents that it had when %s missed the first write.", p.Behind.Text())
@@ -173,25 +188,26 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 			humanize.IBytes(p.DoubtBytes))
 	}
 	if p.Empty > 0 {
-		line("The volume takes writes again when %s.", moreDisks(p.Empty))
+		line("The volume accepts writes again when %s.", moreDisks(p.Empty))
 	}
 }
 
 // moreDisks completes "the volume takes writes again when ...", for a volume with too few disks.
 func moreDisks(n int) string {
 	if n == 1 {
-		return "it has one more disk: bring a lost one back, or put an empty one in its place with clade disk replace"
+		return "it has one more disk: bring a lost disk back, or replace it with clade disk replace"
 	}
-	return fmt.Sprintf("it has %d more disks: bring lost ones back, or put empty ones in their places with clade disk replace", n)
+	return fmt.Sprintf("it has %d more disks: bring lost disks back, or replace them with clade disk replace", n)
 }
 
-// AskName asks for the name of what is about to be changed for good.
+// AskName asks for the name of what is about to be changed permanently.
 func AskName(cmd *cobra.Command, question, name string) (string, error) {
 	fmt.Fprint(cmd.ErrOrStderr(), question)
-	line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
+	line, err := cli.ReadAnswer(cmd)
 	if line = strings.TrimSpace(line); err != nil && line == "" {
 		fmt.Fprintln(cmd.ErrOrStderr())
-		return "", cli.Fail(cli.Refused, "In a script: --confirm "+name, "not confirmed; nothing was done")
+		return "", cli.Fail(cli.Refused, "In a script: --confirm "+refusal.Quote(name),
+			"not confirmed; nothing was done")
 	}
 	return line, nil
 }
@@ -217,9 +233,9 @@ func (t *Target) awaitForced(ctx context.Context, v *report.VolumeStatus) (*repo
 			return now, nil
 		case time.Since(began) > forcedWait && now.Forcing.Unsure:
 			return nil, cli.Fail(cli.Failed, fmt.Sprintf("Bring back one of %s: clade disk attach", v.Forcing.Gone.Text()),
-				"volume %s is not served: probably no disk that works has all writes. The disks keep their data", v.Address)
+				"volume %s is not served: probably no working disk has all writes. The disks keep their data", named(v))
 		case time.Since(began) > forcedWait:
-			return nil, cli.Fail(cli.Failed, "See: clade status", "volume %s is not served yet", v.Address)
+			return nil, cli.Fail(cli.Failed, "See: clade status", "volume %s is not served yet", named(v))
 		}
 	}
 }
@@ -227,9 +243,11 @@ func (t *Target) awaitForced(ctx context.Context, v *report.VolumeStatus) (*repo
 func forcedText(v *report.VolumeStatus) string {
 	switch f := v.Forcing; {
 	case f == nil:
-		return fmt.Sprintf("volume %s is served; put empty disks in the places of the lost ones: clade disk replace", v.Address)
+		return fmt.Sprintf("volume %s is served; now replace the lost disks: clade disk replace", named(v))
 	case f.Empty > 0:
-		return fmt.Sprintf("volume %s can be read where its disks have the data; it takes writes again when %s", v.Address, moreDisks(f.Empty))
+		return fmt.Sprintf("volume %s can be read where its disks have the data; it accepts writes again when %s",
+			named(v), moreDisks(f.Empty))
 	}
-	return fmt.Sprintf("volume %s is being resynced, and takes writes again when that is done: clade status --watch", v.Address)
+	return fmt.Sprintf("volume %s is being resynced, and accepts writes again when that is done: clade status --watch",
+		named(v))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
@@ -26,13 +27,12 @@ func volumeGrowCommand(t *Target) *cobra.Command {
 	var disks []uint
 	var noWait bool
 	cmd := &cobra.Command{
-		Use: "grow VOLUME --size SIZE", Short: "Make a volume larger while it is in use", Args: cli.ExactArgs(1),
-		Long: `Make a volume larger while it is in use.
+		Use: "grow VOLUME --size SIZE", Short: "Grow a volume online", Args: cli.ExactArgs(1),
+		Long: `Grow a volume while it is in use.
 
-Like a new volume, the new part goes to the disks with the most room, which prepare it
-first. Then hosts see one slow request, and can use the new part: on Linux, type
-aoe-revalidate e7.1, then grow the file system. To cancel a growth in progress, give
-the volume's present size.`,
+The added space is allocated on the disks with the most free space. Hosts see one slow
+request, and can then use it: on Linux, run aoe-revalidate e7.1, then grow the file
+system. To cancel a growth in progress, give the volume's current size.`,
 		Example: "  clade volume grow e7.1 --size 20GiB\n  clade volume grow e7.1 --size +10GiB --disks 4,5,6",
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
 			bytes, err := cli.ParseSize(cmd, strings.TrimPrefix(size, "+"))
@@ -67,19 +67,22 @@ the volume's present size.`,
 			return t.Print(cmd, v, func(w io.Writer) {
 				switch {
 				case bytes == former:
-					fmt.Fprintf(w, "volume %s (%s) stays at %s\n", v.Address, v.Name, humanize.IBytes(bytes))
+					fmt.Fprintf(w, "volume %s stays at %s\n", named(v), humanize.IBytes(bytes))
 				case noWait:
-					fmt.Fprintf(w, "volume %s is growing to %s: clade volume show %s\n", v.Address, humanize.IBytes(bytes), v.Address)
+					fmt.Fprintf(w, "volume %s is growing to %s: %s\n", named(v), humanize.IBytes(bytes),
+						refusal.Command("volume", "show", v.Address))
 				default:
-					fmt.Fprintf(w, "volume %s (%s) now has %s. To see the new size on a Linux host: aoe-revalidate %s\n", v.Address, v.Name,
-						humanize.IBytes(v.SizeBytes), v.Address)
+					fmt.Fprintf(w, "volume %s now has %s. To see the new size on a Linux host: %s\n", named(v),
+						humanize.IBytes(v.SizeBytes), refusal.Shell("aoe-revalidate", v.Address))
+					fmt.Fprintln(w,
+						"A host that uses NBD sees it after restarting 'clade initiator nbd' and reconnecting.")
 				}
 			})
 		}),
 	}
 	cmd.Flags().StringVar(&size, "size", "", "the new size, as in 20GiB; with a + in front, the size to add"+cli.SizeUnits)
 	cmd.Flags().UintSliceVar(&disks, "disks", nil, "put the new part only on these disks")
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait until it is done")
+	cli.WaitFlags(cmd, &noWait, "the volume has its new size")
 	_ = cmd.MarkFlagRequired("size") // fails only for a flag that does not exist
 	return cmd
 }
@@ -111,8 +114,9 @@ func (t *Target) growBy(cmd *cobra.Command, v *report.VolumeStatus, more uint64,
 			return nil, 0, errors.Join(err, nerr)
 		}
 		if !wait {
-			return nil, 0, cli.Fail(cli.Refused, "See clade volume show "+v.Address+", then grow it by the rest.",
-				"another command enlarges volume %s at the same time: %s were not added", v.Address, humanize.IBytes(more))
+			return nil, 0, cli.Fail(cli.Refused,
+				"See "+refusal.Command("volume", "show", v.Address)+", then grow it by the rest.",
+				"another command is growing volume %s: %s were not added", named(v), humanize.IBytes(more))
 		}
 		v = now
 	}
@@ -144,7 +148,8 @@ func (t *Target) awaitGrowth(ctx context.Context, w io.Writer, v *report.VolumeS
 			case v.SizeBytes == bytes && v.Active && v.Growing == "", v.SizeBytes > bytes: // others let it grow further
 				return v, nil
 			case v.SizeBytes < bytes && v.Growing == "":
-				return nil, cli.Fail(cli.Failed, "If nobody cancelled it on purpose, grow the volume again.", "the growth of volume %s was cancelled", address)
+				return nil, cli.Fail(cli.Failed, "If nobody cancelled it on purpose, grow the volume again.",
+					"the growth of volume %s was cancelled", named(v))
 			case time.Since(went) > growHeldMax:
 				return nil, growsOn(cli.Refused, v)
 			case v.Growing != said && time.Since(began) > growSilence:
@@ -166,12 +171,13 @@ func (t *Target) awaitGrowth(ctx context.Context, w io.Writer, v *report.VolumeS
 // growsOn returns an error that describes a growth for which the command no longer waits.
 func growsOn(code int, v *report.VolumeStatus) error {
 	if v.Growing == "" {
-		return cli.Fail(code, "See: clade status", "volume %s has %s so far", v.Address, humanize.IBytes(v.SizeBytes))
+		return cli.Fail(code, "See: clade status", "volume %s has %s so far", named(v), humanize.IBytes(v.SizeBytes))
 	}
-	next := fmt.Sprintf("It goes on by itself. To take it back: clade volume grow %s --size %d", v.Address, v.SizeBytes)
+	next := "It continues automatically."
 	if v.GrowthHeld || !v.Active {
-		next = fmt.Sprintf("It goes on by itself once that is over: see clade status. To take it back: clade volume grow %s --size %d", v.Address,
-			v.SizeBytes)
+		next = "It continues automatically once that is resolved: see clade status."
 	}
-	return cli.Fail(code, next, "volume %s still grows to %s: %s", v.Address, humanize.IBytes(v.GrowsToBytes), v.Growing)
+	next += " To cancel it: " + refusal.Command("volume", "grow", v.Address, "--size", v.SizeBytes)
+	return cli.Fail(code, next, "volume %s is still growing to %s: %s",
+		named(v), humanize.IBytes(v.GrowsToBytes), v.Growing)
 }

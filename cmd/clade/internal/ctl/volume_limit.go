@@ -23,14 +23,14 @@ type volumeLimit struct {
 func volumeLimitCommand(t *Target) *cobra.Command {
 	var to membership.Limit
 	cmd := &cobra.Command{
-		Use: "limit VOLUME", Short: "Limit how much the hosts of a volume read and write", Args: cli.ExactArgs(1),
-		Long: `Limit how much the hosts of a volume read and write together, so that they cannot
-starve other volumes. Requests beyond the limit wait; none is refused.
+		Use: "limit VOLUME", Short: "Set or show the QoS limit of a volume", Args: cli.ExactArgs(1),
+		Long: `Set or show the QoS limit of a volume: a rate limit for all of its hosts together, so
+that they cannot starve other volumes. Requests over the limit are delayed, not failed.
 
-A value that is left out stays as it is, and 0 ends a limit. Without either, the
-command shows the limit and whether requests wait for it. A host cuts a long request
-into frames: consecutive full frames count as one request, up to 256KiB.`,
-		Example: "  clade volume limit e7.1 --iops 2000 --mbps 200\n  clade volume limit e7.1 --iops 0 --mbps 0",
+An omitted value stays unchanged, and 0 removes a limit. Without flags, the command
+shows the limit and whether requests are being throttled. A host splits a large request
+into frames; consecutive full frames count as one request, up to 256KiB.`,
+		Example: "  clade volume limit e7.1 --iops 2000 --mbps 200MiB\n  clade volume limit e7.1 --iops 0 --mbps 0",
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if err := to.Valid(); err != nil {
 				return cli.WrongUsage(cmd, "--%w", err)
@@ -54,39 +54,44 @@ into frames: consecutive full frames count as one request, up to 256KiB.`,
 				}
 			}
 			out := volumeLimit{Volume: v.Address}
-			text := "no limit"
+			text := "no QoS limit"
 			if v.Limit != nil {
-				out.LimitStatus, text = *v.Limit, "a limit of "+limitText(v.Limit)
+				out.LimitStatus, text = *v.Limit, "a QoS limit of "+limitText(v.Limit)
 			}
-			return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintf(w, "volume %s has %s\n", v.Address, text) })
+			return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintf(w, "volume %s has %s\n", named(v), text) })
 		}),
 	}
-	cmd.Flags().Uint32Var(&to.IOPS, "iops", 0, "reads and writes a second; 0: no limit")
-	cmd.Flags().Float64Var(&to.MBps, "mbps", 0, "megabytes (1,000,000 bytes) a second; 0: no limit")
+	cmd.Flags().Uint32Var(&to.IOPS, "iops", 0, "reads and writes per second; 0: no limit")
+	cmd.Flags().Var((*cli.Bandwidth)(&to.MBps), "mbps",
+		"megabytes (1,000,000 bytes) per second, or with a unit, as in 20MiB; 0: no limit")
 	return cli.ExitByCode(cmd)
 }
 
-// limitText has the values of a limit, and says whether it holds requests back.
+// limitText has the values of a limit, and says whether it delays requests.
 func limitText(l *report.LimitStatus) string {
-	var parts []string
-	if l.IOPS > 0 {
-		parts = append(parts, fmt.Sprintf("%d IOPS", l.IOPS))
-	}
-	if l.MBps > 0 {
-		parts = append(parts, strconv.FormatFloat(l.MBps, 'f', -1, 64)+" MB/s")
-	}
-	text := strings.Join(parts, " and ")
+	text := strings.Join(limitValues(l), " and ")
 	if l.Throttled {
-		text += "; requests wait for it"
+		text += "; requests are being throttled"
 	}
 	return text
+}
+
+func limitValues(l *report.LimitStatus) (values []string) {
+	if l.IOPS > 0 {
+		values = append(values, fmt.Sprintf("%d IOPS", l.IOPS))
+	}
+	if l.MBps > 0 {
+		values = append(values, strconv.FormatFloat(l.MBps, 'f', -1, 64)+" MB/s")
+	}
+	return values
 }
 
 // printLimited names the volumes whose limits hold requests back now.
 func printLimited(w io.Writer, s *runtime.Status) {
 	for i := range s.Volumes {
 		if v := &s.Volumes[i]; v.Limit != nil && v.Limit.Throttled {
-			fmt.Fprintf(w, "%s is at its limit of %s\n", v.Address, limitText(v.Limit))
+			fmt.Fprintf(w, "%s is throttled by its QoS limit of %s\n", named(v),
+				strings.Join(limitValues(v.Limit), " and "))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cluster/wire"
@@ -27,12 +28,13 @@ const scrubHeld = 2 * time.Second
 func volumeScrubCommand(t *Target) *cobra.Command {
 	var noWait bool
 	cmd := &cobra.Command{
-		Use: "scrub VOLUME", Short: "Compare all data with its parity now, and repair corrupt blocks", Args: cli.ExactArgs(1),
-		Long: `Compare all data with its parity now, and repair corrupt blocks.
+		Use: "scrub VOLUME", Short: "Verify a volume against its parity, and repair corrupt blocks",
+		Args: cli.ExactArgs(1),
+		Long: `Verify all data of a volume against its parity now, and repair corrupt blocks.
 
-Hosts can use the volume meanwhile, and their requests go first. The scrub waits while
+Hosts can use the volume meanwhile, and their I/O has priority. The scrub pauses while
 one of the volume's disks is missing. If you interrupt this command, the scrub
-continues. Nodes also scrub all volumes regularly: see scrub in config.toml.
+continues. Nodes also scrub all volumes periodically: see scrub in config.toml.
 
 Exit codes: 0 no block is lost, 4 some blocks are lost.`,
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
@@ -41,14 +43,17 @@ Exit codes: 0 no block is lost, 4 some blocks are lost.`,
 			}
 			if noWait {
 				return t.Print(cmd, v, func(w io.Writer) {
-					fmt.Fprintf(w, "volume %s is being scrubbed: clade volume show %s\n", v.Address, v.Address)
+					fmt.Fprintf(w, "volume %s is being scrubbed: %s\n", named(v),
+						refusal.Command("volume", "show", v.Address))
 				})
 			}
 			v, err := t.awaitScrub(cmd.Context(), cmd.ErrOrStderr(), v)
 			if err != nil {
 				return err
 			}
-			if err := t.Print(cmd, v, func(w io.Writer) { fmt.Fprintf(w, "volume %s: %s\n", v.Address, scrubText(&v.Scrub)) }); err != nil {
+			err = t.Print(cmd, v,
+				func(w io.Writer) { fmt.Fprintf(w, "volume %s: %s\n", named(v), scrubText(&v.Scrub)) })
+			if err != nil {
 				return err
 			}
 			if v.Scrub.Lost > 0 {
@@ -57,7 +62,7 @@ Exit codes: 0 no block is lost, 4 some blocks are lost.`,
 			return nil
 		}),
 	}
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait until it is done")
+	cli.WaitFlags(cmd, &noWait, "the scrub is complete")
 	return cmd
 }
 
@@ -93,7 +98,8 @@ func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.Vol
 			well = time.Now()
 		} else if !said && time.Since(well) > scrubHeld {
 			said = true
-			fmt.Fprintf(w, "scrub: volume %s is %s, and waits until it is healthy again: see clade status\n", v.Address, v.Health)
+			fmt.Fprintf(w, "scrub: volume %s is %s, and waits until it is healthy again: see clade status\n",
+				named(v), v.Health)
 		}
 		switch {
 		case v.Scrub.Asked != before.Scrub.Asked, seen && v.Scrub.Left == 0 && v.Scrub.Total > 0:
@@ -103,10 +109,11 @@ func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.Vol
 			p.SetRegions(v.Scrub.Total-v.Scrub.Left, v.Scrub.Total)
 		case time.Since(asked) <= scrubSilence:
 		case tries == scrubTries:
-			return nil, cli.Fail(cli.Failed, "Try again when it stays with one node: clade volume scrub "+v.Address,
-				"the volume keeps moving between nodes, and each node restarts the scrub")
+			return nil, cli.Fail(cli.Failed,
+				"Try again when it stays on one node: "+refusal.Command("volume", "scrub", v.Address),
+				"the volume keeps failing over between nodes, and each node restarts the scrub")
 		default:
-			fmt.Fprintf(w, "scrub: volume %s has moved to another node, which restarts the scrub\n", v.Address)
+			fmt.Fprintf(w, "scrub: volume %s has moved to another node, which restarts the scrub\n", named(v))
 			if err := t.askScrub(ctx, v); err != nil {
 				return nil, err
 			}
@@ -120,9 +127,9 @@ func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.Vol
 func scrubText(s *raid.ScrubStatus) string {
 	switch {
 	case s.Left > 0:
-		return fmt.Sprintf("%d %% are done; %s so far", 100*(s.Total-s.Left)/s.Total, s.Found())
+		return fmt.Sprintf("%d %% done; %s so far", 100*(s.Total-s.Left)/s.Total, s.Found())
 	case s.Asked == 0:
-		return "continuously; " + s.Found() + " so far"
+		return "in the background; " + s.Found() + " so far"
 	}
 	return s.Found()
 }

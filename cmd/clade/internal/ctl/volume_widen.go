@@ -14,13 +14,13 @@ import (
 func volumeWidenCommand(t *Target) *cobra.Command {
 	var macs uint8
 	cmd := &cobra.Command{
-		Use: "widen VOLUME", Short: "Let hosts keep more requests in flight to a volume", Args: cli.ExactArgs(1),
-		Long: `Let hosts keep more requests in flight to a volume, while it is in use.
+		Use: "widen VOLUME", Short: "Raise the queue depth that hosts can use for a volume", Args: cli.ExactArgs(1),
+		Long: `Raise the queue depth that hosts can use for a volume, while it is in use.
 
-Linux keeps up to 64 frames (aoe_maxout) in flight to each MAC that serves a volume:
-64 KiB at MTU 1500. New volumes have enough MACs. Volumes that were created by older
-releases have one on each SAN path; this command adds more. Initiators find them by
-themselves. The number cannot shrink again, because initiators never forget a MAC.`,
+Linux keeps up to 64 frames (aoe_maxout) in flight to each MAC address that serves a
+volume: 64 KiB at MTU 1500. New volumes have enough addresses. Volumes from early
+releases have one on each SAN path; this command adds more. Initiators discover them
+automatically. The number cannot be reduced, because initiators never forget an address.`,
 		Example: "  clade volume widen e7.1\n  clade volume widen e7.1 --macs 8",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("macs") && (macs < 1 || macs > aoe.ServingMACsMax) {
@@ -37,7 +37,7 @@ themselves. The number cannot shrink again, because initiators never forget a MA
 				return err
 			}
 			return t.Print(cmd, v, func(w io.Writer) {
-				fmt.Fprintf(w, "volume %s (%s) is served from %d MACs on each SAN path\n", v.Address, v.Name, v.MACsPerPath)
+				fmt.Fprintf(w, "volume %s is served from %d MACs on each SAN path\n", named(v), v.MACsPerPath)
 			})
 		},
 	}

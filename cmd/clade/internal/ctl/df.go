@@ -1,0 +1,126 @@
+package ctl
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/cli"
+)
+
+// spaceUsage is what 'clade df' prints as JSON.
+type spaceUsage struct {
+	*report.Capacity
+	Volumes []volumeSpace `json:"volumes"`
+}
+
+type volumeSpace struct {
+	Address          string `json:"address"`
+	Name             string `json:"name"`
+	Layout           string `json:"layout"`
+	Thin             bool   `json:"thin"`
+	ProvisionedBytes uint64 `json:"provisioned_bytes"`
+	AllocatedBytes   uint64 `json:"allocated_bytes"`
+	WrittenBytes     uint64 `json:"written_bytes"`
+	RawBytes         uint64 `json:"raw_bytes"`
+}
+
+// NewDFCommand returns 'clade df'.
+func NewDFCommand() *cobra.Command {
+	var t Target
+	cmd := &cobra.Command{
+		Use:   "df",
+		Short: "Show the capacity of the cluster, and the space that each volume uses",
+		Long: `Show the capacity of the cluster, and the space that each volume uses.
+
+  raw = usable + parity + unusable
+  usable = allocated + free
+
+Allocated space is reserved for volumes and snapshots; written space is the part of it
+that holds data. Provisioned space is the sum of the volume sizes. If it exceeds the
+usable space, the cluster is overcommitted, and thin volumes can run out of space.
+
+Free space assumes the layout that most provisioned space has. Unusable space is on
+disks that are being evacuated, or on a node that is much larger than the others.`,
+		Args: cli.Args(cobra.NoArgs),
+		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
+			if s.Capacity == nil {
+				return notReported(s, "capacity")
+			}
+			out := spaceUsage{s.Capacity, make([]volumeSpace, len(s.Volumes))}
+			for i := range s.Volumes {
+				v := &s.Volumes[i]
+				out.Volumes[i] = volumeSpace{v.Address, v.Name, v.Layout, v.Thin,
+					v.SizeBytes, v.AllocatedBytes, v.WrittenBytes, v.DisksBytes}
+			}
+			return t.Print(cmd, out, out.print)
+		}),
+	}
+	t.addFlags(cmd)
+	return cmd
+}
+
+// notReported is the error for a status that lacks the figures which release 0.10.0 has added.
+func notReported(s *runtime.Status, what string) error {
+	if !knowsItself(s) || s.FeatureLevel == 0 {
+		return cli.Fail(cli.Unreachable, "See: clade status", "this node has not heard from its cluster yet")
+	}
+	return cli.Fail(cli.Refused, "Upgrade that node, or ask an upgraded one with --dir or --api.",
+		"the node runs a release that does not report %s", what)
+}
+
+func (u spaceUsage) print(w io.Writer) {
+	overcommit := fmt.Sprintf("%.2fx the usable space: not overcommitted", u.Overcommit)
+	if u.Overcommit > 1 {
+		overcommit = fmt.Sprintf("%.2fx the usable space: overcommitted", u.Overcommit)
+	}
+	percent := 100 * float64(u.AllocatedBytes) / float64(max(u.UsableBytes, 1))
+	for _, row := range []struct {
+		name  string
+		bytes uint64
+		note  string
+	}{
+		{"raw", u.RawBytes, "all disks"},
+		{"  parity", u.ParityBytes, "for allocated and free space"},
+		{"  unusable", u.UnusableBytes, "not available to volumes"},
+		{"  usable", u.UsableBytes, "allocated + free"},
+		{"    allocated", u.AllocatedBytes, fmt.Sprintf("%.0f %% of the usable space", percent)},
+		{"      written", u.WrittenBytes, "holds data"},
+		{"    free", u.FreeBytes, "with layout " + u.Layout},
+		{"provisioned", u.ProvisionedBytes, overcommit},
+	} {
+		fmt.Fprintf(w, "%-14s%9s  %s\n", row.name, humanize.IBytes(row.bytes), row.note)
+	}
+	fmt.Fprintf(w, "\n%s\n", cli.Wrap(u.Rebuild.Text(), "  ", cli.Columns))
+	if len(u.Volumes) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	tw := cli.PlainTable(w, "VOLUME", "NAME", "LAYOUT", "THIN", "PROVISIONED", "ALLOCATED", "WRITTEN", "RAW")
+	for _, v := range u.Volumes {
+		tw.AppendRow([]any{v.Address, v.Name, v.Layout, yesNo(v.Thin), humanize.IBytes(v.ProvisionedBytes),
+			humanize.IBytes(v.AllocatedBytes), humanize.IBytes(v.WrittenBytes), humanize.IBytes(v.RawBytes)})
+	}
+	tw.Render()
+}
+
+// printCapacity prints the capacity line of the status.
+func printCapacity(w io.Writer, s *runtime.Status) {
+	c := s.Capacity
+	if c == nil || c.RawBytes == 0 {
+		return
+	}
+	text := "capacity: " + c.Text()
+	switch {
+	case len(s.Volumes) == 0:
+	case c.Rebuild.Possible:
+		text += "; a failed disk could be rebuilt"
+	default:
+		text += "; a failed disk could not be rebuilt without a replacement: see clade df"
+	}
+	fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
+}

@@ -1,0 +1,162 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/cli"
+)
+
+func volumeListCommand(t *Target) *cobra.Command {
+	var wide bool
+	var terms []string
+	cmd := &cobra.Command{
+		Use: "list [PATTERN]", Short: "List volumes", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Long: `List volumes, or only those whose name or address matches PATTERN. A pattern with *, ?
+or [ must match the whole name; any other pattern matches a part of it.
+
+ALLOCATED is the space reserved for a volume and its snapshots, and WRITTEN the part of
+it that holds data. RAW is the allocated space with parity. See also: clade df.`,
+		Example: `  clade volume list --wide
+  clade volume list 'csi-*'
+  clade volume list --filter health=degraded --filter owner=n2`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			filter, err := parseVolumeFilter(slices.Concat(args, terms))
+			if err != nil {
+				return cli.WrongUsage(cmd, "%w", err)
+			}
+			s, err := t.Status(cmd.Context())
+			if err != nil {
+				return err
+			}
+			s.Volumes = slices.DeleteFunc(s.Volumes, func(v report.VolumeStatus) bool { return !filter.matches(&v) })
+			return t.Print(cmd, s.Volumes, func(w io.Writer) {
+				printVolumeList(w, s, wide)
+				printShown(w, s)
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&wide, "wide", false, "show more columns")
+	cmd.Flags().StringArrayVar(&terms, "filter", nil,
+		"list only volumes with KEY=VALUE (repeatable); the keys are "+strings.Join(filterKeyNames(), ", "))
+	return cmd
+}
+
+// filterKeys maps each key of --filter to a volume's values, one of which has to match.
+var filterKeys = map[string]func(v *report.VolumeStatus) []string{
+	"name":   func(v *report.VolumeStatus) []string { return []string{v.Name, v.Address} },
+	"health": func(v *report.VolumeStatus) []string { return []string{v.Health} },
+	"owner":  func(v *report.VolumeStatus) []string { return []string{v.OwnerName} },
+	"host":   func(v *report.VolumeStatus) []string { return v.Attached },
+	"layout": func(v *report.VolumeStatus) []string { return []string{v.Layout} },
+	"thin":   func(v *report.VolumeStatus) []string { return []string{yesNo(v.Thin), fmt.Sprint(v.Thin)} },
+}
+
+func filterKeyNames() []string { return slices.Sorted(maps.Keys(filterKeys)) }
+
+// volumeFilter selects the volumes that match all of its terms.
+type volumeFilter []struct{ key, glob string }
+
+// parseVolumeFilter reads terms of the form KEY=VALUE. A term without a key is a name pattern.
+func parseVolumeFilter(terms []string) (volumeFilter, error) {
+	filter := make(volumeFilter, len(terms))
+	for i, term := range terms {
+		key, glob, keyed := strings.Cut(strings.ToLower(term), "=")
+		if !keyed {
+			key, glob = "name", key
+		}
+		if filterKeys[key] == nil {
+			return nil, fmt.Errorf("filter %q: the keys are %s", term, strings.Join(filterKeyNames(), ", "))
+		}
+		if _, err := path.Match(glob, ""); err != nil {
+			return nil, fmt.Errorf("filter %q: %w", term, err)
+		}
+		// e7.1 is an address, not the beginning of e7.10.
+		if _, notAddress := cli.ParseAddress(glob); key == "name" && notAddress != nil &&
+			!strings.ContainsAny(glob, "*?[") {
+			glob = "*" + glob + "*"
+		}
+		filter[i].key, filter[i].glob = key, glob
+	}
+	return filter, nil
+}
+
+func (f volumeFilter) matches(v *report.VolumeStatus) bool {
+	for _, term := range f {
+		if !slices.ContainsFunc(filterKeys[term.key](v), func(value string) bool {
+			ok, _ := path.Match(term.glob, strings.ToLower(value)) // parseVolumeFilter has checked the pattern
+			return ok
+		}) {
+			return false
+		}
+	}
+	return true
+}
+
+func printVolumeList(w io.Writer, s *runtime.Status, wide bool) {
+	head := []any{"VOLUME", "NAME", "SIZE", "ALLOCATED", "LAYOUT", "HEALTH", "OWNER", "HOSTS", "LIMIT"}
+	if wide {
+		head = append(head, "THIN", "WRITTEN", "RAW", "SNAPSHOTS", "IN SYNC", "DOMAIN", "SERIAL")
+	}
+	tw := cli.PlainTable(w, head...)
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		allocated, written, limit := "-", "-", "-"
+		if s.Capacity != nil {
+			allocated, written = humanize.IBytes(v.AllocatedBytes), humanize.IBytes(v.WrittenBytes)
+		}
+		if v.Limit != nil {
+			limit = strings.Join(limitValues(v.Limit), ", ")
+		}
+		row := []any{v.Address, v.Name, humanize.IBytes(v.SizeBytes), allocated, v.Layout, v.Health,
+			cmp.Or(v.OwnerName, "-"), hostsCell(v), limit}
+		if wide {
+			row = append(row, yesNo(v.Thin), written, humanize.IBytes(v.DisksBytes), snapshotsCell(v), inSyncCell(v),
+				v.Domain, v.Serial)
+		}
+		tw.AppendRow(row)
+	}
+	tw.Render()
+	printLimited(w, s)
+}
+
+func hostsCell(v *report.VolumeStatus) string {
+	switch v.Access {
+	case report.AccessHosts:
+		return strings.Join(v.Attached, ",")
+	case report.AccessNobody:
+		return "(none)"
+	}
+	return "(all)"
+}
+
+func snapshotsCell(v *report.VolumeStatus) string {
+	switch {
+	case v.Room == nil:
+		return "0"
+	case !v.Room.Known:
+		return "?"
+	}
+	return fmt.Sprint(v.Room.Snapshots)
+}
+
+func inSyncCell(v *report.VolumeStatus) string {
+	return fmt.Sprintf("%d/%d", len(v.InSync), len(v.InSync)+len(v.Stale))
+}
+
+func yesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}

@@ -1,0 +1,114 @@
+package ctl
+
+import (
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/cli"
+	"clade/raid"
+)
+
+func volumeShowCommand(t *Target) *cobra.Command {
+	show := func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
+		return t.Print(cmd, v, func(w io.Writer) { printVolume(w, v) })
+	}
+	return &cobra.Command{
+		Use: "show VOLUME", Short: "Show the details of a volume, given by name, address or slot",
+		Args: cli.ExactArgs(1), RunE: about(t, findVolume, show),
+	}
+}
+
+func printVolume(w io.Writer, v *report.VolumeStatus) {
+	line := fieldsTo(w)
+	line("volume", "%s", named(v))
+	line("health", "%s", v.Health)
+	if v.Suspended != "" {
+		line("", "%s", v.Suspended)
+	}
+	printVolumeSpace(line, v)
+	for _, x := range v.Shown {
+		line("exported", "snapshot %s as %s", x.Name, x.Address)
+	}
+	line("layout", "%s, unit %s", v.Layout, humanize.IBytes(uint64(v.UnitBytes)))
+	if v.NextLayout != "" {
+		line("", "migrating to %s: see clade migration", v.NextLayout)
+	}
+	if v.Crowded != nil {
+		line("domain", "%s; machine %s has %d shards of an extent", v.Domain, v.Crowded.Machine, v.Crowded.Shards)
+	}
+	if v.OwnerName == "" {
+		line("owner", "none")
+	} else {
+		line("owner", "%s, epoch %d", v.OwnerName, v.Epoch)
+	}
+	line("in sync", "%s", v.InSync.Text())
+	if len(v.Stale) > 0 {
+		line("stale", "%s, until resynced", raid.DiskSet(v.Stale).Text())
+	}
+	for _, r := range v.Resync {
+		line("resync", "disk %d %s", r.Disk, bar(r.Done, r.Total, 30))
+	}
+	if v.Scrub.Total > 0 {
+		line("scrub", "%s", scrubText(&v.Scrub))
+	}
+	printVolumeAccess(line, v)
+}
+
+func printVolumeSpace(line fieldPrinter, v *report.VolumeStatus) {
+	provisioning := "thick"
+	if v.Thin {
+		provisioning = "thin"
+	}
+	line("size", "%s (%d bytes), %s-provisioned", humanize.IBytes(v.SizeBytes), v.SizeBytes, provisioning)
+	if v.Growing != "" {
+		line("", "growing to %s: %s", humanize.IBytes(v.GrowsToBytes), v.Growing)
+	}
+	if v.IO != nil { // nodes before 0.10.0 report none of these
+		line("allocated", "%s, of which %s written", humanize.IBytes(v.AllocatedBytes), humanize.IBytes(v.WrittenBytes))
+	}
+	line("raw", "%s, with parity", humanize.IBytes(v.DisksBytes))
+	if r := v.Room; r != nil && r.Known {
+		line("free", "%s, shared with other volumes", humanize.IBytes(r.AvailableBytes))
+		if r.Deleting {
+			line("", "the space of deleted snapshots is being freed")
+		}
+		line("snapshots", "%d; the volume %s", r.Snapshots, scheduleText(r.Schedule))
+	}
+}
+
+// printVolumeAccess prints how hosts see a volume, and which of them may use it.
+func printVolumeAccess(line fieldPrinter, v *report.VolumeStatus) {
+	path := 0
+	for macs := range slices.Chunk(v.ServingMACs, max(1, v.MACsPerPath)) {
+		line("MACs", "on SAN path %d:", path)
+		for some := range slices.Chunk(cli.Texts(macs, cli.MACText), 4) {
+			line("", "%s", strings.Join(some, " "))
+		}
+		path++
+	}
+	if v.MACsPerPath == 1 {
+		line("", "a single MAC limits the queue depth of hosts: see 'clade volume widen --help'")
+	}
+	line("serial", "%s", v.Serial)
+	if v.Config != "" {
+		line("config", "%q", v.Config)
+	}
+	if v.Access != "" { // older nodes do not report it
+		line("hosts", "%s", accessText(v))
+	}
+	if v.Limit != nil {
+		line("QoS limit", "%s", limitText(v.Limit))
+	}
+	if len(v.Reserved) > 0 {
+		line("reserved", "for %v", v.Reserved)
+	}
+	if len(v.Mask) > 0 {
+		line("mask", "%v", v.Mask)
+	}
+}
