@@ -42,6 +42,7 @@ var commands = byName(
 	core[ShrinkPool]("shrink_pool"),
 	core[Rollback]("rollback"),
 	operators[Widen]("widen"),
+	operators[VolumeRename]("volume_rename"),
 	operators[SetDomain]("set_domain"),
 	core[Move]("move"),
 	core[MoveDrop]("move_drop"),

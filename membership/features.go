@@ -55,6 +55,7 @@ const (
 
 	CapDiscardCopy   Capability = 10 // unfinished copies can be discarded, and scheduled snapshots kept
 	CapMachineSpread Capability = 10 // every placement spreads an extent's shards over machines
+	CapRename        Capability = 10 // VolumeRename
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -37,6 +37,7 @@ var finishBrings = map[int][]string{
 		"disks write large requests once, not twice",
 	},
 	10: {
+		"volumes can be renamed: clade volume rename",
 		"new shards are spread over as many machines as possible",
 		"'clade snapshot keep' and 'clade snapshot receive --abort'; unfinished copies give way when space runs out",
 	},

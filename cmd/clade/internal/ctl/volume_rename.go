@@ -1,0 +1,71 @@
+package ctl
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+)
+
+// managedByCSI reports whether a volume name has a prefix by which the CSI driver recognizes its
+// own volumes.
+func managedByCSI(name string) bool {
+	return strings.HasPrefix(name, "csi-") || strings.HasPrefix(name, "csi.")
+}
+
+func volumeRenameCommand(t *Target) *cobra.Command {
+	var force bool
+	rename := func(cmd *cobra.Command, args []string, s *runtime.Status, v *report.VolumeStatus) (err error) {
+		c := &membership.VolumeRename{Vol: v.ID, Name: args[1]}
+		switch {
+		case !membership.CapRename.At(s.FeatureLevel):
+			return cli.Fail(cli.Refused, "See what is left to do: clade upgrade status",
+				"volumes can be renamed only after the upgrade of the cluster is finished")
+		case force || c.Name == v.Name:
+		case managedByCSI(v.Name):
+			return cli.Refuse(refusal.InUse,
+				"If no orchestrator uses it any more: "+refusal.Command("volume", "rename", v.Address, c.Name, "--force"),
+				"volume %s belongs to the CSI driver, which looks for it by name", named(v))
+		case managedByCSI(c.Name):
+			return cli.Fail(cli.Refused, "Choose another name, or add --force.",
+				"the CSI driver would take a volume named %s for one of its own", c.Name)
+		}
+		previous := v.Name
+		if _, err = t.propose(cmd.Context(), c); err == nil {
+			v, err = t.changed(cmd.Context(), v)
+		}
+		if err != nil {
+			return err
+		}
+		return t.Print(cmd, v, func(w io.Writer) {
+			fmt.Fprintf(w, "renamed volume %s from %s to %s\n", v.Address, previous, v.Name)
+		})
+	}
+	cmd := &cobra.Command{
+		Use: "rename VOLUME NEW-NAME", Short: "Rename a volume", Args: cli.ExactArgs(2),
+		Long: `Rename a volume while it is in use.
+
+Hosts are not affected: the address, serial number, attachments and snapshots stay the
+same. Update scripts and fencing configurations that refer to the volume by name.
+
+The CSI driver recognizes its volumes by the prefixes "csi-" and "csi.", so renaming a
+volume from or to such a name requires --force.`,
+		Example: "  clade volume rename vol1 db",
+		PreRunE: func(cmd *cobra.Command, args []string) error {
+			if err := (&membership.VolumeRename{Name: args[1]}).Valid(); err != nil {
+				return cli.WrongUsage(cmd, "%w", err)
+			}
+			return nil
+		},
+		RunE: about(t, findVolume, rename),
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "rename even from or to a name of the CSI driver")
+	return cli.ExitByCode(cmd)
+}
