@@ -38,8 +38,10 @@ func TestDiskRepair(t *testing.T) {
 	step("check $WORK/a", "clade disk repair $WORK/a", cli.Refused)
 	step("init --dir $WORK/m --node m --advertise m.example:7770 --disk $WORK/a --force", "clade disk repair $WORK/a", cli.Refused)
 	step("init --dir $WORK/m --node m --advertise m.example:7770 --disk $WORK/a --force",
-		"permanently: clade init --advertise m.example:7770 --dir $WORK/m --disk $WORK/a --force --node m --destroy UUID", cli.Refused)
-	step("disk wipe $WORK/a --yes", "clade disk repair $WORK/a. To destroy that data permanently: clade disk wipe $WORK/a --yes --destroy UUID",
+		"permanently: clade init --advertise m.example:7770 --dir $WORK/m --disk $WORK/a --force --node m "+
+			"--destroy UUID", cli.Refused)
+	step("disk wipe $WORK/a --yes",
+		"clade disk repair $WORK/a. To destroy that data permanently: clade disk wipe $WORK/a --yes --destroy UUID",
 		cli.Refused)
 	step("recover --dir $WORK/m --disk $WORK/a", "clade disk repair $WORK/a", cli.Refused)
 	step("disk repair --dir $WORK/m", "clade disk repair PATH", cli.Refused)

@@ -264,7 +264,8 @@ func TestAVolumeGetsOtherLayouts(t *testing.T) {
 		m.same()
 	}
 	m.refused("needs disks on 7 nodes, there are 6", "n1", "volume", "move", "e7.1", "--layout", "5+2")
-	if out := m.clade("n1", "volume", "move", "e7.1", "--layout", "4+2", "--dry-run"); !strings.Contains(out, "96 MiB of e7.1 to migrate") {
+	if out := m.clade("n1", "volume", "move", "e7.1", "--layout", "4+2", "--dry-run"); !strings.Contains(out,
+		"96 MiB of e7.1 to migrate") {
 		t.Error("the dry run does not say how much moves")
 	}
 	gets("4+2", func(s *NodeStatus) {

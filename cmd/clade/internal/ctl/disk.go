@@ -221,7 +221,8 @@ func printReplaced(cmd *cobra.Command, t *Target, r *format.Added, old *report.D
 			return
 		}
 		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("migrating disk %d to disk %d: %s. Disk %d stays in use until it is "+
-			"empty, and is then removed; follow it with: clade migration", old.ID, r.Disk, how, old.ID), "  ", cli.Columns))
+			"empty, and is then removed; follow it with: clade migration", old.ID, r.Disk, how, old.ID), "  ",
+			cli.Columns))
 	})
 }
 

@@ -36,15 +36,18 @@ func TestTopPutsTheBusiestVolumeFirst(t *testing.T) {
 		{Address: "e7.3", Name: "stream", IO: &report.VolumeIO{ReadIOPS: 50, ReadBytesPerSecond: 2 << 20}},
 		{Address: "e7.4", Name: "txn", IO: &report.VolumeIO{ReadIOPS: 40, WriteIOPS: 40}},
 	}}
-	for order, want := range map[string]string{"iops": "txn", "throughput": "stream", "latency": "slow", "name": "idle"} {
+	for order, want := range map[string]string{"iops": "txn", "throughput": "stream", "latency": "slow",
+		"name": "idle"} {
 		out, _ := runAgainst(t, s, NewTopCommand(), "--json", "--sort", order)
 		var got topSample
-		if err := json.Unmarshal([]byte(out), &got); err != nil || len(got.Volumes) != 4 || got.Volumes[0].Name != want {
+		if err := json.Unmarshal([]byte(out), &got); err != nil || len(got.Volumes) != 4 ||
+			got.Volumes[0].Name != want {
 			t.Errorf("by %s, %s is not first (%v):\n%s", order, want, err, out)
 		}
 	}
 	out, code := runAgainst(t, s, NewTopCommand(), "--count", "2", "--interval", "100ms")
-	if code != cli.OK || strings.Count(out, "4 volumes, 133 IOPS, 2.0 MiB/s") != 2 || !strings.Contains(out, "9.00 ms") {
+	if code != cli.OK || strings.Count(out, "4 volumes, 133 IOPS, 2.0 MiB/s") != 2 ||
+		!strings.Contains(out, "9.00 ms") {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}
 }

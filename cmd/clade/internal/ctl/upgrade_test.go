@@ -26,7 +26,8 @@ func TestUpgradeStatusOfABootingNode(t *testing.T) {
 	var out strings.Builder
 	u.print(&out, s)
 	lines := strings.Split(out.String(), "\n")
-	for node, release := range map[string]string{"n1": "2.0", "n2": "previous", "n3": "no answer yet", "n4": "no answer yet"} {
+	for node, release := range map[string]string{"n1": "2.0", "n2": "previous", "n3": "no answer yet",
+		"n4": "no answer yet"} {
 		if !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, node+" ") && strings.Contains(l, release) }) {
 			t.Errorf("%s is not shown with %q:\n%s", node, release, out.String())
 		}

@@ -228,7 +228,8 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, c *membership.Create,
 	warnCrowded(cmd, c, v)
 	unprotected := strings.HasSuffix(v.Layout, "+0")
 	if unprotected {
-		warn(cmd, fmt.Sprintf("layout %s has no redundancy: if a disk fails, the volume loses data. To add parity later: %s",
+		warn(cmd, fmt.Sprintf("layout %s has no redundancy: if a disk fails, the volume loses data. To add parity "+
+			"later: %s",
 			v.Layout, refusal.Command("volume", "migrate", v.Address, "--layout",
 				strings.TrimSuffix(v.Layout, "0")+"1")))
 	}

@@ -31,7 +31,8 @@ func volumeRenameCommand(t *Target) *cobra.Command {
 		case force || c.Name == v.Name:
 		case managedByCSI(v.Name):
 			return cli.Refuse(refusal.InUse,
-				"If no orchestrator uses it any more: "+refusal.Command("volume", "rename", v.Address, c.Name, "--force"),
+				"If no orchestrator uses it any more: "+refusal.Command("volume", "rename", v.Address, c.Name,
+					"--force"),
 				"volume %s belongs to the CSI driver, which looks for it by name", named(v))
 		case managedByCSI(c.Name):
 			return cli.Fail(cli.Refused, "Choose another name, or add --force.",
