@@ -91,7 +91,8 @@ func TestAScrubGoesOnWhereAVolumeHasMovedTo(t *testing.T) {
 	asked.Store(0)
 	mayEnd.Store(1)
 	var said strings.Builder
-	if v, err := c.awaitScrub(t.Context(), &said, before); err != nil || v.Scrub.Asked != 1 || !strings.Contains(said.String(), "e7.1 has moved") {
+	if v, err := c.awaitScrub(t.Context(), &said, before); err != nil || v.Scrub.Asked != 1 ||
+		!strings.Contains(said.String(), "has moved to") {
 		t.Errorf("%+v, %v: %s", v, err, said.String())
 	}
 }
