@@ -43,7 +43,7 @@ func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 // askSnapshot lets the owner here execute a request. A volume's first snapshot waits for its pool; the error says why there will be none.
 func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership.State, reach raid.DiskSet, out *outlet) error {
 	if t := r.Snapshot.Transfer; v.Map != nil && t != nil && t.NeedBytes > 0 {
-		v.Map.SetSpare(v.spareMiB(s) << 20)
+		v.Map.SetSpare(v.pool.spareMiB(s, v.Conf.Pooling()) << 20)
 	}
 	if v.Map != nil || !front.NeedsPool(r.Snapshot) {
 		v.Snapshot(fr, r)
@@ -106,7 +106,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 		return
 	default:
 		if v.Map.Receiving() && p.reservedMiB > 0 {
-			want.MostMiB = min(want.MostMiB, v.spareMiB(s))
+			want.MostMiB = min(want.MostMiB, p.spareMiB(s, c.Pooling()))
 		}
 		p.askedNs, p.ver = out.now, c.Data.Ver
 		cramped = want.MostMiB == 0 || v.planPart(s, reach(), want.MostMiB, out) != nil

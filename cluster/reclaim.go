@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"clade/cluster/front"
+	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/raid"
 )
 
 // When hosts' writes leave a volume short of space, things give way in one order for the whole
@@ -34,20 +36,23 @@ type poolView struct {
 }
 
 // poolViews returns all volumes that have a pool. The report is empty if it is missing or outdated.
-func poolViews(n *Node) (out []poolView) {
-	for _, v := range n.vols {
+func (l volumes) poolViews(nowNs int64, s *membership.State, book *peerBook) (out []poolView) {
+	for _, v := range l {
 		c := v.Conf
 		if c.Pool == nil {
 			continue
 		}
-		view := poolView{Volume: c}
-		if r := v.poolReport(n); r != nil && r.Parts == len(c.Pool.Parts) {
+		view, r := poolView{Volume: c}, v.Room
+		if v.Owner == nil {
+			r = book.reportedPool(nowNs, c.Data)
+		}
+		if r != nil && r.Parts == len(c.Pool.Parts) {
 			view.PoolReport = *r
 		}
 		switch {
 		case c.ShrinkStage() != membership.ShrinkNone:
 			view.Offer = wire.Offer{Step: wire.ReclaimUnused}
-		case view.Offer.Step == wire.ReclaimCopy && !n.group.State().Has(membership.CapDiscardCopy):
+		case view.Offer.Step == wire.ReclaimCopy && !s.Has(membership.CapDiscardCopy):
 			view.Offer = wire.Offer{}
 		}
 		out = append(out, view)
@@ -55,13 +60,10 @@ func poolViews(n *Node) (out []poolView) {
 	return out
 }
 
-// poolReport returns what the volume's owner says of its pool, or nil.
-func (v *volume) poolReport(n *Node) *wire.PoolReport {
-	if v.Owner != nil {
-		return v.Room
-	}
-	owner := n.book.last(v.Conf.Data.Owner)
-	if owner == nil || owner.hb == nil || !n.Hears(owner.id, n.now) {
+// reportedPool returns what the last heartbeat of a volume's owner says of its pool, or nil.
+func (b *peerBook) reportedPool(nowNs int64, v *raid.Volume) *wire.PoolReport {
+	owner := b.last(v.Owner)
+	if owner == nil || owner.hb == nil || nowNs-owner.heard >= report.NodeDownNs {
 		return nil
 	}
 	for i := range owner.hb.Volumes {
@@ -81,7 +83,8 @@ func reclaimStep(n *Node) {
 	if !slices.ContainsFunc(n.vols, func(v *volume) bool { return v.Map != nil }) {
 		return
 	}
-	s, pools := n.group.State(), poolViews(n)
+	s := n.group.State()
+	pools := n.vols.poolViews(n.now, s, &n.book)
 	needy := neediest(s, pools)
 	giver := nextToGive(pools, needy)
 	tight := slices.DeleteFunc(slices.Clone(pools), func(p poolView) bool { return p.headroomMiB() == 0 })
@@ -94,7 +97,7 @@ func reclaimStep(n *Node) {
 			n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
 				Text: text})
 		}
-		if v.Map.Short() && !v.waitsForOthers(n.now, pools) {
+		if v.Map.Short() && (v.Map.Stalled(n.now) || !v.pool.waitsForOthers(n.now, v.Conf, pools)) {
 			v.Relieve(n.front, log)
 		}
 		if giver != nil && giver.ID() == v.ID {
@@ -140,16 +143,16 @@ func nextToGive(pools []poolView, needy *poolView) (next *poolView) {
 
 // waitsForOthers reports whether a short volume keeps its scheduled snapshots for now, because
 // another volume may release space at a smaller cost, or has just done so.
-func (v *volume) waitsForOthers(nowNs int64, pools []poolView) bool {
-	if v.Conf.Growth != nil || v.Map.Stalled(nowNs) || mutated("RECLAIM_ORDER") {
+func (g *poolGrowth) waitsForOthers(nowNs int64, v *membership.Volume, pools []poolView) bool {
+	if v.Growth != nil || mutated("RECLAIM_ORDER") {
 		return false
 	}
 	if slices.ContainsFunc(pools, func(p poolView) bool {
-		return p.ID() != v.ID && p.Offer.Step != 0 && p.Offer.Step < wire.ReclaimSnapshot
+		return p.ID() != v.ID() && p.Offer.Step != 0 && p.Offer.Step < wire.ReclaimSnapshot
 	}) {
-		v.pool.offeredNs = nowNs
+		g.offeredNs = nowNs
 	}
-	return v.pool.offeredNs != 0 && v.pool.askedNs < v.pool.offeredNs+releaseLagNs
+	return g.offeredNs != 0 && g.askedNs < g.offeredNs+releaseLagNs
 }
 
 // headroomMiB returns the raw disk space that has to stay free for the volume to remain below the
@@ -177,7 +180,7 @@ func reservedMiB(v *membership.Volume, pools []poolView) (mib uint64) {
 }
 
 // spareMiB returns by how much the pool may grow for a copy of a snapshot.
-func (v *volume) spareMiB(s *membership.State) uint64 {
-	room := v.Conf.Pooling().RoomMiB(s, s.Working())
-	return room - min(room, v.pool.reservedMiB)
+func (g *poolGrowth) spareMiB(s *membership.State, pool membership.Pooling) uint64 {
+	room := pool.RoomMiB(s, s.Working())
+	return room - min(room, g.reservedMiB)
 }

@@ -81,24 +81,31 @@ func (l *lab) copyInto(vol raid.VolumeID, size, announced uint64) (r wire.AdminR
 	return r
 }
 
+// TestOtherVolumesScheduledSnapshotsGiveWay: the oldest one goes, unless an operator has kept it,
+// and no more than necessary.
 func TestOtherVolumesScheduledSnapshotsGiveWay(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
-	s, other := l.station(1), l.createThin(2, 4<<20)
-	l.createThin(1, 8<<20)
-	names := l.hourly(other, func(hour byte) { s.fillSlot(2, 0, 900, 1+hour) })
-	l.mustSnap(other, wire.SnapshotKeep, names[0])
-	l.crowd(0)
-	s.fill(0, 1600, 1)
-	if got, want := l.listed(other), []string{names[0], names[2]}; !slices.Equal(got, want) {
-		t.Errorf("the other volume has %v, want the kept one and the newest: %v", got, want)
-	}
-	log := l.reclaimed()
-	if len(log) != 1 || !strings.Contains(log[0], names[1]) || !strings.Contains(log[0], ".1 is") {
-		t.Errorf("the log says %q", log)
-	}
-	if got := s.read(2, 8*899); got != 3 {
-		t.Errorf("the other volume has %d", got)
+	for gone := range 2 {
+		l := newLab(t, 3)
+		l.found()
+		s, other := l.station(1), l.createThin(2, 4<<20)
+		l.createThin(1, 8<<20)
+		names := l.hourly(other, func(hour byte) { s.fillSlot(2, 0, 900, 1+hour) })
+		if gone == 1 {
+			l.mustSnap(other, wire.SnapshotKeep, names[0])
+		}
+		l.crowd(0)
+		s.fill(0, 1600, 1)
+		l.pass(2 * second)
+		if got, want := l.listed(other), []string{names[1-gone], names[2]}; !slices.Equal(got, want) {
+			t.Errorf("the other volume has %v, want %v", got, want)
+		}
+		log := l.reclaimed()
+		if len(log) != 1 || !strings.Contains(log[0], names[gone]) || !strings.Contains(log[0], "e7.1") {
+			t.Errorf("the log says %q", log)
+		}
+		if got := s.read(2, 8*899); got != 3 {
+			t.Errorf("the other volume has %d", got)
+		}
 	}
 }
 

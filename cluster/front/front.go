@@ -50,7 +50,7 @@ type Known struct {
 	WallNs       int64          // how far the wall clock is ahead of the node's; 0: not known yet
 	Applied      uint64         // index of Raft's log up to which the volumes are as agreed
 	NextVolume   raid.VolumeID  // see membership.State
-	PassesFrames bool           // see membership.State.PassesFrames
+	PassesFrames bool           // see membership.CapPassFrames
 	FastMoves    bool           // shards move as fast as they can, at the cost of initiators
 	MovesStopped bool           // an operator has stopped all moves
 	Peers        []raid.NodeID  // nodes that are connected, sorted

@@ -109,7 +109,10 @@ func (v *Volume) partsNeededAfter(freed uint64) int {
 func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(string)) {
 	m, r := v.Map, &v.Map.reclaim
 	have, ok := v.idleForReclaim()
-	if !ok || v.Conf.ShrinkStage() != membership.ShrinkNone || v.offer(fr).Step != step {
+	if !ok || v.Conf.ShrinkStage() != membership.ShrinkNone {
+		return
+	}
+	if m.upkeep.have, m.upkeep.deleting = have, false; v.offer(fr).Step != step { // the offer is outdated
 		return
 	}
 	gains := func(freed uint64) bool {
@@ -122,13 +125,13 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 	}
 	switch m.upkeep.lookedNs = 0; step {
 	case wire.ReclaimUnused:
-		if r.giving = false; gains(0) {
+		if gains(0) {
 			v.proposeShrink(fr, v.partsNeededAfter(0), membership.ShrinkLeaving)
 		}
 	case wire.ReclaimCopy:
 		if id := have.Copying.ID; gains(have.Written) {
 			log("discarding its unfinished copy of a snapshot: volume " + need.Address + " is running out of space")
-			r.giving = true
+			r.beginGiving()
 			m.runJob(func(k *blockmap.Keeper, token uint64) { k.Discard(token, id) }, func(err error) {
 				if err != nil && !errors.Is(err, blockmap.ErrBusy) {
 					r.declinedNs[step] = fr.now
@@ -140,10 +143,17 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 		if freed, known := m.freedBy(fr, list); known && len(list) > 0 && gains(freed) {
 			log(fmt.Sprintf("deleting scheduled snapshot %q: volume %s is running out of space",
 				list[0].Name, need.Address))
-			r.giving = true
+			r.beginGiving()
 			m.expire(list[0].Gen)
 		}
 	}
+}
+
+// beginGiving notes a deletion for another volume. What it frees is returned before more is
+// deleted.
+func (r *reclaiming) beginGiving() {
+	r.giving = true
+	delete(r.declinedNs, wire.ReclaimUnused)
 }
 
 // freedBy returns how many blocks deleting some snapshots would free. The first call starts to

@@ -88,6 +88,9 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 	h, out := &t.Stream, &wire.TransferReply{}
 	begins := func(has *blockmap.Result) (yes bool, err error) {
 		open := c.fr.Clients.open(c.v)
+		if t.NeedBytes > 0 && has.Copying.ID == h.ID {
+			open = nil // the sender has just closed the volume, and hosts have had only errors since
+		}
 		target := transfer.Target{Has: *has, Open: len(open) > 0}
 		out.Has, err = target.Fits(h)
 		switch {

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"fmt"
 
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
@@ -33,10 +34,15 @@ func (v *KnownVolume) shown(shelf uint16, list []membership.Shown) (out []ShownS
 	return out
 }
 
-// receivingNotice tells why a volume takes no writes, if it is receiving a snapshot. It stays if the transfer was interrupted.
+// receivingNotice tells why a volume is closed to hosts, if it holds an unfinished copy. The notice
+// stays if the transfer was interrupted.
 func (s *Status) receivingNotice(v *VolumeStatus) {
-	if v.Room != nil && v.Room.Receiving {
-		s.notice(volumeKey(v.ID)+"-receiving", "if the transfer has stopped, go on with it: clade snapshot receive "+v.Address+" --where",
-			"volume %s (%s) is receiving a snapshot: hosts cannot write to it until all has come", v.Address, v.Name)
+	if v.Room == nil || !v.Room.Receiving {
+		return
 	}
+	do := "if the transfer has stopped, repeat it, or discard it: " +
+		refusal.Command("snapshot", "receive", v.Address, "--abort") + "; a volume that was new can simply be deleted"
+	s.notice(volumeKey(v.ID)+"-receiving", do,
+		"volume %s (%s) is receiving a snapshot: hosts can neither read nor write it until the copy is complete",
+		v.Address, v.Name)
 }

@@ -64,7 +64,7 @@ func (r *Runner) Receive(ctx context.Context, vol raid.VolumeID, stream io.Reade
 // Clone copies a snapshot into a thin volume of the same cluster that was never written, and leaves that without a snapshot. If it is repeated, it
 // goes on where it had stopped, or finds that all is done.
 //
-// A copy that is known not to fit is refused before it begins. One that runs out of space or loses
+// A copy that is known not to fit is refused before it writes. One that runs out of space or loses
 // its source is discarded, because it would only hold space that other volumes need.
 func (r *Runner) Clone(ctx context.Context, vol raid.VolumeID, from raid.VolumeID, name string) (Received, error) {
 	h, err := r.Describe(ctx, Source{Vol: from, Name: name})
@@ -79,27 +79,39 @@ func (r *Runner) Clone(ctx context.Context, vol raid.VolumeID, from raid.VolumeI
 		h.From = part.AtBytes
 	}
 	x := &receiver{runner: r, vol: vol, header: h, clone: true}
-	if x.need, err = r.dataBytes(ctx, from, h); err != nil {
-		return Received{}, err
-	}
-	if had, err := x.begin(ctx); had || err != nil {
+	if had, err := x.begin(ctx); had || err != nil { // first, because it closes the volume to hosts
 		return x.result(had), err
 	}
-	stream, w := io.Pipe()
-	defer stream.Close() //nolint:errcheck // it ends the sender, and never fails
-	go func() { _ = w.CloseWithError(r.Send(ctx, from, h, w)) }()
-	in, err := transfer.NewReader(stream)
-	if err != nil {
-		return Received{}, &Stopped{h.From, err}
-	}
-	err = x.fill(context.WithoutCancel(ctx), in)
+	err = x.copyFrom(ctx, from)
 	if code := refusal.CodeOf(err); code == refusal.NoRoom || code == refusal.NotFound {
 		abort := &wire.SnapshotRequest{Op: wire.SnapshotAbort, ID: hex.EncodeToString(h.ID[:])}
-		if _, failed := r.ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: abort}); failed == nil {
-			err = &Stopped{0, errors.Unwrap(err)}
+		_, failed := r.ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: abort})
+		if stopped := (*Stopped)(nil); failed == nil && errors.As(err, &stopped) {
+			stopped.AtBytes = 0
 		}
 	}
 	return x.result(false), err
+}
+
+// copyFrom fills a volume that has begun to receive a snapshot of the volume from.
+func (x *receiver) copyFrom(ctx context.Context, from raid.VolumeID) (err error) {
+	h := x.header
+	if x.need, err = x.runner.dataBytes(ctx, from, h); err != nil {
+		return &Stopped{h.From, err}
+	}
+	if x.need > 0 { // now the owner can tell whether the data fits
+		if had, err := x.begin(ctx); had || err != nil {
+			return err
+		}
+	}
+	stream, w := io.Pipe()
+	defer stream.Close() //nolint:errcheck // it ends the sender, and never fails
+	go func() { _ = w.CloseWithError(x.runner.Send(ctx, from, h, w)) }()
+	in, err := transfer.NewReader(stream)
+	if err != nil {
+		return &Stopped{h.From, err}
+	}
+	return x.fill(context.WithoutCancel(ctx), in)
 }
 
 // dataBytes returns how much data a full stream has. It returns 0 if only reading all of it would

@@ -117,7 +117,7 @@ func (m *Map) hand(kind Kind, o *op, io raid.IO) {
 		io.Req.AgeUs += uint32(min((m.now-o.atNs)/1000, 1<<30))
 	}
 	if kind == Read {
-		o.reads, o.half = true, m.room.rest.begin()
+		o.read.active, o.read.half = true, m.room.rest.begin()
 		if o.of.gen != 0 {
 			m.readers[o.of.gen]++
 		}

@@ -13,7 +13,7 @@ func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 	o := m.ops.take(Read)
 	m.ops.hosts++
 	o.token, o.atNs, o.data = token, m.now, answer(m.nextData(within))
-	if m.incomplete() { // a backup would take the blocks that have yet to arrive for holes
+	if m.known && m.head.incomplete() { // a backup would take the blocks that have yet to arrive for holes
 		m.answer(o, DoneIncomplete, nil)
 		return
 	}

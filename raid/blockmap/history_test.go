@@ -388,6 +388,8 @@ func (r *run) shrink() {
 	case r.emptied:
 		r.cfg.Parts, r.keep, r.emptied = r.cfg.Parts[:r.keep], 0, false
 		r.crash()
+		end := r.cfg.Parts[len(r.cfg.Parts)-1] // a part that is added later gets new, empty shards
+		maps.DeleteFunc(r.owner.disk, func(place uint64, _ []byte) bool { return place >= end })
 		r.count["shrunk"]++
 	case r.keep == 0 && r.rnd.IntN(3) > 0: // so that the last part gets blocks
 		r.m.head.next = uint64(r.m.room.parts[len(r.cfg.Parts)-1].page) << 32

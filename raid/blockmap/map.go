@@ -52,7 +52,7 @@ type Map struct {
 	fx, out *Effects
 }
 
-const cacheMin = 256 // blocks: several times what one step of a deletion needs
+const cacheMin = 256 // blocks: a step of a deletion needs up to 2*stepMaps + stepPages at once
 
 // New returns the map of a volume whose owner has just become active.
 func New(cfg Config) *Map { return newMap(cfg, fullShape) }
@@ -127,14 +127,19 @@ type op struct {
 	old         [2][]byte // what the first and the last block had, if only a part of them is written (V10)
 	need        uint64    // waits for this block, +1
 
-	keep  bool     // write: blocks of zeros are stored like data
-	reads bool     // the owner reads for it
-	half  int      // of the resting blocks, for a read
+	keep  bool // write: blocks of zeros are stored like data
+	read  reading
 	base  bool     // it changes the map
 	idle  bool     // write: zeros where there are some; the owner only reads
 	gaps  bool     // write: some of its blocks are zeros and have no place, or have left theirs since
 	parts []int    // read: bytes of data, then of zeros, and so on; empty: all are data
 	fresh []uint64 // places that it has taken
+}
+
+// reading is the state of a request for which the owner reads.
+type reading struct {
+	active bool
+	half   int // of the resting blocks
 }
 
 // subject is the snapshot that a request is about; zero: the present.

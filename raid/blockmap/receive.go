@@ -13,9 +13,7 @@ var (
 )
 
 // incomplete reports whether hosts must not read the volume: it is part old and part new.
-func (m *Map) incomplete() bool {
-	return m.known && m.head.copying.Unfinished() && !mutated("COPY_READ")
-}
+func (h *head) incomplete() bool { return h.copying.Unfinished() && !mutated("COPY_READ") }
 
 // receives reports whether the volume is receiving a snapshot by a copy that began in the given
 // generation; without an id, whether it is receiving none. Only discarding a copy ends its

@@ -119,8 +119,8 @@ func (m *Map) unreadable() bool {
 // Ended takes how a request has ended that Take returned.
 func (m *Map) Ended(c *raid.Completion) {
 	o, kind := m.ops.list[c.Token], c.Kind
-	if o.reads {
-		m.room.rest.end(o.half)
+	if o.read.active {
+		m.room.rest.end(o.read.half)
 		if o.of.gen != 0 {
 			if m.readers[o.of.gen]--; m.readers[o.of.gen] == 0 {
 				delete(m.readers, o.of.gen)
@@ -132,7 +132,7 @@ func (m *Map) Ended(c *raid.Completion) {
 	}
 	switch {
 	case o.then != nil:
-		then, current := o.then, o.round == m.round || !o.reads || o.always
+		then, current := o.then, o.round == m.round || !o.read.active || o.always
 		m.ops.give(o)
 		if current {
 			then(kind, c.Data)

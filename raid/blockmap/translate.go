@@ -238,7 +238,7 @@ func (m *Map) read(o *op) bool {
 	if !m.ready() || !m.Snapshots.number(o) {
 		return false
 	}
-	if o.of.gen == 0 && m.incomplete() {
+	if o.of.gen == 0 && m.head.incomplete() {
 		m.answer(o, DoneIncomplete, nil)
 		return true
 	}

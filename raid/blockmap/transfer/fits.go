@@ -11,7 +11,7 @@ import (
 // Reasons why a stream does not fit, that callers tell apart.
 var (
 	ErrOpen     = errors.New("a host has the volume open; close it there first")
-	ErrNotEmpty = errors.New("the volume has data; receive into a new one, or send what has changed since a snapshot that both have, with --from")
+	ErrNotEmpty = errors.New("the volume has data; receive into a new one, or send an incremental stream with --from")
 )
 
 // Target is what a receiver knows of its volume.
@@ -42,11 +42,13 @@ func (t *Target) Fits(h *Header) (done bool, err error) {
 	case part.ID == h.ID && h.Base != part.Base:
 		return false, errors.New("the first part of this copy was sent with another --from; send the rest with the same")
 	case part.ID == h.ID && h.From > part.Done:
-		return false, fmt.Errorf("the stream begins at byte %d, and the volume has what lies before %d; send it again with --at %[2]d", h.From, part.Done)
+		return false, fmt.Errorf("the stream begins at byte %d, but only %d bytes were received; "+
+			"send it again with --at %[2]d", h.From, part.Done)
 	case part.ID == h.ID:
 		return false, nil
 	case h.From > 0:
-		return false, errors.New("the stream is the rest of a copy, of which the volume has no beginning; send it again without --at")
+		return false, errors.New("the stream resumes a transfer that this volume has not begun, or has discarded; " +
+			"send it again without --at")
 	case part.Unfinished():
 		return false, errors.New("the volume has a part of another snapshot; finish that transfer, " +
 			"or discard it with clade snapshot receive --abort")
@@ -62,9 +64,9 @@ func (t *Target) fitsBase(h *Header, i int) error {
 	case h.Base == [16]byte{}:
 		return nil
 	case i < 0 && len(t.Has.Snapshots) == 0:
-		return errors.New("the stream has what changed since an older snapshot, and the volume does not have that; send all, without --from")
+		return errors.New("the volume lacks the base of this incremental stream; send a full one, without --from")
 	case i < 0:
-		return errors.New("the volume does not have the snapshot that was named with --from; send what has changed since one that both have")
+		return errors.New("the volume lacks the snapshot named with --from; choose one that both have")
 	case !t.Has.Snapshots[i].Same:
 		return fmt.Errorf("the volume was written to since its snapshot %s; roll it back to that first", t.Has.Snapshots[i].Name)
 	}

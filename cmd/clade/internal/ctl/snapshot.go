@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
-	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin"
@@ -27,16 +25,17 @@ func NewSnapshotCommand() *cobra.Command {
 	var t Target
 	return cli.ExitByCode(t.group(&cobra.Command{
 		Use:   "snapshot",
-		Short: "Keep moments of a volume, go back to them, and copy them elsewhere",
-	}, snapshotCreateCommand(&t), snapshotListCommand(&t), snapshotRollbackCommand(&t), snapshotDeleteCommand(&t), snapshotScheduleCommand(&t),
-		snapshotShowCommand(&t), snapshotHideCommand(&t), snapshotSendCommand(&t), snapshotReceiveCommand(&t)))
+		Short: "Create, roll back, export and send snapshots",
+	}, snapshotCreateCommand(&t), snapshotListCommand(&t), snapshotRollbackCommand(&t), snapshotDeleteCommand(&t),
+		snapshotScheduleCommand(&t), snapshotKeepCommand(&t), snapshotExportCommand(&t), snapshotUnexportCommand(&t),
+		snapshotSendCommand(&t), snapshotReceiveCommand(&t)))
 }
 
 // askSnapshot puts a request to a volume's owner.
 func (t *Target) askSnapshot(ctx context.Context, v *report.VolumeStatus, q wire.SnapshotRequest) (*wire.SnapshotReply, error) {
 	reply, err := t.request(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
 	if err != nil {
-		return nil, err
+		return nil, explainOlderNode(err)
 	}
 	if reply.Snapshots == nil {
 		return nil, cli.Fail(cli.Failed, "Are both ends of the same version? See: clade version", "the answer of the node has no snapshots")
@@ -44,12 +43,28 @@ func (t *Target) askSnapshot(ctx context.Context, v *report.VolumeStatus, q wire
 	return reply.Snapshots, nil
 }
 
+// explainOlderNode replaces the parser's error with which an earlier release answers a request that
+// it does not know.
+func explainOlderNode(err error) error {
+	if text := err.Error(); !strings.Contains(text, "json: unknown field") && !strings.Contains(text, `needs an "op"`) {
+		return err
+	}
+	return cli.Fail(cli.Refused, "Upgrade all nodes, then run: clade upgrade finish",
+		"the node runs an older release, which does not support this command")
+}
+
 // snapshots returns a volume's snapshots and its schedule.
 func (t *Target) snapshots(ctx context.Context, v *report.VolumeStatus) (*wire.SnapshotReply, error) {
+	return t.listSnapshots(ctx, v, false)
+}
+
+// listSnapshots is like snapshots. With usage, it also asks what deleting each snapshot would free.
+func (t *Target) listSnapshots(ctx context.Context, v *report.VolumeStatus, usage bool) (*wire.SnapshotReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	out := &wire.SnapshotReply{Schedule: &wire.Schedule{}}
-	return out, t.call(ctx, http.MethodGet, fmt.Sprintf("%s?volume=%d", admin.PathSnapshots, v.ID), nil, out)
+	path := fmt.Sprintf("%s?volume=%d&usage=%t", admin.PathSnapshots, v.ID, usage)
+	return out, t.call(ctx, http.MethodGet, path, nil, out)
 }
 
 // snapshot finds the snapshot that VOLUME@NAME names.
@@ -84,13 +99,12 @@ func snapshotCreateCommand(t *Target) *cobra.Command {
 		Use: "create VOLUME NAME", Short: "Take a snapshot of a volume while it is in use",
 		Long: `Take a snapshot of a volume while it is in use.
 
-The snapshot has what a disk has after a power cut: all writes that were answered. For
-more, freeze the file system meanwhile (fsfreeze). It takes room only for what is
-written to the volume later.
+A snapshot is a crash-consistent, point-in-time image that contains every acknowledged
+write. To include data that is still in the host's cache, freeze the file system
+meanwhile (fsfreeze). A snapshot uses space only as the volume is overwritten.
 
-The first snapshot of a volume takes some room on the disks first, and hosts see one
-slow request. Snapshots of several volumes are not of one moment: freeze all of them,
-then take one after the other.`,
+The first snapshot of a volume reserves some space on the disks, and hosts see one slow
+request. For consistent snapshots of several volumes, freeze all their file systems first.`,
 		Example: "  clade snapshot create e7.1 before-upgrade",
 		Args:    cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -116,54 +130,21 @@ then take one after the other.`,
 // checkCreate returns what is wrong with the arguments of snapshot create.
 func checkCreate(cmd *cobra.Command, args []string) error {
 	if len(args) < 2 {
-		return cli.WrongUsage(cmd, "the snapshot needs a name, as in: clade snapshot create %s before-upgrade", args[0])
+		return cli.WrongUsage(cmd, "the snapshot needs a name, as in: %s",
+			refusal.Command("snapshot", "create", args[0], "before-upgrade"))
 	}
 	if _, err := cli.ParseAddress(args[len(args)-1]); err == nil && len(args) == 2 {
 		return cli.WrongUsage(cmd, "the name %s would be taken for a volume's address: choose another", args[1])
 	}
 	if len(args) > 2 {
-		return cli.Fail(cli.Usage, "For one moment of several volumes: freeze their file systems (fsfreeze --freeze), take a snapshot of each, "+
-			"then unfreeze them. Put a name with spaces in quotes.", "a snapshot is of one volume: give one volume and one name")
+		return cli.Fail(cli.Usage, "For consistent snapshots of several volumes, freeze their file systems "+
+			"(fsfreeze --freeze), snapshot each, then unfreeze them. Quote a name that contains spaces.",
+			"a snapshot covers one volume: give one volume and one name")
 	}
 	if err := blockmap.CheckName(args[1]); err != nil {
 		return cli.WrongUsage(cmd, "%w", err)
 	}
 	return nil
-}
-
-func snapshotListCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
-		Use: "list VOLUME", Aliases: []string{"ls"}, Short: "List the snapshots of a volume, the oldest first", Args: cli.ExactArgs(1),
-		Long: `List the snapshots of a volume, the oldest first.
-
-WRITTEN is the room that the volume took between the snapshot before and this one.`,
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, s *runtime.Status, v *report.VolumeStatus) error {
-			have, err := t.snapshots(cmd.Context(), v)
-			if err != nil {
-				return err
-			}
-			return t.Print(cmd, have.Snapshots, func(w io.Writer) { printSnapshots(w, s.Shelf, v, have) })
-		}),
-	}
-}
-
-func printSnapshots(w io.Writer, shelf uint16, v *report.VolumeStatus, have *wire.SnapshotReply) {
-	if len(have.Snapshots) == 0 {
-		fmt.Fprintf(w, "volume %[1]s has no snapshots. To take one: clade snapshot create %[1]s NAME\n", v.Address)
-		return
-	}
-	tw := cli.PlainTable(w, "NAME", "TAKEN (UTC)", "BY", "SIZE", "WRITTEN", "SHOWN AS")
-	for _, s := range have.Snapshots {
-		by, shown := "operator", "-"
-		if s.Scheduled {
-			by = "schedule"
-		}
-		if s.Slot != nil {
-			shown = fmt.Sprintf("e%d.%d", shelf, *s.Slot)
-		}
-		tw.AppendRow(table.Row{s.Name, takenText(&s), by, humanize.IBytes(s.SizeBytes), humanize.IBytes(s.WrittenBytes), shown})
-	}
-	tw.Render()
 }
 
 func takenText(s *wire.Snapshot) string {
@@ -176,8 +157,9 @@ func snapshotDeleteCommand(t *Target) *cobra.Command {
 		Use: "delete VOLUME@NAME", Short: "Delete a snapshot", Args: cli.ExactArgs(1),
 		Long: `Delete a snapshot.
 
-The volume and its other snapshots stay as they are. The room that only this snapshot
-took becomes free in the background.`,
+The volume and its other snapshots are not affected. Space that only this snapshot
+holds is freed in the background; clade snapshot list shows how much. A snapshot that
+is exported, or is the base of an unfinished receive, cannot be deleted.`,
 		Example: "  clade snapshot delete e7.1@before-upgrade --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, s, err := t.snapshot(cmd.Context(), args[0])
@@ -201,16 +183,16 @@ took becomes free in the background.`,
 func snapshotRollbackCommand(t *Target) *cobra.Command {
 	var yes, force bool
 	cmd := &cobra.Command{
-		Use: "rollback VOLUME@NAME", Short: "Make a volume what it was at a snapshot", Args: cli.ExactArgs(1),
-		Long: `Make a volume what it was at a snapshot.
+		Use: "rollback VOLUME@NAME", Short: "Roll a volume back to a snapshot", Args: cli.ExactArgs(1),
+		Long: `Roll a volume back to a snapshot.
 
-Nothing is copied, and nothing is lost: what the volume has now becomes the snapshot
-before-rollback-TIME, to which you can roll back in turn. Newer snapshots stay, and so
-does the volume's size.
+No data is copied or lost: the current contents become the snapshot before-rollback-TIME,
+so the rollback can be undone. Newer snapshots and the volume's size are kept. An
+unfinished receive is discarded instead, because its contents are inconsistent.
 
-This is refused while a host has the volume open: see clade volume clients. With
---force it is done anyway. That host then gets no answers until it has closed the
-device, because its cache does not fit the volume any more.`,
+The rollback is refused while a host has the volume open: see clade volume clients.
+With --force it proceeds, and that host gets no answers until it has closed the device,
+because its cache no longer matches the volume.`,
 		Example: "  clade snapshot rollback e7.1@before-upgrade --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, s, err := t.snapshot(cmd.Context(), args[0])
@@ -228,8 +210,13 @@ device, because its cache does not fit the volume any more.`,
 				return err
 			}
 			undo := kept.Snapshots[0].Name
-			return t.Print(cmd, map[string]any{"volume": v.Address, "name": s.Name, "undo": undo}, func(w io.Writer) {
-				fmt.Fprintf(w, "volume %[1]s is rolled back to %[2]s. To undo that: clade snapshot rollback %[1]s@%[3]s\n", v.Address, s.Name, undo)
+			next := "To undo that: " + refusal.Command("snapshot", "rollback", v.Address+"@"+undo)
+			if kept.Discarded {
+				next = "Its unfinished receive was discarded."
+			}
+			out := map[string]any{"volume": v.Address, "name": s.Name, "undo": undo, "discarded": kept.Discarded}
+			return t.Print(cmd, out, func(w io.Writer) {
+				fmt.Fprintf(w, "volume %s is rolled back to %s. %s\n", v.Address, s.Name, next)
 			})
 		},
 	}
@@ -255,6 +242,33 @@ func (t *Target) closed(ctx context.Context, v *report.VolumeStatus, to *wire.Sn
 	if len(open) == 0 {
 		return nil
 	}
-	return cli.Refuse(refusal.InUse, fmt.Sprintf("On that host: umount /dev/etherd/%[1]s. Then try again. If the host is gone, or shall lose the volume: "+
-		"clade snapshot rollback %[1]s@%[2]s --force", v.Address, to.Name), "volume %s may still be in use by %s", v.Address, strings.Join(open, ", "))
+	next := "On that host, unmount the volume and close or disconnect the device. Then try again. " +
+		"If the host is gone, or may lose access: " +
+		refusal.Command("snapshot", "rollback", v.Address+"@"+to.Name, "--force")
+	return cli.Refuse(refusal.InUse, next, "volume %s may still be in use by %s", v.Address, strings.Join(open, ", "))
+}
+
+func snapshotKeepCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "keep VOLUME@NAME", Short: "Exempt a scheduled snapshot from automatic deletion", Args: cli.ExactArgs(1),
+		Long: `Exempt a scheduled snapshot from automatic deletion.
+
+The snapshot becomes a manual one. Neither the schedule's retention nor a shortage of
+space deletes it; only clade snapshot delete does.`,
+		Example: "  clade snapshot keep e7.1@auto-20261225-180000",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			v, s, err := t.snapshot(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			q := wire.SnapshotRequest{Op: wire.SnapshotKeep, Name: s.Name, ID: s.ID}
+			kept, err := t.askSnapshot(cmd.Context(), v, q)
+			if err != nil {
+				return err
+			}
+			return t.Print(cmd, kept.Snapshots[0], func(w io.Writer) {
+				fmt.Fprintf(w, "snapshot %s@%s is kept until you delete it\n", v.Address, s.Name)
+			})
+		},
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -42,25 +43,34 @@ type received struct {
 }
 
 func snapshotReceiveCommand(t *Target) *cobra.Command {
-	var where bool
+	var where, abort bool
 	var keep int
 	cmd := &cobra.Command{
-		Use: "receive VOLUME", Short: "Read a snapshot that clade snapshot send has written from standard input", Args: cli.ExactArgs(1),
-		Long: `Read a snapshot that clade snapshot send has written from standard input. If there is
-no such volume, a thin one is made; one that is too small grows.
+		Use: "receive VOLUME", Args: cli.ExactArgs(1),
+		Short: "Receive a stream from clade snapshot send on standard input",
+		Long: `Receive a stream from clade snapshot send on standard input. If the volume does not exist,
+a thin volume is created; if it is too small, it grows.
 
-A whole snapshot needs a new volume, or a thin one that was never written. Changes
-(send --from) need the older snapshot here, and no writes since. No host may have the
-volume open, and none can write to it until the whole stream has come. Only then the
-volume gets the snapshot. Several streams may follow each other.
+A full stream needs a new volume, or a thin one that was never written. An incremental
+stream (send --from) needs its base snapshot here, and no writes since that snapshot.
+Several streams may follow each other. No host may have the volume open, and hosts can
+neither read nor write it until the stream is complete. Exported snapshots stay readable.
 
-What has come of an interrupted stream is kept: --where prints the number to give to
-clade snapshot send --at, 0 if there is nothing to go on with.`,
-		Example: "  ssh near clade snapshot send e7.1@monday | clade snapshot receive e9.3 --keep 30\n  clade snapshot receive e9.3 --where",
+An interrupted transfer can be resumed: --where prints the offset to pass to clade
+snapshot send --at, or 0. --abort discards it instead, and returns the volume to the base
+snapshot; without a base, the volume stays closed until it receives a full stream. An
+unfinished transfer is also discarded when another volume needs its space.`,
+		Example: `  ssh near clade snapshot send e7.1@monday | clade snapshot receive e9.3 --keep 30
+  clade snapshot receive e9.3 --where
+  clade snapshot receive e9.3 --abort`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case cmd.Flags().Changed("keep") && keep < 1:
-				return cli.WrongUsage(cmd, "--keep %d: keep 1 or more; the next transfer goes by the newest one", keep)
+				return cli.WrongUsage(cmd, "--keep %d: keep 1 or more; the next transfer needs the newest one", keep)
+			case abort && (where || keep > 0):
+				return cli.WrongUsage(cmd, "--abort cannot be combined with --where or --keep")
+			case abort:
+				return t.abortReceive(cmd, args[0])
 			case where:
 				return t.printWhere(cmd, args[0])
 			case atTerminal(cmd.InOrStdin()):
@@ -69,8 +79,10 @@ clade snapshot send --at, 0 if there is nothing to go on with.`,
 			return t.receive(cmd, args[0], keep)
 		},
 	}
-	cmd.Flags().BoolVar(&where, "where", false, "only print the byte at which an interrupted transfer goes on")
-	cmd.Flags().IntVar(&keep, "keep", 0, "afterwards delete all snapshots of the volume but so many of the newest (default: keep all)")
+	cmd.Flags().BoolVar(&where, "where", false, "only print the byte offset at which an interrupted transfer resumes")
+	cmd.Flags().BoolVar(&abort, "abort", false, "discard the volume's unfinished transfer or copy")
+	cmd.Flags().IntVar(&keep, "keep", 0,
+		"afterwards, delete all but this number of the newest snapshots (default: keep all)")
 	return cmd
 }
 
@@ -105,6 +117,33 @@ func (t *Target) printWhere(cmd *cobra.Command, arg string) error {
 	return t.Print(cmd, part, func(w io.Writer) { fmt.Fprintln(w, part.AtBytes) })
 }
 
+// abortReceive discards a volume's unfinished copy. It succeeds if there is none.
+func (t *Target) abortReceive(cmd *cobra.Command, arg string) error {
+	ctx := cmd.Context()
+	v, err := t.volume(ctx, arg)
+	if err != nil {
+		return err
+	}
+	aborted, err := t.askSnapshot(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotAbort})
+	if err != nil {
+		return err
+	}
+	has, err := t.snapshots(ctx, v)
+	if err != nil {
+		return err
+	}
+	text := "the unfinished transfer into %s is discarded; the volume is back at its base snapshot"
+	switch {
+	case has.Receiving != nil:
+		text = "the unfinished transfer into %s is discarded. The volume is empty, and closed to hosts " +
+			"until it receives a full stream. To delete it: clade volume delete %[1]s"
+	case !aborted.Discarded:
+		text = "volume %s has no unfinished transfer"
+	}
+	return t.Print(cmd, map[string]any{"volume": v.Address, "discarded": aborted.Discarded},
+		func(w io.Writer) { fmt.Fprintf(w, text+"\n", v.Address) })
+}
+
 func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 	ctx := cmd.Context()
 	v, err := t.receiver(ctx, arg)
@@ -128,6 +167,7 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 	}
 	out.Volume = v.Address
 	if out.Received, err = t.pour(ctx, v, stream); err != nil {
+		out.printCreated(cmd.ErrOrStderr()) // the volume stays, and a resumed transfer will not mention it
 		return err
 	}
 	if err := t.receiveRest(ctx, v, stdin, &out); err != nil {
@@ -171,13 +211,17 @@ func (l *lockedReader) Read(p []byte) (int, error) {
 	return l.r.Read(p)
 }
 
-func (r *received) print(w io.Writer) {
+func (r *received) printCreated(w io.Writer) {
 	if r.Created {
 		fmt.Fprintf(w, "created thin volume %s, layout %s\n", r.Volume, r.Layout)
 		if strings.HasSuffix(r.Layout, "+0") {
 			fmt.Fprintln(w, "warning: this layout has no redundancy: if a disk fails, the volume loses data")
 		}
 	}
+}
+
+func (r *received) print(w io.Writer) {
+	r.printCreated(w)
 	for _, x := range append(slices.Clone(r.Before), r.Received) {
 		if x.Had {
 			fmt.Fprintf(w, "snapshot %s@%s was there already\n", r.Volume, x.Name)
@@ -196,7 +240,7 @@ var likeAddress = regexp.MustCompile(`^e\d+\.\d*$`)
 // createFor makes the volume for a stream. The argument is its address, its slot, or its name.
 func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header) (*report.VolumeStatus, error) {
 	if h.Base != [16]byte{} || h.From > 0 {
-		return nil, cli.Refuse(refusal.NotFound, "Send all of it, without --from and --at.",
+		return nil, cli.Refuse(refusal.NotFound, "Send a full stream, without --from and --at.",
 			"there is no volume %q, and the stream has only a part of snapshot %q", arg, h.Name)
 	}
 	s, err := t.settled(ctx)
@@ -245,7 +289,7 @@ func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, one *transfer
 	stream := &lockedReader{r: one}
 	resp, err := t.stream(ctx, http.MethodPost, admin.PathReceive, url.Values{"volume": {fmt.Sprint(v.ID)}}, stream)
 	if err != nil {
-		return got, fmt.Errorf("%s keeps what has come, see --where: %w", v.Address, err)
+		return got, fmt.Errorf("%s keeps the data received so far, see --where: %w", v.Address, err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
 	if resp.StatusCode == http.StatusOK {
@@ -258,11 +302,28 @@ func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, one *transfer
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if e := (admin.Error{}); err == nil && json.Unmarshal(body, &e) == nil && e.AtBytes != nil {
-		next := fmt.Sprintf("To go on, send it again with --at %d. Until then hosts cannot write to %s.", *e.AtBytes, v.Address)
+		has, unknown := t.snapshots(ctx, v)
+		if unknown != nil {
+			has.Receiving = &wire.Receiving{ID: hex.EncodeToString(one.Header().ID[:]), AtBytes: *e.AtBytes}
+		}
+		next := afterReceive(v.Address, one.Header(), has.Receiving, e.Code)
 		return got, refusal.WithCode(e.Code, cli.Fail(cli.Failed, next, "%s", e.Err))
 	}
 	resp.Body = io.NopCloser(bytes.NewReader(body))
 	return got, apiError(resp)
+}
+
+// afterReceive says what to do after a transfer has stopped, given what the volume holds now.
+func afterReceive(address string, h *transfer.Header, part *wire.Receiving, why refusal.Code) string {
+	if part == nil || part.Discarded || part.ID != hex.EncodeToString(h.ID[:]) {
+		return "The received data was discarded. To start over, send the snapshot again without --at."
+	}
+	resume := "To resume"
+	if why == refusal.NoRoom {
+		resume = "To resume once there is free space"
+	}
+	return fmt.Sprintf("%s, send it again with --at %d. Until then, hosts cannot use %s. To discard it instead: %s",
+		resume, part.AtBytes, address, refusal.Command("snapshot", "receive", address, "--abort"))
 }
 
 // prune deletes the oldest snapshots of a volume until so many are left. The one that was just received stays, and those that are shown.

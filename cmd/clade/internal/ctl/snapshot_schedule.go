@@ -24,16 +24,17 @@ type scheduleFlags struct {
 func snapshotScheduleCommand(t *Target) *cobra.Command {
 	var f scheduleFlags
 	cmd := &cobra.Command{
-		Use: "schedule VOLUME", Short: "Have snapshots taken and deleted regularly, or show that schedule", Args: cli.ExactArgs(1),
-		Long: `Have snapshots taken and deleted regularly, or show that schedule.
+		Use: "schedule VOLUME", Short: "Set or show the schedule of automatic snapshots", Args: cli.ExactArgs(1),
+		Long: `Set or show the schedule of automatic snapshots.
 
-The volume keeps the first snapshot of each of so many hours, days and weeks, in UTC.
-The first one is taken at once. Numbers that you leave out stay as they are. Snapshots
-that you take yourself are never deleted.
+The volume retains the first snapshot of each of the given number of hours, days and
+weeks, in UTC. The first snapshot is taken immediately. Omitted numbers are unchanged.
+Manual snapshots, and those marked with clade snapshot keep, are never deleted.
 
-When the disks are full, scheduled snapshots are deleted, the oldest first, all of them
-if need be. With --when-full wait the newest one that is older than a day stays (the
-oldest, if none is), and writes that need room wait instead.`,
+When the volume runs out of space, its scheduled snapshots are deleted, oldest first, and
+all of them if necessary. When another volume does, all but the newest may be deleted.
+With --when-full wait, the newest snapshot that is older than a day is also retained (the
+oldest, if none is), and writes that need space wait instead. Each deletion is logged.`,
 		Example: "  clade snapshot schedule e7.1 --hourly 24 --daily 7 --weekly 4\n  clade snapshot schedule e7.1 --off",
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
@@ -53,11 +54,11 @@ oldest, if none is), and writes that need room wait instead.`,
 		}),
 	}
 	fl := cmd.Flags()
-	fl.Uint16Var(&f.keep.Hourly, "hourly", 0, "keep a snapshot of each of so many hours")
-	fl.Uint16Var(&f.keep.Daily, "daily", 0, "keep a snapshot of each of so many days")
-	fl.Uint16Var(&f.keep.Weekly, "weekly", 0, "keep a snapshot of each of so many weeks")
+	fl.Uint16Var(&f.keep.Hourly, "hourly", 0, "number of hourly snapshots to retain")
+	fl.Uint16Var(&f.keep.Daily, "daily", 0, "number of daily snapshots to retain")
+	fl.Uint16Var(&f.keep.Weekly, "weekly", 0, "number of weekly snapshots to retain")
 	fl.StringVar(&f.whenFull, "when-full", "delete", "when the disks are full: delete all scheduled snapshots, or keep one and let writes wait")
-	fl.BoolVar(&f.off, "off", false, "end the schedule; its snapshots stay until you delete them")
+	fl.BoolVar(&f.off, "off", false, "end the schedule; its snapshots stay until deleted, or until space runs out")
 	return cmd
 }
 

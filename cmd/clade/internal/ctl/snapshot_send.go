@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,6 +16,9 @@ import (
 
 	"clade/cluster/admin"
 	"clade/cluster/config"
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -23,11 +27,11 @@ func snapshotSendCommand(t *Target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "send VOLUME@NAME", Short: "Write a snapshot to standard output, for clade snapshot receive", Args: cli.ExactArgs(1),
 		Long: `Write a snapshot to standard output, for clade snapshot receive in this or another
-cluster, or for a file. Zeros take no room in the stream.
+cluster, or for a file. Blocks of zeros take no space in the stream.
 
-With --from, only what differs from an older snapshot is sent; the receiver has to
-have that one. To go on with a transfer that was interrupted, give the same --from
-again, and as --at the number that clade snapshot receive --where prints.`,
+With --from, the stream is incremental: it contains only the changes since an older
+snapshot, which the receiver must have. To resume an interrupted transfer, repeat the
+same --from, and pass the offset that clade snapshot receive --where prints as --at.`,
 		Example: `  clade snapshot send e7.1@monday | ssh far clade snapshot receive e9.3
   clade snapshot send e7.1@tuesday --from monday | ssh far clade snapshot receive e9.3
   clade snapshot send e7.1@monday | zstd > monday.zst`,
@@ -52,11 +56,11 @@ again, and as --at the number that clade snapshot receive --where prints.`,
 					}
 				}
 			}
-			return t.send(cmd, url.Values{"volume": {fmt.Sprint(v.ID)}, "name": {x.Name}, "from": {from}, "at": {fmt.Sprint(offset)}})
+			return t.send(cmd, v, x, from, offset)
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", "", "send only what has changed since this snapshot of the volume")
-	cmd.Flags().StringVar(&at, "at", "0", "leave out what lies before this byte of the volume")
+	cmd.Flags().StringVar(&from, "from", "", "send an incremental stream: only the changes since this snapshot")
+	cmd.Flags().StringVar(&at, "at", "0", "resume at this byte offset of the volume")
 	return cmd
 }
 
@@ -105,7 +109,8 @@ func (c *counted) Read(p []byte) (n int, err error) {
 	return n, c.err
 }
 
-func (t *Target) send(cmd *cobra.Command, query url.Values) error {
+func (t *Target) send(cmd *cobra.Command, v *report.VolumeStatus, x *wire.Snapshot, from string, at uint64) error {
+	query := url.Values{"volume": {fmt.Sprint(v.ID)}, "name": {x.Name}, "from": {from}, "at": {fmt.Sprint(at)}}
 	resp, err := t.stream(cmd.Context(), http.MethodGet, admin.PathSend, query, nil)
 	if err != nil {
 		return err
@@ -117,14 +122,29 @@ func (t *Target) send(cmd *cobra.Command, query url.Values) error {
 	in := &counted{Reader: resp.Body, bar: cli.NewProgress(cmd.ErrOrStderr(), atTerminal(cmd.ErrOrStderr()), "sent", -1)}
 	_, err = io.CopyBuffer(struct{ io.Writer }{cmd.OutOrStdout()}, in, make([]byte, 256<<10))
 	in.bar.Finish()
-	const goOn = "To go on, send it again, with the number that clade snapshot receive --where prints as --at."
 	switch why := resp.Trailer.Get(admin.TrailerError); {
 	case err != nil && in.err != nil && in.err != io.EOF: //nolint:errorlint // readers return it as it is
-		return cli.Fail(cli.Unreachable, goOn, "the node has stopped sending: %w", err)
+		return cli.Fail(cli.Unreachable, resumeSend, "the node has stopped sending: %w", err)
 	case err != nil:
 		return cli.NoReader(err)
 	case why != "":
-		return cli.Fail(cli.Failed, goOn, "the stream is incomplete: %s", why)
+		has, unknown := t.snapshots(cmd.Context(), v)
+		return cli.Fail(cli.Failed, afterSend(has, unknown, x.ID, from), "the stream is incomplete: %s", why)
 	}
 	return nil
+}
+
+const resumeSend = "To resume, send it again with --at and the offset that clade snapshot receive --where prints."
+
+// afterSend says what to do after a stream has broken off, given the source's snapshots now, or the
+// error from listing them.
+func afterSend(has *wire.SnapshotReply, listErr error, id, from string) string {
+	exists := func(is func(wire.Snapshot) bool) bool { return slices.ContainsFunc(has.Snapshots, is) }
+	gone := refusal.CodeOf(listErr) == refusal.NotFound || listErr == nil &&
+		(!exists(func(s wire.Snapshot) bool { return s.ID == id }) ||
+			from != "" && !exists(func(s wire.Snapshot) bool { return s.Name == from }))
+	if gone {
+		return "This transfer cannot be resumed. On the receiver, discard it: clade snapshot receive VOLUME --abort"
+	}
+	return resumeSend
 }

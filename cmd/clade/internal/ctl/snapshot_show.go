@@ -21,16 +21,19 @@ import (
 // appliedMax is how long the node that is asked may take to learn what a volume's owner has done.
 const appliedMax = 10 * time.Second
 
-func snapshotShowCommand(t *Target) *cobra.Command {
+func snapshotExportCommand(t *Target) *cobra.Command {
 	var slot int
 	cmd := &cobra.Command{
-		Use: "show VOLUME@NAME", Short: "Let hosts read a snapshot, in a slot of its own", Args: cli.ExactArgs(1),
-		Long: `Let hosts read a snapshot, in a slot of its own. It is read-only, open to the same
-hosts as its volume, and cannot be deleted until it is hidden again.
+		Use: "export VOLUME@NAME", Aliases: []string{"show"}, Args: cli.ExactArgs(1),
+		Short: "Export a snapshot on the SAN, read-only",
+		Long: `Export a snapshot on the SAN, read-only, in a slot of its own. The same hosts can access
+it as its volume. It cannot be deleted until it is unexported.
 
 A file system that was mounted when the snapshot was taken has to replay its journal.
 To mount it, use clade initiator nbd --scratch.`,
-		Example: "  clade snapshot show e7.1@monday --slot 8\n  clade initiator copy -i eth1 e7.8 monday.img\n  clade snapshot hide e7.8",
+		Example: `  clade snapshot export e7.1@monday --slot 8
+  clade initiator copy -i eth1 e7.8 monday.img
+  clade snapshot unexport e7.8`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			given := cmd.Flags().Changed("slot")
 			if given && (slot < 0 || slot > membership.MaxSlot) {
@@ -48,7 +51,7 @@ To mount it, use clade initiator nbd --scratch.`,
 				return err
 			}
 			return t.Print(cmd, shown, func(w io.Writer) {
-				fmt.Fprintf(w, "snapshot %s@%s is shown as %s, read-only\n", v.Address, x.Name, shown.Address)
+				fmt.Fprintf(w, "snapshot %s@%s is exported as %s, read-only\n", v.Address, x.Name, shown.Address)
 			})
 		},
 	}
@@ -119,26 +122,26 @@ func shownNamed(s *runtime.Status, arg string) (*report.VolumeStatus, *report.Sh
 	if v, x := findShown(s, wanted); x != nil {
 		return v, x, nil
 	}
-	next := "No snapshot is shown now."
+	next := "No snapshot is exported."
 	var all []string
 	for i := range s.Volumes {
 		for _, x := range s.Volumes[i].Shown {
 			all = append(all, fmt.Sprintf("%s (%s@%s)", x.Address, s.Volumes[i].Address, x.Name))
-			next = "Shown are: " + strings.Join(all, ", ")
+			next = "Exported snapshots: " + strings.Join(all, ", ")
 		}
 	}
-	return nil, nil, cli.Refuse(refusal.NotFound, next, "%q is no snapshot that is shown", arg)
+	return nil, nil, cli.Refuse(refusal.NotFound, next, "%q is not an exported snapshot", arg)
 }
 
-func snapshotHideCommand(t *Target) *cobra.Command {
+func snapshotUnexportCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
-		Use: "hide ADDRESS", Short: "Take the slot of a shown snapshot away; the snapshot stays", Args: cli.ExactArgs(1),
-		Long: `Take the slot of a shown snapshot away; the snapshot stays. Name it by its address,
-or as VOLUME@NAME.
+		Use: "unexport ADDRESS", Aliases: []string{"hide"}, Args: cli.ExactArgs(1),
+		Short: "Stop exporting a snapshot, without deleting it",
+		Long: `Stop exporting a snapshot, without deleting it. Name it by its address, or as VOLUME@NAME.
 
 Close it on all hosts first. A host that still has it open gets no answers from that
-slot, also after something else has got the slot, until it has closed the device.`,
-		Example: "  clade snapshot hide e7.8",
+slot until it has closed the device, even after the slot has been reused.`,
+		Example: "  clade snapshot unexport e7.8",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			s, err := t.Status(ctx)
@@ -163,7 +166,7 @@ slot, also after something else has got the slot, until it has closed the device
 			}
 			return t.Print(cmd, map[string]any{"address": x.Address, "volume": v.Address, "name": x.Name, "hidden": true},
 				func(w io.Writer) {
-					fmt.Fprintf(w, "snapshot %s@%s is hidden; %s is free\n", v.Address, x.Name, x.Address)
+					fmt.Fprintf(w, "snapshot %s@%s is unexported; %s is free\n", v.Address, x.Name, x.Address)
 				})
 		},
 	}
@@ -188,15 +191,17 @@ func mayDeleteShown(ctx context.Context, t *Target, v *report.VolumeStatus) erro
 	if open == nil {
 		return nil
 	}
-	return cli.Refuse(refusal.InUse, "Close it on that host, then try again. If the host is gone: clade snapshot hide "+open.Address,
-		"snapshot %s@%s is shown as %s, and may still be in use by %s", v.Address, open.Name, open.Address, cli.SomeMACs(openOn(open)))
+	next := "Close it on that host, then try again. If the host is gone: " +
+		refusal.Command("snapshot", "unexport", open.Address)
+	return cli.Refuse(refusal.InUse, next, "snapshot %s@%s is exported as %s, and may still be in use by %s",
+		v.Address, open.Name, open.Address, cli.SomeMACs(openOn(open)))
 }
 
 // printShown names the slots that snapshots have.
 func printShown(w io.Writer, s *runtime.Status) {
 	for i := range s.Volumes {
 		for _, x := range s.Volumes[i].Shown {
-			fmt.Fprintf(w, "%s shows snapshot %s@%s, read-only\n", x.Address, s.Volumes[i].Address, x.Name)
+			fmt.Fprintf(w, "%s exports snapshot %s@%s, read-only\n", x.Address, s.Volumes[i].Address, x.Name)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 	case err != nil:
 		return err
 	case f.noWait:
-		return cli.WrongUsage(cmd, "--from copies while the command runs, so it cannot do with --no-wait")
+		return cli.WrongUsage(cmd, "--from copies while the command runs, so it cannot be combined with --no-wait")
 	case cmd.Flags().Changed("thin") && !f.thin:
 		return cli.WrongUsage(cmd, "a volume that is made from a snapshot is thin")
 	}
@@ -42,7 +42,8 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 	}
 	f.thin = true
 	c, id, err := f.stoppedCopy(cmd, t, x)
-	if err == nil && c == nil {
+	created := c == nil
+	if err == nil && created {
 		var reply *wire.AdminReply
 		if c, reply, err = f.create(cmd, t); err == nil {
 			id = reply.Volume
@@ -53,23 +54,40 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 	}
 	var got transfers.Received
 	if err := t.call(ctx, http.MethodPost, admin.PathClone, admin.CloneRequest{Vol: id, FromVol: of.ID, Name: x.Name}, &got); err != nil {
+		code := refusal.CodeOf(err)
+		if created && (code == refusal.NoRoom || code == refusal.NotFound) { // it could never be resumed
+			if _, failed := t.request(ctx, wire.AdminRequest{Kind: "delete", Vol: id}); failed == nil {
+				return refusal.WithCode(code, cli.Fail(cli.Refused, afterRefusedCopy[code],
+					"no volume was created: %v", err))
+			}
+		}
 		has, unknown := t.snapshots(ctx, &report.VolumeStatus{ID: id})
 		if next := afterCopy(c, x, has, unknown == nil); next != "" {
-			return refusal.WithCode(refusal.CodeOf(err), cli.Fail(cli.Failed, next, "volume %q is made, but the copy has failed: %v", c.Name, err))
+			return refusal.WithCode(code,
+				cli.Fail(cli.Failed, next, "volume %q was created, but the copy has failed: %v", c.Name, err))
 		}
 	}
 	return f.await(cmd, t, c, id)
 }
 
+// afterRefusedCopy says what to do after a copy has failed and its volume was deleted again.
+var afterRefusedCopy = map[refusal.Code]string{
+	refusal.NoRoom:   "Free some space or add disks. To read the snapshot without copying it: clade snapshot export",
+	refusal.NotFound: "Choose another snapshot: clade snapshot list",
+}
+
 // afterCopy says what to do after a copy of x has failed, by what the new volume has, if that is known. It returns "" if only the answer was lost.
 func afterCopy(c *membership.Create, x *wire.Snapshot, has *wire.SnapshotReply, known bool) string {
+	remove := refusal.Command("volume", "delete", c.Name)
 	switch {
 	case known && has.ClonedFrom == x.ID:
 		return ""
 	case known && has.Receiving == nil:
-		return fmt.Sprintf("Nothing was copied. Before you repeat the command: clade volume delete %s", c.Name)
+		return "Nothing was copied. Before you repeat the command: " + remove
+	case known && has.Receiving.Discarded:
+		return "The copied data was discarded. To delete the empty volume: " + remove
 	}
-	return fmt.Sprintf("To go on, repeat the command with --slot %d. To give it up: clade volume delete %s", c.Slot, c.Name)
+	return fmt.Sprintf("To resume, repeat the command with --slot %d. To abort: %s", c.Slot, remove)
 }
 
 // stoppedCopy returns the volume that the flags name, if it has a part of a snapshot; nil: there is none.

@@ -1,0 +1,124 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cluster/wire"
+	"clade/cmd/clade/internal/cli"
+)
+
+// listedSnapshot is a row of snapshot list.
+type listedSnapshot struct {
+	wire.Snapshot
+	Volume     string `json:"volume"` // its address
+	VolumeName string `json:"volume_name"`
+}
+
+func snapshotListCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "list [VOLUME]", Aliases: []string{"ls"}, Args: cli.Args(cobra.MaximumNArgs(1)),
+		Short: "List the snapshots of one volume or of all, oldest first",
+		Long: `List the snapshots of one volume or of all, oldest first.
+
+WRITTEN is the data written to the volume after the snapshot, until the next one or until
+now. FREES is the space that deleting only this snapshot would free; data that several
+snapshots share is freed with the last of them. A ? means that the figure is still being
+counted: repeat the command. A snapshot that is PINNED BY something cannot be deleted.`,
+		Example: "  clade snapshot list\n  clade snapshot list e7.1",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s, err := t.Status(cmd.Context())
+			if err != nil {
+				return err
+			}
+			// Only a volume with a pool can have snapshots.
+			volumes := slices.DeleteFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Room == nil })
+			none := "there are no snapshots. To take one: clade snapshot create VOLUME NAME"
+			if len(args) == 1 {
+				v, err := t.volume(cmd.Context(), args[0])
+				if err != nil {
+					return err
+				}
+				volumes = []report.VolumeStatus{*v}
+				none = fmt.Sprintf("volume %s has no snapshots. To take one: %s", v.Address,
+					refusal.Command("snapshot", "create", v.Address, "NAME"))
+			}
+			rows, failed := t.snapshotsOf(cmd.Context(), volumes)
+			if failed != nil && (t.JSON || len(rows) == 0) {
+				return failed
+			}
+			err = t.Print(cmd, rows, func(w io.Writer) {
+				if len(rows) == 0 {
+					fmt.Fprintln(w, none)
+					return
+				}
+				printSnapshots(w, s.Shelf, rows, len(args) == 0)
+			})
+			return errors.Join(failed, err)
+		},
+	}
+}
+
+// snapshotsOf lists the snapshots of several volumes. If some volumes do not answer, it returns the
+// snapshots of the others together with the first error.
+func (t *Target) snapshotsOf(ctx context.Context, volumes []report.VolumeStatus) ([]listedSnapshot, error) {
+	lists := make([][]listedSnapshot, len(volumes))
+	var group errgroup.Group
+	group.SetLimit(16)
+	for i := range volumes {
+		group.Go(func() error {
+			v := &volumes[i]
+			has, err := t.listSnapshots(ctx, v, true)
+			for _, x := range has.Snapshots {
+				lists[i] = append(lists[i], listedSnapshot{x, v.Address, v.Name})
+			}
+			if len(volumes) > 1 && refusal.CodeOf(err) == refusal.NotFound { // it was just deleted
+				return nil
+			}
+			return err
+		})
+	}
+	err := group.Wait()
+	return append([]listedSnapshot{}, slices.Concat(lists...)...), err
+}
+
+func printSnapshots(w io.Writer, shelf uint16, rows []listedSnapshot, withVolume bool) {
+	first := 1
+	if withVolume {
+		first = 0
+	}
+	size := func(bytes *uint64) string {
+		if bytes == nil {
+			return "?"
+		}
+		return humanize.IBytes(*bytes)
+	}
+	columns := []any{"VOLUME", "NAME", "TAKEN (UTC)", "KIND", "SIZE", "WRITTEN", "FREES", "PINNED BY"}
+	tw := cli.PlainTable(w, columns[first:]...)
+	for _, s := range rows {
+		kind := "manual"
+		pins := slices.DeleteFunc(slices.Clone(s.PinnedBy), func(by string) bool { return by == "export" })
+		if s.Scheduled {
+			kind = "scheduled"
+		}
+		if s.Slot != nil {
+			pins = append(pins, fmt.Sprintf("export e%d.%d", shelf, *s.Slot))
+		}
+		volume := fmt.Sprintf("%s (%s)", s.Volume, s.VolumeName)
+		tw.AppendRow(table.Row{volume, s.Name, takenText(&s.Snapshot), kind, size(&s.SizeBytes),
+			size(s.WrittenAfterBytes), size(s.FreesBytes), cmp.Or(strings.Join(pins, ", "), "-")}[first:])
+	}
+	tw.Render()
+}
