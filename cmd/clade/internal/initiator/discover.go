@@ -72,7 +72,8 @@ func (o *Options) discoverCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().DurationVar(&wait, "wait", time.Second, "how long to collect answers")
+	cmd.Flags().DurationVar(&wait, "duration", time.Second, "how long to collect answers")
+	cli.OtherName(cmd, "wait", "duration")
 	return cmd
 }
 
