@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/backoff"
 )
 
 // dropReason says why a disk of W has to leave.
@@ -74,7 +75,8 @@ func (a *absence) backOff(nowNs, firstNs, limit int64) {
 	if a.backoffNs == 0 || a.steady(nowNs) {
 		a.backoffNs = firstNs
 	} else {
-		a.backoffNs = max(a.backoffNs, min(2*a.backoffNs, limit)) // a later, faster failure does not shorten it
+		// A later failure with a lower limit does not shorten the delay.
+		a.backoffNs = max(a.backoffNs, backoff.New(firstNs, limit).Next(a.backoffNs))
 	}
 	a.inSyncNs = 0
 	a.rejoinNs = nowNs + a.backoffNs

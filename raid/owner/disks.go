@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/backoff"
 )
 
 // disk is an owner's record of one disk of its volume: the stream to it, and its place in W and J.
@@ -141,10 +142,12 @@ func (x *disk) restart(stream raid.Stream, last raid.Seq, nowNs int64) {
 	x.link.stream, x.chain.again, x.link.askedNs, x.triedNs = stream, last, nowNs, 0
 }
 
+var streamRetries = backoff.New(retryNs, 16*retryNs)
+
 // silent reports whether the disk has to be asked for a stream once more, less and less often: a new stream invalidates the answer that a slow disk
 // was about to give.
 func (l *diskLink) silent(nowNs int64) bool {
-	return l.up && !l.started && (l.stream == 0 || nowNs-l.askedNs >= retryNs<<min(l.asks-1, 4))
+	return l.up && !l.started && (l.stream == 0 || nowNs-l.askedNs >= streamRetries.After(l.asks-1))
 }
 
 // answered takes the answer to a Start, but for the place where the disk's chain ends: see resume. No record was made from next on.

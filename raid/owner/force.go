@@ -113,7 +113,8 @@ func (o *Owner) keepOld(c *fillJob) {
 	for role := o.v.Layout.K; role < o.v.Layout.Width(); role++ {
 		if y := o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); y.inSync {
 			j.spoiling++
-			o.startCopy(&fillJob{x: y, spoils: j, key: c.key, first: c.first, count: c.count, only: blocks, why: "its data are older than it is"})
+			o.startCopy(&fillJob{kind: jobMarkLost, x: y, join: j, key: c.key, first: c.first, count: c.count,
+				only: blocks, why: "its data are older than it is"})
 		}
 	}
 }

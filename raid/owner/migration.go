@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/backoff"
 )
 
 // mover copies what the shards that move have to their twins, region by region, while the volume is served. The twins get all new writes as well, so
@@ -41,6 +42,8 @@ const (
 	moveFailsTold = 5           // failures in a row from which on an operator is told: half a minute
 	moveSkipsMax  = scrubSkips
 )
+
+var moveRetries = backoff.New(moveAgainNs, 64*moveAgainNs)
 
 // newMover returns nil if the volume has no twins to fill.
 func newMover(v *raid.Volume) *mover {
@@ -177,7 +180,7 @@ func (m *mover) choose(nowNs int64, all bool) (r *moving, ask bool) {
 // ended takes the end of a copy. One that did not succeed is tried again.
 func (m *mover) ended(r *moving, full bool, nowNs int64) {
 	if !full {
-		r.job, r.dueNs = nil, nowNs+moveAgainNs<<min(r.fails, 6)
+		r.job, r.dueNs = nil, nowNs+moveRetries.After(r.fails)
 		r.fails++
 		return
 	}
@@ -213,7 +216,8 @@ func (o *Owner) moveStep() {
 			continue
 		}
 		o.cfg.Pace.begun(o.now)
-		r.job = &fillJob{x: x, move: r, key: r.key, first: r.key.Region * raid.BlocksPerRegion, count: raid.BlocksPerRegion, beganNs: o.now}
+		r.job = regionJob(jobMigrate, x, r.key)
+		r.job.move, r.job.beganNs = r, o.now
 		o.startCopy(r.job)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/backoff"
 )
 
 // readReply takes the blocks of one reply, whose memory goes back to its pool.
@@ -66,8 +67,8 @@ func (o *Owner) overdueReads() {
 		case out.copy != nil: // it holds a region's lock, which must not last for ever
 			if wait > out.copy.patienceNs() {
 				o.reads.under.take(out.x, out.id)
-				if j := out.copy.join; j != nil {
-					j.slow[out.copy.key]++
+				if c := out.copy; c.kind == jobResync {
+					c.join.slow[c.key]++
 					o.tryOut(out.x)
 				}
 				o.copySourceLost(out)
@@ -93,16 +94,18 @@ func (o *Owner) overdueReads() {
 // copyTimeoutNs is how long a copy waits for a source before it looks for another, or gives up for now.
 const copyTimeoutNs = 2 * second
 
+var copyTimeouts = backoff.New(copyTimeoutNs, 16*copyTimeoutNs)
+
 // patienceNs returns how long this copy waits for a source. A drive may retry a bad sector for seconds, each time it is read. So a resync doubles the
 // time after each failure, or it would never learn which blocks can be read. Such a drive holds up writes anyway.
 func (c *fillJob) patienceNs() int64 {
-	if c.move != nil {
-		return copyTimeoutNs << min(c.move.fails, 4)
+	switch c.kind {
+	case jobMigrate:
+		return copyTimeouts.After(c.move.fails)
+	case jobResync:
+		return copyTimeouts.After(c.join.slow[c.key])
 	}
-	if c.join == nil {
-		return copyTimeoutNs
-	}
-	return copyTimeoutNs << min(c.join.slow[c.key], 4)
+	return copyTimeoutNs
 }
 
 // sendReads sends the planned reads.

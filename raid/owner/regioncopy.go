@@ -11,7 +11,7 @@ import (
 func (o *Owner) startCopy(c *fillJob) {
 	c.got = make([][][]byte, o.v.Layout.Width())
 	o.copies = append(o.copies, c)
-	if c.join != nil {
+	if c.kind == jobResync {
 		c.join.under += c.cost()
 	}
 	if mutated("FILL_UNLOCKED") {
@@ -31,20 +31,20 @@ func (o *Owner) startCopy(c *fillJob) {
 func (o *Owner) readCopy(c *fillJob) {
 	c.s, c.wait, c.src = o.commit, 0, 0
 	clear(c.got)
-	sourceless := c.join != nil && o.refill.short && o.shards.sourceless(c.key.Extent, c.x)
+	sourceless := c.kind == jobResync && o.refill.short && o.shards.sourceless(c.key.Extent, c.x)
 	if sourceless && c.keepsOld(o.v, o.geo) {
 		o.keepOld(c)
 		return
 	}
-	if sourceless || c.spoils != nil {
+	if sourceless || c.kind == jobMarkLost {
 		o.sendFill(c)
 		return
 	}
 	n := o.v.Layout.K
 	switch {
-	case c.x == nil:
+	case c.kind == jobScrub:
 		n = o.v.Layout.Width()
-	case c.move != nil:
+	case c.kind == jobMigrate:
 		role, _ := o.geo.Held(c.x.id, c.key)
 		if c.moves = raid.Roles(0).With(role); o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role).readable() {
 			n = 1 // the shard itself, instead of k others
@@ -103,14 +103,14 @@ func (o *Owner) copySourceLost(out *readOut) {
 
 // copyHeard continues when all sources have replied.
 func (o *Owner) copyHeard(c *fillJob) {
-	if c.x == nil {
+	if c.kind == jobScrub {
 		o.compare(c)
 		return
 	}
 	n := c.shortBy(o.v.Layout.K)
 	switch {
 	case n > 0 && (o.moreSources(c, n) || c.wait > 0):
-	case n > 0 && c.join != nil && c.join.missedNothing(c.key):
+	case n > 0 && c.kind == jobResync && c.join.missedNothing(c.key):
 		o.copied(c)
 	case n > 0 && !c.beyondHope(&o.shards, o.now):
 		o.copyFailed(c)
@@ -129,16 +129,17 @@ func (o *Owner) copied(c *fillJob) {
 // sendFill rebuilds the disk's blocks and sends them on the stream of its Prepares: later records follow it (B: C13).
 func (o *Owner) sendFill(c *fillJob) {
 	req, lost := c.fill(&o.shards, o.code, o.cache, o.cfg.Lend)
-	if len(lost) > 0 && c.join != nil && o.moves != nil && o.moves.again(c.x, c.key) { // its shard may have what is missing, now or later (T14)
+	// The source shard of a migration may have the missing blocks, now or later (T14).
+	if len(lost) > 0 && c.kind == jobResync && o.moves != nil && o.moves.again(c.x, c.key) {
 		c.forgetRead()
 		o.copied(c)
 		return
 	}
-	if c.join == nil && c.move == nil {
+	if !c.kind.bulk() {
 		role, _ := o.geo.Held(c.x.id, c.key)
 		o.cache.correct(req, role)
 	}
-	if len(lost) > 0 && c.join != nil {
+	if len(lost) > 0 && c.kind == jobResync {
 		o.scrub.Lost += o.refill.lose(c.join, len(lost))
 		c.join.lost.add(c.key, lost)
 	}
@@ -166,19 +167,19 @@ func (o *Owner) endCopy(c *fillJob) {
 	if c.over {
 		return
 	}
-	if c.spoils != nil {
-		c.spoils.spoiling--
-		c.spoils.spoiled = c.spoils.spoiled || !c.filled
+	if c.kind == jobMarkLost {
+		c.join.spoiling--
+		c.join.spoiled = c.join.spoiled || !c.filled
 	}
 	c.over = true
 	o.releaseCopy(c)
 	o.copies = slices.DeleteFunc(o.copies, func(x *fillJob) bool { return x == c })
-	if c.join != nil {
+	switch c.kind {
+	case jobResync:
 		c.join.under -= c.cost()
-	}
-	if c.move != nil && c.move.recode != nil {
+	case jobRelayout:
 		o.moves.recoder.filled(o, c)
-	} else if c.move != nil {
+	case jobMigrate:
 		o.moves.ended(c.move, c.filled, o.now)
 	}
 }
@@ -192,16 +193,16 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 	if c.room != nil {
 		c.room.Done()
 	}
-	if c.join != nil {
+	if c.kind == jobResync {
 		o.copied(c)
 		return
 	}
 	o.endCopy(c)
-	if c.move != nil {
+	if c.kind.bulk() {
 		o.cfg.Pace.ended(o.now, o.now-c.beganNs)
 		return
 	}
-	if c.spoils == nil {
+	if c.kind == jobRepair {
 		text := fmt.Sprintf("extent %d, %d of the blocks %d to %d", c.key.Extent, len(c.only), c.only[0], c.only[len(c.only)-1])
 		if c.why != "" {
 			text += ": " + c.why
@@ -214,7 +215,8 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 func (o *Owner) copyFailed(c *fillJob) {
 	o.endCopy(c)
 	heard := c.heardAll(&o.shards)
-	if c.join != nil && c.join.failed(c.key, heard, o.now) || c.move != nil && c.move.fails == 1 { // nothing is called lost in order to move it (T14)
+	// Nothing is marked as lost in order to migrate it (T14).
+	if c.kind == jobResync && c.join.failed(c.key, heard, o.now) || c.kind == jobMigrate && c.move.fails == 1 {
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(
 			"too few disks, or good blocks, to rebuild extent %d region %d (volume offset %d) for disk %d now",
 			c.key.Extent, c.key.Region, o.geo.Address(raid.RowKey{Extent: c.key.Extent, Block: c.first}, 0), c.x.id)})
@@ -273,7 +275,8 @@ func (o *Owner) refused(x *disk, r *raid.DiskReply) {
 // repair rebuilds a bad block of a disk in W from the others (A.4.7).
 func (o *Owner) repair(k raid.RowKey, role int) {
 	if x := o.shards.disk(k, role); x.readable() && !o.copies.repairs(x, k) {
-		o.startCopy(&fillJob{x: x, key: k.Region(), first: k.Block, count: 1, only: []uint32{k.Block}, why: x.why, bad: 1})
+		o.startCopy(&fillJob{kind: jobRepair, x: x, key: k.Region(), first: k.Block, count: 1,
+			only: []uint32{k.Block}, why: x.why, bad: 1})
 		o.scrub.suspect(k.Region())
 	}
 }

@@ -6,14 +6,29 @@ import (
 	"clade/raid"
 )
 
-// fillJob rebuilds blocks of one region for one disk and sends them as a Fill: a region for a joining disk, or bad blocks that a read or scrub has
-// found (A.4.5, A.4.7). Without a disk it reads the region from all disks to compare them.
+// jobKind says what a fillJob is for.
+type jobKind uint8
+
+const (
+	jobRepair   jobKind = iota + 1 // rebuilds bad blocks that a read or a scrub has found (A.4.7)
+	jobMarkLost                    // marks parity blocks as lost, and reads nothing: see keepOld
+	jobScrub                       // reads a region from all disks to compare them, and sends nothing
+	jobResync                      // rebuilds a region for a joining disk (A.4.5)
+	jobMigrate                     // copies a region to a destination shard
+	jobRelayout                    // a Fill that the recoder has sent; only its reply is awaited
+)
+
+// bulk reports whether jobs of this kind fill whole shards, as opposed to fixing or checking blocks.
+func (k jobKind) bulk() bool { return k == jobResync || k == jobMigrate || k == jobRelayout }
+
+// fillJob is background work on one region. Most kinds read the region from other disks, rebuild
+// the blocks of disk x, and send them to x as a Fill.
 type fillJob struct {
-	x      *disk
-	join   *join      // nil: a repair
-	spoils *join      // a repair that only calls blocks lost: see keepOld
-	move   *moving    // a region for a twin
-	moves  raid.Roles // with it: the role of the shard that moves. A good block of it needs no others
+	kind   jobKind
+	x      *disk      // nil for jobScrub
+	join   *join      // jobResync, and jobMarkLost: the resync that waits for it
+	move   *moving    // jobMigrate and jobRelayout
+	moves  raid.Roles // jobMigrate: the role of the source shard, whose good blocks are copied directly
 	key    raid.RegionKey
 	first  uint32
 	count  uint32
@@ -34,6 +49,11 @@ type fillJob struct {
 	id     uint64
 
 	beganNs int64 // of a join
+}
+
+// regionJob returns a job for a whole region.
+func regionJob(kind jobKind, x *disk, k raid.RegionKey) *fillJob {
+	return &fillJob{kind: kind, x: x, key: k, first: k.Row(0).Block, count: raid.BlocksPerRegion}
 }
 
 // copies are the jobs in progress.
@@ -62,10 +82,10 @@ func (l copies) sent(x *disk, id uint64) *fillJob {
 func (l copies) repairs(x *disk, k raid.RowKey) bool {
 	n := 0
 	for _, c := range l {
-		if c.join == nil && c.move == nil {
+		if !c.kind.bulk() {
 			n++
 		}
-		if c.join == nil && c.x == x && c.key == k.Region() && slices.Contains(c.only, k.Block) {
+		if c.kind != jobResync && c.x == x && c.key == k.Region() && slices.Contains(c.only, k.Block) {
 			return true
 		}
 	}
@@ -117,7 +137,7 @@ func (c *fillJob) blocks() []uint32 {
 // lacks reports whether the disk may lack the current version of a block. Blocks between the missed ones are copied along, although the disk may hold
 // their only good copy.
 func (c *fillJob) lacks(no uint32) bool {
-	if c.join == nil || c.join.missed == nil {
+	if c.kind != jobResync || c.join.missed == nil {
 		return true
 	}
 	set := c.join.missed.regions[c.key]
@@ -184,10 +204,10 @@ const hopeNs = 40 * second
 // beyondHope reports whether blocks for a joining disk are lost: every in-sync disk has been asked, repeatedly. One corrupt block on a source must
 // not keep the disk from its redundancy.
 func (c *fillJob) beyondHope(at *shardMap, nowNs int64) bool {
-	if c.move != nil { // its shard stays instead (T14)
+	if c.kind == jobMigrate { // its shard stays instead (T14)
 		return mutated("T14")
 	}
-	return c.join != nil && c.join.lacking[c.key] != 0 && nowNs-c.join.lacking[c.key] >= hopeNs && c.heardAll(at)
+	return c.kind == jobResync && c.join.lacking[c.key] != 0 && nowNs-c.join.lacking[c.key] >= hopeNs && c.heardAll(at)
 }
 
 // good puts the good blocks of a row that were read into shards, by role, at most k. It returns their number.
@@ -228,12 +248,12 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(b
 	role, gen := at.geo.Held(c.x.id, c.key)
 	req = &raid.ReqFill{S: c.s, R: c.s, Extent: c.key.Extent, Gen: gen, Region: c.key.Region}
 	var given touched
-	if c.join != nil {
+	if c.kind == jobResync {
 		req.Resync, req.Touch = true, c.join.changed[c.key].sure
 		given = c.join.touched[c.key]
 		req.R = min(max(c.join.changed[c.key].any, given.last), c.s) // a damaged page answers the largest seq
 	}
-	if c.move != nil && c.move.last > 0 { // what has changed it since is in records of the twin's disk, or was refilled
+	if c.kind == jobMigrate && c.move.last > 0 { // what has changed it since is in records of the twin's disk, or was refilled
 		req.R = min(c.move.last, c.s)
 	}
 	if mutated("C16b") {
@@ -241,7 +261,7 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(b
 	}
 	shards, blocks := make([][]byte, code.K+code.M), c.blocks()
 	var room []byte
-	if bytes := len(blocks) * raid.BlockBytes; bytes != raid.RegionBytes || c.join == nil && c.move == nil || lend == nil {
+	if bytes := len(blocks) * raid.BlockBytes; bytes != raid.RegionBytes || !c.kind.bulk() || lend == nil {
 		room = make([]byte, bytes)
 	} else {
 		c.room = lend(bytes)

@@ -16,7 +16,7 @@ func TestCopyRebuildsFromWhatIsGood(t *testing.T) {
 	}
 	code.Encode(row)
 	lost := at.geo.RoleOn(l[0].id, 0, 0)
-	c := &fillJob{x: l[0], count: 2, only: []uint32{0, 1}, got: make([][][]byte, 3)}
+	c := &fillJob{kind: jobRepair, x: l[0], count: 2, only: []uint32{0, 1}, got: make([][][]byte, 3)}
 	for range 2 {
 		role, ok := c.source(&at)
 		if !ok || role == lost {

@@ -211,7 +211,8 @@ func (c *recoder) send(o *Owner, j *recodeJob) {
 	}
 	shards, fills := make([][]byte, c.code.K+c.code.M), make([]*fillJob, c.code.K+c.code.M)
 	for role := range shards {
-		fills[role] = &fillJob{x: c.disks.find(c.geo.Placement(first, role).Disk), move: j.r, key: k, beganNs: j.beganNs}
+		x := c.disks.find(c.geo.Placement(first, role).Disk)
+		fills[role] = &fillJob{kind: jobRelayout, x: x, move: j.r, key: k, beganNs: j.beganNs}
 		if o.cfg.Lend == nil {
 			shards[role] = make([]byte, raid.RegionBytes)
 		} else {

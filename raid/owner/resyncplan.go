@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/backoff"
 )
 
 // joinStep is the state of a joining disk (A.4.5).
@@ -129,6 +130,8 @@ const heldAgainNs = 10 * second
 // changedAgainNs is the time without replies after which the disks are asked again; it doubles each time. A large shard takes minutes.
 const changedAgainNs = 10 * second
 
+var changedRetries = backoff.New(changedAgainNs, 64*changedAgainNs)
+
 // asksMax is how many questions of a join are open at a time: a disk's queue is limited, and may get a hundred thousand of a large volume.
 const asksMax = 1 << 12
 
@@ -184,7 +187,7 @@ func (j *join) askChanged(commit raid.Seq, nowNs int64, at *shardMap) (asks []re
 // so, and then the stream is opened again.
 func (j *join) repeat(nowNs int64) (ids []uint64) {
 	j.vain++
-	j.againNs = nowNs + changedAgainNs<<min(j.vain, 6)
+	j.againNs = nowNs + changedRetries.After(j.vain)
 	var asked raid.DiskSet
 	for _, id := range slices.Sorted(maps.Keys(j.asked)) {
 		if d := j.asked[id].x.id; !asked.Has(d) {
@@ -214,7 +217,7 @@ func (j *join) answered(r *raid.DiskReply, nowNs int64) (why string) {
 	case !fits:
 		return fmt.Sprintf("disk %d does not tell of all regions of extent %d what changed", a.x.id, a.shard.Extent)
 	default:
-		j.againNs = nowNs + changedAgainNs<<min(j.vain, 6)
+		j.againNs = nowNs + changedRetries.After(j.vain)
 		j.told[r.Extent] = append(j.told[r.Extent], regionReply{a.x.id, a.s, r.Regions})
 	}
 	return ""
@@ -270,7 +273,8 @@ func (j *join) more(window int) bool {
 func (j *join) next(nowNs int64) *fillJob {
 	k := j.todo[0]
 	j.todo = j.todo[1:]
-	c := &fillJob{x: j.x, join: j, key: k, first: k.Region * raid.BlocksPerRegion, count: raid.BlocksPerRegion, beganNs: nowNs}
+	c := regionJob(jobResync, j.x, k)
+	c.join, c.beganNs = j, nowNs
 	if j.missed != nil {
 		c.narrow(j.missed.ranges(k))
 	}

@@ -85,7 +85,8 @@ func (o *Owner) compare(c *fillJob) {
 	for role, w := range wrong {
 		at := raid.RowKey{Extent: c.key.Extent, Block: c.first}
 		if x := o.shards.disk(at, role); len(w.blocks) > 0 && x.readable() { // it may have gone since it answered
-			o.startCopy(&fillJob{x: x, key: c.key, first: c.first, count: c.count, only: w.blocks, why: x.why, bad: w.bad})
+			o.startCopy(&fillJob{kind: jobRepair, x: x, key: c.key, first: c.first, count: c.count,
+				only: w.blocks, why: x.why, bad: w.bad})
 		}
 		if t := o.shards.twin(at, role); t != nil && len(w.blocks) > 0 {
 			o.moves.again(t.x, c.key) // it may have been copied with a parity that did not fit

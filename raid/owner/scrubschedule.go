@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/backoff"
 )
 
 // scrubber decides when each region of a volume is read from all its disks, and counts what is found. A pass takes at most Config.ScrubNs; an
@@ -60,6 +61,8 @@ const (
 
 // suspectsMax bounds the regions that are read out of turn.
 const suspectsMax = 256
+
+var rescrubs = backoff.New(againFirstNs, againFirstNs<<againRounds)
 
 // request begins a pass over the whole volume, now.
 func (s *scrubber) request() {
@@ -177,7 +180,7 @@ func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 // begin returns the job that reads a region from all its disks.
 func (s *scrubber) begin(nowNs int64, l *look) *fillJob {
 	s.turnNs, s.look = nowNs, l
-	s.job = &fillJob{key: l.key, first: l.key.Region * raid.BlocksPerRegion, count: raid.BlocksPerRegion}
+	s.job = regionJob(jobScrub, nil, l.key)
 	return s.job
 }
 
@@ -205,7 +208,7 @@ func (s *scrubber) end(nowNs int64, heard bool, wrong uint64) bool {
 		return false
 	}
 	if wrong > 0 && l.rounds < againRounds && s.keep(l) {
-		l.tries, l.dueNs = 0, nowNs+againFirstNs<<l.rounds
+		l.tries, l.dueNs = 0, nowNs+rescrubs.After(l.rounds)
 		l.rounds++
 	} else {
 		s.Kept += wrong
@@ -258,10 +261,12 @@ func (t *regionTable) knows(ext uint32) bool {
 	return t.ext == ext && t.changed != nil && len(t.asked) == 0
 }
 
+var tableRetries = backoff.New(copyTimeoutNs, 4096*copyTimeoutNs)
+
 // due reports whether the disks of an extent have to be asked. With large extents they take long, and start again when they are asked again, so the
 // time doubles with each attempt.
 func (t *regionTable) due(nowNs int64, ext uint32) bool {
-	return t.ext != ext || len(t.asked) == 0 || nowNs-t.askedNs >= copyTimeoutNs<<min(t.asks, 12)
+	return t.ext != ext || len(t.asked) == 0 || nowNs-t.askedNs >= tableRetries.After(t.asks)
 }
 
 // begin notes that the disks of an extent of so many regions are asked, by these requests.
