@@ -3,6 +3,7 @@ package cluster
 import (
 	"clade/cluster/report"
 	"clade/cluster/wire"
+	"clade/raid/backoff"
 	"slices"
 )
 
@@ -71,7 +72,7 @@ func (p *diskPace) step(nowUs uint32, others []wire.Pace) bool {
 	switch {
 	case !p.slow && p.bad >= paceSlow:
 		p.slow, p.good = true, 0
-		p.needs = min(max(2*p.needs, paceWell), paceWell*paceWellUp)
+		p.needs = backoff.New(paceWell, paceWell*paceWellUp).Next(p.needs)
 	case p.slow && p.good >= p.needs:
 		p.slow, p.lasted = false, 0
 	}

@@ -25,6 +25,7 @@ import (
 	"clade/cluster/peer/keyring"
 	"clade/cluster/peer/mesh"
 	"clade/raid"
+	"clade/raid/backoff"
 )
 
 // Exit codes of a guardian whose worker ended without having been told to.
@@ -100,7 +101,7 @@ func Guard(opt Options) (int, error) {
 			<-told
 			return 0, nil
 		}
-		pause = min(2*pause, restartMax)
+		pause = backoff.New(restartMin, restartMax).Next(pause)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/backoff"
 	"clade/store"
 )
 
@@ -255,7 +256,7 @@ func (p *Policy) Failed(now int64, d *Disk, t *Trouble) {
 	if now-d.openedNs > 2*failedMostNs {
 		d.failNs = 0
 	}
-	d.failNs = min(max(2*d.failNs, openAgainNs), failedMostNs)
+	d.failNs = backoff.New(openAgainNs, failedMostNs).Next(d.failNs)
 	d.retryNs = now + d.failNs
 }
 

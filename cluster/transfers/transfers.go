@@ -15,6 +15,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/wire"
 	"clade/raid"
+	"clade/raid/backoff"
 )
 
 const (
@@ -43,7 +44,7 @@ var errBusy = errors.New("the volume takes no requests now: see clade status")
 
 // ask puts a request until it has an answer that counts.
 func (r *Runner) ask(ctx context.Context, q wire.AdminRequest) (*wire.SnapshotReply, error) {
-	for began, wait := time.Now(), pause; ; wait = min(2*wait, time.Second) {
+	for began, wait := time.Now(), pause; ; wait = backoff.New(pause, time.Second).Next(wait) {
 		if err := r.steps.Acquire(ctx, 1); err != nil {
 			return nil, err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"clade/cluster/clock"
 	"clade/raid"
+	"clade/raid/backoff"
 	"clade/store"
 )
 
@@ -495,7 +496,7 @@ func (w *Disk) turn() (wait time.Duration, over bool, err error) {
 	case active:
 		return backgroundEvery, false, nil
 	}
-	look.rest = min(max(2*look.rest, backgroundIdle), backgroundRest)
+	look.rest = backoff.New(backgroundIdle, backgroundRest).Next(look.rest)
 	return look.rest, false, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/cluster/guardian"
+	"clade/raid/backoff"
 )
 
 // A node normally runs its threads under SCHED_BATCH, and switches that off on a saturated host.
@@ -56,9 +57,9 @@ func (p *patience) step(now, since time.Duration, w waits) bool {
 		*p = patience{until: now + p.pause, pause: p.pause}
 	case !p.lacks && float64(p.lately.took) > patienceWaitsMax*float64(p.span) && p.lately.took > time.Duration(p.lately.times)*patienceEachMax:
 		if now >= p.until {
-			p.pause = patiencePauseMin / 2
+			p.pause = 0
 		}
-		p.pause = min(2*p.pause, patiencePauseMax)
+		p.pause = backoff.New(patiencePauseMin, patiencePauseMax).Next(p.pause)
 		p.lacks, p.until = true, now+p.pause
 	}
 	return !p.lacks
