@@ -1,5 +1,5 @@
-// Package backoff computes delays that double after each failure, up to a limit. It has no clock and
-// no jitter, so pure packages can use it. Every package may import it.
+// Package backoff computes delays that double after each failure, up to a limit. It has no clock
+// and no jitter, so pure packages can use it. Every package may import it.
 package backoff
 
 // Policy is an exponential backoff. T is a time.Duration, or a number of nanoseconds or ticks.

@@ -18,7 +18,8 @@ const (
 	jobRelayout                    // a Fill that the recoder has sent; only its reply is awaited
 )
 
-// bulk reports whether jobs of this kind fill whole shards, as opposed to fixing or checking blocks.
+// bulk reports whether jobs of this kind fill whole shards, as opposed to fixing or checking
+// blocks.
 func (k jobKind) bulk() bool { return k == jobResync || k == jobMigrate || k == jobRelayout }
 
 // fillJob is background work on one region. Most kinds read the region from other disks, rebuild
@@ -253,7 +254,8 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(b
 		given = c.join.touched[c.key]
 		req.R = min(max(c.join.changed[c.key].any, given.last), c.s) // a damaged page answers the largest seq
 	}
-	if c.kind == jobMigrate && c.move.last > 0 { // what has changed it since is in records of the twin's disk, or was refilled
+	// Later changes are in records of the destination disk, or were resynced.
+	if c.kind == jobMigrate && c.move.last > 0 {
 		req.R = min(c.move.last, c.s)
 	}
 	if mutated("C16b") {
