@@ -15,6 +15,7 @@ import (
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/backoff"
 )
 
 // Peer is where a node can be reached.
@@ -217,7 +218,7 @@ func (m *Mesh) dialer(ctx context.Context, p *member) {
 			pause = redialMax
 		}
 		m.stillAlone(ctx, p, pause)
-		pause = min(2*pause, redialMax)
+		pause = backoff.New(redialMin, redialMax).Next(pause)
 	}
 }
 
