@@ -274,7 +274,9 @@ func (m *Manager) attachDisk(ctx context.Context, path string, d raid.DiskID, ot
 
 // usedElsewhere returns the refusal to use a disk that another cluster has written to.
 func usedElsewhere(path string, d raid.DiskID, names []string) error {
-	return refusal.New(fmt.Sprintf("to overwrite it with the data of their other disks: clade disk replace %d %s --force; to keep what was written elsewhere, recover the cluster from this disk: clade recover", d, path),
+	return refusal.New("to overwrite it with the data of their other disks: "+
+		refusal.Command("disk", "replace", d, path, "--force")+
+		"; to keep what was written elsewhere, recover the cluster from this disk: clade recover",
 		"disk %s was written to in another cluster, which clade recover has founded from it; volumes %s would go on with that instead of what they have here", path, refusal.Names(names))
 }
 
@@ -371,13 +373,14 @@ func (m *Manager) askOfOwn(ctx context.Context, p *format.Device, replace raid.D
 		if u.Disk != 0 && (u.Disk == replace || copied && m.byID[u.Disk] != nil) {
 			p.Unneeded()
 			if u.Keeps && u.Disk == replace {
-				p.Keep(fmt.Sprintf("to delete them: clade disk attach %d %s, then clade disk forget %d", u.Disk, p.Path, u.Disk))
+				p.Keep(fmt.Sprintf("to delete them: %s, then clade disk forget %d",
+					refusal.Command("disk", "attach", u.Disk, p.Path), u.Disk))
 			}
 			return nil
 		}
 		have := "clade status says why it is not in use"
 		if m.policy.At(p.Path) == nil { // device names change
-			have = fmt.Sprintf("to use it as it is: clade disk attach %d %s", u.Disk, p.Path)
+			have = "to use it as it is: " + refusal.Command("disk", "attach", u.Disk, p.Path)
 		}
 		return p.Judge(u, have)
 	})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
@@ -27,7 +28,8 @@ func (p *Policy) Born(s *membership.State, x store.Identity) bool {
 func notOurs(s *membership.State, d *Disk) string {
 	do := "connect it to a node of that cluster"
 	if row := s.DiskUUID(membership.UUID(d.Ident.UUID)); row != nil && s.Has(membership.CapRecovery) {
-		do += fmt.Sprintf("; if that cluster is lost for good, use the disk here: clade disk attach %d %s", row.ID, d.Path)
+		do += "; if that cluster is lost for good, use the disk here: " +
+			refusal.Command("disk", "attach", row.ID, d.Path)
 	}
 	return do + "; to have this node forget the path, take it out of disks.json in the data directory, and of disks in config.toml, and restart it"
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
@@ -354,7 +355,7 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 	case d.Ident.Cluster == [16]byte(p.opt.Cluster) && d.Ident.AttachGen > row.AttachGen,
 		d.Ident.Disk != 0 && d.Ident.Disk != row.ID && d.Ident.Disk != row.Former:
 		p.refuse(d, fmt.Sprintf("see clade disk list; if the cluster was restored from a backup, detach the disk and attach it again: "+
-			"clade disk detach %d, then clade disk attach %d %s", row.ID, row.ID, d.Path),
+			"clade disk detach %d, then %s", row.ID, refusal.Command("disk", "attach", row.ID, d.Path)),
 			"it says that it is disk %d, generation %d; the cluster knows it as disk %d, generation %d",
 			d.Ident.Disk, d.Ident.AttachGen, row.ID, row.AttachGen)
 		d.retryNs = now + probeAgainNs // a node that has just started may not have heard of it yet

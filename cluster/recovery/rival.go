@@ -159,7 +159,8 @@ func (r *Recovery) elsewhere() map[string]string {
 
 // err tells the operator to use the other one.
 func (c *claim) err() error {
-	return refusal.New(fmt.Sprintf("take part in that one: clade recover --with %s --token TOKEN, with the token that was given or printed there", c.Addr),
+	return refusal.New("take part in that one: "+refusal.Command("recover", "--with", c.Addr, "--token", "TOKEN")+
+		", with the token that was given or printed there",
 		"another clade recover, at %s, is recovering the cluster already", c.Addr)
 }
 

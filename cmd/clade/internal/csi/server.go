@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"clade/aoe/initiator"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 )
@@ -47,8 +48,8 @@ func (n *node) ask(ctx context.Context, s *session, request blockdev.Request) (i
 	size, err := s.Ask(ctx, blockdev.AnswerMax, request)
 	if errors.Is(err, initiator.ErrReserved) {
 		return 0, status.Errorf(codes.FailedPrecondition,
-			"%s refuses this host: it is not published to node %s, or is reserved. See: clade volume show %[1]s",
-			s.Address, n.host.id())
+			"%s refuses this host: it is not published to node %s, or is reserved. See: %s",
+			s.Address, n.host.id(), refusal.Command("volume", "show", s.Address))
 	}
 	return size, err
 }

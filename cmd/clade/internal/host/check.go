@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -44,7 +45,8 @@ func judgeHost(s *hostState, asked, unused []string, answers []*hostAnswer) (out
 		nic := s.nics[a.nic]
 		switch {
 		case a.serial == "":
-			add("clade initiator identify -i "+a.nic+" "+a.volume, "%s is found on %s, but does not answer there: its reads and writes hang.", a.volume, a.nic)
+			add(refusal.Command("initiator", "identify", "-i", a.nic, a.volume),
+				"%s is found on %s, but does not answer there: its reads and writes hang.", a.volume, a.nic)
 		case !a.whole && a.tried > 2:
 			add("ip link set "+a.nic+" mtu 1500; echo > /dev/etherd/discover",
 				"%s answers on %s, but frames of %d bytes are lost on the way: each read hangs. Every port of the SAN needs an MTU of 9000. Until then use small frames.", a.volume, a.nic, a.tried*512+36)
@@ -62,7 +64,9 @@ func judgeHost(s *hostState, asked, unused []string, answers []*hostAnswer) (out
 	for _, a := range answers {
 		if twins := serials[a.volume]; len(twins) > 1 {
 			delete(serials, a.volume)
-			add("clade initiator discover -i "+a.nic, "Two targets answer as %s: serial %s from %s, and serial %s from %s. Writes go to both. Switch one of them off, and give it another shelf number.",
+			add(refusal.Command("initiator", "discover", "-i", a.nic),
+				"Two targets answer as %s: serial %s from %s, and serial %s from %s. Writes go to both. Switch "+
+					"one of them off, and give it another shelf number.",
 				a.volume, twins[0].serial, cli.MACText(twins[0].mac), twins[1].serial, cli.MACText(twins[1].mac))
 		}
 	}

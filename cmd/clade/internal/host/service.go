@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/machine"
@@ -31,7 +32,7 @@ const (
 
 // volumeUnit is ordered before remote-fs-pre.target, so file systems with _netdev are unmounted
 // before it stops. KillMode=mixed keeps nbdfuse running while the server flushes the device.
-const volumeUnit = `# Written by clade host connect. To remove it: clade host disconnect %[1]s
+const volumeUnit = `# Written by clade host connect. To remove it: %[3]s
 [Unit]
 Description=Clade volume %[1]s
 Wants=network-online.target remote-fs-pre.target
@@ -67,7 +68,7 @@ func isPersistent(at cli.Address) bool { return hasUnit(persistentUnits, at) }
 func unitText(at cli.Address, command []string) string {
 	expansions := strings.NewReplacer("%", "%%", "$", "$$")
 	words := cli.Texts(command, func(word string) string { return expansions.Replace(strconv.Quote(word)) })
-	return fmt.Sprintf(volumeUnit, at, strings.Join(words, " "))
+	return fmt.Sprintf(volumeUnit, at, strings.Join(words, " "), refusal.Command("host", "disconnect", at))
 }
 
 func systemctl(args ...string) error {

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe/initiator"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/lab"
 	"clade/integration/story"
@@ -383,7 +384,7 @@ func (d *demo) race() error {
 
 func (d *demo) howToAttach(l *lab.Lab) {
 	fmt.Fprintf(d.W, `
-The lab stays up. See it:         clade lab status --name %[1]s
+The lab stays up. See it:         %[1]s
 Talk to it from the initiator's namespace:
     ip netns exec %[2]s clade initiator discover -i san0
 Attach a real initiator, for instance a virtual machine with a tap:
@@ -391,8 +392,9 @@ Attach a real initiator, for instance a virtual machine with a tap:
     ip -n %[3]s link set tap0 mtu 9000 master %[4]s up
     ip netns exec %[3]s qemu-system-x86_64 ... -netdev tap,id=n,ifname=tap0,script=no,downscript=no -device virtio-net-pci,netdev=n,host_mtu=9000
   and in the guest: ip link set eth0 mtu 9000 up; modprobe aoe aoe_iflist=eth0; ls /dev/etherd
-Take it down:                     clade lab down --name %[1]s
-`, l.Spec.Name, l.InitiatorNamespace(), l.SANNamespace(), l.SANBridge(0))
+Take it down:                     %[5]s
+`, refusal.Command("lab", "status", "--name", l.Spec.Name), l.InitiatorNamespace(), l.SANNamespace(), l.SANBridge(0),
+		refusal.Command("lab", "down", "--name", l.Spec.Name))
 }
 
 // sizeText is for people.

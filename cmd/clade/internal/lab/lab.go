@@ -18,6 +18,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/lab"
 )
@@ -311,7 +312,8 @@ func printLab(w io.Writer, r *lab.Report) {
 			cli.SomeMACs(cli.Texts(v.ServingMACs, cli.MACText)), v.Health})
 	}
 	volumes.Render()
-	fmt.Fprintf(w, "nodes: clade status --dir %s\n", filepath.Dir(r.Nodes[0].Admin))
-	fmt.Fprintf(w, "initiators: ip netns exec %s clade initiator discover -i %s\n", r.Initiator.Netns, r.Initiator.Interface)
+	fmt.Fprintf(w, "nodes: %s\n", refusal.Command("status", "--dir", filepath.Dir(r.Nodes[0].Admin)))
+	fmt.Fprintf(w, "initiators: %s %s\n", refusal.Shell("ip", "netns", "exec", r.Initiator.Netns),
+		refusal.Command("initiator", "discover", "-i", r.Initiator.Interface))
 	fmt.Fprintf(w, "SAN switch: bridge %s in namespace %s\n", r.SAN.Bridge, r.SAN.Netns)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/lab"
 	"clade/integration/torture"
@@ -189,7 +190,8 @@ func printTorture(w io.Writer, r *torture.Result) {
 	if r.Evidence != "" {
 		fmt.Fprintf(w, "logs and histories: %s\n", r.Evidence)
 	}
-	rerun := fmt.Sprintf("clade lab torture --layout %s --nodes %d --seed %d --minutes %.1f", r.Layout, r.Nodes, r.Seed, float64(r.DurationMs)/60000)
+	rerun := refusal.Command("lab", "torture", "--layout", r.Layout, "--nodes", r.Nodes, "--seed", r.Seed,
+		"--minutes", fmt.Sprintf("%.1f", float64(r.DurationMs)/60000))
 	if r.Witnesses > 0 {
 		rerun += fmt.Sprintf(" --witness %d", r.Witnesses)
 	}
