@@ -234,3 +234,32 @@ func TestADeletionRunsWithoutPauses(t *testing.T) {
 		t.Errorf("%d bytes were freed; the list said %d, and %d written", freed, *list.FreesBytes, written)
 	}
 }
+
+func TestRetentionWaitsForATransfer(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol := l.createThin(1, 4<<20)
+	names := l.hourly(vol, func(byte) {})
+	q := wire.TransferRequest{Step: wire.StepChanges}
+	_, _ = hex.Decode(q.Stream.ID[:], []byte(l.mustSnap(vol, wire.SnapshotList, "")[0].ID))
+	l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &q})
+	l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Hourly: 3}})
+	l.setWall(1e12 + 3*3600_000)
+	if l.pass(second); len(l.listed(vol)) != 4 {
+		t.Errorf("while %s is being sent, there are %v", names[0], l.listed(vol))
+	}
+	if l.pass(30 * second); slices.Contains(l.listed(vol), names[0]) {
+		t.Errorf("after the transfer, there are %v", l.listed(vol))
+	}
+}
+
+// TestDiscardingWaitsForTheUpgrade: an owner of the previous release would open a discarded copy.
+func TestDiscardingWaitsForTheUpgrade(t *testing.T) {
+	l := newLab(t, 3)
+	l.level = 9
+	l.found()
+	r := l.snap(2, l.createThin(1, 4<<20), wire.SnapshotRequest{Op: wire.SnapshotAbort})
+	if !strings.Contains(r.Err, "clade upgrade finish") {
+		t.Errorf("at level 9: %+v", r)
+	}
+}

@@ -87,7 +87,7 @@ func (t *Target) snapshot(ctx context.Context, arg string) (*report.VolumeStatus
 			return v, s, nil
 		}
 	}
-	next := "See: clade snapshot list " + v.Address
+	next := "See: " + refusal.Command("snapshot", "list", v.Address)
 	if near := config.Nearest(name, cli.Texts(have.Snapshots, func(s wire.Snapshot) string { return s.Name })); near != "" {
 		next = fmt.Sprintf("Did you mean %q? %s", near, next)
 	}

@@ -132,16 +132,18 @@ func (t *Target) abortReceive(cmd *cobra.Command, arg string) error {
 	if err != nil {
 		return err
 	}
-	text := "the unfinished transfer into %s is discarded; the volume is back at its base snapshot"
+	text := "the unfinished transfer into " + v.Address + " is discarded"
 	switch {
 	case has.Receiving != nil:
-		text = "the unfinished transfer into %s is discarded. The volume is empty, and closed to hosts " +
-			"until it receives a full stream. To delete it: clade volume delete %[1]s"
-	case !aborted.Discarded:
-		text = "volume %s has no unfinished transfer"
+		text += ". The volume is empty, and closed to hosts until it receives a full stream. To delete it: " +
+			refusal.Command("volume", "delete", v.Address)
+	case aborted.Discarded:
+		text += "; the volume is back at its base snapshot"
+	default:
+		text = "volume " + v.Address + " has no unfinished transfer"
 	}
 	return t.Print(cmd, map[string]any{"volume": v.Address, "discarded": aborted.Discarded},
-		func(w io.Writer) { fmt.Fprintf(w, text+"\n", v.Address) })
+		func(w io.Writer) { fmt.Fprintln(w, text) })
 }
 
 func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cluster/wire"
@@ -162,14 +163,15 @@ func printRooms(w io.Writer, s *runtime.Status) {
 
 // withSnapshots names the snapshots that are lost with a volume.
 func withSnapshots(v *report.VolumeStatus) string {
+	list := refusal.Command("snapshot", "list", v.Address)
 	switch r := v.Room; {
 	case r == nil || r.Known && r.Snapshots == 0:
 		return ""
 	case !r.Known:
 		return ", and all its snapshots"
 	case r.Snapshots == 1:
-		return ", and its snapshot (clade snapshot list " + v.Address + ")"
+		return ", and its snapshot (" + list + ")"
 	default:
-		return fmt.Sprintf(", and its %d snapshots (clade snapshot list %s)", r.Snapshots, v.Address)
+		return fmt.Sprintf(", and its %d snapshots (%s)", r.Snapshots, list)
 	}
 }
