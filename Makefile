@@ -3,6 +3,7 @@ SHELL := /bin/bash
 GO    ?= go
 SEED  ?=
 SEEDS ?= 200
+START ?= 9000000
 MINUTES ?= 10
 LAYOUT ?= 2+1
 NODES ?= 3
@@ -56,9 +57,9 @@ check: ## a quick look between commits: format, vet, and short tests of all pack
 race: ## the tests that use goroutines, under the race detector
 	$(GO) test -race -timeout 30m $$($(GO) list ./aoe/... ./cluster/... ./cmd/... | grep -vxE 'clade/(aoe|cluster)') ./store ./store/device ./store/raftlog
 
-sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from the first; RECOVER=1: they are founded anew, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots
+sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from START (the newest generation); RECOVER=1: they are recovered, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots
 	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap); \
-	else $(GO) test ./integration/sim -count=1 -timeout 0 -run TestManySeeds -seeds $(SEEDS) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap); fi
+	else $(GO) test ./integration/sim -count=1 -timeout 0 -run TestManySeeds -seeds $(SEEDS) -start $(START) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap); fi
 
 soak: ## fresh simulated clusters for MINUTES=n, a process a core
 	$(GO) test -c -o bin/sim.test ./integration/sim

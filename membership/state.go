@@ -295,17 +295,6 @@ func (s *State) LetGo(id raid.DiskID, u UUID, gen uint64) bool {
 	return row.UUID != u && row.AttachGen > gen
 }
 
-// DiskLabel is a disk's name for people: its path, shortened to what the state accepts.
-func DiskLabel(path string) string {
-	out := make([]byte, 0, len(path))
-	for i := range len(path) {
-		if c := path[i]; c > ' ' && c <= '~' && c != '"' && c != '\\' {
-			out = append(out, c)
-		}
-	}
-	return string(out[max(0, len(out)-MaxAddrBytes):])
-}
-
 // Volume returns volume id, or nil.
 func (s *State) Volume(id raid.VolumeID) *Volume {
 	i, ok := s.volumeIndex(id)

@@ -15,6 +15,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"clade/cluster/datadir"
+	"clade/cluster/refusal"
 )
 
 // Load reads config.toml from a data directory and fills in defaults; it is not validated yet, since flags may still
@@ -24,7 +25,8 @@ func Load(dir string) (Config, error) {
 	c, err := LoadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, fmt.Errorf("%s does not exist: run 'clade init' or 'clade join' with --dir %s first. "+
-			"If the node's data directory is lost, recover its contents from the disks: clade recover", path, dir)
+			"If the node's data directory is lost, recover its contents from the disks: clade recover",
+			path, refusal.Quote(dir))
 	}
 	return c, err
 }

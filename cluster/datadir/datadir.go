@@ -61,7 +61,8 @@ func LoadIdentity(dir string) (Identity, error) {
 	var id Identity
 	err := ReadJSON(filepath.Join(dir, IdentityFile), &id)
 	if errors.Is(err, fs.ErrNotExist) {
-		return id, fmt.Errorf("%s holds no node: run 'clade init' or 'clade join' with --dir %s first", dir, dir)
+		return id, fmt.Errorf("%s holds no node: run 'clade init' or 'clade join' with --dir %s first",
+			dir, refusal.Quote(dir))
 	}
 	if err == nil && (id.Node == 0 || id.Cluster == membership.UUID{}) {
 		err = fmt.Errorf("%s: no node or no cluster in it", filepath.Join(dir, IdentityFile))

@@ -149,7 +149,7 @@ func (m *Manager) Collect() {
 func (m *Manager) Start() {
 	managed, err := m.kept.load()
 	if err != nil {
-		m.opt.Log.Error("disks.json cannot be read, so only the disks named in config.toml are used", "err", err)
+		m.opt.Log.Error("cannot read disks.json; using only the disks in config.toml", "err", err)
 	}
 	for _, path := range append(slices.Clone(m.opt.Config.Disks), managed...) {
 		m.use(path)
@@ -187,7 +187,7 @@ func (m *Manager) Follow(s *membership.State) {
 	for _, d := range m.policy.Disks {
 		if d.News {
 			d.News = false
-			m.opt.Log.Error("a disk cannot be used", "path", d.Path, "err", d.Err, "do", d.Do)
+			m.opt.Log.Error("disk unusable", "path", d.Path, "err", d.Err, "do", d.Do)
 		}
 	}
 	now, format := clock.BootNs(), s.DiskFormat()
@@ -266,7 +266,7 @@ func (m *Manager) closeDevice(x *local) {
 	m.wg.Go(func() {
 		defer close(closed)
 		if err := dev.Close(); err != nil {
-			m.opt.Log.Warn("a disk could not be closed", "path", x.Path, "err", err)
+			m.opt.Log.Warn("cannot close disk", "path", x.Path, "err", err)
 		}
 	})
 }
@@ -308,7 +308,7 @@ func (m *Manager) opened(s *local) {
 	m.hold(s.Path, s.Ident)
 	has := x.disk.Holdings()
 	s.runner.Start(&m.wg)
-	m.opt.Log.Info("a disk is in use", "disk", s.ID, "path", s.Path, "volumes", len(has))
+	m.opt.Log.Info("disk online", "disk", s.ID, "path", s.Path, "volumes", len(has))
 	m.tell(s.ID, true, has, "in use: "+s.Path)
 }
 
@@ -340,7 +340,7 @@ func (m *Manager) Event(now int64, e *runner.Event) {
 	delete(m.byID, s.ID)
 	s.closed = e.Runner.Done() // as in release
 	m.policy.Failed(now, s.Disk, failure(s.Disk, e.Failed))
-	m.opt.Log.Error("a disk has failed", "disk", s.ID, "path", s.Path, "err", e.Failed)
+	m.opt.Log.Error("disk failed", "disk", s.ID, "path", s.Path, "err", e.Failed)
 	m.tell(s.ID, false, nil, "failed: "+e.Failed.Error())
 }
 
@@ -349,7 +349,7 @@ func (m *Manager) report(c membership.DiskSetState) {
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		defer cancel()
 		if _, err := m.opt.Propose(ctx, &c); err != nil && !errors.Is(err, inbox.ErrStopped) {
-			m.opt.Log.Warn("the state of a disk could not be reported to the cluster; trying again", "disk", c.Disk, "err", err)
+			m.opt.Log.Warn("cannot report disk state; retrying", "disk", c.Disk, "err", err)
 		}
 	})
 }
@@ -411,7 +411,7 @@ func (m *Manager) Enqueue(reqs []raid.DiskRequest) (woke bool) {
 // overflow handles requests for which a disk's queue has no room. It breaks their streams: the connection to the peer that sent them, or the local
 // one.
 func (m *Manager) overflow(s *local, reqs []raid.DiskRequest) {
-	m.opt.Log.Error("a disk's queue is full: its streams are restarted", "disk", s.ID, "queued", s.runner.Depth())
+	m.opt.Log.Error("disk queue full; restarting its streams", "disk", s.ID, "queued", s.runner.Depth())
 	for _, q := range reqs {
 		m.opt.Cut(q.Env().From)
 	}

@@ -105,7 +105,7 @@ func (m *Manager) hold(path string, x store.Identity) {
 func (m *Manager) write(change func() error) {
 	m.wg.Go(func() {
 		if err := change(); err != nil {
-			m.opt.Log.Warn("the list of disks cannot be written", "err", err)
+			m.opt.Log.Warn("cannot save the disk list", "err", err)
 		}
 	})
 }
@@ -126,7 +126,7 @@ func (m *Manager) forget(s *membership.State) {
 	}
 	for _, d := range gone {
 		m.closeDevice(m.locals[d])
-		m.opt.Log.Info("a disk is no longer expected at its path, so this node forgets the path", "disk", d.Ident.Disk, "path", d.Path)
+		m.opt.Log.Info("path removed from the disk list", "disk", d.Ident.Disk, "path", d.Path)
 		m.kept.gone.Store(d.Path, true)
 		m.hold(d.Path, store.Identity{})
 		delete(m.locals, d)

@@ -24,7 +24,7 @@ func (m *Manager) noteDisks(now int64) {
 	for _, d := range m.policy.Disks {
 		used := m.policy.Used
 		if row := s.DiskUUID(d.Ident.UUID); row != nil && row.Node == m.opt.ID.Node && (used(row.ID) == d || used(row.ID) == nil) {
-			note := wire.DiskNote{Disk: row.ID, Path: membership.DiskLabel(d.Path)}
+			note := wire.DiskNote{Disk: row.ID, Path: membership.PathText(d.Path)}
 			note.Err, note.Do = m.trouble(s, d)
 			note.Cut = d.Cut && note.Err != ""
 			note.Unknown = m.opt.Node.UnknownOn(row.ID)

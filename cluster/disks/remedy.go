@@ -36,7 +36,7 @@ func remedy(d *policy.Disk, err error) string {
 	var headless *headlessError
 	switch {
 	case errors.As(err, &headless):
-		return "write it back: clade disk repair " + d.Path
+		return "write it back: clade disk repair " + refusal.Quote(d.Path)
 	case noRoom(err):
 		return "make room on its file system: the disk is then used again by itself"
 	case errors.Is(err, fs.ErrNotExist) && d.Ident.Disk != 0:
@@ -52,7 +52,8 @@ func remedy(d *policy.Disk, err error) string {
 	case errors.Is(err, store.ErrNotFormatted) && d.Ident.Disk != 0: // device names change, so this may be another device
 		return moved + "; if it is lost, put an empty one in its place: " + lost
 	case errors.Is(err, store.ErrNotFormatted):
-		return "to replace a lost disk by it: " + lost + "; to add it as a further disk: clade disk add " + d.Path
+		return "to replace a lost disk by it: " + lost + "; to add it as a further disk: " +
+			refusal.Command("disk", "add", d.Path)
 	}
 	if errors.Is(err, store.ErrUnread) {
 		return "check its cable; if parts are still unreadable after 30 s, the disk is used anyway, and these parts are rebuilt from other disks"
@@ -93,7 +94,7 @@ func giveAccess(path string) string {
 		name = u.Username
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		return fmt.Sprintf("chown %s %s", name, path)
+		return fmt.Sprintf("chown %s %s", name, refusal.Quote(path))
 	}
 	return fmt.Sprintf("let the user %s read and write it, as the group disk does", name)
 }

@@ -103,7 +103,7 @@ func (p *Device) look(cluster membership.UUID) (err error) {
 		if p.Has, err = remains.Holdings(p.Dev); err != nil {
 			p.Has = membership.Unread()
 		}
-		p.have = "to have its data back: clade disk repair " + p.Path
+		p.have = "to have its data back: clade disk repair " + refusal.Quote(p.Path)
 		p.dies = []string{name} // also if only zeros are there: an installer may have written them, and the data be whole
 		p.Holds += strings.TrimSuffix(", whose beginning was overwritten by "+remains.Covered, " by ")
 		return nil
@@ -114,8 +114,9 @@ func (p *Device) look(cluster membership.UUID) (err error) {
 		return nil
 	}
 	p.dies = []string{name}
-	p.have = fmt.Sprintf("to use its data, start the node that it belongs to; if that node's directory is lost, join that cluster as a new node, then clade disk attach %d %s; "+
-		"if too many directories are lost: clade recover --disk %s", p.Ident.Disk, p.Path, p.Path)
+	p.have = fmt.Sprintf("to use its data, start the node that it belongs to; if that node's directory is lost, "+
+		"join that cluster as a new node, then %s; if too many directories are lost: %s",
+		refusal.Command("disk", "attach", p.Ident.Disk, p.Path), refusal.Command("recover", "--disk", p.Path))
 	if err != nil {
 		p.Has = membership.Unread()
 		p.Holds += " whose volumes cannot be read"
@@ -231,7 +232,8 @@ func (p *Device) Judge(u mesh.DiskUse, have string) error {
 		p.dies = []string{uuid.UUID(p.Ident.UUID).String()}
 		p.Holds = fmt.Sprintf("disk %d of this cluster, which the node that was asked does not know yet", p.Ident.Disk)
 		if !repair {
-			p.have = fmt.Sprintf("wait until clade disk list shows it, then: clade disk attach %d %s", p.Ident.Disk, p.Path)
+			p.have = "wait until clade disk list shows it, then: " +
+				refusal.Command("disk", "attach", p.Ident.Disk, p.Path)
 		}
 	case u.Disk == 0 && p.Ident.Cluster == [16]byte{}: // it may belong to any cluster
 	case u.Disk == 0:
@@ -247,9 +249,13 @@ func (p *Device) Judge(u mesh.DiskUse, have string) error {
 			p.dies = names
 		}
 	case len(u.Volumes) == 0 && u.Keeps:
-		return refusal.New(fmt.Sprintf("to delete those data: clade disk attach %d %s, then clade disk forget %d", u.Disk, p.Path, u.Disk), "disk %s is disk %d of this cluster, and %s", p.Path, u.Disk, onlyCopy)
+		return refusal.New(fmt.Sprintf("to delete those data: %s, then clade disk forget %d",
+			refusal.Command("disk", "attach", u.Disk, p.Path), u.Disk),
+			"disk %s is disk %d of this cluster, and %s", p.Path, u.Disk, onlyCopy)
 	case len(u.Volumes) == 0:
-		return refusal.New(fmt.Sprintf("no volume uses it: to remove it from the cluster, clade disk remove %d, then repeat this command; to use it, clade disk attach %d %s", u.Disk, u.Disk, p.Path), "disk %s is disk %d of this cluster", p.Path, u.Disk)
+		return refusal.New(fmt.Sprintf("no volume uses it: to remove it from the cluster, clade disk remove %d, "+
+			"then repeat this command; to use it, %s", u.Disk, refusal.Command("disk", "attach", u.Disk, p.Path)),
+			"disk %s is disk %d of this cluster", p.Path, u.Disk)
 	default:
 		p.dies, p.lives = u.Volumes, true
 		p.Holds = fmt.Sprintf("disk %d of this cluster, with data of volumes %s", u.Disk, refusal.Names(u.Volumes))
@@ -339,11 +345,11 @@ func awaitFree(path string) bool {
 // askNode finds out from the node in a directory whether its cluster needs the disk. The cluster's status would not do: it does not say which
 // volumes the cluster may have forgotten. If there is no answer, the operator has to name the disk.
 func (p *Device) askNode(opt WipeOptions) error {
-	why, next := "which does not answer", "start the node: clade serve --dir "+opt.Dir
+	why, next := "which does not answer", "start the node: clade serve --dir "+refusal.Quote(opt.Dir)
 	if opt.Ask != nil {
 		u, err := opt.Ask(UseRequest{Ident: p.Ident, Has: p.Has})
 		if err == nil {
-			return p.Judge(*u, fmt.Sprintf("to use it as it is: clade disk attach %d %s", u.Disk, p.Path))
+			return p.Judge(*u, "to use it as it is: "+refusal.Command("disk", "attach", u.Disk, p.Path))
 		}
 		why, next = fmt.Sprintf("which does not say whether the disk is needed: %v", err), "see what is wrong: clade status"
 	}

@@ -24,8 +24,8 @@ func goFirst(log *slog.Logger) {
 	if err == nil {
 		return
 	}
-	log.Warn("this node cannot raise its priority, so it may lose its lease when the host is busy; "+
-		"grant CAP_SYS_NICE or LimitNICE=-10, or write priority = \""+config.PriorityAsStarted+"\" in config.toml", "err", err)
+	log.Warn("this node cannot raise its priority, so it may lose its lease when the host is busy", "err", err,
+		"hint", "grant CAP_SYS_NICE or LimitNICE=-10, or set priority to "+config.PriorityAsStarted+" in config.toml")
 }
 
 // goFirstAmongAll sets the nice value of every thread. In Linux each thread has its own, and new threads inherit it.

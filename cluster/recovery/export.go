@@ -53,7 +53,8 @@ func NewestState(dir string, disks []string) ([]byte, *Exported, error) {
 		}
 	}
 	if newest == nil {
-		return nil, nil, refusal.New("export it on a node that has disks", "no disk here has the cluster's control state: %v", why)
+		return nil, nil, refusal.New("export it on a node that has disks",
+			"no disk here has a metadata backup: %v", why)
 	}
 	return raw, &Exported{Name: newest.State.Name, Volumes: len(newest.State.Volumes), WallMs: newest.WallMs}, nil
 }

@@ -231,9 +231,10 @@ func (m *remains) readDisk(path string, from diskFrom, until time.Time) (*member
 	}
 	switch {
 	case errors.Is(err, errOverwritten) && from == namedDisk:
-		return nil, refusal.New("restore it: clade disk repair "+path, "disk %s: %v", path, err)
+		return nil, refusal.New("restore it: clade disk repair "+refusal.Quote(path), "disk %s: %v", path, err)
 	case errors.Is(err, errOverwritten):
-		m.Notes = append(m.Notes, fmt.Sprintf("disk %s is left out: %v. To restore it: clade disk repair %s", path, err, path))
+		m.Notes = append(m.Notes, fmt.Sprintf("disk %s is left out: %v. To restore it: %s",
+			path, err, refusal.Command("disk", "repair", path)))
 		return nil, nil
 	case errors.Is(err, device.ErrLocked) && from != seenDisk:
 		return nil, refusal.New(refusal.EndUse(path), "disk %s is %v", path, device.ErrLocked)

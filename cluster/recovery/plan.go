@@ -95,7 +95,7 @@ func planRecovery(machines []*remains) (*Plan, error) {
 	sources, notes := sourcesOf(machines)
 	chosen, err := membership.Choose(sources)
 	if errors.Is(err, membership.ErrNoSource) {
-		what := "no disk or data directory on this machine has the control state of a cluster"
+		what := "no disk or data directory on this machine has cluster metadata"
 		if len(notes) > 0 {
 			what += " (" + strings.Join(notes, "; ") + ")"
 		}
@@ -185,6 +185,8 @@ func perhapsDrill(e *membership.DrillError) error {
 }
 
 func (v *Volume) says() string {
+	const since = " after the newest cluster metadata that was found"
+	const unknownPlace = ", so the location of its data is unknown: it stays offline until newer metadata is found"
 	disks := raid.DiskSet(v.Missing).Text()
 	all := fmt.Sprintf("%d of %d disks were found", len(v.Found), len(v.Found)+len(v.Missing))
 	switch v.Loss {
@@ -193,20 +195,19 @@ func (v *Volume) says() string {
 	case membership.LossNewer:
 		return fmt.Sprintf("%s; newer writes may be on %s alone, and would be lost", all, disks)
 	case membership.LossData:
-		return fmt.Sprintf("%s, too few to read the volume: its data are lost unless more are found (%s)", all, disks)
+		return fmt.Sprintf("%s, too few to read the volume: its data is lost unless more are found (%s)", all, disks)
 	case membership.LossMoved:
-		return "its data have moved to other disks since the newest control state that was found, so it is unknown where they are: it stays unserved until a newer one is found"
+		return "its data was migrated to other disks" + since + unknownPlace
 	case membership.LossPool:
-		return "it got room for snapshots, or as a thin volume, after the newest control state that was found, so it is unknown where its data are: " +
-			"it stays unserved until a newer one is found"
+		return "it allocated space for snapshots or thin provisioning" + since + unknownPlace
 	case membership.LossGrowth:
-		const grown = "the volume was enlarged after the newest control state that was found: what was written to the new part is lost"
+		const grown = "the volume was enlarged" + since + ": what was written to the new part is lost"
 		if len(v.Missing) > 0 {
 			return fmt.Sprintf("%s without %s", grown, disks)
 		}
 		return grown
 	}
-	return "the volume was created after the newest control state that was found, so it is lost: only disks know it"
+	return "the volume was created" + since + ", so it is lost: only disks know it"
 }
 
 // mayRecover returns an error if the cluster is alive.

@@ -83,7 +83,8 @@ func (w *View) disks(out *Status) {
 	used, needed := s.UsedByDisk(), w.neededBy()
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		x := DiskStatus{ID: d.ID, UUID: UUIDText(d.UUID), Node: d.Node, NodeName: nodeName(s, d.Node), Label: d.Label,
+		x := DiskStatus{ID: d.ID, UUID: UUIDText(d.UUID), Node: d.Node, NodeName: nodeName(s, d.Node),
+			Label: membership.LabelText(d.Label),
 			State: w.DiskState(d), CapacityMiB: d.CapacityMiB, KeepsMiB: d.KeepsMiB, UsedMiB: used[d.ID] + d.KeepsMiB, NeededBy: needed[d.ID],
 			BadBlocks: d.Repairs.Blocks, BadPlaces: d.Repairs.Places, Emptying: d.Leaving(s)}
 		x.FreeMiB = x.CapacityMiB - min(x.UsedMiB, x.CapacityMiB)

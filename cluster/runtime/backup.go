@@ -37,7 +37,7 @@ func (r *Runtime) catchUp() (caught bool, err error) {
 	if snap == nil {
 		return false, nil
 	}
-	r.log.Warn("this data directory is older than the control state on its disks (is it from a backup?): the node goes on from the newer state",
+	r.log.Warn("data directory is outdated; continuing from the metadata backup on the disks",
 		"written", time.UnixMilli(newest.WallMs).Format(time.RFC3339))
 	return true, r.raft.Write(raftlog.Batch{Snapshot: snap, HardState: hard})
 }

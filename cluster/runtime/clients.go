@@ -33,7 +33,8 @@ func newClientKeeper(r *Runtime) *clientKeeper {
 func (k *clientKeeper) load() (known front.KnownClients) {
 	err := datadir.ReadJSON(k.path(), &known)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		k.r.log.Warn("this node does not know which idle hosts have volumes open, unless other nodes do: before you delete a volume, see that no host has it mounted", "err", err)
+		k.r.log.Warn("cannot load the list of hosts with open volumes",
+			"hint", "before you delete a volume, check that no host has it mounted", "err", err)
 	}
 	if err != nil || known.Cluster != k.r.id.Cluster && !slices.Contains(datadir.LoadFounded(k.r.opt.Dir).Ancestors, known.Cluster) {
 		return front.KnownClients{}
@@ -81,7 +82,7 @@ func (k *clientKeeper) end() {
 func (k *clientKeeper) write(known front.KnownClients) {
 	err := datadir.WriteJSON(k.path(), known)
 	if err != nil && !k.failed {
-		k.r.log.Warn("it could not be stored which hosts have volumes open; if all nodes restart, they do not know it", "err", err)
+		k.r.log.Warn("cannot save the list of hosts with open volumes", "err", err)
 	}
 	k.failed = err != nil
 }

@@ -106,7 +106,7 @@ func (k *copyKeeper) keep() {
 	}
 	data, err := k.encode(c)
 	if err != nil {
-		k.r.log.Error("the control state cannot be copied to the disks", "err", err)
+		k.r.log.Error("cannot create a metadata backup", "err", err)
 		return
 	}
 	k.policy.Begin(began, behind)
@@ -125,7 +125,7 @@ func (k *copyKeeper) end(e copyEnded) {
 	case tight:
 		e.err = nil
 	case e.err != nil:
-		k.r.log.Warn("the control state could not be copied to a disk; trying again", "disk", e.w.ID, "err", e.err)
+		k.r.log.Warn("cannot write a metadata backup to a disk; retrying", "disk", e.w.ID, "err", e.err)
 	}
 	k.policy.End(clock.BootNs(), e.w, e.index, tight, e.err)
 	k.count()

@@ -3,7 +3,6 @@ package runtime
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	goruntime "runtime"
 	"time"
 
@@ -28,7 +27,8 @@ func (r *Runtime) core() {
 		if began-lookedNs >= jumpLookNs {
 			lookedNs = began
 			if d := watch.Look(); d != 0 {
-				r.log.Warn("the wall clock was set, or the host was paused: asking the other nodes whether time was lost", "by", time.Duration(d))
+				r.log.Warn("wall clock jumped or host was paused; checking the lease with peers",
+					"by", time.Duration(d))
 				r.node.ClockJumped(clock.BootNs())
 			}
 			r.followSlew(clock.SlewPercent())
@@ -53,7 +53,8 @@ func (r *Runtime) followSlew(percent int64) {
 		return
 	}
 	if r.slew == 0 {
-		r.log.Warn("the host's clock is being corrected so fast that leases are shorter until that ends; to limit the rate, in chrony.conf: maxslewrate 5000", "percent", percent)
+		r.log.Warn("clock is slewing fast; leases are shortened",
+			"hint", "set maxslewrate 5000 in chrony.conf", "percent", percent)
 	}
 	r.slew = percent
 	r.node.ClockSlewed(clock.BootNs(), percent)
@@ -119,7 +120,7 @@ func (r *Runtime) feed(item any) {
 	case mesh.Down:
 		r.peers.down(now, x)
 	case mesh.Death:
-		r.log.Info("the process of another node has died, as its guardian proves", "peer", x.Node, "term", x.Term)
+		r.log.Info("peer process died", "peer", x.Node, "term", x.Term)
 		r.node.Peer(now, x.Node, &wire.PeerMessage{Dead: &membership.NodeTerm{Node: x.Node, Term: x.Term}})
 	case mesh.Copied:
 		r.fail(copied(x))
@@ -237,28 +238,12 @@ func (r *Runtime) logEvent(e *cluster.Event) {
 	r.stats.event(e)
 	r.history.add(e)
 	r.history.past.event(e, r.id.Shelf)
-	level, text := slog.LevelInfo, e.Text
-	switch e.Kind {
-	case cluster.EventBooted:
-		text = "this node has a lease term"
+	if e.Kind == cluster.EventBooted {
 		r.undrain()
-	case cluster.EventTermEnded:
-		level, text = slog.LevelWarn, "the other nodes have ended this node's lease term"
-	case cluster.EventRefused, cluster.EventRival:
-		level = slog.LevelError
-	case cluster.EventLeader:
-		if text = "the cluster has a leader"; e.Node == 0 {
-			level, text = slog.LevelWarn, "the cluster has no leader"
-		}
-	case cluster.EventTakeover:
-		text = "taking a volume over"
-	case cluster.EventVolume, cluster.EventDisk:
-		if e.Bad {
-			level = slog.LevelWarn
-		}
-	case cluster.EventRaft, cluster.EventDropped:
-		level = slog.LevelDebug
-	default:
 	}
+	if e.Text != "" {
+		args = append(args, "detail", e.Text)
+	}
+	level, text := eventMessage(e)
 	r.log.Log(context.Background(), level, text, args...)
 }

@@ -100,7 +100,7 @@ func (r *Runtime) handOver(ctx context.Context, draining bool) error {
 	if owned > still {
 		return fmt.Errorf("drain: %d volumes are still served here and no other node can take them", owned)
 	}
-	r.log.Info("all volumes that other nodes can serve are handed over", "standing_still", still)
+	r.log.Info("handoff of all movable volumes complete", "standing_still", still)
 	return nil
 }
 
@@ -147,7 +147,7 @@ func (r *Runtime) undrain() {
 				return
 			}
 			if !failed {
-				r.log.Warn("this node cannot end its own drain yet; it keeps trying", "err", err)
+				r.log.Warn("cannot end the drain of this node; retrying", "err", err)
 			}
 			select {
 			case <-time.After(undrainAgain):

@@ -135,7 +135,8 @@ func (p *peers) up(now int64, c *mesh.Conn) {
 	p.watch(c)
 	t.beatNs, t.gaps = 0, p.beats.WithLabelValues(strconv.FormatUint(uint64(c.ID), 10))
 	if d := c.ClockDiff; tell && (d > time.Second || d < -time.Second) {
-		p.log.Warn("the wall clocks of this node and a peer differ; synchronize both by NTP", "peer", c.ID, "by", d.Round(time.Millisecond))
+		p.log.Warn("wall clocks of this node and a peer differ",
+			"hint", "synchronize both with NTP", "peer", c.ID, "by", d.Round(time.Millisecond))
 	}
 	if tell {
 		p.log.Info("connected to a peer", "peer", c.ID, "addr", c.Remote)

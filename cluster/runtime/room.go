@@ -47,7 +47,7 @@ func (k *roomKeeper) look(r *Runtime) {
 	}
 	if now != k.told && r.inbox.Do(context.Background(), func() { r.node.Machine().ScantRoom = left }) == nil {
 		if k.told == 0 {
-			r.log.Warn("the file system of the data directory has little room left", "dir", r.opt.Dir, "mib", free)
+			r.log.Warn("low free space in the data directory", "dir", r.opt.Dir, "mib", free)
 		}
 		k.told = now
 	}

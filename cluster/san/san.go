@@ -69,7 +69,7 @@ func Open(opt Options) (*SAN, error) {
 				"SAN interface %s: %v: raw Ethernet needs it", spec, err)
 		}
 		if err != nil {
-			s.opt.Log.Error("a SAN interface cannot be opened; the node keeps trying", "path", i, "interface", spec, "err", err)
+			s.opt.Log.Error("cannot open SAN interface; retrying", "path", i, "interface", spec, "err", err)
 		}
 	}
 	return s, s.newPoller()
@@ -192,12 +192,13 @@ func (s *SAN) Change(changes []front.LinkChange) {
 		}
 		if c.All {
 			if err := s.paths[c.Path].receiveAll(); err != nil {
-				s.opt.Log.Error("a SAN interface did not accept all frames", "path", c.Path, "err", err)
+				s.opt.Log.Error("cannot enable promiscuous mode on a SAN interface", "path", c.Path, "err", err)
 			}
 			continue
 		}
 		if err := s.paths[c.Path].change(c.MAC, c.Join); err != nil && !errors.Is(err, link.ErrGone) {
-			s.opt.Log.Error("a SAN interface cannot be set to receive frames to a serving MAC", "path", c.Path, "join", c.Join, "err", err)
+			s.opt.Log.Error("cannot update the MAC filter of a SAN interface",
+				"path", c.Path, "join", c.Join, "err", err)
 		}
 	}
 }
@@ -254,9 +255,9 @@ func (s *SAN) Report(x State) {
 	}
 	p.why, p.known = x.why, true
 	if x.why == "" {
-		s.opt.Log.Info("a SAN path works", "path", x.Path, "interface", p.spec, "mtu", x.MTU)
+		s.opt.Log.Info("SAN path up", "path", x.Path, "interface", p.spec, "mtu", x.MTU)
 	} else {
-		s.opt.Log.Error("a SAN path does not work", "path", x.Path, "interface", p.spec, "err", x.why)
+		s.opt.Log.Error("SAN path down", "path", x.Path, "interface", p.spec, "err", x.why)
 	}
 }
 
@@ -264,7 +265,7 @@ func (s *SAN) Report(x State) {
 func (s *SAN) add(p *path) {
 	p.late = true
 	if err := p.open(p.found); err != nil {
-		s.opt.Log.Error("a SAN interface cannot be set to receive frames to a serving MAC", "path", p.index, "err", err)
+		s.opt.Log.Error("cannot update the MAC filter of a SAN interface", "path", p.index, "err", err)
 	}
 	s.Listen()
 }
@@ -273,7 +274,7 @@ func (s *SAN) add(p *path) {
 func (s *SAN) Listen() {
 	err := s.newPoller()
 	if err != nil && !s.deaf {
-		s.opt.Log.Error("the node cannot wait for frames from a SAN interface yet; it keeps trying", "err", err)
+		s.opt.Log.Error("cannot poll a SAN interface; retrying", "err", err)
 	}
 	s.deaf = err != nil
 }

@@ -39,7 +39,7 @@ func (p *path) filter(coming []front.LinkChange) error {
 func (s *SAN) filter(coming []front.LinkChange) {
 	for _, p := range s.paths {
 		if err := p.filter(coming); err != nil {
-			s.opt.Log.Error("a SAN interface cannot be set to receive requests for other slots; the node keeps trying", "path", p.index, "err", err)
+			s.opt.Log.Error("cannot update the slot filter of a SAN interface; retrying", "path", p.index, "err", err)
 		}
 	}
 }

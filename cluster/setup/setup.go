@@ -205,7 +205,8 @@ func mayPrepare(dir string, locked bool) error {
 	err := datadir.ReadJSON(filepath.Join(dir, datadir.IdentityFile), &id)
 	switch {
 	case err == nil:
-		return refusal.New("run 'clade serve --dir "+dir+"', or choose another directory", "%s already holds node %q of cluster %q", dir, id.Name, id.ClusterName)
+		return refusal.New("run 'clade serve --dir "+refusal.Quote(dir)+"', or choose another directory",
+			"%s already holds node %q of cluster %q", dir, id.Name, id.ClusterName)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	case !locked:
@@ -450,7 +451,8 @@ func (d *door) needed(ctx context.Context, p *format.Device) error {
 		return refusal.New("ask a node of this release, or join without the disk", "disk %s holds %s, and the node at %s is too old to say whether it is needed",
 			p.Path, p.Holds, d.addr)
 	}
-	return p.Judge(*w.Use, fmt.Sprintf("join without it; to use it as it is, start the node, then: clade disk attach %d %s", w.Use.Disk, p.Path))
+	return p.Judge(*w.Use, "join without it; to use it as it is, start the node, then: "+
+		refusal.Command("disk", "attach", w.Use.Disk, p.Path))
 }
 
 // newKeyFileName is the file with the key of a node that is being prepared, by which the cluster recognises a repeated attempt.

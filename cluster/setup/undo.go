@@ -29,9 +29,10 @@ func Unprepared(dir string) error {
 	if err != nil {
 		return err
 	}
-	next := "run 'clade serve --dir " + dir + "', or choose another directory"
+	next := "run 'clade serve --dir " + refusal.Quote(dir) + "', or choose another directory"
 	if id.Node == 1 {
-		next += "; if the cluster was founded by mistake and has no volumes yet: clade init --undo --dir " + dir
+		next += "; if the cluster was created by mistake and has no volumes yet: " +
+			refusal.Command("init", "--undo", "--dir", dir)
 	}
 	return refusal.New(next, "%s already holds node %q of cluster %q", dir, id.Name, id.ClusterName)
 }
@@ -121,10 +122,12 @@ func aloneAndEmpty(dir string, id datadir.Identity) error {
 		volumes = append(volumes, v.Name)
 	}
 	if len(others) > 0 {
-		return refusal.New("to remove only this node: clade node remove "+id.Name, "cluster %s has other nodes: %s", id.ClusterName, strings.Join(others, ", "))
+		return refusal.New("to remove only this node: clade node remove "+refusal.Quote(id.Name),
+			"cluster %s has other nodes: %s", id.ClusterName, strings.Join(others, ", "))
 	}
 	if len(volumes) > 0 {
-		return refusal.New("start the node, then: clade volume delete "+volumes[0], "cluster %s has volumes: %s", id.ClusterName, strings.Join(volumes, ", "))
+		return refusal.New("start the node, then: clade volume delete "+refusal.Quote(volumes[0]),
+			"cluster %s has volumes: %s", id.ClusterName, strings.Join(volumes, ", "))
 	}
 	return nil
 }

@@ -197,7 +197,7 @@ func TestSystemdStopsANodeInOrder(t *testing.T) {
 	if err := syscall.Kill(worker.Pid, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if code := n2.stop(t); code != 0 || !strings.Contains(n2.out.String(), "are handed over") {
+	if code := n2.stop(t); code != 0 || !strings.Contains(n2.out.String(), "handoff of all movable volumes") {
 		t.Errorf("code %d:\n%s", code, n2.out.String())
 	}
 }

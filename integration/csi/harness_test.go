@@ -147,7 +147,7 @@ type site struct {
 
 func newSite(t testing.TB) *site {
 	t.Helper()
-	need.Root(t, "for network namespaces and mounts")
+	need.Namespaces(t)
 	for program, debian := range map[string]string{"nbdfuse": "libnbd-bin", "nsenter": "util-linux", "mkfs.ext4": "e2fsprogs", "mkfs.xfs": "xfsprogs"} {
 		need.Program(t, program, debian)
 	}

@@ -41,6 +41,7 @@ umount ` + dir + `/mnt ` + dir + `/e1
 kill %1
 wait`
 	// Mounts are those of this command alone.
+	need.Namespaces(t)
 	cmd := exec.CommandContext(within(t, ample), "ip", "netns", "exec", l.InitiatorNamespace(), "bash", "-c", script)
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(l.Spec.Binary)+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()

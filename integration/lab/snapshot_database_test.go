@@ -88,6 +88,7 @@ func TestADatabaseIsRestoredFromASnapshot(t *testing.T) {
 	}
 	l := newLab(t, Spec{Nodes: 3, Slots: -1, MTU: 1500, DiskBytes: 4 * gib})
 	// Mounts are those of this command alone.
+	need.Namespaces(t)
 	cmd := exec.CommandContext(within(t, ample), "ip", "netns", "exec", l.InitiatorNamespace(), "bash", "-c", databaseScript)
 	cmd.Dir, cmd.WaitDelay = t.TempDir(), ample/10
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(l.Spec.Binary)+":"+os.Getenv("PATH"), "NIC="+sanNIC(0), "CLADE_DIR="+l.nodeDir(l.Nodes[0].Name))

@@ -25,6 +25,7 @@ import (
 func capture(t *testing.T, netns, file string) (stop func()) {
 	t.Helper()
 	need.Program(t, "tcpdump", "tcpdump")
+	need.Namespaces(t)
 	cmd := exec.Command("ip", "netns", "exec", netns, "tcpdump", "-i", "any", "-s", "0", "-B", "65536", "-U", "-Z", "root", "-w", file)
 	said, err := cmd.StderrPipe()
 	must(t, err)

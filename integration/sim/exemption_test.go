@@ -37,7 +37,7 @@ func historyCase(violation string, play func(s *scriptedHistory, legal bool)) ex
 func stateCase(violation string, play func(b *badState, legal bool)) exemptionCase {
 	return exemptionCase{violation, func(t *testing.T, legal bool) (string, *exemptions) {
 		b := newBadState(t)
-		return b.outcome(func() { play(b, legal) }), b.w.exempt
+		return b.outcome(func() { play(b, legal) }), &b.w.history.exempt
 	}}
 }
 

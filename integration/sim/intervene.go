@@ -12,20 +12,23 @@ import (
 
 // intervene handles two outcomes of a recovery that Clade rightly leaves to an operator. It is
 // called when the cluster has not healed automatically, and reports whether it found either one.
-func (w *world) intervene() bool {
-	s := w.newestState()
-	if !w.shape.recovers || s == nil {
+// The operator gets one such chance in a run.
+func (o *operator) intervene() bool {
+	s := o.w.newestState()
+	if !o.w.shape.recovers || s == nil || o.intervened {
 		return false
 	}
-	replaced, forced := w.replaceWithForgottenDisk(s), w.abandonDamagedDisks(s)
-	return replaced || forced
+	replaced, forced := o.replaceWithForgottenDisk(s), o.abandonDamagedDisks(s)
+	o.intervened = replaced || forced
+	return o.intervened
 }
 
 // replaceWithForgottenDisk runs `clade disk replace` for a disk that the recovery has not found, if
 // a machine has a disk that is newer than the recovered metadata. In seed 9009589, a failed disk is
 // replaced by a spare, formatted and added again just before the disaster. The recovered cluster
 // knows only the disk's previous identity, and never replaces a detached disk automatically.
-func (w *world) replaceWithForgottenDisk(s *membership.State) bool {
+func (o *operator) replaceWithForgottenDisk(s *membership.State) bool {
+	w := o.w
 	i := slices.IndexFunc(s.Disks, func(d membership.Disk) bool { return d.Node == 0 && s.UsedMiB(d.ID) > 0 })
 	if i < 0 {
 		return false
@@ -33,14 +36,15 @@ func (w *world) replaceWithForgottenDisk(s *membership.State) bool {
 	lost := s.Disks[i]
 	for _, h := range w.hosts {
 		for _, d := range h.disks {
-			if !w.exempt.when(forgottenDisk, h.proc != nil && d.cluster != w.cluster && s.DiskUUID(d.uuid) == nil) {
+			forgotten := h.proc != nil && d.cluster != w.cluster && s.DiskUUID(d.uuid) == nil
+			if !w.history.exempt.when(forgottenDisk, forgotten) {
 				continue
 			}
 			d.id, d.gen, d.cluster = 0, 0, w.cluster
 			d.replace(blank(d))
 			w.checks.tookOver(s, d, lost.ID)
 			add := w.diskAdd(d)
-			w.operator.want(&task{
+			o.want(&task{
 				what: fmt.Sprintf("disk %d replaces the missing disk %d", d.number, lost.ID),
 				done: func(s *membership.State) bool { return s.DiskUUID(d.uuid) != nil },
 				next: func(*membership.State) wire.AdminRequest {
@@ -58,7 +62,8 @@ func (w *world) replaceWithForgottenDisk(s *membership.State) bool {
 // abandonDamagedDisks forces the volumes that wait for a disk which was damaged between the
 // recovery and their first activation. In seed 9005493, that disk is half of a mirror: it may have
 // taken writes alone, and the record of that would be lost with the metadata and its journal.
-func (w *world) abandonDamagedDisks(s *membership.State) (found bool) {
+func (o *operator) abandonDamagedDisks(s *membership.State) (found bool) {
+	w := o.w
 	for _, v := range s.Volumes {
 		var damaged raid.DiskSet
 		for _, id := range v.Data.Disks() {
@@ -68,11 +73,11 @@ func (w *world) abandonDamagedDisks(s *membership.State) (found bool) {
 				damaged = damaged.With(id)
 			}
 		}
-		if !w.exempt.when(damagedBeforeActive, v.Data.Unsure && len(damaged) > 0 && v.Data.MayGoOn(damaged)) {
+		if !w.history.exempt.when(damagedBeforeActive, v.Data.Unsure && len(damaged) > 0 && v.Data.MayGoOn(damaged)) {
 			continue
 		}
 		found = true
-		w.operator.want(&task{
+		o.want(&task{
 			what: fmt.Sprintf("slot %d continues without disks %v", v.Slot, damaged),
 			done: func(s *membership.State) bool { return s.Volume(v.ID()) == nil || !s.Volume(v.ID()).Data.Unsure },
 			next: func(s *membership.State) wire.AdminRequest {

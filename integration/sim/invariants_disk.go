@@ -75,7 +75,7 @@ func (c *invariants) opened(d *driver) {
 		}
 		s.view.Fence, s.view.Start, s.verified = s.fenceSaid, s.startSaid, 0
 		if c.w.operator.doomed[k.vol] { // deleted; a node that has yet to hear of that may make it anew, empty, until it does
-			c.w.exempt[deletedVolume]++
+			c.w.history.exempt[deletedVolume]++
 			s.view.Fence, s.view.Start = 0, 0
 		}
 	}
@@ -103,7 +103,7 @@ func (c *invariants) unheard(d *driver) {
 	}
 	for k, s := range c.shadows {
 		if k.disk == d.hd.number && !slices.ContainsFunc(c.views, func(v store.VolumeView) bool { return v.Vol == k.vol }) {
-			c.w.exempt[rottenJournal]++
+			c.w.history.exempt[rottenJournal]++
 			s.forget()
 			s.rolled = true
 		}
@@ -127,11 +127,11 @@ func (c *invariants) afterDisk(d *driver) {
 }
 
 func (c *invariants) look(d *driver, s *shadow, v store.VolumeView) {
-	if c.w.exempt.when(remadeVolume, s.comes && v.Start == 0) { // what it had of the volume is gone
+	if c.w.history.exempt.when(remadeVolume, s.comes && v.Start == 0) { // what it had of the volume is gone
 		*s = shadow{disk: s.disk, vol: s.vol, fenceSaid: s.fenceSaid}
 	}
 	if s.left && v.Fence == 0 && v.Damaged { // its node has started anew with an older state, by which the disk lacks its shards
-		c.w.exempt[leftVolume]++
+		c.w.history.exempt[leftVolume]++
 		s.forget()
 	}
 	if s.seen && v.Start > s.view.Start { // it is the volume's again
@@ -186,10 +186,10 @@ func (c *invariants) look(d *driver, s *shadow, v store.VolumeView) {
 // applied checks I3: nothing beyond the end of its epoch is ever applied, whether the end is already known or not.
 func (c *invariants) applied(s *shadow, n raid.Seq, e raid.Epoch) {
 	k := ownerKey{s.vol, e}
-	if c.w.exempt.when(abandonedDisk, s.rolled && e < c.forcedIn[s.vol]) {
+	if c.w.history.exempt.when(abandonedDisk, s.rolled && e < c.forcedIn[s.vol]) {
 		return // a disk that was given up, and is back
 	}
-	if end, closed := c.ended[k]; c.w.exempt.when(voidEpoch, closed && end == 0 && c.begun != nil) {
+	if end, closed := c.ended[k]; c.w.history.exempt.when(voidEpoch, closed && end == 0 && c.begun != nil) {
 		return // a disk that has gone on alone, and has yet to hear that this counts for nothing
 	}
 	c.appliedTo[k] = max(c.appliedTo[k], n)

@@ -118,7 +118,7 @@ func (c *invariants) tookOver(s *membership.State, d *hostDisk, as raid.DiskID) 
 // holds checks that an open disk has a committed batch: in its log, in place, or by a Fill.
 func (c *invariants) holds(d raid.DiskID, v *membership.Volume, n raid.Seq, which string) {
 	if list, m := c.committed[v.ID()], v.Data.Member(d); m != nil && m.Came > 0 && int(n) <= len(list) && list[n-1].epoch < m.Came {
-		c.w.exempt[laterMember]++
+		c.w.history.exempt[laterMember]++
 		return // another round of moves had named the disk in it (T9)
 	}
 	dr := c.w.driverOf(d)
@@ -126,7 +126,8 @@ func (c *invariants) holds(d raid.DiskID, v *membership.Volume, n raid.Seq, whic
 	if dr == nil || s == nil || !s.seen {
 		return // the disk is not open
 	}
-	if c.w.exempt.when(untrustedDisk, s.rolled || s.view.Damaged || c.w.atlas.victim(dr.p.index) && c.w.shape.damage) {
+	untrusted := s.rolled || s.view.Damaged || c.w.atlas.victim(dr.p.index) && c.w.shape.damage
+	if c.w.history.exempt.when(untrustedDisk, untrusted) {
 		return
 	}
 	if n <= s.view.Base || n <= s.unknown {

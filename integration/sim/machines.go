@@ -76,7 +76,7 @@ func (w *world) tooFewMachines(s *membership.State) bool {
 			left[w.shape.machineOf(h.index)] = true
 		}
 	}
-	return w.exempt.when(twoMachines, len(left) < 3)
+	return w.history.exempt.when(twoMachines, len(left) < 3)
 }
 
 // outlivesMachines cuts the power of one machine after the other, when all is well. The volumes

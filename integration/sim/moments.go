@@ -241,7 +241,7 @@ func (f *foundMap) checkBitmaps(leaks bool) {
 			}
 			bit := b - from
 			used := f.image[bitmap+bit>>15][bit&(1<<15-1)/8]>>(bit%8)&1 != 0 != (b < p.Home)
-			if used != f.named[b] && !f.w.exempt.when(leakedBlock, used && leaks) {
+			if used != f.named[b] && !f.w.history.exempt.when(leakedBlock, used && leaks) {
 				f.w.fail("slot %d: block %d is in use: %t, and some tree has it: %t", f.mv.Slot, b, used, f.named[b])
 			}
 		}

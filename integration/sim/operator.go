@@ -22,6 +22,8 @@ type operator struct {
 	clearing [256]bool              // slots whose mask is being emptied
 	doomed   map[raid.VolumeID]bool // volumes that were to be deleted
 	keepers  []*keeper
+
+	intervened bool
 }
 
 // task is one thing that shall come about.

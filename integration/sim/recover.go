@@ -115,12 +115,12 @@ func (r *recovery) disaster() {
 // lossIsUnavoidable reports whether a recovery may need --accept-loss although all machines take
 // part: nobody knows what only a damaged or replaced disk held.
 func (r *recovery) lossIsUnavoidable() bool {
-	return r.w.exempt.when(unavoidableLoss, r.w.shape.damage || r.w.count.counts["spare disk used"] > 0)
+	return r.w.history.exempt.when(unavoidableLoss, r.w.shape.damage || r.w.count.counts["spare disk used"] > 0)
 }
 
 // recoveredBefore reports whether an earlier recovery can look like a drill, because one of the
 // previous nodes ran after it. The operator knows that it was none.
-func (r *recovery) recoveredBefore() bool { return r.w.exempt.when(notADrill, r.founded > 0) }
+func (r *recovery) recoveredBefore() bool { return r.w.history.exempt.when(notADrill, r.founded > 0) }
 
 // halt ends a host that stays off until somebody starts it.
 func (h *host) halt(power bool) {

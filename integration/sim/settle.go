@@ -50,7 +50,7 @@ func (s *session) overtaken(state *membership.State) bool {
 	v := state.Slot(s.vol.slot)
 	waits := len(s.out) == 1 && s.out[0].Kind == initiator.OpReserve && v != nil && len(v.Control.Reserved) > 0 &&
 		slices.ContainsFunc(state.Dedupe, func(d membership.Dedupe) bool { return d.Vol == v.ID() && d.Src == s.c.mac && d.Tag == s.reserveTag })
-	return s.c.w.exempt.when(overtakenRelease, waits)
+	return s.c.w.history.exempt.when(overtakenRelease, waits)
 }
 
 // unwell returns what is not as it must be ten seconds after the last fault, or "". Initiators with the timers of Linux and

@@ -46,7 +46,7 @@ func (w *world) settle() {
 // checkRegions checks that a disk holds the regions that are placed on it. Orphaned data from
 // before a recovery may stay until an operator discards it.
 func (w *world) checkRegions(d *hostDisk, held, placed, orphaned uint64) {
-	if held != placed && !w.exempt.when(orphanedRegions, held > placed && held <= placed+orphaned) {
+	if held != placed && !w.history.exempt.when(orphanedRegions, held > placed && held <= placed+orphaned) {
 		w.fail("disk %d holds %d regions, %d are placed there", d.number, held, placed)
 	}
 }

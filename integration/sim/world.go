@@ -18,7 +18,6 @@ type world struct {
 	rnd      random // for everything that has no source of its own
 	tl       *timeline
 	count    faultCount
-	exempt   *exemptions
 	stats    stats
 	hosts    []*host
 	clients  []*client
@@ -36,8 +35,6 @@ type world struct {
 	script   func(*world)              // instead of random faults
 	cluster  membership.UUID           // as it was founded last
 	recovery *recovery
-
-	intervened bool // the operator has had the one chance to help: see intervene
 
 	failure  string
 	failedNs int64
@@ -93,7 +90,7 @@ func run(seed uint64, o options) *result {
 		checked = w.history.judge()
 	}()
 	r := &result{seed: seed, shape: w.shape.String(), failure: w.failure, failedNs: w.failedNs, hash: w.tl.hash, effects: w.tl.n,
-		virtualNs: w.sched.nowNs, stats: w.stats, faults: w.count, checked: checked, exempt: w.exempt}
+		virtualNs: w.sched.nowNs, stats: w.stats, faults: w.count, checked: checked, exempt: &w.history.exempt}
 	if w.shape.recovers {
 		r.flags = " -recover"
 	}
@@ -135,7 +132,6 @@ func newWorld(seed uint64, o options) *world {
 	w.tl = newTimeline(20000, w.shape.nodes)
 	w.tl.echo, w.script = o.echo, o.script
 	w.history = newHistory(len(w.shape.volumes), w.fail)
-	w.exempt = &w.history.exempt
 	w.checks = newInvariants(w)
 	for p := range w.shape.paths {
 		w.switches = append(w.switches, &etherSwitch{sched: &w.sched, rnd: newRandom(seed, fmt.Sprint("ether", p)), faults: w.shape.ether, count: &w.count})
@@ -253,8 +249,7 @@ func (w *world) demand(until int64, patient bool) {
 	from := w.sched.nowNs
 	if !w.runUntil(until, func() bool { return w.stats.steps%16 == 0 && w.unwell(patient) == "" }) {
 		if why := w.unwell(patient); why != "" {
-			if !w.intervened && w.intervene() {
-				w.intervened = true
+			if w.operator.intervene() {
 				w.demand(w.sched.nowNs+until-from, patient)
 				return
 			}

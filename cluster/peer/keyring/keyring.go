@@ -138,7 +138,7 @@ func (k *Keyring) Save(log *slog.Logger) {
 		}
 	}
 	if err != nil && !k.failed {
-		log.Error("the keys cannot be written to this node's data directory; the node keeps trying", "err", err)
+		log.Error("cannot save keys in the data directory; retrying", "err", err)
 	}
 	k.failed = err != nil
 }

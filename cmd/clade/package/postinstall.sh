@@ -11,7 +11,7 @@ getent passwd clade >/dev/null ||
 if [ ! -e /var/lib/clade/node.json ]; then
 	chown clade:clade /var/lib/clade
 	chmod 0750 /var/lib/clade
-	echo "clade: type 'clade init' to found a cluster, or the line that a node of yours has printed: clade join ..."
+	echo "clade: run 'clade init' to create a cluster, or the command that one of your nodes has printed: clade join ..."
 fi
 
 # The manual of the first release installs a program and a unit that come before the package's.

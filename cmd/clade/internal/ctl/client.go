@@ -258,7 +258,7 @@ func FindVolume(s *runtime.Status, arg string) (*report.VolumeStatus, error) {
 func findDisk(s *runtime.Status, arg string) (*report.DiskStatus, error) {
 	for _, called := range []func(*report.DiskStatus) bool{
 		func(d *report.DiskStatus) bool { return fmt.Sprint(d.ID) == arg || d.UUID == arg },
-		func(d *report.DiskStatus) bool { return d.Node == s.Self && d.Label == membership.DiskLabel(arg) },
+		func(d *report.DiskStatus) bool { return d.Node == s.Self && d.Label == membership.PathText(arg) },
 	} {
 		for i := range s.Disks {
 			if d := &s.Disks[i]; called(d) {

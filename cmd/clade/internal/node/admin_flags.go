@@ -12,9 +12,9 @@ type adminFlags struct {
 }
 
 func (f *adminFlags) each(do func(name string, value *string, in *string, what string), c *config.Admin) {
-	do("admin-https", &f.https, &c.HTTPS, "page, commands and metrics for other machines, with tokens, as in 10.0.0.1:7772")
-	do("admin-metrics", &f.metrics, &c.Metrics, "metrics and nothing else, for Prometheus, as in 10.0.0.1:7773")
-	do("admin-page", &f.page, &c.Page, "address of the page for browsers on this machine, or none")
+	do("admin-https", &f.https, &c.HTTPS, "address for web UI, API and metrics, with tokens, as in 10.0.0.1:7772")
+	do("admin-metrics", &f.metrics, &c.Metrics, "address that serves only Prometheus metrics, as in 10.0.0.1:7773")
+	do("admin-page", &f.page, &c.Page, "address of the web UI for browsers on this machine, or none")
 	do("admin-tcp", &f.tcp, &c.TCP, "metrics and the admin API, unauthenticated: use --admin-https instead")
 }
 
@@ -22,7 +22,7 @@ func (f *adminFlags) each(do func(name string, value *string, in *string, what s
 func (f *adminFlags) add(fl *pflag.FlagSet, instead bool) {
 	f.each(func(name string, value, _ *string, what string) {
 		if instead {
-			what = "instead of " + name[:5] + "." + name[6:] + " in config.toml"
+			what = "override " + name[:5] + "." + name[6:] + " in config.toml"
 		}
 		fl.StringVar(value, name, "", what)
 	}, &config.Admin{})

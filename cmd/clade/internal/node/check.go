@@ -48,7 +48,7 @@ func checkDisk(cmd *cobra.Command, t *ctl.Target, path string) error {
 		err = cerr
 	}
 	if headless {
-		return cli.Fail(cli.Refused, "To restore the beginning: clade disk repair "+path,
+		return cli.Fail(cli.Refused, "To restore the beginning: clade disk repair "+cli.Quote(path),
 			"%s is a disk of Clade whose beginning was overwritten; its data are intact", path)
 	}
 	if errors.Is(err, store.ErrNotFormatted) {

@@ -18,6 +18,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/config"
+	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
@@ -79,7 +80,7 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 		}
 	}
 	if member == "" {
-		fmt.Fprintf(&out, "\nThis machine founds a cluster:\n\n")
+		fmt.Fprintf(&out, "\nThis machine creates a cluster:\n\n")
 		line("cluster", "--cluster", "%s", cluster)
 		if !cmd.Flags().Changed("shelf") {
 			*shelf = machine.FreeShelf(have.nics)
@@ -189,6 +190,7 @@ func (f *nodeFlags) undo(cmd *cobra.Command, yes bool) error {
 	}
 	t := ctl.Target{JSON: f.json}
 	return t.Print(cmd, out, func(w io.Writer) {
-		fmt.Fprintf(w, "cluster %s is deleted; to use %s again: clade init --dir %s\n", out.Cluster, dir, dir)
+		fmt.Fprintf(w, "cluster %s is deleted; to use %s again: %s\n",
+			out.Cluster, dir, refusal.Command("init", "--dir", dir))
 	})
 }

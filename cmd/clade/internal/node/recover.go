@@ -17,6 +17,7 @@ import (
 
 	"clade/cluster/config"
 	"clade/cluster/recovery"
+	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
@@ -36,18 +37,18 @@ func NewRecoverCommand() *cobra.Command {
 	var f recoverFlags
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Recover a cluster that has lost a majority of its data directories for good",
-		Long: `Recover a cluster that has lost a majority of its data directories for good.
+		Short: "Recover a cluster after the permanent loss of most data directories",
+		Long: `Recover a cluster after the permanent loss of most data directories.
 
-Every disk has a copy of the cluster's control state. So one data directory that is
-left, or the disks alone, are enough, on the old machines or on new ones. Volumes keep
+Every disk holds a backup of the cluster metadata. So one remaining data directory, or
+the disks alone, are enough, on the old machines or on new ones. Volumes keep
 their addresses, data, serial numbers, MACs and reservations: initiators see a long
 stall.
 
-Stop clade on all old nodes first. Type 'clade recover' on one machine, and 'clade
+Stop clade on all old nodes first. Run 'clade recover' on one machine, and 'clade
 recover --with HOST:PORT' on each other machine that has disks of the cluster. The
 first one shows what would be lost, and asks before it changes anything.`,
-		Example: `  clade recover --plan
+		Example: `  clade recover --dry-run
   clade recover
   clade recover --with 10.0.0.3:7770 --token TOKEN --disk /dev/sdb`,
 		Args: cli.Args(cobra.NoArgs),
@@ -55,7 +56,7 @@ first one shows what would be lost, and asks before it changes anything.`,
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&f.dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory, old or new (also CLADE_DIR)")
-	fl.BoolVar(&f.plan, "plan", false, "show what was found on this machine, and change nothing")
+	cli.DryRunFlag(cmd, &f.plan, "show what was found on this machine, and change nothing")
 	fl.BoolVar(&f.json, "json", false, "print the result as JSON")
 	fl.StringVar(&f.confirm, "confirm", "", "name of the cluster, instead of typing it when asked")
 	fl.StringVar(&f.token, "token", "", "secret that is the same on all machines (default: the first machine prints one)")
@@ -64,11 +65,12 @@ first one shows what would be lost, and asks before it changes anything.`,
 		"disk of the cluster, besides those that the data directory names (default: if it names none, all that are found)")
 	fl.StringSliceVar(&f.accept, "accept-loss", nil, "volumes that may lose data, by address or name")
 	fl.StringVar(&f.state, "state", "", "also use a file of clade state export, - for standard input")
-	fl.DurationVar(&f.wait, "wait", 10*time.Minute, "how long to wait for machines whose disks are missing")
-	fl.StringVar(&f.node, "node", "", "name of this node (default: its former name)")
-	fl.StringVar(&f.advertise, "advertise", "", "cluster address that other nodes connect to, host:port (default: its former address)")
+	cli.TimeoutFlag(cmd, &f.wait, 10*time.Minute, "how long to wait for machines whose disks are missing")
+	fl.StringVar(&f.node, "node", "", "name of this node (default: its previous name)")
+	fl.StringVar(&f.advertise, "advertise", "",
+		"cluster address that other nodes connect to, host:port (default: its previous address)")
 	fl.StringVar(&f.listen, "listen", "", "cluster address to listen on (default: --advertise)")
-	fl.StringSliceVar(&f.san, "san", nil, "SAN interface (default: its former interfaces)")
+	fl.StringSliceVar(&f.san, "san", nil, "SAN interface (default: its previous interfaces)")
 	fl.BoolVar(&f.witness, "witness", false, "a node that only votes, without disks and volumes")
 	return cmd
 }
@@ -108,7 +110,7 @@ func (f *recoverFlags) run(cmd *cobra.Command) error {
 			return cli.WrongUsage(cmd, "--with needs the --token that clade recover has printed at %s", f.with)
 		}
 		if f.plan {
-			return cli.WrongUsage(cmd, "--plan is for this machine alone: leave out --with")
+			return cli.WrongUsage(cmd, "--dry-run is for this machine alone: leave out --with")
 		}
 	}
 	opt, err := f.options()
@@ -146,6 +148,11 @@ func (f *recoverFlags) run(cmd *cobra.Command) error {
 	return f.finish(ctx, cmd, r, opt.Dir, say)
 }
 
+// offerCommand returns the command with which another machine takes part in the recovery.
+func (f *recoverFlags) offerCommand(r *recovery.Recovery) string {
+	return refusal.Command("recover", "--with", r.Addr(), "--token", f.token)
+}
+
 // show prints a plan. What would be lost has exit code 4.
 func (f *recoverFlags) show(cmd *cobra.Command, p *recovery.Plan) error {
 	t := ctl.Target{JSON: f.json}
@@ -162,7 +169,8 @@ func (f *recoverFlags) accepts(p *recovery.Plan) error {
 		return cli.Fail(cli.Refused, "", "--accept-loss: the cluster has no volume %s", strings.Join(unknown, ", "))
 	}
 	if len(lost) > 0 {
-		return cli.Fail(cli.Refused, "Type clade recover --with on the machines that have the missing disks.\nIf the disks are lost for good: --accept-loss "+strings.Join(lost, ","),
+		return cli.Fail(cli.Refused, "Run clade recover --with on the machines that have the missing disks.\n"+
+			"If the disks are permanently lost: --accept-loss "+cli.Quote(strings.Join(lost, ",")),
 			"data of %s would be lost", strings.Join(lost, ", "))
 	}
 	return nil
@@ -176,7 +184,7 @@ func printPlan(w io.Writer, p *recovery.Plan) {
 	if at := p.Newest.Written(); at != "" {
 		newest += ", written " + at
 	}
-	line("Cluster %s, shelf %d. Newest control state: %s (%s).", p.Name, p.Shelf, newest, p.Newest.Why)
+	line("Cluster %s, shelf %d. Newest cluster metadata: %s (%s).", p.Name, p.Shelf, newest, p.Newest.Why)
 	for _, m := range p.Machines {
 		line("%s: %s%s.", m.Name, cli.Plural(len(m.Disks), "disk"), map[bool]string{true: " and a data directory"}[m.Log])
 	}
@@ -213,7 +221,8 @@ func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recover
 		return ctl.LocalError(err)
 	}
 	if len(r.Plan.Missing) > 0 {
-		say(fmt.Sprintf("Type this on the machines that have the disks of %s: clade recover --with %s --token %s", missingNodes(r.Plan), r.Addr(), f.token))
+		say(fmt.Sprintf("Run this on the machines that have the disks of %s: %s",
+			missingNodes(r.Plan), f.offerCommand(r)))
 	}
 	for since := time.Now(); len(r.Plan.Missing) > 0; {
 		came, err := r.Await(ctx, recoverQuiet)
@@ -268,11 +277,13 @@ func (f *recoverFlags) finish(ctx context.Context, cmd *cobra.Command, r *recove
 			break
 		}
 		if !slices.Equal(left, last) {
-			say(fmt.Sprintf("The cluster is recovered. Type this on %s: clade recover --with %s --token %s", strings.Join(left, ", "), r.Addr(), f.token))
+			say(fmt.Sprintf("The cluster is recovered. Run this on %s: %s",
+				strings.Join(left, ", "), f.offerCommand(r)))
 			last = left
 		}
 		if _, err := r.Await(ctx, time.Minute); err != nil {
-			return cli.Fail(cli.Failed, "Type the same command again: it continues.", "these machines do not know the recovered cluster yet: %s",
+			return cli.Fail(cli.Failed, "Run the same command again to resume.",
+				"these machines do not know the recovered cluster yet: %s",
 				strings.Join(left, ", "))
 		}
 	}

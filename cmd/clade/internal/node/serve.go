@@ -44,12 +44,14 @@ after the next boot: systemctl enable --now clade.
 A node has two processes: a worker, and a guardian that watches it. When the worker
 dies, the guardian proves its death to the other nodes, so that they take over its
 volumes within tens of milliseconds. Then it exits with code 10, so that systemd
-restarts the node, or restarts the worker itself (--restart). Exit code 4 means that
-starting again will not help: the node is running already, its port is in use, or its
-release is too old for the cluster.
+restarts the node, or restarts the worker itself (--restart).
+
+systemd does not restart the node after exit code 2 or 4. Code 2 means that config.toml
+is invalid: see 'clade config check'. Code 4 means that the node is already running,
+its port is in use, or its release is too old for the cluster.
 
 On SIGTERM or SIGINT the node hands its volumes over to other nodes, which may take up
-to timing.drain (10 s), and then stops. A second signal stops it at once. It ignores
+to timing.drain (10 s), and then stops. A second signal stops it immediately. It ignores
 SIGHUP, so it outlives the terminal from which it was started.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -62,11 +64,11 @@ SIGHUP, so it outlives the terminal from which it was started.`,
 	fl := cmd.Flags()
 	fl.StringVar(&f.dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory (also CLADE_DIR)")
 	fl.BoolVar(&f.restart, "restart", false, "start the worker again when it dies")
-	fl.StringVar(&f.listen, "listen", "", "instead of listen in config.toml")
-	fl.StringVar(&f.advertise, "advertise", "", "instead of advertise in config.toml")
-	fl.StringSliceVar(&f.san, "san", nil, "instead of san in config.toml")
-	fl.StringVar(&f.logLevel, "log-level", "", "instead of log.level in config.toml: debug, info, warn or error")
-	fl.StringVar(&f.logFormat, "log-format", "", "instead of log.format in config.toml: text or json")
+	fl.StringVar(&f.listen, "listen", "", "override listen in config.toml")
+	fl.StringVar(&f.advertise, "advertise", "", "override advertise in config.toml")
+	fl.StringSliceVar(&f.san, "san", nil, "override san in config.toml")
+	fl.StringVar(&f.logLevel, "log-level", "", "override log.level in config.toml: debug, info, warn or error")
+	fl.StringVar(&f.logFormat, "log-format", "", "override log.format in config.toml: text or json")
 	f.admin.add(fl, true)
 	fl.BoolVar(&f.worker, "worker", false, "be the worker, without a guardian")
 	fl.BoolVar(&f.volatileCache, "volatile-cache", false, "lose unsynced writes when killed, as in a power cut")
@@ -175,7 +177,8 @@ func (f *serveFlags) alone(ctx context.Context) error {
 	defer cancel()
 	t := ctl.Target{Dir: f.dir}
 	if s, err := t.Status(ctx); err == nil {
-		return cli.Fail(cli.Refused, "See how it is: clade status --dir "+f.dir, "the node in %s is running already, as process %d", f.dir, s.Pid)
+		return cli.Fail(cli.Refused, "See its status: clade status --dir "+cli.Quote(f.dir),
+			"the node in %s is running already, as process %d", f.dir, s.Pid)
 	}
 	return nil
 }
@@ -216,7 +219,7 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(signals)
 	for _, note := range c.Notes {
-		log.Warn("config.toml", "note", note)
+		log.Warn("ambiguous value in config.toml", "note", note)
 	}
 	guardian.StandShortMemory(log)
 	h := prepareHeap(int64(c.Cache.Total), log)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
@@ -29,9 +30,9 @@ func (f *nodeFlags) startService(cmd *cobra.Command) error {
 			"the service runs, but the node or a disk of it does not take part in the cluster yet: %w", err)
 	}
 	out := cmd.OutOrStdout()
-	fmt.Fprintf(out, "it runs, and starts with the machine: %s\n", machine.ServiceUnit)
+	fmt.Fprintf(out, "the node is running and starts at boot: %s\n", machine.ServiceUnit)
 	if f.token != "" {
-		fmt.Fprintf(out, "\nNow, on each of the other machines:\n\n  clade join %s\n", f.token)
+		fmt.Fprintf(out, "\nNow, on each of the other machines:\n\n  %s\n", refusal.Command("join", f.token))
 	} else if len(s.Volumes) == 0 {
 		fmt.Fprintf(out, "\nWhen all machines have joined:\n\n  clade volume create --size 100GiB\n")
 	}

@@ -17,6 +17,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/config"
+	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
@@ -106,19 +107,19 @@ func NewInitCommand() *cobra.Command {
 	var undo, yes bool
 	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Found a cluster, with this node as its first member",
-		Long: `Found a cluster, with this node as its first member.
+		Short: "Create a cluster on this node",
+		Long: `Create a cluster with this node as its first member.
 
-At a terminal, without --advertise, it finds the SAN interface, the cluster address
-and empty disks, shows them, and asks before it changes anything. In scripts, flags
-that are left out have their defaults.
+In a terminal and without --advertise, the command detects the SAN interface, the
+cluster address and empty disks, and asks for confirmation. In scripts, omitted flags
+take their defaults.
 
-It prepares the data directory, from which 'clade serve --dir DIR' runs the node. It
-also fixes the largest request of all volumes for good: --sectors 16 (8 KiB) needs an
-MTU of at least 8228 on the SAN interfaces of all nodes, --sectors 2 works with 1500.
+init prepares the data directory, from which 'clade serve --dir DIR' runs the node.
+The maximum request size cannot be changed later. --sectors 16 (8 KiB) needs an MTU of
+at least 8228 on the SAN interfaces of all nodes; --sectors 2 works with an MTU of 1500.
 
-With --serve it also runs the node. A container can run this command at every start:
-once the directory is prepared, it only serves.`,
+With --serve, init also runs the node. A container can use this command at every
+start: if the directory is already prepared, the command only runs the node.`,
 		Example: `  clade init
   clade init --dir /var/lib/clade --cluster lab --shelf 7 --node n1 \
         --advertise 10.0.0.1:7770 --san eth1 --disk /dev/sdb`,
@@ -143,7 +144,8 @@ once the directory is prepared, it only serves.`,
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
 				}
-				return f.print(cmd, out, fmt.Sprintf("cluster %s is founded: shelf %d, requests of up to %d sectors", name, shelf, out.Identity.SectorCount))
+				return f.print(cmd, out, fmt.Sprintf("cluster %s is founded: shelf %d, requests of up to %d sectors",
+					name, shelf, out.Identity.SectorCount))
 			})
 		},
 	}
@@ -161,21 +163,20 @@ func NewJoinCommand() *cobra.Command {
 	var f nodeFlags
 	cmd := &cobra.Command{
 		Use:   "join TOKEN",
-		Short: "Make this node a member of a cluster, with a token from 'clade node invite'",
-		Long: `Make this node a member of a cluster, with a token that 'clade init' or
-'clade node invite' has printed there. Until the cluster has its first volume, the
-cluster address of any member is enough. With - it reads the token from standard
-input, so that 'ps' never shows it.
+		Short: "Join this node to a cluster, with a token from 'clade node invite'",
+		Long: `Join this node to a cluster, with a token from 'clade init' or 'clade node invite'.
+Until the cluster has its first volume, the cluster address of any member is enough.
+If TOKEN is -, the token is read from standard input, so that 'ps' never shows it.
 
-At a terminal, without --advertise, it finds the SAN interface, the cluster address
-and empty disks, shows them, and asks before it changes anything.
+In a terminal and without --advertise, the command detects the SAN interface, the
+cluster address and empty disks, and asks for confirmation.
 
-It prepares the data directory, from which 'clade serve --dir DIR' runs the node. It
-can be repeated after a failure.
+join prepares the data directory, from which 'clade serve --dir DIR' runs the node.
+It is safe to run the command again after a failure.
 
-With --serve it also runs the node, and waits for a member that does not answer yet.
-A container can run this command at every start: once the directory is prepared, it
-only serves.`,
+With --serve, join waits until the member answers, and then runs the node. A container
+can use this command at every start: if the directory is already prepared, the command
+only runs the node.`,
 		Example: `  clade join 10.0.0.1:7770/VnJ2wQ...
   clade join - < token-file
   clade join 10.0.0.1:7770/VnJ2wQ... --dir /var/lib/clade --node n2 \
@@ -291,7 +292,7 @@ func (f *nodeFlags) print(cmd *cobra.Command, p *setup.Prepared, done string) er
 			fmt.Fprintf(w, "next: %s\n", machine.StartCommand(cmd.Context(), f.dir))
 		}
 		if p.Token != "" {
-			fmt.Fprintf(w, "then, on the next machine: clade join %s\n", p.Token)
+			fmt.Fprintf(w, "then, on the next machine: %s\n", refusal.Command("join", p.Token))
 		}
 	})
 }

@@ -14,19 +14,19 @@ import (
 
 // NewStateCommand returns 'clade state'.
 func NewStateCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "state", Short: "Export the cluster's control state, which clade recover needs",
+	cmd := &cobra.Command{Use: "state", Short: "Back up the cluster metadata for clade recover",
 		Args: cli.Args(cobra.NoArgs), RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	var dir string
 	var disks []string
 	var json bool
 	export := &cobra.Command{
 		Use:   "export FILE",
-		Short: "Write the control state to a file, to keep it elsewhere",
-		Long: `Write the control state to a file, to keep it elsewhere.
+		Short: "Write a backup of the cluster metadata to a file",
+		Long: `Write a backup of the cluster metadata to a file. If FILE is -, write to standard output.
 
-The file is needed only if all disks and data directories are lost: each disk has a
-copy that is at most a second old. It contains no data of volumes. The node may run.
-The file - is standard output.`,
+The backup contains no volume data. Every disk already holds a metadata backup that is
+at most a second old, so 'clade recover' needs the file only if all of those and all
+data directories are lost. The node may be running.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t := ctl.Target{JSON: json}
@@ -41,7 +41,8 @@ The file - is standard output.`,
 				if err != nil {
 					return ctl.LocalError(cli.NoReader(err))
 				}
-				fmt.Fprintf(cmd.ErrOrStderr(), "the control state of cluster %s, with %s\n", out.Name, cli.Plural(out.Volumes, "volume"))
+				fmt.Fprintf(cmd.ErrOrStderr(), "metadata backup of cluster %s, with %s\n",
+					out.Name, cli.Plural(out.Volumes, "volume"))
 				return nil
 			}
 			file, err := filepath.Abs(args[0])
@@ -53,7 +54,8 @@ The file - is standard output.`,
 				return ctl.LocalError(err)
 			}
 			return t.Print(cmd, out, func(w io.Writer) {
-				fmt.Fprintf(w, "%s: the control state of cluster %s, with %s\n", out.File, out.Name, cli.Plural(out.Volumes, "volume"))
+				fmt.Fprintf(w, "%s: metadata backup of cluster %s, with %s\n",
+					out.File, out.Name, cli.Plural(out.Volumes, "volume"))
 			})
 		},
 	}
