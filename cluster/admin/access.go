@@ -2,8 +2,6 @@ package admin
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
 	"fmt"
@@ -15,22 +13,9 @@ import (
 	"time"
 
 	"clade/cluster/runtime"
+	"clade/cluster/token"
 	"clade/membership"
 )
-
-// tokenPrefix lets people and scanners of repositories tell what a token is.
-const tokenPrefix = "clade_"
-
-// NewToken returns a new token and the hash by which the cluster knows it. It has 130 random bits, so its hash tells nothing.
-func NewToken() (token string, hash []byte) {
-	token = tokenPrefix + rand.Text()
-	return token, hashOf(token)
-}
-
-func hashOf(token string) []byte {
-	h := sha256.Sum256([]byte(token))
-	return h[:]
-}
 
 // caller is who makes a request, and what it may do.
 type caller struct {
@@ -38,14 +23,6 @@ type caller struct {
 	local bool            // the request came through the unix socket, so it may also inject faults
 	open  bool            // the request came through admin.tcp, without authentication, so it must not create tokens
 	name  string          // for the log
-}
-
-// TokenInfo is what may be told of a token.
-type TokenInfo struct {
-	Name      string          `json:"name"`
-	Role      membership.Role `json:"role"`
-	CreatedMs int64           `json:"created_ms"`
-	ExpiresMs int64           `json:"expires_ms,omitempty"` // 0: never
 }
 
 // tokensFresh is how long a node goes by the tokens that it has looked up, so that guesses cost its core next to nothing. A token that was revoked is
@@ -76,24 +53,11 @@ func (k *knownTokens) list(ctx context.Context, node *runtime.Runtime) ([]member
 	return k.rows, nil
 }
 
-func (s *Server) tokens(w http.ResponseWriter, req *http.Request) {
-	state, err := s.node.State(req.Context())
-	if err != nil {
-		refuse(w, http.StatusServiceUnavailable, err)
-		return
-	}
-	out := []TokenInfo{}
-	for _, t := range state.Tokens {
-		out = append(out, TokenInfo{t.Name, t.Role, t.CreatedMs, t.ExpiresMs})
-	}
-	answer(w, http.StatusOK, out)
-}
-
 type callerKey struct{}
 
 // callerOf returns who makes a request that an entrance has let in.
-func callerOf(req *http.Request) caller {
-	c, _ := req.Context().Value(callerKey{}).(caller)
+func callerOf(ctx context.Context) caller {
+	c, _ := ctx.Value(callerKey{}).(caller)
 	return c
 }
 
@@ -119,11 +83,11 @@ func (s *Server) identify(e *entrance, req *http.Request) (caller, error) {
 		}
 		return c, nil
 	}
-	token, ok := strings.CutPrefix(given, "Bearer ")
+	secret, ok := strings.CutPrefix(given, "Bearer ")
 	if !ok {
 		return caller{}, errors.New("the header must be Authorization: Bearer TOKEN")
 	}
-	hash := hashOf(strings.TrimSpace(token))
+	hash := token.Hash(strings.TrimSpace(secret))
 	tokens, err := s.known.list(req.Context(), s.node)
 	if err == nil && !slices.ContainsFunc(tokens, func(t membership.Token) bool { return string(t.Hash) == string(hash) }) {
 		time.Sleep(tokensFresh) // it may be new
@@ -137,6 +101,29 @@ func (s *Server) identify(e *entrance, req *http.Request) (caller, error) {
 		return caller{}, err
 	}
 	return caller{role: t.Role, name: fmt.Sprintf("token %s, from %s", t.Name, from)}, nil
+}
+
+// proof answers a client that is about to send its token. The answer reveals whether a token is
+// known, which is useless without the token. Package token explains the protocol.
+func (s *Server) proof(w http.ResponseWriter, req *http.Request) {
+	time.Sleep(tokensFresh) // the token may be new
+	tokens, err := s.known.list(req.Context(), s.node)
+	if err != nil {
+		refuse(w, http.StatusServiceUnavailable, err)
+		return
+	}
+	for _, t := range tokens {
+		if req.TLS != nil && token.ID(t.Hash) == req.URL.Query().Get("token") {
+			p, err := token.Proof(t.Hash, req.TLS)
+			if err != nil {
+				refuse(w, http.StatusInternalServerError, err)
+				return
+			}
+			fmt.Fprint(w, p)
+			return
+		}
+	}
+	refuse(w, http.StatusNotFound, errors.New("this token is unknown, or was revoked; a new one: clade token create"))
 }
 
 // findToken returns the token that has a hash, if it is still good.
@@ -159,7 +146,7 @@ func findToken(tokens []membership.Token, hash []byte, now time.Time) (*membersh
 // needs lets a request through to h if its caller has a role.
 func needs(role membership.Role, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		switch c := callerOf(req); {
+		switch c := callerOf(req.Context()); {
 		case c.role == "":
 			w.Header().Set("WWW-Authenticate", "Bearer")
 			refuse(w, http.StatusUnauthorized, fmt.Errorf("this needs a token for the role %s: clade token create NAME --role %s", role, role))

@@ -19,6 +19,7 @@ import (
 	"clade/cluster/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
+	"clade/cluster/token"
 	"clade/cluster/wire"
 	"clade/membership"
 )
@@ -42,13 +43,13 @@ func (n *node) propose(b membership.Body) {
 // token makes a token.
 func (n *node) token(name string, role membership.Role, expires time.Time) string {
 	n.t.Helper()
-	token, hash := NewToken()
+	secret, hash := token.New()
 	t := membership.Token{Name: name, Role: role, Hash: hash}
 	if !expires.IsZero() {
 		t.ExpiresMs = expires.UnixMilli()
 	}
 	n.propose(&membership.TokenCreate{Token: t})
-	return token
+	return secret
 }
 
 func TestEachAddressGivesWhatItsCallersMayHave(t *testing.T) {
@@ -119,8 +120,8 @@ func TestATokenIsToldToNodesOnly(t *testing.T) {
 	at := freeAddr(t)
 	n := newNode(t, func(c *config.Config) { c.Admin.HTTPS = at })
 	n.ready()
-	token := n.token("ops", membership.RoleAdmin, time.Time{})
-	if code, text := ask(t, Client(token), "GET", "https://"+at+PathStatus, ""); code != http.StatusOK {
+	secret := n.token("ops", membership.RoleAdmin, time.Time{})
+	if code, text := ask(t, Client(secret), "GET", "https://"+at+PathStatus, ""); code != http.StatusOK {
 		t.Errorf("the node: %d %s", code, text)
 	}
 	if _, err := Client("clade_OTHER").Get("https://" + at + PathStatus); !errors.Is(err, ErrNoProof) {
@@ -131,7 +132,7 @@ func TestATokenIsToldToNodesOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if err := proven(c, "[fd00::1]:7772", "fd00::1", hashOf(token)); err != nil {
+	if err := proven(c, "[fd00::1]:7772", "fd00::1", token.Hash(secret)); err != nil {
 		t.Errorf("a node at an IPv6 address: %v", err)
 	}
 	// One that sits between passes everything on to the node, over a connection of its own.
@@ -149,13 +150,13 @@ func TestATokenIsToldToNodesOnly(t *testing.T) {
 		io.Copy(w, resp.Body)
 	}))
 	defer between.Close()
-	if _, err := Client(token).Get(between.URL + PathStatus); !errors.Is(err, ErrNoProof) {
+	if _, err := Client(secret).Get(between.URL + PathStatus); !errors.Is(err, ErrNoProof) {
 		t.Errorf("one that sits between is believed: %v", err)
 	}
 	if heard != "" {
 		t.Errorf("it has heard %q", heard)
 	}
-	if _, err := Client(token).Get("http://" + at + PathStatus); err == nil {
+	if _, err := Client(secret).Get("http://" + at + PathStatus); err == nil {
 		t.Error("the token goes over plain HTTP")
 	}
 }

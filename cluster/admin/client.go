@@ -4,75 +4,26 @@ import (
 	"bufio"
 	"context"
 	"crypto/hmac"
-	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/hex"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
 	"time"
+
+	"clade/cluster/token"
 )
 
-// A client of admin.https has a token and nothing else: no certificate to copy or to confirm. Before it sends the token, the node proves that it
-// knows the token's hash, which only members of the cluster do. The proof is bound to the TLS connection, so a machine in between that shows its own
-// certificate cannot pass it on.
-//
-// The node never sends the hash itself, and the client identifies the token by a hash of the hash.
-const (
-	pathProof     = "/v1/proof"
-	exporterLabel = "EXPORTER-clade-admin-proof"
-	proofTimeout  = 10 * time.Second
-)
+const proofTimeout = 10 * time.Second
 
 // ErrNoProof says that the server does not know the token.
 var ErrNoProof = errors.New("the server at that address does not know this token, so the token was not sent")
 
-// tokenID identifies a token to a node without revealing it.
-func tokenID(hash []byte) string {
-	id := sha256.Sum256(hash)
-	return hex.EncodeToString(id[:8])
-}
-
-// proofOf computes the proof of knowing a token's hash, for one TLS connection.
-func proofOf(hash []byte, state *tls.ConnectionState) (string, error) {
-	binding, err := state.ExportKeyingMaterial(exporterLabel, nil, 32)
-	if err != nil {
-		return "", fmt.Errorf("proof: %w", err)
-	}
-	mac := hmac.New(sha256.New, hash)
-	mac.Write(binding)
-	return hex.EncodeToString(mac.Sum(nil)), nil
-}
-
-// proof answers a client that is about to send its token. The answer reveals whether a token is known, which is useless without the token.
-func (s *Server) proof(w http.ResponseWriter, req *http.Request) {
-	time.Sleep(tokensFresh) // the token may be new
-	tokens, err := s.known.list(req.Context(), s.node)
-	if err != nil {
-		refuse(w, http.StatusServiceUnavailable, err)
-		return
-	}
-	for _, t := range tokens {
-		if req.TLS != nil && tokenID(t.Hash) == req.URL.Query().Get("token") {
-			p, err := proofOf(t.Hash, req.TLS)
-			if err != nil {
-				refuse(w, http.StatusInternalServerError, err)
-				return
-			}
-			fmt.Fprint(w, p)
-			return
-		}
-	}
-	refuse(w, http.StatusNotFound, errors.New("this token is unknown, or was revoked; a new one: clade token create"))
-}
-
 // Client returns an HTTP client that sends a token to nodes only. A server whose certificate this machine trusts needs no proof, so that a proxy may
 // terminate TLS.
-func Client(token string) *http.Client {
+func Client(secret string) *http.Client {
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, proofTimeout)
 		defer cancel()
@@ -86,13 +37,15 @@ func Client(token string) *http.Client {
 			return nil, err
 		}
 		c := raw.(*tls.Conn)
-		if err := errors.Join(c.SetDeadline(time.Now().Add(proofTimeout)), proven(c, addr, host, hashOf(token)), c.SetDeadline(time.Time{})); err != nil {
+		err = errors.Join(c.SetDeadline(time.Now().Add(proofTimeout)), proven(c, addr, host, token.Hash(secret)),
+			c.SetDeadline(time.Time{}))
+		if err != nil {
 			_ = c.Close() // the token was not sent
 			return nil, err
 		}
 		return c, nil
 	}
-	return &http.Client{Transport: bearer{token, &http.Transport{DialTLSContext: dial}},
+	return &http.Client{Transport: bearer{secret, &http.Transport{DialTLSContext: dial}},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
@@ -118,7 +71,8 @@ func proven(c *tls.Conn, addr, host string, hash []byte) error {
 	if trusted(&state, host) {
 		return nil
 	}
-	at := &url.URL{Scheme: "https", Host: addr, Path: pathProof, RawQuery: url.Values{"token": {tokenID(hash)}}.Encode()}
+	at := &url.URL{Scheme: "https", Host: addr, Path: token.ProofPath,
+		RawQuery: url.Values{"token": {token.ID(hash)}}.Encode()}
 	req := &http.Request{Method: http.MethodGet, URL: at, Host: addr}
 	if err := req.Write(c); err != nil {
 		return err
@@ -131,7 +85,7 @@ func proven(c *tls.Conn, addr, host string, hash []byte) error {
 	if err != nil {
 		return err
 	}
-	want, err := proofOf(hash, &state)
+	want, err := token.Proof(hash, &state)
 	if err != nil {
 		return err
 	}

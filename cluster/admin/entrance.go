@@ -83,18 +83,27 @@ func timed(next http.Handler) http.Handler {
 // whole passes a request on when its whole body has arrived. The body is held in memory, so the client's role is checked first.
 func whole(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
-		if req.ContentLength != 0 {
-			body, err := io.ReadAll(http.MaxBytesReader(w, req.Body, bodyMax))
-			if err != nil {
-				w.Header().Set("Connection", "close")
-				refuse(w, http.StatusBadRequest, fmt.Errorf("request: its body did not arrive: %w", err))
-				return
-			}
-			req.Body = io.NopCloser(bytes.NewReader(body))
-			_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // as in timed
+		if _, err := bufferBody(w, req); err != nil {
+			refuse(w, http.StatusBadRequest, err)
+			return
 		}
 		next(w, req)
 	}
+}
+
+// bufferBody reads a request's body, and leaves a copy in the request.
+func bufferBody(w http.ResponseWriter, req *http.Request) ([]byte, error) {
+	if req.ContentLength == 0 {
+		return nil, nil
+	}
+	body, err := io.ReadAll(http.MaxBytesReader(w, req.Body, bodyMax))
+	if err != nil {
+		w.Header().Set("Connection", "close")
+		return nil, fmt.Errorf("request: its body did not arrive: %w", err)
+	}
+	req.Body = io.NopCloser(bytes.NewReader(body))
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // as in timed
+	return body, nil
 }
 
 // timedAnswer limits the time in which a client has to read an answer, counted from its first byte.

@@ -32,7 +32,8 @@ func TestExamplesOfTheAdminAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := string(raw)
-	for _, path := range []string{PathStatus, PathRequest, PathDisk, PathFault, PathLoad, PathTokens, PathDiskUse, PathPlan, pathMetrics, pathHealth, pathProof} {
+	for _, path := range []string{PathStatus, PathRequest, PathDisk, PathFault, PathLoad, PathTokens,
+		PathDiskUse, PathPlan, pathMetrics, pathHealth, "/v1/proof"} {
 		if !strings.Contains(page, path) {
 			t.Errorf("the page does not have %s", path)
 		}

@@ -18,13 +18,17 @@ import (
 // recordMax bounds the log text of one command, in bytes.
 const recordMax = 400
 
-// record writes to the log of every node who gave which command, and its result.
-func (s *Server) record(req *http.Request, what string, err error) {
+// record is audit for the caller of a request.
+func (s *Server) record(req *http.Request, what string, err error) { s.audit(req.Context(), what, err) }
+
+// audit writes to the log of every node who gave which command, and its result.
+func (s *Server) audit(ctx context.Context, what string, err error) {
 	result := "done"
 	if err != nil {
 		result = "failed: " + err.Error()
 	}
-	text := fmt.Sprintf("%s; by %s, through node %s: %s", oneLine(what), callerOf(req).name, s.opt.Config.Node, oneLine(result))
+	text := fmt.Sprintf("%s; by %s, through node %s: %s",
+		oneLine(what), callerOf(ctx).name, s.opt.Config.Node, oneLine(result))
 	now := time.Now().UnixMilli()
 	s.node.Said(now, text) // before the answer: what was done is in the log even if the node stops next
 	s.wg.Go(func() { s.node.Tell(now, text) })

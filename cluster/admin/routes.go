@@ -1,17 +1,22 @@
 package admin
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/pprof"
 	"slices"
+	"strings"
 	"time"
 
 	"clade/cluster/disks"
 	"clade/cluster/refusal"
+	"clade/cluster/token"
 	"clade/cluster/wire"
 	"clade/membership"
 )
@@ -64,12 +69,14 @@ func (s *Server) handler(e *entrance) http.Handler {
 		route("GET "+PathStatus, membership.RoleRead, s.status)
 		route("GET "+PathLoad, membership.RoleRead, s.load)
 		route("GET "+PathSnapshots, membership.RoleRead, s.snapshots)
-		route("GET "+PathTokens, membership.RoleAdmin, s.tokens)
 		route("POST "+PathRequest, membership.RoleAdmin, s.request)
 		route("POST "+PathPlan, membership.RoleAdmin, s.plan)
 		route("POST "+PathDisk, membership.RoleAdmin, s.disk)
 		route("POST "+PathDiskUse, membership.RoleAdmin, s.diskUse)
 		s.transfers.add(mux, route)
+		for _, r := range s.resources.routes {
+			mux.Handle(r.pattern, needs(r.role, r.handler))
+		}
 		route("/debug/pprof/", membership.RoleAdmin, pprof.Index)
 		route("/debug/pprof/profile", membership.RoleAdmin, pprof.Profile)
 		route("/debug/pprof/symbol", membership.RoleAdmin, pprof.Symbol)
@@ -81,7 +88,7 @@ func (s *Server) handler(e *entrance) http.Handler {
 	pages := e.setting == settingPage || e.setting == settingHTTPS
 	if pages {
 		mux.Handle("/", pageFiles())
-		mux.HandleFunc("GET "+pathProof, s.proof)
+		mux.HandleFunc("GET "+token.ProofPath, s.proof)
 	}
 	known := http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		c, err := s.identify(e, req)
@@ -91,6 +98,9 @@ func (s *Server) handler(e *entrance) http.Handler {
 			return
 		}
 		w.Header().Set("Clade-Role", string(c.role)) // the page offers only what this role may do
+		if refuseUnknown(mux, w, req) {
+			return
+		}
 		mux.ServeHTTP(w, req.WithContext(context.WithValue(req.Context(), callerKey{}, c)))
 	})
 	if e.local {
@@ -104,6 +114,30 @@ func (s *Server) handler(e *entrance) http.Handler {
 		}
 		limited.ServeHTTP(w, req)
 	})
+}
+
+// refuseUnknown answers a request for an API route that does not exist, and reports whether it did.
+// The error has no code, which is how clients tell a missing route from a missing resource.
+func refuseUnknown(mux *http.ServeMux, w http.ResponseWriter, req *http.Request) bool {
+	serves := func(method string) bool {
+		probe := *req
+		probe.Method = method
+		_, pattern := mux.Handler(&probe)
+		return pattern != "" && pattern != "/"
+	}
+	if !strings.HasPrefix(req.URL.Path, "/v1/") || serves(req.Method) {
+		return false
+	}
+	allowed := slices.DeleteFunc([]string{"GET", "POST", "PUT", "PATCH", "DELETE"},
+		func(method string) bool { return !serves(method) })
+	status := http.StatusNotFound
+	if len(allowed) > 0 {
+		status = http.StatusMethodNotAllowed
+		w.Header().Set("Allow", strings.Join(allowed, ", "))
+	}
+	message := fmt.Sprintf("there is no %.20s %.200s; see %s", req.Method, req.URL.EscapedPath(), pathOpenAPI)
+	answer(w, status, Error{Err: message, Refused: true})
+	return true
 }
 
 func answer(w http.ResponseWriter, code int, v any) {
@@ -139,11 +173,23 @@ func conclude(w http.ResponseWriter, result any, err error, failed int) {
 func read(w http.ResponseWriter, req *http.Request, v any) bool {
 	d := json.NewDecoder(http.MaxBytesReader(w, req.Body, bodyMax))
 	d.DisallowUnknownFields()
-	if err := d.Decode(v); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("request: %w", err))
+	err := d.Decode(v)
+	if err == nil {
+		err = expectEnd(d)
+	}
+	if err != nil {
+		refuse(w, http.StatusBadRequest, fmt.Errorf("request: %.400s", err))
 		return false
 	}
 	return true
+}
+
+// expectEnd rejects anything after the first JSON value, such as a second request.
+func expectEnd(d *json.Decoder) error {
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return errors.New("there is text after the JSON value")
+	}
+	return nil
 }
 
 // requestBody is a wire.AdminRequest as people and scripts write it.
@@ -167,7 +213,13 @@ func (c *command) UnmarshalJSON(b []byte) error {
 		*c = slices.Clone(b)
 		return nil
 	case '"', 'n':
-		return json.Unmarshal(b, (*[]byte)(c))
+		if err := json.Unmarshal(b, (*[]byte)(c)); err != nil {
+			return err
+		}
+		if d := json.NewDecoder(bytes.NewReader(*c)); d.Decode(new(json.RawMessage)) == nil {
+			return expectEnd(d)
+		}
+		return nil // parsing the command reports what is wrong with it
 	}
 	return errors.New("body has to be the command's JSON object")
 }
@@ -193,19 +245,12 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 		refuse(w, http.StatusBadRequest, fmt.Errorf("request: snapshots are transferred by %s and %s", PathSend, PathReceive))
 		return
 	}
-	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
-	defer cancel()
-	if err := mayTokens(callerOf(req), &q); err != nil {
+	if err := mayTokens(callerOf(req.Context()), &q); err != nil {
 		refuse(w, http.StatusForbidden, err)
 		return
 	}
-	what := s.describe(ctx, &q)
-	reply, err := s.node.Command(ctx, q)
-	failed := err
-	if err == nil {
-		failed = reply.Failure()
-	}
-	s.record(req, what, failed)
+	reply, err := s.execute(req.Context(), &q)
+	failed := reply.Failure()
 	var refused *refusal.Error
 	switch {
 	case errors.As(err, &refused):
@@ -219,6 +264,16 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 	default:
 		answer(w, http.StatusOK, reply)
 	}
+}
+
+// execute runs a request and records it in the audit log.
+func (s *Server) execute(ctx context.Context, q *wire.AdminRequest) (wire.AdminReply, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	what := s.describe(ctx, q)
+	reply, err := s.node.Command(ctx, *q)
+	s.audit(ctx, what, cmp.Or(err, reply.Failure()))
+	return reply, err
 }
 
 // changesAccess reports whether a request is an attach or a detach.

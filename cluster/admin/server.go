@@ -16,6 +16,7 @@ import (
 
 	"clade/cluster/config"
 	"clade/cluster/refusal"
+	"clade/cluster/resource"
 	"clade/cluster/runtime"
 	"clade/cluster/transfers"
 )
@@ -39,6 +40,7 @@ type Server struct {
 	loads     loads
 	known     knownTokens
 	transfers transferRoutes
+	resources *router
 	stop      context.CancelFunc
 	wg        sync.WaitGroup
 }
@@ -53,6 +55,10 @@ func Serve(opt Options) func(*runtime.Runtime) (io.Closer, error) {
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		s.stop = cancel
+		service := resource.New(backend{s}, func(request context.Context, job func(context.Context)) {
+			s.wg.Go(func() { job(context.WithValue(ctx, callerKey{}, callerOf(request))) })
+		})
+		s.resources = newResourceRouter(service)
 		if err := s.open(); err != nil {
 			return nil, errors.Join(err, s.Close())
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin"
+	"clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/runtime"
 )
@@ -107,7 +108,7 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 			}
 		}
 	case "TOKEN-NAME":
-		var tokens []admin.TokenInfo
+		var tokens []api.Token
 		_ = t.call(ctx, http.MethodGet, admin.PathTokens, nil, &tokens) // else there is nothing to offer
 		for _, x := range tokens {
 			add(x.Name, "%s", x.Role)

@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin"
+	"clade/cluster/api"
 	"clade/cluster/config"
+	"clade/cluster/token"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -33,12 +35,6 @@ admin, which allows everything. The cluster stores only a hash of the token.`,
 	}, tokenCreateCommand(&t), tokenListCommand(&t), tokenRevokeCommand(&t))
 }
 
-// createdToken is what 'clade token create' prints as JSON.
-type createdToken struct {
-	admin.TokenInfo
-	Token string `json:"token"`
-}
-
 func tokenCreateCommand(t *Target) *cobra.Command {
 	var role, expires string
 	cmd := &cobra.Command{
@@ -46,7 +42,8 @@ func tokenCreateCommand(t *Target) *cobra.Command {
 		Example: "  clade token create grafana --role read --expires 90d",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			now := time.Now()
-			out := createdToken{TokenInfo: admin.TokenInfo{Name: args[0], Role: membership.Role(strings.ToLower(role)), CreatedMs: now.UnixMilli()}}
+			out := api.NewToken{Token: api.Token{
+				Name: args[0], Role: strings.ToLower(role), CreatedMs: now.UnixMilli()}}
 			if expires != "" {
 				var d config.Duration
 				if err := d.UnmarshalText([]byte(expires)); err != nil || d <= 0 {
@@ -54,19 +51,20 @@ func tokenCreateCommand(t *Target) *cobra.Command {
 				}
 				out.ExpiresMs = now.Add(time.Duration(d)).UnixMilli()
 			}
-			token, hash := admin.NewToken()
-			out.Token = token
-			if _, err := t.propose(cmd.Context(), &membership.TokenCreate{Token: membership.Token{Name: out.Name, Role: out.Role, Hash: hash,
+			secret, hash := token.New()
+			out.Secret = secret
+			if _, err := t.propose(cmd.Context(), &membership.TokenCreate{Token: membership.Token{
+				Name: out.Name, Role: membership.Role(out.Role), Hash: hash,
 				CreatedMs: out.CreatedMs, ExpiresMs: out.ExpiresMs}}); err != nil {
 				return err
 			}
 			return t.Print(cmd, out, func(w io.Writer) {
-				fmt.Fprintln(w, token)
+				fmt.Fprintln(w, secret)
 				fmt.Fprintf(cmd.ErrOrStderr(), "Token %s is valid for %s, %s. It is not shown again. Store it in a file, and set CLADE_TOKEN_FILE to the file's name.\n",
 					out.Name, map[membership.Role]string{membership.RoleMetrics: "metrics",
 						membership.RoleRead:  "status and the web UI",
-						membership.RoleAdmin: "everything"}[out.Role],
-					expiryText(&out.TokenInfo, now))
+						membership.RoleAdmin: "everything"}[membership.Role(out.Role)],
+					expiryText(&out.Token, now))
 			})
 		},
 	}
@@ -76,7 +74,7 @@ func tokenCreateCommand(t *Target) *cobra.Command {
 	return cmd
 }
 
-func expiryText(t *admin.TokenInfo, now time.Time) string {
+func expiryText(t *api.Token, now time.Time) string {
 	switch end := time.UnixMilli(t.ExpiresMs); {
 	case t.ExpiresMs == 0:
 		return "until it is revoked"
@@ -91,7 +89,7 @@ func tokenListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List tokens, without their secrets", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			tokens := []admin.TokenInfo{}
+			tokens := []api.Token{}
 			if err := t.call(cmd.Context(), http.MethodGet, admin.PathTokens, nil, &tokens); err != nil {
 				return err
 			}

@@ -1,0 +1,95 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"clade/cluster/api"
+	"clade/cluster/disks"
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cluster/resource"
+	"clade/cluster/runtime"
+	"clade/cluster/wire"
+	"clade/raid"
+)
+
+// backend implements resource.Backend with this node. Every change passes through it, so no route
+// of the resource API can bypass the audit log.
+type backend struct{ s *Server }
+
+func (b backend) Status(ctx context.Context) (*resource.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	st, err := b.s.node.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := &resource.Status{Status: *st.Status, AttachGens: st.AttachGens, Filling: st.Filling}
+	for _, d := range st.LocalDisks {
+		out.LocalDisks = append(out.LocalDisks, resource.LocalDisk{Path: d.Path, UUID: d.UUID})
+	}
+	return out, nil
+}
+
+func (b backend) Tokens(ctx context.Context) ([]api.Token, error) {
+	state, err := b.s.node.State(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := []api.Token{}
+	for _, t := range state.Tokens {
+		out = append(out, api.Token{Name: t.Name, Role: string(t.Role), CreatedMs: t.CreatedMs, ExpiresMs: t.ExpiresMs})
+	}
+	return out, nil
+}
+
+func (b backend) Snapshots(ctx context.Context, vol raid.VolumeID) (*wire.SnapshotReply, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	q := wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}}
+	reply, err := outcome(b.s.node.Command(ctx, q))
+	if err != nil {
+		return nil, err
+	}
+	return reply.Snapshots, nil
+}
+
+func (b backend) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return runtime.Moves{Node: b.s.node}.Plan(ctx, q)
+}
+
+func (b backend) Execute(ctx context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
+	if err := mayTokens(callerOf(ctx), &q); err != nil {
+		return nil, &api.Error{Status: http.StatusForbidden, Message: err.Error(), Refused: true}
+	}
+	return outcome(b.s.execute(ctx, &q))
+}
+
+// outcome turns the error in a reply into a refusal. A timeout keeps its code, no_answer.
+func outcome(reply wire.AdminReply, err error) (*wire.AdminReply, error) {
+	if err == nil && reply.Err != "" {
+		err = refusal.WithCode(reply.Code, &refusal.Error{What: reply.Err})
+	}
+	return &reply, err
+}
+
+func (b backend) FormatDisk(ctx context.Context, r resource.DiskRequest) (raid.DiskID, error) {
+	q := disks.AddRequest{Path: r.Path, SizeBytes: r.SizeBytes, Force: r.Force, Destroy: r.Destroy,
+		Replace: uint32(r.Replace), GiveUp: r.GiveUp, DryRun: r.DryRun}
+	added, err := b.s.node.Disks().Add(ctx, q)
+	b.s.audit(ctx, describeDisk(&q), err)
+	return raid.DiskID(added.Disk), err
+}
+
+func (b backend) Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) error {
+	t := &b.s.transfers
+	what := fmt.Sprintf("snapshot %q of volume %s is copied into volume %s",
+		snapshot, t.volume(ctx, from), t.volume(ctx, to))
+	_, err := t.run.Clone(ctx, to, from, snapshot)
+	b.s.audit(ctx, what, err)
+	return err
+}

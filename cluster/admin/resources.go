@@ -1,0 +1,331 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+
+	"clade/cluster/api"
+	"clade/cluster/resource"
+)
+
+// The path parameters of the resource API. huma requires embedded types to be exported.
+type (
+	// VolumePath names a volume.
+	VolumePath struct {
+		Name string `path:"name" doc:"The volume's name, or its address such as e7.1"`
+	}
+	// SnapshotPath names a snapshot.
+	SnapshotPath struct {
+		VolumePath
+		Snapshot string `path:"snapshot" doc:"The snapshot's name or id"`
+	}
+	// AttachmentPath names a volume and a host.
+	AttachmentPath struct {
+		VolumePath
+		Host string `path:"host"`
+	}
+	// NamePath names a node, a host or a token.
+	NamePath struct {
+		Name string `path:"name"`
+	}
+	// DiskPath names a disk.
+	DiskPath struct {
+		ID string `path:"id" doc:"The disk's id or UUID"`
+	}
+	// OperationPath names an operation.
+	OperationPath struct {
+		ID string `path:"id"`
+	}
+)
+
+// newResourceRouter defines all routes of the resource API.
+func newResourceRouter(s *resource.Service) *router {
+	r := newRouter()
+	volumeRoutes(r, s)
+	snapshotRoutes(r, s)
+	hostRoutes(r, s)
+	nodeRoutes(r, s)
+	diskRoutes(r, s)
+	tokenRoutes(r, s)
+	operationRoutes(r, s)
+	return r
+}
+
+var (
+	statusVolumeCreated = map[int]string{201: "Created", 200: "It existed already", 202: "The copy continues"}
+	statusVolumeUpdated = map[int]string{200: "OK", 202: "The volume continues to grow"}
+)
+
+func hasOperation(v *api.Volume, kind string) bool {
+	return slices.ContainsFunc(v.Operations, func(op api.Operation) bool { return op.Kind == kind })
+}
+
+func volumeRoutes(r *router, s *resource.Service) {
+	handle(r, endpoint{"GET /v1/volumes", "listVolumes", "List the volumes", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.Volume, error) {
+			return ok(s.Volumes(ctx))
+		})
+	handle(r, endpoint{"POST /v1/volumes", "createVolume",
+		"Create a volume, or copy a snapshot into a new one", statusVolumeCreated},
+		func(ctx context.Context, in *struct{ Body api.VolumeSpec }) (int, *api.Volume, error) {
+			v, isNew, err := s.CreateVolume(ctx, in.Body)
+			if err == nil && hasOperation(v, api.KindCopy) {
+				return http.StatusAccepted, v, nil
+			}
+			return created(v, isNew, err)
+		})
+	handle(r, endpoint{"GET /v1/volumes/{name}", "getVolume", "Get a volume", statusOK},
+		func(ctx context.Context, in *VolumePath) (int, *api.Volume, error) {
+			return ok(s.Volume(ctx, in.Name))
+		})
+	handle(r, endpoint{"PATCH /v1/volumes/{name}", "updateVolume",
+		"Rename, grow, limit, hand off, open or close a volume", statusVolumeUpdated},
+		func(ctx context.Context, in *struct {
+			VolumePath
+			Body api.VolumeUpdate
+		}) (int, *api.Volume, error) {
+			v, err := s.UpdateVolume(ctx, in.Name, in.Body)
+			if err == nil && in.Body.SizeBytes != 0 && hasOperation(v, api.KindGrow) {
+				return http.StatusAccepted, v, nil
+			}
+			return ok(v, err)
+		})
+	handle(r, endpoint{"DELETE /v1/volumes/{name}", "deleteVolume", "Delete a volume and its snapshots", statusDeleted},
+		func(ctx context.Context, in *struct {
+			VolumePath
+			api.DeleteOptions
+		}) (int, *api.Result, error) {
+			return deleted(s.DeleteVolume(ctx, in.Name, in.DeleteOptions))
+		})
+	handle(r, endpoint{"GET /v1/volumes/{name}/attachments", "listAttachments",
+		"List the hosts that are attached to a volume", statusOK},
+		func(ctx context.Context, in *VolumePath) (int, []api.Attachment, error) {
+			return ok(s.Attachments(ctx, in.Name))
+		})
+	handle(r, endpoint{"PUT /v1/volumes/{name}/attachments/{host}", "attachVolume", "Attach a host", statusCreated},
+		func(ctx context.Context, in *struct {
+			AttachmentPath
+			api.AttachOptions
+		}) (int, *api.Attachment, error) {
+			return created(s.Attach(ctx, in.Name, in.Host, in.AttachOptions))
+		})
+	handle(r, endpoint{"DELETE /v1/volumes/{name}/attachments/{host}", "detachVolume",
+		"Detach a host, and wait until it is fenced", statusNoContent},
+		func(ctx context.Context, in *struct {
+			AttachmentPath
+			api.DetachOptions
+		}) (int, *api.Result, error) {
+			return noContent(s.Detach(ctx, in.Name, in.Host, in.DetachOptions))
+		})
+}
+
+func snapshotRoutes(r *router, s *resource.Service) {
+	handle(r, endpoint{"GET /v1/volumes/{name}/snapshots", "listSnapshots",
+		"List a volume's snapshots, oldest first", statusOK},
+		func(ctx context.Context, in *VolumePath) (int, []api.Snapshot, error) {
+			return ok(s.Snapshots(ctx, in.Name))
+		})
+	handle(r, endpoint{"POST /v1/volumes/{name}/snapshots", "createSnapshot", "Create a snapshot", statusCreated},
+		func(ctx context.Context, in *struct {
+			VolumePath
+			Body api.SnapshotSpec
+		}) (int, *api.Snapshot, error) {
+			return created(s.CreateSnapshot(ctx, in.Name, in.Body))
+		})
+	handle(r, endpoint{"GET /v1/volumes/{name}/snapshots/{snapshot}", "getSnapshot", "Get a snapshot", statusOK},
+		func(ctx context.Context, in *SnapshotPath) (int, *api.Snapshot, error) {
+			return ok(s.Snapshot(ctx, in.Name, in.Snapshot))
+		})
+	handle(r, endpoint{"DELETE /v1/volumes/{name}/snapshots/{snapshot}", "deleteSnapshot",
+		"Delete a snapshot", statusDeleted},
+		func(ctx context.Context, in *struct {
+			SnapshotPath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return deleted(s.DeleteSnapshot(ctx, in.Name, in.Snapshot, in.ActionOptions))
+		})
+	handle(r, endpoint{"POST /v1/volumes/{name}/snapshots/{snapshot}/rollback", "rollBackVolume",
+		"Roll a volume back to a snapshot", statusOK},
+		func(ctx context.Context, in *struct {
+			SnapshotPath
+			api.RollbackOptions
+		}) (int, *api.Result, error) {
+			return ok(s.Rollback(ctx, in.Name, in.Snapshot, in.RollbackOptions))
+		})
+	handle(r, endpoint{"PUT /v1/volumes/{name}/snapshots/{snapshot}/export", "exportSnapshot",
+		"Export a snapshot read-only", statusOK},
+		func(ctx context.Context, in *struct {
+			SnapshotPath
+			Body *api.ExportSpec
+		}) (int, *api.Snapshot, error) {
+			return ok(s.Export(ctx, in.Name, in.Snapshot, *cmp.Or(in.Body, &api.ExportSpec{})))
+		})
+	handle(r, endpoint{"DELETE /v1/volumes/{name}/snapshots/{snapshot}/export", "unexportSnapshot",
+		"Unexport a snapshot", statusNoContent},
+		func(ctx context.Context, in *SnapshotPath) (int, *api.Result, error) {
+			return noContent(s.Unexport(ctx, in.Name, in.Snapshot))
+		})
+	handle(r, endpoint{"GET /v1/volumes/{name}/schedule", "getSchedule", "Get a volume's snapshot schedule", statusOK},
+		func(ctx context.Context, in *VolumePath) (int, *api.Schedule, error) {
+			return ok(s.Schedule(ctx, in.Name))
+		})
+	handle(r, endpoint{"PUT /v1/volumes/{name}/schedule", "setSchedule", "Set a volume's snapshot schedule", statusOK},
+		func(ctx context.Context, in *struct {
+			VolumePath
+			Body api.Schedule
+		}) (int, *api.Schedule, error) {
+			return ok(s.SetSchedule(ctx, in.Name, in.Body))
+		})
+}
+
+func hostRoutes(r *router, s *resource.Service) {
+	handle(r, endpoint{"GET /v1/hosts", "listHosts", "List the hosts", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.Host, error) {
+			return ok(s.Hosts(ctx))
+		})
+	handle(r, endpoint{"POST /v1/hosts", "createHost", "Register a host", statusCreated},
+		func(ctx context.Context, in *struct{ Body api.HostSpec }) (int, *api.Host, error) {
+			return created(s.PutHost(ctx, in.Body, false))
+		})
+	handle(r, endpoint{"GET /v1/hosts/{name}", "getHost", "Get a host", statusOK},
+		func(ctx context.Context, in *NamePath) (int, *api.Host, error) {
+			return ok(s.Host(ctx, in.Name))
+		})
+	handle(r, endpoint{"PUT /v1/hosts/{name}", "putHost", "Register a host, or replace its addresses", statusCreated},
+		func(ctx context.Context, in *struct {
+			NamePath
+			Body api.HostUpdate
+		}) (int, *api.Host, error) {
+			return created(s.PutHost(ctx, api.HostSpec{Name: in.Name, MACs: in.Body.MACs}, true))
+		})
+	handle(r, endpoint{"DELETE /v1/hosts/{name}", "deleteHost", "Unregister a host", statusNoContent},
+		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
+			return noContent(s.DeleteHost(ctx, in.Name))
+		})
+}
+
+func nodeRoutes(r *router, s *resource.Service) {
+	handle(r, endpoint{"GET /v1/nodes", "listNodes", "List the nodes", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.Node, error) {
+			return ok(s.Nodes(ctx))
+		})
+	handle(r, endpoint{"GET /v1/nodes/{name}", "getNode", "Get a node", statusOK},
+		func(ctx context.Context, in *NamePath) (int, *api.Node, error) {
+			return ok(s.Node(ctx, in.Name))
+		})
+	handle(r, endpoint{"DELETE /v1/nodes/{name}", "deleteNode", "Remove a node that holds no data", statusDeleted},
+		func(ctx context.Context, in *struct {
+			NamePath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return deleted(s.DeleteNode(ctx, in.Name, in.ActionOptions))
+		})
+	handle(r, endpoint{"PUT /v1/nodes/{name}/drain", "drainNode",
+		"Hand a node's volumes off to other nodes", statusStarted},
+		func(ctx context.Context, in *struct {
+			NamePath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return started(s.Drain(ctx, in.Name, in.ActionOptions))
+		})
+	handle(r, endpoint{"DELETE /v1/nodes/{name}/drain", "undrainNode",
+		"Let a node serve volumes again", statusNoContent},
+		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
+			return noContent(s.Undrain(ctx, in.Name))
+		})
+	handle(r, endpoint{"PUT /v1/nodes/{name}/retirement", "retireNode",
+		"Evacuate a node, then remove it", statusStarted},
+		func(ctx context.Context, in *struct {
+			NamePath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return started(s.Retire(ctx, in.Name, in.ActionOptions))
+		})
+	handle(r, endpoint{"DELETE /v1/nodes/{name}/retirement", "cancelRetirement",
+		"Keep a node that is being retired", statusNoContent},
+		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
+			return noContent(s.CancelRetirement(ctx, in.Name))
+		})
+}
+
+func diskRoutes(r *router, s *resource.Service) {
+	handle(r, endpoint{"GET /v1/capacity", "getCapacity", "Get the cluster's capacity", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, *api.Capacity, error) {
+			return ok(s.Capacity(ctx))
+		})
+	handle(r, endpoint{"GET /v1/disks", "listDisks", "List the disks", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.Disk, error) {
+			return ok(s.Disks(ctx))
+		})
+	handle(r, endpoint{"POST /v1/disks", "addDisk", "Format a device of this node as a disk", statusCreated},
+		func(ctx context.Context, in *struct{ Body api.DiskSpec }) (int, *api.Disk, error) {
+			return created(s.AddDisk(ctx, in.Body))
+		})
+	handle(r, endpoint{"GET /v1/disks/{id}", "getDisk", "Get a disk", statusOK},
+		func(ctx context.Context, in *DiskPath) (int, *api.Disk, error) {
+			return ok(s.Disk(ctx, in.ID))
+		})
+	handle(r, endpoint{"DELETE /v1/disks/{id}", "deleteDisk", "Remove a disk that holds no data", statusDeleted},
+		func(ctx context.Context, in *struct {
+			DiskPath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return deleted(s.DeleteDisk(ctx, in.ID, in.ActionOptions))
+		})
+	handle(r, endpoint{"POST /v1/disks/{id}/replace", "replaceDisk",
+		"Replace a disk with a device of this node", statusStarted},
+		func(ctx context.Context, in *struct {
+			DiskPath
+			api.ActionOptions
+			Body api.ReplacementSpec
+		}) (int, *api.Result, error) {
+			return started(s.ReplaceDisk(ctx, in.ID, in.Body, in.ActionOptions))
+		})
+	handle(r, endpoint{"PUT /v1/disks/{id}/evacuation", "evacuateDisk",
+		"Migrate a disk's data to the other disks", statusStarted},
+		func(ctx context.Context, in *struct {
+			DiskPath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return started(s.Evacuate(ctx, in.ID, in.ActionOptions))
+		})
+	handle(r, endpoint{"DELETE /v1/disks/{id}/evacuation", "cancelEvacuation",
+		"Cancel an evacuation or a replacement", statusNoContent},
+		func(ctx context.Context, in *DiskPath) (int, *api.Result, error) {
+			return noContent(s.CancelEvacuation(ctx, in.ID))
+		})
+}
+
+func tokenRoutes(r *router, s *resource.Service) {
+	handle(r, endpoint{"GET /v1/tokens", "listTokens", "List the tokens, without their secrets", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.Token, error) {
+			return ok(s.Tokens(ctx))
+		})
+	handle(r, endpoint{"POST /v1/tokens", "createToken", "Create a token", map[int]string{201: "Created"}},
+		func(ctx context.Context, in *struct{ Body api.TokenSpec }) (int, *api.NewToken, error) {
+			t, err := s.CreateToken(ctx, in.Body)
+			return created(t, true, err)
+		})
+	handle(r, endpoint{"GET /v1/tokens/{name}", "getToken", "Get a token, without its secret", statusOK},
+		func(ctx context.Context, in *NamePath) (int, *api.Token, error) {
+			return ok(s.Token(ctx, in.Name))
+		})
+	handle(r, endpoint{"DELETE /v1/tokens/{name}", "deleteToken", "Revoke a token", statusNoContent},
+		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
+			return noContent(s.DeleteToken(ctx, in.Name))
+		})
+}
+
+func operationRoutes(r *router, s *resource.Service) {
+	handle(r, endpoint{"GET /v1/operations", "listOperations", "List the unfinished operations", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.Operation, error) {
+			return ok(s.Operations(ctx))
+		})
+	handle(r, endpoint{"GET /v1/operations/{id}", "getOperation",
+		"Get an operation, which may have finished", statusOK},
+		func(ctx context.Context, in *OperationPath) (int, *api.Operation, error) {
+			return ok(s.Operation(ctx, in.ID))
+		})
+}

@@ -1,0 +1,104 @@
+package api
+
+// Node is a member of the cluster.
+type Node struct {
+	ID          uint64   `json:"id"`
+	Name        string   `json:"name"`
+	Address     string   `json:"address" doc:"Where other nodes connect to it"`
+	State       string   `json:"state" doc:"up, down or booting"`
+	Machine     string   `json:"machine,omitempty"`
+	Release     string   `json:"release,omitempty"`
+	Witness     bool     `json:"witness"`
+	Leader      bool     `json:"leader"`
+	Draining    bool     `json:"draining"`
+	Retiring    bool     `json:"retiring"`
+	Volumes     []string `json:"volumes" doc:"Names of the volumes that it serves"`
+	Disks       []uint32 `json:"disks"`
+	MayStop     bool     `json:"may_stop" doc:"Stopping it now would interrupt no volume"`
+	StopWarning string   `json:"stop_warning,omitempty" doc:"Why it must not be stopped now"`
+}
+
+// Disk is a block device or file that stores shards.
+type Disk struct {
+	ID             uint32   `json:"id"`
+	UUID           string   `json:"uuid"`
+	Node           string   `json:"node"`
+	Path           string   `json:"path"`
+	State          string   `json:"state" doc:"ok, or why the disk is not in use"`
+	CapacityBytes  uint64   `json:"capacity_bytes"`
+	AllocatedBytes uint64   `json:"allocated_bytes"`
+	FreeBytes      uint64   `json:"free_bytes"`
+	WrittenBytes   *uint64  `json:"written_bytes,omitempty" doc:"Omitted if unknown"`
+	Evacuating     bool     `json:"evacuating"`
+	NeededBy       []string `json:"needed_by" doc:"Names of the volumes that would stop without it"`
+}
+
+// DiskSpec describes a device to format. The device belongs to the node that gets the request.
+type DiskSpec struct {
+	Path      string   `json:"path" maxLength:"4096" doc:"Absolute path of a block device or file"`
+	Node      string   `json:"node,omitempty" doc:"Reject the request if it reaches another node"`
+	SizeBytes uint64   `json:"size_bytes,omitempty" doc:"If the path does not exist, create a file of this size"`
+	Force     bool     `json:"force,omitempty" doc:"Overwrite a device that is not blank"`
+	Destroy   []string `json:"destroy,omitempty" maxItems:"1024" doc:"Cluster data to overwrite, as the error lists it"`
+}
+
+// ReplacementSpec describes the replacement for a disk.
+type ReplacementSpec struct {
+	DiskSpec
+	GiveUp []string `json:"give_up,omitempty" maxItems:"255" doc:"Volumes that are lost with the old disk"`
+}
+
+// Host is a machine that uses volumes.
+type Host struct {
+	Name    string   `json:"name"`
+	MACs    []string `json:"macs" doc:"Addresses of its SAN interfaces"`
+	Volumes []string `json:"volumes" doc:"Names of the volumes that it is attached to"`
+}
+
+// HostSpec describes a host to register.
+type HostSpec struct {
+	Name string   `json:"name"`
+	MACs []string `json:"macs" maxItems:"16" doc:"Addresses of its SAN interfaces"`
+}
+
+// HostUpdate lists all addresses of a host.
+type HostUpdate struct {
+	MACs []string `json:"macs" maxItems:"16" doc:"Addresses of its SAN interfaces"`
+}
+
+// Token describes an access token without its secret.
+type Token struct {
+	Name      string `json:"name"`
+	Role      string `json:"role" doc:"metrics, read or admin"`
+	CreatedMs int64  `json:"created_ms"`
+	ExpiresMs int64  `json:"expires_ms,omitempty" doc:"Omitted if the token never expires"`
+}
+
+// TokenSpec describes a token to create.
+type TokenSpec struct {
+	Name      string `json:"name"`
+	Role      string `json:"role" enum:"metrics,read,admin"`
+	ExpiresMs int64  `json:"expires_ms,omitempty" doc:"Default: the token never expires"`
+}
+
+// NewToken is a token that has just been created. The cluster stores only a hash of the secret.
+type NewToken struct {
+	Token
+	Secret string `json:"token" doc:"The secret. It cannot be retrieved again"`
+}
+
+// Capacity is the space of the whole cluster. Raw space is the sum of usable, parity and unusable
+// space, and usable space is the sum of allocated and free space.
+type Capacity struct {
+	RawBytes         uint64  `json:"raw_bytes" doc:"Space of all disks"`
+	UsableBytes      uint64  `json:"usable_bytes" doc:"What volumes can hold, without parity"`
+	ParityBytes      uint64  `json:"parity_bytes"`
+	UnusableBytes    uint64  `json:"unusable_bytes" doc:"Raw space that no volume of this layout can get"`
+	AllocatedBytes   uint64  `json:"allocated_bytes" doc:"Reserved for volumes and snapshots"`
+	FreeBytes        uint64  `json:"free_bytes"`
+	WrittenBytes     uint64  `json:"written_bytes" doc:"The part of the allocated space that holds data"`
+	ProvisionedBytes uint64  `json:"provisioned_bytes" doc:"The sum of all volume sizes"`
+	Overcommit       float64 `json:"overcommit" doc:"Provisioned divided by usable space"`
+	Layout           string  `json:"layout" doc:"The layout that free_bytes assumes"`
+	CanRebuild       bool    `json:"can_rebuild" doc:"A failed disk could be rebuilt on the other disks"`
+}

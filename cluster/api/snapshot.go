@@ -1,0 +1,49 @@
+package api
+
+// Snapshot is a crash-consistent, point-in-time image of a volume.
+type Snapshot struct {
+	ID           string  `json:"id" doc:"The same in every copy of the snapshot"`
+	Name         string  `json:"name"`
+	Volume       string  `json:"volume"`
+	CreatedMs    int64   `json:"created_ms"`
+	SizeBytes    uint64  `json:"size_bytes" doc:"Size of the volume at that time"`
+	WrittenBytes uint64  `json:"written_bytes" doc:"Space allocated since the previous snapshot"`
+	Scheduled    bool    `json:"scheduled" doc:"The schedule created the snapshot and will delete it"`
+	Export       *Export `json:"export,omitempty" doc:"Present while hosts can read the snapshot"`
+}
+
+// Export is the read-only AoE target of a snapshot.
+type Export struct {
+	Slot    int    `json:"slot"`
+	Address string `json:"address"`
+}
+
+// SnapshotSpec describes a snapshot to create.
+type SnapshotSpec struct {
+	Name string `json:"name" doc:"Any text without @, / or control characters"`
+}
+
+// SnapshotRef names a snapshot.
+type SnapshotRef struct {
+	Volume   string `json:"volume"`
+	Snapshot string `json:"snapshot" doc:"Name or id"`
+}
+
+// ExportSpec describes the export of a snapshot.
+type ExportSpec struct {
+	Slot *int `json:"slot,omitempty" doc:"0 to 254. Default: the first free slot from 1"`
+}
+
+// RollbackOptions are the query parameters for a rollback.
+type RollbackOptions struct {
+	DryRun bool `query:"dry_run" doc:"Only check the request and describe its effects"`
+	Force  bool `query:"force" doc:"Roll back even if a host has the volume open"`
+}
+
+// Schedule says how many automatic snapshots are kept. All zeros turns the schedule off.
+type Schedule struct {
+	Hourly uint16 `json:"hourly" required:"false"`
+	Daily  uint16 `json:"daily" required:"false"`
+	Weekly uint16 `json:"weekly" required:"false"`
+	Wait   bool   `json:"wait" required:"false" doc:"On full disks, keep a day-old snapshot and let writes wait"`
+}

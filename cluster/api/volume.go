@@ -1,0 +1,114 @@
+package api
+
+// Values of Volume.Access.
+const (
+	AccessOpen   = "open"   // every host on the SAN may use the volume
+	AccessHosts  = "hosts"  // only attached hosts may use the volume
+	AccessNobody = "nobody" // no host may use the volume
+)
+
+// Volume is a block device that the cluster serves.
+type Volume struct {
+	ID             uint64      `json:"id" doc:"Never reused, unlike the name and the slot"`
+	Name           string      `json:"name"`
+	Address        string      `json:"address" doc:"AoE address, such as e7.1"`
+	Slot           int         `json:"slot"`
+	Serial         string      `json:"serial" doc:"Serial number that hosts see"`
+	SizeBytes      uint64      `json:"size_bytes"`
+	RawBytes       uint64      `json:"raw_bytes" doc:"Space allocated on all disks, including parity"`
+	AllocatedBytes uint64      `json:"allocated_bytes" doc:"Space reserved for it and its snapshots, without parity"`
+	WrittenBytes   uint64      `json:"written_bytes" doc:"The part of the allocated space that holds data"`
+	Thin           bool        `json:"thin"`
+	Tolerates      int         `json:"tolerates" doc:"How many more of its disks may fail"`
+	IO             *IO         `json:"io,omitempty" doc:"Omitted by nodes of older releases"`
+	Layout         string      `json:"layout" doc:"Data and parity shards, such as 2+1"`
+	FailureDomain  string      `json:"failure_domain" doc:"machine, node or disk"`
+	Health         string      `json:"health" doc:"healthy, degraded, suspended, down or lost"`
+	Node           string      `json:"node" doc:"The node that serves the volume; empty if there is none"`
+	Access         string      `json:"access" doc:"Who may use the volume: open, hosts or nobody"`
+	Hosts          []string    `json:"hosts" doc:"Names of the attached hosts"`
+	Clients        []Initiator `json:"clients" doc:"Initiators that use or have used the volume"`
+	Limit          Limit       `json:"limit"`
+	SnapshotCount  int         `json:"snapshot_count"`
+	Operations     []Operation `json:"operations" doc:"Operations in progress on this volume"`
+}
+
+// IO is a volume's load, averaged over about two seconds.
+type IO struct {
+	ReadIOPS            float64 `json:"read_iops"`
+	WriteIOPS           float64 `json:"write_iops"`
+	ReadBytesPerSecond  float64 `json:"read_bytes_per_second"`
+	WriteBytesPerSecond float64 `json:"write_bytes_per_second"`
+	ReadLatencyNs       int64   `json:"read_latency_ns"`
+	WriteLatencyNs      int64   `json:"write_latency_ns"`
+}
+
+// Initiator is a network interface that has sent requests to a volume.
+type Initiator struct {
+	MAC    string `json:"mac"`
+	Host   string `json:"host,omitempty" doc:"Its host, if that is registered"`
+	Open   bool   `json:"open" doc:"It has sent I/O and has not closed the volume since"`
+	Fenced bool   `json:"fenced" doc:"It can neither read nor write"`
+}
+
+// Limit is a volume's QoS limit.
+type Limit struct {
+	IOPS      uint32  `json:"iops" doc:"Requests per second; 0 is unlimited"`
+	MBps      float64 `json:"mbps" doc:"1,000,000 bytes per second; 0 is unlimited"`
+	Throttled bool    `json:"throttled" doc:"The limit has delayed requests in the last second"`
+}
+
+// VolumeSpec describes a volume to create. The server chooses whatever is omitted.
+type VolumeSpec struct {
+	Name          string       `json:"name" doc:"Letters, digits, dashes, dots and underscores"`
+	SizeBytes     uint64       `json:"size_bytes,omitempty" doc:"Rounded up to 4 KiB. Optional for a copy"`
+	Thin          bool         `json:"thin,omitempty" doc:"Allocate space only when it is written"`
+	Layout        string       `json:"layout,omitempty" doc:"Such as 2+1. Default: what fits the cluster"`
+	Slot          *int         `json:"slot,omitempty" doc:"0 to 254. Default: the first free slot from 1"`
+	FailureDomain string       `json:"failure_domain,omitempty" enum:"machine,node,disk"`
+	Disks         []uint32     `json:"disks,omitempty" maxItems:"2048" doc:"Use only these disks"`
+	Access        string       `json:"access,omitempty" enum:"open,nobody" doc:"Default: open"`
+	FromSnapshot  *SnapshotRef `json:"from_snapshot,omitempty" doc:"Create a thin, full copy of this snapshot"`
+}
+
+// VolumeUpdate lists changes to a volume. Omitted properties keep their values.
+type VolumeUpdate struct {
+	Name      string       `json:"name,omitempty" maxLength:"255" doc:"Rename the volume"`
+	SizeBytes uint64       `json:"size_bytes,omitempty" doc:"Grow to this size. The current size cancels a growth"`
+	Limit     *LimitUpdate `json:"limit,omitempty"`
+	Node      string       `json:"node,omitempty" doc:"Hand the volume off to this node"`
+	Access    string       `json:"access,omitempty" enum:"open,nobody" doc:"Both values end all attachments"`
+	Force     bool         `json:"force,omitempty" doc:"Set access to nobody even if the volume is in use"`
+}
+
+// LimitUpdate changes a QoS limit. An omitted value is kept, and 0 removes the limit.
+type LimitUpdate struct {
+	IOPS *uint32  `json:"iops,omitempty" doc:"Requests per second; 0 removes the limit"`
+	MBps *float64 `json:"mbps,omitempty" doc:"1,000,000 bytes per second; 0 removes the limit"`
+}
+
+// DeleteOptions are the query parameters for deleting a volume.
+type DeleteOptions struct {
+	DryRun bool   `query:"dry_run" doc:"Only check the request and describe its effects"`
+	Force  bool   `query:"force" doc:"Delete the volume even if a host has it open"`
+	ID     uint64 `query:"id" doc:"Delete the volume only if it has this id"`
+}
+
+// Attachment is a host's permission to use a volume.
+type Attachment struct {
+	Volume string   `json:"volume"`
+	Host   string   `json:"host"`
+	MACs   []string `json:"macs"`
+	Open   bool     `json:"open" doc:"The host has the volume open"`
+}
+
+// AttachOptions are the query parameters for attaching a host.
+type AttachOptions struct {
+	Force     bool `query:"force" doc:"On the first attach, fence other hosts that have the volume open"`
+	Exclusive bool `query:"exclusive" doc:"Reject the request if another host is attached"`
+}
+
+// DetachOptions are the query parameters for detaching a host.
+type DetachOptions struct {
+	By string `query:"by" doc:"Reject the request unless this host is attached"`
+}

@@ -1,0 +1,206 @@
+package resource
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"clade/cluster/api"
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cluster/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+const (
+	defaultUnitBytes = 64 << 10
+	// serveWait is how long a request waits for a new volume to be served.
+	serveWait = 15 * time.Second
+)
+
+// CreateVolume creates a volume and reports whether it is new. If a volume of that name already
+// matches the specification, that volume is the result, and an interrupted copy into it resumes.
+func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api.Volume, created bool, _ error) {
+	var source *report.VolumeStatus
+	var snapshot *wire.Snapshot
+	if from := spec.FromSnapshot; from != nil {
+		var err error
+		if _, source, snapshot, err = s.findSnapshot(ctx, s.latest, from.Volume, from.Snapshot); err != nil {
+			return nil, false, err
+		}
+		spec.Thin, spec.SizeBytes = true, cmp.Or(spec.SizeBytes, snapshot.SizeBytes)
+		if spec.SizeBytes < snapshot.SizeBytes {
+			return nil, false, invalid("size_bytes is less than the snapshot's %d bytes", snapshot.SizeBytes)
+		}
+	}
+	id, created, err := s.ensureVolume(ctx, spec)
+	if err != nil {
+		return nil, false, err
+	}
+	if snapshot != nil {
+		if err := s.startCopy(ctx, id, source.ID, snapshot, created); err != nil {
+			return nil, false, err
+		}
+	}
+	st, v, err := s.awaitVolume(ctx, id, serveWait, func(v *report.VolumeStatus) bool {
+		return v.Health == "healthy" || v.Health == "degraded"
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	return volumeOf(v, s.operations(ctx, st)), created, nil
+}
+
+// ensureVolume creates the volume unless it exists. It starts over whenever a concurrent request
+// has taken the name or the slot first.
+func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec) (_ raid.VolumeID, created bool, _ error) {
+	wanted, err := parseSpec(spec)
+	if err != nil {
+		return 0, false, err
+	}
+	var taken error
+	for triedSlot := -1; ; {
+		st, err := s.latest(ctx)
+		if err != nil {
+			return 0, false, err
+		}
+		if v := first(st.Volumes, func(v *report.VolumeStatus) bool { return v.Name == spec.Name }); v != nil {
+			return v.ID, false, checkSame(v, spec, wanted)
+		}
+		var c *membership.Create
+		// Nodes that have just started need a moment to open their disks.
+		_, _, failed := s.await(ctx, electionWait, func(st *Status) bool {
+			c, err = withDefaults(st, spec, *wanted)
+			return !rejectedAs(err, refusal.NoRoom)
+		})
+		if err = cmp.Or(failed, err); err != nil {
+			return 0, false, err
+		}
+		if int(c.Slot) == triedSlot {
+			return 0, false, taken
+		}
+		reply, err := s.propose(ctx, c)
+		if err == nil {
+			return reply.Volume, true, nil
+		}
+		if !rejectedAs(err, refusal.Exists) {
+			return 0, false, err
+		}
+		triedSlot, taken = int(c.Slot), err
+	}
+}
+
+// parseSpec validates a specification. The command has placeholders where defaults are needed.
+func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
+	c := &membership.Create{
+		Name: spec.Name, SizeBytes: wholeBlocks(spec.SizeBytes), Thin: spec.Thin,
+		Layout: raid.Layout{K: 1, UnitBytes: defaultUnitBytes},
+		Domain: membership.FailureDomain(spec.FailureDomain), Nobody: spec.Access == api.AccessNobody,
+	}
+	if err := checkVolumeName(spec.Name); err != nil {
+		return nil, err
+	}
+	switch {
+	case spec.SizeBytes == 0:
+		return nil, invalid("size_bytes is required")
+	case spec.Access != "" && spec.Access != api.AccessOpen && !c.Nobody:
+		return nil, invalid("access %.40q: choose open or nobody", spec.Access)
+	}
+	if spec.Slot != nil {
+		if err := checkSlot(*spec.Slot); err != nil {
+			return nil, err
+		}
+		c.Slot = uint8(*spec.Slot)
+	}
+	if spec.Layout != "" {
+		data, parity, _ := strings.Cut(spec.Layout, "+")
+		k, errK := strconv.Atoi(data)
+		m, errM := strconv.Atoi(parity)
+		if errors.Join(errK, errM) != nil {
+			return nil, invalid("layout %.40q: write data+parity, such as 2+1", spec.Layout)
+		}
+		c.Layout.K, c.Layout.M = k, m
+	}
+	for _, disk := range spec.Disks {
+		c.Disks = c.Disks.With(raid.DiskID(disk))
+	}
+	if err := c.Valid(); err != nil {
+		return nil, invalid("%v", err)
+	}
+	return c, nil
+}
+
+// withDefaults fills in what the specification has left to the cluster.
+func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *membership.Create, err error) {
+	for _, disk := range c.Disks {
+		if _, err := findDisk(st, fmt.Sprint(disk)); err != nil {
+			return nil, err
+		}
+	}
+	if spec.Slot == nil {
+		slot, err := FreeSlot(&st.Status)
+		if err != nil {
+			return nil, err
+		}
+		c.Slot = uint8(slot)
+	}
+	if spec.Layout == "" {
+		byMachine := c.Domain == "" || c.Domain == membership.DomainMachine
+		layout, domain, err := DefaultLayout(&st.Status, c.Disks, byMachine)
+		if err != nil {
+			return nil, err
+		}
+		c.Layout.K, c.Layout.M, c.Domain = layout.K, layout.M, cmp.Or(c.Domain, domain)
+	}
+	c.CreatedMs = time.Now().UnixMilli()
+	return &c, nil
+}
+
+// checkSame returns an error unless the request that created a volume may have been this one.
+func checkSame(v *report.VolumeStatus, spec api.VolumeSpec, c *membership.Create) error {
+	var differs string
+	switch {
+	case v.SizeBytes != c.SizeBytes:
+		differs = fmt.Sprintf("size_bytes %d", v.SizeBytes)
+	case v.Thin != c.Thin:
+		differs = fmt.Sprintf("thin %t", v.Thin)
+	case spec.Layout != "" && v.Layout != fmt.Sprintf("%d+%d", c.Layout.K, c.Layout.M):
+		differs = "layout " + v.Layout
+	case spec.Slot != nil && v.Slot != c.Slot:
+		differs = fmt.Sprintf("slot %d", v.Slot)
+	case c.Domain != "" && v.Domain != c.Domain:
+		differs = "failure_domain " + string(v.Domain)
+	case c.Nobody && v.Access == report.AccessOpen:
+		differs = "access open"
+	default:
+		return nil
+	}
+	return fail(api.CodeExists, "choose another name", "volume %s already exists with %s", v.Name, differs)
+}
+
+func checkVolumeName(name string) error {
+	switch {
+	case addressPattern.MatchString(name), name != "" && strings.Trim(name, "0123456789") == "":
+		return invalid("the name %.300q would be mistaken for a volume's address or slot", name)
+	case len(name) > membership.MaxNameBytes:
+		return invalid("a volume name has at most %d characters", membership.MaxNameBytes)
+	}
+	return nil
+}
+
+func checkSlot(slot int) error {
+	if slot < 0 || slot > membership.MaxSlot {
+		return invalid("slot %d: choose 0 to %d", slot, membership.MaxSlot)
+	}
+	return nil
+}
+
+// wholeBlocks rounds a size up. A size that would overflow is left for validation to reject.
+func wholeBlocks(bytes uint64) uint64 {
+	return max(bytes, (bytes+raid.BlockBytes-1)/raid.BlockBytes*raid.BlockBytes)
+}

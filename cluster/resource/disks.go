@@ -1,0 +1,240 @@
+package resource
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/api"
+	"clade/cluster/report"
+	"clade/membership"
+	"clade/raid"
+)
+
+// DiskRequest asks a node to format a device. In JSON it is the body of POST /v1/disk.
+type DiskRequest struct {
+	api.DiskSpec
+	Replace raid.DiskID     `json:"replace,omitempty"`
+	GiveUp  []raid.VolumeID `json:"give_up,omitempty"`
+	DryRun  bool            `json:"dry_run,omitempty"`
+}
+
+func (st *Status) diskOf(d *report.DiskStatus) api.Disk {
+	out := api.Disk{
+		ID: uint32(d.ID), UUID: d.UUID, Node: d.NodeName, Path: d.Label, State: d.State,
+		CapacityBytes: d.CapacityMiB << 20, AllocatedBytes: d.UsedMiB << 20, FreeBytes: d.FreeMiB << 20,
+		Evacuating: d.Emptying, NeededBy: st.volumeNames(d.NeededBy),
+	}
+	if d.WrittenMiB != nil {
+		out.WrittenBytes = new(*d.WrittenMiB << 20)
+	}
+	return out
+}
+
+func (st *Status) holdsShards(disk raid.DiskID) bool {
+	return slices.ContainsFunc(st.Volumes, func(v report.VolumeStatus) bool {
+		return v.InSync.Has(disk) || slices.Contains(v.Stale, disk)
+	})
+}
+
+// Disks lists the disks of all nodes.
+func (s *Service) Disks(ctx context.Context) ([]api.Disk, error) {
+	st, err := s.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return collect(st.Disks, st.diskOf), nil
+}
+
+// Capacity returns the space of the whole cluster.
+func (s *Service) Capacity(ctx context.Context) (*api.Capacity, error) {
+	st, err := s.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := st.Capacity
+	if c == nil {
+		return nil, fail(api.CodeNeedsUpgrade, "upgrade the node", "this node's release does not report capacity")
+	}
+	return &api.Capacity{
+		RawBytes: c.RawBytes, UsableBytes: c.UsableBytes, ParityBytes: c.ParityBytes, UnusableBytes: c.UnusableBytes,
+		AllocatedBytes: c.AllocatedBytes, FreeBytes: c.FreeBytes, WrittenBytes: c.WrittenBytes,
+		ProvisionedBytes: c.ProvisionedBytes, Overcommit: c.Overcommit, Layout: c.Layout,
+		CanRebuild: c.Rebuild.Possible,
+	}, nil
+}
+
+// Disk returns one disk, by id or UUID.
+func (s *Service) Disk(ctx context.Context, id string) (*api.Disk, error) {
+	st, d, err := lookUp(ctx, s.status, findDisk, id)
+	if err != nil {
+		return nil, err
+	}
+	return new(st.diskOf(d)), nil
+}
+
+// diskRequest rejects a device of another node: the same path here is a different device.
+func (st *Status) diskRequest(spec api.DiskSpec) (DiskRequest, error) {
+	if !strings.HasPrefix(spec.Path, "/") {
+		return DiskRequest{}, invalid("disk path %.300q is not absolute", spec.Path)
+	}
+	if spec.Node != "" {
+		n, err := findNode(st, spec.Node)
+		if err != nil {
+			return DiskRequest{}, err
+		}
+		if n.ID != st.Self {
+			return DiskRequest{}, fail(api.CodeWrongNode, "send the request to node "+n.Name,
+				"a node can format only its own devices")
+		}
+	}
+	spec.Node = ""
+	return DiskRequest{DiskSpec: spec}, nil
+}
+
+// AddDisk formats a device of this node. If the node already uses it, that disk is the result.
+func (s *Service) AddDisk(ctx context.Context, spec api.DiskSpec) (_ *api.Disk, created bool, _ error) {
+	st, err := s.latest(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	q, err := st.diskRequest(spec)
+	if err != nil {
+		return nil, false, err
+	}
+	if d := st.openAt(spec.Path); d != nil {
+		return new(st.diskOf(d)), false, nil
+	}
+	id, err := s.node.FormatDisk(ctx, q)
+	if err != nil {
+		return nil, false, err
+	}
+	d, err := s.newDisk(ctx, id)
+	return d, true, err
+}
+
+// openAt returns the working disk that this node has at a path, or nil.
+func (st *Status) openAt(path string) *report.DiskStatus {
+	local := first(st.LocalDisks, func(l *LocalDisk) bool { return l.Path == path })
+	return first(st.Disks, func(d *report.DiskStatus) bool {
+		return local != nil && d.UUID == local.UUID && d.Node == st.Self && d.State == "ok"
+	})
+}
+
+// newDisk returns a disk that has just been formatted, if possible after it has come into use.
+func (s *Service) newDisk(ctx context.Context, id raid.DiskID) (*api.Disk, error) {
+	_, _, err := s.await(ctx, visibleWait, func(st *Status) bool {
+		d := st.diskByID(id)
+		return d != nil && d.State == "ok"
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.Disk(ctx, fmt.Sprint(id))
+}
+
+// ReplaceDisk replaces a lost or working disk with a device of this node.
+func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.ReplacementSpec, opt api.ActionOptions) (
+	*api.Result, error) {
+	st, old, err := lookUp(ctx, s.latest, findDisk, id)
+	if err != nil {
+		return nil, err
+	}
+	q, err := st.diskRequest(spec.DiskSpec)
+	if err != nil {
+		return nil, err
+	}
+	q.Replace, q.DryRun = old.ID, opt.DryRun
+	shards := humanize.IBytes(old.UsedMiB << 20)
+	transfer := fmt.Sprintf("The shards of disk %d (%s) are rebuilt on it from the other disks.", old.ID, shards)
+	if old.State == "ok" {
+		transfer = fmt.Sprintf("The shards of disk %d (%s) migrate to it; then the old disk is removed.",
+			old.ID, shards)
+	}
+	result := newResult(opt.DryRun, spec.Path+" is formatted, which destroys its contents.", transfer)
+	for _, name := range spec.GiveUp {
+		v, err := findVolume(st, name)
+		if err != nil {
+			return nil, err
+		}
+		q.GiveUp = append(q.GiveUp, v.ID)
+		result.Warnings = append(result.Warnings, fmt.Sprintf("Volume %s loses its data with the old disk.", v.Name))
+	}
+	added := st.replacementAt(spec.Path, old.ID)
+	if added == 0 {
+		added, err = s.node.FormatDisk(ctx, q)
+	}
+	if err != nil || opt.DryRun {
+		return result, err
+	}
+	if result.Disk, err = s.newDisk(ctx, added); err != nil {
+		return nil, err
+	}
+	kind := api.KindReplace
+	if added == old.ID { // the replacement of a lost disk takes over its id
+		kind = api.KindRebuild
+	}
+	result.Operation, err = s.Operation(ctx, operationID(kind, uint64(old.ID)))
+	return result, err
+}
+
+// replacementAt returns the disk at a path if an earlier request has made it the replacement of the
+// old disk, and that replacement is in progress. Otherwise it returns 0.
+func (st *Status) replacementAt(path string, old raid.DiskID) raid.DiskID {
+	d := st.openAt(path)
+	switch {
+	case d == nil:
+	case d.ID == old && !st.rebuildOperation(old).Ended(),
+		slices.ContainsFunc(st.Moves, func(m report.Move) bool { return m.Disk == old && m.To == d.ID }):
+		return d.ID
+	}
+	return 0
+}
+
+// Evacuate migrates a disk's data to the other disks.
+func (s *Service) Evacuate(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
+	st, d, err := lookUp(ctx, s.latest, findDisk, id)
+	if err != nil {
+		return nil, err
+	}
+	c := &membership.DiskEmpty{Disk: d.ID, Gen: st.AttachGens[d.ID]}
+	result := newResult(opt.DryRun, fmt.Sprintf("Disk %d is evacuated and gets no new shards.", d.ID))
+	err = s.planMigration(ctx, c, result, func(m *report.Move) bool { return m.Disk == d.ID })
+	if err != nil || opt.DryRun {
+		return result, err
+	}
+	return s.begin(ctx, c, result, api.KindEvacuate, uint64(d.ID))
+}
+
+// CancelEvacuation keeps a disk in use. Data that has already been migrated stays where it is.
+func (s *Service) CancelEvacuation(ctx context.Context, id string) error {
+	st, d, err := lookUp(ctx, s.latest, findDisk, id)
+	if err == nil && d.Emptying {
+		_, err = s.propose(ctx, &membership.DiskEmpty{Disk: d.ID, Gen: st.AttachGens[d.ID], Undo: true})
+	}
+	return err
+}
+
+// DeleteDisk removes a disk that holds no shards.
+func (s *Service) DeleteDisk(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
+	st, d, err := lookUp(ctx, s.latest, findDisk, id)
+	if err != nil {
+		return nil, err
+	}
+	if st.holdsShards(d.ID) {
+		return nil, fail(api.CodeInUse, "evacuate or replace it first", "disk %d holds shards", d.ID)
+	}
+	result := newResult(opt.DryRun,
+		fmt.Sprintf("Disk %d (%s on node %s) is removed from the cluster.", d.ID, d.Label, d.NodeName))
+	if d.KeepsMiB > 0 {
+		result.Warnings = append(result.Warnings,
+			fmt.Sprintf("It may hold the only copy of %s of orphaned data.", humanize.IBytes(d.KeepsMiB<<20)))
+	}
+	if !opt.DryRun {
+		_, err = s.propose(ctx, &membership.DiskRemove{Disk: d.ID})
+	}
+	return result, err
+}

@@ -1,0 +1,88 @@
+package resource
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"clade/cluster/api"
+	"clade/cluster/report"
+	"clade/raid"
+)
+
+// addressPattern matches AoE addresses. No new volume may have such a name.
+var addressPattern = regexp.MustCompile(`^e?[0-9]+\.[0-9]+$`)
+
+func first[T any](list []T, match func(*T) bool) *T {
+	for i := range list {
+		if match(&list[i]) {
+			return &list[i]
+		}
+	}
+	return nil
+}
+
+func orNotFound[T any](found *T, kind, name string) (*T, error) {
+	if found == nil {
+		return nil, fail(api.CodeNotFound, "", "there is no %s %.300q", kind, name)
+	}
+	return found, nil
+}
+
+// lookUp reads a status, with Service.status or Service.latest, and finds a resource in it.
+func lookUp[T any](ctx context.Context, read func(context.Context) (*Status, error),
+	find func(*Status, string) (*T, error), name string) (*Status, *T, error) {
+	st, err := read(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	found, err := find(st, name)
+	return st, found, err
+}
+
+// findVolume finds a volume by name or address. Early releases allowed names that look like
+// addresses; as in the CLI, such an argument always means the address.
+func findVolume(st *Status, name string) (*report.VolumeStatus, error) {
+	isAddress := addressPattern.MatchString(name)
+	return orNotFound(first(st.Volumes, func(v *report.VolumeStatus) bool {
+		return v.Address == name || !isAddress && v.Name == name
+	}), "volume", name)
+}
+
+func findNode(st *Status, name string) (*report.NodeStatus, error) {
+	return orNotFound(first(st.Nodes, func(n *report.NodeStatus) bool { return n.Name == name }), "node", name)
+}
+
+func findHost(st *Status, name string) (*report.HostStatus, error) {
+	return orNotFound(first(st.Hosts, func(h *report.HostStatus) bool { return h.Name == name }), "host", name)
+}
+
+func findDisk(st *Status, id string) (*report.DiskStatus, error) {
+	return orNotFound(first(st.Disks, func(d *report.DiskStatus) bool {
+		return fmt.Sprint(d.ID) == id || d.UUID == id
+	}), "disk", id)
+}
+
+func (st *Status) volumeByID(id raid.VolumeID) *report.VolumeStatus {
+	return first(st.Volumes, func(v *report.VolumeStatus) bool { return v.ID == id })
+}
+
+func (st *Status) diskByID(id raid.DiskID) *report.DiskStatus {
+	return first(st.Disks, func(d *report.DiskStatus) bool { return d.ID == id })
+}
+
+// volumeNames translates the addresses by which the status refers to volumes.
+func (st *Status) volumeNames(addresses []string) []string {
+	return st.namesOfVolumes(func(v *report.VolumeStatus) bool { return slices.Contains(addresses, v.Address) })
+}
+
+func (st *Status) namesOfVolumes(match func(*report.VolumeStatus) bool) []string {
+	names := []string{}
+	for i := range st.Volumes {
+		if match(&st.Volumes[i]) {
+			names = append(names, st.Volumes[i].Name)
+		}
+	}
+	return names
+}
