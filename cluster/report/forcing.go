@@ -41,7 +41,8 @@ func (s *Status) forceHint(v *VolumeStatus) string {
 	if !s.mayForce(v) || !slices.ContainsFunc(s.Disks, dead) {
 		return ""
 	}
-	return fmt.Sprintf(". If %s lost for good, to go on with what is left: %s", areText(v.Forcing.Gone), v.forceCommand())
+	return fmt.Sprintf(". If %s lost permanently, to continue with what is left: %s", areText(v.Forcing.Gone),
+		v.forceCommand())
 }
 
 // forceCommand returns what to type to go on without the missing disks.

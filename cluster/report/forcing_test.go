@@ -24,9 +24,11 @@ func TestNobodyIsToldToForceBelowLevel7(t *testing.T) {
 // TestStatusSaysHowToGoOnWithoutDetachedDisks: so are those that were missing when the cluster was founded anew. What is left may be an old copy alone.
 func TestStatusSaysHowToGoOnWithoutDetachedDisks(t *testing.T) {
 	for want, f := range map[string]membership.Forcing{
-		"to go on with what is left: clade volume force e7.1":            {Whole: raid.DiskSet{1}, Gone: raid.DiskSet{2}},
-		"to go on with what is left: clade volume force e7.1 --old-data": {Behind: raid.DiskSet{1}, Gone: raid.DiskSet{2}, OldDataOnly: true},
-		"so are its data: clade volume delete e7.1":                      {Gone: raid.DiskSet{2}, OldDataOnly: true},
+		"to continue with what is left: clade volume force e7.1": {Whole: raid.DiskSet{1},
+			Gone: raid.DiskSet{2}},
+		"to continue with what is left: clade volume force e7.1 --old-data": {Behind: raid.DiskSet{1},
+			Gone: raid.DiskSet{2}, OldDataOnly: true},
+		"so is its data: clade volume delete e7.1": {Gone: raid.DiskSet{2}, OldDataOnly: true},
 	} {
 		s := Status{FeatureLevel: membership.LevelOf(&membership.Force{}), Disks: []DiskStatus{{ID: 1, State: "ok"}, {ID: 2, State: "detached"}}}
 		s.volumeProblem(&VolumeStatus{Address: "e7.1", Health: "down", InSync: raid.DiskSet{2}, Forcing: &f})

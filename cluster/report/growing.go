@@ -20,7 +20,7 @@ func (w *View) growing(v *membership.Volume, r *wire.VolumeReport) (text string,
 			}
 		}
 	}
-	missing, why := v.Waits(), "must make room first"
+	missing, why := v.Waits(), "must allocate space first"
 	needed := missing
 	if len(missing) == 0 && !v.GrowsOn(w.Reach.And(w.State.Working())) {
 		needed, why = v.Growth.Disks, "the new part needs it"
@@ -34,7 +34,7 @@ func (w *View) growing(v *membership.Volume, r *wire.VolumeReport) (text string,
 	}
 	switch {
 	case len(missing) > 0:
-		return missing.Text() + " must make room first", false
+		return missing.Text() + " must allocate space first", false
 	case r != nil && r.Suspended != "":
 		return "waits until the volume is no longer suspended", true
 	case r != nil && len(r.Resync) > 0:

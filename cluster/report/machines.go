@@ -120,7 +120,8 @@ func (s *Status) machineNotices(state *membership.State) {
 		}
 	}
 	if len(parting) > 0 {
-		s.notice("parting", "nothing; if this lasts, the disks that could take them lack room, or moves are stopped",
+		s.notice("parting",
+			"nothing; if this lasts, the disks that could take them lack free space, or migrations are paused",
 			"shards of %s are being moved apart", addresses(parting))
 	}
 	if all := slices.Concat(stops, weaker); len(s.Machines) == 1 && len(all) > 0 {
@@ -137,7 +138,7 @@ func (s *Status) machineNotices(state *membership.State) {
 	}
 	if len(weaker) > 0 {
 		s.notice("shards-share-machines", s.partAdvice(state, weaker),
-			"fewer machines than nodes may fail at once for %s: machine %s has %d shards of an extent of %s",
+			"fewer machines than nodes may fail simultaneously for %s: machine %s has %d shards of an extent of %s",
 			addresses(weaker), weaker[0].Crowded.Machine, weaker[0].Crowded.Shards, weaker[0].Address)
 	}
 }

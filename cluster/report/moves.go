@@ -67,7 +67,7 @@ const (
 // moveTexts are the words for moves that belong to no disk, node or volume.
 var moveTexts = map[string]string{
 	MoveSpread: "data to emptier disks",
-	"room":     "data that make room for others",
+	"room":     "data, to free space for other migrations",
 	"apart":    "shards that share a machine",
 }
 
@@ -164,7 +164,8 @@ func (l *moveList) asked() {
 		d := &s.Disks[i]
 		if d.Leaves && (d.Removes || l.w.used(d.ID)) || d.Leaving(s) && d.KeepsMiB > 0 {
 			if m := l.of(nil, d.ID, membership.MoveLeaves); d.KeepsMiB > 0 {
-				m.Waits, m.Held = fmt.Sprintf("disk %d keeps data that the cluster lost track of in clade recover: clade disk forget %d", d.ID, d.ID), true
+				m.Waits, m.Held = fmt.Sprintf("disk %d holds orphaned data from before clade recover: clade disk "+
+					"forget %d", d.ID, d.ID), true
 			}
 		}
 	}
@@ -402,18 +403,19 @@ func (l *moveList) finish(m *Move) {
 	switch {
 	case m.Held:
 	case s.Moving.Stopped && m.leftMiB > 0 && !m.filling:
-		m.Waits, m.Held = "all moves are stopped: clade moves go", true
+		m.Waits, m.Held = "all migrations are paused: clade migration resume", true
 	case m.runs:
 		m.Waits = ""
 	case m.Waits != "":
 	case m.Reason == MoveSpread && !l.w.moves().Spreadable():
 		m.Waits = "all volumes must have all their disks first"
 	case m.Reason == MoveSpread && s.Moving.SpreadMiB == 0 && !s.Moving.Now:
-		m.Waits = "it begins when no disk has come or gone for half an hour; to begin now: clade moves go"
+		m.Waits = "rebalancing starts when no disk has been added or removed for half an hour; to start now: clade " +
+			"migration resume"
 	case m.Reason == MoveRetire && m.leftMiB == 0:
-		m.Waits = "the node gives up its volumes and its vote"
+		m.Waits = "the node hands off its volumes and leaves the voters"
 	case m.leftMiB > 0 && m.Reason != MoveLayout && slices.ContainsFunc(l.moves, func(o *Move) bool { return o.runs }):
-		m.Waits = "other moves go first"
+		m.Waits = "other migrations go first"
 	}
 }
 

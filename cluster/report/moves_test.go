@@ -53,7 +53,8 @@ func TestAMoveSaysHowFarItIs(t *testing.T) {
 		}
 	}
 	w.State.Disks[3].State = membership.DiskFailed
-	if s := watch.look(w); s.Health != "degraded" || !s.Moves[0].Held || !strings.Contains(s.Problems[0].Do, "clade disk empty 3") {
+	if s := watch.look(w); s.Health != "degraded" || !s.Moves[0].Held || !strings.Contains(s.Problems[0].Do,
+		"clade disk evacuate 3") {
 		t.Errorf("the new disk has failed: %+v", s.Problems)
 	}
 }
@@ -78,7 +79,8 @@ func TestSpreadingIsOfferedOnce(t *testing.T) {
 func TestStoppedHealingIsAProblem(t *testing.T) {
 	w := movingCluster()
 	w.State.Disks[2].State, w.State.Disks[2].Heals, w.State.Moving.Stopped = membership.DiskFailed, true, true
-	if s := new(MoveWatch).look(w); len(s.Problems) != 1 || s.Problems[0].Do != "clade moves go" || s.Moves[0].Reason != MoveHeal {
+	if s := new(MoveWatch).look(w); len(s.Problems) != 1 || s.Problems[0].Do != "clade migration resume" ||
+		s.Moves[0].Reason != MoveHeal {
 		t.Errorf("%+v, %+v", s.Problems, s.Moves)
 	}
 }
@@ -116,7 +118,7 @@ func TestAnotherLayoutSaysHowFarItIs(t *testing.T) {
 	v.Data.Recoding.Layout, v.Data.Copied, v.MovesFor = v.Choice.Layout, 10*683, membership.MoveLayout
 	says("26.7 of 106.7 GiB, about 2 hours left")
 	w.State.Moving.Stopped = true
-	says("26.7 of 106.7 GiB; waiting: all moves are stopped")
+	says("26.7 of 106.7 GiB; waiting: all migrations are paused")
 }
 
 // TestADiskIsNotEmptyBeforeItsVolumeHasAnotherLayout, although none of its shards moves: an operator would pull it out.

@@ -47,6 +47,8 @@ type Story struct {
 	TimeMs int64  `json:"time_ms"` // when it began, CLOCK_REALTIME
 	Text   string `json:"text"`
 	ByHand bool   `json:"by_hand,omitempty"` // an operator did it
+
+	Failure bool `json:"failure,omitempty"` // a node, a disk or the leader was lost
 }
 
 // Step compares the state with that of the last step. heardMs returns when a node was heard last, 0 if that is not known: its volumes have not been
@@ -89,7 +91,8 @@ func (p *Past) Step(nowMs int64, s *membership.State, heardMs func(raid.NodeID) 
 	for i := range s.Disks {
 		if d := &s.Disks[i]; d.Former != 0 && p.spares[d.ID] != d.Former {
 			if p.spares[d.ID] = d.Former; !first {
-				p.add(&story{kind: storySaid, atMs: nowMs, text: fmt.Sprintf("disk %d was lost for long: the spare disk %d took its place", d.ID, d.Former)})
+				p.add(&story{kind: storySaid, atMs: nowMs,
+					text: fmt.Sprintf("disk %d did not return: the spare disk %d took its place", d.ID, d.Former)})
 			}
 		}
 	}
@@ -278,7 +281,9 @@ func (p *Past) Stories(nowMs int64) []Story {
 	out := []Story{}
 	for _, t := range p.stories {
 		if text := t.tell(nowMs); text != "" {
-			out = append(out, Story{TimeMs: t.atMs, Text: text, ByHand: t.kind == storyDid || len(t.by) > 0 && t.kind != storyDown})
+			out = append(out, Story{TimeMs: t.atMs, Text: text,
+				ByHand:  t.kind == storyDid || len(t.by) > 0 && t.kind != storyDown,
+				Failure: t.kind == storyDown || t.kind == storyWithout || t.kind == storyNoLeader})
 		}
 	}
 	slices.SortStableFunc(out, func(a, b Story) int { return cmp.Compare(a.TimeMs, b.TimeMs) })

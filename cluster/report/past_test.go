@@ -129,7 +129,8 @@ func TestPastOfShortAndLongGaps(t *testing.T) {
 		h.change(1, behind(false))
 		h.step(0)
 	}
-	h.tells(t, "e7.1 created", short, "the cluster had no leader for 5.0 s", "e7.1 went on without disk 2 of n2", "disk 2 of n2 is in sync again")
+	h.tells(t, "e7.1 created", short, "the cluster had no leader for 5.0 s", "e7.1 continued without disk 2 of n2",
+		"disk 2 of n2 is in sync again")
 }
 
 // TestPastSaysOnceWhatIsRepeated, and leaves what operators typed as it is.

@@ -99,19 +99,22 @@ func (s *Status) poolProblems() {
 		if r.Snapshots > 0 {
 			do = "delete snapshots (clade snapshot list " + v.Address + "), " + do
 		}
-		left := fmt.Sprintf("volume %s (%s) has used %d %% of the room that the disks have for it: %s are left", v.Address, v.Name, r.Percent,
-			humanize.IBytes(r.AvailableBytes))
+		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,
+			r.Percent, humanize.IBytes(r.AvailableBytes))
 		switch {
 		case r.Full:
-			s.add(key+"full", do, "volume %s (%s) has no room left: writes that need more wait, and fail after two minutes; what was written is safe",
-				v.Address, v.Name).urgent().among("volumes have no room left", v.Address)
+			s.add(key+"full", do, "volume %s (%s) is out of space: writes that need more wait, and fail after two "+
+				"minutes; what was written is safe",
+				v.Address, v.Name).urgent().among("volumes are out of space", v.Address)
 		case r.Percent >= roomUrgentPercent:
-			s.add(key+"90", do, "%s%s", left, r.relief()).urgent().among("volumes have used 90 % of their room", v.Address)
+			s.add(key+"90", do, "%s%s", left, r.relief()).urgent().
+				among("volumes have used 90 % of their space", v.Address)
 		case r.Percent >= roomWarnPercent:
 			much = append(much, Problem{Key: key + "75", Do: do, What: left, Of: v.Address})
 		case r.DaysLeft > 0 && r.DaysLeft <= roomWarnDays:
 			soon = append(soon, Problem{Key: key + "soon", Do: do, Of: v.Address, What: fmt.Sprintf(
-				"volume %s (%s) will have no room left in %.1f days, if the volumes go on growing as they did lately", v.Address, v.Name, r.DaysLeft)})
+				"volume %s (%s) will run out of space in %.1f days at the recent rate of growth", v.Address, v.Name,
+				r.DaysLeft)})
 		}
 	}
 	s.alertOnce(much)

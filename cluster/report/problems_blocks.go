@@ -15,7 +15,7 @@ func (s *Status) badBlocks(d *DiskStatus) {
 		return
 	}
 	key := fmt.Sprintf("disk-%d-rots", d.ID)
-	exchange := fmt.Sprintf("%s. To go on with it: clade disk dismiss %d", s.exchangeText(d), d.ID)
+	exchange := fmt.Sprintf("%s. To keep using it: clade disk dismiss %d", s.exchangeText(d), d.ID)
 	what := fmt.Sprintf("disk %d (%s) has had %s in %s. %s rebuilt from other disks", d.ID, d.location(), count(d.BadBlocks, "bad block"),
 		count(d.BadPlaces, "place"), map[bool]string{true: "It was", false: "They were"}[d.BadBlocks == 1])
 	if d.BadPlaces < rottenPlaces {
@@ -34,7 +34,8 @@ func (s *Status) awaitedProblem(v *VolumeStatus) {
 	if len(v.Awaited.Disks) > 1 {
 		which, lost = v.Awaited.Disks.Text()+" are back", "clade disk replace DISK PATH"
 	}
-	s.add(fmt.Sprintf("volume-%d-awaited", v.ID), "bring it back, or its node. If it is lost for good, replace it; then reading these blocks fails until they are written again: "+lost,
+	s.add(fmt.Sprintf("volume-%d-awaited", v.ID), "bring it back, or its node. If it is lost permanently, replace "+
+		"it; then reading these blocks fails until they are written again: "+lost,
 		"%s: %s cannot be read until %s; hosts that need them wait for two minutes, then get an error", v.Address, count(uint64(v.Awaited.Blocks), "block"), which).urgent()
 }
 
@@ -63,7 +64,7 @@ func (w *View) behind(vol raid.VolumeID) (out raid.DiskSet) {
 // differentTimes reports a volume whose disks do not fit together. Machines were restored from copies that were taken one after the other.
 func (s *Status) differentTimes(key string, v *VolumeStatus) {
 	s.add(key, "restore all machines once more, from copies that were taken at the same moment. If there are none: clade volume delete "+v.Address+
-		", create it anew, and restore its data from a backup",
+		", create it again, and restore its data from a backup",
 		"volume %s (%s) is not served: %s older than its other disks, as after restoring copies of machines that were taken one after the other",
 		v.Address, v.Name, areText(v.Behind)).urgent()
 }

@@ -29,8 +29,12 @@ func (w *View) diskProblems(out *Status) {
 		}
 		if x != nil && len(x.Unknown) > 0 {
 			d.Keeps = x.Unknown
-			out.notice(fmt.Sprintf("unknown-%d", d.ID), fmt.Sprintf("to delete these data: clade disk forget %d; to read them first: clade disk detach %d, then clade recover with that disk alone, on a machine that cannot reach the cluster; until then also keep the control state elsewhere: clade state export FILE, on a node with another disk", d.ID, d.ID),
-				"disk %d (%s) holds data of %s that the cluster lost track of in clade recover, so the disk takes no copies of the control state", d.ID, d.location(), out.KeptText(x.Unknown))
+			out.notice(fmt.Sprintf("unknown-%d", d.ID), fmt.Sprintf("to delete this data: clade disk forget %d; to "+
+				"read it first: clade disk detach %d, then clade recover with that disk alone, on a machine that "+
+				"cannot reach the cluster; until then also keep a metadata backup elsewhere: clade state export "+
+				"FILE, on a node with another disk", d.ID, d.ID),
+				"disk %d (%s) holds data of %s that the cluster lost track of in clade recover, so the disk takes "+
+					"no metadata backups", d.ID, d.location(), out.KeptText(x.Unknown))
 		}
 	}
 	out.sharedProblems(cut)
@@ -109,10 +113,12 @@ func (s *Status) diskProblem(d *DiskStatus, x *wire.DiskNote, unused bool) {
 		}
 		s.add(key, do, "disk %d (%s) %s: %s", d.ID, d.location(), stateText(d.State), x.Err)
 	case d.State == "missing", d.State == "failed":
-		s.add(key, fmt.Sprintf("connect it again; if it is in another machine now, or has another name, type there: clade disk attach %d PATH; if it is lost, put an empty disk in its place: clade disk replace %d PATH",
+		s.add(key, fmt.Sprintf("connect it again; if it is in another machine now, or has another name, run there: "+
+			"clade disk attach %d PATH; if it is lost, put an empty disk in its place: clade disk replace %d PATH",
 			d.ID, d.ID), "disk %d (%s) %s", d.ID, d.location(), stateText(d.State))
 	case d.State == "detached" && unused:
-		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d; if it is gone for good: clade disk remove %d", d.ID, d.ID),
+		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d; if it is "+
+			"gone permanently: clade disk remove %d", d.ID, d.ID),
 			"disk %d (%s) is detached", d.ID, d.location())
 	case d.State == "detached":
 		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d", d.ID),

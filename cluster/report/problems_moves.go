@@ -79,8 +79,9 @@ func (s *Status) wouldSpread(plan *membership.MovePlan) *membership.MovePlan {
 	for _, m := range plan.Moves[i:] {
 		mib += m.MiB
 	}
-	s.notice("spread", "to see which volumes would move: clade spread on --dry-run; to leave them where they are: clade spread off",
-		"some disks are much fuller than others: spreading would move %s to the emptier ones", mibText(mib))
+	s.notice("spread", "to see which volumes would move: clade rebalance on --dry-run; to leave them where they "+
+		"are: clade rebalance off",
+		"some disks are much fuller than others: rebalancing would move %s to the emptier ones", mibText(mib))
 	return &membership.MovePlan{Moves: plan.Moves[:i], Stuck: plan.Stuck, Later: plan.Later}
 }
 
@@ -90,15 +91,18 @@ func (w *View) moveProblems(out *Status) {
 	for i := range out.Moves {
 		if m := &out.Moves[i]; m.Held && !s.Moving.Stopped {
 			what, do, _ := strings.Cut(m.Waits, ": ")
-			out.add(fmt.Sprintf("move-%s-%d-%s%s", m.Reason, m.Disk, m.Node, m.Volume), do+m.undoHint(), "moving %s cannot go on: %s", m.What, what)
+			out.add(fmt.Sprintf("move-%s-%d-%s%s", m.Reason, m.Disk, m.Node, m.Volume), do+m.undoHint(),
+				"moving %s is blocked: %s", m.What, what)
 		}
 	}
 	heals := slices.ContainsFunc(out.Moves, func(m Move) bool { return m.Reason == MoveHeal || m.heals })
 	switch {
 	case s.Moving.Stopped && heals:
-		out.add("moves-stopped", "clade moves go", "all moves are stopped, so the shards of a lost disk are not rebuilt, and volumes stay degraded")
+		out.add("moves-stopped", "clade migration resume",
+			"all migrations are paused, so the shards of a lost disk are not rebuilt, and volumes stay degraded")
 	case s.Moving.Stopped:
-		out.notice("moves-stopped", "clade moves go", "all moves are stopped: no disk is emptied, and the shards of a lost one would not be rebuilt on others")
+		out.notice("moves-stopped", "clade migration resume", "all migrations are paused: no disk is evacuated, and "+
+			"the shards of a lost one would not be rebuilt on others")
 	}
 	w.emptyDisks(out)
 	w.healNotices(out)
@@ -111,14 +115,14 @@ func (w *View) moveProblems(out *Status) {
 func (m *Move) undoHint() string {
 	switch m.Reason {
 	case MoveReplace, MoveEmpty:
-		return fmt.Sprintf("; to keep the disk: clade disk empty %d --undo", m.Disk)
+		return fmt.Sprintf("; to keep the disk: clade disk evacuate %d --undo", m.Disk)
 	case MoveRetire:
 		if m.leftMiB == 0 { // an empty node may be leaving for good
 			return ""
 		}
 		return "; to keep the node: " + refusal.Command("node", "retire", m.Node, "--undo")
 	case MoveVolume, MoveParity, MoveLayout:
-		return "; to leave it where it is: clade volume move " + m.Volume + " --undo"
+		return "; to leave it where it is: clade volume migrate " + m.Volume + " --undo"
 	}
 	return ""
 }
@@ -135,7 +139,8 @@ func (w *View) emptyDisks(out *Status) {
 		if k := slices.IndexFunc(out.Problems, func(p Problem) bool { return p.Key == DiskKey(d.ID) }); k >= 0 {
 			out.Problems[k].Do = fmt.Sprintf("its shards have moved to other disks, so it is not needed: clade disk remove %d", d.ID)
 		} else if row.Leaves {
-			out.notice(fmt.Sprintf("empty-%d", d.ID), fmt.Sprintf("first: clade disk remove %d. To use it again: clade disk empty %d --undo", d.ID, d.ID),
+			out.notice(fmt.Sprintf("empty-%d", d.ID),
+				fmt.Sprintf("first: clade disk remove %d. To use it again: clade disk evacuate %d --undo", d.ID, d.ID),
 				"disk %d (%s on %s) is empty and can be pulled out", d.ID, d.Label, d.NodeName)
 		}
 	}
@@ -184,9 +189,10 @@ func (w *View) healNotices(out *Status) {
 func (s *Status) exchangeText(d *DiskStatus) string {
 	switch {
 	case d.Emptying:
-		return "wait until it is empty (clade moves)"
+		return "wait until it is empty (clade migration list)"
 	case membership.CapMigration.At(s.FeatureLevel):
-		return fmt.Sprintf("clade disk replace %d PATH on node %s, or let the other disks take its data: clade disk empty %d", d.ID, d.NodeName, d.ID)
+		return fmt.Sprintf("clade disk replace %d PATH on node %s, or let the other disks take its data: clade disk "+
+			"evacuate %d", d.ID, d.NodeName, d.ID)
 	}
 	return fmt.Sprintf("clade disk detach %d, then clade disk replace %d PATH", d.ID, d.ID)
 }

@@ -11,7 +11,8 @@ import (
 // admissionProblems reports why this node is not a working member.
 func (w *View) admissionProblems(out *Status) {
 	if w.LogHangs {
-		out.add("log", "make room on the file system of its data directory, or repair it; the node then goes on by itself", "this node cannot write its Raft log, so it neither votes nor serves volumes").urgent()
+		out.add("log", "free up space on the file system of its data directory, or repair it; the node then resumes "+
+			"automatically", "this node cannot write its Raft log, so it neither votes nor serves volumes").urgent()
 	}
 	if p := w.Refused; p != nil {
 		out.add(p.Key, p.Do, "%s", p.What).urgent()
@@ -30,11 +31,12 @@ func (w *View) nodeProblems(out *Status) {
 			start = "check that this node reaches the others"
 		}
 		out.add("quorum", start+". A majority of the voters must be up; until then no volume is served, and hosts keep trying. "+
-			"If the data directories of a majority are lost for good, stop all nodes, then: clade recover",
+			"If the data directories of a majority are lost permanently, stop all nodes, then: clade recover",
 			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent()
 		if moved {
 			out.add("moved", "if the other nodes have new addresses, too, add these to config.toml of each node, then restart it: "+peersLine(out),
-				"the address of this node has changed from %s to %s, and no other node answers at its former address", row.Addr, w.Addr).urgent()
+				"the address of this node has changed from %s to %s, and no other node answers at its previous address",
+				row.Addr, w.Addr).urgent()
 		}
 	}
 	out.quorumNotices()

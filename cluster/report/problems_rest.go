@@ -43,7 +43,8 @@ func (w *View) restProblems(out *Status) (site bool) {
 
 func (w *View) copyProblems(out *Status) {
 	if w.CopiesLate {
-		out.add("copies", "the nodes' logs name the disks that refuse copies; until they accept them, keep a copy elsewhere: clade state export FILE",
-			"too few disks accept copies of the cluster's control state, so clade recover may miss the latest settings")
+		out.add("copies", "the nodes' logs name the disks that refuse them; until that is fixed, keep a backup "+
+			"elsewhere: clade state export FILE",
+			"too few disks accept metadata backups, so clade recover may miss the latest settings")
 	}
 }

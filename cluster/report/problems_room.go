@@ -35,6 +35,6 @@ func (s *Status) roomProblem(x *NodeStatus, left *wire.Room) {
 	}
 	if i := slices.IndexFunc(s.Problems, func(p Problem) bool { return p.Key == nodeKey(x) }); i >= 0 && left.MiB < fullMiB {
 		s.Problems[i].What += "; " + place + " was full"
-		s.Problems[i].Do = "make room there first. Then " + s.Problems[i].Do
+		s.Problems[i].Do = "free up space there first. Then " + s.Problems[i].Do
 	}
 }

@@ -56,7 +56,8 @@ func (s *Status) pathProblems(x *NodeStatus) {
 				among(fmt.Sprintf("volumes have MACs whose frames do not reach node %s on SAN path %d, though others do", x.Name, p), at)
 		}
 		if path.Promiscuous {
-			s.notice(fmt.Sprintf("%s-promiscuous-%d", nodeKey(x), p), "nothing; if its processors are busy, use another network card, or volumes with fewer MACs",
+			s.notice(fmt.Sprintf("%s-promiscuous-%d", nodeKey(x), p),
+				"nothing; if its CPUs are busy, use another network card, or volumes with fewer MACs",
 				"node %s: the interface of SAN path %d dropped frames to volumes, so it receives all frames now (promiscuous mode)", x.Name, p)
 		}
 	}
@@ -170,7 +171,8 @@ func (w *View) otherProblems(out *Status) {
 		v := &out.Volumes[i]
 		for _, o := range w.Others {
 			if o.Slot == v.Slot {
-				out.add("taken-"+v.Address, "stop that target at once, or change its address; to see both from a host: clade initiator discover -i INTERFACE "+v.Address,
+				out.add("taken-"+v.Address, "stop that target immediately, or change its address; to see both from "+
+					"a host: clade initiator discover -i INTERFACE "+v.Address,
 					"another target on this SAN (MAC %s) also has the address %s: initiators MIX UP the two, and their data", o.MAC, v.Address).urgent()
 			}
 		}

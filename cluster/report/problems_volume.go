@@ -26,9 +26,9 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 	key := volumeKey(v.ID)
 	switch v.Health {
 	case "lost":
-		do := fmt.Sprintf("clade volume delete %s; then create it anew, and restore its data from a backup", v.Address)
+		do := fmt.Sprintf("clade volume delete %s; then create it again, and restore its data from a backup", v.Address)
 		if s.mayForce(v) {
-			do = fmt.Sprintf("to go on with what is left: %s. Otherwise: %s", v.forceCommand(), do)
+			do = fmt.Sprintf("to continue with what is left: %s. Otherwise: %s", v.forceCommand(), do)
 		}
 		s.add(key, do,
 			"volume %s (%s) has LOST its data together with %s", v.Address, v.Name, v.GivenUp.Text()).urgent().among("volumes have LOST their data", v.Address)
@@ -38,7 +38,7 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 				"no host can reach volume %s (%s): frames to its MACs arrive at no node, others do", v.Address, v.Name).urgent().among("volumes can be reached by no host", v.Address)
 			return
 		}
-		do := "start the nodes that are down: they have its in-sync disks. Hosts can then use it again by themselves"
+		do := "start the nodes that are down: they have its in-sync disks. Hosts can then use it again automatically"
 		allUp := !slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State != "up" })
 		if allUp {
 			do = "all nodes are up, so a failover should end this in a moment; if not, see the other problems"
@@ -53,9 +53,10 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 			return !slices.ContainsFunc(s.Disks, func(x DiskStatus) bool { return x.ID == d && x.State == "detached" })
 		})
 		if len(away) > 0 && allUp {
-			lost := fmt.Sprintf("If the disks are lost, so are its data: clade volume delete %s, then create it anew, and restore its data from a backup", v.Address)
+			lost := fmt.Sprintf("If the disks are lost, so is its data: clade volume delete %s, then create it "+
+				"again, and restore its data from a backup", v.Address)
 			if s.mayForce(v) {
-				lost = "If the disks are lost for good, to go on with what is left: " + v.forceCommand()
+				lost = "If the disks are lost permanently, to continue with what is left: " + v.forceCommand()
 			}
 			do = fmt.Sprintf("these are detached: %s. To attach each again, on the machine that has it now: clade disk attach DISK. %s", away.Text(), lost)
 		}
@@ -70,7 +71,7 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 	case "suspended":
 		do := "bring that disk back; hosts can then use the volume again" + s.forceHint(v)
 		if f := v.Forcing; f != nil && f.Refilling {
-			do = "nothing: it takes writes again when enough disks are filled"
+			do = "nothing: it takes writes again when enough disks have been resynced"
 			if f.Empty > 0 {
 				do = fmt.Sprintf("disks that it still needs: %d. Bring lost ones back, or put empty ones in their places: clade disk replace", f.Empty)
 			}
@@ -78,9 +79,9 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		s.add(key, do, "volume %s (%s) is suspended: %s", v.Address, v.Name, v.Suspended).
 			urgent().among("volumes are suspended ("+v.Suspended+")", v.Address)
 	case "degraded":
-		do := "nothing: it resyncs by itself"
+		do := "nothing: it resyncs automatically"
 		if len(v.Resync) == 0 && !s.work(v.Stale) { // a stale disk that works, such as one that replaced a lost one, will be filled soon
-			do = "bring back the disk or its node; the resync then starts by itself"
+			do = "bring back the disk or its node; the resync then starts automatically"
 		}
 		if d := s.keeper(v.ID, v.Stale); d != 0 {
 			do = keeperText(d)

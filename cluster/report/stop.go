@@ -18,6 +18,8 @@ type StopStatus struct {
 	// AtRisk says that Volumes would still be served, but could not repair the bad blocks of a
 	// disk.
 	AtRisk bool `json:"at_risk,omitempty"`
+
+	Warning string `json:"warning,omitempty"` // all of this as a sentence; empty: it may stop
 }
 
 // standing holds everything that this depends on. Its methods change nothing.
@@ -191,13 +193,15 @@ func (w *View) stopProblems(out *Status) {
 		if x.State != "up" {
 			continue
 		}
-		if x.Stop = s.stopping(x.ID); well && x.Stop.After != "" {
+		x.Stop = s.stopping(x.ID)
+		if x.Stop.Warning = out.StopWarning(x); well && x.Stop.After != "" {
 			out.add(nodeKey(x)+"-needed", "wait until this message is gone before you stop the node", "do not stop node %s now: that would stop %s", x.Name, out.standstill(x.Stop))
 		}
 	}
 	for i := range out.Machines {
 		if m := &out.Machines[i]; slices.ContainsFunc(m.Nodes, func(id raid.NodeID) bool { return s.node(id).up }) {
 			m.Stop = s.stopping(m.Nodes...)
+			m.Stop.Warning = out.MachineWarning(m)
 		}
 	}
 }

@@ -119,7 +119,7 @@ func (t *story) tell(nowMs int64) string {
 		if nowMs-t.atMs < momentMs {
 			return ""
 		}
-		return fmt.Sprintf("%s went on without %s of %s", t.volumes(), t.disks.Text(), t.name)
+		return fmt.Sprintf("%s continued without %s of %s", t.volumes(), t.disks.Text(), t.name)
 	case storyNoLeader:
 		switch {
 		case t.backMs == 0 && nowMs-t.atMs >= momentMs:

@@ -123,9 +123,11 @@ func (w *View) strainProblems(out *Status, links map[raid.NodeID]string) {
 			if h.Waited >= strainTimes {
 				say = out.add
 			}
-			say(nodeKey(x)+"-starved", "see what else uses its processors (top), and in a virtual machine, how much time its hypervisor gives it; "+
-				"to take its volumes from it: "+refusal.Command("drain", x.Name),
-				"node %s gets too little processor time: it wakes up %d times a second instead of %d", x.Name, h.Beats, w.BeatsPerSecond)
+			say(nodeKey(x)+"-starved",
+				"see what else uses its CPUs (top), and in a virtual machine, how much time its hypervisor gives it; "+
+					"to take its volumes from it: "+refusal.Command("drain", x.Name),
+				"node %s gets too little CPU time: it wakes up %d times a second instead of %d", x.Name, h.Beats,
+				w.BeatsPerSecond)
 		}
 		if h.Waited >= strainTimes && !starved {
 			out.add(nodeKey(x)+"-waits", w.waitAdvice(out, x),

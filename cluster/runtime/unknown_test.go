@@ -111,7 +111,8 @@ func TestAReturningDiskKeepsUnknownVolumes(t *testing.T) {
 	})
 	l.nodes[0].until("status says what the disk lacks, and how much it keeps", func(s *Status) bool {
 		return s.Disks[2].KeepsMiB > 0 && slices.ContainsFunc(s.Notices, func(p report.Problem) bool {
-			return strings.Contains(p.What, "takes no copies of the control state") && strings.Contains(p.Do, "clade state export FILE")
+			return strings.Contains(p.What, "takes no metadata backups") && strings.Contains(p.Do,
+				"clade state export FILE")
 		})
 	})
 	n.keepsUnlessNamed(left, 3)

@@ -195,7 +195,8 @@ func TestDisksAreReplacedEmptiedAndHealed(t *testing.T) {
 	m.refused("has another shard", "n2", "disk", "replace", "3", m.l.diskPath("n2", 1), "--size", "128MiB")
 	m.clade("n1", "moves", "stop")
 	m.clade("n3", "disk", "replace", "3", path, "--size", "128MiB")
-	if out := m.clade("n3", "status"); !strings.Contains(out, "moving disk 3 to disk 5: 0 of 12 MiB; waiting: all moves are stopped") {
+	if out := m.clade("n3", "status"); !strings.Contains(out,
+		"moving disk 3 to disk 5: 0 of 12 MiB; waiting: all migrations are paused") {
 		t.Errorf("the status is %s", out)
 	}
 	m.clade("n3", "moves", "go")
