@@ -118,3 +118,13 @@ func (s *ScrubStatus) Found() string {
 	}
 	return fmt.Sprintf("%d corrupt blocks and %d parities were rebuilt, %d rows are lost", s.Bad, s.Odd, s.Lost)
 }
+
+// RebuildPriority is the operator's choice between the hosts' I/O and background copying.
+type RebuildPriority string
+
+// The priorities. The empty string means PriorityBalanced.
+const (
+	PriorityHosts      RebuildPriority = "hosts"      // hosts keep about 90% of their throughput
+	PriorityBalanced   RebuildPriority = "balanced"   // hosts keep about two thirds
+	PriorityRedundancy RebuildPriority = "redundancy" // rebuilds are not throttled; migrations are
+)

@@ -19,7 +19,8 @@
 //	reads       read.go, fetch.go, cache.go, readahead.go, inflightreads.go, strictread.go,
 //	            unreadable.go
 //	disks       disks.go, diskhealth.go, flowcontrol.go, insynclist.go, shardmap.go
-//	background  regionjob.go, regioncopy.go, regionlock.go and pace.go serve the three below
+//	background  regionjob.go, regioncopy.go, regionlock.go; pace.go and throttle.go share the
+//	            node between hosts and the three kinds of work below
 //	resync      resync.go, resyncplan.go, dirtyblocks.go
 //	migration   migration.go; relayoutcopy.go and relayoutwrite.go for a new layout
 //	scrubbing   scrub.go, scrubschedule.go

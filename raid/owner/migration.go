@@ -201,7 +201,7 @@ func (o *Owner) moveStep() {
 		m.toldNs = o.now
 		o.propose(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: n})
 	}
-	for len(o.joins) == 0 && m.busy() < o.cfg.ResyncWindow && o.cfg.Pace.mayMove(o.now) {
+	for len(o.joins) == 0 && m.busy() < o.cfg.Pace.volumeWindow(o.cfg.ResyncWindow) {
 		r, ask := m.choose(o.now, o.v.Holes)
 		switch {
 		case r == nil:
@@ -215,9 +215,15 @@ func (o *Owner) moveStep() {
 			r.dueNs = o.now + moveAgainNs
 			continue
 		}
-		o.cfg.Pace.begun(o.now)
+		u := urgencyRoutine
+		if role, _ := o.geo.Held(x.id, r.key); !o.shards.disk(r.key.Row(0), role).inSync {
+			u = o.shards.rebuildUrgency(o.v) // it replaces a lost shard
+		}
+		if !o.cfg.Pace.may(o.now, u, jobMigrate) {
+			return // choose returns r again
+		}
 		r.job = regionJob(jobMigrate, x, r.key)
-		r.job.move, r.job.beganNs = r, o.now
+		r.job.move, r.job.ticket = r, o.cfg.Pace.begin(u, r.job.cost())
 		o.startCopy(r.job)
 	}
 }

@@ -90,7 +90,8 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 	if o.cfg.Missed.Outdated(v) {
 		o.cfg.Missed = nil
 	}
-	o.scrub = scrubber{ScrubStatus: cfg.Scrub, geo: o.geo, pace: o.cfg.Pace, passNs: cfg.ScrubNs} // its status is passed on if this never becomes active
+	// The status is passed on even if this owner never becomes active.
+	o.scrub = scrubber{ScrubStatus: cfg.Scrub, geo: o.geo, turns: &o.cfg.Pace.scrub, passNs: cfg.ScrubNs}
 	if v.Swapped && v.Recodes() {
 		o.scrub.restart(o.cfg.Seed)
 	}
@@ -228,6 +229,7 @@ func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
 }
 
 func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
+	o.cfg.Pace.advance(o.now)
 	switch r.Kind {
 	case raid.RepStarted:
 		o.startedReply(x, r)
@@ -277,9 +279,9 @@ func (o *Owner) NextTickNs() int64 {
 		if j.step == joinPlanning {
 			return o.now
 		}
-		if j.more(o.cfg.ResyncWindow) && !o.cfg.Pace.may(o.now) {
-			t = min(t, o.cfg.Pace.freeNs)
-		}
+	}
+	if at := o.cfg.Pace.wakeNs; at >= o.now && (len(o.joins) > 0 || o.moves != nil) {
+		t = min(t, at)
 	}
 	return t
 }
@@ -316,6 +318,7 @@ func (e *Effects) reset() {
 
 // activeStep is one turn of an ACTIVE owner. Members first: a disk given up may let batches commit.
 func (o *Owner) activeStep() {
+	o.cfg.Pace.advance(o.now)
 	o.reads.free.turn()
 	for _, x := range o.disks {
 		if x.link.silent(o.now) {

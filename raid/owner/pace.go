@@ -1,73 +1,256 @@
 package owner
 
-// Pace slows down the copying of regions (resync, moves and scrubbing) in favour of initiators. All owners of a node share one, as they share
-// processors and disks. One goroutine calls them. The zero value is ready.
+import (
+	"slices"
+
+	"clade/raid"
+)
+
+// Pace schedules the background copying of one node: rebuilds, migrations and scrubbing. All owners
+// of the node share it, as they share CPUs and disks. One goroutine calls it. The zero value is
+// ready for use.
 //
-// While initiators are active, one region is copied at a time, or parts of several that amount to one. After each there is a rest of four times the
-// time that it took, or five times after scrubbing: so a busy machine slows the copying down by itself. A rest is at most paceRestMaxNs, so a disk is
-// always refilled at about 10 MiB/s: the volume lacks redundancy until that is done.
-//
-// It does not count copies, so one that disappears with its owner blocks no other.
+// While hosts send requests, copying runs in cycles. Copies start during a burst, and when the last
+// one has ended there is a rest. The throttle compares how hosts fare with and without copies in
+// flight, and sets the share of the bursts and the number of regions in flight. Without hosts there
+// are no rests.
 type Pace struct {
-	Fast    bool // shards that move take no rests
-	Stopped bool // no copying to another layout begins. Other moves are taken back instead
+	Priority raid.RebuildPriority
+	Fast     bool // migrations are not throttled
+	Stopped  bool // no copying to another layout begins. Other migrations are rolled back instead
 
-	busyNs int64 // when an initiator's request was last admitted, plus 1, as 0 means never
-	freeNs int64 // when the next copy may begin while initiators are busy
-	needNs int64 // until when the refilling of a disk goes before scrubbing
+	nowNs       int64
+	hostUntilNs int64               // hosts count as present until then
+	wantedNs    [urgencyCount]int64 // until then, work of this urgency holds back less urgent work
+	refusedNs   int64               // until then, some owner is waiting for permission
+	wakeNs      int64               // when waiting owners should ask again
 
-	turnNs int64 // when the next owner may scrub a region, unless the last one ends earlier
-	nextNs int64 // which owner that is: the time of its last turn, plus 1; 0: none has asked
+	flight   inFlight
+	cycle    cycle
+	throttle throttle
+	scrub    scrubTurns
+}
+
+// urgency orders background work. Lower values go first.
+type urgency uint8
+
+const (
+	urgencyNoParity urgency = iota // a rebuild of a volume that would not survive another failure
+	urgencyRebuild                 // any other rebuild or resync
+	urgencyRoutine                 // a migration that restores no redundancy
+	urgencyCount
+)
+
+// cycle is one burst and the rest that follows it. The zero value means that no cycle is running.
+type cycle struct {
+	burstEndNs int64
+	restEndNs  int64 // 0 until the last copy of the burst has ended
+	copyingNs  int64 // how long copies were in flight
 }
 
 const (
-	paceBusyNs    = 50 * ms // for this long after a request initiators count as active
-	paceRest      = 4       // length of a rest, in times of what the copy took
-	paceRestLong  = 5       // the same after scrubbing
-	paceRestMaxNs = 100 * ms
+	hostsPresentNs = second   // after a request
+	wantedForNs    = 100 * ms // after an owner has asked; a waiting owner asks at least every 50 ms
+	workOverNs     = second   // if no owner has asked for this long, the measurements are discarded
 )
 
-// used notes that an initiator's request was admitted.
-func (p *Pace) used(nowNs int64) { p.busyNs = nowNs + 1 }
-
-func (p *Pace) busy(nowNs int64) bool { return p.busyNs != 0 && nowNs < p.busyNs+paceBusyNs }
-
-// may reports whether a copy may begin.
-func (p *Pace) may(nowNs int64) bool { return !p.busy(nowNs) || nowNs >= p.freeNs }
-
-// need notes that a disk is being refilled. Otherwise scrubbing owners that come earlier in the loop would take every turn.
-func (p *Pace) need(nowNs int64) { p.needNs = nowNs + paceRestMaxNs }
-
-// mayWait is like may, but for scrubbing, which can wait.
-func (p *Pace) mayWait(nowNs int64) bool { return nowNs >= p.needNs && p.may(nowNs) }
-
-// mayMove is like mayWait, but for a shard that moves: refills go first, also if moves are to be fast.
-func (p *Pace) mayMove(nowNs int64) bool { return nowNs >= p.needNs && (p.Fast || p.may(nowNs)) }
-
-// turn starts the scrubbing of one region if it is the turn of the owner whose last turn was at lastNs. One region is read at a time, as those of
-// hundreds of volumes would fill the node's memory. The owner that has waited longest is next, if it still wants to.
-func (p *Pace) turn(nowNs, lastNs int64) bool {
-	if p.nextNs == 0 || lastNs+1 < p.nextNs {
-		p.nextNs = lastNs + 1
+// advance lets time pass, and moves the cycle on.
+func (p *Pace) advance(nowNs int64) {
+	if nowNs <= p.nowNs {
+		return
 	}
-	if nowNs < p.turnNs || lastNs+1 > p.nextNs && nowNs < p.turnNs+paceRestMaxNs {
+	if c := &p.cycle; c.burstEndNs != 0 {
+		copying := p.flight.blocks > 0
+		p.throttle.elapse(nowNs-p.nowNs, copying)
+		if copying {
+			c.copyingNs += nowNs - p.nowNs
+		}
+	}
+	p.nowNs = nowNs
+	p.flight.expire(nowNs)
+	p.stepCycle()
+}
+
+func (p *Pace) stepCycle() {
+	switch c := &p.cycle; {
+	case c.burstEndNs == 0:
+	case p.nowNs >= p.hostUntilNs, p.flight.blocks == 0 && p.nowNs >= slices.Max(p.wantedNs[:])+workOverNs:
+		p.cycle, p.throttle = cycle{}, throttle{}
+	case c.restEndNs == 0 && p.nowNs >= c.burstEndNs && p.flight.blocks == 0:
+		c.restEndNs = p.nowNs + p.throttle.restNs(c.copyingNs)
+		p.wakeNs = c.restEndNs
+	case c.restEndNs != 0 && p.nowNs >= c.restEndNs:
+		p.throttle.adjust(goalsOf(p.Priority), p.flight.takePeak())
+		p.cycle = cycle{burstEndNs: p.nowNs + p.throttle.burstNs()}
+	}
+}
+
+// admitted notes that a request of a host has arrived.
+func (p *Pace) admitted(nowNs int64) {
+	p.advance(nowNs)
+	p.hostUntilNs, p.scrub.hostUntilNs = nowNs+hostsPresentNs, nowNs+scrubHostsPresentNs
+}
+
+// served notes that a request that arrived at sinceNs has been executed.
+func (p *Pace) served(sinceNs int64) {
+	if p.cycle.burstEndNs != 0 {
+		p.throttle.observe(p.nowNs-sinceNs, p.flight.blocks > 0, sinceNs < p.flight.emptyNs)
+	}
+}
+
+// may reports whether a copy may begin. Call it only when there is something to copy, because
+// asking holds back less urgent work.
+func (p *Pace) may(nowNs int64, u urgency, kind jobKind) bool {
+	p.advance(nowNs)
+	p.wantedNs[u] = p.nowNs + wantedForNs
+	window := regionsInFlightMax
+	switch {
+	case p.heldBack(u):
+		window = 0
+	case p.nowNs >= p.hostUntilNs:
+	case p.Fast && kind != jobResync, p.Priority == raid.PriorityRedundancy && u != urgencyRoutine:
+		p.cycle, p.throttle = cycle{}, throttle{}
+	default:
+		if p.cycle.burstEndNs == 0 {
+			p.throttle = newThrottle(goalsOf(p.Priority))
+			p.cycle.burstEndNs = p.nowNs + p.throttle.burstNs()
+		}
+		if window = p.throttle.window; p.nowNs >= p.cycle.burstEndNs {
+			window = 0
+		}
+	}
+	if p.flight.blocks >= window*raid.BlocksPerRegion {
+		p.refusedNs = p.nowNs + wantedForNs
 		return false
 	}
-	p.turnNs, p.nextNs = nowNs+paceRestMaxNs, 0
-	p.begun(nowNs)
 	return true
 }
 
-// turned ends a turn.
-func (p *Pace) turned(nowNs, tookNs int64) {
-	p.turnNs = nowNs
-	p.rest(nowNs, paceRestLong*tookNs)
+// volumeWindow returns how many regions one volume may have in flight. Beside deep queues of hosts,
+// the configured number would get too small a share.
+func (p *Pace) volumeWindow(configured int) int { return max(configured, p.throttle.window) }
+
+// heldBack reports whether more urgent work is waiting or making progress. Work that is stuck stops
+// asking, so it does not block the rest.
+func (p *Pace) heldBack(u urgency) bool {
+	return slices.ContainsFunc(p.wantedNs[:u], func(ns int64) bool { return p.nowNs < ns })
 }
 
-// begun notes that a copy has begun. If it never ends, the next one may begin anyway.
-func (p *Pace) begun(nowNs int64) { p.freeNs = nowNs + paceRestMaxNs }
+// begin notes that a copy of the given size has begun.
+func (p *Pace) begin(u urgency, blocks int) ticket { return p.flight.add(p.nowNs, u, blocks) }
 
-// ended notes that a copy has ended, and how long it took.
-func (p *Pace) ended(nowNs, tookNs int64) { p.rest(nowNs, paceRest*tookNs) }
+// end notes that a copy has ended, successfully or not.
+func (p *Pace) end(nowNs int64, t ticket, succeeded bool) {
+	p.advance(nowNs)
+	p.flight.remove(p.nowNs, t, succeeded)
+	if p.nowNs < p.refusedNs {
+		p.wakeNs = max(p.nowNs, p.cycle.restEndNs)
+	}
+	p.stepCycle()
+}
 
-func (p *Pace) rest(nowNs, ns int64) { p.freeNs = nowNs + min(max(ns, 0), paceRestMaxNs) }
+// mayScrub reports whether scrubbing may continue. It waits for rebuilds, and does not disturb the
+// rests, in which hosts are measured.
+func (p *Pace) mayScrub(nowNs int64) bool {
+	p.advance(nowNs)
+	rebuilding := slices.ContainsFunc(p.flight.tickets, func(t ticket) bool { return t.urgency != urgencyRoutine })
+	return !rebuilding && !p.heldBack(urgencyRoutine) && p.cycle.restEndNs == 0 && p.scrub.rested(nowNs)
+}
+
+// ticket stands for one copy in flight.
+type ticket struct {
+	id      uint64
+	beganNs int64
+	blocks  int
+	urgency urgency
+}
+
+// inFlight counts the copies in flight. A ticket expires if its copy takes far longer than usual, so
+// a copy that hangs, or vanishes with its owner, does not block the others.
+type inFlight struct {
+	tickets []ticket // oldest first
+	lastID  uint64
+	blocks  int   // of all tickets
+	peak    int   // the maximum of blocks since takePeak
+	emptyNs int64 // when blocks last fell to 0
+	usualNs int64 // moving average of the duration of successful copies
+}
+
+// regionsInFlightMax bounds the copying of a node, however many volumes it has. More would only fill
+// memory and the queues between nodes, where heartbeats have to get through.
+const regionsInFlightMax = 16
+
+const (
+	ticketLifeMinNs = 250 * ms
+	ticketLifeMaxNs = 5 * second
+)
+
+func (f *inFlight) add(nowNs int64, u urgency, blocks int) ticket {
+	f.lastID++
+	t := ticket{f.lastID, nowNs, blocks, u}
+	f.tickets = append(f.tickets, t)
+	f.blocks += blocks
+	f.peak = max(f.peak, f.blocks)
+	return t
+}
+
+func (f *inFlight) remove(nowNs int64, t ticket, succeeded bool) {
+	if succeeded {
+		f.usualNs += (nowNs - t.beganNs - f.usualNs) / 8
+	}
+	if i := slices.Index(f.tickets, t); i >= 0 {
+		f.tickets = slices.Delete(f.tickets, i, i+1)
+		if f.blocks -= t.blocks; f.blocks == 0 {
+			f.emptyNs = nowNs
+		}
+	}
+}
+
+func (f *inFlight) expire(nowNs int64) {
+	life := min(max(4*f.usualNs, ticketLifeMinNs), ticketLifeMaxNs)
+	for len(f.tickets) > 0 && nowNs-f.tickets[0].beganNs >= life {
+		f.remove(nowNs, f.tickets[0], false)
+	}
+}
+
+// takePeak returns the largest number of regions in flight since the last call, rounded up.
+func (f *inFlight) takePeak() int {
+	regions := (f.peak + raid.BlocksPerRegion - 1) / raid.BlocksPerRegion
+	f.peak = f.blocks
+	return regions
+}
+
+// scrubTurns lets the owners of a node scrub one region at a time, because the regions of hundreds
+// of volumes would fill its memory. Scrubbing is never urgent: while hosts are active, each region
+// is followed by a rest of scrubRestFactor times its duration.
+type scrubTurns struct {
+	hostUntilNs int64 // hosts count as active until then
+	restEndNs   int64
+	turnEndNs   int64 // when the next owner may start, unless the current one ends earlier
+	nextNs      int64 // identifies that owner: the time of its last turn, plus 1; 0: none has asked
+}
+
+const (
+	scrubHostsPresentNs = 50 * ms
+	scrubRestFactor     = 5
+	scrubRestMaxNs      = 100 * ms
+)
+
+func (s *scrubTurns) rested(nowNs int64) bool { return nowNs >= s.hostUntilNs || nowNs >= s.restEndNs }
+
+// begin reports whether it is the turn of the owner whose last turn was at lastNs. The owner that
+// has waited longest is next, if it still asks.
+func (s *scrubTurns) begin(nowNs, lastNs int64) bool {
+	if s.nextNs == 0 || lastNs+1 < s.nextNs {
+		s.nextNs = lastNs + 1
+	}
+	if nowNs < s.turnEndNs || lastNs+1 > s.nextNs && nowNs < s.turnEndNs+scrubRestMaxNs {
+		return false
+	}
+	s.turnEndNs, s.restEndNs, s.nextNs = nowNs+scrubRestMaxNs, nowNs+scrubRestMaxNs, 0
+	return true
+}
+
+func (s *scrubTurns) end(nowNs, tookNs int64) {
+	s.turnEndNs, s.restEndNs = nowNs, nowNs+min(max(scrubRestFactor*tookNs, 0), scrubRestMaxNs)
+}

@@ -28,48 +28,6 @@ func (w *tracedOwner) fills() (n int) {
 	return n
 }
 
-// TestCopiesYieldToInitiators: one at a time while they want anything, and a rest after it of four times what it took.
-func TestCopiesYieldToInitiators(t *testing.T) {
-	tr, w := twoRegionsStale(t)
-	use := func() {
-		tr.now += 10 * ms
-		if _, ok := w.read(1); !ok {
-			t.Fatal("a read waits for a resync of another region")
-		}
-	}
-	for n := 0; w.fills() == 0; n++ {
-		if use(); n == 1000 {
-			t.Fatal("nothing is copied")
-		}
-	}
-	use()
-	use()
-	if n := w.fills(); n != 1 {
-		t.Fatalf("%d regions are copied at once", n)
-	}
-	let := w.fills() // this one arrives now, 20 ms after it was begun
-	w.held = func(r DiskRequest) bool {
-		if r.Env().Disk == diskC && is[*ReqFill](r) && let > 0 {
-			let--
-			return false
-		}
-		return r.Env().Disk == diskC && is[*ReqFill](r)
-	}
-	tr.run()
-	for range 7 {
-		use()
-		if n := w.fills(); n != 0 {
-			t.Fatal("the next region is copied without a rest")
-		}
-	}
-	use()
-	if n := w.fills(); n != 1 {
-		t.Fatalf("after the rest %d regions are copied", n)
-	}
-	w.held = nil
-	tr.heal()
-}
-
 // TestCopiesDoNotWaitForNobody: with nobody else there, many regions are copied at once.
 func TestCopiesDoNotWaitForNobody(t *testing.T) {
 	tr, w := twoRegionsStale(t)
@@ -81,30 +39,8 @@ func TestCopiesDoNotWaitForNobody(t *testing.T) {
 	tr.heal()
 }
 
-// TestCopiesRestOnlySoLong: a copy that took long, or never ends, does not hold up the others for ever.
-func TestCopiesRestOnlySoLong(t *testing.T) {
-	tr, w := twoRegionsStale(t)
-	for n := 0; w.fills() < 1; n++ {
-		if tr.now += 10 * ms; n == 1000 {
-			t.Fatal("nothing is copied")
-		}
-		w.read(1)
-	}
-	began := tr.now
-	for w.fills() < 2 {
-		if tr.now += 10 * ms; tr.now > began+100*ms {
-			break
-		}
-		w.read(1)
-	}
-	if n := w.fills(); n != 2 || tr.now > began+100*ms {
-		t.Fatalf("%d regions are copied after %d ms", n, (tr.now-began)/ms)
-	}
-	w.held = nil
-	tr.heal()
-}
-
-// TestOwnersOfANodeShareThePace: the copies of one volume yield to the initiators of another.
+// TestOwnersOfANodeShareThePace: the resync of one volume rests for the hosts of another, and
+// continues afterwards.
 func TestOwnersOfANodeShareThePace(t *testing.T) {
 	var p Pace
 	tr := newTrace21(t)
@@ -118,21 +54,32 @@ func TestOwnersOfANodeShareThePace(t *testing.T) {
 	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
 	w.write(2, 2)
 	w.write(2*BlocksPerRegion+2, 3)
+	w.kill() // the next owner does not know the blocks, and copies whole regions
+	tr.window = 1
+	w = tr.serve()
 	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqFill](r) }
 	tr.restore(diskC)
-	for range 200 {
-		other.now = tr.now
-		busy.write(0, 1)
-		tr.pass(10 * ms)
-		if w.fills() > 0 {
-			break
+	pass := func(ns int64) {
+		for end := tr.now + ns; tr.now < end; tr.pass(10 * ms) {
+			other.now = tr.now
+			busy.write(0, 1)
 		}
 	}
-	if n := w.fills(); n != 1 {
-		t.Fatalf("%d regions are copied at once", n)
+	for n := 0; w.fills() == 0; n++ {
+		if pass(10 * ms); n == 1000 {
+			t.Fatal("nothing is copied")
+		}
 	}
+	pass(100 * ms) // longer than the first burst
 	w.held = nil
-	tr.heal()
+	pass(50 * ms)
+	if r := w.o.Status().Resync; len(r) != 1 || r[0].Done == r[0].Total {
+		t.Fatalf("the resync takes no rest: %+v", r)
+	}
+	pass(second)
+	if !tr.inSync(diskA, diskB, diskC) {
+		t.Fatalf("the resync does not continue: %+v", w.o.Status().Resync)
+	}
 }
 
 // TestScrubbingYieldsToResync: a volume that lacks a disk goes before one that is scrubbed, also if it comes after it on its node.

@@ -189,7 +189,7 @@ func (q *queue) admit(nowNs int64, io *raid.IO, open bool) *request {
 		q.fx.done(io.Token, raid.DoneDropped, nil)
 		return nil
 	}
-	q.pace.used(nowNs)
+	q.pace.admitted(nowNs)
 	q.order++
 	r := q.take()
 	r.token, r.order, r.bytes, r.req, r.atNs, r.base, r.era = io.Token, q.order, io.Bytes, io.Req, nowNs, io.Base, io.Era
@@ -260,6 +260,9 @@ func (q *queue) finish(r *request, kind raid.DoneKind, data [][]byte) {
 	}
 	if r.mute && kind == raid.DoneWrite {
 		kind = raid.DoneMuted
+	}
+	if kind == raid.DoneRead || kind == raid.DoneWrite {
+		q.pace.served(r.atNs)
 	}
 	q.fx.done(r.token, kind, data)
 	q.give(r)

@@ -123,7 +123,6 @@ func (o *Owner) copyHeard(c *fillJob) {
 func (o *Owner) copied(c *fillJob) {
 	o.endCopy(c)
 	c.join.copied(c.key)
-	o.cfg.Pace.ended(o.now, o.now-c.beganNs)
 }
 
 // sendFill rebuilds the disk's blocks and sends them on the stream of its Prepares: later records follow it (B: C13).
@@ -177,10 +176,12 @@ func (o *Owner) endCopy(c *fillJob) {
 	switch c.kind {
 	case jobResync:
 		c.join.under -= c.cost()
+		o.cfg.Pace.end(o.now, c.ticket, c.filled)
 	case jobRelayout:
 		o.moves.recoder.filled(o, c)
 	case jobMigrate:
 		o.moves.ended(c.move, c.filled, o.now)
+		o.cfg.Pace.end(o.now, c.ticket, c.filled)
 	}
 }
 
@@ -198,10 +199,6 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 		return
 	}
 	o.endCopy(c)
-	if c.kind.bulk() {
-		o.cfg.Pace.ended(o.now, o.now-c.beganNs)
-		return
-	}
 	if c.kind == jobRepair {
 		text := fmt.Sprintf("extent %d, %d of the blocks %d to %d", c.key.Extent, len(c.only), c.only[0], c.only[len(c.only)-1])
 		if c.why != "" {

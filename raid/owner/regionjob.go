@@ -49,7 +49,7 @@ type fillJob struct {
 	bad    int    // repair: how many of its blocks the disk could not read, or not as they were written
 	id     uint64
 
-	beganNs int64 // of a join
+	ticket ticket // jobResync and jobMigrate
 }
 
 // regionJob returns a job for a whole region.

@@ -17,13 +17,13 @@ type recoder struct {
 
 // recodeJob is the copy of one region.
 type recodeJob struct {
-	r       *moving
-	blocks  []neighbour // its data by role, then by row; without a row: zeros
-	have    int         // so many of them are in the cache
-	locks   []*recodeLock
-	fills   int  // that their disks have yet to answer
-	failed  bool // one of them has not arrived, or a write has left the twins out since they were sent
-	beganNs int64
+	r      *moving
+	blocks []neighbour // its data by role, then by row; without a row: zeros
+	have   int         // so many of them are in the cache
+	locks  []*recodeLock
+	fills  int  // that their disks have yet to answer
+	failed bool // one of them has not arrived, or a write has left the twins out since they were sent
+	ticket ticket
 }
 
 // recodeLock is a lock that a job has asked for.
@@ -67,13 +67,12 @@ func (c *recoder) step(o *Owner) {
 		}
 		o.propose(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: n})
 	}
-	window := max(2*o.cfg.ResyncWindow/c.code.K, 1)
-	for c.running && !o.cfg.Pace.Stopped && o.suspendedNs == 0 && len(o.joins) == 0 && len(c.jobs) < window && o.cfg.Pace.mayMove(o.now) {
+	window := max(o.cfg.Pace.volumeWindow(2*o.cfg.ResyncWindow)/c.code.K, 1)
+	for c.running && !o.cfg.Pace.Stopped && o.suspendedNs == 0 && len(o.joins) == 0 && len(c.jobs) < window {
 		r := c.choose(o)
-		if r == nil {
+		if r == nil || !o.cfg.Pace.may(o.now, urgencyRoutine, jobRelayout) {
 			return
 		}
-		o.cfg.Pace.begun(o.now)
 		c.begin(o, r)
 	}
 }
@@ -116,7 +115,8 @@ func (c *recoder) choose(o *Owner) *moving {
 
 // begin starts to read the data of a region.
 func (c *recoder) begin(o *Owner, r *moving) {
-	j := &recodeJob{r: r, blocks: make([]neighbour, c.code.K*raid.BlocksPerRegion), beganNs: o.now}
+	j := &recodeJob{r: r, blocks: make([]neighbour, c.code.K*raid.BlocksPerRegion)}
+	j.ticket = o.cfg.Pace.begin(urgencyRoutine, len(j.blocks))
 	r.recode, c.jobs = j, append(c.jobs, j)
 	for i := range j.blocks {
 		if s, ok := c.sourceOf(r.key.Row(uint32(i%raid.BlocksPerRegion)), i/raid.BlocksPerRegion); ok {
@@ -212,7 +212,7 @@ func (c *recoder) send(o *Owner, j *recodeJob) {
 	shards, fills := make([][]byte, c.code.K+c.code.M), make([]*fillJob, c.code.K+c.code.M)
 	for role := range shards {
 		x := c.disks.find(c.geo.Placement(first, role).Disk)
-		fills[role] = &fillJob{kind: jobRelayout, x: x, move: j.r, key: k, beganNs: j.beganNs}
+		fills[role] = &fillJob{kind: jobRelayout, x: x, move: j.r, key: k}
 		if o.cfg.Lend == nil {
 			shards[role] = make([]byte, raid.RegionBytes)
 		} else {
@@ -273,4 +273,5 @@ func (c *recoder) end(o *Owner, j *recodeJob, full bool) {
 	c.jobs = slices.DeleteFunc(c.jobs, func(x *recodeJob) bool { return x == j })
 	j.r.recode = nil
 	c.moves.ended(j.r, full, o.now)
+	o.cfg.Pace.end(o.now, j.ticket, full)
 }

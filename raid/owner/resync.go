@@ -100,9 +100,8 @@ func (o *Owner) joinOn(j *join) {
 		}
 	case joinCopying:
 		if o.now < j.againNs && j.under == 0 {
-			return // scrubbing of other volumes need not wait
+			return
 		}
-		o.cfg.Pace.need(o.now)
 		o.copyOn(j)
 		if j.spoiled {
 			o.leave(j.x, "a parity that does not fit its data could not be called lost")
@@ -114,19 +113,16 @@ func (o *Owner) joinOn(j *join) {
 	}
 }
 
-// copyOn starts copies as far as the window allows. Each permission of Pace is for one region, or as many parts of regions as amount to one.
+// copyOn starts copies as far as the window and the pace allow.
 func (o *Owner) copyOn(j *join) {
-	left := 0
-	for o.now >= j.againNs && j.more(o.cfg.ResyncWindow) && o.joins.of(j.x) == j { // a copy may fail immediately
-		if left <= 0 {
-			if !o.cfg.Pace.may(o.now) {
-				return
-			}
-			left = raid.BlocksPerRegion
+	u := o.shards.rebuildUrgency(o.v)
+	// A copy may fail immediately, and end the join.
+	for o.now >= j.againNs && j.more(o.cfg.Pace.volumeWindow(o.cfg.ResyncWindow)) && o.joins.of(j.x) == j {
+		if !o.cfg.Pace.may(o.now, u, jobResync) {
+			return
 		}
-		c := j.next(o.now)
-		left -= c.cost()
-		o.cfg.Pace.begun(o.now)
+		c := j.next()
+		c.ticket = o.cfg.Pace.begin(u, c.cost())
 		o.startCopy(c)
 	}
 }

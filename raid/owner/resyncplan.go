@@ -270,11 +270,11 @@ func (j *join) more(window int) bool {
 }
 
 // next returns the copy of the region that is next.
-func (j *join) next(nowNs int64) *fillJob {
+func (j *join) next() *fillJob {
 	k := j.todo[0]
 	j.todo = j.todo[1:]
 	c := regionJob(jobResync, j.x, k)
-	c.join, c.beganNs = j, nowNs
+	c.join = j
 	if j.missed != nil {
 		c.narrow(j.missed.ranges(k))
 	}

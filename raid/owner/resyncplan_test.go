@@ -90,16 +90,16 @@ func TestJoinTriesOtherRegionsFirst(t *testing.T) {
 	if !j.more(1) || j.more(0) {
 		t.Fatal("the window is not kept")
 	}
-	a := j.next(1)
+	a := j.next()
 	if !j.failed(a.key, true, 1) || j.againNs != 0 {
 		t.Fatal("region 1 need not wait for region 0")
 	}
-	b := j.next(1)
+	b := j.next()
 	if j.failed(b.key, true, 1) || j.againNs != 1+second {
 		t.Fatal("both have failed, which is reported once: they are tried again later")
 	}
 	for range 2 {
-		j.copied(j.next(1).key)
+		j.copied(j.next().key)
 	}
 	if !j.filled() || j.done != 2 || len(j.lacking) != 0 {
 		t.Fatalf("%+v", j)

@@ -12,11 +12,11 @@ import (
 type scrubber struct {
 	raid.ScrubStatus
 	geo    *raid.Geometry
-	pace   *Pace
+	turns  *scrubTurns
 	passNs int64 // duration of a normal pass; 0: only requested ones
 
 	dueNs  int64    // when the next region is due, unless a pass was requested
-	turnNs int64    // when the last region was read: see Pace
+	turnNs int64    // when the last region was read: see scrubTurns
 	job    *fillJob // the region that is being read
 	look   *look    // the region of job
 	next   *look    // state of the next region; nil: not read yet
@@ -148,7 +148,7 @@ func (s *scrubber) suspectDue(nowNs int64) *look {
 // choose returns what to do next. Regions that were never written are skipped.
 func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 	if l := s.suspectDue(nowNs); l != nil {
-		if s.pace.turn(nowNs, s.turnNs) {
+		if s.turns.begin(nowNs, s.turnNs) {
 			do.read = s.begin(nowNs, l)
 		}
 		return do
@@ -164,7 +164,7 @@ func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 			return do
 		}
 		if s.table.changed[k.Region] > 0 {
-			if s.pace.turn(nowNs, s.turnNs) {
+			if s.turns.begin(nowNs, s.turnNs) {
 				if s.next == nil {
 					s.next = s.lookAt(k)
 				}
@@ -201,7 +201,7 @@ func (s *scrubber) count(found raid.ScrubStatus) bool {
 // end ends the reading of a region. heard: all disks have answered, and so many blocks were wrong. If the region is not whole it is read again, after
 // some tries only later. It reports whether that ends a requested pass.
 func (s *scrubber) end(nowNs int64, heard bool, wrong uint64) bool {
-	s.pace.turned(nowNs, nowNs-s.turnNs)
+	s.turns.end(nowNs, nowNs-s.turnNs)
 	l, whole := s.look, heard && wrong == 0
 	s.job, s.look = nil, nil
 	if l.tries++; !whole && l.tries < scrubTries {

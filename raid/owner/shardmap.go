@@ -11,6 +11,9 @@ type shardMap struct {
 	twins []*twinPlace // likewise; nil: the volume has none
 
 	rewriter *rewriter // knows where twins with another layout lie, once the owner is active; nil: there are none
+
+	urgency   urgency      // see rebuildUrgency
+	urgencyOf *raid.Volume // the state for which it was computed
 }
 
 // twinPlace is where a twin lies.
@@ -84,4 +87,25 @@ func (m *shardMap) on(x *disk, key raid.RowKey, role int) bool {
 func (m *shardMap) extent(ext uint32) []*disk {
 	w := m.geo.Layout.Width()
 	return m.at[int(ext)*w : (int(ext)+1)*w]
+}
+
+// rebuildUrgency returns how urgent a rebuild of the volume is. v is the owner's current state.
+func (m *shardMap) rebuildUrgency(v *raid.Volume) urgency {
+	if m.urgencyOf == v {
+		return m.urgency
+	}
+	m.urgencyOf, m.urgency = v, urgencyRebuild
+	for ext := range uint32(len(m.geo.Extents)) {
+		missing := 0
+		for _, x := range m.extent(ext) {
+			if !x.inSync {
+				missing++
+			}
+		}
+		if missing > 0 && missing >= m.geo.Layout.M {
+			m.urgency = urgencyNoParity
+			break
+		}
+	}
+	return m.urgency
 }
