@@ -1,6 +1,7 @@
 package report
 
 import (
+	"math"
 	"slices"
 
 	"clade/raid"
@@ -19,8 +20,15 @@ const paceNs = 30e9
 
 // Paces measures how fast disks are filled, also while no operator looks.
 type Paces struct {
-	done  map[fill]int // MiB at the last step
-	disks map[raid.DiskID]*pace
+	done    map[fill]int // MiB at the last step
+	streams map[fillStream]*pace
+}
+
+// fillStream is what one node copies to one disk. Nodes copy in parallel, each at its own speed, and
+// the volumes of one node share that speed.
+type fillStream struct {
+	owner raid.NodeID
+	disk  raid.DiskID
 }
 
 type fill struct {
@@ -40,35 +48,39 @@ type paceMark struct {
 
 // Step takes the present resyncs, about once a second.
 func (p *Paces) Step(nowNs int64, volumes []VolumeStatus) {
-	done, disks := map[fill]int{}, map[raid.DiskID]*pace{}
+	done, streams := map[fill]int{}, map[fillStream]*pace{}
 	for i := range volumes {
 		v := &volumes[i]
 		for _, r := range v.Resync {
-			m := disks[r.Disk]
+			stream := fillStream{v.Owner, r.Disk}
+			m := streams[stream]
 			if m == nil {
-				if m = p.disks[r.Disk]; m == nil {
+				if m = p.streams[stream]; m == nil {
 					m = &pace{from: paceMark{atNs: nowNs}, mid: paceMark{atNs: nowNs}}
 				}
-				disks[r.Disk] = m
+				streams[stream] = m
 			}
 			key := fill{v.ID, r.Disk}
 			if was, ok := p.done[key]; ok {
 				m.copied += max(r.Done-was, 0)
 			}
 			done[key] = r.Done
+			if m.copied == 0 { // planning, or waiting for more urgent volumes, says nothing about the speed
+				m.from.atNs, m.mid.atNs = nowNs, nowNs
+			}
 		}
 	}
-	for _, m := range disks {
+	for _, m := range streams {
 		if nowNs-m.mid.atNs >= paceNs {
 			m.from, m.mid = m.mid, paceMark{nowNs, m.copied}
 		}
 	}
-	p.done, p.disks = done, disks
+	p.done, p.streams = done, streams
 }
 
 // Fillings returns the disks that are being filled, sorted, each with the time that is left.
 func (p *Paces) Fillings(nowNs int64, volumes []VolumeStatus) []Filling {
-	out := []Filling{}
+	out, leftMiB := []Filling{}, map[fillStream]int{}
 	for i := range volumes {
 		for _, r := range volumes[i].Resync {
 			k, there := slices.BinarySearchFunc(out, r.Disk, func(f Filling, d raid.DiskID) int { return int(f.Disk) - int(d) })
@@ -77,13 +89,37 @@ func (p *Paces) Fillings(nowNs int64, volumes []VolumeStatus) []Filling {
 			}
 			out[k].DoneMiB += r.Done
 			out[k].TotalMiB += r.Total
+			leftMiB[fillStream{volumes[i].Owner, r.Disk}] += r.Total - r.Done
 		}
 	}
 	for i := range out {
-		f := &out[i]
-		if m := p.disks[f.Disk]; m != nil && m.copied > m.from.copied && nowNs > m.from.atNs {
-			f.LeftNs = int64(float64(f.TotalMiB-f.DoneMiB) * float64(nowNs-m.from.atNs) / float64(m.copied-m.from.copied))
-		}
+		out[i].LeftNs = p.leftNs(nowNs, &out[i], leftMiB)
 	}
 	return out
+}
+
+// leftNs estimates when the slowest stream to a disk will end. Streams that end earlier may or may
+// not leave their speed to the others, depending on whether the disk or the nodes are the limit. The
+// estimate is the geometric mean of both cases.
+func (p *Paces) leftNs(nowNs int64, f *Filling, leftMiB map[fillStream]int) int64 {
+	var speeds []float64 // MiB per ns
+	slowestNs := 0.0
+	for stream, mib := range leftMiB {
+		m := p.streams[stream]
+		if stream.disk != f.Disk || m == nil || m.copied <= m.from.copied || nowNs <= m.from.atNs {
+			continue
+		}
+		speed := float64(m.copied-m.from.copied) / float64(nowNs-m.from.atNs)
+		speeds, slowestNs = append(speeds, speed), max(slowestNs, float64(mib)/speed)
+	}
+	if len(speeds) == 0 {
+		return 0
+	}
+	slices.Sort(speeds) // so that rounding does not depend on the order of the map
+	total := 0.0
+	for _, speed := range speeds {
+		total += speed
+	}
+	sharedNs := float64(f.TotalMiB-f.DoneMiB) / total
+	return int64(math.Sqrt(sharedNs * max(sharedNs, slowestNs)))
 }

@@ -40,3 +40,25 @@ func TestTimeLeftOfADisk(t *testing.T) {
 		}
 	}
 }
+
+// Two nodes fill a disk after 20 s of planning. One of them has busy hosts, and is three times slower.
+func TestTimeLeftFollowsTheSlowestNode(t *testing.T) {
+	var p Paces
+	const size, planning = 3000, 20
+	for second := range planning + size/10 {
+		copying := max(second-planning, 0)
+		var volumes []VolumeStatus
+		for i, speed := range []int{10, 30} {
+			if done := speed * copying; done < size {
+				volumes = append(volumes, VolumeStatus{ID: raid.VolumeID(i + 1), Owner: raid.NodeID(i + 1),
+					Resync: []raid.ResyncStatus{{Disk: 5, Done: done, Total: size}}})
+			}
+		}
+		now := int64(second+1) * 1e9
+		p.Step(now, volumes)
+		got, want := float64(p.Fillings(now, volumes)[0].LeftNs)/1e9, float64(size/10-copying)
+		if copying > 0 && copying <= 30 && (got < want/1.5 || got > want*1.5) || copying > 100 && got < want*0.95 {
+			t.Fatalf("after %d s: %.0f s left, want %.0f", second, got, want)
+		}
+	}
+}

@@ -9,10 +9,11 @@ import (
 
 // twoRegionsStale brings C to be stale with a change in each of its two regions, and back, with its Fills held. The owner does not know which blocks
 // these are.
-func twoRegionsStale(t *testing.T) (*trace, *tracedOwner) {
+func twoRegionsStale(t *testing.T, p *Pace) (*trace, *tracedOwner) {
 	tr, w := staleC(t)
 	w.write(2*BlocksPerRegion+2, 3)
 	w.kill()
+	tr.pace = p
 	w = tr.serve()
 	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqFill](r) }
 	tr.restore(diskC)
@@ -30,7 +31,7 @@ func (w *tracedOwner) fills() (n int) {
 
 // TestCopiesDoNotWaitForNobody: with nobody else there, many regions are copied at once.
 func TestCopiesDoNotWaitForNobody(t *testing.T) {
-	tr, w := twoRegionsStale(t)
+	tr, w := twoRegionsStale(t, nil)
 	tr.pass(second)
 	if n := w.fills(); n != 2 {
 		t.Fatalf("%d regions are copied at once", n)
@@ -39,47 +40,39 @@ func TestCopiesDoNotWaitForNobody(t *testing.T) {
 	tr.heal()
 }
 
-// TestOwnersOfANodeShareThePace: the resync of one volume rests for the hosts of another, and
-// continues afterwards.
+// TestOwnersOfANodeShareThePace: the resync of a volume without hosts observes the rest that follows
+// the copies of another volume, and continues afterwards.
 func TestOwnersOfANodeShareThePace(t *testing.T) {
 	var p Pace
-	tr := newTrace21(t)
-	tr.pace = &p
-	w := tr.serve()
-	other := newTrace21(t)
-	other.pace, other.now = &p, tr.now
-	busy := other.serve()
-	w.write(0, 1)
-	tr.lose(diskC)
-	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
-	w.write(2, 2)
-	w.write(2*BlocksPerRegion+2, 3)
-	w.kill() // the next owner does not know the blocks, and copies whole regions
-	tr.window = 1
-	w = tr.serve()
-	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqFill](r) }
-	tr.restore(diskC)
+	used, first := twoRegionsStale(t, &p)
+	unused, w := twoRegionsStale(t, &p)
+	w.held = is[*ReqRegions] // it cannot plan its copies yet
+	used.now = max(used.now, unused.now)
 	pass := func(ns int64) {
-		for end := tr.now + ns; tr.now < end; tr.pass(10 * ms) {
-			other.now = tr.now
-			busy.write(0, 1)
+		for end := used.now + ns; used.now < end; {
+			used.now += 10 * ms
+			unused.now = used.now
+			if _, ok := first.read(1); !ok {
+				t.Fatal("a read waits for a resync")
+			}
+			unused.run()
 		}
 	}
-	for n := 0; w.fills() == 0; n++ {
+	for n := 0; first.fills() == 0; n++ {
 		if pass(10 * ms); n == 1000 {
 			t.Fatal("nothing is copied")
 		}
 	}
 	pass(100 * ms) // longer than the first burst
+	first.held, w.held = nil, is[*ReqFill]
+	if pass(100 * ms); w.fills() > 0 {
+		t.Fatal("there is no rest")
+	}
+	if pass(200 * ms); w.fills() != 2 {
+		t.Fatalf("after the rest, %d regions are copied", w.fills())
+	}
 	w.held = nil
-	pass(50 * ms)
-	if r := w.o.Status().Resync; len(r) != 1 || r[0].Done == r[0].Total {
-		t.Fatalf("the resync takes no rest: %+v", r)
-	}
-	pass(second)
-	if !tr.inSync(diskA, diskB, diskC) {
-		t.Fatalf("the resync does not continue: %+v", w.o.Status().Resync)
-	}
+	unused.heal()
 }
 
 // TestScrubbingYieldsToResync: a volume that lacks a disk goes before one that is scrubbed, also if it comes after it on its node.
