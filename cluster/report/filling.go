@@ -24,8 +24,8 @@ type Paces struct {
 	streams map[fillStream]*pace
 }
 
-// fillStream is what one node copies to one disk. Nodes copy in parallel, each at its own speed, and
-// the volumes of one node share that speed.
+// fillStream is what one node copies to one disk. Nodes copy in parallel, each at its own speed,
+// and the volumes of one node share that speed.
 type fillStream struct {
 	owner raid.NodeID
 	disk  raid.DiskID
@@ -99,8 +99,8 @@ func (p *Paces) Fillings(nowNs int64, volumes []VolumeStatus) []Filling {
 }
 
 // leftNs estimates when the slowest stream to a disk will end. Streams that end earlier may or may
-// not leave their speed to the others, depending on whether the disk or the nodes are the limit. The
-// estimate is the geometric mean of both cases.
+// not leave their speed to the others, depending on whether the disk or the nodes are the limit.
+// The estimate is the geometric mean of both cases.
 func (p *Paces) leftNs(nowNs int64, f *Filling, leftMiB map[fillStream]int) int64 {
 	var speeds []float64 // MiB per ns
 	slowestNs := 0.0

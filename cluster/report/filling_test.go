@@ -41,7 +41,8 @@ func TestTimeLeftOfADisk(t *testing.T) {
 	}
 }
 
-// Two nodes fill a disk after 20 s of planning. One of them has busy hosts, and is three times slower.
+// Two nodes fill a disk after 20 s of planning. One of them has busy hosts, and is three times
+// slower.
 func TestTimeLeftFollowsTheSlowestNode(t *testing.T) {
 	var p Paces
 	const size, planning = 3000, 20

@@ -165,8 +165,8 @@ type ticket struct {
 	urgency urgency
 }
 
-// inFlight counts the copies in flight. A ticket expires if its copy takes far longer than usual, so
-// a copy that hangs, or vanishes with its owner, does not block the others.
+// inFlight counts the copies in flight. A ticket expires if its copy takes far longer than usual,
+// so a copy that hangs, or vanishes with its owner, does not block the others.
 type inFlight struct {
 	tickets []ticket // oldest first
 	lastID  uint64
@@ -176,8 +176,8 @@ type inFlight struct {
 	usualNs int64 // moving average of the duration of successful copies
 }
 
-// regionsInFlightMax bounds the copying of a node, however many volumes it has. More would only fill
-// memory and the queues between nodes, where heartbeats have to get through.
+// regionsInFlightMax bounds the unthrottled copying of a node, however many volumes it has. More
+// would only fill memory and the queues between nodes, where heartbeats have to get through.
 const regionsInFlightMax = 16
 
 const (

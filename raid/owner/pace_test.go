@@ -40,8 +40,8 @@ func TestCopiesDoNotWaitForNobody(t *testing.T) {
 	tr.heal()
 }
 
-// TestOwnersOfANodeShareThePace: the resync of a volume without hosts observes the rest that follows
-// the copies of another volume, and continues afterwards.
+// TestOwnersOfANodeShareThePace: the resync of a volume without hosts observes the rest that
+// follows the copies of another volume, and continues afterwards.
 func TestOwnersOfANodeShareThePace(t *testing.T) {
 	var p Pace
 	used, first := twoRegionsStale(t, &p)

@@ -7,7 +7,8 @@ import (
 )
 
 // throttle decides how much copying the hosts can afford. Each cycle of Pace is an experiment: it
-// shows the hosts' request rate and latency with copies in flight, and without. Two controls follow:
+// shows the hosts' request rate and latency with copies in flight, and without. Two controls
+// follow:
 //
 //   - The duty, which is the share of time with copies in flight, bounds the loss of throughput. If
 //     hosts lose a share L of their rate during copies, a duty of budget/L costs them exactly the
@@ -43,6 +44,7 @@ func goalsOf(p raid.RebuildPriority) goals {
 const (
 	dutyMax     = 0.94 // leaves rests in which to measure the baseline
 	windowFirst = 4
+	windowMax   = 2 * regionsInFlightMax // reached only while the latency shows that queues are short
 
 	restMinNs      = 40 * ms // the rest at which a cycle aims, if requests are fast
 	restLatencies  = 16      // slow requests need a rest of this many latencies to be measured
@@ -89,7 +91,8 @@ func (t *throttle) observe(latencyNs int64, copying, overlapped bool) {
 }
 
 // loss returns the share of their rate that hosts lose during copies. It subtracts 1.5 standard
-// deviations from the baseline, so that the random arrivals of a light load do not look like a loss.
+// deviations from the baseline, so that the random arrivals of a light load do not look like a
+// loss.
 func (t *throttle) loss() float64 {
 	baseline := t.quiet.requests - 1.5*math.Sqrt(t.quiet.requests)
 	if baseline <= 0 || t.quiet.ns == 0 || t.copying.ns == 0 {
@@ -102,16 +105,19 @@ func (t *throttle) loss() float64 {
 func (t *throttle) adjust(g goals, peak int) {
 	if t.quiet.latencies >= latenciesMin && t.copying.latencies >= latenciesMin {
 		factor := t.copying.latencyNs() / t.quiet.latencyNs()
-		t.slow = factor > g.latencyFactor && t.window <= g.windowMin
 		switch {
 		case factor > g.latencyFactor:
+			t.slow = t.window <= g.windowMin
 			t.window = min(t.window, peak) * 3 / 4
-		case factor < 1+(g.latencyFactor-1)*2/3 && peak >= t.window:
-			t.window++
+		case factor > 1+(g.latencyFactor-1)*2/3: // close to the goal
+		case t.slow:
+			t.slow = false
+		case peak >= t.window:
+			t.window += max(t.window/2, 1)
 		}
 		t.copying.logSum, t.copying.latencies = 0, 0 // they say nothing about the next window
 	}
-	t.window = min(max(t.window, g.windowMin), regionsInFlightMax)
+	t.window = min(max(t.window, g.windowMin), windowMax)
 	if t.duty = dutyMax; t.slow {
 		t.duty = g.slowDutyMax
 	}

@@ -9,8 +9,8 @@ import (
 )
 
 // model is a node in simulated time. Hosts and copies share one resource, which executes their
-// operations in order of arrival. A copy is copySteps operations in a row, and waits for the network
-// before each of them.
+// operations in order of arrival. A copy is copySteps operations in a row, and waits for the
+// network before each of them.
 type model struct {
 	pace      Pace
 	requestNs int64 // service time of a host's request
