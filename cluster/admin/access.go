@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"clade/cluster/refusal"
 	"clade/cluster/runtime"
 	"clade/cluster/token"
 	"clade/membership"
@@ -149,9 +150,11 @@ func needs(role membership.Role, h http.Handler) http.Handler {
 		switch c := callerOf(req.Context()); {
 		case c.role == "":
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			refuse(w, http.StatusUnauthorized, fmt.Errorf("this needs a token for the role %s: clade token create NAME --role %s", role, role))
+			refuse(w, http.StatusUnauthorized, fmt.Errorf("this needs a token for the role %s: %s",
+				role, refusal.Command("token", "create", "NAME", "--role", role)))
 		case !c.role.Covers(role):
-			refuse(w, http.StatusForbidden, fmt.Errorf("this needs a token for the role %s, not %s: clade token create NAME --role %s", role, c.role, role))
+			refuse(w, http.StatusForbidden, fmt.Errorf("this needs a token for the role %s, not %s: %s",
+				role, c.role, refusal.Command("token", "create", "NAME", "--role", role)))
 		default:
 			h.ServeHTTP(w, req)
 		}

@@ -82,5 +82,5 @@ func ParseSize(text string) (uint64, error) {
 }
 
 func badSize(text string) error {
-	return fmt.Errorf("%q is no size: write a number with a unit, as in 10GiB", text)
+	return fmt.Errorf("%q is not a size: write a number with a unit, as in 10GiB", text)
 }

@@ -43,11 +43,11 @@ Exit codes:
   1  failed
   2  wrong usage
   3  unreachable: no answer from the node
-  4  refused by the cluster, or unhealthy; serve: starting again will not help
-  5  it exists already  | instead of 4, from the commands about hosts, attachments,
-  6  it was not found   | limits and snapshots; older commands say it by the
-  7  there is no space  | "code" of --json alone
-  8  it is in use       |
+  4  refused by the cluster, or unhealthy; serve: a restart will not help
+  5  already exists  | instead of 4, from the commands for hosts, attachments,
+  6  not found       | QoS limits, snapshots and renaming; other commands
+  7  no space        | report these only in the "code" of --json
+  8  in use          |
  10  serve: the worker died and --restart was not given`,
 		SilenceUsage: true, SilenceErrors: true,
 		Version: runtime.Release(),

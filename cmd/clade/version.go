@@ -26,7 +26,8 @@ type versionInfo struct {
 func newVersionCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "version", Short: "Print this program's version, and with what it is compatible", Args: cli.Args(cobra.NoArgs),
+		Use: "version", Short: "Print the version, feature levels and peer protocol",
+		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			v := versionInfo{Version: runtime.Version, Revision: "unknown", FeatureMin: membership.MinFeatureLevel,
 				FeatureMax: membership.MaxFeatureLevel, Protocol: wire.ProtocolVersion}

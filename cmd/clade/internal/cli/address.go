@@ -28,7 +28,7 @@ func ParseAddress(s string) (Address, error) {
 	shelf, err1 := strconv.ParseUint(major, 10, 16)
 	slot, err2 := strconv.ParseUint(minor, 10, 8)
 	if !ok || !dot || err1 != nil || err2 != nil {
-		return Address{}, UsageError("%q is no volume address: want e<shelf>.<slot>, as in e7.1", s)
+		return Address{}, UsageError("%q is not a volume address: write e<shelf>.<slot>, as in e7.1", s)
 	}
 	return CheckAddress(int(shelf), int(slot))
 }
@@ -45,7 +45,7 @@ func CheckAddress(shelf, slot int) (Address, error) {
 func ParseMAC(s string) (aoe.MAC, error) {
 	hw, err := net.ParseMAC(s)
 	if err != nil || len(hw) != 6 {
-		return aoe.MAC{}, UsageError("%q is no MAC address: want six bytes, as in 02:00:00:00:00:01", s)
+		return aoe.MAC{}, UsageError("%q is not a MAC address: write six bytes, as in 02:00:00:00:00:01", s)
 	}
 	return aoe.MAC(hw), nil
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // SizeUnits is for the help of sizes that cannot be made smaller later.
-const SizeUnits = "; 1TiB is 2^40 bytes, 1T is 10^12"
+const SizeUnits = "; GiB and TiB are powers of 1024, G and T powers of 1000"
 
 // ParseSize reads a size with a unit; empty is 0.
 func ParseSize(cmd *cobra.Command, s string) (uint64, error) {
@@ -26,7 +26,7 @@ func ParseSize(cmd *cobra.Command, s string) (uint64, error) {
 	}
 	n, err := config.ParseSize(s)
 	if err == nil && n == 0 {
-		err = fmt.Errorf("%q is no size: write a number with a unit, as in 10GiB", s)
+		err = fmt.Errorf("%q is not a size: write a number with a unit, as in 10GiB", s)
 	}
 	if err != nil {
 		return 0, WrongUsage(cmd, "%w", err)

@@ -144,7 +144,8 @@ func (t *Target) unreachable(err error) error {
 		return cli.Fail(cli.Unreachable, "Run this as the user that runs the node, or with sudo.", "no access to the node in %s: %w", t.Dir, err)
 	}
 	if free := datadir.FreeMiB(t.Dir); free >= 0 && free < fullMiB {
-		return cli.Fail(cli.Unreachable, "Make room there, then start the node: "+machine.StartCommand(context.Background(), t.Dir),
+		return cli.Fail(cli.Unreachable,
+			"Free some space there, then start the node: "+machine.StartCommand(context.Background(), t.Dir),
 			"the node in %s does not answer, and the file system there is full", t.Dir)
 	}
 	return cli.Fail(cli.Unreachable,
@@ -275,9 +276,13 @@ func noVolume(s *runtime.Status, arg string) error {
 	for i := range s.Volumes {
 		addresses, names = append(addresses, s.Volumes[i].Address), append(names, s.Volumes[i].Name)
 	}
-	next := "There is no volume yet. Make one: clade volume create --help"
-	if len(addresses) > 0 {
-		next = "The volumes are: " + strings.Join(addresses, ", ")
+	next := "There are no volumes yet. To create one: clade volume create --help"
+	if len(addresses) > statusRowsMax {
+		next = "See: clade volume list"
+	} else if len(addresses) > 0 {
+		next = "The volumes are: " + strings.Join(cli.Texts(s.Volumes, func(v report.VolumeStatus) string {
+			return named(&v)
+		}), ", ")
 	}
 	if near := config.Nearest(arg, names); near != "" && strings.Trim(arg, "e.0123456789") != "" { // of addresses each is near to the next
 		next = "Did you mean: " + near + " (" + addresses[slices.Index(names, near)] + ")"

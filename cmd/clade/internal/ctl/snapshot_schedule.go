@@ -5,7 +5,6 @@ import (
 	"io"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"clade/cluster/refusal"
@@ -109,56 +108,6 @@ func scheduleText(s wire.Schedule) string {
 		text += "; when the disks are full, writes wait"
 	}
 	return text
-}
-
-// printRoom prints the lines of volume show about a volume that is thin, or has had snapshots.
-func printRoom(line func(key, format string, args ...any), v *report.VolumeStatus) {
-	r := v.Room
-	if r == nil {
-		return
-	}
-	kind := "for snapshots"
-	if v.Thin {
-		kind = "as a thin volume"
-	}
-	if !r.Known {
-		line("room", "%s taken %s", humanize.IBytes(r.PoolBytes), kind)
-		return
-	}
-	line("room", "%s used of %s taken %s; %s are available", humanize.IBytes(r.UsedBytes), humanize.IBytes(r.PoolBytes), kind,
-		humanize.IBytes(r.AvailableBytes))
-	if r.Deleting {
-		line("", "deleted snapshots are giving their room back")
-	}
-	line("snapshots", "%d; it %s", r.Snapshots, scheduleText(r.Schedule))
-}
-
-// printRooms prints the room of the volumes that are thin, or have had snapshots, as a table below that of volume list.
-func printRooms(w io.Writer, s *runtime.Status) {
-	var rows [][]any
-	for i := range s.Volumes {
-		v := &s.Volumes[i]
-		if v.Room == nil {
-			continue
-		}
-		r, row := v.Room, []any{v.Address, "no", "?", "?", "?", "?"}
-		if v.Thin {
-			row[1] = "yes"
-		}
-		if r.Known {
-			row = append(row[:2], r.Snapshots, humanize.IBytes(r.UsedBytes), humanize.IBytes(r.AvailableBytes), fmt.Sprintf("%d %%", r.Percent))
-		}
-		rows = append(rows, row)
-	}
-	if len(rows) == 0 {
-		return
-	}
-	fmt.Fprintln(w)
-	tw := cli.PlainTable(w, "VOLUME", "THIN", "SNAPSHOTS", "ROOM USED", "AVAILABLE", "FULL")
-	for _, row := range rows {
-		tw.AppendRow(row)
-	}
-	tw.Render()
 }
 
 // withSnapshots names the snapshots that are lost with a volume.

@@ -104,6 +104,7 @@ returns when the copy is complete; until then, hosts cannot use the volume.`,
 		"thin provisioning: allocate space on write; the size may exceed the capacity")
 	fl.StringVar(&f.from, "from", "", "copy a snapshot into it, as in e7.1@monday (then --size may be left out)")
 	cli.WaitFlags(cmd, &f.noWait, "the volume is served")
+	fl.Lookup("slot").DefValue = "0" // keeps "(default -1)" out of the help
 	_ = cmd.MarkFlagRequired("size") // fails only for a flag that does not exist
 	return cmd
 }

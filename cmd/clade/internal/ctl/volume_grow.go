@@ -40,7 +40,7 @@ system. To cancel a growth in progress, give the volume's current size.`,
 			case err != nil:
 				return err
 			case bytes == 0: // nothing is what takes back
-				return cli.WrongUsage(cmd, "--size %q is no size: write a number with a unit, as in 20GiB", size)
+				return cli.WrongUsage(cmd, "--size %q is not a size: write a number with a unit, as in 20GiB", size)
 			}
 			bytes = cli.WholeBlocks(cmd, size, bytes)
 			on, err := diskSet(cmd, disks)

@@ -35,7 +35,7 @@ func (o *Options) discoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "discover [e<shelf>.<slot>]",
 		Short:   "List the volumes that answer on the network",
-		Example: "  clade initiator discover -i eth1\n  clade initiator discover -i eth1 --shelf 7 --wait 5s",
+		Example: "  clade initiator discover -i eth1\n  clade initiator discover -i eth1 --shelf 7 --duration 5s",
 		Args:    cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			shelf, slot, err := o.pattern(args)
@@ -43,7 +43,7 @@ func (o *Options) discoverCommand() *cobra.Command {
 				return err
 			}
 			if wait <= 0 {
-				return cli.UsageError("--wait %s: choose more than 0", wait)
+				return cli.UsageError("--duration %s: choose more than 0", wait)
 			}
 			s, err := o.open()
 			if err != nil {

@@ -29,7 +29,7 @@ func (o *labOptions) calmCommand() *cobra.Command {
 		Short: "Saturate the processors, lose frames, and check that no volume moves",
 		Long: `Saturate the processors, lose frames, and check that no volume moves.
 
-Nothing fails in this run, but the cluster is disturbed: one process per processor
+Nothing fails in this run, but the cluster is disturbed: one process per CPU core
 keeps it busy, some frames are lost in each direction on both networks, and initiators
 load the volumes as in 'clade lab torture'. At the default settings no volume may
 change its owner. It prints the changes of owners, the least time that was left of each

@@ -122,7 +122,7 @@ func (o *labOptions) upCommand() *cobra.Command {
 	f.IntVar(&spec.Nodes, "nodes", 3, "storage nodes")
 	f.IntVar(&spec.PerMachine, "per-machine", 1, "nodes that share a machine (m1, m2, ...); without --nodes there are three machines")
 	f.IntVar(&spec.Disks, "disks", 1, "disks of each")
-	f.StringVar(&diskSize, "disk-size", "", "size of each disk, a sparse file (default: room for the volumes twice, and 2GiB)")
+	f.StringVar(&diskSize, "disk-size", "", "size of each disk, a sparse file (default: twice the volumes, plus 2GiB)")
 	f.StringVar(&layout, "layout", "2+1", "k+m: data and parity")
 	f.StringVar(&size, "size", "1GiB", "size of each volume")
 	f.IntVar(&spec.Witnesses, "witness", 0, "further nodes without disks")

@@ -50,7 +50,7 @@ Nodes of a new lab are killed, paused, disconnected in one or both directions, d
 and lose power or disks: one after the other or two at a time, but never more than the
 layout tolerates. Meanwhile initiators read, write, verify, set config strings and
 reserve. The exit code is 1 if a history is not linearizable, an initiator got an error,
-a volume's identity changed, or the cluster did not become healthy by itself. Logs and
+a volume's identity changed, or the cluster did not become healthy unaided. Logs and
 history are then kept, and the output says where.
 
 Disks lose unsynced data when their node loses power. With --block-devices they do not,

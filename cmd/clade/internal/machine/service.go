@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -33,14 +34,14 @@ func StartCommand(ctx context.Context, dir string) string {
 		return "systemctl enable --now clade"
 	}
 	if m := furtherDir.FindStringSubmatch(dir); m != nil && HasService(ctx, cli.DefaultDir) {
-		return "systemctl enable --now clade@" + m[1]
+		return refusal.Shell("systemctl", "enable", "--now", "clade@"+m[1])
 	}
 	return "clade serve --dir " + cli.Quote(dir)
 }
 
 // AsService has an advice start the service of the packages, if that runs the node of the default directory.
 func AsService(advice string) string {
-	by := "clade serve --dir " + cli.DefaultDir
+	by := refusal.Command("serve", "--dir", cli.DefaultDir)
 	if !strings.Contains(advice, by) || strings.Contains(advice, by+"-") { // or the directory of a further node
 		return advice
 	}
