@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
@@ -48,9 +49,9 @@ func (s *Status) forceHint(v *VolumeStatus) string {
 // forceCommand returns what to type to go on without the missing disks.
 func (v *VolumeStatus) forceCommand() string {
 	if v.Forcing.OldDataOnly {
-		return fmt.Sprintf("clade volume force %s --old-data", v.Address)
+		return refusal.Command("volume", "force", v.Address, "--old-data")
 	}
-	return "clade volume force " + v.Address
+	return refusal.Command("volume", "force", v.Address)
 }
 
 // rowBytes returns the number of the volume's bytes in one row.

@@ -126,7 +126,8 @@ func (s *Status) machineNotices(state *membership.State) {
 	}
 	if all := slices.Concat(stops, weaker); len(s.Machines) == 1 && len(all) > 0 {
 		s.notice("one-machine", "nothing, for a trial. If these are several machines, write a name of its own into config.toml on each, "+
-			"as in machine = \"server1\", and restart the nodes. Otherwise add machines, then: clade volume domain "+all[0].Address+" machine",
+			"as in machine = \"server1\", and restart the nodes. Otherwise add machines, then: "+
+			refusal.Command("volume", "domain", all[0].Address, "machine"),
 			"all %d nodes run on one machine: parity protects %s against the failure of a disk or a node, not against that of the machine",
 			len(s.Nodes), addresses(all))
 		return
@@ -163,7 +164,8 @@ func (s *Status) partAdvice(state *membership.State, volumes []*VolumeStatus) st
 		nodes = append(nodes, state.Disks[i].Node)
 	}
 	v := volumes[0]
-	do := "to move the shards apart while they are served: clade volume domain " + v.Address + " machine"
+	do := "to move the shards apart while they are served: " +
+		refusal.Command("volume", "domain", v.Address, "machine")
 	if len(volumes) > 1 {
 		do += ", and so for each"
 	}
