@@ -29,6 +29,10 @@ func (m *Manager) openDevice(path string) (device.Device, error) {
 	if err != nil {
 		return nil, err
 	}
+	device.OnFallback(dev, func(f device.Fallback) {
+		m.opt.Log.Warn("disk uses a slower I/O path",
+			"path", path, "unavailable", f.Lacks, "instead", f.Instead, "error", f.Err)
+	})
 	if m.opt.WrapDevice != nil {
 		dev = m.opt.WrapDevice(path, dev)
 	}

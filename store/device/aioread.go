@@ -3,7 +3,6 @@
 package device
 
 import (
-	"errors"
 	"io"
 	"os"
 	"syscall"
@@ -22,13 +21,23 @@ type aioReads struct {
 	cbs    [AsyncReadsMax]iocb
 	list   [AsyncReadsMax]*iocb
 	events [AsyncReadsMax]ioEvent
+
+	fallbacks *fallbacks
+}
+
+// disable ends the use of AIO for reads.
+func (a *aioReads) disable(err error) {
+	a.never = true
+	a.fallbacks.add(lacksAIO, "reads are synchronous, and go through the page cache", err)
 }
 
 // open makes the io_context, the first time.
 func (a *aioReads) open() bool {
 	if a.ctx == 0 && !a.never {
 		_, _, errno := unix.Syscall(unix.SYS_IO_SETUP, AsyncReadsMax, uintptr(unsafe.Pointer(&a.ctx)), 0)
-		a.never = errno != 0
+		if errno != 0 {
+			a.disable(errno)
+		}
 		for i := range uint64(AsyncReadsMax) {
 			a.free = append(a.free, i)
 		}
@@ -56,7 +65,9 @@ func (a *aioReads) start(reads []*Read, bell int) int {
 	for begun < len(reads) {
 		n, _, errno := syscall.RawSyscall(unix.SYS_IO_SUBMIT, a.ctx, uintptr(len(reads)-begun), uintptr(unsafe.Pointer(&a.list[begun])))
 		if errno != 0 || n == 0 {
-			a.never = a.never || errno == unix.EINVAL || errno == unix.EOPNOTSUPP
+			if unsupported(errno) {
+				a.disable(errno)
+			}
 			break
 		}
 		begun += int(n)
@@ -86,7 +97,9 @@ func (a *aioReads) ended(out []*Read) []*Read {
 		switch {
 		case e.res < 0:
 			r.Err = unix.Errno(-e.res)
-			a.never = a.never || errors.Is(r.Err, unix.EINVAL) || errors.Is(r.Err, unix.EOPNOTSUPP)
+			if unsupported(unix.Errno(-e.res)) {
+				a.disable(r.Err)
+			}
 		case e.res < int64(len(r.P)):
 			r.Err = io.ErrUnexpectedEOF
 		}

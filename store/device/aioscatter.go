@@ -31,6 +31,14 @@ type aioPlaces struct {
 
 	bell   *os.File // an eventfd that the last write of a call rings; nil: there is none
 	bellFD uint32
+
+	fallbacks *fallbacks
+}
+
+// disable ends the use of AIO for write-back.
+func (a *aioPlaces) disable(lacks string, err error) {
+	a.never = true
+	a.fallbacks.add(lacks, "write-back goes through the page cache", err)
 }
 
 // write writes spans and waits for them. It returns false if WriteAt has to write all of them.
@@ -43,7 +51,7 @@ func (a *aioPlaces) write(spans []Span) (bool, error) {
 	}
 	if a.ctx == 0 {
 		if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, PlacesMax, uintptr(unsafe.Pointer(&a.ctx)), 0); errno != 0 {
-			a.never = true
+			a.disable(lacksAIO, errno)
 			return false, nil
 		}
 		if fd, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC); err == nil {
@@ -58,7 +66,7 @@ func (a *aioPlaces) write(spans []Span) (bool, error) {
 	for left := n; left > 0; {
 		k, werr := a.wait(left)
 		if werr != nil {
-			a.never = true // the kernel still has the remaining writes and their memory
+			a.disable(lacksAIO, werr) // the kernel still has the remaining writes and their memory
 			return false, werr
 		}
 		for i := range a.events[:k] {
@@ -83,8 +91,9 @@ func (a *aioPlaces) write(spans []Span) (bool, error) {
 func (a *aioPlaces) dropKept(spans []Span) (bool, error) {
 	for i := range spans {
 		p, kept := &spans[i], unix.Cachestat_t{}
-		if unix.Cachestat(uint(a.f.Fd()), &unix.CachestatRange{Off: uint64(p.Off), Len: uint64(p.bytes())}, &kept, 0) != nil {
-			a.never = true
+		where := unix.CachestatRange{Off: uint64(p.Off), Len: uint64(p.bytes())}
+		if err := unix.Cachestat(uint(a.f.Fd()), &where, &kept, 0); err != nil {
+			a.disable(lacksCachestat, err)
 			return false, nil
 		}
 		if kept.Cache == 0 {
@@ -174,8 +183,8 @@ func (a *aioPlaces) submit(n int) (begun int, done bool, err error) {
 		case errno == 0 && k > 0:
 			begun += int(k)
 		case errno == unix.EINTR:
-		case errno == unix.EINVAL, errno == unix.EOPNOTSUPP:
-			a.never = true
+		case unsupported(errno):
+			a.disable(lacksAIO, errno)
 			return begun, false, nil
 		case errno == 0, errno == unix.EAGAIN, errno == unix.ENOMEM:
 			return begun, false, nil
@@ -208,8 +217,8 @@ func (a *aioPlaces) outcome(e *ioEvent) (bool, error) {
 		return false, nil
 	}
 	switch errno := unix.Errno(-e.res); {
-	case errno == unix.EINVAL, errno == unix.EOPNOTSUPP:
-		a.never = true
+	case unsupported(errno):
+		a.disable(lacksAIO, errno)
 		return false, nil
 	case errno == unix.EAGAIN, errno == unix.EINTR:
 		return false, nil

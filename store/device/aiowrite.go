@@ -56,20 +56,43 @@ type aioWrite struct {
 	cbs    [togetherMax]iocb
 	list   [togetherMax]*iocb
 	events [togetherMax]ioEvent
+
+	freezable bool // it is a file, so io_submit may block: see submitter
+	submitter submitter
+	fallbacks *fallbacks
+}
+
+// unsupported reports whether an error means that the device cannot do AIO as it was requested.
+func unsupported(errno unix.Errno) bool { return errno == unix.EINVAL || errno == unix.EOPNOTSUPP }
+
+// disable ends the use of AIO for the journal.
+func (a *aioWrite) disable(err error) {
+	a.never = true
+	a.fallbacks.add(lacksAIO, "journal writes are synchronous, in a separate thread", err)
+}
+
+// refused takes the error of an io_submit that has started nothing.
+func (a *aioWrite) refused(errno unix.Errno) {
+	if errno != unix.EAGAIN && errno != unix.ENOMEM {
+		a.disable(errno)
+	}
 }
 
 // open makes the io_context on first use. If that fails, or a sandbox forbids it, it is not tried again.
 func (a *aioWrite) open() bool {
 	if a.ctx == 0 && !a.never {
 		_, _, errno := unix.Syscall(unix.SYS_IO_SETUP, togetherMax, uintptr(unsafe.Pointer(&a.ctx)), 0)
-		a.never = errno != 0
+		if errno != 0 {
+			a.disable(errno)
+		}
 	}
 	return !a.never
 }
 
 // submit starts writes. With RWF_NOWAIT the kernel gives up instead of sleeping on an inode's lock or a full queue, at once or by way of the
-// event. So the call never blocks, and the Go runtime need not be told of a system call. After an error none has begun.
-func (a *aioWrite) submit(fd uintptr, writes []Write, bell int) error {
+// event. So on a block device the call never blocks, and the Go runtime need not be told of a
+// system call. It returns false if no write has begun.
+func (a *aioWrite) submit(fd uintptr, writes []Write, bell int) bool {
 	for i, w := range writes {
 		a.cbs[i] = iocb{
 			data: uint64(i), rwFlags: unix.RWF_NOWAIT, opcode: iocbPwrite, fd: uint32(fd),
@@ -79,13 +102,28 @@ func (a *aioWrite) submit(fd uintptr, writes []Write, bell int) error {
 		a.list[i] = &a.cbs[i]
 	}
 	a.writes = append(a.writes, writes...)
+	a.begun, a.ended = len(writes), 0
+	if a.freezable {
+		a.submitter.start(submission{a.ctx, a.list[:len(writes)], bell})
+		return true
+	}
 	n, _, errno := syscall.RawSyscall(unix.SYS_IO_SUBMIT, a.ctx, uintptr(len(writes)), uintptr(unsafe.Pointer(&a.list)))
 	if errno != 0 {
 		a.forget()
-		return errno
+		a.refused(errno)
+		return false
 	}
-	a.begun, a.ended = int(n), 0
-	return nil
+	a.begun = int(n)
+	return true
+}
+
+// accepted learns how many writes the submitter has started, if it has not told yet.
+func (a *aioWrite) accepted(wait bool) {
+	if r, ok := a.submitter.result(wait); ok {
+		if a.begun = r.begun; r.errno != 0 {
+			a.refused(r.errno)
+		}
+	}
 }
 
 // forget lets go of the memory of writes that the kernel no longer has.
@@ -96,6 +134,7 @@ func (a *aioWrite) forget() {
 
 // take takes the events of the writes, and reports whether it has all of them. After an error of its own, their memory still belongs to the kernel.
 func (a *aioWrite) take(wait bool) (bool, error) {
+	a.accepted(wait)
 	for a.ended < a.begun {
 		var n uintptr
 		var errno syscall.Errno
@@ -111,11 +150,12 @@ func (a *aioWrite) take(wait bool) (bool, error) {
 		case errno != 0:
 			return false, errno
 		default:
-			if a.ended += int(n); !wait {
-				return a.ended == a.begun, nil
+			if a.ended += int(n); !wait && a.ended < a.begun {
+				return false, nil
 			}
 		}
 	}
+	a.accepted(true) // all writes have ended, so io_submit is no longer blocked
 	return true, nil
 }
 
@@ -123,7 +163,10 @@ func (a *aioWrite) take(wait bool) (bool, error) {
 func (a *aioWrite) stale(fd uintptr) bool {
 	for _, w := range a.writes[:len(a.writes)-1] {
 		var kept unix.Cachestat_t
-		a.single = unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(w.Off), Len: uint64(len(w.Bytes))}, &kept, 0) != nil
+		err := unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(w.Off), Len: uint64(len(w.Bytes))}, &kept, 0)
+		if a.single = err != nil; a.single {
+			a.fallbacks.add(lacksCachestat, "large writes are synchronous, in separate threads", err)
+		}
 		if a.single || kept.Cache > 0 {
 			return true
 		}
@@ -133,6 +176,7 @@ func (a *aioWrite) stale(fd uintptr) bool {
 
 // close ends the io_context, which waits for writes in flight. Their memory may be freed afterwards.
 func (a *aioWrite) close() error {
+	a.submitter.stop()
 	ctx := a.ctx
 	a.ctx, a.never = 0, true
 	if err := destroyContext(ctx); err != nil {
@@ -173,11 +217,7 @@ func (d *fileDevice) StartTogether(writes []Write, bell int) bool {
 	if d.memory || !d.direct.Load() || len(d.aio.writes) > 0 || d.fault() != nil || !d.aio.open() {
 		return false
 	}
-	err := d.aio.submit(d.through.Fd(), writes, bell)
-	if err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.ENOMEM) {
-		d.aio.never = true
-	}
-	return err == nil
+	return d.aio.submit(d.through.Fd(), writes, bell)
 }
 
 // EndThrough takes the outcome, and returns the length of the last write. WriteThrough has to repeat all of them if the kernel did one only
@@ -203,8 +243,9 @@ func (d *fileDevice) EndThrough(wait bool) (int, error) {
 		case e.res == int64(len(a.writes[e.data].Bytes)):
 		case e.res >= 0, errno == unix.EAGAIN, errno == unix.EINTR:
 			again = true
-		case errno == unix.EOPNOTSUPP, errno == unix.EINVAL:
-			again, a.never = true, true
+		case unsupported(errno):
+			again = true
+			a.disable(errno)
 		default:
 			err := &os.PathError{Op: "write", Path: d.through.Name(), Err: errno}
 			d.fail(err)

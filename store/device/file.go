@@ -17,16 +17,17 @@ import (
 
 // fileDevice is a regular file or a block device that only this process has open.
 type fileDevice struct {
-	f       *os.File
-	through *os.File    // the same, with O_DSYNC and, where that is possible, O_DIRECT
-	direct  atomic.Bool // through has O_DIRECT
-	size    int64
-	memory  bool        // the file system is in memory: no read waits
-	waits   atomic.Bool // it cannot tell whether a read would have to wait
-	aio     aioWrite
-	placed  aioPlaces
-	reads   aioReads
-	mapped  mapping
+	f         *os.File
+	through   *os.File    // the same, with O_DSYNC and, where that is possible, O_DIRECT
+	direct    atomic.Bool // through has O_DIRECT
+	size      int64
+	memory    bool        // the file system is in memory: no read waits
+	waits     atomic.Bool // it cannot tell whether a read would have to wait
+	aio       aioWrite
+	placed    aioPlaces
+	reads     aioReads
+	mapped    mapping
+	fallbacks fallbacks
 
 	syncing sync.Mutex // held during Sync
 	mu      sync.Mutex
@@ -60,15 +61,15 @@ func OpenFile(path string) (Device, error) {
 		if block { // the kernel may have cached older data that was read while the device was written
 			_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 		}
+		d.aio.fallbacks, d.placed.fallbacks, d.reads.fallbacks = &d.fallbacks, &d.fallbacks, &d.fallbacks
+		d.aio.freezable = !block
 		var direct bool
 		if d.through, direct, err = openAgain(path, f, unix.O_DSYNC); err == nil {
 			d.direct.Store(direct)
 			if d.placed.f, direct, err = openAgain(path, f, 0); err == nil {
 				d.placed.never, d.placed.block = !direct || d.memory, block
 				d.reads.f, d.reads.never = d.placed.f, d.placed.never
-				if d.memory {
-					d.mapped.open(f, d.size)
-				}
+				d.finishOpening()
 				return d, nil
 			}
 			_ = d.through.Close()
@@ -77,6 +78,26 @@ func OpenFile(path string) (Device, error) {
 	_ = f.Close()
 	return nil, fmt.Errorf("store: %s: %w", path, err)
 }
+
+// finishOpening maps a file that is in memory, and reports what a newly opened device lacks.
+func (d *fileDevice) finishOpening() {
+	if d.memory {
+		if err := d.mapped.open(d.f, d.size); err != nil {
+			d.fallbacks.add("mmap", "each write is a system call", err)
+		}
+	} else if !d.direct.Load() {
+		d.fallbacks.add(lacksDirectIO, "all I/O goes through the page cache", nil)
+	}
+}
+
+// What a device may lack, for Fallback.Lacks.
+const (
+	lacksDirectIO  = "direct I/O"
+	lacksAIO       = "native AIO"
+	lacksCachestat = "cachestat (needs Linux 6.5, and must pass the service's system call filter)"
+)
+
+func (d *fileDevice) fallbackLog() *fallbacks { return &d.fallbacks }
 
 // openAgain opens the file f a second time, for writes past the page cache if the file system supports that (direct); writes through it cost a
 // copy. Block devices cannot be opened exclusively twice.
@@ -262,6 +283,7 @@ func (d *fileDevice) ReadCached(p []byte, off int64) bool {
 	n, err := unix.Preadv2(int(d.f.Fd()), [][]byte{p}, off, unix.RWF_NOWAIT)
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
 		d.waits.Store(true)
+		d.fallbacks.add("RWF_NOWAIT", "cached data is read by a separate thread", err)
 	}
 	return err == nil && n == len(p)
 }
@@ -308,6 +330,7 @@ func (d *fileDevice) WriteThrough(p []byte, off int64) (int, error) {
 	n, err := d.through.WriteAt(p, off)
 	if n == 0 && errors.Is(err, unix.EINVAL) && setDirect(d.through, false) == nil {
 		d.direct.Store(false)
+		d.fallbacks.add(lacksDirectIO, "journal writes go through the page cache", err)
 		n, err = d.through.WriteAt(p, off)
 	}
 	if err != nil {

@@ -19,10 +19,9 @@ type mapping struct {
 }
 
 // open maps the first size bytes of f. If that fails, writes are only slower.
-func (m *mapping) open(f *os.File, size int64) {
-	if b, err := unix.Mmap(int(f.Fd()), 0, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED); err == nil {
-		m.b = b
-	}
+func (m *mapping) open(f *os.File, size int64) (err error) {
+	m.b, err = unix.Mmap(int(f.Fd()), 0, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	return err
 }
 
 // write copies blocks to their places. It returns false if a system call has to write them, which then reports the error: here a full memory or a

@@ -1,0 +1,121 @@
+//go:build linux
+
+package device
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"clade/integration/need"
+)
+
+// writtenFile opens a file in dir whose blocks are allocated, and an eventfd for it.
+func writtenFile(t *testing.T, dir string) (d *fileDevice, bell int) {
+	t.Helper()
+	bell, err := unix.Eventfd(0, unix.EFD_CLOEXEC)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Close(bell) })
+	path := filepath.Join(dir, "disk")
+	if err := CreateFile(path, 1<<20); err != nil {
+		t.Fatal(err)
+	}
+	dev, err := OpenFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = dev.Close() })
+	d = dev.(*fileDevice)
+	if err := d.Prewrite(0, d.size); err != nil {
+		t.Fatal(err)
+	}
+	if d.memory || !d.direct.Load() || !d.aio.open() {
+		need.Missing(t, "native AIO with O_DIRECT")
+	}
+	return d, bell
+}
+
+func awaitBell(t *testing.T, bell int) {
+	t.Helper()
+	for {
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(bell), Events: unix.POLLIN}}, 30_000)
+		if n > 0 {
+			return
+		}
+		if !errors.Is(err, unix.EINTR) {
+			t.Fatalf("the eventfd is not signalled: %v", err)
+		}
+	}
+}
+
+func TestAFrozenFileSystemDoesNotBlockTheCaller(t *testing.T) {
+	image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()
+	run := func(args ...string) {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			need.Missing(t, fmt.Sprintf("a file system on a loop device, which takes root: %v: %v %s", args, err, out))
+		}
+	}
+	run("mkfs.ext4", "-q", image, "16M")
+	run("mount", "-o", "loop", image, dir)
+	t.Cleanup(func() { run("umount", dir) })
+	d, bell := writtenFile(t, dir)
+	run("fsfreeze", "--freeze", dir)
+	// Another process thaws it in any case, because a blocked raw system call can stop this one.
+	thaw := exec.Command("bash", "-c", `read -t 20; fsfreeze --unfreeze "$0"`, dir)
+	thawNow, err := thaw.StdinPipe()
+	if err == nil {
+		err = thaw.Start()
+	}
+	if err != nil {
+		run("fsfreeze", "--unfreeze", dir)
+		t.Fatal(err)
+	}
+	p := AlignedBytes(PageBytes)[:PageBytes]
+	started := d.StartThrough(p, 0, bell)
+	time.Sleep(50 * time.Millisecond) // until the submitter is in the kernel
+	_, early := d.EndThrough(false)
+	if err := errors.Join(thawNow.Close(), thaw.Wait()); err != nil {
+		t.Fatal(err)
+	}
+	if !started || !errors.Is(early, ErrUnderWay) && !errors.Is(early, ErrAgain) {
+		t.Fatalf("the calls have waited for the thaw: started %v, %v", started, early)
+	}
+	if errors.Is(early, ErrUnderWay) {
+		awaitBell(t, bell)
+		if n, err := d.EndThrough(true); !errors.Is(err, ErrAgain) && (err != nil || n != len(p)) {
+			t.Fatalf("after the thaw: %d bytes, %v", n, err)
+		}
+	}
+}
+
+// A refusal of io_submit arrives after StartThrough has returned true.
+func TestARefusedSubmissionIsRepeatedAndReportedOnce(t *testing.T) {
+	d, bell := writtenFile(t, t.TempDir())
+	var early, late []Fallback
+	OnFallback(d, func(f Fallback) { early = append(early, f) })
+	p := AlignedBytes(PageBytes)[:PageBytes]
+	if !d.aio.submit(1<<30, []Write{{0, p}}, bell) { // no such descriptor
+		t.Fatal("not started")
+	}
+	awaitBell(t, bell)
+	if _, err := d.EndThrough(false); !errors.Is(err, ErrAgain) {
+		t.Fatalf("got %v, want ErrAgain", err)
+	}
+	if d.StartThrough(p, 0, bell) {
+		t.Error("AIO is tried again")
+	}
+	d.aio.disable(unix.EINVAL)
+	OnFallback(d, func(f Fallback) { late = append(late, f) })
+	for _, got := range [][]Fallback{early, late} {
+		if len(got) != 1 || got[0].Lacks != lacksAIO || !errors.Is(got[0].Err, unix.EBADF) {
+			t.Errorf("reported %+v", got)
+		}
+	}
+}
