@@ -30,7 +30,8 @@ help: ## this list
 build: ## bin/clade, a static binary
 	$(STATIC) build -o bin/clade ./cmd/clade
 
-install: build ## install the program as PREFIX/bin/clade (PREFIX=/usr/local, DESTDIR=)
+# Under sudo, go is often not in PATH: then the program of an earlier `make build` is installed.
+install: $(if $(shell command -v $(GO)),build) ## install the program as PREFIX/bin/clade (PREFIX=/usr/local, DESTDIR=)
 	install -d "$(DESTDIR)$(PREFIX)/bin"
 	install -m 755 bin/clade "$(DESTDIR)$(PREFIX)/bin/clade"
 
