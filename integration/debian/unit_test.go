@@ -44,6 +44,10 @@ func (s *site) bootWithUnit() *machine {
 var ioCalls = regexp.MustCompile(
 	`(?m)\b(cachestat|syscall_0x1c3|io_submit)(?:\(| resumed>).* = (\d|-1 EPERM|-1 ENOSYS)`)
 
+// harmlessEPERM matches the calls that seem forbidden outside a sandbox, too. Go tries to poll
+// regular files, which epoll refuses, and rt_sigreturn returns whatever a register held.
+var harmlessEPERM = regexp.MustCompile(`epoll_ctl|rt_sigreturn`)
+
 // ioPath writes to the volume e7.1, and returns the kinds of I/O calls that the running node makes
 // for that. It fails the test if a system call is forbidden.
 func (s *site) ioPath(m *machine) []string {
@@ -65,8 +69,7 @@ func (s *site) ioPath(m *machine) []string {
 	must(s.t, strace.Wait())
 	trace := m.run(`cat /trace`)
 	for line := range strings.Lines(trace) {
-		// Go tries to poll every file that it opens, and epoll answers EPERM for regular files.
-		if strings.Contains(line, "= -1 EPERM") && !strings.Contains(line, "epoll_ctl") {
+		if strings.Contains(line, "= -1 EPERM") && !harmlessEPERM.MatchString(line) {
 			s.t.Errorf("a system call is forbidden: %s", line)
 		}
 	}
