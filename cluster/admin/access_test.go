@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/client"
 	"clade/cluster/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
@@ -121,19 +122,14 @@ func TestATokenIsToldToNodesOnly(t *testing.T) {
 	n := newNode(t, func(c *config.Config) { c.Admin.HTTPS = at })
 	n.ready()
 	secret := n.token("ops", membership.RoleAdmin, time.Time{})
-	if code, text := ask(t, Client(secret), "GET", "https://"+at+PathStatus, ""); code != http.StatusOK {
-		t.Errorf("the node: %d %s", code, text)
+	status := func(address, secret string) error {
+		return newClient(t, secret, address).Do(t.Context(), "GET", PathStatus, nil, nil)
 	}
-	if _, err := Client("clade_OTHER").Get("https://" + at + PathStatus); !errors.Is(err, ErrNoProof) {
+	if err := status("https://"+at, secret); err != nil {
+		t.Errorf("the node: %v", err)
+	}
+	if err := status("https://"+at, "clade_OTHER"); !errors.Is(err, client.ErrNoProof) {
 		t.Errorf("a token of another cluster: %v", err)
-	}
-	c, err := tls.Dial("tcp", at, &tls.Config{InsecureSkipVerify: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	if err := proven(c, "[fd00::1]:7772", "fd00::1", token.Hash(secret)); err != nil {
-		t.Errorf("a node at an IPv6 address: %v", err)
 	}
 	// One that sits between passes everything on to the node, over a connection of its own.
 	heard := ""
@@ -150,14 +146,18 @@ func TestATokenIsToldToNodesOnly(t *testing.T) {
 		io.Copy(w, resp.Body)
 	}))
 	defer between.Close()
-	if _, err := Client(secret).Get(between.URL + PathStatus); !errors.Is(err, ErrNoProof) {
+	if err := status(between.URL, secret); !errors.Is(err, client.ErrNoProof) {
 		t.Errorf("one that sits between is believed: %v", err)
 	}
 	if heard != "" {
 		t.Errorf("it has heard %q", heard)
 	}
-	if _, err := Client(secret).Get("http://" + at + PathStatus); err == nil {
-		t.Error("the token goes over plain HTTP")
+	plain := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
+		heard += req.Header.Get("Authorization")
+	}))
+	defer plain.Close()
+	if err := status(plain.URL, secret); err != nil || heard != "" {
+		t.Errorf("the token goes over plain HTTP: %q, %v", heard, err)
 	}
 }
 
@@ -235,7 +235,9 @@ func TestWhoDidWhatIsLogged(t *testing.T) {
 	token := n.token("ops", membership.RoleAdmin, time.Time{})
 	body, _ := json.Marshal(membership.Create{Name: "a\nb\x1b[31m", Slot: 1})
 	q, _ := json.Marshal(wire.AdminRequest{Kind: "propose", Type: "create", Body: body})
-	if code, text := ask(t, Client(token), "POST", "https://"+at+PathRequest, string(q)); code != http.StatusConflict {
+	insecure := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	code, text := ask(t, insecure, "POST", "https://"+at+PathRequest, string(q), "Authorization", "Bearer "+token)
+	if code != http.StatusConflict {
 		t.Errorf("a volume with such a name: %d %s", code, text)
 	}
 	n.propose(&membership.SetDraining{Node: 1, On: true})

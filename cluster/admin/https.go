@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -73,7 +74,7 @@ func (c *certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	}
 	if err == nil {
 		var pair tls.Certificate
-		if pair, err = tls.LoadX509KeyPair(c.cert, c.key); err == nil {
+		if pair, err = loadKeyPair(c.cert, c.key); err == nil {
 			c.now, c.read = &pair, at.ModTime()
 		}
 	}
@@ -140,4 +141,14 @@ func makeCertificate(certPath, keyPath string, names []string) error {
 		return fmt.Errorf("certificate for admin.https: %w", err)
 	}
 	return nil
+}
+
+// loadKeyPair is tls.LoadX509KeyPair with a limit on the size of the files.
+func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, certErr := datadir.ReadFile(certFile, datadir.SmallFileBytes)
+	key, keyErr := datadir.ReadFile(keyFile, datadir.SmallFileBytes)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }

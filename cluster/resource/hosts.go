@@ -107,7 +107,7 @@ func (s *Service) Attach(ctx context.Context, volume, host string, opt api.Attac
 		return nil, false, err
 	}
 	c := &membership.VolumeAttach{Vol: v.ID, Hosts: []string{h.Name}, Force: opt.Force, Exclusive: opt.Exclusive}
-	if err := s.ChangeAccess(ctx, st.Applied, c); err != nil {
+	if err := s.changeAccess(ctx, st.Applied, c); err != nil {
 		return nil, false, err
 	}
 	return new(attachmentOf(v, h)), !slices.Contains(v.Attached, h.Name), nil
@@ -129,13 +129,13 @@ func (s *Service) Detach(ctx context.Context, volume, host string, opt api.Detac
 			return err
 		}
 	}
-	return s.ChangeAccess(ctx, st.Applied, &membership.VolumeDetach{Vol: v.ID, Hosts: []string{h.Name}, By: opt.By})
+	return s.changeAccess(ctx, st.Applied, &membership.VolumeDetach{Vol: v.ID, Hosts: []string{h.Name}, By: opt.By})
 }
 
-// ChangeAccess proposes an attach or a detach that was decided on the status with the given log
+// changeAccess proposes an attach or a detach that was decided on the status with the given log
 // index. However late the command arrives, it cannot undo a change that was made after that status.
 // It is proposed again on a newer status only while the caller is still waiting.
-func (s *Service) ChangeAccess(ctx context.Context, applied uint64, c membership.AccessChange) error {
+func (s *Service) changeAccess(ctx context.Context, applied uint64, c membership.AccessChange) error {
 	for deadline := time.Now().Add(contentionLimit); ; {
 		c.After(applied)
 		_, err := s.propose(ctx, c)

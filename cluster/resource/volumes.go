@@ -88,7 +88,7 @@ func (s *Service) UpdateVolume(ctx context.Context, name string, change api.Volu
 	for _, c := range commands {
 		switch c := c.(type) {
 		case membership.AccessChange:
-			err = s.ChangeAccess(ctx, st.Applied, c)
+			err = s.changeAccess(ctx, st.Applied, c)
 		case *membership.Handoff:
 			err = s.handOff(ctx, c)
 		case *membership.Grow:

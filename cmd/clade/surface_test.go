@@ -54,7 +54,7 @@ func surface(t *testing.T) (out []string) {
 	jsonKeys("json status", reflect.TypeFor[runtime.Status](), &out)
 	configKeys("config ", reflect.TypeFor[config.Config](), &out)
 	literals(t, &out)
-	for _, pkg := range []string{"aoe", "aoe/link", "aoe/initiator"} {
+	for _, pkg := range []string{"aoe", "aoe/link", "aoe/initiator", "cluster/api", "cluster/client"} {
 		exported(t, pkg, &out)
 	}
 	slices.Sort(out)
@@ -121,7 +121,7 @@ func configKeys(path string, t reflect.Type, out *[]string) {
 func literals(t *testing.T, out *[]string) {
 	t.Helper()
 	metric, route, key := regexp.MustCompile(`"(clade_[a-z_]+)"`), regexp.MustCompile(`"(?:GET |POST )?(/(?:v1|metrics|debug|healthz)[a-z0-9/]*)"`), regexp.MustCompile("`json:\"([a-z0-9_]+)")
-	for _, dir := range []string{"../../cluster", ".", "../../integration/story"} {
+	for _, dir := range []string{"../../cluster", "../../cluster/api", ".", "../../integration/story"} {
 		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err

@@ -2,7 +2,6 @@ package lab
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"clade/cluster/admin"
+	"clade/cluster/client"
 	"clade/cluster/report"
 	"clade/raid"
 )
@@ -27,56 +27,46 @@ type NodeStatus struct {
 
 const (
 	adminTimeout  = 2 * time.Second
-	adminBodyMax  = 16 << 20
-	errorBodyMax  = 4 << 10
 	statusRetryMs = 20
 )
 
-// get asks one node's admin socket for what is at path. A node that is stopped does not answer: ctx bounds the wait.
-func get(ctx context.Context, socket, path string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+// call sends a JSON request to a node's admin socket. A paused node does not answer in time.
+func call(ctx context.Context, socket string, limit time.Duration, method, path string, in, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+path, nil)
+	c, err := client.New(client.Config{Addresses: []string{"unix:" + socket}})
+	if err == nil {
+		err = c.Do(ctx, method, path, in, out)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("lab: %s: %w", socket, err)
+		return fmt.Errorf("lab: %s: %w", path, err)
 	}
-	resp, err := admin.SocketClient(socket).Do(req)
-	if err != nil {
-		return nil, fmt.Errorf("lab: %s: %w", socket, err)
-	}
-	defer resp.Body.Close() //nolint:errcheck // only read
-	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, errorBodyMax)) // it is for people
-		return nil, fmt.Errorf("lab: %s answers %s: %s", socket, resp.Status, text)
-	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, adminBodyMax))
-	if err != nil {
-		return nil, fmt.Errorf("lab: %s: %s: %w", socket, path, err)
-	}
-	return body, nil
-}
-
-// ask asks one node's admin socket for its status.
-func ask(ctx context.Context, socket string) (*NodeStatus, error) {
-	body, err := get(ctx, socket, "/v1/status")
-	if err != nil {
-		return nil, err
-	}
-	out := &NodeStatus{}
-	if err := json.Unmarshal(body, out); err != nil {
-		return nil, fmt.Errorf("lab: %s: status: %w", socket, err)
-	}
-	return out, nil
+	return nil
 }
 
 // Metrics returns a node's metrics as Prometheus reads them. Any goroutine may call it.
 func (l *Lab) Metrics(ctx context.Context, node string) ([]byte, error) {
-	return get(ctx, l.adminSocket(node), "/metrics")
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	c, err := client.New(client.Config{Addresses: []string{"unix:" + l.adminSocket(node)}})
+	if err != nil {
+		return nil, err
+	}
+	resp, err := c.Open(ctx, http.MethodGet, "/metrics", nil)
+	if err != nil {
+		return nil, fmt.Errorf("lab: %w", err)
+	}
+	defer resp.Body.Close() //nolint:errcheck // only read
+	return io.ReadAll(resp.Body)
 }
 
 // AskNode returns the cluster as one node sees it. Any goroutine may call it.
 func (l *Lab) AskNode(ctx context.Context, node string) (*NodeStatus, error) {
-	return ask(ctx, l.adminSocket(node))
+	out := &NodeStatus{}
+	if err := call(ctx, l.adminSocket(node), adminTimeout, http.MethodGet, admin.PathStatus, nil, out); err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 // AskCluster asks all nodes and returns the view of the one that knows best: the leader's own; else that of a node with a

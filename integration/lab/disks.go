@@ -1,13 +1,9 @@
 package lab
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -26,29 +22,8 @@ func (l *Lab) DiskFault(ctx context.Context, node string, disk int, read, write,
 
 // setFault replaces the faults of one of a node's disks.
 func setFault(ctx context.Context, socket, node string, q disks.FaultRequest) error {
-	body, err := json.Marshal(q)
-	if err != nil {
-		return fmt.Errorf("lab: %w", err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, commandMax)
-	defer cancel()
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "unix", socket)
-		}}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node"+admin.PathFault, bytes.NewReader(body))
-	if err != nil {
-		return fmt.Errorf("lab: %s: %w", node, err)
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return fmt.Errorf("lab: fault of %s on %s: %w", q.Path, node, err)
-	}
-	defer resp.Body.Close() //nolint:errcheck // only read
-	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, errorBodyMax)) // it is for people
-		return fmt.Errorf("lab: fault of %s on %s: %s: %s", q.Path, node, resp.Status, text)
+	if err := call(ctx, socket, commandMax, http.MethodPost, admin.PathFault, q, nil); err != nil {
+		return fmt.Errorf("fault of %s on %s: %w", q.Path, node, err)
 	}
 	return nil
 }

@@ -3,27 +3,22 @@
 package csi
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
-	"net/url"
 	"os"
-	"path/filepath"
+	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"clade/cluster/admin"
-	"clade/cluster/config"
+	resources "clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
@@ -35,49 +30,30 @@ import (
 )
 
 // cluster is the admin API of one or several nodes.
-type cluster struct {
-	apis []*api
-	last atomic.Int32 // the one that has answered last
-}
+type cluster struct{ nodes *client.Client }
 
 // api is the admin API of one node.
 type api struct {
-	name, base string // name is for people
-	secure     bool
-
-	mu     sync.Mutex
-	token  string
-	client *http.Client
+	name string // for people
+	node *client.Client
 }
 
 // newCluster refuses what can never work. A cluster that does not answer now may do so later.
 func newCluster(ctx context.Context, o *options, log *slog.Logger) (*cluster, error) {
-	c := &cluster{}
-	for _, addr := range o.apis {
-		if addr = strings.TrimSuffix(strings.TrimSpace(addr), "/"); !strings.Contains(addr, "://") {
-			addr = "http://" + addr // admin.tcp, as for all commands
-		}
-		u, err := url.Parse(addr)
-		if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
-			return nil, cli.UsageError("--api %s: write https://host:port", addr)
-		}
-		a := &api{name: addr, base: addr, secure: u.Scheme == "https", client: &http.Client{}}
-		if _, err := a.http(); err != nil {
+	if _, err := os.Stat(o.dir); err != nil && len(o.apis) == 0 {
+		return nil, cli.Fail(cli.Unreachable, "Name a node: --dir DIR, or --api https://host:port. "+
+			"A host that only mounts volumes needs none: --mode node", "there is no node in %s", o.dir)
+	}
+	nodes, err := ctl.Connect(o.dir, o.apis, "")
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(o.apis, func(a string) bool { return strings.Contains(a, "https://") }) {
+		if _, err := ctl.Token(); err != nil {
 			return nil, err
 		}
-		c.apis = append(c.apis, a)
 	}
-	if len(c.apis) == 0 {
-		if _, err := os.Stat(o.dir); err != nil {
-			return nil, cli.Fail(cli.Unreachable, "Name a node: --dir DIR, or --api https://host:port. A host that only mounts volumes needs none: --mode node",
-				"there is no node in %s", o.dir)
-		}
-		socket := filepath.Join(o.dir, "admin.sock")
-		if cfg, err := config.Load(o.dir); err == nil {
-			socket = config.SocketPath(o.dir, cfg)
-		}
-		c.apis = []*api{{name: "the node in " + o.dir, base: "http://node", client: admin.SocketClient(socket)}}
-	}
+	c := &cluster{nodes}
 	switch err := c.ping(ctx); status.Code(err) {
 	case codes.OK:
 	case codes.Unauthenticated, codes.PermissionDenied:
@@ -87,22 +63,6 @@ func newCluster(ctx context.Context, o *options, log *slog.Logger) (*cluster, er
 		log.Warn("the cluster does not answer yet", "err", status.Convert(err).Message())
 	}
 	return c, nil
-}
-
-// http returns the client. The token is read each time, so that a new one needs no restart.
-func (a *api) http() (*http.Client, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.secure {
-		token, err := ctl.Token()
-		if err != nil {
-			return nil, err
-		}
-		if token != a.token || token == "" {
-			a.token, a.client = token, admin.Client(token)
-		}
-	}
-	return a.client, nil
 }
 
 // apiError is an error of the admin API, with the codes of both sides.
@@ -116,6 +76,14 @@ func (e *apiError) Error() string { return e.status.Message() }
 
 // GRPCStatus is how package status finds the code.
 func (e *apiError) GRPCStatus() *status.Status { return e.status }
+
+// Unwrap makes client.Failover move on from a silent node.
+func (e *apiError) Unwrap() error {
+	if e.silent {
+		return &client.UnreachableError{Err: errors.New(e.status.Message())}
+	}
+	return nil
+}
 
 func silence(code codes.Code, format string, args ...any) error {
 	return &apiError{silent: true, status: status.Newf(code, format, args...)}
@@ -132,46 +100,38 @@ var csiCodes = map[refusal.Code]codes.Code{refusal.Exists: codes.AlreadyExists, 
 func (a *api) call(ctx context.Context, limit time.Duration, method, path string, body []byte, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	client, err := a.http()
-	if err != nil {
-		return status.Error(codes.Unauthenticated, err.Error())
+	var in any
+	if body != nil {
+		in = json.RawMessage(body)
 	}
-	req, err := http.NewRequestWithContext(ctx, method, a.base+path, bytes.NewReader(body))
-	if err != nil {
+	err := a.node.Do(ctx, method, path, in, out)
+	e, answered := errors.AsType[*resources.Error](err)
+	_, noToken := errors.AsType[*cli.Error](err)
+	switch {
+	case errors.Is(err, client.ErrNoProof): // a node that lags may not know a new token
+		return silence(codes.Unauthenticated, "%s: %v", a.name, client.ErrNoProof)
+	case noToken:
+		return status.Error(codes.Unauthenticated, err.Error())
+	case !answered && client.Temporary(err):
+		return silence(codes.Unavailable, "%v", err)
+	case !answered:
 		return err
 	}
-	resp, err := client.Do(req)
-	if errors.Is(err, admin.ErrNoProof) { // a node that lags may not know a new token
-		return silence(codes.Unauthenticated, "%s: %v", a.name, admin.ErrNoProof)
-	}
-	if err != nil {
-		return silence(codes.Unavailable, "no answer from %s: %v", a.name, err)
-	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
-	raw, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return silence(codes.Unavailable, "no whole answer from %s: %v", a.name, err)
-	}
-	if resp.StatusCode == http.StatusOK {
-		return json.Unmarshal(raw, out)
-	}
-	e := admin.Error{Err: fmt.Sprintf("%s answers %s", a.name, resp.Status)}
-	_ = json.Unmarshal(raw, &e) // a proxy answers in another form
-	why := cli.ForPeople(e.Err)
-	code, known := csiCodes[e.Code]
+	why, kind := cli.ForPeople(e.Message), refusal.Code(e.Code)
+	code, known := csiCodes[kind]
 	switch {
-	case resp.StatusCode == http.StatusUnauthorized:
+	case e.Status == http.StatusUnauthorized:
 		code = codes.Unauthenticated
-	case resp.StatusCode == http.StatusForbidden:
+	case e.Status == http.StatusForbidden:
 		code = codes.PermissionDenied
-	case !e.Refused && !known, e.Code == refusal.NoAnswer:
+	case !e.Refused && !known, kind == refusal.NoAnswer:
 		return silence(codes.Unavailable, "%s", why)
-	case strings.HasSuffix(e.Err, membership.ErrInvalid.Error()):
+	case strings.HasSuffix(e.Message, membership.ErrInvalid.Error()):
 		code = codes.InvalidArgument
 	case !known:
 		code = codes.FailedPrecondition
 	}
-	return &apiError{kind: e.Code, status: status.New(code, why)}
+	return &apiError{kind: kind, status: status.New(code, why)}
 }
 
 // status returns the cluster as the node sees it. A node without a leader may know nothing of what the others have decided.
@@ -247,19 +207,11 @@ func (a *api) watch(ctx context.Context, id string, limit time.Duration, wanted 
 
 // do runs a job against one node, and from its beginning against the next if that node falls silent. Every job bears repetition.
 func (c *cluster) do(ctx context.Context, job func(*api) error) (err error) {
-	first := int(c.last.Load())
-	for i := range c.apis {
-		at := (first + i) % len(c.apis)
-		err = job(c.apis[at])
-		if e := (*apiError)(nil); !errors.As(err, &e) || !e.silent {
-			c.last.Store(int32(at))
-			break
-		}
-		c.last.Store(int32((at + 1) % len(c.apis))) // also for the next call, if this one's time is over
-		if ctx.Err() != nil {
-			break
-		}
-	}
+	// gRPC needs a single status, so the last node's error stands for all of them.
+	_ = c.nodes.Failover(ctx, func(node *client.Client) error {
+		err = job(&api{name: node.Address(), node: node})
+		return err
+	})
 	return err
 }
 

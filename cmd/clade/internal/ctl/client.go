@@ -2,10 +2,8 @@
 package ctl
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,15 +12,19 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin"
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/config"
 	"clade/cluster/datadir"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
+	"clade/cluster/resource"
 	"clade/cluster/runtime"
 	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
@@ -36,16 +38,11 @@ const fullMiB = 16
 // Target says which node a command talks to, and how it prints.
 type Target struct {
 	Dir  string
-	addr string // https://host:port of a node's admin.https, or host:port of its admin.tcp
+	addr string // addresses of the admin API, separated by commas
 	JSON bool
 
-	tokenFile string         // empty: as the environment says
-	cmd       *cobra.Command // whose standard error hears of long waits
-}
-
-// TargetAt returns the node at an address of the admin API, or the one in dir if there is none.
-func TargetAt(dir, addr, tokenFile string) *Target {
-	return &Target{Dir: dir, addr: addr, tokenFile: tokenFile}
+	remote atomic.Pointer[client.Client]
+	cmd    *cobra.Command // whose standard error hears of long waits
 }
 
 // addFlags gives a command the flags of a target.
@@ -58,30 +55,39 @@ func (t *Target) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&t.JSON, "json", false, "print the result as JSON")
 }
 
-// client returns the HTTP client of the node and its base URL.
-func (t *Target) client() (*http.Client, string) {
-	if strings.HasPrefix(t.addr, "https://") {
-		token, err := apiToken(t.tokenFile)
-		if err != nil {
-			return &http.Client{Transport: noToken{err}}, "https://node"
+// Connect returns the client for a list of API addresses, or for the node in dir if the list is
+// empty. Without a token file, https addresses take their token from the environment.
+func Connect(dir string, addresses []string, tokenFile string) (*client.Client, error) {
+	if len(addresses) == 0 {
+		socket := filepath.Join(dir, "admin.sock")
+		if c, err := config.Load(dir); err == nil {
+			socket = config.SocketPath(dir, c)
 		}
-		return admin.Client(token), strings.TrimSuffix(t.addr, "/")
+		addresses = []string{"unix:" + socket}
 	}
-	if t.addr != "" {
-		return &http.Client{}, "http://" + strings.TrimPrefix(t.addr, "http://")
+	token := func() (string, error) { return apiToken(tokenFile) }
+	c, err := client.New(client.Config{Addresses: addresses, TokenFunc: token})
+	if err != nil {
+		return nil, cli.UsageError("--api: %w", err)
 	}
-	socket := filepath.Join(t.Dir, "admin.sock")
-	if c, err := config.Load(t.Dir); err == nil {
-		socket = config.SocketPath(t.Dir, c)
-	}
-	return admin.SocketClient(socket), "http://node"
+	return c, nil
 }
 
-// noToken fails every request, because there is no token for the address.
-type noToken struct{ why error }
-
-// RoundTrip implements http.RoundTripper.
-func (n noToken) RoundTrip(*http.Request) (*http.Response, error) { return nil, n.why }
+// client returns the client of the target. A remote one is kept, because it remembers which node
+// has answered. A local one is not, because config.toml may appear while a command waits.
+func (t *Target) client() (*client.Client, error) {
+	if t.addr == "" {
+		return Connect(t.Dir, nil, "")
+	}
+	if t.remote.Load() == nil {
+		c, err := Connect(t.Dir, strings.Split(t.addr, ","), "")
+		if err != nil {
+			return nil, err
+		}
+		t.remote.CompareAndSwap(nil, c)
+	}
+	return t.remote.Load(), nil
+}
 
 // apiToken returns the token for https. It is never on a command line, where other users of the machine would see it.
 func apiToken(file string) (string, error) {
@@ -91,7 +97,7 @@ func apiToken(file string) (string, error) {
 	if file = cmp.Or(file, os.Getenv("CLADE_TOKEN_FILE")); file == "" {
 		return "", cli.Fail(cli.Refused, "On a node: clade token create NAME --role admin. Store the token in a file, and set CLADE_TOKEN_FILE to the file's name.", "https needs a token")
 	}
-	raw, err := os.ReadFile(file)
+	raw, err := datadir.ReadFile(file, datadir.SmallFileBytes)
 	if err != nil {
 		return "", cli.Fail(cli.Refused, "CLADE_TOKEN_FILE must name a file with a token.", "the token cannot be read: %w", err)
 	}
@@ -100,42 +106,47 @@ func apiToken(file string) (string, error) {
 
 // call sends a request to the node. The error has exit code 4 if the node refuses it, and 3 if the node does not answer.
 func (t *Target) call(ctx context.Context, method, path string, in, out any) error {
-	var body io.Reader
-	if in != nil {
-		raw, err := json.Marshal(in)
-		if err != nil {
-			return err
-		}
-		body = bytes.NewReader(raw)
+	if path == admin.PathDisk && strings.Contains(t.addr, ",") {
+		return cli.UsageError("--api lists several nodes: give only the one that has the device")
 	}
-	client, base := t.client()
-	req, err := http.NewRequestWithContext(ctx, method, base+path, body)
+	c, err := t.client()
 	if err != nil {
-		return cli.Fail(cli.Usage, "Write --api https://host:port.", "%w", err)
+		return err
 	}
 	if method == http.MethodPost && t.cmd != nil {
 		defer cli.SayIfSlow(t.cmd.ErrOrStderr(), "waiting for the cluster")()
 	}
-	resp, err := client.Do(req)
+	return t.explain(c.Do(ctx, method, path, in, out))
+}
+
+// open sends a request whose body or response is a stream. The caller closes the response, and
+// passes an error to explain.
+func (t *Target) open(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
+	c, err := t.client()
 	if err != nil {
-		return t.unreachable(err)
+		return nil, err
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
-	if resp.StatusCode != http.StatusOK {
-		return apiError(resp)
+	return c.Open(ctx, method, path, body)
+}
+
+// explain gives an error of the client its exit code and the next step.
+func (t *Target) explain(err error) error {
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		return apiError(e)
 	}
-	if err := json.NewDecoder(resp.Body).Decode(out); err != nil {
-		return cli.Fail(cli.Failed, "Are both ends of the same version? See: clade version", "answer of the node: %w", err)
+	if e, ok := errors.AsType[*client.UnreachableError](err); ok {
+		return t.unreachable(e.Err)
 	}
-	return nil
+	if _, ok := errors.AsType[*cli.Error](err); ok || err == nil {
+		return err
+	}
+	return cli.Fail(cli.Failed, "Do both ends run the same release? See: clade version", "%w", err)
 }
 
 func (t *Target) unreachable(err error) error {
-	if e := (*cli.Error)(nil); errors.As(err, &e) {
-		return e
-	}
-	if errors.Is(err, admin.ErrNoProof) {
-		return cli.Fail(cli.Refused, "Is it a token of this cluster, and still valid? See on a node: clade token list.", "%s: %w", t.addr, admin.ErrNoProof)
+	if errors.Is(err, client.ErrNoProof) {
+		return cli.Fail(cli.Refused, "Is it a token of this cluster, and still valid? See on a node: clade token list.",
+			"%s: %w", t.addr, client.ErrNoProof)
 	}
 	if t.addr != "" {
 		return cli.Fail(cli.Unreachable, "Does a node serve its admin API there? See admin.https in its config.toml.", "no answer from %s: %w", t.addr, err)
@@ -153,22 +164,18 @@ func (t *Target) unreachable(err error) error {
 		"the node in %s does not answer", t.Dir)
 }
 
-func apiError(resp *http.Response) error {
-	var e admin.Error
-	if err := json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&e); err != nil || e.Err == "" {
-		return cli.Fail(cli.Failed, "", "the node answers %s", resp.Status)
-	}
+func apiError(e *api.Error) error {
 	if len(e.Destroy) > 0 {
-		return &refusal.Error{What: strings.TrimSuffix(e.Err, "; "+e.Next), Next: e.Next, Destroy: e.Destroy}
+		return &refusal.Error{What: strings.TrimSuffix(e.Message, "; "+e.Next), Next: e.Next, Destroy: e.Destroy}
 	}
 	code := cli.Failed
 	switch {
 	case e.Refused:
 		code = cli.Refused
-	case resp.StatusCode == http.StatusServiceUnavailable:
+	case e.Status == http.StatusServiceUnavailable:
 		code = cli.Unreachable
 	}
-	return refusal.WithCode(e.Code, cli.Fail(code, "", "%s", e.Err))
+	return refusal.WithCode(refusal.Code(e.Code), cli.Fail(code, "", "%s", e.Message))
 }
 
 // Status asks the node for the cluster's status.
@@ -195,11 +202,11 @@ func (t *Target) request(ctx context.Context, q wire.AdminRequest) (*wire.AdminR
 
 // propose commits a command.
 func (t *Target) propose(ctx context.Context, b membership.Body) (*wire.AdminReply, error) {
-	raw, err := json.Marshal(b)
+	q, err := resource.Proposal(b)
 	if err != nil {
 		return nil, err
 	}
-	return t.request(ctx, wire.AdminRequest{Kind: "propose", Type: b.CommandType(), Body: raw})
+	return t.request(ctx, q)
 }
 
 // Print writes v as JSON, or what text writes.

@@ -6,8 +6,6 @@ import (
 	"clade/raid"
 )
 
-// The CSI plugin has a client of its own, which runs for months and knows several nodes. With these it decides as the commands do.
-
 // Token returns the token for https, from the environment.
 func Token() (string, error) { return apiToken("") }
 

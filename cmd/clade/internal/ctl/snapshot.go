@@ -35,22 +35,12 @@ func NewSnapshotCommand() *cobra.Command {
 func (t *Target) askSnapshot(ctx context.Context, v *report.VolumeStatus, q wire.SnapshotRequest) (*wire.SnapshotReply, error) {
 	reply, err := t.request(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
 	if err != nil {
-		return nil, explainOlderNode(err)
+		return nil, err
 	}
 	if reply.Snapshots == nil {
 		return nil, cli.Fail(cli.Failed, "Are both ends of the same version? See: clade version", "the answer of the node has no snapshots")
 	}
 	return reply.Snapshots, nil
-}
-
-// explainOlderNode replaces the parser's error with which an earlier release answers a request that
-// it does not know.
-func explainOlderNode(err error) error {
-	if text := err.Error(); !strings.Contains(text, "json: unknown field") && !strings.Contains(text, `needs an "op"`) {
-		return err
-	}
-	return cli.Fail(cli.Refused, "Upgrade all nodes, then run: clade upgrade finish",
-		"the node runs an older release, which does not support this command")
 }
 
 // snapshots returns a volume's snapshots and its schedule.

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -10,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -21,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin"
+	"clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
@@ -289,30 +288,28 @@ func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header) 
 // pour sends a stream to a volume. If it succeeds, all of the stream has been read, also if the volume had it: so its sender succeeds, too.
 func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, one *transfer.Cutter) (got transfers.Received, err error) {
 	stream := &lockedReader{r: one}
-	resp, err := t.stream(ctx, http.MethodPost, admin.PathReceive, url.Values{"volume": {fmt.Sprint(v.ID)}}, stream)
-	if err != nil {
-		return got, fmt.Errorf("%s keeps the data received so far, see --where: %w", v.Address, err)
-	}
-	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
-	if resp.StatusCode == http.StatusOK {
-		err := json.NewDecoder(resp.Body).Decode(&got)
-		if _, _ = io.Copy(io.Discard, stream); err == nil && one.Broken() != nil {
-			err = cli.Fail(cli.Failed, "Whatever was to follow it has not been received.", "snapshot %s@%s was there already, but %w",
-				v.Address, got.Name, one.Broken())
-		}
-		return got, err
-	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
-	if e := (admin.Error{}); err == nil && json.Unmarshal(body, &e) == nil && e.AtBytes != nil {
+	resp, err := t.open(ctx, http.MethodPost, fmt.Sprint(admin.PathReceive, "?volume=", uint64(v.ID)), stream)
+	switch e, answered := errors.AsType[*api.Error](err); {
+	case answered && e.AtBytes != nil:
 		has, unknown := t.snapshots(ctx, v)
 		if unknown != nil {
 			has.Receiving = &wire.Receiving{ID: hex.EncodeToString(one.Header().ID[:]), AtBytes: *e.AtBytes}
 		}
-		next := afterReceive(v.Address, one.Header(), has.Receiving, e.Code)
-		return got, refusal.WithCode(e.Code, cli.Fail(cli.Failed, next, "%s", e.Err))
+		code := refusal.Code(e.Code)
+		next := afterReceive(v.Address, one.Header(), has.Receiving, code)
+		return got, refusal.WithCode(code, cli.Fail(cli.Failed, next, "%s", e.Message))
+	case answered:
+		return got, t.explain(err)
+	case err != nil:
+		return got, fmt.Errorf("%s keeps the data received so far, see --where: %w", v.Address, t.explain(err))
 	}
-	resp.Body = io.NopCloser(bytes.NewReader(body))
-	return got, apiError(resp)
+	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
+	err = json.NewDecoder(resp.Body).Decode(&got)
+	if _, _ = io.Copy(io.Discard, stream); err == nil && one.Broken() != nil {
+		err = cli.Fail(cli.Failed, "Whatever was to follow it has not been received.",
+			"snapshot %s@%s was there already, but %w", v.Address, got.Name, one.Broken())
+	}
+	return got, err
 }
 
 // afterReceive says what to do after a transfer has stopped, given what the volume holds now.

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -82,20 +81,6 @@ func atTerminal(stream any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// stream puts a request whose body or answer is a stream, which may take any time. The caller closes the answer.
-func (t *Target) stream(ctx context.Context, method, path string, query url.Values, body io.Reader) (*http.Response, error) {
-	client, base := t.client()
-	req, err := http.NewRequestWithContext(ctx, method, base+path+"?"+query.Encode(), body)
-	if err != nil {
-		return nil, cli.Fail(cli.Usage, "Write --api https://host:port.", "%w", err)
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return nil, t.unreachable(err)
-	}
-	return resp, nil
-}
-
 // counted counts what is read for a progress bar.
 type counted struct {
 	io.Reader
@@ -111,14 +96,11 @@ func (c *counted) Read(p []byte) (n int, err error) {
 
 func (t *Target) send(cmd *cobra.Command, v *report.VolumeStatus, x *wire.Snapshot, from string, at uint64) error {
 	query := url.Values{"volume": {fmt.Sprint(v.ID)}, "name": {x.Name}, "from": {from}, "at": {fmt.Sprint(at)}}
-	resp, err := t.stream(cmd.Context(), http.MethodGet, admin.PathSend, query, nil)
+	resp, err := t.open(cmd.Context(), http.MethodGet, admin.PathSend+"?"+query.Encode(), nil)
 	if err != nil {
-		return err
+		return t.explain(err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
-	if resp.StatusCode != http.StatusOK {
-		return apiError(resp)
-	}
 	in := &counted{Reader: resp.Body, bar: cli.NewProgress(cmd.ErrOrStderr(), atTerminal(cmd.ErrOrStderr()), "sent", -1)}
 	_, err = io.CopyBuffer(struct{ io.Writer }{cmd.OutOrStdout()}, in, make([]byte, 256<<10))
 	in.bar.Finish()

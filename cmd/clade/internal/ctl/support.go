@@ -184,19 +184,11 @@ func (t *Target) supportItems() []supportItem {
 
 // text asks the node for a page.
 func (t *Target) text(ctx context.Context, path string) ([]byte, error) {
-	client, base := t.client()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+path, nil)
+	resp, err := t.open(ctx, http.MethodGet, path, nil)
 	if err != nil {
-		return nil, err
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return nil, t.unreachable(err)
+		return nil, t.explain(err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was read to its end
-	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the node answers %s", resp.Status)
-	}
 	return io.ReadAll(resp.Body)
 }
 

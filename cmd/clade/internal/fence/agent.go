@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"clade/aoe"
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/ctl"
@@ -26,15 +28,46 @@ type agent struct {
 	out     io.Writer
 }
 
-// hostNamed returns the host of a name, or nil. Pacemaker often has the short name of a machine that calls itself by its full one.
+// hostNamed returns the host of a name, or nil. Pacemaker ignores case, so a name in another case
+// counts too, unless it fits several hosts.
 func hostNamed(s *runtime.Status, name string) *report.HostStatus {
-	short, _, _ := strings.Cut(name, ".")
-	for _, name := range []string{name, short} {
-		if i := slices.IndexFunc(s.Hosts, func(h report.HostStatus) bool { return h.Name == name }); i >= 0 {
-			return &s.Hosts[i]
+	var found []*report.HostStatus
+	for i := range s.Hosts {
+		if h := &s.Hosts[i]; h.Name == name {
+			return h
+		} else if strings.EqualFold(h.Name, name) {
+			found = append(found, h)
 		}
 	}
-	return nil
+	if len(found) != 1 {
+		return nil
+	}
+	return found[0]
+}
+
+// ownHost returns the host that this machine is, or nil if it is none. Pacemaker often has the
+// short name of a machine that calls itself by its full one, or the other way round. An ambiguous
+// name is an error: a machine that does not recognize itself could fence the survivor of a split.
+func (a *agent) ownHost(s *runtime.Status) (*report.HostStatus, error) {
+	if h := hostNamed(s, a.self); h != nil {
+		return h, nil
+	}
+	short, _, _ := strings.Cut(a.self, ".")
+	var found *report.HostStatus
+	for i := range s.Hosts {
+		h := &s.Hosts[i]
+		hostShort, _, _ := strings.Cut(h.Name, ".")
+		if !strings.EqualFold(h.Name, short) && !strings.EqualFold(hostShort, a.self) &&
+			!strings.EqualFold(h.Name, a.self) {
+			continue
+		}
+		if found != nil {
+			return nil, fmt.Errorf("this machine, %q, may be host %s or host %s: name it with --self",
+				a.self, found.Name, h.Name)
+		}
+		found = h
+	}
+	return found, nil
 }
 
 // find returns the agent's volumes, sorted by id: two hosts that fence each other then meet at the same volume first, where one of them loses.
@@ -50,10 +83,10 @@ func (a *agent) find(s *runtime.Status) (out []*report.VolumeStatus, _ error) {
 	return out, nil
 }
 
-// subject returns the host, by its exact name, and the volumes.
+// subject returns the host, by its whole name, and the volumes.
 func (a *agent) subject(s *runtime.Status) (*report.HostStatus, []*report.VolumeStatus, error) {
 	h := hostNamed(s, a.host)
-	if h == nil || h.Name != a.host {
+	if h == nil {
 		return nil, nil, fmt.Errorf("there is no host %q; see: clade host list", a.host)
 	}
 	volumes, err := a.find(s)
@@ -66,21 +99,21 @@ func admits(v *report.VolumeStatus, host string) bool {
 }
 
 // on attaches the host. It never forces: a volume that is open to all may be in use by hosts that Pacemaker does not know.
-func (a *agent) on(ctx context.Context, t *ctl.Target, s *runtime.Status) error {
+func (a *agent) on(ctx context.Context, node *client.Client, s *runtime.Status) error {
 	h, volumes, err := a.subject(s)
 	if err != nil {
 		return err
 	}
 	for _, v := range volumes {
-		if err := t.ChangeAccess(ctx, s, &membership.VolumeAttach{Vol: v.ID, Hosts: []string{a.host}}); err != nil {
+		if _, err := node.Attach(ctx, v.Address, h.Name, api.AttachOptions{}); err != nil {
 			return err
 		}
 	}
-	if hostNamed(s, a.self) == h || hasInterface(h.MACs) {
-		if s, err = t.Status(ctx); err != nil {
+	if self, _ := a.ownHost(s); self == h || hasInterface(h.MACs) { // off reports an ambiguous name
+		if s, err = statusOf(ctx, node); err != nil {
 			return err
 		}
-		if err := a.records.keep(a.Cluster, a.host, s, volumes); err != nil {
+		if err := a.records.keep(a.Cluster, h.Name, s, volumes); err != nil {
 			return fmt.Errorf("host %s is attached, but the watchdog would not notice its fencing: %w", a.host, err)
 		}
 	}
@@ -98,23 +131,25 @@ func hasInterface(macs []aoe.MAC) bool {
 
 // off detaches the host, also if it seems detached: an earlier attempt may have ended before its last writes did. A machine that is a host itself
 // fences only while it is attached, so one side of a split survives.
-func (a *agent) off(ctx context.Context, t *ctl.Target, s *runtime.Status) error {
+func (a *agent) off(ctx context.Context, node *client.Client, s *runtime.Status) error {
 	h, volumes, err := a.subject(s)
 	if err != nil {
 		return err
 	}
 	by := ""
-	if self := hostNamed(s, a.self); self == h {
+	if self, err := a.ownHost(s); err != nil {
+		return err
+	} else if self == h {
 		return fmt.Errorf("host %s is this machine, which does not fence itself", a.host)
 	} else if self != nil {
 		by = self.Name
 	}
 	for _, v := range volumes {
-		if err := t.ChangeAccess(ctx, s, &membership.VolumeDetach{Vol: v.ID, Hosts: []string{a.host}, By: by}); err != nil {
+		if err := node.Detach(ctx, v.Address, h.Name, api.DetachOptions{By: by}); err != nil {
 			return err
 		}
 	}
-	if s, err = t.Status(ctx); err != nil {
+	if s, err = statusOf(ctx, node); err != nil {
 		return err
 	}
 	if on, err := a.isOn(s); err != nil || on {
@@ -126,11 +161,11 @@ func (a *agent) off(ctx context.Context, t *ctl.Target, s *runtime.Status) error
 
 // isOn reports whether the host may use any of the volumes.
 func (a *agent) isOn(s *runtime.Status) (bool, error) {
-	_, volumes, err := a.subject(s)
-	return slices.ContainsFunc(volumes, func(v *report.VolumeStatus) bool { return admits(v, a.host) }), err
+	h, volumes, err := a.subject(s)
+	return slices.ContainsFunc(volumes, func(v *report.VolumeStatus) bool { return admits(v, h.Name) }), err
 }
 
-func (a *agent) status(_ context.Context, _ *ctl.Target, s *runtime.Status) error {
+func (a *agent) status(_ context.Context, _ *client.Client, s *runtime.Status) error {
 	on, err := a.isOn(s)
 	switch {
 	case err != nil:
@@ -144,7 +179,7 @@ func (a *agent) status(_ context.Context, _ *ctl.Target, s *runtime.Status) erro
 }
 
 // monitor checks what fencing needs. The volumes need not be served for it.
-func (a *agent) monitor(_ context.Context, _ *ctl.Target, s *runtime.Status) error {
+func (a *agent) monitor(_ context.Context, _ *client.Client, s *runtime.Status) error {
 	if err := membership.FitsLevel(&membership.VolumeDetach{}, s.FeatureLevel); err != nil {
 		return err
 	}
@@ -153,7 +188,7 @@ func (a *agent) monitor(_ context.Context, _ *ctl.Target, s *runtime.Status) err
 }
 
 // list prints the hosts that can be fenced, each with an empty alias.
-func (a *agent) list(_ context.Context, _ *ctl.Target, s *runtime.Status) error {
+func (a *agent) list(_ context.Context, _ *client.Client, s *runtime.Status) error {
 	for _, h := range s.Hosts {
 		fmt.Fprintf(a.out, "%s,\n", h.Name)
 	}

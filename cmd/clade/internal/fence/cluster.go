@@ -1,18 +1,19 @@
 package fence
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
 	"time"
 
-	"clade/cluster/refusal"
+	"clade/cluster/admin"
+	"clade/cluster/client"
+	"clade/cluster/datadir"
 	"clade/cluster/runtime"
-	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 )
 
@@ -26,6 +27,7 @@ type Cluster struct {
 const (
 	// attemptMax is how long one node may take. It answers a request within ten seconds, unless it has stopped.
 	attemptMax = 12 * time.Second
+	statusMax  = 5 * time.Second
 	againAfter = 300 * time.Millisecond
 )
 
@@ -40,7 +42,7 @@ func (c *Cluster) valid() error {
 			return fmt.Errorf("api %q: write https://host:port", addr)
 		}
 		if u.Scheme == "https" && (c.TokenFile != "" || os.Getenv("CLADE_TOKEN") == "") {
-			if _, err := os.ReadFile(c.TokenFile); err != nil {
+			if _, err := datadir.ReadFile(c.TokenFile, datadir.SmallFileBytes); err != nil {
 				return fmt.Errorf("https needs token_file, a file with a token of 'clade token create NAME --role admin': %w", err)
 			}
 		}
@@ -49,56 +51,50 @@ func (c *Cluster) valid() error {
 }
 
 // step is an action, done through a node that has just given its status.
-type step func(ctx context.Context, t *ctl.Target, s *runtime.Status) error
+type step func(ctx context.Context, node *client.Client, s *runtime.Status) error
 
-// errNoNode marks the errors after which another node, or a later attempt, may succeed.
-var errNoNode = errors.New("no storage node could do it")
-
-// ask has a step done through the first node that can. The status of a node that is cut off from the others may be out of date, so it does not count.
+// ask has a step done through the first node that can. The status of a node that is cut off from
+// the others may be out of date, so it does not count.
 func (c *Cluster) ask(ctx context.Context, do step) error {
-	addrs := list(c.API)
-	if len(addrs) == 0 {
-		addrs = []string{""}
+	nodes, err := ctl.Connect(c.Dir, list(c.API), c.TokenFile)
+	if err != nil {
+		return err
 	}
-	var failures []error
-	for _, addr := range addrs {
-		final, err := c.attempt(ctx, addr, do)
-		if final {
+	return nodes.Failover(ctx, func(node *client.Client) error {
+		ctx, cancel := context.WithTimeout(ctx, attemptMax)
+		defer cancel()
+		s, err := statusOf(ctx, node)
+		if err == nil && (s.Status == nil || s.Leader == 0 || !s.LeaseValid) {
+			err = errors.New("it has no quorum")
+		}
+		if err != nil && !client.Temporary(err) { // whatever is wrong with this node, try the others
+			err = &client.UnreachableError{Address: node.Address(), Err: err}
+		}
+		if err != nil {
 			return err
 		}
-		failures = append(failures, err)
-	}
-	return fmt.Errorf("%w: %w", errNoNode, errors.Join(failures...))
+		return do(ctx, node, s)
+	})
 }
 
-// attempt has a step done through one node, and reports whether that settles it.
-func (c *Cluster) attempt(ctx context.Context, addr string, do step) (final bool, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptMax)
+func statusOf(ctx context.Context, node *client.Client) (*runtime.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusMax)
 	defer cancel()
-	t := ctl.TargetAt(c.Dir, addr, c.TokenFile)
-	s, err := t.Status(ctx)
-	switch {
-	case err != nil:
-		return false, err
-	case s.Status == nil || s.Leader == 0 || !s.LeaseValid:
-		return false, fmt.Errorf("the node at %s has no quorum", cmp.Or(addr, c.Dir))
-	}
-	err = do(ctx, t, s)
-	var failed *cli.Error
-	unknown := refusal.CodeOf(err) == refusal.NoAnswer || errors.As(err, &failed) && failed.Code != cli.Refused
-	return !unknown, err
+	s := &runtime.Status{}
+	return s, node.Do(ctx, http.MethodGet, admin.PathStatus, nil, s)
 }
 
 // insist is ask, again and again until the context ends: an election or a restart takes a moment.
 func (c *Cluster) insist(ctx context.Context, do step) error {
 	err := c.ask(ctx, do)
-	for errors.Is(err, errNoNode) {
+	for client.Temporary(err) {
 		select {
 		case <-ctx.Done():
 			return err
 		case <-time.After(againAfter):
 		}
-		if next := c.ask(ctx, do); ctx.Err() == nil || !errors.Is(next, errNoNode) { // the end of the context is not the cause
+		// The end of the context is not the cause, so it does not replace the previous error.
+		if next := c.ask(ctx, do); ctx.Err() == nil || !client.Temporary(next) {
 			err = next
 		}
 	}

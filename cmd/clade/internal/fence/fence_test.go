@@ -94,6 +94,9 @@ func TestActionsAndExitCodes(t *testing.T) {
 		{"-o status -n a --volumes e7.9" + api, "", 1, "no volume"},
 		{"-o off -n a --volumes e7.1" + api, "", 1, "attached again"},
 		{"-o off -n b --volumes e7.1" + api + " --self b.example", "", 1, "does not fence itself"},
+		{"-o off -n b --volumes e7.1" + api + " --self B", "", 1, "does not fence itself"},
+		{"-o off -n B --volumes e7.1" + api + " --self B.Example", "", 1, "does not fence itself"},
+		{"-o status -n A --volumes e7.1" + api, "", 0, "Status: ON"},
 		{"-o monitor --volumes e7.1" + api, "", 0, ""},
 		{"-o monitor --volumes e7.9" + api, "", 1, "no volume"},
 		{"-o monitor --dir " + t.TempDir(), "", 1, "does not answer"},
@@ -132,6 +135,34 @@ func TestOffGoesThroughANodeThatCanConfirmIt(t *testing.T) {
 			t.Errorf("the requests are %q", good.requests)
 		}
 	})
+}
+
+// Without "by", a host that has been fenced could fence the survivor.
+func TestOffNamesItsOwnHostInAnySpelling(t *testing.T) {
+	for _, c := range []struct {
+		hosts    []string
+		self, by string // by is empty if the agent must refuse
+	}{
+		{[]string{"db1"}, "DB1", "db1"},
+		{[]string{"DB1"}, "db1.example", "DB1"},
+		{[]string{"db1.example"}, "DB1", "db1.example"},
+		{[]string{"db1", "DB1"}, "DB1", "DB1"},
+		{[]string{"db1", "DB1"}, "Db1", ""},
+	} {
+		n := newNode(t)
+		n.with(func() {
+			for _, name := range c.hosts {
+				n.status.Hosts = append(n.status.Hosts, report.HostStatus{Name: name})
+			}
+		})
+		code, out := run("-o off -n b --volumes e7.1 --self "+c.self+" --api "+n.url, "")
+		n.with(func() {
+			sent := strings.Join(n.requests, "")
+			if c.by == "" && (code != 1 || sent != "") || c.by != "" && !strings.Contains(sent, `"by":"`+c.by+`"`) {
+				t.Errorf("%+v: exit %d, sent %s: %s", c, code, sent, out)
+			}
+		})
+	}
 }
 
 func TestTheWatchdogResetsOnlyAHostThatIsKnownToBeFenced(t *testing.T) {

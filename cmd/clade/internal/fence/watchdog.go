@@ -10,10 +10,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"clade/cluster/client"
 	"clade/cluster/datadir"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
-	"clade/cmd/clade/internal/ctl"
 	"clade/raid"
 )
 
@@ -66,7 +66,9 @@ func (dir records) check(ctx context.Context, out io.Writer) error {
 		var r record
 		failed := datadir.ReadJSON(filepath.Join(string(dir), e.Name()), &r)
 		if failed == nil {
-			failed = r.Cluster.ask(ctx, func(_ context.Context, _ *ctl.Target, s *runtime.Status) error { return r.compare(s, out) })
+			failed = r.Cluster.ask(ctx, func(_ context.Context, _ *client.Client, s *runtime.Status) error {
+				return r.compare(s, out)
+			})
 		}
 		err = errors.Join(err, failed)
 	}

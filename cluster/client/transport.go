@@ -1,4 +1,4 @@
-package admin
+package client
 
 import (
 	"bufio"
@@ -7,23 +7,81 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
+	"sync"
 	"time"
 
 	"clade/cluster/token"
 )
 
-const proofTimeout = 10 * time.Second
+const (
+	proofTimeout = 10 * time.Second
+	idleMax      = 30 * time.Second // less than nodes allow, so that no request meets a closing connection
+)
 
-// ErrNoProof says that the server does not know the token.
+// ErrNoProof reports that a server could not prove that it knows the token.
 var ErrNoProof = errors.New("the server at that address does not know this token, so the token was not sent")
 
-// Client returns an HTTP client that sends a token to nodes only. A server whose certificate this machine trusts needs no proof, so that a proxy may
-// terminate TLS.
-func Client(secret string) *http.Client {
+// tokenError is an error of Config.TokenFunc, which no other node can remedy.
+type tokenError struct{ error }
+
+func (e tokenError) Unwrap() error { return e.error }
+
+// node is one address of the admin API.
+type node struct {
+	address string                 // as configured
+	base    string                 // of its URLs
+	token   func() (string, error) // nil if the address takes no token
+
+	mu     sync.Mutex
+	secret string // the token that http sends
+	http   *http.Client
+}
+
+func newNode(address string, token func() (string, error)) (*node, error) {
+	address = strings.TrimSpace(address)
+	if path, ok := strings.CutPrefix(address, "unix:"); ok {
+		return &node{address: address, base: "http://node", http: socketClient(path)}, nil
+	}
+	n := &node{address: address, base: strings.TrimSuffix(address, "/"), http: &http.Client{}}
+	if !strings.Contains(address, "://") {
+		n.base = "http://" + n.base
+	}
+	u, err := url.Parse(n.base)
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
+		return nil, fmt.Errorf("address %q: write https://host:port", address)
+	}
+	if u.Scheme == "https" {
+		n.token = token
+	}
+	return n, nil
+}
+
+// httpClient starts over when the token has changed, because each connection is proven for one.
+func (n *node) httpClient() (*http.Client, error) {
+	if n.token == nil {
+		return n.http, nil
+	}
+	secret, err := n.token()
+	if err != nil {
+		return nil, tokenError{err}
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if secret != n.secret || n.http.Transport == nil {
+		n.secret, n.http = secret, tokenClient(secret)
+	}
+	return n.http, nil
+}
+
+// tokenClient returns an HTTP client that sends a token only to servers that prove to be nodes. A
+// server whose certificate this machine trusts needs no proof, so that a proxy may terminate TLS.
+func tokenClient(secret string) *http.Client {
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, proofTimeout)
 		defer cancel()
@@ -31,7 +89,8 @@ func Client(secret string) *http.Client {
 		if err != nil {
 			return nil, err
 		}
-		d := tls.Dialer{Config: &tls.Config{ServerName: host, MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}} //nolint:gosec // see trusted and proven
+		d := tls.Dialer{Config: &tls.Config{ServerName: host, MinVersion: tls.VersionTLS13,
+			InsecureSkipVerify: true}} //nolint:gosec // see trusted and proven
 		raw, err := d.DialContext(ctx, network, addr)
 		if err != nil {
 			return nil, err
@@ -45,7 +104,7 @@ func Client(secret string) *http.Client {
 		}
 		return c, nil
 	}
-	return &http.Client{Transport: bearer{secret, &http.Transport{DialTLSContext: dial}},
+	return &http.Client{Transport: bearer{secret, &http.Transport{DialTLSContext: dial, IdleConnTimeout: idleMax}},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
@@ -105,8 +164,7 @@ func trusted(state *tls.ConnectionState, host string) bool {
 	return err == nil
 }
 
-// SocketClient is for the admin API of a node on this machine, which listens on a Unix socket. The host of an address does not count.
-func SocketClient(path string) *http.Client {
+func socketClient(path string) *http.Client {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		var d net.Dialer
 		return d.DialContext(ctx, "unix", path)

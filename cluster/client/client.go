@@ -1,0 +1,213 @@
+// Package client is the Go client for Clade's admin API.
+//
+// A Client knows one or more nodes of a cluster. If a node does not answer or has no quorum, the
+// client repeats the request on the next node, and continues to use the node that answered. Nodes
+// whose release predates the resource API are served through the older routes, with the same
+// results. What such a node cannot do fails with api.CodeNeedsUpgrade.
+//
+// A request that a node has answered with an error fails with an *api.Error, and one that no node
+// has answered fails with an *UnreachableError.
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"regexp"
+	"sync/atomic"
+	"time"
+
+	"clade/cluster/api"
+)
+
+const (
+	defaultTimeout = 45 * time.Second
+	// Limits on how much of a response is read.
+	responseBytesMax = 64 << 20
+	errorBytesMax    = 1 << 20
+)
+
+// Config says how to reach a cluster.
+type Config struct {
+	// Addresses lists nodes in the order in which they are tried. Each is https://HOST:PORT for
+	// admin.https, http://HOST:PORT or HOST:PORT for admin.tcp, or unix:PATH for admin.socket.
+	Addresses []string
+	// Token is the access token for https addresses.
+	Token string
+	// TokenFunc, if set, replaces Token. It is called for every request, so that a long-running
+	// program can pick up a new token.
+	TokenFunc func() (string, error)
+	// Timeout limits how long one node may take for one request of the resource API, except for
+	// formatting a disk or copying a snapshot. The default is 45 seconds.
+	Timeout time.Duration
+}
+
+// Client sends requests to a cluster. It is safe for concurrent use.
+type Client struct {
+	nodes     []*node
+	preferred atomic.Int32 // index of the node to try first
+	timeout   time.Duration
+}
+
+// New checks a configuration and returns its client. It does not contact any node.
+func New(cfg Config) (*Client, error) {
+	if len(cfg.Addresses) == 0 {
+		return nil, errors.New("no address of a node is given")
+	}
+	c := &Client{timeout: cfg.Timeout}
+	if c.timeout <= 0 {
+		c.timeout = defaultTimeout
+	}
+	token := cfg.TokenFunc
+	if token == nil {
+		token = func() (string, error) { return cfg.Token, nil }
+	}
+	for _, address := range cfg.Addresses {
+		n, err := newNode(address, token)
+		if err != nil {
+			return nil, err
+		}
+		c.nodes = append(c.nodes, n)
+	}
+	return c, nil
+}
+
+// Address returns the address of the node that gets the next request first.
+func (c *Client) Address() string { return c.nodes[c.preferred.Load()].address }
+
+// UnreachableError reports that a node has not answered. The request may have taken effect.
+type UnreachableError struct {
+	Address string
+	Err     error
+}
+
+func (e *UnreachableError) Error() string {
+	return fmt.Sprintf("the node at %s does not answer: %v", e.Address, e.Err)
+}
+
+func (e *UnreachableError) Unwrap() error { return e.Err }
+
+// Temporary reports whether a request's outcome is unknown, so that repeating it may succeed.
+func Temporary(err error) bool {
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		return e.Code == api.CodeNoAnswer || !e.Refused && e.Code == ""
+	}
+	_, unreachable := errors.AsType[*UnreachableError](err)
+	return unreachable
+}
+
+// neverSent reports whether a request has certainly not reached its node.
+func neverSent(err error) bool {
+	failed, ok := errors.AsType[*net.OpError](err)
+	return ok && failed.Op == "dial" || errors.Is(err, ErrNoProof)
+}
+
+// Failover calls job with a client that is bound to a single node. While the job's error is
+// Temporary, the job starts over on the next node, so it must be safe to repeat. Use Failover for
+// a sequence of requests that must see the same node.
+func (c *Client) Failover(ctx context.Context, job func(node *Client) error) error {
+	return c.failover(ctx, Temporary, job)
+}
+
+// failover tries each node at most once. If all fail, it returns the errors of all of them.
+func (c *Client) failover(ctx context.Context, tryNext func(error) bool, job func(*Client) error) error {
+	var failures []error
+	first := int(c.preferred.Load())
+	for i := range c.nodes {
+		at := (first + i) % len(c.nodes)
+		err := job(&Client{nodes: c.nodes[at : at+1], timeout: c.timeout})
+		if err == nil || !tryNext(err) {
+			c.preferred.Store(int32(at))
+			return err
+		}
+		c.preferred.Store(int32((at + 1) % len(c.nodes))) // also for the next call, if ctx has ended
+		if failures = append(failures, err); ctx.Err() != nil {
+			break
+		}
+	}
+	if len(failures) == 1 {
+		return failures[0]
+	}
+	return errors.Join(failures...)
+}
+
+// Do sends a JSON request to any route, such as /v1/status, and decodes the response into out. in
+// and out may be nil. Do cannot know whether a change is safe to repeat, so anything but a GET
+// moves to the next node only if no connection could be made.
+func (c *Client) Do(ctx context.Context, method, path string, in, out any) error {
+	var body []byte
+	if in != nil {
+		var err error
+		if body, err = json.Marshal(in); err != nil {
+			return err
+		}
+	}
+	tryNext := func(err error) bool { return neverSent(err) || method == http.MethodGet && Temporary(err) }
+	return c.failover(ctx, tryNext, func(node *Client) error {
+		resp, err := node.Open(ctx, method, path, bytes.NewReader(body))
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close() //nolint:errcheck // it was only read
+		raw, err := io.ReadAll(io.LimitReader(resp.Body, responseBytesMax))
+		if err != nil {
+			return &UnreachableError{node.Address(), err}
+		}
+		if out == nil || resp.StatusCode == http.StatusNoContent {
+			return nil
+		}
+		if err := json.Unmarshal(raw, out); err != nil {
+			return fmt.Errorf("the response of %s is malformed: %w", node.Address(), err)
+		}
+		return nil
+	})
+}
+
+// Open sends a request whose body or response is a stream to the node that Address names. It
+// returns only successful responses, which the caller must close.
+func (c *Client) Open(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
+	n := c.nodes[c.preferred.Load()]
+	transport, err := n.httpClient()
+	if err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, method, n.base+path, body)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := transport.Do(req)
+	if err != nil {
+		return nil, &UnreachableError{n.address, err}
+	}
+	if resp.StatusCode < http.StatusMultipleChoices {
+		return resp, nil
+	}
+	defer resp.Body.Close() //nolint:errcheck // it was only read
+	return nil, responseError(resp)
+}
+
+func responseError(resp *http.Response) *api.Error {
+	e := &api.Error{}
+	if err := json.NewDecoder(io.LimitReader(resp.Body, errorBytesMax)).Decode(e); err != nil || e.Message == "" {
+		e = &api.Error{Message: "the node answers " + resp.Status} // as a proxy or an old node does
+	}
+	e.Status = resp.StatusCode
+	if e.Code == "" && unknownToNode.MatchString(e.Message) {
+		return needsUpgrade(e.Message)
+	}
+	return e
+}
+
+// unknownToNode matches how older releases reject a key, a command or an operation that is new.
+var unknownToNode = regexp.MustCompile(`json: unknown field "|is no operator's command$|needs an "op"`)
+
+func needsUpgrade(cause string) *api.Error {
+	const next = "upgrade all nodes, then run: clade upgrade finish"
+	return &api.Error{Status: http.StatusConflict, Refused: true, Code: api.CodeNeedsUpgrade, Next: next,
+		Message: fmt.Sprintf("the node runs an older release, which does not support this (%s); %s", cause, next)}
+}
