@@ -3,6 +3,7 @@ package csi
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
@@ -49,4 +50,35 @@ func TestLimits(t *testing.T) {
 	s.patiently(v.create) // a repetition still succeeds
 	s.patiently(v.remove)
 	s.patiently(last.create)
+}
+
+// TestManyNewClaims measures how long one host takes to format and mount twenty new volumes.
+func TestManyNewClaims(t *testing.T) {
+	if !*long {
+		t.Skip("takes a minute: -csi.long")
+	}
+	s := newSite(t)
+	h := s.host("h1")
+	var volumes []*volume
+	for i := range 20 {
+		v := s.volume(fmt.Sprint("claim-", i), "ext4", oneNode)
+		v.size = 64 * mib
+		s.patiently(v.create)
+		v.on(h, v.attach)
+		volumes = append(volumes, v)
+	}
+	began, staged := time.Now(), make(chan error)
+	for _, v := range volumes {
+		go func() { staged <- v.stage(h) }()
+	}
+	for range volumes {
+		if err := <-staged; err != nil {
+			t.Error(err)
+		}
+	}
+	t.Logf("staging %d volumes took %s", len(volumes), time.Since(began).Round(100*time.Millisecond))
+	for _, v := range volumes {
+		v.on(h, v.unstage)
+	}
+	h.isClean()
 }

@@ -137,7 +137,8 @@ func (a *api) awaitClosed(ctx context.Context, v *report.VolumeStatus, h host, n
 		return err
 	}
 	return status.Errorf(codes.FailedPrecondition, "host %s was fenced from %s and has not closed it since, so it may still hold old writes: "+
-		"unstage the volume there, or restart that host and its plugin. If it surely holds none: clade volume attach %[2]s %[1]s", name, v.Address)
+		"unstage the volume there, or restart that host and its plugin. If it holds none: %s",
+		name, v.Address, refusal.Command("volume", "attach", v.Address, name))
 }
 
 // ControllerUnpublishVolume fences the node's host, or all hosts if no node is named. It does so whatever reason the caller gives, and returns

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/url"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -137,7 +138,7 @@ func (o *Options) serveNBD(cmd *cobra.Command, n *nbdOptions, args []string) err
 func (n *nbdOptions) open() (net.Listener, func(export string) string, error) {
 	if n.socket != "" {
 		l, err := listenUnix(n.socket, n.group)
-		return l, func(export string) string { return "nbd+unix:///" + export + "?socket=" + n.socket }, err
+		return l, func(export string) string { return socketURI(export, n.socket) }, err
 	}
 	host, port, err := net.SplitHostPort(n.listen)
 	if err != nil && !strings.Contains(n.listen, ":") {
@@ -158,6 +159,13 @@ func (n *nbdOptions) open() (net.Listener, func(export string) string, error) {
 		return nil, nil, fmt.Errorf("--listen %s: %w", n.listen, err)
 	}
 	return l, func(export string) string { return "nbd://" + l.Addr().String() + "/" + export }, nil
+}
+
+// socketURI returns the NBD URI of an export. Slashes stay readable, and clients do not take '+'
+// for a space.
+func socketURI(export, socket string) string {
+	escaped := strings.NewReplacer("%2F", "/", "+", "%20").Replace(url.QueryEscape(socket))
+	return "nbd+unix:///" + export + "?socket=" + escaped
 }
 
 // listenUnix makes a socket for its owner, and for a group if one is named. It replaces a socket that is no longer served.

@@ -149,3 +149,10 @@ func TestNBDWrongUsage(t *testing.T) {
 		t.Errorf("the file holds %q, %v", got, err)
 	}
 }
+
+func TestSocketURIsAreEscaped(t *testing.T) {
+	const want = "nbd+unix:///e7.1?socket=/run/a%20b%26c%2B/e7.1.sock"
+	if got := socketURI("e7.1", "/run/a b&c+/e7.1.sock"); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
