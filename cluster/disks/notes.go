@@ -49,7 +49,7 @@ func (m *Manager) noteDisks(now int64) {
 		switch {
 		case out.Has(id) && !x.use.leftOut:
 			x.use.leftOut = true
-			m.tell(id, false, nil, "it is slow: volumes go on without it")
+			m.tell(id, false, nil, "it is slow: volumes continue without it")
 		case !out.Has(id) && x.use.leftOut && !x.use.full:
 			if has, ok := x.runner.Holdings(); ok {
 				x.use.leftOut = false

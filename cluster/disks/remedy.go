@@ -38,17 +38,18 @@ func remedy(d *policy.Disk, err error) string {
 	case errors.As(err, &headless):
 		return "write it back: clade disk repair " + refusal.Quote(d.Path)
 	case noRoom(err):
-		return "make room on its file system: the disk is then used again by itself"
+		return "free up space on its file system: the node then uses the disk again automatically"
 	case errors.Is(err, fs.ErrNotExist) && d.Ident.Disk != 0:
-		return "connect the disk again: it is then used by itself; " + moved + "; if it is lost, put an empty one in its place: " + lost
+		return "connect the disk again: the node then uses it automatically; " + moved +
+			"; if it is lost, put an empty one in its place: " + lost
 	case errors.Is(err, fs.ErrNotExist):
 		return "connect the disk, or remove its path from disks.json in the data directory and restart the node"
 	case errors.As(err, new(*twiceError)):
 		return "remove one of the two paths from disks.json in the data directory, or from disks in config.toml, and restart the node"
 	case errors.Is(err, device.ErrLocked):
-		return refusal.EndUse(d.Path) + ": the disk is then used again by itself"
+		return refusal.EndUse(d.Path) + ": the node then uses the disk again automatically"
 	case errors.Is(err, os.ErrPermission):
-		return giveAccess(d.Path) + ": the disk is then used again by itself"
+		return giveAccess(d.Path) + ": the node then uses the disk again automatically"
 	case errors.Is(err, store.ErrNotFormatted) && d.Ident.Disk != 0: // device names change, so this may be another device
 		return moved + "; if it is lost, put an empty one in its place: " + lost
 	case errors.Is(err, store.ErrNotFormatted):
@@ -58,7 +59,8 @@ func remedy(d *policy.Disk, err error) string {
 	if errors.Is(err, store.ErrUnread) {
 		return "check its cable; if parts are still unreadable after 30 s, the disk is used anyway, and these parts are rebuilt from other disks"
 	}
-	return "repair what the error names: the disk is then used again by itself, with all its data; if it is lost, put an empty one in its place: " + lost
+	return "repair what the error names: the node then uses the disk again automatically, with all its data; " +
+		"if it is lost, put an empty one in its place: " + lost
 }
 
 // trouble describes why a disk could not be opened, read or recovered; nil: it could.
@@ -80,7 +82,7 @@ func failure(d *policy.Disk, err error) *policy.Trouble {
 	if noRoom(err) {
 		return &policy.Trouble{Err: err, Do: remedy(d, err), Soon: true}
 	}
-	return &policy.Trouble{Err: err, Cut: true, Do: fmt.Sprintf("nothing: the node tries the disk again by itself; "+
+	return &policy.Trouble{Err: err, Cut: true, Do: fmt.Sprintf("nothing: the node retries the disk automatically; "+
 		"if it has another name now (see lsblk): clade disk attach %d PATH; if it fails again, put an empty one in its place: clade disk replace %d PATH", d.ID, d.ID)}
 }
 

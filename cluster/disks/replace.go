@@ -126,7 +126,7 @@ func (m *Manager) countOn(s *membership.State, d raid.DiskID, q *AddRequest) (gi
 
 // needed returns the refusal to replace a disk that volumes need, and names those that would lose data.
 func needed(d raid.DiskID, needy, empty []string) error {
-	next := "bring back that disk, or others that are missing; if it is lost for good, "
+	next := "bring back that disk, or others that are missing; if it is permanently lost, "
 	names := strings.Join(slices.Concat(needy, empty), ",")
 	if len(needy) == 0 {
 		return refusal.New(next+"nothing is lost with it: say so with --give-up "+names, "volumes %s wait for disk %d, though nothing was written there yet", refusal.Names(empty), d)

@@ -130,7 +130,7 @@ func MakeFile(path string, sizeBytes uint64) error {
 	err := device.CreateFile(path, int64(sizeBytes))
 	var lacks *device.NoRoomError
 	if errors.As(err, &lacks) {
-		return refusal.New("make room there, or give a smaller size", "disk %s: %v", path, lacks)
+		return refusal.New("free up space there, or give a smaller size", "disk %s: %v", path, lacks)
 	}
 	return err
 }
@@ -149,8 +149,8 @@ func noRoom(path string, err error) error {
 	if !errors.As(err, &lacks) {
 		return fmt.Errorf("disk %s: %w", path, err)
 	}
-	return refusal.New("make room there, or give a smaller file; to use it all the same, and add room in time: --force",
-		"disk %s has less room than its size: %v", path, lacks)
+	return refusal.New("free up space there, or give a smaller file; to use it anyway, and add space in time: --force",
+		"disk %s has less free space behind it than its size: %v", path, lacks)
 }
 
 // Format makes the probed device a disk of node id: it formats it, lets the cluster give it a number, and writes that to it. It closes the device.

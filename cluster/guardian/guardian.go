@@ -249,5 +249,5 @@ func announceDeath(d death, log *slog.Logger) {
 			n++
 		}
 	}
-	log.Info("told the peers of the worker's death", "term", d.term, "peers", n)
+	log.Info("peers notified of the worker's exit", "term", d.term, "peers", n)
 }

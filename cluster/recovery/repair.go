@@ -92,7 +92,8 @@ func repairDisk(opt *RepairOptions, path string, held map[string]store.Identity)
 	}
 	plan, err := left.Plan(dev, knownAs(opt, left.UUID, held))
 	if errors.Is(err, store.ErrUnknown) {
-		return out, refusal.New("type this on the node that used the disk last, with --dir if its data directory is not the default one",
+		return out, refusal.New("run this on the node that used the disk last, "+
+			"with --dir if its data directory is not the default one",
 			"%s was a disk of Clade (UUID %s), but %v", path, uuid.UUID(left.UUID), err)
 	}
 	if err != nil {

@@ -99,7 +99,7 @@ func Init(opt InitOptions) (*Prepared, error) {
 		return nil, err
 	}
 	if swap != "" {
-		warnings = append(warnings, swap+". The size of requests is fixed for good: clade init --undo, then once more")
+		warnings = append(warnings, swap+". The request size cannot be changed later: clade init --undo, then retry")
 	}
 	if opt.Witness && len(opt.Disks) > 0 {
 		return nil, refusal.New("give the disks to another node", "a witness has no disks")

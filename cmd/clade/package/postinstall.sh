@@ -21,20 +21,20 @@ if grep -qs '^ExecStart=.*/usr/local/bin/clade' /etc/systemd/system/clade.servic
 	own="$own /etc/systemd/system/clade.service"
 fi
 if [ -n "$own" ]; then
-	echo "clade: the former release would be started again, as these files come before the package's:$own"
-	echo "clade: to start the new one, type this first: mv$own /root/ && systemctl reenable clade"
+	echo "clade: the previous release would be started again, as these files come before the package's:$own"
+	echo "clade: to start the new one, run this first: mv$own /root/ && systemctl reenable clade"
 fi
 
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
 	# A restart is the operator's to order: of several nodes, only one at a time may be away.
 	if systemctl --quiet is-active clade.service; then
-		echo "clade: this node still runs the former release. Once 'clade status' says HEALTHY: systemctl restart clade"
+		echo "clade: this node still runs the previous release. Once 'clade status' says HEALTHY: systemctl restart clade"
 	fi
 	for node in /var/lib/clade-*/node.json; do
 		name=${node#/var/lib/clade-}
 		if [ -e "$node" ] && systemctl --quiet is-active "clade@${name%/*}.service"; then
-			echo "clade: a further node runs the former release, too. Once 'clade status' says HEALTHY: systemctl restart clade@${name%/*}"
+			echo "clade: a further node runs the previous release, too. Once 'clade status' says HEALTHY: systemctl restart clade@${name%/*}"
 		fi
 	done
 fi

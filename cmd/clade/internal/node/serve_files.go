@@ -46,7 +46,7 @@ func standsAlone(dir string) error {
 	}
 	if v := (ownuse.Host{}).Under(dir, id.Shelf); v != "" {
 		return cli.Fail(cli.Refused, "Move the directory to a local disk, and name it with --dir.",
-			"%s lies on %s, a volume of this node's own cluster", dir, v)
+			"%s is stored on %s, a volume of this node's own cluster", dir, v)
 	}
 	return nil
 }

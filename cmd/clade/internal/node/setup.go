@@ -144,7 +144,7 @@ start: if the directory is already prepared, the command only runs the node.`,
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
 				}
-				return f.print(cmd, out, fmt.Sprintf("cluster %s is founded: shelf %d, requests of up to %d sectors",
+				return f.print(cmd, out, fmt.Sprintf("cluster %s is created: shelf %d, requests of up to %d sectors",
 					name, shelf, out.Identity.SectorCount))
 			})
 		},
