@@ -124,6 +124,9 @@ func resyncTable(r *resyncResult) string {
 	if v := median(r.MBps[""]); v > 0 {
 		g.row("none", number(v), "-", "-", "-")
 	}
+	if v := median(r.MBps[lightLoad]); v > 0 {
+		g.row(lightTitle, number(v), "-", "-", "-")
+	}
 	for _, l := range resyncLoads {
 		share, ok := r.share(l.name)
 		if !ok {

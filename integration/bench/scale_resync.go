@@ -51,6 +51,9 @@ func (s *scaler) measureResync(ctx context.Context) error {
 	if err := s.oneResync(ctx, at, "", r); err != nil {
 		return err
 	}
+	if err := s.lightResync(ctx, at, r); err != nil {
+		return err
+	}
 	for _, l := range resyncLoads {
 		if err := s.oneResync(ctx, at, l.name, r); err != nil {
 			return err
@@ -145,6 +148,53 @@ func (s *scaler) oneResync(ctx context.Context, at *scaleLab, load string, r *re
 	if load != "" {
 		return s.undisturbed(ctx, at, load, r)
 	}
+	return nil
+}
+
+// The light load is 100 small reads a second, all over the volume.
+const (
+	lightLoad     = "light"
+	lightTitle    = "100 reads a second"
+	lightInterval = 10 * time.Millisecond
+	lightAlone    = 2 * time.Second
+)
+
+// lightResync measures a whole resync beside the light load, and the load's latency before and
+// during the resync.
+func (s *scaler) lightResync(ctx context.Context, at *scaleLab, r *resyncResult) error {
+	ctx, cancel := context.WithTimeout(ctx, resyncMax)
+	defer cancel()
+	medianDuring := func(f func() error) (float64, error) {
+		us, err := at.lab.LightLoad(ctx, 1, int64(at.sizeBytes), lightInterval, f)
+		return median(us), err
+	}
+	var err error
+	if r.LightAloneUs, err = medianDuring(func() error { time.Sleep(lightAlone); return nil }); err != nil {
+		return err
+	}
+	victim, err := at.makeStale(ctx, s)
+	if err == nil {
+		err = at.lab.Do(lab.FaultRestart, victim)
+	}
+	if err != nil {
+		return err
+	}
+	first, err := at.resyncNow(ctx)
+	if err != nil {
+		return err
+	}
+	var took time.Duration
+	r.LightDuringUs, err = medianDuring(func() error {
+		err := lab.AwaitHealthy(ctx, at.lab)
+		took = time.Since(first.at)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	mbps := float64(first.total-first.done) * mib / took.Seconds() / 1e6
+	s.tell("resync under %s: %.0f MB/s; median %.0f µs, before %.0f", lightTitle, mbps, r.LightDuringUs, r.LightAloneUs)
+	r.MBps[lightLoad] = append(r.MBps[lightLoad], mbps)
 	return nil
 }
 

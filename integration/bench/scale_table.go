@@ -40,6 +40,10 @@ type resyncResult struct {
 	MBps        map[string][]float64 `json:"mb_per_s"` // by the load beside it; "": none
 	Undisturbed map[string][]float64 `json:"undisturbed_iops"`
 	During      map[string][]float64 `json:"during_iops"`
+
+	// The median latency of the light load, without and with a resync.
+	LightAloneUs  float64 `json:"light_alone_us,omitempty"`
+	LightDuringUs float64 `json:"light_during_us,omitempty"`
 }
 
 func cellName(name, load string) string { return name + ": " + load }
@@ -174,10 +178,7 @@ func judgeScale(t *scale) []verdict {
 		v := median(each(t.ofBase(l.name), tailRatio))
 		out = append(out, newVerdict(fmt.Sprintf("p99.9 of a 4 KiB %s at qd %d against its median", l.op, scaleDepth), "x", true, 10, v, v > 0))
 	}
-	for _, l := range resyncLoads {
-		v, ok := t.Resync.share(l.name)
-		out = append(out, newVerdict(l.title+" during a resync, relative to before it", "x", false, 0.7, v, ok))
-	}
+	out = append(out, t.Resync.judge()...)
 	for _, l := range resyncLoads {
 		v, ok := t.Scrub.share(l.name)
 		out = append(out, newVerdict(l.title+" during scrubbing, relative to before it", "x", false, 0.7, v, ok))
@@ -196,6 +197,24 @@ func tailRatio(r *bench.Result) float64 {
 		return 0
 	}
 	return r.Latency.P999 / r.Latency.P50
+}
+
+// judge checks how a resync and the hosts share the cluster.
+func (r *resyncResult) judge() (out []verdict) {
+	ofIdle := func(load, title string, least float64) verdict {
+		a, b := median(r.MBps[load]), median(r.MBps[""])
+		text := "resync beside " + title + ", relative to its idle rate"
+		return newVerdict(text, "x", false, least, a/max(b, 1e-9), a > 0 && b > 0)
+	}
+	out = append(out, ofIdle(lightLoad, lightTitle, 0.75),
+		newVerdict("median latency of "+lightTitle+" during a resync, relative to before it", "x", true, 2,
+			r.LightDuringUs/max(r.LightAloneUs, 1e-9), r.LightDuringUs > 0 && r.LightAloneUs > 0))
+	for _, l := range resyncLoads {
+		v, ok := r.share(l.name)
+		out = append(out, newVerdict(l.title+" during a resync, relative to before it", "x", false, 0.6, v, ok),
+			ofIdle(l.name, l.title, 0.25))
+	}
+	return out
 }
 
 // share returns the foreground's rate during a resync by the undisturbed one.

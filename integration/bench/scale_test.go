@@ -18,7 +18,9 @@ import (
 
 // scaled is a run in which everything was measured, and every goal is met with room.
 func scaled() *scale {
-	t := &scale{Machine: machine{CPU: "some CPU", When: "some day"}, Resync: resyncResult{MBps: map[string][]float64{"": {1000}, "r16": {30}, "a16": {30}, "w16": {20}},
+	t := &scale{Machine: machine{CPU: "some CPU", When: "some day"}, Resync: resyncResult{
+		MBps:         map[string][]float64{"": {1000}, lightLoad: {900}, "r16": {300}, "a16": {300}, "w16": {280}},
+		LightAloneUs: 100, LightDuringUs: 150,
 		Undisturbed: map[string][]float64{"r16": {100}, "a16": {100}, "w16": {100}}, During: map[string][]float64{"r16": {90}, "a16": {85}, "w16": {80}}}}
 	t.Scrub = t.Resync
 	t.Scrub.During = map[string][]float64{"r16": {90}, "a16": {85}, "w16": {80}}
@@ -85,9 +87,17 @@ func TestScaleGoalsNotice(t *testing.T) {
 				r.Latency.P999 = v
 			}
 		}, 1000, 1001},
-		{[]string{"reads from memory during a resync"}, func(s *scale, v float64) { s.Resync.During["r16"] = []float64{v} }, 70, 69},
-		{[]string{"reads from disks during a resync"}, func(s *scale, v float64) { s.Resync.During["a16"] = []float64{v} }, 70, 69},
-		{[]string{"writes during a resync"}, func(s *scale, v float64) { s.Resync.During["w16"] = []float64{v} }, 71, 69},
+		{[]string{"reads from memory during a resync"},
+			func(s *scale, v float64) { s.Resync.During["r16"] = []float64{v} }, 61, 59},
+		{[]string{"reads from disks during a resync"},
+			func(s *scale, v float64) { s.Resync.During["a16"] = []float64{v} }, 61, 59},
+		{[]string{"writes during a resync"},
+			func(s *scale, v float64) { s.Resync.During["w16"] = []float64{v} }, 61, 59},
+		{[]string{"resync beside 100 reads"},
+			func(s *scale, v float64) { s.Resync.MBps[lightLoad] = []float64{v} }, 750, 749},
+		{[]string{"median latency of 100 reads"}, func(s *scale, v float64) { s.Resync.LightDuringUs = v }, 200, 201},
+		{[]string{"resync beside writes"},
+			func(s *scale, v float64) { s.Resync.MBps["w16"] = []float64{v} }, 250, 249},
 		{[]string{"writes during scrubbing"}, func(s *scale, v float64) { s.Scrub.During["w16"] = []float64{v} }, 71, 69},
 		{[]string{"resync on an idle cluster", "1 MiB writes"}, func(s *scale, v float64) { s.Resync.MBps[""] = []float64{v} }, 750, 749},
 		{[]string{"resync on an idle cluster", "two reads"}, func(s *scale, v float64) { s.Resync.MBps[""] = []float64{v} }, 400, 399},
