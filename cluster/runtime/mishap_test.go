@@ -234,7 +234,7 @@ func TestThePeersAreKeptForTheGuardianWhenThereIsRoomAgain(t *testing.T) {
 	})
 }
 
-// The way that docs/operations.md names for a disk that has another name now.
+// The way that docs/disks.md names for a disk that has another name now.
 func TestADiskThatCameBackUnderAnotherNameIsAttached(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()

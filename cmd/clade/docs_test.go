@@ -43,7 +43,7 @@ func commandLines(page string) (out []string) {
 	}
 	fenced := false
 	for line := range strings.Lines(page) {
-		if strings.HasPrefix(line, "```") {
+		if strings.HasPrefix(strings.TrimSpace(line), "```") {
 			fenced = !fenced
 		}
 		if m := regexp.MustCompile(`^(?:\w+[#$] |[#$] )?(?:sudo )?clade (.+)`).FindStringSubmatch(strings.TrimSpace(line)); m != nil &&

@@ -59,7 +59,7 @@ exec chroot /mnt systemd-socket-activate --accept --inetd --listen="$2" /usr/lib
 	return stop
 }
 
-var promptLine = regexp.MustCompile(`(?m)^    (\S+)# +(.*?)(?:  +#.*)?$`)
+var commandBlock = regexp.MustCompile("(?s)```sh\n(.*?)\n *```")
 
 // TestEncryptedDisk types what docs/security.md says about encrypted disks. The node then has its disk after each boot, as soon as Tang answers, and
 // serves what was written before.
@@ -72,9 +72,9 @@ func TestEncryptedDisk(t *testing.T) {
 	_, section, _ := strings.Cut(string(text), "\n## Encrypted disks\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	var lines []string
-	for _, l := range promptLine.FindAllStringSubmatch(section, -1) {
-		if l[1] == "n1" { // Tang's machine is this one
-			lines = append(lines, strings.ReplaceAll(l[2], "by-id/DISK", "by-id/virtio-vault"))
+	for _, block := range commandBlock.FindAllStringSubmatch(section, -1) { // all are run on the node
+		for line := range strings.Lines(block[1]) {
+			lines = append(lines, strings.ReplaceAll(strings.TrimSpace(line), "by-id/DISK", "by-id/virtio-vault"))
 		}
 	}
 	if len(lines) < 6 {

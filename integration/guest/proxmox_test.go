@@ -18,7 +18,7 @@ func TestAGroupAsProxmoxSharesIt(t *testing.T) {
 	}
 	page, err := os.ReadFile("../../docs/proxmox.md")
 	must(t, err)
-	lines := regexp.MustCompile(`(?m)^    h1# (vgc\w+ --s[ye].*)`).FindAllStringSubmatch(string(page), -1)
+	lines := regexp.MustCompile(`(?m)^ *(vgc\w+ --s[ye].*)`).FindAllStringSubmatch(string(page), -1)
 	if len(lines) != 3 {
 		t.Fatalf("the page has the commands %q", lines)
 	}

@@ -13,86 +13,117 @@ import (
 	"clade/cluster/report"
 )
 
-// mishap is a row of the table in docs/recovery.md, "Bad luck".
+// mishap is the failure that a procedure of docs/recovery.md recovers from.
 type mishap struct {
-	row      string // words that no other row has
-	spec     Spec
-	happens  func(*dialogue)
-	stops    string // this node is stopped before the commands are typed
-	lossy    bool   // what was written meanwhile is lost
-	dialogue string // the row points to this one; else the commands are in the row
+	heading string
+	spec    Spec
+	happens func(*dialogue)
+	stops   string // this node is stopped before the commands are typed
+	lossy   bool   // what was written meanwhile is lost
 }
 
 var mishaps = []mishap{
-	{row: "it is dead", spec: Spec{Nodes: 3, DiskFaults: true}, happens: func(d *dialogue) {
+	{heading: "Replace a failed disk", spec: Spec{Nodes: 3, DiskFaults: true}, happens: func(d *dialogue) {
 		must(d.t, d.l.DiskFault(d.t.Context(), "n3", 0, true, true, true))
 		must(d.t, d.c.WriteAt(within(d.t, ample), make([]byte, mib), 0)) // it is noticed
 		d.l.emptyDisk(d.t, "n3", 1)
 	}},
-	{row: "still works", happens: func(d *dialogue) { d.l.emptyDisk(d.t, "n3", 1) }},
-	{row: "the machine is dead", happens: func(d *dialogue) {
+	{heading: "Replace a disk that is about to fail", happens: func(d *dialogue) { d.l.emptyDisk(d.t, "n3", 1) }},
+	{heading: "Replace a failed node", happens: func(d *dialogue) {
 		must(d.t, d.l.Do(FaultKillAll, "n2"))
 		must(d.t, d.l.newMachine(1)) // n4
 	}},
-	{row: "one node has lost its data directory", happens: func(d *dialogue) {
+	{heading: "Rejoin a node that lost its data directory", happens: func(d *dialogue) {
 		must(d.t, d.l.Do(FaultKillAll, "n2"))
 		must(d.t, d.l.loseDirectory("n2"))
 		must(d.t, Await(within(d.t, ample), d.l, "n2 is known to be down: until then its disks are taken for open there", func(s *NodeStatus) bool {
 			return slices.ContainsFunc(s.Nodes, func(n report.NodeStatus) bool { return n.Name == "n2" && n.State == "down" })
 		}))
 	}},
-	{row: "a majority of the nodes", stops: "n3", dialogue: "lose n1 n2", happens: func(d *dialogue) {
+	{heading: "Recover from a lost quorum", stops: "n3", happens: func(d *dialogue) {
 		must(d.t, d.l.AwaitCopies(within(d.t, ample)))
 		must(d.t, d.l.LoseDirectories("n1", "n2"))
 		must(d.t, d.l.Do(FaultRestart, "n3"))
 	}},
-	{row: "the only node", spec: Spec{Nodes: 1, Layout: "1+0"}, dialogue: "lose n1", happens: func(d *dialogue) {
+	{heading: "Recover from the disks alone", spec: Spec{Nodes: 1, Layout: "1+0"}, happens: func(d *dialogue) {
 		must(d.t, d.l.AwaitCopies(within(d.t, ample)))
 		must(d.t, d.l.LoseDirectories("n1"))
 	}},
-	{row: "more disks are lost for good", dialogue: "lose disk 3, disk 2 is behind", lossy: true, happens: func(d *dialogue) {
+	{heading: "Salvage a volume that lost too many disks", lossy: true, happens: func(d *dialogue) {
 		n := &numbered{t: d.t, c: clientOf(d.t, openHost(d.t, d.l), d.l, 1), may: make([][]uint64, numberedBlocks)}
 		d.t.Cleanup(n.load(1)) // otherwise disk 2 misses nothing, and is taken back at once
 		loseTooMany(n, d.l, "n1", "n2", "n3")
 		d.l.emptyDisk(d.t, "n3", 1)
 	}},
-	{row: "its beginning", spec: Spec{Nodes: 1, Layout: "1+0"}, happens: func(d *dialogue) {
+	{heading: "Repair an overwritten disk header", spec: Spec{Nodes: 1, Layout: "1+0"}, happens: func(d *dialogue) {
 		must(d.t, d.l.Do(FaultKillAll, "n1"))
 		writeOldTable(d.t, d.l.diskPath("n1", 0))
 		must(d.t, d.l.Do(FaultRestart, "n1"))
 	}},
-	{row: "no volume answered", spec: Spec{Nodes: 1, Layout: "1+0"}, happens: func(d *dialogue) {
+	{heading: "Remove a stale MAC mask", spec: Spec{Nodes: 1, Layout: "1+0"}, happens: func(d *dialogue) {
 		d.run("host", "initiator mask -i eth1 e7.1 --add 02:00:00:00:00:09")
 	}},
 }
 
-// TestBadLuck has each row of the table come true: the program prints the row's words, its commands are typed, and then all is well, with the data as they were.
-func TestBadLuck(t *testing.T) {
-	_, section, _ := strings.Cut(recoveryPage(t), "\n## Bad luck\n")
-	rows := regexp.MustCompile(`(?m)^\| .* \|$`).FindAllString(section[:strings.Index(section, "\n### ")], -1)[1:] // without its head
-	tried := map[string]bool{}
-	for _, m := range mishaps {
-		i := slices.IndexFunc(rows, func(row string) bool { return strings.Contains(row, m.row) })
+// TestRecoveryProcedures causes the failure of each procedure in docs/recovery.md. The program must
+// report the symptom, and after the steps the cluster must be healthy and hold the same data.
+func TestRecoveryProcedures(t *testing.T) {
+	page, _, _ := strings.Cut(manualPage(t, "docs/recovery.md"), "\n## Special cases\n")
+	sections := strings.Split(page, "\n## ")[1:]
+	if len(sections) != len(mishaps) {
+		t.Errorf("the page has %d procedures, the test has %d", len(sections), len(mishaps))
+	}
+	for _, section := range sections {
+		heading, _, _ := strings.Cut(section, "\n")
+		i := slices.IndexFunc(mishaps, func(m mishap) bool { return m.heading == heading })
 		if i < 0 {
-			t.Errorf("no row says %q", m.row)
+			t.Errorf("no test causes the failure of %q", heading)
 			continue
 		}
-		tried[rows[i]] = true
-		t.Run(m.row, func(t *testing.T) {
+		t.Run(heading, func(t *testing.T) {
 			t.Parallel()
-			m.comesTrue(t, strings.Split(rows[i], " | "))
+			mishaps[i].comesTrue(t, section)
 		})
 	}
-	for _, row := range rows {
-		if !tried[row] {
-			t.Errorf("no test has this come true: %s", row)
+}
+
+// awaitSymptom waits until the program prints each message that a procedure quotes as its symptom.
+// A quote that follows "On n1," is the command that prints them; clade status is always run.
+func (d *dialogue) awaitSymptom(section string) {
+	_, symptom, _ := strings.Cut(section, "**Symptom:**")
+	symptom, _, _ = strings.Cut(symptom, "\n\n")
+	var commands [][2]string
+	var messages []string
+	for _, m := range regexp.MustCompile("([^`]*)`([^`]+)`").FindAllStringSubmatch(symptom, -1) {
+		if at := placesIn(m[1], nil); at != nil {
+			commands = append(commands, [2]string{at[0], strings.TrimPrefix(m[2], "clade ")})
+		} else {
+			messages = append(messages, m[2])
+		}
+	}
+	for began := time.Now(); ; {
+		said := ""
+		for _, c := range commands {
+			text, _ := d.try(c[0], c[1]) // most tell of the mishap by an error
+			said += text
+		}
+		texts := d.statuses() // of all nodes: each may be asked to do something next
+		if len(texts) == 0 {
+			texts = []string{""}
+		}
+		if !slices.ContainsFunc(texts, func(text string) bool {
+			text = plain(text + "\n" + said)
+			return slices.ContainsFunc(messages, func(m string) bool { return !strings.Contains(text, plain(m)) })
+		}) {
+			return
+		}
+		if time.Since(began) > ample {
+			d.t.Fatalf("the page says %q; the program says\n%s\n%s", messages, strings.Join(texts, "\n"), said)
 		}
 	}
 }
 
-var typedInRow = regexp.MustCompile("`(\\w+)# clade ([^`]+)`")
-
-func (m *mishap) comesTrue(t *testing.T, cells []string) {
+func (m *mishap) comesTrue(t *testing.T, section string) {
 	spec := m.spec
 	if spec.Nodes == 0 {
 		spec.Nodes = 3
@@ -101,35 +132,11 @@ func (m *mishap) comesTrue(t *testing.T, cells []string) {
 	d.c = clientOf(t, openHost(t, d.l), d.l, 1)
 	same := writeData(t, d.c)
 	m.happens(d)
-	seen := regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(typedInRow.ReplaceAllString(cells[0], ""), -1)
-	for began := time.Now(); ; {
-		said := ""
-		for _, c := range typedInRow.FindAllStringSubmatch(cells[0], -1) {
-			text, _ := d.try(c[1], c[2]) // most tell of the mishap by an error
-			said += text
-		}
-		texts := d.statuses() // of all nodes: each may be asked to do something next
-		if len(texts) == 0 {
-			texts = []string{""}
-		}
-		if !slices.ContainsFunc(texts, func(text string) bool {
-			return slices.ContainsFunc(seen, func(s []string) bool { return !strings.Contains(plain(text+"\n"+said), plain(s[1])) })
-		}) {
-			break
-		}
-		if time.Since(began) > ample {
-			t.Fatalf("the row says %q; the program says\n%s\n%s", seen, strings.Join(texts, "\n"), said)
-		}
-	}
+	d.awaitSymptom(section)
 	if m.stops != "" {
 		must(t, d.l.Do(FaultPowerLoss, m.stops))
 	}
-	if m.dialogue != "" {
-		d.play(shown(t, m.dialogue))
-	}
-	for _, c := range typedInRow.FindAllStringSubmatch(cells[2], -1) {
-		t.Logf("%s# clade %s\n%s", c[1], c[2], d.run(c[1], c[2]))
-	}
+	d.play(stepsOf(section))
 	must(t, Await(within(t, ample), d.l, "health", func(s *NodeStatus) bool {
 		return IsHealthy(d.l.Spec, s) || m.lossy && len(s.Volumes[0].InSync) == d.l.Spec.Nodes
 	}))

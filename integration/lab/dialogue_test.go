@@ -16,30 +16,13 @@ import (
 	"clade/aoe/initiator"
 )
 
-// A dialogue types commands in a lab as docs/recovery.md has them: "n1# clade recover" on node n1, "host# clade initiator discover" where the
-// initiators are.
+// A dialogue runs the commands of docs/recovery.md in a lab: on a node, or on "the host", where
+// the initiators are.
 type dialogue struct {
 	t     *testing.T
 	l     *Lab
 	c     *initiator.Client // of volume 1, if the test needs one
 	token string            // what clade node invite has printed last; TOKEN on the page
-}
-
-// shown returns a dialogue of the page: the lines after the comment "<!-- lab: NAME -->".
-func shown(t *testing.T, name string) []string {
-	t.Helper()
-	m := regexp.MustCompile(`<!-- lab: ` + regexp.QuoteMeta(name) + ` -->\n\n((?:    .*\n)+)`).FindStringSubmatch(recoveryPage(t))
-	if m == nil {
-		t.Fatalf("docs/recovery.md has no dialogue %q", name)
-	}
-	return strings.Split(strings.TrimRight(m[1], "\n"), "\n")
-}
-
-func recoveryPage(t *testing.T) string {
-	t.Helper()
-	raw, err := os.ReadFile("../../docs/recovery.md")
-	must(t, err)
-	return strings.ReplaceAll(string(raw), "# "+service, "# clade serve")
 }
 
 // service starts a node where the package is installed. A lab's nodes are started by what it runs.
@@ -62,33 +45,63 @@ func (d *dialogue) asShown(text string) string {
 	return strings.TrimRight(strings.ReplaceAll(strings.NewReplacer(back...).Replace(text), "clade serve --dir /var/lib/clade", service), "\n")
 }
 
-// play types a dialogue. What follows a command is what it prints, if the page shows that. Machines that recover a cluster together wait for each
-// other, so clade recover runs while the next commands are typed.
-func (d *dialogue) play(lines []string) {
+// place matches where the manual says to run commands, as in "On n1 and n2".
+var place = regexp.MustCompile(`(?i)\bon\s+(?:the\s+(host)|(n\d(?:(?:,|\s+and)\s+n\d)*))`)
+
+// placesIn returns the machines that a text names last, or otherwise previous.
+func placesIn(text string, previous []string) []string {
+	all := place.FindAllStringSubmatch(text, -1)
+	if len(all) == 0 {
+		return previous
+	}
+	return regexp.MustCompile(`host|n\d`).FindAllString(all[len(all)-1][0], -1)
+}
+
+// play runs the steps of a procedure, and compares the output where the page shows it. Machines
+// that recover a cluster wait for each other, so clade recover runs beside the following commands.
+func (d *dialogue) play(steps []step) {
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
-	for i := 0; i < len(lines); {
-		node, typed, ok := strings.Cut(strings.TrimPrefix(lines[i], "    "), "# clade ")
-		if !ok {
-			d.t.Fatalf("%q is not typed anywhere", lines[i])
+	var places []string
+	for _, s := range steps {
+		if places = placesIn(s.prose, places); places == nil {
+			d.t.Fatalf("the page does not say where to run %q", s.commands)
 		}
-		var want []string
-		for i++; i < len(lines) && !strings.Contains(lines[i], "# clade "); i++ {
-			want = append(want, strings.TrimPrefix(lines[i], "    "))
+		for _, node := range places {
+			for _, command := range s.commands {
+				typed := strings.TrimPrefix(strings.Replace(command, service, "clade serve", 1), "clade ")
+				if strings.HasPrefix(typed, "recover") {
+					waiting.Go(func() { d.runs(node, typed, s.output) })
+					continue
+				}
+				waiting.Wait()
+				if typed == "status" {
+					d.awaitHealthy(node)
+				} else {
+					d.runs(node, typed, s.output)
+				}
+			}
 		}
-		if strings.HasPrefix(typed, "recover") {
-			waiting.Go(func() { d.runs(node, typed, want) })
-			continue
+	}
+}
+
+// awaitHealthy repeats clade status until it succeeds, as the last step of a procedure asks.
+func (d *dialogue) awaitHealthy(node string) {
+	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+		text, err := d.try(node, "status")
+		if err == nil {
+			return
 		}
-		waiting.Wait()
-		d.runs(node, typed, want)
+		if time.Since(began) > ample {
+			d.t.Fatalf("%s# clade status: %v\n%s", node, err, text)
+		}
 	}
 }
 
 // runs types a command, and compares what it prints with the page.
-func (d *dialogue) runs(node, typed string, want []string) {
-	if text := d.run(node, typed); len(want) > 0 && plain(text) != plain(strings.Join(want, "\n")) {
-		d.t.Errorf("%s# clade %s prints\n%s\n\nbut docs/recovery.md says\n%s", node, typed, text, strings.Join(want, "\n"))
+func (d *dialogue) runs(node, typed, want string) {
+	if text := d.run(node, typed); want != "" && plain(text) != plain(want) {
+		d.t.Errorf("%s# clade %s prints\n%s\n\nbut docs/recovery.md says\n%s", node, typed, text, want)
 	}
 }
 

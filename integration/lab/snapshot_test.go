@@ -222,13 +222,13 @@ func TestSnapshotsTravelToAnotherCluster(t *testing.T) {
 	}
 }
 
-// TestTheNightlyCopyOfTheManual runs the script of docs/snapshots.md for four nights. In two of them the connection breaks.
+// TestTheNightlyCopyOfTheManual runs the script of docs/backup.md for four nights. In two of them the connection breaks.
 func TestTheNightlyCopyOfTheManual(t *testing.T) {
 	t.Parallel()
 	const size = 4 * mib
-	page, err := os.ReadFile("../../docs/snapshots.md")
+	page, err := os.ReadFile("../../docs/backup.md")
 	must(t, err)
-	_, script, _ := strings.Cut(string(page), "```sh\n")
+	_, script, _ := strings.Cut(string(page), "```sh\n#!/bin/bash\n")
 	script, _, _ = strings.Cut(script, "```")
 	nearLab, farLab := newLab(t, Spec{Nodes: 1, Layout: "1+0", SizeBytes: size}), newLab(t, Spec{Nodes: 1, Layout: "1+0", Slots: -1, Shelf: 9})
 	near, far := operator{t, nearLab, nearLab.Nodes[0].Name}, operator{t, farLab, farLab.Nodes[0].Name}

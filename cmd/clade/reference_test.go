@@ -1,0 +1,176 @@
+//go:build linux
+
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"clade/cluster/config"
+	"clade/cmd/clade/internal/cli"
+)
+
+var updateReferences = flag.Bool("reference.update", false, "regenerate the reference pages of the manual")
+
+const (
+	regenerate      = "go test ./cmd/clade -run TestReferencePages -reference.update"
+	generatedNotice = "<!-- Generated from the program. Do not edit; run: " + regenerate + " -->\n\n"
+)
+
+// TestReferencePages checks that the manual's references say what the program does.
+func TestReferencePages(t *testing.T) {
+	for _, name := range []string{"CLADE_DIR", "CLADE_API"} { // they would show up as defaults of flags
+		t.Setenv(name, "")
+	}
+	for name, text := range map[string]string{
+		"commands": commandReference(),
+		"config":   configReference(t),
+		"metrics":  metricReference(t),
+	} {
+		path, text := "../../docs/reference-"+name+".md", generatedNotice+text
+		if *updateReferences {
+			if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		} else if readText(t, path) != text {
+			t.Errorf("%s is out of date; run: %s", path, regenerate)
+		}
+	}
+}
+
+// tableCell escapes a text for a Markdown table.
+func tableCell(text string) string {
+	return strings.ReplaceAll(markdown(strings.Join(strings.Fields(text), " ")), "|", `\|`)
+}
+
+func commandReference() string {
+	root := newRootCommand()
+	var page strings.Builder
+	page.WriteString("# Command reference\n\n`clade COMMAND --help` and the man pages have the same text.\n\n")
+	page.WriteString("| Command | Purpose |\n|---|---|\n")
+	for _, cmd := range root.Commands() {
+		if cmd.IsAvailableCommand() {
+			fmt.Fprintf(&page, "| [%s](#clade-%[1]s) | %s |\n", cmd.Name(), tableCell(cmd.Short))
+		}
+	}
+	writeCommand(&page, root, "##")
+	return page.String()
+}
+
+// writeCommand describes a command, and then its subcommands.
+func writeCommand(page *strings.Builder, cmd *cobra.Command, heading string) {
+	description := cmd.Long
+	if description == "" {
+		description = cmd.Short + "."
+	}
+	fmt.Fprintf(page, "\n%s %s\n\n%s\n", heading, cmd.CommandPath(), strings.TrimSpace(markdown(description)))
+	if cmd.HasParent() {
+		fmt.Fprintf(page, "\nUsage: `%s %s`\n", cmd.Parent().CommandPath(), cmd.Use)
+	}
+	if len(cmd.Aliases) > 0 {
+		fmt.Fprintf(page, "\nAliases: `%s`\n", strings.Join(cmd.Aliases, "`, `"))
+	}
+	writeFlags(page, "Flag", cmd.LocalNonPersistentFlags())
+	if cmd.HasSubCommands() {
+		writeFlags(page, "Flag, also of the subcommands", cmd.PersistentFlags())
+	} else {
+		writeFlags(page, "Common flag", cmd.PersistentFlags())
+	}
+	if cmd.Example != "" {
+		example := strings.ReplaceAll("\n"+strings.TrimRight(cmd.Example, "\n"), "\n  ", "\n")
+		fmt.Fprintf(page, "\n```sh%s\n```\n", example)
+	}
+	if cmd.HasParent() {
+		heading = "###"
+	}
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() {
+			writeCommand(page, sub, heading)
+		}
+	}
+}
+
+func writeFlags(page *strings.Builder, title string, flags *pflag.FlagSet) {
+	if !flags.HasAvailableFlags() {
+		return
+	}
+	fmt.Fprintf(page, "\n| %s | Meaning | Default |\n|---|---|---|\n", title)
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
+		kind, usage := pflag.UnquoteUsage(f)
+		name := strings.TrimSpace("--" + f.Name + " " + kind)
+		if f.Shorthand != "" {
+			name = "-" + f.Shorthand + ", " + name
+		}
+		value := "`" + f.DefValue + "`"
+		switch f.DefValue {
+		case "", "false", "0", "0s", "[]", "-1":
+			value = ""
+		}
+		if f.Name == "node" && f.DefValue == cli.HostName() {
+			value = "the host name"
+		}
+		fmt.Fprintf(page, "| `%s` | %s | %s |\n", name, tableCell(usage), value)
+	})
+}
+
+const configIntroduction = "# Configuration reference\n\n" +
+	"A node reads `config.toml` in its data directory, by default `/var/lib/clade`. `clade init` and `clade join`\n" +
+	"write the file. To apply a change, run `clade config check && systemctl restart clade`, one node at a time.\n\n" +
+	"Durations need a unit, as in `\"500ms\"`, `\"12h\"` or `\"14 days\"`. `\"off\"` is the same as `\"-1s\"`.\n" +
+	"`\"1GiB\"` is 2^30 bytes; `\"1G\"` and `\"1GB\"` are 10^9 bytes. `clade status` notes ambiguous values.\n" +
+	"The key `cache.total` is written as `total` under the line `[cache]`. Keys under `[timing]` must be the same\n" +
+	"on all nodes. The file may have up to 1 MiB and 2,000 keys.\n\n" +
+	"| Key | Meaning | Default |\n|---|---|---|\n"
+
+func configReference(t *testing.T) string {
+	t.Helper()
+	defaults := config.Config{}.WithDefaults()
+	defaults.Cache.Total = 0 // it depends on the machine, as its description says
+	var page strings.Builder
+	page.WriteString(configIntroduction)
+	writeKeys(t, &page, "", reflect.ValueOf(defaults))
+	return page.String()
+}
+
+func writeKeys(t *testing.T, page *strings.Builder, prefix string, section reflect.Value) {
+	t.Helper()
+	for field, value := range section.Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("toml"), ",")
+		switch meaning := field.Tag.Get("comment"); {
+		case name == "-":
+		case value.Kind() == reflect.Struct:
+			writeKeys(t, page, prefix+name+".", value)
+		case meaning == "":
+			t.Errorf("the key %s has no comment tag", prefix+name)
+		default:
+			fmt.Fprintf(page, "| `%s` | %s | %s |\n", prefix+name, tableCell(meaning), tomlValue(value))
+		}
+	}
+}
+
+// tomlValue formats a default as an operator would write it.
+func tomlValue(value reflect.Value) string {
+	const day = 24 * time.Hour
+	if value.IsZero() {
+		return ""
+	}
+	text := fmt.Sprint(value.Interface())
+	if d, ok := value.Interface().(config.Duration); ok {
+		text = strings.Replace(time.Duration(d).String(), "m0s", "m", 1)
+		if time.Duration(d)%day == 0 {
+			text = fmt.Sprintf("%dd", time.Duration(d)/day)
+		}
+	}
+	return fmt.Sprintf("`%q`", text)
+}
