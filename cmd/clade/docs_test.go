@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -124,5 +125,38 @@ func TestInstalledManualHasNoDeadLinks(t *testing.T) {
 	}
 	if links < 20 {
 		t.Errorf("only %d links were found", links)
+	}
+}
+
+// Readers search the troubleshooting page for the message that they see. It quotes messages in its
+// headings and in the first column of its tables, with "…" for a name or a number.
+func TestTroubleshootingQuotesRealMessages(t *testing.T) {
+	var source strings.Builder
+	for _, dir := range []string{"../../cluster", "internal"} {
+		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
+				source.WriteString(readText(t, path))
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	program := regexp.MustCompile(`"\s*\+\s*"`).ReplaceAllString(source.String(), "")
+	quote, quotes := regexp.MustCompile("`([^`]+)`"), 0
+	page := readText(t, "../../docs/troubleshooting.md")
+	for _, place := range regexp.MustCompile("(?m)^(?:### |\\| )`[^|\n]*").FindAllString(page, -1) {
+		for _, m := range quote.FindAllStringSubmatch(place, -1) {
+			quotes++
+			for part := range strings.SplitSeq(m[1], "…") {
+				if !strings.Contains(program, strings.TrimSpace(part)) {
+					t.Errorf("no message says %q", m[1])
+				}
+			}
+		}
+	}
+	if quotes < 20 {
+		t.Errorf("only %d messages were found", quotes)
 	}
 }
