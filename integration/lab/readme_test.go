@@ -4,48 +4,45 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"clade/integration/need"
 )
 
-// TestReadmeWithoutTheDriver types what README.md says for hosts whose kernel has no module aoe, until a file system is mounted.
+// TestReadmeWithoutTheDriver runs what README.md says for hosts whose kernel has no module aoe,
+// until a file system is mounted. integration/debian runs the README's other commands.
 func TestReadmeWithoutTheDriver(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "nbdfuse", "libnbd-bin")
 	need.Program(t, "mkfs.ext4", "e2fsprogs")
+	need.Namespaces(t)
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		need.Missing(t, "/dev/fuse")
 	}
-	text, err := os.ReadFile("../../README.md")
-	must(t, err)
-	_, after, _ := strings.Cut(string(text), "**No module `aoe` on the host?**")
-	lines := regexp.MustCompile(`(?m)^    .*\n`).FindAllString(after, 3)
-	if len(lines) != 3 || !strings.Contains(lines[2], "mount") {
-		t.Fatalf("README.md has other lines now: %q", lines)
+	_, after, _ := strings.Cut(manualPage(t, "README.md"), "has no `aoe` module")
+	steps := stepsOf(after)
+	if len(steps) == 0 || !strings.Contains(steps[0].commands[0], "host connect") {
+		t.Fatalf("README.md has other commands now: %q", steps)
 	}
 	l := newLab(t, Spec{Nodes: 3})
 	dir := t.TempDir()
-	must(t, os.Mkdir(filepath.Join(dir, "mnt"), 0o700))
-	typed := strings.NewReplacer("/run/e1.1", dir+"/e1", "/mnt", dir+"/mnt", "eth1", sanNIC(0), "e1.1", "e7.1",
-		"sleep 1 ", "until [ -S "+dir+"/e1.sock ]; do sleep 0.1; done ", // a busy machine may take longer
-		"sleep 3 ", "until [ -e "+dir+"/e1/nbd ]; do sleep 0.1; done ").Replace(strings.Join(lines, ""))
-	script := "set -e\n" + typed + `
-echo kept > ` + dir + `/mnt/file
-umount ` + dir + `/mnt
-mount -o loop ` + dir + `/e1/nbd ` + dir + `/mnt
-cat ` + dir + `/mnt/file
-umount ` + dir + `/mnt ` + dir + `/e1
-kill %1
-wait`
-	// Mounts are those of this command alone.
-	need.Namespaces(t)
+	// The transport is chosen, so that this machine's kernel loads no module.
+	typed := strings.NewReplacer("/mnt", dir, "eth1", sanNIC(0)+" --transport nbdfuse", "e1.1", "e7.1").
+		Replace(strings.Join(steps[0].commands, "\n"))
+	// Mounts are those of this command alone. An empty /run hides systemd and other devices.
+	script := `set -e
+mount -t tmpfs tmpfs /run
+trap 'umount ` + dir + ` || true; clade host disconnect e7.1' EXIT
+` + typed + `
+echo kept > ` + dir + `/file
+umount ` + dir + `
+mount $dev ` + dir + `
+cat ` + dir + `/file`
 	cmd := exec.CommandContext(within(t, ample), "ip", "netns", "exec", l.InitiatorNamespace(), "bash", "-c", script)
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(l.Spec.Binary)+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
-	if !strings.Contains(string(out), "\nkept\n") {
+	if err != nil || !strings.Contains(string(out), "\nkept\n") {
 		t.Errorf("%v\n%s\n%s", err, script, out)
 	}
 }

@@ -222,7 +222,8 @@ func TestSnapshotsTravelToAnotherCluster(t *testing.T) {
 	}
 }
 
-// TestTheNightlyCopyOfTheManual runs the script of docs/backup.md for four nights. In two of them the connection breaks.
+// TestTheNightlyCopyOfTheManual runs the script of docs/backup.md for four nights. In
+// two of them the connection breaks.
 func TestTheNightlyCopyOfTheManual(t *testing.T) {
 	t.Parallel()
 	const size = 4 * mib

@@ -28,7 +28,7 @@ func TestTutorial(t *testing.T) {
 	t.Parallel()
 	need.Root(t, "for network namespaces")
 	binary, name := need.Clade(t), fmt.Sprintf("tut%d", os.Getpid())
-	t.Cleanup(func() { _ = exec.Command(binary, "lab", "down", "--name", name).Run() }) //nolint:noctx // after a failure
+	t.Cleanup(func() { _ = exec.Command(binary, "lab", "down", "--name", name).Run() }) // after a failure
 
 	steps := stepsOf(manualPage(t, "docs/tutorial.md"))
 	if len(steps) < 10 || steps[0].commands[0] != "make build" {
