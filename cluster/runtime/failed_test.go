@@ -36,7 +36,7 @@ func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
 		err    error
 		advice string
 		not    string
-	}{{unix.ENOSPC, "make room", "replace"}, {unix.EIO, "the node tries the disk again", "restart"}} {
+	}{{unix.ENOSPC, "free up space", "replace"}, {unix.EIO, "the node retries the disk", "restart"}} {
 		dev.Load().Set(device.Faults{Write: x.err, Sync: x.err})
 		data, wrote := pattern(64<<10, uint64(i)), make(chan error, 1)
 		go func() { wrote <- c.WriteAt(l.within(patience), data, 0) }()
