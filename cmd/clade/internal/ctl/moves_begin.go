@@ -118,7 +118,14 @@ func printPlan(w io.Writer, moves []report.Move) {
 		}
 		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("%s of %s to migrate. That takes %s if hosts are busy, and less if not.",
 			humanize.IBytes((m.TotalMiB-m.DoneMiB)<<20), strings.Join(m.Volumes, ", "), report.About(m.LeftNs)), "  ", cli.Columns))
-		if m.Held || len(m.Ways) == 0 && m.Waits != "" {
+		placedMiB := uint64(0)
+		for _, x := range m.Ways {
+			placedMiB += x.MiB
+		}
+		if m.Held && placedMiB > 0 && placedMiB < m.TotalMiB-m.DoneMiB {
+			fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("Only %s can be migrated now. The rest has to wait: %s",
+				humanize.IBytes(placedMiB<<20), m.Waits), "  ", cli.Columns))
+		} else if m.Held || len(m.Ways) == 0 && m.Waits != "" {
 			fmt.Fprintln(w, cli.Wrap("It is waiting: "+m.Waits, "  ", cli.Columns))
 		}
 	}
