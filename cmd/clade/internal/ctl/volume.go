@@ -244,7 +244,9 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, c *membership.Create,
 			if !unprotected {
 				fmt.Fprintln(w, tolerance(s, c.Layout, cmp.Or(v.Domain, c.Domain)))
 			}
-			fmt.Fprintf(w, "\nTo use it, on a Linux host of the SAN:\n\n  modprobe aoe && sleep 1 && mkfs.ext4 /dev/etherd/%[1]s && mount /dev/etherd/%[1]s /mnt\n", v.Address)
+			fmt.Fprintf(w, "\nTo use it, on a Linux host of the SAN:\n\n  dev=$(%s) && mkfs.ext4 $dev && mount "+
+				"$dev /mnt\n",
+				refusal.Command("host", "connect", v.Address))
 		}
 	})
 }

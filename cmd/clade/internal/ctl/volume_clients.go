@@ -127,7 +127,6 @@ func mayDelete(ctx context.Context, t *Target, v *report.VolumeStatus) error {
 
 // releaseAdvice says how a host closes a volume. The cluster cannot tell which initiator it runs.
 func releaseAdvice(address string) string {
-	return "On that host: " + refusal.Shell("umount",
-		cli.Etherd+address) + ". If it uses NBD: unmount and disconnect " +
-		"the NBD device, and stop 'clade initiator nbd'. Then try again."
+	return "On that host: " + refusal.Shell("umount", cli.Etherd+address) + ". If it uses NBD, unmount that device, " +
+		"then stop 'clade initiator nbd' or run " + refusal.Command("host", "disconnect", address) + ". Then try again."
 }

@@ -75,7 +75,7 @@ system. To cancel a growth in progress, give the volume's current size.`,
 					fmt.Fprintf(w, "volume %s now has %s. To see the new size on a Linux host: %s\n", named(v),
 						humanize.IBytes(v.SizeBytes), refusal.Shell("aoe-revalidate", v.Address))
 					fmt.Fprintln(w,
-						"A host that uses NBD sees it after restarting 'clade initiator nbd' and reconnecting.")
+						"NBD clients have to reconnect; devices of 'clade host connect' grow automatically.")
 				}
 			})
 		}),
