@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"clade/cluster/front"
+	"clade/cluster/lease"
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
@@ -16,8 +17,8 @@ type PeerOut struct {
 // MetaWrite is a small durable write besides the Raft log. Exactly one of its parts is set.
 type MetaWrite struct {
 	ID      uint64
-	Revoked *membership.Revoked // for the voter's table
-	Term    raid.Term           // for the state file whose lock the process holds, if not 0 (A.2 Proof of death)
+	Revoked *lease.Revoked // for the voter's table
+	Term    raid.Term      // for the state file whose lock the process holds, if not 0 (A.2 Proof of death)
 }
 
 // Effects are what the driver has to execute. They are valid until the next Turn; see the contract in the package comment.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"clade/cluster/lease"
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/membership"
@@ -146,7 +147,7 @@ func (n *Node) heartbeatFrom(from raid.NodeID, hb *wire.Heartbeat) {
 }
 
 // revokeFrom answers the leader's request to end a term.
-func (n *Node) revokeFrom(from raid.NodeID, q membership.RevokeRequest) {
+func (n *Node) revokeFrom(from raid.NodeID, q lease.RevokeRequest) {
 	reply, ok, write := n.lease.Revoke(n.now, q)
 	if write != nil {
 		id := n.ready.ids.next()
@@ -159,7 +160,7 @@ func (n *Node) revokeFrom(from raid.NodeID, q membership.RevokeRequest) {
 	}
 }
 
-func (n *Node) sendRevokeReply(to raid.NodeID, r membership.RevokeReply) {
+func (n *Node) sendRevokeReply(to raid.NodeID, r lease.RevokeReply) {
 	if to == n.opt.ID {
 		n.leader.revoke.Reply(n.now, r)
 		return

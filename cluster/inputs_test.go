@@ -7,9 +7,9 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/front"
+	"clade/cluster/lease"
 	"clade/cluster/wire"
 	"clade/cluster/wire/wiretest"
-	"clade/membership"
 	"clade/raid"
 )
 
@@ -33,7 +33,7 @@ func TestNobodySpeaksToANodeInItsOwnName(t *testing.T) {
 	n := l.box(2).node
 	n.termEnded()
 	bad := n.Stats().BadPeer
-	hb := &wire.Heartbeat{Heartbeat: membership.Heartbeat{Node: 2, Term: 9}}
+	hb := &wire.Heartbeat{Heartbeat: lease.Heartbeat{Node: 2, Term: 9}}
 	n.Peer(l.now, 1, &wire.PeerMessage{Relay: &wire.Relay{From: 2, To: 2}, Heartbeat: hb})
 	if n.Stats().BadPeer != bad+1 {
 		t.Error("it was taken")

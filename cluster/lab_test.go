@@ -10,6 +10,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/front"
+	"clade/cluster/lease"
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/cluster/wire/wiretest"
@@ -84,7 +85,7 @@ type box struct {
 	life     int   // counts processes
 	log      *raftlog.Memory
 	fileTerm raid.Term
-	revoked  []membership.Revoked
+	revoked  []lease.Revoked
 	clients  front.KnownClients
 	changes  uint64 // ClientChanges of clients
 	disks    []raid.DiskID

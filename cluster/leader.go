@@ -16,7 +16,7 @@ import (
 type leaderDuty struct {
 	peers    *peerTable
 	planner  *membership.Planner // nil: not leading
-	revoke   membership.Revocations
+	revoke   lease.Revocations
 	leadNs   int64
 	planNs   int64
 	deaths   []death // proofs not yet applied
@@ -168,7 +168,7 @@ func (n *Node) revokeStep() {
 }
 
 // askVoters sends the requests to end terms that are due, and returns those for this node's own voter.
-func (l *leaderDuty) askVoters(nowNs int64, s *membership.State) (own []membership.RevokeRequest) {
+func (l *leaderDuty) askVoters(nowNs int64, s *membership.State) (own []lease.RevokeRequest) {
 	for _, q := range l.revoke.Due(nowNs) {
 		missing := l.revoke.Missing(q, s.Voters)
 		for _, id := range missing {
@@ -183,12 +183,12 @@ func (l *leaderDuty) askVoters(nowNs int64, s *membership.State) (own []membersh
 }
 
 // revokeReplyFrom takes a voter's answer. It may be the first sign of life of a node that has no term yet.
-func (n *Node) revokeReplyFrom(r membership.RevokeReply) {
+func (n *Node) revokeReplyFrom(r lease.RevokeReply) {
 	n.leader.revoke.Reply(n.now, r)
 	if h := n.book.row(r.From); h != nil {
 		h.voteNs = n.now
 	}
-	q := membership.RevokeRequest{Node: r.Node, Term: r.Term}
+	q := lease.RevokeRequest{Node: r.Node, Term: r.Term}
 	voters := n.group.State().Voters
 	if missing := n.leader.revoke.Missing(q, voters); slices.Contains(missing, n.opt.ID) && n.peers.votersHeard(n.now, voters, missing) {
 		n.revokeFrom(n.opt.ID, q)
@@ -238,7 +238,7 @@ func (l *leaderDuty) giveUpNs(s *membership.State, own *lease.Lease) int64 {
 	if l.was == l.peers.self || row == nil || !row.Held || h == nil || h.hb == nil || h.term != row.Term || h.heard == l.quietNs {
 		return 0
 	}
-	return max(h.heard, own.WokeNs()) + cmp.Or(h.hb.NeedNs, max(own.MostNs(), membership.DefaultPromiseNs)) - electionNs
+	return max(h.heard, own.WokeNs()) + cmp.Or(h.hb.NeedNs, max(own.MostNs(), lease.DefaultPromiseNs)) - electionNs
 }
 
 // follow notes that Raft has another leader, or none. If the former one has long been silent, as when Raft's own time-out came before giveUpNs, it is

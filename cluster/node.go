@@ -31,14 +31,14 @@ type Options struct {
 	Info        membership.NodeInfo
 	Release     string                  // name of the program's release, for people
 	Storage     raft.Storage            // reads only; Effects.Raft is executed against the same store
-	Revoked     []membership.Revoked    // durable, from earlier processes
+	Revoked     []lease.Revoked         // durable, from earlier processes
 	Clients     front.KnownClients      // the same
 	ProofTerm   raid.Term               // proof of death for this term of the former process; 0: none (A.2)
 	Paths       int                     // SAN paths
 	PathMACs    []aoe.MAC               // source addresses for node beacons, by path
 	Seed        uint64                  // random, differs between processes
 	Group       membership.GroupOptions // timing only
-	Lease       membership.VoterOptions
+	Lease       lease.VoterOptions
 	HeartbeatNs int64 // default 50 ms
 	CacheBytes  int   // stripe caches of all owned volumes, in equal parts; default 64 MiB
 
@@ -73,7 +73,7 @@ type Node struct {
 
 // New creates a node from its storage. It serves nothing before its own NodeBoot has applied.
 func New(nowNs int64, opt Options) (*Node, error) {
-	opt.HeartbeatNs = cmp.Or(opt.HeartbeatNs, membership.DefaultHeartbeatNs)
+	opt.HeartbeatNs = cmp.Or(opt.HeartbeatNs, lease.DefaultHeartbeatNs)
 	opt.CacheBytes = cmp.Or(opt.CacheBytes, 64<<20)
 	g := opt.Group
 	g.Node, g.Storage = opt.ID, opt.Storage

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"clade/aoe"
+	"clade/cluster/lease"
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/membership"
@@ -26,7 +27,7 @@ func TestAnOwnerThatIsCutOffFallsSilent(t *testing.T) {
 	l.transmit(nil, s.write(1, 8, 2))
 	l.until("its lease is over", func() bool { return !old.node.leaseValidAt(l.now) })
 	overNs := l.now
-	if overNs-cutNs > membership.DefaultPromiseNs+50*ms {
+	if overNs-cutNs > lease.DefaultPromiseNs+50*ms {
 		t.Errorf("the lease lasted for %d ms", (overNs-cutNs)/ms)
 	}
 	l.pass(20 * ms)
@@ -310,7 +311,7 @@ func TestASingleNodeComesBackWithoutProof(t *testing.T) {
 	b.start(false)
 	at := l.now
 	l.until("it serves again", func() bool { return l.server(1) == b })
-	if took := l.now - at; took < membership.MaxPromiseNs || took > membership.MaxPromiseNs+second {
+	if took := l.now - at; took < lease.MaxPromiseNs || took > lease.MaxPromiseNs+second {
 		t.Errorf("it took %d ms", took/ms)
 	}
 	if got := s.read(1, 0); got != 3 {
@@ -350,7 +351,7 @@ func TestAVoterFromABackupRenewsNoTermThatIsOver(t *testing.T) {
 	l.create(1, 2, 1)
 	old := l.server(1)
 	term := old.node.lease.Term()
-	logs, revoked := map[raid.NodeID]*raftlog.Memory{}, map[raid.NodeID][]membership.Revoked{}
+	logs, revoked := map[raid.NodeID]*raftlog.Memory{}, map[raid.NodeID][]lease.Revoked{}
 	for _, b := range l.boxes {
 		logs[b.id], revoked[b.id] = b.log.Crash(0), slices.Clone(b.revoked)
 	}
@@ -545,7 +546,7 @@ func TestWhatAMajorityHasForgottenIsNotLost(t *testing.T) {
 	s := l.station(1)
 	s.put(1, 0, 1)
 	old := l.server(1)
-	logs, revoked := map[raid.NodeID]*raftlog.Memory{}, map[raid.NodeID][]membership.Revoked{}
+	logs, revoked := map[raid.NodeID]*raftlog.Memory{}, map[raid.NodeID][]lease.Revoked{}
 	for _, b := range l.boxes {
 		logs[b.id], revoked[b.id] = b.log.Crash(0), slices.Clone(b.revoked)
 	}

@@ -18,6 +18,9 @@ const (
 	maxStepEntries = 1 << 16
 )
 
+// maxMembers bounds a Raft configuration, which may still list nodes that have left.
+const maxMembers = 4 * MaxNodes
+
 // validate refuses messages on which Raft would panic, or which no correct peer sends. Messages from unknown nodes are accepted: a follower that lags
 // learns of a new leader only by its messages.
 func (g *Group) validate(from raid.NodeID, m *raftpb.Message) error {
@@ -147,7 +150,7 @@ func confStateOK(cs *raftpb.ConfState) bool {
 	}
 	all := append(slices.Clone(cs.GetVoters()), cs.GetLearners()...)
 	slices.Sort(all)
-	return len(all) <= maxLeaseNodes && all[0] != 0 && !raft.IsLocalMsgTarget(all[len(all)-1]) && !raft.IsLocalMsgTarget(all[max(len(all)-2, 0)]) &&
+	return len(all) <= maxMembers && all[0] != 0 && !raft.IsLocalMsgTarget(all[len(all)-1]) && !raft.IsLocalMsgTarget(all[max(len(all)-2, 0)]) &&
 		len(slices.Compact(all)) == len(cs.GetVoters())+len(cs.GetLearners())
 }
 
@@ -202,7 +205,7 @@ func confChangeOK(cs *raftpb.ConfState, cc *raftpb.ConfChangeV2) bool {
 		if bytes.Equal(cc.GetContext(), demotion) {
 			return voter && len(cs.GetVoters()) > 1
 		}
-		return id != 0 && !raft.IsLocalMsgTarget(id) && !voter && !learner && len(cs.GetVoters())+len(cs.GetLearners()) < maxLeaseNodes
+		return id != 0 && !raft.IsLocalMsgTarget(id) && !voter && !learner && len(cs.GetVoters())+len(cs.GetLearners()) < maxMembers
 	case raftpb.ConfChangeAddNode:
 		return learner
 	case raftpb.ConfChangeRemoveNode:

@@ -69,23 +69,9 @@ func TestMutationsOfTables(t *testing.T) {
 
 		"TOKEN_TWICE": "TestATokenLetsOneNodeIn",
 
-		"WAKE_REVOKES":   "TestAVoterThatHasStoodStillListensFirst",
 		"ALL_WEAK":       "TestNothingMovesIfAllNodesAreWeak",
 		"WEAK_FORGOTTEN": "TestAWeakOwnerGivesUpItsVolumes",
 	})
-}
-
-// Each rule of the lease, switched off, must be noticed (docs/dev/mutations.md).
-func TestLeaseMutationsAreCaught(t *testing.T) {
-	defer func() { Mutation = "" }()
-	for _, name := range []string{"NOT_BINDING", "FORGET_PROMISE", "FORGET_REVOKE", "NOT_JOINT", "KEEP_OLD_LEASE", "TRUST_CLOCK", "SHORTEN_PROMISE"} {
-		Mutation = name
-		if _, err := runLeaseSims(1000); err == nil {
-			t.Errorf("%s: nothing noticed", name)
-		} else {
-			t.Logf("%s: %v", name, err)
-		}
-	}
 }
 
 // A guard that is switched off lets a command through that the tables say is void.

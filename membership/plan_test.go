@@ -636,3 +636,5 @@ func TestAnUnsureVolumeGetsAnOwner(t *testing.T) {
 	d.Unsure = true
 	w.want("the disks are asked", "takeover v1 1->2 n1")
 }
+
+const ms = int64(1e6)

@@ -17,6 +17,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"clade/cluster/datadir"
+	"clade/cluster/lease"
 	"clade/membership"
 )
 
@@ -125,8 +126,8 @@ func (c Config) WithDefaults() Config {
 	}
 	setDuration(&c.Scrub, scrubDefault)
 	setDuration(&c.Spare, membership.DefaultSpareNs)
-	setDuration(&c.Timing.Lease, membership.DefaultPromiseNs)
-	setDuration(&c.Timing.Heartbeat, membership.DefaultHeartbeatNs)
+	setDuration(&c.Timing.Lease, lease.DefaultPromiseNs)
+	setDuration(&c.Timing.Heartbeat, lease.DefaultHeartbeatNs)
 	setDuration(&c.Timing.RaftTick, membership.DefaultTickNs)
 	setDuration(&c.Timing.RaftHeartbeat, membership.DefaultTickNs*membership.DefaultHeartbeatTicks)
 	setDuration(&c.Timing.Election, membership.DefaultTickNs*membership.DefaultElectionTicks)
@@ -228,8 +229,8 @@ func isPort(s string) bool {
 
 func (c *Config) validateTiming(bad func(key, format string, args ...any)) {
 	t := c.Timing
-	if time.Duration(t.Lease) < minLease || int64(t.Lease) > membership.MaxPromiseNs {
-		bad("timing.lease", "%s: choose between %s and %s", time.Duration(t.Lease), minLease, time.Duration(membership.MaxPromiseNs))
+	if time.Duration(t.Lease) < minLease || int64(t.Lease) > lease.MaxPromiseNs {
+		bad("timing.lease", "%s: choose between %s and %s", time.Duration(t.Lease), minLease, time.Duration(lease.MaxPromiseNs))
 	}
 	if t.Heartbeat <= 0 || t.Heartbeat*3 > t.Lease {
 		bad("timing.heartbeat", "%s: at least three must fit in timing.lease (%s)", time.Duration(t.Heartbeat), time.Duration(t.Lease))

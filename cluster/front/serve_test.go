@@ -15,7 +15,7 @@ import (
 func leased(t *testing.T, nowNs int64) *lease.Lease {
 	t.Helper()
 	s := &membership.State{Nodes: []membership.Node{{ID: 1, Term: 1, Held: true}}, Voters: membership.Voters{Cur: []raid.NodeID{1}, LV: 1}}
-	l := lease.New(0, membership.VoterOptions{Node: 1}, nil, 0)
+	l := lease.New(0, lease.VoterOptions{Node: 1}, nil, 0)
 	l.Booted(&membership.Result{Term: 1})
 	l.StoreTerm(1)
 	l.TermStored(1, s.Voters)

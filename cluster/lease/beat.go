@@ -34,7 +34,7 @@ func (l *Lease) Due(nowNs, ns int64) (beat bool, end *membership.NodeDead) {
 }
 
 // Beat returns the heartbeat that asks all members for a lease, this node included. nowNs counts as its send time, so it must have been read before.
-func (l *Lease) Beat(nowNs int64) membership.Heartbeat {
+func (l *Lease) Beat(nowNs int64) Heartbeat {
 	hb := l.holder.Send(nowNs)
 	hb.NeedNs = l.need.ns(nowNs)
 	return hb
@@ -45,7 +45,7 @@ func (l *Lease) BeatIn(nowNs, ns, every int64) { l.beatNs = min(l.beatNs, nowNs+
 
 // Ack takes a voter's answer to a heartbeat. It reports whether the clock has stood still, so that the lease is void and the next heartbeat should be
 // sent at once.
-func (l *Lease) Ack(nowNs int64, a membership.HeartbeatAck) (void bool) {
+func (l *Lease) Ack(nowNs int64, a HeartbeatAck) (void bool) {
 	if l.holder == nil {
 		return false
 	}
@@ -63,7 +63,7 @@ func (l *Lease) Ack(nowNs int64, a membership.HeartbeatAck) (void bool) {
 
 // Heartbeat answers a lease holder as a voter; false: no answer. A voter that lost its directory, or runs on a backup of it, has forgotten what it
 // revoked. So terms that have ended in the applied state count as revoked too, and it promises nothing until it has caught up with the log.
-func (l *Lease) Heartbeat(nowNs int64, s *membership.State, hb membership.Heartbeat) (ack membership.HeartbeatAck, ok bool) {
+func (l *Lease) Heartbeat(nowNs int64, s *membership.State, hb Heartbeat) (ack HeartbeatAck, ok bool) {
 	if !l.boot.current {
 		return ack, false
 	}
@@ -75,17 +75,17 @@ func (l *Lease) Heartbeat(nowNs int64, s *membership.State, hb membership.Heartb
 
 // Revoke answers the leader's request to end a term, if ok. If there is a write, the caller has to make it durable, and the answer comes from Stored:
 // see StoreRevoked.
-func (l *Lease) Revoke(nowNs int64, q membership.RevokeRequest) (reply membership.RevokeReply, ok bool, write *membership.RevokeWrite) {
+func (l *Lease) Revoke(nowNs int64, q RevokeRequest) (reply RevokeReply, ok bool, write *RevokeWrite) {
 	return l.voter.Revoke(nowNs, q)
 }
 
 // StoreRevoked says which write makes a promise of the voter durable, and who waits for it.
-func (l *Lease) StoreRevoked(id uint64, w *membership.RevokeWrite, to raid.NodeID) {
+func (l *Lease) StoreRevoked(id uint64, w *RevokeWrite, to raid.NodeID) {
 	l.writes = append(l.writes, voterWrite{id: id, voter: w.ID, to: to})
 }
 
 // Stored returns the answer that waited for a write, if ok, and the node that it goes to.
-func (l *Lease) Stored(id uint64) (to raid.NodeID, reply membership.RevokeReply, ok bool) {
+func (l *Lease) Stored(id uint64) (to raid.NodeID, reply RevokeReply, ok bool) {
 	for i, w := range l.writes {
 		if w.id == id {
 			l.writes = append(l.writes[:i:i], l.writes[i+1:]...)

@@ -27,7 +27,7 @@ type Lease struct {
 	Record
 
 	node   raid.NodeID
-	voter  *membership.Voter
+	voter  *Voter
 	term   raid.Term // the term that our own NodeBoot began; 0: none
 	boot   boot
 	writes []voterWrite
@@ -58,9 +58,9 @@ type voterWrite struct {
 
 // New returns the Lease of a process that has no term yet. revoked is what earlier processes have made durable, and proof the term of the former
 // process for which there is a proof of death, 0 for none.
-func New(nowNs int64, opt membership.VoterOptions, revoked []membership.Revoked, proof raid.Term) Lease {
-	return Lease{node: opt.Node, voter: membership.NewVoter(nowNs, opt, revoked), boot: boot{proof: proof},
-		need: need{mostNs: cmp.Or(opt.PromiseNs, membership.DefaultPromiseNs), sinceNs: nowNs}}
+func New(nowNs int64, opt VoterOptions, revoked []Revoked, proof raid.Term) Lease {
+	return Lease{node: opt.Node, voter: NewVoter(nowNs, opt, revoked), boot: boot{proof: proof},
+		need: need{mostNs: cmp.Or(opt.PromiseNs, DefaultPromiseNs), sinceNs: nowNs}}
 }
 
 // LeastNs returns how close this term came to losing its lease; 0: it was never renewed in time.
@@ -136,7 +136,7 @@ func (l *Lease) TermStored(id uint64, v membership.Voters) bool {
 	}
 	l.boot.write = 0
 	l.lv = version(v)
-	l.holder = membership.NewHolder(l.node, l.term, v)
+	l.holder = NewHolder(l.node, l.term, v)
 	l.holder.Slewed(l.slew)
 	l.beatNs, l.need.fromNs = 0, 0
 	return true

@@ -16,7 +16,7 @@ func alone(term raid.Term, held bool) *membership.State {
 // TestATermFromItsBeginningToItsEnd: a process answers only while it has a lease of its own term.
 func TestATermFromItsBeginningToItsEnd(t *testing.T) {
 	now := second
-	l := New(now, membership.VoterOptions{Node: 1}, nil, 0)
+	l := New(now, VoterOptions{Node: 1}, nil, 0)
 	if ask, held := l.Step(now, alone(4, true)); ask == nil || ask.Proof || held != 4 {
 		t.Fatalf("it asks %+v, and term %d is held", ask, held)
 	}
@@ -53,7 +53,7 @@ func TestATermFromItsBeginningToItsEnd(t *testing.T) {
 }
 
 func TestAProofOfDeathIsUsedOnce(t *testing.T) {
-	l := New(second, membership.VoterOptions{Node: 1}, nil, 4)
+	l := New(second, VoterOptions{Node: 1}, nil, 4)
 	if ask, held := l.Step(second, alone(4, true)); ask == nil || !ask.Proof || held != 0 {
 		t.Fatalf("it asks %+v, and term %d is held", ask, held)
 	}
@@ -67,7 +67,7 @@ func TestAProofOfDeathIsUsedOnce(t *testing.T) {
 }
 
 func TestARefusalIsNewOnce(t *testing.T) {
-	l := New(second, membership.VoterOptions{Node: 1}, nil, 0)
+	l := New(second, VoterOptions{Node: 1}, nil, 0)
 	for i, err := range []error{membership.ErrExists, membership.ErrExists, membership.ErrFeature} {
 		if _, refused := l.Booted(&membership.Result{Err: err}); (refused != nil) != (i != 1) || !errors.Is(l.Refused(), err) {
 			t.Errorf("answer %d: new: %v, in all: %v", i, refused, l.Refused())

@@ -1,7 +1,5 @@
 package lease
 
-import "clade/membership"
-
 // The volumes of a dead host wait until the promises to it have run out. So a node asks for no longer a promise than its machine and its network
 // have lately shown to need. Safety does not depend on the choice: each answer says how long its promise lasts.
 
@@ -43,7 +41,7 @@ func (n *need) age(nowNs int64) {
 func (n *need) ns(nowNs int64) int64 {
 	n.age(nowNs)
 	ns := max(needFactor*max(n.waits[0], n.waits[1])+needSpareNs, needLeastNs)
-	if ns >= n.mostNs || n.mostNs > membership.DefaultPromiseNs || !n.counts(nowNs) {
+	if ns >= n.mostNs || n.mostNs > DefaultPromiseNs || !n.counts(nowNs) {
 		return 0
 	}
 	return ns

@@ -1,10 +1,8 @@
 package lease
 
-import "clade/membership"
-
 // Record is the side of a Lease that parts which answer initiators may see. Only the Lease changes it.
 type Record struct {
-	holder *membership.Holder // nil until our own NodeBoot has applied and its term is in the state file
+	holder *Holder // nil until our own NodeBoot has applied and its term is in the state file
 }
 
 // Valid reports whether this process may answer. Call it when the content of an answer is complete, with a time that was read after that.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/lease"
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
@@ -23,7 +24,7 @@ func strained(beats uint64, waits int, tookNs int64, moves bool) (s Strain, nowN
 		if moves {
 			epoch = raid.Epoch(turn / 2)
 		}
-		s.Note(nowNs, &wire.Heartbeat{Heartbeat: membership.Heartbeat{Term: 1, ID: id}, Load: &told,
+		s.Note(nowNs, &wire.Heartbeat{Heartbeat: lease.Heartbeat{Term: 1, ID: id}, Load: &told,
 			Volumes: []wire.VolumeReport{{Vol: 1, Epoch: epoch}}}, 50e6)
 		id += 2 * beats
 	}

@@ -22,6 +22,7 @@ import (
 	"clade/cluster/front"
 	"clade/cluster/guardian"
 	"clade/cluster/inbox"
+	"clade/cluster/lease"
 	"clade/cluster/notify"
 	"clade/cluster/peer/keyring"
 	"clade/cluster/peer/mesh"
@@ -211,7 +212,7 @@ func (r *Runtime) newNode(caught bool) error {
 		HeartbeatNs: int64(t.Heartbeat), CacheBytes: int(r.cfg.Cache.Total), CacheVolumeBytes: int(r.cfg.Cache.Volume),
 		Group: membership.GroupOptions{TickNs: int64(t.RaftTick), ElectionTicks: int(t.Election / t.RaftTick),
 			HeartbeatTicks: int(t.RaftHeartbeat / t.RaftTick)},
-		Lease:   membership.VoterOptions{PromiseNs: int64(t.Lease)},
+		Lease:   lease.VoterOptions{PromiseNs: int64(t.Lease)},
 		Owner:   owner.Config{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
 		Planner: membership.PlannerOptions{SpareNs: max(int64(r.cfg.Spare), 0), HealNs: max(int64(r.cfg.Spare), 0), Restored: caught},
 	}

@@ -10,6 +10,7 @@ import (
 	"clade/cluster/clock"
 	"clade/cluster/datadir"
 	"clade/cluster/guardian"
+	"clade/cluster/lease"
 	"clade/membership"
 	"clade/raid"
 	"clade/store/raftlog"
@@ -136,19 +137,19 @@ func (s *storage) write(work storageWork) storageDone {
 	return done
 }
 
-func revokedKV(r membership.Revoked) raftlog.KV {
+func revokedKV(r lease.Revoked) raftlog.KV {
 	return raftlog.KV{Key: revokedPrefix + strconv.FormatUint(uint64(r.Node), 10), Value: binary.BigEndian.AppendUint64(nil, uint64(r.Term))}
 }
 
 // loadRevoked returns the terms that earlier processes' voters have revoked.
-func loadRevoked(log *raftlog.Log) ([]membership.Revoked, error) {
-	var out []membership.Revoked
+func loadRevoked(log *raftlog.Log) ([]lease.Revoked, error) {
+	var out []lease.Revoked
 	for _, kv := range log.MetaPrefix(revokedPrefix) {
 		node, err := strconv.ParseUint(kv.Key[len(revokedPrefix):], 10, 64)
 		if err != nil || len(kv.Value) != 8 {
 			return nil, fmt.Errorf("runtime: stored revocation %q of %d bytes: %w", kv.Key, len(kv.Value), raftlog.ErrCorrupt)
 		}
-		out = append(out, membership.Revoked{Node: raid.NodeID(node), Term: raid.Term(binary.BigEndian.Uint64(kv.Value))})
+		out = append(out, lease.Revoked{Node: raid.NodeID(node), Term: raid.Term(binary.BigEndian.Uint64(kv.Value))})
 	}
 	return out, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"google.golang.org/protobuf/proto"
 
+	"clade/cluster/lease"
 	"clade/membership"
 	"clade/raid"
 )
@@ -265,13 +266,13 @@ func (in *Incoming) Decode() (*PeerMessage, error) {
 		m.Heartbeat = &Heartbeat{}
 		into = m.Heartbeat
 	case wireHeartbeatAck:
-		m.HeartbeatAck = &membership.HeartbeatAck{}
+		m.HeartbeatAck = &lease.HeartbeatAck{}
 		into = m.HeartbeatAck
 	case wireRevoke:
-		m.Revoke = &membership.RevokeRequest{}
+		m.Revoke = &lease.RevokeRequest{}
 		into = m.Revoke
 	case wireRevokeReply:
-		m.RevokeReply = &membership.RevokeReply{}
+		m.RevokeReply = &lease.RevokeReply{}
 		into = m.RevokeReply
 	case wireDead:
 		m.Dead = &membership.NodeTerm{}

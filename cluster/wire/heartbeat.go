@@ -4,13 +4,13 @@ import (
 	"cmp"
 
 	"clade/aoe"
-	"clade/membership"
+	"clade/cluster/lease"
 	"clade/raid"
 )
 
 // Heartbeat asks for a lease and reports the state of the node.
 type Heartbeat struct {
-	membership.Heartbeat
+	lease.Heartbeat
 	Paths   []PathReport
 	Silent  []SilenceReport `json:",omitempty"` // about every other node; empty: it hears nothing, or runs a release that does not report it
 	Disks   raid.DiskSet    // open on the node itself

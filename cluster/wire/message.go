@@ -4,6 +4,7 @@ package wire
 import (
 	"go.etcd.io/raft/v3/raftpb"
 
+	"clade/cluster/lease"
 	"clade/membership"
 	"clade/raid"
 )
@@ -16,9 +17,9 @@ type PeerMessage struct {
 	Request       raid.DiskRequest
 	Reply         *raid.DiskReply
 	Heartbeat     *Heartbeat
-	HeartbeatAck  *membership.HeartbeatAck
-	Revoke        *membership.RevokeRequest
-	RevokeReply   *membership.RevokeReply
+	HeartbeatAck  *lease.HeartbeatAck
+	Revoke        *lease.RevokeRequest
+	RevokeReply   *lease.RevokeReply
 	Dead          *membership.NodeTerm // proof of death, said by the node's own guardian
 	Admin         *AdminRequest
 	AdminReply    *AdminReply

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"clade/aoe"
+	"clade/cluster/lease"
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
@@ -99,11 +100,11 @@ func (h *host) start() {
 }
 
 // revoked reads which terms the voter has durably revoked.
-func (h *host) revoked() []membership.Revoked {
-	var out []membership.Revoked
+func (h *host) revoked() []lease.Revoked {
+	var out []lease.Revoked
 	for n := raid.NodeID(1); n <= nodesMax; n++ {
 		if b, ok := h.log.Meta(revokedKey(n)); ok && len(b) == 8 {
-			out = append(out, membership.Revoked{Node: n, Term: raid.Term(binary.BigEndian.Uint64(b))})
+			out = append(out, lease.Revoked{Node: n, Term: raid.Term(binary.BigEndian.Uint64(b))})
 		}
 	}
 	return out

@@ -15,6 +15,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"clade/cluster/lease"
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
@@ -58,7 +59,7 @@ func request(n int) *wire.PeerMessage {
 func recordOf(m *wire.PeerMessage) *raid.Record { return m.Request.(*raid.ReqPrepare).Rec }
 
 func ack(n int) *wire.PeerMessage {
-	return &wire.PeerMessage{HeartbeatAck: &membership.HeartbeatAck{From: 1, Node: 2, ID: uint64(n)}}
+	return &wire.PeerMessage{HeartbeatAck: &lease.HeartbeatAck{From: 1, Node: 2, ID: uint64(n)}}
 }
 
 func TestPeersMeetAndSpeakInOrder(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/lease"
 	"clade/integration/need"
-	"clade/membership"
 	"clade/raid"
 )
 
@@ -57,7 +57,7 @@ func TestALostHeartbeatIsRepeatedBeforeTheNextOne(t *testing.T) {
 	}
 	accepted := <-conns
 	for side, c := range map[string]net.Conn{"dialled": dialled, "accepted": accepted.c} {
-		if us := retransmitMin(t, c); int64(us)*1000 >= membership.DefaultHeartbeatNs || us == 0 {
+		if us := retransmitMin(t, c); int64(us)*1000 >= lease.DefaultHeartbeatNs || us == 0 {
 			t.Errorf("%s: a lost segment is repeated after %d µs at the earliest", side, us)
 		}
 	}

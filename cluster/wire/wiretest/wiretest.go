@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"clade/cluster/lease"
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
@@ -38,11 +39,11 @@ func Samples() []*wire.PeerMessage {
 			Records: []raid.RecordID{{Epoch: 3, Seq: 9, BID: 5, Parts: raid.DiskSet{1, 5}, Reqs: rec.Reqs}}}}},
 		{Reply: &raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackRefused, Vol: 7, Disk: 5, Epoch: 4, Err: "no room", EndSeq: 4, Fence: 6}},
 		{Reply: &raid.DiskReply{Kind: raid.RepRegions, Vol: 7, Disk: 5, Epoch: 4, ID: 8, Extent: 1, Regions: []raid.Seq{0, 5, 9}, Quota: 99, Commit: 3, Seq: 2, Damaged: true}},
-		{Heartbeat: &wire.Heartbeat{Heartbeat: membership.Heartbeat{Node: 1, Term: 2, ID: 3, LV: 4}, Disks: raid.DiskSet{1}, Reach: raid.DiskSet{1, 2}, Peers: []raid.NodeID{2, 3},
+		{Heartbeat: &wire.Heartbeat{Heartbeat: lease.Heartbeat{Node: 1, Term: 2, ID: 3, LV: 4}, Disks: raid.DiskSet{1}, Reach: raid.DiskSet{1, 2}, Peers: []raid.NodeID{2, 3},
 			Paths: []wire.PathReport{{Carrier: true, BeaconAge: -1}}, Volumes: []wire.VolumeReport{{Vol: 7, Epoch: 4, Suspended: "needs disk 2"}}}},
-		{HeartbeatAck: &membership.HeartbeatAck{From: 2, Node: 1, Term: 2, ID: 3, PromiseNs: 5e8, ClockNs: 77}},
-		{Revoke: &membership.RevokeRequest{Node: 1, Term: 2}},
-		{RevokeReply: &membership.RevokeReply{From: 2, Node: 1, Term: 2, Yes: true}, Relay: &wire.Relay{From: 2, To: 3}},
+		{HeartbeatAck: &lease.HeartbeatAck{From: 2, Node: 1, Term: 2, ID: 3, PromiseNs: 5e8, ClockNs: 77}},
+		{Revoke: &lease.RevokeRequest{Node: 1, Term: 2}},
+		{RevokeReply: &lease.RevokeReply{From: 2, Node: 1, Term: 2, Yes: true}, Relay: &wire.Relay{From: 2, To: 3}},
 		{Dead: &membership.NodeTerm{Node: 1, Term: 9}},
 		{Admin: &wire.AdminRequest{ID: 4, Kind: "delete", Vol: 7}},
 		{AdminReply: &wire.AdminReply{ID: 4, Err: "no"}},

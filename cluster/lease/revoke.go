@@ -1,8 +1,9 @@
-package membership
+package lease
 
 import (
 	"slices"
 
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -16,7 +17,7 @@ type Revocations struct {
 }
 
 type revocation struct {
-	NodeTerm
+	membership.NodeTerm
 	yes   []raid.NodeID // sorted
 	asked int64         // when the voters were last asked
 	ready int64         // not before: when the promises of the voters that refused run out
@@ -25,13 +26,13 @@ type revocation struct {
 // Start begins to revoke a term. It may be called again.
 func (r *Revocations) Start(n raid.NodeID, t raid.Term) {
 	if !slices.ContainsFunc(r.open, func(o revocation) bool { return o.Node == n && o.Term == t }) && len(r.open) < maxLeaseNodes {
-		r.open = append(r.open, revocation{NodeTerm: NodeTerm{n, t}, asked: -1})
+		r.open = append(r.open, revocation{NodeTerm: membership.NodeTerm{n, t}, asked: -1})
 	}
 }
 
 // Stop gives up revocations for which keep is false: the term has ended, or the node is heard again. What voters have revoked stays revoked. A node
 // that cannot renew its lease because of that starts a new term.
-func (r *Revocations) Stop(keep func(NodeTerm) bool) {
+func (r *Revocations) Stop(keep func(membership.NodeTerm) bool) {
 	r.open = slices.DeleteFunc(r.open, func(o revocation) bool { return !keep(o.NodeTerm) })
 }
 
@@ -81,7 +82,7 @@ func (r *Revocations) NextNs() int64 {
 }
 
 // Missing returns the voters that have yet to revoke a term.
-func (r *Revocations) Missing(q RevokeRequest, v Voters) []raid.NodeID {
+func (r *Revocations) Missing(q RevokeRequest, v membership.Voters) []raid.NodeID {
 	var out []raid.NodeID
 	for i := range r.open {
 		if o := &r.open[i]; o.Node == q.Node && o.Term == q.Term {
@@ -97,12 +98,12 @@ func (r *Revocations) Missing(q RevokeRequest, v Voters) []raid.NodeID {
 }
 
 // Done returns the NodeRevoke commands for which there are enough answers. State judges that again when they apply.
-func (r *Revocations) Done(v Voters) []*NodeRevoke {
-	var out []*NodeRevoke
+func (r *Revocations) Done(v membership.Voters) []*membership.NodeRevoke {
+	var out []*membership.NodeRevoke
 	for i := range r.open {
 		o := &r.open[i]
 		if v.Majority(func(id raid.NodeID) bool { return slices.Contains(o.yes, id) }) {
-			out = append(out, &NodeRevoke{Node: o.Node, Term: o.Term, Yes: slices.Clone(o.yes)})
+			out = append(out, &membership.NodeRevoke{Node: o.Node, Term: o.Term, Yes: slices.Clone(o.yes)})
 		}
 	}
 	return out

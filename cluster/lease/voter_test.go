@@ -1,4 +1,4 @@
-package membership
+package lease
 
 import (
 	"fmt"
@@ -6,10 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"clade/membership"
 	"clade/raid"
 )
-
-const ms = int64(1e6)
 
 func TestVoterKeepsItsPromisesAndItsRevocations(t *testing.T) {
 	v := NewVoter(0, VoterOptions{Node: 1}, []Revoked{{2, 4}})
@@ -78,7 +77,7 @@ func ackOf(from raid.NodeID, hb Heartbeat, clock int64) HeartbeatAck {
 }
 
 func TestHolderIsValidFromTheSendingOfWhatAMajorityAcknowledged(t *testing.T) {
-	v3 := Voters{Cur: []raid.NodeID{1, 2, 3}, LV: 1}
+	v3 := membership.Voters{Cur: []raid.NodeID{1, 2, 3}, LV: 1}
 	l := leaseNs(DefaultPromiseNs, 0)
 	if l != 485*ms {
 		t.Fatalf("L = %d ms", l/ms)
@@ -114,7 +113,7 @@ func TestHolderEndsForEver(t *testing.T) {
 		"Nack":     func(h *Holder) { h.Ack(3, HeartbeatAck{From: 2, Node: 1, Term: 3, Nack: true}) },
 		"own bump": func(h *Holder) { h.TermBumped() },
 	} {
-		h := NewHolder(1, 3, Voters{Cur: []raid.NodeID{1, 2, 3}})
+		h := NewHolder(1, 3, membership.Voters{Cur: []raid.NodeID{1, 2, 3}})
 		hb := h.Send(0)
 		h.Ack(1, ackOf(1, hb, 0))
 		h.Ack(2, ackOf(2, hb, 0))
@@ -134,7 +133,7 @@ func TestHolderEndsForEver(t *testing.T) {
 // TestALeaseFromBeforeTheClockStoodStillIsOver, and the next one counts. The voter may as well have moved to a machine that has been up for longer:
 // that must not end the terms of all the others.
 func TestALeaseFromBeforeTheClockStoodStillIsOver(t *testing.T) {
-	h := NewHolder(1, 3, Voters{Cur: []raid.NodeID{1, 2, 3}})
+	h := NewHolder(1, 3, membership.Voters{Cur: []raid.NodeID{1, 2, 3}})
 	hb := h.Send(0)
 	h.Ack(1, ackOf(1, hb, 0))
 	h.Ack(2, ackOf(2, hb, 0))
@@ -156,7 +155,7 @@ func TestALeaseFromBeforeTheClockStoodStillIsOver(t *testing.T) {
 // TestAJumpOfTheWallClockIsLookedInto: somebody has set it, or the clock of leases has stood still. The voters know, and only the latter costs anything.
 func TestAJumpOfTheWallClockIsLookedInto(t *testing.T) {
 	for _, lost := range []int64{0, 35 * ms, 400 * ms} {
-		h := NewHolder(1, 3, Voters{Cur: []raid.NodeID{1, 2, 3}})
+		h := NewHolder(1, 3, membership.Voters{Cur: []raid.NodeID{1, 2, 3}})
 		hb := h.Send(0)
 		h.Ack(1, ackOf(1, hb, 0))
 		h.Ack(2, ackOf(2, hb, 0))
@@ -182,11 +181,11 @@ func TestAJumpOfTheWallClockIsLookedInto(t *testing.T) {
 }
 
 func TestHolderForgetsWhatOnlyTheOldVotersAcknowledged(t *testing.T) {
-	h := NewHolder(1, 1, Voters{Cur: []raid.NodeID{1, 2, 3}, LV: 1})
+	h := NewHolder(1, 1, membership.Voters{Cur: []raid.NodeID{1, 2, 3}, LV: 1})
 	hb := h.Send(0)
 	h.Ack(1, ackOf(1, hb, 0))
 	h.Ack(1, ackOf(2, hb, 0))
-	joint := Voters{Prev: []raid.NodeID{1, 2, 3}, Cur: []raid.NodeID{1, 3, 4, 5}, LV: 2}
+	joint := membership.Voters{Prev: []raid.NodeID{1, 2, 3}, Cur: []raid.NodeID{1, 3, 4, 5}, LV: 2}
 	h.SetVoters(joint)
 	if h.Valid(2) {
 		t.Fatal("lease of {1,2} survives the change to {1,2,3}+{1,3,4,5}")
@@ -202,7 +201,7 @@ func TestHolderForgetsWhatOnlyTheOldVotersAcknowledged(t *testing.T) {
 }
 
 func TestRevocationsCountBindingAnswersOnly(t *testing.T) {
-	v := Voters{Cur: []raid.NodeID{1, 2, 3, 4}, Prev: []raid.NodeID{1, 2, 9}, LV: 2}
+	v := membership.Voters{Cur: []raid.NodeID{1, 2, 3, 4}, Prev: []raid.NodeID{1, 2, 9}, LV: 2}
 	var r Revocations
 	r.Start(7, 2)
 	r.Start(7, 2)
@@ -232,7 +231,7 @@ func TestRevocationsCountBindingAnswersOnly(t *testing.T) {
 	if d := r.Done(v); len(d) != 1 || !slices.Equal(d[0].Yes, []raid.NodeID{1, 2, 3, 4}) {
 		t.Errorf("done: %v", d)
 	}
-	r.Stop(func(NodeTerm) bool { return false })
+	r.Stop(func(membership.NodeTerm) bool { return false })
 	if r.Done(v) != nil || r.Due(1e12) != nil {
 		t.Error("goes on after Stop")
 	}
@@ -243,7 +242,7 @@ func TestRevocationsCountBindingAnswersOnly(t *testing.T) {
 func TestALeaseEndsBeforeItsPromiseWhileClocksAreSlewed(t *testing.T) {
 	for begin := -200 * ms; begin < 600*ms; begin += 10 * ms {
 		slewed := func(now, percent int64) int64 { return 1e12 + now + max(now-begin, 0)/100*percent }
-		h := NewHolder(6, 1, Voters{Cur: []raid.NodeID{1}, LV: 1})
+		h := NewHolder(6, 1, membership.Voters{Cur: []raid.NodeID{1}, LV: 1})
 		v := NewVoter(1, VoterOptions{Node: 1}, nil)
 		noticed := false
 		var ended, revoked int64
@@ -280,7 +279,7 @@ type leaseSim struct {
 	voters  map[raid.NodeID]*Voter
 	durable map[raid.NodeID][]Revoked
 	holder  *Holder
-	state   Voters // Raft's value, as the leader has applied it
+	state   membership.Voters // Raft's value, as the leader has applied it
 	rev     Revocations
 	asking  bool
 	net     []simMessage
@@ -321,7 +320,7 @@ func (s *leaseSim) send(do func()) {
 
 func newLeaseSim(seed uint64) *leaseSim {
 	s := &leaseSim{r: rand.New(rand.NewPCG(seed, 7)), voters: map[raid.NodeID]*Voter{}, durable: map[raid.NodeID][]Revoked{}}
-	s.state = Voters{Cur: []raid.NodeID{1, 2, 3}, LV: 1}
+	s.state = membership.Voters{Cur: []raid.NodeID{1, 2, 3}, LV: 1}
 	for range 7 {
 		s.clocks = append(s.clocks, simClock{s.r.Int64N(1e12), s.r.Int64N(19001) - 9500})
 	}
@@ -429,7 +428,7 @@ func (s *leaseSim) run() error {
 		}
 		if !begun && s.now >= changeAt {
 			begun = true
-			s.state = Voters{Prev: []raid.NodeID{1, 2, 3}, Cur: []raid.NodeID{third, 4, 5}, LV: 2}
+			s.state = membership.Voters{Prev: []raid.NodeID{1, 2, 3}, Cur: []raid.NodeID{third, 4, 5}, LV: 2}
 		}
 		if begun && !known && s.now >= changeAt+applyAfter {
 			known = true
@@ -488,7 +487,7 @@ func TestRevocationsOfFormerNodesTakeNoRoom(t *testing.T) {
 		revoked = append(revoked, Revoked{id, 3})
 	}
 	v := NewVoter(0, VoterOptions{Node: 1}, revoked)
-	v.ForgetFormer(&State{NextNode: 401, Nodes: []Node{{ID: 1}, {ID: 399}, {ID: 400}}})
+	v.ForgetFormer(&membership.State{NextNode: 401, Nodes: []membership.Node{{ID: 1}, {ID: 399}, {ID: 400}}})
 	if a, ok := v.Heartbeat(0, Heartbeat{Node: 399, Term: 3}); !ok || !a.Nack {
 		t.Errorf("a term that was revoked: %+v %t", a, ok)
 	}

@@ -1,6 +1,6 @@
 //go:build !mutation
 
-package membership
+package lease
 
 import "testing"
 

@@ -1,0 +1,199 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// Lease times (A.2).
+const (
+	DefaultPromiseNs   = 500e6 // D
+	MaxPromiseNs       = 1e9   // Dmax: the largest D that may ever be configured
+	DefaultHeartbeatNs = 50e6
+	driftPercent       = 1   // ρ
+	marginNs           = 5e6 // taken off each lease
+	maxLeaseNodes      = 4 * membership.MaxNodes
+)
+
+// leaseNs returns the length of a lease, L = D·(1−2ρ) − 5 ms, for a voter's promise D. The voter's clock may run fast and the holder's slow, by ρ
+// each. slewPercent is how much more than ρ the holder's clock is being slewed.
+func leaseNs(promiseNs, slewPercent int64) int64 {
+	return promiseNs/100*(100-2*driftPercent-slewPercent) - marginNs
+}
+
+// Revoked is a voter's durable promise to refuse all terms of Node up to Term.
+type Revoked struct {
+	Node raid.NodeID
+	Term raid.Term
+}
+
+// RevokeWrite must be durable before Voter.Stored(ID) is called. A write that fails ends the node.
+type RevokeWrite struct {
+	ID uint64
+	Revoked
+}
+
+// VoterOptions configures a Voter; zero fields get the defaults.
+type VoterOptions struct {
+	Node         raid.NodeID
+	PromiseNs    int64 // D
+	MaxPromiseNs int64 // Dmax
+}
+
+// Voter is the lease voter of one process (A.2). It promises every living term a time D, and agrees to end a term only when all promises to it have
+// run out, including those that an earlier process may have made.
+type Voter struct {
+	opt     VoterOptions
+	silence int64 // until then promises of this node's former process may be in force
+	slew    int64 // see Slewed
+	wokeNs  int64 // see Woke
+	rows    []voterRow
+	nextID  uint64
+}
+
+type voterRow struct {
+	node    raid.NodeID
+	revoked raid.Term // durable, here or in the applied state
+	writing raid.Term // being written to disk: it gets no more promises
+	writeID uint64
+	until   int64
+}
+
+// NewVoter starts a voter when its process starts. revoked is what earlier processes have made durable.
+func NewVoter(nowNs int64, opt VoterOptions, revoked []Revoked) *Voter {
+	opt.PromiseNs = cmp.Or(opt.PromiseNs, DefaultPromiseNs)
+	opt.MaxPromiseNs = max(cmp.Or(opt.MaxPromiseNs, MaxPromiseNs), opt.PromiseNs)
+	v := &Voter{opt: opt, silence: nowNs + opt.MaxPromiseNs}
+	if mutated("FORGET_PROMISE") {
+		v.silence = nowNs
+	}
+	if mutated("FORGET_REVOKE") {
+		revoked = nil
+	}
+	for _, r := range revoked { // even beyond the bound of row: ForgetFormer makes room
+		i, ok := v.index(r.Node)
+		if !ok {
+			v.rows = slices.Insert(v.rows, i, voterRow{node: r.Node})
+		}
+		v.rows[i].revoked = max(v.rows[i].revoked, r.Term)
+	}
+	return v
+}
+
+func (v *Voter) index(n raid.NodeID) (int, bool) {
+	return slices.BinarySearchFunc(v.rows, n, func(r voterRow, n raid.NodeID) int { return cmp.Compare(r.node, n) })
+}
+
+// row returns the row of a node, and adds it if needed; nil if the table is full.
+func (v *Voter) row(n raid.NodeID) *voterRow {
+	i, ok := v.index(n)
+	if !ok {
+		if len(v.rows) >= maxLeaseNodes {
+			return nil
+		}
+		v.rows = slices.Insert(v.rows, i, voterRow{node: n})
+	}
+	return &v.rows[i]
+}
+
+// Ended says that all terms of a node before t are over in the applied state, so they get no more promises.
+func (v *Voter) Ended(n raid.NodeID, t raid.Term) {
+	if r := v.row(n); r != nil && t > 0 {
+		r.revoked = max(r.revoked, t-1)
+	}
+}
+
+// ForgetFormer drops the rows of nodes that have left the cluster. Node ids are never reused.
+func (v *Voter) ForgetFormer(s *membership.State) {
+	v.rows = slices.DeleteFunc(v.rows, func(r voterRow) bool { return s.Former(r.node) })
+}
+
+// Slewed says by how many percent beyond ρ the host's clock is being slewed from now on. By a fast clock a promise runs out too early, so promises
+// are lengthened, those already given too.
+func (v *Voter) Slewed(nowNs, percent int64) {
+	if more := percent - v.slew; more > 0 {
+		v.silence += max(v.silence-nowNs, 0) / 100 * more
+		for i := range v.rows {
+			v.rows[i].until += max(v.rows[i].until-nowNs, 0) / 100 * more
+		}
+	}
+	v.slew = percent
+}
+
+// A voter that has stood still listens for wokeListenNs before it ends a term. It does so at most once in wokeEveryNs, or one that is starved
+// would never end any.
+const (
+	wokeListenNs = 100e6
+	wokeEveryNs  = 1e9
+)
+
+// Woke says that this process has stood still. Heartbeats may be waiting to be read, and on a machine that was paused as a whole they have yet to be sent.
+func (v *Voter) Woke(nowNs int64) {
+	if (v.wokeNs == 0 || nowNs-v.wokeNs >= wokeEveryNs) && !mutated("WAKE_REVOKES") {
+		v.wokeNs, v.silence = nowNs, max(v.silence, nowNs+wokeListenNs)
+	}
+}
+
+// Heartbeat answers a heartbeat; false: no answer.
+func (v *Voter) Heartbeat(nowNs int64, hb Heartbeat) (HeartbeatAck, bool) {
+	ack := HeartbeatAck{From: v.opt.Node, Node: hb.Node, Term: hb.Term, ID: hb.ID, ClockNs: nowNs}
+	r := v.row(hb.Node)
+	switch {
+	case r == nil:
+		return ack, false
+	case hb.Term <= r.revoked:
+		ack.Nack = true
+		return ack, true
+	case hb.Term <= r.writing: // unknown until the write is done
+		return ack, false
+	}
+	if ack.PromiseNs = v.opt.PromiseNs; hb.NeedNs > 0 {
+		ack.PromiseNs = min(ack.PromiseNs, hb.NeedNs)
+	}
+	if mutated("SHORTEN_PROMISE") {
+		r.until = 0
+	}
+	r.until = max(r.until, nowNs+ack.PromiseNs/100*(100+v.slew))
+	return ack, true
+}
+
+// Revoke answers the leader. If it returns a write, the answer comes from Stored when that is durable. Otherwise reply is the answer, if ok.
+func (v *Voter) Revoke(nowNs int64, q RevokeRequest) (reply RevokeReply, ok bool, write *RevokeWrite) {
+	reply = RevokeReply{From: v.opt.Node, Node: q.Node, Term: q.Term}
+	r := v.row(q.Node)
+	switch {
+	case r == nil || q.Term == 0:
+		return reply, false, nil
+	case r.revoked >= q.Term:
+		reply.Yes = true
+		return reply, true, nil
+	case r.writing >= q.Term:
+		return reply, false, nil // Stored answers
+	}
+	if until := max(r.until, v.silence); nowNs < until {
+		reply.RemainingNs = until - nowNs
+		return reply, true, nil
+	}
+	if mutated("NOT_BINDING") {
+		reply.Yes = true
+		return reply, true, nil
+	}
+	v.nextID++
+	r.writing, r.writeID = q.Term, v.nextID
+	return reply, false, &RevokeWrite{ID: v.nextID, Revoked: Revoked(q)}
+}
+
+// Stored says that the write of that id is durable; it returns the Yes that it allows.
+func (v *Voter) Stored(id uint64) (reply RevokeReply, ok bool) {
+	for i := range v.rows {
+		r := &v.rows[i]
+		if r.writing != 0 && r.writeID == id {
+			r.revoked = max(r.revoked, r.writing)
+			return RevokeReply{From: v.opt.Node, Node: r.node, Term: r.writing, Yes: true}, true
+		}
+	}
+	return RevokeReply{}, false
+}
