@@ -177,7 +177,10 @@ func (u *upgrading) halfWay(ctx context.Context) error {
 				if missing, err = u.ask(ctx, u.before, "n2", args); err != nil {
 					return err
 				}
-				maps.DeleteFunc(missing, func(key string, _ bool) bool { return got[key] || strings.Contains(key, ".events[]") }) // each node has its own
+				// A node remembers events, and the commands of operators, only since its own start.
+				maps.DeleteFunc(missing, func(key string, _ bool) bool {
+					return got[key] || strings.Contains(key, ".events[]") || key == ".past[].by_hand"
+				})
 			}
 			for key := range missing {
 				u.t.Errorf("clade %s: the %s program, asked at %s, prints no %s", strings.Join(args, " "), u.releaseOf(x.program), x.node, key)
