@@ -102,7 +102,7 @@ func TestAnHeirTakesAllOrNothing(t *testing.T) {
 	m.must(1, add)
 	c.Heir = 9
 	m.must(1, &c)
-	if !m.s.Disk(9).promised(m.s) {
+	if !m.s.Blocked(m.s.Disk(9), DiskReserved) {
 		t.Error("the new disk is a spare")
 	}
 	m.must(1, &DiskSetState{Disk: 9, Gen: 1, State: DiskFailed})

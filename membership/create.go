@@ -67,7 +67,7 @@ func (c *Create) apply(s *State, h Header) Result {
 		return Result{Err: err}
 	}
 	id := s.NextVolume
-	extents, err := c.first(s).place(s)
+	extents, err := c.allocation(s).place(s)
 	if err != nil {
 		return Result{Err: fmt.Errorf("volume %q: %w", c.Name, err)}
 	}
@@ -99,31 +99,9 @@ func (c *Create) Prefer(s *State, work raid.DiskSet) {
 	}
 	narrow := *c
 	narrow.Disks, narrow.Domain = work, c.domain(s) // fewer disks must not weaken the default
-	if narrow.validate(s) == nil && narrow.fits(s) {
+	if narrow.validate(s) == nil && narrow.allocation(s).fits(s) {
 		*c = narrow
 	}
-}
-
-// fits reports whether place would find room, assuming that the last extent is as large as the others. Placing a large volume just to find out takes
-// too long.
-func (c *Create) fits(s *State) bool {
-	if !s.Has(CapFitPlacement) { // below that level, place may fail although there is room
-		_, err := c.place(s)
-		return err == nil
-	}
-	each, n := c.extents()
-	room := uint64(0)
-	for _, d := range newRoom(c.candidates(s), c.domain(s), each).domains {
-		room += min(d.fits, n) // an extent has at most one shard there
-	}
-	return n <= MaxExtents && room >= n*uint64(c.Layout.Width())
-}
-
-// extents returns the number of regions of each shard, and the number of extents.
-func (c *Create) extents() (regions, n uint64) {
-	k, extentMiB := uint64(c.Layout.K), cmp.Or(uint64(c.ExtentMiB), DefaultExtentMiB)
-	regions = (extentMiB + k - 1) / k
-	return regions, (c.takesBytes() + regions*k<<20 - 1) / (regions * k << 20)
 }
 
 // Valid returns what is wrong with the command itself, independent of the cluster.
@@ -243,111 +221,21 @@ func (c *Widen) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// place chooses k+m disks of different failure domains for each extent: those with the most free
-// room. This fills all domains evenly, and from CapFitPlacement on finds a placement whenever there
-// is one for equal extents. Positions rotate from extent to extent, so that data and parity are
-// spread.
-func (c *Create) place(s *State) ([]raid.Extent, error) { return c.placeAtMost(s, 0) }
-
-// mostBeside returns how many shards of a further extent a machine should get; 0: the volume's failure domain says all. One with the domain node may
-// survive the failure of a machine all the same, and should go on doing so.
-func (d FailureDomain) mostBeside(s *State, v *Volume) int {
-	if d != DomainNode || !Machines(s.Nodes).Shared() {
-		return 0
+// allocation returns what the new volume allocates immediately. A thin volume takes at most a
+// quarter of the free space.
+func (c *Create) allocation(s *State) allocation {
+	disks := s.Eligible(BlocksExtents)
+	if len(c.Disks) > 0 {
+		disks = disks.And(raid.NewDiskSet(c.Disks...))
 	}
-	return v.Crowding(s, DomainMachine).Shards
-}
-
-// placeMore is place for further extents of a volume. It keeps to mostBeside while there is room for that.
-func (c *Create) placeMore(s *State, most int) ([]raid.Extent, error) {
-	first := *c
-	if most == 1 { // by the room of whole machines, a placement is found whenever there is one
-		first.Domain = DomainMachine
-	}
-	if extents, err := first.placeAtMost(s, most); err == nil || most == 0 {
-		return extents, err
-	}
-	return c.place(s)
-}
-
-// placeAtMost gives no machine more than so many shards of an extent; 0: any number.
-func (c *Create) placeAtMost(s *State, most int) ([]raid.Extent, error) {
-	k, w := uint64(c.Layout.K), c.Layout.Width()
-	regions, n := c.extents()
-	extentBytes := regions * k << 20
-	if n > MaxExtents {
-		return nil, fmt.Errorf("%d extents, at most %d; take larger extents: %w", n, MaxExtents, ErrInvalid)
-	}
-	each := regions
-	if !s.Has(CapFitPlacement) {
-		each = 0
-	}
-	domain := c.domain(s)
-	room := newRoom(c.candidates(s), domain, each)
-	if room.most = most; len(room.domains) < w {
-		return nil, fmt.Errorf("layout %d+%d needs disks on %d different %ss, there are %d: %w%s",
-			c.Layout.K, c.Layout.M, w, domain.Noun(s), len(room.domains), ErrNoSpace, c.lessApart(s))
-	}
-	extents := make([]raid.Extent, 0, n)
-	pick := make([]*diskRoom, w)
-	for i := range n {
-		r := regions
-		if left := c.takesBytes() - i*extentBytes; left < extentBytes {
-			r = (left + k<<20 - 1) / (k << 20)
+	a := allocation{bytes: c.SizeBytes, layout: c.Layout, extentMiB: uint64(c.ExtentMiB), domain: c.domain(s),
+		disks: s.Space().Only(disks)}
+	if c.Thin {
+		mib := min(c.SizeBytes>>20/2+1, thinFirstMiB)
+		for a.bytes = 4 * mib << 20; mib > 1 && !a.fits(s); a.bytes = 4 * mib << 20 {
+			mib /= 2
 		}
-		if !room.pick(pick) {
-			return nil, fmt.Errorf("too few machines for %d shards on each: %w", most, ErrNoSpace)
-		}
-		if short := pick[w-1]; short.freeMiB < r {
-			return nil, &noRoomError{(i*regions + short.freeMiB) * k, *short}
-		}
-		room.take(pick, r)
-		slices.SortFunc(pick, func(a, b *diskRoom) int { return cmp.Compare(a.disk, b.disk) })
-		x := raid.Extent{Regions: uint32(r), Shards: make([]raid.Placement, w)}
-		for j, p := range pick {
-			x.Shards[(j+int(i))%w] = raid.Placement{Disk: p.disk}
-		}
-		extents = append(extents, x)
+		a.bytes = mib << 20
 	}
-	return extents, nil
-}
-
-// noRoomError says how much would fit.
-type noRoomError struct {
-	fitsMiB uint64
-	short   diskRoom
-}
-
-func (e *noRoomError) Error() string {
-	return fmt.Sprintf("%v: with this layout there is room for %d MiB more (disk %d has %d MiB left)", ErrNoSpace, e.fitsMiB, e.short.disk, e.short.freeMiB)
-}
-
-func (*noRoomError) Unwrap() error { return ErrNoSpace }
-
-type diskRoom struct {
-	disk    raid.DiskID
-	node    raid.NodeID // its own, or the one that stands for its machine
-	freeMiB uint64
-
-	machine raid.NodeID // the node that stands for its machine, whatever the failure domain
-}
-
-// candidates returns the disks that may get new shards, with their free room.
-func (c *Create) candidates(s *State) []*diskRoom {
-	used := s.UsedByDisk()
-	only, domain := raid.NewDiskSet(c.Disks...), c.domain(s)
-	var out []*diskRoom
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		n := s.Node(d.Node)
-		if d.State != DiskOK || n == nil || n.Draining || d.Leaving(s) || len(only) > 0 && !only.Has(d.ID) {
-			continue
-		}
-		free := uint64(0)
-		if u := used[d.ID] + d.KeepsMiB; u < d.CapacityMiB {
-			free = d.CapacityMiB - u
-		}
-		out = append(out, &diskRoom{disk: d.ID, node: domain.of(s, d.Node), freeMiB: free, machine: DomainMachine.of(s, d.Node)})
-	}
-	return out
+	return a
 }

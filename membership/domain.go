@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/membership/placement"
 	"clade/raid"
 )
 
@@ -17,6 +18,9 @@ func (d FailureDomain) Valid() error {
 	}
 	return nil
 }
+
+// Kind returns the failure domain as the allocator names it.
+func (d FailureDomain) Kind() placement.Domain { return placement.Domain(d) }
 
 // of returns the node that stands for the failure domain of node n: the disks of all nodes with the same result lie in one domain.
 func (d FailureDomain) of(s *State, n raid.NodeID) raid.NodeID {
@@ -89,16 +93,6 @@ func (c *Create) domain(s *State) FailureDomain {
 		return DomainMachine
 	}
 	return DomainNode
-}
-
-// lessApart returns a further part for the error that a volume has too few failure domains: how to get by with nodes, if there are enough.
-func (c *Create) lessApart(s *State) string {
-	byNode := *c
-	byNode.Domain = DomainNode
-	if c.domain(s) != DomainMachine || len(newRoom(byNode.candidates(s), DomainNode, 0).domains) < c.Layout.Width() {
-		return ""
-	}
-	return "; with the failure domain node, one machine may have several shards (clade volume create --domain node, clade volume domain)"
 }
 
 // raiseDomains gives volumes of former releases the domain machine, when the cluster reaches the level that knows it. No node has told its machine
@@ -211,4 +205,13 @@ func (c *SetDomain) apply(s *State, _ Header) Result {
 	w.Domain, w.Parting = c.Domain, v.Crowding(s, c.Domain).Shards > 1
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
+}
+
+// legacyLimits returns the limit on shards per machine with which a volume grows below
+// CapMachineSpread: new extents are no more crowded than the existing ones.
+func (v *Volume) legacyLimits(s *State) []int {
+	if v.Domain != DomainNode || s.Has(CapMachineSpread) || !Machines(s.Nodes).Shared() {
+		return nil
+	}
+	return []int{v.Crowding(s, DomainMachine).Shards}
 }

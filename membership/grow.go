@@ -89,17 +89,6 @@ func (v *Volume) comers() (out raid.DiskSet) {
 	return out
 }
 
-// Working returns the disks that can be used as far as the state knows: their nodes are up.
-func (s *State) Working() (out raid.DiskSet) {
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		if n := s.Node(d.Node); n != nil && n.Held && d.State == DiskOK {
-			out = out.With(d.ID)
-		}
-	}
-	return out
-}
-
 // nextEpoch returns a copy of a volume's data for epoch e, with its moves (turn), and its Growth if that is ready. Disks that are new to the volume are in sync, as
 // their shards are empty. A stale disk that has not made its new shards is to be copied whole, since it could not tell them from lost ones. Binaries
 // below CapRecovery take a growth in though its disks are gone.
@@ -236,24 +225,27 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 	for more>>20/eachMiB >= uint64(MaxExtents-len(d.Extents)) && eachMiB <= MaxExtentMiB/2 {
 		eachMiB *= 2
 	}
-	like := Create{SizeBytes: more, Layout: d.Layout, ExtentMiB: uint32(eachMiB), Domain: v.Domain}
+	var disks raid.DiskSet
 	for i := range s.Disks {
 		x := &s.Disks[i]
-		if n := s.Node(x.Node); (d.Member(x.ID) != nil || n != nil && n.Held) && (len(c.Disks) == 0 || slices.Contains(c.Disks, x.ID)) {
-			like.Disks = append(like.Disks, x.ID)
+		chosen := len(c.Disks) == 0 || slices.Contains(c.Disks, x.ID)
+		if chosen && (d.Member(x.ID) != nil || !s.Blocked(x, NodeDown)) {
+			disks = append(disks, x.ID)
 		}
 	}
-	if len(like.Disks) == 0 {
+	if len(disks) == 0 {
 		return nil, fmt.Errorf("none of its disks, nor any of a node that is up: %w", ErrNoSpace)
 	}
-	if rest := v.parity().without(s, like.Disks); rest != nil {
-		first := like
-		if first.Disks = rest; first.fits(s) {
-			like = first
+	a := allocation{bytes: more, layout: d.Layout, extentMiB: eachMiB, domain: v.Domain, legacy: v.legacyLimits(s),
+		disks: s.Space().Only(disks.And(s.Eligible(BlocksExtents)))}
+	if rest := v.parity().without(s, disks); rest != nil {
+		preferred := a
+		if preferred.disks = a.disks.Only(rest); preferred.fits(s) {
+			a = preferred
 		}
 	}
-	extents, err := like.placeMore(s, v.Domain.mostBeside(s, v))
-	if short := (*noRoomError)(nil); v.Pool != nil && errors.As(err, &short) { // its map grows, too
+	extents, err := a.place(s)
+	if short, ok := errors.AsType[*noSpaceError](err); ok && v.Pool != nil { // its map grows, too
 		short.fitsMiB -= min(short.fitsMiB, mapMiB(short.fitsMiB<<20))
 	}
 	if err != nil {

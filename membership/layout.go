@@ -1,10 +1,10 @@
 package membership
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
+	"clade/membership/placement"
 	"clade/raid"
 )
 
@@ -109,66 +109,40 @@ func (of Relayout) MiB(l raid.Layout) (mib uint64) {
 
 // place chooses disks for the shards of the wanted layout, for the extents from one on, as for a new volume. free is the room of the disks that may
 // take them. They stay on those that an operator has chosen if they can, and must if the volume is moving there. It returns nil without room.
-func (of Relayout) place(s *State, from int, free map[raid.DiskID]uint64) []raid.Twin {
+func (of Relayout) place(s *State, from int, free Space) []raid.Twin {
 	c := &of.v.Choice
 	if len(c.Disks) > 0 {
-		if twins := of.placeOn(s, from, free, c.Disks); twins != nil || c.Moves {
+		if twins := of.placeOn(s, from, free.Only(c.Disks)); twins != nil || c.Moves {
 			return twins
 		}
 	}
-	return of.placeOn(s, from, free, nil)
+	return of.placeOn(s, from, free)
 }
 
-// room returns the free room of some disks by failure domain; only is nil for all of them.
-func (of Relayout) room(s *State, free map[raid.DiskID]uint64, only raid.DiskSet, each uint64) *clusterRoom {
-	var disks []*diskRoom
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		if mib, ok := free[d.ID]; ok && (only == nil || only.Has(d.ID)) {
-			disks = append(disks, &diskRoom{disk: d.ID, node: of.v.Domain.of(s, d.Node), freeMiB: mib, machine: DomainMachine.of(s, d.Node)})
-		}
-	}
-	return newRoom(disks, of.v.Domain, each)
-}
-
-// placeOn is place for some disks. With the failure domain node, each machine gets as few shards of an extent as the room allows.
-func (of Relayout) placeOn(s *State, from int, free map[raid.DiskID]uint64, only raid.DiskSet) []raid.Twin {
-	nodes := 1 // of the largest machine
-	for i := 0; of.v.Domain == DomainNode && i < len(s.Nodes); i++ {
-		nodes = max(nodes, len(Machines(s.Nodes).With(s.Nodes[i].ID)))
-	}
-	for most := 1; most < min(nodes, of.v.Choice.Layout.Width()); most++ {
-		if twins := of.placeAtMost(s, from, free, only, most); twins != nil {
-			return twins
-		}
-	}
-	return of.placeAtMost(s, from, free, only, 0)
-}
-
-func (of Relayout) placeAtMost(s *State, from int, free map[raid.DiskID]uint64, only raid.DiskSet, most int) (out []raid.Twin) {
-	if most == 1 { // as in Create.placeMore
-		apart := *of.v
-		apart.Domain, of.v = DomainMachine, &apart
-	}
-	d, l := of.v.Data, of.v.Choice.Layout
-	each := uint32(1)
-	for i := range d.Extents {
-		each = max(each, d.Extents[i].As(d.Layout, l).Regions)
-	}
-	room, pick := of.room(s, free, only, uint64(each)), make([]*diskRoom, l.Width())
-	if room.most = most; len(room.domains) < len(pick) || len(d.Extents)*len(pick) > layoutShardsMax {
+func (of Relayout) placeOn(s *State, from int, free Space) (out []raid.Twin) {
+	v := of.v
+	d, l := v.Data, v.Choice.Layout
+	if len(d.Extents)*l.Width() > layoutShardsMax {
 		return nil
 	}
-	for no := from; no < len(d.Extents); no++ {
-		regions := d.Extents[no].As(d.Layout, l).Regions
-		if !room.pick(pick) || slices.ContainsFunc(pick, func(x *diskRoom) bool { return x.freeMiB < uint64(regions) }) {
-			return nil
+	var legacy []int // each limit below the node count of the largest machine
+	for i := 0; v.Domain == DomainNode && i < len(s.Nodes); i++ {
+		for len(legacy)+1 < min(len(Machines(s.Nodes).With(s.Nodes[i].ID)), l.Width()) {
+			legacy = append(legacy, len(legacy)+1)
 		}
-		room.take(pick, uint64(regions))
-		slices.SortFunc(pick, func(a, b *diskRoom) int { return cmp.Compare(a.disk, b.disk) })
-		for pos := range pick {
-			at := raid.Placement{Disk: pick[(pos+no)%len(pick)].disk}
-			out = append(out, raid.Twin{Extent: uint32(no), Position: pos, Placement: at, Regions: regions})
+	}
+	sizes := make([]uint32, len(d.Extents))
+	for i := range d.Extents {
+		sizes[i] = d.Extents[i].As(d.Layout, l).Regions
+	}
+	placed, _ := placement.Extents(free, placement.Request{Domain: v.Domain.Kind(), Width: l.Width(),
+		ShardMiB: sizes[from:], UnitMiB: uint64(slices.Max(sizes)),
+		PerMachine: s.machineLimits(v.Domain, l.Width(), legacy)})
+	for i, disks := range placed {
+		no := from + i
+		for pos := range disks {
+			at := raid.Placement{Disk: disks[(pos+no)%len(disks)]}
+			out = append(out, raid.Twin{Extent: uint32(no), Position: pos, Placement: at, Regions: sizes[no]})
 		}
 	}
 	return out
@@ -180,13 +154,7 @@ func (of Relayout) twins(s *State, avoid raid.DiskSet) ([]raid.Twin, error) {
 	if !of.Wanted() || v.Round != nil || len(v.Data.Twins) > 0 && (!of.goesOn() || v.Data.Exchangeable()) {
 		return nil, fmt.Errorf("it is to get no other layout, or its shards are moving already: %w", ErrExists)
 	}
-	free := Moves{s}.freeRoom()
-	for i := range s.Disks {
-		if d := &s.Disks[i]; !d.takesShards(s) || d.KeepsMiB > 0 || avoid.Has(d.ID) {
-			delete(free, d.ID)
-		}
-	}
-	twins := of.place(s, v.Data.Recoded(), free)
+	twins := of.place(s, v.Data.Recoded(), s.Space().Only(s.Eligible(BlocksMigration).Minus(avoid)))
 	if twins == nil {
 		return nil, fmt.Errorf("another layout: %w", ErrNoSpace)
 	}
@@ -195,7 +163,7 @@ func (of Relayout) twins(s *State, avoid raid.DiskSet) ([]raid.Twin, error) {
 
 // nextRound returns the command for a round that may be planned now, or nil. It does without some disks if it can.
 func (of Relayout) nextRound(s *State, avoid raid.DiskSet) *Move {
-	if twins, err := of.twins(s, avoid); err == nil && of.crampsWith(s, twins) == "" {
+	if twins, err := of.twins(s, avoid); err == nil && of.crampsWith(s, s.Space(), of.v.moving(), twins) == "" {
 		return &Move{Vol: of.v.ID(), Why: MoveLayout, Avoid: avoid}
 	}
 	if len(avoid) > 0 {
@@ -241,10 +209,7 @@ func (p *mover) relayout(v *Volume, lost raid.DiskSet) bool {
 	if from == len(v.Data.Extents) {
 		return true
 	}
-	free := map[raid.DiskID]uint64{}
-	for _, x := range p.list {
-		free[x.id] = uint64(max(x.free, 0))
-	}
+	free := spaceOf(p.list)
 	x := StuckMoves{Vol: v.ID(), MiB: of.MiB(v.Choice.Layout) - v.Rounds().mib(kept), Reason: MoveLayout, Why: p.still(v)}
 	twins := of.place(p.s, from, free)
 	switch {
@@ -252,7 +217,7 @@ func (p *mover) relayout(v *Volume, lost raid.DiskSet) bool {
 	case twins == nil:
 		x.Why, x.Room = of.whyStuck(p.s, free, x.MiB), true
 	default:
-		x.Why, x.Room = p.cramps(v, kept, twins), true
+		x.Why, x.Room = of.crampsWith(p.s, spaceOf(p.disks), kept, twins), true
 	}
 	if x.Why != "" {
 		p.plan.Stuck = append(p.plan.Stuck, x)
@@ -310,13 +275,13 @@ func (p *mover) relaid() {
 }
 
 // whyStuck says what an operator has to do so that shards of so many MiB find their places.
-func (of Relayout) whyStuck(s *State, free map[raid.DiskID]uint64, mib uint64) string {
+func (of Relayout) whyStuck(s *State, free Space, mib uint64) string {
 	v, l := of.v, of.v.Choice.Layout
 	var only raid.DiskSet
 	if v.Choice.Moves {
-		only = v.Choice.Disks
+		only, free = v.Choice.Disks, free.Only(v.Choice.Disks)
 	}
-	name, unit, has := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, l.M), v.Domain.Noun(s), len(of.room(s, free, only, 0).domains)
+	name, unit, has := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, l.M), v.Domain.Noun(s), v.Domain.Kind().Count(free)
 	needs := fmt.Sprintf("disks on %d %ss", l.Width(), unit)
 	if v.Domain == DomainDisk {
 		needs = fmt.Sprintf("%d disks", l.Width())

@@ -34,11 +34,6 @@ type Gone struct {
 // goneMax bounds Moving.Gone.
 const goneMax = 16
 
-// promised reports whether a disk must not serve as a spare: it is being emptied, or is to take the data of a disk that it replaces.
-func (d *Disk) promised(s *State) bool {
-	return d.Leaving(s) || slices.ContainsFunc(s.Disks, func(o Disk) bool { return o.Leaves && o.Heir == d.ID })
-}
-
 // beginsToLeave notes how much a disk has to give away, unless it is doing that already.
 func (d *Disk) beginsToLeave(s *State) {
 	if !d.Leaving(s) && !d.Heals {

@@ -83,7 +83,9 @@ func TestShardsFindAMachineWithSmallNodes(t *testing.T) {
 		m.s.Disks[i].CapacityMiB = []uint64{100, 100, 100, 200, 200, 200}[i]
 	}
 	c := &Create{SizeBytes: 28 * 20 << 20, Layout: raid.Layout{K: 2, M: 1}, ExtentMiB: 20, Domain: DomainNode}
-	extents, err := c.placeMore(m.s, 1)
+	a := c.allocation(m.s)
+	a.legacy = []int{1}
+	extents, err := a.place(m.s)
 	if most := mostOnOne(m.s, &Volume{Data: &raid.Volume{Extents: extents}}); err != nil || most != 1 {
 		t.Errorf("%d shards on a machine: %v", most, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/membership/placement"
 	"clade/raid"
 )
 
@@ -85,33 +86,23 @@ func (of Rounds) with(t raid.Twin) []raid.Placement {
 	return shards
 }
 
-// place chooses for each new shard the one of some disks that has the most room, and takes that from free. at returns the disks of an extent. It
-// returns nil if a shard finds no place.
-func (of parity) place(s *State, more int, on raid.DiskSet, free map[raid.DiskID]uint64, at func(no int) []raid.DiskID) (out []raid.Twin) {
+// place chooses a disk for each missing parity shard among candidates, or returns nil if a shard
+// does not fit. all locates the existing shards, and at returns the disks of an extent.
+func (of parity) place(s *State, all, candidates Space, at func(extent int) []raid.DiskID) (out []raid.Twin) {
 	v := of.v
-	domain := make(map[raid.DiskID]uint64, len(s.Disks))
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		if domain[d.ID] = uint64(v.Domain.of(s, d.Node)); v.Domain == DomainDisk {
-			domain[d.ID] = uint64(d.ID)
+	for no, x := range v.Data.Extents {
+		var siblings []*placement.Disk
+		for _, d := range at(no) {
+			siblings = append(siblings, all.Disk(d))
 		}
-	}
-	for no := range v.Data.Extents {
-		disks, mib := slices.Clip(at(no)), uint64(v.Data.Extents[no].Regions)
-		for range more {
-			best := raid.DiskID(0)
-			for _, d := range on {
-				if free[d] >= mib && (best == 0 || free[d] > free[best]) &&
-					!slices.ContainsFunc(disks, func(o raid.DiskID) bool { return domain[o] == domain[d] }) {
-					best = d
-				}
-			}
-			if best == 0 {
+		for range of.lacks() {
+			d := placement.Shard(candidates, v.Domain.Kind(), siblings, int64(x.Regions), s.Has(CapMachineSpread))
+			if d == nil {
 				return nil
 			}
-			out = append(out, raid.Twin{Extent: uint32(no), Position: len(disks), Placement: raid.Placement{Disk: best}})
-			disks = append(disks, best)
-			free[best] -= mib
+			at := raid.Placement{Disk: d.ID}
+			out = append(out, raid.Twin{Extent: uint32(no), Position: len(siblings), Placement: at})
+			siblings = append(siblings, d)
 		}
 	}
 	return out
@@ -120,19 +111,17 @@ func (of parity) place(s *State, more int, on raid.DiskSet, free map[raid.DiskID
 // twins returns the new shards for a round that may be planned now, or why none may.
 func (of parity) twins(s *State) ([]raid.Twin, error) {
 	v := of.v
-	var on raid.DiskSet
 	for _, id := range v.Choice.For {
 		if v.Uses(id) {
 			return nil, fmt.Errorf("disk %d has shards of the volume: %w", id, ErrInUse)
-		}
-		if d := s.Disk(id); d != nil && d.takesShards(s) && d.KeepsMiB == 0 {
-			on = append(on, id)
 		}
 	}
 	if of.lacks() == 0 || v.Growth != nil || len(v.Data.Extents)*of.lacks() > parityShardsMax {
 		return nil, fmt.Errorf("it is to get no more parity, or grows: %w", ErrInUse)
 	}
-	twins := of.place(s, of.lacks(), on, Moves{s}.freeRoom(), func(no int) []raid.DiskID { return disksAt(v.Data.Extents[no].Shards) })
+	all := s.Space()
+	candidates := all.Only(v.Choice.For.And(s.Eligible(BlocksMigration)))
+	twins := of.place(s, all, candidates, func(no int) []raid.DiskID { return disksAt(v.Data.Extents[no].Shards) })
 	if twins == nil {
 		return nil, fmt.Errorf("more parity: %w", ErrNoSpace)
 	}
@@ -178,13 +167,8 @@ func (p *mover) parity(v *Volume) {
 	if p.leave(v, v.Choice.For, MoveParity); len(p.plan.Stuck) > stuck || p.enough() {
 		return
 	}
-	free := map[raid.DiskID]uint64{}
-	for _, id := range v.Choice.For {
-		if x := p.disk(id); x != nil && x.group != nil {
-			free[id] = uint64(max(x.free, 0))
-		}
-	}
-	why, twins := p.still(v), v.parity().place(p.s, v.parity().lacks(), v.Choice.For, free, func(no int) []raid.DiskID { return p.at(extentKey{v, no}) })
+	at := func(no int) []raid.DiskID { return p.at(extentKey{v, no}) }
+	why, twins := p.still(v), v.parity().place(p.s, spaceOf(p.disks), spaceOf(p.list).Only(v.Choice.For), at)
 	if why != "" || twins == nil {
 		p.plan.Stuck = append(p.plan.Stuck, StuckMoves{Vol: v.ID(), MiB: v.parity().shardMiB() * uint64(v.parity().lacks()), Reason: MoveParity, Room: why == "",
 			Why: cmp.Or(why, fmt.Sprintf("%s needs %s for more parity, which cannot take it now: bring back what is missing, or repeat the command",
@@ -267,7 +251,7 @@ func (c *VolumeMove) setAside(s *State) error {
 func (c *VolumeMove) domains(s *State, v *Volume) (domains []raid.DiskSet, unused raid.DiskSet) {
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		if !d.takesShards(s) || d.KeepsMiB > 0 || len(c.Disks) > 0 && !slices.Contains(c.Disks, d.ID) {
+		if s.Blocked(d, BlocksMigration) || len(c.Disks) > 0 && !slices.Contains(c.Disks, d.ID) {
 			continue
 		}
 		if !v.Uses(d.ID) {

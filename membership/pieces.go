@@ -43,7 +43,7 @@ func (c *Create) suits(s *State, p Pieces) raid.DiskID {
 	first, with := raid.DiskID(0), *c
 	with.Domain = c.domain(s) // fewer disks must not weaken the default
 	for range suitsTries {
-		extents, err := with.place(s)
+		extents, err := with.allocation(s).place(s)
 		if err != nil {
 			return first
 		}
@@ -83,14 +83,14 @@ func (c *Create) FitPieces(s *State, p Pieces) error {
 		return nil
 	}
 	k := uint64(c.Layout.K)
-	each, n := c.extents()
+	n, each := c.allocation(s).extents()
 	if n > suitsExtentMax {
 		return fmt.Errorf("volume %q: %w; take a smaller --size or --extent", c.Name, errPieces(p, d))
 	}
 	extent := largest(each-1, func(mib uint64) bool {
 		with := *c
 		with.ExtentMiB = uint32(mib * k)
-		_, n := with.extents()
+		n, _ := with.allocation(s).extents()
 		return n <= suitsExtentMax && with.suits(s, p) == 0
 	}) * k
 	size := largest(c.SizeBytes>>20, func(mib uint64) bool {

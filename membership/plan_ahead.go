@@ -183,7 +183,7 @@ func (c *DiskEmpty) takesAll(s *State) error {
 		return fmt.Errorf("disk %d: %w", c.Disk, ErrNotFound)
 	}
 	heir, instead := s.Disk(c.Heir), fmt.Sprintf("to let other disks take a part: clade disk add PATH, then clade disk empty %d", c.Disk)
-	if used, free := s.UsedMiB(c.Disk), (Moves{s}).freeRoom()[c.Heir]; free < used {
+	if used, free := s.UsedMiB(c.Disk), uint64(max(s.Space().Disk(c.Heir).FreeMiB, 0)); free < used {
 		return fmt.Errorf("disk %d has shards of %d MiB, the new disk has room for %d MiB: %w; %s", c.Disk, used, free, ErrNoSpace, instead)
 	}
 	if d := s.Disk(c.Disk); d.Node != heir.Node {

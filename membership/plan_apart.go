@@ -23,7 +23,7 @@ func (p *mover) part(v *Volume) {
 				continue
 			}
 			if to := p.best(k, from, 0); to != nil {
-				p.move(k, from, to.id, MoveApart)
+				p.move(k, from, to.ID, MoveApart)
 			} else {
 				p.steps += len(p.list)
 			}
@@ -31,9 +31,8 @@ func (p *mover) part(v *Volume) {
 	}
 }
 
-// shares is FailureDomain.Joins for the many comparisons of a plan.
 func (x *moverDisk) shares(d FailureDomain, o *moverDisk) bool {
-	return x.machine == o.machine && (d == DomainMachine || d == DomainNode && x.node == o.node)
+	return d.Kind().Same(&x.Disk, &o.Disk)
 }
 
 // crowded reports whether another shard of an extent lies in the failure domain of the one on a disk.

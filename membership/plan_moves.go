@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/membership/placement"
 	"clade/raid"
 )
 
@@ -87,7 +88,7 @@ func (all Moves) Plan(opt MoveOptions) *MovePlan {
 	p, lost := all.mover(opt.Lost), opt.Lost
 	p.limit = opt.Limit
 	for _, x := range p.list {
-		x.avoided = opt.Avoid.Has(x.id)
+		x.avoided = opt.Avoid.Has(x.ID)
 	}
 	for _, v := range s.Volumes {
 		p.anew[v] = v.Relayout().Wanted() // their shards make no room for others
@@ -147,16 +148,13 @@ type moverGroup struct {
 }
 
 type moverDisk struct {
-	id    raid.DiskID
-	node  raid.NodeID
-	free  int64 // MiB
+	placement.Disk
 	size  int64
 	group *moverGroup // nil: it takes no shards
 	away  bool        // it would, but it or its node does not work now, or is drained
 	on    []extentKey // those that have moved here; after index, all that have or had a shard here
 
-	machine raid.NodeID // the node that stands for its machine
-	avoided bool        // see MoveOptions
+	avoided bool // see MoveOptions
 }
 
 type extentKey struct {
@@ -164,22 +162,30 @@ type extentKey struct {
 	no  int
 }
 
+// temporary are the obstacles that are worth waiting for.
+const temporary = DiskUnusable | NodeDown | NodeDraining
+
+// spaceOf returns the free space that disks have at this point of a plan.
+func spaceOf(disks []*moverDisk) (out Space) {
+	for _, x := range disks {
+		if x != nil {
+			out = append(out, x.Disk)
+		}
+	}
+	return out
+}
+
 func (all Moves) mover(lost raid.DiskSet) *mover {
 	s := all.In
 	p := &mover{s: s, disks: make([]*moverDisk, s.NextDisk), moved: map[extentKey][]raid.DiskID{}, anew: map[*Volume]bool{}}
-	used := s.UsedByDisk()
-	for i := range s.Disks {
+	p.working = s.Working()
+	for i, free := range s.Space() {
 		d := &s.Disks[i]
-		n := s.Node(d.Node)
-		x := &moverDisk{id: d.ID, node: d.Node, size: int64(d.CapacityMiB), free: int64(d.CapacityMiB) - int64(used[d.ID]+d.KeepsMiB)}
-		p.disks[d.ID], x.machine = x, DomainMachine.of(s, d.Node)
-		works := d.State == DiskOK && n != nil && n.Held
-		if works {
-			p.working = append(p.working, d.ID)
-		}
+		x := &moverDisk{Disk: free, size: int64(d.CapacityMiB)}
+		p.disks[d.ID] = x
 		switch {
-		case n == nil || n.Leaving || d.Leaving(s) || d.KeepsMiB > 0 || lost.Has(d.ID):
-		case !works || n.Draining:
+		case s.Blocked(d, BlocksMigration&^temporary) || lost.Has(d.ID):
+		case s.Blocked(d, temporary):
 			x.away = true
 		default:
 			p.admit(x)
@@ -214,12 +220,12 @@ func (all Moves) mover(lost raid.DiskSet) *mover {
 
 // admit adds a disk to those that may take shards.
 func (p *mover) admit(x *moverDisk) {
-	i := slices.IndexFunc(p.groups, func(g *moverGroup) bool { return g.disks[0].machine == x.machine })
+	i := slices.IndexFunc(p.groups, func(g *moverGroup) bool { return g.disks[0].Machine == x.Machine })
 	if i < 0 {
 		i, p.groups = len(p.groups), append(p.groups, &moverGroup{})
 	}
 	g := p.groups[i]
-	g.disks, g.free, g.size = append(g.disks, x), g.free+x.free, g.size+x.size
+	g.disks, g.free, g.size = append(g.disks, x), g.free+x.FreeMiB, g.size+x.size
 	x.group, p.list = g, append(p.list, x)
 }
 
@@ -235,7 +241,7 @@ func (p *mover) enough() bool { return p.limit > 0 && len(p.plan.Moves) >= p.lim
 // take allocates room on a disk.
 func (p *mover) take(d raid.DiskID, mib int64) {
 	if x := p.disk(d); x != nil {
-		x.free -= mib
+		x.FreeMiB -= mib
 		if x.group != nil {
 			x.group.free -= mib
 		}
@@ -261,11 +267,11 @@ func disksAt(shards []raid.Placement) []raid.DiskID {
 // apart reports whether a shard of a volume may go from one disk to another as far as the other shards of its extent are concerned, which lie at
 // these.
 func (p *mover) apart(v *Volume, at []raid.DiskID, from raid.DiskID, to *moverDisk) bool {
-	if v.parity().lacks() > 0 && slices.ContainsFunc(v.Choice.For, func(d raid.DiskID) bool { return d == to.id || p.aside(v, d, from, to) }) {
+	if v.parity().lacks() > 0 && slices.ContainsFunc(v.Choice.For, func(d raid.DiskID) bool { return d == to.ID || p.aside(v, d, from, to) }) {
 		return false
 	}
 	for _, d := range at {
-		if x := p.disk(d); d == to.id || d != from && x != nil && x.shares(v.Domain, to) {
+		if x := p.disk(d); d == to.ID || d != from && x != nil && x.shares(v.Domain, to) {
 			return false
 		}
 	}
@@ -275,19 +281,19 @@ func (p *mover) apart(v *Volume, at []raid.DiskID, from raid.DiskID, to *moverDi
 // crowds reports whether a shard would put more shards of its extent on one machine than any has now. A volume with the failure domain node has no
 // promise about machines, but may well survive the failure of one, and a move should not end that.
 func (p *mover) crowds(v *Volume, at []raid.DiskID, from raid.DiskID, to *moverDisk) bool {
-	if was := p.disk(from); v.Domain != DomainNode || was == nil || was.machine == to.machine {
+	if was := p.disk(from); v.Domain != DomainNode || was == nil || was.Machine == to.Machine {
 		return false
 	}
 	on := func(machine raid.NodeID) (n int) {
 		for _, d := range at {
-			if x := p.disk(d); x != nil && x.machine == machine {
+			if x := p.disk(d); x != nil && x.Machine == machine {
 				n++
 			}
 		}
 		return n
 	}
-	there := on(to.machine)
-	return there > 0 && !slices.ContainsFunc(at, func(d raid.DiskID) bool { x := p.disk(d); return x != nil && on(x.machine) > there })
+	there := on(to.Machine)
+	return there > 0 && !slices.ContainsFunc(at, func(d raid.DiskID) bool { x := p.disk(d); return x != nil && on(x.Machine) > there })
 }
 
 // aside reports whether a shard would come into the failure domain of a disk that is set aside for more parity.
@@ -303,12 +309,12 @@ func (p *mover) mib(k extentKey) int64 { return int64(k.vol.Data.Extents[k.no].R
 func (p *mover) best(k extentKey, from, heir raid.DiskID) (out *moverDisk) {
 	at, outRank := p.at(k), 0
 	for _, x := range p.list {
-		if x.id == from || x.free < p.mib(k) {
+		if x.ID == from || x.FreeMiB < p.mib(k) {
 			continue
 		}
 		rank := x.rank(k.vol, heir, p.crowds(k.vol, at, from, x))
 		better := out == nil ||
-			cmp.Or(cmp.Compare(rank, outRank), cmp.Compare(x.group.free, out.group.free), cmp.Compare(x.free, out.free), cmp.Compare(out.id, x.id)) > 0
+			cmp.Or(cmp.Compare(rank, outRank), cmp.Compare(x.group.free, out.group.free), cmp.Compare(x.FreeMiB, out.FreeMiB), cmp.Compare(out.ID, x.ID)) > 0
 		if better && p.apart(k.vol, at, from, x) {
 			out, outRank = x, rank
 		}
@@ -318,8 +324,8 @@ func (p *mover) best(k extentKey, from, heir raid.DiskID) (out *moverDisk) {
 
 // rank is the higher the better a disk suits a shard: first by what operators have said, last by whether it can take one of the volume at once.
 func (x *moverDisk) rank(v *Volume, heir raid.DiskID, crowds bool) (n int) {
-	row := v.Data.Member(x.id)
-	for _, good := range [...]bool{x.id == heir, v.Choice.Disks.Has(x.id), !x.avoided, !crowds, row == nil || row.InSync} {
+	row := v.Data.Member(x.ID)
+	for _, good := range [...]bool{x.ID == heir, v.Choice.Disks.Has(x.ID), !x.avoided, !crowds, row == nil || row.InSync} {
 		n = 2*n + boolRank(good)
 	}
 	return n
@@ -384,13 +390,13 @@ func (p *mover) place(k extentKey, from raid.DiskID, why MoveReason) bool {
 	if x := p.heir(from); x != nil && x.away && why != MoveLost {
 		return false
 	} else if x != nil {
-		heir = x.id
+		heir = x.ID
 	}
 	to := p.best(k, from, heir)
-	if to == nil || why == MoveChosen && !k.vol.Choice.Disks.Has(to.id) {
+	if to == nil || why == MoveChosen && !k.vol.Choice.Disks.Has(to.ID) {
 		return p.makeRoom(k, from, why)
 	}
-	p.move(k, from, to.id, why)
+	p.move(k, from, to.ID, why)
 	return true
 }
 
@@ -398,7 +404,7 @@ func (p *mover) place(k extentKey, from raid.DiskID, why MoveReason) bool {
 func (p *mover) makeRoom(k extentKey, from raid.DiskID, why MoveReason) bool {
 	at := p.at(k)
 	for _, x := range p.list {
-		if x.id == from || p.steps > searchMax || why == MoveChosen && !k.vol.Choice.Disks.Has(x.id) || !p.apart(k.vol, at, from, x) {
+		if x.ID == from || p.steps > searchMax || why == MoveChosen && !k.vol.Choice.Disks.Has(x.ID) || !p.apart(k.vol, at, from, x) {
 			continue
 		}
 		p.index()
@@ -407,13 +413,13 @@ func (p *mover) makeRoom(k extentKey, from raid.DiskID, why MoveReason) bool {
 				return false
 			}
 			v := other.vol
-			if other == k || p.anew[v] || why == MoveChosen && v != k.vol || x.free+p.mib(other) < p.mib(k) || v.Frozen() ||
-				!slices.Contains(p.at(other), x.id) {
+			if other == k || p.anew[v] || why == MoveChosen && v != k.vol || x.FreeMiB+p.mib(other) < p.mib(k) || v.Frozen() ||
+				!slices.Contains(p.at(other), x.ID) {
 				continue
 			}
-			if to := p.best(other, x.id, 0); to != nil && (len(v.Choice.Disks) == 0 || v.Choice.Disks.Has(to.id)) {
-				p.move(other, x.id, to.id, MoveRoom)
-				p.move(k, from, x.id, why)
+			if to := p.best(other, x.ID, 0); to != nil && (len(v.Choice.Disks) == 0 || v.Choice.Disks.Has(to.ID)) {
+				p.move(other, x.ID, to.ID, MoveRoom)
+				p.move(k, from, x.ID, why)
 				return true
 			}
 		}
@@ -467,20 +473,20 @@ func (p *mover) whyStuck(k extentKey, from raid.DiskID, why MoveReason) (text st
 	v, at := k.vol, p.at(k)
 	if x := p.heir(from); x != nil && x.away {
 		return fmt.Sprintf("the disk that replaces disk %d does not work, or node %s is down or drained: bring it back, "+
-			"or let other disks take the data: clade disk empty %d", from, p.s.nodeName(x.node), from), false
+			"or let other disks take the data: clade disk empty %d", from, p.s.nodeName(x.Node), from), false
 	}
 	var nodes []raid.NodeID
 	disks := 0
 	for _, x := range p.disks {
-		if x == nil || x.group == nil && !x.away || why == MoveChosen && !v.Choice.Disks.Has(x.id) {
+		if x == nil || x.group == nil && !x.away || why == MoveChosen && !v.Choice.Disks.Has(x.ID) {
 			continue
 		}
-		if x.away && x.id != from && x.free >= p.mib(k) && p.apart(v, at, from, x) {
+		if x.away && x.ID != from && x.FreeMiB >= p.mib(k) && p.apart(v, at, from, x) {
 			return fmt.Sprintf("%s needs room on disk %d, but that does not work now, or node %s is down or drained: bring it back, or add a disk first",
-				p.name(v), x.id, p.s.nodeName(x.node)), true
+				p.name(v), x.ID, p.s.nodeName(x.Node)), true
 		}
-		if disks++; !slices.Contains(nodes, x.node) {
-			nodes = append(nodes, x.node)
+		if disks++; !slices.Contains(nodes, x.Node) {
+			nodes = append(nodes, x.Node)
 		}
 	}
 	width, has, unit, units := v.Data.Layout.Width(), disks, "disk", "disks"

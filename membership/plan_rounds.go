@@ -196,7 +196,7 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 		return "an operator has chosen other disks"
 	case why == MoveLayout && v.Relayout().unwanted() != "":
 		return v.Relayout().unwanted()
-	case why == MoveLayout && !v.Rounds().Swaps(s) && v.Relayout().crampsWith(s, nil) != "": // the exchange frees room as well
+	case why == MoveLayout && !v.Rounds().Swaps(s) && v.Relayout().crampsWith(s, s.Space(), v.moving(), nil) != "": // the exchange frees room as well
 		return "a volume that is thin or has snapshots needs the room"
 	case why == MoveSpreads && (!s.Moving.Spread || len(v.Choice.Disks) > 0):
 		return "it is to spread no more"
@@ -256,7 +256,7 @@ func (all Moves) nextRounds(plan *MovePlan, avoid raid.DiskSet) (out []*Move) {
 	if len(plan.Moves) == 0 {
 		return nil
 	}
-	free, working := all.freeRoom(), s.Working()
+	free, working := s.Space(), s.Working()
 	busy, urgent := map[raid.NodeID]bool{}, map[raid.NodeID]bool{}
 	for _, v := range s.Volumes {
 		if v.Relayout().begun() { // it may take days, so it shares the time with other moves
@@ -294,7 +294,7 @@ func (all Moves) nextRounds(plan *MovePlan, avoid raid.DiskSet) (out []*Move) {
 			full[m.Vol] = roundMiB
 			continue
 		}
-		if _, err := m.ShardMove.allowed(s, v); err != nil || free[m.To] < m.MiB {
+		if _, err := m.ShardMove.allowed(s, v); err != nil || free.Disk(m.To).FreeMiB < int64(m.MiB) {
 			continue
 		}
 		if i < 0 {
@@ -302,7 +302,7 @@ func (all Moves) nextRounds(plan *MovePlan, avoid raid.DiskSet) (out []*Move) {
 			out = append(out, &Move{Vol: m.Vol, Why: m.Why})
 		}
 		out[i].Shards = append(out[i].Shards, m.ShardMove)
-		free[m.To] -= m.MiB
+		free.Disk(m.To).FreeMiB -= int64(m.MiB)
 		full[m.Vol] += m.MiB
 	}
 	return out

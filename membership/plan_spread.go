@@ -65,19 +65,19 @@ func (p *spreader) differs(more, of int64) bool { return more*100 >= p.percent*o
 // one plans the move of a shard from the fullest disk of a that can give one away to the emptiest disk of b that can take it.
 func (p *spreader) one(a, b *moverGroup) bool {
 	for _, g := range []*moverGroup{a, b} {
-		slices.SortFunc(g.disks, func(x, y *moverDisk) int { return cmp.Or(cmp.Compare(x.free, y.free), cmp.Compare(y.id, x.id)) })
+		slices.SortFunc(g.disks, func(x, y *moverDisk) int { return cmp.Or(cmp.Compare(x.FreeMiB, y.FreeMiB), cmp.Compare(y.ID, x.ID)) })
 	}
 	for _, from := range a.disks {
-		if a == b && !p.differs(b.disks[len(b.disks)-1].free-from.free, from.size) {
+		if a == b && !p.differs(b.disks[len(b.disks)-1].FreeMiB-from.FreeMiB, from.size) {
 			continue
 		}
 		p.index()
-		way := spreadWay{from.id, b}
+		way := spreadWay{from.ID, b}
 		for i := p.passed[way]; i < len(from.on) && p.steps < searchMax; i++ {
 			k := from.on[i]
 			if to := p.taker(k, from, b); to != nil {
 				p.passed[way] = i + 1
-				p.move(k, from.id, to.id, MoveSpreads)
+				p.move(k, from.ID, to.ID, MoveSpreads)
 				return true
 			}
 		}
@@ -94,16 +94,16 @@ func (p *spreader) taker(k extentKey, from *moverDisk, g *moverGroup) *moverDisk
 		return nil
 	}
 	at := p.at(k)
-	if !slices.Contains(at, from.id) {
+	if !slices.Contains(at, from.ID) {
 		return nil
 	}
 	byDisks := g == from.group || v.Domain == DomainDisk // such a volume was placed by the room of disks, without regard to machines
 	for _, to := range slices.Backward(g.disks) {
-		more := to.free - from.free
+		more := to.FreeMiB - from.FreeMiB
 		switch {
-		case to.free < mib || byDisks && more < 2*mib:
+		case to.FreeMiB < mib || byDisks && more < 2*mib:
 			return nil
-		case (!byDisks || p.differs(more, max(from.size, to.size))) && p.apart(v, at, from.id, to) && !p.crowds(v, at, from.id, to):
+		case (!byDisks || p.differs(more, max(from.size, to.size))) && p.apart(v, at, from.ID, to) && !p.crowds(v, at, from.ID, to):
 			return to
 		}
 		p.steps++

@@ -100,28 +100,6 @@ func extentsMiB(l raid.Layout, extents []raid.Extent) (mib uint64) {
 	return mib
 }
 
-// takesBytes returns the room that a new volume takes at once.
-func (c *Create) takesBytes() uint64 {
-	if !c.Thin {
-		return c.SizeBytes
-	}
-	return min(c.SizeBytes>>20/2+1, thinFirstMiB) << 20
-}
-
-// first returns a command that places what a new volume takes at once. A thin one takes a quarter of the room that is left at most.
-func (c *Create) first(s *State) *Create {
-	if !c.Thin {
-		return c
-	}
-	like, mib := *c, c.takesBytes()>>20
-	like.Thin = false
-	for like.SizeBytes = 4 * mib << 20; mib > 1 && !like.fits(s); like.SizeBytes = 4 * mib << 20 {
-		mib /= 2
-	}
-	like.SizeBytes = mib << 20
-	return &like
-}
-
 // pooled makes the extents of a new thin volume its pool.
 func (c *Create) pooled(v *Volume) {
 	if c.Thin {
@@ -218,11 +196,11 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 	if v.SizeBytes() > MappedBytesMax {
 		return nil, fmt.Errorf("volume %q is larger than %d TiB, so it cannot have snapshots: %w", v.Name, MappedBytesMax>>40, ErrInvalid)
 	}
-	most := v.Domain.mostBeside(s, v)
-	for _, on := range v.Pooling().poolChoices(s, raid.NewDiskSet(c.Works...)) {
-		for mib := max(min(c.MiB, partMaxMiB), least); len(on.disks) > 0; mib = max(mib/2, least) {
-			like := Create{SizeBytes: mib << 20, Layout: v.Data.Layout, Domain: v.Domain, Disks: on.disks}
-			extents, err := like.placeMore(on.state, most)
+	a := allocation{layout: v.Data.Layout, domain: v.Domain, legacy: v.legacyLimits(s)}
+	for _, a.disks = range v.Pooling().poolChoices(s, raid.NewDiskSet(c.Works...)) {
+		for mib := max(min(c.MiB, partMaxMiB), least); len(a.disks) > 0; mib = max(mib/2, least) {
+			a.bytes = mib << 20
+			extents, err := a.place(s)
 			w := Volume{Data: v.Data, GivenUp: v.GivenUp, Growth: &Growth{Extents: extents, Disks: disksOf(extents)}}
 			if err == nil && len(extents)+len(v.Data.Extents) <= MaxExtents && w.GrowsOn(s.Working()) {
 				return extents, nil
@@ -236,69 +214,44 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 		v.Name, least, v.Data.Layout.Width(), v.Domain, ErrNoSpace)
 }
 
-// poolChoice is a set of disks that may get a part, and the state by which their room is judged.
-type poolChoice struct {
-	state *State
-	disks raid.DiskSet
-}
-
-// poolChoices returns where a part may go, the best first. It stays on the disks that an operator has chosen, and snapshots on those of their
-// volume, while these have room. The last choice has the volume's own disks even if they are away, have failed or are being drained: with as many
-// nodes as shards there are no others, and writes would stop.
-func (x Pooling) poolChoices(s *State, works raid.DiskSet) []poolChoice {
-	v := x.v
-	if v.Growth != nil { // it gives its room back
-		w := *v
-		w.Growth, s = nil, s.Clone()
-		s.putVolume(&w)
-	}
-	own := v.Data.Disks()
-	works = works.And(s.Working())
-	anyway := s.Clone()
-	for i := range anyway.Disks {
-		d := &anyway.Disks[i]
-		if n := anyway.Node(d.Node); n != nil && own.Has(d.ID) {
-			d.State, d.Leaves, n.Draining, n.Retires = DiskOK, false, false, false
+// poolChoices returns the sets of disks that may get a part, the best first. A part stays on the
+// disks that an operator has chosen, and snapshots stay on the disks of their volume, while those
+// have space. The last choice includes the volume's own disks even if they are down, failed or
+// draining: with as many nodes as shards there are no others, and writes would stop.
+func (x Pooling) poolChoices(s *State, works raid.DiskSet) []Space {
+	v, space := x.v, s.Space()
+	if v.Growth != nil { // the part replaces it
+		for d, mib := range totalsOf(v.Growth.known, v.Growth.Extents).used {
+			space.Disk(d).FreeMiB += int64(mib)
 		}
 	}
-	out := []poolChoice{{s, works}, {anyway, works.Union(own)}}
+	own, eligible := v.Data.Disks(), s.Eligible(BlocksExtents)
+	works = works.And(s.Working())
+	choices := []raid.DiskSet{works}
 	if len(v.Choice.Disks) > 0 {
-		out = slices.Insert(out, 0, poolChoice{s, works.And(v.Choice.Disks)})
+		choices = slices.Insert(choices, 0, works.And(v.Choice.Disks))
 	} else if !v.Thin() {
-		out = slices.Insert(out, 0, poolChoice{s, works.And(own)})
+		choices = slices.Insert(choices, 0, works.And(own))
 	}
-	if rest := v.parity().without(s, out[0].disks); rest != nil {
-		out = slices.Insert(out, 0, poolChoice{s, rest})
+	if rest := v.parity().without(s, choices[0]); rest != nil {
+		choices = slices.Insert(choices, 0, rest)
 	}
-	return out
+	var out []Space
+	for _, disks := range choices {
+		out = append(out, space.Only(disks.And(eligible)))
+	}
+	ownNodes := nodesWith(s.Disks, own)
+	works = slices.DeleteFunc(slices.Clone(works), func(id raid.DiskID) bool {
+		d := s.Disk(id)
+		return !eligible.Has(id) && (d.Leaves || !slices.Contains(ownNodes, d.Node))
+	})
+	return append(out, space.Only(works.Union(own.And(s.Eligible(0)))))
 }
 
-// RoomMiB returns by how much the disks that work, and the volume's own, could still enlarge its pool.
+// RoomMiB returns by how much the working disks and the volume's own could still enlarge its pool.
 func (x Pooling) RoomMiB(s *State, works raid.DiskSet) uint64 {
 	all := x.poolChoices(s, works)
-	on := all[len(all)-1]
-	return x.fitMiB(newRoom((&Create{Disks: on.disks}).candidates(on.state), x.v.Domain, 1))
-}
-
-// fitMiB returns by how much some room, counted in shards of 1 MiB, could enlarge the pool.
-func (x Pooling) fitMiB(room *clusterRoom) uint64 {
-	v := x.v
-	var free []uint64 // by failure domain
-	for _, d := range room.domains {
-		free = append(free, d.fits)
-	}
-	total := uint64(0)
-	for _, mib := range free {
-		total += mib
-	}
-	width := uint64(v.Data.Layout.Width())
-	return uint64(v.Data.Layout.K) * largest(total/width, func(each uint64) bool {
-		sum := uint64(0)
-		for _, mib := range free {
-			sum += min(mib, each) // an extent has at most one shard there
-		}
-		return sum >= each*width
-	})
+	return all[len(all)-1].UsableMiB(x.v.Data.Layout, x.v.Domain)
 }
 
 // moreBytes returns the room that a volume needs in new extents to grow to a size. A thin one needs none yet.

@@ -156,7 +156,7 @@ func TestAMappedVolumeIsToldASizeThatFits(t *testing.T) {
 		_, err := (&Grow{SizeBytes: m.vol().SizeBytes() + mib<<20}).place(m.s, m.vol())
 		return err
 	}
-	var short *noRoomError
+	var short *noSpaceError
 	if err := grow(10 << 20); !errors.As(err, &short) || short.fitsMiB == 0 {
 		t.Fatal(err)
 	}

@@ -91,15 +91,14 @@ func (c *Move) apply(s *State, _ Header) Result {
 	w.Data = v.Data.Clone()
 	w.Data.Ver++
 	w.Round = &Round{Gen: w.Data.Ver, Index: s.Applied, Why: c.Why}
-	free := Moves{s}.freeRoom()
+	free := s.Space()
 	for _, m := range c.Shards {
 		p, err := m.allowed(s, v)
 		if err != nil {
 			return Result{Err: fmt.Errorf("volume %q, extent %d, from disk %d to disk %d: %w", v.Name, m.Extent, m.From, m.To, err)}
 		}
-		if n := uint64(v.Data.Extents[m.Extent].Regions); free[m.To] >= n {
-			free[m.To] -= n
-		} else {
+		to := free.Disk(m.To)
+		if to.FreeMiB -= int64(v.Data.Extents[m.Extent].Regions); to.FreeMiB < 0 {
 			return void("volume %q: disk %d has no room for extent %d: %w", v.Name, m.To, m.Extent, ErrNoSpace)
 		}
 		w.Round.Twins = append(w.Round.Twins, raid.Twin{Extent: m.Extent, Position: p, Placement: raid.Placement{Disk: m.To, Gen: w.Round.Gen}})
@@ -177,7 +176,7 @@ func (m ShardMove) allowed(s *State, v *Volume) (position int, err error) {
 	if to == nil {
 		return 0, fmt.Errorf("disk %d: %w", m.To, ErrNotFound)
 	}
-	if !to.takesShards(s) {
+	if s.Blocked(to, BlocksMigration&^DiskOrphaned) {
 		return 0, fmt.Errorf("disk %d takes no shards now: %w", m.To, ErrInUse)
 	}
 	if row := v.Data.Member(m.To); row != nil && !row.InSync {
@@ -187,12 +186,6 @@ func (m ShardMove) allowed(s *State, v *Volume) (position int, err error) {
 		return 0, fmt.Errorf("disk %d keeps data of former volumes: %w", m.To, ErrInUse)
 	}
 	return position, m.apart(s, v, to.Node)
-}
-
-// takesShards reports whether a disk works, and is to stay in service.
-func (d *Disk) takesShards(s *State) bool {
-	n := s.Node(d.Node)
-	return d.State == DiskOK && n != nil && n.Held && !n.Draining && !n.Leaving && !d.Leaving(s)
 }
 
 // apart returns an error if a moving shard would share its new disk, or the failure domain there, with another shard of its extent.
@@ -209,17 +202,6 @@ func (m ShardMove) apart(s *State, v *Volume, node raid.NodeID) error {
 		}
 	}
 	return nil
-}
-
-// freeRoom returns the room in MiB that each disk has for new shards.
-func (all Moves) freeRoom() map[raid.DiskID]uint64 {
-	s := all.In
-	free, used := make(map[raid.DiskID]uint64, len(s.Disks)), s.UsedByDisk()
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		free[d.ID] = d.CapacityMiB - min(d.CapacityMiB, used[d.ID]+d.KeepsMiB)
-	}
-	return free
 }
 
 // Frozen reports whether a volume's shards stay where they are: its disks know better than the state which of them are in sync, or it has lost more

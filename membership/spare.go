@@ -60,7 +60,7 @@ func (s *State) lost(d *Disk) bool {
 
 // fitsFor returns why a disk cannot take the place of a lost one, or nil.
 func (s *State) fitsFor(x, lost *Disk) error {
-	if n := s.Node(x.Node); x.State != DiskOK || n == nil || !n.Held || n.Draining || n.Leaving || x.promised(s) {
+	if s.Blocked(x, BlocksSpare&^DiskOrphaned) {
 		return fmt.Errorf("disk %d cannot be used now: %w", x.ID, ErrInvalid)
 	}
 	if x.KeepsMiB > 0 {
@@ -91,8 +91,7 @@ func (s *State) Unfit(lost raid.DiskID) (spare raid.DiskID, why error) {
 	}
 	for i := range s.Disks {
 		x := &s.Disks[i]
-		n := s.Node(x.Node)
-		if x == d || x.State != DiskOK || n == nil || !n.Held || n.Draining || x.promised(s) ||
+		if x == d || s.Blocked(x, BlocksSpare&^DiskOrphaned) ||
 			slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Uses(x.ID) }) {
 			continue
 		}

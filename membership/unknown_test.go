@@ -69,9 +69,8 @@ func TestAGrowthThatOnlyMissingDisksKnowIsKept(t *testing.T) {
 	d := s.Disk(3)
 	do(&DiskAttach{Disk: 3, Node: s.Nodes[1].ID, Gen: d.AttachGen})
 	do(&DiskKeeps{Disk: 3, Gen: d.AttachGen, MiB: d.CapacityMiB - s.UsedMiB(3) - 5})
-	room := (&Create{}).candidates(s)
-	if i := slices.IndexFunc(room, func(r *diskRoom) bool { return r.disk == 3 }); i < 0 || room[i].freeMiB != 5 {
-		t.Errorf("room that disk 3 has lost is given away: %+v", room[max(i, 0)])
+	if free := s.Space().Disk(3).FreeMiB; free != 5 || s.Blocked(s.Disk(3), BlocksExtents) {
+		t.Errorf("disk 3 offers %d MiB beside its orphaned data, want 5", free)
 	}
 	do(&DiskForget{Disk: 3, Gen: d.AttachGen})
 	if s.Keeps(3, &grown) {

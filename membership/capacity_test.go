@@ -4,42 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 
 	"clade/raid"
 )
-
-// The heaps pick what a sort of all disks would.
-func TestRoomPicksTheDisksWithTheMostRoom(t *testing.T) {
-	for seed := range uint64(100) {
-		r := rand.New(rand.NewPCG(seed, 8))
-		domain := []FailureDomain{DomainNode, DomainDisk}[seed%2]
-		var disks []*diskRoom
-		for i := range 3 + r.IntN(40) {
-			disks = append(disks, &diskRoom{disk: raid.DiskID(i + 1), node: raid.NodeID(1 + r.IntN(8)), freeMiB: r.Uint64N(5000)})
-		}
-		all := slices.Clone(disks)
-		room := newRoom(disks, domain, 0)
-		w := 1 + r.IntN(len(room.domains))
-		pick := make([]*diskRoom, w)
-		for i := range 50 {
-			var want []*diskRoom
-			slices.SortFunc(all, byRoom)
-			for _, d := range all {
-				if len(want) < w && (domain == DomainDisk || !slices.ContainsFunc(want, func(o *diskRoom) bool { return o.node == d.node })) {
-					want = append(want, d)
-				}
-			}
-			room.pick(pick)
-			if !slices.Equal(pick, want) {
-				t.Fatalf("seed %d, extent %d: other disks than a sort picks", seed, i)
-			}
-			room.take(pick, min(r.Uint64N(100), pick[w-1].freeMiB))
-		}
-	}
-}
 
 // TestPlacementFindsAllTheRoomThereIs, however a node's room is divided among its disks. Older binaries order nodes by their roomiest disk, and
 // all replicas must agree.
@@ -82,9 +51,9 @@ func TestFitsSaysWhatPlaceFinds(t *testing.T) {
 		k := 1 + r.IntN(3)
 		c := Create{Layout: raid.Layout{K: k, M: r.IntN(3)}, ExtentMiB: uint32(k * (1 + r.IntN(5))), Domain: []FailureDomain{DomainNode, DomainDisk}[r.IntN(2)]}
 		c.SizeBytes = uint64(c.ExtentMiB) << 20 * (1 + r.Uint64N(12))
-		_, err := c.place(s)
-		if c.fits(s) != (err == nil) {
-			t.Fatalf("%+v on %+v: fits says %v, place %v", c, s.Disks, c.fits(s), err)
+		_, err := c.allocation(s).place(s)
+		if c.allocation(s).fits(s) != (err == nil) {
+			t.Fatalf("%+v on %+v: fits says %v, place %v", c, s.Disks, c.allocation(s).fits(s), err)
 		}
 		if err == nil {
 			found++
@@ -94,7 +63,7 @@ func TestFitsSaysWhatPlaceFinds(t *testing.T) {
 			mib := uint64(0)
 			_, _ = fmt.Sscan(room, &mib)
 			c.SizeBytes = mib << 20
-			if _, again := c.place(s); mib > 0 && again != nil {
+			if _, again := c.allocation(s).place(s); mib > 0 && again != nil {
 				t.Fatalf("%+v on %+v: %v, then %v", c, s.Disks, err, again)
 			}
 		}
