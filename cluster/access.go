@@ -77,7 +77,7 @@ func accessStep(n *Node, r *wire.AdminRequest) (propose bool) {
 		}
 		if len(others) > 0 {
 			if a.sent == 0 && n.now-a.atNs >= closePatienceNs { // a proposal that is on its way may still apply, so it cannot be refused then
-				n.adminEnd(a.req, wire.Failed(openElsewhere(membership.Names{In: s}.Volume(c.Volume()), s.Hosts, others)))
+				n.adminEnd(a.req, wire.Failed(openElsewhere(s.VolumeName(c.Volume()), s.Hosts, others)))
 			}
 			return false
 		}
@@ -140,7 +140,7 @@ func (v *volume) fenced(ownerLives bool) bool {
 }
 
 // unfenced is the reply to an attach or detach that has applied, and could not be confirmed.
-func unfenced(names membership.Names, r *wire.AdminRequest) wire.AdminReply {
+func unfenced(s *membership.State, r *wire.AdminRequest) wire.AdminReply {
 	return wire.AdminReply{Code: refusal.NoAnswer, Err: fmt.Sprintf("the change is recorded, but the owner of volume %s has not confirmed it, so writes "+
-		"of hosts that are shut out may still be in flight; see clade status, then repeat the command", names.Volume(r.Vol))}
+		"of hosts that are shut out may still be in flight; see clade status, then repeat the command", s.VolumeName(r.Vol))}
 }

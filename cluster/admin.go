@@ -155,7 +155,7 @@ func (n *Node) Removed() error {
 func (n *Node) adminEnd(r wire.AdminRequest, out wire.AdminReply) {
 	n.admin.open = slices.DeleteFunc(n.admin.open, func(a adminOpen) bool { return a.is(&r) })
 	if r.Index != 0 && out.Err != "" {
-		out = unfenced(membership.Names{In: n.group.State()}, &r)
+		out = unfenced(n.group.State(), &r)
 	}
 	out.ID = r.ID
 	if r.From == n.opt.ID {

@@ -43,7 +43,7 @@ func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 // askSnapshot lets the owner here execute a request. A volume's first snapshot waits for its pool; the error says why there will be none.
 func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership.State, reach raid.DiskSet, out *outlet) error {
 	if t := r.Snapshot.Transfer; v.Map != nil && t != nil && t.NeedBytes > 0 {
-		v.Map.SetSpare(v.pool.spareMiB(s, v.Conf.Pooling()) << 20)
+		v.Map.SetSpare(v.pool.spareMiB(s, v.Conf) << 20)
 	}
 	if v.Map != nil || !front.NeedsPool(r.Snapshot) {
 		v.Snapshot(fr, r)
@@ -67,7 +67,7 @@ func (p *poolGrowth) due(nowNs int64, mv *membership.Volume) bool {
 // planPart proposes the next part of the pool, if there is room for one.
 func (v *volume) planPart(s *membership.State, works raid.DiskSet, mostMiB uint64, out *outlet) error {
 	v.pool.askedNs, v.pool.ver = out.now, v.Conf.Data.Ver
-	c, err := v.Conf.Pooling().NextPart(s, works, mostMiB)
+	c, err := v.Conf.NextPoolPart(s, works, mostMiB)
 	if err == nil {
 		_, _ = out.propose(c) // lost: proposed again
 	}
@@ -106,7 +106,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 		return
 	default:
 		if v.Map.Receiving() && p.reservedMiB > 0 {
-			want.MostMiB = min(want.MostMiB, p.spareMiB(s, c.Pooling()))
+			want.MostMiB = min(want.MostMiB, p.spareMiB(s, c))
 		}
 		p.askedNs, p.ver = out.now, c.Data.Ver
 		cramped = want.MostMiB == 0 || v.planPart(s, reach(), want.MostMiB, out) != nil
@@ -120,7 +120,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 // the part takes that one's place before writes have to wait: the operator can ask again, but snapshots that are deleted for room do not come back.
 func (v *volume) displaceGrowth(s *membership.State, works raid.DiskSet, want front.PoolWant, out *outlet) bool {
 	v.pool.askedNs, v.pool.ver = out.now, v.Conf.Data.Ver
-	c, err := v.Conf.Pooling().NextPart(s, works, want.MostMiB)
+	c, err := v.Conf.NextPoolPart(s, works, want.MostMiB)
 	if err == nil && want.Urgent {
 		_, _ = out.propose(c) // lost: proposed again
 		out.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,

@@ -103,7 +103,7 @@ func reclaimStep(n *Node) {
 		if giver != nil && giver.ID() == v.ID {
 			v.GiveWay(n.front, giver.Offer.Step, front.Need{
 				Address: fmt.Sprintf("e%d.%d", s.Shelf, needy.Slot),
-				Helps:   func(parts int) bool { return needy.Pooling().GrowsIfShrunk(s, v.Conf, parts) },
+				Helps:   func(parts int) bool { return needy.GrowsIfShrunk(s, v.Conf, parts) },
 			}, log)
 		}
 	}
@@ -115,7 +115,7 @@ func neediest(s *membership.State, pools []poolView) *poolView {
 	for _, relieves := range []bool{false, true} {
 		for i := range pools {
 			p := &pools[i]
-			if p.Short && p.Relieves == relieves && p.Growth == nil && p.Pooling().RoomMiB(s, s.Working()) == 0 {
+			if p.Short && p.Relieves == relieves && p.Growth == nil && p.PoolHeadroomMiB(s, s.Working()) == 0 {
 				return p
 			}
 		}
@@ -164,7 +164,7 @@ func (p *poolView) headroomMiB() uint64 {
 		return 0
 	}
 	if p.Snapshots == 0 && p.Schedule.Off() {
-		mib = min(mib, p.Pooling().LacksMiB())
+		mib = min(mib, p.UnreservedMiB())
 	}
 	return mib * uint64(p.Data.Layout.Width()) / uint64(p.Data.Layout.K)
 }
@@ -180,7 +180,7 @@ func reservedMiB(v *membership.Volume, pools []poolView) (mib uint64) {
 }
 
 // spareMiB returns by how much the pool may grow for a copy of a snapshot.
-func (g *poolGrowth) spareMiB(s *membership.State, pool membership.Pooling) uint64 {
-	room := pool.RoomMiB(s, s.Working())
+func (g *poolGrowth) spareMiB(s *membership.State, v *membership.Volume) uint64 {
+	room := v.PoolHeadroomMiB(s, s.Working())
 	return room - min(room, g.reservedMiB)
 }

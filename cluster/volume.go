@@ -65,7 +65,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 // new part cannot do without.
 func (n *Node) passToGrow(v *volume) {
 	c := v.Conf
-	turns := (c.Round != nil || len(c.Data.Twins) > 0) && c.Rounds().Turns(n.group.State())
+	turns := (c.Round != nil || len(c.Data.Twins) > 0) && c.NeedsNewEpoch(n.group.State())
 	if !turns {
 		v.turnsNs = 0
 	} else if v.turnsNs == 0 {

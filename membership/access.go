@@ -69,7 +69,7 @@ func (*VolumeAttach) needs() Capability { return CapHosts }
 
 // Text names the volume and the hosts.
 func (c *VolumeAttach) Text(s *State) string {
-	return Names{s}.accessText("attach", c.Vol, c.Hosts) + flagText("everybody", c.Everybody) +
+	return s.accessText("attach", c.Vol, c.Hosts) + flagText("everybody", c.Everybody) +
 		flagText("force", c.Force) + flagText("exclusive", c.Exclusive)
 }
 
@@ -84,12 +84,12 @@ func (c *VolumeAttach) Basis() uint64 { return c.Seen }
 
 // Spares implements AccessChange.
 func (c *VolumeAttach) Spares(s *State) (Hosts, bool) {
-	v, hosts, err := Names{s}.resolve(c, c.Hosts, c.Everybody)
+	v, hosts, err := s.resolveHosts(c, c.Hosts, c.Everybody)
 	return hosts, err == nil && !v.Access.Restricted && !c.Everybody && !c.Force
 }
 
 func (c *VolumeAttach) apply(s *State, _ Header) Result {
-	v, hosts, err := Names{s}.resolve(c, c.Hosts, c.Everybody)
+	v, hosts, err := s.resolveHosts(c, c.Hosts, c.Everybody)
 	if err != nil {
 		return Result{Err: err}
 	}
@@ -103,9 +103,9 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 	case c.Everybody: // it ends the attachments too, so it counts in both directions
 		w.Access = Access{LetIn: s.Applied, ShutOut: s.Applied}
 	case c.Exclusive && len(others) > 0:
-		return void("volume %s is %w: it is attached to %s; detach first", Names{s}.Volume(c.Vol), ErrInUse, strings.Join(others.Names(), ", "))
+		return void("volume %s is %w: it is attached to %s; detach first", s.VolumeName(c.Vol), ErrInUse, strings.Join(others.Names(), ", "))
 	case len(others)+len(hosts) > MaxAttached:
-		return void("volume %s may be attached to %d hosts at most: %w", Names{s}.Volume(c.Vol), MaxAttached, ErrNoSpace)
+		return void("volume %s may be attached to %d hosts at most: %w", s.VolumeName(c.Vol), MaxAttached, ErrNoSpace)
 	default:
 		for _, h := range hosts {
 			others = others.with(h)
@@ -133,7 +133,7 @@ func (*VolumeDetach) needs() Capability { return CapHosts }
 
 // Text names the volume and the hosts.
 func (c *VolumeDetach) Text(s *State) string {
-	return Names{s}.accessText("detach", c.Vol, c.Hosts) + flagText("everybody", c.Everybody) +
+	return s.accessText("detach", c.Vol, c.Hosts) + flagText("everybody", c.Everybody) +
 		flagText("force", c.Force) + flagText("by "+c.By, c.By != "")
 }
 
@@ -148,12 +148,12 @@ func (c *VolumeDetach) Basis() uint64 { return c.Seen }
 
 // Spares implements AccessChange.
 func (c *VolumeDetach) Spares(s *State) (Hosts, bool) {
-	v, _, err := Names{s}.resolve(c, c.Hosts, c.Everybody)
+	v, _, err := s.resolveHosts(c, c.Hosts, c.Everybody)
 	return nil, err == nil && !v.Access.Restricted && c.Everybody && !c.Force
 }
 
 func (c *VolumeDetach) apply(s *State, _ Header) Result {
-	v, _, err := Names{s}.resolve(c, c.Hosts, c.Everybody)
+	v, _, err := s.resolveHosts(c, c.Hosts, c.Everybody)
 	if err != nil {
 		return Result{Err: err}
 	}
@@ -163,9 +163,9 @@ func (c *VolumeDetach) apply(s *State, _ Header) Result {
 		return Result{Err: ErrOvertaken}
 	case !was.Restricted && !c.Everybody:
 		return void("volume %s is %w, so a single host cannot be shut out; first attach the hosts that may use it: clade volume attach %s HOST",
-			Names{s}.Volume(c.Vol), ErrOpenToAll, Names{s}.addresses(v))
+			s.VolumeName(c.Vol), ErrOpenToAll, s.addresses(v))
 	case c.By != "" && was.Hosts.Named(c.By) == nil:
-		return void("volume %s is %w by others: host %.300q is not attached, so it may detach no host", Names{s}.Volume(c.Vol), ErrInUse, c.By)
+		return void("volume %s is %w by others: host %.300q is not attached, so it may detach no host", s.VolumeName(c.Vol), ErrInUse, c.By)
 	}
 	w.Access = Access{Restricted: true, LetIn: was.LetIn, ShutOut: s.Applied}
 	if !c.Everybody {
@@ -175,9 +175,8 @@ func (c *VolumeDetach) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// resolve returns the volume and the hosts that a change names.
-func (n Names) resolve(c AccessChange, names []string, everybody bool) (v *Volume, hosts Hosts, err error) {
-	s := n.In
+// resolveHosts returns the volume and the hosts that a change names.
+func (s *State) resolveHosts(c AccessChange, names []string, everybody bool) (v *Volume, hosts Hosts, err error) {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {
 		return nil, nil, err
 	}
@@ -197,6 +196,6 @@ func (n Names) resolve(c AccessChange, names []string, everybody bool) (v *Volum
 	return v, hosts, nil
 }
 
-func (n Names) accessText(verb string, vol raid.VolumeID, hosts []string) string {
-	return strings.Join(append([]string{"volume", verb, n.Volume(vol)}, hosts...), " ")
+func (s *State) accessText(verb string, vol raid.VolumeID, hosts []string) string {
+	return strings.Join(append([]string{"volume", verb, s.VolumeName(vol)}, hosts...), " ")
 }

@@ -109,7 +109,7 @@ func (c *VolumeMove) layout(v *Volume) raid.Layout {
 // chooseWay has a volume that keeps its data shards get more parity beside them, which copies less, unless it is on its way to another layout.
 func (c *VolumeMove) chooseWay(v *Volume) {
 	l := v.Data.Layout
-	if c.Parity == 0 && c.Layout.K == l.K && c.Layout.M > l.M && v.Choice.Layout.K == 0 && !v.Relayout().begun() {
+	if c.Parity == 0 && c.Layout.K == l.K && c.Layout.M > l.M && v.Choice.Layout.K == 0 && !v.ChangingLayout() {
 		c.Parity, c.Layout = c.Layout.M, raid.Layout{}
 	}
 }
@@ -124,7 +124,7 @@ func (c *VolumeMove) valid(s *State, v *Volume) error {
 			c.Layout.K, c.Layout.M, raid.ShardsMax, ErrInvalid)
 	case layout && c.Layout.UnitBytes != 0 && c.Layout.UnitBytes != l.UnitBytes:
 		return fmt.Errorf("volume %q keeps its stripe unit of %d bytes: %w", v.Name, l.UnitBytes, ErrInvalid)
-	case c.Parity != 0 && (v.Choice.Layout.K > 0 || v.Relayout().begun()):
+	case c.Parity != 0 && (v.Choice.Layout.K > 0 || v.ChangingLayout()):
 		return fmt.Errorf("volume %q is getting another layout: %w; name the whole layout that it is to have", v.Name, ErrInUse)
 	case c.Undo && len(v.Choice.Disks) == 0 && !v.Choice.Busy():
 		return fmt.Errorf("volume %q is not moving, and no disks were chosen for it: %w", v.Name, ErrNotFound)
@@ -148,10 +148,10 @@ func (v *Volume) arrived() (c Choice, ended bool) {
 	if c = v.Choice; c.Moves && v.OutsideMiB() == 0 {
 		c.Moves, c.MiB, ended = false, 0, true
 	}
-	if c.Parity > 0 && v.parity().done() {
+	if c.Parity > 0 && v.parityComplete() {
 		c.Parity, c.For, c.ParityMiB, ended = 0, nil, 0, true
 	}
-	if c.Layout.K > 0 && !v.Relayout().Wanted() && !v.Relayout().begun() {
+	if c.Layout.K > 0 && !v.WantsLayout() && !v.ChangingLayout() {
 		if c.Layout, ended = (raid.Layout{}), true; len(c.Disks) > 0 && !c.Moves { // the layout may have needed more than the chosen disks
 			c.Disks = c.Disks.Union(v.Data.Disks())
 		}
@@ -162,9 +162,9 @@ func (v *Volume) arrived() (c Choice, ended bool) {
 // Text is the command line.
 func (c *VolumeMove) Text(s *State) string {
 	if c.Undo {
-		return "volume move --undo " + Names{s}.Volume(c.Vol)
+		return "volume move --undo " + s.VolumeName(c.Vol)
 	}
-	text := "volume move " + Names{s}.Volume(c.Vol)
+	text := "volume move " + s.VolumeName(c.Vol)
 	for i, d := range c.Disks {
 		text += map[bool]string{true: " --disks ", false: ","}[i == 0] + fmt.Sprint(d)
 	}

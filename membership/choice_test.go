@@ -13,7 +13,7 @@ import (
 // foresee applies a command as a node does: unless its moves could not end.
 func (m *machine) foresee(c Body) error {
 	m.t.Helper()
-	if _, err := (Moves{m.s}).Foresee(c); err != nil {
+	if _, err := DryRunMigration(m.s, c); err != nil {
 		return err
 	}
 	m.must(1, c)
@@ -92,11 +92,11 @@ func TestAnHeirTakesAllOrNothing(t *testing.T) {
 	m := fourNodes(t)
 	c := DiskEmpty{Disk: 3, Gen: 1, Remove: true}
 	add := &DiskAdd{Node: 3, UUID: UUID{99}, CapacityMiB: m.s.UsedMiB(3) - 1}
-	if err := (Moves{m.s}).ForeseeHeir(add, c); !errors.Is(err, ErrNoSpace) {
+	if err := DryRunReplacement(m.s, add, c); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("a disk that is too small: %v", err)
 	}
 	add.CapacityMiB++
-	if err := (Moves{m.s}).ForeseeHeir(add, c); err != nil {
+	if err := DryRunReplacement(m.s, add, c); err != nil {
 		t.Fatal(err)
 	}
 	m.must(1, add)
@@ -106,7 +106,7 @@ func TestAnHeirTakesAllOrNothing(t *testing.T) {
 		t.Error("the new disk is a spare")
 	}
 	m.must(1, &DiskSetState{Disk: 9, Gen: 1, State: DiskFailed})
-	if p := (Moves{m.s}).Plan(MoveOptions{}); len(p.Moves) > 0 || len(p.Stuck) == 0 || !strings.Contains(p.Stuck[0].Why, "bring it back") {
+	if p := PlanMigrations(m.s, MoveOptions{}); len(p.Moves) > 0 || len(p.Stuck) == 0 || !strings.Contains(p.Stuck[0].Why, "bring it back") {
 		t.Errorf("while it is away: %+v", p)
 	}
 }
@@ -164,8 +164,8 @@ func TestAMemoPlansAsTheStateIs(t *testing.T) {
 		func() { m.must(1, &Grow{Vol: 1, SizeBytes: 5 << 30}) }, func() { m.must(1, p.planMoves(m.s, now)[0].Propose) }, func() { m.leads(p, &now, 10e9) },
 	} {
 		step()
-		opt := Moves{m.s}.Whole()
-		if got, want := memo.Plan(m.s, opt), (Moves{m.s}).Plan(opt); !slices.Equal(got.Moves, want.Moves) || got != memo.Plan(m.s, opt) {
+		opt := CurrentOptions(m.s)
+		if got, want := memo.Plan(m.s, opt), PlanMigrations(m.s, opt); !slices.Equal(got.Moves, want.Moves) || got != memo.Plan(m.s, opt) {
 			t.Errorf("step %d: %+v, want %+v", i, got, want)
 		}
 	}
@@ -188,7 +188,7 @@ func BenchmarkPlanSpreading(b *testing.B) {
 	}
 	add()
 	for b.Loop() {
-		if p := (Moves{s}).Plan(MoveOptions{Spread: true, Limit: movesAhead}); len(p.Moves) < movesAhead {
+		if p := PlanMigrations(s, MoveOptions{Spread: true, Limit: movesAhead}); len(p.Moves) < movesAhead {
 			b.Fatal(len(p.Moves))
 		}
 	}

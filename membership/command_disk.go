@@ -112,7 +112,7 @@ func (s *State) domainsHold(d raid.DiskID, n raid.NodeID) error {
 			}
 		}
 		for _, t := range v.moving() { // and after the move
-			if v.Domain.meets(s, v.Rounds().with(t), d, n) {
+			if v.Domain.meets(s, v.shardsAfter(t), d, n) {
 				return fmt.Errorf("another shard of extent %d of volume %q is at its %s, or moves there: %w", t.Extent, v.Name, v.Domain.Text(s, n), ErrInUse)
 			}
 		}
@@ -261,12 +261,4 @@ func (c *DiskRemove) apply(s *State, h Header) Result {
 	node := d.Node
 	s.Disks = slices.DeleteFunc(s.Disks, func(d Disk) bool { return d.ID == c.Disk })
 	return Result{Disk: c.Disk, Node: node}
-}
-
-// nodeName is a node's name for people, its number if it has left.
-func (s *State) nodeName(id raid.NodeID) string {
-	if n := s.Node(id); n != nil {
-		return n.Name
-	}
-	return fmt.Sprint(id)
 }

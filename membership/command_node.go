@@ -268,7 +268,7 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 	n.Addr, n.Host, n.MaxFeature, n.SANPaths = c.Info.Addr, c.Info.Host, c.Info.MaxFeature, c.Info.SANPaths
 	n.ClockMark = 0 // its host may have rebooted, which restarts the clock
 	n.runsOn(s, c.Info.Machine)
-	Moves{s}.orphaned()
+	s.undoOrphanedCutovers()
 	return Result{Node: n.ID, Term: n.Term}
 }
 
@@ -313,7 +313,7 @@ func (s *State) endTerm(id raid.NodeID, t raid.Term) Result {
 	}
 	n.Term++
 	n.Held = false
-	Moves{s}.orphaned()
+	s.undoOrphanedCutovers()
 	return Result{Node: id, Term: n.Term}
 }
 

@@ -22,17 +22,17 @@ func (c *NodeInvite) Text(*State) string { return "node invite" }
 // Text says whether the node gets a new key or none. It makes the new one itself, later.
 func (c *NodeKey) Text(s *State) string {
 	if c.Public != (PublicKey{}) {
-		return "node block " + Names{s}.Node(c.Node)
+		return "node block " + s.NodeName(c.Node)
 	}
-	return "node rekey " + Names{s}.Node(c.Node)
+	return "node rekey " + s.NodeName(c.Node)
 }
 
 // Text names the node.
-func (c *NodeLeave) Text(s *State) string { return "node remove " + Names{s}.Node(c.Node) }
+func (c *NodeLeave) Text(s *State) string { return "node remove " + s.NodeName(c.Node) }
 
 // Text names the node.
 func (c *SetDraining) Text(s *State) string {
-	what := Names{s}.Node(c.Node)
+	what := s.NodeName(c.Node)
 	if c.Machine {
 		what = "--machine " + what
 	}
@@ -44,12 +44,12 @@ func (c *SetDraining) Text(s *State) string {
 
 // Text names the disk and its node.
 func (c *DiskAdd) Text(s *State) string {
-	return fmt.Sprintf("disk add %s of node %s", c.Label, Names{s}.Node(c.Node))
+	return fmt.Sprintf("disk add %s of node %s", c.Label, s.NodeName(c.Node))
 }
 
 // Text names the disk.
 func (c *DiskAttach) Text(s *State) string {
-	return fmt.Sprintf("disk attach %d to node %s", c.Disk, Names{s}.Node(c.Node))
+	return fmt.Sprintf("disk attach %d to node %s", c.Disk, s.NodeName(c.Node))
 }
 
 // Text names the disk.
@@ -78,28 +78,28 @@ func (c *Create) Text(*State) string {
 
 // Text names the volume and its new size.
 func (c *Grow) Text(s *State) string {
-	return fmt.Sprintf("volume grow %s --size %s", Names{s}.Volume(c.Vol), humanize.IBytes(c.SizeBytes))
+	return fmt.Sprintf("volume grow %s --size %s", s.VolumeName(c.Vol), humanize.IBytes(c.SizeBytes))
 }
 
 // Text names the volume.
-func (c *Widen) Text(s *State) string { return "volume widen " + Names{s}.Volume(c.Vol) }
+func (c *Widen) Text(s *State) string { return "volume widen " + s.VolumeName(c.Vol) }
 
 // Text names the volume and the disks that are given up.
 func (c *Force) Text(s *State) string {
-	return fmt.Sprintf("volume force %s, without disks %v", Names{s}.Volume(c.Vol), c.Gone)
+	return fmt.Sprintf("volume force %s, without disks %v", s.VolumeName(c.Vol), c.Gone)
 }
 
 // Text names the volume and its new owner. Without one, the command switches the volume off or on, or ends an earlier handoff.
 func (c *Handoff) Text(s *State) string {
 	switch v := s.Volume(c.Vol); {
 	case c.Rest:
-		return "site off: volume " + Names{s}.Volume(c.Vol)
+		return "site off: volume " + s.VolumeName(c.Vol)
 	case c.Target == 0 && v != nil && v.Resting():
-		return "site on: volume " + Names{s}.Volume(c.Vol)
+		return "site on: volume " + s.VolumeName(c.Vol)
 	case c.Target == 0:
-		return "no handoff of volume " + Names{s}.Volume(c.Vol)
+		return "no handoff of volume " + s.VolumeName(c.Vol)
 	}
-	return fmt.Sprintf("handoff %s %s", Names{s}.Volume(c.Vol), Names{s}.Node(c.Target))
+	return fmt.Sprintf("handoff %s %s", s.VolumeName(c.Vol), s.NodeName(c.Target))
 }
 
 // Text has the level.
@@ -113,20 +113,17 @@ func (c *TokenCreate) Text(*State) string {
 // Text names the token.
 func (c *TokenRevoke) Text(*State) string { return "token revoke " + c.Name }
 
-// Names has the names by which people know what commands name by number.
-type Names struct{ In *State }
-
-// Volume returns the address and name of a volume: e7.1 (name).
-func (n Names) Volume(id raid.VolumeID) string {
-	if v := n.In.Volume(id); v != nil {
-		return fmt.Sprintf("e%d.%d (%s)", n.In.Shelf, v.Slot, v.Name)
+// VolumeName returns the address and name of a volume: e7.1 (name).
+func (s *State) VolumeName(id raid.VolumeID) string {
+	if v := s.Volume(id); v != nil {
+		return fmt.Sprintf("e%d.%d (%s)", s.Shelf, v.Slot, v.Name)
 	}
 	return fmt.Sprintf("number %d", id)
 }
 
-// Node returns the name of a node.
-func (n Names) Node(id raid.NodeID) string {
-	if x := n.In.Node(id); x != nil {
+// NodeName returns the name of a node.
+func (s *State) NodeName(id raid.NodeID) string {
+	if x := s.Node(id); x != nil {
 		return x.Name
 	}
 	return fmt.Sprintf("number %d", id)

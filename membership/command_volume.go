@@ -123,17 +123,17 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 	case raid.CmdActivate: // the other disks suffice
 		if w.GivenUp = nil; v.Data.Swapped {
 			w.Retries = 0
-			w.Rounds().unmake(v.Data.Disks().Minus(d.Disks()))
+			w.forgetAllocations(v.Data.Disks().Minus(d.Disks()))
 		}
 	case raid.CmdUnsure:
-		w.Rounds().placedBy(c.Places)
+		w.placedBy(c.Places)
 	case raid.CmdWhole, raid.CmdHistTrim, raid.CmdCopied: // it does not bring back what was given up
 	default: // the disk is out, or was refilled
 		w.GivenUp = v.GivenUp.Without(c.Disk)
 	}
 	s.putVolume(&w)
 	if c.Kind == raid.CmdRelease {
-		Moves{s}.orphaned()
+		s.undoOrphanedCutovers()
 	}
 	return Result{Volume: c.Vol}
 }
@@ -142,7 +142,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 // epoch, the target's term is living), so this saves a round of Raft. A volume that was released in order to grow stays with its owner.
 func (s *State) passOn(w *Volume) {
 	to := w.Handoff
-	if to == 0 && w.Rounds().staysWithOwner(s) {
+	if to == 0 && w.staysWithOwner(s) {
 		to = w.Data.Owner
 	}
 	n := s.Node(to)
@@ -156,12 +156,11 @@ func (s *State) passOn(w *Volume) {
 
 // staysWithOwner reports whether a volume that is released goes on with its owner, who knows most of what other disks have missed. One that was never active may
 // be cut off, and must not get it again and again; but after a failed exchange it has yet to try the former places.
-func (of Rounds) staysWithOwner(s *State) bool {
-	v := of.v
+func (v *Volume) staysWithOwner(s *State) bool {
 	if !s.Has(CapMigration) { // as former releases decide
 		return v.Grows() || len(v.Data.GoneForGood) > 0
 	}
-	return v.Data.Swapped || v.Data.Active && (v.Grows() || v.ShrinkStage() == ShrinkKnown || len(v.Data.GoneForGood) > 0 || of.Turns(s))
+	return v.Data.Swapped || v.Data.Active && (v.Grows() || v.ShrinkStage() == ShrinkKnown || len(v.Data.GoneForGood) > 0 || v.NeedsNewEpoch(s))
 }
 
 // Handoff asks the owner of (Vol, Epoch) to release the volume so that Target takes over; Target 0 cancels that.

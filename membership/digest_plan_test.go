@@ -21,8 +21,8 @@ func TestPlansAreUnchanged(t *testing.T) {
 			if s.Applied%5 != 0 {
 				return
 			}
-			opt := membership.Moves{In: s}.Whole()
-			p := membership.Moves{In: s}.Plan(opt)
+			opt := membership.CurrentOptions(s)
+			p := membership.PlanMigrations(s, opt)
 			fmt.Fprintln(sum, p.Moves, p.Later)
 			for _, x := range p.Stuck {
 				fmt.Fprintln(sum, x.Vol, x.Disk, x.MiB, x.Reason, x.Room)
@@ -32,10 +32,10 @@ func TestPlansAreUnchanged(t *testing.T) {
 				fmt.Fprintf(sum, "%+v\n", d.Propose)
 			}
 			for _, v := range s.Volumes {
-				part, err := v.Pooling().NextPart(s, s.Working(), 1000)
-				fmt.Fprintln(sum, part, err == nil, v.Pooling().RoomMiB(s, s.Working()))
+				part, err := v.NextPoolPart(s, s.Working(), 1000)
+				fmt.Fprintln(sum, part, err == nil, v.PoolHeadroomMiB(s, s.Working()))
 				more := &membership.VolumeMove{Vol: v.ID(), Parity: v.Data.Layout.M + 1}
-				_, err = membership.Moves{In: s}.Foresee(more)
+				_, err = membership.DryRunMigration(s, more)
 				fmt.Fprintln(sum, more, err == nil)
 			}
 			for _, d := range s.Disks {

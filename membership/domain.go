@@ -64,7 +64,7 @@ func (d FailureDomain) Text(s *State, n raid.NodeID) string {
 	if d == DomainMachine && len(Machines(s.Nodes).With(n)) > 1 {
 		return "machine " + Machines(s.Nodes).Name(n)
 	}
-	return "node " + s.nodeName(n)
+	return "node " + s.NodeName(n)
 }
 
 // nodesWith returns the node of each of the disks in only; of all disks if that is empty.
@@ -159,7 +159,7 @@ func (v *Volume) Crowding(s *State, d FailureDomain) Crowd {
 		count(extents[i].Shards)
 	}
 	for _, t := range v.moving() {
-		shards := v.Rounds().with(t)
+		shards := v.shardsAfter(t)
 		count(shards)
 	}
 	return most
@@ -180,7 +180,7 @@ func (*SetDomain) needs() Capability { return CapMachines }
 
 // Text names the volume and the domain.
 func (c *SetDomain) Text(s *State) string {
-	return fmt.Sprintf("volume domain %s %q", Names{s}.Volume(c.Vol), c.Domain)
+	return fmt.Sprintf("volume domain %s %q", s.VolumeName(c.Vol), c.Domain)
 }
 
 func (c *SetDomain) apply(s *State, _ Header) Result {

@@ -64,12 +64,12 @@ func (v *Volume) rescued(works raid.DiskSet) *Volume {
 	}
 	w := *v
 	w.Data = d.Clone()
-	w.Rounds().settleTwins()
+	w.commitCutover()
 	if !w.Data.EveryExtentKeeps(v.Whole().And(works)) {
 		return nil
 	}
-	w.Rounds().seat(w.Data, 0)
-	w.Rounds().unmake(d.Disks().Minus(w.Data.Disks()))
+	w.updateMembers(w.Data, 0)
+	w.forgetAllocations(d.Disks().Minus(w.Data.Disks()))
 	w.Retries = 0
 	return &w
 }

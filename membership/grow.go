@@ -98,10 +98,10 @@ func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 	d.Ver++
 	came := raid.Epoch(0)
 	if s.Has(CapMigration) {
-		v.Rounds().turn(s, d, handed)
+		v.advanceMigration(s, d, handed)
 		came = e
 		if v.ShrinkStage() == ShrinkKnown {
-			v.Pooling().dropParts(d)
+			v.dropParts(d)
 		}
 	}
 	if !v.Grows() || s.Has(CapRecovery) && !v.GrowsOn(s.Working()) && !mutated("GROW_MISSING") {
@@ -128,7 +128,7 @@ func (v *Volume) takeIn(d *raid.Volume, came raid.Epoch) {
 	}
 	d.Extents, d.Size = append(d.Extents, g.Extents...), g.SizeBytes
 	if g.Mapped {
-		v.Pooling().takeInPart(d, g, late)
+		v.addPoolPart(d, g, late)
 	}
 	v.Growth = nil
 }
@@ -192,7 +192,7 @@ func (c *Grow) apply(s *State, h Header) Result {
 		return Result{Volume: c.Vol}
 	case v.ShrinkStage() >= ShrinkEmpty:
 		return void("volume %q is %w for a moment: it gives room back; try again", v.Name, ErrInUse)
-	case v.Relayout().exchanging():
+	case v.inLayoutCutover():
 		return void("volume %q is %w for a moment: it changes to its new layout; try again", v.Name, ErrInUse)
 	case v.Enlarges() && c.SizeBytes != v.SizeBytes():
 		return void("volume %q is growing to %d bytes: %w; wait for that, or take it back by asking for the %d bytes that it has",
@@ -215,7 +215,7 @@ func (c *Grow) apply(s *State, h Header) Result {
 // place finds room for the extents that are missing, on the volume's own disks and on those of living nodes.
 func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 	d := v.Data
-	more, eachMiB := v.Pooling().moreBytes(c.SizeBytes), uint64(DefaultExtentMiB)
+	more, eachMiB := v.moreBytes(c.SizeBytes), uint64(DefaultExtentMiB)
 	if more == 0 {
 		return nil, nil
 	}
@@ -238,7 +238,7 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 	}
 	a := allocation{bytes: more, layout: d.Layout, extentMiB: eachMiB, domain: v.Domain, legacy: v.legacyLimits(s),
 		disks: s.Space().Only(disks.And(s.Eligible(BlocksExtents)))}
-	if rest := v.parity().without(s, disks); rest != nil {
+	if rest := v.awayFromParity(s, disks); rest != nil {
 		preferred := a
 		if preferred.disks = a.disks.Only(rest); preferred.fits(s) {
 			a = preferred
@@ -284,8 +284,8 @@ func (c *Grown) apply(s *State, h Header) Result {
 	v, d := s.Volume(c.Vol), s.Disk(c.Disk)
 	switch {
 	case v != nil && v.Round != nil && v.Round.Gen == c.Gen:
-		return v.Rounds().madeRound(s, c)
-	case v.Pooling().madeLate(s, c):
+		return v.migrationAllocated(s, c)
+	case v.deferredAllocated(s, c):
 		return Result{Volume: c.Vol, Disk: c.Disk}
 	case v == nil || v.Growth == nil || v.Growth.Gen != c.Gen:
 		return void("volume %d does not grow by generation %d: %w", c.Vol, c.Gen, ErrNotFound)

@@ -139,11 +139,11 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 			return void("address %s is %w by host %q", m, ErrExists, o.Name)
 		}
 	}
-	on := Names{s}.attachedTo(c.Name)
+	on := s.attachedTo(c.Name)
 	// An address that loses its access has to be fenced, and only a detach waits for that.
 	if len(on) > 0 && slices.ContainsFunc(was.MACs, func(m aoe.MAC) bool { return !slices.Contains(h.MACs, m) }) {
 		return void("host %q is %w: it is attached to %s; detach it first, or keep its addresses %s in the list", c.Name, ErrInUse,
-			Names{s}.addresses(on...), macsText(was.MACs))
+			s.addresses(on...), macsText(was.MACs))
 	}
 	s.Hosts = s.Hosts.with(h)
 	for _, v := range on {
@@ -174,10 +174,10 @@ func (c *HostRemove) apply(s *State, _ Header) Result {
 	if s.Hosts.Named(c.Name) == nil {
 		return Result{Err: noHost(c.Name)}
 	}
-	on := Names{s}.attachedTo(c.Name)
+	on := s.attachedTo(c.Name)
 	if len(on) > 0 {
-		return void("host %q is %w: it is attached to %s; detach it first: clade volume detach %s %s", c.Name, ErrInUse, Names{s}.addresses(on...),
-			Names{s}.addresses(on[0]), c.Name)
+		return void("host %q is %w: it is attached to %s; detach it first: clade volume detach %s %s", c.Name, ErrInUse, s.addresses(on...),
+			s.addresses(on[0]), c.Name)
 	}
 	s.Hosts = s.Hosts.without(c.Name)
 	return Result{}
@@ -188,8 +188,8 @@ func noHost(name string) error {
 }
 
 // attachedTo returns the volumes to which a host is attached.
-func (n Names) attachedTo(host string) (out []*Volume) {
-	for _, v := range n.In.Volumes {
+func (s *State) attachedTo(host string) (out []*Volume) {
+	for _, v := range s.Volumes {
 		if v.Access.Hosts.Named(host) != nil {
 			out = append(out, v)
 		}
@@ -198,10 +198,10 @@ func (n Names) attachedTo(host string) (out []*Volume) {
 }
 
 // addresses lists volumes as hosts know them: e7.1, e7.2.
-func (n Names) addresses(volumes ...*Volume) string {
+func (s *State) addresses(volumes ...*Volume) string {
 	var out []string
 	for _, v := range volumes {
-		out = append(out, fmt.Sprintf("e%d.%d", n.In.Shelf, v.Slot))
+		out = append(out, fmt.Sprintf("e%d.%d", s.Shelf, v.Slot))
 	}
 	return strings.Join(out, ", ")
 }

@@ -17,42 +17,38 @@ const MoveLayout MoveReason = "layout"
 // layoutShardsMax bounds the shards of the new layout: the state lists each until the exchange.
 const layoutShardsMax = 1 << 16
 
-// Relayout is a volume that may be getting another layout.
-type Relayout struct{ v *Volume }
-
-// Relayout returns that view of a volume.
-func (v *Volume) Relayout() Relayout { return Relayout{v} }
-
-// Wanted reports whether an operator has asked for another layout than the volume has.
-func (of Relayout) Wanted() bool {
-	l := of.v.Choice.Layout
-	return l.K > 0 && l != of.v.Data.Layout
+// WantsLayout reports whether an operator has asked for another layout than the volume has.
+func (v *Volume) WantsLayout() bool {
+	l := v.Choice.Layout
+	return l.K > 0 && l != v.Data.Layout
 }
 
-// Parities returns the most parity shards that the volume has, or is about to have. So many disks may fail, with their copies of the control state.
-func (of Relayout) Parities() int {
-	if r := of.v.Round; r != nil {
-		return max(of.v.Data.Layout.M, r.Layout.M)
+// MaxParity returns the most parity shards that the volume has, or is about to have. So many disks may fail, with their copies of the control state.
+func (v *Volume) MaxParity() int {
+	if r := v.Round; r != nil {
+		return max(v.Data.Layout.M, r.Layout.M)
 	}
-	return of.v.Data.Layout.M
+	return v.Data.Layout.M
 }
 
-// exchanging reports whether the present epoch is to begin with another layout, and may yet fall back to the former one.
-func (of Relayout) exchanging() bool { return of.v.Data.Swapped && of.v.Data.Recodes() }
+// inLayoutCutover reports whether the present epoch is to begin with another layout, and may yet fall back to the former one.
+func (v *Volume) inLayoutCutover() bool { return v.Data.Swapped && v.Data.Recodes() }
 
-// begun reports whether the volume has twins with another layout, or these are planned.
-func (of Relayout) begun() bool {
-	return of.v.Data.Recodes() || of.v.Round != nil && of.v.Round.Layout.K > 0
+// ChangingLayout reports whether the volume has twins with another layout, or these are planned.
+func (v *Volume) ChangingLayout() bool {
+	return v.Data.Recodes() || v.Round != nil && v.Round.Layout.K > 0
 }
 
-// goesOn reports whether the volume has twins with the layout that is wanted, and keeps them.
-func (of Relayout) goesOn() bool {
-	d := of.v.Data
-	return d.Recodes() && !d.Swapped && !of.v.Dropped && d.Recoding.Layout == of.v.Choice.Layout
+// KeepsNewLayout reports whether the volume has twins with the layout that is wanted, and keeps them.
+func (v *Volume) KeepsNewLayout() bool {
+	d := v.Data
+	return d.Recodes() && !d.Swapped && !v.Dropped && d.Recoding.Layout == v.Choice.Layout
 }
 
-// swaps reports whether nothing but the twins themselves stands in the way of the exchange. Extents that are planned have the present layout (T19).
-func (of Relayout) swaps() bool { return of.goesOn() && (of.v.Growth == nil || mutated("T19")) }
+// layoutReady reports whether nothing but the twins themselves stands in the way of the exchange. Extents that are planned have the present layout (T19).
+func (v *Volume) layoutReady() bool {
+	return v.KeepsNewLayout() && (v.Growth == nil || mutated("T19"))
+}
 
 // follows reports whether a planned round for another layout fits to the twins that d has: it is the first one, or adds to them.
 func (r *Round) follows(d *raid.Volume) bool {
@@ -70,9 +66,9 @@ func (r *Round) begin(d *raid.Volume) {
 	d.Twins, d.Recoding.Layout = slices.Concat(d.Twins, r.Twins), r.Layout
 }
 
-// valid reports whether twins are all the shards of layout l for the extents from one on.
-func (of Relayout) valid(twins []raid.Twin, l raid.Layout, from int) bool {
-	d := of.v.Data
+// validLayoutShards reports whether twins are all the shards of layout l for the extents from one on.
+func (v *Volume) validLayoutShards(twins []raid.Twin, l raid.Layout, from int) bool {
+	d := v.Data
 	if l.Validate() != nil || len(twins) == 0 || len(twins)%l.Width() != 0 || from+len(twins)/l.Width() > len(d.Extents) {
 		return false
 	}
@@ -85,42 +81,41 @@ func (of Relayout) valid(twins []raid.Twin, l raid.Layout, from int) bool {
 	return true
 }
 
-// sound reports whether what a restored volume has of another layout is possible.
-func (of Relayout) sound() bool {
-	d, r := of.v.Data, of.v.Round
-	if l := of.v.Choice.Layout; l != (raid.Layout{}) && l.Validate() != nil {
+// layoutChangeValid reports whether what a restored volume has of another layout is possible.
+func (v *Volume) layoutChangeValid() bool {
+	d, r := v.Data, v.Round
+	if l := v.Choice.Layout; l != (raid.Layout{}) && l.Validate() != nil {
 		return false
 	}
-	if d.Recodes() && (!of.valid(d.Twins, d.Recoding.Layout, 0) || d.Swapped && !d.Exchangeable() ||
+	if d.Recodes() && (!v.validLayoutShards(d.Twins, d.Recoding.Layout, 0) || d.Swapped && !d.Exchangeable() ||
 		d.Recoding.Unrotated < 0 || d.Recoding.Unrotated > d.Recoding.Layout.M) {
 		return false
 	}
-	return r == nil || r.Layout.K == 0 && !d.Recodes() || len(r.Twins) > 0 && of.valid(r.Twins, r.Layout, int(r.Twins[0].Extent))
+	return r == nil || r.Layout.K == 0 && !d.Recodes() || len(r.Twins) > 0 && v.validLayoutShards(r.Twins, r.Layout, int(r.Twins[0].Extent))
 }
 
-// MiB returns how much room the volume's extents take with a layout.
-func (of Relayout) MiB(l raid.Layout) (mib uint64) {
-	d := of.v.Data
+// MiBWith returns how much room the volume's extents take with a layout.
+func (v *Volume) MiBWith(l raid.Layout) (mib uint64) {
+	d := v.Data
 	for i := range d.Extents {
 		mib += uint64(d.Extents[i].As(d.Layout, l).Regions) * uint64(l.Width())
 	}
 	return mib
 }
 
-// place chooses disks for the shards of the wanted layout, for the extents from one on, as for a new volume. free is the room of the disks that may
+// PlaceLayout chooses disks for the shards of the wanted layout, for the extents from one on, as for a new volume. free is the room of the disks that may
 // take them. They stay on those that an operator has chosen if they can, and must if the volume is moving there. It returns nil without room.
-func (of Relayout) place(s *State, from int, free Space) []raid.Twin {
-	c := &of.v.Choice
+func (v *Volume) PlaceLayout(s *State, from int, free Space) []raid.Twin {
+	c := &v.Choice
 	if len(c.Disks) > 0 {
-		if twins := of.placeOn(s, from, free.Only(c.Disks)); twins != nil || c.Moves {
+		if twins := v.placeLayoutOn(s, from, free.Only(c.Disks)); twins != nil || c.Moves {
 			return twins
 		}
 	}
-	return of.placeOn(s, from, free)
+	return v.placeLayoutOn(s, from, free)
 }
 
-func (of Relayout) placeOn(s *State, from int, free Space) (out []raid.Twin) {
-	v := of.v
+func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.Twin) {
 	d, l := v.Data, v.Choice.Layout
 	if len(d.Extents)*l.Width() > layoutShardsMax {
 		return nil
@@ -148,35 +143,33 @@ func (of Relayout) placeOn(s *State, from int, free Space) (out []raid.Twin) {
 	return out
 }
 
-// twins returns the new shards for a round that may be planned now, or why none may.
-func (of Relayout) twins(s *State, avoid raid.DiskSet) ([]raid.Twin, error) {
-	v := of.v
-	if !of.Wanted() || v.Round != nil || len(v.Data.Twins) > 0 && (!of.goesOn() || v.Data.Exchangeable()) {
+// layoutShards returns the new shards for a round that may be planned now, or why none may.
+func (v *Volume) layoutShards(s *State, avoid raid.DiskSet) ([]raid.Twin, error) {
+	if !v.WantsLayout() || v.Round != nil || len(v.Data.Twins) > 0 && (!v.KeepsNewLayout() || v.Data.Exchangeable()) {
 		return nil, fmt.Errorf("it is to get no other layout, or its shards are moving already: %w", ErrExists)
 	}
-	twins := of.place(s, v.Data.Recoded(), s.Space().Only(s.Eligible(BlocksMigration).Minus(avoid)))
+	twins := v.PlaceLayout(s, v.Data.Recoded(), s.Space().Only(s.Eligible(BlocksMigration).Minus(avoid)))
 	if twins == nil {
 		return nil, fmt.Errorf("another layout: %w", ErrNoSpace)
 	}
 	return twins, nil
 }
 
-// nextRound returns the command for a round that may be planned now, or nil. It does without some disks if it can.
-func (of Relayout) nextRound(s *State, avoid raid.DiskSet) *Move {
-	if twins, err := of.twins(s, avoid); err == nil && of.crampsWith(s, s.Space(), of.v.moving(), twins) == "" {
-		return &Move{Vol: of.v.ID(), Why: MoveLayout, Avoid: avoid}
+// nextLayoutMigration returns the command for a round that may be planned now, or nil. It does without some disks if it can.
+func (v *Volume) nextLayoutMigration(s *State, avoid raid.DiskSet) *Move {
+	if twins, err := v.layoutShards(s, avoid); err == nil && v.starvedPoolWith(s, s.Space(), v.moving(), twins) == "" {
+		return &Move{Vol: v.ID(), Why: MoveLayout, Avoid: avoid}
 	}
 	if len(avoid) > 0 {
-		return of.nextRound(s, nil)
+		return v.nextLayoutMigration(s, nil)
 	}
 	return nil
 }
 
-// Kept returns the twins with the wanted layout that are to stay: those under way, then the planned ones.
-func (of Relayout) Kept(s *State) []raid.Twin {
-	v := of.v
+// RetainedLayoutShards returns the twins with the wanted layout that are to stay: those under way, then the planned ones.
+func (v *Volume) RetainedLayoutShards(s *State) []raid.Twin {
 	all := v.moving()
-	if !of.Wanted() || !of.begun() || v.Dropped || v.Data.Swapped || v.Data.Recodes() && !of.goesOn() ||
+	if !v.WantsLayout() || !v.ChangingLayout() || v.Dropped || v.Data.Swapped || v.Data.Recodes() && !v.KeepsNewLayout() ||
 		v.Round != nil && v.Round.Layout != v.Choice.Layout ||
 		slices.ContainsFunc(raid.TwinDisks(all), func(d raid.DiskID) bool {
 			return s.Disk(d) == nil || s.Disk(d).Leaving(s) || v.Choice.Moves && !v.Choice.Disks.Has(d)
@@ -189,16 +182,15 @@ func (of Relayout) Kept(s *State) []raid.Twin {
 // relayout plans the shards of another layout for a volume: one move for each disk that gets some. It reports whether the volume is on its way then.
 // All its present shards are given up in the end, so no other moves are planned for them, but for those on lost disks.
 func (p *mover) relayout(v *Volume, lost raid.DiskSet) bool {
-	of := v.Relayout()
-	if of.begun() { // twins that do not stay, or former places, are deleted in a moment
+	if v.ChangingLayout() { // twins that do not stay, or former places, are deleted in a moment
 		for _, t := range v.moving() {
 			p.take(t.Disk, -int64(t.MiB(v.Data)))
 		}
 	}
-	if !of.Wanted() {
+	if !v.WantsLayout() {
 		return false
 	}
-	kept := of.Kept(p.s)
+	kept := v.RetainedLayoutShards(p.s)
 	if !mutated("HEAL_FIRST") && p.healFirst(v, lost) {
 		kept = nil
 	}
@@ -210,14 +202,14 @@ func (p *mover) relayout(v *Volume, lost raid.DiskSet) bool {
 		return true
 	}
 	free := spaceOf(p.list)
-	x := StuckMoves{Vol: v.ID(), MiB: of.MiB(v.Choice.Layout) - v.Rounds().mib(kept), Reason: MoveLayout, Why: p.still(v)}
-	twins := of.place(p.s, from, free)
+	x := StuckMoves{Vol: v.ID(), MiB: v.MiBWith(v.Choice.Layout) - v.ShardsMiB(kept), Reason: MoveLayout, Why: p.still(v)}
+	twins := v.PlaceLayout(p.s, from, free)
 	switch {
 	case x.Why != "":
 	case twins == nil:
-		x.Why, x.Room = of.whyStuck(p.s, free, x.MiB), true
+		x.Why, x.Room = v.whyLayoutStuck(p.s, free, x.MiB), true
 	default:
-		x.Why, x.Room = of.crampsWith(p.s, spaceOf(p.disks), kept, twins), true
+		x.Why, x.Room = v.starvedPoolWith(p.s, spaceOf(p.disks), kept, twins), true
 	}
 	if x.Why != "" {
 		p.plan.Stuck = append(p.plan.Stuck, x)
@@ -274,9 +266,9 @@ func (p *mover) relaid() {
 	}
 }
 
-// whyStuck says what an operator has to do so that shards of so many MiB find their places.
-func (of Relayout) whyStuck(s *State, free Space, mib uint64) string {
-	v, l := of.v, of.v.Choice.Layout
+// whyLayoutStuck says what an operator has to do so that shards of so many MiB find their places.
+func (v *Volume) whyLayoutStuck(s *State, free Space, mib uint64) string {
+	l := v.Choice.Layout
 	var only raid.DiskSet
 	if v.Choice.Moves {
 		only, free = v.Choice.Disks, free.Only(v.Choice.Disks)
@@ -300,11 +292,10 @@ func (of Relayout) whyStuck(s *State, free Space, mib uint64) string {
 		name, mib, l.Width(), unit)
 }
 
-// unwanted returns why a round for another layout should be taken back, apart from the reasons that hold for all rounds; or "".
-func (of Relayout) unwanted() string {
-	v := of.v
+// layoutUnwanted returns why a round for another layout should be taken back, apart from the reasons that hold for all rounds; or "".
+func (v *Volume) layoutUnwanted() string {
 	switch r := v.Round; {
-	case r != nil && r.Layout != v.Choice.Layout, v.Data.Recodes() && !of.goesOn():
+	case r != nil && r.Layout != v.Choice.Layout, v.Data.Recodes() && !v.KeepsNewLayout():
 		return "it is to get that layout no more"
 	case r != nil && !r.follows(v.Data):
 		return "it has changed since that was planned"

@@ -59,7 +59,7 @@ func TestAVolumeGetsAnyLayout(t *testing.T) {
 		if err := soundPlaces(m.s, v); err != nil || d.Layout.K != l[0] || d.Layout.M != l[1] || v.Choice.Busy() || len(v.moving()) > 0 {
 			t.Fatalf("%v: %v: %+v, %+v", l, err, d.Layout, v.Choice)
 		}
-		if d.Size != 5<<30 || extentsMiB(d.Layout, d.Extents) != 5<<10 || v.TakesMiB() != v.Relayout().MiB(d.Layout) {
+		if d.Size != 5<<30 || extentsMiB(d.Layout, d.Extents) != 5<<10 || v.TakesMiB() != v.MiBWith(d.Layout) {
 			t.Fatalf("%v: %d bytes in %+v", l, d.Size, d.Extents)
 		}
 		m.restores()
@@ -117,7 +117,7 @@ func TestAVolumeGrowsOnItsWayToAnotherLayout(t *testing.T) {
 	m.copies()
 	copied := m.vol().Data.Copied
 	m.must(1, &Grow{Vol: 1, SizeBytes: 7 << 30})
-	if m.vol().Rounds().Swaps(m.s) {
+	if m.vol().ReadyForCutover(m.s) {
 		t.Fatal("the planned extents would have the former layout")
 	}
 	g := m.vol().Growth
@@ -126,7 +126,7 @@ func TestAVolumeGrowsOnItsWayToAnotherLayout(t *testing.T) {
 	}
 	m.release()
 	m.activate(m.vol().Data.InSync()...)
-	if v := m.vol(); v.Data.Size != 7<<30 || v.Rounds().Turns(m.s) {
+	if v := m.vol(); v.Data.Size != 7<<30 || v.NeedsNewEpoch(m.s) {
 		t.Fatalf("the new extents have no twins yet: %+v", v.Data)
 	}
 	if m.beginsLayout(); m.vol().Data.Copied != copied || m.vol().Data.Full() {
@@ -160,12 +160,12 @@ func TestAFoundingKnowsOfAnotherLayout(t *testing.T) {
 	}
 	begun := planned
 	begun.Data = planned.Data.Clone()
-	begun.Rounds().movedSince(&raid.Roster{Epoch: is.Epoch, Places: raid.Places{Extents: is.Places().Extents, Moving: is.Moved}})
-	if _, why := begun.Rounds().Current(); why != MoveLayout {
+	begun.movedSince(&raid.Roster{Epoch: is.Epoch, Places: raid.Places{Extents: is.Places().Extents, Moving: is.Moved}})
+	if _, why := begun.Migration(); why != MoveLayout {
 		t.Errorf("the round under way is for %q, so nothing would take it back", why)
 	}
 	planned.Data = planned.Data.Clone()
-	planned.Rounds().movedSince(&raid.Roster{Epoch: is.Epoch, Places: is.Places()})
+	planned.movedSince(&raid.Roster{Epoch: is.Epoch, Places: is.Places()})
 	if d := planned.Data; d.Layout != is.Layout || d.Places() != is.Places() || !reflect.DeepEqual(d.Extents, is.Extents) || planned.Growth != nil {
 		t.Errorf("%+v, want %+v", d, is)
 	}

@@ -69,7 +69,7 @@ func (c *DiskEmpty) apply(s *State, _ Header) Result {
 		return Result{Err: err}
 	case c.Undo && !d.Leaves && d.Leaving(s):
 		return void("disk %d is being emptied because its node retires: %w; to keep the node: clade node retire %s --undo", d.ID, ErrInUse,
-			s.nodeName(d.Node))
+			s.NodeName(d.Node))
 	case c.Undo && !d.Leaves:
 		return void("disk %d is not being emptied: %w", d.ID, ErrNotFound)
 	case c.Undo:
@@ -148,21 +148,20 @@ func (c *SetMoving) apply(s *State, _ Header) Result {
 	}
 	if c.Spread != nil {
 		m.Spread, m.Declined, m.Now = *c.Spread, !*c.Spread, *c.Spread
-	} else if m.Spread && !m.Stopped && !(Moves{s}).asked() { // an operator who lets moves go on can mean no others than those that spread
+	} else if m.Spread && !m.Stopped && !s.migrationsRequested() { // an operator who lets moves go on can mean no others than those that spread
 		m.Now = true
 	}
 	return Result{}
 }
 
-// asked reports whether shards have yet to move for another reason than spreading.
-func (all Moves) asked() bool {
-	s := all.In
+// migrationsRequested reports whether shards have yet to move for another reason than spreading.
+func (s *State) migrationsRequested() bool {
 	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Choice.Busy() }) ||
-		slices.ContainsFunc(s.Disks, func(d Disk) bool { return (d.Leaving(s) || d.Heals) && all.uses(d.ID) })
+		slices.ContainsFunc(s.Disks, func(d Disk) bool { return (d.Leaving(s) || d.Heals) && s.DiskInUse(d.ID) })
 }
 
-func (all Moves) uses(d raid.DiskID) bool {
-	return slices.ContainsFunc(all.In.Volumes, func(v *Volume) bool { return v.Uses(d) })
+func (s *State) DiskInUse(d raid.DiskID) bool {
+	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Uses(d) })
 }
 
 // MovesDone ends what needs no more moves. The leader proposes it, with one of the fields; each has a guard, as an operator may have changed his mind
@@ -188,7 +187,7 @@ func (c *MovesDone) apply(s *State, h Header) Result {
 	case !s.Has(CapMigration):
 		return void("moves_done: %w", ErrNotRelease)
 	case d != nil && d.Leaves && d.Removes:
-		gone := Gone{Disk: d.ID, Label: d.Label, Node: s.nodeName(d.Node)} // the command removes the row
+		gone := Gone{Disk: d.ID, Label: d.Label, Node: s.NodeName(d.Node)} // the command removes the row
 		return m.left(gone, (&DiskRemove{Disk: d.ID}).apply(s, h))
 	case n != nil && n.Retires && !n.Leaving:
 		return m.left(Gone{Node: n.Name, Shared: len(Machines(s.Nodes).With(n.ID)) > 1}, (&NodeLeave{Node: n.ID}).apply(s, h))
@@ -231,9 +230,9 @@ func (c *DiskEmpty) Text(*State) string {
 // Text names the node.
 func (c *NodeRetire) Text(s *State) string {
 	if c.Undo {
-		return "node retire --undo " + Names{s}.Node(c.Node)
+		return "node retire --undo " + s.NodeName(c.Node)
 	}
-	return "node retire " + Names{s}.Node(c.Node)
+	return "node retire " + s.NodeName(c.Node)
 }
 
 // Text is the command line.

@@ -45,7 +45,7 @@ func (*SetLimit) needs() Capability { return CapLimits }
 
 // Text names the volume and the values.
 func (c *SetLimit) Text(s *State) string {
-	text := "volume limit " + Names{s}.Volume(c.Vol)
+	text := "volume limit " + s.VolumeName(c.Vol)
 	if c.IOPS != nil {
 		text += fmt.Sprintf(" --iops %d", *c.IOPS)
 	}

@@ -23,7 +23,7 @@ func wideOn(t *testing.T, machines string) *machine {
 
 func TestSpreadingCrowdsNoMachine(t *testing.T) {
 	m := wideOn(t, "aabbcca")
-	p := (Moves{m.s}).Plan(MoveOptions{Spread: true})
+	p := PlanMigrations(m.s, MoveOptions{Spread: true})
 	if now := carryOut(t, m.s, p); mostOnOne(now, now.Volume(1)) != 2 || now.UsedMiB(7) == 0 {
 		t.Errorf("%d shards on a machine, %d MiB on the new disk", mostOnOne(now, now.Volume(1)), now.UsedMiB(7))
 	}
@@ -51,7 +51,7 @@ func TestEmptyingCrowdsAMachineOnlyIfItMust(t *testing.T) {
 		m := wideOn(t, machines)
 		m.s.Disk(7).CapacityMiB *= 4
 		m.must(1, &DiskEmpty{Disk: 6, Gen: 1})
-		now := carryOut(t, m.s, (Moves{m.s}).Plan(MoveOptions{}))
+		now := carryOut(t, m.s, PlanMigrations(m.s, MoveOptions{}))
 		if most := mostOnOne(now, now.Volume(1)); most != want || now.UsedMiB(6) > 0 {
 			t.Errorf("%s: %d shards on a machine, want %d; %d MiB are left", machines, most, want, now.UsedMiB(6))
 		}
@@ -65,7 +65,7 @@ func TestAnotherLayoutCrowdsNoMachineNeedlessly(t *testing.T) {
 			m.s.Disks[i].CapacityMiB *= []uint64{8, 8, 5, 5, 4, 4, 8}[i]
 		}
 		m.asksLayout(l.K, l.M)
-		twins, err := m.vol().Relayout().twins(m.s, nil)
+		twins, err := m.vol().layoutShards(m.s, nil)
 		extents := make([]raid.Extent, len(m.vol().Data.Extents))
 		for _, x := range twins {
 			extents[x.Extent].Shards = append(extents[x.Extent].Shards, x.Placement)

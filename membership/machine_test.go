@@ -145,13 +145,13 @@ func TestVolumesOfFormerReleasesLearnOfMachines(t *testing.T) {
 	if a, b := m.s.Volume(1).Domain, m.s.Volume(2).Domain; a != DomainNode || b != DomainMachine || untold.Due(m.s) {
 		t.Fatalf("the volume on two machines has the domain %s, that on three %s", a, b)
 	}
-	if plan := (Moves{m.s}).Plan(MoveOptions{}); len(plan.Moves) > 0 {
+	if plan := PlanMigrations(m.s, MoveOptions{}); len(plan.Moves) > 0 {
 		t.Fatalf("data move that no operator has asked for: %+v", plan.Moves)
 	}
 
 	m.must(1, &SetDomain{Vol: 1, Domain: DomainMachine})
 	p := NewPlanner(PlannerOptions{})
-	v, plan := m.s.Volume(1), (Moves{m.s}).Plan(MoveOptions{})
+	v, plan := m.s.Volume(1), PlanMigrations(m.s, MoveOptions{})
 	if !v.Parting || len(plan.Moves) != len(v.Data.Extents) || len(p.planParted(m.s, 10e9)) > 0 {
 		t.Fatalf("parting %v, moves %+v", v.Parting, plan.Moves)
 	}

@@ -14,7 +14,7 @@ type Making struct {
 
 // Making returns what disks are to make for the volume.
 func (v *Volume) Making() (out []Making) {
-	out = v.Pooling().lateMaking()
+	out = v.deferredShards()
 	if g := v.Growth; g != nil {
 		out = append(out, Making{Gen: g.Gen, Disks: g.Disks, Made: g.Made, Index: g.Index, ShardsOn: g.ShardsOn})
 	}

@@ -7,8 +7,7 @@ import "clade/raid"
 // not, too many disks are lost, and the volume waits for a newer state.
 
 // movedSince brings the moves that an old state knows up to date. r is the volume's newest roster, or nil. What was only planned is forgotten.
-func (of Rounds) movedSince(r *raid.Roster) {
-	v := of.v
+func (v *Volume) movedSince(r *raid.Roster) {
 	d := v.Data // a clone
 	planned, told := v.Round, r != nil && r.Epoch > d.LastActive && r.Places.Extents > 0 && !mutated("MOVED_SINCE")
 	v.Round, v.Dropped, v.Retries = nil, false, 0
@@ -28,21 +27,21 @@ func (of Rounds) movedSince(r *raid.Roster) {
 			v.MovesFor = planned.Why
 		}
 		if gen == r.Places.Moved && d.Exchangeable() && raid.NewestGen(d.Twins) == gen {
-			of.settleTwins()
+			v.commitCutover()
 		}
 	}
 	if r.Places.Moving == 0 {
 		d.DropTwins()
 	}
-	of.seat(d, 0)
+	v.updateMembers(d, 0)
 }
 
-// settleTwins puts the twins of the volume, whose Data is a clone, in the places of their shards for good.
-func (of Rounds) settleTwins() {
-	d := of.v.Data
+// commitCutover puts the twins of the volume, whose Data is a clone, in the places of their shards for good.
+func (v *Volume) commitCutover() {
+	d := v.Data
 	gen := raid.NewestGen(d.Twins)
-	if g := of.v.Growth; g != nil && len(g.Extents) > 0 && d.Recodes() {
-		of.v.Growth = nil // its extents have the former layout (T19)
+	if g := v.Growth; g != nil && len(g.Extents) > 0 && d.Recodes() {
+		v.Growth = nil // its extents have the former layout (T19)
 	}
 	d.Exchange()
 	d.DropTwins()
@@ -51,14 +50,13 @@ func (of Rounds) settleTwins() {
 
 // placedBy brings the moves of a volume up to date when its disks have found out that Raft has forgotten something. Its shards change only between
 // epochs: this one is over if they do.
-func (of Rounds) placedBy(p raid.Places) {
-	v := of.v
+func (v *Volume) placedBy(p raid.Places) {
 	if p == (raid.Places{}) {
 		return
 	}
 	v.Data = v.Data.Clone()
 	was := v.Data.Places()
-	of.movedSince(&raid.Roster{Epoch: v.Data.LastActive + 1, Places: p})
+	v.movedSince(&raid.Roster{Epoch: v.Data.LastActive + 1, Places: p})
 	if v.Data.Places() != was {
 		v.Data.Released = v.Data.Epoch
 	}
@@ -66,8 +64,7 @@ func (of Rounds) placedBy(p raid.Places) {
 
 // extentsSince returns how many extents the volume had when its disks got their newest roster, if that is of a later epoch than the state, and says
 // so.
-func (of Rounds) extentsSince(r *raid.Roster) (n int, told bool) {
-	v := of.v
+func (v *Volume) extentsSince(r *raid.Roster) (n int, told bool) {
 	if r == nil || r.Epoch <= v.Data.LastActive || r.Places.Extents == 0 {
 		return 0, false
 	}

@@ -88,7 +88,7 @@ func TestAFoundingKnowsWhereShardsHaveMoved(t *testing.T) {
 				continue
 			}
 			if w := *was.state.Volume(1); now.roster.Epoch > w.Data.LastActive { // a majority of logs comes from a backup
-				w.Rounds().placedBy(now.roster.Places)
+				w.placedBy(now.roster.Places)
 				n := min(len(w.Data.Extents), len(now.places)) // a growth is another matter
 				if fmt.Sprint(places(&w)[:n]) != fmt.Sprint(now.places[:n]) || w.Data.Elsewhere(now.roster.Places) {
 					t.Errorf("%s: an unsure volume is on %v, not %v", name, places(&w), now.places)

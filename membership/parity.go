@@ -22,28 +22,20 @@ const MoveParity MoveReason = "parity"
 // parityShardsMax bounds the new shards: the state lists each until the volume has them.
 const parityShardsMax = 1 << 15
 
-// parity is a volume that may be getting more parity.
-type parity struct{ v *Volume }
-
-func (v *Volume) parity() parity { return parity{v} }
-
-// lacks returns how many more parity shards each extent is to get.
-func (of parity) lacks() int {
-	v := of.v
+// MissingParity returns how many more parity shards each extent is to get.
+func (v *Volume) MissingParity() int {
 	return max(v.Choice.Parity-v.Data.Layout.M, 0)
 }
 
-// done reports whether the volume has the parity that an operator has asked for, and all of it is filled.
-func (of parity) done() bool {
-	v := of.v
-	return of.lacks() == 0 && v.Choice.For.And(v.Data.Disks()).SubsetOf(v.Data.InSync())
+// parityComplete reports whether the volume has the parity that an operator has asked for, and all of it is filled.
+func (v *Volume) parityComplete() bool {
+	return v.MissingParity() == 0 && v.Choice.For.And(v.Data.Disks()).SubsetOf(v.Data.InSync())
 }
 
-// without returns those of some disks on which new extents are not in the way of the parity that the volume is to get: outside of the failure domains
+// awayFromParity returns those of some disks on which new extents are not in the way of the parity that the volume is to get: outside of the failure domains
 // that are set aside, if that leaves enough. It returns nil if nothing is set aside, or no disk is left.
-func (of parity) without(s *State, disks raid.DiskSet) raid.DiskSet {
-	v := of.v
-	if of.lacks() == 0 {
+func (v *Volume) awayFromParity(s *State, disks raid.DiskSet) raid.DiskSet {
+	if v.MissingParity() == 0 {
 		return nil
 	}
 	disks = disks.Minus(v.Choice.For)
@@ -57,18 +49,16 @@ func (of parity) without(s *State, disks raid.DiskSet) raid.DiskSet {
 	return normalise(disks)
 }
 
-// From returns the disk of the shard whose place a twin takes; 0: it is a new parity shard, or one of another layout.
-func (of Rounds) From(t raid.Twin) raid.DiskID {
-	v := of.v
+// SourceDisk returns the disk of the shard whose place a twin takes; 0: it is a new parity shard, or one of another layout.
+func (v *Volume) SourceDisk(t raid.Twin) raid.DiskID {
 	if shards := v.Data.Extents[t.Extent].Shards; t.Position < len(shards) && t.Regions == 0 {
 		return shards[t.Position].Disk
 	}
 	return 0
 }
 
-// with returns the shards of an extent once a twin is one of them.
-func (of Rounds) with(t raid.Twin) []raid.Placement {
-	v := of.v
+// shardsAfter returns the shards of an extent once a twin is one of them.
+func (v *Volume) shardsAfter(t raid.Twin) []raid.Placement {
 	shards := slices.Clone(v.Data.Extents[t.Extent].Shards)
 	if t.Regions > 0 { // another layout keeps none of them
 		shards = nil
@@ -86,16 +76,15 @@ func (of Rounds) with(t raid.Twin) []raid.Placement {
 	return shards
 }
 
-// place chooses a disk for each missing parity shard among candidates, or returns nil if a shard
+// PlaceParity chooses a disk for each missing parity shard among candidates, or returns nil if a shard
 // does not fit. all locates the existing shards, and at returns the disks of an extent.
-func (of parity) place(s *State, all, candidates Space, at func(extent int) []raid.DiskID) (out []raid.Twin) {
-	v := of.v
+func (v *Volume) PlaceParity(s *State, all, candidates Space, at func(extent int) []raid.DiskID) (out []raid.Twin) {
 	for no, x := range v.Data.Extents {
 		var siblings []*placement.Disk
 		for _, d := range at(no) {
 			siblings = append(siblings, all.Disk(d))
 		}
-		for range of.lacks() {
+		for range v.MissingParity() {
 			d := placement.Shard(candidates, v.Domain.Kind(), siblings, int64(x.Regions), s.Has(CapMachineSpread))
 			if d == nil {
 				return nil
@@ -108,20 +97,19 @@ func (of parity) place(s *State, all, candidates Space, at func(extent int) []ra
 	return out
 }
 
-// twins returns the new shards for a round that may be planned now, or why none may.
-func (of parity) twins(s *State) ([]raid.Twin, error) {
-	v := of.v
+// parityShards returns the new shards for a round that may be planned now, or why none may.
+func (v *Volume) parityShards(s *State) ([]raid.Twin, error) {
 	for _, id := range v.Choice.For {
 		if v.Uses(id) {
 			return nil, fmt.Errorf("disk %d has shards of the volume: %w", id, ErrInUse)
 		}
 	}
-	if of.lacks() == 0 || v.Growth != nil || len(v.Data.Extents)*of.lacks() > parityShardsMax {
+	if v.MissingParity() == 0 || v.Growth != nil || len(v.Data.Extents)*v.MissingParity() > parityShardsMax {
 		return nil, fmt.Errorf("it is to get no more parity, or grows: %w", ErrInUse)
 	}
 	all := s.Space()
 	candidates := all.Only(v.Choice.For.And(s.Eligible(BlocksMigration)))
-	twins := of.place(s, all, candidates, func(no int) []raid.DiskID { return disksAt(v.Data.Extents[no].Shards) })
+	twins := v.PlaceParity(s, all, candidates, func(no int) []raid.DiskID { return disksAt(v.Data.Extents[no].Shards) })
 	if twins == nil {
 		return nil, fmt.Errorf("more parity: %w", ErrNoSpace)
 	}
@@ -133,9 +121,8 @@ func (r *Round) hasParity(d *raid.Volume, t raid.Twin) bool {
 	return r != nil && len(d.Twins) == 0 && t.Position-d.Layout.K < r.Parity && r.Parity <= raid.ShardsMax-d.Layout.K
 }
 
-// widens reports whether the volume, and what is asked for it, still are as they were when its round for more parity was planned.
-func (of parity) widens() bool {
-	v := of.v
+// ParityPlanHolds reports whether the volume, and what is asked for it, still are as they were when its round for more parity was planned.
+func (v *Volume) ParityPlanHolds() bool {
 	r := v.Round
 	return r.Parity == v.Choice.Parity && v.Growth == nil && len(r.Twins) == len(v.Data.Extents)*(r.Parity-v.Data.Layout.M) &&
 		len(r.Disks().And(v.Data.Disks())) == 0
@@ -160,7 +147,7 @@ func (r *Round) widen(d *raid.Volume, came raid.Epoch) {
 
 // parity plans what gives a volume more parity: its shards leave the disks that are set aside, then these get the new ones.
 func (p *mover) parity(v *Volume) {
-	if v.parity().lacks() == 0 || v.Round != nil && v.Round.Parity > 0 {
+	if v.MissingParity() == 0 || v.Round != nil && v.Round.Parity > 0 {
 		return
 	}
 	stuck := len(p.plan.Stuck)
@@ -168,9 +155,9 @@ func (p *mover) parity(v *Volume) {
 		return
 	}
 	at := func(no int) []raid.DiskID { return p.at(extentKey{v, no}) }
-	why, twins := p.still(v), v.parity().place(p.s, spaceOf(p.disks), spaceOf(p.list).Only(v.Choice.For), at)
+	why, twins := p.still(v), v.PlaceParity(p.s, spaceOf(p.disks), spaceOf(p.list).Only(v.Choice.For), at)
 	if why != "" || twins == nil {
-		p.plan.Stuck = append(p.plan.Stuck, StuckMoves{Vol: v.ID(), MiB: v.parity().shardMiB() * uint64(v.parity().lacks()), Reason: MoveParity, Room: why == "",
+		p.plan.Stuck = append(p.plan.Stuck, StuckMoves{Vol: v.ID(), MiB: v.columnMiB() * uint64(v.MissingParity()), Reason: MoveParity, Room: why == "",
 			Why: cmp.Or(why, fmt.Sprintf("%s needs %s for more parity, which cannot take it now: bring back what is missing, or repeat the command",
 				p.name(v), v.Choice.For.Text()))})
 		return
@@ -182,9 +169,8 @@ func (p *mover) parity(v *Volume) {
 	}
 }
 
-// shardMiB returns how much room one shard of each extent takes.
-func (of parity) shardMiB() (mib uint64) {
-	v := of.v
+// columnMiB returns how much room one shard of each extent takes.
+func (v *Volume) columnMiB() (mib uint64) {
 	for i := range v.Data.Extents {
 		mib += uint64(v.Data.Extents[i].Regions)
 	}
@@ -212,7 +198,7 @@ func (c *VolumeMove) setAside(s *State) error {
 		if c.apply(after, Header{}).Err != nil {
 			continue
 		}
-		plan, used := Moves{after}.Plan(MoveOptions{Lost: Moves{s}.Whole().Lost}), raid.DiskSet(nil)
+		plan, used := PlanMigrations(after, MoveOptions{Lost: CurrentOptions(s).Lost}), raid.DiskSet(nil)
 		if i := slices.IndexFunc(plan.Stuck, func(x StuckMoves) bool { return x.Vol == c.Vol }); i >= 0 {
 			if !plan.Stuck[i].Room {
 				why = plan.Stuck[i].Why
@@ -242,7 +228,7 @@ func (c *VolumeMove) setAside(s *State) error {
 		why = fmt.Sprintf("%s needs disks on %d %ss, there are %d that work: add a %s first", name, l.K+c.Parity, unit, len(domains), unit)
 	default:
 		why = fmt.Sprintf("%s needs %d MiB more, on disks that have nothing else of it, and there is too little room: add a disk first", name,
-			v.parity().shardMiB()*uint64(c.Parity-l.M))
+			v.columnMiB()*uint64(c.Parity-l.M))
 	}
 	return stuckError{&StuckMoves{Why: why, Room: true}}
 }

@@ -67,7 +67,7 @@ func TestAFoundingKnowsOfMoreParity(t *testing.T) {
 		t.Error("a state that knows nothing of it serves the volume")
 	}
 	planned.Data = planned.Data.Clone()
-	planned.Rounds().movedSince(&raid.Roster{Epoch: is.Epoch, Places: is.Places()})
+	planned.movedSince(&raid.Roster{Epoch: is.Epoch, Places: is.Places()})
 	same := func(a, b raid.Extent) bool { return slices.Equal(a.Shards, b.Shards) }
 	if d := planned.Data; d.Layout != is.Layout || d.Places() != is.Places() || !slices.EqualFunc(d.Extents, is.Extents, same) {
 		t.Errorf("%+v, want %+v", d, is)

@@ -20,7 +20,7 @@ type MoveMemo struct {
 // Plan is Moves.Plan. The result must not be changed.
 func (m *MoveMemo) Plan(s *State, opt MoveOptions) *MovePlan {
 	if key := opt.key(s); m.plan == nil || !slices.Equal(key, m.key) {
-		m.key, m.plan = key, Moves{s}.Plan(opt)
+		m.key, m.plan = key, PlanMigrations(s, opt)
 	}
 	return m.plan
 }
@@ -70,10 +70,9 @@ func flags(all ...bool) (out uint64) {
 	return out
 }
 
-// Whole returns the options for all that is going to move, as far as the state tells: only the leader knows for how long a disk has been lost, until
+// CurrentOptions returns the options for all that is going to move, as far as the state tells: only the leader knows for how long a disk has been lost, until
 // its shards begin to move.
-func (all Moves) Whole() MoveOptions {
-	s := all.In
+func CurrentOptions(s *State) MoveOptions {
 	opt := MoveOptions{Spread: s.Moving.Spread, Spreading: s.Moving.SpreadMiB > 0}
 	for i := range s.Disks {
 		if d := &s.Disks[i]; d.Heals && s.lost(d) {
@@ -83,14 +82,13 @@ func (all Moves) Whole() MoveOptions {
 	return opt
 }
 
-// Unhealed returns the lost disks if they are too many to be rebuilt on other disks without an operator's word: more than a quarter of all. Then
+// TooManyLost returns the lost disks if they are too many to be rebuilt on other disks without an operator's word: more than a quarter of all. Then
 // something that they share has probably failed, and they may be back soon. Those whose shards have left do not count, nor those of
 // nodes that retire.
-func (all Moves) Unhealed() (lost raid.DiskSet) {
-	s := all.In
+func TooManyLost(s *State) (lost raid.DiskSet) {
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		if n := s.Node(d.Node); s.lost(d) && (n == nil || !n.Retires) && (!d.Heals && !d.Leaves || all.uses(d.ID)) {
+		if n := s.Node(d.Node); s.lost(d) && (n == nil || !n.Retires) && (!d.Heals && !d.Leaves || s.DiskInUse(d.ID)) {
 			lost = append(lost, d.ID)
 		}
 	}
@@ -109,11 +107,10 @@ func aboutMoves(b Body) bool {
 	return false
 }
 
-// Foresee returns the state after a command about moves. It returns an error if the command would be refused, or if its moves could not end, or would
+// DryRunMigration returns the state after a command about moves. It returns an error if the command would be refused, or if its moves could not end, or would
 // keep others from ending. The node that proposes the command asks that first; applying it does not, as releases may differ in how they plan. It
 // fills in those fields of a VolumeMove that are the proposer's.
-func (all Moves) Foresee(b Body) (*State, error) {
-	s := all.In
+func DryRunMigration(s *State, b Body) (*State, error) {
 	if !aboutMoves(b) {
 		return nil, fmt.Errorf("%s moves no data: %w", b.CommandType(), ErrInvalid)
 	}
@@ -149,8 +146,8 @@ func (all Moves) Foresee(b Body) (*State, error) {
 	if its == nil {
 		return after, nil
 	}
-	opt := MoveOptions{Lost: all.Whole().Lost}
-	before, plan := all.Plan(opt), Moves{after}.Plan(opt)
+	opt := MoveOptions{Lost: CurrentOptions(s).Lost}
+	before, plan := PlanMigrations(s, opt), PlanMigrations(after, opt)
 	anew := func(x StuckMoves) bool {
 		return !slices.ContainsFunc(before.Stuck, func(o StuckMoves) bool { return o.Vol == x.Vol && o.Disk == x.Disk })
 	}
@@ -162,9 +159,9 @@ func (all Moves) Foresee(b Body) (*State, error) {
 	return after, nil
 }
 
-// ForeseeHeir returns an error unless a disk that is yet to be added could replace one that works.
-func (all Moves) ForeseeHeir(add *DiskAdd, c DiskEmpty) error {
-	s := all.In.Clone()
+// DryRunReplacement returns an error unless a disk that is yet to be added could replace one that works.
+func DryRunReplacement(s *State, add *DiskAdd, c DiskEmpty) error {
+	s = s.Clone()
 	r := add.apply(s, Header{})
 	if r.Err != nil {
 		return r.Err
@@ -173,7 +170,7 @@ func (all Moves) ForeseeHeir(add *DiskAdd, c DiskEmpty) error {
 	if err := c.takesAll(s); err != nil { // first, as it says more than that the plan is stuck
 		return err
 	}
-	_, err := Moves{s}.Foresee(&c)
+	_, err := DryRunMigration(s, &c)
 	return err
 }
 
@@ -188,7 +185,7 @@ func (c *DiskEmpty) takesAll(s *State) error {
 	}
 	if d := s.Disk(c.Disk); d.Node != heir.Node {
 		if err := s.domainsHold(d.ID, heir.Node); err != nil {
-			return fmt.Errorf("the new disk cannot replace disk %d: %w; replace it on node %s, or %s", d.ID, err, s.nodeName(d.Node), instead)
+			return fmt.Errorf("the new disk cannot replace disk %d: %w; replace it on node %s, or %s", d.ID, err, s.NodeName(d.Node), instead)
 		}
 	}
 	return nil

@@ -79,19 +79,15 @@ type MoveOptions struct {
 // up its leader otherwise.
 const searchMax = 1 << 20
 
-// Moves are the moves of shards in a state: those under way, and those that are to come.
-type Moves struct{ In *State }
-
-// Plan plans moves.
-func (all Moves) Plan(opt MoveOptions) *MovePlan {
-	s := all.In
-	p, lost := all.mover(opt.Lost), opt.Lost
+// PlanMigrations plans moves.
+func PlanMigrations(s *State, opt MoveOptions) *MovePlan {
+	p, lost := newMover(s, opt.Lost), opt.Lost
 	p.limit = opt.Limit
 	for _, x := range p.list {
 		x.avoided = opt.Avoid.Has(x.ID)
 	}
 	for _, v := range s.Volumes {
-		p.anew[v] = v.Relayout().Wanted() // their shards make no room for others
+		p.anew[v] = v.WantsLayout() // their shards make no room for others
 	}
 	for _, v := range s.Volumes {
 		p.anew[v] = p.relayout(v, lost)
@@ -175,8 +171,7 @@ func spaceOf(disks []*moverDisk) (out Space) {
 	return out
 }
 
-func (all Moves) mover(lost raid.DiskSet) *mover {
-	s := all.In
+func newMover(s *State, lost raid.DiskSet) *mover {
 	p := &mover{s: s, disks: make([]*moverDisk, s.NextDisk), moved: map[extentKey][]raid.DiskID{}, anew: map[*Volume]bool{}}
 	p.working = s.Working()
 	for i, free := range s.Space() {
@@ -192,12 +187,12 @@ func (all Moves) mover(lost raid.DiskSet) *mover {
 		}
 	}
 	for _, v := range s.Volumes { // what moves already has arrived
-		if v.Relayout().begun() {
+		if v.ChangingLayout() {
 			continue
 		}
-		twins, _ := v.Rounds().Current()
+		twins, _ := v.Migration()
 		for _, t := range twins {
-			if v.Rounds().From(t) == 0 {
+			if v.SourceDisk(t) == 0 {
 				continue
 			}
 			k := extentKey{v, int(t.Extent)}
@@ -267,7 +262,7 @@ func disksAt(shards []raid.Placement) []raid.DiskID {
 // apart reports whether a shard of a volume may go from one disk to another as far as the other shards of its extent are concerned, which lie at
 // these.
 func (p *mover) apart(v *Volume, at []raid.DiskID, from raid.DiskID, to *moverDisk) bool {
-	if v.parity().lacks() > 0 && slices.ContainsFunc(v.Choice.For, func(d raid.DiskID) bool { return d == to.ID || p.aside(v, d, from, to) }) {
+	if v.MissingParity() > 0 && slices.ContainsFunc(v.Choice.For, func(d raid.DiskID) bool { return d == to.ID || p.aside(v, d, from, to) }) {
 		return false
 	}
 	for _, d := range at {
@@ -473,7 +468,7 @@ func (p *mover) whyStuck(k extentKey, from raid.DiskID, why MoveReason) (text st
 	v, at := k.vol, p.at(k)
 	if x := p.heir(from); x != nil && x.away {
 		return fmt.Sprintf("the disk that replaces disk %d does not work, or node %s is down or drained: bring it back, "+
-			"or let other disks take the data: clade disk empty %d", from, p.s.nodeName(x.Node), from), false
+			"or let other disks take the data: clade disk empty %d", from, p.s.NodeName(x.Node), from), false
 	}
 	var nodes []raid.NodeID
 	disks := 0
@@ -483,7 +478,7 @@ func (p *mover) whyStuck(k extentKey, from raid.DiskID, why MoveReason) (text st
 		}
 		if x.away && x.ID != from && x.FreeMiB >= p.mib(k) && p.apart(v, at, from, x) {
 			return fmt.Sprintf("%s needs room on disk %d, but that does not work now, or node %s is down or drained: bring it back, or add a disk first",
-				p.name(v), x.ID, p.s.nodeName(x.Node)), true
+				p.name(v), x.ID, p.s.NodeName(x.Node)), true
 		}
 		if disks++; !slices.Contains(nodes, x.Node) {
 			nodes = append(nodes, x.Node)
@@ -500,7 +495,7 @@ func (p *mover) whyStuck(k extentKey, from raid.DiskID, why MoveReason) (text st
 	}
 	without := fmt.Sprintf("disk %d", from)
 	if d := p.s.Disk(from); d != nil && unit != "disk" && !slices.Contains(nodes, d.Node) && !p.inService(d.Node) {
-		without = p.s.nodeName(d.Node)
+		without = p.s.NodeName(d.Node)
 	} else if has+1 == width {
 		unit = "disk" // one beside it will do
 	}

@@ -57,7 +57,7 @@ func carryOut(t *testing.T, s *State, plan *MovePlan) *State {
 		w.Data.Twins, w.Round = w.Round.Twins, nil
 		w.Data.Exchange()
 		w.Data.Twins, w.Data.Swapped = nil, false
-		w.Rounds().seat(w.Data, 0)
+		w.updateMembers(w.Data, 0)
 		s.putVolume(&w)
 	}
 	return s
@@ -74,7 +74,7 @@ func TestPlansEnd(t *testing.T) {
 			continue
 		}
 		all := MoveOptions{Spread: true}
-		if p := (Moves{s}).Plan(all); len(p.Moves)+len(p.Stuck) > 0 {
+		if p := PlanMigrations(s, all); len(p.Moves)+len(p.Stuck) > 0 {
 			t.Fatalf("seed %d: a new cluster: %+v", seed, p)
 		}
 		var leaves raid.DiskSet
@@ -95,9 +95,9 @@ func TestPlansEnd(t *testing.T) {
 			d.State, leaves = DiskFailed, raid.NewDiskSet(d.ID)
 			all.Lost = leaves
 		}
-		p := (Moves{s}).Plan(all)
+		p := PlanMigrations(s, all)
 		now := carryOut(t, s, p)
-		if again := (Moves{now}).Plan(all); len(again.Moves) > 0 {
+		if again := PlanMigrations(now, all); len(again.Moves) > 0 {
 			t.Fatalf("seed %d, change %d: after %d moves the plan has a sequel: %+v", seed, what, len(p.Moves), again.Moves[0])
 		}
 		for _, v := range now.Volumes {
@@ -125,7 +125,7 @@ func TestPlansEnd(t *testing.T) {
 		case len(p.Moves) > 0:
 			spread++
 		}
-		first := (Moves{s}).Plan(MoveOptions{Lost: all.Lost, Spread: true, Limit: 3})
+		first := PlanMigrations(s, MoveOptions{Lost: all.Lost, Spread: true, Limit: 3})
 		if n := min(3, len(p.Moves)); len(first.Moves) < n || !slices.Equal(first.Moves[:n], p.Moves[:n]) {
 			t.Fatalf("seed %d: the first moves alone are other ones", seed)
 		}
@@ -156,7 +156,7 @@ func TestWhatCannotLeaveSaysWhy(t *testing.T) {
 		{func() { addDisk(s, 4, 40<<10) }, ""},
 	} {
 		c.change()
-		p := (Moves{s}).Plan(MoveOptions{})
+		p := PlanMigrations(s, MoveOptions{})
 		why := ""
 		if len(p.Stuck) > 0 {
 			why = p.Stuck[0].Why
@@ -181,15 +181,15 @@ func TestADiskIsReplacedByItsHeir(t *testing.T) {
 	heir := addDisk(s, s.Disk(from).Node, 40<<10)
 	d := s.Disk(from)
 	d.Leaves, d.Heir = true, heir
-	p := (Moves{s}).Plan(MoveOptions{})
+	p := PlanMigrations(s, MoveOptions{})
 	if len(p.Moves) == 0 || slices.ContainsFunc(p.Moves, func(m PlannedMove) bool { return m.From != from || m.To != heir || m.Why != MoveLeaves }) {
 		t.Errorf("%+v", p)
 	}
 	s.Node(s.Disk(heir).Node).Held = false
-	if p = (Moves{s}).Plan(MoveOptions{}); len(p.Moves) > 0 {
+	if p = PlanMigrations(s, MoveOptions{}); len(p.Moves) > 0 {
 		t.Errorf("the heir may yet return: %+v", p)
 	}
-	if p = (Moves{s}).Plan(MoveOptions{Lost: raid.NewDiskSet(from)}); len(p.Moves) == 0 || len(p.Stuck) > 0 {
+	if p = PlanMigrations(s, MoveOptions{Lost: raid.NewDiskSet(from)}); len(p.Moves) == 0 || len(p.Stuck) > 0 {
 		t.Errorf("both have been away for long, and the volume stays degraded: %+v", p)
 	}
 }

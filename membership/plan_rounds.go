@@ -55,12 +55,12 @@ func (p *Planner) lostForLong(s *State, nowNs int64) raid.DiskSet {
 				m.heals = m.heals.With(d.ID)
 			}
 		}
-		if len(m.heals) > 0 && len(Moves{s}.Unhealed()) > 0 {
+		if len(m.heals) > 0 && len(TooManyLost(s)) > 0 {
 			m.heals = slices.DeleteFunc(m.heals, func(id raid.DiskID) bool { return !s.Disk(id).Leaving(s) })
 		}
 	}
 	m.heals = slices.DeleteFunc(m.heals, func(id raid.DiskID) bool { d := s.Disk(id); return d == nil || !s.lost(d) })
-	return m.heals.Union(Moves{s}.Whole().Lost) // what a former leader has begun goes on
+	return m.heals.Union(CurrentOptions(s).Lost) // what a former leader has begun goes on
 }
 
 // planMoves proposes the next round of moves for each volume that has none, takes those back that are not wanted any more, and ends what is done.
@@ -85,17 +85,17 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 	if len(out) > 0 {
 		return out
 	}
-	if out = (Moves{s}).done(); s.Moving.Stopped {
+	if out = completions(s); s.Moving.Stopped {
 		return out
 	}
 	plan := m.memo.Plan(s, MoveOptions{Lost: lost, Avoid: m.avoid, Spread: spread, Spreading: s.Moving.SpreadMiB > 0, Limit: movesAhead})
 	for _, v := range s.Volumes {
-		twins, why := v.Rounds().Current()
-		if len(twins) > 0 && why == MoveLayout && plan.Heals(v.ID()) && (!v.Rounds().Swaps(s) || v.Retries > 0) {
+		twins, why := v.Migration()
+		if len(twins) > 0 && why == MoveLayout && plan.Heals(v.ID()) && (!v.ReadyForCutover(s) || v.Retries > 0) {
 			out = append(out, dropRound(v, "the shards of a lost disk go first"))
 		}
 	}
-	for _, c := range (Moves{s}).nextRounds(plan, m.avoid) {
+	for _, c := range nextMigrations(s, plan, m.avoid) {
 		why := fmt.Sprintf("%d shards of volume %s are to move: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)
 		if c.Parity {
 			why = fmt.Sprintf("volume %s is to get more parity", s.Volume(c.Vol).Name)
@@ -112,13 +112,13 @@ func (p *Planner) planMoves(s *State, nowNs int64) (out []Decision) {
 
 // dropRound takes the newest round of a volume back.
 func dropRound(v *Volume, why string) Decision {
-	twins, _ := v.Rounds().Current()
+	twins, _ := v.Migration()
 	return Decision{Propose: &MoveDrop{Vol: v.ID(), Gen: raid.NewestGen(twins)}, Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)}
 }
 
 // maySpread reports whether data may spread now: not while anything is degraded, or soon after disks came or went.
 func (m *moves) maySpread(s *State, nowNs int64) bool {
-	whole, disks := Moves{s}.Spreadable(), 0
+	whole, disks := MayRebalance(s), 0
 	for i := range s.Disks {
 		if !s.Disks[i].Leaving(s) {
 			disks++
@@ -130,10 +130,9 @@ func (m *moves) maySpread(s *State, nowNs int64) bool {
 	return s.Moving.Spread && whole && (s.Moving.Now || s.Moving.SpreadMiB > 0 || nowNs-m.settledNs >= settleNs)
 }
 
-// Spreadable reports whether all volumes have all their disks. Data spread only then: they need not, and refills would have to share the disks with
+// MayRebalance reports whether all volumes have all their disks. Data spread only then: they need not, and refills would have to share the disks with
 // them.
-func (all Moves) Spreadable() bool {
-	s := all.In
+func MayRebalance(s *State) bool {
 	lacks := func(m raid.Member) bool {
 		d := s.Disk(m.Disk)
 		return !m.InSync || d == nil || d.State != DiskOK || s.lost(d)
@@ -156,7 +155,7 @@ func (m *moves) ended(s *State, nowNs int64) []Decision {
 
 // unwanted returns why the moves of a volume that are planned or under way should be taken back, or "".
 func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) string {
-	twins, why := v.Rounds().Current()
+	twins, why := v.Migration()
 	i := slices.IndexFunc(m.waits, func(w roundWait) bool { return w.vol == v.ID() })
 	if len(twins) == 0 {
 		m.waits = slices.DeleteFunc(m.waits, func(w roundWait) bool { return w.vol == v.ID() || s.Volume(w.vol) == nil })
@@ -175,7 +174,7 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 	}
 	some := func(bad func(from, to *Disk) bool) bool {
 		return slices.ContainsFunc(twins, func(t raid.Twin) bool {
-			from, to := s.Disk(v.Rounds().From(t)), s.Disk(t.Disk)
+			from, to := s.Disk(v.SourceDisk(t)), s.Disk(t.Disk)
 			return to != nil && (from != nil || why == MoveParity || why == MoveLayout) && bad(from, to)
 		})
 	}
@@ -190,13 +189,13 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 		return "the disk is back"
 	case why == MoveChosen && (!v.Choice.Moves || some(func(from, to *Disk) bool { return v.Choice.Disks.Has(from.ID) || !v.Choice.Disks.Has(to.ID) })):
 		return "an operator has chosen other disks"
-	case why == MoveParity && (v.parity().lacks() == 0 || v.Round != nil && v.Round.Parity > 0 && !v.parity().widens()):
+	case why == MoveParity && (v.MissingParity() == 0 || v.Round != nil && v.Round.Parity > 0 && !v.ParityPlanHolds()):
 		return "it is to get no more parity, or has changed since that was planned"
 	case why == MoveLayout && v.Choice.Moves && some(func(_, to *Disk) bool { return !v.Choice.Disks.Has(to.ID) }):
 		return "an operator has chosen other disks"
-	case why == MoveLayout && v.Relayout().unwanted() != "":
-		return v.Relayout().unwanted()
-	case why == MoveLayout && !v.Rounds().Swaps(s) && v.Relayout().crampsWith(s, s.Space(), v.moving(), nil) != "": // the exchange frees room as well
+	case why == MoveLayout && v.layoutUnwanted() != "":
+		return v.layoutUnwanted()
+	case why == MoveLayout && !v.ReadyForCutover(s) && v.starvedPoolWith(s, s.Space(), v.moving(), nil) != "": // the exchange frees room as well
 		return "a volume that is thin or has snapshots needs the room"
 	case why == MoveSpreads && (!s.Moving.Spread || len(v.Choice.Disks) > 0):
 		return "it is to spread no more"
@@ -211,15 +210,14 @@ func (m *moves) unwanted(s *State, v *Volume, lost raid.DiskSet, nowNs int64) st
 	return ""
 }
 
-// done returns the ends of what was asked for: a disk is forgotten that was replaced, a node leaves that has retired, a volume has arrived.
-func (all Moves) done() (out []Decision) {
-	s := all.In
+// completions returns the ends of what was asked for: a disk is forgotten that was replaced, a node leaves that has retired, a volume has arrived.
+func completions(s *State) (out []Decision) {
 	done := func(c MovesDone, format string, args ...any) {
 		out = append(out, Decision{Propose: &c, Why: fmt.Sprintf(format, args...)})
 	}
 	for i := range s.Disks {
 		switch d := &s.Disks[i]; {
-		case d.Leaves && d.Removes && d.KeepsMiB == 0 && !all.uses(d.ID):
+		case d.Leaves && d.Removes && d.KeepsMiB == 0 && !s.DiskInUse(d.ID):
 			done(MovesDone{Disk: d.ID}, "disk %d was replaced, and is empty", d.ID)
 		case d.Heals && !s.lost(d):
 			done(MovesDone{Back: d.ID}, "disk %d is back: the rest of its shards stay", d.ID)
@@ -243,26 +241,24 @@ func (all Moves) done() (out []Decision) {
 	return out
 }
 
-// mayBegin reports whether the volume is served, and its shards may move.
-func (of Rounds) mayBegin(s *State) bool {
-	v := of.v
+// mayMigrate reports whether the volume is served, and its shards may move.
+func (v *Volume) mayMigrate(s *State) bool {
 	return !v.Frozen() && !v.Resting() && v.Data.Active && s.OwnerLives(v.Data) && v.ShrinkStage() < ShrinkEmpty
 }
 
-// nextRounds returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes, unless that
+// nextMigrations returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes, unless that
 // one is less urgent or cannot go on. They need no room that others have yet to leave.
-func (all Moves) nextRounds(plan *MovePlan, avoid raid.DiskSet) (out []*Move) {
-	s := all.In
+func nextMigrations(s *State, plan *MovePlan, avoid raid.DiskSet) (out []*Move) {
 	if len(plan.Moves) == 0 {
 		return nil
 	}
 	free, working := s.Space(), s.Working()
 	busy, urgent := map[raid.NodeID]bool{}, map[raid.NodeID]bool{}
 	for _, v := range s.Volumes {
-		if v.Relayout().begun() { // it may take days, so it shares the time with other moves
+		if v.ChangingLayout() { // it may take days, so it shares the time with other moves
 			continue
 		}
-		if twins, why := v.Rounds().Current(); len(v.moving()) > 0 && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+		if twins, why := v.Migration(); len(v.moving()) > 0 && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
 			busy[v.Data.Owner], urgent[v.Data.Owner] = true, urgent[v.Data.Owner] || why == MoveLost
 		}
 	}
@@ -271,8 +267,8 @@ func (all Moves) nextRounds(plan *MovePlan, avoid raid.DiskSet) (out []*Move) {
 		v := s.Volume(m.Vol)
 		i, owner, k := slices.IndexFunc(out, func(c *Move) bool { return c.Vol == m.Vol }), v.Data.Owner, extentKey{v, int(m.Extent)}
 		if m.Why == MoveLayout {
-			if v.Rounds().mayBegin(s) && !tried[m.Vol] && !plan.Heals(m.Vol) {
-				if c := v.Relayout().nextRound(s, avoid); c != nil {
+			if v.mayMigrate(s) && !tried[m.Vol] && !plan.Heals(m.Vol) {
+				if c := v.nextLayoutMigration(s, avoid); c != nil {
 					out = append(out, c)
 				}
 			}
@@ -282,13 +278,13 @@ func (all Moves) nextRounds(plan *MovePlan, avoid raid.DiskSet) (out []*Move) {
 		later := seen[k] // the moves of one extent go in their order, each in another round
 		seen[k] = true
 		switch {
-		case later || full[m.Vol] >= roundMiB || len(v.moving()) > 0 || !v.Rounds().mayBegin(s):
+		case later || full[m.Vol] >= roundMiB || len(v.moving()) > 0 || !v.mayMigrate(s):
 			continue
 		case i < 0 && (urgent[owner] || busy[owner] && m.Why != MoveLost), i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == MaxRound):
 			continue
 		}
 		if m.From == 0 { // all new parity shards are one round, which copies nothing
-			if _, err := v.parity().twins(s); err == nil && i < 0 {
+			if _, err := v.parityShards(s); err == nil && i < 0 {
 				out = append(out, &Move{Vol: m.Vol, Why: m.Why, Parity: true})
 			}
 			full[m.Vol] = roundMiB

@@ -36,7 +36,7 @@ func (m *machine) runRound(id raid.VolumeID) {
 			m.must(m.s.Disk(d).Node, &Grown{Vol: id, Gen: r.Gen, Disk: d, UUID: m.s.Disk(d).UUID})
 		}
 	}
-	for m.s.Volume(id).Rounds().Turns(m.s) {
+	for m.s.Volume(id).NeedsNewEpoch(m.s) {
 		do(raid.VolumeCommand{Kind: raid.CmdRelease})
 		do(raid.VolumeCommand{Kind: raid.CmdActivate, F: m.s.Volume(id).Data.InSync()})
 		if d := m.s.Volume(id).Data; len(d.Twins) > 0 && !d.Full() {

@@ -39,7 +39,7 @@ func (p *Planner) spreadVotes(s *State, h *Health, v *RaftView, stay []raid.Node
 		why = "node " + fit[out].Name + " gives its vote up, so that the votes are spread over the machines"
 	}
 	if in >= 0 {
-		next, why = append(next, want[in]), "node "+s.nodeName(want[in])+" has caught up, and is to vote"
+		next, why = append(next, want[in]), "node "+s.NodeName(want[in])+" has caught up, and is to vote"
 	}
 	slices.Sort(next)
 	return next, why

@@ -33,12 +33,6 @@ const (
 
 const blocksPerMiB = 1 << 20 / raid.BlockBytes
 
-// Pooling has the rules by which a volume's pool grows and shrinks. The volume need not have one yet.
-type Pooling struct{ v *Volume }
-
-// Pooling returns them.
-func (v *Volume) Pooling() Pooling { return Pooling{v} }
-
 // SizeBytes returns the size that hosts see.
 func (v *Volume) SizeBytes() uint64 {
 	if v.Pool != nil {
@@ -85,13 +79,15 @@ func (p *Pool) Low(freeBytes uint64) bool {
 // mapMiB returns the room that the map of so many bytes takes at most, with its head and its table of snapshots.
 func mapMiB(bytes uint64) uint64 { return bytes>>20/500 + 2 }
 
-// LacksMiB returns by how much the pool has to grow until the volume can be written all over, once it has no snapshots.
-func (x Pooling) LacksMiB() uint64 {
-	return x.needsMiB() - min(x.needsMiB(), extentsMiB(x.v.Data.Layout, x.v.Data.Extents))
+// UnreservedMiB returns by how much the pool has to grow until the volume can be written all over, once it has no snapshots.
+func (v *Volume) UnreservedMiB() uint64 {
+	return v.fullyWrittenMiB() - min(v.fullyWrittenMiB(), extentsMiB(v.Data.Layout, v.Data.Extents))
 }
 
-// needsMiB returns the room that all of the volume takes, with its map.
-func (x Pooling) needsMiB() uint64 { return (x.v.SizeBytes()+1<<20-1)>>20 + mapMiB(x.v.SizeBytes()) }
+// fullyWrittenMiB returns the room that all of the volume takes, with its map.
+func (v *Volume) fullyWrittenMiB() uint64 {
+	return (v.SizeBytes()+1<<20-1)>>20 + mapMiB(v.SizeBytes())
+}
 
 func extentsMiB(l raid.Layout, extents []raid.Extent) (mib uint64) {
 	for i := range extents {
@@ -108,9 +104,8 @@ func (c *Create) pooled(v *Volume) {
 	}
 }
 
-// takeInPart makes the extents of a Growth, which d has just got, a part of the pool.
-func (x Pooling) takeInPart(d *raid.Volume, g *Growth, late raid.DiskSet) {
-	v := x.v
+// addPoolPart makes the extents of a Growth, which d has just got, a part of the pool.
+func (v *Volume) addPoolPart(d *raid.Volume, g *Growth, late raid.DiskSet) {
 	d.Size = extentsMiB(d.Layout, d.Extents) << 20
 	p := Pool{Home: d.Size/raid.BlockBytes - extentsMiB(d.Layout, g.Extents)*blocksPerMiB}
 	if v.Pool != nil {
@@ -151,15 +146,14 @@ func (*GrowPool) CommandType() string { return "grow_pool" }
 
 func (*GrowPool) needs() Capability { return CapSnapshots }
 
-// NextPart returns the command by which a volume gets the next part of its pool, of mostMiB at most, or why there is no room for one. A part takes a
+// NextPoolPart returns the command by which a volume gets the next part of its pool, of mostMiB at most, or why there is no room for one. A part takes a
 // quarter of the room that is left at most, so that other volumes get some.
-func (x Pooling) NextPart(s *State, works raid.DiskSet, mostMiB uint64) (*GrowPool, error) {
-	v := x.v
+func (v *Volume) NextPoolPart(s *State, works raid.DiskSet, mostMiB uint64) (*GrowPool, error) {
 	c := &GrowPool{Vol: v.ID(), Ver: v.Data.Ver, Works: works, MiB: min(v.SizeBytes()>>20/2, partUsualMiB) + mapMiB(v.SizeBytes())}
 	if v.Pool != nil {
 		c.MiB = v.Pool.stepMiB()
 	}
-	c.MiB = min(c.MiB, mostMiB, max(x.RoomMiB(s, works)/4, partLeastMiB))
+	c.MiB = min(c.MiB, mostMiB, max(v.PoolHeadroomMiB(s, works)/4, partLeastMiB))
 	_, err := c.place(s, v)
 	return c, err
 }
@@ -175,7 +169,7 @@ func (c *GrowPool) apply(s *State, _ Header) Result {
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
 	case v.ShrinkStage() >= ShrinkEmpty:
 		return void("volume %q is giving room back: %w", v.Name, ErrInUse)
-	case v.Relayout().exchanging():
+	case v.inLayoutCutover():
 		return void("volume %q is changing to its new layout: %w", v.Name, ErrInUse)
 	}
 	extents, err := c.place(s, v)
@@ -197,7 +191,7 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 		return nil, fmt.Errorf("volume %q is larger than %d TiB, so it cannot have snapshots: %w", v.Name, MappedBytesMax>>40, ErrInvalid)
 	}
 	a := allocation{layout: v.Data.Layout, domain: v.Domain, legacy: v.legacyLimits(s)}
-	for _, a.disks = range v.Pooling().poolChoices(s, raid.NewDiskSet(c.Works...)) {
+	for _, a.disks = range v.poolChoices(s, raid.NewDiskSet(c.Works...)) {
 		for mib := max(min(c.MiB, partMaxMiB), least); len(a.disks) > 0; mib = max(mib/2, least) {
 			a.bytes = mib << 20
 			extents, err := a.place(s)
@@ -218,8 +212,8 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 // disks that an operator has chosen, and snapshots stay on the disks of their volume, while those
 // have space. The last choice includes the volume's own disks even if they are down, failed or
 // draining: with as many nodes as shards there are no others, and writes would stop.
-func (x Pooling) poolChoices(s *State, works raid.DiskSet) []Space {
-	v, space := x.v, s.Space()
+func (v *Volume) poolChoices(s *State, works raid.DiskSet) []Space {
+	space := s.Space()
 	if v.Growth != nil { // the part replaces it
 		for d, mib := range totalsOf(v.Growth.known, v.Growth.Extents).used {
 			space.Disk(d).FreeMiB += int64(mib)
@@ -233,7 +227,7 @@ func (x Pooling) poolChoices(s *State, works raid.DiskSet) []Space {
 	} else if !v.Thin() {
 		choices = slices.Insert(choices, 0, works.And(own))
 	}
-	if rest := v.parity().without(s, choices[0]); rest != nil {
+	if rest := v.awayFromParity(s, choices[0]); rest != nil {
 		choices = slices.Insert(choices, 0, rest)
 	}
 	var out []Space
@@ -248,15 +242,14 @@ func (x Pooling) poolChoices(s *State, works raid.DiskSet) []Space {
 	return append(out, space.Only(works.Union(own.And(s.Eligible(0)))))
 }
 
-// RoomMiB returns by how much the working disks and the volume's own could still enlarge its pool.
-func (x Pooling) RoomMiB(s *State, works raid.DiskSet) uint64 {
-	all := x.poolChoices(s, works)
-	return all[len(all)-1].UsableMiB(x.v.Data.Layout, x.v.Domain)
+// PoolHeadroomMiB returns by how much the working disks and the volume's own could still enlarge its pool.
+func (v *Volume) PoolHeadroomMiB(s *State, works raid.DiskSet) uint64 {
+	all := v.poolChoices(s, works)
+	return all[len(all)-1].UsableMiB(v.Data.Layout, v.Domain)
 }
 
 // moreBytes returns the room that a volume needs in new extents to grow to a size. A thin one needs none yet.
-func (x Pooling) moreBytes(size uint64) uint64 {
-	v := x.v
+func (v *Volume) moreBytes(size uint64) uint64 {
 	has := extentsMiB(v.Data.Layout, v.Data.Extents) << 20
 	switch {
 	case v.Pool == nil:

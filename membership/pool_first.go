@@ -13,9 +13,9 @@ import (
 // crampedShare says when twins are to blame for a pool's lack of room: it would have more than so many times as much without them.
 const crampedShare = 8
 
-// cramps returns why a volume must not have these twins, or "": they leave a pool less room than its next part would take, and little of what it
+// starvedPool returns why a volume must not have these twins, or "": they leave a pool less room than its next part would take, and little of what it
 // would have otherwise. free is the room of the disks without the twins.
-func (of Relayout) cramps(s *State, free Space, twins []raid.Twin) string {
+func (v *Volume) starvedPool(s *State, free Space, twins []raid.Twin) string {
 	left := slices.Clone(free)
 	for _, t := range twins {
 		left.Disk(t.Disk).FreeMiB -= int64(t.Regions)
@@ -28,21 +28,21 @@ func (of Relayout) cramps(s *State, free Space, twins []raid.Twin) string {
 		disks := open.Union(v.Data.Disks()) // see poolChoices
 		room := func(free Space) uint64 { return free.Only(disks).UsableMiB(v.Data.Layout, v.Domain) }
 		if mib := room(left); mib < v.Pool.stepMiB() && mib*crampedShare < room(free) {
-			l := of.v.Choice.Layout
+			l := v.Choice.Layout
 			return fmt.Sprintf("e%d.%d as %d+%d would take the room that e%d.%d needs to grow, as it is thin or has had snapshots: add a disk first",
-				s.Shelf, of.v.Slot, l.K, l.M, s.Shelf, v.Slot)
+				s.Shelf, v.Slot, l.K, l.M, s.Shelf, v.Slot)
 		}
 	}
 	return ""
 }
 
-// crampsWith is cramps for the twins in kept, which free has allocated already, and further ones.
-func (of Relayout) crampsWith(s *State, free Space, kept, more []raid.Twin) string {
+// starvedPoolWith is cramps for the twins in kept, which free has allocated already, and further ones.
+func (v *Volume) starvedPoolWith(s *State, free Space, kept, more []raid.Twin) string {
 	for i := range free {
 		free[i].FreeMiB = max(free[i].FreeMiB, 0)
 	}
 	for _, t := range kept {
 		free.Disk(t.Disk).FreeMiB += int64(t.Regions)
 	}
-	return of.cramps(s, free, slices.Concat(kept, more))
+	return v.starvedPool(s, free, slices.Concat(kept, more))
 }

@@ -39,7 +39,7 @@ func TestAnotherLayoutGivesWayToAPool(t *testing.T) {
 		m.s.Disks[i].CapacityMiB -= 90
 	}
 	p = NewPlanner(PlannerOptions{})
-	did, stuck := m.leads(p, &now, 60e9), Moves{m.s}.Plan(MoveOptions{}).Stuck
+	did, stuck := m.leads(p, &now, 60e9), PlanMigrations(m.s, MoveOptions{}).Stuck
 	if len(m.vol().moving()) > 0 || m.vol().Data.Layout.K != 2 || len(stuck) != 1 || !strings.Contains(stuck[0].Why, "e7.3") {
 		t.Fatalf("%v: %d twins, stuck: %+v", did, len(m.vol().moving()), stuck)
 	}

@@ -25,9 +25,8 @@ func (v *Volume) Late(d raid.DiskID) bool {
 	return m != nil && !m.InSync && slices.ContainsFunc(v.Pool.Late, func(l Late) bool { return l.Disks.Has(d) })
 }
 
-// lateMaking returns what late disks are to make.
-func (x Pooling) lateMaking() (out []Making) {
-	v := x.v
+// deferredShards returns what late disks are to make.
+func (v *Volume) deferredShards() (out []Making) {
 	if v.Pool == nil {
 		return nil
 	}
@@ -40,9 +39,8 @@ func (x Pooling) lateMaking() (out []Making) {
 	return out
 }
 
-// madeLate takes a late disk's word. It reports whether the command is one.
-func (x Pooling) madeLate(s *State, c *Grown) bool {
-	v := x.v
+// deferredAllocated takes a late disk's word. It reports whether the command is one.
+func (v *Volume) deferredAllocated(s *State, c *Grown) bool {
 	d := s.Disk(c.Disk)
 	if v == nil || v.Pool == nil || d == nil || d.UUID != c.UUID {
 		return false

@@ -37,27 +37,26 @@ func (v *Volume) ShrinkStage() ShrinkStage {
 }
 
 // MayShrink reports whether the pool can give parts back now: nothing else changes where the volume lies, and all disks have the newest map.
-func (x Pooling) MayShrink() bool {
-	v := x.v
+func (v *Volume) MayShrink() bool {
 	return v.Pool != nil && v.Growth == nil && len(v.moving()) == 0 && !v.Frozen() && len(v.Data.InSync()) == len(v.Data.Members)
 }
 
-// Does reports whether a pool with so many free bytes would do with its first parts, and not have to grow. One that is not thin keeps the room that
+// FitsInParts reports whether a pool with so many free bytes would do with its first parts, and not have to grow. One that is not thin keeps the room that
 // it needs without snapshots.
-func (x Pooling) Does(parts int, freeBytes uint64) bool {
-	p := x.v.Pool
+func (v *Volume) FitsInParts(parts int, freeBytes uint64) bool {
+	p := v.Pool
 	rest, end := &Pool{Home: p.Home, Parts: p.Parts[:parts]}, p.Parts[parts-1]
 	given := (p.Parts[len(p.Parts)-1] - end) * raid.BlockBytes
-	return freeBytes > given && !rest.Low(freeBytes-given) && (x.v.Thin() || end/blocksPerMiB >= x.needsMiB())
+	return freeBytes > given && !rest.Low(freeBytes-given) && (v.Thin() || end/blocksPerMiB >= v.fullyWrittenMiB())
 }
 
 // PartsNeeded returns how many parts a pool with so many free bytes should keep. It keeps half as much again free as it must, so that it does not grow
 // and shrink by turns.
-func (x Pooling) PartsNeeded(freeBytes uint64) int {
-	p := x.v.Pool
+func (v *Volume) PartsNeeded(freeBytes uint64) int {
+	p := v.Pool
 	for n := 1; n < len(p.Parts); n++ {
 		given := (p.Parts[len(p.Parts)-1] - p.Parts[n-1]) * raid.BlockBytes
-		if freeBytes > given && x.Does(n, given+(freeBytes-given)/3*2) {
+		if freeBytes > given && v.FitsInParts(n, given+(freeBytes-given)/3*2) {
 			return n
 		}
 	}
@@ -89,7 +88,7 @@ func (c *ShrinkPool) apply(s *State, _ Header) Result {
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
 	case c.Parts < 1 || c.Parts >= len(v.Pool.Parts) || !next && (c.Stage != ShrinkNone || now != ShrinkLeaving):
 		return void("volume %q: stage %d with %d parts after stage %d: %w", v.Name, c.Stage, c.Parts, now, ErrInvalid)
-	case c.Stage == ShrinkEmpty && !v.Pooling().MayShrink():
+	case c.Stage == ShrinkEmpty && !v.MayShrink():
 		return void("volume %q grows, moves or lacks a disk: %w", v.Name, ErrInUse)
 	}
 	w, p := *v, *v.Pool
@@ -103,8 +102,7 @@ func (c *ShrinkPool) apply(s *State, _ Header) Result {
 }
 
 // dropParts takes the parts that are empty out of the pool and of d, a copy of the volume's data. Disks that had nothing else leave the volume.
-func (x Pooling) dropParts(d *raid.Volume) {
-	v := x.v
+func (v *Volume) dropParts(d *raid.Volume) {
 	p := *v.Pool
 	p.Parts, p.Shrink = slices.Clip(p.Parts[:p.Shrink.Parts]), nil
 	n, end := 0, p.Parts[len(p.Parts)-1]*raid.BlockBytes
@@ -112,5 +110,5 @@ func (x Pooling) dropParts(d *raid.Volume) {
 		d.Size += extentsMiB(d.Layout, d.Extents[n:n+1]) << 20
 	}
 	d.Extents, v.Pool = slices.Clip(d.Extents[:n]), &p
-	v.Rounds().seat(d, 0)
+	v.updateMembers(d, 0)
 }

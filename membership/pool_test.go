@@ -13,7 +13,7 @@ import (
 // growPool plans the next part of the pool of volume 1.
 func (m *machine) growPool() {
 	m.t.Helper()
-	c, err := m.vol().Pooling().NextPart(m.s, m.s.Working(), 1<<40)
+	c, err := m.vol().NextPoolPart(m.s, m.s.Working(), 1<<40)
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -140,8 +140,8 @@ func TestAMappedVolumeGrowsByRoomOfItsOwn(t *testing.T) {
 		m.grown(d)
 	}
 	m.release()
-	if v := m.vol(); v.SizeBytes() != 5<<30 || v.Pooling().LacksMiB() != 0 || v.Pooling().PartsNeeded(1<<40) != 2 {
-		t.Errorf("%d bytes, of which it lacks %d MiB: %+v", v.SizeBytes(), v.Pooling().LacksMiB(), v.Pool)
+	if v := m.vol(); v.SizeBytes() != 5<<30 || v.UnreservedMiB() != 0 || v.PartsNeeded(1<<40) != 2 {
+		t.Errorf("%d bytes, of which it lacks %d MiB: %+v", v.SizeBytes(), v.UnreservedMiB(), v.Pool)
 	}
 	if r := m.apply(1, &Grow{Vol: 1, SizeBytes: MappedBytesMax + 4096}); !errors.Is(r.Err, ErrInvalid) {
 		t.Errorf("beyond what a map covers: %v", r.Err)
@@ -170,7 +170,7 @@ func TestAPoolGrowsOnDisksThatHaveFailed(t *testing.T) {
 	m.must(1, &DiskSetState{Disk: 3, Gen: m.s.Disk(3).AttachGen, State: DiskFailed})
 	m.must(1, &SetDraining{Node: 2, On: true})
 	m.growPool()
-	if room := m.vol().Pooling().RoomMiB(m.s, m.s.Working()); len(m.vol().Growth.Disks) != 3 || room < 17<<10 || room > 18<<10 {
+	if room := m.vol().PoolHeadroomMiB(m.s, m.s.Working()); len(m.vol().Growth.Disks) != 3 || room < 17<<10 || room > 18<<10 {
 		t.Errorf("%+v, with room for %d MiB", m.vol().Growth, room)
 	}
 }

@@ -230,7 +230,7 @@ func (s *State) fate(v *Volume, f *Founding) Fate {
 	case found.Roster != nil && found.Roster.Epoch > d.LastActive && d.Elsewhere(found.Roster.Places):
 		out.Loss = LossMoved
 	case found.Roster != nil && found.Roster.Places.Extents > 0: // it says how many there are
-		if n, told := v.Rounds().extentsSince(found.Roster); told && n > len(d.Extents) && d.Pooled == 0 { // else they are empty parts of its pool
+		if n, told := v.extentsSince(found.Roster); told && n > len(d.Extents) && d.Pooled == 0 { // else they are empty parts of its pool
 			out.Loss = LossGrowth
 		}
 	case found.Roster != nil && len(found.Roster.In.Minus(d.Disks())) > 0 && !mutated("RECOVER_GROWN"): // it has grown onto those

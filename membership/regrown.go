@@ -25,11 +25,11 @@ func (f *Founding) grown(s *State) *State {
 		w := *v
 		w.Data = v.Data.Clone()
 		if v.ShrinkStage() >= ShrinkEmpty && !mutated("REFOUND_SHRUNK") { // disks may have deleted them
-			w.Pooling().dropParts(w.Data)
+			w.dropParts(w.Data)
 		}
 		if v.Round != nil || len(v.Data.Twins) > 0 {
 			found, _ := f.of(s, v.ID())
-			w.Rounds().movedSince(found.Roster)
+			w.movedSince(found.Roster)
 		}
 		if w.Growth == nil {
 		} else if f.tookIn(s, v) && !mutated("REFOUND_PLANNED") {
@@ -52,7 +52,7 @@ func (f *Founding) grown(s *State) *State {
 func (f *Founding) tookIn(s *State, v *Volume) bool {
 	g := v.Growth
 	found, _ := f.of(s, v.ID())
-	if n, told := v.Rounds().extentsSince(found.Roster); told {
+	if n, told := v.extentsSince(found.Roster); told {
 		if g.Mapped { // another part may have been planned instead
 			return len(g.Extents) > 0 && found.Roster.Places.Pooled == uint32(g.Gen)
 		}

@@ -58,5 +58,5 @@ func (c *VolumeRename) apply(s *State, _ Header) Result {
 
 // Text is the command line.
 func (c *VolumeRename) Text(s *State) string {
-	return "volume rename " + Names{s}.Volume(c.Vol) + " " + c.Name
+	return "volume rename " + s.VolumeName(c.Vol) + " " + c.Name
 }

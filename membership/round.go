@@ -31,12 +31,6 @@ type Round struct {
 	Layout raid.Layout `json:"layout,omitzero"` // if set, Twins are the shards of that layout (layout.go)
 }
 
-// Rounds is a volume as its rounds of moves see and change it.
-type Rounds struct{ v *Volume }
-
-// Rounds returns that view of a volume.
-func (v *Volume) Rounds() Rounds { return Rounds{v} }
-
 // MaxRound bounds the shards of a round, and with that the length of Move.
 const MaxRound = 512
 
@@ -111,10 +105,10 @@ func (c *Move) apply(s *State, _ Header) Result {
 	}
 	var err error
 	if r := w.Round; c.Parity {
-		r.Twins, err = v.parity().twins(s)
+		r.Twins, err = v.parityShards(s)
 		r.Parity = v.Choice.Parity
 	} else if c.Why == MoveLayout {
-		r.Twins, err = v.Relayout().twins(s, raid.NewDiskSet(c.Avoid...))
+		r.Twins, err = v.layoutShards(s, raid.NewDiskSet(c.Avoid...))
 		r.Layout = v.Choice.Layout
 	}
 	if err != nil {
@@ -133,7 +127,7 @@ func (c *Move) count(s *State, v *Volume) {
 	s.Moving.Begun = true
 	s.Moving.Said++
 	if c.Why == MoveSpreads {
-		s.Moving.SpreadMiB += v.Rounds().mib(v.Round.Twins)
+		s.Moving.SpreadMiB += v.ShardsMiB(v.Round.Twins)
 	}
 	for _, m := range c.Shards {
 		if d := s.Disk(m.From); c.Why == MoveLost && d != nil {
@@ -143,17 +137,15 @@ func (c *Move) count(s *State, v *Volume) {
 	}
 }
 
-func (of Rounds) mib(twins []raid.Twin) (mib uint64) {
-	v := of.v
+func (v *Volume) ShardsMiB(twins []raid.Twin) (mib uint64) {
 	for _, t := range twins {
 		mib += uint64(t.MiB(v.Data))
 	}
 	return mib
 }
 
-// Current returns the round of a volume that is planned or under way, and why; none if it has been dropped, or its twins have taken their places.
-func (of Rounds) Current() (twins []raid.Twin, why MoveReason) {
-	v := of.v
+// Migration returns the round of a volume that is planned or under way, and why; none if it has been dropped, or its twins have taken their places.
+func (v *Volume) Migration() (twins []raid.Twin, why MoveReason) {
 	switch {
 	case v.Round != nil:
 		return v.Round.Twins, v.Round.Why
@@ -229,11 +221,10 @@ func (v *Volume) twinMiB(d raid.DiskID) (mib uint64) {
 	return mib
 }
 
-// Begins reports whether the next epoch has the planned round as twins.
-func (of Rounds) Begins(s *State) bool {
-	v := of.v
+// migrationStarts reports whether the next epoch has the planned round as twins.
+func (v *Volume) migrationStarts(s *State) bool {
 	r := v.Round
-	if r == nil || v.Frozen() || r.Parity > 0 && (s.Moving.Stopped || !v.parity().widens()) ||
+	if r == nil || v.Frozen() || r.Parity > 0 && (s.Moving.Stopped || !v.ParityPlanHolds()) ||
 		r.Layout.K == 0 && len(v.Data.Twins) > 0 || r.Layout.K > 0 && !r.follows(v.Data) ||
 		!r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
 		return false
@@ -241,51 +232,47 @@ func (of Rounds) Begins(s *State) bool {
 	return !slices.ContainsFunc(r.Disks(), func(d raid.DiskID) bool { m := v.Data.Member(d); return m != nil && !m.InSync })
 }
 
-// Swaps reports whether the volume's twins can take the places of their shards when the owner hands the volume over to itself.
-func (of Rounds) Swaps(s *State) bool {
-	v := of.v
+// ReadyForCutover reports whether the volume's twins can take the places of their shards when the owner hands the volume over to itself.
+func (v *Volume) ReadyForCutover(s *State) bool {
 	d := v.Data
 	if (!d.Full() && !mutated("SWAP_EARLY")) || len(d.Twins) == 0 || d.Swapped || v.Dropped || v.Frozen() {
 		return false
 	}
-	if d.Recodes() && (!d.Exchangeable() || !v.Relayout().swaps()) {
+	if d.Recodes() && (!d.Exchangeable() || !v.layoutReady()) {
 		return false
 	}
 	return raid.TwinDisks(d.Twins).SubsetOf(d.InSync().And(s.Working()))
 }
 
-// Turns reports whether the next epoch changes where the volume's shards lie, so the owner should hand the volume over to itself.
-func (of Rounds) Turns(s *State) bool {
-	v := of.v
-	return of.Swaps(s) || of.drops() || of.Begins(s) || v.Data.Recoding.Halted
+// NeedsNewEpoch reports whether the next epoch changes where the volume's shards lie, so the owner should hand the volume over to itself.
+func (v *Volume) NeedsNewEpoch(s *State) bool {
+	return v.ReadyForCutover(s) || v.dropsMigration() || v.migrationStarts(s) || v.Data.Recoding.Halted
 }
 
-// drops reports whether the next epoch begins without the volume's twins. While it is frozen they may have the last copy of a shard. Those with
+// dropsMigration reports whether the next epoch begins without the volume's twins. While it is frozen they may have the last copy of a shard. Those with
 // another layout are of no use then, unless only the disks know where the data lie.
-func (of Rounds) drops() bool {
-	v := of.v
+func (v *Volume) dropsMigration() bool {
 	return v.Dropped && len(v.Data.Twins) > 0 && (!v.Frozen() || v.Data.Recodes() && !v.Data.Unsure)
 }
 
-// turn brings the moves of a volume into the next epoch, d. handed says that the active owner hands the volume over to itself. Only then may the
+// advanceMigration brings the moves of a volume into the next epoch, d. handed says that the active owner hands the volume over to itself. Only then may the
 // exchange come: a former owner of any other kind may be asleep, and must find enough disks that refuse it among those that it knows.
-func (of Rounds) turn(s *State, d *raid.Volume, handed bool) {
-	v := of.v
+func (v *Volume) advanceMigration(s *State, d *raid.Volume, handed bool) {
 	if d.Recoding.Halted = false; d.Swapped { // that epoch was never active: not all new disks were there
-		of.swapBack(d)
+		v.undoCutover(d)
 		return
 	}
-	if (handed || mutated("SWAP_TAKEOVER")) && of.Swaps(s) {
+	if (handed || mutated("SWAP_TAKEOVER")) && v.ReadyForCutover(s) {
 		d.Exchange()
 		return
 	}
 	switch {
-	case of.drops():
+	case v.dropsMigration():
 		d.DropTwins()
 		v.Dropped, v.Retries = false, 0
 	case v.Frozen():
 		return
-	case !of.Begins(s):
+	case !v.migrationStarts(s):
 	case v.Round.Parity == 0:
 		v.Round.begin(d)
 		v.MovesFor, v.Round = v.Round.Why, nil
@@ -293,22 +280,20 @@ func (of Rounds) turn(s *State, d *raid.Volume, handed bool) {
 		v.Round.widen(d, d.Epoch)
 		v.MovesFor, v.Round = v.Round.Why, nil
 	}
-	of.seat(d, d.Epoch)
+	v.updateMembers(d, d.Epoch)
 }
 
-// swapBack brings the former places back after an epoch that was to begin with the exchange.
-func (of Rounds) swapBack(d *raid.Volume) {
-	v := of.v
+// undoCutover brings the former places back after an epoch that was to begin with the exchange.
+func (v *Volume) undoCutover(d *raid.Volume) {
 	if !mutated("SWAP_STAYS") {
 		d.Exchange()
 		v.Retries = min(v.Retries, 1<<7) + 1
 	}
 }
 
-// orphaned brings the former places of volumes back whose owner's term has ended before an exchange was active: the leader judges by the places which
+// undoOrphanedCutovers brings the former places of volumes back whose owner's term has ended before an exchange was active: the leader judges by the places which
 // node can serve a volume.
-func (all Moves) orphaned() {
-	s := all.In
+func (s *State) undoOrphanedCutovers() {
 	for _, v := range slices.Clone(s.Volumes) {
 		if !v.Data.Swapped || s.OwnerLives(v.Data) || mutated("SWAP_ORPHANED") {
 			continue
@@ -316,14 +301,13 @@ func (all Moves) orphaned() {
 		w := *v
 		w.Data = v.Data.Clone()
 		w.Data.Ver++
-		w.Rounds().swapBack(w.Data)
+		w.undoCutover(w.Data)
 		s.putVolume(&w)
 	}
 }
 
-// unmake forgets that disks have made their shards of the volume's growth or next round: they have just given away all that they had of it.
-func (of Rounds) unmake(disks raid.DiskSet) {
-	v := of.v
+// forgetAllocations forgets that disks have made their shards of the volume's growth or next round: they have just given away all that they had of it.
+func (v *Volume) forgetAllocations(disks raid.DiskSet) {
 	if v.Growth != nil && len(v.Growth.Made.And(disks)) > 0 {
 		g := *v.Growth
 		g.Made = g.Made.Minus(disks)
@@ -336,10 +320,9 @@ func (of Rounds) unmake(disks raid.DiskSet) {
 	}
 }
 
-// seat takes the disks out of d that have given away their last shard of the volume, and adds those that come with its twins, or are new in its
+// updateMembers takes the disks out of d that have given away their last shard of the volume, and adds those that come with its twins, or are new in its
 // extents.
-func (of Rounds) seat(d *raid.Volume, came raid.Epoch) {
-	v := of.v
+func (v *Volume) updateMembers(d *raid.Volume, came raid.Epoch) {
 	used, twins := totalsOf(v.known, d.Extents).used, raid.TwinDisks(d.Twins)
 	d.Members = slices.DeleteFunc(d.Members, func(m raid.Member) bool { return used[m.Disk] == 0 && !twins.Has(m.Disk) })
 	for _, disk := range slices.Concat(slices.Sorted(maps.Keys(used)), twins) {
@@ -352,9 +335,8 @@ func (of Rounds) seat(d *raid.Volume, came raid.Epoch) {
 
 func byDisk(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) }
 
-// madeRound is the effect of Grown for a planned round.
-func (of Rounds) madeRound(s *State, c *Grown) Result {
-	v := of.v
+// migrationAllocated is the effect of Grown for a planned round.
+func (v *Volume) migrationAllocated(s *State, c *Grown) Result {
 	d := s.Disk(c.Disk)
 	if d == nil || d.UUID != c.UUID || !v.Round.Disks().Has(c.Disk) {
 		return void("disk %d of volume %q: %w", c.Disk, v.Name, ErrNotFound)
@@ -396,8 +378,8 @@ func (c *MoveDrop) apply(s *State, _ Header) Result {
 	default:
 		return void("volume %q has no moves of generation %d: %w", v.Name, c.Gen, ErrNotFound)
 	}
-	if twins, why := v.Rounds().Current(); why == MoveSpreads {
-		s.Moving.SpreadMiB -= min(s.Moving.SpreadMiB, v.Rounds().mib(twins))
+	if twins, why := v.Migration(); why == MoveSpreads {
+		s.Moving.SpreadMiB -= min(s.Moving.SpreadMiB, v.ShardsMiB(twins))
 	}
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}

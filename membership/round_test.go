@@ -84,11 +84,11 @@ func (m *machine) lies(where string, disks ...raid.DiskID) {
 // TestShardsMove from disk 3 to disk 4: planned, copied, exchanged, forgotten.
 func TestShardsMove(t *testing.T) {
 	m := moving(t)
-	if m.vol().Rounds().Turns(m.s) || m.s.UsedMiB(4) != 1024 || !m.vol().Uses(4) {
-		t.Fatalf("planned: turns %v, %d MiB used", m.vol().Rounds().Turns(m.s), m.s.UsedMiB(4))
+	if m.vol().NeedsNewEpoch(m.s) || m.s.UsedMiB(4) != 1024 || !m.vol().Uses(4) {
+		t.Fatalf("planned: turns %v, %d MiB used", m.vol().NeedsNewEpoch(m.s), m.s.UsedMiB(4))
 	}
 	m.makeRound(4)
-	if !m.vol().Rounds().Turns(m.s) {
+	if !m.vol().NeedsNewEpoch(m.s) {
 		t.Fatal("the disk has made its shards, and the owner is not to hand over")
 	}
 	m.release()
@@ -98,11 +98,11 @@ func TestShardsMove(t *testing.T) {
 	}
 	m.lies("with twins", 1, 2, 3)
 	m.activate(1, 2, 3, 4)
-	if m.vol().Rounds().Turns(m.s) {
+	if m.vol().NeedsNewEpoch(m.s) {
 		t.Fatal("nothing is copied yet")
 	}
-	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()}); err != nil || !m.vol().Rounds().Turns(m.s) {
-		t.Fatalf("all is copied: %v, turns %v", err, m.vol().Rounds().Turns(m.s))
+	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()}); err != nil || !m.vol().NeedsNewEpoch(m.s) {
+		t.Fatalf("all is copied: %v, turns %v", err, m.vol().NeedsNewEpoch(m.s))
 	}
 	m.release()
 	m.lies("exchanged", 1, 2, 4)
@@ -137,7 +137,7 @@ func TestNoExchangeBeforeAllIsCopied(t *testing.T) {
 	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions() - 1}); err != nil {
 		t.Fatal(err)
 	}
-	if m.vol().Rounds().Turns(m.s) {
+	if m.vol().NeedsNewEpoch(m.s) {
 		t.Error("the owner is to hand over")
 	}
 	w := *m.vol()
@@ -161,7 +161,7 @@ func TestAnExchangeWaitsForTheNewDisk(t *testing.T) {
 	}
 	m.lies("given up", 1, 2, 3)
 	m.activate(1, 2, 3)
-	if m.vol().Rounds().Turns(m.s) {
+	if m.vol().NeedsNewEpoch(m.s) {
 		t.Error("disk 4 is stale, and the owner is to hand over again")
 	}
 }
@@ -308,7 +308,7 @@ func TestMovesAreTakenBack(t *testing.T) {
 	if r := m.apply(1, &MoveDrop{Vol: 1, Gen: gen}); !errors.Is(r.Err, ErrNotFound) {
 		t.Errorf("twice: %v", r.Err)
 	}
-	if !m.vol().Rounds().Turns(m.s) {
+	if !m.vol().NeedsNewEpoch(m.s) {
 		t.Error("the owner is not to hand over")
 	}
 	m.release()
@@ -323,11 +323,11 @@ func TestABlankDiskHasMadeNoTwins(t *testing.T) {
 	m := moving(t)
 	m.makeRound(4)
 	m.must(1, &DiskReplace{Disk: 4, Gen: 1, Node: 4, UUID: UUID{99}, CapacityMiB: 10 << 10, Label: "new"})
-	if m.vol().Rounds().Begins(m.s) {
+	if m.vol().migrationStarts(m.s) {
 		t.Error("the round begins without its shards")
 	}
 	m.makeRound(4)
-	if !m.vol().Rounds().Begins(m.s) {
+	if !m.vol().migrationStarts(m.s) {
 		t.Error("the round does not begin")
 	}
 }

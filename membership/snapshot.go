@@ -276,7 +276,7 @@ func (s *State) checkVolume(v *Volume) error {
 		return int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() && !v.Round.hasParity(d, t) ||
 			t.Disk == 0 || t.Regions > 0
 	}
-	if !v.Relayout().sound() || !v.Relayout().begun() && slices.ContainsFunc(v.moving(), misplaced) {
+	if !v.layoutChangeValid() || !v.ChangingLayout() && slices.ContainsFunc(v.moving(), misplaced) {
 		return bad("moves")
 	}
 	for i, h := range d.Hist {

@@ -31,7 +31,7 @@ func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
 	}
 	v := s.Volume(1)
 	v.Data.DropTwins()
-	v.Rounds().seat(v.Data, 0)
+	v.updateMembers(v.Data, 0)
 	v.Data.Moved = v.Data.Ver // any round has ended, before or since
 	if v.Data.Member(6) != nil {
 		t.Fatal("disk 6 is still the volume's")

@@ -59,11 +59,11 @@ func (s *Server) describe(ctx context.Context, q *wire.AdminRequest) string {
 	}
 	switch q.Kind {
 	case "delete", "scrub":
-		return "volume " + q.Kind + " " + membership.Names{In: st}.Volume(q.Vol)
+		return "volume " + q.Kind + " " + st.VolumeName(q.Vol)
 	case "snapshot":
-		return describeSnapshot(membership.Names{In: st}.Volume(q.Vol), q.Snapshot)
+		return describeSnapshot(st.VolumeName(q.Vol), q.Snapshot)
 	case "control":
-		return describeControl(membership.Names{In: st}.Volume(q.Vol), q.Control)
+		return describeControl(st.VolumeName(q.Vol), q.Control)
 	}
 	if err := q.Parse(); err == nil {
 		if c, ok := q.Command.(membership.Command); ok {

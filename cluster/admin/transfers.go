@@ -63,7 +63,7 @@ func (t *transferRoutes) volume(ctx context.Context, id raid.VolumeID) string {
 	if err != nil {
 		st = &membership.State{} // then its number has to do
 	}
-	return membership.Names{In: st}.Volume(id)
+	return st.VolumeName(id)
 }
 
 // failed answers a transfer that has failed.

@@ -77,7 +77,7 @@ func (v *Volume) offer(fr *Front) wire.Offer {
 	m, r, u, nowMs := v.Map, &v.Map.reclaim, &v.Map.upkeep, fr.Known.wallMs(fr.now)
 	parts := len(v.Conf.Pool.Parts)
 	r.giving = r.giving && (u.deleting || u.busy)
-	if parts == 1 || !v.Conf.Pooling().MayShrink() || m.shrink.rests(nowMs) {
+	if parts == 1 || !v.Conf.MayShrink() || m.shrink.rests(nowMs) {
 		return wire.Offer{}
 	}
 	open := func(step wire.ReclaimStep) bool {
@@ -98,7 +98,7 @@ func (v *Volume) offer(fr *Front) wire.Offer {
 // partsNeededAfter returns the fewest parts that the pool could do with if more blocks were free.
 func (v *Volume) partsNeededAfter(freed uint64) int {
 	free, parts := (v.Map.Blocks.Room().Free+freed)*raid.BlockBytes, 1
-	for parts < len(v.Conf.Pool.Parts) && !v.Conf.Pooling().Does(parts, free) {
+	for parts < len(v.Conf.Pool.Parts) && !v.Conf.FitsInParts(parts, free) {
 		parts++
 	}
 	return parts

@@ -43,8 +43,8 @@ func (v *Volume) shrinkStep(fr *Front) {
 	switch c.ShrinkStage() {
 	case membership.ShrinkNone:
 		s.passes = 0
-		switch parts := c.Pooling().PartsNeeded(free); {
-		case parts == len(c.Pool.Parts) || m.upkeep.deleting || !c.Pooling().MayShrink():
+		switch parts := c.PartsNeeded(free); {
+		case parts == len(c.Pool.Parts) || m.upkeep.deleting || !c.MayShrink():
 			s.sinceMs = 0
 		case s.sinceMs == 0 || nowMs < s.sinceMs:
 			s.sinceMs = nowMs
@@ -57,7 +57,7 @@ func (v *Volume) shrinkStep(fr *Front) {
 		case s.passes >= passesMax:
 			s.restMs = nowMs + restMs
 			fallthrough
-		case !c.Pooling().Does(c.Pool.Shrink.Parts, free) || !c.Pooling().MayShrink():
+		case !c.FitsInParts(c.Pool.Shrink.Parts, free) || !c.MayShrink():
 			v.proposeShrink(fr, c.Pool.Shrink.Parts, membership.ShrinkNone)
 		case !s.busy && !m.upkeep.deleting:
 			s.busy = true

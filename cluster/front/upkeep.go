@@ -214,7 +214,7 @@ func (v *Volume) PoolWant() PoolWant {
 	if !r.Known || !m.upkeep.known || !p.Low(r.Free*raid.BlockBytes) {
 		return PoolWant{}
 	}
-	w := PoolWant{MostMiB: v.Conf.Pooling().LacksMiB(), Urgent: p.Low(2 * r.Free * raid.BlockBytes)}
+	w := PoolWant{MostMiB: v.Conf.UnreservedMiB(), Urgent: p.Low(2 * r.Free * raid.BlockBytes)}
 	if len(m.upkeep.have.Snapshots) > 0 || m.full() && !m.upkeep.deleting {
 		w.MostMiB = 1 << 40
 	}

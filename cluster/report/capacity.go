@@ -115,7 +115,7 @@ func freeMiB(s *membership.State, disks raid.DiskSet, l raid.Layout, domain memb
 	for _, d := range disks {
 		probe.Data.Members = append(probe.Data.Members, raid.Member{Disk: d})
 	}
-	return probe.Pooling().RoomMiB(s, disks)
+	return probe.PoolHeadroomMiB(s, disks)
 }
 
 // typicalLayout returns the layout and failure domain with the most provisioned space.

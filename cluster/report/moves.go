@@ -98,7 +98,7 @@ type wayKey struct {
 
 // Foreseen returns all moves with their ways, for a view whose state is that after a command.
 func Foreseen(w *View) []Move {
-	return listMoves(w, w.moves().Plan(w.moves().Whole()), true)
+	return listMoves(w, membership.PlanMigrations(w.State, membership.CurrentOptions(w.State)), true)
 }
 
 func listMoves(w *View, plan *membership.MovePlan, ways bool) []Move {
@@ -195,7 +195,7 @@ func voteNeeded(s *membership.State, id raid.NodeID) bool {
 
 // layout counts what the shards of a volume's new layout lack, as far as they have their places. r is as for parity.
 func (l *moveList) layout(v *membership.Volume, r *wire.VolumeReport) {
-	m, twins := l.of(v, 0, membership.MoveLayout), v.Relayout().Kept(l.w.State)
+	m, twins := l.of(v, 0, membership.MoveLayout), v.RetainedLayoutShards(l.w.State)
 	if len(twins) == 0 {
 		return
 	}
@@ -242,8 +242,6 @@ func (l *moveList) parity(v *membership.Volume, r *wire.VolumeReport) {
 	m.filling = true
 }
 
-func (w *View) moves() membership.Moves { return membership.Moves{In: w.State} }
-
 func (w *View) used(d raid.DiskID) bool {
 	return slices.ContainsFunc(w.State.Volumes, func(v *membership.Volume) bool { return v.Uses(d) })
 }
@@ -285,7 +283,7 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 		})
 	case why == membership.MoveLayout:
 		return l.entry(MoveLayout, uint64(v.ID()), func(m *Move) {
-			m.Volume, m.TotalMiB = l.address(v), v.Relayout().MiB(v.Choice.Layout)
+			m.Volume, m.TotalMiB = l.address(v), v.MiBWith(v.Choice.Layout)
 			m.What = m.Volume + " to layout " + layoutText(v.Choice.Layout)
 		})
 	case why == membership.MoveSpreads:
@@ -341,7 +339,7 @@ func (l *moveList) add(m *Move, v *membership.Volume, from, to raid.DiskID, mib 
 // round counts the round of volume i of the state, if it has one.
 func (l *moveList) round(i int) {
 	v := l.w.State.Volumes[i]
-	twins, why := v.Rounds().Current()
+	twins, why := v.Migration()
 	if len(twins) == 0 || why == membership.MoveLayout {
 		return
 	}
@@ -352,7 +350,7 @@ func (l *moveList) round(i int) {
 	waits, held := l.w.roundWaits(v, twins, r)
 	for _, t := range twins {
 		x := &v.Data.Extents[t.Extent]
-		done, from := min(full, uint64(x.Regions)), v.Rounds().From(t)
+		done, from := min(full, uint64(x.Regions)), v.SourceDisk(t)
 		full -= done
 		m := l.of(v, from, why)
 		l.add(m, v, from, t.Disk, uint64(x.Regions)-done)
@@ -407,7 +405,7 @@ func (l *moveList) finish(m *Move) {
 	case m.runs:
 		m.Waits = ""
 	case m.Waits != "":
-	case m.Reason == MoveSpread && !l.w.moves().Spreadable():
+	case m.Reason == MoveSpread && !membership.MayRebalance(l.w.State):
 		m.Waits = "all volumes must have all their disks first"
 	case m.Reason == MoveSpread && s.Moving.SpreadMiB == 0 && !s.Moving.Now:
 		m.Waits = "rebalancing starts when no disk has been added or removed for half an hour; to start now: clade " +
@@ -467,7 +465,7 @@ func layoutText(l raid.Layout) string { return fmt.Sprintf("%d+%d", l.K, l.M) }
 // nextLayout returns the layout that an operator has asked for, if the volume does not have it yet.
 func nextLayout(v *membership.Volume) string {
 	switch {
-	case v.Relayout().Wanted():
+	case v.WantsLayout():
 		return layoutText(v.Choice.Layout)
 	case v.Choice.Parity > v.Data.Layout.M:
 		return layoutText(raid.Layout{K: v.Data.Layout.K, M: v.Choice.Parity})

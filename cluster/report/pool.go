@@ -48,7 +48,7 @@ func (s *Status) rooms(w *View) {
 	lacks := 0.0 // and those that the growing ones can take at most: snapshots have no bound
 	for i, v := range w.State.Volumes {
 		if r := w.said(i); r != nil && r.Pool != nil && r.Pool.DayBytes > 0 && !safe(v, r.Pool) {
-			rates, lacks = rates+onDisks(v, r.Pool.DayBytes), lacks+onDisks(v, v.Pooling().LacksMiB()<<20)
+			rates, lacks = rates+onDisks(v, r.Pool.DayBytes), lacks+onDisks(v, v.UnreservedMiB()<<20)
 			if r.Pool.Snapshots > 0 || !r.Pool.Schedule.Off() {
 				lacks = math.Inf(1)
 			}
@@ -64,7 +64,7 @@ func (s *Status) rooms(w *View) {
 		if r == nil || r.Pool == nil {
 			continue
 		}
-		p, more := r.Pool, v.Pooling().RoomMiB(w.State, works)<<20
+		p, more := r.Pool, v.PoolHeadroomMiB(w.State, works)<<20
 		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes, p.FreeBytes+more
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs, p.Schedule, p.Deleting
@@ -76,7 +76,7 @@ func (s *Status) rooms(w *View) {
 }
 
 func safe(v *membership.Volume, p *wire.PoolReport) bool {
-	return p.Snapshots == 0 && p.Schedule.Off() && v.Pooling().LacksMiB() == 0
+	return p.Snapshots == 0 && p.Schedule.Off() && v.UnreservedMiB() == 0
 }
 
 // onDisks returns the room that some bytes of a volume take with their parity.

@@ -35,7 +35,7 @@ func (t *MoveWatch) Add(w *View, out *Status) {
 	if !s.Has(membership.CapMigration) || s.Former(w.Self) {
 		return
 	}
-	opt := w.moves().Whole()
+	opt := membership.CurrentOptions(w.State)
 	opt.Spread = !s.Moving.Declined
 	plan := t.memo.Plan(s, opt)
 	if !s.Moving.Spread {

@@ -70,7 +70,7 @@ func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int
 	switch {
 	case delayNs == 0:
 		out.notice("rebuild", do, "%s does not start automatically, because spare is off in config.toml", what)
-	case len(membership.Moves{In: s}.Unhealed()) > 0 && !hasSpare(out, s, first):
+	case len(membership.TooManyLost(s)) > 0 && !hasSpare(out, s, first):
 		out.notice("unhealed", do, "%s does not start automatically, because more than a quarter of all disks "+
 			"are lost", what)
 	case leftNs <= 0:

@@ -75,7 +75,7 @@ func (t *rebuildWatch) verdict(s *membership.State) Rebuild {
 // tryRebuild plans the rebuild of all lost disks, and judges the outcome for those in subject.
 func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 	out := Rebuild{Possible: true}
-	stuck, left := membership.Moves{In: s}.Plan(membership.MoveOptions{Lost: lost}).Stuck, s.Working().Minus(lost)
+	stuck, left := membership.PlanMigrations(s, membership.MoveOptions{Lost: lost}).Stuck, s.Working().Minus(lost)
 	for _, v := range s.Volumes {
 		if !slices.ContainsFunc(subject, v.Uses) {
 			continue

@@ -32,7 +32,7 @@ func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, er
 			return nil, err
 		}
 	}
-	if w.State, err = (membership.Moves{In: w.State}).Foresee(c); err != nil {
+	if w.State, err = membership.DryRunMigration(w.State, c); err != nil {
 		return nil, refusal.WithCode(refusal.CodeOf(err), refusal.New("", "%v", err))
 	}
 	return w, nil

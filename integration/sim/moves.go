@@ -54,7 +54,7 @@ func (m *mover) command(hit func(string, ...any)) {
 		return
 	}
 	c := m.choose(s)
-	if _, err := (membership.Moves{In: s}).Foresee(c); err != nil && m.rnd.chance(0.8) { // else another command was faster
+	if _, err := membership.DryRunMigration(s, c); err != nil && m.rnd.chance(0.8) { // else another command was faster
 		return
 	}
 	p := m.w.operator.anyone(s)
@@ -159,7 +159,7 @@ func (m *mover) finish() {
 	m.w.operator.want(&task{
 		what: "all moves end",
 		done: func(s *membership.State) bool {
-			plan := membership.Moves{In: s}.Plan(membership.Moves{In: s}.Whole())
+			plan := membership.PlanMigrations(s, membership.CurrentOptions(s))
 			return said && !s.Moving.Stopped && len(plan.Moves)+len(plan.Stuck) == 0 &&
 				!slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Retires }) &&
 				!slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Removes || d.Heals }) &&
@@ -169,7 +169,7 @@ func (m *mover) finish() {
 		},
 		next: func(s *membership.State) wire.AdminRequest {
 			var c membership.Command = &membership.SetMoving{Stopped: new(false), Spread: &spread}
-			if plan := (membership.Moves{In: s}).Plan(membership.MoveOptions{}); said && len(plan.Stuck) > 0 && plan.Stuck[0].Room {
+			if plan := membership.PlanMigrations(s, membership.MoveOptions{}); said && len(plan.Stuck) > 0 && plan.Stuck[0].Room {
 				if undo := m.undo(s, &plan.Stuck[0]); undo != nil {
 					c = undo
 				}
