@@ -7,6 +7,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"clade/cluster/refusal"
 	"clade/cluster/wire"
 	"clade/membership"
 )
@@ -97,7 +98,7 @@ func (s *Status) poolProblems() {
 		}
 		key, do := volumeKey(v.ID)+"-room-", "add disks (clade disk add), or delete a volume"
 		if r.Snapshots > 0 {
-			do = "delete snapshots (clade snapshot list " + v.Address + "), " + do
+			do = "delete snapshots (" + refusal.Command("snapshot", "list", v.Address) + "), " + do
 		}
 		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,
 			r.Percent, humanize.IBytes(r.AvailableBytes))

@@ -133,7 +133,8 @@ func (r *Runtime) open() error {
 	r.keys.Plain = r.cfg.Plain
 	r.state, err = guardian.OpenState(r.opt.Dir, guardian.LockWait) // before the first message
 	if errors.Is(err, guardian.ErrLocked) {
-		return refusal.New("see its status: clade status --dir "+r.opt.Dir, "the node in %s is running already", r.opt.Dir)
+		return refusal.New("see its status: "+refusal.Command("status", "--dir", r.opt.Dir),
+			"the node in %s is running already", r.opt.Dir)
 	}
 	if err == nil {
 		err = datadir.FinishFounding(r.opt.Dir)
