@@ -24,6 +24,7 @@ type row struct {
 	need   raid.Roles // old blocks that a write of this row needs (choose)
 	fresh  [][]byte   // new blocks while a batch is being formed
 
+	streamed   bool // only a long sequential read has asked for it: see cache.evictStreamed
 	used       bool // used since it was last moved in the list
 	prev, next *row // list in which rows are evicted; nil when not in it
 }
@@ -52,6 +53,9 @@ type cache struct {
 	head   row  // sentinel of the list of all rows: those that came or were spared last are first
 	free   *row // evicted rows for reuse, linked by next
 	memory *raid.Blocks
+
+	streamed    []raid.RowKey // rows that were read ahead for long sequences, oldest first
+	streamedMin int           // the newest ones are still needed
 }
 
 // rowsTogether is how many rows are allocated at once, so that the garbage collector has fewer pieces of memory to look at.
@@ -148,14 +152,30 @@ func (c *cache) correct(rebuilt *raid.ReqFill, role int) {
 	}
 }
 
+func (c *cache) full() bool { return c.blocks > c.limit || len(c.rows) > c.limit }
+
+// evictStreamed makes space at the expense of long sequential reads, so that a backup does not
+// displace the data that hosts use often. It evicts the oldest rows that such reads have consumed.
+// While the cache has free space, these rows stay.
+func (c *cache) evictStreamed(commit raid.Seq) {
+	for len(c.streamed) > c.streamedMin && c.full() || len(c.streamed) > c.limit {
+		r := c.rows[c.streamed[0]]
+		c.streamed = c.streamed[1:]
+		if r != nil && r.streamed && r.used && r.commSeq == 0 && !r.pinned(commit) {
+			c.forget(r)
+		}
+	}
+}
+
 // sparedMax is how many rows shrink may skip for each that it evicts: all may have been used.
 const sparedMax = 8
 
 // shrink evicts unpinned rows until the cache is within its bound. It starts at the end of the list, and spares rows that were used since they were
 // put there (CLOCK, or second chance; Corbato 1968).
 func (c *cache) shrink(commit raid.Seq) {
+	c.evictStreamed(commit)
 	spared := 0
-	for r := c.head.prev; r != &c.head && (c.blocks > c.limit || len(c.rows) > c.limit); {
+	for r := c.head.prev; r != &c.head && c.full(); {
 		p := r.prev
 		switch {
 		case r.used && spared < sparedMax:

@@ -10,6 +10,7 @@ const (
 	sequencesMax   = 16      // sequences of one volume that are tracked at a time
 	aheadBytesMax  = 2 << 20 // the most that is read ahead
 	aheadCachePart = 32      // each sequence gets this part of the cache, so all together at most half
+	longCachePart  = 4       // a sequence is long once it has read this part of the cache
 )
 
 // sequence is a series of reads that each begin where the last one ended.
@@ -49,6 +50,16 @@ func (q *sequences) follow(off uint64, n int, order uint64) {
 	*oldest = sequence{next: off + uint64(n), length: uint64(n), usedAt: order}
 }
 
+// longerThan counts the sequences that have read more than the given number of bytes.
+func (q *sequences) longerThan(bytes uint64) (n int) {
+	for i := range q.list {
+		if q.list[i].length > bytes {
+			n++
+		}
+	}
+	return n
+}
+
 // wants returns the range to read ahead, if window bytes may be. due is false while enough of them are.
 func (s *sequence) wants(window, size uint64) (from, to uint64, due bool) {
 	return max(s.ahead, s.next), min(s.next+window, size), s.ahead <= s.next+window/2
@@ -62,9 +73,11 @@ func (l *reader) readAhead(size uint64) {
 		if s.length < q.after || s.ahead == 0 && !l.lacking(s.next) || len(l.stuck) > 0 {
 			continue
 		}
-		window := min(s.length, aheadBytesMax, uint64(l.cache.limit)*raid.BlockBytes/aheadCachePart)
+		cacheBytes := uint64(l.cache.limit) * raid.BlockBytes
+		window, long := min(s.length, aheadBytesMax, cacheBytes/aheadCachePart), cacheBytes/longCachePart
 		if from, to, due := s.wants(window, size); due {
-			if s.ahead = 0; from < to && l.fetchRange(from, int(to-from)) {
+			l.cache.streamedMin = q.longerThan(long) * int(2*window/raid.BlockBytes)
+			if s.ahead = 0; from < to && l.fetchRange(from, int(to-from), s.length > long) {
 				s.ahead = to
 			}
 		}
@@ -80,10 +93,17 @@ func (l *reader) lacking(off uint64) bool {
 }
 
 // fetchRange starts to fetch the blocks of a range that the cache lacks, and reports whether there are any.
-func (l *reader) fetchRange(off uint64, n int) (any bool) {
+func (l *reader) fetchRange(off uint64, n int, long bool) (any bool) {
 	l.ahead.spans = l.shards.geo.Spans(l.ahead.spans[:0], off, n)
 	for _, s := range l.ahead.spans {
-		if x := l.cache.get(s.Key); x.comm[s.Role] == nil && (x.fetch == nil || !(x.fetch.want | x.fetch.more).Has(s.Role)) {
+		x := l.cache.rows[s.Key]
+		if x == nil || !x.streamed { // reading ahead must not make a streamed row count as consumed
+			isNew := x == nil
+			if x = l.cache.get(s.Key); isNew && long {
+				x.streamed, l.cache.streamed = true, append(l.cache.streamed, s.Key)
+			}
+		}
+		if x.comm[s.Role] == nil && (x.fetch == nil || !(x.fetch.want | x.fetch.more).Has(s.Role)) {
 			l.fetch(x, raid.Roles(0).With(s.Role))
 			any = true
 		}

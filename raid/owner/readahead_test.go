@@ -40,3 +40,23 @@ func TestReadAhead(t *testing.T) {
 		}
 	}
 }
+
+func TestAStreamLargerThanTheCacheEvictsNoOtherData(t *testing.T) {
+	const cache, read = 8 << 20, 2 * BlockBytes
+	e := newEchoed(Layout{K: 2, M: 1, UnitBytes: 65536}, 1<<30)
+	e.o.SetCacheBytes(cache)
+	hot := func() (blocks int) { // half of the cache, not in order
+		next := uint64(0)
+		_, blocks = e.asked(8, cache/2/read, func() uint64 { next += 4 * read; return 512<<20 + next })
+		return blocks
+	}
+	hot()
+	const reads = 4 * cache / read
+	next := uint64(0)
+	if _, blocks := e.asked(8, reads, func() uint64 { next += read; return next - read }); blocks > 2*reads+256 {
+		t.Errorf("the stream reads %d blocks from the disks for %d", blocks, 2*reads)
+	}
+	if blocks := hot(); blocks > 16 { // asked starts a few reads more than it awaits
+		t.Errorf("%d blocks were evicted", blocks)
+	}
+}
