@@ -1,6 +1,7 @@
 package link
 
 import (
+	"encoding/binary"
 	"syscall"
 	"unsafe"
 
@@ -133,12 +134,34 @@ type txRing struct {
 	msgs  []mmsghdr
 	iovs  []unix.Iovec
 	index []int // which message uses which frame's first slice: iovs[index[i]:]
+	vnet  bool  // the socket has PACKET_VNET_HDR, so each message begins with a vnetHeader
 }
+
+// vnetHeader is struct virtio_net_hdr, in the machine's byte order. Only hdr_len is used: the
+// number of bytes that the kernel copies to the head of its buffer. The rest goes to fresh pages.
+//
+// By default the head takes only the Ethernet header, so a page-aligned block of data is copied to
+// 22 bytes after the start of a page. On some CPUs (AMD Zen 3) such a copy is several times slower
+// than an aligned one, and limits sequential reads.
+type vnetHeader [10]byte
+
+const (
+	ataHeaderBytes = 36   // Ethernet, AoE and ATA headers
+	pagedBytesMin  = 4096 // the kernel keeps shorter frames in one piece
+)
+
+var (
+	vnetPlain vnetHeader
+	vnetPaged = func() (h vnetHeader) {
+		binary.NativeEndian.PutUint16(h[2:], ataHeaderBytes)
+		return h
+	}()
+)
 
 func newTxRing(batch int) *txRing {
 	return &txRing{
 		msgs:  make([]mmsghdr, batch),
-		iovs:  make([]unix.Iovec, 0, 4*batch),
+		iovs:  make([]unix.Iovec, 0, 5*batch),
 		index: make([]int, batch),
 	}
 }
@@ -154,11 +177,18 @@ func (t *txRing) fill(frames []TxFrame) (consumed, messages, bad int) {
 		}
 		f := &frames[i]
 		consumed++
-		if f.Bytes() < HeaderBytes || len(f.Payload)+1 > slicesMax {
+		if f.Bytes() < HeaderBytes || len(f.Payload)+1 > slicesMax-t.extraSlices() {
 			bad++
 			continue
 		}
 		t.index[messages] = len(t.iovs)
+		switch {
+		case !t.vnet:
+		case f.Bytes() < pagedBytesMin:
+			t.add(vnetPlain[:])
+		default:
+			t.add(vnetPaged[:])
+		}
 		t.add(f.Header)
 		for _, p := range f.Payload {
 			t.add(p)
@@ -178,6 +208,14 @@ func (t *txRing) fill(frames []TxFrame) (consumed, messages, bad int) {
 	return consumed, messages, bad
 }
 
+// extraSlices returns the number of slices that a message has before its frame.
+func (t *txRing) extraSlices() int {
+	if t.vnet {
+		return 1
+	}
+	return 0
+}
+
 func (t *txRing) add(p []byte) {
 	if len(p) == 0 {
 		return
@@ -186,10 +224,10 @@ func (t *txRing) add(p []byte) {
 	t.iovs[len(t.iovs)-1].SetLen(len(p))
 }
 
-// bytes returns the size of message i.
+// bytes returns the size of the frame in message i.
 func (t *txRing) bytes(i int) (n int) {
 	h := &t.msgs[i].hdr
-	for _, v := range unsafe.Slice(h.Iov, h.Iovlen) {
+	for _, v := range unsafe.Slice(h.Iov, h.Iovlen)[t.extraSlices():] {
 		n += int(v.Len)
 	}
 	return n
@@ -207,8 +245,8 @@ func (t *txRing) send(fd, from, to int) (n, bytes int, errno syscall.Errno) {
 		if errno != 0 {
 			return 0, 0, errno
 		}
-		for i := range t.msgs[from : from+int(sent)] {
-			bytes += int(t.msgs[from+i].n)
+		for i := range int(sent) {
+			bytes += t.bytes(from + i)
 		}
 		return int(sent), bytes, 0
 	}

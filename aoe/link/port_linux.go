@@ -22,7 +22,7 @@ const (
 )
 
 // socketPort is the Linux port: one packet socket for AoE, a second small one
-// for beacons, and a third that receives nothing and holds the memberships.
+// for beacons, and a third that receives nothing, holds the memberships and sends.
 //
 // Locks are taken in the order ctl, rx, tx. Both fast ones are taken once a
 // batch and are contended only by Reopen and Close.
@@ -31,7 +31,7 @@ type socketPort struct {
 	counters
 
 	ctl     sync.Mutex // control: everything but Receive and Send
-	control int        // descriptor of the control socket
+	control int        // descriptor of the control socket; closed under ctl and tx together
 	joins   joins
 	ifindex int
 	ring    func()
@@ -163,6 +163,7 @@ func (p *socketPort) replace(aoeFD, beaconFD int, mapped *mappedRing, facts *lin
 	p.mapped = mapped
 	oldAoE, oldBeacon := p.aoeFD, p.beaconFD
 	p.aoeFD, p.beaconFD = aoeFD, beaconFD
+	p.gather.vnet = sendLike(p.control, aoeFD, &p.cfg, p.ifindex) == nil
 	p.facts.Store(facts)
 	frameBytes := facts.mtu + HeaderBytes + tagBytes
 	switch {
@@ -338,14 +339,17 @@ func (p *socketPort) Send(frames []TxFrame) (int, error) {
 // sendBatch passes the messages of the ring on. more is false if the rest of
 // the frames has to be dropped as well.
 func (p *socketPort) sendBatch(messages int) (sent, bytes, bad int, more bool, err error) {
-	retried := false
+	fd, retried := p.aoeFD, false
+	if p.gather.vnet {
+		fd = p.control
+	}
 	refused := math.MaxInt // bytes of the shortest frame that found no way
 	for at := 0; at < messages; {
 		if p.gather.bytes(at) >= refused {
 			at++
 			continue
 		}
-		n, b, errno := p.gather.send(p.aoeFD, at, messages)
+		n, b, errno := p.gather.send(fd, at, messages)
 		if errno == 0 {
 			at, sent, bytes = at+n, sent+n, bytes+b
 			continue

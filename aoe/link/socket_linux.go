@@ -87,6 +87,24 @@ func bindSocket(fd, ifindex int, etherType uint16) error {
 	return nil
 }
 
+// sendLike prepares fd to send in place of the socket rx, with a vnetHeader before each frame. rx
+// cannot have that option, which would also change the frames that it receives. fd is bound to no
+// protocol, so it receives nothing.
+func sendLike(fd, rx int, cfg *Config, ifindex int) error {
+	growBuffer(fd, unix.SO_SNDBUFFORCE, unix.SO_SNDBUF, cfg.SndBufBytes)
+	mark, err := unix.GetsockoptInt(rx, unix.SOL_SOCKET, unix.SO_MARK)
+	if err == nil && mark != 0 {
+		err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, mark)
+	}
+	if err == nil {
+		err = unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_VNET_HDR, 1)
+	}
+	if err != nil {
+		return err
+	}
+	return bindSocket(fd, ifindex, 0)
+}
+
 // growBuffer asks for a buffer of n bytes, beyond the system's limit if this
 // process may (CAP_NET_ADMIN). The kernel doubles what it is told and counts
 // its overhead in; n means the doubled number. What came of it is read back for
