@@ -17,6 +17,9 @@ import (
 // callMax is how long Chromium may take for one answer, on a machine that does much else.
 const callMax = 60 * time.Second
 
+// errUncaught says that a script of the page has thrown an exception that nothing caught.
+var errUncaught = errors.New("the page has a bug")
+
 // browser is a Chromium of its own, with a single tab. The test speaks the DevTools protocol with it over two pipes.
 type browser struct {
 	to      *os.File
@@ -67,6 +70,9 @@ func openBrowser(t *testing.T) *browser {
 		t.Fatal(err)
 	}
 	b.session = tab.SessionID
+	if err := b.call("Runtime.enable", struct{}{}, nil); err != nil {
+		t.Fatal(err)
+	}
 	return b
 }
 
@@ -103,8 +109,13 @@ func (b *browser) call(method string, params, out any) error {
 			ID     int
 			Result json.RawMessage
 			Error  *struct{ Message string }
+			Method string
+			Params json.RawMessage
 		}
-		if err = json.Unmarshal(raw[:len(raw)-1], &m); err != nil || m.ID != b.last { // an event has no ID
+		if err = json.Unmarshal(raw[:len(raw)-1], &m); m.Method == "Runtime.exceptionThrown" {
+			return fmt.Errorf("%w: %s", errUncaught, m.Params)
+		}
+		if err != nil || m.ID != b.last { // an event has no ID
 			continue
 		}
 		if m.Error != nil {
@@ -161,7 +172,7 @@ func eventually(t *testing.T, f func() error) {
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Now().After(deadline) || errors.Is(err, errUncaught) {
 			t.Fatal(err)
 		}
 	}

@@ -15,24 +15,6 @@ import (
 	"clade/cluster/runtime"
 )
 
-// TestPageOfMoves: each move has its progress, and what is left or what it waits for.
-func TestPageOfMoves(t *testing.T) {
-	b := openBrowser(t)
-	b.open(t, serveRecorded(t, func(s *runtime.Status) {
-		s.Moves = []report.Move{{Reason: report.MoveReplace, What: "disk 3 to disk 9", DoneMiB: 40, TotalMiB: 100, LeftNs: 95e9},
-			{Reason: report.MoveRetire, What: "node <b>n1</b> to other nodes", TotalMiB: 100, Waits: "other moves go first"}}
-	}, working))
-	const want = "moving disk 3 to disk 9: 40 of 100 MiB, 1m35s left|moving node <b>n1</b> to other nodes: 0 of 100 MiB; waiting: other moves go first"
-	eventually(t, func() error {
-		var shown string
-		err := b.eval(`[...document.querySelectorAll("#moves:not([hidden]) p")].map((p) => p.textContent).join("|")`, &shown)
-		if err == nil && shown != want {
-			err = fmt.Errorf("the page shows %q", shown)
-		}
-		return err
-	})
-}
-
 // serveRecorded serves the files of the page with a status that does not change: testdata/resync.json, after edit. `clade status --json` has printed
 // that file while a volume of three nodes was resyncing. The node's Content-Security-Policy is not there, so nothing stops code that gets into the page.
 func serveRecorded(t *testing.T, edit func(*runtime.Status), load func(nowMs int64) *admin.LoadHistory) (url string) {
@@ -47,6 +29,8 @@ func serveRecorded(t *testing.T, edit func(*runtime.Status), load func(nowMs int
 	if err := d.Decode(s); err != nil {
 		t.Fatalf("testdata/resync.json is no status of this release, record it again: %v", err)
 	}
+	s.Capacity = &report.Capacity{Layout: "2+1", Rebuild: report.Rebuild{Possible: true}}
+	s.Hosts, s.Volumes[0].IO, s.Volumes[0].Access = []report.HostStatus{}, &report.VolumeIO{}, report.AccessOpen
 	if edit != nil {
 		edit(s)
 	}
@@ -66,11 +50,38 @@ func serveRecorded(t *testing.T, edit func(*runtime.Status), load func(nowMs int
 		w.Header().Set("Clade-Role", "admin")
 		_, _ = w.Write(raw) // Chromium may have left the page
 	})
-	mux.HandleFunc(admin.PathLoad, func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(load(time.Now().UnixMilli())) // Chromium may have left the page
+	mux.HandleFunc(admin.PathLoad, func(w http.ResponseWriter, req *http.Request) {
+		h := load(time.Now().UnixMilli())
+		if !req.URL.Query().Has("volume") {
+			_ = json.NewEncoder(w).Encode(h) // Chromium may have left the page
+			return
+		}
+		_ = json.NewEncoder(w).Encode(admin.VolumeLoadHistory{AtMs: h.AtMs, ReadIOPS: h.IOPS, WriteIOPS: h.IOPS,
+			ReadBytes: h.ReadBytes, WriteBytes: h.WriteBytes, ReadLatencyNs: h.TypicalNs, WriteLatencyNs: h.SlowNs})
 	})
+	mux.HandleFunc("GET /v1/volumes/{name}/snapshots", someSnapshots)
 	mux.HandleFunc(admin.PathSnapshots, someSnapshots)
 	srv := httptest.NewServer(mux)
 	t.Cleanup(srv.Close)
 	return srv.URL
+}
+
+// markup would run code if it were not kept as text.
+const markup = `<img src=x onerror=ran=1><script>ran=1</script>"'&amp;ü`
+
+// someSnapshots answers for any volume with 12 snapshots. The oldest is exported, and people have
+// named the newest two.
+func someSnapshots(w http.ResponseWriter, req *http.Request) {
+	var out []map[string]any
+	for i := range 12 {
+		out = append(out, map[string]any{"name": fmt.Sprintf("auto-20261225-%02d0000", i), "id": fmt.Sprint(i),
+			"created_ms": 1798156800000 + int64(i)*3600_000, "frees_bytes": (1 + i*i%7) * 300 << 20})
+	}
+	out[0]["export"] = map[string]any{"address": "e7.8"}
+	out[10]["name"], out[11]["name"] = markup, longName[:58]
+	var answer any = out
+	if req.URL.Path == admin.PathSnapshots {
+		answer = map[string]any{"snapshots": out}
+	}
+	_ = json.NewEncoder(w).Encode(answer) // Chromium may have left the page
 }

@@ -7,11 +7,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
+	"clade/aoe"
 	"clade/cluster/admin"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
+	"clade/cluster/wire"
 	"clade/raid"
 )
 
@@ -20,12 +23,13 @@ var pictures = flag.String("page.pictures", "", "directory for pictures of the p
 // longName is a name as people give it: long, with blanks and other scripts, and without a place to break a line.
 const longName = "Backup der Buchhaltung 2019–2026 (nicht löschen!!) 会計バックアップ_final_FINAL_v2_reallyfinal_donaudampfschifffahrtsgesellschaft"
 
-// large makes a status one of a cluster of 12 nodes and 60 volumes, some with strange names.
+// large makes a status one of a cluster of 12 nodes and 255 volumes, some with strange names.
 func large(s *runtime.Status) {
 	node, disk, volume := s.Nodes[0], s.Disks[0], s.Volumes[0]
 	s.Nodes, s.Disks, s.Volumes = nil, nil, nil
 	for i := range 12 {
 		n := node
+		n.Stop = &report.StopStatus{May: true}
 		n.ID, n.Name, n.Addr = raid.NodeID(i+1), fmt.Sprintf("n%d", i+1), fmt.Sprintf("10.20.30.%d:7770", i+1)
 		if i == 4 {
 			n.Name = longName
@@ -38,19 +42,33 @@ func large(s *runtime.Status) {
 			s.Disks = append(s.Disks, d)
 		}
 	}
-	for i := range 60 {
+	for i := range 255 {
 		v := volume
-		v.ID, v.Slot = raid.VolumeID(i+1), uint8(i+1)
+		v.ID, v.Slot = raid.VolumeID(i+1), uint8((i+1)%255)
 		v.Address, v.Name = fmt.Sprintf("e%d.%d", s.Shelf, v.Slot), []string{"vm-web", "mail", "postgres-replica", "x"}[i%4]+fmt.Sprint(i)
 		if i%13 == 5 {
 			v.Name = longName
 		}
 		v.SizeBytes = uint64(1+i%7) * 300 << 30
 		v.Owner, v.OwnerName = s.Nodes[i%12].ID, s.Nodes[i%12].Name
-		v.Health, v.Stale, v.Resync = "healthy", nil, nil
+		v.Health, v.Stale, v.Resync = "healthy", []raid.DiskID{}, nil
 		v.InSync = []raid.DiskID{raid.DiskID(i%12*4 + 1), raid.DiskID((i+1)%12*4 + 2), raid.DiskID((i+2)%12*4 + 3)}
+		v.AllocatedBytes, v.DisksBytes, v.WrittenBytes = v.SizeBytes, v.SizeBytes*3/2, v.SizeBytes/uint64(2+i%5)
+		reads := float64(i * 37 % 101 * (i % 3) * 20)
+		v.Tolerates, v.IO = 1, &report.VolumeIO{ReadIOPS: reads, ReadBytesPerSecond: reads * 8192, ReadLatencyNs: 310e3}
 		s.Volumes = append(s.Volumes, v)
 	}
+	first := &s.Volumes[0]
+	first.Thin, first.Access, first.Attached = true, report.AccessHosts, []string{"db1"}
+	first.Limit = &report.LimitStatus{IOPS: 5000, MBps: 200}
+	first.Room = &report.VolumeRoom{Known: true, AvailableBytes: 21 << 30, Percent: 79, Snapshots: 12, DaysLeft: 11.5,
+		Schedule: wire.Schedule{Hourly: 24, Daily: 7}}
+	mac := aoe.MAC{2, 0, 0, 0, 0, 1}
+	first.Clients = []report.ClientStatus{{MAC: mac, Host: "db1", Open: true}, {MAC: aoe.MAC{2, 1}, ShutOut: true}}
+	s.Hosts = []report.HostStatus{{Name: "db1", MACs: []aoe.MAC{mac}, Volumes: []string{first.Address}}}
+	s.Capacity = &report.Capacity{RawBytes: 256 << 40, UsableBytes: 170 << 40, AllocatedBytes: 90 << 40,
+		FreeBytes: 80 << 40, WrittenBytes: 41 << 40, ProvisionedBytes: 299 << 40, Overcommit: 1.76, Layout: "2+1",
+		Rebuild: report.Rebuild{Possible: true}}
 	s.Health, s.Problems = "healthy", []report.Problem{}
 }
 
@@ -86,14 +104,17 @@ func broken(s *runtime.Status) {
 func nodeDown(s *runtime.Status) {
 	large(s)
 	s.Nodes, s.Disks, s.Volumes = s.Nodes[:3], s.Disks[:12], s.Volumes[:30]
-	s.Health, s.Nodes[2].State = "degraded", "down"
+	s.Health, s.Nodes[2].State, s.Nodes[2].Stop = "degraded", "down", nil
+	s.Nodes[0].Stop = &report.StopStatus{Warning: "do not stop n1 before n3 is back: that would stop 10 volumes"}
+	s.Nodes[1].Stop = &report.StopStatus{May: true}
 	for i := 8; i < 12; i++ {
 		s.Disks[i].State = "unreachable"
 	}
 	s.Problems = []report.Problem{{Key: "node-3", What: "node n3 is down", Do: "on that machine: systemctl start clade. If it is lost for good, a new one takes its place: clade node invite"}}
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
-		v.Owner, v.OwnerName, v.InSync, v.Stale = s.Nodes[i%2].ID, s.Nodes[i%2].Name, []raid.DiskID{1, 5}, nil
+		v.Owner, v.OwnerName, v.InSync, v.Stale = s.Nodes[i%2].ID, s.Nodes[i%2].Name, []raid.DiskID{1, 5},
+			[]raid.DiskID{}
 		if i < 10 {
 			v.Health, v.Stale = "degraded", []raid.DiskID{9}
 			s.Problems = append(s.Problems, report.Problem{Key: fmt.Sprintf("volume-%d", v.ID), Cause: "node-3", What: "volume " + v.Address + " is degraded", Kind: "volumes are degraded", Of: v.Address})
@@ -108,51 +129,32 @@ func nodeDown(s *runtime.Status) {
 	}
 }
 
-// TestCauseComesFirst: of many problems and volumes the page shows those that need a look, and the picture shows where the cause is. The rest is one
-// click away.
-func TestCauseComesFirst(t *testing.T) {
-	b := openBrowser(t)
-	for _, x := range []struct {
-		urgent     int // problems besides the one that always is
-		shown, all int
-	}{{0, 3, 6}, {4, 5, 6}} {
+// testUrgentFirst: of many problems and volumes, the overview shows those that need a look, and
+// where the cause is. The other problems are one click away.
+func testUrgentFirst(t *testing.T, b *browser) {
+	for urgent, shown := range map[int]int{0: 3, 4: 5} { // problems besides the one that is always urgent
 		b.open(t, serveRecorded(t, func(s *runtime.Status) {
 			nodeDown(s)
-			for i := range x.urgent {
+			slices.Reverse(s.Volumes)
+			for i := range urgent {
 				s.Problems[len(s.Problems)-2-i].Urgent = true
 			}
 		}, working))
-		var v struct {
-			Cards, Volumes     int
-			First              string
-			Causes, Hatched    []string
-			AllCards, AllSmall int
+		b.counts(t, "#problems article", shown)
+		if urgent == 0 {
+			b.shows(t, "#problems article:first-child .what", "another cluster on this SAN also has shelf number 7")
 		}
-		eventually(t, func() error {
-			return b.eval(`(() => {
-				const seen = (selector) => [...document.querySelectorAll(selector)].filter((e) => e.checkVisibility());
-				const v = {Cards: seen("#problems article").length, Volumes: seen("#volumes article").length, First: seen("#problems .what")[0].textContent,
-					Causes: seen(".node.cause").map((n) => n.dataset.node), Hatched: seen(".bay.unreachable").map((d) => d.dataset.disk)};
-				document.querySelector("#problems .later").click();
-				document.querySelector("#volumes .well button").click();
-				v.AllCards = seen("#problems article").length;
-				v.AllSmall = seen("#volumes article").length;
-				document.querySelector("#problems .later").click();
-				return v;
-			})()`, &v)
-		})
-		if v.Cards != x.shown || v.AllCards != x.all || v.Volumes != 10 || v.AllSmall != 30 || v.First != "another cluster on this SAN also has shelf number 7" && x.urgent == 0 {
-			t.Errorf("%d more urgent problems: %+v", x.urgent, v)
-		}
-		if !slices.Equal(v.Causes, []string{"n3"}) || !slices.Equal(v.Hatched, []string{"9", "10", "11", "12"}) {
-			t.Errorf("the picture shows %+v", v)
-		}
+		b.shows(t, ".node.down .name", "n3")
+		b.shows(t, ".bay.bad", "9", "10", "11", "12")
+		b.shows(t, "#stops p", "do not stop n1 before n3 is back: that would stop 10 volumes")
+		b.shows(t, "#volumes .badge", slices.Repeat([]string{"degraded"}, 8)...)
+		b.click(t, "#problems .later")
+		b.counts(t, "#problems article", 6)
 	}
 }
 
-// TestOneSampleIsSeen: a stall of a moment in an idle cluster is drawn, in minutes as in hours.
-func TestOneSampleIsSeen(t *testing.T) {
-	b := openBrowser(t)
+// testOneSampleIsSeen: a stall of a moment in an idle cluster is drawn, in minutes as in hours.
+func testOneSampleIsSeen(t *testing.T, b *browser) {
 	for _, points := range []int{12, 2160} {
 		for _, busy := range []bool{false, true} {
 			b.open(t, serveRecorded(t, nil, func(nowMs int64) *admin.LoadHistory {
@@ -166,7 +168,8 @@ func TestOneSampleIsSeen(t *testing.T) {
 				}
 				return h
 			}))
-			var drawn struct{ Latency, Stalls int } // pixels that have a colour
+			b.shows(t, "#chart-bytes .u-series:last-child .u-value", "0 B/s") // the samples have arrived
+			var drawn struct{ Latency, Stalls int }                           // pixels that have a colour
 			eventually(t, func() error {
 				return b.eval(`(() => {
 					const drawn = (id) => {
@@ -202,59 +205,48 @@ func working(nowMs int64) *admin.LoadHistory {
 		if i%700 == 400 {
 			slowest = 536870912 // a takeover
 		}
-		h.SlowestNs = append(h.SlowestNs, slowest)
+		h.SlowestNs, h.IOPS = append(h.SlowestNs, slowest), append(h.IOPS, wave*40e3+900)
 	}
 	return h
 }
 
-// TestPageFits looks at small and large clusters, on phones and on wide screens: nothing may need scrolling sideways. With -page.pictures=DIR it leaves
-// pictures of all, light and dark.
-func TestPageFits(t *testing.T) {
-	b := openBrowser(t)
+// testFits opens each page of small and large clusters, on a dark phone and on a wide screen: no
+// page may need scrolling sideways. With -page.pictures=DIR it saves pictures of all.
+func testFits(t *testing.T, b *browser) {
 	for _, shelf := range []struct {
-		name string
-		edit func(*runtime.Status)
-	}{{"resync", nil}, {"large", large}, {"broken", broken}, {"node-down", nodeDown}} {
-		url := serveRecorded(t, shelf.edit, working)
-		for _, width := range []int{360, 1440} {
-			for _, scheme := range []string{"light", "dark"} {
-				if scheme == "dark" && *pictures == "" {
-					continue
-				}
-				look := func(method string, params map[string]any) {
-					t.Helper()
-					if err := b.call(method, params, nil); err != nil {
-						t.Fatal(err)
-					}
-				}
-				look("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": width < 600})
-				look("Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]any{"name": "prefers-color-scheme", "value": scheme}}})
-				b.open(t, url)
-				var size struct{ Wide, Room, High int }
-				eventually(t, func() error {
-					return b.eval(`(() => {
-						if (!document.querySelector("#chart-stalls canvas") || !document.querySelector(".node")) throw new Error("the page is not drawn");
-						const all = document.documentElement;
-						return {Wide: all.scrollWidth, Room: all.clientWidth, High: all.scrollHeight};
-					})()`, &size)
-				})
-				if size.Wide > size.Room || size.Room > width {
-					t.Errorf("%s: on a screen %d wide the page is %d wide", shelf.name, width, size.Wide)
-				}
-				if *pictures != "" {
-					picture(t, b, filepath.Join(*pictures, fmt.Sprintf("%s-%d-%s.png", shelf.name, width, scheme)), width, size.High)
-				}
+		name  string
+		edit  func(*runtime.Status)
+		pages []string
+	}{
+		{"resync", nil, []string{"", "volumes/e7.1"}},
+		{"large", large, []string{"", "volumes", "volumes/e7.1", "hosts"}},
+		{"broken", broken, []string{"", "volumes/e7.6", "nodes", "disks", "events"}},
+		{"node-down", nodeDown, []string{"", "volumes", "nodes"}},
+	} {
+		b.openAsAdmin(t, serveRecorded(t, shelf.edit, working))
+		for _, page := range shelf.pages {
+			b.visit(t, page)
+			for width, scheme := range map[int]string{360: "dark", 1440: "light"} {
+				b.resize(t, width, scheme)
+				b.holds(t, fmt.Sprintf("document.documentElement.scrollWidth <= %d", width))
+				picture(t, b, fmt.Sprintf("%s-%s-%d", shelf.name, strings.ReplaceAll(page, "/", "-"), width))
 			}
 		}
 	}
 }
 
-func picture(t *testing.T, b *browser, path string, width, height int) {
+// picture saves the whole page if -page.pictures is set.
+func picture(t *testing.T, b *browser, name string) {
 	t.Helper()
+	if *pictures == "" {
+		return
+	}
+	var height int
+	_ = b.eval("document.documentElement.scrollHeight", &height) // only to cut very long pages
 	var shot struct{ Data []byte }
-	err := b.call("Page.captureScreenshot", map[string]any{"captureBeyondViewport": true, "clip": map[string]any{"x": 0, "y": 0, "width": width, "height": height, "scale": 1}}, &shot)
+	err := b.call("Page.captureScreenshot", map[string]any{"captureBeyondViewport": height < 3000}, &shot)
 	if err == nil {
-		err = os.WriteFile(path, shot.Data, 0o644)
+		err = os.WriteFile(filepath.Join(*pictures, name+".png"), shot.Data, 0o644)
 	}
 	if err != nil {
 		t.Fatal(err)

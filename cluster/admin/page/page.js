@@ -1,126 +1,115 @@
-// The page of a node: it asks the node how the cluster is, again and again, and shows the answer.
-import { $, at, command, count, el, lasting, put, room, word } from "./text.js";
-import { ask, askForToken, hasToken, mayAct, settle } from "./access.js";
-import { drawShelf } from "./shelf.js";
-import { drawLoad } from "./load.js";
+// The entry point: polls the node's status, and draws the page that the URL's fragment names.
+import { request, setToken, token } from "./api.js";
+import { drawCharts } from "./charts.js";
+import { openDialog } from "./dialog.js";
+import { disksPage } from "./disks.js";
+import { $, el, update } from "./dom.js";
+import { eventsPage } from "./events.js";
+import { clade, duration } from "./format.js";
+import { hostsPage } from "./hosts.js";
+import { nodesPage } from "./nodes.js";
+import { overviewPage } from "./overview.js";
+import { volumePage } from "./volume.js";
+import { volumesPage } from "./volumes.js";
+import { badge, command } from "./widgets.js";
 
-const everyMs = 2000;
-const eventsFew = 12;
-const cardsFew = 3; // above the picture; urgent ones are always there
-let last = null; // the newest status
-let heardMs = 0; // when it came, by this browser's clock
-let allEvents = false;
-let allCards = false;
+const pollMs = 2000;
+const pages = [
+  { at: "", title: "Overview", draw: overviewPage },
+  { at: "volumes", title: "Volumes", draw: (s, which) => (which ? volumePage(s, which) : volumesPage(s)) },
+  { at: "nodes", title: "Nodes", draw: nodesPage },
+  { at: "disks", title: "Disks", draw: disksPage },
+  { at: "hosts", title: "Hosts", draw: hostsPage },
+  { at: "events", title: "Events", draw: eventsPage },
+];
 
-async function follow() {
+let status = null; // the latest
+let heardMs = 0; // when it arrived, by this browser's clock
+let wake = () => {}; // ends the wait for the next poll
+
+async function poll() {
   for (;;) {
+    const woken = new Promise((resolve) => { wake = resolve; });
     if (!document.hidden) {
-      try {
-        last = await ask("GET", "/v1/status");
-        heardMs = Date.now();
-        $("silent").hidden = true;
-        draw(last);
-      } catch (e) {
-        fail(e);
-      }
+      const failure = await request("GET", "/v1/status").then((s) => { [status, heardMs] = [s, Date.now()]; }, (e) => e);
+      drawFailure(failure);
+      if (!failure) draw();
     }
-    await new Promise((go) => {
-      const t = setTimeout(go, everyMs);
-      document.addEventListener("visibilitychange", () => { clearTimeout(t); go(); }, { once: true });
-    });
+    await Promise.race([woken, new Promise((resolve) => { setTimeout(resolve, pollMs); })]);
   }
 }
 
-// fail says that the node does not answer, or wants a token. What was known last stays below, and says how old it is.
-function fail(e) {
-  const locked = e.code === 401 || e.code === 403;
-  $("silent").hidden = false;
-  $("silent").classList.toggle("bad", !locked);
-  $("silent-what").textContent = locked ? "This page needs a token" : "This node does not answer";
-  put($("silent-do"), [locked, hasToken(), last?.dir, locked && e.message], () => locked
-    ? [el("span", {}, hasToken() ? `${e.message}. ` : "On any node of the cluster, type "), command("clade token create NAME --role read"),
-      el("button", { type: "button", onclick: askForToken }, "Use a token")]
-    : ["Another node shows how the cluster is. If this one has stopped, start it: ", command(last ? `clade serve --dir ${word(last.dir)}` : "clade serve")]);
+// drawFailure says that the node does not answer, or wants a token. The last status stays visible.
+function drawFailure(e) {
+  const locked = e?.status === 401 || e?.status === 403;
+  Object.assign($("silent"), { hidden: !e, className: locked ? "card" : "card bad" });
+  Object.assign($("key"), { hidden: false, textContent: token() ? "Forget the token" : "Use a token" });
+  if (!e) return;
   document.title = locked ? "Clade" : "No answer · Clade";
+  update($("silent"), locked
+    ? [el("h2", {}, "This page needs a token"), el("p", {}, token() ? `${e.message}. ` : "", "To create one, run on any node: ",
+      command("clade token create NAME --role read"), el("button", { type: "button", onclick: askForToken }, "Use a token"))]
+    : [el("h2", {}, "This node does not answer"), el("p", {}, "Open the web UI of another node. If this node has stopped, start it: ",
+      command(clade("serve", status ? ["--dir", status.dir] : [])))]);
 }
 
-function draw(s) {
-  document.title = `${s.health === "healthy" ? "" : s.health.toUpperCase() + " · "}${s.name} · Clade`;
-  document.documentElement.dataset.health = s.health;
-  for (const id of ["hero", "picture", "load", "past"]) $(id).hidden = false;
-  $("cluster").textContent = s.name;
-  $("shelf-number").textContent = `shelf ${s.shelf}`;
-  $("health").textContent = s.health.toUpperCase();
-  const self = s.nodes.find((n) => n.id === s.self);
-  $("sentence").textContent = sentence(s, self);
-  drawFacts(s);
-  drawProblems(s);
-  drawShelf(s, mayAct());
-  drawPast(s, self);
-  settle();
+function draw() {
+  if (!status) return;
+  const [at = "", ...rest] = location.hash.slice(2).split("/");
+  const page = pages.find((p) => p.at === at) ?? pages[0];
+  const unwell = status.health !== "healthy";
+  document.title = `${unwell ? `${status.health.toUpperCase()} · ` : ""}${page.title} · ${status.name} · Clade`;
+  document.documentElement.dataset.health = status.health;
+  $("cluster").textContent = status.name;
+  update($("nav"), pages.map((p) => el("a", { href: `#/${p.at}`, "aria-current": p === page && "page" },
+    p.at === "" && unwell ? badge(status.health, p.title) : p.title)));
+  update($("view"), el("div", { class: "page", "data-key": location.hash || "#/" }, page.draw(status, decode(rest.join("/")))));
+  drawCharts();
 }
 
-function sentence(s, self) {
-  const who = `seen from ${self ? self.name : "this node"}, ${s.leader_name ? `leader ${s.leader_name}` : "no leader"}`;
-  if (s.health === "healthy") return `${s.volumes.length ? "Every volume can be read and written" : "No problems; there are no volumes yet"}; ${who}`;
-  return `${count(s.findings.length, "problem")}; ${who}`;
+function decode(text) {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
 }
 
-function drawFacts(s) {
-  const up = s.nodes.filter((n) => n.state === "up").length;
-  const disks = s.disks.filter((d) => d.state === "ok").length;
-  const well = s.volumes.filter((v) => v.health === "healthy").length;
-  const facts = [["Nodes up", `${up} of ${s.nodes.length}`, up < s.nodes.length], ["Volumes healthy", `${well} of ${s.volumes.length}`, well < s.volumes.length],
-    ["Disks in use", `${disks} of ${s.disks.length}`, disks < s.disks.length], ["Room taken", room(s.disks), false]];
-  put($("facts"), facts, () => facts.map(([name, value, off]) => el("div", { class: off ? "off" : null }, el("dt", {}, name), el("dd", {}, value))));
+function askForToken() {
+  openDialog({
+    title: "Use a token", verb: "Use it",
+    text: ["An admin token lets you make changes here. To create one, run on any node: ",
+      command("clade token create NAME --role admin")],
+    fields: [{ name: "token", label: "Token", type: "password", placeholder: "clade_…" }],
+    run: async (input) => {
+      const previous = token();
+      setToken(input.token);
+      await request("GET", "/v1/status").catch((e) => {
+        setToken(previous);
+        throw e;
+      });
+      location.reload();
+    },
+  });
 }
 
-// since shows for how long something has been so; tick keeps it true between two answers.
-function since(ms, now) {
-  return el("time", { datetime: new Date(ms).toISOString(), title: at(ms), "data-since": ms, "data-ahead": now - Date.now() }, `for ${lasting(now - ms)}`);
-}
+$("key").onclick = () => {
+  if (!token()) return askForToken();
+  setToken(null);
+  location.reload();
+};
 
-// drawProblems shows problems, then notices, in the words and the order of `clade status`. Of many, those that are not urgent wait behind a button.
-function drawProblems(s) {
-  const rows = [...s.findings.map((p) => [p, "problem"]), ...s.notices.map((p) => [p, "notice"])];
-  const began = (p) => Math.round(s.now_ms - p.age_ns / 1e6);
-  const later = rows.filter(([p], i) => i >= cardsFew && !p.urgent).length;
-  put($("problems"), [allCards, rows.map(([p, kind]) => [kind, p.key, p.urgent, p.what, p.do, p.effects, began(p) / 1000 | 0])], () => [...rows.map(([p, kind], i) =>
-    el("article", { class: `card ${kind}`, "data-key": p.key, hidden: !allCards && i >= cardsFew && !p.urgent },
-      el("div", { class: "head" }, el("p", { class: "what" }, p.what), since(began(p), s.now_ms)),
-      p.do ? el("p", { class: "do" }, todo(p.do)) : null,
-      p.effects ? el("ul", { class: "effects" }, p.effects.map((e) => el("li", {}, e.what, e.do ? el("span", {}, ": ", todo(e.do)) : null))) : null)),
-  later ? el("button", { type: "button", class: "plain later", onclick: () => { allCards = !allCards; draw(last); } }, allCards ? "Show fewer" : `Show ${later} more`) : null]);
-}
-
-// todo sets commands apart from the words around them: "start it: clade serve". Later ones count only where such words announce them.
-function todo(text, announced = /(^|[\s(])(clade|systemctl) [a-z]/) {
-  const i = text.search(announced);
-  if (i < 0) return [text];
-  const from = i + text.slice(i).search(/(clade|systemctl) /);
-  const rest = text.slice(from).match(/^(?:clade|systemctl) [^;,]*?(?= when | on the |;|,|\)|(?<!\.)\.( |$)|$)/)[0];
-  return [text.slice(0, from), command(rest), ...todo(text.slice(from + rest.length), /(: |then )(clade|systemctl) [a-z]/)];
-}
-
-// drawPast tells what happened in the cluster, the newest first. The single decisions are in `clade status --events` and in the log.
-function drawPast(s, self) {
-  const list = s.past.toReversed();
-  $("past-node").textContent = self ? `as ${self.name} saw it` : "";
-  const some = allEvents ? list : list.slice(0, eventsFew);
-  put($("events"), some, () => some.length ? some.map((t) => el("li", { class: t.by_hand ? "by-hand" : null },
-    el("time", { datetime: new Date(t.time_ms).toISOString() }, at(t.time_ms)), el("span", {}, t.text))) : [el("li", { class: "quiet" }, "Nothing yet")]);
-  $("more").hidden = list.length <= eventsFew;
-  $("more").textContent = allEvents ? "Show fewer" : `Show all ${list.length}`;
-}
-
-// tick keeps ages true between two answers.
 setInterval(() => {
-  for (const t of document.querySelectorAll("[data-since]")) t.textContent = `for ${lasting(Date.now() + Number(t.dataset.ahead) - Number(t.dataset.since))}`;
   const age = Date.now() - heardMs;
-  $("seen").textContent = !last ? "" : age < 3 * everyMs ? "live" : `as of ${lasting(age)} ago`;
-  $("seen").classList.toggle("late", age >= 3 * everyMs);
+  const late = age >= 3 * pollMs;
+  $("seen").textContent = !status ? "" : late ? `as of ${duration(age)} ago` : "live";
+  $("seen").classList.toggle("late", late);
 }, 1000);
 
-$("more").addEventListener("click", () => { allEvents = !allEvents; draw(last); });
-follow();
-drawLoad(() => last);
+addEventListener("hashchange", () => {
+  draw();
+  scrollTo(0, 0);
+});
+document.addEventListener("redraw", draw);
+for (const event of ["refresh", "visibilitychange"]) document.addEventListener(event, () => wake());
+poll();

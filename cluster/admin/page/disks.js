@@ -1,0 +1,91 @@
+// The table of disks, and the changes that can be made to them.
+import { path, request } from "./api.js";
+import { openDialog } from "./dialog.js";
+import { el } from "./dom.js";
+import { MiB, bytes, clade, parseSize, whole } from "./format.js";
+import { activity } from "./problems.js";
+import { action, actionsColumn, badge, card, meter, none, quiet, search, severity, table } from "./widgets.js";
+
+function diskState(s, d) {
+  if (d.state !== "ok") return d.state;
+  return d.emptying ? "evacuating" : s.filling.some((f) => f.disk === d.id) ? "resyncing" : "ok";
+}
+
+const size = (title, key, look = "number wide") =>
+  ({ title, look, sort: (d) => d[key] ?? -1, cell: (d) => (d[key] === undefined ? none() : bytes(d[key] * MiB)) });
+
+export const diskColumns = (s) => [
+  { title: "Disk", sort: (d) => d.id, cell: (d) => el("b", {}, String(d.id)) },
+  { title: "Node", sort: (d) => d.node_name, cell: (d) => el("span", { class: "name short" }, d.node_name || none()) },
+  { title: "Path", look: "wide", sort: (d) => d.label, cell: (d) => el("span", { class: "name", title: d.label }, d.label) },
+  { title: "State", sort: (d) => severity(diskState(s, d)), cell: (d) => badge(diskState(s, d)) },
+  {
+    title: "Usage", look: "wide", sort: (d) => d.used_mib / d.capacity_mib,
+    cell: (d) => meter(d.used_mib, d.capacity_mib, `allocated part of disk ${d.id}`),
+  },
+  size("Capacity", "capacity_mib", "number"), size("Allocated", "used_mib"), size("Written", "written_mib"), size("Free", "free_mib"),
+  {
+    title: "Bad blocks", look: "number wide", sort: (d) => d.bad_blocks ?? 0,
+    cell: (d) => (d.bad_blocks ? el("span", { class: "warn" }, whole(d.bad_blocks)) : none()),
+  },
+];
+
+export function disksPage(s) {
+  const buttons = (d) => [
+    d.used_mib > 0 && action("Replace", () => replace(s, d)),
+    d.emptying ? action("Keep", () => keep(d)) : d.used_mib > 0 && action("Evacuate", () => evacuate(d)),
+    d.used_mib === 0 && action("Remove", () => remove(d), "plain danger"),
+  ];
+  return [activity(s), card("disks", ["Disks ", quiet(`${s.disks.length} · raw space, including parity`)],
+    [search("disks", "Search disks"), action("Add disk", () => add(s), "primary")],
+    table("disks", s.disks, [...diskColumns(s), actionsColumn(buttons)], {
+      key: (d) => d.id, text: (d) => [d.id, d.node_name, d.label, diskState(s, d)], empty: "No disks yet.",
+    }))];
+}
+
+// A node can format only its own devices, so a new disk is on the node that serves this page.
+const thisNode = (s) => s.nodes.find((n) => n.id === s.self).name;
+const newDisk = (s) => [
+  { name: "path", label: `Path of the new disk on ${thisNode(s)}`, placeholder: "/dev/disk/by-id/…",
+    hint: "For a disk in another node, open the web UI of that node." },
+  { name: "size", label: "Size", optional: true, hint: "Only to create a file as the disk." },
+];
+const newDiskBody = (s, i) => ({ node: thisNode(s), path: i.path, size_bytes: i.size ? parseSize(i.size) : undefined });
+const newDiskWords = (i) => [i.path || "PATH", ...(i.size ? ["--size", i.size] : [])];
+
+const add = (s) => openDialog({
+  title: "Add a disk", verb: "Add disk", fields: newDisk(s), text: "Clade formats the disk. It refuses a disk that holds data.",
+  cli: (i) => clade("disk", "add", newDiskWords(i)),
+  run: (i) => request("POST", path("disks"), { body: newDiskBody(s, i) }),
+});
+
+// begin sends a request that starts a migration, or its dry run.
+async function begin(method, d, what, dry, started, body) {
+  const result = await request(method, path("disks", d.id, what), { body, query: { dry_run: dry } });
+  return dry ? result : `${started} disk ${d.id}`;
+}
+
+const replace = (s, d) => openDialog({
+  title: `Replace disk ${d.id}`, verb: "Replace", dryRun: true, confirm: String(d.id), fields: newDisk(s),
+  text: `The new disk takes over the data of disk ${d.id} (${d.label} on ${d.node_name}).`,
+  cli: (i) => clade("disk", "replace", d.id, newDiskWords(i)),
+  run: (i, dry) => begin("POST", d, "replace", dry, "Replacing", newDiskBody(s, i)),
+});
+
+const evacuate = (d) => openDialog({
+  title: `Evacuate disk ${d.id}`, verb: "Evacuate", dryRun: true, text: "Its data migrates to the other disks. Volumes stay online.",
+  cli: () => clade("disk", "evacuate", d.id),
+  run: (_, dry) => begin("PUT", d, "evacuation", dry, "Evacuating"),
+});
+
+const keep = (d) => openDialog({
+  title: `Keep disk ${d.id}`, verb: "Keep", text: "The evacuation ends. Data that has already migrated stays where it is.",
+  cli: () => clade("disk", "evacuate", d.id, "--undo"),
+  run: () => request("DELETE", path("disks", d.id, "evacuation")),
+});
+
+const remove = (d) => openDialog({
+  title: `Remove disk ${d.id}`, verb: "Remove", dryRun: true, confirm: String(d.id),
+  cli: () => clade("disk", "remove", d.id),
+  run: (_, dry) => request("DELETE", path("disks", d.uuid), { query: { dry_run: dry } }),
+});

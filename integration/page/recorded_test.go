@@ -1,0 +1,106 @@
+package page
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+)
+
+func testSearchAndSort(t *testing.T, b *browser) {
+	b.open(t, serveRecorded(t, func(s *runtime.Status) {
+		large(s)
+		s.Volumes[204].IO = &report.VolumeIO{WriteIOPS: 1e6}
+	}, working))
+	b.visit(t, "volumes")
+	const first = "tbody tr:first-child .name:not(.short)"
+	sortBy := func(title string) {
+		t.Helper()
+		b.holds(t,
+			fmt.Sprintf(`([...document.querySelectorAll("th button")].find((h) => h.textContent === %q).click(), 1)`,
+				title))
+	}
+	b.counts(t, "tbody tr", 255)
+	b.counts(t, "[data-action]", 0) // without a token
+	sortBy("IOPS")
+	b.shows(t, first, "vm-web204")
+
+	b.holds(t, `(document.querySelector("[type=search]").focus(), 1)`)
+	b.fill(t, "[type=search]", "MAIL e7.1")
+	b.holds(t, `document.activeElement.value === "MAIL e7.1"`) // drawing keeps the field
+	b.counts(t, "tbody tr", 26)
+	sortBy("Name")
+	b.shows(t, first, "mail9") // numbers in names sort by value
+	sortBy("Name")
+	b.shows(t, first, "mail197")
+	b.click(t, first)
+	b.shows(t, "#volume .title", "mail197")
+}
+
+// testProgress: a resync and each migration have a bar, and what is left or what they wait for.
+func testProgress(t *testing.T, b *browser) {
+	url := serveRecorded(t, func(s *runtime.Status) {
+		s.Moves = []report.Move{
+			{What: "disk 3 to disk 9", DoneMiB: 40, TotalMiB: 100, LeftNs: 95e9, Volumes: []string{"e7.1"}},
+			{What: "node <b>n1</b> to other nodes", TotalMiB: 100, Waits: "others go first", Volumes: []string{}}}
+	}, working)
+	b.open(t, url)
+	agree(t, b, "--api="+url, "DEGRADED", named{"volume e7.1 (vol1) is degraded", ""})
+	all := []string{"resync of disk 3: 40 of 100 MiB, 1m35s left", "moving disk 3 to disk 9: 40 of 100 MiB, 1m35s left",
+		"moving node <b>n1</b> to other nodes: 0 of 100 MiB; waiting: others go first"}
+	b.shows(t, "#moves p", all...)
+	b.shows(t, "#events li:first-child span", "n3 was down for 3.1 s")
+	b.visit(t, "volumes/vol1")
+	b.shows(t, "#moves p", all[:2]...)
+}
+
+func testSnapshots(t *testing.T, b *browser) {
+	b.open(t, serveRecorded(t, large, working))
+	b.visit(t, "volumes/e7.1")
+	b.counts(t, "#snapshots tbody tr", 12)
+	b.shows(t, "#snapshots tr:nth-child(2) .name", markup)
+	b.shows(t, "#snapshots tr:last-child td:last-child", "e7.8")
+	b.shows(t, "#snapshots tr:last-child td.number", "300 MiB")
+	b.shows(t, "#snapshots h2 .quiet", "the schedule keeps 24 hourly, 7 daily")
+	b.shows(t, "#volume .caution dd", "21 GiB 12 days")
+	b.shows(t, "#hosts .badge", "open", "fenced")
+}
+
+// testTypedTextStaysText: every page shows names as people typed them, and never builds elements
+// or runs code from them.
+func testTypedTextStaysText(t *testing.T, b *browser) {
+	var typed []string
+	evil := func(where string) string {
+		typed = append(typed, markup+where)
+		return markup + where
+	}
+	b.openAsAdmin(t, serveRecorded(t, func(s *runtime.Status) {
+		s.Name, s.LeaderName, s.Nodes[0].Name = evil("cluster"), evil("leader"), evil("node")
+		s.Disks[1].Label, s.Capacity.Rebuild = evil("disk"), report.Rebuild{Reason: evil("reason")}
+		s.Volumes[0].Name, s.Volumes[0].OwnerName = evil("volume"), evil("owner")
+		s.Hosts = []report.HostStatus{{Name: evil("host"), MACs: s.Volumes[0].ServingMACs, Volumes: []string{"e7.1"}}}
+		s.Problems[0].What, s.Problems[0].Do = evil("problem"), evil("advice")
+		s.Past[len(s.Past)-1].Text = evil("story")
+	}, working))
+	var seen []string
+	for _, page := range []string{"", "volumes", "volumes/e7.1", "disks", "hosts", "events", "nodes"} {
+		b.visit(t, page)
+		if page == "nodes" {
+			b.begin(t, "#nodes", "Drain")
+			b.shows(t, "#dialog .cli code", "clade drain '"+strings.ReplaceAll(markup, "'", `'\''`)+"node'")
+		}
+		b.visibleTexts(t, "body", func(texts []string) bool {
+			seen = append(seen, texts...)
+			return true
+		})
+		b.holds(t, `!document.querySelector("[src=x], body script") && !("ran" in window)`)
+	}
+	for _, text := range typed {
+		if !slices.ContainsFunc(seen, func(s string) bool { return strings.Contains(s, text) }) {
+			t.Errorf("no page shows %s", text)
+		}
+	}
+}
