@@ -9,6 +9,7 @@ import (
 	"clade/cluster/front"
 	"clade/cluster/paths"
 	"clade/cluster/report"
+	"clade/cluster/wire"
 )
 
 // PathState says whether a SAN path has carrier, and whether its MTU suffices for the cluster's sector count.
@@ -28,8 +29,10 @@ func (n *Node) PathState(nowNs int64, path int, carrier, mtuOK bool) {
 // have noticed by then, and no volume moves.
 const confirmLossNs = 25 * ms
 
-// PathMTU says how many bytes the interface of a SAN path carries after the Ethernet header.
-func (n *Node) PathMTU(path, mtu int) {
+// PathInterface says how many bytes the interface of a SAN path carries after the Ethernet header.
+// fault is why the interface called name has no carrier, if the cause is not the link.
+func (n *Node) PathInterface(path, mtu int, fault wire.InterfaceFault, name string) {
+	n.san.Fault(path, fault, name)
 	n.san.MTU(path, mtu)
 	if path >= 0 && path < n.san.Len() {
 		n.front.Known.FrameBytes[path] = n.san.FrameBytes(path)

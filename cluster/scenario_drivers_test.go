@@ -68,7 +68,7 @@ func (f *fleet) all(ok func(*drivers.Machine) bool) bool {
 func (f *fleet) frames() {
 	for _, b := range f.l.boxes {
 		if b.node != nil {
-			b.node.PathMTU(0, f.mtu)
+			b.node.PathInterface(0, f.mtu, "", "")
 		}
 	}
 }
@@ -260,7 +260,7 @@ func TestPlan9WritesNothingToTheWrongPlace(t *testing.T) {
 	l.found()
 	l.create(1, 2, 1)
 	for _, b := range l.boxes {
-		b.node.PathMTU(0, 9000)
+		b.node.PathInterface(0, 9000, "", "")
 	}
 	kinds, err := drivers.Choose([]string{"9front"})
 	if err != nil {
@@ -310,7 +310,7 @@ func TestATagMayBeUsedAgain(t *testing.T) {
 	l.found()
 	l.create(1, 2, 1)
 	for _, b := range l.boxes {
-		b.node.PathMTU(0, 9000)
+		b.node.PathInterface(0, 9000, "", "")
 	}
 	s := l.station(1)
 	for round := range byte(40) {

@@ -31,12 +31,15 @@ type Usage struct {
 	WrittenMiB uint64   // of its shards, what has ever been written
 	Twice      string   // why long writes are written twice: to the journal, then in place; empty: they are not
 
+	FormattedBytes uint64 // the size of the device when it was formatted
+
 	ByVolume map[raid.VolumeID]raid.ShardUsage
 }
 
 // Usage looks at all shards of the disk.
 func (d *Disk) Usage() Usage {
 	u := Usage{Pieces: d.Pieces(), Twice: d.saved.twice(), ByVolume: map[raid.VolumeID]raid.ShardUsage{}}
+	u.FormattedBytes = d.super.deviceBytes
 	for _, v := range *d.space.vols {
 		var runs []run
 		for i := range v.shards {

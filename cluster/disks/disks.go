@@ -45,6 +45,7 @@ type local struct {
 	use    use
 	found  found
 	room   room
+	size   deviceSize
 }
 
 // use is what begins anew each time that a disk is opened.

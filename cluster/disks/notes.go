@@ -31,6 +31,7 @@ func (m *Manager) noteDisks(now int64) {
 			if r := m.locals[d].look(s.UsedMiB(row.ID)); r != nil {
 				note.Pieces = r.Pieces
 				note.Room = &wire.DiskRoom{WrittenMiB: r.WrittenMiB, Twice: r.Twice, ByVolume: r.ByVolume}
+				note.Room.UnusedMiB = m.locals[d].size.unusedMiB(now, d.Path, r.FormattedBytes)
 			}
 			notes = append(notes, note)
 		}

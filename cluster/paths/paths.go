@@ -69,15 +69,24 @@ type heardBeacon struct {
 type port struct {
 	carrier     bool
 	mtuOK       bool
-	all         bool                   // its interface is in promiscuous mode
-	frameBytes  int                    // the longest frame that its interface sends; 0: unknown
-	beaconNs    int64                  // last beacon of another node; 0: never
-	initiatorNs int64                  // last frame of an initiator; 0: never
+	all         bool  // its interface is in promiscuous mode
+	frameBytes  int   // the longest frame that its interface sends; 0: unknown
+	beaconNs    int64 // last beacon of another node; 0: never
+	initiatorNs int64 // last frame of an initiator; 0: never
+	fault       wire.InterfaceFault
+	name        string                 // of the interface that has the fault
 	passages    [PassageNone + 1]int64 // by kind: when a client's request last showed that; 0: never
 }
 
 // Len returns the number of paths.
 func (w *Watch) Len() int { return len(w.ports) }
+
+// Fault records why a path's interface has no carrier, if the cause is not the link.
+func (w *Watch) Fault(path int, fault wire.InterfaceFault, name string) {
+	if path >= 0 && path < len(w.ports) {
+		w.ports[path].fault, w.ports[path].name = fault, name
+	}
+}
 
 // Port says whether a path has carrier, and whether its MTU suffices for the cluster's sector count. It reports whether the carrier has just
 // returned, or was just lost.
@@ -219,6 +228,7 @@ func (w *Watch) Report(nowNs int64, s *membership.State) []wire.PathReport {
 	var out []wire.PathReport
 	for i, p := range w.ports {
 		r := wire.PathReport{Carrier: p.carrier, MTUOK: p.mtuOK, BeaconAge: age(p.beaconNs), InitiatorAge: age(p.initiatorNs), Promiscuous: p.all}
+		r.Fault, r.Interface = p.fault, p.name
 		var sinceNs int64
 		r.Full, r.SmallOnly, sinceNs = w.links.on(i, nowNs)
 		r.Clients = p.clientsSay(nowNs, sinceNs)

@@ -94,7 +94,9 @@ func (s *Status) lacks(v *VolumeStatus, problems map[string]bool) string {
 	if v.Health != "down" {
 		return ""
 	}
-	i := slices.IndexFunc(s.Problems, func(p Problem) bool { return strings.HasPrefix(p.Kind, noCarrier) })
+	i := slices.IndexFunc(s.Problems, func(p Problem) bool {
+		return strings.HasPrefix(p.Kind, noCarrier) || strings.HasPrefix(p.Kind, noInterface)
+	})
 	if i < 0 {
 		return ""
 	}

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/refusal"
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
@@ -23,6 +26,7 @@ func (w *View) diskProblems(out *Status) {
 		unused := !slices.ContainsFunc(w.State.Volumes, func(v *membership.Volume) bool { return v.Uses(d.ID) })
 		out.diskProblem(d, x, unused)
 		out.badBlocks(d)
+		out.enlarged(d, x)
 		w.spareProblem(out, d)
 		if (d.State == "missing" || d.State == "failed") && (x == nil || x.Err == "" || x.Cut) {
 			cut = append(cut, d)
@@ -124,6 +128,18 @@ func (s *Status) diskProblem(d *DiskStatus, x *wire.DiskNote, unused bool) {
 		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d", d.ID),
 			"disk %d (%s) is detached", d.ID, d.location())
 	}
+}
+
+// enlarged reports a device that has grown since it was formatted.
+func (s *Status) enlarged(d *DiskStatus, x *wire.DiskNote) {
+	if x == nil || x.Room == nil || x.Room.UnusedMiB == 0 || d.State != "ok" || d.Emptying {
+		return
+	}
+	do := fmt.Sprintf("on node %s, migrate its data online to a new, larger device: clade disk replace %d PATH; "+
+		"or, if the other disks have enough free space: clade disk remove %d, then %s",
+		d.NodeName, d.ID, d.ID, refusal.Command("disk", "add", d.Label))
+	s.notice(DiskKey(d.ID)+"-enlarged", do, "disk %d (%s) was enlarged by %s, but a formatted disk cannot grow",
+		d.ID, d.location(), humanize.IBytes(x.Room.UnusedMiB<<20))
 }
 
 // stateText puts the state of a disk that cannot be used into a sentence.

@@ -145,7 +145,10 @@ func (w *View) emptyDisks(out *Status) {
 		}
 	}
 	for _, g := range s.Moving.Gone {
-		reused := slices.ContainsFunc(out.Disks, func(d DiskStatus) bool { return d.NodeName == g.Node && d.Label == g.Label })
+		path := membership.LabelText(g.Label)
+		reused := slices.ContainsFunc(out.Disks, func(d DiskStatus) bool {
+			return d.NodeName == g.Node && d.Label == path
+		})
 		switch {
 		case g.Shared && s.NodeNamed(g.Node) == nil:
 			do := "if it was an additional node there: " +
@@ -155,7 +158,7 @@ func (w *View) emptyDisks(out *Status) {
 			out.notice("retired-"+g.Node, "on that machine: systemctl disable --now clade", "node %s has retired, and can be switched off", g.Node)
 		case g.Disk != 0 && !reused && s.NodeNamed(g.Node) != nil:
 			out.notice(fmt.Sprintf("empty-%d", g.Disk), "", "disk %d (%s on %s) is empty and can be pulled out: another one has replaced it",
-				g.Disk, g.Label, g.Node)
+				g.Disk, path, g.Node)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/refusal"
+	"clade/cluster/wire"
 )
 
 // sanProblems reports what is wrong on the SAN.
@@ -31,11 +32,32 @@ func (w *View) sanProblems(out *Status) {
 // noCarrier begins the kind of the problem that a node's interface has no carrier.
 const noCarrier = "nodes have no carrier on SAN path "
 
+// noInterface begins the kind of the problems that interfaceProblem reports.
+const noInterface = "nodes cannot use SAN path "
+
+// interfaceProblem reports a SAN path that is down because of its interface, not its cable.
+func (s *Status) interfaceProblem(x *NodeStatus, p int) {
+	name := x.Paths[p].Interface
+	what, do := "cannot be opened", "see the node's log: journalctl -u clade"
+	switch x.Paths[p].Fault {
+	case wire.InterfaceMissing:
+		what = "does not exist"
+		do = "find its name with ip link, correct san in the node's config.toml, and restart the node. " +
+			"A MAC address in san survives the renaming of an interface"
+	case wire.InterfaceDisabled:
+		what, do = "is administratively down", "on the node: "+refusal.Shell("ip", "link", "set", name, "up")
+	}
+	cause := fmt.Sprintf("%d: the interface %s %s", p, name, what)
+	s.add(PathKey(x.ID, p), do, "node %s cannot use SAN path %s", x.Name, cause).among(noInterface+cause, x.Name)
+}
+
 // pathProblems reports the SAN paths of a node that carry no volume, or not every one.
 func (s *Status) pathProblems(x *NodeStatus) {
 	for p := range x.Paths {
 		path := &x.Paths[p]
 		switch {
+		case !path.Carrier && path.Fault != "":
+			s.interfaceProblem(x, p)
 		case !path.Carrier:
 			s.add(PathKey(x.ID, p), "check its cable or switch port", "node %s has no carrier on SAN path %d", x.Name, p).
 				among(fmt.Sprintf("%s%d", noCarrier, p), x.Name)

@@ -43,6 +43,11 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		if allUp {
 			do = "all nodes are up, so a failover should end this in a moment; if not, see the other problems"
 		}
+		if f := v.Forcing; allUp && f != nil && f.Unsure && f.Needless {
+			do += ". If the nodes log \"newer writes may be on disk N\", that disk was damaged after clade recover. " +
+				"To continue without those writes: clade disk detach N, then " + v.forceCommand() +
+				", then clade disk attach N"
+		}
 		if s.Leader != 0 && !slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State == "up" && len(x.Paths) > 0 }) {
 			do = "no running node has a SAN interface: name one in san of a node's config.toml, and restart that node"
 		}

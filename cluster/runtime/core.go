@@ -126,7 +126,7 @@ func (r *Runtime) feed(item any) {
 		r.fail(copied(x))
 	case san.State:
 		r.san.Report(x)
-		r.node.PathMTU(x.Path, x.MTU)
+		r.node.PathInterface(x.Path, x.MTU, x.Fault, x.Interface)
 		r.node.PathState(now, x.Path, x.Carrier, x.MTUOK)
 	case *adminCall:
 		r.callID++

@@ -3,12 +3,14 @@ package san
 import (
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 
 	"clade/aoe"
 	"clade/aoe/link"
 	"clade/cluster/clock"
 	"clade/cluster/front"
+	"clade/cluster/wire"
 )
 
 const (
@@ -50,29 +52,30 @@ type State struct {
 	Carrier bool
 	MTUOK   bool
 	why     string // empty when all is well
+
+	Fault     wire.InterfaceFault
+	Interface string // the interface that has the fault
 }
 
 // look reads the interface's state, and reopens it when it has come back under the same specification. The watch's goroutine calls it.
 func (p *path) look(port link.Port) State {
 	s := State{Path: p.index}
 	if port == nil {
-		s.why = "the interface could not be opened"
-		return s
+		return p.unopened(errors.New("the interface could not be opened"))
 	}
-	switch port.State() {
-	case link.StateGone:
+	state := port.State()
+	if state == link.StateGone {
 		if err := port.Reopen(); err != nil {
-			s.why = err.Error()
-			return s
+			return p.unopened(err)
 		}
-		if port.State() != link.StateUp {
-			s.why = "no carrier"
-			return s
-		}
-	case link.StateDown:
+		state = port.State()
+	}
+	if state != link.StateUp {
 		s.why = "no carrier"
+		if ifi, err := net.InterfaceByName(port.Name()); err == nil && ifi.Flags&net.FlagUp == 0 {
+			s.Fault, s.Interface, s.why = wire.InterfaceDisabled, ifi.Name, "the interface is administratively down"
+		}
 		return s
-	case link.StateUp:
 	}
 	s.MTU, s.Carrier = port.MTU(), true
 	if need := aoe.MTUFor(p.sectorCount); s.MTU < need {
@@ -81,6 +84,15 @@ func (p *path) look(port link.Port) State {
 		return s
 	}
 	s.MTUOK = true
+	return s
+}
+
+// unopened returns the state of a path whose interface could not be opened.
+func (p *path) unopened(err error) State {
+	s := State{Path: p.index, Fault: wire.InterfaceUnusable, Interface: p.spec, why: err.Error()}
+	if _, err := link.Resolve(p.spec); errors.Is(err, link.ErrGone) {
+		s.Fault, s.why = wire.InterfaceMissing, err.Error()
+	}
 	return s
 }
 

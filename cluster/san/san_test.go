@@ -17,8 +17,8 @@ import (
 	"clade/cluster/front"
 )
 
-// wire is a switch with one port of the node under test per path, and one of an initiator.
-type wire struct {
+// segment is a switch with one port of the node under test per path, and one of an initiator.
+type segment struct {
 	sw        *link.Switch
 	clock     int64 // CLOCK_REALTIME of the switch
 	ports     []*path
@@ -26,9 +26,9 @@ type wire struct {
 	initiator *link.SwitchPort
 }
 
-func newWire(t *testing.T, paths int) *wire {
+func newWire(t *testing.T, paths int) *segment {
 	t.Helper()
-	w := &wire{clock: link.RealtimeNs()}
+	w := &segment{clock: link.RealtimeNs()}
 	w.sw = link.NewSwitch(link.SwitchConfig{MTU: 9000, Clock: func() int64 { return w.clock }})
 	for i := range paths {
 		port, err := w.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 0, 0, 0, 0, byte(i + 1)}, QueueFrames: 1 << 14})
@@ -49,7 +49,7 @@ func newWire(t *testing.T, paths int) *wire {
 }
 
 // send sends frame number n to a path at the present time of the switch.
-func (w *wire) send(t *testing.T, path int, n uint32) {
+func (w *segment) send(t *testing.T, path int, n uint32) {
 	t.Helper()
 	f := make([]byte, 60)
 	copy(f, []byte{2, 0, 0, 0, 0, byte(path + 1)})
@@ -62,7 +62,7 @@ func (w *wire) send(t *testing.T, path int, n uint32) {
 }
 
 // taken runs intake once and returns the frames' numbers; it reads them inside the call, as the node does.
-func (w *wire) taken(t *testing.T, untilNs int64) (numbers []uint32, paths []int, more bool) {
+func (w *segment) taken(t *testing.T, untilNs int64) (numbers []uint32, paths []int, more bool) {
 	t.Helper()
 	last := int64(0)
 	more, errs := intake(w.ports, untilNs, nil, func(frames []front.SANFrame) {

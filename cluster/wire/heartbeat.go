@@ -47,6 +47,16 @@ type NoRoomReport struct {
 	Why string
 }
 
+// InterfaceFault is a cause for a missing carrier that is not the cable or the switch.
+type InterfaceFault string
+
+// The faults of a SAN interface.
+const (
+	InterfaceMissing  InterfaceFault = "missing"  // the machine has no such interface
+	InterfaceDisabled InterfaceFault = "disabled" // it is administratively down
+	InterfaceUnusable InterfaceFault = "unusable" // it cannot be opened
+)
+
 // PathReport is one SAN path as its node sees it. Ages are in ns; below 0: never.
 type PathReport struct {
 	Carrier      bool  `json:"carrier"`
@@ -57,6 +67,9 @@ type PathReport struct {
 	SmallOnly    int   `json:"small_frames_only"` // number of nodes with which only small frames pass
 	Clients      int   `json:"clients_full"`      // 1: clients exchange full-size frames with it, -1: those are lost, 0: unknown
 	Promiscuous  bool  `json:"promiscuous"`       // its interface dropped frames to serving MACs, so it is in promiscuous mode
+
+	Fault     InterfaceFault `json:"fault,omitempty"`
+	Interface string         `json:"interface,omitempty"` // the interface that has the fault
 
 	Unreached []UnreachedMAC `json:"unreached,omitempty"` // serving MACs whose frames were lost even so, in the last ten minutes
 }
@@ -116,6 +129,7 @@ type DiskNote struct {
 // DiskRoom is what only the disk itself knows of its room.
 type DiskRoom struct {
 	WrittenMiB uint64 `json:",omitempty"` // of its shards, what was ever written
+	UnusedMiB  uint64 `json:",omitempty"` // by how much its device was enlarged after formatting
 	Twice      string `json:",omitempty"` // why long writes are written twice; empty: they are not
 
 	// ByVolume is not sent with each heartbeat. The node sums it over its disks into Load.
