@@ -112,7 +112,7 @@ func (s *Service) AddDisk(ctx context.Context, spec api.DiskSpec) (_ *api.Disk, 
 	if err != nil {
 		return nil, false, err
 	}
-	d, err := s.newDisk(ctx, id)
+	d, err := s.newDisk(ctx, id, spec.Path)
 	return d, true, err
 }
 
@@ -125,7 +125,7 @@ func (st *Status) openAt(path string) *report.DiskStatus {
 }
 
 // newDisk returns a disk that has just been formatted, if possible after it has come into use.
-func (s *Service) newDisk(ctx context.Context, id raid.DiskID) (*api.Disk, error) {
+func (s *Service) newDisk(ctx context.Context, id raid.DiskID, path string) (*api.Disk, error) {
 	_, _, err := s.await(ctx, visibleWait, func(st *Status) bool {
 		d := st.diskByID(id)
 		return d != nil && d.State == "ok"
@@ -133,7 +133,11 @@ func (s *Service) newDisk(ctx context.Context, id raid.DiskID) (*api.Disk, error
 	if err != nil {
 		return nil, err
 	}
-	return s.Disk(ctx, fmt.Sprint(id))
+	d, err := s.Disk(ctx, fmt.Sprint(id))
+	if err == nil {
+		d.Path = path // a replacement keeps the old disk's path in the status for a moment
+	}
+	return d, err
 }
 
 // ReplaceDisk replaces a lost or working disk with a device of this node.
@@ -148,9 +152,10 @@ func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.Replaceme
 		return nil, err
 	}
 	q.Replace, q.DryRun = old.ID, opt.DryRun
+	added := st.replacementAt(spec.Path, old.ID)
 	shards := humanize.IBytes(old.UsedMiB << 20)
 	transfer := fmt.Sprintf("The shards of disk %d (%s) are rebuilt on it from the other disks.", old.ID, shards)
-	if old.State == "ok" {
+	if old.State == "ok" && added != old.ID {
 		transfer = fmt.Sprintf("The shards of disk %d (%s) migrate to it; then the old disk is removed.",
 			old.ID, shards)
 	}
@@ -163,14 +168,13 @@ func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.Replaceme
 		q.GiveUp = append(q.GiveUp, v.ID)
 		result.Warnings = append(result.Warnings, fmt.Sprintf("Volume %s loses its data with the old disk.", v.Name))
 	}
-	added := st.replacementAt(spec.Path, old.ID)
 	if added == 0 {
 		added, err = s.node.FormatDisk(ctx, q)
 	}
 	if err != nil || opt.DryRun {
 		return result, err
 	}
-	if result.Disk, err = s.newDisk(ctx, added); err != nil {
+	if result.Disk, err = s.newDisk(ctx, added, spec.Path); err != nil {
 		return nil, err
 	}
 	kind := api.KindReplace
