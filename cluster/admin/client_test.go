@@ -183,7 +183,7 @@ func TestAbandonedAttachHasNoEffect(t *testing.T) {
 	if err := conn.CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%s", must(io.ReadAll(conn)))
+	must(io.ReadAll(conn))
 	n.expect("GET /v1/volumes/db", "", 200, `"access":"nobody"`)
 
 	// The Go client is safe even if the node never sees the connection close.

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"clade/cluster/api"
 	"clade/cluster/disks"
 	"clade/cluster/refusal"
 	"clade/cluster/token"
@@ -39,20 +40,6 @@ const (
 	pathMetrics = "/metrics"
 	pathHealth  = "/healthz"
 )
-
-// Error is the body of an answer that is not 200.
-type Error struct {
-	Err     string `json:"err"`
-	Refused bool   `json:"refused"` // nothing was done, and repeating the request unchanged does not help
-	// Code says to a program what kind of error it is. Most errors have none.
-	Code refusal.Code `json:"code,omitempty"`
-	// Next is the part of Err that says what to do, and Destroy lists what DiskAddRequest.Destroy has to name. Only refusals that can be overridden
-	// have them.
-	Next    string   `json:"next,omitempty"`
-	Destroy []string `json:"destroy,omitempty"`
-	// AtBytes is where a transfer of a snapshot that has stopped can go on.
-	AtBytes *uint64 `json:"at_bytes,omitempty"`
-}
 
 // handler returns what an entrance serves.
 func (s *Server) handler(e *entrance) http.Handler {
@@ -136,7 +123,7 @@ func refuseUnknown(mux *http.ServeMux, w http.ResponseWriter, req *http.Request)
 		w.Header().Set("Allow", strings.Join(allowed, ", "))
 	}
 	message := fmt.Sprintf("there is no %.20s %.200s; see %s", req.Method, req.URL.EscapedPath(), pathOpenAPI)
-	answer(w, status, Error{Err: message, Refused: true})
+	answer(w, status, api.Error{Message: message, Refused: true})
 	return true
 }
 
@@ -147,8 +134,9 @@ func answer(w http.ResponseWriter, code int, v any) {
 }
 
 func refuse(w http.ResponseWriter, code int, err error) {
-	out := Error{Err: err.Error(), Refused: code == http.StatusConflict || code == http.StatusBadRequest || code == http.StatusForbidden || code == http.StatusUnauthorized}
-	out.Code = refusal.CodeOf(err)
+	rejections := []int{http.StatusConflict, http.StatusBadRequest, http.StatusForbidden, http.StatusUnauthorized}
+	out := api.Error{Message: err.Error(), Refused: slices.Contains(rejections, code)}
+	out.Code = string(refusal.CodeOf(err))
 	var refused *refusal.Error
 	if errors.As(err, &refused) && len(refused.Destroy) > 0 {
 		out.Next, out.Destroy = refused.Next, refused.Destroy

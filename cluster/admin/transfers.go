@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/transfers"
 	"clade/membership"
@@ -72,7 +73,8 @@ func failed(w http.ResponseWriter, err error) {
 	var refused *refusal.Error
 	switch {
 	case errors.As(err, &stopped):
-		answer(w, http.StatusInternalServerError, Error{Err: err.Error(), Code: refusal.CodeOf(err), AtBytes: &stopped.AtBytes})
+		answer(w, http.StatusInternalServerError,
+			api.Error{Message: err.Error(), Code: string(refusal.CodeOf(err)), AtBytes: &stopped.AtBytes})
 	case errors.As(err, &refused):
 		refuse(w, http.StatusConflict, err)
 	default:

@@ -2,8 +2,8 @@
 //
 // A Client knows one or more nodes of a cluster. If a node does not answer or has no quorum, the
 // client repeats the request on the next node, and continues to use the node that answered. Nodes
-// whose release predates the resource API are served through the older routes, with the same
-// results. What such a node cannot do fails with api.CodeNeedsUpgrade.
+// whose release predates the resource API are served through the older routes, but leave the
+// newer figures of a volume at 0. What such a node cannot do fails with api.CodeNeedsUpgrade.
 //
 // A request that a node has answered with an error fails with an *api.Error, and one that no node
 // has answered fails with an *UnreachableError.

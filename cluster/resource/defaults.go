@@ -66,8 +66,8 @@ func DefaultLayout(s *report.Status, on raid.DiskSet, byMachine bool) (
 		return layout, domain, nil
 	}
 	weaker := report.DefaultLayout(usable)
-	next := fmt.Sprintf("wait until they are back (see clade status), or choose a narrower layout: "+
-		"clade volume create --layout %d+%d", weaker.K, weaker.M)
+	next := fmt.Sprintf("wait until they are back (see clade status), or choose a narrower layout "+
+		"with --layout %d+%d", weaker.K, weaker.M)
 	if weaker.M == 0 {
 		next += " (no redundancy)"
 	}

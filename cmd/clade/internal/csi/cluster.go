@@ -77,7 +77,7 @@ func (e *apiError) Error() string { return e.status.Message() }
 // GRPCStatus is how package status finds the code.
 func (e *apiError) GRPCStatus() *status.Status { return e.status }
 
-// Unwrap makes client.Failover move on from a silent node.
+// Unwrap makes client.Client.Failover move on from a silent node.
 func (e *apiError) Unwrap() error {
 	if e.silent {
 		return &client.UnreachableError{Err: errors.New(e.status.Message())}

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"clade/cluster/admin"
-	"clade/cluster/refusal"
+	"clade/cluster/api"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
@@ -62,7 +62,7 @@ func newNode(t *testing.T, attached ...string) *node {
 			}
 			if n.requests, answer = append(n.requests, q.Type+" "+string(q.Body)), (struct{}{}); n.silent {
 				w.WriteHeader(http.StatusServiceUnavailable)
-				answer = admin.Error{Err: "not confirmed", Code: refusal.NoAnswer}
+				answer = api.Error{Message: "not confirmed", Code: api.CodeNoAnswer}
 			}
 		}
 		_ = json.NewEncoder(w).Encode(answer) // the agent reports what is missing
