@@ -65,6 +65,8 @@ var commands = byName(
 	operators[VolumeAttach]("attach"),
 	operators[VolumeDetach]("detach"),
 	operators[SetLimit]("limit"),
+	operators[SetLabels]("labels"),
+	operators[Barrier]("barrier"),
 
 	core[VotersBegin]("voters_begin"),
 	core[VotersEnd]("voters_end"),

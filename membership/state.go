@@ -154,6 +154,8 @@ type Volume struct {
 
 	Shown []Shown `json:"shown,omitempty"` // its snapshots that have a slot; a command replaces the slice; feature level 9
 
+	Labels Labels `json:"labels,omitempty"` // feature level 10
+
 	known *extentTotals // of Data.Extents
 }
 

@@ -260,7 +260,9 @@ func (s *Server) execute(ctx context.Context, q *wire.AdminRequest) (wire.AdminR
 	defer cancel()
 	what := s.describe(ctx, q)
 	reply, err := s.node.Command(ctx, *q)
-	s.audit(ctx, what, cmp.Or(err, reply.Failure()))
+	if what != "" { // a read barrier changes nothing
+		s.audit(ctx, what, cmp.Or(err, reply.Failure()))
+	}
 	return reply, err
 }
 

@@ -156,7 +156,7 @@ func (w *View) volume(i int) VolumeStatus {
 	}
 	out.Shown = w.Volumes[i].shown(s.Shelf, v.Shown)
 	r := w.said(i)
-	out.Limit = limitStatus(v.Limit, r)
+	out.Limit, out.Labels = limitStatus(v.Limit, r), v.Labels
 	if r != nil {
 		out.Suspended, out.Resync, out.Scrub, out.Commit = r.Suspended, r.Resync, r.Scrub, r.Commit
 		if r.Awaited.Blocks > 0 {

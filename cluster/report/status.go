@@ -135,6 +135,8 @@ type VolumeStatus struct {
 	Attached []string     `json:"attached"`        // names of the hosts that may
 	Limit    *LimitStatus `json:"limit,omitempty"` // nil: it has none
 
+	Labels membership.Labels `json:"labels,omitempty"` // such as its Kubernetes claim
+
 	Domain  membership.FailureDomain `json:"domain"`            // what the shards of an extent must not share
 	Parting bool                     `json:"parting,omitempty"` // shards that do are being moved apart
 	Crowded *Crowded                 `json:"crowded,omitempty"` // nil: no machine is known to have two shards of an extent

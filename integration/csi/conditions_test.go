@@ -204,3 +204,42 @@ func requestsMustMatchTheVolume(s *site, one, _ *host) {
 		s.t.Error("the liveness probe succeeds without a plugin")
 	}
 }
+
+func volumesRememberTheirOrigin(s *site, one, two *host) {
+	first, second := s.volume("first", "block", oneNode), s.volume("second", "block", oneNode)
+	first.parameters = map[string]string{"thin": "true",
+		"csi.storage.k8s.io/pvc/name": "orders-db", "csi.storage.k8s.io/pvc/namespace": "shop"}
+	clone := s.volume("copy", "block", oneNode)
+	s.patiently(first.create)
+	s.patiently(second.create)
+	shown := s.clade("volume", "show", s.status(first.id).Address)
+	if !strings.Contains(shown, `"orders-db"`) || !strings.Contains(shown, `"shop"`) {
+		s.t.Errorf("the claim is not shown:\n%s", shown)
+	}
+	clone.source = first.asSource()
+	s.patiently(clone.create)
+	for _, v := range []volume{*clone, *first} {
+		v.source = second.asSource()
+		refused(s.t, v.create(), codes.AlreadyExists, "another source")
+	}
+
+	shared := *second
+	shared.capability = capability("block", manyNodes)
+	second.on(one, second.attach)
+	refused(s.t, shared.attach(two), codes.FailedPrecondition, "for one node")
+	second.on(one, second.detach)
+	shared.on(two, shared.attach)
+	shared.on(one, shared.attach, shared.detach)
+	shared.on(two, shared.detach)
+
+	for _, v := range []*volume{clone, first, second} {
+		s.patiently(v.remove)
+		s.patiently(v.remove) // needs a read barrier
+	}
+	for _, n := range s.lab.Nodes {
+		log, err := os.ReadFile(s.lab.LogPath(n.Name))
+		if must(s.t, err); strings.Contains(string(log), "widen") || strings.Contains(string(log), "barrier") {
+			s.t.Errorf("the log of %s shows the read barrier", n.Name)
+		}
+	}
+}

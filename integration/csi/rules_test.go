@@ -27,7 +27,7 @@ func TestRules(t *testing.T) {
 		{"readonly", readOnlyTargets}, {"together", callsAtOnce}, {"snapshots", snapshotsAndClones},
 		{"san", aLostSANIsReported}, {"mac", aNodeChangesItsMAC}, {"stats", blockVolumesHaveStats},
 		{"blank", aBlankThinVolumeIsNotRead}, {"deadline", aCloneOutlivesItsCaller},
-		{"match", requestsMustMatchTheVolume},
+		{"match", requestsMustMatchTheVolume}, {"origin", volumesRememberTheirOrigin},
 	} {
 		if !t.Run(c.name, func(sub *testing.T) {
 			use := func(t testing.TB) { s.t, one.t, two.t, s.controller.t, one.plugin.t, two.plugin.t = t, t, t, t, t, t }

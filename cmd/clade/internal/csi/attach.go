@@ -120,6 +120,9 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, req *spec.Cont
 		if err := a.awaitClosed(ctx, v, h, name, u.shared); err != nil {
 			return err
 		}
+		if err := a.noteAccessMode(ctx, s, v, name, u.shared); err != nil {
+			return err
+		}
 		out.PublishContext = map[string]string{addressKey: v.Address}
 		return a.changeAccess(ctx, s, &membership.VolumeAttach{Vol: v.ID, Hosts: []string{name}, Exclusive: !u.shared})
 	})

@@ -164,10 +164,17 @@ func (a *api) propose(ctx context.Context, b membership.Body) error {
 	return err
 }
 
-// latest returns a status that has everything which was decided before the call. A node answers a command when it has applied it, and so all
-// earlier ones; this one names no volume and changes nothing.
+// latest returns a status that includes everything that was committed before the call.
 func (a *api) latest(ctx context.Context) (*runtime.Status, error) {
-	if err := a.propose(ctx, &membership.Widen{}); err != nil && !is(err, refusal.NotFound) {
+	s, err := a.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var barrier membership.Body = &membership.Barrier{}
+	if !membership.CapBarrier.At(s.FeatureLevel) {
+		barrier = &membership.Widen{} // it names no volume, so it fails without an effect
+	}
+	if err := a.propose(ctx, barrier); err != nil && !is(err, refusal.NotFound) {
 		return nil, err
 	}
 	return a.status(ctx)

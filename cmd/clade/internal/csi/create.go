@@ -119,6 +119,12 @@ func (c *controller) provide(ctx context.Context, o *order, out *spec.CreateVolu
 		if err := o.match(v); err != nil {
 			return status.Error(codes.AlreadyExists, err.Error())
 		}
+		if err := o.matchSource(v); err != nil {
+			return err
+		}
+		if err := a.label(ctx, o, v, made); err != nil {
+			return err
+		}
 		v, served, err := a.watch(ctx, v.Serial, clusterMax, func(v *report.VolumeStatus) bool { return v.Active })
 		if err != nil {
 			return err

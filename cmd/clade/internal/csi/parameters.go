@@ -26,6 +26,7 @@ type parameters struct {
 	layout raid.Layout
 	domain membership.FailureDomain
 	thin   *bool
+	claim  membership.Labels
 }
 
 // kubernetesKeys is the prefix of the parameters that Kubernetes adds itself.
@@ -36,7 +37,7 @@ const defaultUnit = 64 << 10
 var layoutForm = regexp.MustCompile(`^\s*([1-9]\d?)\s*\+\s*(\d\d?)\s*$`)
 
 func parseParameters(given map[string]string) (*parameters, error) {
-	p := &parameters{}
+	p := &parameters{claim: membership.Labels{}}
 	for key, value := range given {
 		switch key {
 		case "layout":
@@ -61,14 +62,16 @@ func parseParameters(given map[string]string) (*parameters, error) {
 			}
 			p.thin = &thin
 		default:
-			if !strings.HasPrefix(key, kubernetesKeys) {
+			if label := claimLabels[key]; label != "" && value != "" {
+				p.claim[label] = value
+			} else if !strings.HasPrefix(key, kubernetesKeys) {
 				return nil, fmt.Errorf("unknown parameter %q: there are layout, unit, domain and thin", key)
 			}
 		}
 	}
 	trial := membership.Create{Name: "trial", SizeBytes: mib, Domain: p.domain,
 		Layout: raid.Layout{K: max(p.layout.K, 1), M: p.layout.M, UnitBytes: cmp.Or(p.layout.UnitBytes, defaultUnit)}}
-	if err := trial.Valid(); err != nil {
+	if err := cmp.Or(trial.Valid(), p.claim.Valid()); err != nil {
 		return nil, fmt.Errorf("parameters: %s", cli.ForPeople(err.Error()))
 	}
 	return p, nil

@@ -96,6 +96,9 @@ func printVolumeAccess(line fieldPrinter, v *report.VolumeStatus) {
 		line("", "a single MAC limits the queue depth of hosts: see 'clade volume widen --help'")
 	}
 	line("serial", "%s", v.Serial)
+	if len(v.Labels) > 0 {
+		line("labels", "%s", v.Labels)
+	}
 	if v.Config != "" {
 		line("config", "%q", v.Config)
 	}
