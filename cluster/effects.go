@@ -4,7 +4,7 @@ import (
 	"clade/cluster/front"
 	"clade/cluster/lease"
 	"clade/cluster/wire"
-	"clade/membership"
+	"clade/membership/consensus"
 	"clade/raid"
 )
 
@@ -27,7 +27,7 @@ type Effects struct {
 	UntilNs int64 // when the lease that covers Frames ends: frames that are unsent by then are dropped; 0: there is none
 	Peers   []PeerOut
 	Disk    []raid.DiskRequest // to local disks
-	Raft    []membership.StorageWrite
+	Raft    []consensus.StorageWrite
 	Meta    []MetaWrite
 	Link    []front.LinkChange
 	Admin   []wire.AdminReply

@@ -8,6 +8,7 @@ import (
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -115,7 +116,7 @@ func (n *Node) beatAfter(ns int64) {
 func (n *Node) standsAside() bool {
 	return n.lease.Log.Hangs(n.now) && n.group.State().Voters.Majority(func(id raid.NodeID) bool {
 		h := n.book.last(id)
-		return id != n.opt.ID && h != nil && h.hb != nil && !h.hb.LogSlow && n.now-h.heard < membership.SuspectNs
+		return id != n.opt.ID && h != nil && h.hb != nil && !h.hb.LogSlow && n.now-h.heard < plan.SuspectNs
 	})
 }
 

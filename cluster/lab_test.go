@@ -15,6 +15,8 @@ import (
 	"clade/cluster/wire"
 	"clade/cluster/wire/wiretest"
 	"clade/membership"
+	"clade/membership/consensus"
+	"clade/membership/plan"
 	"clade/raid"
 	"clade/raid/raidtest"
 	"clade/store/raftlog"
@@ -33,7 +35,7 @@ type lab struct {
 	stas  []*station
 	calls map[uint64]*wire.AdminReply
 	next  uint64
-	group membership.GroupOptions
+	group consensus.Options
 	paths int // SAN paths of each node; 0: one
 	level int // feature level at which the cluster is founded; 0: the newest
 }
@@ -128,7 +130,7 @@ func newLab(t testing.TB, n int, witnesses ...raid.NodeID) *lab {
 		l.boxes = append(l.boxes, &box{lab: l, id: id, witness: slices.Contains(witnesses, id), mac: aoe.MAC{2, 0xEE, 0, 0, 0, byte(id)},
 			log: raftlog.NewMemory(), volumes: map[volumeAt]*raidtest.Disk{}, carrier: true})
 	}
-	if err := l.boxes[0].log.Write(raftlog.Batch{Snapshot: membership.Bootstrap(1)}); err != nil {
+	if err := l.boxes[0].log.Write(raftlog.Batch{Snapshot: consensus.Bootstrap(1)}); err != nil {
 		t.Fatal(err)
 	}
 	return l
@@ -574,7 +576,7 @@ func (l *lab) found() {
 	l.until("every node votes and has a lease", func() bool {
 		for _, b := range l.boxes {
 			s := b.node.State()
-			if !b.node.leaseValidAt(l.now) || s.Voters.Joint() || len(s.Voters.Cur) != min(len(l.boxes), membership.DefaultMaxVoters) {
+			if !b.node.leaseValidAt(l.now) || s.Voters.Joint() || len(s.Voters.Cur) != min(len(l.boxes), plan.DefaultMaxVoters) {
 				return false
 			}
 		}

@@ -8,6 +8,8 @@ import (
 	"clade/cluster/lease"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/consensus"
+	"clade/membership/plan"
 	"clade/raid"
 	"clade/raid/owner"
 )
@@ -15,7 +17,7 @@ import (
 // leaderDuty is what the leader does about the others' health, and what every node does for it.
 type leaderDuty struct {
 	peers    *peerTable
-	planner  *membership.Planner // nil: not leading
+	planner  *plan.Planner // nil: not leading
 	revoke   lease.Revocations
 	leadNs   int64
 	planNs   int64
@@ -86,7 +88,7 @@ func (n *Node) leaderChanged(lead raid.NodeID) {
 		n.bootStep()
 	}
 	if lead == n.opt.ID && n.leader.planner == nil {
-		n.leader.planner = membership.NewPlanner(n.opt.Planner)
+		n.leader.planner = plan.New(n.opt.Planner)
 		n.leader.leadNs = n.now
 	} else if lead != n.opt.ID {
 		n.leader.planner = nil
@@ -129,7 +131,7 @@ func (n *Node) plan() {
 }
 
 // plan carries out what the planner decides. It reports whether terms are to be revoked. ended says that this node has no term.
-func (l *leaderDuty) plan(nowNs int64, g *membership.Group, ended bool) (revoke bool) {
+func (l *leaderDuty) plan(nowNs int64, g *consensus.Group, ended bool) (revoke bool) {
 	if l.planner == nil {
 		return false
 	}
@@ -205,8 +207,8 @@ func (l *leaderDuty) endTerms(s *membership.State) {
 }
 
 // health is the leader's view of the cluster, in its own clock.
-func (l *leaderDuty) health(s *membership.State) *membership.Health {
-	h := &membership.Health{Self: l.peers.self, LeadNs: l.leadNs, Silent: l.silent}
+func (l *leaderDuty) health(s *membership.State) *plan.Health {
+	h := &plan.Health{Self: l.peers.self, LeadNs: l.leadNs, Silent: l.silent}
 	l.peers.book.judge(h, s)
 	return h
 }
@@ -244,7 +246,7 @@ func (l *leaderDuty) giveUpNs(s *membership.State, own *lease.Lease) int64 {
 // follow notes that Raft has another leader, or none. If the former one has long been silent, as when Raft's own time-out came before giveUpNs, it is
 // not listened for again. wokeNs is when this node last went on after a pause.
 func (l *leaderDuty) follow(lead raid.NodeID, nowNs, wokeNs int64) {
-	if h := l.peers.book.last(l.was); l.was != l.peers.self && h != nil && nowNs-max(h.heard, wokeNs) >= membership.SuspectNs {
+	if h := l.peers.book.last(l.was); l.was != l.peers.self && h != nil && nowNs-max(h.heard, wokeNs) >= plan.SuspectNs {
 		l.silent = l.was
 	}
 	l.was = lead
@@ -266,7 +268,7 @@ const standAgainNs = 20 * ms
 
 // standStep saves an election time-out when there is no leader: after a start of the whole cluster, or if the other nodes refused this one's
 // candidacy because they had yet to notice the last leader's death.
-func (l *leaderDuty) standStep(nowNs int64, g *membership.Group) {
+func (l *leaderDuty) standStep(nowNs int64, g *consensus.Group) {
 	if lead, _ := g.Leader(); lead != 0 || nowNs-l.stoodNs < l.standNs {
 		return
 	}
@@ -276,7 +278,7 @@ func (l *leaderDuty) standStep(nowNs int64, g *membership.Group) {
 
 // stand makes this node a candidate if it is the lowest voter that is connected, and a majority of voters is. dead is a node that is not there,
 // whatever its connection says. Its neighbours on the machine come last, as they may be gone, too.
-func (p *peerTable) stand(g *membership.Group, dead raid.NodeID) {
+func (p *peerTable) stand(g *consensus.Group, dead raid.NodeID) {
 	view := g.View()
 	voters, there, first, beside := 0, 0, raid.NodeID(0), raid.NodeID(0)
 	for _, m := range view.Members {
@@ -299,7 +301,7 @@ func (p *peerTable) stand(g *membership.Group, dead raid.NodeID) {
 }
 
 // deathStep proposes NodeDead until the term has ended.
-func (l *leaderDuty) deathStep(nowNs int64, g *membership.Group) {
+func (l *leaderDuty) deathStep(nowNs int64, g *consensus.Group) {
 	s := g.State()
 	l.deaths = slices.DeleteFunc(l.deaths, func(d death) bool {
 		row := s.Node(d.Node)

@@ -14,6 +14,8 @@ import (
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/consensus"
+	"clade/membership/plan"
 	"clade/raid"
 	"clade/raid/owner"
 )
@@ -29,21 +31,21 @@ type Options struct {
 	Cluster     membership.UUID
 	Shelf       uint16
 	Info        membership.NodeInfo
-	Release     string                  // name of the program's release, for people
-	Storage     raft.Storage            // reads only; Effects.Raft is executed against the same store
-	Revoked     []lease.Revoked         // durable, from earlier processes
-	Clients     front.KnownClients      // the same
-	ProofTerm   raid.Term               // proof of death for this term of the former process; 0: none (A.2)
-	Paths       int                     // SAN paths
-	PathMACs    []aoe.MAC               // source addresses for node beacons, by path
-	Seed        uint64                  // random, differs between processes
-	Group       membership.GroupOptions // timing only
+	Release     string             // name of the program's release, for people
+	Storage     raft.Storage       // reads only; Effects.Raft is executed against the same store
+	Revoked     []lease.Revoked    // durable, from earlier processes
+	Clients     front.KnownClients // the same
+	ProofTerm   raid.Term          // proof of death for this term of the former process; 0: none (A.2)
+	Paths       int                // SAN paths
+	PathMACs    []aoe.MAC          // source addresses for node beacons, by path
+	Seed        uint64             // random, differs between processes
+	Group       consensus.Options  // timing only
 	Lease       lease.VoterOptions
 	HeartbeatNs int64 // default 50 ms
 	CacheBytes  int   // stripe caches of all owned volumes, in equal parts; default 64 MiB
 
 	CacheVolumeBytes int // the largest part of CacheBytes for one volume; 0: no bound
-	Planner          membership.PlannerOptions
+	Planner          plan.Config
 	Owner            owner.Config // timing and memory only
 }
 
@@ -52,7 +54,7 @@ type Node struct {
 	opt      Options
 	now      int64
 	tickedNs int64 // last Tick
-	group    *membership.Group
+	group    *consensus.Group
 	lease    lease.Lease
 	leader   leaderDuty
 	san      paths.Watch
@@ -77,7 +79,7 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	opt.CacheBytes = cmp.Or(opt.CacheBytes, 64<<20)
 	g := opt.Group
 	g.Node, g.Storage = opt.ID, opt.Storage
-	group, err := membership.NewGroup(nowNs, g)
+	group, err := consensus.NewGroup(nowNs, g)
 	if err != nil {
 		return nil, fmt.Errorf("cluster: node %d: %w", opt.ID, err)
 	}
@@ -114,7 +116,7 @@ func (n *Node) tick(nowNs int64) {
 func (n *Node) State() *membership.State { return n.group.State() }
 
 // Group returns the Raft group, for status.
-func (n *Node) Group() *membership.Group { return n.group }
+func (n *Node) Group() *consensus.Group { return n.group }
 
 // Stats returns the counters.
 func (n *Node) Stats() report.Stats { return n.front.Stats }

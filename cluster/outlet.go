@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"clade/membership"
+	"clade/membership/consensus"
 	"clade/raid"
 )
 
@@ -11,7 +12,7 @@ type outlet struct {
 	ids     ids
 	self    raid.NodeID
 	now     int64
-	group   *membership.Group
+	group   *consensus.Group
 }
 
 // propose puts a command to the group and returns its id. It may be lost: its part looks at the applied state, and proposes it again.

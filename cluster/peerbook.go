@@ -7,6 +7,7 @@ import (
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -117,25 +118,25 @@ func (b *peerBook) scrubbed(vol raid.VolumeID, epoch raid.Epoch, last raid.Scrub
 }
 
 // judge adds to h what the heartbeats say of nodes and volumes.
-func (b *peerBook) judge(h *membership.Health, s *membership.State) {
+func (b *peerBook) judge(h *plan.Health, s *membership.State) {
 	for i := range b.rows {
 		x := &b.rows[i]
-		m := membership.NodeHealth{Node: x.id, Term: x.term, HeartbeatNs: x.heard, TermNs: x.termNs, Resets: x.resets, LV: x.lv}
+		m := plan.NodeHealth{Node: x.id, Term: x.term, HeartbeatNs: x.heard, TermNs: x.termNs, Resets: x.resets, LV: x.lv}
 		if x.hb != nil {
 			m.Reach, m.Starved, m.Prompt = x.hb.Reach, x.strain.Starving(), x.strain.Prompt()
 			for _, p := range x.hb.Paths {
-				m.Paths = append(m.Paths, membership.PathHealth{Carrier: p.Carrier, MTUOK: p.MTUOK,
+				m.Paths = append(m.Paths, plan.PathHealth{Carrier: p.Carrier, MTUOK: p.MTUOK,
 					BeaconNs: since(x.heard, p.BeaconAge), InitiatorNs: since(x.heard, p.InitiatorAge), Full: p.Full, SmallOnly: p.SmallOnly, Clients: p.Clients})
 			}
 			for _, q := range x.hb.Silent {
-				heard := membership.HeardBeacon{Node: q.Node, Path: int(q.Path), AtNs: since(x.heard, max(q.Ns, 0)), Missed: -1}
+				heard := plan.HeardBeacon{Node: q.Node, Path: int(q.Path), AtNs: since(x.heard, max(q.Ns, 0)), Missed: -1}
 				if q.Counts {
 					heard.Missed = int(q.Missed)
 				}
 				m.Heard = append(m.Heard, heard)
 			}
 			for _, v := range x.hb.Volumes {
-				said := membership.VolumeHealth{Vol: v.Vol, FenceSeen: v.FenceSeen}
+				said := plan.VolumeHealth{Vol: v.Vol, FenceSeen: v.FenceSeen}
 				if mv := s.Volume(v.Vol); mv != nil && mv.Data.Epoch == v.Epoch { // the last report of a former owner is ignored
 					said.CalmNs, said.Suspended, said.Unreached = v.CalmNs, v.Suspended != "", v.Unreached
 				}

@@ -7,6 +7,7 @@ import (
 	"clade/cluster/front"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -129,7 +130,7 @@ func (p *peerTable) control(s *membership.State, to raid.NodeID, m *wire.PeerMes
 func (p *peerTable) votersHeard(nowNs int64, voters membership.Voters, missing []raid.NodeID) bool {
 	return voters.Majority(func(id raid.NodeID) bool {
 		h := p.book.last(id)
-		return id == p.self || !slices.Contains(missing, id) || h != nil && nowNs-max(h.heard, h.voteNs) < membership.SuspectNs
+		return id == p.self || !slices.Contains(missing, id) || h != nil && nowNs-max(h.heard, h.voteNs) < plan.SuspectNs
 	})
 }
 

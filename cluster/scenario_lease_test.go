@@ -9,6 +9,7 @@ import (
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/consensus"
 	"clade/raid"
 	"clade/store/raftlog"
 )
@@ -199,7 +200,7 @@ func TestWithoutQuorumThereIsSilenceAndStatusSaysWhy(t *testing.T) {
 // It must give up the old term and boot into a new one all the same.
 func TestTheEndOfATermIsNoticedInASnapshot(t *testing.T) {
 	l := newLab(t, 3)
-	l.group = membership.GroupOptions{SnapshotEntries: 10, KeepEntries: 1}
+	l.group = consensus.Options{SnapshotEntries: 10, KeepEntries: 1}
 	l.found()
 	l.create(1, 2, 1)
 	old := l.server(1)
@@ -217,7 +218,7 @@ func TestTheEndOfATermIsNoticedInASnapshot(t *testing.T) {
 // TestANodeIsForgottenThoughASnapshotSaysThatItLeft: there is room for as many nodes as a cluster has, and one that finds none is never heard.
 func TestANodeIsForgottenThoughASnapshotSaysThatItLeft(t *testing.T) {
 	l := newLab(t, 4, 4)
-	l.group = membership.GroupOptions{SnapshotEntries: 10, KeepEntries: 1}
+	l.group = consensus.Options{SnapshotEntries: 10, KeepEntries: 1}
 	l.found()
 	l.isolate(l.box(3), true)
 	l.pass(second)

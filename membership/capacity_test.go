@@ -72,3 +72,18 @@ func TestFitsSaysWhatPlaceFinds(t *testing.T) {
 		t.Errorf("room was found %d times of 5000", found)
 	}
 }
+
+// The room of machine a is divided among three nodes, each of which has less than the other machines.
+func TestShardsFindAMachineWithSmallNodes(t *testing.T) {
+	m := onMachines(t, "aaabcd", 1)
+	for i := range m.s.Disks {
+		m.s.Disks[i].CapacityMiB = []uint64{100, 100, 100, 200, 200, 200}[i]
+	}
+	c := &Create{SizeBytes: 28 * 20 << 20, Layout: raid.Layout{K: 2, M: 1}, ExtentMiB: 20, Domain: DomainNode}
+	a := c.allocation(m.s)
+	a.legacy = []int{1}
+	extents, err := a.place(m.s)
+	if most := mostOnOne(m.s, &Volume{Data: &raid.Volume{Extents: extents}}); err != nil || most != 1 {
+		t.Errorf("%d shards on a machine: %v", most, err)
+	}
+}

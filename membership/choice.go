@@ -69,7 +69,7 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
 	}
-	if err := c.valid(s, v); err != nil {
+	if err := c.Check(s, v); err != nil {
 		return Result{Err: err}
 	}
 	w, disks, more := *v, raid.NewDiskSet(c.Disks...), c.Parity > v.Data.Layout.M
@@ -106,15 +106,8 @@ func (c *VolumeMove) layout(v *Volume) raid.Layout {
 	return raid.Layout{K: c.Layout.K, M: c.Layout.M, UnitBytes: v.Data.Layout.UnitBytes}
 }
 
-// chooseWay has a volume that keeps its data shards get more parity beside them, which copies less, unless it is on its way to another layout.
-func (c *VolumeMove) chooseWay(v *Volume) {
-	l := v.Data.Layout
-	if c.Parity == 0 && c.Layout.K == l.K && c.Layout.M > l.M && v.Choice.Layout.K == 0 && !v.ChangingLayout() {
-		c.Parity, c.Layout = c.Layout.M, raid.Layout{}
-	}
-}
-
-func (c *VolumeMove) valid(s *State, v *Volume) error {
+// Check returns what is wrong with the request for volume v, regardless of free space.
+func (c *VolumeMove) Check(s *State, v *Volume) error {
 	l, layout := v.Data.Layout, c.Layout != raid.Layout{}
 	switch {
 	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0 || layout) || c.Add && (c.Parity != 0 || layout) || layout && c.Parity != 0:
@@ -157,6 +150,12 @@ func (v *Volume) arrived() (c Choice, ended bool) {
 		}
 	}
 	return c, ended
+}
+
+// ChoiceReached reports whether a part of what the operator has asked for is complete.
+func (v *Volume) ChoiceReached() bool {
+	_, ended := v.arrived()
+	return ended
 }
 
 // Text is the command line.

@@ -152,6 +152,12 @@ func (s *State) Apply(index uint64, data []byte) Result {
 	return out
 }
 
+// DryRun returns the state after a command and the command's result, and leaves s unchanged.
+func (s *State) DryRun(b Body) (*State, Result) {
+	after := s.Clone()
+	return after, b.apply(after, Header{})
+}
+
 // maxClockMs bounds clocks so that sums cannot overflow.
 const maxClockMs = math.MaxInt64 / 4
 

@@ -90,7 +90,7 @@ func (c *DiskAttach) apply(s *State, h Header) Result {
 		return void("disk %d is open on node %q, which lives; detach it first: %w", d.ID, former.Name, ErrInUse)
 	}
 	if d.Node != c.Node {
-		if err := s.domainsHold(d.ID, c.Node); err != nil {
+		if err := s.CheckDomains(d.ID, c.Node); err != nil {
 			return Result{Err: err}
 		}
 	}
@@ -99,8 +99,8 @@ func (c *DiskAttach) apply(s *State, h Header) Result {
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
-// domainsHold reports whether no extent gets two shards in one of its failure domains when disk d moves to node n.
-func (s *State) domainsHold(d raid.DiskID, n raid.NodeID) error {
+// CheckDomains reports whether no extent gets two shards in one of its failure domains when disk d moves to node n.
+func (s *State) CheckDomains(d raid.DiskID, n raid.NodeID) error {
 	for _, v := range s.Volumes {
 		if v.Domain == DomainDisk || !v.Uses(d) {
 			continue
@@ -111,7 +111,7 @@ func (s *State) domainsHold(d raid.DiskID, n raid.NodeID) error {
 				return fmt.Errorf("its %s has another shard of extent %d of volume %q: %w", v.Domain.Text(s, n), i, v.Name, ErrInUse)
 			}
 		}
-		for _, t := range v.moving() { // and after the move
+		for _, t := range v.Destinations() { // and after the move
 			if v.Domain.meets(s, v.shardsAfter(t), d, n) {
 				return fmt.Errorf("another shard of extent %d of volume %q is at its %s, or moves there: %w", t.Extent, v.Name, v.Domain.Text(s, n), ErrInUse)
 			}
@@ -183,7 +183,7 @@ func (c *DiskReplace) apply(s *State, h Header) Result {
 		}
 	}
 	if d.Node != c.Node {
-		if err := s.domainsHold(d.ID, c.Node); err != nil {
+		if err := s.CheckDomains(d.ID, c.Node); err != nil {
 			return Result{Err: err}
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"slices"
 
 	"clade/raid"
 )
@@ -42,12 +41,6 @@ const copyFixedBytes = 12
 
 // ErrCopy says that a copy is damaged, or is none.
 var ErrCopy = errors.New("no whole copy of a cluster's control state")
-
-// Copy returns the state as applied now, which later commands do not change.
-func (g *Group) Copy() *Copy {
-	return &Copy{Index: g.applied, Term: g.term, Voted: g.rn.BasicStatus().HardState.GetTerm(), State: g.state.Clone(),
-		Voters: slices.Clone(g.conf.GetVoters()), Learners: slices.Clone(g.conf.GetLearners())}
-}
 
 // Encode returns the copy as bytes.
 func (c *Copy) Encode() ([]byte, error) {

@@ -158,7 +158,7 @@ func (v *Volume) Crowding(s *State, d FailureDomain) Crowd {
 	for i := range extents {
 		count(extents[i].Shards)
 	}
-	for _, t := range v.moving() {
+	for _, t := range v.Destinations() {
 		shards := v.shardsAfter(t)
 		count(shards)
 	}

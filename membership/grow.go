@@ -38,7 +38,7 @@ func (g *Growth) ShardsOn(v *raid.Volume, d raid.DiskID) []raid.ShardRef {
 
 // Uses reports whether a disk has shards of the volume, twins of them, or shards of its Growth.
 func (v *Volume) Uses(d raid.DiskID) bool {
-	return v.Data.Member(d) != nil || v.Growth != nil && v.Growth.Disks.Has(d) || v.twinMiB(d) > 0
+	return v.Data.Member(d) != nil || v.Growth != nil && v.Growth.Disks.Has(d) || v.DestinationMiB(d) > 0
 }
 
 // allExtents returns the volume's extents, followed by those of its Growth. Read only.
@@ -317,4 +317,13 @@ func (s *State) ungrow(d raid.DiskID) {
 		w.Growth = &g
 		s.putVolume(&w)
 	}
+}
+
+// ShardDisks returns the disks of an extent's shards, by position.
+func ShardDisks(shards []raid.Placement) []raid.DiskID {
+	out := make([]raid.DiskID, len(shards))
+	for i := range shards {
+		out[i] = shards[i].Disk
+	}
+	return out
 }

@@ -191,7 +191,7 @@ func (c *MovesDone) apply(s *State, h Header) Result {
 		return m.left(gone, (&DiskRemove{Disk: d.ID}).apply(s, h))
 	case n != nil && n.Retires && !n.Leaving:
 		return m.left(Gone{Node: n.Name, Shared: len(Machines(s.Nodes).With(n.ID)) > 1}, (&NodeLeave{Node: n.ID}).apply(s, h))
-	case back != nil && back.Heals && !s.lost(back):
+	case back != nil && back.Heals && !s.Lost(back):
 		back.Heals = false
 	case v != nil:
 		w := *v

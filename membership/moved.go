@@ -22,7 +22,7 @@ func (v *Volume) movedSince(r *raid.Roster) {
 			if len(planned.Twins) == len(d.Extents)*(planned.Parity-d.Layout.M) && d.Moved != gen {
 				planned.widen(d, 0)
 			}
-		} else if planned != nil && planned.Gen == gen && (planned.Layout.K == 0 || planned.follows(d)) {
+		} else if planned != nil && planned.Gen == gen && (planned.Layout.K == 0 || planned.Follows(d)) {
 			planned.begin(d)
 			v.MovesFor = planned.Why
 		}

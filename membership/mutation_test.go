@@ -41,26 +41,15 @@ func TestMutationsOfTables(t *testing.T) {
 		"STRAY_GROWTH":    "TestAPlannedGrowthWaitsForMissingDisks",
 		"RECOVER_GROWN":   "TestDisksThatAVolumeHasGrownOntoAreMissed",
 
-		"SWAP_EARLY":     "TestNoExchangeBeforeAllIsCopied",
-		"SWAP_TAKEOVER":  "TestTheExchangeNeedsAHandover",
-		"SWAP_STAYS":     "TestACandidateThatDiesTakesTheExchangeBack",
-		"MOVED_SINCE":    "TestAFoundingKnowsWhereShardsHaveMoved",
-		"SWAP_ORPHANED":  "TestACandidateThatDiesTakesTheExchangeBack",
-		"FORCE_TWINS":    "TestForceUsesFullTwins",
-		"HEAL_ALL":       "TestTheClusterHealsWithoutASpare",
-		"TWIN_APART":     "TestWhereShardsMayMove",
-		"TWIN_USES":      "TestADiskWithTwinsIsUsed",
-		"SPREAD_CHOSEN":  "TestChosenDisksStay",
-		"PARITY_IN_SYNC": "TestAVolumeGetsMoreParity",
-		"PARITY_UNTOLD":  "TestAFoundingKnowsOfMoreParity",
-		"T19":            "TestAVolumeGrowsOnItsWayToAnotherLayout",
-		"POOL_FIRST":     "TestAnotherLayoutGivesWayToAPool",
-		"HEAL_FIRST":     "TestHealingGoesBeforeAnotherLayout",
-		"TWINS_SERVED":   "TestTwinsThatMayHaveServedAreKept",
-		"DROP_LAST":      "TestTwinsThatMayHaveTheLastCopyStay",
-
-		"N1": "TestShardsLieOnDifferentMachines",
-		"N2": "TestVotesOutliveAnyMachine",
+		"SWAP_EARLY":    "TestNoExchangeBeforeAllIsCopied",
+		"SWAP_TAKEOVER": "TestTheExchangeNeedsAHandover",
+		"SWAP_STAYS":    "TestACandidateThatDiesTakesTheExchangeBack",
+		"MOVED_SINCE":   "TestAFoundingKnowsWhereShardsHaveMoved",
+		"SWAP_ORPHANED": "TestACandidateThatDiesTakesTheExchangeBack",
+		"FORCE_TWINS":   "TestForceUsesFullTwins",
+		"TWIN_APART":    "TestWhereShardsMayMove",
+		"TWIN_USES":     "TestADiskWithTwinsIsUsed",
+		"TWINS_SERVED":  "TestTwinsThatMayHaveServedAreKept",
 
 		"SHOW_LATE":      "TestLateCopiesOfShowAndHideDoNothing",
 		"V14":            "TestAFoundingFindsThePoolOrServesNothing",
@@ -68,9 +57,6 @@ func TestMutationsOfTables(t *testing.T) {
 		"POOL_OLD_DATA":  "TestAMappedVolumeIsNotForcedWithOldData",
 
 		"TOKEN_TWICE": "TestATokenLetsOneNodeIn",
-
-		"ALL_WEAK":       "TestNothingMovesIfAllNodesAreWeak",
-		"WEAK_FORGOTTEN": "TestAWeakOwnerGivesUpItsVolumes",
 	})
 }
 

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -15,9 +14,6 @@ import (
 // A disk is in sync for a whole volume or not at all. So the new shards go to disks that have nothing else of the volume, and these join it as stale
 // ones: they are refilled as if they had replaced lost disks, and count for nothing until then. If there are no such disks, the volume's shards first
 // move off some. Then a Round makes the new shards, and the owner hands the volume over to itself.
-
-// MoveParity is the reason of a new parity shard, and of a shard that leaves a disk for one.
-const MoveParity MoveReason = "parity"
 
 // parityShardsMax bounds the new shards: the state lists each until the volume has them.
 const parityShardsMax = 1 << 15
@@ -109,7 +105,7 @@ func (v *Volume) parityShards(s *State) ([]raid.Twin, error) {
 	}
 	all := s.Space()
 	candidates := all.Only(v.Choice.For.And(s.Eligible(BlocksMigration)))
-	twins := v.PlaceParity(s, all, candidates, func(no int) []raid.DiskID { return disksAt(v.Data.Extents[no].Shards) })
+	twins := v.PlaceParity(s, all, candidates, func(no int) []raid.DiskID { return ShardDisks(v.Data.Extents[no].Shards) })
 	if twins == nil {
 		return nil, fmt.Errorf("more parity: %w", ErrNoSpace)
 	}
@@ -143,119 +139,4 @@ func (r *Round) widen(d *raid.Volume, came raid.Epoch) {
 	if !mutated("PARITY_UNTOLD") { // as after an exchange: a state that does not know of it must not serve the volume
 		d.Moved = r.Gen
 	}
-}
-
-// parity plans what gives a volume more parity: its shards leave the disks that are set aside, then these get the new ones.
-func (p *mover) parity(v *Volume) {
-	if v.MissingParity() == 0 || v.Round != nil && v.Round.Parity > 0 {
-		return
-	}
-	stuck := len(p.plan.Stuck)
-	if p.leave(v, v.Choice.For, MoveParity); len(p.plan.Stuck) > stuck || p.enough() {
-		return
-	}
-	at := func(no int) []raid.DiskID { return p.at(extentKey{v, no}) }
-	why, twins := p.still(v), v.PlaceParity(p.s, spaceOf(p.disks), spaceOf(p.list).Only(v.Choice.For), at)
-	if why != "" || twins == nil {
-		p.plan.Stuck = append(p.plan.Stuck, StuckMoves{Vol: v.ID(), MiB: v.columnMiB() * uint64(v.MissingParity()), Reason: MoveParity, Room: why == "",
-			Why: cmp.Or(why, fmt.Sprintf("%s needs %s for more parity, which cannot take it now: bring back what is missing, or repeat the command",
-				p.name(v), v.Choice.For.Text()))})
-		return
-	}
-	for _, t := range twins {
-		mib := p.mib(extentKey{v, int(t.Extent)})
-		p.take(t.Disk, mib)
-		p.plan.Moves = append(p.plan.Moves, PlannedMove{ShardMove{Extent: t.Extent, To: t.Disk}, v.ID(), uint64(mib), MoveParity})
-	}
-}
-
-// columnMiB returns how much room one shard of each extent takes.
-func (v *Volume) columnMiB() (mib uint64) {
-	for i := range v.Data.Extents {
-		mib += uint64(v.Data.Extents[i].Regions)
-	}
-	return mib
-}
-
-// setAside chooses the disks for more parity, and how much has to be copied for it, unless the command names them. It tries those that have nothing
-// of the volume, then whole failure domains, from the one with the least of it on.
-func (c *VolumeMove) setAside(s *State) error {
-	v := s.Volume(c.Vol)
-	if v == nil || c.Parity <= v.Data.Layout.M || len(c.For) > 0 || c.valid(s, v) != nil {
-		return nil
-	}
-	domains, unused := c.domains(s, v)
-	tries, l := []raid.DiskSet{unused}, v.Data.Layout
-	if v.Choice.Parity == c.Parity && len(c.Disks) == 0 { // the command is repeated
-		tries, c.MiB = slices.Insert(tries, 0, v.Choice.For), v.Choice.ParityMiB
-	}
-	for i := range max(len(domains)-l.Width(), 0) {
-		tries = append(tries, raid.NewDiskSet(slices.Concat(domains[:i+1]...)...))
-	}
-	why := ""
-	for _, c.For = range tries {
-		after := s.Clone()
-		if c.apply(after, Header{}).Err != nil {
-			continue
-		}
-		plan, used := PlanMigrations(after, MoveOptions{Lost: CurrentOptions(s).Lost}), raid.DiskSet(nil)
-		if i := slices.IndexFunc(plan.Stuck, func(x StuckMoves) bool { return x.Vol == c.Vol }); i >= 0 {
-			if !plan.Stuck[i].Room {
-				why = plan.Stuck[i].Why
-			}
-			continue
-		}
-		mib := uint64(0)
-		for _, m := range plan.Moves {
-			if m.Vol == c.Vol && m.Why == MoveParity {
-				mib += m.MiB
-				used = used.With(cmp.Or(m.From, m.To))
-			}
-		}
-		if c.MiB = max(c.MiB, mib); len(used) > 0 { // else the round is planned already
-			c.For = used
-		}
-		return nil
-	}
-	c.For = nil
-	name, unit := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, c.Parity), v.Domain.Noun(s)
-	switch {
-	case why != "":
-		return stuckError{&StuckMoves{Why: why}}
-	case len(domains) < l.K+c.Parity && len(c.Disks) > 0:
-		why = fmt.Sprintf("%s needs disks on %d %ss, of those chosen there are %d: choose more disks", name, l.K+c.Parity, unit, len(domains))
-	case len(domains) < l.K+c.Parity:
-		why = fmt.Sprintf("%s needs disks on %d %ss, there are %d that work: add a %s first", name, l.K+c.Parity, unit, len(domains), unit)
-	default:
-		why = fmt.Sprintf("%s needs %d MiB more, on disks that have nothing else of it, and there is too little room: add a disk first", name,
-			v.columnMiB()*uint64(c.Parity-l.M))
-	}
-	return stuckError{&StuckMoves{Why: why, Room: true}}
-}
-
-// domains returns the disks that may take shards by failure domain, those with the least of the volume first, and the disks that have nothing of it.
-func (c *VolumeMove) domains(s *State, v *Volume) (domains []raid.DiskSet, unused raid.DiskSet) {
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		if s.Blocked(d, BlocksMigration) || len(c.Disks) > 0 && !slices.Contains(c.Disks, d.ID) {
-			continue
-		}
-		if !v.Uses(d.ID) {
-			unused = append(unused, d.ID)
-		}
-		k := slices.IndexFunc(domains, func(x raid.DiskSet) bool { return v.Domain.Joins(s, s.Disk(x[0]).Node, d.Node) })
-		if k < 0 {
-			k, domains = len(domains), append(domains, nil)
-		}
-		domains[k] = append(domains[k], d.ID)
-	}
-	used := v.totals()[0].used
-	has := func(x raid.DiskSet) (mib uint64) {
-		for _, d := range x {
-			mib += used[d]
-		}
-		return mib
-	}
-	slices.SortStableFunc(domains, func(a, b raid.DiskSet) int { return cmp.Compare(has(a), has(b)) })
-	return domains, unused
 }

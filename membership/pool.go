@@ -66,14 +66,14 @@ func (p *Pool) lastMiB() uint64 {
 	return p.MiB()
 }
 
-// stepMiB returns the size of the next part if the disks have plenty of room.
-func (p *Pool) stepMiB() uint64 {
+// StepMiB returns the size of the next part if the disks have plenty of room.
+func (p *Pool) StepMiB() uint64 {
 	return min(max(p.MiB()/2, min(p.MiB(), partUsualMiB)), partMaxMiB)
 }
 
 // Low reports whether a pool with so many free bytes is to grow: it should have done so before hosts have used them.
 func (p *Pool) Low(freeBytes uint64) bool {
-	return freeBytes < min(p.stepMiB(), max(p.lastMiB(), p.MiB()/10))<<20/2
+	return freeBytes < min(p.StepMiB(), max(p.lastMiB(), p.MiB()/10))<<20/2
 }
 
 // mapMiB returns the room that the map of so many bytes takes at most, with its head and its table of snapshots.
@@ -151,7 +151,7 @@ func (*GrowPool) needs() Capability { return CapSnapshots }
 func (v *Volume) NextPoolPart(s *State, works raid.DiskSet, mostMiB uint64) (*GrowPool, error) {
 	c := &GrowPool{Vol: v.ID(), Ver: v.Data.Ver, Works: works, MiB: min(v.SizeBytes()>>20/2, partUsualMiB) + mapMiB(v.SizeBytes())}
 	if v.Pool != nil {
-		c.MiB = v.Pool.stepMiB()
+		c.MiB = v.Pool.StepMiB()
 	}
 	c.MiB = min(c.MiB, mostMiB, max(v.PoolHeadroomMiB(s, works)/4, partLeastMiB))
 	_, err := c.place(s, v)

@@ -38,7 +38,7 @@ func (v *Volume) ShrinkStage() ShrinkStage {
 
 // MayShrink reports whether the pool can give parts back now: nothing else changes where the volume lies, and all disks have the newest map.
 func (v *Volume) MayShrink() bool {
-	return v.Pool != nil && v.Growth == nil && len(v.moving()) == 0 && !v.Frozen() && len(v.Data.InSync()) == len(v.Data.Members)
+	return v.Pool != nil && v.Growth == nil && len(v.Destinations()) == 0 && !v.Frozen() && len(v.Data.InSync()) == len(v.Data.Members)
 }
 
 // FitsInParts reports whether a pool with so many free bytes would do with its first parts, and not have to grow. One that is not thin keeps the room that

@@ -31,6 +31,21 @@ type Round struct {
 	Layout raid.Layout `json:"layout,omitzero"` // if set, Twins are the shards of that layout (layout.go)
 }
 
+// MoveReason says why a shard migrates.
+type MoveReason string
+
+// The reasons. The first five are in order of urgency.
+const (
+	MoveLost    MoveReason = "lost"    // its disk is lost, and no spare replaces it
+	MoveLeaves  MoveReason = "leaves"  // its disk is being evacuated or replaced, or its node retires
+	MoveRoom    MoveReason = "room"    // it frees space for a shard that must migrate
+	MoveChosen  MoveReason = "chosen"  // an operator has chosen other disks for its volume
+	MoveSpreads MoveReason = "spreads" // rebalancing: its disk is fuller than others
+	MoveApart   MoveReason = "apart"   // it shares its volume's new failure domain with another shard
+	MoveParity  MoveReason = "parity"  // it is a new parity shard, or frees a disk for one
+	MoveLayout  MoveReason = "layout"  // it is a shard of a new layout
+)
+
 // MaxRound bounds the shards of a round, and with that the length of Move.
 const MaxRound = 512
 
@@ -87,7 +102,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 	w.Round = &Round{Gen: w.Data.Ver, Index: s.Applied, Why: c.Why}
 	free := s.Space()
 	for _, m := range c.Shards {
-		p, err := m.allowed(s, v)
+		p, err := m.Check(s, v)
 		if err != nil {
 			return Result{Err: fmt.Errorf("volume %q, extent %d, from disk %d to disk %d: %w", v.Name, m.Extent, m.From, m.To, err)}
 		}
@@ -155,8 +170,8 @@ func (v *Volume) Migration() (twins []raid.Twin, why MoveReason) {
 	return v.Data.Twins, v.MovesFor
 }
 
-// allowed returns the position of a shard that is to move, or why it must not go there.
-func (m ShardMove) allowed(s *State, v *Volume) (position int, err error) {
+// Check returns the position of a shard that is to move, or why it must not go there.
+func (m ShardMove) Check(s *State, v *Volume) (position int, err error) {
 	if int(m.Extent) >= len(v.Data.Extents) {
 		return 0, ErrNotFound
 	}
@@ -203,17 +218,17 @@ func (v *Volume) Frozen() bool {
 	return d.Unsure || d.Forced || len(d.GoneForGood) > 0 || d.Holes || len(v.GivenUp) > 0
 }
 
-// moving returns the twins of a volume and those that are planned: they take room, and their disks are used.
-func (v *Volume) moving() []raid.Twin {
+// Destinations returns the twins of a volume and those that are planned: they take room, and their disks are used.
+func (v *Volume) Destinations() []raid.Twin {
 	if v.Round == nil || mutated("TWIN_USES") {
 		return v.Data.Twins
 	}
 	return slices.Concat(v.Data.Twins, v.Round.Twins)
 }
 
-// twinMiB returns how much room of a disk the volume's twins take.
-func (v *Volume) twinMiB(d raid.DiskID) (mib uint64) {
-	for _, t := range v.moving() {
+// DestinationMiB returns how much room of a disk the volume's twins take.
+func (v *Volume) DestinationMiB(d raid.DiskID) (mib uint64) {
+	for _, t := range v.Destinations() {
 		if t.Disk == d {
 			mib += uint64(t.MiB(v.Data))
 		}
@@ -225,7 +240,7 @@ func (v *Volume) twinMiB(d raid.DiskID) (mib uint64) {
 func (v *Volume) migrationStarts(s *State) bool {
 	r := v.Round
 	if r == nil || v.Frozen() || r.Parity > 0 && (s.Moving.Stopped || !v.ParityPlanHolds()) ||
-		r.Layout.K == 0 && len(v.Data.Twins) > 0 || r.Layout.K > 0 && !r.follows(v.Data) ||
+		r.Layout.K == 0 && len(v.Data.Twins) > 0 || r.Layout.K > 0 && !r.Follows(v.Data) ||
 		!r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
 		return false
 	}

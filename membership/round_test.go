@@ -289,7 +289,7 @@ func TestADiskWithTwinsIsUsed(t *testing.T) {
 		}
 		m.must(1, &DiskAttach{Disk: 4, Node: 3, Gen: 1}) // beside the shard that it gets
 		m.s.Disk(5).State = DiskFailed
-		if err := m.s.fitsFor(m.s.Disk(4), m.s.Disk(5)); !errors.Is(err, ErrInUse) {
+		if err := m.s.CheckSpare(m.s.Disk(4), m.s.Disk(5)); !errors.Is(err, ErrInUse) {
 			t.Errorf("%s, as a spare: %v", name, err)
 		}
 	}

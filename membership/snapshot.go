@@ -28,8 +28,8 @@ const (
 	maxExtentBytes   = MaxSnapshotBytes - 256<<20
 )
 
-// roomFor returns an error if snapshots have no room for the extents that a command would add.
-func (s *State) roomFor(b Body) error {
+// CheckSnapshotSize returns an error if snapshots have no room for the extents that a command would add.
+func (s *State) CheckSnapshotSize(b Body) error {
 	switch c := b.(type) {
 	case *Create, *GrowPool:
 	case *Grow:
@@ -276,7 +276,7 @@ func (s *State) checkVolume(v *Volume) error {
 		return int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() && !v.Round.hasParity(d, t) ||
 			t.Disk == 0 || t.Regions > 0
 	}
-	if !v.layoutChangeValid() || !v.ChangingLayout() && slices.ContainsFunc(v.moving(), misplaced) {
+	if !v.layoutChangeValid() || !v.ChangingLayout() && slices.ContainsFunc(v.Destinations(), misplaced) {
 		return bad("moves")
 	}
 	for i, h := range d.Hist {

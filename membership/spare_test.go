@@ -2,7 +2,6 @@ package membership
 
 import (
 	"errors"
-	"strings"
 	"testing"
 
 	"clade/raid"
@@ -55,62 +54,5 @@ func TestWhatIsNoSpareDisk(t *testing.T) {
 		if r := m.apply(1, &c.cmd); !errors.Is(r.Err, c.want) || len(m.s.Disks) != 10 {
 			t.Errorf("%s: %v, want %v", name, r.Err, c.want)
 		}
-	}
-}
-
-// The leader waits, and takes the smallest disk that will do; what comes back in time needs none.
-func TestTheLeaderUsesSpareDisks(t *testing.T) {
-	m := spared(t)
-	m.must(1, &DiskAdd{Node: 5, UUID: UUID{77}, CapacityMiB: 600})
-	m.must(1, &DiskAdd{Node: 5, UUID: UUID{78}, CapacityMiB: 100})
-	p := NewPlanner(PlannerOptions{SpareNs: 60e9})
-	now := int64(1e12)
-	use := func() *UseSpare {
-		for _, d := range p.planSpares(m.s, now) {
-			return d.Propose.(*UseSpare)
-		}
-		return nil
-	}
-	if use() != nil {
-		t.Fatal("at once")
-	}
-	now += 59e9
-	m.must(3, &NodeBoot{Node: 3, Term: 2, Info: infoAt(3, levelGrow)})
-	if use() != nil {
-		t.Fatal("the disk is back")
-	}
-	m.must(1, &NodeDead{Node: 3, Term: 3})
-	for range 6 {
-		if u := use(); u != nil {
-			t.Fatalf("it was away for a moment before: %+v", u)
-		}
-		now += 10e9
-	}
-	u := use()
-	if u == nil || u.Disk != 3 || u.Spare != 11 {
-		t.Fatalf("%+v", u)
-	}
-	m.must(1, u)
-	now += 100e9
-	if u := use(); u != nil {
-		t.Errorf("once more: %+v", u)
-	}
-}
-
-// TestWhyASpareIsNotUsed: its node has another shard of the same data. Nothing is said while another spare fits, or may fit in a moment.
-func TestWhyASpareIsNotUsed(t *testing.T) {
-	m := spared(t)
-	if d, why := m.s.Unfit(3); d != 0 {
-		t.Errorf("disk 9 fits, and disk %d does not: %v", d, why)
-	}
-	for _, d := range []raid.DiskID{4, 5, 9, 10} {
-		m.must(1, &DiskSetState{Disk: d, Gen: 1, State: DiskDetached})
-	}
-	d, why := m.s.Unfit(3)
-	if d == 0 || !errors.Is(why, ErrInUse) || !strings.Contains(why.Error(), "another shard") {
-		t.Errorf("disk %d: %v", d, why)
-	}
-	if d, _ := m.s.Unfit(1); d != 0 {
-		t.Error("disk 1 is not lost")
 	}
 }

@@ -348,7 +348,7 @@ func (s *State) UsedMiB(d raid.DiskID) uint64 {
 		for _, t := range v.totals() {
 			used += t.used[d]
 		}
-		used += v.twinMiB(d)
+		used += v.DestinationMiB(d)
 	}
 	return used
 }
@@ -362,7 +362,7 @@ func (s *State) UsedByDisk() map[raid.DiskID]uint64 {
 				used[d] += mib
 			}
 		}
-		for _, t := range v.moving() {
+		for _, t := range v.Destinations() {
 			used[t.Disk] += uint64(t.MiB(v.Data))
 		}
 	}

@@ -459,19 +459,19 @@ func TestNoVolumeIsMadeThatSnapshotsHaveNoRoomFor(t *testing.T) {
 	m.must(1, createCmd(1, 2, 1, 64))
 	grow, back := &Grow{Vol: 1, SizeBytes: 128 << 20}, &Grow{Vol: 1, SizeBytes: 64 << 20}
 	for _, b := range []Body{createCmd(2, 2, 1, 64), grow, back} {
-		if err := m.s.roomFor(b); err != nil {
+		if err := m.s.CheckSnapshotSize(b); err != nil {
 			t.Errorf("%s: %v", b.CommandType(), err)
 		}
 	}
 	v := m.s.Volume(1)
 	v.known.packed = make([]byte, maxExtentBytes)
 	for _, b := range []Body{createCmd(2, 2, 1, 64), grow} {
-		if err := m.s.roomFor(b); !errors.Is(err, ErrNoSpace) {
+		if err := m.s.CheckSnapshotSize(b); !errors.Is(err, ErrNoSpace) {
 			t.Errorf("%s: %v", b.CommandType(), err)
 		}
 	}
 	for _, b := range []Body{back, &Delete{Vol: 1}} {
-		if err := m.s.roomFor(b); err != nil {
+		if err := m.s.CheckSnapshotSize(b); err != nil {
 			t.Errorf("%s: %v", b.CommandType(), err)
 		}
 	}

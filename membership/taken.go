@@ -7,7 +7,7 @@ func (v *Volume) TakesMiB() (mib uint64) {
 			mib += used
 		}
 	}
-	for _, t := range v.moving() {
+	for _, t := range v.Destinations() {
 		mib += uint64(t.MiB(v.Data))
 	}
 	return mib

@@ -138,7 +138,7 @@ func (s *State) KeepsMiB(d raid.DiskID, h *raid.Holding) uint64 {
 		for _, t := range v.totals() {
 			placed += t.used[d]
 		}
-		placed += v.twinMiB(d)
+		placed += v.DestinationMiB(d)
 	}
 	return max(1, h.MiB-min(h.MiB, placed))
 }

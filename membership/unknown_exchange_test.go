@@ -15,8 +15,13 @@ func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
 	m.must(1, &Takeover{Vol: 1, Next: 1, Node: 1, Term: 1})
 	m.activate(1, 2, 3)
 	m.must(1, &VolumeMove{Vol: 1, Layout: raid.Layout{K: 1, M: 1}, Disks: raid.DiskSet{5, 6}})
-	m.beginsLayout()
-	m.copies()
+	m.must(1, &Move{Vol: 1, Why: MoveLayout})
+	m.makeRound(5)
+	m.makeRound(6)
+	m.release()
+	m.activate(m.vol().Data.InSync()...)
+	m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdCopied, Vol: 1, Epoch: m.vol().Data.Epoch, Ver: m.vol().Data.Ver,
+		Copied: m.vol().Data.TwinRegions()}))
 	gen := m.vol().RoundUnderWay()
 	if m.release(); !m.vol().Data.Swapped {
 		t.Fatal("no exchange")

@@ -19,6 +19,8 @@ import (
 	"clade/cluster/datadir"
 	"clade/cluster/lease"
 	"clade/membership"
+	"clade/membership/consensus"
+	"clade/membership/plan"
 )
 
 // Defaults of Config.
@@ -125,12 +127,12 @@ func (c Config) WithDefaults() Config {
 		c.Cache.Disk = defaultDiskMiB << 20
 	}
 	setDuration(&c.Scrub, scrubDefault)
-	setDuration(&c.Spare, membership.DefaultSpareNs)
+	setDuration(&c.Spare, plan.DefaultSpareNs)
 	setDuration(&c.Timing.Lease, lease.DefaultPromiseNs)
 	setDuration(&c.Timing.Heartbeat, lease.DefaultHeartbeatNs)
-	setDuration(&c.Timing.RaftTick, membership.DefaultTickNs)
-	setDuration(&c.Timing.RaftHeartbeat, membership.DefaultTickNs*membership.DefaultHeartbeatTicks)
-	setDuration(&c.Timing.Election, membership.DefaultTickNs*membership.DefaultElectionTicks)
+	setDuration(&c.Timing.RaftTick, consensus.DefaultTickNs)
+	setDuration(&c.Timing.RaftHeartbeat, consensus.DefaultTickNs*consensus.DefaultHeartbeatTicks)
+	setDuration(&c.Timing.Election, consensus.DefaultTickNs*consensus.DefaultElectionTicks)
 	setDuration(&c.Timing.Drain, drainBoundDefault)
 	return c
 }

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 	"clade/store"
 	"clade/store/device"
@@ -55,7 +56,7 @@ func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev device.Devi
 		c.Gen = row.AttachGen
 	}
 	add := &membership.DiskAdd{Node: m.opt.ID.Node, UUID: membership.UUID(uuid.New()), CapacityMiB: room}
-	if err := membership.DryRunReplacement(s, add, *c); err != nil {
+	if err := plan.DryRunReplacement(s, add, *c); err != nil {
 		return nil, refusal.WithCode(refusal.CodeOf(err), refusal.New("", "%v", err))
 	}
 	return c, nil

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"clade/membership"
+	"clade/membership/consensus"
 	"clade/raid"
 )
 
@@ -77,7 +78,7 @@ func TestARefusalIsNewOnce(t *testing.T) {
 
 func TestALogHangsWhenNoWriteEnds(t *testing.T) {
 	var g Log
-	g.Begun(second, []membership.StorageWrite{{Seq: 1}, {Seq: 2}})
+	g.Begun(second, []consensus.StorageWrite{{Seq: 1}, {Seq: 2}})
 	g.Ended(5*second, 1)
 	if g.Hangs(second + logHangsNs) {
 		t.Error("a write has ended meanwhile")

@@ -1,6 +1,9 @@
 package lease
 
-import "clade/membership"
+import (
+	"clade/membership"
+	"clade/membership/consensus"
+)
 
 // logHangsNs is how long a write of the Raft log may take before the node's volumes move. A node applies only what is durable on itself, so with a
 // file system that hangs it learns nothing new: a leader would give no volume an owner, and an owner would wait for ever for a dead disk, while its
@@ -16,7 +19,7 @@ type Log struct {
 }
 
 // Begun takes the writes that begin now.
-func (g *Log) Begun(nowNs int64, writes []membership.StorageWrite) {
+func (g *Log) Begun(nowNs int64, writes []consensus.StorageWrite) {
 	if len(writes) == 0 {
 		return
 	}

@@ -3,7 +3,7 @@ package paths
 import (
 	"math/bits"
 
-	"clade/membership"
+	"clade/membership/plan"
 )
 
 // loss counts the beacons of another node that do not arrive. They are numbered, so a node that sends none is not blamed for it.
@@ -30,7 +30,7 @@ func (l *loss) missed() uint8 { return uint8(bits.OnesCount64(l.recent & (1<<rec
 // weigh returns how many beacons of a gap count as missed. While a link stays steady a gap counts once, as it may be an interruption, such as a
 // pulled cable. Otherwise two of them would make the link unsteady, and a fault right after them would be noticed seconds late.
 func (l *loss) weigh(gap uint64) uint64 {
-	if l.missed()+1 < membership.UnsteadyBeacons {
+	if l.missed()+1 < plan.UnsteadyBeacons {
 		return min(gap, 1)
 	}
 	return min(gap, recentRun)

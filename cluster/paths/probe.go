@@ -6,6 +6,7 @@ import (
 
 	"clade/aoe"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -120,7 +121,7 @@ func (w *Watch) Answered(nowNs int64, s *membership.State, path int, p *aoe.Prob
 	if i >= 0 {
 		l := &w.links[i]
 		h := w.heardFrom(nowNs, s, l.node, p.Path)
-		l.answered(nowNs, p, bytes >= aoe.LongestFrame(s.SectorCount), h != nil && h.loss.missed() >= membership.UnsteadyBeacons)
+		l.answered(nowNs, p, bytes >= aoe.LongestFrame(s.SectorCount), h != nil && h.loss.missed() >= plan.UnsteadyBeacons)
 		if w.hurryNs == 0 && l.doubtful() {
 			w.hurryNs = nowNs + reachHurryNs
 		}

@@ -9,6 +9,7 @@ import (
 
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -18,7 +19,7 @@ const gib = 1 << 30
 func hearAll(w *View) *View {
 	w.Heard, w.LeaseValid = nil, true
 	for _, n := range w.State.Nodes {
-		said := &wire.Heartbeat{Reach: w.Open, Settings: &wire.Settings{Spare: membership.DefaultSpareNs},
+		said := &wire.Heartbeat{Reach: w.Open, Settings: &wire.Settings{Spare: plan.DefaultSpareNs},
 			Paths: []wire.PathReport{{Carrier: true, MTUOK: true}}}
 		for _, peer := range w.State.Nodes {
 			said.Peers = append(said.Peers, peer.ID)

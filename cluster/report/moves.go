@@ -9,6 +9,7 @@ import (
 
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -98,10 +99,10 @@ type wayKey struct {
 
 // Foreseen returns all moves with their ways, for a view whose state is that after a command.
 func Foreseen(w *View) []Move {
-	return listMoves(w, membership.PlanMigrations(w.State, membership.CurrentOptions(w.State)), true)
+	return listMoves(w, plan.Migrations(w.State, plan.CurrentOptions(w.State)), true)
 }
 
-func listMoves(w *View, plan *membership.MovePlan, ways bool) []Move {
+func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 	l, s := &moveList{w: w, byKey: map[moveKey]*Move{}}, w.State
 	if ways {
 		l.ways = map[wayKey]int{}
@@ -119,18 +120,18 @@ func listMoves(w *View, plan *membership.MovePlan, ways bool) []Move {
 		if row := v.Data.Member(p.To); m.Waits == "" && row != nil && !row.InSync {
 			m.Waits = fmt.Sprintf("disk %d has to be in sync first", p.To)
 		}
-		if m.Waits == "" && p.Why == membership.MoveLayout && plan.Heals(p.Vol) {
+		if m.Waits == "" && p.Why == membership.MoveLayout && plan.Rebuilds(p.Vol) {
 			m.Waits = "the shards of a lost disk go first"
 		}
 	}
-	for _, x := range plan.Stuck {
+	for _, x := range plan.Blocked {
 		v := s.Volume(x.Vol)
 		m := l.of(v, x.Disk, x.Reason)
 		if l.add(m, v, x.Disk, 0, x.MiB); !m.Held {
 			m.Waits, m.Held = x.Why, true
 		}
 	}
-	for _, x := range plan.Later {
+	for _, x := range plan.Deferred {
 		v := s.Volume(x.Vol)
 		m := l.of(v, x.Disk, membership.MoveLeaves)
 		if l.add(m, v, x.Disk, 0, x.MiB); m.Waits == "" {
@@ -195,7 +196,7 @@ func voteNeeded(s *membership.State, id raid.NodeID) bool {
 
 // layout counts what the shards of a volume's new layout lack, as far as they have their places. r is as for parity.
 func (l *moveList) layout(v *membership.Volume, r *wire.VolumeReport) {
-	m, twins := l.of(v, 0, membership.MoveLayout), v.RetainedLayoutShards(l.w.State)
+	m, twins := l.of(v, 0, membership.MoveLayout), plan.RetainedLayoutShards(v, l.w.State)
 	if len(twins) == 0 {
 		return
 	}
@@ -405,7 +406,7 @@ func (l *moveList) finish(m *Move) {
 	case m.runs:
 		m.Waits = ""
 	case m.Waits != "":
-	case m.Reason == MoveSpread && !membership.MayRebalance(l.w.State):
+	case m.Reason == MoveSpread && !plan.MayRebalance(l.w.State):
 		m.Waits = "all volumes must have all their disks first"
 	case m.Reason == MoveSpread && s.Moving.SpreadMiB == 0 && !s.Moving.Now:
 		m.Waits = "rebalancing starts when no disk has been added or removed for half an hour; to start now: clade " +

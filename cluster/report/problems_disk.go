@@ -11,6 +11,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -197,7 +198,7 @@ func micros(us uint32) string {
 
 // spareProblem says why no spare disk takes the place of a lost one, which would happen by itself otherwise.
 func (w *View) spareProblem(out *Status, d *DiskStatus) {
-	spare, why := w.State.Unfit(d.ID)
+	spare, why := plan.UnfitSpare(w.State, d.ID)
 	if spare == 0 {
 		return
 	}

@@ -7,12 +7,13 @@ import (
 
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/membership/plan"
 )
 
 // MoveWatch adds the moves to a status. Unlike Judge it remembers: the plan, which takes long to make, and how fast each move has been. The zero
 // value is ready.
 type MoveWatch struct {
-	memo   membership.MoveMemo
+	memo   plan.Cache
 	speeds map[string]*speed // by Move.What
 
 	rebuilds rebuildWatch
@@ -35,13 +36,13 @@ func (t *MoveWatch) Add(w *View, out *Status) {
 	if !s.Has(membership.CapMigration) || s.Former(w.Self) {
 		return
 	}
-	opt := membership.CurrentOptions(w.State)
-	opt.Spread = !s.Moving.Declined
-	plan := t.memo.Plan(s, opt)
+	opt := plan.CurrentOptions(w.State)
+	opt.Rebalance = !s.Moving.Declined
+	schedule := t.memo.Plan(s, opt)
 	if !s.Moving.Spread {
-		plan = out.wouldSpread(plan)
+		schedule = out.wouldSpread(schedule)
 	}
-	out.Moves = listMoves(w, plan, false)
+	out.Moves = listMoves(w, schedule, false)
 	t.measure(w.NowNs, out.Moves)
 	if !s.SiteOff() {
 		w.moveProblems(out)
@@ -70,19 +71,19 @@ func (t *MoveWatch) measure(nowNs int64, moves []Move) {
 }
 
 // wouldSpread tells an operator who has not decided yet what spreading would do, and returns the plan without that.
-func (s *Status) wouldSpread(plan *membership.MovePlan) *membership.MovePlan {
-	i := slices.IndexFunc(plan.Moves, func(m membership.PlannedMove) bool { return m.Why == membership.MoveSpreads })
+func (s *Status) wouldSpread(schedule *plan.Schedule) *plan.Schedule {
+	i := slices.IndexFunc(schedule.Moves, func(m plan.Migration) bool { return m.Why == membership.MoveSpreads })
 	if i < 0 {
-		return plan
+		return schedule
 	}
 	mib := uint64(0)
-	for _, m := range plan.Moves[i:] {
+	for _, m := range schedule.Moves[i:] {
 		mib += m.MiB
 	}
 	s.notice("spread", "to see which volumes would move: clade rebalance on --dry-run; to leave them where they "+
 		"are: clade rebalance off",
 		"some disks are much fuller than others: rebalancing would move %s to the emptier ones", mibText(mib))
-	return &membership.MovePlan{Moves: plan.Moves[:i], Stuck: plan.Stuck, Later: plan.Later}
+	return &plan.Schedule{Moves: schedule.Moves[:i], Blocked: schedule.Blocked, Deferred: schedule.Deferred}
 }
 
 // moveProblems reports moves that need an operator, and disks and nodes that are done with.

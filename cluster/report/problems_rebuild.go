@@ -6,6 +6,7 @@ import (
 
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -70,7 +71,7 @@ func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int
 	switch {
 	case delayNs == 0:
 		out.notice("rebuild", do, "%s does not start automatically, because spare is off in config.toml", what)
-	case len(membership.TooManyLost(s)) > 0 && !hasSpare(out, s, first):
+	case len(plan.TooManyLost(s)) > 0 && !hasSpare(out, s, first):
 		out.notice("unhealed", do, "%s does not start automatically, because more than a quarter of all disks "+
 			"are lost", what)
 	case leftNs <= 0:
@@ -83,14 +84,14 @@ func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int
 // hasSpare reports whether an unused disk can take the place of a lost one.
 func hasSpare(out *Status, s *membership.State, lost raid.DiskID) bool {
 	unused := func(d DiskStatus) bool { return d.State == "ok" && !d.Emptying && d.UsedMiB == 0 }
-	unfit, _ := s.Unfit(lost)
+	unfit, _ := plan.UnfitSpare(s, lost)
 	return unfit == 0 && slices.ContainsFunc(out.Disks, unused)
 }
 
 // rebuildDelayNs returns how long the leader waits for a lost disk; 0: for ever.
 func rebuildDelayNs(leader *Heard) int64 {
 	if leader == nil || leader.Said.Settings == nil {
-		return membership.DefaultSpareNs
+		return plan.DefaultSpareNs
 	}
 	return leader.Said.Settings.Spare
 }

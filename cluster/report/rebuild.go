@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -75,13 +76,13 @@ func (t *rebuildWatch) verdict(s *membership.State) Rebuild {
 // tryRebuild plans the rebuild of all lost disks, and judges the outcome for those in subject.
 func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 	out := Rebuild{Possible: true}
-	stuck, left := membership.PlanMigrations(s, membership.MoveOptions{Lost: lost}).Stuck, s.Working().Minus(lost)
+	stuck, left := plan.Migrations(s, plan.Options{Lost: lost}).Blocked, s.Working().Minus(lost)
 	for _, v := range s.Volumes {
 		if !slices.ContainsFunc(subject, v.Uses) {
 			continue
 		}
 		address, layout, reason := fmt.Sprintf("e%d.%d", s.Shelf, v.Slot), layoutText(v.Data.Layout), ""
-		i := slices.IndexFunc(stuck, func(x membership.StuckMoves) bool {
+		i := slices.IndexFunc(stuck, func(x plan.Blocked) bool {
 			return x.Vol == v.ID() && subject.Has(x.Disk)
 		})
 		switch {

@@ -13,6 +13,7 @@ import (
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -32,7 +33,7 @@ func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, er
 			return nil, err
 		}
 	}
-	if w.State, err = membership.DryRunMigration(w.State, c); err != nil {
+	if w.State, err = plan.DryRun(w.State, c); err != nil {
 		return nil, refusal.WithCode(refusal.CodeOf(err), refusal.New("", "%v", err))
 	}
 	return w, nil

@@ -16,6 +16,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/membership"
+	"clade/membership/consensus"
 	"clade/store/raftlog"
 )
 
@@ -69,7 +70,7 @@ func TestAReleaseThatIsTooOldIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	newer := membership.Bootstrap(1)
+	newer := consensus.Bootstrap(1)
 	newer.Data[7] = membership.MaxFeatureLevel + 1
 	last, err := log.LastIndex()
 	if err == nil {

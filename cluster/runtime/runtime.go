@@ -30,6 +30,8 @@ import (
 	"clade/cluster/san"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/consensus"
+	"clade/membership/plan"
 	"clade/raid/owner"
 	"clade/store"
 	"clade/store/device"
@@ -211,11 +213,11 @@ func (r *Runtime) newNode(caught bool) error {
 		ProofTerm: r.state.Proof(r.id.Cluster, r.id.Node),
 		Paths:     len(macs), PathMACs: macs, Seed: binary.LittleEndian.Uint64(seed[:]),
 		HeartbeatNs: int64(t.Heartbeat), CacheBytes: int(r.cfg.Cache.Total), CacheVolumeBytes: int(r.cfg.Cache.Volume),
-		Group: membership.GroupOptions{TickNs: int64(t.RaftTick), ElectionTicks: int(t.Election / t.RaftTick),
+		Group: consensus.Options{TickNs: int64(t.RaftTick), ElectionTicks: int(t.Election / t.RaftTick),
 			HeartbeatTicks: int(t.RaftHeartbeat / t.RaftTick)},
 		Lease:   lease.VoterOptions{PromiseNs: int64(t.Lease)},
 		Owner:   owner.Config{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
-		Planner: membership.PlannerOptions{SpareNs: max(int64(r.cfg.Spare), 0), HealNs: max(int64(r.cfg.Spare), 0), Restored: caught},
+		Planner: plan.Config{SpareNs: max(int64(r.cfg.Spare), 0), HealNs: max(int64(r.cfg.Spare), 0), Restored: caught},
 	}
 	r.node, err = cluster.New(clock.BootNs(), opt)
 	if errors.Is(err, membership.ErrSnapshotLevel) {

@@ -11,7 +11,7 @@ import (
 	"clade/cluster/datadir"
 	"clade/cluster/guardian"
 	"clade/cluster/lease"
-	"clade/membership"
+	"clade/membership/consensus"
 	"clade/raid"
 	"clade/store/raftlog"
 )
@@ -21,7 +21,7 @@ const revokedPrefix = "revoked/"
 
 // storageWork is the queue from the core: writes of the Raft log and small durable values, in order.
 type storageWork struct {
-	writes []membership.StorageWrite
+	writes []consensus.StorageWrite
 	meta   []cluster.MetaWrite
 }
 
@@ -52,7 +52,7 @@ func newStorage(log *raftlog.Log, state *guardian.StateFile, id datadir.Identity
 }
 
 // enqueue queues writes. Raft's limit of uncommitted bytes bounds the queue.
-func (s *storage) enqueue(writes []membership.StorageWrite, meta []cluster.MetaWrite) {
+func (s *storage) enqueue(writes []consensus.StorageWrite, meta []cluster.MetaWrite) {
 	s.mu.Lock()
 	s.queued.writes = append(s.queued.writes, writes...)
 	s.queued.meta = append(s.queued.meta, meta...)

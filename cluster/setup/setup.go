@@ -26,6 +26,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/consensus"
 	"clade/store/raftlog"
 )
 
@@ -287,18 +288,18 @@ func checkMTUs(mtus []int, san []string, sectors uint8, swap string) error {
 type founder struct {
 	log   *raftlog.Log
 	id    *datadir.Identity
-	group *membership.Group
+	group *consensus.Group
 	nowNs int64
 	next  uint64
 }
 
 func (f *founder) start() error {
-	if err := f.log.Write(raftlog.Batch{Snapshot: membership.Bootstrap(1)}); err != nil {
+	if err := f.log.Write(raftlog.Batch{Snapshot: consensus.Bootstrap(1)}); err != nil {
 		return err
 	}
 	f.nowNs = link.BoottimeNs()
 	var err error
-	f.group, err = membership.NewGroup(f.nowNs, membership.GroupOptions{Node: 1, Storage: f.log})
+	f.group, err = consensus.NewGroup(f.nowNs, consensus.Options{Node: 1, Storage: f.log})
 	if err == nil {
 		f.group.Campaign()
 	}
@@ -336,7 +337,7 @@ func (f *founder) propose(b membership.Body) (membership.Result, error) {
 			}
 		}
 		if len(fx.Writes) == 0 { // only time is needed
-			f.nowNs += membership.DefaultTickNs
+			f.nowNs += consensus.DefaultTickNs
 			f.group.Tick(f.nowNs)
 		}
 	}

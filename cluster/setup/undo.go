@@ -14,6 +14,7 @@ import (
 	"clade/cluster/guardian"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/membership/consensus"
 	"clade/store"
 	"clade/store/device"
 	"clade/store/raftlog"
@@ -152,7 +153,7 @@ func stateOf(dir string, id datadir.Identity) (*membership.State, error) {
 	}
 	defer log.Close() //nolint:errcheck // it goes
 	f := founder{log: log, id: &id, nowNs: link.BoottimeNs()}
-	if f.group, err = membership.NewGroup(f.nowNs, membership.GroupOptions{Node: id.Node, Storage: log}); err != nil {
+	if f.group, err = consensus.NewGroup(f.nowNs, consensus.Options{Node: id.Node, Storage: log}); err != nil {
 		return nil, err
 	}
 	if alone := len(f.group.View().Members) < 2; alone { // otherwise this node may miss recent changes, but knows enough to refuse

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"clade/cluster/report"
-	"clade/membership"
+	"clade/membership/plan"
 )
 
 // With Spec.PerMachine several nodes play one machine: they share a network namespace with its interfaces and its address, and know each other by the
@@ -74,7 +74,7 @@ func allVote(s *NodeStatus) bool {
 	case len(s.FormerVoters) > 0:
 		return false
 	case len(s.Machines) < 3 || len(s.Machines) == len(s.Nodes):
-		return len(s.Voters) == min(len(s.Nodes), membership.DefaultMaxVoters)
+		return len(s.Voters) == min(len(s.Nodes), plan.DefaultMaxVoters)
 	}
 	return !slices.ContainsFunc(s.Machines, func(m report.MachineStatus) bool {
 		votes := 0

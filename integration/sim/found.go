@@ -7,6 +7,7 @@ import (
 
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/consensus"
 	"clade/store/raftlog"
 )
 
@@ -21,7 +22,7 @@ func (w *world) nodeInfo(index int) membership.NodeInfo {
 // volume is served.
 func (w *world) found() {
 	first := w.hosts[0]
-	if err := first.log.Write(raftlog.Batch{Snapshot: membership.Bootstrap(first.id())}); err != nil {
+	if err := first.log.Write(raftlog.Batch{Snapshot: consensus.Bootstrap(first.id())}); err != nil {
 		panic(err)
 	}
 	for _, h := range w.hosts { // spares are off

@@ -6,6 +6,7 @@ import (
 
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -54,7 +55,7 @@ func (m *mover) command(hit func(string, ...any)) {
 		return
 	}
 	c := m.choose(s)
-	if _, err := membership.DryRunMigration(s, c); err != nil && m.rnd.chance(0.8) { // else another command was faster
+	if _, err := plan.DryRun(s, c); err != nil && m.rnd.chance(0.8) { // else another command was faster
 		return
 	}
 	p := m.w.operator.anyone(s)
@@ -129,7 +130,7 @@ func (m *mover) layout(s *membership.State, v *membership.Volume) raid.Layout {
 }
 
 // undo returns a command that takes back what was asked for, or nil if there is nothing. With stuck, only what cannot end.
-func (m *mover) undo(s *membership.State, stuck *membership.StuckMoves) membership.Command {
+func (m *mover) undo(s *membership.State, stuck *plan.Blocked) membership.Command {
 	var all []membership.Command
 	for _, d := range s.Disks {
 		if n := s.Node(d.Node); stuck != nil && stuck.Disk != d.ID {
@@ -159,8 +160,8 @@ func (m *mover) finish() {
 	m.w.operator.want(&task{
 		what: "all moves end",
 		done: func(s *membership.State) bool {
-			plan := membership.PlanMigrations(s, membership.CurrentOptions(s))
-			return said && !s.Moving.Stopped && len(plan.Moves)+len(plan.Stuck) == 0 &&
+			plan := plan.Migrations(s, plan.CurrentOptions(s))
+			return said && !s.Moving.Stopped && len(plan.Moves)+len(plan.Blocked) == 0 &&
 				!slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Retires }) &&
 				!slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Removes || d.Heals }) &&
 				!slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool {
@@ -169,8 +170,8 @@ func (m *mover) finish() {
 		},
 		next: func(s *membership.State) wire.AdminRequest {
 			var c membership.Command = &membership.SetMoving{Stopped: new(false), Spread: &spread}
-			if plan := membership.PlanMigrations(s, membership.MoveOptions{}); said && len(plan.Stuck) > 0 && plan.Stuck[0].Room {
-				if undo := m.undo(s, &plan.Stuck[0]); undo != nil {
+			if plan := plan.Migrations(s, plan.Options{}); said && len(plan.Blocked) > 0 && plan.Blocked[0].NoSpace {
+				if undo := m.undo(s, &plan.Blocked[0]); undo != nil {
 					c = undo
 				}
 			}

@@ -7,6 +7,7 @@ import (
 
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -75,7 +76,7 @@ func TestAVolumeGetsMoreParity(t *testing.T) {
 		w.sleep(500 * ms)
 		volume := func() *raid.Volume { return w.newestState().Slot(0).Data }
 		c := &membership.VolumeMove{Vol: volume().ID, Parity: 2}
-		if _, err := membership.DryRunMigration(w.newestState(), c); err != nil {
+		if _, err := plan.DryRun(w.newestState(), c); err != nil {
 			w.fail("%v", err)
 		}
 		w.hosts[0].proc.ask(proposal(c.CommandType(), c), func(wire.AdminReply) {})

@@ -11,6 +11,8 @@ import (
 	"clade/cluster/front"
 	"clade/cluster/wire"
 	"clade/membership"
+	"clade/membership/consensus"
+	"clade/membership/plan"
 	"clade/raid"
 	"clade/raid/owner"
 	"clade/store"
@@ -45,7 +47,7 @@ type process struct {
 	bootedTerm     raid.Term // term that this process holds
 	crashInEffects bool
 	onDeath        func()
-	rafts          []membership.StorageWrite // being written
+	rafts          []consensus.StorageWrite // being written
 	raftBusy       bool
 	linkNs         int64
 	copies         copyKeeper
@@ -67,7 +69,7 @@ func newProcess(h *host, number int, proof raid.Term) (*process, error) {
 		ID: h.id(), Cluster: h.cluster, Shelf: simShelf, Info: w.nodeInfo(h.index), Storage: h.log, Revoked: h.revoked(),
 		ProofTerm: proof, Paths: w.shape.paths, PathMACs: h.macs, Seed: p.rnd.Uint64(), CacheBytes: w.shape.cacheBytes,
 		Owner:   owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: 5 * second, Lend: store.Lend},
-		Planner: membership.PlannerOptions{NoSpread: w.shape.rates[faultLie] > 0, SpareNs: w.shape.spareNs, HealNs: w.shape.healNs()},
+		Planner: plan.Config{NoSpread: w.shape.rates[faultLie] > 0, SpareNs: w.shape.spareNs, HealNs: w.shape.healNs()},
 	})
 	if err == nil && w.shape.recovers {
 		p.node.Copied(p.now(), []uint64{})
@@ -423,7 +425,7 @@ func (p *process) disk(reqs []raid.DiskRequest) {
 }
 
 // raft writes to the log, one group after the other; several writes share one sync.
-func (p *process) raft(ws []membership.StorageWrite) {
+func (p *process) raft(ws []consensus.StorageWrite) {
 	p.rafts = append(p.rafts, ws...)
 	p.raftStart()
 }

@@ -1,5 +1,5 @@
-// Package statetest builds replicated states for tests: random Raft logs
-// (history.go) whose results are pinned by digests (digest.go).
+// Package statetest builds replicated states for tests: scripted clusters (cluster.go), and random
+// Raft logs (history.go) whose results are pinned by digests (digest.go).
 package statetest
 
 import (

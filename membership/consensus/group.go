@@ -1,0 +1,551 @@
+package consensus
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+	"google.golang.org/protobuf/proto"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// Defaults of GroupOptions.
+const (
+	DefaultTickNs          = 10e6
+	DefaultElectionTicks   = 30 // a follower campaigns after 30..59 ticks without its leader: 300..600 ms
+	DefaultHeartbeatTicks  = 5
+	DefaultSnapshotEntries = 2048
+	DefaultKeepEntries     = 512
+	maxMessageEntryBytes   = 256 << 10
+	maxUncommittedBytes    = 4 << 20
+	maxPending             = 1024
+	snapshotTimeoutNs      = 5e9
+)
+
+// Options configures a Group; zero fields get the defaults above.
+type Options struct {
+	Node            raid.NodeID
+	Storage         raft.Storage // reads only; the caller executes StorageWrites against the same store
+	TickNs          int64
+	ElectionTicks   int
+	HeartbeatTicks  int
+	SnapshotEntries uint64 // number of applied entries after which a snapshot is taken
+	KeepEntries     uint64 // entries kept below a snapshot for followers that lag a little
+}
+
+// StorageWrite is one durable write to the Raft log. Writes are executed in order of Seq, and several may share one sync. When all up to Seq are
+// durable, the caller calls Stored(Seq). After a write that fails the node must stop.
+type StorageWrite struct {
+	Seq uint64
+	// Append is a MsgStorageAppend: a snapshot from the leader, entries, hard state. It is nil for a snapshot of our own: then save Snapshot() and
+	// drop the log up to CompactTo.
+	Append    *raftpb.Message
+	CompactTo uint64
+
+	state *membership.State // a copy
+	meta  *raftpb.SnapshotMetadata
+}
+
+// Snapshot returns our own snapshot, or nil. It takes long with large volumes. Any goroutine may call it.
+func (w *StorageWrite) Snapshot() *raftpb.Snapshot {
+	if w.state == nil {
+		return nil
+	}
+	return &raftpb.Snapshot{Data: w.state.Snapshot(), Metadata: w.meta}
+}
+
+// Effects holds the results of Take. It is valid until the next call to the Group; the messages belong to the caller.
+type Effects struct {
+	Messages []*raftpb.Message // to peers; may be lost
+	Writes   []StorageWrite
+	Applied  []membership.Result // in order of index, of all proposers
+	Restored bool                // a snapshot has replaced State: everything may have changed
+	Events   []string            // for the log
+}
+
+// Group runs State under Raft, in the caller's goroutine.
+//
+// Entries are applied as soon as they are committed and durable on this node. State lives in memory; after a restart it is rebuilt from the snapshot
+// and the log.
+type Group struct {
+	opt     Options
+	rn      *raft.RawNode
+	state   *membership.State
+	conf    *raftpb.ConfState
+	lastNs  int64
+	quiet   int64  // at least so many ticks have passed since Raft's election timer was reset
+	idle    int64  // further ticks that would change nothing: see look
+	applied uint64 // last applied index, conf changes and empty entries included
+	term    uint64 // Raft term of that entry
+	last    uint64 // last index of the log, unstable entries included
+	snap    uint64 // index of our newest snapshot
+	nextSeq uint64
+	writes  []StorageWrite // returned by Take or about to be, and not yet durable
+	taken   int            // how many of writes Take has returned
+	out     Effects
+	stop    error
+	log     logger
+	sending []sendingSnapshot
+	refused map[raid.NodeID]int // see lostLog
+	decoded decodedSnapshot     // the snapshot that validate decoded last
+}
+
+// Bootstrap returns the snapshot with which the storage of a cluster's first node starts: one voter, an empty state. All other nodes start with an
+// empty storage and get a snapshot from the leader.
+func Bootstrap(first raid.NodeID) *raftpb.Snapshot {
+	s := &membership.State{Applied: 1}
+	return &raftpb.Snapshot{Data: s.Snapshot(), Metadata: &raftpb.SnapshotMetadata{
+		Index: new(uint64(1)), Term: new(uint64(1)),
+		ConfState: &raftpb.ConfState{Voters: []uint64{uint64(first)}},
+	}}
+}
+
+// NewGroup starts from what the storage holds.
+func NewGroup(nowNs int64, opt Options) (*Group, error) {
+	opt.TickNs = cmp.Or(opt.TickNs, DefaultTickNs)
+	opt.ElectionTicks = cmp.Or(opt.ElectionTicks, DefaultElectionTicks)
+	opt.HeartbeatTicks = cmp.Or(opt.HeartbeatTicks, DefaultHeartbeatTicks)
+	opt.SnapshotEntries = cmp.Or(opt.SnapshotEntries, DefaultSnapshotEntries)
+	opt.KeepEntries = cmp.Or(opt.KeepEntries, DefaultKeepEntries)
+	g := &Group{opt: opt, lastNs: nowNs, state: &membership.State{}, refused: map[raid.NodeID]int{}}
+	snap, err := opt.Storage.Snapshot()
+	if err != nil {
+		return nil, fmt.Errorf("membership: read snapshot: %w", err)
+	}
+	if !raft.IsEmptySnap(snap) {
+		if g.state, err = membership.Restore(snap.GetData()); err != nil {
+			return nil, fmt.Errorf("membership: snapshot at index %d: %w", snap.GetMetadata().GetIndex(), err)
+		}
+		g.applied, g.term = snap.GetMetadata().GetIndex(), snap.GetMetadata().GetTerm()
+	}
+	g.snap = g.applied
+	if g.last, err = opt.Storage.LastIndex(); err != nil {
+		return nil, fmt.Errorf("membership: read last index: %w", err)
+	}
+	if _, g.conf, err = opt.Storage.InitialState(); err != nil {
+		return nil, fmt.Errorf("membership: read hard state: %w", err)
+	}
+	if g.conf != nil && len(g.conf.Voters) > 0 && !confStateOK(g.conf) {
+		return nil, fmt.Errorf("membership: stored configuration %v: %w", g.conf, membership.ErrInvalid)
+	}
+	g.rn, err = raft.NewRawNode(&raft.Config{
+		ID: uint64(opt.Node), ElectionTick: opt.ElectionTicks, HeartbeatTick: opt.HeartbeatTicks,
+		Storage: liveStorage{opt.Storage, g}, Applied: g.applied, AsyncStorageWrites: true,
+		MaxSizePerMsg: maxMessageEntryBytes, MaxUncommittedEntriesSize: maxUncommittedBytes, MaxInflightMsgs: 64,
+		CheckQuorum: true, PreVote: true, StepDownOnRemoval: true, Logger: &g.log,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("membership: start raft: %w", err)
+	}
+	g.pump()
+	return g, nil
+}
+
+// liveStorage is the storage as Raft sees it. Snapshots for followers are made from the state that is applied now: the stored one may be older than
+// the follower's membership, and Raft ignores a snapshot whose configuration does not name the receiver.
+type liveStorage struct {
+	raft.Storage
+	g *Group
+}
+
+// Snapshot returns the applied state.
+func (l liveStorage) Snapshot() (*raftpb.Snapshot, error) {
+	if l.g.applied == 0 {
+		return l.Storage.Snapshot()
+	}
+	return &raftpb.Snapshot{Data: l.g.state.Snapshot(), Metadata: l.g.snapshotMeta()}, nil
+}
+
+func (g *Group) snapshotMeta() *raftpb.SnapshotMetadata {
+	return &raftpb.SnapshotMetadata{Index: new(g.applied), Term: new(g.term), ConfState: proto.Clone(g.conf).(*raftpb.ConfState)}
+}
+
+// State returns the applied state. It changes with the Group's inputs.
+func (g *Group) State() *membership.State { return g.state }
+
+// Stopped returns why the node must stop (B: L8), or nil. A stopped Group takes no more input.
+func (g *Group) Stopped() error { return g.stop }
+
+// Leader returns the leader as far as this node knows, 0 for none, and the Raft term.
+func (g *Group) Leader() (raid.NodeID, uint64) {
+	st := g.rn.BasicStatus()
+	return raid.NodeID(st.Lead), st.HardState.GetTerm()
+}
+
+// IsLeader reports whether this node leads.
+func (g *Group) IsLeader() bool { return g.rn.BasicStatus().RaftState == raft.StateLeader }
+
+// Applied returns the index of the last applied entry.
+func (g *Group) Applied() uint64 { return g.applied }
+
+// Tick moves Raft's clock to nowNs. After a pause of this process Raft sees one election time-out at most.
+func (g *Group) Tick(nowNs int64) {
+	if g.stop != nil {
+		return
+	}
+	ticks := (nowNs - g.lastNs) / g.opt.TickNs
+	if ticks <= 0 {
+		return
+	}
+	g.lastNs += ticks * g.opt.TickNs
+	g.ticks(min(ticks, int64(g.opt.ElectionTicks)))
+	g.resendSnapshots(nowNs)
+	g.pump()
+}
+
+func (g *Group) ticks(n int64) {
+	for range n {
+		g.rn.Tick()
+	}
+	g.quiet += n
+}
+
+// catchUp makes up for the ticks that RestNs has skipped, because Raft's answer to a message may depend on them.
+func (g *Group) catchUp(nowNs int64) {
+	if n := min((nowNs-g.lastNs)/g.opt.TickNs, g.idle); n > 0 {
+		g.lastNs += n * g.opt.TickNs
+		g.ticks(n)
+	}
+}
+
+// heard is called after Raft has handled a message: one from the leader resets the election timer.
+func (g *Group) heard(m *raftpb.Message) {
+	switch m.GetType() {
+	case raftpb.MsgHeartbeat, raftpb.MsgApp, raftpb.MsgSnap:
+		if st := g.rn.BasicStatus(); st.RaftState == raft.StateFollower && st.HardState.GetTerm() == m.GetTerm() && st.Lead == m.GetFrom() {
+			g.quiet = 0
+		}
+	}
+}
+
+// look counts the ticks that would change nothing: a follower does not campaign until ElectionTicks have passed without a message from its leader.
+func (g *Group) look() {
+	g.idle = 0
+	if st := g.rn.BasicStatus(); st.RaftState == raft.StateFollower && st.Lead != raft.None {
+		g.idle = max(0, int64(g.opt.ElectionTicks)-1-g.quiet)
+	}
+}
+
+// resendSnapshots tells Raft to repeat snapshots that have been in flight for too long. Raft itself waits for ever, and a loss does not always break
+// the connection.
+func (g *Group) resendSnapshots(nowNs int64) {
+	if !g.IsLeader() {
+		g.sending = nil
+		return
+	}
+	var now []sendingSnapshot
+	g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		if pr.State != tracker.StateSnapshot {
+			return
+		}
+		s := sendingSnapshot{id, pr.PendingSnapshot, nowNs}
+		if i := slices.IndexFunc(g.sending, func(o sendingSnapshot) bool { return o.to == id && o.index == s.index }); i >= 0 {
+			s.since = g.sending[i].since
+		}
+		now = append(now, s)
+	})
+	g.sending = now
+	for _, s := range now {
+		if nowNs-s.since >= snapshotTimeoutNs {
+			g.rn.ReportSnapshot(s.to, raft.SnapshotFailure)
+		}
+	}
+}
+
+type sendingSnapshot struct {
+	to, index uint64
+	since     int64
+}
+
+// NextTickNs returns when Tick has something to do.
+func (g *Group) NextTickNs() int64 { return g.lastNs + g.opt.TickNs }
+
+// RestNs is like NextTickNs, but leaves out ticks that only count. A follower that hears its leader has no others.
+func (g *Group) RestNs() int64 { return g.lastNs + (1+g.idle)*g.opt.TickNs }
+
+// Step takes a message. from is the node that made it, also if a third node relayed it (B: L2). No message can stop the node: one that would make
+// Raft panic is dropped with an error, which the caller counts.
+func (g *Group) Step(nowNs int64, from raid.NodeID, m *raftpb.Message) error {
+	if g.stop != nil {
+		return g.stop
+	}
+	if err := g.validate(from, m); err != nil {
+		return fmt.Errorf("membership: %s from node %d: %w", m.GetType(), from, err)
+	}
+	g.catchUp(nowNs)
+	if m.GetType() == raftpb.MsgHeartbeat && m.GetCommit() > g.last { // we have lost entries that we had (see lostLog): the ones we have now may be void
+		m = proto.Clone(m).(*raftpb.Message)
+		m.Commit = nil
+	}
+	g.lostLog(from, m)
+	err := g.rn.Step(m)
+	g.heard(m)
+	g.pump()
+	if errors.Is(err, raft.ErrProposalDropped) || errors.Is(err, raft.ErrStepPeerNotFound) {
+		return err
+	}
+	return nil
+}
+
+// lostRefusals is how many refusals in a row show that a follower has lost entries. A single one may be late.
+const lostRefusals = 3
+
+// lostLog notices that a follower lacks entries which it had acknowledged: its directory comes from a backup, or its disk lied about a sync. Raft
+// takes such refusals for late ones and would never send these entries again. A new leader does not know what was acknowledged, and sends them.
+func (g *Group) lostLog(from raid.NodeID, m *raftpb.Message) {
+	if m.GetType() != raftpb.MsgAppResp || !g.IsLeader() || m.GetTerm() != g.rn.BasicStatus().HardState.GetTerm() {
+		return
+	}
+	if !m.GetReject() {
+		delete(g.refused, from)
+		return
+	}
+	v := g.View()
+	if f := v.Member(from); f == nil || m.GetIndex() > f.Match || m.GetRejectHint() >= f.Match {
+		return
+	}
+	if g.refused[from]++; g.refused[from] < lostRefusals {
+		return
+	}
+	clear(g.refused)
+	if !g.StepAside(from) { // no other node can lead: this one gives up its term and is elected again, which forgets the acknowledgements too
+		term := g.rn.BasicStatus().HardState.GetTerm() + 1
+		_ = g.rn.Step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: m.From, To: m.To, Term: &term, Reject: m.Reject}) // this message only ends the term
+	}
+}
+
+// StepAside hands leadership to the other voter that has most of the log, except the one named; 0: any may. It reports whether there is one.
+func (g *Group) StepAside(not raid.NodeID) bool {
+	v := g.View()
+	var next *Member
+	for i := range v.Members {
+		if x := &v.Members[i]; !x.Learner && x.Active && x.Node != not && x.Node != g.opt.Node && (next == nil || x.Match > next.Match) {
+			next = x
+		}
+	}
+	if next != nil {
+		g.TransferLeader(next.Node)
+	}
+	return next != nil
+}
+
+// Propose proposes a command. If it applies, every node's Take returns the Result. It may be lost: the proposer repeats it after a while, which the
+// commands' guards make harmless.
+func (g *Group) Propose(h membership.Header, b membership.Body) error {
+	if g.stop != nil {
+		return g.stop
+	}
+	if err := membership.FitsLevel(b, g.state.FeatureLevel); err != nil {
+		return fmt.Errorf("membership: %w", err)
+	}
+	if err := g.state.CheckSnapshotSize(b); err != nil {
+		return err
+	}
+	data, err := membership.Encode(h, b)
+	if err != nil {
+		return err
+	}
+	err = g.rn.Propose(data)
+	g.pump()
+	return err
+}
+
+// ConfKind is a change of Raft's configuration, one node at a time.
+type ConfKind uint8
+
+// The changes.
+const (
+	ConfAddLearner ConfKind = iota + 1
+	ConfPromote
+	ConfRemove
+	ConfDemote // a voter becomes a learner: it stays informed, but does not vote
+)
+
+// ProposeConf proposes a configuration change. Like a command it may be lost or have no effect.
+func (g *Group) ProposeConf(k ConfKind, n raid.NodeID) error {
+	if g.stop != nil {
+		return g.stop
+	}
+	cc := confChange(k, n)
+	if cc == nil || !confChangeOK(g.conf, cc) {
+		return fmt.Errorf("membership: configuration change %d of node %d: %w", k, n, membership.ErrInvalid)
+	}
+	err := g.rn.ProposeConfChange(cc)
+	g.pump()
+	return err
+}
+
+// Campaign makes the node stand for election now, unless it is doing so already with the others' consent.
+func (g *Group) Campaign() {
+	if g.stop == nil && g.rn.BasicStatus().RaftState != raft.StateCandidate {
+		_ = g.rn.Campaign() // the only error is that this node may not stand
+		g.pump()
+	}
+}
+
+// ForgetLeader says that the leader is probably dead, as its connections were reset. The node may vote for another one at once, but follows the old
+// leader if it is heard again.
+func (g *Group) ForgetLeader() {
+	if g.stop == nil {
+		_ = g.rn.ForgetLeader()
+		g.pump()
+	}
+}
+
+// TransferLeader asks Raft to make another node the leader.
+func (g *Group) TransferLeader(to raid.NodeID) {
+	if g.stop == nil && slices.Contains(g.conf.GetVoters(), uint64(to)) {
+		g.rn.TransferLeader(uint64(to))
+		g.pump()
+	}
+}
+
+// Unreachable says that messages to a peer were lost because its connection broke.
+func (g *Group) Unreachable(n raid.NodeID) {
+	if g.stop == nil && n != g.opt.Node {
+		g.rn.ReportUnreachable(uint64(n))
+		g.rn.ReportSnapshot(uint64(n), raft.SnapshotFailure)
+		g.pump()
+	}
+}
+
+// Stored says that all StorageWrites up to seq are durable.
+func (g *Group) Stored(seq uint64) {
+	for g.stop == nil && g.taken > 0 && g.writes[0].Seq <= seq {
+		w := g.writes[0]
+		g.writes = g.writes[1:]
+		g.taken--
+		if w.Append == nil {
+			continue
+		}
+		if s := w.Append.GetSnapshot(); !raft.IsEmptySnap(s) {
+			g.restore(s)
+		}
+		for _, m := range w.Append.GetResponses() {
+			if m.GetTo() == uint64(g.opt.Node) {
+				if err := g.rn.Step(m); err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) {
+					panic(fmt.Sprintf("membership: raft refuses its own %s: %v", m.GetType(), err))
+				}
+			} else {
+				g.out.Messages = append(g.out.Messages, m)
+			}
+		}
+	}
+	g.pump()
+}
+
+// Take returns the effects since the last call.
+func (g *Group) Take() *Effects {
+	out := g.out
+	out.Writes = slices.Clone(g.writes[g.taken:])
+	g.taken = len(g.writes)
+	out.Events = g.log.take()
+	g.out = Effects{}
+	return &out
+}
+
+// pump collects Raft's effects and applies committed entries until there are no more.
+func (g *Group) pump() {
+	for g.stop == nil && g.rn.HasReady() {
+		rd := g.rn.Ready()
+		for _, m := range rd.Messages {
+			switch m.GetType() {
+			case raftpb.MsgStorageAppend:
+				if n := len(m.GetEntries()); n > 0 {
+					g.last = m.GetEntries()[n-1].GetIndex()
+				} else if !raft.IsEmptySnap(m.GetSnapshot()) {
+					g.last = m.GetSnapshot().GetMetadata().GetIndex()
+				}
+				g.write(StorageWrite{Append: m})
+			case raftpb.MsgStorageApply:
+				for _, e := range m.GetEntries() {
+					if g.apply(e); g.stop != nil {
+						return
+					}
+				}
+				for _, r := range m.GetResponses() {
+					if err := g.rn.Step(r); err != nil {
+						panic(fmt.Sprintf("membership: raft refuses its own %s: %v", r.GetType(), err))
+					}
+				}
+			default:
+				g.out.Messages = append(g.out.Messages, m)
+			}
+		}
+		g.snapshotIfDue()
+	}
+	g.look()
+}
+
+func (g *Group) write(w StorageWrite) {
+	g.nextSeq++
+	w.Seq = g.nextSeq
+	g.writes = append(g.writes, w)
+}
+
+// apply executes one committed entry.
+func (g *Group) apply(e *raftpb.Entry) {
+	if e.GetIndex() <= g.applied {
+		return
+	}
+	switch e.GetType() {
+	case raftpb.EntryNormal:
+		if len(e.GetData()) > 0 {
+			r := g.state.Apply(e.GetIndex(), e.GetData())
+			if r.Stop != nil {
+				g.stop = r.Stop
+				return
+			}
+			g.out.Applied = append(g.out.Applied, r)
+		}
+	case raftpb.EntryConfChange, raftpb.EntryConfChangeV2:
+		// A change that confChangeOK refuses has no effect on any node, as that depends on the log alone.
+		if cc := decodeConfChange(e); cc != nil && confChangeOK(g.conf, cc) {
+			g.conf = nextConf(g.conf, cc) // Raft may now ask for a snapshot, which must name the new member
+			g.applied, g.term = e.GetIndex(), e.GetTerm()
+			g.conf = g.rn.ApplyConfChange(cc)
+		}
+	}
+	g.applied, g.term = e.GetIndex(), e.GetTerm()
+}
+
+// snapshotIfDue bounds the log.
+func (g *Group) snapshotIfDue() {
+	if g.applied-g.snap < g.opt.SnapshotEntries {
+		return
+	}
+	g.snap = g.applied
+	compact := g.applied - min(g.opt.KeepEntries, g.applied)
+	g.write(StorageWrite{CompactTo: compact, state: g.state.Clone(), meta: g.snapshotMeta()})
+}
+
+// restore replaces State with a snapshot from the leader.
+func (g *Group) restore(s *raftpb.Snapshot) {
+	if s.GetMetadata().GetIndex() <= g.applied {
+		return
+	}
+	st := g.decoded.take(s.GetData())
+	if st == nil { // a newer one was decoded since
+		var err error
+		if st, err = membership.Restore(s.GetData()); err != nil {
+			g.stop = fmt.Errorf("membership: snapshot at index %d from the leader: %w", s.GetMetadata().GetIndex(), err)
+			return
+		}
+	}
+	g.state, g.conf = st, proto.Clone(s.GetMetadata().GetConfState()).(*raftpb.ConfState)
+	g.applied, g.term = s.GetMetadata().GetIndex(), s.GetMetadata().GetTerm()
+	g.snap = g.applied
+	g.out.Restored = true
+}
+
+// Copy returns the state as applied now, which later commands do not change.
+func (g *Group) Copy() *membership.Copy {
+	return &membership.Copy{Index: g.applied, Term: g.term, Voted: g.rn.BasicStatus().HardState.GetTerm(), State: g.state.Clone(),
+		Voters: slices.Clone(g.conf.GetVoters()), Learners: slices.Clone(g.conf.GetLearners())}
+}

@@ -1,0 +1,67 @@
+package plan
+
+import (
+	"slices"
+
+	"clade/membership"
+)
+
+// Cache remembers a plan for as long as nothing changes that it depends on. A large cluster takes tens of milliseconds to plan. The zero value is
+// ready.
+type Cache struct {
+	key  []uint64
+	plan *Schedule
+}
+
+// Plan is Moves.Plan. The result must not be changed.
+func (m *Cache) Plan(s *membership.State, opt Options) *Schedule {
+	if key := opt.key(s); m.plan == nil || !slices.Equal(key, m.key) {
+		m.key, m.plan = key, Migrations(s, opt)
+	}
+	return m.plan
+}
+
+// key lists all that a plan depends on. Extents change only with their number, or by rounds, which have generations.
+func (opt Options) key(s *membership.State) []uint64 {
+	key := []uint64{flags(opt.Rebalance, opt.Rebalancing), uint64(opt.Limit), uint64(len(s.Nodes)), uint64(len(s.Disks))}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		key = append(key, uint64(n.ID), uint64(membership.Machines(s.Nodes).Of(n.ID)), flags(n.Held, n.Draining, n.Leaving, n.Retires))
+	}
+	for i := range s.Disks {
+		d := &s.Disks[i]
+		key = append(key, uint64(d.ID), d.AttachGen, d.KeepsMiB, uint64(d.Heir), flags(d.State == membership.DiskOK, d.Leaves, opt.Lost.Has(d.ID),
+			opt.Avoid.Has(d.ID)))
+	}
+	for _, v := range s.Volumes {
+		d := v.Data
+		key = append(key, uint64(d.ID), uint64(len(d.Extents)), uint64(d.Pooled), d.Moved, v.RoundUnderWay(),
+			flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves, v.Parting, v.Domain == membership.DomainNode, v.Domain == membership.DomainDisk))
+		key = append(key, uint64(v.Choice.Layout.K)<<8|uint64(v.Choice.Layout.M))
+		for _, g := range v.Making() {
+			key = append(key, g.Gen)
+		}
+		for _, disk := range v.Choice.Disks {
+			key = append(key, 1<<32|uint64(disk))
+		}
+		for _, disk := range v.Choice.For {
+			key = append(key, uint64(4+v.Choice.Parity)<<32|uint64(disk))
+		}
+		for _, m := range d.Members {
+			if !m.InSync {
+				key = append(key, 2<<32|uint64(m.Disk))
+			}
+		}
+		key = append(key, 3<<32)
+	}
+	return key
+}
+
+func flags(all ...bool) (out uint64) {
+	for i, set := range all {
+		if set {
+			out |= 1 << i
+		}
+	}
+	return out
+}

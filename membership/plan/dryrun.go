@@ -1,0 +1,155 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// Every node can plan moves as the leader does: to show how much is left, and to refuse at once what could not end.
+
+// CurrentOptions returns the options for all that is going to move, as far as the state tells: only the leader knows for how long a disk has been lost, until
+// its shards begin to move.
+func CurrentOptions(s *membership.State) Options {
+	opt := Options{Rebalance: s.Moving.Spread, Rebalancing: s.Moving.SpreadMiB > 0}
+	for i := range s.Disks {
+		if d := &s.Disks[i]; d.Heals && s.Lost(d) {
+			opt.Lost = append(opt.Lost, d.ID)
+		}
+	}
+	return opt
+}
+
+// TooManyLost returns the lost disks if they are too many to be rebuilt on other disks without an operator's word: more than a quarter of all. Then
+// something that they share has probably failed, and they may be back soon. Those whose shards have left do not count, nor those of
+// nodes that retire.
+func TooManyLost(s *membership.State) (lost raid.DiskSet) {
+	for i := range s.Disks {
+		d := &s.Disks[i]
+		if n := s.Node(d.Node); s.Lost(d) && (n == nil || !n.Retires) && (!d.Heals && !d.Leaves || s.DiskInUse(d.ID)) {
+			lost = append(lost, d.ID)
+		}
+	}
+	if 4*len(lost) <= len(s.Disks) || mutated("HEAL_ALL") {
+		return nil
+	}
+	return lost
+}
+
+// aboutMoves reports whether Foresee has something to say about a command.
+func aboutMoves(b membership.Body) bool {
+	switch b.(type) {
+	case *membership.DiskEmpty, *membership.NodeRetire, *membership.VolumeMove, *membership.SetMoving:
+		return true
+	}
+	return false
+}
+
+// DryRun returns the state after a command about moves. It returns an error if the command would be refused, or if its moves could not end, or would
+// keep others from ending. The node that proposes the command asks that first; applying it does not, as releases may differ in how they plan. It
+// fills in those fields of a VolumeMove that are the proposer's.
+func DryRun(s *membership.State, b membership.Body) (*membership.State, error) {
+	if !aboutMoves(b) {
+		return nil, fmt.Errorf("%s moves no data: %w", b.CommandType(), membership.ErrInvalid)
+	}
+	if err := membership.FitsLevel(b, s.FeatureLevel); err != nil {
+		return nil, err
+	}
+	if c, ok := b.(*membership.VolumeMove); ok && s.Volume(c.Vol) != nil {
+		c.Forget = c.Undo && !s.Volume(c.Vol).Choice.Busy()
+		preferAddedParity(c, s.Volume(c.Vol))
+		if err := reserveParityDisks(c, s); err != nil {
+			return nil, err
+		}
+	}
+	after, r := s.DryRun(b)
+	if r.Err != nil {
+		return nil, r.Err
+	}
+	var its func(x Blocked) bool
+	switch c := b.(type) {
+	case *membership.DiskEmpty:
+		if !c.Undo {
+			its = func(x Blocked) bool { return x.Disk == c.Disk }
+		}
+	case *membership.NodeRetire:
+		if !c.Undo {
+			its = func(x Blocked) bool { return s.DisksOf(c.Node).Has(x.Disk) }
+		}
+	case *membership.VolumeMove:
+		if !c.Undo && !c.Add {
+			its = func(x Blocked) bool { return x.Vol == c.Vol }
+		}
+	}
+	if its == nil {
+		return after, nil
+	}
+	opt := Options{Lost: CurrentOptions(s).Lost}
+	before, plan := Migrations(s, opt), Migrations(after, opt)
+	anew := func(x Blocked) bool {
+		return !slices.ContainsFunc(before.Blocked, func(o Blocked) bool { return o.Vol == x.Vol && o.Disk == x.Disk })
+	}
+	for _, is := range []func(Blocked) bool{its, anew} {
+		if i := slices.IndexFunc(plan.Blocked, is); i >= 0 {
+			return nil, blockedError{&plan.Blocked[i]}
+		}
+	}
+	return after, nil
+}
+
+// DryRunReplacement returns an error unless a disk that is yet to be added could replace one that works.
+func DryRunReplacement(s *membership.State, add *membership.DiskAdd, c membership.DiskEmpty) error {
+	s, r := s.DryRun(add)
+	if r.Err != nil {
+		return r.Err
+	}
+	c.Heir = r.Disk
+	if err := checkReplacement(&c, s); err != nil { // first, as it says more than that the plan is stuck
+		return err
+	}
+	_, err := DryRun(s, &c)
+	return err
+}
+
+// checkReplacement returns an error unless the disk that replaces another can take all its shards.
+func checkReplacement(c *membership.DiskEmpty, s *membership.State) error {
+	if s.Disk(c.Disk) == nil {
+		return fmt.Errorf("disk %d: %w", c.Disk, membership.ErrNotFound)
+	}
+	heir, instead := s.Disk(c.Heir), fmt.Sprintf("to let other disks take a part: clade disk add PATH, then clade disk empty %d", c.Disk)
+	if used, free := s.UsedMiB(c.Disk), uint64(max(s.Space().Disk(c.Heir).FreeMiB, 0)); free < used {
+		return fmt.Errorf("disk %d has shards of %d MiB, the new disk has room for %d MiB: %w; %s", c.Disk, used, free, membership.ErrNoSpace, instead)
+	}
+	if d := s.Disk(c.Disk); d.Node != heir.Node {
+		if err := s.CheckDomains(d.ID, heir.Node); err != nil {
+			return fmt.Errorf("the new disk cannot replace disk %d: %w; replace it on node %s, or %s", d.ID, err, s.NodeName(d.Node), instead)
+		}
+	}
+	return nil
+}
+
+// blockedError says why moves could not end.
+type blockedError struct{ *Blocked }
+
+func (e blockedError) Error() string { return e.Why }
+
+func (e blockedError) Is(target error) bool {
+	return e.NoSpace && errors.Is(target, membership.ErrNoSpace)
+}
+
+// accepts reports whether a command would take effect now.
+func accepts(s *membership.State, b membership.Body) bool {
+	_, r := s.DryRun(b)
+	return r.OK()
+}
+
+// preferAddedParity has a volume that keeps its data shards get more parity beside them, which copies less, unless it is on its way to another layout.
+func preferAddedParity(c *membership.VolumeMove, v *membership.Volume) {
+	l := v.Data.Layout
+	if c.Parity == 0 && c.Layout.K == l.K && c.Layout.M > l.M && v.Choice.Layout.K == 0 && !v.ChangingLayout() {
+		c.Parity, c.Layout = c.Layout.M, raid.Layout{}
+	}
+}

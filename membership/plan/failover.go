@@ -1,0 +1,243 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/backoff"
+)
+
+// planRevoke starts revocations for nodes that hold a term and are not heard. Suspicion alone never starts a takeover (A.5).
+func (p *Planner) planRevoke(s *membership.State, h *Health, nowNs int64) []Decision {
+	var out []Decision
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		if !n.Held || n.ID == h.Self {
+			continue
+		}
+		if why := h.suspicion(s, n, nowNs); why != "" && p.once(nowNs, keyOf("revoke", n.ID, n.Term)) {
+			out = append(out, Decision{Revoke: &membership.NodeTerm{n.ID, n.Term}, Why: why})
+		}
+	}
+	return out
+}
+
+// suspicion returns why a node's term should be revoked, or "".
+func (h *Health) suspicion(s *membership.State, n *membership.Node, nowNs int64) string {
+	nh := h.node(n.ID)
+	heard := h.LeadNs + settleAfterLeadNs - SuspectNs // a new leader first listens for a while
+	if n.Beside(s.Node(h.Silent)) {                   // its whole machine may be gone
+		heard = 0
+	}
+	if nh != nil && nh.Term >= n.Term {
+		heard = max(heard, nh.HeartbeatNs)
+	}
+	if nh != nil {
+		heard = max(heard, nh.TermNs) // a new term has yet to send its first heartbeat: its voters have promised nothing, and would end it at once, for ever
+	}
+	switch {
+	case nh != nil && nh.Resets && nh.HeartbeatNs < nowNs:
+		return "connections to node " + n.Name + " were reset"
+	case nowNs-heard >= SuspectNs:
+		return "no heartbeat from node " + n.Name
+	}
+	return ""
+}
+
+// Suspects reports whether a term should still be revoked, for Revocations.Stop.
+func (p *Planner) Suspects(s *membership.State, h *Health, nowNs int64, t membership.NodeTerm) bool {
+	n := s.Node(t.Node)
+	return n != nil && n.Held && n.Term == t.Term && h.suspicion(s, n, nowNs) != ""
+}
+
+// forgottenEpochs is more than the number of epochs since a disk got its last copy of the control state. If a missing disk had started the same epoch as a new owner, it
+// would not be compared with the volume's history.
+const forgottenEpochs = 1 << 10
+
+// try is a takeover that the planner has proposed, and its outcome.
+type try struct {
+	vol    raid.VolumeID
+	node   raid.NodeID
+	epoch  raid.Epoch // of the takeover
+	failed int        // number of releases in a row without having been active
+	until  int64      // not again before
+}
+
+// planTakeover gives each volume without a living owner to the best candidate. The target of a handoff comes first. A node that released a volume
+// without having been active has to wait, longer each time (B: L7).
+func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []Decision {
+	var out []Decision
+	owned := ownedCounts(s)
+	for _, v := range s.Volumes {
+		if s.OwnerLives(v.Data) {
+			if v.Data.Active {
+				p.tries = slices.DeleteFunc(p.tries, func(t try) bool { return t.vol == v.Data.ID })
+			}
+			continue
+		}
+		if v.Resting() {
+			continue
+		}
+		p.noteFailure(v, nowNs)
+		if opening(s, h, v, nowNs) {
+			continue
+		}
+		n := p.candidate(s, h, v, owned, nowNs)
+		if n == nil || !p.once(nowNs, keyOf("takeover", v.Data.ID, v.Data.Epoch)) {
+			continue
+		}
+		fenced := h.volume(v.Data.ID).FenceSeen
+		if p.opt.Restored {
+			fenced = max(fenced, v.Data.Epoch+forgottenEpochs)
+		}
+		next := v.Data.NextEpoch(fenced)
+		owned[n.ID]++
+		p.tried(v.Data.ID, n.ID, next)
+		out = append(out, Decision{
+			Propose: &membership.Takeover{Vol: v.Data.ID, Epoch: v.Data.Epoch, Next: next, Node: n.ID, Term: n.Term},
+			Why:     fmt.Sprintf("volume %s has no living owner: node %s takes it over", v.Name, n.Name)})
+	}
+	return out
+}
+
+// opening reports whether all nodes that are heard have just started while a volume lacks disks that may appear in a moment. An owner would do
+// without them until they are refilled (B: L6).
+func opening(s *membership.State, h *Health, v *membership.Volume, nowNs int64) bool {
+	there := raid.DiskSet{}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		nh := h.node(n.ID)
+		if !alive(n, nh, nowNs) {
+			continue
+		}
+		if nh.ReachAll || nowNs-nh.TermNs >= openingNs {
+			return false
+		}
+		there = there.Union(nh.Reach)
+	}
+	return !v.Whole().SubsetOf(there)
+}
+
+func (p *Planner) tryOf(v raid.VolumeID, n raid.NodeID) *try {
+	for i := range p.tries {
+		if p.tries[i].vol == v && p.tries[i].node == n {
+			return &p.tries[i]
+		}
+	}
+	return nil
+}
+
+func (p *Planner) tried(v raid.VolumeID, n raid.NodeID, e raid.Epoch) {
+	t := p.tryOf(v, n)
+	if t == nil {
+		p.tries = append(p.tries, try{vol: v, node: n})
+		t = &p.tries[len(p.tries)-1]
+	}
+	t.epoch = e
+}
+
+// noteFailure counts the release of an epoch that was never active as a failure of its node.
+func (p *Planner) noteFailure(v *membership.Volume, nowNs int64) {
+	d := v.Data
+	if d.Owner == 0 || d.Released != d.Epoch || d.LastActive == d.Epoch {
+		return
+	}
+	t := p.tryOf(d.ID, d.Owner)
+	if t == nil {
+		p.tried(d.ID, d.Owner, d.Epoch)
+		t = p.tryOf(d.ID, d.Owner)
+	}
+	if t.epoch != d.Epoch {
+		return // counted already, or the next takeover has yet to apply
+	}
+	t.epoch = 0
+	t.failed++
+	t.until = nowNs + backoff.New[int64](takeoverRetryNs, takeoverRetryMax).After(t.failed-1)
+}
+
+func ownedCounts(s *membership.State) map[raid.NodeID]int {
+	out := make(map[raid.NodeID]int, len(s.Nodes))
+	for _, v := range s.Volumes {
+		if s.OwnerLives(v.Data) {
+			out[v.Data.Owner]++
+		}
+	}
+	return out
+}
+
+// candidate returns the node that should own v, or nil if none can now. The last choices are draining nodes, nodes that initiators cannot reach,
+// nodes that have just failed, and weak ones. Those that have failed have to wait first.
+func (p *Planner) candidate(s *membership.State, h *Health, v *membership.Volume, owned map[raid.NodeID]int, nowNs int64) *membership.Node {
+	var best *membership.Node
+	var bestRank [8]int
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		if !eligible(s, h, v, n, nowNs) {
+			continue
+		}
+		t := p.tryOf(v.Data.ID, n.ID)
+		if t != nil && nowNs < t.until {
+			continue
+		}
+		deaf := p.lostAt(v.Data.ID, n.ID, nowNs) || sanOf(h, n.ID, nowNs).notDead == 0
+		rank := [8]int{boolRank(n.Draining), boolRank(n.ID != v.Handoff), boolRank(deaf), 0, boolRank(p.weak.shuns(n.ID, nowNs)),
+			elsewhere(n, s.Node(v.Data.Owner)), owned[n.ID], ownedOnMachine(membership.Machines(s.Nodes), n, owned)}
+		if t != nil {
+			rank[3] = t.failed
+		}
+		if best == nil || slices.Compare(rank[:], bestRank[:]) < 0 {
+			best, bestRank = n, rank
+		}
+	}
+	return best
+}
+
+func boolRank(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// eligible reports whether a node could serve v now: it holds a term, was heard lately, has a working SAN path, and reaches enough complete disks of
+// every extent. A witness never is, and no node if the volume is lost.
+func eligible(s *membership.State, h *Health, v *membership.Volume, n *membership.Node, nowNs int64) bool {
+	return Obstacle(h, v, n, nowNs) == ""
+}
+
+// Obstacle returns why a node could not serve v now, as far as the leader knows; "" if it could.
+func Obstacle(h *Health, v *membership.Volume, n *membership.Node, nowNs int64) string {
+	nh, whole := h.node(n.ID), v.Whole()
+	if v.Data.Unsure { // the disks tell when they are fenced
+		whole = v.Data.Disks()
+	}
+	switch {
+	case n.Witness || n.Leaving:
+		return "it is a witness, or leaves the cluster"
+	case !alive(n, nh, nowNs) || nh.Resets:
+		return "it is not heard"
+	case v.Lost():
+		return "the volume has lost its data"
+	case !slices.ContainsFunc(nh.Paths, func(p PathHealth) bool { return p.Carrier && p.MTUOK }):
+		return "none of its SAN paths works"
+	case !nh.ReachAll && !v.Data.Suffices(whole.And(nh.Reach)):
+		return "it reaches too few of the volume's disks"
+	}
+	return ""
+}
+
+// elsewhere ranks a node as the next owner of a volume that leaves node from; less is better. What has hit a node often hits its neighbours on the
+// machine next, or has done so unnoticed: a shutdown, a lack of memory, a cable that they share.
+func elsewhere(n, from *membership.Node) int { return boolRank(n.Beside(from) && n.ID != from.ID) }
+
+// ownedOnMachine returns how many volumes the nodes of a node's machine own. Of equally loaded nodes the one is chosen whose machine has less to do.
+func ownedOnMachine(m membership.Machines, n *membership.Node, owned map[raid.NodeID]int) (sum int) {
+	for i := range m {
+		if m[i].Beside(n) {
+			sum += owned[m[i].ID]
+		}
+	}
+	return sum
+}

@@ -1,0 +1,105 @@
+package plan
+
+import (
+	"clade/membership"
+	"clade/raid"
+)
+
+// PathHealth is one SAN path of a node, as the node's heartbeats report it (B: L1).
+type PathHealth struct {
+	Carrier     bool
+	MTUOK       bool
+	BeaconNs    int64 // when the newest beacon of another node was received, by the reader's clock; 0: never
+	InitiatorNs int64 // when the newest initiator frame was received; 0: never
+	Full        int   // number of nodes with which it exchanges full-size frames
+	SmallOnly   int   // number of nodes with which only small frames pass
+	Clients     int   // above 0: clients exchange full-size frames with it; below 0: those are lost; 0: unknown
+}
+
+// HeardBeacon is when a node last heard a beacon that another sent on one of its paths, or when it began to listen.
+type HeardBeacon struct {
+	Node raid.NodeID
+	Path int
+	AtNs int64 // by the reader's clock
+
+	Missed int // of the last 50; below 0: unknown
+}
+
+// NodeHealth is what the leader knows of a node.
+type NodeHealth struct {
+	Node        raid.NodeID
+	Term        raid.Term    // of the heartbeat
+	HeartbeatNs int64        // when the last one arrived; 0: never
+	TermNs      int64        // when the leader applied the node's present term; 0: before it led
+	Resets      bool         // its connections were reset and its port refuses new ones: no proof of death, but a suspicion (B: C4)
+	LV          uint64       // version of the lease voters that it has applied
+	Paths       []PathHealth // empty: it reports no SAN
+	Heard       []HeardBeacon
+	Starved     bool         // for some seconds it has sent far too few heartbeats, by its own clock
+	Prompt      bool         // it has lately sent nearly all that were due
+	Reach       raid.DiskSet // disks that it can use
+	ReachAll    bool         // it can use every disk (shortcut for tests and small clusters)
+}
+
+// VolumeHealth is what the leader knows of a volume from its owner, or a former one.
+type VolumeHealth struct {
+	Vol       raid.VolumeID
+	FenceSeen raid.Epoch // highest epoch for which a disk that refused the owner is fenced (B: L7)
+	CalmNs    int64      // for how long initiators have been heard without a gap
+	Suspended bool       // its owner waits for disks
+	Unreached bool       // frames to its serving MACs do not arrive at its owner
+}
+
+// Health is the leader's view of the cluster.
+type Health struct {
+	Self    raid.NodeID
+	Nodes   []NodeHealth
+	Volumes []VolumeHealth
+	LeadNs  int64       // since when this node leads
+	Silent  raid.NodeID // the former leader, if this node has given it up because its heartbeats had stopped
+}
+
+func (h *Health) node(n raid.NodeID) *NodeHealth {
+	for i := range h.Nodes {
+		if h.Nodes[i].Node == n {
+			return &h.Nodes[i]
+		}
+	}
+	return nil
+}
+
+// volume combines the reports on a volume, also those of former owners, which know with which fence they were refused.
+func (h *Health) volume(v raid.VolumeID) VolumeHealth {
+	out := VolumeHealth{Vol: v}
+	for i := range h.Volumes {
+		if x := &h.Volumes[i]; x.Vol == v {
+			out.FenceSeen, out.CalmNs, out.Suspended = max(out.FenceSeen, x.FenceSeen), max(out.CalmNs, x.CalmNs), out.Suspended || x.Suspended
+			out.Unreached = out.Unreached || x.Unreached
+		}
+	}
+	return out
+}
+
+// alive reports whether a node holds its term and was heard lately.
+func alive(n *membership.Node, h *NodeHealth, nowNs int64) bool {
+	return n.Held && h != nil && h.Term == n.Term && h.HeartbeatNs != 0 && nowNs-h.HeartbeatNs < SuspectNs
+}
+
+// shareFrames lets the initiators' frames that one node has received count for its neighbours, on paths where no beacon tells them apart. Nodes that
+// share an interface never hear each other, and each gets the requests for its own volumes only. Without another machine on the SAN, the busy one
+// would seem to be the only one that can be reached, and get all volumes.
+func (h *Health) shareFrames(s *membership.State, nowNs int64) {
+	alone := func(p *PathHealth) bool { return p.BeaconNs == 0 || nowNs-p.BeaconNs > seenRecentNs }
+	for i := range h.Nodes {
+		a := &h.Nodes[i]
+		n := s.Node(a.Node)
+		for k := 0; n != nil && n.Machine.Name != "" && k < len(h.Nodes); k++ {
+			b := &h.Nodes[k]
+			for p := 0; n.Beside(s.Node(b.Node)) && p < min(len(a.Paths), len(b.Paths)); p++ {
+				if alone(&a.Paths[p]) && alone(&b.Paths[p]) {
+					a.Paths[p].InitiatorNs = max(a.Paths[p].InitiatorNs, b.Paths[p].InitiatorNs)
+				}
+			}
+		}
+	}
+}

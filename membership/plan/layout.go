@@ -1,0 +1,161 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// nextLayoutMigration returns the command for a round that may be planned now, or nil. It does without some disks if it can.
+func nextLayoutMigration(v *membership.Volume, s *membership.State, avoid raid.DiskSet) *membership.Move {
+	c := &membership.Move{Vol: v.ID(), Why: membership.MoveLayout, Avoid: avoid}
+	after, r := s.DryRun(c)
+	if r.OK() && starvedPoolWith(v, s, s.Space(), v.Destinations(), after.Volume(c.Vol).Round.Twins) == "" {
+		return c
+	}
+	if len(avoid) > 0 {
+		return nextLayoutMigration(v, s, nil)
+	}
+	return nil
+}
+
+// RetainedLayoutShards returns the twins with the wanted layout that are to stay: those under way, then the planned ones.
+func RetainedLayoutShards(v *membership.Volume, s *membership.State) []raid.Twin {
+	all := v.Destinations()
+	if !v.WantsLayout() || !v.ChangingLayout() || v.Dropped || v.Data.Swapped || v.Data.Recodes() && !v.KeepsNewLayout() ||
+		v.Round != nil && v.Round.Layout != v.Choice.Layout ||
+		slices.ContainsFunc(raid.TwinDisks(all), func(d raid.DiskID) bool {
+			return s.Disk(d) == nil || s.Disk(d).Leaving(s) || v.Choice.Moves && !v.Choice.Disks.Has(d)
+		}) {
+		return nil
+	}
+	return all
+}
+
+// relayout plans the shards of another layout for a volume: one move for each disk that gets some. It reports whether the volume is on its way then.
+// All its present shards are given up in the end, so no other moves are planned for them, but for those on lost disks.
+func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
+	if v.ChangingLayout() { // twins that do not stay, or former places, are deleted in a moment
+		for _, t := range v.Destinations() {
+			p.take(t.Disk, -int64(t.MiB(v.Data)))
+		}
+	}
+	if !v.WantsLayout() {
+		return false
+	}
+	kept := RetainedLayoutShards(v, p.s)
+	if !mutated("HEAL_FIRST") && p.rebuildFirst(v, lost) {
+		kept = nil
+	}
+	for _, t := range kept {
+		p.take(t.Disk, int64(t.MiB(v.Data)))
+	}
+	from := len(kept) / v.Choice.Layout.Width()
+	if from == len(v.Data.Extents) {
+		return true
+	}
+	free := spaceOf(p.list)
+	x := Blocked{Vol: v.ID(), MiB: v.MiBWith(v.Choice.Layout) - v.ShardsMiB(kept), Reason: membership.MoveLayout, Why: p.whyImmobile(v)}
+	twins := v.PlaceLayout(p.s, from, free)
+	switch {
+	case x.Why != "":
+	case twins == nil:
+		x.Why, x.NoSpace = whyLayoutBlocked(v, p.s, free, x.MiB), true
+	default:
+		x.Why, x.NoSpace = starvedPoolWith(v, p.s, spaceOf(p.disks), kept, twins), true
+	}
+	if x.Why != "" {
+		p.plan.Blocked = append(p.plan.Blocked, x)
+		return from > 0
+	}
+	gets := map[raid.DiskID]uint64{}
+	for _, t := range twins {
+		gets[t.Disk] += uint64(t.Regions)
+	}
+	for _, d := range raid.TwinDisks(twins) {
+		p.take(d, int64(gets[d]))
+		p.plan.Moves = append(p.plan.Moves, Migration{membership.ShardMove{To: d}, v.ID(), gets[d], membership.MoveLayout})
+	}
+	return true
+}
+
+// rebuildFirst plans moves for the shards that a volume has on lost disks, and reports whether there are any. Another layout may take days, or wait for
+// an operator, so it begins anew after them. Shards that find no place are not stuck: that layout may do without their disks.
+func (p *scheduler) rebuildFirst(v *membership.Volume, lost raid.DiskSet) bool {
+	moves, stuck := len(p.plan.Moves), p.plan.Blocked
+	p.relaying[v] = false
+	p.leave(v, lost, membership.MoveLost)
+	p.plan.Blocked = stuck
+	return len(p.plan.Moves) > moves
+}
+
+// later lists what a volume that is on its way to another layout has on disks that are being emptied.
+func (p *scheduler) later(v *membership.Volume) {
+	for _, id := range v.Data.Disks() {
+		if d := p.s.Disk(id); d == nil || !d.Leaving(p.s) {
+			continue
+		}
+		x := Deferred{Vol: v.ID(), Disk: id}
+		for no := range v.Data.Extents {
+			if k := (extentKey{v, no}); slices.Contains(p.at(k), id) {
+				x.MiB += uint64(p.mib(k))
+			}
+		}
+		if x.MiB > 0 {
+			p.plan.Deferred = append(p.plan.Deferred, x)
+		}
+	}
+}
+
+// releaseOldLayouts gives the room back that volumes leave when they have their new layouts. Moves that must end soon do not count on it, but spreading does: it
+// would move data to and fro otherwise.
+func (p *scheduler) releaseOldLayouts() {
+	for _, v := range p.s.Volumes {
+		if p.relaying[v] {
+			for _, d := range v.Data.Disks() {
+				p.take(d, -int64(v.UsedMiB(d)))
+			}
+		}
+	}
+}
+
+// whyLayoutBlocked says what an operator has to do so that shards of so many MiB find their places.
+func whyLayoutBlocked(v *membership.Volume, s *membership.State, free membership.Space, mib uint64) string {
+	l := v.Choice.Layout
+	var only raid.DiskSet
+	if v.Choice.Moves {
+		only, free = v.Choice.Disks, free.Only(v.Choice.Disks)
+	}
+	name, unit, has := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, l.M), v.Domain.Noun(s), v.Domain.Kind().Count(free)
+	needs := fmt.Sprintf("disks on %d %ss", l.Width(), unit)
+	if v.Domain == membership.DomainDisk {
+		needs = fmt.Sprintf("%d disks", l.Width())
+	}
+	switch shards := len(v.Data.Extents) * l.Width(); {
+	case shards > membership.MaxLayoutShards:
+		return fmt.Sprintf("%s would get %d shards at once, at most %d: copy it to a new volume", name, shards, membership.MaxLayoutShards)
+	case has < l.Width() && only != nil:
+		return fmt.Sprintf("%s needs %s, of those chosen there are %d: choose more disks", name, needs, has)
+	case has < l.Width():
+		return fmt.Sprintf("%s needs %s, there are %d that work: add a %s first", name, needs, has, unit)
+	case only != nil:
+		return fmt.Sprintf("%s needs %d MiB beside its present shards, and the chosen disks have too little room: choose more disks", name, mib)
+	}
+	return fmt.Sprintf("%s needs %d MiB beside its present shards, in equal parts on %d %ss, and there is too little room: add a disk first",
+		name, mib, l.Width(), unit)
+}
+
+// layoutUnwanted returns why a round for another layout should be taken back, apart from the reasons that hold for all rounds; or "".
+func layoutUnwanted(v *membership.Volume) string {
+	switch r := v.Round; {
+	case r != nil && r.Layout != v.Choice.Layout, v.Data.Recodes() && !v.KeepsNewLayout():
+		return "it is to get that layout no more"
+	case r != nil && !r.Follows(v.Data):
+		return "it has changed since that was planned"
+	case v.Frozen() && !v.Data.Unsure:
+		return "it has lost disks for good"
+	}
+	return ""
+}

@@ -1,0 +1,306 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// Times of the leader's decisions about moves.
+const (
+	movesEveryNs = 3e8
+	healEveryNs  = 5e9        // the search for a spare takes long
+	roundStuckNs = 10 * 60e9  // then moves whose disk is away are planned anew
+	settleNs     = 30 * 60e9  // for so long no disk has to come or go before data spread: several new disks make one plan
+	awaitMovesNs = 10 * 60e9  // for so long what an operator has said for the time of the moves holds though none have begun
+	avoidNs      = 2 * 3600e9 // for so long disks that have made no shards for a round are the last choice
+	goneNs       = 24 * 3600e9
+	roundMiB     = 9 << 10 // about what is copied in a quarter of an hour under load
+	movesAhead   = 4 * membership.MaxRound
+)
+
+// migrationState is what the planner remembers of moves. A new leader begins anew.
+type migrationState struct {
+	lookedNs  int64
+	memo      Cache
+	waits     []roundWait
+	settledNs int64 // since when the cluster has the disks that it has, and all data are whole
+	disks     int
+	healNs    int64 // when heals was found
+	heals     raid.DiskSet
+	said      uint64 // Moving.Said
+	saidNs    int64  // since when it has that value
+
+	avoid   raid.DiskSet // disks for whose shards a round has waited in vain
+	avoidNs int64        // when the first of them was added
+}
+
+// roundWait is since when a round waits for a disk.
+type roundWait struct {
+	vol     raid.VolumeID
+	gen     uint64
+	sinceNs int64
+}
+
+// lostForLong returns the disks whose shards are to move to others, as they are lost and no spare fits. For one that an operator empties, no spare is
+// used and no further word awaited.
+func (p *Planner) lostForLong(s *membership.State, nowNs int64) raid.DiskSet {
+	m := &p.moves
+	if p.opt.HealNs > 0 && nowNs-m.healNs >= min(healEveryNs, p.opt.HealNs) {
+		m.healNs, m.heals = nowNs, nil
+		for _, l := range p.lost {
+			d := s.Disk(l.disk)
+			if d != nil && nowNs-l.sinceNs >= p.opt.HealNs && s.UsedMiB(d.ID) > 0 && (d.Leaving(s) || spareFor(s, d) == nil) {
+				m.heals = m.heals.With(d.ID)
+			}
+		}
+		if len(m.heals) > 0 && len(TooManyLost(s)) > 0 {
+			m.heals = slices.DeleteFunc(m.heals, func(id raid.DiskID) bool { return !s.Disk(id).Leaving(s) })
+		}
+	}
+	m.heals = slices.DeleteFunc(m.heals, func(id raid.DiskID) bool { d := s.Disk(id); return d == nil || !s.Lost(d) })
+	return m.heals.Union(CurrentOptions(s).Lost) // what a former leader has begun goes on
+}
+
+// planMigrations proposes the next round of moves for each volume that has none, takes those back that are not wanted any more, and ends what is done.
+func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decision) {
+	m := &p.moves
+	if !s.Has(membership.CapMigration) || nowNs-m.lookedNs < movesEveryNs {
+		return nil
+	}
+	m.lookedNs = nowNs
+	if m.saidNs == 0 || m.said != s.Moving.Said {
+		m.said, m.saidNs = s.Moving.Said, nowNs
+	}
+	if len(m.avoid) == 0 || nowNs-m.avoidNs >= avoidNs {
+		m.avoid, m.avoidNs = nil, nowNs
+	}
+	lost, spread := p.lostForLong(s, nowNs), m.maySpread(s, nowNs)
+	for _, v := range s.Volumes {
+		if why := m.unwanted(s, v, lost, nowNs); why != "" {
+			out = append(out, dropRound(v, why))
+		}
+	}
+	if len(out) > 0 {
+		return out
+	}
+	if out = completions(s); s.Moving.Stopped {
+		return out
+	}
+	plan := m.memo.Plan(s, Options{Lost: lost, Avoid: m.avoid, Rebalance: spread, Rebalancing: s.Moving.SpreadMiB > 0, Limit: movesAhead})
+	for _, v := range s.Volumes {
+		twins, why := v.Migration()
+		if len(twins) > 0 && why == membership.MoveLayout && plan.Rebuilds(v.ID()) && (!v.ReadyForCutover(s) || v.Retries > 0) {
+			out = append(out, dropRound(v, "the shards of a lost disk go first"))
+		}
+	}
+	for _, c := range nextMigrations(s, plan, m.avoid) {
+		why := fmt.Sprintf("%d shards of volume %s are to move: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)
+		if c.Parity {
+			why = fmt.Sprintf("volume %s is to get more parity", s.Volume(c.Vol).Name)
+		} else if c.Why == membership.MoveLayout {
+			why = fmt.Sprintf("volume %s is to get another layout", s.Volume(c.Vol).Name)
+		}
+		out = append(out, Decision{Propose: c, Why: why})
+	}
+	if len(out) == 0 && len(plan.Moves) == 0 && (spread || !s.Moving.Spread || s.Moving.SpreadMiB == 0 && !s.Moving.Now) {
+		return m.ended(s, nowNs)
+	}
+	return out
+}
+
+// dropRound takes the newest round of a volume back.
+func dropRound(v *membership.Volume, why string) Decision {
+	twins, _ := v.Migration()
+	return Decision{Propose: &membership.MoveDrop{Vol: v.ID(), Gen: raid.NewestGen(twins)}, Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)}
+}
+
+// maySpread reports whether data may spread now: not while anything is degraded, or soon after disks came or went.
+func (m *migrationState) maySpread(s *membership.State, nowNs int64) bool {
+	whole, disks := MayRebalance(s), 0
+	for i := range s.Disks {
+		if !s.Disks[i].Leaving(s) {
+			disks++
+		}
+	}
+	if m.settledNs == 0 || !whole || m.disks != disks {
+		m.settledNs, m.disks = nowNs, disks
+	}
+	return s.Moving.Spread && whole && (s.Moving.Now || s.Moving.SpreadMiB > 0 || nowNs-m.settledNs >= settleNs)
+}
+
+// MayRebalance reports whether all volumes have all their disks. Data spread only then: they need not, and refills would have to share the disks with
+// them.
+func MayRebalance(s *membership.State) bool {
+	lacks := func(m raid.Member) bool {
+		d := s.Disk(m.Disk)
+		return !m.InSync || d == nil || d.State != membership.DiskOK || s.Lost(d)
+	}
+	return !slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Frozen() || slices.ContainsFunc(v.Data.Members, lacks) })
+}
+
+// ended ends what operators have said for the time of the moves. It is called when nothing is left to plan.
+func (m *migrationState) ended(s *membership.State, nowNs int64) []Decision {
+	g := &s.Moving
+	switch {
+	case slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return len(v.Destinations()) > 0 }):
+	case g.Begun || (g.Fast || g.Now) && nowNs-m.saidNs >= awaitMovesNs:
+		return []Decision{{Propose: &membership.MovesDone{All: true, Said: g.Said}, Why: "no more shards are to move"}}
+	case len(g.Gone) > 0 && nowNs-m.saidNs >= goneNs:
+		return []Decision{{Propose: &membership.MovesDone{Forget: true, Said: g.Said}, Why: "disks and nodes that left a day ago are named no more"}}
+	}
+	return nil
+}
+
+// unwanted returns why the moves of a volume that are planned or under way should be taken back, or "".
+func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, lost raid.DiskSet, nowNs int64) string {
+	twins, why := v.Migration()
+	i := slices.IndexFunc(m.waits, func(w roundWait) bool { return w.vol == v.ID() })
+	if len(twins) == 0 {
+		m.waits = slices.DeleteFunc(m.waits, func(w roundWait) bool { return w.vol == v.ID() || s.Volume(w.vol) == nil })
+		return ""
+	}
+	if i < 0 {
+		i, m.waits = len(m.waits), append(m.waits, roundWait{vol: v.ID()})
+	}
+	w, working := &m.waits[i], s.Working()
+	if w.gen != twins[0].Gen || v.Round == nil && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+		w.gen, w.sinceNs = twins[0].Gen, nowNs
+	}
+	last := why != membership.MoveLayout || v.Data.Unsure || v.Data.Full() && !v.Frozen() // the shards of another layout are of use only when they are full
+	if v.Round == nil && last && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) && !mutated("DROP_LAST") {
+		return "" // a twin may have the last copy
+	}
+	some := func(bad func(from, to *membership.Disk) bool) bool {
+		return slices.ContainsFunc(twins, func(t raid.Twin) bool {
+			from, to := s.Disk(v.SourceDisk(t)), s.Disk(t.Disk)
+			return to != nil && (from != nil || why == membership.MoveParity || why == membership.MoveLayout) && bad(from, to)
+		})
+	}
+	switch {
+	case s.Moving.Stopped && why != membership.MoveLayout: // that is one long round, which only rests
+		return "an operator has stopped all moves"
+	case some(func(_, to *membership.Disk) bool { return to.Leaving(s) }):
+		return "a disk to which shards move is to be emptied"
+	case why == membership.MoveLeaves && some(func(from, _ *membership.Disk) bool { return !from.Leaving(s) }):
+		return "its disks are to be emptied no more"
+	case why == membership.MoveLost && some(func(from, _ *membership.Disk) bool { return !s.Lost(from) && !from.Leaving(s) }):
+		return "the disk is back"
+	case why == membership.MoveChosen && (!v.Choice.Moves || some(func(from, to *membership.Disk) bool { return v.Choice.Disks.Has(from.ID) || !v.Choice.Disks.Has(to.ID) })):
+		return "an operator has chosen other disks"
+	case why == membership.MoveParity && (v.MissingParity() == 0 || v.Round != nil && v.Round.Parity > 0 && !v.ParityPlanHolds()):
+		return "it is to get no more parity, or has changed since that was planned"
+	case why == membership.MoveLayout && v.Choice.Moves && some(func(_, to *membership.Disk) bool { return !v.Choice.Disks.Has(to.ID) }):
+		return "an operator has chosen other disks"
+	case why == membership.MoveLayout && layoutUnwanted(v) != "":
+		return layoutUnwanted(v)
+	case why == membership.MoveLayout && !v.ReadyForCutover(s) && starvedPoolWith(v, s, s.Space(), v.Destinations(), nil) != "": // the exchange frees room as well
+		return "a volume that is thin or has snapshots needs the room"
+	case why == membership.MoveSpreads && (!s.Moving.Spread || len(v.Choice.Disks) > 0):
+		return "it is to spread no more"
+	case why == membership.MoveSpreads && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool { return lost.Has(x.Disk) && v.DestinationMiB(x.Disk) == 0 }):
+		return "the shards of a lost disk go first"
+	case nowNs-w.sinceNs >= roundStuckNs:
+		if r := v.Round; r != nil {
+			m.avoid = m.avoid.Union(r.Disks().Minus(r.Made))
+		}
+		return "a disk to which shards move has been away for long"
+	}
+	return ""
+}
+
+// completions returns the ends of what was asked for: a disk is forgotten that was replaced, a node leaves that has retired, a volume has arrived.
+func completions(s *membership.State) (out []Decision) {
+	done := func(c membership.MovesDone, format string, args ...any) {
+		out = append(out, Decision{Propose: &c, Why: fmt.Sprintf(format, args...)})
+	}
+	for i := range s.Disks {
+		switch d := &s.Disks[i]; {
+		case d.Leaves && d.Removes && d.KeepsMiB == 0 && !s.DiskInUse(d.ID):
+			done(membership.MovesDone{Disk: d.ID}, "disk %d was replaced, and is empty", d.ID)
+		case d.Heals && !s.Lost(d):
+			done(membership.MovesDone{Back: d.ID}, "disk %d is back: the rest of its shards stay", d.ID)
+		}
+	}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		if !n.Retires || n.Leaving || !accepts(s, &membership.NodeLeave{Node: n.ID}) {
+			continue
+		}
+		owns := slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Data.Owner == n.ID && s.OwnerLives(v.Data) })
+		if !owns && !slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Node == n.ID && d.KeepsMiB > 0 }) {
+			done(membership.MovesDone{Node: n.ID}, "node %s has retired, and is empty", n.Name)
+		}
+	}
+	for _, v := range s.Volumes {
+		if v.ChoiceReached() && len(v.Destinations()) == 0 {
+			done(membership.MovesDone{Vol: v.ID()}, "volume %s has the disks or the layout that were chosen for it", v.Name)
+		}
+	}
+	return out
+}
+
+// mayMigrate reports whether the volume is served, and its shards may move.
+func mayMigrate(v *membership.Volume, s *membership.State) bool {
+	return !v.Frozen() && !v.Resting() && v.Data.Active && s.OwnerLives(v.Data) && v.ShrinkStage() < membership.ShrinkEmpty
+}
+
+// nextMigrations returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes, unless that
+// one is less urgent or cannot go on. They need no room that others have yet to leave.
+func nextMigrations(s *membership.State, plan *Schedule, avoid raid.DiskSet) (out []*membership.Move) {
+	if len(plan.Moves) == 0 {
+		return nil
+	}
+	free, working := s.Space(), s.Working()
+	busy, urgent := map[raid.NodeID]bool{}, map[raid.NodeID]bool{}
+	for _, v := range s.Volumes {
+		if v.ChangingLayout() { // it may take days, so it shares the time with other moves
+			continue
+		}
+		if twins, why := v.Migration(); len(v.Destinations()) > 0 && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+			busy[v.Data.Owner], urgent[v.Data.Owner] = true, urgent[v.Data.Owner] || why == membership.MoveLost
+		}
+	}
+	full, seen, tried := map[raid.VolumeID]uint64{}, map[extentKey]bool{}, map[raid.VolumeID]bool{}
+	for _, m := range plan.Moves {
+		v := s.Volume(m.Vol)
+		i, owner, k := slices.IndexFunc(out, func(c *membership.Move) bool { return c.Vol == m.Vol }), v.Data.Owner, extentKey{v, int(m.Extent)}
+		if m.Why == membership.MoveLayout {
+			if mayMigrate(v, s) && !tried[m.Vol] && !plan.Rebuilds(m.Vol) {
+				if c := nextLayoutMigration(v, s, avoid); c != nil {
+					out = append(out, c)
+				}
+			}
+			tried[m.Vol] = true
+			continue
+		}
+		later := seen[k] // the moves of one extent go in their order, each in another round
+		seen[k] = true
+		switch {
+		case later || full[m.Vol] >= roundMiB || len(v.Destinations()) > 0 || !mayMigrate(v, s):
+			continue
+		case i < 0 && (urgent[owner] || busy[owner] && m.Why != membership.MoveLost), i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == membership.MaxRound):
+			continue
+		}
+		if m.From == 0 { // all new parity shards are one round, which copies nothing
+			if c := (&membership.Move{Vol: m.Vol, Why: m.Why, Parity: true}); i < 0 && accepts(s, c) {
+				out = append(out, c)
+			}
+			full[m.Vol] = roundMiB
+			continue
+		}
+		if _, err := m.ShardMove.Check(s, v); err != nil || free.Disk(m.To).FreeMiB < int64(m.MiB) {
+			continue
+		}
+		if i < 0 {
+			busy[owner], urgent[owner], i = true, m.Why == membership.MoveLost, len(out)
+			out = append(out, &membership.Move{Vol: m.Vol, Why: m.Why})
+		}
+		out[i].Shards = append(out[i].Shards, m.ShardMove)
+		free.Disk(m.To).FreeMiB -= int64(m.MiB)
+		full[m.Vol] += m.MiB
+	}
+	return out
+}

@@ -1,0 +1,34 @@
+//go:build mutation
+
+package plan
+
+import (
+	"testing"
+
+	"clade/integration/rules"
+	"clade/membership"
+	"clade/raid"
+)
+
+func init() {
+	membership.Mutation = rules.Off()
+	raid.Mutate(rules.Off())
+}
+
+// TestMutations runs the test of a rule once more with the rule switched off: it must fail.
+func TestMutations(t *testing.T) {
+	rules.Noticed(t, map[string]string{
+		"HEAL_ALL":       "TestTheClusterHealsWithoutASpare",
+		"SPREAD_CHOSEN":  "TestChosenDisksStay",
+		"PARITY_IN_SYNC": "TestAVolumeGetsMoreParity",
+		"PARITY_UNTOLD":  "TestAFoundingKnowsOfMoreParity",
+		"T19":            "TestAVolumeGrowsOnItsWayToAnotherLayout",
+		"POOL_FIRST":     "TestAnotherLayoutGivesWayToAPool",
+		"HEAL_FIRST":     "TestHealingGoesBeforeAnotherLayout",
+		"DROP_LAST":      "TestTwinsThatMayHaveTheLastCopyStay",
+		"N1":             "TestShardsLieOnDifferentMachines",
+		"N2":             "TestVotesOutliveAnyMachine",
+		"ALL_WEAK":       "TestNothingMovesIfAllNodesAreWeak",
+		"WEAK_FORGOTTEN": "TestAWeakOwnerGivesUpItsVolumes",
+	})
+}

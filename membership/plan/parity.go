@@ -1,0 +1,124 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// parity plans what gives a volume more parity: its shards leave the disks that are set aside, then these get the new ones.
+func (p *scheduler) parity(v *membership.Volume) {
+	if v.MissingParity() == 0 || v.Round != nil && v.Round.Parity > 0 {
+		return
+	}
+	stuck := len(p.plan.Blocked)
+	if p.leave(v, v.Choice.For, membership.MoveParity); len(p.plan.Blocked) > stuck || p.enough() {
+		return
+	}
+	at := func(no int) []raid.DiskID { return p.at(extentKey{v, no}) }
+	why, twins := p.whyImmobile(v), v.PlaceParity(p.s, spaceOf(p.disks), spaceOf(p.list).Only(v.Choice.For), at)
+	if why != "" || twins == nil {
+		p.plan.Blocked = append(p.plan.Blocked, Blocked{Vol: v.ID(), MiB: columnMiB(v) * uint64(v.MissingParity()), Reason: membership.MoveParity, NoSpace: why == "",
+			Why: cmp.Or(why, fmt.Sprintf("%s needs %s for more parity, which cannot take it now: bring back what is missing, or repeat the command",
+				p.name(v), v.Choice.For.Text()))})
+		return
+	}
+	for _, t := range twins {
+		mib := p.mib(extentKey{v, int(t.Extent)})
+		p.take(t.Disk, mib)
+		p.plan.Moves = append(p.plan.Moves, Migration{membership.ShardMove{Extent: t.Extent, To: t.Disk}, v.ID(), uint64(mib), membership.MoveParity})
+	}
+}
+
+// columnMiB returns how much room one shard of each extent takes.
+func columnMiB(v *membership.Volume) (mib uint64) {
+	for i := range v.Data.Extents {
+		mib += uint64(v.Data.Extents[i].Regions)
+	}
+	return mib
+}
+
+// reserveParityDisks chooses the disks for more parity, and how much has to be copied for it, unless the command names them. It tries those that have nothing
+// of the volume, then whole failure domains, from the one with the least of it on.
+func reserveParityDisks(c *membership.VolumeMove, s *membership.State) error {
+	v := s.Volume(c.Vol)
+	if v == nil || c.Parity <= v.Data.Layout.M || len(c.For) > 0 || c.Check(s, v) != nil {
+		return nil
+	}
+	domains, unused := parityDomains(c, s, v)
+	tries, l := []raid.DiskSet{unused}, v.Data.Layout
+	if v.Choice.Parity == c.Parity && len(c.Disks) == 0 { // the command is repeated
+		tries, c.MiB = slices.Insert(tries, 0, v.Choice.For), v.Choice.ParityMiB
+	}
+	for i := range max(len(domains)-l.Width(), 0) {
+		tries = append(tries, raid.NewDiskSet(slices.Concat(domains[:i+1]...)...))
+	}
+	why := ""
+	for _, c.For = range tries {
+		after, r := s.DryRun(c)
+		if r.Err != nil {
+			continue
+		}
+		plan, used := Migrations(after, Options{Lost: CurrentOptions(s).Lost}), raid.DiskSet(nil)
+		if i := slices.IndexFunc(plan.Blocked, func(x Blocked) bool { return x.Vol == c.Vol }); i >= 0 {
+			if !plan.Blocked[i].NoSpace {
+				why = plan.Blocked[i].Why
+			}
+			continue
+		}
+		mib := uint64(0)
+		for _, m := range plan.Moves {
+			if m.Vol == c.Vol && m.Why == membership.MoveParity {
+				mib += m.MiB
+				used = used.With(cmp.Or(m.From, m.To))
+			}
+		}
+		if c.MiB = max(c.MiB, mib); len(used) > 0 { // else the round is planned already
+			c.For = used
+		}
+		return nil
+	}
+	c.For = nil
+	name, unit := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, c.Parity), v.Domain.Noun(s)
+	switch {
+	case why != "":
+		return blockedError{&Blocked{Why: why}}
+	case len(domains) < l.K+c.Parity && len(c.Disks) > 0:
+		why = fmt.Sprintf("%s needs disks on %d %ss, of those chosen there are %d: choose more disks", name, l.K+c.Parity, unit, len(domains))
+	case len(domains) < l.K+c.Parity:
+		why = fmt.Sprintf("%s needs disks on %d %ss, there are %d that work: add a %s first", name, l.K+c.Parity, unit, len(domains), unit)
+	default:
+		why = fmt.Sprintf("%s needs %d MiB more, on disks that have nothing else of it, and there is too little room: add a disk first", name,
+			columnMiB(v)*uint64(c.Parity-l.M))
+	}
+	return blockedError{&Blocked{Why: why, NoSpace: true}}
+}
+
+// parityDomains returns the disks that may take shards by failure domain, those with the least of the volume first, and the disks that have nothing of it.
+func parityDomains(c *membership.VolumeMove, s *membership.State, v *membership.Volume) (domains []raid.DiskSet, unused raid.DiskSet) {
+	for i := range s.Disks {
+		d := &s.Disks[i]
+		if s.Blocked(d, membership.BlocksMigration) || len(c.Disks) > 0 && !slices.Contains(c.Disks, d.ID) {
+			continue
+		}
+		if !v.Uses(d.ID) {
+			unused = append(unused, d.ID)
+		}
+		k := slices.IndexFunc(domains, func(x raid.DiskSet) bool { return v.Domain.Joins(s, s.Disk(x[0]).Node, d.Node) })
+		if k < 0 {
+			k, domains = len(domains), append(domains, nil)
+		}
+		domains[k] = append(domains[k], d.ID)
+	}
+	has := func(x raid.DiskSet) (mib uint64) {
+		for _, d := range x {
+			mib += v.UsedMiB(d)
+		}
+		return mib
+	}
+	slices.SortStableFunc(domains, func(a, b raid.DiskSet) int { return cmp.Compare(has(a), has(b)) })
+	return domains, unused
+}

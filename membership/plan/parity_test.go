@@ -1,0 +1,101 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	. "clade/membership"
+	"clade/raid"
+)
+
+// TestAVolumeGetsMoreParity although all disks have shards of it. The new ones count for nothing until they are filled.
+func TestAVolumeGetsMoreParity(t *testing.T) {
+	m, now, p := fourNodes(t), int64(10e9), New(Config{})
+	c := &VolumeMove{Vol: 1, Parity: 2}
+	if err := m.foresee(c); err != nil {
+		t.Fatal(err)
+	}
+	m.leads(p, &now, 60e9)
+	v := m.State.Volume(1)
+	if err := soundPlaces(m.State, v); err != nil || v.Data.Layout.M != 2 || v.Data.Unrotated != 1 || v.Choice.Parity != 2 {
+		t.Fatalf("%v: %+v, %+v", err, v.Data, v.Choice)
+	}
+	for _, x := range v.Data.Extents {
+		for i, at := range x.Shards {
+			if v.Data.Member(at.Disk).InSync != (i < 3) {
+				t.Fatalf("shards %v, in sync %v", x.Shards, v.Data.InSync())
+			}
+		}
+	}
+	if back, err := Restore(m.State.Snapshot()); err != nil || !slices.Equal(back.Snapshot(), m.State.Snapshot()) {
+		t.Fatal(err)
+	}
+	for _, d := range v.Data.Disks().Minus(v.Data.InSync()) {
+		m.Must(v.Data.Owner, volCmd(raid.VolumeCommand{Kind: raid.CmdInSync, Vol: 1, Epoch: v.Data.Epoch, Ver: m.State.Volume(1).Data.Ver, Disk: d}))
+	}
+	if m.leads(p, &now, 60e9); m.State.Volume(1).Choice.Busy() {
+		t.Errorf("it does not end: %+v", m.State.Volume(1).Choice)
+	}
+	for why, parity := range map[string]int{"needs disks on 5 nodes, there are 4 that work: add a node first": 3, "but no fewer": 1, "up to 30": 31} {
+		if err := m.foresee(&VolumeMove{Vol: 1, Parity: parity}); err == nil || !strings.Contains(err.Error(), why) {
+			t.Errorf("%v, want %q", err, why)
+		}
+	}
+}
+
+// TestAFoundingKnowsOfMoreParity from the rosters, if its state has planned it. An older state must not serve the volume: the new disk may have gone
+// on with one of the others.
+func TestAFoundingKnowsOfMoreParity(t *testing.T) {
+	m, p := fourNodes(t), New(Config{})
+	if err := m.foresee(&VolumeMove{Vol: 1, Parity: 2}); err != nil {
+		t.Fatal(err)
+	}
+	var older, planned Volume
+	for now := int64(10e9); planned.Round == nil || planned.Round.Parity == 0; now += 1e9 {
+		older = *m.State.Volume(1)
+		for _, d := range p.planMigrations(m.State, now) {
+			m.Must(1, d.Propose)
+		}
+		if _, err := Restore(m.State.Snapshot()); err != nil || now > 60e9 {
+			t.Fatal(err)
+		}
+		planned = *m.State.Volume(1)
+		m.runRound(1)
+	}
+	is := m.State.Volume(1).Data
+	if !older.Data.Elsewhere(is.Places()) {
+		t.Error("a state that knows nothing of it serves the volume")
+	}
+	planned = m.catchUp(planned, is.Places())
+	same := func(a, b raid.Extent) bool { return slices.Equal(a.Shards, b.Shards) }
+	if d := planned.Data; d.Layout != is.Layout || d.Places() != is.Places() || !slices.EqualFunc(d.Extents, is.Extents, same) {
+		t.Errorf("%+v, want %+v", d, is)
+	}
+}
+
+// TestWhatIsSetAsideForParityStaysFree while the volume grows. A round for it does not begin once an operator has taken it back.
+func TestWhatIsSetAsideForParityStaysFree(t *testing.T) {
+	m, p := fourNodes(t), New(Config{})
+	c := &VolumeMove{Vol: 1, Parity: 2}
+	if err := m.foresee(c); err != nil {
+		t.Fatal(err)
+	}
+	m.Must(1, &Grow{Vol: 1, SizeBytes: 9 << 30})
+	if on := m.State.Volume(1).Growth.Disks; len(on.And(m.State.DisksOf(m.State.Disk(c.For[0]).Node))) > 0 {
+		t.Errorf("it grows onto %v, and %v are set aside", on, c.For)
+	}
+	m.Must(1, &Grow{Vol: 1, SizeBytes: 5 << 30})
+	for now := int64(10e9); now < 60e9; now += 1e9 {
+		for _, d := range p.planMigrations(m.State, now) {
+			m.Must(1, d.Propose)
+		}
+		if r := m.State.Volume(1).Round; r != nil && r.Parity > 0 {
+			m.Must(1, &VolumeMove{Vol: 1, Undo: true})
+		}
+		m.runRound(1)
+	}
+	if v := m.State.Volume(1); v.Data.Layout.M != 1 || v.Round != nil || v.Choice.Busy() {
+		t.Errorf("layout %+v, round %+v, choice %+v", v.Data.Layout, v.Round, v.Choice)
+	}
+}

@@ -1,0 +1,229 @@
+package plan
+
+import (
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/backoff"
+)
+
+const (
+	// unreachedNs is how long a volume is not given back to a node that frames to its serving MACs did not reach.
+	unreachedNs = 600e9
+	// If they do not reach its present owner either, and no other node is left, the time is shorter. It doubles each time.
+	unreachedAgainNs    = 8e9
+	unreachedAgainMaxNs = 120e9
+)
+
+// unreached is a node that frames to a volume's serving MACs did not reach.
+type unreached struct {
+	vol   raid.VolumeID
+	node  raid.NodeID
+	epoch raid.Epoch // the last one in which that was so
+	times int        // the number of such epochs
+	atNs  int64      // when it was last said
+}
+
+// smallOnly reports whether a path exchanges small frames with other nodes, but full-size frames with none.
+func (p PathHealth) smallOnly() bool { return p.SmallOnly > 0 && p.Full == 0 && p.Clients <= 0 }
+
+// narrow reports whether a node's own port carries small frames only, because other nodes exchange full-size ones. With two nodes, only their clients
+// can show which port is at fault.
+func narrow(h *Health, id raid.NodeID, path int, p PathHealth, nowNs int64) bool {
+	return p.smallOnly() && (p.Clients < 0 || slices.ContainsFunc(h.Nodes, func(w NodeHealth) bool {
+		return w.Node != id && path < len(w.Paths) && (w.Paths[path].Full > 0 || w.Paths[path].Clients > 0) && nowNs-w.HeartbeatNs <= seenRecentNs
+	}))
+}
+
+const (
+	guessAfterNs   = 250e6 // hosts that are at work have shown by then whether large frames reach the owner
+	guessHoldMaxNs = 60e9  // the longest that a host waits that begins to write meanwhile
+)
+
+// losesLarge reports whether large frames are lost between a node and some other, whichever port is at fault.
+func losesLarge(h *Health, id raid.NodeID) bool {
+	o := h.node(id)
+	return o != nil && slices.ContainsFunc(o.Paths, func(p PathHealth) bool { return p.SmallOnly > 0 })
+}
+
+// guessed reports whether a volume's owner loses large frames while it is unknown whether its own port or that of the only other node is at fault.
+func guessed(h *Health, owner raid.NodeID, nowNs int64) bool {
+	o := h.node(owner)
+	return o != nil && slices.ContainsFunc(o.Paths, func(p PathHealth) bool { return p.smallOnly() && p.SmallOnly == 1 }) && !losesOn(h, o, nowNs)
+}
+
+// otherPort: large frames are lost between the owner's port and another, and no client has shown which port is at fault. Large writes that are lost
+// leave no trace, so another node tries. The clients' behaviour then decides, or the next attempt.
+func (p *Planner) otherPort(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+	if !guessed(h, o.ID, nowNs) || nowNs-found(&p.guesses, v.Data.ID, nowNs) < guessAfterNs {
+		return nil, ""
+	}
+	own := sanOf(h, o.ID, nowNs)
+	return best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool { return p.mayGet(h, v, n, own, nowNs) }),
+		"large frames are lost between its owner and others, and this may be the owner's port"
+}
+
+// losesFrames reports whether some frames of initiators to a volume's owner are lost on a path that seems to work.
+func losesFrames(h *Health, v raid.VolumeID, owner raid.NodeID, nowNs int64) bool {
+	o := h.node(owner)
+	return o != nil && (h.volume(v).Unreached || losesOn(h, o, nowNs))
+}
+
+// losesOn reports whether one of a node's paths carries small frames only.
+func losesOn(h *Health, o *NodeHealth, nowNs int64) bool {
+	for i, p := range o.Paths {
+		if narrow(h, o.Node, i, p, nowNs) {
+			return true
+		}
+	}
+	return false
+}
+
+// reachable: frames to the volume's serving MACs do not reach its owner, though other frames do. The cause may be a network card's filter, or a
+// switch with a limit on addresses.
+func (p *Planner) reachable(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+	if !h.volume(v.Data.ID).Unreached {
+		return nil, ""
+	}
+	own := sanOf(h, o.ID, nowNs)
+	p.noteUnreached(v, nowNs)
+	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool { return p.mayGet(h, v, n, own, nowNs) })
+	if n == nil {
+		again := backoff.New[int64](unreachedAgainNs, unreachedAgainMaxNs)
+		n = best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
+			u := p.unreachedAt(v.Data.ID, n.ID)
+			return u != nil && nowNs-u.atNs >= again.After(u.times-1) &&
+				!n.Draining && !more(own, sanOf(h, n.ID, nowNs))
+		})
+	}
+	return n, "frames to its serving MACs do not reach its owner"
+}
+
+// cutOffBeside reports whether a node's SAN side is dead, while the owner's works or has heard a host since. Where nodes never hear each other, as on
+// isolated switch ports, a node without volumes hears nothing, and that proves nothing.
+func cutOffBeside(h *Health, id, owner raid.NodeID, nowNs int64) bool {
+	last := func(id raid.NodeID) (beaconNs, anyNs int64) {
+		if n := h.node(id); n != nil {
+			for _, p := range n.Paths {
+				beaconNs, anyNs = max(beaconNs, p.BeaconNs), max(anyNs, p.BeaconNs, p.InitiatorNs)
+			}
+		}
+		return beaconNs, anyNs
+	}
+	itsBeacon, its := last(id)
+	ownBeacon, own := last(owner)
+	return max(itsBeacon, ownBeacon) != 0 && sanOf(h, id, nowNs).notDead == 0 && (sanOf(h, owner, nowNs).notDead > 0 || own > its+seenDeadNs)
+}
+
+// rescue hands off all volumes of owners whose whole SAN side is dead. Their hosts wait already: one move at a time would have the last ones wait
+// for seconds.
+func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]int, nowNs int64) (out []Decision) {
+	for i := range s.Nodes {
+		o := &s.Nodes[i]
+		if owned[o.ID] == 0 || sanOf(h, o.ID, nowNs).notDead > 0 {
+			continue
+		}
+		for _, v := range s.Volumes {
+			if v.Data.Owner == o.ID && v.Handoff == 0 {
+				move, _ := p.handOff(handoffRule{choose: p.betterSAN, flaps: true}, s, h, v, owned, nowNs)
+				out = append(out, move...)
+			}
+		}
+	}
+	return out
+}
+
+// noteUnreached remembers that frames to a volume's serving MACs do not reach its owner.
+func (p *Planner) noteUnreached(v *membership.Volume, nowNs int64) {
+	p.unreached = slices.DeleteFunc(p.unreached, func(u unreached) bool { return nowNs-u.atNs >= unreachedNs })
+	u := p.unreachedAt(v.Data.ID, v.Data.Owner)
+	if u == nil {
+		p.unreached = append(p.unreached, unreached{vol: v.Data.ID, node: v.Data.Owner})
+		u = &p.unreached[len(p.unreached)-1]
+	}
+	u.times += boolRank(u.epoch != v.Data.Epoch)
+	u.epoch, u.atNs = v.Data.Epoch, nowNs
+}
+
+func (p *Planner) unreachedAt(v raid.VolumeID, n raid.NodeID) *unreached {
+	if i := slices.IndexFunc(p.unreached, func(u unreached) bool { return u.vol == v && u.node == n }); i >= 0 {
+		return &p.unreached[i]
+	}
+	return nil
+}
+
+// lostAt reports whether frames to a volume's serving MACs were lately lost at a node.
+func (p *Planner) lostAt(v raid.VolumeID, n raid.NodeID, nowNs int64) bool {
+	u := p.unreachedAt(v, n)
+	return u != nil && nowNs-u.atNs < unreachedNs
+}
+
+// sanView summarises the SAN paths of a node.
+type sanView struct{ carriers, recent, notDead int }
+
+func sanOf(all *Health, id raid.NodeID, nowNs int64) sanView {
+	var v sanView
+	h := all.node(id)
+	if h == nil {
+		return v
+	}
+	for i, p := range h.Paths {
+		if !p.Carrier || !p.MTUOK {
+			continue
+		}
+		v.carriers++
+		if mute(all, id, i, p, nowNs) || narrow(all, id, i, p, nowNs) {
+			continue
+		}
+		seen := max(p.BeaconNs, p.InitiatorNs)
+		if seen != 0 && nowNs-seen <= seenRecentNs {
+			v.recent++
+		}
+		if seen != 0 && nowNs-seen <= deadNs(h.Heard...) {
+			v.notDead++
+		}
+	}
+	return v
+}
+
+// mute reports whether a node's path hears other nodes and is heard by none of them: its transmitter is dead although the link is up. Initiators get
+// no answers there, so such a path counts as dead (B: L1). A path that hears no node is not judged: the SAN may have split, with the initiators on
+// its side.
+func mute(h *Health, id raid.NodeID, path int, p PathHealth, nowNs int64) bool {
+	if p.BeaconNs == 0 || nowNs-p.BeaconNs > seenRecentNs {
+		return false
+	}
+	witnesses := 0
+	for i := range h.Nodes {
+		w := &h.Nodes[i]
+		if w.Node == id || w.HeartbeatNs == 0 || nowNs-w.HeartbeatNs > seenRecentNs || !hears(w, nowNs) {
+			continue
+		}
+		for _, b := range w.Heard {
+			if b.Node != id || b.Path != path {
+				continue
+			}
+			if nowNs-b.AtNs <= deadNs(b) {
+				return false
+			}
+			witnesses++
+		}
+	}
+	return witnesses > 0
+}
+
+// hears reports whether a node has heard anything on its SAN lately.
+func hears(h *NodeHealth, nowNs int64) bool {
+	return slices.ContainsFunc(h.Paths, func(p PathHealth) bool {
+		seen := max(p.BeaconNs, p.InitiatorNs)
+		return p.Carrier && seen != 0 && nowNs-seen <= seenRecentNs
+	})
+}
+
+// more reports whether target's SAN side shows strictly more than owner's (B: L14): a frame in the last 0.3 s against none in 0.5 s, or carrier
+// against none, and nothing less in the other respect. If both are equal the volume stays: with a dead switch both sides look alike.
+func more(target, owner sanView) bool {
+	return target.recent > owner.notDead && target.carriers >= owner.carriers ||
+		target.carriers > owner.carriers && target.recent >= owner.notDead
+}

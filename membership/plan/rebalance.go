@@ -1,0 +1,113 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// Spreading begins when free room differs by so many percent of the larger machine or disk, and ends when it differs by less than spreadEnd.
+const (
+	spreadStart = 10
+	spreadEnd   = 3
+)
+
+// rebalancer evens out free room: first between machines, then between the disks of each. No move tips the balance, so no shard comes back.
+type rebalancer struct {
+	*scheduler
+	percent int64
+	passed  map[route]int // so many extents of a disk have been looked at for a machine in this pass
+}
+
+type route struct {
+	from raid.DiskID
+	to   *machineState
+}
+
+func newRebalancer(p *scheduler) *rebalancer {
+	return &rebalancer{scheduler: p, percent: spreadStart, passed: map[route]int{}}
+}
+
+// rebalance plans passes over the extents until one finds nothing to move. already says that data are spreading.
+func (p *rebalancer) rebalance(already bool) {
+	if already {
+		p.percent = spreadEnd
+	}
+	for planned := -1; planned != len(p.plan.Moves); clear(p.passed) {
+		planned = len(p.plan.Moves)
+		for !p.enough() && p.betweenMachines() {
+			p.percent = spreadEnd
+		}
+		for _, g := range p.groups {
+			for !p.enough() && p.one(g, g) {
+				p.percent = spreadEnd
+			}
+		}
+	}
+}
+
+// betweenMachines plans the move of one shard from a fuller machine to an emptier one, if their free room differs enough.
+func (p *rebalancer) betweenMachines() bool {
+	slices.SortStableFunc(p.groups, func(a, b *machineState) int { return cmp.Compare(a.free, b.free) })
+	for i, a := range p.groups {
+		for _, b := range slices.Backward(p.groups[i+1:]) {
+			if p.differs(b.free-a.free, max(a.size, b.size)) && p.one(a, b) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (p *rebalancer) differs(more, of int64) bool { return more*100 >= p.percent*of }
+
+// one plans the move of a shard from the fullest disk of a that can give one away to the emptiest disk of b that can take it.
+func (p *rebalancer) one(a, b *machineState) bool {
+	for _, g := range []*machineState{a, b} {
+		slices.SortFunc(g.disks, func(x, y *diskState) int { return cmp.Or(cmp.Compare(x.FreeMiB, y.FreeMiB), cmp.Compare(y.ID, x.ID)) })
+	}
+	for _, from := range a.disks {
+		if a == b && !p.differs(b.disks[len(b.disks)-1].FreeMiB-from.FreeMiB, from.size) {
+			continue
+		}
+		p.index()
+		way := route{from.ID, b}
+		for i := p.passed[way]; i < len(from.on) && p.steps < searchMax; i++ {
+			k := from.on[i]
+			if to := p.taker(k, from, b); to != nil {
+				p.passed[way] = i + 1
+				p.move(k, from.ID, to.ID, membership.MoveSpreads)
+				return true
+			}
+		}
+		p.passed[way] = len(from.on)
+	}
+	return false
+}
+
+// taker returns the disk of a machine to which a shard should spread, or nil.
+func (p *rebalancer) taker(k extentKey, from *diskState, g *machineState) *diskState {
+	p.steps++
+	v, mib := k.vol, p.mib(k)
+	if len(v.Choice.Disks) > 0 && !mutated("SPREAD_CHOSEN") || v.Frozen() || v.Choice.Busy() || g != from.group && g.free-from.group.free < 2*mib {
+		return nil
+	}
+	at := p.at(k)
+	if !slices.Contains(at, from.ID) {
+		return nil
+	}
+	byDisks := g == from.group || v.Domain == membership.DomainDisk // such a volume was placed by the room of disks, without regard to machines
+	for _, to := range slices.Backward(g.disks) {
+		more := to.FreeMiB - from.FreeMiB
+		switch {
+		case to.FreeMiB < mib || byDisks && more < 2*mib:
+			return nil
+		case (!byDisks || p.differs(more, max(from.size, to.size))) && p.apart(v, at, from.ID, to) && !p.crowds(v, at, from.ID, to):
+			return to
+		}
+		p.steps++
+	}
+	return nil
+}

@@ -1,0 +1,498 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"clade/membership"
+	"clade/membership/placement"
+	"clade/raid"
+)
+
+// Moves.Plan says which shards are to move where. It is a pure function of the state, plans to the end, and finds nothing more to do once its plan is
+// carried out. Volumes that are to get another layout are healed, and then placed anew, whatever else is to happen to their shards (layout.go).
+// Then go the shards that must leave their disks, each to where a new extent would go; then those of volumes for which an operator has
+// chosen other disks. At last data spread over disks with much free room (plan_spread.go).
+//
+// Free room is measured as for new volumes: that of the machine, then that of the disk. By that of disks alone, every second new cluster would begin
+// to move data at once.
+
+// Migration is one shard's way.
+type Migration struct {
+	membership.ShardMove
+	Vol raid.VolumeID
+	MiB uint64
+	Why membership.MoveReason
+}
+
+// Blocked says why shards of a volume cannot leave a disk. They can once an operator has done something about it.
+type Blocked struct {
+	Vol     raid.VolumeID
+	Disk    raid.DiskID
+	MiB     uint64
+	Reason  membership.MoveReason // why they should
+	Why     string                // why they cannot, and what to do
+	NoSpace bool                  // there are too few disks, or too little room on them
+}
+
+// Deferred are shards of a volume that stay on a disk that is being emptied until the volume has another layout.
+type Deferred struct {
+	Vol  raid.VolumeID
+	Disk raid.DiskID
+	MiB  uint64
+}
+
+// Schedule is a whole plan, in order. A move may need the room that an earlier one leaves.
+type Schedule struct {
+	Moves    []Migration
+	Blocked  []Blocked
+	Deferred []Deferred
+}
+
+// Rebuilds reports whether the plan rebuilds shards of a volume that are on a lost disk.
+func (p *Schedule) Rebuilds(vol raid.VolumeID) bool {
+	return slices.ContainsFunc(p.Moves, func(m Migration) bool { return m.Vol == vol && m.Why == membership.MoveLost })
+}
+
+// Options says what to plan.
+type Options struct {
+	Lost        raid.DiskSet // disks that have been lost for long and that no spare replaces
+	Avoid       raid.DiskSet // disks that get shards only if others will not do
+	Rebalance   bool         // data spread by themselves
+	Rebalancing bool         // they do already: it ends later than it begins
+	Limit       int          // so many moves suffice; 0: all
+}
+
+// searchMax bounds the search for shards that could make room or spread. A cluster that is full and has hundreds of thousands of extents would hold
+// up its leader otherwise.
+const searchMax = 1 << 20
+
+// Migrations plans moves.
+func Migrations(s *membership.State, opt Options) *Schedule {
+	p, lost := newScheduler(s, opt.Lost), opt.Lost
+	p.limit = opt.Limit
+	for _, x := range p.list {
+		x.avoided = opt.Avoid.Has(x.ID)
+	}
+	for _, v := range s.Volumes {
+		p.relaying[v] = v.WantsLayout() // their shards make no room for others
+	}
+	for _, v := range s.Volumes {
+		p.relaying[v] = p.relayout(v, lost)
+	}
+	for _, v := range s.Volumes {
+		p.leave(v, lost, membership.MoveLost)
+	}
+	var leaving raid.DiskSet
+	for i := range s.Disks {
+		if d := &s.Disks[i]; d.Leaving(s) && !lost.Has(d.ID) {
+			leaving = append(leaving, d.ID)
+		}
+	}
+	for _, v := range s.Volumes {
+		p.leave(v, leaving, membership.MoveLeaves)
+	}
+	for _, v := range s.Volumes {
+		if p.relaying[v] {
+			p.later(v)
+			continue
+		}
+		if v.Choice.Moves {
+			p.leave(v, v.Data.Disks().Minus(v.Choice.Disks).Minus(lost).Minus(leaving), membership.MoveChosen)
+		}
+		p.separate(v)
+		p.parity(v)
+	}
+	if opt.Rebalance && len(p.plan.Blocked) == 0 && !p.enough() {
+		p.releaseOldLayouts()
+		newRebalancer(p).rebalance(opt.Rebalancing)
+	}
+	return &p.plan
+}
+
+// scheduler is the cluster as it will be after the moves that are planned so far.
+type scheduler struct {
+	s        *membership.State
+	disks    []*diskState // by id; nil: there is none
+	list     []*diskState // those that may take shards, by id
+	groups   []*machineState
+	working  raid.DiskSet
+	moved    map[extentKey][]raid.DiskID // extents that do not lie where the state says
+	relaying map[*membership.Volume]bool // volumes that get another layout, and with it new places
+	indexed  bool                        // see index
+	limit    int
+	steps    int // of searches
+	plan     Schedule
+}
+
+// machineState are the disks of one machine that may take shards.
+type machineState struct {
+	disks      []*diskState
+	free, size int64 // MiB
+}
+
+type diskState struct {
+	placement.Disk
+	size  int64
+	group *machineState // nil: it takes no shards
+	away  bool          // it would, but it or its node does not work now, or is drained
+	on    []extentKey   // those that have moved here; after index, all that have or had a shard here
+
+	avoided bool // see MoveOptions
+}
+
+type extentKey struct {
+	vol *membership.Volume
+	no  int
+}
+
+// temporary are the obstacles that are worth waiting for.
+const temporary = membership.DiskUnusable | membership.NodeDown | membership.NodeDraining
+
+// spaceOf returns the free space that disks have at this point of a plan.
+func spaceOf(disks []*diskState) (out membership.Space) {
+	for _, x := range disks {
+		if x != nil {
+			out = append(out, x.Disk)
+		}
+	}
+	return out
+}
+
+func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
+	p := &scheduler{s: s, disks: make([]*diskState, s.NextDisk), moved: map[extentKey][]raid.DiskID{}, relaying: map[*membership.Volume]bool{}}
+	p.working = s.Working()
+	for i, free := range s.Space() {
+		d := &s.Disks[i]
+		x := &diskState{Disk: free, size: int64(d.CapacityMiB)}
+		p.disks[d.ID] = x
+		switch {
+		case s.Blocked(d, membership.BlocksMigration&^temporary) || lost.Has(d.ID):
+		case s.Blocked(d, temporary):
+			x.away = true
+		default:
+			p.admit(x)
+		}
+	}
+	for _, v := range s.Volumes { // what moves already has arrived
+		if v.ChangingLayout() {
+			continue
+		}
+		twins, _ := v.Migration()
+		for _, t := range twins {
+			if v.SourceDisk(t) == 0 {
+				continue
+			}
+			k := extentKey{v, int(t.Extent)}
+			disks := slices.Clone(p.at(k))
+			p.take(disks[t.Position], -p.mib(k))
+			disks[t.Position] = t.Disk
+			p.moved[k] = disks
+			if x := p.disk(t.Disk); x != nil {
+				x.on = append(x.on, k)
+			}
+		}
+		if len(twins) == 0 { // twins that were dropped, or former places: they are deleted in a moment
+			for _, t := range v.Data.Twins {
+				p.take(t.Disk, -p.mib(extentKey{v, int(t.Extent)}))
+			}
+		}
+	}
+	return p
+}
+
+// admit adds a disk to those that may take shards.
+func (p *scheduler) admit(x *diskState) {
+	i := slices.IndexFunc(p.groups, func(g *machineState) bool { return g.disks[0].Machine == x.Machine })
+	if i < 0 {
+		i, p.groups = len(p.groups), append(p.groups, &machineState{})
+	}
+	g := p.groups[i]
+	g.disks, g.free, g.size = append(g.disks, x), g.free+x.FreeMiB, g.size+x.size
+	x.group, p.list = g, append(p.list, x)
+}
+
+func (p *scheduler) disk(d raid.DiskID) *diskState {
+	if int(d) >= len(p.disks) {
+		return nil
+	}
+	return p.disks[d]
+}
+
+func (p *scheduler) enough() bool { return p.limit > 0 && len(p.plan.Moves) >= p.limit }
+
+// take allocates room on a disk.
+func (p *scheduler) take(d raid.DiskID, mib int64) {
+	if x := p.disk(d); x != nil {
+		x.FreeMiB -= mib
+		if x.group != nil {
+			x.group.free -= mib
+		}
+	}
+}
+
+// at returns the disks of an extent by position.
+func (p *scheduler) at(k extentKey) []raid.DiskID {
+	if d := p.moved[k]; d != nil {
+		return d
+	}
+	return membership.ShardDisks(k.vol.Data.Extents[k.no].Shards)
+}
+
+// apart reports whether a shard of a volume may go from one disk to another as far as the other shards of its extent are concerned, which lie at
+// these.
+func (p *scheduler) apart(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) bool {
+	if v.MissingParity() > 0 && slices.ContainsFunc(v.Choice.For, func(d raid.DiskID) bool { return d == to.ID || p.aside(v, d, from, to) }) {
+		return false
+	}
+	for _, d := range at {
+		if x := p.disk(d); d == to.ID || d != from && x != nil && x.shares(v.Domain, to) {
+			return false
+		}
+	}
+	return true
+}
+
+// crowds reports whether a shard would put more shards of its extent on one machine than any has now. A volume with the failure domain node has no
+// promise about machines, but may well survive the failure of one, and a move should not end that.
+func (p *scheduler) crowds(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) bool {
+	if was := p.disk(from); v.Domain != membership.DomainNode || was == nil || was.Machine == to.Machine {
+		return false
+	}
+	on := func(machine raid.NodeID) (n int) {
+		for _, d := range at {
+			if x := p.disk(d); x != nil && x.Machine == machine {
+				n++
+			}
+		}
+		return n
+	}
+	there := on(to.Machine)
+	return there > 0 && !slices.ContainsFunc(at, func(d raid.DiskID) bool { x := p.disk(d); return x != nil && on(x.Machine) > there })
+}
+
+// aside reports whether a shard would come into the failure domain of a disk that is set aside for more parity.
+func (p *scheduler) aside(v *membership.Volume, d, from raid.DiskID, to *diskState) bool {
+	x, was := p.disk(d), p.disk(from)
+	return x != nil && x.shares(v.Domain, to) && (v.Choice.For.Has(from) || was == nil || !was.shares(v.Domain, to))
+}
+
+func (p *scheduler) mib(k extentKey) int64 { return int64(k.vol.Data.Extents[k.no].Regions) }
+
+// best returns the disk to which a shard should go, as for a new extent; nil: none has room. It goes by their rank, then by the room of their
+// machines, and by their own.
+func (p *scheduler) best(k extentKey, from, heir raid.DiskID) (out *diskState) {
+	at, outRank := p.at(k), 0
+	for _, x := range p.list {
+		if x.ID == from || x.FreeMiB < p.mib(k) {
+			continue
+		}
+		rank := x.rank(k.vol, heir, p.crowds(k.vol, at, from, x))
+		better := out == nil ||
+			cmp.Or(cmp.Compare(rank, outRank), cmp.Compare(x.group.free, out.group.free), cmp.Compare(x.FreeMiB, out.FreeMiB), cmp.Compare(out.ID, x.ID)) > 0
+		if better && p.apart(k.vol, at, from, x) {
+			out, outRank = x, rank
+		}
+	}
+	return out
+}
+
+// rank is the higher the better a disk suits a shard: first by what operators have said, last by whether it can take one of the volume at once.
+func (x *diskState) rank(v *membership.Volume, heir raid.DiskID, crowds bool) (n int) {
+	row := v.Data.Member(x.ID)
+	for _, good := range [...]bool{x.ID == heir, v.Choice.Disks.Has(x.ID), !x.avoided, !crowds, row == nil || row.InSync} {
+		n = 2*n + boolRank(good)
+	}
+	return n
+}
+
+func (p *scheduler) move(k extentKey, from, to raid.DiskID, why membership.MoveReason) {
+	disks := slices.Clone(p.at(k))
+	disks[slices.Index(disks, from)] = to
+	p.moved[k] = disks
+	p.take(from, -p.mib(k))
+	p.take(to, p.mib(k))
+	p.disks[to].on = append(p.disks[to].on, k)
+	p.plan.Moves = append(p.plan.Moves, Migration{membership.ShardMove{uint32(k.no), from, to}, k.vol.ID(), uint64(p.mib(k)), why})
+}
+
+// leave plans moves for all shards of a volume that are on some disks.
+func (p *scheduler) leave(v *membership.Volume, disks raid.DiskSet, why membership.MoveReason) {
+	if p.relaying[v] || !slices.ContainsFunc(disks, v.Uses) {
+		return
+	}
+	stuck, still := map[raid.DiskID]*Blocked{}, p.whyImmobile(v)
+	for no := range v.Data.Extents {
+		k := extentKey{v, no}
+		if p.enough() {
+			break
+		}
+		if p.moved[k] == nil && !slices.ContainsFunc(v.Data.Extents[no].Shards, func(x raid.Placement) bool { return disks.Has(x.Disk) }) {
+			continue
+		}
+		for _, from := range p.at(k) {
+			if !disks.Has(from) || still == "" && p.place(k, from, why) {
+				continue
+			}
+			if stuck[from] == nil {
+				stuck[from] = &Blocked{Vol: v.ID(), Disk: from, Reason: why, Why: still}
+				if still == "" {
+					stuck[from].Why, stuck[from].NoSpace = p.whyStuck(k, from, why)
+				}
+			}
+			stuck[from].MiB += uint64(p.mib(k))
+		}
+	}
+	for _, d := range disks {
+		if x := stuck[d]; x != nil {
+			p.plan.Blocked = append(p.plan.Blocked, *x)
+		}
+	}
+}
+
+// replacement returns the disk that an operator has chosen for the shards of another, or nil.
+func (p *scheduler) replacement(from raid.DiskID) *diskState {
+	if d := p.s.Disk(from); d != nil && d.Leaves {
+		return p.disk(d.Heir)
+	}
+	return nil
+}
+
+// place plans the move of a shard that must leave its disk, and reports whether there is a place for it. Only those of a disk that has not been lost
+// for long wait for an heir that is away.
+func (p *scheduler) place(k extentKey, from raid.DiskID, why membership.MoveReason) bool {
+	heir := raid.DiskID(0)
+	if x := p.replacement(from); x != nil && x.away && why != membership.MoveLost {
+		return false
+	} else if x != nil {
+		heir = x.ID
+	}
+	to := p.best(k, from, heir)
+	if to == nil || why == membership.MoveChosen && !k.vol.Choice.Disks.Has(to.ID) {
+		return p.freeSpace(k, from, why)
+	}
+	p.move(k, from, to.ID, why)
+	return true
+}
+
+// freeSpace has a disk without room give another shard away first. For the choice of an operator only the volume's own shards give way.
+func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.MoveReason) bool {
+	at := p.at(k)
+	for _, x := range p.list {
+		if x.ID == from || p.steps > searchMax || why == membership.MoveChosen && !k.vol.Choice.Disks.Has(x.ID) || !p.apart(k.vol, at, from, x) {
+			continue
+		}
+		p.index()
+		for _, other := range x.on {
+			if p.steps += len(p.list); p.steps > searchMax {
+				return false
+			}
+			v := other.vol
+			if other == k || p.relaying[v] || why == membership.MoveChosen && v != k.vol || x.FreeMiB+p.mib(other) < p.mib(k) || v.Frozen() ||
+				!slices.Contains(p.at(other), x.ID) {
+				continue
+			}
+			if to := p.best(other, x.ID, 0); to != nil && (len(v.Choice.Disks) == 0 || v.Choice.Disks.Has(to.ID)) {
+				p.move(other, x.ID, to.ID, membership.MoveRoom)
+				p.move(k, from, x.ID, why)
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// index lists the extents of each disk. Those that leave it later stay in its list.
+func (p *scheduler) index() {
+	if p.indexed {
+		return
+	}
+	p.indexed = true
+	shards := 0
+	for _, v := range p.s.Volumes {
+		shards += len(v.Data.Extents) * v.Data.Layout.Width()
+	}
+	for _, x := range p.list { // most have about as many, and growing the lists would take longer than filling them
+		x.on = slices.Grow(x.on, shards/len(p.list)*5/4)
+	}
+	for _, v := range p.s.Volumes {
+		for no := range v.Data.Extents {
+			for _, at := range v.Data.Extents[no].Shards {
+				if x := p.disk(at.Disk); x != nil && x.group != nil {
+					x.on = append(x.on, extentKey{v, no})
+				}
+			}
+		}
+	}
+}
+
+func (p *scheduler) name(v *membership.Volume) string {
+	return fmt.Sprintf("e%d.%d (%d+%d)", p.s.Shelf, v.Slot, v.Data.Layout.K, v.Data.Layout.M)
+}
+
+// whyImmobile says why no shard of a volume can move, or "". Its owner does the copying.
+func (p *scheduler) whyImmobile(v *membership.Volume) string {
+	switch {
+	case v.Resting():
+		return p.name(v) + " is switched off, and moves only while it is served: clade site on"
+	case v.Frozen():
+		return p.name(v) + " has lost disks for good, or may have, and stays where it is until it is whole: see clade status"
+	case !v.Data.EveryExtentKeeps(v.Whole().And(p.working)):
+		return p.name(v) + " has too few disks that work, and moves only while it is served: bring them back first"
+	}
+	return ""
+}
+
+// whyStuck says what an operator has to do so that a shard finds a place, and whether it takes more disks.
+func (p *scheduler) whyStuck(k extentKey, from raid.DiskID, why membership.MoveReason) (text string, room bool) {
+	v, at := k.vol, p.at(k)
+	if x := p.replacement(from); x != nil && x.away {
+		return fmt.Sprintf("the disk that replaces disk %d does not work, or node %s is down or drained: bring it back, "+
+			"or let other disks take the data: clade disk empty %d", from, p.s.NodeName(x.Node), from), false
+	}
+	var nodes []raid.NodeID
+	disks := 0
+	for _, x := range p.disks {
+		if x == nil || x.group == nil && !x.away || why == membership.MoveChosen && !v.Choice.Disks.Has(x.ID) {
+			continue
+		}
+		if x.away && x.ID != from && x.FreeMiB >= p.mib(k) && p.apart(v, at, from, x) {
+			return fmt.Sprintf("%s needs room on disk %d, but that does not work now, or node %s is down or drained: bring it back, or add a disk first",
+				p.name(v), x.ID, p.s.NodeName(x.Node)), true
+		}
+		if disks++; !slices.Contains(nodes, x.Node) {
+			nodes = append(nodes, x.Node)
+		}
+	}
+	width, has, unit, units := v.Data.Layout.Width(), disks, "disk", "disks"
+	if v.Domain != membership.DomainDisk {
+		has, unit = v.Domain.Count(p.s, nodes), v.Domain.Noun(p.s)
+		units = "disks on %d " + unit + "s"
+	}
+	needs := fmt.Sprintf("%d disks", width)
+	if unit != "disk" {
+		needs = fmt.Sprintf(units, width)
+	}
+	without := fmt.Sprintf("disk %d", from)
+	if d := p.s.Disk(from); d != nil && unit != "disk" && !slices.Contains(nodes, d.Node) && !p.inService(d.Node) {
+		without = p.s.NodeName(d.Node)
+	} else if has+1 == width {
+		unit = "disk" // one beside it will do
+	}
+	switch {
+	case why == membership.MoveChosen && has < width:
+		return fmt.Sprintf("%s needs %s, of those chosen there are %d: choose more disks", p.name(v), needs, has), true
+	case why == membership.MoveChosen:
+		return fmt.Sprintf("the chosen disks have too little room for %s: choose more disks", p.name(v)), true
+	case has < width:
+		return fmt.Sprintf("%s needs %s, without %s there are %d: add a %s first", p.name(v), needs, without, has, unit), true
+	}
+	return fmt.Sprintf("the other disks on which %s may lie have too little room for what it has on disk %d: add a disk first", p.name(v), from), true
+}
+
+// inService reports whether a node is up, and is to stay.
+func (p *scheduler) inService(id raid.NodeID) bool {
+	n := p.s.Node(id)
+	return n != nil && n.Held && !n.Retires
+}
