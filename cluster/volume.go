@@ -83,6 +83,7 @@ func (n *Node) passToGrow(v *volume) {
 func (n *Node) checkOwners() {
 	s := n.group.State()
 	n.front.Known.FastMoves, n.front.Known.MovesStopped = s.Moving.Fast, s.Moving.Stopped
+	n.front.Known.Priority = s.Moving.Priority
 	for _, v := range n.vols {
 		d := v.Conf.Data
 		if s.OwnerLives(d) {

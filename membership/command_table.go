@@ -50,6 +50,7 @@ var commands = byName(
 	operators[NodeRetire]("node_retire"),
 	operators[VolumeMove]("volume_move"),
 	operators[SetMoving]("set_moving"),
+	operators[SetRebuildPriority]("set_rebuild_priority"),
 	core[MovesDone]("moves_done"),
 	core[Delete]("delete"),
 	operators[Force]("force"),

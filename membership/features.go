@@ -53,11 +53,12 @@ const (
 	CapHosts         Capability = 9 // hosts and attachments
 	CapLimits        Capability = 9 // QoS limits
 
-	CapDiscardCopy   Capability = 10 // unfinished copies can be discarded, and scheduled snapshots kept
-	CapMachineSpread Capability = 10 // every placement spreads an extent's shards over machines
-	CapRename        Capability = 10 // VolumeRename
-	CapLabels        Capability = 10 // SetLabels, Volume.Labels
-	CapBarrier       Capability = 10 // Barrier
+	CapDiscardCopy     Capability = 10 // unfinished copies can be discarded, and scheduled snapshots kept
+	CapMachineSpread   Capability = 10 // every placement spreads an extent's shards over machines
+	CapRename          Capability = 10 // VolumeRename
+	CapRebuildPriority Capability = 10 // SetRebuildPriority
+	CapLabels          Capability = 10 // SetLabels, Volume.Labels
+	CapBarrier         Capability = 10 // Barrier
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -13,6 +13,8 @@ type Moving struct {
 	Fast    bool `json:"fast,omitempty"`    // moves are not held back for initiators, until they have ended
 	Spread  bool `json:"spread,omitempty"`  // data spread over new disks by themselves
 
+	Priority raid.RebuildPriority `json:"priority,omitempty"` // CapRebuildPriority
+
 	Declined bool `json:"declined,omitempty"` // an operator has switched spreading off, and is not told again that it would help
 	Now      bool `json:"now,omitempty"`      // spreading does not wait for further disks to come, until the moves have ended
 

@@ -59,6 +59,7 @@ func (fr *Front) ClockJumped(asked bool) {
 func (fr *Front) Begin() []SANFrame {
 	fr.blocks.Turn()
 	fr.pace.Fast, fr.pace.Stopped = fr.Known.FastMoves, fr.Known.MovesStopped
+	fr.pace.Priority = fr.Known.Priority
 	d := &fr.doubt
 	if !d.asked || fr.InDoubt() {
 		return nil

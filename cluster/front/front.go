@@ -47,15 +47,17 @@ type Known struct {
 	Shelf       uint16
 	SectorCount uint8
 
-	WallNs       int64          // how far the wall clock is ahead of the node's; 0: not known yet
-	Applied      uint64         // index of Raft's log up to which the volumes are as agreed
-	NextVolume   raid.VolumeID  // see membership.State
-	PassesFrames bool           // see membership.CapPassFrames
-	FastMoves    bool           // shards move as fast as they can, at the cost of initiators
-	MovesStopped bool           // an operator has stopped all moves
-	Peers        []raid.NodeID  // nodes that are connected, sorted
-	Beacon       aoe.NodeBeacon // the node's last one
-	FrameBytes   []int          // by path: the longest frame that its interface sends; 0: unknown
+	WallNs       int64         // how far the wall clock is ahead of the node's; 0: not known yet
+	Applied      uint64        // index of Raft's log up to which the volumes are as agreed
+	NextVolume   raid.VolumeID // see membership.State
+	PassesFrames bool          // see membership.CapPassFrames
+	FastMoves    bool          // shards move as fast as they can, at the cost of initiators
+	MovesStopped bool          // an operator has stopped all moves
+
+	Priority   raid.RebuildPriority // of background copying
+	Peers      []raid.NodeID        // nodes that are connected, sorted
+	Beacon     aoe.NodeBeacon       // the node's last one
+	FrameBytes []int                // by path: the longest frame that its interface sends; 0: unknown
 }
 
 // Front is what the volumes of a group share on their way between initiators and owners.

@@ -51,6 +51,8 @@ type Moving struct {
 	Stopped bool `json:"stopped"`
 	Fast    bool `json:"fast"`
 	Spread  bool `json:"spread"`
+
+	Priority raid.RebuildPriority `json:"priority,omitempty"` // absent: balanced
 }
 
 // The reasons of moves. Those of membership that are not listed go by their own names.
@@ -72,11 +74,12 @@ var moveTexts = map[string]string{
 	"apart":    "shards that share a machine",
 }
 
-// leastMiBPerSecond is what a node copies however busy its hosts are: see owner.Pace.
-const leastMiBPerSecond = 10
+// busyMiBPerSecond is assumed until a speed has been measured: a quarter of the rate of a hard
+// disk, which is what a node copies beside saturating hosts (owner.Pace).
+const busyMiBPerSecond = 40
 
 // UnderLoadNs returns how long one node takes to move shards while its hosts are busy.
-func UnderLoadNs(mib uint64) int64 { return int64(min(mib, 1<<36)) * (1e9 / leastMiBPerSecond) }
+func UnderLoadNs(mib uint64) int64 { return int64(min(mib, 1<<36)) * (1e9 / busyMiBPerSecond) }
 
 // moveList sums a plan and the rounds under way up by reason.
 type moveList struct {

@@ -45,7 +45,7 @@ func TestAMoveSaysHowFarItIs(t *testing.T) {
 	for _, c := range []struct {
 		copied uint32
 		want   string
-	}{{0, "10.0 of 50.0 GiB, about 68 minutes left"}, {1000, "11.0 of 50.0 GiB, about 7 minutes left"}} {
+	}{{0, "10.0 of 50.0 GiB, about 17 minutes left"}, {1000, "11.0 of 50.0 GiB, about 7 minutes left"}} {
 		d.Copied, w.NowNs = c.copied, w.NowNs+10e9
 		s := watch.look(w)
 		if len(s.Moves) != 1 || s.Moves[0].Text() != "moving disk 3 to disk 4: "+c.want+"; all volumes keep their redundancy" || len(s.Problems) > 0 {
@@ -107,7 +107,7 @@ func TestAnotherLayoutSaysHowFarItIs(t *testing.T) {
 			t.Fatalf("%+v, want %s", s.Moves, want)
 		}
 	}
-	says("0.0 of 106.7 GiB, about 3 hours left")
+	says("0.0 of 106.7 GiB, about 46 minutes left")
 	for i := range w.State.Disks { // this node hears no other
 		w.State.Disks[i].Node = 1
 	}
@@ -116,7 +116,7 @@ func TestAnotherLayoutSaysHowFarItIs(t *testing.T) {
 		v.Data.Twins = append(v.Data.Twins, raid.Twin{Extent: uint32(i / 4), Position: i % 4, Placement: at, Regions: 683})
 	}
 	v.Data.Recoding.Layout, v.Data.Copied, v.MovesFor = v.Choice.Layout, 10*683, membership.MoveLayout
-	says("26.7 of 106.7 GiB, about 2 hours left")
+	says("26.7 of 106.7 GiB, about 34 minutes left")
 	w.State.Moving.Stopped = true
 	says("26.7 of 106.7 GiB; waiting: all migrations are paused")
 }

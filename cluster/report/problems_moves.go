@@ -29,7 +29,9 @@ const speedLeastNs = 2e9
 // Add completes what Judge has made of a view. Call it about once a second, also while no operator looks.
 func (t *MoveWatch) Add(w *View, out *Status) {
 	s := w.State
-	out.Moves, out.Moving = []Move{}, Moving{Stopped: s.Moving.Stopped, Fast: s.Moving.Fast, Spread: s.Moving.Spread}
+	out.Moves, out.Moving = []Move{}, Moving{
+		Stopped: s.Moving.Stopped, Fast: s.Moving.Fast, Spread: s.Moving.Spread, Priority: s.Moving.Priority,
+	}
 	if out.Capacity != nil {
 		out.Capacity.Rebuild = t.rebuilds.verdict(s)
 	}

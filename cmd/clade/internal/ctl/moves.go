@@ -56,10 +56,11 @@ func NewMovesCommand() *cobra.Command {
 
 Data is migrated online when a disk is replaced or evacuated, a node retires, a volume
 gets other disks or another layout, a failed disk is rebuilt without a spare, or the
-cluster rebalances. Host I/O has priority, so a full disk may take days under load.`,
+cluster rebalances. Migrations and rebuilds are throttled by their effect on hosts:
+see 'clade migration priority'.`,
 		Example: "  clade migration\n  clade migration pause\n  clade migration --wait",
 	}, &cobra.Command{Use: "list", Short: "List data migrations", Args: cli.Args(cobra.NoArgs), RunE: list},
-		pause, resume, fast)
+		pause, resume, fast, priorityCommand(&t))
 	cmd.RunE = list
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all migrations are complete; exit code 4 if one is blocked")
 	return cmd

@@ -38,6 +38,7 @@ var finishBrings = map[int][]string{
 	},
 	10: {
 		"volumes can be renamed: clade volume rename",
+		"rebuilds can favour hosts or redundancy: clade migration priority",
 		"the CSI driver records each volume's claim: clade volume show",
 		"new shards are spread over as many machines as possible",
 		"'clade snapshot keep' and 'clade snapshot receive --abort'; unfinished copies give way when space runs out",
