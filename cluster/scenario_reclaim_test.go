@@ -263,3 +263,64 @@ func TestDiscardingWaitsForTheUpgrade(t *testing.T) {
 		t.Errorf("at level 9: %+v", r)
 	}
 }
+
+// TestAVolumeForACopyStartsClosed: hosts would take its zeros for the snapshot, and a write would
+// make the copy fail.
+func TestAVolumeForACopyStartsClosed(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	c := &membership.Create{Slot: 1, Name: "copy", SizeBytes: 4 << 20, Thin: true,
+		Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}}
+	if c.SetCopyOf(membership.UUID{1}, 9); membership.LevelOf(c) != 9 {
+		t.Errorf("during an upgrade, the command needs level %d", membership.LevelOf(c))
+	}
+	c.SetCopyOf(membership.UUID{1}, 10)
+	vol, s := l.must(1, c).Volume, l.station(1)
+	l.until("the volume is served", func() bool { return l.server(1) != nil })
+	for _, frame := range [][]byte{s.readRequest(1, 0), s.write(1, 0, 1)} {
+		if got := s.ask(frame).Frame[25]; got != aoe.ErrRegIncomplete {
+			t.Fatalf("before the copy, a host's request ends with error %#x", got)
+		}
+	}
+	s.identity(1) // closes the device
+	l.pass(10 * second)
+	if r := l.copyInto(vol, 1<<20, 0); r.Err != "" {
+		t.Fatal(r.Err)
+	}
+	l.endCopy(vol, true)
+	old := l.server(1)
+	old.kill()
+	old.proveDeath()
+	s.put(1, 8, 9)
+	s.expect(0, 1, 7)
+}
+
+// endCopy completes the copy that copyInto has begun.
+func (l *lab) endCopy(vol raid.VolumeID, clone bool) {
+	l.t.Helper()
+	has, _ := l.server(1).node.vols.of(vol).Map.Blocks.Snapshots.Have()
+	end := wire.TransferRequest{Step: wire.StepEnd, Gen: has.Gen, Clone: clone,
+		Stream: transfer.Header{ID: [16]byte{1}, Name: "far", Size: l.box(1).node.State().Volume(vol).SizeBytes()}}
+	if r := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &end}); r.Err != "" {
+		l.t.Fatal(r.Err)
+	}
+}
+
+// TestACompletedCopyDeletesNoSnapshot: only writes of hosts make a volume short of space.
+func TestACompletedCopyDeletesNoSnapshot(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol := l.createThin(1, 16<<20)
+	names := l.hourly(vol, func(byte) {})
+	l.crowd(0)
+	l.copyInto(vol, 16<<20, 0) // until the pool is full
+	l.endCopy(vol, false)
+	l.pass(3 * second)
+	if got := l.listed(vol); !slices.Equal(got, append(names, "far")) {
+		t.Fatalf("of %v, %v are left, although no host has written", names, got)
+	}
+	l.transmit(nil, l.station(1).write(1, 0, 1))
+	if l.pass(3 * second); slices.Contains(l.listed(vol), names[0]) {
+		t.Errorf("a host needs space, and %v are left", l.listed(vol))
+	}
+}

@@ -225,3 +225,31 @@ func TestANodeThatIsBehindWaitsForAVolume(t *testing.T) {
 		t.Errorf("a volume that there is not: %+v", r)
 	}
 }
+
+// TestALateExportOfADeletedSnapshotIsWithdrawn: the Show applies after its hold has expired. The
+// slot never serves the freed blocks, and does not stay occupied.
+func TestALateExportOfADeletedSnapshotIsWithdrawn(t *testing.T) {
+	l, vol, s := shownLab(t)
+	two := l.mustSnap(vol, wire.SnapshotList, "")[1]
+	l.mustSnap(vol, wire.SnapshotDelete, "two")
+	owner := l.server(1)
+	shown := func() int { return len(owner.node.State().Volume(vol).Shown) }
+	late := &membership.Show{Vol: vol, Epoch: owner.node.vols.of(vol).Epoch, ID: owner.node.State().NextVolume,
+		Slot: 9, Snapshot: two.RawID(), Name: two.Name, SizeBytes: two.SizeBytes}
+	wants := &owner.node.front.Wants
+	wants.Commands = append(wants.Commands, late)
+	l.until("the late command has applied", func() bool { return shown() == 2 })
+	s.got = nil
+	for range 100 {
+		l.transmit(nil, s.readRequest(9, 0))
+		l.pass(10 * ms)
+	}
+	for _, r := range s.got {
+		if r.Command == aoe.CommandATA && r.Frame[27] != aoe.StatusError {
+			t.Errorf("a read of the deleted snapshot ends with status %#x", r.Frame[27])
+		}
+	}
+	if shown() != 1 || s.read(8, 0) != 1 {
+		t.Errorf("the volume has %d exports", shown())
+	}
+}

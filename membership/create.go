@@ -43,6 +43,18 @@ type Create struct {
 
 	Thin   bool `json:"thin,omitempty"`   // it takes room only for what is written; feature level 9
 	Nobody bool `json:"nobody,omitempty"` // no host may use it until one is attached; feature level 9
+
+	// CopyOf is the snapshot that will be copied into a thin volume. The volume is closed to hosts
+	// from its creation until a copy completes. Feature level 10; see SetCopyOf.
+	CopyOf UUID `json:"copy_of,omitzero"`
+}
+
+// SetCopyOf sets CopyOf if the feature level allows it. At a lower level, the volume is closed to
+// hosts only once the copy has begun.
+func (c *Create) SetCopyOf(snapshot UUID, featureLevel int) {
+	if CapDiscardCopy.At(featureLevel) {
+		c.CopyOf = snapshot
+	}
 }
 
 // CommandType returns the tag on the wire.
@@ -50,6 +62,8 @@ func (*Create) CommandType() string { return "create" }
 
 func (c *Create) needs() Capability {
 	switch {
+	case c.CopyOf != UUID{}:
+		return CapDiscardCopy
 	case c.Thin:
 		return CapSnapshots
 	case c.Nobody:
@@ -120,6 +134,8 @@ func (c *Create) Valid() error {
 		return fmt.Errorf("size of %d bytes: choose a multiple of 4 KiB, up to %d bytes: %w", c.SizeBytes, uint64(maxVolumeBytes), ErrInvalid)
 	case c.Thin && c.SizeBytes > MappedBytesMax:
 		return fmt.Errorf("a thin volume has %d TiB at most: %w", MappedBytesMax>>40, ErrInvalid)
+	case c.CopyOf != UUID{} && !c.Thin:
+		return fmt.Errorf("only a thin volume can receive a copy: %w", ErrInvalid)
 	case c.ExtentMiB > MaxExtentMiB:
 		return fmt.Errorf("extents of %d MiB: choose at most %d: %w", c.ExtentMiB, MaxExtentMiB, ErrInvalid)
 	case c.Domain != "" && c.Domain.Valid() != nil:
@@ -138,7 +154,8 @@ func (c *Create) validate(s *State) error {
 	if err := c.Valid(); err != nil {
 		return err
 	}
-	if c.Thin && !s.Has(CapSnapshots) || c.Domain == DomainMachine && !s.Has(CapMachines) {
+	if c.Thin && !s.Has(CapSnapshots) || c.Domain == DomainMachine && !s.Has(CapMachines) ||
+		c.CopyOf != (UUID{}) && !s.Has(CapDiscardCopy) {
 		return FitsLevel(c, s.FeatureLevel)
 	}
 	if len(s.Volumes) >= MaxVolumes {

@@ -18,6 +18,7 @@ type Pool struct {
 	Rollbacks uint32   `json:"rollbacks,omitempty"` // see Rollback
 	Late      []Late   `json:"late,omitempty"`
 	Shrink    *Shrink  `json:"shrink,omitempty"` // nil: it gives no parts back
+	CopyOf    UUID     `json:"copy_of,omitzero"` // see Create
 }
 
 // MappedBytesMax is the size of the largest volume that can be thin, or have snapshots.
@@ -100,7 +101,7 @@ func extentsMiB(l raid.Layout, extents []raid.Extent) (mib uint64) {
 func (c *Create) pooled(v *Volume) {
 	if c.Thin {
 		v.Data.Size = extentsMiB(c.Layout, v.Data.Extents) << 20
-		v.Pool = &Pool{SizeBytes: c.SizeBytes, Parts: []uint64{v.Data.Size / raid.BlockBytes}}
+		v.Pool = &Pool{SizeBytes: c.SizeBytes, Parts: []uint64{v.Data.Size / raid.BlockBytes}, CopyOf: c.CopyOf}
 	}
 }
 

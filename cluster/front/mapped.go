@@ -46,6 +46,7 @@ func newMapped(v *Volume) *Mapped {
 		return nil
 	}
 	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K, UnitBlocks: l.UnitBytes / raid.BlockBytes}
+	cfg.CopyOf = p.CopyOf
 	blocks := blockmap.New(cfg)
 	blocks.Confine(confined(v.Conf))
 	m := &Mapped{Blocks: blocks, asks: map[uint64]func(blockmap.Result){}, ios: map[uint64]func(raid.Completion){}}

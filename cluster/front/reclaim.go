@@ -3,6 +3,7 @@ package front
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"clade/cluster/wire"
 	"clade/membership"
@@ -13,7 +14,8 @@ import (
 // reclaiming is one volume's part in freeing space when the disks are full. The node decides whose
 // turn it is (cluster/reclaim.go); the volume says what it can offer, and takes the step.
 type reclaiming struct {
-	wroteNs int64 // the last write of a host; 0: none in this epoch
+	wroteNs int64 // the last write of a host; 0: none in this epoch, or since a copy ended
+	copying bool  // the volume held an unfinished copy at the last look
 	giving  bool  // the deletion in progress is for another volume
 
 	declinedNs map[wire.ReclaimStep]int64 // when a step turned out to gain nothing
@@ -40,9 +42,24 @@ type Need struct {
 // Receiving reports whether the volume holds an unfinished copy.
 func (m *Mapped) Receiving() bool { return m.upkeep.have.Copying.Unfinished() }
 
-// Short reports whether the volume needs space for hosts' writes and cannot grow. An unfinished
-// copy is optional work, which never causes a deletion.
-func (m *Mapped) Short() bool { return m.short() && (!m.Receiving() || mutated("COPY_OPTIONAL")) }
+// Short reports whether the volume needs space for hosts' writes and cannot grow. A copy is
+// optional work, which never causes a deletion, even after it has completed.
+func (m *Mapped) Short() bool {
+	if !m.short() || mutated("COPY_OPTIONAL") {
+		return m.short()
+	}
+	unchanged := slices.ContainsFunc(m.upkeep.have.Snapshots, func(s blockmap.Snapshot) bool { return s.Same })
+	return !m.Receiving() && !m.reclaim.copying && (m.reclaim.wroteNs != 0 || !unchanged)
+}
+
+// noteCopyEnd resets what was observed during a copy. Writes of hosts were refused then, and the
+// pool may have stopped growing only to leave headroom for other volumes.
+func (m *Mapped) noteCopyEnd() {
+	if m.reclaim.copying && !m.Receiving() {
+		m.reclaim.wroteNs, m.upkeep.cramped = 0, false
+	}
+	m.reclaim.copying = m.Receiving()
+}
 
 // Stalled reports whether writes have waited too long for other volumes to release space.
 func (m *Mapped) Stalled(nowNs int64) bool {

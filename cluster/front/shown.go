@@ -90,8 +90,19 @@ type proposedShow struct {
 	untilNs  int64
 }
 
-// showLifeNs is how long a Show that was lost keeps its snapshot from being deleted. If it applies later after all, reads of the slot fail.
+// showLifeNs is how long a Show that was lost keeps its snapshot from being deleted. It may still
+// apply after the deletion. Reads then fail, because they look the snapshot up by its id.
 const showLifeNs = 30 * second
+
+// withdrawOrphanedExports frees the slots of exports whose snapshot no longer exists.
+func (v *Volume) withdrawOrphanedExports(fr *Front) {
+	for _, x := range v.Conf.Shown {
+		exists := func(s blockmap.Snapshot) bool { return s.ID == x.Snapshot }
+		if !slices.ContainsFunc(v.Map.upkeep.have.Snapshots, exists) {
+			fr.Wants.Commands = append(fr.Wants.Commands, &membership.Hide{Vol: v.ID, ID: x.ID})
+		}
+	}
+}
 
 // hold tells the map which snapshots must stay: those that are shown, and those that may be in a moment.
 func (m *Mapped) hold(fr *Front, mv *membership.Volume) {

@@ -90,6 +90,8 @@ func (v *Volume) keepUp(fr *Front) {
 		if u.have, u.known = k.Have(); !u.known {
 			return
 		}
+		m.noteCopyEnd()
+		v.withdrawOrphanedExports(fr)
 		if v.Room = v.report(fr); !u.busy {
 			v.followSchedule(fr)
 		}

@@ -152,7 +152,7 @@ func (s *Service) copyOperation(ctx context.Context, v *report.VolumeStatus) (*a
 	case state.err != nil:
 		op.State, op.Message = api.StateFailed, state.err.Error()+resume
 	case has.Receiving != nil && has.Receiving.Discarded:
-		op.State, op.Message = api.StateFailed, "the unfinished copy was discarded"+resume
+		op.State, op.Message = api.StateFailed, "the copy has not begun, or was discarded"+resume
 	case has.Receiving == nil && len(has.Snapshots) > 0: // a received stream ends as a snapshot
 		op.State, op.DoneBytes = api.StateDone, op.TotalBytes
 	case has.Receiving == nil:

@@ -28,17 +28,19 @@ const (
 func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api.Volume, created bool, _ error) {
 	var source *report.VolumeStatus
 	var snapshot *wire.Snapshot
+	var copyOf membership.UUID
 	if from := spec.FromSnapshot; from != nil {
 		var err error
 		if _, source, snapshot, err = s.findSnapshot(ctx, s.latest, from.Volume, from.Snapshot); err != nil {
 			return nil, false, err
 		}
+		copyOf = snapshot.RawID()
 		spec.Thin, spec.SizeBytes = true, cmp.Or(spec.SizeBytes, snapshot.SizeBytes)
 		if spec.SizeBytes < snapshot.SizeBytes {
 			return nil, false, invalid("size_bytes is less than the snapshot's %d bytes", snapshot.SizeBytes)
 		}
 	}
-	id, created, err := s.ensureVolume(ctx, spec)
+	id, created, err := s.ensureVolume(ctx, spec, copyOf)
 	if err != nil {
 		return nil, false, err
 	}
@@ -58,7 +60,8 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 
 // ensureVolume creates the volume unless it exists. It starts over whenever a concurrent request
 // has taken the name or the slot first.
-func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec) (_ raid.VolumeID, created bool, _ error) {
+func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec,
+	copyOf membership.UUID) (_ raid.VolumeID, created bool, _ error) {
 	wanted, err := parseSpec(spec)
 	if err != nil {
 		return 0, false, err
@@ -84,6 +87,7 @@ func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec) (_ raid
 		if int(c.Slot) == triedSlot {
 			return 0, false, taken
 		}
+		c.SetCopyOf(copyOf, st.FeatureLevel)
 		reply, err := s.propose(ctx, c)
 		if err == nil {
 			return reply.Volume, true, nil

@@ -1,6 +1,9 @@
 package wire
 
-import "cmp"
+import (
+	"cmp"
+	"encoding/hex"
+)
 
 // What a SnapshotRequest can ask for.
 const (
@@ -66,6 +69,15 @@ type Snapshot struct {
 	// PinnedBy says what keeps the snapshot from being deleted: "export", or an unfinished
 	// "receive".
 	PinnedBy []string `json:"pinned_by,omitempty"`
+}
+
+// RawID returns the snapshot's id as the block map stores it, or zeros if the id is malformed.
+func (s *Snapshot) RawID() [16]byte {
+	raw, err := hex.DecodeString(s.ID)
+	if err != nil || len(raw) != 16 {
+		return [16]byte{}
+	}
+	return [16]byte(raw)
 }
 
 // Schedule says how many snapshots are taken and kept without an operator.

@@ -65,6 +65,7 @@ type Receiving struct {
 	AtBytes uint64 `json:"at_bytes"` // where an interrupted transfer can go on
 
 	// Discarded says that the received data was dropped, and that there was no base to return to.
+	// It is also set while a volume that was created for a copy waits for the copy to begin.
 	Discarded bool `json:"discarded,omitempty"`
 }
 

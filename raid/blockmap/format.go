@@ -75,7 +75,7 @@ type Copy struct {
 
 	// Discarded says that the received data was dropped and that there was no base to return to.
 	// The volume stays closed to hosts, which would take it for an empty disk, until a new copy
-	// completes.
+	// completes. A volume with Config.CopyOf starts in this state.
 	Discarded bool
 }
 
@@ -151,7 +151,7 @@ func (h *head) encode(b []byte, c *Config) {
 func (h *head) decode(b []byte, c *Config) error {
 	le := binary.LittleEndian
 	if isZero(b) {
-		*h = head{gen: 1}
+		*h = head{gen: 1, copying: Copy{ID: c.CopyOf, Discarded: c.CopyOf != [16]byte{}}}
 		return nil
 	}
 	if [8]byte(b) != magic || le.Uint32(b[atVersion:]) != version || le.Uint64(b[atVolume:]) != uint64(c.Volume) || le.Uint64(b[atHome:]) != c.Home {

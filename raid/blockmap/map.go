@@ -14,6 +14,7 @@ type Config struct {
 	K           int      // data blocks in a row
 	UnitBlocks  int      // blocks in a stripe unit
 	CacheBlocks int      // blocks of the map that are kept in memory; at least 64
+	CopyOf      [16]byte // the volume was created to receive this snapshot, and starts closed; 0: no
 }
 
 // Thin reports whether the volume takes room only for what was written.

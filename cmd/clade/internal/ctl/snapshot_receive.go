@@ -253,6 +253,7 @@ func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header) 
 		return nil, err
 	}
 	c.Layout.UnitBytes = 64 << 10
+	c.SetCopyOf(h.ID, s.FeatureLevel)
 	slot, noSlot := strconv.Atoi(arg)
 	if at, err := cli.ParseAddress(arg); err == nil {
 		slot, noSlot = int(at.Slot), nil

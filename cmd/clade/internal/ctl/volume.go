@@ -43,6 +43,9 @@ type createFlags struct {
 	disks                            []uint
 	macs                             uint8
 	strict, noWait, thin             bool
+
+	copyOf       membership.UUID // id of the snapshot that --from names
+	featureLevel int             // of the cluster; only known with --from
 }
 
 func volumeCreateCommand(t *Target) *cobra.Command {
@@ -173,6 +176,7 @@ func (f *createFlags) command(cmd *cobra.Command) (*membership.Create, error) {
 	c := &membership.Create{Slot: uint8(f.slot), Name: f.name, SizeBytes: size, Layout: raid.Layout{K: data, M: parity, UnitBytes: int(unit)},
 		ExtentMiB: uint32(extent >> 20), Domain: membership.FailureDomain(f.domain), Strict: f.strict, Thin: f.thin,
 		Identity: membership.Identity{Serial: f.serial, MACs: f.macs}}
+	c.SetCopyOf(f.copyOf, f.featureLevel)
 	if c.Name == "" {
 		c.Name = fmt.Sprintf("vol%d", f.slot)
 	}

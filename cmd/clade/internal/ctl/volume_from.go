@@ -40,8 +40,12 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 	case size < x.SizeBytes:
 		return cli.WrongUsage(cmd, "--size %s is less than the %s (%d bytes) of the snapshot; leave it out", f.size, humanize.IBytes(x.SizeBytes), x.SizeBytes)
 	}
-	f.thin = true
-	c, id, err := f.stoppedCopy(cmd, t, x)
+	s, err := t.Status(ctx)
+	if err != nil {
+		return err
+	}
+	f.thin, f.copyOf, f.featureLevel = true, x.RawID(), s.FeatureLevel
+	c, id, err := f.stoppedCopy(cmd, t, s.Volumes, x)
 	created := c == nil
 	if err == nil && created {
 		var reply *wire.AdminReply
@@ -85,24 +89,21 @@ func afterCopy(c *membership.Create, x *wire.Snapshot, has *wire.SnapshotReply, 
 	case known && has.Receiving == nil:
 		return "Nothing was copied. Before you repeat the command: " + remove
 	case known && has.Receiving.Discarded:
-		return "The copied data was discarded. To delete the empty volume: " + remove
+		return "The volume holds none of the data, and is closed to hosts. To delete it: " + remove
 	}
 	return fmt.Sprintf("To resume, repeat the command with --slot %d. To abort: %s", c.Slot, remove)
 }
 
 // stoppedCopy returns the volume that the flags name, if it has a part of a snapshot; nil: there is none.
-func (f *createFlags) stoppedCopy(cmd *cobra.Command, t *Target, x *wire.Snapshot) (*membership.Create, raid.VolumeID, error) {
-	s, err := t.Status(cmd.Context())
-	if err != nil {
-		return nil, 0, err
-	}
-	i := slices.IndexFunc(s.Volumes, func(v report.VolumeStatus) bool {
+func (f *createFlags) stoppedCopy(cmd *cobra.Command, t *Target, volumes []report.VolumeStatus,
+	x *wire.Snapshot) (*membership.Create, raid.VolumeID, error) {
+	i := slices.IndexFunc(volumes, func(v report.VolumeStatus) bool {
 		return (f.slot >= 0 || f.name != "") && (f.slot < 0 || int(v.Slot) == f.slot) && (f.name == "" || v.Name == f.name)
 	})
-	if i < 0 || !s.Volumes[i].Thin {
+	if i < 0 || !volumes[i].Thin {
 		return nil, 0, nil
 	}
-	v := &s.Volumes[i]
+	v := &volumes[i]
 	has, err := t.snapshots(cmd.Context(), v)
 	if err != nil || has.Receiving == nil || has.Receiving.ID != x.ID {
 		return nil, 0, err
