@@ -194,7 +194,8 @@ func (w *View) otherProblems(out *Status) {
 		for _, o := range w.Others {
 			if o.Slot == v.Slot {
 				out.add("taken-"+v.Address, "stop that target immediately, or change its address; to see both from "+
-					"a host: clade initiator discover -i INTERFACE "+v.Address,
+					"a host: "+
+					refusal.Command("initiator", "discover", "-i", "INTERFACE", v.Address),
 					"another target on this SAN (MAC %s) also has the address %s: initiators MIX UP the two, and their data", o.MAC, v.Address).urgent()
 			}
 		}

@@ -92,9 +92,16 @@ func DryRun(s *membership.State, b membership.Body) (*membership.State, error) {
 	anew := func(x Blocked) bool {
 		return !slices.ContainsFunc(before.Blocked, func(o Blocked) bool { return o.Vol == x.Vol && o.Disk == x.Disk })
 	}
+	// A volume that cannot be rebuilt must not keep the other volumes of a lost disk degraded.
+	lost := func(x Blocked) bool { d := after.Disk(x.Disk); return d != nil && after.Lost(d) && d.Leaving(after) }
+	rebuilds := slices.ContainsFunc(plan.Moves, func(m Migration) bool {
+		from := Blocked{Disk: m.From}
+		return its(from) && lost(from)
+	})
+	blocked := slices.DeleteFunc(plan.Blocked, func(x Blocked) bool { return rebuilds && its(x) && lost(x) })
 	for _, is := range []func(Blocked) bool{its, anew} {
-		if i := slices.IndexFunc(plan.Blocked, is); i >= 0 {
-			return nil, blockedError{&plan.Blocked[i]}
+		if i := slices.IndexFunc(blocked, is); i >= 0 {
+			return nil, blockedError{&blocked[i]}
 		}
 	}
 	return after, nil

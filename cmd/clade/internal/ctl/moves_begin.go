@@ -141,6 +141,7 @@ func diskEvacuateCommand(t *Target) *cobra.Command {
 The disk stays in use until it is empty, so no volume loses redundancy, but it gets no
 new shards. If the disk has failed, its shards are rebuilt from the other disks. The
 command refuses if the other disks lack the space, or are too few for a volume's layout.
+For a failed disk, it refuses only if no volume can be rebuilt.
 
 The command returns immediately. 'clade status' says when you can pull the disk.`,
 		Example: "  clade disk evacuate 3 --dry-run\n  clade disk evacuate 3\n  clade disk evacuate 3 --undo",
@@ -174,6 +175,8 @@ func nodeRetireCommand(t *Target) *cobra.Command {
 The node hands off its volumes immediately. Its disks stay in use until they are empty,
 so no volume loses redundancy. If the node has failed, its shards are rebuilt from the
 other nodes. The command refuses if those lack the space, or are too few for a layout.
+For a failed node, it refuses only if no volume can be rebuilt: volumes that need more
+nodes stay degraded, and the node stays in the list, until you add a node.
 
 The command returns immediately. 'clade status' says when you can power the node off.`,
 		Example: "  clade node retire n1 --dry-run\n  clade node retire n1\n  clade node retire n1 --undo",
