@@ -125,7 +125,7 @@ func (m *Move) undoHint() string {
 		}
 		return "; to keep the node: " + refusal.Command("node", "retire", m.Node, "--undo")
 	case MoveVolume, MoveParity, MoveLayout:
-		return "; to leave it where it is: clade volume migrate " + m.Volume + " --undo"
+		return "; to leave it where it is: " + refusal.Command("volume", "migrate", m.Volume, "--undo")
 	}
 	return ""
 }

@@ -27,7 +27,8 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 	key := volumeKey(v.ID)
 	switch v.Health {
 	case "lost":
-		do := fmt.Sprintf("clade volume delete %s; then create it again, and restore its data from a backup", v.Address)
+		do := refusal.Command("volume", "delete", v.Address) +
+			"; then create it again, and restore its data from a backup"
 		if s.mayForce(v) {
 			do = fmt.Sprintf("to continue with what is left: %s. Otherwise: %s", v.forceCommand(), do)
 		}
@@ -59,8 +60,8 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 			return !slices.ContainsFunc(s.Disks, func(x DiskStatus) bool { return x.ID == d && x.State == "detached" })
 		})
 		if len(away) > 0 && allUp {
-			lost := fmt.Sprintf("If the disks are lost, so is its data: clade volume delete %s, then create it "+
-				"again, and restore its data from a backup", v.Address)
+			lost := fmt.Sprintf("If the disks are lost, so is its data: %s, then create it "+
+				"again, and restore its data from a backup", refusal.Command("volume", "delete", v.Address))
 			if s.mayForce(v) {
 				lost = "If the disks are lost permanently, to continue with what is left: " + v.forceCommand()
 			}
