@@ -99,7 +99,8 @@ func (s *site) start(name string, number int, env ...string) *machine {
 		if s.t.Failed() {
 			s.t.Logf("%s said:\n%s", name, log.String())
 		}
-		s.sh(`for i in $(seq 100); do rmdir $(awk '$3 == "cgroup2" {print $2; exit}' /proc/mounts)/clade-$0 2>/dev/null && exit; sleep 0.1; done`, space)
+		s.sh(`group=$(awk '$3 == "cgroup2" {print $2; exit}' /proc/mounts)/clade-$0
+			for i in $(seq 100); do find $group -depth -type d -delete 2>/dev/null && exit; sleep 0.1; done`, space)
 	})
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", cmd.Process.Pid)) // there is none yet
