@@ -118,7 +118,8 @@ func TestRebuildVerdict(t *testing.T) {
 		w := movingCluster()
 		edit(w.State)
 		r := fullStatus(hearAll(w)).Capacity.Rebuild
-		if !strings.Contains(r.Text(), want) || r.Possible != (len(r.Volumes) == 0) {
+		if !strings.Contains(r.Text(), want) || r.Possible != (len(r.Volumes) == 0) ||
+			strings.HasPrefix(r.Text(), "another") != (want == "too few disks left") {
 			t.Errorf("want %q: %+v", want, r)
 		}
 	}

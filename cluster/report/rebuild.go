@@ -15,14 +15,23 @@ type Rebuild struct {
 	Possible bool     `json:"possible"`
 	Reason   string   `json:"reason,omitempty"`  // why not, for the first such disk
 	Volumes  []string `json:"volumes,omitempty"` // addresses of the volumes that could not be rebuilt
+	Further  bool     `json:"further,omitempty"` // disks are lost already; this is about one more failure
 }
 
 // Text returns the verdict as a sentence without a period.
 func (r *Rebuild) Text() string {
 	if r.Possible {
-		return "a failed disk could be rebuilt on the other disks"
+		return r.Subject() + " could be rebuilt on the other disks"
 	}
-	return "a failed disk could not be rebuilt on the other disks: " + r.Reason
+	return r.Subject() + " could not be rebuilt on the other disks: " + r.Reason
+}
+
+// Subject names what the verdict is about.
+func (r *Rebuild) Subject() string {
+	if r.Further {
+		return "another failed disk"
+	}
+	return "a failed disk"
 }
 
 // rebuildWatch asks the planner what would happen if each disk failed. A plan takes long in a large
@@ -55,7 +64,8 @@ func (t *rebuildWatch) verdict(s *membership.State) Rebuild {
 			t.byDisk[d], spent = rebuildTrial{s.Applied, tryRebuild(s, lost.With(d), raid.DiskSet{d})}, spent+cost
 		}
 	}
-	out, seen := Rebuild{Possible: true}, map[string]bool{}
+	holdsData := func(d raid.DiskID) bool { return s.UsedMiB(d) > 0 }
+	out, seen := Rebuild{Possible: true, Further: slices.ContainsFunc(lost, holdsData)}, map[string]bool{}
 	for i := range s.Disks {
 		trial, ok := t.byDisk[s.Disks[i].ID]
 		if !ok || trial.Possible || lost.Has(s.Disks[i].ID) {

@@ -46,14 +46,15 @@ function hero(s) {
 // capacity shows the figures of `clade df`.
 function capacity({ capacity: c }) {
   const bar = (look, value) => el("progress", { class: look, max: c.usable_bytes || 1, value, "aria-hidden": "true" });
-  const { possible, reason } = c.rebuild;
+  const { possible, reason, further } = c.rebuild;
   return card("capacity", "Capacity", quiet(`${bytes(c.usable_bytes)} usable with layout ${c.layout}`),
     el("div", { class: "stack" }, bar("allocated", c.allocated_bytes), bar("written", c.written_bytes)),
     facts([["Written", bytes(c.written_bytes), "written"], ["Allocated", bytes(c.allocated_bytes), "allocated"],
       ["Free", bytes(c.free_bytes)], ["Raw", bytes(c.raw_bytes)], ["Provisioned", bytes(c.provisioned_bytes)],
       ["Overcommit", c.overcommit > 1 ? `${c.overcommit.toFixed(2)}×` : "none", c.overcommit > 1 && "caution"]]),
     el("p", { class: "quiet note" },
-      possible ? "A failed disk could be rebuilt on the other disks." : `A failed disk could not be rebuilt on the other disks: ${reason}.`));
+      further ? "Another" : "A", " failed disk could ",
+      possible ? "be rebuilt on the other disks." : `not be rebuilt on the other disks: ${reason}.`));
 }
 
 function node(s, n) {

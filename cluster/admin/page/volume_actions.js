@@ -58,7 +58,8 @@ export const rename = (v) => openDialog({
 
 export const limit = (v) => openDialog({
   title: `Limit ${nameOf(v)}`, verb: "Set limit",
-  text: "The QoS limit applies to all hosts of the volume together. Leave a field empty for no limit.",
+  text: "The QoS limit applies to all hosts of the volume together. Leave a field empty for no limit. " +
+    "A large request counts once here, but once for each frame in the IOPS chart.",
   fields: [amount("iops", "IOPS", v.limit?.iops), amount("mbps", "Throughput in MB/s", v.limit?.mbps, "any")],
   cli: (i) => clade("volume", "limit", v.address, "--iops", i.iops || 0, "--mbps", i.mbps || 0),
   run: (i) => request("PATCH", of(v), { body: { limit: { iops: Number(i.iops), mbps: Number(i.mbps) } } }),

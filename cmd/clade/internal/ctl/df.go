@@ -118,9 +118,9 @@ func printCapacity(w io.Writer, s *runtime.Status) {
 	switch {
 	case len(s.Volumes) == 0:
 	case c.Rebuild.Possible:
-		text += "; a failed disk could be rebuilt"
+		text += "; " + c.Rebuild.Subject() + " could be rebuilt"
 	default:
-		text += "; a failed disk could not be rebuilt without a replacement: see clade df"
+		text += "; " + c.Rebuild.Subject() + " could not be rebuilt without a replacement: see clade df"
 	}
 	fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
 }
