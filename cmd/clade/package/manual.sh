@@ -5,7 +5,7 @@ set -euo pipefail
 mkdir -p "$1"
 out=$(cd "$1" && pwd)
 cd "$(dirname "$0")/../../.."
-cp docs/*.svg "$out/"
+cp -r docs/*.svg docs/images "$out/"
 for page in README.md docs/*.md; do
-	sed -E '/^## Changing Clade$/,$d; s,\]\((docs|\.\.)/([A-Za-z-]+\.(md|svg)),](\2,g; s,\[([^]]*)\]\((\.\./|dev/|model/)[^)]*\),\1,g' "$page" >"$out/${page#docs/}"
+	sed -E '/^## Changing Clade$/,$d; s,\]\((docs|\.\.)/([A-Za-z-]+\.(md|svg)|images/),](\2,g; s,\[([^]]*)\]\((\.\./|dev/|model/)[^)]*\),\1,g' "$page" >"$out/${page#docs/}"
 done
