@@ -58,6 +58,7 @@ func must[T any](value T, err error) T {
 }
 
 func TestClientWithNewAndOlderNodes(t *testing.T) {
+	t.Parallel()
 	for _, release := range []string{"new", "older"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
@@ -137,6 +138,7 @@ func exerciseClient(t *testing.T, c *client.Client, dir string) {
 }
 
 func TestClientFailsOver(t *testing.T) {
+	t.Parallel()
 	n := newStorageNode(t, nil)
 	ctx, good := t.Context(), "unix:"+n.socket
 	down := "unix:" + n.dir + "/none"

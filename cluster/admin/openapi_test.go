@@ -90,6 +90,7 @@ func TestTheManualListsTheRoutesOfTheOpenAPIDescription(t *testing.T) {
 }
 
 func TestTheManualsExampleOfTheResourceAPI(t *testing.T) {
+	t.Parallel()
 	n := newStorageNode(t, nil)
 	n.expect("GET "+pathOpenAPI, "", 200, `"operationId":"createVolume"`)
 	page := string(must(os.ReadFile(apiPage)))

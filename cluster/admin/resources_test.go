@@ -67,6 +67,7 @@ const (
 )
 
 func TestVolumeLifecycleWithEveryRequestRepeated(t *testing.T) {
+	t.Parallel()
 	n := newStorageNode(t, nil)
 	n.expect("GET /v1/volumes", "", 200, "[]")
 	n.expect("POST /v1/volumes", dbSpec, 201, `"address":"e7.1"`, `"layout":"1+0"`, `"health":"healthy"`, `"hosts":[]`)
@@ -129,6 +130,7 @@ func TestVolumeLifecycleWithEveryRequestRepeated(t *testing.T) {
 }
 
 func TestSnapshotsAndCopies(t *testing.T) {
+	t.Parallel()
 	n := newStorageNode(t, nil)
 	n.expect("POST /v1/volumes", dbSpec, 201)
 	const name = `<b>"Mö" 100% ?#`
@@ -176,6 +178,7 @@ func TestSnapshotsAndCopies(t *testing.T) {
 }
 
 func TestDisksAndNodes(t *testing.T) {
+	t.Parallel()
 	n := newStorageNode(t, nil)
 	device := func(name string) string { return fmt.Sprintf(`{"path":%q,"size_bytes":%d}`, n.dir+"/"+name, 2<<30) }
 	n.expect("POST /v1/disks", device("d1.img"), 200, `"id":1`)
@@ -213,6 +216,7 @@ func TestDisksAndNodes(t *testing.T) {
 }
 
 func TestBadRequestsChangeNothing(t *testing.T) {
+	t.Parallel()
 	n := newStorageNode(t, nil)
 	n.expect("POST /v1/volumes", dbSpec, 201)
 	long := strings.Repeat("x", 100_000)
@@ -256,6 +260,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 
 // The test takes the routes from the router, so it covers every route that is added later.
 func TestEveryResourceRouteChecksRoleAndOrigin(t *testing.T) {
+	t.Parallel()
 	page, https, metrics, open := freeAddr(t), freeAddr(t), freeAddr(t), freeAddr(t)
 	n := newNode(t, func(c *config.Config) {
 		c.Admin.Page, c.Admin.HTTPS, c.Admin.Metrics, c.Admin.TCP = page, https, metrics, open
