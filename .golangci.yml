@@ -25,7 +25,8 @@ linters:
             - {pkg: clade, desc: "aoe and raid are leaves"}
         pure:
           list-mode: lax
-          files: ["**/aoe/*.go", "**/raid/*.go", "**/raid/owner/*.go", "**/raid/backoff/*.go", "**/membership/*.go", "**/cluster/*.go", "!$test"]
+          files: ["**/aoe/*.go", "**/raid/*.go", "**/raid/owner/*.go", "**/raid/backoff/*.go", "**/membership/*.go",
+            "**/membership/placement/*.go", "**/membership/consensus/*.go", "**/membership/plan/*.go", "**/cluster/*.go", "!$test"]
           deny:
             - {pkg: os, desc: "pure package: effects leave as values"}
             - {pkg: net$, desc: "pure package: use aoe.MAC"}
