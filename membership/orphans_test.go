@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
@@ -152,5 +153,104 @@ func TestAPlannedGrowthThatWasUsedIsTakenIn(t *testing.T) {
 	}
 	if s.Volumes[0].Growth == nil {
 		t.Error("the old state has changed")
+	}
+}
+
+// A disk that works is not removed while it may have the only copy of something. One that an operator lets go of is, and so is one that is gone.
+func TestADiskThatKeepsSomethingIsNotRemoved(t *testing.T) {
+	for name, x := range map[string]struct {
+		before []Body
+		stays  bool
+	}{
+		"works":           {stays: true},
+		"drained":         {before: []Body{&SetDraining{Node: 1, On: true}}, stays: true},
+		"forgets":         {before: []Body{&DiskForget{Disk: 1, Gen: 1}}},
+		"detached":        {before: []Body{&DiskSetState{Disk: 1, Gen: 1, State: DiskDetached}}},
+		"failed":          {before: []Body{&DiskSetState{Disk: 1, Gen: 1, State: DiskFailed}}},
+		"node is dead":    {before: []Body{&NodeDead{Node: 1, Term: 1}}},
+		"keeps no longer": {before: []Body{&DiskKeeps{Disk: 1, Gen: 1}}},
+	} {
+		m := newClusterAt(t, levelTrust, 3, 1)
+		m.must(1, &DiskKeeps{Disk: 1, Gen: 1, MiB: 5})
+		for _, b := range x.before {
+			m.must(2, b)
+		}
+		if r := m.apply(2, &DiskRemove{Disk: 1}); errors.Is(r.Err, ErrInUse) != x.stays || (r.Err == nil) == x.stays {
+			t.Errorf("%s: %v", name, r.Err)
+		}
+	}
+}
+
+// A disk on which another cluster was founded comes back.
+func TestVolumesThatWouldGoOnWithWhatAnotherClusterHasWritten(t *testing.T) {
+	for name, x := range map[string]struct {
+		edit func(*Volume)
+		has  raid.Holding
+		want bool
+	}{
+		"it was written to elsewhere":            {has: raid.Holding{Vol: 1, Start: 1 << 20}, want: true},
+		"it was not":                             {has: raid.Holding{Vol: 1, Start: 5}},
+		"it cannot be read":                      {has: Unread()[0], want: true},
+		"it has another volume":                  {has: raid.Holding{Vol: 2, Start: 1 << 20}},
+		"the volume has gone on without it":      {edit: func(v *Volume) { v.Data.Member(3).InSync = false }, has: raid.Holding{Vol: 1, Start: 1 << 20}},
+		"nobody knows whether it has":            {edit: func(v *Volume) { v.Data.Member(3).InSync, v.Data.Unsure = false, true }, has: raid.Holding{Vol: 1, Start: 1 << 20}, want: true},
+		"the volume had grown onto it elsewhere": {edit: func(v *Volume) { v.Data.Members = v.Data.Members[:2] }, has: raid.Holding{Vol: 1, Start: 1 << 20}, want: true},
+		"it was the volume's once":               {edit: func(v *Volume) { v.Data.Members, v.Data.Epoch = v.Data.Members[:2], 6 }, has: raid.Holding{Vol: 1, Start: 6}},
+	} {
+		s := recoverState(t, 1, "db")
+		v := s.Volumes[0]
+		v.Data.LastActive = 5
+		if x.edit != nil {
+			x.edit(v)
+		}
+		var want []string
+		if x.want {
+			want = []string{"db"}
+		}
+		if got := s.Elsewhere(3, Holdings{x.has}); !slices.Equal(got, want) {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+// The old state knows the epoch of an exchange, but not that it became active. The disks of the new layout are missing at the founding, and the
+// volume goes on without them. They alone have what hosts wrote in that epoch.
+func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
+	m, c := newClusterAt(t, levelMoves, 6, 1), createCmd(1, 2, 1, 5<<10)
+	c.Disks = raid.NewDiskSet(1, 2, 3)
+	m.must(1, c)
+	m.must(1, &Takeover{Vol: 1, Next: 1, Node: 1, Term: 1})
+	m.activate(1, 2, 3)
+	m.must(1, &VolumeMove{Vol: 1, Layout: raid.Layout{K: 1, M: 1}, Disks: raid.DiskSet{5, 6}})
+	m.must(1, &Move{Vol: 1, Why: MoveLayout})
+	m.makeRound(5)
+	m.makeRound(6)
+	m.release()
+	m.activate(m.vol().Data.InSync()...)
+	m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdCopied, Vol: 1, Epoch: m.vol().Data.Epoch, Ver: m.vol().Data.Ver,
+		Copied: m.vol().Data.TwinRegions()}))
+	gen := m.vol().RoundUnderWay()
+	if m.release(); !m.vol().Data.Swapped {
+		t.Fatal("no exchange")
+	}
+	epoch, f := m.vol().Data.Epoch, &Founding{Cluster: UUID{2}, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
+	for d := raid.DiskID(1); d <= 4; d++ {
+		f.Disks = append(f.Disks, FoundDisk{UUID: m.s.Disk(d).UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1}}})
+	}
+	s, _, err := (&Chosen{Copy: &Copy{State: m.s}}).Found(f)
+	if err != nil {
+		t.Fatal(err)
+	}
+	v := s.Volume(1)
+	v.Data.DropTwins()
+	v.updateMembers(v.Data, 0)
+	v.Data.Moved = v.Data.Ver // any round has ended, before or since
+	if v.Data.Member(6) != nil {
+		t.Fatal("disk 6 is still the volume's")
+	}
+	for start, kept := range map[raid.Epoch]bool{epoch - 1: false, epoch: true} {
+		if s.Keeps(6, &raid.Holding{Vol: 1, Gen: gen, Start: start, MiB: 5 << 10}) != kept {
+			t.Errorf("started in epoch %d, the exchange was in %d: kept %t", start, epoch, !kept)
+		}
 	}
 }
