@@ -138,6 +138,15 @@ func (a allocation) fits(s *State) bool {
 	return n <= MaxExtents && n <= placement.Capacity(a.disks, a.domain.Kind(), a.layout.Width(), shardMiB)
 }
 
+// possible is like fits, but exact unless the volume is so large that its last extent hardly counts.
+func (a allocation) possible(s *State) bool {
+	if n, _ := a.extents(); n > suitsExtentMax {
+		return a.fits(s)
+	}
+	_, err := a.place(s)
+	return err == nil
+}
+
 // place chooses the disks. Positions rotate from extent to extent, which spreads data and parity.
 func (a allocation) place(s *State) ([]raid.Extent, error) {
 	k, width := uint64(a.layout.K), a.layout.Width()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -85,5 +86,39 @@ func TestShardsFindAMachineWithSmallNodes(t *testing.T) {
 	extents, err := a.place(m.s)
 	if most := mostOnOne(m.s, &Volume{Data: &raid.Volume{Extents: extents}}); err != nil || most != 1 {
 		t.Errorf("%d shards on a machine: %v", most, err)
+	}
+}
+
+// TestANewVolumeAvoidsNodesThatAreDown, also if the disks are smaller than a whole extent.
+func TestANewVolumeAvoidsNodesThatAreDown(t *testing.T) {
+	for _, c := range []struct {
+		k, m, sizeMiB int
+		thin          bool
+		want          raid.DiskSet
+	}{
+		{1, 0, 100, false, raid.DiskSet{3}},
+		{1, 1, 1 << 20, true, raid.DiskSet{3, 4}},
+		{2, 1, 100, false, raid.DiskSet{1, 3, 4}}, // degraded, but served
+	} {
+		m := newClusterAt(t, levelMoves, 4, 1)
+		for i := range m.s.Disks {
+			m.s.Disks[i].CapacityMiB = []uint64{1000, 1000, 770, 700}[i]
+		}
+		cmd := createCmd(1, c.k, c.m, uint64(c.sizeMiB))
+		cmd.Thin = c.thin
+		cmd.Prefer(m.s, raid.DiskSet{3, 4})
+		m.must(1, cmd)
+		if got := m.vol().Data.Disks(); !slices.Equal(got, c.want) {
+			t.Errorf("%d+%d is on disks %v, want %v", c.k, c.m, got, c.want)
+		}
+	}
+}
+
+func TestAFullClusterNamesTheFreeSpaceThatADiskHas(t *testing.T) {
+	m := newClusterAt(t, levelMoves, 3, 1)
+	m.s.Disk(3).CapacityMiB = 662
+	r := m.apply(1, createCmd(1, 2, 1, 2048))
+	if !errors.Is(r.Err, ErrNoSpace) || !strings.Contains(r.Err.Error(), "1324 MiB more (disk 3 has 662 MiB left)") {
+		t.Error(r.Err)
 	}
 }

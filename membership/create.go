@@ -105,16 +105,28 @@ func (c *Create) apply(s *State, h Header) Result {
 	return Result{Volume: id}
 }
 
-// Prefer narrows the choice of disks to those that work, if they have enough room and the operator has not chosen. The proposer calls it, since State
-// does not know which disks work.
+// Prefer narrows the choice of disks to those that work, unless the operator has chosen. If they
+// are not enough, it adds the disks of as few other nodes as it takes. The proposer calls it,
+// because State does not know which disks work.
 func (c *Create) Prefer(s *State, work raid.DiskSet) {
-	if len(c.Disks) > 0 || len(work) == 0 || len(work) == len(s.Disks) {
+	if len(c.Disks) > 0 || len(work) == 0 {
 		return
 	}
 	narrow := *c
 	narrow.Disks, narrow.Domain = work, c.domain(s) // fewer disks must not weaken the default
-	if narrow.validate(s) == nil && narrow.allocation(s).fits(s) {
-		*c = narrow
+	if narrow.validate(s) != nil {
+		return
+	}
+	for nodes := s.Nodes; len(narrow.Disks) < len(s.Disks); {
+		if narrow.allocation(s).possible(s) {
+			*c = narrow
+			return
+		}
+		i := slices.IndexFunc(nodes, func(n Node) bool { return !s.DisksOf(n.ID).SubsetOf(narrow.Disks) })
+		if i < 0 {
+			return
+		}
+		narrow.Disks, nodes = narrow.Disks.Union(s.DisksOf(nodes[i].ID)), nodes[i+1:]
 	}
 }
 

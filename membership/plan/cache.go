@@ -23,7 +23,7 @@ func (m *Cache) Plan(s *membership.State, opt Options) *Schedule {
 
 // key lists all that a plan depends on. Extents change only with their number, or by rounds, which have generations.
 func (opt Options) key(s *membership.State) []uint64 {
-	key := []uint64{flags(opt.Rebalance, opt.Rebalancing), uint64(opt.Limit), uint64(len(s.Nodes)), uint64(len(s.Disks))}
+	key := []uint64{uint64(s.FeatureLevel), flags(opt.Rebalance, opt.Rebalancing), uint64(opt.Limit), uint64(len(s.Nodes)), uint64(len(s.Disks))}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		key = append(key, uint64(n.ID), uint64(membership.Machines(s.Nodes).Of(n.ID)), flags(n.Held, n.Draining, n.Leaving, n.Retires))

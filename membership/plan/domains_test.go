@@ -354,3 +354,74 @@ func mostOnOne(s *State, v *Volume) (most int) {
 	}
 	return most
 }
+
+// spreadOn returns a cluster at the level at which every placement spreads shards over machines.
+func spreadOn(t *testing.T, machines string) *machine {
+	m := newClusterAt(t, int(CapMachineSpread), len(machines), 1)
+	m.SetMachines(machines)
+	return m
+}
+
+func (m *machine) wantOnOne(what string, want int) {
+	m.T.Helper()
+	if most := mostOnOne(m.State, m.vol()); most != want {
+		m.T.Errorf("%s: %d shards of an extent on one machine, want %d", what, most, want)
+	}
+}
+
+// TestEveryPlacementSpreadsOverMachines: machine a has three of seven nodes, and the emptiest disks.
+func TestEveryPlacementSpreadsOverMachines(t *testing.T) {
+	for _, domain := range []FailureDomain{DomainNode, DomainDisk} {
+		for _, thin := range []bool{false, true} {
+			m := spreadOn(t, "aabbcca")
+			for _, d := range []raid.DiskID{1, 2, 7} {
+				m.State.Disk(d).CapacityMiB *= 2
+			}
+			c := statetest.Create(1, 4, 2, 8<<10)
+			c.Domain, c.Thin = domain, thin
+			m.Must(1, c)
+			m.wantOnOne("create", 2)
+			m.Must(1, &Grow{Vol: 1, SizeBytes: 16 << 30})
+			m.wantOnOne("grow", 2)
+			m.Must(1, &GrowPool{Vol: 1, Ver: m.vol().Data.Ver, MiB: 4096, Works: m.State.Working()})
+			m.wantOnOne("pool", 2)
+		}
+	}
+}
+
+func TestSpreadingOverMachinesCostsNoCapacity(t *testing.T) {
+	m := spreadOn(t, "aabbcca")
+	c := statetest.Create(1, 4, 2, 46<<10) // two shards per machine allow 40 GiB
+	c.Domain = DomainNode
+	m.Must(1, c)
+	m.wantOnOne("create", 3)
+}
+
+// crowded returns a served volume on disks 1 to 4, of which machine a has three.
+func crowded(t *testing.T, machines string) *machine {
+	m := spreadOn(t, machines)
+	m.State.Disk(5).CapacityMiB *= 2
+	m.State.Disk(6).CapacityMiB *= 3 // as a spare, the smaller disk would be the first choice
+	c := statetest.Create(1, 3, 1, 3<<10)
+	c.Domain, c.Disks = DomainNode, raid.DiskSet{1, 2, 3, 4}
+	m.Must(1, c)
+	m.Must(1, &Takeover{Vol: 1, Next: 1, Node: 1, Term: 1})
+	m.activate(1, 2, 3, 4)
+	return m
+}
+
+func TestRebuildsAndParitySpreadOverMachines(t *testing.T) {
+	m := crowded(t, "aaabac")
+	m.lose(3)
+	if x := spareFor(m.State, m.State.Disk(3)); x == nil || x.ID != 6 {
+		t.Errorf("the spare is %+v, want disk 6 of machine c", x)
+	}
+	m.State = carryOut(t, m.State, Migrations(m.State, Options{Lost: raid.DiskSet{3}}))
+	m.wantOnOne("rebuild", 2)
+
+	m = crowded(t, "aaabca")
+	more := &VolumeMove{Vol: 1, Parity: 2}
+	if err := m.foresee(more); err != nil || !slices.Equal(more.For, raid.DiskSet{5}) {
+		t.Errorf("added parity goes to disks %v, want disk 5 of machine c: %v", more.For, err)
+	}
+}

@@ -104,8 +104,10 @@ func (p *rebalancer) taker(k extentKey, from *diskState, g *machineState) *diskS
 		switch {
 		case to.FreeMiB < mib || byDisks && more < 2*mib:
 			return nil
-		case (!byDisks || p.differs(more, max(from.size, to.size))) && p.apart(v, at, from.ID, to) && !p.crowds(v, at, from.ID, to):
-			return to
+		case (!byDisks || p.differs(more, max(from.size, to.size))) && p.apart(v, at, from.ID, to):
+			if worse, _ := p.crowds(v, at, from.ID, to); !worse {
+				return to
+			}
 		}
 		p.steps++
 	}

@@ -254,22 +254,34 @@ func (p *scheduler) apart(v *membership.Volume, at []raid.DiskID, from raid.Disk
 	return true
 }
 
-// crowds reports whether a shard would put more shards of its extent on one machine than any has now. A volume with the failure domain node has no
-// promise about machines, but may well survive the failure of one, and a move should not end that.
-func (p *scheduler) crowds(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) bool {
-	if was := p.disk(from); v.Domain != membership.DomainNode || was == nil || was.Machine == to.Machine {
-		return false
+// crowding returns how many shards of an extent would be on the machine of disk to if the shard on
+// disk from migrated there, and the most that any machine has without that shard. Both are 0 if the
+// volume needs no such care. A volume whose failure domain is the node or the disk has no guarantee
+// about machines, but survives the failure of one if its shards are spread well.
+func (p *scheduler) crowding(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) (there, most int) {
+	if v.Domain == membership.DomainMachine || v.Domain == membership.DomainDisk && !p.s.Has(membership.CapMachineSpread) {
+		return 0, 0
 	}
-	on := func(machine raid.NodeID) (n int) {
-		for _, d := range at {
-			if x := p.disk(d); x != nil && x.Machine == machine {
-				n++
-			}
+	others := make([]*placement.Disk, 0, raid.ShardsMax)
+	for _, d := range at {
+		if x := p.disk(d); x != nil && d != from {
+			others = append(others, &x.Disk)
+			most = max(most, placement.OnMachine(others, x.Machine))
 		}
-		return n
 	}
-	there := on(to.Machine)
-	return there > 0 && !slices.ContainsFunc(at, func(d raid.DiskID) bool { x := p.disk(d); return x != nil && on(x.Machine) > there })
+	return placement.OnMachine(others, to.Machine) + 1, max(most, 1)
+}
+
+// crowds reports whether a migration would put more shards of an extent on one machine than any
+// machine has now, and whether the shard would be the one that makes a machine the most crowded.
+func (p *scheduler) crowds(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) (worse, most bool) {
+	was := p.disk(from)
+	there, others := p.crowding(v, at, from, to)
+	if was == nil || there <= others {
+		return false, false
+	}
+	now, _ := p.crowding(v, at, from, was)
+	return there > now, p.s.Has(membership.CapMachineSpread)
 }
 
 // aside reports whether a shard would come into the failure domain of a disk that is set aside for more parity.
@@ -288,7 +300,8 @@ func (p *scheduler) best(k extentKey, from, heir raid.DiskID) (out *diskState) {
 		if x.ID == from || x.FreeMiB < p.mib(k) {
 			continue
 		}
-		rank := x.rank(k.vol, heir, p.crowds(k.vol, at, from, x))
+		worse, most := p.crowds(k.vol, at, from, x)
+		rank := x.rank(k.vol, heir, worse, most)
 		better := out == nil ||
 			cmp.Or(cmp.Compare(rank, outRank), cmp.Compare(x.group.free, out.group.free), cmp.Compare(x.FreeMiB, out.FreeMiB), cmp.Compare(out.ID, x.ID)) > 0
 		if better && p.apart(k.vol, at, from, x) {
@@ -299,9 +312,9 @@ func (p *scheduler) best(k extentKey, from, heir raid.DiskID) (out *diskState) {
 }
 
 // rank is the higher the better a disk suits a shard: first by what operators have said, last by whether it can take one of the volume at once.
-func (x *diskState) rank(v *membership.Volume, heir raid.DiskID, crowds bool) (n int) {
+func (x *diskState) rank(v *membership.Volume, heir raid.DiskID, worse, most bool) (n int) {
 	row := v.Data.Member(x.ID)
-	for _, good := range [...]bool{x.ID == heir, v.Choice.Disks.Has(x.ID), !x.avoided, !crowds, row == nil || row.InSync} {
+	for _, good := range [...]bool{x.ID == heir, v.Choice.Disks.Has(x.ID), !x.avoided, !worse, !most, row == nil || row.InSync} {
 		n = 2*n + boolRank(good)
 	}
 	return n
