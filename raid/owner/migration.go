@@ -139,6 +139,9 @@ func (m *mover) at(no uint32) *moving {
 	return &moving{no: no, to: m.twins[i].Disk, key: raid.RegionKey{Extent: m.twins[i].Extent, Region: no - from}}
 }
 
+// left returns the number of regions that have not been looked at.
+func (m *mover) left() int { return int(m.ends[len(m.ends)-1] - m.next) }
+
 // busy returns the number of copies under way.
 func (m *mover) busy() (n int) {
 	for _, r := range m.under {
@@ -219,7 +222,7 @@ func (o *Owner) moveStep() {
 		if role, _ := o.geo.Held(x.id, r.key); !o.shards.disk(r.key.Row(0), role).inSync {
 			u = o.shards.rebuildUrgency(o.v) // it replaces a lost shard
 		}
-		if !o.cfg.Pace.may(o.now, u, jobMigrate) {
+		if !o.cfg.Pace.may(o.now, u, jobMigrate, m.left()) {
 			return // choose returns r again
 		}
 		r.job = regionJob(jobMigrate, x, r.key)

@@ -22,8 +22,9 @@ type Pace struct {
 	nowNs       int64
 	hostUntilNs int64               // hosts count as present until then
 	wantedNs    [urgencyCount]int64 // until then, work of this urgency holds back less urgent work
-	refusedNs   int64               // until then, some owner is waiting for permission
-	wakeNs      int64               // when waiting owners should ask again
+	shortest    [urgencyCount]waiter
+	refusedNs   int64 // until then, some owner is waiting for permission
+	wakeNs      int64 // when waiting owners should ask again
 
 	flight   inFlight
 	cycle    cycle
@@ -40,6 +41,13 @@ const (
 	urgencyRoutine                 // a migration that restores no redundancy
 	urgencyCount
 )
+
+// waiter is the refused work that has the fewest regions left. It gets the next permission, so that
+// a short resync does not wait for hours behind the rebuild of a large volume.
+type waiter struct {
+	left    int
+	untilNs int64 // it is forgotten then, unless it asks again
+}
 
 // cycle is one burst and the rest that follows it. The zero value means that no cycle is running.
 type cycle struct {
@@ -98,9 +106,9 @@ func (p *Pace) served(sinceNs int64) {
 	}
 }
 
-// may reports whether a copy may begin. Call it only when there is something to copy, because
-// asking holds back less urgent work.
-func (p *Pace) may(nowNs int64, u urgency, kind jobKind) bool {
+// may reports whether a copy may begin, for work that has left regions to go. Call it only when
+// there is something to copy, because asking holds back less urgent work.
+func (p *Pace) may(nowNs int64, u urgency, kind jobKind, left int) bool {
 	p.advance(nowNs)
 	p.wantedNs[u] = p.nowNs + wantedForNs
 	window := regionsInFlightMax
@@ -119,11 +127,16 @@ func (p *Pace) may(nowNs int64, u urgency, kind jobKind) bool {
 			window = 0
 		}
 	}
-	if p.flight.blocks >= window*raid.BlocksPerRegion {
-		p.refusedNs = p.nowNs + wantedForNs
-		return false
+	switch w := &p.shortest[u]; {
+	case p.nowNs < w.untilNs && w.left < left:
+	case p.flight.blocks >= window*raid.BlocksPerRegion:
+		*w = waiter{left, p.nowNs + wantedForNs}
+	default:
+		*w = waiter{}
+		return true
 	}
-	return true
+	p.refusedNs = p.nowNs + wantedForNs
+	return false
 }
 
 // volumeWindow returns how many regions one volume may have in flight. Beside deep queues of hosts,

@@ -118,7 +118,7 @@ func (o *Owner) copyOn(j *join) {
 	u := o.shards.rebuildUrgency(o.v)
 	// A copy may fail immediately, and end the join.
 	for o.now >= j.againNs && j.more(o.cfg.Pace.volumeWindow(o.cfg.ResyncWindow)) && o.joins.of(j.x) == j {
-		if !o.cfg.Pace.may(o.now, u, jobResync) {
+		if !o.cfg.Pace.may(o.now, u, jobResync, len(j.todo)) {
 			return
 		}
 		c := j.next()

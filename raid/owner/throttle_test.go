@@ -89,7 +89,7 @@ func (m *model) turn() {
 	under := 0
 	for i := range m.volumes {
 		v := &m.volumes[i]
-		for v.left > 0 && v.under < m.pace.volumeWindow(4) && m.pace.may(m.now, v.urgency, v.kind) {
+		for v.left > 0 && v.under < m.pace.volumeWindow(4) && m.pace.may(m.now, v.urgency, v.kind, v.left) {
 			v.left, v.under = v.left-1, v.under+1
 			m.copyStep(v, m.pace.begin(v.urgency, raid.BlocksPerRegion), copySteps)
 		}
@@ -207,6 +207,15 @@ func TestVolumesWithoutParityGoFirst(t *testing.T) {
 	}
 }
 
+func TestAShortResyncDoesNotWaitForALongRebuild(t *testing.T) {
+	short := rebuilding
+	short.left = 20
+	_, after := ssd(4, 0).run(second, rebuilding, short)
+	if v := after.volumes; v[1].done != short.left || v[0].done == 0 {
+		t.Errorf("%+v", v)
+	}
+}
+
 func TestManyVolumesShareOneWindow(t *testing.T) {
 	one, _ := ssd(0, 0).run(second, rebuilding)
 	many, after := ssd(0, 0).run(second, slices.Repeat([]modelVolume{rebuilding}, 30)...)
@@ -219,13 +228,13 @@ func TestManyVolumesShareOneWindow(t *testing.T) {
 // The copies of a dead owner never end, and an urgent rebuild may hang on a disk.
 func TestCopiesThatNeverEndBlockNoOthers(t *testing.T) {
 	var p Pace
-	for p.may(1, urgencyNoParity, jobResync) {
+	for p.may(1, urgencyNoParity, jobResync, 1) {
 		p.begin(urgencyNoParity, raid.BlocksPerRegion)
 	}
-	if p.may(ms, urgencyRoutine, jobMigrate) || p.mayScrub(ms) {
+	if p.may(ms, urgencyRoutine, jobMigrate, 1) || p.mayScrub(ms) {
 		t.Fatal("routine work does not wait for the rebuild")
 	}
-	if now := ticketLifeMinNs + ms; !p.may(now, urgencyRoutine, jobMigrate) || !p.mayScrub(now) {
+	if now := ticketLifeMinNs + ms; !p.may(now, urgencyRoutine, jobMigrate, 1) || !p.mayScrub(now) {
 		t.Fatal("routine work waits for copies that hang")
 	}
 }
