@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"clade/cluster/lease"
@@ -11,6 +12,7 @@ import (
 	"clade/membership/consensus"
 	"clade/membership/plan"
 	"clade/raid"
+	"clade/raid/backoff"
 	"clade/raid/owner"
 )
 
@@ -272,7 +274,7 @@ func (l *leaderDuty) standStep(nowNs int64, g *consensus.Group) {
 	if lead, _ := g.Leader(); lead != 0 || nowNs-l.stoodNs < l.standNs {
 		return
 	}
-	l.stoodNs, l.standNs = nowNs, max(2*l.standNs, standAgainNs)
+	l.stoodNs, l.standNs = nowNs, backoff.New(standAgainNs, math.MaxInt64).Next(l.standNs)
 	l.peers.stand(g, l.silent)
 }
 
