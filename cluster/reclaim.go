@@ -31,8 +31,9 @@ const (
 
 // poolView is a volume with a pool, and what its owner has last reported of it.
 type poolView struct {
-	*membership.Volume
 	wire.PoolReport
+
+	conf *membership.Volume
 }
 
 // poolViews returns all volumes that have a pool. The report is empty if it is missing or outdated.
@@ -42,7 +43,7 @@ func (l volumes) poolViews(nowNs int64, s *membership.State, book *peerBook) (ou
 		if c.Pool == nil {
 			continue
 		}
-		view, r := poolView{Volume: c}, v.Room
+		view, r := poolView{conf: c}, v.Room
 		if v.Owner == nil {
 			r = book.reportedPool(nowNs, c.Data)
 		}
@@ -100,10 +101,10 @@ func reclaimStep(n *Node) {
 		if v.Map.Short() && (v.Map.Stalled(n.now) || !v.pool.waitsForOthers(n.now, v.Conf, pools)) {
 			v.Relieve(n.front, log)
 		}
-		if giver != nil && giver.ID() == v.ID {
+		if giver != nil && giver.conf.ID() == v.ID {
 			v.GiveWay(n.front, giver.Offer.Step, front.Need{
-				Address: fmt.Sprintf("e%d.%d", s.Shelf, needy.Slot),
-				Helps:   func(parts int) bool { return needy.GrowsIfShrunk(s, v.Conf, parts) },
+				Address: fmt.Sprintf("e%d.%d", s.Shelf, needy.conf.Slot),
+				Helps:   func(parts int) bool { return needy.conf.GrowsIfShrunk(s, v.Conf, parts) },
 			}, log)
 		}
 	}
@@ -115,7 +116,8 @@ func neediest(s *membership.State, pools []poolView) *poolView {
 	for _, relieves := range []bool{false, true} {
 		for i := range pools {
 			p := &pools[i]
-			if p.Short && p.Relieves == relieves && p.Growth == nil && p.PoolHeadroomMiB(s, s.Working()) == 0 {
+			if p.Short && p.Relieves == relieves && p.conf.Growth == nil &&
+				p.conf.PoolHeadroomMiB(s, s.Working()) == 0 {
 				return p
 			}
 		}
@@ -148,7 +150,7 @@ func (g *poolGrowth) waitsForOthers(nowNs int64, v *membership.Volume, pools []p
 		return false
 	}
 	if slices.ContainsFunc(pools, func(p poolView) bool {
-		return p.ID() != v.ID() && p.Offer.Step != 0 && p.Offer.Step < wire.ReclaimSnapshot
+		return p.conf.ID() != v.ID() && p.Offer.Step != 0 && p.Offer.Step < wire.ReclaimSnapshot
 	}) {
 		g.offeredNs = nowNs
 	}
@@ -164,15 +166,15 @@ func (p *poolView) headroomMiB() uint64 {
 		return 0
 	}
 	if p.Snapshots == 0 && p.Schedule.Off() {
-		mib = min(mib, p.UnreservedMiB())
+		mib = min(mib, p.conf.UnreservedMiB())
 	}
-	return mib * uint64(p.Data.Layout.Width()) / uint64(p.Data.Layout.K)
+	return mib * uint64(p.conf.Data.Layout.Width()) / uint64(p.conf.Data.Layout.K)
 }
 
 // reservedMiB returns how much of the free space a copy into a volume has to leave to the others.
 func reservedMiB(v *membership.Volume, pools []poolView) (mib uint64) {
 	for i := range pools {
-		if p := &pools[i]; p.ID() != v.ID() && !mutated("COPY_HEADROOM") {
+		if p := &pools[i]; p.conf.ID() != v.ID() && !mutated("COPY_HEADROOM") {
 			mib = max(mib, p.headroomMiB())
 		}
 	}
