@@ -26,7 +26,7 @@ func (b backend) Status(ctx context.Context) (*resource.Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &resource.Status{Status: *st.Status, AttachGens: st.AttachGens, Filling: st.Filling}
+	out := &resource.Status{Cluster: *st.Status, AttachGens: st.AttachGens, Filling: st.Filling}
 	for _, d := range st.LocalDisks {
 		out.LocalDisks = append(out.LocalDisks, resource.LocalDisk{Path: d.Path, UUID: d.UUID})
 	}

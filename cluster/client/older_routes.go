@@ -1,7 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -26,8 +28,12 @@ func send[T any](ctx context.Context, o olderRoutes, method, path string, in any
 }
 
 func (o olderRoutes) Status(ctx context.Context) (*resource.Status, error) {
-	status, err := send[resource.Status](ctx, o, http.MethodGet, "/v1/status", nil)
-	return &status, err
+	raw, err := send[json.RawMessage](ctx, o, http.MethodGet, "/v1/status", nil)
+	if err != nil {
+		return nil, err
+	}
+	status := &resource.Status{}
+	return status, cmp.Or(json.Unmarshal(raw, status), json.Unmarshal(raw, &status.Cluster))
 }
 
 func (o olderRoutes) Tokens(ctx context.Context) ([]api.Token, error) {

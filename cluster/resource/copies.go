@@ -111,7 +111,7 @@ func (s *Service) startCopy(ctx context.Context, to, from raid.VolumeID, snapsho
 
 // discardCopy deletes the volume of a rejected copy, unless a host has begun to use the volume.
 func (s *Service) discardCopy(ctx context.Context, vol raid.VolumeID, cause error) error {
-	_, v, err := s.awaitVolume(ctx, vol, 0, func(*report.VolumeStatus) bool { return true })
+	_, v, err := s.cluster.awaitVolume(ctx, vol, 0, func(*report.VolumeStatus) bool { return true })
 	if err != nil {
 		return cause
 	}

@@ -31,7 +31,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 	var copyOf membership.UUID
 	if from := spec.FromSnapshot; from != nil {
 		var err error
-		if _, source, snapshot, err = s.findSnapshot(ctx, s.latest, from.Volume, from.Snapshot); err != nil {
+		if _, source, snapshot, err = s.findSnapshot(ctx, s.cluster.latest, from.Volume, from.Snapshot); err != nil {
 			return nil, false, err
 		}
 		copyOf = snapshot.RawID()
@@ -49,7 +49,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 			return nil, false, err
 		}
 	}
-	st, v, err := s.awaitVolume(ctx, id, serveWait, func(v *report.VolumeStatus) bool {
+	st, v, err := s.cluster.awaitVolume(ctx, id, serveWait, func(v *report.VolumeStatus) bool {
 		return v.Health == "healthy" || v.Health == "degraded"
 	})
 	if err != nil {
@@ -68,16 +68,16 @@ func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 	}
 	var taken error
 	for triedSlot := -1; ; {
-		st, err := s.latest(ctx)
+		st, err := s.cluster.latest(ctx)
 		if err != nil {
 			return 0, false, err
 		}
-		if v := first(st.Volumes, func(v *report.VolumeStatus) bool { return v.Name == spec.Name }); v != nil {
+		if v := first(st.Cluster.Volumes, func(v *report.VolumeStatus) bool { return v.Name == spec.Name }); v != nil {
 			return v.ID, false, checkSame(v, spec, wanted)
 		}
 		var c *membership.Create
 		// Nodes that have just started need a moment to open their disks.
-		_, _, failed := s.await(ctx, electionWait, func(st *Status) bool {
+		_, _, failed := s.cluster.await(ctx, electionWait, func(st *Status) bool {
 			c, err = withDefaults(st, spec, *wanted)
 			return !rejectedAs(err, refusal.NoRoom)
 		})
@@ -87,8 +87,8 @@ func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 		if int(c.Slot) == triedSlot {
 			return 0, false, taken
 		}
-		c.SetCopyOf(copyOf, st.FeatureLevel)
-		reply, err := s.propose(ctx, c)
+		c.SetCopyOf(copyOf, st.Cluster.FeatureLevel)
+		reply, err := s.cluster.propose(ctx, c)
 		if err == nil {
 			return reply.Volume, true, nil
 		}
@@ -147,7 +147,7 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 		}
 	}
 	if spec.Slot == nil {
-		slot, err := FreeSlot(&st.Status)
+		slot, err := FreeSlot(&st.Cluster)
 		if err != nil {
 			return nil, err
 		}
@@ -155,7 +155,7 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 	}
 	if spec.Layout == "" {
 		byMachine := c.Domain == "" || c.Domain == membership.DomainMachine
-		layout, domain, err := DefaultLayout(&st.Status, c.Disks, byMachine)
+		layout, domain, err := DefaultLayout(&st.Cluster, c.Disks, byMachine)
 		if err != nil {
 			return nil, err
 		}

@@ -35,27 +35,27 @@ func (st *Status) diskOf(d *report.DiskStatus) api.Disk {
 }
 
 func (st *Status) holdsShards(disk raid.DiskID) bool {
-	return slices.ContainsFunc(st.Volumes, func(v report.VolumeStatus) bool {
+	return slices.ContainsFunc(st.Cluster.Volumes, func(v report.VolumeStatus) bool {
 		return v.InSync.Has(disk) || slices.Contains(v.Stale, disk)
 	})
 }
 
 // Disks lists the disks of all nodes.
 func (s *Service) Disks(ctx context.Context) ([]api.Disk, error) {
-	st, err := s.status(ctx)
+	st, err := s.cluster.status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return collect(st.Disks, st.diskOf), nil
+	return collect(st.Cluster.Disks, st.diskOf), nil
 }
 
 // Capacity returns the space of the whole cluster.
 func (s *Service) Capacity(ctx context.Context) (*api.Capacity, error) {
-	st, err := s.status(ctx)
+	st, err := s.cluster.status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c := st.Capacity
+	c := st.Cluster.Capacity
 	if c == nil {
 		return nil, fail(api.CodeNeedsUpgrade, "upgrade the node", "this node's release does not report capacity")
 	}
@@ -69,7 +69,7 @@ func (s *Service) Capacity(ctx context.Context) (*api.Capacity, error) {
 
 // Disk returns one disk, by id or UUID.
 func (s *Service) Disk(ctx context.Context, id string) (*api.Disk, error) {
-	st, d, err := lookUp(ctx, s.status, findDisk, id)
+	st, d, err := lookUp(ctx, s.cluster.status, findDisk, id)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (st *Status) diskRequest(spec api.DiskSpec) (DiskRequest, error) {
 		if err != nil {
 			return DiskRequest{}, err
 		}
-		if n.ID != st.Self {
+		if n.ID != st.Cluster.Self {
 			return DiskRequest{}, fail(api.CodeWrongNode, "send the request to node "+n.Name,
 				"a node can format only its own devices")
 		}
@@ -97,7 +97,7 @@ func (st *Status) diskRequest(spec api.DiskSpec) (DiskRequest, error) {
 
 // AddDisk formats a device of this node. If the node already uses it, that disk is the result.
 func (s *Service) AddDisk(ctx context.Context, spec api.DiskSpec) (_ *api.Disk, created bool, _ error) {
-	st, err := s.latest(ctx)
+	st, err := s.cluster.latest(ctx)
 	if err != nil {
 		return nil, false, err
 	}
@@ -119,14 +119,14 @@ func (s *Service) AddDisk(ctx context.Context, spec api.DiskSpec) (_ *api.Disk, 
 // openAt returns the working disk that this node has at a path, or nil.
 func (st *Status) openAt(path string) *report.DiskStatus {
 	local := first(st.LocalDisks, func(l *LocalDisk) bool { return l.Path == path })
-	return first(st.Disks, func(d *report.DiskStatus) bool {
-		return local != nil && d.UUID == local.UUID && d.Node == st.Self && d.State == "ok"
+	return first(st.Cluster.Disks, func(d *report.DiskStatus) bool {
+		return local != nil && d.UUID == local.UUID && d.Node == st.Cluster.Self && d.State == "ok"
 	})
 }
 
 // newDisk returns a disk that has just been formatted, if possible after it has come into use.
 func (s *Service) newDisk(ctx context.Context, id raid.DiskID, path string) (*api.Disk, error) {
-	_, _, err := s.await(ctx, visibleWait, func(st *Status) bool {
+	_, _, err := s.cluster.await(ctx, visibleWait, func(st *Status) bool {
 		d := st.diskByID(id)
 		return d != nil && d.State == "ok"
 	})
@@ -143,7 +143,7 @@ func (s *Service) newDisk(ctx context.Context, id raid.DiskID, path string) (*ap
 // ReplaceDisk replaces a lost or working disk with a device of this node.
 func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.ReplacementSpec, opt api.ActionOptions) (
 	*api.Result, error) {
-	st, old, err := lookUp(ctx, s.latest, findDisk, id)
+	st, old, err := lookUp(ctx, s.cluster.latest, findDisk, id)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (st *Status) replacementAt(path string, old raid.DiskID) raid.DiskID {
 	switch {
 	case d == nil:
 	case d.ID == old && !st.rebuildOperation(old).Ended(),
-		slices.ContainsFunc(st.Moves, func(m report.Move) bool { return m.Disk == old && m.To == d.ID }):
+		slices.ContainsFunc(st.Cluster.Moves, func(m report.Move) bool { return m.Disk == old && m.To == d.ID }):
 		return d.ID
 	}
 	return 0
@@ -200,7 +200,7 @@ func (st *Status) replacementAt(path string, old raid.DiskID) raid.DiskID {
 
 // Evacuate migrates a disk's data to the other disks.
 func (s *Service) Evacuate(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
-	st, d, err := lookUp(ctx, s.latest, findDisk, id)
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
 	if err != nil {
 		return nil, err
 	}
@@ -215,16 +215,16 @@ func (s *Service) Evacuate(ctx context.Context, id string, opt api.ActionOptions
 
 // CancelEvacuation keeps a disk in use. Data that has already been migrated stays where it is.
 func (s *Service) CancelEvacuation(ctx context.Context, id string) error {
-	st, d, err := lookUp(ctx, s.latest, findDisk, id)
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
 	if err == nil && d.Emptying {
-		_, err = s.propose(ctx, &membership.DiskEmpty{Disk: d.ID, Gen: st.AttachGens[d.ID], Undo: true})
+		_, err = s.cluster.propose(ctx, &membership.DiskEmpty{Disk: d.ID, Gen: st.AttachGens[d.ID], Undo: true})
 	}
 	return err
 }
 
 // DeleteDisk removes a disk that holds no shards.
 func (s *Service) DeleteDisk(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
-	st, d, err := lookUp(ctx, s.latest, findDisk, id)
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
 	if err != nil {
 		return nil, err
 	}
@@ -238,7 +238,7 @@ func (s *Service) DeleteDisk(ctx context.Context, id string, opt api.ActionOptio
 			fmt.Sprintf("It may hold the only copy of %s of orphaned data.", humanize.IBytes(d.KeepsMiB<<20)))
 	}
 	if !opt.DryRun {
-		_, err = s.propose(ctx, &membership.DiskRemove{Disk: d.ID})
+		_, err = s.cluster.propose(ctx, &membership.DiskRemove{Disk: d.ID})
 	}
 	return result, err
 }

@@ -23,16 +23,16 @@ func (st *Status) hostOf(h *report.HostStatus) api.Host {
 
 // Hosts lists the registered hosts.
 func (s *Service) Hosts(ctx context.Context) ([]api.Host, error) {
-	st, err := s.status(ctx)
+	st, err := s.cluster.status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return collect(st.Hosts, st.hostOf), nil
+	return collect(st.Cluster.Hosts, st.hostOf), nil
 }
 
 // Host returns one host.
 func (s *Service) Host(ctx context.Context, name string) (*api.Host, error) {
-	st, h, err := lookUp(ctx, s.status, findHost, name)
+	st, h, err := lookUp(ctx, s.cluster.status, findHost, name)
 	if err != nil {
 		return nil, err
 	}
@@ -53,22 +53,22 @@ func (s *Service) PutHost(ctx context.Context, spec api.HostSpec, replace bool) 
 	if err := c.Valid(); err != nil {
 		return nil, false, invalid("%v", err)
 	}
-	st, err := s.latest(ctx)
+	st, err := s.cluster.latest(ctx)
 	if err != nil {
 		return nil, false, err
 	}
-	if _, err := s.propose(ctx, c); err != nil {
+	if _, err := s.cluster.propose(ctx, c); err != nil {
 		return nil, false, err
 	}
 	h, err := s.Host(ctx, spec.Name)
-	return h, !slices.ContainsFunc(st.Hosts, func(h report.HostStatus) bool { return h.Name == spec.Name }), err
+	return h, !slices.ContainsFunc(st.Cluster.Hosts, func(h report.HostStatus) bool { return h.Name == spec.Name }), err
 }
 
 // DeleteHost unregisters a host that is attached to no volume.
 func (s *Service) DeleteHost(ctx context.Context, name string) error {
-	_, h, err := lookUp(ctx, s.latest, findHost, name)
+	_, h, err := lookUp(ctx, s.cluster.latest, findHost, name)
 	if err == nil {
-		_, err = s.propose(ctx, &membership.HostRemove{Name: h.Name})
+		_, err = s.cluster.propose(ctx, &membership.HostRemove{Name: h.Name})
 	}
 	return err
 }
@@ -82,13 +82,13 @@ func attachmentOf(v *report.VolumeStatus, h *report.HostStatus) api.Attachment {
 
 // Attachments lists the hosts that are attached to a volume.
 func (s *Service) Attachments(ctx context.Context, volume string) ([]api.Attachment, error) {
-	st, v, err := lookUp(ctx, s.status, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.status, findVolume, volume)
 	if err != nil {
 		return nil, err
 	}
 	out := []api.Attachment{}
-	for i := range st.Hosts {
-		if h := &st.Hosts[i]; slices.Contains(v.Attached, h.Name) {
+	for i := range st.Cluster.Hosts {
+		if h := &st.Cluster.Hosts[i]; slices.Contains(v.Attached, h.Name) {
 			out = append(out, attachmentOf(v, h))
 		}
 	}
@@ -98,7 +98,7 @@ func (s *Service) Attachments(ctx context.Context, volume string) ([]api.Attachm
 // Attach lets a host use a volume, and reports whether the attachment is new.
 func (s *Service) Attach(ctx context.Context, volume, host string, opt api.AttachOptions) (
 	_ *api.Attachment, created bool, _ error) {
-	st, v, err := lookUp(ctx, s.latest, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
 	if err != nil {
 		return nil, false, err
 	}
@@ -107,7 +107,7 @@ func (s *Service) Attach(ctx context.Context, volume, host string, opt api.Attac
 		return nil, false, err
 	}
 	c := &membership.VolumeAttach{Vol: v.ID, Hosts: []string{h.Name}, Force: opt.Force, Exclusive: opt.Exclusive}
-	if err := s.changeAccess(ctx, st.Applied, c); err != nil {
+	if err := s.changeAccess(ctx, st.Cluster.Applied, c); err != nil {
 		return nil, false, err
 	}
 	return new(attachmentOf(v, h)), !slices.Contains(v.Attached, h.Name), nil
@@ -116,7 +116,7 @@ func (s *Service) Attach(ctx context.Context, volume, host string, opt api.Attac
 // Detach returns when no write of the host can take effect any more. It proposes the command even
 // if the host is not attached, because an earlier attempt may have ended before the host's writes.
 func (s *Service) Detach(ctx context.Context, volume, host string, opt api.DetachOptions) error {
-	st, v, err := lookUp(ctx, s.latest, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,8 @@ func (s *Service) Detach(ctx context.Context, volume, host string, opt api.Detac
 			return err
 		}
 	}
-	return s.changeAccess(ctx, st.Applied, &membership.VolumeDetach{Vol: v.ID, Hosts: []string{h.Name}, By: opt.By})
+	c := &membership.VolumeDetach{Vol: v.ID, Hosts: []string{h.Name}, By: opt.By}
+	return s.changeAccess(ctx, st.Cluster.Applied, c)
 }
 
 // changeAccess proposes an attach or a detach that was decided on the status with the given log
@@ -138,14 +139,14 @@ func (s *Service) Detach(ctx context.Context, volume, host string, opt api.Detac
 func (s *Service) changeAccess(ctx context.Context, applied uint64, c membership.AccessChange) error {
 	for deadline := time.Now().Add(contentionLimit); ; {
 		c.After(applied)
-		_, err := s.propose(ctx, c)
+		_, err := s.cluster.propose(ctx, c)
 		if !rejectedAs(err, refusal.Changed) || time.Now().After(deadline) {
 			return err
 		}
-		st, err := s.status(ctx)
+		st, err := s.cluster.status(ctx)
 		if err != nil {
 			return err
 		}
-		applied = st.Applied
+		applied = st.Cluster.Applied
 	}
 }

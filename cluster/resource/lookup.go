@@ -30,7 +30,7 @@ func orNotFound[T any](found *T, kind, name string) (*T, error) {
 	return found, nil
 }
 
-// lookUp reads a status, with Service.status or Service.latest, and finds a resource in it.
+// lookUp reads a status, with gateway.status or gateway.latest, and finds a resource in it.
 func lookUp[T any](ctx context.Context, read func(context.Context) (*Status, error),
 	find func(*Status, string) (*T, error), name string) (*Status, *T, error) {
 	st, err := read(ctx)
@@ -45,31 +45,31 @@ func lookUp[T any](ctx context.Context, read func(context.Context) (*Status, err
 // addresses; as in the CLI, such an argument always means the address.
 func findVolume(st *Status, name string) (*report.VolumeStatus, error) {
 	isAddress := addressPattern.MatchString(name)
-	return orNotFound(first(st.Volumes, func(v *report.VolumeStatus) bool {
+	return orNotFound(first(st.Cluster.Volumes, func(v *report.VolumeStatus) bool {
 		return v.Address == name || !isAddress && v.Name == name
 	}), "volume", name)
 }
 
 func findNode(st *Status, name string) (*report.NodeStatus, error) {
-	return orNotFound(first(st.Nodes, func(n *report.NodeStatus) bool { return n.Name == name }), "node", name)
+	return orNotFound(first(st.Cluster.Nodes, func(n *report.NodeStatus) bool { return n.Name == name }), "node", name)
 }
 
 func findHost(st *Status, name string) (*report.HostStatus, error) {
-	return orNotFound(first(st.Hosts, func(h *report.HostStatus) bool { return h.Name == name }), "host", name)
+	return orNotFound(first(st.Cluster.Hosts, func(h *report.HostStatus) bool { return h.Name == name }), "host", name)
 }
 
 func findDisk(st *Status, id string) (*report.DiskStatus, error) {
-	return orNotFound(first(st.Disks, func(d *report.DiskStatus) bool {
+	return orNotFound(first(st.Cluster.Disks, func(d *report.DiskStatus) bool {
 		return fmt.Sprint(d.ID) == id || d.UUID == id
 	}), "disk", id)
 }
 
 func (st *Status) volumeByID(id raid.VolumeID) *report.VolumeStatus {
-	return first(st.Volumes, func(v *report.VolumeStatus) bool { return v.ID == id })
+	return first(st.Cluster.Volumes, func(v *report.VolumeStatus) bool { return v.ID == id })
 }
 
 func (st *Status) diskByID(id raid.DiskID) *report.DiskStatus {
-	return first(st.Disks, func(d *report.DiskStatus) bool { return d.ID == id })
+	return first(st.Cluster.Disks, func(d *report.DiskStatus) bool { return d.ID == id })
 }
 
 // volumeNames translates the addresses by which the status refers to volumes.
@@ -79,9 +79,9 @@ func (st *Status) volumeNames(addresses []string) []string {
 
 func (st *Status) namesOfVolumes(match func(*report.VolumeStatus) bool) []string {
 	names := []string{}
-	for i := range st.Volumes {
-		if match(&st.Volumes[i]) {
-			names = append(names, st.Volumes[i].Name)
+	for i := range st.Cluster.Volumes {
+		if match(&st.Cluster.Volumes[i]) {
+			names = append(names, st.Cluster.Volumes[i].Name)
 		}
 	}
 	return names

@@ -14,12 +14,12 @@ import (
 func (st *Status) nodeOf(n *report.NodeStatus) api.Node {
 	out := api.Node{
 		ID: uint64(n.ID), Name: n.Name, Address: n.Addr, State: n.State, Machine: n.Machine, Release: n.Release,
-		Witness: n.Witness, Leader: n.ID == st.Leader, Draining: n.Draining, Retiring: n.Retiring,
+		Witness: n.Witness, Leader: n.ID == st.Cluster.Leader, Draining: n.Draining, Retiring: n.Retiring,
 		Volumes: st.namesOfVolumes(func(v *report.VolumeStatus) bool { return v.Owner == n.ID }),
-		Disks:   []uint32{}, MayStop: n.Stop != nil && n.Stop.May, StopWarning: st.StopWarning(n),
+		Disks:   []uint32{}, MayStop: n.Stop != nil && n.Stop.May, StopWarning: st.Cluster.StopWarning(n),
 	}
-	for i := range st.Disks {
-		if d := &st.Disks[i]; d.Node == n.ID {
+	for i := range st.Cluster.Disks {
+		if d := &st.Cluster.Disks[i]; d.Node == n.ID {
 			out.Disks = append(out.Disks, uint32(d.ID))
 		}
 	}
@@ -28,16 +28,16 @@ func (st *Status) nodeOf(n *report.NodeStatus) api.Node {
 
 // Nodes lists the nodes.
 func (s *Service) Nodes(ctx context.Context) ([]api.Node, error) {
-	st, err := s.status(ctx)
+	st, err := s.cluster.status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return collect(st.Nodes, st.nodeOf), nil
+	return collect(st.Cluster.Nodes, st.nodeOf), nil
 }
 
 // Node returns one node.
 func (s *Service) Node(ctx context.Context, name string) (*api.Node, error) {
-	st, n, err := lookUp(ctx, s.status, findNode, name)
+	st, n, err := lookUp(ctx, s.cluster.status, findNode, name)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (s *Service) Node(ctx context.Context, name string) (*api.Node, error) {
 
 // Drain makes a node hand its volumes off to other nodes.
 func (s *Service) Drain(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	st, n, err := lookUp(ctx, s.latest, findNode, name)
+	st, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (s *Service) Drain(ctx context.Context, name string, opt api.ActionOptions)
 			result.Warnings = append(result.Warnings, "No other node can serve them now, so they stay until one can.")
 		}
 	}
-	if warning := st.StopWarning(n); warning != "" {
+	if warning := st.Cluster.StopWarning(n); warning != "" {
 		result.Warnings = append(result.Warnings, sentence(warning))
 	}
 	if opt.DryRun {
@@ -69,23 +69,23 @@ func (s *Service) Drain(ctx context.Context, name string, opt api.ActionOptions)
 
 // hasSuccessor reports whether another node could take over a node's volumes.
 func (st *Status) hasSuccessor(n *report.NodeStatus) bool {
-	return slices.ContainsFunc(st.Nodes, func(x report.NodeStatus) bool {
+	return slices.ContainsFunc(st.Cluster.Nodes, func(x report.NodeStatus) bool {
 		return x.ID != n.ID && x.State == "up" && !x.Witness && !x.Draining
 	})
 }
 
 // Undrain lets a node serve volumes again.
 func (s *Service) Undrain(ctx context.Context, name string) error {
-	_, n, err := lookUp(ctx, s.latest, findNode, name)
+	_, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
 	if err == nil {
-		_, err = s.propose(ctx, &membership.SetDraining{Node: n.ID})
+		_, err = s.cluster.propose(ctx, &membership.SetDraining{Node: n.ID})
 	}
 	return err
 }
 
 // Retire migrates a node's data to the other nodes, and then removes the node.
 func (s *Service) Retire(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	st, n, err := lookUp(ctx, s.latest, findNode, name)
+	st, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
 	if err != nil {
 		return nil, err
 	}
@@ -102,16 +102,16 @@ func (s *Service) Retire(ctx context.Context, name string, opt api.ActionOptions
 
 // CancelRetirement keeps a node in the cluster. Data that has been migrated stays where it is.
 func (s *Service) CancelRetirement(ctx context.Context, name string) error {
-	_, n, err := lookUp(ctx, s.latest, findNode, name)
+	_, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
 	if err == nil && n.Retiring {
-		_, err = s.propose(ctx, &membership.NodeRetire{Node: n.ID, Undo: true})
+		_, err = s.cluster.propose(ctx, &membership.NodeRetire{Node: n.ID, Undo: true})
 	}
 	return err
 }
 
 // quorumWarnings warns if the cluster would no longer tolerate a failure without the node.
 func (st *Status) quorumWarnings(leaving *report.NodeStatus) []string {
-	remaining := slices.DeleteFunc(slices.Clone(st.Nodes), func(n report.NodeStatus) bool {
+	remaining := slices.DeleteFunc(slices.Clone(st.Cluster.Nodes), func(n report.NodeStatus) bool {
 		return n.ID == leaving.ID || n.Retiring || n.Leaving
 	})
 	if len(remaining) == 2 {
@@ -122,16 +122,16 @@ func (st *Status) quorumWarnings(leaving *report.NodeStatus) []string {
 
 // DeleteNode removes a node whose disks hold no shards.
 func (s *Service) DeleteNode(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	st, n, err := lookUp(ctx, s.latest, findNode, name)
+	st, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
 	if err != nil {
 		return nil, err
 	}
-	for i := range st.Disks {
-		if d := &st.Disks[i]; d.Node == n.ID && st.holdsShards(d.ID) {
+	for i := range st.Cluster.Disks {
+		if d := &st.Cluster.Disks[i]; d.Node == n.ID && st.holdsShards(d.ID) {
 			return nil, fail(api.CodeInUse, "retire the node instead", "disk %d of node %s holds shards", d.ID, n.Name)
 		}
 	}
-	if len(st.Nodes) == 1 {
+	if len(st.Cluster.Nodes) == 1 {
 		return nil, fail(api.CodeInUse, "", "node %s is the only node of the cluster", n.Name)
 	}
 	result := newResult(opt.DryRun, fmt.Sprintf("Node %s and its disks permanently leave the cluster.", n.Name))
@@ -139,10 +139,10 @@ func (s *Service) DeleteNode(ctx context.Context, name string, opt api.ActionOpt
 	if opt.DryRun {
 		return result, nil
 	}
-	if _, err := s.propose(ctx, &membership.NodeLeave{Node: n.ID}); err != nil || n.ID == st.Self {
+	if _, err := s.cluster.propose(ctx, &membership.NodeLeave{Node: n.ID}); err != nil || n.ID == st.Cluster.Self {
 		return result, err // a node cannot see its own removal
 	}
-	_, gone, err := s.await(ctx, visibleWait, func(st *Status) bool { return st.Node(n.ID) == nil })
+	_, gone, err := s.cluster.await(ctx, visibleWait, func(st *Status) bool { return st.Cluster.Node(n.ID) == nil })
 	if err == nil && !gone {
 		return nil, fail(api.CodeNoAnswer, "the removal continues", "node %s is still a member", n.Name)
 	}

@@ -36,7 +36,7 @@ func volumeOperation(kind string, v *report.VolumeStatus, description string) *a
 
 // Operations lists the operations that have not finished.
 func (s *Service) Operations(ctx context.Context) ([]api.Operation, error) {
-	st, err := s.status(ctx)
+	st, err := s.cluster.status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -54,8 +54,8 @@ func (s *Service) operations(ctx context.Context, st *Status) []api.Operation {
 			}
 		}
 	}
-	for i := range st.Volumes {
-		v := &st.Volumes[i]
+	for i := range st.Cluster.Volumes {
+		v := &st.Cluster.Volumes[i]
 		if v.Room != nil && v.Room.Receiving || s.copies.running(v.ID) {
 			op, _ := s.copyOperation(ctx, v) // the operation's message has the error
 			add(op)
@@ -65,13 +65,13 @@ func (s *Service) operations(ctx context.Context, st *Status) []api.Operation {
 		}
 		add(st.migrateOperation(v))
 	}
-	for _, n := range st.Nodes {
+	for _, n := range st.Cluster.Nodes {
 		add(st.drainOperation(n.ID), st.retireOperation(n.ID))
 	}
-	for i := range st.Disks {
-		id := st.Disks[i].ID
+	for i := range st.Cluster.Disks {
+		id := st.Cluster.Disks[i].ID
 		kind := api.KindEvacuate
-		if slices.ContainsFunc(st.Moves, func(m report.Move) bool { return m.Disk == id && m.To != 0 }) {
+		if slices.ContainsFunc(st.Cluster.Moves, func(m report.Move) bool { return m.Disk == id && m.To != 0 }) {
 			kind = api.KindReplace
 		}
 		add(st.evacuateOperation(kind, id), st.rebuildOperation(id))
@@ -82,7 +82,7 @@ func (s *Service) operations(ctx context.Context, st *Status) []api.Operation {
 
 // Operation returns one operation, which may have finished.
 func (s *Service) Operation(ctx context.Context, id string) (*api.Operation, error) {
-	st, err := s.status(ctx)
+	st, err := s.cluster.status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (s *Service) Operation(ctx context.Context, id string) (*api.Operation, err
 // begin proposes a command, and adds the operation that the command starts to the result.
 func (s *Service) begin(ctx context.Context, c membership.Body, result *api.Result, kind string, subject uint64) (
 	*api.Result, error) {
-	_, err := s.propose(ctx, c)
+	_, err := s.cluster.propose(ctx, c)
 	if err == nil {
 		result.Operation, err = s.Operation(ctx, operationID(kind, subject))
 	}
@@ -150,8 +150,8 @@ func (s *Service) planMigration(ctx context.Context, c membership.Body, result *
 
 // addProgress adds the matching migrations to an operation, and reports whether there are any.
 func (st *Status) addProgress(op *api.Operation, match func(*report.Move) bool) (found bool) {
-	for i := range st.Moves {
-		if m := &st.Moves[i]; match(m) {
+	for i := range st.Cluster.Moves {
+		if m := &st.Cluster.Moves[i]; match(m) {
 			found = true
 			op.DoneBytes += m.DoneMiB << 20
 			op.TotalBytes += m.TotalMiB << 20
@@ -193,7 +193,7 @@ func (st *Status) migrateOperation(v *report.VolumeStatus) *api.Operation {
 }
 
 func (st *Status) drainOperation(id raid.NodeID) *api.Operation {
-	n := st.Node(id)
+	n := st.Cluster.Node(id)
 	if n == nil {
 		return nil
 	}
@@ -214,7 +214,7 @@ func (st *Status) drainOperation(id raid.NodeID) *api.Operation {
 
 func (st *Status) retireOperation(id raid.NodeID) *api.Operation {
 	op := newOperation(api.KindRetire, uint64(id), fmt.Sprintf("Retire node %d", id))
-	n := st.Node(id)
+	n := st.Cluster.Node(id)
 	if n == nil {
 		op.State = api.StateDone
 		return op
@@ -249,7 +249,9 @@ func (st *Status) rebuildOperation(id raid.DiskID) *api.Operation {
 		return op
 	}
 	d := st.diskByID(id)
-	stale := slices.ContainsFunc(st.Volumes, func(v report.VolumeStatus) bool { return slices.Contains(v.Stale, id) })
+	stale := slices.ContainsFunc(st.Cluster.Volumes, func(v report.VolumeStatus) bool {
+		return slices.Contains(v.Stale, id)
+	})
 	switch f := first(st.Filling, func(f *report.Filling) bool { return f.Disk == id }); {
 	case d == nil || !stale:
 		op.State = api.StateDone

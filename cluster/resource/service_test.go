@@ -27,7 +27,7 @@ type fakeNode struct {
 
 func newFakeNode() *fakeNode {
 	return &fakeNode{
-		status: Status{Status: report.Status{Leader: 1,
+		status: Status{Cluster: report.Status{Leader: 1,
 			Volumes: []report.VolumeStatus{{ID: 1, Name: "db", Address: "e7.1", Thin: true}}}},
 		snapshots: wire.SnapshotReply{Snapshots: []wire.Snapshot{{Name: "monday", ID: "ab"}}},
 	}
@@ -35,7 +35,7 @@ func newFakeNode() *fakeNode {
 
 func (n *fakeNode) Status(context.Context) (*Status, error) {
 	st := n.status
-	st.Volumes = slices.Clone(st.Volumes)
+	st.Cluster.Volumes = slices.Clone(st.Cluster.Volumes)
 	return &st, nil
 }
 
@@ -51,7 +51,7 @@ func (n *fakeNode) Snapshots(_ context.Context, vol raid.VolumeID) (*wire.Snapsh
 
 func (n *fakeNode) Execute(_ context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
 	if n.executed = append(n.executed, q.Kind); q.Kind == "delete" {
-		n.status.Volumes = nil
+		n.status.Cluster.Volumes = nil
 	}
 	return &wire.AdminReply{}, nil
 }
@@ -61,11 +61,11 @@ func TestAnOpenVolumeIsDeletedOrRolledBackOnlyByForce(t *testing.T) {
 		open := []report.ClientStatus{{Host: "web", Open: true}}
 		ctx, n := t.Context(), newFakeNode()
 		s := New(n, nil)
-		n.status.Volumes[0].Shown = []report.ShownStatus{{Clients: open}}
+		n.status.Cluster.Volumes[0].Shown = []report.ShownStatus{{Clients: open}}
 		if _, err := s.DeleteVolume(ctx, "db", api.DeleteOptions{}); !api.HasCode(err, api.CodeInUse) {
 			t.Errorf("deleting a volume whose export is open: %v", err)
 		}
-		n.status.Volumes[0].Shown, n.status.Volumes[0].Clients = nil, open
+		n.status.Cluster.Volumes[0].Shown, n.status.Cluster.Volumes[0].Clients = nil, open
 		for _, dryRun := range []bool{true, false} {
 			_, deleting := s.DeleteVolume(ctx, "db", api.DeleteOptions{DryRun: dryRun})
 			_, rollingBack := s.Rollback(ctx, "db", "monday", api.RollbackOptions{DryRun: dryRun})
@@ -85,8 +85,8 @@ func TestAnOpenVolumeIsDeletedOrRolledBackOnlyByForce(t *testing.T) {
 
 func TestALaggingNodeDoesNotReportAVolumeAsDeleted(t *testing.T) {
 	n := newFakeNode()
-	volumes := n.status.Volumes
-	n.status.Volumes, n.onBarrier = nil, func() { n.status.Volumes = volumes }
+	volumes := n.status.Cluster.Volumes
+	n.status.Cluster.Volumes, n.onBarrier = nil, func() { n.status.Cluster.Volumes = volumes }
 	if _, err := New(n, nil).DeleteVolume(t.Context(), "db", api.DeleteOptions{}); err != nil || len(n.executed) != 1 {
 		t.Errorf("%v, executed %v", err, n.executed)
 	}
@@ -95,7 +95,7 @@ func TestALaggingNodeDoesNotReportAVolumeAsDeleted(t *testing.T) {
 func TestANodeWithoutQuorumSendsTheCallerElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode()
-		n.status.Leader = 0
+		n.status.Cluster.Leader = 0
 		_, err := New(n, nil).Volumes(t.Context())
 		if err == nil || AsError(err).Status != 503 || AsError(err).Refused {
 			t.Errorf("%+v", err)

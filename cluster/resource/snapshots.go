@@ -18,7 +18,7 @@ func snapshotOf(st *Status, v *report.VolumeStatus, x *wire.Snapshot) *api.Snaps
 	out := &api.Snapshot{ID: x.ID, Name: x.Name, Volume: v.Name, CreatedMs: x.CreatedMs,
 		SizeBytes: x.SizeBytes, WrittenBytes: x.WrittenBytes, Scheduled: x.Scheduled}
 	if x.Slot != nil {
-		out.Export = &api.Export{Slot: *x.Slot, Address: fmt.Sprintf("e%d.%d", st.Shelf, *x.Slot)}
+		out.Export = &api.Export{Slot: *x.Slot, Address: fmt.Sprintf("e%d.%d", st.Cluster.Shelf, *x.Slot)}
 	}
 	return out
 }
@@ -44,7 +44,7 @@ func (s *Service) findSnapshot(ctx context.Context, read func(context.Context) (
 
 // askOwner has the volume's owner execute a request, and returns the snapshot that it has created.
 func (s *Service) askOwner(ctx context.Context, v *report.VolumeStatus, q wire.SnapshotRequest) (wire.Snapshot, error) {
-	reply, err := s.execute(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
+	reply, err := s.cluster.execute(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
 	if err != nil || reply.Snapshots == nil || len(reply.Snapshots.Snapshots) == 0 {
 		return wire.Snapshot{}, err
 	}
@@ -53,7 +53,7 @@ func (s *Service) askOwner(ctx context.Context, v *report.VolumeStatus, q wire.S
 
 // Snapshots lists a volume's snapshots, oldest first.
 func (s *Service) Snapshots(ctx context.Context, volume string) ([]api.Snapshot, error) {
-	st, v, err := lookUp(ctx, s.status, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.status, findVolume, volume)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (s *Service) Snapshots(ctx context.Context, volume string) ([]api.Snapshot,
 
 // Snapshot returns one snapshot.
 func (s *Service) Snapshot(ctx context.Context, volume, name string) (*api.Snapshot, error) {
-	st, v, x, err := s.findSnapshot(ctx, s.status, volume, name)
+	st, v, x, err := s.findSnapshot(ctx, s.cluster.status, volume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (s *Service) CreateSnapshot(ctx context.Context, volume string, spec api.Sn
 	if spec.Name == "." || spec.Name == ".." || addressPattern.MatchString(spec.Name) && spec.Name[0] == 'e' {
 		return nil, false, invalid("the name %q would be mistaken for a path or an address", spec.Name)
 	}
-	st, v, err := lookUp(ctx, s.latest, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
 	if err != nil {
 		return nil, false, err
 	}
@@ -103,7 +103,7 @@ func createdText(x *wire.Snapshot) string {
 
 // DeleteSnapshot deletes a snapshot.
 func (s *Service) DeleteSnapshot(ctx context.Context, volume, name string, opt api.ActionOptions) (*api.Result, error) {
-	st, v, x, err := s.findSnapshot(ctx, s.latest, volume, name)
+	st, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (s *Service) DeleteSnapshot(ctx context.Context, volume, name string, opt a
 
 // Rollback returns a volume to a snapshot. The previous contents become another snapshot.
 func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.RollbackOptions) (*api.Result, error) {
-	_, v, x, err := s.findSnapshot(ctx, s.latest, volume, name)
+	_, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +140,7 @@ func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.Rol
 		return result, err
 	}
 	q := wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: x.Name, ID: x.ID, Force: opt.Force}
-	reply, err := s.execute(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
+	reply, err := s.cluster.execute(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.Rol
 func (s *Service) Export(ctx context.Context, volume, name string, spec api.ExportSpec) (*api.Snapshot, error) {
 	var taken error
 	for triedSlot := -1; ; {
-		st, v, x, err := s.findSnapshot(ctx, s.latest, volume, name)
+		st, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
 		if err != nil {
 			return nil, err
 		}
@@ -162,7 +162,7 @@ func (s *Service) Export(ctx context.Context, volume, name string, spec api.Expo
 		if given := cmp.Or(spec.Slot, x.Slot); given != nil {
 			slot, err = *given, checkSlot(*given)
 		} else {
-			slot, err = FreeSlot(&st.Status)
+			slot, err = FreeSlot(&st.Cluster)
 		}
 		if err != nil {
 			return nil, err
@@ -184,7 +184,7 @@ func (s *Service) Export(ctx context.Context, volume, name string, spec api.Expo
 
 // Unexport frees the slot of a snapshot. It succeeds if the snapshot is not exported.
 func (s *Service) Unexport(ctx context.Context, volume, name string) error {
-	_, v, x, err := s.findSnapshot(ctx, s.latest, volume, name)
+	_, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
 	if err == nil {
 		_, err = s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: x.Name, ID: x.ID})
 	}
@@ -193,7 +193,7 @@ func (s *Service) Unexport(ctx context.Context, volume, name string) error {
 
 // Schedule returns a volume's snapshot schedule.
 func (s *Service) Schedule(ctx context.Context, volume string) (*api.Schedule, error) {
-	_, v, err := lookUp(ctx, s.status, findVolume, volume)
+	_, v, err := lookUp(ctx, s.cluster.status, findVolume, volume)
 	if err != nil {
 		return nil, err
 	}
@@ -207,7 +207,7 @@ func (s *Service) Schedule(ctx context.Context, volume string) (*api.Schedule, e
 
 // SetSchedule replaces a volume's snapshot schedule.
 func (s *Service) SetSchedule(ctx context.Context, volume string, x api.Schedule) (*api.Schedule, error) {
-	_, v, err := lookUp(ctx, s.latest, findVolume, volume)
+	_, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,7 @@ func (s *Service) CreateToken(ctx context.Context, spec api.TokenSpec) (*api.New
 	}
 	secret, hash := token.New()
 	t := api.Token{Name: spec.Name, Role: spec.Role, CreatedMs: time.Now().UnixMilli(), ExpiresMs: spec.ExpiresMs}
-	_, err := s.propose(ctx, &membership.TokenCreate{Token: membership.Token{
+	_, err := s.cluster.propose(ctx, &membership.TokenCreate{Token: membership.Token{
 		Name: t.Name, Role: membership.Role(t.Role), Hash: hash, CreatedMs: t.CreatedMs, ExpiresMs: t.ExpiresMs}})
 	if err != nil {
 		return nil, err
@@ -38,6 +38,6 @@ func (s *Service) CreateToken(ctx context.Context, spec api.TokenSpec) (*api.New
 
 // DeleteToken revokes a token.
 func (s *Service) DeleteToken(ctx context.Context, name string) error {
-	_, err := s.propose(ctx, &membership.TokenRevoke{Name: name})
+	_, err := s.cluster.propose(ctx, &membership.TokenRevoke{Name: name})
 	return err
 }

@@ -25,17 +25,17 @@ const (
 
 // Volumes lists the volumes.
 func (s *Service) Volumes(ctx context.Context) ([]api.Volume, error) {
-	st, err := s.status(ctx)
+	st, err := s.cluster.status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	running := s.operations(ctx, st)
-	return collect(st.Volumes, func(v *report.VolumeStatus) api.Volume { return *volumeOf(v, running) }), nil
+	return collect(st.Cluster.Volumes, func(v *report.VolumeStatus) api.Volume { return *volumeOf(v, running) }), nil
 }
 
 // Volume returns one volume.
 func (s *Service) Volume(ctx context.Context, name string) (*api.Volume, error) {
-	st, v, err := lookUp(ctx, s.status, findVolume, name)
+	st, v, err := lookUp(ctx, s.cluster.status, findVolume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 
 // UpdateVolume changes a volume. The changes are validated together but applied one by one.
 func (s *Service) UpdateVolume(ctx context.Context, name string, change api.VolumeUpdate) (*api.Volume, error) {
-	st, v, err := lookUp(ctx, s.latest, findVolume, name)
+	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -88,20 +88,20 @@ func (s *Service) UpdateVolume(ctx context.Context, name string, change api.Volu
 	for _, c := range commands {
 		switch c := c.(type) {
 		case membership.AccessChange:
-			err = s.changeAccess(ctx, st.Applied, c)
+			err = s.changeAccess(ctx, st.Cluster.Applied, c)
 		case *membership.Handoff:
 			err = s.handOff(ctx, c)
 		case *membership.Grow:
 			limit, finished = growWait, func(v *report.VolumeStatus) bool { return v.Growing == "" && v.Active }
-			_, err = s.propose(ctx, c)
+			_, err = s.cluster.propose(ctx, c)
 		default:
-			_, err = s.propose(ctx, c)
+			_, err = s.cluster.propose(ctx, c)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	if st, v, err = s.awaitVolume(ctx, v.ID, limit, finished); err != nil {
+	if st, v, err = s.cluster.awaitVolume(ctx, v.ID, limit, finished); err != nil {
 		return nil, err
 	}
 	return volumeOf(v, s.operations(ctx, st)), nil
@@ -155,11 +155,11 @@ func updateCommands(st *Status, v *report.VolumeStatus, change api.VolumeUpdate)
 
 // handOff returns when the target node serves the volume.
 func (s *Service) handOff(ctx context.Context, c *membership.Handoff) error {
-	if _, err := s.propose(ctx, c); err != nil {
+	if _, err := s.cluster.propose(ctx, c); err != nil {
 		return err
 	}
 	arrived := func(v *report.VolumeStatus) bool { return v.Owner == c.Target && v.Active }
-	_, v, err := s.awaitVolume(ctx, c.Vol, visibleWait, arrived)
+	_, v, err := s.cluster.awaitVolume(ctx, c.Vol, visibleWait, arrived)
 	if err == nil && !arrived(v) {
 		return fail(api.CodeNoAnswer, "check the cluster's status", "the handoff of volume %s has not finished", v.Name)
 	}
@@ -168,7 +168,7 @@ func (s *Service) handOff(ctx context.Context, c *membership.Handoff) error {
 
 // DeleteVolume deletes a volume with its snapshots.
 func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteOptions) (*api.Result, error) {
-	_, v, err := lookUp(ctx, s.latest, findVolume, name)
+	_, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -193,11 +193,11 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	if err != nil || opt.DryRun {
 		return result, err
 	}
-	if _, err := s.execute(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID}); err != nil {
+	if _, err := s.cluster.execute(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID}); err != nil {
 		return nil, err
 	}
 	// The leader has deleted the volume, but this node may still list it.
-	_, _, err = s.await(ctx, visibleWait, func(st *Status) bool { return st.volumeByID(v.ID) == nil })
+	_, _, err = s.cluster.await(ctx, visibleWait, func(st *Status) bool { return st.volumeByID(v.ID) == nil })
 	return result, err
 }
 
@@ -206,7 +206,7 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 func (s *Service) checkClosed(ctx context.Context, v *report.VolumeStatus, force bool, result *api.Result,
 	affected func(*report.VolumeStatus) []report.ClientStatus) error {
 	var open []string
-	_, _, err := s.awaitVolume(ctx, v.ID, closeWait, func(v *report.VolumeStatus) bool {
+	_, _, err := s.cluster.awaitVolume(ctx, v.ID, closeWait, func(v *report.VolumeStatus) bool {
 		open = nil
 		for _, c := range affected(v) {
 			if name := cmp.Or(c.Host, c.MAC.String()); c.Open && !c.Former && !slices.Contains(open, name) {
