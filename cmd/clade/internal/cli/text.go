@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"clade/cluster/refusal"
 )
 
 // PrintJSON writes a result for scripts.
@@ -112,6 +110,3 @@ func Cut(w io.Writer, name string, n int) string {
 	}
 	return name
 }
-
-// Quote is refusal.Quote.
-func Quote(word string) string { return refusal.Quote(word) }

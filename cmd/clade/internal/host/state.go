@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/machine"
 )
 
@@ -108,7 +108,7 @@ func readHost(root string) *hostState {
 
 // mountPoint returns a directory of /proc/mounts or fstab as a shell takes it. There a blank is written as \040.
 func mountPoint(field string) string {
-	return cli.Quote(regexp.MustCompile(`\\[0-7]{3}`).ReplaceAllStringFunc(field, func(octal string) string {
+	return refusal.Quote(regexp.MustCompile(`\\[0-7]{3}`).ReplaceAllStringFunc(field, func(octal string) string {
 		c, _ := strconv.ParseUint(octal[1:], 8, 16) // it has three such digits
 		return string([]byte{byte(c)})
 	}))

@@ -36,7 +36,7 @@ func StartCommand(ctx context.Context, dir string) string {
 	if m := furtherDir.FindStringSubmatch(dir); m != nil && HasService(ctx, cli.DefaultDir) {
 		return refusal.Shell("systemctl", "enable", "--now", "clade@"+m[1])
 	}
-	return "clade serve --dir " + cli.Quote(dir)
+	return refusal.Command("serve", "--dir", dir)
 }
 
 // AsService has an advice start the service of the packages, if that runs the node of the default directory.

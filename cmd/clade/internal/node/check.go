@@ -8,6 +8,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/raid"
@@ -48,7 +49,7 @@ func checkDisk(cmd *cobra.Command, t *ctl.Target, path string) error {
 		err = cerr
 	}
 	if headless {
-		return cli.Fail(cli.Refused, "To restore the beginning: clade disk repair "+cli.Quote(path),
+		return cli.Fail(cli.Refused, "To restore the beginning: "+refusal.Command("disk", "repair", path),
 			"%s is a disk of Clade whose beginning was overwritten; its data are intact", path)
 	}
 	if errors.Is(err, store.ErrNotFormatted) {

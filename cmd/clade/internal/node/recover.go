@@ -170,7 +170,7 @@ func (f *recoverFlags) accepts(p *recovery.Plan) error {
 	}
 	if len(lost) > 0 {
 		return cli.Fail(cli.Refused, "Run clade recover --with on the machines that have the missing disks.\n"+
-			"If the disks are permanently lost: --accept-loss "+cli.Quote(strings.Join(lost, ",")),
+			"If the disks are permanently lost: --accept-loss "+refusal.Quote(strings.Join(lost, ",")),
 			"data of %s would be lost", strings.Join(lost, ", "))
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 
 	"clade/cluster/config"
 	"clade/cluster/guardian"
+	"clade/cluster/refusal"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
@@ -177,7 +178,7 @@ func (f *serveFlags) alone(ctx context.Context) error {
 	defer cancel()
 	t := ctl.Target{Dir: f.dir}
 	if s, err := t.Status(ctx); err == nil {
-		return cli.Fail(cli.Refused, "See its status: clade status --dir "+cli.Quote(f.dir),
+		return cli.Fail(cli.Refused, "See its status: "+refusal.Command("status", "--dir", f.dir),
 			"the node in %s is running already, as process %d", f.dir, s.Pid)
 	}
 	return nil

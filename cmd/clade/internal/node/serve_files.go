@@ -11,6 +11,7 @@ import (
 
 	"clade/cluster/datadir"
 	"clade/cluster/ownuse"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -29,7 +30,7 @@ func readable(dir string) error {
 			if u, err := user.Current(); err == nil {
 				name = u.Username
 			}
-			return cli.Fail(cli.Refused, "As root: chown -Rh "+name+" "+cli.Quote(dir), "%w", err)
+			return cli.Fail(cli.Refused, "As root: chown -Rh "+name+" "+refusal.Quote(dir), "%w", err)
 		}
 	}
 	if _, _, err := datadir.Disks(dir); err != nil && !errors.Is(err, fs.ErrPermission) {
