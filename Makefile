@@ -22,7 +22,7 @@ TEST     = $(STATIC) test -json -timeout 30m $(if $(ALL),,-short)
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall test check race sim soak mutations fuzz model initiators csi image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-compare ci clean
+.PHONY: help build install uninstall test check race sim sim-hashes soak mutations fuzz model initiators csi image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-compare ci clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -61,6 +61,11 @@ race: ## the tests that use goroutines, under the race detector
 sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from START (the newest generation); RECOVER=1: they are recovered, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots
 	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap); \
 	else $(GO) test ./integration/sim -count=1 -timeout 0 -run TestManySeeds -seeds $(SEEDS) -start $(START) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap); fi
+
+sim-hashes: SEEDS = 50
+sim-hashes: ## show that a refactoring changed no behaviour: the simulator's effect hashes at REF=commit against this tree (SEEDS=50)
+	@[ -n "$(REF)" ] || { echo "which commit? make sim-hashes REF=HEAD"; exit 2; }
+	integration/sim/hashes.sh "$(REF)" "$(SEEDS)"
 
 soak: ## fresh simulated clusters for MINUTES=n, a process a core
 	$(GO) test -c -o bin/sim.test ./integration/sim

@@ -33,7 +33,7 @@ type Effects struct {
 	Admin   []wire.AdminReply
 	Events  []Event
 	Copy    bool  // answers wait for the disks' copies of the control state: write them now, then call Copied
-	Stop    error // the process must end: see membership.Group.Stopped
+	Stop    error // the process must end: see consensus.Group.Stopped
 	NextNs  int64 // call Tick then, at the latest
 	RestNs  int64 // frames may stay in the kernel for so long, as new writes could not be batched yet
 }

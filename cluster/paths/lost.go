@@ -27,7 +27,7 @@ const (
 	lostCameNs = second     // a frame so recent shows that the address works
 
 	// barredNs is how long an unreachable MAC is reported. Its volume has moved meanwhile, so no probe tests it, and the planner does not give it back
-	// for as long (membership.Planner).
+	// for as long (plan.Planner).
 	barredNs = 600 * second
 )
 

@@ -2,8 +2,9 @@
 // has revoked) in one bbolt file. Log is the real one; Memory is its twin for the simulator, which can lose what was not yet
 // durable. Both pass the same conformance suite.
 //
-// Reads, which are raft.Storage, are served from memory: the log is bounded by snapshots (membership.Group), and so is what is
-// kept. A Batch becomes visible to reads only when it is durable. One goroutine writes; any goroutine may read.
+// Reads, which are raft.Storage, are served from memory: the log is bounded by snapshots
+// (consensus.Group), and so is what is kept. A Batch becomes visible to reads only when it is
+// durable. One goroutine writes; any goroutine may read.
 //
 // # Damage
 //
