@@ -19,7 +19,8 @@ type Coder struct {
 
 // NewCoder returns the coder of a valid layout.
 func NewCoder(l Layout) *Coder {
-	c := &Coder{K: l.K, M: l.M, scratch: make([][]byte, l.Width()), need: make([]bool, l.Width()), old: make([][]byte, l.K)}
+	c := &Coder{K: l.K, M: l.M, scratch: make([][]byte, l.Width()), need: make([]bool, l.Width()),
+		old: make([][]byte, l.K)}
 	if l.M == 0 {
 		return c
 	}
@@ -112,7 +113,8 @@ func (r Roles) Has(i int) bool { return r&(1<<i) != 0 }
 // With returns the set with role i added.
 func (r Roles) With(i int) Roles { return r | 1<<i }
 
-// TakeMisfits removes the parities from a row that do not fit its data, and returns their number. room is for m blocks.
+// TakeMisfits removes the parities from a row that do not fit its data, and returns their number.
+// room is for m blocks.
 func (c *Coder) TakeMisfits(row [][]byte, room []byte) (n uint64) {
 	copy(c.scratch, row)
 	for i := range c.M {

@@ -1,7 +1,7 @@
-// Package raid defines what all parts of Clade share about an erasure-coded volume: identifiers, the
-// volume's replicated state, its geometry, Reed-Solomon coding, and the messages between its owner
-// and its disks. The data path itself is in package owner. Both packages are pure: they have no
-// goroutine, clock, socket or file.
+// Package raid defines what all parts of Clade share about an erasure-coded volume: identifiers,
+// the volume's replicated state, its geometry, Reed-Solomon coding, and the messages between its
+// owner and its disks. The data path itself is in package owner. Both packages are pure: they have
+// no goroutine, clock, socket or file.
 //
 // The rules are in docs/dev/protocol.md. Labels such as A.4.5, C18 and I4 in comments refer to that
 // page, and "B:" to its second part, reasons.md.

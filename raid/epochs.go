@@ -92,13 +92,14 @@ func Void(hist []HistRange, e Epoch) bool {
 	return closed && end == 0
 }
 
-// FoundedSince reports whether the cluster was founded anew after Raft's state was written, and that founding is lost as well. Writes may have been
-// given up then.
+// FoundedSince reports whether the cluster was founded anew after Raft's state was written, and
+// that founding is lost as well. Writes may have been given up then.
 func (v *Volume) FoundedSince(begun []Epoch) bool {
 	return len(begun) > 0 && slices.Max(begun) >= v.LastActive+skippedEpochs
 }
 
-// AnyStale reports whether one of the disks is not in sync, and Raft's state says up to which seq it is complete.
+// AnyStale reports whether one of the disks is not in sync, and Raft's state says up to which seq
+// it is complete.
 func (v *Volume) AnyStale(disks DiskSet) bool {
 	return slices.ContainsFunc(v.Members, func(m Member) bool { return !m.InSync && m.Stale > 0 && disks.Has(m.Disk) })
 }

@@ -61,7 +61,8 @@ type Geometry struct {
 func NewGeometry(v *Volume) *Geometry {
 	n := len(v.Extents) + 1
 	sums := make([]uint64, 2*n)
-	g := &Geometry{Layout: v.Layout, Extents: v.Extents, Starts: sums[:n], Firsts: sums[n:], rotated: v.Layout.Width() - v.Unrotated}
+	g := &Geometry{Layout: v.Layout, Extents: v.Extents, Starts: sums[:n], Firsts: sums[n:],
+		rotated: v.Layout.Width() - v.Unrotated}
 	for i, x := range v.Extents {
 		g.Starts[i+1] = g.Starts[i] + x.MiB(v.Layout)*RegionBytes
 		g.Firsts[i+1] = g.Firsts[i] + uint64(x.Regions)
@@ -134,7 +135,8 @@ func (g *Geometry) SpansOf(dst []Span, io *IO) []Span {
 	return dst
 }
 
-// Address returns the first byte of the volume that the block of a data role in a row holds: the inverse of spans.
+// Address returns the first byte of the volume that the block of a data role in a row holds: the
+// inverse of spans.
 func (g *Geometry) Address(key RowKey, role int) uint64 {
 	unit, k := uint64(g.Layout.UnitBytes), uint64(g.Layout.K)
 	shardOff := uint64(key.Block) * BlockBytes
@@ -147,7 +149,8 @@ func (g *Geometry) Holds(ext, no uint32, role int) bool {
 	return g.Address(RowKey{ext, no}, role) < g.Starts[ext+1]
 }
 
-// Position returns where in Extent.Shards a role's block lies in region r: parity rotates by region.
+// Position returns where in Extent.Shards a role's block lies in region r: parity rotates by
+// region.
 func (g *Geometry) Position(region uint32, role int) int {
 	if role >= g.rotated {
 		return role
@@ -179,7 +182,8 @@ func (g *Geometry) RoleOn(d DiskID, ext, region uint32) int {
 	return -1
 }
 
-// Held returns what disk d has of a region of an extent, in its shard or twin: which role, and the generation; role -1: nothing.
+// Held returns what disk d has of a region of an extent, in its shard or twin: which role, and the
+// generation; role -1: nothing.
 func (g *Geometry) Held(d DiskID, k RegionKey) (role int, gen uint64) {
 	for pos, p := range g.Extents[k.Extent].Shards {
 		if p.Disk == d {
@@ -196,7 +200,8 @@ func (g *Geometry) Held(d DiskID, k RegionKey) (role int, gen uint64) {
 
 // RowText tells an operator of a row that cannot be read.
 func (g *Geometry) RowText(k RowKey) string {
-	return fmt.Sprintf("extent %d block %d (volume offset %d) has fewer than %d good blocks", k.Extent, k.Block, g.Address(k, 0), g.Layout.K)
+	return fmt.Sprintf("extent %d block %d (volume offset %d) has fewer than %d good blocks", k.Extent, k.Block,
+		g.Address(k, 0), g.Layout.K)
 }
 
 // ExtentRegions returns the number of 1 MiB regions of each shard of extents for a volume of sizeBytes when an extent holds
@@ -214,6 +219,7 @@ func ExtentRegions(l Layout, sizeBytes, extentBytes uint64) []uint32 {
 	return out
 }
 
-// RowSpread returns the distance between a row's first and last data block. An initiator with a smaller window sends the last only when the first is
-// answered: at an MTU of 1500 the 64 frames of Linux are 64 KiB, one stripe unit.
+// RowSpread returns the distance between a row's first and last data block. An initiator with a
+// smaller window sends the last only when the first is answered: at an MTU of 1500 the 64 frames of
+// Linux are 64 KiB, one stripe unit.
 func (g *Geometry) RowSpread() uint64 { return uint64(g.Layout.K-1) * uint64(g.Layout.UnitBytes) }

@@ -62,7 +62,8 @@ func (r *Roster) NextStep() uint64 { return r.list()<<32 | (r.Steps() + 1) }
 // Outdated reports whether disk d, which has roster r, has missed what was written before the newest roster of the same epoch: an owner makes a
 // step only when all disks of W have the last one. The disk was restored from an old copy, and no record may be left that shows it.
 func (r *Roster) Outdated(d DiskID, newest *Roster) bool {
-	return r != nil && newest != nil && r.Epoch == newest.Epoch && newest.In.Has(d) && newest.Steps() >= r.Steps()+2 && !mutated("OLD_COPY")
+	return r != nil && newest != nil && r.Epoch == newest.Epoch && newest.In.Has(d) &&
+		newest.Steps() >= r.Steps()+2 && !mutated("OLD_COPY")
 }
 
 // Forgotten reports whether disk d was in sync when an epoch began of which Raft knows nothing: Raft has last listed it in epoch since. That epoch is forgotten, and

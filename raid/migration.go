@@ -51,7 +51,8 @@ func (v *Volume) Full() bool {
 	return v.Exchangeable() && !v.Swapped && (v.Copied == v.TwinRegions() || mutated("T3"))
 }
 
-// EndsBy reports whether the exchange gives a volume that has too few disks enough of them; s are those that answer.
+// EndsBy reports whether the exchange gives a volume that has too few disks enough of them; s are
+// those that answer.
 func (v *Volume) EndsBy(s DiskSet) bool {
 	if !v.Full() {
 		return false
@@ -88,8 +89,9 @@ func (v *Volume) TwinsOn(d DiskID) (out []ShardRef) {
 	return out
 }
 
-// CutoverDisks returns the disks onto which shards move with this epoch. It begins only with all of them (T7): else the former places, which were
-// complete until now, would be given up for a disk that has just failed.
+// CutoverDisks returns the disks onto which shards move with this epoch. It begins only with all of
+// them (T7): else the former places, which were complete until now, would be given up for a disk
+// that has just failed.
 func (v *Volume) CutoverDisks() (s DiskSet) {
 	if !v.Swapped || mutated("T7") {
 		return nil
@@ -110,7 +112,8 @@ func (v *Volume) CutoverDisks() (s DiskSet) {
 	return s
 }
 
-// Emptied returns the disks that have no shard any more once this epoch has begun with the exchange.
+// Emptied returns the disks that have no shard any more once this epoch has begun with the
+// exchange.
 func (v *Volume) Emptied() map[DiskID]bool {
 	if !v.Swapped {
 		return nil

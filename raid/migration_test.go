@@ -93,11 +93,13 @@ func TestFurtherParityChangesNoShard(t *testing.T) {
 	after := NewGeometry(v)
 	for region := range uint32(7) {
 		for role := range 3 {
-			if d := before.Placement(RowKey{Extent: 0, Block: region * BlocksPerRegion}, role).Disk; after.RoleOn(d, 0, region) != role {
+			if d := before.Placement(RowKey{Extent: 0, Block: region * BlocksPerRegion}, role).Disk; after.RoleOn(d,
+				0, region) != role {
 				t.Errorf("region %d: disk %d has no longer role %d", region, d, role)
 			}
 		}
-		if after.RoleOn(4, 0, region) != 3 || after.Placement(RowKey{Extent: 0, Block: region * BlocksPerRegion}, 3).Disk != 4 {
+		if after.RoleOn(4, 0, region) != 3 || after.Placement(RowKey{Extent: 0, Block: region * BlocksPerRegion},
+			3).Disk != 4 {
 			t.Errorf("region %d: the new parity is not on disk 4", region)
 		}
 	}

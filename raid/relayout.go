@@ -23,7 +23,8 @@ type Recoding struct {
 	Halted bool   `json:"halted,omitempty"` // such a disk has returned in this epoch: the copying goes on in the next one
 }
 
-// GroupSize returns how many twins that follow each other are filled together: one, or all of an extent if they have another layout.
+// GroupSize returns how many twins that follow each other are filled together: one, or all of an
+// extent if they have another layout.
 func (r *Recoding) GroupSize() int { return max(r.Layout.Width(), 1) }
 
 // Recodes reports whether the volume's twins are the shards of another layout.
@@ -93,7 +94,8 @@ func TwinsOf(twins []Twin, extent uint32) []Twin {
 	return twins[from:to]
 }
 
-// MayRecode reports whether the twins may be filled now: their disks take part in every batch, and have done so throughout this epoch.
+// MayRecode reports whether the twins may be filled now: their disks take part in every batch, and
+// have done so throughout this epoch.
 func (v *Volume) MayRecode() bool {
 	return !v.Recoding.Halted && TwinDisks(v.Twins).SubsetOf(v.InSync())
 }

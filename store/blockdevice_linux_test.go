@@ -212,7 +212,8 @@ func TestACopiedRegionIsNotKept(t *testing.T) {
 		if len(rep.Blocks) != int(test.blocks) || rep.Blocks[test.blocks-1] == nil || rep.Blocks[0][0] != 1 {
 			t.Fatalf("%d blocks: %d were read", test.blocks, len(rep.Blocks))
 		}
-		if kept := device.ReadCached(u.dev, make([]byte, raid.BlockBytes), u.super.dataOffset(chunk)); kept != test.kept {
+		if kept := device.ReadCached(u.dev, make([]byte, raid.BlockBytes),
+			u.super.dataOffset(chunk)); kept != test.kept {
 			t.Errorf("%d blocks: kept: %t", test.blocks, kept)
 		}
 	}
@@ -294,7 +295,8 @@ func startAndRead(t *testing.T, d device.Device, fill byte, meanwhile bool) bool
 	defer func() { _ = unix.Close(bell) }()
 	var writes []device.Write
 	for i, n := range []int{512 << 10, 128 << 10, device.PageBytes} {
-		writes = append(writes, device.Write{Off: int64(i) << 20, Bytes: append(device.AlignedBytes(n), bytes.Repeat([]byte{fill + byte(i)}, n)...)})
+		writes = append(writes, device.Write{Off: int64(i) << 20,
+			Bytes: append(device.AlignedBytes(n), bytes.Repeat([]byte{fill + byte(i)}, n)...)})
 	}
 	device.Uncache(d, 0, d.Size())
 	err = device.ErrAgain

@@ -19,10 +19,12 @@
 // SyncJob that writes it; EndSync returns the answers that had to wait until that was durable. Background applies, checkpoints and trims in
 // bounded pieces. The same device contents and calls give the same results.
 //
-// Only a SyncJob may run in another goroutine; records are written in place that way while the disk goes on (writeback.go). Waking a goroutine
-// takes about as long as many devices take to write, so there are two ways without: Start lets the kernel write the group and ring an eventfd
-// at the end, if the device bypasses the page cache; and a group that is Quick, on a disk in memory, is run at once. Everything else, and what
-// the kernel gives back because it would block, goes to a goroutine that may block.
+// Only a SyncJob may run in another goroutine; records are written in place that way while the disk
+// goes on (writeback.go). Waking a goroutine takes about as long as many devices take to write, so
+// there are two ways without: Start lets the kernel write the group and ring an eventfd at the end,
+// if the device bypasses the page cache; and a group that is Quick, on a disk in memory, is run at
+// once. Everything else, and what the kernel gives back because it would block, goes to a goroutine
+// that may block.
 //
 // Writing a group makes that group durable and nothing else. Blocks and checksums that are written in place stay in the device's cache until a
 // checkpoint syncs them. If a power cut takes them, recovery writes them again from the journal since the last checkpoint.
@@ -31,8 +33,9 @@
 //
 //	   0  superblock A   4 KiB
 //	4096  superblock B   4 KiB    written alternately, unless one is corrupt; the valid one with the larger seq counts, if its image is valid
-//	8192  image A        imageBytes: the state of all volumes as of a checkpoint; behind it, what resyncs have filled (resyncprogress.go),
-//	                            and at its end a copy of the cluster's control state (metadatabackup.go)
+//	8192  image A        imageBytes: the state of all volumes as of a checkpoint; behind it, what
+//	                            resyncs have filled (resyncprogress.go), and at its end a
+//	                            backup of the cluster metadata (metadatabackup.go)
 //	      image B        imageBytes
 //	      journal        journalBytes, circular
 //	      pages          two copies of 4 KiB per region, written alternately
@@ -78,9 +81,12 @@
 // blank: its chunk's pages count for nothing, and it reads as zeros. So shards are made and emptied without writing pages. Behind the volumes an image has a
 // length u32, and the set of chunks of blank regions (blank.go). Journal entries are the same; those that make or empty shards make their regions blank.
 //
-// Version 4 differs in the journal. Of a record, long runs of blocks may lie in a free chunk, each block at the place that it has in its region (longwrites.go). Such a record
-// has an entry of its own kind, which ends with a count u32 and for each run: its first block in the record u32, their number u32, the chunk u64, and the XXH3 of the
-// blocks u64. Neither the header's number of blocks nor its hash counts them. When a chunk has come to hold a whole region, that moves there: images show it.
+// Version 4 differs in the journal. Of a record, long runs of blocks may lie in a free chunk, each
+// block at the place that it has in its region (longwrites.go). Such a record has an entry of its
+// own kind, which ends with a count u32 and for each run: its first block in the record u32, their
+// number u32, the chunk u64, and the XXH3 of the blocks u64. Neither the header's number of blocks
+// nor its hash counts them. When a chunk has come to hold a whole region, that moves there: images
+// show it.
 //
 // New disks have version 2, which every release reads. Their node converts them when no node goes back to a release that cannot read them (convert.go).
 //
@@ -118,7 +124,8 @@
 //	S17 Between the last checkpoint of one version and the first two of the next there is no group: a former release either finds everything or no disk.
 //
 //	S18 A long write goes only to a chunk that neither checkpoint on the disk names, nor anything since. Recovery may use either checkpoint, and writes to all
-//	    chunks that it names. For the same reason a new shard does not get a chunk that a region has left since (freechunks.go).
+//	    chunks that it names. For the same reason a new shard does not get a chunk that a region
+//	    has left since (freechunks.go).
 //	S19 A place in such a chunk is written once until the region has moved there. Then versions that are in the journal may overwrite it, but
 //	    only after a later group has proved that the group of the long write was durable. Otherwise that group would look torn. A checkpoint is no
 //	    such proof, as it may rot.

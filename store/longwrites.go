@@ -188,7 +188,8 @@ func (w *longWriter) region(out []device.Write, room []byte, g *group, parts []l
 			for b := first; b < end; b++ {
 				h.has[b/8] |= 1 << (b % 8)
 			}
-			out = append(out, device.Write{Off: w.super.blockOffset(h.chunk, first), Bytes: room[at:len(room):len(room)]})
+			out = append(out, device.Write{Off: w.super.blockOffset(h.chunk, first),
+				Bytes: room[at:len(room):len(room)]})
 			g.blocks -= int(end - first)
 			w.since += int64(len(room) - at)
 		}

@@ -139,7 +139,8 @@ func (s *super) copyEnd(which int) int64 {
 func (s *super) readCopy(dev device.Device, which int) ([]byte, uint64) {
 	end := s.copyEnd(which) - pageBytes
 	last := make([]byte, pageBytes)
-	if end < s.imageAt(uint32(which)) || device.ReadFull(dev, last, end) != nil || !bytes.HasPrefix(last, []byte(copyMagic)) {
+	if end < s.imageAt(uint32(which)) || device.ReadFull(dev, last, end) != nil ||
+		!bytes.HasPrefix(last, []byte(copyMagic)) {
 		return nil, 0
 	}
 	le := binary.LittleEndian

@@ -108,7 +108,8 @@ func better(a, b *Repair) *Repair {
 func try(dev device.Device, s mirror) *Repair {
 	x := &Repair{super: s.super}
 	place := make([]byte, s.super.imageLen)
-	if device.ReadFull(dev, place, s.super.imageAt(s.super.image)) != nil || raid.ChecksumOf(place) != s.super.imageCRC {
+	if device.ReadFull(dev, place, s.super.imageAt(s.super.image)) != nil ||
+		raid.ChecksumOf(place) != s.super.imageCRC {
 		x.image = s.image
 	}
 	d, img, err := load(&patched{dev, x.writes()}, Config{CacheBytes: 1 << 20})

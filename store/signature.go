@@ -52,7 +52,8 @@ var tableMagic = []byte("EFI PART")
 func clearBackupTable(dev device.Device, s *super) error {
 	for _, sector := range []int64{512, 4096} {
 		at, b := dev.Size()-sector, make([]byte, 512)
-		if at < s.dataOffset(s.regions) || at%512 != 0 || device.ReadFull(dev, b, at) != nil || !bytes.HasPrefix(b, tableMagic) {
+		if at < s.dataOffset(s.regions) || at%512 != 0 || device.ReadFull(dev, b, at) != nil ||
+			!bytes.HasPrefix(b, tableMagic) {
 			continue
 		}
 		if err := device.WriteFull(dev, make([]byte, len(b)), at); err != nil {

@@ -61,7 +61,8 @@ func (j *SyncJob) Start(bell int) bool {
 		return false
 	}
 	if len(j.beside) > 0 {
-		if s, ok := j.dev.(device.SideStarter); !ok || !s.StartTogether(append(j.beside, device.Write{Off: j.off, Bytes: j.bytes}), bell) {
+		if s, ok := j.dev.(device.SideStarter); !ok ||
+			!s.StartTogether(append(j.beside, device.Write{Off: j.off, Bytes: j.bytes}), bell) {
 			return false
 		}
 	} else if s, ok := j.dev.(device.Starter); !ok || !s.StartThrough(j.bytes, j.off, bell) {

@@ -301,7 +301,8 @@ func (f *forming) partsOf(b *batch, disks []*disk) raid.DiskSet {
 	for i := range b.rows {
 		br := &b.rows[i]
 		for role, block := range br.fresh {
-			if block == nil || mutated("C24b") && role >= f.shards.geo.Layout.K && slices.Equal(block, br.row.latest(role)) {
+			if block == nil || mutated("C24b") && role >= f.shards.geo.Layout.K &&
+				slices.Equal(block, br.row.latest(role)) {
 				continue
 			}
 			f.shards.disk(br.row.key, role).getsBlock(br.row.key, b.seq)
@@ -349,7 +350,8 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 		h := r.req
 		h.AgeUs += uint32(min((f.now-r.atNs)/1000, 1<<30))
 		if b.headers = append(b.headers, h); r.mapped && !mutated("MAPPED") {
-			b.headers = append(b.headers, raid.ReqHeader{Path: raid.NoPath}) // Config.Written does not know it: whole regions are compared
+			// Config.Written does not know it: whole regions are compared
+			b.headers = append(b.headers, raid.ReqHeader{Path: raid.NoPath})
 		}
 	}
 	for _, x := range b.disks {
@@ -366,7 +368,8 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 			if block == nil {
 				continue
 			}
-			at := raid.Block{Extent: br.row.key.Extent, Gen: f.shards.geo.Placement(br.row.key, role).Gen, No: br.row.key.Block, Data: block}
+			at := raid.Block{Extent: br.row.key.Extent, Gen: f.shards.geo.Placement(br.row.key, role).Gen,
+				No: br.row.key.Block, Data: block}
 			if isNoParity(block) {
 				at.No |= raid.LostBlock
 			}

@@ -14,8 +14,10 @@ type row struct {
 	fetch   *fetch     // old bytes under way
 	lost    raid.Roles // blocks that a fetch could not get; writes that need no such block proceed
 	lostVer uint64     // version of the volume when lost was found out
-	bare    raid.Seq   // the last batch that has left the row without parities (encode.go); 0: none since the row came into the cache
-	ours    raid.Roles // blocks of comm that come from the pool and that nothing else refers to
+	// the last batch that has left the row without parities (encode.go); 0: none since the row came
+	// into the cache
+	bare raid.Seq
+	ours raid.Roles // blocks of comm that come from the pool and that nothing else refers to
 
 	queued []uint64   // admission numbers of the writes of this row that have no seq yet, ascending
 	pass   uint64     // forming pass to which cover belongs
@@ -146,7 +148,8 @@ func (c *cache) drop(r *row, role int) {
 // correct replaces the cached blocks that a repair has rebuilt. Otherwise the next write would add to a parity that did not fit its data.
 func (c *cache) correct(rebuilt *raid.ReqFill, role int) {
 	for _, b := range rebuilt.Blocks {
-		if x := c.rows[raid.RowKey{Extent: rebuilt.Extent, Block: b.No}]; x != nil && (x.comm[role] != nil || x.fetch != nil) {
+		if x := c.rows[raid.RowKey{Extent: rebuilt.Extent, Block: b.No}]; x != nil &&
+			(x.comm[role] != nil || x.fetch != nil) {
 			c.install(x, role, c.memory.Copy(b.Data), true)
 		}
 	}

@@ -18,12 +18,14 @@ func TestCacheShrinksToItsBound(t *testing.T) {
 	held := c.rows[raid.RowKey{Block: 0}]
 	held.refs++
 	c.shrink(0)
-	if c.blocks != 300 || c.rows[raid.RowKey{Block: 0}] != held || c.rows[raid.RowKey{Block: 1}] != nil || c.rows[raid.RowKey{Block: 199}] == nil {
+	if c.blocks != 300 || c.rows[raid.RowKey{Block: 0}] != held || c.rows[raid.RowKey{Block: 1}] != nil ||
+		c.rows[raid.RowKey{Block: 199}] == nil {
 		t.Fatalf("%d blocks in %d rows within a bound of 300", c.blocks, len(c.rows))
 	}
 	c.bound(150 * raid.BlockBytes)
 	c.shrink(0)
-	if c.blocks != 150 || c.rows[raid.RowKey{Block: 0}] != held || c.rows[raid.RowKey{Block: 150}] != nil || c.rows[raid.RowKey{Block: 199}] == nil {
+	if c.blocks != 150 || c.rows[raid.RowKey{Block: 0}] != held || c.rows[raid.RowKey{Block: 150}] != nil ||
+		c.rows[raid.RowKey{Block: 199}] == nil {
 		t.Errorf("%d blocks in %d rows within a bound of 150", c.blocks, len(c.rows))
 	}
 	held.refs--
@@ -44,7 +46,8 @@ func TestCacheSparesWhatIsUsed(t *testing.T) {
 		c.shrink(0)
 	}
 	if c.blocks != 100 || c.rows[raid.RowKey{Extent: 1}] == nil || c.rows[raid.RowKey{Block: 1}] != nil {
-		t.Fatalf("%d blocks within a bound of 100; the one that is always used is there: %v", c.blocks, c.rows[raid.RowKey{Extent: 1}] != nil)
+		t.Fatalf("%d blocks within a bound of 100; the one that is always used is there: %v", c.blocks,
+			c.rows[raid.RowKey{Extent: 1}] != nil)
 	}
 	for key := range c.rows {
 		c.get(key)

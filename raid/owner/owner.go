@@ -69,7 +69,8 @@ type progress struct {
 	commit raid.Seq
 }
 
-// New begins the life of the owner of (v, v.Epoch) in FENCING. v.Owner is cfg.Node; v is kept and stays immutable.
+// New begins the life of the owner of (v, v.Epoch) in FENCING. v.Owner is cfg.Node; v is kept and
+// stays immutable.
 func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 	o := &Owner{
 		cfg: cfg.withDefaults(), v: v, geo: raid.NewGeometry(v), code: raid.NewCoder(v.Layout), epoch: v.Epoch,
@@ -103,7 +104,8 @@ func (o *Owner) event(e raid.OwnerEvent) { o.fx.Events = append(o.fx.Events, e) 
 
 func (o *Owner) newID() uint64 { o.lastID++; return o.lastID }
 
-// SetCacheBytes says how large the stripe cache may be from now on; Config says how large it is at first.
+// SetCacheBytes says how large the stripe cache may be from now on; Config says how large it is at
+// first.
 func (o *Owner) SetCacheBytes(bytes int) { o.cache.bound(bytes) }
 
 // SetVolume gives the owner the volume's state after an applied command. Only here does a disk that has left the in-sync set leave W (I1).
@@ -214,7 +216,8 @@ func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
 		return
 	}
 	if o.state == raid.OwnerFencing && r.Report != nil && r.Report.Start >= o.epoch && !mutated("BEGUN_TWICE") {
-		o.event(raid.OwnerEvent{Kind: raid.EventFenced, Disk: x.id, Fence: r.Report.Start + 1}) // so that the next epoch but one is taken
+		// so that the next epoch but one is taken
+		o.event(raid.OwnerEvent{Kind: raid.EventFenced, Disk: x.id, Fence: r.Report.Start + 1})
 		o.die("a disk has started this epoch before: Raft has forgotten it")
 		return
 	}

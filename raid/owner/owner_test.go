@@ -93,7 +93,9 @@ type history struct {
 func newHistory(t testing.TB, seed uint64) *history {
 	h := &history{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), byToken: map[uint64]*op{}, down: map[DiskID]bool{}, verbose: *seedFlag != 0,
 		strict: seed%4 == 0}
-	shapes := []Layout{{K: 1, M: 1, UnitBytes: 4096}, {K: 2, M: 1, UnitBytes: 4096}, {K: 2, M: 1, UnitBytes: 65536}, {K: 3, M: 2, UnitBytes: 8192}, {K: 4, M: 2, UnitBytes: 4096}, {K: 1, M: 2, UnitBytes: 4096}, {K: 2, M: 2, UnitBytes: 4096}}
+	shapes := []Layout{{K: 1, M: 1, UnitBytes: 4096}, {K: 2, M: 1, UnitBytes: 4096}, {K: 2, M: 1, UnitBytes: 65536},
+		{K: 3, M: 2, UnitBytes: 8192}, {K: 4, M: 2, UnitBytes: 4096}, {K: 1, M: 2, UnitBytes: 4096},
+		{K: 2, M: 2, UnitBytes: 4096}}
 	l := shapes[h.rng.IntN(len(shapes))]
 	v := &Volume{ID: 7, Layout: l, Size: uint64(l.K) * 2 * RegionBytes, Owner: 0}
 	var all DiskSet
@@ -135,7 +137,8 @@ func (h *history) takeover() {
 	v.Ver++
 	h.set(v)
 	w := &world{links: map[DiskID]*link{}}
-	w.o = New(Config{Node: v.Owner, Strict: h.strict, Seed: h.rng.Uint64(), CacheBytes: 1 << 18, AheadAfter: 4096, ResyncWindow: 2, HistKept: 2, AckTimeoutNs: second, ScrubNs: 2 * second, Written: written}, v, h.now)
+	w.o = New(Config{Node: v.Owner, Strict: h.strict, Seed: h.rng.Uint64(), CacheBytes: 1 << 18, AheadAfter: 4096,
+		ResyncWindow: 2, HistKept: 2, AckTimeoutNs: second, ScrubNs: 2 * second, Written: written}, v, h.now)
 	if h.rosters {
 		w.o.KeepRosters(h.now)
 		w.o.DateRosters()

@@ -22,7 +22,8 @@ type parts struct {
 
 func newParts(l raid.Layout) *parts {
 	v := &raid.Volume{Layout: l, Extents: []raid.Extent{{Regions: 4}}}
-	p := &parts{progress: &progress{clock: clock{now: second}}, locks: locks{held: map[raid.RegionKey]*lock{}, inflight: map[raid.RegionKey]int{}}}
+	p := &parts{progress: &progress{clock: clock{now: second}},
+		locks: locks{held: map[raid.RegionKey]*lock{}, inflight: map[raid.RegionKey]int{}}}
 	for d := raid.DiskID(1); int(d) <= l.Width(); d++ {
 		p.disks = append(p.disks, &disk{id: d, inW: true, inSync: true, link: diskLink{up: true, started: true}, chain: chain{known: true}})
 		v.Extents[0].Shards = append(v.Extents[0].Shards, raid.Placement{Disk: d, Gen: 1})

@@ -134,7 +134,9 @@ func whatReliesOnADroppedWrite(t testing.TB) {
 		w.o.Write(tr.now, io)
 		return tr.tokens
 	}
-	lost := write(0, 0, Piece{Offset: 0, Bytes: SectorBytes}, Piece{Offset: 7 * BlockBytes, Bytes: BlockBytes - SectorBytes}) // the rest of block 0 is gone
+	// the rest of block 0 is gone
+	lost := write(0, 0, Piece{Offset: 0, Bytes: SectorBytes},
+		Piece{Offset: 7 * BlockBytes, Bytes: BlockBytes - SectorBytes})
 	relies := write(7, 0)
 	tr.pass(second)
 	late, fresh := write(7, 0), write(7, 1)

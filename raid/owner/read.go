@@ -123,7 +123,8 @@ func (o *Owner) sendRead(out *readOut, count uint32, asOf raid.Seq) {
 	out.id, out.sentNs = o.newID(), o.now
 	o.reads.under.add(out)
 	*out.req = raid.ReqRead{Envelope: raid.Envelope{ID: out.id}, S: asOf, Touch: out.x.chain.touch, Extent: out.ext,
-		Gen: o.geo.Placement(raid.RowKey{Extent: out.ext, Block: out.first}, out.role).Gen, First: out.first, Count: count}
+		Gen: o.geo.Placement(raid.RowKey{Extent: out.ext, Block: out.first}, out.role).Gen, First: out.first,
+		Count: count}
 	o.send(out.x, out.req)
 }
 
@@ -151,12 +152,14 @@ func (o *Owner) fetchFailed(f *fetch) {
 		lostVer = 0 // writes must not take for lost what is only away: see oldNeeded
 		first, long := o.reads.away.add(f, from, o.now)
 		if long {
-			o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: o.geo.RowText(x.key) + ": requests for it have waited too long for " + from.Text()})
+			o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: o.geo.RowText(x.key) +
+				": requests for it have waited too long for " + from.Text()})
 		} else {
 			kind = raid.DoneDropped
 		}
 		if first {
-			o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: o.geo.RowText(x.key) + ": requests for it wait for " + from.Text()})
+			o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: o.geo.RowText(x.key) +
+				": requests for it wait for " + from.Text()})
 		}
 	} else {
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: o.geo.RowText(x.key)})

@@ -80,7 +80,8 @@ func whoCounts(v *raid.Volume, reports []diskReport) (in raid.DiskSet, why strin
 	case newest == nil:
 		in = v.InSync()
 	}
-	if len(v.GoneForGood) > 0 && len(in.And(here)) == 0 && !(v.OldData && v.AnyStale(here)) { // the others would be emptied, and may be all that is left
+	// the others would be emptied, and may be all that is left
+	if len(v.GoneForGood) > 0 && len(in.And(here)) == 0 && !(v.OldData && v.AnyStale(here)) {
 		return nil, fmt.Sprintf("no disk that answers has all writes: needs one of %s", in.Text())
 	}
 	if !v.SufficesOf(in, in.And(here)) {

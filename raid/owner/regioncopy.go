@@ -46,7 +46,8 @@ func (o *Owner) readCopy(c *fillJob) {
 		n = o.v.Layout.Width()
 	case c.kind == jobMigrate:
 		role, _ := o.geo.Held(c.x.id, c.key)
-		if c.moves = raid.Roles(0).With(role); o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role).readable() {
+		if c.moves = raid.Roles(0).With(role); o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first},
+			role).readable() {
 			n = 1 // the shard itself, instead of k others
 		}
 	}
@@ -146,7 +147,8 @@ func (o *Owner) sendFill(c *fillJob) {
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(
 			"%d blocks of extent %d are lost, the first is %d (volume offset %d): "+
 				"disk %d goes on without those that it has not got itself",
-			len(lost), c.key.Extent, lost[0], o.geo.Address(raid.RowKey{Extent: c.key.Extent, Block: lost[0]}, 0), c.x.id)})
+			len(lost), c.key.Extent, lost[0], o.geo.Address(raid.RowKey{Extent: c.key.Extent, Block: lost[0]}, 0),
+			c.x.id)})
 	}
 	c.id = o.newID()
 	o.ask(c.x, c.id, req)
@@ -200,7 +202,8 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 	}
 	o.endCopy(c)
 	if c.kind == jobRepair {
-		text := fmt.Sprintf("extent %d, %d of the blocks %d to %d", c.key.Extent, len(c.only), c.only[0], c.only[len(c.only)-1])
+		text := fmt.Sprintf("extent %d, %d of the blocks %d to %d", c.key.Extent, len(c.only), c.only[0],
+			c.only[len(c.only)-1])
 		if c.why != "" {
 			text += ": " + c.why
 		}

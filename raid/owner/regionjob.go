@@ -150,7 +150,8 @@ func (c *fillJob) source(at *shardMap) (role int, ok bool) {
 	for _, itself := range []bool{true, false} {
 		for role := range at.geo.Layout.Width() {
 			x := at.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role)
-			if c.moves.Has(role) == itself && x != c.x && !c.src.Has(role) && (!c.lost.Has(role) || c.got[role] != nil) && x.readable() {
+			if c.moves.Has(role) == itself && x != c.x && !c.src.Has(role) &&
+				(!c.lost.Has(role) || c.got[role] != nil) && x.readable() {
 				c.src = c.src.With(role)
 				return role, true
 			}
@@ -192,7 +193,8 @@ func (c *fillJob) forgetRead() {
 // heardAll reports whether every in-sync disk has replied.
 func (c *fillJob) heardAll(at *shardMap) bool {
 	for role := range c.got {
-		if x := at.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); x != c.x && x.inSync && c.got[role] == nil {
+		if x := at.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); x != c.x && x.inSync &&
+			c.got[role] == nil {
 			return false
 		}
 	}
@@ -280,7 +282,8 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(b
 		}
 		if have < code.K && shards[role] == nil {
 			if !given.gave.has(no) && c.lacks(no) { // otherwise the disk has the current version
-				req.Blocks = append(req.Blocks, raid.Block{Extent: c.key.Extent, Gen: gen, No: no | raid.LostBlock, Data: lostData})
+				req.Blocks = append(req.Blocks,
+					raid.Block{Extent: c.key.Extent, Gen: gen, No: no | raid.LostBlock, Data: lostData})
 				lost = append(lost, no)
 			}
 			continue
@@ -292,7 +295,8 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(b
 		} else { // from the cache, whose memory may be reused before the disk gets this
 			shards[role] = append(own, shards[role]...)
 		}
-		req.Blocks = append(req.Blocks, raid.Block{Extent: c.key.Extent, Gen: gen, No: no, Sum: raid.ChecksumOf(shards[role]), Data: shards[role]})
+		req.Blocks = append(req.Blocks, raid.Block{Extent: c.key.Extent, Gen: gen, No: no,
+			Sum: raid.ChecksumOf(shards[role]), Data: shards[role]})
 	}
 	return req, lost
 }

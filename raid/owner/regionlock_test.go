@@ -9,7 +9,8 @@ import (
 
 // A region's lock waits for the batches in flight there, goes from one caller to the next in order, and keeps new writes out until the last has ended.
 func TestLocksAreGrantedInOrder(t *testing.T) {
-	l, k, other := locks{held: map[raid.RegionKey]*lock{}, inflight: map[raid.RegionKey]int{}}, raid.RegionKey{Extent: 1, Region: 2}, raid.RegionKey{Extent: 1, Region: 3}
+	l, k, other := locks{held: map[raid.RegionKey]*lock{}, inflight: map[raid.RegionKey]int{}},
+		raid.RegionKey{Extent: 1, Region: 2}, raid.RegionKey{Extent: 1, Region: 3}
 	var got []int
 	ask := func(n int) { l.lock(k, func() { got = append(got, n) }) }
 	expect := func(when string, want ...int) {

@@ -80,7 +80,8 @@ func (c *recoder) step(o *Owner) {
 // sources returns the first and the last region of the present layout that have addresses of a region of the twins.
 func (c *recoder) sources(k raid.RegionKey) (first, last uint32) {
 	from, to := uint64(c.old.Layout.K), uint64(c.code.K)
-	return uint32(uint64(k.Region) * to / from), min(uint32((uint64(k.Region+1)*to-1)/from), c.old.Extents[k.Extent].Regions-1)
+	return uint32(uint64(k.Region) * to / from),
+		min(uint32((uint64(k.Region+1)*to-1)/from), c.old.Extents[k.Extent].Regions-1)
 }
 
 // choose returns the region that is to be copied next, or nil. It skips those that were never written, or that the twins have from an earlier pass.
@@ -204,7 +205,8 @@ func (c *recoder) ready() bool { return c != nil && slices.ContainsFunc(c.jobs, 
 func (c *recoder) send(o *Owner, j *recodeJob) {
 	k := j.r.key
 	first := raid.RowKey{Extent: k.Extent, Block: k.Region * raid.BlocksPerRegion}
-	if slices.ContainsFunc(c.geo.Extents[k.Extent].Shards, func(p raid.Placement) bool { return !c.disks.find(p.Disk).readable() }) {
+	if slices.ContainsFunc(c.geo.Extents[k.Extent].Shards,
+		func(p raid.Placement) bool { return !c.disks.find(p.Disk).readable() }) {
 		c.end(o, j, false)
 		j.r.fails = 0 // it is no matter of its blocks
 		return
@@ -229,11 +231,13 @@ func (c *recoder) send(o *Owner, j *recodeJob) {
 	}
 	c.code.Encode(shards)
 	for role, f := range fills {
-		req := &raid.ReqFill{S: o.commit, R: o.commit, Extent: k.Extent, Gen: c.geo.Placement(first, role).Gen, Region: k.Region}
+		req := &raid.ReqFill{S: o.commit, R: o.commit, Extent: k.Extent, Gen: c.geo.Placement(first, role).Gen,
+			Region: k.Region}
 		req.Blocks = make([]raid.Block, raid.BlocksPerRegion)
 		for i := range req.Blocks {
 			data := shards[role][i*raid.BlockBytes : (i+1)*raid.BlockBytes : (i+1)*raid.BlockBytes]
-			req.Blocks[i] = raid.Block{Extent: k.Extent, Gen: req.Gen, No: first.Block + uint32(i), Sum: raid.ChecksumOf(data), Data: data}
+			req.Blocks[i] = raid.Block{Extent: k.Extent, Gen: req.Gen, No: first.Block + uint32(i),
+				Sum: raid.ChecksumOf(data), Data: data}
 		}
 		f.id, o.copies = o.newID(), append(o.copies, f)
 		o.ask(f.x, f.id, req)

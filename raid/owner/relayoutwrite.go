@@ -158,7 +158,8 @@ func (m *rewriter) encodeRow(key raid.RowKey, n raid.Seq) {
 	for role, block := range shards {
 		at := m.geo.Placement(key, role)
 		if x := m.disks.find(at.Disk); changed.Has(role) && x.takesBlock(n) {
-			m.blocks = append(m.blocks, twinBlock{x, raid.Block{Extent: key.Extent, Gen: at.Gen, No: key.Block, Sum: raid.ChecksumOf(block), Data: block}})
+			m.blocks = append(m.blocks, twinBlock{x,
+				raid.Block{Extent: key.Extent, Gen: at.Gen, No: key.Block, Sum: raid.ChecksumOf(block), Data: block}})
 		}
 	}
 }

@@ -120,7 +120,8 @@ func (l joins) touched(br *batchRow, n raid.Seq, at *shardMap) {
 }
 
 func newJoin(x *disk, stale raid.Seq) *join {
-	return &join{x: x, stale: stale, touched: map[raid.RegionKey]touched{}, lacking: map[raid.RegionKey]int64{}, slow: map[raid.RegionKey]int{}}
+	return &join{x: x, stale: stale, touched: map[raid.RegionKey]touched{}, lacking: map[raid.RegionKey]int64{},
+		slow: map[raid.RegionKey]int{}}
 }
 
 // heldAgainNs is the time after which a disk is asked again what it holds. It may be busy, so its silence does not mean that it holds nothing: then

@@ -143,7 +143,8 @@ func TestALargeDiskIsAskedAndPlannedInPieces(t *testing.T) {
 			t.Fatalf("%d regions in one turn", len(j.todo)-had)
 		}
 	}
-	if turns != 4 || len(j.todo) != regions || j.total != regions || j.todo[regions-1] != (raid.RegionKey{Extent: 0, Region: regions - 1}) {
+	if turns != 4 || len(j.todo) != regions || j.total != regions ||
+		j.todo[regions-1] != (raid.RegionKey{Extent: 0, Region: regions - 1}) {
 		t.Fatalf("%d regions of %d in %d turns", len(j.todo), regions, turns)
 	}
 }
@@ -163,7 +164,8 @@ func TestOnlyWhatWasMissedIsAskedAbout(t *testing.T) {
 		if !ready || len(asks) != 2 || asks[0].shard.Extent != 1 || asks[1].shard.Extent != 1 {
 			t.Fatalf("%+v", asks)
 		}
-		if x.away.misses(raid.RowKey{Extent: 2, Block: 0}); len(x.away.missed.regions) != 1 || len(j.missed.regions) != 1 {
+		if x.away.misses(raid.RowKey{Extent: 2, Block: 0}); len(x.away.missed.regions) != 1 ||
+			len(j.missed.regions) != 1 {
 			t.Fatalf("%+v, %+v", x.away.missed, j.missed)
 		}
 		delete(x.away.missed.regions, raid.RegionKey{Extent: 2, Region: 0})

@@ -7,8 +7,9 @@ import (
 	"clade/raid/backoff"
 )
 
-// scrubber decides when each region of a volume is read from all its disks, and counts what is found. A pass takes at most Config.ScrubNs; an
-// operator can request one at once. The owner reads the regions and compares them, see scrub.go.
+// scrubber decides when each region of a volume is read from all its disks, and counts what is
+// found. A pass takes at most Config.ScrubNs; an operator can request one at once. The owner reads
+// the regions and compares them, see scrub.go.
 type scrubber struct {
 	raid.ScrubStatus
 	geo    *raid.Geometry

@@ -85,7 +85,8 @@ func (a *aioReads) ended(out []*Read) []*Read {
 		return out
 	}
 	var atOnce unix.Timespec
-	n, _, errno := syscall.RawSyscall6(unix.SYS_IO_GETEVENTS, a.ctx, 0, AsyncReadsMax, uintptr(unsafe.Pointer(&a.events)), uintptr(unsafe.Pointer(&atOnce)), 0)
+	n, _, errno := syscall.RawSyscall6(unix.SYS_IO_GETEVENTS, a.ctx, 0, AsyncReadsMax,
+		uintptr(unsafe.Pointer(&a.events)), uintptr(unsafe.Pointer(&atOnce)), 0)
 	if errno != 0 {
 		return out // interrupted by a signal; the next ring of the bell repeats it
 	}

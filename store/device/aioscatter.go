@@ -130,7 +130,8 @@ func (a *aioPlaces) fill(spans []Span) {
 		a.bytes[i] = spans[i].bytes()
 		a.cbs[i] = iocb{
 			data: uint64(i), opcode: iocbPwritev, fd: uint32(a.f.Fd()),
-			buf: uint64(uintptr(unsafe.Pointer(&pieces[first]))), bytes: uint64(len(pieces) - first), offset: spans[i].Off,
+			buf: uint64(uintptr(unsafe.Pointer(&pieces[first]))), bytes: uint64(len(pieces) - first),
+			offset: spans[i].Off,
 		}
 		a.list[i] = &a.cbs[i]
 	}

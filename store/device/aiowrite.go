@@ -203,7 +203,8 @@ func (d *fileDevice) StartThrough(p []byte, off int64, bell int) bool {
 	return d.StartTogether([]Write{{off, p}}, bell)
 }
 
-// StartTogether is the same for a group of the journal, which is the last of the writes, and what lies beside it.
+// StartTogether is the same for a group of the journal, which is the last of the writes, and what
+// lies beside it.
 func (d *fileDevice) StartTogether(writes []Write, bell int) bool {
 	for _, w := range writes {
 		whole := Aligned(w.Bytes) && (int64(len(w.Bytes))|w.Off)%PageBytes == 0
@@ -261,7 +262,8 @@ func (d *fileDevice) EndThrough(wait bool) (int, error) {
 // folioBytesMax is the largest piece in which the page cache keeps data. Such a piece is only dropped as a whole.
 const folioBytesMax = 2 << 20
 
-// Uncache drops pages from the page cache, with their neighbours. If that fails, some writes are repeated and some reads are slower (ReadPast).
+// Uncache drops pages from the page cache, with their neighbours. If that fails, some writes are
+// repeated and some reads are slower (ReadPast).
 func (d *fileDevice) Uncache(off, n int64) {
 	from := off &^ (folioBytesMax - 1)
 	_ = unix.Fadvise(int(d.f.Fd()), from, off+n+(-off-n)&(folioBytesMax-1)-from, unix.FADV_DONTNEED)

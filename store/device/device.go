@@ -9,8 +9,9 @@ import (
 // Device stores a disk. WriteAt may be volatile until Sync returns. A write of 512 aligned bytes is never torn. Sync may run beside ReadAt and
 // WriteAt; what they write meanwhile need not be durable. Errors are final.
 //
-// WriteThrough writes p durably, as with O_DSYNC, and makes nothing else durable. Until it returns, any part of p may have been written. It may run
-// beside all other methods, but not beside a write to the same place. p should be whole pages at multiples of a page, in memory from AlignedBytes;
+// WriteThrough writes p durably, as with O_DSYNC, and makes nothing else durable. Until it returns,
+// any part of p may have been written. It may run beside all other methods, but not beside a write
+// to the same place. p should be whole pages at multiples of a page, in memory from AlignedBytes;
 // otherwise it may have to be copied.
 type Device interface {
 	ReadAt(p []byte, off int64) (int, error)
@@ -27,8 +28,9 @@ const PageBytes = 4096
 // ErrLocked means that a device cannot be opened exclusively.
 var ErrLocked = errors.New("in use by another process, or mounted")
 
-// Prewriter is a Device on which the first write to a place is slow: in a file, the file system has to mark a reserved block as written, durably.
-// Prewrite writes zeros to n bytes at off beforehand; they are durable with the next Sync.
+// Prewriter is a Device on which the first write to a place is slow: in a file, the file system has
+// to mark a reserved block as written, durably. Prewrite writes zeros to n bytes at off beforehand;
+// they are durable with the next Sync.
 type Prewriter interface {
 	Prewrite(off, n int64) error
 }
@@ -50,7 +52,8 @@ type placer interface {
 	writePlaces(spans []Span) (bool, error)
 }
 
-// Gatherer is a Device that can write from several buffers at once: writeGathered is like WriteThrough of all of p.
+// Gatherer is a Device that can write from several buffers at once: writeGathered is like
+// WriteThrough of all of p.
 type Gatherer interface {
 	writeGathered(p *Span) (int, error)
 }
@@ -101,15 +104,16 @@ func WritePlaces(dev Device, spans []Span) error {
 // starts one if possible, and returns true. The device signals the eventfd bell at the end. Until
 // EndThrough has returned the result, p must not change and no other write may be started.
 //
-// EndThrough returns the result of WriteThrough; or ErrUnderWay if that has not ended, but never with wait; or ErrAgain if the device could not write
-// asynchronously, so that WriteThrough must be called. The holder of the disk calls both, and Close, which waits for a write that was started.
+// EndThrough returns the result of WriteThrough; or ErrUnderWay if that has not ended, but never
+// with wait; or ErrAgain if the device could not write asynchronously, so that WriteThrough must be
+// called. The holder of the disk calls both, and Close, which waits for a write that was started.
 type Starter interface {
 	StartThrough(p []byte, off int64, bell int) bool
 	EndThrough(wait bool) (int, error)
 }
 
-// SideStarter is a Starter that can also start a group of the journal, the last of the writes, together with its long writes.
-// EndThrough ends all of them.
+// SideStarter is a Starter that can also start a group of the journal, the last of the writes,
+// together with its long writes. EndThrough ends all of them.
 type SideStarter interface {
 	StartTogether(writes []Write, bell int) bool
 }
@@ -140,8 +144,8 @@ func Uncache(dev Device, off, n int64) {
 	}
 }
 
-// pastReader is a Device with a cache of what was read. ReadPast is like ReadFull, but ignores the cache for whole pages that are read into memory
-// from AlignedBytes or Lend.
+// pastReader is a Device with a cache of what was read. ReadPast is like ReadFull, but ignores the
+// cache for whole pages that are read into memory from AlignedBytes or Lend.
 type pastReader interface {
 	ReadPast(p []byte, off int64) error
 }
@@ -243,7 +247,8 @@ func WriteTogether(dev Device, list []Write, turn uint64) error {
 // By then the disk may no longer have the versions as of S, as later records and Fills have overwritten them. So the reply contains what is committed
 // now, and r tells the owner if any of that is later than S (B: C14).
 
-// Read is one asynchronous read of a device. P belongs to the device until the read has ended; Err is its result.
+// Read is one asynchronous read of a device. P belongs to the device until the read has ended; Err
+// is its result.
 type Read struct {
 	P   []byte // whole pages, from where one begins in memory
 	Off int64
@@ -255,15 +260,16 @@ type Read struct {
 // AsyncReadsMax is the number of asynchronous reads that may be in flight on one device.
 const AsyncReadsMax = 128
 
-// AsyncReader is a Device that reads by itself, past its cache. StartReads starts the first reads of list and returns their number; 0 if it cannot do
-// that at all. Each rings bell, an eventfd, at its end. EndedReads appends those that have ended, in any order, and does not wait.
+// AsyncReader is a Device that reads by itself, past its cache. StartReads starts the first reads
+// of list and returns their number; 0 if it cannot do that at all. Each rings bell, an eventfd, at
+// its end. EndedReads appends those that have ended, in any order, and does not wait.
 type AsyncReader interface {
 	StartReads(list []*Read, bell int) int
 	EndedReads(list []*Read) []*Read
 }
 
-// partitioned is a Device for which the kernel keeps a partition table. ForgetPartitions makes it read the table again, which is gone now.
-// Otherwise /dev/sdb1 would still overlap the disk's data.
+// partitioned is a Device for which the kernel keeps a partition table. ForgetPartitions makes it
+// read the table again, which is gone now. Otherwise /dev/sdb1 would still overlap the disk's data.
 type partitioned interface{ forgetPartitions() }
 
 // ForgetPartitions makes the kernel reread the partition table of a block device.

@@ -74,7 +74,8 @@ func (d *FaultDevice) WriteAt(p []byte, off int64) (int, error) {
 // WritePlaces fails with Faults.Write in the range.
 func (d *FaultDevice) writePlaces(spans []Span) (bool, error) {
 	p, ok := d.Device.(placer)
-	if f := d.current(); !ok || f.Write != nil && slices.ContainsFunc(spans, func(p Span) bool { return f.hit(p.bytes(), p.Off) }) {
+	if f := d.current(); !ok || f.Write != nil &&
+		slices.ContainsFunc(spans, func(p Span) bool { return f.hit(p.bytes(), p.Off) }) {
 		return false, nil
 	}
 	return p.writePlaces(spans)

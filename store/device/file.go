@@ -401,7 +401,8 @@ func (d *fileDevice) Close() error {
 	return errors.Join(d.aio.close(), d.reads.close(), d.placed.close(), d.mapped.close(), d.through.Close(), d.f.Close())
 }
 
-// ForgetPartitions is refused by devices that have no partitions, or one that is in use, which O_EXCL has ruled out.
+// ForgetPartitions is refused by devices that have no partitions, or one that is in use, which
+// O_EXCL has ruled out.
 func (d *fileDevice) forgetPartitions() {
 	if d.placed.block {
 		_ = unix.IoctlSetInt(int(d.f.Fd()), unix.BLKRRPART, 0)

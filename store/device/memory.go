@@ -2,7 +2,8 @@ package device
 
 import "unsafe"
 
-// AlignedBytes returns new memory of length 0 and capacity n that begins at a page boundary, so that devices read and write it without a copy.
+// AlignedBytes returns new memory of length 0 and capacity n that begins at a page boundary, so
+// that devices read and write it without a copy.
 func AlignedBytes(n int) []byte {
 	b := make([]byte, n)
 	if !Aligned(b) { // Go begins whole pages at a page boundary, but does not promise it
