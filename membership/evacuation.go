@@ -189,7 +189,10 @@ func (c *MovesDone) apply(s *State, h Header) Result {
 	case !s.Has(CapMigration):
 		return void("moves_done: %w", ErrNotRelease)
 	case d != nil && d.Leaves && d.Removes:
-		gone := Gone{Disk: d.ID, Label: d.Label, Node: s.NodeName(d.Node)} // the command removes the row
+		gone := Gone{Disk: d.ID, Label: d.Label, Node: fmt.Sprint(d.Node)} // the command removes the row
+		if host := s.Node(d.Node); host != nil {
+			gone.Node = host.Name // not NodeName: its text may change, and this is replicated
+		}
 		return m.left(gone, (&DiskRemove{Disk: d.ID}).apply(s, h))
 	case n != nil && n.Retires && !n.Leaving:
 		return m.left(Gone{Node: n.Name, Shared: len(Machines(s.Nodes).With(n.ID)) > 1}, (&NodeLeave{Node: n.ID}).apply(s, h))

@@ -114,7 +114,7 @@ func (v *Volume) PlaceLayout(s *State, from int, free Space) []raid.Twin {
 
 func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.Twin) {
 	d, l := v.Data, v.Choice.Layout
-	if len(d.Extents)*l.Width() > MaxLayoutShards {
+	if from >= len(d.Extents) || len(d.Extents)*l.Width() > MaxLayoutShards {
 		return nil
 	}
 	var legacy []int // each limit below the node count of the largest machine

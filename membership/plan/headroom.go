@@ -22,16 +22,16 @@ func starvedPool(v *membership.Volume, s *membership.State, free membership.Spac
 		left.Disk(t.Disk).FreeMiB -= int64(t.Regions)
 	}
 	open := s.Eligible(membership.BlocksMigration &^ membership.DiskOrphaned)
-	for _, v := range s.Volumes {
-		if v.Pool == nil || mutated("POOL_FIRST") {
+	for _, o := range s.Volumes {
+		if o.Pool == nil || mutated("POOL_FIRST") {
 			continue
 		}
-		disks := open.Union(v.Data.Disks()) // see poolChoices
-		room := func(free membership.Space) uint64 { return free.Only(disks).UsableMiB(v.Data.Layout, v.Domain) }
-		if mib := room(left); mib < v.Pool.StepMiB() && mib*starvedShare < room(free) {
+		disks := open.Union(o.Data.Disks()) // see poolChoices
+		room := func(free membership.Space) uint64 { return free.Only(disks).UsableMiB(o.Data.Layout, o.Domain) }
+		if mib := room(left); mib < o.Pool.StepMiB() && mib*starvedShare < room(free) {
 			l := v.Choice.Layout
 			return fmt.Sprintf("e%d.%d as %d+%d would take the room that e%d.%d needs to grow, as it is thin or has had snapshots: add a disk first",
-				s.Shelf, v.Slot, l.K, l.M, s.Shelf, v.Slot)
+				s.Shelf, v.Slot, l.K, l.M, s.Shelf, o.Slot)
 		}
 	}
 	return ""
