@@ -191,7 +191,7 @@ func (n *Node) adminStep() {
 			if !settled && n.now-a.atNs < roomPatienceNs {
 				continue
 			}
-			if err := c.FitPieces(n.group.State(), p); err != nil {
+			if err := c.FitFreeRuns(n.group.State(), p); err != nil {
 				n.adminEnd(a.req, wire.Failed(err))
 				continue
 			}

@@ -87,7 +87,7 @@ func (t *localDisks) sendShards(s *membership.State, v *membership.Volume, d rai
 		return
 	}
 	gen := v.Data.Ver
-	for _, g := range v.Making() {
+	for _, g := range v.PendingShards() {
 		if !g.Late {
 			gen = min(gen, g.Gen-1) // shards that are being made do not count yet
 		}

@@ -8,7 +8,7 @@ import (
 	"clade/raid"
 )
 
-// making tracks the shards that a local disk makes for a volume (membership.Making).
+// making tracks the shards that a local disk makes for a volume (membership.PendingShards).
 type making struct {
 	disk    raid.DiskID
 	uuid    membership.UUID // of the disk that was asked: another disk may take over its number
@@ -28,20 +28,20 @@ const (
 
 // growStep lets local disks make the shards that a volume grows by, or that others move to, and tells the cluster when they have.
 func (t *localDisks) growStep(nowNs int64, s *membership.State, v *volume) {
-	all := v.Conf.Making()
+	all := v.Conf.PendingShards()
 	if len(all) == 0 {
 		v.making = nil
 		return
 	}
 	v.making = slices.DeleteFunc(v.making, func(m making) bool {
-		return !slices.ContainsFunc(all, func(g membership.Making) bool { return g.Gen == m.gen })
+		return !slices.ContainsFunc(all, func(g membership.PendingShards) bool { return g.Gen == m.gen })
 	})
 	for i := range all {
 		t.makeStep(nowNs, s, v, &all[i])
 	}
 }
 
-func (t *localDisks) makeStep(nowNs int64, s *membership.State, v *volume, g *membership.Making) {
+func (t *localDisks) makeStep(nowNs int64, s *membership.State, v *volume, g *membership.PendingShards) {
 	for _, d := range t.open {
 		row := s.Disk(d)
 		if row == nil || !g.Disks.Has(d) || g.Made.Has(d) {
@@ -98,6 +98,6 @@ func (t *localDisks) shardsMade(nowNs int64, s *membership.State, v *volume, r *
 func regrown(old, v *membership.Volume) bool {
 	a, b := old.Data, v.Data
 	return len(a.Extents) != len(b.Extents) || old.Growth != nil && (v.Growth == nil || v.Growth.Gen != old.Growth.Gen) ||
-		old.Round != nil && (v.Round == nil || v.Round.Gen != old.Round.Gen) ||
-		a.Moved != b.Moved || a.Swapped != b.Swapped || old.RoundUnderWay() != v.RoundUnderWay()
+		old.Planned != nil && (v.Planned == nil || v.Planned.Gen != old.Planned.Gen) ||
+		a.Moved != b.Moved || a.Swapped != b.Swapped || old.MigrationGen() != v.MigrationGen()
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // oddShards is what a local disk has of a volume although the applied state does not place it there, or may have forgotten it: the volume was deleted
-// meanwhile, this node has yet to learn of it, or the cluster was founded anew without this disk (membership.State.Keeps).
+// meanwhile, this node has yet to learn of it, or the cluster was founded anew without this disk (membership.State.Orphaned).
 type oddShards struct {
 	disk raid.DiskID
 	raid.Holding
@@ -22,7 +22,7 @@ const keepsAgainNs = second
 // data of that volume stay as they are, and the volume does without the disk.
 func (t *localDisks) keeps(s *membership.State, d raid.DiskID, vol raid.VolumeID) bool {
 	for i := range t.odd {
-		if o := &t.odd[i]; o.disk == d && o.Vol == vol && s.Keeps(d, &o.Holding) {
+		if o := &t.odd[i]; o.disk == d && o.Vol == vol && s.Orphaned(d, &o.Holding) {
 			return true
 		}
 	}
@@ -32,7 +32,7 @@ func (t *localDisks) keeps(s *membership.State, d raid.DiskID, vol raid.VolumeID
 // unknownOn returns the volumes of which a local disk holds data that the cluster does not know since it was founded anew.
 func (t *localDisks) unknownOn(s *membership.State, d raid.DiskID) (out []raid.VolumeID) {
 	for i := range t.odd {
-		if o := &t.odd[i]; o.disk == d && s.Keeps(d, &o.Holding) && !slices.Contains(out, o.Vol) {
+		if o := &t.odd[i]; o.disk == d && s.Orphaned(d, &o.Holding) && !slices.Contains(out, o.Vol) {
 			out = append(out, o.Vol)
 		}
 	}
@@ -54,7 +54,7 @@ func (t *localDisks) settle(s *membership.State) {
 		case mv.Data.Member(o.disk) != nil:
 			t.dropFormer(s, mv, &o)
 			continue
-		case mv.Data.Ver > o.ver && !mv.MakesOn(o.disk):
+		case mv.Data.Ver > o.ver && !mv.AllocatesOn(o.disk):
 			o.ver = mv.Data.Ver
 			t.out.Disk = append(t.out.Disk, &raid.ReqShards{Envelope: t.own(o.Vol, o.disk, 0), Gen: o.ver,
 				Active: max(mv.Data.LastActive, 1)})
@@ -96,13 +96,13 @@ func (t *localDisks) keepsStep(nowNs int64, s *membership.State) {
 	for _, d := range t.open {
 		row, mib := s.Disk(d), uint64(0)
 		for i := range t.odd {
-			if o := &t.odd[i]; o.disk == d && s.Keeps(d, &o.Holding) {
-				mib += s.KeepsMiB(d, &o.Holding)
+			if o := &t.odd[i]; o.disk == d && s.Orphaned(d, &o.Holding) {
+				mib += s.OrphanedMiB(d, &o.Holding)
 			}
 		}
-		if row != nil && row.Node == t.node && row.KeepsMiB != min(mib, row.CapacityMiB) {
+		if row != nil && row.Node == t.node && row.OrphanedMiB != min(mib, row.CapacityMiB) {
 			t.keepsNs = nowNs
-			_, _ = t.out.propose(&membership.DiskKeeps{Disk: d, Gen: row.AttachGen, MiB: mib})
+			_, _ = t.out.propose(&membership.DiskOrphans{Disk: d, Gen: row.AttachGen, MiB: mib})
 		}
 	}
 }

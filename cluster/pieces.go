@@ -8,7 +8,7 @@ import (
 
 // roomy is a command that makes shards.
 type roomy interface {
-	FitPieces(s *membership.State, p membership.Pieces) error
+	FitFreeRuns(s *membership.State, p membership.FreeRuns) error
 }
 
 // roomPatienceNs is how long a new volume waits until all disks have told what room they have since the last change.
@@ -16,8 +16,8 @@ const roomPatienceNs = 4 * second
 
 // piecesOf returns the free room of the disks that need a run of it for each shard. settled is false if one has yet to make or delete shards, or to
 // tell that it has.
-func piecesOf(w *report.View) (out membership.Pieces, settled bool) {
-	out, settled = membership.Pieces{}, true
+func piecesOf(w *report.View) (out membership.FreeRuns, settled bool) {
+	out, settled = membership.FreeRuns{}, true
 	used := w.State.UsedByDisk()
 	for i := range w.State.Disks {
 		d := &w.State.Disks[i]
@@ -25,7 +25,7 @@ func piecesOf(w *report.View) (out membership.Pieces, settled bool) {
 		if x == nil || len(x.Pieces) == 0 || len(x.Pieces) == wire.PiecesMax {
 			continue
 		}
-		sum := used[d.ID] + d.KeepsMiB
+		sum := used[d.ID] + d.OrphanedMiB
 		for _, mib := range x.Pieces {
 			sum += mib
 		}

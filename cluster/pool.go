@@ -140,7 +140,7 @@ func (v *volume) poolTurns(grows bool) bool {
 // followLate has the owner ask the disks at once that have just made their shards late.
 func (v *volume) followLate(nowNs int64, old *membership.Volume) {
 	for _, m := range old.Data.Members {
-		if old.Late(m.Disk) && !v.Conf.Late(m.Disk) {
+		if old.HasDeferredShards(m.Disk) && !v.Conf.HasDeferredShards(m.Disk) {
 			v.Owner.Opened(nowNs, m.Disk)
 		}
 	}

@@ -126,7 +126,7 @@ func TestADiskThatMissesAPartKeepsWhatItHas(t *testing.T) {
 	away := l.box(l.server(1).id%3 + 1)
 	away.pull(true)
 	s.fill(100, 1024, 1)
-	if v := l.conf(vol); !v.Late(away.disks[0]) || v.Data.Member(away.disks[0]).Stale == 0 {
+	if v := l.conf(vol); !v.HasDeferredShards(away.disks[0]) || v.Data.Member(away.disks[0]).Stale == 0 {
 		t.Fatalf("pool %+v, disks %+v", v.Pool, v.Data.Members)
 	}
 	away.refuse = "not yet"
@@ -136,7 +136,7 @@ func TestADiskThatMissesAPartKeepsWhatItHas(t *testing.T) {
 	}
 	away.refuse = ""
 	l.until("it is in sync", func() bool { return len(away.node.State().Volume(vol).Data.InSync()) == 3 })
-	if late := l.conf(vol).Pool.Late; late != nil {
+	if late := l.conf(vol).Pool.Deferred; late != nil {
 		t.Errorf("late: %+v", late)
 	}
 }

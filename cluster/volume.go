@@ -33,7 +33,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 	old, anew := v.Conf, v.fresh || regrown(v.Conf, mv)
 	if anew {
 		for _, d := range n.disks.open { // it may have left the volume, or not join it after all
-			if v.Conf.MakesOn(d) || v.Conf.Data.Member(d) != nil && mv.Data.Member(d) == nil {
+			if v.Conf.AllocatesOn(d) || v.Conf.Data.Member(d) != nil && mv.Data.Member(d) == nil {
 				n.disks.odd = append(n.disks.odd, oddShards{disk: d, Holding: raid.Holding{Vol: v.ID}})
 			}
 		}
@@ -65,7 +65,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 // new part cannot do without.
 func (n *Node) passToGrow(v *volume) {
 	c := v.Conf
-	turns := (c.Round != nil || len(c.Data.Twins) > 0) && c.NeedsNewEpoch(n.group.State())
+	turns := (c.Planned != nil || len(c.Data.Twins) > 0) && c.NeedsNewEpoch(n.group.State())
 	if !turns {
 		v.turnsNs = 0
 	} else if v.turnsNs == 0 {
@@ -210,7 +210,7 @@ func (n *Node) runOwner(v *volume) {
 func (n *Node) ownerTurn(v *volume) {
 	fx := v.Owner.Turn()
 	for _, r := range fx.Requests {
-		if !v.Conf.Late(r.Env().Disk) {
+		if !v.Conf.HasDeferredShards(r.Env().Disk) {
 			n.routeRequest(r)
 		}
 	}

@@ -143,8 +143,8 @@ func TestAccessAndLimitSurviveACopyAndAFounding(t *testing.T) {
 	if err != nil || !bytes.Equal(restored.Snapshot(), m.s.Snapshot()) {
 		t.Fatalf("the snapshot is not restored as it was: %v", err)
 	}
-	nodes := []FoundingNode{{Name: "n9", Info: infoAt(9, levelMoves)}}
-	s, err := restored.Refound(&Founding{Cluster: UUID{9}, Nodes: nodes})
+	nodes := []RecoveryNode{{Name: "n9", Info: infoAt(9, levelMoves)}}
+	s, err := restored.Recover(&Recovery{Cluster: UUID{9}, Nodes: nodes})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,9 +13,9 @@ import (
 	"clade/raid"
 )
 
-// Copy is the control state as it is kept outside of Raft's logs: on every disk, and in files that an operator exports. A cluster that has lost its
+// Backup is the control state as it is kept outside of Raft's logs: on every disk, and in files that an operator exports. A cluster that has lost its
 // logs is founded anew from it.
-type Copy struct {
+type Backup struct {
 	Index  uint64      `json:"index"` // of the last entry of Raft's log that it covers
 	Term   uint64      `json:"term"`  // Raft's, of that entry
 	Voted  uint64      `json:"voted"` // newest term of Raft in which the writer may have voted
@@ -29,26 +29,26 @@ type Copy struct {
 	Learners []uint64 `json:"learners,omitempty"`
 }
 
-// Tells reports whether a node of a cluster learns more from c than from another copy, which may be nil: c is of that cluster, or of what has become of it.
-func (c *Copy) Tells(cluster UUID, o *Copy) bool {
+// Supersedes reports whether a node of a cluster learns more from c than from another copy, which may be nil: c is of that cluster, or of what has become of it.
+func (c *Backup) Supersedes(cluster UUID, o *Backup) bool {
 	return (c.State.ID() == cluster || c.State.Was(cluster)) && (o == nil || c.Newer(o))
 }
 
 // A copy is: magic (4), CRC-32C of the rest BE32, length of the header BE32, the header in JSON, the snapshot of the state (flate).
-var copyMagic = [4]byte{'C', 'L', 'D', 'C'}
+var backupMagic = [4]byte{'C', 'L', 'D', 'C'}
 
-const copyFixedBytes = 12
+const backupFixedBytes = 12
 
-// ErrCopy says that a copy is damaged, or is none.
-var ErrCopy = errors.New("no whole copy of a cluster's control state")
+// ErrBackup says that a copy is damaged, or is none.
+var ErrBackup = errors.New("no whole copy of a cluster's control state")
 
 // Encode returns the copy as bytes.
-func (c *Copy) Encode() ([]byte, error) {
+func (c *Backup) Encode() ([]byte, error) {
 	head, err := json.Marshal(c)
 	if err != nil {
 		return nil, fmt.Errorf("membership: copy: %w", err)
 	}
-	out := bytes.NewBuffer(make([]byte, copyFixedBytes))
+	out := bytes.NewBuffer(make([]byte, backupFixedBytes))
 	out.Write(head)
 	w, err := flate.NewWriter(out, flate.BestSpeed)
 	if err == nil {
@@ -61,37 +61,37 @@ func (c *Copy) Encode() ([]byte, error) {
 		return nil, fmt.Errorf("membership: copy: %w", err)
 	}
 	b := out.Bytes()
-	copy(b, copyMagic[:])
+	copy(b, backupMagic[:])
 	binary.BigEndian.PutUint32(b[8:], uint32(len(head)))
 	binary.BigEndian.PutUint32(b[4:], crc32.Checksum(b[8:], castagnoli))
 	return b, nil
 }
 
-// IsCopy reports whether head is the beginning of an encoded Copy.
-func IsCopy(head []byte) bool { return bytes.HasPrefix(head, copyMagic[:]) }
+// IsBackup reports whether head is the beginning of an encoded Copy.
+func IsBackup(head []byte) bool { return bytes.HasPrefix(head, backupMagic[:]) }
 
-// DecodeCopy returns what Encode was given; b may be anything.
-func DecodeCopy(b []byte) (*Copy, error) {
-	if len(b) < copyFixedBytes || [4]byte(b[:4]) != copyMagic || crc32.Checksum(b[8:], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
-		return nil, fmt.Errorf("membership: %w", ErrCopy)
+// DecodeBackup returns what Encode was given; b may be anything.
+func DecodeBackup(b []byte) (*Backup, error) {
+	if len(b) < backupFixedBytes || [4]byte(b[:4]) != backupMagic || crc32.Checksum(b[8:], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
+		return nil, fmt.Errorf("membership: %w", ErrBackup)
 	}
 	n := binary.BigEndian.Uint32(b[8:])
-	if b = b[copyFixedBytes:]; uint64(n) > uint64(len(b)) {
-		return nil, fmt.Errorf("membership: %w", ErrCopy)
+	if b = b[backupFixedBytes:]; uint64(n) > uint64(len(b)) {
+		return nil, fmt.Errorf("membership: %w", ErrBackup)
 	}
-	c := &Copy{}
+	c := &Backup{}
 	if err := json.Unmarshal(b[:n], c); err != nil {
-		return nil, fmt.Errorf("membership: %w: %w", ErrCopy, err)
+		return nil, fmt.Errorf("membership: %w: %w", ErrBackup, err)
 	}
 	snap, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(b[n:])), MaxSnapshotBytes+1))
 	if err != nil {
-		return nil, fmt.Errorf("membership: %w: %w", ErrCopy, err)
+		return nil, fmt.Errorf("membership: %w: %w", ErrBackup, err)
 	}
 	if c.State, err = Restore(snap); err != nil {
 		return nil, err
 	}
 	if c.State.Applied > c.Index || !c.State.Initialised() {
-		return nil, fmt.Errorf("membership: %w: it ends at %d and holds the state of %d", ErrCopy, c.Index, c.State.Applied)
+		return nil, fmt.Errorf("membership: %w: it ends at %d and holds the state of %d", ErrBackup, c.Index, c.State.Applied)
 	}
 	return c, nil
 }

@@ -38,11 +38,11 @@ const (
 // Blocked reports whether one of the given obstacles applies to a disk.
 func (s *State) Blocked(d *Disk, by Obstacles) bool {
 	n := s.Node(d.Node)
-	replaces := func(o Disk) bool { return o.Leaves && o.Heir == d.ID }
+	replaces := func(o Disk) bool { return o.Evacuating && o.Replacement == d.ID }
 	return n == nil ||
 		by&DiskUnusable != 0 && d.State != DiskOK ||
-		by&DiskEvacuating != 0 && d.Leaves ||
-		by&DiskOrphaned != 0 && d.KeepsMiB > 0 ||
+		by&DiskEvacuating != 0 && d.Evacuating ||
+		by&DiskOrphaned != 0 && d.OrphanedMiB > 0 ||
 		by&NodeDown != 0 && !n.Held ||
 		by&NodeDraining != 0 && n.Draining ||
 		by&NodeRetiring != 0 && n.Retires ||
@@ -72,7 +72,7 @@ func (s *State) Space() Space {
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		out[i] = placement.Disk{ID: d.ID, Node: d.Node, Machine: DomainMachine.of(s, d.Node),
-			FreeMiB: int64(d.CapacityMiB) - int64(used[d.ID]+d.KeepsMiB)}
+			FreeMiB: int64(d.CapacityMiB) - int64(used[d.ID]+d.OrphanedMiB)}
 	}
 	return out
 }
@@ -140,7 +140,7 @@ func (a allocation) fits(s *State) bool {
 
 // possible is like fits, but exact unless the volume is so large that its last extent hardly counts.
 func (a allocation) possible(s *State) bool {
-	if n, _ := a.extents(); n > suitsExtentMax {
+	if n, _ := a.extents(); n > fitExtentsMax {
 		return a.fits(s)
 	}
 	_, err := a.place(s)

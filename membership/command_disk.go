@@ -190,8 +190,8 @@ func (c *DiskReplace) apply(s *State, h Header) Result {
 	s.giveUp(d.ID)
 	s.ungrow(d.ID)
 	d.Node, d.UUID, d.State, d.CapacityMiB, d.Label, d.Former = c.Node, c.UUID, DiskOK, c.CapacityMiB, c.Label, 0
-	d.KeepsMiB, d.Repairs = 0, Repairs{}
-	d.Leaves, d.Heir, d.Removes = false, 0, false
+	d.OrphanedMiB, d.Repairs = 0, Repairs{}
+	d.Evacuating, d.Replacement, d.Removes = false, 0, false
 	d.AttachGen++
 	return Result{Disk: d.ID, Node: d.Node}
 }
@@ -233,7 +233,7 @@ func (c *DiskSetState) apply(s *State, h Header) Result {
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
-// DiskRemove forgets a disk that no volume uses. If the disk works, it must not keep anything: see Keeps.
+// DiskRemove forgets a disk that no volume uses. If the disk works, it must not keep anything: see Orphaned.
 type DiskRemove struct {
 	Disk raid.DiskID `json:"disk"`
 }
@@ -254,7 +254,7 @@ func (c *DiskRemove) apply(s *State, h Header) Result {
 		}
 	}
 	// Below feature level 7 no disk has KeepsMiB, so nodes of former releases decide the same.
-	if n := s.Node(d.Node); d.KeepsMiB > 0 && d.Forgets != d.AttachGen && d.State == DiskOK && n != nil && n.Held {
+	if n := s.Node(d.Node); d.OrphanedMiB > 0 && d.Forgets != d.AttachGen && d.State == DiskOK && n != nil && n.Held {
 		return void("disk %d may have the only copy of data that this cluster has not known since clade recover: %w; to delete them: clade disk forget %d; if the disk is gone for good: clade disk detach %d, then remove it",
 			d.ID, ErrInUse, d.ID, d.ID)
 	}

@@ -78,7 +78,7 @@ func (c *ClusterInit) apply(s *State, h Header) Result {
 	s.Nodes[0].Public = c.Public
 	s.Nodes[0].runsOn(s, c.Node.Machine)
 	// In an upgraded cluster the operator decides, because earlier choices of disks are unknown.
-	s.Moving.Spread = CapMigration.At(c.Feature)
+	s.Moving.Rebalance = CapMigration.At(c.Feature)
 	s.Voters = Voters{Cur: []raid.NodeID{1}, LV: 1}
 	return Result{Node: 1}
 }

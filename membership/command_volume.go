@@ -126,7 +126,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 			w.forgetAllocations(v.Data.Disks().Minus(d.Disks()))
 		}
 	case raid.CmdUnsure:
-		w.placedBy(c.Places)
+		w.adoptPlaces(c.Places)
 	case raid.CmdWhole, raid.CmdHistTrim, raid.CmdCopied: // it does not bring back what was given up
 	default: // the disk is out, or was refilled
 		w.GivenUp = v.GivenUp.Without(c.Disk)

@@ -173,7 +173,7 @@ func (c *Create) validate(s *State) error {
 	if len(s.Volumes) >= MaxVolumes {
 		return fmt.Errorf("%d volumes already: %w", len(s.Volumes), ErrNoSpace)
 	}
-	if err := notShownIn(s.Volumes, c.Slot); err != nil {
+	if err := checkNoExport(s.Volumes, c.Slot); err != nil {
 		return err
 	}
 	for _, v := range s.Volumes {

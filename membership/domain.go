@@ -115,7 +115,7 @@ func (n *Node) lowerDomains(s *State) {
 		return
 	}
 	for _, v := range s.Volumes {
-		if v.Domain == DomainMachine && !v.Parting && slices.ContainsFunc(disks, v.Uses) && v.Crowding(s, DomainMachine).Shards > 1 {
+		if v.Domain == DomainMachine && !v.Separating && slices.ContainsFunc(disks, v.Uses) && v.Concentration(s, DomainMachine).Shards > 1 {
 			w := *v
 			w.Domain = DomainNode
 			s.putVolume(&w)
@@ -123,15 +123,15 @@ func (n *Node) lowerDomains(s *State) {
 	}
 }
 
-// Crowd is the place with the most shards of one extent.
-type Crowd struct {
+// Concentration is the place with the most shards of one extent.
+type Concentration struct {
 	Shards int
 	Node   raid.NodeID // that node, or one on that machine
 }
 
-// Crowding returns the machine or node that has the most shards of an extent, before or after the moves that are under way.
-func (v *Volume) Crowding(s *State, d FailureDomain) Crowd {
-	most := Crowd{Shards: 1}
+// Concentration returns the machine or node that has the most shards of an extent, before or after the moves that are under way.
+func (v *Volume) Concentration(s *State, d FailureDomain) Concentration {
+	most := Concentration{Shards: 1}
 	if d == DomainDisk || len(s.Disks) == 0 {
 		return most
 	}
@@ -150,7 +150,7 @@ func (v *Volume) Crowding(s *State, d FailureDomain) Crowd {
 				}
 			}
 			if places = append(places, at); at != 0 && n > most.Shards {
-				most = Crowd{n, at}
+				most = Concentration{n, at}
 			}
 		}
 	}
@@ -166,7 +166,7 @@ func (v *Volume) Crowding(s *State, d FailureDomain) Crowd {
 }
 
 // SetDomain changes a volume's failure domain. Shards that share one of the new domains then move apart while they are served. Repeated after the
-// last move, it ends Volume.Parting: the leader does that.
+// last move, it ends Volume.Separating: the leader does that.
 type SetDomain struct {
 	Vol    raid.VolumeID `json:"vol"`
 	Domain FailureDomain `json:"domain"`
@@ -202,7 +202,7 @@ func (c *SetDomain) apply(s *State, _ Header) Result {
 			v.Name, l.K, l.M, l.Width(), c.Domain, n, ErrNoSpace)
 	}
 	w := *v
-	w.Domain, w.Parting = c.Domain, v.Crowding(s, c.Domain).Shards > 1
+	w.Domain, w.Separating = c.Domain, v.Concentration(s, c.Domain).Shards > 1
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }
@@ -213,5 +213,5 @@ func (v *Volume) legacyLimits(s *State) []int {
 	if v.Domain != DomainNode || s.Has(CapMachineSpread) || !Machines(s.Nodes).Shared() {
 		return nil
 	}
-	return []int{v.Crowding(s, DomainMachine).Shards}
+	return []int{v.Concentration(s, DomainMachine).Shards}
 }

@@ -9,19 +9,19 @@ import (
 
 // Moving is what operators have said about moves in general.
 type Moving struct {
-	Stopped bool `json:"stopped,omitempty"` // nothing moves
-	Fast    bool `json:"fast,omitempty"`    // moves are not held back for initiators, until they have ended
-	Spread  bool `json:"spread,omitempty"`  // data spread over new disks by themselves
+	Stopped   bool `json:"stopped,omitempty"` // nothing moves
+	Fast      bool `json:"fast,omitempty"`    // moves are not held back for initiators, until they have ended
+	Rebalance bool `json:"spread,omitempty"`  // data spread over new disks by themselves
 
 	Priority raid.RebuildPriority `json:"priority,omitempty"` // CapRebuildPriority
 
 	Declined bool `json:"declined,omitempty"` // an operator has switched spreading off, and is not told again that it would help
 	Now      bool `json:"now,omitempty"`      // spreading does not wait for further disks to come, until the moves have ended
 
-	Said      uint64 `json:"said,omitempty"`       // counts the changes of this struct, so that a MovesDone that is late has no effect
-	Begun     bool   `json:"begun,omitempty"`      // a round was planned since the moves ended last
-	SpreadMiB uint64 `json:"spread_mib,omitempty"` // of the rounds that were planned since spreading began; 0: it is not under way
-	Gone      []Gone `json:"gone,omitempty"`       // oldest first; a command replaces the slice
+	Said          uint64 `json:"said,omitempty"`       // counts the changes of this struct, so that a MovesDone that is late has no effect
+	Begun         bool   `json:"begun,omitempty"`      // a round was planned since the moves ended last
+	RebalancedMiB uint64 `json:"spread_mib,omitempty"` // of the rounds that were planned since spreading began; 0: it is not under way
+	Gone          []Gone `json:"gone,omitempty"`       // oldest first; a command replaces the slice
 }
 
 // Gone is a disk or node that has left the cluster when it was empty. It is remembered for a while, so that operators learn what to pull out.
@@ -36,56 +36,56 @@ type Gone struct {
 // goneMax bounds Moving.Gone.
 const goneMax = 16
 
-// beginsToLeave notes how much a disk has to give away, unless it is doing that already.
-func (d *Disk) beginsToLeave(s *State) {
-	if !d.Leaving(s) && !d.Heals {
-		d.LeavesMiB = s.UsedMiB(d.ID)
+// startEvacuation notes how much a disk has to give away, unless it is doing that already.
+func (d *Disk) startEvacuation(s *State) {
+	if !d.Leaving(s) && !d.Rebuilding {
+		d.EvacuationMiB = s.UsedMiB(d.ID)
 	}
 }
 
 // Leaving reports whether all shards of a disk are to move to others.
 func (d *Disk) Leaving(s *State) bool {
 	n := s.Node(d.Node)
-	return d.Leaves || n != nil && n.Retires
+	return d.Evacuating || n != nil && n.Retires
 }
 
-// DiskEmpty has all data of a disk move to others while they are served.
-type DiskEmpty struct {
-	Disk   raid.DiskID `json:"disk"`
-	Gen    uint64      `json:"gen"`              // the attach generation for which it was planned
-	Heir   raid.DiskID `json:"heir,omitempty"`   // the disk that is to take them, if it can; 0: any
-	Remove bool        `json:"remove,omitempty"` // then the cluster forgets the disk
-	Undo   bool        `json:"undo,omitempty"`   // what has moved stays
+// DiskEvacuate has all data of a disk move to others while they are served.
+type DiskEvacuate struct {
+	Disk        raid.DiskID `json:"disk"`
+	Gen         uint64      `json:"gen"`              // the attach generation for which it was planned
+	Replacement raid.DiskID `json:"heir,omitempty"`   // the disk that is to take them, if it can; 0: any
+	Remove      bool        `json:"remove,omitempty"` // then the cluster forgets the disk
+	Undo        bool        `json:"undo,omitempty"`   // what has moved stays
 }
 
 // CommandType returns the tag on the wire.
-func (*DiskEmpty) CommandType() string { return "disk_empty" }
+func (*DiskEvacuate) CommandType() string { return "disk_empty" }
 
-func (*DiskEmpty) needs() Capability { return CapMigration }
+func (*DiskEvacuate) needs() Capability { return CapMigration }
 
-func (c *DiskEmpty) apply(s *State, _ Header) Result {
+func (c *DiskEvacuate) apply(s *State, _ Header) Result {
 	d, err := s.attached(c, c.Disk, c.Gen)
-	heir := s.Disk(c.Heir)
+	replacement := s.Disk(c.Replacement)
 	switch {
 	case err != nil:
 		return Result{Err: err}
-	case c.Undo && !d.Leaves && d.Leaving(s):
+	case c.Undo && !d.Evacuating && d.Leaving(s):
 		return void("disk %d is being emptied because its node retires: %w; to keep the node: clade node retire %s --undo", d.ID, ErrInUse,
 			s.NodeName(d.Node))
-	case c.Undo && !d.Leaves:
+	case c.Undo && !d.Evacuating:
 		return void("disk %d is not being emptied: %w", d.ID, ErrNotFound)
 	case c.Undo:
-		d.Leaves, d.Heir, d.Removes = false, 0, false
+		d.Evacuating, d.Replacement, d.Removes = false, 0, false
 		return Result{Disk: d.ID, Node: d.Node}
-	case c.Heir != 0 && (heir == nil || heir == d || heir.Leaving(s)):
-		return void("disk %d cannot take the data of disk %d: %w", c.Heir, d.ID, ErrInvalid)
+	case c.Replacement != 0 && (replacement == nil || replacement == d || replacement.Leaving(s)):
+		return void("disk %d cannot take the data of disk %d: %w", c.Replacement, d.ID, ErrInvalid)
 	}
-	d.beginsToLeave(s)
-	d.Leaves, d.Heir, d.Removes = true, c.Heir, c.Remove
+	d.startEvacuation(s)
+	d.Evacuating, d.Replacement, d.Removes = true, c.Replacement, c.Remove
 	for _, v := range slices.Clone(s.Volumes) {
-		if c.Heir != 0 && v.Choice.Disks.Has(d.ID) {
+		if c.Replacement != 0 && v.Choice.Disks.Has(d.ID) {
 			w := *v
-			w.Choice.Disks = v.Choice.Disks.With(c.Heir)
+			w.Choice.Disks = v.Choice.Disks.With(c.Replacement)
 			s.putVolume(&w)
 		}
 	}
@@ -118,7 +118,7 @@ func (c *NodeRetire) apply(s *State, _ Header) Result {
 		return void("node %q is the last one that can serve volumes: %w; add a node first", n.Name, ErrInUse)
 	}
 	for _, d := range s.DisksOf(n.ID) {
-		s.Disk(d).beginsToLeave(s)
+		s.Disk(d).startEvacuation(s)
 	}
 	n.Retires, n.Draining = !c.Undo, !c.Undo
 	return Result{Node: n.ID}
@@ -126,9 +126,9 @@ func (c *NodeRetire) apply(s *State, _ Header) Result {
 
 // SetMoving changes what holds for all moves. Fields that are nil stay.
 type SetMoving struct {
-	Stopped *bool `json:"stopped,omitempty"`
-	Fast    *bool `json:"fast,omitempty"`
-	Spread  *bool `json:"spread,omitempty"`
+	Stopped   *bool `json:"stopped,omitempty"`
+	Fast      *bool `json:"fast,omitempty"`
+	Rebalance *bool `json:"spread,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
@@ -148,9 +148,9 @@ func (c *SetMoving) apply(s *State, _ Header) Result {
 	if c.Fast != nil {
 		m.Fast = *c.Fast
 	}
-	if c.Spread != nil {
-		m.Spread, m.Declined, m.Now = *c.Spread, !*c.Spread, *c.Spread
-	} else if m.Spread && !m.Stopped && !s.migrationsRequested() { // an operator who lets moves go on can mean no others than those that spread
+	if c.Rebalance != nil {
+		m.Rebalance, m.Declined, m.Now = *c.Rebalance, !*c.Rebalance, *c.Rebalance
+	} else if m.Rebalance && !m.Stopped && !s.migrationsRequested() { // an operator who lets moves go on can mean no others than those that spread
 		m.Now = true
 	}
 	return Result{}
@@ -159,7 +159,7 @@ func (c *SetMoving) apply(s *State, _ Header) Result {
 // migrationsRequested reports whether shards have yet to move for another reason than spreading.
 func (s *State) migrationsRequested() bool {
 	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Choice.Busy() }) ||
-		slices.ContainsFunc(s.Disks, func(d Disk) bool { return (d.Leaving(s) || d.Heals) && s.DiskInUse(d.ID) })
+		slices.ContainsFunc(s.Disks, func(d Disk) bool { return (d.Leaving(s) || d.Rebuilding) && s.DiskInUse(d.ID) })
 }
 
 func (s *State) DiskInUse(d raid.DiskID) bool {
@@ -188,7 +188,7 @@ func (c *MovesDone) apply(s *State, h Header) Result {
 	switch {
 	case !s.Has(CapMigration):
 		return void("moves_done: %w", ErrNotRelease)
-	case d != nil && d.Leaves && d.Removes:
+	case d != nil && d.Evacuating && d.Removes:
 		gone := Gone{Disk: d.ID, Label: d.Label, Node: fmt.Sprint(d.Node)} // the command removes the row
 		if host := s.Node(d.Node); host != nil {
 			gone.Node = host.Name // not NodeName: its text may change, and this is replicated
@@ -196,14 +196,14 @@ func (c *MovesDone) apply(s *State, h Header) Result {
 		return m.left(gone, (&DiskRemove{Disk: d.ID}).apply(s, h))
 	case n != nil && n.Retires && !n.Leaving:
 		return m.left(Gone{Node: n.Name, Shared: len(Machines(s.Nodes).With(n.ID)) > 1}, (&NodeLeave{Node: n.ID}).apply(s, h))
-	case back != nil && back.Heals && !s.Lost(back):
-		back.Heals = false
+	case back != nil && back.Rebuilding && !s.Lost(back):
+		back.Rebuilding = false
 	case v != nil:
 		w := *v
 		w.Choice, _ = v.arrived()
 		s.putVolume(&w)
 	case c.All && c.Said == m.Said:
-		m.Fast, m.Now, m.Begun, m.SpreadMiB = false, false, false, 0
+		m.Fast, m.Now, m.Begun, m.RebalancedMiB = false, false, false, 0
 	case c.Forget && c.Said == m.Said:
 		m.Gone = nil
 	default:
@@ -222,12 +222,12 @@ func (m *Moving) left(g Gone, r Result) Result {
 }
 
 // Text names the disk.
-func (c *DiskEmpty) Text(*State) string {
+func (c *DiskEvacuate) Text(*State) string {
 	switch {
 	case c.Undo:
 		return fmt.Sprintf("disk empty %d --undo", c.Disk)
-	case c.Heir != 0:
-		return fmt.Sprintf("disk %d is replaced by disk %d", c.Disk, c.Heir)
+	case c.Replacement != 0:
+		return fmt.Sprintf("disk %d is replaced by disk %d", c.Disk, c.Replacement)
 	}
 	return fmt.Sprintf("disk empty %d", c.Disk)
 }
@@ -243,9 +243,9 @@ func (c *NodeRetire) Text(s *State) string {
 // Text is the command line.
 func (c *SetMoving) Text(*State) string {
 	switch {
-	case c.Spread != nil && *c.Spread:
+	case c.Rebalance != nil && *c.Rebalance:
 		return "spread on"
-	case c.Spread != nil:
+	case c.Rebalance != nil:
 		return "spread off"
 	case c.Stopped != nil && *c.Stopped:
 		return "moves stop"

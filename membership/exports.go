@@ -11,9 +11,9 @@ import (
 // errStale says that a Show was made for an older state. The owner proposes it again.
 var errStale = errors.New("the state has moved on")
 
-// Shown is a snapshot that hosts can read in a slot of its own. The owner of its volume serves it. The snapshot itself lies in the volume, and the
+// Export is a snapshot that hosts can read in a slot of its own. The owner of its volume serves it. The snapshot itself lies in the volume, and the
 // owner does not delete it while it is listed here.
-type Shown struct {
+type Export struct {
 	// ID is numbered like those of volumes, and never used again: a host that has kept the slot open gets no data of the slot's next user (B: M6).
 	ID        raid.VolumeID `json:"id"`
 	Slot      uint8         `json:"slot"`
@@ -23,37 +23,37 @@ type Shown struct {
 	Identity  Identity      `json:"identity"`
 }
 
-// ShownAs returns where a snapshot of the volume is shown, or nil.
-func (v *Volume) ShownAs(snapshot [16]byte) *Shown {
-	if i := slices.IndexFunc(v.Shown, func(x Shown) bool { return x.Snapshot == snapshot }); i >= 0 {
-		return &v.Shown[i]
+// ExportOf returns where a snapshot of the volume is shown, or nil.
+func (v *Volume) ExportOf(snapshot [16]byte) *Export {
+	if i := slices.IndexFunc(v.Exports, func(x Export) bool { return x.Snapshot == snapshot }); i >= 0 {
+		return &v.Exports[i]
 	}
 	return nil
 }
 
-// ShownIn returns the snapshot of some volumes that is shown in a slot, and its volume; nil: there is none.
-func ShownIn(volumes []*Volume, slot uint8) (*Volume, *Shown) {
+// ExportInSlot returns the snapshot of some volumes that is shown in a slot, and its volume; nil: there is none.
+func ExportInSlot(volumes []*Volume, slot uint8) (*Volume, *Export) {
 	for _, v := range volumes {
-		for i := range v.Shown {
-			if v.Shown[i].Slot == slot {
-				return v, &v.Shown[i]
+		for i := range v.Exports {
+			if v.Exports[i].Slot == slot {
+				return v, &v.Exports[i]
 			}
 		}
 	}
 	return nil, nil
 }
 
-// notShownIn returns an error if a snapshot is shown in a slot.
-func notShownIn(volumes []*Volume, slot uint8) error {
-	if v, x := ShownIn(volumes, slot); x != nil {
+// checkNoExport returns an error if a snapshot is shown in a slot.
+func checkNoExport(volumes []*Volume, slot uint8) error {
+	if v, x := ExportInSlot(volumes, slot); x != nil {
 		return fmt.Errorf("slot %d is %w by snapshot %q of volume %q", slot, ErrExists, x.Name, v.Name)
 	}
 	return nil
 }
 
-// Show gives a snapshot a slot. The volume's owner proposes it with its epoch, while it keeps the snapshot from being deleted; a later owner finds
+// ExportSnapshot gives a snapshot a slot. The volume's owner proposes it with its epoch, while it keeps the snapshot from being deleted; a later owner finds
 // the result in its state.
-type Show struct {
+type ExportSnapshot struct {
 	Vol       raid.VolumeID `json:"vol"`
 	Epoch     raid.Epoch    `json:"epoch"`
 	ID        raid.VolumeID `json:"id"` // State.NextVolume, so that a late copy of this command does not undo a Hide
@@ -64,12 +64,12 @@ type Show struct {
 }
 
 // CommandType returns the tag on the wire.
-func (*Show) CommandType() string { return "show" }
+func (*ExportSnapshot) CommandType() string { return "show" }
 
-func (*Show) needs() Capability { return CapSnapshots }
+func (*ExportSnapshot) needs() Capability { return CapSnapshots }
 
 // check returns why the command would have no effect.
-func (c *Show) check(s *State) error {
+func (c *ExportSnapshot) check(s *State) error {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {
 		return err
 	}
@@ -84,16 +84,16 @@ func (c *Show) check(s *State) error {
 	case c.Snapshot == UUID{} || len(c.Name) > MaxNameBytes || c.SizeBytes == 0 || c.SizeBytes > maxVolumeBytes:
 		return fmt.Errorf("snapshot %.64q of %d bytes: %w", c.Name, c.SizeBytes, ErrInvalid)
 	}
-	if x := v.ShownAs(c.Snapshot); x != nil {
+	if x := v.ExportOf(c.Snapshot); x != nil {
 		return fmt.Errorf("another slot is %w for snapshot %q: e%d.%d", ErrExists, c.Name, s.Shelf, x.Slot)
 	}
 	if other := s.Slot(c.Slot); other != nil {
 		return fmt.Errorf("slot %d is %w by volume %q", c.Slot, ErrExists, other.Name)
 	}
-	return notShownIn(s.Volumes, c.Slot)
+	return checkNoExport(s.Volumes, c.Slot)
 }
 
-func (c *Show) apply(s *State, h Header) Result {
+func (c *ExportSnapshot) apply(s *State, h Header) Result {
 	if err := c.check(s); err != nil {
 		return Result{Volume: c.Vol, Err: err}
 	}
@@ -104,39 +104,39 @@ func (c *Show) apply(s *State, h Header) Result {
 	id := s.NextVolume
 	s.NextVolume++
 	like := Create{Identity: Identity{Model: "Clade snapshot", BufCount: w.Identity.BufCount, MACs: w.Identity.MACs}}
-	w.Shown = append(slices.Clip(w.Shown),
-		Shown{ID: id, Slot: c.Slot, Snapshot: c.Snapshot, Name: c.Name, SizeBytes: c.SizeBytes, Identity: like.identity(s, id)})
+	w.Exports = append(slices.Clip(w.Exports),
+		Export{ID: id, Slot: c.Slot, Snapshot: c.Snapshot, Name: c.Name, SizeBytes: c.SizeBytes, Identity: like.identity(s, id)})
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }
 
-// Hide takes the slot of a shown snapshot away.
-type Hide struct {
+// UnexportSnapshot takes the slot of a shown snapshot away.
+type UnexportSnapshot struct {
 	Vol raid.VolumeID `json:"vol"`
 	ID  raid.VolumeID `json:"id"` // Shown.ID
 }
 
 // CommandType returns the tag on the wire.
-func (*Hide) CommandType() string { return "hide" }
+func (*UnexportSnapshot) CommandType() string { return "hide" }
 
-func (*Hide) needs() Capability { return CapSnapshots }
+func (*UnexportSnapshot) needs() Capability { return CapSnapshots }
 
-func (c *Hide) apply(s *State, _ Header) Result {
-	v, this := s.Volume(c.Vol), func(x Shown) bool { return x.ID == c.ID }
-	if v == nil || !slices.ContainsFunc(v.Shown, this) {
+func (c *UnexportSnapshot) apply(s *State, _ Header) Result {
+	v, this := s.Volume(c.Vol), func(x Export) bool { return x.ID == c.ID }
+	if v == nil || !slices.ContainsFunc(v.Exports, this) {
 		return Result{Volume: c.Vol, Err: fmt.Errorf("shown snapshot %d of volume %d: %w", c.ID, c.Vol, ErrNotFound)}
 	}
 	w := *v
-	w.Shown = normalise(slices.DeleteFunc(slices.Clone(v.Shown), this))
+	w.Exports = normalise(slices.DeleteFunc(slices.Clone(v.Exports), this))
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }
 
-// shownFit reports whether each shown snapshot of a volume has a slot and an id of its own.
-func (v *Volume) shownFit(s *State) bool {
-	for i := range v.Shown {
-		x := &v.Shown[i]
-		if _, first := ShownIn(s.Volumes, x.Slot); first != x || x.Slot > MaxSlot || s.Slot(x.Slot) != nil {
+// exportsValid reports whether each shown snapshot of a volume has a slot and an id of its own.
+func (v *Volume) exportsValid(s *State) bool {
+	for i := range v.Exports {
+		x := &v.Exports[i]
+		if _, first := ExportInSlot(s.Volumes, x.Slot); first != x || x.Slot > MaxSlot || s.Slot(x.Slot) != nil {
 			return false
 		}
 		if x.ID == 0 || x.ID >= s.NextVolume || s.Volume(x.ID) != nil {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-func showCmd(s *State, slot uint8, snapshot byte) *Show {
-	return &Show{Vol: 1, Epoch: 1, ID: s.NextVolume, Slot: slot, Snapshot: UUID{snapshot}, Name: "monday", SizeBytes: 1 << 30}
+func showCmd(s *State, slot uint8, snapshot byte) *ExportSnapshot {
+	return &ExportSnapshot{Vol: 1, Epoch: 1, ID: s.NextVolume, Slot: slot, Snapshot: UUID{snapshot}, Name: "monday", SizeBytes: 1 << 30}
 }
 
 func TestAShownSnapshotHasASlotOfItsOwn(t *testing.T) {
@@ -17,8 +17,8 @@ func TestAShownSnapshotHasASlotOfItsOwn(t *testing.T) {
 	m := servedAt(t, levelMoves)
 	before := m.s.Volume(1)
 	m.must(1, showCmd(m.s, 8, 1))
-	v, x := ShownIn(m.s.Volumes, 8)
-	if x == nil || x != v.ShownAs(UUID{1}) || x.Identity.Serial == v.Identity.Serial || x.Identity.MACs != v.Identity.MACs || len(before.Shown) > 0 {
+	v, x := ExportInSlot(m.s.Volumes, 8)
+	if x == nil || x != v.ExportOf(UUID{1}) || x.Identity.Serial == v.Identity.Serial || x.Identity.MACs != v.Identity.MACs || len(before.Exports) > 0 {
 		t.Fatalf("shown as %+v", x)
 	}
 	old := showCmd(m.s, 9, 2)
@@ -34,11 +34,11 @@ func TestAShownSnapshotHasASlotOfItsOwn(t *testing.T) {
 	if r := m.apply(2, showCmd(m.s, 9, 2)); !errors.Is(r.Err, ErrNotOwner) {
 		t.Errorf("by another node: %v", r.Err)
 	}
-	if s, err := Restore(m.s.Snapshot()); err != nil || !reflect.DeepEqual(s.Volume(1).Shown, v.Shown) {
+	if s, err := Restore(m.s.Snapshot()); err != nil || !reflect.DeepEqual(s.Volume(1).Exports, v.Exports) {
 		t.Errorf("restored: %v", err)
 	}
-	m.must(1, &Hide{Vol: 1, ID: x.ID})
-	if r := m.must(1, createCmd(8, 2, 1, 16)); r.Volume <= x.ID || len(v.Shown) != 1 {
+	m.must(1, &UnexportSnapshot{Vol: 1, ID: x.ID})
+	if r := m.must(1, createCmd(8, 2, 1, 16)); r.Volume <= x.ID || len(v.Exports) != 1 {
 		t.Errorf("the next user of the slot has id %d after %d", r.Volume, x.ID)
 	}
 }
@@ -46,7 +46,7 @@ func TestAShownSnapshotHasASlotOfItsOwn(t *testing.T) {
 func TestLateCopiesOfShowAndHideDoNothing(t *testing.T) {
 	m := servedAt(t, levelMoves)
 	show := showCmd(m.s, 8, 1)
-	hide := &Hide{Vol: 1, ID: show.ID}
+	hide := &UnexportSnapshot{Vol: 1, ID: show.ID}
 	m.must(1, show)
 	m.must(1, hide)
 	if m.apply(1, show).OK() {

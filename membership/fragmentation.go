@@ -7,14 +7,14 @@ import (
 	"clade/raid"
 )
 
-// Pieces are the free runs of disks whose free room is in pieces, in MiB and in the order in which the disk uses them. On such a disk each shard
+// FreeRuns are the free runs of disks whose free room is in pieces, in MiB and in the order in which the disk uses them. On such a disk each shard
 // needs a run of its own size. Nothing is known of disks that are not listed: any shards fit for which there is room in all.
 //
 // The replicated state does not know them, so the node that proposes to create or grow a volume asks for them first.
-type Pieces map[raid.DiskID][]uint64
+type FreeRuns map[raid.DiskID][]uint64
 
-// short returns a disk that has room for the shards of extents in pieces only, 0 if there is none.
-func (p Pieces) short(extents []raid.Extent) raid.DiskID {
+// tooFragmented returns a disk that has room for the shards of extents in pieces only, 0 if there is none.
+func (p FreeRuns) tooFragmented(extents []raid.Extent) raid.DiskID {
 	free := map[raid.DiskID][]uint64{}
 	for i := range extents {
 		for _, at := range extents[i].Shards {
@@ -37,17 +37,17 @@ func (p Pieces) short(extents []raid.Extent) raid.DiskID {
 	return 0
 }
 
-// suits chooses the disks of a new volume so that its shards fit into their pieces. It returns a disk on which they do not; 0: they fit, or placing them
+// avoidFragmented chooses the disks of a new volume so that its shards fit into their pieces. It returns a disk on which they do not; 0: they fit, or placing them
 // fails anyway.
-func (c *Create) suits(s *State, p Pieces) raid.DiskID {
+func (c *Create) avoidFragmented(s *State, p FreeRuns) raid.DiskID {
 	first, with := raid.DiskID(0), *c
 	with.Domain = c.domain(s) // fewer disks must not weaken the default
-	for range suitsTries {
+	for range fitTries {
 		extents, err := with.allocation(s).place(s)
 		if err != nil {
 			return first
 		}
-		d := p.short(extents)
+		d := p.tooFragmented(extents)
 		if d == 0 {
 			c.Disks, c.Domain = with.Disks, with.Domain
 			return 0
@@ -69,40 +69,40 @@ func (c *Create) suits(s *State, p Pieces) raid.DiskID {
 
 // Placing a large volume takes long, and the node waits meanwhile.
 const (
-	suitsTries     = 16
-	suitsExtentMax = 1 << 12 // beyond it no sizes are tried out
+	fitTries      = 16
+	fitExtentsMax = 1 << 12 // beyond it no sizes are tried out
 )
 
-// FitPieces returns an error if a new volume would find room in pieces only. It names the size, and the size of extents, that would fit.
-func (c *Create) FitPieces(s *State, p Pieces) error {
+// FitFreeRuns returns an error if a new volume would find room in pieces only. It names the size, and the size of extents, that would fit.
+func (c *Create) FitFreeRuns(s *State, p FreeRuns) error {
 	if len(p) == 0 || c.validate(s) != nil {
 		return nil // applying it returns the error
 	}
-	d := c.suits(s, p)
+	d := c.avoidFragmented(s, p)
 	if d == 0 {
 		return nil
 	}
 	k := uint64(c.Layout.K)
 	n, each := c.allocation(s).extents()
-	if n > suitsExtentMax {
-		return fmt.Errorf("volume %q: %w; take a smaller --size or --extent", c.Name, errPieces(p, d))
+	if n > fitExtentsMax {
+		return fmt.Errorf("volume %q: %w; take a smaller --size or --extent", c.Name, errFragmented(p, d))
 	}
 	extent := largest(each-1, func(mib uint64) bool {
 		with := *c
 		with.ExtentMiB = uint32(mib * k)
 		n, _ := with.allocation(s).extents()
-		return n <= suitsExtentMax && with.suits(s, p) == 0
+		return n <= fitExtentsMax && with.avoidFragmented(s, p) == 0
 	}) * k
 	size := largest(c.SizeBytes>>20, func(mib uint64) bool {
 		with := *c
 		with.SizeBytes = mib << 20
-		return with.suits(s, p) == 0
+		return with.avoidFragmented(s, p) == 0
 	})
-	return fmt.Errorf("volume %q: %w; %s", c.Name, errPieces(p, d), choices(size, extent))
+	return fmt.Errorf("volume %q: %w; %s", c.Name, errFragmented(p, d), choices(size, extent))
 }
 
-// FitPieces returns an error if a volume would grow by extents for which there is room in pieces only. It names the size that would fit.
-func (c *Grow) FitPieces(s *State, p Pieces) error {
+// FitFreeRuns returns an error if a volume would grow by extents for which there is room in pieces only. It names the size that would fit.
+func (c *Grow) FitFreeRuns(s *State, p FreeRuns) error {
 	v := s.Volume(c.Vol)
 	if len(p) == 0 || v == nil || c.SizeBytes <= v.SizeBytes() || v.Enlarges() {
 		return nil
@@ -111,14 +111,14 @@ func (c *Grow) FitPieces(s *State, p Pieces) error {
 		with := *c
 		with.SizeBytes = bytes
 		extents, err := with.place(s, v)
-		return p.short(extents), err
+		return p.tooFragmented(extents), err
 	}
 	d, err := short(c.SizeBytes)
 	if err != nil || d == 0 {
 		return nil
 	}
-	if c.SizeBytes-v.SizeBytes() > suitsExtentMax*DefaultExtentMiB<<20 {
-		return fmt.Errorf("volume %q: %w; take a smaller --size", v.Name, errPieces(p, d))
+	if c.SizeBytes-v.SizeBytes() > fitExtentsMax*DefaultExtentMiB<<20 {
+		return fmt.Errorf("volume %q: %w; take a smaller --size", v.Name, errFragmented(p, d))
 	}
 	has := v.SizeBytes() >> 20
 	more := largest(c.SizeBytes>>20-has, func(mib uint64) bool {
@@ -126,12 +126,12 @@ func (c *Grow) FitPieces(s *State, p Pieces) error {
 		return err == nil && d == 0
 	})
 	if more == 0 {
-		return fmt.Errorf("volume %q cannot grow: %w; add a disk, or delete a volume", v.Name, errPieces(p, d))
+		return fmt.Errorf("volume %q cannot grow: %w; add a disk, or delete a volume", v.Name, errFragmented(p, d))
 	}
-	return fmt.Errorf("volume %q: %w; %s", v.Name, errPieces(p, d), choices(has+more, 0))
+	return fmt.Errorf("volume %q: %w; %s", v.Name, errFragmented(p, d), choices(has+more, 0))
 }
 
-func errPieces(p Pieces, d raid.DiskID) error {
+func errFragmented(p FreeRuns, d raid.DiskID) error {
 	return fmt.Errorf("the free room of disk %d is in pieces of %d MiB at most: %w", d, slices.Max(p[d]), ErrNoSpace)
 }
 

@@ -267,7 +267,7 @@ func disksOf(extents []raid.Extent) (out raid.DiskSet) {
 	return out
 }
 
-// Grown says that a disk has made its shards of a Growth, or of a Round. The disk's node proposes it.
+// Grown says that a disk has made its shards of a Growth, or of a Migration. The disk's node proposes it.
 type Grown struct {
 	Vol  raid.VolumeID `json:"vol"`
 	Gen  uint64        `json:"gen"`
@@ -283,7 +283,7 @@ func (*Grown) needs() Capability { return CapGrow }
 func (c *Grown) apply(s *State, h Header) Result {
 	v, d := s.Volume(c.Vol), s.Disk(c.Disk)
 	switch {
-	case v != nil && v.Round != nil && v.Round.Gen == c.Gen:
+	case v != nil && v.Planned != nil && v.Planned.Gen == c.Gen:
 		return v.migrationAllocated(s, c)
 	case v.deferredAllocated(s, c):
 		return Result{Volume: c.Vol, Disk: c.Disk}
@@ -302,10 +302,10 @@ func (c *Grown) apply(s *State, h Header) Result {
 // ungrow is called when a disk was replaced: the new one has made no shards.
 func (s *State) ungrow(d raid.DiskID) {
 	for _, v := range slices.Clone(s.Volumes) {
-		if v.Round != nil && v.Round.Made.Has(d) {
-			w, r := *v, *v.Round
+		if v.Planned != nil && v.Planned.Made.Has(d) {
+			w, r := *v, *v.Planned
 			r.Made = r.Made.Without(d)
-			w.Round = &r
+			w.Planned = &r
 			s.putVolume(&w)
 			v = &w
 		}

@@ -22,7 +22,7 @@ func (v *Volume) WantsLayout() bool {
 
 // MaxParity returns the most parity shards that the volume has, or is about to have. So many disks may fail, with their copies of the control state.
 func (v *Volume) MaxParity() int {
-	if r := v.Round; r != nil {
+	if r := v.Planned; r != nil {
 		return max(v.Data.Layout.M, r.Layout.M)
 	}
 	return v.Data.Layout.M
@@ -33,7 +33,7 @@ func (v *Volume) inLayoutCutover() bool { return v.Data.Swapped && v.Data.Recode
 
 // ChangingLayout reports whether the volume has twins with another layout, or these are planned.
 func (v *Volume) ChangingLayout() bool {
-	return v.Data.Recodes() || v.Round != nil && v.Round.Layout.K > 0
+	return v.Data.Recodes() || v.Planned != nil && v.Planned.Layout.K > 0
 }
 
 // KeepsNewLayout reports whether the volume has twins with the layout that is wanted, and keeps them.
@@ -48,28 +48,28 @@ func (v *Volume) layoutReady() bool {
 }
 
 // Follows reports whether a planned round for another layout fits to the twins that d has: it is the first one, or adds to them.
-func (r *Round) Follows(d *raid.Volume) bool {
+func (r *Migration) Follows(d *raid.Volume) bool {
 	if len(d.Twins) == 0 {
-		return r.Twins[0].Extent == 0
+		return r.Shards[0].Extent == 0
 	}
-	return !d.Swapped && d.Recoding.Layout == r.Layout && int(r.Twins[0].Extent) == d.Recoded()
+	return !d.Swapped && d.Recoding.Layout == r.Layout && int(r.Shards[0].Extent) == d.Recoded()
 }
 
 // begin gives d, a clone, the twins of a round.
-func (r *Round) begin(d *raid.Volume) {
-	if r.Twins[0].Extent == 0 || r.Layout.K == 0 {
+func (r *Migration) begin(d *raid.Volume) {
+	if r.Shards[0].Extent == 0 || r.Layout.K == 0 {
 		d.DropTwins()
 	}
-	d.Twins, d.Recoding.Layout = slices.Concat(d.Twins, r.Twins), r.Layout
+	d.Twins, d.Recoding.Layout = slices.Concat(d.Twins, r.Shards), r.Layout
 }
 
 // validLayoutShards reports whether twins are all the shards of layout l for the extents from one on.
-func (v *Volume) validLayoutShards(twins []raid.Twin, l raid.Layout, from int) bool {
+func (v *Volume) validLayoutShards(dests []raid.Twin, l raid.Layout, from int) bool {
 	d := v.Data
-	if l.Validate() != nil || len(twins) == 0 || len(twins)%l.Width() != 0 || from+len(twins)/l.Width() > len(d.Extents) {
+	if l.Validate() != nil || len(dests) == 0 || len(dests)%l.Width() != 0 || from+len(dests)/l.Width() > len(d.Extents) {
 		return false
 	}
-	for i, t := range twins {
+	for i, t := range dests {
 		x := from + i/l.Width()
 		if int(t.Extent) != x || t.Position != i%l.Width() || t.Disk == 0 || t.Regions != d.Extents[x].As(d.Layout, l).Regions {
 			return false
@@ -80,7 +80,7 @@ func (v *Volume) validLayoutShards(twins []raid.Twin, l raid.Layout, from int) b
 
 // layoutChangeValid reports whether what a restored volume has of another layout is possible.
 func (v *Volume) layoutChangeValid() bool {
-	d, r := v.Data, v.Round
+	d, r := v.Data, v.Planned
 	if l := v.Choice.Layout; l != (raid.Layout{}) && l.Validate() != nil {
 		return false
 	}
@@ -88,7 +88,7 @@ func (v *Volume) layoutChangeValid() bool {
 		d.Recoding.Unrotated < 0 || d.Recoding.Unrotated > d.Recoding.Layout.M) {
 		return false
 	}
-	return r == nil || r.Layout.K == 0 && !d.Recodes() || len(r.Twins) > 0 && v.validLayoutShards(r.Twins, r.Layout, int(r.Twins[0].Extent))
+	return r == nil || r.Layout.K == 0 && !d.Recodes() || len(r.Shards) > 0 && v.validLayoutShards(r.Shards, r.Layout, int(r.Shards[0].Extent))
 }
 
 // MiBWith returns how much room the volume's extents take with a layout.
@@ -105,8 +105,8 @@ func (v *Volume) MiBWith(l raid.Layout) (mib uint64) {
 func (v *Volume) PlaceLayout(s *State, from int, free Space) []raid.Twin {
 	c := &v.Choice
 	if len(c.Disks) > 0 {
-		if twins := v.placeLayoutOn(s, from, free.Only(c.Disks)); twins != nil || c.Moves {
-			return twins
+		if dests := v.placeLayoutOn(s, from, free.Only(c.Disks)); dests != nil || c.Moves {
+			return dests
 		}
 	}
 	return v.placeLayoutOn(s, from, free)
@@ -142,12 +142,12 @@ func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.Twin)
 
 // layoutShards returns the new shards for a round that may be planned now, or why none may.
 func (v *Volume) layoutShards(s *State, avoid raid.DiskSet) ([]raid.Twin, error) {
-	if !v.WantsLayout() || v.Round != nil || len(v.Data.Twins) > 0 && (!v.KeepsNewLayout() || v.Data.Exchangeable()) {
+	if !v.WantsLayout() || v.Planned != nil || len(v.Data.Twins) > 0 && (!v.KeepsNewLayout() || v.Data.Exchangeable()) {
 		return nil, fmt.Errorf("it is to get no other layout, or its shards are moving already: %w", ErrExists)
 	}
-	twins := v.PlaceLayout(s, v.Data.Recoded(), s.Space().Only(s.Eligible(BlocksMigration).Minus(avoid)))
-	if twins == nil {
+	dests := v.PlaceLayout(s, v.Data.Recoded(), s.Space().Only(s.Eligible(BlocksMigration).Minus(avoid)))
+	if dests == nil {
 		return nil, fmt.Errorf("another layout: %w", ErrNoSpace)
 	}
-	return twins, nil
+	return dests, nil
 }

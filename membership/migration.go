@@ -18,13 +18,13 @@ import (
 //
 // Until then nothing depends on the twins, and every step can be taken back. A volume has one round at a time.
 
-// Round is a planned round of moves of a volume.
-type Round struct {
-	Gen   uint64       `json:"gen"`             // of the new shards: the volume's version when they were planned
-	Twins []raid.Twin  `json:"twins"`           // sorted by extent
-	Made  raid.DiskSet `json:"made,omitempty"`  // the disks that have made their shards
-	Index uint64       `json:"index,omitempty"` // of Raft's log: a copy of the control state up to there knows the round
-	Why   MoveReason   `json:"why,omitempty"`
+// Migration is a planned round of moves of a volume.
+type Migration struct {
+	Gen    uint64       `json:"gen"`             // of the new shards: the volume's version when they were planned
+	Shards []raid.Twin  `json:"twins"`           // sorted by extent
+	Made   raid.DiskSet `json:"made,omitempty"`  // the disks that have made their shards
+	Index  uint64       `json:"index,omitempty"` // of Raft's log: a copy of the control state up to there knows the round
+	Why    MoveReason   `json:"why,omitempty"`
 
 	Parity int `json:"parity,omitempty"` // above 0: Twins are new shards, with which the volume has so many parities (parity.go)
 
@@ -36,25 +36,25 @@ type MoveReason string
 
 // The reasons. The first five are in order of urgency.
 const (
-	MoveLost    MoveReason = "lost"    // its disk is lost, and no spare replaces it
-	MoveLeaves  MoveReason = "leaves"  // its disk is being evacuated or replaced, or its node retires
-	MoveRoom    MoveReason = "room"    // it frees space for a shard that must migrate
-	MoveChosen  MoveReason = "chosen"  // an operator has chosen other disks for its volume
-	MoveSpreads MoveReason = "spreads" // rebalancing: its disk is fuller than others
-	MoveApart   MoveReason = "apart"   // it shares its volume's new failure domain with another shard
-	MoveParity  MoveReason = "parity"  // it is a new parity shard, or frees a disk for one
-	MoveLayout  MoveReason = "layout"  // it is a shard of a new layout
+	MoveLost      MoveReason = "lost"    // its disk is lost, and no spare replaces it
+	MoveEvacuate  MoveReason = "leaves"  // its disk is being evacuated or replaced, or its node retires
+	MoveMakeSpace MoveReason = "room"    // it frees space for a shard that must migrate
+	MoveChosen    MoveReason = "chosen"  // an operator has chosen other disks for its volume
+	MoveRebalance MoveReason = "spreads" // rebalancing: its disk is fuller than others
+	MoveSeparate  MoveReason = "apart"   // it shares its volume's new failure domain with another shard
+	MoveParity    MoveReason = "parity"  // it is a new parity shard, or frees a disk for one
+	MoveLayout    MoveReason = "layout"  // it is a shard of a new layout
 )
 
-// MaxRound bounds the shards of a round, and with that the length of Move.
-const MaxRound = 512
+// MaxMigrationShards bounds the shards of a round, and with that the length of Move.
+const MaxMigrationShards = 512
 
 // Disks returns the disks with shards of the round.
-func (r *Round) Disks() raid.DiskSet { return raid.TwinDisks(r.Twins) }
+func (r *Migration) Disks() raid.DiskSet { return raid.TwinDisks(r.Shards) }
 
 // ShardsOn returns the shards of v that the round places on a disk.
-func (r *Round) ShardsOn(v *raid.Volume, d raid.DiskID) []raid.ShardRef {
-	return (&raid.Volume{Extents: v.Extents, Twins: r.Twins}).TwinsOn(d)
+func (r *Migration) ShardsOn(v *raid.Volume, d raid.DiskID) []raid.ShardRef {
+	return (&raid.Volume{Extents: v.Extents, Twins: r.Shards}).TwinsOn(d)
 }
 
 // Move plans a round of moves of a volume's shards. The leader proposes it.
@@ -85,7 +85,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 		return void("move: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
-	case v.Round != nil || len(v.Data.Twins) > 0 && c.Why != MoveLayout: // copies of the state that know a round must know how the last has ended
+	case v.Planned != nil || len(v.Data.Twins) > 0 && c.Why != MoveLayout: // copies of the state that know a round must know how the last has ended
 		return void("shards of volume %q are moving already: %w", v.Name, ErrExists)
 	case s.Moving.Stopped:
 		return void("an operator has stopped all moves: %w", ErrInUse)
@@ -93,13 +93,13 @@ func (c *Move) apply(s *State, _ Header) Result {
 		return void("volume %q has lost disks for good, or may have: %w; its shards stay where they are until it is whole", v.Name, ErrInUse)
 	case v.ShrinkStage() >= ShrinkEmpty:
 		return void("volume %q gives room back: %w", v.Name, ErrInUse)
-	case (c.Parity != (c.Why == MoveLayout)) != (len(c.Shards) == 0) || c.Parity && c.Why == MoveLayout || len(c.Shards) > MaxRound:
-		return void("%d shards, at most %d: %w", len(c.Shards), MaxRound, ErrInvalid)
+	case (c.Parity != (c.Why == MoveLayout)) != (len(c.Shards) == 0) || c.Parity && c.Why == MoveLayout || len(c.Shards) > MaxMigrationShards:
+		return void("%d shards, at most %d: %w", len(c.Shards), MaxMigrationShards, ErrInvalid)
 	}
 	w := *v
 	w.Data = v.Data.Clone()
 	w.Data.Ver++
-	w.Round = &Round{Gen: w.Data.Ver, Index: s.Applied, Why: c.Why}
+	w.Planned = &Migration{Gen: w.Data.Ver, Index: s.Applied, Why: c.Why}
 	free := s.Space()
 	for _, m := range c.Shards {
 		p, err := m.Check(s, v)
@@ -110,27 +110,27 @@ func (c *Move) apply(s *State, _ Header) Result {
 		if to.FreeMiB -= int64(v.Data.Extents[m.Extent].Regions); to.FreeMiB < 0 {
 			return void("volume %q: disk %d has no room for extent %d: %w", v.Name, m.To, m.Extent, ErrNoSpace)
 		}
-		w.Round.Twins = append(w.Round.Twins, raid.Twin{Extent: m.Extent, Position: p, Placement: raid.Placement{Disk: m.To, Gen: w.Round.Gen}})
+		w.Planned.Shards = append(w.Planned.Shards, raid.Twin{Extent: m.Extent, Position: p, Placement: raid.Placement{Disk: m.To, Gen: w.Planned.Gen}})
 	}
-	slices.SortFunc(w.Round.Twins, func(a, b raid.Twin) int { return cmp.Compare(a.Extent, b.Extent) })
-	for i := 1; i < len(w.Round.Twins); i++ {
-		if w.Round.Twins[i-1].Extent == w.Round.Twins[i].Extent { // their disks would have to be compared with each other as well
-			return void("volume %q: two shards of extent %d in a round: %w", v.Name, w.Round.Twins[i].Extent, ErrInvalid)
+	slices.SortFunc(w.Planned.Shards, func(a, b raid.Twin) int { return cmp.Compare(a.Extent, b.Extent) })
+	for i := 1; i < len(w.Planned.Shards); i++ {
+		if w.Planned.Shards[i-1].Extent == w.Planned.Shards[i].Extent { // their disks would have to be compared with each other as well
+			return void("volume %q: two shards of extent %d in a round: %w", v.Name, w.Planned.Shards[i].Extent, ErrInvalid)
 		}
 	}
 	var err error
-	if r := w.Round; c.Parity {
-		r.Twins, err = v.parityShards(s)
+	if r := w.Planned; c.Parity {
+		r.Shards, err = v.parityShards(s)
 		r.Parity = v.Choice.Parity
 	} else if c.Why == MoveLayout {
-		r.Twins, err = v.layoutShards(s, raid.NewDiskSet(c.Avoid...))
+		r.Shards, err = v.layoutShards(s, raid.NewDiskSet(c.Avoid...))
 		r.Layout = v.Choice.Layout
 	}
 	if err != nil {
 		return void("volume %q: %w", v.Name, err)
 	}
-	for i := range w.Round.Twins {
-		w.Round.Twins[i].Gen = w.Round.Gen
+	for i := range w.Planned.Shards {
+		w.Planned.Shards[i].Gen = w.Planned.Gen
 	}
 	c.count(s, &w)
 	s.putVolume(&w)
@@ -141,29 +141,29 @@ func (c *Move) apply(s *State, _ Header) Result {
 func (c *Move) count(s *State, v *Volume) {
 	s.Moving.Begun = true
 	s.Moving.Said++
-	if c.Why == MoveSpreads {
-		s.Moving.SpreadMiB += v.ShardsMiB(v.Round.Twins)
+	if c.Why == MoveRebalance {
+		s.Moving.RebalancedMiB += v.ShardsMiB(v.Planned.Shards)
 	}
 	for _, m := range c.Shards {
 		if d := s.Disk(m.From); c.Why == MoveLost && d != nil {
-			d.beginsToLeave(s)
-			d.Heals = true
+			d.startEvacuation(s)
+			d.Rebuilding = true
 		}
 	}
 }
 
-func (v *Volume) ShardsMiB(twins []raid.Twin) (mib uint64) {
-	for _, t := range twins {
+func (v *Volume) ShardsMiB(dests []raid.Twin) (mib uint64) {
+	for _, t := range dests {
 		mib += uint64(t.MiB(v.Data))
 	}
 	return mib
 }
 
-// Migration returns the round of a volume that is planned or under way, and why; none if it has been dropped, or its twins have taken their places.
-func (v *Volume) Migration() (twins []raid.Twin, why MoveReason) {
+// CurrentMigration returns the round of a volume that is planned or under way, and why; none if it has been dropped, or its twins have taken their places.
+func (v *Volume) CurrentMigration() (dests []raid.Twin, why MoveReason) {
 	switch {
-	case v.Round != nil:
-		return v.Round.Twins, v.Round.Why
+	case v.Planned != nil:
+		return v.Planned.Shards, v.Planned.Why
 	case v.Dropped || v.Data.Swapped:
 		return nil, ""
 	}
@@ -189,7 +189,7 @@ func (m ShardMove) Check(s *State, v *Volume) (position int, err error) {
 	if row := v.Data.Member(m.To); row != nil && !row.InSync {
 		return 0, fmt.Errorf("disk %d is being refilled: %w", m.To, ErrInUse)
 	}
-	if to.KeepsMiB > 0 {
+	if to.OrphanedMiB > 0 {
 		return 0, fmt.Errorf("disk %d keeps data of former volumes: %w", m.To, ErrInUse)
 	}
 	return position, m.apart(s, v, to.Node)
@@ -220,10 +220,10 @@ func (v *Volume) Frozen() bool {
 
 // Destinations returns the twins of a volume and those that are planned: they take room, and their disks are used.
 func (v *Volume) Destinations() []raid.Twin {
-	if v.Round == nil || mutated("TWIN_USES") {
+	if v.Planned == nil || mutated("TWIN_USES") {
 		return v.Data.Twins
 	}
-	return slices.Concat(v.Data.Twins, v.Round.Twins)
+	return slices.Concat(v.Data.Twins, v.Planned.Shards)
 }
 
 // DestinationMiB returns how much room of a disk the volume's twins take.
@@ -238,7 +238,7 @@ func (v *Volume) DestinationMiB(d raid.DiskID) (mib uint64) {
 
 // migrationStarts reports whether the next epoch has the planned round as twins.
 func (v *Volume) migrationStarts(s *State) bool {
-	r := v.Round
+	r := v.Planned
 	if r == nil || v.Frozen() || r.Parity > 0 && (s.Moving.Stopped || !v.ParityPlanHolds()) ||
 		r.Layout.K == 0 && len(v.Data.Twins) > 0 || r.Layout.K > 0 && !r.Follows(v.Data) ||
 		!r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
@@ -288,12 +288,12 @@ func (v *Volume) advanceMigration(s *State, d *raid.Volume, handed bool) {
 	case v.Frozen():
 		return
 	case !v.migrationStarts(s):
-	case v.Round.Parity == 0:
-		v.Round.begin(d)
-		v.MovesFor, v.Round = v.Round.Why, nil
+	case v.Planned.Parity == 0:
+		v.Planned.begin(d)
+		v.MovesFor, v.Planned = v.Planned.Why, nil
 	case handed: // as for the exchange: from now on a former owner would not know all the disks that may go on without it
-		v.Round.widen(d, d.Epoch)
-		v.MovesFor, v.Round = v.Round.Why, nil
+		v.Planned.addParity(d, d.Epoch)
+		v.MovesFor, v.Planned = v.Planned.Why, nil
 	}
 	v.updateMembers(d, d.Epoch)
 }
@@ -328,19 +328,19 @@ func (v *Volume) forgetAllocations(disks raid.DiskSet) {
 		g.Made = g.Made.Minus(disks)
 		v.Growth = &g
 	}
-	if v.Round != nil && len(v.Round.Made.And(disks)) > 0 {
-		r := *v.Round
+	if v.Planned != nil && len(v.Planned.Made.And(disks)) > 0 {
+		r := *v.Planned
 		r.Made = r.Made.Minus(disks)
-		v.Round = &r
+		v.Planned = &r
 	}
 }
 
 // updateMembers takes the disks out of d that have given away their last shard of the volume, and adds those that come with its twins, or are new in its
 // extents.
 func (v *Volume) updateMembers(d *raid.Volume, came raid.Epoch) {
-	used, twins := totalsOf(v.known, d.Extents).used, raid.TwinDisks(d.Twins)
-	d.Members = slices.DeleteFunc(d.Members, func(m raid.Member) bool { return used[m.Disk] == 0 && !twins.Has(m.Disk) })
-	for _, disk := range slices.Concat(slices.Sorted(maps.Keys(used)), twins) {
+	used, dests := totalsOf(v.known, d.Extents).used, raid.TwinDisks(d.Twins)
+	d.Members = slices.DeleteFunc(d.Members, func(m raid.Member) bool { return used[m.Disk] == 0 && !dests.Has(m.Disk) })
+	for _, disk := range slices.Concat(slices.Sorted(maps.Keys(used)), dests) {
 		if d.Member(disk) == nil {
 			d.Members = append(d.Members, raid.Member{Disk: disk, InSync: true, Came: came})
 			slices.SortFunc(d.Members, byDisk)
@@ -353,12 +353,12 @@ func byDisk(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) }
 // migrationAllocated is the effect of Grown for a planned round.
 func (v *Volume) migrationAllocated(s *State, c *Grown) Result {
 	d := s.Disk(c.Disk)
-	if d == nil || d.UUID != c.UUID || !v.Round.Disks().Has(c.Disk) {
+	if d == nil || d.UUID != c.UUID || !v.Planned.Disks().Has(c.Disk) {
 		return void("disk %d of volume %q: %w", c.Disk, v.Name, ErrNotFound)
 	}
-	w, r := *v, *v.Round
+	w, r := *v, *v.Planned
 	r.Made = r.Made.With(c.Disk)
-	w.Round = &r
+	w.Planned = &r
 	s.putVolume(&w)
 	return Result{Volume: c.Vol, Disk: c.Disk}
 }
@@ -386,22 +386,22 @@ func (c *MoveDrop) apply(s *State, _ Header) Result {
 	w.Data = v.Data.Clone()
 	w.Data.Ver++
 	switch {
-	case v.Round != nil && v.Round.Gen == c.Gen:
-		w.Round = nil
-	case v.RoundUnderWay() == c.Gen && c.Gen != 0 && !v.Dropped && v.Round == nil:
+	case v.Planned != nil && v.Planned.Gen == c.Gen:
+		w.Planned = nil
+	case v.MigrationGen() == c.Gen && c.Gen != 0 && !v.Dropped && v.Planned == nil:
 		w.Dropped = true
 	default:
 		return void("volume %q has no moves of generation %d: %w", v.Name, c.Gen, ErrNotFound)
 	}
-	if twins, why := v.Migration(); why == MoveSpreads {
-		s.Moving.SpreadMiB -= min(s.Moving.SpreadMiB, v.ShardsMiB(twins))
+	if dests, why := v.CurrentMigration(); why == MoveRebalance {
+		s.Moving.RebalancedMiB -= min(s.Moving.RebalancedMiB, v.ShardsMiB(dests))
 	}
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }
 
-// RoundUnderWay returns the generation of the volume's newest twins; 0: it has none, or they are in the places of their shards.
-func (v *Volume) RoundUnderWay() uint64 {
+// MigrationGen returns the generation of the volume's newest twins; 0: it has none, or they are in the places of their shards.
+func (v *Volume) MigrationGen() uint64 {
 	if v.Data.Swapped {
 		return 0
 	}

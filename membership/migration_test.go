@@ -42,7 +42,7 @@ func (m *machine) activate(disks ...raid.DiskID) {
 
 func (m *machine) makeRound(d raid.DiskID) {
 	m.t.Helper()
-	m.must(m.s.Disk(d).Node, &Grown{Vol: 1, Gen: m.vol().Round.Gen, Disk: d, UUID: m.s.Disk(d).UUID})
+	m.must(m.s.Disk(d).Node, &Grown{Vol: 1, Gen: m.vol().Planned.Gen, Disk: d, UUID: m.s.Disk(d).UUID})
 }
 
 // release has the owner hand the volume over, to itself if there is a reason.
@@ -93,7 +93,7 @@ func TestShardsMove(t *testing.T) {
 	}
 	m.release()
 	v := m.vol()
-	if row := v.Data.Member(4); v.Data.Epoch != 2 || v.Data.Owner != 1 || len(v.Data.Twins) != 2 || v.Round != nil || row == nil || !row.InSync || row.Came != 2 {
+	if row := v.Data.Member(4); v.Data.Epoch != 2 || v.Data.Owner != 1 || len(v.Data.Twins) != 2 || v.Planned != nil || row == nil || !row.InSync || row.Came != 2 {
 		t.Fatalf("the next epoch: %+v", v.Data)
 	}
 	m.lies("with twins", 1, 2, 3)
@@ -244,7 +244,7 @@ func TestWhereShardsMayMove(t *testing.T) {
 		{"from where it is not", ShardMove{0, 4, 5}, ErrExists, nil},
 		{"an extent that is not there", ShardMove{9, 3, 4}, ErrNotFound, nil},
 		{"to no disk", ShardMove{0, 3, 99}, ErrNotFound, nil},
-		{"to a disk that leaves", ShardMove{0, 3, 4}, ErrInUse, func(m *machine) { m.must(1, &DiskEmpty{Disk: 4, Gen: 1}) }},
+		{"to a disk that leaves", ShardMove{0, 3, 4}, ErrInUse, func(m *machine) { m.must(1, &DiskEvacuate{Disk: 4, Gen: 1}) }},
 		{"to a node that retires", ShardMove{0, 3, 4}, ErrInUse, func(m *machine) { m.must(1, &NodeRetire{Node: 4}) }},
 		{"to a dead node", ShardMove{0, 3, 4}, ErrInUse, func(m *machine) { m.must(1, &NodeDead{Node: 4, Term: 1}) }},
 		{"to a full disk", ShardMove{0, 3, 4}, ErrNoSpace, func(m *machine) { m.s.Disk(4).CapacityMiB = 511 }},
@@ -298,12 +298,12 @@ func TestADiskWithTwinsIsUsed(t *testing.T) {
 // TestMovesAreTakenBack: planned ones at once, others with the next epoch. What has moved stays.
 func TestMovesAreTakenBack(t *testing.T) {
 	m := moving(t)
-	m.must(1, &MoveDrop{Vol: 1, Gen: m.vol().Round.Gen})
-	if m.vol().Round != nil || m.s.UsedMiB(4) != 0 {
-		t.Fatalf("planned: %+v", m.vol().Round)
+	m.must(1, &MoveDrop{Vol: 1, Gen: m.vol().Planned.Gen})
+	if m.vol().Planned != nil || m.s.UsedMiB(4) != 0 {
+		t.Fatalf("planned: %+v", m.vol().Planned)
 	}
 	m = full(t)
-	gen := m.vol().RoundUnderWay()
+	gen := m.vol().MigrationGen()
 	m.must(1, &MoveDrop{Vol: 1, Gen: gen})
 	if r := m.apply(1, &MoveDrop{Vol: 1, Gen: gen}); !errors.Is(r.Err, ErrNotFound) {
 		t.Errorf("twice: %v", r.Err)
@@ -382,15 +382,15 @@ func TestRandomMoves(t *testing.T) {
 				}
 				m.apply(1, c)
 				if r.IntN(6) == 0 {
-					m.apply(1, &MoveDrop{Vol: 1, Gen: m.vol().RoundUnderWay()})
+					m.apply(1, &MoveDrop{Vol: 1, Gen: m.vol().MigrationGen()})
 				}
 				if r.IntN(6) == 0 {
 					m.apply(1, &Grow{Vol: 1, SizeBytes: d.Size + uint64(r.IntN(2))<<30})
 				}
 			case 11:
 				for _, x := range m.s.Disks {
-					if v.Round != nil {
-						m.apply(x.Node, &Grown{Vol: 1, Gen: v.Round.Gen, Disk: x.ID, UUID: x.UUID})
+					if v.Planned != nil {
+						m.apply(x.Node, &Grown{Vol: 1, Gen: v.Planned.Gen, Disk: x.ID, UUID: x.UUID})
 					}
 					if v.Growth != nil {
 						m.apply(x.Node, &Grown{Vol: 1, Gen: v.Growth.Gen, Disk: x.ID, UUID: x.UUID})

@@ -57,11 +57,11 @@ func TestAVolumeDoesNotGrowOntoMissingDisks(t *testing.T) {
 func TestAPlannedGrowthWaitsForMissingDisks(t *testing.T) {
 	m := growsAside(t, levelTrust)
 	gen, epoch := m.s.Volume(1).Growth.Gen, m.s.Volume(1).Data.Epoch
-	f := &Founding{Cluster: UUID{2}, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
+	f := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
 	for d := raid.DiskID(1); d <= 2; d++ {
 		f.Disks = append(f.Disks, FoundDisk{UUID: m.s.Disk(d).UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1, Gen: 1}}})
 	}
-	s, _, err := (&Chosen{Copy: &Copy{State: m.s}}).Found(f)
+	s, _, err := (&Chosen{Copy: &Backup{State: m.s}}).Recover(f)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestAPlannedGrowthWaitsForMissingDisks(t *testing.T) {
 		{"the same on a disk of the volume", 1, raid.Holding{Vol: 1, Gen: gen, Start: epoch + 1}, false},
 		{"those of this cluster, on a node that lags behind", 3, raid.Holding{Vol: 1, Gen: gen, Start: v.Data.Epoch + 1}, false},
 	} {
-		if s.Keeps(c.disk, &c.has) != c.kept {
+		if s.Orphaned(c.disk, &c.has) != c.kept {
 			t.Errorf("%s: kept %t", c.name, !c.kept)
 		}
 	}
@@ -96,11 +96,11 @@ func TestAPlannedGrowthWaitsForMissingDisks(t *testing.T) {
 func TestAGrowthOfALostFoundingIsKept(t *testing.T) {
 	m := growsAside(t, levelTrust)
 	found := func(cluster, label UUID) *Volume {
-		f := &Founding{Cluster: cluster, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
+		f := &Recovery{Cluster: cluster, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
 		for d := raid.DiskID(1); d <= 2; d++ {
 			f.Disks = append(f.Disks, FoundDisk{UUID: m.s.Disk(d).UUID, Cluster: label, Volumes: []FoundVolume{{ID: 1, Shards: 1, Gen: 1}}})
 		}
-		s, _, err := (&Chosen{Copy: &Copy{State: m.s}}).Found(f)
+		s, _, err := (&Chosen{Copy: &Backup{State: m.s}}).Recover(f)
 		if err != nil {
 			t.Fatal(err)
 		}

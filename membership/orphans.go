@@ -29,7 +29,7 @@ const skippedVolumes = 1 << 20
 
 // skipVolumes leaves out the ids of volumes that the old state does not know. Volumes that it lacks, and of which the disks of f have shards, are not
 // remembered: the operator has accepted their loss.
-func (s *State) skipVolumes(old *State, f *Founding) {
+func (s *State) skipVolumes(old *State, f *Recovery) {
 	for i := range f.Disks {
 		for _, x := range f.Disks[i].Volumes {
 			if old.DiskUUID(f.Disks[i].UUID) != nil {
@@ -89,9 +89,9 @@ func (v *Volume) formerGrowth(h *raid.Holding) *UnknownGrowth {
 	return &v.Unknown[i]
 }
 
-// Keeps reports whether a disk has something of a volume that this cluster may have forgotten when it was founded anew. Nothing is then changed in
+// Orphaned reports whether a disk has something of a volume that this cluster may have forgotten when it was founded anew. Nothing is then changed in
 // what the disk has of that volume.
-func (s *State) Keeps(d raid.DiskID, h *raid.Holding) bool {
+func (s *State) Orphaned(d raid.DiskID, h *raid.Holding) bool {
 	if row := s.Disk(d); row != nil && row.Forgets != 0 && row.Forgets == row.AttachGen {
 		return false
 	}
@@ -128,11 +128,11 @@ func (v *Volume) Stray(d raid.DiskID, h *raid.Holding) bool {
 // strayed reports whether a disk keeps a growth of a volume that this cluster does not know. Its epochs are those of a former self, so its roster
 // tells nothing of this one.
 func (s *State) strayed(d raid.DiskID, v *FoundVolume) bool {
-	return v.Roster != nil && s.Volume(v.ID) != nil && s.Keeps(d, &raid.Holding{Vol: v.ID, Gen: v.Gen, Start: v.Roster.Epoch})
+	return v.Roster != nil && s.Volume(v.ID) != nil && s.Orphaned(d, &raid.Holding{Vol: v.ID, Gen: v.Gen, Start: v.Roster.Epoch})
 }
 
-// KeepsMiB returns how much room of a disk is taken by something that it keeps, beyond what the state places there: 1 at least.
-func (s *State) KeepsMiB(d raid.DiskID, h *raid.Holding) uint64 {
+// OrphanedMiB returns how much room of a disk is taken by something that it keeps, beyond what the state places there: 1 at least.
+func (s *State) OrphanedMiB(d raid.DiskID, h *raid.Holding) uint64 {
 	placed := uint64(0)
 	if v := s.Volume(h.Vol); v != nil {
 		for _, t := range v.totals() {
@@ -143,24 +143,24 @@ func (s *State) KeepsMiB(d raid.DiskID, h *raid.Holding) uint64 {
 	return max(1, h.MiB-min(h.MiB, placed))
 }
 
-// DiskKeeps says how much room a disk has lost to what it keeps of former volumes and growths. Its node proposes it.
-type DiskKeeps struct {
+// DiskOrphans says how much room a disk has lost to what it keeps of former volumes and growths. Its node proposes it.
+type DiskOrphans struct {
 	Disk raid.DiskID `json:"disk"`
 	Gen  uint64      `json:"gen"` // its attach generation
 	MiB  uint64      `json:"mib"`
 }
 
 // CommandType returns the tag on the wire.
-func (*DiskKeeps) CommandType() string { return "disk_keeps" }
+func (*DiskOrphans) CommandType() string { return "disk_keeps" }
 
-func (*DiskKeeps) needs() Capability { return CapRecovery }
+func (*DiskOrphans) needs() Capability { return CapRecovery }
 
-func (c *DiskKeeps) apply(s *State, _ Header) Result {
+func (c *DiskOrphans) apply(s *State, _ Header) Result {
 	d, err := s.attached(c, c.Disk, c.Gen)
 	if err != nil {
 		return Result{Err: err}
 	}
-	d.KeepsMiB = min(c.MiB, d.CapacityMiB)
+	d.OrphanedMiB = min(c.MiB, d.CapacityMiB)
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
@@ -201,12 +201,12 @@ func (s *State) attached(b Body, id raid.DiskID, gen uint64) (*Disk, error) {
 // Holdings is what a disk has of volumes.
 type Holdings []raid.Holding
 
-// Unread is what a disk has that cannot be read. No volume has the id 0.
-func Unread() Holdings { return Holdings{{}} }
+// Unreadable is what a disk has that cannot be read. No volume has the id 0.
+func Unreadable() Holdings { return Holdings{{}} }
 
-// KeepsAny reports whether disk d, or one that the cluster does not know (0), has something that Keeps protects.
-func (s *State) KeepsAny(d raid.DiskID, has Holdings) bool {
-	return slices.ContainsFunc(has, func(h raid.Holding) bool { return s.Keeps(d, &h) })
+// AnyOrphaned reports whether disk d, or one that the cluster does not know (0), has something that Keeps protects.
+func (s *State) AnyOrphaned(d raid.DiskID, has Holdings) bool {
+	return slices.ContainsFunc(has, func(h raid.Holding) bool { return s.Orphaned(d, &h) })
 }
 
 // Somebody may take a disk to another machine, found the cluster anew there with clade recover, and write: for a drill, or because this cluster

@@ -9,8 +9,8 @@ import (
 )
 
 // founding is what is there when a cluster of recoverState is founded anew: its disks by number, each with this of the first volume.
-func founding(cluster byte, disks map[byte]FoundVolume) *Founding {
-	f := &Founding{Cluster: UUID{cluster}, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}, {Name: "n2", Info: NodeInfo{Addr: "a:2"}}}}
+func founding(cluster byte, disks map[byte]FoundVolume) *Recovery {
+	f := &Recovery{Cluster: UUID{cluster}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}, {Name: "n2", Info: NodeInfo{Addr: "a:2"}}}}
 	for d := byte(1); d < 9; d++ {
 		if v, ok := disks[d]; ok {
 			v.ID, v.Shards = 1, 1
@@ -25,7 +25,7 @@ func founding(cluster byte, disks map[byte]FoundVolume) *Founding {
 func TestAGrowthThatOnlyMissingDisksKnowIsKept(t *testing.T) {
 	old := recoverState(t, 1, "db")
 	was := old.Volumes[0].Data
-	s, err := old.Refound(founding(2, map[byte]FoundVolume{1: {}, 2: {}}))
+	s, err := old.Recover(founding(2, map[byte]FoundVolume{1: {}, 2: {}}))
 	if err == nil {
 		s, err = Restore(s.Snapshot())
 	}
@@ -44,13 +44,13 @@ func TestAGrowthThatOnlyMissingDisksKnowIsKept(t *testing.T) {
 		{"a growth of this cluster", raid.Holding{Vol: 1, Gen: next, Start: was.Epoch + 9}, false},
 		{"an unknown volume", raid.Holding{Vol: 2, MiB: 1}, true},
 		{"one that this cluster has yet to make", raid.Holding{Vol: s.NextVolume, MiB: 1}, false},
-		{"what cannot be read", Unread()[0], true},
+		{"what cannot be read", Unreadable()[0], true},
 	} {
-		if s.Keeps(3, &c.has) != c.kept {
+		if s.Orphaned(3, &c.has) != c.kept {
 			t.Errorf("%s: kept %t", c.name, !c.kept)
 		}
 	}
-	if old.KeepsAny(0, Unread()) {
+	if old.AnyOrphaned(0, Unreadable()) {
 		t.Error("a cluster that was never founded anew may have forgotten something")
 	}
 	do := func(b Body) {
@@ -64,22 +64,22 @@ func TestAGrowthThatOnlyMissingDisksKnowIsKept(t *testing.T) {
 		}
 	}
 	grown := raid.Holding{Vol: 1, Gen: was.Ver + 1, Start: was.Epoch + 1, MiB: 700}
-	if n := s.KeepsMiB(3, &grown); n != 700-s.UsedMiB(3) {
+	if n := s.OrphanedMiB(3, &grown); n != 700-s.UsedMiB(3) {
 		t.Errorf("of 700 MiB, of which %d are known, %d are lost", s.UsedMiB(3), n)
 	}
 	d := s.Disk(3)
 	do(&DiskAttach{Disk: 3, Node: s.Nodes[1].ID, Gen: d.AttachGen})
-	do(&DiskKeeps{Disk: 3, Gen: d.AttachGen, MiB: d.CapacityMiB - s.UsedMiB(3) - 5})
+	do(&DiskOrphans{Disk: 3, Gen: d.AttachGen, MiB: d.CapacityMiB - s.UsedMiB(3) - 5})
 	if free := s.Space().Disk(3).FreeMiB; free != 5 || s.Blocked(s.Disk(3), BlocksExtents) {
 		t.Errorf("disk 3 offers %d MiB beside its orphaned data, want 5", free)
 	}
 	do(&DiskForget{Disk: 3, Gen: d.AttachGen})
-	if s.Keeps(3, &grown) {
+	if s.Orphaned(3, &grown) {
 		t.Error("the disk does not let go of it")
 	}
 	do(&DiskSetState{Disk: 3, Gen: d.AttachGen, State: DiskDetached})
 	do(&DiskAttach{Disk: 3, Node: s.Nodes[1].ID, Gen: d.AttachGen})
-	if !s.Keeps(3, &grown) {
+	if !s.Orphaned(3, &grown) {
 		t.Error("a disk that comes back once more lets go of what it has then")
 	}
 }
@@ -87,18 +87,18 @@ func TestAGrowthThatOnlyMissingDisksKnowIsKept(t *testing.T) {
 // Founded twice from the same state, as the first founding was lost: its generations are not given again.
 func TestALostFoundingsGenerationsAreNotGivenAgain(t *testing.T) {
 	old := recoverState(t, 1, "db")
-	first, err := old.Refound(founding(2, map[byte]FoundVolume{1: {}, 2: {}}))
+	first, err := old.Recover(founding(2, map[byte]FoundVolume{1: {}, 2: {}}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	f := founding(3, map[byte]FoundVolume{1: {}, 2: {}})
 	f.Disks[0].Cluster = UUID{2}
-	second, err := old.Refound(f)
+	second, err := old.Recover(f)
 	if err != nil {
 		t.Fatal(err)
 	}
 	grown := raid.Holding{Vol: 1, Gen: first.Volumes[0].Data.Ver + 1, Start: 99}
-	if second.Volumes[0].Data.Ver <= grown.Gen || !second.Keeps(3, &grown) {
+	if second.Volumes[0].Data.Ver <= grown.Gen || !second.Orphaned(3, &grown) {
 		t.Errorf("generation %d is given again, after %d", grown.Gen, second.Volumes[0].Data.Ver)
 	}
 }
@@ -112,7 +112,7 @@ func TestDisksThatAVolumeHasGrownOntoAreMissed(t *testing.T) {
 	if x := s.Fates(f)[0]; x.Loss != LossGrowth || !slices.Equal(x.Missing, raid.DiskSet{4, 7}) {
 		t.Errorf("loss %q, missing %v", x.Loss, x.Missing)
 	}
-	anew, err := s.Refound(f)
+	anew, err := s.Recover(f)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +143,7 @@ func TestAPlannedGrowthThatWasUsedIsTakenIn(t *testing.T) {
 		{"one has, but a disk has not made its shards", map[byte]FoundVolume{1: {Gen: gen, Roster: in(5)}, 2: {Gen: gen - 1}}, false},
 		{"nobody knows", map[byte]FoundVolume{1: {Gen: gen}, 2: {Gen: gen}}, false},
 	} {
-		anew, err := s.Refound(founding(2, c.disks))
+		anew, err := s.Recover(founding(2, c.disks))
 		if err != nil {
 			t.Fatalf("%s: %v", c.name, err)
 		}
@@ -168,10 +168,10 @@ func TestADiskThatKeepsSomethingIsNotRemoved(t *testing.T) {
 		"detached":        {before: []Body{&DiskSetState{Disk: 1, Gen: 1, State: DiskDetached}}},
 		"failed":          {before: []Body{&DiskSetState{Disk: 1, Gen: 1, State: DiskFailed}}},
 		"node is dead":    {before: []Body{&NodeDead{Node: 1, Term: 1}}},
-		"keeps no longer": {before: []Body{&DiskKeeps{Disk: 1, Gen: 1}}},
+		"keeps no longer": {before: []Body{&DiskOrphans{Disk: 1, Gen: 1}}},
 	} {
 		m := newClusterAt(t, levelTrust, 3, 1)
-		m.must(1, &DiskKeeps{Disk: 1, Gen: 1, MiB: 5})
+		m.must(1, &DiskOrphans{Disk: 1, Gen: 1, MiB: 5})
 		for _, b := range x.before {
 			m.must(2, b)
 		}
@@ -190,7 +190,7 @@ func TestVolumesThatWouldGoOnWithWhatAnotherClusterHasWritten(t *testing.T) {
 	}{
 		"it was written to elsewhere":            {has: raid.Holding{Vol: 1, Start: 1 << 20}, want: true},
 		"it was not":                             {has: raid.Holding{Vol: 1, Start: 5}},
-		"it cannot be read":                      {has: Unread()[0], want: true},
+		"it cannot be read":                      {has: Unreadable()[0], want: true},
 		"it has another volume":                  {has: raid.Holding{Vol: 2, Start: 1 << 20}},
 		"the volume has gone on without it":      {edit: func(v *Volume) { v.Data.Member(3).InSync = false }, has: raid.Holding{Vol: 1, Start: 1 << 20}},
 		"nobody knows whether it has":            {edit: func(v *Volume) { v.Data.Member(3).InSync, v.Data.Unsure = false, true }, has: raid.Holding{Vol: 1, Start: 1 << 20}, want: true},
@@ -229,15 +229,15 @@ func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
 	m.activate(m.vol().Data.InSync()...)
 	m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdCopied, Vol: 1, Epoch: m.vol().Data.Epoch, Ver: m.vol().Data.Ver,
 		Copied: m.vol().Data.TwinRegions()}))
-	gen := m.vol().RoundUnderWay()
+	gen := m.vol().MigrationGen()
 	if m.release(); !m.vol().Data.Swapped {
 		t.Fatal("no exchange")
 	}
-	epoch, f := m.vol().Data.Epoch, &Founding{Cluster: UUID{2}, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
+	epoch, f := m.vol().Data.Epoch, &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
 	for d := raid.DiskID(1); d <= 4; d++ {
 		f.Disks = append(f.Disks, FoundDisk{UUID: m.s.Disk(d).UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1}}})
 	}
-	s, _, err := (&Chosen{Copy: &Copy{State: m.s}}).Found(f)
+	s, _, err := (&Chosen{Copy: &Backup{State: m.s}}).Recover(f)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -249,7 +249,7 @@ func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
 		t.Fatal("disk 6 is still the volume's")
 	}
 	for start, kept := range map[raid.Epoch]bool{epoch - 1: false, epoch: true} {
-		if s.Keeps(6, &raid.Holding{Vol: 1, Gen: gen, Start: start, MiB: 5 << 10}) != kept {
+		if s.Orphaned(6, &raid.Holding{Vol: 1, Gen: gen, Start: start, MiB: 5 << 10}) != kept {
 			t.Errorf("started in epoch %d, the exchange was in %d: kept %t", start, epoch, !kept)
 		}
 	}

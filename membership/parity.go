@@ -64,7 +64,7 @@ func (v *Volume) shardsAfter(t raid.Twin) []raid.Placement {
 	}
 	all := raid.TwinsOf(v.Data.Twins, t.Extent) // the extent may get several
 	if len(all) == 0 {
-		all = raid.TwinsOf(v.Round.Twins, t.Extent)
+		all = raid.TwinsOf(v.Planned.Shards, t.Extent)
 	}
 	for i := range all {
 		shards = append(shards, all[i].Placement)
@@ -105,29 +105,29 @@ func (v *Volume) parityShards(s *State) ([]raid.Twin, error) {
 	}
 	all := s.Space()
 	candidates := all.Only(v.Choice.For.And(s.Eligible(BlocksMigration)))
-	twins := v.PlaceParity(s, all, candidates, func(no int) []raid.DiskID { return ShardDisks(v.Data.Extents[no].Shards) })
-	if twins == nil {
+	dests := v.PlaceParity(s, all, candidates, func(no int) []raid.DiskID { return ShardDisks(v.Data.Extents[no].Shards) })
+	if dests == nil {
 		return nil, fmt.Errorf("more parity: %w", ErrNoSpace)
 	}
-	return twins, nil
+	return dests, nil
 }
 
 // hasParity reports whether a twin may be one of the new parity shards of a round, which may be nil.
-func (r *Round) hasParity(d *raid.Volume, t raid.Twin) bool {
+func (r *Migration) hasParity(d *raid.Volume, t raid.Twin) bool {
 	return r != nil && len(d.Twins) == 0 && t.Position-d.Layout.K < r.Parity && r.Parity <= raid.ShardsMax-d.Layout.K
 }
 
 // ParityPlanHolds reports whether the volume, and what is asked for it, still are as they were when its round for more parity was planned.
 func (v *Volume) ParityPlanHolds() bool {
-	r := v.Round
-	return r.Parity == v.Choice.Parity && v.Growth == nil && len(r.Twins) == len(v.Data.Extents)*(r.Parity-v.Data.Layout.M) &&
+	r := v.Planned
+	return r.Parity == v.Choice.Parity && v.Growth == nil && len(r.Shards) == len(v.Data.Extents)*(r.Parity-v.Data.Layout.M) &&
 		len(r.Disks().And(v.Data.Disks())) == 0
 }
 
-// widen gives d, a clone, the parity shards of a round. Their disks have none of its data yet.
-func (r *Round) widen(d *raid.Volume, came raid.Epoch) {
+// addParity gives d, a clone, the parity shards of a round. Their disks have none of its data yet.
+func (r *Migration) addParity(d *raid.Volume, came raid.Epoch) {
 	extents := slices.Clone(d.Extents)
-	for _, t := range r.Twins {
+	for _, t := range r.Shards {
 		x := &extents[t.Extent]
 		x.Shards = append(slices.Clip(x.Shards), t.Placement)
 	}

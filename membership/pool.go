@@ -12,13 +12,13 @@ import (
 
 // Pool says which blocks of a mapped volume are its pool. The Size of its Data is that of all extents. Feature level 9.
 type Pool struct {
-	SizeBytes uint64   `json:"size_bytes"`          // what hosts see
-	Home      uint64   `json:"home"`                // blocks before the pool; 0: the volume is thin
-	Parts     []uint64 `json:"parts"`               // the block at which each part ends
-	Rollbacks uint32   `json:"rollbacks,omitempty"` // see Rollback
-	Late      []Late   `json:"late,omitempty"`
-	Shrink    *Shrink  `json:"shrink,omitempty"` // nil: it gives no parts back
-	CopyOf    UUID     `json:"copy_of,omitzero"` // see Create
+	SizeBytes uint64           `json:"size_bytes"`          // what hosts see
+	Home      uint64           `json:"home"`                // blocks before the pool; 0: the volume is thin
+	Parts     []uint64         `json:"parts"`               // the block at which each part ends
+	Rollbacks uint32           `json:"rollbacks,omitempty"` // see Rollback
+	Deferred  []DeferredShards `json:"late,omitempty"`
+	Shrink    *Shrink          `json:"shrink,omitempty"` // nil: it gives no parts back
+	CopyOf    UUID             `json:"copy_of,omitzero"` // see Create
 }
 
 // MappedBytesMax is the size of the largest volume that can be thin, or have snapshots.
@@ -115,7 +115,7 @@ func (v *Volume) addPoolPart(d *raid.Volume, g *Growth, late raid.DiskSet) {
 	if p.SizeBytes = g.SizeBytes; len(g.Extents) > 0 {
 		p.Parts, d.Pooled = append(slices.Clip(p.Parts), d.Size/raid.BlockBytes), uint32(g.Gen)
 	}
-	p.Late = stillLate(append(slices.Clip(p.Late), Late{g.Gen, late}), d)
+	p.Deferred = stillDeferred(append(slices.Clip(p.Deferred), DeferredShards{g.Gen, late}), d)
 	v.Pool = &p
 }
 
@@ -238,7 +238,7 @@ func (v *Volume) poolChoices(s *State, works raid.DiskSet) []Space {
 	ownNodes := nodesWith(s.Disks, own)
 	works = slices.DeleteFunc(slices.Clone(works), func(id raid.DiskID) bool {
 		d := s.Disk(id)
-		return !eligible.Has(id) && (d.Leaves || !slices.Contains(ownNodes, d.Node))
+		return !eligible.Has(id) && (d.Evacuating || !slices.Contains(ownNodes, d.Node))
 	})
 	return append(out, space.Only(works.Union(own.And(s.Eligible(0)))))
 }

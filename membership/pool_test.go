@@ -75,12 +75,12 @@ func TestAFoundingFindsThePoolOrServesNothing(t *testing.T) {
 	all, parts := poolHistory(t)
 	for j, now := range all {
 		for i, was := range all[:j+1] {
-			f := &Founding{Cluster: UUID{2}, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
+			f := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
 			for d := range was.state.Disks {
 				f.Disks = append(f.Disks, FoundDisk{UUID: was.state.Disks[d].UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1, Roster: now.roster}}})
 			}
 			name := fmt.Sprintf("state %d (%s), disks %d (%s)", i, was.what, j, now.what)
-			s, err := was.state.Refound(f)
+			s, err := was.state.Recover(f)
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)
 			}

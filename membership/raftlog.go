@@ -64,7 +64,7 @@ func (l *Log) holds(index, term uint64) bool {
 // CatchUp returns what a log lacks compared with a copy of the state on the node's disks, nil if nothing. A directory from a backup, or a disk that
 // lied about a sync, has forgotten entries. A copy contains committed state only, so it is a valid snapshot. The node has also forgotten for whom it
 // voted: it votes for no other node in the terms that the copy knows.
-func (l *Log) CatchUp(c *Copy, self raid.NodeID) (*raftpb.Snapshot, *raftpb.HardState) {
+func (l *Log) CatchUp(c *Backup, self raid.NodeID) (*raftpb.Snapshot, *raftpb.HardState) {
 	if l.holds(c.Index, c.Term) || raft.IsEmptySnap(l.Snapshot) || len(c.Voters) == 0 || mutated("BACKUP_FORGETS") {
 		return nil, nil
 	}
@@ -79,9 +79,9 @@ func (l *Log) CatchUp(c *Copy, self raid.NodeID) (*raftpb.Snapshot, *raftpb.Hard
 // ErrNoState says that a log holds no cluster: its node has never joined one.
 var ErrNoState = errors.New("the log holds no cluster yet")
 
-// copyOf returns the state at the log's end. Entries above committed may have been committed by the majority that is lost, and have had effects. So
+// finalState returns the state at the log's end. Entries above committed may have been committed by the majority that is lost, and have had effects. So
 // they count, except that they delete no volume.
-func (l *Log) copyOf(committed uint64) (*Copy, error) {
+func (l *Log) finalState(committed uint64) (*Backup, error) {
 	if raft.IsEmptySnap(l.Snapshot) {
 		return nil, fmt.Errorf("membership: %w", ErrNoState)
 	}
@@ -106,7 +106,7 @@ func (l *Log) copyOf(committed uint64) (*Copy, error) {
 	if !s.Initialised() {
 		return nil, fmt.Errorf("membership: %w", ErrNoState)
 	}
-	c := &Copy{State: s}
+	c := &Backup{State: s}
 	c.Index, c.Term = l.end()
 	return c, nil
 }

@@ -8,15 +8,15 @@ import (
 	"clade/raid"
 )
 
-// Founding is what a cluster is founded anew from, besides its control state.
-type Founding struct {
+// Recovery is what a cluster is founded anew from, besides its control state.
+type Recovery struct {
 	Cluster UUID           // the new one
-	Nodes   []FoundingNode // that take part; the first founds the cluster, and is the only one that votes at first
+	Nodes   []RecoveryNode // that take part; the first founds the cluster, and is the only one that votes at first
 	Disks   []FoundDisk
 }
 
-// FoundingNode is a machine that takes part.
-type FoundingNode struct {
+// RecoveryNode is a machine that takes part.
+type RecoveryNode struct {
 	Name    string
 	Key     UUID
 	Witness bool
@@ -44,8 +44,8 @@ type FoundVolume struct {
 	Roster  *raid.Roster
 }
 
-// of returns what the disks say of a volume, together, and which of them are whole. Disks that the state does not know count for nothing.
-func (f *Founding) of(s *State, id raid.VolumeID) (found raid.Found, whole raid.DiskSet) {
+// observed returns what the disks say of a volume, together, and which of them are whole. Disks that the state does not know count for nothing.
+func (f *Recovery) observed(s *State, id raid.VolumeID) (found raid.Found, whole raid.DiskSet) {
 	for i := range f.Disks {
 		row := s.DiskUUID(f.Disks[i].UUID)
 		for _, v := range f.Disks[i].Volumes {
@@ -81,16 +81,16 @@ func (s *State) Was(u UUID) bool {
 	return u != s.ID() && (u == s.Cluster || slices.Contains(s.Ancestors, u))
 }
 
-// Refound returns the state with which a cluster begins anew. Initiators find the shelf, slots, serial numbers, MACs, reservations, masks and config
+// Recover returns the state with which a cluster begins anew. Initiators find the shelf, slots, serial numbers, MACs, reservations, masks and config
 // strings as they were. To nodes of the former cluster it is another one: neither their votes nor their leases count, and the disks that it has taken
 // refuse them. Who calls it accepts what Fates says is lost.
-func (s *State) Refound(f *Founding) (*State, error) {
+func (s *State) Recover(f *Recovery) (*State, error) {
 	if !s.Initialised() || len(f.Nodes) == 0 || f.Cluster == s.ID() || f.Cluster == (UUID{}) {
 		return nil, fmt.Errorf("membership: found anew: %w", ErrInvalid)
 	}
-	s = f.grown(s)
+	s = f.catchUp(s)
 	out := s.Clone()
-	out.Ancestors = append(s.former(f), f.Cluster)
+	out.Ancestors = append(s.ancestorsWith(f), f.Cluster)
 	out.FeatureLevel = max(s.FeatureLevel, int(CapRecovery)) // older binaries would serve from other MACs
 	if out.Has(CapRecoveryIndex) {
 		out.Founded = s.Applied
@@ -105,13 +105,13 @@ func (s *State) Refound(f *Founding) (*State, error) {
 	}
 	out.Invites = nil // their tokens name nodes of the former cluster
 	out.Voters = Voters{Cur: []raid.NodeID{out.Nodes[0].ID}, LV: s.Voters.LV + 1}
-	out.refoundDisks(f, f.named(s))
+	out.recoverDisks(f, f.listedDisks(s))
 	if !mutated("REFOUND_VOLUMES") {
 		out.skipVolumes(s, f)
 	}
 	for i, v := range out.Volumes {
 		w := *v
-		found, _ := f.of(s, v.ID())
+		found, _ := f.observed(s, v.ID())
 		found.Accepted = s.fate(v, f).Loss == LossNewer
 		found.Lost = len(out.Ancestors) - len(s.Ancestors) - 1
 		w.Data = v.Data.Refound(found)
@@ -123,9 +123,9 @@ func (s *State) Refound(f *Founding) (*State, error) {
 	return out, out.check()
 }
 
-// former returns the clusters that a new one was before, but for the very first. One may have been founded anew whose state is lost again: its disks
+// ancestorsWith returns the clusters that a new one was before, but for the very first. One may have been founded anew whose state is lost again: its disks
 // say that they are of that, in a later generation than the state knows, until they are told.
-func (s *State) former(f *Founding) []UUID {
+func (s *State) ancestorsWith(f *Recovery) []UUID {
 	out := slices.Clone(s.Ancestors)
 	for _, d := range f.Disks {
 		if s.DiskUUID(d.UUID) != nil && d.Cluster != (UUID{}) && d.Cluster != s.Cluster && !slices.Contains(out, d.Cluster) && !mutated("RECOVER_LABELS") {
@@ -135,9 +135,9 @@ func (s *State) former(f *Founding) []UUID {
 	return out
 }
 
-// refoundDisks says where the disks are now. Those that are missing are as if detached: they can be attached when they are found. They may have
+// recoverDisks says where the disks are now. Those that are missing are as if detached: they can be attached when they are found. They may have
 // volumes that the state does not know. Rosters name disks that it does not know, either: their numbers are not given again.
-func (s *State) refoundDisks(f *Founding, named raid.DiskSet) {
+func (s *State) recoverDisks(f *Recovery, named raid.DiskSet) {
 	for _, d := range named {
 		s.NextDisk = max(s.NextDisk, d+1)
 	}
@@ -155,7 +155,7 @@ func (s *State) refoundDisks(f *Founding, named raid.DiskSet) {
 	}
 }
 
-func (f *Founding) disk(uuid UUID) *FoundDisk {
+func (f *Recovery) disk(uuid UUID) *FoundDisk {
 	for i := range f.Disks {
 		if f.Disks[i].UUID == uuid {
 			return &f.Disks[i]
@@ -189,8 +189,8 @@ const (
 )
 
 // Fates returns what happens to each volume, sorted by id.
-func (s *State) Fates(f *Founding) []Fate {
-	s = f.grown(s)
+func (s *State) Fates(f *Recovery) []Fate {
+	s = f.catchUp(s)
 	var out []Fate
 	for _, v := range s.Volumes {
 		out = append(out, s.fate(v, f))
@@ -206,8 +206,8 @@ func (s *State) Fates(f *Founding) []Fate {
 	return out
 }
 
-func (s *State) fate(v *Volume, f *Founding) Fate {
-	found, whole := f.of(s, v.ID())
+func (s *State) fate(v *Volume, f *Recovery) Fate {
+	found, whole := f.observed(s, v.ID())
 	d := v.Data
 	may, in := d.Disks(), d.InSync()
 	if found.Roster != nil {

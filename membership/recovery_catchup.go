@@ -10,13 +10,13 @@ import (
 // initiators have written to the new part. If the new cluster let disks make those shards again and took them for empty ones, one that has missed
 // writes would count as in sync.
 
-// grown returns the state with the growths taken in that were, as far as the disks show. For the others, disks that are new to the volume say once
+// catchUp returns the state with the growths taken in that were, as far as the disks show. For the others, disks that are new to the volume say once
 // more that they have made their shards: a disk that is missing must not be waited for by all that the volume has, and one that returns may have been
-// written to since (State.Keeps). Moves are brought up to date in the same way.
-func (f *Founding) grown(s *State) *State {
+// written to since (State.Orphaned). Moves are brought up to date in the same way.
+func (f *Recovery) catchUp(s *State) *State {
 	out := s
 	for i, v := range s.Volumes {
-		if v.Growth == nil && v.Round == nil && len(v.Data.Twins) == 0 && v.ShrinkStage() < ShrinkEmpty {
+		if v.Growth == nil && v.Planned == nil && len(v.Data.Twins) == 0 && v.ShrinkStage() < ShrinkEmpty {
 			continue
 		}
 		if out == s {
@@ -27,12 +27,12 @@ func (f *Founding) grown(s *State) *State {
 		if v.ShrinkStage() >= ShrinkEmpty && !mutated("REFOUND_SHRUNK") { // disks may have deleted them
 			w.dropParts(w.Data)
 		}
-		if v.Round != nil || len(v.Data.Twins) > 0 {
-			found, _ := f.of(s, v.ID())
-			w.movedSince(found.Roster)
+		if v.Planned != nil || len(v.Data.Twins) > 0 {
+			found, _ := f.observed(s, v.ID())
+			w.catchUpMigration(found.Roster)
 		}
 		if w.Growth == nil {
-		} else if f.tookIn(s, v) && !mutated("REFOUND_PLANNED") {
+		} else if f.growthCommitted(s, v) && !mutated("REFOUND_PLANNED") {
 			w.takeIn(w.Data, 0)
 		} else {
 			g := *v.Growth
@@ -47,11 +47,11 @@ func (f *Founding) grown(s *State) *State {
 	return out
 }
 
-// tookIn reports whether a volume has taken in its Growth since the state was written. That begins an epoch, whose roster then has k disks of each
+// growthCommitted reports whether a volume has taken in its Growth since the state was written. That begins an epoch, whose roster then has k disks of each
 // new extent, and all of those have made their shards before. The same may be true without it; then the shards are empty, and it does no harm.
-func (f *Founding) tookIn(s *State, v *Volume) bool {
+func (f *Recovery) growthCommitted(s *State, v *Volume) bool {
 	g := v.Growth
-	found, _ := f.of(s, v.ID())
+	found, _ := f.observed(s, v.ID())
 	if n, told := v.extentsSince(found.Roster); told {
 		if g.Mapped { // another part may have been planned instead
 			return len(g.Extents) > 0 && found.Roster.Places.Pooled == uint32(g.Gen)
@@ -68,10 +68,10 @@ func (f *Founding) tookIn(s *State, v *Volume) bool {
 	})
 }
 
-// named returns the disks that the rosters of the disks that are there name.
-func (f *Founding) named(s *State) (out raid.DiskSet) {
+// listedDisks returns the disks that the rosters of the disks that are there name.
+func (f *Recovery) listedDisks(s *State) (out raid.DiskSet) {
 	for _, v := range s.Volumes {
-		if found, _ := f.of(s, v.ID()); found.Roster != nil {
+		if found, _ := f.observed(s, v.ID()); found.Roster != nil {
 			out = out.Union(found.Roster.In)
 		}
 	}
@@ -82,11 +82,11 @@ func (f *Founding) named(s *State) (out raid.DiskSet) {
 // served then (raid.Places). No round begins before copies of the control state know it, so the state knows the places of the last one; if it does
 // not, too many disks are lost, and the volume waits for a newer state.
 
-// movedSince brings the moves that an old state knows up to date. r is the volume's newest roster, or nil. What was only planned is forgotten.
-func (v *Volume) movedSince(r *raid.Roster) {
+// catchUpMigration brings the moves that an old state knows up to date. r is the volume's newest roster, or nil. What was only planned is forgotten.
+func (v *Volume) catchUpMigration(r *raid.Roster) {
 	d := v.Data // a clone
-	planned, told := v.Round, r != nil && r.Epoch > d.LastActive && r.Places.Extents > 0 && !mutated("MOVED_SINCE")
-	v.Round, v.Dropped, v.Retries = nil, false, 0
+	planned, told := v.Planned, r != nil && r.Epoch > d.LastActive && r.Places.Extents > 0 && !mutated("MOVED_SINCE")
+	v.Planned, v.Dropped, v.Retries = nil, false, 0
 	if d.Swapped { // it was to begin with the twins in place
 		d.Exchange()
 	}
@@ -95,8 +95,8 @@ func (v *Volume) movedSince(r *raid.Roster) {
 	}
 	for _, gen := range []uint64{r.Places.Moved, r.Places.Moving} {
 		if planned != nil && planned.Gen == gen && planned.Parity > 0 {
-			if len(planned.Twins) == len(d.Extents)*(planned.Parity-d.Layout.M) && d.Moved != gen {
-				planned.widen(d, 0)
+			if len(planned.Shards) == len(d.Extents)*(planned.Parity-d.Layout.M) && d.Moved != gen {
+				planned.addParity(d, 0)
 			}
 		} else if planned != nil && planned.Gen == gen && (planned.Layout.K == 0 || planned.Follows(d)) {
 			planned.begin(d)
@@ -124,15 +124,15 @@ func (v *Volume) commitCutover() {
 	d.Moved = gen
 }
 
-// placedBy brings the moves of a volume up to date when its disks have found out that Raft has forgotten something. Its shards change only between
+// adoptPlaces brings the moves of a volume up to date when its disks have found out that Raft has forgotten something. Its shards change only between
 // epochs: this one is over if they do.
-func (v *Volume) placedBy(p raid.Places) {
+func (v *Volume) adoptPlaces(p raid.Places) {
 	if p == (raid.Places{}) {
 		return
 	}
 	v.Data = v.Data.Clone()
 	was := v.Data.Places()
-	v.movedSince(&raid.Roster{Epoch: v.Data.LastActive + 1, Places: p})
+	v.catchUpMigration(&raid.Roster{Epoch: v.Data.LastActive + 1, Places: p})
 	if v.Data.Places() != was {
 		v.Data.Released = v.Data.Epoch
 	}

@@ -47,7 +47,7 @@ func history(t *testing.T) (all []moment) {
 		}
 		note("full")
 		if !exchange {
-			m.must(1, &MoveDrop{Vol: 1, Gen: m.vol().RoundUnderWay()})
+			m.must(1, &MoveDrop{Vol: 1, Gen: m.vol().MigrationGen()})
 			note("dropped")
 		}
 		m.release()
@@ -75,7 +75,7 @@ func TestAFoundingKnowsWhereShardsHaveMoved(t *testing.T) {
 	all, old := history(t), 0
 	for j, now := range all {
 		for i, was := range all[:j+1] {
-			f := &Founding{Cluster: UUID{2}, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
+			f := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
 			for d := range was.state.Disks {
 				f.Disks = append(f.Disks, FoundDisk{UUID: was.state.Disks[d].UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1, Roster: now.roster}}})
 			}
@@ -88,13 +88,13 @@ func TestAFoundingKnowsWhereShardsHaveMoved(t *testing.T) {
 				continue
 			}
 			if w := *was.state.Volume(1); now.roster.Epoch > w.Data.LastActive { // a majority of logs comes from a backup
-				w.placedBy(now.roster.Places)
+				w.adoptPlaces(now.roster.Places)
 				n := min(len(w.Data.Extents), len(now.places)) // a growth is another matter
 				if fmt.Sprint(places(&w)[:n]) != fmt.Sprint(now.places[:n]) || w.Data.Elsewhere(now.roster.Places) {
 					t.Errorf("%s: an unsure volume is on %v, not %v", name, places(&w), now.places)
 				}
 			}
-			s, err := was.state.Refound(f)
+			s, err := was.state.Recover(f)
 			if err != nil || fate.Loss != LossNone {
 				t.Errorf("%s: loss %q, %v", name, fate.Loss, err)
 				continue
@@ -127,7 +127,7 @@ func TestMissingDisksMayHaveGoneOnWithTheTwins(t *testing.T) {
 	m.release()
 	m.activate(1, 2, 3, 4, 5)
 	v := m.vol().Data
-	f := &Founding{}
+	f := &Recovery{}
 	for _, d := range []raid.DiskID{1, 2, 3} { // disks 4 and 5 have two of the four shards once the twin is in place
 		f.Disks = append(f.Disks, FoundDisk{UUID: m.s.Disk(d).UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1,
 			Roster: &raid.Roster{Epoch: v.Epoch, No: 1, In: v.InSync(), Places: v.Places()}}}})

@@ -17,7 +17,7 @@ import (
 // Source is one place where a cluster's control state was found: Copy or Log is set.
 type Source struct {
 	Where string // for people
-	Copy  *Copy
+	Copy  *Backup
 	Log   *Log
 
 	Cluster UUID        // of a log: whose node's it is
@@ -26,7 +26,7 @@ type Source struct {
 
 // Chosen is the newest state that was found.
 type Chosen struct {
-	Copy  *Copy
+	Copy  *Backup
 	Where string // it was found
 	Why   string // it is the newest
 }
@@ -40,7 +40,7 @@ func Choose(sources []Source) (*Chosen, error) {
 	if err != nil {
 		return nil, err
 	}
-	if found, err = newestFounding(found); err != nil {
+	if found, err = newestRecovery(found); err != nil {
 		return nil, err
 	}
 	var saved, log *Source
@@ -49,7 +49,7 @@ func Choose(sources []Source) (*Chosen, error) {
 		if x.Log == nil && (saved == nil || x.Copy.Newer(saved.Copy)) {
 			saved = x
 		}
-		if x.Log != nil && (log == nil || elected(x.Log, log.Log)) {
+		if x.Log != nil && (log == nil || moreUpToDate(x.Log, log.Log)) {
 			log = x
 		}
 	}
@@ -64,16 +64,16 @@ func Choose(sources []Source) (*Chosen, error) {
 	if saved != nil {
 		committed = saved.Copy.Index
 	}
-	c, err := log.Log.copyOf(committed)
+	c, err := log.Log.finalState(committed)
 	if err != nil {
 		return nil, err
 	}
 	return &Chosen{Copy: c, Where: log.Where, Why: "the newest Raft log that is left, and no disk has a newer copy"}, nil
 }
 
-// Lives reports whether there is nothing to be recovered, as a majority of the voters' logs is among the sources and no disk knows more than they do;
+// HasQuorum reports whether there is nothing to be recovered, as a majority of the voters' logs is among the sources and no disk knows more than they do;
 // and how many logs that are.
-func (c *Chosen) Lives(sources []Source) (logs int, lives bool) {
+func (c *Chosen) HasQuorum(sources []Source) (logs int, lives bool) {
 	have, newest := map[raid.NodeID]bool{}, false
 	for _, x := range sources {
 		if x.Log != nil && (x.Cluster == c.Copy.State.ID() || mutated("RECOVER_LIVING")) {
@@ -84,9 +84,9 @@ func (c *Chosen) Lives(sources []Source) (logs int, lives bool) {
 	return len(have), newest && c.Copy.State.Voters.Majority(func(n raid.NodeID) bool { return have[n] })
 }
 
-// Found returns the state with which the cluster begins anew, and the beginning of the log of its first node, which is the only voter.
-func (c *Chosen) Found(f *Founding) (*State, *raftpb.Snapshot, error) {
-	s, err := c.Copy.State.Refound(f)
+// Recover returns the state with which the cluster begins anew, and the beginning of the log of its first node, which is the only voter.
+func (c *Chosen) Recover(f *Recovery) (*State, *raftpb.Snapshot, error) {
+	s, err := c.Copy.State.Recover(f)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -102,7 +102,7 @@ func (c *Chosen) Found(f *Founding) (*State, *raftpb.Snapshot, error) {
 func readable(sources []Source) (out []Source, err error) {
 	for _, x := range sources {
 		if x.Log != nil {
-			if x.Copy, err = x.Log.copyOf(0); errors.Is(err, ErrSnapshotLevel) || errors.Is(err, errUnknown) {
+			if x.Copy, err = x.Log.finalState(0); errors.Is(err, ErrSnapshotLevel) || errors.Is(err, errUnknown) {
 				return nil, fmt.Errorf("%s: %w", x.Where, err)
 			}
 		}
@@ -116,8 +116,8 @@ func readable(sources []Source) (out []Source, err error) {
 	return out, nil
 }
 
-// newestFounding returns the sources of the cluster that was founded last: the others are its former selves, and know nothing newer.
-func newestFounding(found []Source) (out []Source, err error) {
+// newestRecovery returns the sources of the cluster that was founded last: the others are its former selves, and know nothing newer.
+func newestRecovery(found []Source) (out []Source, err error) {
 	newest := found[0]
 	for _, x := range found {
 		if x.Copy.State.Was(newest.Copy.State.ID()) {
@@ -134,16 +134,16 @@ func newestFounding(found []Source) (out []Source, err error) {
 			return nil, fmt.Errorf("%s is of cluster %s (%x), but %s of cluster %s (%x): %w", newest.Where, s.Name, id[:4], x.Where, o.Name, other[:4], ErrMixed)
 		}
 	}
-	if err := goneOn(found, newest); err != nil {
+	if err := checkDrill(found, newest); err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
-// goneOn returns a DrillError if a former self of the newest founding's cluster knows what that founding did not, and was written after all that the
+// checkDrill returns a DrillError if a former self of the newest founding's cluster knows what that founding did not, and was written after all that the
 // founding has left. Logs do not say when they were written. A copy is written again whenever its node starts, so its time alone does not show that a
 // cluster has gone on.
-func goneOn(found []Source, newest Source) error {
+func checkDrill(found []Source, newest Source) error {
 	e, s := &DrillError{}, newest.Copy.State
 	var last, later int64
 	for _, x := range found {
@@ -180,15 +180,15 @@ var ErrDrill = errors.New("a cluster was recovered, and its former self may have
 var ErrMixed = errors.New("they are two different clusters: leave out the disks of one")
 
 // Newer reports whether c holds more than another copy, of the same cluster or of what that was before. Both hold committed entries only.
-func (c *Copy) Newer(o *Copy) bool {
+func (c *Backup) Newer(o *Backup) bool {
 	if c.State.ID() != o.State.ID() {
 		return c.State.Was(o.State.ID())
 	}
 	return cmp.Or(cmp.Compare(c.Index, o.Index), cmp.Compare(c.WallMs, o.WallMs)) > 0
 }
 
-// elected reports whether Raft would rather elect a log than another one: that with the later term, then the longer one.
-func elected(a, b *Log) bool {
+// moreUpToDate reports whether Raft would rather elect a log than another one: that with the later term, then the longer one.
+func moreUpToDate(a, b *Log) bool {
 	ai, at := a.end()
 	bi, bt := b.end()
 	return cmp.Or(cmp.Compare(at, bt), cmp.Compare(ai, bi)) > 0

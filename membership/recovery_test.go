@@ -62,13 +62,13 @@ func TestChoose(t *testing.T) {
 	create := func(slot uint8, name string) Body {
 		return &Create{Slot: slot, Name: name, SizeBytes: 1 << 30, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 64 << 10}}
 	}
-	copyOf := func(s *State, term uint64) *Copy { return &Copy{State: s, Index: s.Applied, Term: term} }
-	at := func(c *Copy, ms int64) *Copy {
+	copyOf := func(s *State, term uint64) *Backup { return &Backup{State: s, Index: s.Applied, Term: term} }
+	at := func(c *Backup, ms int64) *Backup {
 		c.WallMs = ms
 		return c
 	}
-	after := func(term uint64, more ...Body) *Copy {
-		c, err := logOf(t, old, term, len(more), more...).copyOf(0)
+	after := func(term uint64, more ...Body) *Backup {
+		c, err := logOf(t, old, term, len(more), more...).finalState(0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -76,13 +76,13 @@ func TestChoose(t *testing.T) {
 	}
 	v := old.Volumes[0].Data
 	remove := &Delete{Vol: v.ID, Epoch: v.Epoch, Ver: v.Ver}
-	anew, err := old.Refound(&Founding{Cluster: UUID{2}, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}})
+	anew, err := old.Recover(&Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	before := old.Clone()
 	before.FeatureLevel = levelTrust
-	silent, err := before.Refound(&Founding{Cluster: UUID{2}, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}})
+	silent, err := before.Recover(&Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,14 +150,14 @@ func TestRefoundKeepsWhatInitiatorsSee(t *testing.T) {
 	v := *s.Volumes[0]
 	v.Control.Config, v.Control.Mask, v.Control.Reserved = []byte("boot"), append(v.Control.Mask, [6]byte{2, 1}), append(v.Control.Reserved, [6]byte{2, 2})
 	s.Volumes[0] = &v
-	f := &Founding{Cluster: UUID{2}, Nodes: []FoundingNode{{Name: "n3", Info: NodeInfo{Addr: "a:1"}}, {Name: "new", Info: NodeInfo{Addr: "a:2"}}},
+	f := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n3", Info: NodeInfo{Addr: "a:1"}}, {Name: "new", Info: NodeInfo{Addr: "a:2"}}},
 		Disks: []FoundDisk{{UUID: UUID{0xD, 1}, Node: 1, Volumes: []FoundVolume{{ID: 1, Fence: 9, Gen: 77}}}, {UUID: UUID{0xD, 3}}}}
-	once, err := s.Refound(f)
+	once, err := s.Recover(f)
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.Cluster = UUID{3}
-	twice, err := once.Refound(f)
+	twice, err := once.Recover(f)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,9 +187,9 @@ func TestRefoundKeepsWhatInitiatorsSee(t *testing.T) {
 // which it is a former self.
 func TestDisksOfALostFoundingAreOurs(t *testing.T) {
 	s := recoverState(t, 1, "db")
-	f := &Founding{Cluster: UUID{3}, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}},
+	f := &Recovery{Cluster: UUID{3}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}},
 		Disks: []FoundDisk{{UUID: UUID{0xD, 1}, Cluster: UUID{2}, Gen: 9}, {UUID: UUID{0xD, 2}, Cluster: UUID{1}}, {UUID: UUID{0xE}, Cluster: UUID{9}}}}
-	anew, err := s.Refound(f)
+	anew, err := s.Recover(f)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ func TestLives(t *testing.T) {
 	of := func(n raid.NodeID, cluster byte) Source {
 		return Source{Where: string('0' + rune(n)), Log: logOf(t, s, 1, 0), Cluster: UUID{cluster}, Node: n}
 	}
-	newer := Source{Where: "disk", Copy: &Copy{State: s, Index: s.Applied + 1, Term: 2}}
+	newer := Source{Where: "disk", Copy: &Backup{State: s, Index: s.Applied + 1, Term: 2}}
 	for _, c := range []struct {
 		name    string
 		sources []Source
@@ -222,7 +222,7 @@ func TestLives(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if logs, lives := chosen.Lives(c.sources); logs != c.logs || lives != c.lives {
+		if logs, lives := chosen.HasQuorum(c.sources); logs != c.logs || lives != c.lives {
 			t.Errorf("%s: %d logs, it lives: %t", c.name, logs, lives)
 		}
 	}
@@ -257,7 +257,7 @@ func TestFates(t *testing.T) {
 		{"grown since", 1, map[byte]FoundVolume{1: {Gen: 99}, 2: {}, 3: {}}, LossGrowth, nil},
 		{"made since", 9, map[byte]FoundVolume{1: {Shards: 1}}, LossVolume, nil},
 	} {
-		f := &Founding{}
+		f := &Recovery{}
 		for d, v := range c.disks {
 			v.ID = c.vol
 			f.Disks = append(f.Disks, FoundDisk{UUID: UUID{0xD, d}, Volumes: []FoundVolume{v}})
@@ -277,11 +277,11 @@ func TestFates(t *testing.T) {
 // The id of a volume that only disks know is not given again: its old shards would pass for those of the next volume.
 func TestRefoundGivesNoIDAgain(t *testing.T) {
 	s := recoverState(t, 1, "db")
-	f := &Founding{Cluster: UUID{2}, Nodes: []FoundingNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}, Disks: []FoundDisk{
+	f := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}, Disks: []FoundDisk{
 		{UUID: UUID{0xD, 1}, Volumes: []FoundVolume{{ID: 1, Shards: 1}, {ID: 5, Shards: 1}}},
 		{UUID: UUID{0xE, 1}, Volumes: []FoundVolume{{ID: 99, Shards: 1}}}, // of another cluster
 	}}
-	anew, err := s.Refound(f)
+	anew, err := s.Recover(f)
 	if err != nil || anew.NextVolume < 6 {
 		t.Fatalf("the next volume is %d; %v", anew.NextVolume, err)
 	}
@@ -294,7 +294,7 @@ func TestRefoundGivesNoIDAgain(t *testing.T) {
 		}
 	}
 	f.Cluster, f.Disks = UUID{3}, []FoundDisk{{UUID: UUID{0xD, 1}, Cluster: UUID{2}}} // all logs and copies of the new cluster are lost
-	if again, err := s.Refound(f); err != nil || again.NextVolume <= anew.NextVolume || !again.UnknownVolume(anew.NextVolume) {
+	if again, err := s.Recover(f); err != nil || again.NextVolume <= anew.NextVolume || !again.UnknownVolume(anew.NextVolume) {
 		t.Errorf("volume %d may be given again: the next one is %d; %v", anew.NextVolume, again.NextVolume, err)
 	}
 }
@@ -306,7 +306,7 @@ func TestFatesWithoutRosters(t *testing.T) {
 	v.Data = v.Data.Clone()
 	v.Data.Members[2].InSync = false
 	s.Volumes[0] = &v
-	f := &Founding{}
+	f := &Recovery{}
 	for _, d := range []byte{1, 3} {
 		f.Disks = append(f.Disks, FoundDisk{UUID: UUID{0xD, d}, Volumes: []FoundVolume{{ID: 1, Shards: 1}}})
 	}
@@ -317,7 +317,7 @@ func TestFatesWithoutRosters(t *testing.T) {
 
 // Bytes from a disk or a peer may be anything.
 func FuzzDecodeCopy(f *testing.F) {
-	c := &Copy{State: &State{Applied: 1, Cluster: UUID{1}, Name: "x", FeatureLevel: 1}, Index: 4, Term: 2, Writer: 3, Setup: []byte("s")}
+	c := &Backup{State: &State{Applied: 1, Cluster: UUID{1}, Name: "x", FeatureLevel: 1}, Index: 4, Term: 2, Writer: 3, Setup: []byte("s")}
 	good, err := c.Encode()
 	if err != nil {
 		f.Fatal(err)
@@ -325,7 +325,7 @@ func FuzzDecodeCopy(f *testing.F) {
 	f.Add(good)
 	f.Add(good[:20])
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if got, err := DecodeCopy(b); err == nil && (got.Index < got.State.Applied || !got.State.Initialised()) {
+		if got, err := DecodeBackup(b); err == nil && (got.Index < got.State.Applied || !got.State.Initialised()) {
 			t.Errorf("%+v", got)
 		}
 	})
@@ -336,7 +336,7 @@ func FuzzDecodeCopy(f *testing.F) {
 func TestALogCatchesUpWithItsDisks(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	more := []Body{&SetDraining{Node: 2, On: true}, &SetDraining{Node: 3, On: true}}
-	newest, err := logOf(t, s, 4, 2, more...).copyOf(0)
+	newest, err := logOf(t, s, 4, 2, more...).finalState(0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -249,7 +249,7 @@ func (s *State) checkVolume(v *Volume) error {
 		!v.Access.Hosts.valid(MaxAttached) || v.Limit.Valid() != nil {
 		return bad("control")
 	}
-	if !v.shownFit(s) {
+	if !v.exportsValid(s) {
 		return bad("shown snapshots")
 	}
 	for i := range d.Members {
@@ -273,7 +273,7 @@ func (s *State) checkVolume(v *Volume) error {
 		return bad("pool")
 	}
 	misplaced := func(t raid.Twin) bool {
-		return int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() && !v.Round.hasParity(d, t) ||
+		return int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() && !v.Planned.hasParity(d, t) ||
 			t.Disk == 0 || t.Regions > 0
 	}
 	if !v.layoutChangeValid() || !v.ChangingLayout() && slices.ContainsFunc(v.Destinations(), misplaced) {

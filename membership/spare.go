@@ -41,8 +41,8 @@ func (c *UseSpare) apply(s *State, h Header) Result {
 	s.Disks = slices.DeleteFunc(s.Disks, func(d Disk) bool { return d.ID == spare.ID })
 	d = s.Disk(c.Disk) // deleting the spare may have moved it
 	d.Node, d.UUID, d.State, d.CapacityMiB, d.Label = spare.Node, spare.UUID, DiskOK, spare.CapacityMiB, spare.Label
-	d.KeepsMiB, d.Repairs = 0, spare.Repairs
-	d.Leaves, d.Heir, d.Removes = false, 0, false
+	d.OrphanedMiB, d.Repairs = 0, spare.Repairs
+	d.Evacuating, d.Replacement, d.Removes = false, 0, false
 	d.AttachGen, d.Former = max(d.AttachGen, spare.AttachGen)+1, spare.ID
 	return Result{Disk: d.ID, Node: d.Node}
 }
@@ -59,7 +59,7 @@ func (s *State) CheckSpare(x, lost *Disk) error {
 	if s.Blocked(x, BlocksSpare&^DiskOrphaned) {
 		return fmt.Errorf("disk %d cannot be used now: %w", x.ID, ErrInvalid)
 	}
-	if x.KeepsMiB > 0 {
+	if x.OrphanedMiB > 0 {
 		return fmt.Errorf("disk %d keeps data of former volumes: %w", x.ID, ErrInUse)
 	}
 	for _, v := range s.Volumes {

@@ -137,7 +137,7 @@ func (m *Manager) takeNew(ctx context.Context, q AddRequest, others others) (for
 	if err == nil && q.Replace != 0 {
 		lost, err = m.awaitReplaceable(ctx, &q, p.Dev)
 	}
-	var empty *membership.DiskEmpty
+	var empty *membership.DiskEvacuate
 	if err == nil && works {
 		empty, err = m.mayInherit(ctx, old, p.Dev)
 	}

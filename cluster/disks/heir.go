@@ -38,7 +38,7 @@ func working(w *report.View, d raid.DiskID) bool {
 
 // mayInherit returns the command that has the shards of a disk move to a device, without the number that the device will get. It is called before
 // anything is destroyed.
-func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev device.Device) (*membership.DiskEmpty, error) {
+func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev device.Device) (*membership.DiskEvacuate, error) {
 	room, err := store.Room(dev)
 	if err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev device.Devi
 		return nil, refusal.New(fmt.Sprintf("when all nodes run the new release: clade upgrade finish; or give up redundancy meanwhile: clade disk detach %d", d),
 			"disk %d works, and its data cannot move before the upgrade is finished", d)
 	}
-	c := &membership.DiskEmpty{Disk: d, Remove: true}
+	c := &membership.DiskEvacuate{Disk: d, Remove: true}
 	if row := s.Disk(d); row != nil {
 		c.Gen = row.AttachGen
 	}
@@ -63,8 +63,8 @@ func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev device.Devi
 }
 
 // inherit has the shards move to a disk that was just added.
-func (m *Manager) inherit(ctx context.Context, c *membership.DiskEmpty, heir raid.DiskID) error {
-	c.Heir = heir
+func (m *Manager) inherit(ctx context.Context, c *membership.DiskEvacuate, heir raid.DiskID) error {
+	c.Replacement = heir
 	if _, err := m.opt.Propose(ctx, c); err != nil { // no refusal: the disk stays
 		return fmt.Errorf("the new disk is disk %d now, but the data of disk %d may not be moving (%s); see clade moves, or type: clade disk empty %d",
 			heir, c.Disk, err.Error(), c.Disk)

@@ -101,7 +101,7 @@ func (p *Device) look(cluster membership.UUID) (err error) {
 	}
 	if remains != nil {
 		if p.Has, err = remains.Holdings(p.Dev); err != nil {
-			p.Has = membership.Unread()
+			p.Has = membership.Unreadable()
 		}
 		p.have = "to have its data back: clade disk repair " + refusal.Quote(p.Path)
 		p.dies = []string{name} // also if only zeros are there: an installer may have written them, and the data be whole
@@ -118,7 +118,7 @@ func (p *Device) look(cluster membership.UUID) (err error) {
 		"join that cluster as a new node, then %s; if too many directories are lost: %s",
 		refusal.Command("disk", "attach", p.Ident.Disk, p.Path), refusal.Command("recover", "--disk", p.Path))
 	if err != nil {
-		p.Has = membership.Unread()
+		p.Has = membership.Unreadable()
 		p.Holds += " whose volumes cannot be read"
 		return nil
 	}
@@ -149,7 +149,7 @@ func (p *Device) volumes() (names []string) {
 	if err != nil || len(copies) == 0 {
 		return nil
 	}
-	c, err := membership.DecodeCopy(copies[0])
+	c, err := membership.DecodeBackup(copies[0])
 	if err != nil {
 		return nil
 	}
@@ -210,7 +210,7 @@ func UseOf(s *membership.State, x store.Identity, has membership.Holdings) (u me
 	if row != nil {
 		u.Disk = row.ID
 	}
-	u.Keeps = s.KeepsAny(u.Disk, has)
+	u.Keeps = s.AnyOrphaned(u.Disk, has)
 	if row == nil {
 		u.Unheard = x.Disk != 0 && !s.LetGo(x.Disk, membership.UUID(x.UUID), x.AttachGen)
 		return u

@@ -111,7 +111,7 @@ func (fr *Front) followConf(v *Volume, now *membership.Volume, anew bool) {
 	if g := now.Growth; !anew && g != nil && g.Index != 0 && (v.Conf.Growth == nil || v.Conf.Growth.Gen != g.Gen) {
 		fr.Wants.Copies = true // a part of a pool waits for them before it is made, so initiators need not
 	}
-	if r := now.Round; !anew && r != nil && (v.Conf.Round == nil || v.Conf.Round.Gen != r.Gen) {
+	if r := now.Planned; !anew && r != nil && (v.Conf.Planned == nil || v.Conf.Planned.Gen != r.Gen) {
 		fr.Wants.Copies = true // so does a round of moves (T10)
 	}
 	grown := len(v.Conf.Data.Extents) != len(now.Data.Extents) && now.Pool == nil || now.Thin() && v.Conf.SizeBytes() != now.SizeBytes()

@@ -16,10 +16,10 @@ import (
 type showing struct {
 	of       *Volume   // of a shown snapshot: its volume
 	snapshot [16]byte  // and its id there
-	slots    []*Volume // of a volume: one for each of Conf.Shown
+	slots    []*Volume // of a volume: one for each of Conf.Exports
 }
 
-// Snapshots returns the volume's shown snapshots, in the order of Conf.Shown.
+// Snapshots returns the volume's shown snapshots, in the order of Conf.Exports.
 func (v *Volume) Snapshots() []*Volume { return v.shown.slots }
 
 // features returns what IDENTIFY tells of a volume beyond ATA.
@@ -29,7 +29,7 @@ func (v *Volume) features() aoe.Features {
 
 // shownConf describes a shown snapshot as a volume. It admits the hosts that its volume does. The reservation is left out: that keeps writers
 // apart, and a backup is usually made by another host.
-func shownConf(mv *membership.Volume, x *membership.Shown) *membership.Volume {
+func shownConf(mv *membership.Volume, x *membership.Export) *membership.Volume {
 	d := *mv.Data
 	d.ID, d.Size, d.Extents = x.ID, x.SizeBytes, nil // where it lies is its volume's concern
 	c := &membership.Volume{Data: &d, Slot: x.Slot, Name: mv.Name + "@" + x.Name, Identity: x.Identity, Strict: mv.Strict, Access: mv.Access}
@@ -41,11 +41,11 @@ func shownConf(mv *membership.Volume, x *membership.Shown) *membership.Volume {
 
 // followShown adds, changes and removes the shown snapshots of a volume, until they are those of a list. New ones get their owner in the next turn:
 // by then the former user of the slot has left its MACs.
-func (v *Volume) followShown(fr *Front, list []membership.Shown) {
+func (v *Volume) followShown(fr *Front, list []membership.Export) {
 	was := v.shown.slots
 	v.shown.slots = nil
 	for _, x := range was {
-		if !slices.ContainsFunc(list, func(s membership.Shown) bool { return s.ID == x.ID }) {
+		if !slices.ContainsFunc(list, func(s membership.Export) bool { return s.ID == x.ID }) {
 			x.Owner = nil // its reads that are under way keep their tokens, and get no answers
 			fr.Remove(x)
 		}
@@ -96,10 +96,10 @@ const showLifeNs = 30 * second
 
 // withdrawOrphanedExports frees the slots of exports whose snapshot no longer exists.
 func (v *Volume) withdrawOrphanedExports(fr *Front) {
-	for _, x := range v.Conf.Shown {
+	for _, x := range v.Conf.Exports {
 		exists := func(s blockmap.Snapshot) bool { return s.ID == x.Snapshot }
 		if !slices.ContainsFunc(v.Map.upkeep.have.Snapshots, exists) {
-			fr.Wants.Commands = append(fr.Wants.Commands, &membership.Hide{Vol: v.ID, ID: x.ID})
+			fr.Wants.Commands = append(fr.Wants.Commands, &membership.UnexportSnapshot{Vol: v.ID, ID: x.ID})
 		}
 	}
 }
@@ -108,8 +108,8 @@ func (v *Volume) withdrawOrphanedExports(fr *Front) {
 func (m *Mapped) hold(fr *Front, mv *membership.Volume) {
 	m.shows = slices.DeleteFunc(m.shows, func(p proposedShow) bool { return p.id < fr.Known.NextVolume || fr.now > p.untilNs })
 	var ids [][16]byte
-	for i := range mv.Shown {
-		ids = append(ids, mv.Shown[i].Snapshot)
+	for i := range mv.Exports {
+		ids = append(ids, mv.Exports[i].Snapshot)
 	}
 	for _, p := range m.shows {
 		if !mutated("HOLD_PROPOSED") {
@@ -127,7 +127,7 @@ func (c *snapshotCall) show() {
 			c.end(nil, blockmap.ErrNone)
 			return
 		}
-		switch x, taken := c.v.Conf.ShownAs(s.ID), c.fr.slots[slot]; {
+		switch x, taken := c.v.Conf.ExportOf(s.ID), c.fr.slots[slot]; {
 		case x != nil && x.Slot == slot:
 			c.end(c.reply(*s), nil)
 		case x != nil:
@@ -140,7 +140,7 @@ func (c *snapshotCall) show() {
 			c.m.shows = append(c.m.shows, proposedShow{s.ID, id, c.fr.now + showLifeNs})
 			c.m.hold(c.fr, c.v.Conf)
 			c.fr.Wants.Commands = append(c.fr.Wants.Commands,
-				&membership.Show{Vol: c.v.ID, Epoch: c.v.Epoch, ID: id, Slot: slot, Snapshot: s.ID, Name: s.Name, SizeBytes: s.Size})
+				&membership.ExportSnapshot{Vol: c.v.ID, Epoch: c.v.Epoch, ID: id, Slot: slot, Snapshot: s.ID, Name: s.Name, SizeBytes: s.Size})
 			c.when(func() bool { return c.fr.Known.NextVolume != id }, c.show)
 		}
 	})
@@ -148,10 +148,10 @@ func (c *snapshotCall) show() {
 
 // hide takes the slot of a snapshot away, if it has one. The owner does it, so that a deletion that follows the answer finds the snapshot free.
 func (c *snapshotCall) hide() {
-	for _, x := range c.v.Conf.Shown {
+	for _, x := range c.v.Conf.Exports {
 		if c.m != nil && (c.q.ID == "" && x.Name == c.q.Name || c.q.ID == hex.EncodeToString(x.Snapshot[:])) {
-			c.fr.Wants.Commands = append(c.fr.Wants.Commands, &membership.Hide{Vol: c.v.ID, ID: x.ID})
-			c.when(func() bool { return !slices.Contains(c.v.Conf.Shown, x) }, func() { c.end(c.reply(), nil) })
+			c.fr.Wants.Commands = append(c.fr.Wants.Commands, &membership.UnexportSnapshot{Vol: c.v.ID, ID: x.ID})
+			c.when(func() bool { return !slices.Contains(c.v.Conf.Exports, x) }, func() { c.end(c.reply(), nil) })
 			return
 		}
 	}

@@ -173,7 +173,7 @@ func (c *snapshotCall) reply(have ...blockmap.Snapshot) *wire.SnapshotReply {
 func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
 	out := wire.Snapshot{Name: s.Name, ID: hex.EncodeToString(s.ID[:]), CreatedMs: s.TimeMs, SizeBytes: s.Size, WrittenBytes: s.Blocks * raid.BlockBytes,
 		Scheduled: s.Flags&blockmap.Scheduled != 0, State: "ready"}
-	if x := v.Conf.ShownAs(s.ID); x != nil {
+	if x := v.Conf.ExportOf(s.ID); x != nil {
 		out.Slot, out.State, out.PinnedBy = new(int(x.Slot)), "shown", []string{"export"}
 	}
 	return out

@@ -85,7 +85,7 @@ func (fr *Front) Change(v *Volume, mv *membership.Volume, anew bool) {
 	v.Conf = mv
 	fr.setMACs(v)
 	v.target.Identity.Sectors, v.target.Identity.Features = mv.SizeBytes()/raid.SectorBytes, v.features()
-	v.followShown(fr, mv.Shown)
+	v.followShown(fr, mv.Exports)
 }
 
 // setMACs updates the serving MACs. They only ever become more.

@@ -41,7 +41,7 @@ func NewestState(dir string, disks []string) ([]byte, *Exported, error) {
 			return nil, nil, refusal.New("name the node's data directory with --dir, or its disks with --disk", "%s is no data directory of a node: %v", dir, err)
 		}
 	}
-	var newest *membership.Copy
+	var newest *membership.Backup
 	var raw []byte
 	var why error
 	for _, path := range disks {
@@ -60,7 +60,7 @@ func NewestState(dir string, disks []string) ([]byte, *Exported, error) {
 }
 
 // ReadState returns the newest control state on a disk that may be in use.
-func ReadState(path string) ([]byte, *membership.Copy, error) {
+func ReadState(path string) ([]byte, *membership.Backup, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, nil, err
@@ -75,11 +75,11 @@ func ReadState(path string) ([]byte, *membership.Copy, error) {
 		return nil, nil, err
 	}
 	for _, b := range copies {
-		if c, err := membership.DecodeCopy(b); err == nil {
+		if c, err := membership.DecodeBackup(b); err == nil {
 			return b, c, nil
 		}
 	}
-	return nil, nil, membership.ErrCopy
+	return nil, nil, membership.ErrBackup
 }
 
 // readOnly is a device that another process may have open.

@@ -107,7 +107,7 @@ func findRemains(opt *Options) (*remains, error) {
 		paths, rest = cladeDevices(), seenDisk
 	}
 	slices.Sort(paths)
-	var newest *membership.Copy
+	var newest *membership.Backup
 	until := time.Now().Add(guardian.LockWait) // one deadline for all disks that are in use
 	for _, path := range slices.Compact(paths) {
 		from := rest
@@ -145,7 +145,7 @@ func (m *remains) saveKey(dir string) error {
 }
 
 // setupOf returns the node settings that are stored on a disk.
-func setupOf(c *membership.Copy) (cfg config.Config) {
+func setupOf(c *membership.Backup) (cfg config.Config) {
 	if err := toml.NewDecoder(bytes.NewReader(c.Setup)).Decode(&cfg); err != nil { // written by a newer release: the flags have to say it
 		return config.Config{}
 	}
@@ -220,7 +220,7 @@ var errOverwritten = errors.New("its beginning was overwritten, its data are int
 
 // readDisk adds a disk, and returns the newest control state on it. A disk that the operator named must belong to a cluster. A node that was just
 // stopped may still hold the disk: it counts as in use after until.
-func (m *remains) readDisk(path string, from diskFrom, until time.Time) (*membership.Copy, error) {
+func (m *remains) readDisk(path string, from diskFrom, until time.Time) (*membership.Backup, error) {
 	dev, err := openSoon(path, until)
 	var found *store.Survey
 	if err == nil {
@@ -254,7 +254,7 @@ func (m *remains) readDisk(path string, from diskFrom, until time.Time) (*member
 	}
 	m.Disks = append(m.Disks, d)
 	for _, raw := range found.Copies {
-		c, err := membership.DecodeCopy(raw)
+		c, err := membership.DecodeBackup(raw)
 		if errors.Is(err, membership.ErrSnapshotLevel) {
 			return nil, refusal.New("install the release that wrote it", "disk %s: %v", path, err)
 		}
@@ -308,7 +308,7 @@ func sourcesOf(machines []*remains) (out []membership.Source, notes []string) {
 			if s.Log != nil {
 				x.Log, err = membership.DecodeLog(s.Log)
 			} else {
-				x.Copy, err = membership.DecodeCopy(s.Copy)
+				x.Copy, err = membership.DecodeBackup(s.Copy)
 			}
 			if err != nil {
 				notes = append(notes, fmt.Sprintf("%s is ignored: %v", x.Where, err))
@@ -324,10 +324,10 @@ func sourcesOf(machines []*remains) (out []membership.Source, notes []string) {
 }
 
 // foundingOf returns the data from which a cluster is founded anew. The first machine founds it.
-func foundingOf(machines []*remains, cluster membership.UUID) *membership.Founding {
-	f := &membership.Founding{Cluster: cluster}
+func foundingOf(machines []*remains, cluster membership.UUID) *membership.Recovery {
+	f := &membership.Recovery{Cluster: cluster}
 	for i, m := range machines {
-		f.Nodes = append(f.Nodes, membership.FoundingNode{Name: m.Name, Key: m.Key, Witness: m.Witness, Info: m.Info, Public: m.Public})
+		f.Nodes = append(f.Nodes, membership.RecoveryNode{Name: m.Name, Key: m.Key, Witness: m.Witness, Info: m.Info, Public: m.Public})
 		for _, d := range m.Disks {
 			f.Disks = append(f.Disks, membership.FoundDisk{UUID: d.Ident.UUID, Cluster: d.Ident.Cluster, Gen: d.Ident.AttachGen, Node: i, Label: membership.DiskLabel(d.Path), Volumes: d.Volumes})
 		}

@@ -110,7 +110,7 @@ func planRecovery(machines []*remains) (*Plan, error) {
 	s := chosen.Copy.State
 	p := &Plan{Missing: []Machine{}, Volumes: []Volume{}, Name: s.Name, Cluster: uuid.UUID(s.ID()).String(), Shelf: s.Shelf, Notes: notes, state: s, chosen: chosen,
 		Newest: Source{Where: chosen.Where, Why: chosen.Why, WallMs: chosen.Copy.WallMs, Index: chosen.Copy.Index}}
-	p.logs, p.lives = chosen.Lives(sources)
+	p.logs, p.lives = chosen.HasQuorum(sources)
 	f := foundingOf(machines, membership.UUID{})
 	var there raid.DiskSet
 	for _, m := range machines {

@@ -170,7 +170,7 @@ type Recovered struct {
 // Found founds the cluster anew on this machine; Tell has the others follow.
 func (r *Recovery) Found() error {
 	f := foundingOf(r.machines, membership.UUID(uuid.New()))
-	s, snap, err := r.Plan.chosen.Found(f)
+	s, snap, err := r.Plan.chosen.Recover(f)
 	if err != nil {
 		return err
 	}

@@ -140,7 +140,7 @@ func knownAs(opt *RepairOptions, u [16]byte, held map[string]store.Identity) sto
 func (opt *RepairOptions) names(plan *store.Repair) []string {
 	known := map[raid.VolumeID]string{}
 	if len(plan.Copies) > 0 {
-		if c, err := membership.DecodeCopy(plan.Copies[0]); err == nil {
+		if c, err := membership.DecodeBackup(plan.Copies[0]); err == nil {
 			for _, v := range c.State.Volumes {
 				known[v.Data.ID] = v.Name
 			}

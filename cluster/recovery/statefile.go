@@ -25,7 +25,7 @@ func readStateFile(path string) ([]byte, error) {
 	in := bufio.NewReaderSize(f, diskHeadBytes)
 	head, _ := in.Peek(diskHeadBytes) // a short file is judged by what it has
 	switch {
-	case membership.IsCopy(head):
+	case membership.IsBackup(head):
 	case len(head) == diskHeadBytes && store.IsDisk(head):
 		return nil, refusal.New("use --disk instead: "+refusal.Command("recover", "--disk", path),
 			"--state: %s is a Clade disk, not a metadata backup", path)

@@ -76,7 +76,7 @@ func TestCapacityAddsUp(t *testing.T) {
 			s.Nodes = append(s.Nodes, membership.Node{ID: n + 1, Name: fmt.Sprint("n", n+1), Held: r.IntN(9) > 0})
 			id := raid.DiskID(n + 1)
 			s.Disks = append(s.Disks, membership.Disk{ID: id, Node: n + 1, CapacityMiB: 5000 + r.Uint64N(50_000),
-				State: membership.DiskOK, Leaves: r.IntN(9) == 0})
+				State: membership.DiskOK, Evacuating: r.IntN(9) == 0})
 			w.Open, s.NextDisk = append(w.Open, id), id+1
 		}
 		for id := range raid.VolumeID(r.IntN(5)) {

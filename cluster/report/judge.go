@@ -85,7 +85,7 @@ func (w *View) disks(out *Status) {
 		d := &s.Disks[i]
 		x := DiskStatus{ID: d.ID, UUID: UUIDText(d.UUID), Node: d.Node, NodeName: nodeName(s, d.Node),
 			Label: membership.LabelText(d.Label),
-			State: w.DiskState(d), CapacityMiB: d.CapacityMiB, KeepsMiB: d.KeepsMiB, UsedMiB: used[d.ID] + d.KeepsMiB, NeededBy: needed[d.ID],
+			State: w.DiskState(d), CapacityMiB: d.CapacityMiB, KeepsMiB: d.OrphanedMiB, UsedMiB: used[d.ID] + d.OrphanedMiB, NeededBy: needed[d.ID],
 			BadBlocks: d.Repairs.Blocks, BadPlaces: d.Repairs.Places, Emptying: d.Leaving(s)}
 		x.FreeMiB = x.CapacityMiB - min(x.UsedMiB, x.CapacityMiB)
 		if note := w.Note(d); note != nil && note.Room != nil {
@@ -144,7 +144,7 @@ func (w *View) volume(i int) VolumeStatus {
 		DisksBytes: v.TakesMiB() << 20, Layout: layoutText(d.Layout), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch, Active: d.Active,
 		ServingMACs: w.macs(v), MACsPerPath: v.Identity.MACsPerPath(), InSync: d.InSync(), Serial: v.Identity.Serial,
 		Config: Printable(v.Control.Config), Reserved: v.Control.Reserved, Mask: v.Control.Mask, GivenUp: v.GivenUp, Clients: w.Volumes[i].Clients}
-	out.Domain, out.Parting = v.Domain, v.Parting
+	out.Domain, out.Parting = v.Domain, v.Separating
 	if s.OwnerLives(d) {
 		out.Owner, out.OwnerName = d.Owner, nodeName(s, d.Owner)
 	}
@@ -154,7 +154,7 @@ func (w *View) volume(i int) VolumeStatus {
 			out.Stale = append(out.Stale, m.Disk)
 		}
 	}
-	out.Shown = w.Volumes[i].shown(s.Shelf, v.Shown)
+	out.Shown = w.Volumes[i].shown(s.Shelf, v.Exports)
 	r := w.said(i)
 	out.Limit, out.Labels = limitStatus(v.Limit, r), v.Labels
 	if r != nil {

@@ -44,10 +44,10 @@ func (s *Status) machines(state *membership.State) {
 		}
 	}
 	for i, v := range state.Volumes {
-		if v.Domain == membership.DomainMachine && !v.Parting {
+		if v.Domain == membership.DomainMachine && !v.Separating {
 			continue
 		}
-		if c := v.Crowding(state, membership.DomainMachine); c.Shards > 1 {
+		if c := v.Concentration(state, membership.DomainMachine); c.Shards > 1 {
 			s.Volumes[i].Crowded = &Crowded{Machine: all.Name(c.Node), Shards: c.Shards}
 		}
 	}
@@ -110,7 +110,7 @@ func (s *Status) machineNotices(state *membership.State) {
 	var stops, weaker, parting []*VolumeStatus
 	for i, mv := range state.Volumes {
 		switch v, parity := &s.Volumes[i], mv.Data.Layout.M; {
-		case mv.Parting:
+		case mv.Separating:
 			parting = append(parting, v)
 		case v.Crowded == nil || parity == 0 || mv.Domain == membership.DomainDisk:
 		case v.Crowded.Shards > parity:

@@ -117,7 +117,7 @@ func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 	for _, p := range plan.Moves {
 		v := s.Volume(p.Vol)
 		m := l.of(v, p.From, p.Why)
-		if l.add(m, v, p.From, p.To, p.MiB); p.Why == membership.MoveSpreads {
+		if l.add(m, v, p.From, p.To, p.MiB); p.Why == membership.MoveRebalance {
 			m.TotalMiB += p.MiB
 		}
 		if row := v.Data.Member(p.To); m.Waits == "" && row != nil && !row.InSync {
@@ -136,7 +136,7 @@ func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 	}
 	for _, x := range plan.Deferred {
 		v := s.Volume(x.Vol)
-		m := l.of(v, x.Disk, membership.MoveLeaves)
+		m := l.of(v, x.Disk, membership.MoveEvacuate)
 		if l.add(m, v, x.Disk, 0, x.MiB); m.Waits == "" {
 			m.Waits = l.address(v) + " gets its new layout first"
 		}
@@ -166,8 +166,8 @@ func (l *moveList) asked() {
 	}
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		if d.Leaves && (d.Removes || l.w.used(d.ID)) || d.Leaving(s) && d.KeepsMiB > 0 {
-			if m := l.of(nil, d.ID, membership.MoveLeaves); d.KeepsMiB > 0 {
+		if d.Evacuating && (d.Removes || l.w.used(d.ID)) || d.Leaving(s) && d.OrphanedMiB > 0 {
+			if m := l.of(nil, d.ID, membership.MoveEvacuate); d.OrphanedMiB > 0 {
 				m.Waits, m.Held = fmt.Sprintf("disk %d holds orphaned data from before clade recover: clade disk "+
 					"forget %d", d.ID, d.ID), true
 			}
@@ -265,7 +265,7 @@ func (l *moveList) retire(n *membership.Node) *Move {
 	return l.entry(MoveRetire, uint64(n.ID), func(m *Move) {
 		m.What, m.Node = "node "+n.Name+" to other nodes", n.Name
 		for _, d := range l.w.State.DisksOf(n.ID) {
-			m.TotalMiB += l.w.State.Disk(d).LeavesMiB
+			m.TotalMiB += l.w.State.Disk(d).EvacuationMiB
 		}
 	})
 }
@@ -290,24 +290,24 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 			m.Volume, m.TotalMiB = l.address(v), v.MiBWith(v.Choice.Layout)
 			m.What = m.Volume + " to layout " + layoutText(v.Choice.Layout)
 		})
-	case why == membership.MoveSpreads:
-		return l.entry(MoveSpread, 0, func(m *Move) { m.What, m.TotalMiB = moveTexts[MoveSpread], s.Moving.SpreadMiB })
-	case d == nil || why != membership.MoveLost && why != membership.MoveLeaves:
+	case why == membership.MoveRebalance:
+		return l.entry(MoveSpread, 0, func(m *Move) { m.What, m.TotalMiB = moveTexts[MoveSpread], s.Moving.RebalancedMiB })
+	case d == nil || why != membership.MoveLost && why != membership.MoveEvacuate:
 		return l.entry(string(why), 0, func(m *Move) { m.What = cmp.Or(moveTexts[m.Reason], "data") })
-	case d.Leaving(s) && !d.Leaves:
+	case d.Leaving(s) && !d.Evacuating:
 		return l.retire(s.Node(d.Node))
 	}
 	reason := MoveEmpty
-	if d.Leaves && d.Heir != 0 {
+	if d.Evacuating && d.Replacement != 0 {
 		reason = MoveReplace
-	} else if !d.Leaves && why == membership.MoveLost {
+	} else if !d.Evacuating && why == membership.MoveLost {
 		reason = MoveHeal
 	}
 	return l.entry(reason, uint64(from), func(m *Move) {
-		m.Disk, m.Node, m.TotalMiB, m.What = from, nodeName(s, d.Node), d.LeavesMiB, fmt.Sprintf("disk %d to other disks", from)
+		m.Disk, m.Node, m.TotalMiB, m.What = from, nodeName(s, d.Node), d.EvacuationMiB, fmt.Sprintf("disk %d to other disks", from)
 		switch reason {
 		case MoveReplace:
-			m.To, m.What = d.Heir, fmt.Sprintf("disk %d to disk %d", from, d.Heir)
+			m.To, m.What = d.Replacement, fmt.Sprintf("disk %d to disk %d", from, d.Replacement)
 		case MoveHeal:
 			m.What = "lost " + m.What
 		}
@@ -343,12 +343,12 @@ func (l *moveList) add(m *Move, v *membership.Volume, from, to raid.DiskID, mib 
 // round counts the round of volume i of the state, if it has one.
 func (l *moveList) round(i int) {
 	v := l.w.State.Volumes[i]
-	twins, why := v.Migration()
+	twins, why := v.CurrentMigration()
 	if len(twins) == 0 || why == membership.MoveLayout {
 		return
 	}
 	r, full := l.w.said(i), uint64(v.Data.Copied)
-	if r != nil && v.Round == nil {
+	if r != nil && v.Planned == nil {
 		full = max(full, uint64(r.Move.Full)) // Raft hears of it every ten seconds only
 	}
 	waits, held := l.w.roundWaits(v, twins, r)
@@ -375,7 +375,7 @@ func (w *View) roundWaits(v *membership.Volume, twins []raid.Twin, r *wire.Volum
 		}
 	}
 	for i := range w.Heard {
-		if h := &w.Heard[i]; v.Round != nil && h.Said != nil && w.NowNs-h.AtNs < NodeDownNs {
+		if h := &w.Heard[i]; v.Planned != nil && h.Said != nil && w.NowNs-h.AtNs < NodeDownNs {
 			if k := slices.IndexFunc(h.Said.NoRoom, func(x wire.NoRoomReport) bool { return x.Vol == v.ID() }); k >= 0 {
 				return h.Said.NoRoom[k].Why, false // it may be about to delete shards that have moved
 			}
@@ -411,7 +411,7 @@ func (l *moveList) finish(m *Move) {
 	case m.Waits != "":
 	case m.Reason == MoveSpread && !plan.MayRebalance(l.w.State):
 		m.Waits = "all volumes must have all their disks first"
-	case m.Reason == MoveSpread && s.Moving.SpreadMiB == 0 && !s.Moving.Now:
+	case m.Reason == MoveSpread && s.Moving.RebalancedMiB == 0 && !s.Moving.Now:
 		m.Waits = "rebalancing starts when no disk has been added or removed for half an hour; to start now: clade " +
 			"migration resume"
 	case m.Reason == MoveRetire && m.leftMiB == 0:

@@ -40,8 +40,8 @@ func TestAMoveSaysHowFarItIs(t *testing.T) {
 	w, watch := movingCluster(), &MoveWatch{}
 	w.Self, w.State.Disks[3].Node = 3, 3
 	old, d := &w.State.Disks[2], w.State.Volumes[0].Data
-	old.Leaves, old.Heir, old.Removes, old.LeavesMiB = true, 4, true, 50<<10
-	d.Twins, w.State.Volumes[0].MovesFor = []raid.Twin{{Position: 2, Placement: raid.Placement{Disk: 4, Gen: 2}}}, membership.MoveLeaves
+	old.Evacuating, old.Replacement, old.Removes, old.EvacuationMiB = true, 4, true, 50<<10
+	d.Twins, w.State.Volumes[0].MovesFor = []raid.Twin{{Position: 2, Placement: raid.Placement{Disk: 4, Gen: 2}}}, membership.MoveEvacuate
 	for _, c := range []struct {
 		copied uint32
 		want   string
@@ -69,7 +69,7 @@ func TestSpreadingIsOfferedOnce(t *testing.T) {
 	if s := watch.look(w); len(s.Moves)+len(s.Notices) > 0 {
 		t.Errorf("switched off: %+v, %+v", s.Moves, s.Notices)
 	}
-	w.State.Moving = membership.Moving{Spread: true}
+	w.State.Moving = membership.Moving{Rebalance: true}
 	if s := watch.look(w); len(s.Moves) != 1 || s.Moves[0].TotalMiB != 29<<10 || !strings.Contains(s.Moves[0].Waits, "half an hour") {
 		t.Errorf("new: %+v", s.Moves)
 	}
@@ -78,7 +78,7 @@ func TestSpreadingIsOfferedOnce(t *testing.T) {
 // TestStoppedHealingIsAProblem, as the volume stays degraded.
 func TestStoppedHealingIsAProblem(t *testing.T) {
 	w := movingCluster()
-	w.State.Disks[2].State, w.State.Disks[2].Heals, w.State.Moving.Stopped = membership.DiskFailed, true, true
+	w.State.Disks[2].State, w.State.Disks[2].Rebuilding, w.State.Moving.Stopped = membership.DiskFailed, true, true
 	if s := new(MoveWatch).look(w); len(s.Problems) != 1 || s.Problems[0].Do != "clade migration resume" ||
 		s.Moves[0].Reason != MoveHeal {
 		t.Errorf("%+v, %+v", s.Problems, s.Moves)
@@ -125,7 +125,7 @@ func TestAnotherLayoutSaysHowFarItIs(t *testing.T) {
 func TestADiskIsNotEmptyBeforeItsVolumeHasAnotherLayout(t *testing.T) {
 	w := movingCluster()
 	w.State.Moving.Declined, w.State.Volumes[0].Choice.Layout = true, raid.Layout{K: 1, M: 1}
-	w.State.Disks[2].Leaves, w.State.Disks[2].LeavesMiB = true, 40<<10
+	w.State.Disks[2].Evacuating, w.State.Disks[2].EvacuationMiB = true, 40<<10
 	s, want := new(MoveWatch).look(w), "moving disk 3 to other disks: 0.0 of 40.0 GiB; waiting: e7.1 gets its new layout first"
 	if len(s.Moves) != 2 || s.Moves[0].Text() != want {
 		t.Errorf("%+v, want %s", s.Moves, want)
@@ -157,7 +157,7 @@ func TestAMoveThatNeedsAnOperatorSaysSo(t *testing.T) {
 
 func TestEmptyingALostDiskPromisesNoRedundancy(t *testing.T) {
 	w := movingCluster()
-	w.State.Moving.Declined, w.State.Disks[2].Leaves, w.State.Disks[2].State = true, true, membership.DiskFailed
+	w.State.Moving.Declined, w.State.Disks[2].Evacuating, w.State.Disks[2].State = true, true, membership.DiskFailed
 	if moves := new(MoveWatch).look(w).Moves; len(moves) != 1 || strings.Contains(moves[0].Text(), "redundancy") {
 		t.Errorf("%+v", moves)
 	}

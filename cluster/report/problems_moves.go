@@ -30,7 +30,7 @@ const speedLeastNs = 2e9
 func (t *MoveWatch) Add(w *View, out *Status) {
 	s := w.State
 	out.Moves, out.Moving = []Move{}, Moving{
-		Stopped: s.Moving.Stopped, Fast: s.Moving.Fast, Spread: s.Moving.Spread, Priority: s.Moving.Priority,
+		Stopped: s.Moving.Stopped, Fast: s.Moving.Fast, Spread: s.Moving.Rebalance, Priority: s.Moving.Priority,
 	}
 	if out.Capacity != nil {
 		out.Capacity.Rebuild = t.rebuilds.verdict(s)
@@ -41,7 +41,7 @@ func (t *MoveWatch) Add(w *View, out *Status) {
 	opt := plan.CurrentOptions(w.State)
 	opt.Rebalance = !s.Moving.Declined
 	schedule := t.memo.Plan(s, opt)
-	if !s.Moving.Spread {
+	if !s.Moving.Rebalance {
 		schedule = out.wouldSpread(schedule)
 	}
 	out.Moves = listMoves(w, schedule, false)
@@ -74,7 +74,7 @@ func (t *MoveWatch) measure(nowNs int64, moves []Move) {
 
 // wouldSpread tells an operator who has not decided yet what spreading would do, and returns the plan without that.
 func (s *Status) wouldSpread(schedule *plan.Schedule) *plan.Schedule {
-	i := slices.IndexFunc(schedule.Moves, func(m plan.Migration) bool { return m.Why == membership.MoveSpreads })
+	i := slices.IndexFunc(schedule.Moves, func(m plan.Step) bool { return m.Why == membership.MoveRebalance })
 	if i < 0 {
 		return schedule
 	}
@@ -136,12 +136,12 @@ func (w *View) emptyDisks(out *Status) {
 	for i := range out.Disks {
 		d := &out.Disks[i]
 		row := s.Disk(d.ID)
-		if !row.Leaves && !row.Heals || row.Removes || row.KeepsMiB > 0 || w.used(d.ID) {
+		if !row.Evacuating && !row.Rebuilding || row.Removes || row.OrphanedMiB > 0 || w.used(d.ID) {
 			continue
 		}
 		if k := slices.IndexFunc(out.Problems, func(p Problem) bool { return p.Key == DiskKey(d.ID) }); k >= 0 {
 			out.Problems[k].Do = fmt.Sprintf("its shards have moved to other disks, so it is not needed: clade disk remove %d", d.ID)
-		} else if row.Leaves {
+		} else if row.Evacuating {
 			out.notice(fmt.Sprintf("empty-%d", d.ID),
 				fmt.Sprintf("first: clade disk remove %d. To use it again: clade disk evacuate %d --undo", d.ID, d.ID),
 				"disk %d (%s on %s) is empty and can be pulled out", d.ID, d.Label, d.NodeName)
@@ -183,7 +183,7 @@ func (w *View) healNotices(out *Status) {
 			}
 		}
 	}
-	if widest > 0 && s.Moving.Spread && working == len(out.Disks) && working > widest &&
+	if widest > 0 && s.Moving.Rebalance && working == len(out.Disks) && working > widest &&
 		free-largest.FreeMiB < largest.UsedMiB {
 		out.notice("heal-room", "add a disk, or keep an empty one at hand for clade disk replace",
 			"there is too little free space to rebuild disk %d if it fails: it holds %s, the other disks have %s free",

@@ -28,7 +28,7 @@ func (t *lossWatch) step(s *membership.State, leader raid.NodeID, nowNs int64) (
 			ns = nowNs
 		}
 		since[id] = ns
-		if d := s.Disk(id); !d.Heals && !d.Leaving(s) && s.UsedMiB(id) > 0 {
+		if d := s.Disk(id); !d.Rebuilding && !d.Leaving(s) && s.UsedMiB(id) > 0 {
 			waiting = append(waiting, id)
 		}
 	}

@@ -22,7 +22,7 @@ type ShownStatus struct {
 }
 
 // shown returns the status of the volume's shown snapshots.
-func (v *KnownVolume) shown(shelf uint16, list []membership.Shown) (out []ShownStatus) {
+func (v *KnownVolume) shown(shelf uint16, list []membership.Export) (out []ShownStatus) {
 	for i, x := range list {
 		row := ShownStatus{ID: x.ID, Slot: x.Slot, Address: fmt.Sprintf("e%d.%d", shelf, x.Slot), Name: x.Name,
 			Snapshot: hex.EncodeToString(x.Snapshot[:]), SizeBytes: x.SizeBytes, Serial: x.Identity.Serial, Clients: []ClientStatus{}}

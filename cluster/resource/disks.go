@@ -204,7 +204,7 @@ func (s *Service) Evacuate(ctx context.Context, id string, opt api.ActionOptions
 	if err != nil {
 		return nil, err
 	}
-	c := &membership.DiskEmpty{Disk: d.ID, Gen: st.AttachGens[d.ID]}
+	c := &membership.DiskEvacuate{Disk: d.ID, Gen: st.AttachGens[d.ID]}
 	result := newResult(opt.DryRun, fmt.Sprintf("Disk %d is evacuated and gets no new shards.", d.ID))
 	err = s.planMigration(ctx, c, result, func(m *report.Move) bool { return m.Disk == d.ID })
 	if err != nil || opt.DryRun {
@@ -217,7 +217,7 @@ func (s *Service) Evacuate(ctx context.Context, id string, opt api.ActionOptions
 func (s *Service) CancelEvacuation(ctx context.Context, id string) error {
 	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
 	if err == nil && d.Emptying {
-		_, err = s.cluster.propose(ctx, &membership.DiskEmpty{Disk: d.ID, Gen: st.AttachGens[d.ID], Undo: true})
+		_, err = s.cluster.propose(ctx, &membership.DiskEvacuate{Disk: d.ID, Gen: st.AttachGens[d.ID], Undo: true})
 	}
 	return err
 }

@@ -56,13 +56,13 @@ func damagedLog(dir string, self raid.NodeID, err error) error {
 
 // newestCopy returns the newest control state of a cluster, or of its successor, on the disks that a node knows; nil if there is none. Disks of other
 // clusters are refused when they are opened.
-func newestCopy(dir string, configured []string, own membership.UUID) (newest *membership.Copy) {
+func newestCopy(dir string, configured []string, own membership.UUID) (newest *membership.Backup) {
 	var paths []string
 	if err := datadir.ReadJSON(filepath.Join(dir, datadir.DisksFile), &paths); err != nil {
 		paths = nil // a witness has none
 	}
 	paths = append(paths, configured...)
-	found := make(chan *membership.Copy, len(paths))
+	found := make(chan *membership.Backup, len(paths))
 	for _, path := range paths {
 		go func() {
 			_, c, _ := recovery.ReadState(path) // an unreadable copy is ignored
@@ -73,7 +73,7 @@ func newestCopy(dir string, configured []string, own membership.UUID) (newest *m
 	for range paths {
 		select {
 		case c := <-found:
-			if c != nil && c.Tells(own, newest) {
+			if c != nil && c.Supersedes(own, newest) {
 				newest = c
 			}
 		case <-late:

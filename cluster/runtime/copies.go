@@ -95,9 +95,9 @@ func (k *copyKeeper) keep() {
 	if len(behind) == 0 {
 		return
 	}
-	c, err := inbox.Ask(context.Background(), &k.r.inbox, func() *membership.Copy {
+	c, err := inbox.Ask(context.Background(), &k.r.inbox, func() *membership.Backup {
 		if g := k.r.node.Group(); g.State().Initialised() {
-			return g.Copy()
+			return g.Backup()
 		}
 		return nil
 	})
@@ -157,7 +157,7 @@ func (k *copyKeeper) tell() {
 }
 
 // encode adds to a copy which node made it, when, and that node's configuration: all that a new data directory needs.
-func (k *copyKeeper) encode(c *membership.Copy) ([]byte, error) {
+func (k *copyKeeper) encode(c *membership.Backup) ([]byte, error) {
 	cfg := k.r.cfg.Lasting()
 	cfg.Admin = config.Admin{} // credentials of the admin API do not belong on a disk
 	setup := &bytes.Buffer{}

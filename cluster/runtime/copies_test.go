@@ -44,7 +44,7 @@ func TestEachDiskHasTheControlState(t *testing.T) {
 		if err != nil || len(got.Copies) == 0 {
 			t.Fatalf("%d copies, %v", len(got.Copies), err)
 		}
-		c, err := membership.DecodeCopy(got.Copies[0])
+		c, err := membership.DecodeBackup(got.Copies[0])
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -33,7 +33,7 @@ func (r *Runtime) Command(ctx context.Context, q wire.AdminRequest) (wire.AdminR
 		if w, err = inbox.Ask(ctx, &r.inbox, func() *report.View { return r.node.View(clock.BootNs()) }); err == nil {
 			err = mayLeave(w, c.Node)
 		}
-	case *membership.DiskEmpty, *membership.NodeRetire, *membership.VolumeMove, *membership.SetMoving:
+	case *membership.DiskEvacuate, *membership.NodeRetire, *membership.VolumeMove, *membership.SetMoving:
 		_, err = Moves{r}.foresee(ctx, c)
 	case *membership.DiskAttach:
 		err = r.disks.UntilLetGo(ctx, c.Disk)

@@ -217,7 +217,7 @@ func (r *Runtime) newNode(caught bool) error {
 			HeartbeatTicks: int(t.RaftHeartbeat / t.RaftTick)},
 		Lease:   lease.VoterOptions{PromiseNs: int64(t.Lease)},
 		Owner:   owner.Config{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
-		Planner: plan.Config{SpareNs: max(int64(r.cfg.Spare), 0), HealNs: max(int64(r.cfg.Spare), 0), Restored: caught},
+		Planner: plan.Config{SpareNs: max(int64(r.cfg.Spare), 0), RebuildNs: max(int64(r.cfg.Spare), 0), Restored: caught},
 	}
 	r.node, err = cluster.New(clock.BootNs(), opt)
 	if errors.Is(err, membership.ErrSnapshotLevel) {

@@ -122,7 +122,7 @@ type DiskNote struct {
 	LeftOut  bool   `json:",omitempty"` // volumes do not use it
 
 	Unknown []raid.VolumeID `json:",omitempty"` // see UnknownOn
-	Pieces  []uint64        `json:",omitempty"` // see membership.Pieces
+	Pieces  []uint64        `json:",omitempty"` // see membership.FreeRuns
 	Room    *DiskRoom       `json:",omitempty"` // nil: its node has yet to tell, or is of an older release
 }
 

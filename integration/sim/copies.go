@@ -46,7 +46,7 @@ func (p *process) writeCopies() {
 	if g.State().Initialised() {
 		p.copies.policy.Begin(p.now(), behind)
 		for _, d := range behind {
-			d.keepCopy(g.Copy())
+			d.keepCopy(g.Backup())
 		}
 	}
 	p.tellCopies()
@@ -62,7 +62,7 @@ func (p *process) tellCopies() {
 }
 
 // keepCopy writes one copy while the disk goes on.
-func (d *driver) keepCopy(c *membership.Copy) {
+func (d *driver) keepCopy(c *membership.Backup) {
 	c.Writer, c.WallMs = d.p.h.id(), d.p.w.sched.nowNs/ms
 	data, err := c.Encode()
 	if err != nil {
@@ -112,14 +112,14 @@ func (w *world) copied(index uint64) bool {
 }
 
 // newestCopy returns the newest control state on the host's disks that a node of a cluster learns from, or nil.
-func (h *host) newestCopy() (newest *membership.Copy) {
+func (h *host) newestCopy() (newest *membership.Backup) {
 	for _, d := range h.disks {
 		copies, err := store.ReadCopies(d.dev)
 		if err != nil {
 			continue
 		}
 		for _, raw := range copies {
-			if c, err := membership.DecodeCopy(raw); err == nil && c.Tells(h.cluster, newest) {
+			if c, err := membership.DecodeBackup(raw); err == nil && c.Supersedes(h.cluster, newest) {
 				newest = c
 			}
 		}

@@ -17,7 +17,7 @@ func (o *operator) empty(d raid.DiskID) {
 		what: fmt.Sprintf("disk %d is emptied", d),
 		done: func(s *membership.State) bool { return asked && s.UsedMiB(d) == 0 },
 		next: func(s *membership.State) wire.AdminRequest {
-			return proposal("disk_empty", &membership.DiskEmpty{Disk: d, Gen: s.Disk(d).AttachGen})
+			return proposal("disk_empty", &membership.DiskEvacuate{Disk: d, Gen: s.Disk(d).AttachGen})
 		},
 		then:    func() { o.w.count.hit("disk emptied") },
 		replied: func() { asked = true },
@@ -77,14 +77,14 @@ func (m *mover) choose(s *membership.State) membership.Command {
 	stay := m.w.shape.recovers || m.w.shape.loses // such runs take disks and nodes away by themselves
 	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1, 1.5, m.layouts}) {
 	case 0:
-		return &membership.DiskEmpty{Disk: d.ID, Gen: d.AttachGen}
+		return &membership.DiskEvacuate{Disk: d.ID, Gen: d.AttachGen}
 	case 1:
 		if undo := m.undo(s, nil); undo != nil {
 			return undo
 		}
 	case 2:
 		heir := pick(r, s.DisksOf(d.Node)...)
-		return &membership.DiskEmpty{Disk: d.ID, Gen: d.AttachGen, Heir: heir, Remove: !stay && r.chance(0.3)}
+		return &membership.DiskEvacuate{Disk: d.ID, Gen: d.AttachGen, Replacement: heir, Remove: !stay && r.chance(0.3)}
 	case 3:
 		if !stay && len(s.Nodes) > 3 && !slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Retires }) {
 			return &membership.NodeRetire{Node: d.Node}
@@ -98,7 +98,7 @@ func (m *mover) choose(s *membership.State) membership.Command {
 	case 5:
 		return &membership.SetMoving{Stopped: new(true)}
 	case 6:
-		return &membership.SetMoving{Spread: new(r.chance(0.8))}
+		return &membership.SetMoving{Rebalance: new(r.chance(0.8))}
 	case 8:
 		return &membership.VolumeMove{Vol: v.ID(), Parity: v.Data.Layout.M + pick(r, 1, 1, 1, 2)}
 	case 9:
@@ -135,8 +135,8 @@ func (m *mover) undo(s *membership.State, stuck *plan.Blocked) membership.Comman
 	for _, d := range s.Disks {
 		if n := s.Node(d.Node); stuck != nil && stuck.Disk != d.ID {
 			continue
-		} else if d.Leaves {
-			all = append(all, &membership.DiskEmpty{Disk: d.ID, Gen: d.AttachGen, Undo: true})
+		} else if d.Evacuating {
+			all = append(all, &membership.DiskEvacuate{Disk: d.ID, Gen: d.AttachGen, Undo: true})
 		} else if n != nil && n.Retires && !n.Leaving {
 			all = append(all, &membership.NodeRetire{Node: n.ID, Undo: true})
 		}
@@ -163,13 +163,13 @@ func (m *mover) finish() {
 			plan := plan.Migrations(s, plan.CurrentOptions(s))
 			return said && !s.Moving.Stopped && len(plan.Moves)+len(plan.Blocked) == 0 &&
 				!slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Retires }) &&
-				!slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Removes || d.Heals }) &&
+				!slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Removes || d.Rebuilding }) &&
 				!slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool {
-					return v.Choice.Busy() || v.Round != nil || len(v.Data.Twins) > 0
+					return v.Choice.Busy() || v.Planned != nil || len(v.Data.Twins) > 0
 				})
 		},
 		next: func(s *membership.State) wire.AdminRequest {
-			var c membership.Command = &membership.SetMoving{Stopped: new(false), Spread: &spread}
+			var c membership.Command = &membership.SetMoving{Stopped: new(false), Rebalance: &spread}
 			if plan := plan.Migrations(s, plan.Options{}); said && len(plan.Blocked) > 0 && plan.Blocked[0].NoSpace {
 				if undo := m.undo(s, &plan.Blocked[0]); undo != nil {
 					c = undo
@@ -225,7 +225,7 @@ func (m *mover) apart(s *membership.State, v *membership.Volume, shards []raid.P
 	for i, a := range shards {
 		for _, b := range shards[:i] {
 			x, y := s.Disk(a.Disk), s.Disk(b.Disk)
-			if x == nil || y == nil || x == y || !v.Parting && x.Node != 0 && v.Domain.Joins(s, x.Node, y.Node) {
+			if x == nil || y == nil || x == y || !v.Separating && x.Node != 0 && v.Domain.Joins(s, x.Node, y.Node) {
 				m.w.fail("slot %d: disks %d and %d of one extent lie in one failure domain, or are no more (T13)", v.Slot, a.Disk, b.Disk)
 			}
 		}

@@ -155,8 +155,8 @@ func (r *recovery) lose(h *host) {
 }
 
 // found is what clade recover finds on a machine.
-func (r *recovery) find(h *host, at int, f *membership.Founding) (out []membership.Source) {
-	f.Nodes = append(f.Nodes, membership.FoundingNode{Name: fmt.Sprintf("n%d", h.index+1), Key: r.key(h), Witness: h.witness, Info: r.w.nodeInfo(h.index)})
+func (r *recovery) find(h *host, at int, f *membership.Recovery) (out []membership.Source) {
+	f.Nodes = append(f.Nodes, membership.RecoveryNode{Name: fmt.Sprintf("n%d", h.index+1), Key: r.key(h), Witness: h.witness, Info: r.w.nodeInfo(h.index)})
 	if !h.lost {
 		l, err := membership.ReadLog(h.log)
 		if err != nil {
@@ -179,7 +179,7 @@ func (r *recovery) find(h *host, at int, f *membership.Founding) (out []membersh
 		}
 		f.Disks = append(f.Disks, x)
 		for _, raw := range found.Copies {
-			if c, err := membership.DecodeCopy(raw); err == nil {
+			if c, err := membership.DecodeBackup(raw); err == nil {
 				out = append(out, membership.Source{Where: fmt.Sprintf("disk %d", d.number), Copy: c})
 				break
 			}
@@ -198,7 +198,7 @@ func (r *recovery) recover(there []*host) bool {
 	if len(there) == 0 {
 		return false
 	}
-	f := &membership.Founding{Cluster: membership.UUID{'f', byte(r.founded + 1)}}
+	f := &membership.Recovery{Cluster: membership.UUID{'f', byte(r.founded + 1)}}
 	var sources []membership.Source
 	for i, h := range there {
 		sources = append(sources, r.find(h, i, f)...)
@@ -216,7 +216,7 @@ func (r *recovery) recover(there []*host) bool {
 	case err != nil:
 		w.fail("choice of a state: %v", err)
 	}
-	if _, lives := chosen.Lives(sources); lives {
+	if _, lives := chosen.HasQuorum(sources); lives {
 		w.count.hit("nothing to recover, until more was lost")
 		for _, h := range there {
 			h.lost = true
@@ -233,7 +233,7 @@ func (r *recovery) recover(there []*host) bool {
 			return false
 		}
 	}
-	s, snap, err := chosen.Found(f)
+	s, snap, err := chosen.Recover(f)
 	if err != nil {
 		w.fail("founding: %v", err)
 	}

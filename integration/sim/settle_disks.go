@@ -33,7 +33,7 @@ func (w *world) settle() {
 			}
 			orphaned := uint64(0)
 			if row := s.Disk(x.id); row != nil {
-				orphaned = row.KeepsMiB
+				orphaned = row.OrphanedMiB
 			}
 			w.checkRegions(d, x.disk.Status().RegionsUsed, s.UsedMiB(x.id), orphaned)
 			if x.disk.Status().Moved > 0 {

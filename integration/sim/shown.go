@@ -54,8 +54,8 @@ func (v *viewer) choose() {
 	}
 	mv := s.Slot(v.slot)
 	h := w.history.volume(v.slot, uint64(mv.ID()))
-	if len(mv.Shown) > 0 {
-		v.ask(h, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: mv.Shown[0].Name, ID: fmt.Sprintf("%x", mv.Shown[0].Snapshot)},
+	if len(mv.Exports) > 0 {
+		v.ask(h, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: mv.Exports[0].Name, ID: fmt.Sprintf("%x", mv.Exports[0].Snapshot)},
 			func(wire.AdminReply) { v.later() })
 		return
 	}
@@ -139,7 +139,7 @@ func (v *viewer) served(mv *membership.Volume, slot uint8) bool {
 	if mv == nil || !mv.Control.Allows(v.mac) || !mv.Access.Admits(v.mac) {
 		return false
 	}
-	_, x := membership.ShownIn([]*membership.Volume{mv}, slot)
+	_, x := membership.ExportInSlot([]*membership.Volume{mv}, slot)
 	return x != nil
 }
 
@@ -151,7 +151,7 @@ func (v *viewer) send() {
 
 // judgeShown reports whether a process has answered for a shown snapshot. Only the owner of its volume may, from the snapshot's own MACs.
 func (p *process) judgeShown(path int, frame []byte) bool {
-	mv, x := membership.ShownIn(p.node.State().Volumes, frame[offSlot])
+	mv, x := membership.ExportInSlot(p.node.State().Volumes, frame[offSlot])
 	if x == nil {
 		return false
 	}

@@ -144,7 +144,7 @@ func (k *keeper) look() {
 	if p := s.Slot(k.slot).Pool; p != nil {
 		if len(p.Parts) < k.parts {
 			w.count.hit("pool shrunk")
-		} else if len(p.Parts) > k.parts && len(p.Late) > 0 {
+		} else if len(p.Parts) > k.parts && len(p.Deferred) > 0 {
 			w.count.hit("pool grown without a disk")
 		}
 		k.parts = len(p.Parts)

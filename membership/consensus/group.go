@@ -224,8 +224,8 @@ func (g *Group) heard(m *raftpb.Message) {
 	}
 }
 
-// look counts the ticks that would change nothing: a follower does not campaign until ElectionTicks have passed without a message from its leader.
-func (g *Group) look() {
+// countIdle counts the ticks that would change nothing: a follower does not campaign until ElectionTicks have passed without a message from its leader.
+func (g *Group) countIdle() {
 	g.idle = 0
 	if st := g.rn.BasicStatus(); st.RaftState == raft.StateFollower && st.Lead != raft.None {
 		g.idle = max(0, int64(g.opt.ElectionTicks)-1-g.quiet)
@@ -480,7 +480,7 @@ func (g *Group) pump() {
 		}
 		g.snapshotIfDue()
 	}
-	g.look()
+	g.countIdle()
 }
 
 func (g *Group) write(w StorageWrite) {
@@ -544,8 +544,8 @@ func (g *Group) restore(s *raftpb.Snapshot) {
 	g.out.Restored = true
 }
 
-// Copy returns the state as applied now, which later commands do not change.
-func (g *Group) Copy() *membership.Copy {
-	return &membership.Copy{Index: g.applied, Term: g.term, Voted: g.rn.BasicStatus().HardState.GetTerm(), State: g.state.Clone(),
+// Backup returns the state as applied now, which later commands do not change.
+func (g *Group) Backup() *membership.Backup {
+	return &membership.Backup{Index: g.applied, Term: g.term, Voted: g.rn.BasicStatus().HardState.GetTerm(), State: g.state.Clone(),
 		Voters: slices.Clone(g.conf.GetVoters()), Learners: slices.Clone(g.conf.GetLearners())}
 }

@@ -30,15 +30,15 @@ func (opt Options) key(s *membership.State) []uint64 {
 	}
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		key = append(key, uint64(d.ID), d.AttachGen, d.KeepsMiB, uint64(d.Heir), flags(d.State == membership.DiskOK, d.Leaves, opt.Lost.Has(d.ID),
+		key = append(key, uint64(d.ID), d.AttachGen, d.OrphanedMiB, uint64(d.Replacement), flags(d.State == membership.DiskOK, d.Evacuating, opt.Lost.Has(d.ID),
 			opt.Avoid.Has(d.ID)))
 	}
 	for _, v := range s.Volumes {
 		d := v.Data
-		key = append(key, uint64(d.ID), uint64(len(d.Extents)), uint64(d.Pooled), d.Moved, v.RoundUnderWay(),
-			flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves, v.Parting, v.Domain == membership.DomainNode, v.Domain == membership.DomainDisk))
+		key = append(key, uint64(d.ID), uint64(len(d.Extents)), uint64(d.Pooled), d.Moved, v.MigrationGen(),
+			flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves, v.Separating, v.Domain == membership.DomainNode, v.Domain == membership.DomainDisk))
 		key = append(key, uint64(v.Choice.Layout.K)<<8|uint64(v.Choice.Layout.M))
-		for _, g := range v.Making() {
+		for _, g := range v.PendingShards() {
 			key = append(key, g.Gen)
 		}
 		for _, disk := range v.Choice.Disks {

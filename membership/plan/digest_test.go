@@ -17,7 +17,7 @@ func TestPlansAreUnchanged(t *testing.T) {
 	var digests []string
 	for seed := range uint64(60) {
 		sum := sha256.New()
-		planner := plan.New(plan.Config{SpareNs: 60e9, HealNs: 60e9})
+		planner := plan.New(plan.Config{SpareNs: 60e9, RebuildNs: 60e9})
 		statetest.History(seed, 9, 500, func(step statetest.Step) {
 			s := step.State
 			if s.Applied%5 != 0 {

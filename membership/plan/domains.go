@@ -10,18 +10,18 @@ import (
 
 // separate plans moves for the shards of a volume that share a failure domain. Of two such shards either may go.
 func (p *scheduler) separate(v *membership.Volume) {
-	if !v.Parting || p.whyImmobile(v) != "" {
+	if !v.Separating || p.whyImmobile(v) != "" {
 		return
 	}
 	for no := 0; no < len(v.Data.Extents) && !p.enough() && p.steps < searchMax; no++ {
 		k := extentKey{v, no}
 		disks := p.at(k)
 		for _, from := range slices.Backward(disks) {
-			if !p.crowded(k, from) {
+			if !p.sharesDomain(k, from) {
 				continue
 			}
 			if to := p.best(k, from, 0); to != nil {
-				p.move(k, from, to.ID, membership.MoveApart)
+				p.move(k, from, to.ID, membership.MoveSeparate)
 			} else {
 				p.steps += len(p.list)
 			}
@@ -33,8 +33,8 @@ func (x *diskState) shares(d membership.FailureDomain, o *diskState) bool {
 	return d.Kind().Same(&x.Disk, &o.Disk)
 }
 
-// crowded reports whether another shard of an extent lies in the failure domain of the one on a disk.
-func (p *scheduler) crowded(k extentKey, on raid.DiskID) bool {
+// sharesDomain reports whether another shard of an extent lies in the failure domain of the one on a disk.
+func (p *scheduler) sharesDomain(k extentKey, on raid.DiskID) bool {
 	x := p.disk(on)
 	return x != nil && slices.ContainsFunc(p.at(k), func(d raid.DiskID) bool {
 		o := p.disk(d)
@@ -44,12 +44,12 @@ func (p *scheduler) crowded(k extentKey, on raid.DiskID) bool {
 
 // planSeparated ends the parting of volumes whose shards all lie apart.
 func (p *Planner) planSeparated(s *membership.State, nowNs int64) (out []Decision) {
-	if nowNs-p.partedNs < movesEveryNs {
+	if nowNs-p.separatedNs < movesEveryNs {
 		return nil
 	}
-	p.partedNs = nowNs
+	p.separatedNs = nowNs
 	for _, v := range s.Volumes {
-		if v.Parting && len(v.Destinations()) == 0 && v.Crowding(s, v.Domain).Shards == 1 {
+		if v.Separating && len(v.Destinations()) == 0 && v.Concentration(s, v.Domain).Shards == 1 {
 			out = append(out, Decision{Propose: &membership.SetDomain{Vol: v.ID(), Domain: v.Domain, Was: v.Domain},
 				Why: fmt.Sprintf("all shards of volume %s lie on different %ss now", v.Name, v.Domain)})
 		}

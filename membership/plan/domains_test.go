@@ -58,7 +58,7 @@ func TestEmptyingCrowdsAMachineOnlyIfItMust(t *testing.T) {
 	for machines, want := range map[string]int{"aabbccac": 2, "aabbcca": 3} {
 		m := wideOn(t, machines)
 		m.State.Disk(7).CapacityMiB *= 4
-		m.Must(1, &DiskEmpty{Disk: 6, Gen: 1})
+		m.Must(1, &DiskEvacuate{Disk: 6, Gen: 1})
 		now := carryOut(t, m.State, Migrations(m.State, Options{}))
 		if most := mostOnOne(now, now.Volume(1)); most != want || now.UsedMiB(6) > 0 {
 			t.Errorf("%s: %d shards on a machine, want %d; %d MiB are left", machines, most, want, now.UsedMiB(6))
@@ -75,7 +75,7 @@ func TestAnotherLayoutCrowdsNoMachineNeedlessly(t *testing.T) {
 		m.asksLayout(l.K, l.M)
 		m.Must(1, &Move{Vol: 1, Why: MoveLayout})
 		extents := make([]raid.Extent, len(m.vol().Data.Extents))
-		for _, x := range m.vol().Round.Twins {
+		for _, x := range m.vol().Planned.Shards {
 			extents[x.Extent].Shards = append(extents[x.Extent].Shards, x.Placement)
 		}
 		if most := mostOnOne(m.State, &Volume{Data: &raid.Volume{Extents: extents}}); most != want {
@@ -126,8 +126,8 @@ func TestVolumesOfFormerReleasesLearnOfMachines(t *testing.T) {
 	m.Must(1, &SetDomain{Vol: 1, Domain: DomainMachine})
 	p := New(Config{})
 	v, plan := m.State.Volume(1), Migrations(m.State, Options{})
-	if !v.Parting || len(plan.Moves) != len(v.Data.Extents) || len(p.planSeparated(m.State, 10e9)) > 0 {
-		t.Fatalf("parting %v, moves %+v", v.Parting, plan.Moves)
+	if !v.Separating || len(plan.Moves) != len(v.Data.Extents) || len(p.planSeparated(m.State, 10e9)) > 0 {
+		t.Fatalf("parting %v, moves %+v", v.Separating, plan.Moves)
 	}
 	w := *v
 	w.Data = v.Data.Clone()
@@ -144,8 +144,8 @@ func TestVolumesOfFormerReleasesLearnOfMachines(t *testing.T) {
 	for _, d := range p.planSeparated(m.State, 20e9) {
 		m.Must(1, d.Propose)
 	}
-	if v = m.State.Volume(1); v.Parting || mostOnOne(m.State, v) != 1 {
-		t.Errorf("after the moves: parting %v, %d shards on one machine", v.Parting, mostOnOne(m.State, v))
+	if v = m.State.Volume(1); v.Separating || mostOnOne(m.State, v) != 1 {
+		t.Errorf("after the moves: parting %v, %d shards on one machine", v.Separating, mostOnOne(m.State, v))
 	}
 	m.SetMachines("aabb")
 	if r := m.Apply(1, &SetDomain{Vol: 1, Domain: DomainMachine}); !errors.Is(r.Err, ErrNoSpace) {

@@ -14,9 +14,9 @@ import (
 // CurrentOptions returns the options for all that is going to move, as far as the state tells: only the leader knows for how long a disk has been lost, until
 // its shards begin to move.
 func CurrentOptions(s *membership.State) Options {
-	opt := Options{Rebalance: s.Moving.Spread, Rebalancing: s.Moving.SpreadMiB > 0}
+	opt := Options{Rebalance: s.Moving.Rebalance, Rebalancing: s.Moving.RebalancedMiB > 0}
 	for i := range s.Disks {
-		if d := &s.Disks[i]; d.Heals && s.Lost(d) {
+		if d := &s.Disks[i]; d.Rebuilding && s.Lost(d) {
 			opt.Lost = append(opt.Lost, d.ID)
 		}
 	}
@@ -29,7 +29,7 @@ func CurrentOptions(s *membership.State) Options {
 func TooManyLost(s *membership.State) (lost raid.DiskSet) {
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		if n := s.Node(d.Node); s.Lost(d) && (n == nil || !n.Retires) && (!d.Heals && !d.Leaves || s.DiskInUse(d.ID)) {
+		if n := s.Node(d.Node); s.Lost(d) && (n == nil || !n.Retires) && (!d.Rebuilding && !d.Evacuating || s.DiskInUse(d.ID)) {
 			lost = append(lost, d.ID)
 		}
 	}
@@ -42,7 +42,7 @@ func TooManyLost(s *membership.State) (lost raid.DiskSet) {
 // aboutMoves reports whether Foresee has something to say about a command.
 func aboutMoves(b membership.Body) bool {
 	switch b.(type) {
-	case *membership.DiskEmpty, *membership.NodeRetire, *membership.VolumeMove, *membership.SetMoving:
+	case *membership.DiskEvacuate, *membership.NodeRetire, *membership.VolumeMove, *membership.SetMoving:
 		return true
 	}
 	return false
@@ -71,7 +71,7 @@ func DryRun(s *membership.State, b membership.Body) (*membership.State, error) {
 	}
 	var its func(x Blocked) bool
 	switch c := b.(type) {
-	case *membership.DiskEmpty:
+	case *membership.DiskEvacuate:
 		if !c.Undo {
 			its = func(x Blocked) bool { return x.Disk == c.Disk }
 		}
@@ -89,17 +89,17 @@ func DryRun(s *membership.State, b membership.Body) (*membership.State, error) {
 	}
 	opt := Options{Lost: CurrentOptions(s).Lost}
 	before, plan := Migrations(s, opt), Migrations(after, opt)
-	anew := func(x Blocked) bool {
+	isNew := func(x Blocked) bool {
 		return !slices.ContainsFunc(before.Blocked, func(o Blocked) bool { return o.Vol == x.Vol && o.Disk == x.Disk })
 	}
 	// A volume that cannot be rebuilt must not keep the other volumes of a lost disk degraded.
 	lost := func(x Blocked) bool { d := after.Disk(x.Disk); return d != nil && after.Lost(d) && d.Leaving(after) }
-	rebuilds := slices.ContainsFunc(plan.Moves, func(m Migration) bool {
+	rebuilds := slices.ContainsFunc(plan.Moves, func(m Step) bool {
 		from := Blocked{Disk: m.From}
 		return its(from) && lost(from)
 	})
 	blocked := slices.DeleteFunc(plan.Blocked, func(x Blocked) bool { return rebuilds && its(x) && lost(x) })
-	for _, is := range []func(Blocked) bool{its, anew} {
+	for _, is := range []func(Blocked) bool{its, isNew} {
 		if i := slices.IndexFunc(blocked, is); i >= 0 {
 			return nil, blockedError{&blocked[i]}
 		}
@@ -108,12 +108,12 @@ func DryRun(s *membership.State, b membership.Body) (*membership.State, error) {
 }
 
 // DryRunReplacement returns an error unless a disk that is yet to be added could replace one that works.
-func DryRunReplacement(s *membership.State, add *membership.DiskAdd, c membership.DiskEmpty) error {
+func DryRunReplacement(s *membership.State, add *membership.DiskAdd, c membership.DiskEvacuate) error {
 	s, r := s.DryRun(add)
 	if r.Err != nil {
 		return r.Err
 	}
-	c.Heir = r.Disk
+	c.Replacement = r.Disk
 	if err := checkReplacement(&c, s); err != nil { // first, as it says more than that the plan is stuck
 		return err
 	}
@@ -122,16 +122,16 @@ func DryRunReplacement(s *membership.State, add *membership.DiskAdd, c membershi
 }
 
 // checkReplacement returns an error unless the disk that replaces another can take all its shards.
-func checkReplacement(c *membership.DiskEmpty, s *membership.State) error {
+func checkReplacement(c *membership.DiskEvacuate, s *membership.State) error {
 	if s.Disk(c.Disk) == nil {
 		return fmt.Errorf("disk %d: %w", c.Disk, membership.ErrNotFound)
 	}
-	heir, instead := s.Disk(c.Heir), fmt.Sprintf("to let other disks take a part: clade disk add PATH, then clade disk empty %d", c.Disk)
-	if used, free := s.UsedMiB(c.Disk), uint64(max(s.Space().Disk(c.Heir).FreeMiB, 0)); free < used {
+	replacement, instead := s.Disk(c.Replacement), fmt.Sprintf("to let other disks take a part: clade disk add PATH, then clade disk empty %d", c.Disk)
+	if used, free := s.UsedMiB(c.Disk), uint64(max(s.Space().Disk(c.Replacement).FreeMiB, 0)); free < used {
 		return fmt.Errorf("disk %d has shards of %d MiB, the new disk has room for %d MiB: %w; %s", c.Disk, used, free, membership.ErrNoSpace, instead)
 	}
-	if d := s.Disk(c.Disk); d.Node != heir.Node {
-		if err := s.CheckDomains(d.ID, heir.Node); err != nil {
+	if d := s.Disk(c.Disk); d.Node != replacement.Node {
+		if err := s.CheckDomains(d.ID, replacement.Node); err != nil {
 			return fmt.Errorf("the new disk cannot replace disk %d: %w; replace it on node %s, or %s", d.ID, err, s.NodeName(d.Node), instead)
 		}
 	}

@@ -68,15 +68,15 @@ func TestWhatCannotEndIsRefused(t *testing.T) {
 		"needs disks on 3 nodes, without n2 there are 2: add a node first": {func(m *machine) { m.Must(1, &NodeRetire{Node: 1}) }, &NodeRetire{Node: 2}},
 		"needs disks on 3 nodes, without disk 7 there are 2: add a disk first": {func(m *machine) {
 			m.Must(1, &NodeRetire{Node: 1})
-			m.Must(1, &DiskEmpty{Disk: 3, Gen: 1})
-		}, &DiskEmpty{Disk: 7, Gen: 1}},
+			m.Must(1, &DiskEvacuate{Disk: 3, Gen: 1})
+		}, &DiskEvacuate{Disk: 7, Gen: 1}},
 		"or node n2 is down or drained":       {func(m *machine) { m.Must(1, &SetDraining{Node: 2, On: true}) }, &NodeRetire{Node: 1}},
 		"of those chosen there are 2":         {func(*machine) {}, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(1, 5, 2)}},
 		"the chosen disks have too little":    {func(m *machine) { m.State.Disk(8).CapacityMiB = 2000 }, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(5, 6, 8)}},
 		"disk 5 is being emptied":             {func(m *machine) { m.Must(1, &NodeRetire{Node: 1}) }, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(5, 6, 8)}},
 		"is switched off":                     {func(m *machine) { m.Must(1, &Handoff{Vol: 1, Epoch: 1, Rest: true}) }, &NodeRetire{Node: 1}},
-		"clade upgrade finish":                {func(m *machine) { m.State.FeatureLevel = levelFormat3 }, &DiskEmpty{Disk: 1, Gen: 1}},
-		"its node retires":                    {func(m *machine) { m.Must(1, &NodeRetire{Node: 1}) }, &DiskEmpty{Disk: 1, Gen: 1, Undo: true}},
+		"clade upgrade finish":                {func(m *machine) { m.State.FeatureLevel = levelFormat3 }, &DiskEvacuate{Disk: 1, Gen: 1}},
+		"its node retires":                    {func(m *machine) { m.Must(1, &NodeRetire{Node: 1}) }, &DiskEvacuate{Disk: 1, Gen: 1, Undo: true}},
 		"name the disks":                      {func(*machine) {}, &VolumeMove{Vol: 1}},
 		"is not moving, and no disks were ch": {func(*machine) {}, &VolumeMove{Vol: 1, Undo: true}},
 	} {
@@ -92,7 +92,7 @@ func TestWhatCannotEndIsRefused(t *testing.T) {
 // TestAnHeirTakesAllOrNothing, is no spare, and is waited for.
 func TestAnHeirTakesAllOrNothing(t *testing.T) {
 	m := fourNodes(t)
-	c := DiskEmpty{Disk: 3, Gen: 1, Remove: true}
+	c := DiskEvacuate{Disk: 3, Gen: 1, Remove: true}
 	add := &DiskAdd{Node: 3, UUID: UUID{99}, CapacityMiB: m.State.UsedMiB(3) - 1}
 	if err := DryRunReplacement(m.State, add, c); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("a disk that is too small: %v", err)
@@ -102,7 +102,7 @@ func TestAnHeirTakesAllOrNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Must(1, add)
-	c.Heir = 9
+	c.Replacement = 9
 	m.Must(1, &c)
 	if !m.State.Blocked(m.State.Disk(9), DiskReserved) {
 		t.Error("the new disk is a spare")
@@ -116,11 +116,11 @@ func TestAnHeirTakesAllOrNothing(t *testing.T) {
 // TestTwinsThatMayHaveTheLastCopyStay, though an operator stops all moves.
 func TestTwinsThatMayHaveTheLastCopyStay(t *testing.T) {
 	m, yes, p := fourNodes(t), true, New(Config{})
-	m.Must(1, &DiskEmpty{Disk: 1, Gen: 1})
+	m.Must(1, &DiskEvacuate{Disk: 1, Gen: 1})
 	c := p.planMigrations(m.State, 10e9)[0].Propose.(*Move)
 	m.Must(1, c)
-	for _, d := range m.State.Volume(c.Vol).Round.Disks() {
-		m.Must(m.State.Disk(d).Node, &Grown{Vol: c.Vol, Gen: m.State.Volume(c.Vol).Round.Gen, Disk: d, UUID: m.State.Disk(d).UUID})
+	for _, d := range m.State.Volume(c.Vol).Planned.Disks() {
+		m.Must(m.State.Disk(d).Node, &Grown{Vol: c.Vol, Gen: m.State.Volume(c.Vol).Planned.Gen, Disk: d, UUID: m.State.Disk(d).UUID})
 	}
 	d := m.State.Volume(c.Vol).Data
 	m.Must(d.Owner, volCmd(raid.VolumeCommand{Kind: raid.CmdRelease, Vol: c.Vol, Epoch: d.Epoch, Ver: d.Ver}))
@@ -136,8 +136,8 @@ func TestTwinsThatMayHaveTheLastCopyStay(t *testing.T) {
 // TestHealingOutlastsTheLeader, and ends when the disk is back. What an operator has said for the time of the moves ends with them.
 func TestHealingOutlastsTheLeader(t *testing.T) {
 	m, now, yes := fourNodes(t), int64(10e9), true
-	opt := Config{SpareNs: 60e9, HealNs: 60e9}
-	m.Must(1, &SetMoving{Spread: new(bool), Fast: &yes})
+	opt := Config{SpareNs: 60e9, RebuildNs: 60e9}
+	m.Must(1, &SetMoving{Rebalance: new(bool), Fast: &yes})
 	m.lose(1)
 	had, p := m.State.UsedMiB(1), New(opt)
 	p.planSpares(m.State, now)
@@ -145,14 +145,14 @@ func TestHealingOutlastsTheLeader(t *testing.T) {
 	c.Shards = c.Shards[:1]
 	m.Must(1, c)
 	m.runRound(c.Vol)
-	if d := m.State.Disk(1); !d.Heals || d.LeavesMiB != had || !m.State.Moving.Fast {
+	if d := m.State.Disk(1); !d.Rebuilding || d.EvacuationMiB != had || !m.State.Moving.Fast {
 		t.Fatalf("%+v, %+v", d, m.State.Moving)
 	}
 	if m.leads(New(opt), &now, 30e9); m.State.UsedMiB(1) > 0 || m.State.Moving.Fast {
 		t.Errorf("%d MiB are left; %+v", m.State.UsedMiB(1), m.State.Moving)
 	}
 	m.Must(1, &DiskSetState{Disk: 1, Gen: 1, State: DiskOK})
-	if m.leads(p, &now, 120e9); m.State.Disk(1).Heals {
+	if m.leads(p, &now, 120e9); m.State.Disk(1).Rebuilding {
 		t.Error("it heals though it is back")
 	}
 }

@@ -81,7 +81,7 @@ func (m *machine) release() {
 
 func (m *machine) makeRound(d raid.DiskID) {
 	m.T.Helper()
-	m.Must(m.State.Disk(d).Node, &Grown{Vol: 1, Gen: m.vol().Round.Gen, Disk: d, UUID: m.State.Disk(d).UUID})
+	m.Must(m.State.Disk(d).Node, &Grown{Vol: 1, Gen: m.vol().Planned.Gen, Disk: d, UUID: m.State.Disk(d).UUID})
 }
 
 // catchUp returns an outdated record of a volume once its disks have reported where the shards are.

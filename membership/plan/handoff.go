@@ -38,7 +38,7 @@ func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Dec
 		}
 	}
 	for _, rule := range []handoffRule{{choose: p.moreDisks}, {choose: p.reachable, flaps: true}, {choose: p.betterSAN, flaps: true},
-		{choose: p.otherPort, flaps: true}, {choose: p.offDraining}, {choose: p.offWeak}, {choose: p.spread, flaps: true, evens: true}} {
+		{choose: p.otherPort, flaps: true}, {choose: p.offDraining}, {choose: p.offWeak}, {choose: p.balanceOwners, flaps: true, evens: true}} {
 		for _, v := range s.Volumes {
 			if out, wanted := p.handOff(rule, s, h, v, owned, nowNs); wanted {
 				return out
@@ -209,10 +209,10 @@ func (p *Planner) offDraining(s *membership.State, h *Health, v *membership.Volu
 	return n, "the owner is draining"
 }
 
-// spread: the owner serves at least two volumes more than the target, and no node serves more. Volumes that an operator has placed stay. One that each node
+// balanceOwners: the owner serves at least two volumes more than the target, and no node serves more. Volumes that an operator has placed stay. One that each node
 // in turn tries to serve in vain does not count: the others would follow it around.
-func (p *Planner) spread(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
-	if p.opt.NoSpread || v.Placed == o.ID || nowNs-h.LeadNs < handoffHoldMinNs {
+func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+	if p.opt.NoOwnerBalance || v.Placed == o.ID || nowNs-h.LeadNs < handoffHoldMinNs {
 		return nil, ""
 	}
 	owned = maps.Clone(owned)
@@ -239,7 +239,7 @@ func (p *Planner) mayGet(h *Health, v *membership.Volume, n *membership.Node, ow
 
 // settled reports whether a node has held its term for a while. A node that has just returned is left alone: its disks are being refilled, and it may
 // fail again.
-func settled(h *NodeHealth, nowNs int64) bool { return h != nil && nowNs-h.TermNs >= spreadSettleNs }
+func settled(h *NodeHealth, nowNs int64) bool { return h != nil && nowNs-h.TermNs >= balanceSettleNs }
 
 // best returns the eligible node other than o with the fewest volumes for which ok is true: on another machine, if there is one.
 func best(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64, ok func(*membership.Node) bool) *membership.Node {

@@ -16,9 +16,9 @@ const starvedShare = 8
 
 // starvedPool returns why a volume must not have these twins, or "": they leave a pool less room than its next part would take, and little of what it
 // would have otherwise. free is the room of the disks without the twins.
-func starvedPool(v *membership.Volume, s *membership.State, free membership.Space, twins []raid.Twin) string {
+func starvedPool(v *membership.Volume, s *membership.State, free membership.Space, dests []raid.Twin) string {
 	left := slices.Clone(free)
-	for _, t := range twins {
+	for _, t := range dests {
 		left.Disk(t.Disk).FreeMiB -= int64(t.Regions)
 	}
 	open := s.Eligible(membership.BlocksMigration &^ membership.DiskOrphaned)
@@ -27,8 +27,8 @@ func starvedPool(v *membership.Volume, s *membership.State, free membership.Spac
 			continue
 		}
 		disks := open.Union(o.Data.Disks()) // see poolChoices
-		room := func(free membership.Space) uint64 { return free.Only(disks).UsableMiB(o.Data.Layout, o.Domain) }
-		if mib := room(left); mib < o.Pool.StepMiB() && mib*starvedShare < room(free) {
+		usable := func(free membership.Space) uint64 { return free.Only(disks).UsableMiB(o.Data.Layout, o.Domain) }
+		if mib := usable(left); mib < o.Pool.StepMiB() && mib*starvedShare < usable(free) {
 			l := v.Choice.Layout
 			return fmt.Sprintf("e%d.%d as %d+%d would take the room that e%d.%d needs to grow, as it is thin or has had snapshots: add a disk first",
 				s.Shelf, v.Slot, l.K, l.M, s.Shelf, o.Slot)

@@ -12,7 +12,7 @@ import (
 func nextLayoutMigration(v *membership.Volume, s *membership.State, avoid raid.DiskSet) *membership.Move {
 	c := &membership.Move{Vol: v.ID(), Why: membership.MoveLayout, Avoid: avoid}
 	after, r := s.DryRun(c)
-	if r.OK() && starvedPoolWith(v, s, s.Space(), v.Destinations(), after.Volume(c.Vol).Round.Twins) == "" {
+	if r.OK() && starvedPoolWith(v, s, s.Space(), v.Destinations(), after.Volume(c.Vol).Planned.Shards) == "" {
 		return c
 	}
 	if len(avoid) > 0 {
@@ -25,7 +25,7 @@ func nextLayoutMigration(v *membership.Volume, s *membership.State, avoid raid.D
 func RetainedLayoutShards(v *membership.Volume, s *membership.State) []raid.Twin {
 	all := v.Destinations()
 	if !v.WantsLayout() || !v.ChangingLayout() || v.Dropped || v.Data.Swapped || v.Data.Recodes() && !v.KeepsNewLayout() ||
-		v.Round != nil && v.Round.Layout != v.Choice.Layout ||
+		v.Planned != nil && v.Planned.Layout != v.Choice.Layout ||
 		slices.ContainsFunc(raid.TwinDisks(all), func(d raid.DiskID) bool {
 			return s.Disk(d) == nil || s.Disk(d).Leaving(s) || v.Choice.Moves && !v.Choice.Disks.Has(d)
 		}) {
@@ -58,25 +58,25 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
 	}
 	free := spaceOf(p.list)
 	x := Blocked{Vol: v.ID(), MiB: v.MiBWith(v.Choice.Layout) - v.ShardsMiB(kept), Reason: membership.MoveLayout, Why: p.whyImmobile(v)}
-	twins := v.PlaceLayout(p.s, from, free)
+	dests := v.PlaceLayout(p.s, from, free)
 	switch {
 	case x.Why != "":
-	case twins == nil:
+	case dests == nil:
 		x.Why, x.NoSpace = whyLayoutBlocked(v, p.s, free, x.MiB), true
 	default:
-		x.Why, x.NoSpace = starvedPoolWith(v, p.s, spaceOf(p.disks), kept, twins), true
+		x.Why, x.NoSpace = starvedPoolWith(v, p.s, spaceOf(p.disks), kept, dests), true
 	}
 	if x.Why != "" {
 		p.plan.Blocked = append(p.plan.Blocked, x)
 		return from > 0
 	}
 	gets := map[raid.DiskID]uint64{}
-	for _, t := range twins {
+	for _, t := range dests {
 		gets[t.Disk] += uint64(t.Regions)
 	}
-	for _, d := range raid.TwinDisks(twins) {
+	for _, d := range raid.TwinDisks(dests) {
 		p.take(d, int64(gets[d]))
-		p.plan.Moves = append(p.plan.Moves, Migration{membership.ShardMove{To: d}, v.ID(), gets[d], membership.MoveLayout})
+		p.plan.Moves = append(p.plan.Moves, Step{membership.ShardMove{To: d}, v.ID(), gets[d], membership.MoveLayout})
 	}
 	return true
 }
@@ -84,15 +84,15 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
 // rebuildFirst plans moves for the shards that a volume has on lost disks, and reports whether there are any. Another layout may take days, or wait for
 // an operator, so it begins anew after them. Shards that find no place are not stuck: that layout may do without their disks.
 func (p *scheduler) rebuildFirst(v *membership.Volume, lost raid.DiskSet) bool {
-	moves, stuck := len(p.plan.Moves), p.plan.Blocked
-	p.relaying[v] = false
+	moves, blocked := len(p.plan.Moves), p.plan.Blocked
+	p.converting[v] = false
 	p.leave(v, lost, membership.MoveLost)
-	p.plan.Blocked = stuck
+	p.plan.Blocked = blocked
 	return len(p.plan.Moves) > moves
 }
 
-// later lists what a volume that is on its way to another layout has on disks that are being emptied.
-func (p *scheduler) later(v *membership.Volume) {
+// deferEvacuation lists what a volume that is on its way to another layout has on disks that are being emptied.
+func (p *scheduler) deferEvacuation(v *membership.Volume) {
 	for _, id := range v.Data.Disks() {
 		if d := p.s.Disk(id); d == nil || !d.Leaving(p.s) {
 			continue
@@ -113,7 +113,7 @@ func (p *scheduler) later(v *membership.Volume) {
 // would move data to and fro otherwise.
 func (p *scheduler) releaseOldLayouts() {
 	for _, v := range p.s.Volumes {
-		if p.relaying[v] {
+		if p.converting[v] {
 			for _, d := range v.Data.Disks() {
 				p.take(d, -int64(v.UsedMiB(d)))
 			}
@@ -149,7 +149,7 @@ func whyLayoutBlocked(v *membership.Volume, s *membership.State, free membership
 
 // layoutUnwanted returns why a round for another layout should be taken back, apart from the reasons that hold for all rounds; or "".
 func layoutUnwanted(v *membership.Volume) string {
-	switch r := v.Round; {
+	switch r := v.Planned; {
 	case r != nil && r.Layout != v.Choice.Layout, v.Data.Recodes() && !v.KeepsNewLayout():
 		return "it is to get that layout no more"
 	case r != nil && !r.Follows(v.Data):

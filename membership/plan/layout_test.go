@@ -36,7 +36,7 @@ func (m *machine) beginsLayout() {
 	m.T.Helper()
 	m.Must(1, &Move{Vol: 1, Why: MoveLayout})
 	m.restores()
-	for _, d := range m.vol().Round.Disks() {
+	for _, d := range m.vol().Planned.Disks() {
 		m.makeRound(d)
 	}
 	m.release()
@@ -162,7 +162,7 @@ func TestAFoundingKnowsOfAnotherLayout(t *testing.T) {
 		t.Error("a state that knows nothing of it serves the volume")
 	}
 	begun := m.catchUp(planned, raid.Places{Extents: is.Places().Extents, Moving: is.Moved})
-	if _, why := begun.Migration(); why != MoveLayout {
+	if _, why := begun.CurrentMigration(); why != MoveLayout {
 		t.Errorf("the round under way is for %q, so nothing would take it back", why)
 	}
 	planned = m.catchUp(planned, is.Places())
@@ -191,7 +191,7 @@ func TestHealingGoesBeforeAnotherLayout(t *testing.T) {
 			m.State.Volumes = m.State.Volumes[:1] // the other one would move onto the spare
 			addDisk(m.State, 3, m.State.Disk(3).CapacityMiB)
 			m.lose(3)
-			m.Must(1, &DiskEmpty{Disk: 3, Gen: 1})
+			m.Must(1, &DiskEvacuate{Disk: 3, Gen: 1})
 		},
 		"its node is dead, and retires": func(m *machine) {
 			m.lose(3)
@@ -206,7 +206,7 @@ func TestHealingGoesBeforeAnotherLayout(t *testing.T) {
 
 func healsFirst(t *testing.T, loses func(*machine)) {
 	m, now := sixNodes(t), int64(10e9)
-	p := New(Config{SpareNs: DefaultSpareNs, HealNs: DefaultSpareNs})
+	p := New(Config{SpareNs: DefaultSpareNs, RebuildNs: DefaultSpareNs})
 	if err := m.foresee(&VolumeMove{Vol: 1, Layout: raid.Layout{K: 1, M: 1}, Disks: raid.DiskSet{1, 2, 4, 5, 6}}); err != nil {
 		t.Fatal(err)
 	}

@@ -10,26 +10,26 @@ import (
 
 // Times of the leader's decisions about moves.
 const (
-	movesEveryNs = 3e8
-	healEveryNs  = 5e9        // the search for a spare takes long
-	roundStuckNs = 10 * 60e9  // then moves whose disk is away are planned anew
-	settleNs     = 30 * 60e9  // for so long no disk has to come or go before data spread: several new disks make one plan
-	awaitMovesNs = 10 * 60e9  // for so long what an operator has said for the time of the moves holds though none have begun
-	avoidNs      = 2 * 3600e9 // for so long disks that have made no shards for a round are the last choice
-	goneNs       = 24 * 3600e9
-	roundMiB     = 9 << 10 // about what is copied in a quarter of an hour under load
-	movesAhead   = 4 * membership.MaxRound
+	movesEveryNs   = 3e8
+	rebuildEveryNs = 5e9        // the search for a spare takes long
+	stallNs        = 10 * 60e9  // then moves whose disk is away are planned anew
+	settleNs       = 30 * 60e9  // for so long no disk has to come or go before data spread: several new disks make one plan
+	awaitMovesNs   = 10 * 60e9  // for so long what an operator has said for the time of the moves holds though none have begun
+	avoidNs        = 2 * 3600e9 // for so long disks that have made no shards for a round are the last choice
+	goneNs         = 24 * 3600e9
+	migrationMiB   = 9 << 10 // about what is copied in a quarter of an hour under load
+	movesAhead     = 4 * membership.MaxMigrationShards
 )
 
 // migrationState is what the planner remembers of moves. A new leader begins anew.
 type migrationState struct {
 	lookedNs  int64
 	memo      Cache
-	waits     []roundWait
+	waits     []migrationWait
 	settledNs int64 // since when the cluster has the disks that it has, and all data are whole
 	disks     int
-	healNs    int64 // when heals was found
-	heals     raid.DiskSet
+	rebuildNs int64 // when heals was found
+	rebuilds  raid.DiskSet
 	said      uint64 // Moving.Said
 	saidNs    int64  // since when it has that value
 
@@ -37,8 +37,8 @@ type migrationState struct {
 	avoidNs int64        // when the first of them was added
 }
 
-// roundWait is since when a round waits for a disk.
-type roundWait struct {
+// migrationWait is since when a round waits for a disk.
+type migrationWait struct {
 	vol     raid.VolumeID
 	gen     uint64
 	sinceNs int64
@@ -48,20 +48,20 @@ type roundWait struct {
 // used and no further word awaited.
 func (p *Planner) lostForLong(s *membership.State, nowNs int64) raid.DiskSet {
 	m := &p.moves
-	if p.opt.HealNs > 0 && nowNs-m.healNs >= min(healEveryNs, p.opt.HealNs) {
-		m.healNs, m.heals = nowNs, nil
+	if p.opt.RebuildNs > 0 && nowNs-m.rebuildNs >= min(rebuildEveryNs, p.opt.RebuildNs) {
+		m.rebuildNs, m.rebuilds = nowNs, nil
 		for _, l := range p.lost {
 			d := s.Disk(l.disk)
-			if d != nil && nowNs-l.sinceNs >= p.opt.HealNs && s.UsedMiB(d.ID) > 0 && (d.Leaving(s) || spareFor(s, d) == nil) {
-				m.heals = m.heals.With(d.ID)
+			if d != nil && nowNs-l.sinceNs >= p.opt.RebuildNs && s.UsedMiB(d.ID) > 0 && (d.Leaving(s) || spareFor(s, d) == nil) {
+				m.rebuilds = m.rebuilds.With(d.ID)
 			}
 		}
-		if len(m.heals) > 0 && len(TooManyLost(s)) > 0 {
-			m.heals = slices.DeleteFunc(m.heals, func(id raid.DiskID) bool { return !s.Disk(id).Leaving(s) })
+		if len(m.rebuilds) > 0 && len(TooManyLost(s)) > 0 {
+			m.rebuilds = slices.DeleteFunc(m.rebuilds, func(id raid.DiskID) bool { return !s.Disk(id).Leaving(s) })
 		}
 	}
-	m.heals = slices.DeleteFunc(m.heals, func(id raid.DiskID) bool { d := s.Disk(id); return d == nil || !s.Lost(d) })
-	return m.heals.Union(CurrentOptions(s).Lost) // what a former leader has begun goes on
+	m.rebuilds = slices.DeleteFunc(m.rebuilds, func(id raid.DiskID) bool { d := s.Disk(id); return d == nil || !s.Lost(d) })
+	return m.rebuilds.Union(CurrentOptions(s).Lost) // what a former leader has begun goes on
 }
 
 // planMigrations proposes the next round of moves for each volume that has none, takes those back that are not wanted any more, and ends what is done.
@@ -77,10 +77,10 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 	if len(m.avoid) == 0 || nowNs-m.avoidNs >= avoidNs {
 		m.avoid, m.avoidNs = nil, nowNs
 	}
-	lost, spread := p.lostForLong(s, nowNs), m.maySpread(s, nowNs)
+	lost, rebalance := p.lostForLong(s, nowNs), m.mayRebalance(s, nowNs)
 	for _, v := range s.Volumes {
 		if why := m.unwanted(s, v, lost, nowNs); why != "" {
-			out = append(out, dropRound(v, why))
+			out = append(out, dropMigration(v, why))
 		}
 	}
 	if len(out) > 0 {
@@ -89,11 +89,11 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 	if out = completions(s); s.Moving.Stopped {
 		return out
 	}
-	plan := m.memo.Plan(s, Options{Lost: lost, Avoid: m.avoid, Rebalance: spread, Rebalancing: s.Moving.SpreadMiB > 0, Limit: movesAhead})
+	plan := m.memo.Plan(s, Options{Lost: lost, Avoid: m.avoid, Rebalance: rebalance, Rebalancing: s.Moving.RebalancedMiB > 0, Limit: movesAhead})
 	for _, v := range s.Volumes {
-		twins, why := v.Migration()
-		if len(twins) > 0 && why == membership.MoveLayout && plan.Rebuilds(v.ID()) && (!v.ReadyForCutover(s) || v.Retries > 0) {
-			out = append(out, dropRound(v, "the shards of a lost disk go first"))
+		dests, why := v.CurrentMigration()
+		if len(dests) > 0 && why == membership.MoveLayout && plan.Rebuilds(v.ID()) && (!v.ReadyForCutover(s) || v.Retries > 0) {
+			out = append(out, dropMigration(v, "the shards of a lost disk go first"))
 		}
 	}
 	for _, c := range nextMigrations(s, plan, m.avoid) {
@@ -105,20 +105,20 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 		}
 		out = append(out, Decision{Propose: c, Why: why})
 	}
-	if len(out) == 0 && len(plan.Moves) == 0 && (spread || !s.Moving.Spread || s.Moving.SpreadMiB == 0 && !s.Moving.Now) {
+	if len(out) == 0 && len(plan.Moves) == 0 && (rebalance || !s.Moving.Rebalance || s.Moving.RebalancedMiB == 0 && !s.Moving.Now) {
 		return m.ended(s, nowNs)
 	}
 	return out
 }
 
-// dropRound takes the newest round of a volume back.
-func dropRound(v *membership.Volume, why string) Decision {
-	twins, _ := v.Migration()
-	return Decision{Propose: &membership.MoveDrop{Vol: v.ID(), Gen: raid.NewestGen(twins)}, Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)}
+// dropMigration takes the newest round of a volume back.
+func dropMigration(v *membership.Volume, why string) Decision {
+	dests, _ := v.CurrentMigration()
+	return Decision{Propose: &membership.MoveDrop{Vol: v.ID(), Gen: raid.NewestGen(dests)}, Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)}
 }
 
-// maySpread reports whether data may spread now: not while anything is degraded, or soon after disks came or went.
-func (m *migrationState) maySpread(s *membership.State, nowNs int64) bool {
+// mayRebalance reports whether data may spread now: not while anything is degraded, or soon after disks came or went.
+func (m *migrationState) mayRebalance(s *membership.State, nowNs int64) bool {
 	whole, disks := MayRebalance(s), 0
 	for i := range s.Disks {
 		if !s.Disks[i].Leaving(s) {
@@ -128,7 +128,7 @@ func (m *migrationState) maySpread(s *membership.State, nowNs int64) bool {
 	if m.settledNs == 0 || !whole || m.disks != disks {
 		m.settledNs, m.disks = nowNs, disks
 	}
-	return s.Moving.Spread && whole && (s.Moving.Now || s.Moving.SpreadMiB > 0 || nowNs-m.settledNs >= settleNs)
+	return s.Moving.Rebalance && whole && (s.Moving.Now || s.Moving.RebalancedMiB > 0 || nowNs-m.settledNs >= settleNs)
 }
 
 // MayRebalance reports whether all volumes have all their disks. Data spread only then: they need not, and refills would have to share the disks with
@@ -156,25 +156,25 @@ func (m *migrationState) ended(s *membership.State, nowNs int64) []Decision {
 
 // unwanted returns why the moves of a volume that are planned or under way should be taken back, or "".
 func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, lost raid.DiskSet, nowNs int64) string {
-	twins, why := v.Migration()
-	i := slices.IndexFunc(m.waits, func(w roundWait) bool { return w.vol == v.ID() })
-	if len(twins) == 0 {
-		m.waits = slices.DeleteFunc(m.waits, func(w roundWait) bool { return w.vol == v.ID() || s.Volume(w.vol) == nil })
+	dests, why := v.CurrentMigration()
+	i := slices.IndexFunc(m.waits, func(w migrationWait) bool { return w.vol == v.ID() })
+	if len(dests) == 0 {
+		m.waits = slices.DeleteFunc(m.waits, func(w migrationWait) bool { return w.vol == v.ID() || s.Volume(w.vol) == nil })
 		return ""
 	}
 	if i < 0 {
-		i, m.waits = len(m.waits), append(m.waits, roundWait{vol: v.ID()})
+		i, m.waits = len(m.waits), append(m.waits, migrationWait{vol: v.ID()})
 	}
 	w, working := &m.waits[i], s.Working()
-	if w.gen != twins[0].Gen || v.Round == nil && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
-		w.gen, w.sinceNs = twins[0].Gen, nowNs
+	if w.gen != dests[0].Gen || v.Planned == nil && !slices.ContainsFunc(dests, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+		w.gen, w.sinceNs = dests[0].Gen, nowNs
 	}
 	last := why != membership.MoveLayout || v.Data.Unsure || v.Data.Full() && !v.Frozen() // the shards of another layout are of use only when they are full
-	if v.Round == nil && last && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) && !mutated("DROP_LAST") {
+	if v.Planned == nil && last && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) && !mutated("DROP_LAST") {
 		return "" // a twin may have the last copy
 	}
 	some := func(bad func(from, to *membership.Disk) bool) bool {
-		return slices.ContainsFunc(twins, func(t raid.Twin) bool {
+		return slices.ContainsFunc(dests, func(t raid.Twin) bool {
 			from, to := s.Disk(v.SourceDisk(t)), s.Disk(t.Disk)
 			return to != nil && (from != nil || why == membership.MoveParity || why == membership.MoveLayout) && bad(from, to)
 		})
@@ -184,13 +184,13 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 		return "an operator has stopped all moves"
 	case some(func(_, to *membership.Disk) bool { return to.Leaving(s) }):
 		return "a disk to which shards move is to be emptied"
-	case why == membership.MoveLeaves && some(func(from, _ *membership.Disk) bool { return !from.Leaving(s) }):
+	case why == membership.MoveEvacuate && some(func(from, _ *membership.Disk) bool { return !from.Leaving(s) }):
 		return "its disks are to be emptied no more"
 	case why == membership.MoveLost && some(func(from, _ *membership.Disk) bool { return !s.Lost(from) && !from.Leaving(s) }):
 		return "the disk is back"
 	case why == membership.MoveChosen && (!v.Choice.Moves || some(func(from, to *membership.Disk) bool { return v.Choice.Disks.Has(from.ID) || !v.Choice.Disks.Has(to.ID) })):
 		return "an operator has chosen other disks"
-	case why == membership.MoveParity && (v.MissingParity() == 0 || v.Round != nil && v.Round.Parity > 0 && !v.ParityPlanHolds()):
+	case why == membership.MoveParity && (v.MissingParity() == 0 || v.Planned != nil && v.Planned.Parity > 0 && !v.ParityPlanHolds()):
 		return "it is to get no more parity, or has changed since that was planned"
 	case why == membership.MoveLayout && v.Choice.Moves && some(func(_, to *membership.Disk) bool { return !v.Choice.Disks.Has(to.ID) }):
 		return "an operator has chosen other disks"
@@ -198,12 +198,12 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 		return layoutUnwanted(v)
 	case why == membership.MoveLayout && !v.ReadyForCutover(s) && starvedPoolWith(v, s, s.Space(), v.Destinations(), nil) != "": // the exchange frees room as well
 		return "a volume that is thin or has snapshots needs the room"
-	case why == membership.MoveSpreads && (!s.Moving.Spread || len(v.Choice.Disks) > 0):
+	case why == membership.MoveRebalance && (!s.Moving.Rebalance || len(v.Choice.Disks) > 0):
 		return "it is to spread no more"
-	case why == membership.MoveSpreads && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool { return lost.Has(x.Disk) && v.DestinationMiB(x.Disk) == 0 }):
+	case why == membership.MoveRebalance && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool { return lost.Has(x.Disk) && v.DestinationMiB(x.Disk) == 0 }):
 		return "the shards of a lost disk go first"
-	case nowNs-w.sinceNs >= roundStuckNs:
-		if r := v.Round; r != nil {
+	case nowNs-w.sinceNs >= stallNs:
+		if r := v.Planned; r != nil {
 			m.avoid = m.avoid.Union(r.Disks().Minus(r.Made))
 		}
 		return "a disk to which shards move has been away for long"
@@ -218,9 +218,9 @@ func completions(s *membership.State) (out []Decision) {
 	}
 	for i := range s.Disks {
 		switch d := &s.Disks[i]; {
-		case d.Leaves && d.Removes && d.KeepsMiB == 0 && !s.DiskInUse(d.ID):
+		case d.Evacuating && d.Removes && d.OrphanedMiB == 0 && !s.DiskInUse(d.ID):
 			done(membership.MovesDone{Disk: d.ID}, "disk %d was replaced, and is empty", d.ID)
-		case d.Heals && !s.Lost(d):
+		case d.Rebuilding && !s.Lost(d):
 			done(membership.MovesDone{Back: d.ID}, "disk %d is back: the rest of its shards stay", d.ID)
 		}
 	}
@@ -230,7 +230,7 @@ func completions(s *membership.State) (out []Decision) {
 			continue
 		}
 		owns := slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Data.Owner == n.ID && s.OwnerLives(v.Data) })
-		if !owns && !slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Node == n.ID && d.KeepsMiB > 0 }) {
+		if !owns && !slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Node == n.ID && d.OrphanedMiB > 0 }) {
 			done(membership.MovesDone{Node: n.ID}, "node %s has retired, and is empty", n.Name)
 		}
 	}
@@ -259,7 +259,7 @@ func nextMigrations(s *membership.State, plan *Schedule, avoid raid.DiskSet) (ou
 		if v.ChangingLayout() { // it may take days, so it shares the time with other moves
 			continue
 		}
-		if twins, why := v.Migration(); len(v.Destinations()) > 0 && !slices.ContainsFunc(twins, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+		if dests, why := v.CurrentMigration(); len(v.Destinations()) > 0 && !slices.ContainsFunc(dests, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
 			busy[v.Data.Owner], urgent[v.Data.Owner] = true, urgent[v.Data.Owner] || why == membership.MoveLost
 		}
 	}
@@ -279,16 +279,16 @@ func nextMigrations(s *membership.State, plan *Schedule, avoid raid.DiskSet) (ou
 		later := seen[k] // the moves of one extent go in their order, each in another round
 		seen[k] = true
 		switch {
-		case later || full[m.Vol] >= roundMiB || len(v.Destinations()) > 0 || !mayMigrate(v, s):
+		case later || full[m.Vol] >= migrationMiB || len(v.Destinations()) > 0 || !mayMigrate(v, s):
 			continue
-		case i < 0 && (urgent[owner] || busy[owner] && m.Why != membership.MoveLost), i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == membership.MaxRound):
+		case i < 0 && (urgent[owner] || busy[owner] && m.Why != membership.MoveLost), i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == membership.MaxMigrationShards):
 			continue
 		}
 		if m.From == 0 { // all new parity shards are one round, which copies nothing
 			if c := (&membership.Move{Vol: m.Vol, Why: m.Why, Parity: true}); i < 0 && accepts(s, c) {
 				out = append(out, c)
 			}
-			full[m.Vol] = roundMiB
+			full[m.Vol] = migrationMiB
 			continue
 		}
 		if _, err := m.ShardMove.Check(s, v); err != nil || free.Disk(m.To).FreeMiB < int64(m.MiB) {

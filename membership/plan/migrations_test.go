@@ -33,7 +33,7 @@ func (m *machine) runRound(id raid.VolumeID) {
 		c.Vol, c.Epoch, c.Ver = id, d.Epoch, d.Ver
 		m.Must(d.Owner, volCmd(c))
 	}
-	if r := m.State.Volume(id).Round; r != nil {
+	if r := m.State.Volume(id).Planned; r != nil {
 		for _, d := range r.Disks() {
 			m.Must(m.State.Disk(d).Node, &Grown{Vol: id, Gen: r.Gen, Disk: d, UUID: m.State.Disk(d).UUID})
 		}
@@ -69,8 +69,8 @@ func TestTheLeaderEmptiesDisks(t *testing.T) {
 	if did := m.leads(p, &now, 60e9); len(did) > 0 {
 		t.Fatalf("nothing was asked for: %v", did)
 	}
-	m.Must(1, &DiskEmpty{Disk: 3, Gen: 1, Remove: true})
-	m.Must(1, &DiskEmpty{Disk: 4, Gen: 1})
+	m.Must(1, &DiskEvacuate{Disk: 3, Gen: 1, Remove: true})
+	m.Must(1, &DiskEvacuate{Disk: 4, Gen: 1})
 	did := strings.Join(m.leads(p, &now, 300e9), " ")
 	if len(m.State.Moving.Gone) != 1 || m.State.Disk(3) != nil || m.State.Disk(4) == nil || m.State.UsedMiB(4) != 0 {
 		t.Errorf("%s; disk 4 has %d MiB", did, m.State.UsedMiB(4))
@@ -102,25 +102,25 @@ func TestMovesEndWhenTheyAreNotWanted(t *testing.T) {
 		then func(m *machine)
 		ns   int64
 	}{
-		{"taken back", func(m *machine) { m.Must(1, &DiskEmpty{Disk: 3, Gen: 1, Undo: true}) }, 6e9},
+		{"taken back", func(m *machine) { m.Must(1, &DiskEvacuate{Disk: 3, Gen: 1, Undo: true}) }, 6e9},
 		{"stopped", func(m *machine) { m.Must(1, &SetMoving{Stopped: &yes}) }, 6e9},
 		{"the new disk is away", func(m *machine) {
 			for _, v := range m.State.Volumes {
-				if v.Round != nil {
-					m.Must(1, &DiskSetState{Disk: v.Round.Twins[0].Disk, Gen: 1, State: DiskFailed})
+				if v.Planned != nil {
+					m.Must(1, &DiskSetState{Disk: v.Planned.Shards[0].Disk, Gen: 1, State: DiskFailed})
 				}
 			}
 		}, 11 * 60e9},
 	} {
 		m, now := fourNodes(t), int64(10e9)
 		p := New(Config{})
-		m.Must(1, &DiskEmpty{Disk: 3, Gen: 1})
+		m.Must(1, &DiskEvacuate{Disk: 3, Gen: 1})
 		for _, d := range p.planMigrations(m.State, now) {
 			m.Must(1, d.Propose)
 		}
 		planned := 0
 		for _, v := range m.State.Volumes {
-			if v.Round != nil {
+			if v.Planned != nil {
 				planned++
 			}
 		}
@@ -150,7 +150,7 @@ func TestMovesEndWhenTheyAreNotWanted(t *testing.T) {
 func TestTheClusterHealsWithoutASpare(t *testing.T) {
 	for lost := 1; lost <= 3; lost += 2 {
 		m, now := fourNodes(t), int64(10e9)
-		p := New(Config{SpareNs: DefaultSpareNs, HealNs: DefaultSpareNs})
+		p := New(Config{SpareNs: DefaultSpareNs, RebuildNs: DefaultSpareNs})
 		m.Must(1, &DiskAdd{Node: 1, UUID: UUID{90}, CapacityMiB: 1})
 		for _, d := range m.State.DisksOf(1)[:lost] { // all of one node, so the volumes are still served
 			m.lose(d)
@@ -169,7 +169,7 @@ func TestTheClusterHealsWithoutASpare(t *testing.T) {
 func TestDataSpreadOverNewDisks(t *testing.T) {
 	on, off := true, false
 	m, now := newClusterAt(t, levelMoves, 5, 2), int64(10e9)
-	m.Must(1, &SetMoving{Spread: &off})
+	m.Must(1, &SetMoving{Rebalance: &off})
 	for _, d := range m.State.DisksOf(5) {
 		m.Must(1, &DiskRemove{Disk: d})
 	}
@@ -180,7 +180,7 @@ func TestDataSpreadOverNewDisks(t *testing.T) {
 		t.Fatalf("it is off: %v", did)
 	}
 	m.Must(1, &DiskAdd{Node: 5, UUID: UUID{51}, CapacityMiB: 20 << 10, Label: "x"})
-	m.State.Moving.Spread = on // as in a new cluster
+	m.State.Moving.Rebalance = on // as in a new cluster
 	if did := m.leads(p, &now, 29*60e9); len(did) > 0 {
 		t.Fatalf("a disk has just come: %v", did)
 	}
@@ -198,7 +198,7 @@ func TestDataSpreadOverNewDisks(t *testing.T) {
 
 // TestARoundAvoidsADiskThatMadeNoShards for the last one.
 func TestARoundAvoidsADiskThatMadeNoShards(t *testing.T) {
-	for _, c := range []Body{&VolumeMove{Vol: 1, Layout: raid.Layout{K: 3, M: 1}}, &DiskEmpty{Disk: 3, Gen: 1}} {
+	for _, c := range []Body{&VolumeMove{Vol: 1, Layout: raid.Layout{K: 3, M: 1}}, &DiskEvacuate{Disk: 3, Gen: 1}} {
 		m, p := sixNodes(t), New(Config{})
 		m.Must(1, c)
 		var rounds []raid.DiskSet
@@ -206,8 +206,8 @@ func TestARoundAvoidsADiskThatMadeNoShards(t *testing.T) {
 			for _, d := range p.planMigrations(m.State, now) {
 				m.Must(1, d.Propose)
 				if c, ok := d.Propose.(*Move); ok && c.Vol == 1 {
-					rounds = append(rounds, m.vol().Round.Disks())
-					for _, disk := range m.vol().Round.Disks().Minus(rounds[0][:1]) {
+					rounds = append(rounds, m.vol().Planned.Disks())
+					for _, disk := range m.vol().Planned.Disks().Minus(rounds[0][:1]) {
 						m.makeRound(disk)
 					}
 				}

@@ -11,25 +11,25 @@ import (
 
 // parity plans what gives a volume more parity: its shards leave the disks that are set aside, then these get the new ones.
 func (p *scheduler) parity(v *membership.Volume) {
-	if v.MissingParity() == 0 || v.Round != nil && v.Round.Parity > 0 {
+	if v.MissingParity() == 0 || v.Planned != nil && v.Planned.Parity > 0 {
 		return
 	}
-	stuck := len(p.plan.Blocked)
-	if p.leave(v, v.Choice.For, membership.MoveParity); len(p.plan.Blocked) > stuck || p.enough() {
+	blocked := len(p.plan.Blocked)
+	if p.leave(v, v.Choice.For, membership.MoveParity); len(p.plan.Blocked) > blocked || p.enough() {
 		return
 	}
 	at := func(no int) []raid.DiskID { return p.at(extentKey{v, no}) }
-	why, twins := p.whyImmobile(v), v.PlaceParity(p.s, spaceOf(p.disks), spaceOf(p.list).Only(v.Choice.For), at)
-	if why != "" || twins == nil {
+	why, dests := p.whyImmobile(v), v.PlaceParity(p.s, spaceOf(p.disks), spaceOf(p.list).Only(v.Choice.For), at)
+	if why != "" || dests == nil {
 		p.plan.Blocked = append(p.plan.Blocked, Blocked{Vol: v.ID(), MiB: columnMiB(v) * uint64(v.MissingParity()), Reason: membership.MoveParity, NoSpace: why == "",
 			Why: cmp.Or(why, fmt.Sprintf("%s needs %s for more parity, which cannot take it now: bring back what is missing, or repeat the command",
 				p.name(v), v.Choice.For.Text()))})
 		return
 	}
-	for _, t := range twins {
+	for _, t := range dests {
 		mib := p.mib(extentKey{v, int(t.Extent)})
 		p.take(t.Disk, mib)
-		p.plan.Moves = append(p.plan.Moves, Migration{membership.ShardMove{Extent: t.Extent, To: t.Disk}, v.ID(), uint64(mib), membership.MoveParity})
+		p.plan.Moves = append(p.plan.Moves, Step{membership.ShardMove{Extent: t.Extent, To: t.Disk}, v.ID(), uint64(mib), membership.MoveParity})
 	}
 }
 

@@ -52,7 +52,7 @@ func TestAFoundingKnowsOfMoreParity(t *testing.T) {
 		t.Fatal(err)
 	}
 	var older, planned Volume
-	for now := int64(10e9); planned.Round == nil || planned.Round.Parity == 0; now += 1e9 {
+	for now := int64(10e9); planned.Planned == nil || planned.Planned.Parity == 0; now += 1e9 {
 		older = *m.State.Volume(1)
 		for _, d := range p.planMigrations(m.State, now) {
 			m.Must(1, d.Propose)
@@ -90,12 +90,12 @@ func TestWhatIsSetAsideForParityStaysFree(t *testing.T) {
 		for _, d := range p.planMigrations(m.State, now) {
 			m.Must(1, d.Propose)
 		}
-		if r := m.State.Volume(1).Round; r != nil && r.Parity > 0 {
+		if r := m.State.Volume(1).Planned; r != nil && r.Parity > 0 {
 			m.Must(1, &VolumeMove{Vol: 1, Undo: true})
 		}
 		m.runRound(1)
 	}
-	if v := m.State.Volume(1); v.Data.Layout.M != 1 || v.Round != nil || v.Choice.Busy() {
-		t.Errorf("layout %+v, round %+v, choice %+v", v.Data.Layout, v.Round, v.Choice)
+	if v := m.State.Volume(1); v.Data.Layout.M != 1 || v.Planned != nil || v.Choice.Busy() {
+		t.Errorf("layout %+v, round %+v, choice %+v", v.Data.Layout, v.Planned, v.Choice)
 	}
 }

@@ -20,7 +20,7 @@ const (
 	handoffHoldMinNs  = 2e9
 	handoffHoldMaxNs  = 300e9
 	handoffCalmNs     = 60e9 // a volume whose initiators were heard without a gap for so long has no hold-off any more
-	spreadSettleNs    = 5e9  // a node gets volumes to even out numbers only after holding its term for so long
+	balanceSettleNs   = 5e9  // a node gets volumes to even out numbers only after holding its term for so long
 	openingNs         = 5e8  // after a start of the whole cluster disks are waited for this long
 	takeoverRetryNs   = 1e9  // wait for a candidate that released without having been active; doubles
 	takeoverRetryMax  = 60e9
@@ -45,29 +45,29 @@ type ConfDecision struct {
 
 // Config configures a Planner; zero fields get the defaults.
 type Config struct {
-	MaxVoters int   // nodes beyond that stay learners
-	SpareNs   int64 // after this time a spare disk replaces a lost one; 0: never
-	HealNs    int64 // after this time the data of a lost disk without a spare move to others; 0: never
-	NoSpread  bool
-	Restored  bool // the node's log came from a backup, and has caught up with its disks: the last epochs may still be forgotten
+	MaxVoters      int   // nodes beyond that stay learners
+	SpareNs        int64 // after this time a spare disk replaces a lost one; 0: never
+	RebuildNs      int64 // after this time the data of a lost disk without a spare move to others; 0: never
+	NoOwnerBalance bool
+	Restored       bool // the node's log came from a backup, and has caught up with its disks: the last epochs may still be forgotten
 }
 
 // Planner makes the leader's decisions from State, Raft's view and Health. It remembers only the times of earlier decisions, so a new leader starts
 // with an empty one.
 type Planner struct {
-	opt       Config
-	made      []madeDecision
-	holds     []hold
-	tries     []try
-	doubts    []doubt // that an owner's SAN side works
-	cutOff    []doubt // that it reaches its disks
-	guesses   []doubt // about which port loses large frames
-	unreached []unreached
-	weak      weakNodes
-	lost      []lostDisk
-	lastMove  int64
-	partedNs  int64
-	moves     migrationState
+	opt         Config
+	made        []madeDecision
+	holds       []hold
+	tries       []try
+	doubts      []doubt // that an owner's SAN side works
+	cutOff      []doubt // that it reaches its disks
+	guesses     []doubt // about which port loses large frames
+	unreached   []unreached
+	weak        weakNodes
+	lost        []lostDisk
+	lastMove    int64
+	separatedNs int64
+	moves       migrationState
 }
 
 type madeDecision struct {

@@ -172,7 +172,7 @@ func TestPlanDrainsANodeOnAnIsolatedPort(t *testing.T) {
 
 func TestPlanTakesAllVolumesFromACutCableAtOnce(t *testing.T) {
 	w := newWorld(t, 3, 4)
-	w.p.opt.NoSpread = true
+	w.p.opt.NoOwnerBalance = true
 	w.node(1).Paths[0].Carrier = false
 	w.want("the switch may have died", "")
 	w.tell(25*ms, 1, 2, 3)

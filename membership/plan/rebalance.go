@@ -10,8 +10,8 @@ import (
 
 // Spreading begins when free room differs by so many percent of the larger machine or disk, and ends when it differs by less than spreadEnd.
 const (
-	spreadStart = 10
-	spreadEnd   = 3
+	startPercent = 10
+	endPercent   = 3
 )
 
 // rebalancer evens out free room: first between machines, then between the disks of each. No move tips the balance, so no shard comes back.
@@ -27,22 +27,22 @@ type route struct {
 }
 
 func newRebalancer(p *scheduler) *rebalancer {
-	return &rebalancer{scheduler: p, percent: spreadStart, passed: map[route]int{}}
+	return &rebalancer{scheduler: p, percent: startPercent, passed: map[route]int{}}
 }
 
 // rebalance plans passes over the extents until one finds nothing to move. already says that data are spreading.
 func (p *rebalancer) rebalance(already bool) {
 	if already {
-		p.percent = spreadEnd
+		p.percent = endPercent
 	}
 	for planned := -1; planned != len(p.plan.Moves); clear(p.passed) {
 		planned = len(p.plan.Moves)
 		for !p.enough() && p.betweenMachines() {
-			p.percent = spreadEnd
+			p.percent = endPercent
 		}
 		for _, g := range p.groups {
-			for !p.enough() && p.one(g, g) {
-				p.percent = spreadEnd
+			for !p.enough() && p.moveOne(g, g) {
+				p.percent = endPercent
 			}
 		}
 	}
@@ -53,7 +53,7 @@ func (p *rebalancer) betweenMachines() bool {
 	slices.SortStableFunc(p.groups, func(a, b *machineState) int { return cmp.Compare(a.free, b.free) })
 	for i, a := range p.groups {
 		for _, b := range slices.Backward(p.groups[i+1:]) {
-			if p.differs(b.free-a.free, max(a.size, b.size)) && p.one(a, b) {
+			if p.differs(b.free-a.free, max(a.size, b.size)) && p.moveOne(a, b) {
 				return true
 			}
 		}
@@ -63,8 +63,8 @@ func (p *rebalancer) betweenMachines() bool {
 
 func (p *rebalancer) differs(more, of int64) bool { return more*100 >= p.percent*of }
 
-// one plans the move of a shard from the fullest disk of a that can give one away to the emptiest disk of b that can take it.
-func (p *rebalancer) one(a, b *machineState) bool {
+// moveOne plans the move of a shard from the fullest disk of a that can give one away to the emptiest disk of b that can take it.
+func (p *rebalancer) moveOne(a, b *machineState) bool {
 	for _, g := range []*machineState{a, b} {
 		slices.SortFunc(g.disks, func(x, y *diskState) int { return cmp.Or(cmp.Compare(x.FreeMiB, y.FreeMiB), cmp.Compare(y.ID, x.ID)) })
 	}
@@ -76,9 +76,9 @@ func (p *rebalancer) one(a, b *machineState) bool {
 		way := route{from.ID, b}
 		for i := p.passed[way]; i < len(from.on) && p.steps < searchMax; i++ {
 			k := from.on[i]
-			if to := p.taker(k, from, b); to != nil {
+			if to := p.destination(k, from, b); to != nil {
 				p.passed[way] = i + 1
-				p.move(k, from.ID, to.ID, membership.MoveSpreads)
+				p.move(k, from.ID, to.ID, membership.MoveRebalance)
 				return true
 			}
 		}
@@ -87,8 +87,8 @@ func (p *rebalancer) one(a, b *machineState) bool {
 	return false
 }
 
-// taker returns the disk of a machine to which a shard should spread, or nil.
-func (p *rebalancer) taker(k extentKey, from *diskState, g *machineState) *diskState {
+// destination returns the disk of a machine to which a shard should spread, or nil.
+func (p *rebalancer) destination(k extentKey, from *diskState, g *machineState) *diskState {
 	p.steps++
 	v, mib := k.vol, p.mib(k)
 	if len(v.Choice.Disks) > 0 && !mutated("SPREAD_CHOSEN") || v.Frozen() || v.Choice.Busy() || g != from.group && g.free-from.group.free < 2*mib {
@@ -105,7 +105,7 @@ func (p *rebalancer) taker(k extentKey, from *diskState, g *machineState) *diskS
 		case to.FreeMiB < mib || byDisks && more < 2*mib:
 			return nil
 		case (!byDisks || p.differs(more, max(from.size, to.size))) && p.apart(v, at, from.ID, to):
-			if worse, _ := p.crowds(v, at, from.ID, to); !worse {
+			if worse, _ := p.concentrates(v, at, from.ID, to); !worse {
 				return to
 			}
 		}

@@ -18,8 +18,8 @@ import (
 // Free room is measured as for new volumes: that of the machine, then that of the disk. By that of disks alone, every second new cluster would begin
 // to move data at once.
 
-// Migration is one shard's way.
-type Migration struct {
+// Step is one shard's way.
+type Step struct {
 	membership.ShardMove
 	Vol raid.VolumeID
 	MiB uint64
@@ -45,14 +45,14 @@ type Deferred struct {
 
 // Schedule is a whole plan, in order. A move may need the room that an earlier one leaves.
 type Schedule struct {
-	Moves    []Migration
+	Moves    []Step
 	Blocked  []Blocked
 	Deferred []Deferred
 }
 
 // Rebuilds reports whether the plan rebuilds shards of a volume that are on a lost disk.
 func (p *Schedule) Rebuilds(vol raid.VolumeID) bool {
-	return slices.ContainsFunc(p.Moves, func(m Migration) bool { return m.Vol == vol && m.Why == membership.MoveLost })
+	return slices.ContainsFunc(p.Moves, func(m Step) bool { return m.Vol == vol && m.Why == membership.MoveLost })
 }
 
 // Options says what to plan.
@@ -76,10 +76,10 @@ func Migrations(s *membership.State, opt Options) *Schedule {
 		x.avoided = opt.Avoid.Has(x.ID)
 	}
 	for _, v := range s.Volumes {
-		p.relaying[v] = v.WantsLayout() // their shards make no room for others
+		p.converting[v] = v.WantsLayout() // their shards make no room for others
 	}
 	for _, v := range s.Volumes {
-		p.relaying[v] = p.relayout(v, lost)
+		p.converting[v] = p.relayout(v, lost)
 	}
 	for _, v := range s.Volumes {
 		p.leave(v, lost, membership.MoveLost)
@@ -91,11 +91,11 @@ func Migrations(s *membership.State, opt Options) *Schedule {
 		}
 	}
 	for _, v := range s.Volumes {
-		p.leave(v, leaving, membership.MoveLeaves)
+		p.leave(v, leaving, membership.MoveEvacuate)
 	}
 	for _, v := range s.Volumes {
-		if p.relaying[v] {
-			p.later(v)
+		if p.converting[v] {
+			p.deferEvacuation(v)
 			continue
 		}
 		if v.Choice.Moves {
@@ -113,17 +113,17 @@ func Migrations(s *membership.State, opt Options) *Schedule {
 
 // scheduler is the cluster as it will be after the moves that are planned so far.
 type scheduler struct {
-	s        *membership.State
-	disks    []*diskState // by id; nil: there is none
-	list     []*diskState // those that may take shards, by id
-	groups   []*machineState
-	working  raid.DiskSet
-	moved    map[extentKey][]raid.DiskID // extents that do not lie where the state says
-	relaying map[*membership.Volume]bool // volumes that get another layout, and with it new places
-	indexed  bool                        // see index
-	limit    int
-	steps    int // of searches
-	plan     Schedule
+	s          *membership.State
+	disks      []*diskState // by id; nil: there is none
+	list       []*diskState // those that may take shards, by id
+	groups     []*machineState
+	working    raid.DiskSet
+	moved      map[extentKey][]raid.DiskID // extents that do not lie where the state says
+	converting map[*membership.Volume]bool // volumes that get another layout, and with it new places
+	indexed    bool                        // see index
+	limit      int
+	steps      int // of searches
+	plan       Schedule
 }
 
 // machineState are the disks of one machine that may take shards.
@@ -161,7 +161,7 @@ func spaceOf(disks []*diskState) (out membership.Space) {
 }
 
 func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
-	p := &scheduler{s: s, disks: make([]*diskState, s.NextDisk), moved: map[extentKey][]raid.DiskID{}, relaying: map[*membership.Volume]bool{}}
+	p := &scheduler{s: s, disks: make([]*diskState, s.NextDisk), moved: map[extentKey][]raid.DiskID{}, converting: map[*membership.Volume]bool{}}
 	p.working = s.Working()
 	for i, free := range s.Space() {
 		d := &s.Disks[i]
@@ -179,8 +179,8 @@ func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
 		if v.ChangingLayout() {
 			continue
 		}
-		twins, _ := v.Migration()
-		for _, t := range twins {
+		dests, _ := v.CurrentMigration()
+		for _, t := range dests {
 			if v.SourceDisk(t) == 0 {
 				continue
 			}
@@ -193,7 +193,7 @@ func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
 				x.on = append(x.on, k)
 			}
 		}
-		if len(twins) == 0 { // twins that were dropped, or former places: they are deleted in a moment
+		if len(dests) == 0 { // twins that were dropped, or former places: they are deleted in a moment
 			for _, t := range v.Data.Twins {
 				p.take(t.Disk, -p.mib(extentKey{v, int(t.Extent)}))
 			}
@@ -254,11 +254,11 @@ func (p *scheduler) apart(v *membership.Volume, at []raid.DiskID, from raid.Disk
 	return true
 }
 
-// crowding returns how many shards of an extent would be on the machine of disk to if the shard on
+// shardsOnMachine returns how many shards of an extent would be on the machine of disk to if the shard on
 // disk from migrated there, and the most that any machine has without that shard. Both are 0 if the
 // volume needs no such care. A volume whose failure domain is the node or the disk has no guarantee
 // about machines, but survives the failure of one if its shards are spread well.
-func (p *scheduler) crowding(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) (there, most int) {
+func (p *scheduler) shardsOnMachine(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) (there, most int) {
 	if v.Domain == membership.DomainMachine || v.Domain == membership.DomainDisk && !p.s.Has(membership.CapMachineSpread) {
 		return 0, 0
 	}
@@ -272,15 +272,15 @@ func (p *scheduler) crowding(v *membership.Volume, at []raid.DiskID, from raid.D
 	return placement.OnMachine(others, to.Machine) + 1, max(most, 1)
 }
 
-// crowds reports whether a migration would put more shards of an extent on one machine than any
+// concentrates reports whether a migration would put more shards of an extent on one machine than any
 // machine has now, and whether the shard would be the one that makes a machine the most crowded.
-func (p *scheduler) crowds(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) (worse, most bool) {
+func (p *scheduler) concentrates(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) (worse, most bool) {
 	was := p.disk(from)
-	there, others := p.crowding(v, at, from, to)
+	there, others := p.shardsOnMachine(v, at, from, to)
 	if was == nil || there <= others {
 		return false, false
 	}
-	now, _ := p.crowding(v, at, from, was)
+	now, _ := p.shardsOnMachine(v, at, from, was)
 	return there > now, p.s.Has(membership.CapMachineSpread)
 }
 
@@ -294,14 +294,14 @@ func (p *scheduler) mib(k extentKey) int64 { return int64(k.vol.Data.Extents[k.n
 
 // best returns the disk to which a shard should go, as for a new extent; nil: none has room. It goes by their rank, then by the room of their
 // machines, and by their own.
-func (p *scheduler) best(k extentKey, from, heir raid.DiskID) (out *diskState) {
+func (p *scheduler) best(k extentKey, from, replacement raid.DiskID) (out *diskState) {
 	at, outRank := p.at(k), 0
 	for _, x := range p.list {
 		if x.ID == from || x.FreeMiB < p.mib(k) {
 			continue
 		}
-		worse, most := p.crowds(k.vol, at, from, x)
-		rank := x.rank(k.vol, heir, worse, most)
+		worse, most := p.concentrates(k.vol, at, from, x)
+		rank := x.rank(k.vol, replacement, worse, most)
 		better := out == nil ||
 			cmp.Or(cmp.Compare(rank, outRank), cmp.Compare(x.group.free, out.group.free), cmp.Compare(x.FreeMiB, out.FreeMiB), cmp.Compare(out.ID, x.ID)) > 0
 		if better && p.apart(k.vol, at, from, x) {
@@ -312,9 +312,9 @@ func (p *scheduler) best(k extentKey, from, heir raid.DiskID) (out *diskState) {
 }
 
 // rank is the higher the better a disk suits a shard: first by what operators have said, last by whether it can take one of the volume at once.
-func (x *diskState) rank(v *membership.Volume, heir raid.DiskID, worse, most bool) (n int) {
+func (x *diskState) rank(v *membership.Volume, replacement raid.DiskID, worse, most bool) (n int) {
 	row := v.Data.Member(x.ID)
-	for _, good := range [...]bool{x.ID == heir, v.Choice.Disks.Has(x.ID), !x.avoided, !worse, !most, row == nil || row.InSync} {
+	for _, good := range [...]bool{x.ID == replacement, v.Choice.Disks.Has(x.ID), !x.avoided, !worse, !most, row == nil || row.InSync} {
 		n = 2*n + boolRank(good)
 	}
 	return n
@@ -327,15 +327,15 @@ func (p *scheduler) move(k extentKey, from, to raid.DiskID, why membership.MoveR
 	p.take(from, -p.mib(k))
 	p.take(to, p.mib(k))
 	p.disks[to].on = append(p.disks[to].on, k)
-	p.plan.Moves = append(p.plan.Moves, Migration{membership.ShardMove{uint32(k.no), from, to}, k.vol.ID(), uint64(p.mib(k)), why})
+	p.plan.Moves = append(p.plan.Moves, Step{membership.ShardMove{uint32(k.no), from, to}, k.vol.ID(), uint64(p.mib(k)), why})
 }
 
 // leave plans moves for all shards of a volume that are on some disks.
 func (p *scheduler) leave(v *membership.Volume, disks raid.DiskSet, why membership.MoveReason) {
-	if p.relaying[v] || !slices.ContainsFunc(disks, v.Uses) {
+	if p.converting[v] || !slices.ContainsFunc(disks, v.Uses) {
 		return
 	}
-	stuck, still := map[raid.DiskID]*Blocked{}, p.whyImmobile(v)
+	blocked, still := map[raid.DiskID]*Blocked{}, p.whyImmobile(v)
 	for no := range v.Data.Extents {
 		k := extentKey{v, no}
 		if p.enough() {
@@ -348,17 +348,17 @@ func (p *scheduler) leave(v *membership.Volume, disks raid.DiskSet, why membersh
 			if !disks.Has(from) || still == "" && p.place(k, from, why) {
 				continue
 			}
-			if stuck[from] == nil {
-				stuck[from] = &Blocked{Vol: v.ID(), Disk: from, Reason: why, Why: still}
+			if blocked[from] == nil {
+				blocked[from] = &Blocked{Vol: v.ID(), Disk: from, Reason: why, Why: still}
 				if still == "" {
-					stuck[from].Why, stuck[from].NoSpace = p.whyStuck(k, from, why)
+					blocked[from].Why, blocked[from].NoSpace = p.whyBlocked(k, from, why)
 				}
 			}
-			stuck[from].MiB += uint64(p.mib(k))
+			blocked[from].MiB += uint64(p.mib(k))
 		}
 	}
 	for _, d := range disks {
-		if x := stuck[d]; x != nil {
+		if x := blocked[d]; x != nil {
 			p.plan.Blocked = append(p.plan.Blocked, *x)
 		}
 	}
@@ -366,8 +366,8 @@ func (p *scheduler) leave(v *membership.Volume, disks raid.DiskSet, why membersh
 
 // replacement returns the disk that an operator has chosen for the shards of another, or nil.
 func (p *scheduler) replacement(from raid.DiskID) *diskState {
-	if d := p.s.Disk(from); d != nil && d.Leaves {
-		return p.disk(d.Heir)
+	if d := p.s.Disk(from); d != nil && d.Evacuating {
+		return p.disk(d.Replacement)
 	}
 	return nil
 }
@@ -375,13 +375,13 @@ func (p *scheduler) replacement(from raid.DiskID) *diskState {
 // place plans the move of a shard that must leave its disk, and reports whether there is a place for it. Only those of a disk that has not been lost
 // for long wait for an heir that is away.
 func (p *scheduler) place(k extentKey, from raid.DiskID, why membership.MoveReason) bool {
-	heir := raid.DiskID(0)
+	replacement := raid.DiskID(0)
 	if x := p.replacement(from); x != nil && x.away && why != membership.MoveLost {
 		return false
 	} else if x != nil {
-		heir = x.ID
+		replacement = x.ID
 	}
-	to := p.best(k, from, heir)
+	to := p.best(k, from, replacement)
 	if to == nil || why == membership.MoveChosen && !k.vol.Choice.Disks.Has(to.ID) {
 		return p.freeSpace(k, from, why)
 	}
@@ -402,12 +402,12 @@ func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.Move
 				return false
 			}
 			v := other.vol
-			if other == k || p.relaying[v] || why == membership.MoveChosen && v != k.vol || x.FreeMiB+p.mib(other) < p.mib(k) || v.Frozen() ||
+			if other == k || p.converting[v] || why == membership.MoveChosen && v != k.vol || x.FreeMiB+p.mib(other) < p.mib(k) || v.Frozen() ||
 				!slices.Contains(p.at(other), x.ID) {
 				continue
 			}
 			if to := p.best(other, x.ID, 0); to != nil && (len(v.Choice.Disks) == 0 || v.Choice.Disks.Has(to.ID)) {
-				p.move(other, x.ID, to.ID, membership.MoveRoom)
+				p.move(other, x.ID, to.ID, membership.MoveMakeSpace)
 				p.move(k, from, x.ID, why)
 				return true
 			}
@@ -457,8 +457,8 @@ func (p *scheduler) whyImmobile(v *membership.Volume) string {
 	return ""
 }
 
-// whyStuck says what an operator has to do so that a shard finds a place, and whether it takes more disks.
-func (p *scheduler) whyStuck(k extentKey, from raid.DiskID, why membership.MoveReason) (text string, room bool) {
+// whyBlocked says what an operator has to do so that a shard finds a place, and whether it takes more disks.
+func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.MoveReason) (text string, noSpace bool) {
 	v, at := k.vol, p.at(k)
 	if x := p.replacement(from); x != nil && x.away {
 		return fmt.Sprintf("the disk that replaces disk %d does not work, or node %s is down or drained: bring it back, "+

@@ -57,7 +57,7 @@ func carryOut(t *testing.T, s *State, plan *Schedule) *State {
 		}
 		w := *s.Volume(m.Vol)
 		w.Data = w.Data.Clone()
-		w.Data.Twins, w.Round = w.Round.Twins, nil
+		w.Data.Twins, w.Planned = w.Planned.Shards, nil
 		w.Data.Exchange()
 		w.Data.Twins, w.Data.Swapped = nil, false
 		if w.Data.Member(m.To) == nil {
@@ -95,7 +95,7 @@ func TestPlansEnd(t *testing.T) {
 			addNode(s, r, 2)
 		case 2:
 			d := &s.Disks[r.IntN(len(s.Disks))]
-			d.Leaves, leaves = true, raid.NewDiskSet(d.ID)
+			d.Evacuating, leaves = true, raid.NewDiskSet(d.ID)
 		case 3:
 			n := &s.Nodes[r.IntN(len(s.Nodes))]
 			n.Retires, n.Draining, leaves = true, true, s.DisksOf(n.ID)
@@ -189,9 +189,9 @@ func TestADiskIsReplacedByItsHeir(t *testing.T) {
 	from := s.Volumes[0].Data.Extents[0].Shards[0].Disk
 	heir := addDisk(s, s.Disk(from).Node, 40<<10)
 	d := s.Disk(from)
-	d.Leaves, d.Heir = true, heir
+	d.Evacuating, d.Replacement = true, heir
 	p := Migrations(s, Options{})
-	if len(p.Moves) == 0 || slices.ContainsFunc(p.Moves, func(m Migration) bool { return m.From != from || m.To != heir || m.Why != MoveLeaves }) {
+	if len(p.Moves) == 0 || slices.ContainsFunc(p.Moves, func(m Step) bool { return m.From != from || m.To != heir || m.Why != MoveEvacuate }) {
 		t.Errorf("%+v", p)
 	}
 	s.Node(s.Disk(heir).Node).Held = false

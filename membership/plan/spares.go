@@ -76,30 +76,30 @@ func (p *Planner) planSpares(s *membership.State, nowNs int64) []Decision {
 // spareFor returns the disk that should replace a lost one, or nil: of those that put the fewest
 // shards on one machine, the smallest.
 func spareFor(s *membership.State, lost *membership.Disk) (best *membership.Disk) {
-	crowding := map[raid.NodeID]int{}
+	concentration := map[raid.NodeID]int{}
 	for i := range s.Disks {
 		x := &s.Disks[i]
 		if x == lost || s.CheckSpare(x, lost) != nil {
 			continue
 		}
-		if _, known := crowding[x.Node]; !known && s.Has(membership.CapMachineSpread) {
-			crowding[x.Node] = crowdingWith(s, lost.ID, x.Node)
+		if _, known := concentration[x.Node]; !known && s.Has(membership.CapMachineSpread) {
+			concentration[x.Node] = concentrationWith(s, lost.ID, x.Node)
 		}
-		if best == nil || cmp.Or(crowding[x.Node]-crowding[best.Node], cmp.Compare(x.CapacityMiB, best.CapacityMiB)) < 0 {
+		if best == nil || cmp.Or(concentration[x.Node]-concentration[best.Node], cmp.Compare(x.CapacityMiB, best.CapacityMiB)) < 0 {
 			best = x
 		}
 	}
 	return best
 }
 
-// crowdingWith sums, over the volumes that use a disk, the most shards of an extent on one machine
+// concentrationWith sums, over the volumes that use a disk, the most shards of an extent on one machine
 // if that disk were in another node.
-func crowdingWith(s *membership.State, disk raid.DiskID, node raid.NodeID) (sum int) {
+func concentrationWith(s *membership.State, disk raid.DiskID, node raid.NodeID) (sum int) {
 	s = s.Clone()
 	s.Disk(disk).Node = node
 	for _, v := range s.Volumes {
 		if v.Domain != membership.DomainMachine && v.Uses(disk) {
-			sum += v.Crowding(s, membership.DomainMachine).Shards
+			sum += v.Concentration(s, membership.DomainMachine).Shards
 		}
 	}
 	return sum

@@ -37,7 +37,7 @@ func (h *history) migration(v *membership.Volume) membership.Body {
 	case v.Choice.Parity > 0:
 		return &membership.Move{Vol: v.ID(), Why: membership.MoveParity, Parity: true}
 	}
-	reasons := []membership.MoveReason{membership.MoveLost, membership.MoveLeaves, membership.MoveSpreads}
+	reasons := []membership.MoveReason{membership.MoveLost, membership.MoveEvacuate, membership.MoveRebalance}
 	c := &membership.Move{Vol: v.ID(), Why: pick(h.r, reasons)}
 	for range 1 + h.r.IntN(3)/2 {
 		x := h.r.IntN(len(v.Data.Extents))
@@ -112,8 +112,8 @@ func (h *history) volumeCommand(v *membership.Volume) membership.Body {
 	case 11, 12:
 		return h.migration(v)
 	case 13:
-		if v.Round != nil {
-			return &membership.MoveDrop{Vol: id, Gen: v.Round.Gen}
+		if v.Planned != nil {
+			return &membership.MoveDrop{Vol: id, Gen: v.Planned.Gen}
 		}
 		return &membership.MoveDrop{Vol: id, Gen: raid.NewestGen(d.Twins)}
 	case 14, 15, 16:
@@ -131,10 +131,10 @@ func (h *history) volumeCommand(v *membership.Volume) membership.Body {
 		return &membership.Control{Vol: id, Epoch: d.Epoch, Req: aoe.ControlRequest{Src: src, MACs: []aoe.MAC{src},
 			Kind: aoe.ControlKind(1 + h.r.IntN(5)), Tag: [4]byte{byte(h.r.IntN(4))}, Config: []byte("s")}}
 	case 20:
-		if len(v.Shown) > 0 {
-			return &membership.Hide{Vol: id, ID: v.Shown[0].ID}
+		if len(v.Exports) > 0 {
+			return &membership.UnexportSnapshot{Vol: id, ID: v.Exports[0].ID}
 		}
-		return &membership.Show{Vol: id, Epoch: d.Epoch, ID: h.s.NextVolume, Slot: uint8(3 + h.r.IntN(5)),
+		return &membership.ExportSnapshot{Vol: id, Epoch: d.Epoch, ID: h.s.NextVolume, Slot: uint8(3 + h.r.IntN(5)),
 			Snapshot: h.uuid(), Name: "s", SizeBytes: v.SizeBytes()}
 	case 21:
 		return &membership.VolumeAttach{Vol: id, Hosts: []string{h.host()}, Exclusive: h.oneIn(3), Seen: h.s.Applied}
@@ -207,7 +207,7 @@ func (h *history) diskCommand(d *membership.Disk) membership.Body {
 	case 5:
 		return &membership.DiskRemove{Disk: id}
 	case 6:
-		return &membership.DiskKeeps{Disk: id, Gen: gen, MiB: h.r.Uint64N(2) * 200}
+		return &membership.DiskOrphans{Disk: id, Gen: gen, MiB: h.r.Uint64N(2) * 200}
 	case 7:
 		return &membership.DiskForget{Disk: id, Gen: gen}
 	case 8:
@@ -217,8 +217,8 @@ func (h *history) diskCommand(d *membership.Disk) membership.Body {
 	case 10:
 		return &membership.MovesDone{Disk: id, Back: id}
 	}
-	return &membership.DiskEmpty{Disk: id, Gen: gen, Heir: h.disk().ID * raid.DiskID(h.r.IntN(2)),
-		Remove: h.oneIn(2), Undo: d.Leaves}
+	return &membership.DiskEvacuate{Disk: id, Gen: gen, Replacement: h.disk().ID * raid.DiskID(h.r.IntN(2)),
+		Remove: h.oneIn(2), Undo: d.Evacuating}
 }
 
 func (h *history) clusterCommand() membership.Body {
@@ -244,7 +244,7 @@ func (h *history) clusterCommand() membership.Body {
 		return &membership.HostRemove{Name: h.host()}
 	case 7:
 		return &membership.SetMoving{Stopped: new(h.oneIn(4)), Fast: new(h.oneIn(2)),
-			Spread: pick(h.r, []*bool{nil, new(true), new(false)})}
+			Rebalance: pick(h.r, []*bool{nil, new(true), new(false)})}
 	case 8:
 		return &membership.MovesDone{All: h.oneIn(2), Forget: true, Said: h.s.Moving.Said}
 	}

@@ -146,7 +146,7 @@ func (h *history) advance(v *membership.Volume) {
 		c.Kind, c.Disk = raid.CmdInSync, stale[0]
 	case len(d.Twins) > 0 && d.Copied < d.TwinRegions():
 		c.Kind, c.Copied = raid.CmdCopied, d.TwinRegions()
-	case v.Round == nil && len(d.Twins) == 0 && v.Choice.Busy():
+	case v.Planned == nil && len(d.Twins) == 0 && v.Choice.Busy():
 		h.apply(d.Owner, h.migration(v))
 		return
 	case v.Pool != nil && v.Pool.Shrink != nil && h.oneIn(2):
@@ -165,10 +165,10 @@ func (h *history) allocation(v *membership.Volume) *membership.Grown {
 	switch {
 	case v.Growth != nil && len(v.Waits()) > 0:
 		gen, disks = v.Growth.Gen, v.Waits()
-	case v.Round != nil:
-		gen, disks = v.Round.Gen, v.Round.Disks().Minus(v.Round.Made)
-	case v.Pool != nil && len(v.Pool.Late) > 0:
-		gen, disks = v.Pool.Late[0].Gen, v.Pool.Late[0].Disks
+	case v.Planned != nil:
+		gen, disks = v.Planned.Gen, v.Planned.Disks().Minus(v.Planned.Made)
+	case v.Pool != nil && len(v.Pool.Deferred) > 0:
+		gen, disks = v.Pool.Deferred[0].Gen, v.Pool.Deferred[0].Disks
 	}
 	if len(disks) == 0 {
 		return nil

@@ -93,7 +93,7 @@ func NewSpreadCommand() *cobra.Command {
 	on := &cobra.Command{
 		Use: "on", Short: "Turn automatic rebalancing on, and start now", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.run(cmd, &t, &membership.SetMoving{Spread: &yes}, func(m *report.Move) bool { return m.Reason == report.MoveSpread },
+			return f.run(cmd, &t, &membership.SetMoving{Rebalance: &yes}, func(m *report.Move) bool { return m.Reason == report.MoveSpread },
 				"automatic rebalancing is on")
 		},
 	}
@@ -112,7 +112,7 @@ Rebalancing is on in new clusters. It may be off in upgraded ones, which do not 
 pinned volumes: pin those first, with 'clade volume migrate VOLUME --disks DISKS'.`,
 		Example: "  clade rebalance on --dry-run\n  clade rebalance off",
 	}, on, setMovingCommand(&t, "off", "Turn automatic rebalancing off; new disks get only new data",
-		&membership.SetMoving{Spread: &no}, "automatic rebalancing is off; migrated data stays where it is"))
+		&membership.SetMoving{Rebalance: &no}, "automatic rebalancing is off; migrated data stays where it is"))
 	cmd.RunE = t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
 		return t.Print(cmd, movesOf(s), func(w io.Writer) {
 			fmt.Fprintf(w, "automatic rebalancing is %s\n", map[bool]string{true: "on", false: "off"}[s.Moving.Spread])

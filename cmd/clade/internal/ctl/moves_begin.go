@@ -161,7 +161,7 @@ func (f *moveFlags) evacuate(cmd *cobra.Command, t *Target, s *runtime.Status, d
 	} else if d.UsedMiB == 0 {
 		done = fmt.Sprintf("disk %d is empty, and gets no shards; before you pull it out: clade disk remove %d", d.ID, d.ID)
 	}
-	c := &membership.DiskEmpty{Disk: d.ID, Gen: s.AttachGens[d.ID], Undo: f.undo}
+	c := &membership.DiskEvacuate{Disk: d.ID, Gen: s.AttachGens[d.ID], Undo: f.undo}
 	return f.run(cmd, t, c, func(m *report.Move) bool { return m.Disk == d.ID }, done)
 }
 
