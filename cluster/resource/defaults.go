@@ -31,19 +31,26 @@ func FreeSlot(s *report.Status) (int, error) {
 
 // DefaultLayout returns the default layout, and the failure domain if that is not the default: on a
 // single machine it is the node, on a single node the disk. If on is not empty, only its disks
-// count. A volume keeps its layout, so nodes and disks that are down or drained count too. If the
-// layout does not fit on the available ones, DefaultLayout refuses rather than choose a weaker one.
+// count. A volume keeps its layout, so nodes and disks that are down or drained count too. While a
+// node is down, the volume may start degraded. If it could not be placed or served, DefaultLayout
+// refuses rather than choose a weaker layout.
 func DefaultLayout(s *report.Status, on raid.DiskSet, byMachine bool) (
 	raid.Layout, membership.FailureDomain, error) {
-	var all, available []*report.DiskStatus
+	var all, available, placeable []*report.DiskStatus
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		if d.Emptying || len(on) > 0 && !on.Has(d.ID) {
 			continue
 		}
 		all = append(all, d)
-		if n := s.Node(d.Node); d.State == "ok" && (n == nil || !n.Draining) {
-			available = append(available, d)
+		if n := s.Node(d.Node); n != nil && n.Draining {
+			continue
+		}
+		switch d.State {
+		case "ok":
+			available, placeable = append(available, d), append(placeable, d)
+		case "unreachable":
+			placeable = append(placeable, d)
 		}
 	}
 	if len(available) == 0 {
@@ -62,7 +69,7 @@ func DefaultLayout(s *report.Status, on raid.DiskSet, byMachine bool) (
 		domain = membership.DomainNode
 	}
 	layout, usable := report.DefaultLayout(domains(s, all, countBy)), domains(s, available, countBy)
-	if usable >= layout.Width() {
+	if usable >= layout.K && domains(s, placeable, countBy) >= layout.Width() {
 		return layout, domain, nil
 	}
 	weaker := report.DefaultLayout(usable)

@@ -46,6 +46,7 @@ func TestAnOutageNeverChangesTheDefaultLayout(t *testing.T) {
 				outage(s)
 				got, domain, err := DefaultLayout(s, nil, true)
 				refused, spare := refusal.CodeOf(err) == refusal.NoRoom, nodes > want.Width()
+				spare = spare || name == "down" && nodes > 1 // the volume starts degraded
 				if refused && spare || !refused && (got != want || domain != wantDomain) {
 					t.Errorf("%d nodes with %d disks each, one %s: %v %q (%v), want %v %q",
 						nodes, disksEach, name, got, domain, err, want, wantDomain)

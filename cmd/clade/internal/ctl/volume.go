@@ -57,8 +57,8 @@ func volumeCreateCommand(t *Target) *cobra.Command {
 
 The layout K+M stores K data shards and M parity shards on the disks of K+M machines,
 so M machines may fail simultaneously. The default layout depends on how many machines
-have disks, including those that are down or drained. The default slot is the first
-free one.
+have disks, including those that are down or drained; while a node is down, the volume
+may start degraded. The default slot is the first free one.
 
 A volume is thick-provisioned unless you add --thin: it reserves its full capacity now.
 
