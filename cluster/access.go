@@ -142,5 +142,6 @@ func (v *volume) fenced(ownerLives bool) bool {
 // unfenced is the reply to an attach or detach that has applied, and could not be confirmed.
 func unfenced(s *membership.State, r *wire.AdminRequest) wire.AdminReply {
 	return wire.AdminReply{Code: refusal.NoAnswer, Err: fmt.Sprintf("the change is recorded, but the owner of volume %s has not confirmed it, so writes "+
-		"of hosts that are shut out may still be in flight; see clade status, then repeat the command", s.VolumeName(r.Vol))}
+		"of hosts that are shut out may still be in flight; see clade status, then repeat the command",
+		s.VolumeName(r.Vol))}
 }

@@ -7,8 +7,9 @@ import (
 	"clade/raid"
 )
 
-// oddShards is what a local disk has of a volume although the applied state does not place it there, or may have forgotten it: the volume was deleted
-// meanwhile, this node has yet to learn of it, or the cluster was founded anew without this disk (membership.State.Orphaned).
+// oddShards is what a local disk has of a volume although the applied state does not place it
+// there, or may have forgotten it: the volume was deleted meanwhile, this node has yet to learn of
+// it, or the cluster was founded anew without this disk (membership.State.Orphaned).
 type oddShards struct {
 	disk raid.DiskID
 	raid.Holding

@@ -234,7 +234,8 @@ func TestALateExportOfADeletedSnapshotIsWithdrawn(t *testing.T) {
 	l.mustSnap(vol, wire.SnapshotDelete, "two")
 	owner := l.server(1)
 	shown := func() int { return len(owner.node.State().Volume(vol).Exports) }
-	late := &membership.ExportSnapshot{Vol: vol, Epoch: owner.node.vols.of(vol).Epoch, ID: owner.node.State().NextVolume,
+	late := &membership.ExportSnapshot{Vol: vol, Epoch: owner.node.vols.of(vol).Epoch,
+		ID:   owner.node.State().NextVolume,
 		Slot: 9, Snapshot: two.RawID(), Name: two.Name, SizeBytes: two.SizeBytes}
 	wants := &owner.node.front.Wants
 	wants.Commands = append(wants.Commands, late)

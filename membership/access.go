@@ -9,56 +9,61 @@ import (
 	"clade/raid"
 )
 
-// MaxAttached bounds the hosts of one volume. The volume announces itself to each of them.
+// MaxAttached limits the hosts of one volume. The volume announces itself to each of them.
 const MaxAttached = 256
 
-// Access says which hosts may use a volume. Only operators change it: unlike the mask and the reservation, it is out of an initiator's reach. The
-// zero value admits every host.
+// Access says which hosts may use a volume. Only operators change it: unlike the MAC mask and the
+// reservation, an initiator cannot. The zero value admits every host.
 type Access struct {
 	Restricted bool  `json:"restricted,omitempty"` // only Hosts are admitted, which may be none
 	Hosts      Hosts `json:"hosts,omitempty"`
 
-	// The last commands, by their index in Raft's log, that were to let hosts in and to shut hosts out. See AccessChange.
+	// The Raft indexes of the last commands that granted and that revoked access. See AccessChange.
 	LetIn   uint64 `json:"let_in,omitempty"`
 	ShutOut uint64 `json:"shut_out,omitempty"`
 }
 
-// Admits reports whether the host with an address may use the volume.
+// Admits reports whether the host with the given address may use the volume.
 func (a *Access) Admits(mac aoe.MAC) bool { return !a.Restricted || a.Hosts.At(mac) != nil }
 
-// ErrOvertaken says that an AccessChange was proposed before another one applied that it might undo. Its proposer makes a new attempt.
+// ErrOvertaken says that an AccessChange might undo a change that applied after it was proposed.
+// The proposer retries.
 var ErrOvertaken = errors.New("the volume's hosts have changed meanwhile; read the status again")
 
-// ErrOpenToAll says that single hosts cannot be shut out of a volume that admits every host.
+// ErrOpenToAll says that a single host cannot be detached from a volume that admits every host.
 var ErrOpenToAll = errors.New("open to all hosts")
 
 // AccessChange is a command that changes a volume's Access.
 //
-// A node repeats a proposal that seems lost, so a copy may apply long after its request was answered. A late copy of an attach must not let a host in
-// again that was detached since. So each proposal says how much of the log its node had seen, and has no effect if a change in the other direction
-// came later. Changes in the same direction never hinder each other.
+// A node repeats a proposal that seems lost, so a duplicate may apply long after its request was
+// answered. A late duplicate of an attach must not readmit a host that has been detached since.
+// Each proposal therefore carries the last Raft index that its node had applied, and has no effect
+// if a change in the opposite direction came later. Changes in the same direction never conflict.
 //
-// A request can be late too: it may lie in the socket of a stopped node long after its sender has given up. So the sender may set the index itself,
-// from the status. It then makes the new attempts, and the node makes none.
+// A request can be late too: it may wait in the socket of a stopped node long after its sender has
+// timed out. So the sender may set the index itself, from the status. The sender is then
+// responsible for retries, and the node makes none.
 type AccessChange interface {
 	Command
-	// Volume returns the volume that it changes.
+	// Volume returns the volume that the command changes.
 	Volume() raid.VolumeID
-	// After sets the index of the last command that the proposer has applied, and Basis returns it; 0: it is not set.
+	// After sets the index of the last command that the proposer has applied. Basis returns that
+	// index, or 0 if it is not set.
 	After(index uint64)
 	Basis() uint64
-	// Spares reports whether the change would restrict a volume that is open to all, and has to be refused while other hosts than those returned have
-	// that open. The replicated state does not know who has.
+	// Spares returns the hosts that keep their access, and reports whether the change would
+	// restrict a volume that is open to all. Such a change must be rejected while any other host
+	// has the volume open, which the replicated state does not know.
 	Spares(s *State) (Hosts, bool)
 }
 
-// VolumeAttach lets hosts use a volume. The first attach shuts all other hosts out.
+// VolumeAttach grants hosts access to a volume. The first attach excludes all other hosts.
 type VolumeAttach struct {
 	Vol       raid.VolumeID `json:"vol"`
 	Hosts     []string      `json:"hosts,omitempty"`
-	Everybody bool          `json:"everybody,omitempty"` // instead of Hosts: the volume is open to all again
-	Force     bool          `json:"force,omitempty"`     // a first attach goes ahead though other hosts have the volume open
-	Exclusive bool          `json:"exclusive,omitempty"` // it is refused if any other host is attached
+	Everybody bool          `json:"everybody,omitempty"` // instead of Hosts: open the volume to all again
+	Force     bool          `json:"force,omitempty"`     // restrict it even if other hosts have it open
+	Exclusive bool          `json:"exclusive,omitempty"` // fail if any other host is attached
 	Seen      uint64        `json:"seen,omitempty"`      // see AccessChange
 }
 
@@ -100,10 +105,11 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 		return void("a volume cannot be both exclusive and open to all: %w", ErrInvalid)
 	case (was.ShutOut > c.Seen || c.Everybody && was.LetIn > c.Seen) && !mutated("ATTACH_LATE"):
 		return Result{Err: ErrOvertaken}
-	case c.Everybody: // it ends the attachments too, so it counts in both directions
+	case c.Everybody: // this also ends the attachments, so it counts in both directions
 		w.Access = Access{LetIn: s.Applied, ShutOut: s.Applied}
 	case c.Exclusive && len(others) > 0:
-		return void("volume %s is %w: it is attached to %s; detach first", s.VolumeName(c.Vol), ErrInUse, strings.Join(others.Names(), ", "))
+		return void("volume %s is %w: it is attached to %s; detach first", s.VolumeName(c.Vol),
+			ErrInUse, strings.Join(others.Names(), ", "))
 	case len(others)+len(hosts) > MaxAttached:
 		return void("volume %s may be attached to %d hosts at most: %w", s.VolumeName(c.Vol), MaxAttached, ErrNoSpace)
 	default:
@@ -116,14 +122,17 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// VolumeDetach shuts hosts out of a volume. It succeeds for hosts that are not attached. When the last host is detached, nobody may use the volume.
+// VolumeDetach revokes the access of hosts to a volume. It succeeds for hosts that are not
+// attached. After the last host is detached, no host may use the volume.
 type VolumeDetach struct {
 	Vol       raid.VolumeID `json:"vol"`
 	Hosts     []string      `json:"hosts,omitempty"`
-	Everybody bool          `json:"everybody,omitempty"` // instead of Hosts; also for a volume that is open to all
-	Force     bool          `json:"force,omitempty"`     // such a volume is closed though hosts have it open
-	By        string        `json:"by,omitempty"`        // it is refused unless this host is attached: of two that fence each other, only one succeeds
-	Seen      uint64        `json:"seen,omitempty"`      // see AccessChange
+	Everybody bool          `json:"everybody,omitempty"` // instead of Hosts; also for a volume open to all
+	Force     bool          `json:"force,omitempty"`     // close such a volume even if hosts have it open
+	// By makes the command fail unless that host is attached: of two hosts that fence each other,
+	// only one succeeds.
+	By   string `json:"by,omitempty"`
+	Seen uint64 `json:"seen,omitempty"` // see AccessChange
 }
 
 // CommandType returns the tag on the wire.
@@ -162,10 +171,12 @@ func (c *VolumeDetach) apply(s *State, _ Header) Result {
 	case was.LetIn > c.Seen && !mutated("DETACH_LATE"):
 		return Result{Err: ErrOvertaken}
 	case !was.Restricted && !c.Everybody:
-		return void("volume %s is %w, so a single host cannot be shut out; first attach the hosts that may use it: clade volume attach %s HOST",
+		return void("volume %s is %w, so a single host cannot be shut out; first attach the hosts that may use it: "+
+			"clade volume attach %s HOST",
 			s.VolumeName(c.Vol), ErrOpenToAll, s.addresses(v))
 	case c.By != "" && was.Hosts.Named(c.By) == nil:
-		return void("volume %s is %w by others: host %.300q is not attached, so it may detach no host", s.VolumeName(c.Vol), ErrInUse, c.By)
+		return void("volume %s is %w by others: host %.300q is not attached, so it may detach no host",
+			s.VolumeName(c.Vol), ErrInUse, c.By)
 	}
 	w.Access = Access{Restricted: true, LetIn: was.LetIn, ShutOut: s.Applied}
 	if !c.Everybody {
@@ -181,7 +192,8 @@ func (s *State) resolveHosts(c AccessChange, names []string, everybody bool) (v 
 		return nil, nil, err
 	}
 	if (len(names) > 0) == everybody || len(names) > MaxAttached {
-		return nil, nil, fmt.Errorf("%s needs either 1 to %d hosts, or everybody: %w", c.CommandType(), MaxAttached, ErrInvalid)
+		return nil, nil,
+			fmt.Errorf("%s needs either 1 to %d hosts, or everybody: %w", c.CommandType(), MaxAttached, ErrInvalid)
 	}
 	if v = s.Volume(c.Volume()); v == nil {
 		return nil, nil, fmt.Errorf("volume %d: %w", c.Volume(), ErrNotFound)

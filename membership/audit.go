@@ -1,11 +1,11 @@
 package membership
 
-// MaxNoteBytes bounds the text of a Note.
+// MaxNoteBytes limits the text of a Note.
 const MaxNoteBytes = 2048
 
-// Note tells all nodes what an operator did, for their logs. It changes nothing.
+// Note is an audit record: every node logs what an operator did. It does not change the state.
 type Note struct {
-	AtMs int64  `json:"at_ms"` // Unix time by the clock of the node that was asked
+	AtMs int64  `json:"at_ms"` // Unix time on the node that received the request
 	Text string `json:"text"`
 }
 

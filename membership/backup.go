@@ -13,36 +13,38 @@ import (
 	"clade/raid"
 )
 
-// Backup is the control state as it is kept outside of Raft's logs: on every disk, and in files that an operator exports. A cluster that has lost its
-// logs is founded anew from it.
+// Backup is the cluster metadata as it is stored outside the Raft logs: on every disk, and in files
+// that an operator exports. A cluster that has lost its logs is recovered from it.
 type Backup struct {
-	Index  uint64      `json:"index"` // of the last entry of Raft's log that it covers
-	Term   uint64      `json:"term"`  // Raft's, of that entry
-	Voted  uint64      `json:"voted"` // newest term of Raft in which the writer may have voted
+	Index  uint64      `json:"index"` // of the last Raft entry that it covers
+	Term   uint64      `json:"term"`  // the Raft term of that entry
+	Voted  uint64      `json:"voted"` // the newest Raft term in which the writer may have voted
 	Writer raid.NodeID `json:"writer"`
-	WallMs int64       `json:"wall_ms"`         // Unix time by the writer's clock; for people, and a hint for goneOn
-	Setup  []byte      `json:"setup,omitempty"` // the writer's own settings, as the runtime keeps them
+	WallMs int64       `json:"wall_ms"`         // Unix time on the writer; for display and checkDrill
+	Setup  []byte      `json:"setup,omitempty"` // the writer's own settings, encoded by the runtime
 	State  *State      `json:"-"`
 
-	// Raft's configuration as of that entry.
+	// The Raft configuration as of that entry.
 	Voters   []uint64 `json:"voters"`
 	Learners []uint64 `json:"learners,omitempty"`
 }
 
-// Supersedes reports whether a node of a cluster learns more from c than from another copy, which may be nil: c is of that cluster, or of what has become of it.
+// Supersedes reports whether c belongs to the given cluster or to a recovery of it, and is newer
+// than o, which may be nil.
 func (c *Backup) Supersedes(cluster UUID, o *Backup) bool {
 	return (c.State.ID() == cluster || c.State.Was(cluster)) && (o == nil || c.Newer(o))
 }
 
-// A copy is: magic (4), CRC-32C of the rest BE32, length of the header BE32, the header in JSON, the snapshot of the state (flate).
+// The format is: magic (4 bytes), CRC-32C of the rest (BE32), length of the header (BE32), the
+// header in JSON, and the state's snapshot compressed with flate.
 var backupMagic = [4]byte{'C', 'L', 'D', 'C'}
 
 const backupFixedBytes = 12
 
-// ErrBackup says that a copy is damaged, or is none.
+// ErrBackup says that the input is damaged, or is not a metadata backup.
 var ErrBackup = errors.New("no whole copy of a cluster's control state")
 
-// Encode returns the copy as bytes.
+// Encode serializes the backup.
 func (c *Backup) Encode() ([]byte, error) {
 	head, err := json.Marshal(c)
 	if err != nil {
@@ -67,12 +69,13 @@ func (c *Backup) Encode() ([]byte, error) {
 	return b, nil
 }
 
-// IsBackup reports whether head is the beginning of an encoded Copy.
+// IsBackup reports whether head is the beginning of an encoded Backup.
 func IsBackup(head []byte) bool { return bytes.HasPrefix(head, backupMagic[:]) }
 
-// DecodeBackup returns what Encode was given; b may be anything.
+// DecodeBackup reverses Encode. It is safe on arbitrary input.
 func DecodeBackup(b []byte) (*Backup, error) {
-	if len(b) < backupFixedBytes || [4]byte(b[:4]) != backupMagic || crc32.Checksum(b[8:], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
+	if len(b) < backupFixedBytes || [4]byte(b[:4]) != backupMagic ||
+		crc32.Checksum(b[8:], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
 		return nil, fmt.Errorf("membership: %w", ErrBackup)
 	}
 	n := binary.BigEndian.Uint32(b[8:])
@@ -91,7 +94,8 @@ func DecodeBackup(b []byte) (*Backup, error) {
 		return nil, err
 	}
 	if c.State.Applied > c.Index || !c.State.Initialised() {
-		return nil, fmt.Errorf("membership: %w: it ends at %d and holds the state of %d", ErrBackup, c.Index, c.State.Applied)
+		return nil, fmt.Errorf("membership: %w: it ends at %d and holds the state of %d",
+			ErrBackup, c.Index, c.State.Applied)
 	}
 	return c, nil
 }

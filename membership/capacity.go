@@ -138,7 +138,8 @@ func (a allocation) fits(s *State) bool {
 	return n <= MaxExtents && n <= placement.Capacity(a.disks, a.domain.Kind(), a.layout.Width(), shardMiB)
 }
 
-// possible is like fits, but exact unless the volume is so large that its last extent hardly counts.
+// possible is like fits, but exact unless the volume is so large that its last extent hardly
+// counts.
 func (a allocation) possible(s *State) bool {
 	if n, _ := a.extents(); n > fitExtentsMax {
 		return a.fits(s)

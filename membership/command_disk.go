@@ -99,7 +99,8 @@ func (c *DiskAttach) apply(s *State, h Header) Result {
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
-// CheckDomains reports whether no extent gets two shards in one of its failure domains when disk d moves to node n.
+// CheckDomains reports whether no extent gets two shards in one of its failure domains when disk d
+// moves to node n.
 func (s *State) CheckDomains(d raid.DiskID, n raid.NodeID) error {
 	for _, v := range s.Volumes {
 		if v.Domain == DomainDisk || !v.Uses(d) {
@@ -233,7 +234,8 @@ func (c *DiskSetState) apply(s *State, h Header) Result {
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
-// DiskRemove forgets a disk that no volume uses. If the disk works, it must not keep anything: see Orphaned.
+// DiskRemove forgets a disk that no volume uses. If the disk works, it must not keep anything: see
+// Orphaned.
 type DiskRemove struct {
 	Disk raid.DiskID `json:"disk"`
 }

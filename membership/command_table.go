@@ -8,9 +8,11 @@ import (
 	"io"
 )
 
-// commands is the only place that knows all commands: their names in the Raft log and the admin API, who may propose them, and whether they decide
-// who is let in. Most are proposed only by the program, which has checked that they are true: a NodeDead without proof of death, for example, would
-// let two nodes serve a volume. A new command needs a row here, and a feature level if the former release does not know it.
+// commands is the only list of all commands: their names in the Raft log and the admin API, who may
+// propose them, and whether they grant access. Most may be proposed only by the code that has
+// verified their premise: a NodeDead without proof of death, for example, would let two nodes serve
+// a volume. A new command needs a row here, and a feature level if the previous release does not
+// know it.
 var commands = byName(
 	operators[ClusterInit]("cluster_init"),
 	operators[NodeJoin]("node_join"),
@@ -76,34 +78,36 @@ var commands = byName(
 	operators[TokenRevoke]("token_revoke").grantsAccess(),
 	nodes[Note]("note"),
 
-	// Names that are taken: this release refuses them, every replica alike.
-	row{name: "grow_end"}, row{name: "volume_disk_add"}, row{name: "move_begin"}, row{name: "move_end"}, row{name: "move_abort"}, row{name: "hist_trim"},
+	// Reserved names: every replica of this release rejects them.
+	row{name: "grow_end"}, row{name: "volume_disk_add"}, row{name: "move_begin"},
+	row{name: "move_end"}, row{name: "move_abort"}, row{name: "hist_trim"},
 )
 
-// row is one command.
+// row describes one command.
 type row struct {
 	name  string
-	empty func() Body // nil: this release does not have it
+	empty func() Body // nil: this release does not implement it
 	by    proposer
-	keys  bool // it makes or revokes what lets people or machines in
+	keys  bool // it creates or revokes credentials
 }
 
 type proposer uint8
 
 const (
-	proposerCore     proposer = iota // the part of a node that has checked it
-	proposerNode                     // a node's process as well
-	proposerOperator                 // operators as well
+	proposerCore     proposer = iota // only the code that has verified its premise
+	proposerNode                     // also a node's process
+	proposerOperator                 // also operators
 )
 
-// Command is what operators may propose.
+// Command is a command that operators may propose.
 type Command interface {
 	Body
-	// Text says what the command does, in the words of clade's commands and with names from s, for the log. It has no secrets.
+	// Text describes the command for the audit log, in the words of the CLI and with names from s.
+	// It contains no secrets.
 	Text(s *State) string
 }
 
-// operators has the compiler check that a command has a Text.
+// operators returns the row of an operator's command. The compiler checks that it has a Text.
 func operators[T any, P interface {
 	*T
 	Command
@@ -150,7 +154,8 @@ func commandNamed(typ string) (row, error) {
 	return c, nil
 }
 
-// ParseCommand parses the JSON of a command that did not come from the Raft log: from an operator, or from another node's process.
+// ParseCommand parses the JSON of a command that did not come from the Raft log: from an operator,
+// or from another node's process.
 func ParseCommand(typ string, body []byte) (Body, error) {
 	c := commands[typ]
 	if c.by == proposerCore {
@@ -169,5 +174,5 @@ func ParseCommand(typ string, body []byte) (Body, error) {
 	return b, nil
 }
 
-// GrantsAccess reports whether a command makes or revokes what lets people or machines in: tokens and invites.
+// GrantsAccess reports whether a command creates or revokes credentials: tokens and invites.
 func GrantsAccess(typ string) bool { return commands[typ].keys }

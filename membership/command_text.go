@@ -8,9 +8,9 @@ import (
 	"clade/raid"
 )
 
-// What operators' commands do, for the log of every node.
+// The audit log texts of operators' commands.
 
-// Text says who founded the cluster.
+// Text names the cluster.
 func (c *ClusterInit) Text(*State) string { return "init " + c.Name }
 
 // Text names the new node.
@@ -19,7 +19,7 @@ func (c *NodeJoin) Text(*State) string { return "join " + c.Name }
 // Text leaves out the secret.
 func (c *NodeInvite) Text(*State) string { return "node invite" }
 
-// Text says whether the node gets a new key or none. It makes the new one itself, later.
+// Text says whether the node is blocked or gets a new key, which the node itself generates later.
 func (c *NodeKey) Text(s *State) string {
 	if c.Public != (PublicKey{}) {
 		return "node block " + s.NodeName(c.Node)
@@ -69,7 +69,8 @@ func (c *DiskDismiss) Text(*State) string { return fmt.Sprintf("disk dismiss %d"
 
 // Text describes the volume as the command line does.
 func (c *Create) Text(*State) string {
-	text := fmt.Sprintf("volume create %s --slot %d --size %s --layout %d+%d", c.Name, c.Slot, humanize.IBytes(c.SizeBytes), c.Layout.K, c.Layout.M)
+	text := fmt.Sprintf("volume create %s --slot %d --size %s --layout %d+%d", c.Name, c.Slot,
+		humanize.IBytes(c.SizeBytes), c.Layout.K, c.Layout.M)
 	if c.Thin {
 		text += " --thin"
 	}
@@ -84,12 +85,13 @@ func (c *Grow) Text(s *State) string {
 // Text names the volume.
 func (c *Widen) Text(s *State) string { return "volume widen " + s.VolumeName(c.Vol) }
 
-// Text names the volume and the disks that are given up.
+// Text names the volume and the abandoned disks.
 func (c *Force) Text(s *State) string {
 	return fmt.Sprintf("volume force %s, without disks %v", s.VolumeName(c.Vol), c.Gone)
 }
 
-// Text names the volume and its new owner. Without one, the command switches the volume off or on, or ends an earlier handoff.
+// Text names the volume and its new owner. Without a new owner, the command switches the volume off
+// or on, or cancels an earlier handoff.
 func (c *Handoff) Text(s *State) string {
 	switch v := s.Volume(c.Vol); {
 	case c.Rest:
@@ -102,7 +104,7 @@ func (c *Handoff) Text(s *State) string {
 	return fmt.Sprintf("handoff %s %s", s.VolumeName(c.Vol), s.NodeName(c.Target))
 }
 
-// Text has the level.
+// Text names the level.
 func (c *SetFeatureLevel) Text(*State) string { return fmt.Sprintf("feature level %d", c.Level) }
 
 // Text leaves out the token's hash.

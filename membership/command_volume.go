@@ -160,7 +160,9 @@ func (v *Volume) staysWithOwner(s *State) bool {
 	if !s.Has(CapMigration) { // as former releases decide
 		return v.Grows() || len(v.Data.GoneForGood) > 0
 	}
-	return v.Data.Swapped || v.Data.Active && (v.Grows() || v.ShrinkStage() == ShrinkKnown || len(v.Data.GoneForGood) > 0 || v.NeedsNewEpoch(s))
+	return v.Data.Swapped ||
+		v.Data.Active && (v.Grows() || v.ShrinkStage() == ShrinkKnown || len(v.Data.GoneForGood) > 0 ||
+			v.NeedsNewEpoch(s))
 }
 
 // Handoff asks the owner of (Vol, Epoch) to release the volume so that Target takes over; Target 0 cancels that.

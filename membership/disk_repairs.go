@@ -2,23 +2,25 @@ package membership
 
 import "clade/raid"
 
-// Repairs counts the blocks of a disk that could not be read, or were not what had been written, and were rebuilt from other disks. A disk that goes on
-// so has to be replaced while there are others to rebuild it from.
+// Repairs counts the blocks of a disk that were unreadable or corrupt, and were rebuilt from other
+// disks. A disk that keeps needing repairs must be replaced while there is still redundancy to
+// rebuild it from.
 type Repairs struct {
-	Places uint64 `json:"places"` // repairs, each of one region at most
+	Places uint64 `json:"places"` // number of repairs, each of at most one region
 	Blocks uint64 `json:"blocks"`
-	FromMs int64  `json:"from_ms"` // log time of the first one
-	LastMs int64  `json:"last_ms"` // log time of the last one
+	FromMs int64  `json:"from_ms"` // log time of the first repair
+	LastMs int64  `json:"last_ms"` // log time of the last repair
 }
 
-// repairsForgottenMs is the time without repairs after which counting begins anew: a large disk may lose a sector a year and be well.
+// repairsForgottenMs is the time without repairs after which the count restarts: a healthy large
+// disk may lose a sector a year.
 const repairsForgottenMs = 90 * 24 * 3600 * 1000
 
 // DiskRepaired adds to a disk's Repairs. The owner of a volume proposes it.
 type DiskRepaired struct {
 	Disk   raid.DiskID `json:"disk"`
-	Gen    uint64      `json:"gen"`   // its attach generation
-	Known  uint64      `json:"known"` // Repairs.Blocks when this was proposed: so it can be repeated
+	Gen    uint64      `json:"gen"`   // the disk's attach generation
+	Known  uint64      `json:"known"` // Repairs.Blocks when proposed; makes retries idempotent
 	Places uint64      `json:"places"`
 	Blocks uint64      `json:"blocks"`
 }
@@ -45,13 +47,13 @@ func (c *DiskRepaired) apply(s *State, _ Header) Result {
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
-// maxRepairs bounds what one command adds, so that sums cannot overflow.
+// maxRepairs limits what one command adds, so that sums cannot overflow.
 const maxRepairs = 1 << 32
 
-// DiskDismiss sets a disk's Repairs to zero: an operator has looked at the disk and goes on using it.
+// DiskDismiss resets a disk's Repairs: an operator has inspected the disk and keeps using it.
 type DiskDismiss struct {
 	Disk raid.DiskID `json:"disk"`
-	Gen  uint64      `json:"gen"` // its attach generation
+	Gen  uint64      `json:"gen"` // the disk's attach generation
 }
 
 // CommandType returns the tag on the wire.

@@ -1,30 +1,52 @@
-// Package membership is the control plane: what the cluster has agreed on, how it agrees, which node may serve and for how long, and what the
-// leader does about failures.
+// Package membership is the cluster's replicated state machine: its nodes, disks, volumes, lease
+// voters and recent control requests, the commands that change them, and their snapshots and
+// recovery. It is pure: it has no goroutine, clock, socket or file, and time enters in a command's
+// Header. One goroutine at a time may use a value of this package. It does not touch volume data,
+// and it does not run a node: package cluster does.
 //
-// It is pure: no goroutine, clock, socket or file. Time enters as nanoseconds since boot (CLOCK_BOOTTIME), effects are returned. One goroutine
-// at a time may use a value of this package. It touches no data of volumes, and it does not run a node: package cluster does.
+// # What Apply computes is part of the format
 //
-//   - State (state.go) is the replicated state machine: nodes, disks, volumes, lease voters, recent control requests of initiators. Each
-//     command (command*.go, control.go, grow.go) is a compare-and-set with its own guard. Its proposer acts on the Result of apply, never on
-//     having proposed (A.1, B: C7).
-//   - Voter and Holder (lease.go) are the two sides of the lease by which a node may answer initiators (A.2); Revocations (revoke.go) is the
-//     leader's side of ending one. Nowhere else does safety depend on time.
-//   - Planner (plan*.go) makes the leader's decisions (A.5): which node to suspect, which one serves a volume, what to move.
-//   - Group (group.go) runs State under Raft: etcd's RawNode with AsyncStorageWrites, as Step, Tick, Propose and Take.
+// During an upgrade, two releases apply the same log, and must reach the same state byte for byte.
+// So the result of State.Apply at a released feature level never changes, including the disks that
+// it chooses and any text that it stores. New behaviour needs a Capability at a new level
+// (features.go). The digests in testdata pin the released levels.
 //
-// A node is dead for the cluster when NodeDead or NodeRevoke (command_node.go) has ended its lease term. The first needs proof by its own kernel,
-// the second a majority of voters. Suspicion alone never suffices.
+// # Where to start
 //
-// The rules are in docs/dev/protocol.md; names such as A.2 and C18 refer to it, "B:" to its part B, reasons.md.
+//   - state.go defines State. command.go has Apply, and command_table.go lists every command.
+//   - Each command is a compare-and-set with its own guard. Its proposer acts on the Result, never
+//     on having proposed (A.1, B: C7). command_node.go, command_disk.go and command_volume.go have
+//     the basic commands. The others are in files named for their topic.
+//   - create.go, grow.go and capacity.go allocate space. migration.go, layout.go and parity.go
+//     move shards, and pool.go manages the space of thin volumes and snapshots.
+//   - snapshot.go encodes the state. backup.go and recovery*.go restore a cluster that has lost
+//     its Raft logs.
+//
+// # Related packages
+//
+//   - membership/placement chooses disks for shards. Apply calls it, so it is part of the format.
+//   - membership/consensus runs State under Raft.
+//   - membership/plan makes the leader's decisions (A.5). It only proposes commands, so any release
+//     may change it.
+//   - cluster/lease has the lease by which a node may answer initiators (A.2). Nowhere else does
+//     safety depend on time.
+//
+// A node is dead for the cluster when NodeDead or NodeRevoke has ended its lease term. The first
+// needs proof from the node's own kernel, and the second a majority of voters. Suspicion alone is
+// never enough.
+//
+// Labels such as A.2 refer to docs/dev/protocol.md, and labels such as B: C18 to its part B,
+// docs/dev/reasons.md.
 //
 // # Copy on write
 //
-// A *Volume that has been handed out, and the *raid.Volume in it, never changes: a command replaces it. Everything else reachable from State
-// may change at the next Apply or Restore.
+// A *Volume that has been handed out, and the *raid.Volume in it, never changes: a command replaces
+// it. Everything else that is reachable from State may change at the next Apply or Restore.
 //
 // # What stops a node
 //
-// A binary must not skip a command that it does not know, or that has fields it does not know: the replicas would differ from then on (B: L8).
-// Apply then returns a Result with Stop set, and the node ends. Commands are proposed only if the feature level in State allows them, so this
+// A binary must not skip a command that it does not know, or that has fields it does not know,
+// because the replicas would then diverge (B: L8). Apply returns a Result with Stop set instead,
+// and the node exits. Commands are proposed only if the feature level in State allows them, so this
 // happens only to a binary that is older than the cluster's level.
 package membership

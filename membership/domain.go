@@ -8,8 +8,10 @@ import (
 	"clade/raid"
 )
 
-// A volume's failure domain is a promise about all its extents: no two shards of one lie in the same domain. Each command that places a shard or
-// moves a disk keeps it. If nodes turn out to share a machine, volumes that cannot keep it get the domain node, and status names them.
+// A volume's failure domain is a guarantee about all its extents: no two shards of an extent are in
+// the same domain. Every command that places a shard or moves a disk preserves it. If nodes turn
+// out to share a machine, the volumes that violate the guarantee are downgraded to DomainNode, and
+// the status names them.
 
 // Valid returns an error if there is no such failure domain.
 func (d FailureDomain) Valid() error {
@@ -22,7 +24,8 @@ func (d FailureDomain) Valid() error {
 // Kind returns the failure domain as the allocator names it.
 func (d FailureDomain) Kind() placement.Domain { return placement.Domain(d) }
 
-// of returns the node that stands for the failure domain of node n: the disks of all nodes with the same result lie in one domain.
+// of returns the node that represents the failure domain of node n. The disks of all nodes with the
+// same result are in one domain.
 func (d FailureDomain) of(s *State, n raid.NodeID) raid.NodeID {
 	if d == DomainMachine && !mutated("N1") {
 		return Machines(s.Nodes).Of(n)
@@ -30,7 +33,7 @@ func (d FailureDomain) of(s *State, n raid.NodeID) raid.NodeID {
 	return n
 }
 
-// Joins reports whether two different disks, of nodes a and b, lie in one failure domain.
+// Joins reports whether two different disks, on nodes a and b, are in the same failure domain.
 func (d FailureDomain) Joins(s *State, a, b raid.NodeID) bool {
 	switch {
 	case d == DomainDisk:
@@ -41,7 +44,7 @@ func (d FailureDomain) Joins(s *State, a, b raid.NodeID) bool {
 	return a == b
 }
 
-// Count returns the number of machines or nodes that some nodes make up.
+// Count returns the number of distinct machines or nodes among the given nodes.
 func (d FailureDomain) Count(s *State, nodes []raid.NodeID) int {
 	all := make([]raid.NodeID, len(nodes))
 	for i, n := range nodes {
@@ -51,7 +54,8 @@ func (d FailureDomain) Count(s *State, nodes []raid.NodeID) int {
 	return len(slices.Compact(all))
 }
 
-// Noun returns the domain's word for people. Where each node has a machine of its own, that is "node".
+// Noun returns the domain's name for messages. If no machine has several nodes, DomainMachine is
+// called "node".
 func (d FailureDomain) Noun(s *State) string {
 	if d == DomainMachine && !Machines(s.Nodes).Shared() {
 		return string(DomainNode)
@@ -67,7 +71,7 @@ func (d FailureDomain) Text(s *State, n raid.NodeID) string {
 	return "node " + s.NodeName(n)
 }
 
-// nodesWith returns the node of each of the disks in only; of all disks if that is empty.
+// nodesWith returns the node of each disk in only, or of every disk if only is empty.
 func nodesWith(all []Disk, only raid.DiskSet) (out []raid.NodeID) {
 	for i := range all {
 		if d := &all[i]; len(only) == 0 || slices.Contains(only, d.ID) {
@@ -77,9 +81,11 @@ func nodesWith(all []Disk, only raid.DiskSet) (out []raid.NodeID) {
 	return out
 }
 
-// domain returns the failure domain of the new volume. The default is the machine. Disks count whether they work now or not, so that a failure never
-// weakens a new volume. With too few machines the default is the node, as in releases that knew no machines: people try Clade on one machine, and
-// their scripts have to keep working. But an operator who has named several machines means them, and has to ask for less.
+// domain returns the failure domain of the new volume. The default is the machine. Disks count
+// whether or not they work now, so that a failure never weakens a new volume. With too few machines
+// the default is the node, as in releases that did not know machines: people try Clade on one
+// machine, and their scripts must keep working. But an operator who has named several machines must
+// ask for the weaker domain explicitly.
 func (c *Create) domain(s *State) FailureDomain {
 	if c.Domain != "" {
 		return c.Domain
@@ -88,15 +94,18 @@ func (c *Create) domain(s *State) FailureDomain {
 		return DomainNode
 	}
 	nodes := nodesWith(s.Disks, c.Disks)
-	named := slices.ContainsFunc(nodes, func(id raid.NodeID) bool { n := s.Node(id); return n != nil && n.Machine.Named })
+	named := slices.ContainsFunc(nodes, func(id raid.NodeID) bool {
+		n := s.Node(id)
+		return n != nil && n.Machine.Named
+	})
 	if machines := DomainMachine.Count(s, nodes); machines >= c.Layout.Width() || machines > 1 && named {
 		return DomainMachine
 	}
 	return DomainNode
 }
 
-// raiseDomains gives volumes of former releases the domain machine, when the cluster reaches the level that knows it. No node has told its machine
-// yet, so the promise holds.
+// raiseDomains upgrades volumes of earlier releases to DomainMachine when the cluster reaches
+// CapMachines. No node has reported its machine yet, so the guarantee holds.
 func (*SetFeatureLevel) raiseDomains(s *State) {
 	for _, v := range s.Volumes {
 		if v.Domain == DomainNode {
@@ -107,15 +116,17 @@ func (*SetFeatureLevel) raiseDomains(s *State) {
 	}
 }
 
-// lowerDomains gives the domain node to the volumes that have two shards of an extent on one machine now that node n is known to run there. They can
-// still grow and get spares, and no data move before an operator asks for it.
+// lowerDomains downgrades volumes to DomainNode if they have two shards of an extent on one
+// machine, now that the machine of node n is known. They can still grow and use spares, and no data
+// migrates until an operator asks for it.
 func (n *Node) lowerDomains(s *State) {
 	disks := s.DisksOf(n.ID)
 	if len(Machines(s.Nodes).With(n.ID)) < 2 {
 		return
 	}
 	for _, v := range s.Volumes {
-		if v.Domain == DomainMachine && !v.Separating && slices.ContainsFunc(disks, v.Uses) && v.Concentration(s, DomainMachine).Shards > 1 {
+		if v.Domain == DomainMachine && !v.Separating && slices.ContainsFunc(disks, v.Uses) &&
+			v.Concentration(s, DomainMachine).Shards > 1 {
 			w := *v
 			w.Domain = DomainNode
 			s.putVolume(&w)
@@ -123,13 +134,14 @@ func (n *Node) lowerDomains(s *State) {
 	}
 }
 
-// Concentration is the place with the most shards of one extent.
+// Concentration identifies the node or machine with the most shards of one extent.
 type Concentration struct {
 	Shards int
-	Node   raid.NodeID // that node, or one on that machine
+	Node   raid.NodeID // that node, or a node on that machine
 }
 
-// Concentration returns the machine or node that has the most shards of an extent, before or after the moves that are under way.
+// Concentration returns the machine or node that has the most shards of one extent, before or after
+// the migrations in progress.
 func (v *Volume) Concentration(s *State, d FailureDomain) Concentration {
 	most := Concentration{Shards: 1}
 	if d == DomainDisk || len(s.Disks) == 0 {
@@ -165,12 +177,13 @@ func (v *Volume) Concentration(s *State, d FailureDomain) Concentration {
 	return most
 }
 
-// SetDomain changes a volume's failure domain. Shards that share one of the new domains then move apart while they are served. Repeated after the
-// last move, it ends Volume.Separating: the leader does that.
+// SetDomain changes a volume's failure domain. Shards that share one of the new domains are then
+// separated online. After the last migration the leader repeats the command, which clears
+// Volume.Separating.
 type SetDomain struct {
 	Vol    raid.VolumeID `json:"vol"`
 	Domain FailureDomain `json:"domain"`
-	Was    FailureDomain `json:"was,omitempty"` // if set, the command has no effect on a volume with another domain
+	Was    FailureDomain `json:"was,omitempty"` // if set, the volume must have this domain now
 }
 
 // CommandType returns the tag on the wire.

@@ -7,55 +7,57 @@ import (
 	"clade/raid"
 )
 
-// Moving is what operators have said about moves in general.
+// Moving holds the cluster-wide settings and progress of data migrations.
 type Moving struct {
-	Stopped   bool `json:"stopped,omitempty"` // nothing moves
-	Fast      bool `json:"fast,omitempty"`    // moves are not held back for initiators, until they have ended
-	Rebalance bool `json:"spread,omitempty"`  // data spread over new disks by themselves
+	Stopped   bool `json:"stopped,omitempty"` // all migrations are paused
+	Fast      bool `json:"fast,omitempty"`    // migrations are not throttled, until they have ended
+	Rebalance bool `json:"spread,omitempty"`  // automatic rebalancing is on
 
 	Priority raid.RebuildPriority `json:"priority,omitempty"` // CapRebuildPriority
 
-	Declined bool `json:"declined,omitempty"` // an operator has switched spreading off, and is not told again that it would help
-	Now      bool `json:"now,omitempty"`      // spreading does not wait for further disks to come, until the moves have ended
+	Declined bool `json:"declined,omitempty"` // an operator turned rebalancing off: do not suggest it
+	Now      bool `json:"now,omitempty"`      // rebalance without waiting for more disks, until done
 
-	Said          uint64 `json:"said,omitempty"`       // counts the changes of this struct, so that a MovesDone that is late has no effect
-	Begun         bool   `json:"begun,omitempty"`      // a round was planned since the moves ended last
-	RebalancedMiB uint64 `json:"spread_mib,omitempty"` // of the rounds that were planned since spreading began; 0: it is not under way
+	// Said counts changes of this struct, so that a late MovesDone has no effect.
+	Said          uint64 `json:"said,omitempty"`
+	Begun         bool   `json:"begun,omitempty"`      // a migration was planned since all last ended
+	RebalancedMiB uint64 `json:"spread_mib,omitempty"` // planned since rebalancing began; 0: not in progress
 	Gone          []Gone `json:"gone,omitempty"`       // oldest first; a command replaces the slice
 }
 
-// Gone is a disk or node that has left the cluster when it was empty. It is remembered for a while, so that operators learn what to pull out.
+// Gone is a disk or node that left the cluster after its evacuation. It is remembered for a while,
+// so that operators can see what to unplug.
 type Gone struct {
 	Disk  raid.DiskID `json:"disk,omitempty"` // 0: the whole node
 	Label string      `json:"label,omitempty"`
 	Node  string      `json:"node"`
 
-	Shared bool `json:"shared,omitempty"` // of a node: others run on its machine
+	Shared bool `json:"shared,omitempty"` // for a node: other nodes run on its machine
 }
 
-// goneMax bounds Moving.Gone.
+// goneMax limits the length of Moving.Gone.
 const goneMax = 16
 
-// startEvacuation notes how much a disk has to give away, unless it is doing that already.
+// startEvacuation records how much data must leave a disk, unless it is leaving already.
 func (d *Disk) startEvacuation(s *State) {
 	if !d.Leaving(s) && !d.Rebuilding {
 		d.EvacuationMiB = s.UsedMiB(d.ID)
 	}
 }
 
-// Leaving reports whether all shards of a disk are to move to others.
+// Leaving reports whether all shards of a disk must migrate to other disks.
 func (d *Disk) Leaving(s *State) bool {
 	n := s.Node(d.Node)
 	return d.Evacuating || n != nil && n.Retires
 }
 
-// DiskEvacuate has all data of a disk move to others while they are served.
+// DiskEvacuate migrates all data of a disk to other disks, online.
 type DiskEvacuate struct {
 	Disk        raid.DiskID `json:"disk"`
-	Gen         uint64      `json:"gen"`              // the attach generation for which it was planned
-	Replacement raid.DiskID `json:"heir,omitempty"`   // the disk that is to take them, if it can; 0: any
-	Remove      bool        `json:"remove,omitempty"` // then the cluster forgets the disk
-	Undo        bool        `json:"undo,omitempty"`   // what has moved stays
+	Gen         uint64      `json:"gen"`              // the disk's expected attach generation
+	Replacement raid.DiskID `json:"heir,omitempty"`   // the preferred destination; 0: any disk
+	Remove      bool        `json:"remove,omitempty"` // remove the disk from the cluster afterwards
+	Undo        bool        `json:"undo,omitempty"`   // cancel; migrated shards stay where they are
 }
 
 // CommandType returns the tag on the wire.
@@ -70,7 +72,8 @@ func (c *DiskEvacuate) apply(s *State, _ Header) Result {
 	case err != nil:
 		return Result{Err: err}
 	case c.Undo && !d.Evacuating && d.Leaving(s):
-		return void("disk %d is being emptied because its node retires: %w; to keep the node: clade node retire %s --undo", d.ID, ErrInUse,
+		return void("disk %d is being emptied because its node retires: %w; to keep the node: "+
+			"clade node retire %s --undo", d.ID, ErrInUse,
 			s.NodeName(d.Node))
 	case c.Undo && !d.Evacuating:
 		return void("disk %d is not being emptied: %w", d.ID, ErrNotFound)
@@ -92,7 +95,8 @@ func (c *DiskEvacuate) apply(s *State, _ Header) Result {
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
-// NodeRetire has a node give up its volumes and all its data while they are served. Then it leaves the cluster.
+// NodeRetire hands off a node's volumes and evacuates its disks, online. The node then leaves the
+// cluster.
 type NodeRetire struct {
 	Node raid.NodeID `json:"node"`
 	Undo bool        `json:"undo,omitempty"`
@@ -114,7 +118,9 @@ func (c *NodeRetire) apply(s *State, _ Header) Result {
 		return void("node %q is leaving: %w", n.Name, ErrInUse)
 	case c.Undo && !n.Retires:
 		return void("node %q is not being retired: %w", n.Name, ErrNotFound)
-	case !c.Undo && !slices.ContainsFunc(s.Nodes, func(o Node) bool { return o.ID != n.ID && !o.Retires && !o.Leaving && !o.Witness }):
+	case !c.Undo && !slices.ContainsFunc(s.Nodes, func(o Node) bool {
+		return o.ID != n.ID && !o.Retires && !o.Leaving && !o.Witness
+	}):
 		return void("node %q is the last one that can serve volumes: %w; add a node first", n.Name, ErrInUse)
 	}
 	for _, d := range s.DisksOf(n.ID) {
@@ -124,7 +130,7 @@ func (c *NodeRetire) apply(s *State, _ Header) Result {
 	return Result{Node: n.ID}
 }
 
-// SetMoving changes what holds for all moves. Fields that are nil stay.
+// SetMoving changes the settings for all migrations. A nil field leaves its setting unchanged.
 type SetMoving struct {
 	Stopped   *bool `json:"stopped,omitempty"`
 	Fast      *bool `json:"fast,omitempty"`
@@ -150,32 +156,36 @@ func (c *SetMoving) apply(s *State, _ Header) Result {
 	}
 	if c.Rebalance != nil {
 		m.Rebalance, m.Declined, m.Now = *c.Rebalance, !*c.Rebalance, *c.Rebalance
-	} else if m.Rebalance && !m.Stopped && !s.migrationsRequested() { // an operator who lets moves go on can mean no others than those that spread
+	} else if m.Rebalance && !m.Stopped && !s.migrationsRequested() {
+		// only rebalancing is left, so an operator who resumes migrations means that
 		m.Now = true
 	}
 	return Result{}
 }
 
-// migrationsRequested reports whether shards have yet to move for another reason than spreading.
+// migrationsRequested reports whether shards must still migrate for a reason other than
+// rebalancing.
 func (s *State) migrationsRequested() bool {
 	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Choice.Busy() }) ||
 		slices.ContainsFunc(s.Disks, func(d Disk) bool { return (d.Leaving(s) || d.Rebuilding) && s.DiskInUse(d.ID) })
 }
 
+// DiskInUse reports whether any volume uses a disk.
 func (s *State) DiskInUse(d raid.DiskID) bool {
 	return slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Uses(d) })
 }
 
-// MovesDone ends what needs no more moves. The leader proposes it, with one of the fields; each has a guard, as an operator may have changed his mind
+// MovesDone completes an operation that needs no more migrations. The leader proposes it with one
+// of the fields set. Each case has a guard, because an operator may have cancelled the operation
 // since.
 type MovesDone struct {
-	Disk   raid.DiskID   `json:"disk,omitempty"`   // it was replaced, and is empty: the cluster forgets it
-	Back   raid.DiskID   `json:"back,omitempty"`   // it was lost, and is back: the rest of its shards stay
-	Node   raid.NodeID   `json:"node,omitempty"`   // it has retired, and is empty: it leaves
-	Vol    raid.VolumeID `json:"vol,omitempty"`    // it lies on the disks that were chosen for it, or has its new parity
-	All    bool          `json:"all,omitempty"`    // nothing moves any more: what operators have said for the time of the moves ends
+	Disk   raid.DiskID   `json:"disk,omitempty"`   // replaced and empty: remove it
+	Back   raid.DiskID   `json:"back,omitempty"`   // lost, but back: its remaining shards stay
+	Node   raid.NodeID   `json:"node,omitempty"`   // retired and empty: it leaves
+	Vol    raid.VolumeID `json:"vol,omitempty"`    // has its chosen disks or its new parity
+	All    bool          `json:"all,omitempty"`    // all migrations have ended: reset temporary settings
 	Forget bool          `json:"forget,omitempty"` // operators have had time to see Moving.Gone
-	Said   uint64        `json:"said,omitempty"`   // with the last two: Moving.Said
+	Said   uint64        `json:"said,omitempty"`   // with All or Forget: the expected Moving.Said
 }
 
 // CommandType returns the tag on the wire.
@@ -195,7 +205,8 @@ func (c *MovesDone) apply(s *State, h Header) Result {
 		}
 		return m.left(gone, (&DiskRemove{Disk: d.ID}).apply(s, h))
 	case n != nil && n.Retires && !n.Leaving:
-		return m.left(Gone{Node: n.Name, Shared: len(Machines(s.Nodes).With(n.ID)) > 1}, (&NodeLeave{Node: n.ID}).apply(s, h))
+		return m.left(Gone{Node: n.Name, Shared: len(Machines(s.Nodes).With(n.ID)) > 1},
+			(&NodeLeave{Node: n.ID}).apply(s, h))
 	case back != nil && back.Rebuilding && !s.Lost(back):
 		back.Rebuilding = false
 	case v != nil:
@@ -212,7 +223,7 @@ func (c *MovesDone) apply(s *State, h Header) Result {
 	return Result{}
 }
 
-// left remembers a disk or node if r says that it has left, and returns r.
+// left records a disk or node in Gone if r says that it has left, and returns r.
 func (m *Moving) left(g Gone, r Result) Result {
 	if r.OK() {
 		m.Gone = slices.Concat(m.Gone[max(0, len(m.Gone)+1-goneMax):], []Gone{g})

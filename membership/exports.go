@@ -8,13 +8,14 @@ import (
 	"clade/raid"
 )
 
-// errStale says that a Show was made for an older state. The owner proposes it again.
+// errStale says that an ExportSnapshot was built for an older state. The owner proposes it again.
 var errStale = errors.New("the state has moved on")
 
-// Export is a snapshot that hosts can read in a slot of its own. The owner of its volume serves it. The snapshot itself lies in the volume, and the
-// owner does not delete it while it is listed here.
+// Export is a snapshot that hosts can read in a slot of its own. The owner of its volume serves it.
+// The snapshot is stored in the volume, and the owner does not delete it while it is exported.
 type Export struct {
-	// ID is numbered like those of volumes, and never used again: a host that has kept the slot open gets no data of the slot's next user (B: M6).
+	// ID is allocated like a volume id and never reused, so a host that has kept the slot open gets
+	// no data of the slot's next user (B: M6).
 	ID        raid.VolumeID `json:"id"`
 	Slot      uint8         `json:"slot"`
 	Snapshot  UUID          `json:"snapshot"`
@@ -23,7 +24,7 @@ type Export struct {
 	Identity  Identity      `json:"identity"`
 }
 
-// ExportOf returns where a snapshot of the volume is shown, or nil.
+// ExportOf returns the export of a snapshot of the volume, or nil.
 func (v *Volume) ExportOf(snapshot [16]byte) *Export {
 	if i := slices.IndexFunc(v.Exports, func(x Export) bool { return x.Snapshot == snapshot }); i >= 0 {
 		return &v.Exports[i]
@@ -31,7 +32,7 @@ func (v *Volume) ExportOf(snapshot [16]byte) *Export {
 	return nil
 }
 
-// ExportInSlot returns the snapshot of some volumes that is shown in a slot, and its volume; nil: there is none.
+// ExportInSlot returns the export in a slot and its volume, or nil if there is none.
 func ExportInSlot(volumes []*Volume, slot uint8) (*Volume, *Export) {
 	for _, v := range volumes {
 		for i := range v.Exports {
@@ -43,7 +44,7 @@ func ExportInSlot(volumes []*Volume, slot uint8) (*Volume, *Export) {
 	return nil, nil
 }
 
-// checkNoExport returns an error if a snapshot is shown in a slot.
+// checkNoExport returns an error if a snapshot is exported in a slot.
 func checkNoExport(volumes []*Volume, slot uint8) error {
 	if v, x := ExportInSlot(volumes, slot); x != nil {
 		return fmt.Errorf("slot %d is %w by snapshot %q of volume %q", slot, ErrExists, x.Name, v.Name)
@@ -51,12 +52,12 @@ func checkNoExport(volumes []*Volume, slot uint8) error {
 	return nil
 }
 
-// ExportSnapshot gives a snapshot a slot. The volume's owner proposes it with its epoch, while it keeps the snapshot from being deleted; a later owner finds
-// the result in its state.
+// ExportSnapshot assigns a slot to a snapshot. The volume's owner proposes it with its epoch, and
+// protects the snapshot from deletion meanwhile. A later owner finds the result in the state.
 type ExportSnapshot struct {
 	Vol       raid.VolumeID `json:"vol"`
 	Epoch     raid.Epoch    `json:"epoch"`
-	ID        raid.VolumeID `json:"id"` // State.NextVolume, so that a late copy of this command does not undo a Hide
+	ID        raid.VolumeID `json:"id"` // State.NextVolume, so that a late duplicate cannot undo an UnexportSnapshot
 	Slot      uint8         `json:"slot"`
 	Snapshot  UUID          `json:"snapshot"`
 	Name      string        `json:"name"`
@@ -99,21 +100,23 @@ func (c *ExportSnapshot) apply(s *State, h Header) Result {
 	}
 	w := *s.Volume(c.Vol)
 	if h.By != w.Data.Owner {
-		return Result{Volume: c.Vol, Err: fmt.Errorf("volume %q: snapshot shown by node %d: %w", w.Name, h.By, ErrNotOwner)}
+		return Result{Volume: c.Vol,
+			Err: fmt.Errorf("volume %q: snapshot shown by node %d: %w", w.Name, h.By, ErrNotOwner)}
 	}
 	id := s.NextVolume
 	s.NextVolume++
 	like := Create{Identity: Identity{Model: "Clade snapshot", BufCount: w.Identity.BufCount, MACs: w.Identity.MACs}}
 	w.Exports = append(slices.Clip(w.Exports),
-		Export{ID: id, Slot: c.Slot, Snapshot: c.Snapshot, Name: c.Name, SizeBytes: c.SizeBytes, Identity: like.identity(s, id)})
+		Export{ID: id, Slot: c.Slot, Snapshot: c.Snapshot, Name: c.Name, SizeBytes: c.SizeBytes,
+			Identity: like.identity(s, id)})
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }
 
-// UnexportSnapshot takes the slot of a shown snapshot away.
+// UnexportSnapshot frees the slot of an exported snapshot.
 type UnexportSnapshot struct {
 	Vol raid.VolumeID `json:"vol"`
-	ID  raid.VolumeID `json:"id"` // Shown.ID
+	ID  raid.VolumeID `json:"id"` // Export.ID
 }
 
 // CommandType returns the tag on the wire.
@@ -132,7 +135,7 @@ func (c *UnexportSnapshot) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// exportsValid reports whether each shown snapshot of a volume has a slot and an id of its own.
+// exportsValid reports whether each export of a volume has a unique slot and id.
 func (v *Volume) exportsValid(s *State) bool {
 	for i := range v.Exports {
 		x := &v.Exports[i]

@@ -7,7 +7,8 @@ import (
 )
 
 func showCmd(s *State, slot uint8, snapshot byte) *ExportSnapshot {
-	return &ExportSnapshot{Vol: 1, Epoch: 1, ID: s.NextVolume, Slot: slot, Snapshot: UUID{snapshot}, Name: "monday", SizeBytes: 1 << 30}
+	return &ExportSnapshot{Vol: 1, Epoch: 1, ID: s.NextVolume, Slot: slot, Snapshot: UUID{snapshot},
+		Name: "monday", SizeBytes: 1 << 30}
 }
 
 func TestAShownSnapshotHasASlotOfItsOwn(t *testing.T) {
@@ -18,7 +19,8 @@ func TestAShownSnapshotHasASlotOfItsOwn(t *testing.T) {
 	before := m.s.Volume(1)
 	m.must(1, showCmd(m.s, 8, 1))
 	v, x := ExportInSlot(m.s.Volumes, 8)
-	if x == nil || x != v.ExportOf(UUID{1}) || x.Identity.Serial == v.Identity.Serial || x.Identity.MACs != v.Identity.MACs || len(before.Exports) > 0 {
+	if x == nil || x != v.ExportOf(UUID{1}) || x.Identity.Serial == v.Identity.Serial ||
+		x.Identity.MACs != v.Identity.MACs || len(before.Exports) > 0 {
 		t.Fatalf("shown as %+v", x)
 	}
 	old := showCmd(m.s, 9, 2)

@@ -6,15 +6,17 @@ import (
 	"clade/raid"
 )
 
-// Force says that disks of a volume are gone for good, and that the volume is to go on without them although too few are left. Only an operator can
-// say so. Epoch and Ver are those that the operator saw. If one of the disks returns before the next owner has fenced the others, the command has no
-// effect; later, the disk counts as empty.
+// Force declares disks of a volume permanently lost, so that the volume continues without them
+// although too few are left. Only an operator can decide that. Epoch and Ver are the values that
+// the operator saw. If one of the disks returns before the next owner has fenced the others, the
+// command has no effect; if it returns later, it counts as empty.
 type Force struct {
-	Vol     raid.VolumeID `json:"vol"`
-	Epoch   raid.Epoch    `json:"epoch"`
-	Ver     uint64        `json:"ver"`
-	Gone    raid.DiskSet  `json:"gone"`
-	OldData bool          `json:"old_data,omitempty"` // where newer data are lost, stale disks keep their old data instead of errors
+	Vol   raid.VolumeID `json:"vol"`
+	Epoch raid.Epoch    `json:"epoch"`
+	Ver   uint64        `json:"ver"`
+	Gone  raid.DiskSet  `json:"gone"`
+	// OldData lets stale disks return their old data, instead of errors, where newer data is lost.
+	OldData bool `json:"old_data,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
@@ -32,8 +34,10 @@ func (c *Force) apply(s *State, h Header) Result {
 		return Result{Err: err}
 	case c.Ver != v.Data.Ver:
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
-	case c.OldData && v.Pool != nil && !mutated("POOL_OLD_DATA"): // an old block of the map may name blocks that now hold other data
-		return void("volume %q is thin, or has had snapshots, so it cannot go on with old data; leave out --old-data: %w", v.Name, ErrInvalid)
+	case c.OldData && v.Pool != nil && !mutated("POOL_OLD_DATA"):
+		// an old map block may point to blocks that now hold other data
+		return void("volume %q is thin, or has had snapshots, so it cannot go on with old data; "+
+			"leave out --old-data: %w", v.Name, ErrInvalid)
 	case v.Resting():
 		return void("volume %q is switched off: %w", v.Name, ErrInUse)
 	}
@@ -55,8 +59,9 @@ func (c *Force) apply(s *State, h Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// rescued returns the volume with its twins in place, if these are full and make up for disks that are lost. Otherwise the exchange needs an owner that
-// hands the volume over; but without these disks there may be none, and an operator has said that they are gone.
+// rescued returns the volume after a cutover, if its destination shards are complete and make up
+// for lost disks; otherwise nil. A normal cutover needs an owner that hands the volume off. Without
+// the lost disks there may be no owner, and an operator has declared them gone.
 func (v *Volume) rescued(works raid.DiskSet) *Volume {
 	d := v.Data
 	if !d.Full() || v.Frozen() || d.EveryExtentKeeps(v.Whole().And(works)) || mutated("FORCE_TWINS") {
@@ -74,25 +79,26 @@ func (v *Volume) rescued(works raid.DiskSet) *Volume {
 	return &w
 }
 
-// Forcing is what it means to have a volume go on without the disks that are missing.
+// Forcing describes the consequences of forcing a volume to continue without its missing disks.
 type Forcing struct {
 	Epoch   raid.Epoch   `json:"epoch"`
 	Ver     uint64       `json:"ver"`
-	Whole   raid.DiskSet `json:"whole"`             // have all that was written
-	Behind  raid.DiskSet `json:"behind,omitempty"`  // have what was written up to some time
-	Gone    raid.DiskSet `json:"gone,omitempty"`    // are missing, or were replaced, and the volume counts on them
-	Missing raid.DiskSet `json:"missing,omitempty"` // are missing as well, and had missed something before
+	Whole   raid.DiskSet `json:"whole"`             // hold every write
+	Behind  raid.DiskSet `json:"behind,omitempty"`  // hold the writes up to some point in time
+	Gone    raid.DiskSet `json:"gone,omitempty"`    // missing or replaced, and the volume needs them
+	Missing raid.DiskSet `json:"missing,omitempty"` // also missing, but were stale already
 
-	SafeBytes   uint64 `json:"safe_bytes"`              // can be read in any case
-	DoubtBytes  uint64 `json:"doubt_bytes"`             // what is not known any more of the rest gives errors until it is written anew
-	Empty       int    `json:"disks_to_fill,omitempty"` // so many disks have to be put in before the volume takes writes
-	Needless    bool   `json:"needless,omitempty"`      // enough disks are there
-	Refilling   bool   `json:"refilling,omitempty"`     // it was forced, and has too few disks that are filled
-	OldDataOnly bool   `json:"old_data_only,omitempty"` // no disk has all that was written
-	Unsure      bool   `json:"unsure,omitempty"`        // the control state was lost: the disks know better which of them are whole
+	SafeBytes   uint64 `json:"safe_bytes"`              // certainly readable
+	DoubtBytes  uint64 `json:"doubt_bytes"`             // the rest: lost blocks return errors until rewritten
+	Empty       int    `json:"disks_to_fill,omitempty"` // disks to add before the volume accepts writes
+	Needless    bool   `json:"needless,omitempty"`      // enough disks are present
+	Refilling   bool   `json:"refilling,omitempty"`     // forced already; too few disks are resynced
+	OldDataOnly bool   `json:"old_data_only,omitempty"` // no disk holds every write
+	// Unsure says that the cluster metadata was lost, so only the disks know which are in sync.
+	Unsure bool `json:"unsure,omitempty"`
 }
 
-// Forcing returns what it means to go on with the disks that work, and no others.
+// Forcing returns the consequences of continuing with only the disks in works.
 func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 	if w := v.rescued(works); w != nil {
 		out := w.Forcing(works)
@@ -105,7 +111,7 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 	if !d.Unsure {
 		out.Whole = out.Whole.Minus(raid.TwinsOnly(d.Twins, d.Extents))
 	}
-	if d.Unsure { // who is in sync is what the disks say
+	if d.Unsure { // only the disks know which of them are in sync
 		out.Gone = d.Disks().Minus(works).Union(v.GivenUp)
 	}
 	var there raid.DiskSet
@@ -120,16 +126,17 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 			}
 		}
 	}
-	out.Needless, out.OldDataOnly = len(out.Gone) == 0 || !d.Unsure && d.EveryExtentKeeps(out.Whole), len(out.Whole) == 0
+	out.Needless = len(out.Gone) == 0 || !d.Unsure && d.EveryExtentKeeps(out.Whole)
+	out.OldDataOnly = len(out.Whole) == 0
 	out.Refilling = out.Needless && d.Active && d.Short()
-	there = there.Union(out.Whole).Union(out.Gone.And(works)) // the last ones are new, in a lost one's place
+	there = there.Union(out.Whole).Union(out.Gone.And(works)) // the last are replacements for lost disks
 	k, width := uint64(d.Layout.K), uint64(d.Layout.Width()-d.Unrotated)
 	isWhole, isThere := out.Whole.Table(), there.Table()
 	for i := range d.Extents {
 		whole, data, all := 0, 0, 0
 		for at, p := range d.Extents[i].Shards {
 			if isWhole.Has(p.Disk) {
-				if whole++; at < int(width) { // the others have parities only
+				if whole++; at < int(width) { // the other positions hold only parity
 					data++
 				}
 			}
@@ -139,12 +146,12 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 		}
 		out.Empty = max(out.Empty, int(k)-all)
 		bytes := d.Extents[i].MiB(d.Layout) * raid.RegionBytes
-		if whole < int(k) { // each disk has data in k of so many regions, and parities in the others
+		if whole < int(k) { // each disk has data in k of every width regions, and parity in the others
 			bytes = d.Extents[i].MiB(d.Layout) / width * uint64(data) * raid.RegionBytes
 		}
 		out.SafeBytes += bytes
 	}
-	if v.Pool != nil && out.SafeBytes < d.Size { // any block may depend on a part of the map that is lost
+	if v.Pool != nil && out.SafeBytes < d.Size { // any block may depend on a lost part of the map
 		out.SafeBytes = 0
 	}
 	out.SafeBytes = min(out.SafeBytes, v.SizeBytes())

@@ -7,13 +7,15 @@ import (
 	"clade/raid"
 )
 
-// FreeRuns are the free runs of disks whose free room is in pieces, in MiB and in the order in which the disk uses them. On such a disk each shard
-// needs a run of its own size. Nothing is known of disks that are not listed: any shards fit for which there is room in all.
+// FreeRuns lists the contiguous free runs of fragmented disks, in MiB and in allocation order. On
+// such a disk, each shard needs a run that is large enough. A disk that is not listed is assumed to
+// hold any shards that fit in its total free space.
 //
-// The replicated state does not know them, so the node that proposes to create or grow a volume asks for them first.
+// The runs are not in the replicated state, so the node that proposes to create or grow a volume
+// collects them first.
 type FreeRuns map[raid.DiskID][]uint64
 
-// tooFragmented returns a disk that has room for the shards of extents in pieces only, 0 if there is none.
+// tooFragmented returns a disk whose runs cannot hold its shards of the extents, or 0.
 func (p FreeRuns) tooFragmented(extents []raid.Extent) raid.DiskID {
 	free := map[raid.DiskID][]uint64{}
 	for i := range extents {
@@ -37,8 +39,9 @@ func (p FreeRuns) tooFragmented(extents []raid.Extent) raid.DiskID {
 	return 0
 }
 
-// avoidFragmented chooses the disks of a new volume so that its shards fit into their pieces. It returns a disk on which they do not; 0: they fit, or placing them
-// fails anyway.
+// avoidFragmented narrows the disks of a new volume so that its shards fit in their free runs. If
+// that fails, it returns a disk that is too fragmented. It returns 0 if the shards fit, or if
+// placement fails for another reason.
 func (c *Create) avoidFragmented(s *State, p FreeRuns) raid.DiskID {
 	first, with := raid.DiskID(0), *c
 	with.Domain = c.domain(s) // fewer disks must not weaken the default
@@ -60,23 +63,25 @@ func (c *Create) avoidFragmented(s *State, p FreeRuns) raid.DiskID {
 				with.Disks = append(with.Disks, s.Disks[i].ID)
 			}
 		}
-		if with.Disks = raid.NewDiskSet(with.Disks...).Without(d); len(with.Disks) == 0 { // none would mean all
+		if with.Disks = raid.NewDiskSet(with.Disks...).Without(d); len(with.Disks) == 0 {
+			// an empty set would mean all disks
 			return first
 		}
 	}
 	return first
 }
 
-// Placing a large volume takes long, and the node waits meanwhile.
+// Limits of the search. Placing a large volume is slow, and blocks the node.
 const (
 	fitTries      = 16
-	fitExtentsMax = 1 << 12 // beyond it no sizes are tried out
+	fitExtentsMax = 1 << 12 // with more extents, no alternative sizes are tried
 )
 
-// FitFreeRuns returns an error if a new volume would find room in pieces only. It names the size, and the size of extents, that would fit.
+// FitFreeRuns returns an error if the free space is too fragmented for a new volume. The error
+// names a volume size and an extent size that would fit.
 func (c *Create) FitFreeRuns(s *State, p FreeRuns) error {
 	if len(p) == 0 || c.validate(s) != nil {
-		return nil // applying it returns the error
+		return nil // Apply returns the error
 	}
 	d := c.avoidFragmented(s, p)
 	if d == 0 {
@@ -101,7 +106,8 @@ func (c *Create) FitFreeRuns(s *State, p FreeRuns) error {
 	return fmt.Errorf("volume %q: %w; %s", c.Name, errFragmented(p, d), choices(size, extent))
 }
 
-// FitFreeRuns returns an error if a volume would grow by extents for which there is room in pieces only. It names the size that would fit.
+// FitFreeRuns returns an error if the free space is too fragmented for the new extents of a volume.
+// The error names a size that would fit.
 func (c *Grow) FitFreeRuns(s *State, p FreeRuns) error {
 	v := s.Volume(c.Vol)
 	if len(p) == 0 || v == nil || c.SizeBytes <= v.SizeBytes() || v.Enlarges() {
@@ -147,7 +153,8 @@ func choices(sizeMiB, extentMiB uint64) string {
 	return "add a disk, or delete a volume"
 }
 
-// largest returns the largest n up to limit that fits, as far as a few tries can tell; 0 if none was found.
+// largest searches for the largest n up to limit that fits, and returns 0 if it finds none. The
+// result is approximate if fits is not monotonic.
 func largest(limit uint64, fits func(n uint64) bool) uint64 {
 	good := uint64(0)
 	for step := limit; step > 0; step /= 2 {

@@ -22,7 +22,7 @@ type Growth struct {
 	Made      raid.DiskSet  `json:"made"`       // the ones of Disks that have made their shards
 
 	Mapped bool   `json:"mapped,omitempty"` // Extents are a part of the volume's pool. This and the following: feature level 9
-	Index  uint64 `json:"index,omitempty"`  // with it: of Raft's log, where it was planned. See Making
+	Index  uint64 `json:"index,omitempty"`  // with it: the Raft index of the plan; see PendingShards
 
 	known *extentTotals // of Extents
 }
@@ -267,7 +267,8 @@ func disksOf(extents []raid.Extent) (out raid.DiskSet) {
 	return out
 }
 
-// Grown says that a disk has made its shards of a Growth, or of a Migration. The disk's node proposes it.
+// Grown says that a disk has made its shards of a Growth, or of a Migration. The disk's node
+// proposes it.
 type Grown struct {
 	Vol  raid.VolumeID `json:"vol"`
 	Gen  uint64        `json:"gen"`

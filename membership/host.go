@@ -13,16 +13,17 @@ import (
 const (
 	MaxHosts         = 1024
 	MaxHostMACs      = 16
-	MaxHostNameBytes = 253 // as a name in the DNS, which is what Kubernetes calls its nodes by
+	MaxHostNameBytes = 253 // the length of a DNS name, which Kubernetes uses for its nodes
 )
 
-// Host is a machine that uses volumes, known by the addresses of its SAN interfaces. No address belongs to two hosts.
+// Host is a machine that uses volumes, identified by the MAC addresses of its SAN interfaces. No
+// address belongs to two hosts.
 type Host struct {
 	Name string    `json:"name"`
 	MACs []aoe.MAC `json:"macs"` // sorted
 }
 
-// Hosts is a list of hosts, sorted by name. It is never changed in place.
+// Hosts is a list of hosts, sorted by name. It is never modified in place.
 type Hosts []Host
 
 func (l Hosts) index(name string) (int, bool) {
@@ -56,19 +57,19 @@ func (l Hosts) Names() []string {
 	return out
 }
 
-// with returns the list with a host, in place of one of the same name.
+// with returns a copy of the list in which h is added, or replaces the host of the same name.
 func (l Hosts) with(h Host) Hosts {
 	out := l.without(h.Name)
 	i, _ := out.index(h.Name)
 	return slices.Insert(out, i, h)
 }
 
-// without returns a copy of the list that lacks the hosts of these names.
+// without returns a copy of the list without the named hosts.
 func (l Hosts) without(names ...string) Hosts {
 	return normalise(slices.DeleteFunc(slices.Clone(l), func(h Host) bool { return slices.Contains(names, h.Name) }))
 }
 
-// valid reports whether commands can have made the list.
+// valid reports whether commands could have produced the list.
 func (l Hosts) valid(most int) bool {
 	for i := range l {
 		if len(l[i].MACs) > MaxHostMACs || i > 0 && l[i-1].Name >= l[i].Name {
@@ -78,11 +79,11 @@ func (l Hosts) valid(most int) bool {
 	return len(l) <= most
 }
 
-// HostAdd makes a host known. Adding the same host again succeeds.
+// HostAdd registers a host. Adding the same host again succeeds.
 type HostAdd struct {
 	Name    string    `json:"name"`
 	MACs    []aoe.MAC `json:"macs"`
-	Replace bool      `json:"replace,omitempty"` // a host of that name gets these addresses in place of its own
+	Replace bool      `json:"replace,omitempty"` // replace the addresses of an existing host
 }
 
 // CommandType returns the tag on the wire.
@@ -95,19 +96,21 @@ func (c *HostAdd) Text(*State) string {
 	return fmt.Sprintf("host add %s --mac %s%s", c.Name, macsText(c.MACs), flagText("replace", c.Replace))
 }
 
-// Valid returns an error if no cluster would take the host.
+// Valid returns an error if the host is invalid in any cluster.
 func (c *HostAdd) Valid() error {
-	// Names of hosts have the alphabet of all other names, and are longer.
+	// Host names use the same characters as other names, but may be longer.
 	named := len(c.Name) <= MaxHostNameBytes && validName(c.Name[:min(1, len(c.Name))])
 	for i := range len(c.Name) {
 		named = named && validName("a"+c.Name[i:i+1])
 	}
 	switch {
 	case !named:
-		return fmt.Errorf("host name %.300q: use up to %d letters, digits, dashes, dots and underscores, and begin with a letter or digit: %w",
+		return fmt.Errorf("host name %.300q: use up to %d letters, digits, dashes, dots and underscores, "+
+			"and begin with a letter or digit: %w",
 			c.Name, MaxHostNameBytes, ErrInvalid)
 	case len(c.MACs) == 0 || len(c.MACs) > MaxHostMACs:
-		return fmt.Errorf("host %q has %d addresses, and may have 1 to %d: %w", c.Name, len(c.MACs), MaxHostMACs, ErrInvalid)
+		return fmt.Errorf("host %q has %d addresses, and may have 1 to %d: %w", c.Name, len(c.MACs),
+			MaxHostMACs, ErrInvalid)
 	}
 	for _, m := range c.MACs {
 		if m.IsGroup() || m == (aoe.MAC{}) {
@@ -124,7 +127,9 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 	if err := c.Valid(); err != nil {
 		return Result{Err: err}
 	}
-	h := Host{c.Name, slices.Compact(slices.SortedFunc(slices.Values(c.MACs), func(a, b aoe.MAC) int { return bytes.Compare(a[:], b[:]) }))}
+	h := Host{c.Name, slices.Compact(slices.SortedFunc(slices.Values(c.MACs), func(a, b aoe.MAC) int {
+		return bytes.Compare(a[:], b[:])
+	}))}
 	was := s.Hosts.Named(c.Name)
 	switch {
 	case was == nil && len(s.Hosts) >= MaxHosts:
@@ -132,7 +137,8 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 	case was != nil && slices.Equal(was.MACs, h.MACs):
 		return Result{}
 	case was != nil && !c.Replace:
-		return void("host name %q is %w, with %s; to change its addresses: --replace", c.Name, ErrExists, macsText(was.MACs))
+		return void("host name %q is %w, with %s; to change its addresses: --replace", c.Name,
+			ErrExists, macsText(was.MACs))
 	}
 	for _, m := range h.MACs {
 		if o := s.Hosts.At(m); o != nil && o != was {
@@ -140,9 +146,10 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 		}
 	}
 	on := s.attachedTo(c.Name)
-	// An address that loses its access has to be fenced, and only a detach waits for that.
+	// An address that loses access must be fenced, and only a detach waits for that.
 	if len(on) > 0 && slices.ContainsFunc(was.MACs, func(m aoe.MAC) bool { return !slices.Contains(h.MACs, m) }) {
-		return void("host %q is %w: it is attached to %s; detach it first, or keep its addresses %s in the list", c.Name, ErrInUse,
+		return void("host %q is %w: it is attached to %s; detach it first, or keep its addresses %s in the list",
+			c.Name, ErrInUse,
 			s.addresses(on...), macsText(was.MACs))
 	}
 	s.Hosts = s.Hosts.with(h)
@@ -154,7 +161,7 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 	return Result{}
 }
 
-// HostRemove forgets a host that is attached to no volume.
+// HostRemove removes a host that is not attached to any volume.
 type HostRemove struct {
 	Name string `json:"name"`
 }
@@ -176,7 +183,8 @@ func (c *HostRemove) apply(s *State, _ Header) Result {
 	}
 	on := s.attachedTo(c.Name)
 	if len(on) > 0 {
-		return void("host %q is %w: it is attached to %s; detach it first: clade volume detach %s %s", c.Name, ErrInUse, s.addresses(on...),
+		return void("host %q is %w: it is attached to %s; detach it first: clade volume detach %s %s",
+			c.Name, ErrInUse, s.addresses(on...),
 			s.addresses(on[0]), c.Name)
 	}
 	s.Hosts = s.Hosts.without(c.Name)
@@ -197,7 +205,7 @@ func (s *State) attachedTo(host string) (out []*Volume) {
 	return out
 }
 
-// addresses lists volumes as hosts know them: e7.1, e7.2.
+// addresses lists volumes by their AoE addresses: e7.1, e7.2.
 func (s *State) addresses(volumes ...*Volume) string {
 	var out []string
 	for _, v := range volumes {
@@ -214,7 +222,7 @@ func macsText(macs []aoe.MAC) string {
 	return strings.Join(out, ",")
 }
 
-// flagText shows a flag of a command line if it is on.
+// flagText formats a command-line flag if it is set.
 func flagText(name string, on bool) string {
 	if on {
 		return " --" + name

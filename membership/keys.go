@@ -9,7 +9,7 @@ import (
 	"clade/raid"
 )
 
-// ErrToken refuses a machine that was not invited.
+// ErrToken rejects a machine that was not invited.
 var ErrToken = errors.New("not invited")
 
 // PublicKey identifies a node on the cluster's network (Ed25519). The zero value is none.
@@ -21,7 +21,7 @@ func (k PublicKey) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, 
 // UnmarshalText reads what MarshalText has written.
 func (k *PublicKey) UnmarshalText(text []byte) error { return unhex(k[:], text) }
 
-// Hash is a SHA-256.
+// Hash is a SHA-256 digest.
 type Hash [32]byte
 
 // MarshalText writes the hash in hexadecimal digits.
@@ -40,7 +40,8 @@ func unhex(into, text []byte) error {
 	return nil
 }
 
-// Open reports whether any machine may join without an invite: until the first volume is made there are no data to protect.
+// Open reports whether any machine may join without an invite. Until the first volume is created,
+// there is no data to protect.
 func (s *State) Open() bool { return !s.Has(CapKeys) || s.NextVolume <= 1 }
 
 // Invite lets one machine join until UntilMs.
@@ -49,7 +50,7 @@ type Invite struct {
 	UntilMs int64 `json:"until_ms"` // Unix time
 }
 
-// MaxInvites bounds the unused invites. Expired ones make room.
+// MaxInvites limits the unused invites. Expired invites do not count.
 const MaxInvites = 64
 
 // NodeInvite admits one machine that knows a secret.
@@ -65,7 +66,7 @@ func (*NodeInvite) needs() Capability { return CapKeys }
 
 func (c *NodeInvite) apply(s *State, h Header) Result {
 	switch {
-	case !s.Has(CapKeys): // as binaries that do not know the command say
+	case !s.Has(CapKeys): // the same error as from binaries that do not know the command
 		return void("node_invite: %w", ErrNotRelease)
 	case c.Secret == Hash{} || c.UntilMs <= c.NowMs:
 		return void("invite: %w", ErrInvalid)
@@ -91,9 +92,11 @@ func (s *State) Invited(secret Hash, nowMs int64) error {
 	case s.Open():
 		return nil
 	case secret == Hash{}:
-		return fmt.Errorf("%w: cluster %q holds volumes, so joining it needs a token; on any of its nodes: clade node invite", ErrToken, s.Name)
+		return fmt.Errorf("%w: cluster %q holds volumes, so joining it needs a token; on any of its nodes: "+
+			"clade node invite", ErrToken, s.Name)
 	}
-	return fmt.Errorf("%w: the token was used, or is older than a day; for another one, on any node of cluster %q: clade node invite", ErrToken, s.Name)
+	return fmt.Errorf("%w: the token was used, or is older than a day; for another one, on any node of cluster %q: "+
+		"clade node invite", ErrToken, s.Name)
 }
 
 // admits returns an error unless a new node may join with its key.
@@ -102,12 +105,12 @@ func (s *State) admits(c *NodeJoin) error {
 		return err
 	}
 	if c.Public == (PublicKey{}) {
-		return nil // other nodes will refuse its connections
+		return nil // other nodes will reject its connections
 	}
 	return s.freeKey(c.Public)
 }
 
-// NodeKey gives a node another key.
+// NodeKey replaces the key of a node.
 type NodeKey struct {
 	Node   raid.NodeID `json:"node"`
 	Public PublicKey   `json:"public"`
@@ -135,7 +138,7 @@ func (c *NodeKey) apply(s *State, h Header) Result {
 	return Result{Node: c.Node}
 }
 
-// Keys returns the keys by which the nodes are known; nothing before the cluster goes by keys.
+// Keys returns the public keys of the nodes, or nil below CapKeys.
 func (s *State) Keys() (out []KeyOf) {
 	if s.Has(CapKeys) {
 		for i := range s.Nodes {
@@ -145,7 +148,7 @@ func (s *State) Keys() (out []KeyOf) {
 	return out
 }
 
-// KeyOwner returns the node that has a key; 0: none.
+// KeyOwner returns the node that has a key, or 0.
 func (s *State) KeyOwner(k PublicKey) raid.NodeID {
 	for i := range s.Nodes {
 		if k != (PublicKey{}) && s.Nodes[i].Public == k {
@@ -155,7 +158,7 @@ func (s *State) KeyOwner(k PublicKey) raid.NodeID {
 	return 0
 }
 
-// freeKey returns an error unless a node may take the key.
+// freeKey returns an error unless the key is valid and unused.
 func (s *State) freeKey(k PublicKey) error {
 	if k == (PublicKey{}) {
 		return fmt.Errorf("a node without a key: %w", ErrInvalid)
@@ -172,7 +175,7 @@ type KeyOf struct {
 	Public PublicKey   `json:"public"`
 }
 
-// takeKeys stores the keys of all nodes. From then on nodes refuse all other connections.
+// takeKeys stores the keys of all nodes. From then on, nodes reject connections with other keys.
 func (s *State) takeKeys(keys []KeyOf) error {
 	t := State{Nodes: slices.Clone(s.Nodes)}
 	for _, k := range keys {

@@ -8,19 +8,23 @@ import (
 	"clade/raid"
 )
 
-// A volume gets any other layout in one round, whose twins are all the shards of that layout (raid.Recoding). So it is there twice until the
-// exchange, and all its extents always have one layout. If it grows meanwhile, a further round adds the twins of the new extents to the others.
+// A volume changes its layout in one migration, whose destinations are all the shards of the new
+// layout (raid.Recoding). So the volume is stored twice until the cutover, and all its extents
+// always have the same layout. If it grows meanwhile, a further migration adds the destination
+// shards of the new extents.
 
-// MaxLayoutShards bounds the shards of the new layout: the state lists each until the exchange.
+// MaxLayoutShards limits the shards of a new layout, because the state lists each of them until the
+// cutover.
 const MaxLayoutShards = 1 << 16
 
-// WantsLayout reports whether an operator has asked for another layout than the volume has.
+// WantsLayout reports whether an operator has requested a layout other than the present one.
 func (v *Volume) WantsLayout() bool {
 	l := v.Choice.Layout
 	return l.K > 0 && l != v.Data.Layout
 }
 
-// MaxParity returns the most parity shards that the volume has, or is about to have. So many disks may fail, with their copies of the control state.
+// MaxParity returns the highest number of parity shards that the volume has or is about to have.
+// That many disks may fail, together with their metadata backups.
 func (v *Volume) MaxParity() int {
 	if r := v.Planned; r != nil {
 		return max(v.Data.Layout.M, r.Layout.M)
@@ -28,26 +32,30 @@ func (v *Volume) MaxParity() int {
 	return v.Data.Layout.M
 }
 
-// inLayoutCutover reports whether the present epoch is to begin with another layout, and may yet fall back to the former one.
+// inLayoutCutover reports whether the current epoch begins with a new layout, but may still fall
+// back to the old one.
 func (v *Volume) inLayoutCutover() bool { return v.Data.Swapped && v.Data.Recodes() }
 
-// ChangingLayout reports whether the volume has twins with another layout, or these are planned.
+// ChangingLayout reports whether the volume has shards of a new layout, planned or being copied.
 func (v *Volume) ChangingLayout() bool {
 	return v.Data.Recodes() || v.Planned != nil && v.Planned.Layout.K > 0
 }
 
-// KeepsNewLayout reports whether the volume has twins with the layout that is wanted, and keeps them.
+// KeepsNewLayout reports whether the volume has destination shards of the requested layout that are
+// not being discarded.
 func (v *Volume) KeepsNewLayout() bool {
 	d := v.Data
 	return d.Recodes() && !d.Swapped && !v.Dropped && d.Recoding.Layout == v.Choice.Layout
 }
 
-// layoutReady reports whether nothing but the twins themselves stands in the way of the exchange. Extents that are planned have the present layout (T19).
+// layoutReady reports whether the cutover waits only for the destination shards. It must also wait
+// for a growth, whose planned extents have the old layout (T19).
 func (v *Volume) layoutReady() bool {
 	return v.KeepsNewLayout() && (v.Growth == nil || mutated("T19"))
 }
 
-// Follows reports whether a planned round for another layout fits to the twins that d has: it is the first one, or adds to them.
+// Follows reports whether a planned layout migration matches the destination shards of d: it is the
+// first one, or extends them.
 func (r *Migration) Follows(d *raid.Volume) bool {
 	if len(d.Twins) == 0 {
 		return r.Shards[0].Extent == 0
@@ -55,7 +63,7 @@ func (r *Migration) Follows(d *raid.Volume) bool {
 	return !d.Swapped && d.Recoding.Layout == r.Layout && int(r.Shards[0].Extent) == d.Recoded()
 }
 
-// begin gives d, a clone, the twins of a round.
+// begin adds the migration's destination shards to d, which must be a clone.
 func (r *Migration) begin(d *raid.Volume) {
 	if r.Shards[0].Extent == 0 || r.Layout.K == 0 {
 		d.DropTwins()
@@ -63,22 +71,25 @@ func (r *Migration) begin(d *raid.Volume) {
 	d.Twins, d.Recoding.Layout = slices.Concat(d.Twins, r.Shards), r.Layout
 }
 
-// validLayoutShards reports whether twins are all the shards of layout l for the extents from one on.
+// validLayoutShards reports whether dests are all the shards of layout l for consecutive extents,
+// starting at extent from.
 func (v *Volume) validLayoutShards(dests []raid.Twin, l raid.Layout, from int) bool {
 	d := v.Data
-	if l.Validate() != nil || len(dests) == 0 || len(dests)%l.Width() != 0 || from+len(dests)/l.Width() > len(d.Extents) {
+	if l.Validate() != nil || len(dests) == 0 || len(dests)%l.Width() != 0 ||
+		from+len(dests)/l.Width() > len(d.Extents) {
 		return false
 	}
 	for i, t := range dests {
 		x := from + i/l.Width()
-		if int(t.Extent) != x || t.Position != i%l.Width() || t.Disk == 0 || t.Regions != d.Extents[x].As(d.Layout, l).Regions {
+		if int(t.Extent) != x || t.Position != i%l.Width() || t.Disk == 0 ||
+			t.Regions != d.Extents[x].As(d.Layout, l).Regions {
 			return false
 		}
 	}
 	return true
 }
 
-// layoutChangeValid reports whether what a restored volume has of another layout is possible.
+// layoutChangeValid reports whether the layout change of a restored volume is consistent.
 func (v *Volume) layoutChangeValid() bool {
 	d, r := v.Data, v.Planned
 	if l := v.Choice.Layout; l != (raid.Layout{}) && l.Validate() != nil {
@@ -88,10 +99,11 @@ func (v *Volume) layoutChangeValid() bool {
 		d.Recoding.Unrotated < 0 || d.Recoding.Unrotated > d.Recoding.Layout.M) {
 		return false
 	}
-	return r == nil || r.Layout.K == 0 && !d.Recodes() || len(r.Shards) > 0 && v.validLayoutShards(r.Shards, r.Layout, int(r.Shards[0].Extent))
+	return r == nil || r.Layout.K == 0 && !d.Recodes() ||
+		len(r.Shards) > 0 && v.validLayoutShards(r.Shards, r.Layout, int(r.Shards[0].Extent))
 }
 
-// MiBWith returns how much room the volume's extents take with a layout.
+// MiBWith returns the space that the volume's extents would take with layout l.
 func (v *Volume) MiBWith(l raid.Layout) (mib uint64) {
 	d := v.Data
 	for i := range d.Extents {
@@ -100,8 +112,9 @@ func (v *Volume) MiBWith(l raid.Layout) (mib uint64) {
 	return mib
 }
 
-// PlaceLayout chooses disks for the shards of the wanted layout, for the extents from one on, as for a new volume. free is the room of the disks that may
-// take them. They stay on those that an operator has chosen if they can, and must if the volume is moving there. It returns nil without room.
+// PlaceLayout chooses disks for the shards of the requested layout, starting at extent from, as for
+// a new volume. free lists the candidates. The shards stay on the operator's chosen disks if they
+// can, and must if the volume is migrating there. It returns nil if there is not enough space.
 func (v *Volume) PlaceLayout(s *State, from int, free Space) []raid.Twin {
 	c := &v.Choice
 	if len(c.Disks) > 0 {
@@ -140,7 +153,7 @@ func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.Twin)
 	return out
 }
 
-// layoutShards returns the new shards for a round that may be planned now, or why none may.
+// layoutShards returns the shards of the next layout migration, or why none may be planned now.
 func (v *Volume) layoutShards(s *State, avoid raid.DiskSet) ([]raid.Twin, error) {
 	if !v.WantsLayout() || v.Planned != nil || len(v.Data.Twins) > 0 && (!v.KeepsNewLayout() || v.Data.Exchangeable()) {
 		return nil, fmt.Errorf("it is to get no other layout, or its shards are moving already: %w", ErrExists)

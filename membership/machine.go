@@ -6,20 +6,23 @@ import (
 	"clade/raid"
 )
 
-// Several nodes may run on one machine, to use its processors. They lose power together, so the cluster has to know which they are: for placement
-// (domain.go), votes (plan_votes.go) and owners. The state knows it from feature level 9 on; before, each node counts as a machine of its own.
+// Several nodes may run on one machine to use its cores. They lose power together, so the cluster
+// must know which nodes share a machine: for placement (domain.go), votes (plan/voters.go) and
+// owners. The state records machines from feature level 9 on. Below it, each node counts as a
+// separate machine.
 
-// Machine is what a node says of the machine that it runs on. The zero value says nothing.
+// Machine is what a node reports about its machine. The zero value means unknown.
 type Machine struct {
-	Name  string `json:"name"`            // as an operator has named it, or else the UUID that its firmware reports
-	Named bool   `json:"named,omitempty"` // by an operator
-	Boot  string `json:"boot,omitempty"`  // with a UUID: the id of the running kernel, which tells clones apart; empty: not known
+	Name  string `json:"name"`            // set by an operator, or else the firmware's UUID
+	Named bool   `json:"named,omitempty"` // an operator has set Name
+	Boot  string `json:"boot,omitempty"`  // with a UUID: the kernel's boot id, which tells clones apart; may be empty
 }
 
 // Valid returns what is wrong with the name of a machine.
 func (m Machine) Valid() error {
 	if m != (Machine{}) && !validName(m.Name) || m.Boot != "" && !validName(m.Boot) {
-		return fmt.Errorf("machine name %q: letters, digits, '-', '_' and '.', at most %d: %w", m.Name, MaxNameBytes, ErrInvalid)
+		return fmt.Errorf("machine name %q: letters, digits, '-', '_' and '.', at most %d: %w",
+			m.Name, MaxNameBytes, ErrInvalid)
 	}
 	return nil
 }
@@ -33,7 +36,7 @@ func (m Machine) needs() Capability {
 
 func (c *NodeBoot) needs() Capability { return c.Info.Machine.needs() }
 
-// At returns the part of i that a cluster at a feature level may be told.
+// At returns the part of i that may be proposed at a feature level.
 func (i NodeInfo) At(level int) NodeInfo {
 	if !CapMachines.At(level) {
 		i.Machine = Machine{}
@@ -41,12 +44,14 @@ func (i NodeInfo) At(level int) NodeInfo {
 	return i
 }
 
-// Beside reports whether two nodes run on one machine. That includes a node and itself; a nil node is beside none.
+// Beside reports whether two nodes run on the same machine. It is true for a node and itself, and
+// false if either is nil.
 func (n *Node) Beside(o *Node) bool {
-	return n != nil && o != nil && (n.ID == o.ID || n.Machine.Name != "" && n.Machine.Name == o.Machine.Name && n.Clone == o.Clone)
+	return n != nil && o != nil &&
+		(n.ID == o.ID || n.Machine.Name != "" && n.Machine.Name == o.Machine.Name && n.Clone == o.Clone)
 }
 
-// MachineID returns the name of a node's machine, which differs between clones; "" if it is not known.
+// MachineID returns the name of a node's machine, made unique among clones, or "" if it is unknown.
 func (n *Node) MachineID() string {
 	if n.Clone != 0 {
 		return fmt.Sprintf("%s.%d", n.Machine.Name, n.Clone)
@@ -54,12 +59,13 @@ func (n *Node) MachineID() string {
 	return n.Machine.Name
 }
 
-// Machines are the nodes of a State, as far as their machines are concerned.
+// Machines answers questions about the machines of a State's nodes.
 type Machines []Node
 
 func (m Machines) node(id raid.NodeID) *Node { return (&State{Nodes: m}).Node(id) }
 
-// Of returns the lowest id among the nodes on a node's machine. It stands for that machine as long as the state does not change.
+// Of returns the lowest node id on a node's machine. That id represents the machine until the state
+// changes.
 func (m Machines) Of(id raid.NodeID) raid.NodeID {
 	n := m.node(id)
 	for i := 0; n != nil && n.Machine.Name != "" && i < len(m); i++ {
@@ -91,7 +97,8 @@ func (m Machines) Shared() bool {
 	return false
 }
 
-// Name returns what people call a node's machine: the name that an operator gave it, or else a host name.
+// Name returns the display name of a node's machine: the name that an operator gave it, or else a
+// host name.
 func (m Machines) Name(id raid.NodeID) string {
 	first := m.node(m.Of(id))
 	switch {
@@ -102,16 +109,17 @@ func (m Machines) Name(id raid.NodeID) string {
 	}
 	for i := range m {
 		if o := &m[i]; first.Host == "" || !o.Beside(first) && (o.Host == first.Host || o.Machine.Name == first.Host) {
-			return first.Name // that host name would stand for two machines
+			return first.Name // the host name is missing or ambiguous
 		}
 	}
 	return first.Host
 }
 
-// NodeMachine says on which machine a node runs. NodeBoot says the same; a node proposes this one if it has booted below feature level 9.
+// NodeMachine records the machine on which a node runs. NodeBoot records it too, so a node proposes
+// this command only if it booted below feature level 9.
 type NodeMachine struct {
 	Node    raid.NodeID `json:"node"`
-	Term    raid.Term   `json:"term"` // a late proposal of a former process has no effect
+	Term    raid.Term   `json:"term"` // a late proposal of an earlier process has no effect
 	Machine Machine     `json:"machine"`
 }
 
@@ -137,13 +145,14 @@ func (c *NodeMachine) apply(s *State, _ Header) Result {
 	return Result{Node: n.ID}
 }
 
-// Due reports whether the command would tell the cluster anything new.
+// Due reports whether the command would change the state.
 func (c *NodeMachine) Due(s *State) bool {
 	n := s.Node(c.Node)
 	return s.Has(CapMachines) && n != nil && n.Held && n.Term == c.Term && !n.knows(c.Machine)
 }
 
-// knows reports whether m is no news. Only root can ask the firmware, so a node that says nothing stays on the machine on which it has joined.
+// knows reports whether m would not change the node's machine. Only root can query the firmware, so
+// a node that reports nothing stays on the machine on which it joined.
 func (n *Node) knows(m Machine) bool { return n.Machine == m || m == (Machine{}) && !n.Machine.Named }
 
 // runsOn records the machine of node n, a row of s.
@@ -159,9 +168,10 @@ func (n *Node) runsOn(s *State, m Machine) {
 	}
 }
 
-// cloneOf tells machines apart whose firmware reports the same UUID, as that of copied virtual machines does. Nodes under one running kernel share
-// a machine; a node that appears while another with its UUID runs under a different kernel does not. In doubt they count as one machine: that can
-// only keep more shards apart than is needed.
+// cloneOf distinguishes machines whose firmware reports the same UUID, as cloned virtual machines
+// do. Nodes under one running kernel share a machine. A node that appears while another node with
+// its UUID runs under a different kernel does not. In doubt, nodes count as one machine: at worst,
+// that separates more shards than necessary.
 func (n *Node) cloneOf(s *State, m Machine) raid.NodeID {
 	if m.Named || m.Name == "" {
 		return 0
@@ -182,7 +192,7 @@ func (n *Node) cloneOf(s *State, m Machine) raid.NodeID {
 		elsewhere = elsewhere || o.Held && m.Boot != "" && o.Machine.Boot != ""
 	}
 	switch {
-	case n.Machine.Name == m.Name: // its machine has restarted, and the neighbours have yet to say so
+	case n.Machine.Name == m.Name: // its machine has rebooted, and the other nodes have yet to report it
 		return n.Clone
 	case elsewhere:
 		return n.ID
@@ -199,7 +209,8 @@ func (c *SetDraining) needs() Capability {
 	return capBase
 }
 
-// applyToMachine marks all nodes of a machine in one step. One by one, a volume could move to each of them before it leaves the machine.
+// applyToMachine marks all nodes of a machine in one step. If they were drained one by one, a
+// volume could be handed to each of them before it left the machine.
 func (c *SetDraining) applyToMachine(s *State) Result {
 	if !s.Has(CapMachines) {
 		return void("set_draining of a machine: %w", ErrNotRelease)

@@ -9,26 +9,29 @@ import (
 	"clade/raid"
 )
 
-// Shards of a volume move in rounds, so that the room for their twins (raid.Twin) is needed for a few of them only:
+// The shards of a volume migrate in batches, so that only a few of them at a time need space for a
+// destination shard (raid.Twin):
 //
-//  1. Move plans a round. The disks make the empty shards, and say so as for a growth (Grown).
-//  2. The next epoch has the twins. Its owner copies the shards.
-//  3. When all twins are full, the owner hands the volume over to itself. The new epoch begins with the twins in the places of their shards.
-//  4. With Activate the former places are forgotten, and their disks delete what they have there.
+//  1. Move plans a migration. The disks allocate empty shards, and confirm with Grown.
+//  2. The next epoch includes the destination shards. Its owner copies the data.
+//  3. When all are complete, the owner hands the volume off to itself. The new epoch begins with
+//     the destination shards in place of their sources: the cutover.
+//  4. When that epoch is activated, the sources are forgotten, and their disks delete them.
 //
-// Until then nothing depends on the twins, and every step can be taken back. A volume has one round at a time.
+// Until then, nothing depends on the destination shards, and every step can be undone. A volume has
+// one migration at a time.
 
-// Migration is a planned round of moves of a volume.
+// Migration is a planned batch of shard migrations of one volume.
 type Migration struct {
-	Gen    uint64       `json:"gen"`             // of the new shards: the volume's version when they were planned
-	Shards []raid.Twin  `json:"twins"`           // sorted by extent
-	Made   raid.DiskSet `json:"made,omitempty"`  // the disks that have made their shards
-	Index  uint64       `json:"index,omitempty"` // of Raft's log: a copy of the control state up to there knows the round
+	Gen    uint64       `json:"gen"`             // of the new shards: the volume's version when planned
+	Shards []raid.Twin  `json:"twins"`           // the destination shards, sorted by extent
+	Made   raid.DiskSet `json:"made,omitempty"`  // the disks that have allocated their shards
+	Index  uint64       `json:"index,omitempty"` // a metadata backup up to this Raft index has the migration
 	Why    MoveReason   `json:"why,omitempty"`
 
-	Parity int `json:"parity,omitempty"` // above 0: Twins are new shards, with which the volume has so many parities (parity.go)
+	Parity int `json:"parity,omitempty"` // if above 0, Shards are added parity, for this total (parity.go)
 
-	Layout raid.Layout `json:"layout,omitzero"` // if set, Twins are the shards of that layout (layout.go)
+	Layout raid.Layout `json:"layout,omitzero"` // if set, Shards are those of this layout (layout.go)
 }
 
 // MoveReason says why a shard migrates.
@@ -46,27 +49,28 @@ const (
 	MoveLayout    MoveReason = "layout"  // it is a shard of a new layout
 )
 
-// MaxMigrationShards bounds the shards of a round, and with that the length of Move.
+// MaxMigrationShards limits the shards of a Migration, and so the size of a Move.
 const MaxMigrationShards = 512
 
-// Disks returns the disks with shards of the round.
+// Disks returns the destination disks.
 func (r *Migration) Disks() raid.DiskSet { return raid.TwinDisks(r.Shards) }
 
-// ShardsOn returns the shards of v that the round places on a disk.
+// ShardsOn returns the shards of v that the migration places on a disk.
 func (r *Migration) ShardsOn(v *raid.Volume, d raid.DiskID) []raid.ShardRef {
 	return (&raid.Volume{Extents: v.Extents, Twins: r.Shards}).TwinsOn(d)
 }
 
-// Move plans a round of moves of a volume's shards. The leader proposes it.
+// Move plans a Migration. The leader proposes it.
 type Move struct {
 	Vol    raid.VolumeID `json:"vol"`
 	Shards []ShardMove   `json:"shards"`
-	Why    MoveReason    `json:"why,omitempty"`    // MoveLayout, without Shards: the volume gets the layout that an operator has asked for
-	Parity bool          `json:"parity,omitempty"` // instead of Shards: the volume gets the parity that an operator has asked for
-	Avoid  raid.DiskSet  `json:"avoid,omitempty"`  // with MoveLayout: disks that get none of its shards
+	Why    MoveReason    `json:"why,omitempty"`    // MoveLayout, without Shards: change to the requested layout
+	Parity bool          `json:"parity,omitempty"` // instead of Shards: add the requested parity
+	Avoid  raid.DiskSet  `json:"avoid,omitempty"`  // with MoveLayout: disks that must not be used
 }
 
-// ShardMove is the way of one shard. No extent has two shards on a disk.
+// ShardMove is the migration of one shard. From identifies the shard, because no extent has two
+// shards on a disk.
 type ShardMove struct {
 	Extent uint32      `json:"x"`
 	From   raid.DiskID `json:"from"`
@@ -85,15 +89,18 @@ func (c *Move) apply(s *State, _ Header) Result {
 		return void("move: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
-	case v.Planned != nil || len(v.Data.Twins) > 0 && c.Why != MoveLayout: // copies of the state that know a round must know how the last has ended
+	case v.Planned != nil || len(v.Data.Twins) > 0 && c.Why != MoveLayout:
+		// a backup that has a migration must also know how the previous one ended
 		return void("shards of volume %q are moving already: %w", v.Name, ErrExists)
 	case s.Moving.Stopped:
 		return void("an operator has stopped all moves: %w", ErrInUse)
 	case v.Frozen():
-		return void("volume %q has lost disks for good, or may have: %w; its shards stay where they are until it is whole", v.Name, ErrInUse)
+		return void("volume %q has lost disks for good, or may have: %w; "+
+			"its shards stay where they are until it is whole", v.Name, ErrInUse)
 	case v.ShrinkStage() >= ShrinkEmpty:
 		return void("volume %q gives room back: %w", v.Name, ErrInUse)
-	case (c.Parity != (c.Why == MoveLayout)) != (len(c.Shards) == 0) || c.Parity && c.Why == MoveLayout || len(c.Shards) > MaxMigrationShards:
+	case (c.Parity != (c.Why == MoveLayout)) != (len(c.Shards) == 0) || c.Parity && c.Why == MoveLayout ||
+		len(c.Shards) > MaxMigrationShards:
 		return void("%d shards, at most %d: %w", len(c.Shards), MaxMigrationShards, ErrInvalid)
 	}
 	w := *v
@@ -104,18 +111,22 @@ func (c *Move) apply(s *State, _ Header) Result {
 	for _, m := range c.Shards {
 		p, err := m.Check(s, v)
 		if err != nil {
-			return Result{Err: fmt.Errorf("volume %q, extent %d, from disk %d to disk %d: %w", v.Name, m.Extent, m.From, m.To, err)}
+			return Result{Err: fmt.Errorf("volume %q, extent %d, from disk %d to disk %d: %w",
+				v.Name, m.Extent, m.From, m.To, err)}
 		}
 		to := free.Disk(m.To)
 		if to.FreeMiB -= int64(v.Data.Extents[m.Extent].Regions); to.FreeMiB < 0 {
 			return void("volume %q: disk %d has no room for extent %d: %w", v.Name, m.To, m.Extent, ErrNoSpace)
 		}
-		w.Planned.Shards = append(w.Planned.Shards, raid.Twin{Extent: m.Extent, Position: p, Placement: raid.Placement{Disk: m.To, Gen: w.Planned.Gen}})
+		w.Planned.Shards = append(w.Planned.Shards,
+			raid.Twin{Extent: m.Extent, Position: p, Placement: raid.Placement{Disk: m.To, Gen: w.Planned.Gen}})
 	}
 	slices.SortFunc(w.Planned.Shards, func(a, b raid.Twin) int { return cmp.Compare(a.Extent, b.Extent) })
 	for i := 1; i < len(w.Planned.Shards); i++ {
-		if w.Planned.Shards[i-1].Extent == w.Planned.Shards[i].Extent { // their disks would have to be compared with each other as well
-			return void("volume %q: two shards of extent %d in a round: %w", v.Name, w.Planned.Shards[i].Extent, ErrInvalid)
+		if w.Planned.Shards[i-1].Extent == w.Planned.Shards[i].Extent {
+			// their destinations would have to be checked against each other
+			return void("volume %q: two shards of extent %d in a round: %w", v.Name,
+				w.Planned.Shards[i].Extent, ErrInvalid)
 		}
 	}
 	var err error
@@ -137,7 +148,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// count notes what every node needs in order to tell how far the moves have come.
+// count records what every node needs to report the progress of migrations.
 func (c *Move) count(s *State, v *Volume) {
 	s.Moving.Begun = true
 	s.Moving.Said++
@@ -152,6 +163,7 @@ func (c *Move) count(s *State, v *Volume) {
 	}
 }
 
+// ShardsMiB returns the total size of the given destination shards.
 func (v *Volume) ShardsMiB(dests []raid.Twin) (mib uint64) {
 	for _, t := range dests {
 		mib += uint64(t.MiB(v.Data))
@@ -159,7 +171,8 @@ func (v *Volume) ShardsMiB(dests []raid.Twin) (mib uint64) {
 	return mib
 }
 
-// CurrentMigration returns the round of a volume that is planned or under way, and why; none if it has been dropped, or its twins have taken their places.
+// CurrentMigration returns the destination shards that are planned or being copied, and the reason.
+// It returns none if the migration was dropped or has reached its cutover.
 func (v *Volume) CurrentMigration() (dests []raid.Twin, why MoveReason) {
 	switch {
 	case v.Planned != nil:
@@ -170,12 +183,14 @@ func (v *Volume) CurrentMigration() (dests []raid.Twin, why MoveReason) {
 	return v.Data.Twins, v.MovesFor
 }
 
-// Check returns the position of a shard that is to move, or why it must not go there.
+// Check returns the position of the shard in its extent, or why it must not migrate to m.To.
 func (m ShardMove) Check(s *State, v *Volume) (position int, err error) {
 	if int(m.Extent) >= len(v.Data.Extents) {
 		return 0, ErrNotFound
 	}
-	position = slices.IndexFunc(v.Data.Extents[m.Extent].Shards, func(p raid.Placement) bool { return p.Disk == m.From })
+	position = slices.IndexFunc(v.Data.Extents[m.Extent].Shards, func(p raid.Placement) bool {
+		return p.Disk == m.From
+	})
 	if position < 0 || slices.ContainsFunc(v.Data.Twins, func(t raid.Twin) bool { return t.Extent == m.Extent }) {
 		return 0, fmt.Errorf("it is not there, or moves already: %w", ErrExists)
 	}
@@ -195,7 +210,8 @@ func (m ShardMove) Check(s *State, v *Volume) (position int, err error) {
 	return position, m.apart(s, v, to.Node)
 }
 
-// apart returns an error if a moving shard would share its new disk, or the failure domain there, with another shard of its extent.
+// apart returns an error if the migrated shard would share a disk or a failure domain with another
+// shard of its extent.
 func (m ShardMove) apart(s *State, v *Volume, node raid.NodeID) error {
 	if mutated("TWIN_APART") {
 		return nil
@@ -211,14 +227,15 @@ func (m ShardMove) apart(s *State, v *Volume, node raid.NodeID) error {
 	return nil
 }
 
-// Frozen reports whether a volume's shards stay where they are: its disks know better than the state which of them are in sync, or it has lost more
-// of them than it bears.
+// Frozen reports whether a volume's shards must not migrate: only its disks know which of them are
+// in sync, or it has lost more disks than it tolerates.
 func (v *Volume) Frozen() bool {
 	d := v.Data
 	return d.Unsure || d.Forced || len(d.GoneForGood) > 0 || d.Holes || len(v.GivenUp) > 0
 }
 
-// Destinations returns the twins of a volume and those that are planned: they take room, and their disks are used.
+// Destinations returns the volume's destination shards, including planned ones. They take space,
+// and their disks count as used.
 func (v *Volume) Destinations() []raid.Twin {
 	if v.Planned == nil || mutated("TWIN_USES") {
 		return v.Data.Twins
@@ -226,7 +243,7 @@ func (v *Volume) Destinations() []raid.Twin {
 	return slices.Concat(v.Data.Twins, v.Planned.Shards)
 }
 
-// DestinationMiB returns how much room of a disk the volume's twins take.
+// DestinationMiB returns the space that the volume's destination shards take on a disk.
 func (v *Volume) DestinationMiB(d raid.DiskID) (mib uint64) {
 	for _, t := range v.Destinations() {
 		if t.Disk == d {
@@ -236,7 +253,7 @@ func (v *Volume) DestinationMiB(d raid.DiskID) (mib uint64) {
 	return mib
 }
 
-// migrationStarts reports whether the next epoch has the planned round as twins.
+// migrationStarts reports whether the next epoch starts the planned migration.
 func (v *Volume) migrationStarts(s *State) bool {
 	r := v.Planned
 	if r == nil || v.Frozen() || r.Parity > 0 && (s.Moving.Stopped || !v.ParityPlanHolds()) ||
@@ -244,10 +261,14 @@ func (v *Volume) migrationStarts(s *State) bool {
 		!r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
 		return false
 	}
-	return !slices.ContainsFunc(r.Disks(), func(d raid.DiskID) bool { m := v.Data.Member(d); return m != nil && !m.InSync })
+	return !slices.ContainsFunc(r.Disks(), func(d raid.DiskID) bool {
+		m := v.Data.Member(d)
+		return m != nil && !m.InSync
+	})
 }
 
-// ReadyForCutover reports whether the volume's twins can take the places of their shards when the owner hands the volume over to itself.
+// ReadyForCutover reports whether the destination shards can replace their sources when the owner
+// hands the volume off to itself.
 func (v *Volume) ReadyForCutover(s *State) bool {
 	d := v.Data
 	if (!d.Full() && !mutated("SWAP_EARLY")) || len(d.Twins) == 0 || d.Swapped || v.Dropped || v.Frozen() {
@@ -259,21 +280,24 @@ func (v *Volume) ReadyForCutover(s *State) bool {
 	return raid.TwinDisks(d.Twins).SubsetOf(d.InSync().And(s.Working()))
 }
 
-// NeedsNewEpoch reports whether the next epoch changes where the volume's shards lie, so the owner should hand the volume over to itself.
+// NeedsNewEpoch reports whether the next epoch would advance a migration, so that the owner should
+// hand the volume off to itself.
 func (v *Volume) NeedsNewEpoch(s *State) bool {
 	return v.ReadyForCutover(s) || v.dropsMigration() || v.migrationStarts(s) || v.Data.Recoding.Halted
 }
 
-// dropsMigration reports whether the next epoch begins without the volume's twins. While it is frozen they may have the last copy of a shard. Those with
-// another layout are of no use then, unless only the disks know where the data lie.
+// dropsMigration reports whether the next epoch discards the destination shards. While the volume
+// is frozen, they may hold the last copy of a shard. Those of a new layout are useless then, unless
+// only the disks know where the data is.
 func (v *Volume) dropsMigration() bool {
 	return v.Dropped && len(v.Data.Twins) > 0 && (!v.Frozen() || v.Data.Recodes() && !v.Data.Unsure)
 }
 
-// advanceMigration brings the moves of a volume into the next epoch, d. handed says that the active owner hands the volume over to itself. Only then may the
-// exchange come: a former owner of any other kind may be asleep, and must find enough disks that refuse it among those that it knows.
+// advanceMigration carries the volume's migration into the next epoch, d. handed says that the
+// active owner hands the volume off to itself. Only then is a cutover allowed: any other previous
+// owner may be paused, and when it resumes, enough of the disks that it knows must reject it.
 func (v *Volume) advanceMigration(s *State, d *raid.Volume, handed bool) {
-	if d.Recoding.Halted = false; d.Swapped { // that epoch was never active: not all new disks were there
+	if d.Recoding.Halted = false; d.Swapped { // that epoch was never active: a destination disk was missing
 		v.undoCutover(d)
 		return
 	}
@@ -291,14 +315,14 @@ func (v *Volume) advanceMigration(s *State, d *raid.Volume, handed bool) {
 	case v.Planned.Parity == 0:
 		v.Planned.begin(d)
 		v.MovesFor, v.Planned = v.Planned.Why, nil
-	case handed: // as for the exchange: from now on a former owner would not know all the disks that may go on without it
+	case handed: // as for a cutover: a previous owner would not know all disks that may continue without it
 		v.Planned.addParity(d, d.Epoch)
 		v.MovesFor, v.Planned = v.Planned.Why, nil
 	}
 	v.updateMembers(d, d.Epoch)
 }
 
-// undoCutover brings the former places back after an epoch that was to begin with the exchange.
+// undoCutover restores the source shards after a cutover whose epoch never became active.
 func (v *Volume) undoCutover(d *raid.Volume) {
 	if !mutated("SWAP_STAYS") {
 		d.Exchange()
@@ -306,8 +330,8 @@ func (v *Volume) undoCutover(d *raid.Volume) {
 	}
 }
 
-// undoOrphanedCutovers brings the former places of volumes back whose owner's term has ended before an exchange was active: the leader judges by the places which
-// node can serve a volume.
+// undoOrphanedCutovers undoes the cutovers whose owner's term ended before they became active. The
+// leader uses the shards' locations to decide which node can serve a volume.
 func (s *State) undoOrphanedCutovers() {
 	for _, v := range slices.Clone(s.Volumes) {
 		if !v.Data.Swapped || s.OwnerLives(v.Data) || mutated("SWAP_ORPHANED") {
@@ -321,7 +345,8 @@ func (s *State) undoOrphanedCutovers() {
 	}
 }
 
-// forgetAllocations forgets that disks have made their shards of the volume's growth or next round: they have just given away all that they had of it.
+// forgetAllocations forgets that the disks have allocated their shards of the volume's growth or
+// planned migration. They have just given up all their shards of the volume.
 func (v *Volume) forgetAllocations(disks raid.DiskSet) {
 	if v.Growth != nil && len(v.Growth.Made.And(disks)) > 0 {
 		g := *v.Growth
@@ -335,11 +360,13 @@ func (v *Volume) forgetAllocations(disks raid.DiskSet) {
 	}
 }
 
-// updateMembers takes the disks out of d that have given away their last shard of the volume, and adds those that come with its twins, or are new in its
-// extents.
+// updateMembers removes the disks from d that no longer have a shard of the volume, and adds those
+// that have a destination shard or are new in its extents.
 func (v *Volume) updateMembers(d *raid.Volume, came raid.Epoch) {
 	used, dests := totalsOf(v.known, d.Extents).used, raid.TwinDisks(d.Twins)
-	d.Members = slices.DeleteFunc(d.Members, func(m raid.Member) bool { return used[m.Disk] == 0 && !dests.Has(m.Disk) })
+	d.Members = slices.DeleteFunc(d.Members, func(m raid.Member) bool {
+		return used[m.Disk] == 0 && !dests.Has(m.Disk)
+	})
 	for _, disk := range slices.Concat(slices.Sorted(maps.Keys(used)), dests) {
 		if d.Member(disk) == nil {
 			d.Members = append(d.Members, raid.Member{Disk: disk, InSync: true, Came: came})
@@ -350,7 +377,7 @@ func (v *Volume) updateMembers(d *raid.Volume, came raid.Epoch) {
 
 func byDisk(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) }
 
-// migrationAllocated is the effect of Grown for a planned round.
+// migrationAllocated applies Grown to a planned migration.
 func (v *Volume) migrationAllocated(s *State, c *Grown) Result {
 	d := s.Disk(c.Disk)
 	if d == nil || d.UUID != c.UUID || !v.Planned.Disks().Has(c.Disk) {
@@ -363,10 +390,11 @@ func (v *Volume) migrationAllocated(s *State, c *Grown) Result {
 	return Result{Volume: c.Vol, Disk: c.Disk}
 }
 
-// MoveDrop takes moves of a volume back: those that are planned, or those under way. The latter end with the next epoch. What has moved stays.
+// MoveDrop cancels a volume's migration: a planned one immediately, and one in progress with the
+// next epoch. Completed migrations are not undone.
 type MoveDrop struct {
 	Vol raid.VolumeID `json:"vol"`
-	Gen uint64        `json:"gen"` // of the round
+	Gen uint64        `json:"gen"` // of the migration
 }
 
 // CommandType returns the tag on the wire.
@@ -400,7 +428,8 @@ func (c *MoveDrop) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// MigrationGen returns the generation of the volume's newest twins; 0: it has none, or they are in the places of their shards.
+// MigrationGen returns the generation of the volume's newest destination shards, or 0 if there are
+// none or they have been cut over.
 func (v *Volume) MigrationGen() uint64 {
 	if v.Data.Swapped {
 		return 0

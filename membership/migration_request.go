@@ -7,24 +7,25 @@ import (
 	"clade/raid"
 )
 
-// Choice is what an operator has said about the disks of a volume. Such a volume is not spread, say from SSDs to disks that are larger and slower.
-// Shards that must leave their disks go to other disks than the chosen ones only if those are full.
+// Choice is an operator's choice of disks and layout for a volume. A volume with chosen disks is
+// not rebalanced, which might move it from SSDs to larger, slower disks. Shards that must leave
+// their disks go outside the chosen disks only if those are full.
 type Choice struct {
-	Disks raid.DiskSet `json:"disks,omitempty"` // none: Clade chooses
-	Moves bool         `json:"moves,omitempty"` // the shards on other disks are moving onto these
-	MiB   uint64       `json:"mib,omitempty"`   // with it: how much that was at first
+	Disks raid.DiskSet `json:"disks,omitempty"` // empty: Clade chooses
+	Moves bool         `json:"moves,omitempty"` // shards on other disks are migrating to Disks
+	MiB   uint64       `json:"mib,omitempty"`   // with Moves: the initial amount to migrate
 
-	Parity    int          `json:"parity,omitempty"`     // it is getting more parity, so many shards in all: see MoveParity
-	For       raid.DiskSet `json:"for,omitempty"`        // with it: the disks that are set aside for the new shards
-	ParityMiB uint64       `json:"parity_mib,omitempty"` // with it: how much had to be copied at first
+	Parity    int          `json:"parity,omitempty"`     // the requested total of parity shards: see MoveParity
+	For       raid.DiskSet `json:"for,omitempty"`        // with Parity: the disks reserved for the new shards
+	ParityMiB uint64       `json:"parity_mib,omitempty"` // with Parity: the initial amount to copy
 
-	Layout raid.Layout `json:"layout,omitzero"` // instead of Parity: it is getting this layout, see MoveLayout
+	Layout raid.Layout `json:"layout,omitzero"` // instead of Parity: the requested layout
 }
 
-// Busy reports whether what the operator has asked for has yet to end.
+// Busy reports whether the operator's request is still in progress.
 func (c *Choice) Busy() bool { return c.Moves || c.Parity > 0 || c.Layout.K > 0 }
 
-// OutsideMiB returns how much of a volume lies on other disks than the chosen ones, or is to lie there when it has grown.
+// OutsideMiB returns how much of a volume, including a planned growth, is outside the chosen disks.
 func (v *Volume) OutsideMiB() (mib uint64) {
 	for _, t := range v.totals() {
 		for d, used := range t.used {
@@ -36,24 +37,28 @@ func (v *Volume) OutsideMiB() (mib uint64) {
 	return mib
 }
 
-// UsedMiB returns how much room of a disk the volume's shards take.
+// UsedMiB returns the space that the volume's shards take on a disk.
 func (v *Volume) UsedMiB(d raid.DiskID) uint64 { return v.totals()[0].used[d] }
 
-// VolumeMove has the shards of a volume move to the disks that an operator chooses, or gives it another layout, while it is served.
+// VolumeMove migrates a volume to the disks that an operator chooses, or changes its layout,
+// online.
 type VolumeMove struct {
 	Vol   raid.VolumeID `json:"vol"`
 	Disks raid.DiskSet  `json:"disks,omitempty"`
-	Add   bool          `json:"add,omitempty"`  // nothing moves: the disks are chosen besides those that it has, as when it was created or enlarged on them
-	Undo  bool          `json:"undo,omitempty"` // the move ends, and what has moved stays
+	// Add migrates nothing, but chooses Disks besides the present ones, as after creating or
+	// growing the volume on them.
+	Add  bool `json:"add,omitempty"`
+	Undo bool `json:"undo,omitempty"` // cancel; migrated shards stay where they are
 
-	// Forget, with Undo, lets Clade choose the disks from now on. The node that proposes it sets this if there is no move: a repeated Undo must not.
+	// Forget, with Undo, lets Clade choose the disks from now on. The proposer sets it if nothing
+	// is migrating, so that a repeated Undo does not have that effect.
 	Forget bool `json:"forget,omitempty"`
 
-	Parity int          `json:"parity,omitempty"` // the number of parity shards that it is to have, if that is more than it has
-	For    raid.DiskSet `json:"for,omitempty"`    // with it: the disks for the new ones. The node that proposes it fills this in, and the next
-	MiB    uint64       `json:"mib,omitempty"`    // with it: how much has to be copied
+	Parity int          `json:"parity,omitempty"` // the new number of parity shards, if higher
+	For    raid.DiskSet `json:"for,omitempty"`    // with Parity: the disks for them; set by the proposer
+	MiB    uint64       `json:"mib,omitempty"`    // with Parity: the amount to copy; set by the proposer
 
-	Layout raid.Layout `json:"layout,omitzero"` // instead of Parity: any layout that it is to have. It keeps its stripe unit
+	Layout raid.Layout `json:"layout,omitzero"` // instead of Parity: any layout with the same stripe unit
 }
 
 // CommandType returns the tag on the wire.
@@ -101,7 +106,7 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// layout returns the layout that a volume is to have.
+// layout returns the requested layout, with the volume's stripe unit.
 func (c *VolumeMove) layout(v *Volume) raid.Layout {
 	return raid.Layout{K: c.Layout.K, M: c.Layout.M, UnitBytes: v.Data.Layout.UnitBytes}
 }
@@ -110,21 +115,26 @@ func (c *VolumeMove) layout(v *Volume) raid.Layout {
 func (c *VolumeMove) Check(s *State, v *Volume) error {
 	l, layout := v.Data.Layout, c.Layout != raid.Layout{}
 	switch {
-	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0 || layout) || c.Add && (c.Parity != 0 || layout) || layout && c.Parity != 0:
-		return fmt.Errorf("name the disks, and the layout or the parity of volume %q, or undo its move: %w", v.Name, ErrInvalid)
+	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0 || layout) || c.Add && (c.Parity != 0 || layout) ||
+		layout && c.Parity != 0:
+		return fmt.Errorf("name the disks, and the layout or the parity of volume %q, or undo its move: %w",
+			v.Name, ErrInvalid)
 	case layout && (c.Layout.K > raid.ShardsMax || c.Layout.M > raid.ShardsMax || c.layout(v).Validate() != nil):
 		return fmt.Errorf("layout %d+%d: choose 1 or more data shards, and %d shards in all at most: %w",
 			c.Layout.K, c.Layout.M, raid.ShardsMax, ErrInvalid)
 	case layout && c.Layout.UnitBytes != 0 && c.Layout.UnitBytes != l.UnitBytes:
 		return fmt.Errorf("volume %q keeps its stripe unit of %d bytes: %w", v.Name, l.UnitBytes, ErrInvalid)
 	case c.Parity != 0 && (v.Choice.Layout.K > 0 || v.ChangingLayout()):
-		return fmt.Errorf("volume %q is getting another layout: %w; name the whole layout that it is to have", v.Name, ErrInUse)
+		return fmt.Errorf("volume %q is getting another layout: %w; name the whole layout that it is to have",
+			v.Name, ErrInUse)
 	case c.Undo && len(v.Choice.Disks) == 0 && !v.Choice.Busy():
 		return fmt.Errorf("volume %q is not moving, and no disks were chosen for it: %w", v.Name, ErrNotFound)
 	case c.Parity != 0 && (c.Parity < l.M || c.Parity > raid.ShardsMax-l.K):
-		return fmt.Errorf("volume %q is %d+%d, and can get up to %d parity shards, but no fewer: %w", v.Name, l.K, l.M, raid.ShardsMax-l.K, ErrInvalid)
+		return fmt.Errorf("volume %q is %d+%d, and can get up to %d parity shards, but no fewer: %w",
+			v.Name, l.K, l.M, raid.ShardsMax-l.K, ErrInvalid)
 	case len(v.Data.Extents)*(c.Parity-l.M) > parityShardsMax:
-		return fmt.Errorf("volume %q would get %d shards at once, at most %d: %w", v.Name, len(v.Data.Extents)*(c.Parity-l.M), parityShardsMax, ErrInvalid)
+		return fmt.Errorf("volume %q would get %d shards at once, at most %d: %w", v.Name,
+			len(v.Data.Extents)*(c.Parity-l.M), parityShardsMax, ErrInvalid)
 	}
 	for _, id := range slices.Concat(c.Disks, c.For) {
 		if d := s.Disk(id); d == nil {
@@ -136,7 +146,7 @@ func (c *VolumeMove) Check(s *State, v *Volume) error {
 	return nil
 }
 
-// arrived returns the volume's choice without what has ended, and whether that is anything.
+// arrived returns the volume's Choice without its completed requests, and whether there were any.
 func (v *Volume) arrived() (c Choice, ended bool) {
 	if c = v.Choice; c.Moves && v.OutsideMiB() == 0 {
 		c.Moves, c.MiB, ended = false, 0, true
@@ -145,7 +155,8 @@ func (v *Volume) arrived() (c Choice, ended bool) {
 		c.Parity, c.For, c.ParityMiB, ended = 0, nil, 0, true
 	}
 	if c.Layout.K > 0 && !v.WantsLayout() && !v.ChangingLayout() {
-		if c.Layout, ended = (raid.Layout{}), true; len(c.Disks) > 0 && !c.Moves { // the layout may have needed more than the chosen disks
+		if c.Layout, ended = (raid.Layout{}), true; len(c.Disks) > 0 && !c.Moves {
+			// the layout may have needed more than the chosen disks
 			c.Disks = c.Disks.Union(v.Data.Disks())
 		}
 	}

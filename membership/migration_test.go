@@ -93,7 +93,8 @@ func TestShardsMove(t *testing.T) {
 	}
 	m.release()
 	v := m.vol()
-	if row := v.Data.Member(4); v.Data.Epoch != 2 || v.Data.Owner != 1 || len(v.Data.Twins) != 2 || v.Planned != nil || row == nil || !row.InSync || row.Came != 2 {
+	if row := v.Data.Member(4); v.Data.Epoch != 2 || v.Data.Owner != 1 || len(v.Data.Twins) != 2 ||
+		v.Planned != nil || row == nil || !row.InSync || row.Came != 2 {
 		t.Fatalf("the next epoch: %+v", v.Data)
 	}
 	m.lies("with twins", 1, 2, 3)
@@ -101,7 +102,8 @@ func TestShardsMove(t *testing.T) {
 	if m.vol().NeedsNewEpoch(m.s) {
 		t.Fatal("nothing is copied yet")
 	}
-	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()}); err != nil || !m.vol().NeedsNewEpoch(m.s) {
+	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()}); err != nil ||
+		!m.vol().NeedsNewEpoch(m.s) {
 		t.Fatalf("all is copied: %v, turns %v", err, m.vol().NeedsNewEpoch(m.s))
 	}
 	m.release()
@@ -244,7 +246,9 @@ func TestWhereShardsMayMove(t *testing.T) {
 		{"from where it is not", ShardMove{0, 4, 5}, ErrExists, nil},
 		{"an extent that is not there", ShardMove{9, 3, 4}, ErrNotFound, nil},
 		{"to no disk", ShardMove{0, 3, 99}, ErrNotFound, nil},
-		{"to a disk that leaves", ShardMove{0, 3, 4}, ErrInUse, func(m *machine) { m.must(1, &DiskEvacuate{Disk: 4, Gen: 1}) }},
+		{"to a disk that leaves", ShardMove{0, 3, 4}, ErrInUse, func(m *machine) {
+			m.must(1, &DiskEvacuate{Disk: 4, Gen: 1})
+		}},
 		{"to a node that retires", ShardMove{0, 3, 4}, ErrInUse, func(m *machine) { m.must(1, &NodeRetire{Node: 4}) }},
 		{"to a dead node", ShardMove{0, 3, 4}, ErrInUse, func(m *machine) { m.must(1, &NodeDead{Node: 4, Term: 1}) }},
 		{"to a full disk", ShardMove{0, 3, 4}, ErrNoSpace, func(m *machine) { m.s.Disk(4).CapacityMiB = 511 }},

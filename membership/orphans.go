@@ -7,28 +7,34 @@ import (
 	"clade/raid"
 )
 
-// A cluster that is founded anew may have made volumes, and grown others, that only missing disks know. When such a disk returns, its shards must not
-// pass for those of a new volume or growth, nor for those of a volume that was deleted. So the new cluster leaves out the next ids and generations,
-// and remembers them. A disk keeps what it has of them until an operator lets it go (DiskForget).
+// Before a recovery, the cluster may have created or grown volumes that only missing disks know
+// about. When such a disk returns, its shards must not be mistaken for those of a new volume or
+// growth, or of a deleted volume. So the recovered cluster skips the next ids and generations, and
+// remembers the gaps. A disk preserves this orphaned data until an operator discards it
+// (DiskForget).
 
-// Unknown is a range of volume ids that a cluster left out when it was founded anew. A disk that has shards of such a volume keeps them.
+// Unknown is a range of volume ids that a recovery skipped. A disk that has shards of such a volume
+// preserves them.
 type Unknown struct {
 	From raid.VolumeID `json:"from"`
 	End  raid.VolumeID `json:"end"` // the first id after the range
 }
 
-// UnknownGrowth is a range of generations of a volume's shards that a founding left out.
+// UnknownGrowth is a range of shard generations of a volume that a recovery skipped.
 type UnknownGrowth struct {
-	From  uint64     `json:"from"`
-	End   uint64     `json:"end"`   // the first generation after the range
-	Epoch raid.Epoch `json:"epoch"` // the last one that the old state knew. A growth begins an epoch, so a disk that was started in no later one has nothing of it
+	From uint64 `json:"from"`
+	End  uint64 `json:"end"` // the first generation after the range
+	// Epoch is the last epoch that the old state knew. A growth begins an epoch, so a disk that was
+	// not started in a later one has none of its data.
+	Epoch raid.Epoch `json:"epoch"`
 }
 
-// skippedVolumes is how many ids a founding leaves out: more volumes than a cluster makes while a copy of its state gets old.
+// skippedVolumes is the number of ids that a recovery skips: more volumes than a cluster creates
+// while a metadata backup ages.
 const skippedVolumes = 1 << 20
 
-// skipVolumes leaves out the ids of volumes that the old state does not know. Volumes that it lacks, and of which the disks of f have shards, are not
-// remembered: the operator has accepted their loss.
+// skipVolumes skips the ids of volumes that the old state does not know. Those of which the disks
+// in f have shards are not remembered, because the operator has accepted their loss.
 func (s *State) skipVolumes(old *State, f *Recovery) {
 	for i := range f.Disks {
 		for _, x := range f.Disks[i].Volumes {
@@ -37,7 +43,7 @@ func (s *State) skipVolumes(old *State, f *Recovery) {
 			}
 		}
 	}
-	// A cluster may have been founded from the same state before, and lost. It began after the same gap.
+	// An earlier recovery from the same state may have been lost. It began after the same gap.
 	s.NextVolume += skippedVolumes * raid.VolumeID(len(s.Ancestors)-len(old.Ancestors))
 	s.Unknown = slices.Clone(old.Unknown)
 	from := old.NextVolume
@@ -56,24 +62,28 @@ func (s *State) addUnknown(from, end raid.VolumeID) {
 	}
 }
 
-// UnknownVolume reports whether a former self of the cluster may have had a volume with that id, of which nothing is known.
+// UnknownVolume reports whether the cluster may have had a volume with this id before a recovery.
 func (s *State) UnknownVolume(id raid.VolumeID) bool {
 	return slices.ContainsFunc(s.Unknown, func(u Unknown) bool { return u.From <= id && id < u.End })
 }
 
-// skipGrowths remembers the generations between those of an old state, with what the disks that are there have, and those of the new cluster.
+// skipGrowths records the generations between the newest one that the old state or the found disks
+// know, and the first one of the recovered cluster.
 func (v *Volume) skipGrowths(old *raid.Volume, found raid.Found) {
 	known := old.Epoch
-	// A later epoch may have become active with the twins in place, and then their disks alone have its writes.
+	// A later epoch may have become active after a cutover. Then only the destination disks have
+	// its writes.
 	if old.Full() && !mutated("TWINS_SERVED") {
 		known = old.LastActive
 	}
 	if !mutated("REFOUND_GROWTH") {
-		v.Unknown = append(slices.Clip(v.Unknown), UnknownGrowth{From: max(old.Ver, found.Gen) + 1, End: v.Data.Ver + 1, Epoch: known})
+		v.Unknown = append(slices.Clip(v.Unknown),
+			UnknownGrowth{From: max(old.Ver, found.Gen) + 1, End: v.Data.Ver + 1, Epoch: known})
 	}
 }
 
-// Former returns the end of the range of left-out generations in which a disk's newest shards of the volume are; 0: they are in none.
+// Former returns the end of the skipped range that contains the generation of a disk's newest
+// shards of the volume, or 0 if no range does.
 func (v *Volume) Former(h *raid.Holding) uint64 {
 	if u := v.formerGrowth(h); u != nil {
 		return u.End
@@ -89,13 +99,13 @@ func (v *Volume) formerGrowth(h *raid.Holding) *UnknownGrowth {
 	return &v.Unknown[i]
 }
 
-// Orphaned reports whether a disk has something of a volume that this cluster may have forgotten when it was founded anew. Nothing is then changed in
-// what the disk has of that volume.
+// Orphaned reports whether a disk holds data of a volume that this cluster may have forgotten in a
+// recovery. None of the disk's data of that volume may then be changed.
 func (s *State) Orphaned(d raid.DiskID, h *raid.Holding) bool {
 	if row := s.Disk(d); row != nil && row.Forgets != 0 && row.Forgets == row.AttachGen {
 		return false
 	}
-	if h.Vol == 0 { // see Unread
+	if h.Vol == 0 { // see Unreadable
 		return len(s.Ancestors) > 0
 	}
 	v := s.Volume(h.Vol)
@@ -106,18 +116,21 @@ func (s *State) Orphaned(d raid.DiskID, h *raid.Holding) bool {
 	return u != nil && h.Start > u.Epoch || v.Stray(d, h)
 }
 
-// Stray reports whether a disk that is not the volume's was written to as one of its disks, before the cluster was founded anew. The state may have
-// known that growth as planned, so that its generation is none of those that were left out. This cluster's own disks begin in an epoch that makes
-// them members. A disk that was replaced has nothing but what the volume has, and generation 0 is that of no growth, even if all those
-// shards have moved since.
+// Stray reports whether a disk that is not a member of the volume was written to as a member before
+// a recovery. The state may have known that growth as planned, so its generation need not be a
+// skipped one. This cluster's own disks are started in an epoch that makes them members. A replaced
+// disk has only what the volume has, and generation 0 belongs to no growth, even if all its shards
+// have migrated since.
 func (v *Volume) Stray(d raid.DiskID, h *raid.Holding) bool {
 	n := len(v.Unknown)
-	if n == 0 || v.Data.Member(d) != nil || h.Start == 0 || h.Gen == 0 || h.Start > v.Data.Epoch || h.Gen >= v.Unknown[n-1].End ||
+	if n == 0 || v.Data.Member(d) != nil || h.Start == 0 || h.Gen == 0 || h.Start > v.Data.Epoch ||
+		h.Gen >= v.Unknown[n-1].End ||
 		mutated("STRAY_GROWTH") {
 		return false
 	}
 	first := slices.IndexFunc(v.Unknown, func(u UnknownGrowth) bool { return h.Gen < u.End })
-	if v.Data.Moved != 0 && h.Start <= v.Unknown[first].Epoch { // the old state knew all that the disk has, and it has moved away since
+	if v.Data.Moved != 0 && h.Start <= v.Unknown[first].Epoch {
+		// the old state knew all of the disk's data, which has migrated since
 		return false
 	}
 	return !slices.ContainsFunc(v.Data.Extents, func(x raid.Extent) bool {
@@ -125,13 +138,15 @@ func (v *Volume) Stray(d raid.DiskID, h *raid.Holding) bool {
 	})
 }
 
-// strayed reports whether a disk keeps a growth of a volume that this cluster does not know. Its epochs are those of a former self, so its roster
-// tells nothing of this one.
+// strayed reports whether a disk holds an orphaned growth of a volume. Its epochs are from before a
+// recovery, so its in-sync list says nothing about this cluster.
 func (s *State) strayed(d raid.DiskID, v *FoundVolume) bool {
-	return v.Roster != nil && s.Volume(v.ID) != nil && s.Orphaned(d, &raid.Holding{Vol: v.ID, Gen: v.Gen, Start: v.Roster.Epoch})
+	return v.Roster != nil && s.Volume(v.ID) != nil &&
+		s.Orphaned(d, &raid.Holding{Vol: v.ID, Gen: v.Gen, Start: v.Roster.Epoch})
 }
 
-// OrphanedMiB returns how much room of a disk is taken by something that it keeps, beyond what the state places there: 1 at least.
+// OrphanedMiB returns the space that orphaned data takes on a disk beyond what the state places
+// there. It is at least 1.
 func (s *State) OrphanedMiB(d raid.DiskID, h *raid.Holding) uint64 {
 	placed := uint64(0)
 	if v := s.Volume(h.Vol); v != nil {
@@ -143,10 +158,10 @@ func (s *State) OrphanedMiB(d raid.DiskID, h *raid.Holding) uint64 {
 	return max(1, h.MiB-min(h.MiB, placed))
 }
 
-// DiskOrphans says how much room a disk has lost to what it keeps of former volumes and growths. Its node proposes it.
+// DiskOrphans records the space that orphaned data takes on a disk. The disk's node proposes it.
 type DiskOrphans struct {
 	Disk raid.DiskID `json:"disk"`
-	Gen  uint64      `json:"gen"` // its attach generation
+	Gen  uint64      `json:"gen"` // the disk's attach generation
 	MiB  uint64      `json:"mib"`
 }
 
@@ -164,10 +179,10 @@ func (c *DiskOrphans) apply(s *State, _ Header) Result {
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
-// DiskForget lets a disk delete what it keeps of former volumes and growths. An operator asks for it.
+// DiskForget allows a disk to delete its orphaned data. An operator requests it.
 type DiskForget struct {
 	Disk raid.DiskID `json:"disk"`
-	Gen  uint64      `json:"gen"` // its attach generation: if it leaves and returns, it may have something else
+	Gen  uint64      `json:"gen"` // the attach generation: a reattached disk may hold other data
 }
 
 // CommandType returns the tag on the wire.
@@ -188,7 +203,7 @@ func (c *DiskForget) apply(s *State, _ Header) Result {
 func (s *State) attached(b Body, id raid.DiskID, gen uint64) (*Disk, error) {
 	d := s.Disk(id)
 	switch {
-	case s.FeatureLevel < LevelOf(b): // as binaries that do not know the command say
+	case s.FeatureLevel < LevelOf(b): // the same error as from binaries that do not know the command
 		return nil, fmt.Errorf("%s: %w", b.CommandType(), ErrNotRelease)
 	case d == nil:
 		return nil, fmt.Errorf("disk %d: %w", id, ErrNotFound)
@@ -198,25 +213,28 @@ func (s *State) attached(b Body, id raid.DiskID, gen uint64) (*Disk, error) {
 	return d, nil
 }
 
-// Holdings is what a disk has of volumes.
+// Holdings is a disk's inventory of volumes.
 type Holdings []raid.Holding
 
-// Unreadable is what a disk has that cannot be read. No volume has the id 0.
+// Unreadable returns the placeholder inventory of an unreadable disk. No volume has the id 0.
 func Unreadable() Holdings { return Holdings{{}} }
 
-// AnyOrphaned reports whether disk d, or one that the cluster does not know (0), has something that Keeps protects.
+// AnyOrphaned reports whether disk d holds any orphaned data. d is 0 for a disk that the cluster
+// does not know.
 func (s *State) AnyOrphaned(d raid.DiskID, has Holdings) bool {
 	return slices.ContainsFunc(has, func(h raid.Holding) bool { return s.Orphaned(d, &h) })
 }
 
-// Somebody may take a disk to another machine, found the cluster anew there with clade recover, and write: for a drill, or because this cluster
-// seemed lost. Then the disk comes back. What was written elsewhere must not take the place of what is here. A volume that has been served here
-// without the disk is safe: its history says that the other cluster's epochs are void, so the disk is filled anew. One that has not would take the
-// disk's roster for the newest one, and go on with the other cluster's writes. So would one that grows onto the disk later, if the other cluster has
-// grown it onto that, and has come to later epochs.
+// Someone may take a disk to another machine, run clade recover there, and write to it: for a
+// drill, or because this cluster seemed lost. If the disk then comes back, the foreign writes must
+// not replace the data here. A volume that has been served here without the disk is safe: its
+// history marks the other cluster's epochs as void, so the disk is resynced from scratch. Any other
+// volume would take the disk's in-sync list for the newest one, and continue with the foreign
+// writes. So would a volume that later grows onto the disk, if the other cluster has grown it there
+// too and has reached later epochs.
 
-// Elsewhere returns the names of the volumes that would go on with what another cluster has written to disk d, which has this of volumes. The disk
-// must not be used before they have gone on without it.
+// Elsewhere returns the names of the volumes that would adopt another cluster's writes to disk d,
+// whose inventory is has. The disk must not be used until they have continued without it.
 func (s *State) Elsewhere(d raid.DiskID, has Holdings) (names []string) {
 	for _, v := range s.Volumes {
 		m := v.Data.Member(d)
@@ -227,7 +245,8 @@ func (s *State) Elsewhere(d raid.DiskID, has Holdings) (names []string) {
 			if m == nil {
 				return h.Vol == v.ID() && h.Start > v.Data.Epoch
 			}
-			return h.Vol == 0 || h.Vol == v.ID() && h.Start > v.Data.LastActive // a disk is started when its epoch is active
+			// a disk is started when its epoch is active
+			return h.Vol == 0 || h.Vol == v.ID() && h.Start > v.Data.LastActive
 		}) {
 			names = append(names, v.Name)
 		}

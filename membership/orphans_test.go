@@ -10,7 +10,8 @@ import (
 
 // founding is what is there when a cluster of recoverState is founded anew: its disks by number, each with this of the first volume.
 func founding(cluster byte, disks map[byte]FoundVolume) *Recovery {
-	f := &Recovery{Cluster: UUID{cluster}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}, {Name: "n2", Info: NodeInfo{Addr: "a:2"}}}}
+	f := &Recovery{Cluster: UUID{cluster},
+		Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}, {Name: "n2", Info: NodeInfo{Addr: "a:2"}}}}
 	for d := byte(1); d < 9; d++ {
 		if v, ok := disks[d]; ok {
 			v.ID, v.Shards = 1, 1
@@ -233,7 +234,8 @@ func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
 	if m.release(); !m.vol().Data.Swapped {
 		t.Fatal("no exchange")
 	}
-	epoch, f := m.vol().Data.Epoch, &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
+	epoch, f := m.vol().Data.Epoch,
+		&Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
 	for d := raid.DiskID(1); d <= 4; d++ {
 		f.Disks = append(f.Disks, FoundDisk{UUID: m.s.Disk(d).UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1}}})
 	}

@@ -8,28 +8,32 @@ import (
 	"clade/raid"
 )
 
-// A volume can get more parity while it is served. The first parities of a row do not depend on how many follow, so its shards stay as they are, and
-// each extent gets further ones, outside of the rotation (raid.Volume.Unrotated).
+// Parity can be added to a volume online. The first parity shards of a row do not depend on how
+// many follow, so the existing shards stay as they are, and each extent gets more shards outside
+// the rotation (raid.Volume.Unrotated).
 //
-// A disk is in sync for a whole volume or not at all. So the new shards go to disks that have nothing else of the volume, and these join it as stale
-// ones: they are refilled as if they had replaced lost disks, and count for nothing until then. If there are no such disks, the volume's shards first
-// move off some. Then a Round makes the new shards, and the owner hands the volume over to itself.
+// A disk is in sync for a whole volume or not at all. So the new shards go to disks that hold
+// nothing else of the volume, and these join it as stale disks: they are resynced like
+// replacements, and give no redundancy until then. If there are no such disks, the volume's shards
+// first migrate off some disks. Then a Migration allocates the new shards, and the owner hands the
+// volume off to itself.
 
-// parityShardsMax bounds the new shards: the state lists each until the volume has them.
+// parityShardsMax limits the new shards, because the state lists each until the volume has them.
 const parityShardsMax = 1 << 15
 
-// MissingParity returns how many more parity shards each extent is to get.
+// MissingParity returns the number of parity shards that remain to be added to each extent.
 func (v *Volume) MissingParity() int {
 	return max(v.Choice.Parity-v.Data.Layout.M, 0)
 }
 
-// parityComplete reports whether the volume has the parity that an operator has asked for, and all of it is filled.
+// parityComplete reports whether the requested parity has been added and is in sync.
 func (v *Volume) parityComplete() bool {
 	return v.MissingParity() == 0 && v.Choice.For.And(v.Data.Disks()).SubsetOf(v.Data.InSync())
 }
 
-// awayFromParity returns those of some disks on which new extents are not in the way of the parity that the volume is to get: outside of the failure domains
-// that are set aside, if that leaves enough. It returns nil if nothing is set aside, or no disk is left.
+// awayFromParity returns the subset of disks on which new extents do not obstruct the requested
+// parity: outside the reserved failure domains, if that leaves enough. It returns nil if nothing is
+// reserved, or no disk is left.
 func (v *Volume) awayFromParity(s *State, disks raid.DiskSet) raid.DiskSet {
 	if v.MissingParity() == 0 {
 		return nil
@@ -45,7 +49,8 @@ func (v *Volume) awayFromParity(s *State, disks raid.DiskSet) raid.DiskSet {
 	return normalise(disks)
 }
 
-// SourceDisk returns the disk of the shard whose place a twin takes; 0: it is a new parity shard, or one of another layout.
+// SourceDisk returns the disk of the shard that t replaces, or 0 if t is added parity or belongs to
+// a new layout.
 func (v *Volume) SourceDisk(t raid.Twin) raid.DiskID {
 	if shards := v.Data.Extents[t.Extent].Shards; t.Position < len(shards) && t.Regions == 0 {
 		return shards[t.Position].Disk
@@ -53,10 +58,10 @@ func (v *Volume) SourceDisk(t raid.Twin) raid.DiskID {
 	return 0
 }
 
-// shardsAfter returns the shards of an extent once a twin is one of them.
+// shardsAfter returns the shards that t's extent will have after the cutover.
 func (v *Volume) shardsAfter(t raid.Twin) []raid.Placement {
 	shards := slices.Clone(v.Data.Extents[t.Extent].Shards)
-	if t.Regions > 0 { // another layout keeps none of them
+	if t.Regions > 0 { // a new layout keeps none of them
 		shards = nil
 	} else if t.Position < len(shards) {
 		shards[t.Position] = t.Placement
@@ -72,8 +77,8 @@ func (v *Volume) shardsAfter(t raid.Twin) []raid.Placement {
 	return shards
 }
 
-// PlaceParity chooses a disk for each missing parity shard among candidates, or returns nil if a shard
-// does not fit. all locates the existing shards, and at returns the disks of an extent.
+// PlaceParity chooses a disk for each missing parity shard among candidates, or returns nil if a
+// shard does not fit. all locates the existing shards, and at returns the disks of an extent.
 func (v *Volume) PlaceParity(s *State, all, candidates Space, at func(extent int) []raid.DiskID) (out []raid.Twin) {
 	for no, x := range v.Data.Extents {
 		var siblings []*placement.Disk
@@ -93,7 +98,7 @@ func (v *Volume) PlaceParity(s *State, all, candidates Space, at func(extent int
 	return out
 }
 
-// parityShards returns the new shards for a round that may be planned now, or why none may.
+// parityShards returns the shards of a migration that adds parity, or why none may be planned now.
 func (v *Volume) parityShards(s *State) ([]raid.Twin, error) {
 	for _, id := range v.Choice.For {
 		if v.Uses(id) {
@@ -105,26 +110,31 @@ func (v *Volume) parityShards(s *State) ([]raid.Twin, error) {
 	}
 	all := s.Space()
 	candidates := all.Only(v.Choice.For.And(s.Eligible(BlocksMigration)))
-	dests := v.PlaceParity(s, all, candidates, func(no int) []raid.DiskID { return ShardDisks(v.Data.Extents[no].Shards) })
+	dests := v.PlaceParity(s, all, candidates, func(no int) []raid.DiskID {
+		return ShardDisks(v.Data.Extents[no].Shards)
+	})
 	if dests == nil {
 		return nil, fmt.Errorf("more parity: %w", ErrNoSpace)
 	}
 	return dests, nil
 }
 
-// hasParity reports whether a twin may be one of the new parity shards of a round, which may be nil.
+// hasParity reports whether t may be one of the migration's new parity shards. r may be nil.
 func (r *Migration) hasParity(d *raid.Volume, t raid.Twin) bool {
 	return r != nil && len(d.Twins) == 0 && t.Position-d.Layout.K < r.Parity && r.Parity <= raid.ShardsMax-d.Layout.K
 }
 
-// ParityPlanHolds reports whether the volume, and what is asked for it, still are as they were when its round for more parity was planned.
+// ParityPlanHolds reports whether the volume and the request are unchanged since the migration that
+// adds parity was planned.
 func (v *Volume) ParityPlanHolds() bool {
 	r := v.Planned
-	return r.Parity == v.Choice.Parity && v.Growth == nil && len(r.Shards) == len(v.Data.Extents)*(r.Parity-v.Data.Layout.M) &&
+	return r.Parity == v.Choice.Parity && v.Growth == nil &&
+		len(r.Shards) == len(v.Data.Extents)*(r.Parity-v.Data.Layout.M) &&
 		len(r.Disks().And(v.Data.Disks())) == 0
 }
 
-// addParity gives d, a clone, the parity shards of a round. Their disks have none of its data yet.
+// addParity adds the migration's parity shards to d, which must be a clone. Their disks hold no
+// data yet.
 func (r *Migration) addParity(d *raid.Volume, came raid.Epoch) {
 	extents := slices.Clone(d.Extents)
 	for _, t := range r.Shards {
@@ -136,7 +146,7 @@ func (r *Migration) addParity(d *raid.Volume, came raid.Epoch) {
 	}
 	slices.SortFunc(d.Members, byDisk)
 	d.Extents, d.Unrotated, d.Layout.M = extents, d.Unrotated+r.Parity-d.Layout.M, r.Parity
-	if !mutated("PARITY_UNTOLD") { // as after an exchange: a state that does not know of it must not serve the volume
+	if !mutated("PARITY_UNTOLD") { // as after a cutover: an older state must not serve the volume
 		d.Moved = r.Gen
 	}
 }

@@ -7,17 +7,20 @@ import (
 	"clade/raid"
 )
 
-// A volume that is thin, or has had a snapshot, has a block map (package raid/blockmap). The map, and the data that it places, lie in further extents
-// behind those that the volume had until then: the pool. The owner enlarges the pool by parts. Each part is a Growth, so it comes with a new epoch.
+// A volume that is thin, or has had a snapshot, has a block map (package raid/blockmap). The map
+// and the blocks that it allocates are stored in additional extents after the volume's original
+// ones: the pool. The owner enlarges the pool in parts. Each part is a Growth, so it begins a new
+// epoch.
 
-// Pool says which blocks of a mapped volume are its pool. The Size of its Data is that of all extents. Feature level 9.
+// Pool says which blocks of a mapped volume are its pool. The volume's Data.Size then covers all
+// extents. Feature level 9.
 type Pool struct {
-	SizeBytes uint64           `json:"size_bytes"`          // what hosts see
+	SizeBytes uint64           `json:"size_bytes"`          // the size that hosts see
 	Home      uint64           `json:"home"`                // blocks before the pool; 0: the volume is thin
 	Parts     []uint64         `json:"parts"`               // the block at which each part ends
 	Rollbacks uint32           `json:"rollbacks,omitempty"` // see Rollback
 	Deferred  []DeferredShards `json:"late,omitempty"`
-	Shrink    *Shrink          `json:"shrink,omitempty"` // nil: it gives no parts back
+	Shrink    *Shrink          `json:"shrink,omitempty"` // nil: the pool is not shrinking
 	CopyOf    UUID             `json:"copy_of,omitzero"` // see Create
 }
 
@@ -26,10 +29,10 @@ const MappedBytesMax = 256 << 40
 
 // Sizes of parts, in MiB.
 const (
-	thinFirstMiB = 64       // the first one of a thin volume, at most
-	partUsualMiB = 256      // the first one of other volumes, besides the room for the map. Up to here a pool doubles
-	partMaxMiB   = 64 << 10 // the largest
-	partLeastMiB = 16       // a volume may take so much even if little more is left
+	thinFirstMiB = 64       // the first part of a thin volume, at most
+	partUsualMiB = 256      // the first part of other volumes, plus the map; pools double up to here
+	partMaxMiB   = 64 << 10 // the largest part
+	partLeastMiB = 16       // a part may be this large even if little space is left
 )
 
 const blocksPerMiB = 1 << 20 / raid.BlockBytes
@@ -42,7 +45,7 @@ func (v *Volume) SizeBytes() uint64 {
 	return v.Data.Size
 }
 
-// Thin reports whether the volume takes room only for what was written.
+// Thin reports whether the volume allocates space only for written blocks.
 func (v *Volume) Thin() bool { return v.Pool != nil && v.Pool.Home == 0 }
 
 // Rollbacks returns how often the volume was rolled back.
@@ -53,7 +56,8 @@ func (v *Volume) Rollbacks() uint32 {
 	return v.Pool.Rollbacks
 }
 
-// Enlarges reports whether a growth is under way that hosts will see: not one of the pool alone.
+// Enlarges reports whether a growth is in progress that changes the size that hosts see, and not
+// only the pool.
 func (v *Volume) Enlarges() bool { return v.Growth != nil && v.Growth.SizeBytes != v.SizeBytes() }
 
 // MiB returns the size of the pool.
@@ -67,25 +71,28 @@ func (p *Pool) lastMiB() uint64 {
 	return p.MiB()
 }
 
-// StepMiB returns the size of the next part if the disks have plenty of room.
+// StepMiB returns the size of the next part if the disks have plenty of free space.
 func (p *Pool) StepMiB() uint64 {
 	return min(max(p.MiB()/2, min(p.MiB(), partUsualMiB)), partMaxMiB)
 }
 
-// Low reports whether a pool with so many free bytes is to grow: it should have done so before hosts have used them.
+// Low reports whether a pool with freeBytes left should grow. The growth should complete before
+// hosts have used them.
 func (p *Pool) Low(freeBytes uint64) bool {
 	return freeBytes < min(p.StepMiB(), max(p.lastMiB(), p.MiB()/10))<<20/2
 }
 
-// mapMiB returns the room that the map of so many bytes takes at most, with its head and its table of snapshots.
+// mapMiB returns the maximum size of the map for a volume of the given size, including its head and
+// snapshot table.
 func mapMiB(bytes uint64) uint64 { return bytes>>20/500 + 2 }
 
-// UnreservedMiB returns by how much the pool has to grow until the volume can be written all over, once it has no snapshots.
+// UnreservedMiB returns how much the pool must grow before the whole volume can be written, once it
+// has no snapshots.
 func (v *Volume) UnreservedMiB() uint64 {
 	return v.fullyWrittenMiB() - min(v.fullyWrittenMiB(), extentsMiB(v.Data.Layout, v.Data.Extents))
 }
 
-// fullyWrittenMiB returns the room that all of the volume takes, with its map.
+// fullyWrittenMiB returns the space that the fully written volume takes, including its map.
 func (v *Volume) fullyWrittenMiB() uint64 {
 	return (v.SizeBytes()+1<<20-1)>>20 + mapMiB(v.SizeBytes())
 }
@@ -97,7 +104,7 @@ func extentsMiB(l raid.Layout, extents []raid.Extent) (mib uint64) {
 	return mib
 }
 
-// pooled makes the extents of a new thin volume its pool.
+// pooled turns the extents of a new thin volume into its pool.
 func (c *Create) pooled(v *Volume) {
 	if c.Thin {
 		v.Data.Size = extentsMiB(c.Layout, v.Data.Extents) << 20
@@ -105,7 +112,7 @@ func (c *Create) pooled(v *Volume) {
 	}
 }
 
-// addPoolPart makes the extents of a Growth, which d has just got, a part of the pool.
+// addPoolPart makes the extents of g, which were just added to d, a part of the pool.
 func (v *Volume) addPoolPart(d *raid.Volume, g *Growth, late raid.DiskSet) {
 	d.Size = extentsMiB(d.Layout, d.Extents) << 20
 	p := Pool{Home: d.Size/raid.BlockBytes - extentsMiB(d.Layout, g.Extents)*blocksPerMiB}
@@ -119,7 +126,7 @@ func (v *Volume) addPoolPart(d *raid.Volume, g *Growth, late raid.DiskSet) {
 	v.Pool = &p
 }
 
-// fits reports whether the pool is one that the volume's extents can have.
+// fits reports whether the pool is consistent with the volume's extents.
 func (p *Pool) fits(d *raid.Volume) bool {
 	from := p.Home
 	for _, end := range p.Parts {
@@ -134,12 +141,15 @@ func (p *Pool) fits(d *raid.Volume) bool {
 	return len(p.Parts) > 0 && from == extentsMiB(d.Layout, d.Extents)*blocksPerMiB && p.SizeBytes <= MappedBytesMax
 }
 
-// GrowPool plans the next part of a volume's pool, or the first one. The owner proposes it. If the part does not fit, it is made smaller.
+// GrowPool plans the first or next part of a volume's pool. The owner proposes it. A part that does
+// not fit is made smaller.
 type GrowPool struct {
-	Vol   raid.VolumeID `json:"vol"`
-	Ver   uint64        `json:"ver"` // of the volume, so that a repetition has no effect. It replaces any Growth of that version
-	MiB   uint64        `json:"mib"`
-	Works raid.DiskSet  `json:"works"` // the disks that the owner can use
+	Vol raid.VolumeID `json:"vol"`
+	// Ver is the volume's version, so that a duplicate has no effect. The part replaces any Growth
+	// of that version.
+	Ver   uint64       `json:"ver"`
+	MiB   uint64       `json:"mib"`
+	Works raid.DiskSet `json:"works"` // the disks that the owner can use
 }
 
 // CommandType returns the tag on the wire.
@@ -147,10 +157,11 @@ func (*GrowPool) CommandType() string { return "grow_pool" }
 
 func (*GrowPool) needs() Capability { return CapSnapshots }
 
-// NextPoolPart returns the command by which a volume gets the next part of its pool, of mostMiB at most, or why there is no room for one. A part takes a
-// quarter of the room that is left at most, so that other volumes get some.
+// NextPoolPart returns the command that adds the next part, of at most mostMiB, or why there is no
+// space for one. A part takes at most a quarter of the free space, to leave some for other volumes.
 func (v *Volume) NextPoolPart(s *State, works raid.DiskSet, mostMiB uint64) (*GrowPool, error) {
-	c := &GrowPool{Vol: v.ID(), Ver: v.Data.Ver, Works: works, MiB: min(v.SizeBytes()>>20/2, partUsualMiB) + mapMiB(v.SizeBytes())}
+	c := &GrowPool{Vol: v.ID(), Ver: v.Data.Ver, Works: works,
+		MiB: min(v.SizeBytes()>>20/2, partUsualMiB) + mapMiB(v.SizeBytes())}
 	if v.Pool != nil {
 		c.MiB = v.Pool.StepMiB()
 	}
@@ -181,15 +192,16 @@ func (c *GrowPool) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// place finds room for a part. The first part has room for the map of the whole volume at least: so a volume that is not thin never lacks room once
-// its snapshots are gone.
+// place allocates a part. The first part holds at least the map of the whole volume, so a
+// thick-provisioned volume never runs out of space once its snapshots are deleted.
 func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 	least := uint64(1)
 	if v.Pool == nil {
 		least = mapMiB(v.SizeBytes())
 	}
 	if v.SizeBytes() > MappedBytesMax {
-		return nil, fmt.Errorf("volume %q is larger than %d TiB, so it cannot have snapshots: %w", v.Name, MappedBytesMax>>40, ErrInvalid)
+		return nil, fmt.Errorf("volume %q is larger than %d TiB, so it cannot have snapshots: %w",
+			v.Name, MappedBytesMax>>40, ErrInvalid)
 	}
 	a := allocation{layout: v.Data.Layout, domain: v.Domain, legacy: v.legacyLimits(s)}
 	for _, a.disks = range v.poolChoices(s, raid.NewDiskSet(c.Works...)) {
@@ -205,7 +217,8 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 			}
 		}
 	}
-	return nil, fmt.Errorf("volume %q needs %d MiB more for its snapshots, on the disks of %d %ss: %w; add disks, or delete a volume",
+	return nil, fmt.Errorf(
+		"volume %q needs %d MiB more for its snapshots, on the disks of %d %ss: %w; add disks, or delete a volume",
 		v.Name, least, v.Data.Layout.Width(), v.Domain, ErrNoSpace)
 }
 
@@ -243,13 +256,15 @@ func (v *Volume) poolChoices(s *State, works raid.DiskSet) []Space {
 	return append(out, space.Only(works.Union(own.And(s.Eligible(0)))))
 }
 
-// PoolHeadroomMiB returns by how much the working disks and the volume's own could still enlarge its pool.
+// PoolHeadroomMiB returns by how much the working disks and the volume's own could still enlarge
+// its pool.
 func (v *Volume) PoolHeadroomMiB(s *State, works raid.DiskSet) uint64 {
 	all := v.poolChoices(s, works)
 	return all[len(all)-1].UsableMiB(v.Data.Layout, v.Domain)
 }
 
-// moreBytes returns the room that a volume needs in new extents to grow to a size. A thin one needs none yet.
+// moreBytes returns the size of the new extents that a volume needs to grow to size. A thin volume
+// needs none yet.
 func (v *Volume) moreBytes(size uint64) uint64 {
 	has := extentsMiB(v.Data.Layout, v.Data.Extents) << 20
 	switch {
@@ -262,12 +277,13 @@ func (v *Volume) moreBytes(size uint64) uint64 {
 	return more + mapMiB(more)<<20
 }
 
-// Rollback says that a volume is about to be rolled back to a snapshot. Hosts that have it open now get no answers until they have closed it: their
-// caches would be written over the old state. The owner proposes it.
+// Rollback announces that a volume is about to be rolled back to a snapshot. Hosts that have it
+// open get no replies until they have closed it, because their caches would overwrite the restored
+// data. The owner proposes it.
 type Rollback struct {
 	Vol   raid.VolumeID `json:"vol"`
 	Epoch raid.Epoch    `json:"epoch"`
-	Count uint32        `json:"count"` // of the rollbacks before this one
+	Count uint32        `json:"count"` // the number of earlier rollbacks
 }
 
 // CommandType returns the tag on the wire.

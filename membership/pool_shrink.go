@@ -6,18 +6,20 @@ import (
 	"clade/raid"
 )
 
-// A pool gives its last parts back in three steps, each proposed by the volume's owner. First no owner puts blocks there any more, and the present one
-// moves them out. Then the parts are empty, which is final. When copies of the control state know that, the next epoch begins without them, and disks
-// delete their shards: so a cluster that is founded anew from such a copy does not look for them.
+// A pool releases its last parts in three stages, each proposed by the volume's owner. First,
+// owners stop allocating blocks there, and the current owner relocates the existing ones. Second,
+// the parts are declared empty, which is final. Third, once the metadata backups know that, the
+// next epoch begins without the parts, and the disks delete their shards. So a cluster that is
+// recovered from such a backup does not look for them.
 
-// Shrink is a pool's way to fewer parts. Feature level 9.
+// Shrink is the progress of releasing parts of a pool. Feature level 9.
 type Shrink struct {
-	Parts int         `json:"parts"` // that stay
+	Parts int         `json:"parts"` // the number of parts that remain
 	Stage ShrinkStage `json:"stage"`
-	Index uint64      `json:"index"` // of Raft's log, where the stage was reached
+	Index uint64      `json:"index"` // the Raft index at which Stage was reached
 }
 
-// ShrinkStage says how far a Shrink has come.
+// ShrinkStage is a stage of a Shrink.
 type ShrinkStage uint8
 
 // The stages of a Shrink.
@@ -28,7 +30,7 @@ const (
 	ShrinkKnown
 )
 
-// ShrinkStage returns how far the volume's pool has come in giving parts back.
+// ShrinkStage returns the stage that the shrinking of the volume's pool has reached.
 func (v *Volume) ShrinkStage() ShrinkStage {
 	if v.Pool == nil || v.Pool.Shrink == nil {
 		return ShrinkNone
@@ -36,13 +38,15 @@ func (v *Volume) ShrinkStage() ShrinkStage {
 	return v.Pool.Shrink.Stage
 }
 
-// MayShrink reports whether the pool can give parts back now: nothing else changes where the volume lies, and all disks have the newest map.
+// MayShrink reports whether the pool can release parts now: nothing else is changing the volume's
+// placement, and all disks have the newest map.
 func (v *Volume) MayShrink() bool {
-	return v.Pool != nil && v.Growth == nil && len(v.Destinations()) == 0 && !v.Frozen() && len(v.Data.InSync()) == len(v.Data.Members)
+	return v.Pool != nil && v.Growth == nil && len(v.Destinations()) == 0 && !v.Frozen() &&
+		len(v.Data.InSync()) == len(v.Data.Members)
 }
 
-// FitsInParts reports whether a pool with so many free bytes would do with its first parts, and not have to grow. One that is not thin keeps the room that
-// it needs without snapshots.
+// FitsInParts reports whether a pool with freeBytes left would fit in its first parts without
+// having to grow again. A thick-provisioned volume keeps the space that it needs without snapshots.
 func (v *Volume) FitsInParts(parts int, freeBytes uint64) bool {
 	p := v.Pool
 	rest, end := &Pool{Home: p.Home, Parts: p.Parts[:parts]}, p.Parts[parts-1]
@@ -50,8 +54,8 @@ func (v *Volume) FitsInParts(parts int, freeBytes uint64) bool {
 	return freeBytes > given && !rest.Low(freeBytes-given) && (v.Thin() || end/blocksPerMiB >= v.fullyWrittenMiB())
 }
 
-// PartsNeeded returns how many parts a pool with so many free bytes should keep. It keeps half as much again free as it must, so that it does not grow
-// and shrink by turns.
+// PartsNeeded returns how many parts a pool with freeBytes left should keep. It keeps 50% more free
+// space than necessary, so that it does not alternate between growing and shrinking.
 func (v *Volume) PartsNeeded(freeBytes uint64) int {
 	p := v.Pool
 	for n := 1; n < len(p.Parts); n++ {
@@ -63,7 +67,7 @@ func (v *Volume) PartsNeeded(freeBytes uint64) int {
 	return len(p.Parts)
 }
 
-// ShrinkPool brings a pool to the next stage of a Shrink, or from the first one back to ShrinkNone.
+// ShrinkPool advances a Shrink to its next stage, or returns from the first stage to ShrinkNone.
 type ShrinkPool struct {
 	Vol   raid.VolumeID `json:"vol"`
 	Ver   uint64        `json:"ver"`
@@ -101,7 +105,8 @@ func (c *ShrinkPool) apply(s *State, _ Header) Result {
 	return Result{Volume: c.Vol}
 }
 
-// dropParts takes the parts that are empty out of the pool and of d, a copy of the volume's data. Disks that had nothing else leave the volume.
+// dropParts removes the empty parts from the pool and from d, a clone of the volume's data. Disks
+// that held nothing else leave the volume.
 func (v *Volume) dropParts(d *raid.Volume) {
 	p := *v.Pool
 	p.Parts, p.Shrink = slices.Clip(p.Parts[:p.Shrink.Parts]), nil

@@ -170,7 +170,8 @@ func TestAPoolGrowsOnDisksThatHaveFailed(t *testing.T) {
 	m.must(1, &DiskSetState{Disk: 3, Gen: m.s.Disk(3).AttachGen, State: DiskFailed})
 	m.must(1, &SetDraining{Node: 2, On: true})
 	m.growPool()
-	if room := m.vol().PoolHeadroomMiB(m.s, m.s.Working()); len(m.vol().Growth.Disks) != 3 || room < 17<<10 || room > 18<<10 {
+	if room := m.vol().PoolHeadroomMiB(m.s, m.s.Working()); len(m.vol().Growth.Disks) != 3 ||
+		room < 17<<10 || room > 18<<10 {
 		t.Errorf("%+v, with room for %d MiB", m.vol().Growth, room)
 	}
 }

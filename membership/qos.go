@@ -7,17 +7,17 @@ import (
 	"clade/raid"
 )
 
-// The range of limits. Below MinMBps a full queue would wait for longer than hosts do.
+// The range of QoS limits. Below MinMBps, draining a full queue would exceed the hosts' timeout.
 const (
 	MaxIOPS = 10_000_000
 	MinMBps = 0.1
 	MaxMBps = 100_000
 )
 
-// Limit is how much the hosts of a volume may read and write together. 0: no limit.
+// Limit is the QoS limit on the combined reads and writes of a volume's hosts. 0 means unlimited.
 type Limit struct {
-	IOPS uint32  `json:"iops,omitempty"` // requests a second
-	MBps float64 `json:"mbps,omitempty"` // 1,000,000 bytes a second
+	IOPS uint32  `json:"iops,omitempty"` // requests per second
+	MBps float64 `json:"mbps,omitempty"` // 1,000,000 bytes per second
 }
 
 // Valid returns an error if a value is out of range.
@@ -31,7 +31,7 @@ func (l Limit) Valid() error {
 	return nil
 }
 
-// SetLimit changes a volume's Limit. A value that is left out stays as it is.
+// SetLimit changes a volume's Limit. A nil field leaves its value unchanged.
 type SetLimit struct {
 	Vol  raid.VolumeID `json:"vol"`
 	IOPS *uint32       `json:"iops,omitempty"`

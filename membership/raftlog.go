@@ -12,16 +12,17 @@ import (
 	"clade/raid"
 )
 
-// Log is the content of a node's Raft log, for recovering a cluster that has lost the majority of its logs.
+// Log is the content of a node's Raft log, for recovering a cluster that has lost the majority of
+// its logs.
 type Log struct {
 	Snapshot *raftpb.Snapshot
 	Entries  []*raftpb.Entry // the entries after the snapshot
-	Commit   uint64          // up to here the entries are known to be committed
+	Commit   uint64          // the entries up to this index are known to be committed
 
 	hard *raftpb.HardState
 }
 
-// ReadLog reads a whole log. There must be no writer meanwhile.
+// ReadLog reads a whole log. There must be no concurrent writer.
 func ReadLog(s raft.Storage) (*Log, error) {
 	hard, _, err := s.InitialState()
 	if err != nil {
@@ -43,7 +44,7 @@ func ReadLog(s raft.Storage) (*Log, error) {
 	return l, nil
 }
 
-// end returns index and Raft term of the last entry.
+// end returns the index and Raft term of the last entry.
 func (l *Log) end() (index, term uint64) {
 	if n := len(l.Entries); n > 0 {
 		return l.Entries[n-1].GetIndex(), l.Entries[n-1].GetTerm()
@@ -51,7 +52,7 @@ func (l *Log) end() (index, term uint64) {
 	return l.Snapshot.GetMetadata().GetIndex(), l.Snapshot.GetMetadata().GetTerm()
 }
 
-// holds reports whether the log contains a certain committed entry.
+// holds reports whether the log contains the given committed entry.
 func (l *Log) holds(index, term uint64) bool {
 	m := l.Snapshot.GetMetadata()
 	if index <= m.GetIndex() {
@@ -61,14 +62,16 @@ func (l *Log) holds(index, term uint64) bool {
 	return i < len(l.Entries) && l.Entries[i].GetTerm() == term
 }
 
-// CatchUp returns what a log lacks compared with a copy of the state on the node's disks, nil if nothing. A directory from a backup, or a disk that
-// lied about a sync, has forgotten entries. A copy contains committed state only, so it is a valid snapshot. The node has also forgotten for whom it
-// voted: it votes for no other node in the terms that the copy knows.
+// CatchUp returns what the log lacks compared with a metadata backup on the node's disks, or nil. A
+// log loses entries if its directory is restored from a backup, or if its disk ignored a sync. A
+// metadata backup contains only committed state, so it is a valid snapshot. The node has also
+// forgotten its votes, so it votes for no other node in the terms that the backup knows.
 func (l *Log) CatchUp(c *Backup, self raid.NodeID) (*raftpb.Snapshot, *raftpb.HardState) {
 	if l.holds(c.Index, c.Term) || raft.IsEmptySnap(l.Snapshot) || len(c.Voters) == 0 || mutated("BACKUP_FORGETS") {
 		return nil, nil
 	}
-	hard := &raftpb.HardState{Term: new(l.hard.GetTerm()), Vote: new(l.hard.GetVote()), Commit: new(max(l.Commit, c.Index))}
+	hard := &raftpb.HardState{Term: new(l.hard.GetTerm()), Vote: new(l.hard.GetVote()),
+		Commit: new(max(l.Commit, c.Index))}
 	if c.Voted >= l.hard.GetTerm() {
 		hard.Term, hard.Vote = new(c.Voted), new(uint64(self))
 	}
@@ -76,11 +79,12 @@ func (l *Log) CatchUp(c *Backup, self raid.NodeID) (*raftpb.Snapshot, *raftpb.Ha
 		ConfState: &raftpb.ConfState{Voters: c.Voters, Learners: c.Learners}}}, hard
 }
 
-// ErrNoState says that a log holds no cluster: its node has never joined one.
+// ErrNoState says that a log holds no cluster, because its node has never joined one.
 var ErrNoState = errors.New("the log holds no cluster yet")
 
-// finalState returns the state at the log's end. Entries above committed may have been committed by the majority that is lost, and have had effects. So
-// they count, except that they delete no volume.
+// finalState returns the state at the end of the log. Entries above committed may have been
+// committed by the lost majority, and may have taken effect. So they are applied, except those that
+// delete a volume.
 func (l *Log) finalState(committed uint64) (*Backup, error) {
 	if raft.IsEmptySnap(l.Snapshot) {
 		return nil, fmt.Errorf("membership: %w", ErrNoState)
@@ -111,7 +115,7 @@ func (l *Log) finalState(committed uint64) (*Backup, error) {
 	return c, nil
 }
 
-// Encode returns the log as bytes: a message of Raft's that has all of it.
+// Encode serializes the log as one Raft message.
 func (l *Log) Encode() ([]byte, error) {
 	b, err := proto.Marshal(&raftpb.Message{Snapshot: l.Snapshot, Entries: l.Entries, Commit: &l.Commit})
 	if err != nil {
@@ -120,7 +124,7 @@ func (l *Log) Encode() ([]byte, error) {
 	return b, nil
 }
 
-// DecodeLog reverses Encode; b may be anything.
+// DecodeLog reverses Encode. It is safe on arbitrary input.
 func DecodeLog(b []byte) (*Log, error) {
 	var m raftpb.Message
 	if err := proto.Unmarshal(b, &m); err != nil {

@@ -8,14 +8,14 @@ import (
 	"clade/raid"
 )
 
-// Recovery is what a cluster is founded anew from, besides its control state.
+// Recovery is the input of a cluster's recovery, besides its metadata.
 type Recovery struct {
-	Cluster UUID           // the new one
-	Nodes   []RecoveryNode // that take part; the first founds the cluster, and is the only one that votes at first
+	Cluster UUID           // the new id
+	Nodes   []RecoveryNode // the first one creates the cluster, and is the only voter at first
 	Disks   []FoundDisk
 }
 
-// RecoveryNode is a machine that takes part.
+// RecoveryNode is a node that takes part in a recovery.
 type RecoveryNode struct {
 	Name    string
 	Key     UUID
@@ -24,27 +24,28 @@ type RecoveryNode struct {
 	Public  PublicKey
 }
 
-// FoundDisk is what a disk that is there says of itself.
+// FoundDisk is what a disk that was found reports about itself.
 type FoundDisk struct {
 	UUID    UUID
-	Cluster UUID   // that it says it is of
-	Gen     uint64 // its attach generation there
-	Node    int    // where it is: index into Founding.Nodes
-	Label   string // for people: the path that it has there
+	Cluster UUID   // the cluster that it claims to belong to
+	Gen     uint64 // its attach generation in that cluster
+	Node    int    // its location: an index into Recovery.Nodes
+	Label   string // its path on that node, for display
 	Volumes []FoundVolume
 }
 
-// FoundVolume is what a disk has of a volume.
+// FoundVolume is what a disk holds of a volume.
 type FoundVolume struct {
 	ID      raid.VolumeID
 	Fence   raid.Epoch
-	Damaged bool // it may lack what it has acknowledged
+	Damaged bool // it may have lost acknowledged writes
 	Shards  int
 	Gen     uint64 // the highest generation of its shards
 	Roster  *raid.Roster
 }
 
-// observed returns what the disks say of a volume, together, and which of them are whole. Disks that the state does not know count for nothing.
+// observed combines what the disks report about a volume, and returns which of them are undamaged.
+// Disks that the state does not know are ignored.
 func (f *Recovery) observed(s *State, id raid.VolumeID) (found raid.Found, whole raid.DiskSet) {
 	for i := range f.Disks {
 		row := s.DiskUUID(f.Disks[i].UUID)
@@ -67,8 +68,8 @@ func (f *Recovery) observed(s *State, id raid.VolumeID) (found raid.Found, whole
 	return found, whole
 }
 
-// ID returns the UUID that nodes and disks know the cluster by. Cluster is that of its first founding, of which serving MACs are made: they never
-// change.
+// ID returns the UUID by which nodes and disks know the cluster. State.Cluster is the original
+// UUID, from which the serving MACs are derived: they never change.
 func (s *State) ID() UUID {
 	if n := len(s.Ancestors); n > 0 {
 		return s.Ancestors[n-1]
@@ -76,14 +77,15 @@ func (s *State) ID() UUID {
 	return s.Cluster
 }
 
-// Was reports whether the cluster had that UUID before it was founded anew.
+// Was reports whether the cluster had the given UUID before a recovery.
 func (s *State) Was(u UUID) bool {
 	return u != s.ID() && (u == s.Cluster || slices.Contains(s.Ancestors, u))
 }
 
-// Recover returns the state with which a cluster begins anew. Initiators find the shelf, slots, serial numbers, MACs, reservations, masks and config
-// strings as they were. To nodes of the former cluster it is another one: neither their votes nor their leases count, and the disks that it has taken
-// refuse them. Who calls it accepts what Fates says is lost.
+// Recover returns the initial state of the recovered cluster. Initiators find the shelf, slots,
+// serial numbers, MACs, reservations, masks and config strings unchanged. To the nodes of the old
+// cluster it is a different cluster: neither their votes nor their leases count, and the disks that
+// it has claimed reject them. The caller accepts the losses that Fates reports.
 func (s *State) Recover(f *Recovery) (*State, error) {
 	if !s.Initialised() || len(f.Nodes) == 0 || f.Cluster == s.ID() || f.Cluster == (UUID{}) {
 		return nil, fmt.Errorf("membership: found anew: %w", ErrInvalid)
@@ -98,12 +100,12 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	if out.Nodes = nil; mutated("REFOUND_NODES") {
 		out.NextNode = 1
 	}
-	for _, n := range f.Nodes { // under new ids, as terms and votes of the old ones may be under way
+	for _, n := range f.Nodes { // with new ids, because terms and votes of the old ones may be in flight
 		out.Nodes = append(out.Nodes, newNode(out.NextNode, n.Name, n.Key, n.Witness, n.Info))
 		out.Nodes[len(out.Nodes)-1].Public = n.Public
 		out.NextNode++
 	}
-	out.Invites = nil // their tokens name nodes of the former cluster
+	out.Invites = nil // their tokens name nodes of the old cluster
 	out.Voters = Voters{Cur: []raid.NodeID{out.Nodes[0].ID}, LV: s.Voters.LV + 1}
 	out.recoverDisks(f, f.listedDisks(s))
 	if !mutated("REFOUND_VOLUMES") {
@@ -123,20 +125,23 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	return out, out.check()
 }
 
-// ancestorsWith returns the clusters that a new one was before, but for the very first. One may have been founded anew whose state is lost again: its disks
-// say that they are of that, in a later generation than the state knows, until they are told.
+// ancestorsWith returns the cluster's earlier ids, except the original one. They include recoveries
+// whose state was lost again: their disks still claim to belong to them, with a later attach
+// generation than the state knows, until they are relabelled.
 func (s *State) ancestorsWith(f *Recovery) []UUID {
 	out := slices.Clone(s.Ancestors)
 	for _, d := range f.Disks {
-		if s.DiskUUID(d.UUID) != nil && d.Cluster != (UUID{}) && d.Cluster != s.Cluster && !slices.Contains(out, d.Cluster) && !mutated("RECOVER_LABELS") {
+		if s.DiskUUID(d.UUID) != nil && d.Cluster != (UUID{}) && d.Cluster != s.Cluster &&
+			!slices.Contains(out, d.Cluster) && !mutated("RECOVER_LABELS") {
 			out = append(out, d.Cluster)
 		}
 	}
 	return out
 }
 
-// recoverDisks says where the disks are now. Those that are missing are as if detached: they can be attached when they are found. They may have
-// volumes that the state does not know. Rosters name disks that it does not know, either: their numbers are not given again.
+// recoverDisks records where the disks are now. Missing disks become detached, and can be attached
+// when they are found; they may hold volumes that the state does not know. In-sync lists may also
+// name disks that the state does not know, and their ids are not reused.
 func (s *State) recoverDisks(f *Recovery, named raid.DiskSet) {
 	for _, d := range named {
 		s.NextDisk = max(s.NextDisk, d+1)
@@ -164,31 +169,31 @@ func (f *Recovery) disk(uuid UUID) *FoundDisk {
 	return nil
 }
 
-// Fate is what happens to a volume when its cluster is founded anew.
+// Fate is the outcome of a recovery for one volume.
 type Fate struct {
 	ID      raid.VolumeID
-	Volume  *Volume      // nil: only disks know it
+	Volume  *Volume      // nil: only the disks know it
 	Found   raid.DiskSet // its disks that were found and are not damaged
 	Missing raid.DiskSet // its other disks that may have been in sync
-	Exact   bool         // the disks say which of them were in sync; otherwise any of them may have been
+	Exact   bool         // the disks know which were in sync; otherwise any may have been
 	Loss    Loss
 }
 
-// Loss says what would be lost of a volume if nothing more were found.
+// Loss says what a volume would lose if nothing more were found.
 type Loss string
 
 // The losses.
 const (
 	LossNone   Loss = ""
-	LossNewer  Loss = "newer" // the volume may have been served from the missing disks alone, so these may have writes that the others lack
+	LossNewer  Loss = "newer" // the missing disks alone may have served the volume, and hold newer writes
 	LossData   Loss = "data"  // too few disks were found
-	LossGrowth Loss = "grown" // the volume has grown since the state was written, so it is unknown where its new part is on the disks
-	LossMoved  Loss = "moved" // its data have moved since the state was written, so it is unknown where they are on the disks
-	LossPool   Loss = "pool"  // its pool was made or has grown since the state was written, so it is unknown where its newest data are
-	LossVolume Loss = "made"  // the volume was created since the state was written, so it is unknown where its data are on the disks
+	LossGrowth Loss = "grown" // it grew after the state was written: the new extents cannot be located
+	LossMoved  Loss = "moved" // it migrated after the state was written: its shards cannot be located
+	LossPool   Loss = "pool"  // its pool is newer than the state: its newest data cannot be located
+	LossVolume Loss = "made"  // it was created after the state was written: it cannot be located
 )
 
-// Fates returns what happens to each volume, sorted by id.
+// Fates returns the outcome for each volume, sorted by id.
 func (s *State) Fates(f *Recovery) []Fate {
 	s = f.catchUp(s)
 	var out []Fate
@@ -197,7 +202,8 @@ func (s *State) Fates(f *Recovery) []Fate {
 	}
 	for i := range f.Disks {
 		for _, x := range f.Disks[i].Volumes {
-			if x.ID >= s.NextVolume && s.DiskUUID(f.Disks[i].UUID) != nil && x.Shards > 0 && !slices.ContainsFunc(out, func(o Fate) bool { return o.ID == x.ID }) {
+			if x.ID >= s.NextVolume && s.DiskUUID(f.Disks[i].UUID) != nil && x.Shards > 0 &&
+				!slices.ContainsFunc(out, func(o Fate) bool { return o.ID == x.ID }) {
 				out = append(out, Fate{ID: x.ID, Loss: LossVolume})
 			}
 		}
@@ -212,7 +218,7 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 	may, in := d.Disks(), d.InSync()
 	if found.Roster != nil {
 		if may = mayBeInSync(d, found.Roster); found.Roster.Places.Extents > 0 {
-			may = may.And(d.Disks()) // others have been the volume's before
+			may = may.And(d.Disks()) // the others are previous members
 		}
 		in = may
 	}
@@ -220,20 +226,23 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 	switch {
 	case len(d.Extents) == 0:
 	case found.Roster != nil && found.Roster.Epoch > d.LastActive && d.LacksPool(found.Roster.Places):
-		out.Loss = LossPool // whatever was found, as with LossMoved
-	case found.Roster != nil && found.Roster.Epoch > d.LastActive && found.Roster.Places.Extents > 0 && found.Roster.Places.Moved != d.Moved:
-		out.Loss = LossMoved // whatever was found: what is missing is a newer state
+		out.Loss = LossPool // whichever disks were found, as with LossMoved
+	case found.Roster != nil && found.Roster.Epoch > d.LastActive && found.Roster.Places.Extents > 0 &&
+		found.Roster.Places.Moved != d.Moved:
+		out.Loss = LossMoved // whichever disks were found: a newer state is missing
 	case !d.EveryExtentKeeps(in.And(whole)):
 		out.Loss = LossData
 	case len(out.Missing) > 0 && d.MayGoOn(out.Missing) && !mutated("RECOVER_ALONE"):
 		out.Loss = LossNewer
 	case found.Roster != nil && found.Roster.Epoch > d.LastActive && d.Elsewhere(found.Roster.Places):
 		out.Loss = LossMoved
-	case found.Roster != nil && found.Roster.Places.Extents > 0: // it says how many there are
-		if n, told := v.extentsSince(found.Roster); told && n > len(d.Extents) && d.Pooled == 0 { // else they are empty parts of its pool
+	case found.Roster != nil && found.Roster.Places.Extents > 0: // the list records the number of extents
+		if n, told := v.extentsSince(found.Roster); told && n > len(d.Extents) && d.Pooled == 0 {
+			// otherwise they are empty parts of its pool
 			out.Loss = LossGrowth
 		}
-	case found.Roster != nil && len(found.Roster.In.Minus(d.Disks())) > 0 && !mutated("RECOVER_GROWN"): // it has grown onto those
+	case found.Roster != nil && len(found.Roster.In.Minus(d.Disks())) > 0 && !mutated("RECOVER_GROWN"):
+		// it has grown onto those disks
 		out.Loss = LossGrowth
 	case found.Gen > d.Ver && (found.Roster == nil || found.Roster.Epoch > d.Epoch): // a growth begins an epoch
 		out.Loss = LossGrowth
@@ -241,8 +250,9 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 	return out
 }
 
-// mayBeInSync returns the disks that may hold every acknowledged write: those in the newest roster, and those that Raft lists as in sync since then,
-// because rosters do not name the disks onto which a volume has just grown.
+// mayBeInSync returns the disks that may hold every acknowledged write: those in the newest on-disk
+// in-sync list, and those that Raft has listed as in sync since then, because the on-disk list does
+// not name the disks onto which a volume has just grown.
 func mayBeInSync(v *raid.Volume, r *raid.Roster) raid.DiskSet {
 	out := r.In
 	for _, m := range v.Members {

@@ -6,13 +6,15 @@ import (
 	"clade/raid"
 )
 
-// The state from which a cluster is founded anew may know of a growth that was only planned then, while the disks have gone on: it was taken in, and
-// initiators have written to the new part. If the new cluster let disks make those shards again and took them for empty ones, one that has missed
-// writes would count as in sync.
+// The state from which a cluster is recovered may know a growth only as planned, although it was
+// committed later and initiators have written to the new extents. If the recovered cluster had the
+// disks allocate those shards again and treated them as empty, a disk that has missed writes would
+// count as in sync.
 
-// catchUp returns the state with the growths taken in that were, as far as the disks show. For the others, disks that are new to the volume say once
-// more that they have made their shards: a disk that is missing must not be waited for by all that the volume has, and one that returns may have been
-// written to since (State.Orphaned). Moves are brought up to date in the same way.
+// catchUp returns the state with those growths committed that the disks show to have been
+// committed. For the other growths, disks that are new to the volume must confirm their shards
+// again: the whole volume must not wait for such a disk if it is missing, and one that returns may
+// have been written to since (State.Orphaned). Migrations are brought up to date in the same way.
 func (f *Recovery) catchUp(s *State) *State {
 	out := s
 	for i, v := range s.Volumes {
@@ -47,8 +49,10 @@ func (f *Recovery) catchUp(s *State) *State {
 	return out
 }
 
-// growthCommitted reports whether a volume has taken in its Growth since the state was written. That begins an epoch, whose roster then has k disks of each
-// new extent, and all of those have made their shards before. The same may be true without it; then the shards are empty, and it does no harm.
+// growthCommitted reports whether a volume has committed its Growth since the state was written.
+// That begins an epoch whose in-sync list has k disks of each new extent, all of which have
+// allocated their shards. The same may be true without a commit, but then the shards are empty, and
+// committing is harmless.
 func (f *Recovery) growthCommitted(s *State, v *Volume) bool {
 	g := v.Growth
 	found, _ := f.observed(s, v.ID())
@@ -58,7 +62,8 @@ func (f *Recovery) growthCommitted(s *State, v *Volume) bool {
 		}
 		return n > len(v.Data.Extents)
 	}
-	if found.Roster == nil || found.Roster.Epoch <= v.Data.Epoch || !(&raid.Volume{Layout: v.Data.Layout, Extents: g.Extents}).EveryExtentKeeps(found.Roster.In) {
+	if found.Roster == nil || found.Roster.Epoch <= v.Data.Epoch ||
+		!(&raid.Volume{Layout: v.Data.Layout, Extents: g.Extents}).EveryExtentKeeps(found.Roster.In) {
 		return false
 	}
 	return !slices.ContainsFunc(f.Disks, func(d FoundDisk) bool {
@@ -68,7 +73,7 @@ func (f *Recovery) growthCommitted(s *State, v *Volume) bool {
 	})
 }
 
-// listedDisks returns the disks that the rosters of the disks that are there name.
+// listedDisks returns the disks that the in-sync lists of the found disks name.
 func (f *Recovery) listedDisks(s *State) (out raid.DiskSet) {
 	for _, v := range s.Volumes {
 		if found, _ := f.observed(s, v.ID()); found.Roster != nil {
@@ -78,16 +83,18 @@ func (f *Recovery) listedDisks(s *State) (out raid.DiskSet) {
 	return out
 }
 
-// The state from which a cluster is founded anew may be older than the last moves. The disks' newest roster says with which places the volume was
-// served then (raid.Places). No round begins before copies of the control state know it, so the state knows the places of the last one; if it does
-// not, too many disks are lost, and the volume waits for a newer state.
+// The state from which a cluster is recovered may be older than the last migrations. The disks'
+// newest in-sync list says with which placement the volume was served (raid.Places). No migration
+// starts before the metadata backups contain it, so the state knows the placement of the last one.
+// If it does not, too many disks are lost, and the volume waits for a newer state.
 
-// catchUpMigration brings the moves that an old state knows up to date. r is the volume's newest roster, or nil. What was only planned is forgotten.
+// catchUpMigration brings the migration that an old state knows up to date. r is the volume's
+// newest in-sync list, or nil. A migration that never started is forgotten.
 func (v *Volume) catchUpMigration(r *raid.Roster) {
 	d := v.Data // a clone
 	planned, told := v.Planned, r != nil && r.Epoch > d.LastActive && r.Places.Extents > 0 && !mutated("MOVED_SINCE")
 	v.Planned, v.Dropped, v.Retries = nil, false, 0
-	if d.Swapped { // it was to begin with the twins in place
+	if d.Swapped { // a cutover was in progress
 		d.Exchange()
 	}
 	if !told {
@@ -112,20 +119,21 @@ func (v *Volume) catchUpMigration(r *raid.Roster) {
 	v.updateMembers(d, 0)
 }
 
-// commitCutover puts the twins of the volume, whose Data is a clone, in the places of their shards for good.
+// commitCutover permanently replaces the source shards with the destination shards. v.Data must be
+// a clone.
 func (v *Volume) commitCutover() {
 	d := v.Data
 	gen := raid.NewestGen(d.Twins)
 	if g := v.Growth; g != nil && len(g.Extents) > 0 && d.Recodes() {
-		v.Growth = nil // its extents have the former layout (T19)
+		v.Growth = nil // its extents have the old layout (T19)
 	}
 	d.Exchange()
 	d.DropTwins()
 	d.Moved = gen
 }
 
-// adoptPlaces brings the moves of a volume up to date when its disks have found out that Raft has forgotten something. Its shards change only between
-// epochs: this one is over if they do.
+// adoptPlaces brings a volume's migration up to date when its disks show that Raft has lost
+// entries. The placement changes only between epochs, so a change ends the current epoch.
 func (v *Volume) adoptPlaces(p raid.Places) {
 	if p == (raid.Places{}) {
 		return
@@ -138,8 +146,8 @@ func (v *Volume) adoptPlaces(p raid.Places) {
 	}
 }
 
-// extentsSince returns how many extents the volume had when its disks got their newest roster, if that is of a later epoch than the state, and says
-// so.
+// extentsSince returns the number of extents that the newest in-sync list records. told is false if
+// the list does not record it, or is not from a later epoch than the state.
 func (v *Volume) extentsSince(r *raid.Roster) (n int, told bool) {
 	if r == nil || r.Epoch <= v.Data.LastActive || r.Places.Extents == 0 {
 		return 0, false

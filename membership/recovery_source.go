@@ -11,30 +11,32 @@ import (
 	"clade/raid"
 )
 
-// A cluster that has lost a majority of its logs for good is founded anew: from the newest state that is found on its disks, in what logs are left,
-// and in exported files. This file chooses that state.
+// A cluster that has permanently lost a majority of its logs is recovered from the newest state
+// that is found on its disks, in the remaining logs, or in exported files. This file chooses that
+// state.
 
-// Source is one place where a cluster's control state was found: Copy or Log is set.
+// Source is one place where cluster metadata was found. Either Copy or Log is set.
 type Source struct {
-	Where string // for people
+	Where string // for display
 	Copy  *Backup
 	Log   *Log
 
-	Cluster UUID        // of a log: whose node's it is
-	Node    raid.NodeID // and which
+	Cluster UUID        // with Log: the cluster of the log's node
+	Node    raid.NodeID // with Log: that node
 }
 
 // Chosen is the newest state that was found.
 type Chosen struct {
 	Copy  *Backup
-	Where string // it was found
-	Why   string // it is the newest
+	Where string // where it was found
+	Why   string // why it is the newest
 }
 
-// ErrNoSource says that no place holds a cluster's state.
+// ErrNoSource says that no source holds a cluster's state.
 var ErrNoSource = errors.New("nothing that was found holds the cluster's control state")
 
-// Choose returns the newest state of all sources. Those that cannot be read count for nothing, but for one that a newer release has written.
+// Choose returns the newest state of all sources. Unreadable sources are ignored, but one that a
+// newer release has written is an error.
 func Choose(sources []Source) (*Chosen, error) {
 	found, err := readable(sources)
 	if err != nil {
@@ -60,7 +62,7 @@ func Choose(sources []Source) (*Chosen, error) {
 		}
 		return &Chosen{Copy: saved.Copy, Where: saved.Where, Why: why}, nil
 	}
-	committed := uint64(0) // a copy has nothing else
+	committed := uint64(0) // a backup holds only committed entries
 	if saved != nil {
 		committed = saved.Copy.Index
 	}
@@ -68,11 +70,13 @@ func Choose(sources []Source) (*Chosen, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Chosen{Copy: c, Where: log.Where, Why: "the newest Raft log that is left, and no disk has a newer copy"}, nil
+	return &Chosen{Copy: c, Where: log.Where,
+		Why: "the newest Raft log that is left, and no disk has a newer copy"}, nil
 }
 
-// HasQuorum reports whether there is nothing to be recovered, as a majority of the voters' logs is among the sources and no disk knows more than they do;
-// and how many logs that are.
+// HasQuorum returns the number of the cluster's logs among the sources, and reports whether
+// recovery is unnecessary: the logs are a majority of the voters, and no disk knows more than they
+// do.
 func (c *Chosen) HasQuorum(sources []Source) (logs int, lives bool) {
 	have, newest := map[raid.NodeID]bool{}, false
 	for _, x := range sources {
@@ -84,7 +88,8 @@ func (c *Chosen) HasQuorum(sources []Source) (logs int, lives bool) {
 	return len(have), newest && c.Copy.State.Voters.Majority(func(n raid.NodeID) bool { return have[n] })
 }
 
-// Recover returns the state with which the cluster begins anew, and the beginning of the log of its first node, which is the only voter.
+// Recover returns the initial state of the recovered cluster, and the snapshot that starts the log
+// of its first node, which is the only voter.
 func (c *Chosen) Recover(f *Recovery) (*State, *raftpb.Snapshot, error) {
 	s, err := c.Copy.State.Recover(f)
 	if err != nil {
@@ -98,7 +103,7 @@ func (c *Chosen) Recover(f *Recovery) (*State, *raftpb.Snapshot, error) {
 		ConfState: &raftpb.ConfState{Voters: []uint64{uint64(s.Nodes[0].ID)}}}}, nil
 }
 
-// readable returns the sources that hold a state, each with it.
+// readable returns the sources that hold a state, each with Copy set.
 func readable(sources []Source) (out []Source, err error) {
 	for _, x := range sources {
 		if x.Log != nil {
@@ -116,7 +121,8 @@ func readable(sources []Source) (out []Source, err error) {
 	return out, nil
 }
 
-// newestRecovery returns the sources of the cluster that was founded last: the others are its former selves, and know nothing newer.
+// newestRecovery returns the sources that belong to the latest recovery. The others are from before
+// it, and know nothing newer.
 func newestRecovery(found []Source) (out []Source, err error) {
 	newest := found[0]
 	for _, x := range found {
@@ -131,7 +137,8 @@ func newestRecovery(found []Source) (out []Source, err error) {
 			out = append(out, x)
 		} else if !s.Was(o.ID()) {
 			id, other := s.ID(), o.ID()
-			return nil, fmt.Errorf("%s is of cluster %s (%x), but %s of cluster %s (%x): %w", newest.Where, s.Name, id[:4], x.Where, o.Name, other[:4], ErrMixed)
+			return nil, fmt.Errorf("%s is of cluster %s (%x), but %s of cluster %s (%x): %w",
+				newest.Where, s.Name, id[:4], x.Where, o.Name, other[:4], ErrMixed)
 		}
 	}
 	if err := checkDrill(found, newest); err != nil {
@@ -140,9 +147,10 @@ func newestRecovery(found []Source) (out []Source, err error) {
 	return out, nil
 }
 
-// checkDrill returns a DrillError if a former self of the newest founding's cluster knows what that founding did not, and was written after all that the
-// founding has left. Logs do not say when they were written. A copy is written again whenever its node starts, so its time alone does not show that a
-// cluster has gone on.
+// checkDrill returns a DrillError if a source from before the latest recovery knows more than that
+// recovery did, and was written after every source of the recovered cluster. Logs have no
+// timestamp. A backup is rewritten whenever its node starts, so its time alone does not show that a
+// cluster has kept running.
 func checkDrill(found []Source, newest Source) error {
 	e, s := &DrillError{}, newest.Copy.State
 	var last, later int64
@@ -161,11 +169,12 @@ func checkDrill(found []Source, newest Source) error {
 	return e
 }
 
-// DrillError says that a cluster may have gone on without its last recovery, which was a drill then. Or the recovery began from an older state, and a
-// node that took no part was started later. The sources look the same in both cases, so an operator has to decide.
+// DrillError says that the original cluster may have kept running after its last recovery, which
+// was then a drill. Alternatively, the recovery began from an older state, and a node that took no
+// part was started later. The sources look the same in both cases, so an operator must decide.
 type DrillError struct {
-	Recovered []Source // of the cluster as it was recovered
-	Former    []Source // of what it was before
+	Recovered []Source // of the recovered cluster
+	Former    []Source // of the cluster before the recovery
 }
 
 func (e *DrillError) Error() string { return ErrDrill.Error() }
@@ -176,10 +185,11 @@ func (e *DrillError) Unwrap() error { return ErrDrill }
 // ErrDrill is what each DrillError wraps.
 var ErrDrill = errors.New("a cluster was recovered, and its former self may have gone on")
 
-// ErrMixed says that sources are of clusters that have nothing to do with one another.
+// ErrMixed says that the sources belong to unrelated clusters.
 var ErrMixed = errors.New("they are two different clusters: leave out the disks of one")
 
-// Newer reports whether c holds more than another copy, of the same cluster or of what that was before. Both hold committed entries only.
+// Newer reports whether c is newer than o, a backup of the same cluster or from before its
+// recovery. Both hold only committed entries.
 func (c *Backup) Newer(o *Backup) bool {
 	if c.State.ID() != o.State.ID() {
 		return c.State.Was(o.State.ID())
@@ -187,7 +197,8 @@ func (c *Backup) Newer(o *Backup) bool {
 	return cmp.Or(cmp.Compare(c.Index, o.Index), cmp.Compare(c.WallMs, o.WallMs)) > 0
 }
 
-// moreUpToDate reports whether Raft would rather elect a log than another one: that with the later term, then the longer one.
+// moreUpToDate reports whether Raft would prefer log a to log b in an election: the later term
+// wins, then the longer log.
 func moreUpToDate(a, b *Log) bool {
 	ai, at := a.end()
 	bi, bt := b.end()

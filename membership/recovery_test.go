@@ -76,13 +76,15 @@ func TestChoose(t *testing.T) {
 	}
 	v := old.Volumes[0].Data
 	remove := &Delete{Vol: v.ID, Epoch: v.Epoch, Ver: v.Ver}
-	anew, err := old.Recover(&Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}})
+	anew, err := old.Recover(&Recovery{Cluster: UUID{2},
+		Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	before := old.Clone()
 	before.FeatureLevel = levelTrust
-	silent, err := before.Recover(&Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}})
+	silent, err := before.Recover(&Recovery{Cluster: UUID{2},
+		Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +152,8 @@ func TestRefoundKeepsWhatInitiatorsSee(t *testing.T) {
 	v := *s.Volumes[0]
 	v.Control.Config, v.Control.Mask, v.Control.Reserved = []byte("boot"), append(v.Control.Mask, [6]byte{2, 1}), append(v.Control.Reserved, [6]byte{2, 2})
 	s.Volumes[0] = &v
-	f := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n3", Info: NodeInfo{Addr: "a:1"}}, {Name: "new", Info: NodeInfo{Addr: "a:2"}}},
+	f := &Recovery{Cluster: UUID{2},
+		Nodes: []RecoveryNode{{Name: "n3", Info: NodeInfo{Addr: "a:1"}}, {Name: "new", Info: NodeInfo{Addr: "a:2"}}},
 		Disks: []FoundDisk{{UUID: UUID{0xD, 1}, Node: 1, Volumes: []FoundVolume{{ID: 1, Fence: 9, Gen: 77}}}, {UUID: UUID{0xD, 3}}}}
 	once, err := s.Recover(f)
 	if err != nil {
@@ -277,10 +280,11 @@ func TestFates(t *testing.T) {
 // The id of a volume that only disks know is not given again: its old shards would pass for those of the next volume.
 func TestRefoundGivesNoIDAgain(t *testing.T) {
 	s := recoverState(t, 1, "db")
-	f := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}, Disks: []FoundDisk{
-		{UUID: UUID{0xD, 1}, Volumes: []FoundVolume{{ID: 1, Shards: 1}, {ID: 5, Shards: 1}}},
-		{UUID: UUID{0xE, 1}, Volumes: []FoundVolume{{ID: 99, Shards: 1}}}, // of another cluster
-	}}
+	f := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}},
+		Disks: []FoundDisk{
+			{UUID: UUID{0xD, 1}, Volumes: []FoundVolume{{ID: 1, Shards: 1}, {ID: 5, Shards: 1}}},
+			{UUID: UUID{0xE, 1}, Volumes: []FoundVolume{{ID: 99, Shards: 1}}}, // of another cluster
+		}}
 	anew, err := s.Recover(f)
 	if err != nil || anew.NextVolume < 6 {
 		t.Fatalf("the next volume is %d; %v", anew.NextVolume, err)
@@ -294,7 +298,8 @@ func TestRefoundGivesNoIDAgain(t *testing.T) {
 		}
 	}
 	f.Cluster, f.Disks = UUID{3}, []FoundDisk{{UUID: UUID{0xD, 1}, Cluster: UUID{2}}} // all logs and copies of the new cluster are lost
-	if again, err := s.Recover(f); err != nil || again.NextVolume <= anew.NextVolume || !again.UnknownVolume(anew.NextVolume) {
+	if again, err := s.Recover(f); err != nil || again.NextVolume <= anew.NextVolume ||
+		!again.UnknownVolume(anew.NextVolume) {
 		t.Errorf("volume %d may be given again: the next one is %d; %v", anew.NextVolume, again.NextVolume, err)
 	}
 }
@@ -317,7 +322,8 @@ func TestFatesWithoutRosters(t *testing.T) {
 
 // Bytes from a disk or a peer may be anything.
 func FuzzDecodeCopy(f *testing.F) {
-	c := &Backup{State: &State{Applied: 1, Cluster: UUID{1}, Name: "x", FeatureLevel: 1}, Index: 4, Term: 2, Writer: 3, Setup: []byte("s")}
+	c := &Backup{State: &State{Applied: 1, Cluster: UUID{1}, Name: "x", FeatureLevel: 1},
+		Index: 4, Term: 2, Writer: 3, Setup: []byte("s")}
 	good, err := c.Encode()
 	if err != nil {
 		f.Fatal(err)

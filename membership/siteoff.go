@@ -7,13 +7,14 @@ import (
 	"clade/raid"
 )
 
-// resting stands for no node in Volume.Handoff: the owner releases the volume, and no node takes it over.
+// resting is a special value of Volume.Handoff: the owner releases the volume, and no node takes it
+// over.
 const resting raid.NodeID = math.MaxUint64
 
 // Resting reports whether a volume is switched off.
 func (v *Volume) Resting() bool { return v.Handoff == resting }
 
-// rest switches a volume off or on. Where an operator has placed it is kept.
+// rest switches a volume off or on. Volume.Placed is preserved.
 func (s *State) rest(v *Volume, off bool) Result {
 	w := *v
 	w.Handoff = 0
@@ -24,8 +25,9 @@ func (s *State) rest(v *Volume, off bool) Result {
 	return Result{Volume: v.Data.ID}
 }
 
-// SiteOff reports whether all volumes are switched off. Then nodes may stop in any order, over hours: the leader neither moves votes nor fills spare
-// disks, and all disks are still in sync when the last node is back.
+// SiteOff reports whether all volumes are switched off. Nodes may then stop in any order, over
+// hours: the leader neither changes voters nor uses spares, so all disks are still in sync when the
+// last node is back.
 func (s *State) SiteOff() bool {
 	return len(s.Volumes) > 0 && !slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return !v.Resting() })
 }

@@ -28,7 +28,8 @@ const (
 	maxExtentBytes   = MaxSnapshotBytes - 256<<20
 )
 
-// CheckSnapshotSize returns an error if snapshots have no room for the extents that a command would add.
+// CheckSnapshotSize returns an error if snapshots have no room for the extents that a command would
+// add.
 func (s *State) CheckSnapshotSize(b Body) error {
 	switch c := b.(type) {
 	case *Create, *GrowPool:
@@ -273,7 +274,8 @@ func (s *State) checkVolume(v *Volume) error {
 		return bad("pool")
 	}
 	misplaced := func(t raid.Twin) bool {
-		return int(t.Extent) >= len(d.Extents) || t.Position < 0 || t.Position >= d.Layout.Width() && !v.Planned.hasParity(d, t) ||
+		return int(t.Extent) >= len(d.Extents) || t.Position < 0 ||
+			t.Position >= d.Layout.Width() && !v.Planned.hasParity(d, t) ||
 			t.Disk == 0 || t.Regions > 0
 	}
 	if !v.layoutChangeValid() || !v.ChangingLayout() && slices.ContainsFunc(v.Destinations(), misplaced) {

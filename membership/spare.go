@@ -47,8 +47,9 @@ func (c *UseSpare) apply(s *State, h Header) Result {
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
-// Lost reports whether a disk cannot be used until an operator acts: it has failed, or its node is down. A disk that was detached, or belongs to a
-// draining node, is away on purpose. A node that retires drains, too, but its operator does not mean to bring it back.
+// Lost reports whether a disk cannot be used until an operator acts: it has failed, or its node is
+// down. A disk that was detached, or belongs to a draining node, is away on purpose. A node that
+// retires drains, too, but its operator does not mean to bring it back.
 func (s *State) Lost(d *Disk) bool {
 	n := s.Node(d.Node)
 	return d.State == DiskFailed || d.State == DiskOK && n != nil && !n.Held && (!n.Draining || n.Retires)

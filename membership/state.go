@@ -86,17 +86,22 @@ type Disk struct {
 	Label       string      `json:"label"`            // for people: the path it was added under
 	Former      raid.DiskID `json:"former,omitempty"` // its number as a spare, which the disk itself may still have; 0: none
 
-	OrphanedMiB uint64 `json:"keeps_mib,omitempty"` // room taken by what it keeps of volumes and growths that the cluster does not know: see Orphaned; feature level 7
-	Forgets     uint64 `json:"forgets,omitempty"`   // attach generation in which it is to delete that; feature level 7
+	// OrphanedMiB is the space taken by orphaned data: see State.Orphaned. Feature level 7.
+	OrphanedMiB uint64 `json:"keeps_mib,omitempty"`
+	Forgets     uint64 `json:"forgets,omitempty"` // attach generation in which it is to delete that; feature level 7
 
 	Repairs Repairs `json:"repairs,omitzero"` // feature level 8
 
-	Evacuating  bool        `json:"leaves,omitempty"`  // its data move to other disks. This and the following: feature level 9
+	// Evacuating says that its data migrates to other disks. This and the following fields need
+	// feature level 9.
+	Evacuating  bool        `json:"leaves,omitempty"`
 	Replacement raid.DiskID `json:"heir,omitempty"`    // with it: the disk that is to take them, if it can
 	Removes     bool        `json:"removes,omitempty"` // with it: the cluster forgets the disk when it is empty
 
-	Rebuilding    bool   `json:"heals,omitempty"`      // it is lost, and its shards have begun to be rebuilt on other disks
-	EvacuationMiB uint64 `json:"leaves_mib,omitempty"` // what it had when its shards began to leave, for whatever reason
+	// Rebuilding says that the disk is lost, and that its rebuild on other disks has begun.
+	Rebuilding bool `json:"heals,omitempty"`
+	// EvacuationMiB is what the disk held when its shards began to leave, for any reason.
+	EvacuationMiB uint64 `json:"leaves_mib,omitempty"`
 }
 
 // Identity is how a volume identifies itself to initiators. It never changes (docs/dev/architecture.md, what must always hold, 7).
@@ -124,24 +129,28 @@ const (
 
 // Volume is a volume's replicated state. It is immutable once State holds it: a command replaces it.
 type Volume struct {
-	Data       *raid.Volume  `json:"data"` // the part for the data path
-	Slot       uint8         `json:"slot"`
-	Name       string        `json:"name"`
-	Identity   Identity      `json:"identity"`
-	Domain     FailureDomain `json:"domain"`
-	Separating bool          `json:"parting,omitempty"` // Domain is new, and shards that share one have yet to move apart; feature level 9
-	Strict     bool          `json:"strict"`            // strict lease: disks confirm each read (A.2, B: C18)
-	Handoff    raid.NodeID   `json:"handoff"`           // the owner should release the volume to this node; 0: none
-	Placed     raid.NodeID   `json:"placed,omitempty"`  // node on which an operator has placed it; it stays there while that node serves it; 0: any
-	CreatedMs  int64         `json:"created_ms"`        // Unix time by the proposer's clock; for people
-	Control    aoe.Control   `json:"control"`
+	Data     *raid.Volume  `json:"data"` // the part for the data path
+	Slot     uint8         `json:"slot"`
+	Name     string        `json:"name"`
+	Identity Identity      `json:"identity"`
+	Domain   FailureDomain `json:"domain"`
+	// Separating says that Domain is new, and that shards which share a domain must still migrate
+	// apart. Feature level 9.
+	Separating bool        `json:"parting,omitempty"`
+	Strict     bool        `json:"strict"`           // strict lease: disks confirm each read (A.2, B: C18)
+	Handoff    raid.NodeID `json:"handoff"`          // the owner should release the volume to this node; 0: none
+	Placed     raid.NodeID `json:"placed,omitempty"` // an operator's choice of owner, kept while it serves; 0: any
+	CreatedMs  int64       `json:"created_ms"`       // Unix time by the proposer's clock; for people
+	Control    aoe.Control `json:"control"`
 	// GivenUp lists disks that were replaced while the volume needed them: their data are lost.
 	GivenUp raid.DiskSet `json:"given_up,omitempty"`
 	Growth  *Growth      `json:"growth,omitempty"` // nil: none is under way
 	// Unknown are the generations of growths that a former self may have had; a founding replaces the slice; feature level 7.
 	Unknown []UnknownGrowth `json:"unknown,omitempty"`
 
-	Planned  *Migration `json:"round,omitempty"`     // moves that are planned; those under way are in Data.Twins. This and the following: feature level 9
+	// Planned is the migration that has not started yet; one in progress is in Data.Twins. This and
+	// the following fields need feature level 9.
+	Planned  *Migration `json:"round,omitempty"`
 	MovesFor MoveReason `json:"moves_for,omitempty"` // why the moves under way were planned
 	Dropped  bool       `json:"dropped,omitempty"`   // the moves under way end with the next epoch, without effect
 	Retries  uint8      `json:"retries,omitempty"`   // so many epochs were to begin with the twins in the places of their shards, and a new disk was missing
@@ -152,7 +161,8 @@ type Volume struct {
 	Access Access `json:"access,omitzero"` // this and the following: feature level 9
 	Limit  Limit  `json:"limit,omitzero"`
 
-	Exports []Export `json:"shown,omitempty"` // its snapshots that have a slot; a command replaces the slice; feature level 9
+	// Exports lists the snapshots that have a slot. A command replaces the slice. Feature level 9.
+	Exports []Export `json:"shown,omitempty"`
 
 	Labels Labels `json:"labels,omitempty"` // feature level 10
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// MaxTokens bounds the tokens of the admin API.
+// MaxTokens limits the tokens of the admin API.
 const MaxTokens = 256
 
 // TokenHashBytes is the length of a token's hash, SHA-256.
@@ -17,11 +17,11 @@ type Role string
 // The roles.
 const (
 	RoleMetrics Role = "metrics" // the metrics
-	RoleRead    Role = "read"    // status, and the page
+	RoleRead    Role = "read"    // the status and the web UI
 	RoleAdmin   Role = "admin"   // all commands
 )
 
-// Roles are all roles, the weakest first.
+// Roles lists all roles, the weakest first.
 var Roles = []Role{RoleMetrics, RoleRead, RoleAdmin}
 
 // Covers reports whether a role includes another one.
@@ -34,8 +34,8 @@ type Token struct {
 	Name      string `json:"name"`
 	Role      Role   `json:"role"`
 	Hash      []byte `json:"hash"`
-	CreatedMs int64  `json:"created_ms"`           // Unix time by the clock of the node that made it
-	ExpiresMs int64  `json:"expires_ms,omitempty"` // the same; 0: never
+	CreatedMs int64  `json:"created_ms"`           // Unix time on the node that created it
+	ExpiresMs int64  `json:"expires_ms,omitempty"` // Unix time; 0: never
 }
 
 // Expired reports whether a token has expired at a Unix time.
@@ -57,7 +57,8 @@ func (c *TokenCreate) apply(s *State, _ Header) Result {
 	case !s.Has(CapTokens):
 		return void("tokens need %w %d", ErrFeature, CapTokens)
 	case !validName(t.Name):
-		return void("token name %q: use up to %d letters, digits, dashes and dots: %w", t.Name, MaxNameBytes, ErrInvalid)
+		return void("token name %q: use up to %d letters, digits, dashes and dots: %w", t.Name,
+			MaxNameBytes, ErrInvalid)
 	case !slices.Contains(Roles, t.Role):
 		return void("role %q: choose metrics, read or admin: %w", t.Role, ErrInvalid)
 	case len(t.Hash) != TokenHashBytes || t.CreatedMs < 0 || t.ExpiresMs < 0 || t.Expired(t.CreatedMs):
@@ -78,7 +79,7 @@ func (c *TokenCreate) apply(s *State, _ Header) Result {
 	return Result{}
 }
 
-// TokenRevoke ends a token.
+// TokenRevoke revokes a token.
 type TokenRevoke struct {
 	Name string `json:"name"`
 }

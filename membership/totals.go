@@ -49,7 +49,8 @@ func (v *Volume) sumUp() {
 	}
 }
 
-// TakesMiB returns how much room a volume's shards take on all disks together. With what disks keep of unknown volumes, these add up to what is used.
+// TakesMiB returns the space that a volume's shards take on all disks together. The sum over all
+// volumes, plus orphaned data, is the cluster's used space.
 func (v *Volume) TakesMiB() (mib uint64) {
 	for _, t := range v.totals() {
 		for _, used := range t.used {

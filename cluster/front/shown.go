@@ -140,7 +140,8 @@ func (c *snapshotCall) show() {
 			c.m.shows = append(c.m.shows, proposedShow{s.ID, id, c.fr.now + showLifeNs})
 			c.m.hold(c.fr, c.v.Conf)
 			c.fr.Wants.Commands = append(c.fr.Wants.Commands,
-				&membership.ExportSnapshot{Vol: c.v.ID, Epoch: c.v.Epoch, ID: id, Slot: slot, Snapshot: s.ID, Name: s.Name, SizeBytes: s.Size})
+				&membership.ExportSnapshot{Vol: c.v.ID, Epoch: c.v.Epoch, ID: id, Slot: slot,
+					Snapshot: s.ID, Name: s.Name, SizeBytes: s.Size})
 			c.when(func() bool { return c.fr.Known.NextVolume != id }, c.show)
 		}
 	})

@@ -8,13 +8,15 @@ import (
 	"clade/raid"
 )
 
-// maxSent is how many heartbeats a holder remembers: at the usual pace, all that can still carry a lease.
+// maxSent is the number of heartbeats that a holder remembers: at the usual rate, all that can
+// still grant a lease.
 const maxSent = 64
 
-// doubtNs is how long to wait for the voters to say whether time was lost.
+// doubtNs is how long to wait for the voters to show whether the clock has lost time.
 const doubtNs = 20e6
 
-// Holder is the lease of one process (A.2). Call Valid when the content of an answer is complete, and check nothing after that.
+// Holder is the lease of one process (A.2). Call Valid when the content of a reply is complete, and
+// check nothing after that.
 type Holder struct {
 	node     raid.NodeID
 	term     raid.Term
@@ -24,10 +26,10 @@ type Holder struct {
 	leaseEnd int64
 	sinceNs  int64  // see SinceNs
 	slew     int64  // see Slewed
-	leastNs  int64  // the shortest time that was left when the lease was renewed; 0: never renewed in time
+	leastNs  int64  // see LeastNs
 	over     string // why this term will never be valid again
 	clocks   []voterClock
-	void     uint64 // heartbeats up to this id carry no lease, because our clock may have stood still since
+	void     uint64 // heartbeats up to this id grant no lease: our clock may have stopped since
 	doubtEnd int64  // see InDoubt
 }
 
@@ -45,19 +47,20 @@ type heartbeatAck struct {
 type voterClock struct {
 	node    raid.NodeID
 	sentNs  int64 // when the acknowledged heartbeat was sent, by our clock
-	clockNs int64 // the voter's clock when it answered
+	clockNs int64 // the voter's clock when it replied
 }
 
-// NewHolder starts the lease of a term that the process got by its own NodeBoot. There is no lease yet.
+// NewHolder creates the holder for a term that the process got from its own NodeBoot. It has no
+// lease yet.
 func NewHolder(node raid.NodeID, term raid.Term, voters membership.Voters) *Holder {
 	return &Holder{node: node, term: term, voters: voters.Clone()}
 }
 
-// Term returns the term whose lease this is.
+// Term returns the term that the lease belongs to.
 func (h *Holder) Term() raid.Term { return h.term }
 
-// Send returns the next heartbeat, which must go to every member, this node included. nowNs counts as its send time, so it must be read before
-// sending.
+// Send returns the next heartbeat, which must go to every member, including this node. nowNs counts
+// as its send time, so it must be read before sending.
 func (h *Holder) Send(nowNs int64) Heartbeat {
 	h.nextID++
 	h.sent = slices.DeleteFunc(h.sent, func(s sentHeartbeat) bool { return nowNs-s.atNs > 2*MaxPromiseNs })
@@ -68,7 +71,8 @@ func (h *Holder) Send(nowNs int64) Heartbeat {
 	return Heartbeat{Node: h.node, Term: h.term, ID: h.nextID, LV: h.voters.LV}
 }
 
-// Ack takes a voter's answer. It reports whether the lease has become void, so that the next heartbeat should be sent at once.
+// Ack handles a voter's reply. It reports whether the lease has become void, so that the next
+// heartbeat should be sent immediately.
 func (h *Holder) Ack(nowNs int64, a HeartbeatAck) (again bool) {
 	if a.Node != h.node || a.Term != h.term {
 		return false
@@ -77,12 +81,15 @@ func (h *Holder) Ack(nowNs int64, a HeartbeatAck) (again bool) {
 		h.end("a voter has revoked the term")
 		return false
 	}
-	i, ok := slices.BinarySearchFunc(h.sent, a.ID, func(s sentHeartbeat, id uint64) int { return cmp.Compare(s.id, id) })
+	i, ok := slices.BinarySearchFunc(h.sent, a.ID, func(s sentHeartbeat, id uint64) int {
+		return cmp.Compare(s.id, id)
+	})
 	if !ok || a.PromiseNs <= 0 || a.PromiseNs > MaxPromiseNs {
 		return false
 	}
 	s := &h.sent[i]
-	if slices.ContainsFunc(s.acks, func(o heartbeatAck) bool { return o.from == a.From }) || len(s.acks) >= maxLeaseNodes {
+	if slices.ContainsFunc(s.acks, func(o heartbeatAck) bool { return o.from == a.From }) ||
+		len(s.acks) >= maxLeaseNodes {
 		return false
 	}
 	s.acks = append(s.acks, heartbeatAck{a.From, a.PromiseNs})
@@ -101,17 +108,18 @@ func (h *Holder) Ack(nowNs int64, a HeartbeatAck) (again bool) {
 	return false
 }
 
-// SinceNs returns when the newest heartbeat was sent that a majority has answered; 0: none was.
+// SinceNs returns the send time of the newest heartbeat that a majority has acknowledged, or 0.
 func (h *Holder) SinceNs() int64 { return h.sinceNs }
 
-// LeastNs returns the shortest time that was left when an answer renewed the lease: how close this term came to losing it. 0: it was never renewed in
-// time.
+// LeastNs returns the shortest time that was left when a reply renewed the lease: how close this
+// term came to losing it. It is 0 if the lease was never renewed in time.
 func (h *Holder) LeastNs() int64 { return h.leastNs }
 
-// clockStopped compares the time between two answers of one voter by its clock and by ours. From sending the first heartbeat to receiving the second
-// answer, at least as much time has passed as between the two answers (B: C18). If our clock shows less, it has stood still, or the voter has moved
-// to a machine whose clock is ahead. Either way earlier heartbeats carry no lease any more. If the term was revoked meanwhile, the voters will say
-// so.
+// clockStopped compares the time between two replies of one voter on its clock and on ours. From
+// sending the first heartbeat to receiving the second reply, at least as much time has passed as
+// between the two replies (B: C18). If our clock shows less, it has stopped, or the voter has moved
+// to a machine whose clock is ahead. Either way, earlier heartbeats no longer grant a lease. If the
+// term was revoked meanwhile, the voters will say so.
 func (h *Holder) clockStopped(nowNs, sentNs int64, a HeartbeatAck) bool {
 	for i := range h.clocks {
 		c := &h.clocks[i]
@@ -147,8 +155,9 @@ func (h *Holder) endOf(s *sentHeartbeat) int64 {
 	return s.atNs + leaseNs(least, h.slew)
 }
 
-// SetVoters is called when a change of the lease voters has applied. The lease is computed anew, possibly shorter, before any heartbeat reports the
-// new lv: promises of the old majority alone no longer count (B: C6).
+// SetVoters is called when a change of the lease voters has applied. The lease is recomputed, and
+// possibly shortened, before any heartbeat reports the new lv: promises of the old majority alone
+// no longer count (B: C6).
 func (h *Holder) SetVoters(v membership.Voters) {
 	h.voters = v.Clone()
 	if mutated("KEEP_OLD_LEASE") {
@@ -157,7 +166,7 @@ func (h *Holder) SetVoters(v membership.Voters) {
 	h.compute()
 }
 
-// compute computes the lease anew. It may become shorter.
+// compute recomputes the lease, which may become shorter.
 func (h *Holder) compute() {
 	h.leaseEnd = 0
 	for i := range h.sent {
@@ -165,8 +174,8 @@ func (h *Holder) compute() {
 	}
 }
 
-// Slewed says by how many percent beyond ρ the host's clock is being slewed from now on. By a slow clock a lease would outlast the voters' promises,
-// so it is shortened.
+// Slewed sets the percentage beyond ρ by which the host's clock is now being slewed. With a slow
+// clock, a lease would outlast the voters' promises, so it is shortened.
 func (h *Holder) Slewed(percent int64) {
 	if h.slew != percent {
 		h.slew = percent
@@ -174,8 +183,9 @@ func (h *Holder) Slewed(percent int64) {
 	}
 }
 
-// ClockJumped says that the host's wall clock has moved against the clock of leases: it was set, or the latter has stood still. Earlier heartbeats
-// carry no lease any more, and the next one should be sent at once. Ack compares the clocks when its answers come.
+// ClockJumped records that the host's wall clock has moved relative to the lease clock: the wall
+// clock was set, or the lease clock has stopped. Earlier heartbeats no longer grant a lease, and
+// the next one should be sent immediately. Ack compares the clocks when the replies arrive.
 func (h *Holder) ClockJumped(nowNs int64) {
 	if mutated("TRUST_CLOCK") {
 		return
@@ -187,20 +197,21 @@ func (h *Holder) ClockJumped(nowNs int64) {
 	h.compute()
 }
 
-// InDoubt reports whether the lease was valid when the clock jumped, and the voters have yet to say whether time was lost. Until then nothing may be
-// answered, but nothing has to be dropped either.
+// InDoubt reports whether the lease was valid when the clock jumped, and the voters have yet to
+// show whether time was lost. Until then no reply may be sent, but none has to be dropped either.
 func (h *Holder) InDoubt(nowNs int64) bool {
 	return h.over == "" && nowNs < h.doubtEnd && !h.Valid(nowNs)
 }
 
-// TermBumped says that the end of the term has applied.
+// TermBumped records that the end of the term has applied.
 func (h *Holder) TermBumped() { h.end("the term has ended") }
 
 func (h *Holder) end(why string) {
 	h.over = cmp.Or(h.over, why)
 }
 
-// Valid reports whether the node may send an answer (A.2 Serving rule). nowNs must be read when the answer's content is complete.
+// Valid reports whether the node may send a reply (A.2 Serving rule). nowNs must be read when the
+// reply's content is complete.
 func (h *Holder) Valid(nowNs int64) bool { return h.over == "" && nowNs < h.leaseEnd }
 
 // EndNs returns when the lease ends unless it is renewed.

@@ -1,8 +1,15 @@
-// Package lease decides whether this process may answer initiators now (A.2). For that it gets a term and keeps the lease of that term, and it votes
-// on the leases of all nodes. It is pure: time, votes and the applied state come in; commands to propose and answers to send come out.
+// Package lease decides whether this process may answer initiators now (A.2). It obtains a term,
+// renews the lease of that term, and votes on the leases of all nodes. It is pure: the time, votes
+// and the applied state come in, and commands to propose and replies to send come out.
 //
-// A process has one Lease, however many groups its volumes are divided into. A part that answers for volumes gets a pointer to its Record, and calls
-// Valid when its answers are complete: the lease may begin or end within one burst of frames.
+// A process has one Lease, however many groups its volumes are divided into. Code that answers for
+// volumes gets a pointer to the Lease's Record, and calls Valid when its replies are complete,
+// because the lease may begin or end within one burst of frames.
+//
+// Read the protocol first: messages.go, then its two sides in voter.go and holder.go, then
+// revoke.go, in which the leader ends a term. lease.go combines them for one process. beat.go
+// times heartbeats, need.go decides how long a promise to ask for, record.go is what the data path
+// checks, and log.go detects a Raft log that hangs.
 package lease
 
 import (

@@ -10,8 +10,8 @@ import (
 // revokeResendNs is the time after which the leader repeats a request to a voter.
 const revokeResendNs = 50e6
 
-// Revocations is the leader's side of ending terms: it asks the voters and counts their answers. A Yes is binding for ever, so a new leader may start
-// with nothing.
+// Revocations is the leader's side of ending terms: it asks the voters and counts their replies. A
+// Yes is binding forever, so a new leader may start from scratch.
 type Revocations struct {
 	open []revocation
 }
@@ -20,23 +20,25 @@ type revocation struct {
 	membership.NodeTerm
 	yes   []raid.NodeID // sorted
 	asked int64         // when the voters were last asked
-	ready int64         // not before: when the promises of the voters that refused run out
+	ready int64         // when the promises of the voters that refused expire
 }
 
-// Start begins to revoke a term. It may be called again.
+// Start begins to revoke a term. It is idempotent.
 func (r *Revocations) Start(n raid.NodeID, t raid.Term) {
-	if !slices.ContainsFunc(r.open, func(o revocation) bool { return o.Node == n && o.Term == t }) && len(r.open) < maxLeaseNodes {
+	if !slices.ContainsFunc(r.open, func(o revocation) bool { return o.Node == n && o.Term == t }) &&
+		len(r.open) < maxLeaseNodes {
 		r.open = append(r.open, revocation{NodeTerm: membership.NodeTerm{n, t}, asked: -1})
 	}
 }
 
-// Stop gives up revocations for which keep is false: the term has ended, or the node is heard again. What voters have revoked stays revoked. A node
-// that cannot renew its lease because of that starts a new term.
+// Stop abandons the revocations for which keep is false: the term has ended, or the node is heard
+// again. What voters have revoked stays revoked. A node that therefore cannot renew its lease
+// starts a new term.
 func (r *Revocations) Stop(keep func(membership.NodeTerm) bool) {
 	r.open = slices.DeleteFunc(r.open, func(o revocation) bool { return !keep(o.NodeTerm) })
 }
 
-// Reply takes a voter's answer.
+// Reply handles a voter's reply.
 func (r *Revocations) Reply(nowNs int64, a RevokeReply) {
 	for i := range r.open {
 		o := &r.open[i]
@@ -97,7 +99,8 @@ func (r *Revocations) Missing(q RevokeRequest, v membership.Voters) []raid.NodeI
 	return out
 }
 
-// Done returns the NodeRevoke commands for which there are enough answers. State judges that again when they apply.
+// Done returns the NodeRevoke commands for which there are enough replies. The state checks that
+// again when they apply.
 func (r *Revocations) Done(v membership.Voters) []*membership.NodeRevoke {
 	var out []*membership.NodeRevoke
 	for i := range r.open {

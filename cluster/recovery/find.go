@@ -327,7 +327,8 @@ func sourcesOf(machines []*remains) (out []membership.Source, notes []string) {
 func foundingOf(machines []*remains, cluster membership.UUID) *membership.Recovery {
 	f := &membership.Recovery{Cluster: cluster}
 	for i, m := range machines {
-		f.Nodes = append(f.Nodes, membership.RecoveryNode{Name: m.Name, Key: m.Key, Witness: m.Witness, Info: m.Info, Public: m.Public})
+		f.Nodes = append(f.Nodes,
+			membership.RecoveryNode{Name: m.Name, Key: m.Key, Witness: m.Witness, Info: m.Info, Public: m.Public})
 		for _, d := range m.Disks {
 			f.Disks = append(f.Disks, membership.FoundDisk{UUID: d.Ident.UUID, Cluster: d.Ident.Cluster, Gen: d.Ident.AttachGen, Node: i, Label: membership.DiskLabel(d.Path), Volumes: d.Volumes})
 		}

@@ -13,7 +13,8 @@ import (
 func TestWhatMayBeADrillIsLeftToTheOperator(t *testing.T) {
 	t.Parallel()
 	source := func(where string, ms int64) membership.Source {
-		return membership.Source{Where: where, Copy: &membership.Backup{WallMs: ms, State: &membership.State{Name: "prod"}}}
+		return membership.Source{Where: where,
+			Copy: &membership.Backup{WallMs: ms, State: &membership.State{Name: "prod"}}}
 	}
 	recovered := []membership.Source{source("n1: /dev/sdb", 1_000_000), source("n2: /dev/sdc", 2_000_000)}
 	former := []membership.Source{source("n3: /dev/sdd", 3_000_000)}

@@ -2,7 +2,7 @@
 // (Recovery), writes back the overwritten beginning of a disk (Repair), and saves the control state to a file (ExportState).
 //
 // find.go looks for what is left, plan.go says what would be lost, net.go and others.go gather other machines. Which control state is the newest, and
-// what becomes of each volume, is decided in package membership (recover.go, refound.go).
+// what becomes of each volume, is decided in package membership (recovery*.go).
 package recovery
 
 import (

@@ -85,7 +85,8 @@ func (w *View) disks(out *Status) {
 		d := &s.Disks[i]
 		x := DiskStatus{ID: d.ID, UUID: UUIDText(d.UUID), Node: d.Node, NodeName: nodeName(s, d.Node),
 			Label: membership.LabelText(d.Label),
-			State: w.DiskState(d), CapacityMiB: d.CapacityMiB, KeepsMiB: d.OrphanedMiB, UsedMiB: used[d.ID] + d.OrphanedMiB, NeededBy: needed[d.ID],
+			State: w.DiskState(d), CapacityMiB: d.CapacityMiB, KeepsMiB: d.OrphanedMiB,
+			UsedMiB: used[d.ID] + d.OrphanedMiB, NeededBy: needed[d.ID],
 			BadBlocks: d.Repairs.Blocks, BadPlaces: d.Repairs.Places, Emptying: d.Leaving(s)}
 		x.FreeMiB = x.CapacityMiB - min(x.UsedMiB, x.CapacityMiB)
 		if note := w.Note(d); note != nil && note.Room != nil {

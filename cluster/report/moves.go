@@ -291,7 +291,9 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 			m.What = m.Volume + " to layout " + layoutText(v.Choice.Layout)
 		})
 	case why == membership.MoveRebalance:
-		return l.entry(MoveSpread, 0, func(m *Move) { m.What, m.TotalMiB = moveTexts[MoveSpread], s.Moving.RebalancedMiB })
+		return l.entry(MoveSpread, 0, func(m *Move) {
+			m.What, m.TotalMiB = moveTexts[MoveSpread], s.Moving.RebalancedMiB
+		})
 	case d == nil || why != membership.MoveLost && why != membership.MoveEvacuate:
 		return l.entry(string(why), 0, func(m *Move) { m.What = cmp.Or(moveTexts[m.Reason], "data") })
 	case d.Leaving(s) && !d.Evacuating:
@@ -304,7 +306,8 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 		reason = MoveHeal
 	}
 	return l.entry(reason, uint64(from), func(m *Move) {
-		m.Disk, m.Node, m.TotalMiB, m.What = from, nodeName(s, d.Node), d.EvacuationMiB, fmt.Sprintf("disk %d to other disks", from)
+		m.Disk, m.Node, m.TotalMiB, m.What = from, nodeName(s, d.Node), d.EvacuationMiB,
+			fmt.Sprintf("disk %d to other disks", from)
 		switch reason {
 		case MoveReplace:
 			m.To, m.What = d.Replacement, fmt.Sprintf("disk %d to disk %d", from, d.Replacement)

@@ -41,7 +41,8 @@ func TestAMoveSaysHowFarItIs(t *testing.T) {
 	w.Self, w.State.Disks[3].Node = 3, 3
 	old, d := &w.State.Disks[2], w.State.Volumes[0].Data
 	old.Evacuating, old.Replacement, old.Removes, old.EvacuationMiB = true, 4, true, 50<<10
-	d.Twins, w.State.Volumes[0].MovesFor = []raid.Twin{{Position: 2, Placement: raid.Placement{Disk: 4, Gen: 2}}}, membership.MoveEvacuate
+	d.Twins, w.State.Volumes[0].MovesFor = []raid.Twin{{Position: 2, Placement: raid.Placement{Disk: 4, Gen: 2}}},
+		membership.MoveEvacuate
 	for _, c := range []struct {
 		copied uint32
 		want   string

@@ -215,9 +215,10 @@ func (r *Runtime) newNode(caught bool) error {
 		HeartbeatNs: int64(t.Heartbeat), CacheBytes: int(r.cfg.Cache.Total), CacheVolumeBytes: int(r.cfg.Cache.Volume),
 		Group: consensus.Options{TickNs: int64(t.RaftTick), ElectionTicks: int(t.Election / t.RaftTick),
 			HeartbeatTicks: int(t.RaftHeartbeat / t.RaftTick)},
-		Lease:   lease.VoterOptions{PromiseNs: int64(t.Lease)},
-		Owner:   owner.Config{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
-		Planner: plan.Config{SpareNs: max(int64(r.cfg.Spare), 0), RebuildNs: max(int64(r.cfg.Spare), 0), Restored: caught},
+		Lease: lease.VoterOptions{PromiseNs: int64(t.Lease)},
+		Owner: owner.Config{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
+		Planner: plan.Config{SpareNs: max(int64(r.cfg.Spare), 0), RebuildNs: max(int64(r.cfg.Spare), 0),
+			Restored: caught},
 	}
 	r.node, err = cluster.New(clock.BootNs(), opt)
 	if errors.Is(err, membership.ErrSnapshotLevel) {

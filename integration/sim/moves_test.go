@@ -49,8 +49,12 @@ func TestNoRoundBeginsBeforeCopiesKnowIt(t *testing.T) {
 			w.called[d].slow = 100
 		}
 		w.operator.empty(members[0])
-		w.await("the new disk is ready", 10*second, func() bool { return volume().Planned != nil && len(volume().Planned.Made) > 0 })
-		if !slices.ContainsFunc(members, func(d raid.DiskID) bool { return w.driverOf(d).copied >= volume().Planned.Index }) {
+		w.await("the new disk is ready", 10*second, func() bool {
+			return volume().Planned != nil && len(volume().Planned.Made) > 0
+		})
+		if !slices.ContainsFunc(members, func(d raid.DiskID) bool {
+			return w.driverOf(d).copied >= volume().Planned.Index
+		}) {
 			w.fail("the round begins, and one disk at most has a copy of the control state that knows it")
 		}
 		w.await("the round is under way", 10*second, func() bool { return len(volume().Data.Twins) > 0 && volume().Data.Active })

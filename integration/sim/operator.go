@@ -218,8 +218,10 @@ func (o *operator) recreate(slot int) {
 			if s.Slot(uint8(slot)) != nil {
 				return wire.AdminRequest{Kind: "delete", Vol: old}
 			}
-			if i := slices.IndexFunc(s.Disks, func(d membership.Disk) bool { return d.Evacuating }); i >= 0 { // the new volume may need it
-				return proposal("disk_empty", &membership.DiskEvacuate{Disk: s.Disks[i].ID, Gen: s.Disks[i].AttachGen, Undo: true})
+			if i := slices.IndexFunc(s.Disks, func(d membership.Disk) bool { return d.Evacuating }); i >= 0 {
+				// the new volume may need it
+				return proposal("disk_empty",
+					&membership.DiskEvacuate{Disk: s.Disks[i].ID, Gen: s.Disks[i].AttachGen, Undo: true})
 			}
 			return proposal("create", o.w.volumeOf(o.w.shape.volumes[slot]))
 		},

@@ -156,7 +156,8 @@ func (r *recovery) lose(h *host) {
 
 // found is what clade recover finds on a machine.
 func (r *recovery) find(h *host, at int, f *membership.Recovery) (out []membership.Source) {
-	f.Nodes = append(f.Nodes, membership.RecoveryNode{Name: fmt.Sprintf("n%d", h.index+1), Key: r.key(h), Witness: h.witness, Info: r.w.nodeInfo(h.index)})
+	f.Nodes = append(f.Nodes, membership.RecoveryNode{Name: fmt.Sprintf("n%d", h.index+1),
+		Key: r.key(h), Witness: h.witness, Info: r.w.nodeInfo(h.index)})
 	if !h.lost {
 		l, err := membership.ReadLog(h.log)
 		if err != nil {

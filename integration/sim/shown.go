@@ -55,7 +55,8 @@ func (v *viewer) choose() {
 	mv := s.Slot(v.slot)
 	h := w.history.volume(v.slot, uint64(mv.ID()))
 	if len(mv.Exports) > 0 {
-		v.ask(h, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: mv.Exports[0].Name, ID: fmt.Sprintf("%x", mv.Exports[0].Snapshot)},
+		v.ask(h, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: mv.Exports[0].Name,
+			ID: fmt.Sprintf("%x", mv.Exports[0].Snapshot)},
 			func(wire.AdminReply) { v.later() })
 		return
 	}

@@ -15,10 +15,10 @@ import (
 	"clade/raid"
 )
 
-// Defaults of GroupOptions.
+// Defaults of Options, and fixed limits.
 const (
 	DefaultTickNs          = 10e6
-	DefaultElectionTicks   = 30 // a follower campaigns after 30..59 ticks without its leader: 300..600 ms
+	DefaultElectionTicks   = 30 // a follower campaigns after 30..59 silent ticks: 300..600 ms
 	DefaultHeartbeatTicks  = 5
 	DefaultSnapshotEntries = 2048
 	DefaultKeepEntries     = 512
@@ -31,7 +31,7 @@ const (
 // Options configures a Group; zero fields get the defaults above.
 type Options struct {
 	Node            raid.NodeID
-	Storage         raft.Storage // reads only; the caller executes StorageWrites against the same store
+	Storage         raft.Storage // read only; the caller executes StorageWrites against it
 	TickNs          int64
 	ElectionTicks   int
 	HeartbeatTicks  int
@@ -39,12 +39,13 @@ type Options struct {
 	KeepEntries     uint64 // entries kept below a snapshot for followers that lag a little
 }
 
-// StorageWrite is one durable write to the Raft log. Writes are executed in order of Seq, and several may share one sync. When all up to Seq are
-// durable, the caller calls Stored(Seq). After a write that fails the node must stop.
+// StorageWrite is one durable write to the Raft log. Writes are executed in order of Seq, and
+// several may share one sync. When all writes up to Seq are durable, the caller calls Stored(Seq).
+// If a write fails, the node must stop.
 type StorageWrite struct {
 	Seq uint64
-	// Append is a MsgStorageAppend: a snapshot from the leader, entries, hard state. It is nil for a snapshot of our own: then save Snapshot() and
-	// drop the log up to CompactTo.
+	// Append is a MsgStorageAppend: a snapshot from the leader, entries and hard state. It is nil
+	// for a local snapshot: then save Snapshot(), and drop the log up to CompactTo.
 	Append    *raftpb.Message
 	CompactTo uint64
 
@@ -52,7 +53,8 @@ type StorageWrite struct {
 	meta  *raftpb.SnapshotMetadata
 }
 
-// Snapshot returns our own snapshot, or nil. It takes long with large volumes. Any goroutine may call it.
+// Snapshot encodes the local snapshot, or returns nil. It is slow with large volumes, so any
+// goroutine may call it.
 func (w *StorageWrite) Snapshot() *raftpb.Snapshot {
 	if w.state == nil {
 		return nil
@@ -60,7 +62,8 @@ func (w *StorageWrite) Snapshot() *raftpb.Snapshot {
 	return &raftpb.Snapshot{Data: w.state.Snapshot(), Metadata: w.meta}
 }
 
-// Effects holds the results of Take. It is valid until the next call to the Group; the messages belong to the caller.
+// Effects holds the results of Take. It is valid until the next call to the Group; the messages
+// belong to the caller.
 type Effects struct {
 	Messages []*raftpb.Message // to peers; may be lost
 	Writes   []StorageWrite
@@ -71,22 +74,22 @@ type Effects struct {
 
 // Group runs State under Raft, in the caller's goroutine.
 //
-// Entries are applied as soon as they are committed and durable on this node. State lives in memory; after a restart it is rebuilt from the snapshot
-// and the log.
+// Entries are applied as soon as they are committed and durable on this node. State lives in
+// memory; after a restart it is rebuilt from the snapshot and the log.
 type Group struct {
 	opt     Options
 	rn      *raft.RawNode
 	state   *membership.State
 	conf    *raftpb.ConfState
 	lastNs  int64
-	quiet   int64  // at least so many ticks have passed since Raft's election timer was reset
-	idle    int64  // further ticks that would change nothing: see look
+	quiet   int64  // lower bound on the ticks since Raft's election timer was reset
+	idle    int64  // upcoming ticks that would change nothing: see countIdle
 	applied uint64 // last applied index, conf changes and empty entries included
 	term    uint64 // Raft term of that entry
 	last    uint64 // last index of the log, unstable entries included
 	snap    uint64 // index of our newest snapshot
 	nextSeq uint64
-	writes  []StorageWrite // returned by Take or about to be, and not yet durable
+	writes  []StorageWrite // not yet durable, whether or not Take has returned them
 	taken   int            // how many of writes Take has returned
 	out     Effects
 	stop    error
@@ -96,8 +99,8 @@ type Group struct {
 	decoded decodedSnapshot     // the snapshot that validate decoded last
 }
 
-// Bootstrap returns the snapshot with which the storage of a cluster's first node starts: one voter, an empty state. All other nodes start with an
-// empty storage and get a snapshot from the leader.
+// Bootstrap returns the initial snapshot of a cluster's first node: one voter and an empty state.
+// All other nodes start with empty storage, and get a snapshot from the leader.
 func Bootstrap(first raid.NodeID) *raftpb.Snapshot {
 	s := &membership.State{Applied: 1}
 	return &raftpb.Snapshot{Data: s.Snapshot(), Metadata: &raftpb.SnapshotMetadata{
@@ -106,7 +109,7 @@ func Bootstrap(first raid.NodeID) *raftpb.Snapshot {
 	}}
 }
 
-// NewGroup starts from what the storage holds.
+// NewGroup starts a Group from the contents of the storage.
 func NewGroup(nowNs int64, opt Options) (*Group, error) {
 	opt.TickNs = cmp.Or(opt.TickNs, DefaultTickNs)
 	opt.ElectionTicks = cmp.Or(opt.ElectionTicks, DefaultElectionTicks)
@@ -147,8 +150,9 @@ func NewGroup(nowNs int64, opt Options) (*Group, error) {
 	return g, nil
 }
 
-// liveStorage is the storage as Raft sees it. Snapshots for followers are made from the state that is applied now: the stored one may be older than
-// the follower's membership, and Raft ignores a snapshot whose configuration does not name the receiver.
+// liveStorage is the storage as Raft sees it. Snapshots for followers are made from the currently
+// applied state: the stored snapshot may predate the follower's membership, and Raft ignores a
+// snapshot whose configuration does not name the receiver.
 type liveStorage struct {
 	raft.Storage
 	g *Group
@@ -163,7 +167,8 @@ func (l liveStorage) Snapshot() (*raftpb.Snapshot, error) {
 }
 
 func (g *Group) snapshotMeta() *raftpb.SnapshotMetadata {
-	return &raftpb.SnapshotMetadata{Index: new(g.applied), Term: new(g.term), ConfState: proto.Clone(g.conf).(*raftpb.ConfState)}
+	return &raftpb.SnapshotMetadata{Index: new(g.applied), Term: new(g.term),
+		ConfState: proto.Clone(g.conf).(*raftpb.ConfState)}
 }
 
 // State returns the applied state. It changes with the Group's inputs.
@@ -178,13 +183,14 @@ func (g *Group) Leader() (raid.NodeID, uint64) {
 	return raid.NodeID(st.Lead), st.HardState.GetTerm()
 }
 
-// IsLeader reports whether this node leads.
+// IsLeader reports whether this node is the leader.
 func (g *Group) IsLeader() bool { return g.rn.BasicStatus().RaftState == raft.StateLeader }
 
 // Applied returns the index of the last applied entry.
 func (g *Group) Applied() uint64 { return g.applied }
 
-// Tick moves Raft's clock to nowNs. After a pause of this process Raft sees one election time-out at most.
+// Tick advances Raft's clock to nowNs. After a pause of this process, Raft sees at most one
+// election timeout.
 func (g *Group) Tick(nowNs int64) {
 	if g.stop != nil {
 		return
@@ -206,7 +212,8 @@ func (g *Group) ticks(n int64) {
 	g.quiet += n
 }
 
-// catchUp makes up for the ticks that RestNs has skipped, because Raft's answer to a message may depend on them.
+// catchUp delivers the ticks that RestNs has skipped, because Raft's reply to a message may depend
+// on them.
 func (g *Group) catchUp(nowNs int64) {
 	if n := min((nowNs-g.lastNs)/g.opt.TickNs, g.idle); n > 0 {
 		g.lastNs += n * g.opt.TickNs
@@ -218,13 +225,15 @@ func (g *Group) catchUp(nowNs int64) {
 func (g *Group) heard(m *raftpb.Message) {
 	switch m.GetType() {
 	case raftpb.MsgHeartbeat, raftpb.MsgApp, raftpb.MsgSnap:
-		if st := g.rn.BasicStatus(); st.RaftState == raft.StateFollower && st.HardState.GetTerm() == m.GetTerm() && st.Lead == m.GetFrom() {
+		if st := g.rn.BasicStatus(); st.RaftState == raft.StateFollower &&
+			st.HardState.GetTerm() == m.GetTerm() && st.Lead == m.GetFrom() {
 			g.quiet = 0
 		}
 	}
 }
 
-// countIdle counts the ticks that would change nothing: a follower does not campaign until ElectionTicks have passed without a message from its leader.
+// countIdle counts the ticks that would change nothing: a follower does not campaign until
+// ElectionTicks have passed without a message from its leader.
 func (g *Group) countIdle() {
 	g.idle = 0
 	if st := g.rn.BasicStatus(); st.RaftState == raft.StateFollower && st.Lead != raft.None {
@@ -232,8 +241,8 @@ func (g *Group) countIdle() {
 	}
 }
 
-// resendSnapshots tells Raft to repeat snapshots that have been in flight for too long. Raft itself waits for ever, and a loss does not always break
-// the connection.
+// resendSnapshots tells Raft to repeat snapshots that have been in flight for too long. Raft itself
+// waits forever, and a loss does not always break the connection.
 func (g *Group) resendSnapshots(nowNs int64) {
 	if !g.IsLeader() {
 		g.sending = nil
@@ -245,7 +254,9 @@ func (g *Group) resendSnapshots(nowNs int64) {
 			return
 		}
 		s := sendingSnapshot{id, pr.PendingSnapshot, nowNs}
-		if i := slices.IndexFunc(g.sending, func(o sendingSnapshot) bool { return o.to == id && o.index == s.index }); i >= 0 {
+		if i := slices.IndexFunc(g.sending, func(o sendingSnapshot) bool {
+			return o.to == id && o.index == s.index
+		}); i >= 0 {
 			s.since = g.sending[i].since
 		}
 		now = append(now, s)
@@ -266,11 +277,13 @@ type sendingSnapshot struct {
 // NextTickNs returns when Tick has something to do.
 func (g *Group) NextTickNs() int64 { return g.lastNs + g.opt.TickNs }
 
-// RestNs is like NextTickNs, but leaves out ticks that only count. A follower that hears its leader has no others.
+// RestNs is like NextTickNs, but skips ticks that only advance a counter. A follower that hears its
+// leader has no other ticks.
 func (g *Group) RestNs() int64 { return g.lastNs + (1+g.idle)*g.opt.TickNs }
 
-// Step takes a message. from is the node that made it, also if a third node relayed it (B: L2). No message can stop the node: one that would make
-// Raft panic is dropped with an error, which the caller counts.
+// Step handles a message. from is its original sender, even if a third node relayed it (B: L2). No
+// message can stop the node: one that would make Raft panic is dropped with an error, which the
+// caller counts.
 func (g *Group) Step(nowNs int64, from raid.NodeID, m *raftpb.Message) error {
 	if g.stop != nil {
 		return g.stop
@@ -279,7 +292,8 @@ func (g *Group) Step(nowNs int64, from raid.NodeID, m *raftpb.Message) error {
 		return fmt.Errorf("membership: %s from node %d: %w", m.GetType(), from, err)
 	}
 	g.catchUp(nowNs)
-	if m.GetType() == raftpb.MsgHeartbeat && m.GetCommit() > g.last { // we have lost entries that we had (see lostLog): the ones we have now may be void
+	if m.GetType() == raftpb.MsgHeartbeat && m.GetCommit() > g.last {
+		// this node has lost entries (see lostLog), so those that it has now may be invalid
 		m = proto.Clone(m).(*raftpb.Message)
 		m.Commit = nil
 	}
@@ -293,11 +307,13 @@ func (g *Group) Step(nowNs int64, from raid.NodeID, m *raftpb.Message) error {
 	return nil
 }
 
-// lostRefusals is how many refusals in a row show that a follower has lost entries. A single one may be late.
+// lostRefusals is the number of consecutive rejections that show that a follower has lost entries.
+// A single rejection may just be late.
 const lostRefusals = 3
 
-// lostLog notices that a follower lacks entries which it had acknowledged: its directory comes from a backup, or its disk lied about a sync. Raft
-// takes such refusals for late ones and would never send these entries again. A new leader does not know what was acknowledged, and sends them.
+// lostLog detects a follower that lacks entries that it had acknowledged: its directory was
+// restored from a backup, or its disk ignored a sync. Raft treats such rejections as late, and
+// would never resend the entries. A new leader does not know what was acknowledged, and sends them.
 func (g *Group) lostLog(from raid.NodeID, m *raftpb.Message) {
 	if m.GetType() != raftpb.MsgAppResp || !g.IsLeader() || m.GetTerm() != g.rn.BasicStatus().HardState.GetTerm() {
 		return
@@ -314,18 +330,24 @@ func (g *Group) lostLog(from raid.NodeID, m *raftpb.Message) {
 		return
 	}
 	clear(g.refused)
-	if !g.StepAside(from) { // no other node can lead: this one gives up its term and is elected again, which forgets the acknowledgements too
+	if !g.StepAside(from) {
+		// no other node can lead: step down and be re-elected, which also forgets the
+		// acknowledgements
 		term := g.rn.BasicStatus().HardState.GetTerm() + 1
-		_ = g.rn.Step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: m.From, To: m.To, Term: &term, Reject: m.Reject}) // this message only ends the term
+		// this message only ends the term
+		_ = g.rn.Step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: m.From, To: m.To,
+			Term: &term, Reject: m.Reject})
 	}
 }
 
-// StepAside hands leadership to the other voter that has most of the log, except the one named; 0: any may. It reports whether there is one.
+// StepAside transfers leadership to the other voter with the longest log, excluding node not (0
+// excludes none). It reports whether there is such a voter.
 func (g *Group) StepAside(not raid.NodeID) bool {
 	v := g.View()
 	var next *Member
 	for i := range v.Members {
-		if x := &v.Members[i]; !x.Learner && x.Active && x.Node != not && x.Node != g.opt.Node && (next == nil || x.Match > next.Match) {
+		if x := &v.Members[i]; !x.Learner && x.Active && x.Node != not && x.Node != g.opt.Node &&
+			(next == nil || x.Match > next.Match) {
 			next = x
 		}
 	}
@@ -335,8 +357,8 @@ func (g *Group) StepAside(not raid.NodeID) bool {
 	return next != nil
 }
 
-// Propose proposes a command. If it applies, every node's Take returns the Result. It may be lost: the proposer repeats it after a while, which the
-// commands' guards make harmless.
+// Propose proposes a command. If it applies, every node's Take returns the Result. It may be lost,
+// so the proposer repeats it after a while; the commands' guards make duplicates harmless.
 func (g *Group) Propose(h membership.Header, b membership.Body) error {
 	if g.stop != nil {
 		return g.stop
@@ -359,7 +381,7 @@ func (g *Group) Propose(h membership.Header, b membership.Body) error {
 // ConfKind is a change of Raft's configuration, one node at a time.
 type ConfKind uint8
 
-// The changes.
+// The kinds of change.
 const (
 	ConfAddLearner ConfKind = iota + 1
 	ConfPromote
@@ -381,7 +403,8 @@ func (g *Group) ProposeConf(k ConfKind, n raid.NodeID) error {
 	return err
 }
 
-// Campaign makes the node stand for election now, unless it is doing so already with the others' consent.
+// Campaign starts an election now, unless the node is already a candidate that has won the
+// pre-vote.
 func (g *Group) Campaign() {
 	if g.stop == nil && g.rn.BasicStatus().RaftState != raft.StateCandidate {
 		_ = g.rn.Campaign() // the only error is that this node may not stand
@@ -389,8 +412,8 @@ func (g *Group) Campaign() {
 	}
 }
 
-// ForgetLeader says that the leader is probably dead, as its connections were reset. The node may vote for another one at once, but follows the old
-// leader if it is heard again.
+// ForgetLeader says that the leader is probably dead, because its connections were reset. The node
+// may vote for another node immediately, but follows the old leader if it hears from it again.
 func (g *Group) ForgetLeader() {
 	if g.stop == nil {
 		_ = g.rn.ForgetLeader()
@@ -505,7 +528,8 @@ func (g *Group) apply(e *raftpb.Entry) {
 			g.out.Applied = append(g.out.Applied, r)
 		}
 	case raftpb.EntryConfChange, raftpb.EntryConfChangeV2:
-		// A change that confChangeOK refuses has no effect on any node, as that depends on the log alone.
+		// A change that confChangeOK rejects has no effect on any node, because the check depends
+		// only on the log.
 		if cc := decodeConfChange(e); cc != nil && confChangeOK(g.conf, cc) {
 			g.conf = nextConf(g.conf, cc) // Raft may now ask for a snapshot, which must name the new member
 			g.applied, g.term = e.GetIndex(), e.GetTerm()
@@ -544,8 +568,9 @@ func (g *Group) restore(s *raftpb.Snapshot) {
 	g.out.Restored = true
 }
 
-// Backup returns the state as applied now, which later commands do not change.
+// Backup returns the currently applied state. Later commands do not change the result.
 func (g *Group) Backup() *membership.Backup {
-	return &membership.Backup{Index: g.applied, Term: g.term, Voted: g.rn.BasicStatus().HardState.GetTerm(), State: g.state.Clone(),
+	return &membership.Backup{Index: g.applied, Term: g.term, Voted: g.rn.BasicStatus().HardState.GetTerm(),
+		State:  g.state.Clone(),
 		Voters: slices.Clone(g.conf.GetVoters()), Learners: slices.Clone(g.conf.GetLearners())}
 }

@@ -236,7 +236,8 @@ func (s *groupSim) found() {
 				s.propose(l, d.Propose)
 			}
 		}
-		return len(st.Voters.Cur) == len(s.ids) && !st.Voters.Joint() && len(v.Members) == len(s.ids) && !slices.ContainsFunc(v.Members, func(m consensus.Member) bool { return m.Learner })
+		return len(st.Voters.Cur) == len(s.ids) && !st.Voters.Joint() && len(v.Members) == len(s.ids) &&
+			!slices.ContainsFunc(v.Members, func(m consensus.Member) bool { return m.Learner })
 	})
 }
 

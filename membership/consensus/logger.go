@@ -2,7 +2,7 @@ package consensus
 
 import "fmt"
 
-// logger is Raft's logger: warnings and errors become events, its panics panic.
+// logger is Raft's logger: warnings and errors become events, and fatal errors panic.
 type logger struct{ lines []string }
 
 const maxEvents = 64

@@ -22,8 +22,9 @@ const (
 // maxMembers bounds a Raft configuration, which may still list nodes that have left.
 const maxMembers = 4 * membership.MaxNodes
 
-// validate refuses messages on which Raft would panic, or which no correct peer sends. Messages from unknown nodes are accepted: a follower that lags
-// learns of a new leader only by its messages.
+// validate rejects messages on which Raft would panic, or that no correct peer sends. Messages from
+// unknown nodes are accepted, because a lagging follower learns of a new leader only from its
+// messages.
 func (g *Group) validate(from raid.NodeID, m *raftpb.Message) error {
 	switch {
 	case m == nil:
@@ -32,10 +33,12 @@ func (g *Group) validate(from raid.NodeID, m *raftpb.Message) error {
 		return fmt.Errorf("sender %d: %w", m.GetFrom(), membership.ErrInvalid)
 	case m.GetTo() != uint64(g.opt.Node):
 		return fmt.Errorf("addressed to %d: %w", m.GetTo(), membership.ErrInvalid)
-	case m.GetIndex() > maxIndex || m.GetCommit() > maxIndex || m.GetRejectHint() > maxIndex || m.GetLogTerm() > maxIndex:
+	case m.GetIndex() > maxIndex || m.GetCommit() > maxIndex || m.GetRejectHint() > maxIndex ||
+		m.GetLogTerm() > maxIndex:
 		return fmt.Errorf("index out of range: %w", membership.ErrInvalid)
 	case len(m.GetResponses()) > 0 || len(m.GetEntries()) > maxStepEntries:
-		return fmt.Errorf("%d responses, %d entries: %w", len(m.GetResponses()), len(m.GetEntries()), membership.ErrInvalid)
+		return fmt.Errorf("%d responses, %d entries: %w", len(m.GetResponses()), len(m.GetEntries()),
+			membership.ErrInvalid)
 	case m.GetType() != raftpb.MsgSnap && !raft.IsEmptySnap(m.GetSnapshot()):
 		return fmt.Errorf("a snapshot where none belongs: %w", membership.ErrInvalid)
 	}
@@ -56,20 +59,23 @@ func (g *Group) validate(from raid.NodeID, m *raftpb.Message) error {
 		return g.validateSnapshot(m)
 	case raftpb.MsgAppResp:
 		if st.RaftState == raft.StateLeader && m.GetTerm() == st.HardState.GetTerm() && m.GetIndex() > g.last {
-			return fmt.Errorf("acknowledges %d beyond the log's end %d: %w", m.GetIndex(), g.last, membership.ErrInvalid)
+			return fmt.Errorf("acknowledges %d beyond the log's end %d: %w", m.GetIndex(), g.last,
+				membership.ErrInvalid)
 		}
 	case raftpb.MsgHeartbeatResp:
 		if len(m.GetContext()) > 0 {
 			return fmt.Errorf("a read context, which this node never sends: %w", membership.ErrInvalid)
 		}
-	case raftpb.MsgHeartbeat, raftpb.MsgVote, raftpb.MsgVoteResp, raftpb.MsgPreVote, raftpb.MsgPreVoteResp, raftpb.MsgTimeoutNow:
+	case raftpb.MsgHeartbeat, raftpb.MsgVote, raftpb.MsgVoteResp, raftpb.MsgPreVote,
+		raftpb.MsgPreVoteResp, raftpb.MsgTimeoutNow:
 	default:
 		return fmt.Errorf("not a message between peers: %w", membership.ErrInvalid)
 	}
 	return nil
 }
 
-// validateProposal checks a command that a follower forwards. Unlike an entry of the log it can still be refused, so bad commands stop here.
+// validateProposal checks a command that a follower forwards. Unlike a log entry it can still be
+// rejected, so bad commands stop here.
 func validateProposal(m *raftpb.Message) error {
 	if m.GetTerm() != 0 || len(m.GetEntries()) == 0 || len(m.GetEntries()) > maxPending {
 		return fmt.Errorf("term %d, %d entries: %w", m.GetTerm(), len(m.GetEntries()), membership.ErrInvalid)
@@ -91,15 +97,18 @@ func validateProposal(m *raftpb.Message) error {
 	return nil
 }
 
-// validateAppend checks that the entries follow one another and belong to terms that lie between the two ends.
+// validateAppend checks that the entries are consecutive, and that their terms do not decrease and
+// lie between the message's log term and its own term.
 func validateAppend(m *raftpb.Message) error {
 	term := m.GetLogTerm()
 	if term > m.GetTerm() {
 		return fmt.Errorf("log term %d in term %d: %w", term, m.GetTerm(), membership.ErrInvalid)
 	}
 	for i, e := range m.GetEntries() {
-		if e == nil || e.GetIndex() != m.GetIndex()+1+uint64(i) || e.GetTerm() < term || e.GetTerm() == 0 || e.GetTerm() > m.GetTerm() {
-			return fmt.Errorf("entry %d (index %d, term %d) after index %d: %w", i, e.GetIndex(), e.GetTerm(), m.GetIndex(), membership.ErrInvalid)
+		if e == nil || e.GetIndex() != m.GetIndex()+1+uint64(i) || e.GetTerm() < term ||
+			e.GetTerm() == 0 || e.GetTerm() > m.GetTerm() {
+			return fmt.Errorf("entry %d (index %d, term %d) after index %d: %w", i, e.GetIndex(),
+				e.GetTerm(), m.GetIndex(), membership.ErrInvalid)
 		}
 		if t := e.GetType(); t != raftpb.EntryNormal && t != raftpb.EntryConfChange && t != raftpb.EntryConfChangeV2 {
 			return fmt.Errorf("entry type %d: %w", t, membership.ErrInvalid)
@@ -111,7 +120,8 @@ func validateAppend(m *raftpb.Message) error {
 
 func (g *Group) validateSnapshot(m *raftpb.Message) error {
 	meta := m.GetSnapshot().GetMetadata()
-	if meta.GetIndex() == 0 || meta.GetIndex() > maxIndex || meta.GetTerm() == 0 || meta.GetTerm() > m.GetTerm() || !confStateOK(meta.GetConfState()) {
+	if meta.GetIndex() == 0 || meta.GetIndex() > maxIndex || meta.GetTerm() == 0 ||
+		meta.GetTerm() > m.GetTerm() || !confStateOK(meta.GetConfState()) {
 		return fmt.Errorf("snapshot at index %d, term %d: %w", meta.GetIndex(), meta.GetTerm(), membership.ErrInvalid)
 	}
 	if meta.GetIndex() <= g.applied {
@@ -122,19 +132,21 @@ func (g *Group) validateSnapshot(m *raftpb.Message) error {
 		return err
 	}
 	if st.Applied > meta.GetIndex() {
-		return fmt.Errorf("snapshot at index %d holds the state of %d: %w", meta.GetIndex(), st.Applied, membership.ErrInvalid)
+		return fmt.Errorf("snapshot at index %d holds the state of %d: %w", meta.GetIndex(),
+			st.Applied, membership.ErrInvalid)
 	}
 	g.decoded = decodedSnapshot{m.GetSnapshot().GetData(), st}
 	return nil
 }
 
-// decodedSnapshot caches the state of a snapshot, because decoding large volumes takes long.
+// decodedSnapshot caches the state of a snapshot, because decoding large volumes is slow.
 type decodedSnapshot struct {
 	data  []byte
 	state *membership.State
 }
 
-// take returns the state if it was decoded from data, and forgets it, as the caller changes it.
+// take returns the state if it was decoded from data. It empties the cache, because the caller
+// modifies the state.
 func (d *decodedSnapshot) take(data []byte) *membership.State {
 	st := d.state
 	if !bytes.Equal(d.data, data) { // Raft returns a copy, so compare the bytes
@@ -144,14 +156,17 @@ func (d *decodedSnapshot) take(data []byte) *membership.State {
 	return st
 }
 
-// confStateOK reports whether a configuration could come from this package: never joint, voters and learners disjoint.
+// confStateOK reports whether a configuration could come from this package: never joint, voters and
+// learners disjoint.
 func confStateOK(cs *raftpb.ConfState) bool {
-	if cs == nil || len(cs.GetVoters()) == 0 || len(cs.GetVotersOutgoing()) > 0 || len(cs.GetLearnersNext()) > 0 || cs.GetAutoLeave() {
+	if cs == nil || len(cs.GetVoters()) == 0 || len(cs.GetVotersOutgoing()) > 0 ||
+		len(cs.GetLearnersNext()) > 0 || cs.GetAutoLeave() {
 		return false
 	}
 	all := append(slices.Clone(cs.GetVoters()), cs.GetLearners()...)
 	slices.Sort(all)
-	return len(all) <= maxMembers && all[0] != 0 && !raft.IsLocalMsgTarget(all[len(all)-1]) && !raft.IsLocalMsgTarget(all[max(len(all)-2, 0)]) &&
+	return len(all) <= maxMembers && all[0] != 0 && !raft.IsLocalMsgTarget(all[len(all)-1]) &&
+		!raft.IsLocalMsgTarget(all[max(len(all)-2, 0)]) &&
 		len(slices.Compact(all)) == len(cs.GetVoters())+len(cs.GetLearners())
 }
 
@@ -170,10 +185,12 @@ func confChange(k ConfKind, n raid.NodeID) *raftpb.ConfChangeV2 {
 	default:
 		return nil
 	}
-	return &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: t.Enum(), NodeId: new(uint64(n))}}, Context: meant}
+	return &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: t.Enum(), NodeId: new(uint64(n))}},
+		Context: meant}
 }
 
-// demotion marks a ConfDemote. Raft encodes it like adding a learner, and a late copy of that must not take a vote away.
+// demotion marks a ConfDemote. Raft encodes it like adding a learner, and a late duplicate of such
+// an addition must not take a vote away.
 var demotion = []byte("demote")
 
 func decodeConfChange(e *raftpb.Entry) *raftpb.ConfChangeV2 {
@@ -192,10 +209,11 @@ func decodeConfChange(e *raftpb.Entry) *raftpb.ConfChangeV2 {
 	return nil
 }
 
-// confChangeOK reports whether a change of one node can be applied to a configuration; Raft panics on some that cannot. It depends on its arguments
-// alone, so all nodes agree.
+// confChangeOK reports whether a single-node change can be applied to a configuration; Raft panics
+// on some that cannot. It depends only on its arguments, so all nodes agree.
 func confChangeOK(cs *raftpb.ConfState, cc *raftpb.ConfChangeV2) bool {
-	if cc.GetTransition() != raftpb.ConfChangeTransitionAuto || len(cc.GetChanges()) != 1 || cc.GetChanges()[0] == nil || !confStateOK(cs) {
+	if cc.GetTransition() != raftpb.ConfChangeTransitionAuto || len(cc.GetChanges()) != 1 ||
+		cc.GetChanges()[0] == nil || !confStateOK(cs) {
 		return false
 	}
 	c := cc.GetChanges()[0]
@@ -206,7 +224,8 @@ func confChangeOK(cs *raftpb.ConfState, cc *raftpb.ConfChangeV2) bool {
 		if bytes.Equal(cc.GetContext(), demotion) {
 			return voter && len(cs.GetVoters()) > 1
 		}
-		return id != 0 && !raft.IsLocalMsgTarget(id) && !voter && !learner && len(cs.GetVoters())+len(cs.GetLearners()) < maxMembers
+		return id != 0 && !raft.IsLocalMsgTarget(id) && !voter && !learner &&
+			len(cs.GetVoters())+len(cs.GetLearners()) < maxMembers
 	case raftpb.ConfChangeAddNode:
 		return learner
 	case raftpb.ConfChangeRemoveNode:

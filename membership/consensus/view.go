@@ -9,11 +9,11 @@ import (
 	"clade/raid"
 )
 
-// Member is one row of RaftView.
+// Member is one node in a View.
 type Member struct {
 	Node    raid.NodeID
 	Learner bool
-	Match   uint64 // entries known to be durable there; 0 when this node does not lead
+	Match   uint64 // the last index known to be durable there; 0 unless this node is the leader
 	Active  bool   // heard from since the leader's last check
 }
 
@@ -21,7 +21,7 @@ type Member struct {
 type View struct {
 	Leader  raid.NodeID
 	Term    uint64
-	Lead    bool // this node leads
+	Lead    bool // this node is the leader
 	Last    uint64
 	Applied uint64
 	Members []Member // sorted by node
@@ -40,7 +40,8 @@ func (v *View) Member(n raid.NodeID) *Member {
 // View returns Raft's view of the group.
 func (g *Group) View() View {
 	st := g.rn.Status()
-	v := View{Leader: raid.NodeID(st.Lead), Term: st.HardState.GetTerm(), Lead: st.RaftState == raft.StateLeader, Last: g.last, Applied: g.applied}
+	v := View{Leader: raid.NodeID(st.Lead), Term: st.HardState.GetTerm(),
+		Lead: st.RaftState == raft.StateLeader, Last: g.last, Applied: g.applied}
 	add := func(ids []uint64, learner bool) {
 		for _, id := range ids {
 			m := Member{Node: raid.NodeID(id), Learner: learner}

@@ -12,7 +12,8 @@ import (
 func randomDisks(r *rand.Rand, maxFreeMiB int64) (disks []Disk) {
 	for i := range 3 + r.IntN(40) {
 		node := raid.NodeID(1 + r.IntN(8))
-		disks = append(disks, Disk{ID: raid.DiskID(i + 1), Node: node, Machine: node / 3, FreeMiB: r.Int64N(maxFreeMiB)})
+		disks = append(disks,
+			Disk{ID: raid.DiskID(i + 1), Node: node, Machine: node / 3, FreeMiB: r.Int64N(maxFreeMiB)})
 	}
 	return disks
 }
@@ -32,7 +33,9 @@ func TestSpacePicksTheEmptiestDisks(t *testing.T) {
 			var want []*Disk
 			slices.SortFunc(all, byFree)
 			for _, d := range all {
-				if len(want) < len(picked) && !slices.ContainsFunc(want, func(o *Disk) bool { return domain.Same(o, d) }) {
+				if len(want) < len(picked) && !slices.ContainsFunc(want, func(o *Disk) bool {
+					return domain.Same(o, d)
+				}) {
 					want = append(want, d)
 				}
 			}

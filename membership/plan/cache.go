@@ -6,14 +6,14 @@ import (
 	"clade/membership"
 )
 
-// Cache remembers a plan for as long as nothing changes that it depends on. A large cluster takes tens of milliseconds to plan. The zero value is
-// ready.
+// Cache keeps a Schedule until something changes that it depends on. Planning takes tens of
+// milliseconds in a large cluster. The zero value is ready to use.
 type Cache struct {
 	key  []uint64
 	plan *Schedule
 }
 
-// Plan is Moves.Plan. The result must not be changed.
+// Plan is like Migrations, but cached. The result must not be modified.
 func (m *Cache) Plan(s *membership.State, opt Options) *Schedule {
 	if key := opt.key(s); m.plan == nil || !slices.Equal(key, m.key) {
 		m.key, m.plan = key, Migrations(s, opt)
@@ -21,22 +21,27 @@ func (m *Cache) Plan(s *membership.State, opt Options) *Schedule {
 	return m.plan
 }
 
-// key lists all that a plan depends on. Extents change only with their number, or by rounds, which have generations.
+// key lists everything that a Schedule depends on. Extents change only in number, or by migrations,
+// which have generations.
 func (opt Options) key(s *membership.State) []uint64 {
-	key := []uint64{uint64(s.FeatureLevel), flags(opt.Rebalance, opt.Rebalancing), uint64(opt.Limit), uint64(len(s.Nodes)), uint64(len(s.Disks))}
+	key := []uint64{uint64(s.FeatureLevel), flags(opt.Rebalance, opt.Rebalancing),
+		uint64(opt.Limit), uint64(len(s.Nodes)), uint64(len(s.Disks))}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		key = append(key, uint64(n.ID), uint64(membership.Machines(s.Nodes).Of(n.ID)), flags(n.Held, n.Draining, n.Leaving, n.Retires))
+		key = append(key, uint64(n.ID), uint64(membership.Machines(s.Nodes).Of(n.ID)),
+			flags(n.Held, n.Draining, n.Leaving, n.Retires))
 	}
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		key = append(key, uint64(d.ID), d.AttachGen, d.OrphanedMiB, uint64(d.Replacement), flags(d.State == membership.DiskOK, d.Evacuating, opt.Lost.Has(d.ID),
-			opt.Avoid.Has(d.ID)))
+		key = append(key, uint64(d.ID), d.AttachGen, d.OrphanedMiB, uint64(d.Replacement),
+			flags(d.State == membership.DiskOK, d.Evacuating, opt.Lost.Has(d.ID),
+				opt.Avoid.Has(d.ID)))
 	}
 	for _, v := range s.Volumes {
 		d := v.Data
 		key = append(key, uint64(d.ID), uint64(len(d.Extents)), uint64(d.Pooled), d.Moved, v.MigrationGen(),
-			flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves, v.Separating, v.Domain == membership.DomainNode, v.Domain == membership.DomainDisk))
+			flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves, v.Separating,
+				v.Domain == membership.DomainNode, v.Domain == membership.DomainDisk))
 		key = append(key, uint64(v.Choice.Layout.K)<<8|uint64(v.Choice.Layout.M))
 		for _, g := range v.PendingShards() {
 			key = append(key, g.Gen)

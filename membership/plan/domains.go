@@ -8,7 +8,8 @@ import (
 	"clade/raid"
 )
 
-// separate plans moves for the shards of a volume that share a failure domain. Of two such shards either may go.
+// separate schedules migrations for the shards of a volume that share a failure domain. Either of
+// two such shards may migrate.
 func (p *scheduler) separate(v *membership.Volume) {
 	if !v.Separating || p.whyImmobile(v) != "" {
 		return
@@ -33,7 +34,8 @@ func (x *diskState) shares(d membership.FailureDomain, o *diskState) bool {
 	return d.Kind().Same(&x.Disk, &o.Disk)
 }
 
-// sharesDomain reports whether another shard of an extent lies in the failure domain of the one on a disk.
+// sharesDomain reports whether another shard of an extent is in the failure domain of the shard on
+// disk on.
 func (p *scheduler) sharesDomain(k extentKey, on raid.DiskID) bool {
 	x := p.disk(on)
 	return x != nil && slices.ContainsFunc(p.at(k), func(d raid.DiskID) bool {
@@ -42,7 +44,8 @@ func (p *scheduler) sharesDomain(k extentKey, on raid.DiskID) bool {
 	})
 }
 
-// planSeparated ends the parting of volumes whose shards all lie apart.
+// planSeparated clears Volume.Separating for volumes whose shards are all in different failure
+// domains.
 func (p *Planner) planSeparated(s *membership.State, nowNs int64) (out []Decision) {
 	if nowNs-p.separatedNs < movesEveryNs {
 		return nil

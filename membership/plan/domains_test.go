@@ -116,7 +116,8 @@ func TestVolumesOfFormerReleasesLearnOfMachines(t *testing.T) {
 		t.Fatal("the machine is not told after the upgrade")
 	}
 	m.SetMachines("aabc")
-	if a, b := m.State.Volume(1).Domain, m.State.Volume(2).Domain; a != DomainNode || b != DomainMachine || untold.Due(m.State) {
+	if a, b := m.State.Volume(1).Domain, m.State.Volume(2).Domain; a != DomainNode ||
+		b != DomainMachine || untold.Due(m.State) {
 		t.Fatalf("the volume on two machines has the domain %s, that on three %s", a, b)
 	}
 	if plan := Migrations(m.State, Options{}); len(plan.Moves) > 0 {
@@ -248,8 +249,11 @@ func TestVotesOutliveAnyMachine(t *testing.T) {
 			w.settleVotes()
 			names := slices.Compact(slices.Sorted(slices.Values([]byte(strings.ReplaceAll(machines, string(without), "")))))
 			for _, name := range names {
-				if len(names) >= 3 && !w.State.Voters.Majority(func(id raid.NodeID) bool { return machines[id-1] != name && machines[id-1] != without }) {
-					t.Fatalf("%s, %s: the voters %v do not outlive machine %c", machines, when, w.State.Voters.Cur, name)
+				if len(names) >= 3 && !w.State.Voters.Majority(func(id raid.NodeID) bool {
+					return machines[id-1] != name && machines[id-1] != without
+				}) {
+					t.Fatalf("%s, %s: the voters %v do not outlive machine %c", machines, when,
+						w.State.Voters.Cur, name)
 				}
 			}
 		}
@@ -258,7 +262,9 @@ func TestVotesOutliveAnyMachine(t *testing.T) {
 			t.Errorf("%s: voters %v, want %d", machines, w.State.Voters.Cur, voters)
 		}
 		lost := machines[len(machines)-1]
-		if lost == machines[0] || !w.State.Voters.Majority(func(id raid.NodeID) bool { return machines[id-1] != lost }) {
+		if lost == machines[0] || !w.State.Voters.Majority(func(id raid.NodeID) bool {
+			return machines[id-1] != lost
+		}) {
 			continue
 		}
 		for _, id := range Machines(w.State.Nodes).With(raid.NodeID(len(machines))) {
@@ -323,14 +329,16 @@ func TestShardsLieOnDifferentMachines(t *testing.T) {
 	c.Disks = raid.DiskSet{1, 3}
 	m.Must(1, c)
 	m.Must(1, &NodeDead{Node: 3, Term: 1})
-	if r := m.Apply(1, &DiskAttach{Disk: 3, Node: 2, Gen: 1}); !errors.Is(r.Err, ErrInUse) || !strings.Contains(r.Err.Error(), "machine a") {
+	if r := m.Apply(1, &DiskAttach{Disk: 3, Node: 2, Gen: 1}); !errors.Is(r.Err, ErrInUse) ||
+		!strings.Contains(r.Err.Error(), "machine a") {
 		t.Errorf("attached beside the other shard: %v", r.Err)
 	}
 	if _, err := (ShardMove{From: 3, To: 2}).Check(m.State, m.State.Volume(1)); !errors.Is(err, ErrInUse) {
 		t.Errorf("moved beside the other shard: %v", err)
 	}
 	m.State.Volume(1).Data.Members[1].InSync = false
-	if r := m.Apply(1, &DiskReplace{Disk: 3, Gen: 1, Node: 2, UUID: UUID{99}, CapacityMiB: 1024}); !errors.Is(r.Err, ErrInUse) {
+	if r := m.Apply(1, &DiskReplace{Disk: 3, Gen: 1, Node: 2,
+		UUID: UUID{99}, CapacityMiB: 1024}); !errors.Is(r.Err, ErrInUse) {
 		t.Errorf("replaced beside the other shard: %v", r.Err)
 	}
 	if x := spareFor(m.State, m.State.Disk(3)); x == nil || x.ID != 4 {
@@ -369,7 +377,8 @@ func (m *machine) wantOnOne(what string, want int) {
 	}
 }
 
-// TestEveryPlacementSpreadsOverMachines: machine a has three of seven nodes, and the emptiest disks.
+// TestEveryPlacementSpreadsOverMachines: machine a has three of seven nodes, and the emptiest
+// disks.
 func TestEveryPlacementSpreadsOverMachines(t *testing.T) {
 	for _, domain := range []FailureDomain{DomainNode, DomainDisk} {
 		for _, thin := range []bool{false, true} {

@@ -9,10 +9,11 @@ import (
 	"clade/raid"
 )
 
-// Every node can plan moves as the leader does: to show how much is left, and to refuse at once what could not end.
+// Every node can schedule migrations as the leader does: to show how much is left, and to reject a
+// migration immediately if it cannot complete.
 
-// CurrentOptions returns the options for all that is going to move, as far as the state tells: only the leader knows for how long a disk has been lost, until
-// its shards begin to move.
+// CurrentOptions returns the options that cover all upcoming migrations, as far as the state shows
+// them. Only the leader knows how long a disk has been lost, until its rebuild begins.
 func CurrentOptions(s *membership.State) Options {
 	opt := Options{Rebalance: s.Moving.Rebalance, Rebalancing: s.Moving.RebalancedMiB > 0}
 	for i := range s.Disks {
@@ -23,13 +24,15 @@ func CurrentOptions(s *membership.State) Options {
 	return opt
 }
 
-// TooManyLost returns the lost disks if they are too many to be rebuilt on other disks without an operator's word: more than a quarter of all. Then
-// something that they share has probably failed, and they may be back soon. Those whose shards have left do not count, nor those of
-// nodes that retire.
+// TooManyLost returns the lost disks if there are too many to rebuild without an operator's
+// request: more than a quarter of all disks. Then a shared component has probably failed, and they
+// may be back soon. Disks whose shards have all migrated do not count, nor do those of retiring
+// nodes.
 func TooManyLost(s *membership.State) (lost raid.DiskSet) {
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		if n := s.Node(d.Node); s.Lost(d) && (n == nil || !n.Retires) && (!d.Rebuilding && !d.Evacuating || s.DiskInUse(d.ID)) {
+		if n := s.Node(d.Node); s.Lost(d) && (n == nil || !n.Retires) &&
+			(!d.Rebuilding && !d.Evacuating || s.DiskInUse(d.ID)) {
 			lost = append(lost, d.ID)
 		}
 	}
@@ -39,7 +42,7 @@ func TooManyLost(s *membership.State) (lost raid.DiskSet) {
 	return lost
 }
 
-// aboutMoves reports whether Foresee has something to say about a command.
+// aboutMoves reports whether DryRun supports a command.
 func aboutMoves(b membership.Body) bool {
 	switch b.(type) {
 	case *membership.DiskEvacuate, *membership.NodeRetire, *membership.VolumeMove, *membership.SetMoving:
@@ -48,9 +51,10 @@ func aboutMoves(b membership.Body) bool {
 	return false
 }
 
-// DryRun returns the state after a command about moves. It returns an error if the command would be refused, or if its moves could not end, or would
-// keep others from ending. The node that proposes the command asks that first; applying it does not, as releases may differ in how they plan. It
-// fills in those fields of a VolumeMove that are the proposer's.
+// DryRun returns the state after a command that starts or controls migrations. It returns an error
+// if the command would be rejected, or if its migrations could not complete or would block others.
+// The proposing node calls it first; Apply cannot, because releases may plan differently. DryRun
+// also fills in the fields of a VolumeMove that the proposer must set.
 func DryRun(s *membership.State, b membership.Body) (*membership.State, error) {
 	if !aboutMoves(b) {
 		return nil, fmt.Errorf("%s moves no data: %w", b.CommandType(), membership.ErrInvalid)
@@ -107,38 +111,42 @@ func DryRun(s *membership.State, b membership.Body) (*membership.State, error) {
 	return after, nil
 }
 
-// DryRunReplacement returns an error unless a disk that is yet to be added could replace one that works.
+// DryRunReplacement returns an error unless a disk that is about to be added could replace a
+// working disk.
 func DryRunReplacement(s *membership.State, add *membership.DiskAdd, c membership.DiskEvacuate) error {
 	s, r := s.DryRun(add)
 	if r.Err != nil {
 		return r.Err
 	}
 	c.Replacement = r.Disk
-	if err := checkReplacement(&c, s); err != nil { // first, as it says more than that the plan is stuck
+	if err := checkReplacement(&c, s); err != nil { // first, because its errors are more specific
 		return err
 	}
 	_, err := DryRun(s, &c)
 	return err
 }
 
-// checkReplacement returns an error unless the disk that replaces another can take all its shards.
+// checkReplacement returns an error unless the replacement disk can take all shards of the old one.
 func checkReplacement(c *membership.DiskEvacuate, s *membership.State) error {
 	if s.Disk(c.Disk) == nil {
 		return fmt.Errorf("disk %d: %w", c.Disk, membership.ErrNotFound)
 	}
-	replacement, instead := s.Disk(c.Replacement), fmt.Sprintf("to let other disks take a part: clade disk add PATH, then clade disk empty %d", c.Disk)
+	replacement, instead := s.Disk(c.Replacement),
+		fmt.Sprintf("to let other disks take a part: clade disk add PATH, then clade disk empty %d", c.Disk)
 	if used, free := s.UsedMiB(c.Disk), uint64(max(s.Space().Disk(c.Replacement).FreeMiB, 0)); free < used {
-		return fmt.Errorf("disk %d has shards of %d MiB, the new disk has room for %d MiB: %w; %s", c.Disk, used, free, membership.ErrNoSpace, instead)
+		return fmt.Errorf("disk %d has shards of %d MiB, the new disk has room for %d MiB: %w; %s",
+			c.Disk, used, free, membership.ErrNoSpace, instead)
 	}
 	if d := s.Disk(c.Disk); d.Node != replacement.Node {
 		if err := s.CheckDomains(d.ID, replacement.Node); err != nil {
-			return fmt.Errorf("the new disk cannot replace disk %d: %w; replace it on node %s, or %s", d.ID, err, s.NodeName(d.Node), instead)
+			return fmt.Errorf("the new disk cannot replace disk %d: %w; replace it on node %s, or %s",
+				d.ID, err, s.NodeName(d.Node), instead)
 		}
 	}
 	return nil
 }
 
-// blockedError says why moves could not end.
+// blockedError says why migrations could not complete.
 type blockedError struct{ *Blocked }
 
 func (e blockedError) Error() string { return e.Why }
@@ -153,7 +161,8 @@ func accepts(s *membership.State, b membership.Body) bool {
 	return r.OK()
 }
 
-// preferAddedParity has a volume that keeps its data shards get more parity beside them, which copies less, unless it is on its way to another layout.
+// preferAddedParity turns a layout change that only raises the number of parity shards into added
+// parity, which copies less. It does not if another layout change is in progress.
 func preferAddedParity(c *membership.VolumeMove, v *membership.Volume) {
 	l := v.Data.Layout
 	if c.Parity == 0 && c.Layout.K == l.K && c.Layout.M > l.M && v.Choice.Layout.K == 0 && !v.ChangingLayout() {

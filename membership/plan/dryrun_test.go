@@ -27,7 +27,8 @@ func (m *machine) lose(d raid.DiskID) {
 	m.Must(1, &DiskSetState{Disk: d, Gen: 1, State: DiskFailed})
 	for _, v := range m.State.Volumes {
 		if v.Data.Member(d) != nil {
-			m.Must(v.Data.Owner, volCmd(raid.VolumeCommand{Kind: raid.CmdStale, Vol: v.ID(), Epoch: v.Data.Epoch, Ver: v.Data.Ver, Disk: d}))
+			m.Must(v.Data.Owner, volCmd(raid.VolumeCommand{Kind: raid.CmdStale, Vol: v.ID(),
+				Epoch: v.Data.Epoch, Ver: v.Data.Ver, Disk: d}))
 		}
 	}
 }
@@ -65,25 +66,40 @@ func TestWhatCannotEndIsRefused(t *testing.T) {
 		before func(m *machine)
 		then   Body
 	}{
-		"needs disks on 3 nodes, without n2 there are 2: add a node first": {func(m *machine) { m.Must(1, &NodeRetire{Node: 1}) }, &NodeRetire{Node: 2}},
+		"needs disks on 3 nodes, without n2 there are 2: add a node first": {func(m *machine) {
+			m.Must(1, &NodeRetire{Node: 1})
+		}, &NodeRetire{Node: 2}},
 		"needs disks on 3 nodes, without disk 7 there are 2: add a disk first": {func(m *machine) {
 			m.Must(1, &NodeRetire{Node: 1})
 			m.Must(1, &DiskEvacuate{Disk: 3, Gen: 1})
 		}, &DiskEvacuate{Disk: 7, Gen: 1}},
-		"or node n2 is down or drained":       {func(m *machine) { m.Must(1, &SetDraining{Node: 2, On: true}) }, &NodeRetire{Node: 1}},
-		"of those chosen there are 2":         {func(*machine) {}, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(1, 5, 2)}},
-		"the chosen disks have too little":    {func(m *machine) { m.State.Disk(8).CapacityMiB = 2000 }, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(5, 6, 8)}},
-		"disk 5 is being emptied":             {func(m *machine) { m.Must(1, &NodeRetire{Node: 1}) }, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(5, 6, 8)}},
-		"is switched off":                     {func(m *machine) { m.Must(1, &Handoff{Vol: 1, Epoch: 1, Rest: true}) }, &NodeRetire{Node: 1}},
-		"clade upgrade finish":                {func(m *machine) { m.State.FeatureLevel = levelFormat3 }, &DiskEvacuate{Disk: 1, Gen: 1}},
-		"its node retires":                    {func(m *machine) { m.Must(1, &NodeRetire{Node: 1}) }, &DiskEvacuate{Disk: 1, Gen: 1, Undo: true}},
+		"or node n2 is down or drained": {func(m *machine) {
+			m.Must(1, &SetDraining{Node: 2, On: true})
+		}, &NodeRetire{Node: 1}},
+		"of those chosen there are 2": {func(*machine) {}, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(1, 5, 2)}},
+		"the chosen disks have too little": {func(m *machine) {
+			m.State.Disk(8).CapacityMiB = 2000
+		}, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(5, 6, 8)}},
+		"disk 5 is being emptied": {func(m *machine) {
+			m.Must(1, &NodeRetire{Node: 1})
+		}, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(5, 6, 8)}},
+		"is switched off": {func(m *machine) {
+			m.Must(1, &Handoff{Vol: 1, Epoch: 1, Rest: true})
+		}, &NodeRetire{Node: 1}},
+		"clade upgrade finish": {func(m *machine) {
+			m.State.FeatureLevel = levelFormat3
+		}, &DiskEvacuate{Disk: 1, Gen: 1}},
+		"its node retires": {func(m *machine) {
+			m.Must(1, &NodeRetire{Node: 1})
+		}, &DiskEvacuate{Disk: 1, Gen: 1, Undo: true}},
 		"name the disks":                      {func(*machine) {}, &VolumeMove{Vol: 1}},
 		"is not moving, and no disks were ch": {func(*machine) {}, &VolumeMove{Vol: 1, Undo: true}},
 	} {
 		m := fourNodes(t)
 		c.before(m)
 		was := m.State.Snapshot()
-		if err := m.foresee(c.then); err == nil || !strings.Contains(err.Error(), why) || !slices.Equal(was, m.State.Snapshot()) {
+		if err := m.foresee(c.then); err == nil || !strings.Contains(err.Error(), why) ||
+			!slices.Equal(was, m.State.Snapshot()) {
 			t.Errorf("%v, want %q", err, why)
 		}
 	}
@@ -108,7 +124,8 @@ func TestAnHeirTakesAllOrNothing(t *testing.T) {
 		t.Error("the new disk is a spare")
 	}
 	m.Must(1, &DiskSetState{Disk: 9, Gen: 1, State: DiskFailed})
-	if p := Migrations(m.State, Options{}); len(p.Moves) > 0 || len(p.Blocked) == 0 || !strings.Contains(p.Blocked[0].Why, "bring it back") {
+	if p := Migrations(m.State, Options{}); len(p.Moves) > 0 || len(p.Blocked) == 0 ||
+		!strings.Contains(p.Blocked[0].Why, "bring it back") {
 		t.Errorf("while it is away: %+v", p)
 	}
 }
@@ -120,7 +137,8 @@ func TestTwinsThatMayHaveTheLastCopyStay(t *testing.T) {
 	c := p.planMigrations(m.State, 10e9)[0].Propose.(*Move)
 	m.Must(1, c)
 	for _, d := range m.State.Volume(c.Vol).Planned.Disks() {
-		m.Must(m.State.Disk(d).Node, &Grown{Vol: c.Vol, Gen: m.State.Volume(c.Vol).Planned.Gen, Disk: d, UUID: m.State.Disk(d).UUID})
+		m.Must(m.State.Disk(d).Node,
+			&Grown{Vol: c.Vol, Gen: m.State.Volume(c.Vol).Planned.Gen, Disk: d, UUID: m.State.Disk(d).UUID})
 	}
 	d := m.State.Volume(c.Vol).Data
 	m.Must(d.Owner, volCmd(raid.VolumeCommand{Kind: raid.CmdRelease, Vol: c.Vol, Epoch: d.Epoch, Ver: d.Ver}))
@@ -162,12 +180,15 @@ func TestAMemoPlansAsTheStateIs(t *testing.T) {
 	m, now, p := fourNodes(t), int64(10e9), New(Config{})
 	var memo Cache
 	for i, step := range []func(){
-		func() {}, func() { m.Must(1, &NodeRetire{Node: 4}) }, func() { m.lose(1) }, func() { m.Must(1, &Grow{Vol: 1, SizeBytes: 6 << 30}) },
-		func() { m.Must(1, &Grow{Vol: 1, SizeBytes: 5 << 30}) }, func() { m.Must(1, p.planMigrations(m.State, now)[0].Propose) }, func() { m.leads(p, &now, 10e9) },
+		func() {}, func() { m.Must(1, &NodeRetire{Node: 4}) }, func() { m.lose(1) },
+		func() { m.Must(1, &Grow{Vol: 1, SizeBytes: 6 << 30}) },
+		func() { m.Must(1, &Grow{Vol: 1, SizeBytes: 5 << 30}) },
+		func() { m.Must(1, p.planMigrations(m.State, now)[0].Propose) }, func() { m.leads(p, &now, 10e9) },
 	} {
 		step()
 		opt := CurrentOptions(m.State)
-		if got, want := memo.Plan(m.State, opt), Migrations(m.State, opt); !slices.Equal(got.Moves, want.Moves) || got != memo.Plan(m.State, opt) {
+		if got, want := memo.Plan(m.State, opt), Migrations(m.State, opt); !slices.Equal(got.Moves, want.Moves) ||
+			got != memo.Plan(m.State, opt) {
 			t.Errorf("step %d: %+v, want %+v", i, got, want)
 		}
 	}

@@ -9,7 +9,8 @@ import (
 	"clade/raid/backoff"
 )
 
-// planRevoke starts revocations for nodes that hold a term and are not heard. Suspicion alone never starts a takeover (A.5).
+// planRevoke starts revocations for nodes that hold a term but send no heartbeats. Suspicion alone
+// never starts a takeover (A.5).
 func (p *Planner) planRevoke(s *membership.State, h *Health, nowNs int64) []Decision {
 	var out []Decision
 	for i := range s.Nodes {
@@ -27,15 +28,17 @@ func (p *Planner) planRevoke(s *membership.State, h *Health, nowNs int64) []Deci
 // suspicion returns why a node's term should be revoked, or "".
 func (h *Health) suspicion(s *membership.State, n *membership.Node, nowNs int64) string {
 	nh := h.node(n.ID)
-	heard := h.LeadNs + settleAfterLeadNs - SuspectNs // a new leader first listens for a while
-	if n.Beside(s.Node(h.Silent)) {                   // its whole machine may be gone
+	heard := h.LeadNs + settleAfterLeadNs - SuspectNs // a new leader listens first
+	if n.Beside(s.Node(h.Silent)) {                   // its whole machine may be down
 		heard = 0
 	}
 	if nh != nil && nh.Term >= n.Term {
 		heard = max(heard, nh.HeartbeatNs)
 	}
 	if nh != nil {
-		heard = max(heard, nh.TermNs) // a new term has yet to send its first heartbeat: its voters have promised nothing, and would end it at once, for ever
+		// a new term has sent no heartbeat yet: its voters have promised nothing, and would end it
+		// immediately, every time
+		heard = max(heard, nh.TermNs)
 	}
 	switch {
 	case nh != nil && nh.Resets && nh.HeartbeatNs < nowNs:
@@ -52,8 +55,9 @@ func (p *Planner) Suspects(s *membership.State, h *Health, nowNs int64, t member
 	return n != nil && n.Held && n.Term == t.Term && h.suspicion(s, n, nowNs) != ""
 }
 
-// forgottenEpochs is more than the number of epochs since a disk got its last copy of the control state. If a missing disk had started the same epoch as a new owner, it
-// would not be compared with the volume's history.
+// forgottenEpochs exceeds the number of epochs since a disk got its last metadata backup. If a
+// missing disk had started the same epoch as a new owner, it would not be checked against the
+// volume's history.
 const forgottenEpochs = 1 << 10
 
 // try is a takeover that the planner has proposed, and its outcome.
@@ -61,12 +65,13 @@ type try struct {
 	vol    raid.VolumeID
 	node   raid.NodeID
 	epoch  raid.Epoch // of the takeover
-	failed int        // number of releases in a row without having been active
-	until  int64      // not again before
+	failed int        // consecutive releases without having become active
+	until  int64      // no retry before this time
 }
 
-// planTakeover gives each volume without a living owner to the best candidate. The target of a handoff comes first. A node that released a volume
-// without having been active has to wait, longer each time (B: L7).
+// planTakeover assigns each volume without a live owner to the best candidate. The target of a
+// handoff comes first. A node that released a volume without having become active must back off
+// (B: L7).
 func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []Decision {
 	var out []Decision
 	owned := ownedCounts(s)
@@ -102,8 +107,8 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 	return out
 }
 
-// opening reports whether all nodes that are heard have just started while a volume lacks disks that may appear in a moment. An owner would do
-// without them until they are refilled (B: L6).
+// opening reports whether all live nodes have just started, while a volume lacks disks that may
+// appear in a moment. An owner would run without those disks until they are resynced (B: L6).
 func opening(s *membership.State, h *Health, v *membership.Volume, nowNs int64) bool {
 	there := raid.DiskSet{}
 	for i := range s.Nodes {
@@ -150,7 +155,7 @@ func (p *Planner) noteFailure(v *membership.Volume, nowNs int64) {
 		t = p.tryOf(d.ID, d.Owner)
 	}
 	if t.epoch != d.Epoch {
-		return // counted already, or the next takeover has yet to apply
+		return // already counted, or the next takeover has not applied yet
 	}
 	t.epoch = 0
 	t.failed++
@@ -167,9 +172,11 @@ func ownedCounts(s *membership.State) map[raid.NodeID]int {
 	return out
 }
 
-// candidate returns the node that should own v, or nil if none can now. The last choices are draining nodes, nodes that initiators cannot reach,
-// nodes that have just failed, and weak ones. Those that have failed have to wait first.
-func (p *Planner) candidate(s *membership.State, h *Health, v *membership.Volume, owned map[raid.NodeID]int, nowNs int64) *membership.Node {
+// candidate returns the node that should own v, or nil if none can now. The last choices are
+// draining nodes, nodes that initiators cannot reach, nodes that have just failed, and weak nodes.
+// Nodes that have failed must back off first.
+func (p *Planner) candidate(s *membership.State, h *Health, v *membership.Volume,
+	owned map[raid.NodeID]int, nowNs int64) *membership.Node {
 	var best *membership.Node
 	var bestRank [8]int
 	for i := range s.Nodes {
@@ -182,7 +189,8 @@ func (p *Planner) candidate(s *membership.State, h *Health, v *membership.Volume
 			continue
 		}
 		deaf := p.lostAt(v.Data.ID, n.ID, nowNs) || sanOf(h, n.ID, nowNs).notDead == 0
-		rank := [8]int{boolRank(n.Draining), boolRank(n.ID != v.Handoff), boolRank(deaf), 0, boolRank(p.weak.shuns(n.ID, nowNs)),
+		rank := [8]int{boolRank(n.Draining), boolRank(n.ID != v.Handoff), boolRank(deaf), 0,
+			boolRank(p.weak.shuns(n.ID, nowNs)),
 			elsewhere(n, s.Node(v.Data.Owner)), owned[n.ID], ownedOnMachine(membership.Machines(s.Nodes), n, owned)}
 		if t != nil {
 			rank[3] = t.failed
@@ -201,16 +209,17 @@ func boolRank(b bool) int {
 	return 0
 }
 
-// eligible reports whether a node could serve v now: it holds a term, was heard lately, has a working SAN path, and reaches enough complete disks of
-// every extent. A witness never is, and no node if the volume is lost.
+// eligible reports whether a node could serve v now: it holds a term, has sent a recent heartbeat,
+// has a working SAN path, and reaches enough in-sync disks of every extent. A witness is never
+// eligible, and no node is if the volume is lost.
 func eligible(s *membership.State, h *Health, v *membership.Volume, n *membership.Node, nowNs int64) bool {
 	return Obstacle(h, v, n, nowNs) == ""
 }
 
-// Obstacle returns why a node could not serve v now, as far as the leader knows; "" if it could.
+// Obstacle returns why a node could not serve v now, as far as the leader knows, or "" if it could.
 func Obstacle(h *Health, v *membership.Volume, n *membership.Node, nowNs int64) string {
 	nh, whole := h.node(n.ID), v.Whole()
-	if v.Data.Unsure { // the disks tell when they are fenced
+	if v.Data.Unsure { // the disks report which are in sync when they are fenced
 		whole = v.Data.Disks()
 	}
 	switch {
@@ -228,11 +237,13 @@ func Obstacle(h *Health, v *membership.Volume, n *membership.Node, nowNs int64) 
 	return ""
 }
 
-// elsewhere ranks a node as the next owner of a volume that leaves node from; less is better. What has hit a node often hits its neighbours on the
-// machine next, or has done so unnoticed: a shutdown, a lack of memory, a cable that they share.
+// elsewhere ranks a node as the next owner of a volume that leaves node from; lower is better. What
+// has hit one node often hits the other nodes of its machine next, or has done so unnoticed: a
+// shutdown, a lack of memory, or a shared cable.
 func elsewhere(n, from *membership.Node) int { return boolRank(n.Beside(from) && n.ID != from.ID) }
 
-// ownedOnMachine returns how many volumes the nodes of a node's machine own. Of equally loaded nodes the one is chosen whose machine has less to do.
+// ownedOnMachine returns how many volumes the nodes of n's machine own. Among equally loaded nodes,
+// the one on the less loaded machine is chosen.
 func ownedOnMachine(m membership.Machines, n *membership.Node, owned map[raid.NodeID]int) (sum int) {
 	for i := range m {
 		if m[i].Beside(n) {

@@ -11,15 +11,18 @@ import (
 	"clade/raid/backoff"
 )
 
-// handoffRule is a reason to move a volume. Moves that may flap wait for the volume's hold-off, and lengthen it (B: L14). Those away from draining and
-// weak nodes do neither, as these nodes get no volume back.
+// handoffRule is a reason to hand a volume off. Rules that may flap wait for the volume's hold-off,
+// and lengthen it (B: L14). Handoffs from draining and weak nodes do neither, because those nodes
+// get no volume back.
 type handoffRule struct {
-	choose func(*membership.State, *Health, *membership.Volume, *membership.Node, map[raid.NodeID]int, int64) (*membership.Node, string)
-	flaps  bool
-	evens  bool // it only evens out numbers, which must not delay a later move away from a failing SAN side
+	choose func(*membership.State, *Health, *membership.Volume, *membership.Node,
+		map[raid.NodeID]int, int64) (*membership.Node, string)
+	flaps bool
+	evens bool // it only balances counts, so it must not delay a handoff from a failing SAN
 }
 
-// planHandoff moves at most one volume of the cluster at a time, by the most urgent reason. Only those that no host can reach move together.
+// planHandoff hands off at most one volume of the cluster at a time, for the most urgent reason.
+// Only volumes that no host can reach are handed off together.
 func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Decision {
 	p.holds = slices.DeleteFunc(p.holds, func(o hold) bool {
 		return s.Volume(o.vol) == nil || h.volume(o.vol).CalmNs >= handoffCalmNs && nowNs-o.since >= o.forNs
@@ -34,11 +37,13 @@ func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Dec
 	}
 	for _, v := range s.Volumes {
 		if p.moving(s, h, v, owned, nowNs) {
-			return p.recall(s, h, nowNs) // one move at a time
+			return p.recall(s, h, nowNs) // one handoff at a time
 		}
 	}
-	for _, rule := range []handoffRule{{choose: p.moreDisks}, {choose: p.reachable, flaps: true}, {choose: p.betterSAN, flaps: true},
-		{choose: p.otherPort, flaps: true}, {choose: p.offDraining}, {choose: p.offWeak}, {choose: p.balanceOwners, flaps: true, evens: true}} {
+	for _, rule := range []handoffRule{{choose: p.moreDisks}, {choose: p.reachable, flaps: true},
+		{choose: p.betterSAN, flaps: true},
+		{choose: p.otherPort, flaps: true}, {choose: p.offDraining}, {choose: p.offWeak},
+		{choose: p.balanceOwners, flaps: true, evens: true}} {
 		for _, v := range s.Volumes {
 			if out, wanted := p.handOff(rule, s, h, v, owned, nowNs); wanted {
 				return out
@@ -48,11 +53,13 @@ func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Dec
 	return nil
 }
 
-// handOff applies a rule to a volume. wanted says whether the rule moves it; there is no decision if that was just proposed. owned counts the volume
-// at its new owner, too.
-func (p *Planner) handOff(rule handoffRule, s *membership.State, h *Health, v *membership.Volume, owned map[raid.NodeID]int, nowNs int64) (out []Decision, wanted bool) {
+// handOff applies a rule to a volume. wanted says whether the rule calls for a handoff; there is no
+// decision if one was just proposed. The volume is added to its new owner's count in owned.
+func (p *Planner) handOff(rule handoffRule, s *membership.State, h *Health, v *membership.Volume,
+	owned map[raid.NodeID]int, nowNs int64) (out []Decision, wanted bool) {
 	d, o := v.Data, s.Node(v.Data.Owner)
-	if o == nil || v.Resting() || !s.OwnerLives(d) || !d.Active || rule.flaps && p.held(h, d.ID, o.ID, nowNs, rule.evens) {
+	if o == nil || v.Resting() || !s.OwnerLives(d) || !d.Active ||
+		rule.flaps && p.held(h, d.ID, o.ID, nowNs, rule.evens) {
 		return nil, false
 	}
 	target, why := rule.choose(s, h, v, o, owned, nowNs)
@@ -67,9 +74,11 @@ func (p *Planner) handOff(rule handoffRule, s *membership.State, h *Health, v *m
 		Why: fmt.Sprintf("volume %s moves to node %s: %s", v.Name, target.Name, why)}}, true
 }
 
-// moving reports whether a volume is changing its owner. A volume that no node can serve does not count: it may lack a disk for days, and must not
-// block the others. Nor does one that a node has given up since it was last served, as the next node may do so too.
-func (p *Planner) moving(s *membership.State, h *Health, v *membership.Volume, owned map[raid.NodeID]int, nowNs int64) bool {
+// moving reports whether a volume is changing its owner. A volume that no node can serve does not
+// count: it may lack a disk for days, and must not block the others. Nor does a volume that a node
+// has released since it was last served, because the next node may do the same.
+func (p *Planner) moving(s *membership.State, h *Health, v *membership.Volume,
+	owned map[raid.NodeID]int, nowNs int64) bool {
 	if slices.ContainsFunc(p.tries, func(t try) bool { return t.vol == v.Data.ID && t.failed > 0 }) {
 		return false
 	}
@@ -90,21 +99,24 @@ func (p *Planner) recall(s *membership.State, h *Health, nowNs int64) []Decision
 		}
 		n := s.Node(v.Handoff)
 		if (n == nil || !eligible(s, h, v, n, nowNs)) && p.once(nowNs, keyOf("recall", v.Data.ID, v.Data.Epoch)) {
-			return []Decision{{Propose: &membership.Handoff{Vol: v.Data.ID, Epoch: v.Data.Epoch, Auto: true}, Why: fmt.Sprintf("volume %s stays: node %d cannot take it", v.Name, v.Handoff)}}
+			return []Decision{{Propose: &membership.Handoff{Vol: v.Data.ID, Epoch: v.Data.Epoch, Auto: true},
+				Why: fmt.Sprintf("volume %s stays: node %d cannot take it", v.Name, v.Handoff)}}
 		}
 	}
 	return nil
 }
 
-// held reports whether a volume has to stay with its owner for now. If the owner cannot be reached the time is short: an unsuccessful move costs only
-// some tens of milliseconds. It is short for the first guess at a port that loses large frames, too.
+// held reports whether a volume is in its hold-off. The hold-off is short if the owner is
+// unreachable, because an unsuccessful handoff costs only tens of milliseconds. It is also short
+// for the first guess at which port loses large frames.
 func (p *Planner) held(h *Health, v raid.VolumeID, owner raid.NodeID, nowNs int64, evens bool) bool {
 	i := slices.IndexFunc(p.holds, func(o hold) bool { return o.vol == v })
 	if i < 0 || p.holds[i].evens && !evens {
 		return false
 	}
 	forNs, guess := p.holds[i].forNs, guessed(h, owner, nowNs)
-	if !evens && (sanOf(h, owner, nowNs).notDead == 0 || losesFrames(h, v, owner, nowNs) || guess && !p.holds[i].loses) {
+	if !evens && (sanOf(h, owner, nowNs).notDead == 0 || losesFrames(h, v, owner, nowNs) ||
+		guess && !p.holds[i].loses) {
 		forNs = p.holds[i].urgentNs
 	} else if guess {
 		forNs = min(forNs, guessHoldMaxNs)
@@ -112,8 +124,9 @@ func (p *Planner) held(h *Health, v raid.VolumeID, owner raid.NodeID, nowNs int6
 	return nowNs-p.holds[i].since < forNs
 }
 
-// moved starts the volume's hold-off, twice as long as the last one. The urgent one grows only while moves follow each other at once: then every
-// owner seems unreachable, and moving does not help.
+// moved starts the volume's hold-off, twice as long as the previous one. The urgent hold-off grows
+// only while handoffs follow each other immediately: then every owner seems unreachable, and
+// handoffs do not help.
 func (p *Planner) moved(v raid.VolumeID, nowNs int64, evens, loses bool) {
 	for i := range p.holds {
 		if o := &p.holds[i]; o.vol == v {
@@ -129,8 +142,10 @@ func (p *Planner) moved(v raid.VolumeID, nowNs int64, evens, loses bool) {
 	p.holds = append(p.holds, hold{v, nowNs, handoffHoldMinNs, evens, urgentHoldMinNs, loses})
 }
 
-// moreDisks: the volume is suspended because its owner cannot reach enough of its disks, and another node can.
-func (p *Planner) moreDisks(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+// moreDisks is the rule for a volume that is suspended because its owner cannot reach enough of its
+// disks, while another node can.
+func (p *Planner) moreDisks(s *membership.State, h *Health, v *membership.Volume,
+	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
 	oh := h.node(o.ID)
 	if !h.volume(v.Data.ID).Suspended || oh == nil || oh.ReachAll || v.Data.Suffices(v.Whole().And(oh.Reach)) {
 		return nil, ""
@@ -142,13 +157,15 @@ func (p *Planner) moreDisks(s *membership.State, h *Health, v *membership.Volume
 	return n, "its owner reaches too few of its disks"
 }
 
-// betterSAN: the owner's SAN side is dead or has fewer working paths than another node's (B: L1, L14).
-func (p *Planner) betterSAN(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+// betterSAN is the rule for an owner whose SAN paths are dead, or that has fewer working paths than
+// another node (B: L1, L14).
+func (p *Planner) betterSAN(s *membership.State, h *Health, v *membership.Volume,
+	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
 	own := sanOf(h, o.ID, nowNs)
 	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 		return !n.Draining && !p.lostAt(v.Data.ID, n.ID, nowNs) && more(sanOf(h, n.ID, nowNs), own)
 	})
-	if n == nil && own.notDead == 0 { // any node that hosts may reach is better
+	if n == nil && own.notDead == 0 { // any node that hosts might reach is better
 		n = best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 			it := sanOf(h, n.ID, nowNs)
 			return it.recent > 0 && more(it, own)
@@ -158,33 +175,33 @@ func (p *Planner) betterSAN(s *membership.State, h *Health, v *membership.Volume
 		p.doubts = slices.DeleteFunc(p.doubts, func(d doubt) bool { return d.vol == v.Data.ID })
 		return nil, ""
 	}
-	oh := h.node(o.ID) // an owner that was never heard cannot object
+	oh := h.node(o.ID) // an owner that has never reported cannot object
 	if oh != nil && !p.sure(v.Data.ID, oh.HeartbeatNs, nowNs) {
 		return nil, ""
 	}
 	return n, "more of the SAN can be reached from there"
 }
 
-// doubt notes since when the planner has found, without interruption, that an owner's SAN side shows less, or that it reaches fewer disks, than
-// another node.
+// doubt records since when an owner has continuously had worse SAN connectivity, or reached fewer
+// disks, than another node.
 type doubt struct {
 	vol             raid.VolumeID
 	sinceNs, seenNs int64
 }
 
 const (
-	doubtGapNs    = 100e6 // an interruption of this length starts it anew
+	doubtGapNs    = 100e6 // an interruption of this length restarts it
 	doubtFlightNs = 10e6  // a heartbeat arrives within this time
 	cutOffNs      = 1e9   // a returning disk is reached by its own node first
 )
 
-// sure reports whether the owner has sent a heartbeat, at toldNs, after another node was found to show more. When a switch dies or returns, one node
-// reports it first.
+// sure reports whether the owner's heartbeat at toldNs was sent after another node was found to be
+// better connected. When a switch fails or returns, some node reports it before the others.
 func (p *Planner) sure(v raid.VolumeID, toldNs, nowNs int64) bool {
 	return toldNs > found(&p.doubts, v, nowNs)+doubtFlightNs
 }
 
-// found returns since when a volume is on a list without interruption, and adds it.
+// found adds a volume to a list, and returns since when it has been there without interruption.
 func found(list *[]doubt, v raid.VolumeID, nowNs int64) int64 {
 	*list = slices.DeleteFunc(*list, func(d doubt) bool { return nowNs-d.seenNs > doubtGapNs })
 	i := slices.IndexFunc(*list, func(d doubt) bool { return d.vol == v })
@@ -196,8 +213,10 @@ func found(list *[]doubt, v raid.VolumeID, nowNs int64) int64 {
 	return (*list)[i].sinceNs
 }
 
-// offDraining: the owner is draining. No volume goes to a node that hosts cannot reach, from where it would have to come back.
-func (p *Planner) offDraining(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+// offDraining is the rule for a draining owner. No volume goes to a node that hosts cannot reach,
+// from where it would have to come back.
+func (p *Planner) offDraining(s *membership.State, h *Health, v *membership.Volume,
+	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
 	if !o.Draining {
 		return nil, ""
 	}
@@ -209,9 +228,11 @@ func (p *Planner) offDraining(s *membership.State, h *Health, v *membership.Volu
 	return n, "the owner is draining"
 }
 
-// balanceOwners: the owner serves at least two volumes more than the target, and no node serves more. Volumes that an operator has placed stay. One that each node
-// in turn tries to serve in vain does not count: the others would follow it around.
-func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+// balanceOwners is the rule for an owner that serves the most volumes, and at least two more than
+// the target. Volumes that an operator has placed stay. A volume that each node in turn fails to
+// serve does not count, or the others would follow it around.
+func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Volume,
+	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
 	if p.opt.NoOwnerBalance || v.Placed == o.ID || nowNs-h.LeadNs < handoffHoldMinNs {
 		return nil, ""
 	}
@@ -228,38 +249,44 @@ func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Vo
 	}
 	own := sanOf(h, o.ID, nowNs)
 	return search{}.best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
-		return owned[o.ID]-owned[n.ID] >= 2 && settled(h.node(n.ID), nowNs) && !p.weak.shuns(n.ID, nowNs) && p.mayGet(h, v, n, own, nowNs)
+		return owned[o.ID]-owned[n.ID] >= 2 && settled(h.node(n.ID), nowNs) && !p.weak.shuns(n.ID, nowNs) &&
+			p.mayGet(h, v, n, own, nowNs)
 	}), "it owns fewer volumes"
 }
 
-// mayGet reports whether a volume may move to a node, from an owner whose SAN side shows own: hosts would reach it there at least as well.
+// mayGet reports whether hosts would reach a volume on node n at least as well as on its owner,
+// whose SAN connectivity is own.
 func (p *Planner) mayGet(h *Health, v *membership.Volume, n *membership.Node, own sanView, nowNs int64) bool {
 	return !n.Draining && !p.lostAt(v.Data.ID, n.ID, nowNs) && !more(own, sanOf(h, n.ID, nowNs))
 }
 
-// settled reports whether a node has held its term for a while. A node that has just returned is left alone: its disks are being refilled, and it may
-// fail again.
+// settled reports whether a node has held its term for a while. A node that has just returned is
+// left alone: its disks are resyncing, and it may fail again.
 func settled(h *NodeHealth, nowNs int64) bool { return h != nil && nowNs-h.TermNs >= balanceSettleNs }
 
-// best returns the eligible node other than o with the fewest volumes for which ok is true: on another machine, if there is one.
-func best(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64, ok func(*membership.Node) bool) *membership.Node {
+// best returns the eligible node other than o that satisfies ok and has the fewest volumes. It
+// prefers nodes on other machines.
+func best(s *membership.State, h *Health, v *membership.Volume, o *membership.Node,
+	owned map[raid.NodeID]int, nowNs int64, ok func(*membership.Node) bool) *membership.Node {
 	return search{avoid: o}.best(s, h, v, o, owned, nowNs, ok)
 }
 
 // search is a search for a volume's next owner.
 type search struct {
-	avoid *membership.Node // its machine comes last; nil: none does
+	avoid *membership.Node // its machine is the last choice; may be nil
 }
 
-func (q search) best(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64, ok func(*membership.Node) bool) *membership.Node {
+func (q search) best(s *membership.State, h *Health, v *membership.Volume, o *membership.Node,
+	owned map[raid.NodeID]int, nowNs int64, ok func(*membership.Node) bool) *membership.Node {
 	var out *membership.Node
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if n.ID == o.ID || !ok(n) || !eligible(s, h, v, n, nowNs) { // eligible goes through all shards, so it comes last
+		if n.ID == o.ID || !ok(n) || !eligible(s, h, v, n, nowNs) { // eligible scans all shards, so it comes last
 			continue
 		}
 		if out == nil || cmp.Or(elsewhere(n, q.avoid)-elsewhere(out, q.avoid), owned[n.ID]-owned[out.ID],
-			ownedOnMachine(membership.Machines(s.Nodes), n, owned)-ownedOnMachine(membership.Machines(s.Nodes), out, owned)) < 0 {
+			ownedOnMachine(membership.Machines(s.Nodes), n, owned)-
+				ownedOnMachine(membership.Machines(s.Nodes), out, owned)) < 0 {
 			out = n
 		}
 	}

@@ -8,14 +8,18 @@ import (
 	"clade/raid"
 )
 
-// The twins of another layout hold much room for days. Pools come first: writes fail, and scheduled snapshots are deleted, as soon as one cannot
-// grow. So the twins give way earlier, while the pool still gets parts. Each of these takes a quarter of what is left, so the leader has time to act.
+// The shards of a new layout hold much space for days. Pools take priority: as soon as one cannot
+// grow, writes fail and scheduled snapshots are deleted. So the layout change yields earlier, while
+// the pool can still get parts. Each part takes a quarter of the remaining space, which gives the
+// leader time to act.
 
-// starvedShare says when twins are to blame for a pool's lack of room: it would have more than so many times as much without them.
+// starvedShare says when a layout change is to blame for a pool's lack of space: without it, the
+// pool would have more than starvedShare times as much.
 const starvedShare = 8
 
-// starvedPool returns why a volume must not have these twins, or "": they leave a pool less room than its next part would take, and little of what it
-// would have otherwise. free is the room of the disks without the twins.
+// starvedPool returns why v must not have the destination shards dests, or "". They must not leave
+// a pool both less space than its next part needs and a small share of what it would have
+// otherwise. free is the free space without dests.
 func starvedPool(v *membership.Volume, s *membership.State, free membership.Space, dests []raid.Twin) string {
 	left := slices.Clone(free)
 	for _, t := range dests {
@@ -26,18 +30,20 @@ func starvedPool(v *membership.Volume, s *membership.State, free membership.Spac
 		if o.Pool == nil || mutated("POOL_FIRST") {
 			continue
 		}
-		disks := open.Union(o.Data.Disks()) // see poolChoices
+		disks := open.Union(o.Data.Disks()) // as for a new part of the pool
 		usable := func(free membership.Space) uint64 { return free.Only(disks).UsableMiB(o.Data.Layout, o.Domain) }
 		if mib := usable(left); mib < o.Pool.StepMiB() && mib*starvedShare < usable(free) {
 			l := v.Choice.Layout
-			return fmt.Sprintf("e%d.%d as %d+%d would take the room that e%d.%d needs to grow, as it is thin or has had snapshots: add a disk first",
+			return fmt.Sprintf("e%d.%d as %d+%d would take the room that e%d.%d needs to grow, "+
+				"as it is thin or has had snapshots: add a disk first",
 				s.Shelf, v.Slot, l.K, l.M, s.Shelf, o.Slot)
 		}
 	}
 	return ""
 }
 
-// starvedPoolWith is cramps for the twins in kept, which free has allocated already, and further ones.
+// starvedPoolWith is starvedPool for the shards in kept, which are already deducted from free, and
+// those in more. It modifies free.
 func starvedPoolWith(v *membership.Volume, s *membership.State, free membership.Space, kept, more []raid.Twin) string {
 	for i := range free {
 		free[i].FreeMiB = max(free[i].FreeMiB, 0)

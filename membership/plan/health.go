@@ -9,43 +9,46 @@ import (
 type PathHealth struct {
 	Carrier     bool
 	MTUOK       bool
-	BeaconNs    int64 // when the newest beacon of another node was received, by the reader's clock; 0: never
+	BeaconNs    int64 // when another node's newest beacon arrived, by the reader's clock; 0: never
 	InitiatorNs int64 // when the newest initiator frame was received; 0: never
 	Full        int   // number of nodes with which it exchanges full-size frames
 	SmallOnly   int   // number of nodes with which only small frames pass
-	Clients     int   // above 0: clients exchange full-size frames with it; below 0: those are lost; 0: unknown
+	Clients     int   // above 0: clients exchange full-size frames; below 0: they are lost; 0: unknown
 }
 
-// HeardBeacon is when a node last heard a beacon that another sent on one of its paths, or when it began to listen.
+// HeardBeacon records when a node last received a beacon that another node sent on one of its
+// paths, or when it began to listen.
 type HeardBeacon struct {
 	Node raid.NodeID
 	Path int
 	AtNs int64 // by the reader's clock
 
-	Missed int // of the last 50; below 0: unknown
+	Missed int // of the last 50 beacons; below 0: unknown
 }
 
 // NodeHealth is what the leader knows of a node.
 type NodeHealth struct {
 	Node        raid.NodeID
-	Term        raid.Term    // of the heartbeat
-	HeartbeatNs int64        // when the last one arrived; 0: never
-	TermNs      int64        // when the leader applied the node's present term; 0: before it led
-	Resets      bool         // its connections were reset and its port refuses new ones: no proof of death, but a suspicion (B: C4)
-	LV          uint64       // version of the lease voters that it has applied
-	Paths       []PathHealth // empty: it reports no SAN
-	Heard       []HeardBeacon
-	Starved     bool         // for some seconds it has sent far too few heartbeats, by its own clock
-	Prompt      bool         // it has lately sent nearly all that were due
-	Reach       raid.DiskSet // disks that it can use
-	ReachAll    bool         // it can use every disk (shortcut for tests and small clusters)
+	Term        raid.Term // of the heartbeat
+	HeartbeatNs int64     // when the last heartbeat arrived; 0: never
+	TermNs      int64     // when the leader applied the node's term; 0: before it became leader
+	// Resets says that its connections were reset and its port refuses new ones: a suspicion, but
+	// no proof of death (B: C4).
+	Resets   bool
+	LV       uint64       // version of the lease voters that it has applied
+	Paths    []PathHealth // empty: it reports no SAN
+	Heard    []HeardBeacon
+	Starved  bool         // it has sent far too few heartbeats for seconds, by its own clock
+	Prompt   bool         // it has recently sent nearly all heartbeats on time
+	Reach    raid.DiskSet // disks that it can use
+	ReachAll bool         // it can use every disk (shortcut for tests and small clusters)
 }
 
-// VolumeHealth is what the leader knows of a volume from its owner, or a former one.
+// VolumeHealth is what a volume's current or previous owner has reported to the leader.
 type VolumeHealth struct {
 	Vol       raid.VolumeID
-	FenceSeen raid.Epoch // highest epoch for which a disk that refused the owner is fenced (B: L7)
-	CalmNs    int64      // for how long initiators have been heard without a gap
+	FenceSeen raid.Epoch // the highest fence of a disk that rejected the owner (B: L7)
+	CalmNs    int64      // how long initiators have been heard without a gap
 	Suspended bool       // its owner waits for disks
 	Unreached bool       // frames to its serving MACs do not arrive at its owner
 }
@@ -55,8 +58,8 @@ type Health struct {
 	Self    raid.NodeID
 	Nodes   []NodeHealth
 	Volumes []VolumeHealth
-	LeadNs  int64       // since when this node leads
-	Silent  raid.NodeID // the former leader, if this node has given it up because its heartbeats had stopped
+	LeadNs  int64       // when this node became leader
+	Silent  raid.NodeID // the previous leader, if it was abandoned because its heartbeats stopped
 }
 
 func (h *Health) node(n raid.NodeID) *NodeHealth {
@@ -68,26 +71,29 @@ func (h *Health) node(n raid.NodeID) *NodeHealth {
 	return nil
 }
 
-// volume combines the reports on a volume, also those of former owners, which know with which fence they were refused.
+// volume combines the reports on a volume. It includes previous owners, which know the fence that
+// rejected them.
 func (h *Health) volume(v raid.VolumeID) VolumeHealth {
 	out := VolumeHealth{Vol: v}
 	for i := range h.Volumes {
 		if x := &h.Volumes[i]; x.Vol == v {
-			out.FenceSeen, out.CalmNs, out.Suspended = max(out.FenceSeen, x.FenceSeen), max(out.CalmNs, x.CalmNs), out.Suspended || x.Suspended
+			out.FenceSeen, out.CalmNs, out.Suspended = max(out.FenceSeen, x.FenceSeen),
+				max(out.CalmNs, x.CalmNs), out.Suspended || x.Suspended
 			out.Unreached = out.Unreached || x.Unreached
 		}
 	}
 	return out
 }
 
-// alive reports whether a node holds its term and was heard lately.
+// alive reports whether a node holds its term and has sent a recent heartbeat.
 func alive(n *membership.Node, h *NodeHealth, nowNs int64) bool {
 	return n.Held && h != nil && h.Term == n.Term && h.HeartbeatNs != 0 && nowNs-h.HeartbeatNs < SuspectNs
 }
 
-// shareFrames lets the initiators' frames that one node has received count for its neighbours, on paths where no beacon tells them apart. Nodes that
-// share an interface never hear each other, and each gets the requests for its own volumes only. Without another machine on the SAN, the busy one
-// would seem to be the only one that can be reached, and get all volumes.
+// shareFrames credits the initiator frames that one node has received to the other nodes of its
+// machine, on paths where no beacon distinguishes them. Nodes that share an interface never hear
+// each other, and each receives only the requests for its own volumes. Without another machine on
+// the SAN, the busy node would seem to be the only reachable one, and would get all volumes.
 func (h *Health) shareFrames(s *membership.State, nowNs int64) {
 	alone := func(p *PathHealth) bool { return p.BeaconNs == 0 || nowNs-p.BeaconNs > seenRecentNs }
 	for i := range h.Nodes {

@@ -8,7 +8,8 @@ import (
 	"clade/raid"
 )
 
-// nextLayoutMigration returns the command for a round that may be planned now, or nil. It does without some disks if it can.
+// nextLayoutMigration returns the command for a layout migration that may be planned now, or nil.
+// It leaves out the disks in avoid if it can.
 func nextLayoutMigration(v *membership.Volume, s *membership.State, avoid raid.DiskSet) *membership.Move {
 	c := &membership.Move{Vol: v.ID(), Why: membership.MoveLayout, Avoid: avoid}
 	after, r := s.DryRun(c)
@@ -21,10 +22,12 @@ func nextLayoutMigration(v *membership.Volume, s *membership.State, avoid raid.D
 	return nil
 }
 
-// RetainedLayoutShards returns the twins with the wanted layout that are to stay: those under way, then the planned ones.
+// RetainedLayoutShards returns the destination shards of the requested layout that will be kept:
+// those being copied, then the planned ones.
 func RetainedLayoutShards(v *membership.Volume, s *membership.State) []raid.Twin {
 	all := v.Destinations()
-	if !v.WantsLayout() || !v.ChangingLayout() || v.Dropped || v.Data.Swapped || v.Data.Recodes() && !v.KeepsNewLayout() ||
+	if !v.WantsLayout() || !v.ChangingLayout() || v.Dropped || v.Data.Swapped ||
+		v.Data.Recodes() && !v.KeepsNewLayout() ||
 		v.Planned != nil && v.Planned.Layout != v.Choice.Layout ||
 		slices.ContainsFunc(raid.TwinDisks(all), func(d raid.DiskID) bool {
 			return s.Disk(d) == nil || s.Disk(d).Leaving(s) || v.Choice.Moves && !v.Choice.Disks.Has(d)
@@ -34,10 +37,11 @@ func RetainedLayoutShards(v *membership.Volume, s *membership.State) []raid.Twin
 	return all
 }
 
-// relayout plans the shards of another layout for a volume: one move for each disk that gets some. It reports whether the volume is on its way then.
-// All its present shards are given up in the end, so no other moves are planned for them, but for those on lost disks.
+// relayout schedules the shards of a volume's new layout, as one Step per destination disk, and
+// reports whether the layout change goes ahead. The cutover discards all present shards, so they
+// are not migrated otherwise, except those on lost disks.
 func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
-	if v.ChangingLayout() { // twins that do not stay, or former places, are deleted in a moment
+	if v.ChangingLayout() { // discarded destinations and old shards are deleted shortly
 		for _, t := range v.Destinations() {
 			p.take(t.Disk, -int64(t.MiB(v.Data)))
 		}
@@ -57,7 +61,8 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
 		return true
 	}
 	free := spaceOf(p.list)
-	x := Blocked{Vol: v.ID(), MiB: v.MiBWith(v.Choice.Layout) - v.ShardsMiB(kept), Reason: membership.MoveLayout, Why: p.whyImmobile(v)}
+	x := Blocked{Vol: v.ID(), MiB: v.MiBWith(v.Choice.Layout) - v.ShardsMiB(kept),
+		Reason: membership.MoveLayout, Why: p.whyImmobile(v)}
 	dests := v.PlaceLayout(p.s, from, free)
 	switch {
 	case x.Why != "":
@@ -81,8 +86,10 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
 	return true
 }
 
-// rebuildFirst plans moves for the shards that a volume has on lost disks, and reports whether there are any. Another layout may take days, or wait for
-// an operator, so it begins anew after them. Shards that find no place are not stuck: that layout may do without their disks.
+// rebuildFirst schedules the rebuild of a volume's shards on lost disks, and reports whether there
+// are any. A layout change may take days or wait for an operator, so it restarts after the rebuild.
+// Shards without a destination do not count as blocked, because the new layout may not need their
+// disks.
 func (p *scheduler) rebuildFirst(v *membership.Volume, lost raid.DiskSet) bool {
 	moves, blocked := len(p.plan.Moves), p.plan.Blocked
 	p.converting[v] = false
@@ -91,7 +98,8 @@ func (p *scheduler) rebuildFirst(v *membership.Volume, lost raid.DiskSet) bool {
 	return len(p.plan.Moves) > moves
 }
 
-// deferEvacuation lists what a volume that is on its way to another layout has on disks that are being emptied.
+// deferEvacuation lists the shards that a volume with a layout change has on disks that are being
+// evacuated.
 func (p *scheduler) deferEvacuation(v *membership.Volume) {
 	for _, id := range v.Data.Disks() {
 		if d := p.s.Disk(id); d == nil || !d.Leaving(p.s) {
@@ -109,8 +117,9 @@ func (p *scheduler) deferEvacuation(v *membership.Volume) {
 	}
 }
 
-// releaseOldLayouts gives the room back that volumes leave when they have their new layouts. Moves that must end soon do not count on it, but spreading does: it
-// would move data to and fro otherwise.
+// releaseOldLayouts credits the space that volumes free when their layout changes complete. Urgent
+// migrations do not count on that space, but rebalancing does, or it would move data back and
+// forth.
 func (p *scheduler) releaseOldLayouts() {
 	for _, v := range p.s.Volumes {
 		if p.converting[v] {
@@ -121,33 +130,38 @@ func (p *scheduler) releaseOldLayouts() {
 	}
 }
 
-// whyLayoutBlocked says what an operator has to do so that shards of so many MiB find their places.
+// whyLayoutBlocked says what an operator must do so that mib of new shards can be placed.
 func whyLayoutBlocked(v *membership.Volume, s *membership.State, free membership.Space, mib uint64) string {
 	l := v.Choice.Layout
 	var only raid.DiskSet
 	if v.Choice.Moves {
 		only, free = v.Choice.Disks, free.Only(v.Choice.Disks)
 	}
-	name, unit, has := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, l.M), v.Domain.Noun(s), v.Domain.Kind().Count(free)
+	name, unit, has := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, l.M), v.Domain.Noun(s),
+		v.Domain.Kind().Count(free)
 	needs := fmt.Sprintf("disks on %d %ss", l.Width(), unit)
 	if v.Domain == membership.DomainDisk {
 		needs = fmt.Sprintf("%d disks", l.Width())
 	}
 	switch shards := len(v.Data.Extents) * l.Width(); {
 	case shards > membership.MaxLayoutShards:
-		return fmt.Sprintf("%s would get %d shards at once, at most %d: copy it to a new volume", name, shards, membership.MaxLayoutShards)
+		return fmt.Sprintf("%s would get %d shards at once, at most %d: copy it to a new volume",
+			name, shards, membership.MaxLayoutShards)
 	case has < l.Width() && only != nil:
 		return fmt.Sprintf("%s needs %s, of those chosen there are %d: choose more disks", name, needs, has)
 	case has < l.Width():
 		return fmt.Sprintf("%s needs %s, there are %d that work: add a %s first", name, needs, has, unit)
 	case only != nil:
-		return fmt.Sprintf("%s needs %d MiB beside its present shards, and the chosen disks have too little room: choose more disks", name, mib)
+		return fmt.Sprintf("%s needs %d MiB beside its present shards, and the chosen disks have too little room: "+
+			"choose more disks", name, mib)
 	}
-	return fmt.Sprintf("%s needs %d MiB beside its present shards, in equal parts on %d %ss, and there is too little room: add a disk first",
+	return fmt.Sprintf("%s needs %d MiB beside its present shards, in equal parts on %d %ss, "+
+		"and there is too little room: add a disk first",
 		name, mib, l.Width(), unit)
 }
 
-// layoutUnwanted returns why a round for another layout should be taken back, apart from the reasons that hold for all rounds; or "".
+// layoutUnwanted returns why a layout migration should be cancelled, or "". It leaves out the
+// reasons that apply to all migrations.
 func layoutUnwanted(v *membership.Volume) string {
 	switch r := v.Planned; {
 	case r != nil && r.Layout != v.Choice.Layout, v.Data.Recodes() && !v.KeepsNewLayout():

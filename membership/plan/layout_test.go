@@ -26,7 +26,8 @@ func (m *machine) asksLayout(k, parity int) {
 func (m *machine) restores() {
 	m.T.Helper()
 	back, err := Restore(m.State.Snapshot())
-	if err != nil || !slices.Equal(back.Snapshot(), m.State.Snapshot()) || !reflect.DeepEqual(back.Volume(1).Data.Extents, m.vol().Data.Extents) {
+	if err != nil || !slices.Equal(back.Snapshot(), m.State.Snapshot()) ||
+		!reflect.DeepEqual(back.Volume(1).Data.Extents, m.vol().Data.Extents) {
 		m.T.Fatalf("the snapshot: %v", err)
 	}
 }
@@ -59,10 +60,12 @@ func TestAVolumeGetsAnyLayout(t *testing.T) {
 		m.leads(p, &now, 60e9)
 		v := m.vol()
 		d := v.Data
-		if err := soundPlaces(m.State, v); err != nil || d.Layout.K != l[0] || d.Layout.M != l[1] || v.Choice.Busy() || len(v.Destinations()) > 0 {
+		if err := soundPlaces(m.State, v); err != nil || d.Layout.K != l[0] || d.Layout.M != l[1] ||
+			v.Choice.Busy() || len(v.Destinations()) > 0 {
 			t.Fatalf("%v: %v: %+v, %+v", l, err, d.Layout, v.Choice)
 		}
-		if d.Size != 5<<30 || (&Growth{Extents: d.Extents}).MiB(d.Layout) != 5<<10 || v.TakesMiB() != v.MiBWith(d.Layout) {
+		if d.Size != 5<<30 || (&Growth{Extents: d.Extents}).MiB(d.Layout) != 5<<10 ||
+			v.TakesMiB() != v.MiBWith(d.Layout) {
 			t.Fatalf("%v: %d bytes in %+v", l, d.Size, d.Extents)
 		}
 		m.restores()
@@ -142,7 +145,8 @@ func TestAVolumeGrowsOnItsWayToAnotherLayout(t *testing.T) {
 	}
 	m.restores()
 	m.activate(m.vol().Data.InSync()...)
-	if m.leads(p, &now, 60e9); m.vol().Data.Layout.K != 3 || m.vol().Choice.Busy() || soundPlaces(m.State, m.vol()) != nil {
+	if m.leads(p, &now, 60e9); m.vol().Data.Layout.K != 3 || m.vol().Choice.Busy() ||
+		soundPlaces(m.State, m.vol()) != nil {
 		t.Errorf("%+v", m.vol().Data)
 	}
 }

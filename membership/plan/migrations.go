@@ -8,51 +8,52 @@ import (
 	"clade/raid"
 )
 
-// Times of the leader's decisions about moves.
+// Times and sizes for the leader's decisions about migrations.
 const (
 	movesEveryNs   = 3e8
-	rebuildEveryNs = 5e9        // the search for a spare takes long
-	stallNs        = 10 * 60e9  // then moves whose disk is away are planned anew
-	settleNs       = 30 * 60e9  // for so long no disk has to come or go before data spread: several new disks make one plan
-	awaitMovesNs   = 10 * 60e9  // for so long what an operator has said for the time of the moves holds though none have begun
-	avoidNs        = 2 * 3600e9 // for so long disks that have made no shards for a round are the last choice
+	rebuildEveryNs = 5e9        // searching for a spare is slow
+	stallNs        = 10 * 60e9  // a migration whose disk is away this long is planned again
+	settleNs       = 30 * 60e9  // rebalancing waits this long after disks change, to plan for all
+	awaitMovesNs   = 10 * 60e9  // temporary settings expire after this if no migration begins
+	avoidNs        = 2 * 3600e9 // a disk that failed to allocate shards is a last resort this long
 	goneNs         = 24 * 3600e9
-	migrationMiB   = 9 << 10 // about what is copied in a quarter of an hour under load
+	migrationMiB   = 9 << 10 // roughly what is copied in 15 minutes under load
 	movesAhead     = 4 * membership.MaxMigrationShards
 )
 
-// migrationState is what the planner remembers of moves. A new leader begins anew.
+// migrationState is what the planner remembers about migrations. A new leader starts from scratch.
 type migrationState struct {
 	lookedNs  int64
 	memo      Cache
 	waits     []migrationWait
-	settledNs int64 // since when the cluster has the disks that it has, and all data are whole
+	settledNs int64 // since when the disks are unchanged and no volume is degraded
 	disks     int
-	rebuildNs int64 // when heals was found
+	rebuildNs int64 // when rebuilds was computed
 	rebuilds  raid.DiskSet
 	said      uint64 // Moving.Said
 	saidNs    int64  // since when it has that value
 
-	avoid   raid.DiskSet // disks for whose shards a round has waited in vain
+	avoid   raid.DiskSet // disks for whose allocation a migration has waited in vain
 	avoidNs int64        // when the first of them was added
 }
 
-// migrationWait is since when a round waits for a disk.
+// migrationWait records since when a migration has been waiting for a disk.
 type migrationWait struct {
 	vol     raid.VolumeID
 	gen     uint64
 	sinceNs int64
 }
 
-// lostForLong returns the disks whose shards are to move to others, as they are lost and no spare fits. For one that an operator empties, no spare is
-// used and no further word awaited.
+// lostForLong returns the lost disks that are to be rebuilt on other disks because no spare fits. A
+// disk that is being evacuated is rebuilt even if a spare fits or many disks are lost.
 func (p *Planner) lostForLong(s *membership.State, nowNs int64) raid.DiskSet {
 	m := &p.moves
 	if p.opt.RebuildNs > 0 && nowNs-m.rebuildNs >= min(rebuildEveryNs, p.opt.RebuildNs) {
 		m.rebuildNs, m.rebuilds = nowNs, nil
 		for _, l := range p.lost {
 			d := s.Disk(l.disk)
-			if d != nil && nowNs-l.sinceNs >= p.opt.RebuildNs && s.UsedMiB(d.ID) > 0 && (d.Leaving(s) || spareFor(s, d) == nil) {
+			if d != nil && nowNs-l.sinceNs >= p.opt.RebuildNs && s.UsedMiB(d.ID) > 0 &&
+				(d.Leaving(s) || spareFor(s, d) == nil) {
 				m.rebuilds = m.rebuilds.With(d.ID)
 			}
 		}
@@ -60,11 +61,15 @@ func (p *Planner) lostForLong(s *membership.State, nowNs int64) raid.DiskSet {
 			m.rebuilds = slices.DeleteFunc(m.rebuilds, func(id raid.DiskID) bool { return !s.Disk(id).Leaving(s) })
 		}
 	}
-	m.rebuilds = slices.DeleteFunc(m.rebuilds, func(id raid.DiskID) bool { d := s.Disk(id); return d == nil || !s.Lost(d) })
-	return m.rebuilds.Union(CurrentOptions(s).Lost) // what a former leader has begun goes on
+	m.rebuilds = slices.DeleteFunc(m.rebuilds, func(id raid.DiskID) bool {
+		d := s.Disk(id)
+		return d == nil || !s.Lost(d)
+	})
+	return m.rebuilds.Union(CurrentOptions(s).Lost) // continue what a previous leader began
 }
 
-// planMigrations proposes the next round of moves for each volume that has none, takes those back that are not wanted any more, and ends what is done.
+// planMigrations proposes the next migration for each volume that has none, cancels those that are
+// no longer wanted, and completes finished operations.
 func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decision) {
 	m := &p.moves
 	if !s.Has(membership.CapMigration) || nowNs-m.lookedNs < movesEveryNs {
@@ -89,10 +94,12 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 	if out = completions(s); s.Moving.Stopped {
 		return out
 	}
-	plan := m.memo.Plan(s, Options{Lost: lost, Avoid: m.avoid, Rebalance: rebalance, Rebalancing: s.Moving.RebalancedMiB > 0, Limit: movesAhead})
+	plan := m.memo.Plan(s, Options{Lost: lost, Avoid: m.avoid, Rebalance: rebalance,
+		Rebalancing: s.Moving.RebalancedMiB > 0, Limit: movesAhead})
 	for _, v := range s.Volumes {
 		dests, why := v.CurrentMigration()
-		if len(dests) > 0 && why == membership.MoveLayout && plan.Rebuilds(v.ID()) && (!v.ReadyForCutover(s) || v.Retries > 0) {
+		if len(dests) > 0 && why == membership.MoveLayout && plan.Rebuilds(v.ID()) &&
+			(!v.ReadyForCutover(s) || v.Retries > 0) {
 			out = append(out, dropMigration(v, "the shards of a lost disk go first"))
 		}
 	}
@@ -105,19 +112,22 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 		}
 		out = append(out, Decision{Propose: c, Why: why})
 	}
-	if len(out) == 0 && len(plan.Moves) == 0 && (rebalance || !s.Moving.Rebalance || s.Moving.RebalancedMiB == 0 && !s.Moving.Now) {
+	if len(out) == 0 && len(plan.Moves) == 0 &&
+		(rebalance || !s.Moving.Rebalance || s.Moving.RebalancedMiB == 0 && !s.Moving.Now) {
 		return m.ended(s, nowNs)
 	}
 	return out
 }
 
-// dropMigration takes the newest round of a volume back.
+// dropMigration cancels the newest migration of a volume.
 func dropMigration(v *membership.Volume, why string) Decision {
 	dests, _ := v.CurrentMigration()
-	return Decision{Propose: &membership.MoveDrop{Vol: v.ID(), Gen: raid.NewestGen(dests)}, Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)}
+	return Decision{Propose: &membership.MoveDrop{Vol: v.ID(), Gen: raid.NewestGen(dests)},
+		Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)}
 }
 
-// mayRebalance reports whether data may spread now: not while anything is degraded, or soon after disks came or went.
+// mayRebalance reports whether rebalancing may run now: not while a volume is degraded, or soon
+// after disks were added or removed.
 func (m *migrationState) mayRebalance(s *membership.State, nowNs int64) bool {
 	whole, disks := MayRebalance(s), 0
 	for i := range s.Disks {
@@ -131,17 +141,20 @@ func (m *migrationState) mayRebalance(s *membership.State, nowNs int64) bool {
 	return s.Moving.Rebalance && whole && (s.Moving.Now || s.Moving.RebalancedMiB > 0 || nowNs-m.settledNs >= settleNs)
 }
 
-// MayRebalance reports whether all volumes have all their disks. Data spread only then: they need not, and refills would have to share the disks with
-// them.
+// MayRebalance reports whether all volumes have all their disks. Rebalancing runs only then: it is
+// not urgent, and would compete with resyncs for the disks.
 func MayRebalance(s *membership.State) bool {
 	lacks := func(m raid.Member) bool {
 		d := s.Disk(m.Disk)
 		return !m.InSync || d == nil || d.State != membership.DiskOK || s.Lost(d)
 	}
-	return !slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Frozen() || slices.ContainsFunc(v.Data.Members, lacks) })
+	return !slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool {
+		return v.Frozen() || slices.ContainsFunc(v.Data.Members, lacks)
+	})
 }
 
-// ended ends what operators have said for the time of the moves. It is called when nothing is left to plan.
+// ended resets the settings that last only as long as the migrations. It is called when nothing is
+// left to schedule.
 func (m *migrationState) ended(s *membership.State, nowNs int64) []Decision {
 	g := &s.Moving
 	switch {
@@ -149,58 +162,75 @@ func (m *migrationState) ended(s *membership.State, nowNs int64) []Decision {
 	case g.Begun || (g.Fast || g.Now) && nowNs-m.saidNs >= awaitMovesNs:
 		return []Decision{{Propose: &membership.MovesDone{All: true, Said: g.Said}, Why: "no more shards are to move"}}
 	case len(g.Gone) > 0 && nowNs-m.saidNs >= goneNs:
-		return []Decision{{Propose: &membership.MovesDone{Forget: true, Said: g.Said}, Why: "disks and nodes that left a day ago are named no more"}}
+		return []Decision{{Propose: &membership.MovesDone{Forget: true, Said: g.Said},
+			Why: "disks and nodes that left a day ago are named no more"}}
 	}
 	return nil
 }
 
-// unwanted returns why the moves of a volume that are planned or under way should be taken back, or "".
+// unwanted returns why a volume's planned or running migration should be cancelled, or "".
 func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, lost raid.DiskSet, nowNs int64) string {
 	dests, why := v.CurrentMigration()
 	i := slices.IndexFunc(m.waits, func(w migrationWait) bool { return w.vol == v.ID() })
 	if len(dests) == 0 {
-		m.waits = slices.DeleteFunc(m.waits, func(w migrationWait) bool { return w.vol == v.ID() || s.Volume(w.vol) == nil })
+		m.waits = slices.DeleteFunc(m.waits, func(w migrationWait) bool {
+			return w.vol == v.ID() || s.Volume(w.vol) == nil
+		})
 		return ""
 	}
 	if i < 0 {
 		i, m.waits = len(m.waits), append(m.waits, migrationWait{vol: v.ID()})
 	}
 	w, working := &m.waits[i], s.Working()
-	if w.gen != dests[0].Gen || v.Planned == nil && !slices.ContainsFunc(dests, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+	if w.gen != dests[0].Gen || v.Planned == nil &&
+		!slices.ContainsFunc(dests, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
 		w.gen, w.sinceNs = dests[0].Gen, nowNs
 	}
-	last := why != membership.MoveLayout || v.Data.Unsure || v.Data.Full() && !v.Frozen() // the shards of another layout are of use only when they are full
-	if v.Planned == nil && last && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) && !mutated("DROP_LAST") {
-		return "" // a twin may have the last copy
+	// the shards of a new layout are useful only when they are complete
+	last := why != membership.MoveLayout || v.Data.Unsure || v.Data.Full() && !v.Frozen()
+	if v.Planned == nil && last && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) &&
+		!mutated("DROP_LAST") {
+		return "" // a destination shard may hold the last copy
 	}
 	some := func(bad func(from, to *membership.Disk) bool) bool {
 		return slices.ContainsFunc(dests, func(t raid.Twin) bool {
 			from, to := s.Disk(v.SourceDisk(t)), s.Disk(t.Disk)
-			return to != nil && (from != nil || why == membership.MoveParity || why == membership.MoveLayout) && bad(from, to)
+			return to != nil && (from != nil || why == membership.MoveParity || why == membership.MoveLayout) &&
+				bad(from, to)
 		})
 	}
 	switch {
-	case s.Moving.Stopped && why != membership.MoveLayout: // that is one long round, which only rests
+	case s.Moving.Stopped && why != membership.MoveLayout: // a layout change is long, so it only pauses
 		return "an operator has stopped all moves"
 	case some(func(_, to *membership.Disk) bool { return to.Leaving(s) }):
 		return "a disk to which shards move is to be emptied"
 	case why == membership.MoveEvacuate && some(func(from, _ *membership.Disk) bool { return !from.Leaving(s) }):
 		return "its disks are to be emptied no more"
-	case why == membership.MoveLost && some(func(from, _ *membership.Disk) bool { return !s.Lost(from) && !from.Leaving(s) }):
+	case why == membership.MoveLost &&
+		some(func(from, _ *membership.Disk) bool { return !s.Lost(from) && !from.Leaving(s) }):
 		return "the disk is back"
-	case why == membership.MoveChosen && (!v.Choice.Moves || some(func(from, to *membership.Disk) bool { return v.Choice.Disks.Has(from.ID) || !v.Choice.Disks.Has(to.ID) })):
+	case why == membership.MoveChosen &&
+		(!v.Choice.Moves || some(func(from, to *membership.Disk) bool {
+			return v.Choice.Disks.Has(from.ID) || !v.Choice.Disks.Has(to.ID)
+		})):
 		return "an operator has chosen other disks"
-	case why == membership.MoveParity && (v.MissingParity() == 0 || v.Planned != nil && v.Planned.Parity > 0 && !v.ParityPlanHolds()):
+	case why == membership.MoveParity &&
+		(v.MissingParity() == 0 || v.Planned != nil && v.Planned.Parity > 0 && !v.ParityPlanHolds()):
 		return "it is to get no more parity, or has changed since that was planned"
-	case why == membership.MoveLayout && v.Choice.Moves && some(func(_, to *membership.Disk) bool { return !v.Choice.Disks.Has(to.ID) }):
+	case why == membership.MoveLayout && v.Choice.Moves &&
+		some(func(_, to *membership.Disk) bool { return !v.Choice.Disks.Has(to.ID) }):
 		return "an operator has chosen other disks"
 	case why == membership.MoveLayout && layoutUnwanted(v) != "":
 		return layoutUnwanted(v)
-	case why == membership.MoveLayout && !v.ReadyForCutover(s) && starvedPoolWith(v, s, s.Space(), v.Destinations(), nil) != "": // the exchange frees room as well
+	case why == membership.MoveLayout && !v.ReadyForCutover(s) &&
+		starvedPoolWith(v, s, s.Space(), v.Destinations(), nil) != "":
+		// the cutover frees space too
 		return "a volume that is thin or has snapshots needs the room"
 	case why == membership.MoveRebalance && (!s.Moving.Rebalance || len(v.Choice.Disks) > 0):
 		return "it is to spread no more"
-	case why == membership.MoveRebalance && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool { return lost.Has(x.Disk) && v.DestinationMiB(x.Disk) == 0 }):
+	case why == membership.MoveRebalance && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool {
+		return lost.Has(x.Disk) && v.DestinationMiB(x.Disk) == 0
+	}):
 		return "the shards of a lost disk go first"
 	case nowNs-w.sinceNs >= stallNs:
 		if r := v.Planned; r != nil {
@@ -211,7 +241,8 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 	return ""
 }
 
-// completions returns the ends of what was asked for: a disk is forgotten that was replaced, a node leaves that has retired, a volume has arrived.
+// completions returns the commands that complete operators' requests: removing a replaced disk or a
+// retired node, and ending a volume's migration.
 func completions(s *membership.State) (out []Decision) {
 	done := func(c membership.MovesDone, format string, args ...any) {
 		out = append(out, Decision{Propose: &c, Why: fmt.Sprintf(format, args...)})
@@ -229,26 +260,33 @@ func completions(s *membership.State) (out []Decision) {
 		if !n.Retires || n.Leaving || !accepts(s, &membership.NodeLeave{Node: n.ID}) {
 			continue
 		}
-		owns := slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Data.Owner == n.ID && s.OwnerLives(v.Data) })
-		if !owns && !slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Node == n.ID && d.OrphanedMiB > 0 }) {
+		owns := slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool {
+			return v.Data.Owner == n.ID && s.OwnerLives(v.Data)
+		})
+		if !owns && !slices.ContainsFunc(s.Disks, func(d membership.Disk) bool {
+			return d.Node == n.ID && d.OrphanedMiB > 0
+		}) {
 			done(membership.MovesDone{Node: n.ID}, "node %s has retired, and is empty", n.Name)
 		}
 	}
 	for _, v := range s.Volumes {
 		if v.ChoiceReached() && len(v.Destinations()) == 0 {
-			done(membership.MovesDone{Vol: v.ID()}, "volume %s has the disks or the layout that were chosen for it", v.Name)
+			done(membership.MovesDone{Vol: v.ID()}, "volume %s has the disks or the layout that were chosen for it",
+				v.Name)
 		}
 	}
 	return out
 }
 
-// mayMigrate reports whether the volume is served, and its shards may move.
+// mayMigrate reports whether the volume is being served and its shards may migrate.
 func mayMigrate(v *membership.Volume, s *membership.State) bool {
-	return !v.Frozen() && !v.Resting() && v.Data.Active && s.OwnerLives(v.Data) && v.ShrinkStage() < membership.ShrinkEmpty
+	return !v.Frozen() && !v.Resting() && v.Data.Active && s.OwnerLives(v.Data) &&
+		v.ShrinkStage() < membership.ShrinkEmpty
 }
 
-// nextMigrations returns the first rounds of a plan: one for each volume that has none, and one at a time for each node that owns volumes, unless that
-// one is less urgent or cannot go on. They need no room that others have yet to leave.
+// nextMigrations returns the first migrations of a schedule: one for each volume that has none, and
+// one at a time per owner node, unless the running one is less urgent or stalled. None of them
+// needs space that another migration has yet to free.
 func nextMigrations(s *membership.State, plan *Schedule, avoid raid.DiskSet) (out []*membership.Move) {
 	if len(plan.Moves) == 0 {
 		return nil
@@ -256,17 +294,19 @@ func nextMigrations(s *membership.State, plan *Schedule, avoid raid.DiskSet) (ou
 	free, working := s.Space(), s.Working()
 	busy, urgent := map[raid.NodeID]bool{}, map[raid.NodeID]bool{}
 	for _, v := range s.Volumes {
-		if v.ChangingLayout() { // it may take days, so it shares the time with other moves
+		if v.ChangingLayout() { // it may take days, so other migrations run alongside
 			continue
 		}
-		if dests, why := v.CurrentMigration(); len(v.Destinations()) > 0 && !slices.ContainsFunc(dests, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+		if dests, why := v.CurrentMigration(); len(v.Destinations()) > 0 &&
+			!slices.ContainsFunc(dests, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
 			busy[v.Data.Owner], urgent[v.Data.Owner] = true, urgent[v.Data.Owner] || why == membership.MoveLost
 		}
 	}
 	full, seen, tried := map[raid.VolumeID]uint64{}, map[extentKey]bool{}, map[raid.VolumeID]bool{}
 	for _, m := range plan.Moves {
 		v := s.Volume(m.Vol)
-		i, owner, k := slices.IndexFunc(out, func(c *membership.Move) bool { return c.Vol == m.Vol }), v.Data.Owner, extentKey{v, int(m.Extent)}
+		i, owner, k := slices.IndexFunc(out, func(c *membership.Move) bool { return c.Vol == m.Vol }),
+			v.Data.Owner, extentKey{v, int(m.Extent)}
 		if m.Why == membership.MoveLayout {
 			if mayMigrate(v, s) && !tried[m.Vol] && !plan.Rebuilds(m.Vol) {
 				if c := nextLayoutMigration(v, s, avoid); c != nil {
@@ -276,15 +316,16 @@ func nextMigrations(s *membership.State, plan *Schedule, avoid raid.DiskSet) (ou
 			tried[m.Vol] = true
 			continue
 		}
-		later := seen[k] // the moves of one extent go in their order, each in another round
+		later := seen[k] // the steps of one extent run in order, each in its own migration
 		seen[k] = true
 		switch {
 		case later || full[m.Vol] >= migrationMiB || len(v.Destinations()) > 0 || !mayMigrate(v, s):
 			continue
-		case i < 0 && (urgent[owner] || busy[owner] && m.Why != membership.MoveLost), i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == membership.MaxMigrationShards):
+		case i < 0 && (urgent[owner] || busy[owner] && m.Why != membership.MoveLost),
+			i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == membership.MaxMigrationShards):
 			continue
 		}
-		if m.From == 0 { // all new parity shards are one round, which copies nothing
+		if m.From == 0 { // all new parity shards form one migration, which copies nothing
 			if c := (&membership.Move{Vol: m.Vol, Why: m.Why, Parity: true}); i < 0 && accepts(s, c) {
 				out = append(out, c)
 			}

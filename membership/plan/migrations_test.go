@@ -57,7 +57,8 @@ func volumesOn(m *machine) *machine {
 		m.Must(1, statetest.Create(uint8(i+1), 2, 1, 5<<10))
 		m.Must(1, &Takeover{Vol: i + 1, Next: 1, Node: raid.NodeID(i + 1), Term: 1})
 		d := m.State.Volume(i + 1).Data
-		m.Must(raid.NodeID(i+1), volCmd(raid.VolumeCommand{Kind: raid.CmdActivate, Vol: i + 1, Epoch: 1, Ver: d.Ver, F: d.InSync()}))
+		m.Must(raid.NodeID(i+1),
+			volCmd(raid.VolumeCommand{Kind: raid.CmdActivate, Vol: i + 1, Epoch: 1, Ver: d.Ver, F: d.InSync()}))
 	}
 	return m
 }

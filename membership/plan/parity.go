@@ -9,7 +9,8 @@ import (
 	"clade/raid"
 )
 
-// parity plans what gives a volume more parity: its shards leave the disks that are set aside, then these get the new ones.
+// parity schedules added parity: the volume's shards leave the reserved disks, which then get the
+// new shards.
 func (p *scheduler) parity(v *membership.Volume) {
 	if v.MissingParity() == 0 || v.Planned != nil && v.Planned.Parity > 0 {
 		return
@@ -21,19 +22,22 @@ func (p *scheduler) parity(v *membership.Volume) {
 	at := func(no int) []raid.DiskID { return p.at(extentKey{v, no}) }
 	why, dests := p.whyImmobile(v), v.PlaceParity(p.s, spaceOf(p.disks), spaceOf(p.list).Only(v.Choice.For), at)
 	if why != "" || dests == nil {
-		p.plan.Blocked = append(p.plan.Blocked, Blocked{Vol: v.ID(), MiB: columnMiB(v) * uint64(v.MissingParity()), Reason: membership.MoveParity, NoSpace: why == "",
-			Why: cmp.Or(why, fmt.Sprintf("%s needs %s for more parity, which cannot take it now: bring back what is missing, or repeat the command",
+		p.plan.Blocked = append(p.plan.Blocked, Blocked{Vol: v.ID(), MiB: columnMiB(v) * uint64(v.MissingParity()),
+			Reason: membership.MoveParity, NoSpace: why == "",
+			Why: cmp.Or(why, fmt.Sprintf("%s needs %s for more parity, which cannot take it now: "+
+				"bring back what is missing, or repeat the command",
 				p.name(v), v.Choice.For.Text()))})
 		return
 	}
 	for _, t := range dests {
 		mib := p.mib(extentKey{v, int(t.Extent)})
 		p.take(t.Disk, mib)
-		p.plan.Moves = append(p.plan.Moves, Step{membership.ShardMove{Extent: t.Extent, To: t.Disk}, v.ID(), uint64(mib), membership.MoveParity})
+		p.plan.Moves = append(p.plan.Moves,
+			Step{membership.ShardMove{Extent: t.Extent, To: t.Disk}, v.ID(), uint64(mib), membership.MoveParity})
 	}
 }
 
-// columnMiB returns how much room one shard of each extent takes.
+// columnMiB returns the space that one shard of each extent takes.
 func columnMiB(v *membership.Volume) (mib uint64) {
 	for i := range v.Data.Extents {
 		mib += uint64(v.Data.Extents[i].Regions)
@@ -41,8 +45,9 @@ func columnMiB(v *membership.Volume) (mib uint64) {
 	return mib
 }
 
-// reserveParityDisks chooses the disks for more parity, and how much has to be copied for it, unless the command names them. It tries those that have nothing
-// of the volume, then whole failure domains, from the one with the least of it on.
+// reserveParityDisks fills in the disks for added parity and the amount to copy, unless the command
+// names the disks. It first tries disks that hold nothing of the volume, then whole failure
+// domains, starting with the one that holds the least.
 func reserveParityDisks(c *membership.VolumeMove, s *membership.State) error {
 	v := s.Volume(c.Vol)
 	if v == nil || c.Parity <= v.Data.Layout.M || len(c.For) > 0 || c.Check(s, v) != nil {
@@ -76,7 +81,7 @@ func reserveParityDisks(c *membership.VolumeMove, s *membership.State) error {
 				used = used.With(cmp.Or(m.From, m.To))
 			}
 		}
-		if c.MiB = max(c.MiB, mib); len(used) > 0 { // else the round is planned already
+		if c.MiB = max(c.MiB, mib); len(used) > 0 { // otherwise the migration is already planned
 			c.For = used
 		}
 		return nil
@@ -87,18 +92,23 @@ func reserveParityDisks(c *membership.VolumeMove, s *membership.State) error {
 	case why != "":
 		return blockedError{&Blocked{Why: why}}
 	case len(domains) < l.K+c.Parity && len(c.Disks) > 0:
-		why = fmt.Sprintf("%s needs disks on %d %ss, of those chosen there are %d: choose more disks", name, l.K+c.Parity, unit, len(domains))
+		why = fmt.Sprintf("%s needs disks on %d %ss, of those chosen there are %d: choose more disks",
+			name, l.K+c.Parity, unit, len(domains))
 	case len(domains) < l.K+c.Parity:
-		why = fmt.Sprintf("%s needs disks on %d %ss, there are %d that work: add a %s first", name, l.K+c.Parity, unit, len(domains), unit)
+		why = fmt.Sprintf("%s needs disks on %d %ss, there are %d that work: add a %s first",
+			name, l.K+c.Parity, unit, len(domains), unit)
 	default:
-		why = fmt.Sprintf("%s needs %d MiB more, on disks that have nothing else of it, and there is too little room: add a disk first", name,
+		why = fmt.Sprintf("%s needs %d MiB more, on disks that have nothing else of it, "+
+			"and there is too little room: add a disk first", name,
 			columnMiB(v)*uint64(c.Parity-l.M))
 	}
 	return blockedError{&Blocked{Why: why, NoSpace: true}}
 }
 
-// parityDomains returns the disks that may take shards by failure domain, those with the least of the volume first, and the disks that have nothing of it.
-func parityDomains(c *membership.VolumeMove, s *membership.State, v *membership.Volume) (domains []raid.DiskSet, unused raid.DiskSet) {
+// parityDomains groups the disks that may receive shards by failure domain, the domains with the
+// least of the volume first. unused lists those disks that hold nothing of the volume.
+func parityDomains(c *membership.VolumeMove, s *membership.State,
+	v *membership.Volume) (domains []raid.DiskSet, unused raid.DiskSet) {
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		if s.Blocked(d, membership.BlocksMigration) || len(c.Disks) > 0 && !slices.Contains(c.Disks, d.ID) {
@@ -107,7 +117,9 @@ func parityDomains(c *membership.VolumeMove, s *membership.State, v *membership.
 		if !v.Uses(d.ID) {
 			unused = append(unused, d.ID)
 		}
-		k := slices.IndexFunc(domains, func(x raid.DiskSet) bool { return v.Domain.Joins(s, s.Disk(x[0]).Node, d.Node) })
+		k := slices.IndexFunc(domains, func(x raid.DiskSet) bool {
+			return v.Domain.Joins(s, s.Disk(x[0]).Node, d.Node)
+		})
 		if k < 0 {
 			k, domains = len(domains), append(domains, nil)
 		}

@@ -18,7 +18,8 @@ func TestAVolumeGetsMoreParity(t *testing.T) {
 	}
 	m.leads(p, &now, 60e9)
 	v := m.State.Volume(1)
-	if err := soundPlaces(m.State, v); err != nil || v.Data.Layout.M != 2 || v.Data.Unrotated != 1 || v.Choice.Parity != 2 {
+	if err := soundPlaces(m.State, v); err != nil || v.Data.Layout.M != 2 || v.Data.Unrotated != 1 ||
+		v.Choice.Parity != 2 {
 		t.Fatalf("%v: %+v, %+v", err, v.Data, v.Choice)
 	}
 	for _, x := range v.Data.Extents {
@@ -32,7 +33,8 @@ func TestAVolumeGetsMoreParity(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, d := range v.Data.Disks().Minus(v.Data.InSync()) {
-		m.Must(v.Data.Owner, volCmd(raid.VolumeCommand{Kind: raid.CmdInSync, Vol: 1, Epoch: v.Data.Epoch, Ver: m.State.Volume(1).Data.Ver, Disk: d}))
+		m.Must(v.Data.Owner, volCmd(raid.VolumeCommand{Kind: raid.CmdInSync, Vol: 1,
+			Epoch: v.Data.Epoch, Ver: m.State.Volume(1).Data.Ver, Disk: d}))
 	}
 	if m.leads(p, &now, 60e9); m.State.Volume(1).Choice.Busy() {
 		t.Errorf("it does not end: %+v", m.State.Volume(1).Choice)

@@ -11,25 +11,25 @@ import (
 
 // Times of the leader's decisions.
 const (
-	SuspectNs         = 200e6 // without a heartbeat for so long a node's term is revoked
+	SuspectNs         = 200e6 // a node's term is revoked after this long without a heartbeat
 	proposeAgainNs    = 200e6 // a proposal without effect is repeated after this time
-	seenRecentNs      = 3e8   // a beacon or initiator frame this recent shows a living SAN path (B: L14)
-	seenDeadNs        = 5e8   // none for so long shows a dead one: each node sends ten a second
-	urgentHoldMinNs   = 200e6 // the hold-off of a volume whose owner cannot be reached; doubles up to handoffHoldMinNs
-	urgentAgainNs     = 1e9   // if the next such move comes within so long after it has ended
+	seenRecentNs      = 3e8   // a beacon or initiator frame this recent shows a live path (B: L14)
+	seenDeadNs        = 5e8   // a path this silent is dead: each node sends ten beacons a second
+	urgentHoldMinNs   = 200e6 // hold-off with an unreachable owner; doubles up to handoffHoldMinNs
+	urgentAgainNs     = 1e9   // it doubles if the next such handoff comes this soon after its end
 	handoffHoldMinNs  = 2e9
 	handoffHoldMaxNs  = 300e9
-	handoffCalmNs     = 60e9 // a volume whose initiators were heard without a gap for so long has no hold-off any more
-	balanceSettleNs   = 5e9  // a node gets volumes to even out numbers only after holding its term for so long
-	openingNs         = 5e8  // after a start of the whole cluster disks are waited for this long
-	takeoverRetryNs   = 1e9  // wait for a candidate that released without having been active; doubles
+	handoffCalmNs     = 60e9 // the hold-off is reset after this long of gapless initiator traffic
+	balanceSettleNs   = 5e9  // balancing skips nodes whose term is younger than this
+	openingNs         = 5e8  // how long to wait for disks after a start of the whole cluster
+	takeoverRetryNs   = 1e9  // backoff of a node that released without becoming active; doubles
 	takeoverRetryMax  = 60e9
 	DefaultMaxVoters  = 5
 	caughtUpEntries   = 64
-	settleAfterLeadNs = 300e6 // a new leader first listens
+	settleAfterLeadNs = 300e6 // a new leader listens first
 )
 
-// Decision is one thing for the leader to do now. Exactly one of its fields is set, besides Why.
+// Decision is one action for the leader to take now. Besides Why, exactly one field is set.
 type Decision struct {
 	Propose membership.Body      // a command
 	Revoke  *membership.NodeTerm // start to revoke this term
@@ -45,23 +45,25 @@ type ConfDecision struct {
 
 // Config configures a Planner; zero fields get the defaults.
 type Config struct {
-	MaxVoters      int   // nodes beyond that stay learners
-	SpareNs        int64 // after this time a spare disk replaces a lost one; 0: never
-	RebuildNs      int64 // after this time the data of a lost disk without a spare move to others; 0: never
+	MaxVoters      int   // additional nodes remain learners
+	SpareNs        int64 // a spare replaces a disk that is lost this long; 0: never
+	RebuildNs      int64 // a disk that is lost this long is rebuilt if no spare fits; 0: never
 	NoOwnerBalance bool
-	Restored       bool // the node's log came from a backup, and has caught up with its disks: the last epochs may still be forgotten
+	// Restored says that the node's log was restored from a backup and has caught up with its
+	// disks, so the last epochs may still be missing.
+	Restored bool
 }
 
-// Planner makes the leader's decisions from State, Raft's view and Health. It remembers only the times of earlier decisions, so a new leader starts
-// with an empty one.
+// Planner makes the leader's decisions from the state, Raft's view and Health. It remembers only
+// the times of earlier decisions, so a new leader starts with an empty Planner.
 type Planner struct {
 	opt         Config
 	made        []madeDecision
 	holds       []hold
 	tries       []try
-	doubts      []doubt // that an owner's SAN side works
-	cutOff      []doubt // that it reaches its disks
-	guesses     []doubt // about which port loses large frames
+	doubts      []doubt // whether an owner's SAN paths work
+	cutOff      []doubt // whether an owner reaches its disks
+	guesses     []doubt // which port loses large frames
 	unreached   []unreached
 	weak        weakNodes
 	lost        []lostDisk
@@ -75,7 +77,7 @@ type madeDecision struct {
 	at  int64
 }
 
-// hold is a volume's hold-off after a handoff: it is not moved again for a while.
+// hold is a volume's hold-off: after a handoff, it stays with its owner for a while.
 type hold struct {
 	vol   raid.VolumeID
 	since int64
@@ -92,7 +94,8 @@ func New(opt Config) *Planner {
 	return &Planner{opt: opt, lastMove: -handoffHoldMaxNs}
 }
 
-// Plan returns what to do now, most urgent first. The leader calls it every few ticks and after each apply.
+// Plan returns what to do now, most urgent first. The leader calls it every few ticks and after
+// each apply.
 func (p *Planner) Plan(s *membership.State, h *Health, v *consensus.View, nowNs int64) []Decision {
 	if !s.Initialised() {
 		return nil

@@ -35,8 +35,9 @@ func newWorld(t *testing.T, n, volumes int) *world {
 	for i := 1; i <= n; i++ {
 		id := raid.NodeID(i)
 		w.v.Members = append(w.v.Members, consensus.Member{Node: id, Match: 100, Active: true})
-		w.h.Nodes = append(w.h.Nodes, NodeHealth{Node: id, Term: 1, HeartbeatNs: w.now - 40*ms, LV: w.State.Voters.LV, ReachAll: true,
-			Paths: []PathHealth{{Carrier: true, MTUOK: true, BeaconNs: w.now - 100*ms}}})
+		w.h.Nodes = append(w.h.Nodes,
+			NodeHealth{Node: id, Term: 1, HeartbeatNs: w.now - 40*ms, LV: w.State.Voters.LV, ReachAll: true,
+				Paths: []PathHealth{{Carrier: true, MTUOK: true, BeaconNs: w.now - 100*ms}}})
 	}
 	return w
 }
@@ -50,7 +51,8 @@ func (w *world) own(v raid.VolumeID, n raid.NodeID) {
 	}
 	w.Must(1, &Takeover{Vol: v, Epoch: d.Epoch, Next: d.Epoch + 1, Node: n, Term: w.State.Node(n).Term})
 	d = w.State.Volume(v).Data
-	w.Must(n, volCmd(raid.VolumeCommand{Kind: raid.CmdActivate, Vol: v, Epoch: d.Epoch, Ver: d.Ver, F: d.InSync(), C0: 0, End: 0}))
+	w.Must(n, volCmd(raid.VolumeCommand{Kind: raid.CmdActivate, Vol: v, Epoch: d.Epoch,
+		Ver: d.Ver, F: d.InSync(), C0: 0, End: 0}))
 }
 
 func (w *world) node(n int) *NodeHealth { return &w.h.Nodes[n-1] }
@@ -126,7 +128,10 @@ func TestPlanSuspectsWhoIsNotHeard(t *testing.T) {
 		"heard only in its former term": {func(w *world) {
 			w.Must(2, &NodeBoot{Node: 2, Term: 1, Proof: true, Info: testInfo(2)})
 		}, "revoke n2.2"},
-		"its term is over":                       {func(w *world) { w.Must(1, &NodeDead{Node: 2, Term: 1}); w.node(2).HeartbeatNs = 0 }, ""},
+		"its term is over": {func(w *world) {
+			w.Must(1, &NodeDead{Node: 2, Term: 1})
+			w.node(2).HeartbeatNs = 0
+		}, ""},
 		"a new leader has not heard anybody yet": {func(w *world) { w.h.LeadNs, w.node(2).HeartbeatNs = w.now-250*ms, 0 }, ""},
 		"a new leader has waited":                {func(w *world) { w.h.LeadNs, w.node(2).HeartbeatNs = w.now-310*ms, 0 }, "revoke n2.1"},
 	} {
@@ -190,8 +195,12 @@ func TestPlanGivesOrphansToTheBestCandidate(t *testing.T) {
 			w.Must(1, &SetDraining{Node: 2, On: true})
 			w.Must(1, &SetDraining{Node: 3, On: true})
 		}, "takeover v1 1->2 n2"},
-		"the target of the handoff": {func(w *world) { w.Must(1, &Handoff{Vol: 1, Epoch: 1, Target: 3}); orphan(w) }, "takeover v1 1->2 n3"},
-		"a disk has seen epoch 8":   {func(w *world) { orphan(w); w.h.Volumes = []VolumeHealth{{Vol: 1, FenceSeen: 8}} }, "takeover v1 1->10 n2"},
+		"the target of the handoff": {func(w *world) {
+			w.Must(1, &Handoff{Vol: 1, Epoch: 1, Target: 3})
+			orphan(w)
+		}, "takeover v1 1->2 n3"},
+		"a disk has seen epoch 8": {func(w *world) { orphan(w); w.h.Volumes = []VolumeHealth{{Vol: 1, FenceSeen: 8}} },
+			"takeover v1 1->10 n2"},
 		"another disk has seen epoch 8": {func(w *world) {
 			orphan(w)
 			w.h.Volumes = []VolumeHealth{{Vol: 1, FenceSeen: 2}, {Vol: 1, FenceSeen: 8}, {Vol: 1}}

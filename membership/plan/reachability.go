@@ -9,53 +9,62 @@ import (
 )
 
 const (
-	// unreachedNs is how long a volume is not given back to a node that frames to its serving MACs did not reach.
+	// unreachedNs is how long a volume avoids a node where frames to its serving MACs were lost.
 	unreachedNs = 600e9
-	// If they do not reach its present owner either, and no other node is left, the time is shorter. It doubles each time.
+	// The time is shorter if the current owner loses them too and no other node is left. It doubles
+	// each time.
 	unreachedAgainNs    = 8e9
 	unreachedAgainMaxNs = 120e9
 )
 
-// unreached is a node that frames to a volume's serving MACs did not reach.
+// unreached records a node that frames to a volume's serving MACs did not reach.
 type unreached struct {
 	vol   raid.VolumeID
 	node  raid.NodeID
-	epoch raid.Epoch // the last one in which that was so
+	epoch raid.Epoch // the last epoch in which that happened
 	times int        // the number of such epochs
-	atNs  int64      // when it was last said
+	atNs  int64      // when it was last reported
 }
 
-// smallOnly reports whether a path exchanges small frames with other nodes, but full-size frames with none.
+// smallOnly reports whether a path exchanges small frames with other nodes, but full-size frames
+// with none.
 func (p PathHealth) smallOnly() bool { return p.SmallOnly > 0 && p.Full == 0 && p.Clients <= 0 }
 
-// narrow reports whether a node's own port carries small frames only, because other nodes exchange full-size ones. With two nodes, only their clients
-// can show which port is at fault.
+// narrow reports whether a node's own port carries only small frames, as shown by other nodes that
+// exchange full-size ones. With two nodes, only their clients can show which port is at fault.
 func narrow(h *Health, id raid.NodeID, path int, p PathHealth, nowNs int64) bool {
 	return p.smallOnly() && (p.Clients < 0 || slices.ContainsFunc(h.Nodes, func(w NodeHealth) bool {
-		return w.Node != id && path < len(w.Paths) && (w.Paths[path].Full > 0 || w.Paths[path].Clients > 0) && nowNs-w.HeartbeatNs <= seenRecentNs
+		return w.Node != id && path < len(w.Paths) && (w.Paths[path].Full > 0 || w.Paths[path].Clients > 0) &&
+			nowNs-w.HeartbeatNs <= seenRecentNs
 	}))
 }
 
 const (
-	guessAfterNs   = 250e6 // hosts that are at work have shown by then whether large frames reach the owner
-	guessHoldMaxNs = 60e9  // the longest that a host waits that begins to write meanwhile
+	guessAfterNs   = 250e6 // by then, busy hosts have shown whether large frames reach the owner
+	guessHoldMaxNs = 60e9  // the longest wait for a host that begins to write meanwhile
 )
 
-// losesLarge reports whether large frames are lost between a node and some other, whichever port is at fault.
+// losesLarge reports whether large frames are lost between a node and some other, whichever port is
+// at fault.
 func losesLarge(h *Health, id raid.NodeID) bool {
 	o := h.node(id)
 	return o != nil && slices.ContainsFunc(o.Paths, func(p PathHealth) bool { return p.SmallOnly > 0 })
 }
 
-// guessed reports whether a volume's owner loses large frames while it is unknown whether its own port or that of the only other node is at fault.
+// guessed reports whether a volume's owner loses large frames while it is unknown whether its own
+// port or that of the only other node is at fault.
 func guessed(h *Health, owner raid.NodeID, nowNs int64) bool {
 	o := h.node(owner)
-	return o != nil && slices.ContainsFunc(o.Paths, func(p PathHealth) bool { return p.smallOnly() && p.SmallOnly == 1 }) && !losesOn(h, o, nowNs)
+	return o != nil && slices.ContainsFunc(o.Paths, func(p PathHealth) bool {
+		return p.smallOnly() && p.SmallOnly == 1
+	}) && !losesOn(h, o, nowNs)
 }
 
-// otherPort: large frames are lost between the owner's port and another, and no client has shown which port is at fault. Large writes that are lost
-// leave no trace, so another node tries. The clients' behaviour then decides, or the next attempt.
-func (p *Planner) otherPort(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+// otherPort is the rule for large frames that are lost between the owner's port and another, while
+// no client has shown which port is at fault. Lost large writes leave no trace, so another node
+// tries. The clients' behaviour then decides, or the next attempt does.
+func (p *Planner) otherPort(s *membership.State, h *Health, v *membership.Volume,
+	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
 	if !guessed(h, o.ID, nowNs) || nowNs-found(&p.guesses, v.Data.ID, nowNs) < guessAfterNs {
 		return nil, ""
 	}
@@ -64,7 +73,8 @@ func (p *Planner) otherPort(s *membership.State, h *Health, v *membership.Volume
 		"large frames are lost between its owner and others, and this may be the owner's port"
 }
 
-// losesFrames reports whether some frames of initiators to a volume's owner are lost on a path that seems to work.
+// losesFrames reports whether some initiator frames to a volume's owner are lost on a path that
+// seems to work.
 func losesFrames(h *Health, v raid.VolumeID, owner raid.NodeID, nowNs int64) bool {
 	o := h.node(owner)
 	return o != nil && (h.volume(v).Unreached || losesOn(h, o, nowNs))
@@ -80,9 +90,10 @@ func losesOn(h *Health, o *NodeHealth, nowNs int64) bool {
 	return false
 }
 
-// reachable: frames to the volume's serving MACs do not reach its owner, though other frames do. The cause may be a network card's filter, or a
-// switch with a limit on addresses.
-func (p *Planner) reachable(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+// reachable is the rule for an owner that receives frames, but not those to the volume's serving
+// MACs. The cause may be a NIC's filter, or a switch that limits addresses.
+func (p *Planner) reachable(s *membership.State, h *Health, v *membership.Volume,
+	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
 	if !h.volume(v.Data.ID).Unreached {
 		return nil, ""
 	}
@@ -100,8 +111,9 @@ func (p *Planner) reachable(s *membership.State, h *Health, v *membership.Volume
 	return n, "frames to its serving MACs do not reach its owner"
 }
 
-// cutOffBeside reports whether a node's SAN side is dead, while the owner's works or has heard a host since. Where nodes never hear each other, as on
-// isolated switch ports, a node without volumes hears nothing, and that proves nothing.
+// cutOffBeside reports whether a node's SAN paths are dead, while the owner's work or have heard a
+// host more recently. Where nodes never hear each other, as on isolated switch ports, a node
+// without volumes hears nothing, which proves nothing.
 func cutOffBeside(h *Health, id, owner raid.NodeID, nowNs int64) bool {
 	last := func(id raid.NodeID) (beaconNs, anyNs int64) {
 		if n := h.node(id); n != nil {
@@ -113,11 +125,12 @@ func cutOffBeside(h *Health, id, owner raid.NodeID, nowNs int64) bool {
 	}
 	itsBeacon, its := last(id)
 	ownBeacon, own := last(owner)
-	return max(itsBeacon, ownBeacon) != 0 && sanOf(h, id, nowNs).notDead == 0 && (sanOf(h, owner, nowNs).notDead > 0 || own > its+seenDeadNs)
+	return max(itsBeacon, ownBeacon) != 0 && sanOf(h, id, nowNs).notDead == 0 &&
+		(sanOf(h, owner, nowNs).notDead > 0 || own > its+seenDeadNs)
 }
 
-// rescue hands off all volumes of owners whose whole SAN side is dead. Their hosts wait already: one move at a time would have the last ones wait
-// for seconds.
+// rescue hands off all volumes of owners whose SAN paths are all dead. Their hosts are already
+// waiting, and one handoff at a time would delay the last ones by seconds.
 func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]int, nowNs int64) (out []Decision) {
 	for i := range s.Nodes {
 		o := &s.Nodes[i]
@@ -134,7 +147,7 @@ func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]i
 	return out
 }
 
-// noteUnreached remembers that frames to a volume's serving MACs do not reach its owner.
+// noteUnreached records that frames to a volume's serving MACs do not reach its owner.
 func (p *Planner) noteUnreached(v *membership.Volume, nowNs int64) {
 	p.unreached = slices.DeleteFunc(p.unreached, func(u unreached) bool { return nowNs-u.atNs >= unreachedNs })
 	u := p.unreachedAt(v.Data.ID, v.Data.Owner)
@@ -153,7 +166,7 @@ func (p *Planner) unreachedAt(v raid.VolumeID, n raid.NodeID) *unreached {
 	return nil
 }
 
-// lostAt reports whether frames to a volume's serving MACs were lately lost at a node.
+// lostAt reports whether frames to a volume's serving MACs were recently lost at a node.
 func (p *Planner) lostAt(v raid.VolumeID, n raid.NodeID, nowNs int64) bool {
 	u := p.unreachedAt(v, n)
 	return u != nil && nowNs-u.atNs < unreachedNs
@@ -187,9 +200,10 @@ func sanOf(all *Health, id raid.NodeID, nowNs int64) sanView {
 	return v
 }
 
-// mute reports whether a node's path hears other nodes and is heard by none of them: its transmitter is dead although the link is up. Initiators get
-// no answers there, so such a path counts as dead (B: L1). A path that hears no node is not judged: the SAN may have split, with the initiators on
-// its side.
+// mute reports whether a node's path hears other nodes but is heard by none of them: its
+// transmitter is dead although the link is up. Initiators get no replies there, so the path counts
+// as dead (B: L1). A path that hears no node is not judged, because the SAN may be partitioned with
+// the initiators on its side.
 func mute(h *Health, id raid.NodeID, path int, p PathHealth, nowNs int64) bool {
 	if p.BeaconNs == 0 || nowNs-p.BeaconNs > seenRecentNs {
 		return false
@@ -213,7 +227,7 @@ func mute(h *Health, id raid.NodeID, path int, p PathHealth, nowNs int64) bool {
 	return witnesses > 0
 }
 
-// hears reports whether a node has heard anything on its SAN lately.
+// hears reports whether a node has recently received anything on its SAN.
 func hears(h *NodeHealth, nowNs int64) bool {
 	return slices.ContainsFunc(h.Paths, func(p PathHealth) bool {
 		seen := max(p.BeaconNs, p.InitiatorNs)
@@ -221,8 +235,9 @@ func hears(h *NodeHealth, nowNs int64) bool {
 	})
 }
 
-// more reports whether target's SAN side shows strictly more than owner's (B: L14): a frame in the last 0.3 s against none in 0.5 s, or carrier
-// against none, and nothing less in the other respect. If both are equal the volume stays: with a dead switch both sides look alike.
+// more reports whether target's SAN connectivity is strictly better than owner's (B: L14): a frame
+// in the last 0.3 s against none in 0.5 s, or carrier against none, and no worse in the other
+// respect. If they are equal the volume stays, because with a dead switch all nodes look alike.
 func more(target, owner sanView) bool {
 	return target.recent > owner.notDead && target.carriers >= owner.carriers ||
 		target.carriers > owner.carriers && target.recent >= owner.notDead

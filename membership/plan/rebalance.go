@@ -8,17 +8,19 @@ import (
 	"clade/raid"
 )
 
-// Spreading begins when free room differs by so many percent of the larger machine or disk, and ends when it differs by less than spreadEnd.
+// Rebalancing starts when free space differs by startPercent of the larger machine or disk, and
+// ends when it differs by less than endPercent.
 const (
 	startPercent = 10
 	endPercent   = 3
 )
 
-// rebalancer evens out free room: first between machines, then between the disks of each. No move tips the balance, so no shard comes back.
+// rebalancer evens out free space: first between machines, then between the disks of each machine.
+// No step overshoots, so no shard migrates back.
 type rebalancer struct {
 	*scheduler
 	percent int64
-	passed  map[route]int // so many extents of a disk have been looked at for a machine in this pass
+	passed  map[route]int // the number of a disk's extents examined for a machine in this pass
 }
 
 type route struct {
@@ -30,7 +32,8 @@ func newRebalancer(p *scheduler) *rebalancer {
 	return &rebalancer{scheduler: p, percent: startPercent, passed: map[route]int{}}
 }
 
-// rebalance plans passes over the extents until one finds nothing to move. already says that data are spreading.
+// rebalance passes over the extents until a pass finds nothing to migrate. already says that
+// rebalancing is in progress.
 func (p *rebalancer) rebalance(already bool) {
 	if already {
 		p.percent = endPercent
@@ -48,7 +51,8 @@ func (p *rebalancer) rebalance(already bool) {
 	}
 }
 
-// betweenMachines plans the move of one shard from a fuller machine to an emptier one, if their free room differs enough.
+// betweenMachines schedules one shard from a fuller machine to an emptier one, if their free space
+// differs enough.
 func (p *rebalancer) betweenMachines() bool {
 	slices.SortStableFunc(p.groups, func(a, b *machineState) int { return cmp.Compare(a.free, b.free) })
 	for i, a := range p.groups {
@@ -63,10 +67,13 @@ func (p *rebalancer) betweenMachines() bool {
 
 func (p *rebalancer) differs(more, of int64) bool { return more*100 >= p.percent*of }
 
-// moveOne plans the move of a shard from the fullest disk of a that can give one away to the emptiest disk of b that can take it.
+// moveOne schedules one shard from the fullest disk of a that can give one up to the emptiest disk
+// of b that can take it.
 func (p *rebalancer) moveOne(a, b *machineState) bool {
 	for _, g := range []*machineState{a, b} {
-		slices.SortFunc(g.disks, func(x, y *diskState) int { return cmp.Or(cmp.Compare(x.FreeMiB, y.FreeMiB), cmp.Compare(y.ID, x.ID)) })
+		slices.SortFunc(g.disks, func(x, y *diskState) int {
+			return cmp.Or(cmp.Compare(x.FreeMiB, y.FreeMiB), cmp.Compare(y.ID, x.ID))
+		})
 	}
 	for _, from := range a.disks {
 		if a == b && !p.differs(b.disks[len(b.disks)-1].FreeMiB-from.FreeMiB, from.size) {
@@ -87,18 +94,20 @@ func (p *rebalancer) moveOne(a, b *machineState) bool {
 	return false
 }
 
-// destination returns the disk of a machine to which a shard should spread, or nil.
+// destination returns the disk of machine g to which a shard should be rebalanced, or nil.
 func (p *rebalancer) destination(k extentKey, from *diskState, g *machineState) *diskState {
 	p.steps++
 	v, mib := k.vol, p.mib(k)
-	if len(v.Choice.Disks) > 0 && !mutated("SPREAD_CHOSEN") || v.Frozen() || v.Choice.Busy() || g != from.group && g.free-from.group.free < 2*mib {
+	if len(v.Choice.Disks) > 0 && !mutated("SPREAD_CHOSEN") || v.Frozen() || v.Choice.Busy() ||
+		g != from.group && g.free-from.group.free < 2*mib {
 		return nil
 	}
 	at := p.at(k)
 	if !slices.Contains(at, from.ID) {
 		return nil
 	}
-	byDisks := g == from.group || v.Domain == membership.DomainDisk // such a volume was placed by the room of disks, without regard to machines
+	// such a volume was placed by the disks' free space, regardless of machines
+	byDisks := g == from.group || v.Domain == membership.DomainDisk
 	for _, to := range slices.Backward(g.disks) {
 		more := to.FreeMiB - from.FreeMiB
 		switch {

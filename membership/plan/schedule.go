@@ -10,15 +10,17 @@ import (
 	"clade/raid"
 )
 
-// Moves.Plan says which shards are to move where. It is a pure function of the state, plans to the end, and finds nothing more to do once its plan is
-// carried out. Volumes that are to get another layout are healed, and then placed anew, whatever else is to happen to their shards (layout.go).
-// Then go the shards that must leave their disks, each to where a new extent would go; then those of volumes for which an operator has
-// chosen other disks. At last data spread over disks with much free room (plan_spread.go).
+// Migrations decides which shards migrate where. It is a pure function of the state, plans to the
+// end, and finds nothing more to do once its schedule is carried out. Volumes that change their
+// layout come first: they are rebuilt and then placed from scratch, whatever else is due for their
+// shards (layout.go). Next come the shards that must leave their disks, each to where a new extent
+// would go, and then those of volumes for which an operator has chosen other disks. Rebalancing
+// comes last (rebalance.go).
 //
-// Free room is measured as for new volumes: that of the machine, then that of the disk. By that of disks alone, every second new cluster would begin
-// to move data at once.
+// Free space is ranked as for new volumes: by machine, then by disk. If only disks counted, every
+// second new cluster would immediately start to migrate data.
 
-// Step is one shard's way.
+// Step is the migration of one shard.
 type Step struct {
 	membership.ShardMove
 	Vol raid.VolumeID
@@ -26,24 +28,25 @@ type Step struct {
 	Why membership.MoveReason
 }
 
-// Blocked says why shards of a volume cannot leave a disk. They can once an operator has done something about it.
+// Blocked describes shards of a volume that cannot leave a disk until an operator acts.
 type Blocked struct {
 	Vol     raid.VolumeID
 	Disk    raid.DiskID
 	MiB     uint64
-	Reason  membership.MoveReason // why they should
+	Reason  membership.MoveReason // why they should migrate
 	Why     string                // why they cannot, and what to do
-	NoSpace bool                  // there are too few disks, or too little room on them
+	NoSpace bool                  // there are too few disks, or too little free space
 }
 
-// Deferred are shards of a volume that stay on a disk that is being emptied until the volume has another layout.
+// Deferred describes shards that stay on a disk that is being evacuated until their volume has its
+// new layout.
 type Deferred struct {
 	Vol  raid.VolumeID
 	Disk raid.DiskID
 	MiB  uint64
 }
 
-// Schedule is a whole plan, in order. A move may need the room that an earlier one leaves.
+// Schedule lists all migrations in order. A step may need the space that an earlier one frees.
 type Schedule struct {
 	Moves    []Step
 	Blocked  []Blocked
@@ -57,18 +60,18 @@ func (p *Schedule) Rebuilds(vol raid.VolumeID) bool {
 
 // Options says what to plan.
 type Options struct {
-	Lost        raid.DiskSet // disks that have been lost for long and that no spare replaces
-	Avoid       raid.DiskSet // disks that get shards only if others will not do
-	Rebalance   bool         // data spread by themselves
-	Rebalancing bool         // they do already: it ends later than it begins
-	Limit       int          // so many moves suffice; 0: all
+	Lost        raid.DiskSet // disks that are long lost and that no spare replaces
+	Avoid       raid.DiskSet // disks that get shards only as a last resort
+	Rebalance   bool         // automatic rebalancing may run
+	Rebalancing bool         // it is in progress, so the lower threshold applies
+	Limit       int          // stop after this many steps; 0: no limit
 }
 
-// searchMax bounds the search for shards that could make room or spread. A cluster that is full and has hundreds of thousands of extents would hold
-// up its leader otherwise.
+// searchMax limits the search for shards that could free space or be rebalanced. Otherwise a full
+// cluster with hundreds of thousands of extents would stall its leader.
 const searchMax = 1 << 20
 
-// Migrations plans moves.
+// Migrations returns the schedule of all migrations that are due.
 func Migrations(s *membership.State, opt Options) *Schedule {
 	p, lost := newScheduler(s, opt.Lost), opt.Lost
 	p.limit = opt.Limit
@@ -76,7 +79,7 @@ func Migrations(s *membership.State, opt Options) *Schedule {
 		x.avoided = opt.Avoid.Has(x.ID)
 	}
 	for _, v := range s.Volumes {
-		p.converting[v] = v.WantsLayout() // their shards make no room for others
+		p.converting[v] = v.WantsLayout() // their shards do not free space for others
 	}
 	for _, v := range s.Volumes {
 		p.converting[v] = p.relayout(v, lost)
@@ -111,22 +114,22 @@ func Migrations(s *membership.State, opt Options) *Schedule {
 	return &p.plan
 }
 
-// scheduler is the cluster as it will be after the moves that are planned so far.
+// scheduler models the cluster as it will be after the steps scheduled so far.
 type scheduler struct {
 	s          *membership.State
-	disks      []*diskState // by id; nil: there is none
-	list       []*diskState // those that may take shards, by id
+	disks      []*diskState // indexed by id; nil: no such disk
+	list       []*diskState // the disks that may receive shards, sorted by id
 	groups     []*machineState
 	working    raid.DiskSet
-	moved      map[extentKey][]raid.DiskID // extents that do not lie where the state says
-	converting map[*membership.Volume]bool // volumes that get another layout, and with it new places
+	moved      map[extentKey][]raid.DiskID // extents whose disks differ from the state
+	converting map[*membership.Volume]bool // volumes that change their layout, and so all disks
 	indexed    bool                        // see index
 	limit      int
-	steps      int // of searches
+	steps      int // work done by searches: see searchMax
 	plan       Schedule
 }
 
-// machineState are the disks of one machine that may take shards.
+// machineState holds the disks of one machine that may receive shards.
 type machineState struct {
 	disks      []*diskState
 	free, size int64 // MiB
@@ -135,11 +138,11 @@ type machineState struct {
 type diskState struct {
 	placement.Disk
 	size  int64
-	group *machineState // nil: it takes no shards
-	away  bool          // it would, but it or its node does not work now, or is drained
-	on    []extentKey   // those that have moved here; after index, all that have or had a shard here
+	group *machineState // nil: it receives no shards
+	away  bool          // it could receive shards, but is down or draining
+	on    []extentKey   // extents that migrated here; after index, all that were ever here
 
-	avoided bool // see MoveOptions
+	avoided bool // see Options.Avoid
 }
 
 type extentKey struct {
@@ -161,7 +164,8 @@ func spaceOf(disks []*diskState) (out membership.Space) {
 }
 
 func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
-	p := &scheduler{s: s, disks: make([]*diskState, s.NextDisk), moved: map[extentKey][]raid.DiskID{}, converting: map[*membership.Volume]bool{}}
+	p := &scheduler{s: s, disks: make([]*diskState, s.NextDisk), moved: map[extentKey][]raid.DiskID{},
+		converting: map[*membership.Volume]bool{}}
 	p.working = s.Working()
 	for i, free := range s.Space() {
 		d := &s.Disks[i]
@@ -175,7 +179,7 @@ func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
 			p.admit(x)
 		}
 	}
-	for _, v := range s.Volumes { // what moves already has arrived
+	for _, v := range s.Volumes { // treat running migrations as complete
 		if v.ChangingLayout() {
 			continue
 		}
@@ -193,7 +197,7 @@ func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
 				x.on = append(x.on, k)
 			}
 		}
-		if len(dests) == 0 { // twins that were dropped, or former places: they are deleted in a moment
+		if len(dests) == 0 { // dropped destinations and old sources are deleted shortly
 			for _, t := range v.Data.Twins {
 				p.take(t.Disk, -p.mib(extentKey{v, int(t.Extent)}))
 			}
@@ -202,7 +206,7 @@ func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
 	return p
 }
 
-// admit adds a disk to those that may take shards.
+// admit adds a disk to those that may receive shards.
 func (p *scheduler) admit(x *diskState) {
 	i := slices.IndexFunc(p.groups, func(g *machineState) bool { return g.disks[0].Machine == x.Machine })
 	if i < 0 {
@@ -222,7 +226,7 @@ func (p *scheduler) disk(d raid.DiskID) *diskState {
 
 func (p *scheduler) enough() bool { return p.limit > 0 && len(p.plan.Moves) >= p.limit }
 
-// take allocates room on a disk.
+// take allocates space on a disk, or frees it if mib is negative.
 func (p *scheduler) take(d raid.DiskID, mib int64) {
 	if x := p.disk(d); x != nil {
 		x.FreeMiB -= mib
@@ -240,10 +244,12 @@ func (p *scheduler) at(k extentKey) []raid.DiskID {
 	return membership.ShardDisks(k.vol.Data.Extents[k.no].Shards)
 }
 
-// apart reports whether a shard of a volume may go from one disk to another as far as the other shards of its extent are concerned, which lie at
-// these.
+// apart reports whether a shard may migrate from one disk to another, given that the shards of its
+// extent are on the disks in at.
 func (p *scheduler) apart(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) bool {
-	if v.MissingParity() > 0 && slices.ContainsFunc(v.Choice.For, func(d raid.DiskID) bool { return d == to.ID || p.aside(v, d, from, to) }) {
+	if v.MissingParity() > 0 && slices.ContainsFunc(v.Choice.For, func(d raid.DiskID) bool {
+		return d == to.ID || p.aside(v, d, from, to)
+	}) {
 		return false
 	}
 	for _, d := range at {
@@ -254,12 +260,14 @@ func (p *scheduler) apart(v *membership.Volume, at []raid.DiskID, from raid.Disk
 	return true
 }
 
-// shardsOnMachine returns how many shards of an extent would be on the machine of disk to if the shard on
-// disk from migrated there, and the most that any machine has without that shard. Both are 0 if the
-// volume needs no such care. A volume whose failure domain is the node or the disk has no guarantee
-// about machines, but survives the failure of one if its shards are spread well.
-func (p *scheduler) shardsOnMachine(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) (there, most int) {
-	if v.Domain == membership.DomainMachine || v.Domain == membership.DomainDisk && !p.s.Has(membership.CapMachineSpread) {
+// shardsOnMachine returns how many shards of an extent would be on the machine of disk to if the
+// shard on disk from migrated there, and the most that any machine has without that shard. Both are
+// 0 if the volume needs no such care. A volume whose failure domain is the node or the disk has no
+// guarantee about machines, but survives the failure of one if its shards are spread well.
+func (p *scheduler) shardsOnMachine(v *membership.Volume, at []raid.DiskID, from raid.DiskID,
+	to *diskState) (there, most int) {
+	if v.Domain == membership.DomainMachine ||
+		v.Domain == membership.DomainDisk && !p.s.Has(membership.CapMachineSpread) {
 		return 0, 0
 	}
 	others := make([]*placement.Disk, 0, raid.ShardsMax)
@@ -272,9 +280,11 @@ func (p *scheduler) shardsOnMachine(v *membership.Volume, at []raid.DiskID, from
 	return placement.OnMachine(others, to.Machine) + 1, max(most, 1)
 }
 
-// concentrates reports whether a migration would put more shards of an extent on one machine than any
-// machine has now, and whether the shard would be the one that makes a machine the most crowded.
-func (p *scheduler) concentrates(v *membership.Volume, at []raid.DiskID, from raid.DiskID, to *diskState) (worse, most bool) {
+// concentrates reports whether a migration would put more shards of an extent on one machine than
+// any machine has now, and whether the shard would be the one that makes a machine the most
+// crowded.
+func (p *scheduler) concentrates(v *membership.Volume, at []raid.DiskID, from raid.DiskID,
+	to *diskState) (worse, most bool) {
 	was := p.disk(from)
 	there, others := p.shardsOnMachine(v, at, from, to)
 	if was == nil || there <= others {
@@ -284,7 +294,8 @@ func (p *scheduler) concentrates(v *membership.Volume, at []raid.DiskID, from ra
 	return there > now, p.s.Has(membership.CapMachineSpread)
 }
 
-// aside reports whether a shard would come into the failure domain of a disk that is set aside for more parity.
+// aside reports whether a shard would enter the failure domain of disk d, which is reserved for
+// added parity.
 func (p *scheduler) aside(v *membership.Volume, d, from raid.DiskID, to *diskState) bool {
 	x, was := p.disk(d), p.disk(from)
 	return x != nil && x.shares(v.Domain, to) && (v.Choice.For.Has(from) || was == nil || !was.shares(v.Domain, to))
@@ -292,8 +303,8 @@ func (p *scheduler) aside(v *membership.Volume, d, from raid.DiskID, to *diskSta
 
 func (p *scheduler) mib(k extentKey) int64 { return int64(k.vol.Data.Extents[k.no].Regions) }
 
-// best returns the disk to which a shard should go, as for a new extent; nil: none has room. It goes by their rank, then by the room of their
-// machines, and by their own.
+// best returns the destination for a shard, chosen as for a new extent, or nil if no disk has
+// space. Disks are compared by rank, then by their machine's free space, then by their own.
 func (p *scheduler) best(k extentKey, from, replacement raid.DiskID) (out *diskState) {
 	at, outRank := p.at(k), 0
 	for _, x := range p.list {
@@ -303,7 +314,8 @@ func (p *scheduler) best(k extentKey, from, replacement raid.DiskID) (out *diskS
 		worse, most := p.concentrates(k.vol, at, from, x)
 		rank := x.rank(k.vol, replacement, worse, most)
 		better := out == nil ||
-			cmp.Or(cmp.Compare(rank, outRank), cmp.Compare(x.group.free, out.group.free), cmp.Compare(x.FreeMiB, out.FreeMiB), cmp.Compare(out.ID, x.ID)) > 0
+			cmp.Or(cmp.Compare(rank, outRank), cmp.Compare(x.group.free, out.group.free),
+				cmp.Compare(x.FreeMiB, out.FreeMiB), cmp.Compare(out.ID, x.ID)) > 0
 		if better && p.apart(k.vol, at, from, x) {
 			out, outRank = x, rank
 		}
@@ -311,10 +323,12 @@ func (p *scheduler) best(k extentKey, from, replacement raid.DiskID) (out *diskS
 	return out
 }
 
-// rank is the higher the better a disk suits a shard: first by what operators have said, last by whether it can take one of the volume at once.
+// rank is higher the better a disk suits a shard. Operators' choices weigh most, and whether the
+// disk can take a shard of the volume immediately weighs least.
 func (x *diskState) rank(v *membership.Volume, replacement raid.DiskID, worse, most bool) (n int) {
 	row := v.Data.Member(x.ID)
-	for _, good := range [...]bool{x.ID == replacement, v.Choice.Disks.Has(x.ID), !x.avoided, !worse, !most, row == nil || row.InSync} {
+	for _, good := range [...]bool{x.ID == replacement, v.Choice.Disks.Has(x.ID), !x.avoided,
+		!worse, !most, row == nil || row.InSync} {
 		n = 2*n + boolRank(good)
 	}
 	return n
@@ -327,10 +341,11 @@ func (p *scheduler) move(k extentKey, from, to raid.DiskID, why membership.MoveR
 	p.take(from, -p.mib(k))
 	p.take(to, p.mib(k))
 	p.disks[to].on = append(p.disks[to].on, k)
-	p.plan.Moves = append(p.plan.Moves, Step{membership.ShardMove{uint32(k.no), from, to}, k.vol.ID(), uint64(p.mib(k)), why})
+	p.plan.Moves = append(p.plan.Moves,
+		Step{membership.ShardMove{uint32(k.no), from, to}, k.vol.ID(), uint64(p.mib(k)), why})
 }
 
-// leave plans moves for all shards of a volume that are on some disks.
+// leave schedules all shards of a volume off the given disks.
 func (p *scheduler) leave(v *membership.Volume, disks raid.DiskSet, why membership.MoveReason) {
 	if p.converting[v] || !slices.ContainsFunc(disks, v.Uses) {
 		return
@@ -341,7 +356,9 @@ func (p *scheduler) leave(v *membership.Volume, disks raid.DiskSet, why membersh
 		if p.enough() {
 			break
 		}
-		if p.moved[k] == nil && !slices.ContainsFunc(v.Data.Extents[no].Shards, func(x raid.Placement) bool { return disks.Has(x.Disk) }) {
+		if p.moved[k] == nil && !slices.ContainsFunc(v.Data.Extents[no].Shards, func(x raid.Placement) bool {
+			return disks.Has(x.Disk)
+		}) {
 			continue
 		}
 		for _, from := range p.at(k) {
@@ -372,8 +389,8 @@ func (p *scheduler) replacement(from raid.DiskID) *diskState {
 	return nil
 }
 
-// place plans the move of a shard that must leave its disk, and reports whether there is a place for it. Only those of a disk that has not been lost
-// for long wait for an heir that is away.
+// place schedules a shard that must leave its disk, and reports whether it has a destination. The
+// shard waits for a replacement disk that is away, unless its own disk is long lost.
 func (p *scheduler) place(k extentKey, from raid.DiskID, why membership.MoveReason) bool {
 	replacement := raid.DiskID(0)
 	if x := p.replacement(from); x != nil && x.away && why != membership.MoveLost {
@@ -389,11 +406,13 @@ func (p *scheduler) place(k extentKey, from raid.DiskID, why membership.MoveReas
 	return true
 }
 
-// freeSpace has a disk without room give another shard away first. For the choice of an operator only the volume's own shards give way.
+// freeSpace first migrates another shard off a full disk, and then places the shard there. For an
+// operator's choice of disks, only the volume's own shards give way.
 func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.MoveReason) bool {
 	at := p.at(k)
 	for _, x := range p.list {
-		if x.ID == from || p.steps > searchMax || why == membership.MoveChosen && !k.vol.Choice.Disks.Has(x.ID) || !p.apart(k.vol, at, from, x) {
+		if x.ID == from || p.steps > searchMax || why == membership.MoveChosen && !k.vol.Choice.Disks.Has(x.ID) ||
+			!p.apart(k.vol, at, from, x) {
 			continue
 		}
 		p.index()
@@ -402,7 +421,8 @@ func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.Move
 				return false
 			}
 			v := other.vol
-			if other == k || p.converting[v] || why == membership.MoveChosen && v != k.vol || x.FreeMiB+p.mib(other) < p.mib(k) || v.Frozen() ||
+			if other == k || p.converting[v] || why == membership.MoveChosen && v != k.vol ||
+				x.FreeMiB+p.mib(other) < p.mib(k) || v.Frozen() ||
 				!slices.Contains(p.at(other), x.ID) {
 				continue
 			}
@@ -416,7 +436,7 @@ func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.Move
 	return false
 }
 
-// index lists the extents of each disk. Those that leave it later stay in its list.
+// index lists the extents of each disk. Extents that leave a disk later stay in its list.
 func (p *scheduler) index() {
 	if p.indexed {
 		return
@@ -426,7 +446,7 @@ func (p *scheduler) index() {
 	for _, v := range p.s.Volumes {
 		shards += len(v.Data.Extents) * v.Data.Layout.Width()
 	}
-	for _, x := range p.list { // most have about as many, and growing the lists would take longer than filling them
+	for _, x := range p.list { // most disks have about the average; regrowing would dominate
 		x.on = slices.Grow(x.on, shards/len(p.list)*5/4)
 	}
 	for _, v := range p.s.Volumes {
@@ -444,25 +464,29 @@ func (p *scheduler) name(v *membership.Volume) string {
 	return fmt.Sprintf("e%d.%d (%d+%d)", p.s.Shelf, v.Slot, v.Data.Layout.K, v.Data.Layout.M)
 }
 
-// whyImmobile says why no shard of a volume can move, or "". Its owner does the copying.
+// whyImmobile returns why no shard of a volume can migrate, or "". The volume must be served,
+// because its owner does the copying.
 func (p *scheduler) whyImmobile(v *membership.Volume) string {
 	switch {
 	case v.Resting():
 		return p.name(v) + " is switched off, and moves only while it is served: clade site on"
 	case v.Frozen():
-		return p.name(v) + " has lost disks for good, or may have, and stays where it is until it is whole: see clade status"
+		return p.name(v) +
+			" has lost disks for good, or may have, and stays where it is until it is whole: see clade status"
 	case !v.Data.EveryExtentKeeps(v.Whole().And(p.working)):
 		return p.name(v) + " has too few disks that work, and moves only while it is served: bring them back first"
 	}
 	return ""
 }
 
-// whyBlocked says what an operator has to do so that a shard finds a place, and whether it takes more disks.
+// whyBlocked says what an operator must do so that a shard can be placed, and whether that takes
+// more disks.
 func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.MoveReason) (text string, noSpace bool) {
 	v, at := k.vol, p.at(k)
 	if x := p.replacement(from); x != nil && x.away {
-		return fmt.Sprintf("the disk that replaces disk %d does not work, or node %s is down or drained: bring it back, "+
-			"or let other disks take the data: clade disk empty %d", from, p.s.NodeName(x.Node), from), false
+		return fmt.Sprintf(
+			"the disk that replaces disk %d does not work, or node %s is down or drained: bring it back, "+
+				"or let other disks take the data: clade disk empty %d", from, p.s.NodeName(x.Node), from), false
 	}
 	var nodes []raid.NodeID
 	disks := 0
@@ -471,7 +495,8 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 			continue
 		}
 		if x.away && x.ID != from && x.FreeMiB >= p.mib(k) && p.apart(v, at, from, x) {
-			return fmt.Sprintf("%s needs room on disk %d, but that does not work now, or node %s is down or drained: bring it back, or add a disk first",
+			return fmt.Sprintf("%s needs room on disk %d, but that does not work now, "+
+				"or node %s is down or drained: bring it back, or add a disk first",
 				p.name(v), x.ID, p.s.NodeName(x.Node)), true
 		}
 		if disks++; !slices.Contains(nodes, x.Node) {
@@ -491,7 +516,7 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 	if d := p.s.Disk(from); d != nil && unit != "disk" && !slices.Contains(nodes, d.Node) && !p.inService(d.Node) {
 		without = p.s.NodeName(d.Node)
 	} else if has+1 == width {
-		unit = "disk" // one beside it will do
+		unit = "disk" // another disk in the same domain is enough
 	}
 	switch {
 	case why == membership.MoveChosen && has < width:
@@ -499,12 +524,14 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 	case why == membership.MoveChosen:
 		return fmt.Sprintf("the chosen disks have too little room for %s: choose more disks", p.name(v)), true
 	case has < width:
-		return fmt.Sprintf("%s needs %s, without %s there are %d: add a %s first", p.name(v), needs, without, has, unit), true
+		return fmt.Sprintf("%s needs %s, without %s there are %d: add a %s first", p.name(v),
+			needs, without, has, unit), true
 	}
-	return fmt.Sprintf("the other disks on which %s may lie have too little room for what it has on disk %d: add a disk first", p.name(v), from), true
+	return fmt.Sprintf("the other disks on which %s may lie have too little room for what it has on disk %d: "+
+		"add a disk first", p.name(v), from), true
 }
 
-// inService reports whether a node is up, and is to stay.
+// inService reports whether a node is up and not retiring.
 func (p *scheduler) inService(id raid.NodeID) bool {
 	n := p.s.Node(id)
 	return n != nil && n.Held && !n.Retires

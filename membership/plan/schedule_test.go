@@ -191,7 +191,9 @@ func TestADiskIsReplacedByItsHeir(t *testing.T) {
 	d := s.Disk(from)
 	d.Evacuating, d.Replacement = true, heir
 	p := Migrations(s, Options{})
-	if len(p.Moves) == 0 || slices.ContainsFunc(p.Moves, func(m Step) bool { return m.From != from || m.To != heir || m.Why != MoveEvacuate }) {
+	if len(p.Moves) == 0 || slices.ContainsFunc(p.Moves, func(m Step) bool {
+		return m.From != from || m.To != heir || m.Why != MoveEvacuate
+	}) {
 		t.Errorf("%+v", p)
 	}
 	s.Node(s.Disk(heir).Node).Held = false

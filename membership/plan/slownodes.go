@@ -8,25 +8,29 @@ import (
 	"clade/raid/backoff"
 )
 
-// A weak node is heard and keeps its lease, but its hosts wait: it gets too little processor time, or its SAN port loses many frames. Its volumes go
-// to a node that is shown to be well. If there is none they stay.
+// A weak node sends heartbeats and keeps its lease, but its hosts wait: it gets too little CPU
+// time, or its SAN port loses many frames. Its volumes are handed to a node that is known to be
+// healthy. If there is none, they stay.
 
 const (
-	lossyBeacons = 8 // of the last 50: a port loses frames
-	cleanBeacons = 1 // and does not
+	lossyBeacons = 8 // a port that misses this many of the last 50 is lossy
+	cleanBeacons = 1 // a port that misses at most this many is clean
 
-	// UnsteadyBeacons missed of the last 50 are more than interruptions explain. Frames may then be lost several times in a row by chance.
+	// UnsteadyBeacons is the number of missed beacons, of the last 50, that interruptions do not
+	// explain. Frames may then be lost several times in a row by chance.
 	UnsteadyBeacons = 4
 
-	// A node that is relieved of its volumes may look well because it is idle. So it gets none back for a time, which doubles if it proves weak again.
+	// A node that has lost its volumes may look healthy because it is idle. So it gets none back
+	// for a time, which doubles if it proves weak again.
 	shunMinNs = 600e9
 	shunMaxNs = 86400e9
 
-	// The load of its volumes may be what makes a node weak. So it is judged anew after it has given up one, three, seven of them, and so on.
+	// The load of its volumes may be what makes a node weak. So it is judged again after it has
+	// given up one, three, seven volumes, and so on.
 	judgeAnewNs = 2.5e9
 )
 
-// weakNodes are the nodes that are weak, or that volumes were taken from for that reason.
+// weakNodes lists the nodes that are weak, or that have lost volumes for that reason.
 type weakNodes []weakNode
 
 type weakNode struct {
@@ -36,7 +40,7 @@ type weakNode struct {
 	untilNs int64  // when it may get volumes again
 
 	given  int           // number of volumes that it has given up since it was last shunned
-	last   raid.VolumeID // of these
+	last   raid.VolumeID // the last of those volumes
 	nextNs int64         // when it may give up another one
 }
 
@@ -55,7 +59,7 @@ func (all *weakNodes) judge(h *Health, nowNs int64) {
 	})
 	for i := range h.Nodes {
 		n, why := &h.Nodes[i], ""
-		if n.Starved || loses { // seldom, and it looks at all pairs of nodes
+		if n.Starved || loses { // only then, because it examines all pairs of nodes
 			why = weakness(h, n, nowNs)
 		}
 		if w := all.of(n.Node); w != nil {
@@ -66,7 +70,7 @@ func (all *weakNodes) judge(h *Health, nowNs int64) {
 	}
 }
 
-// shuns reports whether a node should get no volume that another can take.
+// shuns reports whether a node should get a volume only if no other node can take it.
 func (all *weakNodes) shuns(n raid.NodeID, nowNs int64) bool {
 	w := all.of(n)
 	return w != nil && (w.why != "" || nowNs < w.untilNs && !mutated("WEAK_FORGOTTEN"))
@@ -98,8 +102,9 @@ func weakness(h *Health, n *NodeHealth, nowNs int64) string {
 	return ""
 }
 
-// lossy reports whether frames are lost between a node and at least two others, in one direction, and hardly any between two others. With two nodes
-// it is unknown whose port is at fault.
+// lossy reports whether frames are lost in one direction between a node and at least two others,
+// while hardly any are lost between two other nodes. With two nodes, it is unknown whose port is at
+// fault.
 func lossy(h *Health, n *NodeHealth, path int, nowNs int64) bool {
 	heard, out, in := 0, 0, 0
 	for i := range h.Nodes {
@@ -114,7 +119,8 @@ func lossy(h *Health, n *NodeHealth, path int, nowNs int64) bool {
 	}
 	for i := range h.Nodes {
 		for j := range i {
-			if a, b := &h.Nodes[i], &h.Nodes[j]; a != n && b != n && a.cleanFrom(b, path, nowNs) && b.cleanFrom(a, path, nowNs) {
+			if a, b := &h.Nodes[i], &h.Nodes[j]; a != n && b != n && a.cleanFrom(b, path, nowNs) &&
+				b.cleanFrom(a, path, nowNs) {
 				return true
 			}
 		}
@@ -122,7 +128,8 @@ func lossy(h *Health, n *NodeHealth, path int, nowNs int64) bool {
 	return false
 }
 
-// missed returns how many of another node's last beacons this one has missed; below 0: it does not hear that node, or does not count.
+// missed returns how many of another node's last beacons this node has missed. It is negative if
+// this node does not hear the other, or does not count beacons.
 func (n *NodeHealth) missed(from raid.NodeID, path int, nowNs int64) int {
 	for _, b := range n.Heard {
 		if b.Node == from && b.Path == path && nowNs-b.AtNs <= 2*seenDeadNs {
@@ -132,7 +139,7 @@ func (n *NodeHealth) missed(from raid.NodeID, path int, nowNs int64) int {
 	return -1
 }
 
-// deadNs returns for how long a path has to be silent to count as dead, by what was heard on it before.
+// deadNs returns how long a path must be silent to count as dead, given how reliable it was before.
 func deadNs(before ...HeardBeacon) int64 {
 	unsteady := 0
 	for _, b := range before {
@@ -149,8 +156,9 @@ func (n *NodeHealth) cleanFrom(o *NodeHealth, path int, nowNs int64) bool {
 	return m >= 0 && m <= cleanBeacons
 }
 
-// offWeak: the owner is weak, and another node is not.
-func (p *Planner) offWeak(s *membership.State, h *Health, v *membership.Volume, o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+// offWeak is the rule for a weak owner, if another node is not weak.
+func (p *Planner) offWeak(s *membership.State, h *Health, v *membership.Volume,
+	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
 	w := p.weak.of(o.ID)
 	if w == nil || w.why == "" || nowNs < w.nextNs {
 		return nil, ""
@@ -158,7 +166,8 @@ func (p *Planner) offWeak(s *membership.State, h *Health, v *membership.Volume, 
 	own := sanOf(h, o.ID, nowNs)
 	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 		nh := h.node(n.ID)
-		return mutated("ALL_WEAK") || nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) && p.mayGet(h, v, n, own, nowNs)
+		return mutated("ALL_WEAK") || nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) &&
+			p.mayGet(h, v, n, own, nowNs)
 	})
 	if n != nil {
 		w.relieve(v.Data.ID, nowNs)

@@ -10,10 +10,12 @@ import (
 	"clade/raid"
 )
 
-// DefaultSpareNs is how long a disk has to be lost before a spare takes its place. A machine that is only restarted is back earlier.
+// DefaultSpareNs is how long a disk must be lost before a spare replaces it. A machine that only
+// reboots is back sooner.
 const DefaultSpareNs = 30 * 60e9
 
-// UnfitSpare returns a spare disk that cannot take the place of a lost one, and why; 0 if one can, or if there is none, or none is wanted.
+// UnfitSpare returns a spare disk that cannot replace a lost one, and why. It returns 0 if some
+// spare can, if there is no spare, or if none is needed.
 func UnfitSpare(s *membership.State, lost raid.DiskID) (spare raid.DiskID, why error) {
 	d := s.Disk(lost)
 	if d == nil || !s.Lost(d) || d.Leaving(s) || s.UsedMiB(lost) == 0 || !s.Has(membership.CapSpares) {
@@ -36,16 +38,17 @@ func UnfitSpare(s *membership.State, lost raid.DiskID) (spare raid.DiskID, why e
 	return spare, why
 }
 
-// lostDisk is a disk that the planner has found lost: since when, and when it last looked for a spare.
+// lostDisk records since when a disk has been lost, and when the planner last looked for a spare.
 type lostDisk struct {
 	disk             raid.DiskID
 	sinceNs, triedNs int64
 }
 
-// spareAgainNs is the time between two searches for a spare. Each goes through all extents of the lost disk for every candidate.
+// spareAgainNs is the time between two searches for a spare. A search scans all extents of the lost
+// disk for every candidate.
 const spareAgainNs = 5e9
 
-// planSpares replaces disks that have been lost for long by the smallest spare that suffices.
+// planSpares replaces disks that are long lost with the spare that spareFor chooses.
 func (p *Planner) planSpares(s *membership.State, nowNs int64) []Decision {
 	if p.opt.SpareNs <= 0 || !s.Has(membership.CapSpares) {
 		return nil
@@ -63,9 +66,10 @@ func (p *Planner) planSpares(s *membership.State, nowNs int64) []Decision {
 			continue
 		}
 		l.triedNs = nowNs
-		if d := s.Disk(l.disk); s.UsedMiB(d.ID) > 0 && !d.Leaving(s) { // else its shards move already
+		if d := s.Disk(l.disk); s.UsedMiB(d.ID) > 0 && !d.Leaving(s) { // otherwise it is being evacuated
 			if x := spareFor(s, d); x != nil {
-				return []Decision{{Propose: &membership.UseSpare{Disk: d.ID, Gen: d.AttachGen, Spare: x.ID, SpareGen: x.AttachGen},
+				return []Decision{{Propose: &membership.UseSpare{Disk: d.ID, Gen: d.AttachGen,
+					Spare: x.ID, SpareGen: x.AttachGen},
 					Why: fmt.Sprintf("disk %d has been lost for long: disk %d takes its place", d.ID, x.ID)}}
 			}
 		}
@@ -85,15 +89,16 @@ func spareFor(s *membership.State, lost *membership.Disk) (best *membership.Disk
 		if _, known := concentration[x.Node]; !known && s.Has(membership.CapMachineSpread) {
 			concentration[x.Node] = concentrationWith(s, lost.ID, x.Node)
 		}
-		if best == nil || cmp.Or(concentration[x.Node]-concentration[best.Node], cmp.Compare(x.CapacityMiB, best.CapacityMiB)) < 0 {
+		if best == nil ||
+			cmp.Or(concentration[x.Node]-concentration[best.Node], cmp.Compare(x.CapacityMiB, best.CapacityMiB)) < 0 {
 			best = x
 		}
 	}
 	return best
 }
 
-// concentrationWith sums, over the volumes that use a disk, the most shards of an extent on one machine
-// if that disk were in another node.
+// concentrationWith sums, over the volumes that use a disk, the most shards of an extent on one
+// machine if that disk were in another node.
 func concentrationWith(s *membership.State, disk raid.DiskID, node raid.NodeID) (sum int) {
 	s = s.Clone()
 	s.Disk(disk).Node = node

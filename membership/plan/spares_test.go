@@ -70,7 +70,8 @@ func TestWhyASpareIsNotUsed(t *testing.T) {
 // spared is a volume on disks 1 to 3 of five nodes with two disks each, of which node 3 is down and its disk stale.
 func spared(t *testing.T) *machine {
 	m := newClusterAt(t, levelGrow, 5, 2)
-	m.Must(1, &Create{Slot: 1, Name: "v", SizeBytes: 1 << 30, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}, Disks: raid.NewDiskSet(1, 2, 3)})
+	m.Must(1, &Create{Slot: 1, Name: "v", SizeBytes: 1 << 30, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096},
+		Disks: raid.NewDiskSet(1, 2, 3)})
 	m.Must(1, &Takeover{Vol: 1, Epoch: 0, Next: 1, Node: 1, Term: 1})
 	m.Must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdActivate, Vol: 1, Epoch: 1, Ver: 1, F: raid.NewDiskSet(1, 2, 3)}))
 	m.Must(1, &NodeDead{Node: 3, Term: 1})

@@ -12,13 +12,16 @@ import (
 
 func keyOf(parts ...any) string { return fmt.Sprint(parts...) }
 
-// planVoters makes a node a voter or takes it out, one change at a time (B: C6):
+// planVoters adds or removes a voter, one change at a time (B: C6):
 //
-//	in:  AddLearner, wait until it has caught up, VotersBegin(cur + node), wait for all reports of lv, Promote, VotersEnd
-//	out: VotersBegin(cur − node), Demote, wait for all reports of lv, VotersEnd, NodeRemove, Remove from Raft
+//	in:  AddLearner, wait until it has caught up, VotersBegin(cur + node),
+//	     wait for all reports of lv, Promote, VotersEnd
+//	out: VotersBegin(cur − node), Demote, wait for all reports of lv, VotersEnd,
+//	     NodeRemove, Remove from Raft
 //
-// Raft's own change of votes lies between Begin and End. A node that holds a term stays in Raft for as long: it must learn of every change of voters,
-// or its report never comes and the change never ends.
+// Raft's own change of voters comes between VotersBegin and VotersEnd. A node stays in Raft as long
+// as it holds a term: it must learn of every change of voters, or it never reports, and the change
+// never ends.
 func (p *Planner) planVoters(s *membership.State, h *Health, v *consensus.View, nowNs int64) []Decision {
 	d, key := p.voterStep(s, h, v, nowNs)
 	if d.Propose == nil && d.Conf == nil || !p.once(nowNs, key) {
@@ -36,7 +39,7 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 	}
 	stay, lost := staying(s, h, nowNs)
 	shared := membership.Machines(s.Nodes).Shared() && !mutated("N2")
-	for i := range s.Nodes { // outside of a change, Raft's voters and the lease voters are the same
+	for i := range s.Nodes { // outside a change, Raft's voters equal the lease voters
 		n := &s.Nodes[i]
 		m := v.Member(n.ID)
 		votes := slices.Contains(s.Voters.Cur, n.ID)
@@ -47,33 +50,42 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 			return conf(consensus.ConfDemote, n, "has no vote any more")
 		case n.Leaving && !votes:
 			if !accepts(s, &membership.NodeRemove{Node: n.ID}) {
-				continue // only a node that is yet to be admitted may be able to take its volumes
+				continue // a node that is not yet admitted may have to take its volumes
 			}
-			return Decision{Propose: &membership.NodeRemove{Node: n.ID}, Why: "node " + n.Name + " leaves the cluster"}, keyOf("remove", n.ID)
+			return Decision{Propose: &membership.NodeRemove{Node: n.ID}, Why: "node " + n.Name + " leaves the cluster"},
+				keyOf("remove", n.ID)
 		case n.Leaving && votes && len(s.Voters.Cur) > 1:
 			next := slices.DeleteFunc(slices.Clone(s.Voters.Cur), func(id raid.NodeID) bool { return id == n.ID })
-			if !(membership.Voters{Cur: next}).Majority(func(id raid.NodeID) bool { return alive(s.Node(id), h.node(id), nowNs) }) {
-				continue // the rest would have no quorum; a lost one of them may leave first
+			if !(membership.Voters{Cur: next}).Majority(func(id raid.NodeID) bool {
+				return alive(s.Node(id), h.node(id), nowNs)
+			}) {
+				continue // the rest would have no quorum; a lost voter may leave first
 			}
-			return Decision{Propose: &membership.VotersBegin{New: next, LV: s.Voters.LV}, Why: "node " + n.Name + " leaves, and gives its vote up first"}, keyOf("begin", s.Voters.LV)
+			return Decision{Propose: &membership.VotersBegin{New: next, LV: s.Voters.LV},
+				Why: "node " + n.Name + " leaves, and gives its vote up first"}, keyOf("begin", s.Voters.LV)
 		case !n.Leaving && m != nil && m.Learner && votes:
 			return conf(consensus.ConfPromote, n, "has a vote")
 		case !shared && !n.Leaving && len(stay) < p.opt.MaxVoters && mayVote(n, h, v, nowNs):
 			next := slices.Sorted(slices.Values(append(slices.Clone(stay), n.ID)))
-			return Decision{Propose: &membership.VotersBegin{New: next, LV: s.Voters.LV}, Why: "node " + n.Name + " has caught up, and is to vote"}, keyOf("begin", s.Voters.LV)
+			return Decision{Propose: &membership.VotersBegin{New: next, LV: s.Voters.LV},
+				Why: "node " + n.Name + " has caught up, and is to vote"}, keyOf("begin", s.Voters.LV)
 		}
 	}
 	if shared {
 		if next, why := p.spreadVotes(s, h, v, stay, lost, nowNs); next != nil {
-			return Decision{Propose: &membership.VotersBegin{New: next, LV: s.Voters.LV}, Why: why}, keyOf("begin", s.Voters.LV)
+			return Decision{Propose: &membership.VotersBegin{New: next, LV: s.Voters.LV}, Why: why},
+				keyOf("begin", s.Voters.LV)
 		}
 	}
-	if n := len(s.Voters.Cur); n > 3 && (lost > 1 || lost == 1 && n%2 == 0) { // without them a majority is one smaller
-		return Decision{Propose: &membership.VotersBegin{New: stay, LV: s.Voters.LV}, Why: "a voting node has been lost for long: without its vote, fewer nodes have to be up"}, keyOf("begin", s.Voters.LV)
+	if n := len(s.Voters.Cur); n > 3 && (lost > 1 || lost == 1 && n%2 == 0) { // without them, the quorum is one smaller
+		return Decision{Propose: &membership.VotersBegin{New: stay, LV: s.Voters.LV},
+				Why: "a voting node has been lost for long: without its vote, fewer nodes have to be up"},
+			keyOf("begin", s.Voters.LV)
 	}
 	for _, m := range v.Members { // nodes that are removed from the state but still in Raft
 		if s.Node(m.Node) == nil {
-			return Decision{Conf: &ConfDecision{consensus.ConfRemove, m.Node}, Why: fmt.Sprintf("node %d has left the cluster", m.Node)}, keyOf("conf", consensus.ConfRemove, m.Node)
+			return Decision{Conf: &ConfDecision{consensus.ConfRemove, m.Node},
+				Why: fmt.Sprintf("node %d has left the cluster", m.Node)}, keyOf("conf", consensus.ConfRemove, m.Node)
 		}
 	}
 	return Decision{}, ""
@@ -85,11 +97,13 @@ func mayVote(n *membership.Node, h *Health, v *consensus.View, nowNs int64) bool
 	return m != nil && m.Learner && m.Match+caughtUpEntries >= v.Last && m.Active && alive(n, h.node(n.ID), nowNs)
 }
 
-// voterLostNs is how long a voter has to be down before another node votes in its place, or none. Otherwise the cluster would lose its quorum with
-// the third loss, however many nodes it has, and a cluster of four with the second.
+// voterLostNs is how long a voter must be down before it is replaced or removed. Otherwise a
+// cluster of any size would lose its quorum with the third failure, and a cluster of four with the
+// second.
 const voterLostNs = 60e9
 
-// staying returns the voters that remain if one more joins: all but the first lost one. lost is the number of lost ones.
+// staying returns the voters that remain if another one joins: all except the first lost voter.
+// lost is the number of lost voters.
 func staying(s *membership.State, h *Health, nowNs int64) (stay []raid.NodeID, lost int) {
 	for _, id := range s.Voters.Cur {
 		if n := s.Node(id); n != nil && lostVoter(n, h, nowNs) {
@@ -111,8 +125,10 @@ func lostVoter(n *membership.Node, h *Health, nowNs int64) bool {
 	return !n.Held && nowNs-heard >= voterLostNs
 }
 
-// voterChangeStep changes Raft's voters to Cur, then ends the joint phase when every living term has reported it.
-func (p *Planner) voterChangeStep(s *membership.State, h *Health, v *consensus.View, conf func(consensus.ConfKind, *membership.Node, string) (Decision, string)) (Decision, string) {
+// voterChangeStep changes Raft's voters to Cur, and ends the joint phase once every live term has
+// reported the change.
+func (p *Planner) voterChangeStep(s *membership.State, h *Health, v *consensus.View,
+	conf func(consensus.ConfKind, *membership.Node, string) (Decision, string)) (Decision, string) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		m := v.Member(n.ID)
@@ -141,23 +157,29 @@ func (p *Planner) voterChangeStep(s *membership.State, h *Health, v *consensus.V
 	return Decision{Propose: end, Why: "all nodes know who votes now"}, keyOf("end", s.Voters.LV)
 }
 
-// Where machines have several nodes, the votes are spread over the machines. From three machines on, a majority of the voters then outlives any one
-// of them, even if that takes fewer voters: of four nodes on three machines, three vote.
+// Where machines have several nodes, the votes are spread over the machines. With three or more
+// machines, a majority of the voters then survives the failure of any one, even if that takes fewer
+// voters: of four nodes on three machines, three vote.
 
-// spreadVotes returns the voters after the next step towards wantedVoters, and why; nil if nothing is to change. stay and lost are the results of
-// staying. A step adds one voter at most and takes one away at most, so that each configuration that Raft passes through has a majority that is up.
-func (p *Planner) spreadVotes(s *membership.State, h *Health, v *consensus.View, stay []raid.NodeID, lost int, nowNs int64) (next []raid.NodeID, why string) {
+// spreadVotes returns the voters after the next step towards wantedVoters, and the reason, or nil
+// if nothing needs to change. stay and lost are the results of staying. A step adds at most one
+// voter and removes at most one, so that every intermediate Raft configuration has a live majority.
+func (p *Planner) spreadVotes(s *membership.State, h *Health, v *consensus.View,
+	stay []raid.NodeID, lost int, nowNs int64) (next []raid.NodeID, why string) {
 	cur := s.Voters.Cur
 	var fit []*membership.Node
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if votes := slices.Contains(cur, n.ID); !n.Leaving && (votes && !lostVoter(n, h, nowNs) || !votes && mayVote(n, h, v, nowNs)) {
+		if votes := slices.Contains(cur, n.ID); !n.Leaving &&
+			(votes && !lostVoter(n, h, nowNs) || !votes && mayVote(n, h, v, nowNs)) {
 			fit = append(fit, n)
 		}
 	}
 	want := wantedVoters(cur, fit, h.Self, p.opt.MaxVoters)
 	in := slices.IndexFunc(want, func(id raid.NodeID) bool { return !slices.Contains(cur, id) })
-	out := slices.IndexFunc(fit, func(n *membership.Node) bool { return slices.Contains(cur, n.ID) && !slices.Contains(want, n.ID) })
+	out := slices.IndexFunc(fit, func(n *membership.Node) bool {
+		return slices.Contains(cur, n.ID) && !slices.Contains(want, n.ID)
+	})
 	down := slices.ContainsFunc(cur, func(id raid.NodeID) bool { return !alive(s.Node(id), h.node(id), nowNs) })
 	switch {
 	case in < 0 && out < 0:
@@ -166,7 +188,7 @@ func (p *Planner) spreadVotes(s *membership.State, h *Health, v *consensus.View,
 		next, why = slices.Clone(stay), "a voting node has been lost for long, and gives its vote up"
 	case out < 0 && len(cur) < p.opt.MaxVoters:
 		next = slices.Clone(cur)
-	case out < 0 || down: // no node that is up loses its vote during a failure
+	case out < 0 || down: // no live node loses its vote during a failure
 		return nil, ""
 	default:
 		next = slices.DeleteFunc(slices.Clone(cur), func(id raid.NodeID) bool { return id == fit[out].ID })
@@ -179,8 +201,9 @@ func (p *Planner) spreadVotes(s *membership.State, h *Health, v *consensus.View,
 	return next, why
 }
 
-// wantedVoters chooses among the nodes that are fit: one of each machine, then a second one of each, and so on. Those that vote already come first,
-// and among them the leader, so the result does not change when it has been reached.
+// wantedVoters chooses among the fit nodes: one of each machine, then a second of each, and so on.
+// Current voters come first, and among them the leader, so the result is stable once it has been
+// reached.
 func wantedVoters(cur []raid.NodeID, fit []*membership.Node, leader raid.NodeID, most int) []raid.NodeID {
 	fit = slices.Clone(fit)
 	slices.SortStableFunc(fit, func(a, b *membership.Node) int {
@@ -189,7 +212,7 @@ func wantedVoters(cur []raid.NodeID, fit []*membership.Node, leader raid.NodeID,
 		}
 		return cmp.Compare(rank(a), rank(b))
 	})
-	round, machines := make(map[raid.NodeID]int, len(fit)), 0 // how many nodes of its machine come before it
+	round, machines := make(map[raid.NodeID]int, len(fit)), 0 // how many nodes of its machine precede it
 	for i, n := range fit {
 		for _, o := range fit[:i] {
 			round[n.ID] += boolRank(o.Beside(n))
@@ -198,7 +221,8 @@ func wantedVoters(cur []raid.NodeID, fit []*membership.Node, leader raid.NodeID,
 	}
 	slices.SortStableFunc(fit, func(a, b *membership.Node) int { return cmp.Compare(round[a.ID], round[b.ID]) })
 	fit = fit[:min(len(fit), most)]
-	for machines >= 3 && len(fit) > 3 && 2*(round[fit[len(fit)-1].ID]+1) >= len(fit) { // the last one's machine has the most votes
+	for machines >= 3 && len(fit) > 3 && 2*(round[fit[len(fit)-1].ID]+1) >= len(fit) {
+		// the last node's machine has the most votes
 		fit = fit[:len(fit)-1]
 	}
 	want := make([]raid.NodeID, len(fit))

@@ -64,7 +64,8 @@ type DiskUse struct {
 	Disk    raid.DiskID `json:"disk,omitempty"`    // its number; 0: the cluster does not know it
 	Unheard bool        `json:"unheard,omitempty"` // it has a number that the node which answers has not heard of yet
 	Volumes []string    `json:"volumes,omitempty"` // that count on it
-	Keeps   bool        `json:"keeps,omitempty"`   // it has data that the cluster may have forgotten: see membership.State.Orphaned
+	// Keeps says that the disk holds orphaned data: see membership.State.Orphaned.
+	Keeps bool `json:"keeps,omitempty"`
 }
 
 // Joined is what a new member needs to know.

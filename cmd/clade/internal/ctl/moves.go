@@ -93,7 +93,8 @@ func NewSpreadCommand() *cobra.Command {
 	on := &cobra.Command{
 		Use: "on", Short: "Turn automatic rebalancing on, and start now", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.run(cmd, &t, &membership.SetMoving{Rebalance: &yes}, func(m *report.Move) bool { return m.Reason == report.MoveSpread },
+			return f.run(cmd, &t, &membership.SetMoving{Rebalance: &yes},
+				func(m *report.Move) bool { return m.Reason == report.MoveSpread },
 				"automatic rebalancing is on")
 		},
 	}
