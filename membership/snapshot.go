@@ -14,9 +14,10 @@ import (
 	"clade/raid"
 )
 
-// A snapshot consists of magic (4 bytes), feature level BE32, CRC-32C of the rest BE32, then JSON. A volume may have hundreds of thousands of
-// extents, so these are packed as varints inside the JSON. Equal states give equal bytes: structs encode in the order of their fields, no map is
-// involved, and an empty slice is always nil (normalise).
+// A snapshot consists of magic (4 bytes), feature level BE32, CRC-32C of the rest BE32, then JSON.
+// A volume may have hundreds of thousands of extents, so these are packed as varints inside the
+// JSON. Equal states give equal bytes: structs encode in the order of their fields, maps in the
+// order of their keys, and an empty slice is always nil (normalise).
 var snapshotMagic = [4]byte{'C', 'L', 'D', 'S'}
 
 const snapshotHeaderBytes = 12

@@ -109,7 +109,8 @@ func (c *census) total(name string, depth int) typeSize {
 	return sum
 }
 
-// TestCensus: a type cannot be made to look smaller by functions, wrappers, embedding or another package.
+// TestCensus: a type cannot be made to look smaller by functions, wrappers, embedding or another
+// package.
 func TestCensus(t *testing.T) {
 	c := census{types: map[string]*declared{}}
 	for pkg, src := range map[string]string{
@@ -141,7 +142,8 @@ func TestCensus(t *testing.T) {
 	}
 }
 
-// belongsTo returns the receiver of a method, or the types of its own package that a function takes.
+// belongsTo returns the receiver of a method, or the types of its own package that a function
+// takes.
 func belongsTo(f *ast.FuncDecl) (names []string) {
 	from := f.Type.Params
 	if f.Recv != nil {

@@ -72,7 +72,8 @@ func TestWhichLinesAreTooWide(t *testing.T) {
 			t.Errorf("%q: too wide is %t", line, !want)
 		}
 	}
-	if moved := essence("\t\tf(s *membership.State)"); moved != essence("f(s *State)") || moved == essence("f(s *Node)") {
+	moved := essence("\t\tf(s *membership.State)")
+	if moved != essence("f(s *State)") || moved == essence("f(s *Node)") {
 		t.Errorf("a moved line becomes %q", moved)
 	}
 }
