@@ -60,8 +60,8 @@ func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership
 }
 
 // due reports whether it is time to look for room.
-func (p *poolGrowth) due(nowNs int64, mv *membership.Volume) bool {
-	return p.askedNs == 0 || p.ver != mv.Data.Ver || nowNs-p.askedNs >= poolAgainNs
+func (g *poolGrowth) due(nowNs int64, mv *membership.Volume) bool {
+	return g.askedNs == 0 || g.ver != mv.Data.Ver || nowNs-g.askedNs >= poolAgainNs
 }
 
 // planPart proposes the next part of the pool, if there is room for one.

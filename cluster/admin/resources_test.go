@@ -224,7 +224,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 		``, `null`, `[]`, `{`, `{"name":"a"}`, `{"size_bytes":4096}`, `{"name":"a","size_bytes":-1}`,
 		`{"name":"a","size_bytes":"1GiB"}`, `{"name":"a","size_bytes":18446744073709551615}`,
 		`{"name":"a","size_bytes":4096} {}`, `{"name":"a","size_bytes":4096}x`,
-		`{"name":"a","size_bytes":4096,"thn":1}`,
+		`{"name":"a","size_bytes":4096,"sparse":1}`,
 		`{"name":"e7.3","size_bytes":4096}`, `{"name":"3","size_bytes":4096}`, `{"name":"a b","size_bytes":4096}`,
 		`{"name":"a","size_bytes":4096,"slot":256}`, `{"name":"a","size_bytes":4096,"layout":"2"}`,
 		`{"name":"` + long + `","size_bytes":4096}`, `{"name":"a","size_bytes":4096,"` + long + `":1}`,

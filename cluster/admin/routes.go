@@ -166,7 +166,7 @@ func read(w http.ResponseWriter, req *http.Request, v any) bool {
 		err = expectEnd(d)
 	}
 	if err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("request: %.400s", err))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("request: %.400s", err.Error()))
 		return false
 	}
 	return true

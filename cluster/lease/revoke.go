@@ -27,7 +27,7 @@ type revocation struct {
 func (r *Revocations) Start(n raid.NodeID, t raid.Term) {
 	if !slices.ContainsFunc(r.open, func(o revocation) bool { return o.Node == n && o.Term == t }) &&
 		len(r.open) < maxLeaseNodes {
-		r.open = append(r.open, revocation{NodeTerm: membership.NodeTerm{n, t}, asked: -1})
+		r.open = append(r.open, revocation{NodeTerm: membership.NodeTerm{Node: n, Term: t}, asked: -1})
 	}
 }
 

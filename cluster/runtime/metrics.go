@@ -147,7 +147,8 @@ func (c *nodeCollector) collect() []prometheus.Metric {
 		counter("clade_io_bytes_total", "Bytes read and written by initiators.", float64(s.WriteBytes), "kind", "write"),
 		counter("clade_takeovers_total", "Volumes taken over by this node.", float64(s.Takeovers)),
 		counter("clade_repeats_total", "Requests that initiators repeated while the first copy still waited here.", float64(s.Repeats)),
-		counter("clade_rolled_forward_total", "Writes of a former owner answered by this node.", float64(s.RolledForward)),
+		counter("clade_rolled_forward_total",
+			"Writes of a previous owner answered by this node.", float64(s.RolledForward)),
 		counter("clade_peer_bad_total", "Malformed or invalid peer messages.", float64(s.BadPeer)),
 		gauge("clade_raft_leader", "1 on the node that leads.", b2f(r.node.Group().IsLeader())),
 		gauge("clade_raft_applied", "Index of the last applied entry.", float64(r.node.Group().Applied())),
@@ -263,7 +264,7 @@ var healths = []string{"healthy", "degraded", "suspended", "down", "lost"}
 func collectCluster(s *report.Status) []prometheus.Metric {
 	out := []prometheus.Metric{
 		gauge("clade_cluster_feature_level", "Feature level that the cluster runs at.", float64(s.FeatureLevel)),
-		gauge("clade_problems", "Problems that clade status lists, each with all that follows from it; 0: the cluster is HEALTHY.",
+		gauge("clade_problems", "Root causes that clade status lists; 0 means HEALTHY.",
 			float64(len(report.Findings(s.Problems)))),
 		gauge("clade_quorum", "1 while the cluster has a leader, as this node knows.", b2f(s.Leader != 0)),
 	}
@@ -286,7 +287,7 @@ func collectCluster(s *report.Status) []prometheus.Metric {
 			out = append(out, gauge("clade_volume_health", "1 for the health that a volume has, 0 for all others.", b2f(v.Health == h), "volume", v.Address, "health", h))
 		}
 		out = append(out, gauge("clade_volume_explained",
-			"1 while a volume is not healthy because of something that is reported by itself, such as a node that is down.",
+			"1 while a volume is unhealthy for a cause that has its own alert.",
 			b2f(s.Explained(v)), "volume", v.Address))
 		out = append(out, gauge("clade_volume_size_bytes", "Size of a volume.", float64(v.SizeBytes), "volume", v.Address))
 		out = append(out, collectRoom(v)...)

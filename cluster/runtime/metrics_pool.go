@@ -14,17 +14,23 @@ func collectRoom(v *report.VolumeStatus) []prometheus.Metric {
 	}
 	of := []string{"volume", v.Address}
 	out := []prometheus.Metric{
-		gauge("clade_volume_pool_bytes", "Room that a volume has taken for its snapshots, or as a thin one, without parity.", float64(r.PoolBytes), of...),
+		gauge("clade_volume_pool_bytes",
+			"Space allocated for snapshots or thin provisioning, without parity.", float64(r.PoolBytes), of...),
 		gauge("clade_volume_pool_used_bytes", "How much of a volume's pool is used.", float64(r.UsedBytes), of...),
-		gauge("clade_volume_available_bytes", "Free room in a volume's pool, and what the disks can still give.", float64(r.AvailableBytes), of...),
-		gauge("clade_volume_full", "1 while writes to a volume find no room.", b2f(r.Full), of...),
+		gauge("clade_volume_available_bytes",
+			"Space that a volume can still use: allocated but unused, plus free on the disks.",
+			float64(r.AvailableBytes), of...),
+		gauge("clade_volume_full", "1 while a volume is out of space.", b2f(r.Full), of...),
 		gauge("clade_volume_snapshots", "Snapshots of a volume.", float64(r.Snapshots), of...),
 	}
 	if !r.Safe {
-		out = append(out, gauge("clade_volume_room_used_ratio", "How much of its room a volume has used that can run out of it.", float64(r.Percent)/100, of...))
+		out = append(out, gauge("clade_volume_room_used_ratio",
+			"Used share of the space available to a thin or snapshotted volume.",
+			float64(r.Percent)/100, of...))
 	}
 	if r.DaysLeft > 0 {
-		out = append(out, gauge("clade_volume_room_left_seconds", "Time until a volume has no room, at the recent rate.", r.DaysLeft*86400, of...))
+		out = append(out, gauge("clade_volume_room_left_seconds",
+			"Time until a volume is out of space, at the recent rate.", r.DaysLeft*86400, of...))
 	}
 	if r.Snapshots > 0 {
 		out = append(out, gauge("clade_volume_snapshot_timestamp_seconds", "When the newest snapshot was taken.", float64(r.NewestMs)/1000, of...))

@@ -19,7 +19,7 @@ func (p *Planner) planRevoke(s *membership.State, h *Health, nowNs int64) []Deci
 			continue
 		}
 		if why := h.suspicion(s, n, nowNs); why != "" && p.once(nowNs, keyOf("revoke", n.ID, n.Term)) {
-			out = append(out, Decision{Revoke: &membership.NodeTerm{n.ID, n.Term}, Why: why})
+			out = append(out, Decision{Revoke: &membership.NodeTerm{Node: n.ID, Term: n.Term}, Why: why})
 		}
 	}
 	return out

@@ -554,7 +554,7 @@ func TestPlanLeadsANodeInAndOut(t *testing.T) {
 	w.want("one has not reported", "")
 	w.node(4).LV = 3
 	w.want("all have", "end 3")
-	w.Must(1, &VotersEnd{LV: 3, Reported: []NodeTerm{{1, 1}, {2, 1}, {3, 1}, {4, 1}}})
+	w.Must(1, &VotersEnd{LV: 3, Reported: firstTerms(4)})
 	w.tell(300*ms, 1, 2, 3, 4)
 	w.want("done", "")
 
@@ -568,7 +568,7 @@ func TestPlanLeadsANodeInAndOut(t *testing.T) {
 		w.node(n).LV = 4
 	}
 	w.want("a node whose term is over need not report", "end 4")
-	w.Must(1, &VotersEnd{LV: 4, Reported: []NodeTerm{{1, 1}, {2, 1}, {3, 1}}})
+	w.Must(1, &VotersEnd{LV: 4, Reported: firstTerms(3)})
 	w.want("gone from the state", "remove n4")
 	w.Must(1, &NodeRemove{Node: 4})
 	w.want("last", "conf 3 n4")
@@ -678,4 +678,12 @@ func TestASiteThatIsOffRests(t *testing.T) {
 	if LevelOf(&Handoff{Rest: true}) != int(CapSiteOff) || LevelOf(&Handoff{}) > MinFeatureLevel {
 		t.Error("the former release would stop at it")
 	}
+}
+
+// firstTerms lists nodes 1 to n, each in its first term.
+func firstTerms(n int) (out []NodeTerm) {
+	for i := range raid.NodeID(n) {
+		out = append(out, NodeTerm{Node: i + 1, Term: 1})
+	}
+	return out
 }

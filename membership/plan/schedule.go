@@ -342,7 +342,7 @@ func (p *scheduler) move(k extentKey, from, to raid.DiskID, why membership.MoveR
 	p.take(to, p.mib(k))
 	p.disks[to].on = append(p.disks[to].on, k)
 	p.plan.Moves = append(p.plan.Moves,
-		Step{membership.ShardMove{uint32(k.no), from, to}, k.vol.ID(), uint64(p.mib(k)), why})
+		Step{membership.ShardMove{Extent: uint32(k.no), From: from, To: to}, k.vol.ID(), uint64(p.mib(k)), why})
 }
 
 // leave schedules all shards of a volume off the given disks.

@@ -152,7 +152,7 @@ func (p *Planner) voterChangeStep(s *membership.State, h *Health, v *consensus.V
 		if nh == nil || nh.Term != n.Term || nh.LV < s.Voters.LV {
 			return Decision{}, "" // it will report, or its term will be revoked under the joint rule
 		}
-		end.Reported = append(end.Reported, membership.NodeTerm{n.ID, n.Term})
+		end.Reported = append(end.Reported, membership.NodeTerm{Node: n.ID, Term: n.Term})
 	}
 	return Decision{Propose: end, Why: "all nodes know who votes now"}, keyOf("end", s.Voters.LV)
 }

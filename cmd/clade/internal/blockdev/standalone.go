@@ -96,7 +96,10 @@ func (d *Device) leave(log *slog.Logger) {
 		flushed := make(chan error, 1)
 		go func() { flushed <- flush.Wait() }()
 		select {
-		case <-flushed:
+		case err := <-flushed:
+			if err != nil {
+				log.Warn("cached writes could not be flushed", "err", err)
+			}
 		case <-time.After(AnswerMax):
 			log.Warn("cached writes have not reached the volume")
 		}

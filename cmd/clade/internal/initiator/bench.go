@@ -216,7 +216,7 @@ func (o *benchOptions) nullCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "null-target e<shelf>.<slot>",
 		Short: "Serve a volume that answers at once and stores nothing, until interrupted",
-		Long: `Serve a volume that answers every read and write at once and stores nothing.
+		Long: `Serve a volume that answers every read and write immediately and stores nothing.
 
 Measured with 'clade bench', it shows the limit that the network, the two kernels
 and the initiator set: no AoE storage can be faster. Reads return random data.`,

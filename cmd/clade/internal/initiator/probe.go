@@ -128,7 +128,7 @@ waits, also at the start. It runs until interrupted.`,
 	cmd.Flags().StringVar(&offset, "offset", "", "where to write, in bytes")
 	cmd.Flags().DurationVar(&every, "every", time.Second, "an interval")
 	cmd.Flags().DurationVar(&pause, "pause", 5*time.Millisecond, "between two writes")
-	cmd.Flags().IntVar(&count, "count", 0, "end after so many intervals (default: when interrupted)")
+	cmd.Flags().IntVar(&count, "count", 0, "number of intervals to report (default: when interrupted)")
 	_ = cmd.MarkFlagRequired("offset") // fails only for a flag that does not exist
 	return cmd
 }

@@ -26,8 +26,8 @@ func (o *labOptions) calmCommand() *cobra.Command {
 	cfg := torture.CalmConfig{}
 	cmd := &cobra.Command{
 		Use:   "calm",
-		Short: "Saturate the processors, lose frames, and check that no volume moves",
-		Long: `Saturate the processors, lose frames, and check that no volume moves.
+		Short: "Saturate the CPUs, lose frames, and check that no volume moves",
+		Long: `Saturate the CPUs, lose frames, and check that no volume moves.
 
 Nothing fails in this run, but the cluster is disturbed: one process per CPU core
 keeps it busy, some frames are lost in each direction on both networks, and initiators
