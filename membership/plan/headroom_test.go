@@ -1,14 +1,60 @@
 package plan
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
-	"clade/membership"
+	. "clade/membership"
 	"clade/membership/statetest"
 	"clade/raid"
 )
+
+// besideAPool is sixNodes with a thin volume 3. Each disk has so much room beyond what volume 1
+// needs there as 4+2.
+func besideAPool(t *testing.T, mib uint64) *machine {
+	m, c := sixNodes(t), statetest.Create(3, 2, 1, 100<<10)
+	c.Thin = true
+	m.Must(1, c)
+	for i := range m.State.Disks {
+		d := &m.State.Disks[i]
+		d.CapacityMiB = m.State.UsedMiB(d.ID) + 1280 + mib
+	}
+	return m
+}
+
+func TestAnotherLayoutLeavesPoolsRoom(t *testing.T) {
+	err := besideAPool(t, 0).foresee(&VolumeMove{Vol: 1, Layout: raid.Layout{K: 4, M: 2}})
+	if !errors.Is(err, ErrNoSpace) || !strings.Contains(err.Error(), "e7.3") {
+		t.Errorf("it may take all the room of a thin volume: %v", err)
+	}
+}
+
+// TestAnotherLayoutGivesWayToAPool before that finds no room, and begins anew when there is enough.
+func TestAnotherLayoutGivesWayToAPool(t *testing.T) {
+	m, now, p := besideAPool(t, 100), int64(10e9), New(Config{})
+	m.asksLayout(4, 2)
+	m.beginsLayout()
+	if did := m.leads(p, &now, 10e9); len(did) > 0 {
+		t.Fatalf("the pool has room: %v", did)
+	}
+	for i := range m.State.Disks { // as if other pools had grown
+		m.State.Disks[i].CapacityMiB -= 90
+	}
+	p = New(Config{})
+	did, stuck := m.leads(p, &now, 60e9), Migrations(m.State, Options{}).Blocked
+	if len(m.vol().Destinations()) > 0 || m.vol().Data.Layout.K != 2 ||
+		len(stuck) != 1 || !strings.Contains(stuck[0].Why, "e7.3") {
+		t.Fatalf("%v: %d twins, stuck: %+v", did, len(m.vol().Destinations()), stuck)
+	}
+	for n := range raid.NodeID(3) {
+		m.Must(1, &DiskAdd{Node: n + 1, UUID: UUID{90, byte(n)}, CapacityMiB: 10 << 10})
+	}
+	if did = m.leads(p, &now, 60e9); m.vol().Data.Layout.K != 4 {
+		t.Errorf("with further disks: %v", did)
+	}
+}
 
 func TestStarvedPoolNamesBothVolumes(t *testing.T) {
 	m := levelNextCluster(t, 4, 1)
@@ -17,7 +63,7 @@ func TestStarvedPoolNamesBothVolumes(t *testing.T) {
 	m.Must(1, thin)
 	m.Must(1, statetest.Create(2, 2, 1, 4<<10))
 	s := m.State
-	m.Must(1, &membership.VolumeMove{Vol: s.Slot(2).ID(), Layout: raid.Layout{K: 3, M: 1}})
+	m.Must(1, &VolumeMove{Vol: s.Slot(2).ID(), Layout: raid.Layout{K: 3, M: 1}})
 	var all []raid.Twin
 	for _, d := range s.Space() {
 		all = append(all, raid.Twin{Placement: raid.Placement{Disk: d.ID}, Regions: uint32(d.FreeMiB)})
