@@ -266,7 +266,11 @@ func (w *View) standing(st *Status) *standing {
 	}
 	for i := range st.Volumes {
 		x, mv := &st.Volumes[i], s.Volume(st.Volumes[i].ID)
-		out.volumes = append(out.volumes, volumeStanding{address: x.Address, served: x.Health == "healthy" || x.Health == "degraded", whole: mv.Whole(),
+		// A drain returns as soon as the last handoff has begun, and must still warn about that
+		// volume.
+		starting := x.Owner != 0 && !x.Active && mv.Data.EveryExtentKeeps(mv.Whole().And(s.Working()))
+		served := x.Health == "healthy" || x.Health == "degraded" || starting
+		out.volumes = append(out.volumes, volumeStanding{address: x.Address, served: served, whole: mv.Whole(),
 			all: mv.Data.Disks(), keeps: func(in raid.DiskSet, without []raid.NodeID) bool {
 				for _, id := range without {
 					in = in.Minus(s.DisksOf(id))

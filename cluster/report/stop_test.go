@@ -78,3 +78,15 @@ func TestWhichNodesMayStop(t *testing.T) {
 		}
 	}
 }
+
+// The warning that ends a drain is computed while the last volume is still changing its owner.
+func TestAVolumeThatIsChangingItsOwnerCountsAsServed(t *testing.T) {
+	w := hearAll(movingCluster())
+	v := w.State.Volumes[0]
+	v.Data.Active = false
+	holders := []raid.NodeID{w.State.Disk(v.Data.Disks()[0]).Node, w.State.Disk(v.Data.Disks()[1]).Node}
+	status := Judge(w)
+	if stop := w.standing(status).stopping(holders...); !slices.Contains(stop.Volumes, status.Volumes[0].Address) {
+		t.Errorf("stopping two of its three nodes: %+v", stop)
+	}
+}
