@@ -172,7 +172,9 @@ func TestScaleReport(t *testing.T) {
 	s := scaled()
 	s.Failed = []string{"some\nthing"}
 	text := scaleMarkdown(s)
-	for _, want := range []string{"# Cost and tail", "some CPU", "| 16 volumes | 10,000 | 1.00 | 5,000 | 100 / 500 |", "| 1 TiB | 600 | 700 | 1.00 |", "| reads from memory | 30.0 | 100 | 90.0 | 0.90 |",
+	for _, want := range []string{"# Cost and tail", "some CPU", "| 16 volumes | 10,000 | 1.00 | 5,000 | 100 / 500 |",
+		"| 1 TiB | 600 | 700 | 1.00 |", "| reads from memory | 300 | 100 | 90.0 | 0.90 |",
+		"| 100 reads a second | 900 | - | - | - |",
 		"| none | 1,000 | - | - | - |", "The disk: writes: 1,500 MB/s.", "- some thing"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, text)
