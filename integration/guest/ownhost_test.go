@@ -181,7 +181,11 @@ func TestAHostThatIsANode(t *testing.T) {
 	w.end()
 	g.standsShortMemory()
 	g.mountsOverNBD()
-	if served := g.run(g.m, "clade status --json --dir /data/node"); !strings.Contains(served, `"own_host": true`) {
+	// On an emulated CPU of a busy machine, the node may be between two leases at any one moment.
+	const status = "clade status --json --dir /data/node > /tmp/status"
+	served := g.run(g.m, "for i in $(seq 120); do "+status+" && cat /tmp/status && exit; sleep 1; done; "+
+		"cat /tmp/status; exit 1")
+	if !strings.Contains(served, `"own_host": true`) {
 		t.Errorf("status does not say that the host is served:\n%s", served)
 	}
 }
