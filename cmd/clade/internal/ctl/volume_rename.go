@@ -26,7 +26,7 @@ func volumeRenameCommand(t *Target) *cobra.Command {
 		c := &membership.VolumeRename{Vol: v.ID, Name: args[1]}
 		switch {
 		case !membership.CapRename.At(s.FeatureLevel):
-			return cli.Fail(cli.Refused, "See what is left to do: clade upgrade status",
+			return cli.Fail(cli.Refused, "When all nodes run the new release: clade upgrade finish",
 				"volumes can be renamed only after the upgrade of the cluster is finished")
 		case force || c.Name == v.Name:
 		case managedByCSI(v.Name):
