@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+
+	"clade/integration/need"
 )
 
 func TestCommandQuotesOnlyWhatNeedsIt(t *testing.T) {
@@ -16,10 +18,7 @@ func TestCommandQuotesOnlyWhatNeedsIt(t *testing.T) {
 }
 
 func TestAShellReadsEveryArgumentBack(t *testing.T) {
-	bash, err := exec.LookPath("bash")
-	if err != nil {
-		t.Skip("no bash")
-	}
+	bash := need.Program(t, "bash", "bash")
 	words := []string{"", "a;echo x", "it's", "$(echo x) `echo x`", "/srv/Speicher Süd/ä", "*", "~", "#", "!1", `a\`,
 		"two\nlines", "\x1b[2J'\\7", "\xff"}
 	args := []any{`%s\0`}
