@@ -62,6 +62,10 @@ var commands = byName(
 	core[Control]("control"),
 	core[ExportSnapshot]("show"),
 	core[UnexportSnapshot]("hide"),
+	core[Clone]("clone"),
+	core[SkipVolumeID]("skip_volume_id"),
+	core[Flatten]("flatten"),
+	core[Flattened]("flattened"),
 
 	operators[HostAdd]("host_add"),
 	operators[HostRemove]("host_remove"),

@@ -28,6 +28,9 @@ func (c *Delete) apply(s *State, h Header) Result {
 	if s.OwnerLives(v.Data) && !mutated("DELETE_LIVE") {
 		return void("volume %q is served by node %d: %w; release it first", v.Name, v.Data.Owner, ErrOwned)
 	}
+	if err := c.CheckClones(s); err != nil && !mutated("PARENT_DELETE") {
+		return Result{Err: err}
+	}
 	i, _ := s.volumeIndex(c.Vol)
 	s.Volumes = slices.Delete(s.Volumes, i, i+1)
 	s.Dedupe = slices.DeleteFunc(s.Dedupe, func(d Dedupe) bool { return d.Vol == c.Vol })

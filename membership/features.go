@@ -59,6 +59,7 @@ const (
 	CapRebuildPriority Capability = 10 // SetRebuildPriority
 	CapLabels          Capability = 10 // SetLabels, Volume.Labels
 	CapBarrier         Capability = 10 // Barrier
+	CapClones          Capability = 10 // Clone, Flatten, Flattened, SkipVolumeID, Volume.Origin
 )
 
 // At reports whether a cluster at the given feature level has the capability.

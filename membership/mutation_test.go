@@ -56,6 +56,10 @@ func TestMutationsOfTables(t *testing.T) {
 		"REFOUND_SHRUNK": "TestAFoundingFindsThePoolOrServesNothing",
 		"POOL_OLD_DATA":  "TestAMappedVolumeIsNotForcedWithOldData",
 
+		"PARENT_DELETE": "TestAParentOutlivesItsClones",
+		"PARENT_LATE":   "TestALateCloneDoesNothing",
+		"PARENT_DEPTH":  "TestTheDepthOfClonesIsLimited",
+
 		"TOKEN_TWICE": "TestATokenLetsOneNodeIn",
 	})
 }

@@ -33,7 +33,7 @@ const (
 // add.
 func (s *State) CheckSnapshotSize(b Body) error {
 	switch c := b.(type) {
-	case *Create, *GrowPool:
+	case *Create, *Clone, *GrowPool:
 	case *Grow:
 		if v := s.Volume(c.Vol); v == nil || c.SizeBytes <= v.SizeBytes() {
 			return nil
@@ -253,6 +253,9 @@ func (s *State) checkVolume(v *Volume) error {
 	}
 	if !v.exportsValid(s) {
 		return bad("shown snapshots")
+	}
+	if o := v.Origin; o != nil && (!v.Thin() || o.Parent == 0 || o.Parent >= d.ID) {
+		return bad("origin")
 	}
 	for i := range d.Members {
 		if d.Members[i].Disk == 0 || i > 0 && d.Members[i-1].Disk >= d.Members[i].Disk {

@@ -164,7 +164,8 @@ type Volume struct {
 	// Exports lists the snapshots that have a slot. A command replaces the slice. Feature level 9.
 	Exports []Export `json:"shown,omitempty"`
 
-	Labels Labels `json:"labels,omitempty"` // feature level 10
+	Labels Labels  `json:"labels,omitempty"` // feature level 10
+	Origin *Origin `json:"origin,omitempty"` // nil: it is not a clone; feature level 10
 
 	known *extentTotals // of Data.Extents
 }

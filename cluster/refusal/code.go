@@ -17,6 +17,7 @@ const (
 	InUse     Code = "in_use"      // something else depends on what the request would change
 	OpenToAll Code = "open_to_all" // a single host cannot be shut out of a volume that admits every host
 	Changed   Code = "changed"     // the request is based on a status that is out of date
+	TooDeep   Code = "too_deep"    // a clone would have too many ancestors
 	NoAnswer  Code = "no_answer"   // the request timed out: it may have taken effect, or not
 )
 
@@ -55,6 +56,8 @@ func CodeOf(err error) Code {
 		return OpenToAll
 	case errors.Is(err, membership.ErrOvertaken):
 		return Changed
+	case errors.Is(err, membership.ErrTooDeep):
+		return TooDeep
 	}
 	return ""
 }

@@ -32,7 +32,9 @@ func Judge(w *View) *Status {
 	out.machines(s)
 	out.forcings(s)
 	w.unreachable(out)
+	w.origins(out)
 	w.problems(out)
+	out.inheritHealth(s)
 	out.upgradeNotice()
 	if s.Has(membership.CapKeys) && s.Open() {
 		out.notice("open", "create the first volume when all machines have joined; from then on a machine needs a token to join: clade node invite",

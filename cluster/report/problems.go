@@ -41,6 +41,7 @@ func (w *View) problems(out *Status) {
 	w.diskProblems(out)
 	w.volumeProblems(out)
 	out.poolProblems()
+	out.cloneProblems(w.State)
 	w.drainProblems(out)
 	out.machineProblems()
 	out.machineNotices(w.State)

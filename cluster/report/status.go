@@ -143,6 +143,9 @@ type VolumeStatus struct {
 
 	Clients []ClientStatus `json:"clients"` // hosts that use or used it; null: its release does not report them
 
+	Origin *OriginStatus `json:"origin,omitempty"` // nil: it was not created as a clone
+	Clones []string      `json:"clones,omitempty"` // names of the clones that depend on it
+
 	Shown []ShownStatus `json:"shown,omitempty"` // its snapshots that have a slot
 
 	Forcing *membership.Forcing `json:"forcing,omitempty"` // what clade volume force would do now; nil: the volume is served

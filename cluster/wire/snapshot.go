@@ -3,6 +3,8 @@ package wire
 import (
 	"cmp"
 	"encoding/hex"
+
+	"clade/raid"
 )
 
 // What a SnapshotRequest can ask for.
@@ -17,6 +19,8 @@ const (
 	SnapshotTransfer = "transfer" // of nodes alone
 	SnapshotKeep     = "keep"     // a scheduled snapshot becomes a manual one
 	SnapshotAbort    = "abort"    // discards the unfinished copy, or only the one with ID; no error if there is none
+	SnapshotClone    = "clone"    // creates a clone of a snapshot, or without Name and ID of the live volume
+	SnapshotFlatten  = "flatten"  // starts to make a clone independent of its parent, or cancels that
 )
 
 // SnapshotRequest is an AdminRequest of the kind "snapshot". The volume's owner executes it. Nodes repeat it until it is answered, also with the next
@@ -29,6 +33,9 @@ type SnapshotRequest struct {
 	Schedule *Schedule `json:"schedule,omitempty"` // schedule
 	Slot     *int      `json:"slot,omitempty"`     // show
 	Usage    bool      `json:"usage,omitempty"`    // list: also count Snapshot.FreesBytes, which may take a second
+	Cancel   bool      `json:"cancel,omitempty"`   // flatten
+
+	Clone *CloneRequest `json:"clone,omitempty"`
 
 	Transfer *TransferRequest `json:"transfer,omitempty"`
 }
@@ -48,6 +55,8 @@ type SnapshotReply struct {
 	// makes no snapshot: Snapshots has the last complete state.
 	Discarded bool `json:"discarded,omitempty"`
 
+	Clone raid.VolumeID `json:"clone,omitempty"` // clone: the new volume
+
 	Transfer *TransferReply `json:"transfer,omitempty"`
 }
 
@@ -66,9 +75,10 @@ type Snapshot struct {
 	// now. FreesBytes is what deleting only this snapshot would free. Both are missing if unknown.
 	WrittenAfterBytes *uint64 `json:"written_after_bytes,omitempty"`
 	FreesBytes        *uint64 `json:"frees_bytes,omitempty"`
-	// PinnedBy says what keeps the snapshot from being deleted: "export", or an unfinished
-	// "receive".
+	// PinnedBy says what keeps the snapshot from being deleted: "export", "clone", or an
+	// unfinished "receive".
 	PinnedBy []string `json:"pinned_by,omitempty"`
+	Clones   []string `json:"clones,omitempty"` // names of the volumes that depend on it
 }
 
 // RawID returns the snapshot's id as the block map stores it, or zeros if the id is malformed.
@@ -109,6 +119,8 @@ type PoolReport struct {
 	Short    bool  `json:",omitempty"` // hosts are writing, and the pool is nearly full and cannot grow
 	Relieves bool  `json:",omitempty"` // it is deleting snapshots, or has scheduled ones that it can delete
 	Offer    Offer `json:",omitzero"`
+
+	Clone *CloneReport `json:",omitempty"` // nil: the volume is not a clone
 }
 
 // ReclaimStep is a way in which a volume can return space to the disks. The values are part of the

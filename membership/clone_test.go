@@ -1,0 +1,107 @@
+package membership
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"clade/raid"
+)
+
+func cloneCmd(s *State, parent raid.VolumeID, slot uint8) *Clone {
+	p := s.Volume(parent)
+	return &Clone{Epoch: p.Data.Epoch, ID: s.NextVolume,
+		Volume: Create{Slot: slot, Name: fmt.Sprint("c", slot)}.WithDefaults(p, 1<<30),
+		Origin: Origin{Parent: parent, Snapshot: UUID{1}, Name: "monday", SizeBytes: 1 << 30, State: Linked}}
+}
+
+// clone creates a clone, and gives it to node 1.
+func (m *machine) clone(parent raid.VolumeID, slot uint8) raid.VolumeID {
+	m.t.Helper()
+	id := m.must(1, cloneCmd(m.s, parent, slot)).Volume
+	m.must(1, &Takeover{Vol: id, Next: 1, Node: 1, Term: 1})
+	return id
+}
+
+func TestOnlyTheParentsOwnerCreatesAClone(t *testing.T) {
+	if m := servedAt(t, levelMoves); !errors.Is(m.apply(1, cloneCmd(m.s, 1, 8)).Err, ErrFeature) {
+		t.Error("a clone is created before the upgrade is finished")
+	}
+	m := servedAt(t, int(CapClones))
+	for what, change := range map[string]func(*Clone){
+		"a former owner's": func(c *Clone) { c.Epoch-- },
+		"a smaller one":    func(c *Clone) { c.Volume.SizeBytes /= 2 },
+		"a thick one":      func(c *Clone) { c.Volume.Thin = false },
+		"a used slot":      func(c *Clone) { c.Volume.Slot = 3 },
+		"no snapshot":      func(c *Clone) { c.Origin.Snapshot = UUID{} },
+	} {
+		c := cloneCmd(m.s, 1, 8)
+		if change(c); m.apply(1, c).OK() {
+			t.Errorf("%s is accepted", what)
+		}
+	}
+	if r := m.apply(2, cloneCmd(m.s, 1, 8)); !errors.Is(r.Err, ErrNotOwner) {
+		t.Errorf("by another node: %v", r.Err)
+	}
+	v := m.s.Volume(m.clone(1, 8))
+	if !v.Thin() || v.SizeBytes() != 1<<30 || v.Data.Layout != m.s.Volume(1).Data.Layout || !v.Origin.Pins() {
+		t.Errorf("the clone is %+v", v)
+	}
+	if s, err := Restore(m.s.Snapshot()); err != nil || !reflect.DeepEqual(s.Volume(v.ID()).Origin, v.Origin) {
+		t.Errorf("restored: %v", err)
+	}
+}
+
+func TestALateCloneDoesNothing(t *testing.T) {
+	m := servedAt(t, int(CapClones))
+	late := cloneCmd(m.s, 1, 8)
+	skip := &SkipVolumeID{ID: late.ID}
+	m.must(1, skip)
+	if m.apply(1, late).OK() || m.apply(1, skip).OK() {
+		t.Error("a command applies after its id was skipped")
+	}
+}
+
+func TestAParentOutlivesItsClones(t *testing.T) {
+	m := servedAt(t, int(CapClones))
+	a, b := m.clone(1, 8), m.clone(1, 9)
+	m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdRelease, Vol: 1, Epoch: 1}))
+	remove := &Delete{Vol: 1, Epoch: 1, Ver: m.s.Volume(1).Data.Ver}
+	if err := m.apply(1, remove).Err; !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), "c8, c9") {
+		t.Fatalf("the deletion of a parent: %v", err)
+	}
+	start := &Flatten{Vol: a}
+	m.must(1, start)
+	m.must(1, &Flatten{Vol: a, Changes: 1, Cancel: true, OutOfSpace: true})
+	if o := m.s.Volume(a).Origin; m.apply(1, start).OK() || o.State != Linked || !o.OutOfSpace {
+		t.Errorf("a late start applies, or the origin is %+v", o)
+	}
+	m.must(1, &Flattened{Vol: a, Epoch: 1})
+	if m.apply(1, &Flatten{Vol: a, Changes: 2, Cancel: true}).OK() || m.apply(1, remove).OK() {
+		t.Error("a complete flatten is cancelled, or a parent with one clone is deleted")
+	}
+	m.must(1, &Flattened{Vol: b, Epoch: 1})
+	m.must(1, remove)
+	if s, err := Restore(m.s.Snapshot()); err != nil || s.Volume(a).Origin.State != Independent {
+		t.Errorf("restored without the parent: %v", err)
+	}
+}
+
+func TestTheDepthOfClonesIsLimited(t *testing.T) {
+	m := servedAt(t, int(CapClones))
+	last := raid.VolumeID(1)
+	for i := range uint8(MaxAncestors) {
+		last = m.clone(last, 8+i)
+	}
+	err := m.apply(1, cloneCmd(m.s, last, 20)).Err
+	if !errors.Is(err, ErrTooDeep) || !strings.HasSuffix(err.Error(), fmt.Sprintf("flatten e%d.11", m.s.Shelf)) {
+		t.Fatalf("a fifth generation: %v", err)
+	}
+	if n := len(Descendants(m.s.Volumes, 1)); n != MaxAncestors {
+		t.Errorf("the first volume has %d descendants", n)
+	}
+	m.must(1, &Flattened{Vol: 2, Epoch: 1})
+	m.clone(last, 20)
+}
