@@ -98,7 +98,7 @@ func (w *Watch) Look() int64 {
 	best, offset := int64(1<<62), int64(0)
 	for range 4 {
 		before := BootNs()
-		real := link.RealtimeNs()
+		real := Wall().UnixNano()
 		after := BootNs()
 		if after-before < best {
 			best, offset = after-before, real-before-(after-before)/2

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 
 	"clade/aoe"
+	"clade/cluster/api"
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
@@ -33,6 +34,8 @@ type Status struct {
 	Stats        Stats          `json:"stats"`
 
 	Capacity *Capacity `json:"capacity,omitempty"` // nil: the node's release does not report it
+
+	Peers []api.Peer `json:"peers,omitempty"` // clusters with which volumes are replicated
 
 	Moves  []Move `json:"moves"` // see MoveWatch
 	Moving Moving `json:"moving"`
@@ -145,6 +148,8 @@ type VolumeStatus struct {
 
 	Origin *OriginStatus `json:"origin,omitempty"` // nil: it was not created as a clone
 	Clones []string      `json:"clones,omitempty"` // names of the clones that depend on it
+
+	Replication *api.Replication `json:"replication,omitempty"` // nil: it is not replicated
 
 	Shown []ShownStatus `json:"shown,omitempty"` // its snapshots that have a slot
 

@@ -32,7 +32,7 @@ func (r *Runtime) core() {
 				r.node.ClockJumped(clock.BootNs())
 			}
 			r.followSlew(clock.SlewPercent())
-			r.node.Machine().WallNs = time.Now().UnixNano() - began
+			r.node.Machine().WallNs = clock.Wall().UnixNano() - began
 			if bad, ok := r.peers.links.Look(began, r.peers.conns); ok {
 				r.node.Machine().Links = bad
 			}

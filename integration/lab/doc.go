@@ -9,6 +9,7 @@
 //	Down    takes it away; Sweep does so for labs whose maker was killed
 //	Status  what runs, who owns what
 //	Fault   kill, stop, cut, heal, power loss
+//	CutLink, DelayLink, JumpClock  faults between connected labs (Spec.Connect), and of clocks
 //	OpenHost  initiators inside the lab, as a library
 //
 // # What belongs to a lab

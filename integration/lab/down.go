@@ -21,6 +21,9 @@ func (l *Lab) Down() error {
 	for i := range l.Nodes {
 		errs = append(errs, l.killAll(l.Nodes[i].Name))
 	}
+	for _, link := range l.siteLinks() {
+		errs = append(errs, link.unplug())
+	}
 	for _, name := range l.namespaces() {
 		errs = append(errs, removeNamespace(name))
 	}

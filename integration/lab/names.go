@@ -7,6 +7,7 @@ const (
 	clusterNIC    = "cl0"   // a node's interface to the cluster network
 	clusterBridge = "brcl0" // that network's switch
 	clusterPort   = 7770
+	clusterMTU    = 1500
 )
 
 // sanNIC returns the name of a node's or the initiators' interface to a SAN path.
@@ -25,7 +26,7 @@ func switchPort(member string, path int) string {
 }
 
 // clusterIP returns the address of the i-th node (from 0) on the cluster network.
-func (l *Lab) clusterIP(i int) string { return fmt.Sprintf("10.77.0.%d", l.Nodes[i].Host) }
+func (l *Lab) clusterIP(i int) string { return fmt.Sprintf("10.77.%d.%d", l.subnet(), l.Nodes[i].Host) }
 
 // clusterAddr returns where the i-th node listens for its peers.
 func (l *Lab) clusterAddr(i int) string {

@@ -68,7 +68,7 @@ func (l *Lab) buildNetwork() error {
 			return err
 		}
 	}
-	if err := cluster.addBridge(clusterBridge, 1500); err != nil {
+	if err := cluster.addBridge(clusterBridge, clusterMTU); err != nil {
 		return err
 	}
 	if err := l.plugSAN(san, l.InitiatorNamespace(), "ini"); err != nil {
@@ -84,6 +84,9 @@ func (l *Lab) buildNetwork() error {
 		if err := l.plugCluster(cluster, i); err != nil {
 			return err
 		}
+	}
+	if l.Uplink != nil {
+		return l.eachSiteLink(siteLink.plug)
 	}
 	return nil
 }
@@ -106,6 +109,14 @@ func (s *space) plug(bridge, port string, far *space, nic string, mtu int) error
 	if err != nil {
 		return fmt.Errorf("lab: cable %s of %s to %s of %s: %w", port, s.name, nic, far.name, err)
 	}
+	if err := s.enslave(bridge, port); err != nil {
+		return err
+	}
+	return far.up(nic)
+}
+
+// enslave makes an interface a port of a switch, and brings it up.
+func (s *space) enslave(bridge, port string) error {
 	master, err := s.handle.LinkByName(bridge)
 	if err != nil {
 		return fmt.Errorf("lab: bridge %s in %s: %w", bridge, s.name, err)
@@ -117,10 +128,7 @@ func (s *space) plug(bridge, port string, far *space, nic string, mtu int) error
 	if err != nil {
 		return fmt.Errorf("lab: port %s of bridge %s: %w", port, bridge, err)
 	}
-	if err := s.up(port); err != nil {
-		return err
-	}
-	return far.up(nic)
+	return s.up(port)
 }
 
 func (l *Lab) plugSAN(san *space, namespace, member string) error {
@@ -146,14 +154,15 @@ func (l *Lab) plugCluster(cluster *space, i int) error {
 		return err
 	}
 	defer far.close()
-	if err := cluster.plug(clusterBridge, switchPort(l.Nodes[i].Place(), -1), far, clusterNIC, 1500); err != nil {
+	port := switchPort(l.Nodes[i].Place(), -1)
+	if err := cluster.plug(clusterBridge, port, far, clusterNIC, clusterMTU); err != nil {
 		return err
 	}
 	link, err := far.handle.LinkByName(clusterNIC)
 	if err != nil {
 		return fmt.Errorf("lab: %s in %s: %w", clusterNIC, far.name, err)
 	}
-	addr, err := netlink.ParseAddr(l.clusterIP(i) + "/24")
+	addr, err := netlink.ParseAddr(l.clusterIP(i) + "/16") // includes connected labs
 	if err == nil {
 		err = far.handle.AddrAdd(link, addr)
 	}

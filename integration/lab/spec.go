@@ -46,6 +46,8 @@ type Spec struct {
 	DiskFaults    bool   `json:"disk_faults"`    // Lab.DiskFault works
 	SmallFS       int64  `json:"small_fs"`       // bytes of a file system in memory for the last storage node's files; 0: none
 	Binary        string `json:"binary"`         // the clade program; default: this one
+	// Connect names a running lab whose cluster network this lab's nodes can reach.
+	Connect string `json:"connect,omitempty"`
 	// Held makes a lab that lives no longer than the process that made it: the next Up or Down of any lab sweeps it away if
 	// its maker was killed.
 	Held bool `json:"held"`
@@ -96,6 +98,9 @@ func (s Spec) Validate() error {
 	}
 	if !nameForm.MatchString(s.Name) {
 		bad("name %q: use up to 32 small letters, digits and dashes", s.Name)
+	}
+	if s.Connect != "" && (s.Connect == s.Name || !nameForm.MatchString(s.Connect)) {
+		bad("--connect %q: name another lab that is up", s.Connect)
 	}
 	within("--per-machine", s.PerMachine, 1, perMachineMax)
 	within("--nodes", s.Nodes, 1, nodesMax)

@@ -36,6 +36,8 @@ type Lab struct {
 	Mark  string   `json:"mark"` // in the environment of all its processes
 	Nodes []Member `json:"nodes"`
 
+	Uplink *Uplink `json:"uplink,omitempty"` // nil without Spec.Connect
+
 	mu     sync.Mutex           // guards Nodes' processes and lab.json
 	endMu  sync.Mutex           // guards ending
 	ending map[string][]Process // by node: processes that were killed, until nothing is left of them
@@ -90,8 +92,8 @@ func (l *Lab) save() error {
 }
 
 // claim makes the lab's directory and its entry in the registry, which holds the directory's path and is locked.
-func claim(spec Spec, tell func(string)) (*Lab, error) {
-	l := &Lab{Spec: spec, Phase: phaseMaking}
+func claim(spec Spec, uplink *Uplink, tell func(string)) (*Lab, error) {
+	l := &Lab{Spec: spec, Phase: phaseMaking, Uplink: uplink}
 	mark := make([]byte, 12)
 	if _, err := rand.Read(mark); err != nil {
 		return nil, fmt.Errorf("lab: no random numbers: %w", err)
@@ -115,7 +117,7 @@ func claim(spec Spec, tell func(string)) (*Lab, error) {
 		var same bool
 		if same, err = sameFile(f, registryPath(spec.Name)); err == nil && !same {
 			l.release()
-			return claim(spec, tell)
+			return claim(spec, uplink, tell)
 		}
 	}
 	if err == nil {

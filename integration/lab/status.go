@@ -15,7 +15,8 @@ type Report struct {
 	Initiator InitiatorReport `json:"initiator"`
 	SAN       SANReport       `json:"san"`
 	Volumes   []VolumeReport  `json:"volumes"`
-	Page      string          `json:"page,omitempty"` // for a browser on this machine
+	Page      string          `json:"page,omitempty"`      // for a browser on this machine
+	Connected []string        `json:"connected,omitempty"` // labs that its cluster network reaches
 }
 
 // NodeReport is one node.
@@ -60,6 +61,13 @@ func (l *Lab) Status(ctx context.Context) (*Report, error) {
 	out := &Report{Name: l.Spec.Name, Dir: l.Spec.Dir, Shelf: l.Spec.Shelf, Volumes: []VolumeReport{},
 		Initiator: InitiatorReport{Netns: l.InitiatorNamespace(), Interface: sanNIC(0)},
 		SAN:       SANReport{Netns: l.SANNamespace(), Bridge: sanBridge(0)}}
+	for _, link := range l.siteLinks() {
+		other := link.far
+		if other == l {
+			other = link.near
+		}
+		out.Connected = append(out.Connected, other.Spec.Name)
+	}
 	s, _ := l.AskCluster(ctx) // nil: no node answers
 	for i := range l.Nodes {
 		n, err := l.nodeReport(i, s)

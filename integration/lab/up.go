@@ -68,7 +68,11 @@ func Up(ctx context.Context, spec Spec, tell func(string)) (*Lab, error) {
 	if _, err := Sweep(); err != nil {
 		tell("what a killed lab has left cannot be removed: " + err.Error()) // another lab's trouble, not this one's
 	}
-	l, err := claim(spec, tell)
+	uplink, err := planUplink(spec)
+	if err != nil {
+		return nil, err
+	}
+	l, err := claim(spec, uplink, tell)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +193,7 @@ func (l *Lab) Serve(i int) error {
 	}
 	defer log.Close() //nolint:errcheck // the node has it
 	cmd := l.command(n.Name, l.serveArgs(i))
-	cmd.Env = append(cmd.Env, outside.Environment())
+	cmd.Env = append(cmd.Env, outside.Environment(), outside.ClockVariable+"="+l.clockPath(n.Name))
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := inside(l.nodeNamespace(i), cmd.Start); err != nil {
 		return fmt.Errorf("lab: start %s: %w", n.Name, err)

@@ -79,7 +79,7 @@ var imports = map[string][]string{
 		"membership", "raid", "store", "store/device", "store/raftlog"},
 	"cluster/refusal": {"membership"},
 	"cluster/report": {
-		"aoe", "cluster/refusal", "cluster/wire", "membership", "membership/plan", "raid",
+		"aoe", "cluster/api", "cluster/refusal", "cluster/wire", "membership", "membership/plan", "raid",
 	},
 	"cluster/resource": {"aoe", "cluster/api", "cluster/refusal", "cluster/report", "cluster/token",
 		"cluster/wire", "membership", "raid", "raid/blockmap"},
@@ -132,7 +132,7 @@ var imports = map[string][]string{
 	"cmd/clade/internal/initiator": {"aoe", "aoe/initiator", "aoe/initiator/bench", "aoe/initiator/conformance",
 		"aoe/initiator/nbd", "aoe/link", "cluster/config", "cluster/refusal", "cmd/clade/internal/chunks",
 		"cmd/clade/internal/cli"},
-	"cmd/clade/internal/lab": {"aoe/initiator", "aoe/initiator/drivers", "cluster/refusal",
+	"cmd/clade/internal/lab": {"aoe/initiator", "aoe/initiator/drivers", "cluster/config", "cluster/refusal",
 		"cmd/clade/internal/chunks", "cmd/clade/internal/cli", "integration/clients", "integration/lab",
 		"integration/story", "integration/torture"},
 	"cmd/clade/internal/machine": {"aoe", "aoe/link", "cluster/refusal", "cmd/clade/internal/cli"},
@@ -154,7 +154,7 @@ var imports = map[string][]string{
 		"cluster/client", "cluster/config", "cluster/disks", "cluster/format", "cluster/recovery", "cluster/report",
 		"cluster/runtime", "cluster/setup", "cluster/wire", "integration/lab/outside", "membership",
 		"membership/plan", "raid", "store", "store/device"},
-	"integration/lab/outside":  {"cluster/admin"},
+	"integration/lab/outside":  {"cluster/admin", "cluster/clock"},
 	"integration/need":         {}, // for tests alone
 	"integration/need/summary": {},
 	"integration/page":         {},
@@ -189,7 +189,7 @@ var pure = []string{
 	"raid/backoff", "membership/placement", "membership/consensus", "membership/plan",
 	"raid", "raid/owner",
 	"raid/blockmap", "raid/blockmap/transfer", "aoe", "membership", "cluster/wire", "cluster/lease", "cluster/paths",
-	"cluster/report", "cluster/policy", "cluster/front", "cluster/refusal", "cluster"}
+	"cluster/report", "cluster/policy", "cluster/front", "cluster/refusal", "cluster/api", "cluster"}
 
 var impure = []string{"os", "net", "syscall", "time", "log", "log/slog", "math/rand", "math/rand/v2", "crypto/rand", "sync", "sync/atomic",
 	"golang.org/x/sys/unix", "context"}

@@ -1,5 +1,5 @@
-// Package outside lets a node of a lab show its page where the lab's maker has a browser: outside of the node's network namespace. It is
-// all that the program's nodes have of labs.
+// Package outside is all that a node knows of labs. It serves the node's web UI outside of its
+// network namespace, where the lab's creator has a browser, and applies injected clock jumps.
 package outside
 
 import (

@@ -45,6 +45,7 @@ memory.`,
   clade lab status
   clade lab fault kill n1
   clade lab fault restart n1
+  clade lab up --name dr --shelf 9 --connect lab
   clade lab down`,
 		SilenceUsage: true, SilenceErrors: true,
 		Args: cobra.NoArgs,
@@ -54,7 +55,7 @@ memory.`,
 	f.StringVar(&o.name, "name", "lab", "name of the lab")
 	f.BoolVar(&o.json, "json", false, "print the result as JSON")
 	cmd.AddCommand(o.upCommand(), o.downCommand(), o.statusCommand(), o.faultCommand(), o.replaceCommand(), o.demoCommand(), o.tortureCommand(),
-		o.calmCommand(), o.conformanceCommand(), burnCommand())
+		o.calmCommand(), o.conformanceCommand(), burnCommand(), relayCommand())
 	for _, c := range cmd.Commands() {
 		run := c.RunE
 		c.Args = cli.Args(c.Args)
@@ -131,6 +132,7 @@ func (o *labOptions) upCommand() *cobra.Command {
 	f.IntVar(&spec.SANPaths, "san-paths", 1, "SAN switches, and interfaces of each node")
 	f.StringVar(&spec.Dir, "dir", "", "directory for its files (default /var/lib/clade-lab/NAME)")
 	f.Uint16Var(&spec.Shelf, "shelf", 7, "shelf of the cluster")
+	f.StringVar(&spec.Connect, "connect", "", "another lab that this one can reach, to rehearse replication")
 	f.BoolVar(&spec.BlockDevices, "block-devices", false, "disks are loop devices, not plain files")
 	f.BoolVar(&spec.VolatileCache, "volatile-cache", false, "disks lose unsynced bytes when their process dies, as at a power cut")
 	return cmd
@@ -228,7 +230,7 @@ the lost node leaves the cluster. 'clade lab status' shows the resync.`,
 func (o *labOptions) faultCommand() *cobra.Command {
 	var whole bool
 	cmd := &cobra.Command{
-		Use:   "fault FAULT NODE",
+		Use:   "fault FAULT [NODE] [TIME]",
 		Short: "Inject or heal a fault of a node, or of 'all'",
 		Long: `Inject or heal a fault of a node of a lab, or of 'all'. In a lab with --per-machine,
 m1 stands for all nodes of the first machine, and they share their cables.
@@ -247,8 +249,17 @@ m1 stands for all nodes of the first machine, and they share their cables.
   small-frames        its switch ports on the SAN lose large frames only
   heal                undo all cuts
   powerloss           SIGKILL of all its processes; with --volatile-cache (lab up) its
-                      disks also lose unsynced data`,
-		Args: cobra.ExactArgs(2),
+                      disks also lose unsynced data
+  clock-ahead NODE TIME, clock-behind NODE TIME
+                      shift its wall clock, as in 1y; 0s corrects it. The clock of
+                      this machine is not changed
+
+These faults take no node. They affect the link between labs (lab up --connect):
+
+  cut-link            disconnect the labs
+  delay-link TIME     delay frames in each direction, as in 50ms
+  heal-link           undo both`,
+		Args: cobra.RangeArgs(1, 3),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			fault := lab.Fault(args[0])
 			if whole {
@@ -257,11 +268,15 @@ m1 stands for all nodes of the first machine, and they share their cables.
 				}
 				fault = lab.FaultKillAll
 			}
+			inject, err := faultInjector(fault, args[1:])
+			if err != nil {
+				return err
+			}
 			l, err := lab.Open(o.name)
 			if err != nil {
 				return err
 			}
-			if err := l.Do(fault, args[1]); err != nil {
+			if err := inject(l); err != nil {
 				return err
 			}
 			if fault == lab.FaultPowerLoss && !l.Spec.VolatileCache {
@@ -296,6 +311,9 @@ func printLab(w io.Writer, r *lab.Report) {
 	fmt.Fprintf(w, "lab %s: shelf %d, files in %s\n", r.Name, r.Shelf, r.Dir)
 	if r.Page != "" {
 		fmt.Fprintf(w, "look at it in a browser: %s\n", r.Page)
+	}
+	if len(r.Connected) > 0 {
+		fmt.Fprintf(w, "connected to lab %s\n", strings.Join(r.Connected, ", "))
 	}
 	nodes := table.NewWriter()
 	nodes.SetOutputMirror(w)

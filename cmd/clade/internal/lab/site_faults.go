@@ -1,0 +1,63 @@
+//go:build linux
+
+package lab
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/config"
+	"clade/cmd/clade/internal/cli"
+	"clade/integration/lab"
+)
+
+// siteFault is a fault whose arguments are not just a node.
+type siteFault struct {
+	usage  string
+	args   int
+	inject func(l *lab.Lab, args []string) error
+}
+
+var siteFaults = map[string]siteFault{
+	"cut-link":  {"cut-link", 0, func(l *lab.Lab, _ []string) error { return l.CutLink() }},
+	"heal-link": {"heal-link", 0, func(l *lab.Lab, _ []string) error { return l.HealLink() }},
+	"delay-link": {"delay-link TIME", 1, func(l *lab.Lab, args []string) error {
+		return withDuration(args[0], l.DelayLink)
+	}},
+	"clock-ahead":  {"clock-ahead NODE TIME", 2, jumpClock(1)},
+	"clock-behind": {"clock-behind NODE TIME", 2, jumpClock(-1)},
+}
+
+func jumpClock(sign time.Duration) func(*lab.Lab, []string) error {
+	return func(l *lab.Lab, args []string) error {
+		return withDuration(args[1], func(d time.Duration) error { return l.JumpClock(args[0], sign*d) })
+	}
+}
+
+func withDuration(text string, do func(time.Duration) error) error {
+	var d config.Duration
+	if err := d.UnmarshalText([]byte(text)); err != nil {
+		return &lab.UsageError{Err: err}
+	}
+	return do(time.Duration(d))
+}
+
+// faultInjector checks the arguments of 'clade lab fault', and returns what injects the fault.
+func faultInjector(fault lab.Fault, args []string) (func(*lab.Lab) error, error) {
+	f, found := siteFaults[string(fault)]
+	if !found {
+		f = siteFault{"FAULT NODE", 1, func(l *lab.Lab, args []string) error { return l.Do(fault, args[0]) }}
+	}
+	if len(args) != f.args {
+		return nil, &lab.UsageError{Err: fmt.Errorf("wrong number of arguments; write: clade lab fault %s", f.usage)}
+	}
+	return func(l *lab.Lab) error { return f.inject(l, args) }, nil
+}
+
+// relayCommand is the process behind delay-link.
+func relayCommand() *cobra.Command {
+	return &cobra.Command{Use: "relay DELAY", Hidden: true, Args: cli.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error { return withDuration(args[0], lab.Relay) }}
+}
