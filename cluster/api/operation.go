@@ -50,6 +50,9 @@ type Result struct {
 	Operation    *Operation `json:"operation,omitempty" doc:"The background work that the action started"`
 	UndoSnapshot string     `json:"undo_snapshot,omitempty" doc:"The snapshot with the state before a rollback"`
 	Disk         *Disk      `json:"disk,omitempty" doc:"The replacement disk"`
+
+	Replication    *Replication `json:"replication,omitempty" doc:"The volume's replication after the action"`
+	DataAgeSeconds *float64     `json:"data_age_seconds,omitempty" doc:"Age of the data of a forced promotion"`
 }
 
 // ActionOptions are the query parameters of an action that has a dry run.

@@ -31,6 +31,8 @@ type Volume struct {
 	Limit          Limit       `json:"limit"`
 	SnapshotCount  int         `json:"snapshot_count"`
 	Operations     []Operation `json:"operations" doc:"Operations in progress on this volume"`
+
+	Replication *Replication `json:"replication,omitempty" doc:"Omitted if the volume is not replicated"`
 }
 
 // IO is a volume's load, averaged over about two seconds.

@@ -42,6 +42,7 @@ func (w *View) problems(out *Status) {
 	w.volumeProblems(out)
 	out.poolProblems()
 	out.cloneProblems(w.State)
+	out.replicationProblems()
 	w.drainProblems(out)
 	out.machineProblems()
 	out.machineNotices(w.State)

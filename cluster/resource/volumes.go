@@ -49,7 +49,7 @@ func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 		AllocatedBytes: v.AllocatedBytes, WrittenBytes: v.WrittenBytes, Tolerates: v.Tolerates,
 		Layout: v.Layout, FailureDomain: string(v.Domain), Health: v.Health, Node: v.OwnerName,
 		Access: cmp.Or(v.Access, api.AccessOpen), Hosts: append([]string{}, v.Attached...),
-		Operations: []api.Operation{},
+		Operations: []api.Operation{}, Replication: v.Replication,
 	}
 	out.Clients = collect(v.Clients, func(c *report.ClientStatus) api.Initiator {
 		return api.Initiator{MAC: c.MAC.String(), Host: c.Host, Open: c.Open, Fenced: c.ShutOut || c.Former}

@@ -98,6 +98,24 @@ groups:
           summary: "Scrubbing has found and rebuilt {{ $value }} damaged blocks of volume {{ $labels.volume }}: a disk may be failing."
           command: "clade volume show {{ $labels.volume }}"
 
+      - alert: CladeReplicationLag
+        expr: >-
+          max by (job, volume, peer) (clade_replication_lag_seconds)
+          > max by (job, volume, peer) (clade_replication_lag_limit_seconds)
+          or min by (job, volume, peer) (clade_replication_lag_seconds) < -10
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The replication of volume {{ $labels.volume }} lags too far behind, or a clock was set back."
+          command: "clade replication status {{ $labels.volume }}"
+
+      - alert: CladeReplicationSplitBrain
+        expr: max by (job, volume, peer) (clade_replication_split_brain) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Volume {{ $labels.volume }} is primary both here and on {{ $labels.peer }}, and is not replicated."
+          command: "clade replication status {{ $labels.volume }}"
+
       - alert: CladeSlowWrites
         expr: histogram_quantile(0.99, sum by (job, le) (rate(clade_io_seconds_bucket{kind="write"}[5m]))) > 0.5
         for: 10m

@@ -202,3 +202,33 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: north}
             exp_annotations: {summary: Prometheus reaches no Clade node., command: clade status}
+
+  - name: replication lags, a clock is set back, and both sides are primary
+    interval: 1m
+    input_series:
+      - {series: 'clade_replication_lag_seconds{volume="e7.1",peer="dr",role="primary"}', values: "30x5 90+60x15"}
+      - {series: 'clade_replication_lag_limit_seconds{volume="e7.1",peer="dr",role="primary"}', values: "180x21"}
+      - {series: 'clade_replication_lag_seconds{volume="e7.2",peer="dr",role="replica"}', values: "30x14 -9000x6"}
+      - {series: 'clade_replication_lag_limit_seconds{volume="e7.2",peer="dr",role="replica"}', values: "180x21"}
+      - {series: 'clade_replication_split_brain{volume="e7.1",peer="dr",role="primary"}', values: "0x10 1x10"}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: CladeReplicationLag, exp_alerts: []}
+      - {eval_time: 7m, alertname: CladeReplicationSplitBrain, exp_alerts: []}
+      - eval_time: 19m
+        alertname: CladeReplicationLag
+        exp_alerts:
+          - exp_labels: {severity: warning, volume: e7.1, peer: dr}
+            exp_annotations:
+              summary: The replication of volume e7.1 lags too far behind, or a clock was set back.
+              command: clade replication status e7.1
+          - exp_labels: {severity: warning, volume: e7.2, peer: dr}
+            exp_annotations:
+              summary: The replication of volume e7.2 lags too far behind, or a clock was set back.
+              command: clade replication status e7.2
+      - eval_time: 12m
+        alertname: CladeReplicationSplitBrain
+        exp_alerts:
+          - exp_labels: {severity: critical, volume: e7.1, peer: dr}
+            exp_annotations:
+              summary: Volume e7.1 is primary both here and on dr, and is not replicated.
+              command: clade replication status e7.1

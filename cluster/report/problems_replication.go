@@ -1,0 +1,125 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"clade/cluster/api"
+	"clade/cluster/refusal"
+)
+
+// clockToleranceSeconds is how negative a lag may be before a clock counts as set back. The lag is
+// computed from the clocks of several nodes, which never agree exactly.
+const clockToleranceSeconds = clockOffMs / 1000
+
+// replicationProblems reports every link that needs an operator or lags too far behind. An
+// unreachable peer alone is no problem: the alert threshold says how long an outage may last.
+func (s *Status) replicationProblems() {
+	for _, p := range s.Peers {
+		if p.State == api.PeerSuspended {
+			s.add(peerKey(p.Name), "unless this is a recovery drill: "+refusal.Command("peer", "resume", p.Name),
+				"replication with peer %s is suspended, because this cluster was recovered", p.Name)
+		}
+	}
+	for i := range s.Volumes {
+		if v := &s.Volumes[i]; v.Replication != nil {
+			s.linkProblem(v)
+		}
+	}
+}
+
+func peerKey(name string) string { return "peer-" + name }
+
+func (s *Status) linkProblem(v *VolumeStatus) {
+	r, key := v.Replication, fmt.Sprintf("replication-%d", v.ID)
+	var p *Problem
+	switch {
+	case r.State == api.ReplicationSplitBrain:
+		p = s.add(key, "stop the hosts at the site whose changes you give up, and run there: "+
+			refusal.Command("replication", "resync", "VOLUME"),
+			"split brain: both %s and %s are primary, and nothing is replicated", v.Address, FarSide(r)).
+			urgent().among("volumes have a split brain", v.Address)
+	case r.State == api.ReplicationStopped:
+		p = s.add(key, "to use it: "+refusal.Command("replication", "promote", v.Address, "--force")+
+			"; otherwise: "+refusal.Command("volume", "delete", v.Address),
+			"replica %s is no longer updated: %s", v.Address, cmp.Or(r.Message, "replication was stopped")).
+			among("replicas are no longer updated", v.Address)
+	case r.State == api.ReplicationNeedsResync:
+		p = s.add(key, cmp.Or(r.Next, "on the replica: "+refusal.Command("replication", "resync", "VOLUME")),
+			"replication of %s needs a resync: %s", v.Address, r.Message).among("volumes need a resync", v.Address)
+	case r.LagSeconds < -clockToleranceSeconds:
+		p = s.add(key, "check the clocks of this cluster: timedatectl",
+			"the replication lag of %s is unknown, because a clock was set back by %s or more",
+			v.Address, SecondsText(-r.LagSeconds)).among("volumes have an unknown replication lag", v.Address)
+	case r.LagSeconds > float64(r.AlertSeconds):
+		cause, next := s.lagCause(r)
+		p = s.add(key, next, "the replication lag of %s is %s, above its limit of %s: %s", v.Address,
+			SecondsText(r.LagSeconds), SecondsText(float64(r.AlertSeconds)), cause).
+			among("volumes exceed their replication lag", v.Address)
+	case r.State == api.ReplicationStalled && r.Next != "":
+		p = s.add(key, r.Next, "replication of %s is stalled: %s", v.Address, r.Message).
+			among("volumes have stalled replication", v.Address)
+	default:
+		return
+	}
+	if peer := s.Peer(r.Peer); peer != nil && peer.State == api.PeerSuspended {
+		p.Cause = peerKey(r.Peer)
+	}
+}
+
+// lagCause says why a link lags, and what to do.
+func (s *Status) lagCause(r *api.Replication) (cause, next string) {
+	switch r.State {
+	case api.ReplicationUnreachable:
+		return "peer " + r.Peer + " cannot be reached",
+			"check the other cluster, and the network to the addresses in: clade peer list"
+	case api.ReplicationDemoted:
+		return "neither side is primary", "on one side: " + refusal.Command("replication", "promote", "VOLUME")
+	case api.ReplicationSending, api.ReplicationReceiving:
+		if r.Transfer != nil && r.Transfer.Full {
+			return "a full transfer is still running", "watch its progress: clade replication status"
+		}
+		return "the transfer is still running",
+			"if this recurs, raise the peer's --mbps, or --alert in: clade replication set"
+	}
+	return cmp.Or(r.Message, "no recovery point has arrived"), cmp.Or(r.Next, "see: clade replication status")
+}
+
+// Peer returns the peer of that name, or nil.
+func (s *Status) Peer(name string) *api.Peer {
+	for i := range s.Peers {
+		if s.Peers[i].Name == name {
+			return &s.Peers[i]
+		}
+	}
+	return nil
+}
+
+// FarSide names the other side of a link, as in "e9.20 on dr".
+func FarSide(r *api.Replication) string {
+	return cmp.Or(r.PeerVolume, "the volume") + " on " + cmp.Or(r.Peer, "a removed peer")
+}
+
+// SecondsText writes a duration in at most two units, as in 41s, 3m or 2d5h.
+func SecondsText(seconds float64) string {
+	left := int64(math.Round(seconds))
+	if left < 0 {
+		return "-" + SecondsText(-seconds)
+	}
+	units := []struct {
+		seconds int64
+		name    string
+	}{{86400, "d"}, {3600, "h"}, {60, "m"}, {1, "s"}}
+	for i, unit := range units[:len(units)-1] {
+		if left < unit.seconds {
+			continue
+		}
+		text := fmt.Sprint(left/unit.seconds, unit.name)
+		if rest := left % unit.seconds / units[i+1].seconds; rest > 0 {
+			text += fmt.Sprint(rest, units[i+1].name)
+		}
+		return text
+	}
+	return fmt.Sprint(left, "s")
+}
