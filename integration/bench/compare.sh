@@ -24,10 +24,11 @@ binary() {
   echo "$out"
 }
 
-# former PACKAGE BENCHMARK: the package that had it at the commit; empty if none had.
+# former PACKAGE BENCHMARK: the package that had it at the commit; empty if none had. Several packages
+# may use the name, so the package itself and its parent, from which it may have been split, come first.
 former() {
   local found
-  found=$(cd "$tree/old" && grep -rlE "^func $2\(" --include='*_test.go' "$1" . 2>/dev/null | head -1) || true
+  found=$(cd "$tree/old" && grep -rlE "^func $2\(" --include='*_test.go' "$1"/*_test.go "$(dirname "$1")"/*_test.go . 2>/dev/null | head -1) || true
   [ -z "$found" ] || dirname "${found#./}"
 }
 
