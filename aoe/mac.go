@@ -26,12 +26,12 @@ func ParseMAC(s string) (MAC, error) {
 		parts = []string{s[0:2], s[2:4], s[4:6], s[6:8], s[8:10], s[10:12]}
 	}
 	if len(parts) != 6 {
-		return m, fmt.Errorf("%q is no MAC address: write it as 02:00:00:00:00:01", s)
+		return m, fmt.Errorf("%q is not a MAC address: write it as 02:00:00:00:00:01", s)
 	}
 	for i, p := range parts {
 		b, err := strconv.ParseUint(p, 16, 8)
 		if err != nil || len(p) > 2 {
-			return m, fmt.Errorf("%q is no MAC address: write it as 02:00:00:00:00:01", s)
+			return m, fmt.Errorf("%q is not a MAC address: write it as 02:00:00:00:00:01", s)
 		}
 		m[i] = byte(b)
 	}

@@ -97,7 +97,8 @@ func openElsewhere(volume string, known membership.Hosts, others []report.Client
 			names = append(names, x.MAC.String())
 		}
 	}
-	return refusal.WithCode(refusal.InUse, refusal.New("close it there, attach these hosts in the same command, or shut them out with --force",
+	return refusal.WithCode(refusal.InUse, refusal.New("close it there, attach these hosts in the same command, "+
+		"or revoke their access with --force",
 		"volume %s is open on hosts that would lose it: %s", volume, strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")))
 }
 
@@ -142,6 +143,6 @@ func (v *volume) fenced(ownerLives bool) bool {
 // unfenced is the reply to an attach or detach that has applied, and could not be confirmed.
 func unfenced(s *membership.State, r *wire.AdminRequest) wire.AdminReply {
 	return wire.AdminReply{Code: refusal.NoAnswer, Err: fmt.Sprintf("the change is recorded, but the owner of volume %s has not confirmed it, so writes "+
-		"of hosts that are shut out may still be in flight; see clade status, then repeat the command",
+		"of detached hosts may still be in flight; see clade status, then repeat the command",
 		s.VolumeName(r.Vol))}
 }

@@ -107,7 +107,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 		return // repeated by the node that received it from the operator
 	}
 	if len(n.admin.open) >= adminMax {
-		n.adminEnd(r, wire.AdminReply{Err: "too many requests at once: try again"})
+		n.adminEnd(r, wire.AdminReply{Err: "too many concurrent requests: try again"})
 		return
 	}
 	a := adminOpen{req: r, atNs: n.now}
@@ -121,7 +121,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 			err = refusal.WithCode(refusal.Exists, mayCreate(&n.san, n.now, n.opt.Shelf, c.Slot))
 		}
 	case r.Kind == "control" && r.Control == nil:
-		err = errors.New("nothing to change is named")
+		err = errors.New("the request contains no change")
 	case r.Kind == "snapshot":
 		if err = mayAskSnapshot(n.group.State().FeatureLevel, r.Snapshot); err == nil && r.Snapshot.Op == wire.SnapshotShow {
 			err = mayCreate(&n.san, n.now, n.opt.Shelf, uint8(*r.Snapshot.Slot))

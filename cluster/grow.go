@@ -55,7 +55,7 @@ func (t *localDisks) makeStep(nowNs int64, s *membership.State, v *volume, g *me
 		m := &v.making[i]
 		switch {
 		case t.keeps(s, d, v.ID):
-			m.why = fmt.Sprintf("disk %d keeps a former part of the volume: see clade status", d)
+			m.why = fmt.Sprintf("disk %d holds orphaned data of the volume: see clade status", d)
 		case m.made && g.Index != 0 && !t.copies.Know(g.Index, v.Conf.MaxParity()) && !mutated("T10"):
 			// It waits (T10): the cluster may have to be founded anew from such a copy.
 		case m.made && (m.askedNs == 0 || nowNs-m.askedNs >= grownAgainNs):

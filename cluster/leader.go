@@ -149,7 +149,8 @@ func (l *leaderDuty) plan(nowNs int64, g *consensus.Group, ended bool) (revoke b
 			l.peers.out.event(Event{Kind: EventDecision, Text: d.Why})
 			_, _ = l.peers.out.propose(d.Propose)
 		case d.Revoke != nil:
-			l.peers.out.event(Event{Kind: EventDecision, Node: d.Revoke.Node, Text: d.Why + ": its lease is to end"})
+			l.peers.out.event(Event{Kind: EventDecision, Node: d.Revoke.Node,
+				Text: d.Why + ": its lease is being revoked"})
 			l.revoke.Start(d.Revoke.Node, d.Revoke.Term)
 			revoke = true
 		case d.Conf != nil:

@@ -14,7 +14,7 @@ func ownerEventText(e raid.OwnerEvent) string {
 	case raid.EventDead:
 		return "no longer served here: " + e.Text
 	case raid.EventDropped:
-		return fmt.Sprintf("goes on without disk %d: %s", e.Disk, e.Text)
+		return fmt.Sprintf("continues without disk %d: %s", e.Disk, e.Text)
 	case raid.EventRejoin:
 		return fmt.Sprintf("disk %d is back: its resync begins", e.Disk)
 	case raid.EventInSync:

@@ -124,7 +124,8 @@ func (v *volume) displaceGrowth(s *membership.State, works raid.DiskSet, want fr
 	if err == nil && want.Urgent {
 		_, _ = out.propose(c) // lost: proposed again
 		out.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
-			Text: "its growth is cancelled: that waits for disks, and its snapshots need room now; repeat clade volume grow"})
+			Text: "its growth is cancelled, because it was waiting for disks and its snapshots need space now; " +
+				"repeat clade volume grow"})
 	}
 	return err == nil
 }

@@ -204,7 +204,7 @@ func (n *Node) Peer(nowNs int64, from raid.NodeID, m *wire.PeerMessage) {
 	s := n.group.State()
 	asks := m.Admin != nil || m.Raft.GetType() == raftpb.MsgProp // a new node may ask before this one has heard of it, a removed one may not
 	if s.Node(from) == nil && s.Initialised() && (m.Raft == nil && m.Dead == nil && m.Admin == nil || asks && s.Former(from)) {
-		n.bad("message from node %d, which is no member", from)
+		n.bad("message from node %d, which is not a member", from)
 		return
 	}
 	n.dispatch(from, m)

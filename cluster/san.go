@@ -86,7 +86,8 @@ func (n *Node) macLost(path int, mac aoe.MAC) {
 // rival is the problem that another cluster on the SAN uses our shelf. Initiators take two volumes with one address for one volume with several
 // paths, and send each request to either.
 func rival(shelf uint16) *report.Problem {
-	return &report.Problem{Key: "shelf", Do: "stop one of the two clusters at once, and found it anew with another --shelf",
+	return &report.Problem{Key: "shelf", Do: "stop one of the two clusters immediately, " +
+		"and create it again with another --shelf",
 		What: fmt.Sprintf("another cluster on this SAN also has shelf number %d: initiators MIX UP the volumes of the two, and their data", shelf)}
 }
 

@@ -249,7 +249,7 @@ func (n *Node) ownerEvent(v *volume, e raid.OwnerEvent) {
 			return
 		}
 		if more > 0 {
-			text += fmt.Sprintf("; %d more such reports were left out", more)
+			text += fmt.Sprintf("; %d similar reports were suppressed", more)
 		}
 	}
 	bad := false

@@ -171,7 +171,7 @@ func (c *VolumeDetach) apply(s *State, _ Header) Result {
 	case was.LetIn > c.Seen && !mutated("DETACH_LATE"):
 		return Result{Err: ErrOvertaken}
 	case !was.Restricted && !c.Everybody:
-		return void("volume %s is %w, so a single host cannot be shut out; first attach the hosts that may use it: "+
+		return void("volume %s is %w, so a single host cannot be detached; first attach the hosts that may use it: "+
 			"clade volume attach %s HOST",
 			s.VolumeName(c.Vol), ErrOpenToAll, s.addresses(v))
 	case c.By != "" && was.Hosts.Named(c.By) == nil:
@@ -193,7 +193,7 @@ func (s *State) resolveHosts(c AccessChange, names []string, everybody bool) (v 
 	}
 	if (len(names) > 0) == everybody || len(names) > MaxAttached {
 		return nil, nil,
-			fmt.Errorf("%s needs either 1 to %d hosts, or everybody: %w", c.CommandType(), MaxAttached, ErrInvalid)
+			fmt.Errorf("%s needs either 1 to %d hosts, or all hosts: %w", c.CommandType(), MaxAttached, ErrInvalid)
 	}
 	if v = s.Volume(c.Volume()); v == nil {
 		return nil, nil, fmt.Errorf("volume %d: %w", c.Volume(), ErrNotFound)

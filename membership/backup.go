@@ -42,7 +42,7 @@ var backupMagic = [4]byte{'C', 'L', 'D', 'C'}
 const backupFixedBytes = 12
 
 // ErrBackup says that the input is damaged, or is not a metadata backup.
-var ErrBackup = errors.New("no whole copy of a cluster's control state")
+var ErrBackup = errors.New("not a complete metadata backup")
 
 // Encode serializes the backup.
 func (c *Backup) Encode() ([]byte, error) {

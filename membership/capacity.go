@@ -153,7 +153,7 @@ func (a allocation) place(s *State) ([]raid.Extent, error) {
 	k, width := uint64(a.layout.K), a.layout.Width()
 	n, shardMiB := a.extents()
 	if n > MaxExtents {
-		return nil, fmt.Errorf("%d extents, at most %d; take larger extents: %w", n, MaxExtents, ErrInvalid)
+		return nil, fmt.Errorf("%d extents, at most %d; use larger extents: %w", n, MaxExtents, ErrInvalid)
 	}
 	r := placement.Request{Domain: a.domain.Kind(), Width: width, ShardMiB: make([]uint32, n),
 		PerMachine: s.machineLimits(a.domain, width, a.legacy)}
@@ -198,7 +198,7 @@ type noSpaceError struct {
 }
 
 func (e *noSpaceError) Error() string {
-	return fmt.Sprintf("%v: with this layout there is room for %d MiB more (disk %d has %d MiB left)",
+	return fmt.Sprintf("%v: with this layout there is space for %d MiB more (disk %d has %d MiB left)",
 		ErrNoSpace, e.fitsMiB, e.limit.ID, max(e.limit.FreeMiB, 0))
 }
 

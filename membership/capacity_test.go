@@ -60,7 +60,7 @@ func TestFitsSaysWhatPlaceFinds(t *testing.T) {
 			found++
 			continue
 		}
-		if _, room, _ := strings.Cut(err.Error(), "there is room for "); room != "" { // what it says can be had
+		if _, room, _ := strings.Cut(err.Error(), "there is space for "); room != "" { // what it says can be had
 			mib := uint64(0)
 			_, _ = fmt.Sscan(room, &mib)
 			c.SizeBytes = mib << 20

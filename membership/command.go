@@ -88,7 +88,7 @@ func Decode(data []byte) (Header, Body, error) {
 		return Header{}, nil, fmt.Errorf("command of %d bytes: %w", len(data), ErrInvalid)
 	}
 	if err := json.Unmarshal(data, &e); err != nil {
-		return Header{}, nil, fmt.Errorf("command is no JSON of the right shape: %w", ErrInvalid)
+		return Header{}, nil, fmt.Errorf("command is not JSON of the expected structure: %w", ErrInvalid)
 	}
 	h := Header{ID: e.ID, By: e.By, ClockMs: e.ClockMs}
 	if e.V != commandVersion {
@@ -100,7 +100,7 @@ func Decode(data []byte) (Header, Body, error) {
 	}
 	b := c.empty()
 	if err := json.Unmarshal(e.Body, b); err != nil {
-		return h, nil, fmt.Errorf("%s: body is no JSON of the right shape: %w", e.Type, ErrInvalid)
+		return h, nil, fmt.Errorf("%s: body is not JSON of the expected structure: %w", e.Type, ErrInvalid)
 	}
 	d := json.NewDecoder(bytes.NewReader(e.Body))
 	d.DisallowUnknownFields()

@@ -79,7 +79,7 @@ func (c *DiskAttach) apply(s *State, h Header) Result {
 	case n == nil:
 		return void("node %d: %w", c.Node, ErrNotFound)
 	case n.Witness || n.Leaving:
-		return void("node %q takes no disks: %w", n.Name, ErrInvalid)
+		return void("node %q cannot have disks: %w", n.Name, ErrInvalid)
 	case d.AttachGen != c.Gen:
 		return void("disk %d is at attach generation %d, not %d: %w", d.ID, d.AttachGen, c.Gen, ErrTerm)
 	case len(c.Label) > MaxAddrBytes || !printable(c.Label):
@@ -87,7 +87,7 @@ func (c *DiskAttach) apply(s *State, h Header) Result {
 	}
 	former := s.Node(d.Node)
 	if former != nil && former.Held && d.State != DiskDetached {
-		return void("disk %d is open on node %q, which lives; detach it first: %w", d.ID, former.Name, ErrInUse)
+		return void("disk %d is open on node %q, which is up; detach it first: %w", d.ID, former.Name, ErrInUse)
 	}
 	if d.Node != c.Node {
 		if err := s.CheckDomains(d.ID, c.Node); err != nil {
@@ -114,7 +114,8 @@ func (s *State) CheckDomains(d raid.DiskID, n raid.NodeID) error {
 		}
 		for _, t := range v.Destinations() { // and after the move
 			if v.Domain.meets(s, v.shardsAfter(t), d, n) {
-				return fmt.Errorf("another shard of extent %d of volume %q is at its %s, or moves there: %w", t.Extent, v.Name, v.Domain.Text(s, n), ErrInUse)
+				return fmt.Errorf("another shard of extent %d of volume %q is on its %s, or is migrating there: %w",
+					t.Extent, v.Name, v.Domain.Text(s, n), ErrInUse)
 			}
 		}
 	}
@@ -165,7 +166,7 @@ func (c *DiskReplace) apply(s *State, h Header) Result {
 	case n == nil:
 		return void("node %d: %w", c.Node, ErrNotFound)
 	case n.Witness || n.Leaving:
-		return void("node %q takes no disks: %w", n.Name, ErrInvalid)
+		return void("node %q cannot have disks: %w", n.Name, ErrInvalid)
 	case d.UUID == c.UUID && d.Node == c.Node:
 		return Result{Disk: d.ID, Node: d.Node}
 	case d.AttachGen != c.Gen:
@@ -173,10 +174,12 @@ func (c *DiskReplace) apply(s *State, h Header) Result {
 	case c.UUID == UUID{} || s.DiskUUID(c.UUID) != nil || c.CapacityMiB > MaxDiskMiB || len(c.Label) > MaxAddrBytes || !printable(c.Label):
 		return void("disk with uuid %x, %d MiB and label %q: %w", c.UUID, c.CapacityMiB, c.Label, ErrInvalid)
 	case c.CapacityMiB < s.UsedMiB(d.ID) || c.CapacityMiB == 0:
-		return void("disk %d has shards of %d MiB, the new disk has room for %d MiB: %w", d.ID, s.UsedMiB(d.ID), c.CapacityMiB, ErrNoSpace)
+		return void("disk %d has shards of %d MiB, the new disk has space for %d MiB: %w",
+			d.ID, s.UsedMiB(d.ID), c.CapacityMiB, ErrNoSpace)
 	}
 	if former := s.Node(d.Node); former != nil && former.ID != c.Node && former.Held && d.State == DiskOK {
-		return void("disk %d is node %q's, which lives; replace it there, or detach it first: %w", d.ID, former.Name, ErrInUse)
+		return void("disk %d belongs to node %q, which is up; replace it there, or detach it first: %w",
+			d.ID, former.Name, ErrInUse)
 	}
 	for _, v := range s.Volumes {
 		if m := v.Data.Member(d.ID); m != nil && m.InSync && !slices.Contains(c.GiveUp, v.Data.ID) {
@@ -250,14 +253,16 @@ func (c *DiskRemove) apply(s *State, h Header) Result {
 	}
 	for _, v := range s.Volumes {
 		if v.Uses(c.Disk) && s.Has(CapMigration) {
-			return void("disk %d holds shards of volume %q: %w; to move them to other disks first: clade disk empty %d", d.ID, v.Name, ErrInUse, d.ID)
+			return void("disk %d holds shards of volume %q: %w; to migrate them to other disks first: "+
+				"clade disk evacuate %d", d.ID, v.Name, ErrInUse, d.ID)
 		} else if v.Uses(c.Disk) {
 			return void("disk %d holds shards of volume %q: %w; detach it and replace it with another one instead", d.ID, v.Name, ErrInUse)
 		}
 	}
 	// Below feature level 7 no disk has KeepsMiB, so nodes of former releases decide the same.
 	if n := s.Node(d.Node); d.OrphanedMiB > 0 && d.Forgets != d.AttachGen && d.State == DiskOK && n != nil && n.Held {
-		return void("disk %d may have the only copy of data that this cluster has not known since clade recover: %w; to delete them: clade disk forget %d; if the disk is gone for good: clade disk detach %d, then remove it",
+		return void("disk %d holds data orphaned by clade recover, which may be the only copy: %w; to delete the "+
+			"data: clade disk forget %d; if the disk is permanently lost: clade disk detach %d, then remove it",
 			d.ID, ErrInUse, d.ID, d.ID)
 	}
 	node := d.Node

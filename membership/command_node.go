@@ -131,7 +131,8 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 		}
 	}
 	if c.Node.MaxFeature < s.FeatureLevel {
-		return void("the cluster runs at %w %d, node %q knows %d at most: upgrade it first", ErrFeature, s.FeatureLevel, c.Name, c.Node.MaxFeature)
+		return void("the cluster runs at %w %d, node %q supports only %d: upgrade it first",
+			ErrFeature, s.FeatureLevel, c.Name, c.Node.MaxFeature)
 	}
 	if len(s.Nodes) >= MaxNodes {
 		return void("%d nodes already: %w", len(s.Nodes), ErrNoSpace)
@@ -182,7 +183,8 @@ func (s *State) nodeUnused(n *Node) error {
 	for _, v := range s.Volumes {
 		for _, id := range s.DisksOf(n.ID) {
 			if v.Uses(id) && s.Has(CapMigration) {
-				return fmt.Errorf("disk %d of node %q holds shards of volume %q: %w; to move them to other nodes first: clade node retire %s",
+				return fmt.Errorf("disk %d of node %q holds shards of volume %q: %w; "+
+					"to migrate them to other nodes first: clade node retire %s",
 					id, n.Name, v.Name, ErrInUse, n.Name)
 			} else if v.Uses(id) {
 				return fmt.Errorf("disk %d of node %q holds shards of volume %q: %w; replace it on another node first, or attach it there", id, n.Name, v.Name, ErrInUse)
@@ -251,7 +253,8 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 	case n.Held && !c.Proof && !mutated("BOOT_NO_PROOF"):
 		return Result{Node: n.ID, Term: n.Term, Err: fmt.Errorf("node %q, term %d: %w and there is no proof that its holder died", n.Name, n.Term, ErrHeld)}
 	case c.Info.MaxFeature < s.FeatureLevel:
-		return void("the cluster runs at %w %d, the binary of node %q knows %d at most", ErrFeature, s.FeatureLevel, n.Name, c.Info.MaxFeature)
+		return void("the cluster runs at %w %d, the binary of node %q supports only %d",
+			ErrFeature, s.FeatureLevel, n.Name, c.Info.MaxFeature)
 	}
 	if err := c.Info.validate(); err != nil {
 		return Result{Err: err}
@@ -337,7 +340,7 @@ func (c *SetDraining) apply(s *State, h Header) Result {
 		return c.applyToMachine(s)
 	}
 	if n.Leaving && !c.On {
-		return void("node %q is leaving, and cannot be called back: %w", n.Name, ErrInUse)
+		return void("node %q is leaving, which cannot be undone: %w", n.Name, ErrInUse)
 	}
 	if n.Retires && !c.On {
 		return void("node %q is being retired: %w; to keep it: clade node retire %s --undo", n.Name, ErrInUse, n.Name)
@@ -361,11 +364,11 @@ func (c *SetFeatureLevel) apply(s *State, h Header) Result {
 	case c.Level == s.FeatureLevel:
 		return Result{} // two operators may ask for it at once
 	case c.Level < s.FeatureLevel:
-		return void("the cluster is at %w %d already and never goes back", ErrFeature, s.FeatureLevel)
+		return void("the cluster is at %w %d already, and cannot be downgraded", ErrFeature, s.FeatureLevel)
 	}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.MaxFeature < c.Level {
-			return void("%w %d: the binary of node %q knows %d at most", ErrFeature, c.Level, n.Name, n.MaxFeature)
+			return void("%w %d: the binary of node %q supports only %d", ErrFeature, c.Level, n.Name, n.MaxFeature)
 		}
 	}
 	if c.Level > MaxFeatureLevel {
@@ -395,7 +398,7 @@ func (*VotersBegin) CommandType() string { return "voters_begin" }
 func (c *VotersBegin) apply(s *State, h Header) Result {
 	switch {
 	case s.Voters.Joint():
-		return void("a change of voters is under way: %w", ErrInUse)
+		return void("a change of voters is in progress: %w", ErrInUse)
 	case c.LV != s.Voters.LV:
 		return void("voters are at lv %d, not %d: %w", s.Voters.LV, c.LV, ErrTerm)
 	case len(c.New) == 0 || len(c.New) > len(s.Nodes):

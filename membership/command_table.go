@@ -163,7 +163,7 @@ func commandNamed(typ string) (row, error) {
 func ParseCommand(typ string, body []byte) (Body, error) {
 	c := commands[typ]
 	if c.by == proposerCore {
-		return nil, fmt.Errorf("%q is no operator's command", typ)
+		return nil, fmt.Errorf("%q is not an administrative command", typ)
 	}
 	b := c.empty()
 	d := json.NewDecoder(bytes.NewReader(body))

@@ -241,7 +241,8 @@ func (c *Widen) apply(s *State, _ Header) Result {
 	case want > aoe.ServingMACsMax:
 		return void("%d MACs on each SAN path, at most %d: %w", want, aoe.ServingMACsMax, ErrInvalid)
 	case want < has:
-		return void("volume %q has %d MACs on each SAN path, which initiators do not forget: %w", v.Name, has, ErrInUse)
+		return void("volume %q has %d MACs on each SAN path, which initiators keep using, "+
+			"so the number cannot be lowered: %w", v.Name, has, ErrInUse)
 	case want > has:
 		w := *v
 		w.Identity.MACs = want

@@ -72,11 +72,11 @@ func (c *DiskEvacuate) apply(s *State, _ Header) Result {
 	case err != nil:
 		return Result{Err: err}
 	case c.Undo && !d.Evacuating && d.Leaving(s):
-		return void("disk %d is being emptied because its node retires: %w; to keep the node: "+
+		return void("disk %d is being evacuated because its node is being retired: %w; to keep the node: "+
 			"clade node retire %s --undo", d.ID, ErrInUse,
 			s.NodeName(d.Node))
 	case c.Undo && !d.Evacuating:
-		return void("disk %d is not being emptied: %w", d.ID, ErrNotFound)
+		return void("disk %d is not being evacuated: %w", d.ID, ErrNotFound)
 	case c.Undo:
 		d.Evacuating, d.Replacement, d.Removes = false, 0, false
 		return Result{Disk: d.ID, Node: d.Node}
@@ -218,7 +218,7 @@ func (c *MovesDone) apply(s *State, h Header) Result {
 	case c.Forget && c.Said == m.Said:
 		m.Gone = nil
 	default:
-		return void("these moves are not done: %w", ErrNotFound)
+		return void("these migrations have not finished: %w", ErrNotFound)
 	}
 	return Result{}
 }

@@ -101,7 +101,7 @@ func (c *ExportSnapshot) apply(s *State, h Header) Result {
 	w := *s.Volume(c.Vol)
 	if h.By != w.Data.Owner {
 		return Result{Volume: c.Vol,
-			Err: fmt.Errorf("volume %q: snapshot shown by node %d: %w", w.Name, h.By, ErrNotOwner)}
+			Err: fmt.Errorf("volume %q: snapshot exported by node %d: %w", w.Name, h.By, ErrNotOwner)}
 	}
 	id := s.NextVolume
 	s.NextVolume++
@@ -127,7 +127,7 @@ func (*UnexportSnapshot) needs() Capability { return CapSnapshots }
 func (c *UnexportSnapshot) apply(s *State, _ Header) Result {
 	v, this := s.Volume(c.Vol), func(x Export) bool { return x.ID == c.ID }
 	if v == nil || !slices.ContainsFunc(v.Exports, this) {
-		return Result{Volume: c.Vol, Err: fmt.Errorf("shown snapshot %d of volume %d: %w", c.ID, c.Vol, ErrNotFound)}
+		return Result{Volume: c.Vol, Err: fmt.Errorf("exported snapshot %d of volume %d: %w", c.ID, c.Vol, ErrNotFound)}
 	}
 	w := *v
 	w.Exports = normalise(slices.DeleteFunc(slices.Clone(v.Exports), this))

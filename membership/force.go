@@ -36,14 +36,14 @@ func (c *Force) apply(s *State, h Header) Result {
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
 	case c.OldData && v.Pool != nil && !mutated("POOL_OLD_DATA"):
 		// an old map block may point to blocks that now hold other data
-		return void("volume %q is thin, or has had snapshots, so it cannot go on with old data; "+
+		return void("volume %q is thin, or has had snapshots, so it cannot continue with old data; "+
 			"leave out --old-data: %w", v.Name, ErrInvalid)
 	case v.Resting():
 		return void("volume %q is switched off: %w", v.Name, ErrInUse)
 	}
 	if w := v.rescued(s.Working().Minus(c.Gone)); w != nil {
 		if s.OwnerLives(v.Data) {
-			return void("volume %q: its owner is about to go on with the shards that have moved: %w", v.Name, ErrOwned)
+			return void("volume %q: its owner is about to switch to the migrated shards: %w", v.Name, ErrOwned)
 		}
 		w.Data.Ver++
 		s.putVolume(w)

@@ -90,7 +90,7 @@ func (c *Create) FitFreeRuns(s *State, p FreeRuns) error {
 	k := uint64(c.Layout.K)
 	n, each := c.allocation(s).extents()
 	if n > fitExtentsMax {
-		return fmt.Errorf("volume %q: %w; take a smaller --size or --extent", c.Name, errFragmented(p, d))
+		return fmt.Errorf("volume %q: %w; use a smaller --size or --extent", c.Name, errFragmented(p, d))
 	}
 	extent := largest(each-1, func(mib uint64) bool {
 		with := *c
@@ -124,7 +124,7 @@ func (c *Grow) FitFreeRuns(s *State, p FreeRuns) error {
 		return nil
 	}
 	if c.SizeBytes-v.SizeBytes() > fitExtentsMax*DefaultExtentMiB<<20 {
-		return fmt.Errorf("volume %q: %w; take a smaller --size", v.Name, errFragmented(p, d))
+		return fmt.Errorf("volume %q: %w; use a smaller --size", v.Name, errFragmented(p, d))
 	}
 	has := v.SizeBytes() >> 20
 	more := largest(c.SizeBytes>>20-has, func(mib uint64) bool {
@@ -138,17 +138,18 @@ func (c *Grow) FitFreeRuns(s *State, p FreeRuns) error {
 }
 
 func errFragmented(p FreeRuns, d raid.DiskID) error {
-	return fmt.Errorf("the free room of disk %d is in pieces of %d MiB at most: %w", d, slices.Max(p[d]), ErrNoSpace)
+	return fmt.Errorf("the free space of disk %d is fragmented: the largest piece has %d MiB: %w",
+		d, slices.Max(p[d]), ErrNoSpace)
 }
 
 func choices(sizeMiB, extentMiB uint64) string {
 	switch {
 	case extentMiB > 0 && sizeMiB > 0:
-		return fmt.Sprintf("what fits is --extent %dMiB, or --size %dMiB", extentMiB, sizeMiB)
+		return fmt.Sprintf("there is space for --extent %dMiB, or --size %dMiB", extentMiB, sizeMiB)
 	case extentMiB > 0:
-		return fmt.Sprintf("what fits is --extent %dMiB", extentMiB)
+		return fmt.Sprintf("there is space for --extent %dMiB", extentMiB)
 	case sizeMiB > 0:
-		return fmt.Sprintf("what fits is --size %dMiB", sizeMiB)
+		return fmt.Sprintf("there is space for --size %dMiB", sizeMiB)
 	}
 	return "add a disk, or delete a volume"
 }

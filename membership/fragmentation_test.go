@@ -27,7 +27,8 @@ func TestRoomInPieces(t *testing.T) {
 	m, p := inPieces(t)
 	c := &Create{Slot: 9, Name: "v", SizeBytes: 1100 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}}
 	err := c.FitFreeRuns(m.s, p)
-	if !errors.Is(err, ErrNoSpace) || !strings.Contains(err.Error(), "pieces of 500 MiB at most") || !strings.Contains(err.Error(), "--extent 1000MiB, or --size 1000MiB") {
+	if !errors.Is(err, ErrNoSpace) || !strings.Contains(err.Error(), "largest piece has 500 MiB") ||
+		!strings.Contains(err.Error(), "--extent 1000MiB, or --size 1000MiB") {
 		t.Fatal(err)
 	}
 	for _, with := range []Create{{SizeBytes: 1100 << 20, ExtentMiB: 1000}, {SizeBytes: 1000 << 20}, {SizeBytes: 3000 << 20, ExtentMiB: 1000}} {

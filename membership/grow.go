@@ -185,17 +185,18 @@ func (c *Grow) apply(s *State, h Header) Result {
 	case v.Pool != nil && c.SizeBytes > MappedBytesMax:
 		return void("volume %q is thin, or has had snapshots, so it can have %d TiB at most: %w", v.Name, MappedBytesMax>>40, ErrInvalid)
 	case c.FromBytes != 0 && (c.FromBytes != v.SizeBytes() || v.Enlarges()):
-		return void("volume %q has not %d bytes any more, or is growing: %w", v.Name, c.FromBytes, ErrExists)
+		return void("volume %q no longer has %d bytes, or is growing: %w", v.Name, c.FromBytes, ErrExists)
 	case c.SizeBytes < v.SizeBytes():
 		return void("volume %q has %d bytes, and cannot shrink to %d: %w", v.Name, v.SizeBytes(), c.SizeBytes, ErrInvalid)
 	case v.Growth != nil && v.Growth.SizeBytes == c.SizeBytes, !v.Enlarges() && v.SizeBytes() == c.SizeBytes:
 		return Result{Volume: c.Vol}
 	case v.ShrinkStage() >= ShrinkEmpty:
-		return void("volume %q is %w for a moment: it gives room back; try again", v.Name, ErrInUse)
+		return void("volume %q is %w for a moment: it is releasing unused space; try again", v.Name, ErrInUse)
 	case v.inLayoutCutover():
-		return void("volume %q is %w for a moment: it changes to its new layout; try again", v.Name, ErrInUse)
+		return void("volume %q is %w for a moment: it is switching to its new layout; try again", v.Name, ErrInUse)
 	case v.Enlarges() && c.SizeBytes != v.SizeBytes():
-		return void("volume %q is growing to %d bytes: %w; wait for that, or take it back by asking for the %d bytes that it has",
+		return void("volume %q is growing to %d bytes: %w; wait, "+
+			"or cancel the growth by requesting its current %d bytes",
 			v.Name, v.Growth.SizeBytes, ErrExists, v.SizeBytes())
 	}
 	if c.SizeBytes == v.SizeBytes() {
@@ -234,7 +235,7 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 		}
 	}
 	if len(disks) == 0 {
-		return nil, fmt.Errorf("none of its disks, nor any of a node that is up: %w", ErrNoSpace)
+		return nil, fmt.Errorf("neither on its disks nor on those of other nodes that are up: %w", ErrNoSpace)
 	}
 	a := allocation{bytes: more, layout: d.Layout, extentMiB: eachMiB, domain: v.Domain, legacy: v.legacyLimits(s),
 		disks: s.Space().Only(disks.And(s.Eligible(BlocksExtents)))}

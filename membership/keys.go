@@ -164,7 +164,7 @@ func (s *State) freeKey(k PublicKey) error {
 		return fmt.Errorf("a node without a key: %w", ErrInvalid)
 	}
 	if id := s.KeyOwner(k); id != 0 {
-		return fmt.Errorf("the key is %w by node %q: is its data directory copied?", ErrExists, s.Node(id).Name)
+		return fmt.Errorf("the key is %w by node %q: was its data directory copied?", ErrExists, s.Node(id).Name)
 	}
 	return nil
 }

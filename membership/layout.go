@@ -156,7 +156,7 @@ func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.Twin)
 // layoutShards returns the shards of the next layout migration, or why none may be planned now.
 func (v *Volume) layoutShards(s *State, avoid raid.DiskSet) ([]raid.Twin, error) {
 	if !v.WantsLayout() || v.Planned != nil || len(v.Data.Twins) > 0 && (!v.KeepsNewLayout() || v.Data.Exchangeable()) {
-		return nil, fmt.Errorf("it is to get no other layout, or its shards are moving already: %w", ErrExists)
+		return nil, fmt.Errorf("no layout change was requested, or a migration is already running: %w", ErrExists)
 	}
 	dests := v.PlaceLayout(s, v.Data.Recoded(), s.Space().Only(s.Eligible(BlocksMigration).Minus(avoid)))
 	if dests == nil {

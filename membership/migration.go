@@ -91,14 +91,14 @@ func (c *Move) apply(s *State, _ Header) Result {
 		return void("volume %d: %w", c.Vol, ErrNotFound)
 	case v.Planned != nil || len(v.Data.Twins) > 0 && c.Why != MoveLayout:
 		// a backup that has a migration must also know how the previous one ended
-		return void("shards of volume %q are moving already: %w", v.Name, ErrExists)
+		return void("volume %q is already being migrated: %w", v.Name, ErrExists)
 	case s.Moving.Stopped:
-		return void("an operator has stopped all moves: %w", ErrInUse)
+		return void("an operator has paused all migrations: %w", ErrInUse)
 	case v.Frozen():
-		return void("volume %q has lost disks for good, or may have: %w; "+
-			"its shards stay where they are until it is whole", v.Name, ErrInUse)
+		return void("volume %q may have lost disks permanently: %w; "+
+			"it cannot be migrated until it is fully redundant again", v.Name, ErrInUse)
 	case v.ShrinkStage() >= ShrinkEmpty:
-		return void("volume %q gives room back: %w", v.Name, ErrInUse)
+		return void("volume %q is releasing unused space: %w", v.Name, ErrInUse)
 	case (c.Parity != (c.Why == MoveLayout)) != (len(c.Shards) == 0) || c.Parity && c.Why == MoveLayout ||
 		len(c.Shards) > MaxMigrationShards:
 		return void("%d shards, at most %d: %w", len(c.Shards), MaxMigrationShards, ErrInvalid)
@@ -116,7 +116,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 		}
 		to := free.Disk(m.To)
 		if to.FreeMiB -= int64(v.Data.Extents[m.Extent].Regions); to.FreeMiB < 0 {
-			return void("volume %q: disk %d has no room for extent %d: %w", v.Name, m.To, m.Extent, ErrNoSpace)
+			return void("volume %q: disk %d has no space for extent %d: %w", v.Name, m.To, m.Extent, ErrNoSpace)
 		}
 		w.Planned.Shards = append(w.Planned.Shards,
 			raid.Twin{Extent: m.Extent, Position: p, Placement: raid.Placement{Disk: m.To, Gen: w.Planned.Gen}})
@@ -125,7 +125,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 	for i := 1; i < len(w.Planned.Shards); i++ {
 		if w.Planned.Shards[i-1].Extent == w.Planned.Shards[i].Extent {
 			// their destinations would have to be checked against each other
-			return void("volume %q: two shards of extent %d in a round: %w", v.Name,
+			return void("volume %q: two shards of extent %d in one migration: %w", v.Name,
 				w.Planned.Shards[i].Extent, ErrInvalid)
 		}
 	}
@@ -192,20 +192,20 @@ func (m ShardMove) Check(s *State, v *Volume) (position int, err error) {
 		return p.Disk == m.From
 	})
 	if position < 0 || slices.ContainsFunc(v.Data.Twins, func(t raid.Twin) bool { return t.Extent == m.Extent }) {
-		return 0, fmt.Errorf("it is not there, or moves already: %w", ErrExists)
+		return 0, fmt.Errorf("the shard is not on that disk, or is already migrating: %w", ErrExists)
 	}
 	to := s.Disk(m.To)
 	if to == nil {
 		return 0, fmt.Errorf("disk %d: %w", m.To, ErrNotFound)
 	}
 	if s.Blocked(to, BlocksMigration&^DiskOrphaned) {
-		return 0, fmt.Errorf("disk %d takes no shards now: %w", m.To, ErrInUse)
+		return 0, fmt.Errorf("disk %d cannot receive shards now: %w", m.To, ErrInUse)
 	}
 	if row := v.Data.Member(m.To); row != nil && !row.InSync {
-		return 0, fmt.Errorf("disk %d is being refilled: %w", m.To, ErrInUse)
+		return 0, fmt.Errorf("disk %d is resyncing: %w", m.To, ErrInUse)
 	}
 	if to.OrphanedMiB > 0 {
-		return 0, fmt.Errorf("disk %d keeps data of former volumes: %w", m.To, ErrInUse)
+		return 0, fmt.Errorf("disk %d holds orphaned data: %w", m.To, ErrInUse)
 	}
 	return position, m.apart(s, v, to.Node)
 }
@@ -419,7 +419,7 @@ func (c *MoveDrop) apply(s *State, _ Header) Result {
 	case v.MigrationGen() == c.Gen && c.Gen != 0 && !v.Dropped && v.Planned == nil:
 		w.Dropped = true
 	default:
-		return void("volume %q has no moves of generation %d: %w", v.Name, c.Gen, ErrNotFound)
+		return void("volume %q has no migration of generation %d: %w", v.Name, c.Gen, ErrNotFound)
 	}
 	if dests, why := v.CurrentMigration(); why == MoveRebalance {
 		s.Moving.RebalancedMiB -= min(s.Moving.RebalancedMiB, v.ShardsMiB(dests))

@@ -79,7 +79,7 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 	}
 	w, disks, more := *v, raid.NewDiskSet(c.Disks...), c.Parity > v.Data.Layout.M
 	if more && len(c.For) == 0 {
-		return void("no disks are set aside for more parity: %w", ErrInvalid)
+		return void("no disks are reserved for more parity: %w", ErrInvalid)
 	}
 	switch x := &w.Choice; {
 	case c.Undo && !x.Busy() && !c.Forget:
@@ -117,7 +117,7 @@ func (c *VolumeMove) Check(s *State, v *Volume) error {
 	switch {
 	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0 || layout) || c.Add && (c.Parity != 0 || layout) ||
 		layout && c.Parity != 0:
-		return fmt.Errorf("name the disks, and the layout or the parity of volume %q, or undo its move: %w",
+		return fmt.Errorf("name the disks, and the layout or the parity of volume %q, or undo its migration: %w",
 			v.Name, ErrInvalid)
 	case layout && (c.Layout.K > raid.ShardsMax || c.Layout.M > raid.ShardsMax || c.layout(v).Validate() != nil):
 		return fmt.Errorf("layout %d+%d: choose 1 or more data shards, and %d shards in all at most: %w",
@@ -125,22 +125,22 @@ func (c *VolumeMove) Check(s *State, v *Volume) error {
 	case layout && c.Layout.UnitBytes != 0 && c.Layout.UnitBytes != l.UnitBytes:
 		return fmt.Errorf("volume %q keeps its stripe unit of %d bytes: %w", v.Name, l.UnitBytes, ErrInvalid)
 	case c.Parity != 0 && (v.Choice.Layout.K > 0 || v.ChangingLayout()):
-		return fmt.Errorf("volume %q is getting another layout: %w; name the whole layout that it is to have",
+		return fmt.Errorf("volume %q is changing its layout: %w; give the complete new layout",
 			v.Name, ErrInUse)
 	case c.Undo && len(v.Choice.Disks) == 0 && !v.Choice.Busy():
-		return fmt.Errorf("volume %q is not moving, and no disks were chosen for it: %w", v.Name, ErrNotFound)
+		return fmt.Errorf("volume %q is not being migrated, and no disks were chosen for it: %w", v.Name, ErrNotFound)
 	case c.Parity != 0 && (c.Parity < l.M || c.Parity > raid.ShardsMax-l.K):
 		return fmt.Errorf("volume %q is %d+%d, and can get up to %d parity shards, but no fewer: %w",
 			v.Name, l.K, l.M, raid.ShardsMax-l.K, ErrInvalid)
 	case len(v.Data.Extents)*(c.Parity-l.M) > parityShardsMax:
-		return fmt.Errorf("volume %q would get %d shards at once, at most %d: %w", v.Name,
+		return fmt.Errorf("volume %q would need %d new shards in one step, and the limit is %d: %w", v.Name,
 			len(v.Data.Extents)*(c.Parity-l.M), parityShardsMax, ErrInvalid)
 	}
 	for _, id := range slices.Concat(c.Disks, c.For) {
 		if d := s.Disk(id); d == nil {
 			return fmt.Errorf("disk %d: %w", id, ErrNotFound)
 		} else if d.Leaving(s) && !c.Add {
-			return fmt.Errorf("disk %d is being emptied, and takes no shards: %w", id, ErrInUse)
+			return fmt.Errorf("disk %d is being evacuated, and cannot receive shards: %w", id, ErrInUse)
 		}
 	}
 	return nil

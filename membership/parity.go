@@ -106,7 +106,7 @@ func (v *Volume) parityShards(s *State) ([]raid.Twin, error) {
 		}
 	}
 	if v.MissingParity() == 0 || v.Growth != nil || len(v.Data.Extents)*v.MissingParity() > parityShardsMax {
-		return nil, fmt.Errorf("it is to get no more parity, or grows: %w", ErrInUse)
+		return nil, fmt.Errorf("no more parity was requested, or the volume is growing: %w", ErrInUse)
 	}
 	all := s.Space()
 	candidates := all.Only(v.Choice.For.And(s.Eligible(BlocksMigration)))

@@ -180,7 +180,7 @@ func (c *GrowPool) apply(s *State, _ Header) Result {
 	case c.Ver != v.Data.Ver:
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
 	case v.ShrinkStage() >= ShrinkEmpty:
-		return void("volume %q is giving room back: %w", v.Name, ErrInUse)
+		return void("volume %q is releasing unused space: %w", v.Name, ErrInUse)
 	case v.inLayoutCutover():
 		return void("volume %q is changing to its new layout: %w", v.Name, ErrInUse)
 	}

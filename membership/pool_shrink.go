@@ -93,7 +93,7 @@ func (c *ShrinkPool) apply(s *State, _ Header) Result {
 	case c.Parts < 1 || c.Parts >= len(v.Pool.Parts) || !next && (c.Stage != ShrinkNone || now != ShrinkLeaving):
 		return void("volume %q: stage %d with %d parts after stage %d: %w", v.Name, c.Stage, c.Parts, now, ErrInvalid)
 	case c.Stage == ShrinkEmpty && !v.MayShrink():
-		return void("volume %q grows, moves or lacks a disk: %w", v.Name, ErrInUse)
+		return void("volume %q is growing, migrating or degraded: %w", v.Name, ErrInUse)
 	}
 	w, p := *v, *v.Pool
 	w.Data, w.Pool = v.Data.Clone(), &p

@@ -88,7 +88,7 @@ func (s *State) Was(u UUID) bool {
 // it has claimed reject them. The caller accepts the losses that Fates reports.
 func (s *State) Recover(f *Recovery) (*State, error) {
 	if !s.Initialised() || len(f.Nodes) == 0 || f.Cluster == s.ID() || f.Cluster == (UUID{}) {
-		return nil, fmt.Errorf("membership: found anew: %w", ErrInvalid)
+		return nil, fmt.Errorf("membership: recover: %w", ErrInvalid)
 	}
 	s = f.catchUp(s)
 	out := s.Clone()

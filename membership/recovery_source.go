@@ -33,7 +33,7 @@ type Chosen struct {
 }
 
 // ErrNoSource says that no source holds a cluster's state.
-var ErrNoSource = errors.New("nothing that was found holds the cluster's control state")
+var ErrNoSource = errors.New("no cluster metadata was found")
 
 // Choose returns the newest state of all sources. Unreadable sources are ignored, but one that a
 // newer release has written is an error.
@@ -56,7 +56,7 @@ func Choose(sources []Source) (*Chosen, error) {
 		}
 	}
 	if log == nil || saved != nil && !log.Log.holds(saved.Copy.Index, saved.Copy.Term) && !mutated("RECOVER_OLD_LOG") {
-		why := "no Raft log is left, and no other copy is newer"
+		why := "no Raft log is left, and no other backup is newer"
 		if log != nil {
 			why = "newer than all Raft logs that are left"
 		}
@@ -71,7 +71,7 @@ func Choose(sources []Source) (*Chosen, error) {
 		return nil, err
 	}
 	return &Chosen{Copy: c, Where: log.Where,
-		Why: "the newest Raft log that is left, and no disk has a newer copy"}, nil
+		Why: "the newest remaining Raft log; no disk has a newer backup"}, nil
 }
 
 // HasQuorum returns the number of the cluster's logs among the sources, and reports whether
@@ -183,7 +183,7 @@ func (e *DrillError) Error() string { return ErrDrill.Error() }
 func (e *DrillError) Unwrap() error { return ErrDrill }
 
 // ErrDrill is what each DrillError wraps.
-var ErrDrill = errors.New("a cluster was recovered, and its former self may have gone on")
+var ErrDrill = errors.New("a cluster was recovered, and the original cluster may have kept running")
 
 // ErrMixed says that the sources belong to unrelated clusters.
 var ErrMixed = errors.New("they are two different clusters: leave out the disks of one")

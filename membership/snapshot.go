@@ -50,7 +50,8 @@ func (s *State) CheckSnapshotSize(b Body) error {
 	if n < maxExtentBytes {
 		return nil
 	}
-	return fmt.Errorf("membership: where the extents of all volumes lie takes %d MiB already: %w; delete a volume first", n>>20, ErrNoSpace)
+	return fmt.Errorf("membership: the placement of all volumes already takes %d MiB of metadata: %w; "+
+		"delete a volume first", n>>20, ErrNoSpace)
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

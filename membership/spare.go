@@ -61,7 +61,7 @@ func (s *State) CheckSpare(x, lost *Disk) error {
 		return fmt.Errorf("disk %d cannot be used now: %w", x.ID, ErrInvalid)
 	}
 	if x.OrphanedMiB > 0 {
-		return fmt.Errorf("disk %d keeps data of former volumes: %w", x.ID, ErrInUse)
+		return fmt.Errorf("disk %d holds orphaned data: %w", x.ID, ErrInUse)
 	}
 	for _, v := range s.Volumes {
 		if v.Uses(x.ID) {
@@ -72,7 +72,8 @@ func (s *State) CheckSpare(x, lost *Disk) error {
 		}
 	}
 	if used := s.UsedMiB(lost.ID); x.CapacityMiB < used {
-		return fmt.Errorf("disk %d has shards of %d MiB, disk %d has room for %d MiB: %w", lost.ID, used, x.ID, x.CapacityMiB, ErrNoSpace)
+		return fmt.Errorf("disk %d has shards of %d MiB, disk %d has space for %d MiB: %w",
+			lost.ID, used, x.ID, x.CapacityMiB, ErrNoSpace)
 	}
 	if lost.Node != x.Node {
 		return s.CheckDomains(lost.ID, x.Node)
@@ -81,4 +82,4 @@ func (s *State) CheckSpare(x, lost *Disk) error {
 }
 
 // ErrStillInSync says that a volume has yet to go on without a lost disk.
-var ErrStillInSync = fmt.Errorf("the volume has to go on without it first: %w", ErrInUse)
+var ErrStillInSync = fmt.Errorf("the volume must first mark the disk as out of sync: %w", ErrInUse)

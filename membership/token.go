@@ -62,18 +62,18 @@ func (c *TokenCreate) apply(s *State, _ Header) Result {
 	case !slices.Contains(Roles, t.Role):
 		return void("role %q: choose metrics, read or admin: %w", t.Role, ErrInvalid)
 	case len(t.Hash) != TokenHashBytes || t.CreatedMs < 0 || t.ExpiresMs < 0 || t.Expired(t.CreatedMs):
-		return void("token %q has no hash, or expires before it begins: %w", t.Name, ErrInvalid)
+		return void("token %q has no hash, or expires before its creation: %w", t.Name, ErrInvalid)
 	}
 	kept := slices.DeleteFunc(slices.Clone(s.Tokens), func(o Token) bool { return o.Expired(t.CreatedMs) })
 	for i := range kept {
 		if o := &kept[i]; o.Name == t.Name && bytes.Equal(o.Hash, t.Hash) {
 			return Result{} // a repeated command
 		} else if o.Name == t.Name {
-			return void("a token %q is there: revoke it first, or choose another name: %w", t.Name, ErrExists)
+			return void("a token %q exists: revoke it first, or choose another name: %w", t.Name, ErrExists)
 		}
 	}
 	if len(kept) >= MaxTokens {
-		return void("there are %d tokens: revoke those that nobody uses: %w", len(kept), ErrNoSpace)
+		return void("there are %d tokens: revoke the unused ones: %w", len(kept), ErrNoSpace)
 	}
 	s.Tokens = append(kept, t)
 	return Result{}

@@ -114,9 +114,10 @@ func (s *ScrubStatus) Found() string {
 		return "nothing was wrong"
 	}
 	if s.Kept > 0 {
-		return fmt.Sprintf("%d corrupt blocks and %d parities were found, %d of them could not be rebuilt, %d rows are lost", s.Bad, s.Odd, s.Kept, s.Lost)
+		return fmt.Sprintf("%d corrupt blocks and %d parity blocks were found, %d of them could not be rebuilt, "+
+			"%d rows are lost", s.Bad, s.Odd, s.Kept, s.Lost)
 	}
-	return fmt.Sprintf("%d corrupt blocks and %d parities were rebuilt, %d rows are lost", s.Bad, s.Odd, s.Lost)
+	return fmt.Sprintf("%d corrupt blocks and %d parity blocks were rebuilt, %d rows are lost", s.Bad, s.Odd, s.Lost)
 }
 
 // RebuildPriority is the operator's choice between the hosts' I/O and background copying.

@@ -84,15 +84,15 @@ func (c *checkpoints) twice() string {
 	case device.InMemory(c.dev):
 		return "the disk is in memory"
 	case c.super.version < formatLong && c.pages.blank == nil && c.space.stateBytes(0, 0)+chunkSetBytes(c.super.regions) > c.super.imageBytes:
-		return "its room for checkpoints is full: delete a volume"
+		return "its checkpoint area is full: delete a volume"
 	case c.super.version < formatLong:
-		return "it has the format of a former release until `clade upgrade finish`"
+		return "it keeps the format of an earlier release until `clade upgrade finish`"
 	case free == 0:
 		return "it is full"
 	case free*raid.RegionBytes < c.super.journalBytes/8: // a chunk is taken once in two checkpoints, which are a quarter of the journal apart
 		return "it is nearly full"
 	case c.long.pieces < 2 && c.made > 2, pieces+2 > piecesMax:
-		return "its volumes lie in too many pieces"
+		return "its volumes are too fragmented"
 	}
 	return ""
 }

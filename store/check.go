@@ -61,7 +61,8 @@ func Check(dev device.Device, progress func(done, total uint64)) (CheckReport, e
 	alive := len(img.alive)
 	pending := d.scan(img, &rep)
 	if rep.Records < alive {
-		rep.add(Damage{Place: "journal", Offset: d.jrn.base + d.jrn.tail.off, Text: fmt.Sprintf("%d records that the checkpoint counts on are missing", alive-rep.Records)})
+		rep.add(Damage{Place: "journal", Offset: d.jrn.base + d.jrn.tail.off,
+			Text: fmt.Sprintf("%d records that the checkpoint depends on are missing", alive-rep.Records)})
 	}
 	d.space.checkOwners(&rep)
 	total := uint64(0)
@@ -99,7 +100,7 @@ func checkSupers(dev device.Device, rep *CheckReport) {
 		}
 	}
 	if valid == 0 {
-		rep.add(Damage{Place: "superblock", Text: "neither copy is whole"})
+		rep.add(Damage{Place: "superblock", Text: "neither copy is intact"})
 	}
 }
 
@@ -131,7 +132,8 @@ func (d *Disk) scan(img *imageState, rep *CheckReport) map[blockKey]bool {
 	rep.JournalUsed = d.jrn.used()
 	later, unread := d.jrn.laterThan(p.lsn)
 	if unread > 0 {
-		rep.add(Damage{Place: "journal", Offset: d.jrn.base, Text: fmt.Sprintf("%d pages cannot be read: they are free, and cured when they are written", unread)})
+		rep.add(Damage{Place: "journal", Offset: d.jrn.base,
+			Text: fmt.Sprintf("%d pages cannot be read: they are unused, and the next write repairs them", unread)})
 	}
 	if lost != nil || later || p.lsn <= img.lsn {
 		rep.add(Damage{Place: "journal", Offset: d.jrn.base + p.off, Text: fmt.Sprintf("group %d is damaged: all volumes of the disk will resync", p.lsn)})
@@ -172,7 +174,8 @@ func (s *space) checkOwners(rep *CheckReport) {
 	end := uint64(0)
 	for _, r := range s.taken() {
 		if r.at < end || r.at+r.n > s.super.regions {
-			rep.add(Damage{Place: "image", Offset: s.super.dataOffset(r.at), Text: "two shards lie there, or one beyond the disk's end"})
+			rep.add(Damage{Place: "image", Offset: s.super.dataOffset(r.at),
+				Text: "two shards overlap, or one extends beyond the end of the disk"})
 		}
 		end = max(end, r.at+r.n)
 	}
@@ -195,7 +198,7 @@ func (c *checksums) checkRegion(rep *CheckReport, v *volume, s shard, region uin
 	p := readPage(c.dev, c.super, chunk, pageID{v.id, s.Extent, s.Gen, region}, torn)
 	if p.bad {
 		rep.add(Damage{Place: "page", Volume: v.id, Extent: s.Extent, Region: region, Offset: c.super.pageOffset(chunk, 0),
-			Text: "no whole page of checksums: the region's blocks are read from other disks"})
+			Text: "no intact page of checksums: the region's blocks are read from other disks"})
 		return
 	}
 	b := c.super.readRegion(c.dev, chunk)

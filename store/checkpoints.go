@@ -243,7 +243,8 @@ func (c *checkpoints) writeImage(nowNs int64) error {
 		img = c.cp.blank.encode(img)
 	}
 	if uint64(len(img)) > c.super.imageBytes {
-		return fmt.Errorf("checkpoint: the state of %d volumes takes %d bytes, there is room for %d", len(*c.vols), len(img), c.super.imageBytes)
+		return fmt.Errorf("checkpoint: the state of %d volumes takes %d bytes, but only %d are available",
+			len(*c.vols), len(img), c.super.imageBytes)
 	}
 	next.seq++
 	next.image = 1 - c.super.image

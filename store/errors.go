@@ -8,7 +8,7 @@ var (
 	ErrForeign      = errors.New("holds something else")
 	ErrSuperblock   = errors.New("both superblocks are damaged")
 	ErrTooSmall     = errors.New("too small")
-	ErrUnread       = errors.New("cannot be read in part")
+	ErrUnread       = errors.New("is partly unreadable")
 	ErrFailed       = errors.New("has failed and is not used until it is opened again")
 	ErrGeneration   = errors.New("a copy of a disk that is attached elsewhere")
 )

@@ -31,7 +31,7 @@ const (
 )
 
 // ErrCopyRoom says that a disk has no room for a copy of the control state: it is small, and the cluster large.
-var ErrCopyRoom = errors.New("no room for a copy of the control state")
+var ErrCopyRoom = errors.New("no space for a metadata backup")
 
 // savedCopy is one of a disk's two copies.
 type savedCopy struct {

@@ -133,7 +133,7 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		d.saved.findCopies()
 		return d, img, nil
 	}
-	return nil, nil, fmt.Errorf("no checkpoint is whole: %w", unread)
+	return nil, nil, fmt.Errorf("no checkpoint is intact: %w", unread)
 }
 
 // replay reads the journal from the tail. Up to the image's lsn only the records that the image lists count; after it every entry is executed again.

@@ -63,7 +63,7 @@ type Repair struct {
 }
 
 // ErrUnknown says that nothing on a device tells which disk it is.
-var ErrUnknown = errors.New("nothing on it says which disk of which cluster it is")
+var ErrUnknown = errors.New("it has no record of its cluster and disk number")
 
 // Plan finds out how to restore the disk, and writes nothing. known is its identity according to its node or cluster; the identity in a mirror takes
 // precedence.
@@ -85,7 +85,7 @@ func (r *Remains) Plan(dev device.Device, known Identity) (*Repair, error) {
 		}
 	}
 	if best == nil {
-		return nil, fmt.Errorf("no checkpoint is whole: %w", ErrSuperblock)
+		return nil, fmt.Errorf("no checkpoint is intact: %w", ErrSuperblock)
 	}
 	best.Identity = best.super.Identity
 	best.Copies, _ = ReadCopies(&patched{dev, best.writes()}) // older releases write no copies

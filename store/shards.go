@@ -233,7 +233,8 @@ func (d *Disk) redoShards(e *entry) error {
 	for i := range e.shards {
 		for _, r := range e.shards[i].runs(nil) {
 			if r.at+r.n > d.super.regions {
-				return fmt.Errorf("volume %d: shard of extent %d lies beyond the disk", e.vol, e.shards[i].Extent)
+				return fmt.Errorf("volume %d: shard of extent %d is beyond the end of the disk",
+					e.vol, e.shards[i].Extent)
 			}
 		}
 	}

@@ -90,7 +90,7 @@ func signature(dev device.Device) (string, error) {
 	case bytes.HasPrefix(b, []byte(mdMagic)), bytes.HasPrefix(b[4096:], []byte(mdMagic)):
 		return isLinuxMD, nil
 	case bytes.HasPrefix(b[4096+24:], []byte("\xc6\x85\x73\xf6\x4e\x1a\x45\xca\x82\x65\xf5\x7f\x48\xba\x6d\x81")):
-		return "a device of bcache", nil
+		return "a bcache device", nil
 	case bytes.Count(b, []byte{0}) != len(b):
 		return "unknown data", nil
 	}
@@ -117,8 +117,8 @@ const (
 	isMember   = "a member of a RAID"
 	isLinuxMD  = isMember + " (Linux md)"
 	isZFS      = "a member of a ZFS pool"
-	isDRBD     = "a device of DRBD"
-	isVMFS     = "a datastore of VMware"
+	isDRBD     = "a DRBD device"
+	isVMFS     = "a VMware datastore"
 	isBackupPT = "the backup of a partition table"
 )
 
@@ -132,7 +132,7 @@ func endLabels(size int64) []label {
 		{-512 + 0x60, "\x00\x00\x00\x2f", isMember + " (Silicon Image)"},
 		{-2 * 512, "NVIDIA", isMember + " (NVIDIA)"}, {-11 * 512, "\xf3\x16\x78\x5a", isMember + " (HighPoint)"},
 		{-512, "JM", isMember + " (JMicron)"}, {-512, "\x55\xaa", isMember + " (VIA)"},
-		{-512, "GEOM::", "a provider of FreeBSD's GEOM"}, {roundedTo(size, 4096) + 6, "\x34\x34", "a NILFS2 file system"},
+		{-512, "GEOM::", "a FreeBSD GEOM provider"}, {roundedTo(size, 4096) + 6, "\x34\x34", "a NILFS2 file system"},
 		{1 << 20, "\x0d\xd0\x01\xc0", isVMFS}, {2 << 20, "\x5e\xf1\xab\x2f", isVMFS},
 	}
 	for _, sector := range []int64{512, 4096} {

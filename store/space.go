@@ -49,7 +49,8 @@ func (s *space) allot(id raid.VolumeID, refs []raid.ShardRef) (entry, error) {
 		}
 		sh := shard{ShardRef: ref}
 		if !free.together(&sh) && (s.super.version < formatBlank || !free.apart(&sh)) {
-			return e, fmt.Errorf("disk %d has no room for %d MiB of volume %d extent %d", s.super.Disk, ref.Regions, id, ref.Extent)
+			return e, fmt.Errorf("disk %d has no space for %d MiB of volume %d extent %d",
+				s.super.Disk, ref.Regions, id, ref.Extent)
 		}
 		e.shards = append(e.shards, sh)
 	}
@@ -130,7 +131,8 @@ func (s *space) stateBytes(volumes, shards int) uint64 {
 }
 
 func (s *space) errState(id raid.VolumeID) error {
-	return fmt.Errorf("disk %d has no room for volume %d: a checkpoint of its %d volumes and all their shards would be larger than %d bytes",
+	return fmt.Errorf("disk %d has no space for volume %d: "+
+		"a checkpoint of its %d volumes and all their shards would be larger than %d bytes",
 		s.super.Disk, id, len(*s.vols), s.super.imageBytes)
 }
 

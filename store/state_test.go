@@ -18,7 +18,7 @@ func TestStateFull(t *testing.T) {
 		t.Helper()
 		for _, a := range u.send(r) {
 			if a.Kind == raid.RepNack {
-				if a.Nack != raid.NackRefused || !strings.Contains(a.Err, "no room") {
+				if a.Nack != raid.NackRefused || !strings.Contains(a.Err, "no space") {
 					t.Fatalf("%+v", a)
 				}
 				return true

@@ -41,7 +41,7 @@ func cellBytes(mtu int) int {
 func newMappedRing(fd, bytes, mtu int) (*mappedRing, error) {
 	r := &mappedRing{cellBytes: cellBytes(mtu)}
 	if r.cellBytes > cellBytesMax {
-		return nil, fmt.Errorf("mapped receive queue: an MTU of %d leaves room for few frames", mtu)
+		return nil, fmt.Errorf("mapped receive queue: an MTU of %d leaves space for only a few frames", mtu)
 	}
 	r.blockCells = mappedBlockBytes / r.cellBytes
 	blocks := max(bytes/mappedBlockBytes, 1)

@@ -101,7 +101,7 @@ func (h *OwnHost) follow(fd, ifindex int, own aoe.MAC, joined []aoe.MAC, mapped 
 	if err != nil {
 		h.end()
 		if errors.Is(err, os.ErrPermission) {
-			err = errors.New("the rights CAP_NET_ADMIN and CAP_BPF are missing")
+			err = errors.New("the capabilities CAP_NET_ADMIN and CAP_BPF are missing")
 		}
 		h.err.Store(&attachFailure{err})
 		return

@@ -13,4 +13,4 @@ type OwnHost struct {
 func (*OwnHost) Renew(int64) {}
 
 // Err returns why the machine does not reach the port.
-func (*OwnHost) Err() error { return errors.New("only Linux can") }
+func (*OwnHost) Err() error { return errors.New("this needs Linux") }

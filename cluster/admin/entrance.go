@@ -50,8 +50,10 @@ func listenSocket(path string) (net.Listener, error) {
 		if at.IsDir() {
 			what = "a directory"
 		}
-		return nil, &refusal.Error{What: fmt.Sprintf("admin.socket names %s, which is %s and no socket; it was left as it is", path, what),
-			Next: "give admin.socket in config.toml a path where nothing is yet, or take it out: the socket is then admin.sock in the data directory"}
+		return nil, &refusal.Error{What: fmt.Sprintf("admin.socket names %s, which is %s and not a socket; "+
+			"it was left unchanged", path, what),
+			Next: "set admin.socket in config.toml to an unused path, " +
+				"or remove the key to use admin.sock in the data directory"}
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("admin socket: %w", err)

@@ -11,7 +11,7 @@ import (
 )
 
 // errForeign explains all refusals of this file.
-var errForeign = errors.New("this address takes no requests that a browser sends for another site")
+var errForeign = errors.New("this address refuses cross-site requests")
 
 // foreign returns an error for a request that a browser sends on behalf of another site's page. The browser may reach this node where the site
 // cannot, so such a request is refused whatever else it carries. own: pages are served at this address too, so
@@ -85,7 +85,7 @@ func foreignHost(req *http.Request, names []string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: %q is no name of this node; use its address", errForeign, host)
+	return fmt.Errorf("%w: %q is not a name of this node; use its address", errForeign, host)
 }
 
 // names returns this node's names: its machine's, its own, the hosts in its configured addresses, and those that its certificate names.

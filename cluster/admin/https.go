@@ -51,7 +51,7 @@ func (s *Server) newCertificate() (*certificate, error) {
 	_, err := c.get(nil)
 	if own && err != nil && !errors.Is(err, fs.ErrPermission) {
 		if !errors.Is(err, fs.ErrNotExist) {
-			s.log.Warn("the node makes itself a new certificate for admin.https", "err", err)
+			s.log.Warn("the node generates a new certificate for admin.https", "err", err)
 		}
 		if err := makeCertificate(c.cert, c.key, s.names()); err != nil {
 			return nil, err

@@ -65,7 +65,7 @@ func (s *Server) listenPage() (net.Listener, error) {
 	}
 	l, err := FreePage()
 	if err != nil {
-		s.log.Info("there is no page: admin.page in config.toml can name an address for it", "err", err)
+		s.log.Info("the web UI is turned off: set an address in admin.page in config.toml", "err", err)
 	}
 	return l, nil
 }

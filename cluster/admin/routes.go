@@ -279,7 +279,8 @@ func mayTokens(c caller, q *wire.AdminRequest) error {
 		return nil
 	}
 	if membership.GrantsAccess(q.Type) {
-		return errors.New("tokens are made and revoked on a node, or over https with an admin token; admin.tcp knows nobody")
+		return errors.New("tokens are created and revoked on a node, or over https with an admin token; " +
+			"admin.tcp has no authentication")
 	}
 	return nil
 }

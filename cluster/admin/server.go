@@ -112,11 +112,13 @@ func (s *Server) open() error {
 // check refuses what would be less safe than somebody thinks.
 func check(c *config.Admin) error {
 	if host, _, err := net.SplitHostPort(c.Page); err == nil && host != "localhost" && !net.ParseIP(host).IsLoopback() {
-		return &refusal.Error{What: fmt.Sprintf("admin.page is %s, which other machines can reach, and the page has no authentication there", c.Page),
+		return &refusal.Error{What: fmt.Sprintf("admin.page is %s, which other machines can reach, "+
+			"and the web UI has no authentication there", c.Page),
 			Next: "give that address to admin.https in config.toml, which asks for a token"}
 	}
 	if (c.Cert == "") != (c.Key == "") {
-		return &refusal.Error{What: "admin.cert and admin.key go together, and one of them is missing", Next: "name both files in config.toml, or neither"}
+		return &refusal.Error{What: "admin.cert and admin.key must be set together",
+			Next: "name both files in config.toml, or neither"}
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 // Admin says where the admin API listens: see package clade/cluster/admin.
 type Admin struct {
 	Socket  string `toml:"socket" comment:"unix socket; default: admin.sock in the data directory"`
-	Page    string `toml:"page,omitempty" comment:"address of the page for browsers on this machine; default: the first free port from 127.0.0.1:8770 on; none: no page"`
+	Page    string `toml:"page,omitempty" comment:"local web UI, or none; default: 127.0.0.1:8770 or next free port"`
 	HTTPS   string `toml:"https,omitempty" comment:"address for web UI, API and metrics, with tokens; default: off"`
 	Cert    string `toml:"cert,omitempty" comment:"PEM file with the certificate for https; default: self-signed"`
 	Key     string `toml:"key,omitempty" comment:"PEM file with the private key of cert"`

@@ -45,7 +45,7 @@ type Config struct {
 	Machine   string   `toml:"machine,omitempty" comment:"name of its machine, the same for all nodes there; default: the firmware's UUID"`
 	Listen    string   `toml:"listen" comment:"cluster address (TCP) to listen on"`
 	Advertise string   `toml:"advertise" comment:"cluster address that other nodes connect to; default: listen, if that names a host"`
-	Peers     []string `toml:"peers,omitempty" comment:"new cluster addresses of the other nodes, needed only if all nodes have changed theirs at once"`
+	Peers     []string `toml:"peers,omitempty" comment:"other nodes' new addresses, if all nodes changed theirs"`
 	SAN       []string `toml:"san" comment:"SAN interfaces, one per path: a name, a MAC, or an IP prefix on it"`
 	Disks     []string `toml:"disks" comment:"paths of disks in addition to those of 'clade disk add'"`
 	Scrub     Duration `toml:"scrub" comment:"duration of one automatic scrub of all data; -1s: only manual scrubs"`
@@ -174,7 +174,7 @@ func (c *Config) Validate() error {
 	}
 	listens := func(key, addr, example string) {
 		if _, port, err := net.SplitHostPort(addr); err != nil {
-			bad(key, "%q is no host:port: write for instance %s", addr, example)
+			bad(key, "%q is not host:port: write, for example, %s", addr, example)
 		} else if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
 			bad(key, "port %q: write a number below 65536", port)
 		}
@@ -182,11 +182,12 @@ func (c *Config) Validate() error {
 	listens("listen", c.Listen, "10.0.0.1:7770")
 	c.Admin.validate(listens)
 	if host, port, err := net.SplitHostPort(c.Advertise); err != nil || host == "" || net.ParseIP(host).IsUnspecified() || !isPort(port) {
-		bad("advertise", "%q is no address that other nodes can connect to: write host:port with this node's address in the cluster network", c.Advertise)
+		bad("advertise", "%q is not an address that other nodes can connect to: "+
+			"write host:port with this node's address in the cluster network", c.Advertise)
 	}
 	for _, p := range c.Peers {
 		if _, _, err := net.SplitHostPort(p); err != nil {
-			bad("peers", "%q is no host:port: write for instance 10.0.0.1:7770", p)
+			bad("peers", "%q is not host:port: write, for example, 10.0.0.1:7770", p)
 		}
 	}
 	if len(c.SAN) > maxSANInterfaces {
@@ -212,10 +213,10 @@ func (c *Config) Validate() error {
 	c.validateTiming(bad)
 	const least = 4 << 20
 	if c.Cache.Total < least {
-		bad("cache.total", "%s is too little: at least 4MiB", c.Cache.Total)
+		bad("cache.total", "%s is too small: use at least 4MiB", c.Cache.Total)
 	}
 	if c.Cache.Volume != 0 && c.Cache.Volume < least {
-		bad("cache.volume", "%s is too little: at least 4MiB, or leave it out", c.Cache.Volume)
+		bad("cache.volume", "%s is too small: use at least 4MiB, or remove the key", c.Cache.Volume)
 	}
 	if len(errs) > 0 {
 		return &Error{errors.Join(errs...)}

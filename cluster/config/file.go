@@ -263,7 +263,7 @@ func (c *Config) checkValues(tree map[string]any) {
 			note("%s = %v was read as its default", key, value)
 		case canBeOff && bare && n > 0 && time.Duration(n) < time.Millisecond: // a bare number would be nanoseconds, which is never intended
 			*p = 0
-			note("%s = %d has no unit, so the default was taken: write for instance \"%ds\" or \"%dh\"", key, n, n, n)
+			note("%s = %d has no unit, so the default is used: write, for example, \"%ds\" or \"%dh\"", key, n, n, n)
 		}
 	})
 }

@@ -29,7 +29,8 @@ func (c *Config) ListenTo(t mesh.Transport) (net.Listener, error) {
 // config.toml.
 func ListenError(setting, addr string, err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return refusal.New("see who has it (ss -ltnp) and stop that, or change "+setting+" in "+datadir.ConfigFile, "the port of %s is in use", addr)
+		return refusal.New("find the process that uses it (ss -ltnp) and stop that, "+
+			"or change "+setting+" in "+datadir.ConfigFile, "the port of %s is in use", addr)
 	}
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		return fmt.Errorf("no interface of this machine has the address %s now: bring it up, or change %s in %s", addr, setting, datadir.ConfigFile)

@@ -49,7 +49,7 @@ func (m *Manager) Add(ctx context.Context, q AddRequest) (format.Added, error) {
 		return format.Added{}, refusal.New("", "attaching a disk has no dry run")
 	}
 	if _, twice := m.adding.LoadOrStore(q.Path, true); twice { // two requests at once would take and remove each other's file
-		return format.Added{}, refusal.New("wait for that to end", "disk %s is being added already", q.Path)
+		return format.Added{}, refusal.New("wait for that to finish", "disk %s is being added already", q.Path)
 	}
 	defer m.adding.Delete(q.Path)
 	_, err := os.Stat(q.Path)
@@ -277,7 +277,8 @@ func usedElsewhere(path string, d raid.DiskID, names []string) error {
 	return refusal.New("to overwrite it with the data of their other disks: "+
 		refusal.Command("disk", "replace", d, path, "--force")+
 		"; to keep what was written elsewhere, recover the cluster from this disk: clade recover",
-		"disk %s was written to in another cluster, which clade recover has founded from it; volumes %s would go on with that instead of what they have here", path, refusal.Names(names))
+		"disk %s was written to by another cluster, which clade recover created from it; "+
+			"volumes %s would use that data instead of their current data", path, refusal.Names(names))
 }
 
 // answers reports whether a disk that this node uses is really there, so that another device with its UUID is a copy. A disk that was unplugged for

@@ -48,8 +48,9 @@ func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev device.Devi
 		return nil, err
 	}
 	if !s.Has(membership.CapMigration) {
-		return nil, refusal.New(fmt.Sprintf("when all nodes run the new release: clade upgrade finish; or give up redundancy meanwhile: clade disk detach %d", d),
-			"disk %d works, and its data cannot move before the upgrade is finished", d)
+		return nil, refusal.New(fmt.Sprintf("when all nodes run the new release: clade upgrade finish; "+
+			"or accept reduced redundancy until then: clade disk detach %d", d),
+			"disk %d is still working, and its data cannot be migrated before the upgrade is finished", d)
 	}
 	c := &membership.DiskEvacuate{Disk: d, Remove: true}
 	if row := s.Disk(d); row != nil {
@@ -66,7 +67,8 @@ func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev device.Devi
 func (m *Manager) inherit(ctx context.Context, c *membership.DiskEvacuate, heir raid.DiskID) error {
 	c.Replacement = heir
 	if _, err := m.opt.Propose(ctx, c); err != nil { // no refusal: the disk stays
-		return fmt.Errorf("the new disk is disk %d now, but the data of disk %d may not be moving (%s); see clade moves, or type: clade disk empty %d",
+		return fmt.Errorf("the new disk is disk %d now, but the data of disk %d may not be migrating (%s); "+
+			"see clade migration, or run: clade disk evacuate %d",
 			heir, c.Disk, err.Error(), c.Disk)
 	}
 	return nil

@@ -23,7 +23,7 @@ import (
 type headlessError struct{ left *store.Remains }
 
 func (e *headlessError) Error() string {
-	return strings.TrimSuffix("its beginning was overwritten by "+e.left.Covered, " by ") + "; its data are intact"
+	return strings.TrimSuffix("its beginning was overwritten by "+e.left.Covered, " by ") + "; its data is intact"
 }
 
 // remedy says what to do about a disk that cannot be used.
@@ -41,7 +41,7 @@ func remedy(d *policy.Disk, err error) string {
 		return "free up space on its file system: the node then uses the disk again automatically"
 	case errors.Is(err, fs.ErrNotExist) && d.Ident.Disk != 0:
 		return "connect the disk again: the node then uses it automatically; " + moved +
-			"; if it is lost, put an empty one in its place: " + lost
+			"; if it is lost, replace it with an empty disk: " + lost
 	case errors.Is(err, fs.ErrNotExist):
 		return "connect the disk, or remove its path from disks.json in the data directory and restart the node"
 	case errors.As(err, new(*twiceError)):
@@ -51,16 +51,16 @@ func remedy(d *policy.Disk, err error) string {
 	case errors.Is(err, os.ErrPermission):
 		return giveAccess(d.Path) + ": the node then uses the disk again automatically"
 	case errors.Is(err, store.ErrNotFormatted) && d.Ident.Disk != 0: // device names change, so this may be another device
-		return moved + "; if it is lost, put an empty one in its place: " + lost
+		return moved + "; if it is lost, replace it with an empty disk: " + lost
 	case errors.Is(err, store.ErrNotFormatted):
-		return "to replace a lost disk by it: " + lost + "; to add it as a further disk: " +
+		return "to replace a lost disk with it: " + lost + "; to add it as a new disk: " +
 			refusal.Command("disk", "add", d.Path)
 	}
 	if errors.Is(err, store.ErrUnread) {
 		return "check its cable; if parts are still unreadable after 30 s, the disk is used anyway, and these parts are rebuilt from other disks"
 	}
 	return "repair what the error names: the node then uses the disk again automatically, with all its data; " +
-		"if it is lost, put an empty one in its place: " + lost
+		"if it is lost, replace it with an empty disk: " + lost
 }
 
 // trouble describes why a disk could not be opened, read or recovered; nil: it could.
@@ -83,7 +83,8 @@ func failure(d *policy.Disk, err error) *policy.Trouble {
 		return &policy.Trouble{Err: err, Do: remedy(d, err), Soon: true}
 	}
 	return &policy.Trouble{Err: err, Cut: true, Do: fmt.Sprintf("nothing: the node retries the disk automatically; "+
-		"if it has another name now (see lsblk): clade disk attach %d PATH; if it fails again, put an empty one in its place: clade disk replace %d PATH", d.ID, d.ID)}
+		"if it has another name now (see lsblk): clade disk attach %d PATH; if it fails again, "+
+		"replace it with an empty disk: clade disk replace %d PATH", d.ID, d.ID)}
 }
 
 // noRoom reports whether a disk file failed because its file system is full.

@@ -66,7 +66,7 @@ func (m *Manager) replaceable(ctx context.Context, q *AddRequest, room uint64) (
 		}
 		c.Disk, c.Gen = d, row.AttachGen
 		if m := m.byID[d]; m != nil {
-			err = refusal.New("repeat the command in a moment", "disk %d is just being taken into use: it is %s", d, m.Path)
+			err = refusal.New("repeat the command in a moment", "disk %d is being opened: it is %s", d, m.Path)
 			return
 		}
 		if former := s.Node(row.Node); former != nil && former.ID != m.opt.ID.Node && former.Held && row.State == membership.DiskOK {
@@ -129,9 +129,10 @@ func needed(d raid.DiskID, needy, empty []string) error {
 	next := "bring back that disk, or others that are missing; if it is permanently lost, "
 	names := strings.Join(slices.Concat(needy, empty), ",")
 	if len(needy) == 0 {
-		return refusal.New(next+"nothing is lost with it: say so with --give-up "+names, "volumes %s wait for disk %d, though nothing was written there yet", refusal.Names(empty), d)
+		return refusal.New(next+"no data is lost with it: confirm with --give-up "+names,
+			"volumes %s wait for disk %d, though nothing was written there yet", refusal.Names(empty), d)
 	}
-	next += "so are their data: say so with --give-up " + names
+	next += "so is their data: confirm with --give-up " + names
 	if len(empty) > 0 {
 		next += "; volumes " + refusal.Names(empty) + " have no data on it yet, and lose nothing"
 	}

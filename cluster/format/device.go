@@ -59,7 +59,8 @@ func Probe(path string, cluster membership.UUID) (*Device, error) {
 	}
 	dev, err := device.OpenFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, refusal.New("name a block device or a file; a file is made by giving its size as well", "disk %s does not exist", path)
+		return nil, refusal.New("name a block device or a file; to create a file, give its size too",
+			"disk %s does not exist", path)
 	}
 	if errors.Is(err, device.ErrLocked) {
 		return nil, refusal.New(refusal.EndUse(path), "disk %s is %v", path, device.ErrLocked)
@@ -103,7 +104,7 @@ func (p *Device) look(cluster membership.UUID) (err error) {
 		if p.Has, err = remains.Holdings(p.Dev); err != nil {
 			p.Has = membership.Unreadable()
 		}
-		p.have = "to have its data back: clade disk repair " + refusal.Quote(p.Path)
+		p.have = "to restore its data: clade disk repair " + refusal.Quote(p.Path)
 		p.dies = []string{name} // also if only zeros are there: an installer may have written them, and the data be whole
 		p.Holds += strings.TrimSuffix(", whose beginning was overwritten by "+remains.Covered, " by ")
 		return nil
@@ -172,7 +173,7 @@ func (p *Device) MayBeOf(cluster membership.UUID) bool {
 func (p *Device) Unneeded() { p.dies, p.have = nil, "" }
 
 // onlyCopy says of a disk that it keeps something.
-const onlyCopy = "may have the only copy of data that this cluster lost track of in clade recover"
+const onlyCopy = "may have the only copy of data that clade recover orphaned"
 
 // Keep notes that the cluster may have forgotten data on the disk, so that the operator has to name the disk, too. have says how to use or delete
 // them.
@@ -237,19 +238,20 @@ func (p *Device) Judge(u mesh.DiskUse, have string) error {
 		}
 	case u.Disk == 0 && p.Ident.Cluster == [16]byte{}: // it may belong to any cluster
 	case u.Disk == 0:
-		p.Holds = strings.Replace(p.Holds, "disk", "the former disk", 1) // after a replacement another disk has its number
+		p.Holds = strings.Replace(p.Holds, "disk", "the removed disk",
+			1) // after a replacement another disk has its number
 		names, next := p.dies, p.have
 		if p.Unneeded(); !u.Keeps {
 			return nil
 		}
 		if !repair {
-			next = "to read them: clade recover with this disk alone, on a machine that cannot reach the cluster"
+			next = "to read it: clade recover with this disk alone, on a machine that cannot reach the cluster"
 		}
 		if p.Keep(next); len(names) > 0 {
 			p.dies = names
 		}
 	case len(u.Volumes) == 0 && u.Keeps:
-		return refusal.New(fmt.Sprintf("to delete those data: %s, then clade disk forget %d",
+		return refusal.New(fmt.Sprintf("to delete that data: %s, then clade disk forget %d",
 			refusal.Command("disk", "attach", u.Disk, p.Path), u.Disk),
 			"disk %s is disk %d of this cluster, and %s", p.Path, u.Disk, onlyCopy)
 	case len(u.Volumes) == 0:
@@ -260,7 +262,8 @@ func (p *Device) Judge(u mesh.DiskUse, have string) error {
 		p.dies, p.lives = u.Volumes, true
 		p.Holds = fmt.Sprintf("disk %d of this cluster, with data of volumes %s", u.Disk, refusal.Names(u.Volumes))
 		if !repair {
-			p.have = fmt.Sprintf("%s; if it is lost, put an empty disk in its place: clade disk replace %d PATH", have, u.Disk)
+			p.have = fmt.Sprintf("%s; if it is lost, replace it with an empty disk: clade disk replace %d PATH",
+				have, u.Disk)
 		}
 		if u.Keeps {
 			p.Keep(p.have)

@@ -150,7 +150,7 @@ func noRoom(path string, err error) error {
 		return fmt.Errorf("disk %s: %w", path, err)
 	}
 	return refusal.New("free up space there, or give a smaller file; to use it anyway, and add space in time: --force",
-		"disk %s has less free space behind it than its size: %v", path, lacks)
+		"disk %s is larger than the free space of its file system: %v", path, lacks)
 }
 
 // Format makes the probed device a disk of node id: it formats it, lets the cluster give it a number, and writes that to it. It closes the device.

@@ -165,7 +165,7 @@ func refusal(r aoe.ControlResult, now *aoe.Control) string {
 	case r.AoEError == aoe.ErrorReserved:
 		return fmt.Sprintf("the volume is reserved for %v: only force replaces that", now.Reserved)
 	case r.MaskError == aoe.MaskErrFull:
-		return fmt.Sprintf("the mask is full: it takes %d addresses", aoe.MaskMax)
+		return fmt.Sprintf("the mask is full: the limit is %d addresses", aoe.MaskMax)
 	}
 	return fmt.Sprintf("refused: AoE error %d, mask error %d at entry %d", r.AoEError, r.MaskError, r.Failed)
 }

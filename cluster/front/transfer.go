@@ -23,7 +23,7 @@ const roomPatienceNs = 3 * second
 
 var zeroPiece [wire.PieceBytesMax]byte
 
-var errStep = errors.New("the step of a transfer makes no sense")
+var errStep = errors.New("invalid transfer request")
 
 // transfer does one step of sending or receiving a snapshot.
 func (c *snapshotCall) transfer() {

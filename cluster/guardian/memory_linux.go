@@ -20,9 +20,10 @@ const lastKilled = "-900"
 //
 // A process that is started inherits all but the locked memory.
 func StandShortMemory(log *slog.Logger) {
-	for what, do := range map[string]func() error{"be killed last": beKilledLast, "be a flusher": beFlusher, "lock memory": lockMemory} {
+	for what, do := range map[string]func() error{"lower the OOM score": beKilledLast,
+		"register as an I/O flusher": beFlusher, "lock memory": lockMemory} {
 		if err := do(); err != nil {
-			log.Debug("this process cannot prepare for a lack of memory", "what", what, "err", err)
+			log.Debug("cannot protect this process against memory pressure", "what", what, "err", err)
 		}
 	}
 }

@@ -46,7 +46,8 @@ func (h Host) refuseDisk(path string, shelf uint16) error {
 		at = filepath.Dir(at)
 	}
 	if v := h.Under(at, shelf); v != "" {
-		return refusal.New("name a disk of this host", "disk %s lies on %s, a volume of this cluster: it would wait for itself", path, v)
+		return refusal.New("name a disk of this host", "disk %s is stored on %s, a volume of this cluster, "+
+			"which would deadlock", path, v)
 	}
 	return nil
 }

@@ -63,7 +63,8 @@ func TestUnder(t *testing.T) {
 			t.Errorf("%s: a missing file is on %q", name, got)
 		}
 		var refused *refusal.Error
-		if err := h.refuseDisk(filepath.Join(dir, "new"), 7); !errors.As(err, &refused) || !strings.Contains(refused.What, "lies on e7.2") {
+		if err := h.refuseDisk(filepath.Join(dir, "new"), 7); !errors.As(err, &refused) ||
+			!strings.Contains(refused.What, "stored on e7.2") {
 			t.Errorf("%s: a disk file on a volume of the cluster: %v", name, err)
 		}
 		if err := errors.Join(h.refuseDisk(filepath.Join(dir, "new"), 8), h.refuseDisk("/", 7)); err != nil {

@@ -52,11 +52,11 @@ func handshake(ctx context.Context, c *tls.Conn, dialled bool) (*Session, error)
 	}
 	state := c.ConnectionState()
 	if len(state.PeerCertificates) == 0 || state.NegotiatedProtocol != protocol {
-		return nil, errors.New("peer: handshake: the other side is no clade node")
+		return nil, errors.New("peer: handshake: the other side is not a Clade node")
 	}
 	public, ok := state.PeerCertificates[0].PublicKey.(ed25519.PublicKey)
 	if !ok || len(public) != len(membership.PublicKey{}) {
-		return nil, errors.New("peer: handshake: the other side's key is no Ed25519 key")
+		return nil, errors.New("peer: handshake: the other side's key is not an Ed25519 key")
 	}
 	return &Session{Conn: c, Peer: membership.PublicKey(public), dialled: dialled}, nil
 }

@@ -24,7 +24,7 @@ type Secret [16]byte
 
 // The errors of ParseToken, fit for an operator.
 var (
-	errNoToken  = errors.New("this is no token: copy the whole line that 'clade node invite' has printed")
+	errNoToken  = errors.New("this is not a token: copy the whole line that 'clade node invite' has printed")
 	errBadToken = errors.New("the token is damaged: copy the whole line that 'clade node invite' has printed")
 )
 

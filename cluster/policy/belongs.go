@@ -28,10 +28,11 @@ func (p *Policy) Born(s *membership.State, x store.Identity) bool {
 func notOurs(s *membership.State, d *Disk) string {
 	do := "connect it to a node of that cluster"
 	if row := s.DiskUUID(membership.UUID(d.Ident.UUID)); row != nil && s.Has(membership.CapRecovery) {
-		do += "; if that cluster is lost for good, use the disk here: " +
+		do += "; if that cluster is permanently lost, use the disk here: " +
 			refusal.Command("disk", "attach", row.ID, d.Path)
 	}
-	return do + "; to have this node forget the path, take it out of disks.json in the data directory, and of disks in config.toml, and restart it"
+	return do + "; to make this node forget the path, " +
+		"remove it from disks.json in the data directory and from disks in config.toml, and restart it"
 }
 
 // LetGo reports whether the disk that a path last held is no longer expected there: the cluster has removed or replaced it, or it is attached

@@ -342,7 +342,7 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 		return
 	case row == nil:
 		d.Err, d.Do = "the cluster does not know it", "wait: this node may not know it yet; if this message stays, the disk was removed from the cluster, "+
-			"or the cluster's state comes from an older backup. The data on the disk are kept"
+			"or the cluster's state comes from an older backup. The data on the disk is kept"
 		return
 	case row.Node != p.opt.Node:
 		d.Err = fmt.Sprintf("the cluster knows it as disk %d of node %s", row.ID, nodeName(s, row.Node))

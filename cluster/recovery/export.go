@@ -38,7 +38,8 @@ func ExportState(dir string, disks []string, file string) (*Exported, error) {
 func NewestState(dir string, disks []string) ([]byte, *Exported, error) {
 	if len(disks) == 0 {
 		if err := datadir.ReadJSON(filepath.Join(dir, datadir.DisksFile), &disks); err != nil {
-			return nil, nil, refusal.New("name the node's data directory with --dir, or its disks with --disk", "%s is no data directory of a node: %v", dir, err)
+			return nil, nil, refusal.New("name the node's data directory with --dir, or its disks with --disk",
+				"%s is not the data directory of a node: %v", dir, err)
 		}
 	}
 	var newest *membership.Backup

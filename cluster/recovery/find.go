@@ -216,7 +216,7 @@ const (
 )
 
 // errOverwritten is the error of a disk that clade disk repair makes whole.
-var errOverwritten = errors.New("its beginning was overwritten, its data are intact")
+var errOverwritten = errors.New("its beginning was overwritten, its data is intact")
 
 // readDisk adds a disk, and returns the newest control state on it. A disk that the operator named must belong to a cluster. A node that was just
 // stopped may still hold the disk: it counts as in use after until.

@@ -285,7 +285,8 @@ func (r *Recovery) offer(ctx context.Context, addr, token string, said func(stri
 	defer stop()
 	var answer recoverAnswer
 	if err = conn.send(r.machines[0]); err == nil {
-		said("The machine at " + addr + " knows what this machine has. It recovers the cluster when all machines have answered.")
+		said("The machine at " + addr + " has received this machine's inventory. " +
+			"It recovers the cluster when all machines have answered.")
 		err = conn.receive(&answer)
 	}
 	if err == nil && answer.Err != "" {

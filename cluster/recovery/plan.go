@@ -177,10 +177,11 @@ func perhapsDrill(e *membership.DrillError) error {
 		}
 		return strings.Join(where, ", ") + " (last written " + last.Written() + ")"
 	}
-	return refusal.New("if the recovery was a drill, disconnect the disks of the recovered cluster, otherwise those of the former one. "+
-		"Then run clade recover without these. Keep all disks as they are until you have seen that your data are there",
-		"cluster %s was recovered, but disks of the former cluster were written later: "+
-			"the recovery was a drill, or an old node was started since. Recovered: %s. Former: %s",
+	return refusal.New("if the recovery was a drill, disconnect the disks of the recovered cluster, "+
+		"otherwise those of the original cluster. "+
+		"Then run clade recover without these. Do not modify any disk until you have verified your data",
+		"cluster %s was recovered, but disks of the original cluster were written later: "+
+			"the recovery was a drill, or an old node was started since. Recovered: %s. Original: %s",
 		e.Recovered[0].Copy.State.Name, side(e.Recovered), side(e.Former))
 }
 
@@ -207,7 +208,7 @@ func (v *Volume) says() string {
 		}
 		return grown
 	}
-	return "the volume was created" + since + ", so it is lost: only disks know it"
+	return "the volume was created" + since + ", so it is lost, although its data is on the disks"
 }
 
 // mayRecover returns an error if the cluster is alive.

@@ -24,13 +24,13 @@ func TestWhatMayBeADrillIsLeftToTheOperator(t *testing.T) {
 	}
 	for _, want := range []string{
 		"cluster prod", "Recovered: n1: /dev/sdb, n2: /dev/sdc (last written " + (&Source{WallMs: 2_000_000}).Written() + ")",
-		"Former: n3: /dev/sdd (last written " + (&Source{WallMs: 3_000_000}).Written() + ")",
+		"Original: n3: /dev/sdd (last written " + (&Source{WallMs: 3_000_000}).Written() + ")",
 	} {
 		if !strings.Contains(refused.What, want) {
 			t.Errorf("%q is missing: %s", want, refused.What)
 		}
 	}
-	if strings.Contains(refused.Error(), "wipe") || !strings.Contains(refused.Next, "Keep all disks as they are") {
+	if strings.Contains(refused.Error(), "wipe") || !strings.Contains(refused.Next, "Do not modify any disk") {
 		t.Errorf("it puts data at risk: %s", refused.Next)
 	}
 }

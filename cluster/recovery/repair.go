@@ -52,7 +52,8 @@ func Repair(opt RepairOptions) (done []DiskRepair, err error) {
 		paths = append(paths, cfg.Disks...)
 	}
 	if _, err := datadir.LoadIdentity(opt.Dir); err != nil && len(paths) == 0 {
-		return nil, refusal.New("name the disk: clade disk repair PATH", "%s is no data directory of a node, so it names no disks", opt.Dir)
+		return nil, refusal.New("name the disk: clade disk repair PATH",
+			"%s is not the data directory of a node, so it names no disks", opt.Dir)
 	}
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {
@@ -88,13 +89,13 @@ func repairDisk(opt *RepairOptions, path string, held map[string]store.Identity)
 		if x, err := store.ReadIdentity(dev); err == nil {
 			return out, refusal.New(nothingToRepair, "disk %s is disk %d, and its beginning is intact", path, x.Disk)
 		}
-		return out, refusal.New(nothingToRepair, "nothing on %s says that it was a disk of Clade", path)
+		return out, refusal.New(nothingToRepair, "nothing on %s identifies it as a Clade disk", path)
 	}
 	plan, err := left.Plan(dev, knownAs(opt, left.UUID, held))
 	if errors.Is(err, store.ErrUnknown) {
 		return out, refusal.New("run this on the node that used the disk last, "+
 			"with --dir if its data directory is not the default one",
-			"%s was a disk of Clade (UUID %s), but %v", path, uuid.UUID(left.UUID), err)
+			"%s was a Clade disk (UUID %s), but %v", path, uuid.UUID(left.UUID), err)
 	}
 	if err != nil {
 		return out, refusal.New("", "disk %s cannot be repaired: %v", path, err)

@@ -38,5 +38,5 @@ func Names(names []string) string {
 
 // EndUse is the next step for a disk that another process has open.
 func EndUse(path string) string {
-	return "end what uses it (" + Shell("fuser", "-v", path) + " or " + Shell("lsblk", path) + " shows it)"
+	return "stop the process that uses it (" + Shell("fuser", "-v", path) + " or " + Shell("lsblk", path) + " shows it)"
 }

@@ -124,7 +124,7 @@ func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 			m.Waits = fmt.Sprintf("disk %d has to be in sync first", p.To)
 		}
 		if m.Waits == "" && p.Why == membership.MoveLayout && plan.Rebuilds(p.Vol) {
-			m.Waits = "the shards of a lost disk go first"
+			m.Waits = "the rebuild of a lost disk has priority"
 		}
 	}
 	for _, x := range plan.Blocked {

@@ -119,7 +119,7 @@ func (s *Status) diskProblem(d *DiskStatus, x *wire.DiskNote, unused bool) {
 		s.add(key, do, "disk %d (%s) %s: %s", d.ID, d.location(), stateText(d.State), x.Err)
 	case d.State == "missing", d.State == "failed":
 		s.add(key, fmt.Sprintf("connect it again; if it is in another machine now, or has another name, run there: "+
-			"clade disk attach %d PATH; if it is lost, put an empty disk in its place: clade disk replace %d PATH",
+			"clade disk attach %d PATH; if it is lost, replace it with an empty disk: clade disk replace %d PATH",
 			d.ID, d.ID), "disk %d (%s) %s", d.ID, d.location(), stateText(d.State))
 	case d.State == "detached" && unused:
 		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d; if it is "+
@@ -203,6 +203,7 @@ func (w *View) spareProblem(out *Status, d *DiskStatus) {
 		return
 	}
 	out.notice(fmt.Sprintf("spare-%d", d.ID),
-		fmt.Sprintf("put an empty disk in its place, on a node that has no other shards of these volumes: clade disk replace %d PATH", d.ID),
+		fmt.Sprintf("replace it with an empty disk, on a node that has no other shards of these volumes: "+
+			"clade disk replace %d PATH", d.ID),
 		"the spare disk %d does not take the place of disk %d (%s): %v", spare, d.ID, d.location(), why)
 }

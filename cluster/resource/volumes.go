@@ -175,7 +175,7 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	if opt.ID != 0 && opt.ID != uint64(v.ID) {
 		return nil, fail(api.CodeNotFound, "", "volume %s has id %d, not %d", v.Name, v.ID, opt.ID)
 	}
-	result := newResult(opt.DryRun, fmt.Sprintf("Volume %s (%s, %s) and all its data are permanently deleted.",
+	result := newResult(opt.DryRun, fmt.Sprintf("Volume %s (%s, %s) and all its data will be permanently deleted.",
 		v.Name, v.Address, humanize.IBytes(v.SizeBytes)))
 	if v.Room != nil && v.Room.Snapshots > 0 {
 		result.Effects = append(result.Effects, fmt.Sprintf("Its snapshots (%d) are deleted too.", v.Room.Snapshots))

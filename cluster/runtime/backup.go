@@ -47,7 +47,8 @@ func damagedLog(dir string, self raid.NodeID, err error) error {
 	var known []mesh.Peer
 	rerr := datadir.ReadJSON(filepath.Join(dir, datadir.PeersFile), &known)
 	if rerr == nil && !slices.ContainsFunc(known, func(p mesh.Peer) bool { return p.Node != self }) {
-		return refusal.New("its disks have a copy: clade recover", "the log of this node is damaged: %v", err)
+		return refusal.New("its disks have a metadata backup: clade recover",
+			"the log of this node is damaged: %v", err)
 	}
 	return refusal.New(fmt.Sprintf("move %s away, and join the cluster as a new node, under another name and address: "+
 		"clade node invite on another node prints the command. Then attach this node's disks: clade disk attach. "+

@@ -114,7 +114,7 @@ func TestADamagedLog(t *testing.T) {
 		r.Stop()
 	}
 	var refused *refusal.Error
-	if !errors.As(err, &refused) || refused.Next != "its disks have a copy: clade recover" {
+	if !errors.As(err, &refused) || refused.Next != "its disks have a metadata backup: clade recover" {
 		t.Errorf("%v", err)
 	}
 	l.recoverAll(n)

@@ -145,11 +145,12 @@ func (k *copyKeeper) count() {
 func (k *copyKeeper) tell() {
 	var out []report.Problem
 	for _, x := range k.policy.Troubled(func(a, b *runner.Disk) int { return cmp.Compare(a.ID, b.ID) }) {
-		p := report.Problem{Key: fmt.Sprintf("copy:%d", x.Disk.ID), Do: "keep a copy elsewhere: clade state export FILE",
-			What: fmt.Sprintf("disk %d (%s) is too small for a copy of the cluster's control state", x.Disk.ID, x.Disk.Path)}
+		p := report.Problem{Key: fmt.Sprintf("copy:%d", x.Disk.ID),
+			Do:   "keep a backup elsewhere: clade state export FILE",
+			What: fmt.Sprintf("disk %d (%s) is too small for a metadata backup", x.Disk.ID, x.Disk.Path)}
 		if x.Err != nil {
 			p.Do, p.What = "if this message stays, replace the disk",
-				fmt.Sprintf("disk %d (%s) cannot store a copy of the cluster's control state: %v", x.Disk.ID, x.Disk.Path, x.Err)
+				fmt.Sprintf("disk %d (%s) cannot store a metadata backup: %v", x.Disk.ID, x.Disk.Path, x.Err)
 		}
 		out = append(out, p)
 	}
@@ -162,7 +163,7 @@ func (k *copyKeeper) encode(c *membership.Backup) ([]byte, error) {
 	cfg.Admin = config.Admin{} // credentials of the admin API do not belong on a disk
 	setup := &bytes.Buffer{}
 	if err := toml.NewEncoder(setup).Encode(cfg); err != nil {
-		return nil, fmt.Errorf("runtime: copy of the control state: %w", err)
+		return nil, fmt.Errorf("runtime: metadata backup: %w", err)
 	}
 	c.Writer, c.WallMs, c.Setup = k.r.id.Node, link.RealtimeNs()/1e6, setup.Bytes()
 	return c.Encode()

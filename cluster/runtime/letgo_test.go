@@ -34,7 +34,7 @@ func TestADeadNodesDiskIsAttachedAtOnce(t *testing.T) {
 		}
 		return reply.Err
 	}
-	if refused := attach(4); !strings.Contains(refused, "which lives") {
+	if refused := attach(4); !strings.Contains(refused, "which is up") {
 		t.Errorf("the disk of a node that lives: %q", refused)
 	}
 	l.nodes[3].kill()

@@ -181,7 +181,7 @@ func TestWhatStandsStillIsLoggedAsAWarning(t *testing.T) {
 		})
 	}
 	l.nodes[0].until("healthy", func(s *Status) bool { return s.Health == "healthy" })
-	for part, level := range map[string]string{"goes on without disk 2": "WARN", "in sync without disk 3": "WARN",
+	for part, level := range map[string]string{"continues without disk 2": "WARN", "in sync without disk 3": "WARN",
 		`msg="volume resumed"`: "INFO", "disk 2 is in sync again": "INFO"} {
 		l.nodes[0].until("the log has "+part, func(*Status) bool { return len(log.lines(part)) > 0 }) // whoever owns the volume may be a moment later
 		if got := log.lines(part); !strings.Contains(got[0], "level="+level) {

@@ -150,7 +150,7 @@ func (c *nodeCollector) collect() []prometheus.Metric {
 		counter("clade_rolled_forward_total",
 			"Writes of a previous owner answered by this node.", float64(s.RolledForward)),
 		counter("clade_peer_bad_total", "Malformed or invalid peer messages.", float64(s.BadPeer)),
-		gauge("clade_raft_leader", "1 on the node that leads.", b2f(r.node.Group().IsLeader())),
+		gauge("clade_raft_leader", "1 on the Raft leader.", b2f(r.node.Group().IsLeader())),
 		gauge("clade_raft_applied", "Index of the last applied entry.", float64(r.node.Group().Applied())),
 	}
 	out = append(out, collectLatencies(r.node.Latencies())...)
@@ -170,7 +170,8 @@ func (c *nodeCollector) collect() []prometheus.Metric {
 
 func collectPort(path string, s link.Stats, jump uint64) []prometheus.Metric {
 	frames := func(dir, what string, v uint64) prometheus.Metric {
-		return counter("clade_san_frames_total", "Frames of a SAN path, by direction and fate.", float64(v), "path", path, "direction", dir, "fate", what)
+		return counter("clade_san_frames_total", "Frames of a SAN path, by direction and outcome.",
+			float64(v), "path", path, "direction", dir, "fate", what)
 	}
 	return []prometheus.Metric{
 		frames("in", "ok", s.RxFrames), frames("in", "queue_full", s.RxDropped), frames("in", "bad", s.RxBad), frames("in", "clock_jump", jump),
@@ -246,7 +247,8 @@ func collectVolumes(s *report.Status) []prometheus.Metric {
 		for _, x := range v.Resync {
 			disk := strconv.FormatUint(uint64(x.Disk), 10)
 			out = append(out, gauge("clade_resync_done_mib", "Data that a resync has copied.", float64(x.Done), "volume", v.Address, "disk", disk),
-				gauge("clade_resync_total_mib", "Data that a resync has to copy in all; a MiB counts even if only some of its blocks are copied.", float64(x.Total), "volume", v.Address, "disk", disk))
+				gauge("clade_resync_total_mib", "Total data that a resync has to copy; a MiB counts even if only "+
+					"some of its blocks are copied.", float64(x.Total), "volume", v.Address, "disk", disk))
 		}
 	}
 	for _, health := range healths {
@@ -298,13 +300,16 @@ func collectCluster(s *report.Status) []prometheus.Metric {
 // collectProgress returns the progress of resyncs and the scrub of a volume that is served here.
 func collectProgress(v *report.VolumeStatus) []prometheus.Metric {
 	out := []prometheus.Metric{
-		gauge("clade_scrub_done_bytes", "How far the current pass of a volume's scrub has come, in bytes of each of its disks.", float64(min(v.Scrub.Next, v.Scrub.Total))*regionBytes, "volume", v.Address),
-		gauge("clade_scrub_total_bytes", "Bytes of each disk that a pass of a volume's scrub has to read in all.", float64(v.Scrub.Total)*regionBytes, "volume", v.Address),
+		gauge("clade_scrub_done_bytes", "Progress of a volume's current scrub, in bytes per disk.",
+			float64(min(v.Scrub.Next, v.Scrub.Total))*regionBytes, "volume", v.Address),
+		gauge("clade_scrub_total_bytes", "Bytes of each disk that a pass of a volume's scrub has to read in total.",
+			float64(v.Scrub.Total)*regionBytes, "volume", v.Address),
 	}
 	for _, x := range v.Resync {
 		labels := []string{"volume", v.Address, "disk", strconv.FormatUint(uint64(x.Disk), 10)}
 		out = append(out, gauge("clade_resync_done_bytes", "Data that a resync has copied.", float64(x.Done)*regionBytes, labels...),
-			gauge("clade_resync_total_bytes", "Data that a resync has to copy in all.", float64(x.Total)*regionBytes, labels...))
+			gauge("clade_resync_total_bytes", "Total data that a resync has to copy.",
+				float64(x.Total)*regionBytes, labels...))
 	}
 	return out
 }

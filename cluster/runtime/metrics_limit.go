@@ -14,11 +14,16 @@ func collectLimit(v *report.VolumeStatus) []prometheus.Metric {
 	}
 	labels := []string{"volume", v.Address}
 	return []prometheus.Metric{
-		gauge("clade_volume_limit_iops", "Requests a second that a volume may serve; 0: any number.", float64(l.IOPS), labels...),
-		gauge("clade_volume_limit_bytes_per_second", "Bytes a second that a volume may serve; 0: any number.", l.MBps*1e6, labels...),
-		gauge("clade_volume_limit_waiting", "Frames that wait for a volume's limit now.", float64(l.Waiting), labels...),
-		counter("clade_volume_limit_delayed_total", "Frames that have waited for a volume's limit.", float64(l.Delayed), labels...),
-		counter("clade_volume_limit_delayed_seconds_total", "Time that frames have waited for a volume's limit, added up.",
+		gauge("clade_volume_limit_iops", "A volume's QoS limit in requests per second; 0 means unlimited.",
+			float64(l.IOPS), labels...),
+		gauge("clade_volume_limit_bytes_per_second", "A volume's QoS limit in bytes per second; 0 means unlimited.",
+			l.MBps*1e6, labels...),
+		gauge("clade_volume_limit_waiting", "Frames currently delayed by a volume's QoS limit.",
+			float64(l.Waiting), labels...),
+		counter("clade_volume_limit_delayed_total", "Frames that were delayed by a volume's QoS limit.",
+			float64(l.Delayed), labels...),
+		counter("clade_volume_limit_delayed_seconds_total",
+			"Total time that frames were delayed by a volume's QoS limit.",
 			float64(l.DelayedNs)/1e9, labels...),
 	}
 }

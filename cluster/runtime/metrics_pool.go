@@ -16,7 +16,8 @@ func collectRoom(v *report.VolumeStatus) []prometheus.Metric {
 	out := []prometheus.Metric{
 		gauge("clade_volume_pool_bytes",
 			"Space allocated for snapshots or thin provisioning, without parity.", float64(r.PoolBytes), of...),
-		gauge("clade_volume_pool_used_bytes", "How much of a volume's pool is used.", float64(r.UsedBytes), of...),
+		gauge("clade_volume_pool_used_bytes", "Used part of the space allocated for snapshots or thin provisioning.",
+			float64(r.UsedBytes), of...),
 		gauge("clade_volume_available_bytes",
 			"Space that a volume can still use: allocated but unused, plus free on the disks.",
 			float64(r.AvailableBytes), of...),

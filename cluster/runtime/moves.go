@@ -58,7 +58,8 @@ func (x Moves) rememberChoice(ctx context.Context, q *wire.AdminRequest, vol rai
 		return
 	}
 	if _, err := r.proposeCommand(ctx, &membership.VolumeMove{Vol: vol, Disks: typed.Disks, Add: true}); err != nil {
-		r.log.Warn("the cluster has not noted the disks that were chosen for a volume, and may spread it over others: clade volume move VOLUME --disks",
+		r.log.Warn("the disks chosen for a volume were not recorded, so rebalancing may use others: "+
+			"clade volume migrate VOLUME --disks",
 			"volume", vol, "err", err)
 	}
 }
@@ -81,8 +82,8 @@ func (x Moves) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, er
 // collectMoves returns the metrics of the cluster's moves, summed up by reason.
 func collectMoves(s *report.Status) []prometheus.Metric {
 	out := []prometheus.Metric{
-		gauge("clade_moves", "Moves of data that have not ended.", float64(len(s.Moves))),
-		gauge("clade_moves_stopped", "1 while an operator has stopped all moves.", b2f(s.Moving.Stopped)),
+		gauge("clade_moves", "Unfinished data migrations.", float64(len(s.Moves))),
+		gauge("clade_moves_stopped", "1 while an operator has paused all migrations.", b2f(s.Moving.Stopped)),
 	}
 	var sums []report.Move
 	for _, m := range s.Moves {
@@ -94,10 +95,14 @@ func collectMoves(s *report.Status) []prometheus.Metric {
 		x.DoneMiB, x.TotalMiB, x.LeftNs, x.Held = x.DoneMiB+m.DoneMiB, x.TotalMiB+m.TotalMiB, x.LeftNs+m.LeftNs, x.Held || m.Held
 	}
 	for _, m := range sums {
-		out = append(out, gauge("clade_move_done_bytes", "Shards that have moved, by reason.", float64(m.DoneMiB)*regionBytes, "reason", m.Reason),
-			gauge("clade_move_total_bytes", "Shards that have to move in all, by reason.", float64(m.TotalMiB)*regionBytes, "reason", m.Reason),
-			gauge("clade_move_left_seconds", "Estimate of the time that moves still take, by reason.", float64(m.LeftNs)/1e9, "reason", m.Reason),
-			gauge("clade_move_held", "1 while a move goes on only after an operator has done something.", b2f(m.Held), "reason", m.Reason))
+		out = append(out, gauge("clade_move_done_bytes",
+			"Shards that have been migrated, by reason.", float64(m.DoneMiB)*regionBytes, "reason", m.Reason),
+			gauge("clade_move_total_bytes", "Total number of shards to migrate, by reason.",
+				float64(m.TotalMiB)*regionBytes, "reason", m.Reason),
+			gauge("clade_move_left_seconds", "Estimated remaining time of migrations, by reason.",
+				float64(m.LeftNs)/1e9, "reason", m.Reason),
+			gauge("clade_move_held", "1 while a migration is blocked until an operator acts.",
+				b2f(m.Held), "reason", m.Reason))
 	}
 	return out
 }

@@ -38,7 +38,7 @@ func (r *Runtime) Command(ctx context.Context, q wire.AdminRequest) (wire.AdminR
 	case *membership.DiskAttach:
 		err = r.disks.UntilLetGo(ctx, c.Disk)
 	case *membership.Note:
-		err = errors.New("notes are the nodes' own")
+		err = errors.New("only nodes can write to the audit log")
 	}
 	if err != nil {
 		var refused *refusal.Error
@@ -157,7 +157,7 @@ func mayLeave(w *report.View, id raid.NodeID) error {
 		}
 	}
 	if slices.Contains(voters, id) && len(down) > 0 && 2*len(down) >= rest {
-		return refusal.New("start them first, or remove those that are lost for good",
+		return refusal.New("start them first, or remove those that are permanently lost",
 			"without node %q the cluster would have no quorum, because these nodes are down: %s", name, strings.Join(down, ", "))
 	}
 	return nil

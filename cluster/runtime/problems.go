@@ -51,8 +51,10 @@ func adminNotices(c *config.Config) (out []report.Problem) {
 			Do: "remove plain from config.toml, unless the cluster network is a cable between two hosts"})
 	}
 	if at := c.Admin.TCP; at != "" && !loopback(at) {
-		out = append(out, report.Problem{Key: "admin-tcp", What: fmt.Sprintf("everybody who can reach %s can command this cluster, without authentication", at),
-			Do: "in [admin] of config.toml, replace tcp with https; programs then need a token: clade token create NAME --role admin"})
+		out = append(out, report.Problem{Key: "admin-tcp",
+			What: fmt.Sprintf("anyone who can reach %s can administer this cluster, without authentication", at),
+			Do: "in [admin] of config.toml, replace tcp with https; " +
+				"programs then need a token: clade token create NAME --role admin"})
 	}
 	return out
 }

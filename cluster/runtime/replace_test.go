@@ -174,7 +174,8 @@ func TestADiskIsLostBeforeAVolumeHasAnythingOnIt(t *testing.T) {
 	q := disks.AddRequest{Path: filepath.Join(n.dir, "disk2"), SizeBytes: 64 << 20, Replace: 3}
 	_, err := n.r.disks.Add(l.within(patience), q)
 	var refused *refusal.Error
-	if !errors.As(err, &refused) || !strings.Contains(refused.Next, "nothing is lost with it: say so with --give-up new") {
+	if !errors.As(err, &refused) || !strings.Contains(refused.Next,
+		"no data is lost with it: confirm with --give-up new") {
 		t.Fatalf("%v", err)
 	}
 	q.GiveUp = []raid.VolumeID{volumeIn(s, 1).ID}

@@ -55,9 +55,9 @@ func (k *roomKeeper) look(r *Runtime) {
 
 // cannotStore is why a node ends that cannot write its own state.
 func cannotStore(dir string, err error) error {
-	why := "is its file system read-only, or does its disk fail?"
+	why := "is its file system read-only, or is its disk failing?"
 	if free := datadir.FreeMiB(dir); errors.Is(err, unix.ENOSPC) || free == 0 {
-		why = "its file system is full. Make room there, then start the node again"
+		why = "its file system is full. Free up space there, then start the node again"
 	}
 	return fmt.Errorf("this node must stop, because it cannot write its own state to %s: %s (%w)", dir, why, err)
 }

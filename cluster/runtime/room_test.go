@@ -35,7 +35,8 @@ func TestLittleRoomIsToldEverywhere(t *testing.T) {
 }
 
 func TestWhyANodeCannotStoreItsState(t *testing.T) {
-	if err := cannotStore(t.TempDir(), unix.ENOSPC); !errors.Is(err, unix.ENOSPC) || !strings.Contains(err.Error(), "Make room there") {
+	if err := cannotStore(t.TempDir(), unix.ENOSPC); !errors.Is(err, unix.ENOSPC) ||
+		!strings.Contains(err.Error(), "Free up space there") {
 		t.Error(err)
 	}
 	if err := cannotStore(t.TempDir(), unix.EROFS); strings.Contains(err.Error(), "full") {

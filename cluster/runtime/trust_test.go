@@ -77,7 +77,7 @@ func TestStrangersAreRefused(t *testing.T) {
 	l.create(1, layout21, 4<<20)
 	for _, purpose := range []string{mesh.ForPeer, mesh.ForDeath} {
 		refused("another key", stranger(t), as(purpose), "another key")
-		refused("plain text", mesh.Caller{}, as(purpose), "prove who they are")
+		refused("plain text", mesh.Caller{}, as(purpose), "authenticated nodes")
 	}
 	refused("a join without a token", stranger(t), ask, "clade node invite")
 	refused("a join in plain text", mesh.Caller{}, ask, "install the release")

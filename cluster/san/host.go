@@ -26,7 +26,8 @@ func lookAtHost(h ownuse.Host, shelf uint16) *hostUse {
 func (u *hostUse) problems(paths []Path) (out []report.Problem) {
 	if len(u.swaps) > 0 {
 		out = append(out, report.Problem{Key: "own-swap", Do: "swapoff /dev/etherd/" + strings.Join(u.swaps, " /dev/etherd/"),
-			What: fmt.Sprintf("the host of this node swaps to %s: when its memory runs short, this node waits for itself", strings.Join(u.swaps, ", "))})
+			What: fmt.Sprintf("the host of this node swaps to %s: this node can deadlock when memory runs short",
+				strings.Join(u.swaps, ", "))})
 	}
 	for _, p := range paths {
 		var names []string
@@ -37,7 +38,8 @@ func (u *hostUse) problems(paths []Path) (out []report.Problem) {
 		}
 		if len(names) > 0 {
 			return append(out, report.Problem{Key: "own-host", Do: "on this node's host: clade host setup",
-				What: fmt.Sprintf("the host of this node uses %s, which will stand still there while this node serves it (%s)",
+				What: fmt.Sprintf("the host of this node uses %s, "+
+					"whose I/O will hang there while this node serves it (%s)",
 					strings.Join(names, ", "), p.OwnHostErr)})
 		}
 	}

@@ -36,5 +36,6 @@ func advertiseWarnings(ctx context.Context, advertise string) []string {
 			}
 		}
 	}
-	return []string{fmt.Sprintf("other nodes will connect to %s, which is no address of this machine; unless it is forwarded here, correct advertise in %s before the node starts", advertise, datadir.ConfigFile)}
+	return []string{fmt.Sprintf("other nodes will connect to %s, which is not an address of this machine; "+
+		"unless it is forwarded here, correct advertise in %s before the node starts", advertise, datadir.ConfigFile)}
 }

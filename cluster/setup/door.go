@@ -48,7 +48,8 @@ func newDoor(t mesh.Transport, dir, addr string) (*door, error) {
 	d := &door{Caller: mesh.Caller{Transport: t, Key: keys.Own()}, addr: addr}
 	if !peer.IsToken(addr) {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
-			return nil, refusal.New("write host:port, as in 10.0.0.1:7770, or the token that 'clade node invite' prints", "%q is no cluster address", addr)
+			return nil, refusal.New("write host:port, as in 10.0.0.1:7770, "+
+				"or the token that 'clade node invite' prints", "%q is not a cluster address", addr)
 		}
 		d.Plain = true // a cluster of the former release can be joined, too
 		d.Want = func(public membership.PublicKey) error {
@@ -72,7 +73,8 @@ func (d *door) same(ok bool) error {
 	if ok {
 		return nil
 	}
-	return &mesh.RefusedError{Why: "the node at that address does not have the key that the token names: check the address; the node may have got a new key since. " +
+	return &mesh.RefusedError{Why: "the node at that address does not have the key that the token names: " +
+		"check the address; the node may have a new key. " +
 		"For a new token, on any node of the cluster: clade node invite"}
 }
 

@@ -211,7 +211,7 @@ func mayPrepare(dir string, locked bool) error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	case !locked:
-		return refusal.New("wait until it is done", "another process prepares %s", dir)
+		return refusal.New("wait until it is done", "another process is preparing %s", dir)
 	}
 	for _, name := range []string{datadir.RaftFile, datadir.RaftNewest} {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -273,7 +273,8 @@ func checkMTUs(mtus []int, san []string, sectors uint8, swap string) error {
 			if i < len(san) {
 				name = san[i]
 			}
-			do := fmt.Sprintf("raise it (ip link set %s mtu 9000, and the switch), or found the cluster with fewer --sectors", name)
+			do := fmt.Sprintf("raise it (ip link set %s mtu 9000, and the switch), "+
+				"or create the cluster with fewer --sectors", name)
 			if swap != "" {
 				do = swap
 			}

@@ -41,13 +41,14 @@ func (r *Runner) Describe(ctx context.Context, s Source) (h transfer.Header, err
 	switch {
 	case s.At%raid.SectorBytes != 0 || s.At > h.Size:
 		return h, refusal.New("use the number that clade snapshot receive --where prints",
-			"a stream cannot begin at byte %d: that is a multiple of 512, up to the snapshot's %d bytes", s.At, h.Size)
+			"a stream cannot begin at byte %d: the offset must be a multiple of 512, up to the snapshot's %d bytes",
+			s.At, h.Size)
 	case s.From == s.Name:
-		return h, refusal.New("name an older one that the receiver has", "the changes since %q would be those up to itself", s.From)
+		return h, refusal.New("name an older one that the receiver has", "snapshot %q cannot be its own base", s.From)
 	case s.From != "":
 		var base *wire.Snapshot
 		if base, h.Base, err = named(s.From); err == nil && base.SizeBytes > h.Size { // the copy would keep what that has behind the end
-			return h, refusal.New("name one from before the volume grew, or send all, without --from",
+			return h, refusal.New("name one from before the volume grew, or send a full stream, without --from",
 				"the changes since %q cannot be sent: it is larger than %q", s.From, s.Name)
 		}
 	}

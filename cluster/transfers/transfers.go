@@ -40,7 +40,7 @@ func New(command func(context.Context, wire.AdminRequest) (wire.AdminReply, erro
 }
 
 // errBusy is why a step fails that the owner has put off for too long.
-var errBusy = errors.New("the volume takes no requests now: see clade status")
+var errBusy = errors.New("the volume is not accepting requests now: see clade status")
 
 // ask puts a request until it has an answer that counts.
 func (r *Runner) ask(ctx context.Context, q wire.AdminRequest) (*wire.SnapshotReply, error) {
@@ -89,7 +89,7 @@ func (r *Runner) step(ctx context.Context, vol raid.VolumeID, q *wire.TransferRe
 		return nil, err
 	}
 	if reply == nil || reply.Transfer == nil {
-		return nil, errors.New("the volume's owner has answered another question")
+		return nil, errors.New("the volume's owner sent an unexpected reply")
 	}
 	return reply.Transfer, nil
 }
@@ -106,7 +106,7 @@ func (r *Runner) list(ctx context.Context, vol raid.VolumeID) (*wire.SnapshotRep
 func parseID(text string) (id [16]byte, err error) {
 	raw, err := hex.DecodeString(text)
 	if err != nil || len(raw) != len(id) {
-		return id, fmt.Errorf("%q is no id of a snapshot", text)
+		return id, fmt.Errorf("%q is not a snapshot id", text)
 	}
 	return [16]byte(raw), nil
 }

@@ -132,7 +132,7 @@ func TestSendAndReceive(t *testing.T) {
 	n.fails(nil, "snapshot send e7.1@a --from b", 4, "it is larger")
 	n.fails(nil, "snapshot send e7.1@b --at 7", 4, "multiple of 512")
 	n.fails(nil, "snapshot receive e7.3", 4, "nothing has come")
-	n.fails(image, "snapshot receive e7.3", 4, "this is no snapshot")
+	n.fails(image, "snapshot receive e7.3", 4, "is not a stream from")
 	n.fails(whole, "snapshot receive e9.3", 6, "this cluster's shelf")
 	n.fails(changes, "snapshot receive e7.3", 6, "without --from")
 	if where := string(n.ok(nil, "snapshot receive e7.3 --where")); where != "0\n" {
@@ -141,7 +141,7 @@ func TestSendAndReceive(t *testing.T) {
 
 	damaged := bytes.Clone(whole)
 	damaged[len(whole)*3/4] ^= 1
-	n.fails(whole[:len(whole)/2], "snapshot receive e7.3", 1, "ends before its end")
+	n.fails(whole[:len(whole)/2], "snapshot receive e7.3", 1, "is truncated")
 	n.fails(damaged, "snapshot receive e7.3", 1, "is damaged")
 	n.fails(nil, "snapshot create e7.3 half", 8, "receiving")
 	n.fails(n.ok(nil, "snapshot send e7.1@a --at 3MiB"), "snapshot receive e7.3", 4, "send it again with --at")
@@ -184,7 +184,7 @@ func TestSendAndReceive(t *testing.T) {
 	both := slices.Concat(whole, changes)
 	n.fails(slices.Concat(whole, image), "snapshot receive e7.9", 1, "e7.9@a is received, but not what follows it")
 	n.fails(slices.Concat(whole[:kib], changes), "snapshot receive e7.9", 1, "was there already, but the stream")
-	n.fails(both[:len(both)-1], "snapshot receive e7.9", 1, "ends before its end")
+	n.fails(both[:len(both)-1], "snapshot receive e7.9", 1, "is truncated")
 	if out := n.ok(both, "snapshot receive e7.9"); !bytes.Contains(out, []byte("@a was there already\nsnapshot e7.9@b is received")) {
 		t.Errorf("two streams: %s", out)
 	}

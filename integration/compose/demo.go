@@ -339,7 +339,7 @@ func (d *demo) race() error {
 	if err := json.Unmarshal([]byte(out), &r); err != nil {
 		return err
 	}
-	d.Say("8 initiators set their config strings at the same moment; told that they won: %d", r.Winners)
+	d.Say("8 initiators set their config strings simultaneously; winners: %d", r.Winners)
 	d.Check("config string race of 8", fmt.Sprintf("%d winner: %s", r.Winners, r.Winner), "1", r.Winners == 1)
 	return nil
 }

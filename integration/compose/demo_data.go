@@ -107,8 +107,8 @@ func (d *demo) comeBack() error {
 		return err
 	}
 	took := fmt.Sprintf("%.1f s", time.Since(began).Seconds())
-	d.Say("it has caught up by itself in %s", took)
-	d.Check("the node that came back is in sync", took, "by itself", true)
+	d.Say("it resynced automatically in %s", took)
+	d.Check("the node that came back is in sync", took, "automatic", true)
 	return nil
 }
 
@@ -130,6 +130,7 @@ func (d *demo) readBack() error {
 	}
 	d.Say("%d MiB read in %.1f s", demoBytes>>20, time.Since(began).Seconds())
 	got := h.Sum(nil)
-	d.Check("SHA-256 of what came back", fmt.Sprintf("%x...", got[:8]), fmt.Sprintf("%x...", d.sum[:8]), bytes.Equal(got, d.sum[:]))
+	d.Check("SHA-256 of the data read", fmt.Sprintf("%x...",
+		got[:8]), fmt.Sprintf("%x...", d.sum[:8]), bytes.Equal(got, d.sum[:]))
 	return nil
 }

@@ -34,7 +34,7 @@ func (l *Lab) AwaitCopies(ctx context.Context) error {
 				}
 				return err
 			}); err != nil {
-				return fmt.Errorf("lab %s: the copy of the control state on %s: %w", l.Spec.Name, disk, err)
+				return fmt.Errorf("lab %s: the metadata backup on %s: %w", l.Spec.Name, disk, err)
 			}
 		}
 	}

@@ -213,7 +213,7 @@ func TestDisksAreReplacedEmptiedAndHealed(t *testing.T) {
 	}
 	m.clade("n1", "disk", "empty", "1", "--undo")
 
-	m.refused("needs disks on 3 nodes, of those chosen there are 2", "n1", "volume", "move", "e7.1", "--disks", "1,2")
+	m.refused("on 3 nodes, but the chosen disks provide 2", "n1", "volume", "move", "e7.1", "--disks", "1,2")
 	m.clade("n1", "volume", "move", "e7.1", "--disks", "1,2,4")
 	m.await("the volume has left disk 5", func(s *NodeStatus) bool { return usedMiB(s, 5) == 0 && len(s.Moves) == 0 })
 	m.clade("n1", "volume", "create", "--size", "1MiB", "--layout", "1+0", "--disks", "5") // so it is no spare

@@ -24,7 +24,7 @@ func (l *Lab) Replace(ctx context.Context, node string) (string, error) {
 		return "", &UsageError{fmt.Errorf("lab: %s shares machine %s: only a lab without --per-machine replaces nodes", node, m)}
 	}
 	if len(l.Nodes) < 2 {
-		return "", fmt.Errorf("lab: %s is the only node: nobody has its data", node)
+		return "", fmt.Errorf("lab: %s is the only node, so its data would be lost", node)
 	}
 	for began := time.Now(); ; { // a busy machine may be late with a heartbeat
 		s, err := l.AskCluster(ctx)

@@ -201,7 +201,7 @@ func (l *Lab) Serve(i int) error {
 	go reap(cmd)
 	p, err := readProcess(cmd.Process.Pid)
 	if err != nil {
-		return fmt.Errorf("lab: %s ended at once; see %s: %w", n.Name, log.Name(), err)
+		return fmt.Errorf("lab: %s exited immediately; see %s: %w", n.Name, log.Name(), err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

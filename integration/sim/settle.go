@@ -31,7 +31,7 @@ func (w *world) unserved() string {
 		return "a volume is missing"
 	}
 	if s.Voters.Joint() {
-		return "a change of voters is under way"
+		return "a change of voters is in progress"
 	}
 	for _, v := range s.Volumes {
 		if !v.Data.Active || !s.OwnerLives(v.Data) {

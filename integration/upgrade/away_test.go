@@ -36,7 +36,9 @@ func TestAwayFromAnUpgrade(t *testing.T) {
 	n1.must(now, "node", "remove", "--yes", "n3")
 	n1.must(now, "upgrade", "finish", "--yes")
 
-	for _, x := range []struct{ program, told string }{{before, "install the release there that its nodes run"}, {now, "join with a new data directory"}} {
+	for _, x := range []struct{ program, told string }{
+		{before, "install the release that its nodes run"}, {now, "join with a new data directory"},
+	} {
 		n3.start(x.program)
 		n3.await(x.program, "refused", func(s *status) bool { return strings.Contains(s.problem("refused-by-1"), x.told) })
 		n3.stop()

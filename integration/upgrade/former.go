@@ -25,7 +25,7 @@ var releases = []release{
 }
 
 // ErrNoHistory says that git's history lacks the former release, as in a shallow clone.
-var ErrNoHistory = errors.New("needs the project's git history, for the former release: git fetch --unshallow")
+var ErrNoHistory = errors.New("needs the project's git history, for the previous release: git fetch --unshallow")
 
 // Former returns the path of the oldest release's program.
 var Former = sync.OnceValues(releases[0].program)

@@ -54,7 +54,7 @@ func (p *Planner) planSeparated(s *membership.State, nowNs int64) (out []Decisio
 	for _, v := range s.Volumes {
 		if v.Separating && len(v.Destinations()) == 0 && v.Concentration(s, v.Domain).Shards == 1 {
 			out = append(out, Decision{Propose: &membership.SetDomain{Vol: v.ID(), Domain: v.Domain, Was: v.Domain},
-				Why: fmt.Sprintf("all shards of volume %s lie on different %ss now", v.Name, v.Domain)})
+				Why: fmt.Sprintf("all shards of volume %s are now on different %ss", v.Name, v.Domain)})
 		}
 	}
 	return out

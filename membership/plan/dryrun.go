@@ -132,9 +132,10 @@ func checkReplacement(c *membership.DiskEvacuate, s *membership.State) error {
 		return fmt.Errorf("disk %d: %w", c.Disk, membership.ErrNotFound)
 	}
 	replacement, instead := s.Disk(c.Replacement),
-		fmt.Sprintf("to let other disks take a part: clade disk add PATH, then clade disk empty %d", c.Disk)
+		fmt.Sprintf("to migrate some of the data to other disks: clade disk add PATH, then clade disk evacuate %d",
+			c.Disk)
 	if used, free := s.UsedMiB(c.Disk), uint64(max(s.Space().Disk(c.Replacement).FreeMiB, 0)); free < used {
-		return fmt.Errorf("disk %d has shards of %d MiB, the new disk has room for %d MiB: %w; %s",
+		return fmt.Errorf("disk %d has shards of %d MiB, the new disk has space for %d MiB: %w; %s",
 			c.Disk, used, free, membership.ErrNoSpace, instead)
 	}
 	if d := s.Disk(c.Disk); d.Node != replacement.Node {

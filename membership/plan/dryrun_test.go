@@ -76,11 +76,11 @@ func TestWhatCannotEndIsRefused(t *testing.T) {
 		"or node n2 is down or drained": {func(m *machine) {
 			m.Must(1, &SetDraining{Node: 2, On: true})
 		}, &NodeRetire{Node: 1}},
-		"of those chosen there are 2": {func(*machine) {}, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(1, 5, 2)}},
+		"but the chosen disks provide 2": {func(*machine) {}, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(1, 5, 2)}},
 		"the chosen disks have too little": {func(m *machine) {
 			m.State.Disk(8).CapacityMiB = 2000
 		}, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(5, 6, 8)}},
-		"disk 5 is being emptied": {func(m *machine) {
+		"disk 5 is being evacuated": {func(m *machine) {
 			m.Must(1, &NodeRetire{Node: 1})
 		}, &VolumeMove{Vol: 1, Disks: raid.NewDiskSet(5, 6, 8)}},
 		"is switched off": {func(m *machine) {
@@ -89,11 +89,11 @@ func TestWhatCannotEndIsRefused(t *testing.T) {
 		"clade upgrade finish": {func(m *machine) {
 			m.State.FeatureLevel = levelFormat3
 		}, &DiskEvacuate{Disk: 1, Gen: 1}},
-		"its node retires": {func(m *machine) {
+		"its node is being retired": {func(m *machine) {
 			m.Must(1, &NodeRetire{Node: 1})
 		}, &DiskEvacuate{Disk: 1, Gen: 1, Undo: true}},
 		"name the disks":                      {func(*machine) {}, &VolumeMove{Vol: 1}},
-		"is not moving, and no disks were ch": {func(*machine) {}, &VolumeMove{Vol: 1, Undo: true}},
+		"is not being migrated, and no disks": {func(*machine) {}, &VolumeMove{Vol: 1, Undo: true}},
 	} {
 		m := fourNodes(t)
 		c.before(m)

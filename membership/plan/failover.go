@@ -102,7 +102,7 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 		p.tried(v.Data.ID, n.ID, next)
 		out = append(out, Decision{
 			Propose: &membership.Takeover{Vol: v.Data.ID, Epoch: v.Data.Epoch, Next: next, Node: n.ID, Term: n.Term},
-			Why:     fmt.Sprintf("volume %s has no living owner: node %s takes it over", v.Name, n.Name)})
+			Why:     fmt.Sprintf("volume %s has lost its owner: failover to node %s", v.Name, n.Name)})
 	}
 	return out
 }
@@ -224,9 +224,9 @@ func Obstacle(h *Health, v *membership.Volume, n *membership.Node, nowNs int64) 
 	}
 	switch {
 	case n.Witness || n.Leaving:
-		return "it is a witness, or leaves the cluster"
+		return "it is a witness, or is leaving the cluster"
 	case !alive(n, nh, nowNs) || nh.Resets:
-		return "it is not heard"
+		return "it sends no heartbeats"
 	case v.Lost():
 		return "the volume has lost its data"
 	case !slices.ContainsFunc(nh.Paths, func(p PathHealth) bool { return p.Carrier && p.MTUOK }):

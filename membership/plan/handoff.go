@@ -71,7 +71,7 @@ func (p *Planner) handOff(rule handoffRule, s *membership.State, h *Health, v *m
 	}
 	owned[target.ID]++
 	return []Decision{{Propose: &membership.Handoff{Vol: d.ID, Epoch: d.Epoch, Target: target.ID, Auto: true},
-		Why: fmt.Sprintf("volume %s moves to node %s: %s", v.Name, target.Name, why)}}, true
+		Why: fmt.Sprintf("volume %s is handed off to node %s: %s", v.Name, target.Name, why)}}, true
 }
 
 // moving reports whether a volume is changing its owner. A volume that no node can serve does not
@@ -100,7 +100,7 @@ func (p *Planner) recall(s *membership.State, h *Health, nowNs int64) []Decision
 		n := s.Node(v.Handoff)
 		if (n == nil || !eligible(s, h, v, n, nowNs)) && p.once(nowNs, keyOf("recall", v.Data.ID, v.Data.Epoch)) {
 			return []Decision{{Propose: &membership.Handoff{Vol: v.Data.ID, Epoch: v.Data.Epoch, Auto: true},
-				Why: fmt.Sprintf("volume %s stays: node %d cannot take it", v.Name, v.Handoff)}}
+				Why: fmt.Sprintf("handoff of volume %s is cancelled: node %d cannot serve it", v.Name, v.Handoff)}}
 		}
 	}
 	return nil
@@ -179,7 +179,7 @@ func (p *Planner) betterSAN(s *membership.State, h *Health, v *membership.Volume
 	if oh != nil && !p.sure(v.Data.ID, oh.HeartbeatNs, nowNs) {
 		return nil, ""
 	}
-	return n, "more of the SAN can be reached from there"
+	return n, "that node has more working SAN paths"
 }
 
 // doubt records since when an owner has continuously had worse SAN connectivity, or reached fewer
@@ -251,7 +251,7 @@ func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Vo
 	return search{}.best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 		return owned[o.ID]-owned[n.ID] >= 2 && settled(h.node(n.ID), nowNs) && !p.weak.shuns(n.ID, nowNs) &&
 			p.mayGet(h, v, n, own, nowNs)
-	}), "it owns fewer volumes"
+	}), "that node owns fewer volumes"
 }
 
 // mayGet reports whether hosts would reach a volume on node n at least as well as on its owner,

@@ -34,8 +34,8 @@ func starvedPool(v *membership.Volume, s *membership.State, free membership.Spac
 		usable := func(free membership.Space) uint64 { return free.Only(disks).UsableMiB(o.Data.Layout, o.Domain) }
 		if mib := usable(left); mib < o.Pool.StepMiB() && mib*starvedShare < usable(free) {
 			l := v.Choice.Layout
-			return fmt.Sprintf("e%d.%d as %d+%d would take the room that e%d.%d needs to grow, "+
-				"as it is thin or has had snapshots: add a disk first",
+			return fmt.Sprintf("e%d.%d as %d+%d would use the space that e%d.%d needs to grow, "+
+				"because that volume is thin or has had snapshots: add a disk first",
 				s.Shelf, v.Slot, l.K, l.M, s.Shelf, o.Slot)
 		}
 	}

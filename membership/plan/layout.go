@@ -145,18 +145,19 @@ func whyLayoutBlocked(v *membership.Volume, s *membership.State, free membership
 	}
 	switch shards := len(v.Data.Extents) * l.Width(); {
 	case shards > membership.MaxLayoutShards:
-		return fmt.Sprintf("%s would get %d shards at once, at most %d: copy it to a new volume",
+		return fmt.Sprintf("%s would need %d new shards in one step, and the limit is %d: copy it to a new volume",
 			name, shards, membership.MaxLayoutShards)
 	case has < l.Width() && only != nil:
-		return fmt.Sprintf("%s needs %s, of those chosen there are %d: choose more disks", name, needs, has)
+		return fmt.Sprintf("%s needs %s, but the chosen disks provide %d: choose more disks", name, needs, has)
 	case has < l.Width():
-		return fmt.Sprintf("%s needs %s, there are %d that work: add a %s first", name, needs, has, unit)
+		return fmt.Sprintf("%s needs %s, but only %d are available: add a %s first", name, needs, has, unit)
 	case only != nil:
-		return fmt.Sprintf("%s needs %d MiB beside its present shards, and the chosen disks have too little room: "+
+		return fmt.Sprintf("%s needs %d MiB in addition to its current shards, "+
+			"and the chosen disks have too little space: "+
 			"choose more disks", name, mib)
 	}
-	return fmt.Sprintf("%s needs %d MiB beside its present shards, in equal parts on %d %ss, "+
-		"and there is too little room: add a disk first",
+	return fmt.Sprintf("%s needs %d MiB in addition to its current shards, in equal parts on %d %ss, "+
+		"and there is not enough space: add a disk first",
 		name, mib, l.Width(), unit)
 }
 
@@ -165,11 +166,11 @@ func whyLayoutBlocked(v *membership.Volume, s *membership.State, free membership
 func layoutUnwanted(v *membership.Volume) string {
 	switch r := v.Planned; {
 	case r != nil && r.Layout != v.Choice.Layout, v.Data.Recodes() && !v.KeepsNewLayout():
-		return "it is to get that layout no more"
+		return "the layout change was cancelled"
 	case r != nil && !r.Follows(v.Data):
-		return "it has changed since that was planned"
+		return "the volume has changed since the migration was planned"
 	case v.Frozen() && !v.Data.Unsure:
-		return "it has lost disks for good"
+		return "the volume has permanently lost disks"
 	}
 	return ""
 }

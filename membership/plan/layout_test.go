@@ -81,13 +81,15 @@ func TestALayoutThatCannotBeHadIsRefused(t *testing.T) {
 			t.Errorf("%v, want %q", err, why)
 		}
 	}
-	refused("needs disks on 7 nodes, there are 6 that work: add a node first", &VolumeMove{Vol: 1, Layout: raid.Layout{K: 5, M: 2}})
-	refused("of those chosen there are 3", &VolumeMove{Vol: 1, Layout: raid.Layout{K: 3, M: 1}, Disks: raid.DiskSet{1, 2, 3}})
+	refused("needs disks on 7 nodes, but only 6 are available: add a node first",
+		&VolumeMove{Vol: 1, Layout: raid.Layout{K: 5, M: 2}})
+	refused("but the chosen disks provide 3",
+		&VolumeMove{Vol: 1, Layout: raid.Layout{K: 3, M: 1}, Disks: raid.DiskSet{1, 2, 3}})
 	refused("32 shards in all at most", &VolumeMove{Vol: 1, Layout: raid.Layout{K: 31, M: 2}})
 	refused("1 or more data shards", &VolumeMove{Vol: 1, Layout: raid.Layout{M: 2}})
 	refused("keeps its stripe unit", &VolumeMove{Vol: 1, Layout: raid.Layout{K: 3, M: 1, UnitBytes: 1 << 20}})
 	m.State.Disks[0].CapacityMiB = m.State.UsedMiB(1) + 1279
-	refused("needs 7680 MiB beside its present shards", &VolumeMove{Vol: 1, Layout: raid.Layout{K: 4, M: 2}})
+	refused("needs 7680 MiB in addition to its current shards", &VolumeMove{Vol: 1, Layout: raid.Layout{K: 4, M: 2}})
 	m.State.Disks[0].CapacityMiB++
 	m.asksLayout(4, 2)
 }

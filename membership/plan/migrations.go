@@ -100,15 +100,15 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 		dests, why := v.CurrentMigration()
 		if len(dests) > 0 && why == membership.MoveLayout && plan.Rebuilds(v.ID()) &&
 			(!v.ReadyForCutover(s) || v.Retries > 0) {
-			out = append(out, dropMigration(v, "the shards of a lost disk go first"))
+			out = append(out, dropMigration(v, "the rebuild of a lost disk has priority"))
 		}
 	}
 	for _, c := range nextMigrations(s, plan, m.avoid) {
-		why := fmt.Sprintf("%d shards of volume %s are to move: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)
+		why := fmt.Sprintf("migrating %d shards of volume %s: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)
 		if c.Parity {
-			why = fmt.Sprintf("volume %s is to get more parity", s.Volume(c.Vol).Name)
+			why = fmt.Sprintf("adding parity to volume %s", s.Volume(c.Vol).Name)
 		} else if c.Why == membership.MoveLayout {
-			why = fmt.Sprintf("volume %s is to get another layout", s.Volume(c.Vol).Name)
+			why = fmt.Sprintf("changing the layout of volume %s", s.Volume(c.Vol).Name)
 		}
 		out = append(out, Decision{Propose: c, Why: why})
 	}
@@ -123,7 +123,7 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 func dropMigration(v *membership.Volume, why string) Decision {
 	dests, _ := v.CurrentMigration()
 	return Decision{Propose: &membership.MoveDrop{Vol: v.ID(), Gen: raid.NewestGen(dests)},
-		Why: fmt.Sprintf("moves of volume %s end: %s", v.Name, why)}
+		Why: fmt.Sprintf("migration of volume %s is cancelled: %s", v.Name, why)}
 }
 
 // mayRebalance reports whether rebalancing may run now: not while a volume is degraded, or soon
@@ -160,10 +160,10 @@ func (m *migrationState) ended(s *membership.State, nowNs int64) []Decision {
 	switch {
 	case slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return len(v.Destinations()) > 0 }):
 	case g.Begun || (g.Fast || g.Now) && nowNs-m.saidNs >= awaitMovesNs:
-		return []Decision{{Propose: &membership.MovesDone{All: true, Said: g.Said}, Why: "no more shards are to move"}}
+		return []Decision{{Propose: &membership.MovesDone{All: true, Said: g.Said}, Why: "no migrations remain"}}
 	case len(g.Gone) > 0 && nowNs-m.saidNs >= goneNs:
 		return []Decision{{Propose: &membership.MovesDone{Forget: true, Said: g.Said},
-			Why: "disks and nodes that left a day ago are named no more"}}
+			Why: "forgetting disks and nodes that were removed a day ago"}}
 	}
 	return nil
 }
@@ -201,11 +201,11 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 	}
 	switch {
 	case s.Moving.Stopped && why != membership.MoveLayout: // a layout change is long, so it only pauses
-		return "an operator has stopped all moves"
+		return "an operator has paused all migrations"
 	case some(func(_, to *membership.Disk) bool { return to.Leaving(s) }):
-		return "a disk to which shards move is to be emptied"
+		return "a destination disk is being evacuated"
 	case why == membership.MoveEvacuate && some(func(from, _ *membership.Disk) bool { return !from.Leaving(s) }):
-		return "its disks are to be emptied no more"
+		return "the evacuation was cancelled"
 	case why == membership.MoveLost &&
 		some(func(from, _ *membership.Disk) bool { return !s.Lost(from) && !from.Leaving(s) }):
 		return "the disk is back"
@@ -216,7 +216,7 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 		return "an operator has chosen other disks"
 	case why == membership.MoveParity &&
 		(v.MissingParity() == 0 || v.Planned != nil && v.Planned.Parity > 0 && !v.ParityPlanHolds()):
-		return "it is to get no more parity, or has changed since that was planned"
+		return "the request for more parity was cancelled, or the volume has changed"
 	case why == membership.MoveLayout && v.Choice.Moves &&
 		some(func(_, to *membership.Disk) bool { return !v.Choice.Disks.Has(to.ID) }):
 		return "an operator has chosen other disks"
@@ -225,18 +225,18 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 	case why == membership.MoveLayout && !v.ReadyForCutover(s) &&
 		starvedPoolWith(v, s, s.Space(), v.Destinations(), nil) != "":
 		// the cutover frees space too
-		return "a volume that is thin or has snapshots needs the room"
+		return "a thin or snapshotted volume needs the space"
 	case why == membership.MoveRebalance && (!s.Moving.Rebalance || len(v.Choice.Disks) > 0):
-		return "it is to spread no more"
+		return "rebalancing was turned off"
 	case why == membership.MoveRebalance && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool {
 		return lost.Has(x.Disk) && v.DestinationMiB(x.Disk) == 0
 	}):
-		return "the shards of a lost disk go first"
+		return "the rebuild of a lost disk has priority"
 	case nowNs-w.sinceNs >= stallNs:
 		if r := v.Planned; r != nil {
 			m.avoid = m.avoid.Union(r.Disks().Minus(r.Made))
 		}
-		return "a disk to which shards move has been away for long"
+		return "a destination disk has been unavailable for too long"
 	}
 	return ""
 }
@@ -252,7 +252,7 @@ func completions(s *membership.State) (out []Decision) {
 		case d.Evacuating && d.Removes && d.OrphanedMiB == 0 && !s.DiskInUse(d.ID):
 			done(membership.MovesDone{Disk: d.ID}, "disk %d was replaced, and is empty", d.ID)
 		case d.Rebuilding && !s.Lost(d):
-			done(membership.MovesDone{Back: d.ID}, "disk %d is back: the rest of its shards stay", d.ID)
+			done(membership.MovesDone{Back: d.ID}, "disk %d is back: its remaining shards are not rebuilt", d.ID)
 		}
 	}
 	for i := range s.Nodes {
@@ -266,7 +266,7 @@ func completions(s *membership.State) (out []Decision) {
 		if !owns && !slices.ContainsFunc(s.Disks, func(d membership.Disk) bool {
 			return d.Node == n.ID && d.OrphanedMiB > 0
 		}) {
-			done(membership.MovesDone{Node: n.ID}, "node %s has retired, and is empty", n.Name)
+			done(membership.MovesDone{Node: n.ID}, "node %s is retired and holds no data", n.Name)
 		}
 	}
 	for _, v := range s.Volumes {

@@ -24,7 +24,7 @@ func (p *scheduler) parity(v *membership.Volume) {
 	if why != "" || dests == nil {
 		p.plan.Blocked = append(p.plan.Blocked, Blocked{Vol: v.ID(), MiB: columnMiB(v) * uint64(v.MissingParity()),
 			Reason: membership.MoveParity, NoSpace: why == "",
-			Why: cmp.Or(why, fmt.Sprintf("%s needs %s for more parity, which cannot take it now: "+
+			Why: cmp.Or(why, fmt.Sprintf("%s needs %s for more parity, which cannot receive shards now: "+
 				"bring back what is missing, or repeat the command",
 				p.name(v), v.Choice.For.Text()))})
 		return
@@ -92,14 +92,14 @@ func reserveParityDisks(c *membership.VolumeMove, s *membership.State) error {
 	case why != "":
 		return blockedError{&Blocked{Why: why}}
 	case len(domains) < l.K+c.Parity && len(c.Disks) > 0:
-		why = fmt.Sprintf("%s needs disks on %d %ss, of those chosen there are %d: choose more disks",
+		why = fmt.Sprintf("%s needs disks on %d %ss, but the chosen disks provide %d: choose more disks",
 			name, l.K+c.Parity, unit, len(domains))
 	case len(domains) < l.K+c.Parity:
-		why = fmt.Sprintf("%s needs disks on %d %ss, there are %d that work: add a %s first",
+		why = fmt.Sprintf("%s needs disks on %d %ss, but only %d are available: add a %s first",
 			name, l.K+c.Parity, unit, len(domains), unit)
 	default:
-		why = fmt.Sprintf("%s needs %d MiB more, on disks that have nothing else of it, "+
-			"and there is too little room: add a disk first", name,
+		why = fmt.Sprintf("%s needs %d MiB more, on disks that hold none of its shards, "+
+			"and there is not enough space: add a disk first", name,
 			columnMiB(v)*uint64(c.Parity-l.M))
 	}
 	return blockedError{&Blocked{Why: why, NoSpace: true}}

@@ -39,7 +39,9 @@ func TestAVolumeGetsMoreParity(t *testing.T) {
 	if m.leads(p, &now, 60e9); m.State.Volume(1).Choice.Busy() {
 		t.Errorf("it does not end: %+v", m.State.Volume(1).Choice)
 	}
-	for why, parity := range map[string]int{"needs disks on 5 nodes, there are 4 that work: add a node first": 3, "but no fewer": 1, "up to 30": 31} {
+	for why, parity := range map[string]int{
+		"needs disks on 5 nodes, but only 4 are available: add a node first": 3, "but no fewer": 1, "up to 30": 31,
+	} {
 		if err := m.foresee(&VolumeMove{Vol: 1, Parity: parity}); err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("%v, want %q", err, why)
 		}

@@ -469,12 +469,13 @@ func (p *scheduler) name(v *membership.Volume) string {
 func (p *scheduler) whyImmobile(v *membership.Volume) string {
 	switch {
 	case v.Resting():
-		return p.name(v) + " is switched off, and moves only while it is served: clade site on"
+		return p.name(v) + " is switched off, and can be migrated only while it is served: clade site on"
 	case v.Frozen():
 		return p.name(v) +
-			" has lost disks for good, or may have, and stays where it is until it is whole: see clade status"
+			" may have lost disks permanently, and cannot be migrated until it is fully redundant: see clade status"
 	case !v.Data.EveryExtentKeeps(v.Whole().And(p.working)):
-		return p.name(v) + " has too few disks that work, and moves only while it is served: bring them back first"
+		return p.name(v) + " has too few working disks, and can be migrated only while it is served: " +
+			"bring them back first"
 	}
 	return ""
 }
@@ -486,7 +487,7 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 	if x := p.replacement(from); x != nil && x.away {
 		return fmt.Sprintf(
 			"the disk that replaces disk %d does not work, or node %s is down or drained: bring it back, "+
-				"or let other disks take the data: clade disk empty %d", from, p.s.NodeName(x.Node), from), false
+				"or migrate the data to other disks: clade disk evacuate %d", from, p.s.NodeName(x.Node), from), false
 	}
 	var nodes []raid.NodeID
 	disks := 0
@@ -495,7 +496,7 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 			continue
 		}
 		if x.away && x.ID != from && x.FreeMiB >= p.mib(k) && p.apart(v, at, from, x) {
-			return fmt.Sprintf("%s needs room on disk %d, but that does not work now, "+
+			return fmt.Sprintf("%s needs space on disk %d, but that disk is unavailable, "+
 				"or node %s is down or drained: bring it back, or add a disk first",
 				p.name(v), x.ID, p.s.NodeName(x.Node)), true
 		}
@@ -520,14 +521,15 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 	}
 	switch {
 	case why == membership.MoveChosen && has < width:
-		return fmt.Sprintf("%s needs %s, of those chosen there are %d: choose more disks", p.name(v), needs, has), true
+		return fmt.Sprintf("%s needs %s, but the chosen disks provide %d: choose more disks",
+			p.name(v), needs, has), true
 	case why == membership.MoveChosen:
-		return fmt.Sprintf("the chosen disks have too little room for %s: choose more disks", p.name(v)), true
+		return fmt.Sprintf("the chosen disks have too little space for %s: choose more disks", p.name(v)), true
 	case has < width:
 		return fmt.Sprintf("%s needs %s, without %s there are %d: add a %s first", p.name(v),
 			needs, without, has, unit), true
 	}
-	return fmt.Sprintf("the other disks on which %s may lie have too little room for what it has on disk %d: "+
+	return fmt.Sprintf("the other disks that %s may use have too little space for its data on disk %d: "+
 		"add a disk first", p.name(v), from), true
 }
 

@@ -161,7 +161,8 @@ func TestWhatCannotLeaveSaysWhy(t *testing.T) {
 		why    string
 	}{
 		{func() {}, "e7.1 (2+1) needs disks on 3 nodes, without n1 there are 2: add a node first"},
-		{func() { addDisk(s, addNode(s, r, 0), 1<<10) }, "the other disks on which e7.1 (2+1) may lie have too little room for what it has on disk 1: add a disk first"},
+		{func() { addDisk(s, addNode(s, r, 0), 1<<10) },
+			"the other disks that e7.1 (2+1) may use have too little space for its data on disk 1: add a disk first"},
 		{func() { addDisk(s, 4, 40<<10) }, ""},
 	} {
 		c.change()

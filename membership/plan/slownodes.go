@@ -92,7 +92,7 @@ func (w *weakNode) relieve(v raid.VolumeID, nowNs int64) {
 // weakness returns what is wrong with a node, or "".
 func weakness(h *Health, n *NodeHealth, nowNs int64) string {
 	if n.Starved {
-		return "gets too little processor time"
+		return "gets too little CPU time"
 	}
 	for path := range n.Paths {
 		if lossy(h, n, path, nowNs) {

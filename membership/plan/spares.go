@@ -70,7 +70,7 @@ func (p *Planner) planSpares(s *membership.State, nowNs int64) []Decision {
 			if x := spareFor(s, d); x != nil {
 				return []Decision{{Propose: &membership.UseSpare{Disk: d.ID, Gen: d.AttachGen,
 					Spare: x.ID, SpareGen: x.AttachGen},
-					Why: fmt.Sprintf("disk %d has been lost for long: disk %d takes its place", d.ID, x.ID)}}
+					Why: fmt.Sprintf("disk %d has been unavailable for too long: disk %d replaces it", d.ID, x.ID)}}
 			}
 		}
 	}

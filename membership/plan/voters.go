@@ -45,9 +45,9 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 		votes := slices.Contains(s.Voters.Cur, n.ID)
 		switch {
 		case m == nil && !n.Leaving:
-			return conf(consensus.ConfAddLearner, n, "joins, without a vote yet")
+			return conf(consensus.ConfAddLearner, n, "joins as a non-voter")
 		case m != nil && !m.Learner && !votes: // an earlier leader had begun to remove it
-			return conf(consensus.ConfDemote, n, "has no vote any more")
+			return conf(consensus.ConfDemote, n, "is no longer a voter")
 		case n.Leaving && !votes:
 			if !accepts(s, &membership.NodeRemove{Node: n.ID}) {
 				continue // a node that is not yet admitted may have to take its volumes
@@ -62,13 +62,14 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 				continue // the rest would have no quorum; a lost voter may leave first
 			}
 			return Decision{Propose: &membership.VotersBegin{New: next, LV: s.Voters.LV},
-				Why: "node " + n.Name + " leaves, and gives its vote up first"}, keyOf("begin", s.Voters.LV)
+					Why: "node " + n.Name + " is leaving, and is first removed from the voters"},
+				keyOf("begin", s.Voters.LV)
 		case !n.Leaving && m != nil && m.Learner && votes:
-			return conf(consensus.ConfPromote, n, "has a vote")
+			return conf(consensus.ConfPromote, n, "is now a voter")
 		case !shared && !n.Leaving && len(stay) < p.opt.MaxVoters && mayVote(n, h, v, nowNs):
 			next := slices.Sorted(slices.Values(append(slices.Clone(stay), n.ID)))
 			return Decision{Propose: &membership.VotersBegin{New: next, LV: s.Voters.LV},
-				Why: "node " + n.Name + " has caught up, and is to vote"}, keyOf("begin", s.Voters.LV)
+				Why: "node " + n.Name + " has caught up, and becomes a voter"}, keyOf("begin", s.Voters.LV)
 		}
 	}
 	if shared {
@@ -79,7 +80,7 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 	}
 	if n := len(s.Voters.Cur); n > 3 && (lost > 1 || lost == 1 && n%2 == 0) { // without them, the quorum is one smaller
 		return Decision{Propose: &membership.VotersBegin{New: stay, LV: s.Voters.LV},
-				Why: "a voting node has been lost for long: without its vote, fewer nodes have to be up"},
+				Why: "a voter has been down for too long, and is removed from the voters to lower the quorum"},
 			keyOf("begin", s.Voters.LV)
 	}
 	for _, m := range v.Members { // nodes that are removed from the state but still in Raft
@@ -135,11 +136,11 @@ func (p *Planner) voterChangeStep(s *membership.State, h *Health, v *consensus.V
 		votes := slices.Contains(s.Voters.Cur, n.ID)
 		switch {
 		case votes && m == nil:
-			return conf(consensus.ConfAddLearner, n, "joins, without a vote yet")
+			return conf(consensus.ConfAddLearner, n, "joins as a non-voter")
 		case votes && m.Learner:
-			return conf(consensus.ConfPromote, n, "has a vote")
+			return conf(consensus.ConfPromote, n, "is now a voter")
 		case !votes && m != nil && !m.Learner:
-			return conf(consensus.ConfDemote, n, "has no vote any more")
+			return conf(consensus.ConfDemote, n, "is no longer a voter")
 		}
 	}
 	end := &membership.VotersEnd{LV: s.Voters.LV}
@@ -154,7 +155,7 @@ func (p *Planner) voterChangeStep(s *membership.State, h *Health, v *consensus.V
 		}
 		end.Reported = append(end.Reported, membership.NodeTerm{Node: n.ID, Term: n.Term})
 	}
-	return Decision{Propose: end, Why: "all nodes know who votes now"}, keyOf("end", s.Voters.LV)
+	return Decision{Propose: end, Why: "all nodes have confirmed the new voters"}, keyOf("end", s.Voters.LV)
 }
 
 // Where machines have several nodes, the votes are spread over the machines. With three or more
@@ -185,17 +186,17 @@ func (p *Planner) spreadVotes(s *membership.State, h *Health, v *consensus.View,
 	case in < 0 && out < 0:
 		return nil, ""
 	case lost > 0:
-		next, why = slices.Clone(stay), "a voting node has been lost for long, and gives its vote up"
+		next, why = slices.Clone(stay), "a voter has been down for too long, and is removed from the voters"
 	case out < 0 && len(cur) < p.opt.MaxVoters:
 		next = slices.Clone(cur)
 	case out < 0 || down: // no live node loses its vote during a failure
 		return nil, ""
 	default:
 		next = slices.DeleteFunc(slices.Clone(cur), func(id raid.NodeID) bool { return id == fit[out].ID })
-		why = "node " + fit[out].Name + " gives its vote up, so that the votes are spread over the machines"
+		why = "node " + fit[out].Name + " stops voting, so that the voters are on different machines"
 	}
 	if in >= 0 {
-		next, why = append(next, want[in]), "node "+s.NodeName(want[in])+" has caught up, and is to vote"
+		next, why = append(next, want[in]), "node "+s.NodeName(want[in])+" has caught up, and becomes a voter"
 	}
 	slices.Sort(next)
 	return next, why

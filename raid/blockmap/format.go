@@ -115,7 +115,7 @@ const (
 	atCopyDiscarded = 200 // only set at feature level 10, because earlier releases do not preserve it
 )
 
-var errNoMap = errors.New("the volume's block map is damaged: its first block is none")
+var errNoMap = errors.New("the volume's block map is damaged: its first block is invalid")
 
 func (h *head) encode(b []byte, c *Config) {
 	le := binary.LittleEndian

@@ -15,14 +15,14 @@ import (
 
 // Why an operator's request is refused.
 var (
-	ErrBusy    = errors.New("the volume takes no requests now; try again")
+	ErrBusy    = errors.New("the volume is not accepting requests now; try again")
 	ErrLost    = errors.New("a part of the volume's block map cannot be read")
 	ErrNone    = errors.New("there is no such snapshot")
 	ErrExists  = errors.New("the volume has another snapshot of that name")
 	ErrMany    = fmt.Errorf("a volume can have %d snapshots; delete one first", SnapshotsMax)
 	ErrShown   = errors.New("the snapshot is exported; unexport it first")
 	ErrBase    = errors.New("the snapshot is the base of an unfinished receive; finish or abort the receive first")
-	ErrOpen    = errors.New("requests of hosts are under way; no host may have the volume open")
+	ErrOpen    = errors.New("host requests are in progress; no host may have the volume open")
 	ErrCopying = errors.New("the volume is receiving a snapshot; finish or abort the receive first")
 	ErrFull    = errors.New("the volume does not have enough free space")
 	ErrRetired = errors.New("the volume has used up its snapshot numbers; copy it to a new volume")
@@ -182,13 +182,13 @@ func CheckName(name string) error {
 	case name == "":
 		return errors.New("a snapshot needs a name")
 	case len(name) > NameBytesMax:
-		return fmt.Errorf("the name of a snapshot has at most %d bytes, this one has %d", NameBytesMax, len(name))
+		return fmt.Errorf("a snapshot name is limited to %d bytes, and this one has %d", NameBytesMax, len(name))
 	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
-		return errors.New("the name of a snapshot is text without control characters")
+		return errors.New("a snapshot name must not contain control characters")
 	case strings.TrimSpace(name) != name:
-		return errors.New("the name of a snapshot does not begin or end with a space")
+		return errors.New("a snapshot name must not begin or end with a space")
 	case strings.ContainsAny(name, "@/"):
-		return errors.New("the name of a snapshot has no @ and no /")
+		return errors.New("a snapshot name must not contain @ or /")
 	}
 	return nil
 }

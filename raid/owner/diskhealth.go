@@ -122,7 +122,7 @@ func (o *Owner) watchMembers() {
 		switch {
 		case !x.inW:
 			if overdue > o.cfg.AckTimeoutNs/2 {
-				o.leave(x, "it falls behind")
+				o.leave(x, "it is too slow")
 				x.away.backOff(o.now, o.cfg.RejoinBaseNs, backoffSlowMaxNs) // writes may have waited for its credit: wait longer each time
 			}
 		case x.away.drop == dropSlow && overdue == 0, x.away.drop == dropDisconnected && x.link.up && x.link.started && overdue < o.cfg.DisconnectNs:

@@ -105,7 +105,7 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 	waited := nowNs - f.startNs
 	if !v.CutoverDisks().SubsetOf(heard) {
 		if waited >= newPlaceNs {
-			hopeless = "a disk onto which a shard was to move does not answer"
+			hopeless = "the destination disk of a migration does not answer"
 		}
 		return nil, hopeless
 	}
@@ -131,7 +131,7 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 		return nil, hopeless
 	}
 	if !v.CutoverDisks().SubsetOf(best.f) {
-		return nil, "a disk onto which a shard was to move has lost data"
+		return nil, "the destination disk of a migration has lost data"
 	}
 	f.choice = best
 	return best.command(v), ""
@@ -451,7 +451,7 @@ func (o *Owner) activate(before raid.DiskSet) {
 		end = e
 	}
 	if c := o.fence.choice; c == nil || end != c.end && o.epoch > 1 {
-		o.die("somebody else activated this epoch")
+		o.die("another node activated this epoch")
 		return
 	}
 	o.disks = slices.DeleteFunc(o.disks, func(x *disk) bool { return o.v.Member(x.id) == nil }) // it was emptied

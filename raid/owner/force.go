@@ -31,7 +31,7 @@ func (r *refill) why() string {
 	if !r.short || mutated("FORCE_EARLY") {
 		return ""
 	}
-	return "disks are lost for good; the volume takes writes again when enough other disks are filled"
+	return "disks are permanently lost; the volume accepts writes again when enough other disks are resynced"
 }
 
 // comeNs is how long to wait for a reachable disk to be opened: it may have missed less than the others.
@@ -114,7 +114,7 @@ func (o *Owner) keepOld(c *fillJob) {
 		if y := o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); y.inSync {
 			j.spoiling++
 			o.startCopy(&fillJob{kind: jobMarkLost, x: y, join: j, key: c.key, first: c.first, count: c.count,
-				only: blocks, why: "its data are older than it is"})
+				only: blocks, why: "its data is out of date"})
 		}
 	}
 }

@@ -139,7 +139,7 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 		o.membersChanged(old)
 	}
 	if len(v.GoneForGood) > 0 && o.state == raid.OwnerActive {
-		o.die("an operator has it go on without disks that are lost for good")
+		o.die("an operator forced it to continue without permanently lost disks")
 	}
 	if v.Released >= o.epoch && o.state != raid.OwnerDead {
 		o.die("released")

@@ -74,7 +74,8 @@ func whoCounts(v *raid.Volume, reports []diskReport) (in raid.DiskSet, why strin
 	away := in.Minus(here).Minus(v.GoneForGood)
 	switch {
 	case newest != nil && newest.Epoch > v.LastActive && v.Elsewhere(newest.Places):
-		return nil, "its data have moved since the control state was written that the cluster has gone on from, so it is unknown where they are: stop all nodes, then found the cluster anew from its disks (clade recover)"
+		return nil, "its data was migrated after the metadata backup that the cluster was restored from, " +
+			"so its location is unknown: stop all nodes, then recover the cluster from its disks (clade recover)"
 	case len(away) > 0 && v.MayGoOn(away) && !v.Forced && !mutated("UNSURE"):
 		return nil, fmt.Sprintf("newer writes may be on %s", away.Text())
 	case newest == nil:

@@ -146,7 +146,7 @@ func (o *Owner) sendFill(c *fillJob) {
 	if len(lost) > 0 && !o.refill.short { // else it is told of all together
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(
 			"%d blocks of extent %d are lost, the first is %d (volume offset %d): "+
-				"disk %d goes on without those that it has not got itself",
+				"the resync of disk %d continues without the blocks that it lacks",
 			len(lost), c.key.Extent, lost[0], o.geo.Address(raid.RowKey{Extent: c.key.Extent, Block: lost[0]}, 0),
 			c.x.id)})
 	}
@@ -256,7 +256,7 @@ func (o *Owner) refused(x *disk, r *raid.DiskReply) {
 		o.told(j)
 		return
 	} else if j != nil {
-		o.leave(j.x, fmt.Sprintf("disk %d does not tell what changed: %s", x.id, r.Err))
+		o.leave(j.x, fmt.Sprintf("disk %d does not report its changes: %s", x.id, r.Err))
 		return
 	}
 	j, c := o.joins.of(x), o.copies.sent(x, r.ID)

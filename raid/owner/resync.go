@@ -25,7 +25,7 @@ func (o *Owner) resyncStep() {
 		}
 		may, instead := o.refill.turn(x, o.disks, o.joins, o.v, o.now)
 		if instead != nil {
-			o.leave(instead, fmt.Sprintf("disk %d has missed less, and goes first", x.id))
+			o.leave(instead, fmt.Sprintf("disk %d has less to resync, and has priority", x.id))
 		}
 		if !may {
 			continue
@@ -104,7 +104,7 @@ func (o *Owner) joinOn(j *join) {
 		}
 		o.copyOn(j)
 		if j.spoiled {
-			o.leave(j.x, "a parity that does not fit its data could not be called lost")
+			o.leave(j.x, "a parity block that does not match its data could not be marked as lost")
 		} else if j.filled() {
 			o.lastFill(j)
 		}

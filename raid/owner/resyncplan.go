@@ -216,7 +216,7 @@ func (j *join) answered(r *raid.DiskReply, nowNs int64) (why string) {
 		}
 	case a.held:
 	case !fits:
-		return fmt.Sprintf("disk %d does not tell of all regions of extent %d what changed", a.x.id, a.shard.Extent)
+		return fmt.Sprintf("disk %d does not report the changes of all regions of extent %d", a.x.id, a.shard.Extent)
 	default:
 		j.againNs = nowNs + changedRetries.After(j.vain)
 		j.told[r.Extent] = append(j.told[r.Extent], regionReply{a.x.id, a.s, r.Regions})

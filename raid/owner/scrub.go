@@ -140,7 +140,8 @@ func (c *fillJob) check(code *raid.Coder) (wrong []wrongBlocks, found raid.Scrub
 func scrubEvents(s *raid.ScrubStatus, k raid.RegionKey, g *raid.Geometry) (out []raid.OwnerEvent) {
 	where := fmt.Sprintf("extent %d region %d (volume offset %d)", k.Extent, k.Region, g.Address(k.Row(0), 0))
 	if s.Odd > 0 {
-		out = append(out, raid.OwnerEvent{Kind: raid.EventOdd, Text: fmt.Sprintf("%d parities of %s did not fit the data", s.Odd, where)})
+		out = append(out, raid.OwnerEvent{Kind: raid.EventOdd,
+			Text: fmt.Sprintf("%d parity blocks of %s did not match the data", s.Odd, where)})
 	}
 	if s.Lost > 0 {
 		out = append(out, raid.OwnerEvent{Kind: raid.EventUnreadable,

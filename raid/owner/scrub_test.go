@@ -169,7 +169,8 @@ func TestScrubbingTellsWhatCouldNotBeRebuilt(t *testing.T) {
 	if s.Bad != 2 || s.Kept != 1 {
 		t.Errorf("%+v", s)
 	}
-	if want := "2 corrupt blocks and 0 parities were found, 1 of them could not be rebuilt, 0 rows are lost"; s.Found() != want {
+	const found = "2 corrupt blocks and 0 parity blocks were found, 1 of them could not be rebuilt, 0 rows are lost"
+	if s.Found() != found {
 		t.Errorf("%q", s.Found())
 	}
 }

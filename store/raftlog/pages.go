@@ -116,7 +116,7 @@ func (t *tree) read(id uint64) ([]byte, error) {
 	size := t.meta.pageSize()
 	var head [headerBytes]byte
 	if id >= t.meta.end() {
-		return nil, fmt.Errorf("it lies behind the end: %w", ErrCorrupt)
+		return nil, fmt.Errorf("it is beyond the end of the file: %w", ErrCorrupt)
 	}
 	if _, err := t.f.ReadAt(head[:], int64(id)*size); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)

@@ -297,7 +297,8 @@ func TestResultForPeopleAndScripts(t *testing.T) {
 	r.WriteText(&out)
 	for _, want := range []string{"e7.1: 4.0 KiB random mixed, depth 16, 3 initiators, over 1.0 GiB for 10.0 s", "12,346 IOPS, 50.6 MB/s", "60,000 reads, 63,456 writes",
 		"p50 999µs, p90 2ms, p99 31.2ms, p99.9 1.5s, max 2s", "longest gap  18.8ms", "123,500 sent, 44 of them again; 2 answers too late",
-		"client 3.2 µs, target 10.6 µs; others kept 0.24 processors busy", "100 B read, 12 KiB written", "13       clade            0.6 µs, 1 % of a processor"} {
+		"client 3.2 µs, target 10.6 µs; others kept 0.24 cores busy", "100 B read, 12 KiB written",
+		"13       clade            0.6 µs, 1 % of a core"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is not in\n%s", want, out.String())
 		}

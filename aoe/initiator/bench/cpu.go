@@ -34,7 +34,7 @@ func takeUsage(pids []int) (usage, error) {
 	for _, pid := range pids {
 		name, ns, err := ProcessTime(pid)
 		if err != nil {
-			return out, fmt.Errorf("bench: processor time of process %d: %w", pid, err)
+			return out, fmt.Errorf("bench: CPU time of process %d: %w", pid, err)
 		}
 		t := targetUsage{pid: pid, name: name, ns: ns}
 		if raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)); err == nil { // readable by root and by the process's owner only

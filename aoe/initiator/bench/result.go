@@ -144,14 +144,14 @@ func (r *Result) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "  frames       %s sent, %s of them again; %s answers too late\n", humanize.Comma(int64(r.FramesSent)), humanize.Comma(int64(r.Resent)), humanize.Comma(int64(r.Unexpected)))
 	fmt.Fprintf(w, "  CPU per I/O  client %.1f µs", r.ClientUsPerIO)
 	if len(r.Targets) > 0 {
-		fmt.Fprintf(w, ", target %.1f µs; others kept %.2f processors busy", r.TargetUsPerIO, r.Others)
+		fmt.Fprintf(w, ", target %.1f µs; others kept %.2f cores busy", r.TargetUsPerIO, r.Others)
 	}
 	fmt.Fprintln(w)
 	if r.DiskReadPerIO > 0 || r.DiskWritePerIO > 0 {
 		fmt.Fprintf(w, "  disk per I/O %s read, %s written\n", humanize.IBytes(uint64(r.DiskReadPerIO)), humanize.IBytes(uint64(r.DiskWritePerIO)))
 	}
 	for _, t := range r.Targets {
-		fmt.Fprintf(w, "    %-8d %-16s %.1f µs, %.0f %% of a processor\n", t.Pid, t.Name, t.UsPerIO, 100*t.Share)
+		fmt.Fprintf(w, "    %-8d %-16s %.1f µs, %.0f %% of a core\n", t.Pid, t.Name, t.UsPerIO, 100*t.Share)
 	}
 }
 

@@ -92,7 +92,7 @@ func All() []Kind {
 		{Name: "linux", Title: "Linux aoe", Source: "torvalds/linux v6.19, drivers/block/aoe", SlotMax: 254, New: newLinux},
 		{Name: "macos", Title: "macOS AoE (Coraid, 2009)", Source: "AoEService.cpp, AoEController.cpp of 2009", SlotMax: 254, New: newMacOS},
 		{Name: "openbsd", Title: "OpenBSD softraid AoE", Source: "OpenBSD softraid_aoe.c 1.4 to 1.20", SectorsMax: 2, SlotMax: 254,
-			Note: "no release reads more than two sectors at once, and later ones refuse all I/O", New: newOpenBSD},
+			Note: "no release reads more than two sectors per request, and later ones refuse all I/O", New: newOpenBSD},
 		{Name: "plan9", Title: "Plan 9 devaoe", Source: "Harvey-OS/harvey 3614ae8b, sys/src/9/port/devaoe.c", SlotMax: 254, MTUMax: 1500,
 			Note: "as 9front", New: func(c Config) Driver { return newPlan9(c, 240*second) }},
 		{Name: "winaoe", Title: "WinAoE", Source: "redddcyclone/winaoe 7a7308f0, src/aoe.c", SlotMax: 254,

@@ -54,7 +54,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 			return fmt.Errorf("nbd: %w", err)
 		}
 		if err != nil { // such as too many open files
-			s.log("no connection can be taken now: %v", err)
+			s.log("cannot accept a connection: %v", err)
 			time.Sleep(100 * time.Millisecond)
 			continue
 		}
@@ -204,7 +204,7 @@ func (l *link) shakeHands(ctx context.Context) error {
 		return err
 	}
 	if !h.clientFlags(binary.BigEndian.Uint32(head[:])) {
-		return errors.New("the client wants a handshake that does not exist")
+		return errors.New("the client requested an unsupported handshake")
 	}
 	for next := afterMore; next == afterMore; {
 		if _, err := io.ReadFull(l.in, head[:]); err != nil {
@@ -269,7 +269,7 @@ func (l *link) requests(connected context.Context, running *sync.WaitGroup) erro
 		}
 		r, ok := parseRequest(&head)
 		if !ok {
-			return errors.New("the client sent something that is no request")
+			return errors.New("the client sent an invalid request")
 		}
 		if r.kind == cmdDisconnect {
 			return nil

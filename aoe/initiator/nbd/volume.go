@@ -23,17 +23,20 @@ type volume struct {
 	end       context.CancelCauseFunc
 }
 
-var errReplaced = errors.New("the volume was deleted, and another one has its address now: end the clients of the old one, then start this server again")
+var errReplaced = errors.New("the volume was deleted, and another one has its address now: " +
+	"disconnect the clients of the old volume, then start this server again")
 
 // scratchMark follows the serial number of an export with a scratch file, and the file's id follows it.
 const scratchMark = " with scratch file "
 
-var errScratch = errors.New("what clients had written has ended with the former server's scratch file, or would now be lost in one: end them first")
+var errScratch = errors.New("the clients' writes were lost with the previous server's scratch file, " +
+	"or would now go to one: disconnect them first")
 
 // rollbackMark comes before the number of rollbacks in the memory. Without it the memory names a volume of which no client has data.
 const rollbackMark = "\nrollbacks "
 
-var errRolledBack = errors.New("the volume was rolled back, and clients may have its former state in their caches: end them, then start this server again")
+var errRolledBack = errors.New("the volume was rolled back, and clients may have cached its previous contents: " +
+	"disconnect them, then start this server again")
 
 // life returns a context that ends when the volume is gone.
 func (v *volume) life() context.Context {

@@ -118,7 +118,7 @@ func readHello(r io.Reader, v any, h *wire.Hello) error {
 	}
 	n, err := wire.FrameLength(head[:])
 	if err != nil || n > helloBytesMax {
-		return errors.New("peer: handshake: what is there does not speak clade's peer protocol")
+		return errors.New("peer: handshake: the other side does not speak Clade's peer protocol")
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
@@ -132,7 +132,7 @@ func readHello(r io.Reader, v any, h *wire.Hello) error {
 	}
 	switch {
 	case h.Magic != wire.HelloMagic:
-		return errors.New("peer: handshake: what is there does not speak clade's peer protocol")
+		return errors.New("peer: handshake: the other side does not speak Clade's peer protocol")
 	case h.Protocol != wire.ProtocolVersion:
 		return fmt.Errorf("peer: handshake: the other side speaks protocol %d, this binary %d: upgrade the older one", h.Protocol, wire.ProtocolVersion)
 	}

@@ -125,7 +125,8 @@ type Death struct {
 func (m *Mesh) judge(h *Hello) error {
 	switch {
 	case m.opt.Keys != nil && m.opt.Keys.Trusts() && h.From == membership.PublicKey{} && !mutated("PLAIN_TEXT"):
-		return fmt.Errorf("cluster %q speaks only to nodes that prove who they are; install the release there that its nodes run", m.opt.Self.ClusterName)
+		return fmt.Errorf("cluster %q accepts only authenticated nodes; install the release that its nodes run",
+			m.opt.Self.ClusterName)
 	case h.Purpose == ForJoin:
 		return nil
 	case h.Cluster != m.opt.Self.Cluster:
@@ -133,7 +134,8 @@ func (m *Mesh) judge(h *Hello) error {
 	case h.To != 0 && h.To != m.opt.Self.Node:
 		return fmt.Errorf("this is node %d, not %d", m.opt.Self.Node, h.To)
 	case h.Node == 0 || h.Node == m.opt.Self.Node:
-		return fmt.Errorf("node %d cannot be the peer of node %d: is a data directory copied?", h.Node, m.opt.Self.Node)
+		return fmt.Errorf("node %d cannot be the peer of node %d: was a data directory copied?",
+			h.Node, m.opt.Self.Node)
 	case h.Purpose != ForPeer && h.Purpose != ForDeath:
 		return fmt.Errorf("unknown purpose %q: is the other side newer?", h.Purpose)
 	case m.former(h.Node):

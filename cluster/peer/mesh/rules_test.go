@@ -46,7 +46,7 @@ func TestPlainTextIsRefusedOnceTheClusterGoesByKeys(t *testing.T) {
 	for _, purpose := range []string{ForPeer, ForDeath, ForJoin} {
 		h := Hello{Hello: NewHello(purpose, Self{Cluster: a.opt.Self.Cluster, Node: 2}), To: 1}
 		_, err := Caller{}.Call(t.Context(), a.Addr(), h)
-		refusedWith(t, err, "prove who they are")
+		refusedWith(t, err, "authenticated nodes")
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrForeign is the error for something that is no stream.
-var ErrForeign = errors.New("this is no snapshot that clade snapshot send has written")
+var ErrForeign = errors.New("this is not a stream from clade snapshot send")
 
 // Interrupted is the error for a stream that ends too early, or is damaged. All records before it are good.
 type Interrupted struct {
@@ -29,7 +29,7 @@ func (e *Interrupted) Error() string {
 func (e *Interrupted) Unwrap() error { return e.Cause }
 
 var (
-	errCut     = errors.New("the stream ends before its end")
+	errCut     = errors.New("the stream is truncated")
 	errDamaged = errors.New("the stream is damaged")
 )
 
@@ -78,7 +78,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		Size: le.Uint64(b[120:]), TimeMs: int64(le.Uint64(b[128:])),
 	}
 	if err := s.Header.Check(); err != nil {
-		return nil, fmt.Errorf("the stream is none that can be received: %w", err)
+		return nil, fmt.Errorf("the stream cannot be received: %w", err)
 	}
 	s.next, s.sum = s.Header.From, le.Uint32(b[headerBytes-4:])
 	_, _ = s.hash.Write(b)

@@ -75,11 +75,11 @@ func (h *Header) Check() error {
 	case h.ID == [16]byte{}:
 		return errors.New("the snapshot has no id")
 	case h.Size%raid.SectorBytes != 0 || h.From%raid.SectorBytes != 0:
-		return errors.New("the size of a volume, and where a copy goes on, are multiples of 512 bytes")
+		return errors.New("the volume size and the resume offset must be multiples of 512 bytes")
 	case h.ID == h.Base:
-		return errors.New("the snapshot would be its own older one")
+		return errors.New("the snapshot would be its own base")
 	case h.From > h.Size:
-		return fmt.Errorf("the copy would go on at %d, and the snapshot has %d bytes", h.From, h.Size)
+		return fmt.Errorf("the resume offset is %d, but the snapshot has only %d bytes", h.From, h.Size)
 	}
 	return blockmap.CheckName(h.Name)
 }

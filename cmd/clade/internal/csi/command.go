@@ -55,7 +55,7 @@ of the role admin in CLADE_TOKEN_FILE or CLADE_TOKEN.
 
 The node service makes volumes block devices of this host, formats blank ones, and
 mounts them. It needs root and an interface on the SAN, but no admin API. Mounted
-volumes go on working while the plugin is restarted.
+volumes keep working while the plugin is restarted.
 
 The id of a volume is its serial number. A cluster has at most 255 volumes.`,
 		Example: `  clade csi --endpoint unix:///run/csi.sock -i eth1
@@ -180,7 +180,7 @@ const stopMax = 5 * time.Second
 func listen(socket string) (net.Listener, error) {
 	if st, err := os.Lstat(socket); err == nil {
 		if st.Mode()&fs.ModeSocket == 0 {
-			return nil, cli.Fail(cli.Failed, "Choose another --endpoint.", "%s exists and is no socket", socket)
+			return nil, cli.Fail(cli.Failed, "Choose another --endpoint.", "%s exists and is not a socket", socket)
 		}
 		if c, err := net.Dial("unix", socket); err == nil {
 			_ = c.Close() // nothing was sent

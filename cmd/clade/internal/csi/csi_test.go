@@ -177,7 +177,7 @@ func TestWrongUseIsRefusedAtOnce(t *testing.T) {
 		at + "--mode=controller --api=ftp://n1":                       {cli.Usage, "https://host:port"},
 		at + "--mode=controller --api=https://127.0.0.1:1":            {cli.Refused, "needs a token"},
 		at + "--mode=controller --dir=" + dir + "/none":               {cli.Unreachable, "--mode node"},
-		"--mode=controller --dir=" + dir + " --endpoint=unix:" + file: {cli.Failed, "is no socket"},
+		"--mode=controller --dir=" + dir + " --endpoint=unix:" + file: {cli.Failed, "not a socket"},
 	} {
 		var said bytes.Buffer
 		cmd := NewCommand()

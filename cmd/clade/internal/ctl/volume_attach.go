@@ -128,7 +128,7 @@ func accessText(v *report.VolumeStatus) string {
 	case report.AccessHosts:
 		return "attached to " + strings.Join(v.Attached, ", ")
 	case report.AccessNobody:
-		return "attached to nobody"
+		return "not attached to any host"
 	}
 	return "open to all hosts"
 }

@@ -148,7 +148,7 @@ func (t *Target) awaitGrowth(ctx context.Context, w io.Writer, v *report.VolumeS
 			case v.SizeBytes == bytes && v.Active && v.Growing == "", v.SizeBytes > bytes: // others let it grow further
 				return v, nil
 			case v.SizeBytes < bytes && v.Growing == "":
-				return nil, cli.Fail(cli.Failed, "If nobody cancelled it on purpose, grow the volume again.",
+				return nil, cli.Fail(cli.Failed, "Unless it was cancelled on purpose, grow the volume again.",
 					"the growth of volume %s was cancelled", named(v))
 			case time.Since(went) > growHeldMax:
 				return nil, growsOn(cli.Refused, v)

@@ -153,7 +153,7 @@ func (a *agent) off(ctx context.Context, node *client.Client, s *runtime.Status)
 		return err
 	}
 	if on, err := a.isOn(s); err != nil || on {
-		return cmp.Or(err, fmt.Errorf("host %s was attached again at once", a.host))
+		return cmp.Or(err, fmt.Errorf("host %s was attached again immediately", a.host))
 	}
 	fmt.Fprintln(a.out, "Success: OFF")
 	return nil

@@ -71,7 +71,8 @@ func (o *options) read(f *pflag.FlagSet, args []string, in io.Reader) error {
 		return fmt.Errorf("%w; see: %s --help", err, Program)
 	}
 	if f.NArg() > 0 {
-		return fmt.Errorf("%q is no option; write: %s --action ACTION --plug HOST --volumes e7.1", f.Arg(0), Program)
+		return fmt.Errorf("%q is not an option; write: %s --action ACTION --plug HOST --volumes e7.1",
+			f.Arg(0), Program)
 	}
 	if len(args) == 0 {
 		if err := readLines(f, in); err != nil {

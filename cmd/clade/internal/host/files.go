@@ -52,7 +52,7 @@ OPTIONS+="watch"
 # A local disk keeps its names when a volume has the same UUID or label, as a copy of that disk has.
 OPTIONS+="link_priority=-100"
 
-# by-id has the volume's serial number: a volume that is created anew in the same slot gets another name.
+# by-id has the volume's serial number: a new volume in the same slot gets another name.
 ENV{DEVTYPE}=="disk", IMPORT{program}="ata_id --export $devnode"
 ENV{DEVTYPE}=="partition", IMPORT{parent}="ID_SERIAL"
 ENV{DEVTYPE}=="disk", ENV{ID_SERIAL}=="?*", SYMLINK+="disk/by-id/aoe-$env{ID_SERIAL}"

@@ -248,7 +248,8 @@ func (h *hostOptions) takeBack(w io.Writer) error {
 		}
 	}
 	if len(foreign) > 0 {
-		return cli.Fail(cli.Refused, "Remove it by hand if nobody needs it.", "left alone, as somebody else wrote or changed it: %s",
+		return cli.Fail(cli.Refused, "Remove it manually if it is not needed.",
+			"left alone, as somebody else wrote or changed it: %s",
 			strings.Join(foreign, ", "))
 	}
 	if !found {

@@ -89,7 +89,7 @@ reads of a new volume, write it first, with --fill.`,
 	f.IntSliceVar(&o.pids, "pid", nil, "process ID of the target, to measure its CPU time per I/O (repeat for each of its processes)")
 	f.StringVar(&o.sourceMAC, "source-mac", "", "source MAC address (default: the interface's own)")
 	f.BoolVar(&o.JSON, "json", false, "print the result as JSON")
-	f.BoolVar(&o.progress, "progress", false, "show progress even if stderr is no terminal")
+	f.BoolVar(&o.progress, "progress", false, "show progress even if stderr is not a terminal")
 	cmd.SetFlagErrorFunc(cli.UnknownFlag)
 	cmd.AddCommand(o.nullCommand())
 	return cmd
@@ -180,7 +180,7 @@ func (o *benchOptions) run(cmd *cobra.Command, args []string) error {
 	}
 	stderr := cmd.ErrOrStderr()
 	if c.Op.Writes() || c.Fill {
-		fmt.Fprintf(stderr, "clade: overwriting %s: ITS DATA ARE DESTROYED\n", strings.Join(args, " "))
+		fmt.Fprintf(stderr, "clade: overwriting %s: THIS DESTROYS ITS DATA\n", strings.Join(args, " "))
 	}
 	line, answered := o.progress || o.IsTerminal(stderr), func() {}
 	if line {
@@ -215,7 +215,7 @@ func (o *benchOptions) nullCommand() *cobra.Command {
 	var size string
 	cmd := &cobra.Command{
 		Use:   "null-target e<shelf>.<slot>",
-		Short: "Serve a volume that answers at once and stores nothing, until interrupted",
+		Short: "Serve a volume that answers immediately and stores nothing, until interrupted",
 		Long: `Serve a volume that answers every read and write immediately and stores nothing.
 
 Measured with 'clade bench', it shows the limit that the network, the two kernels

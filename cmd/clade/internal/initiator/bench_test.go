@@ -115,7 +115,7 @@ func TestBenchSaysWhatItDestroys(t *testing.T) {
 	}
 	out, complaint, code := b.runBench("-i", "san", "e7.1", "--op", "write", "--destroy", "--span", "512KiB", "--seconds", "1", "--warm-up", "0",
 		"--depth", "4", "--progress")
-	if code != 0 || !strings.Contains(complaint, "e7.1: ITS DATA ARE DESTROYED") {
+	if code != 0 || !strings.Contains(complaint, "e7.1: THIS DESTROYS ITS DATA") {
 		t.Fatalf("code %d: %s", code, complaint)
 	}
 	for _, want := range []string{"4.0 KiB random write, depth 4, over 512 KiB", "IOPS", "p99.9", "longest gap", "CPU per I/O"} {

@@ -59,7 +59,7 @@ strings at the same moment.`,
 	fs.StringVar(&f.set, "set", "", "set the string if it is empty; exit with 4 if it is not")
 	fs.StringVar(&f.forceSet, "force-set", "", "set the string, whatever it is now")
 	fs.BoolVar(&f.clear, "clear", false, "make the string empty, whatever it is now")
-	fs.IntVar(&f.race, "race", 0, "let this many initiators set different strings at once")
+	fs.IntVar(&f.race, "race", 0, "let this many initiators set different strings simultaneously")
 	fs.StringVar(&f.raceText, "race-text", "contender-", "what the strings of a race begin with")
 	fs.BoolVar(&f.reset, "reset", false, "with --race: make the string empty first")
 	cmd.Args = oneOf(cmd.Args, "test", "prefix", "set", "force-set", "clear", "race")

@@ -73,9 +73,9 @@ Exit codes:
 	f.StringVar(&o.sourceMAC, "source-mac", "", "source MAC address (default: the interface's own)")
 	f.IntVar(&o.Shelf, "shelf", -1, "shelf of the volume, instead of an address")
 	f.IntVar(&o.Slot, "slot", -1, "slot of the volume, instead of an address")
-	f.DurationVar(&o.Timeout, "timeout", 30*time.Second, "give up when an operation has no answer for this long")
+	f.DurationVar(&o.Timeout, "timeout", 30*time.Second, "fail if an operation gets no answer for this long")
 	f.BoolVar(&o.JSON, "json", false, "print the result as JSON")
-	f.BoolVar(&o.progress, "progress", false, "show progress even if stderr is no terminal")
+	f.BoolVar(&o.progress, "progress", false, "show progress even if stderr is not a terminal")
 	f.BoolVar(&o.portable, "portable", false, "use the network code for macOS and BSD, to try it on Linux")
 	_ = f.MarkHidden("portable") // it was just defined
 	cmd.SetFlagErrorFunc(cli.UnknownFlag)

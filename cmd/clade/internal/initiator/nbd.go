@@ -182,7 +182,7 @@ func listenUnix(path, group string) (net.Listener, error) {
 	}
 	if st, err := os.Lstat(path); err == nil {
 		if st.Mode()&fs.ModeSocket == 0 {
-			return nil, cli.Fail(cli.Failed, "Choose another path.", "%s exists and is no socket", path)
+			return nil, cli.Fail(cli.Failed, "Choose another path.", "%s exists and is not a socket", path)
 		}
 		if c, err := net.Dial("unix", path); err == nil {
 			_ = c.Close()

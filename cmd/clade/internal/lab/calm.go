@@ -56,12 +56,13 @@ A filter on the switches' ports drops the frames, so netem is not needed.`,
 	f.Float64Var(&minutes, "minutes", 10, "how long")
 	f.StringVar(&cfg.Spec.Layout, "layout", "2+1", "k+m")
 	f.IntVar(&cfg.Spec.Nodes, "nodes", 3, "storage nodes")
-	f.IntVar(&cfg.Spec.Witnesses, "witness", 0, "further nodes without disks")
+	f.IntVar(&cfg.Spec.Witnesses, "witness", 0, "witness nodes, without disks")
 	f.IntVar(&cfg.Spec.SANPaths, "san-paths", 2, "SAN switches, and interfaces of each node")
-	f.Float64Var(&cfg.Loss, "loss", 1, "per cent of all frames that are lost")
-	f.IntVar(&cfg.Busy, "busy", runtime.NumCPU(), "processes that burn time")
-	f.Uint64Var(&cfg.Seed, "seed", 0, "of the load (default: a new one)")
-	f.StringVar(&cfg.KeepDir, "keep", "", "keep logs and results in this directory (default: only those of violations, in a new one for temporary files)")
+	f.Float64Var(&cfg.Loss, "loss", 1, "percentage of frames to drop")
+	f.IntVar(&cfg.Busy, "busy", runtime.NumCPU(), "number of busy processes")
+	f.Uint64Var(&cfg.Seed, "seed", 0, "seed of the load (default: random)")
+	f.StringVar(&cfg.KeepDir, "keep", "", "keep logs and results in this directory (default: only after a violation, "+
+		"in a temporary directory)")
 	return cmd
 }
 
@@ -86,7 +87,7 @@ func (o *labOptions) calm(ctx context.Context, cmd *cobra.Command, cfg torture.C
 }
 
 func printCalm(w io.Writer, r *torture.CalmResult) {
-	t := cli.LinedTable(w, "node", "least left of its lease", "terms that ended")
+	t := cli.LinedTable(w, "node", "minimum lease time left", "terms that ended")
 	for _, x := range r.Leases {
 		t.AppendRow(table.Row{x.Node, story.InMs(time.Duration(x.LeastMs) * time.Millisecond), x.Terms})
 	}

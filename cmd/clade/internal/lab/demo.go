@@ -160,7 +160,7 @@ func (d *demo) up() error {
 	}
 	d.Say("cluster is up: layout 2+1, so any one node may be lost")
 	if s, err := d.site.AskCluster(d.ctx); err == nil && s.Page != "" {
-		d.Say("look at it in a browser meanwhile: %s", s.Page)
+		d.Say("web UI: %s", s.Page)
 	}
 	d.host, err = d.site.OpenHost()
 	return err
@@ -290,7 +290,8 @@ func (d *demo) measureKill() error {
 	if err != nil {
 		return err
 	}
-	d.Say("%s of %s, which served: the disk stood still for %s (Linux timing: %s)", d.killing(), node, story.InMs(lib), story.InMs(linux))
+	d.Say("%s of %s, the owner: I/O stalled for %s (Linux timing: %s)",
+		d.killing(), node, story.InMs(lib), story.InMs(linux))
 	d.Stall("stall: "+d.killing()+" of the owner", lib, linux, d.killLimit())
 	if err := d.restart(node); err != nil {
 		return err
@@ -318,7 +319,8 @@ func (d *demo) measurePause() error {
 		return err
 	}
 	lib, linux = max(lib, d.probes[0].Longest()), max(linux, d.probes[1].Longest()) // its return must not disturb either
-	d.Say("%s, which served, stood still for over %s: %s (Linux timing: %s)", node, demoPause, story.InMs(lib), story.InMs(linux))
+	d.Say("%s, the owner, was paused for over %s: %s (Linux timing: %s)",
+		node, demoPause, story.InMs(lib), story.InMs(linux))
 	d.Stall("stall: owner paused, and back", lib, linux, limitPause)
 	return nil
 }
@@ -374,9 +376,9 @@ func (d *demo) race() error {
 		}
 	}
 	err = res.Check()
-	d.Say("%d initiators set their config strings at the same moment; told that they won: %d (%s)", demoRacers, res.Winners, winner)
+	d.Say("%d initiators set their config strings simultaneously; winners: %d (%s)", demoRacers, res.Winners, winner)
 	if err != nil {
-		d.Say("the race is wrong: %v", err)
+		d.Say("the race had a wrong result: %v", err)
 	}
 	d.Check("config string race of 8", fmt.Sprintf("%d winner: %s", res.Winners, winner), "1", err == nil)
 	return nil

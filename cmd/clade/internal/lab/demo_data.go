@@ -245,8 +245,10 @@ func (d *demo) comeBack() error {
 	if err != nil {
 		return err
 	}
-	d.Say("it has caught up by itself in %.1f s with what it had missed (of %d MiB)", time.Since(began).Seconds(), seen)
-	d.Check("the node that came back is in sync", fmt.Sprintf("%.1f s", time.Since(began).Seconds()), "by itself", true)
+	d.Say("it resynced automatically in %.1f s, copying only the missed writes (of %d MiB)",
+		time.Since(began).Seconds(), seen)
+	d.Check("the node that came back is in sync", fmt.Sprintf("%.1f s", time.Since(began).Seconds()),
+		"automatic", true)
 	return nil
 }
 
@@ -297,12 +299,12 @@ func (d *demo) readBack() (err error) {
 	took := time.Since(began)
 	same := [sha256.Size]byte(h.Sum(nil)) == d.sum
 	d.Say("%s read in %.1f s (%.0f MB/s)", sizeText(demoImageBytes), took.Seconds(), demoImageBytes/1e6/took.Seconds())
-	d.Check("SHA-256 of what came back", fmt.Sprintf("%x...", h.Sum(nil)[:4]), fmt.Sprintf("%x...", d.sum[:4]), same)
+	d.Check("SHA-256 of the data read", fmt.Sprintf("%x...", h.Sum(nil)[:4]), fmt.Sprintf("%x...", d.sum[:4]), same)
 	out, err := d.tool("e2fsck", "-fn", back)
 	if err != nil {
 		d.Say("e2fsck: %v\n%s", err, out)
 	}
-	d.Check("e2fsck -fn of what came back", lastLine(out), "clean", err == nil)
+	d.Check("e2fsck -fn of the data read", lastLine(out), "clean", err == nil)
 	return nil
 }
 

@@ -122,11 +122,11 @@ func (o *labOptions) upCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.IntVar(&spec.Nodes, "nodes", 3, "storage nodes")
 	f.IntVar(&spec.PerMachine, "per-machine", 1, "nodes that share a machine (m1, m2, ...); without --nodes there are three machines")
-	f.IntVar(&spec.Disks, "disks", 1, "disks of each")
+	f.IntVar(&spec.Disks, "disks", 1, "disks per node")
 	f.StringVar(&diskSize, "disk-size", "", "size of each disk, a sparse file (default: twice the volumes, plus 2GiB)")
 	f.StringVar(&layout, "layout", "2+1", "k+m: data and parity")
 	f.StringVar(&size, "size", "1GiB", "size of each volume")
-	f.IntVar(&spec.Witnesses, "witness", 0, "further nodes without disks")
+	f.IntVar(&spec.Witnesses, "witness", 0, "witness nodes, without disks")
 	f.IntVar(&spec.Slots, "slots", 1, "volumes, in slots 1 and up; 0 for none")
 	f.IntVar(&spec.MTU, "mtu", 9000, "MTU of the SAN")
 	f.IntVar(&spec.SANPaths, "san-paths", 1, "SAN switches, and interfaces of each node")
@@ -187,7 +187,7 @@ func (o *labOptions) statusCommand() *cobra.Command {
 				if lerr == nil && len(names) > 0 {
 					return fmt.Errorf("lab %s: %w; there are: %s", o.name, lab.ErrNoLab, strings.Join(names, ", "))
 				}
-				return fmt.Errorf("lab %s: %w; make it: clade lab up", o.name, lab.ErrNoLab)
+				return fmt.Errorf("lab %s: %w; create it: clade lab up", o.name, lab.ErrNoLab)
 			}
 			if err != nil {
 				return err
@@ -221,7 +221,7 @@ the lost node leaves the cluster. 'clade lab status' shows the resync.`,
 			if o.json {
 				return o.report(ctx, cmd, l)
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "%s has taken the place of %s\n", name, args[0])
+			fmt.Fprintf(cmd.OutOrStdout(), "%s has replaced %s\n", name, args[0])
 			return nil
 		},
 	}
@@ -290,7 +290,8 @@ These faults take no node. They affect the link between labs (lab up --connect):
 			return o.report(ctx, cmd, l)
 		},
 	}
-	cmd.Flags().BoolVar(&whole, "all-processes", false, "kill the guardian too: nobody can prove the death")
+	cmd.Flags().BoolVar(&whole, "all-processes", false,
+		"kill the guardian too, so that the other nodes must wait for the lease to expire")
 	return cmd
 }
 
@@ -310,7 +311,7 @@ func (o *labOptions) report(ctx context.Context, cmd *cobra.Command, l *lab.Lab)
 func printLab(w io.Writer, r *lab.Report) {
 	fmt.Fprintf(w, "lab %s: shelf %d, files in %s\n", r.Name, r.Shelf, r.Dir)
 	if r.Page != "" {
-		fmt.Fprintf(w, "look at it in a browser: %s\n", r.Page)
+		fmt.Fprintf(w, "web UI: %s\n", r.Page)
 	}
 	if len(r.Connected) > 0 {
 		fmt.Fprintf(w, "connected to lab %s\n", strings.Join(r.Connected, ", "))

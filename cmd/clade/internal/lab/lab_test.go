@@ -73,9 +73,9 @@ func TestLabRefuses(t *testing.T) {
 func TestTheDemosTableFits(t *testing.T) {
 	var out bytes.Buffer
 	d := &demo{Story: story.Story{W: &out}, real: true}
-	d.Check("the node that came back is in sync", "2.7 s", "by itself", true)
-	d.Check("SHA-256 of what came back", "4970c392...", "4970c392...", true)
-	d.Check("e2fsck -fn of what came back", "658/40960 files (0.8% non-contiguous), 122278/163840 blocks", "clean", true)
+	d.Check("the node that came back is in sync", "2.7 s", "automatic", true)
+	d.Check("SHA-256 of the data read", "4970c392...", "4970c392...", true)
+	d.Check("e2fsck -fn of the data read", "658/40960 files (0.8% non-contiguous), 122278/163840 blocks", "clean", true)
 	d.Time("stall: "+d.killing()+" while writing", "1730 ms (slowest write: 1728 ms)", limitPause, true)
 	if err := d.SumUp(); err != nil {
 		t.Error(err)

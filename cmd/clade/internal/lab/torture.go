@@ -68,16 +68,17 @@ witness, and 2+1 on block devices; --minutes is the time for all of them togethe
 		},
 	}
 	f := cmd.Flags()
-	f.Float64Var(&t.minutes, "minutes", 10, "how long the nemesis is at work, in all")
-	f.StringVar(&t.layout, "layout", "", "k+m: one shape only")
+	f.Float64Var(&t.minutes, "minutes", 10, "total duration of fault injection")
+	f.StringVar(&t.layout, "layout", "", "test only this layout, as k+m")
 	f.IntVar(&t.nodes, "nodes", 0, "storage nodes (default: those of k+m machines)")
 	f.IntVar(&t.perMachine, "per-machine", 1, "nodes that share a machine, its power and its cables (default layout: 2+1)")
-	f.IntVar(&t.witnesses, "witness", 0, "further nodes without disks")
+	f.IntVar(&t.witnesses, "witness", 0, "witness nodes, without disks")
 	f.IntVar(&t.sanPaths, "san-paths", 2, "SAN switches, and interfaces of each node")
 	f.BoolVar(&t.block, "block-devices", false, "disks are loop devices (with --layout)")
-	f.Uint64Var(&t.seed, "seed", 0, "of the plan (default: a new one)")
+	f.Uint64Var(&t.seed, "seed", 0, "seed of the fault plan (default: random)")
 	f.StringVar(&t.svg, "svg", "", "write a picture of throughput and faults to this file")
-	f.StringVar(&t.keep, "keep", "", "keep logs and results in this directory (default: only those of violations, in a new one for temporary files)")
+	f.StringVar(&t.keep, "keep", "", "keep logs and results in this directory (default: only after a violation, "+
+		"in a temporary directory)")
 	return cmd
 }
 

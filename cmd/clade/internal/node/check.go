@@ -50,10 +50,11 @@ func checkDisk(cmd *cobra.Command, t *ctl.Target, path string) error {
 	}
 	if headless {
 		return cli.Fail(cli.Refused, "To restore the beginning: "+refusal.Command("disk", "repair", path),
-			"%s is a disk of Clade whose beginning was overwritten; its data are intact", path)
+			"%s is a Clade disk whose beginning was overwritten; its data is intact", path)
 	}
 	if errors.Is(err, store.ErrNotFormatted) {
-		return cli.Fail(cli.Failed, "Name a disk of Clade: 'clade disk list' has the paths of a node's.", "%s is %w", path, store.ErrNotFormatted)
+		return cli.Fail(cli.Failed, "Name a Clade disk: 'clade disk list' shows their paths.",
+			"%s is %w", path, store.ErrNotFormatted)
 	}
 	if err != nil {
 		return cli.Fail(cli.Failed, "", "%w", err)
@@ -77,7 +78,8 @@ func printCheck(w io.Writer, path string, r *store.CheckReport) {
 		verdict = fmt.Sprintf("is DAMAGED in %d places", uint64(len(r.Damage))+r.More)
 	}
 	fmt.Fprintf(w, "%s (disk %d) %s\n", path, r.Identity.Disk, verdict)
-	fmt.Fprintf(w, "%d volumes, %d shards of %d MiB in all; %s of blocks compared; %d records in the journal\n", r.Volumes, r.Shards, r.Regions,
+	fmt.Fprintf(w, "%d volumes, %d shards of %d MiB in total; %s of blocks compared; %d records in the journal\n",
+		r.Volumes, r.Shards, r.Regions,
 		humanize.IBytes(r.Blocks*raid.BlockBytes), r.Records)
 	for i, d := range r.Damage {
 		if i == damageShown {

@@ -90,7 +90,7 @@ func bePatient(stop <-chan struct{}, log *slog.Logger) {
 			return
 		}
 		if had = has; !has {
-			log.Debug("other programs keep the processors busy: this node preempts them", "for", p.pause)
+			log.Debug("other programs keep the CPUs busy: this node preempts them", "for", p.pause)
 		}
 	}
 }
