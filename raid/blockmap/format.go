@@ -20,8 +20,6 @@ const (
 	NameBytesMax = 64
 	// HomeMax is the largest volume that can have a map, in blocks: 256 TiB.
 	HomeMax = 1 << 36
-
-	version = 1
 )
 
 var magic = [8]byte([]byte("CLADEMAP"))
@@ -120,7 +118,6 @@ var errNoMap = errors.New("the volume's block map is damaged: its first block is
 func (h *head) encode(b []byte, c *Config) {
 	le := binary.LittleEndian
 	copy(b, magic[:])
-	le.PutUint32(b[atVersion:], version)
 	le.PutUint64(b[atVolume:], uint64(c.Volume))
 	le.PutUint64(b[atHome:], c.Home)
 	le.PutUint32(b[atGen:], h.gen)
@@ -145,6 +142,7 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint32(b[atTables:], h.tables)
 	le.PutUint32(b[atParts:], h.parts)
 	h.trend.encode(b[atTrend:])
+	sealFeatures(b)
 }
 
 // decode reads the head. A block that was never written is the head of a map without changes.
@@ -154,7 +152,8 @@ func (h *head) decode(b []byte, c *Config) error {
 		*h = head{gen: 1, copying: Copy{ID: c.CopyOf, Discarded: c.CopyOf != [16]byte{}}}
 		return nil
 	}
-	if [8]byte(b) != magic || le.Uint32(b[atVersion:]) != version || le.Uint64(b[atVolume:]) != uint64(c.Volume) || le.Uint64(b[atHome:]) != c.Home {
+	if [8]byte(b) != magic || !featuresKnown(b) ||
+		le.Uint64(b[atVolume:]) != uint64(c.Volume) || le.Uint64(b[atHome:]) != c.Home {
 		return errNoMap
 	}
 	*h = head{
