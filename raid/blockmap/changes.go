@@ -9,7 +9,9 @@ type Range struct{ From, To uint64 }
 const rangesMax = 4096
 
 // Changes returns where two snapshots may differ, from a logical block on, and where to go on. older may be 0: then it returns all that newer has.
+// For a clone, that includes what it inherits.
 func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
+	beganNs := k.m.now
 	k.do(token, func(j *job) bool {
 		b, ok := k.snapshot(newer)
 		if !ok {
@@ -19,40 +21,52 @@ func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 		if b == nil || older != 0 && a == nil {
 			return j.fail(ErrNone)
 		}
-		r := Result{Token: token}
-		add := func(from, to uint64) {
-			if n := len(r.Ranges); n > 0 && r.Ranges[n-1].To == from {
-				r.Ranges[n-1].To = to
-			} else {
-				r.Ranges = append(r.Ranges, Range{from, to})
-			}
-		}
-		if older == 0 && from < k.m.cfg.Home { // blocks that were never mapped are there, too
-			add(from, k.m.cfg.Home)
-			r.Next = k.m.cfg.Home
-			k.result(r)
+		if home := k.m.cfg.Home; older == 0 && from < home { // blocks that were never mapped are there, too
+			k.result(Result{Token: token, Ranges: []Range{{from, home}}, Next: home})
 			return true
 		}
 		theirs := entry(0)
 		if a != nil {
 			theirs = a.root
 		}
-		d := difference{m: k.m, from: from, maps: k.m.shape.stepMaps, full: func() bool { return len(r.Ranges) >= rangesMax }}
-		d.visit = func(depth int, l uint64, mine, _ entry) {
-			if _, hasData := mine.place(); depth == k.m.shape.levels && (hasData || older != 0) {
-				add(l, l+1)
-			}
-		}
-		d.run(b.root, theirs)
-		switch {
+		d := difference{m: k.m, from: from}
+		w := window{allocated: d.ranges(b.root, theirs, older != 0)}
+		switch w.Range = (Range{from, d.to}); {
 		case d.lost:
 			return j.fail(ErrLost)
 		case d.missing:
 			return false
 		}
-		r.Ranges = slices.Clip(r.Ranges)
-		r.Next = d.to
-		k.result(r)
+		if older == 0 && from < k.m.head.clone.blocks && !mutated("INHERIT_SEND") {
+			var done bool
+			if w, ok, done = k.m.Clone.withInherited(j, beganNs, w); !ok {
+				return done
+			}
+		}
+		k.result(Result{Token: token, Ranges: slices.Clip(w.allocated), Next: w.To})
 		return true
 	})
+}
+
+// ranges returns the next logical blocks in which two trees differ. Blocks that have no data in
+// mine count only if holes is true.
+func (d *difference) ranges(mine, theirs entry, holes bool) (out []Range) {
+	d.maps, d.full = d.m.shape.stepMaps, func() bool { return len(out) >= rangesMax }
+	d.visit = func(depth int, l uint64, mine, _ entry) {
+		if _, hasData := mine.place(); depth == d.m.shape.levels && (hasData || holes) {
+			out = appendRange(out, Range{l, l + 1})
+		}
+	}
+	d.run(mine, theirs)
+	return out
+}
+
+// appendRange adds a range that begins no earlier than the last one, and merges the two if they
+// meet.
+func appendRange(list []Range, r Range) []Range {
+	if n := len(list); n > 0 && list[n-1].To >= r.From {
+		list[n-1].To = max(list[n-1].To, r.To)
+		return list
+	}
+	return append(list, r)
 }

@@ -13,9 +13,6 @@ func (r *run) committed() (h head, table []Snapshot) {
 		}
 		return zeroBlock[:]
 	}
-	if err := h.decode(get(r.cfg.Home), &r.cfg); err != nil {
-		panic(err)
-	}
 	for i := range uint64(tableBlocks) {
 		for n := range perTable {
 			var s Snapshot
@@ -24,7 +21,14 @@ func (r *run) committed() (h head, table []Snapshot) {
 			}
 		}
 	}
-	return h, table
+	return r.committedHead(), table
+}
+
+func (r *run) committedHead() (h head) {
+	if err := h.decode(r.owner.disk[r.cfg.Home], &r.cfg); err != nil {
+		panic(err)
+	}
+	return h
 }
 
 func (r *run) mapBlock(place uint64) *block {
@@ -35,14 +39,23 @@ func (r *run) mapBlock(place uint64) *block {
 	return &block{data: b}
 }
 
+// entryOf returns the committed entry of a logical block in a tree.
+func (r *run) entryOf(e entry, l uint64) entry {
+	for d := range small.levels {
+		if place, mapped := e.place(); mapped {
+			e = r.mapBlock(place).entry(small.index(d, l))
+		}
+	}
+	return e
+}
+
 // values returns what a tree has, by half blocks.
 func (r *run) values(root entry) (out []int64) {
 	for l := range uint64(logical) {
-		e := root
-		for d := range small.levels {
-			if place, mapped := e.place(); mapped {
-				e = r.mapBlock(place).entry(small.index(d, l))
-			}
+		e := r.entryOf(root, l)
+		if e == 0 && l < r.cfg.Origin.Blocks {
+			out = append(out, r.inherited(l)...)
+			continue
 		}
 		place, has := e.place()
 		if e == 0 {
@@ -171,6 +184,10 @@ func (r *run) checkRoom(h *head, table []Snapshot) {
 		}
 	}
 	walk(h.root, 0, 0, 0)
+	if h.clone.base != 0 {
+		walk(h.clone.base, 0, 0, 0)
+	}
+	r.checkBase(h, table)
 	for _, s := range table {
 		gone := uint64(0)
 		if s.Gen == h.deleting {

@@ -65,7 +65,7 @@ func (k *Keeper) Advanced() bool {
 
 // Deleting reports whether there may be something to do for Step.
 func (k *Keeper) Deleting() bool {
-	return k.table == nil || k.next() != nil || k.m.head.deleting != 0
+	return k.table == nil || k.next() != nil || k.m.head.deleting != 0 || k.m.head.clone.cancelled()
 }
 
 // next returns a deleted snapshot that can go.
@@ -80,6 +80,9 @@ func (k *Keeper) next() *Snapshot {
 
 // step does one step. It returns false if it has to read something first.
 func (k *Keeper) step() bool {
+	if idle, ok := k.m.Clone.discardCopies(); !idle {
+		return ok
+	}
 	if k.m.head.deleting == 0 {
 		s := k.next()
 		if s == nil {
@@ -107,8 +110,10 @@ func (k *Keeper) step() bool {
 	if k.m.head.cursor = to; to >= k.m.shape.end(0, 0) {
 		k.remove(s)
 	}
-	for _, place := range gone {
-		k.m.release(place)
+	for _, x := range gone {
+		if k.m.release(x.place); x.baseLeaf != nil {
+			k.m.Clone.unlink(x.baseLeaf, x.l)
+		}
 	}
 	if d.lost {
 		k.m.head.missed++
@@ -117,24 +122,32 @@ func (k *Keeper) step() bool {
 	return true
 }
 
+// unused is a block that a deletion frees. l is the first logical block that it is about.
+type unused struct {
+	source
+	l uint64
+}
+
 // onlyIn returns some blocks that only a deleted snapshot has, and how far it has looked.
-func (k *Keeper) onlyIn(s *Snapshot) (gone []uint64, to uint64, d *difference) {
+func (k *Keeper) onlyIn(s *Snapshot) (gone []unused, to uint64, d *difference) {
 	pages := map[uint64]bool{}
 	size := &k.m.shape
 	d = &difference{m: k.m, from: k.m.head.cursor, floor: s.Parent, maps: size.stepMaps, full: func() bool { return len(pages) >= size.stepPages }}
 	d.visit = func(depth int, l uint64, mine, _ entry) {
-		place, has := k.m.named(depth, l, mine)
-		if !has {
+		x := unused{d.named(depth, l, mine), l}
+		if !x.has || x.baseLeaf != nil && k.m.room.stuck[x.baseLeaf.place] {
 			return
 		}
-		_, bitmap, _ := k.m.room.page(place)
+		_, bitmap, _ := k.m.room.page(x.place)
 		if k.m.lost[bitmap] || k.m.room.stuck[bitmap] { // it stays in use for good
 			d.lost = true
 			return
 		}
 		d.missing = k.m.block(bitmap) == nil || d.missing
-		pages[bitmap] = true
-		gone = append(gone, place)
+		if pages[bitmap] = true; x.baseLeaf != nil {
+			pages[x.baseLeaf.place] = true // it is written too
+		}
+		gone = append(gone, x)
 	}
 	d.run(s.root, k.successorRoot(s))
 	return gone, d.to, d

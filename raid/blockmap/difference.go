@@ -11,6 +11,8 @@ type difference struct {
 	visit   func(depth int, l uint64, mine, theirs entry) // those below an entry come before it
 	missing bool                                          // blocks that are being read now
 	lost    bool                                          // blocks that cannot be read: what is below them was passed over
+
+	baseEnd uint64 // the end of the last leaf of the base tree that named has looked at
 }
 
 func (d *difference) run(mine, theirs entry) {
@@ -59,6 +61,28 @@ func (d *difference) tree(depth int, l uint64, mine, theirs entry) bool {
 	d.visit(depth, l, mine, theirs)
 	d.to = end
 	return true
+}
+
+// named returns the block that a visited entry names: a block of the map, or the data of l. In a
+// clone, entry 0 may name a block of the base tree.
+func (d *difference) named(depth int, l uint64, e entry) (s source) {
+	m := d.m
+	if e != 0 || depth < m.shape.levels || l >= m.head.clone.cursor {
+		s.place, s.has = m.named(depth, l, e)
+		return s
+	}
+	if l >= d.baseEnd { // the cache has to hold this leaf too
+		d.baseEnd, d.maps = m.shape.end(depth-1, l), max(d.maps-1, 0)
+	}
+	e = m.head.clone.base
+	for depth := range m.shape.levels {
+		if s.baseLeaf, _ = d.entries(e); s.baseLeaf == nil {
+			return s
+		}
+		e = s.baseLeaf.entry(m.shape.index(depth, l))
+	}
+	s.place, s.has = e.place()
+	return s
 }
 
 // entries returns the map block that an entry names; nil: all below is as at first.

@@ -31,5 +31,26 @@
 //	V17  Parts count as vacated when their bitmaps say so.
 //	V18  No block is taken there. Every owner knows that from the replicated state, before its first write.
 //
+// A clone (clone.go) inherits blocks from its parent, and has further rules. Their mutations are
+// named in parentheses.
+//
+//   - Inherited is not zero: zeros that are written over an inherited block are stored as an entry
+//     (INHERIT_ZEROS), and a partial write fetches the block first (INHERIT_PART).
+//   - After each reply of the parent, a request walks the map again (INHERIT_REWALK). On a strict
+//     volume it then reads from the clone's own disks, which confirm the epoch (INHERIT_STRICT).
+//   - An unavailable parent never reads as zeros (INHERIT_LOST). Requests wait for it for one
+//     second (INHERIT_EXPIRE), and not at all when a host is fenced (INHERIT_DROP).
+//   - Find and a full Changes include inherited blocks (INHERIT_FIND, INHERIT_SEND), and a clone is
+//     never empty (INHERIT_EMPTY).
+//   - A flatten writes only the base tree. It copies what the oldest tree inherits
+//     (FLATTEN_OLDEST), ignores a tree that is being freed (FLATTEN_FREED), and never passes a
+//     block that the parent cannot read (FLATTEN_LOST). Its end is reported only after it has
+//     committed (FLATTEN_COMMIT).
+//   - Base blocks are older than every snapshot, but are never overwritten in place
+//     (BASE_IN_PLACE). The change that frees one also clears its entry (BASE_UNLINK), and Vacate
+//     moves them like all other blocks (BASE_VACATE).
+//   - Cancelling resets the cursor, unless the last step has been made (FLATTEN_VOID). The next
+//     flatten begins only after the copies have been freed (FLATTEN_RESTART).
+//
 // The rules of unfinished copies are in receive.go, and their mutations are named COPY and CLONE.
 package blockmap

@@ -12,7 +12,16 @@ const findSteps = 256
 func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 	o := m.ops.take(Read)
 	m.ops.hosts++
-	o.token, o.atNs, o.data = token, m.now, answer(m.nextData(within))
+	r := Range{within.From, min(m.shape.end(m.shape.levels-1, within.From), within.To)}
+	if m.cfg.Thin() && m.ready() {
+		r = m.nextData(m.head.root, within)
+	}
+	if m.known && within.From < m.head.clone.blocks && !mutated("INHERIT_FIND") {
+		if x := m.Clone.nextInherited(within); x.From < r.From || x.From == r.From && x.To > r.To {
+			r = x
+		}
+	}
+	o.token, o.atNs, o.data = token, m.now, answer(r)
 	if m.known && m.head.incomplete() { // a backup would take the blocks that have yet to arrive for holes
 		m.answer(o, DoneIncomplete, nil)
 		return
@@ -24,15 +33,13 @@ func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 	m.hand(Read, o, raid.IO{Offset: m.cfg.Home * raid.BlockBytes, Bytes: raid.SectorBytes})
 }
 
-// nextData returns the first range with data, within one leaf. It waits for nothing: where the map is not in memory, all may be data.
-func (m *Map) nextData(within Range) Range {
+// nextData returns the first range in which a tree has data, within one leaf. It waits for nothing:
+// where the map is not in memory, all may be data.
+func (m *Map) nextData(root entry, within Range) Range {
 	s, l := &m.shape, within.From
 	for step := 0; step < findSteps && l < within.To; step++ {
 		leaf := Range{l, min(s.end(s.levels-1, l), within.To)}
-		if !m.cfg.Thin() || !m.ready() {
-			return leaf
-		}
-		p, ok := m.walk(m.head.root, l)
+		p, ok := m.walk(root, l)
 		if !ok {
 			return leaf
 		}

@@ -62,6 +62,7 @@ type head struct {
 	takenMs  int64  // when the last scheduled snapshot was taken, deleted or not
 	trend    trend
 	parts    uint32 // of the pool, in which blocks may lie
+	clone    cloneHead
 }
 
 // Copy is the progress of a snapshot that is being received. Meanwhile, hosts can neither read nor
@@ -142,6 +143,7 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint32(b[atTables:], h.tables)
 	le.PutUint32(b[atParts:], h.parts)
 	h.trend.encode(b[atTrend:])
+	h.clone.encode(b[atClone:])
 	sealFeatures(b)
 }
 
@@ -150,6 +152,7 @@ func (h *head) decode(b []byte, c *Config) error {
 	le := binary.LittleEndian
 	if isZero(b) {
 		*h = head{gen: 1, copying: Copy{ID: c.CopyOf, Discarded: c.CopyOf != [16]byte{}}}
+		h.clone.blocks = c.Origin.Blocks
 		return nil
 	}
 	if [8]byte(b) != magic || !featuresKnown(b) ||
@@ -166,6 +169,9 @@ func (h *head) decode(b []byte, c *Config) error {
 		Discarded: b[atCopyDiscarded] == 1}
 	h.missed, h.takenMs, h.tables = le.Uint64(b[atMissed:]), int64(le.Uint64(b[atTakenMs:])), le.Uint32(b[atTables:])
 	h.trend.decode(b[atTrend:])
+	if h.clone.decode(b[atClone:]); c.Origin.Blocks != 0 && c.Origin.Blocks != h.clone.blocks {
+		return errNoMap
+	}
 	if h.parts = le.Uint32(b[atParts:]); int(h.parts) > len(c.Parts) { // the disks and the control state are from different times
 		return errNoMap
 	}

@@ -65,7 +65,7 @@ func (r *run) duringCopy(id [16]byte, gen uint32) {
 		r.last++
 		io.Token, io.Data = r.op(&hostOp{copies: true}), make([]byte, raid.BlockBytes)
 		binary.LittleEndian.PutUint64(io.Data, uint64(r.last)*uint64(r.rnd.IntN(2)))
-		r.m.Receive(0, &io, id, gen)
+		r.m.Receive(r.clockNs, &io, id, gen)
 	case x < 14:
 		io.Token = r.op(&hostOp{copies: true, read: func([][]byte) {
 			if r.copying() {
@@ -80,6 +80,8 @@ func (r *run) duringCopy(id [16]byte, gen uint32) {
 		r.crash()
 	case x < 20:
 		r.m.Snapshots.Step(true)
+	case x < 24 && r.parent != nil:
+		pick(r.rnd, r.flatten, r.replyOne, r.replyOne)()
 	default:
 		pick(r.rnd, r.owner.form, r.owner.commit, r.owner.answer)()
 	}

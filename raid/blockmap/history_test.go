@@ -49,6 +49,7 @@ type hostOp struct {
 	vacates  bool
 	copies   bool // it is admitted during an unfinished copy
 	ended    raid.DoneKind
+	result   func(Result)
 }
 
 // moment is what may be known of a snapshot when it was taken.
@@ -62,6 +63,9 @@ type run struct {
 	cfg   Config
 	owner *fakeOwner
 	m     *Map
+
+	parent  *modelParent // nil: the volume is not a clone
+	clockNs int64
 
 	now, barred       int
 	last              int64
@@ -88,6 +92,9 @@ func newRun(seed int64) *run {
 	rnd := rand.New(rand.NewPCG(uint64(seed), 1))
 	home := pick[uint64](rnd, 0, logical, logical, logical/2)
 	pool := logical - home + treeMaps + pick[uint64](rnd, 0, 3, 20, 100)
+	if seed >= firstClone { // the base tree has its own map blocks, and its data moves when it is overwritten
+		home, pool = 0, pool+home+treeMaps+2
+	}
 	end := home + 1 + tableBlocks + pool
 	for pages := uint64(0); pages < (end+small.pageBits-1)/small.pageBits; end++ {
 		pages++
@@ -107,6 +114,9 @@ func newRun(seed int64) *run {
 	if rnd.IntN(3) == 0 {
 		r.cfg.Parts = append(r.cfg.Parts, end+40, end+80)
 	}
+	if seed >= firstClone {
+		r.makeClone()
+	}
 	r.choose()
 	r.takeover()
 	if pool > logical+treeMaps+50 && rnd.IntN(2) == 0 {
@@ -121,6 +131,7 @@ func newRun(seed int64) *run {
 func (r *run) takeover() {
 	s := small
 	s.stepMaps, s.stepPages = 4+r.rnd.IntN(5), 1+r.rnd.IntN(3)
+	s.stepCopies = 1 + s.stepPages
 	r.m, r.vacating = newMap(r.cfg, s), false
 	r.m.Confine(r.keep)
 	r.owner.committed = func(token uint64) {
@@ -147,11 +158,13 @@ func (r *run) turn() {
 		for i := range done {
 			r.m.Ended(&done[i])
 		}
-		fx := r.m.Take(0, !r.owner.closed || r.rnd.IntN(2) == 0)
+		fx := r.m.Take(r.clockNs, !r.owner.closed || r.rnd.IntN(2) == 0)
 		for i := range fx.Requests {
 			r.owner.submit(&fx.Requests[i])
 		}
-		r.taken()
+		if r.taken(); len(fx.Fetches) > 0 {
+			r.parent.fetches = append(r.parent.fetches, fx.Fetches...)
+		}
 		for _, c := range fx.Done {
 			r.answered(c)
 		}
@@ -204,6 +217,7 @@ func (r *run) answered(c raid.Completion) {
 	case c.Kind == raid.DoneBarrier:
 		r.barred = max(r.barred, o.admitted)
 		r.count["barriers"]++
+	case c.Kind == raid.DoneUnreadable && r.parent != nil && r.parent.failed:
 	case c.Kind == raid.DoneUnreadable && !r.deleted[o.snap], c.Kind == DoneIncomplete:
 		panic(fmt.Sprintf("a request ends as unreadable: %+v", *o))
 	}
@@ -214,6 +228,9 @@ func (r *run) result(x Result) {
 	delete(r.ops, x.Token)
 	if x.Err != nil && o.snap != 0 {
 		delete(r.deleted, o.snap)
+	}
+	if o.result != nil {
+		o.result(x)
 	}
 	if o.vacates {
 		r.vacated(x)
@@ -248,7 +265,7 @@ func (r *run) write() *hostOp {
 	}
 	r.last++
 	o := &hostOp{write: true, regs: map[int]int{}, val: r.last}
-	if n%2 == 0 && from%2 == 0 && r.rnd.Float64() < r.zeros {
+	if (n%2 == 0 && from%2 == 0 || r.parent != nil) && r.rnd.Float64() < r.zeros {
 		o.val = -r.last
 	}
 	data := make([]byte, n*half)
@@ -260,7 +277,7 @@ func (r *run) write() *hostOp {
 		}
 	}
 	r.times[o.val] = [2]int{r.now, never}
-	r.m.Write(0, &raid.IO{Token: r.op(o), Offset: uint64(from) * half, Bytes: len(data), Data: data})
+	r.m.Write(r.clockNs, &raid.IO{Token: r.op(o), Offset: uint64(from) * half, Bytes: len(data), Data: data})
 	r.turn()
 	return o
 }
@@ -355,7 +372,9 @@ func (r *run) dropOne() {
 // finish lets everything end that is under way.
 func (r *run) finish() {
 	r.owner.closed = false
+	r.m.Clone.Resend()
 	for range 10000 {
+		r.replyAll()
 		r.owner.form()
 		for len(r.owner.flight) > 0 {
 			r.owner.commit()
@@ -363,6 +382,9 @@ func (r *run) finish() {
 		r.owner.answer()
 		r.turn()
 		if len(r.ops)+len(r.owner.queue)+len(r.owner.reads)+len(r.owner.fences)+len(r.owner.done)+len(r.m.Snapshots.jobs) == 0 {
+			if r.parent != nil {
+				r.parent.failed = false
+			}
 			return
 		}
 	}
@@ -523,6 +545,9 @@ func (r *run) choose() {
 		{0.5, func() { r.owner.closed = !r.owner.closed }}, {1, r.evict}, {0.5, r.dropQueued}, {0.3, r.dropOne}, {0.6, r.crash}, {0.2, r.grow},
 		{2, r.shrink}, {0.2, r.abortedCopy}, {0.1, r.predictedDeletion},
 	}
+	if r.parent != nil {
+		r.actions = append(r.actions, r.cloneActions()...)
+	}
 	for i := range r.actions {
 		r.actions[i].weight *= pick(r.rnd, 0.2, 1, 1, 4)
 		r.weight += r.actions[i].weight
@@ -542,8 +567,16 @@ func history(seed int64) (r *run, found any) {
 	return r, nil
 }
 
-func TestHistories(t *testing.T) {
-	from, to := int64(0), int64(*seeds)
+func TestHistories(t *testing.T) { testHistories(t, 0) }
+
+func TestHistoriesOfClones(t *testing.T) {
+	testHistories(t, firstClone, "fetches", "failed fetches", "flattened", "cancellations", "ranges checked")
+}
+
+// testHistories runs the histories from a seed on. Besides the usual events, the given ones must
+// occur.
+func testHistories(t *testing.T, from int64, events ...string) {
+	to := from + int64(*seeds)
 	if *seedFlag >= 0 {
 		from, to = *seedFlag, *seedFlag+1
 	}
@@ -558,8 +591,8 @@ func TestHistories(t *testing.T) {
 		}
 	}
 	t.Log(total)
-	for _, k := range []string{"written", "read", "snapshots", "deleted", "rollbacks", "crashes", "barriers", "grown",
-		"shrunk", "vacate steps", "relieved", "drops", "discards", "blocks tallied"} {
+	for _, k := range append(events, "written", "read", "snapshots", "deleted", "rollbacks", "crashes", "barriers",
+		"grown", "shrunk", "vacate steps", "relieved", "drops", "discards", "blocks tallied") {
 		if total[k] == 0 && *seedFlag < 0 {
 			t.Errorf("no history has any %s", k)
 		}

@@ -15,6 +15,7 @@ type Config struct {
 	UnitBlocks  int      // blocks in a stripe unit
 	CacheBlocks int      // blocks of the map that are kept in memory; at least 64
 	CopyOf      [16]byte // the volume was created to receive this snapshot, and starts closed; 0: no
+	Origin      Origin   // of a clone, even after it was flattened
 }
 
 // Thin reports whether the volume takes room only for what was written.
@@ -35,17 +36,17 @@ type Map struct {
 	readers map[uint32]int // reads that are under way, by snapshot
 
 	Snapshots Keeper
+	Clone     Clone
 
 	ops     opTable
 	waiting []*op           // requests of hosts that need something first, in order of admission
-	busy    map[uint64]bool // logical blocks of the waiting requests that were looked at in this pass
+	busy    map[uint64]bool // logical blocks of the waiting requests in this pass; false: reads may pass
 	loading map[uint64]bool
 	lost    map[uint64]bool // blocks that could not be read
 	lack    uint64          // what the last attempt lacked, +1
 	round   uint32          // grows when the map forgets what it knows: raid.IO.Era
 	rolling int             // uncommitted changes that replace the volume's contents: hosts wait
 	full    bool            // the last write that needed room found none
-	refuses bool            // such writes end with errors
 
 	now    int64
 	admits bool // the owner admits writes
@@ -63,7 +64,7 @@ func newMap(cfg Config, s shape) *Map {
 		cfg: cfg, shape: s, cache: newCache(max(cfg.CacheBlocks, cacheMin)), room: newRoom(&cfg, &s), readers: map[uint32]int{},
 		admits: true, busy: map[uint64]bool{}, loading: map[uint64]bool{}, lost: map[uint64]bool{}, fx: &Effects{}, out: &Effects{},
 	}
-	m.Snapshots.m = m
+	m.Snapshots.m, m.Clone.m = m, m
 	return m
 }
 
@@ -80,6 +81,7 @@ type Effects struct {
 	Requests []Request         // for the owner, in this order
 	Done     []raid.Completion // answers for hosts, with their tokens
 	Results  []Result          // answers for operators
+	Fetches  []Fetch           // for the owner of a clone's parent
 
 	memory []byte // of the requests' data
 	pieces []raid.Piece
@@ -133,14 +135,16 @@ type op struct {
 	base  bool     // it changes the map
 	idle  bool     // write: zeros where there are some; the owner only reads
 	gaps  bool     // write: some of its blocks are zeros and have no place, or have left theirs since
-	parts []int    // read: bytes of data, then of zeros, and so on; empty: all are data
 	fresh []uint64 // places that it has taken
+
+	inherit inheritance
 }
 
 // reading is the state of a request for which the owner reads.
 type reading struct {
 	active bool
-	half   int // of the resting blocks
+	half   int   // of the resting blocks
+	parts  []int // bytes that are stored, then bytes that are not, and so on; empty: all are stored
 }
 
 // subject is the snapshot that a request is about; zero: the present.
@@ -175,7 +179,7 @@ func (t *opTable) pass(o *op) {
 
 // give keeps an op for reuse.
 func (t *opTable) give(o *op) {
-	*o = op{id: o.id, parts: o.parts[:0], fresh: o.fresh[:0]}
+	*o = op{id: o.id, read: reading{parts: o.read.parts[:0]}, fresh: o.fresh[:0]}
 	t.unused = append(t.unused, o)
 }
 

@@ -21,6 +21,10 @@ type straight struct {
 	results map[uint64]Result
 	blocks  []int // of each write that the owner got
 	token   uint64
+
+	nowNs   int64
+	parent  func(Fetch) Reply // of a clone; nil: it is silent
+	fetches int
 }
 
 const gib = 1 << 30 / raid.BlockBytes
@@ -39,7 +43,12 @@ func newStraight(t testing.TB, c Config) *straight {
 
 func (s *straight) settle() {
 	for {
-		fx := s.m.Take(0, true)
+		fx := s.m.Take(s.nowNs, true)
+		for _, f := range fx.Fetches {
+			if s.fetches++; s.parent != nil {
+				s.m.Clone.Fetched(s.parent(f))
+			}
+		}
 		for i := range fx.Requests {
 			if r := &fx.Requests[i]; r.Kind == Write {
 				s.blocks = append(s.blocks, (r.IO.Bytes+raid.BlockBytes-1)/raid.BlockBytes)
@@ -58,7 +67,7 @@ func (s *straight) settle() {
 			s.owner.commit()
 		}
 		s.owner.answer()
-		if len(s.owner.done) == 0 && len(fx.Requests) == 0 {
+		if len(s.owner.done)+len(fx.Requests)+len(fx.Fetches) == 0 {
 			return
 		}
 		done := s.owner.done
@@ -71,7 +80,7 @@ func (s *straight) settle() {
 
 func (s *straight) write(sector uint64, data []byte) raid.DoneKind {
 	s.token++
-	s.m.Write(0, &raid.IO{Token: s.token, Offset: sector * raid.SectorBytes, Bytes: len(data), Data: data})
+	s.m.Write(s.nowNs, &raid.IO{Token: s.token, Offset: sector * raid.SectorBytes, Bytes: len(data), Data: data})
 	s.settle()
 	return s.done[s.token].Kind
 }

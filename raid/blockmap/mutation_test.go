@@ -4,6 +4,7 @@ package blockmap
 
 import (
 	"flag"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -12,9 +13,14 @@ var (
 	most  = flag.Int64("most", 100, "histories that may pass before a rule's absence is noticed")
 	rules = flag.String("rules", "V1 V2 V3 V4 V4b V5 V6 V7 V8 V9 V10 V11 V12 V12b V13 V15 V16 V17 V18 REPEAT_PASSED "+
 		"V7_FIND HOLD COPY_WRITE COPY_NOTE COPY_END COPY_AGAIN COPY_READ COPY_BASE COPY_TORN CLONE_END CLONE_OPEN "+
-		"RETAINED", "which rules are switched off, one after the other")
+		"RETAINED "+cloneRules, "which rules are switched off, one after the other")
 	long = flag.Bool("long", false, "have random histories alone notice all rules: V4b takes a thousand")
 )
+
+// cloneRules are noticed by the histories of clones, or by their stories.
+const cloneRules = "INHERIT_ZEROS INHERIT_PART INHERIT_REWALK INHERIT_STRICT INHERIT_LOST INHERIT_EXPIRE " +
+	"INHERIT_DROP INHERIT_FIND INHERIT_SEND INHERIT_EMPTY FLATTEN_OLDEST FLATTEN_FREED FLATTEN_LOST FLATTEN_COMMIT " +
+	"FLATTEN_VOID FLATTEN_RESTART BASE_IN_PLACE BASE_UNLINK BASE_VACATE"
 
 // TestMutations: without any of the rules its story goes wrong, or else some random history.
 func TestMutations(t *testing.T) {
@@ -27,14 +33,18 @@ func TestMutations(t *testing.T) {
 			}
 			continue
 		}
+		first := int64(0)
+		if slices.Contains(strings.Fields(cloneRules), rule) {
+			first = firstClone
+		}
 		seed, found := int64(0), any(nil)
 		for ; found == nil; seed++ {
 			if seed == *most {
 				t.Errorf("%s is not noticed in %d histories", rule, seed)
 				break
 			}
-			_, found = history(seed)
+			_, found = history(first + seed)
 		}
-		t.Logf("%s: history %d: %v", rule, seed-1, found)
+		t.Logf("%s: history %d: %v", rule, first+seed-1, found)
 	}
 }

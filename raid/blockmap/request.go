@@ -58,8 +58,11 @@ func (m *Map) pump() {
 		}
 		writes = writes || o.kind == Write
 		if o.kind != Barrier && o.of.gen == 0 {
+			// Reads need not wait for another read's fetch. Otherwise unaligned sequential reads,
+			// which share a block with their neighbours, would take one round trip each.
+			blocksReads := o.kind == Write || m.head.clone.blocks == 0
 			for l := o.first; l <= o.last; l++ {
-				m.busy[l] = true
+				m.busy[l] = blocksReads || m.busy[l]
 			}
 		}
 		return false
@@ -73,9 +76,12 @@ func (m *Map) mayTry(o *op, writes bool) bool {
 	if o.need != 0 && m.loading[o.need-1] || o.of.gen == 0 && m.rolling > 0 {
 		return false
 	}
+	if o.inherit.waits && m.now < o.inherit.retryNs {
+		return false
+	}
 	if o.of.gen == 0 && !mutated("V12") {
 		for l := o.first; l <= o.last; l++ {
-			if m.busy[l] {
+			if blocksReads, busy := m.busy[l]; blocksReads || busy && o.kind == Write {
 				return false
 			}
 		}
@@ -85,7 +91,7 @@ func (m *Map) mayTry(o *op, writes bool) bool {
 
 // attempt translates a request and hands it to the owner. It returns false if something has to be read first.
 func (m *Map) attempt(o *op) bool {
-	m.lack = 0
+	m.lack, o.inherit.waits = 0, false
 	ok := true
 	if o.kind != Barrier && o.last >= m.shape.end(0, 0) { // no larger volume has a map
 		m.answer(o, raid.DoneUnreadable, nil)
@@ -99,7 +105,7 @@ func (m *Map) attempt(o *op) bool {
 	default:
 		m.hand(Barrier, o, raid.IO{})
 	}
-	if !ok && m.unreadable() {
+	if !ok && (m.unreadable() || o.inherit.lost) {
 		m.answer(o, raid.DoneUnreadable, nil)
 		return true
 	}
@@ -141,7 +147,7 @@ func (m *Map) Ended(c *raid.Completion) {
 		m.answer(o, raid.DoneWrite, nil)
 	case kind == raid.DoneRead && o.data != nil: // Find
 		m.answer(o, kind, [][]byte{o.data})
-	case kind == raid.DoneRead && len(o.parts) > 0:
+	case kind == raid.DoneRead && len(o.read.parts) > 0:
 		m.answer(o, kind, o.gather(c.Data))
 	default:
 		m.answer(o, kind, c.Data)
@@ -170,7 +176,7 @@ func (m *Map) changed(o *op, c *raid.Completion) raid.DoneKind {
 
 // RefuseFull says whether writes that find no room end with errors, instead of being dropped. A host that gets no answer for three minutes gives up
 // the whole device, and with it the writes and reads that need no room; so the caller begins with errors before that.
-func (m *Map) RefuseFull(yes bool) { m.refuses = yes }
+func (m *Map) RefuseFull(yes bool) { m.room.refuses = yes }
 
 // Retry is called when a disk is back: blocks that could not be written may be written again.
 func (m *Map) Retry() { clear(m.room.stuck) }
@@ -235,6 +241,9 @@ const memoryKept = 4 << 20
 func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	m.now, m.admits = nowNs, admits
 	m.room.rest.turn()
+	if m.head.clone.dependent() {
+		m.Clone.expire()
+	}
 	m.pump()
 	m.Snapshots.work()
 	m.cache.trim()
@@ -247,7 +256,8 @@ func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	if cap(f.memory) > memoryKept {
 		f.memory = nil
 	}
-	*f = Effects{Requests: f.Requests[:0], Done: f.Done[:0], Results: f.Results[:0], memory: f.memory[:0], pieces: f.pieces[:0]}
+	f.Requests, f.Done, f.Results, f.Fetches = f.Requests[:0], f.Done[:0], f.Results[:0], f.Fetches[:0]
+	f.memory, f.pieces = f.memory[:0], f.pieces[:0]
 	return m.out
 }
 

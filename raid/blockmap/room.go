@@ -30,6 +30,8 @@ type room struct {
 	found  []uint64        // free blocks for the change that is being made
 	taken  int             // of found
 	vacate vacating
+
+	refuses bool // writes that find no room end with errors
 }
 
 func newRoom(cfg *Config, s *shape) room {

@@ -355,7 +355,7 @@ func (k *Keeper) Have() (r Result, ok bool) {
 	}
 	h := &k.m.head
 	r = Result{Keep: h.keep, TakenMs: h.takenMs, Copying: h.copying, Gen: h.gen, Written: h.written,
-		Empty: h.root == 0 && k.m.cfg.Thin()}
+		Empty: h.root == 0 && k.m.cfg.Thin() && (h.clone.blocks == 0 || mutated("INHERIT_EMPTY"))}
 	after := map[uint32]uint64{h.parent: h.written}
 	for i := range k.table {
 		if s := &k.table[i]; s.Gen != 0 && s.Flags&(Undo|Deleted) != Undo|Deleted {

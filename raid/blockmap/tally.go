@@ -51,7 +51,7 @@ func (k *Keeper) count(j *job, t *Tally) bool {
 	d := difference{m: m, from: t.cursor, floor: k.keptAncestor(s, t.gens), maps: m.shape.stepMaps,
 		full: func() bool { return false }}
 	d.visit = func(depth int, l uint64, mine, _ entry) {
-		if _, has := m.named(depth, l, mine); has {
+		if d.named(depth, l, mine).has {
 			blocks++
 		}
 	}

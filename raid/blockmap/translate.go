@@ -8,14 +8,14 @@ import (
 
 // item is one block of a write.
 type item struct {
+	source // of its data now
+
 	l        uint64
 	path     path
-	place    uint64 // where its data are now
-	has      bool   // it has a place
-	mine     bool   // the present alone has that place
-	leaves   bool   // the same, but it lies in a part that is being vacated, so it is not written in place (V15)
-	zeros    bool   // it needs no place any more
-	from, to int    // the bytes of the block that are written
+	mine     bool // the present alone has that place
+	leaves   bool // the same, but it is not written in place: it is being vacated (V15), or a base block
+	zeros    bool // it needs no place any more
+	from, to int  // the bytes of the block that are written
 	data     []byte
 	old      int // which of op.old, if only a part is written
 }
@@ -48,7 +48,7 @@ func (m *Map) write(o *op) bool {
 		m.full = full
 	}
 	if !ok {
-		if full && m.refuses {
+		if full && m.room.refuses {
 			m.answer(o, DoneNoSpace, nil)
 		} else if full { // as in a suspension: the host sends it again
 			m.answer(o, raid.DoneDropped, nil)
@@ -59,19 +59,23 @@ func (m *Map) write(o *op) bool {
 	c.begin()
 	changes := false
 	for i := range m.change.items {
-		switch x := &m.change.items[i]; {
+		x := &m.change.items[i]
+		if x.baseLeaf != nil && x.leaves {
+			m.Clone.unlink(x.baseLeaf, x.l)
+		}
+		switch {
 		case x.mine && !x.zeros:
 			c.write(x.place*raid.BlockBytes+uint64(x.from), x.data)
 		case x.zeros:
 			changes, o.gaps = true, true
-			m.set(x.l, zeros(m.head.gen))
+			m.set(&m.head.root, m.head.gen, x.l, zeros(m.head.gen))
 			if x.mine || x.leaves {
 				m.release(x.place)
 			}
 		default:
 			changes = true
 			place := m.take()
-			m.set(x.l, at(m.head.gen, place))
+			m.set(&m.head.root, m.head.gen, x.l, at(m.head.gen, place))
 			if m.head.written++; x.leaves {
 				m.release(x.place)
 			}
@@ -104,7 +108,15 @@ func (m *Map) look(o *op) bool {
 		x.data, data, from = data[:x.to-from], data[x.to-from:], 0
 		e := p[m.shape.levels]
 		x.place, x.has = m.where(e, l)
+		if e == 0 && l < m.head.clone.blocks {
+			if x.source, ok = m.Clone.locate(l); !ok {
+				return false
+			}
+		}
 		x.mine = x.has && e.gen() >= m.since(l+1)
+		if x.mine && x.baseLeaf != nil && !mutated("BASE_IN_PLACE") {
+			x.mine, x.leaves = false, !m.room.stuck[x.baseLeaf.place]
+		}
 		if x.mine && m.room.leaves(x.place) && !mutated("V15") {
 			x.mine, x.leaves = false, true
 		}
@@ -127,8 +139,11 @@ type wiped [64]uint64
 func (w *wiped) allZeros(m *Map, o *op, x *item) (yes, ok bool) {
 	last := &w[x.l%uint64(len(w))]
 	switch {
-	case len(x.data) == raid.BlockBytes || !x.has:
+	case len(x.data) == raid.BlockBytes || !x.has && !x.inherited:
 		return true, true
+	case x.inherited: // the rest has to be fetched in any case
+		ok = o.readOld(m, x)
+		return ok && isZero(o.old[x.old][:x.from]) && isZero(o.old[x.old][x.to:]), ok
 	case x.from == 0:
 		*last = x.l + 1
 		return false, true
@@ -146,6 +161,12 @@ func (o *op) readOld(m *Map, x *item) bool {
 	if o.old[x.old] != nil {
 		return true
 	}
+	if x.inherited {
+		if o.old[x.old] = o.inherit.block(x.l - o.first); o.old[x.old] == nil {
+			m.Clone.await(o, Range{x.l, x.l + 1})
+		}
+		return o.old[x.old] != nil
+	}
 	number, i := o.number, x.old
 	m.load(x.place, 1, func(_ uint64, b []byte) {
 		if o.number == number {
@@ -160,7 +181,7 @@ func (m *Map) nothing(o *op) bool {
 	m.change.said = m.change.said[:0]
 	for i := range m.change.items {
 		x := &m.change.items[i]
-		if !x.zeros || x.has {
+		if !x.zeros || x.has || x.inherited && !mutated("INHERIT_ZEROS") {
 			return false
 		}
 		m.saidBy(m.says(&x.path))
@@ -208,7 +229,8 @@ func (m *Map) needs(o *op) (n int, ok bool) {
 			continue
 		}
 		n++
-		if len(x.data) < raid.BlockBytes && x.has && !mutated("V10") && !o.readOld(m, x) {
+		hasOld := x.has || x.inherited && !mutated("INHERIT_PART")
+		if len(x.data) < raid.BlockBytes && hasOld && !mutated("V10") && !o.readOld(m, x) {
 			return 0, false
 		}
 	}
@@ -256,32 +278,39 @@ func (m *Map) read(o *op) bool {
 	}
 	c := &m.change
 	c.begin()
-	o.parts, m.change.said = o.parts[:0], m.change.said[:0]
+	o.read.parts, m.change.said = o.read.parts[:0], m.change.said[:0]
 	left, from := o.bytes, o.off
+	var missing Range
 	for l := o.first; l <= o.last; l++ {
 		p, ok := m.walk(root, l)
 		if !ok {
 			return false
 		}
+		var s source
+		e := p[m.shape.levels]
+		if s.place, s.has = m.where(e, l); l < m.head.clone.blocks {
+			if e == 0 {
+				if s, ok = m.Clone.locate(l); !ok {
+					return false
+				}
+			}
+			m.Clone.collect(o, l, s.inherited, &missing)
+		}
 		n := min(raid.BlockBytes-from, left)
-		place, has := m.where(p[m.shape.levels], l)
-		if has {
-			c.add(place*raid.BlockBytes+uint64(from), n)
-		} else {
+		if s.has {
+			c.add(s.place*raid.BlockBytes+uint64(from), n)
+		} else if !s.inherited || m.cfg.Origin.Strict && o.of.gen == 0 && !mutated("INHERIT_STRICT") {
 			m.saidBy(m.says(&p))
 		}
-		if zeros := len(o.parts)%2 == 0; len(o.parts) == 0 && !has {
-			o.parts = append(o.parts, 0, n)
-		} else if len(o.parts) == 0 || zeros == has {
-			o.parts = append(o.parts, n)
-		} else {
-			o.parts[len(o.parts)-1] += n
-		}
+		o.read.add(s.has, n)
 		left, from = left-n, 0
 	}
-	if len(m.change.said) == 0 {
-		o.parts = o.parts[:0]
-	} else if mutated("V7") && len(c.pieces) == 0 {
+	if m.Clone.await(o, missing); o.inherit.waits {
+		return false
+	}
+	if len(o.read.parts) == 1 {
+		o.read.parts = o.read.parts[:0]
+	} else if len(c.pieces) == 0 && (len(m.change.said) == 0 || mutated("V7")) {
 		m.answer(o, raid.DoneRead, o.gather(nil))
 		return true
 	}
@@ -289,9 +318,21 @@ func (m *Map) read(o *op) bool {
 	return true
 }
 
-// gather returns the data of a read with zeros where there is no block.
+// add notes whether the next n bytes of a read are stored in the volume.
+func (r *reading) add(stored bool, n int) {
+	if zeros := len(r.parts)%2 == 0; len(r.parts) == 0 && !stored {
+		r.parts = append(r.parts, 0, n)
+	} else if len(r.parts) == 0 || zeros == stored {
+		r.parts = append(r.parts, n)
+	} else {
+		r.parts[len(r.parts)-1] += n
+	}
+}
+
+// gather returns the data of a read, with the parent's data or zeros where there is no block.
 func (o *op) gather(data [][]byte) (out [][]byte) {
-	for i, n := range o.parts {
+	at := o.off
+	for i, n := range o.read.parts {
 		for n > 0 {
 			b := zeroBlock[:min(n, len(zeroBlock))]
 			if i%2 == 0 {
@@ -300,9 +341,15 @@ func (o *op) gather(data [][]byte) (out [][]byte) {
 				} else {
 					b, data[0] = b[:n], b[n:]
 				}
+			} else if o.inherit.blocks != nil {
+				if b = o.inherit.blocks[at/raid.BlockBytes]; b == nil {
+					b = zeroBlock[:]
+				}
+				b = b[at%raid.BlockBytes:]
+				b = b[:min(n, len(b))]
 			}
 			out = append(out, b)
-			n -= len(b)
+			at, n = at+len(b), n-len(b)
 		}
 	}
 	return out

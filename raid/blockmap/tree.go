@@ -8,9 +8,11 @@ type shape struct {
 
 	stepMaps  int // blocks of the map that one step of a deletion looks at, in each tree
 	stepPages int // blocks of the bitmap that it changes
+
+	stepCopies int // blocks that one step of a flatten copies
 }
 
-var fullShape = shape{fanBits: 9, levels: 4, pageBits: 1 << 15, stepMaps: 64, stepPages: 64}
+var fullShape = shape{fanBits: 9, levels: 4, pageBits: 1 << 15, stepMaps: 64, stepPages: 64, stepCopies: 48}
 
 const levelsMax = 4
 
@@ -95,9 +97,10 @@ func (m *Map) says(p *path) uint64 {
 	return said
 }
 
-// set changes the entry of l. Map blocks on the way that a snapshot has, too, are copied to new places.
-func (m *Map) set(l uint64, e entry) {
-	ptr, above, slot := m.head.root, (*block)(nil), uint64(0)
+// set changes the entry of l in the present's tree or the base tree. Map blocks on the way that a
+// snapshot has, too, are copied to new places, in generation gen.
+func (m *Map) set(root *entry, gen uint32, l uint64, e entry) {
+	ptr, above, slot := *root, (*block)(nil), uint64(0)
 	for d := range m.shape.levels {
 		place, mapped := ptr.place()
 		if !m.ownsMap(ptr, d, l) {
@@ -107,8 +110,8 @@ func (m *Map) set(l uint64, e entry) {
 			}
 			place = m.take()
 			m.change.touch(m.cache.put(place, old))
-			if ptr = at(m.head.gen, place); above == nil {
-				m.head.root = ptr
+			if ptr = at(gen, place); above == nil {
+				*root = ptr
 			} else {
 				above.setEntry(slot, ptr)
 				m.change.touch(above)

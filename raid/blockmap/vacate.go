@@ -101,6 +101,9 @@ func (s *vacateStep) run() bool {
 	for i := range s.k.table {
 		roots = append(roots, s.k.table[i].root)
 	}
+	if !mutated("BASE_VACATE") {
+		roots = append(roots, s.m.head.clone.base)
+	}
 	roots = placed(roots)
 	if len(roots) > s.m.cache.limit/(levelsMax+1) { // the cache could not hold one way through all of them
 		return s.job.fail(ErrMany)
@@ -261,6 +264,9 @@ func (s *vacateStep) moveMap(above []*block, depth int, e entry) bool {
 	m.change.touch(m.cache.put(place, old[0].data))
 	if m.head.root == e {
 		m.head.root = to
+	}
+	if m.head.clone.base == e {
+		m.head.clone.base = to
 	}
 	for i := range s.k.table {
 		if t := &s.k.table[i]; t.root == e {

@@ -1,0 +1,171 @@
+package blockmap
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"clade/raid"
+)
+
+// ErrParent means that a job needs data that the clone's parent cannot provide.
+var ErrParent = errors.New("the clone's parent snapshot cannot be read; see clade status")
+
+// FetchBlocksMax is the most blocks that one Fetch asks for.
+const FetchBlocksMax = 16
+
+const (
+	resendNs   = 250e6 // an unanswered fetch is repeated after this, and a failure is remembered
+	patienceNs = 1e9   // a request or job waits this long for the parent
+	silenceNs  = 120e9 // after this, requests fail: Linux gives up a device that is silent for 3 min
+	idleNs     = 30e9  // after this long without a fetch, earlier silence no longer counts
+)
+
+// Fetch asks the owner of a clone's parent for blocks of the origin snapshot. The snapshot never
+// changes, so a fetch needs no identity besides its range, and replies may be late or duplicated.
+// The map repeats a fetch for as long as it needs the answer.
+type Fetch struct {
+	From, To uint64 // logical blocks
+	Ranges   bool   // ask where the snapshot has data, from From on, instead of for the data
+}
+
+// Reply is the parent's answer to a Fetch. A parent that is busy or away gives none.
+type Reply struct {
+	Fetch
+	Lost bool   // the snapshot no longer exists, or a block of it cannot be read
+	Data []byte // all the blocks
+
+	Allocated []Range // Ranges: in ascending order; the other blocks before Next are zeros
+	Next      uint64
+}
+
+// attempt is the state of a fetch.
+type attempt struct {
+	atNs    int64 // when it was last sent, or has failed
+	lost    bool
+	flatten bool // a flatten step wants the data
+}
+
+// fetchTable merges equal fetches, and measures the parent's silence.
+type fetchTable struct {
+	recent   map[Fetch]attempt
+	tidiedNs int64
+
+	unanswered      bool // a fetch was sent since the last reply
+	firstNs, lastNs int64
+}
+
+// tidy forgets the fetches that nobody has repeated.
+func (t *fetchTable) tidy(nowNs int64) {
+	if nowNs-t.tidiedNs >= patienceNs {
+		t.tidiedNs = nowNs
+		maps.DeleteFunc(t.recent, func(_ Fetch, a attempt) bool { return nowNs-a.atNs >= patienceNs })
+		t.unanswered = t.unanswered && nowNs-t.lastNs < idleNs
+	}
+}
+
+// ask sends a fetch, unless it was sent or has failed a moment ago.
+func (c *Clone) ask(f Fetch, flatten bool) attempt {
+	t, now := &c.fetches, c.m.now
+	a, known := t.recent[f]
+	if !known || now-a.atNs >= resendNs {
+		a.atNs, a.lost = now, false
+		c.m.fx.Fetches = append(c.m.fx.Fetches, f)
+		if t.lastNs = now; !t.unanswered {
+			t.unanswered, t.firstNs = true, now
+		}
+	}
+	if t.recent == nil {
+		t.recent = map[Fetch]attempt{}
+	}
+	a.flatten = a.flatten || flatten
+	t.recent[f] = a
+	return a
+}
+
+// Fetched takes a reply of the parent. The map keeps r.Data and r.Allocated, and does not modify
+// them. Waiting requests are not answered from the reply: they walk the map again at the next Take.
+func (c *Clone) Fetched(r Reply) {
+	t := &c.fetches
+	a, wanted := t.recent[r.Fetch]
+	switch {
+	case !wanted:
+		return
+	case r.Lost:
+		t.recent[r.Fetch] = attempt{atNs: c.m.now, lost: true}
+	case r.Ranges && r.Next > r.From:
+		delete(t.recent, r.Fetch)
+		c.remember(window{Range{r.From, r.Next}, r.Allocated})
+	case !r.Ranges && uint64(len(r.Data)) == (r.To-r.From)*raid.BlockBytes:
+		delete(t.recent, r.Fetch)
+		if a.flatten {
+			c.flatten.stage(r)
+		}
+	default:
+		return
+	}
+	t.unanswered, c.flatten.retryNs = false, 0
+	if !r.Ranges {
+		c.deliver(&r)
+	}
+}
+
+// deliver wakes the requests that overlap a reply, including those that are queued behind another:
+// at an MTU of 1500, one block serves four requests.
+func (c *Clone) deliver(r *Reply) {
+	c.m.waiting = slices.DeleteFunc(c.m.waiting, func(o *op) bool {
+		switch {
+		case o.kind == Barrier || o.last < r.From || o.first >= r.To:
+			return false
+		case !r.Lost:
+			o.receive(Range{r.From, r.To}, r.Data)
+		case mutated("INHERIT_REWALK"):
+			c.m.answer(o, raid.DoneUnreadable, nil)
+			return true
+		}
+		o.inherit.retryNs = 0
+		return false
+	})
+}
+
+// Resend makes the next Take repeat all fetches that are still needed. The caller uses it when the
+// parent has a new owner.
+func (c *Clone) Resend() {
+	for f, a := range c.fetches.recent {
+		a.atNs = min(a.atNs, c.m.now-resendNs)
+		c.fetches.recent[f] = a
+	}
+	for _, o := range c.m.waiting {
+		o.inherit.retryNs = 0
+	}
+	c.flatten.retryNs = 0
+}
+
+// NextNs returns the latest time for the next Take, which repeats fetches and ends overdue
+// requests.
+func (c *Clone) NextNs() int64 {
+	if len(c.fetches.recent) == 0 || !c.m.head.clone.dependent() {
+		return 1 << 62
+	}
+	return c.m.now + resendNs/5
+}
+
+// SilentNs returns for how long fetches have been sent without any reply.
+func (c *Clone) SilentNs() int64 {
+	if t := &c.fetches; t.unanswered && c.m.head.clone.dependent() {
+		return t.lastNs - t.firstNs
+	}
+	return 0
+}
+
+// stall is the end of a job's attempt that lacks an answer of the parent. It returns false while
+// the job may go on waiting.
+func (c *Clone) stall(j *job, beganNs int64, lost bool) bool {
+	switch {
+	case !lost && c.m.now-beganNs < patienceNs:
+		return false
+	case lost || c.SilentNs() >= silenceNs:
+		return j.fail(ErrParent)
+	}
+	return j.fail(ErrBusy)
+}
