@@ -123,7 +123,8 @@ func (c *snapshotCall) explain(err error) error {
 		return fmt.Errorf("snapshot %q of volume %q: %w", c.q.Called(), name, membership.ErrNotFound)
 	case errors.Is(err, blockmap.ErrExists):
 		return fmt.Errorf("the name %q is %w by another snapshot of volume %q", c.q.Name, membership.ErrExists, name)
-	case errors.Is(err, blockmap.ErrShown), errors.Is(err, blockmap.ErrBase), errors.Is(err, blockmap.ErrCopying):
+	case errors.Is(err, blockmap.ErrShown), errors.Is(err, blockmap.ErrBase), errors.Is(err, blockmap.ErrCopying),
+		errors.Is(err, blockmap.ErrPoint):
 		return fmt.Errorf("volume %q is %w: %w", name, membership.ErrInUse, err)
 	case errors.Is(err, blockmap.ErrMany), errors.Is(err, blockmap.ErrRetired):
 		return fmt.Errorf("volume %q: %w: %w", name, membership.ErrNoSpace, err)
@@ -173,6 +174,7 @@ func (c *snapshotCall) reply(have ...blockmap.Snapshot) *wire.SnapshotReply {
 func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
 	out := wire.Snapshot{Name: s.Name, ID: hex.EncodeToString(s.ID[:]), CreatedMs: s.TimeMs, SizeBytes: s.Size, WrittenBytes: s.Blocks * raid.BlockBytes,
 		Scheduled: s.Flags&blockmap.Scheduled != 0, State: "ready"}
+	out.Temporary, out.Received = s.Flags&blockmap.Temporary != 0, s.Flags&blockmap.Received != 0
 	if x := v.Conf.ExportOf(s.ID); x != nil {
 		out.Slot, out.State, out.PinnedBy = new(int(x.Slot)), "shown", []string{"export"}
 	}
@@ -200,6 +202,9 @@ func (c *snapshotCall) listAll() {
 			if x.WrittenAfterBytes = new(s.BlocksAfter * raid.BlockBytes); r.Copying.BuildsOn(s) {
 				x.PinnedBy = append(x.PinnedBy, "receive")
 			}
+			if r.Link.Pins(s.ID) {
+				x.PinnedBy = append(x.PinnedBy, "replication")
+			}
 		}
 		if !c.q.Usage || c.m == nil {
 			c.end(out, nil)
@@ -217,7 +222,7 @@ func (c *snapshotCall) listAll() {
 	})
 }
 
-// keep turns a scheduled snapshot into a manual one.
+// keep turns any snapshot into a manual one.
 func (c *snapshotCall) keep() {
 	c.list(func(r blockmap.Result) {
 		s := c.named(r.Snapshots)

@@ -71,6 +71,9 @@ type Snapshot struct {
 	Slot         *int   `json:"slot"`          // where it is shown; null: nowhere
 	State        string `json:"state"`         // ready or shown
 
+	Temporary bool `json:"temporary,omitempty"` // it is deleted as soon as nothing pins it
+	Received  bool `json:"received,omitempty"`  // a replica's recovery point, subject to its retention
+
 	// WrittenAfterBytes is the space allocated after this snapshot, until the next one or until
 	// now. FreesBytes is what deleting only this snapshot would free. Both are missing if unknown.
 	WrittenAfterBytes *uint64 `json:"written_after_bytes,omitempty"`

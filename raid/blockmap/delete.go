@@ -10,6 +10,9 @@ func (k *Keeper) Delete(token uint64, gen uint32) { k.deleteIf(token, gen, 0) }
 // caller chose it.
 func (k *Keeper) Expire(token uint64, gen uint32) { k.deleteIf(token, gen, Scheduled) }
 
+// Prune deletes a received recovery point, with the same condition as Expire.
+func (k *Keeper) Prune(token uint64, gen uint32) { k.deleteIf(token, gen, Received) }
+
 // deleteIf deletes a snapshot that has the given flags.
 func (k *Keeper) deleteIf(token uint64, gen, flags uint32) {
 	k.do(token, func(j *job) bool {
@@ -65,7 +68,8 @@ func (k *Keeper) Advanced() bool {
 
 // Deleting reports whether there may be something to do for Step.
 func (k *Keeper) Deleting() bool {
-	return k.table == nil || k.next() != nil || k.m.head.deleting != 0 || k.m.head.clone.cancelled()
+	return k.table == nil || k.next() != nil || k.m.head.deleting != 0 || k.m.head.clone.cancelled() ||
+		k.abandoned() != nil
 }
 
 // next returns a deleted snapshot that can go.
@@ -78,8 +82,26 @@ func (k *Keeper) next() *Snapshot {
 	return nil
 }
 
+// abandoned returns a temporary snapshot that nothing pins, or nil.
+func (k *Keeper) abandoned() *Snapshot {
+	for i := range k.table {
+		if s := &k.table[i]; s.Flags&(Temporary|Deleted) == Temporary && k.pin(s) == nil {
+			return s
+		}
+	}
+	return nil
+}
+
 // step does one step. It returns false if it has to read something first.
 func (k *Keeper) step() bool {
+	// A caller that has just taken a temporary snapshot can pin it only once it has the result.
+	if s := k.abandoned(); s != nil && k.fences == 0 && len(k.m.fx.Results) == 0 {
+		k.m.change.begin()
+		s.Flags |= Deleted
+		k.tabled(k.slot(s.Gen))
+		k.settleMark(Result{}, k.beginDeletion(s))
+		return true
+	}
 	if idle, ok := k.m.Clone.discardCopies(); !idle {
 		return ok
 	}

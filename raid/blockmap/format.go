@@ -63,6 +63,7 @@ type head struct {
 	trend    trend
 	parts    uint32 // of the pool, in which blocks may lie
 	clone    cloneHead
+	link     Link
 }
 
 // Copy is the progress of a snapshot that is being received. Meanwhile, hosts can neither read nor
@@ -143,6 +144,7 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint32(b[atTables:], h.tables)
 	le.PutUint32(b[atParts:], h.parts)
 	h.trend.encode(b[atTrend:])
+	h.link.encode(b[atReplication:])
 	h.clone.encode(b[atClone:])
 	sealFeatures(b)
 }
@@ -169,6 +171,7 @@ func (h *head) decode(b []byte, c *Config) error {
 		Discarded: b[atCopyDiscarded] == 1}
 	h.missed, h.takenMs, h.tables = le.Uint64(b[atMissed:]), int64(le.Uint64(b[atTakenMs:])), le.Uint32(b[atTables:])
 	h.trend.decode(b[atTrend:])
+	h.link.decode(b[atReplication:])
 	if h.clone.decode(b[atClone:]); c.Origin.Blocks != 0 && c.Origin.Blocks != h.clone.blocks {
 		return errNoMap
 	}
@@ -184,6 +187,8 @@ const (
 	Undo                         // the present before a rollback
 	Deleted                      // hidden, and gone as soon as possible
 	Pinned                       // in lists only, never stored: see Keeper.pin
+	Temporary                    // deleted automatically as soon as it is not pinned
+	Received                     // a replica's recovery point, which its retention may delete
 )
 
 // Snapshot describes one.
@@ -197,6 +202,8 @@ type Snapshot struct {
 	Blocks uint64 // places taken since the snapshot before it
 	Flags  uint32
 	Same   bool // List: the volume is as it was then
+
+	ArrivedS uint32 // when it arrived by replication, in seconds since 1970; 0: it did not
 
 	BlocksAfter uint64 // List: places taken after it, until the next snapshot or until now
 
@@ -217,6 +224,7 @@ func (s *Snapshot) encode(b []byte) {
 	le.PutUint64(b[40:], s.Size)
 	le.PutUint64(b[48:], s.Blocks)
 	le.PutUint32(b[56:], s.Flags)
+	le.PutUint32(b[60:], s.ArrivedS)
 	copy(b[64:snapshotBytes], s.Name)
 }
 
@@ -225,6 +233,7 @@ func (s *Snapshot) decode(b []byte) {
 	*s = Snapshot{
 		Gen: le.Uint32(b), Parent: le.Uint32(b[4:]), root: entry(le.Uint64(b[8:])), ID: [16]byte(b[16:]), TimeMs: int64(le.Uint64(b[32:])),
 		Size: le.Uint64(b[40:]), Blocks: le.Uint64(b[48:]), Flags: le.Uint32(b[56:]), Name: string(bytes.TrimRight(b[64:snapshotBytes], "\x00")),
+		ArrivedS: le.Uint32(b[60:]),
 	}
 }
 

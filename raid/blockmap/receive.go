@@ -12,8 +12,17 @@ var (
 	ErrBaseGone = errors.New("the base of the unfinished receive no longer exists; roll back to another snapshot")
 )
 
-// incomplete reports whether hosts must not read the volume: it is part old and part new.
-func (h *head) incomplete() bool { return h.copying.Unfinished() && !mutated("COPY_READ") }
+// incomplete reports whether hosts must not read the volume: it is part old and part new, or it
+// is a replica, which can become so at any moment.
+func (h *head) incomplete() bool {
+	return h.copying.Unfinished() && !mutated("COPY_READ") || h.link.closed()
+}
+
+// writable reports whether a write is admitted: one of a copy, or without an id one of a host. A
+// copy that a host has changed would pass for the original.
+func (h *head) writable(id [16]byte, began uint32) bool {
+	return (h.receives(id, began) || mutated("COPY_WRITE")) && (id != [16]byte{} || !h.link.closed())
+}
 
 // receives reports whether the volume is receiving a snapshot by a copy that began in the given
 // generation; without an id, whether it is receiving none. Only discarding a copy ends its
@@ -38,6 +47,9 @@ func (k *Keeper) BeginCopy(token uint64, id, base [16]byte, begins func(has *Res
 	k.do(token, func(j *job) bool {
 		if !k.snapshots() {
 			return false
+		}
+		if k.m.head.link.closed() {
+			return j.fail(ErrReplica)
 		}
 		has, _ := k.Have()
 		switch yes, err := begins(&has); {
@@ -74,6 +86,9 @@ func (k *Keeper) EndCopy(token uint64, began uint32, s Snapshot) {
 		if !k.snapshots() {
 			return false
 		}
+		if k.m.head.link.closed() {
+			return j.fail(ErrReplica)
+		}
 		if !k.m.head.receives(s.ID, began) && k.withID(s.ID) == nil && !mutated("COPY_END") {
 			return j.fail(ErrGivenUp)
 		}
@@ -86,6 +101,9 @@ func (k *Keeper) EndClone(token uint64, id [16]byte, began uint32) {
 	k.do(token, func(j *job) bool {
 		if !k.m.ready() {
 			return false
+		}
+		if k.m.head.link.closed() {
+			return j.fail(ErrReplica)
 		}
 		if h := &k.m.head; !h.receives(id, began) && !h.copying.Cloned(id) && !mutated("CLONE_END") {
 			return j.fail(ErrGivenUp)
@@ -130,20 +148,29 @@ func (k *Keeper) base() *Snapshot {
 	return nil
 }
 
-// discard replaces an unfinished copy with the contents of a snapshot, or with nothing. The copy's
-// tree enters the table as a snapshot that is already deleted, so the usual deletion frees it, and
-// the new generation stops late writers.
+// discard replaces an unfinished copy with the contents of a snapshot, or with nothing.
 func (k *Keeper) discard(r Result, to *Snapshot) error {
+	r.Copying = k.m.head.copying
+	if err := k.replace(to); err != nil {
+		return err
+	}
+	k.settleClosed(r)
+	return nil
+}
+
+// replace begins a change that drops the present contents. Their tree enters the table as a
+// snapshot that is already deleted, so the usual deletion frees it, and the new generation stops
+// late writers.
+func (k *Keeper) replace(to *Snapshot) error {
 	h := &k.m.head
 	if err := k.keep(&Snapshot{Name: "discarded", Flags: Undo | Deleted}); err != nil {
 		return err
 	}
-	if r.Copying = h.copying; to != nil {
+	if to != nil {
 		h.parent, h.root, h.copying = to.Gen, to.root, Copy{}
 	} else {
 		h.parent, h.root, h.copying = 0, 0, Copy{ID: h.copying.ID, Discarded: true}
 	}
-	k.settleClosed(r)
 	return nil
 }
 

@@ -67,7 +67,27 @@ func (s Schedule) Due(nowMs, lastMs int64, full bool) bool {
 // snapshot of each of the last hours, days and weeks that have any. It counts each of these once, and returns one snapshot at most, so
 // neither a clock that jumps nor owners whose clocks differ can empty the list.
 func (s Schedule) Surplus(have []Snapshot) (gen uint32, ok bool) {
-	list := scheduled(have)
+	return s.surplus(scheduled(have))
+}
+
+// SurplusPoint is Surplus for the recovery points of a replica. It goes by the times at which they
+// arrived, because the primary could forge the times at which they were taken. Pinned points count
+// for their periods, and are passed over.
+func (s Schedule) SurplusPoint(have []Snapshot) (gen uint32, ok bool) {
+	var list []Snapshot
+	for _, x := range slices.Backward(have) {
+		if !mutated("POINT_ARRIVAL") {
+			x.TimeMs = int64(x.ArrivedS) * 1000
+		}
+		if x.Flags&Received != 0 {
+			list = append(list, x)
+		}
+	}
+	return s.surplus(list)
+}
+
+// surplus returns the oldest snapshot of a list, newest first, that the schedule does not keep.
+func (s Schedule) surplus(list []Snapshot) (gen uint32, ok bool) {
 	kept := map[uint32]bool{}
 	for _, p := range []struct {
 		length int64
@@ -84,7 +104,7 @@ func (s Schedule) Surplus(have []Snapshot) (gen uint32, ok bool) {
 		}
 	}
 	for i := len(list) - 1; i > 0; i-- { // the newest always stays
-		if !kept[list[i].Gen] {
+		if !kept[list[i].Gen] && list[i].Flags&Pinned == 0 {
 			return list[i].Gen, true
 		}
 	}

@@ -18,6 +18,8 @@ func (k *Keeper) pin(s *Snapshot) error {
 		return ErrShown
 	case k.m.head.copying.BuildsOn(s) && !mutated("COPY_BASE"):
 		return ErrBase
+	case k.m.head.link.Pins(s.ID):
+		return ErrPoint
 	}
 	return nil
 }

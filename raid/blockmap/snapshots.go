@@ -39,6 +39,9 @@ type Result struct {
 	Written   uint64     // List: places taken since the newest snapshot
 	Gen       uint32     // List: the generation of the present
 	Empty     bool       // List: nothing was ever written; Vacate: see there
+	Link      Link       // List
+	Entries   int        // List: entries of the table in use, including those of deleted snapshots
+	Deletions int        // List: deleted snapshots whose blocks are waiting to be freed
 	More      bool       // Vacate: the pass is not over
 	Ranges    []Range    // Changes
 	Next      uint64     // Changes, Vacate: where to go on
@@ -55,6 +58,7 @@ type Keeper struct {
 	whole   bool       // for that step, no disk is away
 
 	advanced bool // see Advanced
+	fences   int  // results that wait for earlier writes to end
 }
 
 // job is a request of an operator, or a step of what goes on by itself. run returns false if it has to read something first.
@@ -309,7 +313,9 @@ func (k *Keeper) settle(r Result, then func()) {
 // told; nil: an earlier request has made it. A barrier is dropped when the owner ends: then nobody knows what the next one keeps.
 func (k *Keeper) fence(r Result, failed *bool) {
 	o, round := k.m.ops.take(Barrier), k.m.round
+	k.fences++
 	o.then = func(kind raid.DoneKind, _ [][]byte) {
+		k.fences--
 		switch {
 		case failed != nil && *failed:
 		case kind == raid.DoneDropped || failed == nil && round != k.m.round:
@@ -356,9 +362,17 @@ func (k *Keeper) Have() (r Result, ok bool) {
 	h := &k.m.head
 	r = Result{Keep: h.keep, TakenMs: h.takenMs, Copying: h.copying, Gen: h.gen, Written: h.written,
 		Empty: h.root == 0 && k.m.cfg.Thin() && (h.clone.blocks == 0 || mutated("INHERIT_EMPTY"))}
+	r.Link = h.link
 	after := map[uint32]uint64{h.parent: h.written}
 	for i := range k.table {
-		if s := &k.table[i]; s.Gen != 0 && s.Flags&(Undo|Deleted) != Undo|Deleted {
+		s := &k.table[i]
+		if s.Gen == 0 {
+			continue
+		}
+		if r.Entries++; s.Flags&Deleted != 0 && k.successors(s) <= 1 {
+			r.Deletions++
+		}
+		if s.Flags&(Undo|Deleted) != Undo|Deleted {
 			after[s.Parent] += s.Blocks
 		}
 	}
@@ -388,6 +402,8 @@ func (k *Keeper) Rollback(token uint64, gen uint32, undo Snapshot) {
 			return false
 		case s == nil:
 			return j.fail(ErrNone)
+		case k.m.head.link.closed():
+			return j.fail(ErrReplica)
 		}
 		undo = k.numbered(undo)
 		if again, err := k.repeated(token, &undo); again || err != nil {
@@ -418,7 +434,7 @@ func (k *Keeper) settleClosed(r Result) {
 	k.settle(r, func() { k.m.rolling-- })
 }
 
-// Retain turns a scheduled snapshot into a manual one, which is never deleted automatically.
+// Retain turns any snapshot into a manual one, which is never deleted automatically.
 func (k *Keeper) Retain(token uint64, gen uint32) {
 	k.do(token, func(j *job) bool {
 		s, ok := k.snapshot(gen)
@@ -429,7 +445,7 @@ func (k *Keeper) Retain(token uint64, gen uint32) {
 			return j.fail(ErrNone)
 		}
 		k.m.change.begin()
-		s.Flags &^= Scheduled
+		s.Flags &^= Scheduled | Temporary | Received
 		k.tabled(k.slot(gen))
 		k.settle(Result{Token: token, Snapshots: []Snapshot{*s}}, nil)
 		return true
@@ -438,9 +454,12 @@ func (k *Keeper) Retain(token uint64, gen uint32) {
 
 // SetSchedule sets which snapshots are taken and kept without an operator.
 func (k *Keeper) SetSchedule(token uint64, keep Schedule) {
-	k.do(token, func(*job) bool {
+	k.do(token, func(j *job) bool {
 		if !k.m.ready() {
 			return false
+		}
+		if k.m.head.link.closed() && !keep.Off() {
+			return j.fail(ErrReplica)
 		}
 		k.m.change.begin()
 		if k.m.head.keep.Off() {

@@ -25,7 +25,7 @@ func (m *Map) write(o *op) bool {
 	if !m.ready() {
 		return false
 	}
-	if !m.head.receives(o.of.id, o.of.began) && !mutated("COPY_WRITE") { // a copy that a host has changed would pass for the original
+	if !m.head.writable(o.of.id, o.of.began) {
 		m.answer(o, DoneIncomplete, nil)
 		return true
 	}
