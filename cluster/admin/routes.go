@@ -233,6 +233,10 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 		refuse(w, http.StatusBadRequest, fmt.Errorf("request: snapshots are transferred by %s and %s", PathSend, PathReceive))
 		return
 	}
+	if q.Snapshot != nil && q.Snapshot.Replication != nil {
+		refuse(w, http.StatusBadRequest, errors.New("request: replication has routes of its own"))
+		return
+	}
 	if err := mayTokens(callerOf(req.Context()), &q); err != nil {
 		refuse(w, http.StatusForbidden, err)
 		return

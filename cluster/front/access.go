@@ -40,6 +40,8 @@ func (a *access) admits(mac aoe.MAC) bool { return a.admitted == nil || a.admitt
 func (v *Volume) audience() (macs []aoe.MAC, all bool) {
 	c := &v.target.Control
 	switch {
+	case v.Map.Replica():
+		return nil, false
 	case !v.access.restricted():
 		return c.Mask, len(c.Mask) == 0
 	case len(c.Mask) == 0:
@@ -53,8 +55,9 @@ func (v *Volume) audience() (macs []aoe.MAC, all bool) {
 // error for all that reads, writes or changes a setting, so that it fails at once.
 func (v *Volume) decide(r *aoe.Request, self aoe.MAC, room []byte) aoe.Action {
 	act := v.target.Handle(r, self, room)
+	admitted := v.access.admits(r.Src) && (!v.Map.Replica() || mutated("REPLICA_HOSTS")) // a replica has no hosts
 	switch {
-	case v.access.admits(r.Src) || act.Kind == aoe.ActionDrop || mutated("DETACHED"):
+	case admitted || act.Kind == aoe.ActionDrop || mutated("DETACHED"):
 		return act
 	case r.Wildcard():
 		return aoe.Action{Kind: aoe.ActionDrop}

@@ -18,6 +18,8 @@ type reclaiming struct {
 	copying bool  // the volume held an unfinished copy at the last look
 	giving  bool  // the deletion in progress is for another volume
 
+	othersTight bool // see SetOthersTight
+
 	declinedNs map[wire.ReclaimStep]int64 // when a step turned out to gain nothing
 	tally      *blockmap.Tally            // of the snapshots that the volume could delete for others
 	talliedNs  int64                      // when the tally was complete; 0: it is not
@@ -49,7 +51,7 @@ func (m *Mapped) Short() bool {
 		return m.short()
 	}
 	unchanged := slices.ContainsFunc(m.upkeep.have.Snapshots, func(s blockmap.Snapshot) bool { return s.Same })
-	return !m.Receiving() && !m.reclaim.copying && (m.reclaim.wroteNs != 0 || !unchanged)
+	return !m.Receiving() && !m.Replica() && !m.reclaim.copying && (m.reclaim.wroteNs != 0 || !unchanged)
 }
 
 // noteCopyEnd resets what was observed during a copy. Writes of hosts were refused then, and the

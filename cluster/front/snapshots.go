@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"clade/aoe"
+	coded "clade/cluster/refusal"
+	"clade/cluster/replication"
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
@@ -44,6 +46,8 @@ var snapshotOps = map[string]func(*snapshotCall){
 	wire.SnapshotTransfer: (*snapshotCall).transfer,
 	wire.SnapshotKeep:     (*snapshotCall).keep,
 	wire.SnapshotAbort:    (*snapshotCall).abort,
+
+	wire.SnapshotReplicate: replicate,
 }
 
 // CheckSnapshot returns what is wrong with a request itself.
@@ -52,6 +56,8 @@ func CheckSnapshot(q *wire.SnapshotRequest) error {
 	case q == nil || snapshotOps[q.Op] == nil || q.Op == wire.SnapshotTransfer && q.Transfer == nil:
 		return errors.New(`a request about snapshots needs an "op": ` +
 			"create, list, delete, rollback, schedule, show, hide, keep or abort")
+	case q.Op == wire.SnapshotReplicate:
+		return q.Replication.Check()
 	case q.Op == wire.SnapshotList, q.Op == wire.SnapshotTransfer, q.Op == wire.SnapshotAbort:
 		return nil
 	case q.Op == wire.SnapshotShow && (q.Slot == nil || *q.Slot < 0 || *q.Slot > membership.MaxSlot):
@@ -74,6 +80,9 @@ const scheduledMax = blockmap.SnapshotsMax - 16
 
 // NeedsPool reports whether a volume has to get a pool before it can take a request.
 func NeedsPool(q *wire.SnapshotRequest) bool {
+	if q.Op == wire.SnapshotReplicate {
+		return q.Replication.Op == replication.OpStart
+	}
 	return q.Op == wire.SnapshotCreate || q.Op == wire.SnapshotSchedule && !q.Schedule.Off()
 }
 
@@ -119,6 +128,10 @@ func (c *snapshotCall) end(reply *wire.SnapshotReply, err error) {
 func (c *snapshotCall) explain(err error) error {
 	name := c.v.Conf.Name
 	switch {
+	case errors.Is(err, replication.ErrNoLink), errors.Is(err, blockmap.ErrNone) && c.q.Replication != nil:
+		return coded.WithCode(coded.NotFound, fmt.Errorf("volume %q: %w", name, err))
+	case errors.Is(err, replication.ErrLinked):
+		return coded.WithCode(coded.Exists, fmt.Errorf("volume %q: %w", name, err))
 	case errors.Is(err, blockmap.ErrNone):
 		return fmt.Errorf("snapshot %q of volume %q: %w", c.q.Called(), name, membership.ErrNotFound)
 	case errors.Is(err, blockmap.ErrExists):
@@ -276,29 +289,41 @@ func (c *snapshotCall) schedule() {
 	c.ask(func(k *blockmap.Keeper, token uint64) { k.SetSchedule(token, blockmap.Schedule(*c.q.Schedule)) }, func(blockmap.Result) { c.end(out, nil) })
 }
 
-// rollback keeps all hosts out until it ends. First Raft notes it, so that every later owner refuses the hosts that have the volume open now.
+// rollback replaces the contents with those of a snapshot, while no host can use the volume.
 func (c *snapshotCall) rollback() {
 	c.list(func(r blockmap.Result) {
 		undo := c.v.newSnapshot(c.fr, freeName(r.Snapshots, "before-rollback-", c.fr.Known.wallMs(c.fr.now)), c.req.From, c.req.ID)
 		done := slices.IndexFunc(r.Snapshots, func(s blockmap.Snapshot) bool { return s.SameRequest(&undo) })
-		s, open := c.named(r.Snapshots), c.fr.Clients.open(c.v)
+		s := c.named(r.Snapshots)
 		switch {
 		case done >= 0:
 			c.end(c.reply(r.Snapshots[done]), nil)
 		case s == nil:
 			c.end(nil, blockmap.ErrNone)
+		case r.Link.Role == blockmap.Replica:
+			c.end(nil, blockmap.ErrReplica)
 		case len(r.Snapshots) >= blockmap.SnapshotsMax:
 			c.end(nil, blockmap.ErrMany)
-		case len(open) > 0 && !c.q.Force:
-			c.end(nil, fmt.Errorf("it is %w by %v; close it on these hosts first, or force the rollback", membership.ErrInUse, open))
 		default:
-			c.closes = true
-			c.m.closed++
-			count := c.v.Conf.Rollbacks()
-			c.fr.Wants.Commands = append(c.fr.Wants.Commands, &membership.Rollback{Vol: c.v.ID, Epoch: c.v.Epoch, Count: count})
-			c.when(func() bool { return c.v.Conf.Rollbacks() != count }, func() { c.copied(func() { c.rollBackTo(s.Gen, undo) }) })
+			c.fenceHosts(c.q.Force, "force the rollback", func() { c.rollBackTo(s.Gen, undo) })
 		}
 	})
+}
+
+// fenceHosts keeps all hosts out until the call ends. Before the call continues, Raft notes a
+// rollback, so that every later owner refuses the hosts that have the volume open now. Without
+// force, the call fails if there are any, and the error suggests the alternative.
+func (c *snapshotCall) fenceHosts(force bool, alternative string, then func()) {
+	if open := c.fr.Clients.open(c.v); len(open) > 0 && !force {
+		c.end(nil, fmt.Errorf("it is %w by %v; close it on these hosts first, or %s",
+			membership.ErrInUse, open, alternative))
+		return
+	}
+	c.closes = true
+	c.m.closed++
+	count := c.v.Conf.Rollbacks()
+	c.fr.Wants.Commands = append(c.fr.Wants.Commands, &membership.Rollback{Vol: c.v.ID, Epoch: c.v.Epoch, Count: count})
+	c.when(func() bool { return c.v.Conf.Rollbacks() != count }, func() { c.copied(then) })
 }
 
 // copied goes on with a call once copies of the control state know what has applied: a cluster that is founded anew from them then knows it too.

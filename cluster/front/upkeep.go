@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/cluster/replication"
 	"clade/cluster/wire"
 	"clade/raid"
 	"clade/raid/blockmap"
@@ -92,7 +93,11 @@ func (v *Volume) keepUp(fr *Front) {
 		}
 		m.noteCopyEnd()
 		v.withdrawOrphanedExports(fr)
-		if v.Room = v.report(fr); !u.busy {
+		switch v.Room = v.report(fr); {
+		case u.busy:
+		case m.Replica():
+			m.prunePoints(fr.now)
+		default:
 			v.followSchedule(fr)
 		}
 	}
@@ -238,6 +243,7 @@ func (v *Volume) report(fr *Front) *wire.PoolReport {
 	out.Receiving, out.Parts, out.Offer = m.Receiving(), len(v.Conf.Pool.Parts), v.offer(fr)
 	out.Short = m.Short() && m.reclaim.wroteNs != 0 && fr.now-m.reclaim.wroteNs < writingNs
 	out.Relieves = u.deleting || u.busy || len(u.have.Keep.Expendable(nowMs, u.have.Snapshots, false)) > 0
+	out.Replication = replication.ReportOf(&u.have)
 	for i := range u.have.Snapshots {
 		s := &u.have.Snapshots[i]
 		if out.NewestMs = s.TimeMs; s.Flags&blockmap.Scheduled == 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/hex"
 
+	"clade/cluster/replication"
 	"clade/raid"
 )
 
@@ -23,6 +24,9 @@ const (
 	SnapshotFlatten  = "flatten"  // starts to make a clone independent of its parent, or cancels that
 )
 
+// SnapshotReplicate asks for SnapshotRequest.Replication. Only nodes send it.
+const SnapshotReplicate = "replicate"
+
 // SnapshotRequest is an AdminRequest of the kind "snapshot". The volume's owner executes it. Nodes repeat it until it is answered, also with the next
 // owner, and it has its effect once.
 type SnapshotRequest struct {
@@ -38,6 +42,8 @@ type SnapshotRequest struct {
 	Clone *CloneRequest `json:"clone,omitempty"`
 
 	Transfer *TransferRequest `json:"transfer,omitempty"`
+
+	Replication *replication.Request `json:"replication,omitempty"`
 }
 
 // Called returns what the request calls its snapshot, for people.
@@ -58,6 +64,8 @@ type SnapshotReply struct {
 	Clone raid.VolumeID `json:"clone,omitempty"` // clone: the new volume
 
 	Transfer *TransferReply `json:"transfer,omitempty"`
+
+	Replication *replication.Reply `json:"replication,omitempty"`
 }
 
 // Snapshot is one moment of a volume.
@@ -117,6 +125,8 @@ type PoolReport struct {
 	Deleting  bool     `json:",omitempty"` // deleted snapshots still take room
 	Receiving bool     `json:",omitempty"` // it holds an unfinished copy, and is closed to hosts
 	Full      bool     `json:",omitempty"` // writes that need room wait, or fail
+
+	Replication *replication.Report `json:",omitempty"` // nil: it is neither a primary nor a replica
 
 	Parts    int   `json:",omitempty"` // of the pool when this was reported
 	Short    bool  `json:",omitempty"` // hosts are writing, and the pool is nearly full and cannot grow

@@ -60,7 +60,8 @@ var imports = map[string][]string{
 	"cluster/disks/runner": {"cluster/clock", "raid", "store"},
 	"cluster/format": {"cluster/datadir", "cluster/peer/mesh", "cluster/refusal", "cluster/wire", "membership",
 		"store", "store/device"},
-	"cluster/front": {"aoe", "cluster/lease", "cluster/paths", "cluster/refusal", "cluster/report",
+	"cluster/front": {"aoe", "cluster/lease", "cluster/paths", "cluster/refusal", "cluster/replication",
+		"cluster/report",
 		"cluster/wire", "membership", "raid", "raid/blockmap", "raid/blockmap/transfer", "raid/owner"},
 	"cluster/guardian": {"cluster/config", "cluster/datadir", "cluster/peer/keyring", "cluster/peer/mesh",
 		"membership", "raid"},
@@ -77,7 +78,8 @@ var imports = map[string][]string{
 	"cluster/recovery": {"aoe", "aoe/link", "cluster/config", "cluster/datadir", "cluster/guardian",
 		"cluster/peer", "cluster/peer/keyring", "cluster/peer/mesh", "cluster/refusal", "cluster/report",
 		"membership", "raid", "store", "store/device", "store/raftlog"},
-	"cluster/refusal": {"membership"},
+	"cluster/refusal":     {"membership"},
+	"cluster/replication": {"raid", "raid/blockmap", "raid/blockmap/transfer"},
 	"cluster/report": {
 		"aoe", "cluster/api", "cluster/refusal", "cluster/wire", "membership", "membership/plan", "raid",
 	},
@@ -101,7 +103,8 @@ var imports = map[string][]string{
 		"cluster/refusal", "cluster/wire", "membership", "raid", "raid/blockmap/transfer",
 	},
 	"cluster/wire": {
-		"aoe", "cluster/lease", "cluster/refusal", "membership", "raid", "raid/blockmap/transfer",
+		"aoe", "cluster/lease", "cluster/refusal", "cluster/replication", "membership", "raid",
+		"raid/blockmap/transfer",
 	},
 	"cluster/wire/wiretest": {"cluster/lease", "cluster/wire", "membership", "raid"},
 	"cmd/clade": {"cluster/config", "cluster/runtime", "cluster/wire", "cmd/clade/internal/cli",
@@ -190,7 +193,8 @@ var pure = []string{
 	"raid/backoff", "membership/placement", "membership/consensus", "membership/plan",
 	"raid", "raid/owner",
 	"raid/blockmap", "raid/blockmap/transfer", "aoe", "membership", "cluster/wire", "cluster/lease", "cluster/paths",
-	"cluster/report", "cluster/policy", "cluster/front", "cluster/refusal", "cluster/api", "cluster"}
+	"cluster/report", "cluster/policy", "cluster/front", "cluster/refusal", "cluster/api", "cluster/replication",
+	"cluster"}
 
 var impure = []string{"os", "net", "syscall", "time", "log", "log/slog", "math/rand", "math/rand/v2", "crypto/rand", "sync", "sync/atomic",
 	"golang.org/x/sys/unix", "context"}

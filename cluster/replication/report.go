@@ -1,0 +1,142 @@
+package replication
+
+import (
+	"fmt"
+
+	"clade/raid/blockmap"
+)
+
+// State is the outcome of the last exchange of views. It is stored in the head, so every node can
+// report it whatever happens to the node that drives the link. The values are part of the format.
+type State uint8
+
+// The states. In all but the first, replication does not proceed normally.
+const (
+	Running        State = iota
+	NoPrimary            // both sides are replicas
+	SplitBrain           // both are primaries
+	NeedsResync          // the primary does not descend from the replica's current point
+	PeerGone             // the other side has ended the link, or deleted its volume
+	PeerStalled          // the other side is in one of the states from NoSpace on
+	PrimarySmaller       // this side has to grow to the replica's size
+	ReplicaLarger        // the same, seen from the replica
+	NoSpace              // the disks are full
+	OverCapacity         // the peer's replicas use all the space that they may
+	TableFull            // the volume has too many snapshots
+	Exhausted            // it has used up its generations
+	LocalReceive         // the primary is in the middle of clade snapshot receive
+)
+
+// stalls reports whether a side has stopped for a reason that the other cannot see for itself.
+func (s State) stalls() bool { return s >= NoSpace }
+
+var causes = map[State]string{
+	NoPrimary:      "both sides are replicas",
+	SplitBrain:     "both sides are primaries, and their data is diverging",
+	NeedsResync:    "the primary does not know the replica's current recovery point",
+	PeerGone:       "the other side has stopped replication or deleted its volume",
+	PeerStalled:    "the other side cannot continue",
+	PrimarySmaller: "the replica is larger than the primary",
+	ReplicaLarger:  "the replica is larger than the primary",
+	NoSpace:        "there is not enough free space for recovery points",
+	OverCapacity:   "the peer's replicas have reached their capacity",
+	TableFull:      "the volume has too many snapshots",
+	Exhausted:      "the volume has used up its snapshot numbers",
+	LocalReceive:   "the volume holds an unfinished snapshot receive",
+}
+
+// Report is what a volume's owner tells the other nodes of its cluster, for status and metrics.
+type Report struct {
+	Link    ID
+	Role    Role
+	State   State     `json:",omitempty"`
+	Stopped bool      `json:",omitempty"`
+	Resync  bool      `json:",omitempty"`
+	Keep    Retention `json:",omitzero"`
+
+	// SyncedMs is when the primary had the contents that the replica has, or when the link started.
+	// The lag is the time since then, and so it grows even if everything else stands still.
+	SyncedMs   int64
+	Complete   bool   `json:",omitempty"` // a point has arrived
+	Points     int    `json:",omitempty"` // received ones on this side
+	Current    string `json:",omitempty"` // the name of a replica's current point
+	PointsLeft uint32 // that the volume can still take or receive in its lifetime
+
+	Sending   bool   `json:",omitempty"` // a point is offered and has not arrived
+	Receiving bool   `json:",omitempty"`
+	Full      bool   `json:",omitempty"` // the transfer is of the whole volume
+	DoneBytes uint64 `json:",omitempty"` // Receiving: the offset that is known to be reached
+	SizeBytes uint64 `json:",omitempty"` // of the point in transit; PrimarySmaller: of the replica
+
+	Expendable bool `json:",omitempty"` // a primary has points that it can give up for space
+}
+
+// ReportOf returns nil for a volume that is neither a primary nor a replica.
+func ReportOf(has *blockmap.Result) *Report {
+	l := &has.Link
+	if l.Role == Standalone {
+		return nil
+	}
+	const limit = blockmap.GenerationMax - reservedGenerations
+	r := &Report{Link: l.ID, Role: l.Role, State: State(l.State), Stopped: l.Stopped, Resync: l.Resync,
+		Keep: Retention{l.Keep.Hourly, l.Keep.Daily, l.Keep.Weekly}, SyncedMs: l.SyncedMs,
+		Complete: l.Base != none || l.Current != none, Points: received(has), PointsLeft: limit - min(has.Gen, limit),
+		Expendable: len(Expendable(has)) > 0}
+	if s := find(has, l.Current); s != nil {
+		r.Current = s.Name
+	}
+	switch offered := find(has, l.Offered); {
+	case r.State == PrimarySmaller:
+		r.SizeBytes = l.SizeBytes
+	case incoming(has) != none:
+		r.Receiving, r.Full, r.DoneBytes, r.SizeBytes = true, l.Full, has.Copying.Done, l.SizeBytes
+	case offered != nil && !l.Resync:
+		r.Sending, r.Full, r.SizeBytes = true, find(has, l.Base) == nil, offered.Size
+	}
+	return r
+}
+
+// DefaultAlertMs returns the lag above which a link with an interval is a problem (R20).
+func DefaultAlertMs(intervalMs int64) int64 { return 2*intervalMs + 60_000 }
+
+// RunsOut reports whether the volume's snapshot numbers last less than a year at an interval.
+func (r *Report) RunsOut(intervalMs int64) bool {
+	const yearMs = 365 * 24 * 3600_000
+	return int64(r.PointsLeft)*intervalMs < yearMs
+}
+
+// Explain returns why replication does not proceed, and what an operator can do. Both are empty in
+// the state Running. volume is the local volume's address, and peer the other cluster's name.
+func (r *Report) Explain(volume, peer string) (cause, next string) {
+	resync := "clade replication resync " + volume
+	switch r.State {
+	case NoPrimary:
+		next = "run clade replication promote on the side that is to serve hosts"
+	case SplitBrain:
+		next = fmt.Sprintf("run clade replication resync on the side whose writes you give up (here: %s); "+
+			"its contents are kept as a snapshot", resync)
+	case NeedsResync:
+		if next = resync + " (its contents are kept as a snapshot)"; r.Role == Primary {
+			next = "run clade replication resync for the replica on " + peer
+		}
+	case PeerGone:
+		if next = "clade replication stop " + volume; r.Role == Replica {
+			next += "; to use the replica, clade replication promote " + volume + " --force"
+		}
+	case PeerStalled, ReplicaLarger:
+		next = "see clade replication status on " + peer
+	case PrimarySmaller:
+		next = fmt.Sprintf("clade volume grow %s --size %d", volume, r.SizeBytes)
+	case NoSpace:
+		next = "add disks, or delete snapshots or volumes"
+	case OverCapacity:
+		next = "raise the limit with clade peer set " + peer + " --capacity, or delete recovery points"
+	case TableFull:
+		next = "delete some; see clade snapshot list " + volume
+	case Exhausted:
+		next = "copy it to a new volume, and replicate that"
+	case LocalReceive:
+		next = "finish it, or run clade snapshot receive " + volume + " --abort"
+	}
+	return causes[r.State], next
+}

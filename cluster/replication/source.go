@@ -1,0 +1,155 @@
+package replication
+
+import (
+	"fmt"
+
+	"clade/raid/blockmap"
+)
+
+// A source is a primary, or a demoted one whose final point may not have arrived yet. It holds at
+// most three points (R10). The replica pulls only the offered one, which therefore stays until the
+// replica reports that it has it. The next one can be replaced freely.
+
+// offer acts on the view of a replica that pulls from this volume.
+func (c *Call) offer(peer *View) {
+	l := &c.edit.Link
+	c.acknowledge(peer.Current)
+	if peer.Current != none && !peer.Resync && !l.Names(peer.Current) {
+		c.setState(NeedsResync)
+		return
+	}
+	if l.Offered != none && l.Offered != l.Current && l.Offered != peer.Incoming && c.useless(l.Offered, peer) {
+		l.Offered, l.Next = l.Next, none
+	}
+	switch {
+	case peer.SizeBytes > c.SizeBytes:
+		c.setState(PrimarySmaller)
+		l.SizeBytes = peer.SizeBytes
+	case l.Role == Replica:
+		c.setState(NoPrimary)
+	default:
+		if c.setState(Running); peer.State.stalls() {
+			c.setState(PeerStalled)
+		}
+		if l.Offered == none {
+			c.refresh(peer.Current != none && peer.Current == l.Base)
+		}
+	}
+}
+
+// acknowledge releases the points that are older than the one that the replica has.
+func (c *Call) acknowledge(point ID) {
+	l := &c.edit.Link
+	switch point {
+	case none:
+		return
+	case l.Offered:
+		l.Base, l.Offered, l.Next = point, l.Next, none
+	case l.Next: // this side was restored from a backup
+		l.Base, l.Offered, l.Next = point, none, none
+	default:
+		return
+	}
+	if s := find(c.has, point); s != nil {
+		l.SyncedMs = s.TimeMs
+	}
+}
+
+// useless reports whether a point will never arrive: it was deleted for space, or the replica
+// refuses it as too small while a new one would be large enough.
+func (c *Call) useless(point ID, peer *View) bool {
+	s := find(c.has, point)
+	return s == nil || s.Size < peer.SizeBytes && peer.SizeBytes <= c.SizeBytes
+}
+
+// refresh takes a point if one is due. If nothing has changed since the base, it only notes that
+// the replica is up to date (R20).
+func (c *Call) refresh(peerHasBase bool) {
+	l := &c.edit.Link
+	base := find(c.has, l.Base)
+	switch {
+	case peerHasBase && c.within(l.SyncedMs, c.IntervalMs-PollMs/2): // the nearest poll takes it
+	case peerHasBase && base != nil && base.Size == c.SizeBytes && (base.Same || mutated("REPL_SAME")):
+		l.SyncedMs = c.NowMs
+	case c.mayTakePoint() && !c.pointDelayed():
+		c.takePoint()
+	}
+}
+
+// mayTakePoint reports whether a primary can take a point. If not, its state says why.
+func (c *Call) mayTakePoint() bool {
+	switch {
+	case c.has.Link.Unpinned && c.Tight && !mutated("REPL_TIGHT"):
+		c.setState(NoSpace)
+	case c.has.Copying.Unfinished():
+		c.setState(LocalReceive)
+	default:
+		return c.roomForPoint()
+	}
+	return false
+}
+
+// takePoint plans the first of a point's two commits. Writes that are under way can still change
+// the snapshot after it has committed, so it is not named until they have ended (R9).
+func (c *Call) takePoint() {
+	c.edit.Take, c.edit.Link.LastMs, c.again = c.snapshot("point-", blockmap.Temporary), c.NowMs, true
+	if mutated("REPL_NAME_LATE") {
+		c.name(c.edit.Take.ID)
+	}
+}
+
+// namePoint plans the second commit. A point that stays unnamed is deleted automatically.
+func (c *Call) namePoint() {
+	mine, s := c.view(), find(c.has, c.taken)
+	switch {
+	case s == nil || !c.current():
+		c.reply.Obsolete = true
+	case s.Gen <= max(mine.Base.Number, mine.Offered.Number, mine.Next.Number): // another call was faster
+	case c.Op == OpSync || mine.Offered.ID == none:
+		c.name(s.ID)
+	}
+}
+
+// name makes a point the newest one of the link.
+func (c *Call) name(point ID) {
+	l := &c.edit.Link
+	if l.Unpinned = false; l.Offered == none || mutated("REPL_OFFER_STAYS") {
+		l.Offered = point
+	} else {
+		l.Next = point
+	}
+}
+
+// sync takes a point for an operator, even if nothing has changed: its arrival proves that
+// replication works.
+func (c *Call) sync() error {
+	if err := c.requirePrimary(); err != nil {
+		return err
+	}
+	if !c.mayTakePoint() {
+		return fmt.Errorf("no recovery point can be taken: %s", causes[State(c.edit.Link.State)])
+	}
+	c.takePoint()
+	return nil
+}
+
+// Expendable returns the points that a primary may give up when the disks are full.
+func Expendable(has *blockmap.Result) (points []blockmap.Snapshot) {
+	for _, s := range has.Snapshots {
+		if has.Link.Role == Primary && s.Flags&blockmap.Temporary != 0 && has.Link.Pins(s.ID) {
+			points = append(points, s)
+		}
+	}
+	return points
+}
+
+// Release is a plan for blockmap.Keeper.Edit that gives up the Expendable points. The head goes on
+// naming them, so that replication can continue with a full transfer (R11).
+func Release(has *blockmap.Result) (*blockmap.Edit, error) {
+	if len(Expendable(has)) == 0 {
+		return nil, nil
+	}
+	e := &blockmap.Edit{Link: has.Link}
+	e.Link.Unpinned, e.Link.State = true, uint8(NoSpace)
+	return e, nil
+}
