@@ -114,12 +114,12 @@ func (c *checker) compareAll(s *side) {
 	}
 }
 
-// checkSurvivors: manual snapshots stay, and so do received ones until the retention ends.
+// checkSurvivors: manual and cloned snapshots stay, and received ones until they expire.
 func (c *checker) checkSurvivors(s *side, was *blockmap.Result) {
 	for _, x := range was.Snapshots {
 		kept := x.Flags&blockmap.Temporary == 0 || was.Link.Resync && x.ID == was.Link.Current
 		expired := x.Flags&blockmap.Received != 0 && c.pruned[x.ID]
-		if kept && !expired && find(&s.seen, x.ID) == nil {
+		if (kept && !expired || x.ID == s.cloned) && find(&s.seen, x.ID) == nil {
 			failf("snapshot %s on %s has vanished", x.Name, s.name)
 		}
 	}

@@ -82,6 +82,29 @@ func (x *machine) pump() {
 	if x.pending != nil {
 		x.pending()
 	}
+	if fetches := slices.Clone(fx.Fetches); len(fetches) > 0 {
+		for _, f := range fetches {
+			x.m.Clone.Fetched(parentReply(f))
+		}
+		x.pump()
+	}
+}
+
+// parentImage is the snapshot from which a primary that is a clone inherits.
+var parentImage = contents{1: 1 << 30, 2: 1<<30 + 1, 4: 1<<30 + 2}
+
+func parentReply(f blockmap.Fetch) blockmap.Reply {
+	r := blockmap.Reply{Fetch: f}
+	for i := f.From; i < blocksMax; i++ {
+		switch {
+		case f.Ranges && parentImage[i] != 0:
+			r.Allocated = append(r.Allocated, blockmap.Range{From: i, To: i + 1})
+		case !f.Ranges && i < f.To:
+			r.Data = append(r.Data, blockOf(parentImage[i])...)
+		}
+	}
+	r.Next = blockmap.HomeMax
+	return r
 }
 
 // waits reports whether the queued request at index i has to wait for an earlier write.
@@ -200,6 +223,7 @@ type stored struct {
 	seen    blockmap.Result // the last committed state
 	present contents        // primary: what hosts have written
 	tip     *point          // the newest point from which the contents descend
+	cloned  ID              // a snapshot that a clone pins
 	final   *point          // of a demotion, until its contents are safe elsewhere
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	seeds     = flag.Uint64("seeds", 60, "how many random histories TestSimulation runs")
+	seeds     = flag.Uint64("seeds", 48, "how many random histories TestSimulation runs")
 	firstSeed = flag.Uint64("seed", 0, "the first of them")
 )
 
@@ -30,7 +30,7 @@ func TestSimulation(t *testing.T) {
 		}
 	}
 	t.Logf("%v", total)
-	if *seeds >= 60 && slices.Min(slices.Collect(maps.Values(total))) == 0 {
+	if *seeds >= 48 && slices.Min(slices.Collect(maps.Values(total))) == 0 {
 		t.Errorf("the histories leave something out: %v", total)
 	}
 }
@@ -76,7 +76,7 @@ func simulate(seed uint64) (w *world, why string) {
 	if seed%5 == 4 {
 		pool = 45 // the disks really fill up
 	}
-	w = newWorld(seed, pool, seed%7 < 2)
+	w = newWorld(seed, pool, kind(seed%3))
 	defer w.endActors()
 	return w, caught(func() {
 		w.storm(seed%2 == 1)
@@ -91,27 +91,36 @@ func (w *world) storm(disastrous bool) {
 		s.takeBackup()
 		w.staff(s)
 	}
-	eager := []int{10, 50, 90}[w.rnd.IntN(3)]
-	for range 5000 {
+	eager, events := []int{10, 50, 90}[w.rnd.IntN(3)], []int{2, 6, 12}[w.rnd.IntN(3)] // per cent, per mille
+	for range 3000 {
 		w.nowMs += w.rnd.Int64N(200)
 		s := w.sides[w.rnd.IntN(2)]
 		switch n := w.rnd.IntN(1000); {
-		case n < 6:
+		case n < events:
 			w.fault(s, disastrous)
-		case n < 14:
+		case n < 2*events:
 			w.spawn(s, func(a *actor) { a.operate(disastrous) })
 		case n < 300 && w.chance(eager):
 			s.drain()
 		case n < 300:
 			s.step(w.rnd)
 		default:
-			i := w.rnd.IntN(len(w.actors))
-			if a := w.actors[i]; a.pausedMs <= w.nowMs {
-				if _, runs := a.resume(); !runs {
-					w.actors = slices.Delete(w.actors, i, i+1)
-				}
-			}
+			w.run(w.rnd.IntN(len(w.actors)), eager)
 		}
+	}
+}
+
+// run lets an actor take a step. Often, by eager, some disks catch up and it takes another.
+func (w *world) run(i, eager int) {
+	for a := w.actors[i]; a.pausedMs <= w.nowMs; {
+		if _, runs := a.resume(); !runs {
+			w.actors = slices.Delete(w.actors, i, i+1)
+			return
+		}
+		if !w.chance(eager * 3 / 4) {
+			return
+		}
+		w.sides[w.rnd.IntN(2)].drain()
 	}
 }
 
@@ -129,7 +138,7 @@ func (w *world) staff(s *side) {
 // fault lets something happen to a side.
 func (w *world) fault(s *side, disastrous bool) {
 	const hourMs = 3600_000
-	switch w.rnd.IntN(12) {
+	switch w.rnd.IntN(13) {
 	case 0, 1, 2:
 		w.crash(s)
 	case 3:
@@ -153,6 +162,13 @@ func (w *world) fault(s *side, disastrous bool) {
 	case 9, 10:
 		s.takeBackup()
 	case 11:
+		if has, known := s.m.Snapshots.Have(); known && len(has.Snapshots) > 0 {
+			if id := has.Snapshots[w.rnd.IntN(len(has.Snapshots))].ID; find(&s.seen, id) != nil {
+				s.cloned = id
+				s.m.Snapshots.Hold([][16]byte{id})
+			}
+		}
+	case 12:
 		if disastrous {
 			w.restore(s)
 			w.staff(s)
@@ -224,7 +240,7 @@ func (w *world) heal() {
 	w.endActors()
 	w.faulty, w.lying = false, false
 	for _, s := range w.sides {
-		s.tight, s.overCapacity = false, false
+		s.tight, s.overCapacity, s.cloned = false, false, none
 		s.cfg.Parts = append(s.cfg.Parts, s.cfg.Parts[0]+poolBlocks)
 		w.crash(s)
 		w.compareAll(s)

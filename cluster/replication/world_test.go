@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -51,16 +52,28 @@ type actor struct {
 	pausedMs int64 // until when it does not run
 }
 
-// newWorld returns a started link from side 0 to side 1. A thick primary has home blocks.
-func newWorld(seed uint64, pool uint64, thick bool) *world {
+// kind is what the first primary was created as.
+type kind int
+
+const (
+	thin kind = iota
+	thick
+	clone
+)
+
+// newWorld returns a started link from side 0 to side 1.
+func newWorld(seed, pool uint64, primary kind) *world {
 	w := &world{rnd: rand.New(rand.NewPCG(seed, 1)), nowMs: 1_800_000_000_000}
 	w.checker = checker{points: map[ID]*point{}, pruned: map[ID]bool{}, covered: tally{}}
 	for i, name := range []string{"prod", "dr"} {
 		s := &side{name: name, stored: stored{blocks: 6}, cfg: blockmap.Config{Volume: 1, K: 2, UnitBlocks: 1}}
-		if i == 1 {
+		switch {
+		case i == 1:
 			s.cfg.CopyOf = link
-		} else if thick {
+		case primary == thick:
 			s.cfg.Home = s.blocks
+		case primary == clone:
+			s.cfg.Origin.Blocks = s.blocks
 		}
 		s.cfg.Parts = []uint64{s.cfg.Home + 65 + pool}
 		w.sides[i] = s
@@ -80,6 +93,7 @@ func (w *world) log(format string, args ...any) {
 // boot gives a side a new owner.
 func (w *world) boot(s *side, disk map[uint64][]byte) {
 	s.machine, s.fences = newMachine(s.cfg, disk), 0
+	s.m.Snapshots.Hold([][16]byte{s.cloned})
 	s.committed = func() { w.inspect(s) }
 	if present, ok := s.offline().read(none); ok {
 		s.present = present
@@ -272,10 +286,15 @@ func (a *actor) grow(reply Reply) {
 
 // poll is one round of a leader.
 func (a *actor) poll() {
-	ask, s := Ask(a.ask), a.s
-	if a.w.lying && s.seen.Link.Role == Replica && a.w.chance(30) {
-		ask = a.lie
+	if a.w.lying && a.s.seen.Link.Role == Replica && a.w.chance(30) {
+		a.pollWith(a.lie)
+	} else {
+		a.pollWith(a.ask)
 	}
+}
+
+func (a *actor) pollWith(ask Ask) {
+	s := a.s
 	q := Request{Link: link, Nonce: a.w.nonce(), IntervalMs: intervalMs, OverCapacity: s.overCapacity}
 	reply, err := Exchange(a.owner(s), ask, q)
 	if a.grow(reply); err == nil && reply.Pull != nil && a.transfer(reply.Pull) == nil {
@@ -293,8 +312,9 @@ func (a *actor) lie(mine View) (*View, error) {
 		}
 		return p
 	}
-	view := &View{Link: link, Role: Primary, SizeBytes: size, Base: pick(), Offered: pick()}
+	view := &View{Link: link, Role: Primary, SizeBytes: size, Base: pick(), Offered: pick(), Next: pick()}
 	if w.chance(70) {
+		view.Next = Point{}
 		view.Offered.ID = w.nonce()
 		w.points[view.Offered.ID] = &point{madeUp: true, parent: w.points[mine.Current]}
 	}
@@ -359,14 +379,14 @@ func (a *actor) stream(p *Pull) (data contents, changed [blocksMax]bool, err err
 	if got, err := reply.View.Stream(link, h.ID, h.Base, h.From); err != nil || got != h {
 		return data, changed, errCut
 	}
-	if h.Base != none {
-		// Like the front, look the numbers up by id at the moment of the request.
-		has, err := a.job(from, (*blockmap.Keeper).List)
-		base, point := find(&has, h.Base), find(&has, h.ID)
-		if err != nil || base == nil || point == nil {
-			return data, changed, errCut
-		}
-		diff, err := a.job(from, func(k *blockmap.Keeper, token uint64) { k.Changes(token, base.Gen, point.Gen, 0) })
+	has, err := a.job(from, (*blockmap.Keeper).List)
+	base, point := find(&has, h.Base), find(&has, h.ID)
+	if err != nil || point == nil || base == nil && h.Base != none {
+		return data, changed, errCut
+	}
+	base = cmp.Or(base, &blockmap.Snapshot{})
+	for at := uint64(0); at < blocksMax; {
+		diff, err := a.job(from, func(k *blockmap.Keeper, token uint64) { k.Changes(token, base.Gen, point.Gen, at) })
 		if err != nil {
 			return data, changed, err
 		}
@@ -375,8 +395,14 @@ func (a *actor) stream(p *Pull) (data contents, changed [blocksMax]bool, err err
 				changed[i] = true
 			}
 		}
+		at = diff.Next
 	}
-	data, err = a.readPoint(from, h.ID)
+	all, err := a.readPoint(from, h.ID)
+	for i := range data {
+		if changed[i] {
+			data[i] = all[i]
+		}
+	}
 	return data, changed, err
 }
 
@@ -427,7 +453,9 @@ func (a *actor) upkeep() {
 			_, _ = a.job(a.s, func(k *blockmap.Keeper, token uint64) { k.Prune(token, gen) })
 		}
 	}
-	a.yield()
+	for range 3 {
+		a.yield()
+	}
 }
 
 func describe(e *blockmap.Edit) string {

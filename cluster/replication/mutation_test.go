@@ -1,0 +1,32 @@
+//go:build mutation
+
+package replication
+
+import (
+	"strings"
+	"testing"
+)
+
+// simulated lists the rules that have no story. Random histories notice their absence.
+const simulated = "REPL_TORN REPL_NAME_LATE REPL_OFFER_STAYS REPL_DESCENDS REPL_KEEP REPL_FINAL REPL_BEHIND REPL_SAME"
+
+// TestMutations: without any one of the rules, its story or a random history goes wrong.
+func TestMutations(t *testing.T) {
+	defer Mutate("")
+	for rule, story := range stories {
+		if Mutate(rule); tell(story) == "" {
+			t.Errorf("%s is not noticed", rule)
+		}
+	}
+	for rule := range strings.FieldsSeq(simulated) {
+		Mutate(rule)
+		const most = 200
+		seed, why := uint64(0), ""
+		for ; why == "" && seed < most; seed++ {
+			_, why = simulate(seed)
+		}
+		if t.Logf("%s: seed %d: %s", rule, seed-1, why); why == "" {
+			t.Errorf("%s is not noticed in %d histories", rule, most)
+		}
+	}
+}
