@@ -55,6 +55,7 @@ const (
 
 	CapDiscardCopy     Capability = 10 // unfinished copies can be discarded, and scheduled snapshots kept
 	CapMachineSpread   Capability = 10 // every placement spreads an extent's shards over machines
+	CapRemoteFormat    Capability = 10 // a node can have another one format a device
 	CapRename          Capability = 10 // VolumeRename
 	CapRebuildPriority Capability = 10 // SetRebuildPriority
 	CapLabels          Capability = 10 // SetLabels, Volume.Labels

@@ -7,6 +7,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/disks"
+	"clade/cluster/format"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/resource"
@@ -26,7 +27,8 @@ func (b backend) Status(ctx context.Context) (*resource.Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &resource.Status{Cluster: *st.Status, AttachGens: st.AttachGens, Filling: st.Filling}
+	out := &resource.Status{Cluster: *st.Status, AttachGens: st.AttachGens, Filling: st.Filling,
+		NowMs: st.NowMs, SinceMs: st.SinceMs}
 	for _, d := range st.LocalDisks {
 		out.LocalDisks = append(out.LocalDisks, resource.LocalDisk{Path: d.Path, UUID: d.UUID})
 	}
@@ -77,12 +79,20 @@ func outcome(reply wire.AdminReply, err error) (*wire.AdminReply, error) {
 	return &reply, err
 }
 
-func (b backend) FormatDisk(ctx context.Context, r resource.DiskRequest) (raid.DiskID, error) {
+func (b backend) FormatDisk(ctx context.Context, r resource.DiskRequest) (resource.Formatted, error) {
 	q := disks.AddRequest{Path: r.Path, SizeBytes: r.SizeBytes, Force: r.Force, Destroy: r.Destroy,
 		Replace: uint32(r.Replace), GiveUp: r.GiveUp, DryRun: r.DryRun}
-	added, err := b.s.node.Disks().Add(ctx, q)
-	b.s.audit(ctx, describeDisk(&q), err)
-	return raid.DiskID(added.Disk), err
+	var added format.Added
+	var err error
+	what := describeDisk(&q)
+	if r.Node == "" {
+		added, err = b.s.node.Disks().Add(ctx, q)
+	} else {
+		what += " --node " + r.Node
+		added, err = disks.AddOnPeer(ctx, b.s.node.Disks(), r.NodeID, q)
+	}
+	b.s.audit(ctx, what, err)
+	return resource.Formatted{Disk: raid.DiskID(added.Disk), Destroyed: added.Destroyed}, err
 }
 
 func (b backend) Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) error {

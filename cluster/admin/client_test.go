@@ -157,6 +157,11 @@ func TestClientFailsOver(t *testing.T) {
 		t.Errorf("volume %d through %s", v.ID, c.Address())
 	}
 	must(fresh().DeleteVolume(ctx, "db", api.DeleteOptions{}))
+	numbered := api.VolumeSpec{Name: "vol" + api.SlotPlaceholder, SizeBytes: 1 << 20}
+	if _, err := newClient(t, "", down, losesResponses, good).CreateVolume(ctx, numbered); !client.Temporary(err) ||
+		len(must(c.Volumes(ctx))) != 1 {
+		t.Errorf("a request that is unsafe to repeat: %v", err)
+	}
 	_, err := newClient(t, "", down, good).DeleteVolume(ctx, "db", api.DeleteOptions{})
 	if !api.HasCode(err, api.CodeNotFound) {
 		t.Errorf("deleting a missing volume: %v", err)

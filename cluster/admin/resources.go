@@ -14,7 +14,7 @@ import (
 type (
 	// VolumePath names a volume.
 	VolumePath struct {
-		Name string `path:"name" doc:"The volume's name, or its address such as e7.1"`
+		Name string `path:"name" doc:"The volume's name, its address such as e7.1, or its id as in id:5"`
 	}
 	// SnapshotPath names a snapshot.
 	SnapshotPath struct {
@@ -44,6 +44,7 @@ type (
 func newResourceRouter(s *resource.Service) *router {
 	r := newRouter()
 	volumeRoutes(r, s)
+	accessRoute(r, s)
 	snapshotRoutes(r, s)
 	hostRoutes(r, s)
 	nodeRoutes(r, s)
@@ -118,6 +119,17 @@ func volumeRoutes(r *router, s *resource.Service) {
 			api.DetachOptions
 		}) (int, *api.Result, error) {
 			return noContent(s.Detach(ctx, in.Name, in.Host, in.DetachOptions))
+		})
+}
+
+func accessRoute(r *router, s *resource.Service) {
+	handle(r, endpoint{"PATCH /v1/volumes/{name}/access", "changeAccess",
+		"Attach or detach several hosts atomically", statusNoContent},
+		func(ctx context.Context, in *struct {
+			VolumePath
+			Body api.AccessUpdate
+		}) (int, *api.Result, error) {
+			return noContent(s.ChangeAccess(ctx, in.Name, in.Body))
 		})
 }
 
@@ -259,7 +271,7 @@ func diskRoutes(r *router, s *resource.Service) {
 		func(ctx context.Context, _ *struct{}) (int, []api.Disk, error) {
 			return ok(s.Disks(ctx))
 		})
-	handle(r, endpoint{"POST /v1/disks", "addDisk", "Format a device of this node as a disk", statusCreated},
+	handle(r, endpoint{"POST /v1/disks", "addDisk", "Format a device as a disk", statusCreated},
 		func(ctx context.Context, in *struct{ Body api.DiskSpec }) (int, *api.Disk, error) {
 			return created(s.AddDisk(ctx, in.Body))
 		})
@@ -275,7 +287,7 @@ func diskRoutes(r *router, s *resource.Service) {
 			return deleted(s.DeleteDisk(ctx, in.ID, in.ActionOptions))
 		})
 	handle(r, endpoint{"POST /v1/disks/{id}/replace", "replaceDisk",
-		"Replace a disk with a device of this node", statusStarted},
+		"Replace a disk with a device", statusStarted},
 		func(ctx context.Context, in *struct {
 			DiskPath
 			api.ActionOptions

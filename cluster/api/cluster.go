@@ -31,15 +31,17 @@ type Disk struct {
 	WrittenBytes   *uint64  `json:"written_bytes,omitempty" doc:"Omitted if unknown"`
 	Evacuating     bool     `json:"evacuating"`
 	NeededBy       []string `json:"needed_by" doc:"Names of the volumes that would stop without it"`
+	Destroyed      string   `json:"destroyed,omitempty" doc:"Only after formatting: what the device held before"`
 }
 
-// DiskSpec describes a device to format. The device belongs to the node that gets the request.
+// DiskSpec describes a device to format.
 type DiskSpec struct {
 	Path      string   `json:"path" maxLength:"4096" doc:"Absolute path of a block device or file"`
-	Node      string   `json:"node,omitempty" doc:"Reject the request if it reaches another node"`
+	Node      string   `json:"node,omitempty" doc:"The node that has the device. Default: the one that is asked"`
 	SizeBytes uint64   `json:"size_bytes,omitempty" doc:"If the path does not exist, create a file of this size"`
 	Force     bool     `json:"force,omitempty" doc:"Overwrite a device that is not blank"`
 	Destroy   []string `json:"destroy,omitempty" maxItems:"1024" doc:"Cluster data to overwrite, as the error lists it"`
+	Exclusive bool     `json:"exclusive,omitempty" doc:"Reject the request if the device is a disk already"`
 }
 
 // ReplacementSpec describes the replacement for a disk.

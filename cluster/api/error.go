@@ -15,6 +15,8 @@ const (
 	CodeConflict     = "conflict"      // the cluster's state rules the request out in another way
 	CodeTooLarge     = "too_large"     // the request body exceeds its limit
 	CodeNoAnswer     = "no_answer"     // the outcome is unknown; the request may be repeated
+	CodeUnfinished   = "unfinished"    // the change has begun, but has not finished
+	CodeChanged      = "changed"       // another attach or detach came first
 )
 
 // Error is the body of every response with a status of 400 or above.

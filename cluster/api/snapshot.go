@@ -20,7 +20,8 @@ type Export struct {
 
 // SnapshotSpec describes a snapshot to create.
 type SnapshotSpec struct {
-	Name string `json:"name" doc:"Any text without @, / or control characters"`
+	Name      string `json:"name" doc:"Any text without @, / or control characters"`
+	Exclusive bool   `json:"exclusive,omitempty" doc:"Reject the request if the snapshot exists"`
 }
 
 // SnapshotRef names a snapshot.

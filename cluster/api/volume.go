@@ -1,5 +1,14 @@
 package api
 
+import "strconv"
+
+// VolumeByID returns a reference to a volume that can be used in place of its name. Unlike a name
+// or an address, it never refers to another volume later.
+func VolumeByID(id uint64) string { return "id:" + strconv.FormatUint(id, 10) }
+
+// SlotPlaceholder in the name of a new volume is replaced with the volume's slot.
+const SlotPlaceholder = "{slot}"
+
 // Values of Volume.Access.
 const (
 	AccessOpen   = "open"   // every host on the SAN may use the volume
@@ -32,7 +41,8 @@ type Volume struct {
 	SnapshotCount  int         `json:"snapshot_count"`
 	Operations     []Operation `json:"operations" doc:"Operations in progress on this volume"`
 
-	Replication *Replication `json:"replication,omitempty" doc:"Omitted if the volume is not replicated"`
+	Replication *Replication      `json:"replication,omitempty" doc:"Omitted if the volume is not replicated"`
+	Labels      map[string]string `json:"labels,omitempty"`
 }
 
 // IO is a volume's load, averaged over about two seconds.
@@ -71,6 +81,15 @@ type VolumeSpec struct {
 	Disks         []uint32     `json:"disks,omitempty" maxItems:"2048" doc:"Use only these disks"`
 	Access        string       `json:"access,omitempty" enum:"open,nobody" doc:"Default: open"`
 	FromSnapshot  *SnapshotRef `json:"from_snapshot,omitempty" doc:"Create a thin, full copy of this snapshot"`
+
+	UnitBytes   uint64 `json:"unit_bytes,omitempty" doc:"Stripe unit, a power of two up to 1 MiB. Default: 64 KiB"`
+	ExtentBytes uint64 `json:"extent_bytes,omitempty" doc:"A multiple of 1 MiB. Default: 1 GiB"`
+	Serial      string `json:"serial,omitempty" doc:"Serial number that hosts see. Default: generated"`
+	MACs        uint8  `json:"macs,omitempty" doc:"Serving MAC addresses on each SAN path"`
+	Strict      bool   `json:"strict,omitempty" doc:"Check the lease with the disks before each read"`
+	Receives    string `json:"receives,omitempty" doc:"Keep it closed until it has received the snapshot with this id"`
+	Exclusive   bool   `json:"exclusive,omitempty" doc:"Reject the request if the volume exists"`
+	NoWait      bool   `json:"no_wait,omitempty" doc:"Respond before the volume is served"`
 }
 
 // VolumeUpdate lists changes to a volume. Omitted properties keep their values.
@@ -80,7 +99,12 @@ type VolumeUpdate struct {
 	Limit     *LimitUpdate `json:"limit,omitempty"`
 	Node      string       `json:"node,omitempty" doc:"Hand the volume off to this node"`
 	Access    string       `json:"access,omitempty" enum:"open,nobody" doc:"Both values end all attachments"`
-	Force     bool         `json:"force,omitempty" doc:"Set access to nobody even if the volume is in use"`
+	Force     bool         `json:"force,omitempty" doc:"Close a volume in use, or rename one of the CSI driver"`
+
+	Labels    map[string]string `json:"labels,omitempty" doc:"Labels to set. An empty value removes a label"`
+	FromBytes uint64            `json:"from_bytes,omitempty" doc:"Grow only from this size, and not during a growth"`
+	Disks     []uint32          `json:"disks,omitempty" maxItems:"2048" doc:"Grow only onto these disks"`
+	NoWait    bool              `json:"no_wait,omitempty" doc:"Respond as soon as a growth has begun"`
 }
 
 // LimitUpdate changes a QoS limit. An omitted value is kept, and 0 removes the limit.
@@ -113,4 +137,18 @@ type AttachOptions struct {
 // DetachOptions are the query parameters for detaching a host.
 type DetachOptions struct {
 	By string `query:"by" doc:"Reject the request unless this host is attached"`
+}
+
+// AccessUpdate attaches or detaches several hosts in one atomic step.
+type AccessUpdate struct {
+	Detach    bool     `json:"detach,omitempty" doc:"Detach the hosts instead of attaching them"`
+	Hosts     []string `json:"hosts,omitempty" maxItems:"1024"`
+	Everybody bool     `json:"everybody,omitempty" doc:"Instead of hosts: open the volume to all hosts, or close it"`
+	Force     bool     `json:"force,omitempty" doc:"Fence other hosts that use a volume which is open to all"`
+	Exclusive bool     `json:"exclusive,omitempty" doc:"Reject an attach if another host is attached"`
+	By        string   `json:"by,omitempty" doc:"Reject a detach unless this host is attached"`
+
+	// DecidedAt is for Go programs that decide on /v1/status: its key "applied". The change then
+	// fails with CodeChanged if it could undo one that was made after that status.
+	DecidedAt uint64 `json:"-"`
 }

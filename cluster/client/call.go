@@ -20,6 +20,7 @@ type request struct {
 	body         any
 	device       *api.DiskSpec // set if the request formats a device
 	copies       bool          // it copies a snapshot, for which an older node keeps the request waiting
+	once         bool          // a repetition would have another result
 }
 
 // inProcess is the request of calls that always run package resource in the calling process. An
@@ -61,7 +62,9 @@ func call[T any](ctx context.Context, c *Client, q request,
 	case q.device != nil && q.device.Node == "" && len(c.nodes) > 1:
 		return out, rejected("name the node of the device: the same path is a different device on each node")
 	}
-	tryNext := func(err error) bool { return Temporary(err) || api.HasCode(err, api.CodeWrongNode) }
+	tryNext := func(err error) bool {
+		return neverSent(err) || Temporary(err) && !q.once || api.HasCode(err, api.CodeWrongNode)
+	}
 	uncertain := false
 	err := c.failover(ctx, tryNext, func(node *Client) (err error) {
 		ctx := ctx

@@ -107,6 +107,12 @@ func (c *Client) CancelRetirement(ctx context.Context, name string) error {
 	})
 }
 
+// Sync returns when the node that answers knows of every change that was committed before the call.
+// Use it inside Failover, before requests that must not see an outdated state.
+func (c *Client) Sync(ctx context.Context) error {
+	return perform(ctx, c, inProcess, func(ctx context.Context, s *resource.Service) error { return s.Sync(ctx) })
+}
+
 // Capacity returns the space of the whole cluster.
 func (c *Client) Capacity(ctx context.Context) (*api.Capacity, error) {
 	q := request{method: http.MethodGet, path: path("capacity")}
@@ -131,10 +137,9 @@ func (c *Client) Disk(ctx context.Context, id string) (*api.Disk, error) {
 	})
 }
 
-// AddDisk formats a device as a disk. A client with several addresses needs spec.Node, and one of
-// the addresses must belong to that node.
+// AddDisk formats a device as a disk. A client with several addresses needs spec.Node.
 func (c *Client) AddDisk(ctx context.Context, spec api.DiskSpec) (*api.Disk, error) {
-	q := request{method: http.MethodPost, path: path("disks"), body: spec, device: &spec}
+	q := request{method: http.MethodPost, path: path("disks"), body: spec, device: &spec, once: spec.Exclusive}
 	return call(ctx, c, q, func(ctx context.Context, s *resource.Service) (*api.Disk, error) {
 		return withoutFlag(s.AddDisk(ctx, spec))
 	})
@@ -144,7 +149,7 @@ func (c *Client) AddDisk(ctx context.Context, spec api.DiskSpec) (*api.Disk, err
 func (c *Client) ReplaceDisk(ctx context.Context, id string, spec api.ReplacementSpec, opt api.ActionOptions) (
 	*api.Result, error) {
 	q := request{method: http.MethodPost, path: path("disks", id, "replace"), options: opt, body: spec,
-		device: &spec.DiskSpec}
+		device: &spec.DiskSpec, once: spec.Exclusive}
 	return call(ctx, c, q, func(ctx context.Context, s *resource.Service) (*api.Result, error) {
 		return s.ReplaceDisk(ctx, id, spec, opt)
 	})
@@ -184,7 +189,7 @@ func (c *Client) Tokens(ctx context.Context) ([]api.Token, error) {
 
 // CreateToken creates a token. If the response is lost, revoke the token and create it again.
 func (c *Client) CreateToken(ctx context.Context, spec api.TokenSpec) (*api.NewToken, error) {
-	q := request{method: http.MethodPost, path: path("tokens"), body: spec}
+	q := request{method: http.MethodPost, path: path("tokens"), body: spec, once: true}
 	return call(ctx, c, q, func(ctx context.Context, s *resource.Service) (*api.NewToken, error) {
 		return s.CreateToken(ctx, spec)
 	})

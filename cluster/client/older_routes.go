@@ -55,11 +55,11 @@ func (o olderRoutes) Execute(ctx context.Context, q wire.AdminRequest) (*wire.Ad
 	return &reply, err
 }
 
-func (o olderRoutes) FormatDisk(ctx context.Context, q resource.DiskRequest) (raid.DiskID, error) {
-	added, err := send[struct {
-		Disk raid.DiskID `json:"disk"`
-	}](ctx, o, http.MethodPost, "/v1/disk", q)
-	return added.Disk, err
+func (o olderRoutes) FormatDisk(ctx context.Context, q resource.DiskRequest) (resource.Formatted, error) {
+	if q.Node != "" {
+		return resource.Formatted{}, resource.WrongNode(q.Node)
+	}
+	return send[resource.Formatted](ctx, o, http.MethodPost, "/v1/disk", q)
 }
 
 // Copy returns when the copy has finished. If it is interrupted, repeating it resumes it.

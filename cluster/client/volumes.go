@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"clade/cluster/api"
 	"clade/cluster/resource"
@@ -16,7 +17,7 @@ func (c *Client) Volumes(ctx context.Context) ([]api.Volume, error) {
 	})
 }
 
-// Volume returns a volume, by name or address.
+// Volume returns a volume, by name, address or api.VolumeByID.
 func (c *Client) Volume(ctx context.Context, name string) (*api.Volume, error) {
 	q := request{method: http.MethodGet, path: path("volumes", name)}
 	return call(ctx, c, q, func(ctx context.Context, s *resource.Service) (*api.Volume, error) {
@@ -27,7 +28,8 @@ func (c *Client) Volume(ctx context.Context, name string) (*api.Volume, error) {
 // CreateVolume creates a volume, or returns the matching one that exists. A copy of a snapshot
 // continues in the background: pass the entries of Volume.Operations to Wait.
 func (c *Client) CreateVolume(ctx context.Context, spec api.VolumeSpec) (*api.Volume, error) {
-	q := request{method: http.MethodPost, path: path("volumes"), body: spec, copies: spec.FromSnapshot != nil}
+	q := request{method: http.MethodPost, path: path("volumes"), body: spec, copies: spec.FromSnapshot != nil,
+		once: spec.Exclusive || strings.Contains(spec.Name, api.SlotPlaceholder)}
 	return call(ctx, c, q, func(ctx context.Context, s *resource.Service) (*api.Volume, error) {
 		return withoutFlag(s.CreateVolume(ctx, spec))
 	})
@@ -35,7 +37,7 @@ func (c *Client) CreateVolume(ctx context.Context, spec api.VolumeSpec) (*api.Vo
 
 // UpdateVolume renames, grows, limits, hands off, opens or closes a volume.
 func (c *Client) UpdateVolume(ctx context.Context, name string, change api.VolumeUpdate) (*api.Volume, error) {
-	q := request{method: http.MethodPatch, path: path("volumes", name), body: change}
+	q := request{method: http.MethodPatch, path: path("volumes", name), body: change, once: change.FromBytes != 0}
 	return call(ctx, c, q, func(ctx context.Context, s *resource.Service) (*api.Volume, error) {
 		return s.UpdateVolume(ctx, name, change)
 	})
@@ -67,10 +69,16 @@ func (c *Client) Attach(ctx context.Context, volume, host string, opt api.Attach
 // Detach revokes a host's access to a volume. It returns when no write of that host can take
 // effect any more.
 func (c *Client) Detach(ctx context.Context, volume, host string, opt api.DetachOptions) error {
-	_, err := call(ctx, c, inProcess, func(ctx context.Context, s *resource.Service) (struct{}, error) {
-		return struct{}{}, s.Detach(ctx, volume, host, opt)
+	return perform(ctx, c, inProcess, func(ctx context.Context, s *resource.Service) error {
+		return s.Detach(ctx, volume, host, opt)
 	})
-	return err
+}
+
+// ChangeAccess attaches or detaches several hosts atomically, and returns as Detach does.
+func (c *Client) ChangeAccess(ctx context.Context, volume string, change api.AccessUpdate) error {
+	return perform(ctx, c, inProcess, func(ctx context.Context, s *resource.Service) error {
+		return s.ChangeAccess(ctx, volume, change)
+	})
 }
 
 // Snapshots lists a volume's snapshots, oldest first.
@@ -91,7 +99,7 @@ func (c *Client) Snapshot(ctx context.Context, volume, name string) (*api.Snapsh
 
 // CreateSnapshot creates a snapshot, or returns the existing one of that name.
 func (c *Client) CreateSnapshot(ctx context.Context, volume string, spec api.SnapshotSpec) (*api.Snapshot, error) {
-	q := request{method: http.MethodPost, path: path("volumes", volume, "snapshots"), body: spec}
+	q := request{method: http.MethodPost, path: path("volumes", volume, "snapshots"), body: spec, once: spec.Exclusive}
 	return call(ctx, c, q, func(ctx context.Context, s *resource.Service) (*api.Snapshot, error) {
 		return withoutFlag(s.CreateSnapshot(ctx, volume, spec))
 	})
@@ -107,7 +115,8 @@ func (c *Client) DeleteSnapshot(ctx context.Context, volume, name string, opt ap
 
 // Rollback returns a volume to a snapshot. The previous contents become another snapshot.
 func (c *Client) Rollback(ctx context.Context, volume, name string, opt api.RollbackOptions) (*api.Result, error) {
-	q := request{method: http.MethodPost, path: path("volumes", volume, "snapshots", name, "rollback"), options: opt}
+	q := request{method: http.MethodPost, path: path("volumes", volume, "snapshots", name, "rollback"), options: opt,
+		once: !opt.DryRun}
 	return call(ctx, c, q, func(ctx context.Context, s *resource.Service) (*api.Result, error) {
 		return s.Rollback(ctx, volume, name, opt)
 	})

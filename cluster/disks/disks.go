@@ -20,6 +20,7 @@ import (
 	"clade/cluster/datadir"
 	"clade/cluster/disks/runner"
 	"clade/cluster/inbox"
+	"clade/cluster/peer/mesh"
 	"clade/cluster/policy"
 	"clade/cluster/wire"
 	"clade/membership"
@@ -79,6 +80,7 @@ type Options struct {
 	Propose func(context.Context, membership.Body) (wire.AdminReply, error) // commits a command
 	Raise   func(ctx context.Context, level int) error                      // raises the cluster's feature level
 	Cut     func(raid.NodeID)                                               // breaks the connection to a node
+	Mesh    *mesh.Mesh
 
 	// The rest is for tests and labs: see runtime.Options.
 	WrapDevice    func(path string, dev device.Device) device.Device

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -28,7 +29,7 @@ const (
 func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api.Volume, created bool, _ error) {
 	var source *report.VolumeStatus
 	var snapshot *wire.Snapshot
-	var copyOf membership.UUID
+	copyOf := (&wire.Snapshot{ID: spec.Receives}).RawID()
 	if from := spec.FromSnapshot; from != nil {
 		var err error
 		if _, source, snapshot, err = s.findSnapshot(ctx, s.cluster.latest, from.Volume, from.Snapshot); err != nil {
@@ -50,7 +51,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 		}
 	}
 	st, v, err := s.cluster.awaitVolume(ctx, id, serveWait, func(v *report.VolumeStatus) bool {
-		return v.Health == "healthy" || v.Health == "degraded"
+		return spec.NoWait || v.Health == "healthy" || v.Health == "degraded"
 	})
 	if err != nil {
 		return nil, false, err
@@ -72,16 +73,17 @@ func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 		if err != nil {
 			return 0, false, err
 		}
-		if v := first(st.Cluster.Volumes, func(v *report.VolumeStatus) bool { return v.Name == spec.Name }); v != nil {
+		v := first(st.Cluster.Volumes, func(v *report.VolumeStatus) bool { return v.Name == spec.Name })
+		if v != nil && !spec.Exclusive {
 			return v.ID, false, checkSame(v, spec, wanted)
 		}
-		var c *membership.Create
-		// Nodes that have just started need a moment to open their disks.
-		_, _, failed := s.cluster.await(ctx, electionWait, func(st *Status) bool {
-			c, err = withDefaults(st, spec, *wanted)
-			return !rejectedAs(err, refusal.NoRoom)
-		})
-		if err = cmp.Or(failed, err); err != nil {
+		if spec.Layout == "" && !st.settled() {
+			if st, _, err = s.cluster.await(ctx, settleWait, (*Status).settled); err != nil {
+				return 0, false, err
+			}
+		}
+		c, err := withDefaults(st, spec, *wanted)
+		if err != nil {
 			return 0, false, err
 		}
 		if int(c.Slot) == triedSlot {
@@ -99,19 +101,31 @@ func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 	}
 }
 
+// CheckVolumeSpec returns what is wrong with a specification, whatever the state of the cluster.
+func CheckVolumeSpec(spec api.VolumeSpec) error {
+	_, err := parseSpec(spec)
+	return err
+}
+
 // parseSpec validates a specification. The command has placeholders where defaults are needed.
 func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
 	c := &membership.Create{
-		Name: spec.Name, SizeBytes: wholeBlocks(spec.SizeBytes), Thin: spec.Thin,
-		Layout: raid.Layout{K: 1, UnitBytes: defaultUnitBytes},
-		Domain: membership.FailureDomain(spec.FailureDomain), Nobody: spec.Access == api.AccessNobody,
+		Name: nameInSlot(spec.Name, membership.MaxSlot), SizeBytes: wholeBlocks(spec.SizeBytes), Thin: spec.Thin,
+		Layout:    raid.Layout{K: 1, UnitBytes: int(min(cmp.Or(spec.UnitBytes, defaultUnitBytes), 1<<30))},
+		ExtentMiB: uint32(min(spec.ExtentBytes>>20, math.MaxUint32)), Strict: spec.Strict,
+		Identity: membership.Identity{Serial: spec.Serial, MACs: spec.MACs},
+		Domain:   membership.FailureDomain(spec.FailureDomain), Nobody: spec.Access == api.AccessNobody,
 	}
-	if err := checkVolumeName(spec.Name); err != nil {
+	if err := checkVolumeName(c.Name); err != nil {
 		return nil, err
 	}
 	switch {
 	case spec.SizeBytes == 0:
-		return nil, invalid("size_bytes is required")
+		return nil, invalid("a volume needs a size: size_bytes is missing or 0")
+	case spec.ExtentBytes%(1<<20) != 0:
+		return nil, invalid("extent_bytes must be a multiple of 1 MiB")
+	case spec.Receives != "" && (!spec.Thin || (&wire.Snapshot{ID: spec.Receives}).RawID() == [16]byte{}):
+		return nil, invalid("receives must be the id of a snapshot, and the volume must be thin")
 	case spec.Access != "" && spec.Access != api.AccessOpen && !c.Nobody:
 		return nil, invalid("access %.40q: choose open or nobody", spec.Access)
 	}
@@ -139,12 +153,14 @@ func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
 	return c, nil
 }
 
+func nameInSlot(name string, slot uint8) string {
+	return strings.Replace(name, api.SlotPlaceholder, fmt.Sprint(slot), 1)
+}
+
 // withDefaults fills in what the specification has left to the cluster.
 func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *membership.Create, err error) {
-	for _, disk := range c.Disks {
-		if _, err := findDisk(st, fmt.Sprint(disk)); err != nil {
-			return nil, err
-		}
+	if _, err := st.diskSet(spec.Disks); err != nil {
+		return nil, err
 	}
 	if spec.Slot == nil {
 		slot, err := FreeSlot(&st.Cluster)
@@ -161,7 +177,7 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 		}
 		c.Layout.K, c.Layout.M, c.Domain = layout.K, layout.M, cmp.Or(c.Domain, domain)
 	}
-	c.CreatedMs = time.Now().UnixMilli()
+	c.Name, c.CreatedMs = nameInSlot(spec.Name, c.Slot), time.Now().UnixMilli()
 	return &c, nil
 }
 
@@ -179,6 +195,10 @@ func checkSame(v *report.VolumeStatus, spec api.VolumeSpec, c *membership.Create
 		differs = fmt.Sprintf("slot %d", v.Slot)
 	case c.Domain != "" && v.Domain != c.Domain:
 		differs = "failure_domain " + string(v.Domain)
+	case spec.UnitBytes != 0 && v.UnitBytes != c.Layout.UnitBytes:
+		differs = fmt.Sprintf("unit_bytes %d", v.UnitBytes)
+	case spec.Serial != "" && v.Serial != spec.Serial:
+		differs = "serial " + v.Serial
 	case c.Nobody && v.Access == report.AccessOpen:
 		differs = "access open"
 	default:

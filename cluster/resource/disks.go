@@ -1,6 +1,7 @@
 package resource
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,9 +18,16 @@ import (
 // DiskRequest asks a node to format a device. In JSON it is the body of POST /v1/disk.
 type DiskRequest struct {
 	api.DiskSpec
+	NodeID  raid.NodeID     `json:"-"` // of Node
 	Replace raid.DiskID     `json:"replace,omitempty"`
 	GiveUp  []raid.VolumeID `json:"give_up,omitempty"`
 	DryRun  bool            `json:"dry_run,omitempty"`
+}
+
+// Formatted is the result of a DiskRequest.
+type Formatted struct {
+	Disk      raid.DiskID `json:"disk"`
+	Destroyed string      `json:"destroyed,omitempty"`
 }
 
 func (st *Status) diskOf(d *report.DiskStatus) api.Disk {
@@ -76,26 +84,40 @@ func (s *Service) Disk(ctx context.Context, id string) (*api.Disk, error) {
 	return new(st.diskOf(d)), nil
 }
 
-// diskRequest rejects a device of another node: the same path here is a different device.
+// diskRequest leaves Node empty for a device of this node, because older releases lack the key.
 func (st *Status) diskRequest(spec api.DiskSpec) (DiskRequest, error) {
 	if !strings.HasPrefix(spec.Path, "/") {
 		return DiskRequest{}, invalid("disk path %.300q is not absolute", spec.Path)
 	}
+	q := DiskRequest{DiskSpec: spec}
+	q.Exclusive, q.Node = false, ""
 	if spec.Node != "" {
 		n, err := findNode(st, spec.Node)
-		if err != nil {
+		switch {
+		case err != nil:
 			return DiskRequest{}, err
-		}
-		if n.ID != st.Cluster.Self {
-			return DiskRequest{}, fail(api.CodeWrongNode, "send the request to node "+n.Name,
-				"a node can format only its own devices")
+		case n.ID == st.Cluster.Self:
+		case !membership.CapRemoteFormat.At(st.Cluster.FeatureLevel):
+			return DiskRequest{}, WrongNode(n.Name)
+		case n.State == "down":
+			return DiskRequest{}, fail(api.CodeConflict, "start it first", "node %s is down", n.Name)
+		default:
+			q.Node, q.NodeID = n.Name, n.ID
 		}
 	}
-	spec.Node = ""
-	return DiskRequest{DiskSpec: spec}, nil
+	return q, nil
 }
 
-// AddDisk formats a device of this node. If the node already uses it, that disk is the result.
+// format does not invite a repetition after a failure, since the device may have been written.
+func (g gateway) format(ctx context.Context, q DiskRequest) (Formatted, error) {
+	added, err := g.node.FormatDisk(ctx, q)
+	if err != nil && ctx.Err() == nil && !AsError(err).Refused {
+		err = fail(api.CodeUnfinished, "", "%v", err)
+	}
+	return added, err
+}
+
+// AddDisk formats a device. If its node already uses it, that disk is the result.
 func (s *Service) AddDisk(ctx context.Context, spec api.DiskSpec) (_ *api.Disk, created bool, _ error) {
 	st, err := s.cluster.latest(ctx)
 	if err != nil {
@@ -105,42 +127,53 @@ func (s *Service) AddDisk(ctx context.Context, spec api.DiskSpec) (_ *api.Disk, 
 	if err != nil {
 		return nil, false, err
 	}
-	if d := st.openAt(spec.Path); d != nil {
+	if d := st.existing(spec); d != nil {
 		return new(st.diskOf(d)), false, nil
 	}
-	id, err := s.node.FormatDisk(ctx, q)
+	added, err := s.cluster.format(ctx, q)
 	if err != nil {
 		return nil, false, err
 	}
-	d, err := s.newDisk(ctx, id, spec.Path)
+	d, err := s.newDisk(ctx, added, spec.Path)
 	return d, true, err
 }
 
-// openAt returns the working disk that this node has at a path, or nil.
-func (st *Status) openAt(path string) *report.DiskStatus {
-	local := first(st.LocalDisks, func(l *LocalDisk) bool { return l.Path == path })
+// existing returns the working disk that an earlier request may have made of a device, or nil.
+func (st *Status) existing(spec api.DiskSpec) *report.DiskStatus {
+	self := st.Cluster.Node(st.Cluster.Self)
+	local := first(st.LocalDisks, func(l *LocalDisk) bool { return l.Path == spec.Path })
 	return first(st.Cluster.Disks, func(d *report.DiskStatus) bool {
-		return local != nil && d.UUID == local.UUID && d.Node == st.Cluster.Self && d.State == "ok"
+		switch {
+		case spec.Exclusive || d.State != "ok" || self == nil || d.NodeName != cmp.Or(spec.Node, self.Name):
+			return false
+		case d.Node == self.ID:
+			return local != nil && d.UUID == local.UUID
+		}
+		return d.Label == membership.PathText(spec.Path)
 	})
 }
 
 // newDisk returns a disk that has just been formatted, if possible after it has come into use.
-func (s *Service) newDisk(ctx context.Context, id raid.DiskID, path string) (*api.Disk, error) {
+func (s *Service) newDisk(ctx context.Context, added Formatted, path string) (*api.Disk, error) {
+	if _, err := s.cluster.latest(ctx); err != nil { // another node may have formatted it
+		return nil, err
+	}
 	_, _, err := s.cluster.await(ctx, visibleWait, func(st *Status) bool {
-		d := st.diskByID(id)
+		d := st.diskByID(added.Disk)
 		return d != nil && d.State == "ok"
 	})
 	if err != nil {
 		return nil, err
 	}
-	d, err := s.Disk(ctx, fmt.Sprint(id))
+	d, err := s.Disk(ctx, fmt.Sprint(added.Disk))
 	if err == nil {
-		d.Path = path // a replacement keeps the old disk's path in the status for a moment
+		// A replacement keeps the old disk's path in the status for a moment.
+		d.Path, d.Destroyed = path, added.Destroyed
 	}
 	return d, err
 }
 
-// ReplaceDisk replaces a lost or working disk with a device of this node.
+// ReplaceDisk replaces a lost or working disk with a device.
 func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.ReplacementSpec, opt api.ActionOptions) (
 	*api.Result, error) {
 	st, old, err := lookUp(ctx, s.cluster.latest, findDisk, id)
@@ -152,10 +185,10 @@ func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.Replaceme
 		return nil, err
 	}
 	q.Replace, q.DryRun = old.ID, opt.DryRun
-	added := st.replacementAt(spec.Path, old.ID)
+	added := Formatted{Disk: st.replacementOf(old.ID, st.existing(spec.DiskSpec))}
 	shards := humanize.IBytes(old.UsedMiB << 20)
 	transfer := fmt.Sprintf("The shards of disk %d (%s) are rebuilt on it from the other disks.", old.ID, shards)
-	if old.State == "ok" && added != old.ID {
+	if old.State == "ok" && added.Disk != old.ID {
 		transfer = fmt.Sprintf("The shards of disk %d (%s) migrate to it; then the old disk is removed.",
 			old.ID, shards)
 	}
@@ -168,8 +201,8 @@ func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.Replaceme
 		q.GiveUp = append(q.GiveUp, v.ID)
 		result.Warnings = append(result.Warnings, fmt.Sprintf("Volume %s loses its data with the old disk.", v.Name))
 	}
-	if added == 0 {
-		added, err = s.node.FormatDisk(ctx, q)
+	if added.Disk == 0 {
+		added, err = s.cluster.format(ctx, q)
 	}
 	if err != nil || opt.DryRun {
 		return result, err
@@ -178,17 +211,16 @@ func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.Replaceme
 		return nil, err
 	}
 	kind := api.KindReplace
-	if added == old.ID { // the replacement of a lost disk takes over its id
+	if added.Disk == old.ID { // the replacement of a lost disk takes over its id
 		kind = api.KindRebuild
 	}
 	result.Operation, err = s.Operation(ctx, operationID(kind, uint64(old.ID)))
 	return result, err
 }
 
-// replacementAt returns the disk at a path if an earlier request has made it the replacement of the
-// old disk, and that replacement is in progress. Otherwise it returns 0.
-func (st *Status) replacementAt(path string, old raid.DiskID) raid.DiskID {
-	d := st.openAt(path)
+// replacementOf returns the id of d if an earlier request has made it the replacement of the old
+// disk, and that replacement is in progress. Otherwise, or if d is nil, it returns 0.
+func (st *Status) replacementOf(old raid.DiskID, d *report.DiskStatus) raid.DiskID {
 	switch {
 	case d == nil:
 	case d.ID == old && !st.rebuildOperation(old).Ended(),
@@ -228,8 +260,9 @@ func (s *Service) DeleteDisk(ctx context.Context, id string, opt api.ActionOptio
 	if err != nil {
 		return nil, err
 	}
-	if st.holdsShards(d.ID) {
-		return nil, fail(api.CodeInUse, "evacuate or replace it first", "disk %d holds shards", d.ID)
+	if opt.DryRun && st.holdsShards(d.ID) { // otherwise the cluster's refusal names the volumes
+		return nil, fail(api.CodeInUse, fmt.Sprint("to migrate them to other disks first: clade disk evacuate ", d.ID),
+			"disk %d holds shards", d.ID)
 	}
 	result := newResult(opt.DryRun,
 		fmt.Sprintf("Disk %d (%s on node %s) is removed from the cluster.", d.ID, d.Label, d.NodeName))

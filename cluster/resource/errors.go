@@ -1,6 +1,7 @@
 package resource
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -13,9 +14,10 @@ import (
 
 // httpStatus has the codes whose HTTP status is not 409 Conflict.
 var httpStatus = map[string]int{
-	api.CodeInvalid:  http.StatusBadRequest,
-	api.CodeNotFound: http.StatusNotFound,
-	api.CodeNoAnswer: http.StatusServiceUnavailable,
+	api.CodeInvalid:    http.StatusBadRequest,
+	api.CodeNotFound:   http.StatusNotFound,
+	api.CodeNoAnswer:   http.StatusServiceUnavailable,
+	api.CodeUnfinished: http.StatusServiceUnavailable,
 }
 
 func fail(code, next, format string, args ...any) error {
@@ -50,9 +52,13 @@ func AsError(err error) *api.Error {
 	default:
 		out.Code = api.CodeConflict
 	}
-	out.Refused, out.Status = out.Code != api.CodeNoAnswer, http.StatusConflict
-	if status, ok := httpStatus[out.Code]; ok {
-		out.Status = status
-	}
+	out.Status = cmp.Or(httpStatus[out.Code], http.StatusConflict)
+	out.Refused = out.Status != http.StatusServiceUnavailable
 	return &out
+}
+
+// WrongNode is the error of a node that cannot have another node format a device.
+func WrongNode(name string) error {
+	return fail(api.CodeWrongNode, "send the request to node "+name+", or finish the upgrade: clade upgrade finish",
+		"during an upgrade, a node can format only its own devices")
 }

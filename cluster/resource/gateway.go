@@ -21,6 +21,7 @@ const (
 	electionWait = 3 * time.Second
 	// visibleWait is how long this node may take to learn of a change that another node has made.
 	visibleWait = 10 * time.Second
+	removalWait = 30 * time.Second
 )
 
 // status returns the node's status, unless the node has no quorum and so may be far behind.
@@ -35,14 +36,17 @@ func (g gateway) status(ctx context.Context) (*Status, error) {
 // latest returns a status that includes every change committed before the call. Changes are based
 // on it, so that a lagging node cannot report an existing volume as deleted.
 func (g gateway) latest(ctx context.Context) (*Status, error) {
-	if _, err := g.status(ctx); err != nil {
-		return nil, err
+	// Before a node denies that a volume exists, it catches up with the Raft log. Like any command,
+	// that waits for an election.
+	_, barrier := g.node.Snapshots(ctx, raid.VolumeID(math.MaxUint32))
+	if barrier != nil && !AsError(barrier).Refused {
+		return nil, barrier
 	}
-	// Before a node denies that a volume exists, it catches up with the Raft log.
-	if _, err := g.node.Snapshots(ctx, raid.VolumeID(math.MaxUint32)); err != nil && !AsError(err).Refused {
-		return nil, err
+	st, err := g.status(ctx)
+	if err != nil && rejectedAs(barrier, api.CodeConflict) { // it says why, as on a removed node
+		return nil, barrier
 	}
-	return g.status(ctx)
+	return st, err
 }
 
 // await polls the status until done accepts it or the time is up, and returns the last status.

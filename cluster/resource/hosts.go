@@ -133,6 +133,37 @@ func (s *Service) Detach(ctx context.Context, volume, host string, opt api.Detac
 	return s.changeAccess(ctx, st.Cluster.Applied, c)
 }
 
+// ChangeAccess attaches or detaches several hosts atomically. It returns when no write of a host
+// that has lost its access can take effect any more.
+func (s *Service) ChangeAccess(ctx context.Context, volume string, change api.AccessUpdate) error {
+	switch {
+	case change.Everybody == (len(change.Hosts) > 0):
+		return invalid("give either hosts or everybody")
+	case change.Detach && change.Exclusive, !change.Detach && change.By != "":
+		return invalid("exclusive is an option of an attach, and by of a detach")
+	}
+	read := s.cluster.latest
+	if change.DecidedAt != 0 { // the cluster rejects the change if that status was outdated
+		read = s.cluster.status
+	}
+	st, v, err := lookUp(ctx, read, findVolume, volume)
+	if err != nil {
+		return err
+	}
+	var c membership.AccessChange = &membership.VolumeAttach{Vol: v.ID, Hosts: change.Hosts,
+		Everybody: change.Everybody, Force: change.Force, Exclusive: change.Exclusive}
+	if change.Detach {
+		c = &membership.VolumeDetach{Vol: v.ID, Hosts: change.Hosts,
+			Everybody: change.Everybody, Force: change.Force, By: change.By}
+	}
+	if change.DecidedAt == 0 {
+		return s.changeAccess(ctx, st.Cluster.Applied, c)
+	}
+	c.After(change.DecidedAt)
+	_, err = s.cluster.propose(ctx, c)
+	return err
+}
+
 // changeAccess proposes an attach or a detach that was decided on the status with the given log
 // index. However late the command arrives, it cannot undo a change that was made after that status.
 // It is proposed again on a newer status only while the caller is still waiting.

@@ -23,9 +23,12 @@ func first[T any](list []T, match func(*T) bool) *T {
 	return nil
 }
 
+var listCommands = map[string]string{"volume": "see: clade volume list", "host": "see: clade host list",
+	"disk": "see: clade disk list", "node": "see: clade node list"}
+
 func orNotFound[T any](found *T, kind, name string) (*T, error) {
 	if found == nil {
-		return nil, fail(api.CodeNotFound, "", "there is no %s %.300q", kind, name)
+		return nil, fail(api.CodeNotFound, listCommands[kind], "there is no %s %.300q", kind, name)
 	}
 	return found, nil
 }
@@ -41,12 +44,12 @@ func lookUp[T any](ctx context.Context, read func(context.Context) (*Status, err
 	return st, found, err
 }
 
-// findVolume finds a volume by name or address. Early releases allowed names that look like
+// findVolume finds a volume by name, address or id. Early releases allowed names that look like
 // addresses; as in the CLI, such an argument always means the address.
 func findVolume(st *Status, name string) (*report.VolumeStatus, error) {
 	isAddress := addressPattern.MatchString(name)
 	return orNotFound(first(st.Cluster.Volumes, func(v *report.VolumeStatus) bool {
-		return v.Address == name || !isAddress && v.Name == name
+		return v.Address == name || !isAddress && v.Name == name || api.VolumeByID(uint64(v.ID)) == name
 	}), "volume", name)
 }
 
@@ -62,6 +65,18 @@ func findDisk(st *Status, id string) (*report.DiskStatus, error) {
 	return orNotFound(first(st.Cluster.Disks, func(d *report.DiskStatus) bool {
 		return fmt.Sprint(d.ID) == id || d.UUID == id
 	}), "disk", id)
+}
+
+// diskSet returns the disks with the given ids, all of which must exist.
+func (st *Status) diskSet(ids []uint32) (set raid.DiskSet, _ error) {
+	for _, id := range ids {
+		d, err := findDisk(st, fmt.Sprint(id))
+		if err != nil {
+			return nil, err
+		}
+		set = set.With(d.ID)
+	}
+	return set, nil
 }
 
 func (st *Status) volumeByID(id raid.VolumeID) *report.VolumeStatus {

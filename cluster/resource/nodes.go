@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"clade/cluster/api"
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/membership"
 )
@@ -127,11 +128,12 @@ func (s *Service) DeleteNode(ctx context.Context, name string, opt api.ActionOpt
 		return nil, err
 	}
 	for i := range st.Cluster.Disks {
-		if d := &st.Cluster.Disks[i]; d.Node == n.ID && st.holdsShards(d.ID) {
-			return nil, fail(api.CodeInUse, "retire the node instead", "disk %d of node %s holds shards", d.ID, n.Name)
+		if d := &st.Cluster.Disks[i]; opt.DryRun && d.Node == n.ID && st.holdsShards(d.ID) {
+			return nil, fail(api.CodeInUse, "to migrate them to other nodes first: "+
+				refusal.Command("node", "retire", n.Name), "disk %d of node %s holds shards", d.ID, n.Name)
 		}
 	}
-	if len(st.Cluster.Nodes) == 1 {
+	if opt.DryRun && len(st.Cluster.Nodes) == 1 {
 		return nil, fail(api.CodeInUse, "", "node %s is the only node of the cluster", n.Name)
 	}
 	result := newResult(opt.DryRun, fmt.Sprintf("Node %s and its disks permanently leave the cluster.", n.Name))
@@ -142,9 +144,9 @@ func (s *Service) DeleteNode(ctx context.Context, name string, opt api.ActionOpt
 	if _, err := s.cluster.propose(ctx, &membership.NodeLeave{Node: n.ID}); err != nil || n.ID == st.Cluster.Self {
 		return result, err // a node cannot see its own removal
 	}
-	_, gone, err := s.cluster.await(ctx, visibleWait, func(st *Status) bool { return st.Cluster.Node(n.ID) == nil })
+	_, gone, err := s.cluster.await(ctx, removalWait, func(st *Status) bool { return st.Cluster.Node(n.ID) == nil })
 	if err == nil && !gone {
-		return nil, fail(api.CodeNoAnswer, "the removal continues", "node %s is still a member", n.Name)
+		return nil, fail(api.CodeUnfinished, "the removal continues automatically", "node %s is still a member", n.Name)
 	}
 	return result, err
 }

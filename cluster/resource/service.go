@@ -26,8 +26,8 @@ type Backend interface {
 	Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, error)
 
 	Execute(ctx context.Context, q wire.AdminRequest) (*wire.AdminReply, error)
-	// FormatDisk formats a device of the node and returns its id as a disk.
-	FormatDisk(ctx context.Context, q DiskRequest) (raid.DiskID, error)
+	// FormatDisk formats a device of the node, or of the node that q.Node names.
+	FormatDisk(ctx context.Context, q DiskRequest) (Formatted, error)
 	// Copy copies a snapshot into an unwritten thin volume, or resumes an interrupted copy.
 	Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) error
 }
@@ -38,6 +38,8 @@ type Status struct {
 	AttachGens map[raid.DiskID]uint64 `json:"attach_gens"`
 	Filling    []report.Filling       `json:"filling"`
 	LocalDisks []LocalDisk            `json:"local_disks"`
+	NowMs      int64                  `json:"now_ms"`
+	SinceMs    map[string]int64       `json:"since_ms"` // when each problem began
 }
 
 // LocalDisk is a device that the node has found.
@@ -58,6 +60,12 @@ type Service struct {
 func New(node Backend, spawn func(request context.Context, job func(context.Context))) *Service {
 	return &Service{node: node, cluster: gateway{node},
 		copies: &copies{spawn: spawn, byVolume: map[raid.VolumeID]*copyState{}}}
+}
+
+// Sync returns when the node knows of every change that was committed before the call.
+func (s *Service) Sync(ctx context.Context) error {
+	_, err := s.cluster.latest(ctx)
+	return err
 }
 
 // rejectedAs reports whether the backend has rejected a request with a code.

@@ -87,7 +87,7 @@ func (s *Service) CreateSnapshot(ctx context.Context, volume string, spec api.Sn
 		return nil, false, err
 	}
 	x, err := s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: spec.Name})
-	if rejectedAs(err, refusal.Exists) {
+	if rejectedAs(err, refusal.Exists) && !spec.Exclusive {
 		existing, err := s.Snapshot(ctx, volume, spec.Name)
 		return existing, false, err
 	}
@@ -108,9 +108,11 @@ func (s *Service) DeleteSnapshot(ctx context.Context, volume, name string, opt a
 		return nil, err
 	}
 	if export := snapshotOf(st, v, x).Export; export != nil {
-		return nil, fail(api.CodeInUse, "unexport it first", "snapshot %q is exported as %s", x.Name, export.Address)
+		return nil, fail(api.CodeInUse,
+			"to unexport it first: "+refusal.Command("snapshot", "unexport", export.Address),
+			"snapshot %q is exported as %s", x.Name, export.Address)
 	}
-	if len(x.PinnedBy) > 0 {
+	if len(x.PinnedBy) > 0 && opt.DryRun { // otherwise the owner says more
 		return nil, fail(api.CodeInUse, "", "snapshot %q is pinned by: %s", x.Name, strings.Join(x.PinnedBy, ", "))
 	}
 	if !opt.DryRun {

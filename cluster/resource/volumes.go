@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"clade/cluster/api"
+	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/membership"
@@ -49,7 +50,7 @@ func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 		AllocatedBytes: v.AllocatedBytes, WrittenBytes: v.WrittenBytes, Tolerates: v.Tolerates,
 		Layout: v.Layout, FailureDomain: string(v.Domain), Health: v.Health, Node: v.OwnerName,
 		Access: cmp.Or(v.Access, api.AccessOpen), Hosts: append([]string{}, v.Attached...),
-		Operations: []api.Operation{}, Replication: v.Replication,
+		Labels: v.Labels, Operations: []api.Operation{}, Replication: v.Replication,
 	}
 	out.Clients = collect(v.Clients, func(c *report.ClientStatus) api.Initiator {
 		return api.Initiator{MAC: c.MAC.String(), Host: c.Host, Open: c.Open, Fenced: c.ShutOut || c.Former}
@@ -92,8 +93,10 @@ func (s *Service) UpdateVolume(ctx context.Context, name string, change api.Volu
 		case *membership.Handoff:
 			err = s.handOff(ctx, c)
 		case *membership.Grow:
-			limit, finished = growWait, func(v *report.VolumeStatus) bool { return v.Growing == "" && v.Active }
-			_, err = s.cluster.propose(ctx, c)
+			if !change.NoWait {
+				limit, finished = growWait, func(v *report.VolumeStatus) bool { return v.Growing == "" && v.Active }
+			}
+			err = s.cluster.grow(ctx, c, change.FromBytes)
 		default:
 			_, err = s.cluster.propose(ctx, c)
 		}
@@ -111,7 +114,7 @@ func (s *Service) UpdateVolume(ctx context.Context, name string, change api.Volu
 func updateCommands(st *Status, v *report.VolumeStatus, change api.VolumeUpdate) ([]membership.Body, error) {
 	var commands []membership.Body
 	if change.Name != "" && change.Name != v.Name {
-		if err := checkVolumeName(change.Name); err != nil {
+		if err := checkRename(v, change); err != nil {
 			return nil, err
 		}
 		commands = append(commands, &membership.VolumeRename{Vol: v.ID, Name: change.Name})
@@ -122,6 +125,12 @@ func updateCommands(st *Status, v *report.VolumeStatus, change api.VolumeUpdate)
 			return nil, invalid("%v", err)
 		}
 		commands = append(commands, &membership.SetLimit{Vol: v.ID, IOPS: l.IOPS, MBps: l.MBps})
+	}
+	if len(change.Labels) > 0 {
+		if err := membership.Labels(change.Labels).Valid(); err != nil {
+			return nil, invalid("%v", err)
+		}
+		commands = append(commands, &membership.SetLabels{Vol: v.ID, Labels: change.Labels})
 	}
 	switch change.Access {
 	case "":
@@ -138,19 +147,63 @@ func updateCommands(st *Status, v *report.VolumeStatus, change api.VolumeUpdate)
 		case err != nil:
 			return nil, err
 		case n.Draining:
-			return nil, fail(api.CodeConflict, "end the drain first", "node %s is draining", n.Name)
-		case n.ID != v.Owner:
+			return nil, fail(api.CodeConflict, "to let it serve again: "+refusal.Command("drain", n.Name, "--undo"),
+				"node %s is draining", n.Name)
+		case n.ID != v.Owner || !v.Active:
 			commands = append(commands, &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Target: n.ID})
 		}
 	}
 	if change.SizeBytes != 0 {
-		size := wholeBlocks(change.SizeBytes)
-		if size < v.SizeBytes {
-			return nil, invalid("volume %s has %d bytes and cannot shrink to %d", v.Name, v.SizeBytes, size)
+		c, err := growCommand(st, v, change)
+		if err != nil {
+			return nil, err
 		}
-		commands = append(commands, &membership.Grow{Vol: v.ID, SizeBytes: size})
+		commands = append(commands, c)
 	}
 	return commands, nil
+}
+
+// checkRename protects the prefixes by which the CSI driver recognizes its own volumes.
+func checkRename(v *report.VolumeStatus, change api.VolumeUpdate) error {
+	ofCSI := func(name string) bool { return strings.HasPrefix(name, "csi-") || strings.HasPrefix(name, "csi.") }
+	switch err := checkVolumeName(change.Name); {
+	case err != nil || change.Force:
+		return err
+	case ofCSI(v.Name):
+		force := refusal.Command("volume", "rename", v.Address, change.Name, "--force")
+		return fail(api.CodeInUse, "if no orchestrator uses it any more: "+force,
+			"volume %s (%s) belongs to the CSI driver, which looks for it by name", v.Address, v.Name)
+	case ofCSI(change.Name):
+		return fail(api.CodeConflict, "choose another name, or add --force",
+			"the CSI driver would take a volume named %s for one of its own", change.Name)
+	}
+	return nil
+}
+
+var errGrownMeanwhile = fail(api.CodeExists, "", "another request has grown the volume meanwhile")
+
+func growCommand(st *Status, v *report.VolumeStatus, change api.VolumeUpdate) (_ *membership.Grow, err error) {
+	c := &membership.Grow{Vol: v.ID, SizeBytes: wholeBlocks(change.SizeBytes)}
+	switch {
+	case change.FromBytes != 0 && change.FromBytes != v.SizeBytes:
+		return nil, errGrownMeanwhile
+	case c.SizeBytes < v.SizeBytes:
+		return nil, invalid("volume %s has %d bytes and cannot shrink to %d", v.Name, v.SizeBytes, c.SizeBytes)
+	case membership.CapGrowFrom.At(st.Cluster.FeatureLevel):
+		c.FromBytes = change.FromBytes
+	}
+	c.Disks, err = st.diskSet(change.Disks)
+	return c, err
+}
+
+// grow starts a growth. Feature levels without Grow.FromBytes reveal a concurrent growth only in
+// the reply.
+func (g gateway) grow(ctx context.Context, c *membership.Grow, fromBytes uint64) error {
+	reply, err := g.propose(ctx, c)
+	if err == nil && fromBytes != 0 && fromBytes < c.SizeBytes && reply.Grows != nil && *reply.Grows == 0 {
+		return errGrownMeanwhile
+	}
+	return err
 }
 
 // handOff returns when the target node serves the volume.
@@ -161,7 +214,7 @@ func (s *Service) handOff(ctx context.Context, c *membership.Handoff) error {
 	arrived := func(v *report.VolumeStatus) bool { return v.Owner == c.Target && v.Active }
 	_, v, err := s.cluster.awaitVolume(ctx, c.Vol, visibleWait, arrived)
 	if err == nil && !arrived(v) {
-		return fail(api.CodeNoAnswer, "check the cluster's status", "the handoff of volume %s has not finished", v.Name)
+		return fail(api.CodeUnfinished, "see: clade status", "the handoff of volume %s has not finished", v.Name)
 	}
 	return err
 }
@@ -197,7 +250,10 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 		return nil, err
 	}
 	// The leader has deleted the volume, but this node may still list it.
-	_, _, err = s.cluster.await(ctx, visibleWait, func(st *Status) bool { return st.volumeByID(v.ID) == nil })
+	_, gone, err := s.cluster.await(ctx, visibleWait, func(st *Status) bool { return st.volumeByID(v.ID) == nil })
+	if err == nil && !gone {
+		return nil, fail(api.CodeNoAnswer, "ask another node", "volume %s is deleted, but this node lists it", v.Name)
+	}
 	return result, err
 }
 

@@ -1,8 +1,10 @@
 package runtime
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -176,7 +178,10 @@ func (r *Runtime) open() error {
 		return fmt.Errorf("runtime: Raft's log: %w", err)
 	}
 	r.mesh = mesh.New(mesh.Options{LogEnd: logEnd, Self: r.id.Self(), Transport: r.opt.Transport, Listener: r.opt.Listener, Keys: r.keys.Keys, Log: r.log,
-		Put: r.inbox.Put, Join: r.admit, Direct: r.san.Poller().Watches()})
+		Put: r.inbox.Put, Join: r.admit, Direct: r.san.Poller().Watches(),
+		Request: func(ctx context.Context, q json.RawMessage) (json.RawMessage, error) {
+			return disks.AddForPeer(ctx, r.disks, q)
+		}})
 	if err := r.newNode(caught); err != nil {
 		return err
 	}
@@ -186,7 +191,7 @@ func (r *Runtime) open() error {
 	r.peers = newPeers(r)
 	r.store = newStorage(r.raft, r.state, r.id, r.inbox.Put)
 	r.disks = disks.New(disks.Options{Dir: r.opt.Dir, ID: r.id, Config: r.cfg, BootID: r.state.BootID, Log: r.log, Node: r.node, Inbox: &r.inbox, Poller: r.san.Poller(),
-		Stats: r.stats.disk, Propose: r.proposeCommand, Raise: r.raiseFeatures, Cut: r.peers.cut,
+		Stats: r.stats.disk, Propose: r.proposeCommand, Raise: r.raiseFeatures, Cut: r.peers.cut, Mesh: r.mesh,
 		WrapDevice: r.opt.WrapDevice, Faults: r.opt.FaultSocket, VolatileCache: r.opt.VolatileCache})
 	if r.opt.Admin == nil {
 		return nil

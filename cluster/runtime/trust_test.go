@@ -75,7 +75,7 @@ func TestStrangersAreRefused(t *testing.T) {
 		t.Errorf("a cluster without volumes cannot be joined: %v", err)
 	}
 	l.create(1, layout21, 4<<20)
-	for _, purpose := range []string{mesh.ForPeer, mesh.ForDeath} {
+	for _, purpose := range []string{mesh.ForPeer, mesh.ForDeath, mesh.ForRequest} {
 		refused("another key", stranger(t), as(purpose), "another key")
 		refused("plain text", mesh.Caller{}, as(purpose), "authenticated nodes")
 	}

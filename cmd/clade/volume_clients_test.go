@@ -16,7 +16,7 @@ import (
 func TestAVolumeInUseIsNotDeleted(t *testing.T) {
 	clients, deleted := "", 0
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if req.Method == http.MethodPost {
+		if req.Method == http.MethodDelete && req.URL.Path == "/v1/volumes/id:3" {
 			deleted++
 			_, _ = io.WriteString(w, "{}")
 			return

@@ -2,7 +2,6 @@ package lab
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,14 +18,13 @@ import (
 	"clade/aoe/initiator"
 	"clade/aoe/link"
 	"clade/cluster/admin"
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/config"
 	"clade/cluster/format"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cluster/setup"
-	"clade/cluster/wire"
-	"clade/membership"
-	"clade/raid"
 )
 
 // Memory is a cluster in this very process: nodes as goroutines, the SAN as a switch in memory, the cluster network as TCP on
@@ -208,32 +206,22 @@ func (m *Memory) start(n *memoryNode) error {
 	return nil
 }
 
-// propose commits a command through any node that runs.
-func (m *Memory) propose(ctx context.Context, b membership.Body) error {
-	body, err := json.Marshal(b)
-	if err != nil {
-		return fmt.Errorf("lab: %s: %w", b.CommandType(), err)
-	}
+// client returns a client of the nodes that run.
+func (m *Memory) client() (*client.Client, error) {
+	var addresses []string
 	for _, r := range m.runtimes() {
-		var reply wire.AdminReply
-		reply, err = r.Admin(ctx, wire.AdminRequest{Kind: "propose", Type: b.CommandType(), Body: body})
-		if err == nil && reply.Err != "" {
-			err = errors.New(reply.Err)
-		}
-		if err == nil {
-			return nil
-		}
+		addresses = append(addresses, "unix:"+config.SocketPath(r.Options().Dir, r.Options().Config))
 	}
-	return fmt.Errorf("lab: %s: %w", b.CommandType(), err)
+	return client.New(client.Config{Addresses: addresses})
 }
 
 func (m *Memory) createVolume(ctx context.Context, slot int) error {
-	k, parity, err := m.spec.shape()
-	if err != nil {
-		return err
+	c, err := m.client()
+	if err == nil {
+		_, err = c.CreateVolume(ctx, api.VolumeSpec{Name: fmt.Sprintf("vol%d", slot), Slot: &slot,
+			SizeBytes: m.spec.SizeBytes, Layout: m.spec.Layout, NoWait: true})
 	}
-	return m.propose(ctx, &membership.Create{Slot: uint8(slot), Name: fmt.Sprintf("vol%d", slot), SizeBytes: m.spec.SizeBytes,
-		Layout: raid.Layout{K: k, M: parity, UnitBytes: 64 << 10}})
+	return err
 }
 
 // runtimes returns the nodes that run and do not stand still.
@@ -332,11 +320,15 @@ func (m *Memory) kill(n *memoryNode) {
 
 // Drain is Site's.
 func (m *Memory) Drain(ctx context.Context, node string, undo bool) error {
-	n, err := m.find(node)
-	if err != nil {
-		return err
+	c, err := m.client()
+	switch {
+	case err != nil:
+	case undo:
+		err = c.Undrain(ctx, node)
+	default:
+		_, err = c.Drain(ctx, node, api.ActionOptions{})
 	}
-	return m.propose(ctx, &membership.SetDraining{Node: raid.NodeID(slices.Index(m.nodes, n) + 1), On: !undo})
+	return err
 }
 
 // OpenHost is Site's.

@@ -26,7 +26,7 @@ type console struct {
 const name = "db.eu-1"
 
 func testCluster(t *testing.T, b *browser) {
-	spec := lab.Spec{Name: "prod", Dir: filepath.Join(t.TempDir(), "l"), SizeBytes: 64 << 20}
+	spec := lab.Spec{Name: "prod", Dir: filepath.Join(t.TempDir(), "l"), Nodes: 4, SizeBytes: 64 << 20}
 	m, err := lab.NewMemory(t.Context(), spec)
 	if err != nil {
 		t.Fatal(err)
@@ -50,9 +50,10 @@ func testCluster(t *testing.T, b *browser) {
 		name string
 		run  func(*testing.T)
 	}{
-		{"token", c.useToken}, {"create", c.create}, {"grow", c.grow}, {"limit", c.limit}, {"hand off", c.handOff},
+		{"token", c.useToken}, {"retire", c.retire},
+		{"create", c.create}, {"grow", c.grow}, {"limit", c.limit}, {"hand off", c.handOff},
 		{"attach", c.attach}, {"snapshots", c.snapshots}, {"delete", c.delete}, {"drain", c.drain},
-		{"replace a disk", c.replaceDisk},
+		{"remove a host", c.removeHost}, {"replace a disk", c.replaceDisk}, {"evacuate a disk", c.evacuateDisk},
 	} {
 		if !t.Run(task.name, task.run) {
 			return // each task builds on the one before
@@ -248,16 +249,66 @@ func (c *console) drain(t *testing.T) {
 	c.until(t, "n2 may serve", func(s *runtime.Status) bool { return !s.Nodes[1].Draining })
 }
 
+// replaceDisk replaces a disk of another node than the one that serves the web UI.
 func (c *console) replaceDisk(t *testing.T) {
 	path := filepath.Join(c.dir, "new disk")
 	s := c.until(t, "it is healthy", func(s *runtime.Status) bool { return s.Health == "healthy" })
-	old := fmt.Sprint(s.Disks[slices.IndexFunc(s.Disks, func(d report.DiskStatus) bool { return d.Node == s.Self })].ID)
+	i := slices.IndexFunc(s.Disks, func(d report.DiskStatus) bool { return d.NodeName == "n2" })
+	old := fmt.Sprint(s.Disks[i].ID)
 	c.visit(t, "disks")
 	c.begin(t, "[data-key='"+old+"']", "Replace", "path", path, "size", "1GiB")
 	c.submit(t) // the dry run
 	c.confirm(t, "isk "+old, old)
 	c.until(t, "the new disk has the data", func(s *runtime.Status) bool {
 		return s.Health == "healthy" && len(s.Disks) == 3 && len(s.Moves) == 0 &&
-			slices.ContainsFunc(s.Disks, func(d report.DiskStatus) bool { return d.Label == path && d.UsedMiB > 0 })
+			slices.ContainsFunc(s.Disks, func(d report.DiskStatus) bool {
+				return d.Label == path && d.NodeName == "n2" && d.UsedMiB > 0
+			})
 	})
+}
+
+func (c *console) removeHost(t *testing.T) {
+	c.visit(t, "hosts")
+	c.begin(t, "[data-key=db1]", "Remove")
+	c.finish(t)
+	c.until(t, "the host is gone", func(s *runtime.Status) bool { return len(s.Hosts) == 0 })
+}
+
+// evacuateDisk adds a second disk to n3, evacuates the first one, and removes it.
+func (c *console) evacuateDisk(t *testing.T) {
+	path := filepath.Join(c.dir, "second")
+	onN3 := func(s *runtime.Status) []report.DiskStatus {
+		return slices.DeleteFunc(s.Disks, func(d report.DiskStatus) bool { return d.NodeName != "n3" })
+	}
+	old := fmt.Sprint(onN3(c.until(t, "it answers", func(*runtime.Status) bool { return true }))[0].ID)
+	c.begin(t, "#disks", "Add disk", "node", "n3", "path", path)
+	c.submit(t)
+	c.holds(t, `document.querySelector("#dialog[open] .error").textContent.includes("does not exist")`) // says n3
+	c.fill(t, "#dialog [name=size]", "1GiB")
+	c.finish(t)
+	row := "[data-key='" + old + "']"
+	c.begin(t, row, "Evacuate")
+	c.holds(t, `document.querySelector("#dialog-plan").textContent.includes("Migrating")`)
+	c.finish(t)
+	c.begin(t, row, "Remove") // it appears when the disk is empty
+	c.confirm(t, "is removed", old)
+	c.until(t, "the second disk has the data", func(s *runtime.Status) bool {
+		disks := onN3(s)
+		return s.Health == "healthy" && len(disks) == 1 && disks[0].Label == path && disks[0].UsedMiB > 0
+	})
+}
+
+// retire removes the fourth node. The third cannot follow it, since the volume needs three.
+func (c *console) retire(t *testing.T) {
+	c.visit(t, "nodes")
+	c.begin(t, "[data-key=n4]", "Retire")
+	c.confirm(t, "permanently removed", "n4")
+	c.shows(t, "#nodes td b", "n1", "n2", "n3")
+	c.until(t, "three nodes hold the volume", func(s *runtime.Status) bool {
+		return s.Health == "healthy" && len(s.Disks) == 3 && len(s.Voters) == 3
+	})
+	c.begin(t, "[data-key=n3]", "Retire")
+	c.holds(t, `document.querySelector("#dialog[open] .error").textContent.includes("2+1")`)
+	c.counts(t, "#dialog [name=confirm]", 0)
+	c.click(t, "#dialog .buttons .plain")
 }

@@ -16,14 +16,14 @@ const measures = {
 
 // Each series is [label, key in the answer of /v1/load, color].
 const clusterSpecs = [
-  { id: "chart-iops", title: "IOPS", ...measures.iops, series: [["requests", "iops", "--blue"]] },
+  { id: "chart-iops", title: "IOPS (AoE frames)", ...measures.iops, series: [["requests", "iops", "--blue"]] },
   { id: "chart-bytes", title: "Throughput", ...measures.bytes, series: [["read", "read_bytes", "--blue"], ["write", "write_bytes", "--violet"]] },
   { id: "chart-latency", title: "Latency", ...measures.latency, series: [["median", "typical_ns", "--blue"], ["99 %", "slow_ns", "--violet"]] },
   { id: "chart-stalls", title: "Slowest request", ...measures.latency, least: 1e7, bars: true, series: [["max", "slowest_ns", "--amber"]] },
 ];
 const readWrite = (suffix) => [["read", `read_${suffix}`, "--blue"], ["write", `write_${suffix}`, "--violet"]];
 const volumeSpecs = [
-  { id: "chart-iops", title: "IOPS", ...measures.iops, series: readWrite("iops") },
+  { id: "chart-iops", title: "IOPS (AoE frames)", ...measures.iops, series: readWrite("iops") },
   { id: "chart-bytes", title: "Throughput", ...measures.bytes, series: readWrite("bytes") },
   { id: "chart-latency", title: "Mean latency", ...measures.latency, series: readWrite("latency_ns") },
 ];

@@ -43,33 +43,36 @@ export function disksPage(s) {
     }))];
 }
 
-// A node can format only its own devices, so a new disk is on the node that serves this page.
-const thisNode = (s) => s.nodes.find((n) => n.id === s.self).name;
-const newDisk = (s) => [
-  { name: "path", label: `Path of the new disk on ${thisNode(s)}`, placeholder: "/dev/disk/by-id/…",
-    hint: "For a disk in another node, open the web UI of that node." },
-  { name: "size", label: "Size", optional: true, hint: "Only to create a file as the disk." },
-];
-const newDiskBody = (s, i) => ({ node: thisNode(s), path: i.path, size_bytes: i.size ? parseSize(i.size) : undefined });
-const newDiskWords = (i) => [i.path || "PATH", ...(i.size ? ["--size", i.size] : [])];
+// newDisk asks for a device, by default on the given node.
+function newDisk(s, preferred) {
+  const options = s.nodes.filter((n) => n.state === "up" && !n.witness && !n.retiring)
+    .toSorted((a, b) => (b.id === preferred) - (a.id === preferred)).map((n) => n.name);
+  return [
+    { name: "node", label: "Node that has the new disk", options, value: options[0] },
+    { name: "path", label: "Path on that node", placeholder: "/dev/disk/by-id/…" },
+    { name: "size", label: "Size", optional: true, hint: "Only to create a file as the disk." },
+  ];
+}
+const newDiskBody = (i) => ({ node: i.node, path: i.path, size_bytes: i.size ? parseSize(i.size) : undefined });
+const newDiskWords = (i) => [i.path || "PATH", "--node", i.node || "NODE", ...(i.size ? ["--size", i.size] : [])];
 
 const add = (s) => openDialog({
-  title: "Add a disk", verb: "Add disk", fields: newDisk(s), text: "Clade formats the disk. It refuses a disk that holds data.",
+  title: "Add a disk", verb: "Add disk", fields: newDisk(s, s.self), text: "Clade formats the disk. It refuses a disk that holds data.",
   cli: (i) => clade("disk", "add", newDiskWords(i)),
-  run: (i) => request("POST", path("disks"), { body: newDiskBody(s, i) }),
+  run: (i) => request("POST", path("disks"), { body: { ...newDiskBody(i), exclusive: true } }),
 });
 
 // begin sends a request that starts a migration, or its dry run.
 async function begin(method, d, what, dry, started, body) {
-  const result = await request(method, path("disks", d.id, what), { body, query: { dry_run: dry } });
+  const result = await request(method, path("disks", d.uuid, what), { body, query: { dry_run: dry } });
   return dry ? result : `${started} disk ${d.id}`;
 }
 
 const replace = (s, d) => openDialog({
-  title: `Replace disk ${d.id}`, verb: "Replace", dryRun: true, confirm: String(d.id), fields: newDisk(s),
+  title: `Replace disk ${d.id}`, verb: "Replace", dryRun: true, confirm: String(d.id), fields: newDisk(s, d.node),
   text: `The new disk takes over the data of disk ${d.id} (${d.label} on ${d.node_name}).`,
   cli: (i) => clade("disk", "replace", d.id, newDiskWords(i)),
-  run: (i, dry) => begin("POST", d, "replace", dry, "Replacing", newDiskBody(s, i)),
+  run: (i, dry) => begin("POST", d, "replace", dry, "Replacing", newDiskBody(i)),
 });
 
 const evacuate = (d) => openDialog({
@@ -81,7 +84,7 @@ const evacuate = (d) => openDialog({
 const keep = (d) => openDialog({
   title: `Keep disk ${d.id}`, verb: "Keep", text: "The evacuation ends. Data that has already migrated stays where it is.",
   cli: () => clade("disk", "evacuate", d.id, "--undo"),
-  run: () => request("DELETE", path("disks", d.id, "evacuation")),
+  run: () => request("DELETE", path("disks", d.uuid, "evacuation")),
 });
 
 const remove = (d) => openDialog({

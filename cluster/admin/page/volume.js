@@ -19,7 +19,8 @@ export function volumePage(s, which) {
         el("h1", {}, el("span", { class: "title" }, v.name), quiet(v.address), badge(v.health)),
         el("div", { class: "tools" }, action("Grow", () => change.grow(v)), action("Limit", () => change.limit(v)),
           action("Rename", () => change.rename(v)), action("Hand off", () => change.handOff(s, v)), action("Delete", () => change.deleteVolume(v), "plain danger"))),
-      summary(v)),
+      summary(v),
+      v.limit?.iops > 0 && el("p", { class: "quiet note" }, "IOPS count frames. The QoS limit counts the frames of a large request as one.")),
     el("section", { id: "problems" }, s.problems.filter(about).map((p) => problem(s, p, "problem")),
       s.notices.filter(about).map((p) => problem(s, p, "notice"))),
     inProgress(s, v), volumeCharts(v), snapshots(v), hosts(s, v), disks(s, v),
@@ -38,7 +39,7 @@ function summary(v) {
     ["Layout", v.next_layout ? `${v.layout} → ${v.next_layout}` : v.layout],
     served && ["Tolerates", count(v.tolerates, "failed disk"), v.tolerates === 0 && "caution"],
     ["Node", v.owner_name || none()],
-    ["IOPS", whole(iops(v))], ["Throughput", rate(throughput(v))], ["Latency", iops(v) ? latency(meanLatency(v)) : none()],
+    ["IOPS", [whole(iops(v)), quiet(" frames/s")]], ["Throughput", rate(throughput(v))], ["Latency", iops(v) ? latency(meanLatency(v)) : none()],
     ["QoS limit", [limitText(v) || "none", v.limit?.throttled && quiet(" throttling")], v.limit?.throttled && "caution"],
   ]);
 }

@@ -1,17 +1,17 @@
-// The changes that can be made to a volume. Requests name it by address, which needs no escaping
-// and which every volume has.
+// The changes that can be made to a volume. Requests name it by id, because its address may belong
+// to a new volume by the time that a dialog is confirmed.
 import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { bytes, clade, moment, parseSize } from "./format.js";
 
-const of = (v, ...rest) => path("volumes", v.address, ...rest);
-const nameOf = (v) => v.name || v.address;
+export const of = (v, ...rest) => path("volumes", `id:${v.id}`, ...rest);
+export const nameOf = (v) => v.name || v.address;
 const ref = (v, x) => `${v.address}@${x.name}`;
 const force = (input) => input.force && "--force";
 const amount = (name, label, value, step) => ({ name, label, value: value || "", type: "number", min: 0, step, optional: true });
 
 async function create(body) {
-  const v = await request("POST", path("volumes"), { body });
+  const v = await request("POST", path("volumes"), { body: { ...body, exclusive: true } });
   location.hash = `#/volumes/${v.address}`;
   return `Created ${v.name} (${v.address}) with layout ${v.layout}${v.layout.endsWith("+0") ? ", which has no redundancy" : ""}`;
 }
@@ -44,7 +44,7 @@ export const grow = (v) => openDialog({
   run: async (i) => {
     const size = i.size.startsWith("+") ? v.size_bytes + parseSize(i.size.slice(1)) : parseSize(i.size);
     if (size <= v.size_bytes) throw new Error(`The volume already has ${bytes(v.size_bytes)}, and cannot shrink.`);
-    await request("PATCH", of(v), { body: { size_bytes: size } });
+    await request("PATCH", of(v), { body: { size_bytes: size, from_bytes: v.size_bytes } });
     return `Growing ${nameOf(v)} to ${bytes(size)}`;
   },
 });
@@ -81,8 +81,7 @@ export const deleteVolume = (v) => openDialog({
   text: "This cannot be undone.", force: "Delete the volume although it is in use",
   cli: (i) => clade("volume", "delete", v.address, force(i)),
   run: async (i, dry) => {
-    // The id protects a new volume that has taken this address while the dialog was open.
-    const result = await request("DELETE", of(v), { query: { id: v.id, force: i.force, dry_run: dry } });
+    const result = await request("DELETE", of(v), { query: { force: i.force, dry_run: dry } });
     if (!dry) location.hash = "#/volumes";
     return result;
   },
@@ -93,7 +92,7 @@ export const snapshot = (v) => openDialog({
   text: "A snapshot is a crash-consistent, point-in-time image. The volume stays online.",
   fields: [{ name: "name", label: "Name", value: `manual-${new Date().toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}` }],
   cli: (i) => clade("snapshot", "create", v.address, i.name || "NAME"),
-  run: (i) => request("POST", of(v, "snapshots"), { body: { name: i.name } }),
+  run: (i) => request("POST", of(v, "snapshots"), { body: { name: i.name, exclusive: true } }),
 });
 
 export function schedule(v) {

@@ -30,6 +30,8 @@ const (
 	ForPeer  = "peer"     // messages follow
 	ForDeath = "guardian" // the guardian's word (A.2); the answer ends the connection
 	ForJoin  = "join"     // a node wants to become a member; the answer ends the connection
+
+	ForRequest = "request" // see Mesh.Ask; the answer ends the connection
 )
 
 // Hello is what the dialling side says: Cluster and Node are zero for a join.
@@ -45,6 +47,8 @@ type Hello struct {
 	DiskAdd *membership.DiskAdd `json:"disk_add,omitempty"` // of a node that is joining
 	Key     membership.UUID     `json:"key"`                // that node's
 
+	Request json.RawMessage `json:"request,omitempty"`
+
 	From membership.PublicKey `json:"-"` // what the connection has proven; zero: it is a plain one, as the former release makes them
 	Addr string               `json:"-"` // the address from which the connection comes
 }
@@ -57,6 +61,8 @@ type Welcome struct {
 	Joined *Joined          `json:"joined,omitempty"`
 	Disk   *wire.AdminReply `json:"disk,omitempty"`
 	Use    *DiskUse         `json:"use,omitempty"` // of the disk that Formats names; older binaries say nothing
+
+	Reply json.RawMessage `json:"reply,omitempty"` // to Hello.Request
 }
 
 // DiskUse says what a disk is to the cluster.
@@ -146,6 +152,9 @@ func greet(c net.Conn, h Hello) (Welcome, error) {
 	defer c.SetDeadline(time.Time{})                //nolint:errcheck // as above
 	if err := writeHello(c, h); err != nil {
 		return w, err
+	}
+	if h.Purpose == ForRequest {
+		_ = c.SetDeadline(time.Now().Add(requestTimeout + helloTimeout))
 	}
 	if err := readHello(c, &w, &w.Hello); err != nil {
 		return w, err

@@ -66,6 +66,10 @@ func (m *Mesh) welcome(ctx context.Context, c net.Conn) (*Conn, error) {
 		err = m.opt.Join(ctx, &h, &w)
 		cancel()
 	}
+	if err == nil && h.Purpose == ForRequest {
+		w.Reply, err = m.answer(&h)
+		_ = c.SetDeadline(time.Now().Add(helloTimeout))
+	}
 	if err == nil && h.Purpose == ForPeer {
 		err = m.alone(&h, c.RemoteAddr().String())
 	}
@@ -136,7 +140,7 @@ func (m *Mesh) judge(h *Hello) error {
 	case h.Node == 0 || h.Node == m.opt.Self.Node:
 		return fmt.Errorf("node %d cannot be the peer of node %d: was a data directory copied?",
 			h.Node, m.opt.Self.Node)
-	case h.Purpose != ForPeer && h.Purpose != ForDeath:
+	case h.Purpose != ForPeer && h.Purpose != ForDeath && h.Purpose != ForRequest:
 		return fmt.Errorf("unknown purpose %q: is the other side newer?", h.Purpose)
 	case m.former(h.Node):
 		return fmt.Errorf("node %d was removed from the cluster; to use its machine again, join with a new data directory: clade join", h.Node)

@@ -3,6 +3,7 @@ package mesh
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"net"
@@ -75,6 +76,8 @@ type Options struct {
 	Join      func(context.Context, *Hello, *Welcome) error // answers a hello ForJoin
 	Direct    bool                                          // the core reads connections itself: Conn.Source
 	LogEnd    uint64                                        // the last entry of Raft's log when this process started
+
+	Request func(context.Context, json.RawMessage) (json.RawMessage, error) // answers Mesh.Ask
 }
 
 // Mesh keeps one connection to every peer. The core owns which connection is current; the mesh makes and accepts them.

@@ -12,9 +12,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"clade/aoe"
+	resources "clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
 
@@ -75,14 +78,20 @@ func (a *api) register(ctx context.Context, s *runtime.Status, h host) (string, 
 			add.Name = h.distinctName()
 		}
 	}
-	return add.Name, a.propose(ctx, add)
+	register := a.node.CreateHost
+	if add.Replace {
+		register = a.node.PutHost
+	}
+	_, err := register(ctx, resources.HostSpec{Name: add.Name, MACs: cli.Texts(add.MACs, aoe.MAC.String)})
+	return add.Name, a.translate(err)
 }
 
 // changeAccess proposes what was decided on the status s. The cluster refuses it if a change in the other direction came after that status, so a
 // request that was held up cannot undo a later one.
-func (a *api) changeAccess(ctx context.Context, s *runtime.Status, c membership.AccessChange) error {
-	c.After(s.Applied)
-	return a.propose(ctx, c)
+func (a *api) changeAccess(ctx context.Context, s *runtime.Status, v *report.VolumeStatus,
+	change *resources.AccessUpdate) error {
+	change.DecidedAt = s.Applied
+	return a.translate(a.node.ChangeAccess(ctx, byID(v), *change))
 }
 
 // closeMax is how long a publication waits for a host to close the volume: its server notices a fence within a second.
@@ -124,7 +133,7 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, req *spec.Cont
 			return err
 		}
 		out.PublishContext = map[string]string{addressKey: v.Address}
-		return a.changeAccess(ctx, s, &membership.VolumeAttach{Vol: v.ID, Hosts: []string{name}, Exclusive: !u.shared})
+		return a.changeAccess(ctx, s, v, &resources.AccessUpdate{Hosts: []string{name}, Exclusive: !u.shared})
 	})
 }
 
@@ -159,7 +168,7 @@ func (c *controller) ControllerUnpublishVolume(ctx context.Context, req *spec.Co
 		}
 		fence, err := c.fenceOf(s, v, req.GetNodeId(), former)
 		if err == nil {
-			err = a.changeAccess(ctx, s, fence)
+			err = a.changeAccess(ctx, s, v, fence)
 		}
 		if is(err, refusal.NotFound) { // the volume or a host has just been removed: the next status says which
 			return &apiError{kind: refusal.Changed, status: status.Convert(err)}
@@ -171,21 +180,21 @@ func (c *controller) ControllerUnpublishVolume(ctx context.Context, req *spec.Co
 // fenceOf returns the command after which a node cannot write to a volume. There is one also if the node is not attached: an earlier command may
 // have shut it out without having waited for its writes, and the cluster refuses a command that was decided on an outdated status.
 func (c *controller) fenceOf(s *runtime.Status, v *report.VolumeStatus, node string, former []string) (
-	membership.AccessChange, error) {
+	*resources.AccessUpdate, error) {
 	h := c.hostOf(s, node)
 	switch names := append(h.namesIn(s), former...); {
 	case node == "":
-		return &membership.VolumeDetach{Vol: v.ID, Everybody: true, Force: true}, nil
+		return &resources.AccessUpdate{Detach: true, Everybody: true, Force: true}, nil
 	case v.Access == report.AccessOpen: // an operator has left it so, and one host can then be fenced only with all others
 		if slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Open && !c.Former && !h.sends(c.MAC) }) {
 			return nil, status.Errorf(codes.FailedPrecondition, "%s is open to all, and others use it, so node %q cannot be fenced: "+
 				"attach those that shall keep it with clade volume attach --force", v.Address, node)
 		}
-		return &membership.VolumeDetach{Vol: v.ID, Everybody: true, Force: h.has(v)}, nil
+		return &resources.AccessUpdate{Detach: true, Everybody: true, Force: h.has(v)}, nil
 	case len(names) > 0:
-		return &membership.VolumeDetach{Vol: v.ID, Hosts: names}, nil
+		return &resources.AccessUpdate{Detach: true, Hosts: names}, nil
 	case len(v.Attached) > 0: // this changes nothing, and waits for the writes of all other hosts
-		return &membership.VolumeAttach{Vol: v.ID, Hosts: v.Attached, Exclusive: true}, nil
+		return &resources.AccessUpdate{Hosts: v.Attached, Exclusive: true}, nil
 	}
-	return &membership.VolumeDetach{Vol: v.ID, Everybody: true}, nil
+	return &resources.AccessUpdate{Detach: true, Everybody: true}, nil
 }

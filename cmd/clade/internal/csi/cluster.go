@@ -22,11 +22,9 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
-	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/machine"
-	"clade/membership"
 )
 
 // cluster is the admin API of one or several nodes.
@@ -104,7 +102,11 @@ func (a *api) call(ctx context.Context, limit time.Duration, method, path string
 	if body != nil {
 		in = json.RawMessage(body)
 	}
-	err := a.node.Do(ctx, method, path, in, out)
+	return a.translate(a.node.Do(ctx, method, path, in, out))
+}
+
+// translate gives an error of the client its gRPC status.
+func (a *api) translate(err error) error {
 	e, answered := errors.AsType[*resources.Error](err)
 	_, noToken := errors.AsType[*cli.Error](err)
 	switch {
@@ -126,7 +128,7 @@ func (a *api) call(ctx context.Context, limit time.Duration, method, path string
 		code = codes.PermissionDenied
 	case !e.Refused && !known, kind == refusal.NoAnswer:
 		return silence(codes.Unavailable, "%s", why)
-	case strings.HasSuffix(e.Message, membership.ErrInvalid.Error()):
+	case e.Code == resources.CodeInvalid:
 		code = codes.InvalidArgument
 	case !known:
 		code = codes.FailedPrecondition
@@ -147,35 +149,18 @@ func (a *api) status(ctx context.Context) (s *runtime.Status, err error) {
 	return s, err
 }
 
-func (a *api) request(ctx context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
-	body, err := json.Marshal(q)
-	if err != nil {
-		return nil, err
-	}
-	reply := &wire.AdminReply{}
-	return reply, a.call(ctx, 20*time.Second, http.MethodPost, admin.PathRequest, body, reply)
-}
+// byID refers to a volume in a request.
+func byID(v *report.VolumeStatus) string { return resources.VolumeByID(uint64(v.ID)) }
 
-func (a *api) propose(ctx context.Context, b membership.Body) error {
-	body, err := json.Marshal(b)
-	if err == nil {
-		_, err = a.request(ctx, wire.AdminRequest{Kind: "propose", Type: b.CommandType(), Body: body})
-	}
-	return err
+func (a *api) update(ctx context.Context, v *report.VolumeStatus, change resources.VolumeUpdate) error {
+	_, err := a.node.UpdateVolume(ctx, byID(v), change)
+	return a.translate(err)
 }
 
 // latest returns a status that includes everything that was committed before the call.
 func (a *api) latest(ctx context.Context) (*runtime.Status, error) {
-	s, err := a.status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var barrier membership.Body = &membership.Barrier{}
-	if !membership.CapBarrier.At(s.FeatureLevel) {
-		barrier = &membership.Widen{} // it names no volume, so it fails without an effect
-	}
-	if err := a.propose(ctx, barrier); err != nil && !is(err, refusal.NotFound) {
-		return nil, err
+	if err := a.node.Sync(ctx); err != nil {
+		return nil, a.translate(err)
 	}
 	return a.status(ctx)
 }

@@ -16,11 +16,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	resources "clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
-	"clade/cluster/wire"
 	"clade/cmd/clade/internal/machine"
-	"clade/membership"
 )
 
 // controller is the service that changes the cluster.
@@ -119,15 +118,10 @@ func (a *api) delete(ctx context.Context, v *report.VolumeStatus) error {
 		return status.Errorf(codes.FailedPrecondition, "%s is in use by %s", v.Address, strings.Join(v.Attached, ", "))
 	}
 	// The cluster would delete an attached volume. It refuses this detach if a host was attached after the status, which may lag.
-	if err := a.changeAccess(ctx, s, &membership.VolumeDetach{Vol: v.ID, Everybody: true}); goneIsDone(err) != nil {
-		return err
-	}
-	_, err = a.request(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID})
-	if goneIsDone(err) == nil && !machine.Await(ctx, clusterMax, func() bool {
-		s, err := a.status(ctx)
-		return err == nil && !slices.ContainsFunc(s.Volumes, func(o report.VolumeStatus) bool { return o.ID == v.ID })
-	}) {
-		return silence(codes.Unavailable, "%s still lists %s", a.name, v.Address)
+	err = a.changeAccess(ctx, s, v, &resources.AccessUpdate{Detach: true, Everybody: true})
+	if err == nil {
+		_, err = a.node.DeleteVolume(ctx, byID(v), resources.DeleteOptions{Force: true})
+		err = a.translate(err)
 	}
 	return goneIsDone(err)
 }
@@ -242,7 +236,7 @@ func (a *api) grow(ctx context.Context, id string, size uint64, r *spec.Capacity
 		case v.SizeBytes > size:
 			return nil, status.Errorf(codes.OutOfRange, "%s has %d bytes, and cannot shrink", v.Address, v.SizeBytes)
 		}
-		err = a.propose(ctx, &membership.Grow{Vol: v.ID, SizeBytes: size, FromBytes: v.SizeBytes})
+		err = a.update(ctx, v, resources.VolumeUpdate{SizeBytes: size, FromBytes: v.SizeBytes, NoWait: true})
 		if err != nil && !is(err, refusal.Exists) {
 			return nil, a.tooLarge(ctx, size, err)
 		}

@@ -4,18 +4,16 @@ package csi
 
 import (
 	"context"
+	"fmt"
 	"slices"
-	"time"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	resources "clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
-	"clade/cluster/runtime"
-	"clade/cmd/clade/internal/ctl"
-	"clade/cmd/clade/internal/machine"
 	"clade/membership"
 )
 
@@ -30,6 +28,17 @@ type order struct {
 }
 
 func (o *order) copies() bool { return o.fromSnapshot != "" || o.fromVolume != "" }
+
+// spec describes the order's volume. The cluster chooses what the parameters leave out.
+func (o *order) spec(slot uint8) resources.VolumeSpec {
+	v := resources.VolumeSpec{Name: o.name, SizeBytes: o.size, Slot: new(int(slot)), Thin: o.thin != nil && *o.thin,
+		FailureDomain: string(o.domain), UnitBytes: uint64(o.layout.UnitBytes),
+		Access: resources.AccessNobody, Exclusive: true, NoWait: true}
+	if o.layout.K != 0 {
+		v.Layout = fmt.Sprintf("%d+%d", o.layout.K, o.layout.M)
+	}
+	return v
+}
 
 // usesOf checks capabilities, and returns the least size that suits them all.
 func usesOf(capabilities []*spec.VolumeCapability) (leastBytes int64, err error) {
@@ -149,11 +158,7 @@ func (c *controller) findOrCreate(ctx context.Context, a *api, o *order) (v *rep
 	defer unlock()
 	var refused error
 	for range membership.MaxVolumes {
-		var s *runtime.Status
-		machine.Await(ctx, 10*time.Second, func() bool { // a node that has just started would choose badly
-			s, err = a.status(ctx)
-			return err != nil || o.layout.K != 0 || ctl.Settled(s)
-		})
+		s, err := a.status(ctx)
 		if err != nil {
 			return nil, false, err
 		}
@@ -166,15 +171,12 @@ func (c *controller) findOrCreate(ctx context.Context, a *api, o *order) (v *rep
 		if err := a.measure(ctx, o); err != nil {
 			return nil, false, err
 		}
-		create, err := o.command(s)
+		slot, err := freeSlot(s)
 		if err != nil {
 			return nil, false, err
 		}
-		if create.Slot, err = freeSlot(s); err != nil {
-			return nil, false, err
-		}
-		create.Name, create.SizeBytes, create.CreatedMs, create.Nobody = o.name, o.size, time.Now().UnixMilli(), true
-		if refused = a.propose(ctx, create); status.Code(refused) == codes.Unavailable {
+		_, err = a.node.CreateVolume(ctx, o.spec(slot))
+		if refused = a.translate(err); status.Code(refused) == codes.Unavailable {
 			return nil, false, refused
 		}
 		made = refused == nil

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	resources "clade/cluster/api"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/membership"
@@ -56,7 +57,7 @@ func (a *api) label(ctx context.Context, o *order, v *report.VolumeStatus, made 
 	if err != nil || !membership.CapLabels.At(s.FeatureLevel) {
 		return err
 	}
-	return a.propose(ctx, &membership.SetLabels{Vol: v.ID, Labels: labels})
+	return a.update(ctx, v, resources.VolumeUpdate{Labels: labels})
 }
 
 // matchSource refuses a volume that was created from another source. For a volume without the
@@ -85,5 +86,5 @@ func (a *api) noteAccessMode(ctx context.Context, s *runtime.Status, v *report.V
 	if shared {
 		value = ""
 	}
-	return a.propose(ctx, &membership.SetLabels{Vol: v.ID, Labels: membership.Labels{labelOneNode: value}})
+	return a.update(ctx, v, resources.VolumeUpdate{Labels: membership.Labels{labelOneNode: value}})
 }

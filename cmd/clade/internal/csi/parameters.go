@@ -9,14 +9,11 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"clade/cluster/config"
 	"clade/cluster/report"
+	"clade/cluster/resource"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/ctl"
 	"clade/membership"
 	"clade/raid"
 )
@@ -77,18 +74,13 @@ func parseParameters(given map[string]string) (*parameters, error) {
 	return p, nil
 }
 
-// command returns what creates such a volume in a cluster, without name, size and slot.
-func (p *parameters) command(s *runtime.Status) (*membership.Create, error) {
-	c := &membership.Create{Layout: p.layout, Domain: p.domain, Thin: p.thin != nil && *p.thin}
-	if c.Layout.K == 0 {
-		layout, domain, err := ctl.UsualLayout(s, p.domain)
-		if err != nil {
-			return nil, status.Error(codes.ResourceExhausted, err.Error())
-		}
-		c.Layout.K, c.Layout.M, c.Domain = layout.K, layout.M, cmp.Or(c.Domain, domain)
+// placement returns the layout and the failure domain that such a volume would get now.
+func (p *parameters) placement(s *runtime.Status) (raid.Layout, membership.FailureDomain, error) {
+	if p.layout.K != 0 {
+		return p.layout, p.domain, nil
 	}
-	c.Layout.UnitBytes = cmp.Or(c.Layout.UnitBytes, defaultUnit)
-	return c, nil
+	layout, domain, err := resource.DefaultLayout(s.Status, nil, p.domain == "" || p.domain == membership.DomainMachine)
+	return layout, cmp.Or(p.domain, domain), err
 }
 
 // match says how a volume differs from what the parameters ask for.

@@ -142,16 +142,16 @@ func (c *controller) GetCapacity(ctx context.Context, req *spec.GetCapacityReque
 	if _, err := freeSlot(s); err != nil {
 		return none, nil
 	}
-	create, err := p.command(s)
+	layout, domain, err := p.placement(s)
 	if err != nil {
 		return none, nil
 	}
-	free := freeByDomain(s, cmp.Or(create.Domain, membership.DomainMachine))
-	if create.Domain == "" && len(free) < create.Layout.Width() { // the cluster then keeps shards on different nodes only
+	free := freeByDomain(s, cmp.Or(domain, membership.DomainMachine))
+	if domain == "" && len(free) < layout.Width() { // the cluster then keeps shards on different nodes only
 		free = freeByDomain(s, membership.DomainNode)
 	}
-	out := &spec.GetCapacityResponse{AvailableCapacity: int64(roomMiB(free, create.Layout) * mib)}
-	if create.Thin && out.AvailableCapacity > 0 { // it may be larger than the room that there is
+	out := &spec.GetCapacityResponse{AvailableCapacity: int64(roomMiB(free, layout) * mib)}
+	if p.thin != nil && *p.thin && out.AvailableCapacity > 0 { // it may exceed the free space
 		out.MaximumVolumeSize = wrapperspb.Int64(thinMax)
 	}
 	return out, nil

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"clade/cluster/admin"
-	"clade/cluster/refusal"
+	resources "clade/cluster/api"
 	"clade/cluster/report"
 	"clade/cluster/wire"
 )
@@ -144,27 +144,19 @@ func (c *controller) CreateSnapshot(ctx context.Context, req *spec.CreateSnapsho
 
 // takeSnapshot returns the volume's snapshot of a name, which it takes if there is none.
 func (a *api) takeSnapshot(ctx context.Context, v *report.VolumeStatus, name string) (*snapshot, error) {
-	reply, err := a.request(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: name}})
-	if is(err, refusal.Exists) {
-		reply, err = a.request(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}})
-	}
-	if err == nil { // so that lists of all volumes have it
-		_, _, err = a.watch(ctx, v.Serial, clusterMax, func(v *report.VolumeStatus) bool { return v.Room != nil })
-	}
+	s, err := a.node.CreateSnapshot(ctx, byID(v), resources.SnapshotSpec{Name: name})
 	if err != nil {
-		return nil, err
+		return nil, a.translate(err)
 	}
-	for _, s := range cmp.Or(reply.Snapshots, &wire.SnapshotReply{}).Snapshots {
-		if s.Name == name {
-			return &snapshot{v.Serial, s}, nil
-		}
-	}
-	return nil, status.Errorf(codes.Aborted, "snapshot %s of %s is being deleted", name, v.Address)
+	// Lists of all volumes skip those whose status shows no snapshot yet.
+	_, _, err = a.watch(ctx, v.Serial, clusterMax, func(v *report.VolumeStatus) bool { return v.Room != nil })
+	made := wire.Snapshot{Name: s.Name, ID: s.ID, CreatedMs: s.CreatedMs, SizeBytes: s.SizeBytes}
+	return &snapshot{v.Serial, made}, err
 }
 
 func (a *api) deleteSnapshot(ctx context.Context, v *report.VolumeStatus, id string) error {
-	_, err := a.request(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotDelete, ID: id}})
-	return goneIsDone(err)
+	_, err := a.node.DeleteSnapshot(ctx, byID(v), id, resources.ActionOptions{})
+	return goneIsDone(a.translate(err))
 }
 
 // DeleteSnapshot implements spec.ControllerServer.

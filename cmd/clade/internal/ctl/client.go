@@ -106,9 +106,6 @@ func apiToken(file string) (string, error) {
 
 // call sends a request to the node. The error has exit code 4 if the node refuses it, and 3 if the node does not answer.
 func (t *Target) call(ctx context.Context, method, path string, in, out any) error {
-	if path == admin.PathDisk && strings.Contains(t.addr, ",") {
-		return cli.UsageError("--api lists several nodes: give only the one that has the device")
-	}
 	c, err := t.client()
 	if err != nil {
 		return err
@@ -172,10 +169,15 @@ func apiError(e *api.Error) error {
 	switch {
 	case e.Refused:
 		code = cli.Refused
-	case e.Status == http.StatusServiceUnavailable:
+	case e.Status == http.StatusServiceUnavailable && e.Code != api.CodeUnfinished:
 		code = cli.Unreachable
 	}
-	return refusal.WithCode(refusal.Code(e.Code), cli.Fail(code, "", "%s", e.Message))
+	what, hasNext := strings.CutSuffix(e.Message, "; "+e.Next)
+	next := ""
+	if hasNext && e.Next != "" {
+		next = strings.ToUpper(e.Next[:1]) + e.Next[1:]
+	}
+	return refusal.WithCode(refusal.Code(e.Code), cli.Fail(code, next, "%s", what))
 }
 
 // Status asks the node for the cluster's status.

@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin"
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/disks"
 	"clade/cluster/format"
 	"clade/cluster/report"
@@ -92,54 +94,79 @@ func printTwice(w io.Writer, list []report.DiskStatus) {
 	}
 }
 
+// deviceFlags are the flags of the commands that format a device.
+type deviceFlags struct {
+	api.DiskSpec
+	size string
+}
+
+func (f *deviceFlags) add(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.Force, "force", false, "destroy the data on the device")
+	DestroyFlag(cmd, &f.Destroy)
+	cmd.Flags().StringVar(&f.size, "size", "", "if PATH does not exist, create a file of this size, as in 10GiB")
+	cli.OtherName(cmd, "disk-size", "size")
+	cmd.Flags().StringVar(&f.Node, "node", "", "the node that has the device (default: the node that is asked)")
+}
+
+// parse completes the specification of the device at a path.
+func (f *deviceFlags) parse(cmd *cobra.Command, t *Target, path string) (err error) {
+	if f.Node == "" && strings.Contains(t.addr, ",") {
+		return cli.UsageError("--api lists several nodes: name the one that has the device with --node")
+	}
+	if f.Path, f.Exclusive = path, true; f.Node == "" { // another node has another working directory
+		if f.Path, err = filepath.Abs(path); err != nil {
+			return cli.Fail(cli.Usage, "", "%w", err)
+		}
+	}
+	f.SizeBytes, err = cli.ParseSize(cmd, f.size)
+	return err
+}
+
+// added returns a new disk as the commands print it. After a dry run, d is nil.
+func (f *deviceFlags) added(d *api.Disk) *format.Added {
+	d = cmp.Or(d, &api.Disk{})
+	return &format.Added{Path: f.Path, Disk: d.ID, UUID: d.UUID, CapacityMiB: d.CapacityBytes >> 20,
+		Destroyed: d.Destroyed}
+}
+
 func diskAddCommand(t *Target) *cobra.Command {
-	var force bool
-	var size string
-	var destroy []string
+	var device deviceFlags
 	cmd := &cobra.Command{
 		Use:   "add PATH",
-		Short: "Format a block device or a file as a disk of this node",
-		Long: `Format a block device or a file as a disk of this node.
+		Short: "Format a block device or a file as a disk",
+		Long: `Format a block device or a file as a disk of this node, or of the node in --node.
 
 A device that is not blank is refused: the command then says what --force would
 destroy. A disk that a cluster may still need is accepted only if --destroy also
 names the data that would be lost. With --size, a missing file is created.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path, err := filepath.Abs(args[0])
-			if err != nil {
-				return cli.Fail(cli.Usage, "", "%w", err)
-			}
-			bytes, err := cli.ParseSize(cmd, size)
-			if err != nil {
+			if err := device.parse(cmd, t, args[0]); err != nil {
 				return err
 			}
-			var r format.Added
-			q := disks.AddRequest{Path: path, Force: force, SizeBytes: bytes, Destroy: destroy}
-			if err := t.call(cmd.Context(), http.MethodPost, admin.PathDisk, q, &r); err != nil {
+			var d *api.Disk
+			if err := t.do(func(c *client.Client) (err error) {
+				d, err = c.AddDisk(cmd.Context(), device.DiskSpec)
+				return err
+			}); err != nil {
 				return SayDestroy(cmd, args, err)
 			}
-			return t.Print(cmd, r, func(w io.Writer) { PrintDiskAdded(w, &r) })
+			return t.Print(cmd, device.added(d), func(w io.Writer) { PrintDiskAdded(w, device.added(d)) })
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "destroy the data on the device")
-	DestroyFlag(cmd, &destroy)
-	cmd.Flags().StringVar(&size, "size", "", "if PATH does not exist, create a file of this size, as in 10GiB")
-	cli.OtherName(cmd, "disk-size", "size")
+	device.add(cmd)
 	return cmd
 }
 
 func diskReplaceCommand(t *Target) *cobra.Command {
-	var force bool
-	var size string
-	var giveUp, destroy []string
+	var device deviceFlags
+	var giveUp []string
 	var f moveFlags
 	cmd := &cobra.Command{
 		Use:   "replace DISK PATH",
-		Short: "Replace a failed or working disk with an empty disk on this node",
-		Long: `Replace a failed or working disk with an empty disk on this node.
-
-The old disk may be on another node. A new disk that is not blank requires --force.
+		Short: "Replace a failed or working disk with an empty disk",
+		Long: `Replace a failed or working disk with an empty disk on this node, or on the node in
+--node. The old disk may be on any node. A new disk that is not blank requires --force.
 
 If the old disk works, it stays in use until its data has been migrated, so no volume
 loses redundancy; then it is removed from the cluster. The new disk gets a new number.
@@ -164,36 +191,31 @@ it loses nothing.`,
 			if f.undo {
 				return f.evacuate(cmd, t, s, d)
 			}
-			path, err := filepath.Abs(args[1])
-			if err != nil {
-				return cli.Fail(cli.Usage, "", "%w", err)
-			}
-			bytes, err := cli.ParseSize(cmd, size)
-			if err != nil {
+			if err := device.parse(cmd, t, args[1]); err != nil {
 				return err
 			}
-			var r format.Added
-			q := disks.AddRequest{Path: path, Force: force, SizeBytes: bytes, Replace: uint32(d.ID), Destroy: destroy, DryRun: f.dryRun}
+			spec := api.ReplacementSpec{DiskSpec: device.DiskSpec}
 			for _, name := range giveUp {
 				v, err := findVolume(s, name)
 				if err != nil {
 					return err
 				}
-				q.GiveUp = append(q.GiveUp, v.ID)
+				spec.GiveUp = append(spec.GiveUp, byID(v))
 			}
-			if err := t.call(cmd.Context(), http.MethodPost, admin.PathDisk, q, &r); err != nil {
+			var result *api.Result
+			if err := t.do(func(c *client.Client) (err error) {
+				result, err = c.ReplaceDisk(cmd.Context(), d.UUID, spec, api.ActionOptions{DryRun: f.dryRun})
+				return err
+			}); err != nil {
 				return SayDestroy(cmd, args, err)
 			}
-			return printReplaced(cmd, t, &r, d, f.dryRun)
+			return printReplaced(cmd, t, device.added(result.Disk), d, f.dryRun)
 		}),
 	}
 	f.add(cmd, "cancel the replacement of a working disk")
 	cmd.Flags().Lookup("yes").Usage = "has no effect: this command does not ask"
-	cmd.Flags().BoolVar(&force, "force", false, "destroy the data on the device")
-	DestroyFlag(cmd, &destroy)
+	device.add(cmd)
 	cmd.Flags().StringSliceVar(&giveUp, "give-up", nil, "volumes whose data is lost with the disk, as in db,logs")
-	cmd.Flags().StringVar(&size, "size", "", "if PATH does not exist, create a file of this size, as in 10GiB")
-	cli.OtherName(cmd, "disk-size", "size")
 	return cmd
 }
 
@@ -263,6 +285,9 @@ or if config.toml names it.`,
 
 // attachPath attaches a disk whose path may be new to the node.
 func attachPath(cmd *cobra.Command, t *Target, d *report.DiskStatus, path string) error {
+	if strings.Contains(t.addr, ",") {
+		return cli.UsageError("--api lists several nodes: give only the one that has the device")
+	}
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return cli.Fail(cli.Usage, "", "%w", err)
@@ -331,7 +356,9 @@ func diskRemoveCommand(t *Target) *cobra.Command {
 				d.ID, d.Label, d.NodeName, kept); err != nil {
 				return err
 			}
-			if _, err := t.propose(cmd.Context(), &membership.DiskRemove{Disk: d.ID}); err != nil {
+			if err := t.do(func(c *client.Client) error {
+				return errorOf(c.DeleteDisk(cmd.Context(), d.UUID, api.ActionOptions{}))
+			}); err != nil {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"disk": d.ID, "removed": true},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/resource"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -15,16 +16,19 @@ func FuzzVolumeFlags(f *testing.F) {
 	f.Add(254, "4096", "1+0", "4KiB", "1.5MiB", uint(1<<32+1))
 	f.Fuzz(func(t *testing.T, slot int, size, layout, unit, extent string, disk uint) {
 		flags := createFlags{slot: slot, size: size, layout: layout, unit: unit, extent: extent, domain: "node", disks: []uint{disk}}
-		c, err := flags.command(&cobra.Command{Use: "create"})
-		if err != nil {
+		cmd := &cobra.Command{Use: "create"}
+		cmd.Flags().Int("slot", slot, "")
+		cmd.Flag("slot").Changed, flags.name = true, "db"
+		c, err := flags.spec(cmd)
+		if err != nil || resource.CheckVolumeSpec(c) != nil {
 			return
 		}
-		if int(c.Slot) != slot || c.Slot > membership.MaxSlot || uint64(c.Disks[0]) != uint64(disk) || c.SizeBytes%4096 != 0 {
+		if *c.Slot != slot || slot > membership.MaxSlot || uint64(c.Disks[0]) != uint64(disk) || c.SizeBytes%4096 != 0 {
 			t.Fatalf("slot %d and disk %d became %+v", slot, disk, c)
 		}
 		want, err := cli.ParseSize(&cobra.Command{}, extent)
-		if err != nil || uint64(c.ExtentMiB)<<20 != want {
-			t.Fatalf("extent %q became %d MiB", extent, c.ExtentMiB)
+		if err != nil || c.ExtentBytes != want {
+			t.Fatalf("extent %q became %d bytes", extent, c.ExtentBytes)
 		}
 	})
 }

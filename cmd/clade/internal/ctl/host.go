@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe"
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
@@ -51,7 +53,13 @@ succeeds. No volume is affected until you attach it: see 'clade volume attach --
 			if err := c.Valid(); err != nil {
 				return cli.WrongUsage(cmd, "%w", err)
 			}
-			if _, err := t.propose(cmd.Context(), &c); err != nil {
+			spec := api.HostSpec{Name: c.Name, MACs: cli.Texts(c.MACs, aoe.MAC.String)}
+			if err := t.do(func(nodes *client.Client) error {
+				if c.Replace {
+					return errorOf(nodes.PutHost(cmd.Context(), spec))
+				}
+				return errorOf(nodes.CreateHost(cmd.Context(), spec))
+			}); err != nil {
 				return err
 			}
 			h := report.HostStatus{Name: c.Name, MACs: c.MACs, Volumes: []string{}}
@@ -95,7 +103,7 @@ func hostRemoveCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "remove HOST", Short: "Unregister a host that is attached to no volume", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := t.propose(cmd.Context(), &membership.HostRemove{Name: args[0]}); err != nil {
+			if err := t.do(func(c *client.Client) error { return c.DeleteHost(cmd.Context(), args[0]) }); err != nil {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"name": args[0], "removed": true}, func(w io.Writer) { fmt.Fprintf(w, "host %s is removed\n", args[0]) })

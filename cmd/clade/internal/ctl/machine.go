@@ -116,12 +116,12 @@ func printMachines(w io.Writer, s *runtime.Status) {
 }
 
 // warnCrowded says what a new volume does not survive, if the cluster had too few machines for the default failure domain.
-func warnCrowded(cmd *cobra.Command, c *membership.Create, v *report.VolumeStatus) {
-	if v.Crowded == nil || v.Domain != membership.DomainNode || c.Layout.M == 0 || cmd.Flags().Changed("domain") {
+func warnCrowded(cmd *cobra.Command, layout raid.Layout, v *report.VolumeStatus) {
+	if v.Crowded == nil || v.Domain != membership.DomainNode || layout.M == 0 || cmd.Flags().Changed("domain") {
 		return
 	}
 	then := "Fewer machines than nodes may fail simultaneously"
-	if v.Crowded.Shards > c.Layout.M {
+	if v.Crowded.Shards > layout.M {
 		then = "The volume survives the failure of a disk or a node, but not that of this machine"
 	}
 	text := fmt.Sprintf("there are too few machines for layout %s, so machine %s has %d shards of an extent. %s.",

@@ -10,12 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 // NewHandoffCommand returns 'clade handoff'.
@@ -33,26 +34,15 @@ copied. Hosts see a pause of less than 0.15 s.`,
 			if err != nil {
 				return err
 			}
-			if n.Draining { // it would come back at once
-				return cli.Fail(cli.Refused, "To let it serve again: "+refusal.Command("drain", n.Name, "--undo"),
-					"node %s is draining", n.Name)
-			}
 			out := map[string]any{"volume": v.Address, "node": n.Name}
-			if v.Owner == n.ID && v.Active {
+			if v.Owner == n.ID && v.Active && !n.Draining {
 				return t.Print(cmd, out, func(w io.Writer) {
 					fmt.Fprintf(w, "%s is served by %s already\n", named(v), n.Name)
 				})
 			}
 			began := time.Now()
-			if _, err := t.propose(cmd.Context(), &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Target: n.ID}); err != nil {
+			if err := t.update(cmd.Context(), v, api.VolumeUpdate{Node: n.Name}); err != nil {
 				return err
-			}
-			_, err = t.WaitFor(cmd.Context(), 10*time.Second, func(s *runtime.Status) bool {
-				x, err := findVolume(s, v.Address)
-				return err == nil && x.Owner == n.ID && x.Active
-			})
-			if err != nil {
-				return cli.Fail(cli.Failed, "See: clade status", "%s does not serve %s yet: %w", n.Name, named(v), err)
 			}
 			return t.Print(cmd, out, func(w io.Writer) {
 				fmt.Fprintf(w, "%s is served by %s (this took %s)\n", named(v), n.Name,
@@ -91,7 +81,12 @@ and one of its nodes.`,
 			} else if why := onlyTheNode(s, n, args[0]); why != "" {
 				warn(cmd, why)
 			}
-			if _, err := t.propose(cmd.Context(), &membership.SetDraining{Node: n.ID, On: !undo}); err != nil {
+			if err := t.do(func(c *client.Client) error {
+				if undo {
+					return c.Undrain(cmd.Context(), n.Name)
+				}
+				return errorOf(c.Drain(cmd.Context(), n.Name, api.ActionOptions{}))
+			}); err != nil {
 				return err
 			}
 			if wait && !undo {

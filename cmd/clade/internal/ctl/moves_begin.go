@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -16,9 +15,11 @@ import (
 	"golang.org/x/term"
 
 	"clade/cluster/admin"
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/report"
+	"clade/cluster/resource"
 	"clade/cluster/runtime"
-	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -29,6 +30,8 @@ type moveFlags struct {
 	dryRun, undo, yes bool
 
 	warning string // ends the plan, so that it is read before the command is confirmed
+	// request takes the place of the planned command, if the resource API has a route for it.
+	request func(*client.Client) error
 }
 
 // add gives a command the flags. undo says what --undo does; empty: it has none.
@@ -49,11 +52,11 @@ type begun struct {
 
 // plan asks the node which moves there would be after a command.
 func (t *Target) plan(ctx context.Context, c membership.Body) (moves []report.Move, err error) {
-	raw, err := json.Marshal(c)
+	q, err := resource.Proposal(c)
 	if err != nil {
 		return nil, err
 	}
-	return moves, t.call(ctx, http.MethodPost, admin.PathPlan, wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: raw}, &moves)
+	return moves, t.call(ctx, http.MethodPost, admin.PathPlan, q, &moves)
 }
 
 // run plans a command, proposes it unless this is a dry run, and says what moves. its picks the command's moves; done says what holds from now on.
@@ -85,7 +88,12 @@ func (f *moveFlags) run(cmd *cobra.Command, t *Target, c membership.Body, its fu
 		}
 		plan.Reset()
 	}
-	if _, err := t.propose(cmd.Context(), c); err != nil {
+	if f.request != nil {
+		err = t.do(f.request)
+	} else {
+		_, err = t.propose(cmd.Context(), c)
+	}
+	if err != nil {
 		return err
 	}
 	if len(out.Moves) > 0 {
@@ -161,6 +169,12 @@ func (f *moveFlags) evacuate(cmd *cobra.Command, t *Target, s *runtime.Status, d
 	} else if d.UsedMiB == 0 {
 		done = fmt.Sprintf("disk %d is empty, and gets no shards; before you pull it out: clade disk remove %d", d.ID, d.ID)
 	}
+	f.request = func(c *client.Client) error {
+		if f.undo {
+			return c.CancelEvacuation(cmd.Context(), d.UUID)
+		}
+		return errorOf(c.Evacuate(cmd.Context(), d.UUID, api.ActionOptions{}))
+	}
 	c := &membership.DiskEvacuate{Disk: d.ID, Gen: s.AttachGens[d.ID], Undo: f.undo}
 	return f.run(cmd, t, c, func(m *report.Move) bool { return m.Disk == d.ID }, done)
 }
@@ -192,6 +206,12 @@ The command returns immediately. 'clade status' says when you can power the node
 			} else if machinesOf(s, stay) == 2 && machinesOf(s, s.Nodes) > 2 {
 				f.warning = "only two machines are left then, and the failure of one can stop all volumes: add a machine, or a witness on one " +
 					"(clade join --witness). Once the node is empty, this cannot be undone"
+			}
+			f.request = func(c *client.Client) error {
+				if f.undo {
+					return c.CancelRetirement(cmd.Context(), n.Name)
+				}
+				return errorOf(c.Retire(cmd.Context(), n.Name, api.ActionOptions{}))
 			}
 			return f.run(cmd, t, &membership.NodeRetire{Node: n.ID, Undo: f.undo},
 				func(m *report.Move) bool { return m.Node == n.Name }, done)

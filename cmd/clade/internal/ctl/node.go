@@ -3,14 +3,14 @@ package ctl
 import (
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 // NewNodeCommand returns 'clade node'.
@@ -52,22 +52,10 @@ when this command is done.`,
 				n.Name, s.Name, warning); err != nil {
 				return err
 			}
-			if _, err := t.propose(cmd.Context(), &membership.NodeLeave{Node: n.ID}); err != nil {
+			if err := t.do(func(c *client.Client) error {
+				return errorOf(c.DeleteNode(cmd.Context(), n.Name, api.ActionOptions{}))
+			}); err != nil {
 				return err
-			}
-			if n.ID != s.Self { // it cannot see its own removal
-				_, err := t.WaitFor(cmd.Context(), 30*time.Second, func(s *runtime.Status) bool {
-					for _, x := range s.Nodes {
-						if x.ID == n.ID {
-							return false
-						}
-					}
-					return true
-				})
-				if err != nil {
-					return cli.Fail(cli.Failed, "The removal continues automatically. See: clade status",
-						"node %s is still a member: %w", n.Name, err)
-				}
 			}
 			return t.Print(cmd, map[string]any{"node": n.Name, "removed": true}, func(w io.Writer) {
 				fmt.Fprintf(w, "node %s has left the cluster; stop it, and remove its data directory\n", n.Name)

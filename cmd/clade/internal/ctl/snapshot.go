@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin"
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/config"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
@@ -108,11 +110,18 @@ request. For consistent snapshots of several volumes, freeze all their file syst
 			if err != nil {
 				return err
 			}
-			made, err := t.askSnapshot(cmd.Context(), v, wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: args[1]})
-			if err != nil {
+			var made *api.Snapshot
+			if err := t.do(func(c *client.Client) (err error) {
+				made, err = c.CreateSnapshot(cmd.Context(), byID(v), api.SnapshotSpec{Name: args[1], Exclusive: true})
+				return err
+			}); err != nil {
 				return err
 			}
-			return t.Print(cmd, made.Snapshots[0], func(w io.Writer) { fmt.Fprintf(w, "snapshot %s@%s is taken\n", v.Address, args[1]) })
+			out := wire.Snapshot{Name: made.Name, ID: made.ID, CreatedMs: made.CreatedMs, SizeBytes: made.SizeBytes,
+				WrittenBytes: made.WrittenBytes, State: "ready"}
+			return t.Print(cmd, out, func(w io.Writer) {
+				fmt.Fprintf(w, "snapshot %s@%s is taken\n", v.Address, args[1])
+			})
 		},
 	}
 }
@@ -141,6 +150,12 @@ func takenText(s *wire.Snapshot) string {
 	return time.UnixMilli(s.CreatedMs).UTC().Format(time.DateTime)
 }
 
+func (t *Target) deleteSnapshot(ctx context.Context, v *report.VolumeStatus, id string) error {
+	return t.do(func(c *client.Client) error {
+		return errorOf(c.DeleteSnapshot(ctx, byID(v), id, api.ActionOptions{}))
+	})
+}
+
 func snapshotDeleteCommand(t *Target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
@@ -159,7 +174,7 @@ is exported, or is the base of an unfinished receive, cannot be deleted.`,
 			if err := cli.Confirm(cmd, yes, "Snapshot %s@%s of %s UTC will be lost.", v.Address, s.Name, takenText(s)); err != nil {
 				return err
 			}
-			if _, err := t.askSnapshot(cmd.Context(), v, wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: s.Name, ID: s.ID}); err != nil {
+			if err := t.deleteSnapshot(cmd.Context(), v, s.ID); err != nil {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"volume": v.Address, "name": s.Name, "deleted": true},
@@ -195,16 +210,19 @@ because its cache no longer matches the volume.`,
 			if err := cli.Confirm(cmd, yes, "Volume %s (%s) will be as it was at %s UTC.", v.Address, v.Name, takenText(s)); err != nil {
 				return err
 			}
-			kept, err := t.askSnapshot(cmd.Context(), v, wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: s.Name, ID: s.ID, Force: force})
-			if err != nil {
+			var result *api.Result
+			if err := t.do(func(c *client.Client) (err error) {
+				result, err = c.Rollback(cmd.Context(), byID(v), s.ID, api.RollbackOptions{Force: force})
+				return err
+			}); err != nil {
 				return err
 			}
-			undo := kept.Snapshots[0].Name
+			undo := result.UndoSnapshot
 			next := "To undo that: " + refusal.Command("snapshot", "rollback", v.Address+"@"+undo)
-			if kept.Discarded {
+			if undo == "" {
 				next = "Its unfinished receive was discarded."
 			}
-			out := map[string]any{"volume": v.Address, "name": s.Name, "undo": undo, "discarded": kept.Discarded}
+			out := map[string]any{"volume": v.Address, "name": s.Name, "undo": undo, "discarded": undo == ""}
 			return t.Print(cmd, out, func(w io.Writer) {
 				fmt.Fprintf(w, "volume %s is rolled back to %s. %s\n", v.Address, s.Name, next)
 			})

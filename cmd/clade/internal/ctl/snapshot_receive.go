@@ -22,11 +22,10 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
-	"clade/cluster/runtime"
 	"clade/cluster/transfers"
 	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
+	"clade/raid"
 	"clade/raid/blockmap/transfer"
 )
 
@@ -244,46 +243,23 @@ func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header) 
 		return nil, cli.Refuse(refusal.NotFound, "Send a full stream, without --from and --at.",
 			"there is no volume %q, and the stream has only a part of snapshot %q", arg, h.Name)
 	}
-	s, err := t.settled(ctx)
-	if err != nil {
-		return nil, err
-	}
-	c := &membership.Create{Name: arg, SizeBytes: h.Size, Thin: true}
-	if c.Layout, c.Domain, err = chooseLayout(s, nil, true); err != nil {
-		return nil, err
-	}
-	c.Layout.UnitBytes = 64 << 10
-	c.SetCopyOf(h.ID, s.FeatureLevel)
+	spec := api.VolumeSpec{SizeBytes: h.Size, Thin: true, Receives: hex.EncodeToString(h.ID[:])}
 	slot, noSlot := strconv.Atoi(arg)
-	if at, err := cli.ParseAddress(arg); err == nil {
-		slot, noSlot = int(at.Slot), nil
-	}
-	switch {
-	case noSlot == nil && (slot < 0 || slot > membership.MaxSlot):
-		return nil, cli.UsageError("slot %d: 0 to %d", slot, membership.MaxSlot)
+	switch at, noAddress := cli.ParseAddress(arg); {
+	case noAddress == nil:
+		spec.Slot = new(int(at.Slot))
 	case noSlot == nil:
-		c.Name = fmt.Sprint("vol", slot)
+		spec.Slot = &slot
 	case likeAddress.MatchString(arg):
-		_, err = cli.ParseAddress(arg)
+		return nil, noAddress
 	default:
-		slot, err = chooseSlot(s)
+		spec.Name = arg
 	}
-	if c.Slot = uint8(slot); err != nil {
-		return nil, err
-	}
-	if err := c.Valid(); err != nil {
-		return nil, cli.UsageError("%w", err)
-	}
-	reply, err := t.propose(ctx, c)
+	v, err := t.create(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
-	var v *report.VolumeStatus
-	_, err = t.WaitFor(ctx, appliedMax, func(s *runtime.Status) bool {
-		v, _ = findVolume(s, cli.Address{Shelf: s.Shelf, Slot: c.Slot}.String()) // none yet
-		return v != nil && v.ID == reply.Volume
-	})
-	return v, err
+	return t.changed(ctx, &report.VolumeStatus{ID: raid.VolumeID(v.ID), Address: v.Address})
 }
 
 // pour sends a stream to a volume. If it succeeds, all of the stream has been read, also if the volume had it: so its sender succeeds, too.
@@ -337,7 +313,7 @@ func (t *Target) prune(cmd *cobra.Command, v *report.VolumeStatus, keep int, rec
 		if x.ID == received {
 			continue
 		}
-		_, err := t.askSnapshot(cmd.Context(), v, wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: x.Name, ID: x.ID})
+		err := t.deleteSnapshot(cmd.Context(), v, x.ID)
 		switch {
 		case refusal.CodeOf(err) == refusal.InUse:
 			fmt.Fprintf(cmd.ErrOrStderr(), "snapshot %s@%s stays: %v\n", v.Address, x.Name, err)

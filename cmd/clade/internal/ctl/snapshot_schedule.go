@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
@@ -46,9 +48,12 @@ oldest, if none is), and writes that need space wait instead. Each deletion is l
 				if want.Off() && want.Wait {
 					return cli.WrongUsage(cmd, "volume %s has no schedule: give --hourly, --daily or --weekly as well", v.Address)
 				}
-				if have, err = t.askSnapshot(cmd.Context(), v, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &want}); err != nil {
+				if err := t.do(func(c *client.Client) error {
+					return errorOf(c.SetSchedule(cmd.Context(), byID(v), api.Schedule(want)))
+				}); err != nil {
 					return err
 				}
+				have.Schedule = &want
 			}
 			return t.Print(cmd, have.Schedule, func(w io.Writer) { fmt.Fprintf(w, "volume %s %s\n", v.Address, scheduleText(*have.Schedule)) })
 		}),

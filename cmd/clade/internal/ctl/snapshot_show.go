@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
@@ -35,18 +37,17 @@ To mount it, use clade initiator nbd --scratch.`,
   clade initiator copy -i eth1 e7.8 monday.img
   clade snapshot unexport e7.8`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			given := cmd.Flags().Changed("slot")
-			if given && (slot < 0 || slot > membership.MaxSlot) {
-				return cli.WrongUsage(cmd, "--slot %d: 0 to %d", slot, membership.MaxSlot)
+			var spec api.ExportSpec
+			if cmd.Flags().Changed("slot") {
+				if spec.Slot = &slot; slot < 0 || slot > membership.MaxSlot {
+					return cli.WrongUsage(cmd, "--slot %d: 0 to %d", slot, membership.MaxSlot)
+				}
 			}
 			v, x, err := t.snapshot(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
-			if !given && x.Slot != nil {
-				slot, given = *x.Slot, true
-			}
-			shown, err := t.show(cmd.Context(), v, x, slot, given)
+			shown, err := t.export(cmd.Context(), v, x, spec)
 			if err != nil {
 				return err
 			}
@@ -59,34 +60,20 @@ To mount it, use clade initiator nbd --scratch.`,
 	return cmd
 }
 
-// show gives a snapshot a slot, and waits until this node knows that. Unless the slot is given it takes the first free one, or the next if another
-// command has just taken that.
-func (t *Target) show(ctx context.Context, v *report.VolumeStatus, x *wire.Snapshot, slot int, given bool) (*report.ShownStatus, error) {
-	for failed := error(nil); ; {
-		if !given {
-			s, err := t.Status(ctx)
-			if err != nil {
-				return nil, err
-			}
-			tried := slot
-			if slot, err = chooseSlot(s); err != nil {
-				return nil, err
-			}
-			if slot == tried {
-				return nil, failed
-			}
-		}
-		if _, failed = t.askSnapshot(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotShow, Name: x.Name, ID: x.ID, Slot: &slot}); failed == nil {
-			break
-		}
-		if given || refusal.CodeOf(failed) != refusal.Exists {
-			return nil, failed
-		}
+// export exports a snapshot, and waits until this node's status shows that.
+func (t *Target) export(ctx context.Context, v *report.VolumeStatus, x *wire.Snapshot, spec api.ExportSpec) (
+	*report.ShownStatus, error) {
+	var exported *api.Snapshot
+	if err := t.do(func(c *client.Client) (err error) {
+		exported, err = c.Export(ctx, byID(v), x.ID, spec)
+		return err
+	}); err != nil {
+		return nil, err
 	}
 	var shown *report.ShownStatus
 	_, err := t.WaitFor(ctx, appliedMax, func(s *runtime.Status) bool {
 		_, shown = findShown(s, func(_ *report.VolumeStatus, y *report.ShownStatus) bool {
-			return y.Snapshot == x.ID && int(y.Slot) == slot
+			return y.Snapshot == x.ID && int(y.Slot) == exported.Export.Slot
 		})
 		return shown != nil
 	})
@@ -152,7 +139,7 @@ slot until it has closed the device, even after the slot has been reused.`,
 			if err != nil {
 				return err
 			}
-			if _, err := t.askSnapshot(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: x.Name, ID: x.Snapshot}); err != nil {
+			if err := t.do(func(c *client.Client) error { return c.Unexport(ctx, byID(v), x.Snapshot) }); err != nil {
 				return err
 			}
 			if _, err := t.WaitFor(ctx, appliedMax, func(s *runtime.Status) bool {

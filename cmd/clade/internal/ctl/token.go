@@ -3,17 +3,15 @@ package ctl
 import (
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin"
 	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/config"
-	"clade/cluster/token"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -42,24 +40,23 @@ func tokenCreateCommand(t *Target) *cobra.Command {
 		Example: "  clade token create grafana --role read --expires 90d",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			now := time.Now()
-			out := api.NewToken{Token: api.Token{
-				Name: args[0], Role: strings.ToLower(role), CreatedMs: now.UnixMilli()}}
+			spec := api.TokenSpec{Name: args[0], Role: strings.ToLower(role)}
 			if expires != "" {
 				var d config.Duration
 				if err := d.UnmarshalText([]byte(expires)); err != nil || d <= 0 {
 					return cli.WrongUsage(cmd, "--expires %q: write a time, as in 12h or 90d", expires)
 				}
-				out.ExpiresMs = now.Add(time.Duration(d)).UnixMilli()
+				spec.ExpiresMs = now.Add(time.Duration(d)).UnixMilli()
 			}
-			secret, hash := token.New()
-			out.Secret = secret
-			if _, err := t.propose(cmd.Context(), &membership.TokenCreate{Token: membership.Token{
-				Name: out.Name, Role: membership.Role(out.Role), Hash: hash,
-				CreatedMs: out.CreatedMs, ExpiresMs: out.ExpiresMs}}); err != nil {
+			var out *api.NewToken
+			if err := t.do(func(c *client.Client) (err error) {
+				out, err = c.CreateToken(cmd.Context(), spec)
+				return err
+			}); err != nil {
 				return err
 			}
 			return t.Print(cmd, out, func(w io.Writer) {
-				fmt.Fprintln(w, secret)
+				fmt.Fprintln(w, out.Secret)
 				fmt.Fprintf(cmd.ErrOrStderr(), "Token %s is valid for %s, %s. It is not shown again. Store it in a file, and set CLADE_TOKEN_FILE to the file's name.\n",
 					out.Name, map[membership.Role]string{membership.RoleMetrics: "metrics",
 						membership.RoleRead:  "status and the web UI",
@@ -89,8 +86,11 @@ func tokenListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List tokens, without their secrets", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			tokens := []api.Token{}
-			if err := t.call(cmd.Context(), http.MethodGet, admin.PathTokens, nil, &tokens); err != nil {
+			var tokens []api.Token
+			if err := t.doWith(cli.Unreachable, func(c *client.Client) (err error) {
+				tokens, err = c.Tokens(cmd.Context())
+				return err
+			}); err != nil {
 				return err
 			}
 			return t.Print(cmd, tokens, func(w io.Writer) {
@@ -114,7 +114,7 @@ func tokenRevokeCommand(t *Target) *cobra.Command {
 		Use: "revoke TOKEN-NAME", Aliases: []string{"delete", "remove", "rm"},
 		Short: "Revoke a token immediately, on all nodes", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := t.propose(cmd.Context(), &membership.TokenRevoke{Name: args[0]}); err != nil {
+			if err := t.do(func(c *client.Client) error { return c.DeleteToken(cmd.Context(), args[0]) }); err != nil {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"name": args[0], "revoked": true}, func(w io.Writer) { fmt.Fprintf(w, "token %s is revoked\n", args[0]) })

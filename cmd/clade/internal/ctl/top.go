@@ -30,6 +30,8 @@ type volumeLoad struct {
 	Owner     string `json:"owner_name"`
 	Throttled bool   `json:"throttled"` // requests wait for the volume's QoS limit
 	report.VolumeIO
+
+	limitsIOPS bool
 }
 
 // topOrders maps each value of --sort to the figure that puts a volume first. Ties go by name.
@@ -59,8 +61,9 @@ func NewTopCommand() *cobra.Command {
 		Long: `Show IOPS, throughput and latency for each volume, the busiest first.
 
 The figures are means over about two seconds, for the whole cluster. An operation is one
-AoE request, so a large read or write counts once for each frame. Latency is measured on
-the node, without the SAN.
+AoE request, so a large read or write counts once for each frame. A QoS limit counts it
+only once, so the IOPS can exceed the limit. Latency is measured on the node, without
+the SAN.
 
 On a terminal, the table refreshes until you press Ctrl-C. In a pipe, or with --json, it
 is printed once, unless you give --count.`,
@@ -140,7 +143,8 @@ func sampleOf(s *runtime.Status, order func(*volumeLoad) float64) (topSample, er
 		if v.IO == nil {
 			return out, notReported(s, "the I/O of volumes")
 		}
-		out.Volumes[i] = volumeLoad{v.Address, v.Name, v.OwnerName, v.Limit != nil && v.Limit.Throttled, *v.IO}
+		out.Volumes[i] = volumeLoad{v.Address, v.Name, v.OwnerName, v.Limit != nil && v.Limit.Throttled, *v.IO,
+			v.Limit != nil && v.Limit.IOPS > 0}
 	}
 	slices.SortFunc(out.Volumes, func(a, b volumeLoad) int {
 		return cmp.Or(cmp.Compare(order(&b), order(&a)), cmp.Compare(a.Name, b.Name))
@@ -156,7 +160,7 @@ func (s topSample) print(w io.Writer, screen int) {
 	}
 	fmt.Fprintf(w, "%s  %s, %.0f IOPS, %s\n", time.UnixMilli(s.TimeMs).Format(time.TimeOnly),
 		cli.Plural(len(s.Volumes), "volume"), iops, rateText(bytes))
-	const otherLines = 4 // totals, table head, "more", and the cursor
+	const otherLines = 5 // totals, table head, "more", the note on limits, and the cursor
 	volumes := s.Volumes
 	if screen > 0 {
 		volumes = volumes[:min(len(volumes), max(screen-otherLines, 1))]
@@ -176,6 +180,9 @@ func (s topSample) print(w io.Writer, screen int) {
 	tw.Render()
 	if more := len(s.Volumes) - len(volumes); more > 0 {
 		fmt.Fprintf(w, "+%d more\n", more)
+	}
+	if slices.ContainsFunc(volumes, func(v volumeLoad) bool { return v.limitsIOPS }) {
+		fmt.Fprintln(w, "IOPS count frames; a QoS limit counts the frames of a large request as one.")
 	}
 }
 

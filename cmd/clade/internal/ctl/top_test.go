@@ -52,6 +52,16 @@ func TestTopPutsTheBusiestVolumeFirst(t *testing.T) {
 	}
 }
 
+func TestTopExplainsIOPSAboveALimit(t *testing.T) {
+	s := &report.Status{Volumes: []report.VolumeStatus{{Address: "e7.1", IO: &report.VolumeIO{ReadIOPS: 3200}}}}
+	for _, limit := range []*report.LimitStatus{nil, {IOPS: 100}} {
+		s.Volumes[0].Limit = limit
+		if out, _ := runAgainst(t, s, NewTopCommand()); strings.Contains(out, "count frames") != (limit != nil) {
+			t.Errorf("with limit %+v:\n%s", limit, out)
+		}
+	}
+}
+
 // Zeros would look like an idle or empty cluster.
 func TestTopAndDFRefuseANodeThatDoesNotReport(t *testing.T) {
 	old := &report.Status{FeatureLevel: 9, Volumes: []report.VolumeStatus{{Address: "e7.1"}}}

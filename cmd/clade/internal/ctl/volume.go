@@ -6,18 +6,18 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
+	"clade/cluster/resource"
 	"clade/cluster/runtime"
-	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -43,9 +43,6 @@ type createFlags struct {
 	disks                            []uint
 	macs                             uint8
 	strict, noWait, thin             bool
-
-	copyOf       membership.UUID // id of the snapshot that --from names
-	featureLevel int             // of the cluster; only known with --from
 }
 
 func volumeCreateCommand(t *Target) *cobra.Command {
@@ -82,11 +79,15 @@ returns when the copy is complete; until then, hosts cannot use the volume.`,
 			if cmd.Flags().Changed("from") {
 				return f.createFrom(cmd, t)
 			}
-			c, reply, err := f.create(cmd, t)
+			spec, err := f.spec(cmd)
 			if err != nil {
 				return err
 			}
-			return f.await(cmd, t, c, reply.Volume)
+			v, err := t.create(cmd.Context(), spec)
+			if err != nil {
+				return err
+			}
+			return f.await(cmd, t, v.Name, raid.VolumeID(v.ID))
 		},
 	}
 	fl := cmd.Flags()
@@ -112,79 +113,57 @@ returns when the copy is complete; until then, hosts cannot use the volume.`,
 	return cmd
 }
 
-// create chooses the values of flags that were left out, and proposes the volume. If another command has just taken the chosen slot, it
-// uses the next one.
-func (f *createFlags) create(cmd *cobra.Command, t *Target) (*membership.Create, *wire.AdminReply, error) {
-	given := *f
-	for {
-		*f = given
-		if err := f.choose(cmd, t); err != nil {
-			return nil, nil, err
-		}
-		c, err := f.command(cmd)
-		if err == nil {
-			err = t.known(cmd.Context(), c.Disks)
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-		reply, err := t.propose(cmd.Context(), c)
-		if err == nil || cmd.Flags().Changed("slot") {
-			return c, reply, err
-		}
-		s, serr := t.Status(cmd.Context())
-		if serr != nil || !slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Slot == c.Slot }) {
-			return nil, nil, err
-		}
+// create creates a volume that must not exist yet. It does not wait until the volume is served.
+func (t *Target) create(ctx context.Context, spec api.VolumeSpec) (v *api.Volume, _ error) {
+	spec.Name, spec.Exclusive, spec.NoWait = cmp.Or(spec.Name, "vol"+api.SlotPlaceholder), true, true
+	if err := resource.CheckVolumeSpec(spec); err != nil {
+		return nil, cli.UsageError("%w", err)
 	}
+	err := t.do(func(c *client.Client) (err error) {
+		v, err = c.CreateVolume(ctx, spec)
+		return err
+	})
+	return v, err
 }
 
-// command turns the flags into the command for the cluster.
-func (f *createFlags) command(cmd *cobra.Command) (*membership.Create, error) {
-	if f.slot < 0 || f.slot > membership.MaxSlot {
-		return nil, cli.WrongUsage(cmd, "--slot %d: 0 to %d", f.slot, membership.MaxSlot)
+// spec turns the flags into a specification. The cluster chooses what they leave out.
+func (f *createFlags) spec(cmd *cobra.Command) (spec api.VolumeSpec, err error) {
+	spec = api.VolumeSpec{Name: f.name, Thin: f.thin, FailureDomain: f.domain, Strict: f.strict,
+		Serial: f.serial, MACs: f.macs, Layout: f.layout}
+	if cmd.Flags().Changed("slot") {
+		if spec.Slot = &f.slot; f.slot < 0 || f.slot > membership.MaxSlot {
+			return spec, cli.WrongUsage(cmd, "--slot %d: 0 to %d", f.slot, membership.MaxSlot)
+		}
 	}
-	k, m, ok := strings.Cut(f.layout, "+")
-	data, err1 := strconv.Atoi(k)
-	parity, err2 := strconv.Atoi(m)
-	if !ok || err1 != nil || err2 != nil {
-		return nil, cli.WrongUsage(cmd, "--layout %q: write data+parity, as in 2+1", f.layout)
+	if cmd.Flags().Changed("layout") && !strings.Contains(f.layout, "+") {
+		return spec, cli.WrongUsage(cmd, "--layout %q: write data+parity, as in 2+1", f.layout)
 	}
-	size, err := cli.ParseSize(cmd, f.size)
-	if err != nil {
-		return nil, err
+	size, errSize := cli.ParseSize(cmd, f.size)
+	unit, errUnit := cli.ParseSize(cmd, f.unit)
+	extent, errExtent := cli.ParseSize(cmd, f.extent)
+	if err := cmp.Or(errSize, errUnit, errExtent); err != nil {
+		return spec, err
 	}
-	unit, err := cli.ParseSize(cmd, f.unit)
-	if err != nil {
-		return nil, err
+	spec.SizeBytes = cli.WholeBlocks(cmd, f.size, size)
+	spec.UnitBytes = cli.AsBinary(f.unit, unit, cli.PowerOfTwo)
+	spec.ExtentBytes = cli.AsBinary(f.extent, extent, cli.MultipleOf(1<<20))
+	if spec.ExtentBytes%(1<<20) != 0 {
+		return spec, cli.WrongUsage(cmd, "--extent %s: want a multiple of 1MiB, as in 1GiB", f.extent)
 	}
-	extent, err := cli.ParseSize(cmd, f.extent)
-	if err != nil {
-		return nil, err
+	if spec.UnitBytes == 0 || spec.UnitBytes > raid.RegionBytes {
+		return spec, cli.WrongUsage(cmd, "--unit %s: want a power of two from 4KiB to 1MiB", f.unit)
 	}
-	if _, err := cli.ParseAddress(f.name); err == nil || strings.Trim(f.name, "0123456789") == "" && f.name != "" {
-		return nil, cli.WrongUsage(cmd, "the name %s looks like an address or a slot: choose another", f.name)
+	spec.Disks, err = diskIDs(cmd, f.disks)
+	return spec, err
+}
+
+// diskIDs is diskSet for the resource API.
+func diskIDs(cmd *cobra.Command, numbers []uint) (ids []uint32, _ error) {
+	set, err := diskSet(cmd, numbers)
+	for _, id := range set {
+		ids = append(ids, uint32(id))
 	}
-	size = cli.WholeBlocks(cmd, f.size, size)
-	unit, extent = cli.AsBinary(f.unit, unit, cli.PowerOfTwo), cli.AsBinary(f.extent, extent, cli.MultipleOf(1<<20))
-	if extent%(1<<20) != 0 || extent>>20 > math.MaxUint32 {
-		return nil, cli.WrongUsage(cmd, "--extent %s: want a multiple of 1MiB, as in 1GiB", f.extent)
-	}
-	if unit > raid.RegionBytes {
-		return nil, cli.WrongUsage(cmd, "--unit %s: want a power of two from 4KiB to 1MiB", f.unit)
-	}
-	c := &membership.Create{Slot: uint8(f.slot), Name: f.name, SizeBytes: size, Layout: raid.Layout{K: data, M: parity, UnitBytes: int(unit)},
-		ExtentMiB: uint32(extent >> 20), Domain: membership.FailureDomain(f.domain), Strict: f.strict, Thin: f.thin,
-		Identity: membership.Identity{Serial: f.serial, MACs: f.macs}}
-	c.SetCopyOf(f.copyOf, f.featureLevel)
-	if c.Name == "" {
-		c.Name = fmt.Sprintf("vol%d", f.slot)
-	}
-	if err := c.Valid(); err != nil {
-		return nil, cli.WrongUsage(cmd, "%w", err)
-	}
-	c.Disks, err = diskSet(cmd, f.disks)
-	return c, err
+	return ids, err
 }
 
 // diskSet is what --disks names.
@@ -213,7 +192,7 @@ func (t *Target) known(ctx context.Context, disks raid.DiskSet) error {
 }
 
 // await waits until a volume is there and, unless told not to, served; then it prints it.
-func (f *createFlags) await(cmd *cobra.Command, t *Target, c *membership.Create, id raid.VolumeID) error {
+func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.VolumeID) error {
 	byID := func(s *runtime.Status) *report.VolumeStatus {
 		for i := range s.Volumes {
 			if s.Volumes[i].ID == id {
@@ -227,11 +206,16 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, c *membership.Create,
 		return v != nil && (f.noWait || v.Health == "healthy" || v.Health == "degraded")
 	})
 	if err != nil {
-		return cli.Fail(cli.Failed, "This may take a while. See what is wrong: clade status", "volume %q exists but is not served yet: %w", c.Name, err)
+		return cli.Fail(cli.Failed, "This may take a while. See what is wrong: clade status",
+			"volume %q exists but is not served yet: %w", name, err)
 	}
 	v := byID(s)
-	warnCrowded(cmd, c, v)
-	unprotected := strings.HasSuffix(v.Layout, "+0")
+	layout, err := parseLayout(cmd, v.Layout)
+	if err != nil {
+		return err
+	}
+	warnCrowded(cmd, layout, v)
+	unprotected := layout.M == 0
 	if unprotected {
 		warn(cmd, fmt.Sprintf("layout %s has no redundancy: if a disk fails, the volume loses data. To add parity "+
 			"later: %s",
@@ -246,7 +230,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, c *membership.Create,
 		fmt.Fprintln(w)
 		if !cmd.Flags().Changed("layout") && f.from == "" { // a copy must not be formatted
 			if !unprotected {
-				fmt.Fprintln(w, tolerance(s, c.Layout, cmp.Or(v.Domain, c.Domain)))
+				fmt.Fprintln(w, tolerance(s, layout, cmp.Or(v.Domain, membership.FailureDomain(f.domain))))
 			}
 			fmt.Fprintf(w, "\nTo use it, on a Linux host of the SAN:\n\n  dev=$(%s) && mkfs.ext4 $dev && mount "+
 				"$dev /mnt\n",
@@ -277,7 +261,9 @@ slot, until it has closed the device.`,
 			if err := cli.Confirm(cmd, yes, "All data of volume %s (%s, %s) will be lost%s.", v.Address, v.Name, size, withSnapshots(v)); err != nil {
 				return err
 			}
-			if _, err := t.request(cmd.Context(), wire.AdminRequest{Kind: "delete", Vol: v.ID}); err != nil {
+			if err := t.do(func(c *client.Client) error {
+				return errorOf(c.DeleteVolume(cmd.Context(), byID(v), api.DeleteOptions{Force: force}))
+			}); err != nil {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"volume": v.Address, "deleted": true},
@@ -287,4 +273,19 @@ slot, until it has closed the device.`,
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&force, "force", false, "delete it even if a host has it open")
 	return cmd
+}
+
+// tolerance says how many failures a layout with parity survives.
+func tolerance(s *runtime.Status, l raid.Layout, domain membership.FailureDomain) string {
+	of, too := "nodes", ", disks included"
+	if domain == membership.DomainMachine && len(s.Machines) > 0 {
+		of = "machines"
+	}
+	if domain == membership.DomainDisk {
+		of, too = "disks", ""
+	}
+	if l.M == 1 {
+		return fmt.Sprintf("any one of its %d %s may fail%s", l.Width(), of, too)
+	}
+	return fmt.Sprintf("any %d of its %d %s may fail simultaneously%s", l.M, l.Width(), of, too)
 }

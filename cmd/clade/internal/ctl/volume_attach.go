@@ -6,19 +6,18 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/refusal"
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 func volumeAttachCommand(t *Target) *cobra.Command {
-	var c membership.VolumeAttach
+	var c api.AccessUpdate
 	cmd := &cobra.Command{
 		Use: "attach VOLUME HOST...", Short: "Allow only the given hosts to use a volume", Args: hostArgs(&c.Everybody),
 		Long: `Allow only the given hosts to use a volume. Register hosts first with 'clade host add'.
@@ -27,10 +26,7 @@ A new volume is open to all hosts on the SAN. After the first attach, only attac
 can discover and use it. The first attach is refused while other hosts have the volume
 open: name them too, or fence them with --force. Later attaches add hosts.`,
 		Example: "  clade volume attach e7.1 web1\n  clade volume attach e7.2 db1 db2\n  clade volume attach e7.1 --everybody",
-		RunE: about(t, findVolume, func(cmd *cobra.Command, args []string, s *runtime.Status, v *report.VolumeStatus) error {
-			c.Vol, c.Hosts = v.ID, args[1:]
-			return t.printAccess(cmd, v, t.ChangeAccess(cmd.Context(), s, &c))
-		}),
+		RunE:    t.changeAccess(&c),
 	}
 	cmd.Flags().BoolVar(&c.Force, "force", false, "fence other hosts that have the volume open")
 	cmd.Flags().BoolVar(&c.Exclusive, "exclusive", false, "refuse if any other host is attached")
@@ -40,7 +36,7 @@ open: name them too, or fence them with --force. Later attaches add hosts.`,
 }
 
 func volumeDetachCommand(t *Target) *cobra.Command {
-	var c membership.VolumeDetach
+	c := api.AccessUpdate{Detach: true}
 	cmd := &cobra.Command{
 		Use: "detach VOLUME HOST...", Short: "Revoke the access of hosts to a volume (fence them)",
 		Args: hostArgs(&c.Everybody),
@@ -51,10 +47,7 @@ The command returns when the hosts are fenced: none of their writes can take eff
 more, so another host may take over immediately. If the command times out, repeat it.
 After the last host is detached, no host can use the volume.`,
 		Example: "  clade volume detach e7.1 web1\n  clade volume detach e7.1 --everybody",
-		RunE: about(t, findVolume, func(cmd *cobra.Command, args []string, s *runtime.Status, v *report.VolumeStatus) error {
-			c.Vol, c.Hosts = v.ID, args[1:]
-			return t.printAccess(cmd, v, t.ChangeAccess(cmd.Context(), s, &c))
-		}),
+		RunE:    t.changeAccess(&c),
 	}
 	cmd.Flags().BoolVar(&c.Everybody, "everybody", false, "detach all hosts, even from a volume that is open to all")
 	cmd.Flags().BoolVar(&c.Force, "force", false, "close a volume that is open to all, even if hosts use it")
@@ -79,34 +72,23 @@ type volumeAccess struct {
 	Attached []string `json:"attached"`
 }
 
-// contendMax is for how long an attach or detach is tried again while other operators change the same volume.
-const contendMax = 30 * time.Second
-
-// ChangeAccess has an attach or a detach executed that is based on the status s. So it can undo no later change, however long it takes to arrive.
-func (t *Target) ChangeAccess(ctx context.Context, s *runtime.Status, c membership.AccessChange) error {
-	for began := time.Now(); ; {
-		c.After(s.Applied)
-		_, err := t.propose(ctx, c)
-		if refusal.CodeOf(err) != refusal.Changed || time.Since(began) > contendMax {
+// changeAccess returns the RunE of attach and detach, which prints who may then use the volume.
+func (t *Target) changeAccess(change *api.AccessUpdate) func(*cobra.Command, []string) error {
+	run := func(cmd *cobra.Command, args []string, _ *runtime.Status, v *report.VolumeStatus) error {
+		ctx := cmd.Context()
+		change.Hosts = args[1:]
+		err := t.doWith(cli.Unreachable, func(c *client.Client) error { return c.ChangeAccess(ctx, byID(v), *change) })
+		if err == nil {
+			v, err = t.changed(ctx, v)
+		}
+		if err != nil {
 			return err
 		}
-		if s, err = t.Status(ctx); err != nil {
-			return err
-		}
+		return t.Print(cmd, volumeAccess{v.Address, v.Access, v.Attached}, func(w io.Writer) {
+			fmt.Fprintf(w, "volume %s is %s\n", named(v), accessText(v))
+		})
 	}
-}
-
-// printAccess prints who may use a volume after a change, unless that has failed.
-func (t *Target) printAccess(cmd *cobra.Command, v *report.VolumeStatus, err error) error {
-	if err == nil {
-		v, err = t.changed(cmd.Context(), v)
-	}
-	if err != nil {
-		return err
-	}
-	return t.Print(cmd, volumeAccess{v.Address, v.Access, v.Attached}, func(w io.Writer) {
-		fmt.Fprintf(w, "volume %s is %s\n", named(v), accessText(v))
-	})
+	return about(t, findVolume, run)
 }
 
 // changed returns the status of a volume that a command has just changed.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin"
+	"clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/transfers"
@@ -44,13 +45,17 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 	if err != nil {
 		return err
 	}
-	f.thin, f.copyOf, f.featureLevel = true, x.RawID(), s.FeatureLevel
 	c, id, err := f.stoppedCopy(cmd, t, s.Volumes, x)
 	created := c == nil
 	if err == nil && created {
-		var reply *wire.AdminReply
-		if c, reply, err = f.create(cmd, t); err == nil {
-			id = reply.Volume
+		var spec api.VolumeSpec
+		var v *api.Volume
+		if spec, err = f.spec(cmd); err != nil {
+			return err
+		}
+		spec.Thin, spec.Receives = true, x.ID
+		if v, err = t.create(ctx, spec); err == nil {
+			c, id = &membership.Create{Slot: uint8(v.Slot), Name: v.Name}, raid.VolumeID(v.ID)
 		}
 	}
 	if err != nil {
@@ -71,7 +76,7 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 				cli.Fail(cli.Failed, next, "volume %q was created, but the copy has failed: %v", c.Name, err))
 		}
 	}
-	return f.await(cmd, t, c, id)
+	return f.await(cmd, t, c.Name, id)
 }
 
 // afterRefusedCopy says what to do after a copy has failed and its volume was deleted again.

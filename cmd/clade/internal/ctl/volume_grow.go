@@ -14,12 +14,11 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
-	"clade/raid"
 )
 
 func volumeGrowCommand(t *Target) *cobra.Command {
@@ -43,10 +42,7 @@ system. To cancel a growth in progress, give the volume's current size.`,
 				return cli.WrongUsage(cmd, "--size %q is not a size: write a number with a unit, as in 20GiB", size)
 			}
 			bytes = cli.WholeBlocks(cmd, size, bytes)
-			on, err := diskSet(cmd, disks)
-			if err == nil {
-				err = t.known(cmd.Context(), on)
-			}
+			on, err := diskIDs(cmd, disks)
 			if err != nil {
 				return err
 			}
@@ -54,7 +50,7 @@ system. To cancel a growth in progress, give the volume's current size.`,
 			if strings.HasPrefix(size, "+") {
 				v, bytes, err = t.growBy(cmd, v, bytes, on, !noWait)
 			} else {
-				_, err = t.propose(cmd.Context(), &membership.Grow{Vol: v.ID, SizeBytes: bytes, Disks: on})
+				err = t.update(cmd.Context(), v, api.VolumeUpdate{SizeBytes: bytes, Disks: on, NoWait: true})
 			}
 			if err != nil {
 				return err
@@ -87,9 +83,10 @@ system. To cancel a growth in progress, give the volume's current size.`,
 	return cmd
 }
 
-// growBy enlarges the volume by more bytes, and returns its new size. Other commands may enlarge it at the same time. So growBy counts how
-// much each of its requests has added, according to the cluster, and requests the rest again.
-func (t *Target) growBy(cmd *cobra.Command, v *report.VolumeStatus, more uint64, on raid.DiskSet, wait bool) (*report.VolumeStatus, uint64, error) {
+// growBy enlarges the volume by more bytes, and returns its new size. If another command enlarges
+// it first, growBy starts over from their size.
+func (t *Target) growBy(cmd *cobra.Command, v *report.VolumeStatus, more uint64, on []uint32, wait bool) (
+	*report.VolumeStatus, uint64, error) {
 	for {
 		var err error
 		if wait && v.Growing != "" {
@@ -98,19 +95,12 @@ func (t *Target) growBy(cmd *cobra.Command, v *report.VolumeStatus, more uint64,
 			}
 		}
 		bytes := v.SizeBytes + more
-		c := &membership.Grow{Vol: v.ID, SizeBytes: bytes, Disks: on}
-		if s, serr := t.Status(cmd.Context()); serr == nil && membership.CapGrowFrom.At(s.FeatureLevel) {
-			c.FromBytes = v.SizeBytes
-		}
-		reply, err := t.propose(cmd.Context(), c)
-		switch {
-		case err == nil && (reply.Grows == nil || *reply.Grows == more):
-			return v, bytes, nil
-		case err == nil:
-			more -= *reply.Grows
+		change := api.VolumeUpdate{SizeBytes: bytes, FromBytes: v.SizeBytes, Disks: on, NoWait: true}
+		if err = t.update(cmd.Context(), v, change); err == nil || refusal.CodeOf(err) == refusal.NoAnswer {
+			return v, bytes, err
 		}
 		now, nerr := t.volume(cmd.Context(), v.Address)
-		if nerr != nil || err != nil && now.SizeBytes == v.SizeBytes && now.Growing == "" {
+		if nerr != nil || now.SizeBytes == v.SizeBytes && now.Growing == "" {
 			return nil, 0, errors.Join(err, nerr)
 		}
 		if !wait {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
@@ -38,7 +39,7 @@ into frames; consecutive full frames count as one request, up to 256KiB.`,
 			return nil
 		},
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) (err error) {
-			c := membership.SetLimit{Vol: v.ID}
+			var c api.LimitUpdate
 			if cmd.Flags().Changed("iops") {
 				c.IOPS = &to.IOPS
 			}
@@ -46,7 +47,7 @@ into frames; consecutive full frames count as one request, up to 256KiB.`,
 				c.MBps = &to.MBps
 			}
 			if c.IOPS != nil || c.MBps != nil {
-				if _, err = t.propose(cmd.Context(), &c); err != nil {
+				if err = t.update(cmd.Context(), v, api.VolumeUpdate{Limit: &c}); err != nil {
 					return err
 				}
 				if v, err = t.changed(cmd.Context(), v); err != nil {

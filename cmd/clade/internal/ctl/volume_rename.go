@@ -3,43 +3,25 @@ package ctl
 import (
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/refusal"
+	"clade/cluster/api"
 	"clade/cluster/report"
 	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
 
-// managedByCSI reports whether a volume name has a prefix by which the CSI driver recognizes its
-// own volumes.
-func managedByCSI(name string) bool {
-	return strings.HasPrefix(name, "csi-") || strings.HasPrefix(name, "csi.")
-}
-
 func volumeRenameCommand(t *Target) *cobra.Command {
 	var force bool
 	rename := func(cmd *cobra.Command, args []string, s *runtime.Status, v *report.VolumeStatus) (err error) {
-		c := &membership.VolumeRename{Vol: v.ID, Name: args[1]}
-		switch {
-		case !membership.CapRename.At(s.FeatureLevel):
+		if !membership.CapRename.At(s.FeatureLevel) {
 			return cli.Fail(cli.Refused, "When all nodes run the new release: clade upgrade finish",
 				"volumes can be renamed only after the upgrade of the cluster is finished")
-		case force || c.Name == v.Name:
-		case managedByCSI(v.Name):
-			return cli.Refuse(refusal.InUse,
-				"If no orchestrator uses it any more: "+refusal.Command("volume", "rename", v.Address, c.Name,
-					"--force"),
-				"volume %s belongs to the CSI driver, which looks for it by name", named(v))
-		case managedByCSI(c.Name):
-			return cli.Fail(cli.Refused, "Choose another name, or add --force.",
-				"the CSI driver would take a volume named %s for one of its own", c.Name)
 		}
 		previous := v.Name
-		if _, err = t.propose(cmd.Context(), c); err == nil {
+		if err = t.update(cmd.Context(), v, api.VolumeUpdate{Name: args[1], Force: force}); err == nil {
 			v, err = t.changed(cmd.Context(), v)
 		}
 		if err != nil {

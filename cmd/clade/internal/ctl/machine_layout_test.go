@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/resource"
 	"clade/membership"
 	"clade/raid"
 )
@@ -11,11 +12,12 @@ import (
 func TestAMachineThatIsAwayGetsNoMirrorOntoTheOther(t *testing.T) {
 	s := twoMachines()
 	s.Nodes[2].Draining, s.Nodes[3].Draining = true, true
-	if l, domain, err := chooseLayout(s, nil, true); err == nil ||
+	if l, domain, err := resource.DefaultLayout(s.Status, nil, true); err == nil ||
 		!strings.Contains(err.Error(), "1+1 needs 2 machines") {
 		t.Errorf("%v, domain %q: %v", l, domain, err)
 	}
-	if _, domain, err := chooseLayout(s, raid.NewDiskSet(1, 2), true); err != nil || domain != membership.DomainNode {
+	_, domain, err := resource.DefaultLayout(s.Status, raid.NewDiskSet(1, 2), true)
+	if err != nil || domain != membership.DomainNode {
 		t.Errorf("on the chosen disks of one machine, domain %q: %v", domain, err)
 	}
 }

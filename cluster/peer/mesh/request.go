@@ -1,0 +1,49 @@
+package mesh
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"clade/raid"
+)
+
+// requestTimeout is how long a member may work on a request. Formatting a disk can be slow.
+const requestTimeout = 10 * time.Minute
+
+// ErrNoRequests reports that members cannot send each other requests before an upgrade is finished.
+var ErrNoRequests = errors.New("the cluster does not authenticate its nodes yet")
+
+// Ask sends a request to a member over a connection of its own, and returns the reply. It is for
+// slow, rare work, which must not hold up the messages on the member's usual connection. After any
+// error but a RefusedError or ErrNoRequests, the outcome is unknown.
+func (m *Mesh) Ask(ctx context.Context, to raid.NodeID, request json.RawMessage) (json.RawMessage, error) {
+	if m.opt.Keys == nil || !m.opt.Keys.Trusts() {
+		return nil, ErrNoRequests
+	}
+	addr := ""
+	m.mu.Lock()
+	if p := m.peers[to]; p != nil {
+		addr = p.addr
+	}
+	m.mu.Unlock()
+	if addr == "" {
+		return nil, &RefusedError{Why: fmt.Sprintf("node %d is not a member", to)}
+	}
+	h := Hello{Hello: NewHello(ForRequest, m.opt.Self), To: to, Request: request}
+	w, err := m.opt.Keys.Caller(m.opt.Transport, to).Call(ctx, addr, h)
+	return w.Reply, err
+}
+
+// answer executes the request of a hello that judge has accepted. Without keys, judge cannot tell a
+// member from a stranger.
+func (m *Mesh) answer(h *Hello) (json.RawMessage, error) {
+	if m.opt.Keys == nil || !m.opt.Keys.Trusts() || m.opt.Request == nil {
+		return nil, ErrNoRequests
+	}
+	ctx, cancel := context.WithTimeout(m.ctx, requestTimeout)
+	defer cancel()
+	return m.opt.Request(ctx, h.Request)
+}
