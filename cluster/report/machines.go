@@ -167,7 +167,7 @@ func (s *Status) partAdvice(state *membership.State, volumes []*VolumeStatus) st
 	do := "to move the shards apart while they are served: " +
 		refusal.Command("volume", "domain", v.Address, "machine")
 	if len(volumes) > 1 {
-		do += ", and so for each"
+		do += ", and likewise for the others"
 	}
 	if has, needs := membership.DomainMachine.Count(state, nodes), state.Volume(v.ID).Data.Layout.Width(); has < needs {
 		return fmt.Sprintf("layout %s needs disks on %d machines, there are %d: add machines; then, %s", v.Layout, needs, has, do)

@@ -374,7 +374,7 @@ func (l *moveList) round(i int) {
 func (w *View) roundWaits(v *membership.Volume, twins []raid.Twin, r *wire.VolumeReport) (text string, held bool) {
 	for _, t := range twins {
 		if row := w.State.Disk(t.Disk); row != nil && w.DiskState(row) != "ok" {
-			return fmt.Sprintf("disk %d, to which shards move, %s", t.Disk, stateText(w.DiskState(row))), false
+			return fmt.Sprintf("destination disk %d %s", t.Disk, stateText(w.DiskState(row))), false
 		}
 	}
 	for i := range w.Heard {

@@ -68,7 +68,7 @@ func (s *Status) sharedProblems(cut []*DiskStatus) {
 			}
 		}
 		s.add(key, "check what they share on that machine: controller, cables, power (journalctl -k). They are used again as soon as they answer"+
-			lostForGood+"some are lost, put an empty disk in the place of each: clade disk replace DISK PATH",
+			lostForGood+"some are lost, replace each with an empty disk: clade disk replace DISK PATH",
 			"%d of the %d disks of node %s cannot be used, so something that they share may have failed", len(gone), all, x.Name)
 	}
 }
@@ -205,5 +205,5 @@ func (w *View) spareProblem(out *Status, d *DiskStatus) {
 	out.notice(fmt.Sprintf("spare-%d", d.ID),
 		fmt.Sprintf("replace it with an empty disk, on a node that has no other shards of these volumes: "+
 			"clade disk replace %d PATH", d.ID),
-		"the spare disk %d does not take the place of disk %d (%s): %v", spare, d.ID, d.location(), why)
+		"the spare disk %d cannot replace disk %d (%s): %v", spare, d.ID, d.location(), why)
 }

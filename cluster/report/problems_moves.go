@@ -185,7 +185,7 @@ func (w *View) healNotices(out *Status) {
 	}
 	if widest > 0 && s.Moving.Rebalance && working == len(out.Disks) && working > widest &&
 		free-largest.FreeMiB < largest.UsedMiB {
-		out.notice("heal-room", "add a disk, or keep an empty one at hand for clade disk replace",
+		out.notice("heal-room", "add a disk, or keep an empty one available for clade disk replace",
 			"there is too little free space to rebuild disk %d if it fails: it holds %s, the other disks have %s free",
 			largest.ID, mibText(largest.UsedMiB), mibText(free-largest.FreeMiB))
 	}

@@ -15,14 +15,16 @@ var settings = []struct {
 	since string
 }{
 	{"lease", func(s *wire.Settings) int64 { return s.Lease }, "so how long hosts wait for the volumes of a dead node depends on which one it is"},
-	{"heartbeat", func(s *wire.Settings) int64 { return s.Heartbeat }, "so some leases are renewed more rarely than others"},
+	{"heartbeat", func(s *wire.Settings) int64 { return s.Heartbeat },
+		"so some leases are renewed less often than others"},
 	{"raft_tick", func(s *wire.Settings) int64 { return s.RaftTick }, electionsDiffer},
 	{"raft_heartbeat", func(s *wire.Settings) int64 { return s.RaftHeartbeat }, electionsDiffer},
 	{"election", func(s *wire.Settings) int64 { return s.Election }, electionsDiffer},
-	{"spare", func(s *wire.Settings) int64 { return s.Spare }, "so when a spare disk takes the place of a lost one depends on which node leads"},
+	{"spare", func(s *wire.Settings) int64 { return s.Spare },
+		"so the delay before a lost disk is rebuilt depends on which node is the leader"},
 }
 
-const electionsDiffer = "so the cluster may change its leader without need"
+const electionsDiffer = "so the cluster may change its leader unnecessarily"
 
 // settingNotices reports settings that differ between the nodes.
 func (w *View) settingNotices(out *Status) {
@@ -57,7 +59,7 @@ func (w *View) settingNotices(out *Status) {
 			section = ""
 		}
 		out.notice("setting-"+name, fmt.Sprintf("write the same value of %s into %sconfig.toml of each node, "+
-			"and restart those that had another one, one after the other: systemctl restart clade", name, section),
+			"and restart the changed nodes one at a time: systemctl restart clade", name, section),
 			"the setting %s differs: %s; %s", name, strings.Join(parts, ", "), k.since)
 	}
 }

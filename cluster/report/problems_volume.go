@@ -37,7 +37,8 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 	case "down":
 		if v.Unreached {
 			s.add(key, "let the machines of all nodes receive and send under other MACs than their own. In virtual machines that is a setting of the hypervisor's port: see \"Nodes in virtual machines\" in planning.md",
-				"no host can reach volume %s (%s): frames to its MACs arrive at no node, others do", v.Address, v.Name).urgent().among("volumes can be reached by no host", v.Address)
+				"no host can reach volume %s (%s): other frames arrive, but no node receives those sent to its MACs",
+				v.Address, v.Name).urgent().among("volumes cannot be reached by any host", v.Address)
 			return
 		}
 		do := "start the nodes that are down: they have its in-sync disks. Hosts can then use it again automatically"
@@ -78,9 +79,10 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 	case "suspended":
 		do := "bring that disk back; hosts can then use the volume again" + s.forceHint(v)
 		if f := v.Forcing; f != nil && f.Refilling {
-			do = "nothing: it takes writes again when enough disks have been resynced"
+			do = "nothing: it accepts writes again when enough disks have been resynced"
 			if f.Empty > 0 {
-				do = fmt.Sprintf("disks that it still needs: %d. Bring lost ones back, or put empty ones in their places: clade disk replace", f.Empty)
+				do = fmt.Sprintf("disks that it still needs: %d. Bring lost ones back, "+
+					"or replace them with empty disks: clade disk replace", f.Empty)
 			}
 		}
 		s.add(key, do, "volume %s (%s) is suspended: %s", v.Address, v.Name, v.Suspended).

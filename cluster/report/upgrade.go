@@ -23,10 +23,10 @@ func (s *Status) upgradeNotice() {
 	}
 	if behind := s.Behind(); len(behind) > 0 {
 		s.notice("upgrade", "upgrade these nodes, one after the other; see: clade upgrade status",
-			"an upgrade is under way; nodes with the previous release: %s",
+			"an upgrade is in progress; nodes with the previous release: %s",
 			strings.Join(behind, ", "))
 		return
 	}
 	s.notice("upgrade", "clade upgrade finish", "all nodes run the new release, but its new features stay off until "+
-		"the upgrade is finished; until then nodes can go back")
+		"the upgrade is finished; until then nodes can be downgraded")
 }

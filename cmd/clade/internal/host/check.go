@@ -98,9 +98,11 @@ func (s *hostState) judgeOptions(add func(do, what string, args ...any)) {
 	switch {
 	case err != nil:
 	case dead == 0:
-		add(setup, "The driver never gives a path up (aoe_deadsecs=0): requests that were sent to a dead one hang until it is back.")
+		add(setup, "The driver never abandons a path (aoe_deadsecs=0): "+
+			"requests sent to a dead path hang until it is back.")
 	case dead <= 600:
-		add(setup, "The driver gives a volume up after %s of silence. A file system on it then stays broken until it is mounted again.",
+		add(setup, "The driver fails a volume after %s without an answer. "+
+			"A file system on it then stays broken until it is mounted again.",
 			time.Duration(dead)*time.Second)
 	}
 }
@@ -137,18 +139,22 @@ func (d *hostDevice) judge(add func(do, what string, args ...any), answers bool)
 	}
 	switch {
 	case d.down && answers:
-		add(again, "The driver gave %s up when it was silent for too long. It answers again, but has to be closed everywhere on this host before it comes back.", d.name)
+		add(again, "The driver marked %s as failed after a timeout. It answers again, "+
+			"but has to be closed everywhere on this host before it comes back.", d.name)
 	case d.down:
-		add("clade status", "The driver gave %s up, and it does not answer. When it does again: %s.", d.name, again)
+		add("clade status", "The driver marked %s as failed, and it does not answer. When it does again: %s.",
+			d.name, again)
 	case !answers && d.used:
-		add("clade status", "%s does not answer; what uses it waits. Programs that look at all disks, such as pvcreate, hang as well.", d.name)
+		add("clade status", "%s does not answer, so I/O to it waits. Programs that look at all disks, "+
+			"such as pvcreate, hang as well.", d.name)
 	case !answers && len(d.opened) > 0:
 		add("clade status", "%s does not answer, and this waits for it: %s. So will other programs that look at all disks, such as pvcreate.", d.name,
 			strings.Join(d.opened, ", "))
 	case !answers:
 		// The driver takes the name of one device as the beginning of others' names, and forgets also those that are mounted. "all" leaves open ones alone.
 		add("echo all > /dev/etherd/flush; echo > /dev/etherd/discover",
-			"%s does not answer, and nothing uses it. Programs that look at all disks, such as pvcreate, will hang. This has the host forget all volumes that are not open, and find those that answer again.", d.name)
+			"%s does not answer, and nothing uses it. Programs that look at all disks, such as pvcreate, will hang. "+
+				"This command removes all volumes that are not open, and rediscovers those that answer.", d.name)
 	}
 }
 
@@ -162,10 +168,10 @@ type hostReport struct {
 func (h *hostOptions) checkCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "check",
-		Short: "Say what is wrong with AoE on this host, and what to do",
-		Long: `Say what is wrong with AoE on this host, and what to do: options of the driver that
-are not in force, a wrong MTU, large frames that are lost on the way, volumes that
-do not answer, devices that the driver gave up, two targets with one address, names
+		Short: "Diagnose AoE problems on this host, and suggest fixes",
+		Long: `Diagnose AoE problems on this host, and suggest fixes: options of the driver that
+are not in effect, a wrong MTU, large frames that are lost on the way, volumes that
+do not answer, devices that the driver has failed, two targets with one address, names
 of a deleted volume, interfaces that volumes answer on and the driver does not use.
 
 It uses the interfaces that the driver uses, or those named with --interface. It
@@ -237,7 +243,7 @@ func (r *hostReport) print(w io.Writer) {
 		fmt.Fprintf(w, "Volumes that answer on %s: %s\n", strings.Join(r.Interfaces, ", "), strings.Join(r.Volumes, " "))
 	}
 	if len(r.Problems) == 0 {
-		fmt.Fprintln(w, "All is well.")
+		fmt.Fprintln(w, "No problems found.")
 	}
 	for _, p := range r.Problems {
 		fmt.Fprintln(w, cli.Wrap("! "+p.What, "  ", cli.Columns))

@@ -264,7 +264,7 @@ func TestHostFilesAreValid(t *testing.T) {
 
 // TestHostCheck: each thing that can be wrong on a host is named, with the next command, and nothing is when all is well.
 func TestHostCheck(t *testing.T) {
-	const well = "All is well."
+	const well = "No problems found."
 	good := map[string]string{
 		aoeParameters + "/aoe_deadsecs": "86400", aoeParameters + "/aoe_iflist": "san",
 		"/etc/modprobe.d/aoe.conf": `options aoe aoe_deadsecs=86400 aoe_iflist="san"`,

@@ -41,7 +41,7 @@ var nodeFile = hostFile{path: "/etc/systemd/system/clade.service.d/own-host.conf
 
 // furtherNodesFile is the same for the further nodes of a machine.
 var furtherNodesFile = hostFile{path: "/etc/systemd/system/clade@.service.d/own-host.conf", text: nodeUnit,
-	why: "so do its further nodes, once each is restarted: systemctl restart clade@NAME"}
+	why: "so do its additional nodes, once each is restarted: systemctl restart clade@NAME"}
 
 // isNode reports whether a host has a node that systemd runs.
 func isNode(root string) bool {
@@ -117,11 +117,11 @@ func judgeNode(s *runtime.Status, set bool, add func(do, what string, args ...an
 		if set {
 			do = "systemctl restart clade"
 		}
-		add(do, "This host is a node, and volumes stand still on it while its own node serves them (%s).", why)
+		add(do, "This host is a node, and its I/O to a volume hangs while its own node serves them (%s).", why)
 	}
 	for _, n := range s.Notices {
 		if n.Key == "own-swap" {
-			add(n.Do, "This host swaps to a volume: when its memory runs short, its node waits for itself.")
+			add(n.Do, "This host swaps to a volume: its node can deadlock when memory runs short.")
 		}
 	}
 }

@@ -113,7 +113,7 @@ func explain(err error) error {
 	case errors.Is(err, initiator.ErrIncomplete):
 		return &cli.Error{Code: cli.Failed, Err: err, Next: "Finish or discard the copy. On a node: clade status"}
 	case errors.Is(err, initiator.ErrConfigPresent):
-		return &cli.Error{Code: cli.Refused, Err: err, Next: "To replace the string in force, use --force-set."}
+		return &cli.Error{Code: cli.Refused, Err: err, Next: "To replace the current string, use --force-set."}
 	case errors.Is(err, initiator.ErrReserved):
 		return &cli.Error{Code: cli.Refused, Err: err, Next: "To see who holds the reservation: clade initiator reserve e<shelf>.<slot>. To take it over: --set --force.\n" +
 			"If there is none, this host is not attached. On a node: clade volume attach --help"}
