@@ -50,6 +50,7 @@ func TestMutations(t *testing.T) {
 		"RECLAIM_ORDER":  "TestAnUnfinishedCopyGivesWayFirst",
 		"COPY_HEADROOM":  "TestACopyLeavesHeadroom",
 		"COPY_OPTIONAL":  "TestACopyDeletesNoSnapshot",
+		"DELETE_PAUSE":   "TestADeletionLeavesTimeForHosts",
 		"DELETE_PACE":    "TestADeletionRunsWithoutPauses",
 
 		"DETACHED":        "TestADetachedHostCannotLetItselfIn",

@@ -235,6 +235,33 @@ func TestADeletionRunsWithoutPauses(t *testing.T) {
 	}
 }
 
+func TestADeletionLeavesTimeForHosts(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	s, vol := l.station(1), l.createThin(1, 1<<40)
+	const leaves, stepLeaves = 640, 64
+	scatter := func(value byte) {
+		for i := range uint64(leaves) {
+			s.fill(512*i, 512*i+1, value)
+		}
+	}
+	scatter(1)
+	l.mustSnap(vol, wire.SnapshotCreate, "one")
+	scatter(2)
+	l.mustSnap(vol, wire.SnapshotDelete, "one")
+	blocks := l.server(1).node.vols.of(vol).Map.Blocks
+	undisturbed := 0 // writes during which no step freed blocks
+	for blocks.Snapshots.Deleting() {
+		free := blocks.Room().Free
+		if s.fill(0, 1, 3); blocks.Room().Free == free {
+			undisturbed++
+		}
+	}
+	if steps := leaves / stepLeaves; undisturbed < steps || undisturbed > 6*steps {
+		t.Errorf("%d writes ran between the %d steps of the deletion", undisturbed, steps)
+	}
+}
+
 func TestRetentionWaitsForATransfer(t *testing.T) {
 	l := newLab(t, 3)
 	l.found()

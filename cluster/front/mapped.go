@@ -95,6 +95,7 @@ func (v *Volume) write(fr *Front, io *raid.IO) {
 		v.Owner.Write(fr.now, io)
 		return
 	}
+	m.upkeep.deletion.delaying = true
 	if m.reclaim.wroteNs = fr.now; !m.admits {
 		v.Pump(fr)
 	}
@@ -118,6 +119,7 @@ func (v *Volume) read(nowNs int64, io *raid.IO) {
 		v.Owner.Read(nowNs, io)
 		return
 	}
+	v.Map.upkeep.deletion.delaying = true
 	v.Map.Blocks.Read(io, 0)
 }
 
@@ -165,11 +167,7 @@ func (v *Volume) Pump(fr *Front) bool {
 	m.pumping, m.again = true, false
 	for m.more {
 		m.more, m.admits = false, v.Owner.Admitting() && fr.lease.Valid(fr.now)
-		// Deletion has to keep up with the hosts' writes, so its steps follow each other without a
-		// pause.
-		if m.Blocks.Snapshots.Advanced() && v.over.beganNs == 0 && !v.Owner.Crowded() && !mutated("DELETE_PACE") {
-			v.deletionStep()
-		}
+		v.continueDeletion(fr.now)
 		fx := m.Blocks.Take(fr.now, m.admits)
 		for i := range fx.Requests {
 			v.hand(fr.now, &fx.Requests[i])

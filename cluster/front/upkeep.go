@@ -18,6 +18,7 @@ type upkeep struct {
 	have     blockmap.Result // the snapshots and the schedule
 	known    bool            // have is
 	deleting bool
+	deletion deletionPace
 	busy     bool   // a snapshot is being taken or deleted
 	retryMs  int64  // after a scheduled snapshot has failed: when to try again
 	prune    bool   // a scheduled snapshot was taken: older ones may be surplus
@@ -72,7 +73,9 @@ func (v *Volume) keepUp(fr *Front) {
 		m.Blocks.Retry()
 	}
 	if u.deleting = k.Deleting(); u.deleting {
-		v.deletionStep()
+		v.deletionStep(fr.now)
+	} else {
+		u.deletion = deletionPace{}
 	}
 	if !m.full() {
 		u.fullNs = 0
@@ -101,12 +104,6 @@ func (v *Volume) keepUp(fr *Front) {
 			v.followSchedule(fr)
 		}
 	}
-}
-
-// deletionStep frees the next blocks of deleted snapshots.
-func (v *Volume) deletionStep() {
-	d := v.Conf.Data
-	v.Map.Blocks.Snapshots.Step(len(d.InSync()) == len(d.Members))
 }
 
 // short reports whether the pool is nearly used up, and cannot grow.
