@@ -56,7 +56,7 @@ check: ## a quick look between commits: format, vet, and short tests of all pack
 
 # Pure packages have no goroutines, which integration/tidy checks.
 race: ## the tests that use goroutines, under the race detector
-	$(GO) test -race -timeout 30m $$($(GO) list ./aoe/... ./cluster/... ./cmd/... | grep -vxE 'clade/(aoe|cluster)') ./store ./store/device ./store/raftlog
+	$(GO) test -race $(RACEFLAGS) -timeout 30m $$($(GO) list ./aoe/... ./cluster/... ./cmd/... | grep -vxE 'clade/(aoe|cluster)') ./store ./store/device ./store/raftlog
 
 sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from START (the newest generation); RECOVER=1: they are recovered, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots
 	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap); \
