@@ -81,6 +81,7 @@ var commands = byName(
 	operators[TokenCreate]("token_create").grantsAccess(),
 	operators[TokenRevoke]("token_revoke").grantsAccess(),
 	nodes[Note]("note"),
+	core[ReplicationEdit]("replication"),
 
 	// Reserved names: every replica of this release rejects them.
 	row{name: "grow_end"}, row{name: "volume_disk_add"}, row{name: "move_begin"},

@@ -58,6 +58,7 @@ const (
 	CapRemoteFormat    Capability = 10 // a node can have another one format a device
 	CapRename          Capability = 10 // VolumeRename
 	CapRebuildPriority Capability = 10 // SetRebuildPriority
+	CapReplication     Capability = 10 // ReplicationEdit, State.Replication, roles in block maps
 	CapLabels          Capability = 10 // SetLabels, Volume.Labels
 	CapBarrier         Capability = 10 // Barrier
 	CapClones          Capability = 10 // Clone, Flatten, Flattened, SkipVolumeID, Volume.Origin

@@ -25,6 +25,9 @@ func TestMutationsOfTables(t *testing.T) {
 		"GROW_MISSING": "TestAVolumeDoesNotGrowOntoMissingDisks",
 		"WON_FOR_EVER": "TestSetIfEmptyHasOneWinner",
 
+		"REPLICATION_LATE": "TestALateEditDoesNotRestoreAPeer",
+		"RECOVER_PEERS":    "TestRecoverySuspendsPeers",
+
 		"BACKUP_FORGETS":  "TestALogCatchesUpWithItsDisks",
 		"RECOVER_OLD_LOG": "TestChoose",
 		"RECOVER_DELETES": "TestChoose",

@@ -106,6 +106,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 		out.NextNode++
 	}
 	out.Invites = nil // their tokens name nodes of the old cluster
+	out.Replication = s.Replication.recovered()
 	out.Voters = Voters{Cur: []raid.NodeID{out.Nodes[0].ID}, LV: s.Voters.LV + 1}
 	out.recoverDisks(f, f.listedDisks(s))
 	if !mutated("REFOUND_VOLUMES") {

@@ -38,6 +38,10 @@ func (s *State) CheckSnapshotSize(b Body) error {
 		if v := s.Volume(c.Vol); v == nil || c.SizeBytes <= v.SizeBytes() {
 			return nil
 		}
+	case *ReplicationEdit:
+		if c.Replica == nil {
+			return nil
+		}
 	default:
 		return nil
 	}
@@ -85,6 +89,8 @@ type snapshotJSON struct {
 	Founded      uint64           `json:"founded,omitempty"`   // feature level 8
 	Hosts        Hosts            `json:"hosts,omitempty"`     // feature level 9
 	Moving       Moving           `json:"moving,omitzero"`     // feature level 9
+
+	Replication Replication `json:"replication,omitzero"` // feature level 10
 }
 
 type snapshotVolume struct {
@@ -100,7 +106,7 @@ func (s *State) Snapshot() []byte {
 		SectorCount: s.SectorCount, TimeMs: s.TimeMs, NextNode: s.NextNode, NextDisk: s.NextDisk, NextVolume: s.NextVolume,
 		Voters: Voters{Cur: normalise(s.Voters.Cur), Prev: normalise(s.Voters.Prev), LV: s.Voters.LV},
 		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe), Invites: s.Invites, Tokens: s.Tokens, Ancestors: s.Ancestors,
-		Unknown: s.Unknown, Founded: s.Founded, Moving: s.Moving, Hosts: s.Hosts,
+		Unknown: s.Unknown, Founded: s.Founded, Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
 	}
 	for _, v := range s.Volumes {
 		d := *v.Data
@@ -184,7 +190,7 @@ func Restore(data []byte) (*State, error) {
 		Applied: j.Applied, Cluster: j.Cluster, Name: j.Name, Shelf: j.Shelf, FeatureLevel: j.FeatureLevel,
 		SectorCount: j.SectorCount, TimeMs: j.TimeMs, NextNode: j.NextNode, NextDisk: j.NextDisk, NextVolume: j.NextVolume,
 		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe, Invites: j.Invites, Tokens: j.Tokens, Ancestors: j.Ancestors,
-		Unknown: j.Unknown, Founded: j.Founded, Moving: j.Moving, Hosts: j.Hosts,
+		Unknown: j.Unknown, Founded: j.Founded, Moving: j.Moving, Hosts: j.Hosts, Replication: j.Replication,
 	}
 	for i := range j.Volumes {
 		v := &j.Volumes[i].Volume
@@ -215,7 +221,8 @@ func Restore(data []byte) (*State, error) {
 func (s *State) check() error {
 	bad := func(what string) error { return fmt.Errorf("%w: %s", ErrSnapshot, what) }
 	if len(s.Nodes) > MaxNodes || len(s.Disks) > MaxDisks || len(s.Volumes) > MaxVolumes || len(s.Dedupe) > maxDedupeNow ||
-		len(s.Tokens) > MaxTokens || len(s.Invites) > MaxInvites || !s.Hosts.valid(MaxHosts) {
+		len(s.Tokens) > MaxTokens || len(s.Invites) > MaxInvites || !s.Hosts.valid(MaxHosts) ||
+		s.Replication.check() != nil {
 		return bad("too many rows")
 	}
 	if s.FeatureLevel < 0 || s.TimeMs < 0 || s.TimeMs > maxClockMs {

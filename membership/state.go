@@ -240,6 +240,8 @@ type State struct {
 	Hosts        Hosts     // a command replaces the list; feature level 9
 	Moving       Moving    // feature level 9
 	Founded      uint64    // last command (its index) of its former self that the last founding knew; 0: not recorded; feature level 8
+
+	Replication Replication // feature level 10
 }
 
 // Clone returns a copy that is independent of later commands: these replace volumes, and change rows in place. It is quick, and another goroutine may
