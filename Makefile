@@ -74,7 +74,7 @@ soak: ## fresh simulated clusters for MINUTES=n, a process a core
 	done; wait
 
 mutations: ## switch the protocol's rules off one by one: the tests must notice each
-	$(GO) test -tags mutation -count=1 -p 1 -run 'Mutation' ./raid/owner ./raid/blockmap ./store/disktest ./membership ./membership/plan ./cluster/lease ./cluster ./cluster/front ./cluster/replication ./cluster/policy ./cluster/peer/... ./cluster/guardian ./integration/sim
+	$(GO) test -tags mutation -count=1 -p 1 -run 'Mutation' ./raid/owner ./raid/blockmap ./store/disktest ./membership ./membership/plan ./cluster/lease ./cluster ./cluster/front ./cluster/replication ./cluster/policy ./cluster/peer/... ./cluster/peering ./cluster/replicator ./cluster/transfers ./cluster/guardian ./integration/sim
 
 fuzz: ## every fuzz target for FUZZTIME=30s
 	@set -e; $(GO) list ./... | while read -r p; do \

@@ -19,6 +19,7 @@ import (
 // adminTable holds the operators' requests in progress at this node.
 type adminTable struct {
 	open []adminOpen
+	news replicationNews
 }
 
 type adminOpen struct {
@@ -103,6 +104,13 @@ func (n *Node) Admin(nowNs int64, r wire.AdminRequest) {
 }
 
 func (n *Node) adminFrom(r wire.AdminRequest) {
+	if r.Kind == wire.KindReplicationNews {
+		lead, _ := n.group.Leader()
+		if n.admin.news.take(n.now, r, lead, &n.peers, n.group.State()); r.From == n.opt.ID {
+			n.adminEnd(r, wire.AdminReply{})
+		}
+		return
+	}
 	if slices.ContainsFunc(n.admin.open, func(a adminOpen) bool { return a.is(&r) }) {
 		return // repeated by the node that received it from the operator
 	}

@@ -16,6 +16,7 @@ import (
 
 	"clade/cluster/config"
 	"clade/cluster/refusal"
+	"clade/cluster/replicator"
 	"clade/cluster/resource"
 	"clade/cluster/runtime"
 	"clade/cluster/transfers"
@@ -32,17 +33,18 @@ type Options struct {
 
 // Server is a node's admin API.
 type Server struct {
-	opt       Options
-	node      *runtime.Runtime
-	log       *slog.Logger
-	entrances []*entrance
-	cert      *certificate // of admin.https; nil: there is none
-	loads     loads
-	known     knownTokens
-	transfers transferRoutes
-	resources *router
-	stop      context.CancelFunc
-	wg        sync.WaitGroup
+	opt        Options
+	node       *runtime.Runtime
+	log        *slog.Logger
+	entrances  []*entrance
+	cert       *certificate // of admin.https; nil: there is none
+	loads      loads
+	known      knownTokens
+	transfers  transferRoutes
+	replicator *replicator.Service
+	resources  *router
+	stop       context.CancelFunc
+	wg         sync.WaitGroup
 }
 
 // Serve returns what runtime.Options.Admin takes: it opens the admin API of a node that is starting, and serves it until the node ends.
@@ -55,6 +57,7 @@ func Serve(opt Options) func(*runtime.Runtime) (io.Closer, error) {
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		s.stop = cancel
+		s.replicator = newReplicator(s)
 		service := resource.New(backend{s}, func(request context.Context, job func(context.Context)) {
 			s.wg.Go(func() { job(context.WithValue(ctx, callerKey{}, callerOf(request))) })
 		})
@@ -70,6 +73,7 @@ func Serve(opt Options) func(*runtime.Runtime) (io.Closer, error) {
 			})
 		}
 		s.wg.Go(func() { s.watchLoad(ctx) })
+		s.wg.Go(func() { s.replicator.Run(ctx) })
 		return s, nil
 	}
 }

@@ -14,6 +14,7 @@ type Admin struct {
 	Cert    string `toml:"cert,omitempty" comment:"PEM file with the certificate for https; default: self-signed"`
 	Key     string `toml:"key,omitempty" comment:"PEM file with the private key of cert"`
 	Metrics string `toml:"metrics,omitempty" comment:"address that serves only Prometheus metrics; default: off"`
+	Peer    string `toml:"peer,omitempty" comment:"address for replication peers; default: listen, with port + 100"`
 	TCP     string `toml:"tcp" comment:"address for the admin API without authentication; prefer https"`
 }
 
@@ -24,7 +25,8 @@ func (c *Admin) validate(listens func(key, addr, example string)) {
 		page = ""
 	}
 	for _, x := range []struct{ key, addr, example string }{{"admin.tcp", c.TCP, "10.0.0.1:7771"}, {"admin.https", c.HTTPS, "10.0.0.1:7772"},
-		{"admin.metrics", c.Metrics, "10.0.0.1:7773"}, {"admin.page", page, "127.0.0.1:8770"}} {
+		{"admin.metrics", c.Metrics, "10.0.0.1:7773"}, {"admin.page", page, "127.0.0.1:8770"},
+		{"admin.peer", c.Peer, "10.0.0.1:7870"}} {
 		if x.addr != "" {
 			listens(x.key, x.addr, x.example)
 		}

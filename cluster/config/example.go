@@ -25,7 +25,7 @@ func Example() ([]byte, error) {
 	c.Machine, c.Disks, c.Peers, c.Plain = "server1", []string{}, []string{"10.0.0.2:7770"}, true
 	c.Notify = `logger -t clade "$CLADE_EVENT: $CLADE_PROBLEM ($CLADE_DO)"`
 	c.Admin = Admin{Page: "127.0.0.1:8770", HTTPS: "10.0.0.1:7772", Metrics: "10.0.0.1:7773",
-		Cert: "/etc/clade/cert.pem", Key: "/etc/clade/key.pem"}
+		Peer: "10.0.0.1:7870", Cert: "/etc/clade/cert.pem", Key: "/etc/clade/key.pem"}
 	raw, err := toml.Marshal(c)
 	if err != nil {
 		return nil, fmt.Errorf("runtime: example of a configuration: %w", err)

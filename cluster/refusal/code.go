@@ -54,7 +54,7 @@ func CodeOf(err error) Code {
 		return InUse
 	case errors.Is(err, membership.ErrOpenToAll):
 		return OpenToAll
-	case errors.Is(err, membership.ErrOvertaken):
+	case errors.Is(err, membership.ErrOvertaken), errors.Is(err, membership.ErrStale):
 		return Changed
 	case errors.Is(err, membership.ErrTooDeep):
 		return TooDeep

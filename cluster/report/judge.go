@@ -26,6 +26,7 @@ func Judge(w *View) *Status {
 		out.Volumes = append(out.Volumes, x)
 	}
 	out.rooms(w)
+	w.addReplication(out)
 	addCapacity(w, out)
 	out.addHosts(s.Hosts, s.Volumes)
 	out.Applied = s.Applied

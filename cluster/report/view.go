@@ -38,6 +38,10 @@ type View struct {
 	Rival   *Problem      // another cluster on the SAN with the same shelf; nil: none
 	Others  []OtherTarget // targets outside of the cluster with addresses of its shelf
 	Plan9   []aoe.MAC     // hosts that lose data at the next long stall
+
+	WallMs int64  // this node's wall clock
+	News   []byte // the leader's latest ReplicationNews, as JSON
+	NewsNs int64  // when they came
 }
 
 // Heard is what a node has heard of another one, or says itself.

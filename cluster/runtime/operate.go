@@ -24,6 +24,9 @@ func (r *Runtime) Command(ctx context.Context, q wire.AdminRequest) (wire.AdminR
 	if err := q.Parse(); err != nil {
 		return wire.AdminReply{Err: err.Error()}, nil
 	}
+	if q.Kind == wire.KindReplicationNews {
+		return wire.AdminReply{Err: "only the leader reports on replication"}, nil
+	}
 	var err error
 	switch c := q.Command.(type) {
 	case *membership.Grow, *membership.Create, *membership.Widen:

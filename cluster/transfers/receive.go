@@ -85,7 +85,7 @@ func (r *Runner) Clone(ctx context.Context, vol raid.VolumeID, from raid.VolumeI
 	err = x.copyFrom(ctx, from)
 	if code := refusal.CodeOf(err); code == refusal.NoRoom || code == refusal.NotFound {
 		abort := &wire.SnapshotRequest{Op: wire.SnapshotAbort, ID: hex.EncodeToString(h.ID[:])}
-		_, failed := r.ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: abort})
+		_, failed := r.Ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: abort})
 		if stopped := (*Stopped)(nil); failed == nil && errors.As(err, &stopped) {
 			stopped.AtBytes = 0
 		}
@@ -139,6 +139,9 @@ type receiver struct {
 	need   uint64 // bytes of data that will come; 0: unknown
 	gen    uint32 // see wire.TransferReply
 
+	over     [16]byte                                   // see replication.Pull
+	progress func(doneBytes, writtenBytes uint64) error // may be nil
+
 	written uint64 // bytes of data
 	done    uint64 // all before it is written
 	noted   uint64 // the volume knows that all before it is written
@@ -181,7 +184,7 @@ func (x *receiver) grow(ctx context.Context) error {
 	c := &membership.Grow{Vol: x.vol, SizeBytes: x.header.Size}
 	body, err := json.Marshal(c)
 	if err == nil {
-		_, err = x.runner.ask(ctx, wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: body})
+		_, err = x.runner.Ask(ctx, wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: body})
 	}
 	if err != nil {
 		return fmt.Errorf("the volume has to grow to the snapshot's %d bytes: %w", x.header.Size, err)
@@ -191,48 +194,85 @@ func (x *receiver) grow(ctx context.Context) error {
 
 // fill writes the records of a stream, and ends the transfer.
 func (x *receiver) fill(ctx context.Context, in *transfer.Reader) error {
+	if err := x.write(ctx, in); err != nil {
+		return err
+	}
+	end := &wire.TransferRequest{Step: wire.StepEnd, Gen: x.gen, Stream: x.header, Clone: x.clone}
+	_, err := x.runner.step(ctx, x.vol, end)
+	return x.stopped(ctx, err)
+}
+
+// sink takes the records of a stream.
+type sink interface {
+	add(ctx context.Context, s wire.Span, data []byte) error
+	// finish returns when the volume is complete up to end, after which no record has been added.
+	finish(ctx context.Context, end uint64) error
+}
+
+// write writes the records of a stream. It returns nil if the stream has ended as it should.
+func (x *receiver) write(ctx context.Context, in *transfer.Reader) error {
 	pieces, cancel := context.WithCancel(ctx) // ends those that are under way after an error
 	defer cancel()
-	p := &pipeline{runner: x.runner, vol: x.vol, kind: wire.TransferRequest{Step: wire.StepWrite, Gen: x.gen, Stream: transfer.Header{ID: x.header.ID}}}
+	p := &pipeline{runner: x.runner, vol: x.vol,
+		kind: wire.TransferRequest{Step: wire.StepWrite, Gen: x.gen, Stream: transfer.Header{ID: x.header.ID}}}
 	p.take = func(c *piece) error {
 		last := c.Spans[len(c.Spans)-1]
-		x.done, x.written, x.unnoted = last.Offset+last.Bytes, x.written+uint64(len(c.Data)), x.unnoted+c.bytes
-		if x.unnoted < noteBytes && time.Since(x.notedAt) < noteEvery {
-			return nil
+		x.written += uint64(len(c.Data))
+		return x.advance(ctx, last.Offset+last.Bytes, c.bytes)
+	}
+	var to sink = p
+	if x.over != [16]byte{} {
+		to = newOverlay(pieces, x, p)
+	}
+	err := x.records(pieces, in, to)
+	cancel()
+	return x.stopped(ctx, err)
+}
+
+// advance notes that the volume is complete up to an offset, after some more bytes of work.
+func (x *receiver) advance(ctx context.Context, done, bytes uint64) error {
+	x.done, x.unnoted = done, x.unnoted+bytes
+	if x.progress != nil {
+		if err := x.progress(x.done, x.written); err != nil {
+			return err
 		}
-		return x.note(ctx)
 	}
-	err := x.records(pieces, in, p)
-	if err == nil {
-		_, err = x.runner.step(ctx, x.vol, &wire.TransferRequest{Step: wire.StepEnd, Gen: x.gen, Stream: x.header, Clone: x.clone})
+	if x.unnoted < noteBytes && time.Since(x.notedAt) < noteEvery {
+		return nil
 	}
+	return x.note(ctx)
+}
+
+// stopped records how far a transfer has come that ends with an error.
+func (x *receiver) stopped(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	if cancel(); x.done > x.noted && refusal.CodeOf(err) != refusal.NoAnswer {
+	if x.done > x.noted && refusal.CodeOf(err) != refusal.NoAnswer {
 		_ = x.note(ctx) // without it, more is sent again
 	}
 	return &Stopped{x.noted, err}
 }
 
-// records writes all good records. It returns nil if the stream has ended as it should.
-func (x *receiver) records(ctx context.Context, in *transfer.Reader, p *pipeline) error {
+// records passes on all good records. It returns nil if the stream has ended as it should.
+func (x *receiver) records(ctx context.Context, in *transfer.Reader, to sink) error {
 	for {
 		rec, broken := in.Next()
-		if broken != nil {
-			if err := p.flush(ctx, 0); err != nil {
+		if cut := (*transfer.Interrupted)(nil); errors.As(broken, &cut) {
+			if err := to.finish(ctx, cut.Next); err != nil {
 				return err
 			}
-			if cut := (*transfer.Interrupted)(nil); errors.As(broken, &cut) {
-				x.done = max(x.done, cut.Next)
-				return cut.Cause
-			}
-			return nil
+			x.done = max(x.done, cut.Next)
+			return cut.Cause
 		}
-		if rec.Data == nil && x.header.Base == [16]byte{} { // the volume began empty
+		if broken != nil {
+			return to.finish(ctx, x.header.Size)
+		}
+		if rec.Data == nil && x.header.Base == [16]byte{} { // the same as an omitted range
 			continue
 		}
-		if err := p.add(ctx, wire.Span{Offset: rec.Offset, Bytes: rec.Bytes, Zeros: rec.Data == nil}, rec.Data); err != nil {
+		if err := to.add(ctx, wire.Span{Offset: rec.Offset, Bytes: rec.Bytes, Zeros: rec.Data == nil},
+			rec.Data); err != nil {
 			return err
 		}
 	}

@@ -42,8 +42,8 @@ func New(command func(context.Context, wire.AdminRequest) (wire.AdminReply, erro
 // errBusy is why a step fails that the owner has put off for too long.
 var errBusy = errors.New("the volume is not accepting requests now: see clade status")
 
-// ask puts a request until it has an answer that counts.
-func (r *Runner) ask(ctx context.Context, q wire.AdminRequest) (*wire.SnapshotReply, error) {
+// Ask repeats a request until it has an answer that counts.
+func (r *Runner) Ask(ctx context.Context, q wire.AdminRequest) (*wire.SnapshotReply, error) {
 	for began, wait := time.Now(), pause; ; wait = backoff.New(pause, time.Second).Next(wait) {
 		if err := r.steps.Acquire(ctx, 1); err != nil {
 			return nil, err
@@ -84,7 +84,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 
 // step has the owner of a volume do a step.
 func (r *Runner) step(ctx context.Context, vol raid.VolumeID, q *wire.TransferRequest) (*wire.TransferReply, error) {
-	reply, err := r.ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: q}})
+	reply, err := r.Ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol,
+		Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: q}})
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +97,8 @@ func (r *Runner) step(ctx context.Context, vol raid.VolumeID, q *wire.TransferRe
 
 // list returns the snapshots of a volume.
 func (r *Runner) list(ctx context.Context, vol raid.VolumeID) (*wire.SnapshotReply, error) {
-	reply, err := r.ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}})
+	reply, err := r.Ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol,
+		Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}})
 	if err == nil && reply == nil {
 		reply = &wire.SnapshotReply{}
 	}
@@ -176,3 +178,6 @@ func (p *pipeline) flush(ctx context.Context, left int) error {
 	}
 	return nil
 }
+
+// finish implements sink.
+func (p *pipeline) finish(ctx context.Context, _ uint64) error { return p.flush(ctx, 0) }

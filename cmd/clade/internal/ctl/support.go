@@ -208,8 +208,9 @@ func (t *Target) secrets(ctx context.Context) (out []string) {
 }
 
 var (
-	secretTexts = regexp.MustCompile(`clade_[A-Z2-7]{20,}|:[0-9]+/[A-Za-z0-9_-]{40,}|-----BEGIN [^-]*PRIVATE KEY-----[^-]*-----END [^-]*-----|(?i:bearer) [^\s"]+`)
-	secretKeys  = regexp.MustCompile(`(?i)(^|[_.])(key|keys|token|tokens|secret|secrets|password|config|notify)$`)
+	secretTexts = regexp.MustCompile(`clade_[A-Z2-7]{20,}|cladepeer_[\w-]+|:[0-9]+/[A-Za-z0-9_-]{40,}|` +
+		`-----BEGIN [^-]*PRIVATE KEY-----[^-]*-----END [^-]*-----|(?i:bearer) [^\s"]+`)
+	secretKeys = regexp.MustCompile(`(?i)(^|[_.])(key|keys|token|tokens|secret|secrets|password|config|notify)$`)
 )
 
 // withoutSecrets replaces what is secret in any text: known secrets, and what has the form of tokens and keys.
