@@ -204,21 +204,6 @@ func (g *Geometry) RowText(k RowKey) string {
 		g.Address(k, 0), g.Layout.K)
 }
 
-// ExtentRegions returns the number of 1 MiB regions of each shard of extents for a volume of sizeBytes when an extent holds
-// at most extentBytes: all extents are alike but the last, which is as short as whole regions allow.
-func ExtentRegions(l Layout, sizeBytes, extentBytes uint64) []uint32 {
-	per := uint64(l.K) * RegionBytes
-	full := max(extentBytes/per, 1)
-	total := (sizeBytes + per - 1) / per
-	var out []uint32
-	for total > 0 {
-		n := min(full, total)
-		out = append(out, uint32(n))
-		total -= n
-	}
-	return out
-}
-
 // RowSpread returns the distance between a row's first and last data block. An initiator with a
 // smaller window sends the last only when the first is answered: at an MTU of 1500 the 64 frames of
 // Linux are 64 KiB, one stripe unit.

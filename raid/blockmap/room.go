@@ -173,7 +173,7 @@ func (r *room) search(page int, b *block, i uint64, n int) uint64 {
 func (m *Map) take() uint64 {
 	r := &m.room
 	if r.taken == len(r.found) {
-		panic("blockmap: a change of the map has begun without room for all of it")
+		panic("blockmap: a change of the map has begun without enough free space")
 	}
 	place := r.found[r.taken]
 	r.taken++

@@ -30,7 +30,7 @@ var maskChecks = []Check{
 			return p.edits([]aoe.MAC{p.macs[0]}, directive{0, p.macs[0]})
 		}},
 	{Name: "mask/silence", Source: "AoEr11 3.3", Destructive: true,
-		Breaks: "who was shut out still reads, writes or sees the volume", Run: checkMaskSilence},
+		Breaks: "a masked host still reads, writes or sees the volume", Run: checkMaskSilence},
 	{Name: "mask/admits", Source: "AoEr11 3.3", Destructive: true,
 		Breaks: "who was let in is not served", Run: func(p *Probe) error {
 			if err := p.edits([]aoe.MAC{p.macs[0], p.macs[1]}, directive{1, p.macs[0]}, directive{1, p.macs[1]}); err != nil {

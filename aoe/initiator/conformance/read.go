@@ -36,7 +36,7 @@ var readChecks = []Check{
 	{Name: "read/extended-flag", Source: "AoEr11 3.1; vblade and VSX: the command decides the width, not the flag", Choice: true,
 		Breaks: "no initiator: all initiators send both consistently", Run: checkExtendedFlag},
 	{Name: "read/wildcard", Source: "AoEr11 2", Choice: true,
-		Breaks: "no initiator: none reads from all volumes at once", Run: func(p *Probe) error {
+		Breaks: "no initiator: none reads from every volume", Run: func(p *Probe) error {
 			return p.silent(p.ata(p.readCommand(), 0, 1).wild().padded(60))
 		}},
 }

@@ -43,7 +43,7 @@ var writeChecks = []Check{
 	{Name: "write/read-own", Source: "AoEr11 3.1; Linux aoeblk.c: declares no write cache", Destructive: true,
 		Breaks: "another host, or the same by another path, reads old data", Run: checkWriteSeenByOthers},
 	{Name: "write/wildcard", Source: "AoEr11 2; vblade and VSX execute it", Destructive: true, Choice: true,
-		Breaks: "no initiator: none writes to all volumes at once", Run: inTurn((*Probe).alone, func(p *Probe) error {
+		Breaks: "no initiator: none writes to every volume", Run: inTurn((*Probe).alone, func(p *Probe) error {
 			return p.untouched(func() error {
 				return p.silent(p.ata(p.writeCommand(), p.saved.scratch.lba, 1, pattern(9, 1)...).at(0xFFFF, p.slot))
 			})
