@@ -48,6 +48,8 @@ func TestMutations(t *testing.T) {
 		"RECLAIM_OTHERS": "TestOtherVolumesScheduledSnapshotsGiveWay",
 		"RECLAIM_GAIN":   "TestNoHistoryIsDeletedForNothing",
 		"RECLAIM_ORDER":  "TestAnUnfinishedCopyGivesWayFirst",
+		"RECLAIM_POINTS": "TestPointsGiveWayLast",
+		"REPLICA_HOSTS":  "TestASwitchoverMovesTheHosts",
 		"COPY_HEADROOM":  "TestACopyLeavesHeadroom",
 		"COPY_OPTIONAL":  "TestACopyDeletesNoSnapshot",
 		"DELETE_PAUSE":   "TestADeletionLeavesTimeForHosts",

@@ -17,7 +17,10 @@ type poolGrowth struct {
 	sinceNs int64  // when this node first saw that one
 
 	reservedMiB uint64 // of the free space, what a copy into this volume leaves to other volumes
-	offeredNs   int64  // when another volume last offered space while this one was short
+
+	// offeredNs has, for each step that this volume could take while it was short, when another
+	// volume last offered an earlier one.
+	offeredNs [wire.ReclaimPoints + 1]int64
 }
 
 const (
@@ -44,6 +47,9 @@ func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership.State, reach raid.DiskSet, out *outlet) error {
 	if t := r.Snapshot.Transfer; v.Map != nil && t != nil && t.NeedBytes > 0 {
 		v.Map.SetSpare(v.pool.spareMiB(s, v.Conf) << 20)
+	}
+	if v.Map != nil && r.Snapshot.Op == wire.SnapshotReplicate {
+		v.noteTightness(s)
 	}
 	if v.Map != nil || !front.NeedsPool(r.Snapshot) {
 		v.Snapshot(fr, r)
@@ -105,7 +111,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 	case !p.due(out.now, c):
 		return
 	default:
-		if v.Map.Receiving() && p.reservedMiB > 0 {
+		if (v.Map.Receiving() || v.Map.Replica()) && p.reservedMiB > 0 {
 			want.MostMiB = min(want.MostMiB, p.spareMiB(s, c))
 		}
 		p.askedNs, p.ver = out.now, c.Data.Ver

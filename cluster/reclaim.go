@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"clade/cluster/front"
+	"clade/cluster/replication"
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/membership"
@@ -19,6 +20,8 @@ import (
 //  2. Unfinished copies are discarded.
 //  3. The short volume's own scheduled snapshots are deleted.
 //  4. Other volumes' scheduled snapshots are deleted, the oldest first.
+//  5. The short volume gives up the recovery points that it holds as a primary.
+//  6. Other primaries do.
 //
 // Heartbeats carry each volume's need and offer to all nodes. Every node derives the same order
 // from them and acts only on the volumes that it owns, so no step needs a message or a leader.
@@ -98,8 +101,8 @@ func reclaimStep(n *Node) {
 			n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
 				Text: text})
 		}
-		if v.Map.Short() && (v.Map.Stalled(n.now) || !v.pool.waitsForOthers(n.now, v.Conf, pools)) {
-			v.Relieve(n.front, log)
+		if v.Map.Short() {
+			v.relieve(n.now, n.front, pools, log)
 		}
 		if giver != nil && giver.conf.ID() == v.ID {
 			v.GiveWay(n.front, giver.Offer.Step, front.Need{
@@ -107,6 +110,20 @@ func reclaimStep(n *Node) {
 				Helps:   func(parts int) bool { return needy.conf.GrowsIfShrunk(s, v.Conf, parts) },
 			}, log)
 		}
+	}
+}
+
+// relieve lets a short volume take its own steps, each when no other volume has an earlier one.
+// Writes that have waited for too long do not wait for other volumes.
+func (v *volume) relieve(nowNs int64, fr *front.Front, pools []poolView, log func(string)) {
+	stalled := v.Map.Stalled(nowNs)
+	if stalled || !v.pool.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimSnapshot) {
+		v.Relieve(fr, log)
+	}
+	// A growth that waits for a disk is no reason for a full transfer.
+	waits := v.pool.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimPoints) || v.Conf.Growth != nil
+	if v.Room != nil && !v.Room.Relieves && (stalled || !waits || mutated("RECLAIM_POINTS")) {
+		v.ReleasePoints(log)
 	}
 }
 
@@ -132,7 +149,7 @@ func nextToGive(pools []poolView, needy *poolView) (next *poolView) {
 	}
 	for i := range pools {
 		p := &pools[i]
-		if p == needy || p.Offer.Step == 0 || p.Offer.Step == wire.ReclaimSnapshot && needy.Relieves {
+		if p == needy || p.Offer.Step == 0 || needy.goesFirst(p.Offer.Step) {
 			continue
 		}
 		if next == nil ||
@@ -143,18 +160,24 @@ func nextToGive(pools []poolView, needy *poolView) (next *poolView) {
 	return next
 }
 
-// waitsForOthers reports whether a short volume keeps its scheduled snapshots for now, because
-// another volume may release space at a smaller cost, or has just done so.
-func (g *poolGrowth) waitsForOthers(nowNs int64, v *membership.Volume, pools []poolView) bool {
+// goesFirst reports whether a short volume has a step of its own to take before another volume's.
+func (p *poolView) goesFirst(step wire.ReclaimStep) bool {
+	return step >= wire.ReclaimSnapshot && p.Relieves ||
+		step == wire.ReclaimPoints && p.Replication != nil && p.Replication.Expendable
+}
+
+// waitsForOthers reports whether a short volume puts off a step of its own, because another volume
+// may release space at a smaller cost, or has just done so.
+func (g *poolGrowth) waitsForOthers(nowNs int64, v *membership.Volume, pools []poolView, own wire.ReclaimStep) bool {
 	if v.Growth != nil || mutated("RECLAIM_ORDER") {
 		return false
 	}
 	if slices.ContainsFunc(pools, func(p poolView) bool {
-		return p.conf.ID() != v.ID() && p.Offer.Step != 0 && p.Offer.Step < wire.ReclaimSnapshot
+		return p.conf.ID() != v.ID() && p.Offer.Step != 0 && p.Offer.Step < own
 	}) {
-		g.offeredNs = nowNs
+		g.offeredNs[own] = nowNs
 	}
-	return g.offeredNs != 0 && g.askedNs < g.offeredNs+releaseLagNs
+	return g.offeredNs[own] != 0 && g.askedNs < g.offeredNs[own]+releaseLagNs
 }
 
 // headroomMiB returns the raw disk space that has to stay free for the volume to remain below the
@@ -162,7 +185,7 @@ func (g *poolGrowth) waitsForOthers(nowNs int64, v *membership.Volume, pools []p
 func (p *poolView) headroomMiB() uint64 {
 	tenth := (p.Bytes - min(p.FreeBytes, p.Bytes)) / 9
 	mib := (tenth - min(p.FreeBytes, tenth)) >> 20
-	if mib == 0 || p.Receiving {
+	if mib == 0 || p.Receiving || p.Replication != nil && p.Replication.Role == replication.Replica {
 		return 0
 	}
 	if p.Snapshots == 0 && p.Schedule.Off() {
@@ -185,4 +208,15 @@ func reservedMiB(v *membership.Volume, pools []poolView) (mib uint64) {
 func (g *poolGrowth) spareMiB(s *membership.State, v *membership.Volume) uint64 {
 	room := v.PoolHeadroomMiB(s, s.Working())
 	return room - min(room, g.reservedMiB)
+}
+
+// noteTightness tells a volume's map whether the disks can keep it and the other volumes below
+// 90 %. That matters only if one of them is above, and finding out takes a search of the disks.
+func (v *volume) noteTightness(s *membership.State) {
+	spareMiB, room := uint64(0), v.Map.Blocks.Room()
+	if v.pool.reservedMiB > 0 || room.Free < room.Pool/10 {
+		spareMiB = v.pool.spareMiB(s, v.Conf)
+		v.Map.SetSpare(spareMiB << 20)
+	}
+	v.Map.SetOthersTight(v.pool.reservedMiB > 0 && spareMiB == 0)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/cluster/replication"
 	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
@@ -110,6 +111,8 @@ func (v *Volume) offer(fr *Front) wire.Offer {
 		return wire.Offer{Step: wire.ReclaimCopy}
 	case open(wire.ReclaimSnapshot) && len(list) > 0 && nowMs != 0:
 		return wire.Offer{Step: wire.ReclaimSnapshot, OldestMs: list[0].TimeMs}
+	case open(wire.ReclaimPoints) && len(replication.Expendable(&u.have)) > 0:
+		return wire.Offer{Step: wire.ReclaimPoints}
 	}
 	return wire.Offer{}
 }
@@ -164,6 +167,11 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 				list[0].Name, need.Address))
 			r.beginGiving()
 			m.expire(list[0].Gen)
+		}
+	case wire.ReclaimPoints:
+		if freed, known := m.freedBy(fr, replication.Expendable(&have)); known && gains(freed) {
+			r.beginGiving()
+			m.releasePoints("volume "+need.Address, log)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"clade/cluster/replication"
 	"clade/cluster/wire"
+	"clade/raid"
 	"clade/raid/blockmap"
 )
 
@@ -41,8 +42,8 @@ func (r *replicationCall) plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	}
 	if m := c.m; m != nil {
 		room := m.Blocks.Room()
-		local.Short = m.short()
-		local.Tight = m.reclaim.othersTight || room.Free < room.Pool/10 && (m.upkeep.cramped || m.upkeep.deleting)
+		local.Short, local.OthersTight = m.short(), m.reclaim.othersTight
+		local.Tight = room.Free+m.upkeep.spareBytes/raid.BlockBytes < room.Pool/10
 	}
 	return r.steps.Plan(has)
 }
@@ -82,4 +83,19 @@ func (m *Mapped) prunePoints(nowNs int64) {
 	if gen, ok := replication.Surplus(&m.upkeep.have); ok && !m.upkeep.isSending(nowNs, gen) {
 		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Prune(token, gen) }, func(error) {})
 	}
+}
+
+// ReleasePoints gives up a primary's recovery points to make room for its own writes. log is as for
+// Relieve.
+func (v *Volume) ReleasePoints(log func(string)) {
+	if have, ok := v.idleForReclaim(); ok && len(replication.Expendable(&have)) > 0 {
+		v.Map.releasePoints("the volume", log)
+	}
+}
+
+// releasePoints unpins a primary's points for a volume in need, and the map then deletes them.
+func (m *Mapped) releasePoints(needy string, log func(string)) {
+	log("deleting its recovery points, so replication will need a full transfer: " + needy +
+		" is running out of space")
+	m.runJob(func(k *blockmap.Keeper, token uint64) { k.Edit(token, replication.Release) }, func(error) {})
 }

@@ -125,11 +125,12 @@ type Reply struct {
 
 // Local is what the owner knows of a volume besides its block map.
 type Local struct {
-	NowMs     int64 // the wall clock
-	SizeBytes uint64
-	Short     bool // the volume's pool is nearly full and cannot grow
-	Tight     bool // the same at the threshold of 90 %, for this volume or another on its disks
-	Fenced    bool // hosts have been fenced as for a rollback; see ErrUnfenced
+	NowMs       int64 // the wall clock
+	SizeBytes   uint64
+	Short       bool // the volume's pool is nearly full and cannot grow
+	Tight       bool // the same at the threshold of 90 %
+	OthersTight bool // another volume is tight
+	Fenced      bool // hosts have been fenced as for a rollback; see ErrUnfenced
 
 	// Name returns an unused snapshot name with a prefix and a time.
 	Name func(have []blockmap.Snapshot, prefix string, nowMs int64) string

@@ -52,7 +52,7 @@ func (c *Call) follow(peer *View) {
 	case point != none:
 		resumes := point == peer.Offered.ID && peer.Offered.exists() && (l.Full || incremental)
 		if resumes || mutated("REPL_DISCARD") {
-			c.pull = !c.OverCapacity
+			c.pull = !c.paused()
 		} else {
 			c.discard()
 		}
@@ -66,12 +66,15 @@ func (c *Call) follow(peer *View) {
 	}
 }
 
+// paused reports whether a replica must not take more space. Hosts of other volumes come first.
+func (c *Call) paused() bool { return (c.OverCapacity || c.OthersTight) && !mutated("REPL_CAPACITY") }
+
 // sinkState returns the state of a replica that follows the other side.
 func (c *Call) sinkState(peer *View) State {
 	switch {
 	case c.OverCapacity:
 		return OverCapacity
-	case c.Short:
+	case c.Short, c.OthersTight:
 		return NoSpace
 	case peer.SizeBytes < c.SizeBytes:
 		return ReplicaLarger
@@ -104,7 +107,7 @@ func (c *Call) begin(p *Point, full bool) {
 	case find(c.has, p.ID) != nil: // an id must not come to mean other contents
 		c.setState(NeedsResync)
 	case p.SizeBytes < c.SizeBytes && !mutated("REPL_SMALLER"): // the primary replaces it once it has grown
-	case c.OverCapacity && !mutated("REPL_CAPACITY"), !c.roomForPoint(), c.pointDelayed():
+	case c.paused(), !c.roomForPoint(), c.pointDelayed():
 	case p.SizeBytes > c.SizeBytes && !mutated("REPL_GROW"):
 		c.reply.GrowToBytes = p.SizeBytes
 	default:

@@ -79,7 +79,7 @@ func (c *Call) refresh(peerHasBase bool) {
 // mayTakePoint reports whether a primary can take a point. If not, its state says why.
 func (c *Call) mayTakePoint() bool {
 	switch {
-	case c.has.Link.Unpinned && c.Tight && !mutated("REPL_TIGHT"):
+	case c.has.Link.Unpinned && (c.Tight || c.OthersTight) && !mutated("REPL_TIGHT"):
 		c.setState(NoSpace)
 	case c.has.Copying.Unfinished():
 		c.setState(LocalReceive)

@@ -209,7 +209,7 @@ func (a *actor) execute(s *side, q Request) (Reply, error) {
 	}
 	c, owner := &Call{Request: q}, s.machine
 	plan := func(has *blockmap.Result) (*blockmap.Edit, error) {
-		c.Local = Local{NowMs: a.w.nowMs + s.skewMs, SizeBytes: s.blocks * raid.BlockBytes, Tight: s.tight,
+		c.Local = Local{NowMs: a.w.nowMs + s.skewMs, SizeBytes: s.blocks * raid.BlockBytes, OthersTight: s.tight,
 			Fenced: c.Fenced, Name: uniqueName}
 		e, err := c.Plan(has)
 		if e != nil {
@@ -320,6 +320,7 @@ func (a *actor) lie(mine View) (*View, error) {
 	}
 	w.log("%s is lied to", a.s.name)
 	w.diverge()
+	a.s.final = nil // the peer claims to have it, so it becomes subject to retention
 	return view, nil
 }
 
