@@ -36,8 +36,12 @@ func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 			membership.ErrFeature, needs, level)
 	}
 	if needs := membership.CapDiscardCopy; q != nil && !needs.At(level) &&
-		(q.Op == wire.SnapshotKeep || q.Op == wire.SnapshotAbort || q.Op == wire.SnapshotReplicate) {
+		(q.Op == wire.SnapshotKeep || q.Op == wire.SnapshotAbort) {
 		return fmt.Errorf("this needs %w %d, the cluster is at %d; when all nodes run the new release: "+
+			"clade upgrade finish", membership.ErrFeature, needs, level)
+	}
+	if needs := membership.CapReplication; q != nil && !needs.At(level) && q.Op == wire.SnapshotReplicate {
+		return fmt.Errorf("replication needs %w %d, the cluster is at %d; when all nodes run the new release: "+
 			"clade upgrade finish", membership.ErrFeature, needs, level)
 	}
 	return front.CheckSnapshot(q)

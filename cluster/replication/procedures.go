@@ -66,12 +66,17 @@ func Promote(local Owner, ask Ask) (Reply, error) {
 		}
 		// An announcement would hold up the transfer of the final point, so look first.
 		peer, err := ask(reply.View)
-		if err == nil {
-			err = MayPromote(&reply.View, peer)
+		if err != nil {
+			return reply, err
 		}
-		if err == nil {
-			reply, err = local(Request{Op: OpAnnounce, Gen: reply.View.Gen})
+		mine := reply.View
+		if refused := MayPromote(&mine, peer); refused != nil {
+			if reply, err = local(Request{Op: OpView}); err == nil && reply.View.Gen != mine.Gen {
+				continue // a point has arrived between the two views
+			}
+			return reply, refused
 		}
+		reply, err = local(Request{Op: OpAnnounce, Gen: mine.Gen})
 		if err == nil && !reply.Obsolete {
 			reply, err = promoteAnnounced(local, ask, reply.View)
 		}

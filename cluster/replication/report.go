@@ -3,6 +3,7 @@ package replication
 import (
 	"fmt"
 
+	"clade/cluster/refusal"
 	"clade/raid/blockmap"
 )
 
@@ -108,7 +109,7 @@ func (r *Report) RunsOut(intervalMs int64) bool {
 // Explain returns why replication does not proceed, and what an operator can do. Both are empty in
 // the state Running. volume is the local volume's address, and peer the other cluster's name.
 func (r *Report) Explain(volume, peer string) (cause, next string) {
-	resync := "clade replication resync " + volume
+	resync := refusal.Command("replication", "resync", volume)
 	switch r.State {
 	case NoPrimary:
 		next = "run clade replication promote on the side that is to serve hosts"
@@ -120,23 +121,24 @@ func (r *Report) Explain(volume, peer string) (cause, next string) {
 			next = "run clade replication resync for the replica on " + peer
 		}
 	case PeerGone:
-		if next = "clade replication stop " + volume; r.Role == Replica {
-			next += "; to use the replica, clade replication promote " + volume + " --force"
+		if next = refusal.Command("replication", "stop", volume); r.Role == Replica {
+			next += "; to use the replica, " + refusal.Command("replication", "promote", volume, "--force")
 		}
 	case PeerStalled, ReplicaLarger:
 		next = "see clade replication status on " + peer
 	case PrimarySmaller:
-		next = fmt.Sprintf("clade volume grow %s --size %d", volume, r.SizeBytes)
+		next = refusal.Command("volume", "grow", volume, "--size", r.SizeBytes)
 	case NoSpace:
 		next = "add disks, or delete snapshots or volumes"
 	case OverCapacity:
-		next = "raise the limit with clade peer set " + peer + " --capacity, or delete recovery points"
+		next = "delete recovery points, or raise the limit: " +
+			refusal.Command("peer", "set", peer, "--capacity", "SIZE")
 	case TableFull:
-		next = "delete some; see clade snapshot list " + volume
+		next = "delete some; see " + refusal.Command("snapshot", "list", volume)
 	case Exhausted:
 		next = "copy it to a new volume, and replicate that"
 	case LocalReceive:
-		next = "finish it, or run clade snapshot receive " + volume + " --abort"
+		next = "finish it, or run " + refusal.Command("snapshot", "receive", volume, "--abort")
 	}
 	return causes[r.State], next
 }

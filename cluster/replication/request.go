@@ -276,7 +276,9 @@ func (c *Call) observe() error {
 	case mine.Demoted() && peer.Role == Replica:
 		c.offer(peer)
 	case peer.source() && !mine.Resync:
-		c.idle(NeedsResync)
+		if c.current() { // otherwise a point may have arrived since the view was taken
+			c.idle(NeedsResync)
+		}
 	default:
 		c.idle(NoPrimary)
 	}

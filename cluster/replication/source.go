@@ -15,7 +15,12 @@ func (c *Call) offer(peer *View) {
 	l := &c.edit.Link
 	c.acknowledge(peer.Current)
 	if peer.Current != none && !peer.Resync && !l.Names(peer.Current) {
-		c.setState(NeedsResync)
+		// The view may only have been overtaken by a later one. The replica knows for sure.
+		if peer.State == NeedsResync {
+			c.setState(NeedsResync)
+		} else if l.Role == Primary && State(l.State) == SplitBrain {
+			c.setState(Running)
+		}
 		return
 	}
 	if l.Offered != none && l.Offered != l.Current && l.Offered != peer.Incoming && c.useless(l.Offered, peer) {

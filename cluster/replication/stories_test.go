@@ -247,6 +247,41 @@ func TestFailbackSendsOnlyDifferences(t *testing.T) {
 	}
 }
 
+// TestOvertakenViewsRaiseNoAlarm: a point arrives between the reading of the two sides' views.
+func TestOvertakenViewsRaiseNoAlarm(t *testing.T) {
+	if why := tell(func(w *world, prod, dr *side) {
+		w.replicate()
+		a, old := w.direct(dr), w.must(dr, Request{Op: OpView}).View
+		w.replicate()
+		view, _ := a.ask(old)
+		expect(view.State == Running, "an overtaken view makes the primary ask for a resync")
+		w.must(prod, Request{Op: OpDemote})
+		_, err := Promote(a.owner(dr), func(mine View) (*View, error) {
+			w.rounds(4)
+			return a.ask(mine)
+		})
+		expect(err == nil, "a promotion fails because the final point has just arrived")
+	}); why != "" {
+		t.Error(why)
+	}
+}
+
+// TestRestoredPrimaryNeedsResync: the replica keeps the newer data, and both sides say why.
+func TestRestoredPrimaryNeedsResync(t *testing.T) {
+	if why := tell(func(w *world, prod, dr *side) {
+		w.replicate()
+		prod.takeBackup()
+		w.replicate()
+		newest := dr.seen.Link.Current
+		w.restore(prod)
+		w.replicate()
+		expect(dr.seen.Link.Current == newest && stateOf(dr) == NeedsResync && stateOf(prod) == NeedsResync,
+			"replication continues from a restored primary, or stops silently")
+	}); why != "" {
+		t.Error(why)
+	}
+}
+
 // TestIdlePrimaryTakesNoPoints: it costs no generations, and yet the lag stays low.
 func TestIdlePrimaryTakesNoPoints(t *testing.T) {
 	if why := tell(func(w *world, prod, _ *side) {

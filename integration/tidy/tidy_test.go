@@ -85,7 +85,7 @@ var imports = map[string][]string{
 	"cluster/replicator": {"cluster/api", "cluster/config", "cluster/peering", "cluster/refusal",
 		"cluster/replication", "cluster/report", "cluster/resource", "cluster/transfers", "cluster/wire", "membership",
 		"raid"},
-	"cluster/replication": {"raid", "raid/blockmap", "raid/blockmap/transfer"},
+	"cluster/replication": {"cluster/refusal", "raid", "raid/blockmap", "raid/blockmap/transfer"},
 	"cluster/report": {
 		"aoe", "cluster/api", "cluster/refusal", "cluster/replication", "cluster/wire", "membership",
 		"membership/plan", "raid",
