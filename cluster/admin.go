@@ -131,8 +131,16 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	case r.Kind == "control" && r.Control == nil:
 		err = errors.New("the request contains no change")
 	case r.Kind == "snapshot":
-		if err = mayAskSnapshot(n.group.State().FeatureLevel, r.Snapshot); err == nil && r.Snapshot.Op == wire.SnapshotShow {
-			err = mayCreate(&n.san, n.now, n.opt.Shelf, uint8(*r.Snapshot.Slot))
+		if err = mayAskSnapshot(n.group.State().FeatureLevel, r.Snapshot); err != nil {
+			break
+		}
+		switch q := *r.Snapshot; q.Op {
+		case wire.SnapshotShow:
+			err = mayCreate(&n.san, n.now, n.opt.Shelf, uint8(*q.Slot))
+		case wire.SnapshotClone:
+			q.Clone = new(*q.Clone) // its disks will be narrowed, and the caller may reuse its request
+			a.req.Snapshot = &q
+			err = refusal.WithCode(refusal.Exists, mayCreate(&n.san, n.now, n.opt.Shelf, q.Clone.Volume.Slot))
 		}
 	case r.Kind == "delete" || r.Kind == "control" || r.Kind == "scrub":
 	case r.Kind == kindFence && r.Index != 0:
@@ -194,7 +202,7 @@ func (n *Node) adminStep() {
 			n.admin.sent(n.now, a.req, id)
 			continue
 		}
-		if c, ok := a.req.Command.(roomy); ok && a.sent == 0 {
+		if c := placementOf(&a.req, n.group.State().Volume(a.req.Vol), n.reach); c != nil && a.sent == 0 {
 			p, settled := piecesOf(n.View(n.now))
 			if !settled && n.now-a.atNs < roomPatienceNs {
 				continue
@@ -310,6 +318,12 @@ func (n *Node) deleteVolume(a adminOpen, lead raid.NodeID) {
 			out = wire.Failed(errVolumeGone)
 		}
 		n.adminEnd(a.req, out)
+		return
+	}
+	// Delete checks this too, but only after the owner has released the volume.
+	if err := (&membership.Delete{Vol: mv.ID()}).CheckClones(n.group.State()); err != nil && !mutated("PARENT_STAYS") {
+		n.leader.deleting = slices.DeleteFunc(n.leader.deleting, func(d deletion) bool { return d.vol == mv.ID() })
+		n.adminEnd(a.req, wire.Failed(err))
 		return
 	}
 	if !n.leader.isDeleting(n.now, a.req.Vol) {

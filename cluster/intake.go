@@ -56,6 +56,9 @@ func (n *Node) takeFront() {
 	for _, p := range w.Passed {
 		n.peers.send(p.To, &wire.PeerMessage{Passed: p.Frame})
 	}
+	for _, f := range w.Fetches {
+		n.peers.control(n.group.State(), f.To, f.Msg)
+	}
 	for _, e := range w.Ended {
 		n.adminEnd(*e.Request, e.Reply)
 	}

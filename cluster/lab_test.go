@@ -112,6 +112,8 @@ type box struct {
 	untilNs  int64 // of the last Turn
 	events   []Event
 	conns    []raid.NodeID
+
+	loses func(*wire.PeerMessage) bool // sees what it sends, and says which messages are lost; nil: none
 }
 
 // formerLevel is the feature level of the last release that does not say which hosts use its volumes.
@@ -386,6 +388,9 @@ func (b *box) status() *report.Status { return report.Judge(b.node.View(b.lab.no
 
 // send takes a message over the wire, if the connection still stands when it arrives.
 func (b *box) send(to *box, m *wire.PeerMessage) {
+	if b.loses != nil && b.loses(m) {
+		return
+	}
 	if b.former && m.Heartbeat != nil {
 		hb := *m.Heartbeat
 		hb.Clients = nil

@@ -293,7 +293,7 @@ func (n *Node) syncState() {
 func (n *Node) followSettings() {
 	s, k := n.group.State(), &n.front.Known
 	k.Cluster, k.Shelf, k.SectorCount, k.Applied = s.Cluster, s.Shelf, s.SectorCount, n.group.Applied()
-	k.PassesFrames, k.NextVolume = s.Has(membership.CapPassFrames), s.NextVolume
+	k.PassesFrames, k.NextVolume, k.State = s.Has(membership.CapPassFrames), s.NextVolume, s
 	var reticent []raid.NodeID
 	for i := range s.Nodes {
 		if !membership.CapKeys.At(s.Nodes[i].MaxFeature) {

@@ -44,12 +44,18 @@ func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 		return fmt.Errorf("replication needs %w %d, the cluster is at %d; when all nodes run the new release: "+
 			"clade upgrade finish", membership.ErrFeature, needs, level)
 	}
+	if needs := membership.CapClones; q != nil && !needs.At(level) &&
+		(q.Op == wire.SnapshotClone || q.Op == wire.SnapshotFlatten) {
+		return fmt.Errorf("clones need %w %d, the cluster is at %d; when all nodes run the new release: "+
+			"clade upgrade finish", membership.ErrFeature, needs, level)
+	}
 	return front.CheckSnapshot(q)
 }
 
 // askSnapshot lets the owner here execute a request. A volume's first snapshot waits for its pool; the error says why there will be none.
 func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership.State, reach raid.DiskSet, out *outlet) error {
-	if t := r.Snapshot.Transfer; v.Map != nil && t != nil && t.NeedBytes > 0 {
+	t := r.Snapshot.Transfer
+	if v.Map != nil && (t != nil && t.NeedBytes > 0 || r.Snapshot.Op == wire.SnapshotFlatten) {
 		v.Map.SetSpare(v.pool.spareMiB(s, v.Conf) << 20)
 	}
 	if v.Map != nil && r.Snapshot.Op == wire.SnapshotReplicate {
@@ -58,6 +64,11 @@ func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership
 	if v.Map != nil || !front.NeedsPool(r.Snapshot) {
 		v.Snapshot(fr, r)
 		return nil
+	}
+	if r.Snapshot.Op == wire.SnapshotClone {
+		if err := front.CheckFirstClone(s, v.Conf, r.Snapshot.Clone); err != nil {
+			return err
+		}
 	}
 	if v.Conf.Growth != nil || !v.pool.due(out.now, v.Conf) {
 		return nil
@@ -115,14 +126,14 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 	case !p.due(out.now, c):
 		return
 	default:
-		if (v.Map.Receiving() || v.Map.Replica()) && p.reservedMiB > 0 {
+		if (v.Map.Receiving() || v.Map.Replica() || want.Optional) && p.reservedMiB > 0 {
 			want.MostMiB = min(want.MostMiB, p.spareMiB(s, c))
 		}
 		p.askedNs, p.ver = out.now, c.Data.Ver
 		cramped = want.MostMiB == 0 || v.planPart(s, reach(), want.MostMiB, out) != nil
 	}
 	if v.Map != nil {
-		v.Map.Cramped(cramped)
+		v.Map.Cramped(cramped && !want.Optional)
 	}
 }
 

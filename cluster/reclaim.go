@@ -17,7 +17,7 @@ import (
 // cluster, one step at a time:
 //
 //  1. Other volumes return the parts of their pools that they do not use.
-//  2. Unfinished copies are discarded.
+//  2. Unfinished copies are discarded, and flattens are cancelled.
 //  3. The short volume's own scheduled snapshots are deleted.
 //  4. Other volumes' scheduled snapshots are deleted, the oldest first.
 //  5. The short volume gives up the recovery points that it holds as a primary.
@@ -48,7 +48,7 @@ func (l volumes) poolViews(nowNs int64, s *membership.State, book *peerBook) (ou
 		}
 		view, r := poolView{conf: c}, v.Room
 		if v.Owner == nil {
-			r = book.reportedPool(nowNs, c.Data)
+			r = cmp.Or(book.reported(nowNs, c.Data), &wire.VolumeReport{}).Pool
 		}
 		if r != nil && r.Parts == len(c.Pool.Parts) {
 			view.PoolReport = *r
@@ -64,15 +64,15 @@ func (l volumes) poolViews(nowNs int64, s *membership.State, book *peerBook) (ou
 	return out
 }
 
-// reportedPool returns what the last heartbeat of a volume's owner says of its pool, or nil.
-func (b *peerBook) reportedPool(nowNs int64, v *raid.Volume) *wire.PoolReport {
+// reported returns what the last heartbeat of a volume's owner says of it, or nil.
+func (b *peerBook) reported(nowNs int64, v *raid.Volume) *wire.VolumeReport {
 	owner := b.last(v.Owner)
 	if owner == nil || owner.hb == nil || nowNs-owner.heard >= report.NodeDownNs {
 		return nil
 	}
 	for i := range owner.hb.Volumes {
 		if r := &owner.hb.Volumes[i]; r.Vol == v.ID {
-			return r.Pool
+			return r
 		}
 	}
 	return nil
@@ -100,6 +100,10 @@ func reclaimStep(n *Node) {
 		log := func(text string) {
 			n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
 				Text: text})
+		}
+		if v.Map.Flatten.Unfinished() {
+			said := func(d *raid.Volume) *wire.VolumeReport { return n.book.reported(n.now, d) }
+			v.Map.Flatten.Follow(v.flattenConditions(s, n.reach(), said), log)
 		}
 		if v.Map.Short() {
 			v.relieve(n.now, n.front, pools, log)

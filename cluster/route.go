@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"clade/cluster/front"
 	"clade/cluster/wire"
 	"clade/raid"
 	"clade/raid/owner"
@@ -259,6 +260,14 @@ func (n *Node) dispatch(from raid.NodeID, m *wire.PeerMessage) {
 		}
 	case m.ReleaseVolume != nil:
 		n.vols.release(n.now, *m.ReleaseVolume)
+	case m.Fetch != nil:
+		if parent := front.MapOf(n.front, m.Fetch.Parent); parent != nil {
+			parent.Fetches.Take(from, *m.Fetch)
+		}
+	case m.Fetched != nil:
+		if clone := front.MapOf(n.front, m.Fetched.Clone); clone != nil {
+			clone.Origin.Fetched(m.Fetched)
+		}
 	case m.Passed != nil:
 		if n.peers.prompt(from, n.now) {
 			n.front.Passed(from, m.Passed)

@@ -226,8 +226,8 @@ func TestANodeThatIsBehindWaitsForAVolume(t *testing.T) {
 	}
 }
 
-// TestALateExportOfADeletedSnapshotIsWithdrawn: the Show applies after its hold has expired. The
-// slot never serves the freed blocks, and does not stay occupied.
+// TestALateExportOfADeletedSnapshotIsWithdrawn: the Show of an earlier release applies after its
+// hold has expired. The slot never serves the freed blocks, and does not stay occupied.
 func TestALateExportOfADeletedSnapshotIsWithdrawn(t *testing.T) {
 	l, vol, s := shownLab(t)
 	two := l.mustSnap(vol, wire.SnapshotList, "")[1]

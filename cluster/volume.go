@@ -180,6 +180,11 @@ func (n *Node) runOwners() {
 			n.runOwner(v) // send the writes that waited to the disks now, not at the next tick
 		}
 	}
+	for _, v := range n.vols { // a parent comes before its clones, which may have just given it fetches
+		if v.Map != nil && v.Map.Woken() && (v.Conf.Origin != nil || v.Map.Fetches.Open() > 0) {
+			n.runOwner(v)
+		}
+	}
 	for _, r := range n.disks.gone { // refusals of missing local disks, to the owners here
 		n.routeReply(r)
 	}

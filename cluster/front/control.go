@@ -108,6 +108,9 @@ func (fr *Front) Applied(v *Volume, r *membership.Result) {
 		i := fr.tokens.take()
 		t := &fr.tokens.rows[i]
 		t.v, t.epoch, t.kind, t.ctl = v, v.Epoch, aoe.ActionControl, c
+		if v.Map != nil {
+			v.Map.Origin.dropWaiting()
+		}
 		v.barrier(fr.now, uint64(i))
 		return
 	}

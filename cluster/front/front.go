@@ -47,12 +47,13 @@ type Known struct {
 	Shelf       uint16
 	SectorCount uint8
 
-	WallNs       int64         // how far the wall clock is ahead of the node's; 0: not known yet
-	Applied      uint64        // index of Raft's log up to which the volumes are as agreed
-	NextVolume   raid.VolumeID // see membership.State
-	PassesFrames bool          // see membership.CapPassFrames
-	FastMoves    bool          // shards move as fast as they can, at the cost of initiators
-	MovesStopped bool          // an operator has stopped all moves
+	WallNs       int64             // how far the wall clock is ahead of the node's; 0: not known yet
+	Applied      uint64            // index of Raft's log up to which the volumes are as agreed
+	NextVolume   raid.VolumeID     // see membership.State
+	State        *membership.State // as applied; read only
+	PassesFrames bool              // see membership.CapPassFrames
+	FastMoves    bool              // shards move as fast as they can, at the cost of initiators
+	MovesStopped bool              // an operator has stopped all moves
 
 	Priority   raid.RebuildPriority // of background copying
 	Peers      []raid.NodeID        // nodes that are connected, sorted
@@ -100,6 +101,7 @@ type Wants struct {
 	Controls []Proposal
 	Commands []membership.Body // to be proposed; the volumes' state shows their outcome
 	Passed   []PassedFrame
+	Fetches  []FetchOut
 	Ended    []EndedControl
 	Shown    []Shown
 	Copies   bool // copies of the control state should be written at once
@@ -128,15 +130,18 @@ type Shown struct {
 
 // Any reports whether there are wishes.
 func (w *Wants) Any() bool {
-	return len(w.Links)+len(w.Controls)+len(w.Commands)+len(w.Passed)+len(w.Ended)+len(w.Shown) > 0 || w.Copies || w.Tell
+	return len(w.Links)+len(w.Controls)+len(w.Commands)+len(w.Passed)+len(w.Fetches)+len(w.Ended)+len(w.Shown) > 0 ||
+		w.Copies || w.Tell
 }
 
 // Done forgets the wishes.
 func (w *Wants) Done() {
 	clear(w.Controls)
 	clear(w.Passed)
+	clear(w.Fetches)
 	clear(w.Ended)
-	*w = Wants{Links: w.Links[:0], Controls: w.Controls[:0], Passed: w.Passed[:0], Ended: w.Ended[:0], Shown: w.Shown[:0]}
+	*w = Wants{Links: w.Links[:0], Controls: w.Controls[:0], Passed: w.Passed[:0], Fetches: w.Fetches[:0],
+		Ended: w.Ended[:0], Shown: w.Shown[:0]}
 }
 
 // index returns where a volume is in vols, or should be.

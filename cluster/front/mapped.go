@@ -10,7 +10,10 @@ import (
 // Mapped is the block map of a volume that is thin or has had snapshots, for one epoch. It stands between the requests of initiators and the volume's
 // owner. What waits in it counts as admitted (V12): barriers pass through it, and it is emptied with the owner's queue.
 type Mapped struct {
-	Blocks *blockmap.Map
+	Blocks  *blockmap.Map
+	Fetches FetchServer // for its clones
+	Origin  Origin      // if it is a clone
+	Flatten Flattener
 
 	admits  bool // what the map was told last: the owner admits writes
 	pumping bool
@@ -27,8 +30,7 @@ type Mapped struct {
 
 	reclaim reclaiming
 	usage   usageCache
-
-	shows []proposedShow
+	pins    pins
 }
 
 // Tokens are rows of the tokenTable, unless they have one of these bits.
@@ -40,19 +42,33 @@ const (
 // mapWaitingMax bounds the requests that wait in a map, of all initiators.
 const mapWaitingMax = 2048
 
-func newMapped(v *Volume) *Mapped {
+func newMapped(fr *Front, v *Volume) *Mapped {
 	p, l := v.Conf.Pool, v.Conf.Data.Layout
 	if p == nil {
 		return nil
 	}
 	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K, UnitBlocks: l.UnitBytes / raid.BlockBytes}
 	cfg.CopyOf = p.CopyOf
+	if o := v.Conf.Origin; o != nil {
+		cfg.Origin.Blocks, cfg.Origin.Strict = (o.SizeBytes+raid.BlockBytes-1)/raid.BlockBytes, v.Conf.Strict
+	}
 	blocks := blockmap.New(cfg)
 	blocks.Confine(confined(v.Conf))
 	m := &Mapped{Blocks: blocks, asks: map[uint64]func(blockmap.Result){}, ios: map[uint64]func(raid.Completion){}}
 	m.reclaim.declinedNs = map[wire.ReclaimStep]int64{}
+	m.Fetches, m.Origin, m.Flatten = FetchServer{fr: fr, v: v}, Origin{fr: fr, v: v}, Flattener{fr: fr, v: v}
+	m.pins = pins{fr: fr, v: v}
 	return m
 }
+
+// wake notes that the map has got work from outside of its own Pump.
+func (m *Mapped) wake() { m.more, m.again = true, true }
+
+// Woken reports whether the volume needs another turn immediately.
+func (m *Mapped) Woken() bool { return m.again }
+
+// crowded reports whether too many requests wait in the map. Clones' fetches have their own bounds.
+func (m *Mapped) crowded() bool { return m.Blocks.Waiting()-m.Fetches.running >= mapWaitingMax }
 
 // Ask gives the keeper of snapshots a job, and returns its token. then gets the result, unless the owner ends first.
 func (m *Mapped) Ask(start func(k *blockmap.Keeper, token uint64), then func(blockmap.Result)) uint64 {
@@ -79,7 +95,7 @@ func (v *Volume) admitting(read bool) bool {
 	if of := v.shown.of; of != nil {
 		return of.over.beganNs == 0 && of.admitting(read)
 	}
-	if m := v.Map; m != nil && (m.closed > 0 && !mutated("ROLLBACK_OPEN") || m.Blocks.Waiting() >= mapWaitingMax) {
+	if m := v.Map; m != nil && (m.closed > 0 && !mutated("ROLLBACK_OPEN") || m.crowded()) {
 		return false
 	}
 	if read {
@@ -168,7 +184,11 @@ func (v *Volume) Pump(fr *Front) bool {
 	for m.more {
 		m.more, m.admits = false, v.Owner.Admitting() && fr.lease.Valid(fr.now)
 		v.continueDeletion(fr.now)
+		m.Fetches.start()
 		fx := m.Blocks.Take(fr.now, m.admits)
+		for _, f := range fx.Fetches {
+			m.Origin.send(f)
+		}
 		for i := range fx.Requests {
 			v.hand(fr.now, &fx.Requests[i])
 		}

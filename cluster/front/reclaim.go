@@ -78,15 +78,17 @@ func (v *Volume) idleForReclaim() (have blockmap.Result, ok bool) {
 	return k.Have()
 }
 
-// Relieve deletes the volume's oldest scheduled snapshot to make room for its own writes. log gets
-// a sentence for each snapshot, before it is deleted, so that no crash can hide a deletion.
+// Relieve cancels the volume's flatten, or else deletes its oldest scheduled snapshot, to make room
+// for its own writes. log gets a sentence before each step, so that no crash can hide a deletion.
 func (v *Volume) Relieve(fr *Front, log func(string)) {
 	have, ok := v.idleForReclaim()
 	nowMs := fr.Known.wallMs(fr.now)
 	if !ok || nowMs == 0 || mutated("RELIEF") {
 		return
 	}
-	if list := have.Keep.Expendable(nowMs, have.Snapshots, false); len(list) > 0 {
+	if f := &v.Map.Flatten; f.expendable() {
+		f.giveWay("the volume is running out of space", log)
+	} else if list := have.Keep.Expendable(nowMs, have.Snapshots, false); len(list) > 0 {
 		log(fmt.Sprintf("deleting scheduled snapshot %q: the volume is running out of space", list[0].Name))
 		v.Map.expire(list[0].Gen)
 	}
@@ -96,7 +98,7 @@ func (v *Volume) Relieve(fr *Front, log func(string)) {
 func (v *Volume) offer(fr *Front) wire.Offer {
 	m, r, u, nowMs := v.Map, &v.Map.reclaim, &v.Map.upkeep, fr.Known.wallMs(fr.now)
 	parts := len(v.Conf.Pool.Parts)
-	r.giving = r.giving && (u.deleting || u.busy)
+	r.giving = r.giving && (u.deleting || u.busy || m.Flatten.expendable())
 	if parts == 1 || !v.Conf.MayShrink() || m.shrink.rests(nowMs) {
 		return wire.Offer{}
 	}
@@ -107,7 +109,7 @@ func (v *Volume) offer(fr *Front) wire.Offer {
 	switch list := u.have.Keep.Expendable(nowMs, u.have.Snapshots, true); {
 	case r.giving, open(wire.ReclaimUnused) && v.partsNeededAfter(0) < parts:
 		return wire.Offer{Step: wire.ReclaimUnused}
-	case open(wire.ReclaimCopy) && m.Receiving() && !u.have.Copying.Discarded:
+	case open(wire.ReclaimCopy) && (m.Receiving() && !u.have.Copying.Discarded || m.Flatten.expendable()):
 		return wire.Offer{Step: wire.ReclaimCopy}
 	case open(wire.ReclaimSnapshot) && len(list) > 0 && nowMs != 0:
 		return wire.Offer{Step: wire.ReclaimSnapshot, OldestMs: list[0].TimeMs}
@@ -147,11 +149,19 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 	}
 	switch m.upkeep.lookedNs = 0; step {
 	case wire.ReclaimUnused:
-		if gains(0) {
+		if r.giving && m.Flatten.expendable() { // the cancellation is under way, or its proposal was lost
+			m.Flatten.giveWay("volume "+need.Address+" is running out of space", log)
+		} else if gains(0) {
 			v.proposeShrink(fr, v.partsNeededAfter(0), membership.ShrinkLeaving)
 		}
 	case wire.ReclaimCopy:
-		if id := have.Copying.ID; gains(have.Written) {
+		if room := m.Blocks.Room(); !m.Receiving() {
+			// The map does not count the copied blocks, so this is the most that they can be.
+			if gains(min(m.Flatten.copied(), room.Pool-min(room.Free, room.Pool))) {
+				r.beginGiving()
+				m.Flatten.giveWay("volume "+need.Address+" is running out of space", log)
+			}
+		} else if id := have.Copying.ID; gains(have.Written) {
 			log("discarding its unfinished copy of a snapshot: volume " + need.Address + " is running out of space")
 			r.beginGiving()
 			m.runJob(func(k *blockmap.Keeper, token uint64) { k.Discard(token, id) }, func(err error) {

@@ -7,7 +7,6 @@ import (
 
 	"clade/aoe"
 	"clade/membership"
-	"clade/raid"
 	"clade/raid/blockmap"
 )
 
@@ -64,7 +63,7 @@ func (v *Volume) followShown(fr *Front, list []membership.Export) {
 		v.shown.slots = append(v.shown.slots, x)
 	}
 	if v.Map != nil {
-		v.Map.hold(fr, v.Conf)
+		v.Map.pins.update()
 	}
 }
 
@@ -83,18 +82,8 @@ func (v *Volume) openShown(fr *Front) (opened bool) {
 	return opened
 }
 
-// proposedShow is a Show that may still apply.
-type proposedShow struct {
-	snapshot [16]byte
-	id       raid.VolumeID // it cannot once the cluster has given this id away
-	untilNs  int64
-}
-
-// showLifeNs is how long a Show that was lost keeps its snapshot from being deleted. It may still
-// apply after the deletion. Reads then fail, because they look the snapshot up by its id.
-const showLifeNs = 30 * second
-
-// withdrawOrphanedExports frees the slots of exports whose snapshot no longer exists.
+// withdrawOrphanedExports frees the slots of exports whose snapshot no longer exists. A
+// recovery from older metadata can leave such an export, and so can an owner of an earlier release.
 func (v *Volume) withdrawOrphanedExports(fr *Front) {
 	for _, x := range v.Conf.Exports {
 		exists := func(s blockmap.Snapshot) bool { return s.ID == x.Snapshot }
@@ -102,21 +91,6 @@ func (v *Volume) withdrawOrphanedExports(fr *Front) {
 			fr.Wants.Commands = append(fr.Wants.Commands, &membership.UnexportSnapshot{Vol: v.ID, ID: x.ID})
 		}
 	}
-}
-
-// hold tells the map which snapshots must stay: those that are shown, and those that may be in a moment.
-func (m *Mapped) hold(fr *Front, mv *membership.Volume) {
-	m.shows = slices.DeleteFunc(m.shows, func(p proposedShow) bool { return p.id < fr.Known.NextVolume || fr.now > p.untilNs })
-	var ids [][16]byte
-	for i := range mv.Exports {
-		ids = append(ids, mv.Exports[i].Snapshot)
-	}
-	for _, p := range m.shows {
-		if !mutated("HOLD_PROPOSED") {
-			ids = append(ids, p.snapshot)
-		}
-	}
-	m.Blocks.Snapshots.Hold(ids)
 }
 
 // show proposes a slot for a snapshot, and answers when that has applied.
@@ -136,13 +110,8 @@ func (c *snapshotCall) show() {
 		case taken != nil:
 			c.end(nil, fmt.Errorf("slot %d is %w by %q", slot, membership.ErrExists, taken.Conf.Name))
 		default:
-			id := c.fr.Known.NextVolume
-			c.m.shows = append(c.m.shows, proposedShow{s.ID, id, c.fr.now + showLifeNs})
-			c.m.hold(c.fr, c.v.Conf)
-			c.fr.Wants.Commands = append(c.fr.Wants.Commands,
-				&membership.ExportSnapshot{Vol: c.v.ID, Epoch: c.v.Epoch, ID: id, Slot: slot,
-					Snapshot: s.ID, Name: s.Name, SizeBytes: s.Size})
-			c.when(func() bool { return c.fr.Known.NextVolume != id }, c.show)
+			c.m.pins.propose(c, s.ID, &membership.ExportSnapshot{Vol: c.v.ID, Epoch: c.v.Epoch,
+				ID: c.fr.Known.NextVolume, Slot: slot, Snapshot: s.ID, Name: s.Name, SizeBytes: s.Size}, c.show)
 		}
 	})
 }

@@ -46,6 +46,8 @@ var snapshotOps = map[string]func(*snapshotCall){
 	wire.SnapshotTransfer: (*snapshotCall).transfer,
 	wire.SnapshotKeep:     (*snapshotCall).keep,
 	wire.SnapshotAbort:    (*snapshotCall).abort,
+	wire.SnapshotClone:    func(c *snapshotCall) { newCloneCall(c).start() },
+	wire.SnapshotFlatten:  flatten,
 
 	wire.SnapshotReplicate: replicate,
 }
@@ -55,7 +57,11 @@ func CheckSnapshot(q *wire.SnapshotRequest) error {
 	switch {
 	case q == nil || snapshotOps[q.Op] == nil || q.Op == wire.SnapshotTransfer && q.Transfer == nil:
 		return errors.New(`a request about snapshots needs an "op": ` +
-			"create, list, delete, rollback, schedule, show, hide, keep or abort")
+			"create, list, delete, rollback, schedule, show, hide, keep, abort, clone or flatten")
+	case q.Op == wire.SnapshotClone && q.Clone == nil:
+		return errors.New(`the request has no "clone"`)
+	case q.Op == wire.SnapshotFlatten, q.Op == wire.SnapshotClone && q.Called() == "":
+		return nil
 	case q.Op == wire.SnapshotReplicate:
 		return q.Replication.Check()
 	case q.Op == wire.SnapshotList, q.Op == wire.SnapshotTransfer, q.Op == wire.SnapshotAbort:
@@ -83,7 +89,8 @@ func NeedsPool(q *wire.SnapshotRequest) bool {
 	if q.Op == wire.SnapshotReplicate {
 		return q.Replication.Op == replication.OpStart
 	}
-	return q.Op == wire.SnapshotCreate || q.Op == wire.SnapshotSchedule && !q.Schedule.Off()
+	return q.Op == wire.SnapshotCreate || q.Op == wire.SnapshotSchedule && !q.Schedule.Off() ||
+		q.Op == wire.SnapshotClone && q.Called() == ""
 }
 
 // Snapshot takes an operator's request that has passed CheckSnapshot, and the same one again until it is answered by one of Wants.Ended.
@@ -132,6 +139,8 @@ func (c *snapshotCall) explain(err error) error {
 		return coded.WithCode(coded.NotFound, fmt.Errorf("volume %q: %w", name, err))
 	case errors.Is(err, replication.ErrLinked):
 		return coded.WithCode(coded.Exists, fmt.Errorf("volume %q: %w", name, err))
+	case errors.As(err, new(cloneError)):
+		return err
 	case errors.Is(err, blockmap.ErrNone):
 		return fmt.Errorf("snapshot %q of volume %q: %w", c.q.Called(), name, membership.ErrNotFound)
 	case errors.Is(err, blockmap.ErrExists):
@@ -190,6 +199,9 @@ func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
 	out.Temporary, out.Received = s.Flags&blockmap.Temporary != 0, s.Flags&blockmap.Received != 0
 	if x := v.Conf.ExportOf(s.ID); x != nil {
 		out.Slot, out.State, out.PinnedBy = new(int(x.Slot)), "shown", []string{"export"}
+	}
+	if out.Clones = v.Map.pins.clones.Of(s.ID).Names(); len(out.Clones) > 0 {
+		out.PinnedBy = append(out.PinnedBy, "clone")
 	}
 	return out
 }
@@ -265,6 +277,8 @@ func (c *snapshotCall) abort() {
 func (c *snapshotCall) remove() {
 	c.list(func(r blockmap.Result) {
 		switch s := c.named(r.Snapshots); {
+		case s != nil && c.m.pins.refusal(s) != nil:
+			c.end(nil, c.m.pins.refusal(s))
 		case s != nil:
 			c.token = c.m.Ask(func(k *blockmap.Keeper, token uint64) { k.Delete(token, s.Gen) }, func(r blockmap.Result) {
 				if errors.Is(r.Err, blockmap.ErrNone) { // another request has just deleted it, which may not have committed yet

@@ -73,7 +73,8 @@ func (c *snapshotCall) changes(h *transfer.Header, have []blockmap.Snapshot) {
 	c.m.upkeep.noteSending(c.fr.now, h.ID)
 	c.m.upkeep.noteSending(c.fr.now, h.Base)
 	c.ask(func(k *blockmap.Keeper, token uint64) { k.Changes(token, older, newer, h.From/raid.BlockBytes) }, func(r blockmap.Result) {
-		out := &wire.TransferReply{Next: r.Next * raid.BlockBytes, Exact: older == 0 && c.v.Conf.Thin()}
+		out := &wire.TransferReply{Next: r.Next * raid.BlockBytes, Exact: older == 0 && c.v.Conf.Thin() &&
+			c.v.Conf.Origin == nil}
 		for _, x := range r.Ranges {
 			if from, to := max(x.From*raid.BlockBytes, h.From), min(x.To*raid.BlockBytes, h.Size); from < to {
 				out.Spans = append(out.Spans, wire.Span{Offset: from, Bytes: to - from})

@@ -56,6 +56,9 @@ func (v *Volume) keepUp(fr *Front) {
 		return
 	}
 	u.nextNs = fr.now + upkeepNs
+	if len(m.pins.proposals) > 0 {
+		m.pins.step()
+	}
 	for _, c := range m.calls {
 		if next := c.next; fr.now > c.untilNs {
 			c.end(nil, blockmap.ErrBusy)
@@ -86,11 +89,12 @@ func (v *Volume) keepUp(fr *Front) {
 	if u.known && m.Blocks.Room().Known {
 		v.shrinkStep(fr)
 	}
+	m.Flatten.step()
 	if u.lookedNs == 0 || !u.known || fr.now-u.lookedNs >= lookNs {
 		u.lookedNs = fr.now
-		if len(m.shows) > 0 {
-			m.hold(fr, v.Conf)
-		}
+		m.pins.update()
+		m.Fetches.forgetIdle()
+		m.Origin.probe()
 		if u.have, u.known = k.Have(); !u.known {
 			return
 		}
@@ -199,36 +203,42 @@ func stamp(ms int64) string {
 
 // nextNs returns when a mapped volume needs the next turn at the latest, apart from its owner's ticks.
 func (m *Mapped) nextNs() int64 {
-	if m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0) || m.closed > 0 {
-		return m.upkeep.nextNs
+	next := m.Blocks.Clone.NextNs()
+	if m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0 || m.Flatten.copying()) || m.closed > 0 ||
+		len(m.calls) > 0 {
+		return min(next, m.upkeep.nextNs)
 	}
-	return 1 << 62
+	return next
 }
 
 // PoolWant says whether a volume's pool is to grow.
 type PoolWant struct {
-	MostMiB uint64 // 0: it is not
-	Urgent  bool   // writes may soon have to wait for it
+	MostMiB  uint64 // 0: it is not
+	Urgent   bool   // writes may soon have to wait for it
+	Optional bool   // only a flatten needs it, so it must leave space for other volumes
 }
 
 // PoolWant returns what the pool of a volume that is owned here lacks. Without snapshots a volume needs no more room than its size.
 func (v *Volume) PoolWant() PoolWant {
 	m, p := v.Map, v.Conf.Pool
 	r := m.Blocks.Room()
-	if !r.Known || !m.upkeep.known || !p.Low(r.Free*raid.BlockBytes) {
+	if !r.Known || !m.upkeep.known {
 		return PoolWant{}
+	}
+	if !p.Low(r.Free * raid.BlockBytes) {
+		return m.Flatten.poolWant(PoolWant{})
 	}
 	w := PoolWant{MostMiB: v.Conf.UnreservedMiB(), Urgent: p.Low(2 * r.Free * raid.BlockBytes)}
 	if len(m.upkeep.have.Snapshots) > 0 || m.full() && !m.upkeep.deleting {
 		w.MostMiB = 1 << 40
 	}
-	return w
+	return m.Flatten.poolWant(w)
 }
 
 // Cramped says whether the disks have no room for the part that the pool wants.
 func (m *Mapped) Cramped(yes bool) { m.upkeep.cramped = yes }
 
-// SetSpare says by how much the pool could grow for the copy that is about to begin.
+// SetSpare says by how much the pool could grow for a copy or flatten that is about to begin.
 func (m *Mapped) SetSpare(bytes uint64) { m.upkeep.spareBytes = bytes }
 
 // report returns what status and the other nodes learn of the volume's space.
@@ -238,9 +248,11 @@ func (v *Volume) report(fr *Front) *wire.PoolReport {
 	out := &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes, DayBytes: m.Blocks.Trend(nowMs) * raid.BlockBytes,
 		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting, Full: m.full() && u.cramped}
 	out.Receiving, out.Parts, out.Offer = m.Receiving(), len(v.Conf.Pool.Parts), v.offer(fr)
+	out.Clone = m.Origin.report()
 	out.Short = m.Short() && m.reclaim.wroteNs != 0 && fr.now-m.reclaim.wroteNs < writingNs
-	out.Relieves = u.deleting || u.busy || len(u.have.Keep.Expendable(nowMs, u.have.Snapshots, false)) > 0
 	out.Replication = replication.ReportOf(&u.have)
+	out.Relieves = u.deleting || u.busy || m.Flatten.expendable() ||
+		len(u.have.Keep.Expendable(nowMs, u.have.Snapshots, false)) > 0
 	for i := range u.have.Snapshots {
 		s := &u.have.Snapshots[i]
 		if out.NewestMs = s.TimeMs; s.Flags&blockmap.Scheduled == 0 {

@@ -77,15 +77,18 @@ func (fr *Front) Remove(v *Volume) {
 	if fr.slots[v.Conf.Slot] == v {
 		fr.slots[v.Conf.Slot] = nil
 	}
+	followFamily(fr, v, v.Conf)
 }
 
 // Change takes a volume's new replicated state; anew says that this process hears of the volume for the first time.
 func (fr *Front) Change(v *Volume, mv *membership.Volume, anew bool) {
 	fr.followConf(v, mv, anew)
+	was := v.Conf
 	v.Conf = mv
 	fr.setMACs(v)
 	v.target.Identity.Sectors, v.target.Identity.Features = mv.SizeBytes()/raid.SectorBytes, v.features()
 	v.followShown(fr, mv.Exports)
+	followFamily(fr, v, was)
 }
 
 // setMACs updates the serving MACs. They only ever become more.
@@ -143,9 +146,9 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	if v.Conf.Data.Epoch != v.Epoch+1 {
 		v.Room = nil
 	}
-	v.Owner, v.Epoch, v.Map = owner.New(cfg, v.Conf.Data, fr.now), v.Conf.Data.Epoch, newMapped(v)
+	v.Owner, v.Epoch, v.Map = owner.New(cfg, v.Conf.Data, fr.now), v.Conf.Data.Epoch, newMapped(fr, v)
 	if v.Map != nil {
-		v.Map.hold(fr, v.Conf)
+		v.Map.pins.update()
 	}
 	fr.shareCache()
 	v.early, v.opened, v.told = nil, false, announced{repeatedNs: v.told.repeatedNs}

@@ -59,6 +59,10 @@ type Volume struct {
 	Exact   bool            `json:"exact"` // the disks say who was in sync
 	Loss    membership.Loss `json:"loss"`  // empty: nothing
 	Says    string          `json:"says"`
+
+	// Parent is the address of the volume that this clone depends on, if that one or one of its
+	// ancestors loses data. The clone may then lose the blocks that it has inherited.
+	Parent string `json:"damaged_parent,omitempty"`
 }
 
 // Title names the volume for people.
@@ -141,8 +145,35 @@ func planRecovery(machines []*remains) (*Plan, error) {
 		}
 		p.Volumes = append(p.Volumes, v)
 	}
+	p.inheritLosses()
 	return p, nil
 }
+
+// inheritLosses reports a parent's loss for each clone that depends on it, which would otherwise
+// look whole. Accepting the parent's loss accepts that of its clones.
+func (p *Plan) inheritLosses() {
+	for i := range p.Volumes {
+		damaged := &p.Volumes[i]
+		if damaged.Loss == membership.LossNone || damaged.Loss == membership.LossGrowth {
+			continue // a snapshot from the new part of a volume is unknown to this state, and so are its clones
+		}
+		clones := membership.Descendants(p.state.Volumes, damaged.ID)
+		for j := range p.Volumes {
+			v := &p.Volumes[j]
+			isClone := slices.ContainsFunc(clones, func(c *membership.Volume) bool { return c.ID() == v.ID })
+			if isClone && v.Parent == "" {
+				v.Parent = damaged.Address
+				v.Says = fmt.Sprintf("%s; it is a clone, and the blocks that it inherits from %s may be lost",
+					strings.TrimSuffix(v.Says, nothingLost), damaged.Title())
+			}
+		}
+		if len(clones) > 0 {
+			damaged.Says += "; this also affects its clones: " + membership.ShortList(clones.Names())
+		}
+	}
+}
+
+const nothingLost = "; nothing is lost"
 
 // outdated reports whether a volume may have been in use after the chosen metadata was written: the
 // metadata is from a backup file, or a disk has seen a later epoch of the volume.
@@ -192,7 +223,7 @@ func (v *Volume) says() string {
 	all := fmt.Sprintf("%d of %d disks were found", len(v.Found), len(v.Found)+len(v.Missing))
 	switch v.Loss {
 	case membership.LossNone:
-		return all + "; nothing is lost"
+		return all + nothingLost
 	case membership.LossNewer:
 		return fmt.Sprintf("%s; newer writes may be on %s alone, and would be lost", all, disks)
 	case membership.LossData:

@@ -2,11 +2,13 @@ package recovery
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/raid"
 )
 
 // Either of a cluster's two selves may have the newest data: the refusal names the disks of both, and has none of them made blank.
@@ -32,5 +34,32 @@ func TestWhatMayBeADrillIsLeftToTheOperator(t *testing.T) {
 	}
 	if strings.Contains(refused.Error(), "wipe") || !strings.Contains(refused.Next, "Do not modify any disk") {
 		t.Errorf("it puts data at risk: %s", refused.Next)
+	}
+}
+
+func TestAParentsLossIsReportedForItsClones(t *testing.T) {
+	t.Parallel()
+	p := &Plan{state: &membership.State{}}
+	origins := []*membership.Origin{nil, {Parent: 1}, {Parent: 2}, {Parent: 1, State: membership.Independent}}
+	for i, origin := range origins {
+		id, name := raid.VolumeID(i+1), fmt.Sprint("v", i+1)
+		p.state.Volumes = append(p.state.Volumes,
+			&membership.Volume{Data: &raid.Volume{ID: id}, Name: name, Origin: origin})
+		v := Volume{ID: id, Name: name, Address: fmt.Sprint("e7.", id)}
+		if origin == nil {
+			v.Loss = membership.LossData
+		}
+		v.Says = v.says()
+		p.Volumes = append(p.Volumes, v)
+	}
+	p.inheritLosses()
+	if says := p.Volumes[0].Says; !strings.HasSuffix(says, "its clones: v2, v3") {
+		t.Errorf("the parent: %s", says)
+	}
+	for i, affected := range []bool{true, true, false} {
+		v := p.Volumes[i+1]
+		if (v.Parent == "e7.1") != affected || strings.Contains(v.Says, "nothing is lost") == affected {
+			t.Errorf("%+v", v)
+		}
 	}
 }

@@ -50,6 +50,8 @@ const (
 	wireSummed // no kind, but what stands before it
 	wirePacked // wireRaft, packed
 	wirePassed
+	wireFetch
+	wireFetched
 )
 
 const summedBytes = 1 + 4
@@ -186,6 +188,10 @@ func EncodeMessage(hdr []byte, blocks [][]byte, m *PeerMessage, to Reads) (head 
 		kind, body = wireRelease, m.ReleaseVolume
 	case m.Passed != nil:
 		kind, body = wirePassed, m.Passed
+	case m.Fetch != nil:
+		kind = wireFetch
+	case m.Fetched != nil:
+		kind = wireFetched
 	default:
 		return nil, nil, fmt.Errorf("%w: empty", ErrMalformed)
 	}
@@ -206,6 +212,10 @@ func EncodeMessage(hdr []byte, blocks [][]byte, m *PeerMessage, to Reads) (head 
 		w.request(m.Request)
 	case wireReply:
 		w.reply(m.Reply)
+	case wireFetch:
+		w.fetch(m.Fetch)
+	case wireFetched:
+		w.fetched(m.Fetched)
 	default:
 		marshal := json.Marshal
 		if to.CBOR {
@@ -262,6 +272,10 @@ func (in *Incoming) Decode() (*PeerMessage, error) {
 		r.failed = r.failed || r.sums && covered != len(body)-r.raw
 	case wireReply:
 		m.Reply = r.reply()
+	case wireFetch:
+		m.Fetch = new(r.fetch())
+	case wireFetched:
+		m.Fetched = r.fetched()
 	case wireHeartbeat:
 		m.Heartbeat = &Heartbeat{}
 		into = m.Heartbeat

@@ -25,6 +25,8 @@ type PeerMessage struct {
 	AdminReply    *AdminReply
 	ReleaseVolume *ReleaseVolume
 	Passed        *PassedFrame
+	Fetch         *Fetch
+	Fetched       *Fetched
 
 	Taken func() // called when the receiver no longer uses the message; nil: not needed
 }

@@ -143,7 +143,7 @@ type ReclaimStep uint8
 // The steps.
 const (
 	ReclaimUnused   ReclaimStep = iota + 1 // return the parts of its pool that are free, or are becoming free
-	ReclaimCopy                            // discard its unfinished copy
+	ReclaimCopy                            // discard its unfinished copy, or cancel its flatten
 	ReclaimSnapshot                        // delete its oldest scheduled snapshot
 	ReclaimPoints                          // give up the recovery points that it holds as a primary
 )

@@ -72,6 +72,8 @@ type Receiving struct {
 // TransferBytes returns how many bytes of a snapshot a message carries. Such a message must not get ahead of heartbeats.
 func (m *PeerMessage) TransferBytes() int {
 	switch {
+	case m.Fetched != nil:
+		return len(m.Fetched.Data) + 16*len(m.Fetched.Allocated)
 	case m.Admin != nil && m.Admin.Snapshot != nil && m.Admin.Snapshot.Transfer != nil:
 		return len(m.Admin.Snapshot.Transfer.Data)
 	case m.AdminReply != nil && m.AdminReply.Snapshots != nil && m.AdminReply.Snapshots.Transfer != nil:

@@ -18,6 +18,9 @@ const (
 	// queueBytesMax bounds what waits to be sent to one peer; beyond it the connection is broken, which the node learns as
 	// Down: nothing is ever missing in the middle of a stream.
 	queueBytesMax = 128 << 20
+	// fetchedBytesMax is the queue length beyond which replies to clones are dropped. Clones repeat
+	// their fetches, so on a slow link replies could otherwise pile up and break the connection.
+	fetchedBytesMax = 16 << 20
 	// batchBytes is about how much data one writev carries, and so how long a heartbeat can wait behind data.
 	batchBytes = 512 << 10
 	// inboxBytesMax bounds what one peer has waiting in the core's inbox; its reader then stops reading.
@@ -111,7 +114,12 @@ func (p *Conn) Kill() {
 }
 
 // Add queues a message, which Flush sends. False: there is no room. The stream lacks a message then, so the connection must end.
-func (p *Conn) Add(m *wire.PeerMessage) bool { return p.out.add(m, messageBytes(m), isControl(m)) }
+func (p *Conn) Add(m *wire.PeerMessage) bool {
+	if m.Fetched != nil && p.out.queued() > fetchedBytesMax {
+		return true
+	}
+	return p.out.add(m, messageBytes(m), isControl(m))
+}
 
 // Queued returns how many bytes wait to be sent.
 func (p *Conn) Queued() int { return p.out.queued() }

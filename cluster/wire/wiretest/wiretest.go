@@ -48,6 +48,10 @@ func Samples() []*wire.PeerMessage {
 		{Admin: &wire.AdminRequest{ID: 4, Kind: "delete", Vol: 7}},
 		{AdminReply: &wire.AdminReply{ID: 4, Err: "no"}},
 		{ReleaseVolume: &wire.ReleaseVolume{Vol: 7, Epoch: 4}},
+		{Fetch: &wire.Fetch{Clone: 8, Parent: 7, Epoch: 4, Snapshot: [16]byte{1, 15: 2}, From: 3, To: 5}},
+		{Fetched: &wire.Fetched{Fetch: wire.Fetch{Clone: 8, To: 1}, Data: make([]byte, raid.BlockBytes)}},
+		{Fetched: &wire.Fetched{Fetch: wire.Fetch{Ranges: true}, Outcome: wire.FetchMissing, Next: 9,
+			Allocated: []wire.Span{{Offset: 4096, Bytes: 8192}}}},
 	}
 }
 

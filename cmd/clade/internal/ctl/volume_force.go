@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,6 +26,7 @@ type forcePlan struct {
 	*membership.Forcing
 	BehindSinceMs int64                 `json:"behind_since_ms,omitempty"` // as far as the node knows that was asked
 	GoneSinceMs   map[raid.DiskID]int64 `json:"gone_since_ms,omitempty"`
+	Clones        []string              `json:"clones,omitempty"` // that inherit blocks from it, directly or not
 }
 
 func volumeForceCommand(t *Target) *cobra.Command {
@@ -127,6 +129,12 @@ func have(disks raid.DiskSet) string {
 
 func planForce(s *runtime.Status, v *report.VolumeStatus) *forcePlan {
 	p := &forcePlan{Volume: v.Address, Name: v.Name, Forcing: v.Forcing, GoneSinceMs: map[raid.DiskID]int64{}}
+	p.Clones = slices.Clone(v.Clones)
+	for i := range s.Volumes { // a clone comes after its parent
+		if x := &s.Volumes[i]; slices.Contains(p.Clones, x.Name) {
+			p.Clones = append(p.Clones, x.Clones...)
+		}
+	}
 	if len(p.Behind) > 0 {
 		p.BehindSinceMs = s.SinceMs[fmt.Sprintf("volume-%d", v.ID)]
 	}
@@ -186,6 +194,9 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 	default:
 		line("%s are safe. Of the other %s, some may be lost: reading lost data fails until they are written again.", humanize.IBytes(p.SafeBytes),
 			humanize.IBytes(p.DoubtBytes))
+	}
+	if len(p.Clones) > 0 {
+		line("Its clones also lose the lost blocks that they have not overwritten: %s.", strings.Join(p.Clones, ", "))
 	}
 	if p.Empty > 0 {
 		line("The volume accepts writes again when %s.", moreDisks(p.Empty))

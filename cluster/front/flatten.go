@@ -1,0 +1,217 @@
+package front
+
+import (
+	"errors"
+	"fmt"
+
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// Flattener makes a clone's map follow the replicated state: it copies the inherited blocks while
+// the origin is flattening, and discards the copies when the flatten is cancelled. The map's head
+// has the progress, so each owner resumes where the last one stopped.
+type Flattener struct {
+	fr *Front
+	v  *Volume
+
+	cond       FlattenConditions
+	jobs       int   // steps or a cancellation that the map has
+	retryNs    int64 // after an error: no job before then
+	committed  bool  // the last step has
+	proposedNs int64
+	stuckNs    int64 // since when it has lacked space that the disks cannot give; 0: it has not
+}
+
+// FlattenConditions is what the node knows about the surroundings of a clone.
+type FlattenConditions struct {
+	AncestorsHealthy bool // so the copied blocks are not the last ones
+	Paused           bool // another volume needs the remaining space
+	DisksFull        bool // the pool cannot grow at all
+}
+
+const (
+	flattenJobs    = 4
+	flattenRetryNs = 250 * ms
+	// flattenMargin is the most blocks that the steps in flight can take, plus some for hosts.
+	flattenMargin = 2*fullBlocks + flattenJobs*70
+	// flattenStuckNs is how long a flatten waits on full disks before it gives way.
+	flattenStuckNs = 10 * second
+	// censusPatienceNs is how long a request counts the parent's data. What it has by then is a
+	// lower bound, so it never refuses a flatten that fits.
+	censusPatienceNs = second
+)
+
+// copying reports whether blocks remain to be copied. An independent origin has some only if a
+// recovery has combined it with an older map.
+func (f *Flattener) copying() bool {
+	o := f.v.Conf.Origin
+	return o != nil && o.State != membership.Linked && f.v.Map.Origin.inherits()
+}
+
+// copied returns how many blocks of the origin an unfinished flatten has passed.
+func (f *Flattener) copied() uint64 {
+	if p, _ := f.v.Map.Blocks.Clone.Progress(); p.Done < p.Blocks {
+		return p.Done
+	}
+	return 0
+}
+
+// Unfinished reports whether the volume is being flattened, or has copies left to discard.
+func (f *Flattener) Unfinished() bool { return f.copying() || f.copied() > 0 }
+
+// starved reports whether the pool must grow before the next step. A flatten leaves a tenth of the
+// pool to hosts, so it never makes the volume short of space, which would delete snapshots.
+func (f *Flattener) starved() bool {
+	r := f.v.Map.Blocks.Room()
+	return f.copying() && r.Free < r.Pool/10+flattenMargin && !mutated("FLATTEN_RESERVE")
+}
+
+// poolWant adds a flatten's needs to what the pool wants anyway.
+func (f *Flattener) poolWant(w PoolWant) PoolWant {
+	r := f.v.Map.Blocks.Room()
+	if !f.copying() || w.MostMiB == 0 && !f.starved() {
+		return w
+	}
+	p, _ := f.v.Map.Blocks.Clone.Progress()
+	rest := (p.Blocks - p.Done + flattenMargin) * raid.BlockBytes >> 20
+	reserve := (rest+r.Pool*raid.BlockBytes>>20)/8 + 1
+	return PoolWant{MostMiB: max(w.MostMiB, rest+reserve), Urgent: w.Urgent || f.starved(),
+		Optional: w.MostMiB == 0 || r.Free >= r.Pool/12}
+}
+
+// step starts the jobs that are due.
+func (f *Flattener) step() {
+	v, clone := f.v, &f.v.Map.Blocks.Clone
+	o := v.Conf.Origin
+	p, known := clone.Progress()
+	switch {
+	case o == nil || !known || f.fr.now < f.retryNs || v.over.beganNs != 0:
+	case p.Done >= p.Blocks && !o.Pins():
+	case f.committed || p.Done >= p.Blocks && mutated("FLATTENED_EARLY"):
+		f.propose(&membership.Flattened{Vol: v.ID, Epoch: v.Epoch})
+	case p.Done >= p.Blocks: // a step that has nothing to copy confirms that the last one has committed
+		if f.jobs == 0 {
+			f.run(clone.Flatten)
+		}
+	case o.State == membership.Linked:
+		if p.Done > 0 && f.jobs == 0 && f.mayDiscard() {
+			f.run(clone.CancelFlatten)
+		}
+	default:
+		for f.jobs < flattenJobs && !f.cond.Paused && !f.starved() && !v.Owner.Crowded() {
+			f.run(clone.Flatten)
+		}
+	}
+}
+
+func (f *Flattener) run(job func(token uint64)) {
+	f.jobs++
+	f.v.Map.Ask(func(_ *blockmap.Keeper, token uint64) { job(token) }, func(r blockmap.Result) {
+		if f.jobs--; r.Err != nil {
+			f.retryNs = f.fr.now + flattenRetryNs
+		}
+		f.committed = f.committed || r.Err == nil && !r.More
+		f.step()
+	})
+}
+
+// propose proposes a command, once a second at most. It reports whether it did.
+func (f *Flattener) propose(c membership.Body) bool {
+	if f.proposedNs != 0 && f.fr.now-f.proposedNs < second {
+		return false
+	}
+	f.proposedNs, f.fr.Wants.Commands = f.fr.now, append(f.fr.Wants.Commands, c)
+	return true
+}
+
+// mayDiscard reports whether the ancestors can still supply every block that was copied.
+func (f *Flattener) mayDiscard() bool {
+	r := f.v.Map.Origin.report()
+	return f.cond.AncestorsHealthy && r != nil && !r.Missing && !r.Silent && !r.Unreadable ||
+		mutated("CANCEL_HEALTHY")
+}
+
+// expendable reports whether the volume holds copied blocks that can give way to hosts' writes.
+func (f *Flattener) expendable() bool {
+	return f.v.Conf.Origin.Pins() && f.copied() > 0 && f.mayDiscard() && !mutated("FLATTEN_YIELDS")
+}
+
+// giveWay cancels the flatten for lack of space. log gets the reason.
+func (f *Flattener) giveWay(why string, log func(string)) {
+	o := f.v.Conf.Origin
+	if o.State == membership.Flattening &&
+		f.propose(&membership.Flatten{Vol: f.v.ID, Changes: o.Changes, Cancel: true, OutOfSpace: true}) {
+		log("cancelling its flatten: " + why)
+	}
+}
+
+// Follow takes the current conditions, and cancels a flatten that full disks have stopped.
+func (f *Flattener) Follow(cond FlattenConditions, log func(string)) {
+	switch f.cond = cond; {
+	case !cond.DisksFull || !f.starved():
+		f.stuckNs = 0
+	case f.stuckNs == 0:
+		f.stuckNs = f.fr.now
+	case f.fr.now-f.stuckNs > flattenStuckNs && f.mayDiscard():
+		f.giveWay("the disks have no space for the rest", log)
+	}
+}
+
+// flatten executes an operator's request to start or cancel a flatten.
+func flatten(c *snapshotCall) {
+	o, untilNs := c.v.Conf.Origin, c.fr.now+censusPatienceNs
+	switch {
+	case o == nil:
+		c.end(nil, errors.New("it is not a clone, so there is nothing to flatten"))
+	case c.q.Cancel && !o.Pins():
+		c.end(nil, errors.New("its flatten has completed, so it cannot be cancelled"))
+	case !o.Pins(), c.q.Cancel && o.State == membership.Linked && !o.OutOfSpace,
+		!c.q.Cancel && o.State == membership.Flattening:
+		c.end(c.reply(), nil)
+	case c.q.Cancel || !thinAncestry(c.fr.Known.State, c.v.Conf):
+		proposeFlatten(c, o)
+	default:
+		count := &c.m.Origin.census
+		c.when(func() bool {
+			count.ask(&c.m.Origin)
+			return c.m.Blocks.Room().Known && (count.done || c.fr.now > untilNs)
+		}, func() {
+			if err := c.m.Flatten.fits(count.bytes); err != nil {
+				c.end(nil, err)
+				return
+			}
+			proposeFlatten(c, o)
+		})
+	}
+}
+
+// thinAncestry reports whether a clone's ancestors can tell where they have data. A
+// thick-provisioned one may be mostly zeros, which a flatten does not store.
+func thinAncestry(s *membership.State, v *membership.Volume) bool {
+	all := membership.Ancestors(s.Volumes, v)
+	return len(all) > 0 && all[len(all)-1].Thin()
+}
+
+func proposeFlatten(c *snapshotCall, o *membership.Origin) {
+	c.fr.Wants.Commands = append(c.fr.Wants.Commands,
+		&membership.Flatten{Vol: c.v.ID, Changes: o.Changes, Cancel: c.q.Cancel})
+	c.when(func() bool { return c.v.Conf.Origin != o }, func() {
+		c.m.upkeep.lookedNs = 0
+		flatten(c)
+	})
+}
+
+// fits refuses a flatten if the pool could not hold even the parent's data and the hosts' reserve.
+func (f *Flattener) fits(parentBytes uint64) error {
+	m := f.v.Map
+	r := m.Blocks.Room()
+	need := parentBytes + parentBytes/9 + flattenMargin*raid.BlockBytes
+	available := r.Pool*raid.BlockBytes + m.upkeep.spareBytes
+	if need <= available || mutated("FLATTEN_FITS") {
+		return nil
+	}
+	return fmt.Errorf("%w: a flatten needs at least %d MiB, and only %d MiB is available for it; "+
+		"add disks, or delete snapshots or volumes", membership.ErrNoSpace, (need+1<<20-1)>>20, available>>20)
+}

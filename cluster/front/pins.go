@@ -1,0 +1,114 @@
+package front
+
+import (
+	"slices"
+	"strconv"
+
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// pins tells a volume's map which snapshots must not be deleted: those that the replicated state
+// names, and those that a command in flight may yet make it name.
+type pins struct {
+	fr *Front
+	v  *Volume
+
+	clones    membership.Clones
+	proposals []proposal
+	sources   []cloneSource
+}
+
+// proposal is an ExportSnapshot or Clone that can apply until the epoch or the next volume id
+// changes. No time limit is safe, because Raft may commit a command after any delay.
+type proposal struct {
+	snapshot [16]byte
+	id       raid.VolumeID
+	command  membership.Body
+	sentNs   int64
+}
+
+// cloneSource is a temporary snapshot that a call is about to clone.
+type cloneSource struct {
+	snapshot [16]byte
+	call     *snapshotCall
+}
+
+// proposalPatienceNs is when a proposal that has not applied is taken to be lost or refused.
+const proposalPatienceNs = second
+
+// update passes the current pins to the map.
+func (p *pins) update() {
+	k := &p.fr.Known
+	p.proposals = slices.DeleteFunc(p.proposals, func(x proposal) bool {
+		return x.id < k.NextVolume || mutated("HOLD_EXPIRES") && p.fr.now-x.sentNs > 30*second
+	})
+	p.sources = slices.DeleteFunc(p.sources, func(x cloneSource) bool { return x.call.over })
+	p.clones = membership.ClonesOf(k.State.Volumes, p.v.ID)
+	var ids [][16]byte
+	for i := range p.v.Conf.Exports {
+		ids = append(ids, p.v.Conf.Exports[i].Snapshot)
+	}
+	for _, c := range p.clones {
+		if !mutated("PARENT_PIN") {
+			ids = append(ids, c.Origin.Snapshot)
+		}
+	}
+	for _, x := range p.proposals {
+		if !mutated("HOLD_PROPOSED") {
+			ids = append(ids, x.snapshot)
+		}
+	}
+	for _, x := range p.sources {
+		ids = append(ids, x.snapshot)
+	}
+	p.v.Map.Blocks.Snapshots.Hold(ids)
+}
+
+// propose pins a snapshot, proposes a command that names the next volume id, and resumes the call
+// when that id is used up. Only one such command can apply, so further calls just wait their turn.
+func (p *pins) propose(c *snapshotCall, snapshot [16]byte, command membership.Body, then func()) {
+	id := p.fr.Known.NextVolume
+	if !slices.ContainsFunc(p.proposals, func(x proposal) bool { return x.id == id }) {
+		p.proposals = append(p.proposals, proposal{snapshot, id, command, p.fr.now})
+		p.update()
+		p.fr.Wants.Commands = append(p.fr.Wants.Commands, command)
+	}
+	c.when(func() bool { return p.fr.Known.NextVolume != id }, then)
+}
+
+// step updates the pins, and uses up the id of a proposal that has not applied. Before
+// SkipVolumeID exists, only the export itself can do that; it is never refused for another reason.
+func (p *pins) step() {
+	p.update()
+	for i := range p.proposals {
+		x := &p.proposals[i]
+		if p.fr.now-x.sentNs < proposalPatienceNs || mutated("HOLD_EXPIRES") {
+			continue
+		}
+		command := x.command
+		if p.fr.Known.State.Has(membership.CapClones) {
+			command = &membership.SkipVolumeID{ID: x.id}
+		}
+		x.sentNs, p.fr.Wants.Commands = p.fr.now, append(p.fr.Wants.Commands, command)
+	}
+}
+
+// refusal returns why clones keep an operator from deleting a snapshot, or nil.
+func (p *pins) refusal(s *blockmap.Snapshot) error {
+	if p.update(); mutated("PARENT_PIN") {
+		return nil
+	}
+	if err := p.clones.Of(s.ID).Refusal("snapshot " + strconv.Quote(s.Name)); err != nil {
+		return err
+	}
+	undecided := func(x proposal) bool {
+		_, export := x.command.(*membership.ExportSnapshot)
+		return x.snapshot == s.ID && !export && !mutated("HOLD_PROPOSED")
+	}
+	if slices.ContainsFunc(p.proposals, undecided) {
+		return blockmap.ErrBusy
+	}
+	return nil
+}
