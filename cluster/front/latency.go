@@ -49,7 +49,5 @@ func (v *Volume) counters(kind aoe.ActionKind) *wire.OpCounters {
 func (a *answer) observe(nowNs int64, node *Latencies) {
 	ns := max(nowNs-a.rxNs, 0)
 	node.of(a.counted).observe(ns)
-	c := a.v.counters(a.counted)
-	c.Ops++
-	c.LatencyNs += uint64(ns)
+	a.v.counters(a.counted).Answer(ns)
 }

@@ -28,7 +28,7 @@ func BenchmarkCountRequest(b *testing.B) {
 	a, node := answer{v: &Volume{}, counted: aoe.ActionWrite}, &Latencies{}
 	b.ReportAllocs()
 	for b.Loop() {
-		a.v.counters(a.counted).Bytes += 4096
+		a.v.counters(a.counted).Admit(4096)
 		a.observe(200_000, node)
 	}
 }

@@ -91,14 +91,14 @@ func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action)
 	case aoe.ActionWrite:
 		fr.Stats.Writes++
 		fr.Stats.WriteBytes += uint64(io.Bytes)
-		v.counters(act.Kind).Bytes += uint64(io.Bytes)
+		v.counters(act.Kind).Admit(io.Bytes)
 		io.Data = act.Data
 		io.Req = raid.ReqHeader{Path: t.path, AgeUs: uint32((fr.now - f.RxNs) / 1000), Header: t.header}
 		v.write(fr, &io)
 	default:
 		fr.Stats.Reads++
 		fr.Stats.ReadBytes += uint64(io.Bytes)
-		v.counters(act.Kind).Bytes += uint64(io.Bytes)
+		v.counters(act.Kind).Admit(io.Bytes)
 		t.seen = v.Owner.Committed()
 		v.read(fr.now, &io)
 	}

@@ -14,6 +14,15 @@ type OpCounters struct {
 	LatencyNs uint64 `json:"t,omitempty"` // summed over all answered requests
 }
 
+// Admit counts the data of a request that begins.
+func (c *OpCounters) Admit(bytes int) { c.Bytes += uint64(bytes) }
+
+// Answer counts a request that has ended.
+func (c *OpCounters) Answer(latencyNs int64) {
+	c.Ops++
+	c.LatencyNs += uint64(latencyNs)
+}
+
 // IOCounters counts the requests of hosts to one volume and its exported snapshots.
 type IOCounters struct {
 	Read  OpCounters `json:"r,omitzero"`
