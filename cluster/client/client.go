@@ -204,7 +204,9 @@ func responseError(resp *http.Response) *api.Error {
 }
 
 // unknownToNode matches how older releases reject a key, a command or an operation that is new.
-var unknownToNode = regexp.MustCompile(`json: unknown field "|is not an administrative command$|needs an "op"`)
+// These are the texts of released binaries, so they must never be reworded.
+var unknownToNode = regexp.MustCompile(
+	`json: unknown field "|is no operator's command$|is not an administrative command$|needs an "op"`)
 
 func needsUpgrade(cause string) *api.Error {
 	const next = "upgrade all nodes, then run: clade upgrade finish"

@@ -133,6 +133,7 @@ func (c *console) useToken(t *testing.T) {
 }
 
 func (c *console) create(t *testing.T) {
+	c.visit(t, "volumes")
 	c.begin(t, "#volumes", "Create volume", "name", "<b>ü", "size", "16MiB")
 	c.submit(t)
 	c.holds(t, `document.querySelector("#dialog[open] .error").textContent.includes("<b>ü")`) // the node's refusal

@@ -165,6 +165,11 @@ func apiError(e *api.Error) error {
 	if len(e.Destroy) > 0 {
 		return &refusal.Error{What: strings.TrimSuffix(e.Message, "; "+e.Next), Next: e.Next, Destroy: e.Destroy}
 	}
+	if e.Status == http.StatusNotFound && e.Code == "" { // the route is missing, not a resource
+		return refusal.WithCode(api.CodeNeedsUpgrade, cli.Fail(cli.Failed,
+			"If it runs an older release, upgrade it, or ask an upgraded node with --dir or --api.",
+			"the node does not support this command: %s", e.Message))
+	}
 	code := cli.Failed
 	switch {
 	case e.Refused:
