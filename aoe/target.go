@@ -10,6 +10,8 @@ type Target struct {
 	// FrameBytes is the longest frame on the path of the next request, with its Ethernet header. Requests may have as many sectors as fit, because
 	// some initiators go by their MTU instead of Identity.SectorCount. 0: SectorCount is the maximum.
 	FrameBytes int
+	// Blank, if not nil, reports whether the volume is known never to have been written.
+	Blank func() bool
 }
 
 // sectorsMax returns the most sectors that a read or write may have.

@@ -15,6 +15,10 @@ const (
 // are allocated instead of freed.
 const ZeroAllocate = 0x80
 
+// FindIfBlank is a bit in the feature register of ATAFindData. With it, a volume that is not thin
+// also answers, if it is known never to have been written. Otherwise it aborts the command.
+const FindIfBlank = 0x80
+
 // Allocates reports whether a request is an ATAZeroExt with ZeroAllocate.
 func Allocates(h *ATAHeader) bool {
 	const feature, command = 25, 27
@@ -94,8 +98,9 @@ var zeroSectors [255 * SectorBytes]byte
 func (t *Target) thin(r *Request, a *ATA, self MAC, dst []byte) Action {
 	n := int(a.Sectors)
 	act := Action{Kind: ActionFind, LBA: a.address(), Sectors: n}
+	blank := a.Command == ATAFindData && a.Feature&FindIfBlank != 0 && t.Blank != nil && t.Blank()
 	switch {
-	case !t.Identity.Thin:
+	case !t.Identity.Thin && !blank:
 		return t.ataReply(r, self, dst, StatusError, ErrRegAbort)
 	case !t.Control.MayUse(r.Src):
 		return t.fail(r, self, dst, ErrorReserved)
@@ -103,6 +108,10 @@ func (t *Target) thin(r *Request, a *ATA, self MAC, dst []byte) Action {
 		return t.fail(r, self, dst, ErrorArgument)
 	case act.LBA >= t.Identity.Sectors || uint64(n) > t.Identity.Sectors-act.LBA:
 		return t.ataReply(r, self, dst, StatusError, ErrRegNotFound)
+	case !t.Identity.Thin:
+		out := AppendATAReply(dst, (*ATAHeader)(r.Frame), self, &t.Identity, StatusReady, 0, true)
+		none := DataRange{From: t.Identity.Sectors, To: t.Identity.Sectors}
+		return Action{Kind: ActionReply, Reply: append(out, none.Sector()...)}
 	case a.Command == ATAZeroExt && t.Identity.ReadOnly:
 		return t.ataReply(r, self, dst, StatusError, ErrRegAbort)
 	case a.Command == ATAZeroExt:

@@ -48,3 +48,31 @@ func TestFeatures(t *testing.T) {
 		}
 	}
 }
+
+func TestFindIfBlank(t *testing.T) {
+	self := MAC{2, 0, 0, 0, 0, 1}
+	h := Header{Dst: self, Src: MAC{2, 0, 0, 0, 0, 2}, Shelf: 7, Slot: 1}
+	for _, c := range []struct {
+		command, feature uint8
+		blank, answered  bool
+	}{
+		{ATAFindData, FindIfBlank, true, true},
+		{ATAFindData, FindIfBlank, false, false},
+		{ATAFindData, 0, true, false},
+		{ATAZeroExt, FindIfBlank, true, false},
+	} {
+		target := Target{Identity: Identity{Shelf: 7, Slot: 1, Sectors: 1000}, Blank: func() bool { return c.blank }}
+		var r Request
+		frame := AppendATARequest(nil, h, ATA{Command: c.command, Feature: c.feature, Sectors: 1})
+		if err := ParseRequest(frame, &r); err != nil {
+			t.Fatal(err)
+		}
+		act := target.Handle(&r, self, nil)
+		a, _ := ParseATA(act.Reply)
+		d, _ := ParseDataRange(act.Reply[ATAHeaderBytes:], 0)
+		if act.Kind != ActionReply || (a.Command == StatusReady) != c.answered ||
+			c.answered && d != (DataRange{1000, 1000}) {
+			t.Errorf("%+v: status %#x, range %v", c, a.Command, d)
+		}
+	}
+}

@@ -44,6 +44,8 @@ type Op struct {
 	// Allocate makes OpZero allocate its blocks instead of freeing them. Targets of earlier
 	// releases ignore it.
 	Allocate bool
+	// IfBlank sends OpFind with aoe.FindIfBlank.
+	IfBlank bool
 	// Request is the body of a control command (config, mask, reserve), the
 	// bytes behind the 24-byte header; see ConfigRequest and its like.
 	Request []byte

@@ -172,6 +172,9 @@ func (d *Device) sendData(nowNs int64, c *command, p *path) {
 	if c.kind == OpZero && c.op != nil && c.op.Allocate {
 		ata.Feature = aoe.ZeroAllocate
 	}
+	if c.kind == OpFind && c.op != nil && c.op.IfBlank {
+		ata.Feature = aoe.FindIfBlank
+	}
 	d.arena = aoe.AppendATARequest(d.arena, d.header(p.mac, c.tag), ata)
 	var payload []byte
 	switch {

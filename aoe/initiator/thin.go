@@ -2,6 +2,7 @@ package initiator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"clade/aoe"
@@ -27,4 +28,28 @@ func (c *Client) FindData(ctx context.Context, off int64) (from, to int64, err e
 		return 0, 0, c.wrap(what, errMalformed)
 	}
 	return int64(d.From) * SectorBytes, int64(d.To) * SectorBytes, nil
+}
+
+// KnownBlank reports whether the target knows that a volume contains no data. If it returns false,
+// the volume may still be all zeros.
+func (c *Client) KnownBlank(ctx context.Context) (bool, error) {
+	id, err := c.Identify(ctx)
+	if err != nil {
+		return false, err
+	}
+	for lba := uint64(0); lba < uint64(id.Bytes())/SectorBytes; {
+		op := &Op{Kind: OpFind, IfBlank: true, LBA: lba, Data: make([]byte, SectorBytes)}
+		err := c.Do(ctx, op)
+		if _, aborted := errors.AsType[*ATAError](err); aborted {
+			return false, nil
+		} else if err != nil {
+			return false, c.wrap("search for data", err)
+		}
+		d, ok := aoe.ParseDataRange(op.Data, lba)
+		if !ok || d.From != d.To {
+			return false, nil
+		}
+		lba = d.To
+	}
+	return true, nil
 }

@@ -55,6 +55,7 @@ func (fr *Front) Add(mv *membership.Volume) *Volume {
 	v.target.Identity = aoe.Identity{Shelf: fr.Known.Shelf, Slot: mv.Slot, Sectors: mv.SizeBytes() / raid.SectorBytes, Serial: mv.Identity.Serial,
 		Model: mv.Identity.Model, Firmware: mv.Identity.Firmware, BufCount: mv.Identity.BufCount, FirmwareWord: mv.Identity.FirmwareWord,
 		SectorCount: fr.Known.SectorCount}
+	v.target.Blank = v.blank
 	fr.setMACs(v)
 	i, _ := fr.index(v.ID)
 	fr.vols = slices.Insert(fr.vols, i, v)

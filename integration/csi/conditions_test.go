@@ -106,9 +106,14 @@ func (v *volume) reads() (n uint64) {
 	return n
 }
 
-func aBlankThinVolumeIsNotRead(s *site, one, _ *host) {
+func aBlankVolumeIsNotRead(s *site, one, _ *host) {
+	checkBlank(s, one, "true")
+	checkBlank(s, one, "false")
+}
+
+func checkBlank(s *site, one *host, thin string) {
 	v := s.volume("blank", "ext4", oneNode)
-	v.size, v.parameters = 256*mib, map[string]string{"thin": "true"}
+	v.size, v.parameters = 256*mib, map[string]string{"thin": thin}
 	s.patiently(v.create)
 	reported := func() uint64 { // the counters lag, and include the slot's previous volumes
 		first := v.reads()
@@ -126,7 +131,7 @@ func aBlankThinVolumeIsNotRead(s *site, one, _ *host) {
 	s.patiently(v.remove)
 
 	v = s.volume("not-blank", "block", oneNode)
-	v.parameters = map[string]string{"thin": "true"}
+	v.parameters = map[string]string{"thin": thin}
 	s.patiently(v.create)
 	v.bring(one)
 	v.write(one, 9, "data")

@@ -26,7 +26,7 @@ func TestRules(t *testing.T) {
 		{"mkfs", anInterruptedMkfsIsRepeated}, {"serial", theSerialIsCompared}, {"mounts", mountsAreNotTakenOnTrust},
 		{"readonly", readOnlyTargets}, {"together", callsAtOnce}, {"snapshots", snapshotsAndClones},
 		{"san", aLostSANIsReported}, {"mac", aNodeChangesItsMAC}, {"stats", blockVolumesHaveStats},
-		{"blank", aBlankThinVolumeIsNotRead}, {"deadline", aCloneOutlivesItsCaller},
+		{"blank", aBlankVolumeIsNotRead}, {"deadline", aCloneOutlivesItsCaller},
 		{"match", requestsMustMatchTheVolume}, {"origin", volumesRememberTheirOrigin},
 	} {
 		if !t.Run(c.name, func(sub *testing.T) {

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"clade/aoe"
 	"clade/aoe/initiator"
 	"clade/cmd/clade/internal/blockdev"
 )
@@ -47,7 +46,8 @@ func blankChecks(size int64) iter.Seq2[int64, int64] {
 }
 
 // firstData returns an offset near which a volume has something other than zeros, or -1 if it is
-// blank. It reads from the SAN, which is much cheaper than reading through FUSE.
+// blank. Unless the cluster knows the answer, it reads from the SAN, which is much cheaper than
+// reading through FUSE.
 func (n *node) firstData(ctx context.Context, s *session) (at int64, err error) {
 	_, err = s.Ask(ctx, blankMax, func(ctx context.Context, c *initiator.Client) (err error) {
 		at, err = findData(ctx, c)
@@ -65,24 +65,12 @@ type foundError int64
 func (foundError) Error() string { return "the volume holds data" }
 
 func findData(ctx context.Context, c *initiator.Client) (int64, error) {
-	op := &initiator.Op{Kind: initiator.OpIdentify, Data: make([]byte, initiator.SectorBytes)}
-	if err := c.Do(ctx, op); err != nil {
-		return 0, err
+	if blank, err := c.KnownBlank(ctx); blank || err != nil {
+		return -1, err
 	}
-	id, err := initiator.ParseIdentity(op.Data)
+	id, err := c.Identify(ctx)
 	if err != nil {
 		return 0, err
-	}
-	if aoe.ParseFeatures(op.Data).Thin { // nothing allocated: nothing to read
-		from, to := int64(0), int64(0)
-		for from == to && to < id.Bytes() {
-			if from, to, err = c.FindData(ctx, to); err != nil {
-				return 0, err
-			}
-		}
-		if from >= id.Bytes() {
-			return -1, nil
-		}
 	}
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(4)
