@@ -43,6 +43,7 @@ for arch; do
 	mkdir -p "$usr/bin" "$usr/lib/systemd/system" "$doc/examples" "$usr/share/man/man1" "$debian/share/lintian/overrides" "$debian/share/doc/clade"
 	build "$arch" "$usr/bin/clade"
 	cp "$here/clade.service" "$here/clade@.service" "$usr/lib/systemd/system/"
+	cp "$here/needrestart.conf" "$stage/"
 	cp "$here/lintian-overrides" "$debian/share/lintian/overrides/clade"
 	cp "$work"/generated/man/*.1 "$usr/share/man/man1/"
 	gzip -9n "$usr"/share/man/man1/*.1

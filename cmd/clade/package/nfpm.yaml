@@ -29,6 +29,10 @@ contents:
     dst: /usr/
     type: tree
     packager: rpm
+  - src: @STAGE@/needrestart.conf
+    dst: /etc/needrestart/conf.d/clade.conf
+    type: config
+    packager: deb
   - dst: /var/lib/clade
     type: dir
     file_info: {mode: 0750}
