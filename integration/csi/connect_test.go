@@ -72,7 +72,7 @@ func TestHostConnect(t *testing.T) {
 	t.Parallel()
 	c := connector{newSite(t)}
 	serial, dir := filepath.Base(c.dir), filepath.Join(c.dir, "mnt")
-	c.clade("volume", "create", "--slot", "1", "--size", "32MiB", "--thin", "--serial", serial)
+	c.clade("volume", "create", "--slot", "1", "--size", "32MiB", "--thin", "--serial", serial, "--name", "db")
 	const connect = "connect -i san0 --transport nbdfuse "
 	says := func(out, want string) {
 		t.Helper()
@@ -95,6 +95,15 @@ func TestHostConnect(t *testing.T) {
 		t.Fatalf("connected as %s, then as %s: %s", device, again, c.state())
 	}
 
+	t.Log("names and slots")
+	node := " --dir " + c.lab.DataDir("n1")
+	for _, volume := range []string{"1", "1" + node, "db" + node} {
+		says(c.run(0, connect+volume), device)
+	}
+	says(c.run(6, connect+"db"), "add --api")
+	says(c.run(6, connect+"dc"+node), `there is no volume "dc"`)
+	says(c.run(6, "disconnect db"), "add --api")
+
 	t.Log("discard")
 	allocated := func() uint64 { return c.status(serial).Room.UsedBytes }
 	c.sh("yes | dd of=" + device + " bs=1M count=8 iflag=fullblock oflag=direct")
@@ -106,6 +115,7 @@ func TestHostConnect(t *testing.T) {
 	c.sh(fmt.Sprintf("mkfs.ext4 -q %[1]s; mkdir %[2]s; mount %[1]s %[2]s", device, dir))
 	c.sh(fmt.Sprintf("echo kept > %[1]s/file; sync %[1]s/file", dir))
 	says(c.run(8, "disconnect e7.1"), "is mounted at "+dir)
+	says(c.run(8, "disconnect db"+node), "is mounted at "+dir)
 	says(c.run(0, "devices"), dir)
 	c.clade("volume", "grow", "e7.1", "--size", "64MiB")
 	eventually(t, "the device has grown", func() bool {
@@ -137,6 +147,6 @@ func TestHostConnect(t *testing.T) {
 	})
 	must(t, c.lab.Do(lab.FaultKillAll, lab.AllNodes))
 	says(c.state(), "unreachable")
-	c.run(0, "disconnect e7.2")
+	c.run(0, "disconnect 2")
 	says(c.state(), "none")
 }

@@ -1,10 +1,12 @@
 package guest
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"clade/cluster/report"
 	"clade/integration/lab"
 )
 
@@ -19,6 +21,16 @@ func TestHostConnectPersistent(t *testing.T) {
 		t.Helper()
 		_, err := s.lab.Run(within(t, 5*time.Minute), 0, append(strings.Fields(args), "--dir", s.lab.DataDir("n1")))
 		must(t, err)
+	}
+	awaitAllocated := func(what string, ok func(bytes uint64) bool) {
+		t.Helper()
+		if err := lab.Await(within(t, 2*time.Minute), s.lab, what, func(st *lab.NodeStatus) bool {
+			return slices.ContainsFunc(st.Volumes, func(v report.VolumeStatus) bool {
+				return v.Address == "e7.2" && v.Room != nil && ok(v.Room.UsedBytes)
+			})
+		}); err != nil {
+			t.Fatal(err)
+		}
 	}
 	clade("volume delete e7.2 --yes")
 	clade("volume create --slot 2 --size 128MiB --thin")
@@ -40,9 +52,13 @@ func TestHostConnectPersistent(t *testing.T) {
 clade host disconnect e7.3; rmmod aoe; echo 'install aoe /bin/false' > /etc/modprobe.d/no-aoe.conf
 clade host connect -i eth0 e7.1 | grep /dev/nbd; clade host connect -i eth0 e7.2
 [ $(clade host connect -i eth0 e7.2 --persistent) = /dev/clade/e7.2 ]
-mkfs.ext4 -q /dev/clade/e7.2; mkdir -p /srv
-echo '/dev/clade/e7.2 /srv ext4 _netdev,nofail,x-systemd.device-timeout=infinity 0 0' >> /etc/fstab
-systemctl daemon-reload; mount /srv; echo unsynced > /srv/file; clade host devices
+clade host connect -i eth0 e7.3 --persistent --transport nbdfuse
+for mount in 'e7.2 /srv' 'e7.3 /mnt'; do
+	set -- $mount; mkfs.ext4 -q /dev/clade/$1
+	echo "/dev/clade/$mount ext4 _netdev,nofail,x-systemd.device-timeout=infinity 0 0" >> /etc/fstab
+	systemctl daemon-reload; mount $2; echo unsynced > $2/file
+done
+clade host devices; [ ! -e /sys/module/aoe ]
 if clade host disconnect e7.2; then exit 1; fi`)
 
 	t.Log("a reboot while the cluster is down")
@@ -51,7 +67,7 @@ if clade host disconnect e7.2; then exit 1; fi`)
 	i.on()
 	i.sh("clade host devices | grep 'e7.2.*waiting' && ! clade host devices | grep e7.1")
 	i.shelf(true)
-	i.eventually(5*time.Minute, "grep -q unsynced /srv/file")
+	i.eventually(5*time.Minute, "grep -q unsynced /srv/file && grep -q unsynced /mnt/file")
 
 	ctx := within(t, 30*time.Minute)
 	must(t, i.m.Start(ctx, Load{Name: "files", Kind: "files", Path: "/srv/files", Bytes: 16 << 20, Seed: 7}))
@@ -68,6 +84,11 @@ if clade host disconnect e7.2; then exit 1; fi`)
 			}
 		}
 	}
+	t.Log("the program is replaced, as by an upgrade of the package")
+	i.sh(`set -e
+servers() { systemctl show -p MainPID 'clade-volume-*' | sort; }
+before=$(servers); cd /usr/local/sbin; cp clade clade.new; mv clade.new clade; systemctl daemon-reload
+clade host connect -i eth0 e7.2; clade host connect -i eth0 e7.3; [ "$(servers)" = "$before" ]`)
 	for _, fault := range []string{"kill -s KILL", "kill -s KILL", "restart"} {
 		progresses()
 		i.sh("systemctl " + fault + " clade-volume-e7.2")
@@ -83,12 +104,28 @@ if clade host disconnect e7.2; then exit 1; fi`)
 
 	clade("volume grow e7.2 --size 256MiB")
 	i.eventually(2*time.Minute, "[ $(blockdev --getsize64 /dev/clade/e7.2) = 268435456 ]")
-	i.sh("resize2fs /dev/clade/e7.2 && fstrim -v /srv")
+	i.sh("resize2fs /dev/clade/e7.2")
+	progresses()
 	m, err := i.m.Stop(ctx, "files")
 	if must(t, err); len(m.Errors) > 0 {
 		t.Error(m.Errors)
 	}
 	i.sh("! dmesg | grep 'I/O error' && umount /srv && e2fsck -fn /dev/clade/e7.2 && mount /srv")
+
+	t.Log("discard")
+	i.sh("rm -r /srv/files; yes | dd of=/srv/large bs=1M count=64 iflag=fullblock conv=fsync")
+	awaitAllocated("the file is allocated", func(bytes uint64) bool { return bytes >= 64<<20 })
+	i.sh("rm /srv/large; sync; fstrim -v /srv")
+	awaitAllocated("the file's space is free", func(bytes uint64) bool { return bytes < 48<<20 })
+
+	t.Log("nbdfuse: growth, and a killed server")
+	clade("volume grow e7.3 --size 64MiB")
+	i.eventually(2*time.Minute, "[ $(blockdev --getsize64 /dev/clade/e7.3) = 67108864 ]")
+	i.sh("echo synced > /mnt/file; sync /mnt/file; systemctl kill -s KILL clade-volume-e7.3")
+	i.eventually(2*time.Minute, "clade host devices | grep 'e7.3.*failed'")
+	i.sh(`set -e
+umount /mnt; clade host connect -i eth0 e7.3; mount /mnt; grep -x synced /mnt/file
+umount /mnt; clade host disconnect e7.3; [ -z "$(losetup)" ]`)
 
 	t.Log("a fence")
 	clade("host add other --mac 02:00:00:00:02:01")

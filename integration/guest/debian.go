@@ -14,7 +14,7 @@ import (
 
 // debianPackages are what a Debian guest has besides the base system: systemd, udev, the driver's tools, and what people put on volumes.
 var debianPackages = []string{"systemd-sysv", "udev", "dbus", "ifupdown", "iproute2", "linux-image-amd64", "initramfs-tools", "zstd",
-	"e2fsprogs", "lvm2", "lvm2-lockd", "sanlock", "cryptsetup-bin", "mdadm", "kmod"}
+	"e2fsprogs", "lvm2", "lvm2-lockd", "sanlock", "cryptsetup-bin", "mdadm", "kmod", "libnbd-bin"}
 
 // agentUnit starts the agent in a guest that has an init of its own.
 const agentUnit = `[Unit]

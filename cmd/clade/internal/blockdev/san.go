@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"clade/aoe"
@@ -170,11 +171,11 @@ func (d *Device) EndUse(ctx context.Context, forDriver bool) bool {
 	return true
 }
 
-// Locate finds the address of the volume with a serial number.
-func Locate(ctx context.Context, interfaces []string, serial string) (cli.Address, error) {
+// Discover returns the address and serial number of each volume that answers.
+func Discover(ctx context.Context, interfaces []string) ([]*Device, error) {
 	s, err := openSAN(interfaces, nil)
 	if err != nil {
-		return cli.Address{}, err
+		return nil, err
 	}
 	defer s.close()
 	ctx, cancel := context.WithTimeout(ctx, AnswerMax)
@@ -183,21 +184,38 @@ func Locate(ctx context.Context, interfaces []string, serial string) (cli.Addres
 	defer scanned()
 	found, err := s.Scan(scanning, s.ports[0].MAC(), aoe.ShelfWildcard, aoe.SlotWildcard)
 	if err != nil {
-		return cli.Address{}, err
+		return nil, err
 	}
-	asked := map[cli.Address]bool{}
+	var all []*Device
+	var identifying sync.WaitGroup
+	defer identifying.Wait()
 	for _, f := range found {
-		at := cli.Address{Shelf: f.Shelf, Slot: f.Slot}
-		if asked[at] {
+		d := &Device{Address: cli.Address{Shelf: f.Shelf, Slot: f.Slot}}
+		if slices.ContainsFunc(all, func(known *Device) bool { return known.Address == d.Address }) {
 			continue
 		}
-		asked[at] = true
-		c, err := s.client(at)
+		c, err := s.client(d.Address)
 		if err != nil {
-			return cli.Address{}, err
+			return nil, err
 		}
-		if id, err := c.Identify(ctx); err == nil && id.Serial == serial {
-			return at, nil
+		all = append(all, d)
+		identifying.Go(func() {
+			id, _ := c.Identify(ctx) // a volume that has gone silent keeps an empty serial number
+			d.Volume = id.Serial
+		})
+	}
+	return all, nil
+}
+
+// Locate finds the address of the volume with a serial number.
+func Locate(ctx context.Context, interfaces []string, serial string) (cli.Address, error) {
+	all, err := Discover(ctx, interfaces)
+	if err != nil {
+		return cli.Address{}, err
+	}
+	for _, d := range all {
+		if d.Volume == serial {
+			return d.Address, nil
 		}
 	}
 	return cli.Address{}, cli.Refuse(refusal.NotFound, "", "no volume with the serial number %q answers on %v",

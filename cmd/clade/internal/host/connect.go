@@ -19,6 +19,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/machine"
 )
 
@@ -62,6 +63,7 @@ func (h *hostOptions) onThisHost(*cobra.Command, []string) error {
 // connectOptions are the flags of connect.
 type connectOptions struct {
 	*hostOptions
+	finder     *ctl.VolumeFinder
 	transport  string
 	persistent bool
 	timeout    time.Duration
@@ -73,7 +75,8 @@ func (h *hostOptions) connectCommand() *cobra.Command {
 		Use:   "connect VOLUME",
 		Short: connectShort,
 		Long: `Connect a volume to a block device of this host, and print the device. VOLUME is an
-address such as e7.1, or a serial number. Connecting it again prints the same device.
+address such as e7.1, a slot, a serial number or a name. A name needs the admin API: run
+the command on a node, or add --api. Connecting a volume again prints the same device.
 
 The first transport that the host supports is used: the kernel's AoE driver (aoe), its
 NBD driver (nbd), or FUSE with a loop device (nbdfuse). The device grows with the
@@ -92,7 +95,7 @@ With --persistent, a systemd service connects the volume at every boot as
 				return err
 			}
 			row := describe(d)
-			if h.JSON {
+			if o.finder.JSON() {
 				return cli.PrintJSON(cmd.OutOrStdout(), row)
 			}
 			_, err = fmt.Fprintln(cmd.OutOrStdout(), row.name())
@@ -103,13 +106,16 @@ With --persistent, a systemd service connects the volume at every boot as
 	f.StringVar(&o.transport, "transport", "auto", "aoe, nbd, nbdfuse, or auto for the first that works here")
 	f.BoolVar(&o.persistent, "persistent", false, "connect the volume at every boot, too (needs systemd)")
 	f.DurationVar(&o.timeout, "timeout", 10*time.Second, "fail if the volume does not answer for this long")
-	f.BoolVar(&h.JSON, "json", false, "print the result as JSON")
+	o.finder = ctl.NewVolumeFinder(cmd)
 	return cli.ExitByCode(cmd)
 }
 
 func (o *connectOptions) connect(ctx context.Context, volume string) (*blockdev.Device, error) {
 	if err := blockdev.CheckTransport(o.transport); err != nil {
 		return nil, err
+	}
+	if volume == "" {
+		return nil, cli.UsageError("which volume? Give its address, as in e7.1")
 	}
 	if o.timeout <= 0 {
 		return nil, cli.UsageError("--timeout %s: choose more than 0", o.timeout)
@@ -140,27 +146,6 @@ func (o *connectOptions) connect(ctx context.Context, volume string) (*blockdev.
 		}
 		return nil
 	})
-}
-
-// identify finds the volume that an argument names.
-func (o *connectOptions) identify(ctx context.Context, volume string) (*blockdev.Device, error) {
-	interfaces, _, err := blockdev.FindInterfaces(ctx, o.Interfaces)
-	if err != nil {
-		return nil, err
-	}
-	at, err := cli.ParseAddress(volume)
-	if err != nil {
-		if at, err = blockdev.Locate(ctx, interfaces, volume); refusal.CodeOf(err) == refusal.NotFound {
-			return nil, cli.Refuse(refusal.NotFound,
-				"Give the volume's address, as in e7.1: hosts do not see volume names. See: clade initiator discover",
-				"%w", err)
-		} else if err != nil {
-			return nil, err
-		}
-	}
-	d := &blockdev.Device{Dir: deviceDir(at.String()), Address: at, Interfaces: interfaces, Standalone: true}
-	_, err = d.Ask(ctx, o.timeout, nil)
-	return d, err
 }
 
 // replace lets d continue an earlier connection of its address, or removes that connection.

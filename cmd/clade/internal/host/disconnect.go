@@ -17,15 +17,17 @@ import (
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/machine"
 )
 
 func (h *hostOptions) disconnectCommand() *cobra.Command {
-	return cli.ExitByCode(&cobra.Command{
+	var finder *ctl.VolumeFinder
+	cmd := &cobra.Command{
 		Use:   "disconnect VOLUME",
 		Short: disconnectShort,
-		Long: `Remove the block device of 'clade host connect', and its systemd service. VOLUME is an
-address such as e7.1, a serial number, or the device.
+		Long: `Remove the block device of 'clade host connect', and its systemd service. VOLUME is the
+device, or the volume's address, slot, serial number or name. A name needs the admin API.
 
 The command refuses while the device is mounted or open. It works while the cluster is
 down. The kernel's AoE driver keeps listing the volume in /dev/etherd.`,
@@ -33,34 +35,22 @@ down. The kernel's AoE driver keeps listing the volume in /dev/etherd.`,
 		Args:    cli.ExactArgs(1),
 		PreRunE: h.onThisHost,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := findDevice(args[0])
+			d, err := findDevice(cmd.Context(), finder, args[0])
 			if err != nil {
 				return err
 			}
 			if err := exclusively(d.Address, func() error { return remove(cmd.Context(), d) }); err != nil {
 				return err
 			}
+			if finder.JSON() {
+				return cli.PrintJSON(cmd.OutOrStdout(), map[string]string{"volume": d.Address.String()})
+			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "disconnected %s\n", d.Address)
 			return err
 		},
-	})
-}
-
-// findDevice returns the connection that an address, a serial number or a device names.
-func findDevice(name string) (*blockdev.Device, error) {
-	at, err := cli.ParseAddress(name)
-	isAddress, number := err == nil, blockdev.Number(name)
-	all, err := connectedDevices()
-	for _, d := range all {
-		if isAddress && d.Address == at || d.Volume == name || name == stableName(d.Address) ||
-			number != 0 && number == blockdev.Number(d.Path()) {
-			return d, nil
-		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	return nil, cli.Refuse(refusal.NotFound, "See: clade host devices", "%q is not connected on this host", name)
+	finder = ctl.NewVolumeFinder(cmd)
+	return cli.ExitByCode(cmd)
 }
 
 // remove disconnects a device that nothing uses.

@@ -31,13 +31,14 @@ func NewCommand() *cobra.Command {
 func newCommand(h *hostOptions) *cobra.Command {
 	o := h.Options
 	o.Timeout, o.Shelf, o.Slot = askTimes*askEach, -1, -1
+	registry := ctl.HostCommands()
 	cmd := &cobra.Command{
 		Use:   "host",
 		Short: short,
 		Args:  cli.Args(cobra.NoArgs),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			if f := cmd.Flags(); cmd.Flag("api") != nil && (f.Changed("interface") || f.Changed("root")) {
+			if f := cmd.Flags(); slices.Contains(registry, cmd) && (f.Changed("interface") || f.Changed("root")) {
 				return cli.UsageError("--interface and --root belong to 'host setup' and 'host check'")
 			}
 			if i, err := os.Stat(h.root); err != nil || !i.IsDir() {
@@ -53,7 +54,7 @@ func newCommand(h *hostOptions) *cobra.Command {
 	setup, check := h.setupCommand(), h.checkCommand()
 	check.Flags().BoolVar(&o.JSON, "json", false, "print the result as JSON")
 	cmd.AddCommand(h.connectCommand(), h.disconnectCommand(), h.devicesCommand(), h.serverCommand(), setup, check)
-	cmd.AddCommand(ctl.HostCommands()...)
+	cmd.AddCommand(registry...)
 	return cmd
 }
 

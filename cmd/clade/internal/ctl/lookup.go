@@ -1,0 +1,39 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/report"
+	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/machine"
+)
+
+// ErrNoAPI means that this host is not a node, and that no node was named.
+var ErrNoAPI = errors.New("a host sees volume names only through the admin API")
+
+// VolumeFinder resolves volume names for commands that also work without the admin API.
+type VolumeFinder struct{ target Target }
+
+// NewVolumeFinder gives a command the flags --dir, --api and --json.
+func NewVolumeFinder(cmd *cobra.Command) *VolumeFinder {
+	f := &VolumeFinder{}
+	f.target.addFlags(cmd)
+	return f
+}
+
+// JSON reports whether --json was given.
+func (f *VolumeFinder) JSON() bool { return f.target.JSON }
+
+// Find looks a volume up as all commands do.
+func (f *VolumeFinder) Find(ctx context.Context, arg string) (*report.VolumeStatus, error) {
+	t := &f.target
+	if t.addr == "" && t.Dir == cli.DefaultDir && !machine.Exists(filepath.Join(t.Dir, "config.toml")) {
+		return nil, ErrNoAPI
+	}
+	_, v, err := lookUp(ctx, t, arg, findVolume)
+	return v, err
+}
