@@ -15,7 +15,7 @@ func (n *Node) View(nowNs int64) *report.View {
 		LogHangs: n.standsAside(), CopiesLate: n.front.Copies.Late(nowNs, copiesLostNs),
 		Connected: slices.Clone(n.peers.conn), Open: slices.Clone(n.disks.open), Reach: slices.Clone(n.reach()), Notes: slices.Clone(n.disks.notes),
 		Paths: n.opt.Paths, BeatsPerSecond: int(second / n.opt.HeartbeatNs), Plan9: n.front.Plan9(nowNs)}
-	w.WallMs, w.News, w.NewsNs = n.book.machine.wallMs(nowNs), n.admin.news.body, n.admin.news.atNs
+	w.WallMs, w.News = n.book.machine.wallMs(nowNs), report.News(n.admin.news)
 	if n.san.Rival(n.now) {
 		w.Rival = rival(n.opt.Shelf)
 	}

@@ -235,7 +235,7 @@ func (c *ReplicationEdit) apply(s *State, h Header) Result {
 	if c.Version != s.Replication.Version && !mutated("REPLICATION_LATE") {
 		return Result{Err: ErrStale}
 	}
-	if c.Replica != nil && c.Link == nil {
+	if c.Replica != nil && (c.Link == nil || c.Link.ID == UUID{}) {
 		return void("a replica without a link: %w", ErrInvalid)
 	}
 	r := c.edited(s)

@@ -60,6 +60,7 @@ func TestInvalidReplicationEditsChangeNothing(t *testing.T) {
 		"no key":       {Peer: &Peer{ID: UUID{3}, Name: "x"}},
 		"slot 255":     {Peer: &Peer{ID: UUID{3}, Name: "x", Key: Secret{1}, FirstSlot: 250, Slots: 6}},
 		"second link":  {Link: &Link{ID: UUID{3}, Peer: p.ID, Vol: 1}},
+		"no link id":   {Link: &Link{Peer: p.ID}, Replica: createCmd(20, 2, 1, 64)},
 		"only replica": {Replica: createCmd(20, 2, 1, 64)},
 	} {
 		if c.Version = before.Version; m.apply(1, c).OK() || !reflect.DeepEqual(m.s.Replication, before) {

@@ -26,8 +26,9 @@ const (
 const (
 	helloBytesMax    = 1 << 10
 	greetingBytesMax = 32 << 10
-	// MessageBytesMax limits a request or a reply.
-	MessageBytesMax = 16 << 20
+	messageBytesMax  = 1 << 20
+	// messageValuesMax bounds what a message becomes in memory: "{}," can decode to a large struct.
+	messageValuesMax = 32 << 10
 
 	handshakeTimeout = 5 * time.Second
 	messageTimeout   = 30 * time.Second
@@ -106,7 +107,7 @@ func (c *Conn) Send(message any) error {
 // Receive reads a request or a reply.
 func (c *Conn) Receive(message any) error {
 	_ = c.raw.SetDeadline(time.Now().Add(messageTimeout)) // as in Send
-	return c.read(message, MessageBytesMax)
+	return c.read(message, messageBytesMax)
 }
 
 func (c *Conn) write(message any) error {
@@ -128,6 +129,9 @@ func (c *Conn) read(message any, limit uint32) error {
 	var body bytes.Buffer // grows with what arrives, not with what is announced
 	if _, err := io.CopyN(&body, c.tls, int64(length)); err != nil {
 		return err
+	}
+	if bytes.Count(body.Bytes(), []byte(",")) > messageValuesMax {
+		return fmt.Errorf("a message exceeds the limit of %d values", messageValuesMax)
 	}
 	if err := json.Unmarshal(body.Bytes(), message); err != nil {
 		return fmt.Errorf("a message is malformed: %.200s", err.Error())

@@ -188,12 +188,14 @@ func TestIdleConnectionsDoNotLockAPeerOut(t *testing.T) {
 }
 
 func TestOversizedMessagesAreRefused(t *testing.T) {
-	c, err := connect(t, leader(func(c *Conn) { _, _ = c.tls.Write([]byte{0xff, 0xff, 0xff, 0xff}) }).start(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Receive(new(any)); err == nil || !strings.Contains(err.Error(), "exceeds") {
-		t.Errorf("got %v", err)
+	for _, message := range []any{strings.Repeat("x", messageBytesMax), make([]struct{}, 2*messageValuesMax)} {
+		c, err := connect(t, leader(func(c *Conn) { _ = c.Send(message) }).start(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Receive(new(any)); err == nil || !strings.Contains(err.Error(), "exceeds") {
+			t.Errorf("%T: %v", message, err)
+		}
 	}
 }
 

@@ -29,7 +29,6 @@ type mock struct {
 	stream func(io.Writer, transfer.Header) error
 	heard  *poll // the site's last one
 	polls  int
-	pulls  int
 }
 
 var mockSecret = membership.Secret{1}
@@ -74,8 +73,6 @@ func (m *mock) Serve(_ context.Context, c *peering.Conn) {
 		m.key = q.Pair.Key
 	case q.Poll != nil:
 		m.heard, m.polls = q.Poll, m.polls+1
-	default:
-		m.pulls++
 	}
 	m.mu.Unlock()
 	if c.Send(reply{Poll: &poll{Links: links}}) != nil || q.Pull == nil {
@@ -127,13 +124,7 @@ func (m *mock) await(what string, holds func() bool) {
 func (m *mock) awaitPolls(n int) {
 	m.site.t.Helper()
 	m.change(func() { m.polls = 0 })
-	m.await("polls", func() bool { m.site.session(m.id).pollAgain(); return m.polls > n })
-}
-
-func (s *site) session(id membership.UUID) *session {
-	p, err := s.nodes[0].session(s.ctx(), id)
-	check(s.t, err)
-	return p
+	m.await("polls", func() bool { return m.polls > n })
 }
 
 // ask sends a request to the site. A stream that follows is passed to consume.

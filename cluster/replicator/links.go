@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/replication"
+	"clade/cluster/report"
 	"clade/membership"
 	"clade/raid"
 )
@@ -97,7 +97,10 @@ func (s *Service) Stop(ctx context.Context, vol raid.VolumeID) error {
 	case row == nil:
 		err = errNotReplicated
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return s.awaitLink(ctx, vol, func(r *api.Replication) bool { return r.State == api.ReplicationStopped })
 }
 
 func (s *Service) stop(ctx context.Context, id membership.UUID) error {
@@ -172,7 +175,7 @@ func (s *Service) Set(ctx context.Context, vol raid.VolumeID, change api.Replica
 	if err != nil {
 		return err
 	}
-	now, err := s.replicationOf(ctx, vol)
+	now, err := s.linkStatus(ctx, vol)
 	if err != nil {
 		return err
 	}
@@ -193,7 +196,7 @@ func (s *Service) Set(ctx context.Context, vol raid.VolumeID, change api.Replica
 		if _, err := replication.Command(s.owner(ctx, vol), q); err != nil {
 			return err
 		}
-		err = s.awaitStatus(ctx, vol, func(r *api.Replication) bool {
+		err = s.awaitLink(ctx, vol, func(r *api.Replication) bool {
 			return r.Retention == api.Retention(wanted.Retention)
 		})
 	}
@@ -203,30 +206,32 @@ func (s *Service) Set(ctx context.Context, vol raid.VolumeID, change api.Replica
 	return s.editLink(ctx, row.ID, apply)
 }
 
-// replicationOf returns what the status says about a volume's link.
-func (s *Service) replicationOf(ctx context.Context, vol raid.VolumeID) (*api.Replication, error) {
+// replicationOf returns what a status says about a volume's link, or nil.
+func replicationOf(status *report.Status, vol raid.VolumeID) *api.Replication {
+	for i := range status.Volumes {
+		if v := &status.Volumes[i]; v.ID == vol {
+			return v.Replication
+		}
+	}
+	return nil
+}
+
+// linkStatus returns the present status of a volume's link.
+func (s *Service) linkStatus(ctx context.Context, vol raid.VolumeID) (*api.Replication, error) {
 	status, err := s.node.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for i := range status.Volumes {
-		if v := &status.Volumes[i]; v.ID == vol && v.Replication != nil {
-			return v.Replication, nil
-		}
+	if r := replicationOf(status, vol); r != nil {
+		return r, nil
 	}
 	return nil, errNotReplicated
 }
 
-// awaitStatus waits briefly for the owner's heartbeat to show a change that has been made, so that
-// the operator's next command on this node sees it.
-func (s *Service) awaitStatus(ctx context.Context, vol raid.VolumeID, shows func(*api.Replication) bool) error {
-	for began := time.Now(); time.Since(began) < pollEvery; {
-		if r, err := s.replicationOf(ctx, vol); err != nil || shows(r) {
-			break
-		}
-		if err := sleep(ctx, retryEvery/4); err != nil {
-			return err
-		}
-	}
-	return nil
+// awaitLink is awaitStatus for a volume's link, which may end meanwhile.
+func (s *Service) awaitLink(ctx context.Context, vol raid.VolumeID, shows func(*api.Replication) bool) error {
+	return s.awaitStatus(ctx, func(status *report.Status) bool {
+		r := replicationOf(status, vol)
+		return r == nil || shows(r)
+	})
 }

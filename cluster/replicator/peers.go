@@ -116,7 +116,6 @@ func (s *Service) AddPeer(ctx context.Context, spec api.PeerSpec) (string, error
 	}
 	fresh := membership.Peer{ID: t.ID, Name: cmp.Or(spec.Name, t.Cluster), Key: newSecret(), Invitation: t.Secret,
 		Addresses: t.Addresses, Fixed: t.Fixed}
-	limits := api.PeerUpdate{CapacityBytes: &spec.CapacityBytes, Slots: spec.Slots, MBps: &spec.MBps}
 	var p membership.Peer
 	err = s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		r := &st.Replication
@@ -132,6 +131,8 @@ func (s *Service) AddPeer(ctx context.Context, spec api.PeerSpec) (string, error
 		if other := r.PeerNamed(p.Name); other != nil && other.ID != p.ID {
 			return nil, peerExists(p.Name)
 		}
+		capacity, mbps := cmp.Or(spec.CapacityBytes, p.CapacityBytes), cmp.Or(spec.MBps, float64(p.BytesPerSecond)/1e6)
+		limits := api.PeerUpdate{CapacityBytes: &capacity, Slots: spec.Slots, MBps: &mbps}
 		return &membership.ReplicationEdit{Peer: &p}, update(&p, limits)
 	})
 	if err != nil || !p.Pairing() {
@@ -146,15 +147,19 @@ func (s *Service) AddPeer(ctx context.Context, spec api.PeerSpec) (string, error
 			return &membership.ReplicationEdit{DropPeer: p.ID}, nil
 		}) // if the row stays, it is listed as pairing
 	}
-	return p.Name, s.explainPairing(t, err)
+	if err != nil {
+		return "", s.explainPairing(t, err)
+	}
+	return p.Name, s.awaitStatus(ctx, func(status *report.Status) bool {
+		row := status.Peer(p.Name)
+		return row == nil || row.State == api.PeerConnected
+	})
 }
 
 func (s *Service) explainPairing(t *peering.Token, err error) error {
 	const again = "run clade peer invite in the other cluster again"
 	var refused *peerRefusal
 	switch {
-	case err == nil:
-		return nil
 	case errors.Is(err, peering.ErrUnknown):
 		return refusal.New(again, "the invitation has been used, or is older than a day")
 	case errors.As(err, &refused):

@@ -19,9 +19,9 @@ const portOffset = 100
 
 // port is this node's listener for peers. It belongs to the goroutine of Service.Run.
 type port struct {
-	addr    string // as peers reach it
-	close   func() // nil: it is not open
-	lastErr string // logged once
+	listener net.Listener
+	close    func() // nil: it is not open
+	lastErr  string // logged once
 }
 
 // tendPort keeps the port open while there is a peer or an invitation, and publishes its address.
@@ -38,17 +38,17 @@ func (s *Service) tendPort(ctx context.Context, st *membership.State) {
 			if err.Error() != s.port.lastErr {
 				s.opt.Log.Error("cannot open the port for replication peers", "err", err)
 			}
-			s.port.addr, s.port.lastErr = "", err.Error()
+			s.port.lastErr = err.Error()
 			return
 		}
-		s.port = port{addr: s.advertised(self, l), close: s.serve(ctx, l)}
-		s.opt.Log.Info("listening for replication peers", "addr", s.port.addr)
+		s.port = port{listener: l, close: s.serve(ctx, l)}
+		s.opt.Log.Info("listening for replication peers", "addr", s.advertised(self, l))
 	}
-	if r.Port(self.ID) != s.port.addr {
+	if addr := s.advertised(self, s.port.listener); r.Port(self.ID) != addr {
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
 		_ = s.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) { // the next look repeats it
-			return &membership.ReplicationEdit{Port: &membership.PeerPort{Node: self.ID, Addr: s.port.addr}}, nil
+			return &membership.ReplicationEdit{Port: &membership.PeerPort{Node: self.ID, Addr: addr}}, nil
 		})
 	}
 }

@@ -86,6 +86,9 @@ func (p *poll) sanitize() error {
 	p.Unreachable = peering.Printable(p.Unreachable)
 	for i := range p.Links {
 		l := &p.Links[i]
+		if l.Offer != nil {
+			l.Offer.Name = peering.Printable(l.Offer.Name)
+		}
 		if l.Trouble = peering.Printable(l.Trouble); !addressPattern.MatchString(l.Volume) ||
 			!layoutPattern.MatchString(l.Layout) {
 			l.Volume, l.Layout = "", ""

@@ -58,6 +58,7 @@ func (p *session) createReplica(ctx context.Context, st *membership.State, far *
 	if err := p.s.edit(ctx, plan); err != nil {
 		return err
 	}
+	p.s.opt.Log.Info("created a replica for a peer", "name", far.Offer.Name, "primary", far.Volume)
 	defer p.pollAgain()
 	return p.s.settle(ctx, membership.UUID(far.ID))
 }

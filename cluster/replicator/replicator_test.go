@@ -84,30 +84,29 @@ func TestATransferSurvivesTheLeadersOfBothSides(t *testing.T) {
 	vol, image := prod.create(1, 16*mib, true), make([]byte, 16*mib)
 	prod.write(1, image, 0, randomBytes(16*mib, 1))
 	prod.start(vol, "dr")
-	reached := uint64(0)
-	for _, s := range []*site{prod, dr} {
-		v := dr.awaitLink(20, "progress", func(r *api.Replication) bool {
-			return r.Transfer != nil && r.Transfer.DoneBytes > reached+mib/2
+	beyond := func(offset uint64) *report.VolumeStatus {
+		return dr.awaitLink(20, "progress", func(r *api.Replication) bool {
+			return r.Transfer != nil && r.Transfer.DoneBytes >= offset
 		})
-		if reached = v.Replication.Transfer.DoneBytes; v.Layout != "2+1" ||
-			v.Replication.Transfer.BytesPerSecond > 2e6 {
-			t.Errorf("layout %s, transfer %+v", v.Layout, v.Replication.Transfer)
-		}
-		s.nodes[s.status().Leader-1].kill()
 	}
+	v := beyond(1)
+	reached := v.Replication.Transfer.DoneBytes
+	if v.Layout != "2+1" || v.Replication.Transfer.BytesPerSecond > 2e6 {
+		t.Errorf("layout %s, transfer %+v", v.Layout, v.Replication.Transfer)
+	}
+	prod.nodes[prod.status().Leader-1].kill()
+	beyond(reached + 4*mib) // more than can have been in transit
+	dr.nodes[dr.status().Leader-1].kill()
 	unlimited := 0.0
+	list := wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}}
+	has, err := dr.any().control.Ask(dr.ctx(), list)
+	if check(t, err); has.Receiving == nil || has.Receiving.AtBytes < reached {
+		t.Errorf("the transfer had reached %d, and resumes at %+v", reached, has.Receiving)
+	}
 	check(t, dr.any().UpdatePeer(dr.ctx(), "prod", api.PeerUpdate{MBps: &unlimited}))
-	resumed := false
-	dr.awaitLink(20, "the point", func(r *api.Replication) bool {
-		if x := r.Transfer; x != nil && x.DoneBytes == 0 {
-			t.Fatal("the transfer has started from the beginning")
-		}
-		resumed = resumed || r.Transfer != nil
-		return r.CurrentPoint != ""
-	})
 	dr.expectCurrent(20, image)
-	if at := prod.state().Replication.Peers[0].Addresses; len(at) != 3 || !resumed {
-		t.Errorf("prod has learned the addresses %v; resumed: %t", at, resumed)
+	if at := prod.state().Replication.Peers[0].Addresses; len(at) != 3 {
+		t.Errorf("prod has learned the addresses %v", at)
 	}
 }
 

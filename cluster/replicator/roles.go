@@ -54,7 +54,7 @@ func (s *Service) await(ctx context.Context, vol raid.VolumeID, done func() (boo
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		r, err := s.replicationOf(ctx, vol)
+		r, err := s.linkStatus(ctx, vol)
 		switch {
 		case err != nil:
 			return err
@@ -91,7 +91,7 @@ func (s *Service) Resync(ctx context.Context, vol raid.VolumeID, force bool) (ke
 }
 
 func (s *Service) awaitRole(ctx context.Context, vol raid.VolumeID, role string) error {
-	return s.awaitStatus(ctx, vol, func(r *api.Replication) bool { return r.Role == role })
+	return s.awaitLink(ctx, vol, func(r *api.Replication) bool { return r.Role == role })
 }
 
 // Promote makes a replica the primary. Without force, it waits for the other side's final recovery

@@ -44,6 +44,8 @@ type Options struct {
 	ClusterAddr string // where the node listens for the nodes of its own cluster
 	Wall        func() time.Time
 	Log         *slog.Logger
+
+	pollEvery time.Duration // tests poll more often; 0: as the protocol says
 }
 
 // Service is one node's part in replication.
@@ -130,6 +132,20 @@ func (s *Service) edit(ctx context.Context, plan func(*membership.State) (*membe
 			return err
 		}
 	}
+}
+
+// awaitStatus waits briefly until this node's status shows a change that has been made, so that the
+// operator's next command sees it. The status follows with the next heartbeats.
+func (s *Service) awaitStatus(ctx context.Context, shows func(*report.Status) bool) error {
+	for began := time.Now(); time.Since(began) < pollEvery; {
+		if status, err := s.node.Status(ctx); err != nil || shows(status) {
+			break
+		}
+		if err := sleep(ctx, retryEvery/4); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // owner returns the way to a volume's owner.

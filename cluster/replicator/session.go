@@ -55,11 +55,13 @@ type session struct {
 
 // linkState is what a session knows about a link. It is guarded by session.mu.
 type linkState struct {
-	far     linkInfo
-	farAt   time.Time
-	mine    replication.View
-	mineAt  time.Time
-	trouble error // why the last poll of the owner has failed
+	far    linkInfo
+	farAt  time.Time
+	mine   replication.View
+	mineAt time.Time
+
+	viewErr, observeErr error     // of the last requests to the owner
+	hungAt              time.Time // when one has last used up its time
 
 	pulling, sending *job
 	pullErr          error
@@ -89,7 +91,7 @@ func (p *session) with(id membership.UUID, change func(*linkState)) {
 
 func (p *session) run() {
 	defer p.work.Wait()
-	ticker := time.NewTicker(pollEvery)
+	ticker := time.NewTicker(cmp.Or(p.s.opt.pollEvery, pollEvery))
 	defer ticker.Stop()
 	for {
 		p.round()
@@ -120,7 +122,13 @@ func (p *session) round() {
 		if time.Since(p.began) > pairingAfter {
 			_, err = p.s.redeem(p.ctx, peer)
 			p.notePoll(peer, err)
+		} else {
+			time.AfterFunc(lookEvery/2, p.pollAgain)
 		}
+		return
+	}
+	defer p.followAddresses(peer)
+	if len(peer.Addresses) == 0 { // its first poll names them
 		return
 	}
 	mine := p.describe(st, func(ctx context.Context, row *membership.Link) (replication.View, error) {
@@ -137,7 +145,6 @@ func (p *session) round() {
 		})
 		p.reconcile(st, theirs)
 	}
-	p.followAddresses(peer)
 }
 
 // state returns the replicated state and the peer's row, or why the session has to end.
@@ -188,17 +195,38 @@ func (p *session) running(st *membership.State, row *membership.Link) bool {
 	return row != nil && (row.Peer == p.id || mutated("PEER_OWN_LINKS")) && !row.Stopped && st.Volume(row.Vol) != nil
 }
 
-// eachLink calls do for all running links concurrently, and waits for the calls.
+// eachLink calls do concurrently for the running links whose volumes are served, and waits for the
+// calls. A volume that has just failed to answer gets less time, because all the others wait.
 func (p *session) eachLink(st *membership.State, do func(context.Context, *membership.Link)) {
-	ctx, cancel := context.WithTimeout(p.ctx, stepTimeout)
-	defer cancel()
+	const hungTimeout, hungFor = time.Second, 30 * time.Second
 	var calls sync.WaitGroup
-	for i := range st.Replication.Links {
-		if row := &st.Replication.Links[i]; p.running(st, row) && row.Started && st.Volume(row.Vol).Data.Active {
-			calls.Go(func() { do(ctx, row) })
+	for _, v := range p.s.status.Load().Volumes {
+		row := st.Replication.Link(v.ID)
+		if !p.running(st, row) || !row.Started || !v.Active || v.Health == "suspended" {
+			continue
 		}
+		timeout := stepTimeout
+		p.with(row.ID, func(l *linkState) {
+			if time.Since(l.hungAt) < hungFor {
+				timeout = hungTimeout
+			}
+		})
+		calls.Go(func() {
+			ctx, cancel := context.WithTimeout(p.ctx, timeout)
+			defer cancel()
+			if do(ctx, row); ctx.Err() != nil && timeout == stepTimeout {
+				p.with(row.ID, func(l *linkState) { l.hungAt = time.Now() })
+			}
+		})
 	}
 	calls.Wait()
+}
+
+func ownerError(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return errors.New("the volume's owner does not answer")
+	}
+	return err
 }
 
 // describe returns this side's part of a poll, with the views that view returns.
@@ -216,10 +244,8 @@ func (p *session) describe(st *membership.State,
 		v, err := view(ctx, row)
 		p.with(row.ID, func(l *linkState) {
 			info := out.link(row.ID)
-			if err == nil {
+			if l.viewErr = ownerError(err); err == nil {
 				info.View, l.mine, l.mineAt = &v, v, time.Now()
-			} else {
-				l.trouble = err
 			}
 			if l.pulling != nil {
 				info.DoneBytes = l.pulling.doneBytes.Load()
@@ -254,7 +280,7 @@ func infoOf(st *membership.State, row *membership.Link) linkInfo {
 func (l *linkInfo) setTrouble(err error) {
 	if err != nil {
 		_, next := explain(err)
-		l.Trouble, l.Lasting = err.Error(), next != ""
+		l.Trouble, l.Lasting = peering.Printable(err.Error()), next != ""
 	}
 }
 
@@ -307,7 +333,7 @@ func (p *session) observe(ctx context.Context, st *membership.State, row *member
 			err = p.s.propose(ctx, &membership.Grow{Vol: row.Vol, SizeBytes: reply.GrowToBytes})
 		}
 	}
-	p.with(row.ID, func(l *linkState) { l.trouble = err })
+	p.with(row.ID, func(l *linkState) { l.observeErr = ownerError(err) })
 }
 
 func observation(row *membership.Link) replication.Request {
@@ -413,7 +439,7 @@ func (p *session) linkNews(row *membership.Link) report.LinkNews {
 	} else if l.sending != nil {
 		news.BytesPerSecond = l.sending.rate()
 	}
-	if err := cmp.Or(l.pullErr, l.trouble); err != nil {
+	if err := cmp.Or(l.pullErr, l.viewErr, l.observeErr); err != nil {
 		news.Message, news.Next = explain(err)
 	} else if l.far.Trouble != "" {
 		if news.Message = "the peer reports: " + l.far.Trouble; l.far.Lasting {

@@ -123,7 +123,7 @@ func (n *testNode) start() {
 			return st.Status, nil
 		}
 		n.Service = New(Node{ID: r.Identity().Node, Admin: r.Admin, State: r.State, Status: status},
-			Options{Listen: cfg.Admin.Peer, Wall: time.Now, Log: log})
+			Options{Listen: cfg.Admin.Peer, Wall: time.Now, Log: log, pollEvery: 250 * time.Millisecond})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func(s *Service) { s.Run(ctx); close(done) }(n.Service)

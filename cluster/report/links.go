@@ -22,6 +22,12 @@ type ReplicationNews struct {
 	Links []LinkNews `json:"links,omitempty"`
 }
 
+// News is the latest ReplicationNews that a node has received.
+type News struct {
+	JSON []byte
+	AtNs int64
+}
+
 // PeerNews is the state of the connection to a peer.
 type PeerNews struct {
 	ID        membership.UUID `json:"id"`
@@ -51,7 +57,7 @@ type LinkNews struct {
 // addReplication fills in the peers, and each volume's side of its link.
 func (w *View) addReplication(out *Status) {
 	var news ReplicationNews
-	current := json.Unmarshal(w.News, &news) == nil && w.NowNs-w.NewsNs < newsLastNs
+	current := json.Unmarshal(w.News.JSON, &news) == nil && w.NowNs-w.News.AtNs < newsLastNs
 	r := &w.State.Replication
 	for i := range r.Peers {
 		out.Peers = append(out.Peers, peerStatus(&r.Peers[i], &news, current))
@@ -71,7 +77,7 @@ func (w *View) addReplication(out *Status) {
 			}
 			if k := slices.IndexFunc(news.Links, func(n LinkNews) bool { return n.ID == l.row.ID }); k >= 0 {
 				l.news = news.Links[k]
-				l.news.LagMs += (w.NowNs - w.NewsNs) / 1e6
+				l.news.LagMs += (w.NowNs - w.News.AtNs) / 1e6
 			}
 		}
 		ownersNowMs := w.WallMs
@@ -174,8 +180,9 @@ func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 			refusal.Command("replication", "stop", r.Address)
 	case o.State == replication.SplitBrain || o.State == replication.NeedsResync:
 	case l.peer.State != api.PeerConnected || l.news.OneWay:
-		return api.ReplicationUnreachable, "peer " + r.Peer + " is " + l.peer.State + ": " + l.peer.Message, ""
-	case o.State == replication.Running || o.State == replication.NoPrimary && (o.Sending || o.Receiving):
+		return api.ReplicationUnreachable, "peer " + r.Peer + ": " + cmp.Or(l.peer.Message, l.peer.State), ""
+	case o.State == replication.Running,
+		o.State == replication.NoPrimary && (o.Sending || o.Receiving || l.news.Message != ""):
 		return l.progress(r)
 	}
 	message, next = o.Explain(r.Address, r.Peer)

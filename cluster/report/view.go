@@ -39,9 +39,8 @@ type View struct {
 	Others  []OtherTarget // targets outside of the cluster with addresses of its shelf
 	Plan9   []aoe.MAC     // hosts that lose data at the next long stall
 
-	WallMs int64  // this node's wall clock
-	News   []byte // the leader's latest ReplicationNews, as JSON
-	NewsNs int64  // when they came
+	WallMs int64 // this node's wall clock
+	News   News
 }
 
 // Heard is what a node has heard of another one, or says itself.
