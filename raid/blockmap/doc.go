@@ -53,4 +53,6 @@
 //     flatten begins only after the copies have been freed (FLATTEN_RESTART).
 //
 // The rules of unfinished copies are in receive.go, and their mutations are named COPY and CLONE.
+//
+// A replicated volume has a Link (link.go). Its rules are in docs/dev/replication.md.
 package blockmap

@@ -123,7 +123,9 @@ func (k *Keeper) snapshots() bool {
 		return false
 	}
 	if k.table == nil {
-		table, used := make([]Snapshot, SnapshotsMax), uint64(k.m.head.tables)
+		// Only the blocks in use are kept, because the table is scanned many times a second.
+		used := uint64(k.m.head.tables)
+		table := make([]Snapshot, max(used, 1)*perTable)
 		if used == 0 {
 			k.table = table
 			return true
@@ -268,6 +270,9 @@ func (k *Keeper) keep(s *Snapshot) error {
 		return err
 	}
 	i := k.slot(0)
+	if i < 0 && len(k.table) < SnapshotsMax {
+		i, k.table = len(k.table), append(k.table, make([]Snapshot, perTable)...)
+	}
 	switch c := k.m.head.copying.ID; {
 	case c != [16]byte{} && c != s.ID && s.Flags&Undo == 0:
 		return ErrCopying
