@@ -165,6 +165,18 @@ func (x *machine) drain() {
 	}
 }
 
+// suspend drops all requests, as an owner does when it loses too many disks for a while. Unlike
+// after a crash, the map continues, and has to forget the changes that did not commit.
+func (x *machine) suspend() {
+	x.pump()
+	dropped := x.queue
+	x.queue = nil
+	for i := range dropped {
+		x.m.Ended(&raid.Completion{Token: dropped[i].IO.Token, Kind: raid.DoneDropped})
+	}
+	x.pump()
+}
+
 // list returns the volume's snapshots and link immediately.
 func (x *machine) list() blockmap.Result {
 	token := x.nextToken()

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	seeds     = flag.Uint64("seeds", 48, "how many random histories TestSimulation runs")
+	seeds     = flag.Uint64("seeds", 100, "how many random histories TestSimulation runs")
 	firstSeed = flag.Uint64("seed", 0, "the first of them")
 )
 
@@ -30,7 +30,7 @@ func TestSimulation(t *testing.T) {
 		}
 	}
 	t.Logf("%v", total)
-	if *seeds >= 48 && slices.Min(slices.Collect(maps.Values(total))) == 0 {
+	if *seeds >= 100 && slices.Min(slices.Collect(maps.Values(total))) == 0 {
 		t.Errorf("the histories leave something out: %v", total)
 	}
 }
@@ -138,7 +138,7 @@ func (w *world) staff(s *side) {
 // fault lets something happen to a side.
 func (w *world) fault(s *side, disastrous bool) {
 	const hourMs = 3600_000
-	switch w.rnd.IntN(13) {
+	switch w.rnd.IntN(16) {
 	case 0, 1, 2:
 		w.crash(s)
 	case 3:
@@ -168,7 +168,10 @@ func (w *world) fault(s *side, disastrous bool) {
 				s.m.Snapshots.Hold([][16]byte{id})
 			}
 		}
-	case 12:
+	case 12, 13, 14:
+		w.log("%s drops its requests", s.name)
+		s.suspend()
+	case 15:
 		if disastrous {
 			w.restore(s)
 			w.staff(s)

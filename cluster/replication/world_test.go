@@ -258,7 +258,7 @@ func (a *actor) owner(s *side) Owner {
 			late := w.spawn(s, func(a *actor) { _, _ = a.execute(s, q) })
 			late.pausedMs = w.nowMs + w.rnd.Int64N(60_000)
 		}
-		for err = errCrashed; errors.Is(err, errCrashed); {
+		for err = errCrashed; errors.Is(err, errCrashed) || errors.Is(err, blockmap.ErrBusy); {
 			if a.travel(); s.restores != restores {
 				return reply, errCut
 			}
