@@ -47,6 +47,9 @@ type Create struct {
 	// CopyOf is the snapshot that will be copied into a thin volume. The volume is closed to hosts
 	// from its creation until a copy completes. Feature level 10; see SetCopyOf.
 	CopyOf UUID `json:"copy_of,omitzero"`
+	// CopyFrom is the volume that holds that snapshot, if the cluster makes the copy itself. It lets
+	// another node resume the copy.
+	CopyFrom raid.VolumeID `json:"copy_from,omitempty"`
 }
 
 // SetCopyOf sets CopyOf if the feature level allows it. At a lower level, the volume is closed to
@@ -57,12 +60,19 @@ func (c *Create) SetCopyOf(snapshot UUID, featureLevel int) {
 	}
 }
 
+// SetCopyFrom is SetCopyOf for a snapshot of a volume in this cluster.
+func (c *Create) SetCopyFrom(source raid.VolumeID, snapshot UUID, featureLevel int) {
+	if c.SetCopyOf(snapshot, featureLevel); c.CopyOf != (UUID{}) {
+		c.CopyFrom = source
+	}
+}
+
 // CommandType returns the tag on the wire.
 func (*Create) CommandType() string { return "create" }
 
 func (c *Create) needs() Capability {
 	switch {
-	case c.CopyOf != UUID{}:
+	case c.CopyOf != UUID{}, c.CopyFrom != 0:
 		return CapDiscardCopy
 	case c.Thin:
 		return CapSnapshots
@@ -148,6 +158,8 @@ func (c *Create) Valid() error {
 		return fmt.Errorf("a thin volume has %d TiB at most: %w", MappedBytesMax>>40, ErrInvalid)
 	case c.CopyOf != UUID{} && !c.Thin:
 		return fmt.Errorf("only a thin volume can receive a copy: %w", ErrInvalid)
+	case c.CopyFrom != 0 && c.CopyOf == UUID{}:
+		return fmt.Errorf("copy_from requires copy_of: %w", ErrInvalid)
 	case c.ExtentMiB > MaxExtentMiB:
 		return fmt.Errorf("extents of %d MiB: choose at most %d: %w", c.ExtentMiB, MaxExtentMiB, ErrInvalid)
 	case c.Domain != "" && c.Domain.Valid() != nil:

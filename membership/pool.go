@@ -22,6 +22,7 @@ type Pool struct {
 	Deferred  []DeferredShards `json:"late,omitempty"`
 	Shrink    *Shrink          `json:"shrink,omitempty"` // nil: the pool is not shrinking
 	CopyOf    UUID             `json:"copy_of,omitzero"` // see Create
+	CopyFrom  raid.VolumeID    `json:"copy_from,omitempty"`
 }
 
 // MappedBytesMax is the size of the largest volume that can be thin, or have snapshots.
@@ -108,7 +109,8 @@ func extentsMiB(l raid.Layout, extents []raid.Extent) (mib uint64) {
 func (c *Create) pooled(v *Volume) {
 	if c.Thin {
 		v.Data.Size = extentsMiB(c.Layout, v.Data.Extents) << 20
-		v.Pool = &Pool{SizeBytes: c.SizeBytes, Parts: []uint64{v.Data.Size / raid.BlockBytes}, CopyOf: c.CopyOf}
+		v.Pool = &Pool{SizeBytes: c.SizeBytes, Parts: []uint64{v.Data.Size / raid.BlockBytes},
+			CopyOf: c.CopyOf, CopyFrom: c.CopyFrom}
 	}
 }
 

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"clade/cluster/api"
@@ -96,10 +95,6 @@ func (b backend) FormatDisk(ctx context.Context, r resource.DiskRequest) (resour
 }
 
 func (b backend) Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) error {
-	t := &b.s.transfers
-	what := fmt.Sprintf("snapshot %q of volume %s is copied into volume %s",
-		snapshot, t.volume(ctx, from), t.volume(ctx, to))
-	_, err := t.run.Clone(ctx, to, from, snapshot)
-	b.s.audit(ctx, what, err)
+	_, err := b.s.transfers.copySnapshot(ctx, CloneRequest{Vol: to, FromVol: from, Name: snapshot})
 	return err
 }

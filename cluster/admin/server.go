@@ -43,6 +43,7 @@ type Server struct {
 	transfers  transferRoutes
 	replicator *replicator.Service
 	resources  *router
+	running    context.Context // ends when the server closes
 	stop       context.CancelFunc
 	wg         sync.WaitGroup
 }
@@ -51,16 +52,14 @@ type Server struct {
 func Serve(opt Options) func(*runtime.Runtime) (io.Closer, error) {
 	return func(r *runtime.Runtime) (io.Closer, error) {
 		s := &Server{opt: opt, node: r, log: opt.Log}
-		s.transfers = transferRoutes{s, transfers.New(r.Command)}
+		s.transfers = transferRoutes{Server: s, run: transfers.New(r.Command)}
 		if s.log == nil {
 			s.log = slog.New(slog.DiscardHandler)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		s.stop = cancel
+		s.running, s.stop = ctx, cancel
 		s.replicator = newReplicator(s)
-		service := resource.New(backend{s}, func(request context.Context, job func(context.Context)) {
-			s.wg.Go(func() { job(context.WithValue(ctx, callerKey{}, callerOf(request))) })
-		})
+		service := resource.New(backend{s}, s.detach)
 		s.resources = newResourceRouter(service)
 		if err := s.open(); err != nil {
 			return nil, errors.Join(err, s.Close())
@@ -73,6 +72,7 @@ func Serve(opt Options) func(*runtime.Runtime) (io.Closer, error) {
 			})
 		}
 		s.wg.Go(func() { s.watchLoad(ctx) })
+		s.wg.Go(func() { s.watchCopies(ctx) })
 		s.wg.Go(func() { s.replicator.Run(ctx) })
 		return s, nil
 	}

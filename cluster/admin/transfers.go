@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/transfers"
@@ -39,7 +41,8 @@ type CloneRequest struct {
 // transferRoutes serves the transfers of a node.
 type transferRoutes struct {
 	*Server
-	run *transfers.Runner
+	run    *transfers.Runner
+	copies singleflight.Group
 }
 
 // add adds the routes. A stream is not held in memory, and has no limit but stallMax.
@@ -152,10 +155,8 @@ func (t *transferRoutes) clone(w http.ResponseWriter, req *http.Request) {
 	if !read(w, req, &q) {
 		return
 	}
-	ctx := req.Context()
-	what := fmt.Sprintf("snapshot %q of volume %s is copied into volume %s", q.Name, t.volume(ctx, q.FromVol), t.volume(ctx, q.Vol))
-	got, err := t.run.Clone(ctx, q.Vol, q.FromVol, q.Name)
-	if t.record(req, what, err); err != nil {
+	got, err := t.copySnapshot(req.Context(), q)
+	if err != nil {
 		failed(w, err)
 		return
 	}

@@ -32,7 +32,8 @@ type VolumeRoom struct {
 	Deleting  bool          `json:"deleting"`  // deleted snapshots still take room
 	Receiving bool          `json:"receiving"` // it has a part of a snapshot that is being received or copied, and takes no writes of hosts
 
-	scheduled, dayOld int // as in wire.PoolReport
+	scheduled, dayOld int    // as in wire.PoolReport
+	copyFrom          string // name of the volume from which the cluster copies a snapshot into this one
 }
 
 // When status warns of a volume's room.
@@ -61,6 +62,9 @@ func (s *Status) rooms(w *View) {
 		}
 		x := &VolumeRoom{PoolBytes: v.Pool.MiB() << 20}
 		s.Volumes[i].Thin, s.Volumes[i].Room = v.Thin(), x
+		if source := w.State.Volume(v.Pool.CopyFrom); source != nil {
+			x.copyFrom = source.Name
+		}
 		r := w.said(i)
 		if r == nil || r.Pool == nil {
 			continue

@@ -42,6 +42,11 @@ func (s *Status) receivingNotice(v *VolumeStatus) {
 	}
 	do := "if the transfer has stopped, repeat it, or discard it: " +
 		refusal.Command("snapshot", "receive", v.Address, "--abort") + "; a volume that was new can simply be deleted"
+	if from := v.Room.copyFrom; from != "" {
+		do = "an interrupted copy resumes automatically. If the log says that it was discarded, start it again: " +
+			refusal.Command("volume", "create", v.Name, "--from", from+"@SNAPSHOT") + "; to abort it: " +
+			refusal.Command("volume", "delete", v.Address)
+	}
 	s.notice(volumeKey(v.ID)+"-receiving", do,
 		"volume %s (%s) is receiving a snapshot: hosts can neither read nor write it until the copy is complete",
 		v.Address, v.Name)

@@ -14,7 +14,7 @@ import (
 )
 
 // stallLimit is how long a copy that runs elsewhere may show no progress before it counts as
-// interrupted. A copy retries each step for a minute.
+// blocked. A copy retries each step for a minute, and the volume's owner resumes it sooner.
 const stallLimit = 2 * time.Minute
 
 // refusalWait is how long a request waits for a copy that has begun to turn out not to fit.

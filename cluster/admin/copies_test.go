@@ -1,0 +1,79 @@
+package admin
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap/transfer"
+)
+
+func init() { copyCheckInterval = 300 * time.Millisecond }
+
+// newCopySource returns a node whose volume 1 has the snapshot "a" with data, and its stream.
+func newCopySource(t *testing.T) (*node, string) {
+	n := newStorageNode(t, nil)
+	n.expect("POST /v1/volumes", `{"name":"db","size_bytes":4194304,"thin":true}`, 201)
+	var stream strings.Builder
+	w := must(transfer.NewWriter(&stream, transfer.Header{ID: [16]byte{1}, Name: "a", Size: 4 << 20}))
+	if w.Data(0, bytes.Repeat([]byte("data"), 1<<20)) != nil || w.Close() != nil {
+		t.Fatal("no stream was written")
+	}
+	n.expect("POST "+PathReceive+"?volume=1", stream.String(), 200)
+	return n, stream.String()
+}
+
+// createForCopy creates a volume that waits for the snapshot of newCopySource.
+func (n *node) createForCopy(slot uint8, from raid.VolumeID) {
+	c := &membership.Create{Slot: slot, Name: fmt.Sprint("copy", slot), SizeBytes: 4 << 20, Thin: true,
+		Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}}
+	c.SetCopyFrom(from, membership.UUID{1}, membership.MaxFeatureLevel)
+	n.propose(c)
+}
+
+// hasCopy waits until the copy into a volume is done, and compares the data.
+func (n *node) hasCopy(slot int) {
+	n.eventually(fmt.Sprint("/v1/snapshots?volume=", slot), `"cloned_from":"01`)
+	n.expect(fmt.Sprintf("POST /v1/volumes/copy%d/snapshots", slot), `{"name":"b"}`, 201)
+	stream := n.expect(fmt.Sprintf("GET %s?volume=%d&name=b", PathSend, slot), "", 200)
+	if got := strings.Count(stream, "data"); got != 1<<20 {
+		n.t.Errorf("the copy has %d of %d words", got, 1<<20)
+	}
+}
+
+func TestACopyOutlivesItsCaller(t *testing.T) {
+	t.Parallel()
+	n, _ := newCopySource(t)
+	n.createForCopy(2, 1)
+	const body = `{"vol":2,"from_vol":1,"name":"a"}`
+	conn := must(net.Dial("unix", n.socket))
+	must(fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: node\r\nContent-Length: %d\r\n\r\n%s", PathClone, len(body), body))
+	if err := conn.Close(); err != nil {
+		t.Fatal(err)
+	}
+	n.hasCopy(2)
+}
+
+// Half a stream leaves a volume as a copy does whose node has died.
+func TestTheOwnerResumesAnInterruptedCopy(t *testing.T) {
+	t.Parallel()
+	n, stream := newCopySource(t)
+	const streamed, deleted = 0, 99
+	for i, from := range []raid.VolumeID{streamed, deleted, 1} {
+		n.createForCopy(uint8(2+i), from)
+		path := fmt.Sprint("http://node", PathReceive, "?volume=", 2+i)
+		if _, text := ask(t, n.overSocket(), "POST", path, stream[:len(stream)/2]); !strings.Contains(text, "stopped") {
+			t.Fatal(text)
+		}
+	}
+	n.eventually("/v1/snapshots?volume=3", `"discarded":true`)
+	n.hasCopy(4)
+	if text := n.expect("GET /v1/snapshots?volume=2", "", 200, `"receiving"`); strings.Contains(text, "discarded") {
+		t.Errorf("a receive is not the cluster's to resume or discard: %s", text)
+	}
+}
