@@ -47,8 +47,8 @@ type Create struct {
 	// CopyOf is the snapshot that will be copied into a thin volume. The volume is closed to hosts
 	// from its creation until a copy completes. Feature level 10; see SetCopyOf.
 	CopyOf UUID `json:"copy_of,omitzero"`
-	// CopyFrom is the volume that holds that snapshot, if the cluster makes the copy itself. It lets
-	// another node resume the copy.
+	// CopyFrom is the volume that holds that snapshot, if the cluster makes the copy itself. It
+	// lets another node resume the copy.
 	CopyFrom raid.VolumeID `json:"copy_from,omitempty"`
 }
 

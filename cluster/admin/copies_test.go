@@ -52,7 +52,8 @@ func TestACopyOutlivesItsCaller(t *testing.T) {
 	n.createForCopy(2, 1)
 	const body = `{"vol":2,"from_vol":1,"name":"a"}`
 	conn := must(net.Dial("unix", n.socket))
-	must(fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: node\r\nContent-Length: %d\r\n\r\n%s", PathClone, len(body), body))
+	must(fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: node\r\nContent-Length: %d\r\n\r\n%s",
+		PathClone, len(body), body))
 	if err := conn.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -46,6 +46,7 @@ func newResourceRouter(s *resource.Service) *router {
 	volumeRoutes(r, s)
 	accessRoute(r, s)
 	snapshotRoutes(r, s)
+	cloneRoutes(r, s)
 	hostRoutes(r, s)
 	nodeRoutes(r, s)
 	diskRoutes(r, s)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"clade/cluster/refusal"
 	"clade/cluster/wire"
@@ -45,6 +46,13 @@ func describeSnapshot(volume string, q *wire.SnapshotRequest) string {
 		return "snapshot of " + volume
 	case q.Op == wire.SnapshotAbort:
 		return "snapshot receive " + volume + " --abort"
+	case q.Clone != nil:
+		return fmt.Sprintf("volume clone %s --name %s --slot %d --flatten=%t",
+			strings.TrimSuffix(volume+"@"+q.Called(), "@"), q.Clone.Volume.Name, q.Clone.Volume.Slot, q.Clone.Flatten)
+	case q.Op == wire.SnapshotFlatten && q.Cancel:
+		return "volume flatten " + volume + " --cancel"
+	case q.Op == wire.SnapshotFlatten:
+		return "volume flatten " + volume
 	case q.Schedule != nil:
 		return fmt.Sprintf("snapshot %s %s --hourly %d --daily %d --weekly %d", q.Op, volume, q.Schedule.Hourly, q.Schedule.Daily, q.Schedule.Weekly)
 	case q.Slot != nil:

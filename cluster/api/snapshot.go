@@ -10,6 +10,8 @@ type Snapshot struct {
 	WrittenBytes uint64  `json:"written_bytes" doc:"Space allocated since the previous snapshot"`
 	Scheduled    bool    `json:"scheduled" doc:"The schedule created the snapshot and will delete it"`
 	Export       *Export `json:"export,omitempty" doc:"Present while hosts can read the snapshot"`
+
+	Clones []string `json:"clones" doc:"Names of the clones that depend on it"`
 }
 
 // Export is the read-only AoE target of a snapshot.

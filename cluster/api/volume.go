@@ -38,6 +38,8 @@ type Volume struct {
 	Hosts          []string    `json:"hosts" doc:"Names of the attached hosts"`
 	Clients        []Initiator `json:"clients" doc:"Initiators that use or have used the volume"`
 	Limit          Limit       `json:"limit"`
+	Origin         *Origin     `json:"origin,omitempty" doc:"Present if it was created as a clone"`
+	Clones         []string    `json:"clones" doc:"Names of the clones that depend on it"`
 	SnapshotCount  int         `json:"snapshot_count"`
 	Operations     []Operation `json:"operations" doc:"Operations in progress on this volume"`
 
@@ -73,7 +75,7 @@ type Limit struct {
 // VolumeSpec describes a volume to create. The server chooses whatever is omitted.
 type VolumeSpec struct {
 	Name          string       `json:"name" doc:"Letters, digits, dashes, dots and underscores"`
-	SizeBytes     uint64       `json:"size_bytes,omitempty" doc:"Rounded up to 4 KiB. Optional for a copy"`
+	SizeBytes     uint64       `json:"size_bytes,omitempty" doc:"Rounded up to 4 KiB. Optional for a copy or a clone"`
 	Thin          bool         `json:"thin,omitempty" doc:"Allocate space only when it is written"`
 	Layout        string       `json:"layout,omitempty" doc:"Such as 2+1. Default: what fits the cluster"`
 	Slot          *int         `json:"slot,omitempty" doc:"0 to 254. Default: the first free slot from 1"`

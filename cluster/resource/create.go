@@ -27,42 +27,65 @@ const (
 // CreateVolume creates a volume and reports whether it is new. If a volume of that name already
 // matches the specification, that volume is the result, and an interrupted copy into it resumes.
 func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api.Volume, created bool, _ error) {
-	var source *report.VolumeStatus
+	var sourceID raid.VolumeID
 	var snapshot *wire.Snapshot
 	copyOf := (&wire.Snapshot{ID: spec.Receives}).RawID()
 	if from := spec.FromSnapshot; from != nil {
-		var err error
-		if _, source, snapshot, err = s.findSnapshot(ctx, s.cluster.latest, from.Volume, from.Snapshot); err != nil {
+		_, source, x, err := s.findSnapshot(ctx, s.cluster.latest, from.Volume, from.Snapshot)
+		if err != nil {
 			return nil, false, err
 		}
-		copyOf = snapshot.RawID()
+		sourceID, snapshot, copyOf = source.ID, x, x.RawID()
 		spec.Thin, spec.SizeBytes = true, cmp.Or(spec.SizeBytes, snapshot.SizeBytes)
 		if spec.SizeBytes < snapshot.SizeBytes {
 			return nil, false, invalid("size_bytes is less than the snapshot's %d bytes", snapshot.SizeBytes)
 		}
 	}
-	id, created, err := s.ensureVolume(ctx, spec, copyOf)
-	if err != nil {
-		return nil, false, err
-	}
-	if snapshot != nil {
-		if err := s.startCopy(ctx, id, source.ID, snapshot, created); err != nil {
-			return nil, false, err
-		}
-	}
-	st, v, err := s.cluster.awaitVolume(ctx, id, serveWait, func(v *report.VolumeStatus) bool {
-		return spec.NoWait || v.Health == "healthy" || v.Health == "degraded"
+	id, created, err := s.ensureVolume(ctx, spec, creation{
+		same: func(v *report.VolumeStatus) error { return checkSame(v, spec) },
+		create: func(st *Status, c *membership.Create) (raid.VolumeID, error) {
+			c.SetCopyFrom(sourceID, copyOf, st.Cluster.FeatureLevel)
+			reply, err := s.cluster.propose(ctx, c)
+			if err != nil {
+				return 0, err
+			}
+			return reply.Volume, nil
+		},
 	})
 	if err != nil {
 		return nil, false, err
 	}
-	return volumeOf(v, s.operations(ctx, st)), created, nil
+	if snapshot != nil {
+		if err := s.startCopy(ctx, id, sourceID, snapshot, created); err != nil {
+			return nil, false, err
+		}
+	}
+	v, err := s.awaitServed(ctx, id, spec.NoWait)
+	return v, created, err
+}
+
+// awaitServed returns a new volume once it is served, or as it is after serveWait.
+func (s *Service) awaitServed(ctx context.Context, id raid.VolumeID, noWait bool) (*api.Volume, error) {
+	st, v, err := s.cluster.awaitVolume(ctx, id, serveWait, func(v *report.VolumeStatus) bool {
+		return noWait || v.Health == "healthy" || v.Health == "degraded"
+	})
+	if err != nil {
+		return nil, err
+	}
+	return volumeOf(v, s.operations(ctx, st)), nil
+}
+
+// creation has the steps in which creating a clone differs from creating another volume.
+type creation struct {
+	// same returns an error unless an earlier attempt of this request may have created the volume.
+	same   func(*report.VolumeStatus) error
+	create func(*Status, *membership.Create) (raid.VolumeID, error)
 }
 
 // ensureVolume creates the volume unless it exists. It starts over whenever a concurrent request
 // has taken the name or the slot first.
 func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec,
-	copyOf membership.UUID) (_ raid.VolumeID, created bool, _ error) {
+	steps creation) (_ raid.VolumeID, created bool, _ error) {
 	wanted, err := parseSpec(spec)
 	if err != nil {
 		return 0, false, err
@@ -75,7 +98,7 @@ func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 		}
 		v := first(st.Cluster.Volumes, func(v *report.VolumeStatus) bool { return v.Name == spec.Name })
 		if v != nil && !spec.Exclusive {
-			return v.ID, false, checkSame(v, spec, wanted)
+			return v.ID, false, steps.same(v)
 		}
 		if spec.Layout == "" && !st.settled() {
 			if st, _, err = s.cluster.await(ctx, settleWait, (*Status).settled); err != nil {
@@ -89,10 +112,9 @@ func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 		if int(c.Slot) == triedSlot {
 			return 0, false, taken
 		}
-		c.SetCopyOf(copyOf, st.Cluster.FeatureLevel)
-		reply, err := s.cluster.propose(ctx, c)
+		id, err := steps.create(st, c)
 		if err == nil {
-			return reply.Volume, true, nil
+			return id, true, nil
 		}
 		if !rejectedAs(err, refusal.Exists) {
 			return 0, false, err
@@ -182,7 +204,11 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 }
 
 // checkSame returns an error unless the request that created a volume may have been this one.
-func checkSame(v *report.VolumeStatus, spec api.VolumeSpec, c *membership.Create) error {
+func checkSame(v *report.VolumeStatus, spec api.VolumeSpec) error {
+	c, err := parseSpec(spec)
+	if err != nil {
+		return err
+	}
 	var differs string
 	switch {
 	case v.SizeBytes != c.SizeBytes:

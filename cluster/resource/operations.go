@@ -63,7 +63,7 @@ func (s *Service) operations(ctx context.Context, st *Status) []api.Operation {
 		if v.Growing != "" {
 			add(growOperation(v, v.GrowsToBytes))
 		}
-		add(st.migrateOperation(v))
+		add(st.migrateOperation(v), flattenOperation(v))
 	}
 	for _, n := range st.Cluster.Nodes {
 		add(st.drainOperation(n.ID), st.retireOperation(n.ID))
@@ -99,6 +99,8 @@ func (s *Service) Operation(ctx context.Context, id string) (*api.Operation, err
 	case kind == api.KindGrow && v != nil:
 		size, _ := strconv.ParseUint(target, 10, 64)
 		op = growOperation(v, size)
+	case kind == api.KindFlatten && v != nil:
+		op = flattenOperation(v)
 	case kind == api.KindMigrate && v != nil:
 		op = st.migrateOperation(v)
 	case kind == api.KindDrain:

@@ -17,6 +17,7 @@ import (
 func snapshotOf(st *Status, v *report.VolumeStatus, x *wire.Snapshot) *api.Snapshot {
 	out := &api.Snapshot{ID: x.ID, Name: x.Name, Volume: v.Name, CreatedMs: x.CreatedMs,
 		SizeBytes: x.SizeBytes, WrittenBytes: x.WrittenBytes, Scheduled: x.Scheduled}
+	out.Clones = append([]string{}, x.Clones...)
 	if x.Slot != nil {
 		out.Export = &api.Export{Slot: *x.Slot, Address: fmt.Sprintf("e%d.%d", st.Cluster.Shelf, *x.Slot)}
 	}
@@ -105,6 +106,9 @@ func createdText(x *wire.Snapshot) string {
 func (s *Service) DeleteSnapshot(ctx context.Context, volume, name string, opt api.ActionOptions) (*api.Result, error) {
 	st, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
 	if err != nil {
+		return nil, err
+	}
+	if err := CheckNoClones(fmt.Sprintf("snapshot %q", x.Name), x.Clones); err != nil {
 		return nil, err
 	}
 	if export := snapshotOf(st, v, x).Export; export != nil {

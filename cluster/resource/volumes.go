@@ -50,6 +50,7 @@ func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 		AllocatedBytes: v.AllocatedBytes, WrittenBytes: v.WrittenBytes, Tolerates: v.Tolerates,
 		Layout: v.Layout, FailureDomain: string(v.Domain), Health: v.Health, Node: v.OwnerName,
 		Access: cmp.Or(v.Access, api.AccessOpen), Hosts: append([]string{}, v.Attached...),
+		Origin: originOf(v.Origin), Clones: append([]string{}, v.Clones...),
 		Labels: v.Labels, Operations: []api.Operation{}, Replication: v.Replication,
 	}
 	out.Clients = collect(v.Clients, func(c *report.ClientStatus) api.Initiator {
@@ -227,6 +228,9 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	}
 	if opt.ID != 0 && opt.ID != uint64(v.ID) {
 		return nil, fail(api.CodeNotFound, "", "volume %s has id %d, not %d", v.Name, v.ID, opt.ID)
+	}
+	if err := CheckNoClones("volume "+v.Name, v.Clones); err != nil {
+		return nil, err
 	}
 	result := newResult(opt.DryRun, fmt.Sprintf("Volume %s (%s, %s) and all its data will be permanently deleted.",
 		v.Name, v.Address, humanize.IBytes(v.SizeBytes)))

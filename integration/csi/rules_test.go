@@ -27,7 +27,7 @@ func TestRules(t *testing.T) {
 		{"readonly", readOnlyTargets}, {"together", callsAtOnce}, {"snapshots", snapshotsAndClones},
 		{"san", aLostSANIsReported}, {"mac", aNodeChangesItsMAC}, {"stats", blockVolumesHaveStats},
 		{"blank", aBlankVolumeIsNotRead}, {"deadline", aCloneOutlivesItsCaller},
-		{"match", requestsMustMatchTheVolume}, {"origin", volumesRememberTheirOrigin},
+		{"match", requestsMustMatchTheVolume}, {"origin", volumesRememberTheirOrigin}, {"clones", linkedClones},
 	} {
 		if !t.Run(c.name, func(sub *testing.T) {
 			use := func(t testing.TB) { s.t, one.t, two.t, s.controller.t, one.plugin.t, two.plugin.t = t, t, t, t, t, t }

@@ -37,7 +37,7 @@ func (u *upgrading) usesTheOld(ctx context.Context) error {
 var newCommands = map[int][]string{
 	9: {"snapshot create e7.4 early", "volume create --thin --size 1GiB", "disk empty 1 --yes", "spread on --yes",
 		"host add h --mac 02:00:00:00:00:01", "volume limit e7.4 --iops 100"},
-	10: {"volume rename e7.4 other", "migration priority hosts"},
+	10: {"volume rename e7.4 other", "migration priority hosts", "volume clone e7.4", "volume flatten e7.4"},
 }
 
 // refusesTheNew checks that nothing can be stored which the former release could not read, as long
@@ -66,6 +66,9 @@ func (u *upgrading) usesTheNew(ctx context.Context) error {
 		if _, err := u.clade(ctx, "snapshot create e7.4 former"); err != nil {
 			return err
 		}
+		if _, err := u.clade(ctx, "volume clone e7.4@former clone --slot 10"); err != nil {
+			return err
+		}
 		former, data := u.kept.sum, slices.Repeat([]byte("new way "), keptBytes/8)
 		u.kept.sum = sha256.Sum256(data)
 		if err := errors.Join(u.kept.in.WriteAt(ctx, data, 0), u.empty(ctx), u.kept.check(ctx)); err != nil {
@@ -76,8 +79,22 @@ func (u *upgrading) usesTheNew(ctx context.Context) error {
 				return err
 			}
 		}
-		return u.snapshotHas(ctx, "former", former)
+		return errors.Join(u.snapshotHas(ctx, "former", former), u.cloneHas(ctx, former))
 	})
+}
+
+// cloneHas reads the clone of a volume that the former release has written, flattens it, reads it
+// again, and deletes it.
+func (u *upgrading) cloneHas(ctx context.Context, sum [sha256.Size]byte) error {
+	for _, next := range []string{"volume flatten clone", "volume delete clone --yes --force"} {
+		if err := u.slotHas(ctx, 10, sum); err != nil {
+			return fmt.Errorf("before clade %s: %w", next, err)
+		}
+		if _, err := u.clade(ctx, next); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // snapshotHas reads the snapshot over the SAN.
@@ -85,12 +102,20 @@ func (u *upgrading) snapshotHas(ctx context.Context, name string, sum [sha256.Si
 	if _, err := u.clade(ctx, "snapshot show e7.4@"+name+" --slot 9"); err != nil {
 		return err
 	}
+	if err := u.slotHas(ctx, 9, sum); err != nil {
+		return err
+	}
+	_, err := u.clade(ctx, "snapshot hide e7.9")
+	return err
+}
+
+func (u *upgrading) slotHas(ctx context.Context, slot uint8, sum [sha256.Size]byte) error {
 	host, err := u.o.Lab.OpenHost()
 	if err != nil {
 		return err
 	}
 	defer host.Close()
-	c, err := host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: u.o.Lab.Spec.Shelf, Slot: 9})
+	c, err := host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: u.o.Lab.Spec.Shelf, Slot: slot})
 	if err != nil {
 		return err
 	}
@@ -99,10 +124,9 @@ func (u *upgrading) snapshotHas(ctx context.Context, name string, sum [sha256.Si
 		return err
 	}
 	if sha256.Sum256(data) != sum {
-		return errors.New("the snapshot's data are not what was written with the former release")
+		return fmt.Errorf("slot %d does not hold what was written with the former release", slot)
 	}
-	_, err = u.clade(ctx, "snapshot hide e7.9")
-	return err
+	return nil
 }
 
 // empty moves all shards off the first disk of n1.

@@ -8,17 +8,62 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"clade/cluster/admin"
+	resources "clade/cluster/api"
 	"clade/cluster/report"
 )
 
 // A volume with a content source is a thin volume into which the cluster copies a snapshot. The volume itself knows which snapshot it is receiving
 // or began as, so a repeated call goes on where the copy had stopped. A clone of a volume goes through a snapshot that is deleted afterwards.
+
+// The values of the parameter clone. With the last two, the volume is an instant clone instead.
+const (
+	cloneCopy    = "copy"
+	cloneLinked  = "linked"
+	cloneFlatten = "flatten"
+)
+
+// create creates the order's volume, as an instant clone if the order asks for one. At the end of a
+// long chain of clones it creates an empty volume instead, into which fill then copies the source.
+func (a *api) create(ctx context.Context, o *order, volume resources.VolumeSpec) error {
+	if o.copies() && (o.clone == cloneLinked || o.clone == cloneFlatten) {
+		source, spec := o.fromVolume, resources.CloneSpec{VolumeSpec: volume, Flatten: o.clone == cloneFlatten}
+		if m := snapshotID.FindStringSubmatch(o.fromSnapshot); m != nil {
+			source, spec.Snapshot = m[1], m[2]
+		}
+		_, parent, err := a.volume(ctx, source)
+		if err != nil {
+			return err
+		}
+		if _, err = a.node.CloneVolume(ctx, byID(parent), spec); !resources.HasCode(err, resources.CodeTooDeep) {
+			return a.translate(err)
+		}
+	}
+	_, err := a.node.CreateVolume(ctx, volume)
+	return a.translate(err)
+}
+
+// matchOrigin refuses an instant clone that was made from another source than the order's.
+func (a *api) matchOrigin(ctx context.Context, o *order, v *report.VolumeStatus) error {
+	same := strings.HasSuffix(o.fromSnapshot, "@"+v.Origin.SnapshotID)
+	if o.fromVolume != "" {
+		_, parent, err := a.volume(ctx, o.fromVolume)
+		if goneIsDone(err) != nil {
+			return err
+		}
+		same = err != nil && v.Origin.Parent == "" || err == nil && parent.ID == v.Origin.ParentID
+	}
+	if !same {
+		return status.Errorf(codes.AlreadyExists, "%s has that name, and another source", v.Address)
+	}
+	return nil
+}
 
 // copyMax only keeps a call without a deadline from waiting for ever.
 const copyMax = 24 * time.Hour
@@ -53,6 +98,9 @@ func (a *api) measure(ctx context.Context, o *order) error {
 
 // fill gives a volume with the order's name the order's content, or finds that it has that. made says that this call has created the volume.
 func (a *api) fill(ctx context.Context, o *order, v *report.VolumeStatus, made bool) error {
+	if v.Origin != nil {
+		return a.matchOrigin(ctx, o, v)
+	}
 	has, err := a.listSnapshots(ctx, v)
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ import (
 	resources "clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
+	"clade/cluster/resource"
 	"clade/cmd/clade/internal/machine"
 )
 
@@ -99,6 +100,9 @@ func (c *controller) DeleteVolume(ctx context.Context, req *spec.DeleteVolumeReq
 		}
 		if !unused {
 			return status.Errorf(codes.FailedPrecondition, "%s is in use by %s", v.Address, strings.Join(users(v), ", "))
+		}
+		if err := resource.CheckNoClones(v.Address, v.Clones); err != nil {
+			return a.translate(err)
 		}
 		if err := a.keepsSnapshots(ctx, v); err != nil {
 			return err

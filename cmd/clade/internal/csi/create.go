@@ -175,8 +175,7 @@ func (c *controller) findOrCreate(ctx context.Context, a *api, o *order) (v *rep
 		if err != nil {
 			return nil, false, err
 		}
-		_, err = a.node.CreateVolume(ctx, o.spec(slot))
-		if refused = a.translate(err); status.Code(refused) == codes.Unavailable {
+		if refused = a.create(ctx, o, o.spec(slot)); status.Code(refused) == codes.Unavailable {
 			return nil, false, refused
 		}
 		made = refused == nil

@@ -23,6 +23,7 @@ type parameters struct {
 	layout raid.Layout
 	domain membership.FailureDomain
 	thin   *bool
+	clone  string // how a volume with a content source gets its data
 	claim  membership.Labels
 }
 
@@ -58,11 +59,15 @@ func parseParameters(given map[string]string) (*parameters, error) {
 				return nil, fmt.Errorf("parameter thin %q: write true or false", value)
 			}
 			p.thin = &thin
+		case "clone":
+			if p.clone = value; value != cloneCopy && value != cloneLinked && value != cloneFlatten {
+				return nil, fmt.Errorf("parameter clone %q: choose copy, linked or flatten", value)
+			}
 		default:
 			if label := claimLabels[key]; label != "" && value != "" {
 				p.claim[label] = value
 			} else if !strings.HasPrefix(key, kubernetesKeys) {
-				return nil, fmt.Errorf("unknown parameter %q: there are layout, unit, domain and thin", key)
+				return nil, fmt.Errorf("unknown parameter %q: there are layout, unit, domain, thin and clone", key)
 			}
 		}
 	}

@@ -96,6 +96,11 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 	switch argument {
 	case "VOLUME", "PATTERN":
 		return completeVolume(s, "", typed), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
+	case "VOLUME@SNAPSHOT": // the snapshot is optional
+		if !strings.Contains(typed, "@") {
+			return completeVolume(s, "", typed), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+		}
+		out = completeSnapshot(ctx, &t, s, typed)
 	case "VOLUME@NAME":
 		if !strings.Contains(typed, "@") {
 			return completeVolume(s, "@", typed), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace

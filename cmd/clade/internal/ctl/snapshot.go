@@ -16,6 +16,7 @@ import (
 	"clade/cluster/config"
 	"clade/cluster/refusal"
 	"clade/cluster/report"
+	"clade/cluster/resource"
 	"clade/cluster/runtime"
 	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
@@ -164,12 +165,15 @@ func snapshotDeleteCommand(t *Target) *cobra.Command {
 
 The volume and its other snapshots are not affected. Space that only this snapshot
 holds is freed in the background; clade snapshot list shows how much. A snapshot that
-is exported, or is the base of an unfinished receive, cannot be deleted.`,
+is exported, has clones, or is the base of an unfinished receive cannot be deleted.`,
 		Example: "  clade snapshot delete e7.1@before-upgrade --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, s, err := t.snapshot(cmd.Context(), args[0])
 			if err != nil {
 				return err
+			}
+			if err := resource.CheckNoClones("snapshot "+args[0], s.Clones); err != nil {
+				return t.explain(err)
 			}
 			if err := cli.Confirm(cmd, yes, "Snapshot %s@%s of %s UTC will be lost.", v.Address, s.Name, takenText(s)); err != nil {
 				return err

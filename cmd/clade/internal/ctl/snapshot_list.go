@@ -18,6 +18,7 @@ import (
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 )
 
 // listedSnapshot is a row of snapshot list.
@@ -109,12 +110,22 @@ func printSnapshots(w io.Writer, shelf uint16, rows []listedSnapshot, withVolume
 	tw := cli.PlainTable(w, columns[first:]...)
 	for _, s := range rows {
 		kind := "manual"
-		pins := slices.DeleteFunc(slices.Clone(s.PinnedBy), func(by string) bool { return by == "export" })
-		if s.Scheduled {
+		pins := slices.DeleteFunc(slices.Clone(s.PinnedBy), func(by string) bool {
+			return by == "export" || by == "clone" // these are added with their names below
+		})
+		switch {
+		case s.Temporary:
+			kind = "temporary"
+		case s.Received:
+			kind = "received"
+		case s.Scheduled:
 			kind = "scheduled"
 		}
 		if s.Slot != nil {
 			pins = append(pins, fmt.Sprintf("export e%d.%d", shelf, *s.Slot))
+		}
+		if len(s.Clones) > 0 {
+			pins = append(pins, "clones "+membership.ShortList(s.Clones))
 		}
 		volume := fmt.Sprintf("%s (%s)", s.Volume, s.VolumeName)
 		tw.AppendRow(table.Row{volume, s.Name, takenText(&s.Snapshot), kind, size(&s.SizeBytes),

@@ -286,15 +286,17 @@ func nodeNote(s *runtime.Status, n *report.NodeStatus) string {
 
 // printVolumes prints the short table of the status.
 func printVolumes(w io.Writer, s *runtime.Status) {
-	tw := cli.PlainTable(w, "VOLUME", "NAME", "SIZE", "LAYOUT", "HEALTH", "OWNER", "IN SYNC")
+	head := []any{"VOLUME", "NAME", "SIZE", "LAYOUT", "HEALTH", "OWNER", "IN SYNC"}
+	tw := cli.PlainTable(w, append(head, originColumn(s.Volumes, nil)...)...)
 	for i := range s.Volumes {
 		if i == statusRowsMax && len(s.Volumes) > statusRowsMax+1 {
 			tw.AppendRow(table.Row{fmt.Sprintf("+%d more", len(s.Volumes)-i), "see clade volume list"})
 			break
 		}
 		v := &s.Volumes[i]
-		tw.AppendRow(table.Row{v.Address, cli.Cut(w, v.Name, 24), humanize.IBytes(v.SizeBytes), v.Layout, v.Health,
-			cli.Cut(w, cmp.Or(v.OwnerName, "-"), 20), inSyncCell(v)})
+		row := table.Row{v.Address, cli.Cut(w, v.Name, 24), humanize.IBytes(v.SizeBytes), v.Layout, v.Health,
+			cli.Cut(w, cmp.Or(v.OwnerName, "-"), 20), inSyncCell(v)}
+		tw.AppendRow(append(row, originColumn(s.Volumes, v)...))
 	}
 	tw.Render()
 	printLimited(w, s)

@@ -32,7 +32,7 @@ func NewVolumeCommand() *cobra.Command {
 	}, volumeCreateCommand(&t), volumeListCommand(&t), volumeShowCommand(&t), volumeGrowCommand(&t), volumeWidenCommand(&t),
 		volumeMoveCommand(&t), volumeScrubCommand(&t), volumeForceCommand(&t), volumeClientsCommand(&t), volumeDeleteCommand(&t),
 		volumeAttachCommand(&t), volumeDetachCommand(&t), volumeLimitCommand(&t), volumeDomainCommand(&t),
-		volumeRenameCommand(&t))
+		volumeRenameCommand(&t), volumeCloneCommand(&t), volumeFlattenCommand(&t))
 }
 
 // createFlags are the flags of volume create.
@@ -60,7 +60,9 @@ may start degraded. The default slot is the first free one.
 A volume is thick-provisioned unless you add --thin: it reserves its full capacity now.
 
 With --from, the volume is thin and starts as a full copy of a snapshot. The command
-returns when the copy is complete; until then, hosts cannot use the volume.`,
+returns when the copy is complete; until then, hosts cannot use the volume. The copy
+continues if the command is interrupted or a node fails. To get a writable volume
+immediately, without copying, see clade volume clone.`,
 		Example: `  clade volume create db --size 100GiB
   clade volume create archive --size 1TiB --thin --layout 4+2 --slot 2`,
 		Args: cli.Args(cobra.MaximumNArgs(1)),
@@ -70,11 +72,8 @@ returns when the copy is complete; until then, hosts cannot use the volume.`,
 			}
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 1 {
-				if f.name != "" && f.name != args[0] {
-					return cli.WrongUsage(cmd, "two names were given: %q and --name %q", args[0], f.name)
-				}
-				f.name = args[0]
+			if err := f.takeName(cmd, args); err != nil {
+				return err
 			}
 			if cmd.Flags().Changed("from") {
 				return f.createFrom(cmd, t)
@@ -90,6 +89,15 @@ returns when the copy is complete; until then, hosts cannot use the volume.`,
 			return f.await(cmd, t, v.Name, raid.VolumeID(v.ID))
 		},
 	}
+	f.add(cmd)
+	cmd.Flags().StringVar(&f.from, "from", "",
+		"copy a snapshot into it, as in e7.1@monday (then --size may be left out)")
+	_ = cmd.MarkFlagRequired("size") // fails only for a flag that does not exist
+	return cmd
+}
+
+// add adds the flags that volume create and volume clone share.
+func (f *createFlags) add(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.IntVar(&f.slot, "slot", -1, "slot (AoE minor), 0 to 254 (default: the first free one from 1 up)")
 	fl.StringVar(&f.size, "size", "", "size, as in 10GiB"+cli.SizeUnits)
@@ -106,11 +114,20 @@ returns when the copy is complete; until then, hosts cannot use the volume.`,
 	fl.BoolVar(&f.strict, "strict", false, "check the lease with the disks before each read: for nodes in virtual machines whose clock may stop")
 	fl.BoolVar(&f.thin, "thin", false,
 		"thin provisioning: allocate space on write; the size may exceed the capacity")
-	fl.StringVar(&f.from, "from", "", "copy a snapshot into it, as in e7.1@monday (then --size may be left out)")
 	cli.WaitFlags(cmd, &f.noWait, "the volume is served")
 	fl.Lookup("slot").DefValue = "0" // keeps "(default -1)" out of the help
-	_ = cmd.MarkFlagRequired("size") // fails only for a flag that does not exist
-	return cmd
+}
+
+// takeName takes the volume's name from an optional argument.
+func (f *createFlags) takeName(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	if f.name != "" && f.name != args[0] {
+		return cli.WrongUsage(cmd, "two names were given: %q and --name %q", args[0], f.name)
+	}
+	f.name = args[0]
+	return nil
 }
 
 // create creates a volume that must not exist yet. It does not wait until the volume is served.
@@ -228,6 +245,9 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 			fmt.Fprintf(w, ", served by %s", v.OwnerName)
 		}
 		fmt.Fprintln(w)
+		if v.Origin != nil {
+			fmt.Fprintln(w, cli.Wrap("it is "+originText(v.Origin), "  ", cli.Columns))
+		}
 		if !cmd.Flags().Changed("layout") && f.from == "" { // a copy must not be formatted
 			if !unprotected {
 				fmt.Fprintln(w, tolerance(s, layout, cmp.Or(v.Domain, membership.FailureDomain(f.domain))))
@@ -247,8 +267,12 @@ func volumeDeleteCommand(t *Target) *cobra.Command {
 
 The command refuses while a host has the volume open (see clade volume clients), unless
 you add --force. That host then gets no responses, even from a new volume in the same
-slot, until it has closed the device.`,
+slot, until it has closed the device. A volume with clones cannot be deleted until each
+of them is flattened or deleted.`,
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
+			if err := resource.CheckNoClones("volume "+named(v), v.Clones); err != nil {
+				return t.explain(err)
+			}
 			if !force {
 				if err := mayDelete(cmd.Context(), t, v); err != nil {
 					return err

@@ -1,9 +1,14 @@
 package ctl
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"os/signal"
 	"slices"
+	"strings"
+	"syscall"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -22,13 +27,15 @@ import (
 // createFrom makes a thin volume and copies a snapshot into it. If the slot or name that is given is that of such a copy that has stopped, it goes on
 // with that.
 func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
-	ctx := cmd.Context()
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	size, err := cli.ParseSize(cmd, f.size)
 	switch {
 	case err != nil:
 		return err
 	case f.noWait:
-		return cli.WrongUsage(cmd, "--from copies while the command runs, so it cannot be combined with --no-wait")
+		return cli.WrongUsage(cmd, "--from cannot be combined with --no-wait, but the copy continues if you "+
+			"interrupt the command")
 	case cmd.Flags().Changed("thin") && !f.thin:
 		return cli.WrongUsage(cmd, "a volume that is made from a snapshot is thin")
 	}
@@ -53,16 +60,24 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 		if spec, err = f.spec(cmd); err != nil {
 			return err
 		}
-		spec.Thin, spec.Receives = true, x.ID
-		if v, err = t.create(ctx, spec); err == nil {
-			c, id = &membership.Create{Slot: uint8(v.Slot), Name: v.Name}, raid.VolumeID(v.ID)
+		// A node that is known to be new starts the copy with the volume. The call below joins it.
+		if spec.Thin = true; membership.CapDiscardCopy.At(s.FeatureLevel) {
+			spec.FromSnapshot = &api.SnapshotRef{Volume: byID(of), Snapshot: x.ID}
 		}
+		if v, err = t.create(ctx, spec); err != nil {
+			return copyNotStarted(err)
+		}
+		c, id = &membership.Create{Slot: uint8(v.Slot), Name: v.Name}, raid.VolumeID(v.ID)
 	}
 	if err != nil {
 		return err
 	}
 	var got transfers.Received
 	if err := t.call(ctx, http.MethodPost, admin.PathClone, admin.CloneRequest{Vol: id, FromVol: of.ID, Name: x.Name}, &got); err != nil {
+		if ctx.Err() != nil {
+			return cli.Fail(cli.Failed, afterCopy(c, x, nil, false),
+				"stopped waiting; the copy into volume %q continues in the background", c.Name)
+		}
 		code := refusal.CodeOf(err)
 		if created && (code == refusal.NoRoom || code == refusal.NotFound) { // it could never be resumed
 			if _, failed := t.request(ctx, wire.AdminRequest{Kind: "delete", Vol: id}); failed == nil {
@@ -77,6 +92,19 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 		}
 	}
 	return f.await(cmd, t, c.Name, id)
+}
+
+// copyNotStarted explains the error of the request that creates a volume and starts its copy.
+func copyNotStarted(err error) error {
+	code := refusal.CodeOf(err)
+	if next := afterRefusedCopy[code]; next != "" && !strings.Contains(err.Error(), "still exists") {
+		return refusal.WithCode(code, cli.Fail(cli.Refused, next, "no volume was created: %v", err))
+	}
+	if e, ok := errors.AsType[*cli.Error](err); ok && e.Code == cli.Unreachable {
+		return cli.Fail(cli.Failed, "If clade volume list shows the volume, its copy continues in the background.",
+			"stopped waiting for the copy: %v", err)
+	}
+	return err
 }
 
 // afterRefusedCopy says what to do after a copy has failed and its volume was deleted again.
@@ -96,7 +124,7 @@ func afterCopy(c *membership.Create, x *wire.Snapshot, has *wire.SnapshotReply, 
 	case known && has.Receiving.Discarded:
 		return "The volume holds none of the data, and is closed to hosts. To delete it: " + remove
 	}
-	return fmt.Sprintf("To resume, repeat the command with --slot %d. To abort: %s", c.Slot, remove)
+	return fmt.Sprintf("To resume it or wait for it, repeat the command with --slot %d. To abort: %s", c.Slot, remove)
 }
 
 // stoppedCopy returns the volume that the flags name, if it has a part of a snapshot; nil: there is none.

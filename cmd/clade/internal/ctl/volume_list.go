@@ -26,7 +26,8 @@ func volumeListCommand(t *Target) *cobra.Command {
 or [ must match the whole name; any other pattern matches a part of it.
 
 ALLOCATED is the space reserved for a volume and its snapshots, and WRITTEN the part of
-it that holds data. RAW is the allocated space with parity. See also: clade df.`,
+it that holds data. RAW is the allocated space with parity. See also: clade df.
+ORIGIN is the snapshot that a clone depends on.`,
 		Example: `  clade volume list --wide
   clade volume list 'csi-*'
   clade volume list --filter health=degraded --filter owner=n2`,
@@ -59,6 +60,7 @@ var filterKeys = map[string]func(v *report.VolumeStatus) []string{
 	"owner":  func(v *report.VolumeStatus) []string { return []string{v.OwnerName} },
 	"host":   func(v *report.VolumeStatus) []string { return v.Attached },
 	"layout": func(v *report.VolumeStatus) []string { return []string{v.Layout} },
+	"parent": parentNames,
 	"thin":   func(v *report.VolumeStatus) []string { return []string{yesNo(v.Thin), fmt.Sprint(v.Thin)} },
 }
 
@@ -108,7 +110,7 @@ func printVolumeList(w io.Writer, s *runtime.Status, wide bool) {
 	if wide {
 		head = append(head, "THIN", "WRITTEN", "RAW", "SNAPSHOTS", "IN SYNC", "DOMAIN", "SERIAL")
 	}
-	tw := cli.PlainTable(w, head...)
+	tw := cli.PlainTable(w, append(head, originColumn(s.Volumes, nil)...)...)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		allocated, written, limit := "-", "-", "-"
@@ -124,7 +126,7 @@ func printVolumeList(w io.Writer, s *runtime.Status, wide bool) {
 			row = append(row, yesNo(v.Thin), written, humanize.IBytes(v.DisksBytes), snapshotsCell(v), inSyncCell(v),
 				v.Domain, v.Serial)
 		}
-		tw.AppendRow(row)
+		tw.AppendRow(append(row, originColumn(s.Volumes, v)...))
 	}
 	tw.Render()
 	printLimited(w, s)

@@ -32,6 +32,12 @@ func printVolume(w io.Writer, v *report.VolumeStatus) {
 		line("", "%s", v.Suspended)
 	}
 	printVolumeSpace(line, v)
+	if v.Origin != nil {
+		line("origin", "%s", originText(v.Origin))
+	}
+	if len(v.Clones) > 0 {
+		line("clones", "%s", strings.Join(v.Clones, ", "))
+	}
 	for _, x := range v.Shown {
 		line("exported", "snapshot %s as %s", x.Name, x.Address)
 	}

@@ -21,6 +21,8 @@ createNamespace: false
 
 # Each class also accepts default, reclaimPolicy and volumeBindingMode.
 # The parameters layout, unit, domain and thin mean the same as the flags of 'clade volume create'.
+# The parameter clone says how a claim with a dataSource gets its data: copy (the default), linked
+# (an instant clone that depends on its source) or flatten (one that then becomes independent).
 storageClasses:
   - name: clade
     parameters:

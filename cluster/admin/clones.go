@@ -1,0 +1,38 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+
+	"clade/cluster/api"
+	"clade/cluster/resource"
+)
+
+var statusCloned = map[int]string{201: "Created", 200: "It existed already", 202: "It is usable, and being flattened"}
+
+func cloneRoutes(r *router, s *resource.Service) {
+	handle(r, endpoint{"POST /v1/volumes/{name}/clones", "cloneVolume",
+		"Create an instant clone of a volume or of one of its snapshots", statusCloned},
+		func(ctx context.Context, in *struct {
+			VolumePath
+			Body api.CloneSpec
+		}) (int, *api.Volume, error) {
+			v, isNew, err := s.CloneVolume(ctx, in.Name, in.Body)
+			if err == nil && v.Origin.State == api.OriginFlattening {
+				return http.StatusAccepted, v, nil
+			}
+			return created(v, isNew, err)
+		})
+	handle(r, endpoint{"PUT /v1/volumes/{name}/flatten", "flattenVolume",
+		"Make a clone independent of its parent", statusStarted},
+		func(ctx context.Context, in *struct {
+			VolumePath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return started(s.Flatten(ctx, in.Name, in.ActionOptions))
+		})
+	handle(r, endpoint{"DELETE /v1/volumes/{name}/flatten", "cancelFlatten", "Cancel a flatten", statusNoContent},
+		func(ctx context.Context, in *VolumePath) (int, *api.Result, error) {
+			return noContent(s.CancelFlatten(ctx, in.Name))
+		})
+}
