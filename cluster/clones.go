@@ -37,7 +37,7 @@ func (p clonePlacement) FitFreeRuns(s *membership.State, runs membership.FreeRun
 
 // flattenConditions returns what a flatten of a volume has to respect. said returns the last report
 // of a volume's owner, or nil.
-func (v *volume) flattenConditions(s *membership.State, works raid.DiskSet,
+func flattenConditions(v *volume, s *membership.State, works raid.DiskSet,
 	said func(*raid.Volume) *wire.VolumeReport) front.FlattenConditions {
 	unhealthy := func(a *membership.Volume) bool {
 		d, r := a.Data, said(a.Data)

@@ -103,7 +103,7 @@ func reclaimStep(n *Node) {
 		}
 		if v.Map.Flatten.Unfinished() {
 			said := func(d *raid.Volume) *wire.VolumeReport { return n.book.reported(n.now, d) }
-			v.Map.Flatten.Follow(v.flattenConditions(s, n.reach(), said), log)
+			v.Map.Flatten.Follow(flattenConditions(v, s, n.reach(), said), log)
 		}
 		if v.Map.Short() {
 			v.relieve(n.now, n.front, pools, log)
