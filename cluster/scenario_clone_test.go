@@ -9,6 +9,7 @@ import (
 	"clade/aoe"
 	"clade/cluster/front"
 	"clade/cluster/refusal"
+	"clade/cluster/replication"
 	"clade/cluster/report"
 	"clade/cluster/wire"
 	"clade/membership"
@@ -328,8 +329,10 @@ func TestASilentParentNeitherReadsAsZerosNorDelaysFencing(t *testing.T) {
 	x.put(2, 0, 5)
 	l.box(3).kill()
 	l.box(3).proveDeath()
-	if !x.unanswered(x.readRequest(2, 8)) {
-		t.Fatal("an inherited block is read without the parent")
+	for range 4 {
+		if !x.unanswered(x.readRequest(2, 8)) {
+			t.Fatal("an inherited block is read without the parent")
+		}
 	}
 	x.reads(2, 5)
 	st, v := l.volumeStatus(2)
@@ -359,10 +362,12 @@ func TestASilentParentNeitherReadsAsZerosNorDelaysFencing(t *testing.T) {
 	l.operate(1, wire.AdminRequest{Kind: "control", Vol: clone,
 		Control: &aoe.ControlRequest{Kind: aoe.ControlReserveForce}})
 	l.box(3).start(true)
-	y.reads(2, 5, 1, 1)
+	l.until("the parent is served", func() bool { return l.server(1) != nil })
+	l.pass(second)
 	if st, _ = l.volumeStatus(2); problemWith(st, "-clones") != "" {
 		t.Errorf("the problem stays: %+v", st.Problems)
 	}
+	y.reads(2, 5, 1, 1)
 }
 
 // TestAFetchFollowsTheParentsOwner: a read that is sent once gets its answer from the next owner.
@@ -455,4 +460,26 @@ func TestAnOriginThatIsGoneFailsReads(t *testing.T) {
 	}
 	s.put(2, 0, 4)
 	s.reads(2, 4)
+}
+
+// TestAReplicaIsAParentAndACloneIsAPrimary: a drill's clone keeps its point while newer ones come.
+func TestAReplicaIsAParentAndACloneIsAPrimary(t *testing.T) {
+	l, _, clone, s := cloneLab(t)
+	k := l.link(clone, 3)
+	if r := l.snap(1, k.vols[1], cloning("", 4)); r.Code != refusal.NotFound {
+		t.Errorf("a clone of a replica without a point: %+v", r)
+	}
+	s.put(2, 0, 5)
+	k.pull(1)
+	l.clone(k.vols[1], cloning("", 4))
+	for value := range byte(2) {
+		s.put(2, 8, 6+value)
+		k.order(0, replication.Request{Op: replication.OpSync})
+		k.pull(1)
+	}
+	l.clone(k.vols[1], cloning("", 5))
+	l.box(3).kill() // the first volume has its only disk there
+	l.box(3).proveDeath()
+	s.reads(4, 5, 1, 1, 0)
+	s.reads(5, 5, 7, 1, 0)
 }

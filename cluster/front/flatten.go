@@ -126,11 +126,13 @@ func (f *Flattener) propose(c membership.Body) bool {
 	return true
 }
 
-// mayDiscard reports whether the ancestors can still supply every block that was copied.
+// mayDiscard reports whether the ancestors can still supply every block that was copied. That takes
+// a reply of the parent, because after a recovery the state may name a snapshot that is gone.
 func (f *Flattener) mayDiscard() bool {
-	r := f.v.Map.Origin.report()
-	return f.cond.AncestorsHealthy && r != nil && !r.Missing && !r.Silent && !r.Unreadable ||
-		mutated("CANCEL_HEALTHY")
+	o := &f.v.Map.Origin
+	r := o.report()
+	readable := r != nil && o.answeredNs != 0 && !r.Missing && !r.Silent && !r.Unreadable
+	return readable && f.cond.AncestorsHealthy || mutated("CANCEL_HEALTHY")
 }
 
 // expendable reports whether the volume holds copied blocks that can give way to hosts' writes.

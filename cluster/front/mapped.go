@@ -186,9 +186,7 @@ func (v *Volume) Pump(fr *Front) bool {
 		v.continueDeletion(fr.now)
 		m.Fetches.start()
 		fx := m.Blocks.Take(fr.now, m.admits)
-		for _, f := range fx.Fetches {
-			m.Origin.send(f)
-		}
+		m.Origin.forward(fx.Fetches)
 		for i := range fx.Requests {
 			v.hand(fr.now, &fx.Requests[i])
 		}

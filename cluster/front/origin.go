@@ -16,6 +16,8 @@ type Origin struct {
 	missing      bool  // the last reply said that the snapshot does not exist
 	unreadableNs int64 // the last reply that a block is lost; 0: none
 	probedNs     int64
+	fetchedNs    int64 // when the map last sent a fetch
+	answeredNs   int64 // the last reply
 	census       census
 }
 
@@ -61,6 +63,7 @@ func (o *Origin) Fetched(r *wire.Fetched) {
 		!r.Ranges && blocks > blockmap.FetchBlocksMax {
 		return
 	}
+	o.answeredNs = o.fr.now
 	if o.missing = r.Outcome == wire.FetchMissing; r.Outcome == wire.FetchUnreadable {
 		o.unreadableNs = o.fr.now
 	}
@@ -88,9 +91,22 @@ func (o *Origin) inherits() bool {
 	return o.v.Conf.Origin != nil && (!known || p.Done < p.Blocks)
 }
 
-// probe lets status learn of a missing snapshot before a host does, as after a recovery.
+// forward sends the fetches of the map.
+func (o *Origin) forward(fetches []blockmap.Fetch) {
+	for _, f := range fetches {
+		o.fetchedNs = o.fr.now
+		o.send(f)
+	}
+}
+
+// probe keeps status up to date while hosts read nothing inherited: the snapshot may be missing
+// after a recovery, or a silent parent may be back.
 func (o *Origin) probe() {
-	if o.inherits() && (o.probedNs == 0 || o.fr.now-o.probedNs >= probeNs) {
+	every := probeNs
+	if o.answeredNs < o.probedNs {
+		every = second
+	}
+	if o.inherits() && (o.probedNs == 0 || o.fr.now-o.probedNs >= every) {
 		o.probedNs = o.fr.now
 		o.send(blockmap.Fetch{})
 	}
@@ -106,7 +122,8 @@ func (o *Origin) report() *wire.CloneReport {
 	case !o.inherits():
 		return &wire.CloneReport{CopiedBytes: p.Done * raid.BlockBytes, Complete: true}
 	}
-	return &wire.CloneReport{CopiedBytes: p.Done * raid.BlockBytes, Silent: clone.SilentNs() >= silentNs,
+	silent := clone.SilentNs() >= silentNs && o.answeredNs < o.fetchedNs
+	return &wire.CloneReport{CopiedBytes: p.Done * raid.BlockBytes, Silent: silent,
 		Missing: o.missing, Unreadable: o.unreadableNs != 0 && o.fr.now-o.unreadableNs < unreadableNs,
 		NoSpace: o.v.Map.Flatten.starved() || o.v.Map.Flatten.cond.Paused}
 }

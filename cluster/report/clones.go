@@ -48,12 +48,23 @@ func (w *View) origins(out *Status) {
 		if v.Origin == nil {
 			continue
 		}
-		var said wire.CloneReport
-		if r := w.said(i); r != nil && r.Pool != nil && r.Pool.Clone != nil {
-			said = *r.Pool.Clone
-		}
-		out.Volumes[i].Origin = out.origin(w.State.Volumes, v, &said)
+		out.Volumes[i].Origin = out.origin(w.State.Volumes, v, cloneReport(w, i))
 	}
+}
+
+// cloneReport returns what the owner of volume i says about its origin. The pool of a flatten grows
+// often, and each time the epoch changes, so the previous report fills the gap.
+func cloneReport(w *View, i int) *wire.CloneReport {
+	d, r := w.State.Volumes[i].Data, w.said(i)
+	if h := w.heard(d.Owner); r == nil && h != nil {
+		if k := slices.IndexFunc(h.Said.Volumes, func(r wire.VolumeReport) bool { return r.Vol == d.ID }); k >= 0 {
+			r = &h.Said.Volumes[k]
+		}
+	}
+	if r == nil || r.Pool == nil || r.Pool.Clone == nil {
+		return &wire.CloneReport{}
+	}
+	return r.Pool.Clone
 }
 
 // volumeWithID returns the status of a volume, or nil.
