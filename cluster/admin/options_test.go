@@ -28,6 +28,7 @@ func TestOptionsOfVolumeRequests(t *testing.T) {
 	n.expect("PATCH /v1/volumes/vol1", `{"size_bytes":4194304,"from_bytes":2097152}`, 409, `"code":"exists"`)
 	n.expect("PATCH /v1/volumes/vol1", `{"size_bytes":4194304,"disks":[9]}`, 404)
 	n.expect("PATCH /v1/volumes/vol1", `{"labels":{"team":"shop"}}`, 200, `"labels":{"team":"shop"}`)
+	n.expect("PATCH /v1/volumes/vol1", `{"labels":{"team":"","tier":"1"}}`, 200, `"labels":{"tier":"1"}`)
 	n.expect("PATCH /v1/volumes/vol1", `{"name":"csi-1"}`, 409, "CSI driver")
 	n.expect("PATCH /v1/volumes/vol1", `{"name":"csi-1","force":true}`, 200)
 	n.expect("PATCH /v1/volumes/csi-1", `{"name":"db"}`, 409, `"code":"in_use"`)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -128,7 +129,9 @@ func updateCommands(st *Status, v *report.VolumeStatus, change api.VolumeUpdate)
 		commands = append(commands, &membership.SetLimit{Vol: v.ID, IOPS: l.IOPS, MBps: l.MBps})
 	}
 	if len(change.Labels) > 0 {
-		if err := membership.Labels(change.Labels).Valid(); err != nil {
+		set := maps.Clone(change.Labels)
+		maps.DeleteFunc(set, func(_, value string) bool { return value == "" }) // these are removed
+		if err := membership.Labels(set).Valid(); err != nil {
 			return nil, invalid("%v", err)
 		}
 		commands = append(commands, &membership.SetLabels{Vol: v.ID, Labels: change.Labels})
