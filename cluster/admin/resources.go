@@ -47,6 +47,8 @@ func newResourceRouter(s *resource.Service) *router {
 	accessRoute(r, s)
 	snapshotRoutes(r, s)
 	cloneRoutes(r, s)
+	peerRoutes(r, s)
+	replicationRoutes(r, s)
 	hostRoutes(r, s)
 	nodeRoutes(r, s)
 	diskRoutes(r, s)

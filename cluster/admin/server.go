@@ -60,6 +60,7 @@ func Serve(opt Options) func(*runtime.Runtime) (io.Closer, error) {
 		s.running, s.stop = ctx, cancel
 		s.replicator = newReplicator(s)
 		service := resource.New(backend{s}, s.detach)
+		service.EnableReplication(s.replicator, s.audit)
 		s.resources = newResourceRouter(service)
 		if err := s.open(); err != nil {
 			return nil, errors.Join(err, s.Close())

@@ -19,7 +19,7 @@ type request struct {
 	options      any // a struct whose fields have query tags, or nil
 	body         any
 	device       *api.DiskSpec // set if the request formats a device
-	copies       bool          // it copies a snapshot, for which an older node keeps the request waiting
+	copies       bool          // it may wait until data is copied, so it has no timeout
 	once         bool          // a repetition would have another result
 }
 

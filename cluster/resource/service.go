@@ -50,6 +50,8 @@ type LocalDisk struct {
 
 // Service executes requests of the resource API. It is safe for concurrent use.
 type Service struct {
+	Replication *Replication // nil until EnableReplication
+
 	node    Backend
 	cluster gateway
 	copies  *copies

@@ -139,9 +139,7 @@ func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.Rol
 	if v.Room != nil && v.Room.Receiving {
 		result.Effects[1] = "The unfinished copy that it is receiving is discarded."
 	}
-	err = s.checkClosed(ctx, v, opt.Force, result, func(v *report.VolumeStatus) []report.ClientStatus {
-		return v.Clients
-	})
+	err = s.checkClosed(ctx, v, opt.Force, result, allClients)
 	if err != nil || opt.DryRun {
 		return result, err
 	}

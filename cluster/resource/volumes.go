@@ -240,6 +240,9 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	if v.Room != nil && v.Room.Snapshots > 0 {
 		result.Effects = append(result.Effects, fmt.Sprintf("Its snapshots (%d) are deleted too.", v.Room.Snapshots))
 	}
+	if warning := DeletionWarning(v); warning != "" {
+		result.Warnings = append(result.Warnings, warning)
+	}
 	if len(v.Attached) > 0 {
 		result.Warnings = append(result.Warnings, "It is attached to "+strings.Join(v.Attached, ", ")+".")
 	}

@@ -45,8 +45,8 @@ Exit codes:
   3  unreachable: no answer from the node
   4  refused by the cluster, or unhealthy; serve: a restart will not help
   5  already exists  | instead of 4, from the commands for hosts, attachments,
-  6  not found       | QoS limits, snapshots and renaming; other commands
-  7  no space        | report these only in the "code" of --json
+  6  not found       | QoS limits, snapshots, renaming and replication; other
+  7  no space        | commands report these only in the "code" of --json
   8  in use          |
  10  serve: the worker died and --restart was not given`,
 		SilenceUsage: true, SilenceErrors: true,
@@ -81,6 +81,7 @@ func addCommands(root *cobra.Command) {
 	group("Monitoring", ctl.NewStatusCommand(), ctl.NewDFCommand(), ctl.NewTopCommand())
 	group("Storage", ctl.NewVolumeCommand(), ctl.NewSnapshotCommand(), ctl.NewDiskCommand(),
 		ctl.NewMovesCommand(), ctl.NewSpreadCommand())
+	group("Disaster recovery", ctl.NewPeerCommand(), ctl.NewReplicationCommand())
 	group("Cluster setup", node.NewInitCommand(), node.NewJoinCommand(), node.NewServeCommand(),
 		node.NewConfigCommand(), ctl.NewNodeCommand(), ctl.NewTokenCommand())
 	group("Maintenance", ctl.NewDrainCommand(), ctl.NewHandoffCommand(), ctl.NewUpgradeCommand(), ctl.NewSiteCommand())

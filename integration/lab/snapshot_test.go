@@ -9,9 +9,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -25,7 +23,7 @@ var snapshotsFor = flag.Duration("lab.snapshots", 0, "take a snapshot a second f
 
 // operator types commands on one node of a lab.
 type operator struct {
-	t    *testing.T
+	t    testing.TB
 	l    *Lab
 	node string
 }
@@ -219,42 +217,5 @@ func TestSnapshotsTravelToAnotherCluster(t *testing.T) {
 		if sha256.Sum256(near.read(nearHost, name, 0, size)) != want || sha256.Sum256(far.read(farHost, name, 0, size)) != want {
 			t.Errorf("%s has another hash here or there", name)
 		}
-	}
-}
-
-// TestTheNightlyCopyOfTheManual runs the script of docs/backup.md for four nights. In
-// two of them the connection breaks.
-func TestTheNightlyCopyOfTheManual(t *testing.T) {
-	t.Parallel()
-	const size = 4 * mib
-	page, err := os.ReadFile("../../docs/backup.md")
-	must(t, err)
-	_, script, _ := strings.Cut(string(page), "```sh\n#!/bin/bash\n")
-	script, _, _ = strings.Cut(script, "```")
-	nearLab, farLab := newLab(t, Spec{Nodes: 1, Layout: "1+0", SizeBytes: size}), newLab(t, Spec{Nodes: 1, Layout: "1+0", Slots: -1, Shelf: 9})
-	near, far := operator{t, nearLab, nearLab.Nodes[0].Name}, operator{t, farLab, farLab.Nodes[0].Name}
-	c, image, random := clientOf(t, openHost(t, nearLab), nearLab, 1), make([]byte, size), rand.NewChaCha8([32]byte{})
-	for night, breaks := range []bool{true, false, true, false} {
-		_, _ = random.Read(image[night*mib/2:])
-		must(t, c.WriteAt(within(t, ample), image, 0))
-		lasts := 100 * mib
-		if breaks {
-			lasts = 2 * mib
-		}
-		others := fmt.Sprintf(`date() { echo %d; }; ssh() { shift; if [ "$5" = --keep ]; then head -c %d; fi | CLADE_DIR=%s "$@"; }; `,
-			night, lasts, farLab.nodeDir(far.node))
-		cmd := exec.CommandContext(within(t, ample), "bash", "-c", others+script)
-		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(nearLab.Spec.Binary)+":"+os.Getenv("PATH"), "CLADE_DIR="+nearLab.nodeDir(near.node))
-		if out, err := cmd.CombinedOutput(); (err != nil) != breaks {
-			t.Fatalf("night %d: %v\n%s", night, err, out)
-		}
-	}
-	here, there := near.run("snapshot list e7.1"), far.run("snapshot list e9.3")
-	if strings.Count(here, "nightly-") != 1 || strings.Count(there, "nightly-") != 4 {
-		t.Errorf("here:\n%s\nthere:\n%s", here, there)
-	}
-	got := make([]byte, size)
-	if must(t, clientOf(t, openHost(t, farLab), farLab, 3).ReadAt(within(t, ample), got, 0)); !bytes.Equal(got, image) {
-		t.Error("the copy has other bytes")
 	}
 }

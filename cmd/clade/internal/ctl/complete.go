@@ -118,6 +118,10 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 		for _, x := range tokens {
 			add(x.Name, "%s", x.Role)
 		}
+	case "PEER":
+		for _, p := range s.Peers {
+			add(p.Name, "%s", p.State)
+		}
 	case "HOST":
 		for _, h := range s.Hosts {
 			add(h.Name, "%s", strings.Join(h.Volumes, " "))

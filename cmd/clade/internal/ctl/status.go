@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/report"
+	"clade/cluster/resource"
 	"clade/cluster/runtime"
 	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
@@ -190,6 +191,7 @@ func printStatus(w io.Writer, s *runtime.Status, events bool) {
 	if len(s.Volumes) > 0 {
 		fmt.Fprintln(w)
 		printVolumes(w, s)
+		printReplicationSummary(w, resource.Replications(s.Status))
 	}
 	if len(s.Nodes) > 0 && len(s.Disks) == 0 {
 		fmt.Fprintln(w, "\nno disks yet: clade disk add PATH")

@@ -281,6 +281,9 @@ of them is flattened or deleted.`,
 					return err
 				}
 			}
+			if warning := resource.DeletionWarning(v); warning != "" {
+				warn(cmd, warning)
+			}
 			size := humanize.IBytes(v.SizeBytes)
 			if err := cli.Confirm(cmd, yes, "All data of volume %s (%s, %s) will be lost%s.", v.Address, v.Name, size, withSnapshots(v)); err != nil {
 				return err

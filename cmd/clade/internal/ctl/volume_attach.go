@@ -84,6 +84,7 @@ func (t *Target) changeAccess(change *api.AccessUpdate) func(*cobra.Command, []s
 		if err != nil {
 			return err
 		}
+		noteReplica(cmd, v)
 		return t.Print(cmd, volumeAccess{v.Address, v.Access, v.Attached}, func(w io.Writer) {
 			fmt.Fprintf(w, "volume %s is %s\n", named(v), accessText(v))
 		})

@@ -61,6 +61,7 @@ var filterKeys = map[string]func(v *report.VolumeStatus) []string{
 	"host":   func(v *report.VolumeStatus) []string { return v.Attached },
 	"layout": func(v *report.VolumeStatus) []string { return []string{v.Layout} },
 	"parent": parentNames,
+	"role":   func(v *report.VolumeStatus) []string { return []string{roleCell(v)} },
 	"thin":   func(v *report.VolumeStatus) []string { return []string{yesNo(v.Thin), fmt.Sprint(v.Thin)} },
 }
 
@@ -107,6 +108,10 @@ func (f volumeFilter) matches(v *report.VolumeStatus) bool {
 
 func printVolumeList(w io.Writer, s *runtime.Status, wide bool) {
 	head := []any{"VOLUME", "NAME", "SIZE", "ALLOCATED", "LAYOUT", "HEALTH", "OWNER", "HOSTS", "LIMIT"}
+	replicated := slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Replication != nil })
+	if replicated {
+		head = append(head, "ROLE")
+	}
 	if wide {
 		head = append(head, "THIN", "WRITTEN", "RAW", "SNAPSHOTS", "IN SYNC", "DOMAIN", "SERIAL")
 	}
@@ -122,6 +127,9 @@ func printVolumeList(w io.Writer, s *runtime.Status, wide bool) {
 		}
 		row := []any{v.Address, v.Name, humanize.IBytes(v.SizeBytes), allocated, v.Layout, v.Health,
 			cmp.Or(v.OwnerName, "-"), hostsCell(v), limit}
+		if replicated {
+			row = append(row, roleCell(v))
+		}
 		if wide {
 			row = append(row, yesNo(v.Thin), written, humanize.IBytes(v.DisksBytes), snapshotsCell(v), inSyncCell(v),
 				v.Domain, v.Serial)

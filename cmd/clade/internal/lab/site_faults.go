@@ -3,7 +3,7 @@
 package lab
 
 import (
-	"fmt"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,13 +21,13 @@ type siteFault struct {
 }
 
 var siteFaults = map[string]siteFault{
-	"cut-link":  {"cut-link", 0, func(l *lab.Lab, _ []string) error { return l.CutLink() }},
-	"heal-link": {"heal-link", 0, func(l *lab.Lab, _ []string) error { return l.HealLink() }},
-	"delay-link": {"delay-link TIME", 1, func(l *lab.Lab, args []string) error {
+	"cut-link":  {"clade lab fault cut-link", 0, func(l *lab.Lab, _ []string) error { return l.CutLink() }},
+	"heal-link": {"clade lab fault heal-link", 0, func(l *lab.Lab, _ []string) error { return l.HealLink() }},
+	"delay-link": {"clade lab fault delay-link TIME", 1, func(l *lab.Lab, args []string) error {
 		return withDuration(args[0], l.DelayLink)
 	}},
-	"clock-ahead":  {"clock-ahead NODE TIME", 2, jumpClock(1)},
-	"clock-behind": {"clock-behind NODE TIME", 2, jumpClock(-1)},
+	"clock-ahead":  {"clade lab fault clock-ahead NODE TIME", 2, jumpClock(1)},
+	"clock-behind": {"clade lab fault clock-behind NODE TIME", 2, jumpClock(-1)},
 }
 
 func jumpClock(sign time.Duration) func(*lab.Lab, []string) error {
@@ -48,10 +48,11 @@ func withDuration(text string, do func(time.Duration) error) error {
 func faultInjector(fault lab.Fault, args []string) (func(*lab.Lab) error, error) {
 	f, found := siteFaults[string(fault)]
 	if !found {
-		f = siteFault{"FAULT NODE", 1, func(l *lab.Lab, args []string) error { return l.Do(fault, args[0]) }}
+		f = siteFault{"clade lab fault FAULT NODE", 1,
+			func(l *lab.Lab, args []string) error { return l.Do(fault, args[0]) }}
 	}
 	if len(args) != f.args {
-		return nil, &lab.UsageError{Err: fmt.Errorf("wrong number of arguments; write: clade lab fault %s", f.usage)}
+		return nil, &lab.UsageError{Err: errors.New("wrong number of arguments; write: " + f.usage)}
 	}
 	return func(l *lab.Lab) error { return f.inject(l, args) }, nil
 }

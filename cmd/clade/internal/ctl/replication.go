@@ -1,0 +1,212 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/config"
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cluster/runtime"
+	"clade/cmd/clade/internal/cli"
+)
+
+// NewReplicationCommand returns 'clade replication'.
+func NewReplicationCommand() *cobra.Command {
+	var t Target
+	return cli.ExitByCode(t.group(&cobra.Command{
+		Use:   "replication",
+		Short: "Replicate volumes to another cluster, fail over and fail back",
+		Long: `Replicate volumes to another cluster, fail over and fail back.
+
+Replication is asynchronous. At each interval the primary volume takes a crash-consistent
+recovery point, and its replica in a peer cluster pulls the changes. Hosts can use only
+the primary. To pair two clusters first, see 'clade peer'.
+
+  planned switchover   demote on the primary, then promote on the replica
+  failover             promote --force on the replica
+  failback             resync on the old primary, then a planned switchover`,
+		Example: `  prod# clade replication start e7.1 --to dr --every 1m --hourly 24 --daily 30
+  dr#   clade replication status`,
+	}, replicationStartCommand(&t), replicationSetCommand(&t), replicationStopCommand(&t),
+		replicationStatusCommand(&t), replicationSyncCommand(&t), replicationDemoteCommand(&t),
+		replicationPromoteCommand(&t), replicationResyncCommand(&t)))
+}
+
+// secondsFlag is a duration in whole seconds.
+type secondsFlag int64
+
+func (*secondsFlag) Type() string { return "duration" }
+
+func (s *secondsFlag) String() string { return report.SecondsText(float64(*s)) }
+
+func (s *secondsFlag) Set(text string) error {
+	var d config.Duration
+	if err := d.UnmarshalText([]byte(text)); err != nil || d < 0 || time.Duration(d)%time.Second != 0 {
+		return errors.New("write whole seconds or more, as in 30s, 5m or 2h")
+	}
+	*s = secondsFlag(time.Duration(d) / time.Second)
+	return nil
+}
+
+// linkSettings are the flags of start and set.
+type linkSettings struct {
+	every, alert secondsFlag
+	keep         api.Retention
+}
+
+func (l *linkSettings) addFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.Var(&l.every, "every", "time between recovery points, from 10s to 24h")
+	f.Var(&l.alert, "alert", "report a problem above this lag; 0s is two intervals plus a minute")
+	f.Uint16Var(&l.keep.Hourly, "hourly", 0, "hourly recovery points that the replica keeps")
+	f.Uint16Var(&l.keep.Daily, "daily", 0, "daily recovery points that the replica keeps")
+	f.Uint16Var(&l.keep.Weekly, "weekly", 0, "weekly recovery points that the replica keeps")
+}
+
+func (l *linkSettings) given(cmd *cobra.Command) api.ReplicationUpdate {
+	return api.ReplicationUpdate{
+		IntervalSeconds: ifGiven(cmd, "every", int64(l.every)), AlertSeconds: ifGiven(cmd, "alert", int64(l.alert)),
+		Hourly: ifGiven(cmd, "hourly", l.keep.Hourly), Daily: ifGiven(cmd, "daily", l.keep.Daily),
+		Weekly: ifGiven(cmd, "weekly", l.keep.Weekly),
+	}
+}
+
+func changesRetention(u api.ReplicationUpdate) bool {
+	return cmp.Or(u.Hourly, u.Daily, u.Weekly) != nil
+}
+
+func replicationStartCommand(t *Target) *cobra.Command {
+	var peer string
+	settings := linkSettings{every: 60}
+	start := func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
+		if settings.every == 0 { // in the API, 0 is the default
+			return cli.WrongUsage(cmd, "--every 0s: choose 10s to 24h")
+		}
+		spec := api.ReplicationSpec{
+			Peer: peer, IntervalSeconds: int64(settings.every), AlertSeconds: int64(settings.alert)}
+		if changesRetention(settings.given(cmd)) {
+			spec.Retention = &settings.keep
+		}
+		x, err := replicate(t, func(r client.Replication) (*api.Replication, error) {
+			return r.Start(cmd.Context(), byID(v), spec)
+		})
+		if err != nil {
+			return err
+		}
+		if v.Room == nil {
+			warn(cmd, v.Address+" now has a block map, as after a snapshot, and keeps it permanently. "+
+				"The first write to a block after each recovery point is slower.")
+		}
+		return t.Print(cmd, x, func(w io.Writer) { printSentences(w, startedText(x, v.Replication == nil)) })
+	}
+	cmd := &cobra.Command{
+		Use: "start VOLUME --to PEER", Short: "Start replicating a volume to a peer", Args: cli.ExactArgs(1),
+		Long: `Start replicating a volume to a peer. Hosts continue to use the volume.
+
+The peer creates a thin replica in one of the slots that it has granted, and pulls the whole
+volume once. After that, only changes are transferred. Without --hourly, --daily and
+--weekly, the replica keeps 24 hourly and 7 daily recovery points. These are only initial
+values: later, each cluster changes its own settings with 'clade replication set'.`,
+		Example: "  clade replication start e7.1 --to dr --every 1m --hourly 24 --daily 30",
+		RunE:    about(t, findVolume, start),
+	}
+	cmd.Flags().StringVar(&peer, "to", "", "the peer that gets the replica")
+	_ = cmd.MarkFlagRequired("to") // fails only for a flag that does not exist
+	completeFlag(cmd, "to", "PEER")
+	settings.addFlags(cmd)
+	return cmd
+}
+
+func startedText(x *api.Replication, isNew bool) string {
+	switch {
+	case x.PeerVolume == "":
+		return fmt.Sprintf("%s will replicate to %s, but has no replica there yet: %s. Clade keeps trying; %s",
+			x.Address, x.Peer, cmp.Or(x.Message, "the peer has not answered"),
+			cmp.Or(x.Next, "see: clade replication status"))
+	case !isNew:
+		return fmt.Sprintf("%s already replicates to %s.", x.Address, report.FarSide(x))
+	}
+	return fmt.Sprintf("%s replicates to %s (layout %s). The first transfer has started.",
+		x.Address, report.FarSide(x), x.PeerLayout)
+}
+
+func replicationSetCommand(t *Target) *cobra.Command {
+	var settings linkSettings
+	set := func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
+		change := settings.given(cmd)
+		if change == (api.ReplicationUpdate{}) {
+			return cli.WrongUsage(cmd, "give --every, --alert, --hourly, --daily or --weekly")
+		}
+		x, err := replicate(t, func(r client.Replication) (*api.Replication, error) {
+			return r.Update(cmd.Context(), byID(v), change)
+		})
+		if err != nil {
+			return err
+		}
+		if x.Role == api.RolePrimary && changesRetention(change) {
+			there := refusal.Command("replication", "set", cmp.Or(x.PeerVolume, "VOLUME"))
+			warn(cmd, fmt.Sprintf("this retention applies only while %s is a replica. For the present replica, "+
+				"run on %s: %s", v.Address, x.Peer, there))
+		}
+		return t.Print(cmd, x, func(w io.Writer) { printReplication(fieldsTo(w), x) })
+	}
+	cmd := &cobra.Command{
+		Use: "set VOLUME", Short: "Change the interval, alert threshold or retention", Args: cli.ExactArgs(1),
+		Long: `Change the interval, alert threshold or retention of a replicated volume.
+
+Each cluster has its own settings, and cannot change those of its peer. Set the interval on
+the primary, the retention on the replica, and the alert threshold on both. A lower
+retention deletes the surplus recovery points.`,
+		Example: "  prod# clade replication set e7.1 --every 5m\n  dr#   clade replication set e9.20 --daily 90",
+		RunE:    about(t, findVolume, set),
+	}
+	settings.addFlags(cmd)
+	return cmd
+}
+
+func replicationStopCommand(t *Target) *cobra.Command {
+	var a action
+	return a.onVolume(t, &cobra.Command{
+		Use: "stop VOLUME", Short: "Stop replicating a volume, and keep both sides",
+		Long: `Stop replicating a volume. No data is deleted on either side.
+
+The replica keeps its recovery points, and its cluster reports a problem until you delete
+the replica or promote it with --force. Stopping is permanent: a later start creates a new
+replica.`,
+	}, func(ctx context.Context, r client.Replication, volume string, dryRun bool) (*api.Result, error) {
+		return r.Stop(ctx, volume, api.ActionOptions{DryRun: dryRun})
+	})
+}
+
+func replicationSyncCommand(t *Target) *cobra.Command {
+	var timeout time.Duration
+	sync := func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
+		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(timeout, math.MaxInt64))
+		defer cancel()
+		result, err := replicate(t, func(r client.Replication) (*api.Result, error) { return r.Sync(ctx, byID(v)) })
+		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return refusal.WithCode(refusal.NoAnswer, cli.Fail(cli.Unreachable,
+				"Replication continues. See: clade replication status", "the point has not arrived within %s", timeout))
+		}
+		if err != nil {
+			return err
+		}
+		return printResult(cmd, t, result)
+	}
+	cmd := &cobra.Command{
+		Use: "sync VOLUME", Short: "Take a recovery point now, and wait until it has arrived",
+		Args: cli.ExactArgs(1), RunE: about(t, findVolume, sync),
+	}
+	cli.TimeoutFlag(cmd, &timeout, 0, "stop waiting after this time; the transfer continues (default: no limit)")
+	return cmd
+}

@@ -1,0 +1,127 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/refusal"
+	"clade/cluster/report"
+	"clade/cmd/clade/internal/cli"
+)
+
+func replicationStatusCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "status [VOLUME]", Aliases: []string{"list", "ls"},
+		Short: "Show the role, lag and state of replicated volumes", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Long: `Show the role, lag and state of replicated volumes.
+
+LAG is the age of the newest data on the replica: what a failover would lose now. Above
+ALERT AT, 'clade status' reports a problem. POINTS counts the replica's recovery points.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			read := func(r client.Replication) ([]api.Replication, error) { return r.List(cmd.Context()) }
+			if len(args) == 1 {
+				v, err := t.volume(cmd.Context(), args[0])
+				if err != nil {
+					return err
+				}
+				read = func(r client.Replication) ([]api.Replication, error) {
+					x, err := r.Get(cmd.Context(), byID(v))
+					return []api.Replication{*cmp.Or(x, &api.Replication{})}, err
+				}
+			}
+			list, err := replicate(t, read)
+			if err != nil {
+				return err
+			}
+			return t.Print(cmd, list, func(w io.Writer) {
+				if len(list) == 0 {
+					fmt.Fprintln(w, "No volume is replicated. To start: clade replication start VOLUME --to PEER")
+					return
+				}
+				printReplications(w, list)
+				for _, x := range list {
+					if x.Message != "" {
+						printSentences(w, strings.TrimSuffix(x.Address+": "+x.Message+"; "+x.Next, "; "))
+					}
+				}
+			})
+		},
+	}
+}
+
+func printReplications(w io.Writer, list []api.Replication) {
+	tw := cli.PlainTable(w, "VOLUME", "ROLE", "PEER", "LAG", "ALERT AT", "POINTS", "STATE")
+	for i := range list {
+		x := &list[i]
+		tw.AppendRow(table.Row{x.Address, x.Role, strings.TrimSpace(cmp.Or(x.Peer, "-") + " " + x.PeerVolume),
+			report.SecondsText(x.LagSeconds), report.SecondsText(float64(x.AlertSeconds)), fmt.Sprint(x.Points),
+			replicationState(x)})
+	}
+	tw.Render()
+}
+
+// printReplicationSummary is the part of clade status about replication.
+func printReplicationSummary(w io.Writer, list []api.Replication) {
+	if len(list) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	if len(list) <= statusRowsMax {
+		printReplications(w, list)
+		return
+	}
+	worst := slices.MaxFunc(list, func(a, b api.Replication) int { return cmp.Compare(a.LagSeconds, b.LagSeconds) })
+	fmt.Fprintf(w, "%d volumes are replicated, with a lag of up to %s (%s): see clade replication status\n",
+		len(list), report.SecondsText(worst.LagSeconds), worst.Address)
+}
+
+func replicationState(x *api.Replication) string {
+	state := strings.ReplaceAll(x.State, "_", " ")
+	if transfer := x.Transfer; transfer != nil {
+		if transfer.Full && transfer.TotalBytes > 0 {
+			state += fmt.Sprintf(" in full (%d%%)", 100*transfer.DoneBytes/transfer.TotalBytes)
+		}
+		state += fmt.Sprintf(", %s/s", humanize.Bytes(uint64(transfer.BytesPerSecond)))
+	}
+	return state
+}
+
+// printReplication prints the fields of a show command, or nothing if x is nil.
+func printReplication(line fieldPrinter, x *api.Replication) {
+	if x == nil {
+		return
+	}
+	if x.Role == api.RolePrimary {
+		line("replication", "primary; its replica is %s", report.FarSide(x))
+	} else {
+		line("replication", "replica of %s; hosts cannot use it", report.FarSide(x))
+	}
+	line("", "%s; lag %s, alert at %s", replicationState(x), report.SecondsText(x.LagSeconds),
+		report.SecondsText(float64(x.AlertSeconds)))
+	if x.Message != "" {
+		line("", "%s", x.Message)
+	}
+	line("", "a point every %s; as a replica it keeps %d hourly, %d daily and %d weekly",
+		report.SecondsText(float64(x.IntervalSeconds)), x.Retention.Hourly, x.Retention.Daily, x.Retention.Weekly)
+}
+
+// noteReplica tells the user of an attach that the hosts cannot use the volume yet.
+func noteReplica(cmd *cobra.Command, v *report.VolumeStatus) {
+	if x := v.Replication; x != nil && x.Role == api.RoleReplica && v.Access != report.AccessNobody {
+		warn(cmd, fmt.Sprintf("%s is a replica. Hosts can use only its exported snapshots, until you run: %s",
+			v.Address, refusal.Command("replication", "promote", v.Address)))
+	}
+}
+
+func roleCell(v *report.VolumeStatus) string {
+	return cmp.Or(v.Replication, &api.Replication{Role: "-"}).Role
+}
