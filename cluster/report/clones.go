@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"clade/cluster/refusal"
 	"clade/cluster/wire"
@@ -196,4 +197,20 @@ func (s *Status) inheritHealth(state *membership.State) {
 			v.Health = "degraded"
 		}
 	}
+}
+
+// pinnedAdvice names the snapshots that a volume cannot free because of its clones, or returns "".
+func pinnedAdvice(volumes []VolumeStatus, parent *VolumeStatus) string {
+	var snapshots []string
+	for i := range volumes {
+		v := &volumes[i]
+		if slices.Contains(parent.Clones, v.Name) && !slices.Contains(snapshots, strconv.Quote(v.Origin.Snapshot)) {
+			snapshots = append(snapshots, strconv.Quote(v.Origin.Snapshot))
+		}
+	}
+	if len(snapshots) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(". To free the pinned snapshots (%s), flatten (clade volume flatten) or delete their clones: %s",
+		membership.ShortList(snapshots), membership.ShortList(parent.Clones))
 }

@@ -104,10 +104,7 @@ func (s *Status) poolProblems() {
 		if r.Snapshots > 0 {
 			do = "delete snapshots (" + refusal.Command("snapshot", "list", v.Address) + "), " + do
 		}
-		if len(v.Clones) > 0 {
-			do += ". Clones pin snapshots of this volume, which cannot be deleted before these clones are " +
-				"flattened (clade volume flatten) or deleted: " + membership.ShortList(v.Clones)
-		}
+		do += pinnedAdvice(s.Volumes, v)
 		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,
 			r.Percent, humanize.IBytes(r.AvailableBytes))
 		switch {

@@ -34,3 +34,15 @@ func TestOldDataAreNotOfferedForAVolumeWithAPool(t *testing.T) {
 		}
 	}
 }
+
+func TestForceNamesTheClonesThatItAffects(t *testing.T) {
+	s := &runtime.Status{Status: &report.Status{Volumes: []report.VolumeStatus{
+		{Name: "golden", Clones: []string{"vm1"}, Forcing: &membership.Forcing{}},
+		{Name: "other", Clones: []string{"vm9"}},
+		{Name: "vm1", Clones: []string{"vm2"}},
+	}}}
+	var out strings.Builder
+	if planForce(s, &s.Volumes[0]).write(&out, false); !strings.HasSuffix(out.String(), "vm2.\n") {
+		t.Errorf("the plan says %q", out.String())
+	}
+}
