@@ -177,6 +177,37 @@ func TestAReplicaKeepsItsHistory(t *testing.T) {
 	}
 }
 
+// TestClonesOnBothSides: a clone is replicated with what it inherits, and a clone of the replica
+// keeps its point through the retention, a promotion and a resync.
+func TestClonesOnBothSides(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	s, image := l.station(1), l.createThin(4, 4<<20)
+	s.put(4, 8, 7)
+	k := l.link(l.clone(image, cloning("", 1)), 2)
+	replicate := func(value byte) {
+		s.put(1, 0, value)
+		k.order(0, replication.Request{Op: replication.OpSync})
+		k.pull(1)
+	}
+	replicate(1)
+	replicate(2)
+	l.clone(k.vols[1], cloning("", 3)) // of a point that is not the first of its hour
+	replicate(3)
+	k.order(1, replication.Request{Op: replication.OpPromote, Force: true})
+	if own, inherited := s.read(2, 0), s.read(2, 8); own != 3 || inherited != 7 {
+		t.Errorf("the promoted replica has %d and %d", own, inherited)
+	}
+	s.put(2, 0, 9)
+	k.order(1, replication.Request{Op: replication.OpResync, Force: true})
+	k.poll(1)
+	replicate(4)
+	l.pass(second)
+	if own, inherited := s.read(3, 0), s.read(3, 8); own != 2 || inherited != 7 {
+		t.Errorf("the clone of the point has %d and %d", own, inherited)
+	}
+}
+
 // TestPointsGiveWayLast: a primary gives up its points after the other volumes' scheduled
 // snapshots, and replication continues once there is space.
 func TestPointsGiveWayLast(t *testing.T) {
