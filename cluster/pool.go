@@ -59,7 +59,7 @@ func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership
 		v.Map.SetSpare(v.pool.spareMiB(s, v.Conf) << 20)
 	}
 	if v.Map != nil && r.Snapshot.Op == wire.SnapshotReplicate {
-		v.noteTightness(s)
+		v.pool.noteTightness(s, v.Volume)
 	}
 	if v.Map != nil || !front.NeedsPool(r.Snapshot) {
 		v.Snapshot(fr, r)

@@ -106,7 +106,7 @@ func reclaimStep(n *Node) {
 			v.Map.Flatten.Follow(flattenConditions(v, s, n.reach(), said), log)
 		}
 		if v.Map.Short() {
-			v.relieve(n.now, n.front, pools, log)
+			v.pool.relieve(n.now, n.front, v.Volume, pools, log)
 		}
 		if giver != nil && giver.conf.ID() == v.ID {
 			v.GiveWay(n.front, giver.Offer.Step, front.Need{
@@ -119,15 +119,15 @@ func reclaimStep(n *Node) {
 
 // relieve lets a short volume take its own steps, each when no other volume has an earlier one.
 // Writes that have waited for too long do not wait for other volumes.
-func (v *volume) relieve(nowNs int64, fr *front.Front, pools []poolView, log func(string)) {
+func (g *poolGrowth) relieve(nowNs int64, fr *front.Front, v *front.Volume, pools []poolView, log func(string)) {
 	stalled := v.Map.Stalled(nowNs)
-	if stalled || !v.pool.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimSnapshot) {
+	if stalled || !g.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimSnapshot) {
 		v.Relieve(fr, log)
 	}
 	// A growth that waits for a disk is no reason for a full transfer.
-	waits := v.pool.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimPoints) || v.Conf.Growth != nil
+	waits := g.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimPoints) || v.Conf.Growth != nil
 	if v.Room != nil && !v.Room.Relieves && (stalled || !waits || mutated("RECLAIM_POINTS")) {
-		v.ReleasePoints(log)
+		v.Map.ReleasePoints(log)
 	}
 }
 
@@ -216,11 +216,11 @@ func (g *poolGrowth) spareMiB(s *membership.State, v *membership.Volume) uint64 
 
 // noteTightness tells a volume's map whether the disks can keep it and the other volumes below
 // 90 %. That matters only if one of them is above, and finding out takes a search of the disks.
-func (v *volume) noteTightness(s *membership.State) {
+func (g *poolGrowth) noteTightness(s *membership.State, v *front.Volume) {
 	spareMiB, room := uint64(0), v.Map.Blocks.Room()
-	if v.pool.reservedMiB > 0 || room.Free < room.Pool/10 {
-		spareMiB = v.pool.spareMiB(s, v.Conf)
+	if g.reservedMiB > 0 || room.Free < room.Pool/10 {
+		spareMiB = g.spareMiB(s, v.Conf)
 		v.Map.SetSpare(spareMiB << 20)
 	}
-	v.Map.SetOthersTight(v.pool.reservedMiB > 0 && spareMiB == 0)
+	v.Map.SetOthersTight(g.reservedMiB > 0 && spareMiB == 0)
 }

@@ -70,9 +70,9 @@ func (m *Mapped) Stalled(nowNs int64) bool {
 }
 
 // idleForReclaim returns the volume's snapshots, if it can begin another step now.
-func (v *Volume) idleForReclaim() (have blockmap.Result, ok bool) {
-	m, k := v.Map, &v.Map.Blocks.Snapshots
-	if !v.opened || !m.admits || m.upkeep.busy || k.Deleting() {
+func (m *Mapped) idleForReclaim() (have blockmap.Result, ok bool) {
+	k := &m.Blocks.Snapshots
+	if !m.upkeep.known || !m.admits || m.upkeep.busy || k.Deleting() {
 		return have, false
 	}
 	return k.Have()
@@ -81,7 +81,7 @@ func (v *Volume) idleForReclaim() (have blockmap.Result, ok bool) {
 // Relieve cancels the volume's flatten, or else deletes its oldest scheduled snapshot, to make room
 // for its own writes. log gets a sentence before each step, so that no crash can hide a deletion.
 func (v *Volume) Relieve(fr *Front, log func(string)) {
-	have, ok := v.idleForReclaim()
+	have, ok := v.Map.idleForReclaim()
 	nowMs := fr.Known.wallMs(fr.now)
 	if !ok || nowMs == 0 || mutated("RELIEF") {
 		return
@@ -132,7 +132,7 @@ func (v *Volume) partsNeededAfter(freed uint64) int {
 // it. The node calls it repeatedly while it is this volume's turn. log is as for Relieve.
 func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(string)) {
 	m, r := v.Map, &v.Map.reclaim
-	have, ok := v.idleForReclaim()
+	have, ok := v.Map.idleForReclaim()
 	if !ok || v.Conf.ShrinkStage() != membership.ShrinkNone {
 		return
 	}

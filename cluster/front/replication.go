@@ -86,10 +86,10 @@ func (m *Mapped) prunePoints(nowNs int64) {
 }
 
 // ReleasePoints gives up a primary's recovery points to make room for its own writes. log is as for
-// Relieve.
-func (v *Volume) ReleasePoints(log func(string)) {
-	if have, ok := v.idleForReclaim(); ok && len(replication.Expendable(&have)) > 0 {
-		v.Map.releasePoints("the volume", log)
+// Volume.Relieve.
+func (m *Mapped) ReleasePoints(log func(string)) {
+	if have, ok := m.idleForReclaim(); ok && len(replication.Expendable(&have)) > 0 {
+		m.releasePoints("the volume", log)
 	}
 }
 
