@@ -77,13 +77,19 @@ func TestSwitchoverSplitBrainAndResync(t *testing.T) {
 	}
 }
 
+// The primary is a clone, so its full stream also has to include inherited blocks.
 func TestATransferSurvivesTheLeadersOfBothSides(t *testing.T) {
 	waitsLong(t)
 	prod, dr := newSite(t, "prod", 3), newSite(t, "dr", 3)
 	pair(prod, dr, 1)
-	vol, image := prod.create(1, 16*mib, true), make([]byte, 16*mib)
-	prod.write(1, image, 0, randomBytes(16*mib, 1))
-	prod.start(vol, "dr")
+	parent, image := prod.create(2, 16*mib, true), make([]byte, 16*mib)
+	prod.write(2, image, 0, randomBytes(16*mib, 1))
+	cloned, err := prod.any().control.Ask(prod.ctx(), wire.AdminRequest{Kind: "snapshot", Vol: parent,
+		Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotClone,
+			Clone: &wire.CloneRequest{Volume: membership.Create{Slot: 1, Name: "clone"}}}})
+	check(t, err)
+	prod.write(1, image, 9*mib, randomBytes(mib, 2))
+	prod.start(cloned.Clone, "dr")
 	beyond := func(offset uint64) *report.VolumeStatus {
 		return dr.awaitLink(20, "progress", func(r *api.Replication) bool {
 			return r.Transfer != nil && r.Transfer.DoneBytes >= offset

@@ -40,7 +40,7 @@ const mib = 1 << 20
 
 // site is a cluster whose nodes run in this process, on a SAN in memory.
 type site struct {
-	t     *testing.T
+	t     testing.TB
 	name  string
 	san   *link.Switch
 	nodes []*testNode
@@ -54,14 +54,14 @@ type testNode struct {
 	*Service
 }
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func newSite(t *testing.T, name string, nodes int) *site {
+func newSite(t testing.TB, name string, nodes int) *site {
 	t.Helper()
 	s := &site{t: t, name: name, san: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
 	t.TempDir() // so that the directories are removed after the nodes have stopped
