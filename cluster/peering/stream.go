@@ -15,7 +15,7 @@ import (
 // send yet sends empty chunks, so the receiver can tell a slow sender from a dead one. The last
 // chunk has endBit in its length, and holds the sender's error, if any.
 const (
-	chunkBytesMax = 32 << 10
+	chunkBytesMax = 32<<10 - 4 // with its length, two full TLS records
 	endBit        = 1 << 31
 	windowBytes   = 1 << 20
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -38,6 +39,7 @@ type session struct {
 	work   sync.WaitGroup
 	again  chan struct{} // asks for a poll now
 	dialer peering.Dialer
+	recent atomic.Pointer[membership.State] // the last result of state
 
 	slots, fullSlots *semaphore.Weighted
 	in, out          pacer
@@ -154,7 +156,11 @@ func (p *session) state() (*membership.State, *membership.Peer, error) {
 		return nil, nil, err
 	}
 	peer := st.Replication.Peer(p.id)
-	return st, peer, mayTalk(peer)
+	if err := mayTalk(peer); err != nil {
+		return nil, nil, err
+	}
+	p.recent.Store(st)
+	return st, peer, nil
 }
 
 // ask polls a peer.

@@ -19,7 +19,7 @@ import (
 
 const (
 	// checkEvery is how often a running transfer checks that it is still permitted.
-	checkEvery = 20 * time.Millisecond
+	checkEvery = 100 * time.Millisecond
 	// backoffMax is the longest wait between attempts at a transfer that makes no progress.
 	backoffMax = 10 * time.Second
 	// rateWindow is the period over which the status averages a transfer's rate.
@@ -241,11 +241,10 @@ func (p *session) progress(row *membership.Link, j *job) func(doneBytes, written
 		}
 		checked = max(writtenBytes, 1)
 		p.with(row.ID, func(l *linkState) { l.pullErr, l.backoff = nil, 0 })
-		st, _, err := p.state()
-		if err == nil && p.overCapacity(st, row) {
+		if p.overCapacity(p.recent.Load(), row) {
 			return errCapacity
 		}
-		return err
+		return nil
 	}
 }
 
