@@ -35,7 +35,8 @@ type session struct {
 	wrote     uint64 // where its last long write ended
 	identity  int    // operations until the next IDENTIFY
 
-	seen int // done when that was looked at last
+	extra int // operations beyond the depth, whose end starts no other
+	seen  int // done when that was looked at last
 
 	reserveTag [4]byte // of the last request about the reservation
 }
@@ -224,6 +225,9 @@ const streamSectors = 256
 func (s *session) writeOf(lba, n uint64) *initiator.Op {
 	s.c.writes++
 	value := uint64(s.c.index)<<48 | s.c.writes
+	if s.c.w.shape.clones() {
+		value |= inheritable
+	}
 	op := &initiator.Op{Kind: initiator.OpWrite, LBA: lba, Data: make([]byte, n*sectorBytes)}
 	if s.vol.snapshots && s.c.rnd.chance(0.15) { // zeros take no room
 		return op
@@ -320,7 +324,9 @@ func (s *session) finished(op *initiator.Op) {
 			}
 		}
 	}
-	if !s.stopped {
+	if s.extra > 0 {
+		s.extra--
+	} else if !s.stopped {
 		s.later(s.submit)
 	}
 }

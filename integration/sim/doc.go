@@ -29,6 +29,11 @@
 // Any profile can be snapshotted: an operator takes, deletes and rolls back snapshots (snapshots.go), and their contents are a part of the history
 // (moments.go).
 //
+// # Clones
+//
+// With -clone, an operator builds chains of clones, and flattens, cancels and deletes them
+// (clones.go). A clone's history begins with the contents of its origin (clones_check.go).
+//
 // # Attachments and limits
 //
 // In the profile fenced, an operator attaches and detaches the initiators and changes the volume's limit, at any moment (access.go).

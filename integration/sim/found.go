@@ -52,7 +52,9 @@ func (w *world) found() {
 		}
 	}
 	for _, v := range w.shape.volumes {
-		w.operate("create", w.volumeOf(v))
+		if !v.clone {
+			w.operate("create", w.volumeOf(v))
+		}
 	}
 	w.await("every volume is served", 20*second, func() bool { return w.unserved() == "" })
 	if at := w.newestState().Applied; w.shape.recovers {

@@ -74,6 +74,7 @@ type volumeHistory struct {
 	losses  lossHistory
 	access  accessHistory
 	moments moments
+	origin  *origin // nil: it is not a clone
 }
 
 // answered is the answer to a write, and the copy that it was matched with.
@@ -390,6 +391,7 @@ func (v *volumeHistory) closing(c *dataCopy, lba uint64) int64 {
 // judge checks the history of every sector and returns the number of operations checked.
 func (h *history) judge() int {
 	checked := 0
+	h.addOrigins()
 	for _, list := range h.slots {
 		for _, v := range list {
 			checked += v.judge(h)

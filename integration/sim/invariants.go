@@ -76,6 +76,9 @@ func (c *invariants) afterStep(p *process, event bool) {
 	}
 	c.steps++
 	c.follow(p.node.State())
+	if cloner := c.w.operator.cloner; cloner != nil {
+		cloner.follow(p.node.State())
+	}
 	due := c.steps%checkEverySteps == 0
 	if due || event {
 		c.owner(p)
@@ -192,6 +195,9 @@ func (c *invariants) request(r raid.DiskRequest) {
 func (c *invariants) processEnded(p *process) {
 	if p.current() {
 		c.follow(p.node.State())
+		if cloner := c.w.operator.cloner; cloner != nil {
+			cloner.follow(p.node.State())
+		}
 		c.owner(p)
 	}
 }

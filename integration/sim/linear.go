@@ -52,7 +52,7 @@ func valueName(v uint64) string {
 	case v == valueTorn:
 		return "TORN"
 	}
-	return fmt.Sprintf("i%d#%d", v>>48, v&(1<<48-1))
+	return fmt.Sprintf("i%d#%d", v>>48, v&(inheritable-1))
 }
 
 func valueNames(vs []uint64) string {

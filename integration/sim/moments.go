@@ -40,6 +40,7 @@ type moments struct {
 	listedNs  int64            // when the last list was asked for
 	rolling   *rollback        // it is not known to have taken effect
 	rollbacks []*rollback
+	deleted   bool              // the volume was, and its slot may have stayed empty
 	image     map[uint64][]byte // at the end: the blocks of a mapped volume as the disks have them
 }
 
@@ -59,6 +60,8 @@ func (m *moments) seen(w *world, s *wire.Snapshot) {
 	switch {
 	case s.Scheduled:
 		w.count.hit("scheduled snapshot")
+	case strings.HasPrefix(s.Name, "clone-"): // it is deleted when no clone needs it
+		x.doomed = true
 	case !strings.HasPrefix(s.Name, "before-rollback-"):
 		w.count.hit("snapshot taken")
 	case m.rolling == nil:
@@ -118,9 +121,12 @@ func noteSectors(values map[uint64]uint64, data []byte, slot uint8, lba uint64) 
 	}
 }
 
-// sentBlocks returns the blocks for which a write has reached any node.
+// sentBlocks returns the blocks for which a write has reached any node, or those of an ancestor.
 func (v *volumeHistory) sentBlocks() map[uint64]bool {
 	out := map[uint64]bool{}
+	if v.origin != nil {
+		out = v.origin.parent.sentBlocks()
+	}
 	for _, c := range v.copies {
 		for b := c.lba / sectorsEach; b*sectorsEach < c.lba+uint64(c.sectors); b++ {
 			out[b] = true
@@ -133,6 +139,11 @@ func (v *volumeHistory) sentBlocks() map[uint64]bool {
 func (v *volumeHistory) addMoments(h *history) {
 	type written struct{ lba, value uint64 }
 	firstNs := map[written]int64{}
+	if v.origin != nil {
+		for lba, value := range v.origin.values() {
+			firstNs[written{lba, value}] = 1
+		}
+	}
 	for _, c := range v.copies {
 		for i, value := range c.values {
 			if k := (written{c.lba + uint64(i), value}); len(v.moments.all) > 0 && firstNs[k] == 0 {
@@ -160,7 +171,7 @@ func (v *volumeHistory) addMoments(h *history) {
 		}
 	}
 	// If the volume was deleted before the keeper looked again, a rollback without an answer may have taken effect.
-	if r, all := v.moments.rolling, h.slots[v.slot]; r != nil && all[len(all)-1] != v {
+	if r, all := v.moments.rolling, h.slots[v.slot]; r != nil && (all[len(all)-1] != v || v.moments.deleted) {
 		h.exempt[unansweredRollback]++
 		for _, lba := range v.touched {
 			v.add(lba, register.Op{Start: r.fromNs, End: forever, Optional: true, Write: true, Value: r.to.values[lba], Label: "rollback to " + r.to.name})
@@ -183,6 +194,9 @@ func (w *world) settleMap(mv *membership.Volume) {
 	f := &foundMap{w: w, mv: mv, image: h.moments.image, named: map[uint64]bool{}}
 	h.moments.image = nil
 	head := f.image[mv.Pool.Home]
+	if mv.Origin != nil {
+		f.checkOrigin()
+	}
 	present := f.values(le.Uint64(head[40:]))
 	for lba := range mv.SizeBytes() / sectorBytes {
 		if value := present[lba]; value != 0 || len(h.ops[lba]) > 0 {
@@ -205,15 +219,24 @@ func (w *world) settleMap(mv *membership.Volume) {
 	}
 }
 
+// entry returns the entry of a logical block below a root.
+func (f *foundMap) entry(e, l uint64) uint64 {
+	for shift := 27; shift >= 0 && e<<24 != 0; shift -= 9 {
+		place := e&(1<<40-1) - 1
+		f.named[place] = true
+		e = binary.LittleEndian.Uint64(f.image[place][8*(l>>shift&511):])
+	}
+	return e
+}
+
 // values returns the sectors below a root that are not zeros.
 func (f *foundMap) values(root uint64) map[uint64]uint64 {
 	out := map[uint64]uint64{}
 	for l := range max(f.mv.SizeBytes()/raid.BlockBytes, f.mv.Pool.Home) {
-		e := root
-		for shift := 27; shift >= 0 && e<<24 != 0; shift -= 9 {
-			place := e&(1<<40-1) - 1
-			f.named[place] = true
-			e = binary.LittleEndian.Uint64(f.image[place][8*(l>>shift&511):])
+		e := f.entry(root, l)
+		if e == 0 && f.mv.Origin != nil {
+			f.inherited(out, l)
+			continue
 		}
 		place := e&(1<<40-1) - 1
 		if e == 0 && l < f.mv.Pool.Home {

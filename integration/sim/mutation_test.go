@@ -12,6 +12,7 @@ import (
 	"clade/cluster/policy"
 	"clade/integration/rules"
 	"clade/membership"
+	"clade/raid/blockmap"
 	"clade/raid/owner"
 	"clade/store"
 )
@@ -30,6 +31,7 @@ type mutation struct {
 	rule   string
 	tweak  profile
 	always bool
+	clones bool // it needs the runs of -clone
 }
 
 func setRaid(name string)       { owner.MutateAll(name) }
@@ -122,6 +124,10 @@ var mutations = []mutation{
 	{name: "T16", tweak: moving, set: setRaid, rule: "every batch goes to the twins of another layout, too (A.6)"},
 	{name: "T18", tweak: moving, set: setRaid, rule: "what a disk has missed of these is copied again (A.6)"},
 	{name: "LATE_DISK", always: true, tweak: failing, set: policy.Mutate, rule: "a late recovery takes no number from another disk"},
+	{name: "PARENT_PIN", always: true, clones: true, set: setCluster, rule: "a clone pins its origin snapshot"},
+	{name: "INHERIT_PART", always: true, clones: true, set: blockmap.Mutate, rule: "a partial write fetches its block"},
+	{name: "INHERIT_ZEROS", clones: true, set: blockmap.Mutate, rule: "zeros over an inherited block are stored"},
+	{name: "FLATTEN_OLDEST", clones: true, set: blockmap.Mutate, rule: "a flatten copies for the oldest tree"},
 	{name: "WON_FOR_EVER", tweak: controlled, set: setMembership, rule: "who won is told so only while it is true (A.1, C20)"},
 }
 
@@ -134,18 +140,18 @@ func TestMutations(t *testing.T) {
 		}
 		t.Run(m.name, func(t *testing.T) {
 			defer m.set("")
-			seeds := m.first
+			seeds, o := m.first, modes{clone: m.clones}.apply(options{profile: m.tweak})
 			for s := range *mutationSeeds {
 				seeds = append(seeds, *mutationStart+uint64(s))
 			}
 			for _, seed := range seeds {
 				m.set(m.name)
-				r := runSeed(t, seed, options{profile: m.tweak})
+				r := runSeed(t, seed, o)
 				if r.failure == "" {
 					continue
 				}
 				m.set("")
-				if with := runSeed(t, seed, options{profile: m.tweak}); with.failure != "" { // proves nothing about the rule
+				if with := runSeed(t, seed, o); with.failure != "" { // proves nothing about the rule
 					t.Errorf("seed %d fails with all rules in force, too: %s", seed, with.failure)
 					continue
 				}

@@ -22,6 +22,7 @@ type operator struct {
 	clearing [256]bool              // slots whose mask is being emptied
 	doomed   map[raid.VolumeID]bool // volumes that were to be deleted
 	keepers  []*keeper
+	cloner   *cloner // nil: the run has no clones
 
 	intervened bool
 }

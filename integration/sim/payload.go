@@ -8,10 +8,16 @@ import "encoding/binary"
 // valueTorn is what a sector reads as that no write made.
 const valueTorn = ^uint64(0)
 
+// inheritable marks a value whose bytes are the same in every volume, so that clones can have it.
+const inheritable = 1 << 47
+
 const sectorBytes = 512
 
 // fillSector makes the 512 bytes of value at a sector of a volume.
 func fillSector(p []byte, value, volume, lba uint64) {
+	if value&inheritable != 0 {
+		volume = 0
+	}
 	x := value*0x9E3779B97F4A7C15 ^ lba*0xC2B2AE3D27D4EB4F ^ volume<<56
 	binary.LittleEndian.PutUint64(p, value)
 	for i := 8; i < sectorBytes; i += 8 {
@@ -31,6 +37,9 @@ func readSector(p []byte, volume, lba uint64) uint64 {
 			}
 		}
 		return 0
+	}
+	if value&inheritable != 0 {
+		volume = 0
 	}
 	x := value*0x9E3779B97F4A7C15 ^ lba*0xC2B2AE3D27D4EB4F ^ volume<<56
 	for i := 8; i < sectorBytes; i += 8 {

@@ -27,7 +27,7 @@ func (w *world) unserved() string {
 	if s == nil {
 		return "no process lives"
 	}
-	if len(s.Volumes) < len(w.shape.volumes) {
+	if len(s.Volumes) < len(w.shape.volumes) && !w.shape.clones() {
 		return "a volume is missing"
 	}
 	if s.Voters.Joint() {
@@ -79,11 +79,17 @@ func (w *world) unwell(patient bool) string {
 			return why
 		}
 	}
+	if c := w.operator.cloner; c != nil && !patient && c.unwell() != "" {
+		return c.unwell()
+	}
 	if why := w.operator.busy(); why != "" && !patient {
 		return "an operator waits: " + why
 	}
 	for _, c := range w.clients {
 		for _, s := range c.sessions {
+			if w.newestState().Slot(s.vol.slot) == nil { // the cloner has left the slot empty
+				continue
+			}
 			if len(s.out) > 0 && (!patient || c.shape.mode == initiator.ModeLibrary && !s.overtaken(w.newestState())) {
 				o := s.out[0]
 				return fmt.Sprintf("initiator %d (mode %d) waits for %d operations on slot %d, the first a %s of lba %d, %d sectors, begun at %.3f s, %d frames sent",

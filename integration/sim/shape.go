@@ -19,6 +19,7 @@ type volumeShape struct {
 	thin      bool
 	snapshots bool // an operator takes some
 	tight     bool // the disks have little more room than it needs
+	clone     bool // the slot starts empty, and gets clones
 }
 
 // initiatorShape is one initiator and its habits.

@@ -21,12 +21,13 @@ var (
 	standFlag    = flag.Bool("stand", false, "TestSeed, TestManySeeds: machines stand still without learning of it, and all volumes are strict")
 	moveFlag     = flag.Bool("move", false, "TestSeed, TestManySeeds: shards move to other disks all the time")
 	snapFlag     = flag.Bool("snap", false, "TestSeed, TestManySeeds: volumes may be thin, and have snapshots; also with -recover and -move")
+	cloneFlag    = flag.Bool("clone", false, "TestSeed, TestManySeeds: volumes are cloned; also with -recover")
 	machinesFlag = flag.Bool("machines", false, "TestSeed, TestManySeeds: several nodes share a machine")
 	linesFlag    = flag.Int("lines", 400, "lines of timeline to print for a failure")
 )
 
 // modes are the flags that shape a run.
-type modes struct{ recover, force, move, machines, stand, snap bool }
+type modes struct{ recover, force, move, machines, stand, snap, clone bool }
 
 func (m modes) apply(o options) options {
 	if m.recover {
@@ -49,13 +50,18 @@ func (m modes) apply(o options) options {
 	if m.snap {
 		o.tweak = snapshotted
 	}
+	if m.clone {
+		if o.tweak = cloning; !m.recover {
+			o.profile = stressed
+		}
+	}
 	return o
 }
 
 // runSeed runs one seed with all randomness under its control.
 func runSeed(t *testing.T, seed uint64, o options) *result {
 	t.Helper()
-	o = modes{*recoverFlag, *forceFlag, *moveFlag, *machinesFlag, *standFlag, *snapFlag}.apply(o)
+	o = modes{*recoverFlag, *forceFlag, *moveFlag, *machinesFlag, *standFlag, *snapFlag, *cloneFlag}.apply(o)
 	cryptotest.SetGlobalRandom(t, seed)
 	return run(seed, o)
 }

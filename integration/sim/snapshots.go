@@ -50,6 +50,9 @@ func (s *shape) tightMiB() uint64 {
 	if !v.tight {
 		return 0
 	}
+	if s.clones() { // about enough for their first pools
+		return uint64(len(s.volumes) * (v.sizeMiB + 2))
+	}
 	return uint64((v.sizeMiB+v.k-1)/v.k + (2+v.k-1)/v.k)
 }
 
@@ -91,7 +94,11 @@ func (w *world) planSnapshots() {
 // later ends a turn, and begins the next one soon.
 func (k *keeper) later() {
 	k.turn++
-	k.w.sched.after(k.rnd.delay(100*ms), k.next)
+	pauseNs := int64(100 * ms)
+	if k.w.shape.clones() && !k.w.inject.stopped { // there are more keepers
+		pauseNs *= 2
+	}
+	k.w.sched.after(k.rnd.delay(pauseNs), k.next)
 }
 
 // watch ends the turn if a process is gone, or silent for too long.
@@ -320,6 +327,7 @@ func (k *keeper) room() *wire.PoolReport {
 func (k *keeper) unwell() string {
 	mv := k.w.newestState().Slot(k.slot)
 	switch room := k.room(); {
+	case mv == nil: // the cloner has left the slot empty
 	case !k.viewer.idle:
 		return fmt.Sprintf("slot %d: a shown snapshot is not read, or not hidden", k.slot)
 	case !k.idle:

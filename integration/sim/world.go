@@ -105,7 +105,9 @@ func run(seed uint64, o options) *result {
 	if w.shape.machines != "" {
 		r.flags = " -machines"
 	}
-	if w.shape.volumes[0].snapshots {
+	if w.shape.clones() {
+		r.flags += " -clone"
+	} else if w.shape.volumes[0].snapshots {
 		r.flags += " -snap"
 	}
 	if r.failure != "" {
@@ -172,6 +174,7 @@ func (w *world) play() {
 		c.start()
 	}
 	w.planSnapshots()
+	w.planClones()
 	if w.script != nil {
 		w.script(w)
 	} else if w.shape.recovers {
@@ -182,7 +185,9 @@ func (w *world) play() {
 		w.losses()
 	} else {
 		w.inject.start()
-		w.planGrowth()
+		if !w.shape.clones() {
+			w.planGrowth()
+		}
 		w.runUntil(w.sched.nowNs+w.shape.safetyNs, nil)
 	}
 	if s := w.newestState(); s != nil && slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Data.Moved > 0 }) {
@@ -193,7 +198,8 @@ func (w *world) play() {
 	w.heal()
 	w.live()
 	w.outlivesMachines()
-	if (w.shape.recovers || w.shape.loses) && !w.shape.damage { // thousands of them: what scrubbing does the others show
+	// There are thousands of these runs, and the others show what scrubbing does.
+	if (w.shape.recovers || w.shape.loses || w.shape.clones()) && !w.shape.damage {
 		w.rest()
 		w.checks.everything()
 		w.settleVolumes()

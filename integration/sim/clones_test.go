@@ -1,0 +1,28 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+)
+
+// TestCloneSeeds builds chains of clones, and flattens, cancels and deletes them, while nodes fail,
+// disks fill up and the cluster is recovered.
+func TestCloneSeeds(t *testing.T) {
+	var total totals
+	for _, c := range []struct {
+		seed    uint64
+		recover bool
+	}{{4, false}, {5, false}, {9, false}, {1, true}, {3, true}} {
+		t.Run(fmt.Sprint(c.seed), func(t *testing.T) {
+			r := runSeed(t, c.seed, modes{clone: true, recover: c.recover}.apply(options{}))
+			total.add(r)
+			printRun(t, r)
+		})
+	}
+	for _, what := range []string{"clone with 2 ancestors", "live volume cloned", "crossed owners", "clone flattened",
+		"flatten cancelled", "volume deleted", "disks full", "founded anew"} {
+		if total.faults[what] == 0 {
+			t.Errorf("these seeds never have: %s", what)
+		}
+	}
+}
