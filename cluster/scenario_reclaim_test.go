@@ -275,7 +275,13 @@ func TestRetentionWaitsForATransfer(t *testing.T) {
 	if l.pass(second); len(l.listed(vol)) != 4 {
 		t.Errorf("while %s is being sent, there are %v", names[0], l.listed(vol))
 	}
-	if l.pass(30 * second); slices.Contains(l.listed(vol), names[0]) {
+	// Later transfers, such as those of replication, do not hold the snapshot.
+	_, _ = hex.Decode(q.Stream.ID[:], []byte(l.mustSnap(vol, wire.SnapshotList, "")[3].ID))
+	for range 3 {
+		l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &q})
+		l.pass(10 * second)
+	}
+	if slices.Contains(l.listed(vol), names[0]) {
 		t.Errorf("after the transfer, there are %v", l.listed(vol))
 	}
 }

@@ -70,8 +70,7 @@ func (c *snapshotCall) changes(h *transfer.Header, have []blockmap.Snapshot) {
 		c.end(nil, errDeleted)
 		return
 	}
-	c.m.upkeep.noteSending(c.fr.now, h.ID)
-	c.m.upkeep.noteSending(c.fr.now, h.Base)
+	c.m.upkeep.noteSending(c.fr.now, h.ID, h.Base)
 	c.ask(func(k *blockmap.Keeper, token uint64) { k.Changes(token, older, newer, h.From/raid.BlockBytes) }, func(r blockmap.Result) {
 		out := &wire.TransferReply{Next: r.Next * raid.BlockBytes, Exact: older == 0 && c.v.Conf.Thin() &&
 			c.v.Conf.Origin == nil}
@@ -148,8 +147,8 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 		return
 	}
 	p := &pieceCall{snapshotCall: c, reads: reads, size: size, left: 1}
-	if reads && c.m.upkeep.sending[t.Stream.ID] {
-		c.m.upkeep.sentNs = c.fr.now
+	if reads {
+		c.m.upkeep.noteRead(c.fr.now, t.Stream.ID)
 	}
 	v.Pump(c.fr) // so that the map knows whether the owner admits writes
 	at, data := uint64(0), t.Data

@@ -26,9 +26,8 @@ type upkeep struct {
 	fullNs   int64  // since when writes find no room; 0: they do
 	ver      uint64 // of the volume
 
-	spareBytes uint64            // see SetSpare
-	sending    map[[16]byte]bool // snapshots that transfers have read lately
-	sentNs     int64             // the last such read
+	spareBytes uint64       // see SetSpare
+	sending    []sentStream // recent transfers
 }
 
 const (
@@ -137,18 +136,36 @@ func (m *Mapped) expire(gen uint32) {
 	m.runJob(func(k *blockmap.Keeper, token uint64) { k.Expire(token, gen) }, func(error) {})
 }
 
-// noteSending notes that a transfer reads a snapshot, so that retention waits for the transfer.
-func (u *upkeep) noteSending(nowNs int64, id [16]byte) {
-	if u.sending == nil || nowNs-u.sentNs > sendingNs {
-		u.sending = map[[16]byte]bool{}
+// sentStream is a transfer that reads from this volume.
+type sentStream struct {
+	id, base [16]byte
+	lastNs   int64 // its last step
+}
+
+// noteSending notes that a transfer needs a snapshot and its base, so that retention waits for it.
+// Each transfer expires separately, because a replicated volume never stops sending.
+func (u *upkeep) noteSending(nowNs int64, id, base [16]byte) {
+	u.sending = append(slices.DeleteFunc(u.sending, func(s sentStream) bool {
+		return nowNs-s.lastNs > sendingNs || s.id == id && s.base == base
+	}), sentStream{id, base, nowNs})
+}
+
+// noteRead keeps the transfers of a snapshot alive.
+func (u *upkeep) noteRead(nowNs int64, id [16]byte) {
+	for i := range u.sending {
+		if u.sending[i].id == id {
+			u.sending[i].lastNs = nowNs
+		}
 	}
-	u.sending[id], u.sentNs = true, nowNs
 }
 
 // isSending reports whether a transfer may still need a snapshot.
 func (u *upkeep) isSending(nowNs int64, gen uint32) bool {
-	return nowNs-u.sentNs <= sendingNs &&
-		slices.ContainsFunc(u.have.Snapshots, func(s blockmap.Snapshot) bool { return s.Gen == gen && u.sending[s.ID] })
+	i := slices.IndexFunc(u.have.Snapshots, func(s blockmap.Snapshot) bool { return s.Gen == gen })
+	return i >= 0 && slices.ContainsFunc(u.sending, func(s sentStream) bool {
+		id := u.have.Snapshots[i].ID
+		return nowNs-s.lastNs <= sendingNs && (s.id == id || s.base == id)
+	})
 }
 
 // followSchedule takes the snapshot that is due, or deletes a scheduled one that is past its
