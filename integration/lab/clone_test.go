@@ -202,6 +202,10 @@ func TestADetachWhileTheParentIsSilent(t *testing.T) {
 	o.run("volume attach vm web")
 	must(t, hasData(within(t, ample), c, data[:4096], 0))
 
+	if owner(t, l, 1) != "n3" { // another owner could still answer from its cache
+		must(t, l.Handoff(within(t, ample), 1, "n3"))
+		must(t, Await(within(t, ample), l, "the handoff", func(s *NodeStatus) bool { return ownerIn(s, 1) == "n3" }))
+	}
 	must(t, l.Do(FaultKillAll, "n3"))
 	must(t, Await(within(t, ample), l, "a problem that names the clone", func(s *NodeStatus) bool {
 		return s.Volumes[1].Active && s.Volumes[1].Origin.Unavailable != "" &&
@@ -228,6 +232,76 @@ func TestADetachWhileTheParentIsSilent(t *testing.T) {
 	o.run("volume attach vm next")
 	awaitVolumes(t, l)
 	must(t, hasData(within(t, ample), other, data, 0)) // without the fenced host's write
+}
+
+// TestClonesThroughMigrationAndRecovery: a chain of clones keeps its data while a node is down,
+// when layouts change, and when the cluster metadata is recovered from the disks. A full copy of a
+// clone completes although the node that was running it dies.
+func TestClonesThroughMigrationAndRecovery(t *testing.T) {
+	if !*long {
+		t.Skip("takes a minute: -lab.long")
+	}
+	t.Parallel()
+	l := newLab(t, Spec{Nodes: 3, Slots: -1, DiskBytes: 8 * gib})
+	h, o, images := openHost(t, l), operator{t, l, "n1"}, map[uint8][]byte{}
+	change := func(slot, like uint8, from, to int) {
+		images[slot] = append(bytes.Clone(images[like]), make([]byte, 96*mib-len(images[like]))...)
+		_, _ = rand.NewChaCha8([32]byte{slot}).Read(images[slot][from:to])
+		must(t, clientOf(t, h, l, slot).WriteAt(within(t, ample), images[slot][from:to], int64(from)))
+	}
+	check := func() {
+		t.Helper()
+		for slot, image := range images {
+			must(t, hasData(within(t, ample), clientOf(t, h, l, slot), image, 0))
+		}
+	}
+	o.run("volume create golden --size 96MiB --thin --slot 1")
+	change(1, 0, 0, 80*mib)
+	o.run("volume clone golden child --slot 2")
+	change(2, 1, mib+512, 3*mib)
+	o.run("snapshot create child a")
+
+	copying := operator{t, l, "n3"}.command("volume create copy --from child@a --slot 4")
+	must(t, copying.Start())
+	awaitOutput := func(line, want string) {
+		for ctx := within(t, ample); ; time.Sleep(5 * time.Millisecond) {
+			if out, _ := o.command("%s", line).Output(); bytes.Contains(out, []byte(want)) {
+				return
+			}
+			must(t, ctx.Err())
+		}
+	}
+	awaitOutput("volume show copy --json", `"receiving": true`)
+	time.Sleep(200 * time.Millisecond)
+	must(t, l.Do(FaultKillAll, "n3"))
+	t.Log("the copy's command ends with: ", copying.Wait())
+	o.run("volume clone child@a grandchild --slot 3")
+	change(3, 2, 2*mib+1024, 90*mib)
+	awaitOutput("volume show copy --json", `"receiving": false`)
+	awaitOutput("status --events", "is copied into volume")
+	images[4] = images[2]
+	check()
+	must(t, l.Do(FaultRestart, "n3"))
+	awaitVolumes(t, l)
+
+	o.run("migration priority redundancy")
+	o.run("volume migrate golden --layout 1+1 --yes")
+	o.run("volume migrate child --layout 1+2 --yes")
+	must(t, Await(within(t, ample), l, "the new layouts", func(s *NodeStatus) bool {
+		return s.Volumes[0].Layout == "1+1" && s.Volumes[1].Layout == "1+2"
+	}))
+	check()
+
+	must(t, l.AwaitCopies(within(t, ample)))
+	must(t, l.LoseDirectories("n1", "n2", "n3"))
+	_, err := l.Recover(within(t, ample), "n1")
+	must(t, err)
+	awaitVolumes(t, l)
+	check()
+	o.run("volume flatten child")
+	o.run("volume delete golden --yes --force")
+	delete(images, 1)
+	check()
 }
 
 // TestTheGoldenImageRecipe runs the commands of docs/clones.md with a small image.
