@@ -14,6 +14,7 @@ import (
 	"clade/cluster/peering"
 	"clade/cluster/replication"
 	"clade/cluster/report"
+	"clade/integration/need"
 	"clade/membership"
 	"clade/raid/blockmap/transfer"
 )
@@ -23,12 +24,13 @@ type mock struct {
 	site *site
 	id   membership.UUID
 
-	mu     sync.Mutex
-	key    membership.Secret
-	links  []linkInfo
-	stream func(io.Writer, transfer.Header) error
-	heard  *poll // the site's last one
-	polls  int
+	mu        sync.Mutex
+	key       membership.Secret
+	addresses []string
+	links     []linkInfo
+	stream    func(io.Writer, transfer.Header) error
+	heard     *poll // the site's last one
+	polls     int
 }
 
 var mockSecret = membership.Secret{1}
@@ -36,16 +38,25 @@ var mockSecret = membership.Secret{1}
 // newMock invites a site.
 func newMock(s *site, capacityBytes uint64) *mock {
 	m := &mock{site: s, id: newID()}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	check(s.t, err)
-	done := make(chan error)
-	go func() { done <- peering.Serve(s.t.Context(), l, m) }()
-	s.t.Cleanup(func() { check(s.t, <-done) })
-	token := peering.Token{ID: m.id, Secret: mockSecret, Cluster: "mock", Addresses: []string{l.Addr().String()}}
-	_, err = s.any().AddPeer(s.ctx(), api.PeerSpec{Token: token.Encode(), CapacityBytes: capacityBytes,
+	m.move()
+	token := peering.Token{ID: m.id, Secret: mockSecret, Cluster: "mock", Addresses: m.addresses}
+	_, err := s.any().AddPeer(s.ctx(), api.PeerSpec{Token: token.Encode(), CapacityBytes: capacityBytes,
 		Slots: testSlots})
 	check(s.t, err)
 	return m
+}
+
+// move adds a node to the mock, and names only that one from now on. The result stops the node.
+func (m *mock) move() (stop func()) {
+	t := m.site.t
+	l, err := net.Listen("tcp", need.Port(t, "127.0.0.1"))
+	check(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error)
+	go func() { done <- peering.Serve(ctx, l, m) }()
+	t.Cleanup(func() { check(t, <-done) })
+	m.change(func() { m.addresses = []string{l.Addr().String()} })
+	return cancel
 }
 
 func (m *mock) change(do func()) {
@@ -67,7 +78,7 @@ func (m *mock) Serve(_ context.Context, c *peering.Conn) {
 		return
 	}
 	m.mu.Lock()
-	links, stream := slices.Clone(m.links), m.stream
+	links, stream, at := slices.Clone(m.links), m.stream, m.addresses
 	switch {
 	case q.Pair != nil:
 		m.key = q.Pair.Key
@@ -75,7 +86,7 @@ func (m *mock) Serve(_ context.Context, c *peering.Conn) {
 		m.heard, m.polls = q.Poll, m.polls+1
 	}
 	m.mu.Unlock()
-	if c.Send(reply{Poll: &poll{Links: links}}) != nil || q.Pull == nil {
+	if c.Send(reply{Poll: &poll{Links: links, Addresses: at}}) != nil || q.Pull == nil {
 		return
 	}
 	view := (&poll{Links: links}).link(membership.UUID(q.Pull.Link)).View

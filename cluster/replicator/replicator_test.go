@@ -185,6 +185,27 @@ func TestADeletedReplicaIsNotCreatedAgain(t *testing.T) {
 	dr.until("the link is forgotten", func(*report.Status) bool { return len(dr.state().Replication.Links) == 0 })
 }
 
+func TestAPeerIsFollowedToItsNewNodes(t *testing.T) {
+	t.Parallel()
+	dr := newSite(t, "dr", 1)
+	m := newMock(dr, 0)
+	follows := func(s *report.Status) bool { return slices.Equal(s.Peers[0].Addresses, m.addresses) }
+	stop := m.move()
+	dr.until("the second node", follows)
+	m.move()
+	dr.until("the third node", follows)
+	stop()
+	m.awaitPolls(1)
+
+	chosen := m.addresses
+	check(t, dr.any().UpdatePeer(dr.ctx(), "mock", api.PeerUpdate{Addresses: chosen}))
+	m.move()
+	m.awaitPolls(2)
+	if at := dr.state().Replication.Peers[0].Addresses; !slices.Equal(at, chosen) {
+		t.Errorf("an operator has chosen %v, and the peer has changed that to %v", chosen, at)
+	}
+}
+
 func TestTheDefaultPort(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)

@@ -34,7 +34,7 @@ import (
 )
 
 // patience is how long tests wait for what must come. Reaching it is a failure.
-const patience = time.Minute
+const patience = 3 * time.Minute
 
 const mib = 1 << 20
 

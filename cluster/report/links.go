@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"slices"
 
 	"clade/cluster/api"
@@ -86,6 +87,12 @@ func (w *View) addReplication(out *Status) {
 		}
 		if v.Replication = l.status(ownersNowMs); l.peer == nil {
 			continue
+		}
+		if l.owner != nil && l.owner.RunsOut(l.row.IntervalSeconds*1000) {
+			out.notice(fmt.Sprintf("replication-lifetime-%d", v.ID),
+				"take points less often with clade replication set --every, or copy the data to a new volume",
+				"volume %s has snapshot numbers for only %d more recovery points, which last less than a year",
+				v.Address, l.owner.PointsLeft).alerts = true
 		}
 		l.peer.Volumes = append(l.peer.Volumes, v.Name)
 		if l.row.Replica && v.Replication.Role == api.RoleReplica && v.Room != nil {

@@ -1,6 +1,8 @@
-// Package transfers sends snapshots as streams, receives them, and copies them into new volumes. It runs beside a node's core, on any node: it cuts
-// the work into small requests to the volume's owner (wire.TransferRequest), keeps a few of them under way, and repeats them through takeovers. So
-// it needs no SAN, and its memory does not depend on the volume's size.
+// Package transfers sends snapshots as streams, receives them, and copies them into new volumes.
+// Replication uses it for recovery points. It runs beside a node's core, on any node: it cuts the
+// work into small requests to the volume's owner (wire.TransferRequest), keeps a few of them under
+// way, and repeats them through takeovers. So it needs no SAN, and its memory does not depend on
+// the volume's size.
 package transfers
 
 import (

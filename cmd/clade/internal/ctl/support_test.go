@@ -42,7 +42,8 @@ func unpack(t *testing.T, r io.Reader) map[string]string {
 
 func TestSupportHasNoSecrets(t *testing.T) {
 	invite := "10.0.0.1:7770/" + strings.Repeat("aB3_", 12)
-	log := "join " + invite + "\nset to hunter22\nAuthorization: Bearer abc.def\nclade_ABCDEFGHIJKLMNOPQRSTUVWXYZ\n/dev/disk/by-id/nvme-Samsung_SSD_990_PRO_2TB_S7KHNJ0WB12345X\n"
+	log := "join " + invite + "\nset to hunter22\nAuthorization: Bearer abc.def\nclade_ABCDEFGHIJKLMNOPQRSTUVWXYZ\n" +
+		"clade peer add cladepeer_x-aB3_y\n/dev/disk/by-id/nvme-Samsung_SSD_990_PRO_2TB_S7KHNJ0WB12345X\n"
 	text := func(s string, err error) func(context.Context) ([]byte, error) {
 		return func(context.Context) ([]byte, error) { return []byte(s), err }
 	}
