@@ -38,6 +38,9 @@ const (
 type Credential struct {
 	ID         membership.UUID `json:"id"`
 	Invitation bool            `json:"invitation,omitempty"` // the secret is an invitation's, not a peer's key
+	// Inviter says which of the two clusters that share a key the client is. Without it, a cluster
+	// whose connection leads to one of its own nodes would take itself for the peer.
+	Inviter bool `json:"inviter,omitempty"`
 }
 
 type hello struct {

@@ -201,7 +201,7 @@ func TestOversizedMessagesAreRefused(t *testing.T) {
 
 func TestStreams(t *testing.T) {
 	data := make([]byte, 3<<20)
-	rand.Read(data[:1<<20])
+	_, _ = rand.Read(data[:1<<20]) // it never fails
 	open := func(int) error { return nil }
 	sends := func(failure error) func(*Conn) {
 		return func(c *Conn) {

@@ -140,7 +140,7 @@ func (m *mock) awaitPolls(n int) {
 
 // ask sends a request to the site. A stream that follows is passed to consume.
 func (m *mock) ask(q *request, consume func(io.Reader) error) (reply, error) {
-	peer := &membership.Peer{ID: m.id, Addresses: []string{m.site.any().opt.Listen}}
+	peer := &membership.Peer{ID: m.id, Inviter: true, Addresses: []string{m.site.any().opt.Listen}}
 	m.change(func() { peer.Key = m.key })
 	conn, err := new(peering.Dialer).Dial(m.site.ctx(), target(peer))
 	if err != nil {

@@ -14,6 +14,7 @@ func init() { mutation = rules.Off() }
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"PAIR_AGAIN":     "TestPairing",
+		"PEER_SELF":      "TestAClusterIsNotItsOwnPeer",
 		"PAIR_TWICE":     "TestPairing",
 		"PEER_OWN_LINKS": "TestAPeerReadsOnlyItsOwnLinks",
 		"PEER_SUSPENDED": "TestSuspendedAndRemovedPeersGetNothing",

@@ -27,12 +27,12 @@ const (
 )
 
 func newID() (id membership.UUID) {
-	rand.Read(id[:])
+	_, _ = rand.Read(id[:]) // it never fails
 	return id
 }
 
 func newSecret() (secret membership.Secret) {
-	rand.Read(secret[:])
+	_, _ = rand.Read(secret[:]) // it never fails
 	return secret
 }
 
@@ -311,6 +311,7 @@ func (s *Service) editPeer(ctx context.Context, id membership.UUID, change func(
 
 // target says how to reach a peer.
 func target(p *membership.Peer) peering.Target {
-	return peering.Target{Credential: peering.Credential{ID: p.ID}, Secret: p.Key, Addresses: p.Addresses,
-		Fixed: p.Fixed}
+	return peering.Target{Credential: peering.Credential{ID: p.ID, Inviter: p.Inviter}, Secret: p.Key,
+		Addresses: p.Addresses,
+		Fixed:     p.Fixed}
 }

@@ -134,7 +134,8 @@ func (h handler) Greet(ctx context.Context, name peering.Credential) (membership
 	if i := st.Replication.Invitation(name.ID); i != nil && name.Invitation && h.s.nowMs() < i.ExpiresMs {
 		return i.Secret, g
 	}
-	if p := st.Replication.Peer(name.ID); p != nil && !name.Invitation {
+	if p := st.Replication.Peer(name.ID); p != nil && !name.Invitation &&
+		(name.Inviter != p.Inviter || mutated("PEER_SELF")) {
 		return p.Key, g
 	}
 	return membership.Secret{}, g

@@ -1,6 +1,7 @@
 package replicator
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -204,6 +205,38 @@ func TestAPeerIsFollowedToItsNewNodes(t *testing.T) {
 	if at := dr.state().Replication.Peers[0].Addresses; !slices.Equal(at, chosen) {
 		t.Errorf("an operator has chosen %v, and the peer has changed that to %v", chosen, at)
 	}
+}
+
+// Two sites may use the same private addresses.
+func TestAClusterIsNotItsOwnPeer(t *testing.T) {
+	t.Parallel()
+	dr := newSite(t, "dr", 1)
+	m := newMock(dr, 0)
+	m.await("the port", func() bool { return m.heard != nil && len(m.heard.Addresses) == 1 })
+	self := *dr.state().Replication.Peer(m.id)
+	self.Addresses = []string{dr.any().opt.Listen}
+	if _, err := ask(dr.ctx(), new(peering.Dialer), &self, &poll{}); !errors.Is(err, peering.ErrUnknown) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// A recovery from an old backup brings back a link that was stopped since.
+func TestALinkThatTheVolumeHasLeftIsAProblem(t *testing.T) {
+	t.Parallel()
+	prod := newSite(t, "prod", 1)
+	newMock(prod, 0)
+	vol := prod.create(1, mib, true)
+	prod.start(vol, "mock")
+	old := prod.state().Replication.Link(vol)
+	check(t, prod.any().Stop(prod.ctx(), vol))
+	check(t, prod.any().edit(prod.ctx(), func(*membership.State) (*membership.ReplicationEdit, error) {
+		return &membership.ReplicationEdit{Link: old}, nil
+	}))
+	prod.until("the problem", func(s *report.Status) bool {
+		return len(s.Problems) == 1 && s.Problems[0].Do == "clade replication stop e7.1"
+	})
+	check(t, prod.any().Stop(prod.ctx(), vol))
+	prod.awaitHealthy()
 }
 
 func TestTheDefaultPort(t *testing.T) {

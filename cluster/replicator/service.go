@@ -154,6 +154,6 @@ func (s *Service) owner(ctx context.Context, vol raid.VolumeID) replication.Owne
 }
 
 func newNonce() (nonce replication.ID) {
-	rand.Read(nonce[:])
+	_, _ = rand.Read(nonce[:]) // it never fails
 	return nonce
 }

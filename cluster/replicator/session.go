@@ -253,6 +253,10 @@ func (p *session) describe(st *membership.State,
 			if l.viewErr = ownerError(err); err == nil {
 				info.View, l.mine, l.mineAt = &v, v, time.Now()
 			}
+			if err == nil && v.Role == replication.Standalone {
+				l.viewErr = refusal.New(refusal.Command("replication", "stop", info.Volume),
+					"the cluster metadata contains a link that the volume has left")
+			}
 			if l.pulling != nil {
 				info.DoneBytes = l.pulling.doneBytes.Load()
 			}

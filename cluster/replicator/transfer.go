@@ -232,14 +232,15 @@ func (p *session) pull(ctx context.Context, row *membership.Link, j *job) error 
 // by these, because a few bytes on the wire can stand for any amount of data.
 func (p *session) progress(row *membership.Link, j *job) func(doneBytes, writtenBytes uint64) error {
 	var before, checked uint64
+	var checkedAt time.Time
 	p.with(row.ID, func(l *linkState) { before = l.usedBytes })
 	return func(doneBytes, writtenBytes uint64) error {
 		j.doneBytes.Store(doneBytes)
 		j.usedBytes.Store(before + writtenBytes)
-		if checked != 0 && writtenBytes-checked < 1<<20 {
+		if writtenBytes-checked < 1<<20 && time.Since(checkedAt) < checkEvery {
 			return nil
 		}
-		checked = max(writtenBytes, 1)
+		checked, checkedAt = writtenBytes, time.Now()
 		p.with(row.ID, func(l *linkState) { l.pullErr, l.backoff = nil, 0 })
 		if p.overCapacity(p.recent.Load(), row) {
 			return errCapacity

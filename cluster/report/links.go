@@ -178,6 +178,8 @@ func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 		return api.ReplicationStalled, l.news.Message, l.news.Next
 	case o != nil && o.Stopped, row != nil && row.Stopped:
 		return api.ReplicationStopped, "", ""
+	case o == nil && l.news.Next != "":
+		return api.ReplicationStalled, l.news.Message, l.news.Next
 	case row != nil && !row.Started, o == nil && l.volume.Active && r.PeerVolume == "":
 		return api.ReplicationStarting, "", ""
 	case o == nil:
