@@ -25,8 +25,10 @@ type console struct {
 // name is that of the volume under test.
 const name = "db.eu-1"
 
-func testCluster(t *testing.T, b *browser) {
-	spec := lab.Spec{Name: "prod", Dir: filepath.Join(t.TempDir(), "l"), Nodes: 4, SizeBytes: 64 << 20}
+// openConsole builds a cluster in this process, and opens its web UI.
+func openConsole(t *testing.T, b *browser, spec lab.Spec) (*console, *lab.Memory) {
+	t.Helper()
+	spec.Dir, spec.SizeBytes = filepath.Join(t.TempDir(), "l"), 64<<20
 	m, err := lab.NewMemory(t.Context(), spec)
 	if err != nil {
 		t.Fatal(err)
@@ -36,14 +38,27 @@ func testCluster(t *testing.T, b *browser) {
 			t.Error(err)
 		}
 	})
+	c := &console{b, spec.Dir, "--dir=" + filepath.Join(spec.Dir, "n1")}
+	c.enter(t)
+	return c, m
+}
+
+// enter makes the browser show this cluster.
+func (c *console) enter(t *testing.T) {
+	t.Helper()
+	page := c.until(t, "it answers", func(*runtime.Status) bool { return true }).Page
+	c.open(t, page)
+	c.holds(t, fmt.Sprintf(`location.origin === %q && document.querySelector("#health")`, page))
+}
+
+func testCluster(t *testing.T, b *browser) {
+	c, m := openConsole(t, b, lab.Spec{Name: "prod", Nodes: 4})
 	kill := func(t *testing.T, name string) {
 		t.Helper()
 		if err := m.Do(lab.FaultKill, name); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c := &console{b, m.Shape().Dir, "--dir=" + filepath.Join(m.Shape().Dir, "n1")}
-	b.open(t, c.until(t, "it answers", func(*runtime.Status) bool { return true }).Page)
 	agree(t, b, c.node, "HEALTHY")
 
 	for _, task := range []struct {
@@ -52,7 +67,8 @@ func testCluster(t *testing.T, b *browser) {
 	}{
 		{"token", c.useToken}, {"retire", c.retire},
 		{"create", c.create}, {"grow", c.grow}, {"limit", c.limit}, {"hand off", c.handOff},
-		{"attach", c.attach}, {"snapshots", c.snapshots}, {"delete", c.delete}, {"drain", c.drain},
+		{"attach", c.attach}, {"snapshots", c.snapshots}, {"clones", c.clones},
+		{"delete", c.delete}, {"drain", c.drain},
 		{"remove a host", c.removeHost}, {"replace a disk", c.replaceDisk}, {"evacuate a disk", c.evacuateDisk},
 	} {
 		if !t.Run(task.name, task.run) {

@@ -61,6 +61,10 @@ func serveRecorded(t *testing.T, edit func(*runtime.Status), load func(nowMs int
 	})
 	mux.HandleFunc("GET /v1/volumes/{name}/snapshots", someSnapshots)
 	mux.HandleFunc(admin.PathSnapshots, someSnapshots)
+	mux.HandleFunc("/v1/", func(w http.ResponseWriter, req *http.Request) { // shows a test what was sent
+		w.WriteHeader(http.StatusConflict)
+		_ = json.NewEncoder(w).Encode(map[string]string{"err": "recorded: " + req.Method + " " + req.URL.Path})
+	})
 	srv := httptest.NewServer(mux)
 	t.Cleanup(srv.Close)
 	return srv.URL

@@ -221,6 +221,8 @@ func testFits(t *testing.T, b *browser) {
 		{"resync", nil, []string{"", "volumes/e7.1"}},
 		{"large", large, []string{"", "volumes", "volumes/e7.1", "hosts"}},
 		{"broken", broken, []string{"", "volumes/e7.6", "nodes", "disks", "events"}},
+		{"clones", withClones, []string{"volumes/e7.1", "volumes/e7.3"}},
+		{"replicated", withReplication, []string{"replication", "volumes/e7.2"}},
 		{"node-down", nodeDown, []string{"", "volumes", "nodes"}},
 	} {
 		b.openAsAdmin(t, serveRecorded(t, shelf.edit, working))

@@ -42,7 +42,9 @@ func TestWebUI(t *testing.T) {
 	}{
 		{"fits", testFits}, {"urgent first", testUrgentFirst}, {"one sample", testOneSampleIsSeen},
 		{"search and sort", testSearchAndSort}, {"progress", testProgress}, {"snapshots", testSnapshots},
-		{"text stays text", testTypedTextStaysText}, {"cluster", testCluster},
+		{"clones", testClones},
+		{"text stays text", testTypedTextStaysText}, {"replication states", testReplicationStates},
+		{"cluster", testCluster}, {"replication", testReplication},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			b.resize(t, 1440, "light")

@@ -9,6 +9,7 @@ import { clade, duration } from "./format.js";
 import { hostsPage } from "./hosts.js";
 import { nodesPage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
+import { replicationPage } from "./replication.js";
 import { volumePage } from "./volume.js";
 import { volumesPage } from "./volumes.js";
 import { badge, command } from "./widgets.js";
@@ -20,6 +21,7 @@ const pages = [
   { at: "nodes", title: "Nodes", draw: nodesPage },
   { at: "disks", title: "Disks", draw: disksPage },
   { at: "hosts", title: "Hosts", draw: hostsPage },
+  { at: "replication", title: "Replication", draw: replicationPage },
   { at: "events", title: "Events", draw: eventsPage },
 ];
 

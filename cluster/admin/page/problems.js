@@ -31,7 +31,7 @@ export function problem(s, p, kind, hidden) {
 
 // advice sets commands apart from the words around them: "start it: clade serve". After the first
 // command, only those count that a colon or "then" announces.
-function advice(text, announced = /(^|[\s(])(clade|systemctl) [a-z]/) {
+export function advice(text, announced = /(^|[\s(])(clade|systemctl) [a-z]/) {
   const i = text.search(announced);
   if (i < 0) return [text];
   const from = i + text.slice(i).search(/(clade|systemctl) /);

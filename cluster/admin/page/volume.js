@@ -1,29 +1,31 @@
 // The page of one volume: its figures, charts, snapshots, hosts and disks.
 import { path, request } from "./api.js";
 import { volumeCharts } from "./charts.js";
+import { clone, clonesCard, clonesOf, originCard } from "./clones.js";
 import { diskColumns } from "./disks.js";
 import { el, redraw } from "./dom.js";
 import { bytes, count, duration, latency, moment, rate, whole } from "./format.js";
 import { migration, problem, progress } from "./problems.js";
+import { isReplica, replicateButton, replicationCard } from "./replication.js";
 import * as change from "./volume_actions.js";
 import { iops, limitText, meanLatency, spaceTone, throughput } from "./volumes.js";
-import { action, actionsColumn, badge, card, facts, none, quiet, table } from "./widgets.js";
+import { action, actionsColumn, badge, card, facts, none, quiet, table, volumeLinks } from "./widgets.js";
 
 export function volumePage(s, which) {
   const v = s.volumes.find((x) => x.address === which) ?? s.volumes.find((x) => x.name === which);
   if (!v) return card("gone", "No such volume", el("a", { href: "#/volumes" }, "All volumes"), el("p", { class: "empty" }, `There is no volume ${which}.`));
-  const about = (p) => `${p.key}-`.startsWith(`volume-${v.id}-`);
+  const about = (p) => `${p.key}-`.startsWith(`volume-${v.id}-`) || p.key === `replication-${v.id}`;
   return [
     el("section", { id: "volume", "data-volume": v.address },
       el("div", { class: "head" },
         el("h1", {}, el("span", { class: "title" }, v.name), quiet(v.address), badge(v.health)),
-        el("div", { class: "tools" }, action("Grow", () => change.grow(v)), action("Limit", () => change.limit(v)),
-          action("Rename", () => change.rename(v)), action("Hand off", () => change.handOff(s, v)), action("Delete", () => change.deleteVolume(v), "plain danger"))),
+        el("div", { class: "tools" }, action("Grow", () => change.grow(v)), action("Limit", () => change.limit(v)), action("Clone", () => clone(v)),
+          replicateButton(s, v), action("Rename", () => change.rename(v)), action("Hand off", () => change.handOff(s, v)), action("Delete", () => change.deleteVolume(v), "plain danger"))),
       summary(v),
       v.limit?.iops > 0 && el("p", { class: "quiet note" }, "IOPS count frames. The QoS limit counts the frames of a large request as one.")),
     el("section", { id: "problems" }, s.problems.filter(about).map((p) => problem(s, p, "problem")),
       s.notices.filter(about).map((p) => problem(s, p, "notice"))),
-    inProgress(s, v), volumeCharts(v), snapshots(v), hosts(s, v), disks(s, v),
+    inProgress(s, v), replicationCard(v), originCard(s, v), volumeCharts(v), snapshots(s, v), clonesCard(s, v), hosts(s, v), disks(s, v),
   ];
 }
 
@@ -74,12 +76,12 @@ function snapshotList(v) {
   return listed;
 }
 
-function snapshots(v) {
+function snapshots(s, v) {
   const { all, usage, error } = snapshotList(v);
   const frees = (x) => usage?.find((u) => u.id === x.id)?.frees_bytes;
   const kept = ["hourly", "daily", "weekly"].filter((k) => v.room?.schedule?.[k]).map((k) => `${v.room.schedule[k]} ${k}`);
   return card("snapshots", ["Snapshots ", quiet(kept.length ? `the schedule keeps ${kept.join(", ")}` : "no schedule")],
-    [action("Schedule", () => change.schedule(v)), action("Take snapshot", () => change.snapshot(v), "primary")],
+    !isReplica(v) && [action("Schedule", () => change.schedule(v)), action("Take snapshot", () => change.snapshot(v), "primary")],
     el("p", { class: "error", hidden: !error }, `The snapshots cannot be listed: ${error}`),
     all && table("snapshots", all.toReversed(), [
       { title: "Name", sort: (x) => x.name, cell: (x) => el("span", { class: "name", title: x.name }, x.name) },
@@ -88,8 +90,10 @@ function snapshots(v) {
         title: "Deleting frees", look: "number wide", sort: (x) => frees(x) ?? -1,
         cell: (x) => (frees(x) === undefined ? none() : bytes(frees(x))),
       },
+      v.clones?.length > 0 && { title: "Clones", look: "wide wrap", cell: (x) => volumeLinks(clonesOf(s, v, x), 2) },
       { title: "Exported as", look: "wide", cell: (x) => x.export?.address ?? none() },
-      actionsColumn((x) => [action("Roll back", () => change.rollBack(v, x)), action("Copy", () => change.copySnapshot(v, x)),
+      actionsColumn((x) => [!isReplica(v) && action("Roll back", () => change.rollBack(v, x)), action("Clone", () => clone(v, x)),
+        action("Copy", () => change.copySnapshot(v, x)),
         x.export ? action("Unexport", () => change.unexport(v, x)) : action("Export", () => change.exportSnapshot(v, x)),
         action("Delete", () => change.deleteSnapshot(v, x), "plain danger")]),
     ], { key: (x) => x.id, empty: "No snapshots yet." }));

@@ -8,7 +8,7 @@ export const of = (v, ...rest) => path("volumes", `id:${v.id}`, ...rest);
 export const nameOf = (v) => v.name || v.address;
 const ref = (v, x) => `${v.address}@${x.name}`;
 const force = (input) => input.force && "--force";
-const amount = (name, label, value, step) => ({ name, label, value: value || "", type: "number", min: 0, step, optional: true });
+export const amount = (name, label, value, step) => ({ name, label, value: value || "", type: "number", min: 0, step, optional: true });
 
 async function create(body) {
   const v = await request("POST", path("volumes"), { body: { ...body, exclusive: true } });

@@ -1,4 +1,5 @@
 // The table of all volumes.
+import { dependsOnParent } from "./clones.js";
 import { el } from "./dom.js";
 import { bytes, latency, rate, whole } from "./format.js";
 import { createVolume } from "./volume_actions.js";
@@ -23,6 +24,8 @@ export function spaceTone({ room: r }) {
 
 export const noVolumes = () => ["No volumes yet. To create one: ", command("clade volume create NAME --size 100GiB")];
 
+const kind = (v) => (v.replication?.role === "replica" ? "replica" : dependsOnParent(v) ? "clone" : v.thin ? "thin" : "");
+
 const figure = (title, of, format, look) => ({ title, look, sort: of, cell: (v) => (of(v) ? format(of(v)) : none()) });
 
 export const volumeColumns = [
@@ -34,7 +37,7 @@ export const volumeColumns = [
     title: "Written", look: "number wide", overview: true, sort: (v) => v.written_bytes,
     cell: (v) => el("span", { class: spaceTone(v), title: spaceTone(v) && "running out of space" }, bytes(v.written_bytes)),
   },
-  { title: "Layout", look: "wide", sort: (v) => v.layout, cell: (v) => [v.layout, v.thin && quiet(" thin")] },
+  { title: "Layout", look: "wide", sort: (v) => v.layout, cell: (v) => [v.layout, " ", quiet(kind(v))] },
   { title: "Node", look: "wide", overview: true, sort: (v) => v.owner_name, cell: (v) => el("span", { class: "name short" }, v.owner_name || none()) },
   {
     title: "Hosts", look: "wide", sort: accessText,
@@ -52,6 +55,6 @@ export function volumesPage(s) {
     [search("volumes", "Search volumes"), action("Create volume", () => createVolume(), "primary")],
     table("volumes", s.volumes.toSorted((a, b) => a.slot - b.slot), volumeColumns, {
       key: (v) => v.address, empty: noVolumes(),
-      text: (v) => [v.name, v.address, v.health, v.layout, v.thin ? "thin" : "", v.owner_name, ...v.attached ?? []],
+      text: (v) => [v.name, v.address, v.health, v.layout, kind(v), v.owner_name, ...v.attached ?? []],
     }));
 }

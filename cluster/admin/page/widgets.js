@@ -3,9 +3,11 @@ import { isAdmin } from "./api.js";
 import { el, redraw } from "./dom.js";
 
 const tones = {
-  healthy: "good", up: "good", ok: "good", open: "good",
+  healthy: "good", independent: "good", flattening: "warn", cancelling: "warn", up: "good", ok: "good", open: "good",
   degraded: "warn", booting: "warn", draining: "warn", retiring: "warn", evacuating: "warn", resyncing: "warn",
   detached: "warn", fenced: "warn",
+  connected: "good", idle: "good", sending: "good", receiving: "good", pairing: "warn", starting: "warn", demoted: "warn",
+  stopped: "warn", stalled: "bad", needs_resync: "bad", split_brain: "bad",
   down: "bad", lost: "bad", suspended: "bad", missing: "bad", failed: "bad", unreachable: "bad",
 };
 
