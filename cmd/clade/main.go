@@ -36,7 +36,7 @@ With the package installed, init and join also start the node at a terminal.
 Otherwise run 'clade serve' after each of them.
 
 With --json, a command that fails without a result prints {"error": ..., "hint": ...},
-and a "code" if it is one of: exists, not_found, no_room, in_use, open_to_all, changed, no_answer.
+and often a "code", such as exists, not_found, no_room, in_use, needs_upgrade or no_answer.
 
 Exit codes:
   0  done, healthy

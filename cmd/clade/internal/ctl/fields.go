@@ -14,6 +14,11 @@ import (
 // named identifies a volume in a message. Users know it by name, and hosts by address.
 func named(v *report.VolumeStatus) string { return v.Address + " (" + v.Name + ")" }
 
+// namedSnapshot is named for a snapshot.
+func namedSnapshot(v *report.VolumeStatus, name string) string {
+	return v.Address + "@" + name + " of volume " + v.Name
+}
+
 // fieldPrinter prints one line of a show command. An empty key continues the previous field.
 type fieldPrinter func(key, format string, args ...any)
 

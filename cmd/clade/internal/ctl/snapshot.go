@@ -84,7 +84,7 @@ func (t *Target) snapshot(ctx context.Context, arg string) (*report.VolumeStatus
 	if near := config.Nearest(name, cli.Texts(have.Snapshots, func(s wire.Snapshot) string { return s.Name })); near != "" {
 		next = fmt.Sprintf("Did you mean %q? %s", near, next)
 	}
-	return nil, nil, cli.Refuse(refusal.NotFound, next, "volume %s has no snapshot %q", v.Address, name)
+	return nil, nil, cli.Refuse(refusal.NotFound, next, "volume %s has no snapshot %q", named(v), name)
 }
 
 func snapshotCreateCommand(t *Target) *cobra.Command {
@@ -121,7 +121,7 @@ request. For consistent snapshots of several volumes, freeze all their file syst
 			out := wire.Snapshot{Name: made.Name, ID: made.ID, CreatedMs: made.CreatedMs, SizeBytes: made.SizeBytes,
 				WrittenBytes: made.WrittenBytes, State: "ready"}
 			return t.Print(cmd, out, func(w io.Writer) {
-				fmt.Fprintf(w, "snapshot %s@%s is taken\n", v.Address, args[1])
+				fmt.Fprintf(w, "snapshot %s is taken\n", namedSnapshot(v, args[1]))
 			})
 		},
 	}
@@ -175,14 +175,15 @@ is exported, has clones, or is the base of an unfinished receive cannot be delet
 			if err := resource.CheckNoClones("snapshot "+args[0], s.Clones); err != nil {
 				return t.explain(err)
 			}
-			if err := cli.Confirm(cmd, yes, "Snapshot %s@%s of %s UTC will be lost.", v.Address, s.Name, takenText(s)); err != nil {
+			if err := cli.Confirm(cmd, yes, "Snapshot %s, taken at %s UTC, will be lost.",
+				namedSnapshot(v, s.Name), takenText(s)); err != nil {
 				return err
 			}
 			if err := t.deleteSnapshot(cmd.Context(), v, s.ID); err != nil {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"volume": v.Address, "name": s.Name, "deleted": true},
-				func(w io.Writer) { fmt.Fprintf(w, "snapshot %s@%s is deleted\n", v.Address, s.Name) })
+				func(w io.Writer) { fmt.Fprintf(w, "snapshot %s is deleted\n", namedSnapshot(v, s.Name)) })
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
@@ -228,7 +229,7 @@ because its cache no longer matches the volume.`,
 			}
 			out := map[string]any{"volume": v.Address, "name": s.Name, "undo": undo, "discarded": undo == ""}
 			return t.Print(cmd, out, func(w io.Writer) {
-				fmt.Fprintf(w, "volume %s is rolled back to %s. %s\n", v.Address, s.Name, next)
+				fmt.Fprintf(w, "volume %s is rolled back to %s. %s\n", named(v), s.Name, next)
 			})
 		},
 	}
@@ -257,7 +258,7 @@ func (t *Target) closed(ctx context.Context, v *report.VolumeStatus, to *wire.Sn
 	next := "On that host, unmount the volume and close or disconnect the device. Then try again. " +
 		"If the host is gone, or may lose access: " +
 		refusal.Command("snapshot", "rollback", v.Address+"@"+to.Name, "--force")
-	return cli.Refuse(refusal.InUse, next, "volume %s may still be in use by %s", v.Address, strings.Join(open, ", "))
+	return cli.Refuse(refusal.InUse, next, "volume %s may still be in use by %s", named(v), strings.Join(open, ", "))
 }
 
 func snapshotKeepCommand(t *Target) *cobra.Command {
@@ -279,7 +280,7 @@ space deletes it; only clade snapshot delete does.`,
 				return err
 			}
 			return t.Print(cmd, kept.Snapshots[0], func(w io.Writer) {
-				fmt.Fprintf(w, "snapshot %s@%s is kept until you delete it\n", v.Address, s.Name)
+				fmt.Fprintf(w, "snapshot %s is kept until you delete it\n", namedSnapshot(v, s.Name))
 			})
 		},
 	}

@@ -53,7 +53,7 @@ counted: repeat the command. A snapshot that is PINNED BY something cannot be de
 					return err
 				}
 				volumes = []report.VolumeStatus{*v}
-				none = fmt.Sprintf("volume %s has no snapshots. To take one: %s", v.Address,
+				none = fmt.Sprintf("volume %s has no snapshots. To take one: %s", named(v),
 					refusal.Command("snapshot", "create", v.Address, "NAME"))
 			}
 			rows, failed := t.snapshotsOf(cmd.Context(), volumes)

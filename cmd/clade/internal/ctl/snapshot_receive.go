@@ -31,7 +31,8 @@ import (
 
 // received is the result of snapshot receive.
 type received struct {
-	Volume string `json:"volume"`
+	Volume     string `json:"volume"`
+	volumeName string
 	transfers.Received
 	Created bool     `json:"created"`          // the volume
 	Layout  string   `json:"layout,omitempty"` // of the volume, if it was created
@@ -165,7 +166,7 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 		}
 		out.Layout = v.Layout
 	}
-	out.Volume = v.Address
+	out.Volume, out.volumeName = v.Address, v.Name
 	if out.Received, err = t.pour(ctx, v, stream); err != nil {
 		out.printCreated(cmd.ErrOrStderr()) // the volume stays, and a resumed transfer will not mention it
 		return err
@@ -226,7 +227,8 @@ func (r *received) print(w io.Writer) {
 		if x.Had {
 			fmt.Fprintf(w, "snapshot %s@%s was there already\n", r.Volume, x.Name)
 		} else {
-			fmt.Fprintf(w, "snapshot %s@%s is received, with %s of data\n", r.Volume, x.Name, humanize.IBytes(x.Bytes))
+			fmt.Fprintf(w, "snapshot %s@%s is received, with %s of data, into volume %s\n",
+				r.Volume, x.Name, humanize.IBytes(x.Bytes), r.volumeName)
 		}
 	}
 	for _, name := range r.Deleted {

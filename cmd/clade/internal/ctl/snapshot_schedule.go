@@ -46,7 +46,8 @@ oldest, if none is), and writes that need space wait instead. Each deletion is l
 			}
 			if want := f.over(cmd, *have.Schedule); want != *have.Schedule {
 				if want.Off() && want.Wait {
-					return cli.WrongUsage(cmd, "volume %s has no schedule: give --hourly, --daily or --weekly as well", v.Address)
+					return cli.WrongUsage(cmd, "volume %s has no schedule: give --hourly, --daily or --weekly as well",
+						named(v))
 				}
 				if err := t.do(func(c *client.Client) error {
 					return errorOf(c.SetSchedule(cmd.Context(), byID(v), api.Schedule(want)))
@@ -55,7 +56,9 @@ oldest, if none is), and writes that need space wait instead. Each deletion is l
 				}
 				have.Schedule = &want
 			}
-			return t.Print(cmd, have.Schedule, func(w io.Writer) { fmt.Fprintf(w, "volume %s %s\n", v.Address, scheduleText(*have.Schedule)) })
+			return t.Print(cmd, have.Schedule, func(w io.Writer) {
+				fmt.Fprintf(w, "volume %s %s\n", named(v), scheduleText(*have.Schedule))
+			})
 		}),
 	}
 	fl := cmd.Flags()

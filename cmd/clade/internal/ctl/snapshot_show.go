@@ -52,7 +52,7 @@ To mount it, use clade initiator nbd --scratch.`,
 				return err
 			}
 			return t.Print(cmd, shown, func(w io.Writer) {
-				fmt.Fprintf(w, "snapshot %s@%s is exported as %s, read-only\n", v.Address, x.Name, shown.Address)
+				fmt.Fprintf(w, "snapshot %s is exported as %s, read-only\n", namedSnapshot(v, x.Name), shown.Address)
 			})
 		},
 	}
@@ -153,7 +153,7 @@ slot until it has closed the device, even after the slot has been reused.`,
 			}
 			return t.Print(cmd, map[string]any{"address": x.Address, "volume": v.Address, "name": x.Name, "hidden": true},
 				func(w io.Writer) {
-					fmt.Fprintf(w, "snapshot %s@%s is unexported; %s is free\n", v.Address, x.Name, x.Address)
+					fmt.Fprintf(w, "snapshot %s is unexported; %s is free\n", namedSnapshot(v, x.Name), x.Address)
 				})
 		},
 	}
