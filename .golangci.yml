@@ -49,7 +49,7 @@ linters:
         - {name: package-comments}
   exclusions:
     rules:
-      - {path: '(cluster/runtime|cluster/clock|cluster/inbox|cluster/san|cluster/disks|cluster/admin|cluster/client|cluster/resource|cluster/guardian|cluster/recovery|cluster/notify|cluster/setup|cluster/transfers|cluster/peer/mesh|cmd|integration|aoe/link|aoe/initiator)/', linters: [forbidigo]}
+      - {path: '(cluster/runtime|cluster/clock|cluster/inbox|cluster/san|cluster/disks|cluster/admin|cluster/client|cluster/resource|cluster/guardian|cluster/recovery|cluster/notify|cluster/setup|cluster/transfers|cluster/peering|cluster/replicator|cluster/peer/mesh|cmd|integration|aoe/link|aoe/initiator)/', linters: [forbidigo]}
       - {path: '_test\.go', linters: [forbidigo, errcheck]}
       - {path: 'aoe/link/raw', text: 'SA1019', linters: [staticcheck]} # the portable port is built on it on purpose
 formatters:

@@ -114,7 +114,7 @@ func dial(ctx context.Context, addr string, t *Target) (*Conn, error) {
 		return nil, err
 	}
 	_ = raw.SetDeadline(deadline) // if it is closed, the handshake fails
-	//nolint:gosec // the proofs take the place of certificates
+	// The proofs take the place of certificates.
 	config := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}
 	c := &Conn{Credential: t.Credential, raw: raw, tls: tls.Client(raw, config),
 		release: context.AfterFunc(ctx, func() { _ = raw.Close() })}
