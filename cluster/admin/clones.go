@@ -10,14 +10,14 @@ import (
 
 var statusCloned = map[int]string{201: "Created", 200: "It existed already", 202: "It is usable, and being flattened"}
 
-func cloneRoutes(r *router, s *resource.Service) {
+func cloneRoutes(r *router, s *resource.Clones) {
 	handle(r, endpoint{"POST /v1/volumes/{name}/clones", "cloneVolume",
 		"Create an instant clone of a volume or of one of its snapshots", statusCloned},
 		func(ctx context.Context, in *struct {
 			VolumePath
 			Body api.CloneSpec
 		}) (int, *api.Volume, error) {
-			v, isNew, err := s.CloneVolume(ctx, in.Name, in.Body)
+			v, isNew, err := s.Create(ctx, in.Name, in.Body)
 			if err == nil && v.Origin.State == api.OriginFlattening {
 				return http.StatusAccepted, v, nil
 			}

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"clade/cluster/api"
-	"clade/cluster/client"
 )
 
 func TestClonesWithEveryRequestRepeated(t *testing.T) {
@@ -77,23 +76,28 @@ func TestConcurrentClonesAndTheDepthLimit(t *testing.T) {
 	unnamed := api.CloneSpec{VolumeSpec: api.VolumeSpec{Name: "vm" + api.SlotPlaceholder}}
 	var group errgroup.Group
 	for range 6 {
-		group.Go(func() error { return errorOf(c.CloneVolume(ctx, "db", unnamed)) })
+		group.Go(func() error { return errorOf(c.Clones().Create(ctx, "db", unnamed)) })
 	}
 	if err := group.Wait(); err != nil || len(must(c.Volume(ctx, "db")).Clones) != 6 {
 		t.Fatalf("six requests without a name must create six clones: %v", err)
 	}
 	for range 4 {
-		parent = must(c.CloneVolume(ctx, parent.Name, unnamed))
+		parent = must(c.Clones().Create(ctx, parent.Name, unnamed))
 	}
-	if _, err := c.CloneVolume(ctx, parent.Name, unnamed); !api.HasCode(err, api.CodeTooDeep) {
+	if _, err := c.Clones().Create(ctx, parent.Name, unnamed); !api.HasCode(err, api.CodeTooDeep) {
 		t.Fatalf("a fifth generation: %v", err)
 	}
-	if err := c.Wait(ctx, must(c.Flatten(ctx, parent.Name, api.ActionOptions{})).Operation.ID); err != nil {
+	flatten := must(c.Clones().Flatten(ctx, parent.Name, api.ActionOptions{}))
+	if err := c.Wait(ctx, flatten.Operation.ID); err != nil {
 		t.Fatal(err)
 	}
-	must(c.CloneVolume(ctx, parent.Name, unnamed))
-	if err := c.CancelFlatten(ctx, parent.Name); client.Temporary(err) || !api.HasCode(err, api.CodeConflict) {
+	must(c.Clones().Create(ctx, parent.Name, unnamed))
+	if err := c.Clones().CancelFlatten(ctx, parent.Name); !api.HasCode(err, api.CodeConflict) {
 		t.Errorf("cancelling a completed flatten: %v", err)
+	}
+	_, err := newClient(t, "", n.proxy(onlyOlderRoutes)).Clones().Create(ctx, "db", unnamed)
+	if !api.HasCode(err, api.CodeNeedsUpgrade) || !strings.Contains(err.Error(), "clade upgrade finish") {
+		t.Errorf("a clone through an older node: %v", err)
 	}
 }
 

@@ -46,7 +46,7 @@ func newResourceRouter(s *resource.Service) *router {
 	volumeRoutes(r, s)
 	accessRoute(r, s)
 	snapshotRoutes(r, s)
-	cloneRoutes(r, s)
+	cloneRoutes(r, resource.NewClones(s))
 	peerRoutes(r, s)
 	replicationRoutes(r, s)
 	hostRoutes(r, s)

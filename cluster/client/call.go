@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -87,6 +88,21 @@ func call[T any](ctx context.Context, c *Client, q request,
 		return err
 	})
 	return out, err
+}
+
+// sender is call for the requests of a feature that older nodes do not have at all.
+type sender func(ctx context.Context, q request, out any) error
+
+func newSender(c *Client, feature string) sender {
+	return func(ctx context.Context, q request, out any) error {
+		raw, err := call(ctx, c, q, func(context.Context, *resource.Service) (json.RawMessage, error) {
+			return nil, needsUpgrade(feature)
+		})
+		if err != nil || raw == nil {
+			return err
+		}
+		return json.Unmarshal(raw, out)
+	}
 }
 
 // remove is call for a deletion, whose response has no body unless it is a dry run.

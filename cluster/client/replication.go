@@ -2,31 +2,17 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 
 	"clade/cluster/api"
-	"clade/cluster/resource"
 )
 
 // Replication has a Client's calls about peers and replicated volumes. Nodes of releases without
 // replication reject them with api.CodeNeedsUpgrade.
-type Replication struct {
-	send func(ctx context.Context, q request, out any) error
-}
+type Replication struct{ send sender }
 
 // Replication returns the calls about peers and replicated volumes.
-func (c *Client) Replication() Replication {
-	return Replication{func(ctx context.Context, q request, out any) error {
-		raw, err := call(ctx, c, q, func(context.Context, *resource.Service) (json.RawMessage, error) {
-			return nil, needsUpgrade("replication")
-		})
-		if err != nil || raw == nil {
-			return err
-		}
-		return json.Unmarshal(raw, out)
-	}}
-}
+func (c *Client) Replication() Replication { return Replication{newSender(c, "replication")} }
 
 func ask[T any](ctx context.Context, r Replication, q request) (*T, error) {
 	out := new(T)

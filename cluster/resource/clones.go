@@ -14,14 +14,23 @@ import (
 	"clade/raid"
 )
 
-// CloneVolume creates an instant clone and reports whether it is new. If a clone of that name
+// Clones executes the requests that create and flatten instant clones.
+type Clones struct {
+	service *Service
+	cluster gateway
+}
+
+// NewClones returns the part of a service that deals with clones.
+func NewClones(s *Service) *Clones { return &Clones{s, s.cluster} }
+
+// Create creates an instant clone and reports whether it is new. If a clone of that name
 // already matches the specification, that clone is the result.
-func (s *Service) CloneVolume(ctx context.Context, name string, spec api.CloneSpec) (
+func (s *Clones) Create(ctx context.Context, name string, spec api.CloneSpec) (
 	_ *api.Volume, created bool, _ error) {
 	if spec.FromSnapshot != nil || spec.Receives != "" {
 		return nil, false, invalid("a clone takes neither from_snapshot nor receives; name its source in snapshot")
 	}
-	parent, err := s.findForCloning(ctx, name)
+	parent, err := s.findVolume(ctx, name)
 	if err != nil {
 		return nil, false, err
 	}
@@ -29,21 +38,21 @@ func (s *Service) CloneVolume(ctx context.Context, name string, spec api.CloneSp
 	full := spec.VolumeSpec
 	full.Thin, full.Layout = true, cmp.Or(spec.Layout, parent.Layout)
 	full.SizeBytes = cmp.Or(spec.SizeBytes, parent.SizeBytes)
-	id, created, err := s.ensureVolume(ctx, full, creation{
+	id, created, err := s.cluster.ensureVolume(ctx, full, creation{
 		same: func(v *report.VolumeStatus) error { return checkSameClone(v, parent, spec) },
 		create: func(_ *Status, c *membership.Create) (raid.VolumeID, error) {
-			return s.createClone(ctx, parent, spec, *c)
+			return s.askParent(ctx, parent, spec, *c)
 		},
 	})
 	if err != nil {
 		return nil, false, err
 	}
-	v, err := s.awaitServed(ctx, id, spec.NoWait)
+	v, err := s.service.awaitServed(ctx, id, spec.NoWait)
 	return v, created, err
 }
 
-// createClone has the parent's owner create the volume that c describes.
-func (s *Service) createClone(ctx context.Context, parent *report.VolumeStatus, spec api.CloneSpec,
+// askParent has the parent's owner create the volume that c describes.
+func (s *Clones) askParent(ctx context.Context, parent *report.VolumeStatus, spec api.CloneSpec,
 	c membership.Create) (raid.VolumeID, error) {
 	if spec.SizeBytes == 0 {
 		c.SizeBytes = 0
@@ -56,7 +65,8 @@ func (s *Service) createClone(ctx context.Context, parent *report.VolumeStatus, 
 	}
 	q := wire.SnapshotRequest{Op: wire.SnapshotClone, Clone: &wire.CloneRequest{Volume: c, Flatten: spec.Flatten}}
 	if spec.Snapshot != "" {
-		_, _, x, err := s.findSnapshot(ctx, s.cluster.status, api.VolumeByID(uint64(parent.ID)), spec.Snapshot)
+		source := api.VolumeByID(uint64(parent.ID))
+		_, _, x, err := s.service.findSnapshot(ctx, s.cluster.status, source, spec.Snapshot)
 		if err != nil {
 			return 0, err
 		}
@@ -76,8 +86,8 @@ func (s *Service) createClone(ctx context.Context, parent *report.VolumeStatus, 
 	return id, err
 }
 
-// findForCloning finds a volume in a cluster that supports clones.
-func (s *Service) findForCloning(ctx context.Context, name string) (*report.VolumeStatus, error) {
+// findVolume finds a volume in a cluster that supports clones.
+func (s *Clones) findVolume(ctx context.Context, name string) (*report.VolumeStatus, error) {
 	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
 	if err == nil && !membership.CapClones.At(st.Cluster.FeatureLevel) {
 		return nil, fail(api.CodeNeedsUpgrade, "upgrade all nodes, then run: clade upgrade finish",

@@ -41,7 +41,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 			return nil, false, invalid("size_bytes is less than the snapshot's %d bytes", snapshot.SizeBytes)
 		}
 	}
-	id, created, err := s.ensureVolume(ctx, spec, creation{
+	id, created, err := s.cluster.ensureVolume(ctx, spec, creation{
 		same: func(v *report.VolumeStatus) error { return checkSame(v, spec) },
 		create: func(st *Status, c *membership.Create) (raid.VolumeID, error) {
 			c.SetCopyFrom(sourceID, copyOf, st.Cluster.FeatureLevel)
@@ -84,7 +84,7 @@ type creation struct {
 
 // ensureVolume creates the volume unless it exists. It starts over whenever a concurrent request
 // has taken the name or the slot first.
-func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec,
+func (g gateway) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 	steps creation) (_ raid.VolumeID, created bool, _ error) {
 	wanted, err := parseSpec(spec)
 	if err != nil {
@@ -92,7 +92,7 @@ func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 	}
 	var taken error
 	for triedSlot := -1; ; {
-		st, err := s.cluster.latest(ctx)
+		st, err := g.latest(ctx)
 		if err != nil {
 			return 0, false, err
 		}
@@ -101,7 +101,7 @@ func (s *Service) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 			return v.ID, false, steps.same(v)
 		}
 		if spec.Layout == "" && !st.settled() {
-			if st, _, err = s.cluster.await(ctx, settleWait, (*Status).settled); err != nil {
+			if st, _, err = g.await(ctx, settleWait, (*Status).settled); err != nil {
 				return 0, false, err
 			}
 		}

@@ -17,7 +17,7 @@ import (
 const cancelWait = 3 * time.Second
 
 // Flatten starts to make a clone independent. It succeeds if the clone is independent already.
-func (s *Service) Flatten(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
+func (s *Clones) Flatten(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
 	v, err := s.findClone(ctx, name)
 	if err != nil {
 		return nil, err
@@ -32,21 +32,22 @@ func (s *Service) Flatten(ctx context.Context, name string, opt api.ActionOption
 	if opt.DryRun {
 		return result, nil
 	}
-	if _, err = s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotFlatten}); err != nil {
+	if _, err = s.service.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotFlatten}); err != nil {
 		return nil, err
 	}
 	if _, err = s.cluster.latest(ctx); err == nil { // the owner may be ahead of this node
-		result.Operation, err = s.Operation(ctx, operationID(api.KindFlatten, uint64(v.ID)))
+		result.Operation, err = s.service.Operation(ctx, operationID(api.KindFlatten, uint64(v.ID)))
 	}
 	return result, err
 }
 
 // CancelFlatten discards the blocks that a flatten has copied. It succeeds if none is in progress,
 // unless the clone is independent. While an ancestor is unhealthy, the cancellation stays pending.
-func (s *Service) CancelFlatten(ctx context.Context, name string) error {
+func (s *Clones) CancelFlatten(ctx context.Context, name string) error {
 	v, err := s.findClone(ctx, name)
 	if err == nil && v.Origin.State != report.OriginIndependent {
-		if _, err = s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotFlatten, Cancel: true}); err == nil {
+		cancel := wire.SnapshotRequest{Op: wire.SnapshotFlatten, Cancel: true}
+		if _, err = s.service.askOwner(ctx, v, cancel); err == nil {
 			_, v, err = s.cluster.awaitVolume(ctx, v.ID, cancelWait, func(v *report.VolumeStatus) bool {
 				return v.Origin.State == report.OriginLinked || v.Origin.State == report.OriginIndependent
 			})
@@ -58,8 +59,8 @@ func (s *Service) CancelFlatten(ctx context.Context, name string) error {
 	return err
 }
 
-func (s *Service) findClone(ctx context.Context, name string) (*report.VolumeStatus, error) {
-	v, err := s.findForCloning(ctx, name)
+func (s *Clones) findClone(ctx context.Context, name string) (*report.VolumeStatus, error) {
+	v, err := s.findVolume(ctx, name)
 	if err == nil && v.Origin == nil {
 		return nil, fail(api.CodeConflict, "", "volume %s is not a clone, so there is nothing to flatten", v.Name)
 	}

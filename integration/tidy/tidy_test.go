@@ -126,7 +126,7 @@ var imports = map[string][]string{
 	},
 	"cmd/clade/internal/csi": {"aoe", "aoe/initiator", "aoe/initiator/nbd", "aoe/link", "cluster/admin",
 		"cluster/api", "cluster/client", "cluster/config", "cluster/guardian", "cluster/refusal", "cluster/report",
-		"cluster/runtime", "cluster/wire", "cmd/clade/internal/blockdev", "cmd/clade/internal/cli",
+		"cluster/resource", "cluster/runtime", "cluster/wire", "cmd/clade/internal/blockdev", "cmd/clade/internal/cli",
 		"cmd/clade/internal/ctl", "cmd/clade/internal/machine", "membership", "raid"},
 	"cmd/clade/internal/ctl": {"aoe", "cluster/admin", "cluster/api", "cluster/client", "cluster/config",
 		"cluster/datadir", "cluster/disks", "cluster/format", "cluster/recovery", "cluster/refusal", "cluster/report",

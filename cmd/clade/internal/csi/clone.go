@@ -41,7 +41,8 @@ func (a *api) create(ctx context.Context, o *order, volume resources.VolumeSpec)
 		if err != nil {
 			return err
 		}
-		if _, err = a.node.CloneVolume(ctx, byID(parent), spec); !resources.HasCode(err, resources.CodeTooDeep) {
+		_, err = a.node.Clones().Create(ctx, byID(parent), spec)
+		if !resources.HasCode(err, resources.CodeTooDeep) {
 			return a.translate(err)
 		}
 	}

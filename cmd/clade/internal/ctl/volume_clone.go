@@ -77,7 +77,7 @@ func (f *createFlags) clone(cmd *cobra.Command, t *Target, flatten bool) error {
 	}
 	var v *api.Volume
 	if err := t.do(func(c *client.Client) (err error) {
-		v, err = c.CloneVolume(cmd.Context(), byID(parent), spec)
+		v, err = c.Clones().Create(cmd.Context(), byID(parent), spec)
 		return err
 	}); err != nil {
 		return err

@@ -34,9 +34,9 @@ func volumeFlattenCommand(t *Target) *cobra.Command {
 		var started *api.Result
 		err := t.do(func(c *client.Client) (err error) {
 			if cancel {
-				return c.CancelFlatten(ctx, byID(v))
+				return c.Clones().CancelFlatten(ctx, byID(v))
 			}
-			started, err = c.Flatten(ctx, byID(v), api.ActionOptions{})
+			started, err = c.Clones().Flatten(ctx, byID(v), api.ActionOptions{})
 			return err
 		})
 		if err == nil && !cancel && !noWait {
