@@ -483,3 +483,18 @@ func TestAReplicaIsAParentAndACloneIsAPrimary(t *testing.T) {
 	s.reads(4, 5, 1, 1, 0)
 	s.reads(5, 5, 7, 1, 0)
 }
+
+// TestASuspendedParentNamesItsClones: its owner lives, its only disk does not, and no host reads.
+func TestASuspendedParentNamesItsClones(t *testing.T) {
+	l, parent, clone, _ := cloneLab(t)
+	l.moveTo(parent, 1, 1)
+	l.box(3).kill()
+	l.box(3).proveDeath()
+	l.until("status names the clone", func() bool {
+		return strings.Contains(problemWith(l.box(2).status(), "-clones"), "e7.2 (c2)")
+	})
+	l.snap(2, clone, startFlatten)
+	if _, v := l.volumeStatus(2); v.Origin.State != report.OriginFlattening || v.Origin.Waiting == "" {
+		t.Errorf("the origin is %+v", v.Origin)
+	}
+}

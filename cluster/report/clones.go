@@ -127,6 +127,8 @@ func faultOf(v *VolumeStatus) string {
 		return "has lost its data"
 	case v.Health == "down" && !v.Unreached:
 		return "is not served"
+	case v.Health == "suspended": // it still serves the blocks that its remaining disks can supply
+		return "is suspended"
 	case v.Scrub.Lost > 0 || v.Awaited != nil:
 		return "has unreadable blocks"
 	}

@@ -34,6 +34,7 @@ func TestAParentsDamageIsReportedForItsClones(t *testing.T) {
 	for fault, change := range map[string]func(*VolumeStatus){
 		"has lost its data":     func(v *VolumeStatus) { v.Health = "lost" },
 		"is not served":         func(v *VolumeStatus) { v.Health = "down" },
+		"is suspended":          func(v *VolumeStatus) { v.Health = "suspended" },
 		"has unreadable blocks": func(v *VolumeStatus) { v.Scrub.Lost = 1 },
 	} {
 		s := family(change)
