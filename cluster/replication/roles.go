@@ -18,6 +18,8 @@ var (
 	errContended = errors.New("the other side is being promoted at the same time")
 	errDiverged  = errors.New("the other side has data that this volume cannot receive; " +
 		"promote the side that you want to keep with --force, and resync the other")
+	errResyncing = errors.New("the resync of this volume has not finished, and needs a primary; " +
+		"promote the other side again, and run clade replication sync there before you demote it")
 	errEnded   = errors.New("replication has been stopped, so the other side cannot be asked; use --force")
 	errNoPoint = errors.New("no recovery point has arrived yet, so there is nothing to promote")
 )
@@ -177,7 +179,7 @@ func MayPromote(mine, peer *View) error {
 	case peer.Promoting && !mutated("REPL_INTENT"):
 		return errContended
 	case mine.Resync:
-		return errDiverged
+		return errResyncing
 	case mine.names(peer.Current), mine.Demoted() && (peer.Current == none || peer.Resync):
 		return nil
 	case !follows(mine, peer):

@@ -65,15 +65,19 @@ func TestSwitchoverSplitBrainAndResync(t *testing.T) {
 	dr.awaitState(20, api.ReplicationSplitBrain)
 	kept, err := prod.any().Resync(prod.ctx(), vol, true)
 	check(t, err)
-	check(t, dr.any().Sync(dr.ctx(), replica.ID))
-	prod.expectCurrent(1, image)
+	check(t, dr.any().Demote(dr.ctx(), replica.ID, true)) // immediately, as a script does
+	check(t, prod.any().Promote(prod.ctx(), vol, false, ""))
+	prod.expectServed(1, image)
 	prod.expectSnapshot(vol, kept, diverged)
+	prod.write(1, image, 0, randomBytes(4096, 5))
+	check(t, prod.any().Sync(prod.ctx(), vol))
+	dr.expectCurrent(20, image)
 
-	check(t, dr.any().Stop(dr.ctx(), replica.ID))
-	prod.awaitLink(1, "the end is reported", func(r *api.Replication) bool {
+	check(t, prod.any().Stop(prod.ctx(), vol))
+	dr.awaitLink(20, "the end is reported", func(r *api.Replication) bool {
 		return strings.Contains(r.Message, "stopped")
 	})
-	if err := dr.any().Stop(dr.ctx(), replica.ID); refusal.CodeOf(err) != refusal.NotFound {
+	if err := prod.any().Stop(prod.ctx(), vol); refusal.CodeOf(err) != refusal.NotFound {
 		t.Errorf("a second stop: %v", err)
 	}
 }

@@ -20,6 +20,8 @@ const (
 	// the first if it needs an operator, the second if it may recover, as from the death of a node.
 	lastingTroubleWait = 3 * pollEvery
 	passingTroubleWait = 20 * time.Second
+	// resyncWait is how long a demotion waits for the other side to find a common point.
+	resyncWait = 5 * pollEvery
 	// growthWait is how long a promotion waits for the volume to grow.
 	growthWait = time.Minute
 )
@@ -74,10 +76,41 @@ func (s *Service) await(ctx context.Context, vol raid.VolumeID, done func() (boo
 
 // Demote makes a primary a replica, with a final recovery point that the other side pulls.
 func (s *Service) Demote(ctx context.Context, vol raid.VolumeID, force bool) error {
+	for began := time.Now(); s.peerResyncs(ctx, vol); _ = sleep(ctx, lookEvery) {
+		if time.Since(began) < resyncWait {
+			continue
+		}
+		if force {
+			break
+		}
+		return refusal.New("wait for it with clade replication sync, then repeat the command",
+			"the other side has not finished its resync, so it could not be promoted")
+	}
 	if _, err := s.command(ctx, vol, replication.Request{Op: replication.OpDemote, Force: force}); err != nil {
 		return err
 	}
 	return s.awaitRole(ctx, vol, api.RoleReplica)
+}
+
+// peerResyncs reports whether the other side of a link is known to be in a resync. That needs a
+// primary, so a demotion now would leave both sides waiting.
+func (s *Service) peerResyncs(ctx context.Context, vol raid.VolumeID) bool {
+	ctx, cancel := context.WithTimeout(ctx, pollEvery) // a demotion does not depend on the peer
+	defer cancel()
+	st, err := s.node.State(ctx)
+	if err != nil {
+		return false
+	}
+	row := st.Replication.Link(vol)
+	if row == nil || mayTalk(st.Replication.Peer(row.Peer)) != nil {
+		return false
+	}
+	theirs, err := ask(ctx, new(peering.Dialer), st.Replication.Peer(row.Peer), &poll{Addresses: addresses(st)})
+	if err != nil {
+		return false
+	}
+	view, _ := theirs.viewOf(row)
+	return view != nil && view.Resync
 }
 
 // Resync keeps a volume's contents as a snapshot, whose name it returns, and makes the volume a
