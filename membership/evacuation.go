@@ -236,11 +236,11 @@ func (m *Moving) left(g Gone, r Result) Result {
 func (c *DiskEvacuate) Text(*State) string {
 	switch {
 	case c.Undo:
-		return fmt.Sprintf("disk empty %d --undo", c.Disk)
+		return fmt.Sprintf("disk evacuate %d --undo", c.Disk)
 	case c.Replacement != 0:
 		return fmt.Sprintf("disk %d is replaced by disk %d", c.Disk, c.Replacement)
 	}
-	return fmt.Sprintf("disk empty %d", c.Disk)
+	return fmt.Sprintf("disk evacuate %d", c.Disk)
 }
 
 // Text names the node.
@@ -255,13 +255,13 @@ func (c *NodeRetire) Text(s *State) string {
 func (c *SetMoving) Text(*State) string {
 	switch {
 	case c.Rebalance != nil && *c.Rebalance:
-		return "spread on"
+		return "rebalance on"
 	case c.Rebalance != nil:
-		return "spread off"
+		return "rebalance off"
 	case c.Stopped != nil && *c.Stopped:
-		return "moves stop"
+		return "migration pause"
 	case c.Fast != nil && *c.Fast:
-		return "moves fast"
+		return "migration fast"
 	}
-	return "moves go"
+	return "migration resume"
 }

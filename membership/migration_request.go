@@ -172,9 +172,9 @@ func (v *Volume) ChoiceReached() bool {
 // Text is the command line.
 func (c *VolumeMove) Text(s *State) string {
 	if c.Undo {
-		return "volume move --undo " + s.VolumeName(c.Vol)
+		return "volume migrate --undo " + s.VolumeName(c.Vol)
 	}
-	text := "volume move " + s.VolumeName(c.Vol)
+	text := "volume migrate " + s.VolumeName(c.Vol)
 	for i, d := range c.Disks {
 		text += map[bool]string{true: " --disks ", false: ","}[i == 0] + fmt.Sprint(d)
 	}

@@ -55,8 +55,10 @@ func describeSnapshot(volume string, q *wire.SnapshotRequest) string {
 		return "volume flatten " + volume
 	case q.Schedule != nil:
 		return fmt.Sprintf("snapshot %s %s --hourly %d --daily %d --weekly %d", q.Op, volume, q.Schedule.Hourly, q.Schedule.Daily, q.Schedule.Weekly)
+	case q.Op == wire.SnapshotHide:
+		return fmt.Sprintf("snapshot unexport %s@%s", volume, q.Called())
 	case q.Slot != nil:
-		return fmt.Sprintf("snapshot %s %s@%s --slot %d", q.Op, volume, q.Called(), *q.Slot)
+		return fmt.Sprintf("snapshot export %s@%s --slot %d", volume, q.Called(), *q.Slot)
 	case q.Force:
 		return fmt.Sprintf("snapshot %s %s@%s --force", q.Op, volume, q.Called())
 	}

@@ -51,9 +51,9 @@ func testReplicationStates(t *testing.T, b *browser) {
 
 // testReplication pairs two clusters, replicates a volume and switches over, all in the browser.
 func testReplication(t *testing.T, b *browser) {
-	dr, _ := openConsole(t, b, lab.Spec{Name: "dr", Shelf: 9, Slots: -1})
+	dr, _ := openConsole(t, b, lab.Spec{Name: "dr", Shelf: 9, Nodes: 1, Layout: "1+0", Slots: -1})
 	dr.useToken(t)
-	prod, _ := openConsole(t, b, lab.Spec{Name: "prod"})
+	prod, _ := openConsole(t, b, lab.Spec{Name: "prod", Nodes: 1, Layout: "1+0"})
 	prod.useToken(t)
 	link := func(c *console, what string, is func(*api.Replication) bool) {
 		t.Helper()
