@@ -498,3 +498,22 @@ func TestASuspendedParentNamesItsClones(t *testing.T) {
 		t.Errorf("the origin is %+v", v.Origin)
 	}
 }
+
+// TestASuspendedParentSaysWhereItHasData: a flatten or a full send of a clone needs that answer
+// before it can copy the blocks that are still readable.
+func TestASuspendedParentSaysWhereItHasData(t *testing.T) {
+	l, parent, _ := parentLab(t)
+	l.moveTo(parent, 1, 2)
+	owner := l.box(2)
+	v := owner.node.vols.of(parent)
+	f := wire.Fetch{Clone: 101, Parent: parent, Epoch: v.Epoch, Ranges: true,
+		Snapshot: l.mustSnap(parent, wire.SnapshotList, "")[0].RawID()}
+	l.fetchAt(owner, f) // the map blocks are now in memory
+	l.box(3).kill()
+	l.box(3).proveDeath()
+	l.until("the parent is suspended", func() bool { return !v.Owner.Admitting() && v.Owner.AdmittingReads() })
+	got := l.fetchAt(owner, f)
+	if len(got) != 1 || !slices.Equal(got[0].Allocated, []wire.Span{{Bytes: 3 * raid.BlockBytes}}) {
+		t.Errorf("the replies are %+v", got)
+	}
+}

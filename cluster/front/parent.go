@@ -138,8 +138,8 @@ func (s *FetchServer) look(f wire.Fetch, end func(*wire.Fetched)) {
 	have, known := m.Blocks.Snapshots.Have()
 	i := slices.IndexFunc(have.Snapshots, func(x blockmap.Snapshot) bool { return x.ID == f.Snapshot })
 	switch {
-	case !known, f.Ranges && !m.admits: // the job would wait, and count against the clone's share
-		end(nil)
+	case !known: // Changes reads the snapshot table even while the volume is suspended
+		m.Ask(func(k *blockmap.Keeper, token uint64) { k.Changes(token, 0, 0, 0) }, func(blockmap.Result) { end(nil) })
 		return
 	case i < 0:
 		end(&wire.Fetched{Outcome: wire.FetchMissing})

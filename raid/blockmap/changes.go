@@ -9,10 +9,11 @@ type Range struct{ From, To uint64 }
 const rangesMax = 4096
 
 // Changes returns where two snapshots may differ, from a logical block on, and where to go on. older may be 0: then it returns all that newer has.
-// For a clone, that includes what it inherits.
+// For a clone, that includes what it inherits. A suspended volume answers too, so that its clones
+// can still be flattened and sent.
 func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 	beganNs := k.m.now
-	k.do(token, func(j *job) bool {
+	k.jobs = append(k.jobs, &job{token: token, readOnly: true, run: func(j *job) bool {
 		b, ok := k.snapshot(newer)
 		if !ok {
 			return false
@@ -45,7 +46,7 @@ func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 		}
 		k.result(Result{Token: token, Ranges: slices.Clip(w.allocated), Next: w.To})
 		return true
-	})
+	}})
 }
 
 // ranges returns the next logical blocks in which two trees differ. Blocks that have no data in

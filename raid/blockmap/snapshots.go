@@ -67,6 +67,8 @@ type job struct {
 	need  uint64 // waits for this block, +1
 	err   error
 	run   func(*job) bool
+
+	readOnly bool // it also runs while the owner admits no writes
 }
 
 func (k *Keeper) do(token uint64, run func(*job) bool) {
@@ -80,11 +82,8 @@ func (k *Keeper) Cancel(token uint64) {
 
 // work lets the jobs go on.
 func (k *Keeper) work() {
-	if !k.m.admits {
-		return
-	}
 	k.jobs = slices.DeleteFunc(k.jobs, func(j *job) bool {
-		if j.need != 0 && k.m.loading[j.need-1] {
+		if !k.m.admits && !j.readOnly || j.need != 0 && k.m.loading[j.need-1] {
 			return false
 		}
 		k.m.lack = 0
