@@ -2,39 +2,53 @@ package admin
 
 import (
 	"context"
+	"net/http"
 
 	"clade/cluster/api"
 	"clade/cluster/resource"
 )
 
+// authenticated rejects changes to peers through admin.tcp. Like a token, a peer's key would keep
+// working after that address is closed.
+func authenticated[In, Out any](serve func(context.Context, *In) (int, Out, error)) func(context.Context, *In) (
+	int, Out, error) {
+	return func(ctx context.Context, in *In) (status int, out Out, _ error) {
+		if callerOf(ctx).open {
+			return 0, out, &api.Error{Status: http.StatusForbidden, Refused: true, Message: "peers are managed on a " +
+				"node, or over https with an admin token; admin.tcp has no authentication"}
+		}
+		return serve(ctx, in)
+	}
+}
+
 func peerRoutes(r *router, s *resource.Service) {
 	handle(r, endpoint{"POST /v1/invitations", "invitePeer", "Invite another cluster to become a peer",
 		map[int]string{201: "Created"}},
-		func(ctx context.Context, in *struct{ Body api.InvitationSpec }) (int, *api.Invitation, error) {
+		authenticated(func(ctx context.Context, in *struct{ Body api.InvitationSpec }) (int, *api.Invitation, error) {
 			invitation, err := s.Replication.Invite(ctx, in.Body)
 			return created(invitation, true, err)
-		})
+		}))
 	handle(r, endpoint{"GET /v1/peers", "listPeers", "List the peer clusters", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, []api.Peer, error) {
 			return ok(s.Replication.Peers(ctx))
 		})
 	handle(r, endpoint{"POST /v1/peers", "addPeer", "Redeem another cluster's invitation",
 		map[int]string{201: "Paired, now or by an earlier attempt"}},
-		func(ctx context.Context, in *struct{ Body api.PeerSpec }) (int, *api.Peer, error) {
+		authenticated(func(ctx context.Context, in *struct{ Body api.PeerSpec }) (int, *api.Peer, error) {
 			p, err := s.Replication.AddPeer(ctx, in.Body)
 			return created(p, true, err)
-		})
+		}))
 	handle(r, endpoint{"GET /v1/peers/{name}", "getPeer", "Get a peer", statusOK},
 		func(ctx context.Context, in *NamePath) (int, *api.Peer, error) {
 			return ok(s.Replication.Peer(ctx, in.Name))
 		})
 	handle(r, endpoint{"PATCH /v1/peers/{name}", "updatePeer", "Change a peer's limits or addresses", statusOK},
-		func(ctx context.Context, in *struct {
+		authenticated(func(ctx context.Context, in *struct {
 			NamePath
 			Body api.PeerUpdate
 		}) (int, *api.Peer, error) {
 			return ok(s.Replication.UpdatePeer(ctx, in.Name, in.Body))
-		})
+		}))
 	handle(r, endpoint{"DELETE /v1/peers/{name}", "removePeer", "Revoke a peer", statusDeleted},
 		func(ctx context.Context, in *struct {
 			NamePath
@@ -44,9 +58,9 @@ func peerRoutes(r *router, s *resource.Service) {
 		})
 	handle(r, endpoint{"POST /v1/peers/{name}/resume", "resumePeer",
 		"Resume replication after this cluster was recovered", statusOK},
-		func(ctx context.Context, in *NamePath) (int, *api.Peer, error) {
+		authenticated(func(ctx context.Context, in *NamePath) (int, *api.Peer, error) {
 			return ok(s.Replication.ResumePeer(ctx, in.Name))
-		})
+		}))
 }
 
 func replicationRoutes(r *router, s *resource.Service) {

@@ -3,6 +3,7 @@ package admin
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -39,6 +40,7 @@ func TestReplicationRoutes(t *testing.T) {
 	prod.expect("DELETE"+link+"?dry_run=true", "", 200, `"dry_run":true`)
 	prod.expect("GET /v1/volumes/db", "", 200, `"role":"primary"`, `"lag_seconds":`)
 	dr.expect("DELETE /v1/volumes/e7.20?dry_run=true", "", 200, "no longer be protected")
+	dr.expect("PATCH /v1/volumes/e7.20", `{"size_bytes":8388608}`, 409, "grow the primary")
 	prod.eventually("/metrics", `clade_replication_lag_seconds{peer="dr",role="primary",volume="e7.1"}`)
 	dr.eventually("/metrics", `clade_replication_lag_seconds{peer="prod",role="replica",volume="e7.20"}`)
 
@@ -57,5 +59,18 @@ func TestOlderNodesHaveNoReplication(t *testing.T) {
 	_, err := newClient(t, "", n.proxy(onlyOlderRoutes)).Replication().Peers(t.Context())
 	if !api.HasCode(err, api.CodeNeedsUpgrade) || !strings.Contains(err.Error(), "clade upgrade finish") {
 		t.Error(err)
+	}
+}
+
+func TestPeersCannotBeCreatedWithoutAuthentication(t *testing.T) {
+	t.Parallel()
+	open := freeAddr(t)
+	newNode(t, func(c *config.Config) { c.Admin.TCP = open }).ready()
+	for request, body := range map[string]string{"POST /v1/invitations": "{}", "POST /v1/peers": `{"token":"x"}`,
+		"PATCH /v1/peers/dr": `{"mbps":1}`, "POST /v1/peers/dr/resume": ""} {
+		method, path, _ := strings.Cut(request, " ")
+		if got, text := ask(t, http.DefaultClient, method, "http://"+open+path, body); got != http.StatusForbidden {
+			t.Errorf("%s: %d %s", request, got, text)
+		}
 	}
 }

@@ -209,7 +209,7 @@ func (l *linkFacts) progress(r *api.Replication) (state, message, next string) {
 		return api.ReplicationReceiving, "", ""
 	case l.owner.Sending:
 		return api.ReplicationSending, "", ""
-	case !l.owner.Complete:
+	case !l.owner.Complete, l.owner.Resync:
 		return api.ReplicationStarting, "", ""
 	}
 	return api.ReplicationIdle, "", ""

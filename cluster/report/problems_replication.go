@@ -86,6 +86,11 @@ func (s *Status) lagCause(r *api.Replication) (cause, next string) {
 	return cmp.Or(r.Message, "no recovery point has arrived"), cmp.Or(r.Next, "see: clade replication status")
 }
 
+// IsReplica reports whether only replication may change the volume.
+func (v *VolumeStatus) IsReplica() bool {
+	return v.Replication != nil && v.Replication.Role == api.RoleReplica
+}
+
 // Peer returns the peer of that name, or nil.
 func (s *Status) Peer(name string) *api.Peer {
 	for i := range s.Peers {

@@ -52,3 +52,12 @@ func TestASuspendedPeerExplainsItsLag(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 }
+
+func TestAReplicaInATransferIsNoInterruptedCopy(t *testing.T) {
+	s := &Status{}
+	s.receivingNotice(&VolumeStatus{Room: &VolumeRoom{Receiving: true},
+		Replication: &api.Replication{Role: api.RoleReplica}})
+	if len(s.Notices) > 0 {
+		t.Errorf("%+v", s.Notices)
+	}
+}

@@ -37,7 +37,7 @@ func (v *KnownVolume) shown(shelf uint16, list []membership.Export) (out []Shown
 // receivingNotice tells why a volume is closed to hosts, if it holds an unfinished copy. The notice
 // stays if the transfer was interrupted.
 func (s *Status) receivingNotice(v *VolumeStatus) {
-	if v.Room == nil || !v.Room.Receiving {
+	if v.Room == nil || !v.Room.Receiving || v.IsReplica() {
 		return
 	}
 	do := "if the transfer has stopped, repeat it, or discard it: " +

@@ -56,7 +56,7 @@ func (s *Service) operations(ctx context.Context, st *Status) []api.Operation {
 	}
 	for i := range st.Cluster.Volumes {
 		v := &st.Cluster.Volumes[i]
-		if v.Room != nil && v.Room.Receiving || s.copies.running(v.ID) {
+		if v.Room != nil && v.Room.Receiving && !v.IsReplica() || s.copies.running(v.ID) {
 			op, _ := s.copyOperation(ctx, v) // the operation's message has the error
 			add(op)
 		}

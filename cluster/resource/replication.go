@@ -142,7 +142,7 @@ func (r *Replication) Start(ctx context.Context, volume string, spec api.Replica
 	if r.audit(ctx, "replication start "+v.Address+" "+asJSON(spec), err); err != nil {
 		return nil, false, err
 	}
-	x, err := r.await(ctx, v, func(x *api.Replication) bool { return x.PeerVolume != "" || x.Next != "" })
+	x, err := r.await(ctx, v, func(x *api.Replication) bool { return x.PeerLayout != "" || x.Next != "" })
 	return x, true, err
 }
 

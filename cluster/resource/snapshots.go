@@ -133,6 +133,11 @@ func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.Rol
 	if err != nil {
 		return nil, err
 	}
+	if v.IsReplica() {
+		return nil, fail(api.CodeConflict, "to use this snapshot in a failover: "+
+			refusal.Command("replication", "promote", v.Address, "--force", "--at", x.Name),
+			"volume %s is a replica, which only replication may change", v.Address)
+	}
 	result := newResult(opt.DryRun,
 		fmt.Sprintf("Volume %s (%s) returns to snapshot %s of %s.", v.Name, v.Address, x.Name, createdText(x)),
 		"Its previous contents are kept as a new snapshot, and newer snapshots remain.")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"clade/cluster/api"
@@ -11,9 +12,28 @@ import (
 	"clade/cluster/report"
 )
 
+// withRole finds a replicated volume whose owner is reporting. During a failover within the
+// cluster, the role and the lag in the status are only estimates.
+func (r *Replication) withRole(ctx context.Context, volume string) (*report.VolumeStatus, error) {
+	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
+	if err != nil {
+		return nil, err
+	}
+	reported := func(v *report.VolumeStatus) bool { return v.Active && v.Room != nil && v.Room.Known }
+	st, v, err := r.cluster.awaitVolume(ctx, v.ID, visibleWait, reported)
+	if err != nil {
+		return nil, err
+	}
+	if !reported(v) {
+		return nil, fail(api.CodeNoAnswer, "see clade status, then repeat the command",
+			"volume %s is not served, so its role cannot be changed", v.Address)
+	}
+	return findReplicated(st, v.Address)
+}
+
 // Demote makes a primary a replica, after a final recovery point. Repeating it changes nothing.
 func (r *Replication) Demote(ctx context.Context, volume string, opt api.DemoteOptions) (*api.Result, error) {
-	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
+	v, err := r.withRole(ctx, volume)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +80,7 @@ func (r *Replication) Promote(ctx context.Context, volume string, opt api.Promot
 	if opt.At != "" && !opt.Force {
 		return nil, invalid("promoting an older snapshot discards writes, so it needs force")
 	}
-	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
+	v, err := r.withRole(ctx, volume)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +156,7 @@ func (r *Replication) describeForced(ctx context.Context, v *report.VolumeStatus
 
 // Resync keeps a volume's contents as a snapshot, and makes it a replica of the other side.
 func (r *Replication) Resync(ctx context.Context, volume string, opt api.DemoteOptions) (*api.Result, error) {
-	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
+	v, err := r.withRole(ctx, volume)
 	if err != nil {
 		return nil, err
 	}
@@ -145,6 +165,7 @@ func (r *Replication) Resync(ctx context.Context, volume string, opt api.DemoteO
 			return nil, err
 		}
 	}
+	opt.Force = opt.Force || openOnlyBeforeOutage(v)
 	result := newResult(opt.DryRun, fmt.Sprintf("%s becomes a replica, and receives the contents of %s. "+
 		"Its present contents are kept as a snapshot.", v.Address, report.FarSide(v.Replication)))
 	if err := r.service.checkClosed(ctx, v, opt.Force, result, allClients); err != nil || opt.DryRun {
@@ -159,8 +180,27 @@ func (r *Replication) Resync(ctx context.Context, volume string, opt api.DemoteO
 		kept = fmt.Sprintf(" Its previous contents are kept as %s@%s.", v.Address, result.UndoSnapshot)
 	}
 	result.Effects = []string{fmt.Sprintf("%s is now a replica.%s Receiving the differences.", v.Address, kept)}
-	result.Replication, err = r.await(ctx, v, hasRole(api.RoleReplica))
-	return result, err
+	// The other side must stay primary until the common point is found, and the operator's next
+	// command may demote it.
+	following := func(x *api.Replication) bool {
+		return x.Role == api.RoleReplica && (x.State == api.ReplicationIdle || x.State == api.ReplicationReceiving)
+	}
+	x, err := r.await(ctx, v, following)
+	if err != nil {
+		return nil, err
+	}
+	if result.Replication = x; !following(x) || x.Transfer != nil && x.Transfer.Full {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("Before a switchover, wait for the resync on %s: %s",
+			x.Peer, refusal.Command("replication", "sync", cmp.Or(x.PeerVolume, "VOLUME"))))
+	}
+	return result, nil
+}
+
+// openOnlyBeforeOutage reports whether a volume counts as open only on hosts that have been silent
+// since the nodes were restarted. Hosts that fail together with their site never close it.
+func openOnlyBeforeOutage(v *report.VolumeStatus) bool {
+	open := slices.DeleteFunc(slices.Clone(v.Clients), func(c report.ClientStatus) bool { return !c.Open || c.Former })
+	return len(open) > 0 && !slices.ContainsFunc(open, func(c report.ClientStatus) bool { return c.HeardAgeNs >= 0 })
 }
 
 // checkDiverged rejects the resync of a primary whose replica follows it: that is the wrong site,

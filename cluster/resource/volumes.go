@@ -157,6 +157,10 @@ func updateCommands(st *Status, v *report.VolumeStatus, change api.VolumeUpdate)
 			commands = append(commands, &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Target: n.ID})
 		}
 	}
+	if change.SizeBytes > v.SizeBytes && v.IsReplica() {
+		return nil, fail(api.CodeConflict, "grow the primary, "+report.FarSide(v.Replication),
+			"volume %s is a replica, which grows with its primary", v.Address)
+	}
 	if change.SizeBytes != 0 {
 		c, err := growCommand(st, v, change)
 		if err != nil {

@@ -77,6 +77,7 @@ func TestReplicationCommands(t *testing.T) {
 	s.expect("prod", "replication start db --to dr", "clade replication set e7.1", "[exit 5]")
 	s.expect("prod", "replication sync db", "has arrived at e9.20 on dr")
 	s.expect("prod", "replication set db --alert 3h --daily 3", "alert at 3h", "24 hourly, 3 daily", "run on dr")
+	s.expect("prod", "replication set db --every 2h", "does not follow")
 	s.expect("dr", "replication status e9.20 --json", `"role": "replica"`, `"daily": 7`, `"peer_volume": "e7.1"`)
 	s.expect("prod", "status", "HEALTHY", "primary  dr e9.20")
 	s.expect("prod", "volume list", "ROLE", "primary")
@@ -99,14 +100,15 @@ func TestReplicationCommands(t *testing.T) {
 		s.await(site, "status", "split brain: both")
 	}
 	s.expect("dr", "replication resync e9.20", "kept as e9.20@diverged-")
-	s.expect("prod", "replication sync db")
+	s.expect("prod", "replication demote db") // immediately after the resync
+	s.expect("dr", "replication promote e9.20", "No writes were lost")
 
-	s.expect("prod", "replication stop db", "e9.20 on dr, keeps its data")
-	s.await("dr", "status", "the other side has stopped replication")
-	s.expect("dr", "peer remove prod", "loses its access")
-	s.await("dr", "status", "replica e9.20 is no longer updated")
-	s.expect("dr", "peer list", "There are no peers")
-	s.expect("dr", "replication promote e9.20 --force", "e9.20 is primary")
+	s.expect("dr", "replication stop e9.20", "e7.1 on prod, keeps its data")
+	s.await("prod", "status", "the other side has stopped replication")
+	s.expect("prod", "peer remove dr", "loses its access")
+	s.await("prod", "status", "replica e7.1 is no longer updated")
+	s.expect("prod", "peer list", "There are no peers")
+	s.expect("prod", "replication promote db --force", "e7.1 is primary")
 	s.wait("dr", "HEALTHY")
 	s.wait("prod", "HEALTHY")
 }

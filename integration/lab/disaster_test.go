@@ -55,8 +55,8 @@ func TestReplicationUnderFaults(t *testing.T) {
 	r.cutLink()
 	r.jumpClocks(prod)
 	r.jumpClocks(dr)
+	r.fillPrimarySite() // first, while the primary has little spare space of its own
 	r.fillReplicaSite()
-	r.fillPrimarySite()
 
 	stop()
 	must(t, counter.Wait())
@@ -194,9 +194,10 @@ func (r *disasterRun) fillReplicaSite() {
 func (r *disasterRun) fillPrimarySite() {
 	must(r.t, r.dr.l.CutLink())
 	free, data := r.prod.fill(), newImage(256*mib)
-	for range 3 {
-		data.change(r.prod, 64*mib, 192*mib)
-	}
+	data.change(r.prod, 64*mib, 192*mib)
+	r.prod.await("the points to give way", func(st *NodeStatus) bool {
+		return st.Volumes[0].Room.Known && st.Volumes[0].Room.Snapshots == 0
+	})
 	r.prod.awaitProblem("replication")
 	must(r.t, r.dr.l.HealLink())
 	r.load.progress(100)

@@ -137,7 +137,7 @@ func startedText(x *api.Replication, isNew bool) string {
 		return fmt.Sprintf("%s already replicates to %s.", x.Address, report.FarSide(x))
 	}
 	return fmt.Sprintf("%s replicates to %s (layout %s). The first transfer has started.",
-		x.Address, report.FarSide(x), x.PeerLayout)
+		x.Address, report.FarSide(x), cmp.Or(x.PeerLayout, "unknown"))
 }
 
 func replicationSetCommand(t *Target) *cobra.Command {
@@ -153,10 +153,14 @@ func replicationSetCommand(t *Target) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		there := fmt.Sprintf("run on %s: %s", x.Peer,
+			refusal.Command("replication", "set", cmp.Or(x.PeerVolume, "VOLUME")))
 		if x.Role == api.RolePrimary && changesRetention(change) {
-			there := refusal.Command("replication", "set", cmp.Or(x.PeerVolume, "VOLUME"))
-			warn(cmd, fmt.Sprintf("this retention applies only while %s is a replica. For the present replica, "+
-				"run on %s: %s", v.Address, x.Peer, there))
+			warn(cmd, "this retention applies only while "+v.Address+" is a replica. For the present replica, "+there)
+		}
+		if x.Role == api.RolePrimary && x.IntervalSeconds > v.Replication.IntervalSeconds {
+			warn(cmd, "the replica's alert threshold does not follow. To raise it, "+there+" --every "+
+				settings.every.String())
 		}
 		return t.Print(cmd, x, func(w io.Writer) { printReplication(fieldsTo(w), x) })
 	}
@@ -164,11 +168,12 @@ func replicationSetCommand(t *Target) *cobra.Command {
 		Use: "set VOLUME", Short: "Change the interval, alert threshold or retention", Args: cli.ExactArgs(1),
 		Long: `Change the interval, alert threshold or retention of a replicated volume.
 
-Each cluster has its own settings, and cannot change those of its peer. Set the interval on
-the primary, the retention on the replica, and the alert threshold on both. A lower
-retention deletes the surplus recovery points.`,
-		Example: "  prod# clade replication set e7.1 --every 5m\n  dr#   clade replication set e9.20 --daily 90",
-		RunE:    about(t, findVolume, set),
+Each cluster has its own settings, and cannot change those of its peer. Set the retention on
+the replica; a lower one deletes the surplus recovery points. Set the interval and the alert
+threshold on both sides: the replica derives its default threshold from its own interval.`,
+		Example: "  prod# clade replication set e7.1 --every 5m\n" +
+			"  dr#   clade replication set e9.20 --every 5m --daily 90",
+		RunE: about(t, findVolume, set),
 	}
 	settings.addFlags(cmd)
 	return cmd

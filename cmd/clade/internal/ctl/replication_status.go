@@ -116,7 +116,7 @@ func printReplication(line fieldPrinter, x *api.Replication) {
 
 // noteReplica tells the user of an attach that the hosts cannot use the volume yet.
 func noteReplica(cmd *cobra.Command, v *report.VolumeStatus) {
-	if x := v.Replication; x != nil && x.Role == api.RoleReplica && v.Access != report.AccessNobody {
+	if v.IsReplica() && v.Access != report.AccessNobody {
 		warn(cmd, fmt.Sprintf("%s is a replica. Hosts can use only its exported snapshots, until you run: %s",
 			v.Address, refusal.Command("replication", "promote", v.Address)))
 	}
