@@ -22,7 +22,7 @@ TEST     = $(STATIC) test -json -timeout 30m $(if $(ALL),,-short)
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall test check race sim sim-hashes soak mutations fuzz model initiators csi image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-compare ci clean
+.PHONY: help build install uninstall test check race sim sim-hashes soak mutations fuzz model initiators csi kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-compare ci clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -93,6 +93,9 @@ initiators: ## real initiators against labs: aoetools, Linux' driver and iPXE in
 
 csi: ## the CSI plugin: csi-sanity, every fault after every call, 255 volumes, the kernel's drivers in a guest (root; needs what .ci/run installs)
 	CI=true $(STATIC) test ./integration/csi -count=1 -v -timeout 60m -csi.long
+
+kubernetes: build ## the CSI driver on a real Kubernetes cluster in namespaces: the chart, our scenarios, the external storage suite (root, micromamba; RUN=TestTwentyClaims)
+	$(STATIC) test ./integration/kubernetes -count=1 -v -timeout 3h -run '$(RUN)' -exec "$(CURDIR)/integration/kubernetes/cluster.sh" $(ARGS)
 
 image: build ## the CSI driver's image as an archive, bin/clade-csi.tar; needs no registry (root, debootstrap)
 	cmd/clade/package/csi-image.sh bin/clade bin/clade-csi.tar

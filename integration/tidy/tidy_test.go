@@ -161,6 +161,7 @@ var imports = map[string][]string{
 	"integration/guest":       {},
 	"integration/guest/agent": {},
 	"integration/initiators":  {},
+	"integration/kubernetes":  {},
 	"integration/lab": {"aoe", "aoe/initiator", "aoe/initiator/load", "aoe/link", "cluster/admin", "cluster/api",
 		"cluster/client", "cluster/config", "cluster/disks", "cluster/format", "cluster/recovery", "cluster/report",
 		"cluster/runtime", "cluster/setup", "cluster/wire", "integration/lab/outside", "membership",

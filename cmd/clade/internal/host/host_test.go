@@ -293,7 +293,7 @@ func TestHostCheck(t *testing.T) {
 		{"options after a tab", map[string]string{"/etc/modprobe.d/aoe.conf": "options\taoe\taoe_deadsecs=3600"}, []string{"a"}, nil,
 			[]string{`says "3600"`, "clade host setup"}},
 		{"default options", map[string]string{aoeParameters + "/aoe_deadsecs": "180", "/etc/modprobe.d/aoe.conf": "-"}, []string{"a"}, nil,
-			[]string{"after 3m0s of silence", "clade host setup"}},
+			[]string{"after 3m0s without an answer", "clade host setup"}},
 		{"given up", map[string]string{"/sys/block/etherd!e7.1/state": "down,closewait"}, []string{"a"}, nil,
 			[]string{"answers again", "umount /srv; echo > /dev/etherd/discover; sleep 1; mount /dev/etherd/e7.1 /srv"}},
 		{"given up and silent", map[string]string{"/sys/block/etherd!e7.1/state": "down"}, nil, nil, []string{"does not answer", "clade status"}},
