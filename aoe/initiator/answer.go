@@ -67,7 +67,7 @@ func (d *Device) judge(c *command, r *reply) error {
 		return &ATAError{Shelf: d.cfg.Shelf, Slot: d.cfg.Slot, LBA: c.lba, Sectors: c.sectors,
 			Write: c.kind == OpWrite || c.kind == OpZero, Status: status, Err: r.body[1]}
 	}
-	if c.kind == OpRead || c.kind == OpIdentify || c.kind == OpFind {
+	if c.kind == OpRead || c.kind == OpIdentify || c.kind == OpFind || c.kind == OpFindBlank {
 		data := r.body[aoe.ATAHeaderBytes-aoe.HeaderBytes:]
 		if len(data) < len(c.data) {
 			return ErrRunt

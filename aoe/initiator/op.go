@@ -14,10 +14,14 @@ const (
 	OpReserve         // Reserve/Release
 	OpZero            // ATA ZERO EXT; thin volumes only
 	OpFind            // where a thin volume has data, into 512 bytes of Data: see Client.FindData
+
+	// OpFindBlank is OpFind with aoe.FindIfBlank: see Client.KnownBlank.
+	OpFindBlank
 )
 
 func (k OpKind) String() string {
-	names := [...]string{"invalid", "read", "write", "flush", "identify", "config", "mask", "reserve", "zero", "find"}
+	names := [...]string{"invalid", "read", "write", "flush", "identify", "config", "mask", "reserve", "zero", "find",
+		"find"}
 	if int(k) < len(names) {
 		return names[k]
 	}
@@ -44,8 +48,6 @@ type Op struct {
 	// Allocate makes OpZero allocate its blocks instead of freeing them. Targets of earlier
 	// releases ignore it.
 	Allocate bool
-	// IfBlank sends OpFind with aoe.FindIfBlank.
-	IfBlank bool
 	// Request is the body of a control command (config, mask, reserve), the
 	// bytes behind the 24-byte header; see ConfigRequest and its like.
 	Request []byte
@@ -113,7 +115,7 @@ func (op *Op) valid() bool {
 		return n > 0 && len(op.Data)%SectorBytes == 0 && op.LBA < maxLBA && n <= maxLBA-op.LBA
 	case OpIdentify:
 		return len(op.Data) == SectorBytes
-	case OpFind:
+	case OpFind, OpFindBlank:
 		return len(op.Data) == SectorBytes && op.LBA < maxLBA
 	case OpFlush:
 		return true

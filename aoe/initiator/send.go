@@ -118,7 +118,7 @@ func (d *Device) cut() *command {
 	case OpZero:
 		c.lba = op.LBA + uint64(op.cut)
 		c.sectors = min(zeroSectors-int(c.lba%zeroSectors), op.Zeros-op.cut)
-	case OpFind:
+	case OpFind, OpFindBlank:
 		c.lba, c.sectors, c.data = op.LBA, 1, op.Data
 	case OpIdentify:
 		c.sectors, c.data = 1, op.Data
@@ -172,7 +172,7 @@ func (d *Device) sendData(nowNs int64, c *command, p *path) {
 	if c.kind == OpZero && c.op != nil && c.op.Allocate {
 		ata.Feature = aoe.ZeroAllocate
 	}
-	if c.kind == OpFind && c.op != nil && c.op.IfBlank {
+	if c.kind == OpFindBlank {
 		ata.Feature = aoe.FindIfBlank
 	}
 	d.arena = aoe.AppendATARequest(d.arena, d.header(p.mac, c.tag), ata)

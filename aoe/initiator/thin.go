@@ -38,7 +38,7 @@ func (c *Client) KnownBlank(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	for lba := uint64(0); lba < uint64(id.Bytes())/SectorBytes; {
-		op := &Op{Kind: OpFind, IfBlank: true, LBA: lba, Data: make([]byte, SectorBytes)}
+		op := &Op{Kind: OpFindBlank, LBA: lba, Data: make([]byte, SectorBytes)}
 		err := c.Do(ctx, op)
 		if _, aborted := errors.AsType[*ATAError](err); aborted {
 			return false, nil

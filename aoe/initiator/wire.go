@@ -38,7 +38,7 @@ func ataOf(kind OpKind, lba uint64, sectors int) aoe.ATA {
 		a.AFlags, a.Command = aoe.AFlagExtended|aoe.AFlagWrite, aoe.ATAWriteExt
 	case OpZero:
 		a.Command = aoe.ATAZeroExt
-	case OpFind:
+	case OpFind, OpFindBlank:
 		a.Command = aoe.ATAFindData
 	case OpFlush:
 		a.Sectors, a.Command = 0, aoe.ATAFlushExt
