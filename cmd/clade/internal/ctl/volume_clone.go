@@ -83,7 +83,7 @@ func (f *createFlags) clone(cmd *cobra.Command, t *Target, flatten bool) error {
 		return err
 	}
 	if spec.Snapshot == "" && !flatten {
-		warn(cmd, fmt.Sprintf("the clone pins a temporary snapshot of %s, which takes more space as that volume is "+
+		warn(cmd, fmt.Sprintf("the clone pins a snapshot of %s, which takes more space as that volume is "+
 			"overwritten, and is kept even if the disks fill. To release it: %s",
 			parent.Name, refusal.Command("volume", "flatten", v.Name)))
 	}
