@@ -88,7 +88,7 @@ func TestRecoverySuspendsPeers(t *testing.T) {
 
 func TestKeysOfPeersAreNotPrinted(t *testing.T) {
 	m, _ := paired(t)
-	text := fmt.Sprintf("%v %+[1]v %#[1]v %[1]x", m.s.Replication)
+	text := fmt.Sprintf("%v %+[1]v %#[1]v %x", m.s.Replication, m.s.Replication.Peers[0].Key)
 	if strings.Contains(text, "abcd") || strings.Contains(text, "171") || strings.Contains(text, "0xab") {
 		t.Error(text)
 	}
