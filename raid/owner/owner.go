@@ -237,6 +237,11 @@ func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
 	case raid.RepStarted:
 		o.startedReply(x, r)
 	case raid.RepAck:
+		// An acknowledgement can overtake Started, which waits until the Start is durable. If it
+		// counted, a disk that then loses power would seem to have lost what it had confirmed.
+		if !x.link.started && !mutated("EARLY_ACK") {
+			return
+		}
 		x.chain.acknowledge(r.Seq, o.now, &o.forming)
 		if x.credit.repay(r.Commit) { // it can apply records up to there, and free their space
 			o.queue.dirty = true

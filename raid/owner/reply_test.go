@@ -2,6 +2,7 @@ package owner_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	. "clade/raid"
@@ -164,5 +165,31 @@ func TestChainBeyondTheLastBatchAcknowledgesNothing(t *testing.T) {
 	}
 	w.held, w.shelve = nil, nil
 	tr.pass(second)
+	tr.heal()
+}
+
+func init() { stories = append(stories, story{"EARLY_ACK", ackBeforeStarted}) }
+
+// ackBeforeStarted: A acknowledges its old records on the new stream, then loses power before the
+// Start is durable. It has lost nothing, so it must not count as damaged.
+func ackBeforeStarted(t testing.TB) {
+	tr := newTrace21(t)
+	w := tr.serve()
+	w.write(0, 1)
+	w.kill()
+	w = tr.takeover()
+	w.held = toA[*ReqStart]
+	tr.run()
+	start := take[*ReqStart](w, diskA)[0].Env()
+	w.o.Reply(tr.now, &DiskReply{Kind: RepAck, Vol: 7, Disk: diskA, Epoch: start.Epoch, Stream: start.Stream, Seq: 1})
+	tr.lose(diskA)
+	w.held = nil
+	tr.restore(diskA)
+	tr.pass(second)
+	for _, e := range w.events {
+		if strings.Contains(e.Text, "damage") {
+			t.Fatalf("disk %d: %s", e.Disk, e.Text)
+		}
+	}
 	tr.heal()
 }
