@@ -147,6 +147,9 @@ func (s *Service) settle(ctx context.Context, id membership.UUID) error {
 		return s.editLink(ctx, id, func(l *membership.Link) { l.Started = true })
 	}
 	return s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+		if now := st.Replication.LinkWithID(id); now == nil || !unsettled(st, now) {
+			return nil, nil // another node was faster
+		}
 		if !row.Replica || st.Replication.Peer(row.Peer) == nil { // no peer can offer this link again
 			return &membership.ReplicationEdit{DropLink: id}, nil
 		}

@@ -72,7 +72,7 @@ func TestCloneCommands(t *testing.T) {
 	n.ok(nil, "volume delete vol9 --yes")
 	n.ok(nil, "snapshot delete golden@v1 --yes")
 
-	if _, said, _ := n.pipe(nil, "volume clone golden live"); !strings.Contains(said, "temporary snapshot") {
+	if _, said, _ := n.pipe(nil, "volume clone golden live"); !strings.Contains(said, "pins a snapshot") {
 		t.Errorf("no warning about the snapshot that a live clone pins: %q", said)
 	}
 	n.ok(nil, "volume clone live flat --flatten")
