@@ -90,7 +90,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	if !s.Initialised() || len(f.Nodes) == 0 || f.Cluster == s.ID() || f.Cluster == (UUID{}) {
 		return nil, fmt.Errorf("membership: recover: %w", ErrInvalid)
 	}
-	s = f.catchUp(s)
+	s, forced := f.catchUp(s)
 	out := s.Clone()
 	out.Ancestors = append(s.ancestorsWith(f), f.Cluster)
 	out.FeatureLevel = max(s.FeatureLevel, int(CapRecovery)) // older binaries would serve from other MACs
@@ -115,7 +115,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	for i, v := range out.Volumes {
 		w := *v
 		found, _ := f.observed(s, v.ID())
-		found.Accepted = s.fate(v, f).Loss == LossNewer
+		found.Accepted = s.fate(v, f).Loss == LossNewer || slices.Contains(forced, v.ID())
 		found.Lost = len(out.Ancestors) - len(s.Ancestors) - 1
 		w.Data = v.Data.Refound(found)
 		w.skipGrowths(v.Data, found)
@@ -196,7 +196,7 @@ const (
 
 // Fates returns the outcome for each volume, sorted by id.
 func (s *State) Fates(f *Recovery) []Fate {
-	s = f.catchUp(s)
+	s, _ = f.catchUp(s)
 	var out []Fate
 	for _, v := range s.Volumes {
 		out = append(out, s.fate(v, f))

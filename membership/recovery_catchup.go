@@ -15,8 +15,9 @@ import (
 // committed. For the other growths, disks that are new to the volume must confirm their shards
 // again: the whole volume must not wait for such a disk if it is missing, and one that returns may
 // have been written to since (State.Orphaned). Migrations are brought up to date in the same way.
-func (f *Recovery) catchUp(s *State) *State {
-	out := s
+// forced lists the volumes that dropCancelledLayout has forced.
+func (f *Recovery) catchUp(s *State) (out *State, forced []raid.VolumeID) {
+	out = s
 	for i, v := range s.Volumes {
 		if v.Growth == nil && v.Planned == nil && len(v.Data.Twins) == 0 && v.ShrinkStage() < ShrinkEmpty {
 			continue
@@ -32,6 +33,9 @@ func (f *Recovery) catchUp(s *State) *State {
 		if v.Planned != nil || len(v.Data.Twins) > 0 {
 			found, _ := f.observed(s, v.ID())
 			w.catchUpMigration(found.Roster)
+			if f.dropCancelledLayout(s, &w) {
+				w.Data.Forced, forced = true, append(forced, v.ID())
+			}
 		}
 		if w.Growth == nil {
 		} else if f.growthCommitted(s, v) && !mutated("REFOUND_PLANNED") {
@@ -46,7 +50,7 @@ func (f *Recovery) catchUp(s *State) *State {
 		w.sumUp()
 		out.Volumes[i] = &w
 	}
-	return out
+	return out, forced
 }
 
 // growthCommitted reports whether a volume has committed its Growth since the state was written.
@@ -117,6 +121,38 @@ func (v *Volume) catchUpMigration(r *raid.Roster) {
 		d.DropTwins()
 	}
 	v.updateMembers(d, 0)
+}
+
+// dropCancelledLayout forgets a change of layout that was cancelled after the newest in-sync list
+// was written. The disks have deleted its destination shards by then, and would all count as
+// damaged for lacking them. A disk proves the cancellation if it has all its source shards and
+// nothing newer: after a cutover it would have neither.
+//
+// The list still names the migration, and an owner disregards that only for a forced volume. force
+// says that forcing risks nothing, because every disk was found and has every write.
+func (f *Recovery) dropCancelledLayout(s *State, v *Volume) (force bool) {
+	d := v.Data
+	found, whole := f.observed(s, v.ID())
+	if r := found.Roster; !d.Recodes() || r == nil || r.Places.Moving != raid.NewestGen(d.Twins) {
+		return false
+	}
+	proves := func(disk FoundDisk) bool {
+		row := s.DiskUUID(disk.UUID)
+		if row == nil || !whole.Has(row.ID) || !found.Roster.In.Has(row.ID) {
+			return false
+		}
+		twins := len(d.TwinsOn(row.ID))
+		sources := len(d.ShardsOn(row.ID)) - twins
+		return twins > 0 && sources > 0 && slices.ContainsFunc(disk.Volumes, func(x FoundVolume) bool {
+			return x.ID == v.ID() && x.Shards == sources && x.Gen < found.Roster.Places.Moving
+		})
+	}
+	if !slices.ContainsFunc(f.Disks, proves) || mutated("LAYOUT_CANCELLED") {
+		return false
+	}
+	d.DropTwins()
+	v.updateMembers(d, 0)
+	return d.Disks().SubsetOf(whole.And(found.Roster.In))
 }
 
 // commitCutover permanently replaces the source shards with the destination shards. v.Data must be

@@ -140,7 +140,7 @@ func (n *oneNode) fillDisk(leaveMiB uint64) {
 	if err := json.Unmarshal(n.ok(nil, "status --json"), &status); err != nil {
 		n.t.Fatal(err)
 	}
-	n.ok(nil, fmt.Sprintf("volume create filler --size %dMiB", uint64(status.Disks[0].FreeMiB)-leaveMiB))
+	n.ok(nil, fmt.Sprintf("volume create filler --size %dMiB", status.Disks[0].FreeMiB-leaveMiB))
 }
 
 // A flatten never takes the space of scheduled snapshots, and leaves a working clone.

@@ -39,8 +39,9 @@ func TestEveryGeneration(t *testing.T) {
 	}
 }
 
-// TestSeedsThatNeededAnOperator runs the two seeds that intervene.go explains.
-func TestSeedsThatNeededAnOperator(t *testing.T) {
+// TestHardRecoveries runs two seeds with several disasters in a row. The first is recovered just
+// after a change of layout was cancelled; intervene.go explains the second.
+func TestHardRecoveries(t *testing.T) {
 	for _, seed := range []uint64{9005493, 9009589} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			printRun(t, runSeed(t, seed, modes{snap: true, move: true, recover: true}.apply(options{})))

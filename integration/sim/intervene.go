@@ -60,7 +60,7 @@ func (o *operator) replaceWithForgottenDisk(s *membership.State) bool {
 }
 
 // abandonDamagedDisks forces the volumes that wait for a disk which was damaged between the
-// recovery and their first activation. In seed 9005493, that disk is half of a mirror: it may have
+// recovery and their first activation. If that disk is half of a mirror, it may have
 // taken writes alone, and the record of that would be lost with the metadata and its journal.
 func (o *operator) abandonDamagedDisks(s *membership.State) (found bool) {
 	w := o.w

@@ -94,7 +94,7 @@ func (w *world) planSnapshots() {
 // later ends a turn, and begins the next one soon.
 func (k *keeper) later() {
 	k.turn++
-	pauseNs := int64(100 * ms)
+	pauseNs := 100 * ms
 	if k.w.shape.clones() && !k.w.inject.stopped { // there are more keepers
 		pauseNs *= 2
 	}

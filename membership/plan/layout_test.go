@@ -177,6 +177,39 @@ func TestAFoundingKnowsOfAnotherLayout(t *testing.T) {
 	}
 }
 
+// TestARecoveryForgetsACancelledLayout: the disks have deleted the destination shards, but their
+// in-sync lists and the metadata backup still name the migration.
+func TestARecoveryForgetsACancelledLayout(t *testing.T) {
+	m := sixNodes(t)
+	before := m.vol().Data
+	m.asksLayout(3, 2)
+	m.beginsLayout()
+	d := m.vol().Data
+	for _, cancelled := range []bool{false, true} {
+		f := &Recovery{Cluster: UUID{9}, Nodes: []RecoveryNode{{Name: "n1"}}}
+		roster := &raid.Roster{Epoch: d.Epoch + 1, In: d.InSync(), Places: d.Places()}
+		for _, id := range d.Disks() {
+			shards := d.ShardsOn(id)
+			if cancelled {
+				shards = before.ShardsOn(id)
+			}
+			x := FoundVolume{ID: d.ID, Fence: roster.Epoch, Roster: roster, Shards: len(shards)}
+			for _, shard := range shards {
+				x.Gen = max(x.Gen, shard.Gen)
+			}
+			f.Disks = append(f.Disks, FoundDisk{UUID: m.State.Disk(id).UUID, Volumes: []FoundVolume{x}})
+		}
+		s, err := m.State.Recover(f)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, loss := s.Volume(d.ID).Data, m.State.Fates(f)[0].Loss
+		if got.Recodes() == cancelled || got.Elsewhere(roster.Places) || loss != LossNone {
+			t.Errorf("cancelled %v: loss %q, %+v", cancelled, loss, got)
+		}
+	}
+}
+
 // TestFewerShardsDoWithoutALostDisk, for which there is no other place.
 func TestFewerShardsDoWithoutALostDisk(t *testing.T) {
 	m, now, p := sixNodes(t), int64(10e9), New(Config{})

@@ -30,5 +30,7 @@ func TestMutations(t *testing.T) {
 		"N2":             "TestVotesOutliveAnyMachine",
 		"ALL_WEAK":       "TestNothingMovesIfAllNodesAreWeak",
 		"WEAK_FORGOTTEN": "TestAWeakOwnerGivesUpItsVolumes",
+
+		"LAYOUT_CANCELLED": "TestARecoveryForgetsACancelledLayout",
 	})
 }
