@@ -83,7 +83,8 @@ func (s *site) addNode() {
 	addr, disk := need.Port(t, "127.0.0.1"), filepath.Join(n.dir, "disk")
 	cfg := config.Config{Node: fmt.Sprintf("n%d", len(s.nodes)+1), Listen: addr, Advertise: addr,
 		Admin: config.Admin{Peer: need.Port(t, "127.0.0.1")}}.WithDefaults()
-	cfg.Timing.Lease = config.Duration(time.Second) // these nodes have no precedence over other tests
+	// These nodes have no precedence over other tests, which must not cost a lease or a leader.
+	cfg.Timing.Lease, cfg.Timing.Election = config.Duration(time.Second), config.Duration(time.Second)
 	err := format.MakeFile(disk, 256*mib)
 	if check(t, err); len(s.nodes) == 0 {
 		_, err = setup.Init(setup.InitOptions{Dir: n.dir, Cluster: s.name, Shelf: 7, SectorCount: 16, Config: cfg,

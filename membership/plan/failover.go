@@ -102,7 +102,7 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 		p.tried(v.Data.ID, n.ID, next)
 		out = append(out, Decision{
 			Propose: &membership.Takeover{Vol: v.Data.ID, Epoch: v.Data.Epoch, Next: next, Node: n.ID, Term: n.Term},
-			Why:     fmt.Sprintf("volume %s has lost its owner: failover to node %s", v.Name, n.Name)})
+			Why:     fmt.Sprintf("volume %s has no owner: node %s takes it over", v.Name, n.Name)})
 	}
 	return out
 }

@@ -252,7 +252,7 @@ func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recover
 	name := f.confirm
 	if name == "" {
 		question := fmt.Sprintf("No running node of %s was found; all of them must stay off. A node that takes no "+
-			"part now must never run with its old data directory again.\nTo recover the cluster, enter its name: ",
+			"part now must never run with its old data directory again.\nTo recover the cluster, type its name: ",
 			r.Plan.Name)
 		if name, err = ctl.AskName(cmd, question, r.Plan.Name); err != nil {
 			return err
