@@ -56,7 +56,7 @@ func (r *replicationBench) transfer(b *testing.B) {
 	replicated := timed(func() { r.prod.run("replication sync e7.1") })
 	r.prod.run("snapshot create e7.1 piped")
 	piped := timed(func() {
-		send, receive := r.prod.command("snapshot send e7.1@piped"), r.dr.command("snapshot receive e9.1")
+		send, receive := r.prod.command("snapshot send e7.1@piped"), r.dr.command("snapshot receive e9.2")
 		var err error
 		receive.Stdin, err = send.StdoutPipe()
 		must(b, err)
@@ -65,7 +65,7 @@ func (r *replicationBench) transfer(b *testing.B) {
 		must(b, send.Wait())
 	})
 	r.prod.run("snapshot delete e7.1@piped --yes")
-	r.dr.run("volume delete e9.1 --yes")
+	r.dr.run("volume delete e9.2 --yes")
 	b.ReportMetric(replicatedBytes/1e6/replicated.Seconds(), "MB/s")
 	b.ReportMetric(piped.Seconds()/replicated.Seconds(), "of-send|receive(>0.8)")
 }
