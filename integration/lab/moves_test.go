@@ -235,7 +235,7 @@ func TestAVolumeGetsMoreParity(t *testing.T) {
 	t.Parallel()
 	m := newMover(t, Spec{Nodes: 5, DiskBytes: 128 * mib}, 32)
 	v := startLoad(t, m.h, m.l, 1, nil)
-	m.refused("needs disks on 6 nodes, there are 5", "n1", "volume", "move", "e7.1", "--layout", "2+4")
+	m.refused("needs disks on 6 nodes, but only 5", "n1", "volume", "move", "e7.1", "--layout", "2+4")
 	m.clade("n1", "volume", "move", "e7.1", "--layout", "2+2")
 	m.clade("n1", "moves", "--wait")
 	if s := m.ended(); s.Volumes[0].Layout != "2+2" {
@@ -264,7 +264,7 @@ func TestAVolumeGetsOtherLayouts(t *testing.T) {
 		}
 		m.same()
 	}
-	m.refused("needs disks on 7 nodes, there are 6", "n1", "volume", "move", "e7.1", "--layout", "5+2")
+	m.refused("needs disks on 7 nodes, but only 6", "n1", "volume", "move", "e7.1", "--layout", "5+2")
 	if out := m.clade("n1", "volume", "move", "e7.1", "--layout", "4+2", "--dry-run"); !strings.Contains(out,
 		"96 MiB of e7.1 to migrate") {
 		t.Error("the dry run does not say how much moves")
