@@ -3,7 +3,7 @@ package front
 // deletionPace schedules the steps that free the blocks of deleted snapshots. Deletion has to keep
 // up with the hosts' writes, so on an idle volume each step starts when the previous one commits.
 // A step delays the host requests that arrive during it. Such a step is therefore followed by a
-// pause of the same length, which keeps the hosts' mean latency below twice its usual value.
+// pause of the same length, so that hosts run undisturbed for half of the time.
 type deletionPace struct {
 	beganNs  int64 // when the current step began; 0: none is running
 	delaying bool  // a host request has arrived since then
