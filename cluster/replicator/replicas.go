@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"clade/cluster/refusal"
 	"clade/cluster/replication"
@@ -137,6 +138,9 @@ func replicaName(st *membership.State, peer, primary string) string {
 	return name
 }
 
+// statusLag is the time after which the status counts the space that a write has taken.
+const statusLag = 4 * lookEvery
+
 // usedBytes returns the space that the peer's replicas use. A volume that was created here does not
 // count, even while it is a replica: otherwise a failback could not begin.
 func (p *session) usedBytes(r *membership.Replication) (sum uint64) {
@@ -148,10 +152,10 @@ func (p *session) usedBytes(r *membership.Replication) (sum uint64) {
 			continue
 		}
 		p.with(row.ID, func(l *linkState) {
-			if v.Room != nil && v.Room.Known {
+			if v.Room != nil && v.Room.Known && time.Since(l.brokeOffAt) > statusLag {
 				l.usedBytes = v.Room.UsedBytes
 			}
-			if l.pulling != nil { // the status is up to a second old
+			if l.pulling != nil { // the status does not have its latest writes
 				sum += max(l.usedBytes, l.pulling.usedBytes.Load())
 			} else if l.mine.Role != replication.Primary {
 				sum += l.usedBytes

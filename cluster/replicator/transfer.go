@@ -202,9 +202,12 @@ func (p *session) pull(ctx context.Context, row *membership.Link, j *job) error 
 		}
 		defer slots.Release(1)
 	}
-	_, peer, err := p.state()
+	st, peer, err := p.state()
 	if err != nil {
 		return err
+	}
+	if p.overCapacity(st, row) {
+		return errCapacity
 	}
 	conn, err := p.dialer.Dial(ctx, target(peer))
 	if err != nil {
@@ -259,6 +262,9 @@ func (p *session) pulled(row *membership.Link, j *job, err error) {
 			l.finished, l.pullErr, l.backoff = j.pull, nil, 0
 			p.pollAgain() // the primary may release its previous point
 			return
+		}
+		if used := j.usedBytes.Load(); used > l.usedBytes { // or each attempt would get the capacity again
+			l.usedBytes, l.brokeOffAt = used, time.Now()
 		}
 		if l.backoff == 0 {
 			p.s.opt.Log.Warn("the transfer of a recovery point has failed, and will be resumed",
