@@ -133,12 +133,26 @@ func TestACloneIsAFullVolume(t *testing.T) {
 	n.has(2, first)
 }
 
-// fillDisk creates a thick volume that leaves only a few MiB of the disk free.
+// fillDisk creates a thick volume that leaves only a few MiB of the disk free. It first lets pools
+// finish growing: a part that a busy disk creates too late is replaced by a smaller one.
 func (n *oneNode) fillDisk(leaveMiB uint64) {
 	n.t.Helper()
 	var status report.Status
-	if err := json.Unmarshal(n.ok(nil, "status --json"), &status); err != nil {
-		n.t.Fatal(err)
-	}
+	n.until("no pool grows", func() string {
+		state, err := n.nodes["n1"].State(n.t.Context())
+		if err == nil {
+			err = json.Unmarshal(n.ok(nil, "status --json"), &status)
+		}
+		if err != nil {
+			n.t.Fatal(err)
+		}
+		for _, v := range status.Volumes {
+			conf := state.Volume(v.ID)
+			if conf.Growth != nil || conf.Pool != nil && (!v.Room.Known || conf.Pool.Low(v.Room.FreeBytes)) {
+				return v.Name + " grows"
+			}
+		}
+		return "no pool grows"
+	})
 	n.ok(nil, fmt.Sprintf("volume create filler --size %dMiB", status.Disks[0].FreeMiB-leaveMiB))
 }

@@ -79,15 +79,7 @@ func TestACopyThatDoesNotFitLeavesNothing(t *testing.T) {
 		n.change(1+slot, image, 0, 8*mib, false)
 		n.ok(nil, fmt.Sprintf("snapshot create e7.%d a", 1+slot))
 	}
-	var status struct {
-		Disks []struct {
-			FreeMiB int `json:"free_mib"`
-		}
-	}
-	if err := json.Unmarshal(n.ok(nil, "status --json"), &status); err != nil {
-		t.Fatal(err)
-	}
-	n.ok(nil, fmt.Sprintf("volume create --slot 3 --size %dMiB", status.Disks[0].FreeMiB-5))
+	n.fillDisk(5)
 	n.fails(nil, "volume create --slot 4 --from e7.1@a", 4, "the copy needs 9 MiB, and only 4 MiB")
 	n.fails(nil, "volume create --slot 4 --from e7.2@a", 4, "no volume was created") // thick: found out by trying
 	if list := string(n.ok(nil, "volume list")); strings.Contains(list, "e7.4") {
