@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"clade/raid"
@@ -205,6 +206,25 @@ func TestStories(t *testing.T) {
 	for rule, story := range stories {
 		if why := tell(story); why != "" {
 			t.Errorf("%s: %s", rule, why)
+		}
+	}
+}
+
+func TestOnlyALieExcusesALostFinalPoint(t *testing.T) {
+	for _, lied := range []bool{false, true} {
+		why := tell(func(w *world, prod, _ *side) {
+			w.replicate()
+			w.direct(prod).write()
+			w.must(prod, Request{Op: OpDemote})
+			prod.final = &point{} // no snapshot has these contents
+			if lied {
+				_, _ = w.direct(prod).lie(View{})
+				expect(w.covered[excusedByLie] == 1, "the exemption is not counted")
+			}
+			w.inspect(prod)
+		})
+		if lied && why != "" || !lied && !strings.Contains(why, "have vanished") {
+			t.Errorf("lied %v: verdict %q", lied, why)
 		}
 	}
 }

@@ -302,6 +302,9 @@ func (a *actor) pollWith(ask Ask) {
 	}
 }
 
+// excusedByLie counts the checker's only exemption.
+const excusedByLie = "final points that a lie has left to retention"
+
 // lie is a primary that has been taken over. It knows the ids of all the replica's snapshots.
 func (a *actor) lie(mine View) (*View, error) {
 	w, size := a.w, mine.SizeBytes
@@ -320,7 +323,10 @@ func (a *actor) lie(mine View) (*View, error) {
 	}
 	w.log("%s is lied to", a.s.name)
 	w.diverge()
-	a.s.final = nil // the peer claims to have it, so it becomes subject to retention
+	if a.s.final != nil { // the peer claims to have it, so it becomes subject to retention
+		a.s.final = nil
+		w.covered[excusedByLie]++
+	}
 	return view, nil
 }
 

@@ -48,9 +48,10 @@ func (h *history) withID(vol uint64) *volumeHistory {
 // unused reports whether a volume is a clone that has not answered any host. A recovery may
 // report such a clone as lost: its disks may not have created it yet, or no metadata backup has it.
 func (h *history) unused(id raid.VolumeID) bool {
-	return !slices.ContainsFunc(slices.Concat(h.slots...), func(v *volumeHistory) bool {
+	used := slices.ContainsFunc(slices.Concat(h.slots...), func(v *volumeHistory) bool {
 		return v.vol == uint64(id) && (v.origin == nil || len(v.answers) > 0)
 	})
+	return h.exempt.when(unusedClone, !used)
 }
 
 // addOrigins puts the inherited data at the start of each clone's history. A clone of a live volume

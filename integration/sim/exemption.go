@@ -35,6 +35,7 @@ const (
 	unavoidableLoss
 	forgottenDisk
 	damagedBeforeActive
+	unusedClone
 	exemptionKinds
 )
 
@@ -63,6 +64,7 @@ var exemptionNames = [exemptionKinds]string{
 	unavoidableLoss:      "operator must accept a loss with all machines present",
 	forgottenDisk:        "operator replaces a disk that recovery has not found",
 	damagedBeforeActive:  "operator abandons a disk that was damaged after recovery",
+	unusedClone:          "recovery loses a clone that has answered no host",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -190,6 +190,13 @@ var finalExemptions = map[exemption]exemptionCase{
 		b.w.shape.damage = legal
 		return (&recovery{w: b.w}).lossIsUnavoidable()
 	}),
+	unusedClone: predicateCase(func(b *badState, legal bool) bool {
+		clone := b.w.history.volume(0, 9)
+		if clone.origin = (&origin{}); !legal {
+			clone.answers[0] = []sectorAnswer{{}}
+		}
+		return b.w.history.unused(9)
+	}),
 	// A disk is newer than the recovered metadata, or is simply gone.
 	forgottenDisk: recoveryCase("is not in-sync", 2, func(w *world, d *hostDisk, legal bool) func() {
 		w.disks++

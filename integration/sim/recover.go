@@ -231,7 +231,6 @@ func (r *recovery) recover(there []*host) bool {
 			older = append(older, x)
 		} else if x.Loss != membership.LossNone && w.shape.clones() && len(there) == len(w.hosts) &&
 			w.history.unused(x.ID) {
-			w.count.hit("loss of an unused clone accepted")
 			w.operator.doomed[x.ID] = true
 		} else if x.Loss != membership.LossNone {
 			w.note("volume %d: loss %q without disks %v", x.ID, x.Loss, x.Missing)
