@@ -38,7 +38,8 @@ func TestHostConnectPersistent(t *testing.T) {
 	i.on()
 	defer func() {
 		if t.Failed() && i.m != nil {
-			const evidence = "clade host devices; journalctl -n 60 -u 'clade-volume-*'; dmesg | tail -n 30"
+			const evidence = "ps -eo pid,stat,wchan:20,args | tail -n 30; journalctl -n 60 -u 'clade-volume-*'; " +
+				"dmesg | tail -n 30; timeout 20 clade host devices"
 			out, _ := i.m.Run(within(t, time.Minute), evidence)
 			t.Log(out)
 		}

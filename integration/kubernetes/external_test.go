@@ -30,7 +30,7 @@ DriverInfo:
   SupportedFsType: {"": {}, ext4: {}, xfs: {}}
   SupportedMountOption: {noatime: {}}
   Capabilities: {persistence: true, block: true, exec: true, fsGroup: true, multipods: true, readWriteOncePod: true,
-    snapshotDataSource: true, pvcDataSource: true,
+    snapshotDataSource: true, pvcDataSource: true, capReadOnlyMany: true,
     controllerExpansion: true, nodeExpansion: true, offlineExpansion: true, onlineExpansion: true}
 `
 
