@@ -115,7 +115,8 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	for i, v := range out.Volumes {
 		w := *v
 		found, _ := f.observed(s, v.ID())
-		found.Accepted = s.fate(v, f).Loss == LossNewer || slices.Contains(forced, v.ID())
+		found.Accepted = s.fate(v, f).Loss == LossNewer || slices.Contains(forced, v.ID()) ||
+			v.staysForced(found.Roster) && s.mayForce(v, f)
 		found.Lost = len(out.Ancestors) - len(s.Ancestors) - 1
 		w.Data = v.Data.Refound(found)
 		w.skipGrowths(v.Data, found)

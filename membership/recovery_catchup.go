@@ -15,7 +15,7 @@ import (
 // committed. For the other growths, disks that are new to the volume must confirm their shards
 // again: the whole volume must not wait for such a disk if it is missing, and one that returns may
 // have been written to since (State.Orphaned). Migrations are brought up to date in the same way.
-// forced lists the volumes that dropCancelledLayout has forced.
+// forced lists the volumes that dropCancelledMigration has forced.
 func (f *Recovery) catchUp(s *State) (out *State, forced []raid.VolumeID) {
 	out = s
 	for i, v := range s.Volumes {
@@ -33,9 +33,6 @@ func (f *Recovery) catchUp(s *State) (out *State, forced []raid.VolumeID) {
 		if v.Planned != nil || len(v.Data.Twins) > 0 {
 			found, _ := f.observed(s, v.ID())
 			w.catchUpMigration(found.Roster)
-			if f.dropCancelledLayout(s, &w) {
-				w.Data.Forced, forced = true, append(forced, v.ID())
-			}
 		}
 		if w.Growth == nil {
 		} else if f.growthCommitted(s, v) && !mutated("REFOUND_PLANNED") {
@@ -46,6 +43,9 @@ func (f *Recovery) catchUp(s *State) (out *State, forced []raid.VolumeID) {
 				g.Made = g.Made.Minus(v.comers())
 			}
 			w.Growth = &g
+		}
+		if f.dropCancelledMigration(s, &w) {
+			forced = append(forced, v.ID())
 		}
 		w.sumUp()
 		out.Volumes[i] = &w
@@ -123,36 +123,72 @@ func (v *Volume) catchUpMigration(r *raid.Roster) {
 	v.updateMembers(d, 0)
 }
 
-// dropCancelledLayout forgets a change of layout that was cancelled after the newest in-sync list
-// was written. The disks have deleted its destination shards by then, and would all count as
-// damaged for lacking them. A disk proves the cancellation if it has all its source shards and
-// nothing newer: after a cutover it would have neither.
+// dropCancelledMigration forgets a migration that was cancelled after the newest in-sync list was
+// written. The disks have deleted its destination shards by then, and would count as damaged for
+// lacking them, although their source shards are intact.
 //
-// The list still names the migration, and an owner disregards that only for a forced volume. force
-// says that forcing risks nothing, because every disk was found and has every write.
-func (f *Recovery) dropCancelledLayout(s *State, v *Volume) (force bool) {
-	d := v.Data
-	found, whole := f.observed(s, v.ID())
-	if r := found.Roster; !d.Recodes() || r == nil || r.Places.Moving != raid.NewestGen(d.Twins) {
+// The list still names the migration. If the list is from a later epoch than the state, an owner
+// disregards that only for a forced volume, so the volume is forced until its first activation.
+// That risks nothing unless the missing disks may have served the volume alone, and then the
+// operator has to accept LossNewer anyway.
+func (f *Recovery) dropCancelledMigration(s *State, v *Volume) (forced bool) {
+	if len(v.Data.Twins) == 0 || mutated("LAYOUT_CANCELLED") {
 		return false
 	}
-	proves := func(disk FoundDisk) bool {
+	found, whole := f.observed(s, v.ID())
+	r := found.Roster
+	if r == nil || r.Places.Moving != raid.NewestGen(v.Data.Twins) {
+		return false
+	}
+	if !slices.ContainsFunc(f.Disks, func(disk FoundDisk) bool {
 		row := s.DiskUUID(disk.UUID)
-		if row == nil || !whole.Has(row.ID) || !found.Roster.In.Has(row.ID) {
+		return row != nil && whole.Has(row.ID) && r.In.Has(row.ID) &&
+			slices.ContainsFunc(disk.Volumes, func(x FoundVolume) bool { return x.provesCancellation(v.Data, row.ID) })
+	}) {
+		return false
+	}
+	w := *v
+	w.Data = v.Data.Clone()
+	w.Data.DropTwins()
+	w.updateMembers(w.Data, 0)
+	if forced = r.Epoch > w.Data.LastActive; forced {
+		if w.Data.Forced = true; !s.mayForce(&w, f) {
 			return false
 		}
-		twins := len(d.TwinsOn(row.ID))
-		sources := len(d.ShardsOn(row.ID)) - twins
-		return twins > 0 && sources > 0 && slices.ContainsFunc(disk.Volumes, func(x FoundVolume) bool {
-			return x.ID == v.ID() && x.Shards == sources && x.Gen < found.Roster.Places.Moving
-		})
 	}
-	if !slices.ContainsFunc(f.Disks, proves) || mutated("LAYOUT_CANCELLED") {
+	*v = w
+	return forced
+}
+
+// provesCancellation reports whether an undamaged disk has deleted its destination shards of d and
+// kept its source shards. A wrong answer after a cutover would delete the only copy of the data.
+//
+// The disk's own in-sync list must name the migration: a disk that was restored from an older copy
+// never had the destination shards. Generations are compared with the disk's own destination
+// shards, because the disk may have none in the last batch of a new layout.
+func (x *FoundVolume) provesCancellation(d *raid.Volume, disk raid.DiskID) bool {
+	if x.ID != d.ID || x.Roster == nil || x.Roster.Places.Moving != raid.NewestGen(d.Twins) {
 		return false
 	}
-	d.DropTwins()
-	v.updateMembers(d, 0)
-	return d.Disks().SubsetOf(whole.And(found.Roster.In))
+	dests := d.TwinsOn(disk)
+	sources := len(d.ShardsOn(disk)) - len(dests)
+	return sources > 0 && x.Shards == sources &&
+		slices.ContainsFunc(dests, func(dest raid.ShardRef) bool { return dest.Gen > x.Gen })
+}
+
+// mayForce reports whether the found disks suffice to serve a volume. Otherwise the volume must not
+// be forced: it would be served from the first disks that return, which may be stale.
+func (s *State) mayForce(v *Volume, f *Recovery) bool {
+	loss := s.fate(v, f).Loss
+	return loss == LossNone || loss == LossNewer || loss == LossGrowth
+}
+
+// staysForced reports whether an earlier recovery has forced a volume that has not been active
+// since, and whose newest in-sync list, r, still names a migration that the state has forgotten.
+func (v *Volume) staysForced(r *raid.Roster) bool {
+	d := v.Data
+	return d.Unsure && d.Forced && r != nil && d.LastActive < r.Epoch && r.Epoch <= d.Epoch &&
+		r.Places.Moving != 0 && len(d.Twins) == 0
 }
 
 // commitCutover permanently replaces the source shards with the destination shards. v.Data must be
