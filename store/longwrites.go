@@ -46,6 +46,7 @@ func longIn(runs []longRun, at int) (chunk uint64, ok bool) {
 type heir struct {
 	chunk uint64
 	has   [raid.BlocksPerRegion / 8]byte // places that were written
+	end   uint32                         // of the latest run
 }
 
 // longWrites is what a volume has beside the journal.
@@ -113,9 +114,17 @@ func (g *group) long() bool {
 	return runs*longPartsMin <= g.blocks
 }
 
+// streaming reports whether some region is being filled with long writes.
+func (vs volumes) streaming() bool {
+	return slices.ContainsFunc(vs, func(v *volume) bool { return len(v.long.heirs) > 0 })
+}
+
 // plan chooses what of a group goes beside the journal, and returns those writes. Their memory is reused for the next group.
 func (w *longWriter) plan(g *group, vols *volumes, journal int64) (out []device.Write) {
-	if w.resting == nil || g.blocks < w.least || w.since >= journal/2 || !g.long() { // recovery has to read all that was written since a checkpoint
+	if w.resting == nil || g.blocks < w.least && !vols.streaming() || !g.long() {
+		return nil
+	}
+	if w.since >= journal/2 { // recovery has to read all that was written since a checkpoint
 		return nil
 	}
 	parts := w.parts[:0]
@@ -167,7 +176,8 @@ func (w *longWriter) region(out []device.Write, room []byte, g *group, parts []l
 			end += parts[n].n
 		}
 		v, id, first := parts[0].v, parts[0].id, parts[0].first
-		if h := v.heirFor(id, first, end, w.least); h != nil || int(end-first) >= w.least {
+		long := int(end-first) >= w.least || end-first >= longPartsMin && v.streamsInto(id, first)
+		if h := v.heirFor(id, first, end, long); h != nil || long {
 			if h == nil {
 				h = w.newHeir(v, id)
 			}
@@ -188,6 +198,7 @@ func (w *longWriter) region(out []device.Write, room []byte, g *group, parts []l
 			for b := first; b < end; b++ {
 				h.has[b/8] |= 1 << (b % 8)
 			}
+			h.end = end
 			out = append(out, device.Write{Off: w.super.blockOffset(h.chunk, first),
 				Bytes: room[at:len(room):len(room)]})
 			g.blocks -= int(end - first)
@@ -198,10 +209,23 @@ func (w *longWriter) region(out []device.Write, room []byte, g *group, parts []l
 	return out, room
 }
 
-// heirFor returns the heir of a region that has room for these blocks, if there are enough or they continue what it has; otherwise nil.
-func (v *volume) heirFor(id regionID, first, end uint32, least int) *heir {
+// streamsInto reports whether a run that begins at a block of a region continues long writes, so
+// that it is worth a write of its own even if it is short. A host with few frames in flight sends
+// no longer ones. Random writes seldom qualify, and so take no chunks that they would never fill.
+func (v *volume) streamsInto(id regionID, first uint32) bool {
+	if h := v.long.heirs[id]; h != nil {
+		return h.end <= first && first < h.end+longBlocks
+	}
+	id.region--
 	h := v.long.heirs[id]
-	if h == nil || int(end-first) < least && (first == 0 || h.has[(first-1)/8]&(1<<((first-1)%8)) == 0) {
+	return h != nil && raid.BlocksPerRegion+first < h.end+longBlocks
+}
+
+// heirFor returns the heir of a region that has room for these blocks, if they are a long run or
+// continue what it has; otherwise nil.
+func (v *volume) heirFor(id regionID, first, end uint32, long bool) *heir {
+	h := v.long.heirs[id]
+	if h == nil || !long && (first == 0 || h.has[(first-1)/8]&(1<<((first-1)%8)) == 0) {
 		return nil
 	}
 	for b := first; b < end; b++ {

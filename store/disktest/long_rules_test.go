@@ -97,6 +97,28 @@ func TestLongWriteMovesItsRegion(t *testing.T) {
 	r.expect(1, 5, whole, 3)
 }
 
+// A host with few frames in flight sends short runs. They are written once if they continue a
+// stream, and take no free chunk otherwise.
+func TestShortRunsContinueAStream(t *testing.T) {
+	for first, moves := range map[uint32]uint64{32: 2, 8: 0} {
+		r, dev := longRig(t)
+		r.longBlocks = 32
+		r.reopen()
+		n := raid.Seq(1)
+		r.write(1, n, 0, first, 0)
+		for at := first; at < 2*whole; at += 8 {
+			n++
+			r.write(1, n, at, 8, n-1)
+		}
+		r.commit(1, n)
+		r.apply()
+		r.moved(moves)
+		r.crash(dev)
+		r.expect(1, n, 0, 1)
+		r.expect(1, n, 2*whole-1, n)
+	}
+}
+
 // TestTornLongWrite: the power fails while a group and its long writes are on their way. The record is there as a whole or not at all, though each version of a
 // block has the same checksum.
 func TestTornLongWrite(t *testing.T) { tornLong(t) }

@@ -2,6 +2,7 @@ package disktest
 
 import (
 	"bytes"
+	"cmp"
 	"testing"
 
 	"clade/raid"
@@ -11,6 +12,8 @@ import (
 
 // rig asks one disk single things and fails the test when the answer is of another kind than expected.
 type rig struct {
+	longBlocks int // Config.LongBlocks; 0: 4
+
 	t     testing.TB
 	dev   device.Device
 	disk  *store.Disk
@@ -38,7 +41,7 @@ func (r *rig) open() {
 	r.t.Helper()
 	cfg := store.Config{Node: 1, BootID: raid.BootID{1}}
 	if r.long {
-		cfg.Format, cfg.LongBlocks, cfg.LateBytes = store.FormatLong, 4, r.late
+		cfg.Format, cfg.LongBlocks, cfg.LateBytes = store.FormatLong, cmp.Or(r.longBlocks, 4), r.late
 	}
 	r.disk = r.opened(cfg)
 }
