@@ -78,7 +78,7 @@ func (m *Map) commit(o *op) {
 		c.data, c.pieces, c.blocks = data, pieces, nil
 	}
 	o.fresh = append(o.fresh, m.room.found[:m.room.taken]...)
-	m.room.found, m.room.taken = m.room.found[:0], 0
+	m.room.forgetFound()
 	m.handChange(o)
 }
 

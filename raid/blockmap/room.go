@@ -1,6 +1,7 @@
 package blockmap
 
 import (
+	"math"
 	"math/bits"
 	"slices"
 
@@ -30,6 +31,7 @@ type room struct {
 	found  []uint64        // free blocks for the change that is being made
 	taken  int             // of found
 	vacate vacating
+	area   mapArea
 
 	refuses bool // writes that find no room end with errors
 }
@@ -79,9 +81,16 @@ const nearPages = 3
 // find looks for n free blocks, which take returns then. ok is false if a block of the bitmap is missing, or if there is no room: then full is true.
 // They are taken row by row: first all blocks of a row, then the next row, so that first writes share their parities.
 func (m *Map) find(n int) (ok, full bool) {
+	m.room.forgetFound()
+	return m.findRest(n)
+}
+
+func (r *room) forgetFound() { r.found, r.taken, r.area.found = r.found[:0], 0, 0 }
+
+// findRest adds to the blocks that were found until there are n.
+func (m *Map) findRest(n int) (ok, full bool) {
 	r := &m.room
-	r.found, r.taken = r.found[:0], 0
-	if n == 0 {
+	if n == len(r.found) {
 		return true, false
 	}
 	if m.free() < int64(n) && !mutated("V11") {
@@ -109,7 +118,7 @@ func (m *Map) find(n int) (ok, full bool) {
 				m.load(bitmap, 1, m.cached(bitmap), func(raid.DoneKind) { m.head.next = uint64(page+1) << 32 })
 				return false, false
 			}
-			if i = m.room.search(page, b, i, n); len(r.found) == n {
+			if i = m.room.search(page, b, i, math.MaxUint64, n); len(r.found) == n {
 				m.head.next = uint64(page)<<32 | i
 				return true, false
 			}
@@ -146,13 +155,14 @@ func (r *room) bounds(page int) (p *part, from, to uint64) {
 	return p, from, min(from+r.shape.pageBits, p.end)
 }
 
-// search adds free blocks of a page to those found, until there are n. It begins at the i-th in the order of rows, and returns where it has ended.
-func (r *room) search(page int, b *block, i uint64, n int) uint64 {
+// search adds free blocks of a page to those found, until there are n. It goes from the i-th in the
+// order of rows to the one before end at most, and returns where it has ended.
+func (r *room) search(page int, b *block, i, end uint64, n int) uint64 {
 	p, from, to := r.bounds(page)
 	k, unit := uint64(r.cfg.K), uint64(r.cfg.UnitBlocks)
 	stripe := k * unit
 	first := from / stripe * stripe
-	for ; first+i/stripe*stripe < to; i++ {
+	for ; first+i/stripe*stripe < to && i < end; i++ {
 		if len(r.found) == n {
 			break
 		}
@@ -171,6 +181,21 @@ func (r *room) search(page int, b *block, i uint64, n int) uint64 {
 
 // take returns one of the free blocks that find has found, and marks it as used.
 func (m *Map) take() uint64 {
+	r := &m.room
+	if other := r.taken + r.area.found; other < len(r.found) { // those of the map's area come first
+		r.found[r.taken], r.found[other] = r.found[other], r.found[r.taken]
+		return m.takeNext()
+	}
+	return m.takeForMap()
+}
+
+// takeForMap is take for a block of the map itself.
+func (m *Map) takeForMap() uint64 {
+	m.room.area.found = max(m.room.area.found-1, 0)
+	return m.takeNext()
+}
+
+func (m *Map) takeNext() uint64 {
 	r := &m.room
 	if r.taken == len(r.found) {
 		panic("blockmap: a change of the map has begun without enough free space")

@@ -39,12 +39,12 @@ func (m *Map) write(o *op) bool {
 		m.answer(o, raid.DoneDropped, nil)
 		return true
 	}
-	need, ok := m.needs(o)
+	data, maps, ok := m.needs(o)
 	if !ok {
 		return false
 	}
-	ok, full := m.find(need)
-	if need > 0 {
+	ok, full := m.findFor(o, data, maps)
+	if data+maps > 0 {
 		m.full = full
 	}
 	if !ok {
@@ -206,8 +206,9 @@ func (m *Map) askSaid() raid.IO {
 	return m.change.request(m.fx)
 }
 
-// needs returns how many free blocks a write needs. ok is false if something has to be read first.
-func (m *Map) needs(o *op) (n int, ok bool) {
+// needs returns how many free blocks a write needs for its data and for the map. ok is false if
+// something has to be read first.
+func (m *Map) needs(o *op) (data, maps int, ok bool) {
 	var end [levelsMax]uint64 // of the last block that needs a new place, by depth
 	for i := range m.change.items {
 		x := &m.change.items[i]
@@ -217,24 +218,24 @@ func (m *Map) needs(o *op) (n int, ok bool) {
 		for d := range m.shape.levels {
 			if e := m.shape.end(d, x.l); e != end[d] && !m.owns(&x.path, d, x.l) {
 				end[d] = e
-				n++
+				maps++
 			}
 		}
 		if x.mine || x.leaves {
 			if _, bitmap, _ := m.room.page(x.place); m.block(bitmap) == nil && !m.lost[bitmap] && !mutated("V11") { // it will become free
-				return 0, false
+				return 0, 0, false
 			}
 		}
 		if x.zeros {
 			continue
 		}
-		n++
+		data++
 		hasOld := x.has || x.inherited && !mutated("INHERIT_PART")
 		if len(x.data) < raid.BlockBytes && hasOld && !mutated("V10") && !o.readOld(m, x) {
-			return 0, false
+			return 0, 0, false
 		}
 	}
-	return n, true
+	return data, maps, true
 }
 
 var zeroBlock [raid.BlockBytes]byte

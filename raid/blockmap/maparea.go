@@ -1,0 +1,58 @@
+package blockmap
+
+import "clade/raid"
+
+// A disk writes a sequential overwrite only once if it covers a whole region (store/longwrites.go).
+// One block of the map among the data would prevent that. So the map blocks that sequential writes
+// need are collected in a region of their own, which the search for data blocks passes over.
+//
+// The area is only a preference, and exists only in memory. Its blocks count as free, and data gets
+// them when the search comes round again.
+
+// mapArea is the rest of a region, as positions in a page's order of rows.
+type mapArea struct {
+	page      int
+	next, end uint64
+	found     int    // blocks of room.found that are from here and not taken yet
+	streamAt  uint64 // the logical block after the last write that needed space
+}
+
+// streamGap is how far a write may be from the previous one and still count as sequential. Frames
+// of one request can arrive out of order.
+const streamGap = 256
+
+// findFor is find for a write that needs blocks for its data and for the map.
+func (m *Map) findFor(o *op, data, maps int) (ok, full bool) {
+	r, a := &m.room, &m.room.area
+	sequential := max(o.first, a.streamAt)-min(o.first, a.streamAt) <= streamGap
+	if data > 0 {
+		a.streamAt = o.last + 1
+	}
+	if maps == 0 || !sequential { // a random write shares a parity block with its map block
+		return m.find(data + maps)
+	}
+	r.forgetFound()
+	next, bitmap := a.next, r.bitmapOf(a.page)
+	if b := m.cache.get(bitmap); b != nil && r.pages[a.page] > 0 && !r.stuck[bitmap] && !r.leaves(bitmap) {
+		next = r.search(a.page, b, a.next, a.end, maps)
+	}
+	a.found = len(r.found)
+	if ok, full = m.findRest(data + maps); !ok {
+		return false, full
+	}
+	if a.next = next; a.found < maps {
+		m.openArea()
+	}
+	return true, false
+}
+
+// openArea gives the map the rest of the region in which the search for free blocks stands.
+func (m *Map) openArea() {
+	r, a := &m.room, &m.room.area
+	a.page, a.next = int(m.head.next>>32), m.head.next&(1<<32-1)
+	_, from, _ := r.bounds(a.page)
+	stripe, region := uint64(r.cfg.K*r.cfg.UnitBlocks), uint64(r.cfg.K)*raid.BlocksPerRegion
+	first := from / stripe * stripe
+	a.end = (first+a.next+region-1)/region*region - first
+	m.head.next = uint64(a.page)<<32 | a.end
+}
