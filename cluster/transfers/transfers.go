@@ -10,6 +10,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -146,6 +147,7 @@ func (p *pipeline) add(ctx context.Context, s wire.Span, data []byte) error {
 		n := min(s.Bytes, wire.PieceBytesMax-x.bytes)
 		x.Spans, x.bytes = append(x.Spans, wire.Span{Offset: s.Offset, Bytes: n, Zeros: s.Zeros}), x.bytes+n
 		if data != nil {
+			x.Data = slices.Grow(x.Data, int(wire.PieceBytesMax-x.bytes+n)) // once for the whole piece
 			x.Data, data = append(x.Data, data[:n]...), data[n:]
 		}
 		s.Offset, s.Bytes = s.Offset+n, s.Bytes-n

@@ -103,10 +103,12 @@ type Reads struct {
 
 	Packed bool `json:"packed"` // snapshots that are packed: those of many large volumes are longer than a message may be
 	Long   bool `json:"long"`   // those that are too long though they are packed
+
+	Raw bool `json:"raw"` // a transfer's data after the CBOR, not within it
 }
 
 // ReadsAll is what this version reads.
-var ReadsAll = Reads{CBOR: true, Sums: true, Packed: true, Long: true}
+var ReadsAll = Reads{CBOR: true, Sums: true, Packed: true, Long: true, Raw: true}
 
 // HelloMagic opens every Hello.
 const HelloMagic = "clade-peer"
@@ -221,6 +223,11 @@ func EncodeMessage(hdr []byte, blocks [][]byte, m *PeerMessage, to Reads) (head 
 		if to.CBOR {
 			marshal = cbor.Marshal
 		}
+		if to.CBOR && to.Raw && m.TransferBytes() > 0 {
+			var data []byte
+			body, data = m.withoutTransferData()
+			w.payload = append(w.payload, data)
+		}
 		var text []byte
 		text, err = marshal(body)
 		w.b = append(w.b, text...)
@@ -310,7 +317,7 @@ func (in *Incoming) Decode() (*PeerMessage, error) {
 		if len(r.b) > 1<<20 {
 			return nil, fmt.Errorf("%w: kind %d of %d bytes", ErrMalformed, kind, len(r.b))
 		}
-		unmarshal := anyText.Unmarshal
+		unmarshal := m.unmarshalCBOR
 		if len(r.b) > 0 && r.b[0] == '{' { // CBOR begins a long text so, and none of these is one
 			unmarshal = json.Unmarshal
 		}

@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"fmt"
+
 	"clade/raid"
 	"clade/raid/blockmap/transfer"
 )
@@ -71,13 +73,50 @@ type Receiving struct {
 
 // TransferBytes returns how many bytes of a snapshot a message carries. Such a message must not get ahead of heartbeats.
 func (m *PeerMessage) TransferBytes() int {
-	switch {
-	case m.Fetched != nil:
+	if m.Fetched != nil {
 		return len(m.Fetched.Data) + 16*len(m.Fetched.Allocated)
-	case m.Admin != nil && m.Admin.Snapshot != nil && m.Admin.Snapshot.Transfer != nil:
-		return len(m.Admin.Snapshot.Transfer.Data)
-	case m.AdminReply != nil && m.AdminReply.Snapshots != nil && m.AdminReply.Snapshots.Transfer != nil:
-		return len(m.AdminReply.Snapshots.Transfer.Data)
+	}
+	if data := m.transferData(); data != nil {
+		return len(*data)
 	}
 	return 0
+}
+
+// transferData returns the Data field of a transfer's request or reply, or nil.
+func (m *PeerMessage) transferData() *[]byte {
+	switch {
+	case m.Admin != nil && m.Admin.Snapshot != nil && m.Admin.Snapshot.Transfer != nil:
+		return &m.Admin.Snapshot.Transfer.Data
+	case m.AdminReply != nil && m.AdminReply.Snapshots != nil && m.AdminReply.Snapshots.Transfer != nil:
+		return &m.AdminReply.Snapshots.Transfer.Data
+	}
+	return nil
+}
+
+// withoutTransferData returns a copy of a transfer's request or reply without its data, and the
+// data. CBOR would copy it three times.
+func (m *PeerMessage) withoutTransferData() (body any, data []byte) {
+	data = *m.transferData()
+	if m.Admin != nil {
+		q, snapshot, step := *m.Admin, *m.Admin.Snapshot, *m.Admin.Snapshot.Transfer
+		q.Snapshot, snapshot.Transfer, step.Data = &snapshot, &step, nil
+		return &q, data
+	}
+	r, snapshots, step := *m.AdminReply, *m.AdminReply.Snapshots, *m.AdminReply.Snapshots.Transfer
+	r.Snapshots, snapshots.Transfer, step.Data = &snapshots, &step, nil
+	return &r, data
+}
+
+// unmarshalCBOR decodes into a field of the message. Only a transfer's data may follow the CBOR.
+func (m *PeerMessage) unmarshalCBOR(body []byte, into any) error {
+	rest, err := anyText.UnmarshalFirst(body, into)
+	if err != nil || len(rest) == 0 {
+		return err
+	}
+	data := m.transferData()
+	if data == nil || len(*data) > 0 {
+		return fmt.Errorf("%d extra bytes", len(rest))
+	}
+	*data = rest
+	return nil
 }

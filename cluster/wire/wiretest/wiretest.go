@@ -47,6 +47,10 @@ func Samples() []*wire.PeerMessage {
 		{Dead: &membership.NodeTerm{Node: 1, Term: 9}},
 		{Admin: &wire.AdminRequest{ID: 4, Kind: "delete", Vol: 7}},
 		{AdminReply: &wire.AdminReply{ID: 4, Err: "no"}},
+		{Admin: &wire.AdminRequest{ID: 5, Kind: "snapshot", Vol: 7, Snapshot: &wire.SnapshotRequest{
+			Op: wire.SnapshotTransfer, Transfer: &wire.TransferRequest{Step: wire.StepWrite, Data: []byte("in")}}}},
+		{AdminReply: &wire.AdminReply{ID: 5,
+			Snapshots: &wire.SnapshotReply{Transfer: &wire.TransferReply{Data: []byte("out")}}}},
 		{ReleaseVolume: &wire.ReleaseVolume{Vol: 7, Epoch: 4}},
 		{Fetch: &wire.Fetch{Clone: 8, Parent: 7, Epoch: 4, Snapshot: [16]byte{1, 15: 2}, From: 3, To: 5}},
 		{Fetched: &wire.Fetched{Fetch: wire.Fetch{Clone: 8, To: 1}, Data: make([]byte, raid.BlockBytes)}},
