@@ -140,29 +140,34 @@ func (c *Client) Do(ctx context.Context, op *Op) error {
 	return c.do(ctx, op, false)
 }
 
-// do runs an operation; last says that it is Close's own.
-func (c *Client) do(ctx context.Context, op *Op, last bool) error {
-	if ctx.Err() != nil { // before anything leaves
-		op.Err, op.Reply, op.FramesSent = errorOf(ctx), nil, 0
-		return op.Err
-	}
-	if until, ok := ctx.Deadline(); ok {
-		ns := c.host.clock() + max(1, int64(time.Until(until)))
-		if op.DeadlineNs == 0 || ns < op.DeadlineNs {
-			op.DeadlineNs = ns
+// DoAll is Do for several operations, whose frames then leave in one system call. It returns when
+// all have ended, each with its own Err. Meanwhile it calls ended, if that is not nil, with those
+// that have ended since the previous call; ended must not keep the slice.
+func (c *Client) DoAll(ctx context.Context, ops []*Op, ended func([]*Op)) {
+	wake := c.submit(ctx, false, ops...)
+	done, cancelled := make([]*Op, 0, len(ops)), ctx.Done()
+	for len(done) < len(ops) {
+		from := len(done)
+		select {
+		case op := <-wake:
+			done = append(done, op)
+		case <-cancelled:
+			cancelled = nil
+			c.end(errorOf(ctx), wake, ops...)
+			continue
+		}
+		for len(wake) > 0 {
+			done = append(done, <-wake)
+		}
+		if ended != nil {
+			ended(done[from:])
 		}
 	}
-	wake := make(chan struct{})
-	c.mu.Lock()
-	if c.closing && !last {
-		c.mu.Unlock()
-		op.Err, op.Reply, op.FramesSent = ErrDown, nil, 0
-		return ErrDown
-	}
-	op.wake = wake
-	c.dev.Submit(c.host.clock(), op)
-	c.act()
-	c.mu.Unlock()
+}
+
+// do runs an operation; last says that it is Close's own.
+func (c *Client) do(ctx context.Context, op *Op, last bool) error {
+	wake := c.submit(ctx, last, op)
 	select {
 	case <-wake:
 		return op.Err
@@ -170,9 +175,40 @@ func (c *Client) do(ctx context.Context, op *Op, last bool) error {
 	}
 	// The device has the same deadline; its timer is the one that counts, but
 	// it must not be waited for.
-	c.end(op, errorOf(ctx))
+	c.end(errorOf(ctx), wake, op)
 	<-wake
 	return op.Err
+}
+
+// submit starts operations. The channel gets each one when it has ended.
+func (c *Client) submit(ctx context.Context, last bool, ops ...*Op) chan *Op {
+	wake := make(chan *Op, len(ops))
+	until, hasDeadline := ctx.Deadline()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var refusal error
+	if ctx.Err() != nil { // before anything leaves
+		refusal = errorOf(ctx)
+	} else if c.closing && !last {
+		refusal = ErrDown
+	}
+	now := c.host.clock()
+	for _, op := range ops {
+		if refusal != nil {
+			op.Err, op.Reply, op.FramesSent = refusal, nil, 0
+			wake <- op
+			continue
+		}
+		if hasDeadline {
+			if ns := now + max(1, int64(time.Until(until))); op.DeadlineNs == 0 || ns < op.DeadlineNs {
+				op.DeadlineNs = ns
+			}
+		}
+		op.wake = wake
+		c.dev.Submit(now, op)
+	}
+	c.act()
+	return wake
 }
 
 // errorOf says how a context has ended.
@@ -183,13 +219,17 @@ func errorOf(ctx context.Context) error {
 	return ErrCanceled
 }
 
-// end gives an operation up, unless it is done.
-func (c *Client) end(op *Op, err error) {
+// end aborts those operations that have not been sent to wake yet.
+func (c *Client) end(err error, wake chan *Op, ops ...*Op) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.dev.Cancel(c.host.clock(), op)
-	if errors.Is(op.Err, ErrCanceled) {
-		op.Err = err
+	for _, op := range ops {
+		if op.wake != wake {
+			continue
+		}
+		if c.dev.Cancel(c.host.clock(), op); errors.Is(op.Err, ErrCanceled) {
+			op.Err = err
+		}
 	}
 	c.act()
 }
@@ -232,7 +272,7 @@ func (c *Client) act() {
 	for _, op := range e.Done {
 		if wake := op.wake; wake != nil {
 			op.wake = nil // clear it first: the woken goroutine may reuse the operation
-			close(wake)
+			wake <- op
 		}
 	}
 	// The timer is only ever moved forward: one that fires too early costs

@@ -81,7 +81,7 @@ type Op struct {
 	done bool
 	prev *Op
 	next *Op
-	wake chan struct{} // the shell's: closed when the operation is done
+	wake chan *Op // the shell's: gets the operation when it is done, and has space for it
 }
 
 // Sectors is the length of a read or write in sectors.

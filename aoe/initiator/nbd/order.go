@@ -25,18 +25,9 @@ type span struct {
 
 // enter waits for all earlier requests that the bytes from..to are shared with. Reads do not wait for reads.
 func (o *order) enter(from, to int64, write bool) *span {
-	s := &span{from: from, to: to, write: write, since: time.Now(), done: make(chan struct{}), left: make(chan struct{})}
-	var earlier []*span
 	o.mu.Lock()
-	for e := range o.spans {
-		if e.from < to && from < e.to && (e.write || write) {
-			earlier = append(earlier, e)
-		}
-	}
-	if o.spans == nil {
-		o.spans = map[*span]struct{}{}
-	}
-	o.spans[s] = struct{}{}
+	earlier := o.conflicts(from, to, write)
+	s := o.add(from, to, write)
 	o.mu.Unlock()
 	for _, e := range earlier {
 		if write {
@@ -45,6 +36,35 @@ func (o *order) enter(from, to int64, write bool) *span {
 			<-e.done
 		}
 	}
+	return s
+}
+
+// enterRead is enter for a read that need not wait. Otherwise it returns nil.
+func (o *order) enterRead(from, to int64) *span {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.conflicts(from, to, false)) > 0 {
+		return nil
+	}
+	return o.add(from, to, false)
+}
+
+func (o *order) conflicts(from, to int64, write bool) (earlier []*span) {
+	for e := range o.spans {
+		if e.from < to && from < e.to && (e.write || write) {
+			earlier = append(earlier, e)
+		}
+	}
+	return earlier
+}
+
+func (o *order) add(from, to int64, write bool) *span {
+	s := &span{from: from, to: to, write: write, since: time.Now(),
+		done: make(chan struct{}), left: make(chan struct{})}
+	if o.spans == nil {
+		o.spans = map[*span]struct{}{}
+	}
+	o.spans[s] = struct{}{}
 	return s
 }
 

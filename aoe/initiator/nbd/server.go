@@ -260,10 +260,21 @@ func (l *link) whileConnected(ctx context.Context, work func(context.Context) er
 	return errors.Join(err, ctx.Err())
 }
 
-// requests reads requests until the client leaves, and has each carried out by a goroutine of its own.
+// requests reads requests until the client leaves, and has them carried out by other goroutines.
 func (l *link) requests(connected context.Context, running *sync.WaitGroup) error {
 	var head [requestBytes]byte
+	var batch readBatch
+	start := func() {
+		if b := batch; len(b) > 0 {
+			batch = nil
+			running.Go(func() { l.readAll(connected, b, running) })
+		}
+	}
+	defer start()
 	for {
+		if l.in.Buffered() < requestBytes || len(batch) == batchReadsMax {
+			start()
+		}
 		if _, err := io.ReadFull(l.in, head[:]); err != nil {
 			return err
 		}
@@ -275,7 +286,10 @@ func (l *link) requests(connected context.Context, running *sync.WaitGroup) erro
 			return nil
 		}
 		code, why := r.check(&l.traits, l.structured)
-		if code != 0 {
+		if code == 0 && l.gather(&batch, r) {
+			continue
+		}
+		if start(); code != 0 {
 			if _, err := io.CopyN(io.Discard, l.in, r.payload()); err != nil {
 				return err
 			}
@@ -316,10 +330,7 @@ func (l *link) carryOut(connected context.Context, r *request, data []byte) {
 	if l.open.Add(-1); connected.Err() != nil {
 		return
 	}
-	code, why := errorOf(err)
-	if err != nil && !errors.Is(err, errReplaced) { // that was logged once
-		l.server.log("%v", err)
-	}
+	code, why := l.outcome(err)
 	if r.kind == cmdWrite || err != nil {
 		data = nil
 	}
@@ -328,14 +339,25 @@ func (l *link) carryOut(connected context.Context, r *request, data []byte) {
 	}
 }
 
+// outcome logs a request's error, and returns it as NBD tells it.
+func (l *link) outcome(err error) (errno, string) {
+	if err != nil && !errors.Is(err, errReplaced) { // that was logged once
+		l.server.log("%v", err)
+	}
+	return errorOf(err)
+}
+
 func (l *link) answer(r *request, code errno, why string, data []byte) error {
 	head := appendAnswer(nil, r, l.structured, code, why)
 	if r.kind == cmdBlockStatus && code == 0 {
 		head = appendStatusHead(nil, r, len(data))
 	}
+	return l.send(net.Buffers{head, data})
+}
+
+func (l *link) send(buffers net.Buffers) error {
 	l.out.Lock()
 	defer l.out.Unlock()
-	buffers := net.Buffers{head, data}
 	_, err := buffers.WriteTo(l.conn)
 	return err
 }
