@@ -38,6 +38,7 @@ DriverInfo:
 var excluded = map[string]string{
 	`\[Disruptive\]`:         "needs SSH and systemd on the hosts",
 	`\[Feature:Windows\]`:    "needs Windows hosts",
+	`default fs.*ROX mode`:   "the driver shares only block volumes between hosts",
 	`any volume data source`: "needs the images of a volume populator",
 }
 
