@@ -1,6 +1,6 @@
 // Package guardian proves that a node is dead, so that others may take its volumes over at once.
 //
-// `clade serve` is two processes. The guardian starts the worker, which runs the node, and waits for its end through a pidfd. Then the worker's lock
+// `clade serve` is two processes. The guardian starts the worker, which runs the node, and waits for its end. Then the worker's lock
 // on the state file (StateFile) is free. The process that gets the lock and finds the worker's term in the file has proof of death (A.2 Proof of
 // death), and the guardian tells all peers. With that the cluster ends the term: NodeDead, in membership/command_node.go.
 //
@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -68,14 +69,14 @@ func Guard(opt Options) (int, error) {
 	pause := restartMin
 	for first := true; ; first = false {
 		began := time.Now()
-		code, asked, err := guardOnce(&opt)
+		end, err := guardOnce(&opt)
+		code, asked, told := end.code, end.asked || end.code == 0, end.told
 		if err != nil && first {
 			return code, err
 		}
 		if code == ExitRefused {
 			return code, nil // nothing has died, and the worker has said all there is to say
 		}
-		asked = asked || code == 0
 		switch {
 		case err != nil: // there may be no memory for it just now, or its binary is being replaced
 			opt.Log.Error("the worker could not be restarted", "err", err)
@@ -83,7 +84,9 @@ func Guard(opt Options) (int, error) {
 			opt.Log.Error("the worker has ended unexpectedly", "code", code)
 		}
 		// The proof is taken before a new worker may take the lock; telling it takes longer and goes on beside the restart.
-		told := tellDeath(&opt)
+		if told == nil {
+			told = tellDeath(&opt)
+		}
 		switch {
 		case asked:
 			<-told
@@ -108,30 +111,54 @@ func Guard(opt Options) (int, error) {
 
 // tellDeath takes the proof of the worker's death and tells the peers; the channel is closed when that is done.
 func tellDeath(opt *Options) <-chan struct{} {
-	told := make(chan struct{})
-	d, err := proveDeath(opt.Dir)
+	d, err := proveDeath(opt.Dir, lockWaitMax)
 	if err != nil {
 		opt.Log.Warn("the worker's death cannot be proven, so the other nodes wait until its lease has run out", "err", err)
+		told := make(chan struct{})
 		close(told)
 		return told
 	}
+	return announce(d, opt.Log)
+}
+
+// announce runs announceDeath in the background, and closes the channel when that is done.
+func announce(d death, log *slog.Logger) <-chan struct{} {
+	told := make(chan struct{})
 	go func() {
 		defer close(told)
-		announceDeath(d, opt.Log)
+		announceDeath(d, log)
 	}()
 	return told
 }
 
-// guardOnce starts a worker and waits for its end. asked says that a signal to the guardian ended it.
-func guardOnce(opt *Options) (code int, asked bool, err error) {
-	pidfd := -1
+// workerEnd is how a worker has ended.
+type workerEnd struct {
+	code  int
+	asked bool            // a signal to the guardian ended it
+	told  <-chan struct{} // see tellDeath; nil: its death is not proven yet
+}
+
+// guardOnce starts a worker and waits for its end.
+func guardOnce(opt *Options) (end workerEnd, err error) {
+	exitPipe, workersEnd, err := os.Pipe()
+	if err != nil {
+		return workerEnd{code: 1}, fmt.Errorf("runtime: start the worker: %w", err)
+	}
+	defer exitPipe.Close() //nolint:errcheck // nothing was written
+	pidfd, started := -1, time.Now()
 	cmd := exec.Command(opt.Command[0], opt.Command[1:]...) //nolint:gosec // our own binary
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = nil, os.Stdout, os.Stderr
-	cmd.SysProcAttr = workerAttributes(&pidfd)
-	if err := cmd.Start(); err != nil {
-		return 1, false, fmt.Errorf("runtime: start the worker: %w", err)
+	cmd.SysProcAttr, cmd.ExtraFiles = workerAttributes(&pidfd), withExitPipe(workersEnd)
+	err = cmd.Start()
+	_ = workersEnd.Close() // the worker has its own copy
+	if err != nil {
+		return workerEnd{code: 1}, fmt.Errorf("runtime: start the worker: %w", err)
 	}
-	ended := make(chan struct{})
+	ending, ended := make(chan struct{}), make(chan struct{})
+	go func(ending chan<- struct{}) {
+		defer close(ending)
+		_, _ = io.Copy(io.Discard, exitPipe) // until either end is closed
+	}(ending)
 	go func() {
 		defer close(ended)
 		if pidfd >= 0 {
@@ -141,11 +168,14 @@ func guardOnce(opt *Options) (code int, asked bool, err error) {
 	}()
 	for signals := 0; ; {
 		select {
+		case <-ending:
+			ending, end.told = nil, tellDeathEarly(opt, started)
 		case <-ended:
 			if pidfd >= 0 {
 				_ = unix.Close(pidfd)
 			}
-			return exitCode(cmd, err), signals > 0, nil
+			end.code, end.asked = exitCode(cmd, err), signals > 0
+			return end, nil
 		case sig, ok := <-opt.Signals:
 			if !ok {
 				opt.Signals = nil
@@ -199,7 +229,7 @@ type death struct {
 }
 
 // proveDeath waits for the dead worker's lock and checks what it wrote.
-func proveDeath(dir string) (death, error) {
+func proveDeath(dir string, wait time.Duration) (death, error) {
 	var d death
 	var err error
 	if d.id, err = datadir.LoadIdentity(dir); err != nil {
@@ -208,7 +238,7 @@ func proveDeath(dir string) (death, error) {
 	if d.keys, err = keyring.Open(dir); err != nil {
 		return d, err
 	}
-	s, err := OpenState(dir, lockWaitMax)
+	s, err := awaitState(dir, time.Now().Add(wait))
 	if err != nil {
 		return d, err
 	}

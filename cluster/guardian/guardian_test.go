@@ -22,7 +22,8 @@ import (
 )
 
 // workerEnv makes the test binary a worker: "die <dir>" gets a term and is killed, "term <dir>" gets a term and waits for
-// SIGTERM, "none <dir>" dies before it has a term.
+// SIGTERM, "none <dir>" dies before it has a term. "lives <dir>" is "term" without the exit pipe,
+// and "lingers <dir>" also without the state file.
 const workerEnv = "CLADE_TEST_WORKER"
 
 func TestMain(m *testing.M) {
@@ -51,13 +52,21 @@ func fakeWorker(how string) int {
 	if err != nil {
 		return 3
 	}
+	defer s.Close()
 	if what == "none" {
 		return 9
 	}
+	time.Sleep(20 * time.Millisecond) // the time of a file is coarse
 	if err := s.Write(id.Cluster, id.Node, 7); err != nil {
 		return 3
 	}
-	if what == "term" {
+	if what == "lingers" { // as a killed process does: its highest descriptors are closed first
+		_ = s.f.Close()
+	}
+	if what == "lingers" || what == "lives" {
+		_ = syscall.Close(exitPipeFD)
+	}
+	if what != "die" {
 		if err := os.WriteFile(filepath.Join(dir, "ready"), nil, 0o600); err != nil {
 			return 3
 		}
@@ -172,6 +181,41 @@ func TestGuardianPassesTheFirstSignalOnAndProvesAnAskedEndAsWell(t *testing.T) {
 	}
 	if got := <-items; got != any(mesh.Death{Node: 1, Term: 7}) {
 		t.Fatalf("the peer heard %#v, want the death of node 1, term 7", got)
+	}
+}
+
+// Only the lock is proof. A new process waits until the previous one has released everything.
+func TestADeathIsAnnouncedWhenTheLockIsFree(t *testing.T) {
+	for what, patience := range map[string]time.Duration{"lingers": time.Minute, "lives": 10 * earlyLockWait} {
+		dir, id := newDir(t)
+		addr, items := listenAs(t, datadir.Identity{Node: 2, Name: "n2", Cluster: id.Cluster})
+		peers := []mesh.Peer{{Node: 2, Addr: addr}}
+		if err := datadir.WriteJSON(filepath.Join(dir, datadir.PeersFile), peers); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv(workerEnv, what+" "+dir)
+		signals, ended := make(chan os.Signal), make(chan error)
+		opt := Options{Dir: dir, Command: []string{os.Args[0]}, Log: slog.New(slog.DiscardHandler), Signals: signals}
+		go func() { _, err := Guard(opt); ended <- err }()
+		for _, err := os.Stat(dir + "/ready"); err != nil; _, err = os.Stat(dir + "/ready") {
+			time.Sleep(time.Millisecond)
+		}
+		announced := true
+		select {
+		case <-items:
+		case <-time.After(patience):
+			announced = false
+		}
+		if announced != (what == "lingers") {
+			t.Errorf("a worker that %s: announced: %t", what, announced)
+		}
+		if _, err := OpenState(dir, 0); !errors.Is(err, ErrLocked) {
+			t.Errorf("beside a worker that %s, a new one gets: %v", what, err)
+		}
+		signals <- syscall.SIGTERM
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
 	}
 }
 

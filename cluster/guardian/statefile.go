@@ -42,9 +42,10 @@ type stateRecord struct {
 type StateFile struct {
 	BootID raid.BootID // of the running kernel
 
-	f     *os.File
-	self  stateRecord // what this process writes, without the term
-	found *stateRecord
+	f       *os.File
+	dirLock *os.File    // nil: only the file is locked
+	self    stateRecord // what this process writes, without the term
+	found   *stateRecord
 }
 
 // LockWait is how long a starting process waits for the lock: a former one that was killed lets go of it only when the kernel
@@ -52,14 +53,41 @@ type StateFile struct {
 const LockWait = 3 * time.Second
 
 // OpenState opens and locks the state file in dir, or makes it. Where another process holds the lock longer than wait, that is ErrLocked.
+//
+// A killed process loses that lock first (earlyproof.go). So it also locks the directory, which it
+// loses last: the next one then finds the ports and disks free.
 func OpenState(dir string, wait time.Duration) (*StateFile, error) {
+	deadline := time.Now().Add(wait)
+	dirLock, err := os.Open(dir)
+	if err != nil {
+		return nil, fmt.Errorf("runtime: state file: %w", err)
+	}
+	// Other errors are from file systems that cannot lock a directory.
+	for errors.Is(unix.Flock(int(dirLock.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
+		if !time.Now().Before(deadline) {
+			_ = dirLock.Close() // nothing was written
+			return nil, fmt.Errorf("runtime: state file %s: %w", filepath.Join(dir, datadir.StateFile), ErrLocked)
+		}
+		time.Sleep(time.Millisecond)
+	}
+	s, err := awaitState(dir, deadline)
+	if err != nil {
+		_ = dirLock.Close() // the first error says more
+		return nil, err
+	}
+	s.f, s.dirLock = raiseFD(s.f), dirLock
+	return s, nil
+}
+
+// awaitState opens and locks the state file alone.
+func awaitState(dir string, deadline time.Time) (*StateFile, error) {
 	bootID, err := readBootID()
 	if err != nil {
 		return nil, err
 	}
-	for began := time.Now(); ; time.Sleep(time.Millisecond) {
+	for ; ; time.Sleep(time.Millisecond) {
 		s, err := openState(dir, bootID)
-		if !errors.Is(err, ErrLocked) || time.Since(began) >= wait {
+		if !errors.Is(err, ErrLocked) || !time.Now().Before(deadline) {
 			return s, err
 		}
 	}
@@ -145,6 +173,9 @@ func (s *StateFile) Write(cluster membership.UUID, node raid.NodeID, term raid.T
 
 // Close releases the lock.
 func (s *StateFile) Close() error {
+	if s.dirLock != nil {
+		defer s.dirLock.Close() //nolint:errcheck // nothing was written
+	}
 	if err := s.f.Close(); err != nil {
 		return fmt.Errorf("runtime: state file: %w", err)
 	}

@@ -222,6 +222,7 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 	for _, note := range c.Notes {
 		log.Warn("ambiguous value in config.toml", "note", note)
 	}
+	guardian.KeepExitPipe()
 	guardian.StandShortMemory(log)
 	h := prepareHeap(int64(c.Cache.Total), log)
 	defer h.hold()
