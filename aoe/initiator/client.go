@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -223,7 +224,7 @@ func errorOf(ctx context.Context) error {
 func (c *Client) end(err error, wake chan *Op, ops ...*Op) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, op := range ops {
+	for _, op := range slices.Backward(ops) { // or each would open the window for the next
 		if op.wake != wake {
 			continue
 		}
