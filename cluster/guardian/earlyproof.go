@@ -26,9 +26,14 @@ const (
 // its exit.
 func KeepExitPipe() { unix.CloseOnExec(exitPipeFD) }
 
-// withExitPipe returns the ExtraFiles that give a worker the write end of a pipe.
+// withExitPipe returns the ExtraFiles that give a worker the write end of a pipe, or none if the
+// limit of open files is too low for that.
 func withExitPipe(pipe *os.File) []*os.File {
-	const firstExtraFD = 3
+	const firstExtraFD, limitMin = 3, 256
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil || limit.Cur < limitMin {
+		return nil
+	}
 	return append(make([]*os.File, exitPipeFD-firstExtraFD), pipe)
 }
 

@@ -71,7 +71,7 @@ type linkState struct {
 	backoff          time.Duration
 	finished         replication.Pull // the last transfer that has ended well
 	usedBytes        uint64           // by the volume, when that was last known
-	brokeOffAt       time.Time        // when a transfer that had written data last failed
+	brokeOffAt       time.Time        // when a transfer that had written data last ended early
 }
 
 func newSession(ctx context.Context, s *Service, id membership.UUID) *session {

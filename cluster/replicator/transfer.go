@@ -169,6 +169,7 @@ func (p *session) steer(row *membership.Link, pull *replication.Pull) {
 		if l.pulling.is(pull) || samePull(&l.finished, pull) {
 			return
 		}
+		l.brokeOff(l.pulling)
 		if l.pulling.stop(); pull == nil {
 			l.pulling, l.pullErr, l.backoff = nil, nil, 0
 			return
@@ -252,6 +253,14 @@ func (p *session) progress(row *membership.Link, j *job) func(doneBytes, written
 	}
 }
 
+// brokeOff counts the writes of a failed or cancelled transfer, which may be nil, until the status
+// has them. Otherwise each attempt would get the peer's capacity again.
+func (l *linkState) brokeOff(j *job) {
+	if j != nil && j.usedBytes.Load() > l.usedBytes {
+		l.usedBytes, l.brokeOffAt = j.usedBytes.Load(), time.Now()
+	}
+}
+
 // pulled records how a transfer has ended.
 func (p *session) pulled(row *membership.Link, j *job, err error) {
 	p.with(row.ID, func(l *linkState) {
@@ -263,9 +272,7 @@ func (p *session) pulled(row *membership.Link, j *job, err error) {
 			p.pollAgain() // the primary may release its previous point
 			return
 		}
-		if used := j.usedBytes.Load(); used > l.usedBytes { // or each attempt would get the capacity again
-			l.usedBytes, l.brokeOffAt = used, time.Now()
-		}
+		l.brokeOff(j)
 		if l.backoff == 0 {
 			p.s.opt.Log.Warn("the transfer of a recovery point has failed, and will be resumed",
 				"volume", row.Vol, "err", err)
