@@ -1,8 +1,10 @@
 // Package guardian proves that a node is dead, so that others may take its volumes over at once.
 //
-// `clade serve` is two processes. The guardian starts the worker, which runs the node, and waits for its end. Then the worker's lock
-// on the state file (StateFile) is free. The process that gets the lock and finds the worker's term in the file has proof of death (A.2 Proof of
-// death), and the guardian tells all peers. With that the cluster ends the term: NodeDead, in membership/command_node.go.
+// `clade serve` is two processes. The guardian starts the worker, which runs the node, and waits
+// for its end. Then the worker's lock on the state file (StateFile) is free. The process that gets
+// the lock and finds the worker's term in the file has proof of death (A.2 Proof of death), and the
+// guardian tells all peers. With that the cluster ends the term: NodeDead, in
+// membership/command_node.go.
 //
 // If a whole host dies, nobody can prove that: the lease voters end its term when their promises
 // have run out (cluster/lease/voter.go, revoke.go).

@@ -219,18 +219,7 @@ func EncodeMessage(hdr []byte, blocks [][]byte, m *PeerMessage, to Reads) (head 
 	case wireFetched:
 		w.fetched(m.Fetched)
 	default:
-		marshal := json.Marshal
-		if to.CBOR {
-			marshal = cbor.Marshal
-		}
-		if to.CBOR && to.Raw && m.TransferBytes() > 0 {
-			var data []byte
-			body, data = m.withoutTransferData()
-			w.payload = append(w.payload, data)
-		}
-		var text []byte
-		text, err = marshal(body)
-		w.b = append(w.b, text...)
+		err = w.document(m, body, to)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode peer message: %w", err)
@@ -243,6 +232,22 @@ func EncodeMessage(hdr []byte, blocks [][]byte, m *PeerMessage, to Reads) (head 
 		longest = LongBytesMax
 	}
 	return w.b, w.payload, seal(w.b, w.payload, longest)
+}
+
+// document appends the body of m as CBOR, or as JSON for a peer that cannot read that.
+func (w *writer) document(m *PeerMessage, body any, to Reads) error {
+	marshal := json.Marshal
+	if to.CBOR {
+		marshal = cbor.Marshal
+	}
+	if to.CBOR && to.Raw && m.TransferBytes() > 0 {
+		var data []byte
+		body, data = m.withoutTransferData()
+		w.payload = append(w.payload, data)
+	}
+	text, err := marshal(body)
+	w.b = append(w.b, text...)
+	return err
 }
 
 // DecodeMessage reads a body whose checksum is right. Blocks of the result are views of body, which belongs to the message from

@@ -216,7 +216,7 @@ func (s *flattenStep) apply(j *job) bool {
 	}
 	m.change.begin()
 	for _, l := range s.copies {
-		place := m.take()
+		place := m.take(forData)
 		m.set(&h.base, baseGen, l, at(baseGen, place))
 		m.change.write(place*raid.BlockBytes, f.staged[l])
 	}

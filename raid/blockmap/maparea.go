@@ -21,9 +21,9 @@ type mapArea struct {
 // of one request can arrive out of order.
 const streamGap = 256
 
-// findFor is find for a write that needs blocks for its data and for the map.
-func (m *Map) findFor(o *op, data, maps int) (ok, full bool) {
-	r, a := &m.room, &m.room.area
+// find is Map.find for a write that needs blocks for its data and for the map.
+func (a *mapArea) find(m *Map, o *op, data, maps int) (ok, full bool) {
+	r := &m.room
 	sequential := max(o.first, a.streamAt)-min(o.first, a.streamAt) <= streamGap
 	if data > 0 {
 		a.streamAt = o.last + 1
@@ -37,18 +37,19 @@ func (m *Map) findFor(o *op, data, maps int) (ok, full bool) {
 		next = r.search(a.page, b, a.next, a.end, maps)
 	}
 	a.found = len(r.found)
-	if ok, full = m.findRest(data + maps); !ok {
+	if ok, full = m.find(data + maps); !ok {
+		r.forgetFound()
 		return false, full
 	}
 	if a.next = next; a.found < maps {
-		m.openArea()
+		a.open(m)
 	}
 	return true, false
 }
 
-// openArea gives the map the rest of the region in which the search for free blocks stands.
-func (m *Map) openArea() {
-	r, a := &m.room, &m.room.area
+// open gives the map the rest of the region in which the search for free blocks stands.
+func (a *mapArea) open(m *Map) {
+	r := &m.room
 	a.page, a.next = int(m.head.next>>32), m.head.next&(1<<32-1)
 	_, from, _ := r.bounds(a.page)
 	stripe, region := uint64(r.cfg.K*r.cfg.UnitBlocks), uint64(r.cfg.K)*raid.BlocksPerRegion

@@ -81,15 +81,8 @@ const nearPages = 3
 // find looks for n free blocks, which take returns then. ok is false if a block of the bitmap is missing, or if there is no room: then full is true.
 // They are taken row by row: first all blocks of a row, then the next row, so that first writes share their parities.
 func (m *Map) find(n int) (ok, full bool) {
-	m.room.forgetFound()
-	return m.findRest(n)
-}
-
-func (r *room) forgetFound() { r.found, r.taken, r.area.found = r.found[:0], 0, 0 }
-
-// findRest adds to the blocks that were found until there are n.
-func (m *Map) findRest(n int) (ok, full bool) {
 	r := &m.room
+	r.found, r.taken = r.found[:r.area.found], 0
 	if n == len(r.found) {
 		return true, false
 	}
@@ -179,24 +172,24 @@ func (r *room) search(page int, b *block, i, end uint64, n int) uint64 {
 	return i
 }
 
+func (r *room) forgetFound() { r.found, r.taken, r.area.found = r.found[:0], 0, 0 }
+
+// blockUse says what a block is taken for.
+type blockUse int
+
+const (
+	forData blockUse = iota
+	forMap
+)
+
 // take returns one of the free blocks that find has found, and marks it as used.
-func (m *Map) take() uint64 {
+func (m *Map) take(use blockUse) uint64 {
 	r := &m.room
-	if other := r.taken + r.area.found; other < len(r.found) { // those of the map's area come first
+	if other := r.taken + r.area.found; use == forData && other < len(r.found) { // the area's come first
 		r.found[r.taken], r.found[other] = r.found[other], r.found[r.taken]
-		return m.takeNext()
+	} else {
+		r.area.found = max(r.area.found-1, 0)
 	}
-	return m.takeForMap()
-}
-
-// takeForMap is take for a block of the map itself.
-func (m *Map) takeForMap() uint64 {
-	m.room.area.found = max(m.room.area.found-1, 0)
-	return m.takeNext()
-}
-
-func (m *Map) takeNext() uint64 {
-	r := &m.room
 	if r.taken == len(r.found) {
 		panic("blockmap: a change of the map has begun without enough free space")
 	}

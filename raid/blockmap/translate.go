@@ -43,7 +43,7 @@ func (m *Map) write(o *op) bool {
 	if !ok {
 		return false
 	}
-	ok, full := m.findFor(o, data, maps)
+	ok, full := m.room.area.find(m, o, data, maps)
 	if data+maps > 0 {
 		m.full = full
 	}
@@ -74,7 +74,7 @@ func (m *Map) write(o *op) bool {
 			}
 		default:
 			changes = true
-			place := m.take()
+			place := m.take(forData)
 			m.set(&m.head.root, m.head.gen, x.l, at(m.head.gen, place))
 			if m.head.written++; x.leaves {
 				m.release(x.place)

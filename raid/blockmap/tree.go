@@ -108,7 +108,7 @@ func (m *Map) set(root *entry, gen uint32, l uint64, e entry) {
 			if mapped {
 				old = m.cache.get(place).data
 			}
-			place = m.takeForMap()
+			place = m.take(forMap)
 			m.change.touch(m.cache.put(place, old))
 			if ptr = at(gen, place); above == nil {
 				*root = ptr

@@ -230,7 +230,7 @@ func (s *vacateStep) begin(moves []move) (ok, done bool) {
 // shift gives a block a new place, and has all map blocks name that which have named the old one.
 func (s *vacateStep) shift(above []*block, x move) (to entry) {
 	old, _ := x.from.place()
-	to = at(x.from.gen(), s.m.take())
+	to = at(x.from.gen(), s.m.take(forData))
 	s.m.release(old)
 	for _, b := range above {
 		if b.entry(x.index) == x.from {
