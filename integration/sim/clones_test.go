@@ -12,7 +12,7 @@ func TestCloneSeeds(t *testing.T) {
 	for _, c := range []struct {
 		seed    uint64
 		recover bool
-	}{{4, false}, {5, false}, {9, false}, {742, false}, {1, true}, {3, true}} {
+	}{{4, false}, {5, false}, {8, false}, {9, false}, {742, false}, {1, true}, {3, true}} {
 		t.Run(fmt.Sprint(c.seed), func(t *testing.T) {
 			r := runSeed(t, c.seed, modes{clone: true, recover: c.recover}.apply(options{}))
 			total.add(r)
