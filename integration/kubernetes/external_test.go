@@ -27,7 +27,7 @@ SnapshotClass: {FromExistingClassName: clade}
 DriverInfo:
   Name: csi.clade
   SupportedSizeRange: {Min: %s}
-  SupportedFsType: {"": {}, ext3: {}, ext4: {}, xfs: {}}
+  SupportedFsType: {"": {}, ext4: {}, xfs: {}}
   SupportedMountOption: {noatime: {}}
   Capabilities: {persistence: true, block: true, exec: true, fsGroup: true, multipods: true, readWriteOncePod: true,
     snapshotDataSource: true, pvcDataSource: true, capReadOnlyMany: true,
