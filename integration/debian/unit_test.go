@@ -65,6 +65,9 @@ func (s *site) ioPath(m *machine) []string {
 	if out, err := write.CombinedOutput(); err != nil {
 		s.t.Fatalf("%v\n%s", err, out)
 	}
+	// Only long writes and background write-back call cachestat, and a busy machine may have done
+	// neither yet.
+	m.run(`for i in $(seq 150); do grep -qE 'cachestat|syscall_0x1c3' /trace && break; sleep 0.1; done`)
 	m.run("kill " + workerPid) // it writes back all data, and exits
 	must(s.t, strace.Wait())
 	trace := m.run(`cat /trace`)
