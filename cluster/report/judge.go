@@ -176,7 +176,7 @@ func (w *View) volume(i int) VolumeStatus {
 		out.Health = "lost"
 	case out.Owner == 0 || !d.Active || !w.alive(out.Owner):
 		out.Health, out.Behind = "down", w.behind(d.ID)
-	case out.Suspended != "":
+	case out.Suspended != "", d.Short(): // the owner reports that only with its next heartbeat
 		out.Health = "suspended"
 	case len(out.Stale) > 0:
 		out.Health = "degraded"
