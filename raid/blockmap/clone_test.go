@@ -52,6 +52,14 @@ func (c *cloned) start(l uint64, data []byte) uint64 {
 	return c.token
 }
 
+// readEach admits a read of each of the first blocks, whose number is its token.
+func (c *cloned) readEach(blocks uint64) {
+	for l := range blocks {
+		c.m.Read(&raid.IO{Token: l, Offset: l * raid.BlockBytes, Bytes: raid.BlockBytes}, 0)
+	}
+	c.settle()
+}
+
 func (c *cloned) pass(ns int64) {
 	for end := c.nowNs + ns; c.nowNs < end; c.settle() {
 		c.nowNs += 50e6
@@ -82,6 +90,15 @@ var cloneStories = map[string]func(t testing.TB) string{
 		c.m.Clone.Fetched(Reply{Fetch: Fetch{From: 0, To: 1}, Lost: true})
 		if c.settle(); c.done[read].Kind != raid.DoneRead {
 			return "a late error fails a read that the flattened clone can serve"
+		}
+		return ""
+	},
+	"INHERIT_JOIN": func(t testing.TB) string {
+		c := newCloned(t, 4, map[uint64]byte{0: 1, 1: 2})
+		c.lost[1] = true
+		c.readEach(2)
+		if c.pass(2 * resendNs); c.done[0].Kind != raid.DoneRead || c.done[1].Kind != raid.DoneUnreadable {
+			return "a lost block and its intact neighbour are not told apart"
 		}
 		return ""
 	},
@@ -307,5 +324,24 @@ func TestReadsOfAClonePassEachOther(t *testing.T) {
 	}
 	if c.settle(); c.fetches != 5 {
 		t.Errorf("%d of 5 reads have sent their fetch", c.fetches)
+	}
+}
+
+func TestAdjacentReadsShareAFetch(t *testing.T) {
+	data := map[uint64]byte{}
+	for l := range uint64(2 * FetchBlocksMax) {
+		data[l] = byte(l + 1)
+	}
+	c := newCloned(t, 100, data)
+	if c.readEach(2 * FetchBlocksMax); c.fetches != 2 {
+		t.Errorf("%d fetches, want 2", c.fetches)
+	}
+	for l, want := range data {
+		if got := c.done[l]; got.Kind != raid.DoneRead || !bytes.Equal(got.Data[0], filled(want)) {
+			t.Errorf("block %d is read wrongly", l)
+		}
+	}
+	if c.pass(2 * resendNs); c.fetches != 2 {
+		t.Errorf("%d fetches are repeated", c.fetches-2)
 	}
 }

@@ -40,6 +40,7 @@
 //     volume it then reads from the clone's own disks, which confirm the epoch (INHERIT_STRICT).
 //   - An unavailable parent never reads as zeros (INHERIT_LOST). Requests wait for it for one
 //     second (INHERIT_EXPIRE), and not at all when a host is fenced (INHERIT_DROP).
+//   - A block that the parent has lost fails only the requests that need it (INHERIT_JOIN).
 //   - Find and a full Changes include inherited blocks (INHERIT_FIND, INHERIT_SEND), and a clone is
 //     never empty (INHERIT_EMPTY).
 //   - A flatten writes only the base tree. It copies what the oldest tree inherits

@@ -50,6 +50,7 @@ type attempt struct {
 type fetchTable struct {
 	recent   map[Fetch]attempt
 	tidiedNs int64
+	joinable bool // the last fetch that was queued may be extended
 
 	unanswered      bool // a fetch was sent since the last reply
 	firstNs, lastNs int64
@@ -64,13 +65,41 @@ func (t *fetchTable) tidy(nowNs int64) {
 	}
 }
 
+// queue adds a fetch to those that are about to be sent. A long read arrives as many frames, so
+// adjacent fetches are joined if both are joinable.
+func (t *fetchTable) queue(out []Fetch, f Fetch, joinable bool) []Fetch {
+	n := len(out)
+	if joinable && t.joinable && n > 0 && out[n-1].To == f.From && f.To-out[n-1].From <= FetchBlocksMax {
+		out[n-1].To = f.To
+		return out
+	}
+	t.joinable = joinable
+	return append(out, f)
+}
+
+// settle ends all fetches within a range of blocks. It reports whether there were any, and whether
+// a flatten has asked for one of them.
+func (t *fetchTable) settle(r Fetch) (wanted, flatten bool) {
+	for from := r.From; from < r.To; from++ {
+		for f := (Fetch{From: from, To: from + 1}); f.To <= r.To; f.To++ {
+			if a, ok := t.recent[f]; ok {
+				delete(t.recent, f)
+				wanted, flatten = true, flatten || a.flatten
+			}
+		}
+	}
+	return wanted, flatten
+}
+
 // ask sends a fetch, unless it was sent or has failed a moment ago.
 func (c *Clone) ask(f Fetch, flatten bool) attempt {
 	t, now := &c.fetches, c.m.now
 	a, known := t.recent[f]
 	if !known || now-a.atNs >= resendNs {
 		a.atNs, a.lost = now, false
-		c.m.fx.Fetches = append(c.m.fx.Fetches, f)
+		// A repeated fetch goes alone, so that a lost block fails only the requests that need it.
+		joinable := !f.Ranges && !flatten && (!known || mutated("INHERIT_JOIN"))
+		c.m.fx.Fetches = t.queue(c.m.fx.Fetches, f, joinable)
 		if t.lastNs = now; !t.unanswered {
 			t.unanswered, t.firstNs = true, now
 		}
@@ -87,8 +116,16 @@ func (c *Clone) ask(f Fetch, flatten bool) attempt {
 // them. Waiting requests are not answered from the reply: they walk the map again at the next Take.
 func (c *Clone) Fetched(r Reply) {
 	t := &c.fetches
-	a, wanted := t.recent[r.Fetch]
+	_, wanted := t.recent[r.Fetch]
 	switch {
+	case !r.Lost && !r.Ranges && uint64(len(r.Data)) == (r.To-r.From)*raid.BlockBytes:
+		wanted, flatten := t.settle(r.Fetch)
+		if !wanted {
+			return
+		}
+		if flatten {
+			c.flatten.stage(r)
+		}
 	case !wanted:
 		return
 	case r.Lost:
@@ -96,11 +133,6 @@ func (c *Clone) Fetched(r Reply) {
 	case r.Ranges && r.Next > r.From:
 		delete(t.recent, r.Fetch)
 		c.remember(window{Range{r.From, r.Next}, r.Allocated})
-	case !r.Ranges && uint64(len(r.Data)) == (r.To-r.From)*raid.BlockBytes:
-		delete(t.recent, r.Fetch)
-		if a.flatten {
-			c.flatten.stage(r)
-		}
 	default:
 		return
 	}

@@ -21,7 +21,7 @@ var (
 // cloneRules are noticed by the histories of clones, or by their stories.
 const cloneRules = "INHERIT_ZEROS INHERIT_PART INHERIT_REWALK INHERIT_STRICT INHERIT_LOST INHERIT_EXPIRE " +
 	"INHERIT_DROP INHERIT_FIND INHERIT_SEND INHERIT_EMPTY FLATTEN_OLDEST FLATTEN_FREED FLATTEN_LOST FLATTEN_COMMIT " +
-	"FLATTEN_VOID FLATTEN_RESTART BASE_IN_PLACE BASE_UNLINK BASE_VACATE"
+	"INHERIT_JOIN FLATTEN_VOID FLATTEN_RESTART BASE_IN_PLACE BASE_UNLINK BASE_VACATE"
 
 // TestMutations: without any of the rules its story goes wrong, or else some random history.
 func TestMutations(t *testing.T) {
