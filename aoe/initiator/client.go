@@ -27,6 +27,7 @@ type Client struct {
 	dirty   bool  // received since the last flush
 	closing bool  // refuses operations
 	closed  bool
+	ready   []*Queue // that have ended operations
 }
 
 // NewClient starts a session. cfg.MTUs is taken from the ports; a TagSeed of 0
@@ -80,7 +81,7 @@ func (c *Client) Close() error {
 	c.timer.Stop()
 	c.dev.Down(h.clock())
 	c.act()
-	c.mu.Unlock()
+	c.unlock()
 	h.change(func(t *routeTable) {
 		t.byMAC[c.mac] = without(t.byMAC[c.mac], c)
 		t.all = without(t.all, c)
@@ -96,7 +97,7 @@ func (c *Client) leave() {
 	c.dev.Down(c.host.clock())
 	c.act()
 	c.dev.down = !used
-	c.mu.Unlock()
+	c.unlock()
 	if used {
 		ctx, cancel := context.WithTimeout(context.Background(), leaveMax)
 		defer cancel()
@@ -141,34 +142,18 @@ func (c *Client) Do(ctx context.Context, op *Op) error {
 	return c.do(ctx, op, false)
 }
 
-// DoAll is Do for several operations, whose frames then leave in one system call. It returns when
-// all have ended, each with its own Err. Meanwhile it calls ended, if that is not nil, with those
-// that have ended since the previous call; ended must not keep the slice.
-func (c *Client) DoAll(ctx context.Context, ops []*Op, ended func([]*Op)) {
-	wake := c.submit(ctx, false, ops...)
-	done, cancelled := make([]*Op, 0, len(ops)), ctx.Done()
-	for len(done) < len(ops) {
-		from := len(done)
-		select {
-		case op := <-wake:
-			done = append(done, op)
-		case <-cancelled:
-			cancelled = nil
-			c.end(errorOf(ctx), wake, ops...)
-			continue
-		}
-		for len(wake) > 0 {
-			done = append(done, <-wake)
-		}
-		if ended != nil {
-			ended(done[from:])
-		}
-	}
-}
-
 // do runs an operation; last says that it is Close's own.
 func (c *Client) do(ctx context.Context, op *Op, last bool) error {
-	wake := c.submit(ctx, last, op)
+	wake := make(chan struct{}, 1)
+	var timeout time.Duration
+	if until, ok := ctx.Deadline(); ok {
+		timeout = max(1, time.Until(until))
+	}
+	c.mu.Lock()
+	op.wake = wake
+	c.submit(ctx, op, timeout, last)
+	c.act()
+	c.unlock()
 	select {
 	case <-wake:
 		return op.Err
@@ -176,40 +161,30 @@ func (c *Client) do(ctx context.Context, op *Op, last bool) error {
 	}
 	// The device has the same deadline; its timer is the one that counts, but
 	// it must not be waited for.
-	c.end(errorOf(ctx), wake, op)
-	<-wake
+	c.mu.Lock()
+	if op.wake != nil {
+		c.abort(ctx, op)
+		c.act()
+	}
+	c.unlock()
 	return op.Err
 }
 
-// submit starts operations. The channel gets each one when it has ended.
-func (c *Client) submit(ctx context.Context, last bool, ops ...*Op) chan *Op {
-	wake := make(chan *Op, len(ops))
-	until, hasDeadline := ctx.Deadline()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	var refusal error
-	if ctx.Err() != nil { // before anything leaves
-		refusal = errorOf(ctx)
-	} else if c.closing && !last {
-		refusal = ErrDown
+// submit starts an operation, or ends it if it is refused. The session is locked.
+func (c *Client) submit(ctx context.Context, op *Op, timeout time.Duration, last bool) {
+	if ctx.Err() != nil || c.closing && !last { // before anything leaves
+		op.Err, op.Reply, op.FramesSent = ErrDown, nil, 0
+		if ctx.Err() != nil {
+			op.Err = errorOf(ctx)
+		}
+		c.finish(op)
+		return
 	}
 	now := c.host.clock()
-	for _, op := range ops {
-		if refusal != nil {
-			op.Err, op.Reply, op.FramesSent = refusal, nil, 0
-			wake <- op
-			continue
-		}
-		if hasDeadline {
-			if ns := now + max(1, int64(time.Until(until))); op.DeadlineNs == 0 || ns < op.DeadlineNs {
-				op.DeadlineNs = ns
-			}
-		}
-		op.wake = wake
-		c.dev.Submit(now, op)
+	if ns := now + int64(timeout); timeout > 0 && (op.DeadlineNs == 0 || ns < op.DeadlineNs) {
+		op.DeadlineNs = ns
 	}
-	c.act()
-	return wake
+	c.dev.Submit(now, op)
 }
 
 // errorOf says how a context has ended.
@@ -220,19 +195,38 @@ func errorOf(ctx context.Context) error {
 	return ErrCanceled
 }
 
-// end aborts those operations that have not been sent to wake yet.
-func (c *Client) end(err error, wake chan *Op, ops ...*Op) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, op := range slices.Backward(ops) { // or each would open the window for the next
-		if op.wake != wake {
-			continue
-		}
-		if c.dev.Cancel(c.host.clock(), op); errors.Is(op.Err, ErrCanceled) {
-			op.Err = err
-		}
+// abort ends an operation whose context has ended. The session is locked.
+func (c *Client) abort(ctx context.Context, op *Op) {
+	if c.dev.Cancel(c.host.clock(), op); errors.Is(op.Err, ErrCanceled) {
+		op.Err = errorOf(ctx)
 	}
-	c.act()
+}
+
+// finish hands an ended operation to whoever waits for it. The session is locked.
+func (c *Client) finish(op *Op) {
+	wake, q := op.wake, op.queue
+	op.wake, op.queue = nil, nil // first, because the woken goroutine may reuse the operation
+	switch {
+	case wake != nil:
+		wake <- struct{}{}
+	case q != nil:
+		if len(q.done) == 0 {
+			c.ready = append(c.ready, q)
+		}
+		q.done = append(q.done, op)
+	}
+}
+
+// unlock unlocks the session after act, and passes ended operations to their queues' callers.
+func (c *Client) unlock() {
+	for len(c.ready) > 0 {
+		q, done := c.ready[0], c.ready[0].done
+		c.ready, q.done = slices.Delete(c.ready, 0, 1), nil
+		c.mu.Unlock()
+		q.ended(done)
+		c.mu.Lock()
+	}
+	c.mu.Unlock()
 }
 
 // receive takes a frame; it says whether the client has to be flushed for it and
@@ -251,13 +245,13 @@ func (c *Client) receive(iface int, frame []byte) bool {
 
 func (c *Client) flush() {
 	c.mu.Lock()
-	defer c.mu.Unlock()
+	defer c.unlock()
 	c.act()
 }
 
 func (c *Client) tick() {
 	c.mu.Lock()
-	defer c.mu.Unlock()
+	defer c.unlock()
 	c.armedNs = never
 	if !c.closed {
 		c.dev.Tick(c.host.clock())
@@ -271,10 +265,7 @@ func (c *Client) act() {
 	e := c.dev.Take()
 	c.host.send(e.Frames)
 	for _, op := range e.Done {
-		if wake := op.wake; wake != nil {
-			op.wake = nil // clear it first: the woken goroutine may reuse the operation
-			wake <- op
-		}
+		c.finish(op)
 	}
 	// The timer is only ever moved forward: one that fires too early costs
 	// less than one that is set for every frame.

@@ -81,7 +81,10 @@ type Op struct {
 	done bool
 	prev *Op
 	next *Op
-	wake chan *Op // the shell's: gets the operation when it is done, and has space for it
+
+	// Who waits for the operation in a Client: a call of Do, or a Queue.
+	wake  chan struct{}
+	queue *Queue
 }
 
 // Sectors is the length of a read or write in sectors.

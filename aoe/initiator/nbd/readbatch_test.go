@@ -61,3 +61,29 @@ func TestAnAbandonedBatchHoldsUpNoWrite(t *testing.T) {
 		t.Errorf("the write: error %d", code)
 	}
 }
+
+// The answers exceed the socket's buffer, so some are sent in parts and by other goroutines.
+func TestAClientThatStopsReadingHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
+	const reads, size = 200, batchReadBytesMax
+	b := newBench(t, 0)
+	slow, other := b.open(true), b.open(true)
+	image := bytes.Repeat([]byte("0123456789abcdef"), size/16)
+	other.do(cmdWrite, 0, size, image)
+	for i := range uint64(reads) {
+		slow.put(uint32(magicRequest), uint16(0), uint16(cmdRead), i, uint64(0), uint32(size))
+	}
+	for range reads {
+		if code, data := other.do(cmdRead, 0, size, nil); code != 0 || !bytes.Equal(data, image) {
+			t.Fatalf("the other client's read: error %d, data %.4v", code, data)
+		}
+	}
+	answered := map[uint64]bool{}
+	for range reads {
+		i, code, data := slow.answer(size)
+		if code != 0 || answered[i] || !bytes.Equal(data, image) {
+			t.Fatalf("read %d: error %d, data %.4v", i, code, data)
+		}
+		answered[i] = true
+	}
+}

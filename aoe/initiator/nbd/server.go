@@ -33,6 +33,14 @@ const aheadBytes = 128 << 20
 // requestWeight is what a request counts besides its data, so that their number is bounded, too.
 const requestWeight = 64 << 10
 
+// weight returns what a request counts towards aheadBytes.
+func (r *request) weight() int64 {
+	if r.kind == cmdRead || r.kind == cmdWrite {
+		return requestWeight + int64(r.length)
+	}
+	return requestWeight
+}
+
 // stopWait is how long requests may take to finish when the server ends.
 const stopWait = 2 * time.Second
 
@@ -169,7 +177,11 @@ func (s *Server) serveConn(ctx context.Context, conn net.Conn) error {
 		gone()
 	}
 	// What a client has sent before it took its leave is carried out, however long that takes, unless the server ends.
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopWait, gone) })()
+	abort := func() {
+		gone()
+		_ = conn.Close() // ends a write to a client that does not read
+	}
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopWait, abort) })()
 	running.Wait()
 	return err
 }
@@ -263,17 +275,11 @@ func (l *link) whileConnected(ctx context.Context, work func(context.Context) er
 // requests reads requests until the client leaves, and has them carried out by other goroutines.
 func (l *link) requests(connected context.Context, running *sync.WaitGroup) error {
 	var head [requestBytes]byte
-	var batch readBatch
-	start := func() {
-		if b := batch; len(b) > 0 {
-			batch = nil
-			running.Go(func() { l.readAll(connected, b, running) })
-		}
-	}
-	defer start()
+	reads := newSmallReads(connected, l, running)
+	defer reads.submit()
 	for {
-		if l.in.Buffered() < requestBytes || len(batch) == batchReadsMax {
-			start()
+		if l.in.Buffered() < requestBytes {
+			reads.submit()
 		}
 		if _, err := io.ReadFull(l.in, head[:]); err != nil {
 			return err
@@ -286,10 +292,10 @@ func (l *link) requests(connected context.Context, running *sync.WaitGroup) erro
 			return nil
 		}
 		code, why := r.check(&l.traits, l.structured)
-		if code == 0 && l.gather(&batch, r) {
+		if code == 0 && reads.gather(r) {
 			continue
 		}
-		if start(); code != 0 {
+		if reads.submit(); code != 0 {
 			if _, err := io.CopyN(io.Discard, l.in, r.payload()); err != nil {
 				return err
 			}
@@ -300,10 +306,7 @@ func (l *link) requests(connected context.Context, running *sync.WaitGroup) erro
 		}
 		l.open.Add(1)
 		var data []byte
-		weight := int64(requestWeight)
-		if r.kind == cmdRead || r.kind == cmdWrite {
-			weight += int64(r.length)
-		}
+		weight := r.weight()
 		if err := l.ahead.Acquire(connected, weight); err != nil {
 			return err
 		}
