@@ -96,8 +96,7 @@ var cloneStories = map[string]func(t testing.TB) string{
 	"INHERIT_JOIN": func(t testing.TB) string {
 		c := newCloned(t, 4, map[uint64]byte{0: 1, 1: 2})
 		c.lost[1] = true
-		c.readEach(2)
-		if c.pass(2 * resendNs); c.done[0].Kind != raid.DoneRead || c.done[1].Kind != raid.DoneUnreadable {
+		if c.readEach(2); c.done[0].Kind != raid.DoneRead || c.done[1].Kind != raid.DoneUnreadable {
 			return "a lost block and its intact neighbour are not told apart"
 		}
 		return ""
@@ -333,15 +332,18 @@ func TestAdjacentReadsShareAFetch(t *testing.T) {
 		data[l] = byte(l + 1)
 	}
 	c := newCloned(t, 100, data)
-	if c.readEach(2 * FetchBlocksMax); c.fetches != 2 {
-		t.Errorf("%d fetches, want 2", c.fetches)
+	c.parent = nil
+	c.readEach(2 * FetchBlocksMax)
+	c.parent = c.reply
+	if c.pass(resendNs); c.fetches != 4 {
+		t.Errorf("%d fetches, want 2 and their repetitions", c.fetches)
 	}
 	for l, want := range data {
 		if got := c.done[l]; got.Kind != raid.DoneRead || !bytes.Equal(got.Data[0], filled(want)) {
 			t.Errorf("block %d is read wrongly", l)
 		}
 	}
-	if c.pass(2 * resendNs); c.fetches != 2 {
-		t.Errorf("%d fetches are repeated", c.fetches-2)
+	if c.pass(2 * resendNs); c.fetches != 4 {
+		t.Errorf("%d answered fetches are repeated", c.fetches-4)
 	}
 }

@@ -2,6 +2,7 @@ package blockmap
 
 import (
 	"errors"
+	"iter"
 	"maps"
 	"slices"
 
@@ -44,6 +45,7 @@ type attempt struct {
 	atNs    int64 // when it was last sent, or has failed
 	lost    bool
 	flatten bool // a flatten step wants the data
+	alone   bool // it must not be joined, because it was part of a fetch that failed
 }
 
 // fetchTable merges equal fetches, and measures the parent's silence.
@@ -77,18 +79,17 @@ func (t *fetchTable) queue(out []Fetch, f Fetch, joinable bool) []Fetch {
 	return append(out, f)
 }
 
-// settle ends all fetches within a range of blocks. It reports whether there were any, and whether
-// a flatten has asked for one of them.
-func (t *fetchTable) settle(r Fetch) (wanted, flatten bool) {
-	for from := r.From; from < r.To; from++ {
-		for f := (Fetch{From: from, To: from + 1}); f.To <= r.To; f.To++ {
-			if a, ok := t.recent[f]; ok {
-				delete(t.recent, f)
-				wanted, flatten = true, flatten || a.flatten
+// within yields the fetches whose blocks are all in r.
+func (t *fetchTable) within(r Fetch) iter.Seq2[Fetch, attempt] {
+	return func(yield func(Fetch, attempt) bool) {
+		for from := r.From; from < r.To; from++ {
+			for f := (Fetch{From: from, To: from + 1}); f.To <= r.To; f.To++ {
+				if a, ok := t.recent[f]; ok && !yield(f, a) {
+					return
+				}
 			}
 		}
 	}
-	return wanted, flatten
 }
 
 // ask sends a fetch, unless it was sent or has failed a moment ago.
@@ -97,9 +98,7 @@ func (c *Clone) ask(f Fetch, flatten bool) attempt {
 	a, known := t.recent[f]
 	if !known || now-a.atNs >= resendNs {
 		a.atNs, a.lost = now, false
-		// A repeated fetch goes alone, so that a lost block fails only the requests that need it.
-		joinable := !f.Ranges && !flatten && (!known || mutated("INHERIT_JOIN"))
-		c.m.fx.Fetches = t.queue(c.m.fx.Fetches, f, joinable)
+		c.m.fx.Fetches = t.queue(c.m.fx.Fetches, f, !f.Ranges && !flatten && !a.alone)
 		if t.lastNs = now; !t.unanswered {
 			t.unanswered, t.firstNs = true, now
 		}
@@ -118,19 +117,15 @@ func (c *Clone) Fetched(r Reply) {
 	t := &c.fetches
 	_, wanted := t.recent[r.Fetch]
 	switch {
-	case !r.Lost && !r.Ranges && uint64(len(r.Data)) == (r.To-r.From)*raid.BlockBytes:
-		wanted, flatten := t.settle(r.Fetch)
-		if !wanted {
+	case !r.Ranges && (r.Lost || uint64(len(r.Data)) == (r.To-r.From)*raid.BlockBytes):
+		if !c.settle(r) {
 			return
 		}
-		if flatten {
-			c.flatten.stage(r)
-		}
-	case !wanted:
+	case !r.Ranges || !wanted:
 		return
 	case r.Lost:
 		t.recent[r.Fetch] = attempt{atNs: c.m.now, lost: true}
-	case r.Ranges && r.Next > r.From:
+	case r.Next > r.From:
 		delete(t.recent, r.Fetch)
 		c.remember(window{Range{r.From, r.Next}, r.Allocated})
 	default:
@@ -140,6 +135,26 @@ func (c *Clone) Fetched(r Reply) {
 	if !r.Ranges {
 		c.deliver(&r)
 	}
+}
+
+// settle applies a reply about blocks to the fetches within it, and reports whether there are any.
+// If a joined fetch has failed, its parts are repeated immediately and one by one, so that a lost
+// block fails only the requests that need it.
+func (c *Clone) settle(r Reply) (wanted bool) {
+	t := &c.fetches
+	for f, a := range t.within(r.Fetch) {
+		switch wanted = true; {
+		case !r.Lost:
+			if delete(t.recent, f); a.flatten {
+				c.flatten.stage(r)
+			}
+		case f == r.Fetch || mutated("INHERIT_JOIN"):
+			t.recent[f] = attempt{atNs: c.m.now, lost: true, alone: true}
+		case !a.alone:
+			t.recent[f] = attempt{atNs: c.m.now - resendNs, flatten: a.flatten, alone: true}
+		}
+	}
+	return wanted
 }
 
 // deliver wakes the requests that overlap a reply, including those that are queued behind another:
