@@ -38,13 +38,12 @@ func goalsOf(p raid.RebuildPriority) goals {
 		return goals{lossBudget: 0.1, latencyFactor: 1.2, windowMin: 1, slowDutyMax: 0.4}
 	}
 	// With a single region in flight, reading and writing would no longer overlap.
-	return goals{lossBudget: 0.33, latencyFactor: 1.8, windowMin: 2, slowDutyMax: dutyMax}
+	return goals{lossBudget: 0.3, latencyFactor: 1.8, windowMin: 2, slowDutyMax: dutyMax}
 }
 
 const (
-	dutyMax     = 0.94 // leaves rests in which to measure the baseline
-	windowFirst = 4
-	windowMax   = 2 * regionsInFlightMax // reached only while the latency shows that queues are short
+	dutyMax   = 0.94                   // leaves rests in which to measure the baseline
+	windowMax = 2 * regionsInFlightMax // reached only while the latency shows that queues are short
 
 	restMinNs      = 40 * ms // the rest at which a cycle aims, if requests are fast
 	restLatencies  = 16      // slow requests need a rest of this many latencies to be measured
@@ -70,8 +69,9 @@ func (s *hostStats) decay() {
 	*s = hostStats{s.ns * w, s.requests * w, s.logSum * w, s.latencies * w}
 }
 
-// newThrottle starts with a duty that is safe even if copying stops the hosts completely.
-func newThrottle(g goals) throttle { return throttle{duty: g.lossBudget, window: windowFirst} }
+// newThrottle starts with a duty that is safe even if copying stops the hosts completely, and
+// with the smallest window, because a very light load may never give enough samples to shrink it.
+func newThrottle(g goals) throttle { return throttle{duty: g.lossBudget, window: g.windowMin} }
 
 func (t *throttle) stats(copying bool) *hostStats {
 	if copying {
