@@ -16,9 +16,10 @@ import (
 	"clade/raid/blockmap/transfer"
 )
 
-// A receiver notes in the volume how far it has come after so many bytes, or so much time. That much is sent again if its node dies.
+// A receiver records its progress in the volume after noteBytes or noteEvery. If its node dies, the
+// data since then is sent again.
 const (
-	noteBytes = 64 << 20
+	noteBytes = 32 << 20
 	noteEvery = 5 * time.Second
 )
 

@@ -42,6 +42,7 @@ func BenchmarkReplication(b *testing.B) {
 		})
 	}
 	run("transfer", r.transfer)
+	run("host-writes", r.hostWrites)
 	run("resume", r.resume)
 	run("lag", r.lag)
 	must(b, r.dr.l.DelayLink(50*time.Millisecond))
@@ -68,6 +69,27 @@ func (r *replicationBench) transfer(b *testing.B) {
 	r.dr.run("volume delete e9.2 --yes")
 	b.ReportMetric(replicatedBytes/1e6/replicated.Seconds(), "MB/s")
 	b.ReportMetric(piped.Seconds()/replicated.Seconds(), "of-send|receive(>0.8)")
+}
+
+// hostWrites overwrites the replicated volume after a new point, and a plain volume, by turns.
+func (r *replicationBench) hostWrites(b *testing.B) {
+	r.prod.run("volume create --slot 2 --size 512MiB")
+	fill := func(slot uint8) (took time.Duration) {
+		r.prod.use(slot, func(c *initiator.Client) (err error) {
+			must(b, c.ReadAt(b.Context(), make([]byte, 512), 0)) // discovery is not measured
+			took = timed(func() { err = c.WriteAt(b.Context(), r.data.bytes, 0) })
+			return err
+		})
+		return took
+	}
+	fill(2)
+	var plain, replicated time.Duration
+	for range 3 {
+		r.prod.run("replication sync e7.1")
+		plain, replicated = plain+fill(2), replicated+fill(1)
+	}
+	r.prod.run("volume delete e7.2 --yes")
+	b.ReportMetric(plain.Seconds()/replicated.Seconds(), "of-a-plain-volume(>0.5)")
 }
 
 // resume kills the leader of the receiving cluster in the middle of a transfer.
