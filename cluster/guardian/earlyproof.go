@@ -10,7 +10,7 @@ import (
 	"clade/cluster/datadir"
 )
 
-// A killed worker runs no more code after about 20 ms, but Linux needs another 60 ms to close its
+// Linux frees a killed worker's memory within about 50 ms, but needs another 60 ms to close its
 // packet sockets and report its exit. Hosts would wait through that. Linux closes the descriptors
 // from the highest down, so two are placed above the sockets: the state file, whose lock is the
 // proof of death, and a pipe, whose end tells the guardian to try that lock. On a kernel with
