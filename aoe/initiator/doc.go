@@ -38,5 +38,6 @@
 // WriteAt, Flush, Identify, the config string, the MAC mask and the
 // reservation. Commands with an effect that depends on the state they meet
 // (config, mask, reserve) are retransmitted under the SAME tag, so that a
-// target that remembers answers can give the first one again.
+// target that remembers answers can give the first one again. A Queue
+// runs a Client's operations without blocking.
 package initiator

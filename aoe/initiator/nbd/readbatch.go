@@ -45,7 +45,7 @@ func newSmallReads(connected context.Context, l *link, running *sync.WaitGroup) 
 	return s
 }
 
-// gather adds a valid request to the batch if it is a small read of whole sectors that need not wait.
+// gather adds a valid request to the batch if it reads a few whole sectors and need not wait.
 func (s *smallReads) gather(r request) bool {
 	if r.kind != cmdRead || r.length == 0 || r.length > batchReadBytesMax || s.export.Scratch != nil ||
 		(r.offset|uint64(r.length))%sector != 0 || !s.ahead.TryAcquire(r.weight()) {
@@ -74,7 +74,7 @@ func (s *smallReads) submit() {
 	}
 }
 
-// ended answers reads. It must not block, so another goroutine logs errors and waits for the socket.
+// ended answers reads. It must not block: another goroutine logs errors and waits for the socket.
 func (s *smallReads) ended(ops []*initiator.Op) {
 	failed := false
 	for _, op := range ops {
