@@ -144,13 +144,13 @@ func (c *Client) Do(ctx context.Context, op *Op) error {
 
 // do runs an operation; last says that it is Close's own.
 func (c *Client) do(ctx context.Context, op *Op, last bool) error {
-	wake := make(chan struct{}, 1)
+	wake := make(call)
 	var timeout time.Duration
 	if until, ok := ctx.Deadline(); ok {
 		timeout = max(1, time.Until(until))
 	}
 	c.mu.Lock()
-	op.wake = wake
+	op.waiter = wake
 	c.submit(ctx, op, timeout, last)
 	c.act()
 	c.unlock()
@@ -162,7 +162,7 @@ func (c *Client) do(ctx context.Context, op *Op, last bool) error {
 	// The device has the same deadline; its timer is the one that counts, but
 	// it must not be waited for.
 	c.mu.Lock()
-	if op.wake != nil {
+	if op.waiter != nil {
 		c.abort(ctx, op)
 		c.act()
 	}
@@ -177,7 +177,7 @@ func (c *Client) submit(ctx context.Context, op *Op, timeout time.Duration, last
 		if ctx.Err() != nil {
 			op.Err = errorOf(ctx)
 		}
-		c.finish(op)
+		finish(op)
 		return
 	}
 	now := c.host.clock()
@@ -202,18 +202,19 @@ func (c *Client) abort(ctx context.Context, op *Op) {
 	}
 }
 
-// finish hands an ended operation to whoever waits for it. The session is locked.
-func (c *Client) finish(op *Op) {
-	wake, q := op.wake, op.queue
-	op.wake, op.queue = nil, nil // first, because the woken goroutine may reuse the operation
-	switch {
-	case wake != nil:
-		wake <- struct{}{}
-	case q != nil:
-		if len(q.done) == 0 {
-			c.ready = append(c.ready, q)
-		}
-		q.done = append(q.done, op)
+// waiter takes an operation that has ended, while the session is locked.
+type waiter interface{ take(*Op) }
+
+// call is the waiter of a call of Do.
+type call chan struct{}
+
+func (c call) take(*Op) { close(c) }
+
+// finish hands an ended operation to its waiter. The session is locked.
+func finish(op *Op) {
+	if w := op.waiter; w != nil {
+		op.waiter = nil // first, because a woken goroutine may reuse the operation
+		w.take(op)
 	}
 }
 
@@ -265,7 +266,7 @@ func (c *Client) act() {
 	e := c.dev.Take()
 	c.host.send(e.Frames)
 	for _, op := range e.Done {
-		c.finish(op)
+		finish(op)
 	}
 	// The timer is only ever moved forward: one that fires too early costs
 	// less than one that is set for every frame.

@@ -82,9 +82,7 @@ type Op struct {
 	prev *Op
 	next *Op
 
-	// Who waits for the operation in a Client: a call of Do, or a Queue.
-	wake  chan struct{}
-	queue *Queue
+	waiter waiter // in a Client, until the operation has ended
 }
 
 // Sectors is the length of a read or write in sectors.

@@ -34,10 +34,17 @@ func (q *Queue) Submit(ops ...*Op) {
 	c.mu.Lock()
 	defer c.unlock()
 	for _, op := range ops {
-		op.queue = q
+		op.waiter = q
 		c.submit(q.ctx, op, q.timeout, false)
 	}
 	c.act()
+}
+
+func (q *Queue) take(op *Op) {
+	if len(q.done) == 0 {
+		q.client.ready = append(q.client.ready, q)
+	}
+	q.done = append(q.done, op)
 }
 
 func (q *Queue) abort() {
@@ -46,7 +53,7 @@ func (q *Queue) abort() {
 	defer c.unlock()
 	var open []*Op
 	for op := c.dev.ops.head; op != nil; op = op.next {
-		if op.queue == q {
+		if op.waiter == waiter(q) {
 			open = append(open, op)
 		}
 	}
