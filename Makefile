@@ -18,7 +18,7 @@ STATIC  := CGO_ENABLED=0 $(GO)
 # deadlines are too many.
 WAITING := -p 3 -parallel 4
 LABS    := -p 2
-TEST     = $(STATIC) test -json -timeout 30m $(if $(ALL),,-short)
+TEST     = $(STATIC) test -json -vet=off -timeout 30m $(if $(ALL),,-short)
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 .DEFAULT_GOAL := help
@@ -39,12 +39,13 @@ uninstall: ## remove what make install has installed
 	rm -f "$(DESTDIR)$(PREFIX)/bin/clade"
 
 # Both runs feed one summary, so that the list of skipped tests is complete and comes last.
-test: ## the tests that this machine can run, then a list of the skipped ones; ALL=1 adds the slow ones, and those that download guests or use Docker
-	$(STATIC) vet ./...
+# In each run, the package that takes longest starts first.
+test: ## the tests that this machine can run, then a list of the skipped ones; ALL=1 adds go vet, the slow tests, and those that download guests or use Docker
+	$(if $(ALL),$(STATIC) vet ./...)
 	$(STATIC) build -o bin/test-summary ./integration/need/summary
 	@set -o pipefail; export CLADE_TEST_ALL=$(if $(ALL),1); { failed=0; \
-	  $(TEST) $(WAITING) $$($(GO) list ./... | grep -v /integration/) ./integration/sim || failed=1; \
-	  $(TEST) $(LABS) $$($(GO) list ./integration/... | grep -v /sim$$) || failed=1; \
+	  $(TEST) $(WAITING) ./integration/sim $$($(GO) list ./... | grep -v /integration/) || failed=1; \
+	  $(TEST) $(LABS) ./integration/lab $$($(GO) list ./integration/... | grep -v /sim$$) || failed=1; \
 	  exit $$failed; } | bin/test-summary
 	@$(if $(ALL),,echo "The tests that were skipped for their duration run with: make test ALL=1")
 

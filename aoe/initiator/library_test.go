@@ -25,8 +25,12 @@ func TestLibraryPage(t *testing.T) {
 	if program == nil || len(module) != 4 {
 		t.Fatalf("the page has no program, or %d lines of go.mod", len(module))
 	}
-	dir := t.TempDir()
-	for name, text := range map[string]string{"main.go": program[1], "go.mod": strings.Replace(strings.Join(module, ""), "../clade", root, 1)} {
+	sums, err := os.ReadFile(filepath.Join(root, "go.sum")) // so that the build needs no network
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, goMod := t.TempDir(), strings.Replace(strings.Join(module, ""), "../clade", root, 1)
+	for name, text := range map[string]string{"main.go": program[1], "go.mod": goMod, "go.sum": string(sums)} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}

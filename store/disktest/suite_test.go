@@ -20,12 +20,7 @@ func TestFile(t *testing.T) {
 
 // A file in memory is written where it is mapped, and its groups are not copied together before.
 func TestMappedFile(t *testing.T) {
-	dir, err := os.MkdirTemp("/dev/shm", "suite") //nolint:usetesting // on a tmpfs
-	if err != nil {
-		need.Missing(t, "a tmpfs: "+err.Error())
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	n := 0
+	dir, n := need.Tmpfs(t), 0
 	Run(t, func(t *testing.T, size int64) device.Device {
 		n++
 		return openIn(t, filepath.Join(dir, strconv.Itoa(n)), size)

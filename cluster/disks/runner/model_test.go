@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -341,14 +340,7 @@ func (u *diskUser) life(path string) {
 // asynchronous reads and writes, which no simulated device has, and in memory.
 func TestADiskHasWhatItWasGiven(t *testing.T) {
 	t.Run("file", func(t *testing.T) { useADisk(t, filepath.Join(t.TempDir(), "disk")) })
-	t.Run("memory", func(t *testing.T) {
-		dir, err := os.MkdirTemp("/dev/shm", "clade-") //nolint:usetesting // t.TempDir is on a disk
-		if err != nil {
-			need.Missing(t, "memory for files: "+err.Error())
-		}
-		t.Cleanup(func() { _ = os.RemoveAll(dir) })
-		useADisk(t, filepath.Join(dir, "disk"))
-	})
+	t.Run("memory", func(t *testing.T) { useADisk(t, filepath.Join(need.Tmpfs(t), "disk")) })
 }
 
 func useADisk(t *testing.T, path string) {
