@@ -30,9 +30,17 @@ var newer = sync.OnceValues(func() (string, error) {
 	return path, run("", "go", "build", "-o", path, "clade/cmd/clade")
 })
 
+func skipIfShort(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("builds earlier releases, which takes minutes")
+	}
+}
+
 // programs returns the programs of a release and of this tree. Without the project's history the test is skipped, also in CI: no package has it.
 func programs(t testing.TB, release func() (string, error)) (before, now string) {
 	t.Helper()
+	skipIfShort(t)
 	before, err := release()
 	if errors.Is(err, ErrNoHistory) {
 		t.Skip(err)

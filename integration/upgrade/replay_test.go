@@ -57,6 +57,7 @@ func histories(t *testing.T, level int) *bytes.Buffer {
 
 // buildReplay compiles testdata/replay against the source of a release.
 func buildReplay(t *testing.T, commit string) string {
+	skipIfShort(t)
 	if !inHistory(commit) {
 		t.Skip(ErrNoHistory)
 	}
