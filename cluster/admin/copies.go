@@ -18,6 +18,10 @@ import (
 // lost its node. A wrong guess only costs work: two nodes may write the same data into a volume.
 var copyCheckInterval = 8 * time.Second
 
+// copyStartWait is how long the owner leaves the start of a copy to the node that has created the
+// volume.
+const copyStartWait = 7 * time.Second
+
 // detach runs a job that outlives its request, and ends with the node.
 func (s *Server) detach(request context.Context, job func(context.Context)) {
 	s.wg.Go(func() { job(context.WithValue(s.running, callerKey{}, callerOf(request))) })
@@ -52,12 +56,17 @@ func (t *transferRoutes) copySnapshot(ctx context.Context, q CloneRequest) (tran
 type copyWatcher struct {
 	*Server
 	complete map[raid.VolumeID]bool
-	progress map[raid.VolumeID]wire.Receiving // at the previous check
+	progress map[raid.VolumeID]copyProgress // at the previous check
+}
+
+type copyProgress struct {
+	wire.Receiving
+	since time.Time
 }
 
 // watchCopies checks for interrupted copies until ctx ends.
 func (s *Server) watchCopies(ctx context.Context) {
-	w := copyWatcher{s, map[raid.VolumeID]bool{}, map[raid.VolumeID]wire.Receiving{}}
+	w := copyWatcher{s, map[raid.VolumeID]bool{}, map[raid.VolumeID]copyProgress{}}
 	ctx = context.WithValue(ctx, callerKey{}, caller{name: "the volume's owner"})
 	for {
 		select {
@@ -78,8 +87,8 @@ func (s *Server) watchCopies(ctx context.Context) {
 	}
 }
 
-// check resumes the copy into a volume if it has not advanced since the previous check. A copy that
-// was discarded stays so: the disks were full, or an operator has aborted it.
+// check starts or resumes the copy into a volume if it has not advanced since the previous check. A
+// copy that was discarded stays so: the disks were full, or an operator has aborted it.
 func (w copyWatcher) check(ctx context.Context, vol raid.VolumeID, pool membership.Pool) {
 	if w.complete[vol] {
 		return
@@ -93,9 +102,11 @@ func (w copyWatcher) check(ctx context.Context, vol raid.VolumeID, pool membersh
 	switch {
 	case now == nil:
 		w.complete[vol] = true
-	case now.Discarded || now.ID != fmt.Sprintf("%x", pool.CopyOf[:]):
-	case *now != previous:
-		w.progress[vol] = *now
+	case now.Discarded && !now.Pending || now.ID != fmt.Sprintf("%x", pool.CopyOf[:]):
+	case *now != previous.Receiving:
+		w.progress[vol] = copyProgress{*now, time.Now()}
+	case now.Pending && time.Since(previous.since) < copyStartWait:
+		w.progress[vol] = previous
 	default:
 		w.detach(ctx, func(ctx context.Context) { w.resume(ctx, vol, pool.CopyFrom, now.ID) })
 	}

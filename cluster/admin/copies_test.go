@@ -78,3 +78,14 @@ func TestTheOwnerResumesAnInterruptedCopy(t *testing.T) {
 		t.Errorf("a receive is not the cluster's to resume or discard: %s", text)
 	}
 }
+
+// The node that creates a volume for a copy can die before the copy's first step.
+func TestTheOwnerStartsACopyThatNeverBegan(t *testing.T) {
+	t.Parallel()
+	n, _ := newCopySource(t)
+	const deleted = 99
+	n.createForCopy(2, deleted)
+	n.createForCopy(3, 1)
+	n.hasCopy(3)
+	n.eventually("/v1/snapshots?volume=2", `"discarded":true}`) // and no longer pending
+}

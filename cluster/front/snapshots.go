@@ -221,7 +221,7 @@ func (c *snapshotCall) listAll() {
 	c.list(func(r blockmap.Result) {
 		out, keep := c.reply(r.Snapshots...), wire.Schedule(r.Keep)
 		out.Schedule = &keep
-		out.Receiving, out.ClonedFrom = receiving(r.Copying)
+		out.Receiving, out.ClonedFrom = receiving(r.Copying, r.Gen)
 		for i := range r.Snapshots {
 			s, x := &r.Snapshots[i], &out.Snapshots[i]
 			if x.WrittenAfterBytes = new(s.BlocksAfter * raid.BlockBytes); r.Copying.BuildsOn(s) {

@@ -244,10 +244,11 @@ func (p *pieceCall) failure() error {
 }
 
 // receiving returns what a list says of the snapshot that is being received, or else of the one that the volume was copied from.
-func receiving(c blockmap.Copy) (part *wire.Receiving, clonedFrom string) {
+func receiving(c blockmap.Copy, gen uint32) (part *wire.Receiving, clonedFrom string) {
 	switch {
 	case c.ID != [16]byte{}:
-		return &wire.Receiving{ID: hex.EncodeToString(c.ID[:]), AtBytes: c.Done, Discarded: c.Discarded}, ""
+		return &wire.Receiving{ID: hex.EncodeToString(c.ID[:]), AtBytes: c.Done, Discarded: c.Discarded,
+			Pending: c.Pending(gen)}, ""
 	case c.Base != [16]byte{}:
 		return nil, hex.EncodeToString(c.Base[:])
 	}

@@ -69,6 +69,7 @@ type Receiving struct {
 	// Discarded says that the received data was dropped, and that there was no base to return to.
 	// It is also set while a volume that was created for a copy waits for the copy to begin.
 	Discarded bool `json:"discarded,omitempty"`
+	Pending   bool `json:"pending,omitempty"` // with Discarded: it is waiting
 }
 
 // TransferBytes returns how many bytes of a snapshot a message carries. Such a message must not get ahead of heartbeats.

@@ -129,7 +129,7 @@ func (k *Keeper) Discard(token uint64, id [16]byte) {
 			return false
 		}
 		switch c, base := &k.m.head.copying, k.base(); {
-		case !c.Unfinished() || c.ID != id || c.Discarded:
+		case !c.Unfinished() || c.ID != id || c.Discarded && !c.Pending(k.m.head.gen):
 			k.confirm(Result{Token: token})
 			return true
 		case base == nil && c.Base != [16]byte{}: // earlier releases did not pin it
@@ -173,6 +173,10 @@ func (k *Keeper) replace(to *Snapshot) error {
 	}
 	return nil
 }
+
+// Pending reports whether the volume was created for this copy, and the copy has neither begun nor
+// been discarded. gen is the volume's generation, which a discard ends.
+func (c *Copy) Pending(gen uint32) bool { return c.Discarded && gen == 1 }
 
 // Cloned reports whether the volume began as a whole copy of a snapshot.
 func (c *Copy) Cloned(id [16]byte) bool { return *c == Copy{Base: id} }

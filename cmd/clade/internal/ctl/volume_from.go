@@ -121,7 +121,7 @@ func afterCopy(c *membership.Create, x *wire.Snapshot, has *wire.SnapshotReply, 
 		return ""
 	case known && has.Receiving == nil:
 		return "Nothing was copied. Before you repeat the command: " + remove
-	case known && has.Receiving.Discarded:
+	case known && has.Receiving.Discarded && !has.Receiving.Pending:
 		return "The volume holds none of the data, and is closed to hosts. To delete it: " + remove
 	}
 	return fmt.Sprintf("To resume it or wait for it, repeat the command with --slot %d. To abort: %s", c.Slot, remove)
