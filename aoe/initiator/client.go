@@ -149,11 +149,7 @@ func (c *Client) do(ctx context.Context, op *Op, last bool) error {
 	if until, ok := ctx.Deadline(); ok {
 		timeout = max(1, time.Until(until))
 	}
-	c.mu.Lock()
-	op.waiter = wake
-	c.submit(ctx, op, timeout, last)
-	c.act()
-	c.unlock()
+	c.submit(ctx, wake, timeout, last, op)
 	select {
 	case <-wake:
 		return op.Err
@@ -170,21 +166,30 @@ func (c *Client) do(ctx context.Context, op *Op, last bool) error {
 	return op.Err
 }
 
-// submit starts an operation, or ends it if it is refused. The session is locked.
-func (c *Client) submit(ctx context.Context, op *Op, timeout time.Duration, last bool) {
-	if ctx.Err() != nil || c.closing && !last { // before anything leaves
-		op.Err, op.Reply, op.FramesSent = ErrDown, nil, 0
-		if ctx.Err() != nil {
-			op.Err = errorOf(ctx)
-		}
-		finish(op)
-		return
+// submit starts operations. w gets each one when it has ended, or was refused.
+func (c *Client) submit(ctx context.Context, w waiter, timeout time.Duration, last bool, ops ...*Op) {
+	c.mu.Lock()
+	defer c.unlock()
+	var refusal error
+	if ctx.Err() != nil { // before anything leaves
+		refusal = errorOf(ctx)
+	} else if c.closing && !last {
+		refusal = ErrDown
 	}
 	now := c.host.clock()
-	if ns := now + int64(timeout); timeout > 0 && (op.DeadlineNs == 0 || ns < op.DeadlineNs) {
-		op.DeadlineNs = ns
+	for _, op := range ops {
+		if refusal != nil {
+			op.Err, op.Reply, op.FramesSent = refusal, nil, 0
+			w.take(op)
+			continue
+		}
+		if ns := now + int64(timeout); timeout > 0 && (op.DeadlineNs == 0 || ns < op.DeadlineNs) {
+			op.DeadlineNs = ns
+		}
+		op.waiter = w
+		c.dev.Submit(now, op)
 	}
-	c.dev.Submit(now, op)
+	c.act()
 }
 
 // errorOf says how a context has ended.
@@ -209,14 +214,6 @@ type waiter interface{ take(*Op) }
 type call chan struct{}
 
 func (c call) take(*Op) { close(c) }
-
-// finish hands an ended operation to its waiter. The session is locked.
-func finish(op *Op) {
-	if w := op.waiter; w != nil {
-		op.waiter = nil // first, because a woken goroutine may reuse the operation
-		w.take(op)
-	}
-}
 
 // unlock unlocks the session after act, and passes ended operations to their queues' callers.
 func (c *Client) unlock() {
@@ -266,7 +263,10 @@ func (c *Client) act() {
 	e := c.dev.Take()
 	c.host.send(e.Frames)
 	for _, op := range e.Done {
-		finish(op)
+		if w := op.waiter; w != nil {
+			op.waiter = nil // clear it first: a woken goroutine may reuse the operation
+			w.take(op)
+		}
 	}
 	// The timer is only ever moved forward: one that fires too early costs
 	// less than one that is set for every frame.

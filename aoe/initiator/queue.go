@@ -29,16 +29,7 @@ func (c *Client) NewQueue(ctx context.Context, timeout time.Duration, ended func
 }
 
 // Submit starts operations. Their first frames leave in one system call.
-func (q *Queue) Submit(ops ...*Op) {
-	c := q.client
-	c.mu.Lock()
-	defer c.unlock()
-	for _, op := range ops {
-		op.waiter = q
-		c.submit(q.ctx, op, q.timeout, false)
-	}
-	c.act()
-}
+func (q *Queue) Submit(ops ...*Op) { q.client.submit(q.ctx, q, q.timeout, false, ops...) }
 
 func (q *Queue) take(op *Op) {
 	if len(q.done) == 0 {
