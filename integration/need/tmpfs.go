@@ -1,23 +1,21 @@
 package need
 
 import (
+	"fmt"
 	"os"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
 
-// tmpfsBytes is enough for the tests of several packages at a time. Containers have 64 MiB by
-// default.
-const tmpfsBytes = 1 << 30
-
-// Tmpfs returns a new directory in memory, which is removed when the test ends.
-func Tmpfs(t testing.TB) string {
+// Tmpfs returns a new directory in memory with freeMiB of space, which is removed when the test
+// ends. Containers have only 64 MiB by default, for the tests of all packages.
+func Tmpfs(t testing.TB, freeMiB int) string {
 	t.Helper()
 	var fs unix.Statfs_t
 	err := unix.Statfs("/dev/shm", &fs)
-	if err != nil || float64(fs.Bavail)*float64(fs.Bsize) < tmpfsBytes {
-		Missing(t, "1 GiB of free space in /dev/shm")
+	if err != nil || float64(fs.Bavail)*float64(fs.Bsize) < float64(freeMiB)*(1<<20) {
+		Missing(t, fmt.Sprintf("%d MiB of free space in /dev/shm", freeMiB))
 	}
 	dir, err := os.MkdirTemp("/dev/shm", "clade-") //nolint:usetesting // t.TempDir is on a disk
 	if err != nil {

@@ -70,7 +70,7 @@ func TestPlacesOfAFile(t *testing.T) {
 // A file in memory is written by copying to where it is mapped. What is not there any more when it is written is an error or a system call's
 // business, not the end of the process.
 func TestMappedFileThatWasCutOff(t *testing.T) {
-	path, dev := newFile(t, need.Tmpfs(t), 1<<20)
+	path, dev := newFile(t, need.Tmpfs(t, 1), 1<<20)
 	if f, ok := dev.(*fileDevice); !ok || f.memory && f.mapped.b == nil {
 		t.Error("a file in memory was not mapped")
 	}

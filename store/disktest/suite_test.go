@@ -20,7 +20,7 @@ func TestFile(t *testing.T) {
 
 // A file in memory is written where it is mapped, and its groups are not copied together before.
 func TestMappedFile(t *testing.T) {
-	dir, n := need.Tmpfs(t), 0
+	dir, n := need.Tmpfs(t, 1024), 0
 	Run(t, func(t *testing.T, size int64) device.Device {
 		n++
 		return openIn(t, filepath.Join(dir, strconv.Itoa(n)), size)

@@ -340,7 +340,7 @@ func (u *diskUser) life(path string) {
 // asynchronous reads and writes, which no simulated device has, and in memory.
 func TestADiskHasWhatItWasGiven(t *testing.T) {
 	t.Run("file", func(t *testing.T) { useADisk(t, filepath.Join(t.TempDir(), "disk")) })
-	t.Run("memory", func(t *testing.T) { useADisk(t, filepath.Join(need.Tmpfs(t), "disk")) })
+	t.Run("memory", func(t *testing.T) { useADisk(t, filepath.Join(need.Tmpfs(t, 1024), "disk")) })
 }
 
 func useADisk(t *testing.T, path string) {
