@@ -19,7 +19,7 @@ import (
 var copyCheckInterval = 8 * time.Second
 
 // copyStartWait is how long the owner leaves the start of a copy to the node that has created the
-// volume.
+// volume. It matters only if copyCheckInterval is shorter, as in tests.
 const copyStartWait = 7 * time.Second
 
 // detach runs a job that outlives its request, and ends with the node.
