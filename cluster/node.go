@@ -94,7 +94,7 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.disks.node, n.disks.out, n.peers.self, n.peers.out, n.peers.book = opt.ID, &n.ready, opt.ID, &n.ready, &n.book
 	n.leader.peers = &n.peers
 	n.front = front.New(front.Config{Node: opt.ID, Cluster: opt.Cluster, PathMACs: opt.PathMACs, Paths: opt.Paths,
-		CacheBytes: opt.CacheBytes, CacheVolumeBytes: opt.CacheVolumeBytes}, &n.lease.Record)
+		CacheBytes: opt.CacheBytes, CacheVolumeBytes: opt.CacheVolumeBytes, Lend: opt.Owner.Lend}, &n.lease.Record)
 	n.front.Tick(nowNs)
 	n.disks.copies = &n.front.Copies
 	n.front.Known.FrameBytes = make([]int, opt.Paths)

@@ -39,6 +39,8 @@ type Config struct {
 
 	CacheBytes       int // stripe caches of all owned volumes, in equal parts
 	CacheVolumeBytes int // the largest part of it for one volume; 0: no bound
+
+	Lend func(bytes int) *raid.Loan // pooled memory for replies to other nodes; nil: allocate it
 }
 
 // Known is what a Front has to know of its node and of the cluster. The node keeps it up to date.

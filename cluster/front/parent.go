@@ -112,7 +112,7 @@ func (s *FetchServer) serve(q *fetchQueue, f wire.Fetch) {
 	io.Token = m.tokenFor(func(c raid.Completion) {
 		switch {
 		case c.Kind == raid.DoneRead:
-			end(&wire.Fetched{Data: nonzero(c.Data)})
+			end(s.withData(q.node, c.Data, io.Bytes))
 		case c.Kind != raid.DoneUnreadable:
 			end(nil)
 		case m.has(f.Snapshot):
@@ -124,12 +124,21 @@ func (s *FetchServer) serve(q *fetchQueue, f wire.Fetch) {
 	m.Blocks.ReadOf(&io, f.Snapshot)
 }
 
-// nonzero returns a copy of the data, or nil if it is all zeros.
-func nonzero(data [][]byte) []byte {
-	if !slices.ContainsFunc(data, func(b []byte) bool { return !bytes.HasPrefix(zeroPiece[:], b) }) {
-		return nil
+// withData returns a reply with a copy of the data, or without data if it is all zeros. The copy is
+// pooled only if it goes to another node, because a local clone keeps it for an unknown time.
+func (s *FetchServer) withData(to raid.NodeID, data [][]byte, size int) *wire.Fetched {
+	switch {
+	case !slices.ContainsFunc(data, func(b []byte) bool { return !bytes.HasPrefix(zeroPiece[:], b) }):
+		return &wire.Fetched{}
+	case to == s.fr.cfg.Node || s.fr.cfg.Lend == nil:
+		return &wire.Fetched{Data: bytes.Join(data, nil)}
 	}
-	return bytes.Join(data, nil)
+	loan := s.fr.cfg.Lend(size)
+	reply := &wire.Fetched{Data: loan.Bytes[:0], Done: loan.Done}
+	for _, b := range data {
+		reply.Data = append(reply.Data, b...)
+	}
+	return reply
 }
 
 // look answers whether a snapshot exists, and where it has data if the fetch asks for that.

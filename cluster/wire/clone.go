@@ -51,6 +51,7 @@ type Fetched struct {
 	Data      []byte // immutable; empty: all blocks are zeros
 	Allocated []Span // for Ranges, in bytes
 	Next      uint64 // for Ranges: the block at which to continue
+	Done      func() // gives Data back to its pool, see raid.Loan; nil: it is not pooled
 }
 
 func (w *writer) fetch(f *Fetch) {

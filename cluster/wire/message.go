@@ -31,6 +31,16 @@ type PeerMessage struct {
 	Taken func() // called when the receiver no longer uses the message; nil: not needed
 }
 
+// Sent releases the pooled memory of a message that has been copied to a connection, or dropped.
+func (m *PeerMessage) Sent() {
+	switch {
+	case m.Reply != nil && m.Reply.Done != nil:
+		m.Reply.Done()
+	case m.Fetched != nil && m.Fetched.Done != nil:
+		m.Fetched.Done()
+	}
+}
+
 // Relay marks a Raft or lease message that a third node passes on because the direct connection is broken (B: L2).
 type Relay struct {
 	From, To raid.NodeID

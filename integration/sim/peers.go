@@ -186,9 +186,7 @@ func (n *peerNet) deliver(e *peerEnd, data packet) {
 		if data.changed() {
 			n.fail("a request of node %d to disk %d was changed on its way", e.peer+1, data.msg.Request.Env().Disk)
 		}
-		if r := data.msg.Reply; r != nil && r.Done != nil {
-			r.Done()
-		}
+		data.msg.Sent()
 		e.proc.peerData(e.peerID, data.data)
 	})
 }

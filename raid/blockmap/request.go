@@ -52,15 +52,17 @@ func (m *Map) pump() {
 	}
 	clear(m.busy)
 	writes := false // some wait
+	// Reads of a clone need not wait for another read's fetch. Otherwise unaligned sequential
+	// reads, which share a block with their neighbours, would take one round trip each.
+	readsBlockReads := m.head.clone.blocks == 0
+	ordered := readsBlockReads || slices.ContainsFunc(m.waiting, func(o *op) bool { return o.kind == Write })
 	m.waiting = slices.DeleteFunc(m.waiting, func(o *op) bool {
 		if m.mayTry(o, writes) && m.attempt(o) {
 			return true
 		}
 		writes = writes || o.kind == Write
-		if o.kind != Barrier && o.of.gen == 0 {
-			// Reads need not wait for another read's fetch. Otherwise unaligned sequential reads,
-			// which share a block with their neighbours, would take one round trip each.
-			blocksReads := o.kind == Write || m.head.clone.blocks == 0
+		if ordered && o.kind != Barrier && o.of.gen == 0 {
+			blocksReads := o.kind == Write || readsBlockReads
 			for l := o.first; l <= o.last; l++ {
 				m.busy[l] = blocksReads || m.busy[l]
 			}

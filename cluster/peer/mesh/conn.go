@@ -171,9 +171,7 @@ func (p *Conn) write() {
 // sent lets go of messages that are with the kernel, or lost.
 func sent(msgs []*wire.PeerMessage) {
 	for _, m := range msgs {
-		if m.Reply != nil && m.Reply.Done != nil {
-			m.Reply.Done()
-		}
+		m.Sent()
 	}
 	clear(msgs)
 }
