@@ -117,7 +117,7 @@ func ratio(t *table, row, of, col string) string {
 // limitOf is what the disk can do of the kind that a column does: the physical limit that no target of one disk can pass. Writes at
 // depth 1 are held against three appends in parallel, since three nodes of a lab share one disk.
 var limitOf = map[string]string{"w1": limitAppend3, "w16": limitDsync16, "w64": limitDsync16, "d1": limitRead1, "d16": limitRead16, "d64": limitRead64,
-	"sw": limitBigWrite, "sr": limitBigRead}
+	"sw": limitBigWrite}
 
 // diskRatio is the rate of a disk-backed row against the disk's limit.
 func diskRatio(t *table, row string, l *load) string {
@@ -159,10 +159,10 @@ func markdown(t *table) string {
 	section("Of the wire alone", "", byColumn(t, func(row string, l *load) string { return ratio(t, row, rowNull, l.name) }))
 	if len(t.Limits) > 0 {
 		section("The disk itself", "The faster of two measurements, before and after the others.\n", limitTable(t))
-		section("Of the disk", "Reads that the page cache answers are left out, but the sequential ones, which it may have answered.\n",
+		section("Of the disk", "Reads from memory are left out.\n",
 			byColumn(t, func(row string, l *load) string { return diskRatio(t, row, l) }))
 	}
-	section("CPU", "µs of processor time for an operation: all processes of the target (workers and guardians), and the client after the stroke.\n",
+	section("CPU", "CPU time per operation in µs: all processes of the target / the client.\n",
 		byResult(t, func(_ *load, r *bench.Result) string {
 			return number(r.TargetUsPerIO) + " / " + number(r.ClientUsPerIO)
 		}))
@@ -170,11 +170,11 @@ func markdown(t *table) string {
 		byResult(t, func(_ *load, r *bench.Result) string { return latencyText(r) }))
 	section("Retransmissions", "Frames sent again, of a thousand.\n",
 		byResult(t, func(_ *load, r *bench.Result) string { return resentText(r) }))
-	section("Disk bytes", "What the target made its disks read / write for an operation, in bytes. Little read means that memory answered.\n",
+	section("Disk bytes", "Bytes per operation that the target read from / wrote to its disks.\n",
 		byResult(t, func(_ *load, r *bench.Result) string { return diskText(r) }))
-	section("Garbage", "What all nodes of a Clade have asked their heaps for, in bytes for an operation, and how often they have collected in a second. Memory that is used again is not in it.\n",
+	section("Garbage", "Bytes allocated per operation by all nodes / garbage collections per second.\n",
 		byColumn(t, func(row string, l *load) string { return garbageText(t.Garbage[row][l.name]) }))
-	section("Disturbance", "How many of the processors something else than target and client kept busy: the kernel's own threads, and strangers.\n",
+	section("Disturbance", "CPU cores used by kernel threads and other programs during the measurement.\n",
 		byResult(t, func(_ *load, r *bench.Result) string { return number(r.Others) }))
 	return b.String() + notMeasured(t.Failed)
 }

@@ -18,8 +18,7 @@ func scaleMarkdown(t *scale) string {
 	section := func(title, text, content string) { fmt.Fprintf(&b, "\n## %s\n%s\n%s", title, text, content) }
 	section("Goals", "", goalTable(judgeScale(t)))
 	if len(t.Cells) > 0 {
-		section("Cost", fmt.Sprintf("4 KiB at random places, %d in flight in all, or on each volume (each as busy): operations for a second of processor time of all nodes' processes, and of the base case (%s)\n"+
-			"measured by turns with it over as many bytes (%s; less of the small and the large volume); the rate; latencies. Idle: of a processor, for each node.\n", scaleDepth, caseBase, bytesText(scaleSpan)), costTable(t))
+		section("Cost", fmt.Sprintf(costText, scaleDepth, caseBase, bytesText(scaleSpan)), costTable(t))
 	}
 	if len(t.Costs) > 0 {
 		section("Memory", "RSS of the largest process of a node, after the loads; what it is larger than the base case's, and may be.\n", memoryTable(t))
@@ -35,6 +34,12 @@ func scaleMarkdown(t *scale) string {
 	}
 	return b.String() + notMeasured(t.Failed)
 }
+
+const costText = `Random 4 KiB operations, %d in flight in total, or on each volume ("each as busy").
+Memory answers the reads. The base case is %s.
+Each case alternates with it over %s, or less for the small and the large volume.
+"Idle" is the share of a core that each node uses without load.
+`
 
 // scaleDisturbance is how many processors something else than a case's cluster and the client used, on average.
 func scaleDisturbance(t *scale) float64 {

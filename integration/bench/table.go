@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+
 	"clade/aoe/initiator/bench"
 )
 
@@ -33,17 +35,23 @@ type load struct {
 
 // The columns, in the order in which they are measured: the sequential write fills the span that all others use.
 var loads = []load{
-	{name: "sw", title: "1 MiB sequential write", args: []string{"--op", "write", "--size", "1MiB", "--sequential", "--depth", "4"}, write: true, large: true, depth: 4},
-	{name: "sr", title: "1 MiB sequential read", args: []string{"--op", "read", "--size", "1MiB", "--sequential", "--depth", "4"}, large: true, depth: 4},
-	{name: "w1", title: "4 KiB write, qd 1", args: []string{"--op", "write", "--depth", "1"}, write: true, depth: 1},
-	{name: "w16", title: "4 KiB write, qd 16", args: []string{"--op", "write", "--depth", "16"}, write: true, depth: 16},
-	{name: "w64", title: "4 KiB write, qd 64", args: []string{"--op", "write", "--depth", "64"}, write: true, depth: 64},
-	{name: "r1", title: "4 KiB read, qd 1", args: []string{"--op", "read", "--depth", "1"}, depth: 1},
-	{name: "r16", title: "4 KiB read, qd 16", args: []string{"--op", "read", "--depth", "16"}, depth: 16},
-	{name: "r64", title: "4 KiB read, qd 64", args: []string{"--op", "read", "--depth", "64"}, depth: 64},
-	{name: "d1", title: "4 KiB read from disk, qd 1", args: []string{"--op", "read", "--depth", "1"}, cold: true, depth: 1},
-	{name: "d16", title: "4 KiB read from disk, qd 16", args: []string{"--op", "read", "--depth", "16"}, cold: true, depth: 16},
-	{name: "d64", title: "4 KiB read from disk, qd 64", args: []string{"--op", "read", "--depth", "64"}, cold: true, depth: 64},
+	sequential("sw", "write", ""), sequential("sr", "read", " from memory"),
+	random("w1", "write", "", 1), random("w16", "write", "", 16), random("w64", "write", "", 64),
+	random("r1", "read", " from memory", 1), random("r16", "read", " from memory", 16),
+	random("r64", "read", " from memory", 64),
+	random("d1", "read", coldSource, 1), random("d16", "read", coldSource, 16), random("d64", "read", coldSource, 64),
+}
+
+const coldSource = " from disk"
+
+func sequential(name, op, source string) load {
+	return load{name: name, title: "1 MiB sequential " + op + source, write: op == "write", large: true, depth: 4,
+		args: []string{"--op", op, "--size", "1MiB", "--sequential", "--depth", "4"}}
+}
+
+func random(name, op, source string, depth int) load {
+	return load{name: name, title: fmt.Sprintf("4 KiB %s%s, qd %d", op, source, depth), write: op == "write",
+		cold: source == coldSource, depth: depth, args: []string{"--op", op, "--depth", fmt.Sprint(depth)}}
 }
 
 // rate is what a column compares: MB/s of large operations, IOPS of small ones.
