@@ -143,7 +143,7 @@ compose-down: ## remove the containers, their disks, and the engine if it was st
 bench: build ## speed against vblade, the wire alone and the disk's limits, and the goals: one table, under ten minutes (root; ARGS="--rows 2+1")
 	$(GO) run ./integration/bench $(ARGS)
 
-bench-scale: build ## what more volumes, nodes, bytes and initiators cost, takeovers, tail and resync: one table, under twelve minutes (root; ARGS="--cases 1.TiB")
+bench-scale: build ## what more volumes, nodes, bytes and initiators cost, takeovers, tail and resync: one table, about fifteen minutes (root; ARGS="--cases 1.TiB")
 	$(GO) run ./integration/bench scale $(ARGS)
 
 bench-sustained: build ## writes to a whole volume for 30 s each: rates, and bytes to the disks for each byte, also thin and with snapshots (root; ARGS="--against FILE", "--plain")
