@@ -54,6 +54,14 @@ func (c connector) state() string {
 	return rows[0].Transport + " " + rows[0].State
 }
 
+// copyMounts starts a process in a mount namespace of its own, as a service or another test might.
+func (c connector) copyMounts() {
+	c.t.Helper()
+	cmd := exec.CommandContext(c.t.Context(), "ip", "netns", "exec", c.lab.InitiatorNamespace(), "sleep", "infinity")
+	must(c.t, cmd.Start())
+	c.t.Cleanup(func() { cmd.Wait() })
+}
+
 // killServers kills the servers of the volume with a serial number, and returns their number.
 func killServers(serial string) (n int) {
 	lines, _ := filepath.Glob("/proc/[0-9]*/cmdline")
@@ -123,6 +131,7 @@ func TestHostConnect(t *testing.T) {
 	})
 
 	t.Log("a killed server")
+	c.copyMounts()
 	eventually(t, "the server has died", func() bool {
 		return killServers(serial) == 0 &&
 			c.state() == "nbdfuse failed"

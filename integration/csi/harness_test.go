@@ -154,6 +154,7 @@ func newSite(t testing.TB) *site {
 	dir, err := os.MkdirTemp("", "cs-") //nolint:usetesting // short, for the paths of sockets
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
+	shareMounts(t, dir)
 	s := &site{t: t, dir: dir, binary: need.Clade(t)}
 	s.lab, err = lab.Up(within(t), lab.Spec{Name: filepath.Base(dir), Dir: filepath.Join(dir, "lab"), Held: true, Binary: s.binary, Slots: -1,
 		DiskBytes: 16 << 30}, nil)
@@ -176,6 +177,16 @@ func newSite(t testing.TB) *site {
 	s.controller = s.plugin("controller", "clade-"+s.lab.Spec.Name+"-n1", []string{"CLADE_TOKEN=" + token}, "--mode", "controller", "--api",
 		strings.Join(apis, ","))
 	return s
+}
+
+// shareMounts makes dir a shared mount, as systemd does with every mount. Other tests create mount
+// namespaces at any time, with 'ip netns exec'. Each gets a copy of the mounts that exist, and the
+// copy of a private mount survives umount and keeps its device busy.
+func shareMounts(t testing.TB, dir string) {
+	t.Helper()
+	must(t, syscall.Mount(dir, dir, "", syscall.MS_BIND, ""))
+	t.Cleanup(func() { must(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
+	must(t, syscall.Mount("", dir, "", syscall.MS_SHARED, ""))
 }
 
 // healthy waits until all nodes are up and all volumes healthy.
