@@ -18,7 +18,7 @@ import (
 type throttle struct {
 	duty   float64
 	window int
-	slow   bool // the latency goal is missed even with the smallest window
+	slow   bool // the latency goal is missed even with one region in flight
 
 	quiet, copying hostStats
 }
@@ -27,7 +27,7 @@ type throttle struct {
 type goals struct {
 	lossBudget    float64 // the share of their throughput that hosts may lose
 	latencyFactor float64 // how much copying may raise their typical latency
-	windowMin     int
+	windowFirst   int
 	slowDutyMax   float64 // the maximum duty if latencyFactor cannot be met
 }
 
@@ -35,14 +35,16 @@ type goals struct {
 // the goals apply only to migrations.
 func goalsOf(p raid.RebuildPriority) goals {
 	if p == raid.PriorityHosts { // below a duty of 0.5, the median request meets no copy
-		return goals{lossBudget: 0.1, latencyFactor: 1.2, windowMin: 1, slowDutyMax: 0.4}
+		return goals{lossBudget: 0.1, latencyFactor: 1.2, windowFirst: 1, slowDutyMax: 0.4}
 	}
-	// With a single region in flight, reading and writing would no longer overlap.
-	return goals{lossBudget: 0.3, latencyFactor: 1.8, windowMin: 2, slowDutyMax: dutyMax}
+	// With two regions in flight, reading and writing overlap.
+	return goals{lossBudget: 0.27, latencyFactor: 1.8, windowFirst: 2, slowDutyMax: dutyMax}
 }
 
 const (
-	dutyMax   = 0.94                   // leaves rests in which to measure the baseline
+	dutyMax     = 0.97 // leaves rests in which to measure the baseline
+	dutyGrowing = 0.9  // shortens the cycles while the window grows, which it does once in each
+
 	windowMax = 2 * regionsInFlightMax // reached only while the latency shows that queues are short
 
 	restMinNs      = 40 * ms // the rest at which a cycle aims, if requests are fast
@@ -70,8 +72,8 @@ func (s *hostStats) decay() {
 }
 
 // newThrottle starts with a duty that is safe even if copying stops the hosts completely, and
-// with the smallest window, because a very light load may never give enough samples to shrink it.
-func newThrottle(g goals) throttle { return throttle{duty: g.lossBudget, window: g.windowMin} }
+// with a small window, because a very light load may never give enough samples to shrink it.
+func newThrottle(g goals) throttle { return throttle{duty: g.lossBudget, window: g.windowFirst} }
 
 func (t *throttle) stats(copying bool) *hostStats {
 	if copying {
@@ -103,22 +105,25 @@ func (t *throttle) loss() float64 {
 
 // adjust ends a cycle in which at most peak regions were in flight.
 func (t *throttle) adjust(g goals, peak int) {
+	duty := dutyMax
 	if t.quiet.latencies >= latenciesMin && t.copying.latencies >= latenciesMin {
 		factor := t.copying.latencyNs() / t.quiet.latencyNs()
 		switch {
 		case factor > g.latencyFactor:
-			t.slow = t.window <= g.windowMin
+			t.slow = t.window == 1
 			t.window = min(t.window, peak) * 3 / 4
 		case factor > 1+(g.latencyFactor-1)*2/3: // close to the goal
 		case t.slow:
 			t.slow = false
 		case peak >= t.window:
-			t.window += max(t.window/2, 1)
+			t.window, duty = t.window+max(t.window/2, 1), dutyGrowing
 		}
 		t.copying.logSum, t.copying.latencies = 0, 0 // they say nothing about the next window
+	} else if t.quiet.latencies < latenciesMin { // too light a load to measure: nothing would undo a cut
+		t.window = max(t.window, g.windowFirst)
 	}
-	t.window = min(max(t.window, g.windowMin), windowMax)
-	if t.duty = dutyMax; t.slow {
+	t.window = min(max(t.window, 1), windowMax)
+	if t.duty = duty; t.slow {
 		t.duty = g.slowDutyMax
 	}
 	if loss := t.loss(); loss*t.duty > g.lossBudget {

@@ -172,6 +172,8 @@ func TestCopiesTakeWhatHostsDoNotNeed(t *testing.T) {
 		{"10 requests a second", ssd(0, 10), rebuilding, 20, outcome{0.75, 0.99, 2}},
 		{"100 requests a second", ssd(0, 100), rebuilding, 10, outcome{0.75, 0.99, 2}},
 		{"1000 requests a second", ssd(0, 1000), migrating, 10, outcome{0.75, 0.99, 2}},
+		{"two regions would delay requests too much", model{requestNs: 100_000, stepNs: 250_000, perSecond: 100},
+			rebuilding, 20, outcome{0.7, 0.99, 2}},
 		{"saturated at depth 1", ssd(1, 0), rebuilding, 5, outcome{0.25, 0.6, 0}},
 		{"saturated at depth 4", ssd(4, 0), migrating, 5, outcome{0.25, 0.6, 0}},
 		{"saturated at depth 16", ssd(16, 0), rebuilding, 5, outcome{0.25, 0.6, 0}},
@@ -191,6 +193,21 @@ func TestCopiesTakeWhatHostsDoNotNeed(t *testing.T) {
 			c.want.medianNs > 0 && got.medianNs > c.want.medianNs {
 			t.Errorf("%s: copy rate, host rate and median latency are %.2f, want %.2f", c.name, got, c.want)
 		}
+	}
+}
+
+func TestTheWindowRecoversWhenTheLoadIsTooLightToMeasure(t *testing.T) {
+	g := goalsOf("")
+	th := newThrottle(g)
+	for range latenciesMin {
+		th.observe(ms, false, false)
+		th.observe(3*ms, true, false)
+	}
+	if th.adjust(g, g.windowFirst); th.window != 1 {
+		t.Fatalf("copies triple the latency, and the window is %d", th.window)
+	}
+	if th.adjust(g, 1); th.window != g.windowFirst {
+		t.Errorf("without requests the window is %d, want %d", th.window, g.windowFirst)
 	}
 }
 
