@@ -274,8 +274,8 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(b
 	req.Blocks = make([]raid.Block, 0, len(blocks))
 	for i, no := range blocks {
 		have := c.good(no, shards, code.K)
-		if x := cache.rows[raid.RowKey{Extent: c.key.Extent, Block: no}]; have < code.K && x != nil {
-			have += addCached(shards, x)
+		if have < code.K {
+			have += addCached(shards, cache.rows[raid.RowKey{Extent: c.key.Extent, Block: no}])
 		}
 		if have < code.K && !mutated("UNUSED_LOST") {
 			have += addUnused(shards, at.geo, raid.RowKey{Extent: c.key.Extent, Block: no})
@@ -315,6 +315,9 @@ func addUnused(shards [][]byte, g *raid.Geometry, key raid.RowKey) (n int) {
 
 // addCached adds cached blocks of a row to the good ones, and returns their number. While the region is locked these are the committed versions.
 func addCached(shards [][]byte, x *row) (n int) {
+	if x == nil {
+		return 0
+	}
 	for role, b := range x.comm {
 		if shards[role] == nil && b != nil {
 			shards[role] = b
