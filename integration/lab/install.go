@@ -18,7 +18,7 @@ func (l *Lab) Install(node, binary string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.Nodes[i].Binary = binary
-	return l.save()
+	return l.saveNode(i)
 }
 
 func (l *Lab) binaryOf(node string) string {

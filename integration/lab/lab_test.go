@@ -183,6 +183,27 @@ func TestTheFilesOfAnEarlierLabAreReplacedWithAWord(t *testing.T) {
 	}
 }
 
+// Each 'clade lab fault' has its own copy of the state, from when it began.
+func TestCommandsInParallelKeepEachOthersChanges(t *testing.T) {
+	l := &Lab{Spec: Spec{Name: "x", Dir: t.TempDir()}, Nodes: []Member{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}}
+	must(t, l.save())
+	errs := make(chan error, len(l.Nodes))
+	for _, n := range l.Nodes {
+		command := &Lab{Spec: l.Spec, Nodes: slices.Clone(l.Nodes)}
+		go func() { errs <- command.Install(n.Name, "clade-"+n.Name) }()
+	}
+	for range l.Nodes {
+		must(t, <-errs)
+	}
+	stored, err := readState(l.Spec.Dir)
+	must(t, err)
+	for _, n := range l.Nodes {
+		if got := stored.binaryOf(n.Name); got != "clade-"+n.Name {
+			t.Errorf("%s runs %q", n.Name, got)
+		}
+	}
+}
+
 // TestALabNeedsRoutesOnly: not every kernel has the modules for the other kinds of netlink, such as xfrm_user.
 func TestALabNeedsRoutesOnly(t *testing.T) {
 	need.Root(t, "for a network namespace")

@@ -91,6 +91,31 @@ func (l *Lab) save() error {
 	return nil
 }
 
+// saveNode writes one node to lab.json. Other processes may change other nodes at the same time, as
+// parallel 'clade lab fault' commands do, so it keeps what the file says about those. The caller
+// holds mu.
+func (l *Lab) saveNode(i int) error {
+	dir, err := os.Open(l.Spec.Dir)
+	if err != nil {
+		return fmt.Errorf("lab %s: %w", l.Spec.Name, err)
+	}
+	defer dir.Close() //nolint:errcheck // only locked
+	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); err != nil {
+		return fmt.Errorf("lock %s: %w", l.Spec.Dir, err)
+	}
+	stored, err := readState(l.Spec.Dir)
+	if err != nil {
+		return fmt.Errorf("lab %s: %w", l.Spec.Name, err)
+	}
+	nodes := slices.Clone(l.Nodes)
+	for _, n := range stored.Nodes {
+		if k := slices.IndexFunc(nodes, func(m Member) bool { return m.Name == n.Name }); k >= 0 && k != i {
+			nodes[k] = n
+		}
+	}
+	return (&Lab{Spec: l.Spec, Phase: l.Phase, Mark: l.Mark, Nodes: nodes, Uplink: l.Uplink}).save()
+}
+
 // claim makes the lab's directory and its entry in the registry, which holds the directory's path and is locked.
 func claim(spec Spec, uplink *Uplink, tell func(string)) (*Lab, error) {
 	l := &Lab{Spec: spec, Phase: phaseMaking, Uplink: uplink}

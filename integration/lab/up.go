@@ -206,7 +206,7 @@ func (l *Lab) Serve(i int) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n.Process = p
-	return l.save()
+	return l.saveNode(i)
 }
 
 // reap waits for a child; how it ended is in its log and in the next status.
