@@ -35,23 +35,32 @@ type load struct {
 
 // The columns, in the order in which they are measured: the sequential write fills the span that all others use.
 var loads = []load{
-	sequential("sw", "write", ""), sequential("sr", "read", " from memory"),
-	random("w1", "write", "", 1), random("w16", "write", "", 16), random("w64", "write", "", 64),
-	random("r1", "read", " from memory", 1), random("r16", "read", " from memory", 16),
-	random("r64", "read", " from memory", 64),
-	random("d1", "read", coldSource, 1), random("d16", "read", coldSource, 16), random("d64", "read", coldSource, 64),
+	writes.sequential("sw"), warmReads.sequential("sr"),
+	writes.random("w1", 1), writes.random("w16", 16), writes.random("w64", 64),
+	warmReads.random("r1", 1), warmReads.random("r16", 16), warmReads.random("r64", 64),
+	coldReads.random("d1", 1), coldReads.random("d16", 16), coldReads.random("d64", 64),
 }
 
-const coldSource = " from disk"
-
-func sequential(name, op, source string) load {
-	return load{name: name, title: "1 MiB sequential " + op + source, write: op == "write", large: true, depth: 4,
-		args: []string{"--op", op, "--size", "1MiB", "--sequential", "--depth", "4"}}
+// access is what the operations of a load do.
+type access struct {
+	op, title string
+	cold      bool
 }
 
-func random(name, op, source string, depth int) load {
-	return load{name: name, title: fmt.Sprintf("4 KiB %s%s, qd %d", op, source, depth), write: op == "write",
-		cold: source == coldSource, depth: depth, args: []string{"--op", op, "--depth", fmt.Sprint(depth)}}
+var (
+	writes    = access{"write", "write", false}
+	warmReads = access{"read", "read from memory", false}
+	coldReads = access{"read", "read from disk", true}
+)
+
+func (a access) sequential(name string) load {
+	return load{name: name, title: "1 MiB sequential " + a.title, write: a == writes, cold: a.cold, large: true,
+		depth: 4, args: []string{"--op", a.op, "--size", "1MiB", "--sequential", "--depth", "4"}}
+}
+
+func (a access) random(name string, depth int) load {
+	return load{name: name, title: fmt.Sprintf("4 KiB %s, qd %d", a.title, depth), write: a == writes,
+		cold: a.cold, depth: depth, args: []string{"--op", a.op, "--depth", fmt.Sprint(depth)}}
 }
 
 // rate is what a column compares: MB/s of large operations, IOPS of small ones.
