@@ -31,7 +31,7 @@ type PeerMessage struct {
 	Taken func() // called when the receiver no longer uses the message; nil: not needed
 }
 
-// Sent releases the pooled memory of a message that has been copied to a connection, or dropped.
+// Sent releases the pooled memory of a message that has been copied to a connection.
 func (m *PeerMessage) Sent() {
 	switch {
 	case m.Reply != nil && m.Reply.Done != nil:
