@@ -38,7 +38,7 @@ func goalsOf(p raid.RebuildPriority) goals {
 		return goals{lossBudget: 0.1, latencyFactor: 1.2, windowFirst: 1, slowDutyMax: 0.4}
 	}
 	// With two regions in flight, reading and writing overlap.
-	return goals{lossBudget: 0.27, latencyFactor: 1.8, windowFirst: 2, slowDutyMax: dutyMax}
+	return goals{lossBudget: 0.29, latencyFactor: 1.8, windowFirst: 2, slowDutyMax: dutyMax}
 }
 
 const (
@@ -92,11 +92,11 @@ func (t *throttle) observe(latencyNs int64, copying, overlapped bool) {
 	s.latencies++
 }
 
-// loss returns the share of their rate that hosts lose during copies. It subtracts 1.5 standard
-// deviations from the baseline, so that the random arrivals of a light load do not look like a
+// loss returns the share of their rate that hosts lose during copies. It subtracts a standard
+// deviation from the baseline, so that the random arrivals of a light load do not look like a
 // loss.
 func (t *throttle) loss() float64 {
-	baseline := t.quiet.requests - 1.5*math.Sqrt(t.quiet.requests)
+	baseline := t.quiet.requests - math.Sqrt(t.quiet.requests)
 	if baseline <= 0 || t.quiet.ns == 0 || t.copying.ns == 0 {
 		return 0
 	}
@@ -116,18 +116,25 @@ func (t *throttle) adjust(g goals, peak int) {
 		case t.slow:
 			t.slow = false
 		case peak >= t.window:
-			t.window, duty = t.window+max(t.window/2, 1), dutyGrowing
+			if t.window += max(t.window/2, 1); t.window > g.windowFirst {
+				duty = dutyGrowing
+			}
 		}
 		t.copying.logSum, t.copying.latencies = 0, 0 // they say nothing about the next window
-	} else if t.quiet.latencies < latenciesMin { // too light a load to measure: nothing would undo a cut
-		t.window = max(t.window, g.windowFirst)
 	}
 	t.window = min(max(t.window, 1), windowMax)
 	if t.duty = duty; t.slow {
 		t.duty = g.slowDutyMax
 	}
-	if loss := t.loss(); loss*t.duty > g.lossBudget {
+	loss := t.loss()
+	saturated := loss*t.duty > g.lossBudget
+	if saturated {
 		t.duty = g.lossBudget / loss
+	}
+	// A smaller window copies less for the same loss of throughput. And if the load is too light to
+	// be measured, nothing else would undo a cut.
+	if saturated || t.quiet.latencies < latenciesMin {
+		t.window = max(t.window, g.windowFirst)
 	}
 	t.quiet.decay()
 	t.copying.decay()

@@ -211,6 +211,20 @@ func TestTheWindowRecoversWhenTheLoadIsTooLightToMeasure(t *testing.T) {
 	}
 }
 
+func TestASaturatingLoadCutsTheDutyAndNotTheWindow(t *testing.T) {
+	g := goalsOf("")
+	th := newThrottle(g)
+	th.elapse(100*ms, false)
+	th.elapse(300*ms, true)
+	for range 100 {
+		th.observe(ms, false, false)
+		th.observe(3*ms, true, false)
+	}
+	if th.adjust(g, g.windowFirst); th.window != g.windowFirst || th.duty > 0.5 {
+		t.Errorf("window %d, duty %.2f", th.window, th.duty)
+	}
+}
+
 func TestVolumesWithoutParityGoFirst(t *testing.T) {
 	for _, m := range []model{ssd(0, 0), ssd(0, 100), ssd(4, 0)} {
 		_, after := m.run(5*second,
