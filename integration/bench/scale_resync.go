@@ -133,7 +133,7 @@ func (s *scaler) oneResync(ctx context.Context, at *scaleLab, load string, r *re
 	if load != "" {
 		first, last, err = s.besideLoad(ctx, at, load, r)
 	} else if first, err = at.resyncNow(ctx); err == nil {
-		err = lab.AwaitHealthy(ctx, at.lab)
+		err = at.awaitResyncEnd(ctx)
 		last = resyncSeen{time.Now(), first.total, first.total}
 	}
 	if err == nil {
@@ -185,7 +185,7 @@ func (s *scaler) lightResync(ctx context.Context, at *scaleLab, r *resyncResult)
 	}
 	var took time.Duration
 	r.LightDuringUs, err = medianDuring(func() error {
-		err := lab.AwaitHealthy(ctx, at.lab)
+		err := at.awaitResyncEnd(ctx)
 		took = time.Since(first.at)
 		return err
 	})
@@ -240,6 +240,21 @@ func (at *scaleLab) resyncNow(ctx context.Context) (seen resyncSeen, err error) 
 		return seen.total > 0
 	})
 	return seen, err
+}
+
+// awaitResyncEnd asks for the status seldom. Asking as often as lab.Await does would be a heavier
+// load than the light one.
+func (at *scaleLab) awaitResyncEnd(ctx context.Context) error {
+	for {
+		time.Sleep(200 * time.Millisecond)
+		st, err := at.lab.AskCluster(ctx)
+		if err != nil {
+			return err
+		}
+		if lab.IsHealthy(at.lab.Shape(), st) {
+			return nil
+		}
+	}
 }
 
 // resyncOf finds the resync in a status.
