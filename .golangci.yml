@@ -26,7 +26,7 @@ linters:
         pure:
           list-mode: lax
           files: ["**/aoe/*.go", "**/raid/*.go", "**/raid/owner/*.go", "**/raid/backoff/*.go", "**/membership/*.go",
-            "**/membership/placement/*.go", "**/membership/consensus/*.go", "**/membership/plan/*.go", "**/cluster/*.go", "!$test"]
+            "**/membership/placement/*.go", "**/membership/consensus/*.go", "**/membership/plan/*.go", "**/cluster/core/**", "!$test"]
           deny:
             - {pkg: os, desc: "pure package: effects leave as values"}
             - {pkg: net$, desc: "pure package: use aoe.MAC"}
@@ -49,7 +49,7 @@ linters:
         - {name: package-comments}
   exclusions:
     rules:
-      - {path: '(cluster/runtime|cluster/clock|cluster/inbox|cluster/san|cluster/disks|cluster/admin|cluster/client|cluster/resource|cluster/guardian|cluster/recovery|cluster/notify|cluster/setup|cluster/transfers|cluster/peering|cluster/replicator|cluster/peer/mesh|cmd|integration|aoe/link|aoe/initiator)/', linters: [forbidigo]}
+      - {path: '(cluster/(admin|client|daemon|local|mesh|remote|setup|snapcopy)|cmd|integration|aoe/link|aoe/initiator)/', linters: [forbidigo]}
       - {path: '_test\.go', linters: [forbidigo, errcheck]}
       - {path: 'aoe/link/raw', text: 'SA1019', linters: [staticcheck]} # the portable port is built on it on purpose
 formatters:

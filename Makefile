@@ -11,7 +11,7 @@ FUZZTIME ?= 30s
 COUNT ?= 6
 PREFIX ?= /usr/local
 BENCH ?= .
-PKGS ?= ./aoe ./aoe/link ./raid/owner ./store ./cluster ./cluster/wire
+PKGS ?= ./aoe ./aoe/link ./raid/owner ./store ./cluster/core ./cluster/core/wire
 # All that is built and tested has the same settings, so that Go compiles each package once. Only the race detector needs C.
 STATIC  := CGO_ENABLED=0 $(GO)
 # Most tests wait: for disks, leases and time-outs. So more of them run at once than there are processors; so many that nodes miss their
@@ -57,7 +57,7 @@ check: ## a quick look between commits: format, vet, and short tests of all pack
 
 # Pure packages have no goroutines, which integration/tidy checks.
 race: ## the tests that use goroutines, under the race detector
-	$(GO) test -race $(RACEFLAGS) -timeout 30m $$($(GO) list ./aoe/... ./cluster/... ./cmd/... | grep -vxE 'clade/(aoe|cluster)') ./store ./store/device ./store/raftlog
+	$(GO) test -race $(RACEFLAGS) -timeout 30m $$($(GO) list ./aoe/... ./cluster/... ./cmd/... | grep -vxE 'clade/(aoe|cluster|cluster/core)') ./store ./store/device ./store/raftlog
 
 sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from START (the newest generation); RECOVER=1: they are recovered, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots, CLONE=1: they have clones
 	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap) $(if $(CLONE),-clone); \
@@ -75,7 +75,7 @@ soak: ## fresh simulated clusters for MINUTES=n, a process a core
 	done; wait
 
 mutations: ## switch the protocol's rules off one by one: the tests must notice each
-	$(GO) test -tags mutation -count=1 -p 1 -run 'Mutation' ./raid/owner ./raid/blockmap ./store/disktest ./membership ./membership/plan ./cluster/lease ./cluster ./cluster/front ./cluster/replication ./cluster/policy ./cluster/peer/... ./cluster/peering ./cluster/replicator ./cluster/transfers ./cluster/guardian ./integration/sim
+	$(GO) test -tags mutation -count=1 -p 1 -run 'Mutation' ./raid/owner ./raid/blockmap ./store/disktest ./membership ./membership/plan ./cluster/... ./integration/sim
 
 fuzz: ## every fuzz target for FUZZTIME=30s
 	@set -e; $(GO) list ./... | while read -r p; do \

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
+	"clade/cluster/admin/token"
+	"clade/cluster/daemon"
 	"clade/cluster/refusal"
-	"clade/cluster/runtime"
-	"clade/cluster/token"
 	"clade/membership"
 )
 
@@ -38,7 +38,7 @@ type knownTokens struct {
 }
 
 // list returns the tokens.
-func (k *knownTokens) list(ctx context.Context, node *runtime.Runtime) ([]membership.Token, error) {
+func (k *knownTokens) list(ctx context.Context, node *daemon.Runtime) ([]membership.Token, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if time.Since(k.at) < tokensFresh {

@@ -16,12 +16,12 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/admin/token"
 	"clade/cluster/client"
-	"clade/cluster/config"
+	"clade/cluster/core/wire"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
-	"clade/cluster/token"
-	"clade/cluster/wire"
 	"clade/membership"
 )
 

@@ -4,32 +4,32 @@ import (
 	"context"
 	"net/http"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
-	"clade/cluster/disks"
-	"clade/cluster/format"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/daemon"
+	"clade/cluster/daemon/disks"
+	"clade/cluster/local/diskformat"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/resource"
-	"clade/cluster/runtime"
-	"clade/cluster/wire"
 	"clade/raid"
 )
 
-// backend implements resource.Backend with this node. Every change passes through it, so no route
+// backend implements service.Backend with this node. Every change passes through it, so no route
 // of the resource API can bypass the audit log.
 type backend struct{ s *Server }
 
-func (b backend) Status(ctx context.Context) (*resource.Status, error) {
+func (b backend) Status(ctx context.Context) (*service.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	st, err := b.s.node.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out := &resource.Status{Cluster: *st.Status, AttachGens: st.AttachGens, Filling: st.Filling,
+	out := &service.Status{Cluster: *st.Status, AttachGens: st.AttachGens, Filling: st.Filling,
 		NowMs: st.NowMs, SinceMs: st.SinceMs}
 	for _, d := range st.LocalDisks {
-		out.LocalDisks = append(out.LocalDisks, resource.LocalDisk{Path: d.Path, UUID: d.UUID})
+		out.LocalDisks = append(out.LocalDisks, service.LocalDisk{Path: d.Path, UUID: d.UUID})
 	}
 	return out, nil
 }
@@ -60,7 +60,7 @@ func (b backend) Snapshots(ctx context.Context, vol raid.VolumeID) (*wire.Snapsh
 func (b backend) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return runtime.Moves{Node: b.s.node}.Plan(ctx, q)
+	return daemon.Moves{Node: b.s.node}.Plan(ctx, q)
 }
 
 func (b backend) Execute(ctx context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
@@ -78,10 +78,10 @@ func outcome(reply wire.AdminReply, err error) (*wire.AdminReply, error) {
 	return &reply, err
 }
 
-func (b backend) FormatDisk(ctx context.Context, r resource.DiskRequest) (resource.Formatted, error) {
+func (b backend) FormatDisk(ctx context.Context, r service.DiskRequest) (service.Formatted, error) {
 	q := disks.AddRequest{Path: r.Path, SizeBytes: r.SizeBytes, Force: r.Force, Destroy: r.Destroy,
 		Replace: uint32(r.Replace), GiveUp: r.GiveUp, DryRun: r.DryRun}
-	var added format.Added
+	var added diskformat.Added
 	var err error
 	what := describeDisk(&q)
 	if r.Node == "" {
@@ -91,7 +91,7 @@ func (b backend) FormatDisk(ctx context.Context, r resource.DiskRequest) (resour
 		added, err = disks.AddOnPeer(ctx, b.s.node.Disks(), r.NodeID, q)
 	}
 	b.s.audit(ctx, what, err)
-	return resource.Formatted{Disk: raid.DiskID(added.Disk), Destroyed: added.Destroyed}, err
+	return service.Formatted{Disk: raid.DiskID(added.Disk), Destroyed: added.Destroyed}, err
 }
 
 func (b backend) Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) error {

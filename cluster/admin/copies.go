@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
-	"clade/cluster/transfers"
-	"clade/cluster/wire"
+	"clade/cluster/snapcopy"
 	"clade/membership"
 	"clade/raid"
 )
@@ -29,7 +29,7 @@ func (s *Server) detach(request context.Context, job func(context.Context)) {
 
 // copySnapshot copies a snapshot into a volume, or joins the same copy if this node is running it.
 // The copy continues when ctx ends.
-func (t *transferRoutes) copySnapshot(ctx context.Context, q CloneRequest) (transfers.Received, error) {
+func (t *transferRoutes) copySnapshot(ctx context.Context, q CloneRequest) (snapcopy.Received, error) {
 	var got any
 	done := make(chan error, 1)
 	t.detach(ctx, func(ctx context.Context) {
@@ -45,9 +45,9 @@ func (t *transferRoutes) copySnapshot(ctx context.Context, q CloneRequest) (tran
 	})
 	select {
 	case err := <-done:
-		return got.(transfers.Received), err
+		return got.(snapcopy.Received), err
 	case <-ctx.Done():
-		return transfers.Received{}, ctx.Err()
+		return snapcopy.Received{}, ctx.Err()
 	}
 }
 

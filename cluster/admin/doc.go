@@ -4,7 +4,7 @@
 // resources.go defines the resource API, whose logic is in package resource, and router.go derives
 // the OpenAPI description from those definitions. routes.go has the older, low-level routes. The
 // package decides only who may make a request, and records changes in the audit log. It knows the
-// node through the exported methods of runtime.Runtime alone.
+// node through the exported methods of daemon.Runtime alone.
 //
 // # Addresses
 //

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/cluster/disks"
+	"clade/cluster/daemon/disks"
 	"clade/membership"
 	"clade/raid"
 )

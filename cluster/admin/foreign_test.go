@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 )
 
 // TestWhatBrowsersSendForOtherSitesIsRefused, and what programs have always sent to admin.tcp is not.

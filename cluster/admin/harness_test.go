@@ -15,8 +15,8 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/link"
-	"clade/cluster/config"
-	"clade/cluster/runtime"
+	"clade/cluster/daemon"
+	"clade/cluster/local/config"
 	"clade/cluster/setup"
 	"clade/integration/need"
 )
@@ -27,7 +27,7 @@ type node struct {
 	dir    string
 	cfg    config.Config
 	socket string
-	r      *runtime.Runtime
+	r      *daemon.Runtime
 	log    bytes.Buffer // to be read when the node has stopped
 }
 
@@ -64,7 +64,7 @@ func (n *node) start() error {
 		return err
 	}
 	log := slog.New(slog.NewTextHandler(&n.log, nil))
-	n.r, err = runtime.Start(runtime.Options{Dir: n.dir, Config: cfg, Listener: l, Ports: []link.Port{port}, Log: log,
+	n.r, err = daemon.Start(daemon.Options{Dir: n.dir, Config: cfg, Listener: l, Ports: []link.Port{port}, Log: log,
 		FaultSocket: true, Admin: Serve(Options{Dir: n.dir, Config: cfg, Log: log, Faults: true})})
 	return err
 }

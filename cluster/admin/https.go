@@ -20,7 +20,7 @@ import (
 	"sync"
 	"time"
 
-	"clade/cluster/datadir"
+	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
 )
 

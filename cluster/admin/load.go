@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/raid"
 )
 

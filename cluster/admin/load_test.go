@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 )
 
 func TestLoadIsTheClusters(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/raid"
 )
 

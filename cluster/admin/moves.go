@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"clade/cluster/runtime"
+	"clade/cluster/daemon"
 )
 
 // PathPlan is the route of dry runs: it takes a request about moves as PathRequest does, changes nothing, and answers with the moves that there would
@@ -18,6 +18,6 @@ func (s *Server) plan(w http.ResponseWriter, req *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
-	moves, err := runtime.Moves{Node: s.node}.Plan(ctx, body.request())
+	moves, err := daemon.Moves{Node: s.node}.Plan(ctx, body.request())
 	conclude(w, moves, err, http.StatusServiceUnavailable)
 }

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/resource"
+	"clade/cluster/admin/service"
 )
 
 var rewriteRoutes = flag.Bool("rewrite", false, "regenerate the table of routes in docs/admin-api.md")
@@ -52,7 +52,7 @@ func (p payload) typeName() string {
 }
 
 func TestTheManualListsTheRoutesOfTheOpenAPIDescription(t *testing.T) {
-	r := newResourceRouter(resource.New(nil, nil))
+	r := newResourceRouter(service.New(nil, nil))
 	var d description
 	if err := json.Unmarshal(must(json.Marshal(must(r.describe()))), &d); err != nil || d.OpenAPI != "3.0.3" {
 		t.Fatalf("version %q: %v", d.OpenAPI, err)

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"syscall"
 
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 )
 
 // page holds what a browser loads. It asks for nothing from elsewhere. uplot/ is the chart library uPlot as its authors publish it, with its licence.

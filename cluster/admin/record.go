@@ -10,8 +10,8 @@ import (
 	"unicode"
 
 	"clade/aoe"
-	"clade/cluster/disks"
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
+	"clade/cluster/daemon/disks"
 	"clade/membership"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
-	"clade/cluster/resource"
 )
 
 // authenticated rejects changes to peers through admin.tcp. Like a token, a peer's key would keep
@@ -21,7 +21,7 @@ func authenticated[In, Out any](serve func(context.Context, *In) (int, Out, erro
 	}
 }
 
-func peerRoutes(r *router, s *resource.Service) {
+func peerRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"POST /v1/invitations", "invitePeer", "Invite another cluster to become a peer",
 		map[int]string{201: "Created"}},
 		authenticated(func(ctx context.Context, in *struct{ Body api.InvitationSpec }) (int, *api.Invitation, error) {
@@ -63,7 +63,7 @@ func peerRoutes(r *router, s *resource.Service) {
 		}))
 }
 
-func replicationRoutes(r *router, s *resource.Service) {
+func replicationRoutes(r *router, s *service.Service) {
 	const path = " /v1/volumes/{name}/replication"
 	type demotion struct {
 		VolumePath

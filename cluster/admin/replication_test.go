@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"clade/cluster/api"
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 )
 
 func TestReplicationRoutes(t *testing.T) {

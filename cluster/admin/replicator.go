@@ -3,13 +3,13 @@ package admin
 import (
 	"context"
 
-	"clade/cluster/clock"
-	"clade/cluster/replicator"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
+	"clade/cluster/local/clock"
+	"clade/cluster/remote"
 )
 
 // newReplicator returns this node's part in replication to other clusters.
-func newReplicator(s *Server) *replicator.Service {
+func newReplicator(s *Server) *remote.Service {
 	status := func(ctx context.Context) (*report.Status, error) {
 		st, err := s.node.Status(ctx)
 		if err != nil {
@@ -17,7 +17,7 @@ func newReplicator(s *Server) *replicator.Service {
 		}
 		return st.Status, nil
 	}
-	node := replicator.Node{ID: s.node.Identity().Node, Admin: s.node.Admin, State: s.node.State, Status: status}
-	return replicator.New(node, replicator.Options{Listen: s.opt.Config.Admin.Peer, ClusterAddr: s.node.Addr(),
+	node := remote.Node{ID: s.node.Identity().Node, Admin: s.node.Admin, State: s.node.State, Status: status}
+	return remote.New(node, remote.Options{Listen: s.opt.Config.Admin.Peer, ClusterAddr: s.node.Addr(),
 		Wall: clock.Wall, Log: s.log})
 }

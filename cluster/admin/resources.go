@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"slices"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
-	"clade/cluster/resource"
 )
 
 // The path parameters of the resource API. huma requires embedded types to be exported.
@@ -41,12 +41,12 @@ type (
 )
 
 // newResourceRouter defines all routes of the resource API.
-func newResourceRouter(s *resource.Service) *router {
+func newResourceRouter(s *service.Service) *router {
 	r := newRouter()
 	volumeRoutes(r, s)
 	accessRoute(r, s)
 	snapshotRoutes(r, s)
-	cloneRoutes(r, resource.NewClones(s))
+	cloneRoutes(r, service.NewClones(s))
 	peerRoutes(r, s)
 	replicationRoutes(r, s)
 	hostRoutes(r, s)
@@ -66,7 +66,7 @@ func hasOperation(v *api.Volume, kind string) bool {
 	return slices.ContainsFunc(v.Operations, func(op api.Operation) bool { return op.Kind == kind })
 }
 
-func volumeRoutes(r *router, s *resource.Service) {
+func volumeRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"GET /v1/volumes", "listVolumes", "List the volumes", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, []api.Volume, error) {
 			return ok(s.Volumes(ctx))
@@ -125,7 +125,7 @@ func volumeRoutes(r *router, s *resource.Service) {
 		})
 }
 
-func accessRoute(r *router, s *resource.Service) {
+func accessRoute(r *router, s *service.Service) {
 	handle(r, endpoint{"PATCH /v1/volumes/{name}/access", "changeAccess",
 		"Attach or detach several hosts atomically", statusNoContent},
 		func(ctx context.Context, in *struct {
@@ -136,7 +136,7 @@ func accessRoute(r *router, s *resource.Service) {
 		})
 }
 
-func snapshotRoutes(r *router, s *resource.Service) {
+func snapshotRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"GET /v1/volumes/{name}/snapshots", "listSnapshots",
 		"List a volume's snapshots, oldest first", statusOK},
 		func(ctx context.Context, in *VolumePath) (int, []api.Snapshot, error) {
@@ -195,7 +195,7 @@ func snapshotRoutes(r *router, s *resource.Service) {
 		})
 }
 
-func hostRoutes(r *router, s *resource.Service) {
+func hostRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"GET /v1/hosts", "listHosts", "List the hosts", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, []api.Host, error) {
 			return ok(s.Hosts(ctx))
@@ -221,7 +221,7 @@ func hostRoutes(r *router, s *resource.Service) {
 		})
 }
 
-func nodeRoutes(r *router, s *resource.Service) {
+func nodeRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"GET /v1/nodes", "listNodes", "List the nodes", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, []api.Node, error) {
 			return ok(s.Nodes(ctx))
@@ -265,7 +265,7 @@ func nodeRoutes(r *router, s *resource.Service) {
 		})
 }
 
-func diskRoutes(r *router, s *resource.Service) {
+func diskRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"GET /v1/capacity", "getCapacity", "Get the cluster's capacity", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, *api.Capacity, error) {
 			return ok(s.Capacity(ctx))
@@ -313,7 +313,7 @@ func diskRoutes(r *router, s *resource.Service) {
 		})
 }
 
-func tokenRoutes(r *router, s *resource.Service) {
+func tokenRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"GET /v1/tokens", "listTokens", "List the tokens, without their secrets", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, []api.Token, error) {
 			return ok(s.Tokens(ctx))
@@ -333,7 +333,7 @@ func tokenRoutes(r *router, s *resource.Service) {
 		})
 }
 
-func operationRoutes(r *router, s *resource.Service) {
+func operationRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"GET /v1/operations", "listOperations", "List the unfinished operations", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, []api.Operation, error) {
 			return ok(s.Operations(ctx))

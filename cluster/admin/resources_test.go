@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
-	"clade/cluster/config"
-	"clade/cluster/resource"
+	"clade/cluster/local/config"
 	"clade/membership"
 )
 
@@ -277,7 +277,7 @@ func TestEveryResourceRouteChecksRoleAndOrigin(t *testing.T) {
 	}
 	c := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	const allowed = 0
-	for _, r := range newResourceRouter(resource.New(nil, nil)).routes {
+	for _, r := range newResourceRouter(service.New(nil, nil)).routes {
 		method, path, _ := strings.Cut(r.pattern, " ")
 		path = regexp.MustCompile(`\{\w+\}`).ReplaceAllString(path, "none")
 		reader := http.StatusForbidden

@@ -16,8 +16,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
-	"clade/cluster/resource"
 	"clade/membership"
 )
 
@@ -164,7 +164,7 @@ func handle[In, Out any](r *router, e endpoint, serve func(context.Context, *In)
 	huma.Register(r.api, op, func(ctx context.Context, in *In) (*response[Out], error) {
 		status, body, err := serve(ctx, in)
 		if err != nil {
-			return nil, resource.AsError(err)
+			return nil, service.AsError(err)
 		}
 		if e.statuses[status] == "" {
 			return nil, huma.Error500InternalServerError(fmt.Sprintf("%s has an undocumented status %d", e.id, status))

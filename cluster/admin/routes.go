@@ -14,11 +14,11 @@ import (
 	"strings"
 	"time"
 
+	"clade/cluster/admin/token"
 	"clade/cluster/api"
-	"clade/cluster/disks"
+	"clade/cluster/core/wire"
+	"clade/cluster/daemon/disks"
 	"clade/cluster/refusal"
-	"clade/cluster/token"
-	"clade/cluster/wire"
 	"clade/membership"
 )
 

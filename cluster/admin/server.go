@@ -14,12 +14,12 @@ import (
 
 	"golang.org/x/net/netutil"
 
-	"clade/cluster/config"
+	"clade/cluster/admin/service"
+	"clade/cluster/daemon"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
-	"clade/cluster/replicator"
-	"clade/cluster/resource"
-	"clade/cluster/runtime"
-	"clade/cluster/transfers"
+	"clade/cluster/remote"
+	"clade/cluster/snapcopy"
 )
 
 // Options says where a node's admin API is.
@@ -34,32 +34,32 @@ type Options struct {
 // Server is a node's admin API.
 type Server struct {
 	opt        Options
-	node       *runtime.Runtime
+	node       *daemon.Runtime
 	log        *slog.Logger
 	entrances  []*entrance
 	cert       *certificate // of admin.https; nil: there is none
 	loads      loads
 	known      knownTokens
 	transfers  transferRoutes
-	replicator *replicator.Service
+	replicator *remote.Service
 	resources  *router
 	running    context.Context // ends when the server closes
 	stop       context.CancelFunc
 	wg         sync.WaitGroup
 }
 
-// Serve returns what runtime.Options.Admin takes: it opens the admin API of a node that is starting, and serves it until the node ends.
-func Serve(opt Options) func(*runtime.Runtime) (io.Closer, error) {
-	return func(r *runtime.Runtime) (io.Closer, error) {
+// Serve returns what daemon.Options.Admin takes: it opens the admin API of a node that is starting, and serves it until the node ends.
+func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
+	return func(r *daemon.Runtime) (io.Closer, error) {
 		s := &Server{opt: opt, node: r, log: opt.Log}
-		s.transfers = transferRoutes{Server: s, run: transfers.New(r.Command)}
+		s.transfers = transferRoutes{Server: s, run: snapcopy.New(r.Command)}
 		if s.log == nil {
 			s.log = slog.New(slog.DiscardHandler)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		s.running, s.stop = ctx, cancel
 		s.replicator = newReplicator(s)
-		service := resource.New(backend{s}, s.detach)
+		service := service.New(backend{s}, s.detach)
 		service.EnableReplication(s.replicator, s.audit)
 		s.resources = newResourceRouter(service)
 		if err := s.open(); err != nil {

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
-	"clade/cluster/wire"
 	"clade/raid"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/refusal"
-	"clade/cluster/transfers"
+	"clade/cluster/snapcopy"
 	"clade/membership"
 	"clade/raid"
 )
@@ -41,7 +41,7 @@ type CloneRequest struct {
 // transferRoutes serves the transfers of a node.
 type transferRoutes struct {
 	*Server
-	run    *transfers.Runner
+	run    *snapcopy.Runner
 	copies singleflight.Group
 }
 
@@ -72,7 +72,7 @@ func (t *transferRoutes) volume(ctx context.Context, id raid.VolumeID) string {
 
 // failed answers a transfer that has failed.
 func failed(w http.ResponseWriter, err error) {
-	var stopped *transfers.Stopped
+	var stopped *snapcopy.Stopped
 	var refused *refusal.Error
 	switch {
 	case errors.As(err, &stopped):
@@ -119,7 +119,7 @@ func (t *transferRoutes) send(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	ctx := req.Context()
-	s := transfers.Source{Vol: raid.VolumeID(vol), Name: req.URL.Query().Get("name"), From: req.URL.Query().Get("from"), At: at}
+	s := snapcopy.Source{Vol: raid.VolumeID(vol), Name: req.URL.Query().Get("name"), From: req.URL.Query().Get("from"), At: at}
 	h, err := t.run.Describe(ctx, s)
 	t.record(req, fmt.Sprintf("snapshot send of %q of volume %s begins", s.Name, t.volume(ctx, s.Vol)), err)
 	if err != nil {

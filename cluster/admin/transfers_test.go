@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap/transfer"

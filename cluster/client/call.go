@@ -10,8 +10,8 @@ import (
 	"reflect"
 	"strings"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
-	"clade/cluster/resource"
 )
 
 // request is a request of the resource API.
@@ -56,7 +56,7 @@ func (q *request) target() string {
 // call sends a request to the first node that answers. If that node lacks the route, call executes
 // the same logic as a newer node would, through the node's older routes.
 func call[T any](ctx context.Context, c *Client, q request,
-	fallback func(context.Context, *resource.Service) (T, error)) (out T, _ error) {
+	fallback func(context.Context, *service.Service) (T, error)) (out T, _ error) {
 	switch {
 	case strings.Contains(q.path+"/", "//"):
 		return out, rejected("a name is empty")
@@ -78,7 +78,7 @@ func call[T any](ctx context.Context, c *Client, q request,
 			err = node.Do(ctx, q.method, q.target(), q.body, &out)
 		}
 		if q.path == "" || lacksRoute(err) {
-			out, err = fallback(ctx, resource.New(olderRoutes{node}, nil))
+			out, err = fallback(ctx, service.New(olderRoutes{node}, nil))
 			err = fallbackError(node, err)
 		}
 		if uncertain && q.method == http.MethodDelete && api.HasCode(err, api.CodeNotFound) {
@@ -95,7 +95,7 @@ type sender func(ctx context.Context, q request, out any) error
 
 func newSender(c *Client, feature string) sender {
 	return func(ctx context.Context, q request, out any) error {
-		raw, err := call(ctx, c, q, func(context.Context, *resource.Service) (json.RawMessage, error) {
+		raw, err := call(ctx, c, q, func(context.Context, *service.Service) (json.RawMessage, error) {
 			return nil, needsUpgrade(feature)
 		})
 		if err != nil || raw == nil {
@@ -107,7 +107,7 @@ func newSender(c *Client, feature string) sender {
 
 // remove is call for a deletion, whose response has no body unless it is a dry run.
 func remove(ctx context.Context, c *Client, q request,
-	fallback func(context.Context, *resource.Service) (*api.Result, error)) (*api.Result, error) {
+	fallback func(context.Context, *service.Service) (*api.Result, error)) (*api.Result, error) {
 	result, err := call(ctx, c, q, fallback)
 	if result == nil && err == nil {
 		result = &api.Result{}
@@ -116,8 +116,8 @@ func remove(ctx context.Context, c *Client, q request,
 }
 
 // perform is call for a request without a result.
-func perform(ctx context.Context, c *Client, q request, fallback func(context.Context, *resource.Service) error) error {
-	_, err := call(ctx, c, q, func(ctx context.Context, s *resource.Service) (struct{}, error) {
+func perform(ctx context.Context, c *Client, q request, fallback func(context.Context, *service.Service) error) error {
+	_, err := call(ctx, c, q, func(ctx context.Context, s *service.Service) (struct{}, error) {
 		return struct{}{}, fallback(ctx, s)
 	})
 	return err
@@ -146,5 +146,5 @@ func fallbackError(node *Client, err error) error {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return &UnreachableError{node.Address(), err}
 	}
-	return resource.AsError(err)
+	return service.AsError(err)
 }

@@ -8,14 +8,14 @@ import (
 	"net/http"
 	"strings"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
-	"clade/cluster/report"
-	"clade/cluster/resource"
-	"clade/cluster/wire"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/raid"
 )
 
-// olderRoutes implements resource.Backend with the routes that preceded the resource API.
+// olderRoutes implements service.Backend with the routes that preceded the resource API.
 type olderRoutes struct{ node *Client }
 
 // send treats a missing route as a feature that the node's release does not have.
@@ -27,12 +27,12 @@ func send[T any](ctx context.Context, o olderRoutes, method, path string, in any
 	return out, err
 }
 
-func (o olderRoutes) Status(ctx context.Context) (*resource.Status, error) {
+func (o olderRoutes) Status(ctx context.Context) (*service.Status, error) {
 	raw, err := send[json.RawMessage](ctx, o, http.MethodGet, "/v1/status", nil)
 	if err != nil {
 		return nil, err
 	}
-	status := &resource.Status{}
+	status := &service.Status{}
 	return status, cmp.Or(json.Unmarshal(raw, status), json.Unmarshal(raw, &status.Cluster))
 }
 
@@ -55,11 +55,11 @@ func (o olderRoutes) Execute(ctx context.Context, q wire.AdminRequest) (*wire.Ad
 	return &reply, err
 }
 
-func (o olderRoutes) FormatDisk(ctx context.Context, q resource.DiskRequest) (resource.Formatted, error) {
+func (o olderRoutes) FormatDisk(ctx context.Context, q service.DiskRequest) (service.Formatted, error) {
 	if q.Node != "" {
-		return resource.Formatted{}, resource.WrongNode(q.Node)
+		return service.Formatted{}, service.WrongNode(q.Node)
 	}
-	return send[resource.Formatted](ctx, o, http.MethodPost, "/v1/disk", q)
+	return send[service.Formatted](ctx, o, http.MethodPost, "/v1/disk", q)
 }
 
 // Copy returns when the copy has finished. If it is interrupted, repeating it resumes it.

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"clade/cluster/token"
+	"clade/cluster/admin/token"
 )
 
 const (

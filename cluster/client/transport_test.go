@@ -7,7 +7,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"clade/cluster/token"
+	"clade/cluster/admin/token"
 )
 
 func TestProofOfANodeAtAnIPv6Address(t *testing.T) {

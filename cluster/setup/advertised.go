@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"time"
 
-	"clade/cluster/datadir"
+	"clade/cluster/local/datadir"
 )
 
 // advertiseWarnings warns if the address to which other nodes are to connect is not this machine's. Usually it is mistyped. But it may be right, as a

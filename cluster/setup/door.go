@@ -7,10 +7,10 @@ import (
 	"net"
 	"time"
 
-	"clade/cluster/config"
-	"clade/cluster/peer"
-	"clade/cluster/peer/keyring"
-	"clade/cluster/peer/mesh"
+	"clade/cluster/local/config"
+	"clade/cluster/local/keyring"
+	"clade/cluster/mesh"
+	"clade/cluster/mesh/secure"
 	"clade/cluster/refusal"
 	"clade/membership"
 )
@@ -21,7 +21,7 @@ const inviteLasts = 24 * time.Hour
 // NewInvite returns a token that lets one machine join through the node with that cluster address and key, and what the cluster has to be told
 // of it first.
 func NewInvite(addr string, public membership.PublicKey) (string, *membership.NodeInvite, error) {
-	t, err := peer.NewToken(addr, public)
+	t, err := secure.NewToken(addr, public)
 	if err != nil {
 		return "", nil, err
 	}
@@ -34,7 +34,7 @@ func NewInvite(addr string, public membership.PublicKey) (string, *membership.No
 type door struct {
 	mesh.Caller
 	addr   string
-	secret peer.Secret // of the token; zero: there is none
+	secret secure.Secret // of the token; zero: there is none
 	seen   membership.PublicKey
 }
 
@@ -46,7 +46,7 @@ func newDoor(t mesh.Transport, dir, addr string) (*door, error) {
 		return nil, err
 	}
 	d := &door{Caller: mesh.Caller{Transport: t, Key: keys.Own()}, addr: addr}
-	if !peer.IsToken(addr) {
+	if !secure.IsToken(addr) {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			return nil, refusal.New("write host:port, as in 10.0.0.1:7770, "+
 				"or the token that 'clade node invite' prints", "%q is not a cluster address", addr)
@@ -60,7 +60,7 @@ func newDoor(t mesh.Transport, dir, addr string) (*door, error) {
 		}
 		return d, nil
 	}
-	token, err := peer.ParseToken(addr)
+	token, err := secure.ParseToken(addr)
 	if err != nil {
 		return nil, refusal.New("", "%v", err)
 	}

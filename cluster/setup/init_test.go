@@ -10,11 +10,11 @@ import (
 
 	"github.com/google/uuid"
 
-	"clade/cluster/config"
-	"clade/cluster/datadir"
-	"clade/cluster/format"
+	"clade/cluster/core/wire"
+	"clade/cluster/local/config"
+	"clade/cluster/local/datadir"
+	"clade/cluster/local/diskformat"
 	"clade/cluster/refusal"
-	"clade/cluster/wire"
 	"clade/membership"
 	"clade/store"
 	"clade/store/device"
@@ -47,7 +47,7 @@ func TestAnInitGoesOnWhereAnEarlierOneEnded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	probes, err := format.ProbeAll(opt.Disks, opt.DiskBytes, membership.UUID(uuid.New()), key, format.Consent{}, nil)
+	probes, err := diskformat.ProbeAll(opt.Disks, opt.DiskBytes, membership.UUID(uuid.New()), key, diskformat.Consent{}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

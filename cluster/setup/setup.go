@@ -16,15 +16,15 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/link"
-	"clade/cluster/config"
-	"clade/cluster/datadir"
-	"clade/cluster/format"
-	"clade/cluster/guardian"
-	"clade/cluster/ownuse"
-	"clade/cluster/peer/keyring"
-	"clade/cluster/peer/mesh"
+	"clade/cluster/core/wire"
+	"clade/cluster/local/config"
+	"clade/cluster/local/datadir"
+	"clade/cluster/local/diskformat"
+	"clade/cluster/local/guardian"
+	"clade/cluster/local/keyring"
+	"clade/cluster/local/ownuse"
+	"clade/cluster/mesh"
 	"clade/cluster/refusal"
-	"clade/cluster/wire"
 	"clade/membership"
 	"clade/membership/consensus"
 	"clade/store/raftlog"
@@ -67,10 +67,10 @@ type InitOptions struct {
 
 // Prepared is the result of Init and Join.
 type Prepared struct {
-	Token    string           `json:"token,omitempty"` // from Init: lets one machine join, for a day
-	Identity datadir.Identity `json:"identity"`
-	Disks    []format.Added   `json:"disks"`
-	Warnings []string         `json:"warnings"`
+	Token    string             `json:"token,omitempty"` // from Init: lets one machine join, for a day
+	Identity datadir.Identity   `json:"identity"`
+	Disks    []diskformat.Added `json:"disks"`
+	Warnings []string           `json:"warnings"`
 }
 
 // Init founds a cluster of one node and prepares its data directory, so that Start needs nothing else.
@@ -114,16 +114,16 @@ func Init(opt InitOptions) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
-	probes, err := format.ProbeAll(opt.Disks, opt.DiskBytes, id.Cluster, id.Key, format.Consent{Force: opt.Force, Names: opt.Destroy}, nil) // a new cluster has no disks yet
+	probes, err := diskformat.ProbeAll(opt.Disks, opt.DiskBytes, id.Cluster, id.Key, diskformat.Consent{Force: opt.Force, Names: opt.Destroy}, nil) // a new cluster has no disks yet
 	if err != nil {
 		return nil, err
 	}
-	defer format.CloseAll(probes)
+	defer diskformat.CloseAll(probes)
 	log, err := raftlog.Open(filepath.Join(opt.Dir, datadir.RaftFile))
 	if err != nil {
 		return nil, err
 	}
-	out := &Prepared{Identity: id, Disks: []format.Added{}, Warnings: warnings}
+	out := &Prepared{Identity: id, Disks: []diskformat.Added{}, Warnings: warnings}
 	f := founder{log: log, id: &id}
 	if err = f.start(); err == nil {
 		_, err = f.propose(&membership.ClusterInit{Cluster: id.Cluster, Name: opt.Cluster, Shelf: opt.Shelf, SectorCount: opt.SectorCount,
@@ -151,7 +151,7 @@ func Init(opt InitOptions) (*Prepared, error) {
 	return out, savePrepared(opt.Dir, cfg, id, out.Disks, []membership.KeyOf{{Node: id.Node, Public: keys.Own().Public}})
 }
 
-func appendDisk(done []format.Added, p *format.Device, id datadir.Identity, add func(*membership.DiskAdd) (wire.AdminReply, error)) ([]format.Added, error) {
+func appendDisk(done []diskformat.Added, p *diskformat.Device, id datadir.Identity, add func(*membership.DiskAdd) (wire.AdminReply, error)) ([]diskformat.Added, error) {
 	r, err := p.Format(id, add)
 	if err != nil {
 		return done, err
@@ -160,7 +160,7 @@ func appendDisk(done []format.Added, p *format.Device, id datadir.Identity, add 
 }
 
 // savePrepared writes the files that Start reads. The identity comes last, since it turns the directory into a node's.
-func savePrepared(dir string, cfg config.Config, id datadir.Identity, disks []format.Added, keys []membership.KeyOf) error {
+func savePrepared(dir string, cfg config.Config, id datadir.Identity, disks []diskformat.Added, keys []membership.KeyOf) error {
 	paths := make([]string, 0, len(disks))
 	for _, d := range disks {
 		paths = append(paths, d.Path)
@@ -387,7 +387,7 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Prepared{Disks: []format.Added{}, Warnings: append(sanWarnings(mtus, opt.Witness), advertiseWarnings(ctx, cfg.Advertise)...)}
+	out := &Prepared{Disks: []diskformat.Added{}, Warnings: append(sanWarnings(mtus, opt.Witness), advertiseWarnings(ctx, cfg.Advertise)...)}
 	door, err := newDoor(opt.Transport, opt.Dir, opt.Addr)
 	if err != nil {
 		return nil, err
@@ -412,11 +412,11 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
-	probes, err := format.ProbeAll(opt.Disks, opt.DiskBytes, w.Cluster, key, format.Consent{Force: opt.Force, Names: opt.Destroy}, func(p *format.Device) error { return door.needed(ctx, p) })
+	probes, err := diskformat.ProbeAll(opt.Disks, opt.DiskBytes, w.Cluster, key, diskformat.Consent{Force: opt.Force, Names: opt.Destroy}, func(p *diskformat.Device) error { return door.needed(ctx, p) })
 	if err != nil {
 		return nil, err
 	}
-	defer format.CloseAll(probes)
+	defer diskformat.CloseAll(probes)
 	w, err = door.ask(ctx, &membership.NodeJoin{Name: cfg.Node, Key: key, Witness: opt.Witness, Node: cfg.NodeInfo(len(mtus))})
 	if err != nil {
 		return nil, err
@@ -444,7 +444,7 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 }
 
 // needed asks the cluster whether it needs a disk of its own that is about to be formatted.
-func (d *door) needed(ctx context.Context, p *format.Device) error {
+func (d *door) needed(ctx context.Context, p *diskformat.Device) error {
 	w, err := d.call(ctx, mesh.Hello{Formats: &p.Ident, Has: p.Has})
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"clade/aoe/link"
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 )
 
 // port is a network interface of this machine.

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"clade/aoe/link"
-	"clade/cluster/datadir"
-	"clade/cluster/format"
-	"clade/cluster/guardian"
+	"clade/cluster/local/datadir"
+	"clade/cluster/local/diskformat"
+	"clade/cluster/local/guardian"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/membership/consensus"
@@ -68,13 +68,13 @@ func Undo(dir string, agreed func(*Undone) error) (*Undone, error) {
 		return nil, err
 	}
 	out := &Undone{Cluster: id.ClusterName, Node: id.Name, Disks: []string{}}
-	var probes []*format.Device
-	defer func() { format.CloseAll(probes) }()
+	var probes []*diskformat.Device
+	defer func() { diskformat.CloseAll(probes) }()
 	for _, path := range paths {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			continue // the cluster has no volume, so the disk has no data
 		}
-		p, err := format.Probe(path, id.Cluster)
+		p, err := diskformat.Probe(path, id.Cluster)
 		if err != nil {
 			return nil, err
 		}

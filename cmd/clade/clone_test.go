@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 // prints runs a command, and checks that its output contains some texts.

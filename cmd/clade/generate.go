@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 
-	"clade/cluster/config"
-	"clade/cluster/runtime"
+	"clade/cluster/daemon"
+	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -27,7 +27,7 @@ func newGenerateCommand() *cobra.Command {
 			pages := newRootCommand()
 			pages.DisableAutoGenTag = true
 			forManPages(pages)
-			if err := doc.GenManTree(pages, &doc.GenManHeader{Section: "1", Source: "clade " + runtime.Version, Manual: "Clade"}, man); err != nil {
+			if err := doc.GenManTree(pages, &doc.GenManHeader{Section: "1", Source: "clade " + daemon.Version, Manual: "Clade"}, man); err != nil {
 				return fmt.Errorf("generate: man pages: %w", err)
 			}
 			example, err := config.Example()

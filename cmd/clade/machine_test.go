@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/runtime"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/csi"
 	"clade/cmd/clade/internal/ctl"
@@ -50,7 +50,7 @@ Exit codes:
   8  in use          |
  10  serve: the worker died and --restart was not given`,
 		SilenceUsage: true, SilenceErrors: true,
-		Version: runtime.Release(),
+		Version: daemon.Release(),
 		Args:    cli.Args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/link"
-	"clade/cluster/config"
-	"clade/cluster/runtime"
+	"clade/cluster/daemon"
+	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/node"
 )
@@ -40,7 +40,7 @@ type script struct {
 	host  string
 	sw    *link.Switch
 	joins bool // its nodes listen at their addresses, so that others can join
-	nodes map[string]*runtime.Runtime
+	nodes map[string]*daemon.Runtime
 }
 
 func TestScripts(t *testing.T) {
@@ -159,7 +159,7 @@ func newScript(t *testing.T) *script {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(work) })
-	return &script{t: t, work: work, host: host, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000}), nodes: map[string]*runtime.Runtime{}}
+	return &script{t: t, work: work, host: host, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000}), nodes: map[string]*daemon.Runtime{}}
 }
 
 // run executes one command line and returns what it prints, normalised, and its exit code unless that is 0.
@@ -201,7 +201,7 @@ func (s *script) start(dir string) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	r, err := runtime.Start(runtime.Options{Dir: path, Config: cfg, Listener: l, Ports: []link.Port{port}, Log: slog.New(slog.DiscardHandler),
+	r, err := daemon.Start(daemon.Options{Dir: path, Config: cfg, Listener: l, Ports: []link.Port{port}, Log: slog.New(slog.DiscardHandler),
 		Admin: node.OpenAdmin})
 	if err != nil {
 		s.t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"clade/cluster/datadir"
+	"clade/cluster/local/datadir"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/need"
 )

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/cluster/guardian"
+	"clade/cluster/local/guardian"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"

@@ -11,7 +11,7 @@ import (
 	"clade/aoe"
 	"clade/aoe/initiator"
 	"clade/aoe/link"
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/cmd/clade/internal/cli"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 )
 
 // closed checks that a host cannot read a slot because it holds an unfinished copy.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/runtime"
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -29,7 +29,7 @@ func newVersionCommand() *cobra.Command {
 		Use: "version", Short: "Print the version, feature levels and peer protocol",
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			v := versionInfo{Version: runtime.Version, Revision: "unknown", FeatureMin: membership.MinFeatureLevel,
+			v := versionInfo{Version: daemon.Version, Revision: "unknown", FeatureMin: membership.MinFeatureLevel,
 				FeatureMax: membership.MaxFeatureLevel, Protocol: wire.ProtocolVersion}
 			if info, ok := debug.ReadBuildInfo(); ok {
 				v.Go = info.GoVersion

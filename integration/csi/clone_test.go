@@ -7,7 +7,7 @@ import (
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/membership"
 )
 

@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/integration/lab"
 	"clade/integration/need"
 )

@@ -10,7 +10,7 @@ import (
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 // TestRules runs its cases on one lab, which takes longer to make than most of them take.

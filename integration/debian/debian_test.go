@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/cluster/runtime"
+	"clade/cluster/daemon"
 	"clade/integration/guest"
 )
 
@@ -42,7 +42,7 @@ func wanted(t *testing.T) string {
 // build builds the deb of this checkout, with another version if one is given.
 func build(t *testing.T, top, version string) (deb string) {
 	t.Helper()
-	deb = filepath.Join(*ready, "clade_"+cmp.Or(version, runtime.Version)+"-1_amd64.deb")
+	deb = filepath.Join(*ready, "clade_"+cmp.Or(version, daemon.Version)+"-1_amd64.deb")
 	if _, err := os.Stat(deb); err == nil && *ready != "" {
 		return deb
 	}
@@ -50,7 +50,7 @@ func build(t *testing.T, top, version string) (deb string) {
 	cmd := exec.CommandContext(t.Context(), filepath.Join(top, "cmd/clade/package/build.sh"), out, "amd64")
 	cmd.Env = os.Environ()
 	if version != "" {
-		path := filepath.Join(top, "cluster/runtime/release.go")
+		path := filepath.Join(top, "cluster/daemon/release.go")
 		source, err := os.ReadFile(path)
 		must(t, err)
 		other, overlay := filepath.Join(out, "release.go"), filepath.Join(out, "overlay.json")
@@ -105,7 +105,7 @@ func TestReadme(t *testing.T) {
 	for i, release := range []string{"bookworm", "trixie", "bookworm"} {
 		name := []string{"n1", "n2", "n3"}[i]
 		m := s.boot(name, release, 11+i)
-		m.put(deb, "/root/clade_"+runtime.Version+"-1_amd64.deb")
+		m.put(deb, "/root/clade_"+daemon.Version+"-1_amd64.deb")
 		machines[name] = m
 	}
 	join := ""

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/integration/lab"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/integration/lab"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"clade/cluster/admin"
 	"clade/cluster/client"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/raid"
 )
 

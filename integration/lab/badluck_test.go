@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"clade/aoe/initiator"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 // mishap is the failure that a procedure of docs/recovery.md recovers from.

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"clade/aoe/initiator"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 // goldenBytes is how much data the parent holds. Its size is far larger.

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"clade/aoe/initiator"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/integration/need"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"clade/cluster/recovery"
+	"clade/cluster/setup/recovery"
 )
 
 // AwaitCopies waits until every disk has a copy of the control state that knows all that the cluster has agreed on until now. What is lost with the data

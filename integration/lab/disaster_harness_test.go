@@ -13,7 +13,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/api"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 // site is a lab with one side of a replicated volume.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/cluster/admin"
-	"clade/cluster/disks"
+	"clade/cluster/daemon/disks"
 )
 
 // DiskFault lets a node's disk (from 0) fail reads, writes or syncs; all false ends that. The lab must have been made with

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 // TestDisksThatFail: the owner's disk fails every write, or every read, or the file system that holds all of the owner's files

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"clade/aoe/initiator"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/raid"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"clade/aoe"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 // TestPortsThatLoseSomeFrames: the owner's switch ports lose large frames, or those to one of the volume's MACs. Discovery goes on working there, so

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"clade/aoe/initiator"
-	"clade/cluster/disks"
+	"clade/cluster/daemon/disks"
 )
 
 // operate runs a command of clade on the first node.

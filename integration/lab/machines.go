@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/membership/plan"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 // TestMachinesWithTwoNodes: a machine is drained, and then loses its power, as one.

@@ -20,10 +20,10 @@ import (
 	"clade/cluster/admin"
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/config"
-	"clade/cluster/format"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
+	"clade/cluster/local/config"
+	"clade/cluster/local/diskformat"
 	"clade/cluster/setup"
 )
 
@@ -42,7 +42,7 @@ type Memory struct {
 type memoryNode struct {
 	name, dir, addr string
 	cfg             config.Config
-	running         *runtime.Runtime
+	running         *daemon.Runtime
 	gate            *gate
 	pause           atomic.Int64 // of each write to its disks; see Slow
 }
@@ -147,7 +147,7 @@ func (m *Memory) addNode(ctx context.Context, name string, witness bool) error {
 	var disks []string
 	for d := 0; d < m.spec.Disks && !witness; d++ {
 		path := filepath.Join(m.spec.Dir, fmt.Sprintf("%s-disk%d", name, d+1))
-		if err := format.MakeFile(path, m.spec.diskBytes()); err != nil {
+		if err := diskformat.MakeFile(path, m.spec.diskBytes()); err != nil {
 			return fmt.Errorf("lab: %s: %w", name, err)
 		}
 		disks = append(disks, path)
@@ -189,7 +189,7 @@ func (m *Memory) start(n *memoryNode) error {
 		return fmt.Errorf("lab: %s runs already", n.name)
 	}
 	log := slog.New(slog.NewTextHandler(m.log, nil))
-	opt := runtime.Options{Dir: n.dir, Config: n.cfg, Log: log, Admin: admin.Serve(admin.Options{Dir: n.dir, Config: n.cfg, Log: log})}
+	opt := daemon.Options{Dir: n.dir, Config: n.cfg, Log: log, Admin: admin.Serve(admin.Options{Dir: n.dir, Config: n.cfg, Log: log})}
 	n.slow(&opt)
 	for p := range m.spec.SANPaths {
 		port, err := m.port(fmt.Sprintf("%s-%s", n.name, sanNIC(p)), true)
@@ -198,7 +198,7 @@ func (m *Memory) start(n *memoryNode) error {
 		}
 		opt.Ports = append(opt.Ports, &gatedPort{port, n.gate})
 	}
-	r, err := runtime.Start(opt)
+	r, err := daemon.Start(opt)
 	if err != nil {
 		return fmt.Errorf("lab: %s: %w", n.name, err)
 	}
@@ -225,10 +225,10 @@ func (m *Memory) createVolume(ctx context.Context, slot int) error {
 }
 
 // runtimes returns the nodes that run and do not stand still.
-func (m *Memory) runtimes() []*runtime.Runtime {
+func (m *Memory) runtimes() []*daemon.Runtime {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var out []*runtime.Runtime
+	var out []*daemon.Runtime
 	for _, n := range m.nodes {
 		n.gate.mu.Lock()
 		if n.running != nil && !n.gate.shut {

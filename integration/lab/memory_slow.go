@@ -3,7 +3,7 @@ package lab
 import (
 	"time"
 
-	"clade/cluster/runtime"
+	"clade/cluster/daemon"
 	"clade/store/device"
 )
 
@@ -18,7 +18,7 @@ func (m *Memory) Slow(node string, by time.Duration) error {
 }
 
 // slow wraps the disks of a node that starts, if they are to be slow.
-func (n *memoryNode) slow(opt *runtime.Options) {
+func (n *memoryNode) slow(opt *daemon.Options) {
 	if n.pause.Load() == 0 {
 		return
 	}

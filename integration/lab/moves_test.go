@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 // mover types the commands that have data move, in a lab whose volume it has filled.

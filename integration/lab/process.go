@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 )
 
 // markVariable is in the environment of all processes of a lab; its value is the lab's mark and the node's name.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 // Replace lets a node's machine be lost with all its disks and puts a new one in its place, as docs/recovery.md says: another

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/raid"
 )
 

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"clade/aoe/initiator"
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 )
 
 const (

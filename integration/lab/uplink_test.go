@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 func TestConnectedLabs(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/integration/need"
 )
 
@@ -54,13 +54,13 @@ func TestWebUI(t *testing.T) {
 }
 
 // askStatus returns what `clade status --json` prints. node is the option that names the node.
-func askStatus(node string) (*runtime.Status, error) {
+func askStatus(node string) (*daemon.Status, error) {
 	out, err := exec.Command(program, "status", "--json", node).Output()
 	var exit *exec.ExitError
 	if err != nil && (!errors.As(err, &exit) || len(out) == 0) { // a cluster that is not healthy is an exit code as well
 		return nil, fmt.Errorf("clade status: %w", err)
 	}
-	s := &runtime.Status{}
+	s := &daemon.Status{}
 	return s, json.Unmarshal(out, s)
 }
 
@@ -99,7 +99,7 @@ const readView = `(() => {
 })()`
 
 // differ says where the page shows something else than a node's status.
-func (v *view) differ(s *runtime.Status) error {
+func (v *view) differ(s *daemon.Status) error {
 	if v.Health != strings.ToUpper(s.Health) {
 		return fmt.Errorf("the page says %q, clade status %q", v.Health, s.Health)
 	}

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"clade/cluster/api"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/integration/lab"
 )
 
 // withReplication has links that work, lag, and need an operator.
-func withReplication(s *runtime.Status) {
+func withReplication(s *daemon.Status) {
 	large(s)
 	s.Health = "degraded"
 	s.Peers = []api.Peer{
@@ -57,7 +57,7 @@ func testReplication(t *testing.T, b *browser) {
 	prod.useToken(t)
 	link := func(c *console, what string, is func(*api.Replication) bool) {
 		t.Helper()
-		c.until(t, what, func(s *runtime.Status) bool {
+		c.until(t, what, func(s *daemon.Status) bool {
 			return len(s.Volumes) == 1 && s.Volumes[0].Replication != nil && is(s.Volumes[0].Replication)
 		})
 	}
@@ -80,7 +80,7 @@ func testReplication(t *testing.T, b *browser) {
 	b.finish(t)
 	b.begin(t, "#peers", "Limits", "mbps", "80")
 	b.finish(t)
-	dr.until(t, "prod is a peer", func(s *runtime.Status) bool {
+	dr.until(t, "prod is a peer", func(s *daemon.Status) bool {
 		return slices.ContainsFunc(s.Peers, func(p api.Peer) bool { return p.MBps == 80 && p.CapacityBytes == 256<<20 })
 	})
 
@@ -105,12 +105,12 @@ func testReplication(t *testing.T, b *browser) {
 	b.begin(t, "#replication", "Promote")
 	b.finish(t)
 	link(dr, "it is primary", func(r *api.Replication) bool { return r.Role == api.RolePrimary })
-	name := dr.until(t, "it answers", func(*runtime.Status) bool { return true }).Volumes[0].Name
+	name := dr.until(t, "it answers", func(*daemon.Status) bool { return true }).Volumes[0].Name
 	b.begin(t, "#replication", "Stop")
 	b.confirm(t, "e9.20", name)
 	b.visit(t, "replication")
 	b.counts(t, "#links tbody tr", 0)
 	b.begin(t, "#peers", "Remove")
 	b.confirm(t, "prod", "prod")
-	dr.until(t, "the peer is gone", func(s *runtime.Status) bool { return len(s.Peers) == 0 })
+	dr.until(t, "the peer is gone", func(s *daemon.Status) bool { return len(s.Peers) == 0 })
 }

@@ -5,8 +5,8 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
-	"clade/cluster/front"
-	"clade/cluster/wire"
+	"clade/cluster/core/front"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"clade/aoe/initiator"
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"clade/cluster/policy"
+	"clade/cluster/core/diskpolicy"
 	"clade/membership"
 	"clade/store"
 	"clade/store/raftlog"
@@ -14,7 +14,7 @@ import (
 
 // copyKeeper is what a process knows of the copies on its disks.
 type copyKeeper struct {
-	policy policy.Copies[*driver]
+	policy diskpolicy.Copies[*driver]
 	told   []uint64 // what the node was told last
 	plans  int      // only the newest one counts
 }

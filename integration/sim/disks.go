@@ -6,19 +6,19 @@ import (
 	"slices"
 	"strconv"
 
-	"clade/cluster/policy"
-	"clade/cluster/wire"
+	"clade/cluster/core/diskpolicy"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/store"
 	"clade/store/disktest"
 )
 
-// diskKeeper carries out the orders of a node's disk policy, as cluster/disks does with goroutines. Here they take virtual time, during which
+// diskKeeper carries out the orders of a node's disk policy, as cluster/daemon/disks does with goroutines. Here they take virtual time, during which
 // the cluster's state may change: a spare disk takes number and shards of one that has been lost for long, and each process finds out when it
 // has applied that.
 type diskKeeper struct {
 	p        *process
-	policy   *policy.Policy
+	policy   *diskpolicy.Policy
 	followed uint64 // what was applied when the policy was last asked
 	askedNs  int64
 }
@@ -32,7 +32,7 @@ const (
 func newDiskKeeper(p *process) diskKeeper {
 	h := p.h
 	ancestors := func() []membership.UUID { return h.ancestors }
-	return diskKeeper{p: p, policy: policy.New(policy.Options{Node: h.id(), Cluster: h.cluster, Ancestors: ancestors})}
+	return diskKeeper{p: p, policy: diskpolicy.New(diskpolicy.Options{Node: h.id(), Cluster: h.cluster, Ancestors: ancestors})}
 }
 
 func (k *diskKeeper) now() int64 { return k.p.now() * policyHaste }
@@ -48,7 +48,7 @@ func pathOf(d *hostDisk) string {
 }
 
 // hardware returns the disk that is plugged in at a path.
-func (k *diskKeeper) hardware(x *policy.Disk) *hostDisk {
+func (k *diskKeeper) hardware(x *diskpolicy.Disk) *hostDisk {
 	i, err := strconv.Atoi(x.Path)
 	if err != nil {
 		panic(err)
@@ -90,23 +90,23 @@ func (k *diskKeeper) step() {
 	for _, o := range k.policy.Step(k.now(), s) {
 		d := k.hardware(o.Disk)
 		switch o.Do {
-		case policy.Probe:
+		case diskpolicy.Probe:
 			k.p.after(k.p.rnd.delay(2*ms)*d.slow, func() { k.probe(o.Disk, d) })
-		case policy.Recover:
+		case diskpolicy.Recover:
 			k.p.after(k.p.rnd.delay(2*ms)*d.slow+d.recoverNs, func() { k.recover(o, d) })
-		case policy.Release:
+		case diskpolicy.Release:
 			if x := k.p.driver(d); x != nil {
 				k.p.letGo(x, o.Why)
 			}
-		case policy.Tell:
+		case diskpolicy.Tell:
 			k.p.ask(proposal("disk_state", o.Report), func(wire.AdminReply) {})
-		case policy.Close: // there is nothing to close
+		case diskpolicy.Close: // there is nothing to close
 		}
 	}
 }
 
 // probe reads which disk it is.
-func (k *diskKeeper) probe(x *policy.Disk, d *hostDisk) {
+func (k *diskKeeper) probe(x *diskpolicy.Disk, d *hostDisk) {
 	id, err := store.ReadIdentity(d.gate)
 	if errors.Is(err, errCrashed) {
 		k.p.h.crashNow()
@@ -117,7 +117,7 @@ func (k *diskKeeper) probe(x *policy.Disk, d *hostDisk) {
 }
 
 // trouble describes an error to the policy. Only faults that were injected may cause any.
-func (k *diskKeeper) trouble(d *hostDisk, err error) *policy.Trouble {
+func (k *diskKeeper) trouble(d *hostDisk, err error) *diskpolicy.Trouble {
 	if err == nil {
 		return nil
 	}
@@ -126,11 +126,11 @@ func (k *diskKeeper) trouble(d *hostDisk, err error) *policy.Trouble {
 	if w := k.p.w; !expected && (w.atlas == nil || !w.atlas.victim(k.p.index)) {
 		w.fail("node %d: disk %d cannot be opened: %v", k.p.index+1, d.number, err)
 	}
-	return &policy.Trouble{Err: err}
+	return &diskpolicy.Trouble{Err: err}
 }
 
 // recover opens a disk, and offers it to the node if it is still wanted then.
-func (k *diskKeeper) recover(o policy.Order, d *hostDisk) {
+func (k *diskKeeper) recover(o diskpolicy.Order, d *hostDisk) {
 	p, s := k.p, k.p.node.State()
 	if d.gate.gone {
 		k.policy.Opened(k.now(), s, o.Disk, k.trouble(d, errGone))
@@ -145,7 +145,7 @@ func (k *diskKeeper) recover(o policy.Order, d *hostDisk) {
 		p.h.crashNow()
 		return
 	}
-	if k.policy.Opened(k.now(), s, o.Disk, k.trouble(d, err)); o.Disk.State == policy.Open {
+	if k.policy.Opened(k.now(), s, o.Disk, k.trouble(d, err)); o.Disk.State == diskpolicy.Open {
 		p.drive(d, disk)
 	} else if err == nil {
 		p.w.count.hit("disk recovered too late")
@@ -173,8 +173,8 @@ func (k *diskKeeper) rename(s *membership.State, d *hostDisk, id store.Identity)
 
 // failed tells the policy that an open disk has failed.
 func (k *diskKeeper) failed(d *hostDisk, err error) {
-	if x := k.policy.At(pathOf(d)); x.State == policy.Open {
-		k.policy.Failed(k.now(), x, &policy.Trouble{Err: err})
+	if x := k.policy.At(pathOf(d)); x.State == diskpolicy.Open {
+		k.policy.Failed(k.now(), x, &diskpolicy.Trouble{Err: err})
 		k.step()
 	}
 }
@@ -242,7 +242,7 @@ func (o *operator) reuse(d *hostDisk) {
 		}
 		if p != nil {
 			x := p.disks.policy.At(pathOf(d))
-			if x != nil && (x.State == policy.Open || x.State == policy.Opening || x.State == policy.Probing) { // it knows less, and will let go of it
+			if x != nil && (x.State == diskpolicy.Open || x.State == diskpolicy.Opening || x.State == diskpolicy.Probing) { // it knows less, and will let go of it
 				o.reuse(d)
 				return
 			}

@@ -1,4 +1,4 @@
-// Package sim runs whole clusters in one goroutine: the production state machines (cluster.Node, store.Disk over crashable
+// Package sim runs whole clusters in one goroutine: the production state machines (core.Node, store.Disk over crashable
 // memory devices, the memory twin of store/raftlog) under a virtual clock, a virtual Ethernet, virtual peer connections and
 // initiators that behave like real ones.
 //

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"clade/aoe/initiator"
-	"clade/cluster/report"
-	"clade/cluster/wire"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )

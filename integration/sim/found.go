@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/membership/consensus"
 	"clade/store/raftlog"

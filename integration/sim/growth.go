@@ -3,7 +3,7 @@ package sim
 import (
 	"fmt"
 
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/membership"
 )
 

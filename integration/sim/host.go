@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"clade/aoe"
-	"clade/cluster/lease"
-	"clade/cluster/wire"
+	"clade/cluster/core/lease"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 	"clade/store/raftlog"

@@ -1,7 +1,7 @@
 package sim
 
 import (
-	"clade/cluster"
+	"clade/cluster/core"
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
@@ -138,7 +138,7 @@ func (c *invariants) owner(p *process) {
 }
 
 // waitSet checks I1: commits wait for every disk that is in-sync according to Raft, in this node's state and in the newest one.
-func (c *invariants) waitSet(p *process, o cluster.OwnerView) {
+func (c *invariants) waitSet(p *process, o core.OwnerView) {
 	w := raid.NewDiskSet(o.Status.Waiting...)
 	for _, h := range c.w.hosts {
 		if h.proc == nil || !h.proc.current() {

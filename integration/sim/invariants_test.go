@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 	"clade/store"

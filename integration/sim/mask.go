@@ -6,7 +6,7 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator/load/register"
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/membership"
 )
 

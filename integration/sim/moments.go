@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"clade/aoe/initiator/load/register"
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster"
-	"clade/cluster/policy"
+	"clade/cluster/core"
+	"clade/cluster/core/diskpolicy"
 	"clade/integration/rules"
 	"clade/membership"
 	"clade/raid/blockmap"
@@ -36,12 +36,12 @@ type mutation struct {
 
 func setRaid(name string)       { owner.MutateAll(name) }
 func setMembership(name string) { membership.Mutation = name }
-func setCluster(name string)    { cluster.Mutate(name) }
+func setCluster(name string)    { core.Mutate(name) }
 func setStore(name string)      { store.Mutate(name) }
 
 func init() {
 	setCluster(rules.Off())
-	policy.Mutate(rules.Off())
+	diskpolicy.Mutate(rules.Off())
 }
 
 // mutations are the rules that whole clusters can be tried without. Always tried are those that they notice within a few seeds; each
@@ -123,7 +123,7 @@ var mutations = []mutation{
 	{name: "PARITY_IN_SYNC", tweak: moving, set: setMembership, rule: "new parity is stale until it is filled (A.6, T15)"},
 	{name: "T16", tweak: moving, set: setRaid, rule: "every batch goes to the twins of another layout, too (A.6)"},
 	{name: "T18", tweak: moving, set: setRaid, rule: "what a disk has missed of these is copied again (A.6)"},
-	{name: "LATE_DISK", always: true, tweak: failing, set: policy.Mutate, rule: "a late recovery takes no number from another disk"},
+	{name: "LATE_DISK", always: true, tweak: failing, set: diskpolicy.Mutate, rule: "a late recovery takes no number from another disk"},
 	{name: "PARENT_PIN", always: true, clones: true, set: setCluster, rule: "a clone pins its origin snapshot"},
 	{name: "INHERIT_PART", always: true, clones: true, set: blockmap.Mutate, rule: "a partial write fetches its block"},
 	{name: "INHERIT_ZEROS", clones: true, set: blockmap.Mutate, rule: "zeros over an inherited block are stored"},

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"clade/aoe"
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )

@@ -3,7 +3,7 @@ package sim
 import (
 	"bytes"
 
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 	"clade/raid"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"clade/aoe"
-	"clade/cluster"
-	"clade/cluster/front"
-	"clade/cluster/wire"
+	"clade/cluster/core"
+	"clade/cluster/core/front"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/membership/consensus"
 	"clade/membership/plan"
@@ -26,7 +26,7 @@ type process struct {
 	w       *world
 	index   int
 	number  int
-	node    *cluster.Node
+	node    *core.Node
 	rnd     random
 	dead    bool
 	paused  bool
@@ -65,7 +65,7 @@ func newProcess(h *host, number int, proof raid.Term) (*process, error) {
 	p.sockets = make([][]front.SANFrame, w.shape.paths)
 	p.joined, p.all = make([][]aoe.MAC, w.shape.paths), make([]bool, w.shape.paths)
 	var err error
-	p.node, err = cluster.New(p.now(), cluster.Options{
+	p.node, err = core.New(p.now(), core.Options{
 		ID: h.id(), Cluster: h.cluster, Shelf: simShelf, Info: w.nodeInfo(h.index), Storage: h.log, Revoked: h.revoked(),
 		ProofTerm: proof, Paths: w.shape.paths, PathMACs: h.macs, Seed: p.rnd.Uint64(), CacheBytes: w.shape.cacheBytes,
 		Owner: owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: 5 * second, Lend: store.Lend},
@@ -390,7 +390,7 @@ func (p *process) sendFrames(frames []front.TxFrame) {
 	}
 }
 
-func (p *process) sendPeers(out []cluster.PeerOut) {
+func (p *process) sendPeers(out []core.PeerOut) {
 	for _, m := range out {
 		if m.Msg.Request != nil {
 			p.w.checks.request(m.Msg.Request)
@@ -463,7 +463,7 @@ func (p *process) complete() {
 	}
 }
 
-func (p *process) meta(ws []cluster.MetaWrite) {
+func (p *process) meta(ws []core.MetaWrite) {
 	for _, m := range ws {
 		if m.Term != 0 {
 			p.after(p.rnd.delay(p.w.shape.disk.syncNs), func() {
@@ -506,19 +506,19 @@ func (p *process) link(changes []front.LinkChange) {
 	}
 }
 
-func (p *process) event(e cluster.Event) {
+func (p *process) event(e core.Event) {
 	switch e.Kind {
-	case cluster.EventBooted:
+	case core.EventBooted:
 		row := p.node.State().Node(p.h.id())
 		if row == nil { // booted and removed in what was applied at once
 			return
 		}
 		p.bootedTerm = row.Term
 		p.note("booted: term %d", p.bootedTerm)
-	case cluster.EventTermEnded:
+	case core.EventTermEnded:
 		p.bootedTerm = 0
 		p.note("term ended")
-	case cluster.EventRaft, cluster.EventDropped:
+	case core.EventRaft, core.EventDropped:
 		if p.w.tl.echo != nil {
 			p.note("%s", e.Text)
 		}

@@ -8,8 +8,8 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
-	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
 )

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"clade/cluster"
+	"clade/cluster/core"
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
-	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid"
 )
@@ -200,7 +200,7 @@ func (k *keeper) readNew(h *volumeHistory, list []wire.Snapshot) {
 }
 
 // read reads all blocks of a snapshot that initiators have ever sent a write for, a few at a time.
-func (k *keeper) read(h *volumeHistory, o *cluster.OwnerView, list []wire.Snapshot, s *wire.Snapshot) {
+func (k *keeper) read(h *volumeHistory, o *core.OwnerView, list []wire.Snapshot, s *wire.Snapshot) {
 	have, _ := o.Map.Blocks.Snapshots.Have()
 	gen := uint32(0)
 	for _, x := range have.Snapshots {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"clade/aoe/initiator"
-	"clade/cluster/wire"
+	"clade/cluster/core/wire"
 )
 
 // TestSnapshotSeeds takes, shows, deletes and rolls back snapshots while nodes and disks fail, and the disks run full.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"clade/aoe/initiator"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/integration/lab"
 	"clade/membership"
 )

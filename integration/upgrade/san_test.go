@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"clade/aoe/initiator"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/integration/lab"
 	"clade/integration/need"
 	"clade/integration/torture"

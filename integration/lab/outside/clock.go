@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"clade/cluster/clock"
+	"clade/cluster/local/clock"
 )
 
 // ClockVariable names the file in which a lab says how far a node's wall clock is shifted.

@@ -17,7 +17,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/aoe/initiator/nbd"
-	"clade/cluster/guardian"
+	"clade/cluster/local/guardian"
 	"clade/cmd/clade/internal/machine"
 )
 

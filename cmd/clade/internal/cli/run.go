@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/daemon"
 	"clade/cluster/refusal"
-	"clade/cluster/runtime"
 	"clade/membership"
 )
 
@@ -46,7 +46,7 @@ func Run(root *cobra.Command, args []string) int {
 	root.SetArgs(args)
 	cmd, err := root.ExecuteC()
 	defer func() {
-		if w, ok := root.ErrOrStderr().(*runtime.LogWriter); ok {
+		if w, ok := root.ErrOrStderr().(*daemon.LogWriter); ok {
 			w.Flush(logFlushMax)
 		}
 	}()

@@ -12,7 +12,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/raid"
 )
 

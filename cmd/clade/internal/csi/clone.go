@@ -16,7 +16,7 @@ import (
 
 	"clade/cluster/admin"
 	resources "clade/cluster/api"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 )
 
 // A volume with a content source is a thin volume into which the cluster copies a snapshot. The volume itself knows which snapshot it is receiving

@@ -19,9 +19,9 @@ import (
 	"clade/cluster/admin"
 	resources "clade/cluster/api"
 	"clade/cluster/client"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/machine"
@@ -137,10 +137,10 @@ func (a *api) translate(err error) error {
 }
 
 // status returns the cluster as the node sees it. A node without a leader may know nothing of what the others have decided.
-func (a *api) status(ctx context.Context) (s *runtime.Status, err error) {
+func (a *api) status(ctx context.Context) (s *daemon.Status, err error) {
 	const electionMax = 5 * time.Second
 	if !machine.Await(ctx, electionMax, func() bool {
-		s = &runtime.Status{Status: &report.Status{}}
+		s = &daemon.Status{Status: &report.Status{}}
 		err = a.call(ctx, 10*time.Second, http.MethodGet, admin.PathStatus, nil, s)
 		return err != nil || s.Leader != 0
 	}) {
@@ -158,7 +158,7 @@ func (a *api) update(ctx context.Context, v *report.VolumeStatus, change resourc
 }
 
 // latest returns a status that includes everything that was committed before the call.
-func (a *api) latest(ctx context.Context) (*runtime.Status, error) {
+func (a *api) latest(ctx context.Context) (*daemon.Status, error) {
 	if err := a.node.Sync(ctx); err != nil {
 		return nil, a.translate(err)
 	}
@@ -166,8 +166,8 @@ func (a *api) latest(ctx context.Context) (*runtime.Status, error) {
 }
 
 // volume finds a volume by its CSI id. Its absence lets a detach succeed, so that is never concluded from a status that may lag.
-func (a *api) volume(ctx context.Context, id string) (*runtime.Status, *report.VolumeStatus, error) {
-	for _, ask := range []func(context.Context) (*runtime.Status, error){a.status, a.latest} {
+func (a *api) volume(ctx context.Context, id string) (*daemon.Status, *report.VolumeStatus, error) {
+	for _, ask := range []func(context.Context) (*daemon.Status, error){a.status, a.latest} {
 		s, err := ask(ctx)
 		if err != nil {
 			return nil, nil, err

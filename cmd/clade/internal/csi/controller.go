@@ -16,10 +16,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"clade/cluster/admin/service"
 	resources "clade/cluster/api"
+	"clade/cluster/core/report"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/resource"
 	"clade/cmd/clade/internal/machine"
 )
 
@@ -101,7 +101,7 @@ func (c *controller) DeleteVolume(ctx context.Context, req *spec.DeleteVolumeReq
 		if !unused {
 			return status.Errorf(codes.FailedPrecondition, "%s is in use by %s", v.Address, strings.Join(users(v), ", "))
 		}
-		if err := resource.CheckNoClones(v.Address, v.Clones); err != nil {
+		if err := service.CheckNoClones(v.Address, v.Clones); err != nil {
 			return a.translate(err)
 		}
 		if err := a.keepsSnapshots(ctx, v); err != nil {

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	resources "clade/cluster/api"
+	"clade/cluster/core/report"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
 	"clade/membership"
 )
 

@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"clade/aoe"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -90,7 +90,7 @@ func TestParameters(t *testing.T) {
 }
 
 func TestEverySlotIsUsedAndRestsAfterwards(t *testing.T) {
-	s := &runtime.Status{Status: &report.Status{}}
+	s := &daemon.Status{Status: &report.Status{}}
 	for id := range raid.VolumeID(membership.MaxVolumes) {
 		slot, err := freeSlot(s)
 		if err != nil || int(slot) != int(id+1)%membership.MaxVolumes {

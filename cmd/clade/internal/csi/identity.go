@@ -8,7 +8,7 @@ import (
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"clade/cluster/runtime"
+	"clade/cluster/daemon"
 )
 
 // identity is the service that says what the plugin is.
@@ -20,7 +20,7 @@ type identity struct {
 
 // GetPluginInfo implements spec.IdentityServer.
 func (i *identity) GetPluginInfo(context.Context, *spec.GetPluginInfoRequest) (*spec.GetPluginInfoResponse, error) {
-	return &spec.GetPluginInfoResponse{Name: i.name, VendorVersion: runtime.Version}, nil
+	return &spec.GetPluginInfoResponse{Name: i.name, VendorVersion: daemon.Version}, nil
 }
 
 // GetPluginCapabilities describes the plugin as a whole, whichever services this process runs: the specification asks for that.

@@ -16,7 +16,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"clade/cluster/runtime"
+	"clade/cluster/daemon"
 )
 
 func example(t *testing.T, name string) string {
@@ -86,8 +86,8 @@ func TestManifestsFitTheProgram(t *testing.T) {
 				mounted = append(mounted, m["mountPath"].(string))
 			}
 			accepts(t, c.Args, mounted)
-			if plugins++; !strings.HasSuffix(c.Image, ":"+runtime.Version) {
-				t.Errorf("the image %s is not of version %s", c.Image, runtime.Version)
+			if plugins++; !strings.HasSuffix(c.Image, ":"+daemon.Version) {
+				t.Errorf("the image %s is not of version %s", c.Image, daemon.Version)
 			}
 		}
 	}

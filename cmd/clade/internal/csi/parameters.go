@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 
-	"clade/cluster/config"
-	"clade/cluster/report"
-	"clade/cluster/resource"
-	"clade/cluster/runtime"
+	"clade/cluster/admin/service"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
+	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -80,11 +80,11 @@ func parseParameters(given map[string]string) (*parameters, error) {
 }
 
 // placement returns the layout and the failure domain that such a volume would get now.
-func (p *parameters) placement(s *runtime.Status) (raid.Layout, membership.FailureDomain, error) {
+func (p *parameters) placement(s *daemon.Status) (raid.Layout, membership.FailureDomain, error) {
 	if p.layout.K != 0 {
 		return p.layout, p.domain, nil
 	}
-	layout, domain, err := resource.DefaultLayout(s.Status, nil, p.domain == "" || p.domain == membership.DomainMachine)
+	layout, domain, err := service.DefaultLayout(s.Status, nil, p.domain == "" || p.domain == membership.DomainMachine)
 	return layout, cmp.Or(p.domain, domain), err
 }
 

@@ -20,8 +20,8 @@ import (
 
 	"clade/cluster/admin"
 	resources "clade/cluster/api"
-	"clade/cluster/report"
-	"clade/cluster/wire"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 )
 
 // snapshot is one with the serial number of its volume. It lies in that volume, so its CSI id names both.

@@ -13,8 +13,8 @@ import (
 
 	"clade/cluster/admin"
 	"clade/cluster/api"
+	"clade/cluster/daemon"
 	"clade/cluster/refusal"
-	"clade/cluster/runtime"
 )
 
 // completeMax is how long shell completion waits for a node that does not answer, while the user is typing.
@@ -139,7 +139,7 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 }
 
 // completeVolume offers the names and the addresses of the volumes.
-func completeVolume(s *runtime.Status, suffix, typed string) (out []cobra.Completion) {
+func completeVolume(s *daemon.Status, suffix, typed string) (out []cobra.Completion) {
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		facts := fmt.Sprintf(", %s, %s", humanize.IBytes(v.SizeBytes), v.Health)
@@ -154,7 +154,7 @@ func completeVolume(s *runtime.Status, suffix, typed string) (out []cobra.Comple
 }
 
 // completeSnapshot offers the snapshots of the volume that stands before the @.
-func completeSnapshot(ctx context.Context, t *Target, s *runtime.Status, typed string) (out []cobra.Completion) {
+func completeSnapshot(ctx context.Context, t *Target, s *daemon.Status, typed string) (out []cobra.Completion) {
 	volume, _, _ := strings.Cut(typed, "@")
 	v, err := findVolume(s, volume)
 	if err != nil {

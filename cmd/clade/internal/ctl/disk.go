@@ -16,10 +16,10 @@ import (
 	"clade/cluster/admin"
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/disks"
-	"clade/cluster/format"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
+	"clade/cluster/daemon/disks"
+	"clade/cluster/local/diskformat"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -44,7 +44,7 @@ func diskListCommand(t *Target) *cobra.Command {
 
 ALLOCATED is the space reserved for volumes and snapshots, and WRITTEN the part of it
 that holds data. ALLOCATED and FREE add up to CAPACITY. All figures include parity.`,
-		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
+		RunE: t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
 			all := struct {
 				Disks []report.DiskStatus `json:"disks"`
 				Local []disks.Local       `json:"local"`
@@ -54,7 +54,7 @@ that holds data. ALLOCATED and FREE add up to CAPACITY. All figures include pari
 	}
 }
 
-func printDisks(w io.Writer, s *runtime.Status) {
+func printDisks(w io.Writer, s *daemon.Status) {
 	tw := cli.PlainTable(w, "DISK", "NODE", "STATE", "WRITTEN", "ALLOCATED", "FREE", "CAPACITY", "PATH")
 	for i := range s.Disks {
 		d := &s.Disks[i]
@@ -123,9 +123,9 @@ func (f *deviceFlags) parse(cmd *cobra.Command, t *Target, path string) (err err
 }
 
 // added returns a new disk as the commands print it. After a dry run, d is nil.
-func (f *deviceFlags) added(d *api.Disk) *format.Added {
+func (f *deviceFlags) added(d *api.Disk) *diskformat.Added {
 	d = cmp.Or(d, &api.Disk{})
-	return &format.Added{Path: f.Path, Disk: d.ID, UUID: d.UUID, CapacityMiB: d.CapacityBytes >> 20,
+	return &diskformat.Added{Path: f.Path, Disk: d.ID, UUID: d.UUID, CapacityMiB: d.CapacityBytes >> 20,
 		Destroyed: d.Destroyed}
 }
 
@@ -187,7 +187,7 @@ it loses nothing.`,
 			}
 			return cli.ExactArgs(2)(cmd, args)
 		},
-		RunE: about(t, findDisk, func(cmd *cobra.Command, args []string, s *runtime.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, args []string, s *daemon.Status, d *report.DiskStatus) error {
 			if f.undo {
 				return f.evacuate(cmd, t, s, d)
 			}
@@ -220,9 +220,9 @@ it loses nothing.`,
 }
 
 // printReplaced says what becomes of a disk that was replaced, or would be.
-func printReplaced(cmd *cobra.Command, t *Target, r *format.Added, old *report.DiskStatus, dryRun bool) error {
+func printReplaced(cmd *cobra.Command, t *Target, r *diskformat.Added, old *report.DiskStatus, dryRun bool) error {
 	out := struct {
-		*format.Added
+		*diskformat.Added
 		Replaces raid.DiskID `json:"replaces"`
 		DryRun   bool        `json:"dry_run,omitempty"`
 	}{r, old.ID, dryRun}
@@ -249,7 +249,7 @@ func printReplaced(cmd *cobra.Command, t *Target, r *format.Added, old *report.D
 }
 
 // PrintDiskAdded shows a disk that was formatted.
-func PrintDiskAdded(w io.Writer, r *format.Added) {
+func PrintDiskAdded(w io.Writer, r *diskformat.Added) {
 	fmt.Fprintf(w, "disk %d: %s, capacity %s\n", r.Disk, r.Path, humanize.IBytes(r.CapacityMiB<<20))
 	if r.Destroyed != "" {
 		fmt.Fprintf(w, "destroyed there: %s\n", r.Destroyed)
@@ -267,7 +267,7 @@ detached. PATH is where the disk is now. Omit it if the disk was attached here b
 or if config.toml names it.`,
 		Example: "  clade disk attach 3 /dev/sdc",
 		Args:    cli.Args(cobra.RangeArgs(1, 2)),
-		RunE: about(t, findDisk, func(cmd *cobra.Command, args []string, s *runtime.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, args []string, s *daemon.Status, d *report.DiskStatus) error {
 			if len(args) == 2 {
 				return attachPath(cmd, t, d, args[1])
 			}
@@ -292,7 +292,7 @@ func attachPath(cmd *cobra.Command, t *Target, d *report.DiskStatus, path string
 	if err != nil {
 		return cli.Fail(cli.Usage, "", "%w", err)
 	}
-	var r format.Added
+	var r diskformat.Added
 	if err := t.call(cmd.Context(), http.MethodPost, admin.PathDisk, disks.AddRequest{Path: path, Attach: uint32(d.ID)}, &r); err != nil {
 		return err
 	}
@@ -309,7 +309,7 @@ func diskDetachCommand(t *Target) *cobra.Command {
 The disk is neither read nor written until you attach it again, to this node or another,
 with 'clade disk attach'. Volumes that depend on it stop until then.`,
 		Args: cli.ExactArgs(1),
-		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *runtime.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *daemon.Status, d *report.DiskStatus) error {
 			if err := cli.Confirm(cmd, yes, "Disk %d (%s on node %s) is not used until it is attached again. %s", d.ID, d.Label, d.NodeName,
 				stopText(d.NeededBy)); err != nil {
 				return err
@@ -346,7 +346,7 @@ func diskRemoveCommand(t *Target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "remove DISK", Short: "Remove an unused disk from the cluster", Args: cli.ExactArgs(1),
-		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, _ *runtime.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, _ *daemon.Status, d *report.DiskStatus) error {
 			kept := ""
 			if d.KeepsMiB > 0 {
 				kept = fmt.Sprintf(" It may have the only copy of %s of orphaned data, left from clade recover.",

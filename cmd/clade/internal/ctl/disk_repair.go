@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/disks"
-	"clade/cluster/recovery"
+	"clade/cluster/daemon"
+	"clade/cluster/daemon/disks"
 	"clade/cluster/refusal"
-	"clade/cluster/runtime"
+	"clade/cluster/setup/recovery"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/machine"
 )
@@ -96,7 +96,7 @@ func awaitUse(ctx context.Context, t *Target, done []recovery.DiskRepair) {
 	}
 }
 
-func inUse(s *runtime.Status, uuid string) bool {
+func inUse(s *daemon.Status, uuid string) bool {
 	return slices.ContainsFunc(s.LocalDisks, func(d disks.Local) bool { return d.UUID == uuid && d.State == "open" })
 }
 

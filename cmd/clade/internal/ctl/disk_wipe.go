@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"clade/cluster/admin"
-	"clade/cluster/format"
+	"clade/cluster/local/diskformat"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
@@ -36,16 +36,16 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 			if err != nil {
 				return cli.Fail(cli.Usage, "", "%w", err)
 			}
-			opt := format.WipeOptions{Dir: t.Dir, Path: path, Destroy: destroy, Agreed: func(holds string) error {
+			opt := diskformat.WipeOptions{Dir: t.Dir, Path: path, Destroy: destroy, Agreed: func(holds string) error {
 				return cli.Confirm(cmd, yes, "This DESTROYS what %s holds: %s.", path, holds)
 			}}
 			if _, err := t.Status(cmd.Context()); err == nil { // most disks are wiped where no node runs
-				opt.Ask = func(q format.UseRequest) (*format.Use, error) {
-					u := &format.Use{}
+				opt.Ask = func(q diskformat.UseRequest) (*diskformat.Use, error) {
+					u := &diskformat.Use{}
 					return u, t.call(cmd.Context(), http.MethodPost, admin.PathDiskUse, q, u)
 				}
 			}
-			held, err := format.Wipe(opt)
+			held, err := diskformat.Wipe(opt)
 			if err != nil {
 				return SayDestroy(cmd, args, err)
 			}

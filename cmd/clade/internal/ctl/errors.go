@@ -3,7 +3,7 @@ package ctl
 import (
 	"errors"
 
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"

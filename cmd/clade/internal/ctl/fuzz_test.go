@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/resource"
+	"clade/cluster/admin/service"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -20,7 +20,7 @@ func FuzzVolumeFlags(f *testing.F) {
 		cmd.Flags().Int("slot", slot, "")
 		cmd.Flag("slot").Changed, flags.name = true, "db"
 		c, err := flags.spec(cmd)
-		if err != nil || resource.CheckVolumeSpec(c) != nil {
+		if err != nil || service.CheckVolumeSpec(c) != nil {
 			return
 		}
 		if *c.Slot != slot || slot > membership.MaxSlot || uint64(c.Disks[0]) != uint64(disk) || c.SizeBytes%4096 != 0 {

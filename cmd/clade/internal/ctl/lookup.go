@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/machine"
 )

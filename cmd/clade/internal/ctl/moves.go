@@ -12,8 +12,8 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -24,7 +24,7 @@ type movesResult struct {
 	Moves []report.Move `json:"moves"`
 }
 
-func movesOf(s *runtime.Status) movesResult {
+func movesOf(s *daemon.Status) movesResult {
 	return movesResult{s.Moving, append([]report.Move{}, s.Moves...)} // a node of a former release has none
 }
 
@@ -32,7 +32,7 @@ func movesOf(s *runtime.Status) movesResult {
 func NewMovesCommand() *cobra.Command {
 	var t Target
 	var wait bool
-	list := t.withStatus(func(cmd *cobra.Command, s *runtime.Status) (err error) {
+	list := t.withStatus(func(cmd *cobra.Command, s *daemon.Status) (err error) {
 		if wait {
 			if s, err = t.awaitMoves(cmd); err != nil {
 				return err
@@ -114,7 +114,7 @@ pinned volumes: pin those first, with 'clade volume migrate VOLUME --disks DISKS
 		Example: "  clade rebalance on --dry-run\n  clade rebalance off",
 	}, on, setMovingCommand(&t, "off", "Turn automatic rebalancing off; new disks get only new data",
 		&membership.SetMoving{Rebalance: &no}, "automatic rebalancing is off; migrated data stays where it is"))
-	cmd.RunE = t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
+	cmd.RunE = t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
 		return t.Print(cmd, movesOf(s), func(w io.Writer) {
 			fmt.Fprintf(w, "automatic rebalancing is %s\n", map[bool]string{true: "on", false: "off"}[s.Moving.Spread])
 		})
@@ -123,7 +123,7 @@ pinned volumes: pin those first, with 'clade volume migrate VOLUME --disks DISKS
 }
 
 // printMoves writes the lines of the status.
-func printMoves(w io.Writer, s *runtime.Status) {
+func printMoves(w io.Writer, s *daemon.Status) {
 	for i := range s.Moves {
 		if i == 0 {
 			fmt.Fprintln(w)
@@ -140,7 +140,7 @@ var reasonWords = map[string]string{
 	report.MoveHeal: "rebuild", report.MoveEmpty: "evacuate", report.MoveSpread: "rebalance", "room": "free space",
 }
 
-func printMoveTable(w io.Writer, s *runtime.Status) {
+func printMoveTable(w io.Writer, s *daemon.Status) {
 	if len(s.Moves) == 0 {
 		fmt.Fprintln(w, "no migration is in progress")
 	} else {
@@ -179,7 +179,7 @@ const (
 )
 
 // awaitMoves waits until nothing moves, and prints the progress from time to time.
-func (t *Target) awaitMoves(cmd *cobra.Command) (*runtime.Status, error) {
+func (t *Target) awaitMoves(cmd *cobra.Command) (*daemon.Status, error) {
 	went, said := time.Now(), time.Now()
 	for {
 		s, err := t.Status(cmd.Context())

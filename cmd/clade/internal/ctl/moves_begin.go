@@ -15,11 +15,11 @@ import (
 	"golang.org/x/term"
 
 	"clade/cluster/admin"
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/report"
-	"clade/cluster/resource"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -52,7 +52,7 @@ type begun struct {
 
 // plan asks the node which moves there would be after a command.
 func (t *Target) plan(ctx context.Context, c membership.Body) (moves []report.Move, err error) {
-	q, err := resource.Proposal(c)
+	q, err := service.Proposal(c)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ For a failed disk, it refuses only if no volume can be rebuilt.
 The command returns immediately. 'clade status' says when you can pull the disk.`,
 		Example: "  clade disk evacuate 3 --dry-run\n  clade disk evacuate 3\n  clade disk evacuate 3 --undo",
 		Args:    cli.ExactArgs(1),
-		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *runtime.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *daemon.Status, d *report.DiskStatus) error {
 			return f.evacuate(cmd, t, s, d)
 		}),
 	}
@@ -162,7 +162,7 @@ The command returns immediately. 'clade status' says when you can pull the disk.
 	return cmd
 }
 
-func (f *moveFlags) evacuate(cmd *cobra.Command, t *Target, s *runtime.Status, d *report.DiskStatus) error {
+func (f *moveFlags) evacuate(cmd *cobra.Command, t *Target, s *daemon.Status, d *report.DiskStatus) error {
 	done := fmt.Sprintf("disk %d is being evacuated", d.ID)
 	if f.undo {
 		done = fmt.Sprintf("disk %d stays in use; migrated data stays where it is", d.ID)
@@ -195,7 +195,7 @@ nodes stay degraded, and the node stays in the list, until you add a node.
 The command returns immediately. 'clade status' says when you can power the node off.`,
 		Example: "  clade node retire n1 --dry-run\n  clade node retire n1\n  clade node retire n1 --undo",
 		Args:    cli.ExactArgs(1),
-		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *runtime.Status, n *report.NodeStatus) error {
+		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *daemon.Status, n *report.NodeStatus) error {
 			done := fmt.Sprintf("node %s is being retired, and leaves the cluster when it is empty", n.Name)
 			stay := slices.DeleteFunc(slices.Clone(s.Nodes), func(x report.NodeStatus) bool { return x.ID == n.ID || x.Retiring || x.Leaving })
 			if f.undo {
@@ -244,7 +244,7 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 'clade handoff'.`,
 		Example: "  clade volume migrate e7.1 --disks 4,5,6 --dry-run\n  clade volume migrate e7.1 --layout 4+2",
 		Args:    cli.ExactArgs(1),
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
 			on, err := diskSet(cmd, disks)
 			if err == nil {
 				err = t.known(cmd.Context(), on)

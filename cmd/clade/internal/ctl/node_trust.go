@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/core/report"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"

@@ -14,7 +14,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )

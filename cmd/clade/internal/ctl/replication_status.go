@@ -13,8 +13,8 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
+	"clade/cluster/core/report"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
 	"clade/cmd/clade/internal/cli"
 )
 

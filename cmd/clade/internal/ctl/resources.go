@@ -6,7 +6,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 )
 

@@ -11,14 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin"
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/config"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/daemon"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/resource"
-	"clade/cluster/runtime"
-	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid/blockmap"
 )
@@ -172,7 +172,7 @@ is exported, has clones, or is the base of an unfinished receive cannot be delet
 			if err != nil {
 				return err
 			}
-			if err := resource.CheckNoClones("snapshot "+args[0], s.Clones); err != nil {
+			if err := service.CheckNoClones("snapshot "+args[0], s.Clones); err != nil {
 				return t.explain(err)
 			}
 			if err := cli.Confirm(cmd, yes, "Snapshot %s, taken at %s UTC, will be lost.",
@@ -241,7 +241,7 @@ because its cache no longer matches the volume.`,
 // closed refuses a rollback while hosts have the volume open. The owner checks again.
 func (t *Target) closed(ctx context.Context, v *report.VolumeStatus, to *wire.Snapshot) error {
 	var open []string
-	_, _ = t.WaitFor(ctx, closeMax, func(s *runtime.Status) bool { // what else is wrong shows with the request
+	_, _ = t.WaitFor(ctx, closeMax, func(s *daemon.Status) bool { // what else is wrong shows with the request
 		open = nil
 		if now, err := findVolume(s, v.Address); err == nil {
 			for _, c := range now.Clients {

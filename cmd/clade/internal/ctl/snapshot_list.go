@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )

@@ -20,10 +20,10 @@ import (
 
 	"clade/cluster/admin"
 	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/transfers"
-	"clade/cluster/wire"
+	"clade/cluster/snapcopy"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid"
 	"clade/raid/blockmap/transfer"
@@ -33,12 +33,12 @@ import (
 type received struct {
 	Volume     string `json:"volume"`
 	volumeName string
-	transfers.Received
+	snapcopy.Received
 	Created bool     `json:"created"`          // the volume
 	Layout  string   `json:"layout,omitempty"` // of the volume, if it was created
 	Deleted []string `json:"deleted"`          // snapshots, by --keep
 
-	Before []transfers.Received `json:"before,omitempty"` // of several streams, all but the last
+	Before []snapcopy.Received `json:"before,omitempty"` // of several streams, all but the last
 }
 
 func snapshotReceiveCommand(t *Target) *cobra.Command {
@@ -265,7 +265,7 @@ func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header) 
 }
 
 // pour sends a stream to a volume. If it succeeds, all of the stream has been read, also if the volume had it: so its sender succeeds, too.
-func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, one *transfer.Cutter) (got transfers.Received, err error) {
+func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, one *transfer.Cutter) (got snapcopy.Received, err error) {
 	stream := &lockedReader{r: one}
 	resp, err := t.open(ctx, http.MethodPost, fmt.Sprint(admin.PathReceive, "?volume=", uint64(v.ID)), stream)
 	switch e, answered := errors.AsType[*api.Error](err); {

@@ -14,10 +14,10 @@ import (
 	"golang.org/x/term"
 
 	"clade/cluster/admin"
-	"clade/cluster/config"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/wire"
 	"clade/cmd/clade/internal/cli"
 )
 

@@ -14,10 +14,10 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
-	"clade/cluster/report"
-	"clade/cluster/resource"
-	"clade/cluster/runtime"
-	"clade/cluster/wire"
+	"clade/cluster/admin/service"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -115,7 +115,7 @@ type resyncMark struct {
 }
 
 // print shows a bar and the time left for each resync.
-func (r resyncRates) print(w io.Writer, s *runtime.Status) {
+func (r resyncRates) print(w io.Writer, s *daemon.Status) {
 	for _, v := range s.Volumes {
 		for _, x := range v.Resync {
 			key := fmt.Sprintf("%s/%d", v.Address, x.Disk)
@@ -130,7 +130,7 @@ func (r resyncRates) print(w io.Writer, s *runtime.Status) {
 }
 
 // printFilling shows how far the disks have come that lack data. The node has measured their pace.
-func printFilling(w io.Writer, s *runtime.Status) {
+func printFilling(w io.Writer, s *daemon.Status) {
 	for i, f := range s.Filling {
 		left := ""
 		if f.LeftNs != 0 {
@@ -162,7 +162,7 @@ func timeLeft(m resyncMark, done, total int, nowMs int64) string {
 }
 
 // printStatus writes what fits a screen.
-func printStatus(w io.Writer, s *runtime.Status, events bool) {
+func printStatus(w io.Writer, s *daemon.Status, events bool) {
 	leader := "none"
 	if s.LeaderName != "" {
 		leader = s.LeaderName
@@ -191,7 +191,7 @@ func printStatus(w io.Writer, s *runtime.Status, events bool) {
 	if len(s.Volumes) > 0 {
 		fmt.Fprintln(w)
 		printVolumes(w, s)
-		printReplicationSummary(w, resource.Replications(s.Status))
+		printReplicationSummary(w, service.Replications(s.Status))
 	}
 	if len(s.Nodes) > 0 && len(s.Disks) == 0 {
 		fmt.Fprintln(w, "\nno disks yet: clade disk add PATH")
@@ -214,7 +214,7 @@ func lease(valid bool) string {
 	return "cannot serve volumes now (it has no lease)"
 }
 
-func eventLine(e *runtime.HistoryEvent) string {
+func eventLine(e *daemon.HistoryEvent) string {
 	parts := []string{e.Kind}
 	if e.Volume != 0 {
 		parts = append(parts, fmt.Sprintf("slot %d", e.Slot))
@@ -235,7 +235,7 @@ func eventLine(e *runtime.HistoryEvent) string {
 	return line
 }
 
-func printNodes(w io.Writer, s *runtime.Status, rowsMax int) {
+func printNodes(w io.Writer, s *daemon.Status, rowsMax int) {
 	tw := cli.PlainTable(w, "NODE", "STATE", "ADDRESS", "OWNS", "SAN", "NOTE")
 	for i, n := range s.Nodes {
 		if rowsMax > 0 && i == rowsMax && len(s.Nodes) > rowsMax+1 {
@@ -265,7 +265,7 @@ func sanText(paths []wire.PathReport) string {
 	return fmt.Sprintf("%d/%d", good, len(paths))
 }
 
-func nodeNote(s *runtime.Status, n *report.NodeStatus) string {
+func nodeNote(s *daemon.Status, n *report.NodeStatus) string {
 	var notes []string
 	if n.ID == s.Self {
 		notes = append(notes, "this node")
@@ -287,7 +287,7 @@ func nodeNote(s *runtime.Status, n *report.NodeStatus) string {
 }
 
 // printVolumes prints the short table of the status.
-func printVolumes(w io.Writer, s *runtime.Status) {
+func printVolumes(w io.Writer, s *daemon.Status) {
 	head := []any{"VOLUME", "NAME", "SIZE", "LAYOUT", "HEALTH", "OWNER", "IN SYNC"}
 	tw := cli.PlainTable(w, append(head, originColumn(s.Volumes, nil)...)...)
 	for i := range s.Volumes {
@@ -305,10 +305,10 @@ func printVolumes(w io.Writer, s *runtime.Status) {
 }
 
 // WaitFor polls the status until done returns true, the time is over, or the command is interrupted.
-func (t *Target) WaitFor(ctx context.Context, limit time.Duration, done func(*runtime.Status) bool) (*runtime.Status, error) {
+func (t *Target) WaitFor(ctx context.Context, limit time.Duration, done func(*daemon.Status) bool) (*daemon.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	var last *runtime.Status
+	var last *daemon.Status
 	for {
 		s, err := t.Status(ctx)
 		if err == nil && done(s) {

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
 // printProblems says what is wrong, since when, what follows from it, and what to do.
-func printProblems(w io.Writer, s *runtime.Status) {
+func printProblems(w io.Writer, s *daemon.Status) {
 	findings := report.Findings(s.Problems)
 	for i := range findings {
 		if i == statusProblemsMax && !findings[i].Urgent {
@@ -38,7 +38,7 @@ func printProblems(w io.Writer, s *runtime.Status) {
 }
 
 // printStops says which nodes may stop now.
-func printStops(w io.Writer, s *runtime.Status) {
+func printStops(w io.Writer, s *daemon.Status) {
 	var may []string
 	var not []*report.NodeStatus
 	for i := range s.Nodes {

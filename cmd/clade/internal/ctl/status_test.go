@@ -9,21 +9,21 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/disks"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
-	"clade/cluster/san"
-	"clade/cluster/wire"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/daemon"
+	"clade/cluster/daemon/disks"
+	"clade/cluster/daemon/san"
 	"clade/raid"
 )
 
 // TestStatusHasOneStyleOfKeys: scripts read them.
 func TestStatusHasOneStyleOfKeys(t *testing.T) {
 	volume := report.VolumeStatus{Resync: []raid.ResyncStatus{{}}}
-	raw, err := json.Marshal(runtime.Status{Status: &report.Status{Nodes: []report.NodeStatus{{Paths: []wire.PathReport{{}}}},
+	raw, err := json.Marshal(daemon.Status{Status: &report.Status{Nodes: []report.NodeStatus{{Paths: []wire.PathReport{{}}}},
 		Disks:   []report.DiskStatus{{}},
 		Volumes: []report.VolumeStatus{volume}, Problems: []report.Problem{{}}}, LocalDisks: []disks.Local{{}}, SAN: []san.Path{{}},
-		Events: []runtime.HistoryEvent{{}}})
+		Events: []daemon.HistoryEvent{{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestStatusHasOneStyleOfKeys(t *testing.T) {
 // In a pipe, grep has to find every name, however long. The status still fits on one screen.
 func TestTablesCutNoNamesInAPipe(t *testing.T) {
 	long := strings.Repeat("n", 64)
-	s := &runtime.Status{Status: &report.Status{Name: "lab"}}
+	s := &daemon.Status{Status: &report.Status{Name: "lab"}}
 	for i := range 40 {
 		s.Nodes = append(s.Nodes, report.NodeStatus{ID: 1, Name: long, Addr: long, State: "unreachable", Draining: true, Witness: true})
 		s.Volumes = append(s.Volumes, report.VolumeStatus{Address: "e65534.254", Name: long, SizeBytes: 1<<57 + 1, Layout: "16+16", Health: "suspended",

@@ -21,7 +21,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"github.com/spf13/cobra"
 
-	"clade/cluster/runtime"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -162,7 +162,7 @@ func (t *Target) supportItems() []supportItem {
 		}},
 		{"metrics.txt", func(ctx context.Context) ([]byte, error) { return t.text(ctx, "/metrics") }},
 		{"goroutines.txt", func(ctx context.Context) ([]byte, error) { return t.text(ctx, "/debug/pprof/goroutine?debug=1") }},
-		{"version.txt", func(context.Context) ([]byte, error) { return []byte(runtime.Release() + "\n"), nil }},
+		{"version.txt", func(context.Context) ([]byte, error) { return []byte(daemon.Release() + "\n"), nil }},
 		file(filepath.Join(t.Dir, "config.toml"), plainConfig),
 		file(filepath.Join(t.Dir, "node.json"), plainJSON),
 		file(filepath.Join(t.Dir, "disks.json"), plainJSON),

@@ -11,7 +11,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )

@@ -9,9 +9,9 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -79,7 +79,7 @@ previous release.`,
 func upgradeStatusCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "List the release of each node, and what is left to do", Args: cli.Args(cobra.NoArgs),
-		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
+		RunE: t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
 			u, err := upgradeOf(s)
 			if err != nil {
 				return err
@@ -99,7 +99,7 @@ func upgradeFinishCommand(t *Target) *cobra.Command {
 All nodes must run the new release. After this no node can be downgraded,
 and no machine that runs the previous release can join.`,
 		Args: cli.Args(cobra.NoArgs),
-		RunE: t.withStatus(func(cmd *cobra.Command, s *runtime.Status) error {
+		RunE: t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
 			u, err := upgradeOf(s)
 			switch {
 			case err != nil:
@@ -127,7 +127,7 @@ and no machine that runs the previous release can join.`,
 }
 
 // upgradeOf says how far an upgrade to this program's release has come.
-func upgradeOf(s *runtime.Status) (*upgradeStatus, error) {
+func upgradeOf(s *daemon.Status) (*upgradeStatus, error) {
 	u := &upgradeStatus{FeatureLevel: s.FeatureLevel, Highest: membership.MaxFeatureLevel, Missing: []string{}, Nodes: []upgradeNode{}}
 	u.Finished = u.FeatureLevel >= u.Highest
 	for i := range s.Nodes {
@@ -182,7 +182,7 @@ func (u *upgradeStatus) brings() string {
 	return "This enables:\n" + out
 }
 
-func (u *upgradeStatus) print(w io.Writer, s *runtime.Status) {
+func (u *upgradeStatus) print(w io.Writer, s *daemon.Status) {
 	tw := cli.PlainTable(w, "NODE", "STATE", "RELEASE", "MAX LEVEL")
 	for _, n := range u.Nodes {
 		release := n.Release

@@ -12,12 +12,12 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/resource"
-	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -133,7 +133,7 @@ func (f *createFlags) takeName(cmd *cobra.Command, args []string) error {
 // create creates a volume that must not exist yet. It does not wait until the volume is served.
 func (t *Target) create(ctx context.Context, spec api.VolumeSpec) (v *api.Volume, _ error) {
 	spec.Name, spec.Exclusive, spec.NoWait = cmp.Or(spec.Name, "vol"+api.SlotPlaceholder), true, true
-	if err := resource.CheckVolumeSpec(spec); err != nil {
+	if err := service.CheckVolumeSpec(spec); err != nil {
 		return nil, cli.UsageError("%w", err)
 	}
 	err := t.do(func(c *client.Client) (err error) {
@@ -210,7 +210,7 @@ func (t *Target) known(ctx context.Context, disks raid.DiskSet) error {
 
 // await waits until a volume is there and, unless told not to, served; then it prints it.
 func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.VolumeID) error {
-	byID := func(s *runtime.Status) *report.VolumeStatus {
+	byID := func(s *daemon.Status) *report.VolumeStatus {
 		for i := range s.Volumes {
 			if s.Volumes[i].ID == id {
 				return &s.Volumes[i]
@@ -218,7 +218,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 		}
 		return nil
 	}
-	s, err := t.WaitFor(cmd.Context(), 15*time.Second, func(s *runtime.Status) bool {
+	s, err := t.WaitFor(cmd.Context(), 15*time.Second, func(s *daemon.Status) bool {
 		v := byID(s)
 		return v != nil && (f.noWait || v.Health == "healthy" || v.Health == "degraded")
 	})
@@ -269,8 +269,8 @@ The command refuses while a host has the volume open (see clade volume clients),
 you add --force. That host then gets no responses, even from a new volume in the same
 slot, until it has closed the device. A volume with clones cannot be deleted until each
 of them is flattened or deleted.`,
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
-			if err := resource.CheckNoClones("volume "+named(v), v.Clones); err != nil {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+			if err := service.CheckNoClones("volume "+named(v), v.Clones); err != nil {
 				return t.explain(err)
 			}
 			if !force {
@@ -281,7 +281,7 @@ of them is flattened or deleted.`,
 					return err
 				}
 			}
-			if warning := resource.DeletionWarning(v); warning != "" {
+			if warning := service.DeletionWarning(v); warning != "" {
 				warn(cmd, warning)
 			}
 			size := humanize.IBytes(v.SizeBytes)
@@ -303,7 +303,7 @@ of them is flattened or deleted.`,
 }
 
 // tolerance says how many failures a layout with parity survives.
-func tolerance(s *runtime.Status, l raid.Layout, domain membership.FailureDomain) string {
+func tolerance(s *daemon.Status, l raid.Layout, domain membership.FailureDomain) string {
 	of, too := "nodes", ", disks included"
 	if domain == membership.DomainMachine && len(s.Machines) > 0 {
 		of = "machines"

@@ -9,11 +9,11 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
+	"clade/cluster/core/report"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/resource"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid"
 )
@@ -110,7 +110,7 @@ func (f *createFlags) cloneSource(cmd *cobra.Command, t *Target, spec *api.Clone
 		return nil, cli.WrongUsage(cmd, "--size %s is less than the %s (%d bytes) of the source; leave it out",
 			f.size, humanize.IBytes(least), least)
 	}
-	if err := resource.CheckVolumeSpec(sized); err != nil {
+	if err := service.CheckVolumeSpec(sized); err != nil {
 		return nil, cli.WrongUsage(cmd, "%w", err)
 	}
 	return parent, nil

@@ -14,9 +14,9 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -29,7 +29,7 @@ const (
 
 func volumeFlattenCommand(t *Target) *cobra.Command {
 	var noWait, cancel bool
-	flatten := func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) error {
+	flatten := func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
 		ctx := cmd.Context()
 		var started *api.Result
 		err := t.do(func(c *client.Client) (err error) {

@@ -11,9 +11,9 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -48,7 +48,7 @@ the volume then hold stale data next to newer data: check file systems afterward
 
 Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possible.`,
 		Example: "  clade volume force db --dry-run\n  clade volume force db\n  clade volume force db --confirm db",
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, s *runtime.Status, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, s *daemon.Status, v *report.VolumeStatus) error {
 			if err := mayForce(s, v, oldData); err != nil {
 				return err
 			}
@@ -86,7 +86,7 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 }
 
 // mayForce says why a volume is not forced.
-func mayForce(s *runtime.Status, v *report.VolumeStatus, oldData bool) error {
+func mayForce(s *daemon.Status, v *report.VolumeStatus, oldData bool) error {
 	f := v.Forcing
 	bringBack := func() string {
 		return "Bring back one of " + f.Gone.Text() + ". If all are lost permanently: " +
@@ -127,7 +127,7 @@ func have(disks raid.DiskSet) string {
 	return disks.Text() + " have"
 }
 
-func planForce(s *runtime.Status, v *report.VolumeStatus) *forcePlan {
+func planForce(s *daemon.Status, v *report.VolumeStatus) *forcePlan {
 	p := &forcePlan{Volume: v.Address, Name: v.Name, Forcing: v.Forcing, GoneSinceMs: map[raid.DiskID]int64{}}
 	p.Clones = slices.Clone(v.Clones)
 	for i := range s.Volumes { // a clone comes after its parent

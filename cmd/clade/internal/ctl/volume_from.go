@@ -15,10 +15,10 @@ import (
 
 	"clade/cluster/admin"
 	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
-	"clade/cluster/report"
-	"clade/cluster/transfers"
-	"clade/cluster/wire"
+	"clade/cluster/snapcopy"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -72,7 +72,7 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 	if err != nil {
 		return err
 	}
-	var got transfers.Received
+	var got snapcopy.Received
 	if err := t.call(ctx, http.MethodPost, admin.PathClone, admin.CloneRequest{Vol: id, FromVol: of.ID, Name: x.Name}, &got); err != nil {
 		if ctx.Err() != nil {
 			return cli.Fail(cli.Failed, afterCopy(c, x, nil, false),

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
-	"clade/cluster/wire"
 	"clade/membership"
 	"clade/raid/blockmap/transfer"
 )

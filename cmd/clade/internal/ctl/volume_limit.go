@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -38,7 +38,7 @@ into frames; consecutive full frames count as one request, up to 256KiB.`,
 			}
 			return nil
 		},
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *runtime.Status, v *report.VolumeStatus) (err error) {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) (err error) {
 			var c api.LimitUpdate
 			if cmd.Flags().Changed("iops") {
 				c.IOPS = &to.IOPS
@@ -88,7 +88,7 @@ func limitValues(l *report.LimitStatus) (values []string) {
 }
 
 // printLimited names the volumes whose limits hold requests back now.
-func printLimited(w io.Writer, s *runtime.Status) {
+func printLimited(w io.Writer, s *daemon.Status) {
 	for i := range s.Volumes {
 		if v := &s.Volumes[i]; v.Limit != nil && v.Limit.Throttled {
 			fmt.Fprintf(w, "%s is throttled by its QoS limit of %s\n", named(v),

@@ -12,8 +12,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -106,7 +106,7 @@ func (f volumeFilter) matches(v *report.VolumeStatus) bool {
 	return true
 }
 
-func printVolumeList(w io.Writer, s *runtime.Status, wide bool) {
+func printVolumeList(w io.Writer, s *daemon.Status, wide bool) {
 	head := []any{"VOLUME", "NAME", "SIZE", "ALLOCATED", "LAYOUT", "HEALTH", "OWNER", "HOSTS", "LIMIT"}
 	replicated := slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Replication != nil })
 	if replicated {

@@ -7,15 +7,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
 
 func volumeRenameCommand(t *Target) *cobra.Command {
 	var force bool
-	rename := func(cmd *cobra.Command, args []string, s *runtime.Status, v *report.VolumeStatus) (err error) {
+	rename := func(cmd *cobra.Command, args []string, s *daemon.Status, v *report.VolumeStatus) (err error) {
 		if !membership.CapRename.At(s.FeatureLevel) {
 			return cli.Fail(cli.Refused, "When all nodes run the new release: clade upgrade finish",
 				"volumes can be renamed only after the upgrade of the cluster is finished")

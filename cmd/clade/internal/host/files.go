@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"clade/cluster/datadir"
+	"clade/cluster/local/datadir"
 	"clade/cmd/clade/internal/cli"
 )
 

@@ -12,10 +12,10 @@ import (
 	"slices"
 
 	"clade/aoe/link"
-	"clade/cluster/config"
-	"clade/cluster/datadir"
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
+	"clade/cluster/local/config"
+	"clade/cluster/local/datadir"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 )
@@ -64,7 +64,7 @@ func nodeInterfaces() (names []string) {
 }
 
 // ownNode asks the node of this host; nil: there is none, or it does not answer.
-func ownNode() *runtime.Status {
+func ownNode() *daemon.Status {
 	if !isNode("/") {
 		return nil
 	}
@@ -76,7 +76,7 @@ func ownNode() *runtime.Status {
 }
 
 // unserved says why a node does not serve its own host; empty: it does.
-func unserved(s *runtime.Status) string {
+func unserved(s *daemon.Status) string {
 	for _, p := range s.SAN {
 		if p.OwnHostErr != "" {
 			return p.OwnHostErr
@@ -86,7 +86,7 @@ func unserved(s *runtime.Status) string {
 }
 
 // renewNode restarts the node of this host if it has to and no volume stops by that.
-func renewNode(w io.Writer, s *runtime.Status, restart func() error) error {
+func renewNode(w io.Writer, s *daemon.Status, restart func() error) error {
 	if s == nil || unserved(s) == "" {
 		return nil
 	}
@@ -108,7 +108,7 @@ func restartNode() error {
 }
 
 // judgeNode checks whether a host can use the volumes of its own node. set: setup has been here.
-func judgeNode(s *runtime.Status, set bool, add func(do, what string, args ...any)) {
+func judgeNode(s *daemon.Status, set bool, add func(do, what string, args ...any)) {
 	if s == nil {
 		return
 	}

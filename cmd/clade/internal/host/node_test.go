@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/report"
-	"clade/cluster/runtime"
-	"clade/cluster/san"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
+	"clade/cluster/daemon/san"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/need"
 )
@@ -67,7 +67,7 @@ func TestRenewNode(t *testing.T) {
 		{"may stop", "no right", true, true, "restarting"},
 		{"may not", "no right", false, false, "systemctl restart clade"},
 	} {
-		s := &runtime.Status{SAN: []san.Path{{OwnHostErr: c.why}},
+		s := &daemon.Status{SAN: []san.Path{{OwnHostErr: c.why}},
 			Status: &report.Status{Self: 2, Nodes: []report.NodeStatus{{ID: 2, Stop: &report.StopStatus{May: c.may}}}}}
 		var out bytes.Buffer
 		restarted := false

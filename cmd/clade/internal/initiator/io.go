@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe/initiator"
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/chunks"
 	"clade/cmd/clade/internal/cli"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/lab"
 )

@@ -3,7 +3,7 @@ package node
 import (
 	"github.com/spf13/pflag"
 
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 )
 
 // adminFlags say where a node's admin API listens. Each has the name of its key in config.toml.

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe/link"
-	"clade/cluster/config"
-	"clade/cluster/datadir"
+	"clade/cluster/local/config"
+	"clade/cluster/local/datadir"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 )

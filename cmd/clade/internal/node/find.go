@@ -17,7 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"clade/aoe"
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"

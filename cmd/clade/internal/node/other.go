@@ -8,14 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/runtime"
+	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
 // The program runs no node on other systems than Linux. This is what the other files of the package need to build there.
 
 // OpenAdmin opens no admin API here.
-var OpenAdmin = func(*runtime.Runtime) (io.Closer, error) { return nil, cli.ErrLinux }
+var OpenAdmin = func(*daemon.Runtime) (io.Closer, error) { return nil, cli.ErrLinux }
 
 func (f *nodeFlags) asks(*cobra.Command) bool { return false }
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"clade/cluster/guardian"
+	"clade/cluster/local/guardian"
 	"clade/raid/backoff"
 )
 

@@ -1,8 +1,8 @@
 package node
 
 import (
-	"clade/cluster/datadir"
-	"clade/cluster/report"
+	"clade/cluster/core/report"
+	"clade/cluster/local/datadir"
 	"clade/cluster/setup"
 	"clade/store"
 )

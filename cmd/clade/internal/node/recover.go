@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/config"
-	"clade/cluster/recovery"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
+	"clade/cluster/setup/recovery"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/machine"

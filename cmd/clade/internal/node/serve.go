@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/config"
-	"clade/cluster/guardian"
+	"clade/cluster/daemon"
+	"clade/cluster/local/config"
+	"clade/cluster/local/guardian"
 	"clade/cluster/refusal"
-	"clade/cluster/runtime"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 )
@@ -111,9 +111,9 @@ func (f *serveFlags) config() (config.Config, error) {
 
 // detach makes a guardian or a worker independent of the process that started it: neither a closed terminal nor a pipe without a reader ends or
 // blocks it. All its output from now on, errors included, goes through the result.
-func detach(cmd *cobra.Command) *runtime.LogWriter {
+func detach(cmd *cobra.Command) *daemon.LogWriter {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
-	w := runtime.NewLogWriter(cmd.ErrOrStderr())
+	w := daemon.NewLogWriter(cmd.ErrOrStderr())
 	cmd.Root().SetErr(w)
 	return w
 }
@@ -142,7 +142,7 @@ func (f *serveFlags) runGuardian(cmd *cobra.Command) error {
 	if cli.IsTerminal(cmd.ErrOrStderr()) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "The node runs here, in the foreground; Ctrl-C stops it. To run it as a service: systemctl enable --now clade")
 	}
-	log, err := runtime.NewLogger(detach(cmd), c.Log)
+	log, err := daemon.NewLogger(detach(cmd), c.Log)
 	if err != nil {
 		return cli.Fail(cli.Usage, "", "%w", err)
 	}
@@ -212,7 +212,7 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	log, err := runtime.NewLogger(detach(cmd), c.Log)
+	log, err := daemon.NewLogger(detach(cmd), c.Log)
 	if err != nil {
 		return cli.Fail(cli.Usage, "", "%w", err)
 	}
@@ -232,7 +232,7 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 		go bePatient(stop, log)
 	}
 	systemd := takeServiceManager()
-	r, err := runtime.Start(runtime.Options{Dir: f.dir, Config: c, Log: log, VolatileCache: f.volatileCache, FaultSocket: f.faultSocket,
+	r, err := daemon.Start(daemon.Options{Dir: f.dir, Config: c, Log: log, VolatileCache: f.volatileCache, FaultSocket: f.faultSocket,
 		Admin: OpenAdmin})
 	if err != nil {
 		return ctl.LocalError(err)
@@ -250,7 +250,7 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 
 // drainThenStop hands all volumes over, as long as it is allowed to take, and stops. A bound below 0 asks for no handoff. Only SIGINT cuts it
 // short: systemd sends SIGTERM to the worker as well as to the guardian, which passes its own on.
-func drainThenStop(r *runtime.Runtime, bound time.Duration, log *slog.Logger) {
+func drainThenStop(r *daemon.Runtime, bound time.Duration, log *slog.Logger) {
 	if bound < 0 {
 		r.Stop()
 		return

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"syscall"
 
-	"clade/cluster/datadir"
-	"clade/cluster/ownuse"
+	"clade/cluster/local/datadir"
+	"clade/cluster/local/ownuse"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )

@@ -3,13 +3,13 @@ package node
 import (
 	"testing"
 
-	"clade/cluster/report"
-	"clade/cluster/runtime"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon"
 )
 
 // A volume that is created right after a join has to find the new node's disks.
 func TestANodeTakesPartWithItsDisks(t *testing.T) {
-	s := &runtime.Status{Status: &report.Status{Self: 2, Leader: 1, LeaseValid: true,
+	s := &daemon.Status{Status: &report.Status{Self: 2, Leader: 1, LeaseValid: true,
 		Disks: []report.DiskStatus{{ID: 1, Node: 1, State: "missing"}, {ID: 2, Node: 2, State: "missing"}}}}
 	if takesPart(s) {
 		t.Error("it does without its disk")

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe"
-	"clade/cluster/config"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"

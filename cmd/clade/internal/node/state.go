@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/recovery"
+	"clade/cluster/setup/recovery"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 )

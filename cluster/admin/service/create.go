@@ -1,0 +1,256 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+)
+
+const (
+	defaultUnitBytes = 64 << 10
+	// serveWait is how long a request waits for a new volume to be served.
+	serveWait = 15 * time.Second
+)
+
+// CreateVolume creates a volume and reports whether it is new. If a volume of that name already
+// matches the specification, that volume is the result, and an interrupted copy into it resumes.
+func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api.Volume, created bool, _ error) {
+	var sourceID raid.VolumeID
+	var snapshot *wire.Snapshot
+	copyOf := (&wire.Snapshot{ID: spec.Receives}).RawID()
+	if from := spec.FromSnapshot; from != nil {
+		_, source, x, err := s.findSnapshot(ctx, s.cluster.latest, from.Volume, from.Snapshot)
+		if err != nil {
+			return nil, false, err
+		}
+		sourceID, snapshot, copyOf = source.ID, x, x.RawID()
+		spec.Thin, spec.SizeBytes = true, cmp.Or(spec.SizeBytes, snapshot.SizeBytes)
+		if spec.SizeBytes < snapshot.SizeBytes {
+			return nil, false, invalid("size_bytes is less than the snapshot's %d bytes", snapshot.SizeBytes)
+		}
+	}
+	id, created, err := s.cluster.ensureVolume(ctx, spec, creation{
+		same: func(v *report.VolumeStatus) error { return checkSame(v, spec) },
+		create: func(st *Status, c *membership.Create) (raid.VolumeID, error) {
+			c.SetCopyFrom(sourceID, copyOf, st.Cluster.FeatureLevel)
+			reply, err := s.cluster.propose(ctx, c)
+			if err != nil {
+				return 0, err
+			}
+			return reply.Volume, nil
+		},
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	if snapshot != nil {
+		if err := s.startCopy(ctx, id, sourceID, snapshot, created); err != nil {
+			return nil, false, err
+		}
+	}
+	v, err := s.awaitServed(ctx, id, spec.NoWait)
+	return v, created, err
+}
+
+// awaitServed returns a new volume once it is served, or as it is after serveWait.
+func (s *Service) awaitServed(ctx context.Context, id raid.VolumeID, noWait bool) (*api.Volume, error) {
+	st, v, err := s.cluster.awaitVolume(ctx, id, serveWait, func(v *report.VolumeStatus) bool {
+		return noWait || v.Health == "healthy" || v.Health == "degraded"
+	})
+	if err != nil {
+		return nil, err
+	}
+	return volumeOf(v, s.operations(ctx, st)), nil
+}
+
+// creation has the steps in which creating a clone differs from creating another volume.
+type creation struct {
+	// same returns an error unless an earlier attempt of this request may have created the volume.
+	same   func(*report.VolumeStatus) error
+	create func(*Status, *membership.Create) (raid.VolumeID, error)
+}
+
+// ensureVolume creates the volume unless it exists. It starts over whenever a concurrent request
+// has taken the name or the slot first.
+func (g gateway) ensureVolume(ctx context.Context, spec api.VolumeSpec,
+	steps creation) (_ raid.VolumeID, created bool, _ error) {
+	wanted, err := parseSpec(spec)
+	if err != nil {
+		return 0, false, err
+	}
+	var taken error
+	for triedSlot := -1; ; {
+		st, err := g.latest(ctx)
+		if err != nil {
+			return 0, false, err
+		}
+		v := first(st.Cluster.Volumes, func(v *report.VolumeStatus) bool { return v.Name == spec.Name })
+		if v != nil && !spec.Exclusive {
+			return v.ID, false, steps.same(v)
+		}
+		if spec.Layout == "" && !st.settled() {
+			if st, _, err = g.await(ctx, settleWait, (*Status).settled); err != nil {
+				return 0, false, err
+			}
+		}
+		c, err := withDefaults(st, spec, *wanted)
+		if err != nil {
+			return 0, false, err
+		}
+		if int(c.Slot) == triedSlot {
+			return 0, false, taken
+		}
+		id, err := steps.create(st, c)
+		if err == nil {
+			return id, true, nil
+		}
+		if !rejectedAs(err, refusal.Exists) {
+			return 0, false, err
+		}
+		triedSlot, taken = int(c.Slot), err
+	}
+}
+
+// CheckVolumeSpec returns what is wrong with a specification, whatever the state of the cluster.
+func CheckVolumeSpec(spec api.VolumeSpec) error {
+	_, err := parseSpec(spec)
+	return err
+}
+
+// parseSpec validates a specification. The command has placeholders where defaults are needed.
+func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
+	c := &membership.Create{
+		Name: nameInSlot(spec.Name, membership.MaxSlot), SizeBytes: wholeBlocks(spec.SizeBytes), Thin: spec.Thin,
+		Layout:    raid.Layout{K: 1, UnitBytes: int(min(cmp.Or(spec.UnitBytes, defaultUnitBytes), 1<<30))},
+		ExtentMiB: uint32(min(spec.ExtentBytes>>20, math.MaxUint32)), Strict: spec.Strict,
+		Identity: membership.Identity{Serial: spec.Serial, MACs: spec.MACs},
+		Domain:   membership.FailureDomain(spec.FailureDomain), Nobody: spec.Access == api.AccessNobody,
+	}
+	if err := checkVolumeName(c.Name); err != nil {
+		return nil, err
+	}
+	switch {
+	case spec.SizeBytes == 0:
+		return nil, invalid("a volume needs a size: size_bytes is missing or 0")
+	case spec.ExtentBytes%(1<<20) != 0:
+		return nil, invalid("extent_bytes must be a multiple of 1 MiB")
+	case spec.Receives != "" && (!spec.Thin || (&wire.Snapshot{ID: spec.Receives}).RawID() == [16]byte{}):
+		return nil, invalid("receives must be the id of a snapshot, and the volume must be thin")
+	case spec.Access != "" && spec.Access != api.AccessOpen && !c.Nobody:
+		return nil, invalid("access %.40q: choose open or nobody", spec.Access)
+	}
+	if spec.Slot != nil {
+		if err := checkSlot(*spec.Slot); err != nil {
+			return nil, err
+		}
+		c.Slot = uint8(*spec.Slot)
+	}
+	if spec.Layout != "" {
+		data, parity, _ := strings.Cut(spec.Layout, "+")
+		k, errK := strconv.Atoi(data)
+		m, errM := strconv.Atoi(parity)
+		if errors.Join(errK, errM) != nil {
+			return nil, invalid("layout %.40q: write data+parity, such as 2+1", spec.Layout)
+		}
+		c.Layout.K, c.Layout.M = k, m
+	}
+	for _, disk := range spec.Disks {
+		c.Disks = c.Disks.With(raid.DiskID(disk))
+	}
+	if err := c.Valid(); err != nil {
+		return nil, invalid("%v", err)
+	}
+	return c, nil
+}
+
+func nameInSlot(name string, slot uint8) string {
+	return strings.Replace(name, api.SlotPlaceholder, fmt.Sprint(slot), 1)
+}
+
+// withDefaults fills in what the specification has left to the cluster.
+func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *membership.Create, err error) {
+	if _, err := st.diskSet(spec.Disks); err != nil {
+		return nil, err
+	}
+	if spec.Slot == nil {
+		slot, err := FreeSlot(&st.Cluster)
+		if err != nil {
+			return nil, err
+		}
+		c.Slot = uint8(slot)
+	}
+	if spec.Layout == "" {
+		byMachine := c.Domain == "" || c.Domain == membership.DomainMachine
+		layout, domain, err := DefaultLayout(&st.Cluster, c.Disks, byMachine)
+		if err != nil {
+			return nil, err
+		}
+		c.Layout.K, c.Layout.M, c.Domain = layout.K, layout.M, cmp.Or(c.Domain, domain)
+	}
+	c.Name, c.CreatedMs = nameInSlot(spec.Name, c.Slot), time.Now().UnixMilli()
+	return &c, nil
+}
+
+// checkSame returns an error unless the request that created a volume may have been this one.
+func checkSame(v *report.VolumeStatus, spec api.VolumeSpec) error {
+	c, err := parseSpec(spec)
+	if err != nil {
+		return err
+	}
+	var differs string
+	switch {
+	case v.SizeBytes != c.SizeBytes:
+		differs = fmt.Sprintf("size_bytes %d", v.SizeBytes)
+	case v.Thin != c.Thin:
+		differs = fmt.Sprintf("thin %t", v.Thin)
+	case spec.Layout != "" && v.Layout != fmt.Sprintf("%d+%d", c.Layout.K, c.Layout.M):
+		differs = "layout " + v.Layout
+	case spec.Slot != nil && v.Slot != c.Slot:
+		differs = fmt.Sprintf("slot %d", v.Slot)
+	case c.Domain != "" && v.Domain != c.Domain:
+		differs = "failure_domain " + string(v.Domain)
+	case spec.UnitBytes != 0 && v.UnitBytes != c.Layout.UnitBytes:
+		differs = fmt.Sprintf("unit_bytes %d", v.UnitBytes)
+	case spec.Serial != "" && v.Serial != spec.Serial:
+		differs = "serial " + v.Serial
+	case c.Nobody && v.Access == report.AccessOpen:
+		differs = "access open"
+	default:
+		return nil
+	}
+	return fail(api.CodeExists, "choose another name", "volume %s already exists with %s", v.Name, differs)
+}
+
+func checkVolumeName(name string) error {
+	switch {
+	case addressPattern.MatchString(name), name != "" && strings.Trim(name, "0123456789") == "":
+		return invalid("the name %.300q would be mistaken for a volume's address or slot", name)
+	case len(name) > membership.MaxNameBytes:
+		return invalid("a volume name has at most %d characters", membership.MaxNameBytes)
+	}
+	return nil
+}
+
+func checkSlot(slot int) error {
+	if slot < 0 || slot > membership.MaxSlot {
+		return invalid("slot %d: choose 0 to %d", slot, membership.MaxSlot)
+	}
+	return nil
+}
+
+// wholeBlocks rounds a size up. A size that would overflow is left for validation to reject.
+func wholeBlocks(bytes uint64) uint64 {
+	return max(bytes, (bytes+raid.BlockBytes-1)/raid.BlockBytes*raid.BlockBytes)
+}

@@ -1,0 +1,277 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/membership"
+	"clade/raid"
+)
+
+// DiskRequest asks a node to format a device. In JSON it is the body of POST /v1/disk.
+type DiskRequest struct {
+	api.DiskSpec
+	NodeID  raid.NodeID     `json:"-"` // of Node
+	Replace raid.DiskID     `json:"replace,omitempty"`
+	GiveUp  []raid.VolumeID `json:"give_up,omitempty"`
+	DryRun  bool            `json:"dry_run,omitempty"`
+}
+
+// Formatted is the result of a DiskRequest.
+type Formatted struct {
+	Disk      raid.DiskID `json:"disk"`
+	Destroyed string      `json:"destroyed,omitempty"`
+}
+
+func (st *Status) diskOf(d *report.DiskStatus) api.Disk {
+	out := api.Disk{
+		ID: uint32(d.ID), UUID: d.UUID, Node: d.NodeName, Path: d.Label, State: d.State,
+		CapacityBytes: d.CapacityMiB << 20, AllocatedBytes: d.UsedMiB << 20, FreeBytes: d.FreeMiB << 20,
+		Evacuating: d.Emptying, NeededBy: st.volumeNames(d.NeededBy),
+	}
+	if d.WrittenMiB != nil {
+		out.WrittenBytes = new(*d.WrittenMiB << 20)
+	}
+	return out
+}
+
+func (st *Status) holdsShards(disk raid.DiskID) bool {
+	return slices.ContainsFunc(st.Cluster.Volumes, func(v report.VolumeStatus) bool {
+		return v.InSync.Has(disk) || slices.Contains(v.Stale, disk)
+	})
+}
+
+// Disks lists the disks of all nodes.
+func (s *Service) Disks(ctx context.Context) ([]api.Disk, error) {
+	st, err := s.cluster.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return collect(st.Cluster.Disks, st.diskOf), nil
+}
+
+// Capacity returns the space of the whole cluster.
+func (s *Service) Capacity(ctx context.Context) (*api.Capacity, error) {
+	st, err := s.cluster.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := st.Cluster.Capacity
+	if c == nil {
+		return nil, fail(api.CodeNeedsUpgrade, "upgrade the node", "this node's release does not report capacity")
+	}
+	return &api.Capacity{
+		RawBytes: c.RawBytes, UsableBytes: c.UsableBytes, ParityBytes: c.ParityBytes, UnusableBytes: c.UnusableBytes,
+		AllocatedBytes: c.AllocatedBytes, FreeBytes: c.FreeBytes, WrittenBytes: c.WrittenBytes,
+		ProvisionedBytes: c.ProvisionedBytes, Overcommit: c.Overcommit, Layout: c.Layout,
+		CanRebuild: c.Rebuild.Possible,
+	}, nil
+}
+
+// Disk returns one disk, by id or UUID.
+func (s *Service) Disk(ctx context.Context, id string) (*api.Disk, error) {
+	st, d, err := lookUp(ctx, s.cluster.status, findDisk, id)
+	if err != nil {
+		return nil, err
+	}
+	return new(st.diskOf(d)), nil
+}
+
+// diskRequest leaves Node empty for a device of this node, because older releases lack the key.
+func (st *Status) diskRequest(spec api.DiskSpec) (DiskRequest, error) {
+	if !strings.HasPrefix(spec.Path, "/") {
+		return DiskRequest{}, invalid("disk path %.300q is not absolute", spec.Path)
+	}
+	q := DiskRequest{DiskSpec: spec}
+	q.Exclusive, q.Node = false, ""
+	if spec.Node != "" {
+		n, err := findNode(st, spec.Node)
+		switch {
+		case err != nil:
+			return DiskRequest{}, err
+		case n.ID == st.Cluster.Self:
+		case !membership.CapRemoteFormat.At(st.Cluster.FeatureLevel):
+			return DiskRequest{}, WrongNode(n.Name)
+		case n.State == "down":
+			return DiskRequest{}, fail(api.CodeConflict, "start it first", "node %s is down", n.Name)
+		default:
+			q.Node, q.NodeID = n.Name, n.ID
+		}
+	}
+	return q, nil
+}
+
+// format does not invite a repetition after a failure, since the device may have been written.
+func (g gateway) format(ctx context.Context, q DiskRequest) (Formatted, error) {
+	added, err := g.node.FormatDisk(ctx, q)
+	if err != nil && ctx.Err() == nil && !AsError(err).Refused {
+		err = fail(api.CodeUnfinished, "", "%v", err)
+	}
+	return added, err
+}
+
+// AddDisk formats a device. If its node already uses it, that disk is the result.
+func (s *Service) AddDisk(ctx context.Context, spec api.DiskSpec) (_ *api.Disk, created bool, _ error) {
+	st, err := s.cluster.latest(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	q, err := st.diskRequest(spec)
+	if err != nil {
+		return nil, false, err
+	}
+	if d := st.existing(spec); d != nil {
+		return new(st.diskOf(d)), false, nil
+	}
+	added, err := s.cluster.format(ctx, q)
+	if err != nil {
+		return nil, false, err
+	}
+	d, err := s.newDisk(ctx, added, spec.Path)
+	return d, true, err
+}
+
+// existing returns the working disk that an earlier request may have made of a device, or nil.
+func (st *Status) existing(spec api.DiskSpec) *report.DiskStatus {
+	self := st.Cluster.Node(st.Cluster.Self)
+	local := first(st.LocalDisks, func(l *LocalDisk) bool { return l.Path == spec.Path })
+	return first(st.Cluster.Disks, func(d *report.DiskStatus) bool {
+		switch {
+		case spec.Exclusive || d.State != "ok" || self == nil || d.NodeName != cmp.Or(spec.Node, self.Name):
+			return false
+		case d.Node == self.ID:
+			return local != nil && d.UUID == local.UUID
+		}
+		return d.Label == membership.PathText(spec.Path)
+	})
+}
+
+// newDisk returns a disk that has just been formatted, if possible after it has come into use.
+func (s *Service) newDisk(ctx context.Context, added Formatted, path string) (*api.Disk, error) {
+	if _, err := s.cluster.latest(ctx); err != nil { // another node may have formatted it
+		return nil, err
+	}
+	_, _, err := s.cluster.await(ctx, visibleWait, func(st *Status) bool {
+		d := st.diskByID(added.Disk)
+		return d != nil && d.State == "ok"
+	})
+	if err != nil {
+		return nil, err
+	}
+	d, err := s.Disk(ctx, fmt.Sprint(added.Disk))
+	if err == nil {
+		// A replacement keeps the old disk's path in the status for a moment.
+		d.Path, d.Destroyed = path, added.Destroyed
+	}
+	return d, err
+}
+
+// ReplaceDisk replaces a lost or working disk with a device.
+func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.ReplacementSpec, opt api.ActionOptions) (
+	*api.Result, error) {
+	st, old, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	if err != nil {
+		return nil, err
+	}
+	q, err := st.diskRequest(spec.DiskSpec)
+	if err != nil {
+		return nil, err
+	}
+	q.Replace, q.DryRun = old.ID, opt.DryRun
+	added := Formatted{Disk: st.replacementOf(old.ID, st.existing(spec.DiskSpec))}
+	shards := humanize.IBytes(old.UsedMiB << 20)
+	transfer := fmt.Sprintf("The shards of disk %d (%s) are rebuilt on it from the other disks.", old.ID, shards)
+	if old.State == "ok" && added.Disk != old.ID {
+		transfer = fmt.Sprintf("The shards of disk %d (%s) migrate to it; then the old disk is removed.",
+			old.ID, shards)
+	}
+	result := newResult(opt.DryRun, spec.Path+" is formatted, which destroys its contents.", transfer)
+	for _, name := range spec.GiveUp {
+		v, err := findVolume(st, name)
+		if err != nil {
+			return nil, err
+		}
+		q.GiveUp = append(q.GiveUp, v.ID)
+		result.Warnings = append(result.Warnings, fmt.Sprintf("Volume %s loses its data with the old disk.", v.Name))
+	}
+	if added.Disk == 0 {
+		added, err = s.cluster.format(ctx, q)
+	}
+	if err != nil || opt.DryRun {
+		return result, err
+	}
+	if result.Disk, err = s.newDisk(ctx, added, spec.Path); err != nil {
+		return nil, err
+	}
+	kind := api.KindReplace
+	if added.Disk == old.ID { // the replacement of a lost disk takes over its id
+		kind = api.KindRebuild
+	}
+	result.Operation, err = s.Operation(ctx, operationID(kind, uint64(old.ID)))
+	return result, err
+}
+
+// replacementOf returns the id of d if an earlier request has made it the replacement of the old
+// disk, and that replacement is in progress. Otherwise, or if d is nil, it returns 0.
+func (st *Status) replacementOf(old raid.DiskID, d *report.DiskStatus) raid.DiskID {
+	switch {
+	case d == nil:
+	case d.ID == old && !st.rebuildOperation(old).Ended(),
+		slices.ContainsFunc(st.Cluster.Moves, func(m report.Move) bool { return m.Disk == old && m.To == d.ID }):
+		return d.ID
+	}
+	return 0
+}
+
+// Evacuate migrates a disk's data to the other disks.
+func (s *Service) Evacuate(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	if err != nil {
+		return nil, err
+	}
+	c := &membership.DiskEvacuate{Disk: d.ID, Gen: st.AttachGens[d.ID]}
+	result := newResult(opt.DryRun, fmt.Sprintf("Disk %d is evacuated and gets no new shards.", d.ID))
+	err = s.planMigration(ctx, c, result, func(m *report.Move) bool { return m.Disk == d.ID })
+	if err != nil || opt.DryRun {
+		return result, err
+	}
+	return s.begin(ctx, c, result, api.KindEvacuate, uint64(d.ID))
+}
+
+// CancelEvacuation keeps a disk in use. Data that has already been migrated stays where it is.
+func (s *Service) CancelEvacuation(ctx context.Context, id string) error {
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	if err == nil && d.Emptying {
+		_, err = s.cluster.propose(ctx, &membership.DiskEvacuate{Disk: d.ID, Gen: st.AttachGens[d.ID], Undo: true})
+	}
+	return err
+}
+
+// DeleteDisk removes a disk that holds no shards.
+func (s *Service) DeleteDisk(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	if err != nil {
+		return nil, err
+	}
+	if opt.DryRun && st.holdsShards(d.ID) { // otherwise the cluster's refusal names the volumes
+		return nil, fail(api.CodeInUse, fmt.Sprint("to migrate them to other disks first: clade disk evacuate ", d.ID),
+			"disk %d holds shards", d.ID)
+	}
+	result := newResult(opt.DryRun,
+		fmt.Sprintf("Disk %d (%s on node %s) is removed from the cluster.", d.ID, d.Label, d.NodeName))
+	if d.KeepsMiB > 0 {
+		result.Warnings = append(result.Warnings,
+			fmt.Sprintf("It may hold the only copy of %s of orphaned data.", humanize.IBytes(d.KeepsMiB<<20)))
+	}
+	if !opt.DryRun {
+		_, err = s.cluster.propose(ctx, &membership.DiskRemove{Disk: d.ID})
+	}
+	return result, err
+}

@@ -1,0 +1,89 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+)
+
+// cancelWait is how long a request waits to learn whether its cancellation has come too late.
+const cancelWait = 3 * time.Second
+
+// Flatten starts to make a clone independent. It succeeds if the clone is independent already.
+func (s *Clones) Flatten(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
+	v, err := s.findClone(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	result := newResult(opt.DryRun, fmt.Sprintf("Volume %s is independent already.", v.Name))
+	if o := v.Origin; o.State != report.OriginIndependent {
+		result.Effects = []string{
+			fmt.Sprintf("Volume %s copies the data that it inherits from %s@%s, at most %s.",
+				v.Name, o.Parent, o.Snapshot, humanize.IBytes(o.SizeBytes)),
+			"Hosts can use it meanwhile. Afterwards it no longer depends on its parent."}
+	}
+	if opt.DryRun {
+		return result, nil
+	}
+	if _, err = s.service.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotFlatten}); err != nil {
+		return nil, err
+	}
+	if _, err = s.cluster.latest(ctx); err == nil { // the owner may be ahead of this node
+		result.Operation, err = s.service.Operation(ctx, operationID(api.KindFlatten, uint64(v.ID)))
+	}
+	return result, err
+}
+
+// CancelFlatten discards the blocks that a flatten has copied. It succeeds if none is in progress,
+// unless the clone is independent. While an ancestor is unhealthy, the cancellation stays pending.
+func (s *Clones) CancelFlatten(ctx context.Context, name string) error {
+	v, err := s.findClone(ctx, name)
+	if err == nil && v.Origin.State != report.OriginIndependent {
+		cancel := wire.SnapshotRequest{Op: wire.SnapshotFlatten, Cancel: true}
+		if _, err = s.service.askOwner(ctx, v, cancel); err == nil {
+			_, v, err = s.cluster.awaitVolume(ctx, v.ID, cancelWait, func(v *report.VolumeStatus) bool {
+				return v.Origin.State == report.OriginLinked || v.Origin.State == report.OriginIndependent
+			})
+		}
+	}
+	if err == nil && v.Origin.State == report.OriginIndependent {
+		return fail(api.CodeConflict, "", "the flatten of volume %s has completed, and cannot be undone", v.Name)
+	}
+	return err
+}
+
+func (s *Clones) findClone(ctx context.Context, name string) (*report.VolumeStatus, error) {
+	v, err := s.findVolume(ctx, name)
+	if err == nil && v.Origin == nil {
+		return nil, fail(api.CodeConflict, "", "volume %s is not a clone, so there is nothing to flatten", v.Name)
+	}
+	return v, err
+}
+
+// flattenOperation describes the last flatten of a volume. It returns nil unless that is a clone.
+func flattenOperation(v *report.VolumeStatus) *api.Operation {
+	o := v.Origin
+	if o == nil {
+		return nil
+	}
+	op := volumeOperation(api.KindFlatten, v, "Flatten volume "+v.Name)
+	op.DoneBytes, op.TotalBytes, op.Message = o.DoneBytes, o.SizeBytes, cmp.Or(o.Waiting, o.Unavailable)
+	switch {
+	case o.State == report.OriginIndependent:
+		op.State, op.DoneBytes = api.StateDone, op.TotalBytes
+	case o.State != report.OriginFlattening && o.OutOfSpace:
+		op.State, op.Message = api.StateFailed, "the disks ran out of space; free some, then flatten the volume again"
+	case o.State != report.OriginFlattening:
+		op.State = api.StateCancelled
+	case o.Unavailable != "":
+		op.State = api.StateBlocked
+	}
+	return op
+}

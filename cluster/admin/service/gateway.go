@@ -1,0 +1,108 @@
+package service
+
+import (
+	"context"
+	"encoding/json"
+	"math"
+	"time"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// gateway reads and changes the cluster's state through one node, which may lag behind the others.
+type gateway struct{ node Backend }
+
+const (
+	pollInterval = 50 * time.Millisecond
+	electionWait = 3 * time.Second
+	// visibleWait is how long this node may take to learn of a change that another node has made.
+	visibleWait = 10 * time.Second
+	removalWait = 30 * time.Second
+)
+
+// status returns the node's status, unless the node has no quorum and so may be far behind.
+func (g gateway) status(ctx context.Context) (*Status, error) {
+	st, ok, err := g.await(ctx, electionWait, func(st *Status) bool { return st.Cluster.Leader != 0 })
+	if err == nil && !ok {
+		return nil, fail(api.CodeNoAnswer, "ask another node, or start more nodes", "this node has no quorum")
+	}
+	return st, err
+}
+
+// latest returns a status that includes every change committed before the call. Changes are based
+// on it, so that a lagging node cannot report an existing volume as deleted.
+func (g gateway) latest(ctx context.Context) (*Status, error) {
+	// Before a node denies that a volume exists, it catches up with the Raft log. Like any command,
+	// that waits for an election.
+	_, barrier := g.node.Snapshots(ctx, raid.VolumeID(math.MaxUint32))
+	if barrier != nil && !AsError(barrier).Refused {
+		return nil, barrier
+	}
+	st, err := g.status(ctx)
+	if err != nil && rejectedAs(barrier, api.CodeConflict) { // it says why, as on a removed node
+		return nil, barrier
+	}
+	return st, err
+}
+
+// await polls the status until done accepts it or the time is up, and returns the last status.
+func (g gateway) await(ctx context.Context, limit time.Duration, done func(*Status) bool) (*Status, bool, error) {
+	for deadline := time.Now().Add(limit); ; {
+		st, err := g.node.Status(ctx)
+		if err != nil {
+			return nil, false, err
+		}
+		if ok := done(st); ok || time.Now().After(deadline) {
+			return st, ok, nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil, false, ctx.Err()
+		case <-time.After(pollInterval):
+		}
+	}
+}
+
+// awaitVolume is await for one volume. It fails if the volume is deleted meanwhile.
+func (g gateway) awaitVolume(ctx context.Context, id raid.VolumeID, limit time.Duration,
+	done func(*report.VolumeStatus) bool) (*Status, *report.VolumeStatus, error) {
+	st, _, err := g.await(ctx, limit, func(st *Status) bool {
+		v := st.volumeByID(id)
+		return v == nil || done(v)
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	v := st.volumeByID(id)
+	if v == nil {
+		return nil, nil, fail(api.CodeNotFound, "", "the volume has just been deleted")
+	}
+	return st, v, nil
+}
+
+// Proposal returns the request that proposes a command.
+func Proposal(c membership.Body) (wire.AdminRequest, error) {
+	body, err := json.Marshal(c)
+	return wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: body}, err
+}
+
+func (g gateway) propose(ctx context.Context, c membership.Body) (*wire.AdminReply, error) {
+	q, err := Proposal(c)
+	if err != nil {
+		return nil, err
+	}
+	return g.execute(ctx, q)
+}
+
+// execute never starts a change for a caller that has given up. Such a request may have waited in
+// the socket of a paused node while the caller made later changes through another node.
+func (g gateway) execute(ctx context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return g.node.Execute(ctx, q)
+}

@@ -1,0 +1,183 @@
+package service
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"clade/aoe"
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/membership"
+)
+
+// contentionLimit is how long an attach or detach is retried while others change the same volume.
+const contentionLimit = 30 * time.Second
+
+func macTexts(macs []aoe.MAC) []string { return collect(macs, (*aoe.MAC).String) }
+
+func (st *Status) hostOf(h *report.HostStatus) api.Host {
+	return api.Host{Name: h.Name, MACs: macTexts(h.MACs), Volumes: st.volumeNames(h.Volumes)}
+}
+
+// Hosts lists the registered hosts.
+func (s *Service) Hosts(ctx context.Context) ([]api.Host, error) {
+	st, err := s.cluster.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return collect(st.Cluster.Hosts, st.hostOf), nil
+}
+
+// Host returns one host.
+func (s *Service) Host(ctx context.Context, name string) (*api.Host, error) {
+	st, h, err := lookUp(ctx, s.cluster.status, findHost, name)
+	if err != nil {
+		return nil, err
+	}
+	return new(st.hostOf(h)), nil
+}
+
+// PutHost registers a host and reports whether it is new. A host that is registered with other
+// addresses is an error, unless replace is set.
+func (s *Service) PutHost(ctx context.Context, spec api.HostSpec, replace bool) (_ *api.Host, created bool, _ error) {
+	c := &membership.HostAdd{Name: spec.Name, Replace: replace}
+	for _, text := range spec.MACs {
+		mac, err := aoe.ParseMAC(text)
+		if err != nil {
+			return nil, false, invalid("%.40q is not a MAC address such as 52:54:00:12:34:56", text)
+		}
+		c.MACs = append(c.MACs, mac)
+	}
+	if err := c.Valid(); err != nil {
+		return nil, false, invalid("%v", err)
+	}
+	st, err := s.cluster.latest(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	if _, err := s.cluster.propose(ctx, c); err != nil {
+		return nil, false, err
+	}
+	h, err := s.Host(ctx, spec.Name)
+	return h, !slices.ContainsFunc(st.Cluster.Hosts, func(h report.HostStatus) bool { return h.Name == spec.Name }), err
+}
+
+// DeleteHost unregisters a host that is attached to no volume.
+func (s *Service) DeleteHost(ctx context.Context, name string) error {
+	_, h, err := lookUp(ctx, s.cluster.latest, findHost, name)
+	if err == nil {
+		_, err = s.cluster.propose(ctx, &membership.HostRemove{Name: h.Name})
+	}
+	return err
+}
+
+func attachmentOf(v *report.VolumeStatus, h *report.HostStatus) api.Attachment {
+	open := slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool {
+		return c.Host == h.Name && c.Open && !c.Former
+	})
+	return api.Attachment{Volume: v.Name, Host: h.Name, MACs: macTexts(h.MACs), Open: open}
+}
+
+// Attachments lists the hosts that are attached to a volume.
+func (s *Service) Attachments(ctx context.Context, volume string) ([]api.Attachment, error) {
+	st, v, err := lookUp(ctx, s.cluster.status, findVolume, volume)
+	if err != nil {
+		return nil, err
+	}
+	out := []api.Attachment{}
+	for i := range st.Cluster.Hosts {
+		if h := &st.Cluster.Hosts[i]; slices.Contains(v.Attached, h.Name) {
+			out = append(out, attachmentOf(v, h))
+		}
+	}
+	return out, nil
+}
+
+// Attach lets a host use a volume, and reports whether the attachment is new.
+func (s *Service) Attach(ctx context.Context, volume, host string, opt api.AttachOptions) (
+	_ *api.Attachment, created bool, _ error) {
+	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
+	if err != nil {
+		return nil, false, err
+	}
+	h, err := findHost(st, host)
+	if err != nil {
+		return nil, false, err
+	}
+	c := &membership.VolumeAttach{Vol: v.ID, Hosts: []string{h.Name}, Force: opt.Force, Exclusive: opt.Exclusive}
+	if err := s.changeAccess(ctx, st.Cluster.Applied, c); err != nil {
+		return nil, false, err
+	}
+	return new(attachmentOf(v, h)), !slices.Contains(v.Attached, h.Name), nil
+}
+
+// Detach returns when no write of the host can take effect any more. It proposes the command even
+// if the host is not attached, because an earlier attempt may have ended before the host's writes.
+func (s *Service) Detach(ctx context.Context, volume, host string, opt api.DetachOptions) error {
+	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
+	if err != nil {
+		return err
+	}
+	h, err := findHost(st, host)
+	if err != nil {
+		return err
+	}
+	if opt.By != "" {
+		if _, err := findHost(st, opt.By); err != nil {
+			return err
+		}
+	}
+	c := &membership.VolumeDetach{Vol: v.ID, Hosts: []string{h.Name}, By: opt.By}
+	return s.changeAccess(ctx, st.Cluster.Applied, c)
+}
+
+// ChangeAccess attaches or detaches several hosts atomically. It returns when no write of a host
+// that has lost its access can take effect any more.
+func (s *Service) ChangeAccess(ctx context.Context, volume string, change api.AccessUpdate) error {
+	switch {
+	case change.Everybody == (len(change.Hosts) > 0):
+		return invalid("give either hosts or everybody")
+	case change.Detach && change.Exclusive, !change.Detach && change.By != "":
+		return invalid("exclusive is an option of an attach, and by of a detach")
+	}
+	read := s.cluster.latest
+	if change.DecidedAt != 0 { // the cluster rejects the change if that status was outdated
+		read = s.cluster.status
+	}
+	st, v, err := lookUp(ctx, read, findVolume, volume)
+	if err != nil {
+		return err
+	}
+	var c membership.AccessChange = &membership.VolumeAttach{Vol: v.ID, Hosts: change.Hosts,
+		Everybody: change.Everybody, Force: change.Force, Exclusive: change.Exclusive}
+	if change.Detach {
+		c = &membership.VolumeDetach{Vol: v.ID, Hosts: change.Hosts,
+			Everybody: change.Everybody, Force: change.Force, By: change.By}
+	}
+	if change.DecidedAt == 0 {
+		return s.changeAccess(ctx, st.Cluster.Applied, c)
+	}
+	c.After(change.DecidedAt)
+	_, err = s.cluster.propose(ctx, c)
+	return err
+}
+
+// changeAccess proposes an attach or a detach that was decided on the status with the given log
+// index. However late the command arrives, it cannot undo a change that was made after that status.
+// It is proposed again on a newer status only while the caller is still waiting.
+func (s *Service) changeAccess(ctx context.Context, applied uint64, c membership.AccessChange) error {
+	for deadline := time.Now().Add(contentionLimit); ; {
+		c.After(applied)
+		_, err := s.cluster.propose(ctx, c)
+		if !rejectedAs(err, refusal.Changed) || time.Now().After(deadline) {
+			return err
+		}
+		st, err := s.cluster.status(ctx)
+		if err != nil {
+			return err
+		}
+		applied = st.Cluster.Applied
+	}
+}

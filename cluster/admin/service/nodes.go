@@ -1,0 +1,155 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/membership"
+)
+
+func (st *Status) nodeOf(n *report.NodeStatus) api.Node {
+	out := api.Node{
+		ID: uint64(n.ID), Name: n.Name, Address: n.Addr, State: n.State, Machine: n.Machine, Release: n.Release,
+		Witness: n.Witness, Leader: n.ID == st.Cluster.Leader, Draining: n.Draining, Retiring: n.Retiring,
+		Volumes: st.namesOfVolumes(func(v *report.VolumeStatus) bool { return v.Owner == n.ID }),
+		Disks:   []uint32{}, MayStop: n.Stop != nil && n.Stop.May, StopWarning: st.Cluster.StopWarning(n),
+	}
+	for i := range st.Cluster.Disks {
+		if d := &st.Cluster.Disks[i]; d.Node == n.ID {
+			out.Disks = append(out.Disks, uint32(d.ID))
+		}
+	}
+	return out
+}
+
+// Nodes lists the nodes.
+func (s *Service) Nodes(ctx context.Context) ([]api.Node, error) {
+	st, err := s.cluster.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return collect(st.Cluster.Nodes, st.nodeOf), nil
+}
+
+// Node returns one node.
+func (s *Service) Node(ctx context.Context, name string) (*api.Node, error) {
+	st, n, err := lookUp(ctx, s.cluster.status, findNode, name)
+	if err != nil {
+		return nil, err
+	}
+	return new(st.nodeOf(n)), nil
+}
+
+// Drain makes a node hand its volumes off to other nodes.
+func (s *Service) Drain(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
+	st, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
+	if err != nil {
+		return nil, err
+	}
+	result := newResult(opt.DryRun,
+		fmt.Sprintf("Node %s serves no volumes and gets no new shards until the drain is ended.", n.Name))
+	if serves := st.nodeOf(n).Volumes; len(serves) > 0 {
+		result.Effects = append(result.Effects, "These volumes are handed off: "+strings.Join(serves, ", ")+".")
+		if !st.hasSuccessor(n) {
+			result.Warnings = append(result.Warnings, "No other node can serve them now, so they stay until one can.")
+		}
+	}
+	if warning := st.Cluster.StopWarning(n); warning != "" {
+		result.Warnings = append(result.Warnings, sentence(warning))
+	}
+	if opt.DryRun {
+		return result, nil
+	}
+	return s.begin(ctx, &membership.SetDraining{Node: n.ID, On: true}, result, api.KindDrain, uint64(n.ID))
+}
+
+// hasSuccessor reports whether another node could take over a node's volumes.
+func (st *Status) hasSuccessor(n *report.NodeStatus) bool {
+	return slices.ContainsFunc(st.Cluster.Nodes, func(x report.NodeStatus) bool {
+		return x.ID != n.ID && x.State == "up" && !x.Witness && !x.Draining
+	})
+}
+
+// Undrain lets a node serve volumes again.
+func (s *Service) Undrain(ctx context.Context, name string) error {
+	_, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
+	if err == nil {
+		_, err = s.cluster.propose(ctx, &membership.SetDraining{Node: n.ID})
+	}
+	return err
+}
+
+// Retire migrates a node's data to the other nodes, and then removes the node.
+func (s *Service) Retire(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
+	st, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
+	if err != nil {
+		return nil, err
+	}
+	c := &membership.NodeRetire{Node: n.ID}
+	result := newResult(opt.DryRun,
+		fmt.Sprintf("Node %s is evacuated and then permanently removed from the cluster.", n.Name))
+	result.Warnings = st.quorumWarnings(n)
+	err = s.planMigration(ctx, c, result, func(m *report.Move) bool { return m.Node == n.Name })
+	if err != nil || opt.DryRun {
+		return result, err
+	}
+	return s.begin(ctx, c, result, api.KindRetire, uint64(n.ID))
+}
+
+// CancelRetirement keeps a node in the cluster. Data that has been migrated stays where it is.
+func (s *Service) CancelRetirement(ctx context.Context, name string) error {
+	_, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
+	if err == nil && n.Retiring {
+		_, err = s.cluster.propose(ctx, &membership.NodeRetire{Node: n.ID, Undo: true})
+	}
+	return err
+}
+
+// quorumWarnings warns if the cluster would no longer tolerate a failure without the node.
+func (st *Status) quorumWarnings(leaving *report.NodeStatus) []string {
+	remaining := slices.DeleteFunc(slices.Clone(st.Cluster.Nodes), func(n report.NodeStatus) bool {
+		return n.ID == leaving.ID || n.Retiring || n.Leaving
+	})
+	if len(remaining) == 2 {
+		return []string{"Both remaining nodes must then be up. To tolerate a failure, add a node or a witness."}
+	}
+	return []string{}
+}
+
+// DeleteNode removes a node whose disks hold no shards.
+func (s *Service) DeleteNode(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
+	st, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
+	if err != nil {
+		return nil, err
+	}
+	for i := range st.Cluster.Disks {
+		if d := &st.Cluster.Disks[i]; opt.DryRun && d.Node == n.ID && st.holdsShards(d.ID) {
+			return nil, fail(api.CodeInUse, "to migrate them to other nodes first: "+
+				refusal.Command("node", "retire", n.Name), "disk %d of node %s holds shards", d.ID, n.Name)
+		}
+	}
+	if opt.DryRun && len(st.Cluster.Nodes) == 1 {
+		return nil, fail(api.CodeInUse, "", "node %s is the only node of the cluster", n.Name)
+	}
+	result := newResult(opt.DryRun, fmt.Sprintf("Node %s and its disks permanently leave the cluster.", n.Name))
+	result.Warnings = st.quorumWarnings(n)
+	if opt.DryRun {
+		return result, nil
+	}
+	if _, err := s.cluster.propose(ctx, &membership.NodeLeave{Node: n.ID}); err != nil || n.ID == st.Cluster.Self {
+		return result, err // a node cannot see its own removal
+	}
+	_, gone, err := s.cluster.await(ctx, removalWait, func(st *Status) bool { return st.Cluster.Node(n.ID) == nil })
+	if err == nil && !gone {
+		return nil, fail(api.CodeUnfinished, "the removal continues automatically", "node %s is still a member", n.Name)
+	}
+	return result, err
+}
+
+// sentence capitalizes a message, which must begin with an ASCII word, and ends it with a period.
+func sentence(message string) string { return strings.ToUpper(message[:1]) + message[1:] + "." }

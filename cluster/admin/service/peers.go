@@ -1,0 +1,156 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/membership"
+)
+
+// The slots that an invitation suggests start here, clear of the other cluster's first volumes.
+const suggestedFirstSlot, suggestedSlots = 20, 20
+
+// Peers lists the peers.
+func (r *Replication) Peers(ctx context.Context) ([]api.Peer, error) {
+	st, err := r.cluster.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return append([]api.Peer{}, st.Cluster.Peers...), nil
+}
+
+// Peer returns one peer.
+func (r *Replication) Peer(ctx context.Context, name string) (*api.Peer, error) {
+	_, p, err := lookUp(ctx, r.cluster.status, findPeer, name)
+	return p, err
+}
+
+func findPeer(st *Status, name string) (*api.Peer, error) {
+	if p := st.Cluster.Peer(name); p != nil {
+		return p, nil
+	}
+	next := "pair this cluster with another one first: clade peer invite"
+	if len(st.Cluster.Peers) > 0 {
+		names := collect(st.Cluster.Peers, func(p *api.Peer) string { return p.Name })
+		next = "the peers are: " + strings.Join(names, ", ")
+	}
+	return nil, fail(api.CodeNotFound, next, "there is no peer %.300q", name)
+}
+
+// Invite creates an invitation, and the command that redeems it in the other cluster.
+func (r *Replication) Invite(ctx context.Context, spec api.InvitationSpec) (*api.Invitation, error) {
+	if err := checkPeer(spec.Name, spec.Slots); err != nil {
+		return nil, err
+	}
+	st, err := r.ready(ctx)
+	if err != nil {
+		return nil, err
+	}
+	token, expiresMs, err := r.links.Invite(ctx, spec.Name, spec.Addresses)
+	if r.audit(ctx, "peer invite", err); err != nil {
+		return nil, err
+	}
+	capacity, slots := suggestLimits(&st.Cluster)
+	capacity, slots = cmp.Or(spec.CapacityBytes, capacity), cmp.Or(spec.Slots, slots)
+	return &api.Invitation{Token: token, ExpiresMs: expiresMs, Command: refusal.Command("peer", "add", token,
+		"--capacity", exactSize(capacity), "--slots", fmt.Sprintf("%d-%d", slots.First, slots.Last))}, nil
+}
+
+// suggestLimits leaves space and slots for twice the cluster's present volumes.
+func suggestLimits(s *report.Status) (capacity uint64, slots *api.SlotRange) {
+	for i := range s.Volumes {
+		capacity += 2 * s.Volumes[i].SizeBytes
+	}
+	last := min(suggestedFirstSlot+max(suggestedSlots, 2*len(s.Volumes))-1, membership.MaxSlot)
+	return (capacity/humanize.TiByte + 1) * humanize.TiByte, &api.SlotRange{First: suggestedFirstSlot, Last: last}
+}
+
+// exactSize writes a size as a flag value, in the largest unit that does not round it.
+func exactSize(bytes uint64) string {
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	for len(units) > 1 && bytes%1024 == 0 {
+		bytes, units = bytes/1024, units[1:]
+	}
+	return fmt.Sprint(bytes, units[0])
+}
+
+func checkPeer(name string, slots *api.SlotRange) error {
+	if len(name) > membership.MaxNameBytes {
+		return invalid("a peer's name has at most %d characters", membership.MaxNameBytes)
+	}
+	if slots != nil && slots.First > slots.Last {
+		return invalid("slots %d-%d: the first slot is above the last", slots.First, slots.Last)
+	}
+	return nil
+}
+
+// AddPeer redeems another cluster's invitation. It may be repeated with the same token.
+func (r *Replication) AddPeer(ctx context.Context, spec api.PeerSpec) (*api.Peer, error) {
+	if err := checkPeer(spec.Name, spec.Slots); err != nil {
+		return nil, err
+	}
+	if _, err := r.ready(ctx); err != nil {
+		return nil, err
+	}
+	name, err := r.links.AddPeer(ctx, spec)
+	r.audit(ctx, strings.TrimSpace("peer add "+cmp.Or(name, spec.Name)), err)
+	return r.changedPeer(ctx, name, err)
+}
+
+// UpdatePeer changes a peer's limits or addresses.
+func (r *Replication) UpdatePeer(ctx context.Context, name string, change api.PeerUpdate) (*api.Peer, error) {
+	if err := checkPeer("", change.Slots); err != nil {
+		return nil, err
+	}
+	if _, _, err := lookUp(ctx, r.ready, findPeer, name); err != nil {
+		return nil, err
+	}
+	err := r.links.UpdatePeer(ctx, name, change)
+	r.audit(ctx, "peer set "+name+" "+asJSON(change), err)
+	return r.changedPeer(ctx, name, err)
+}
+
+// ResumePeer ends the suspension that follows the recovery of this cluster.
+func (r *Replication) ResumePeer(ctx context.Context, name string) (*api.Peer, error) {
+	_, p, err := lookUp(ctx, r.ready, findPeer, name)
+	if err != nil || p.State != api.PeerSuspended {
+		return p, err
+	}
+	err = r.links.ResumePeer(ctx, name)
+	r.audit(ctx, "peer resume "+name, err)
+	return r.changedPeer(ctx, name, err)
+}
+
+// changedPeer returns a peer after a change, unless the change has failed.
+func (r *Replication) changedPeer(ctx context.Context, name string, failure error) (*api.Peer, error) {
+	if failure != nil {
+		return nil, failure
+	}
+	_, p, err := lookUp(ctx, r.cluster.latest, findPeer, name)
+	return p, err
+}
+
+// RemovePeer revokes a peer's key, and ends all replication with it. No data is deleted.
+func (r *Replication) RemovePeer(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
+	_, p, err := lookUp(ctx, r.ready, findPeer, name)
+	if err != nil {
+		return nil, err
+	}
+	result := newResult(opt.DryRun, fmt.Sprintf("Peer %s loses its access to this cluster.", name))
+	if len(p.Volumes) > 0 {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("The replication of %s ends permanently. "+
+			"All volumes and recovery points remain on both sides.", refusal.Names(p.Volumes)))
+	}
+	if !opt.DryRun {
+		err = r.links.RemovePeer(ctx, name)
+		r.audit(ctx, "peer remove "+name, err)
+	}
+	return result, err
+}

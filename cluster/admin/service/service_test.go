@@ -1,0 +1,125 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/raid"
+)
+
+// fakeNode is a Backend whose status changes only when a test says so.
+type fakeNode struct {
+	Backend
+	status    Status
+	snapshots wire.SnapshotReply
+	executed  []string
+	onBarrier func()
+}
+
+func newFakeNode() *fakeNode {
+	return &fakeNode{
+		status: Status{Cluster: report.Status{Leader: 1,
+			Volumes: []report.VolumeStatus{{ID: 1, Name: "db", Address: "e7.1", Thin: true}}}},
+		snapshots: wire.SnapshotReply{Snapshots: []wire.Snapshot{{Name: "monday", ID: "ab"}}},
+	}
+}
+
+func (n *fakeNode) Status(context.Context) (*Status, error) {
+	st := n.status
+	st.Cluster.Volumes = slices.Clone(st.Cluster.Volumes)
+	return &st, nil
+}
+
+func (n *fakeNode) Snapshots(_ context.Context, vol raid.VolumeID) (*wire.SnapshotReply, error) {
+	if n.status.volumeByID(vol) != nil {
+		return &n.snapshots, nil
+	}
+	if n.onBarrier != nil {
+		n.onBarrier()
+	}
+	return nil, refusal.WithCode(refusal.NotFound, refusal.New("", "no such volume"))
+}
+
+func (n *fakeNode) Execute(_ context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
+	if n.executed = append(n.executed, q.Kind); q.Kind == "delete" {
+		n.status.Cluster.Volumes = nil
+	}
+	return &wire.AdminReply{}, nil
+}
+
+func TestAnOpenVolumeIsDeletedOrRolledBackOnlyByForce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		open := []report.ClientStatus{{Host: "web", Open: true}}
+		ctx, n := t.Context(), newFakeNode()
+		s := New(n, nil)
+		n.status.Cluster.Volumes[0].Shown = []report.ShownStatus{{Clients: open}}
+		if _, err := s.DeleteVolume(ctx, "db", api.DeleteOptions{}); !api.HasCode(err, api.CodeInUse) {
+			t.Errorf("deleting a volume whose export is open: %v", err)
+		}
+		n.status.Cluster.Volumes[0].Shown, n.status.Cluster.Volumes[0].Clients = nil, open
+		for _, dryRun := range []bool{true, false} {
+			_, deleting := s.DeleteVolume(ctx, "db", api.DeleteOptions{DryRun: dryRun})
+			_, rollingBack := s.Rollback(ctx, "db", "monday", api.RollbackOptions{DryRun: dryRun})
+			if !api.HasCode(deleting, api.CodeInUse) || !api.HasCode(rollingBack, api.CodeInUse) {
+				t.Errorf("dry run %t: %v", dryRun, errors.Join(deleting, rollingBack))
+			}
+		}
+		if len(n.executed) > 0 {
+			t.Fatalf("executed: %v", n.executed)
+		}
+		result, err := s.DeleteVolume(ctx, "db", api.DeleteOptions{Force: true})
+		if err != nil || len(n.executed) != 1 || !strings.Contains(strings.Join(result.Warnings, ""), "open on web") {
+			t.Errorf("by force: %+v, %v, executed %v", result, err, n.executed)
+		}
+	})
+}
+
+func TestALaggingNodeDoesNotReportAVolumeAsDeleted(t *testing.T) {
+	n := newFakeNode()
+	volumes := n.status.Cluster.Volumes
+	n.status.Cluster.Volumes, n.onBarrier = nil, func() { n.status.Cluster.Volumes = volumes }
+	if _, err := New(n, nil).DeleteVolume(t.Context(), "db", api.DeleteOptions{}); err != nil || len(n.executed) != 1 {
+		t.Errorf("%v, executed %v", err, n.executed)
+	}
+}
+
+func TestANodeWithoutQuorumSendsTheCallerElsewhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeNode()
+		n.status.Cluster.Leader = 0
+		_, err := New(n, nil).Volumes(t.Context())
+		if err == nil || AsError(err).Status != 503 || AsError(err).Refused {
+			t.Errorf("%+v", err)
+		}
+	})
+}
+
+func TestACopyWhoseNodeHasStoppedBecomesBlocked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeNode()
+		s := New(n, nil)
+		expect := func(state string, done uint64) {
+			t.Helper()
+			if op, err := s.Operation(t.Context(), "copy-1"); err != nil || op.State != state || op.DoneBytes != done {
+				t.Errorf("%+v, %v; want %s at %d", op, err, state, done)
+			}
+		}
+		n.snapshots.Receiving = &wire.Receiving{AtBytes: 512}
+		expect(api.StateRunning, 512)
+		time.Sleep(2 * stallLimit)
+		expect(api.StateBlocked, 512)
+		n.snapshots.Receiving.AtBytes = 1024
+		expect(api.StateRunning, 1024)
+		n.snapshots.Receiving.Discarded = true
+		expect(api.StateFailed, 1024)
+	})
+}

@@ -1,0 +1,228 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/raid/blockmap"
+)
+
+func snapshotOf(st *Status, v *report.VolumeStatus, x *wire.Snapshot) *api.Snapshot {
+	out := &api.Snapshot{ID: x.ID, Name: x.Name, Volume: v.Name, CreatedMs: x.CreatedMs,
+		SizeBytes: x.SizeBytes, WrittenBytes: x.WrittenBytes, Scheduled: x.Scheduled}
+	out.Clones = append([]string{}, x.Clones...)
+	if x.Slot != nil {
+		out.Export = &api.Export{Slot: *x.Slot, Address: fmt.Sprintf("e%d.%d", st.Cluster.Shelf, *x.Slot)}
+	}
+	return out
+}
+
+// findSnapshot finds a volume, and its snapshot by name or else by id.
+func (s *Service) findSnapshot(ctx context.Context, read func(context.Context) (*Status, error),
+	volume, name string) (*Status, *report.VolumeStatus, *wire.Snapshot, error) {
+	st, v, err := lookUp(ctx, read, findVolume, volume)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	has, err := s.node.Snapshots(ctx, v.ID)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	x := cmp.Or(first(has.Snapshots, func(x *wire.Snapshot) bool { return x.Name == name }),
+		first(has.Snapshots, func(x *wire.Snapshot) bool { return x.ID == name }))
+	if x == nil {
+		return nil, nil, nil, fail(api.CodeNotFound, "", "volume %s has no snapshot %.300q", v.Name, name)
+	}
+	return st, v, x, nil
+}
+
+// askOwner has the volume's owner execute a request, and returns the snapshot that it has created.
+func (s *Service) askOwner(ctx context.Context, v *report.VolumeStatus, q wire.SnapshotRequest) (wire.Snapshot, error) {
+	reply, err := s.cluster.execute(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
+	if err != nil || reply.Snapshots == nil || len(reply.Snapshots.Snapshots) == 0 {
+		return wire.Snapshot{}, err
+	}
+	return reply.Snapshots.Snapshots[0], nil
+}
+
+// Snapshots lists a volume's snapshots, oldest first.
+func (s *Service) Snapshots(ctx context.Context, volume string) ([]api.Snapshot, error) {
+	st, v, err := lookUp(ctx, s.cluster.status, findVolume, volume)
+	if err != nil {
+		return nil, err
+	}
+	has, err := s.node.Snapshots(ctx, v.ID)
+	if err != nil {
+		return nil, err
+	}
+	return collect(has.Snapshots, func(x *wire.Snapshot) api.Snapshot { return *snapshotOf(st, v, x) }), nil
+}
+
+// Snapshot returns one snapshot.
+func (s *Service) Snapshot(ctx context.Context, volume, name string) (*api.Snapshot, error) {
+	st, v, x, err := s.findSnapshot(ctx, s.cluster.status, volume, name)
+	if err != nil {
+		return nil, err
+	}
+	return snapshotOf(st, v, x), nil
+}
+
+// CreateSnapshot creates a snapshot, or returns the existing one of that name and false.
+func (s *Service) CreateSnapshot(ctx context.Context, volume string, spec api.SnapshotSpec) (
+	_ *api.Snapshot, created bool, _ error) {
+	if err := blockmap.CheckName(spec.Name); err != nil {
+		return nil, false, invalid("%v", err)
+	}
+	if spec.Name == "." || spec.Name == ".." || addressPattern.MatchString(spec.Name) && spec.Name[0] == 'e' {
+		return nil, false, invalid("the name %q would be mistaken for a path or an address", spec.Name)
+	}
+	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
+	if err != nil {
+		return nil, false, err
+	}
+	x, err := s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: spec.Name})
+	if rejectedAs(err, refusal.Exists) && !spec.Exclusive {
+		existing, err := s.Snapshot(ctx, volume, spec.Name)
+		return existing, false, err
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	return snapshotOf(st, v, &x), true, nil
+}
+
+func createdText(x *wire.Snapshot) string {
+	return time.UnixMilli(x.CreatedMs).UTC().Format(time.DateTime) + " UTC"
+}
+
+// DeleteSnapshot deletes a snapshot.
+func (s *Service) DeleteSnapshot(ctx context.Context, volume, name string, opt api.ActionOptions) (*api.Result, error) {
+	st, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := CheckNoClones(fmt.Sprintf("snapshot %q", x.Name), x.Clones); err != nil {
+		return nil, err
+	}
+	if export := snapshotOf(st, v, x).Export; export != nil {
+		return nil, fail(api.CodeInUse,
+			"to unexport it first: "+refusal.Command("snapshot", "unexport", export.Address),
+			"snapshot %q is exported as %s", x.Name, export.Address)
+	}
+	if len(x.PinnedBy) > 0 && opt.DryRun { // otherwise the owner says more
+		return nil, fail(api.CodeInUse, "", "snapshot %q is pinned by: %s", x.Name, strings.Join(x.PinnedBy, ", "))
+	}
+	if !opt.DryRun {
+		_, err = s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: x.Name, ID: x.ID})
+	}
+	return newResult(opt.DryRun,
+		fmt.Sprintf("Snapshot %s@%s of %s is permanently deleted.", v.Name, x.Name, createdText(x)),
+		"The volume and its other snapshots are not affected."), err
+}
+
+// Rollback returns a volume to a snapshot. The previous contents become another snapshot.
+func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.RollbackOptions) (*api.Result, error) {
+	_, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
+	if err != nil {
+		return nil, err
+	}
+	if v.IsReplica() {
+		return nil, fail(api.CodeConflict, "to use this snapshot in a failover: "+
+			refusal.Command("replication", "promote", v.Address, "--force", "--at", x.Name),
+			"volume %s is a replica, which only replication may change", v.Address)
+	}
+	result := newResult(opt.DryRun,
+		fmt.Sprintf("Volume %s (%s) returns to snapshot %s of %s.", v.Name, v.Address, x.Name, createdText(x)),
+		"Its previous contents are kept as a new snapshot, and newer snapshots remain.")
+	if v.Room != nil && v.Room.Receiving {
+		result.Effects[1] = "The unfinished copy that it is receiving is discarded."
+	}
+	err = s.checkClosed(ctx, v, opt.Force, result, allClients)
+	if err != nil || opt.DryRun {
+		return result, err
+	}
+	q := wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: x.Name, ID: x.ID, Force: opt.Force}
+	reply, err := s.cluster.execute(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
+	if err != nil {
+		return nil, err
+	}
+	if kept := reply.Snapshots; kept != nil && len(kept.Snapshots) > 0 && !kept.Discarded {
+		result.UndoSnapshot = kept.Snapshots[0].Name
+	}
+	return result, nil
+}
+
+// Export makes a snapshot readable for the volume's hosts, in a slot of its own.
+func (s *Service) Export(ctx context.Context, volume, name string, spec api.ExportSpec) (*api.Snapshot, error) {
+	var taken error
+	for triedSlot := -1; ; {
+		st, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
+		if err != nil {
+			return nil, err
+		}
+		slot := 0
+		if given := cmp.Or(spec.Slot, x.Slot); given != nil {
+			slot, err = *given, checkSlot(*given)
+		} else {
+			slot, err = FreeSlot(&st.Cluster)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if slot == triedSlot {
+			return nil, taken
+		}
+		_, err = s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotShow, Name: x.Name, ID: x.ID, Slot: &slot})
+		if err == nil {
+			x.Slot = &slot
+			return snapshotOf(st, v, x), nil
+		}
+		if !rejectedAs(err, refusal.Exists) {
+			return nil, err
+		}
+		triedSlot, taken = slot, err
+	}
+}
+
+// Unexport frees the slot of a snapshot. It succeeds if the snapshot is not exported.
+func (s *Service) Unexport(ctx context.Context, volume, name string) error {
+	_, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
+	if err == nil {
+		_, err = s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: x.Name, ID: x.ID})
+	}
+	return err
+}
+
+// Schedule returns a volume's snapshot schedule.
+func (s *Service) Schedule(ctx context.Context, volume string) (*api.Schedule, error) {
+	_, v, err := lookUp(ctx, s.cluster.status, findVolume, volume)
+	if err != nil {
+		return nil, err
+	}
+	has, err := s.node.Snapshots(ctx, v.ID)
+	if err != nil {
+		return nil, err
+	}
+	x := cmp.Or(has.Schedule, &wire.Schedule{})
+	return &api.Schedule{Hourly: x.Hourly, Daily: x.Daily, Weekly: x.Weekly, Wait: x.Wait}, nil
+}
+
+// SetSchedule replaces a volume's snapshot schedule.
+func (s *Service) SetSchedule(ctx context.Context, volume string, x api.Schedule) (*api.Schedule, error) {
+	_, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
+	if err != nil {
+		return nil, err
+	}
+	schedule := &wire.Schedule{Hourly: x.Hourly, Daily: x.Daily, Weekly: x.Weekly, Wait: x.Wait}
+	if _, err := s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: schedule}); err != nil {
+		return nil, err
+	}
+	return s.Schedule(ctx, volume)
+}

@@ -1,0 +1,219 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+)
+
+// withRole finds a replicated volume whose owner is reporting. During a failover within the
+// cluster, the role and the lag in the status are only estimates.
+func (r *Replication) withRole(ctx context.Context, volume string) (*report.VolumeStatus, error) {
+	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
+	if err != nil {
+		return nil, err
+	}
+	reported := func(v *report.VolumeStatus) bool { return v.Active && v.Room != nil && v.Room.Known }
+	st, v, err := r.cluster.awaitVolume(ctx, v.ID, visibleWait, reported)
+	if err != nil {
+		return nil, err
+	}
+	if !reported(v) {
+		return nil, fail(api.CodeNoAnswer, "see clade status, then repeat the command",
+			"volume %s is not served, so its role cannot be changed", v.Address)
+	}
+	return findReplicated(st, v.Address)
+}
+
+// Demote makes a primary a replica, after a final recovery point. Repeating it changes nothing.
+func (r *Replication) Demote(ctx context.Context, volume string, opt api.DemoteOptions) (*api.Result, error) {
+	v, err := r.withRole(ctx, volume)
+	if err != nil {
+		return nil, err
+	}
+	x := v.Replication
+	if x.Role == api.RoleReplica {
+		return unchanged(opt.DryRun, x), nil
+	}
+	result := newResult(opt.DryRun, fmt.Sprintf("%s is demoted, and hosts can no longer use it.", v.Address),
+		fmt.Sprintf("To complete the switchover, run on %s: %s", x.Peer, promoteCommand(x.PeerVolume)),
+		"To undo the demotion, run here: "+promoteCommand(v.Address))
+	if x.State == api.ReplicationUnreachable {
+		result.Warnings = append(result.Warnings,
+			fmt.Sprintf("Peer %s cannot be reached, so neither side can be promoted without force.", x.Peer))
+	}
+	if err := r.service.checkClosed(ctx, v, opt.Force, result, allClients); err != nil || opt.DryRun {
+		return result, err
+	}
+	err = r.links.Demote(ctx, v.ID, opt.Force)
+	if r.audit(ctx, "replication demote "+v.Address, err); err != nil {
+		return nil, err
+	}
+	result.Replication, err = r.await(ctx, v, hasRole(api.RoleReplica))
+	return result, err
+}
+
+func promoteCommand(address string) string {
+	return refusal.Command("replication", "promote", cmp.Or(address, "VOLUME"))
+}
+
+func allClients(v *report.VolumeStatus) []report.ClientStatus { return v.Clients }
+
+func hasRole(role string) func(*api.Replication) bool {
+	return func(x *api.Replication) bool { return x.Role == role }
+}
+
+func unchanged(dryRun bool, x *api.Replication) *api.Result {
+	result := newResult(dryRun, fmt.Sprintf("%s is already the %s; nothing changes.", x.Address, x.Role))
+	result.Replication = x
+	return result
+}
+
+// Promote makes a replica the primary. Without force, the other side must have been demoted.
+func (r *Replication) Promote(ctx context.Context, volume string, opt api.PromoteOptions) (*api.Result, error) {
+	if opt.At != "" && !opt.Force {
+		return nil, invalid("promoting an older snapshot discards writes, so it needs force")
+	}
+	v, err := r.withRole(ctx, volume)
+	if err != nil {
+		return nil, err
+	}
+	x := v.Replication
+	switch {
+	case x.Role == api.RolePrimary && opt.At != "":
+		return nil, fail(api.CodeConflict, "to return to a snapshot: "+
+			refusal.Command("snapshot", "rollback", v.Address+"@"+opt.At), "volume %s is already primary", v.Address)
+	case x.Role == api.RolePrimary:
+		return unchanged(opt.DryRun, x), nil
+	}
+	result := newResult(opt.DryRun,
+		fmt.Sprintf("%s is primary. No writes were lost. %s is now its replica.", v.Address, report.FarSide(x)))
+	what := "replication promote " + v.Address
+	if opt.Force {
+		if opt.At, err = r.describeForced(ctx, v, opt.At, result); err != nil {
+			return nil, err
+		}
+		what += fmt.Sprintf(" --force, with data that is %s old", report.SecondsText(*result.DataAgeSeconds))
+	}
+	if v.Access == report.AccessNobody {
+		result.Effects = append(result.Effects,
+			"No host may use it yet: "+refusal.Command("volume", "attach", v.Address, "HOST"))
+	}
+	if opt.DryRun {
+		return result, nil
+	}
+	err = r.links.Promote(ctx, v.ID, opt.Force, opt.At)
+	if r.audit(ctx, what, err); err != nil {
+		return nil, err
+	}
+	// A stopped replica becomes a volume without a role.
+	_, v, err = r.cluster.awaitVolume(ctx, v.ID, peerWait, func(v *report.VolumeStatus) bool {
+		return v.Replication == nil || v.Replication.Role == api.RolePrimary
+	})
+	if err != nil {
+		return nil, err
+	}
+	result.Replication = v.Replication
+	return result, nil
+}
+
+// describeForced says in the result how old the data of a forced promotion is. at is the name or id
+// of a snapshot, or empty for the newest point; describeForced returns its name.
+func (r *Replication) describeForced(ctx context.Context, v *report.VolumeStatus, at string, result *api.Result) (
+	string, error) {
+	x := v.Replication
+	age, source := x.LagSeconds, "its newest recovery point"
+	if at != "" {
+		_, _, snapshot, err := r.service.findSnapshot(ctx, r.cluster.status, v.Address, at)
+		if err != nil {
+			return "", err
+		}
+		at, source = snapshot.Name, "snapshot "+snapshot.Name
+		if at != x.CurrentPoint {
+			age = max(age, time.Since(time.UnixMilli(snapshot.CreatedMs)).Seconds())
+		}
+	}
+	result.DataAgeSeconds = &age
+	result.Effects = []string{fmt.Sprintf("%s is primary, with the data of %s, which is %s old.",
+		v.Address, source, report.SecondsText(age))}
+	if age < 0 {
+		result.Effects[0] = fmt.Sprintf("%s is primary, with the data of %s. Its age is unknown, because a clock "+
+			"was set back.", v.Address, source)
+	}
+	if x.State != api.ReplicationStopped {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("Later writes to %s are missing here. Keep hosts away "+
+			"from that volume, and when %s is reachable, run there: %s", report.FarSide(x), x.Peer,
+			refusal.Command("replication", "resync", cmp.Or(x.PeerVolume, "VOLUME"))))
+	}
+	return at, nil
+}
+
+// Resync keeps a volume's contents as a snapshot, and makes it a replica of the other side.
+func (r *Replication) Resync(ctx context.Context, volume string, opt api.DemoteOptions) (*api.Result, error) {
+	v, err := r.withRole(ctx, volume)
+	if err != nil {
+		return nil, err
+	}
+	if !opt.Force {
+		if err := r.checkDiverged(ctx, v); err != nil {
+			return nil, err
+		}
+	}
+	opt.Force = opt.Force || openOnlyBeforeOutage(v)
+	result := newResult(opt.DryRun, fmt.Sprintf("%s becomes a replica, and receives the contents of %s. "+
+		"Its present contents are kept as a snapshot.", v.Address, report.FarSide(v.Replication)))
+	if err := r.service.checkClosed(ctx, v, opt.Force, result, allClients); err != nil || opt.DryRun {
+		return result, err
+	}
+	result.UndoSnapshot, err = r.links.Resync(ctx, v.ID, opt.Force)
+	if r.audit(ctx, "replication resync "+v.Address, err); err != nil {
+		return nil, err
+	}
+	kept := ""
+	if result.UndoSnapshot != "" {
+		kept = fmt.Sprintf(" Its previous contents are kept as %s@%s.", v.Address, result.UndoSnapshot)
+	}
+	result.Effects = []string{fmt.Sprintf("%s is now a replica.%s Receiving the differences.", v.Address, kept)}
+	// The other side must stay primary until the common point is found, and the operator's next
+	// command may demote it.
+	following := func(x *api.Replication) bool {
+		return x.Role == api.RoleReplica && (x.State == api.ReplicationIdle || x.State == api.ReplicationReceiving)
+	}
+	x, err := r.await(ctx, v, following)
+	if err != nil {
+		return nil, err
+	}
+	if result.Replication = x; !following(x) || x.Transfer != nil && x.Transfer.Full {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("Before a switchover, wait for the resync on %s: %s",
+			x.Peer, refusal.Command("replication", "sync", cmp.Or(x.PeerVolume, "VOLUME"))))
+	}
+	return result, nil
+}
+
+// openOnlyBeforeOutage reports whether a volume counts as open only on hosts that have been silent
+// since the nodes were restarted. Hosts that fail together with their site never close it.
+func openOnlyBeforeOutage(v *report.VolumeStatus) bool {
+	open := slices.DeleteFunc(slices.Clone(v.Clients), func(c report.ClientStatus) bool { return !c.Open || c.Former })
+	return len(open) > 0 && !slices.ContainsFunc(open, func(c report.ClientStatus) bool { return c.HeardAgeNs >= 0 })
+}
+
+// checkDiverged rejects the resync of a primary whose replica follows it: that is the wrong site,
+// and the resync would stop production. It allows time for a split brain to be noticed.
+func (r *Replication) checkDiverged(ctx context.Context, v *report.VolumeStatus) error {
+	followed := func(x *api.Replication) bool {
+		return x.Role == api.RolePrimary && (x.State == api.ReplicationIdle || x.State == api.ReplicationSending)
+	}
+	x, err := r.await(ctx, v, func(x *api.Replication) bool { return !followed(x) })
+	if err == nil && followed(x) {
+		return fail(api.CodeConflict, "for a switchover: "+refusal.Command("replication", "demote", v.Address),
+			"volume %s is the only primary, and %s follows it, so there is nothing to resync",
+			v.Address, report.FarSide(x))
+	}
+	return err
+}

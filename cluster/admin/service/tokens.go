@@ -1,0 +1,43 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	"clade/cluster/admin/token"
+	"clade/cluster/api"
+	"clade/membership"
+)
+
+// Tokens lists the tokens, without their secrets.
+func (s *Service) Tokens(ctx context.Context) ([]api.Token, error) { return s.node.Tokens(ctx) }
+
+// Token returns one token, without its secret.
+func (s *Service) Token(ctx context.Context, name string) (*api.Token, error) {
+	tokens, err := s.node.Tokens(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return orNotFound(first(tokens, func(t *api.Token) bool { return t.Name == name }), "token", name)
+}
+
+// CreateToken creates a token. Its secret is not stored, so a repeated request is rejected.
+func (s *Service) CreateToken(ctx context.Context, spec api.TokenSpec) (*api.NewToken, error) {
+	if len(spec.Name) > membership.MaxNameBytes {
+		return nil, invalid("a token name has at most %d characters", membership.MaxNameBytes)
+	}
+	secret, hash := token.New()
+	t := api.Token{Name: spec.Name, Role: spec.Role, CreatedMs: time.Now().UnixMilli(), ExpiresMs: spec.ExpiresMs}
+	_, err := s.cluster.propose(ctx, &membership.TokenCreate{Token: membership.Token{
+		Name: t.Name, Role: membership.Role(t.Role), Hash: hash, CreatedMs: t.CreatedMs, ExpiresMs: t.ExpiresMs}})
+	if err != nil {
+		return nil, err
+	}
+	return &api.NewToken{Token: t, Secret: secret}, nil
+}
+
+// DeleteToken revokes a token.
+func (s *Service) DeleteToken(ctx context.Context, name string) error {
+	_, err := s.cluster.propose(ctx, &membership.TokenRevoke{Name: name})
+	return err
+}

@@ -1,0 +1,297 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+)
+
+const (
+	// closeWait is how long it may take until every node knows that a host has closed a volume.
+	closeWait = time.Second
+	// growWait is how long a request waits for a growth before it reports an operation instead.
+	growWait = 3 * time.Second
+)
+
+// Volumes lists the volumes.
+func (s *Service) Volumes(ctx context.Context) ([]api.Volume, error) {
+	st, err := s.cluster.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	running := s.operations(ctx, st)
+	return collect(st.Cluster.Volumes, func(v *report.VolumeStatus) api.Volume { return *volumeOf(v, running) }), nil
+}
+
+// Volume returns one volume.
+func (s *Service) Volume(ctx context.Context, name string) (*api.Volume, error) {
+	st, v, err := lookUp(ctx, s.cluster.status, findVolume, name)
+	if err != nil {
+		return nil, err
+	}
+	return volumeOf(v, s.operations(ctx, st)), nil
+}
+
+func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
+	out := &api.Volume{
+		ID: uint64(v.ID), Name: v.Name, Address: v.Address, Slot: int(v.Slot), Serial: v.Serial,
+		SizeBytes: v.SizeBytes, RawBytes: v.DisksBytes, Thin: v.Thin,
+		AllocatedBytes: v.AllocatedBytes, WrittenBytes: v.WrittenBytes, Tolerates: v.Tolerates,
+		Layout: v.Layout, FailureDomain: string(v.Domain), Health: v.Health, Node: v.OwnerName,
+		Access: cmp.Or(v.Access, api.AccessOpen), Hosts: append([]string{}, v.Attached...),
+		Origin: originOf(v.Origin), Clones: append([]string{}, v.Clones...),
+		Labels: v.Labels, Operations: []api.Operation{}, Replication: v.Replication,
+	}
+	out.Clients = collect(v.Clients, func(c *report.ClientStatus) api.Initiator {
+		return api.Initiator{MAC: c.MAC.String(), Host: c.Host, Open: c.Open, Fenced: c.ShutOut || c.Former}
+	})
+	if io := v.IO; io != nil {
+		out.IO = &api.IO{
+			ReadIOPS: io.ReadIOPS, ReadBytesPerSecond: io.ReadBytesPerSecond, ReadLatencyNs: io.ReadLatencyNs,
+			WriteIOPS: io.WriteIOPS, WriteBytesPerSecond: io.WriteBytesPerSecond, WriteLatencyNs: io.WriteLatencyNs,
+		}
+	}
+	if l := v.Limit; l != nil {
+		out.Limit = api.Limit{IOPS: l.IOPS, MBps: l.MBps, Throttled: l.Throttled}
+	}
+	if v.Room != nil {
+		out.SnapshotCount = v.Room.Snapshots
+	}
+	for _, op := range running {
+		if op.Volume == v.Name {
+			out.Operations = append(out.Operations, op)
+		}
+	}
+	return out
+}
+
+// UpdateVolume changes a volume. The changes are validated together but applied one by one.
+func (s *Service) UpdateVolume(ctx context.Context, name string, change api.VolumeUpdate) (*api.Volume, error) {
+	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+	if err != nil {
+		return nil, err
+	}
+	commands, err := updateCommands(st, v, change)
+	if err != nil {
+		return nil, err
+	}
+	limit, finished := time.Duration(0), func(*report.VolumeStatus) bool { return true }
+	for _, c := range commands {
+		switch c := c.(type) {
+		case membership.AccessChange:
+			err = s.changeAccess(ctx, st.Cluster.Applied, c)
+		case *membership.Handoff:
+			err = s.handOff(ctx, c)
+		case *membership.Grow:
+			if !change.NoWait {
+				limit, finished = growWait, func(v *report.VolumeStatus) bool { return v.Growing == "" && v.Active }
+			}
+			err = s.cluster.grow(ctx, c, change.FromBytes)
+		default:
+			_, err = s.cluster.propose(ctx, c)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if st, v, err = s.cluster.awaitVolume(ctx, v.ID, limit, finished); err != nil {
+		return nil, err
+	}
+	return volumeOf(v, s.operations(ctx, st)), nil
+}
+
+// updateCommands validates a change. A growth comes last, because it would overtake a handoff.
+func updateCommands(st *Status, v *report.VolumeStatus, change api.VolumeUpdate) ([]membership.Body, error) {
+	var commands []membership.Body
+	if change.Name != "" && change.Name != v.Name {
+		if err := checkRename(v, change); err != nil {
+			return nil, err
+		}
+		commands = append(commands, &membership.VolumeRename{Vol: v.ID, Name: change.Name})
+	}
+	if l := change.Limit; l != nil {
+		limit := membership.Limit{IOPS: *cmp.Or(l.IOPS, new(uint32)), MBps: *cmp.Or(l.MBps, new(float64))}
+		if err := limit.Valid(); err != nil {
+			return nil, invalid("%v", err)
+		}
+		commands = append(commands, &membership.SetLimit{Vol: v.ID, IOPS: l.IOPS, MBps: l.MBps})
+	}
+	if len(change.Labels) > 0 {
+		set := maps.Clone(change.Labels)
+		maps.DeleteFunc(set, func(_, value string) bool { return value == "" }) // these are removed
+		if err := membership.Labels(set).Valid(); err != nil {
+			return nil, invalid("%v", err)
+		}
+		commands = append(commands, &membership.SetLabels{Vol: v.ID, Labels: change.Labels})
+	}
+	switch change.Access {
+	case "":
+	case api.AccessOpen:
+		commands = append(commands, &membership.VolumeAttach{Vol: v.ID, Everybody: true})
+	case api.AccessNobody:
+		commands = append(commands, &membership.VolumeDetach{Vol: v.ID, Everybody: true, Force: change.Force})
+	default:
+		return nil, invalid("access %.40q: choose open or nobody", change.Access)
+	}
+	if change.Node != "" {
+		n, err := findNode(st, change.Node)
+		switch {
+		case err != nil:
+			return nil, err
+		case n.Draining:
+			return nil, fail(api.CodeConflict, "to let it serve again: "+refusal.Command("drain", n.Name, "--undo"),
+				"node %s is draining", n.Name)
+		case n.ID != v.Owner || !v.Active:
+			commands = append(commands, &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Target: n.ID})
+		}
+	}
+	if change.SizeBytes > v.SizeBytes && v.IsReplica() {
+		return nil, fail(api.CodeConflict, "grow the primary, "+report.FarSide(v.Replication),
+			"volume %s is a replica, which grows with its primary", v.Address)
+	}
+	if change.SizeBytes != 0 {
+		c, err := growCommand(st, v, change)
+		if err != nil {
+			return nil, err
+		}
+		commands = append(commands, c)
+	}
+	return commands, nil
+}
+
+// checkRename protects the prefixes by which the CSI driver recognizes its own volumes.
+func checkRename(v *report.VolumeStatus, change api.VolumeUpdate) error {
+	ofCSI := func(name string) bool { return strings.HasPrefix(name, "csi-") || strings.HasPrefix(name, "csi.") }
+	switch err := checkVolumeName(change.Name); {
+	case err != nil || change.Force:
+		return err
+	case ofCSI(v.Name):
+		force := refusal.Command("volume", "rename", v.Address, change.Name, "--force")
+		return fail(api.CodeInUse, "if no orchestrator uses it any more: "+force,
+			"volume %s (%s) belongs to the CSI driver, which looks for it by name", v.Address, v.Name)
+	case ofCSI(change.Name):
+		return fail(api.CodeConflict, "choose another name, or add --force",
+			"the CSI driver would take a volume named %s for one of its own", change.Name)
+	}
+	return nil
+}
+
+var errGrownMeanwhile = fail(api.CodeExists, "", "another request has grown the volume meanwhile")
+
+func growCommand(st *Status, v *report.VolumeStatus, change api.VolumeUpdate) (_ *membership.Grow, err error) {
+	c := &membership.Grow{Vol: v.ID, SizeBytes: wholeBlocks(change.SizeBytes)}
+	switch {
+	case change.FromBytes != 0 && change.FromBytes != v.SizeBytes:
+		return nil, errGrownMeanwhile
+	case c.SizeBytes < v.SizeBytes:
+		return nil, invalid("volume %s has %d bytes and cannot shrink to %d", v.Name, v.SizeBytes, c.SizeBytes)
+	case membership.CapGrowFrom.At(st.Cluster.FeatureLevel):
+		c.FromBytes = change.FromBytes
+	}
+	c.Disks, err = st.diskSet(change.Disks)
+	return c, err
+}
+
+// grow starts a growth. Feature levels without Grow.FromBytes reveal a concurrent growth only in
+// the reply.
+func (g gateway) grow(ctx context.Context, c *membership.Grow, fromBytes uint64) error {
+	reply, err := g.propose(ctx, c)
+	if err == nil && fromBytes != 0 && fromBytes < c.SizeBytes && reply.Grows != nil && *reply.Grows == 0 {
+		return errGrownMeanwhile
+	}
+	return err
+}
+
+// handOff returns when the target node serves the volume.
+func (s *Service) handOff(ctx context.Context, c *membership.Handoff) error {
+	if _, err := s.cluster.propose(ctx, c); err != nil {
+		return err
+	}
+	arrived := func(v *report.VolumeStatus) bool { return v.Owner == c.Target && v.Active }
+	_, v, err := s.cluster.awaitVolume(ctx, c.Vol, visibleWait, arrived)
+	if err == nil && !arrived(v) {
+		return fail(api.CodeUnfinished, "see: clade status", "the handoff of volume %s has not finished", v.Name)
+	}
+	return err
+}
+
+// DeleteVolume deletes a volume with its snapshots.
+func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteOptions) (*api.Result, error) {
+	_, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+	if err != nil {
+		return nil, err
+	}
+	if opt.ID != 0 && opt.ID != uint64(v.ID) {
+		return nil, fail(api.CodeNotFound, "", "volume %s has id %d, not %d", v.Name, v.ID, opt.ID)
+	}
+	if err := CheckNoClones("volume "+v.Name, v.Clones); err != nil {
+		return nil, err
+	}
+	result := newResult(opt.DryRun, fmt.Sprintf("Volume %s (%s, %s) and all its data will be permanently deleted.",
+		v.Name, v.Address, humanize.IBytes(v.SizeBytes)))
+	if v.Room != nil && v.Room.Snapshots > 0 {
+		result.Effects = append(result.Effects, fmt.Sprintf("Its snapshots (%d) are deleted too.", v.Room.Snapshots))
+	}
+	if warning := DeletionWarning(v); warning != "" {
+		result.Warnings = append(result.Warnings, warning)
+	}
+	if len(v.Attached) > 0 {
+		result.Warnings = append(result.Warnings, "It is attached to "+strings.Join(v.Attached, ", ")+".")
+	}
+	err = s.checkClosed(ctx, v, opt.Force, result, func(v *report.VolumeStatus) []report.ClientStatus {
+		clients := slices.Clone(v.Clients)
+		for _, export := range v.Shown {
+			clients = append(clients, export.Clients...)
+		}
+		return slices.DeleteFunc(clients, func(c report.ClientStatus) bool { return c.ShutOut })
+	})
+	if err != nil || opt.DryRun {
+		return result, err
+	}
+	if _, err := s.cluster.execute(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID}); err != nil {
+		return nil, err
+	}
+	// The leader has deleted the volume, but this node may still list it.
+	_, gone, err := s.cluster.await(ctx, visibleWait, func(st *Status) bool { return st.volumeByID(v.ID) == nil })
+	if err == nil && !gone {
+		return nil, fail(api.CodeNoAnswer, "ask another node", "volume %s is deleted, but this node lists it", v.Name)
+	}
+	return result, err
+}
+
+// checkClosed rejects an action while any of the affected clients has the volume open. With force,
+// it adds a warning to the result instead.
+func (s *Service) checkClosed(ctx context.Context, v *report.VolumeStatus, force bool, result *api.Result,
+	affected func(*report.VolumeStatus) []report.ClientStatus) error {
+	var open []string
+	_, _, err := s.cluster.awaitVolume(ctx, v.ID, closeWait, func(v *report.VolumeStatus) bool {
+		open = nil
+		for _, c := range affected(v) {
+			if name := cmp.Or(c.Host, c.MAC.String()); c.Open && !c.Former && !slices.Contains(open, name) {
+				open = append(open, name)
+			}
+		}
+		return force || len(open) == 0
+	})
+	if err != nil || len(open) == 0 {
+		return err
+	}
+	hosts := strings.Join(open, ", ")
+	if !force {
+		return fail(api.CodeInUse, "unmount it there, or use force", "volume %s is open on %s", v.Name, hosts)
+	}
+	result.Warnings = append(result.Warnings, "It is open on "+hosts+", where all I/O to it will fail.")
+	return nil
+}

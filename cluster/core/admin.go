@@ -1,0 +1,361 @@
+package core
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"clade/aoe"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/membership/plan"
+	"clade/raid"
+)
+
+// adminTable holds the operators' requests in progress at this node.
+type adminTable struct {
+	open []adminOpen
+	news replicationNews
+}
+
+type adminOpen struct {
+	ids  []uint64 // ids of its proposals: the first to apply ends the request
+	req  wire.AdminRequest
+	atNs int64
+	sent int64
+
+	current bool // this node has applied all that was agreed before the request came: see adminStep
+	fence   fenceWait
+}
+
+func (a *adminOpen) is(r *wire.AdminRequest) bool { return a.req.From == r.From && a.req.ID == r.ID }
+
+// ended returns the request that another node has answered.
+func (t *adminTable) ended(self raid.NodeID, out wire.AdminReply) (r wire.AdminRequest, ok bool) {
+	i := slices.IndexFunc(t.open, func(a adminOpen) bool { return a.is(&wire.AdminRequest{From: self, ID: out.ID}) })
+	if i < 0 {
+		return r, false
+	}
+	return t.open[i].req, true
+}
+
+// sent notes when a request was last acted on, and the id of its proposal, if there is one.
+func (t *adminTable) sent(nowNs int64, r wire.AdminRequest, id uint64) {
+	for i := range t.open {
+		if a := &t.open[i]; a.is(&r) {
+			if a.sent = nowNs; id != 0 {
+				a.ids = append(a.ids, id)
+			}
+		}
+	}
+}
+
+// applied returns the request whose command has applied, and the answer to it.
+func (t *adminTable) applied(r *membership.Result, s *membership.State) (q wire.AdminRequest, out wire.AdminReply, ok bool) {
+	i := slices.IndexFunc(t.open, func(a adminOpen) bool { return slices.Contains(a.ids, r.ID) })
+	if i >= 0 && t.open[i].req.Kind != "propose" && r.Type == (&membership.NodeDead{}).CommandType() {
+		a := &t.open[i]
+		a.current, a.ids, a.sent = true, nil, 0
+		return q, out, false
+	}
+	if i < 0 || t.open[i].req.Kind == "delete" && !r.OK() { // the volume got a new owner first: adminStep tries again
+		return q, out, false
+	}
+	if t.open[i].accessApplied(r) {
+		return q, out, false
+	}
+	out = wire.AdminReply{Node: r.Node, Disk: r.Disk, Volume: r.Volume}
+	if r.Err != nil {
+		out.Err, out.Code = r.Err.Error(), refusal.CodeOf(r.Err)
+	} else if r.Type == (&membership.Grow{}).CommandType() {
+		out.Grows = &r.Grows
+	}
+	if d := s.Disk(r.Disk); d != nil {
+		out.Gen = d.AttachGen
+	}
+	return t.open[i].req, out, true
+}
+
+const (
+	adminMax       = 256
+	adminTimeoutNs = 10 * second
+	adminRetryNs   = second
+)
+
+var errVolumeGone = refusal.WithCode(refusal.NotFound, errors.New("this volume does not exist any more"))
+
+// Admin starts an operator's request. Its reply comes in a later Turn, after ten seconds at the latest.
+func (n *Node) Admin(nowNs int64, r wire.AdminRequest) {
+	n.tick(nowNs)
+	r.From, r.Call, r.ID, r.Index = n.opt.ID, r.ID, n.ready.ids.next(), 0
+	if r.Control != nil { // a tag and digest of its own, by which Raft recognizes repetitions of this request only
+		c, id := *r.Control, n.ready.ids.next()
+		c.Src = aoe.MAC{}
+		binary.BigEndian.PutUint32(c.Tag[:], uint32(id))
+		binary.BigEndian.PutUint64(c.Digest[:], id)
+		binary.BigEndian.PutUint64(c.Digest[8:], uint64(n.opt.ID))
+		r.Control = &c
+	}
+	n.adminFrom(r)
+}
+
+func (n *Node) adminFrom(r wire.AdminRequest) {
+	if r.Kind == wire.KindReplicationNews {
+		lead, _ := n.group.Leader()
+		if n.admin.news.take(n.now, r, lead, &n.peers, n.group.State()); r.From == n.opt.ID {
+			n.adminEnd(r, wire.AdminReply{})
+		}
+		return
+	}
+	if slices.ContainsFunc(n.admin.open, func(a adminOpen) bool { return a.is(&r) }) {
+		return // repeated by the node that received it from the operator
+	}
+	if len(n.admin.open) >= adminMax {
+		n.adminEnd(r, wire.AdminReply{Err: "too many concurrent requests: try again"})
+		return
+	}
+	a := adminOpen{req: r, atNs: n.now}
+	err := n.Removed()
+	switch {
+	case err != nil:
+	case r.Kind == "propose":
+		err = a.req.Parse()
+		if c, ok := a.req.Command.(*membership.Create); ok && err == nil {
+			c.Prefer(n.group.State(), n.reach())
+			err = refusal.WithCode(refusal.Exists, mayCreate(&n.san, n.now, n.opt.Shelf, c.Slot))
+		}
+	case r.Kind == "control" && r.Control == nil:
+		err = errors.New("the request contains no change")
+	case r.Kind == "snapshot":
+		if err = mayAskSnapshot(n.group.State().FeatureLevel, r.Snapshot); err != nil {
+			break
+		}
+		switch q := *r.Snapshot; q.Op {
+		case wire.SnapshotShow:
+			err = mayCreate(&n.san, n.now, n.opt.Shelf, uint8(*q.Slot))
+		case wire.SnapshotClone:
+			q.Clone = new(*q.Clone) // its disks will be narrowed, and the caller may reuse its request
+			a.req.Snapshot = &q
+			err = refusal.WithCode(refusal.Exists, mayCreate(&n.san, n.now, n.opt.Shelf, q.Clone.Volume.Slot))
+		}
+	case r.Kind == "delete" || r.Kind == "control" || r.Kind == "scrub":
+	case r.Kind == kindFence && r.Index != 0:
+	default:
+		err = fmt.Errorf("unknown request %q", r.Kind)
+	}
+	if err != nil {
+		n.adminEnd(r, wire.Failed(err))
+		return
+	}
+	n.admin.open = append(n.admin.open, a)
+	n.adminStep()
+}
+
+// Removed returns an error if this node was removed from the cluster. The error names members that an operator can ask instead.
+func (n *Node) Removed() error {
+	s := n.group.State()
+	if !s.Former(n.opt.ID) {
+		return nil
+	}
+	var members []string
+	for _, m := range s.Nodes[:min(len(s.Nodes), 3)] {
+		members = append(members, fmt.Sprintf("%s (%s)", m.Name, m.Addr))
+	}
+	return fmt.Errorf("this node was removed from the cluster, so it cannot change anything; ask a member: %s", strings.Join(members, ", "))
+}
+
+// adminEnd replies to a request and forgets it.
+func (n *Node) adminEnd(r wire.AdminRequest, out wire.AdminReply) {
+	n.admin.open = slices.DeleteFunc(n.admin.open, func(a adminOpen) bool { return a.is(&r) })
+	if r.Index != 0 && out.Err != "" {
+		out = unfenced(n.group.State(), &r)
+	}
+	out.ID = r.ID
+	if r.From == n.opt.ID {
+		out.ID = r.Call
+		n.ready.Admin = append(n.ready.Admin, out)
+		return
+	}
+	n.peers.control(n.group.State(), r.From, &wire.PeerMessage{AdminReply: &out})
+}
+
+// adminStep executes the open requests, and repeats them every second, because a proposal may be lost; the guards make a repeated one harmless. A
+// request that is too old ends with an error.
+func (n *Node) adminStep() {
+	lead, _ := n.group.Leader()
+	for _, a := range slices.Clone(n.admin.open) {
+		if n.now-a.atNs > adminTimeoutNs {
+			n.adminEnd(a.req, wire.AdminReply{Err: whyNoAnswer(n.group.State(), a.req, lead), Code: refusal.NoAnswer})
+			continue
+		}
+		if !accessStep(n, &a.req) || a.sent != 0 && n.now-a.sent < adminRetryNs || lead == 0 {
+			continue
+		}
+		if a.req.Kind != "propose" && a.req.Vol >= n.group.State().NextVolume && !a.current {
+			// Other nodes may know the volume already, and "not found" would pass for "deleted". This command has no effect, as no node holds
+			// term 0, but once it has applied here, so has all that was agreed before the request.
+			id, _ := n.ready.propose(&membership.NodeDead{Node: n.opt.ID}) // it is repeated
+			n.admin.sent(n.now, a.req, id)
+			continue
+		}
+		if c := placementOf(&a.req, n.group.State().Volume(a.req.Vol), n.reach); c != nil && a.sent == 0 {
+			p, settled := piecesOf(n.View(n.now))
+			if !settled && n.now-a.atNs < roomPatienceNs {
+				continue
+			}
+			if err := c.FitFreeRuns(n.group.State(), p); err != nil {
+				n.adminEnd(a.req, wire.Failed(err))
+				continue
+			}
+		}
+		n.admin.sent(n.now, a.req, 0)
+		switch a.req.Kind {
+		case "delete":
+			n.deleteVolume(a, lead)
+		case "control", "scrub", "snapshot":
+			n.askOwner(a.req)
+		default:
+			if c, ok := a.req.Command.(*membership.Handoff); ok && !n.mayHandOff(a.req, c, lead) {
+				continue
+			}
+			id, err := n.ready.propose(a.req.Command)
+			if errors.Is(err, membership.ErrFeature) || errors.Is(err, membership.ErrNoSpace) ||
+				errors.Is(err, membership.ErrInvalid) {
+				n.adminEnd(a.req, wire.Failed(err))
+			} else if err == nil {
+				n.admin.sent(n.now, a.req, id)
+			}
+		}
+	}
+}
+
+// mayHandOff reports whether this node may propose an operator's handoff. Only the leader does, and it refuses if the target cannot serve the volume:
+// otherwise the owner would release the volume before that is found out.
+func (n *Node) mayHandOff(r wire.AdminRequest, c *membership.Handoff, lead raid.NodeID) bool {
+	if lead != n.opt.ID {
+		if r.From == n.opt.ID {
+			r.Body, _ = json.Marshal(c) // a struct of numbers: this cannot fail
+			n.peers.control(n.group.State(), lead, &wire.PeerMessage{Admin: &r})
+		}
+		return false
+	}
+	v, to := n.group.State().Volume(c.Vol), n.group.State().Node(c.Target)
+	if v == nil || to == nil || !to.Held {
+		return true // applying it returns the error
+	}
+	why := plan.Obstacle(n.leader.health(n.group.State()), v, to, n.now)
+	if why != "" {
+		n.adminEnd(r, wire.AdminReply{Err: fmt.Sprintf("node %q cannot serve volume %q now: %s", to.Name, v.Name, why)})
+	}
+	return why == ""
+}
+
+func whyNoAnswer(s *membership.State, r wire.AdminRequest, lead raid.NodeID) string {
+	mv := s.Volume(r.Vol)
+	switch {
+	case lead == 0:
+		return "the cluster has no leader, so it has no quorum: start more of its nodes, then try again"
+	case r.Kind == "snapshot" && mv != nil && mv.Data.Active:
+		return fmt.Sprintf("volume %q has not answered in 10 s: it may be suspended, or wait for a disk; see clade status, and clade snapshot list", mv.Name)
+	case (r.Kind == "control" || r.Kind == "scrub" || r.Kind == "snapshot") && mv != nil && !mv.Data.Active:
+		return fmt.Sprintf("volume %q is not served now, and this needs its owner; see clade status", mv.Name)
+	}
+	return "no answer in 10 s: is there a quorum? See clade status"
+}
+
+// askOwner sends the volume's owner what only the owner can do: a pass of scrubbing, or a change of the config string, mask or reservation, because
+// only the owner knows when all writes admitted before it have ended (B: C19).
+func (n *Node) askOwner(r wire.AdminRequest) {
+	mv := n.group.State().Volume(r.Vol)
+	switch {
+	case mv == nil:
+		n.adminEnd(r, wire.Failed(errVolumeGone))
+	case !n.group.State().OwnerLives(mv.Data):
+	case mv.Data.Owner != n.opt.ID:
+		if r.From == n.opt.ID {
+			n.peers.control(n.group.State(), mv.Data.Owner, &wire.PeerMessage{Admin: &r})
+		} else if r.Kind == "snapshot" { // the next owner executes it; if the volume came back, it would be executed again
+			n.admin.open = slices.DeleteFunc(n.admin.open, func(a adminOpen) bool { return a.is(&r) })
+		}
+	default:
+		v := n.vols.of(r.Vol)
+		if r.Kind == "snapshot" {
+			n.admin.sent(n.now-adminRetryNs+askAgainNs, r, 0)
+		}
+		switch {
+		case v == nil || !v.Serving() || !n.lease.Valid(n.now):
+		case r.Kind == "snapshot":
+			if err := v.askSnapshot(n.front, r, n.group.State(), n.reach(), &n.ready); err != nil {
+				n.adminEnd(r, wire.Failed(err))
+			}
+			n.takeFront()
+		case r.Kind == "scrub":
+			v.Owner.Scrub(n.now)
+			n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
+		default:
+			n.front.Control(v.Volume, r)
+			n.takeFront()
+		}
+	}
+}
+
+// deleteVolume is executed by the leader, which keeps the volume without an owner until it is deleted (A.1 Delete's guard).
+func (n *Node) deleteVolume(a adminOpen, lead raid.NodeID) {
+	if lead != n.opt.ID {
+		if a.req.From == n.opt.ID {
+			n.peers.control(n.group.State(), lead, &wire.PeerMessage{Admin: &a.req})
+		}
+		return
+	}
+	mv := n.group.State().Volume(a.req.Vol)
+	if mv == nil {
+		out := wire.AdminReply{Volume: a.req.Vol}
+		if len(a.ids) == 0 {
+			out = wire.Failed(errVolumeGone)
+		}
+		n.adminEnd(a.req, out)
+		return
+	}
+	// Delete checks this too, but only after the owner has released the volume.
+	if err := (&membership.Delete{Vol: mv.ID()}).CheckClones(n.group.State()); err != nil && !mutated("PARENT_STAYS") {
+		n.leader.deleting = slices.DeleteFunc(n.leader.deleting, func(d deletion) bool { return d.vol == mv.ID() })
+		n.adminEnd(a.req, wire.Failed(err))
+		return
+	}
+	if !n.leader.isDeleting(n.now, a.req.Vol) {
+		n.leader.deleting = append(n.leader.deleting, deletion{vol: a.req.Vol, until: n.now + adminTimeoutNs})
+	}
+	n.deletionStep(mv)
+}
+
+// deletionStep makes the owner release the volume, then proposes to delete it.
+func (n *Node) deletionStep(mv *membership.Volume) {
+	l := &n.leader
+	l.deleting = slices.DeleteFunc(l.deleting, func(d deletion) bool { return n.now > d.until || n.group.State().Volume(d.vol) == nil })
+	if !n.leader.isDeleting(n.now, mv.Data.ID) {
+		return
+	}
+	d := mv.Data
+	if n.group.State().OwnerLives(d) {
+		m := wire.ReleaseVolume{Vol: d.ID, Epoch: d.Epoch}
+		if d.Owner == n.opt.ID {
+			n.vols.release(n.now, m)
+		} else {
+			n.peers.control(n.group.State(), d.Owner, &wire.PeerMessage{ReleaseVolume: &m})
+		}
+		return
+	}
+	id, err := n.ready.propose(&membership.Delete{Vol: d.ID, Epoch: d.Epoch, Ver: d.Ver})
+	if err != nil {
+		return
+	}
+	for i := range n.admin.open {
+		if a := &n.admin.open[i]; a.req.Kind == "delete" && a.req.Vol == d.ID {
+			a.ids = append(a.ids, id)
+		}
+	}
+}

@@ -1,0 +1,149 @@
+package core
+
+import (
+	"slices"
+	"testing"
+
+	"clade/cluster/core/front"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/raid"
+)
+
+// restartAll ends all nodes at once, and starts them again.
+func (l *lab) restartAll() {
+	l.t.Helper()
+	for _, b := range l.boxes {
+		b.kill()
+	}
+	l.pass(second)
+	for _, b := range l.boxes {
+		b.start(true)
+	}
+	l.until("a node serves the volume", func() bool { return l.server(1) != nil })
+}
+
+// opens reports whether a host has the volume of slot 1 open, as a node sees it.
+func (b *box) opens(s *station) bool {
+	return slices.ContainsFunc(b.clientsOf(1), func(c report.ClientStatus) bool { return c.MAC == s.mac && c.Open && !c.Former })
+}
+
+// TestOpenVolumesAreKnownAfterARestartOfAllNodes, although their hosts are idle: neither is such a volume deleted without a word, nor does an old
+// mount write into the next one.
+func TestOpenVolumesAreKnownAfterARestartOfAllNodes(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		l := newLab(t, nodes)
+		l.found()
+		layout := [2]int{1, 0}
+		if nodes == 3 {
+			layout = [2]int{2, 1}
+		}
+		vol := l.create(1, layout[0], layout[1])
+		host, gone, other := l.station(1), l.station(2), l.station(3)
+		host.put(1, 0, 5)
+		gone.put(1, 0, 5)
+		gone.ask(gone.identify(1))
+		l.pass(second)
+		for range 2 {
+			l.restartAll()
+			for _, b := range l.boxes {
+				if !b.opens(host) || b.opens(gone) {
+					t.Fatalf("%d nodes: after a restart node %d knows %+v", nodes, b.id, b.clientsOf(1))
+				}
+			}
+		}
+		if got := l.server(1).clientsOf(1); len(got) != 1 || got[0].IOAgeNs != -1 {
+			t.Errorf("its last I/O was before the restart: %+v", got)
+		}
+		if r := l.operate(1, wire.AdminRequest{Kind: "delete", Vol: vol}); r.Err != "" {
+			t.Fatal(r.Err)
+		}
+		l.pass(second)
+		for _, b := range l.boxes { // no volume is in the slot now
+			b.kill()
+		}
+		for _, b := range l.boxes {
+			b.start(true)
+		}
+		l.until("a leader", func() bool {
+			id, _ := l.boxes[0].node.group.Leader()
+			return id != 0 && l.boxes[0].node.leaseValidAt(l.now)
+		})
+		l.create(1, layout[0], layout[1])
+		for range 2 {
+			late := host.write(1, 0, 6)
+			for range 20 {
+				l.transmit(nil, late)
+				l.pass(100 * ms)
+			}
+			if host.answer(late) != nil || other.read(1, 0) != 0 {
+				t.Fatalf("%d nodes: the old mount has written into the new volume", nodes)
+			}
+			other.ask(other.identify(1))
+			l.restartAll()
+		}
+		host.ask(host.identify(1))
+		host.put(1, 0, 7)
+		if got := other.read(1, 0); got != 7 {
+			t.Errorf("%d nodes: read %#x after the host has opened the new volume", nodes, got)
+		}
+	}
+}
+
+// TestWhatANodeMissedIsNotTakenFromItsDisk: it was away when the host closed the deleted volume, and mounted the new one. The others know better,
+// also if all of them have just started.
+func TestWhatANodeMissedIsNotTakenFromItsDisk(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.create(1, 2, 1)
+	host := l.station(1)
+	host.put(1, 0, 5)
+	l.pass(second)
+	l.box(3).kill()
+	l.until("another node serves", func() bool { return l.server(1) != nil })
+	host.ask(host.identify(1))
+	vol := l.again(1, 1)
+	host.ask(host.identify(1))
+	l.pass(second)
+	l.restartAll()
+	l.until("it knows the new volume", func() bool { return l.box(3).node.State().Volume(vol) != nil })
+	l.moveTo(vol, 1, 3)
+	host.put(1, 0, 6)
+	for _, b := range l.boxes {
+		l.until("all nodes know that the host has it open", func() bool { return b.opens(host) })
+	}
+}
+
+// TestANodeWithoutItsFileHearsOfOldMountsFirst: all nodes start at once, and it becomes the owner while the old mount keeps writing.
+func TestANodeWithoutItsFileHearsOfOldMountsFirst(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.create(1, 2, 1)
+	host, other := l.station(1), l.station(2)
+	host.put(1, 0, 5)
+	l.pass(second)
+	vol := l.again(1, 1)
+	for i := range 12 {
+		without := l.box(raid.NodeID(i%3 + 1))
+		l.moveTo(vol, 1, without.id)
+		l.pass(second)
+		for _, b := range l.boxes {
+			b.kill()
+		}
+		without.clients = front.KnownClients{}
+		l.pass(second)
+		for j := range l.boxes { // the others follow at once, or some ms later
+			l.boxes[(int(without.id)-1+j)%3].start(true)
+			l.pass(int64(i/3) * 7 * ms)
+		}
+		late := host.write(1, 0, 6)
+		for range 1000 {
+			l.transmit(nil, late)
+			l.pass(ms)
+		}
+		if host.answer(late) != nil || other.read(1, 0) != 0 {
+			t.Fatalf("round %d: the old mount has written into the new volume", i)
+		}
+		other.ask(other.identify(1))
+	}
+}

@@ -1,0 +1,277 @@
+package core
+
+import (
+	"slices"
+	"testing"
+
+	"clade/aoe"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// identify closes a volume, as the Linux driver does when the last user of a device has closed it, padded by the card. It closes it for those who
+// use the same half of the tags: as stations do, those of tools.
+func (s *station) identify(slot uint8) []byte {
+	f := aoe.AppendATARequest(nil, s.header(slot), aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify, LBA: 0xA0 << 24})
+	return append(f, make([]byte, aoe.FrameBytesMin-len(f))...)
+}
+
+// byDriver gives a frame a tag of the half that the Linux driver uses; stations use the other one, as tools do.
+func byDriver(frame []byte) []byte {
+	frame[20] &^= 0x80
+	return frame
+}
+
+// clientsOf is what a node knows of the hosts that use a slot.
+func (b *box) clientsOf(slot uint8) []report.ClientStatus {
+	return b.node.front.Clients.Of(b.lab.now, b.node.vols.of(b.node.State().Slot(slot).Data.ID).Volume)
+}
+
+// TestTheHostsOfAVolumeAreKnown to all nodes, and to the next owner.
+func TestTheHostsOfAVolumeAreKnown(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.create(1, 2, 1)
+	a, b := l.station(1), l.station(2)
+	a.put(1, 0, 5)
+	b.read(1, 0)
+	a.ask(a.identify(1))
+	l.pass(200 * ms)
+	old := l.server(1)
+	for _, x := range l.boxes {
+		got := x.clientsOf(1)
+		if len(got) != 2 || got[0].MAC != b.mac || !got[0].Open || got[0].Reads == 0 || got[1].MAC != a.mac || got[1].Open || got[1].Writes == 0 {
+			t.Errorf("node %d, with owner %d: %+v", x.id, old.id, got)
+		}
+	}
+	old.kill()
+	l.until("another node serves", func() bool { return l.server(1) != nil })
+	if got := l.server(1).clientsOf(1); len(got) != 2 || !got[0].Open || got[1].Open {
+		t.Errorf("after the death of the owner: %+v", got)
+	}
+}
+
+// TestAHostThatDiedIsToldFromAnIdleOne: both have the volume open and read nothing, but the driver of the one looks for volumes each minute. All
+// nodes know, also after they were restarted.
+func TestAHostThatDiedIsToldFromAnIdleOne(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.create(1, 2, 1)
+	idle, dead := l.station(1), l.station(2)
+	idle.put(1, 0, 5)
+	dead.put(1, 8, 5)
+	all := aoe.Header{Dst: aoe.Broadcast, Src: idle.mac, Shelf: aoe.ShelfWildcard, Slot: aoe.SlotWildcard}
+	look := aoe.AppendConfigRequest(nil, all, aoe.ConfigRead, nil)
+	l.pass(60 * second)
+	l.transmit(nil, look)
+	l.pass(3*second + ms)
+	for _, b := range l.boxes {
+		for _, c := range b.clientsOf(1) {
+			if want := map[aoe.MAC]int64{idle.mac: 3, dead.mac: 63}[c.MAC]; !c.Open || c.HeardAgeNs/second != want || c.IOAgeNs/second != 63 {
+				t.Errorf("node %d knows of %s: %+v, heard %d s ago is right", b.id, c.MAC, c, want)
+			}
+		}
+	}
+}
+
+// TestAnOldMountWritesIntoNoNewVolume: the host has the deleted volume still open, the slot is used again, and only closing it lets the host in.
+func TestAnOldMountWritesIntoNoNewVolume(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol := l.create(1, 2, 1)
+	host, other := l.station(1), l.station(2)
+	host.put(1, 0, 5)
+	l.pass(100 * ms)
+	if r := l.operate(1, wire.AdminRequest{Kind: "delete", Vol: vol}); r.Err != "" {
+		t.Fatal(r.Err)
+	}
+	l.create(1, 2, 1)
+	for i := range 2 {
+		if i == 1 { // the second owner knows it from the first
+			l.server(1).kill()
+			l.until("another node serves", func() bool { return l.server(1) != nil })
+		}
+		late := host.write(1, 0, 6)
+		for range 20 {
+			l.transmit(nil, late)
+			l.pass(100 * ms)
+		}
+		if host.answer(late) != nil || other.read(1, 0) != 0 {
+			t.Fatal("the old mount has written into the new volume")
+		}
+	}
+	if got := l.server(1).clientsOf(1); !slices.ContainsFunc(got, func(c report.ClientStatus) bool { return c.MAC == host.mac && c.Former }) {
+		t.Errorf("nobody is told: %+v", got)
+	}
+	if _, notices := l.said(l.server(1)); notices != "client-"+host.mac.String()+"-former-1" {
+		t.Errorf("status notes %q", notices)
+	}
+	host.ask(host.identify(1))
+	host.put(1, 0, 7)
+	if got := other.read(1, 0); got != 7 {
+		t.Errorf("read %#x after the host has opened the new volume", got)
+	}
+}
+
+// again makes a volume in a slot whose former volume is deleted.
+func (l *lab) again(at raid.NodeID, slot uint8) raid.VolumeID {
+	l.t.Helper()
+	if r := l.operate(at, wire.AdminRequest{Kind: "delete", Vol: l.box(at).node.State().Slot(slot).ID()}); r.Err != "" {
+		l.t.Fatal(r.Err)
+	}
+	return l.createAt(at, slot, 2, 1)
+}
+
+// TestAHostThatMountedAnewFromAFormerReleaseIsAnswered by all nodes: that owner heard the host close the deleted volume, and told nobody. Nor does
+// what was noted before the end of the upgrade count after it.
+func TestAHostThatMountedAnewFromAFormerReleaseIsAnswered(t *testing.T) {
+	l := newLab(t, 3)
+	l.level, l.box(3).former = formerLevel, true
+	l.found()
+	vol := l.create(1, 2, 1)
+	host := l.station(1)
+	l.moveTo(vol, 1, 1)
+	host.put(1, 0, 5)
+	l.moveTo(vol, 1, 3)
+	host.ask(host.identify(1))
+	l.pass(200 * ms)
+	if got := l.box(1).clientsOf(1); len(got) != 0 {
+		t.Errorf("a node claims to know who uses a volume of a former release: %+v", got)
+	}
+	vol = l.again(3, 1)
+	l.moveTo(vol, 1, 3)
+	host.ask(host.identify(1))
+	host.put(1, 0, 6)
+	l.moveTo(vol, 1, 1)
+	host.put(1, 0, 7)
+	for _, b := range l.boxes {
+		b.former = false
+	}
+	l.box(3).kill()
+	l.box(3).start(true)
+	l.until("it has told its release", func() bool { return l.box(1).node.State().Node(3).MaxFeature == membership.MaxFeatureLevel })
+	keys := []membership.KeyOf{}
+	for _, b := range l.boxes {
+		keys = append(keys, membership.KeyOf{Node: b.id, Public: membership.PublicKey{byte(b.id)}})
+	}
+	l.must(1, &membership.SetFeatureLevel{Level: membership.MaxFeatureLevel, Keys: keys})
+	for id := range raid.NodeID(3) {
+		l.moveTo(vol, 1, id+1)
+		host.put(1, 0, byte(id)+8)
+	}
+}
+
+// TestAStartedNodeKnowsOldMounts before it can own a volume.
+func TestAStartedNodeKnowsOldMounts(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.create(1, 2, 1)
+	host, other := l.station(1), l.station(2)
+	host.put(1, 0, 5)
+	vol := l.again(1, 1)
+	l.moveTo(vol, 1, 1)
+	for range 20 { // whenever the last reports were
+		l.pass(130 * ms)
+		l.box(2).kill()
+		l.pass(second)
+		l.box(2).start(true)
+		l.moveTo(vol, 1, 2)
+		late := host.write(1, 0, 6)
+		l.transmit(nil, late)
+		l.pass(10 * ms)
+		if host.answer(late) != nil || other.read(1, 0) != 0 {
+			t.Fatal("the old mount has written into the new volume")
+		}
+		l.moveTo(vol, 1, 1)
+	}
+}
+
+// TestANodeThatWasAwayLearnsThatAHostHasMountedAnew, although no other node knew the host when it closed the deleted volume.
+func TestANodeThatWasAwayLearnsThatAHostHasMountedAnew(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol := l.create(1, 2, 1)
+	host := l.station(1)
+	l.moveTo(vol, 1, 1)
+	host.put(1, 0, 5)
+	l.isolate(l.box(1), true)
+	for _, id := range []raid.NodeID{2, 3} {
+		l.box(id).kill()
+		l.pass(second)
+		l.box(id).start(true)
+		l.until("another node serves", func() bool { b := l.server(1); return b != nil && b.id != 1 })
+	}
+	host.ask(host.identify(1))
+	vol = l.again(2, 1)
+	host.ask(host.identify(1))
+	l.isolate(l.box(1), false)
+	l.until("it knows the new volume", func() bool { return l.box(1).node.State().Volume(vol) != nil })
+	l.moveTo(vol, 1, 1)
+	host.put(1, 0, 6)
+}
+
+// TestAToolClosesNothingThatTheDriverHasOpen: an operator may run one on that very host to see why its mount hangs.
+func TestAToolClosesNothingThatTheDriverHasOpen(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.create(1, 2, 1)
+	host, other := l.station(1), l.station(2)
+	tool := func() {
+		t.Helper()
+		host.read(1, 0)
+		host.ask(host.identify(1))
+	}
+	host.ask(byDriver(host.write(1, 0, 5)))
+	tool()
+	if got := l.server(1).clientsOf(1); len(got) != 1 || !got[0].Open {
+		t.Errorf("a tool has closed what the driver has open: %+v", got)
+	}
+	l.again(1, 1)
+	tool()
+	late := byDriver(host.write(1, 0, 6))
+	l.transmit(nil, late)
+	l.pass(100 * ms)
+	if host.answer(late) != nil || other.read(1, 0) != 0 {
+		t.Fatal("the old mount has written into the new volume")
+	}
+	host.ask(byDriver(host.identify(1)))
+	host.put(1, 0, 7)
+}
+
+// TestAGuestOverNBDHasItsVolumeOpen until its server closes it: programs of the same host that only ask, and the kernel's driver beside it, close
+// nothing.
+func TestAGuestOverNBDHasItsVolumeOpen(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.create(1, 2, 1)
+	server, other := l.station(1), l.station(2)
+	asks := func() {
+		t.Helper()
+		server.ask(append(server.identify(1), 0))      // clade initiator identify
+		server.ask(byDriver(server.readRequest(1, 0))) // the driver finds the volume
+		server.ask(byDriver(server.identify(1)))
+	}
+	check := append(server.readRequest(1, 0), make([]byte, aoe.SectorBytes)...) // clade host check
+	server.ask(check)
+	if got := l.server(1).clientsOf(1); len(got) != 0 {
+		t.Errorf("a host that was checked has the volume open: %+v", got)
+	}
+	server.put(1, 0, 5)
+	asks()
+	if got := l.server(1).clientsOf(1); len(got) != 1 || !got[0].Open {
+		t.Errorf("an idle guest's volume counts as closed: %+v", got)
+	}
+	l.again(1, 1)
+	server.ask(append(server.identify(1), 0))
+	server.ask(byDriver(server.identify(1)))
+	late := server.write(1, 0, 6)
+	l.transmit(nil, late)
+	l.pass(100 * ms)
+	if server.answer(late) != nil || other.read(1, 0) != 0 {
+		t.Fatal("the guest of the deleted volume has written into the new one")
+	}
+	server.ask(server.identify(1))
+	server.put(1, 0, 7)
+}

@@ -1,0 +1,54 @@
+package core
+
+import (
+	"slices"
+
+	"clade/cluster/core/front"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// clonePlacement chooses the disks of a new clone as for any new volume: see roomy.
+type clonePlacement struct {
+	parent *membership.Volume
+	clone  *wire.CloneRequest
+	works  raid.DiskSet
+}
+
+// placementOf returns what has to fit on the disks for a request, or nil.
+func placementOf(r *wire.AdminRequest, parent *membership.Volume, works func() raid.DiskSet) roomy {
+	if q := r.Snapshot; r.Kind == "snapshot" && q.Op == wire.SnapshotClone && parent != nil {
+		return clonePlacement{parent, q.Clone, works()}
+	}
+	c, _ := r.Command.(roomy)
+	return c
+}
+
+// FitFreeRuns narrows the disks of the request. The snapshot's size is not known yet, but the first
+// allocation of a thin volume hardly depends on it.
+func (p clonePlacement) FitFreeRuns(s *membership.State, runs membership.FreeRuns) error {
+	c := p.clone.Volume.WithDefaults(p.parent, p.parent.SizeBytes())
+	c.Prefer(s, p.works)
+	err := c.FitFreeRuns(s, runs)
+	p.clone.Volume.Disks, p.clone.Volume.Domain = c.Disks, c.Domain
+	return err
+}
+
+// flattenConditions returns what a flatten of a volume has to respect. said returns the last report
+// of a volume's owner, or nil.
+func flattenConditions(v *volume, s *membership.State, works raid.DiskSet,
+	said func(*raid.Volume) *wire.VolumeReport) front.FlattenConditions {
+	unhealthy := func(a *membership.Volume) bool {
+		d, r := a.Data, said(a.Data)
+		return r == nil || !d.Active || !s.OwnerLives(d) || len(a.Whole()) < len(d.Members) ||
+			!a.Whole().SubsetOf(works) || r.Scrub.Lost > 0 || r.Awaited.Blocks > 0 ||
+			r.Pool != nil && r.Pool.Clone != nil && (r.Pool.Clone.Missing || r.Pool.Clone.Unreadable)
+	}
+	ancestors := membership.Ancestors(s.Volumes, v.Conf)
+	return front.FlattenConditions{
+		AncestorsHealthy: len(ancestors) > 0 && !slices.ContainsFunc(ancestors, unhealthy),
+		Paused:           v.pool.reservedMiB > 0 && v.pool.spareMiB(s, v.Conf) == 0,
+		DisksFull:        v.Conf.Growth == nil && v.Conf.PoolHeadroomMiB(s, s.Working()) == 0,
+	}
+}

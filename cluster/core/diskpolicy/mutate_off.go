@@ -1,0 +1,6 @@
+//go:build !mutation
+
+package diskpolicy
+
+// mutated reports whether a rule is switched off. Outside mutation builds none ever is.
+func mutated(string) bool { return false }

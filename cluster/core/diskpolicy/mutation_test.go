@@ -1,0 +1,15 @@
+//go:build mutation
+
+package diskpolicy
+
+import (
+	"testing"
+
+	"clade/integration/rules"
+)
+
+func init() { mutation = rules.Off() }
+
+func TestMutations(t *testing.T) {
+	rules.Noticed(t, map[string]string{"LATE_DISK": "TestADiskThatRecoversLate"})
+}

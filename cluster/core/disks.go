@@ -1,0 +1,108 @@
+package core
+
+import (
+	"slices"
+
+	"clade/cluster/core/front"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// localDisks are this node's disks, and what they have to do by the applied state: make, keep and delete shards.
+type localDisks struct {
+	node raid.NodeID
+	out  *outlet
+
+	copies *front.Copies // what the copies of the control state know
+
+	open    raid.DiskSet
+	odd     []oddShards
+	gone    []*raid.DiskReply // refusals for disks that are not open, for owners on this node
+	streams []remoteStream
+	notes   []wire.DiskNote // what heartbeats say about them
+	paces   map[raid.DiskID]*diskPace
+	keepsNs int64 // when the cluster was last told what they keep
+	repairs repairs
+}
+
+// remoteStream is the newest stream to a local disk of one volume whose owner is another node.
+type remoteStream struct {
+	disk   raid.DiskID
+	vol    raid.VolumeID
+	epoch  raid.Epoch
+	stream raid.Stream
+	owner  raid.NodeID
+}
+
+// opened notes the stream that a remote owner has opened.
+func (t *localDisks) opened(r *raid.ReqStart) {
+	s := remoteStream{r.Disk, r.Vol, r.Epoch, r.Stream, r.From}
+	for i := range t.streams {
+		if x := &t.streams[i]; x.disk == s.disk && x.vol == s.vol {
+			if x.epoch <= s.epoch { // a former owner that wakes up is ignored
+				*x = s
+			}
+			return
+		}
+	}
+	t.streams = append(t.streams, s)
+}
+
+// sendAll tells a local disk which shards it has of all volumes.
+func (t *localDisks) sendAll(s *membership.State, d raid.DiskID) {
+	for _, v := range s.Volumes {
+		t.sendShards(s, v, d)
+	}
+}
+
+// lost returns what to tell the owners on other nodes when a local disk is gone. They would wait for its answers otherwise, since their connection to
+// this node goes on.
+func (t *localDisks) lost(d raid.DiskID) (out []*raid.DiskReply) {
+	t.streams = slices.DeleteFunc(t.streams, func(s remoteStream) bool {
+		if s.disk != d {
+			return false
+		}
+		out = append(out, &raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackGone, Vol: s.vol, Disk: d, Epoch: s.epoch, Stream: s.stream, To: s.owner,
+			Err: "the disk is not open on this node any more"})
+		return true
+	})
+	return out
+}
+
+// deleteOn tells a local disk to delete all that it holds of a volume.
+func (t *localDisks) deleteOn(d raid.DiskID, vol raid.VolumeID) {
+	t.out.Disk = append(t.out.Disk, &raid.ReqDelete{Envelope: t.own(vol, d, 0)})
+}
+
+// own returns the envelope of a request that this node sends to its own disk.
+func (t *localDisks) own(vol raid.VolumeID, d raid.DiskID, epoch raid.Epoch) raid.Envelope {
+	return raid.Envelope{Vol: vol, Disk: d, Epoch: epoch, ID: t.out.ids.next(), From: t.node}
+}
+
+// sendShards tells a local disk which shards of a volume it has, from applied state (A.3 Shards).
+func (t *localDisks) sendShards(s *membership.State, v *membership.Volume, d raid.DiskID) {
+	m := v.Data.Member(d)
+	if m == nil || !t.open.Has(d) || t.keeps(s, d, v.Data.ID) || v.Data.Swapped { // then the places may be exchanged once more
+		return
+	}
+	gen := v.Data.Ver
+	for _, g := range v.PendingShards() {
+		if !g.Late {
+			gen = min(gen, g.Gen-1) // shards that are being made do not count yet
+		}
+	}
+	t.out.Disk = append(t.out.Disk, &raid.ReqShards{Envelope: t.own(v.Data.ID, d, v.Data.Epoch), Since: m.Since, Shards: v.Data.ShardsOn(d), Gen: gen,
+		Active: max(v.Data.LastActive, 1)})
+}
+
+// sendKept tells local disks their shards again once the state has caught up with a disk that has kept some.
+func (t *localDisks) sendKept(s *membership.State, v *volume) {
+	if v.keptTo == 0 || v.Conf.Data.LastActive < v.keptTo {
+		return
+	}
+	v.keptTo = 0
+	for _, d := range t.open {
+		t.sendShards(s, v.Conf, d)
+	}
+}

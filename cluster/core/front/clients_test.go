@@ -1,0 +1,100 @@
+package front
+
+import (
+	"encoding/binary"
+	"slices"
+	"testing"
+
+	"clade/aoe"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// TestDriversThatUseAllTags are no tools half of the time: one IDENTIFY closes their volume.
+func TestDriversThatUseAllTags(t *testing.T) {
+	var c Clients
+	v := &Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}
+	r := &aoe.Request{Src: aoe.MAC{2, 1}, Shelf: 7, Slot: 1}
+	r.Frame = aoe.AppendATARequest(nil, aoe.Header{Src: r.Src, Shelf: 7, Slot: 1}, aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify})
+	for i := range uint32(500) {
+		binary.LittleEndian.PutUint32(r.Tag[:], 1000+i)
+		c.mayUse(v, r, 0, true, int64(i+1)*ms)
+	}
+	r.Tag = [4]byte{1}
+	c.asked(v, r, second)
+	if u := c.slots[1].find(r.Src).use; u.Open() {
+		t.Errorf("it still has the volume open: %+v", u)
+	}
+}
+
+// TestAHostClosesAVolumeByAllItsInterfaces: the driver asks for the volume on each of them, and sends one IDENTIFY.
+func TestAHostClosesAVolumeByAllItsInterfaces(t *testing.T) {
+	var c Clients
+	v, s := &Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}, &c.slots[1]
+	macs := []aoe.MAC{{2, 1}, {2, 2}, {2, 3}} // the third is another host
+	request := func(mac aoe.MAC, command uint8) *aoe.Request {
+		r := &aoe.Request{Src: mac, Shelf: 7, Slot: 1, Command: command}
+		r.Frame = aoe.AppendATARequest(nil, aoe.Header{Src: mac, Shelf: 7, Slot: 1}, aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify})
+		return r
+	}
+	for _, m := range macs {
+		c.mayUse(v, request(m, aoe.CommandATA), 0, true, second)
+	}
+	c.asked(v, request(macs[0], aoe.CommandConfig), 2*second)
+	c.asked(v, request(macs[1], aoe.CommandConfig), 2*second)
+	c.asked(v, request(macs[0], aoe.CommandATA), 2*second+ms)
+	var open []bool
+	for _, m := range macs {
+		open = append(open, s.find(m).use.Open())
+	}
+	if !slices.Equal(open, []bool{false, false, true}) {
+		t.Errorf("open: %v", open)
+	}
+}
+
+// A program closes a volume for the kernel's driver only if it says so.
+func TestAProgramSpeaksForTheDriver(t *testing.T) {
+	var c Clients
+	v := &Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}
+	r := &aoe.Request{Src: aoe.MAC{2, 1}, Shelf: 7, Slot: 1}
+	c.mayUse(v, r, 0, true, second)
+	r.Tag = [4]byte{0x80}
+	for _, feature := range []uint8{0, aoe.FeatureForDriver} {
+		r.Frame = aoe.AppendATARequest(nil, aoe.Header{Src: r.Src, Shelf: 7, Slot: 1}, aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify, Feature: feature})
+		c.asked(v, r, 2*second)
+		if u := c.slots[1].find(r.Src).use; u.Open() != (feature == 0) {
+			t.Errorf("after an IDENTIFY with feature %#x: %+v", feature, u)
+		}
+	}
+}
+
+// TestClientsTakeBoundedMemory: of too many the closed ones are forgotten first.
+func TestClientsTakeBoundedMemory(t *testing.T) {
+	var c Clients
+	v, s := &Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}, &c.slots[1]
+	for i := range 10 * clientsMax {
+		r := &aoe.Request{Src: aoe.MAC{2, 0, 0, 0, byte(i >> 8), byte(i)}}
+		c.mayUse(v, r, 0, false, int64(i+1)*ms)
+		if i > 0 {
+			s.find(r.Src).use.Driver = false
+		}
+	}
+	if len(s.rows) != clientsMax || s.find(aoe.MAC{2}) == nil {
+		t.Errorf("%d clients, the open one is known: %t", len(s.rows), s.find(aoe.MAC{2}) != nil)
+	}
+}
+
+// TestAClusterFoundedAnewKnowsItsHosts, but not those of volumes that it has forgotten: it gives their numbers to others.
+func TestAClusterFoundedAnewKnowsItsHosts(t *testing.T) {
+	former := KnownClients{Cluster: membership.UUID{1}, Clients: []KnownClient{
+		{Slot: 1, MAC: aoe.MAC{2, 1}, Use: wire.ClientUse{Vol: 4, Epoch: 9, Turn: 1, Driver: true}},
+		{Slot: 1, MAC: aoe.MAC{2, 2}, Use: wire.ClientUse{Vol: 5, Epoch: 9, Turn: 1, Driver: true}}}}
+	for cluster, want := range map[membership.UUID]int{{1}: 2, {2}: 1} {
+		var c Clients
+		c.Load(&former, 5, cluster)
+		if rows := c.slots[1].rows; len(rows) != want || rows[0].use.Vol != raid.VolumeID(4) {
+			t.Errorf("cluster %x: %+v", cluster[:1], rows)
+		}
+	}
+}

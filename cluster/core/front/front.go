@@ -1,0 +1,152 @@
+// Package front is a group of volumes as initiators see them: it admits their frames, hands reads and writes to the volumes' owners, answers while
+// the lease is valid, and announces the serving MACs. It is pure: frames, time and values about the cluster come in; frames to send, and wishes that
+// the node carries out, come out.
+//
+// A node has one Front today. Volumes on several processors need several. So nothing here is shared with volumes of another Front, but for the
+// record of the lease.
+//
+// Start reading with intake.go, which takes a frame, then serve.go, which gives it to the volume's owner and answers it.
+package front
+
+import (
+	"cmp"
+	"slices"
+
+	"clade/aoe"
+	"clade/cluster/core/lease"
+	"clade/cluster/core/report"
+	"clade/cluster/core/sanpaths"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/owner"
+)
+
+const (
+	ms     = int64(1_000_000)
+	second = 1000 * ms
+)
+
+// IntakeAgeNs is the maximum age of a frame at intake, and of a write that was rolled forward when it is answered (A.4.1, A.4.12).
+const IntakeAgeNs = 100 * ms
+
+// Config says whose volumes these are, and what they have.
+type Config struct {
+	Node     raid.NodeID
+	Cluster  membership.UUID
+	PathMACs []aoe.MAC // the ports' own addresses, by path
+	Paths    int
+
+	CacheBytes       int // stripe caches of all owned volumes, in equal parts
+	CacheVolumeBytes int // the largest part of it for one volume; 0: no bound
+
+	Lend func(bytes int) *raid.Loan // pooled memory for replies to other nodes; nil: allocate it
+}
+
+// Known is what a Front has to know of its node and of the cluster. The node keeps it up to date.
+type Known struct {
+	Cluster     membership.UUID // from which serving MACs are made: a cluster that was founded anew keeps it
+	Shelf       uint16
+	SectorCount uint8
+
+	WallNs       int64             // how far the wall clock is ahead of the node's; 0: not known yet
+	Applied      uint64            // index of Raft's log up to which the volumes are as agreed
+	NextVolume   raid.VolumeID     // see membership.State
+	State        *membership.State // as applied; read only
+	PassesFrames bool              // see membership.CapPassFrames
+	FastMoves    bool              // shards move as fast as they can, at the cost of initiators
+	MovesStopped bool              // an operator has stopped all moves
+
+	Priority   raid.RebuildPriority // of background copying
+	Peers      []raid.NodeID        // nodes that are connected, sorted
+	Beacon     aoe.NodeBeacon       // the node's last one
+	FrameBytes []int                // by path: the longest frame that its interface sends; 0: unknown
+}
+
+// Front is what the volumes of a group share on their way between initiators and owners.
+type Front struct {
+	Known     Known
+	Wants     Wants
+	Stats     report.Stats
+	Latencies Latencies
+	Copies    Copies
+	Clients   Clients
+
+	cfg    Config
+	now    int64
+	lease  *lease.Record
+	vols   []*Volume    // sorted by id
+	slots  [256]*Volume // the same by slot
+	blocks raid.Blocks  // pool for the blocks that the owners write
+	pace   owner.Pace   // paces the copying of all owners
+
+	tokens   tokenTable
+	tx       txQueue
+	heedless heedless
+	strays   strays
+	doubt    doubt
+}
+
+// New returns a Front without volumes.
+func New(cfg Config, record *lease.Record) *Front {
+	fr := &Front{cfg: cfg, lease: record}
+	fr.Clients.vols = &fr.slots
+	return fr
+}
+
+// Tick says what time it is for all that follows.
+func (fr *Front) Tick(nowNs int64) { fr.now = nowNs }
+
+// Wants are a Front's wishes since the node last carried them out and called Done.
+type Wants struct {
+	Links    []LinkChange
+	Controls []Proposal
+	Commands []membership.Body // to be proposed; the volumes' state shows their outcome
+	Passed   []PassedFrame
+	Fetches  []FetchOut
+	Ended    []EndedControl
+	Shown    []Shown
+	Copies   bool // copies of the control state should be written at once
+	Tell     bool // the other nodes should hear at once who uses the volumes
+}
+
+// LinkChange makes a SAN path receive frames to a MAC, or stop receiving them, or receive all frames from now on.
+type LinkChange struct {
+	Path int
+	MAC  aoe.MAC
+	Join bool
+	All  bool // instead of a MAC
+}
+
+// PassedFrame is a frame for the next owner of a volume.
+type PassedFrame struct {
+	To    raid.NodeID
+	Frame *wire.PassedFrame
+}
+
+// Shown is what a request shows about its path.
+type Shown struct {
+	Path int
+	What sanpaths.Passage
+}
+
+// Any reports whether there are wishes.
+func (w *Wants) Any() bool {
+	return len(w.Links)+len(w.Controls)+len(w.Commands)+len(w.Passed)+len(w.Fetches)+len(w.Ended)+len(w.Shown) > 0 ||
+		w.Copies || w.Tell
+}
+
+// Done forgets the wishes.
+func (w *Wants) Done() {
+	clear(w.Controls)
+	clear(w.Passed)
+	clear(w.Fetches)
+	clear(w.Ended)
+	*w = Wants{Links: w.Links[:0], Controls: w.Controls[:0], Passed: w.Passed[:0], Fetches: w.Fetches[:0],
+		Ended: w.Ended[:0], Shown: w.Shown[:0]}
+}
+
+// index returns where a volume is in vols, or should be.
+func (fr *Front) index(id raid.VolumeID) (int, bool) {
+	return slices.BinarySearchFunc(fr.vols, id, func(v *Volume, id raid.VolumeID) int { return cmp.Compare(v.ID, id) })
+}

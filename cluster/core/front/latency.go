@@ -1,0 +1,53 @@
+package front
+
+import (
+	"clade/aoe"
+	"clade/cluster/core/wire"
+)
+
+// Latency counts requests by how long they took inside this node: from the kernel's time of receipt to handing the answer to the port. Requests
+// without an answer are not counted.
+type Latency struct {
+	Counts [wire.LatencyBuckets]uint64 // not cumulative
+	SumNs  int64
+}
+
+func (l *Latency) observe(ns int64) {
+	l.Counts[wire.LatencyBucket(ns)]++
+	l.SumNs += ns
+}
+
+// Latencies are the latencies of answered requests by kind.
+type Latencies struct{ Read, Write, Flush Latency }
+
+func (l *Latencies) of(kind aoe.ActionKind) *Latency {
+	switch kind {
+	case aoe.ActionWrite:
+		return &l.Write
+	case aoe.ActionFlush:
+		return &l.Flush
+	}
+	return &l.Read // also for verify
+}
+
+// counters returns where a volume's requests of one kind are counted. Those to an exported snapshot
+// count for its volume, whose owner and disks do the work.
+func (v *Volume) counters(kind aoe.ActionKind) *wire.OpCounters {
+	if v.shown.of != nil {
+		v = v.shown.of
+	}
+	switch kind {
+	case aoe.ActionWrite:
+		return &v.IO.Write
+	case aoe.ActionFlush:
+		return &v.IO.Flush
+	}
+	return &v.IO.Read
+}
+
+// observe counts an answer that leaves now, for the node and for its volume.
+func (a *answer) observe(nowNs int64, node *Latencies) {
+	ns := max(nowNs-a.rxNs, 0)
+	node.of(a.counted).observe(ns)
+	a.v.counters(a.counted).Answer(ns)
+}

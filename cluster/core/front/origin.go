@@ -1,0 +1,192 @@
+package front
+
+import (
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// Origin connects the map of a clone to the owner of its parent. The map decides what to fetch,
+// repeats fetches, and gives up on them; Origin routes them, and notes how the parent does.
+type Origin struct {
+	fr *Front
+	v  *Volume
+
+	missing      bool  // the last reply said that the snapshot does not exist
+	unreadableNs int64 // the last reply that a block is lost; 0: none
+	probedNs     int64
+	fetchedNs    int64 // when the map last sent a fetch
+	answeredNs   int64 // the last reply
+	census       census
+}
+
+const (
+	// probeNs is the interval at which an idle clone checks that its snapshot exists.
+	probeNs = 10 * second
+	// silentNs is how long a parent may leave fetches unanswered before status reports it.
+	silentNs = 3 * second
+	// unreadableNs is how long status reports a failed read of the parent.
+	unreadableNs = 60 * second
+)
+
+// MapOf returns the map of a volume that is owned here, or nil.
+func MapOf(fr *Front, id raid.VolumeID) *Mapped {
+	if i, ok := fr.index(id); ok {
+		return fr.vols[i].Map
+	}
+	return nil
+}
+
+// send sends a fetch to the parent's owner. If there is none, the map will repeat it.
+func (o *Origin) send(f blockmap.Fetch) {
+	origin := o.v.Conf.Origin
+	q := wire.Fetch{Clone: o.v.ID, Parent: origin.Parent, Snapshot: origin.Snapshot, From: f.From, To: f.To,
+		Ranges: f.Ranges}
+	parent := o.fr.Known.State.Volume(origin.Parent)
+	if parent == nil {
+		o.Fetched(&wire.Fetched{Fetch: q, Outcome: wire.FetchMissing})
+		return
+	}
+	q.Epoch = parent.Data.Epoch
+	if m := MapOf(o.fr, origin.Parent); m != nil {
+		m.Fetches.Take(o.fr.cfg.Node, q)
+	} else if to := parent.Data.Owner; to != 0 && to != o.fr.cfg.Node {
+		o.fr.Wants.Fetches = append(o.fr.Wants.Fetches, FetchOut{to, &wire.PeerMessage{Fetch: new(q)}})
+	}
+}
+
+// Fetched takes the parent's reply. Snapshots never change, so a late or repeated one is valid.
+func (o *Origin) Fetched(r *wire.Fetched) {
+	origin, blocks := o.v.Conf.Origin, r.To-r.From
+	if origin == nil || r.Parent != origin.Parent || r.Snapshot != origin.Snapshot ||
+		!r.Ranges && blocks > blockmap.FetchBlocksMax {
+		return
+	}
+	o.answeredNs = o.fr.now
+	if o.missing = r.Outcome == wire.FetchMissing; r.Outcome == wire.FetchUnreadable {
+		o.unreadableNs = o.fr.now
+	}
+	out := blockmap.Reply{Fetch: blockmap.Fetch{From: r.From, To: r.To, Ranges: r.Ranges}, Data: r.Data, Next: r.Next,
+		Lost: r.Outcome != wire.FetchOK && !mutated("FETCH_ZEROS")}
+	switch {
+	case r.Ranges:
+		for _, s := range r.Allocated {
+			from := s.Offset / raid.BlockBytes
+			out.Allocated = append(out.Allocated, blockmap.Range{From: from, To: from + s.Bytes/raid.BlockBytes})
+		}
+		o.census.add(o, r)
+	case blocks == 0:
+		return
+	case len(r.Data) == 0 && !out.Lost:
+		out.Data = zeroPiece[:blocks*raid.BlockBytes]
+	}
+	o.v.Map.Blocks.Clone.Fetched(out)
+	o.v.Map.wake()
+}
+
+// inherits reports whether the volume may still read from its parent.
+func (o *Origin) inherits() bool {
+	p, known := o.v.Map.Blocks.Clone.Progress()
+	return o.v.Conf.Origin != nil && (!known || p.Done < p.Blocks)
+}
+
+// forward sends the fetches of the map.
+func (o *Origin) forward(fetches []blockmap.Fetch) {
+	for _, f := range fetches {
+		o.fetchedNs = o.fr.now
+		o.send(f)
+	}
+}
+
+// probe keeps status up to date while hosts read nothing inherited: the snapshot may be missing
+// after a recovery, or a silent parent may be back.
+func (o *Origin) probe() {
+	every := probeNs
+	if o.answeredNs < o.probedNs {
+		every = second
+	}
+	if o.inherits() && (o.probedNs == 0 || o.fr.now-o.probedNs >= every) {
+		o.probedNs = o.fr.now
+		o.send(blockmap.Fetch{})
+	}
+}
+
+// report returns what status learns about a clone, or nil for another volume.
+func (o *Origin) report() *wire.CloneReport {
+	clone := &o.v.Map.Blocks.Clone
+	p, known := clone.Progress()
+	switch {
+	case o.v.Conf.Origin == nil || !known:
+		return nil
+	case !o.inherits():
+		return &wire.CloneReport{CopiedBytes: p.Done * raid.BlockBytes, Complete: true}
+	}
+	silent := clone.SilentNs() >= silentNs && o.answeredNs < o.fetchedNs
+	return &wire.CloneReport{CopiedBytes: p.Done * raid.BlockBytes, Silent: silent,
+		Missing: o.missing, Unreadable: o.unreadableNs != 0 && o.fr.now-o.unreadableNs < unreadableNs,
+		NoSpace: o.v.Map.Flatten.starved() || o.v.Map.Flatten.cond.Paused}
+}
+
+// dropWaiting drops the requests that wait for the parent, because a fence waits for them and the
+// parent may never answer. Hosts that are still admitted send theirs again.
+func (o *Origin) dropWaiting() {
+	if o.v.Conf.Origin != nil && !mutated("FETCH_FENCE") {
+		o.v.Map.Blocks.Clone.DropWaiting()
+		o.v.Map.wake()
+	}
+}
+
+// followFamily tells the parent and the clones of a volume, as far as they are owned here, that its
+// state has changed from was. A deleted volume keeps its last state.
+func followFamily(fr *Front, v *Volume, was *membership.Volume) {
+	now := v.Conf
+	if now.Origin != nil {
+		if m := MapOf(fr, now.Origin.Parent); m != nil {
+			m.pins.update()
+			m.upkeep.lookedNs = 0
+		}
+	}
+	if v.Map != nil && (now.Access.ShutOut != was.Access.ShutOut || now.Rollbacks() != was.Rollbacks()) {
+		v.Map.Origin.dropWaiting()
+	}
+	if !now.Data.Active || was.Data.Active && was.Data.Epoch == now.Data.Epoch || mutated("FETCH_RESEND") {
+		return
+	}
+	for _, c := range fr.vols {
+		if o := c.Conf.Origin; o != nil && o.Parent == v.ID && c.Map != nil {
+			c.Map.Blocks.Clone.Resend()
+			c.Map.Origin.probedNs = 0
+			c.Map.wake()
+		}
+	}
+}
+
+// census adds up the data of the origin, to tell whether a flatten can fit.
+type census struct {
+	askedNs int64 // 0: nobody has asked for it
+	next    uint64
+	bytes   uint64
+	done    bool
+}
+
+// ask starts or resumes the census.
+func (c *census) ask(o *Origin) {
+	const againNs = 100 * ms
+	if !c.done && (c.askedNs == 0 || o.fr.now-c.askedNs >= againNs) {
+		c.askedNs = o.fr.now
+		o.send(blockmap.Fetch{From: c.next, Ranges: true})
+	}
+}
+
+func (c *census) add(o *Origin, r *wire.Fetched) {
+	if c.askedNs == 0 || c.done || r.From != c.next {
+		return
+	}
+	for _, s := range r.Allocated {
+		c.bytes += s.Bytes
+	}
+	c.next, c.askedNs = r.Next, 0
+	c.done = r.Outcome != wire.FetchOK || r.Next <= r.From || r.Next >= o.v.Conf.Origin.SizeBytes/raid.BlockBytes
+	c.ask(o)
+}

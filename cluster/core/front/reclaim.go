@@ -1,0 +1,228 @@
+package front
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"clade/cluster/core/replication"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// reclaiming is one volume's part in freeing space when the disks are full. The node decides whose
+// turn it is (cluster/core/reclaim.go); the volume says what it can offer, and takes the step.
+type reclaiming struct {
+	wroteNs int64 // the last write of a host; 0: none in this epoch, or since a copy ended
+	copying bool  // the volume held an unfinished copy at the last look
+	giving  bool  // the deletion in progress is for another volume
+
+	othersTight bool // see SetOthersTight
+
+	declinedNs map[wire.ReclaimStep]int64 // when a step turned out to gain nothing
+	tally      *blockmap.Tally            // of the snapshots that the volume could delete for others
+	talliedNs  int64                      // when the tally was complete; 0: it is not
+}
+
+const (
+	// declineNs is how long a step that gains nothing is not offered again.
+	declineNs = 30 * second
+	// writingNs is how long after its last write a volume can still make others give way.
+	writingNs = 60 * second
+	// stalledNs is how long writes wait for other volumes before their own snapshots are deleted.
+	stalledNs = 30 * second
+)
+
+// Need describes a volume that lacks space.
+type Need struct {
+	Address string
+	// Helps reports whether that volume could grow if this one kept only its first parts.
+	Helps func(parts int) bool
+}
+
+// Receiving reports whether the volume holds an unfinished copy.
+func (m *Mapped) Receiving() bool { return m.upkeep.have.Copying.Unfinished() }
+
+// Short reports whether the volume needs space for hosts' writes and cannot grow. A copy is
+// optional work, which never causes a deletion, even after it has completed.
+func (m *Mapped) Short() bool {
+	if !m.short() || mutated("COPY_OPTIONAL") {
+		return m.short()
+	}
+	unchanged := slices.ContainsFunc(m.upkeep.have.Snapshots, func(s blockmap.Snapshot) bool { return s.Same })
+	return !m.Receiving() && !m.Replica() && !m.reclaim.copying && (m.reclaim.wroteNs != 0 || !unchanged)
+}
+
+// noteCopyEnd resets what was observed during a copy. Writes of hosts were refused then, and the
+// pool may have stopped growing only to leave headroom for other volumes.
+func (m *Mapped) noteCopyEnd() {
+	if m.reclaim.copying && !m.Receiving() {
+		m.reclaim.wroteNs, m.upkeep.cramped = 0, false
+	}
+	m.reclaim.copying = m.Receiving()
+}
+
+// Stalled reports whether writes have waited too long for other volumes to release space.
+func (m *Mapped) Stalled(nowNs int64) bool {
+	return m.upkeep.fullNs != 0 && nowNs-m.upkeep.fullNs > stalledNs
+}
+
+// idleForReclaim returns the volume's snapshots, if it can begin another step now.
+func (m *Mapped) idleForReclaim() (have blockmap.Result, ok bool) {
+	k := &m.Blocks.Snapshots
+	if !m.upkeep.known || !m.admits || m.upkeep.busy || k.Deleting() {
+		return have, false
+	}
+	return k.Have()
+}
+
+// Relieve cancels the volume's flatten, or else deletes its oldest scheduled snapshot, to make room
+// for its own writes. log gets a sentence before each step, so that no crash can hide a deletion.
+func (v *Volume) Relieve(fr *Front, log func(string)) {
+	have, ok := v.Map.idleForReclaim()
+	nowMs := fr.Known.wallMs(fr.now)
+	if !ok || nowMs == 0 || mutated("RELIEF") {
+		return
+	}
+	if f := &v.Map.Flatten; f.expendable() {
+		f.giveWay("the volume is running out of space", log)
+	} else if list := have.Keep.Expendable(nowMs, have.Snapshots, false); len(list) > 0 {
+		log(fmt.Sprintf("deleting scheduled snapshot %q: the volume is running out of space", list[0].Name))
+		v.Map.expire(list[0].Gen)
+	}
+}
+
+// offer returns the first step by which the volume might return space to the disks.
+func (v *Volume) offer(fr *Front) wire.Offer {
+	m, r, u, nowMs := v.Map, &v.Map.reclaim, &v.Map.upkeep, fr.Known.wallMs(fr.now)
+	parts := len(v.Conf.Pool.Parts)
+	r.giving = r.giving && (u.deleting || u.busy || m.Flatten.expendable())
+	if parts == 1 || !v.Conf.MayShrink() || m.shrink.rests(nowMs) {
+		return wire.Offer{}
+	}
+	open := func(step wire.ReclaimStep) bool {
+		at, declined := r.declinedNs[step]
+		return !declined || fr.now-at > declineNs
+	}
+	switch list := u.have.Keep.Expendable(nowMs, u.have.Snapshots, true); {
+	case r.giving, open(wire.ReclaimUnused) && v.partsNeededAfter(0) < parts:
+		return wire.Offer{Step: wire.ReclaimUnused}
+	case open(wire.ReclaimCopy) && (m.Receiving() && !u.have.Copying.Discarded || m.Flatten.expendable()):
+		return wire.Offer{Step: wire.ReclaimCopy}
+	case open(wire.ReclaimSnapshot) && len(list) > 0 && nowMs != 0:
+		return wire.Offer{Step: wire.ReclaimSnapshot, OldestMs: list[0].TimeMs}
+	case open(wire.ReclaimPoints) && len(replication.Expendable(&u.have)) > 0:
+		return wire.Offer{Step: wire.ReclaimPoints}
+	}
+	return wire.Offer{}
+}
+
+// partsNeededAfter returns the fewest parts that the pool could do with if more blocks were free.
+func (v *Volume) partsNeededAfter(freed uint64) int {
+	free, parts := (v.Map.Blocks.Room().Free+freed)*raid.BlockBytes, 1
+	for parts < len(v.Conf.Pool.Parts) && !v.Conf.FitsInParts(parts, free) {
+		parts++
+	}
+	return parts
+}
+
+// GiveWay takes a step that the volume has offered, unless the volume in need would gain nothing by
+// it. The node calls it repeatedly while it is this volume's turn. log is as for Relieve.
+func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(string)) {
+	m, r := v.Map, &v.Map.reclaim
+	have, ok := v.Map.idleForReclaim()
+	if !ok || v.Conf.ShrinkStage() != membership.ShrinkNone {
+		return
+	}
+	if m.upkeep.have, m.upkeep.deleting = have, false; v.offer(fr).Step != step { // the offer is outdated
+		return
+	}
+	gains := func(freed uint64) bool {
+		parts := v.partsNeededAfter(freed)
+		if parts < len(v.Conf.Pool.Parts) && need.Helps(parts) || freed > 0 && mutated("RECLAIM_GAIN") {
+			return true
+		}
+		r.declinedNs[step] = fr.now
+		return false
+	}
+	switch m.upkeep.lookedNs = 0; step {
+	case wire.ReclaimUnused:
+		if r.giving && m.Flatten.expendable() { // the cancellation is under way, or its proposal was lost
+			m.Flatten.giveWay("volume "+need.Address+" is running out of space", log)
+		} else if gains(0) {
+			v.proposeShrink(fr, v.partsNeededAfter(0), membership.ShrinkLeaving)
+		}
+	case wire.ReclaimCopy:
+		if room := m.Blocks.Room(); !m.Receiving() {
+			// The map does not count the copied blocks, so this is the most that they can be.
+			if gains(min(m.Flatten.copied(), room.Pool-min(room.Free, room.Pool))) {
+				r.beginGiving()
+				m.Flatten.giveWay("volume "+need.Address+" is running out of space", log)
+			}
+		} else if id := have.Copying.ID; gains(have.Written) {
+			log("discarding its unfinished copy of a snapshot: volume " + need.Address + " is running out of space")
+			r.beginGiving()
+			m.runJob(func(k *blockmap.Keeper, token uint64) { k.Discard(token, id) }, func(err error) {
+				if err != nil && !errors.Is(err, blockmap.ErrBusy) {
+					r.declinedNs[step] = fr.now
+				}
+			})
+		}
+	case wire.ReclaimSnapshot:
+		list := have.Keep.Expendable(fr.Known.wallMs(fr.now), have.Snapshots, true)
+		if freed, known := m.freedBy(fr, list); known && len(list) > 0 && gains(freed) {
+			log(fmt.Sprintf("deleting scheduled snapshot %q: volume %s is running out of space",
+				list[0].Name, need.Address))
+			r.beginGiving()
+			m.expire(list[0].Gen)
+		}
+	case wire.ReclaimPoints:
+		if freed, known := m.freedBy(fr, replication.Expendable(&have)); known && gains(freed) {
+			r.beginGiving()
+			m.releasePoints("volume "+need.Address, log)
+		}
+	}
+}
+
+// beginGiving notes a deletion for another volume. What it frees is returned before more is
+// deleted.
+func (r *reclaiming) beginGiving() {
+	r.giving = true
+	delete(r.declinedNs, wire.ReclaimUnused)
+}
+
+// freedBy returns how many blocks deleting some snapshots would free. The first call starts to
+// count them in the background, and a later call gets the result, once.
+func (m *Mapped) freedBy(fr *Front, list []blockmap.Snapshot) (blocks uint64, known bool) {
+	r := &m.reclaim
+	switch t := r.tally; {
+	case t == nil:
+		var gens []uint32
+		for i := range list {
+			gens = append(gens, list[i].Gen)
+		}
+		r.tally, r.talliedNs = blockmap.NewTally(gens...), 0
+		m.countOn(fr)
+	case r.talliedNs != 0:
+		r.tally = nil
+		return t.Blocks, fr.now-r.talliedNs < second // an older count is from an earlier shortage
+	}
+	return 0, false
+}
+
+// countOn completes the tally. After an error, the blocks counted so far have to do.
+func (m *Mapped) countOn(fr *Front) {
+	r := &m.reclaim
+	m.Ask(func(k *blockmap.Keeper, token uint64) { k.Count(token, r.tally) }, func(result blockmap.Result) {
+		switch {
+		case errors.Is(result.Err, blockmap.ErrBusy):
+			r.tally = nil
+		case result.Err != nil || r.tally.Done():
+			r.talliedNs = fr.now
+		default:
+			m.countOn(fr)
+		}
+	})
+}

@@ -1,0 +1,101 @@
+package front
+
+import (
+	"errors"
+
+	"clade/cluster/core/replication"
+	"clade/cluster/core/wire"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// replicationCall is a request about replication while the owner executes it. Package replication
+// decides what to commit; the front adds the fencing of hosts.
+type replicationCall struct {
+	call  *snapshotCall
+	steps replication.Call
+}
+
+// replicate executes a request about replication.
+func replicate(c *snapshotCall) {
+	r := &replicationCall{call: c, steps: replication.Call{Request: *c.q.Replication}}
+	r.steps.Name = freeName
+	r.next()
+}
+
+// next makes the call's next commit.
+func (r *replicationCall) next() {
+	c := r.call
+	if c.m == nil { // only OpStart would change anything, and that has waited for a map
+		_, err := r.plan(&blockmap.Result{})
+		r.committed(blockmap.Result{Err: err})
+		return
+	}
+	c.token = c.m.Ask(func(k *blockmap.Keeper, token uint64) { k.Edit(token, r.plan) }, r.committed)
+}
+
+func (r *replicationCall) plan(has *blockmap.Result) (*blockmap.Edit, error) {
+	c, local := r.call, &r.steps.Local
+	local.NowMs, local.SizeBytes, local.Fenced = c.fr.Known.wallMs(c.fr.now), c.v.Conf.SizeBytes(), c.closes
+	if local.NowMs == 0 {
+		return nil, blockmap.ErrBusy
+	}
+	if m := c.m; m != nil {
+		room := m.Blocks.Room()
+		local.Short, local.OthersTight = m.short(), m.reclaim.othersTight
+		local.Tight = room.Free+m.upkeep.spareBytes/raid.BlockBytes < room.Pool/10
+	}
+	return r.steps.Plan(has)
+}
+
+func (r *replicationCall) committed(has blockmap.Result) {
+	c := r.call
+	switch {
+	case errors.Is(has.Err, replication.ErrUnfenced):
+		c.fenceHosts(r.steps.Force, "use --force", r.next)
+		return
+	case errors.Is(has.Err, blockmap.ErrOpen): // until the hosts' last requests have ended
+		c.next = r.next
+		return
+	case has.Err != nil:
+		c.end(nil, has.Err)
+		return
+	}
+	reply := r.steps.Done(&has)
+	if reply == nil {
+		r.next()
+		return
+	}
+	if r.steps.Op == replication.OpPromote {
+		c.v.startAnnouncing(c.fr.now)
+	}
+	c.end(&wire.SnapshotReply{Replication: reply}, nil)
+}
+
+// Replica reports whether the volume is a replica. A nil map is that of a volume that is not.
+func (m *Mapped) Replica() bool { return m != nil && m.Blocks.Snapshots.Role() == blockmap.Replica }
+
+// SetOthersTight says whether another volume is past 90 % and cannot get the space that it needs.
+func (m *Mapped) SetOthersTight(yes bool) { m.reclaim.othersTight = yes }
+
+// prunePoints deletes a recovery point that a replica's retention no longer keeps.
+func (m *Mapped) prunePoints(nowNs int64) {
+	if gen, ok := replication.Surplus(&m.upkeep.have); ok && !m.upkeep.isSending(nowNs, gen) {
+		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Prune(token, gen) }, func(error) {})
+	}
+}
+
+// ReleasePoints gives up a primary's recovery points to make room for its own writes. log is as for
+// Volume.Relieve.
+func (m *Mapped) ReleasePoints(log func(string)) {
+	if have, ok := m.idleForReclaim(); ok && len(replication.Expendable(&have)) > 0 {
+		m.releasePoints("the volume", log)
+	}
+}
+
+// releasePoints unpins a primary's points for a volume in need, and the map then deletes them.
+func (m *Mapped) releasePoints(needy string, log func(string)) {
+	log("deleting its recovery points, so replication will need a full transfer: " + needy +
+		" is running out of space")
+	m.runJob(func(k *blockmap.Keeper, token uint64) { k.Edit(token, replication.Release) }, func(error) {})
+}

@@ -1,0 +1,380 @@
+package front
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+
+	"clade/aoe"
+	"clade/cluster/core/replication"
+	"clade/cluster/core/wire"
+	coded "clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// snapshotCall is an operator's request about snapshots, while the owner executes it. It ends without an answer if the owner does, or cannot take it
+// now; then the node asks again.
+type snapshotCall struct {
+	fr      *Front
+	v       *Volume
+	m       *Mapped
+	req     wire.AdminRequest
+	q       *wire.SnapshotRequest
+	untilNs int64
+	token   uint64 // of its newest job
+	next    func() // called with the next upkeep; nil: it waits for a job
+	closes  bool   // it keeps hosts out
+	over    bool
+}
+
+// callLifeNs is how long a call may wait: it must not take effect long after its operator has given up.
+const callLifeNs = 2 * second
+
+// snapshotOps has what operators can ask for.
+var snapshotOps = map[string]func(*snapshotCall){
+	wire.SnapshotCreate:   (*snapshotCall).create,
+	wire.SnapshotList:     (*snapshotCall).listAll,
+	wire.SnapshotDelete:   (*snapshotCall).remove,
+	wire.SnapshotRollback: (*snapshotCall).rollback,
+	wire.SnapshotSchedule: (*snapshotCall).schedule,
+	wire.SnapshotShow:     (*snapshotCall).show,
+	wire.SnapshotHide:     (*snapshotCall).hide,
+	wire.SnapshotTransfer: (*snapshotCall).transfer,
+	wire.SnapshotKeep:     (*snapshotCall).keep,
+	wire.SnapshotAbort:    (*snapshotCall).abort,
+	wire.SnapshotClone:    func(c *snapshotCall) { newCloneCall(c).start() },
+	wire.SnapshotFlatten:  flatten,
+
+	wire.SnapshotReplicate: replicate,
+}
+
+// CheckSnapshot returns what is wrong with a request itself.
+func CheckSnapshot(q *wire.SnapshotRequest) error {
+	switch {
+	case q == nil || snapshotOps[q.Op] == nil || q.Op == wire.SnapshotTransfer && q.Transfer == nil:
+		return errors.New(`a request about snapshots needs an "op": ` +
+			"create, list, delete, rollback, schedule, show, hide, keep, abort, clone or flatten")
+	case q.Op == wire.SnapshotClone && q.Clone == nil:
+		return errors.New(`the request has no "clone"`)
+	case q.Op == wire.SnapshotFlatten, q.Op == wire.SnapshotClone && q.Called() == "":
+		return nil
+	case q.Op == wire.SnapshotReplicate:
+		return q.Replication.Check()
+	case q.Op == wire.SnapshotList, q.Op == wire.SnapshotTransfer, q.Op == wire.SnapshotAbort:
+		return nil
+	case q.Op == wire.SnapshotShow && (q.Slot == nil || *q.Slot < 0 || *q.Slot > membership.MaxSlot):
+		return fmt.Errorf(`the request needs a "slot" from 0 to %d`, membership.MaxSlot)
+	case q.Op == wire.SnapshotSchedule && q.Schedule == nil:
+		return errors.New(`the request has no "schedule"`)
+	case q.Op == wire.SnapshotSchedule:
+		if n := int(q.Schedule.Hourly) + int(q.Schedule.Daily) + int(q.Schedule.Weekly); n > scheduledMax {
+			return fmt.Errorf("a schedule keeps %d snapshots at most, not %d", scheduledMax, n)
+		}
+		return nil
+	case q.Op != wire.SnapshotCreate && q.ID != "":
+		return nil
+	}
+	return blockmap.CheckName(q.Name)
+}
+
+// scheduledMax leaves room for the snapshot that a schedule takes before it deletes one, and for some that operators take.
+const scheduledMax = blockmap.SnapshotsMax - 16
+
+// NeedsPool reports whether a volume has to get a pool before it can take a request.
+func NeedsPool(q *wire.SnapshotRequest) bool {
+	if q.Op == wire.SnapshotReplicate {
+		return q.Replication.Op == replication.OpStart
+	}
+	return q.Op == wire.SnapshotCreate || q.Op == wire.SnapshotSchedule && !q.Schedule.Off() ||
+		q.Op == wire.SnapshotClone && q.Called() == ""
+}
+
+// Snapshot takes an operator's request that has passed CheckSnapshot, and the same one again until it is answered by one of Wants.Ended.
+func (v *Volume) Snapshot(fr *Front, r wire.AdminRequest) {
+	c := &snapshotCall{fr: fr, v: v, m: v.Map, req: r, q: r.Snapshot, untilNs: fr.now + callLifeNs}
+	if c.m != nil {
+		same := func(x *snapshotCall) bool { return x.req.From == r.From && x.req.ID == r.ID }
+		if !v.opened || !v.Owner.Admitting() || slices.ContainsFunc(c.m.calls, same) {
+			return
+		}
+		c.m.calls = append(c.m.calls, c)
+	}
+	snapshotOps[c.q.Op](c)
+}
+
+// end ends a call. After blockmap.ErrBusy it has no answer.
+func (c *snapshotCall) end(reply *wire.SnapshotReply, err error) {
+	if c.over {
+		return
+	}
+	if c.over = true; c.m != nil {
+		c.m.calls = slices.DeleteFunc(slices.Clone(c.m.calls), func(x *snapshotCall) bool { return x == c })
+		c.m.Blocks.Snapshots.Cancel(c.token)
+		delete(c.m.asks, c.token)
+		if c.m.upkeep.lookedNs = 0; c.closes {
+			c.m.closed--
+		}
+	}
+	if errors.Is(err, blockmap.ErrBusy) || !c.v.Serving() || !c.fr.lease.Valid(c.fr.now) {
+		return
+	}
+	out := wire.AdminReply{Volume: c.v.ID, Snapshots: reply}
+	if err != nil {
+		out = wire.Failed(c.explain(err))
+	} else if reply.Snapshots == nil {
+		reply.Snapshots = []wire.Snapshot{}
+	}
+	c.fr.Wants.Ended = append(c.fr.Wants.Ended, EndedControl{&c.req, out})
+}
+
+// explain turns a refusal of the map into one that names the volume, and has a code.
+func (c *snapshotCall) explain(err error) error {
+	name := c.v.Conf.Name
+	switch {
+	case errors.Is(err, replication.ErrNoLink), errors.Is(err, blockmap.ErrNone) && c.q.Replication != nil:
+		return coded.WithCode(coded.NotFound, fmt.Errorf("volume %q: %w", name, err))
+	case errors.Is(err, replication.ErrLinked):
+		return coded.WithCode(coded.Exists, fmt.Errorf("volume %q: %w", name, err))
+	case errors.As(err, new(cloneError)):
+		return err
+	case errors.Is(err, blockmap.ErrNone):
+		return fmt.Errorf("snapshot %q of volume %q: %w", c.q.Called(), name, membership.ErrNotFound)
+	case errors.Is(err, blockmap.ErrExists):
+		return fmt.Errorf("the name %q is %w by another snapshot of volume %q", c.q.Name, membership.ErrExists, name)
+	case errors.Is(err, blockmap.ErrShown), errors.Is(err, blockmap.ErrBase), errors.Is(err, blockmap.ErrCopying),
+		errors.Is(err, blockmap.ErrPoint):
+		return fmt.Errorf("volume %q is %w: %w", name, membership.ErrInUse, err)
+	case errors.Is(err, blockmap.ErrMany), errors.Is(err, blockmap.ErrRetired):
+		return fmt.Errorf("volume %q: %w: %w", name, membership.ErrNoSpace, err)
+	}
+	return fmt.Errorf("volume %q: %w", name, err)
+}
+
+// ask gives the keeper a job. If that fails the call ends.
+func (c *snapshotCall) ask(start func(k *blockmap.Keeper, token uint64), then func(blockmap.Result)) {
+	c.token = c.m.Ask(start, func(r blockmap.Result) {
+		if r.Err != nil {
+			c.end(nil, r.Err)
+			return
+		}
+		then(r)
+	})
+}
+
+// list finds out which snapshots there are. A volume without a map has none.
+func (c *snapshotCall) list(then func(blockmap.Result)) {
+	if c.m == nil {
+		then(blockmap.Result{})
+		return
+	}
+	c.ask((*blockmap.Keeper).List, then)
+}
+
+// named returns the snapshot that the request names, or nil.
+func (c *snapshotCall) named(have []blockmap.Snapshot) *blockmap.Snapshot {
+	for i := range have {
+		if s := &have[i]; c.q.ID == "" && s.Name == c.q.Name || c.q.ID == hex.EncodeToString(s.ID[:]) {
+			return s
+		}
+	}
+	return nil
+}
+
+// reply returns snapshots as operators see them.
+func (c *snapshotCall) reply(have ...blockmap.Snapshot) *wire.SnapshotReply {
+	out := &wire.SnapshotReply{}
+	for i := range have {
+		out.Snapshots = append(out.Snapshots, snapshotOf(c.v, &have[i]))
+	}
+	return out
+}
+
+func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
+	out := wire.Snapshot{Name: s.Name, ID: hex.EncodeToString(s.ID[:]), CreatedMs: s.TimeMs, SizeBytes: s.Size, WrittenBytes: s.Blocks * raid.BlockBytes,
+		Scheduled: s.Flags&blockmap.Scheduled != 0, State: "ready"}
+	out.Temporary, out.Received = s.Flags&blockmap.Temporary != 0, s.Flags&blockmap.Received != 0
+	if x := v.Conf.ExportOf(s.ID); x != nil {
+		out.Slot, out.State, out.PinnedBy = new(int(x.Slot)), "shown", []string{"export"}
+	}
+	if out.Clones = v.Map.pins.clones.Of(s.ID).Names(); len(out.Clones) > 0 {
+		out.PinnedBy = append(out.PinnedBy, "clone")
+	}
+	return out
+}
+
+// newSnapshot describes a snapshot that is taken now. Its id follows from what it is taken for, so a request that is repeated finds its own.
+func (v *Volume) newSnapshot(fr *Front, name string, by raid.NodeID, request uint64) blockmap.Snapshot {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%x %d %d %d", fr.cfg.Cluster, v.ID, by, request))
+	return blockmap.Snapshot{ID: [16]byte(sum[:]), Name: name, TimeMs: fr.Known.wallMs(fr.now), Size: v.Conf.SizeBytes()}
+}
+
+func (c *snapshotCall) create() {
+	s := c.v.newSnapshot(c.fr, c.q.Name, c.req.From, c.req.ID)
+	c.ask(func(k *blockmap.Keeper, token uint64) { k.Take(token, s) }, func(r blockmap.Result) { c.end(c.reply(r.Snapshots...), nil) })
+}
+
+func (c *snapshotCall) listAll() {
+	c.list(func(r blockmap.Result) {
+		out, keep := c.reply(r.Snapshots...), wire.Schedule(r.Keep)
+		out.Schedule = &keep
+		out.Receiving, out.ClonedFrom = receiving(r.Copying, r.Gen)
+		for i := range r.Snapshots {
+			s, x := &r.Snapshots[i], &out.Snapshots[i]
+			if x.WrittenAfterBytes = new(s.BlocksAfter * raid.BlockBytes); r.Copying.BuildsOn(s) {
+				x.PinnedBy = append(x.PinnedBy, "receive")
+			}
+			if r.Link.Pins(s.ID) {
+				x.PinnedBy = append(x.PinnedBy, "replication")
+			}
+		}
+		if !c.q.Usage || c.m == nil {
+			c.end(out, nil)
+			return
+		}
+		tallies := c.m.talliesFor(&r)
+		c.count(tallies, c.fr.now+usagePatienceNs, func() {
+			for i, t := range tallies {
+				if t.Done() {
+					out.Snapshots[i].FreesBytes = new(t.Blocks * raid.BlockBytes)
+				}
+			}
+			c.end(out, nil)
+		})
+	})
+}
+
+// keep turns any snapshot into a manual one.
+func (c *snapshotCall) keep() {
+	c.list(func(r blockmap.Result) {
+		s := c.named(r.Snapshots)
+		if s == nil {
+			c.end(nil, blockmap.ErrNone)
+			return
+		}
+		c.ask(func(k *blockmap.Keeper, token uint64) { k.Retain(token, s.Gen) },
+			func(r blockmap.Result) { c.end(c.reply(r.Snapshots...), nil) })
+	})
+}
+
+// abort discards an unfinished copy. Unlike a rollback it need not exclude hosts: none has been
+// able to read the volume since the copy began.
+func (c *snapshotCall) abort() {
+	c.list(func(r blockmap.Result) {
+		id := r.Copying.ID
+		if !r.Copying.Unfinished() || c.q.ID != "" && c.q.ID != hex.EncodeToString(id[:]) {
+			c.end(c.reply(), nil)
+			return
+		}
+		c.ask(func(k *blockmap.Keeper, token uint64) { k.Discard(token, id) },
+			func(blockmap.Result) { c.end(&wire.SnapshotReply{Discarded: true}, nil) })
+	})
+}
+
+func (c *snapshotCall) remove() {
+	c.list(func(r blockmap.Result) {
+		switch s := c.named(r.Snapshots); {
+		case s != nil && c.m.pins.refusal(s) != nil:
+			c.end(nil, c.m.pins.refusal(s))
+		case s != nil:
+			c.token = c.m.Ask(func(k *blockmap.Keeper, token uint64) { k.Delete(token, s.Gen) }, func(r blockmap.Result) {
+				if errors.Is(r.Err, blockmap.ErrNone) { // another request has just deleted it, which may not have committed yet
+					r.Err = blockmap.ErrBusy
+				}
+				c.end(c.reply(), r.Err)
+			})
+		case c.q.ID != "":
+			c.end(c.reply(), nil)
+		default:
+			c.end(nil, blockmap.ErrNone)
+		}
+	})
+}
+
+func (c *snapshotCall) schedule() {
+	out := &wire.SnapshotReply{Schedule: c.q.Schedule}
+	if c.m == nil { // it is switched off
+		c.end(out, nil)
+		return
+	}
+	c.ask(func(k *blockmap.Keeper, token uint64) { k.SetSchedule(token, blockmap.Schedule(*c.q.Schedule)) }, func(blockmap.Result) { c.end(out, nil) })
+}
+
+// rollback replaces the contents with those of a snapshot, while no host can use the volume.
+func (c *snapshotCall) rollback() {
+	c.list(func(r blockmap.Result) {
+		undo := c.v.newSnapshot(c.fr, freeName(r.Snapshots, "before-rollback-", c.fr.Known.wallMs(c.fr.now)), c.req.From, c.req.ID)
+		done := slices.IndexFunc(r.Snapshots, func(s blockmap.Snapshot) bool { return s.SameRequest(&undo) })
+		s := c.named(r.Snapshots)
+		switch {
+		case done >= 0:
+			c.end(c.reply(r.Snapshots[done]), nil)
+		case s == nil:
+			c.end(nil, blockmap.ErrNone)
+		case r.Link.Role == blockmap.Replica:
+			c.end(nil, blockmap.ErrReplica)
+		case len(r.Snapshots) >= blockmap.SnapshotsMax:
+			c.end(nil, blockmap.ErrMany)
+		default:
+			c.fenceHosts(c.q.Force, "force the rollback", func() { c.rollBackTo(s.Gen, undo) })
+		}
+	})
+}
+
+// fenceHosts keeps all hosts out until the call ends. Before the call continues, Raft notes a
+// rollback, so that every later owner refuses the hosts that have the volume open now. Without
+// force, the call fails if there are any, and the error suggests the alternative.
+func (c *snapshotCall) fenceHosts(force bool, alternative string, then func()) {
+	if open := c.fr.Clients.open(c.v); len(open) > 0 && !force {
+		c.end(nil, fmt.Errorf("it is %w by %v; close it on these hosts first, or %s",
+			membership.ErrInUse, open, alternative))
+		return
+	}
+	c.closes = true
+	c.m.closed++
+	count := c.v.Conf.Rollbacks()
+	c.fr.Wants.Commands = append(c.fr.Wants.Commands, &membership.Rollback{Vol: c.v.ID, Epoch: c.v.Epoch, Count: count})
+	c.when(func() bool { return c.v.Conf.Rollbacks() != count }, func() { c.copied(then) })
+}
+
+// copied goes on with a call once copies of the control state know what has applied: a cluster that is founded anew from them then knows it too.
+func (c *snapshotCall) copied(then func()) {
+	fr := c.fr
+	fr.Wants.Copies = true
+	w := fr.Copies.wait(fr.now, fr.Known.Applied, c.v.Conf.Data.Layout.M)
+	c.when(func() bool { return fr.Copies.over(fr.now, w) }, then)
+}
+
+// rollBackTo rolls the volume back once the requests of hosts have ended.
+func (c *snapshotCall) rollBackTo(gen uint32, undo blockmap.Snapshot) {
+	c.token = c.m.Ask(func(k *blockmap.Keeper, token uint64) { k.Rollback(token, gen, undo) }, func(r blockmap.Result) {
+		switch {
+		case errors.Is(r.Err, blockmap.ErrOpen):
+			c.next = func() { c.rollBackTo(gen, undo) }
+		case errors.Is(r.Err, blockmap.ErrExists): // the name was taken meanwhile
+			c.end(nil, blockmap.ErrBusy)
+		default:
+			out := c.reply(r.Snapshots...)
+			out.Discarded = r.Copying.Unfinished()
+			c.end(out, r.Err)
+		}
+	})
+}
+
+// open returns the hosts that have a volume open.
+func (t *Clients) open(v *Volume) (out []aoe.MAC) {
+	for i := range t.slots[v.Conf.Slot].rows {
+		if c := &t.slots[v.Conf.Slot].rows[i]; c.use.Open() && v.is(c.use) {
+			out = append(out, c.mac)
+		}
+	}
+	return out
+}
+
+// is reports whether what a host has opened is this volume as it is now: not a former one of its slot, nor this one before a rollback.
+func (v *Volume) is(u wire.ClientUse) bool {
+	return u.Vol == v.ID && (u.Rollbacks >= v.Conf.Rollbacks() || mutated("ROLLBACK_CACHES"))
+}

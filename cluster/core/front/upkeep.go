@@ -1,0 +1,283 @@
+package front
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/cluster/core/replication"
+	"clade/cluster/core/wire"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// upkeep is the background work of a mapped volume's owner: it frees the blocks of deleted
+// snapshots, and follows the schedule.
+type upkeep struct {
+	nextNs   int64
+	lookedNs int64           // when have was looked up; 0: it has changed
+	have     blockmap.Result // the snapshots and the schedule
+	known    bool            // have is
+	deleting bool
+	deletion deletionPace
+	busy     bool   // a snapshot is being taken or deleted
+	retryMs  int64  // after a scheduled snapshot has failed: when to try again
+	prune    bool   // a scheduled snapshot was taken: older ones may be surplus
+	cramped  bool   // the pool cannot grow
+	fullNs   int64  // since when writes find no room; 0: they do
+	ver      uint64 // of the volume
+
+	spareBytes uint64       // see SetSpare
+	sending    []sentStream // recent transfers
+}
+
+const (
+	upkeepNs   = 10 * ms      // between steps of a deletion while the owner is crowded
+	lookNs     = 250 * ms     // between looks at the schedule
+	fullWaitNs = 120 * second // writes without room fail after this: Linux gives up the whole device after three minutes without an answer
+	sendingNs  = 30 * second  // a transfer that has read nothing for this long has ended
+	dayMs      = 24 * 3600_000
+
+	fullBlocks = 64 // with more free blocks a write that found no room will find some when it is sent again
+)
+
+// wallMs returns the time in ms since 1970; 0: it is not known yet.
+func (k *Known) wallMs(nowNs int64) int64 {
+	if k.WallNs == 0 {
+		return 0
+	}
+	return (k.WallNs + nowNs) / ms
+}
+
+// keepUp does what is due for a mapped volume.
+func (v *Volume) keepUp(fr *Front) {
+	m, u := v.Map, &v.Map.upkeep
+	if fr.now < u.nextNs {
+		return
+	}
+	u.nextNs = fr.now + upkeepNs
+	if len(m.pins.proposals) > 0 {
+		m.pins.step()
+	}
+	for _, c := range m.calls {
+		if next := c.next; fr.now > c.untilNs {
+			c.end(nil, blockmap.ErrBusy)
+		} else if next != nil {
+			c.next = nil
+			next()
+		}
+	}
+	if !v.opened || !m.admits {
+		return
+	}
+	k, d := &m.Blocks.Snapshots, v.Conf.Data
+	if u.ver != d.Ver { // a disk may be back
+		u.ver = d.Ver
+		m.Blocks.Retry()
+	}
+	if u.deleting = k.Deleting(); u.deleting {
+		v.deletionStep(fr.now)
+	} else {
+		u.deletion = deletionPace{}
+	}
+	if !m.full() {
+		u.fullNs = 0
+	} else if u.fullNs == 0 {
+		u.fullNs = fr.now
+	}
+	m.Blocks.RefuseFull(u.fullNs != 0 && fr.now-u.fullNs > fullWaitNs)
+	if u.known && m.Blocks.Room().Known {
+		v.shrinkStep(fr)
+	}
+	m.Flatten.step()
+	if u.lookedNs == 0 || !u.known || fr.now-u.lookedNs >= lookNs {
+		u.lookedNs = fr.now
+		m.pins.update()
+		m.Fetches.forgetIdle()
+		m.Origin.probe()
+		if u.have, u.known = k.Have(); !u.known {
+			return
+		}
+		m.noteCopyEnd()
+		v.withdrawOrphanedExports(fr)
+		switch v.Room = v.report(fr); {
+		case u.busy:
+		case m.Replica():
+			m.prunePoints(fr.now)
+		default:
+			v.followSchedule(fr)
+		}
+	}
+}
+
+// short reports whether the pool is nearly used up, and cannot grow.
+func (m *Mapped) short() bool {
+	r := m.Blocks.Room()
+	return m.upkeep.cramped && r.Known && r.Free < max(r.Pool/20, fullBlocks)
+}
+
+// full reports whether writes find no room.
+func (m *Mapped) full() bool {
+	r := m.Blocks.Room()
+	return r.Full && (!r.Known || r.Free < fullBlocks)
+}
+
+// runJob takes or deletes a snapshot in the background. Only one such job runs at a time.
+func (m *Mapped) runJob(start func(k *blockmap.Keeper, token uint64), then func(error)) {
+	u := &m.upkeep
+	u.busy = true
+	m.Ask(start, func(r blockmap.Result) {
+		u.busy, u.lookedNs = false, 0
+		then(r.Err)
+	})
+}
+
+// expire deletes a scheduled snapshot.
+func (m *Mapped) expire(gen uint32) {
+	m.runJob(func(k *blockmap.Keeper, token uint64) { k.Expire(token, gen) }, func(error) {})
+}
+
+// sentStream is a transfer that reads from this volume.
+type sentStream struct {
+	id, base [16]byte
+	lastNs   int64 // its last step
+}
+
+// noteSending notes that a transfer needs a snapshot and its base, so that retention waits for it.
+// Each transfer expires separately, because a replicated volume never stops sending.
+func (u *upkeep) noteSending(nowNs int64, id, base [16]byte) {
+	u.sending = append(slices.DeleteFunc(u.sending, func(s sentStream) bool {
+		return nowNs-s.lastNs > sendingNs || s.id == id && s.base == base
+	}), sentStream{id, base, nowNs})
+}
+
+// noteRead keeps the transfers of a snapshot alive.
+func (u *upkeep) noteRead(nowNs int64, id [16]byte) {
+	for i := range u.sending {
+		if u.sending[i].id == id {
+			u.sending[i].lastNs = nowNs
+		}
+	}
+}
+
+// isSending reports whether a transfer may still need a snapshot.
+func (u *upkeep) isSending(nowNs int64, gen uint32) bool {
+	i := slices.IndexFunc(u.have.Snapshots, func(s blockmap.Snapshot) bool { return s.Gen == gen })
+	return i >= 0 && slices.ContainsFunc(u.sending, func(s sentStream) bool {
+		id := u.have.Snapshots[i].ID
+		return nowNs-s.lastNs <= sendingNs && (s.id == id || s.base == id)
+	})
+}
+
+// followSchedule takes the snapshot that is due, or deletes a scheduled one that is past its
+// retention. Manual snapshots always stay.
+func (v *Volume) followSchedule(fr *Front) {
+	m, u, nowMs := v.Map, &v.Map.upkeep, fr.Known.wallMs(fr.now)
+	keep, gen, drop := u.have.Keep, uint32(0), false
+	if u.prune && !keep.Off() {
+		gen, drop = keep.Surplus(u.have.Snapshots)
+		u.prune = drop
+	}
+	switch {
+	case drop && !u.isSending(fr.now, gen):
+		m.expire(gen)
+	case nowMs != 0 && (nowMs >= u.retryMs || nowMs < u.retryMs-60_000) && keep.Due(nowMs, u.have.TakenMs, m.short()):
+		s := v.newSnapshot(fr, freeName(u.have.Snapshots, "auto-", nowMs), 0, uint64(nowMs))
+		s.Flags = blockmap.Scheduled
+		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) }, func(err error) {
+			if u.prune = true; err != nil {
+				u.retryMs = nowMs + 5000
+			}
+		})
+	}
+}
+
+// freeName returns a name with the time in UTC that no snapshot has.
+func freeName(have []blockmap.Snapshot, prefix string, nowMs int64) string {
+	base := prefix + stamp(nowMs)
+	name := base
+	for i := 2; slices.ContainsFunc(have, func(s blockmap.Snapshot) bool { return s.Name == name }); i++ {
+		name = fmt.Sprintf("%s-%d", base, i)
+	}
+	return name
+}
+
+// stamp writes a time in ms since 1970 as 20261225-183000, in UTC. Package time is out of reach for pure code.
+func stamp(ms int64) string {
+	days, secs := max(ms, 0)/dayMs, max(ms, 0)%dayMs/1000
+	for year := 1970; ; year++ {
+		lengths := [...]int64{31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31}
+		if year%4 == 0 && (year%100 != 0 || year%400 == 0) {
+			lengths[1]++
+		}
+		for month, n := range lengths {
+			if days < n {
+				return fmt.Sprintf("%d%02d%02d-%02d%02d%02d", year, month+1, days+1, secs/3600, secs/60%60, secs%60)
+			}
+			days -= n
+		}
+	}
+}
+
+// nextNs returns when a mapped volume needs the next turn at the latest, apart from its owner's ticks.
+func (m *Mapped) nextNs() int64 {
+	next := m.Blocks.Clone.NextNs()
+	if m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0 || m.Flatten.copying()) || m.closed > 0 ||
+		len(m.calls) > 0 {
+		return min(next, m.upkeep.nextNs)
+	}
+	return next
+}
+
+// PoolWant says whether a volume's pool is to grow.
+type PoolWant struct {
+	MostMiB  uint64 // 0: it is not
+	Urgent   bool   // writes may soon have to wait for it
+	Optional bool   // only a flatten needs it, so it must leave space for other volumes
+}
+
+// PoolWant returns what the pool of a volume that is owned here lacks. Without snapshots a volume needs no more room than its size.
+func (v *Volume) PoolWant() PoolWant {
+	m, p := v.Map, v.Conf.Pool
+	r := m.Blocks.Room()
+	if !r.Known || !m.upkeep.known {
+		return PoolWant{}
+	}
+	if !p.Low(r.Free * raid.BlockBytes) {
+		return m.Flatten.poolWant(PoolWant{})
+	}
+	w := PoolWant{MostMiB: v.Conf.UnreservedMiB(), Urgent: p.Low(2 * r.Free * raid.BlockBytes)}
+	if len(m.upkeep.have.Snapshots) > 0 || m.full() && !m.upkeep.deleting {
+		w.MostMiB = 1 << 40
+	}
+	return m.Flatten.poolWant(w)
+}
+
+// Cramped says whether the disks have no room for the part that the pool wants.
+func (m *Mapped) Cramped(yes bool) { m.upkeep.cramped = yes }
+
+// SetSpare says by how much the pool could grow for a copy or flatten that is about to begin.
+func (m *Mapped) SetSpare(bytes uint64) { m.upkeep.spareBytes = bytes }
+
+// report returns what status and the other nodes learn of the volume's space.
+func (v *Volume) report(fr *Front) *wire.PoolReport {
+	m, nowMs := v.Map, fr.Known.wallMs(fr.now)
+	r, u := m.Blocks.Room(), &m.upkeep
+	out := &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes, DayBytes: m.Blocks.Trend(nowMs) * raid.BlockBytes,
+		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting, Full: m.full() && u.cramped}
+	out.Receiving, out.Parts, out.Offer = m.Receiving(), len(v.Conf.Pool.Parts), v.offer(fr)
+	out.Clone = m.Origin.report()
+	out.Short = m.Short() && m.reclaim.wroteNs != 0 && fr.now-m.reclaim.wroteNs < writingNs
+	out.Replication = replication.ReportOf(&u.have)
+	out.Relieves = u.deleting || u.busy || m.Flatten.expendable() ||
+		len(u.have.Keep.Expendable(nowMs, u.have.Snapshots, false)) > 0
+	for i := range u.have.Snapshots {
+		s := &u.have.Snapshots[i]
+		if out.NewestMs = s.TimeMs; s.Flags&blockmap.Scheduled == 0 {
+			continue
+		}
+		if out.Scheduled++; nowMs-s.TimeMs > dayMs {
+			out.DayOld++
+		}
+	}
+	return out
+}

@@ -1,0 +1,219 @@
+package front
+
+import (
+	"slices"
+
+	"clade/aoe"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap"
+	"clade/raid/owner"
+)
+
+// Volume is one volume as initiators see it. All volumes of the cluster are here, because frames for one that moves may come to any node.
+type Volume struct {
+	ID     raid.VolumeID
+	Conf   *membership.Volume // as applied
+	Owner  *owner.Owner       // nil: another node owns the volume
+	Epoch  raid.Epoch         // of Owner, or of the last one here
+	FreeNs int64              // when the former owner's end applied here; 0: the volume has a living owner
+
+	Map  *Mapped          // nil: the volume has no pool, or no Owner
+	Room *wire.PoolReport // what its map has told last, in this epoch or the one before; nil: nothing
+	IO   wire.IOCounters  // what this process has served, in all epochs
+
+	access  access
+	limiter limiter
+
+	shown  showing
+	target aoe.Target
+	macs   [][]aoe.MAC // by path: the serving MACs
+	joined bool        // this node receives what is sent to them
+	told   announced
+	heard  heard
+
+	opened   bool         // the owner admits requests: frames go straight to it
+	early    []earlyFrame // frames received before that (A.4.12)
+	over     handover
+	queued   map[aoe.MAC]int // requests in progress by initiator
+	controls []*pendingControl
+	placed   copyWait // for copies of the control state that say where its newest extents are
+	settings copyWait // for copies that know its config string, mask and reservation
+}
+
+// heard is when initiators were heard last.
+type heard struct {
+	spokeNs int64
+	askedNs int64 // the last request other than a write
+	calmNs  int64 // since when they were heard without a gap
+}
+
+// Add makes a volume known. Change has to follow.
+func (fr *Front) Add(mv *membership.Volume) *Volume {
+	v := &Volume{ID: mv.Data.ID, Conf: mv, queued: map[aoe.MAC]int{}, macs: make([][]aoe.MAC, fr.cfg.Paths)}
+	v.target.Identity = aoe.Identity{Shelf: fr.Known.Shelf, Slot: mv.Slot, Sectors: mv.SizeBytes() / raid.SectorBytes, Serial: mv.Identity.Serial,
+		Model: mv.Identity.Model, Firmware: mv.Identity.Firmware, BufCount: mv.Identity.BufCount, FirmwareWord: mv.Identity.FirmwareWord,
+		SectorCount: fr.Known.SectorCount}
+	v.target.Blank = v.blank
+	fr.setMACs(v)
+	i, _ := fr.index(v.ID)
+	fr.vols = slices.Insert(fr.vols, i, v)
+	fr.slots[mv.Slot] = v
+	return v
+}
+
+// Remove forgets a volume that was deleted.
+func (fr *Front) Remove(v *Volume) {
+	v.followShown(fr, nil)
+	if v.Owner != nil {
+		fr.tokens.release(v)
+		v.Owner, v.Map = nil, nil
+		fr.shareCache()
+	}
+	v.receive(&fr.Wants, false)
+	if i, ok := fr.index(v.ID); ok {
+		fr.vols = slices.Delete(fr.vols, i, i+1)
+	}
+	if fr.slots[v.Conf.Slot] == v {
+		fr.slots[v.Conf.Slot] = nil
+	}
+	followFamily(fr, v, v.Conf)
+}
+
+// Change takes a volume's new replicated state; anew says that this process hears of the volume for the first time.
+func (fr *Front) Change(v *Volume, mv *membership.Volume, anew bool) {
+	fr.followConf(v, mv, anew)
+	was := v.Conf
+	v.Conf = mv
+	fr.setMACs(v)
+	v.target.Identity.Sectors, v.target.Identity.Features = mv.SizeBytes()/raid.SectorBytes, v.features()
+	v.followShown(fr, mv.Exports)
+	followFamily(fr, v, was)
+}
+
+// setMACs updates the serving MACs. They only ever become more.
+func (fr *Front) setMACs(v *Volume) {
+	for p := range v.macs {
+		for i := len(v.macs[p]); i < v.Conf.Identity.MACsPerPath(); i++ {
+			m := aoe.ServingMAC([16]byte(fr.Known.Cluster), fr.Known.Shelf, v.Conf.Slot, uint8(p), uint8(i))
+			if v.macs[p] = append(v.macs[p], m); v.joined {
+				fr.Wants.Links = append(fr.Wants.Links, LinkChange{Path: p, MAC: m, Join: true})
+				v.startAnnouncing(fr.now)
+			}
+		}
+	}
+}
+
+// self returns the MAC that answers a frame sent to dst on a path: dst, if it serves the volume there, otherwise the first.
+func (v *Volume) self(path int, dst aoe.MAC) aoe.MAC {
+	if slices.Contains(v.macs[path], dst) {
+		return dst
+	}
+	return v.macs[path][0]
+}
+
+// MACs returns the serving MACs by path.
+func (v *Volume) MACs() [][]aoe.MAC { return v.macs }
+
+// linuxFramesMax is how many frames Linux' driver keeps in flight per device, whatever its windows allow.
+const linuxFramesMax = 512
+
+// framesMax returns how many frames of one initiator may wait: its windows for all MACs of all paths, which may share one wire. A time-out closes the
+// window of one MAC only, so the others may fill again while the timed-out frames are still here.
+func (v *Volume) framesMax() int {
+	window := int(v.target.Identity.BufCount)
+	return min(window*(2*v.Conf.Identity.MACsPerPath()*len(v.macs)-1), max(window, linuxFramesMax))
+}
+
+// Serving is the serving rule (A.2) without the lease: this node owns the volume in the active epoch and has not released it.
+func (v *Volume) Serving() bool {
+	return v.Owner != nil && v.Owner.State() == raid.OwnerActive && v.Conf.Data.Active && v.Conf.Data.Epoch == v.Epoch &&
+		v.Conf.Data.Released < v.Epoch
+}
+
+// CalmNs returns for how long initiators have been heard without a gap; 0: none is heard now.
+func (v *Volume) CalmNs(nowNs int64) int64 {
+	if v.heard.spokeNs == 0 || nowNs-v.heard.spokeNs >= 3*second {
+		return 0
+	}
+	return nowNs - v.heard.calmNs
+}
+
+// Take begins to own a volume in a new epoch. The MACs are joined at once, to receive frames that initiators send meanwhile. They are executed only
+// after Activate (B: L3).
+func (fr *Front) Take(v *Volume, cfg owner.Config) {
+	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Pace, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.pace, writtenBy
+	if v.Conf.Data.Epoch != v.Epoch+1 {
+		v.Room = nil
+	}
+	v.Owner, v.Epoch, v.Map = owner.New(cfg, v.Conf.Data, fr.now), v.Conf.Data.Epoch, newMapped(fr, v)
+	if v.Map != nil {
+		v.Map.pins.update()
+	}
+	fr.shareCache()
+	v.early, v.opened, v.told = nil, false, announced{repeatedNs: v.told.repeatedNs}
+	v.receive(&fr.Wants, true)
+}
+
+// Drop ends an owner that is gone: there is another epoch, or our term is over.
+func (fr *Front) Drop(v *Volume) {
+	for _, x := range v.shown.slots {
+		fr.Drop(x)
+	}
+	fr.tokens.release(v)
+	v.Owner, v.Map, v.early, v.told.nextNs = nil, nil, nil, 0
+	fr.shareCache()
+	v.controls = nil
+	v.limiter.clear()
+	clear(v.queued)
+	fr.letGone(v)
+}
+
+// Step lets time pass for a volume's owner, or for what is left to do after it.
+func (fr *Front) Step(v *Volume) {
+	if v.Owner == nil {
+		if v.over.overNs != 0 && fr.now-v.over.overNs >= IntakeAgeNs { // switches have learned who serves it now
+			v.over.overNs = 0
+			v.receive(&fr.Wants, false)
+		}
+		return
+	}
+	if v.over.beganNs != 0 {
+		v.letGo(fr.now, fr.Known.PassesFrames)
+	}
+	if v.Owner.Tick(fr.now); v.Map != nil {
+		v.keepUp(fr)
+	}
+}
+
+// SetCacheBytes changes Config.CacheBytes.
+func (fr *Front) SetCacheBytes(n int) {
+	if n != fr.cfg.CacheBytes {
+		fr.cfg.CacheBytes = n
+		fr.shareCache()
+	}
+}
+
+// shareCache gives each owned volume an equal part of the cache. A block map takes what it can use of that, a quarter at most.
+func (fr *Front) shareCache() {
+	owned := 0
+	for _, v := range fr.vols {
+		if v.Owner != nil && v.shown.of == nil {
+			owned++
+		}
+	}
+	each := fr.cfg.CacheBytes / max(owned, 1)
+	if most := fr.cfg.CacheVolumeBytes; most > 0 {
+		each = min(each, most)
+	}
+	for _, v := range fr.vols {
+		if v.Map != nil {
+			maps := int(min(uint64(each/4), blockmap.CacheBytesFor(v.Conf.SizeBytes())))
+			v.Map.Blocks.SetCacheBlocks(maps / raid.BlockBytes)
+			v.Owner.SetCacheBytes(each - maps)
+		} else if v.Owner != nil && v.shown.of == nil {
+			v.Owner.SetCacheBytes(each)
+		}
+	}
+}

@@ -1,0 +1,31 @@
+package core
+
+import (
+	"clade/cluster/core/front"
+	"clade/cluster/core/wire"
+	"clade/raid"
+)
+
+// OwnerView is what an inspector may see of a volume that a node owns: for the simulator's invariants (A.4).
+type OwnerView struct {
+	Vol     raid.VolumeID
+	Epoch   raid.Epoch
+	Term    raid.Term // of the node, under which it owns the volume
+	Status  raid.OwnerStatus
+	Map     *front.Mapped // nil: it has none
+	Room    *wire.PoolReport
+	Serving bool // the serving rule of A.2 holds now: an answer would be emitted
+}
+
+// Owners returns the volumes that this node owns, in order of id. It changes nothing.
+func (n *Node) Owners(nowNs int64) []OwnerView {
+	var out []OwnerView
+	valid := n.lease.Valid(nowNs)
+	for _, v := range n.vols {
+		if v.Owner != nil {
+			out = append(out, OwnerView{Vol: v.ID, Epoch: v.Epoch, Term: n.lease.Term(), Status: v.Owner.Status(), Serving: valid && v.Serving(),
+				Map: v.Map, Room: v.Room})
+		}
+	}
+	return out
+}

@@ -1,0 +1,19 @@
+package core
+
+import "testing"
+
+// TestALostBlockDoesNotFillTheLog: a host that reads it 1,000 times a second for three minutes.
+func TestALostBlockDoesNotFillTheLog(t *testing.T) {
+	var l lossReports
+	told, counted := 0, 0
+	const reads = 180_000
+	for i := range int64(reads) {
+		if more, tell := l.report(5e9 + i*1e6); tell {
+			told++
+			counted += more
+		}
+	}
+	if told != 3*lossReportsMax || told+counted+l.kept != reads {
+		t.Errorf("told %d times, %d counted, %d of %d reads in all", told, counted, told+counted+l.kept, reads)
+	}
+}

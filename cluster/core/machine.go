@@ -1,0 +1,48 @@
+package core
+
+import (
+	"clade/cluster/core/front"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// Machine is what a node tells the others of its machine. The runtime keeps it up to date, in the node's goroutine.
+type Machine struct {
+	ScantRoom *wire.Room // what is left for the node's own files, nil if that is enough: a node without room may end
+	WallNs    int64      // how far CLOCK_REALTIME is ahead of CLOCK_BOOTTIME; 0: not known yet
+	Settings  *wire.Settings
+	Links     []wire.LinkReport // replaced, never changed
+
+	// CacheBytes takes the place of Options.CacheBytes while the machine has 1, 2, ... nodes; empty: that holds however many it has.
+	CacheBytes []int
+
+	applied uint64 // index of Raft's log at which the nodes were last counted
+	toldNs  int64  // when NodeMachine was last proposed
+}
+
+// Machine returns what this node tells of its machine.
+func (n *Node) Machine() *Machine { return &n.book.machine }
+
+// wallMs returns the wall clock in ms since 1970; 0: it is not known yet.
+func (m *Machine) wallMs(nowNs int64) int64 {
+	if m.WallNs == 0 {
+		return 0
+	}
+	return (m.WallNs + nowNs) / ms
+}
+
+// step tells the cluster on which machine this node runs, if it could not be told when the node got its term. It also follows the number of nodes
+// that share the machine's memory.
+func (m *Machine) step(out *outlet, fr *front.Front, term raid.Term, self membership.Machine) {
+	s := out.group.State()
+	if c := (membership.NodeMachine{Node: out.self, Term: term, Machine: self}); c.Due(s) && (m.toldNs == 0 || out.now-m.toldNs > 200*ms) {
+		m.toldNs = out.now
+		_, _ = out.propose(new(c)) // lost: proposed again
+	}
+	if len(m.CacheBytes) > 0 && m.applied != out.group.Applied() {
+		m.applied = out.group.Applied()
+		nodes := min(max(len(membership.Machines(s.Nodes).With(out.self)), 1), len(m.CacheBytes))
+		fr.SetCacheBytes(m.CacheBytes[nodes-1])
+	}
+}

@@ -1,0 +1,6 @@
+//go:build !mutation
+
+package core
+
+// mutated reports whether a rule of the protocol is switched off. Outside mutation builds none ever is.
+func mutated(string) bool { return false }

@@ -1,0 +1,15 @@
+//go:build mutation
+
+package core
+
+import "clade/cluster/core/front"
+
+var mutation string
+
+// Mutate switches one rule of the protocol off, by its name in docs/dev/protocol.md, so that the suite can show that it notices.
+func Mutate(name string) {
+	mutation = name
+	front.Mutate(name)
+}
+
+func mutated(name string) bool { return mutation == name }

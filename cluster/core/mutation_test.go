@@ -1,0 +1,83 @@
+//go:build mutation
+
+package core
+
+import (
+	"testing"
+
+	"clade/integration/rules"
+	"clade/membership"
+)
+
+func init() {
+	Mutate(rules.Off())
+	membership.Mutation = rules.Off()
+}
+
+// TestMutations runs the scenarios once more, each with the rule switched off that it is there for: it must fail.
+func TestMutations(t *testing.T) {
+	rules.Noticed(t, map[string]string{
+		"READ_ANY_OWNER":  "TestAStoppedOwnerAnswersNothingAfterItsLease",
+		"C30_HEARSAY":     "TestAProofOfDeathComesFromItsOwnGuardian",
+		"C31":             "TestAFrameFromBeforeTheTakeoverIsNotExecuted",
+		"C31_LATE":        "TestAWriteThatIsRolledForwardIsAnsweredByTheSuccessor",
+		"L2":              "TestALinkThatIsDownToTheLeaderIsGoneRound",
+		"ANNOUNCE_TAG":    "TestNoUnaskedFrameIsAnAnswer",
+		"HEEDLESS":        "TestAForbiddenWriteIsNotDone",
+		"UNCOPIED":        "TestADecisionIsToldWhenDisksKnowIt",
+		"UNPLACED":        "TestANewPartIsUsedWhenDisksKnowWhereItLies",
+		"SHOWN_EARLY":     "TestADecisionIsToldWhenDisksKnowIt",
+		"ASKED":           "TestAGuestOverNBDHasItsVolumeOpen",
+		"PASS_LATE":       "TestAFrameThatIsPassedOnLateIsNotExecuted",
+		"STRAYS":          "TestPlan9WritesNothingToTheWrongPlace",
+		"REFUSE_UNASKED":  "TestAFormerReservationRefusesNobody",
+		"BEYOND_UNASKED":  "TestAFormerSizeRefusesNobody",
+		"HOLD_PROPOSED":   "TestASnapshotThatIsBeingShownIsNotDeleted",
+		"SHOWN_MASK":      "TestAShownSnapshotHasTheMaskOfItsVolume",
+		"PIECE_DROPPED":   "TestAPieceWithoutRoomIsNotTakenForWritten",
+		"POOL_UNCOPIED":   "TestAPartComesAndGoesWhenCopiesKnowIt",
+		"SHRINK_UNCOPIED": "TestAPartComesAndGoesWhenCopiesKnowIt",
+		"LATE":            "TestADiskThatMissesAPartKeepsWhatItHas",
+		"MAP_BARRIER":     "TestAReservationWaitsForWritesInTheMap",
+		"MAP_KEEPS":       "TestWhatWaitsInTheMapEndsWithTheLease",
+		"ROLLBACK_OPEN":   "TestNoHostSeesTheVolumeDuringARollback",
+		"ROLLBACK_CACHES": "TestAHostThatMissedARollbackStaysOut",
+		"RELIEF":          "TestAScheduleKeepsItsNumberAndGivesWay",
+		"OWN_HOST":        "TestADeafNodeIsNotSavedByItsOwnHost",
+
+		"RECLAIM_OTHERS": "TestOtherVolumesScheduledSnapshotsGiveWay",
+		"RECLAIM_GAIN":   "TestNoHistoryIsDeletedForNothing",
+		"RECLAIM_ORDER":  "TestAnUnfinishedCopyGivesWayFirst",
+		"RECLAIM_POINTS": "TestPointsGiveWayLast",
+		"REPLICA_HOSTS":  "TestASwitchoverMovesTheHosts",
+		"COPY_HEADROOM":  "TestACopyLeavesHeadroom",
+		"COPY_OPTIONAL":  "TestACopyDeletesNoSnapshot",
+		"DELETE_PAUSE":   "TestADeletionLeavesTimeForHosts",
+		"DELETE_PACE":    "TestADeletionRunsWithoutPauses",
+
+		"PARENT_PIN":      "TestAParentAndItsSnapshotAreNotDeleted",
+		"PARENT_STAYS":    "TestAParentAndItsSnapshotAreNotDeleted",
+		"PARENT_ONCE":     "TestACloneIsMadeOnceThroughAFailover",
+		"HOLD_EXPIRES":    "TestAHoldLastsWhileItsCommandCanApply",
+		"FETCH_EPOCH":     "TestAnEarlierOwnerDoesNotAnswerAFetch",
+		"FETCH_BOUND":     "TestAClonesFetchesAreBounded",
+		"FETCH_ZEROS":     "TestAnOriginThatIsGoneFailsReads",
+		"FETCH_FENCE":     "TestASilentParentNeitherReadsAsZerosNorDelaysFencing",
+		"FETCH_RESEND":    "TestAFetchFollowsTheParentsOwner",
+		"FLATTENED_EARLY": "TestAnOriginIsReleasedOnlyAfterTheLastCommit",
+		"CANCEL_HEALTHY":  "TestACancellationWaitsForHealthyAncestors",
+		"FLATTEN_FITS":    "TestAFlattenThatCannotFitIsRefused",
+		"FLATTEN_RESERVE": "TestAFlattenDeletesNoSnapshot",
+		"FLATTEN_YIELDS":  "TestAFlattenGivesWayToHosts",
+
+		"DETACHED":        "TestADetachedHostCannotLetItselfIn",
+		"DETACH_INFLIGHT": "TestDetachWaitsForAWriteInFlight",
+		"DETACH_UNASKED":  "TestDetachWaitsForAWriteInFlight",
+		"DETACH_STRICT":   "TestDetachWithoutAnOwner",
+		"DETACH_UNCOPIED": "TestDetachReturnsWhenDisksKnowIt",
+		"LIMIT_REPEATS":   "TestAVolumeGetsItsLimit",
+		"LIMIT_FENCE":     "TestAFenceEndsWritesThatWaitForTheLimit",
+		"LIMIT_ROLLBACK":  "TestARollbackEndsWritesThatWaitForTheLimit",
+		"LIMIT_OVERTAKES": "TestNothingOvertakesARequestThatWaits",
+	})
+}

@@ -1,0 +1,304 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"go.etcd.io/raft/v3"
+
+	"clade/aoe"
+	"clade/cluster/core/front"
+	"clade/cluster/core/lease"
+	"clade/cluster/core/report"
+	"clade/cluster/core/sanpaths"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/membership/consensus"
+	"clade/membership/plan"
+	"clade/raid"
+	"clade/raid/owner"
+)
+
+const (
+	ms     = int64(1_000_000)
+	second = 1000 * ms
+)
+
+// Options holds the options of a node.
+type Options struct {
+	ID          raid.NodeID
+	Cluster     membership.UUID
+	Shelf       uint16
+	Info        membership.NodeInfo
+	Release     string             // name of the program's release, for people
+	Storage     raft.Storage       // reads only; Effects.Raft is executed against the same store
+	Revoked     []lease.Revoked    // durable, from earlier processes
+	Clients     front.KnownClients // the same
+	ProofTerm   raid.Term          // proof of death for this term of the former process; 0: none (A.2)
+	Paths       int                // SAN paths
+	PathMACs    []aoe.MAC          // source addresses for node beacons, by path
+	Seed        uint64             // random, differs between processes
+	Group       consensus.Options  // timing only
+	Lease       lease.VoterOptions
+	HeartbeatNs int64 // default 50 ms
+	CacheBytes  int   // stripe caches of all owned volumes, in equal parts; default 64 MiB
+
+	CacheVolumeBytes int // the largest part of CacheBytes for one volume; 0: no bound
+	Planner          plan.Config
+	Owner            owner.Config // timing and memory only
+}
+
+// Node is one process of the cluster. It only combines its parts: each concern has a struct of its own.
+type Node struct {
+	opt      Options
+	now      int64
+	tickedNs int64 // last Tick
+	group    *consensus.Group
+	lease    lease.Lease
+	leader   leaderDuty
+	san      sanpaths.Watch
+	peers    peerTable
+	book     peerBook
+	disks    localDisks
+	admin    adminTable
+	front    *front.Front
+	vols     volumes
+	copies   copies
+	ready    outlet
+	handed   Effects // result of the last Turn
+	free     lists
+	heard    uint64 // last index of the Raft log when this process began: notes up to there are old
+
+	reclaimNs int64 // when reclaimStep is due
+}
+
+// New creates a node from its storage. It serves nothing before its own NodeBoot has applied.
+func New(nowNs int64, opt Options) (*Node, error) {
+	opt.HeartbeatNs = cmp.Or(opt.HeartbeatNs, lease.DefaultHeartbeatNs)
+	opt.CacheBytes = cmp.Or(opt.CacheBytes, 64<<20)
+	g := opt.Group
+	g.Node, g.Storage = opt.ID, opt.Storage
+	group, err := consensus.NewGroup(nowNs, g)
+	if err != nil {
+		return nil, fmt.Errorf("cluster: node %d: %w", opt.ID, err)
+	}
+	n := &Node{opt: opt, now: nowNs, group: group, ready: outlet{ids: ids{opt.Seed &^ 0xFFFFFFFF}, self: opt.ID, now: nowNs, group: group}}
+	if n.heard, err = opt.Storage.LastIndex(); err != nil {
+		return nil, fmt.Errorf("cluster: node %d: %w", opt.ID, err)
+	}
+	voter := opt.Lease
+	voter.Node = opt.ID
+	n.lease = lease.New(nowNs, voter, opt.Revoked, opt.ProofTerm)
+	n.lease.ForgetFormer(group.State())
+	n.disks.node, n.disks.out, n.peers.self, n.peers.out, n.peers.book = opt.ID, &n.ready, opt.ID, &n.ready, &n.book
+	n.leader.peers = &n.peers
+	n.front = front.New(front.Config{Node: opt.ID, Cluster: opt.Cluster, PathMACs: opt.PathMACs, Paths: opt.Paths,
+		CacheBytes: opt.CacheBytes, CacheVolumeBytes: opt.CacheVolumeBytes, Lend: opt.Owner.Lend}, &n.lease.Record)
+	n.front.Tick(nowNs)
+	n.disks.copies = &n.front.Copies
+	n.front.Known.FrameBytes = make([]int, opt.Paths)
+	n.front.Clients.Load(&opt.Clients, group.State().NextVolume, opt.Cluster)
+	n.san = sanpaths.New(sanpaths.Config{Cluster: opt.Cluster, Node: opt.ID, Shelf: opt.Shelf, Paths: opt.Paths, MACs: opt.PathMACs})
+	n.front.Known.Beacon = n.san.LastBeacon()
+	n.syncState()
+	return n, nil
+}
+
+func (n *Node) tick(nowNs int64) {
+	n.lease.Passed(nowNs, nowNs-n.now)
+	n.now = max(n.now, nowNs)
+	n.front.Tick(n.now)
+	n.ready.now = n.now
+}
+
+// State returns the applied replicated state; it changes with the node's inputs.
+func (n *Node) State() *membership.State { return n.group.State() }
+
+// Group returns the Raft group, for status.
+func (n *Node) Group() *consensus.Group { return n.group }
+
+// Stats returns the counters.
+func (n *Node) Stats() report.Stats { return n.front.Stats }
+
+// Latencies returns how long requests have taken since the process began.
+func (n *Node) Latencies() *front.Latencies { return &n.front.Latencies }
+
+// ClientChanges counts the changes of KnownClients in this process.
+func (n *Node) ClientChanges() uint64 { return n.front.Clients.Changes() }
+
+// KnownClients returns what Options.Clients should be when this node starts again.
+func (n *Node) KnownClients() front.KnownClients { return n.front.Clients.Known(n.opt.Cluster) }
+
+func (n *Node) bad(f string, a ...any) {
+	n.front.Stats.BadPeer++
+	n.ready.event(Event{Kind: EventDropped, Text: fmt.Sprintf(f, a...)})
+}
+
+// Tick lets time pass.
+func (n *Node) Tick(nowNs int64) {
+	n.tick(nowNs)
+	n.tickedNs = n.now
+	n.group.Tick(n.now)
+	n.takeGroup()
+	n.bootStep()
+	n.beatAfter(n.opt.HeartbeatNs)
+	n.leaderStep()
+	n.sanStep()
+	n.adminStep()
+	for _, c := range n.disks.repairs.due(n.group.State(), n.now) {
+		_, _ = n.ready.propose(c) // lost: proposed again
+	}
+	n.copiesStep()
+	n.disks.keepsStep(n.now, n.group.State())
+	reclaimStep(n)
+	for _, v := range n.vols {
+		n.disks.growStep(n.now, n.group.State(), v)
+		if v.Owner != nil {
+			v.Owner.Tick(n.now)
+			n.passToGrow(v)
+			v.ControlStep(n.now)
+		}
+	}
+}
+
+// UnknownOn returns the volumes of which a local disk holds data that the cluster does not know since it was founded anew.
+func (n *Node) UnknownOn(d raid.DiskID) []raid.VolumeID { return n.disks.unknownOn(n.group.State(), d) }
+
+// RaftStored says that all StorageWrites up to seq are durable.
+func (n *Node) RaftStored(nowNs int64, seq uint64) {
+	n.tick(nowNs)
+	n.lease.Log.Ended(n.now, seq)
+	n.group.Stored(seq)
+	n.takeGroup()
+}
+
+// ClockSlewed says by how many percent, beyond the 1 % that leases allow for, the host's clock is being made to run fast or slow from now on.
+func (n *Node) ClockSlewed(nowNs, percent int64) {
+	n.tick(nowNs)
+	n.lease.Slewed(n.now, percent)
+}
+
+// takeGroup collects what the group wants and follows what has applied.
+func (n *Node) takeGroup() {
+	for {
+		fx := n.group.Take()
+		for _, m := range fx.Messages {
+			n.peers.control(n.group.State(), raid.NodeID(m.GetTo()), &wire.PeerMessage{Raft: m})
+		}
+		n.ready.Raft = append(n.ready.Raft, fx.Writes...)
+		n.lease.Log.Begun(n.now, fx.Writes)
+		for _, e := range fx.Events {
+			n.ready.event(Event{Kind: EventRaft, Text: e})
+		}
+		if len(fx.Applied) > 0 || fx.Restored {
+			n.syncState()
+		}
+		for i := range fx.Applied {
+			n.applied(&fx.Applied[i])
+		}
+		if fx.Restored { // the commands that ended terms and removed nodes are not seen one by one
+			n.lease.ForgetFormer(n.group.State())
+			for _, h := range slices.Clone(n.book.rows) {
+				if n.group.State().Former(h.id) {
+					n.nodeRemoved(h.id)
+				}
+			}
+			for i := range n.group.State().Nodes {
+				n.nodeTermMoved(n.group.State().Nodes[i].ID)
+			}
+			for i := range n.group.State().Disks {
+				n.diskMoved(n.group.State().Disks[i].ID)
+			}
+		}
+		if n.lease.Ended(n.group.State()) {
+			n.termEnded()
+		}
+		if len(fx.Messages) == 0 && len(fx.Writes) == 0 && len(fx.Applied) == 0 && !fx.Restored && len(fx.Events) == 0 {
+			break
+		}
+	}
+	if lead, _ := n.group.Leader(); lead != n.leader.was {
+		n.leader.follow(lead, n.now, n.lease.WokeNs())
+		n.leaderChanged(lead)
+	}
+}
+
+// applied follows one command that has applied.
+func (n *Node) applied(r *membership.Result) {
+	switch r.Type {
+	case "node_boot", "node_dead", "node_revoke":
+		n.termApplied(r)
+	case "node_remove":
+		if r.OK() {
+			n.nodeRemoved(r.Node)
+		}
+	case "disk_attach", "disk_replace", "use_spare":
+		if r.OK() {
+			n.diskMoved(r.Disk)
+		}
+	case "move":
+		n.copies.want(n.group.Applied(), &n.ready) // the moves wait for these
+	case "control":
+		n.copies.want(n.group.Applied(), &n.ready)
+		if v := n.vols.of(r.Volume); v != nil && r.By == n.opt.ID {
+			n.front.Applied(v.Volume, r)
+		}
+	case "volume":
+		if mv := n.group.State().Volume(r.Volume); r.OK() && n.leader.planner != nil && mv != nil && !n.group.State().OwnerLives(mv.Data) {
+			n.deletionStep(mv) // the volume has lost its owner: the leader acts at once
+			n.plan()
+		}
+	case "note": // that node has reported it itself; what was in the log when this process began is old
+		if r.OK() && r.By != n.opt.ID && r.Index > n.heard {
+			n.ready.event(Event{Kind: EventOperator, Node: r.By, Text: r.Note.Text, AtMs: r.Note.AtMs})
+		}
+	}
+	if r.By == n.opt.ID {
+		if q, out, ok := n.admin.applied(r, n.group.State()); ok {
+			n.adminEnd(q, out)
+		}
+	}
+}
+
+// syncState brings volumes, voters and disks in line with the applied state.
+func (n *Node) syncState() {
+	s := n.group.State()
+	n.lease.SetVoters(s.Voters)
+	n.followSettings()
+	gone := false
+	for _, v := range n.vols {
+		if s.Volume(v.ID) == nil {
+			n.volumeDeleted(v)
+			gone = true
+		}
+	}
+	if gone {
+		n.vols = slices.DeleteFunc(n.vols, func(v *volume) bool { return s.Volume(v.ID) == nil })
+	}
+	for i, mv := range s.Volumes {
+		if i >= len(n.vols) || n.vols[i].ID != mv.Data.ID {
+			n.vols = slices.Insert(n.vols, i, &volume{Volume: n.front.Add(mv), fresh: true})
+		}
+		if v := n.vols[i]; v.Conf != mv || v.fresh {
+			n.volumeChanged(v, mv)
+		}
+	}
+	n.disks.settle(n.group.State())
+	n.checkOwners()
+	n.takeFront()
+}
+
+// followSettings tells the front what the applied state says to all volumes.
+func (n *Node) followSettings() {
+	s, k := n.group.State(), &n.front.Known
+	k.Cluster, k.Shelf, k.SectorCount, k.Applied = s.Cluster, s.Shelf, s.SectorCount, n.group.Applied()
+	k.PassesFrames, k.NextVolume, k.State = s.Has(membership.CapPassFrames), s.NextVolume, s
+	var reticent []raid.NodeID
+	for i := range s.Nodes {
+		if !membership.CapKeys.At(s.Nodes[i].MaxFeature) {
+			reticent = append(reticent, s.Nodes[i].ID)
+		}
+	}
+	n.front.Clients.Follow(s.Has(membership.CapKeys), reticent)
+}

@@ -1,0 +1,169 @@
+package core
+
+import (
+	"fmt"
+
+	"clade/cluster/core/front"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// poolGrowth is how the owner of a volume has its pool made and enlarged (membership.Pool).
+type poolGrowth struct {
+	askedNs int64  // when it last looked for room
+	ver     uint64 // the volume's version then
+	gen     uint64 // of the part that is planned
+	sinceNs int64  // when this node first saw that one
+
+	reservedMiB uint64 // of the free space, what a copy into this volume leaves to other volumes
+
+	// offeredNs has, for each step that this volume could take while it was short, when another
+	// volume last offered an earlier one.
+	offeredNs [wire.ReclaimPoints + 1]int64
+}
+
+const (
+	poolAgainNs    = second     // between attempts to plan a part, if nothing has changed
+	poolPatienceNs = 3 * second // a part that disks have not made by then is planned anew
+	askAgainNs     = 10 * ms    // between attempts of an owner to execute a request about snapshots
+)
+
+// mayAskSnapshot returns why a request about snapshots cannot be passed to an owner, at a feature level.
+func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
+	if needs := membership.LevelOf(&membership.GrowPool{}); level < needs {
+		return fmt.Errorf("snapshots need %w %d, the cluster is at %d; when all nodes run the new release: clade upgrade finish",
+			membership.ErrFeature, needs, level)
+	}
+	if needs := membership.CapDiscardCopy; q != nil && !needs.At(level) &&
+		(q.Op == wire.SnapshotKeep || q.Op == wire.SnapshotAbort) {
+		return fmt.Errorf("this needs %w %d, the cluster is at %d; when all nodes run the new release: "+
+			"clade upgrade finish", membership.ErrFeature, needs, level)
+	}
+	if needs := membership.CapReplication; q != nil && !needs.At(level) && q.Op == wire.SnapshotReplicate {
+		return fmt.Errorf("replication needs %w %d, the cluster is at %d; when all nodes run the new release: "+
+			"clade upgrade finish", membership.ErrFeature, needs, level)
+	}
+	if needs := membership.CapClones; q != nil && !needs.At(level) &&
+		(q.Op == wire.SnapshotClone || q.Op == wire.SnapshotFlatten) {
+		return fmt.Errorf("clones need %w %d, the cluster is at %d; when all nodes run the new release: "+
+			"clade upgrade finish", membership.ErrFeature, needs, level)
+	}
+	return front.CheckSnapshot(q)
+}
+
+// askSnapshot lets the owner here execute a request. A volume's first snapshot waits for its pool; the error says why there will be none.
+func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership.State, reach raid.DiskSet, out *outlet) error {
+	t := r.Snapshot.Transfer
+	if v.Map != nil && (t != nil && t.NeedBytes > 0 || r.Snapshot.Op == wire.SnapshotFlatten) {
+		v.Map.SetSpare(v.pool.spareMiB(s, v.Conf) << 20)
+	}
+	if v.Map != nil && r.Snapshot.Op == wire.SnapshotReplicate {
+		v.pool.noteTightness(s, v.Volume)
+	}
+	if v.Map != nil || !front.NeedsPool(r.Snapshot) {
+		v.Snapshot(fr, r)
+		return nil
+	}
+	if r.Snapshot.Op == wire.SnapshotClone {
+		if err := front.CheckFirstClone(s, v.Conf, r.Snapshot.Clone); err != nil {
+			return err
+		}
+	}
+	if v.Conf.Growth != nil || !v.pool.due(out.now, v.Conf) {
+		return nil
+	}
+	err := v.planPart(s, reach, 1<<40, out)
+	if err != nil {
+		v.pool.askedNs = 0 // the next request is answered at once, too
+	}
+	return err
+}
+
+// due reports whether it is time to look for room.
+func (g *poolGrowth) due(nowNs int64, mv *membership.Volume) bool {
+	return g.askedNs == 0 || g.ver != mv.Data.Ver || nowNs-g.askedNs >= poolAgainNs
+}
+
+// planPart proposes the next part of the pool, if there is room for one.
+func (v *volume) planPart(s *membership.State, works raid.DiskSet, mostMiB uint64, out *outlet) error {
+	v.pool.askedNs, v.pool.ver = out.now, v.Conf.Data.Ver
+	c, err := v.Conf.NextPoolPart(s, works, mostMiB)
+	if err == nil {
+		_, _ = out.propose(c) // lost: proposed again
+	}
+	return err
+}
+
+// poolStep enlarges the pool of a volume that is owned here before it is used up. A part that does not come, because a disk has gone or refuses its
+// shard, is replaced by a smaller one on other disks.
+func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *outlet) {
+	c, p := v.Conf, &v.pool
+	if c.Pool == nil && c.Growth == nil || !v.Serving() {
+		return
+	}
+	var want front.PoolWant
+	if v.Map != nil {
+		want = v.PoolWant()
+	}
+	cramped := false
+	switch g := c.Growth; {
+	case g != nil:
+		if p.gen != g.Gen {
+			p.gen, p.sinceNs = g.Gen, out.now
+		}
+		cramped = out.now-p.sinceNs > poolPatienceNs && (len(c.Waits()) > 0 || !c.GrowsOn(reach().And(s.Working())))
+		switch {
+		case !cramped || c.Enlarges() && want.MostMiB == 0:
+		case c.Enlarges() && !p.due(out.now, c):
+			return
+		case c.Enlarges():
+			cramped = !v.displaceGrowth(s, reach().Minus(c.Waits()), want, out)
+		case p.due(out.now, c):
+			_ = v.planPart(s, reach().Minus(c.Waits()), max(g.MiB(c.Data.Layout)/2, 1), out) // without other room it goes on waiting
+		}
+	case want.MostMiB == 0:
+	case !p.due(out.now, c):
+		return
+	default:
+		if (v.Map.Receiving() || v.Map.Replica() || want.Optional) && p.reservedMiB > 0 {
+			want.MostMiB = min(want.MostMiB, p.spareMiB(s, c))
+		}
+		p.askedNs, p.ver = out.now, c.Data.Ver
+		cramped = want.MostMiB == 0 || v.planPart(s, reach(), want.MostMiB, out) != nil
+	}
+	if v.Map != nil {
+		v.Map.Cramped(cramped && !want.Optional)
+	}
+}
+
+// displaceGrowth reports whether there is room for the part that the pool wants while an operator's growth hangs. A volume has one Growth at a time, so
+// the part takes that one's place before writes have to wait: the operator can ask again, but snapshots that are deleted for room do not come back.
+func (v *volume) displaceGrowth(s *membership.State, works raid.DiskSet, want front.PoolWant, out *outlet) bool {
+	v.pool.askedNs, v.pool.ver = out.now, v.Conf.Data.Ver
+	c, err := v.Conf.NextPoolPart(s, works, want.MostMiB)
+	if err == nil && want.Urgent {
+		_, _ = out.propose(c) // lost: proposed again
+		out.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
+			Text: "its growth is cancelled, because it was waiting for disks and its snapshots need space now; " +
+				"repeat clade volume grow"})
+	}
+	return err == nil
+}
+
+// poolTurns reports whether the owner is to hand the volume over to itself for its pool, though a disk is being refilled. grows says that a part is
+// ready: that waits for a better moment only as long as writes do not have to wait for it.
+func (v *volume) poolTurns(grows bool) bool {
+	c := v.Conf
+	urgent := grows && !c.Enlarges() && (v.Map == nil || v.PoolWant().Urgent)
+	return (urgent || c.ShrinkStage() == membership.ShrinkKnown) && v.Owner.Admitting()
+}
+
+// followLate has the owner ask the disks at once that have just made their shards late.
+func (v *volume) followLate(nowNs int64, old *membership.Volume) {
+	for _, m := range old.Data.Members {
+		if old.HasDeferredShards(m.Disk) && !v.Conf.HasDeferredShards(m.Disk) {
+			v.Owner.Opened(nowNs, m.Disk)
+		}
+	}
+}

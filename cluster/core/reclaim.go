@@ -1,0 +1,226 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"clade/cluster/core/front"
+	"clade/cluster/core/replication"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// When hosts' writes leave a volume short of space, things give way in one order for the whole
+// cluster, one step at a time:
+//
+//  1. Other volumes return the parts of their pools that they do not use.
+//  2. Unfinished copies are discarded, and flattens are cancelled.
+//  3. The short volume's own scheduled snapshots are deleted.
+//  4. Other volumes' scheduled snapshots are deleted, the oldest first.
+//  5. The short volume gives up the recovery points that it holds as a primary.
+//  6. Other primaries do.
+//
+// Heartbeats carry each volume's need and offer to all nodes. Every node derives the same order
+// from them and acts only on the volumes that it owns, so no step needs a message or a leader.
+
+const (
+	reclaimEveryNs = 100 * ms
+	// releaseLagNs is how long this node's state may take to show space that a volume has released.
+	releaseLagNs = 500 * ms
+)
+
+// poolView is a volume with a pool, and what its owner has last reported of it.
+type poolView struct {
+	wire.PoolReport
+
+	conf *membership.Volume
+}
+
+// poolViews returns all volumes that have a pool. The report is empty if it is missing or outdated.
+func (l volumes) poolViews(nowNs int64, s *membership.State, book *peerBook) (out []poolView) {
+	for _, v := range l {
+		c := v.Conf
+		if c.Pool == nil {
+			continue
+		}
+		view, r := poolView{conf: c}, v.Room
+		if v.Owner == nil {
+			r = cmp.Or(book.reported(nowNs, c.Data), &wire.VolumeReport{}).Pool
+		}
+		if r != nil && r.Parts == len(c.Pool.Parts) {
+			view.PoolReport = *r
+		}
+		switch {
+		case c.ShrinkStage() != membership.ShrinkNone:
+			view.Offer = wire.Offer{Step: wire.ReclaimUnused}
+		case view.Offer.Step == wire.ReclaimCopy && !s.Has(membership.CapDiscardCopy):
+			view.Offer = wire.Offer{}
+		}
+		out = append(out, view)
+	}
+	return out
+}
+
+// reported returns what the last heartbeat of a volume's owner says of it, or nil.
+func (b *peerBook) reported(nowNs int64, v *raid.Volume) *wire.VolumeReport {
+	owner := b.last(v.Owner)
+	if owner == nil || owner.hb == nil || nowNs-owner.heard >= report.NodeDownNs {
+		return nil
+	}
+	for i := range owner.hb.Volumes {
+		if r := &owner.hb.Volumes[i]; r.Vol == v.ID {
+			return r
+		}
+	}
+	return nil
+}
+
+// reclaimStep does what the order asks of the volumes that are owned here.
+func reclaimStep(n *Node) {
+	if n.now < n.reclaimNs {
+		return
+	}
+	n.reclaimNs = n.now + reclaimEveryNs
+	if !slices.ContainsFunc(n.vols, func(v *volume) bool { return v.Map != nil }) {
+		return
+	}
+	s := n.group.State()
+	pools := n.vols.poolViews(n.now, s, &n.book)
+	needy := neediest(s, pools)
+	giver := nextToGive(pools, needy)
+	tight := slices.DeleteFunc(slices.Clone(pools), func(p poolView) bool { return p.headroomMiB() == 0 })
+	for _, v := range n.vols {
+		if v.Map == nil || !v.Serving() {
+			continue
+		}
+		v.pool.reservedMiB = reservedMiB(v.Conf, tight)
+		log := func(text string) {
+			n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
+				Text: text})
+		}
+		if v.Map.Flatten.Unfinished() {
+			said := func(d *raid.Volume) *wire.VolumeReport { return n.book.reported(n.now, d) }
+			v.Map.Flatten.Follow(flattenConditions(v, s, n.reach(), said), log)
+		}
+		if v.Map.Short() {
+			v.pool.relieve(n.now, n.front, v.Volume, pools, log)
+		}
+		if giver != nil && giver.conf.ID() == v.ID {
+			v.GiveWay(n.front, giver.Offer.Step, front.Need{
+				Address: fmt.Sprintf("e%d.%d", s.Shelf, needy.conf.Slot),
+				Helps:   func(parts int) bool { return needy.conf.GrowsIfShrunk(s, v.Conf, parts) },
+			}, log)
+		}
+	}
+}
+
+// relieve lets a short volume take its own steps, each when no other volume has an earlier one.
+// Writes that have waited for too long do not wait for other volumes.
+func (g *poolGrowth) relieve(nowNs int64, fr *front.Front, v *front.Volume, pools []poolView, log func(string)) {
+	stalled := v.Map.Stalled(nowNs)
+	if stalled || !g.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimSnapshot) {
+		v.Relieve(fr, log)
+	}
+	// A growth that waits for a disk is no reason for a full transfer.
+	waits := g.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimPoints) || v.Conf.Growth != nil
+	if v.Room != nil && !v.Room.Relieves && (stalled || !waits || mutated("RECLAIM_POINTS")) {
+		v.Map.ReleasePoints(log)
+	}
+}
+
+// neediest returns a volume for which others have to give way, or nil. One that has no snapshots of
+// its own to delete comes first. A growth that merely waits for a disk affects no other volume.
+func neediest(s *membership.State, pools []poolView) *poolView {
+	for _, relieves := range []bool{false, true} {
+		for i := range pools {
+			p := &pools[i]
+			if p.Short && p.Relieves == relieves && p.conf.Growth == nil &&
+				p.conf.PoolHeadroomMiB(s, s.Working()) == 0 {
+				return p
+			}
+		}
+	}
+	return nil
+}
+
+// nextToGive returns the volume whose turn it is to give way for the needy one, or nil.
+func nextToGive(pools []poolView, needy *poolView) (next *poolView) {
+	if needy == nil || mutated("RECLAIM_OTHERS") {
+		return nil
+	}
+	for i := range pools {
+		p := &pools[i]
+		if p == needy || p.Offer.Step == 0 || needy.goesFirst(p.Offer.Step) {
+			continue
+		}
+		if next == nil ||
+			cmp.Or(cmp.Compare(p.Offer.Step, next.Offer.Step), cmp.Compare(p.Offer.OldestMs, next.Offer.OldestMs)) < 0 {
+			next = p
+		}
+	}
+	return next
+}
+
+// goesFirst reports whether a short volume has a step of its own to take before another volume's.
+func (p *poolView) goesFirst(step wire.ReclaimStep) bool {
+	return step >= wire.ReclaimSnapshot && p.Relieves ||
+		step == wire.ReclaimPoints && p.Replication != nil && p.Replication.Expendable
+}
+
+// waitsForOthers reports whether a short volume puts off a step of its own, because another volume
+// may release space at a smaller cost, or has just done so.
+func (g *poolGrowth) waitsForOthers(nowNs int64, v *membership.Volume, pools []poolView, own wire.ReclaimStep) bool {
+	if v.Growth != nil || mutated("RECLAIM_ORDER") {
+		return false
+	}
+	if slices.ContainsFunc(pools, func(p poolView) bool {
+		return p.conf.ID() != v.ID() && p.Offer.Step != 0 && p.Offer.Step < own
+	}) {
+		g.offeredNs[own] = nowNs
+	}
+	return g.offeredNs[own] != 0 && g.askedNs < g.offeredNs[own]+releaseLagNs
+}
+
+// headroomMiB returns the raw disk space that has to stay free for the volume to remain below the
+// 90 % at which status raises an alert.
+func (p *poolView) headroomMiB() uint64 {
+	tenth := (p.Bytes - min(p.FreeBytes, p.Bytes)) / 9
+	mib := (tenth - min(p.FreeBytes, tenth)) >> 20
+	if mib == 0 || p.Receiving || p.Replication != nil && p.Replication.Role == replication.Replica {
+		return 0
+	}
+	if p.Snapshots == 0 && p.Schedule.Off() {
+		mib = min(mib, p.conf.UnreservedMiB())
+	}
+	return mib * uint64(p.conf.Data.Layout.Width()) / uint64(p.conf.Data.Layout.K)
+}
+
+// reservedMiB returns how much of the free space a copy into a volume has to leave to the others.
+func reservedMiB(v *membership.Volume, pools []poolView) (mib uint64) {
+	for i := range pools {
+		if p := &pools[i]; p.conf.ID() != v.ID() && !mutated("COPY_HEADROOM") {
+			mib = max(mib, p.headroomMiB())
+		}
+	}
+	return mib * uint64(v.Data.Layout.K) / uint64(v.Data.Layout.Width())
+}
+
+// spareMiB returns by how much the pool may grow for a copy of a snapshot.
+func (g *poolGrowth) spareMiB(s *membership.State, v *membership.Volume) uint64 {
+	room := v.PoolHeadroomMiB(s, s.Working())
+	return room - min(room, g.reservedMiB)
+}
+
+// noteTightness tells a volume's map whether the disks can keep it and the other volumes below
+// 90 %. That matters only if one of them is above, and finding out takes a search of the disks.
+func (g *poolGrowth) noteTightness(s *membership.State, v *front.Volume) {
+	spareMiB, room := uint64(0), v.Map.Blocks.Room()
+	if g.reservedMiB > 0 || room.Free < room.Pool/10 {
+		spareMiB = g.spareMiB(s, v.Conf)
+		v.Map.SetSpare(spareMiB << 20)
+	}
+	v.Map.SetOthersTight(g.reservedMiB > 0 && spareMiB == 0)
+}

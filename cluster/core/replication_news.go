@@ -1,0 +1,25 @@
+package core
+
+import (
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// replicationNews is the leader's latest word on replication to other clusters. Only the leader
+// talks to those clusters, but every node reports the status.
+type replicationNews report.News
+
+// take keeps news that come from the leader. The leader itself also passes them on.
+func (t *replicationNews) take(nowNs int64, r wire.AdminRequest, lead raid.NodeID, p *peerTable, s *membership.State) {
+	if r.From != lead || !s.Has(membership.CapReplication) {
+		return
+	}
+	t.JSON, t.AtNs = r.Body, nowNs
+	for i := range s.Nodes {
+		if to := s.Nodes[i].ID; lead == p.self && to != p.self {
+			p.control(s, to, &wire.PeerMessage{Admin: &r})
+		}
+	}
+}

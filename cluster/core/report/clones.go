@@ -1,0 +1,218 @@
+package report
+
+import (
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+)
+
+// The values of OriginStatus.State.
+const (
+	OriginLinked      = string(membership.Linked)
+	OriginFlattening  = string(membership.Flattening)
+	OriginCancelling  = "cancelling" // linked, but the blocks of a cancelled flatten are still there
+	OriginIndependent = string(membership.Independent)
+)
+
+// OriginStatus is the snapshot that a clone was created from.
+type OriginStatus struct {
+	Parent     string        `json:"parent"`         // its name; empty: it was deleted
+	Address    string        `json:"parent_address"` // likewise
+	ParentID   raid.VolumeID `json:"parent_id"`
+	Snapshot   string        `json:"snapshot"`
+	SnapshotID string        `json:"snapshot_id"`
+	SizeBytes  uint64        `json:"size_bytes"` // of the snapshot
+	State      string        `json:"state"`
+	Ancestors  int           `json:"ancestors"` // how many volumes the clone depends on
+
+	DoneBytes  uint64 `json:"flattened_bytes"` // of SizeBytes
+	Percent    int    `json:"flattened_percent"`
+	Waiting    string `json:"waiting,omitempty"`      // why the flatten, or its cancellation, is paused
+	OutOfSpace bool   `json:"out_of_space,omitempty"` // full disks cancelled the last flatten
+
+	Unavailable string `json:"unavailable,omitempty"` // why inherited blocks cannot be read now
+
+	culprit *VolumeStatus // the ancestor that Unavailable is about; nil: the origin is missing
+	fault   string        // what is wrong with that ancestor
+}
+
+// origins adds each clone's origin, and each parent's clones.
+func (w *View) origins(out *Status) {
+	for i, v := range w.State.Volumes {
+		out.Volumes[i].Clones = membership.ClonesOf(w.State.Volumes, v.ID()).Names()
+		if v.Origin == nil {
+			continue
+		}
+		out.Volumes[i].Origin = out.origin(w.State.Volumes, v, cloneReport(w, i))
+	}
+}
+
+// cloneReport returns what the owner of volume i says about its origin. The pool of a flatten grows
+// often, and each time the epoch changes, so the previous report fills the gap.
+func cloneReport(w *View, i int) *wire.CloneReport {
+	d, r := w.State.Volumes[i].Data, w.said(i)
+	if h := w.heard(d.Owner); r == nil && h != nil {
+		if k := slices.IndexFunc(h.Said.Volumes, func(r wire.VolumeReport) bool { return r.Vol == d.ID }); k >= 0 {
+			r = &h.Said.Volumes[k]
+		}
+	}
+	if r == nil || r.Pool == nil || r.Pool.Clone == nil {
+		return &wire.CloneReport{}
+	}
+	return r.Pool.Clone
+}
+
+// volumeWithID returns the status of a volume, or nil.
+func (s *Status) volumeWithID(id raid.VolumeID) *VolumeStatus {
+	if i := slices.IndexFunc(s.Volumes, func(v VolumeStatus) bool { return v.ID == id }); i >= 0 {
+		return &s.Volumes[i]
+	}
+	return nil
+}
+
+func (s *Status) origin(volumes []*membership.Volume, v *membership.Volume, said *wire.CloneReport) *OriginStatus {
+	o, ancestors := v.Origin, membership.Ancestors(volumes, v)
+	x := &OriginStatus{ParentID: o.Parent, Snapshot: o.Name, SnapshotID: hex.EncodeToString(o.Snapshot[:]),
+		SizeBytes: o.SizeBytes, State: string(o.State), Ancestors: len(ancestors), OutOfSpace: o.OutOfSpace,
+		DoneBytes: min(said.CopiedBytes, o.SizeBytes)}
+	parent := s.volumeWithID(o.Parent)
+	if parent != nil {
+		x.Parent, x.Address = parent.Name, parent.Address
+	}
+	if !o.Pins() {
+		x.DoneBytes = o.SizeBytes
+	}
+	x.Percent = int(100 * x.DoneBytes / max(o.SizeBytes, 1))
+	if said.Complete {
+		return x
+	}
+	for _, a := range ancestors {
+		if p := s.volumeWithID(a.ID()); x.culprit == nil && faultOf(p) != "" && !a.Resting() {
+			x.culprit, x.fault = p, faultOf(p)
+		}
+	}
+	switch {
+	case said.Missing:
+		x.culprit, x.Unavailable = nil, fmt.Sprintf("the snapshot %q of its parent does not exist any more", o.Name)
+	case x.culprit != nil || parent == nil:
+	case said.Silent:
+		x.culprit, x.fault = parent, "does not answer"
+	case said.Unreadable:
+		x.culprit, x.fault = parent, "has unreadable blocks"
+	}
+	if p := x.culprit; p != nil {
+		x.Unavailable = fmt.Sprintf("volume %s (%s) %s", p.Address, p.Name, x.fault)
+	}
+	switch {
+	case o.State == membership.Linked && x.DoneBytes > 0:
+		x.State, x.Waiting = OriginCancelling, "the copied blocks are kept until all ancestors are healthy"
+	case o.State == membership.Flattening && said.NoSpace:
+		x.Waiting = "the disks are short of space"
+	case o.State == membership.Flattening:
+		x.Waiting = x.Unavailable
+	}
+	return x
+}
+
+// faultOf says why a volume may fail its clones, or returns "". A degraded volume serves them.
+func faultOf(v *VolumeStatus) string {
+	switch {
+	case v.Health == "lost":
+		return "has lost its data"
+	case v.Health == "down" && !v.Unreached:
+		return "is not served"
+	case v.Health == "suspended": // it still serves the blocks that its remaining disks can supply
+		return "is suspended"
+	case v.Scrub.Lost > 0 || v.Awaited != nil:
+		return "has unreadable blocks"
+	}
+	return ""
+}
+
+// cloneProblems reports clones that cannot read their inherited blocks, with one problem for each
+// ancestor at fault, and flattens that full disks have cancelled.
+func (s *Status) cloneProblems(state *membership.State) {
+	affected := map[*VolumeStatus][]string{}
+	var causes []*OriginStatus
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		o := v.Origin
+		if o == nil {
+			continue
+		}
+		if o.OutOfSpace {
+			s.add(volumeKey(v.ID)+"-flatten", "add disks or free space, then: "+
+				refusal.Command("volume", "flatten", v.Address)+". To leave it linked: "+
+				refusal.Command("volume", "flatten", v.Address, "--cancel"),
+				"the flatten of volume %s (%s) was cancelled because the disks ran out of space; "+
+					"it still depends on %s", v.Address, v.Name, o.Parent).
+				among("flattens were cancelled because the disks ran out of space", v.Address)
+		}
+		switch {
+		case o.Unavailable == "":
+		case o.culprit == nil:
+			s.add(volumeKey(v.ID)+"-origin", "copy what can be read, or restore the volume from a backup; then: "+
+				refusal.Command("volume", "delete", v.Address),
+				"clone %s (%s) has LOST the blocks that it never wrote%s: %s", v.Address, v.Name,
+				alsoClones(membership.Descendants(state.Volumes, v.ID)), o.Unavailable).urgent()
+		default:
+			if affected[o.culprit] == nil {
+				causes = append(causes, o)
+			}
+			affected[o.culprit] = append(affected[o.culprit], v.Address+" ("+v.Name+")")
+		}
+	}
+	for _, o := range causes {
+		s.add(volumeKey(o.culprit.ID)+"-clones", "resolve the problem of "+o.culprit.Address+
+			". Until then, reads of inherited blocks wait or fail; blocks that a clone has written are not affected",
+			"%s, which affects its clones: %s", o.Unavailable, membership.ShortList(affected[o.culprit])).urgent()
+	}
+}
+
+func alsoClones(clones membership.Clones) string {
+	if len(clones) == 0 {
+		return ""
+	}
+	return ", and so have its clones " + membership.ShortList(clones.Names())
+}
+
+// inheritHealth makes each clone look no healthier than the volumes that it depends on. It runs
+// after the problems are listed, because those of a volume are about its own disks.
+func (s *Status) inheritHealth(state *membership.State) {
+	for i := range s.Volumes { // a parent has a lower id than its clones
+		v := &s.Volumes[i]
+		if v.Origin == nil {
+			continue
+		}
+		unhealthy := v.Origin.Unavailable != ""
+		if parent := s.volumeWithID(v.Origin.ParentID); parent != nil && state.Volumes[i].Origin.Pins() {
+			v.Tolerates = min(v.Tolerates, parent.Tolerates)
+			unhealthy = unhealthy || parent.Origin != nil && parent.Origin.Unavailable != ""
+		}
+		if unhealthy && v.Health == "healthy" {
+			v.Health = "degraded"
+		}
+	}
+}
+
+// pinnedAdvice names the snapshots that a volume cannot free because of its clones, or returns "".
+func pinnedAdvice(volumes []VolumeStatus, parent *VolumeStatus) string {
+	var snapshots []string
+	for i := range volumes {
+		v := &volumes[i]
+		if slices.Contains(parent.Clones, v.Name) && !slices.Contains(snapshots, strconv.Quote(v.Origin.Snapshot)) {
+			snapshots = append(snapshots, strconv.Quote(v.Origin.Snapshot))
+		}
+	}
+	if len(snapshots) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(". To free the pinned snapshots (%s), flatten (clade volume flatten) or delete their clones: %s",
+		membership.ShortList(snapshots), membership.ShortList(parent.Clones))
+}

@@ -1,0 +1,216 @@
+package report
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"clade/cluster/api"
+	"clade/cluster/core/replication"
+	"clade/cluster/refusal"
+	"clade/membership"
+)
+
+// newsLastNs is how long the leader's news count. It sends them twice a second, and an election
+// takes a few seconds.
+const newsLastNs = 10e9
+
+// ReplicationNews is what only the leader knows about replication, because it talks to the peers.
+// Roles and lags come from the volumes' owners, so they are reported even if the leader is stuck.
+type ReplicationNews struct {
+	Peers []PeerNews `json:"peers,omitempty"`
+	Links []LinkNews `json:"links,omitempty"`
+}
+
+// News is the latest ReplicationNews that a node has received.
+type News struct {
+	JSON []byte
+	AtNs int64
+}
+
+// PeerNews is the state of the connection to a peer.
+type PeerNews struct {
+	ID        membership.UUID `json:"id"`
+	Connected bool            `json:"connected,omitempty"` // in at least one direction
+	Message   string          `json:"message,omitempty"`
+}
+
+// LinkNews is what the leader adds to an owner's report on a link.
+type LinkNews struct {
+	ID         membership.UUID `json:"id"`
+	PeerVolume string          `json:"peer_volume,omitempty"`
+	PeerLayout string          `json:"peer_layout,omitempty"`
+	PeerPoints int             `json:"peer_points,omitempty"`
+	OneWay     bool            `json:"one_way,omitempty"` // the replica's cluster cannot connect to the primary's
+
+	Message string `json:"message,omitempty"` // the last error
+	Next    string `json:"next,omitempty"`    // empty: it may pass without an operator
+
+	DoneBytes      uint64  `json:"done_bytes,omitempty"`
+	BytesPerSecond float64 `json:"bytes_per_second,omitempty"`
+
+	// These stand in for the owner's report while the volume is not served.
+	Role  replication.Role `json:"role,omitempty"`
+	LagMs int64            `json:"lag_ms,omitempty"`
+}
+
+// addReplication fills in the peers, and each volume's side of its link.
+func (w *View) addReplication(out *Status) {
+	var news ReplicationNews
+	current := json.Unmarshal(w.News.JSON, &news) == nil && w.NowNs-w.News.AtNs < newsLastNs
+	r := &w.State.Replication
+	for i := range r.Peers {
+		out.Peers = append(out.Peers, peerStatus(&r.Peers[i], &news, current))
+	}
+	for i := range out.Volumes {
+		v := &out.Volumes[i]
+		l := linkFacts{volume: v, row: r.Link(v.ID)}
+		if said := w.said(i); said != nil && said.Pool != nil {
+			l.owner = said.Pool.Replication
+		}
+		if l.row == nil && l.owner == nil {
+			continue
+		}
+		if l.row != nil {
+			if k := slices.IndexFunc(r.Peers, func(p membership.Peer) bool { return p.ID == l.row.Peer }); k >= 0 {
+				l.peer = &out.Peers[k]
+			}
+			if k := slices.IndexFunc(news.Links, func(n LinkNews) bool { return n.ID == l.row.ID }); k >= 0 {
+				l.news = news.Links[k]
+				l.news.LagMs += (w.NowNs - w.News.AtNs) / 1e6
+			}
+		}
+		ownersNowMs := w.WallMs
+		if h := w.heard(v.Owner); h != nil && v.Owner != w.Self {
+			ownersNowMs += h.AheadMs
+		}
+		if v.Replication = l.status(ownersNowMs); l.peer == nil {
+			continue
+		}
+		if l.owner != nil && l.owner.RunsOut(l.row.IntervalSeconds*1000) {
+			out.notice(fmt.Sprintf("replication-lifetime-%d", v.ID),
+				"take points less often with clade replication set --every, or copy the data to a new volume",
+				"volume %s has snapshot numbers for only %d more recovery points, which last less than a year",
+				v.Address, l.owner.PointsLeft).alerts = true
+		}
+		l.peer.Volumes = append(l.peer.Volumes, v.Name)
+		if l.row.Replica && v.Replication.Role == api.RoleReplica && v.Room != nil {
+			l.peer.UsedBytes += v.Room.UsedBytes
+		}
+	}
+}
+
+func peerStatus(p *membership.Peer, news *ReplicationNews, current bool) api.Peer {
+	out := api.Peer{Name: p.Name, State: api.PeerConnected, Addresses: append([]string{}, p.Addresses...),
+		CapacityBytes: p.CapacityBytes, MBps: float64(p.BytesPerSecond) / 1e6, Volumes: []string{}}
+	if p.Slots > 0 {
+		out.Slots = &api.SlotRange{First: int(p.FirstSlot), Last: int(p.FirstSlot) + int(p.Slots) - 1}
+	}
+	said := PeerNews{Connected: true} // a new peer has just been in contact
+	if i := slices.IndexFunc(news.Peers, func(n PeerNews) bool { return n.ID == p.ID }); i >= 0 {
+		said = news.Peers[i]
+	}
+	switch out.Message = said.Message; {
+	case p.Suspended:
+		out.State, out.Message = api.PeerSuspended, "this cluster was recovered from a metadata backup"
+	case p.Pairing():
+		out.State = api.PeerPairing
+	case !current:
+		out.State, out.Message = api.PeerUnreachable, "this cluster's leader, which talks to peers, is not reporting"
+	case !said.Connected:
+		out.State, out.Message = api.PeerUnreachable, cmp.Or(said.Message, "it does not answer")
+	}
+	return out
+}
+
+// linkFacts is what is known about a volume's side of a link. Any pointer but volume may be nil.
+type linkFacts struct {
+	volume *VolumeStatus
+	row    *membership.Link
+	owner  *replication.Report
+	peer   *api.Peer
+	news   LinkNews
+}
+
+func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
+	out := &api.Replication{Volume: l.volume.Name, Address: l.volume.Address, PeerLayout: l.news.PeerLayout,
+		Points: l.news.PeerPoints, LagSeconds: float64(l.news.LagMs) / 1000}
+	replica := l.news.Role == replication.Replica
+	if row := l.row; row != nil {
+		out.PeerVolume, out.Retention = cmp.Or(row.PeerVolume, l.news.PeerVolume), api.Retention(row.Retention)
+		out.IntervalSeconds = row.IntervalSeconds
+		out.AlertSeconds = cmp.Or(row.AlertSeconds, replication.DefaultAlertMs(row.IntervalSeconds*1000)/1000)
+		replica = replica || l.news.Role == replication.Standalone && row.Replica
+	}
+	if l.peer != nil {
+		out.Peer = l.peer.Name
+	}
+	if o := l.owner; o != nil {
+		out.LagSeconds, out.Retention = float64(ownersNowMs-o.SyncedMs)/1000, api.Retention(o.Keep)
+		if replica = o.Role == replication.Replica; replica {
+			out.Points, out.CurrentPoint = o.Points, o.Current
+		}
+	}
+	if out.Role = api.RolePrimary; replica {
+		out.Role = api.RoleReplica
+	}
+	out.State, out.Message, out.Next = l.state(out)
+	if o := l.owner; o != nil && (o.Sending || o.Receiving) && out.PeerVolume != "" {
+		out.Transfer = &api.Transfer{Full: o.Full, DoneBytes: min(max(o.DoneBytes, l.news.DoneBytes), o.SizeBytes),
+			TotalBytes: o.SizeBytes, BytesPerSecond: l.news.BytesPerSecond}
+	}
+	return out
+}
+
+// linkStates are the states in a volume's head that have a name of their own in the API.
+var linkStates = map[replication.State]string{
+	replication.NoPrimary:   api.ReplicationDemoted,
+	replication.SplitBrain:  api.ReplicationSplitBrain,
+	replication.NeedsResync: api.ReplicationNeedsResync,
+}
+
+// state says how the link is doing, why it does not proceed, and what an operator can do.
+func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
+	o, row := l.owner, l.row
+	switch {
+	case row != nil && (!row.Started || row.Stopped) && l.news.Message != "":
+		return api.ReplicationStalled, l.news.Message, l.news.Next
+	case o != nil && o.Stopped, row != nil && row.Stopped:
+		return api.ReplicationStopped, "", ""
+	case o == nil && l.news.Next != "":
+		return api.ReplicationStalled, l.news.Message, l.news.Next
+	case row != nil && !row.Started, o == nil && l.volume.Active && r.PeerVolume == "":
+		return api.ReplicationStarting, "", ""
+	case o == nil:
+		return api.ReplicationStalled, "the volume's owner is not reporting on the link", ""
+	case row == nil || l.peer == nil || replication.ID(row.ID) != o.Link:
+		return api.ReplicationStalled, "the volume belongs to a link that the cluster metadata does not contain",
+			refusal.Command("replication", "stop", r.Address)
+	case o.State == replication.SplitBrain || o.State == replication.NeedsResync:
+	case l.peer.State != api.PeerConnected || l.news.OneWay:
+		return api.ReplicationUnreachable, "peer " + r.Peer + ": " + cmp.Or(l.peer.Message, l.peer.State), ""
+	case o.State == replication.Running,
+		o.State == replication.NoPrimary && (o.Sending || o.Receiving || l.news.Message != ""):
+		return l.progress(r)
+	}
+	message, next = o.Explain(r.Address, r.Peer)
+	return cmp.Or(linkStates[o.State], api.ReplicationStalled), message, next
+}
+
+// progress is state for a link in which the owner sees no obstacle.
+func (l *linkFacts) progress(r *api.Replication) (state, message, next string) {
+	switch {
+	case l.news.Message != "":
+		return api.ReplicationStalled, l.news.Message, l.news.Next
+	case r.PeerVolume == "":
+		return api.ReplicationStarting, "", ""
+	case l.owner.Receiving:
+		return api.ReplicationReceiving, "", ""
+	case l.owner.Sending:
+		return api.ReplicationSending, "", ""
+	case !l.owner.Complete, l.owner.Resync:
+		return api.ReplicationStarting, "", ""
+	}
+	return api.ReplicationIdle, "", ""
+}

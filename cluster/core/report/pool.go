@@ -1,0 +1,162 @@
+package report
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+)
+
+// VolumeRoom is the room of a volume that is thin, or has had snapshots. Bytes are counted as hosts count them, without parity.
+type VolumeRoom struct {
+	PoolBytes uint64 `json:"pool_bytes"` // taken from the disks: for all of a thin volume, otherwise for its snapshots
+	Known     bool   `json:"known"`      // its owner has told the following
+
+	UsedBytes      uint64 `json:"used_bytes"`      // of the pool, by data and the block map
+	FreeBytes      uint64 `json:"free_bytes"`      // the rest
+	AvailableBytes uint64 `json:"available_bytes"` // that, and what the disks can still give. All volumes share the latter
+	Percent        int    `json:"percent"`         // how much is used of used and available together
+	// Safe says that the volume cannot run out of room as it is: it has no snapshots and no schedule, and room for all of its size.
+	Safe     bool    `json:"safe"`
+	Full     bool    `json:"full"`                // writes that need room wait, and fail after two minutes
+	DaysLeft float64 `json:"days_left,omitempty"` // until then, if all volumes go on growing as they did lately; missing: it does not grow
+
+	Snapshots int           `json:"snapshots"`
+	NewestMs  int64         `json:"newest_ms,omitempty"` // when the newest snapshot was taken
+	Schedule  wire.Schedule `json:"schedule"`
+	Deleting  bool          `json:"deleting"`  // deleted snapshots still take room
+	Receiving bool          `json:"receiving"` // it has a part of a snapshot that is being received or copied, and takes no writes of hosts
+
+	scheduled, dayOld int    // as in wire.PoolReport
+	copyFrom          string // name of the volume from which the cluster copies a snapshot into this one
+}
+
+// When status warns of a volume's room.
+const (
+	roomWarnPercent   = 75
+	roomUrgentPercent = 90
+	roomWarnDays      = 14
+)
+
+// rooms adds their room to the volumes that have a pool.
+func (s *Status) rooms(w *View) {
+	works := w.Working()
+	rates := 0.0 // bytes of the disks that all pools take in a day
+	lacks := 0.0 // and those that the growing ones can take at most: snapshots have no bound
+	for i, v := range w.State.Volumes {
+		if r := w.said(i); r != nil && r.Pool != nil && r.Pool.DayBytes > 0 && !safe(v, r.Pool) {
+			rates, lacks = rates+onDisks(v, r.Pool.DayBytes), lacks+onDisks(v, v.UnreservedMiB()<<20)
+			if r.Pool.Snapshots > 0 || !r.Pool.Schedule.Off() {
+				lacks = math.Inf(1)
+			}
+		}
+	}
+	for i, v := range w.State.Volumes {
+		if v.Pool == nil {
+			continue
+		}
+		x := &VolumeRoom{PoolBytes: v.Pool.MiB() << 20}
+		s.Volumes[i].Thin, s.Volumes[i].Room = v.Thin(), x
+		if source := w.State.Volume(v.Pool.CopyFrom); source != nil {
+			x.copyFrom = source.Name
+		}
+		r := w.said(i)
+		if r == nil || r.Pool == nil {
+			continue
+		}
+		p, more := r.Pool, v.PoolHeadroomMiB(w.State, works)<<20
+		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes, p.FreeBytes+more
+		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
+		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs, p.Schedule, p.Deleting
+		x.scheduled, x.dayOld, x.Receiving = p.Scheduled, p.DayOld, p.Receiving
+		if p.DayBytes > 0 && !x.Safe && lacks > onDisks(v, more) {
+			x.DaysLeft = max(float64(p.FreeBytes)/float64(p.DayBytes)+onDisks(v, more)/rates, 0.01)
+		}
+	}
+}
+
+func safe(v *membership.Volume, p *wire.PoolReport) bool {
+	return p.Snapshots == 0 && p.Schedule.Off() && v.UnreservedMiB() == 0
+}
+
+// onDisks returns the room that some bytes of a volume take with their parity.
+func onDisks(v *membership.Volume, bytes uint64) float64 {
+	return float64(bytes) * float64(v.Data.Layout.Width()) / float64(v.Data.Layout.K)
+}
+
+// poolProblems reports the volumes that are running out of room. The early stages are notes, one for all volumes, which share the room. Each later
+// one has a key of its own, so that each is a notification.
+func (s *Status) poolProblems() {
+	var much, soon []Problem
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		r := v.Room
+		s.receivingNotice(v)
+		if r == nil || !r.Known || r.Safe && !r.Full {
+			continue
+		}
+		key, do := volumeKey(v.ID)+"-room-", "add disks (clade disk add), or delete a volume"
+		if r.Snapshots > 0 {
+			do = "delete snapshots (" + refusal.Command("snapshot", "list", v.Address) + "), " + do
+		}
+		do += pinnedAdvice(s.Volumes, v)
+		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,
+			r.Percent, humanize.IBytes(r.AvailableBytes))
+		switch {
+		case r.Full:
+			s.add(key+"full", do, "volume %s (%s) is out of space: writes that need more wait, and fail after two "+
+				"minutes; what was written is safe",
+				v.Address, v.Name).urgent().among("volumes are out of space", v.Address)
+		case r.Percent >= roomUrgentPercent:
+			s.add(key+"90", do, "%s%s", left, r.relief()).urgent().
+				among("volumes have used 90 % of their space", v.Address)
+		case r.Percent >= roomWarnPercent:
+			much = append(much, Problem{Key: key + "75", Do: do, What: left, Of: v.Address})
+		case r.DaysLeft > 0 && r.DaysLeft <= roomWarnDays:
+			soon = append(soon, Problem{Key: key + "soon", Do: do, Of: v.Address, What: fmt.Sprintf(
+				"volume %s (%s) will run out of space in %.1f days at the recent rate of growth", v.Address, v.Name,
+				r.DaysLeft)})
+		}
+	}
+	s.alertOnce(much)
+	s.alertOnce(soon)
+}
+
+// Alerts returns what an operator is told without looking: all problems, and the notes that a volume's room runs short.
+func (s *Status) Alerts() []Problem {
+	out := slices.Clone(s.Problems)
+	for _, p := range s.Notices {
+		if p.alerts {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// alertOnce makes one note of several of a kind, the first with the names of the others, and counts it among the alerts.
+func (s *Status) alertOnce(all []Problem) {
+	if len(all) == 0 {
+		return
+	}
+	what, between := all[0].What, "; likewise "
+	for _, p := range all[1:] {
+		what, between = what+between+p.Of, ", "
+	}
+	s.notice(all[0].Key, all[0].Do, "%s", what).alerts = true
+}
+
+// relief says what becomes of scheduled snapshots when the room is used up.
+func (r *VolumeRoom) relief() string {
+	switch {
+	case r.scheduled == 0:
+		return ""
+	case r.dayOld > 0 && !r.Schedule.Wait:
+		return "; then its scheduled snapshots are deleted, also the last one that is older than a day"
+	}
+	return "; then scheduled snapshots are deleted, the oldest first"
+}

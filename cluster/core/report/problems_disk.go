@@ -1,0 +1,209 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/membership/plan"
+	"clade/raid"
+)
+
+// diskProblems reports missing disks. Each is named by the path that it has now.
+func (w *View) diskProblems(out *Status) {
+	var cut []*DiskStatus
+	for i := range out.Disks {
+		d := &out.Disks[i]
+		x := w.Note(w.State.Disk(d.ID))
+		if x != nil && x.Path != "" {
+			d.Label = x.Path
+		}
+		unused := !slices.ContainsFunc(w.State.Volumes, func(v *membership.Volume) bool { return v.Uses(d.ID) })
+		out.diskProblem(d, x, unused)
+		out.badBlocks(d)
+		out.enlarged(d, x)
+		w.spareProblem(out, d)
+		if (d.State == "missing" || d.State == "failed") && (x == nil || x.Err == "" || x.Cut) {
+			cut = append(cut, d)
+		}
+		if x != nil && len(x.Unknown) > 0 {
+			d.Keeps = x.Unknown
+			out.notice(fmt.Sprintf("unknown-%d", d.ID), fmt.Sprintf("to delete this data: clade disk forget %d; to "+
+				"read it first: clade disk detach %d, then clade recover with that disk alone, on a machine that "+
+				"cannot reach the cluster; until then also keep a metadata backup elsewhere: clade state export "+
+				"FILE, on a node with another disk", d.ID, d.ID),
+				"disk %d (%s) holds data of %s that the cluster lost track of in clade recover, so the disk takes "+
+					"no metadata backups", d.ID, d.location(), out.KeptText(x.Unknown))
+		}
+	}
+	out.sharedProblems(cut)
+}
+
+// sharedProblems reports nodes of which several disks are gone: few disks fail together by themselves.
+func (s *Status) sharedProblems(cut []*DiskStatus) {
+	for i := range s.Nodes {
+		x := &s.Nodes[i]
+		elsewhere := func(d *DiskStatus) bool { return d.Node != x.ID }
+		gone, all := slices.DeleteFunc(slices.Clone(cut), elsewhere), 0
+		for k := range s.Disks {
+			if s.Disks[k].Node == x.ID {
+				all++
+			}
+		}
+		if len(gone) < 2 {
+			continue
+		}
+		key := nodeKey(x) + "-disks"
+		for _, d := range gone {
+			for k := range s.Problems {
+				if p := &s.Problems[k]; p.Key == DiskKey(d.ID) {
+					p.among("disks cannot be used", fmt.Sprintf("%d (%s)", d.ID, d.Label)).Cause = key
+				}
+			}
+		}
+		s.add(key, "check what they share on that machine: controller, cables, power (journalctl -k). They are used again as soon as they answer"+
+			lostForGood+"some are lost, replace each with an empty disk: clade disk replace DISK PATH",
+			"%d of the %d disks of node %s cannot be used, so something that they share may have failed", len(gone), all, x.Name)
+	}
+}
+
+// KeptText names volumes of which a disk holds data that the cluster lost track of in clade recover. Only those that still exist have a name: they were
+// larger before.
+func (s *Status) KeptText(vols []raid.VolumeID) string {
+	var parts []string
+	unknown := 0
+	for _, id := range vols {
+		if i := slices.IndexFunc(s.Volumes, func(v VolumeStatus) bool { return v.ID == id }); i >= 0 {
+			parts = append(parts, "a larger version of volume "+s.Volumes[i].Name)
+		} else {
+			unknown++
+		}
+	}
+	switch {
+	case unknown == 1:
+		parts = append(parts, "1 volume")
+	case unknown > 1:
+		parts = append(parts, fmt.Sprintf("%d volumes", unknown))
+	}
+	return strings.Join(parts, " and of ")
+}
+
+// keeper returns one of the given disks that the volume cannot use because the disk holds a larger version of it, which the cluster lost track of in
+// clade recover; 0: there is none.
+func (s *Status) keeper(v raid.VolumeID, disks []raid.DiskID) raid.DiskID {
+	for i := range s.Disks {
+		if d := &s.Disks[i]; slices.Contains(disks, d.ID) && slices.Contains(d.Keeps, v) {
+			return d.ID
+		}
+	}
+	return 0
+}
+
+// diskProblem reports what is wrong with a disk. x is the note of its node, nil if there is none.
+func (s *Status) diskProblem(d *DiskStatus, x *wire.DiskNote, unused bool) {
+	key := DiskKey(d.ID)
+	switch {
+	case d.State != "detached" && x != nil && x.OthersUs > 0:
+		s.slowProblem(key, d, x)
+	case (d.State == "missing" || d.State == "failed") && x != nil && x.Err != "":
+		do := x.Do
+		if d.Node != s.Self { // its commands are for the machine that has the disk
+			do = "on node " + d.NodeName + ": " + do
+		}
+		s.add(key, do, "disk %d (%s) %s: %s", d.ID, d.location(), stateText(d.State), x.Err)
+	case d.State == "missing", d.State == "failed":
+		s.add(key, fmt.Sprintf("connect it again; if it is in another machine now, or has another name, run there: "+
+			"clade disk attach %d PATH; if it is lost, replace it with an empty disk: clade disk replace %d PATH",
+			d.ID, d.ID), "disk %d (%s) %s", d.ID, d.location(), stateText(d.State))
+	case d.State == "detached" && unused:
+		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d; if it is "+
+			"gone permanently: clade disk remove %d", d.ID, d.ID),
+			"disk %d (%s) is detached", d.ID, d.location())
+	case d.State == "detached":
+		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d", d.ID),
+			"disk %d (%s) is detached", d.ID, d.location())
+	}
+}
+
+// enlarged reports a device that has grown since it was formatted.
+func (s *Status) enlarged(d *DiskStatus, x *wire.DiskNote) {
+	if x == nil || x.Room == nil || x.Room.UnusedMiB == 0 || d.State != "ok" || d.Emptying {
+		return
+	}
+	do := fmt.Sprintf("on node %s, migrate its data online to a new, larger device: clade disk replace %d PATH; "+
+		"or, if the other disks have enough free space: clade disk remove %d, then %s",
+		d.NodeName, d.ID, d.ID, refusal.Command("disk", "add", d.Label))
+	s.notice(DiskKey(d.ID)+"-enlarged", do, "disk %d (%s) was enlarged by %s, but a formatted disk cannot grow",
+		d.ID, d.location(), humanize.IBytes(x.Room.UnusedMiB<<20))
+}
+
+// stateText puts the state of a disk that cannot be used into a sentence.
+func stateText(state string) string {
+	if state == "failed" {
+		return "has failed"
+	}
+	return "is " + state
+}
+
+// location says where a disk is or was. Its node may have left the cluster since.
+func (d *DiskStatus) location() string {
+	if d.NodeName == "" {
+		return d.Label + " of a node that has left"
+	}
+	return d.Label + " on node " + d.NodeName
+}
+
+// work reports whether all of disks can be used.
+func (s *Status) work(disks []raid.DiskID) bool {
+	return !slices.ContainsFunc(disks, func(id raid.DiskID) bool {
+		i, ok := slices.BinarySearchFunc(s.Disks, id, func(d DiskStatus, id raid.DiskID) int { return cmp.Compare(d.ID, id) })
+		return !ok || s.Disks[i].State != "ok"
+	})
+}
+
+// keeperText says how a volume can use such a disk again.
+func keeperText(d raid.DiskID) string {
+	return fmt.Sprintf("disk %d holds a larger version of the volume, which the cluster lost track of in clade recover; to delete that version and use the disk again: clade disk forget %d", d, d)
+}
+
+// WellTimes is how many times as long as others a disk that was slow may take for a write to count as well again.
+const WellTimes = 3
+
+func (s *Status) slowProblem(key string, d *DiskStatus, x *wire.DiskNote) {
+	if x.NowUs > 0 && x.NowUs < WellTimes*x.OthersUs {
+		s.add(key, "nothing: volumes use it again when it has been fast for a while", "disk %d (%s on node %s) was slow, and is as fast as the others again", d.ID, d.Label, d.NodeName)
+		return
+	}
+	what := fmt.Sprintf("disk %d (%s on node %s) is slow: a write takes %s, but %s on other disks", d.ID, d.Label, d.NodeName, micros(x.NowUs), micros(x.OthersUs))
+	exchange := "to replace it: " + s.exchangeText(d)
+	if x.LeftOut {
+		s.add(key, "volumes use it again when it keeps up with the others; "+exchange, "%s. Volumes do not use it now", what)
+		return
+	}
+	s.add(key, "check the disk (smartctl -a shows its errors); "+exchange, "%s. Volumes still wait for it, because without it no other disk could fail", what)
+}
+
+func micros(us uint32) string {
+	if us < 10_000 {
+		return fmt.Sprintf("%.2f ms", float64(us)/1000)
+	}
+	return fmt.Sprintf("%d ms", us/1000)
+}
+
+// spareProblem says why no spare disk takes the place of a lost one, which would happen by itself otherwise.
+func (w *View) spareProblem(out *Status, d *DiskStatus) {
+	spare, why := plan.UnfitSpare(w.State, d.ID)
+	if spare == 0 {
+		return
+	}
+	out.notice(fmt.Sprintf("spare-%d", d.ID),
+		fmt.Sprintf("replace it with an empty disk, on a node that has no other shards of these volumes: "+
+			"clade disk replace %d PATH", d.ID),
+		"the spare disk %d cannot replace disk %d (%s): %v", spare, d.ID, d.location(), why)
+}

@@ -1,0 +1,203 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/aoe"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+)
+
+// sanProblems reports what is wrong on the SAN.
+func (w *View) sanProblems(out *Status) {
+	if p := w.Rival; p != nil {
+		out.add(p.Key, p.Do, "%s", p.What).urgent()
+	}
+	w.otherProblems(out)
+	w.hostProblems(out)
+	paths := 0
+	for i := range out.Nodes {
+		if x := &out.Nodes[i]; x.State == "up" {
+			out.pathProblems(x)
+			paths = max(paths, len(x.Paths))
+		}
+	}
+	for p := range paths {
+		w.hearingProblems(out, p)
+		out.sizeProblems(p)
+	}
+}
+
+// noCarrier begins the kind of the problem that a node's interface has no carrier.
+const noCarrier = "nodes have no carrier on SAN path "
+
+// noInterface begins the kind of the problems that interfaceProblem reports.
+const noInterface = "nodes cannot use SAN path "
+
+// interfaceProblem reports a SAN path that is down because of its interface, not its cable.
+func (s *Status) interfaceProblem(x *NodeStatus, p int) {
+	name := x.Paths[p].Interface
+	what, do := "cannot be opened", "see the node's log: journalctl -u clade"
+	switch x.Paths[p].Fault {
+	case wire.InterfaceMissing:
+		what = "does not exist"
+		do = "find its name with ip link, correct san in the node's config.toml, and restart the node. " +
+			"A MAC address in san survives the renaming of an interface"
+	case wire.InterfaceDisabled:
+		what, do = "is administratively down", "on the node: "+refusal.Shell("ip", "link", "set", name, "up")
+	}
+	cause := fmt.Sprintf("%d: the interface %s %s", p, name, what)
+	s.add(PathKey(x.ID, p), do, "node %s cannot use SAN path %s", x.Name, cause).among(noInterface+cause, x.Name)
+}
+
+// pathProblems reports the SAN paths of a node that carry no volume, or not every one.
+func (s *Status) pathProblems(x *NodeStatus) {
+	for p := range x.Paths {
+		path := &x.Paths[p]
+		switch {
+		case !path.Carrier && path.Fault != "":
+			s.interfaceProblem(x, p)
+		case !path.Carrier:
+			s.add(PathKey(x.ID, p), "check its cable or switch port", "node %s has no carrier on SAN path %d", x.Name, p).
+				among(fmt.Sprintf("%s%d", noCarrier, p), x.Name)
+		case !path.MTUOK:
+			s.add(fmt.Sprintf("%s-mtu-%d", nodeKey(x), p), fmt.Sprintf("raise the MTU of the interface to %d", aoe.MTUFor(s.SectorCount)),
+				"node %s cannot serve volumes: the MTU of SAN path %d is too small for frames with %d sectors", x.Name, p, s.SectorCount)
+		}
+		for _, u := range path.Unreached {
+			at := fmt.Sprintf("e%d.%d", s.Shelf, u.MAC[5]) // see aoe.ServingMAC
+			say := s.add
+			if u.Age > unreachedNs { // the volume has moved, so it is unknown whether this is still so
+				say = s.notice
+			}
+			say(fmt.Sprintf("%s-mac-%s", nodeKey(x), u.MAC),
+				"let its switch port accept more MAC addresses (port security, MAC filters); then: "+
+					refusal.Command("handoff", at, x.Name),
+				"node %s does not receive frames to %s, a MAC of volume %s, on SAN path %d, but receives others", x.Name, u.MAC, at, p).
+				among(fmt.Sprintf("volumes have MACs whose frames do not reach node %s on SAN path %d, though others do", x.Name, p), at)
+		}
+		if path.Promiscuous {
+			s.notice(fmt.Sprintf("%s-promiscuous-%d", nodeKey(x), p),
+				"nothing; if its CPUs are busy, use another network card, or volumes with fewer MACs",
+				"node %s: the interface of SAN path %d dropped frames to volumes, so it receives all frames now (promiscuous mode)", x.Name, p)
+		}
+	}
+}
+
+const (
+	unheardNs     = int64(3e9) // a node that hears no other for so long has lost the SAN
+	unheardBootNs = int64(2e9) // a node has just started
+	unreachedNs   = int64(10e9)
+)
+
+// onPath returns the nodes that should hear each other on a SAN path.
+func (w *View) onPath(out *Status, path int) (all []*NodeStatus) {
+	for i := range out.Nodes {
+		x := &out.Nodes[i]
+		h := w.heard(x.ID)
+		if x.State == "up" && path < len(x.Paths) && x.Paths[path].Carrier && h != nil && w.NowNs-h.TermNs > unheardBootNs {
+			all = append(all, x)
+		}
+	}
+	return all
+}
+
+// hearingProblems reports nodes whose interface does not reach the SAN: initiators get no answer there, and no volume stays with them.
+func (w *View) hearingProblems(out *Status, path int) {
+	all := w.onPath(out, path)
+	apart := slices.ContainsFunc(all, func(x *NodeStatus) bool { return !w.State.Node(x.ID).Beside(w.State.Node(all[0].ID)) })
+	if !apart && !slices.ContainsFunc(all, func(x *NodeStatus) bool { return x.Paths[path].BeaconAge >= 0 && x.Paths[path].BeaconAge <= unheardNs }) {
+		return // the nodes of one machine, which never hear each other through an interface that they share
+	}
+	deaf := slices.DeleteFunc(slices.Clone(all), func(x *NodeStatus) bool {
+		age := x.Paths[path].BeaconAge
+		return age >= 0 && age <= unheardNs
+	})
+	const do = "check that san in its config.toml names the interface to the SAN (ip -br link), then its cable and the VLAN of its switch port"
+	if len(all) > 1 && len(deaf) == len(all) {
+		out.add(fmt.Sprintf("san-apart-%d", path), "on each node, "+do,
+			"%s receive no frames from each other on SAN path %d", nodeNames(all), path)
+		return
+	}
+	w.splitProblem(out, all, path)
+	w.lossProblem(out, all, path)
+	for _, x := range all {
+		switch {
+		case len(all) < 2:
+		case slices.Contains(deaf, x):
+			out.add(fmt.Sprintf("%s-deaf-%d", nodeKey(x), path), do, "node %s receives no frames from other nodes on SAN path %d", x.Name, path)
+		case w.unheard(x, all, path):
+			out.add(fmt.Sprintf("%s-mute-%d", nodeKey(x), path), "check its cable, its network card and its switch port", "no other node receives frames from node %s on SAN path %d", x.Name, path)
+		}
+	}
+}
+
+// unheard reports whether no other node hears a node's beacons.
+func (w *View) unheard(x *NodeStatus, all []*NodeStatus, path int) bool {
+	return !slices.ContainsFunc(all, func(y *NodeStatus) bool {
+		return y != x && w.hears(y, x, path)
+	})
+}
+
+// sizeProblems reports paths where small frames pass and larger ones are lost: discovery works there, and each write hangs.
+func (s *Status) sizeProblems(path int) {
+	var narrow, some []*NodeStatus
+	wide := false
+	for i := range s.Nodes {
+		if x := &s.Nodes[i]; x.State == "up" && path < len(x.Paths) {
+			p := &x.Paths[path]
+			wide = wide || p.Full > 0 || p.Clients > 0
+			switch {
+			case p.SmallOnly > 0 && p.Full == 0 && p.Clients <= 0:
+				narrow = append(narrow, x)
+			case p.SmallOnly > 0:
+				some = append(some, x)
+			}
+		}
+	}
+	do := fmt.Sprintf("set the MTU of %%s to at least %d", aoe.MTUFor(s.SectorCount))
+	switch {
+	case len(narrow) > 0 && wide:
+		for _, x := range narrow {
+			s.add(fmt.Sprintf("%s-size-%d", nodeKey(x), path), fmt.Sprintf(do, "its switch port, and of all switches on the way,"),
+				"node %s loses large frames on SAN path %d, and only those: hosts find its volumes, but cannot write to them", x.Name, path)
+		}
+	case len(narrow)+len(some) > 0:
+		s.add(fmt.Sprintf("san-size-%d", path), fmt.Sprintf(do, "the switch and its ports"),
+			"large frames between %s are lost on SAN path %d, small ones are not: writes may hang", nodeNames(append(narrow, some...)), path).urgent()
+	}
+}
+
+// nodeNames lists nodes as in "n1, n2 and n3".
+func nodeNames(nodes []*NodeStatus) string {
+	var names []string
+	for _, x := range nodes {
+		names = append(names, x.Name)
+	}
+	return enumerate(names)
+}
+
+// takenSlots returns the slots of the shelf that targets outside of this cluster answer as.
+func (w *View) takenSlots() (out []int) {
+	for _, o := range w.Others {
+		out = append(out, int(o.Slot))
+	}
+	slices.Sort(out)
+	return out
+}
+
+// otherProblems reports volumes that share their address with a target outside of this cluster.
+func (w *View) otherProblems(out *Status) {
+	for i := range out.Volumes {
+		v := &out.Volumes[i]
+		for _, o := range w.Others {
+			if o.Slot == v.Slot {
+				out.add("taken-"+v.Address, "stop that target immediately, or change its address; to see both from "+
+					"a host: "+
+					refusal.Command("initiator", "discover", "-i", "INTERFACE", v.Address),
+					"another target on this SAN (MAC %s) also has the address %s: initiators MIX UP the two, and their data", o.MAC, v.Address).urgent()
+			}
+		}
+	}
+}

@@ -1,0 +1,208 @@
+package report
+
+import (
+	"encoding/hex"
+
+	"clade/aoe"
+	"clade/cluster/api"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// Status is the state of the cluster as one node sees it: what clade status shows, and what scripts read.
+type Status struct {
+	Name         string         `json:"name"`
+	Cluster      string         `json:"cluster"`
+	Shelf        uint16         `json:"shelf"`
+	FeatureLevel int            `json:"feature_level"`
+	SectorCount  uint8          `json:"sector_count"`
+	Self         raid.NodeID    `json:"self"`
+	Leader       raid.NodeID    `json:"leader"` // 0: none
+	LeaderName   string         `json:"leader_name"`
+	LeaseValid   bool           `json:"lease_valid"`
+	LeaseLeastNs int64          `json:"lease_least_ns"` // shortest time that was left when this node's lease was renewed; 0: never renewed
+	Health       string         `json:"health"`         // healthy, degraded or down
+	Nodes        []NodeStatus   `json:"nodes"`
+	Disks        []DiskStatus   `json:"disks"`
+	Volumes      []VolumeStatus `json:"volumes"`
+	Applied      uint64         `json:"applied"` // index of the last command in Raft's log that this status shows
+	Hosts        []HostStatus   `json:"hosts"`
+	TakenSlots   []int          `json:"taken_slots,omitempty"` // other targets on the SAN answer as these slots of the shelf
+	Problems     []Problem      `json:"problems"`              // each breaks HEALTHY
+	Notices      []Problem      `json:"notices"`               // lasting weaknesses that an operator chose: shown, but HEALTHY
+	Stats        Stats          `json:"stats"`
+
+	Capacity *Capacity `json:"capacity,omitempty"` // nil: the node's release does not report it
+
+	Peers []api.Peer `json:"peers,omitempty"` // clusters with which volumes are replicated
+
+	Moves  []Move `json:"moves"` // see MoveWatch
+	Moving Moving `json:"moving"`
+
+	Machines []MachineStatus `json:"machines,omitempty"` // missing: each node has a machine of its own, and none of these has a name
+}
+
+// NodeStatus is one member.
+type NodeStatus struct {
+	ID       raid.NodeID       `json:"id"`
+	Name     string            `json:"name"`
+	Addr     string            `json:"addr"`
+	State    string            `json:"state"`             // up, down, booting
+	Machine  string            `json:"machine,omitempty"` // its name in config.toml, or else the UUID of its firmware; empty: not known
+	Witness  bool              `json:"witness"`
+	Draining bool              `json:"draining"`
+	Leaving  bool              `json:"leaving"`            // it is being removed: clade node remove
+	Retiring bool              `json:"retiring,omitempty"` // its data move to other nodes, then it is removed: clade node retire
+	Term     raid.Term         `json:"term"`
+	HeardNs  int64             `json:"heard_ns"` // time since its last heartbeat; -1: there was none
+	Paths    []wire.PathReport `json:"paths"`
+	Owns     int               `json:"owns"`
+	Stop     *StopStatus       `json:"stop,omitempty"` // nil: it is not up, or its release does not report it
+
+	MaxFeature int    `json:"max_feature"`       // the highest feature level that its program knows, as of its last start
+	Release    string `json:"release,omitempty"` // release of its program; empty: not reported
+
+	PublicKey membership.PublicKey `json:"public_key,omitzero"` // key with which it proves its identity
+}
+
+// DiskStatus is one disk.
+type DiskStatus struct {
+	ID          raid.DiskID `json:"id"`
+	UUID        string      `json:"uuid"`
+	Node        raid.NodeID `json:"node"`
+	NodeName    string      `json:"node_name"`
+	Label       string      `json:"label"`
+	State       string      `json:"state"`
+	CapacityMiB uint64      `json:"capacity_mib"`
+	UsedMiB     uint64      `json:"used_mib"`               // taken by volumes, whether they were written or not
+	FreeMiB     uint64      `json:"free_mib"`               // the rest
+	WrittenMiB  *uint64     `json:"written_mib,omitempty"`  // of what is taken, what was ever written; missing: not known
+	Twice       string      `json:"writes_twice,omitempty"` // why long writes take twice their size on this disk; empty: they do not, or it is not known
+	NeededBy    []string    `json:"needed_by,omitempty"`    // addresses of the volumes that could not go on without it
+	Emptying    bool        `json:"emptying,omitempty"`     // its shards move to other disks, and it gets no new ones
+
+	Keeps    []raid.VolumeID `json:"keeps,omitempty"`     // volumes of which it has data that the cluster has not known since it was founded anew
+	KeepsMiB uint64          `json:"keeps_mib,omitempty"` // room that those data take, also while the disk is away
+
+	BadBlocks uint64 `json:"bad_blocks,omitempty"` // 4 KiB blocks that it could not read, or not as they were written, and that were rebuilt
+	BadPlaces uint64 `json:"bad_places,omitempty"` // in so many places of 1 MiB at most
+}
+
+// VolumeStatus is one volume.
+type VolumeStatus struct {
+	ID           raid.VolumeID       `json:"id"`
+	Name         string              `json:"name"`
+	Slot         uint8               `json:"slot"`
+	Address      string              `json:"address"` // e7.1
+	SizeBytes    uint64              `json:"size_bytes"`
+	DisksBytes   uint64              `json:"disks_bytes"`           // room that it takes on all disks together
+	Growing      string              `json:"growing,omitempty"`     // what its growth waits for; empty: it does not grow
+	GrowthHeld   bool                `json:"growth_held,omitempty"` // its growth goes on only after an operator has done something
+	GrowsToBytes uint64              `json:"grows_to_bytes,omitempty"`
+	Layout       string              `json:"layout"`
+	UnitBytes    int                 `json:"unit_bytes"`
+	Owner        raid.NodeID         `json:"owner"`
+	OwnerName    string              `json:"owner_name"`
+	Epoch        raid.Epoch          `json:"epoch"`
+	Active       bool                `json:"active"`
+	ServingMACs  []aoe.MAC           `json:"serving_macs"`  // those of the first SAN path first
+	MACsPerPath  int                 `json:"macs_per_path"` // how many of them each path has
+	InSync       raid.DiskSet        `json:"in_sync"`
+	Stale        []raid.DiskID       `json:"stale"`
+	ChosenDisks  raid.DiskSet        `json:"chosen_disks,omitempty"` // by an operator: it is not spread over others
+	NextLayout   string              `json:"next_layout,omitempty"`  // that it is getting
+	Health       string              `json:"health"`                 // healthy, degraded, suspended, down or lost
+	Unreached    bool                `json:"unreached,omitempty"`    // it is served, but no host can reach it; then its health is down
+	GivenUp      raid.DiskSet        `json:"given_up,omitempty"`     // disks that were replaced although it needed them
+	Suspended    string              `json:"suspended,omitempty"`
+	Awaited      *raid.AwaitedStatus `json:"awaited,omitempty"` // blocks that cannot be read until a disk is back; nil: none
+	Behind       raid.DiskSet        `json:"behind,omitempty"`  // it is not served, because these disks are older than the others
+	Resync       []raid.ResyncStatus `json:"resync,omitempty"`
+	Scrub        raid.ScrubStatus    `json:"scrub"`
+	Commit       raid.Seq            `json:"commit"`
+	Serial       string              `json:"serial"`
+	Config       string              `json:"config"`
+	Reserved     []aoe.MAC           `json:"reserved,omitempty"`
+	Mask         []aoe.MAC           `json:"mask,omitempty"`
+
+	AllocatedBytes uint64    `json:"allocated_bytes"` // see Capacity
+	WrittenBytes   uint64    `json:"written_bytes"`
+	Tolerates      int       `json:"tolerates"`    // how many more of its disks may fail, whichever they are
+	IO             *VolumeIO `json:"io,omitempty"` // nil: the node's release does not report it
+
+	Thin bool        `json:"thin"`
+	Room *VolumeRoom `json:"room,omitempty"` // nil: it is not thin, and never had a snapshot
+
+	Access   string       `json:"access"`          // who may use it: AccessOpen, AccessHosts or AccessNobody
+	Attached []string     `json:"attached"`        // names of the hosts that may
+	Limit    *LimitStatus `json:"limit,omitempty"` // nil: it has none
+
+	Labels membership.Labels `json:"labels,omitempty"` // such as its Kubernetes claim
+
+	Domain  membership.FailureDomain `json:"domain"`            // what the shards of an extent must not share
+	Parting bool                     `json:"parting,omitempty"` // shards that do are being moved apart
+	Crowded *Crowded                 `json:"crowded,omitempty"` // nil: no machine is known to have two shards of an extent
+
+	Clients []ClientStatus `json:"clients"` // hosts that use or used it; null: its release does not report them
+
+	Origin *OriginStatus `json:"origin,omitempty"` // nil: it was not created as a clone
+	Clones []string      `json:"clones,omitempty"` // names of the clones that depend on it
+
+	Replication *api.Replication `json:"replication,omitempty"` // nil: it is not replicated
+
+	Shown []ShownStatus `json:"shown,omitempty"` // its snapshots that have a slot
+
+	Forcing *membership.Forcing `json:"forcing,omitempty"` // what clade volume force would do now; nil: the volume is served
+}
+
+// NodeDownNs is the time without a heartbeat after which status shows a node as down.
+const NodeDownNs = 500e6
+
+// UUIDText formats a UUID in the usual way.
+func UUIDText(u [16]byte) string {
+	text := hex.AppendEncode(make([]byte, 0, 36), u[:4])
+	for _, part := range [...][]byte{u[4:6], u[6:8], u[8:10], u[10:]} {
+		text = hex.AppendEncode(append(text, '-'), part)
+	}
+	return string(text)
+}
+
+// ClientStatus is a host that uses a volume, known by its source MAC.
+type ClientStatus struct {
+	MAC     aoe.MAC `json:"mac"`
+	Open    bool    `json:"open"`      // it has sent I/O since its last closing IDENTIFY: Linux sends one when the last user has closed the device
+	Former  bool    `json:"former"`    // it still has a deleted volume of this slot open, and gets no answers until it has closed that
+	IOAgeNs int64   `json:"io_age_ns"` // since its last read or write; -1: that was before the nodes were restarted
+	Paths   []int   `json:"paths"`     // SAN paths that it has used
+
+	// HeardAgeNs is the time since its last request of any kind; -1: that was before the nodes were restarted. Linux' driver sends one each minute.
+	HeardAgeNs int64  `json:"heard_age_ns"`
+	Reads      uint64 `json:"reads"`
+	Writes     uint64 `json:"writes"`
+	Resends    uint64 `json:"resends"` // requests that it sent again before they were answered
+
+	Host    string `json:"host,omitempty"`     // its name, if an operator has added it
+	ShutOut bool   `json:"shut_out,omitempty"` // it is not attached, so it can neither read nor write, even if it has the volume open
+}
+
+// Stats counts what a node has done and dropped. Counters only grow.
+type Stats struct {
+	FramesIn      uint64 `json:"frames_in"`
+	FramesOut     uint64 `json:"frames_out"`
+	DropOld       uint64 `json:"drop_old"`       // older than 100 ms at intake
+	DropOther     uint64 `json:"drop_other"`     // not for us
+	DropClosed    uint64 `json:"drop_closed"`    // the owner admits nothing now
+	DropInitiator uint64 `json:"drop_initiator"` // more than the windows of one initiator hold
+	DropLease     uint64 `json:"drop_lease"`     // answers withheld by the serving rule
+	BadPeer       uint64 `json:"bad_peer"`       // malformed or senseless peer messages
+	Repeats       uint64 `json:"repeats"`        // requests sent again while they waited here
+	Reads         uint64 `json:"reads"`
+	Writes        uint64 `json:"writes"`
+	Flushes       uint64 `json:"flushes"`
+	Controls      uint64 `json:"controls"`
+	RolledForward uint64 `json:"rolled_forward"`
+	ReadBytes     uint64 `json:"read_bytes"`
+	WriteBytes    uint64 `json:"write_bytes"`
+	Takeovers     uint64 `json:"takeovers"`
+}

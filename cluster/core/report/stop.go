@@ -1,0 +1,282 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// StopStatus says whether a node that is up, or all those of a machine, may be stopped now in the regular way (systemctl stop).
+type StopStatus struct {
+	May     bool     `json:"may"`               // every volume that is served now would still be served
+	Volumes []string `json:"volumes,omitempty"` // addresses of the volumes that would stop
+	After   string   `json:"after,omitempty"`   // what to wait for until it may: "n3 is back"; empty: waiting does not help
+	// AtRisk says that Volumes would still be served, but could not repair the bad blocks of a
+	// disk.
+	AtRisk bool `json:"at_risk,omitempty"`
+
+	Warning string `json:"warning,omitempty"` // all of this as a sentence; empty: it may stop
+}
+
+// standing holds everything that this depends on. Its methods change nothing.
+type standing struct {
+	voters  membership.Voters
+	nodes   []nodeStanding
+	volumes []volumeStanding
+	rotting raid.DiskSet // disks with so many bad blocks that they must be replaced
+}
+
+type nodeStanding struct {
+	id     raid.NodeID
+	name   string
+	up     bool
+	serves bool          // the node itself is fit to own volumes
+	peers  []raid.NodeID // connected to it
+	reach  raid.DiskSet  // disks that it can use
+}
+
+type volumeStanding struct {
+	address string
+	served  bool
+	whole   raid.DiskSet // disks that are complete
+	all     raid.DiskSet // all disks of the volume
+	// keeps reports whether the disks in, except those of the nodes without, have enough shards of each extent.
+	keeps func(in raid.DiskSet, without []raid.NodeID) bool
+}
+
+// stopping says what would happen if some nodes stopped together.
+func (s *standing) stopping(ids ...raid.NodeID) *StopStatus {
+	stays := func(id raid.NodeID) bool { return !slices.Contains(ids, id) }
+	var rest []*nodeStanding // nodes that would still hear a majority of the voters
+	for i := range s.nodes {
+		x := &s.nodes[i]
+		if x.up && stays(x.id) && s.voters.Majority(func(v raid.NodeID) bool { return stays(v) && s.hears(x, v, stays) }) {
+			rest = append(rest, x)
+		}
+	}
+	out := &StopStatus{May: len(rest) > 0}
+	for i := range s.volumes {
+		v := &s.volumes[i]
+		if v.served && !slices.ContainsFunc(rest, func(x *nodeStanding) bool { return x.serves && v.keeps(v.whole.And(x.reach), ids) }) {
+			out.May = false
+			out.Volumes = append(out.Volumes, v.address)
+		}
+	}
+	if !out.May && s.bears(ids, stays) {
+		out.After = s.waitFor(stays)
+	}
+	if out.May && len(s.rotting) > 0 {
+		if risky := s.relyOnRotting(ids); len(risky) > 0 {
+			return &StopStatus{Volumes: risky, After: areText(s.rotting) + " replaced", AtRisk: true}
+		}
+	}
+	return out
+}
+
+// relyOnRotting returns the volumes that would depend on a rotting disk if some nodes stopped.
+func (s *standing) relyOnRotting(ids []raid.NodeID) (addresses []string) {
+	for i := range s.volumes {
+		v := &s.volumes[i]
+		if sound := v.whole.Minus(s.rotting); v.served && v.keeps(sound, nil) && !v.keeps(sound, ids) {
+			addresses = append(addresses, v.address)
+		}
+	}
+	return addresses
+}
+
+// bears reports whether the cluster tolerates the loss of some nodes when everything is in order. It does not if a layout has no parity, or with
+// two nodes.
+func (s *standing) bears(ids []raid.NodeID, stays func(raid.NodeID) bool) bool {
+	if !s.voters.Majority(stays) {
+		return false
+	}
+	served := false
+	for i := range s.volumes {
+		v := &s.volumes[i]
+		if served = served || v.served; v.served && !v.keeps(v.all, ids) {
+			return false
+		}
+	}
+	return !served || slices.ContainsFunc(s.nodes, func(x nodeStanding) bool { return stays(x.id) && x.serves })
+}
+
+// waitFor says what to wait for until the nodes that do not stay may stop.
+func (s *standing) waitFor(stays func(raid.NodeID) bool) string {
+	var down []string
+	for i := range s.nodes {
+		if x := &s.nodes[i]; !x.up && stays(x.id) {
+			down = append(down, x.name)
+		}
+	}
+	switch {
+	case len(down) == 1:
+		return down[0] + " is back"
+	case len(down) > 1:
+		return enumerate(down) + " are back"
+	}
+	if pairs := s.apart(); len(pairs) > 0 {
+		return s.node(pairs[0][0]).name + " and " + s.node(pairs[0][1]).name + " reach each other"
+	}
+	var behind []string
+	for i := range s.volumes {
+		if v := &s.volumes[i]; v.served && len(v.whole) < len(v.all) {
+			behind = append(behind, v.address)
+		}
+	}
+	switch {
+	case len(behind) == 1:
+		return behind[0] + " is in sync"
+	case len(behind) > 1:
+		return fmt.Sprintf("%d volumes are in sync", len(behind))
+	}
+	return "clade status says HEALTHY"
+}
+
+// enumerate lists names as in "n1, n2 and n3".
+func enumerate(names []string) string {
+	last := len(names) - 1
+	if last < 1 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:last], ", ") + " and " + names[last]
+}
+
+// hears reports whether a node hears another: directly, or through one other node that stays and relays their messages.
+func (s *standing) hears(a *nodeStanding, b raid.NodeID, stays func(raid.NodeID) bool) bool {
+	return a.id == b || s.linked(a.id, b) ||
+		slices.ContainsFunc(a.peers, func(via raid.NodeID) bool { return stays(via) && s.linked(a.id, via) && s.linked(via, b) })
+}
+
+// linked reports whether two nodes are up and have a connection.
+func (s *standing) linked(a, b raid.NodeID) bool {
+	x, y := s.node(a), s.node(b)
+	return x != nil && y != nil && x.up && y.up && slices.Contains(x.peers, b) && slices.Contains(y.peers, a)
+}
+
+// apart returns the pairs of nodes that are up and not connected to each other.
+func (s *standing) apart() (out [][2]raid.NodeID) {
+	for i := range s.nodes {
+		for k := range s.nodes[:i] {
+			if a, b := &s.nodes[k], &s.nodes[i]; a.up && b.up && !s.linked(a.id, b.id) {
+				out = append(out, [2]raid.NodeID{a.id, b.id})
+			}
+		}
+	}
+	return out
+}
+
+func (s *standing) node(id raid.NodeID) *nodeStanding {
+	for i := range s.nodes {
+		if s.nodes[i].id == id {
+			return &s.nodes[i]
+		}
+	}
+	return nil
+}
+
+// stopProblems fills in which nodes may stop now. HEALTHY includes that each node may stop whose loss the cluster tolerates.
+func (w *View) stopProblems(out *Status) {
+	s := w.standing(out)
+	for _, pair := range s.apart() {
+		a, b := out.Node(pair[0]), out.Node(pair[1])
+		out.add(apartKey(a.ID, b.ID),
+			fmt.Sprintf("check that %s can be reached at %s, and %s at %s; if an address is wrong, correct advertise in that node's config.toml and restart it, otherwise repair the network between them", a.Name, a.Addr, b.Name, b.Addr),
+			"nodes %s and %s do not reach each other: if a node that reaches both stops, volumes may stop too", a.Name, b.Name)
+	}
+	well := len(out.Problems) == 0
+	for i := range out.Nodes {
+		x := &out.Nodes[i]
+		if x.State != "up" {
+			continue
+		}
+		x.Stop = s.stopping(x.ID)
+		if x.Stop.Warning = out.StopWarning(x); well && x.Stop.After != "" {
+			out.add(nodeKey(x)+"-needed", "wait until this message is gone before you stop the node", "do not stop node %s now: that would stop %s", x.Name, out.standstill(x.Stop))
+		}
+	}
+	for i := range out.Machines {
+		if m := &out.Machines[i]; slices.ContainsFunc(m.Nodes, func(id raid.NodeID) bool { return s.node(id).up }) {
+			m.Stop = s.stopping(m.Nodes...)
+			m.Stop.Warning = out.MachineWarning(m)
+		}
+	}
+}
+
+// standstill names the volumes that would stop with a node or a machine.
+func (s *Status) standstill(stop *StopStatus) string {
+	switch n := len(stop.Volumes); {
+	case n == 0:
+		return "the cluster"
+	case n == 1:
+		return stop.Volumes[0]
+	case n == len(s.Volumes):
+		return fmt.Sprintf("all %d volumes", n)
+	default:
+		return fmt.Sprintf("%d volumes", n)
+	}
+}
+
+// StopWarning says why a node should not be stopped now, and for how long; "" if it may.
+func (s *Status) StopWarning(x *NodeStatus) string { return s.warning(x.Name, x.Stop) }
+
+func (s *Status) warning(name string, stop *StopStatus) string {
+	switch {
+	case stop == nil || stop.May:
+		return ""
+	case stop.AtRisk:
+		return fmt.Sprintf("do not stop %s before %s: bad blocks in %s could not be repaired meanwhile", name,
+			stop.After, s.standstill(stop))
+	case stop.After == "":
+		return fmt.Sprintf("stopping %s also stops %s", name, s.standstill(stop))
+	}
+	return fmt.Sprintf("do not stop %s before %s: that would stop %s", name, stop.After, s.standstill(stop))
+}
+
+// Node returns the status of a node, nil if there is none.
+func (s *Status) Node(id raid.NodeID) *NodeStatus {
+	for i := range s.Nodes {
+		if s.Nodes[i].ID == id {
+			return &s.Nodes[i]
+		}
+	}
+	return nil
+}
+
+// standing collects the state of the cluster as far as this node knows it.
+func (w *View) standing(st *Status) *standing {
+	s := w.State
+	out := &standing{voters: s.Voters}
+	for i := range st.Disks {
+		if d := &st.Disks[i]; d.State == "ok" && d.BadPlaces >= rottenPlaces {
+			out.rotting = append(out.rotting, d.ID)
+		}
+	}
+	for i := range st.Nodes {
+		x := &st.Nodes[i]
+		row := nodeStanding{id: x.ID, name: x.Name, up: x.State == "up"}
+		row.serves = !x.Witness && !x.Leaving && slices.ContainsFunc(x.Paths, func(p wire.PathReport) bool { return p.Carrier && p.MTUOK })
+		if h := w.heard(x.ID); h != nil {
+			row.peers, row.reach = h.Said.Peers, h.Said.Reach
+		}
+		out.nodes = append(out.nodes, row)
+	}
+	for i := range st.Volumes {
+		x, mv := &st.Volumes[i], s.Volume(st.Volumes[i].ID)
+		// A drain returns as soon as the last handoff has begun, and must still warn about that
+		// volume.
+		starting := x.Owner != 0 && !x.Active && mv.Data.EveryExtentKeeps(mv.Whole().And(s.Working()))
+		served := x.Health == "healthy" || x.Health == "degraded" || starting
+		out.volumes = append(out.volumes, volumeStanding{address: x.Address, served: served, whole: mv.Whole(),
+			all: mv.Data.Disks(), keeps: func(in raid.DiskSet, without []raid.NodeID) bool {
+				for _, id := range without {
+					in = in.Minus(s.DisksOf(id))
+				}
+				return mv.Data.EveryExtentKeeps(in)
+			}})
+	}
+	return out
+}

@@ -1,0 +1,176 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/raid"
+)
+
+// Strain remembers how often a node was too slow for its hosts in the last minute. All that it needs comes with the loads that nodes tell.
+type Strain struct {
+	last   *wire.Heartbeat // the last one with a load
+	moved  bool            // before that a volume had come to the node, or stood still
+	waited []int64         // when loads came between which requests had waited for a second or longer
+	starve []int64         // when loads came between which the node had sent too few heartbeats
+	starts []int64         // when its terms began
+	lapses []int64         // when a process of the node was seen to have outlived its lease term
+	beats  int             // number of heartbeats a second between the last two loads of that kind
+	inRow  int             // number of loads in a row of that kind
+	prompt bool            // between the last two loads it sent nearly all heartbeats
+}
+
+const (
+	strainNs    = int64(60e9)
+	strainTimes = 3 // so often within strainNs is a problem: a takeover alone makes hosts wait once
+	restartsNs  = int64(600e9)
+	longWaitNs  = 1 << 30 // the limit of a bucket of wire.LoadCounts
+)
+
+// Note takes a heartbeat with a load. everyNs is the time between heartbeats when all is well.
+func (s *Strain) Note(nowNs int64, hb *wire.Heartbeat, everyNs int64) {
+	was := s.last
+	old := func(at int64) bool { return nowNs-at > strainNs }
+	s.waited, s.starve = slices.DeleteFunc(s.waited, old), slices.DeleteFunc(s.starve, old)
+	inRow := s.inRow
+	s.inRow, s.prompt = 0, false
+	if was != nil && was.Term != hb.Term && hb.Load.StartedNs != 0 && hb.Load.StartedNs == was.Load.StartedNs {
+		s.lapses = append(slices.DeleteFunc(s.lapses, func(at int64) bool { return nowNs-at > restartsNs }), nowNs)
+	}
+	if was != nil && was.Term == hb.Term && hb.Load.Follows(was.Load) {
+		var served wire.LoadCounts
+		served.Add(&was.Load.Requests, &hb.Load.Requests)
+		before := s.moved
+		s.moved = moved(was, hb) // then hosts have waited, which has problems of its own
+		if !before && !s.moved && slices.ContainsFunc(served[wire.LatencyBucket(longWaitNs):], func(n uint64) bool { return n > 0 }) {
+			s.waited = append(s.waited, nowNs)
+		}
+		// By the node's own clock: on the way heartbeats may be late, which says nothing of its processors.
+		took, sent := hb.Load.AtNs-was.Load.AtNs, int64(hb.ID-was.ID)
+		if took > 0 && sent*everyNs < took*6/10 {
+			s.starve, s.beats, s.inRow = append(s.starve, nowNs), int(sent*1e9/took), inRow+1
+		}
+		s.prompt = sent*everyNs >= took*85/100
+	}
+	s.last = hb
+}
+
+// Starving reports whether the node has sent far too few heartbeats between each of its last three loads. One pause does not do that.
+func (s *Strain) Starving() bool { return s.inRow >= 2 }
+
+// Prompt reports whether the node has sent nearly all heartbeats that were due between its last two loads.
+func (s *Strain) Prompt() bool { return s.prompt }
+
+// moved reports whether a node serves a volume that it did not serve before, or one that stands still.
+func moved(was, is *wire.Heartbeat) bool {
+	return slices.ContainsFunc(is.Volumes, func(v wire.VolumeReport) bool {
+		return v.Suspended != "" || !slices.ContainsFunc(was.Volumes, func(x wire.VolumeReport) bool {
+			return x.Vol == v.Vol && x.Epoch == v.Epoch && x.Suspended == ""
+		})
+	})
+}
+
+// Started notes that a process of the node has got a term.
+func (s *Strain) Started(nowNs int64) {
+	s.starts = append(slices.DeleteFunc(s.starts, func(at int64) bool { return nowNs-at > restartsNs }), nowNs)
+}
+
+// Lapses returns how many of the recent Starts followed a lost lease, and not a restart.
+func (s *Strain) Lapses(nowNs int64) int { return lately(s.lapses, nowNs, restartsNs) }
+
+// Starts returns how often the node has begun a lease term lately.
+func (s *Strain) Starts(nowNs int64) int { return lately(s.starts, nowNs, restartsNs) }
+
+// Waited returns how often requests to the node's volumes had to wait for a second or longer in the last minute.
+func (s *Strain) Waited(nowNs int64) int { return lately(s.waited, nowNs, strainNs) }
+
+// Starved returns how often the node sent too few heartbeats in the last minute.
+func (s *Strain) Starved(nowNs int64) int { return lately(s.starve, nowNs, strainNs) }
+
+// Beats returns how many heartbeats a second the node sent when it last sent too few.
+func (s *Strain) Beats() int { return s.beats }
+
+func lately(at []int64, nowNs, withinNs int64) (n int) {
+	for _, ns := range at {
+		if nowNs-ns <= withinNs {
+			n++
+		}
+	}
+	return n
+}
+
+// strainProblems reports nodes whose hosts wait again and again, and those that get too little processor time. links has the problem with a node's
+// links that explains why its hosts wait.
+func (w *View) strainProblems(out *Status, links map[raid.NodeID]string) {
+	for i := range out.Nodes {
+		x := &out.Nodes[i]
+		h := w.heard(x.ID)
+		if h == nil {
+			continue
+		}
+		if h.Starts >= strainTimes {
+			what, do := termsText(h)
+			out.notice(nodeKey(x)+"-restarts", do, "node %s %s in the last ten minutes", x.Name, what)
+		}
+		if x.State != "up" {
+			continue
+		}
+		starved := h.Starved >= strainTimes
+		if starved {
+			say := out.notice
+			if h.Waited >= strainTimes {
+				say = out.add
+			}
+			say(nodeKey(x)+"-starved",
+				"see what else uses its CPUs (top), and in a virtual machine, how much time its hypervisor gives it; "+
+					"to take its volumes from it: "+refusal.Command("drain", x.Name),
+				"node %s gets too little CPU time: it wakes up %d times a second instead of %d", x.Name, h.Beats,
+				w.BeatsPerSecond)
+		}
+		if h.Waited >= strainTimes && !starved {
+			out.add(nodeKey(x)+"-waits", w.waitAdvice(out, x),
+				"requests to volumes on node %s wait for more than a second, %d times in the last minute", x.Name, h.Waited).Cause = links[x.ID]
+		}
+	}
+}
+
+// termsText says why a node has had many lease terms, and where to look for the cause.
+func termsText(h *Heard) (what, do string) {
+	const log = "see why on that machine: journalctl -u clade"
+	lapses := min(h.Lapses, h.Starts)
+	times := func(n int) string { return count(uint64(n), "time") }
+	switch {
+	case h.Load == nil || h.Load.StartedNs == 0: // an older release
+		return "has restarted or lost its lease " + times(h.Starts), log
+	case lapses == 0:
+		return "has started " + times(h.Starts), log
+	}
+	what = "has lost its lease " + times(lapses)
+	if restarts := h.Starts - lapses; restarts > 1 { // one may be the first start
+		what += " and started " + times(restarts)
+	}
+	return what, "look for pauses of that machine and for packet loss on its cluster network; " + log
+}
+
+// waitAdvice says where to look for what slows down a node's volumes.
+func (w *View) waitAdvice(out *Status, x *NodeStatus) string {
+	var slow raid.DiskSet
+	for i := range out.Volumes {
+		if v := &out.Volumes[i]; v.Owner == x.ID {
+			for _, d := range v.InSync {
+				if row := w.State.Disk(d); row != nil && !slow.Has(d) {
+					if note := w.Note(row); note != nil && note.OthersUs > 0 {
+						slow = slow.With(d)
+					}
+				}
+			}
+		}
+	}
+	if len(slow) > 0 {
+		return fmt.Sprintf("%s slow: see there", areText(slow))
+	}
+	return fmt.Sprintf("look for lost packets between %s and the other nodes (ip -s link, nstat TcpRetransSegs), and for other users of its disks; "+
+		"elsewhere the volumes may be faster: %s", x.Name, refusal.Command("drain", x.Name))
+}

@@ -1,0 +1,111 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"clade/cluster/core/lease"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// strained tells of a node for a minute: it sends `beats` heartbeats a second, and in each of the first `waits` spans a request took so long.
+func strained(beats uint64, waits int, tookNs int64, moves bool) (s Strain, nowNs int64) {
+	var id uint64
+	var load wire.Load
+	for turn := range 31 {
+		nowNs = 1 + int64(turn)*2e9
+		load.AtNs, load.Requests[0] = nowNs, load.Requests[0]+100
+		if turn > 0 && turn <= waits {
+			load.Requests[wire.LatencyBucket(tookNs)]++
+		}
+		told, epoch := load, raid.Epoch(1)
+		if moves {
+			epoch = raid.Epoch(turn / 2)
+		}
+		s.Note(nowNs, &wire.Heartbeat{Heartbeat: lease.Heartbeat{Term: 1, ID: id}, Load: &told,
+			Volumes: []wire.VolumeReport{{Vol: 1, Epoch: epoch}}}, 50e6)
+		id += 2 * beats
+	}
+	return s, nowNs
+}
+
+func TestStrain(t *testing.T) {
+	for name, c := range map[string]struct {
+		beats   uint64
+		waits   int
+		tookNs  int64
+		moves   bool
+		problem string
+		notice  string
+	}{
+		"all is well":                 {beats: 20},
+		"one takeover":                {beats: 20, waits: 1, tookNs: 5e9},
+		"short waits":                 {beats: 20, waits: 30, tookNs: 9e8},
+		"the volume moves about":      {beats: 20, waits: 30, tookNs: 2e9, moves: true},
+		"long waits":                  {beats: 20, waits: 4, tookNs: 2e9, problem: "node-1-waits"},
+		"too little processor time":   {beats: 8, notice: "node-1-starved"},
+		"so little that hosts notice": {beats: 8, waits: 4, tookNs: 2e9, problem: "node-1-starved"},
+	} {
+		s, now := strained(c.beats, c.waits, c.tookNs, c.moves)
+		w := View{NowNs: now, State: &membership.State{}, BeatsPerSecond: 20, Heard: []Heard{{Node: 1, AtNs: now, Said: &wire.Heartbeat{},
+			Waited: s.Waited(now), Starved: s.Starved(now), Beats: s.Beats()}}}
+		out := Status{Nodes: []NodeStatus{{ID: 1, Name: "n1", State: "up"}}, Volumes: []VolumeStatus{{Owner: 1, InSync: raid.DiskSet{1}}}}
+		w.strainProblems(&out, nil)
+		if got := keys(out.Problems); got != c.problem {
+			t.Errorf("%s: problems %q, want %q", name, got, c.problem)
+		}
+		if got := keys(out.Notices); got != c.notice {
+			t.Errorf("%s: notices %q, want %q", name, got, c.notice)
+		}
+		if later := now + 61e9; s.Waited(later)+s.Starved(later) != 0 {
+			t.Errorf("%s: it is not forgotten", name)
+		}
+	}
+}
+
+// TestANodeThatStartsAgainAndAgain looks well between its starts.
+func TestANodeThatStartsAgainAndAgain(t *testing.T) {
+	var s Strain
+	for i := range int64(5) {
+		s.Started(1 + i*12e9)
+		w := View{NowNs: 2 + i*12e9, State: &membership.State{}, Heard: []Heard{{Node: 1, Said: &wire.Heartbeat{}, Starts: s.Starts(2 + i*12e9)}}}
+		out := Status{Nodes: []NodeStatus{{ID: 1, Name: "n1", State: "up"}}}
+		if w.strainProblems(&out, nil); len(out.Problems) != 0 || (len(out.Notices) == 1) != (i >= 2) {
+			t.Errorf("after start %d: %+v, %+v", i+1, out.Problems, out.Notices)
+		}
+	}
+	if s.Starts(700e9) != 0 {
+		t.Error("it is not forgotten")
+	}
+}
+
+// A process that outlives its lease term has not restarted, and its log shows no start.
+func TestALostLeaseIsNoRestart(t *testing.T) {
+	for want, started := range map[string][]int64{
+		"has lost its lease 3 times":                    {1, 1, 1, 1},
+		"has started 3 times":                           {1, 2, 3, 4},
+		"has lost its lease 1 time and started 2 times": {1, 1, 2, 3},
+		"has restarted or lost its lease 3 times":       {0, 0, 0, 0},
+	} {
+		var s Strain
+		hb := &wire.Heartbeat{}
+		for i, ns := range started {
+			hb = &wire.Heartbeat{Load: &wire.Load{StartedNs: ns}}
+			hb.Term = raid.Term(i + 1)
+			s.Note(int64(i)*10e9, hb, 50e6)
+		}
+		if got, _ := termsText(&Heard{Load: hb.Load, Starts: 3, Lapses: s.Lapses(40e9)}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func keys(list []Problem) string {
+	var out []string
+	for _, p := range list {
+		out = append(out, p.Key)
+	}
+	return strings.Join(out, " ")
+}

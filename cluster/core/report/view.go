@@ -1,0 +1,171 @@
+package report
+
+import (
+	"cmp"
+	"slices"
+
+	"clade/aoe"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// View is what one node knows of the cluster at one moment: the input of Judge. Nothing in it changes later, so any goroutine can judge it while the
+// node goes on.
+type View struct {
+	NowNs        int64
+	Self         raid.NodeID
+	Addr         string            // under which this node can be reached now; the cluster may know a former one
+	State        *membership.State // a copy: State.Clone
+	Leader       raid.NodeID       // 0: none
+	LeaseValid   bool
+	LeaseLeastNs int64 // shortest time that was left when the lease was renewed; 0: never renewed
+	Stats        Stats
+	Refused      *Problem // why the cluster does not admit this node; nil: it does
+	LogHangs     bool     // this node cannot write its Raft log, and the others can
+	CopiesLate   bool     // too few disks accept copies of the control state
+
+	Heard     []Heard       // sorted by node; of this one too
+	Connected []raid.NodeID // nodes to which there is a connection; sorted
+	Open      raid.DiskSet  // disks in use on this node
+	Reach     raid.DiskSet  // the same, and those of connected nodes
+	Notes     []wire.DiskNote
+
+	BeatsPerSecond int // that nodes send when all is well
+
+	Paths   int           // number of SAN paths
+	Volumes []KnownVolume // what else is known of each of State.Volumes, in the same order
+	Rival   *Problem      // another cluster on the SAN with the same shelf; nil: none
+	Others  []OtherTarget // targets outside of the cluster with addresses of its shelf
+	Plan9   []aoe.MAC     // hosts that lose data at the next long stall
+
+	WallMs int64 // this node's wall clock
+	News   News
+}
+
+// Heard is what a node has heard of another one, or says itself.
+type Heard struct {
+	Node   raid.NodeID
+	Term   raid.Term
+	TermNs int64           // when that term was applied
+	AtNs   int64           // when Said came
+	Said   *wire.Heartbeat // its last one; nil: none came
+
+	Load, LoadBefore *wire.Load // its last two; nil: none came
+
+	Waited, Starved, Starts, Lapses int // see Strain
+	Beats                           int // heartbeats a second while it is starved
+
+	AheadMs int64 // how far its wall clock is ahead of this node's
+}
+
+// KnownVolume is what a node knows of a volume besides the replicated state.
+type KnownVolume struct {
+	Owned   *wire.VolumeReport // nil: this node does not own it
+	IO      wire.IOCounters    // what this node has served
+	Clients []ClientStatus
+	Shown   [][]ClientStatus // those of each of its shown snapshots
+	Narrow  []ClientPort     // if it is owned here: its clients that seem to lose large frames
+	Former  []aoe.MAC        // if it is owned here: hosts that still have a deleted volume of its slot open, and use it
+}
+
+// ClientPort is a host's interface on a SAN path.
+type ClientPort struct {
+	MAC  aoe.MAC
+	Path int
+}
+
+// OtherTarget is a target outside of the cluster that answers as a slot of its shelf.
+type OtherTarget struct {
+	Slot uint8
+	MAC  aoe.MAC
+}
+
+// heard returns what was heard of a node, nil for nothing.
+func (w *View) heard(id raid.NodeID) *Heard {
+	i, ok := slices.BinarySearchFunc(w.Heard, id, func(h Heard, id raid.NodeID) int { return cmp.Compare(h.Node, id) })
+	if !ok || w.Heard[i].Said == nil {
+		return nil
+	}
+	return &w.Heard[i]
+}
+
+// alive reports whether a node may be serving volumes.
+func (w *View) alive(id raid.NodeID) bool {
+	h := w.heard(id)
+	return id == w.Self && w.LeaseValid || id != w.Self && h != nil && w.NowNs-h.AtNs < NodeDownNs
+}
+
+// Note returns what the node that has a disk said of it lately, nil for nothing.
+func (w *View) Note(d *membership.Disk) *wire.DiskNote {
+	if d.Node == w.Self {
+		return NoteOn(w.Notes, d.ID)
+	}
+	h := w.heard(d.Node)
+	if h == nil || w.NowNs-h.AtNs > NodeDownNs {
+		return nil
+	}
+	return NoteOn(h.Said.Notes, d.ID)
+}
+
+// NoteOn returns the note on a disk, nil if there is none.
+func NoteOn(notes []wire.DiskNote, d raid.DiskID) *wire.DiskNote {
+	for i := range notes {
+		if notes[i].Disk == d {
+			return &notes[i]
+		}
+	}
+	return nil
+}
+
+// DiskState says whether a disk can be used: "ok", "missing", "unreachable", or what the cluster has agreed on.
+func (w *View) DiskState(d *membership.Disk) string {
+	switch {
+	case d.State != membership.DiskOK:
+		return string(d.State)
+	case d.Node == w.Self && !w.Open.Has(d.ID):
+		return "missing"
+	case d.Node == w.Self:
+		return "ok"
+	}
+	h := w.heard(d.Node)
+	if h == nil || w.NowNs-h.AtNs > NodeDownNs {
+		return "unreachable"
+	}
+	if !h.Said.Reach.Has(d.ID) {
+		return "missing"
+	}
+	return "ok"
+}
+
+// Up reports whether a node is up.
+func (w *View) Up(id raid.NodeID) bool {
+	row := w.State.Node(id)
+	return row != nil && w.nodeState(row) == "up"
+}
+
+// Working returns the disks that can be used.
+func (w *View) Working() (out raid.DiskSet) {
+	for i := range w.State.Disks {
+		if d := &w.State.Disks[i]; w.DiskState(d) == "ok" {
+			out = append(out, d.ID) // sorted, as the state has them
+		}
+	}
+	return out
+}
+
+// said returns the last report of a volume's owner, nil if there is none.
+func (w *View) said(i int) *wire.VolumeReport {
+	d := w.State.Volumes[i].Data
+	if d.Owner == w.Self {
+		return w.Volumes[i].Owned
+	}
+	if h := w.heard(d.Owner); h != nil {
+		for k := range h.Said.Volumes {
+			if r := &h.Said.Volumes[k]; r.Vol == d.ID && r.Epoch == d.Epoch {
+				return r
+			}
+		}
+	}
+	return nil
+}

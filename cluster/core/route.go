@@ -1,0 +1,276 @@
+package core
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"clade/cluster/core/front"
+	"clade/cluster/core/wire"
+	"clade/raid"
+	"clade/raid/owner"
+)
+
+// PeerUp says that a peer is connected.
+func (n *Node) PeerUp(nowNs int64, id raid.NodeID) {
+	n.tick(nowNs)
+	i, ok := slices.BinarySearch(n.peers.conn, id)
+	if !ok {
+		n.peers.conn = slices.Insert(n.peers.conn, i, id)
+		n.front.Known.Peers = n.peers.conn
+	}
+	n.vols.connected(n.now, n.group.State().DisksOf(id), true)
+	n.vols.alive(n.now, n.peers.alive(n.disks.open, n.group.State()))
+	if id == n.leader.silent {
+		n.leader.silent = 0
+	}
+	n.lease.BeatNow()
+	n.beatAfter(n.opt.HeartbeatNs)
+}
+
+// PeerDown says that the connection to a peer has broken. reset says that the peer's kernel closed it, or refuses new ones. That proves no death, but
+// is reason enough to ask the voters at once (B: C4).
+func (n *Node) PeerDown(nowNs int64, id raid.NodeID, reset bool) {
+	n.tick(nowNs)
+	if i, ok := slices.BinarySearch(n.peers.conn, id); ok {
+		n.peers.conn = slices.Delete(n.peers.conn, i, i+1)
+		n.front.Known.Peers = n.peers.conn
+	}
+	n.vols.connected(n.now, n.group.State().DisksOf(id), false)
+	n.vols.alive(n.now, n.peers.alive(n.disks.open, n.group.State()))
+	n.group.Unreachable(id)
+	if reset {
+		if h := n.book.last(id); h != nil { // known does not create a row: that of a removed node would stay for ever
+			h.resets = true
+		}
+		n.leaderLost(id)
+	}
+	n.takeGroup()
+	n.plan()
+}
+
+// diskMoved tells every owner to look for a disk anew, as it may be attached to another node now.
+func (n *Node) diskMoved(d raid.DiskID) {
+	row := n.group.State().Disk(d)
+	if row == nil {
+		return
+	}
+	up := n.peers.up(row.Node)
+	if row.Node == n.opt.ID {
+		up = n.disks.open.Has(d)
+	}
+	n.vols.tell(d, func(o *owner.Owner) { o.Connected(n.now, d, up) })
+}
+
+// reach returns the disks that this node can use now.
+func (n *Node) reach() raid.DiskSet { return n.peers.reach(n.disks.open, n.group.State()) }
+
+// DiskHasRoom says that a local disk may now have room for shards that it has refused. If volumes do without the disk at the moment, they ask it
+// when it is used again.
+func (n *Node) DiskHasRoom(nowNs int64, d raid.DiskID) {
+	n.tick(nowNs)
+	if n.disks.open.Has(d) {
+		n.disks.sendAll(n.group.State(), d)
+	}
+}
+
+// DiskState says that a local disk can be used, or no longer can. has says what it holds.
+func (n *Node) DiskState(nowNs int64, d raid.DiskID, up bool, has []raid.Holding, why string) {
+	n.tick(nowNs)
+	if up {
+		n.disks.open = n.disks.open.With(d)
+	} else {
+		n.disks.open = n.disks.open.Without(d)
+	}
+	n.ready.event(Event{Kind: EventDisk, Disk: d, Text: why, Bad: !up})
+	if row := n.group.State().Disk(d); row == nil || row.Node == n.opt.ID { // otherwise its number belongs to a disk of another node by now
+		n.vols.tell(d, func(o *owner.Owner) { o.Connected(n.now, d, up) })
+	}
+	n.disks.odd = slices.DeleteFunc(n.disks.odd, func(o oddShards) bool { return o.disk == d })
+	for _, v := range n.vols {
+		v.making = slices.DeleteFunc(v.making, func(m making) bool { return m.disk == d })
+	}
+	if !up {
+		for _, r := range n.disks.lost(d) {
+			n.routeReply(r)
+		}
+		// Requests that are still queued for the disk must not reach it if it is opened again at once: its owners have been told that it is gone, and
+		// would not expect the answers.
+		n.ready.Disk = slices.DeleteFunc(n.ready.Disk, func(r raid.DiskRequest) bool { return r.Env().Disk == d })
+		return
+	}
+	for _, h := range has {
+		n.disks.odd = append(n.disks.odd, oddShards{disk: d, Holding: h})
+	}
+	n.disks.sendAll(n.group.State(), d)
+	n.disks.settle(n.group.State())
+}
+
+// routeRequest sends an owner's request to the node that has the disk.
+func (n *Node) routeRequest(r raid.DiskRequest) {
+	row := n.group.State().Disk(r.Env().Disk)
+	switch {
+	case row == nil:
+	case row.Node == n.opt.ID:
+		n.localRequest(n.opt.ID, r)
+	default:
+		n.peers.send(row.Node, &wire.PeerMessage{Request: r})
+	}
+}
+
+// localRequest hands a request to a local disk, or answers that the disk is gone.
+func (n *Node) localRequest(from raid.NodeID, r raid.DiskRequest) {
+	e := r.Env()
+	e.From = from
+	open := n.disks.open.Has(e.Disk) && !n.disks.keeps(n.group.State(), e.Disk, e.Vol)
+	switch r := r.(type) {
+	case *raid.ReqPrepare:
+		if !r.Late && (from == n.opt.ID || n.peers.prompt(from, n.now)) {
+			n.peers.receipts.note(r, n.now)
+		}
+	case *raid.ReqStart:
+		if open && from != n.opt.ID {
+			n.disks.opened(r)
+		}
+	}
+	if open {
+		n.ready.Disk = append(n.ready.Disk, r)
+		return
+	}
+	gone := &raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackGone, Vol: e.Vol, Disk: e.Disk, Epoch: e.Epoch, Stream: e.Stream,
+		ID: e.ID, To: from, Err: "the disk is not open on this node"}
+	if from == n.opt.ID { // the owner is running just now and cannot take an answer: runOwners delivers it later
+		n.disks.gone = append(n.disks.gone, gone)
+		return
+	}
+	n.routeReply(gone)
+}
+
+// DiskReplies takes the answers of local disks.
+func (n *Node) DiskReplies(nowNs int64, replies []raid.DiskReply) {
+	n.tick(nowNs)
+	for i := range replies {
+		r := &replies[i]
+		if r.Kind == raid.RepShards || r.Kind == raid.RepNack {
+			v := n.vols.of(r.Vol)
+			made, why := n.disks.shardsMade(n.now, n.group.State(), v, r)
+			if why != "" {
+				n.ready.event(Event{Kind: EventVolume, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Conf.Data.Epoch, Disk: r.Disk,
+					Text: "cannot make its new shards: " + why, Bad: true})
+			}
+			if v != nil && r.Kind == raid.RepShards && r.Fence != 0 {
+				v.keptTo = max(v.keptTo, r.Fence)
+				n.disks.sendKept(n.group.State(), v)
+			}
+			if made || r.Kind == raid.RepShards {
+				continue
+			}
+		}
+		if r.To != n.opt.ID { // it is queued for a peer, so it needs a copy; owners here do not keep the reply itself
+			c := *r
+			r = &c
+		}
+		n.routeReply(r)
+	}
+}
+
+// routeReply brings a disk's answer to the owner that asked.
+func (n *Node) routeReply(r *raid.DiskReply) {
+	if r.To != n.opt.ID {
+		n.peers.send(r.To, &wire.PeerMessage{Reply: r})
+		return
+	}
+	n.vols.reply(n.now, r)
+}
+
+// Peer takes a message from a connected peer.
+func (n *Node) Peer(nowNs int64, from raid.NodeID, m *wire.PeerMessage) {
+	n.tick(nowNs)
+	if m.Relay != nil {
+		if m.Request != nil || m.Reply != nil { // a disk's stream must be one ordered connection
+			n.bad("node %d relays a disk's message", from)
+			return
+		}
+		if m.Relay.To != n.opt.ID {
+			if m.Relay.From == from && n.peers.up(m.Relay.To) {
+				n.peers.send(m.Relay.To, m)
+			}
+			return
+		}
+		if from = m.Relay.From; from == n.opt.ID {
+			n.bad("a relayed message claims to be this node's own")
+			return
+		}
+	}
+	s := n.group.State()
+	asks := m.Admin != nil || m.Raft.GetType() == raftpb.MsgProp // a new node may ask before this one has heard of it, a removed one may not
+	if s.Node(from) == nil && s.Initialised() && (m.Raft == nil && m.Dead == nil && m.Admin == nil || asks && s.Former(from)) {
+		n.bad("message from node %d, which is not a member", from)
+		return
+	}
+	n.dispatch(from, m)
+}
+
+func (n *Node) dispatch(from raid.NodeID, m *wire.PeerMessage) {
+	switch {
+	case m.Raft != nil:
+		if err := n.group.Step(n.now, from, m.Raft); err != nil {
+			n.bad("%v", err)
+		}
+		n.takeGroup()
+	case m.Request != nil:
+		n.localRequest(from, m.Request)
+	case m.Reply != nil:
+		taken := m.Taken // once the owner has taken the reply, m's memory may hold another message
+		if row := n.group.State().Disk(m.Reply.Disk); row != nil && row.Node == from {
+			n.vols.reply(n.now, m.Reply)
+		} else {
+			n.bad("answer of disk %d from node %d, which does not have it", m.Reply.Disk, from)
+		}
+		if taken != nil {
+			taken()
+		}
+	case m.Heartbeat != nil:
+		n.peers.beat(from, n.now)
+		n.heartbeatFrom(from, m.Heartbeat)
+	case m.HeartbeatAck != nil:
+		if m.HeartbeatAck.From == from && n.lease.Ack(n.now, *m.HeartbeatAck) {
+			n.beatAfter(0)
+			n.front.Mute() // their answers may be late by any time
+		}
+	case m.Revoke != nil:
+		n.revokeFrom(from, *m.Revoke)
+	case m.RevokeReply != nil:
+		if m.RevokeReply.From == from {
+			n.revokeReplyFrom(*m.RevokeReply)
+		}
+	case m.Dead != nil:
+		if m.Dead.Node != from && !mutated("C30_HEARSAY") { // only a node's own guardian can have seen its process end (A.2)
+			n.bad("node %d speaks of the death of node %d", from, m.Dead.Node)
+			return
+		}
+		n.deadFrom(*m.Dead)
+	case m.Admin != nil:
+		r := *m.Admin
+		r.From = from
+		n.adminFrom(r)
+	case m.AdminReply != nil:
+		if r, ok := n.admin.ended(n.opt.ID, *m.AdminReply); ok {
+			n.adminEnd(r, *m.AdminReply)
+		}
+	case m.ReleaseVolume != nil:
+		n.vols.release(n.now, *m.ReleaseVolume)
+	case m.Fetch != nil:
+		if parent := front.MapOf(n.front, m.Fetch.Parent); parent != nil {
+			parent.Fetches.Take(from, *m.Fetch)
+		}
+	case m.Fetched != nil:
+		if clone := front.MapOf(n.front, m.Fetched.Clone); clone != nil {
+			clone.Origin.Fetched(m.Fetched)
+		}
+	case m.Passed != nil:
+		if n.peers.prompt(from, n.now) {
+			n.front.Passed(from, m.Passed)
+		}
+	}
+}

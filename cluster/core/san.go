@@ -1,0 +1,106 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"clade/aoe"
+	"clade/cluster/core/front"
+	"clade/cluster/core/report"
+	"clade/cluster/core/sanpaths"
+	"clade/cluster/core/wire"
+)
+
+// PathState says whether a SAN path has carrier, and whether its MTU suffices for the cluster's sector count.
+func (n *Node) PathState(nowNs int64, path int, carrier, mtuOK bool) {
+	n.tick(nowNs)
+	back, lost := n.san.Port(path, carrier, mtuOK)
+	if back {
+		n.front.PathBack()
+	}
+	if lost {
+		n.beatAfter(0)
+		n.lease.BeatIn(n.now, confirmLossNs, n.opt.HeartbeatNs)
+	}
+}
+
+// confirmLossNs is when a node says once more that it has lost a carrier: the leader wants to hear it twice. If the switch has died, the other nodes
+// have noticed by then, and no volume moves.
+const confirmLossNs = 25 * ms
+
+// PathInterface says how many bytes the interface of a SAN path carries after the Ethernet header.
+// fault is why the interface called name has no carrier, if the cause is not the link.
+func (n *Node) PathInterface(path, mtu int, fault wire.InterfaceFault, name string) {
+	n.san.Fault(path, fault, name)
+	n.san.MTU(path, mtu)
+	if path >= 0 && path < n.san.Len() {
+		n.front.Known.FrameBytes[path] = n.san.FrameBytes(path)
+	}
+}
+
+// sanStep sends the frames by which nodes watch the SAN.
+func (n *Node) sanStep() {
+	for _, f := range n.san.Step(n.now, n.group.State()) {
+		n.ready.Frames = append(n.ready.Frames, front.TxFrame{Path: f.Path, Header: f.Data, Payload: n.front.Filling(f.Filling)})
+	}
+	n.front.Known.Beacon = n.san.LastBeacon()
+}
+
+// nodeFrame takes a beacon or a probe of another node; it reports whether the frame was one.
+func (n *Node) nodeFrame(f *front.SANFrame) bool {
+	ok, other := n.san.Beacon(n.now, n.group.State(), f.Path, f.Data)
+	if other {
+		n.ready.event(Event{Kind: EventRival, Bad: true, Text: rival(n.opt.Shelf).What})
+	}
+	if ok {
+		return true
+	}
+	p, ok := aoe.ParseProbe(f.Data)
+	if !ok || f.Path >= len(n.opt.PathMACs) {
+		return ok
+	}
+	switch me := uint64(n.opt.ID); {
+	case p.Cluster != [16]byte(n.opt.Cluster):
+	case p.Kind == aoe.ProbeAsk && p.To == me:
+		n.front.AnswerProbe(f, &p)
+	case p.Kind == aoe.ProbeLost && p.To == me:
+		n.macLost(f.Path, p.MAC)
+	case p.Kind == aoe.ProbeAnswer && p.From == me:
+		n.san.Answered(n.now, n.group.State(), f.Path, &p, len(f.Data))
+	}
+	return true
+}
+
+// macLost takes another node's report that frames to a serving MAC do not arrive here.
+func (n *Node) macLost(path int, mac aoe.MAC) {
+	v := n.front.ReceivedAt(path, mac)
+	if !n.san.Lost(n.now, path, mac, v != nil) {
+		return
+	}
+	n.ready.Link = append(n.ready.Link, front.LinkChange{Path: path, All: true})
+	n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot,
+		Text: fmt.Sprintf("frames to %v do not arrive on SAN path %d: its interface receives everything now (promiscuous mode)", mac, path)})
+}
+
+// rival is the problem that another cluster on the SAN uses our shelf. Initiators take two volumes with one address for one volume with several
+// paths, and send each request to either.
+func rival(shelf uint16) *report.Problem {
+	return &report.Problem{Key: "shelf", Do: "stop one of the two clusters immediately, " +
+		"and create it again with another --shelf",
+		What: fmt.Sprintf("another cluster on this SAN also has shelf number %d: initiators MIX UP the volumes of the two, and their data", shelf)}
+}
+
+// mayCreate returns why no volume may be created in a slot, or nil.
+func mayCreate(w *sanpaths.Watch, nowNs int64, shelf uint16, slot uint8) error {
+	if w.Rival(nowNs) {
+		p := rival(shelf)
+		return errors.New(p.What + "; " + p.Do)
+	}
+	all := w.Others(nowNs)
+	if i := slices.IndexFunc(all, func(o sanpaths.Other) bool { return o.Slot == slot }); i >= 0 {
+		return fmt.Errorf("e%d.%d is taken: another target on this SAN (MAC %s) has that address; stop it, or leave out --slot to get a free one",
+			shelf, slot, all[i].MAC)
+	}
+	return nil
+}

@@ -1,0 +1,101 @@
+package sanpaths
+
+import (
+	"testing"
+
+	"clade/aoe"
+)
+
+// TestAClientThatGetsNoLargeFrame is told from others by what it asks for.
+func TestAClientThatGetsNoLargeFrame(t *testing.T) {
+	mac := aoe.MAC{2, 1}
+	read := func(lba uint64) *aoe.Action { return &aoe.Action{Kind: aoe.ActionRead, LBA: lba, Sectors: 16} }
+	for name, c := range map[string]struct {
+		ask  func(i int) (*aoe.Action, int64) // what comes as the i-th, and how long after the one before
+		lost bool
+	}{
+		"four reads again and again": {func(i int) (*aoe.Action, int64) { return read(uint64(i % 4 * 16)), 100 * ms }, true},
+		"one read again and again":   {func(int) (*aoe.Action, int64) { return read(0), 300 * ms }, true},
+		"always something new":       {func(i int) (*aoe.Action, int64) { return read(uint64(i * 16)), 100 * ms }, false},
+		"something new now and then": {func(i int) (*aoe.Action, int64) {
+			if i%8 == 0 {
+				return read(uint64(10_000 + 16*i)), 100 * ms
+			}
+			return read(uint64(i % 4 * 16)), 100 * ms
+		}, false},
+		"a small file in a loop":         {func(i int) (*aoe.Action, int64) { return read(uint64(i % 4 * 16)), ms }, false},
+		"small reads of the same blocks": {func(int) (*aoe.Action, int64) { return &aoe.Action{Kind: aoe.ActionRead, Sectors: 2}, 100 * ms }, false},
+		"it writes, too": {func(i int) (*aoe.Action, int64) {
+			if i%16 == 15 {
+				return &aoe.Action{Kind: aoe.ActionWrite, Sectors: 16}, 100 * ms
+			}
+			return read(0), 100 * ms
+		}, false},
+	} {
+		var ports Clients
+		now := second
+		for i := range 200 {
+			act, after := c.ask(i)
+			now += after
+			ports.Asked(now, 0, mac, 1, act)
+		}
+		if got := ports.Narrow(now, 1); (len(got) == 1) != c.lost {
+			t.Errorf("%s: %+v", name, got)
+		}
+		if got := ports.Narrow(now+ClientGoneNs, 1); len(got) > 0 {
+			t.Errorf("%s: when it is gone: %+v", name, got)
+		}
+	}
+}
+
+// What clients ask for says whether large frames pass on a path: the owner is asked where two nodes lose each other's.
+func TestClientsShowWhetherLargeFramesPass(t *testing.T) {
+	read := func(lba uint64) *aoe.Action { return &aoe.Action{Kind: aoe.ActionRead, LBA: lba, Sectors: 8} }
+	write := &aoe.Action{Kind: aoe.ActionWrite, Sectors: 8}
+	for name, c := range map[string]struct {
+		ask  func(i int) *aoe.Action
+		want int
+	}{
+		"reads go on":          {func(i int) *aoe.Action { return read(uint64(i * 8)) }, 1},
+		"writes come":          {func(i int) *aoe.Action { return []*aoe.Action{read(0), write}[i%2] }, 1},
+		"reads are sent again": {func(int) *aoe.Action { return read(0) }, -1},
+		"small requests alone": {func(i int) *aoe.Action { return &aoe.Action{Kind: aoe.ActionRead, LBA: uint64(i), Sectors: 2} }, 0},
+	} {
+		var ports Clients
+		var p port
+		now := second
+		for i := range 20 {
+			now += 100 * ms
+			p.passages[ports.Asked(now, 0, aoe.MAC{2, 1}, 1, c.ask(i))] = now
+		}
+		if got := p.clientsSay(now, 0); got != c.want {
+			t.Errorf("%s: %d", name, got)
+		}
+		if got := p.clientsSay(now+clientsSayNs, 0); got != 0 {
+			t.Errorf("%s: a second later: %d", name, got)
+		}
+	}
+}
+
+func TestReadsProveNothingWhereWritesHaveStopped(t *testing.T) {
+	const lostNs, nowNs = 10 * second, 12 * second
+	for name, c := range map[string]struct {
+		wroteNs int64
+		want    int
+	}{
+		"no host writes":                   {0, 1},
+		"the last write is long ago":       {lostNs - 5*second, 1},
+		"writes stop when probes are lost": {lostNs - 200*ms, 0},
+		"a write has come since":           {lostNs + 200*ms, 1},
+	} {
+		var p port
+		p.passages[PassageWrite], p.passages[PassageRead] = c.wroteNs, nowNs
+		if got := p.clientsSay(nowNs, lostNs); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+		p.passages[PassageRead] += stoppedNs
+		if got := p.clientsSay(nowNs+stoppedNs, lostNs); got != 1 {
+			t.Errorf("%s: reads do not count later on", name)
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package sanpaths
+
+import (
+	"slices"
+
+	"clade/aoe"
+	"clade/cluster/core/wire"
+	"clade/membership"
+)
+
+// Some network cards have room for a few addresses only and silently drop frames to all others. Other nodes notice, because their probes to a serving
+// MAC are lost while those to the port itself arrive. The port is then switched to promiscuous mode. If that does not help, the card is not the
+// cause.
+
+// lostMAC is a serving MAC of this node that another node cannot reach, although it reaches this node's port.
+type lostMAC struct {
+	path   int
+	mac    aoe.MAC
+	cameNs int64 // when a frame to it last arrived; 0: not since the report
+	toldNs int64
+	told   int // number of reports since then, and since the port receives everything
+}
+
+const (
+	lostTold   = 3          // reports after promiscuous mode was switched on until the card is ruled out
+	lostGoneNs = 2 * second // without reports for so long the problem is over
+	lostCameNs = second     // a frame so recent shows that the address works
+
+	// barredNs is how long an unreachable MAC is reported. Its volume has moved meanwhile, so no probe tests it, and the planner does not give it back
+	// for as long (plan.Planner).
+	barredNs = 600 * second
+)
+
+// Lost takes another node's report that frames to a serving MAC do not arrive here; serving: this node serves that MAC now. It reports whether the
+// port has to receive everything from now on.
+func (w *Watch) Lost(nowNs int64, path int, mac aoe.MAC, serving bool) (all bool) {
+	w.lost = slices.DeleteFunc(w.lost, func(l lostMAC) bool { return nowNs-max(l.toldNs, l.cameNs) > lostGoneNs })
+	if !serving {
+		return false
+	}
+	i := slices.IndexFunc(w.lost, func(l lostMAC) bool { return l.path == path && l.mac == mac })
+	if i < 0 {
+		w.lost = append(w.lost, lostMAC{path: path, mac: mac})
+		i = len(w.lost) - 1
+	}
+	l := &w.lost[i]
+	if l.cameNs != 0 && nowNs-l.cameNs < lostCameNs {
+		return false
+	}
+	l.toldNs = nowNs
+	if p := &w.ports[path]; !p.all {
+		p.all = true
+		return true
+	}
+	if l.told++; l.told >= lostTold {
+		w.barred = slices.DeleteFunc(w.barred, func(b lostMAC) bool { return b.path == path && b.mac == mac })
+		w.barred = append(w.barred, *l)
+	}
+	return false
+}
+
+// barredOn returns the serving MACs that could not be reached on a path lately while this node served them.
+func (w *Watch) barredOn(nowNs int64, s *membership.State, path int) (out []wire.UnreachedMAC) {
+	w.barred = slices.DeleteFunc(w.barred, func(b lostMAC) bool { return nowNs-b.toldNs > barredNs || !serves(s, b.path, b.mac) })
+	for _, b := range w.barred {
+		if b.path == path {
+			out = append(out, wire.UnreachedMAC{MAC: b.mac, Age: nowNs - b.toldNs})
+		}
+	}
+	return out
+}
+
+// Misses reports whether some MAC is said to be lost, so that Arrived has to know of frames.
+func (w *Watch) Misses() bool { return len(w.lost) > 0 }
+
+// Arrived notes that a frame to a MAC has arrived: it can be reached.
+func (w *Watch) Arrived(nowNs int64, path int, mac aoe.MAC) {
+	for i := range w.lost {
+		if l := &w.lost[i]; l.path == path && l.mac == mac {
+			l.cameNs, l.told = nowNs, 0
+			w.barred = slices.DeleteFunc(w.barred, func(b lostMAC) bool { return b.path == l.path && b.mac == l.mac })
+		}
+	}
+}
+
+// Unreached reports whether frames to one of these serving MACs, by path, are lost even in promiscuous mode.
+func (w *Watch) Unreached(nowNs int64, macs [][]aoe.MAC) bool {
+	return slices.ContainsFunc(w.lost, func(l lostMAC) bool {
+		return l.told >= lostTold && nowNs-l.toldNs < lostGoneNs && slices.Contains(macs[l.path], l.mac)
+	})
+}

@@ -1,0 +1,254 @@
+// Package sanpaths watches a node's SAN ports: whether each hears the other nodes and is heard, whether large frames and frames to all serving MACs
+// pass, and whether others use the cluster's addresses. It is pure: frames and time come in, frames to send come out.
+//
+// A node has one Watch, however many groups its volumes are divided into. Clients belongs to a group: it sees each request, and tells the Watch only
+// what that shows.
+package sanpaths
+
+import (
+	"slices"
+
+	"clade/aoe"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+const (
+	ms     = int64(1_000_000)
+	second = 1000 * ms
+
+	beaconEveryNs  = 100 * ms
+	maxBeaconPaths = 8 // of one node
+	listenGapNs    = 500 * ms
+)
+
+// Config says who this node is on the SAN.
+type Config struct {
+	Cluster membership.UUID
+	Node    raid.NodeID
+	Shelf   uint16
+	Paths   int
+	MACs    []aoe.MAC // the ports' own, by path; paths without one send nothing
+}
+
+// Watch is what a node knows of its SAN paths (B: L1).
+type Watch struct {
+	cfg      Config
+	ports    []port
+	beaconNs int64
+	seq      uint64
+	heard    []heardBeacon
+	links    links
+	hurryNs  int64 // when a lost probe is repeated; 0: none is lost
+	lost     []lostMAC
+	barred   []lostMAC // see barredOn
+	rivalNs  int64     // last beacon of another cluster that uses our shelf; 0: never
+	others   []Other
+	soughtNs int64 // when this node last looked for other targets; 0: it is due
+}
+
+// New returns a Watch whose ports have no carrier yet.
+func New(cfg Config) Watch { return Watch{cfg: cfg, ports: make([]port, cfg.Paths)} }
+
+// Frame is a frame to send on a path.
+type Frame struct {
+	Path    int
+	Data    []byte
+	Filling int // number of zeros that follow
+}
+
+// heardBeacon is when the last beacon that a node sent on one of its paths was heard, on any path of ours.
+type heardBeacon struct {
+	node raid.NodeID
+	path uint8
+	ns   int64
+	loss loss
+}
+
+type port struct {
+	carrier     bool
+	mtuOK       bool
+	all         bool  // its interface is in promiscuous mode
+	frameBytes  int   // the longest frame that its interface sends; 0: unknown
+	beaconNs    int64 // last beacon of another node; 0: never
+	initiatorNs int64 // last frame of an initiator; 0: never
+	fault       wire.InterfaceFault
+	name        string                 // of the interface that has the fault
+	passages    [PassageNone + 1]int64 // by kind: when a client's request last showed that; 0: never
+}
+
+// Len returns the number of paths.
+func (w *Watch) Len() int { return len(w.ports) }
+
+// Fault records why a path's interface has no carrier, if the cause is not the link.
+func (w *Watch) Fault(path int, fault wire.InterfaceFault, name string) {
+	if path >= 0 && path < len(w.ports) {
+		w.ports[path].fault, w.ports[path].name = fault, name
+	}
+}
+
+// Port says whether a path has carrier, and whether its MTU suffices for the cluster's sector count. It reports whether the carrier has just
+// returned, or was just lost.
+func (w *Watch) Port(path int, carrier, mtuOK bool) (back, lost bool) {
+	if path < 0 || path >= len(w.ports) {
+		return false, false
+	}
+	p := &w.ports[path]
+	if back = carrier && !p.carrier; back {
+		w.soughtNs = 0
+	}
+	lost = p.carrier && !carrier
+	p.carrier, p.mtuOK = carrier, mtuOK
+	return back, lost
+}
+
+// MTU says how many bytes the interface of a path carries after the Ethernet header.
+func (w *Watch) MTU(path, mtu int) {
+	if path >= 0 && path < len(w.ports) && mtu > 0 {
+		w.ports[path].frameBytes = mtu + aoe.EthernetBytes
+	}
+}
+
+// FrameBytes returns the length of the longest frame that a path carries; 0: unknown.
+func (w *Watch) FrameBytes(path int) int { return w.ports[path].frameBytes }
+
+// NextNs is when Step has something to do again.
+func (w *Watch) NextNs() int64 {
+	next := w.beaconNs + beaconEveryNs
+	if w.hurryNs != 0 {
+		next = min(next, w.hurryNs)
+	}
+	return next
+}
+
+// Step returns the frames that are due: a beacon to the other nodes on every path, a search for other targets, and probes.
+func (w *Watch) Step(nowNs int64, s *membership.State) (out []Frame) {
+	if nowNs < w.NextNs() || !s.Initialised() {
+		return nil
+	}
+	if nowNs < w.beaconNs+beaconEveryNs {
+		return w.probe(nowNs, s, nil)
+	}
+	w.beaconNs = nowNs
+	w.seq++
+	for i := range w.ports {
+		if w.sends(i) {
+			b := w.LastBeacon()
+			b.Path = uint8(i)
+			out = append(out, Frame{Path: i, Data: aoe.AppendNodeBeacon(nil, w.cfg.MACs[i], b)})
+		}
+	}
+	return w.probe(nowNs, s, w.seek(nowNs, out))
+}
+
+// LastBeacon returns the beacon that was sent last, without its path. Serving MACs are announced with it too, so that switches learn where they are.
+func (w *Watch) LastBeacon() aoe.NodeBeacon {
+	return aoe.NodeBeacon{Cluster: w.cfg.Cluster, Node: uint64(w.cfg.Node), Seq: w.seq, Shelf: w.cfg.Shelf}
+}
+
+func (w *Watch) sends(path int) bool { return path < len(w.cfg.MACs) && w.ports[path].carrier }
+
+// Beacon takes a frame that may be another node's beacon; ok reports whether it was one. rival reports that another cluster with our shelf number has
+// appeared.
+func (w *Watch) Beacon(nowNs int64, s *membership.State, path int, frame []byte) (ok, rival bool) {
+	b, ok := aoe.ParseNodeBeacon(frame)
+	if !ok {
+		return false, false
+	}
+	if b.Cluster != [16]byte(w.cfg.Cluster) && b.Shelf == w.cfg.Shelf {
+		rival = !w.Rival(nowNs)
+		w.rivalNs = nowNs
+	}
+	node := raid.NodeID(b.Node)
+	if b.Cluster != [16]byte(w.cfg.Cluster) || node == w.cfg.Node {
+		return true, rival
+	}
+	p := &w.ports[path]
+	if nowNs-p.beaconNs > listenGapNs { // the path was silent, as when a switch returns: the other nodes' first beacons may take a moment
+		for i := range w.heard {
+			w.heard[i].ns = nowNs
+		}
+	}
+	p.beaconNs = nowNs
+	if h := w.heardFrom(nowNs, s, node, b.Path); h != nil {
+		h.ns = nowNs
+		h.loss.beacon(b.Seq)
+	}
+	if mac := aoe.MAC(frame[6:12]); int(b.Path) == path && !serves(s, path, mac) { // beacons for masked volumes come from serving MACs
+		w.links.heard(node, path, mac, w.tests(s, node))
+	}
+	return true, rival
+}
+
+// Initiator notes that an initiator was heard on a path.
+func (w *Watch) Initiator(nowNs int64, path int) { w.ports[path].initiatorNs = nowNs }
+
+// heardFrom returns the row of a member's path, and adds it if needed; nil if there is no such member.
+func (w *Watch) heardFrom(nowNs int64, s *membership.State, id raid.NodeID, path uint8) *heardBeacon {
+	for i := range w.heard {
+		if h := &w.heard[i]; h.node == id && h.path == path {
+			return h
+		}
+	}
+	if s.Node(id) == nil || int(path) >= maxBeaconPaths {
+		return nil
+	}
+	w.heard = append(w.heard, heardBeacon{node: id, path: path, ns: nowNs})
+	return &w.heard[len(w.heard)-1]
+}
+
+// Silence returns for how long each other member has not been heard. For a node that was never heard, that counts from the first report.
+func (w *Watch) Silence(nowNs int64, s *membership.State) []wire.SilenceReport {
+	w.heard = slices.DeleteFunc(w.heard, func(h heardBeacon) bool { return s.Node(h.node) == nil })
+	if !slices.ContainsFunc(w.ports, func(p port) bool { return p.carrier && p.mtuOK }) {
+		w.heard = w.heard[:0] // a node that hears nothing proves nothing, and starts anew when it hears again
+		return nil
+	}
+	var out []wire.SilenceReport
+	for i := range s.Nodes {
+		if id := s.Nodes[i].ID; id != w.cfg.Node && !s.Nodes[i].Witness {
+			w.heardFrom(nowNs, s, id, 0)
+		}
+	}
+	for _, h := range w.heard {
+		out = append(out, wire.SilenceReport{Node: h.node, Path: h.path, Ns: nowNs - h.ns, Lost: h.loss.percent, Counts: true, Missed: h.loss.missed()})
+	}
+	return out
+}
+
+// Report returns the state of each path, for the other nodes.
+func (w *Watch) Report(nowNs int64, s *membership.State) []wire.PathReport {
+	age := func(at int64) int64 {
+		if at == 0 {
+			return -1
+		}
+		return nowNs - at
+	}
+	var out []wire.PathReport
+	for i, p := range w.ports {
+		r := wire.PathReport{Carrier: p.carrier, MTUOK: p.mtuOK, BeaconAge: age(p.beaconNs), InitiatorAge: age(p.initiatorNs), Promiscuous: p.all}
+		r.Fault, r.Interface = p.fault, p.name
+		var sinceNs int64
+		r.Full, r.SmallOnly, sinceNs = w.links.on(i, nowNs)
+		r.Clients = p.clientsSay(nowNs, sinceNs)
+		r.Unreached = w.barredOn(nowNs, s, i)
+		out = append(out, r)
+	}
+	return out
+}
+
+// serves reports whether an address serves a volume on a path, whichever node owns the volume.
+func serves(s *membership.State, path int, mac aoe.MAC) bool {
+	v := s.Slot(mac[5]) // see aoe.ServingMAC
+	return v != nil && slices.Contains(servingMACs(s, v, path), mac)
+}
+
+// servingMACs returns a volume's MACs on a path.
+func servingMACs(s *membership.State, v *membership.Volume, path int) []aoe.MAC {
+	out := make([]aoe.MAC, v.Identity.MACsPerPath())
+	for i := range out {
+		out[i] = aoe.ServingMAC([16]byte(s.Cluster), s.Shelf, v.Slot, uint8(path), uint8(i))
+	}
+	return out
+}

@@ -1,0 +1,33 @@
+package core
+
+import (
+	"testing"
+
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// TestAGrowthThatHangsDoesNotStopThePool: it stays as long as the pool has room, and then gives way.
+func TestAGrowthThatHangsDoesNotStopThePool(t *testing.T) {
+	l := newLab(t, 4)
+	l.found()
+	vol := l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 4 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096},
+		Identity: membership.Identity{MACs: 1}, Disks: raid.NewDiskSet(1, 2, 3)}).Volume
+	l.conf(vol)
+	s := l.station(1)
+	s.fill(0, 1024, 1)
+	l.mustSnap(vol, wire.SnapshotCreate, "one")
+	l.box(4).refuse = "not yet"
+	l.must(1, &membership.Grow{Vol: vol, SizeBytes: 20 << 20, Disks: raid.NewDiskSet(2, 3, 4)})
+	l.box(4).kill()
+	if l.pass(2 * poolPatienceNs); !l.conf(vol).Enlarges() {
+		t.Fatal("the growth is over, though the pool has room")
+	}
+	s.fill(0, 1024, 2)
+	l.mustSnap(vol, wire.SnapshotCreate, "two")
+	s.fill(0, 1024, 3)
+	if c := l.conf(vol); c.Enlarges() || c.SizeBytes() != 4<<20 || len(c.Pool.Parts) < 2 {
+		t.Errorf("growth %+v, pool %+v", c.Growth, c.Pool)
+	}
+}

@@ -1,0 +1,359 @@
+package core
+
+import (
+	"bytes"
+	"encoding/hex"
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/aoe"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap/transfer"
+)
+
+// fillSlot is fill for any slot.
+func (s *station) fillSlot(slot uint8, from, to uint64, value byte) {
+	s.lab.t.Helper()
+	for b := from; b < to; b++ {
+		s.got, s.when, s.lab.air = nil, nil, nil
+		s.put(slot, 8*b, value)
+	}
+}
+
+// hourly gives a volume a schedule, and calls write before each of three hourly snapshots. It
+// returns their names.
+func (l *lab) hourly(vol raid.VolumeID, write func(hour byte)) []string {
+	l.t.Helper()
+	for hour := range byte(3) {
+		write(hour)
+		l.setWall(1e12 + int64(hour)*3600_000)
+		l.snap(1, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Hourly: 5}})
+		l.pass(400 * ms)
+	}
+	return l.listed(vol)
+}
+
+func (l *lab) listed(vol raid.VolumeID) []string {
+	l.t.Helper()
+	return snapshotNames(l.mustSnap(vol, wire.SnapshotList, ""))
+}
+
+// reclaimed returns what all nodes have logged about deletions for space.
+func (l *lab) reclaimed() (texts []string) {
+	for _, b := range l.boxes {
+		for _, e := range b.events {
+			if e.Bad && strings.Contains(e.Text, "running out of space") {
+				texts = append(texts, e.Text)
+			}
+		}
+	}
+	return texts
+}
+
+// copyInto begins a copy on top of the newest snapshot, if there is one, and writes
+// to it until it has the given size or is refused.
+func (l *lab) copyInto(vol raid.VolumeID, size, announced uint64) (r wire.AdminReply) {
+	l.t.Helper()
+	q := wire.TransferRequest{Step: wire.StepBegin, NeedBytes: announced,
+		Stream: transfer.Header{ID: [16]byte{1}, Name: "far", Size: l.box(1).node.State().Volume(vol).SizeBytes()}}
+	if list := l.mustSnap(vol, wire.SnapshotList, ""); len(list) > 0 {
+		_, _ = hex.Decode(q.Stream.Base[:], []byte(list[len(list)-1].ID))
+	}
+	step := func(q wire.TransferRequest) wire.AdminReply {
+		return l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &q})
+	}
+	if r = step(q); r.Err != "" {
+		return r
+	}
+	q.Step, q.Gen, q.Data = wire.StepWrite, r.Snapshots.Transfer.Gen, bytes.Repeat([]byte{7}, wire.PieceBytesMax)
+	for at := uint64(0); at < size && r.Err == ""; {
+		q.Spans = []wire.Span{{Offset: at, Bytes: wire.PieceBytesMax}}
+		if r = step(q); r.Err == "" && !r.Snapshots.Transfer.Again {
+			at += wire.PieceBytesMax
+		} else {
+			l.pass(200 * ms)
+		}
+	}
+	return r
+}
+
+// TestOtherVolumesScheduledSnapshotsGiveWay: the oldest one goes, unless an operator has kept it,
+// and no more than necessary.
+func TestOtherVolumesScheduledSnapshotsGiveWay(t *testing.T) {
+	for gone := range 2 {
+		l := newLab(t, 3)
+		l.found()
+		s, other := l.station(1), l.createThin(2, 4<<20)
+		l.createThin(1, 8<<20)
+		names := l.hourly(other, func(hour byte) { s.fillSlot(2, 0, 900, 1+hour) })
+		if gone == 1 {
+			l.mustSnap(other, wire.SnapshotKeep, names[0])
+		}
+		l.crowd(0)
+		s.fill(0, 1600, 1)
+		l.pass(2 * second)
+		if got, want := l.listed(other), []string{names[1-gone], names[2]}; !slices.Equal(got, want) {
+			t.Errorf("the other volume has %v, want %v", got, want)
+		}
+		log := l.reclaimed()
+		if len(log) != 1 || !strings.Contains(log[0], names[gone]) || !strings.Contains(log[0], "e7.1") {
+			t.Errorf("the log says %q", log)
+		}
+		if got := s.read(2, 8*899); got != 3 {
+			t.Errorf("the other volume has %d", got)
+		}
+	}
+}
+
+// TestNoHistoryIsDeletedForNothing: the snapshots of a volume that is only appended to hold no
+// space.
+func TestNoHistoryIsDeletedForNothing(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	s, other := l.station(1), l.createThin(2, 4<<20)
+	l.createThin(1, 2<<20)
+	names := l.hourly(other, func(hour byte) { s.fillSlot(2, 340*uint64(hour), 340*uint64(hour+1), 1) })
+	l.crowd(0)
+	for b := uint64(0); b < 512; b++ {
+		frame := s.write(1, 8*b, 1)
+		l.transmit(nil, frame)
+		l.pass(5 * ms)
+	}
+	l.pass(5 * second)
+	if got := l.listed(other); !slices.Equal(got, names) || !l.box(1).status().Volumes[1].Room.Full {
+		t.Errorf("of %v, %v are left; the full volume has %+v", names, got, l.box(1).status().Volumes[1].Room)
+	}
+}
+
+func TestAnUnfinishedCopyGivesWayFirst(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	s, vol, target := l.station(1), l.createThin(1, 4<<20), l.createThin(2, 16<<20)
+	names := l.hourly(vol, func(hour byte) { s.fill(0, 100, 1+hour) })
+	if r := l.copyInto(target, 14<<20, 0); r.Err != "" {
+		t.Fatal(r.Err)
+	}
+	l.crowd(0)
+	s.fill(0, 1024, 4)
+	if got, log := l.listed(vol), l.reclaimed(); !slices.Equal(got, names) || len(log) != 1 ||
+		!strings.Contains(log[0], "discarding") {
+		t.Errorf("of %v, %v are left; the log says %q", names, got, log)
+	}
+	if r := s.ask(s.readRequest(2, 0)); r.Frame[25] != aoe.ErrRegIncomplete {
+		t.Errorf("a read of the discarded copy ends with error %#x", r.Frame[25])
+	}
+}
+
+func TestACopyThatCannotFitIsRefused(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	target := l.createThin(1, 16<<20)
+	l.crowd(1)
+	r := l.copyInto(target, 0, 15<<20)
+	if r.Code != refusal.NoRoom || !strings.Contains(r.Err, "needs 16 MiB, and only 11 MiB") {
+		t.Errorf("the answer is %+v", r)
+	}
+	l.station(1).expect(0, 1, 0) // it has not begun
+}
+
+// TestACopyLeavesHeadroom: it stops before it pushes another volume past the 90 % alert.
+func TestACopyLeavesHeadroom(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	busy, target := l.createThin(1, 64<<20), l.createThin(2, 16<<20)
+	spacer := l.must(1, &membership.Create{Slot: 3, Name: "spacer", SizeBytes: 4 << 20,
+		Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}}).Volume
+	l.crowd(0)
+	l.copyInto(busy, l.room().AvailableBytes-512<<10, 0) // the quickest way to fill it
+	end := wire.TransferRequest{Step: wire.StepEnd, Gen: 1,
+		Stream: transfer.Header{ID: [16]byte{1}, Name: "full", Size: 64 << 20}}
+	if r := l.snap(2, busy, wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &end}); r.Err != "" {
+		t.Fatal(r.Err)
+	}
+	l.room()
+	l.server(1).node.vols.of(busy).pool.askedNs = l.now + 100*second // the copy asks for the space first
+	l.operate(1, wire.AdminRequest{Kind: "delete", Vol: spacer})
+	l.pass(second)
+	if r := l.copyInto(target, 16<<20, 0); r.Code != refusal.NoRoom {
+		t.Fatalf("the copy ends with %+v", r)
+	}
+	if r := l.room(); r.AvailableBytes < 2<<20 {
+		t.Errorf("the copy has left the other volume %+v", r)
+	}
+}
+
+// TestACopyDeletesNoSnapshot, not even a scheduled one of the volume that receives it.
+func TestACopyDeletesNoSnapshot(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol := l.createThin(1, 16<<20)
+	names := l.hourly(vol, func(byte) {})
+	l.crowd(0)
+	if r := l.copyInto(vol, 16<<20, 0); r.Code != refusal.NoRoom || !slices.Equal(l.listed(vol), names) {
+		t.Errorf("the copy ends with %+v; of %v, %v are left", r, names, l.listed(vol))
+	}
+}
+
+func TestATrimIsNotChargedByItsLength(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.limit(l.createThin(1, 8<<20), 0, 1)
+	p := &pressure{station: l.station(1), depth: 8, sectors: 128, stride: 128, zeros: true, timeoutNs: second}
+	if mbps := p.rate(200*ms) * 128 * aoe.SectorBytes / 1e6; mbps < 100 || p.failed > 0 {
+		t.Errorf("under a limit of 1 MB/s, %.0f MB/s are trimmed; %d requests have failed", mbps, p.failed)
+	}
+}
+
+func TestADeletionRunsWithoutPauses(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	s, vol := l.station(1), l.createThin(1, 1<<40)
+	const leaves, stepLeaves = 1280, 64
+	scatter := func(value byte) {
+		for i := range uint64(leaves) {
+			s.fill(512*i, 512*i+1, value)
+		}
+	}
+	scatter(1)
+	l.mustSnap(vol, wire.SnapshotCreate, "one")
+	scatter(2)
+	list := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotList, Usage: true}).Snapshots.Snapshots[0]
+	used := l.room().UsedBytes
+	l.mustSnap(vol, wire.SnapshotDelete, "one")
+	began := l.now
+	l.until("it is freed", func() bool { return !l.server(1).node.vols.of(vol).Map.Blocks.Snapshots.Deleting() })
+	if took := l.now - began; took >= leaves/stepLeaves*10*ms/2 {
+		t.Errorf("the deletion took %d ms of simulated time", took/ms)
+	}
+	freed, written := used-l.room().UsedBytes, *list.WrittenAfterBytes
+	if *list.FreesBytes != freed || written != leaves*raid.BlockBytes {
+		t.Errorf("%d bytes were freed; the list said %d, and %d written", freed, *list.FreesBytes, written)
+	}
+}
+
+func TestADeletionLeavesTimeForHosts(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	s, vol := l.station(1), l.createThin(1, 1<<40)
+	const leaves, stepLeaves = 640, 64
+	scatter := func(value byte) {
+		for i := range uint64(leaves) {
+			s.fill(512*i, 512*i+1, value)
+		}
+	}
+	scatter(1)
+	l.mustSnap(vol, wire.SnapshotCreate, "one")
+	scatter(2)
+	l.mustSnap(vol, wire.SnapshotDelete, "one")
+	blocks := l.server(1).node.vols.of(vol).Map.Blocks
+	undisturbed := 0 // writes during which no step freed blocks
+	for blocks.Snapshots.Deleting() {
+		free := blocks.Room().Free
+		if s.fill(0, 1, 3); blocks.Room().Free == free {
+			undisturbed++
+		}
+	}
+	if steps := leaves / stepLeaves; undisturbed < steps || undisturbed > 6*steps {
+		t.Errorf("%d writes ran between the %d steps of the deletion", undisturbed, steps)
+	}
+}
+
+func TestRetentionWaitsForATransfer(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol := l.createThin(1, 4<<20)
+	names := l.hourly(vol, func(byte) {})
+	q := wire.TransferRequest{Step: wire.StepChanges}
+	_, _ = hex.Decode(q.Stream.ID[:], []byte(l.mustSnap(vol, wire.SnapshotList, "")[0].ID))
+	l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &q})
+	l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Hourly: 3}})
+	l.setWall(1e12 + 3*3600_000)
+	if l.pass(second); len(l.listed(vol)) != 4 {
+		t.Errorf("while %s is being sent, there are %v", names[0], l.listed(vol))
+	}
+	// Later transfers, such as those of replication, do not hold the snapshot.
+	_, _ = hex.Decode(q.Stream.ID[:], []byte(l.mustSnap(vol, wire.SnapshotList, "")[3].ID))
+	for range 3 {
+		l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &q})
+		l.pass(10 * second)
+	}
+	if slices.Contains(l.listed(vol), names[0]) {
+		t.Errorf("after the transfer, there are %v", l.listed(vol))
+	}
+}
+
+// TestDiscardingWaitsForTheUpgrade: an owner of the previous release would open a discarded copy.
+func TestDiscardingWaitsForTheUpgrade(t *testing.T) {
+	l := newLab(t, 3)
+	l.level = 9
+	l.found()
+	r := l.snap(2, l.createThin(1, 4<<20), wire.SnapshotRequest{Op: wire.SnapshotAbort})
+	if !strings.Contains(r.Err, "clade upgrade finish") {
+		t.Errorf("at level 9: %+v", r)
+	}
+}
+
+// TestAVolumeForACopyStartsClosed: hosts would take its zeros for the snapshot, and a write would
+// make the copy fail.
+func TestAVolumeForACopyStartsClosed(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	c := &membership.Create{Slot: 1, Name: "copy", SizeBytes: 4 << 20, Thin: true,
+		Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}}
+	if c.SetCopyOf(membership.UUID{1}, 9); membership.LevelOf(c) != 9 {
+		t.Errorf("during an upgrade, the command needs level %d", membership.LevelOf(c))
+	}
+	c.SetCopyOf(membership.UUID{1}, 10)
+	vol, s := l.must(1, c).Volume, l.station(1)
+	l.until("the volume is served", func() bool { return l.server(1) != nil })
+	for _, frame := range [][]byte{s.readRequest(1, 0), s.write(1, 0, 1)} {
+		if got := s.ask(frame).Frame[25]; got != aoe.ErrRegIncomplete {
+			t.Fatalf("before the copy, a host's request ends with error %#x", got)
+		}
+	}
+	s.identity(1) // closes the device
+	l.pass(10 * second)
+	if r := l.copyInto(vol, 1<<20, 0); r.Err != "" {
+		t.Fatal(r.Err)
+	}
+	l.endCopy(vol, true)
+	old := l.server(1)
+	old.kill()
+	old.proveDeath()
+	s.put(1, 8, 9)
+	s.expect(0, 1, 7)
+}
+
+// endCopy completes the copy that copyInto has begun.
+func (l *lab) endCopy(vol raid.VolumeID, clone bool) {
+	l.t.Helper()
+	has, _ := l.server(1).node.vols.of(vol).Map.Blocks.Snapshots.Have()
+	end := wire.TransferRequest{Step: wire.StepEnd, Gen: has.Gen, Clone: clone,
+		Stream: transfer.Header{ID: [16]byte{1}, Name: "far", Size: l.box(1).node.State().Volume(vol).SizeBytes()}}
+	if r := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &end}); r.Err != "" {
+		l.t.Fatal(r.Err)
+	}
+}
+
+// TestACompletedCopyDeletesNoSnapshot: only writes of hosts make a volume short of space.
+func TestACompletedCopyDeletesNoSnapshot(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol := l.createThin(1, 16<<20)
+	names := l.hourly(vol, func(byte) {})
+	l.crowd(0)
+	l.copyInto(vol, 16<<20, 0) // until the pool is full
+	l.endCopy(vol, false)
+	l.pass(3 * second)
+	if got := l.listed(vol); !slices.Equal(got, append(names, "far")) {
+		t.Fatalf("of %v, %v are left, although no host has written", names, got)
+	}
+	l.transmit(nil, l.station(1).write(1, 0, 1))
+	if l.pass(3 * second); slices.Contains(l.listed(vol), names[0]) {
+		t.Errorf("a host needs space, and %v are left", l.listed(vol))
+	}
+}

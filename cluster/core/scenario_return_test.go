@@ -1,0 +1,40 @@
+package core
+
+import (
+	"testing"
+
+	"clade/aoe"
+	"clade/membership"
+	"clade/raid/raidtest"
+	"clade/store/raftlog"
+)
+
+// TestANodeReturnsWhileAStrangerLeads: a node that was off has no key for a member that joined meanwhile, so the two have no connection until the log
+// has named that member. When the new member leads, the log comes from there, over another node.
+func TestANodeReturnsWhileAStrangerLeads(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	away := l.box(3)
+	away.kill()
+	stranger := &box{lab: l, id: 4, mac: aoe.MAC{2, 0xEE, 0, 0, 0, 4}, log: raftlog.NewMemory(), volumes: map[volumeAt]*raidtest.Disk{}, carrier: true}
+	l.boxes = append(l.boxes, stranger)
+	l.setCut(3, 4, true)
+	l.must(1, &membership.NodeJoin{Name: "n4", Key: membership.UUID{4},
+		Node: membership.NodeInfo{Addr: "n4:7", Host: "h", MaxFeature: membership.MaxFeatureLevel, SANPaths: 1}})
+	stranger.start(false)
+	l.until("the new node leads", func() bool {
+		for _, b := range l.boxes {
+			if b.node != nil && b != stranger && b.node.group.View().Leader == b.id {
+				b.node.group.TransferLeader(stranger.id)
+			}
+		}
+		return stranger.node.group.View().Leader == stranger.id
+	})
+	away.start(false)
+	l.until("the node that was away knows the new one, and has a lease", func() bool {
+		return away.node.State().Node(stranger.id) != nil && away.node.leaseValidAt(l.now)
+	})
+	if got := away.node.group.View().Leader; got != stranger.id {
+		t.Errorf("node %d leads by now, so this shows nothing", got)
+	}
+}

@@ -1,0 +1,334 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/aoe"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+)
+
+// snap puts a request about snapshots to a node.
+func (l *lab) snap(id raid.NodeID, vol raid.VolumeID, q wire.SnapshotRequest) wire.AdminReply {
+	l.t.Helper()
+	return l.operate(id, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: &q})
+}
+
+// mustSnap is snap for what has to succeed, by the first node that runs. It returns the snapshots of the answer.
+func (l *lab) mustSnap(vol raid.VolumeID, op, name string) []wire.Snapshot {
+	l.t.Helper()
+	i := slices.IndexFunc(l.boxes, func(b *box) bool { return b.node != nil })
+	r := l.snap(l.boxes[i].id, vol, wire.SnapshotRequest{Op: op, Name: name, Force: true})
+	if r.Err != "" {
+		l.t.Fatalf("snapshot %s %s: %s", op, name, r.Err)
+	}
+	return r.Snapshots.Snapshots
+}
+
+// createThin makes a thin volume, 2+1, and waits until it is served.
+func (l *lab) createThin(slot uint8, size uint64) raid.VolumeID {
+	l.t.Helper()
+	r := l.must(1, &membership.Create{Slot: slot, Name: fmt.Sprintf("v%d", slot), SizeBytes: size, Thin: true,
+		Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}})
+	l.until("the volume is served", func() bool { return l.server(slot) != nil })
+	return r.Volume
+}
+
+// setWall sets the wall clocks of all nodes, in ms since 1970.
+func (l *lab) setWall(nowMs int64) {
+	for _, b := range l.boxes {
+		b.node.Machine().WallNs = nowMs*ms - l.now
+	}
+}
+
+// room returns the room of the first volume, once its owner has looked again.
+func (l *lab) room() *report.VolumeRoom {
+	l.t.Helper()
+	l.pass(400 * ms)
+	r := l.server(1).status().Volumes[0].Room
+	if r == nil || !r.Known {
+		l.t.Fatalf("the status has no room: %+v", r)
+	}
+	return r
+}
+
+// fill writes some blocks of slot 1. It keeps no answers: tags are reused.
+func (s *station) fill(from, to uint64, value byte) {
+	s.lab.t.Helper()
+	for b := from; b < to; b++ {
+		s.got, s.when, s.lab.air = nil, nil, nil
+		s.put(1, 8*b, value)
+	}
+}
+
+func (s *station) expect(from, to uint64, value byte) {
+	s.lab.t.Helper()
+	for b := from; b < to; b++ {
+		s.got, s.when, s.lab.air = nil, nil, nil
+		if got := s.read(1, 8*b); got != value {
+			s.lab.t.Fatalf("block %d has %d, not %d", b, got, value)
+		}
+	}
+}
+
+// shut closes slot 1, as a program does.
+func (s *station) shut() {
+	s.lab.t.Helper()
+	s.ask(aoe.AppendATARequest(nil, s.header(1), aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify}))
+}
+
+// unanswered reports whether a request gets no answer for a second.
+func (s *station) unanswered(frame []byte) bool {
+	s.got, s.when = nil, nil
+	for range 10 {
+		s.lab.transmit(nil, frame)
+		s.lab.pass(100 * ms)
+	}
+	return s.answer(frame) == nil
+}
+
+func snapshotNames(list []wire.Snapshot) (out []string) {
+	for _, s := range list {
+		out = append(out, s.Name)
+	}
+	return out
+}
+
+func TestARollbackCanBeUndone(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol, s := l.create(1, 2, 1), l.station(1)
+	if list := l.mustSnap(vol, wire.SnapshotList, ""); len(list) != 0 || l.server(1).node.State().Volume(vol).Pool != nil {
+		t.Fatalf("a plain volume lists %v, or has got a pool for that", list)
+	}
+	s.fill(0, 4, 1)
+	at := l.now
+	l.mustSnap(vol, wire.SnapshotCreate, "one")
+	if took := l.now - at; took > 150*ms {
+		t.Errorf("the first snapshot took %d ms", took/ms)
+	}
+	s.fill(2, 6, 2)
+	if r := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: "one"}); r.Code != refusal.Exists {
+		t.Errorf("the same name again: %+v", r)
+	}
+	if r := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: "one"}); r.Code != refusal.InUse {
+		t.Errorf("a rollback under a host: %+v", r)
+	}
+	s.shut()
+	old := l.server(1)
+	old.kill()
+	old.proveDeath()
+	undo := l.mustSnap(vol, wire.SnapshotRollback, "one")[0].Name
+	s.expect(0, 4, 1)
+	s.expect(4, 6, 0)
+	s.shut()
+	l.mustSnap(vol, wire.SnapshotRollback, undo)
+	s.expect(0, 2, 1)
+	s.expect(2, 6, 2)
+	if size := l.server(1).status().Volumes[0].SizeBytes; size != 8<<20 {
+		t.Errorf("the volume has %d bytes", size)
+	}
+	for _, x := range l.mustSnap(vol, wire.SnapshotList, "") {
+		l.mustSnap(vol, wire.SnapshotDelete, x.Name)
+	}
+	if r := l.room(); r.Snapshots != 0 || r.Deleting || r.UsedBytes > 4*raid.BlockBytes || !r.Safe {
+		t.Errorf("without snapshots, and with four blocks of map: %+v", r)
+	}
+	s.expect(2, 6, 2)
+}
+
+// TestAHostThatMissedARollbackStaysOut, also at the next owner, until it has closed the volume.
+func TestAHostThatMissedARollbackStaysOut(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol, s := l.create(1, 2, 1), l.station(1)
+	s.fill(0, 1, 1)
+	l.mustSnap(vol, wire.SnapshotCreate, "one")
+	s.fill(0, 1, 2)
+	l.mustSnap(vol, wire.SnapshotRollback, "one")
+	for range 2 {
+		if !s.unanswered(s.write(1, 0, 3)) {
+			t.Fatal("its cache was written over the old state")
+		}
+		l.moveTo(vol, 1, l.server(1).id%3+1)
+	}
+	l.station(2).expect(0, 1, 1)
+	if f := aoe.ParseFeatures(l.station(2).identity(1)); f.Rollbacks != 1 {
+		t.Errorf("IDENTIFY says %+v", f)
+	}
+	s.shut()
+	s.fill(0, 1, 4)
+}
+
+// TestNoHostSeesTheVolumeDuringARollback: one that begins to read when Raft has noted the rollback would keep what it reads.
+func TestNoHostSeesTheVolumeDuringARollback(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol, s := l.create(1, 2, 1), l.station(1)
+	s.fill(0, 1, 1)
+	l.mustSnap(vol, wire.SnapshotCreate, "one")
+	s.fill(0, 1, 2)
+	s.shut()
+	b := l.server(1)
+	b.input(func(now int64) {
+		b.node.Admin(now, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: "one"}})
+	})
+	l.until("Raft has noted it", func() bool { return b.node.State().Volume(vol).Rollbacks() == 1 })
+	l.station(2).expect(0, 1, 1)
+}
+
+func TestAThinVolumeTakesRoomAsItIsWritten(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	vol, s := l.createThin(1, 4<<20), l.station(1)
+	first := l.room().PoolBytes
+	s.expect(0, 2, 0)
+	s.fill(0, 300, 1)
+	away := l.box(l.server(1).id%3 + 1)
+	away.kill()
+	away.proveDeath()
+	s.fill(300, 1024, 1)
+	if r := l.room(); r.PoolBytes <= first || r.PoolBytes > 6<<20 || r.UsedBytes < 4<<20 || !r.Safe {
+		t.Errorf("written all over while a disk is away: %+v; it began with %d bytes", r, first)
+	}
+	away.start(true)
+	l.until("the disk is back", func() bool {
+		return len(away.node.State().Volumes) > 0 && len(l.box(away.id%3 + 1).status().Volumes[0].Stale) == 0
+	})
+	l.pass(second)
+	old := l.server(1)
+	if old == away {
+		old = l.box(away.id%3 + 1)
+	}
+	old.kill()
+	old.proveDeath()
+	s.expect(0, 1024, 1)
+	s.fill(0, 1000, 0)
+	if r := l.room(); r.UsedBytes > 32*raid.BlockBytes {
+		t.Errorf("after zeros: %+v", r)
+	}
+	l.must(away.id, &membership.Grow{Vol: vol, SizeBytes: 10 << 40})
+	l.until("it has grown", func() bool { return l.server(1) != nil && l.server(1).status().Volumes[0].SizeBytes == 10<<40 })
+	last := uint64(10<<40/raid.BlockBytes - 1)
+	s.fill(last, last+1, 7)
+	s.expect(last, last+1, 7)
+}
+
+// crowd fills the disks with another volume, but for so many MiB of each.
+func (l *lab) crowd(leftMiB uint64) raid.VolumeID {
+	l.t.Helper()
+	free := l.box(1).status().Disks[0].FreeMiB
+	return l.must(1, &membership.Create{Slot: 9, Name: "other", SizeBytes: 2 * (free - leftMiB) << 20,
+		Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}}).Volume
+}
+
+func (l *lab) roomProblem() string {
+	l.room()
+	s := l.box(1).status()
+	for _, p := range s.Alerts() {
+		if _, stage, ok := strings.Cut(p.Key, "-room-"); ok {
+			if early := stage == "soon" || stage == "75"; early != (s.Health == "healthy") {
+				l.t.Errorf("at the stage %q the cluster is %s", stage, s.Health)
+			}
+			return stage
+		}
+	}
+	return ""
+}
+
+func TestFullDisksHarmNothing(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.setWall(1e12)
+	vol, s := l.createThin(1, 4<<20), l.station(1)
+	other := l.crowd(0)
+	blocks := l.room().AvailableBytes / raid.BlockBytes
+	from := uint64(0)
+	for _, stage := range []struct {
+		percent uint64
+		says    string
+	}{{20, ""}, {22, "soon"}, {76, "75"}, {91, "90"}} {
+		to := blocks * stage.percent / 100
+		if s.fill(from, to, 1); stage.says == "soon" {
+			l.setWall(1e12 + 20*3600_000)
+		}
+		if from = to; l.roomProblem() != stage.says {
+			t.Errorf("at %d %% the status says %q: %+v", stage.percent, l.roomProblem(), l.room())
+		}
+	}
+	s.fill(from, blocks-5, 1) // five blocks have the map
+	next := s.write(1, 8*(blocks-5), 1)
+	if !s.unanswered(next) || l.roomProblem() != "full" {
+		t.Fatalf("a write without room is answered, or the status says %q: %+v", l.roomProblem(), l.room())
+	}
+	s.fill(0, 1, 2)
+	s.expect(1, blocks-5, 1)
+	l.pass(125 * second)
+	if s.got = nil; s.ask(next).Frame[27] == aoe.StatusReady {
+		t.Error("after two minutes a write without room succeeds")
+	}
+	l.operate(1, wire.AdminRequest{Kind: "delete", Vol: other})
+	l.until("the pool has grown", func() bool { return len(l.box(1).node.State().Volume(vol).Pool.Parts) > 1 })
+	if s.fill(blocks-5, 1024, 1); l.roomProblem() != "" {
+		t.Errorf("with room the status says %q", l.roomProblem())
+	}
+}
+
+func TestAScheduleKeepsItsNumberAndGivesWay(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.setWall(1e12)
+	vol, s := l.create(1, 2, 1), l.station(1)
+	l.mustSnap(vol, wire.SnapshotCreate, "mine")
+	if r := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Hourly: 2}}); r.Err != "" {
+		t.Fatal(r.Err)
+	}
+	for hour := range int64(4) {
+		l.setWall(1e12 + hour*3600_000)
+		l.pass(second)
+		l.moveTo(vol, 1, l.server(1).id%3+1)
+	}
+	names := snapshotNames(l.mustSnap(vol, wire.SnapshotList, ""))
+	if len(names) != 3 || names[0] != "mine" || !strings.HasPrefix(names[1], "auto-20010909-03") || !strings.HasPrefix(names[2], "auto-20010909-04") {
+		t.Fatalf("after four hours: %v", names)
+	}
+	l.crowd(0)
+	half := l.room().AvailableBytes / raid.BlockBytes * 6 / 10
+	s.fill(0, half, 1)
+	l.setWall(1e12 + 4*3600_000)
+	l.pass(second)
+	s.fill(0, half, 2) // there is no room for both
+	if names := snapshotNames(l.mustSnap(vol, wire.SnapshotList, "")); names[0] != "mine" || len(names) != 1 {
+		t.Errorf("with full disks: %v", names)
+	}
+}
+
+// TestAPartThatADiskRefusesGoesElsewhere, and snapshots are refused at once where there is no room, or before the upgrade is finished.
+func TestAPartThatADiskRefusesGoesElsewhere(t *testing.T) {
+	l := newLab(t, 4)
+	l.found()
+	l.createThin(1, 4<<20)
+	l.box(4).refuse = "no room" // the emptiest disk
+	l.station(1).fill(0, 1024, 1)
+
+	l = newLab(t, 3)
+	l.found()
+	vol := l.create(1, 2, 1)
+	l.crowd(0)
+	if r := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: "a"}); r.Code != refusal.NoRoom {
+		t.Errorf("without room: %+v", r)
+	}
+
+	l = newLab(t, 3)
+	l.level = 8
+	l.found()
+	if r := l.snap(2, l.create(1, 2, 1), wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: "a"}); !strings.Contains(r.Err, "clade upgrade finish") {
+		t.Errorf("at level 8: %+v", r)
+	}
+}

@@ -1,0 +1,80 @@
+package core
+
+import (
+	"testing"
+
+	"clade/aoe"
+	"clade/cluster/core/front"
+	"clade/membership"
+	"clade/raid"
+)
+
+// TestAFormerReservationRefusesNobody (C18): a machine stands still, and its clock with it, while another host takes the reservation of a
+// strict volume from the next owner. What the machine then says of the reservation, from what it knows, the disks have to confirm.
+func TestAFormerReservationRefusesNobody(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 2, UnitBytes: 4096}, Strict: true})
+	l.until("the volume is served", func() bool { return l.server(1) != nil })
+	x, y := l.station(1), l.station(2)
+	x.ask(aoe.AppendReserveRequest(nil, x.header(1), aoe.ReserveForce, []aoe.MAC{x.mac}))
+	if r := y.ask(y.readRequest(1, 0)); !r.Failed || r.Error != aoe.ErrorReserved {
+		t.Fatalf("reserved for another host: failed %v, error %d", r.Failed, r.Error)
+	}
+	if r := y.ask(aoe.AppendReserveRequest(nil, y.header(1), aoe.ReserveRead, nil)); r.Failed {
+		t.Fatalf("who has the reservation is not told: error %d", r.Error)
+	}
+	owner := l.server(1)
+	owner.paused = true
+	stood := l.now
+	if r := y.ask(aoe.AppendReserveRequest(nil, y.header(1), aoe.ReserveForce, []aoe.MAC{y.mac})); r.Failed {
+		t.Fatalf("the reservation cannot be forced: error %d", r.Error)
+	}
+	y.put(1, 0, 2)
+	l.wakeUnaware(owner, stood, y.readRequest(1, 0), y.write(1, 0, 3), aoe.AppendReserveRequest(nil, y.header(1), aoe.ReserveRead, nil))
+}
+
+// TestAFormerSizeRefusesNobody (C18): the volume grows while the machine stands still, and a host uses the new room.
+func TestAFormerSizeRefusesNobody(t *testing.T) {
+	const sectors = 8 << 20 / 512
+	l := newLab(t, 3)
+	l.found()
+	l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, Strict: true})
+	l.until("the volume is served", func() bool { return l.server(1) != nil })
+	x := l.station(1)
+	if a, _ := aoe.ParseATA(x.ask(x.readRequest(1, sectors)).Frame); a.Feature != aoe.ErrRegNotFound {
+		t.Fatalf("a read beyond the end: error register %#x", a.Feature)
+	}
+	owner := l.server(1)
+	other := owner.id%3 + 1
+	owner.paused = true
+	stood := l.now
+	x.put(1, 0, 2)
+	l.must(other, &membership.Grow{Vol: owner.node.State().Slot(1).ID(), SizeBytes: 16 << 20})
+	l.until("it has grown", func() bool { return l.box(other).node.State().Slot(1).SizeBytes() == 16<<20 })
+	l.wakeUnaware(owner, stood, x.readRequest(1, sectors), x.write(1, sectors, 3))
+}
+
+// wakeUnaware lets a former owner go on as if no time had passed since it stood still, and gives it requests. It must answer none.
+func (l *lab) wakeUnaware(owner *box, stoodNs int64, late ...[]byte) {
+	l.t.Helper()
+	now := l.now
+	l.now = stoodNs + ms
+	owner.paused, owner.held = false, nil
+	if !owner.node.leaseValidAt(l.now) {
+		l.t.Fatal("the former owner knows that its lease is over: the scenario tests nothing")
+	}
+	for _, f := range late {
+		owner.node.Frames(l.now, []front.SANFrame{{RxNs: l.now, Data: f}})
+	}
+	owner.ready()
+	l.now = now
+	l.pass(second)
+	for _, h := range l.air {
+		for _, f := range late {
+			if h.from == owner.id && [4]byte(h.frame[20:24]) == [4]byte(f[20:24]) {
+				l.t.Errorf("the former owner answers command %d by what it knew: error %d", f[19], h.frame[15])
+			}
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/cluster/core/report"
+	"clade/membership"
+)
+
+// TestTwoNodesThatDoNotReachEachOtherAreAProblem: all works over the third, until that stops.
+func TestTwoNodesThatDoNotReachEachOtherAreAProblem(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.create(1, 2, 1)
+	l.pass(2 * second)
+	status := func() *report.Status { return l.box(3).status() }
+	if s := status(); s.Health != "healthy" || !s.Nodes[0].Stop.May || !s.Nodes[1].Stop.May || !s.Nodes[2].Stop.May {
+		t.Fatalf("%s, %+v, %+v", s.Health, s.Problems, s.Nodes)
+	}
+	l.setCut(1, 2, true)
+	l.pass(10 * second)
+	s := status()
+	i := slices.IndexFunc(s.Problems, func(p report.Problem) bool { return p.Key == "apart-1-2" })
+	if i < 0 || s.Health != "degraded" || !strings.Contains(s.Problems[i].Do, "n1 can be reached at n1:7, and n2 at n2:7") {
+		t.Fatalf("%s: %+v", s.Health, s.Problems)
+	}
+	if x := &s.Nodes[2]; x.Stop.May || !strings.Contains(s.StopWarning(x), "before n1 and n2 reach each other: that would stop e7.1") {
+		t.Errorf("%+v: %s", x.Stop, s.StopWarning(x))
+	}
+	l.setCut(1, 2, false)
+	l.until("all is well", func() bool { return status().Health == "healthy" })
+}
+
+// TestAnotherNodeIsDrainedWhileOneIsDown: it serves nothing in the end, and must not be stopped all the same.
+func TestAnotherNodeIsDrainedWhileOneIsDown(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.create(1, 2, 1)
+	l.pass(2 * second)
+	l.box(3).kill()
+	l.until("the volume goes on", func() bool { b := l.server(1); return b != nil && b.id != 3 })
+	old := l.server(1)
+	l.must(1, &membership.SetDraining{Node: old.id, On: true})
+	l.until("the volume is elsewhere", func() bool { b := l.server(1); return b != nil && b != old })
+	l.pass(report.NodeDownNs)
+	s := l.server(1).status()
+	x := s.Node(old.id)
+	if want := "do not stop " + x.Name + " before n3 is back: that would stop e7.1"; x.Owns != 0 || s.StopWarning(x) != want {
+		t.Errorf("%+v, %+v: %q, want %q", x, x.Stop, s.StopWarning(x), want)
+	}
+}
+
+// TestTheNodesThatAreThereAreCountedWithoutALeader: they were started anew, and have no term, so they send no heartbeats.
+func TestTheNodesThatAreThereAreCountedWithoutALeader(t *testing.T) {
+	l := newLab(t, 5)
+	l.found()
+	l.pass(2 * second)
+	for _, b := range l.boxes {
+		b.kill()
+	}
+	l.pass(second)
+	l.box(1).start(true)
+	l.box(2).start(true)
+	l.pass(5 * second)
+	for _, b := range l.boxes[:2] {
+		s := b.status()
+		if len(s.Problems) == 0 || !strings.Contains(s.Problems[0].What, "2 of 5 nodes") || s.Nodes[0].State != "booting" ||
+			s.Nodes[1].State != "booting" || s.Nodes[2].State != "down" {
+			t.Errorf("node %d: %+v", b.id, s.Problems)
+		}
+	}
+}
+
+// TestAllNodesHaveNewAddresses: to start those that run is no help. What is missing is the line with their addresses.
+func TestAllNodesHaveNewAddresses(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	l.pass(2 * second)
+	for _, b := range l.boxes {
+		b.kill()
+	}
+	l.isolate(l.box(1), true)
+	l.box(1).start(true)
+	l.box(1).node.opt.Info.Addr = "10.9.0.1:7"
+	l.pass(5 * second)
+	s := l.box(1).status()
+	i := slices.IndexFunc(s.Problems, func(p report.Problem) bool { return p.Key == "moved" })
+	if i < 0 || !strings.Contains(s.Problems[i].Do, `peers = ["NEW-HOST-OF-n2:7", "NEW-HOST-OF-n3:7"]`) ||
+		strings.Contains(fmt.Sprint(s.Problems), "clade serve") {
+		t.Errorf("%+v", s.Problems)
+	}
+}

@@ -1,0 +1,78 @@
+package core
+
+import (
+	"clade/cluster/core/front"
+	"clade/raid"
+)
+
+// lists are those effects of the last Turn whose memory is used again after the next one.
+type lists struct {
+	frames []front.TxFrame
+	peers  []PeerOut
+	disk   []raid.DiskRequest
+}
+
+// Turn lets the node do what is due, and returns the effects since the last call. nowNs must have been read after the last input returned: for
+// every answer and announcement the serving rule of A.2 is evaluated here, when its content is complete; nothing is checked after that.
+func (n *Node) Turn(nowNs int64) *Effects {
+	n.tick(nowNs)
+	n.Frames(n.now, n.front.Begin())
+	n.runOwners()
+	n.ready.Frames = n.front.Turn(nowNs, n.ready.Frames)
+	if valid, changed := n.front.FollowLease(); changed {
+		text := "the lease is valid"
+		if !valid {
+			text = "the lease is not valid: this node answers no host"
+		}
+		n.ready.event(Event{Kind: EventLease, Text: text})
+		for _, v := range n.vols {
+			if v.Owner != nil && !valid {
+				n.runOwner(v) // the owner lives on, so its requests and proposals must be sent
+			}
+		}
+	}
+	n.takeFront()
+	n.front.HandOver()
+	n.handed = n.ready.Effects
+	out := &n.handed
+	out.Stop = n.group.Stopped()
+	if n.lease.Valid(n.now) {
+		out.UntilNs = n.lease.EndNs()
+	}
+	out.NextNs = n.nextNs()
+	out.RestNs = n.front.RestNs()
+	last := n.free
+	n.free = lists{out.Frames, out.Peers, out.Disk}
+	clear(last.frames) // so that payloads can be freed
+	clear(last.peers)
+	clear(last.disk)
+	n.ready.Effects = Effects{Frames: last.frames[:0], Peers: last.peers[:0], Disk: last.disk[:0]}
+	return out
+}
+
+// nextNs returns when the driver should call Tick. Only a Tick postpones it, never Turn itself, or a node that is always busy would never get a
+// Tick. Writes that wait for group commit are the exception: their time is exact.
+func (n *Node) nextNs() int64 {
+	t := min(n.group.NextTickNs(), n.lease.NextNs(n.opt.HeartbeatNs))
+	l := &n.leader
+	if n.lease.Begun() && l.was != 0 && l.was != n.opt.ID && len(l.deaths) == 0 && len(n.admin.open) == 0 {
+		// This node follows a leader and has nothing to repeat, so Raft's ticks can wait for the next heartbeat or beacon.
+		t = min(n.group.RestNs(), n.lease.NextNs(n.opt.HeartbeatNs), n.san.NextNs())
+		if end := n.lease.EndNs(); end > n.now {
+			t = min(t, end)
+		}
+	}
+	if at := l.giveUpNs(n.group.State(), &n.lease); at != 0 {
+		t = min(t, at)
+	}
+	tick, form := n.front.NextNs()
+	t = min(t, tick)
+	if r := n.leader.revoke.NextNs(); r != 0 {
+		t = min(t, r)
+	}
+	t = max(t, n.tickedNs+ms/2)
+	if form != 0 {
+		t = min(t, form)
+	}
+	return t
+}

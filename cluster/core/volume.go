@@ -1,0 +1,266 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/cluster/core/front"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/owner"
+)
+
+// volume is what a node keeps of one volume, besides what initiators see of it.
+type volume struct {
+	*front.Volume
+	fresh     bool       // new: not yet processed
+	freeEpoch raid.Epoch // the epoch that FreeNs is about
+
+	fence    raid.Epoch       // highest fence of a disk that refused our owner (B: L7)
+	behind   raid.DiskSet     // disks that were too old for our last owner; none once the volume is served
+	scrubbed raid.ScrubStatus // progress of scrubbing when this node last owned it
+	missed   *owner.Missed    // likewise
+	lossy    lossReports
+	keptTo   raid.Epoch // local disks keep shards that are no longer named until the state knows this epoch as active; 0: they keep none
+	making   []making   // shards that local disks make for its growth
+	growsNs  int64      // since when the next epoch will have the new size; 0: it will not
+	turnsNs  int64      // likewise, other places for shards that move
+	pool     poolGrowth
+}
+
+// volumeChanged updates a volume from its replicated state.
+func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
+	old, anew := v.Conf, v.fresh || regrown(v.Conf, mv)
+	if anew {
+		for _, d := range n.disks.open { // it may have left the volume, or not join it after all
+			if v.Conf.AllocatesOn(d) || v.Conf.Data.Member(d) != nil && mv.Data.Member(d) == nil {
+				n.disks.odd = append(n.disks.odd, oddShards{disk: d, Holding: raid.Holding{Vol: v.ID}})
+			}
+		}
+	}
+	n.front.Change(v.Volume, mv, v.fresh)
+	v.fresh = false
+	if !mv.Grows() {
+		v.growsNs = 0
+	} else if v.growsNs == 0 {
+		v.growsNs = max(n.now, 1)
+	}
+	if anew {
+		for _, d := range n.disks.open {
+			n.disks.sendShards(n.group.State(), mv, d)
+		}
+	}
+	n.disks.sendKept(n.group.State(), v)
+	n.disks.growStep(n.now, n.group.State(), v)
+	if v.Owner != nil {
+		v.Owner.SetVolume(n.now, mv.Data)
+		v.followLate(n.now, old)
+		n.front.FollowHandoff(v.Volume)
+		n.passToGrow(v)
+	}
+}
+
+// passToGrow lets an owner here hand the volume over to itself: the next epoch has the new size, or other places for shards that move. Disks that
+// are being refilled, or have just returned, are waited for, because a disk without its new shards would be copied whole. So are the disks that the
+// new part cannot do without.
+func (n *Node) passToGrow(v *volume) {
+	c := v.Conf
+	turns := (c.Planned != nil || len(c.Data.Twins) > 0) && c.NeedsNewEpoch(n.group.State())
+	if !turns {
+		v.turnsNs = 0
+	} else if v.turnsNs == 0 {
+		v.turnsNs = max(n.now, 1)
+	}
+	grows := v.growsNs != 0 && c.GrowsOn(n.reach().And(n.group.State().Working()))
+	turns = turns && n.now-v.turnsNs >= int64(c.Retries)*turnAgainNs
+	if (grows || turns) && v.Owner.Settled(n.now-max(v.growsNs, v.turnsNs) < growPatienceNs) || v.poolTurns(grows) {
+		v.Owner.Release(n.now)
+	}
+	v.poolStep(n.group.State(), n.reach, &n.ready)
+}
+
+// checkOwners creates and ends owners according to the applied state, and notes when a volume became free.
+func (n *Node) checkOwners() {
+	s := n.group.State()
+	n.front.Known.FastMoves, n.front.Known.MovesStopped = s.Moving.Fast, s.Moving.Stopped
+	n.front.Known.Priority = s.Moving.Priority
+	for _, v := range n.vols {
+		d := v.Conf.Data
+		if s.OwnerLives(d) {
+			if d.Owner != n.opt.ID && v.Owner == nil {
+				v.FreeNs = 0
+			}
+		} else if v.FreeNs == 0 || v.freeEpoch != d.Epoch {
+			v.FreeNs, v.freeEpoch = max(n.now, 1), d.Epoch
+		}
+		mine := d.Owner == n.opt.ID && n.lease.Begun() && d.OwnerTerm == n.lease.Term() && d.Released < d.Epoch
+		switch {
+		case v.Owner != nil && (!mine || v.Epoch != d.Epoch):
+			n.dropOwner(v)
+		}
+		if v.missed.Outdated(d) {
+			v.missed = nil
+		}
+		if mine && v.Owner == nil {
+			n.takeOver(v)
+		}
+		if v.Owner != nil && s.Has(membership.CapRecovery) {
+			v.Owner.KeepRosters(n.now)
+			if s.Has(membership.CapDatedRosters) {
+				v.Owner.DateRosters()
+			}
+			if s.Has(membership.CapPlacedRosters) {
+				v.Owner.PlaceRosters()
+			}
+		}
+	}
+}
+
+// takeOver begins to own a volume.
+func (n *Node) takeOver(v *volume) {
+	d := v.Conf.Data
+	cfg := n.opt.Owner
+	cfg.Local, cfg.Scrub = n.disks.open, n.book.scrubbed(v.ID, v.Epoch, v.scrubbed)
+	cfg.Missed, v.missed = v.missed, nil
+	cfg.Seed = n.opt.Seed ^ n.ready.ids.next()*0x9E3779B97F4A7C15
+	if v.FreeNs == 0 || v.freeEpoch+1 != d.Epoch {
+		v.FreeNs = max(n.now, 1) // this node learns only now, with its own takeover, that the former owner has ended
+	}
+	n.front.Take(v.Volume, cfg)
+	n.front.Stats.Takeovers++
+	n.ready.event(Event{Kind: EventTakeover, Volume: v.ID, Slot: v.Conf.Slot, Epoch: d.Epoch})
+	for _, x := range n.disks.open {
+		v.Owner.Connected(n.now, x, true)
+	}
+	s := n.group.State()
+	for _, id := range n.peers.conn {
+		for _, x := range s.DisksOf(id) {
+			v.Owner.Connected(n.now, x, true)
+		}
+	}
+	v.Owner.NodeAlive(n.now, n.peers.alive(n.disks.open, n.group.State()))
+	for i := range s.Nodes {
+		if row := &s.Nodes[i]; !row.Held {
+			v.Owner.NodeDead(n.now, s.DisksOf(row.ID))
+		}
+	}
+}
+
+// dropOwner ends an owner: there is another epoch, or our term is over.
+func (n *Node) dropOwner(v *volume) {
+	v.Owner.SetVolume(n.now, v.Conf.Data)
+	v.Owner.DropQueued(n.now)
+	for _, c := range v.Owner.Turn().Done { // of its last effects, only the ends of requests matter
+		n.front.Finish(v.Volume, c)
+	}
+	v.scrubbed, v.missed = v.Owner.Status().Scrub, v.Owner.Missed()
+	n.front.Drop(v.Volume)
+}
+
+func (n *Node) volumeDeleted(v *volume) {
+	n.disks.streams = slices.DeleteFunc(n.disks.streams, func(s remoteStream) bool { return s.vol == v.ID })
+	n.front.Remove(v.Volume)
+	for _, d := range n.disks.open {
+		if v.Conf.Uses(d) {
+			n.disks.deleteOn(d, v.ID)
+		}
+	}
+}
+
+// runOwners executes the effects of all owners.
+func (n *Node) runOwners() {
+	n.front.Known.WallNs = n.book.machine.WallNs
+	for _, v := range n.vols {
+		if n.front.Step(v.Volume); v.Owner == nil {
+			continue
+		}
+		n.runOwner(v)
+		if n.front.Open(v.Volume) {
+			n.takeFront()
+			n.runOwner(v) // send the writes that waited to the disks now, not at the next tick
+		}
+	}
+	for _, v := range n.vols { // a parent comes before its clones, which may have just given it fetches
+		if v.Map != nil && v.Map.Woken() && (v.Conf.Origin != nil || v.Map.Fetches.Open() > 0) {
+			n.runOwner(v)
+		}
+	}
+	for _, r := range n.disks.gone { // refusals of missing local disks, to the owners here
+		n.routeReply(r)
+	}
+	clear(n.disks.gone)
+	n.disks.gone = n.disks.gone[:0]
+	n.takeFront()
+	n.takeGroup()
+}
+
+// mapTurnsMax bounds the turns that an owner gets at a time for the requests of its block map, which may each lead to the next.
+const mapTurnsMax = 8
+
+// runOwner executes the effects of one owner, and of its block map.
+func (n *Node) runOwner(v *volume) {
+	if v.Map != nil {
+		v.Pump(n.front)
+	}
+	for range mapTurnsMax {
+		if n.ownerTurn(v); v.Map == nil || !v.Pump(n.front) {
+			break
+		}
+	}
+	if n.front.Wants.Any() {
+		n.takeFront()
+	}
+}
+
+func (n *Node) ownerTurn(v *volume) {
+	fx := v.Owner.Turn()
+	for _, r := range fx.Requests {
+		if !v.Conf.HasDeferredShards(r.Env().Disk) {
+			n.routeRequest(r)
+		}
+	}
+	for _, c := range fx.Proposals {
+		_, _ = n.ready.propose(&membership.VolumeCommand{VolumeCommand: c}) // if it is lost the owner repeats it
+	}
+	for _, e := range fx.Events {
+		n.ownerEvent(v, e)
+	}
+	for _, c := range fx.Done {
+		n.front.Finish(v.Volume, c)
+	}
+	for _, f := range fx.Forward {
+		if at, ok := n.peers.receipts.at(v.ID, f.ID); ok {
+			n.front.Forwarded(v.Volume, f, at)
+		}
+	}
+}
+
+func (n *Node) ownerEvent(v *volume, e raid.OwnerEvent) {
+	switch e.Kind {
+	case raid.EventActive:
+		v.Active(n.now)
+	case raid.EventFenced:
+		v.fence = max(v.fence, e.Fence)
+	case raid.EventBehind:
+		v.behind = e.Disks
+	}
+	if e.Kind == raid.EventRepaired && e.Blocks > 0 {
+		n.disks.repairs.add(n.group.State(), e.Disk, e.Blocks)
+	}
+	text := ownerEventText(e)
+	if e.Kind == raid.EventUnreadable {
+		more, tell := v.lossy.report(n.now)
+		if !tell {
+			return
+		}
+		if more > 0 {
+			text += fmt.Sprintf("; %d similar reports were suppressed", more)
+		}
+	}
+	bad := false
+	switch e.Kind {
+	case raid.EventDropped, raid.EventSuspended, raid.EventUnreadable, raid.EventRepaired, raid.EventOdd, raid.EventBehind:
+		bad = true
+	}
+	n.ready.event(Event{Kind: EventVolume, Owner: e.Kind, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch, Disk: e.Disk, Text: text, Bad: bad})
+}

@@ -1,0 +1,188 @@
+package wire
+
+import (
+	"cmp"
+
+	"clade/aoe"
+	"clade/cluster/core/lease"
+	"clade/raid"
+)
+
+// Heartbeat asks for a lease and reports the state of the node.
+type Heartbeat struct {
+	lease.Heartbeat
+	Paths   []PathReport
+	Silent  []SilenceReport `json:",omitempty"` // about every other node; empty: it hears nothing, or runs a release that does not report it
+	Disks   raid.DiskSet    // open on the node itself
+	Reach   raid.DiskSet    // its own open disks, and those of connected peers
+	Peers   []raid.NodeID   // connected peers: they can relay messages to it (B: L2)
+	Volumes []VolumeReport
+	NoRoom  []NoRoomReport `json:",omitempty"` // volumes that cannot grow because a disk of the node refuses
+	Notes   []DiskNote     `json:",omitempty"` // about the node's own disks
+	LogSlow bool           `json:",omitempty"` // its Raft log takes seconds for a write, or longer
+	Room    *Room          `json:",omitempty"` // for its own files, if that is little
+	WallMs  int64          `json:",omitempty"` // its wall clock, since 1970; 0: unknown
+	Release string         `json:",omitempty"` // Options.Release; for people
+
+	Settings *Settings    `json:",omitempty"` // nil: its release does not tell them
+	Links    []LinkReport `json:",omitempty"` // bad connections to other nodes
+
+	Copied  []uint64       `json:",omitempty"` // by disk on the node: up to which index of Raft's log it has a copy of the control state
+	Clients []ClientReport `json:",omitempty"` // hosts whose use of a volume has changed, and some others in turn
+	Load    *Load          `json:",omitempty"` // every two seconds
+
+	Others []OtherReport `json:",omitempty"` // targets outside of the cluster that answer at addresses of its shelf
+	Rival  int64         `json:",omitempty"` // ns since another cluster with the same shelf was heard; 0: none is there
+}
+
+// Room is what is left on the file system of a node's data directory.
+type Room struct {
+	Dir string
+	MiB int64
+}
+
+// NoRoomReport says why a disk refuses to make shards for a volume that grows.
+type NoRoomReport struct {
+	Vol raid.VolumeID
+	Why string
+}
+
+// InterfaceFault is a cause for a missing carrier that is not the cable or the switch.
+type InterfaceFault string
+
+// The faults of a SAN interface.
+const (
+	InterfaceMissing  InterfaceFault = "missing"  // the machine has no such interface
+	InterfaceDisabled InterfaceFault = "disabled" // it is administratively down
+	InterfaceUnusable InterfaceFault = "unusable" // it cannot be opened
+)
+
+// PathReport is one SAN path as its node sees it. Ages are in ns; below 0: never.
+type PathReport struct {
+	Carrier      bool  `json:"carrier"`
+	MTUOK        bool  `json:"mtu_ok"`
+	BeaconAge    int64 `json:"beacon_age_ns"`
+	InitiatorAge int64 `json:"initiator_age_ns"`
+	Full         int   `json:"full_frames"`       // number of nodes with which it exchanges full-size frames
+	SmallOnly    int   `json:"small_frames_only"` // number of nodes with which only small frames pass
+	Clients      int   `json:"clients_full"`      // 1: clients exchange full-size frames with it, -1: those are lost, 0: unknown
+	Promiscuous  bool  `json:"promiscuous"`       // its interface dropped frames to serving MACs, so it is in promiscuous mode
+
+	Fault     InterfaceFault `json:"fault,omitempty"`
+	Interface string         `json:"interface,omitempty"` // the interface that has the fault
+
+	Unreached []UnreachedMAC `json:"unreached,omitempty"` // serving MACs whose frames were lost even so, in the last ten minutes
+}
+
+// UnreachedMAC is a serving MAC that could not be reached at the volume's owner, although its port received other frames.
+type UnreachedMAC struct {
+	MAC aoe.MAC `json:"mac"`
+	Age int64   `json:"age_ns"` // since that was so
+}
+
+// SilenceReport says for how long a node has not heard another node's beacons from one of its paths.
+type SilenceReport struct {
+	Node raid.NodeID
+	Path uint8
+	Ns   int64
+	Lost uint8 `json:",omitempty"` // percent of the beacons that it has sent lately
+
+	Counts bool  `json:",omitempty"` // the sender's release tells Missed
+	Missed uint8 `json:",omitempty"` // of its last 50 beacons
+}
+
+// VolumeReport is an owner's report on its volume, for `clade status` and the leader's decisions.
+type VolumeReport struct {
+	Vol       raid.VolumeID
+	Epoch     raid.Epoch
+	FenceSeen raid.Epoch
+	CalmNs    int64
+	State     raid.OwnerState
+	Suspended string
+	Resync    []raid.ResyncStatus
+	Move      raid.MoveStatus  `json:",omitzero"`
+	Scrub     raid.ScrubStatus // the next owner goes on there
+	Commit    raid.Seq
+	Awaited   raid.AwaitedStatus `json:",omitzero"`
+	Behind    raid.DiskSet       `json:",omitempty"` // it is not served: these disks lack writes that others know of
+	Unreached bool               `json:",omitempty"` // frames to its serving MACs are lost, though other frames arrive
+	Pool      *PoolReport        `json:",omitempty"`
+	Throttle  Throttle           `json:",omitzero"`
+}
+
+// DiskNote is what heartbeats say about a disk of the node, besides what the cluster has agreed on.
+type DiskNote struct {
+	Disk raid.DiskID
+	Path string `json:",omitempty"` // where it is now: names of devices change
+	Err  string `json:",omitempty"` // why the node cannot use it
+	Do   string `json:",omitempty"` // and what to do
+	Cut  bool   `json:",omitempty"` // its cable, controller or power may be the cause
+	Pace
+	OthersUs uint32 `json:",omitempty"` // if the disk is slow: how long other disks take for a write
+	LeftOut  bool   `json:",omitempty"` // volumes do not use it
+
+	Unknown []raid.VolumeID `json:",omitempty"` // see UnknownOn
+	Pieces  []uint64        `json:",omitempty"` // see membership.FreeRuns
+	Room    *DiskRoom       `json:",omitempty"` // nil: its node has yet to tell, or is of an older release
+}
+
+// DiskRoom is what only the disk itself knows of its room.
+type DiskRoom struct {
+	WrittenMiB uint64 `json:",omitempty"` // of its shards, what was ever written
+	UnusedMiB  uint64 `json:",omitempty"` // by how much its device was enlarged after formatting
+	Twice      string `json:",omitempty"` // why long writes are written twice; empty: they are not
+
+	// ByVolume is not sent with each heartbeat. The node sums it over its disks into Load.
+	ByVolume map[raid.VolumeID]raid.ShardUsage `json:"-"`
+}
+
+// PiecesMax bounds DiskNote.Pieces. Where there are more, new volumes are not checked against them.
+const PiecesMax = 64
+
+// Pace is how fast a disk writes.
+type Pace struct {
+	NowUs   uint32 `json:",omitempty"` // how long a durable write takes now; 0: too few writes to tell
+	UsualUs uint32 `json:",omitempty"` // how long it usually takes; 0: not known yet
+}
+
+// ClientReport tells the other nodes of a client, so that the volume's next owner knows it.
+type ClientReport struct {
+	Slot    uint8
+	MAC     aoe.MAC
+	Use     ClientUse
+	Early   bool  `json:",omitempty"` // the sender's cluster has yet to finish an upgrade: see clientTable
+	IO      int64 // age of its last read or write in ns; below 0: none
+	Heard   int64 `json:",omitempty"` // and of its last request of any kind, plus 1; 0: none
+	Paths   uint8
+	Reads   uint64
+	Writes  uint64
+	Resends uint64
+	Plan9   bool `json:",omitempty"` // its tags are made as those of that driver are
+}
+
+// ClientUse says which volume of a slot a host has opened or closed last. Owners change it when they hear the host. Of two nodes' views the one of the
+// later volume is true, then the one of the later owner: a node that was away may return with an old one.
+type ClientUse struct {
+	Vol   raid.VolumeID
+	Epoch raid.Epoch // of the owner that noted it
+	Turn  uint32     // counts the changes
+	// A host's driver and its programs in user space, such as an NBD server, open and close the volume without knowing of each other. Each is using it
+	// from its first I/O until its own IDENTIFY.
+	Driver, Tools bool   `json:",omitempty"`
+	Rollbacks     uint32 `json:",omitempty"` // how many the volume had had
+}
+
+// Open reports whether the host has the volume open.
+func (u ClientUse) Open() bool { return u.Driver || u.Tools }
+
+// Compare tells which of two views of a host is the later one: it is 1 if u is.
+func (u ClientUse) Compare(o ClientUse) int {
+	return cmp.Or(cmp.Compare(u.Vol, o.Vol), cmp.Compare(u.Epoch, o.Epoch), cmp.Compare(u.Turn, o.Turn))
+}
+
+// OtherReport is a target outside of the cluster that answers as a slot of its shelf.
+type OtherReport struct {
+	Slot uint8
+	MAC  aoe.MAC
+	Age  int64 // ns since it was heard
+}

@@ -1,0 +1,63 @@
+// Package wire is what nodes tell each other: the messages, and their form as bytes. It knows nothing of what a node does with them.
+package wire
+
+import (
+	"go.etcd.io/raft/v3/raftpb"
+
+	"clade/cluster/core/lease"
+	"clade/membership"
+	"clade/raid"
+)
+
+// PeerMessage is a message between nodes. Exactly one part is set, besides Relay.
+type PeerMessage struct {
+	Relay *Relay // if set, the message goes from Relay.From to Relay.To, and the receiver passes it on
+
+	Raft          *raftpb.Message
+	Request       raid.DiskRequest
+	Reply         *raid.DiskReply
+	Heartbeat     *Heartbeat
+	HeartbeatAck  *lease.HeartbeatAck
+	Revoke        *lease.RevokeRequest
+	RevokeReply   *lease.RevokeReply
+	Dead          *membership.NodeTerm // proof of death, said by the node's own guardian
+	Admin         *AdminRequest
+	AdminReply    *AdminReply
+	ReleaseVolume *ReleaseVolume
+	Passed        *PassedFrame
+	Fetch         *Fetch
+	Fetched       *Fetched
+
+	Taken func() // called when the receiver no longer uses the message; nil: not needed
+}
+
+// Sent releases the pooled memory of a message that has been copied to a connection.
+func (m *PeerMessage) Sent() {
+	switch {
+	case m.Reply != nil && m.Reply.Done != nil:
+		m.Reply.Done()
+	case m.Fetched != nil && m.Fetched.Done != nil:
+		m.Fetched.Done()
+	}
+}
+
+// Relay marks a Raft or lease message that a third node passes on because the direct connection is broken (B: L2).
+type Relay struct {
+	From, To raid.NodeID
+}
+
+// ReleaseVolume asks an owner to release a volume that is to be deleted.
+type ReleaseVolume struct {
+	Vol   raid.VolumeID
+	Epoch raid.Epoch
+}
+
+// PassedFrame is a frame that came to a volume's former owner after that had admitted the last one. The next owner executes it before it admits any
+// itself, and never later: by then its initiator may have sent it again, and have overwritten what it wrote.
+type PassedFrame struct {
+	Vol   raid.VolumeID
+	Epoch raid.Epoch // the former owner's
+	Path  uint8
+	AgeNs int64
+	Data  []byte
+}

@@ -1,0 +1,155 @@
+package wire
+
+import (
+	"cmp"
+	"encoding/hex"
+
+	"clade/cluster/core/replication"
+	"clade/raid"
+)
+
+// What a SnapshotRequest can ask for.
+const (
+	SnapshotCreate   = "create"
+	SnapshotList     = "list"
+	SnapshotDelete   = "delete"
+	SnapshotRollback = "rollback"
+	SnapshotSchedule = "schedule"
+	SnapshotShow     = "show"
+	SnapshotHide     = "hide"     // no error if it is not shown
+	SnapshotTransfer = "transfer" // of nodes alone
+	SnapshotKeep     = "keep"     // a scheduled snapshot becomes a manual one
+	SnapshotAbort    = "abort"    // discards the unfinished copy, or only the one with ID; no error if there is none
+	SnapshotClone    = "clone"    // creates a clone of a snapshot, or without Name and ID of the live volume
+	SnapshotFlatten  = "flatten"  // starts to make a clone independent of its parent, or cancels that
+)
+
+// SnapshotReplicate asks for SnapshotRequest.Replication. Only nodes send it.
+const SnapshotReplicate = "replicate"
+
+// SnapshotRequest is an AdminRequest of the kind "snapshot". The volume's owner executes it. Nodes repeat it until it is answered, also with the next
+// owner, and it has its effect once.
+type SnapshotRequest struct {
+	Op       string    `json:"op"`
+	Name     string    `json:"name,omitempty"`
+	ID       string    `json:"id,omitempty"`       // delete, rollback, show, hide: instead of the name. Deleting an id that is gone is no error
+	Force    bool      `json:"force,omitempty"`    // rollback: although hosts have the volume open
+	Schedule *Schedule `json:"schedule,omitempty"` // schedule
+	Slot     *int      `json:"slot,omitempty"`     // show
+	Usage    bool      `json:"usage,omitempty"`    // list: also count Snapshot.FreesBytes, which may take a second
+	Cancel   bool      `json:"cancel,omitempty"`   // flatten
+
+	Clone *CloneRequest `json:"clone,omitempty"`
+
+	Transfer *TransferRequest `json:"transfer,omitempty"`
+
+	Replication *replication.Request `json:"replication,omitempty"`
+}
+
+// Called returns what the request calls its snapshot, for people.
+func (q *SnapshotRequest) Called() string { return cmp.Or(q.Name, q.ID) }
+
+// SnapshotReply answers a SnapshotRequest.
+type SnapshotReply struct {
+	// Snapshots are all for list, the oldest first; for create the new one; for rollback the one that keeps the former state.
+	Snapshots  []Snapshot `json:"snapshots"`
+	Schedule   *Schedule  `json:"schedule,omitempty"`    // list, schedule
+	Receiving  *Receiving `json:"receiving,omitempty"`   // list
+	ClonedFrom string     `json:"cloned_from,omitempty"` // list: the id of the snapshot that the volume began as a whole copy of
+
+	// Discarded says that a rollback or an abort has dropped an unfinished copy. Such a rollback
+	// makes no snapshot: Snapshots has the last complete state.
+	Discarded bool `json:"discarded,omitempty"`
+
+	Clone raid.VolumeID `json:"clone,omitempty"` // clone: the new volume
+
+	Transfer *TransferReply `json:"transfer,omitempty"`
+
+	Replication *replication.Reply `json:"replication,omitempty"`
+}
+
+// Snapshot is one moment of a volume.
+type Snapshot struct {
+	Name         string `json:"name"`
+	ID           string `json:"id"` // the same in all copies
+	CreatedMs    int64  `json:"created_ms"`
+	SizeBytes    uint64 `json:"size_bytes"`    // of the volume, then
+	WrittenBytes uint64 `json:"written_bytes"` // room that was taken between the snapshot before it and this one
+	Scheduled    bool   `json:"scheduled"`     // the schedule has taken it, and will delete it
+	Slot         *int   `json:"slot"`          // where it is shown; null: nowhere
+	State        string `json:"state"`         // ready or shown
+
+	Temporary bool `json:"temporary,omitempty"` // it is deleted as soon as nothing pins it
+	Received  bool `json:"received,omitempty"`  // a replica's recovery point, subject to its retention
+
+	// WrittenAfterBytes is the space allocated after this snapshot, until the next one or until
+	// now. FreesBytes is what deleting only this snapshot would free. Both are missing if unknown.
+	WrittenAfterBytes *uint64 `json:"written_after_bytes,omitempty"`
+	FreesBytes        *uint64 `json:"frees_bytes,omitempty"`
+	// PinnedBy says what keeps the snapshot from being deleted: "export", "clone", or an
+	// unfinished "receive".
+	PinnedBy []string `json:"pinned_by,omitempty"`
+	Clones   []string `json:"clones,omitempty"` // names of the volumes that depend on it
+}
+
+// RawID returns the snapshot's id as the block map stores it, or zeros if the id is malformed.
+func (s *Snapshot) RawID() [16]byte {
+	raw, err := hex.DecodeString(s.ID)
+	if err != nil || len(raw) != 16 {
+		return [16]byte{}
+	}
+	return [16]byte(raw)
+}
+
+// Schedule says how many snapshots are taken and kept without an operator.
+type Schedule struct {
+	Hourly uint16 `json:"hourly"`
+	Daily  uint16 `json:"daily"`
+	Weekly uint16 `json:"weekly"`
+	Wait   bool   `json:"wait"` // when the disks are full, the newest one that is older than a day stays, and writes wait
+}
+
+// Off reports whether the schedule takes no snapshots.
+func (s Schedule) Off() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 }
+
+// PoolReport is what the owner of a volume that is thin, or has had snapshots, knows of its room.
+type PoolReport struct {
+	Bytes     uint64   // of the pool, for data and the map
+	FreeBytes uint64   // of these
+	DayBytes  uint64   `json:",omitempty"` // by which the room in use has grown in a day lately
+	Snapshots int      `json:",omitempty"`
+	Scheduled int      `json:",omitempty"` // of these
+	DayOld    int      `json:",omitempty"` // of these, older than a day
+	NewestMs  int64    `json:",omitempty"` // when the newest snapshot was taken
+	Schedule  Schedule `json:",omitzero"`
+	Deleting  bool     `json:",omitempty"` // deleted snapshots still take room
+	Receiving bool     `json:",omitempty"` // it holds an unfinished copy, and is closed to hosts
+	Full      bool     `json:",omitempty"` // writes that need room wait, or fail
+
+	Replication *replication.Report `json:",omitempty"` // nil: it is neither a primary nor a replica
+
+	Parts    int   `json:",omitempty"` // of the pool when this was reported
+	Short    bool  `json:",omitempty"` // hosts are writing, and the pool is nearly full and cannot grow
+	Relieves bool  `json:",omitempty"` // it is deleting snapshots, or has scheduled ones that it can delete
+	Offer    Offer `json:",omitzero"`
+
+	Clone *CloneReport `json:",omitempty"` // nil: the volume is not a clone
+}
+
+// ReclaimStep is a way in which a volume can return space to the disks. The values are part of the
+// format, and lower ones are taken first.
+type ReclaimStep uint8
+
+// The steps.
+const (
+	ReclaimUnused   ReclaimStep = iota + 1 // return the parts of its pool that are free, or are becoming free
+	ReclaimCopy                            // discard its unfinished copy, or cancel its flatten
+	ReclaimSnapshot                        // delete its oldest scheduled snapshot
+	ReclaimPoints                          // give up the recovery points that it holds as a primary
+)
+
+// Offer is the next step that a volume could take for another one that is short of space.
+type Offer struct {
+	Step     ReclaimStep // 0: none
+	OldestMs int64       `json:",omitempty"` // ReclaimSnapshot: when that snapshot was taken
+}

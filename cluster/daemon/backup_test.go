@@ -1,0 +1,142 @@
+package daemon
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"clade/cluster/local/config"
+	"clade/cluster/local/datadir"
+	"clade/cluster/refusal"
+	"clade/raid"
+)
+
+// backUp copies a stopped node's log, and returns what puts the copy in its place.
+func (n *labNode) backUp() (restore func()) {
+	n.lab.t.Helper()
+	path := datadir.LogPath(n.dir)
+	was, err := os.ReadFile(path)
+	if err != nil {
+		n.lab.t.Fatal(err)
+	}
+	return func() {
+		if err := os.WriteFile(path, was, 0o600); err != nil {
+			n.lab.t.Fatal(err)
+		}
+	}
+}
+
+// Two of three directories are restored from a backup, and the third node is down: the two would be a majority that has forgotten a volume, but their
+// disks tell them.
+func TestDirectoriesFromABackupCatchUpFromTheirDisks(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.stopAll()
+	first, second := l.nodes[0].backUp(), l.nodes[1].backUp()
+	for _, n := range l.nodes {
+		n.start()
+	}
+	l.withDisks(3)
+	l.create(1, layout21, 8<<20)
+	for _, n := range l.nodes {
+		n.copied()
+	}
+	l.stopAll()
+	first()
+	second()
+	l.nodes[0].start()
+	l.nodes[1].start()
+	l.nodes[0].until("the volume is served", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Owner != 0 && s.LeaseValid })
+}
+
+// A directory from before the cluster was founded anew is refused, and says what to do.
+func TestADirectoryFromBeforeARecoveryIsRefused(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, 1)
+	l.withDisks(1)
+	n := l.nodes[0]
+	n.copied()
+	l.stopAll()
+	old := t.TempDir()
+	for _, name := range []string{datadir.IdentityFile, datadir.RaftFile, datadir.DisksFile, datadir.ConfigFile} {
+		raw, err := os.ReadFile(filepath.Join(n.dir, name))
+		if err == nil {
+			err = os.WriteFile(filepath.Join(old, name), raw, 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.loses()
+	l.recoverAll(n)
+	l.withDisks(1)
+	n.copied()
+	l.stopAll()
+	cfg, err := config.Load(old)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := Start(Options{Dir: old, Config: cfg, Listener: l.listen("127.0.0.1:0")})
+	if r != nil {
+		r.Stop()
+	}
+	var refused *refusal.Error
+	if !errors.As(err, &refused) {
+		t.Errorf("%v", err)
+	}
+}
+
+// A node whose log is damaged does not start, and says how to go on: the only node of a cluster founds it anew from its disks.
+func TestADamagedLog(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, 1)
+	l.withDisks(1)
+	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
+	n := l.nodes[0]
+	n.copied()
+	l.stopAll()
+	path := datadir.LogPath(n.dir)
+	raw, err := os.ReadFile(path)
+	if err == nil {
+		err = os.WriteFile(path, append(raw[:8192:8192], make([]byte, len(raw)-8192)...), 0o600) // all but the meta pages
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := config.Load(n.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := Start(Options{Dir: n.dir, Config: cfg, Listener: l.listen("127.0.0.1:0")})
+	if r != nil {
+		r.Stop()
+	}
+	var refused *refusal.Error
+	if !errors.As(err, &refused) || refused.Next != "its disks have a metadata backup: clade recover" {
+		t.Errorf("%v", err)
+	}
+	l.recoverAll(n)
+	n.until("the volume is served", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Owner != 0 && s.LeaseValid })
+}
+
+// A disk of another cluster among a node's own says nothing of its directory.
+func TestCopiesOfAnotherClusterAreIgnored(t *testing.T) {
+	own, other := newLab(t, 1, 1), newLab(t, 1, 1)
+	var paths []string
+	for _, l := range []*lab{other, own} {
+		l.withDisks(1)
+		l.nodes[0].copied()
+		paths = append(paths, filepath.Join(l.nodes[0].dir, "disk"))
+	}
+	id := own.nodes[0].r.Identity().Cluster
+	own.stopAll()
+	other.stopAll()
+	if c := newestCopy(t.TempDir(), paths[:1], id); c != nil {
+		t.Errorf("a copy of another cluster counts: %x", c.State.ID())
+	}
+	if c := newestCopy(t.TempDir(), paths, id); c == nil || c.State.ID() != id {
+		t.Errorf("the node's own copy is missed")
+	}
+}

@@ -1,0 +1,50 @@
+package daemon
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"clade/cluster/core/wire"
+	"clade/membership"
+)
+
+// TestABlockedNodeIsCutOff: a stolen machine has the node's key, which proves nothing once the cluster knows the node by another one.
+func TestABlockedNodeIsCutOff(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 0)
+	l.allUp()
+	block := func(key membership.PublicKey) string {
+		c := &membership.NodeKey{Node: 3, Public: key}
+		body, err := json.Marshal(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		reply, err := l.nodes[0].r.Admin(l.within(patience), wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: body})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return reply.Err
+	}
+	if refused := block(membership.PublicKey{}); !strings.Contains(refused, "clade node rekey") {
+		t.Errorf("another node makes a key for node 3: %q", refused)
+	}
+	if refused := block(membership.PublicKey{1, 2, 3}); refused != "" {
+		t.Fatal(refused)
+	}
+	for _, n := range l.nodes[:2] {
+		n.until("no connection to it", func(*Status) bool {
+			there := true
+			_ = n.r.inspect(t.Context(), func(r *Runtime) { there = r.peers.conns[3] != nil })
+			return !there
+		})
+	}
+	l.nodes[2].until("it knows why", func(s *Status) bool {
+		for _, p := range s.Problems {
+			if strings.Contains(p.What, "another key") {
+				return true
+			}
+		}
+		return false
+	})
+}

@@ -1,0 +1,456 @@
+package daemon
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"clade/aoe"
+	"clade/aoe/link"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon/inbox"
+	"clade/cluster/local/clock"
+	"clade/cluster/local/config"
+	"clade/cluster/local/diskformat"
+	"clade/cluster/refusal"
+	"clade/cluster/setup"
+	"clade/integration/need"
+	"clade/membership"
+	"clade/raid"
+	"clade/store/device"
+)
+
+// lab is a cluster whose nodes all run in this process: SAN frames go through a switch in memory, peers over loopback TCP.
+type lab struct {
+	t        *testing.T
+	sw       *link.Switch
+	nodes    []*labNode
+	log      *slog.Logger // of nodes that start from now on; nil: none
+	wrap     func(node int, path string, dev device.Device) device.Device
+	wrapPort func(link.Port) link.Port
+	edit     func(*config.Config) // nil: as they are
+}
+
+// inspect runs look in the core's goroutine.
+func (r *Runtime) inspect(ctx context.Context, look func(*Runtime)) error {
+	return r.inbox.Do(ctx, func() { look(r) })
+}
+
+type labNode struct {
+	lab   *lab
+	index int
+	dir   string
+	addr  string
+	port  *link.SwitchPort
+	r     *Runtime // nil while stopped
+}
+
+const labDiskBytes = 96 << 20
+
+// patience is how long tests wait for what must come. Reaching it is a failure, so it is only long.
+const patience = 3 * time.Minute
+
+// waitsLong skips a test with -short that waits for many seconds, as a node does before it gives up a disk.
+func waitsLong(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("waits for many seconds")
+	}
+}
+
+// newLab founds a cluster of n nodes with one disk each, or none for witnesses, and starts them all.
+func newLab(t *testing.T, n, disks int) *lab {
+	t.Helper()
+	return newLabWith(t, n, disks, nil)
+}
+
+// newLabWith is newLab with a change of the nodes' configurations.
+func newLabWith(t *testing.T, n, disks int, edit func(*config.Config)) *lab {
+	t.Helper()
+	l := &lab{t: t, edit: edit, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	l.stopsAtTheEnd()
+	for i := range n {
+		l.add(i < disks)
+	}
+	return l
+}
+
+// stopsAtTheEnd stops all nodes before their directories go: what is registered first is done last, and that is the directories.
+func (l *lab) stopsAtTheEnd() {
+	l.t.TempDir()
+	l.t.Cleanup(l.stopAll)
+}
+
+// add founds the cluster or joins it, and starts the new node.
+func (l *lab) add(disk bool) *labNode {
+	l.t.Helper()
+	n := &labNode{lab: l, index: len(l.nodes), dir: l.t.TempDir(), addr: need.Port(l.t, "127.0.0.1")}
+	listener := l.listen(n.addr)
+	cfg := n.config()
+	var paths []string
+	if disk {
+		path := filepath.Join(n.dir, "disk")
+		if err := diskformat.MakeFile(path, labDiskBytes); err != nil {
+			l.t.Fatal(err)
+		}
+		paths = append(paths, path)
+	}
+	var err error
+	if len(l.nodes) == 0 {
+		_, err = setup.Init(setup.InitOptions{Dir: n.dir, Cluster: "lab", Shelf: 7, SectorCount: 16, Witness: !disk, Config: cfg, Disks: paths, MTUs: []int{9000}})
+	} else {
+		ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+		defer cancel()
+		_, err = setup.Join(ctx, setup.JoinOptions{Dir: n.dir, Addr: l.door(), Witness: !disk, Config: cfg, Disks: paths, MTUs: []int{9000}})
+	}
+	if err != nil {
+		l.t.Fatalf("node %d: %v", n.index+1, err)
+	}
+	l.nodes = append(l.nodes, n)
+	n.run(listener)
+	return n
+}
+
+func (l *lab) listen(addr string) net.Listener {
+	l.t.Helper()
+	listener, err := net.Listen("tcp", addr)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return listener
+}
+
+func (n *labNode) config() config.Config {
+	c := config.Config{Node: fmt.Sprintf("n%d", n.index+1), Listen: n.addr, Advertise: n.addr,
+		Admin: config.Admin{Socket: filepath.Join(n.lab.t.TempDir(), "s")}}.WithDefaults()
+	c.Timing.Lease = config.Duration(600 * time.Millisecond) // always in full: these nodes have no precedence over other tests
+	if n.lab.edit != nil {
+		n.lab.edit(&c)
+	}
+	return c
+}
+
+// start starts a stopped node again, on its former address.
+func (n *labNode) start() {
+	n.lab.t.Helper()
+	n.run(n.lab.listen(n.addr))
+}
+
+func (n *labNode) run(listener net.Listener) {
+	t := n.lab.t
+	t.Helper()
+	var err error
+	n.port, err = n.lab.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 0, 0, 0, 0, byte(n.index + 1)}, Beacons: true,
+		Filter: &link.Filter{Shelf: 7, Announcements: true}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := config.Load(n.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	opt := Options{Dir: n.dir, Config: cfg, Listener: listener, Ports: []link.Port{n.port}, Log: slog.New(slog.DiscardHandler), FaultSocket: true}
+	if n.lab.wrapPort != nil {
+		opt.Ports[0] = n.lab.wrapPort(n.port)
+	}
+	if os.Getenv("CLADE_TEST_LOG") != "" {
+		opt.Log = slog.New(slog.NewTextHandler(os.Stderr, nil))
+	}
+	if n.lab.log != nil {
+		opt.Log = n.lab.log
+	}
+	if n.lab.wrap != nil {
+		opt.WrapDevice = func(path string, dev device.Device) device.Device { return n.lab.wrap(n.index, path, dev) }
+	}
+	if n.r, err = Start(opt); err != nil {
+		t.Fatalf("node %d: %v", n.index+1, err)
+	}
+}
+
+// kill ends a node at once, without a handoff.
+func (n *labNode) kill() {
+	if n.r != nil {
+		n.r.Stop()
+		n.r = nil
+	}
+}
+
+// stopAll ends all nodes at the same time: none of them lives to see another one's death.
+func (l *lab) stopAll() {
+	for _, n := range l.nodes {
+		if n.r != nil {
+			n.r.begin()
+		}
+	}
+	for _, n := range l.nodes {
+		n.kill()
+	}
+}
+
+// status returns what a node sees.
+func (n *labNode) status() *Status {
+	n.lab.t.Helper()
+	ctx, cancel := context.WithTimeout(n.lab.t.Context(), patience)
+	defer cancel()
+	s, err := n.r.Status(ctx)
+	if err != nil {
+		n.lab.t.Fatalf("status of node %d: %v", n.index+1, err)
+	}
+	return s
+}
+
+// until asks a node for its status until cond holds.
+func (n *labNode) until(what string, cond func(*Status) bool) *Status {
+	n.lab.t.Helper()
+	deadline := time.Now().Add(patience)
+	for {
+		s := n.status()
+		if cond(s) {
+			return s
+		}
+		if time.Now().After(deadline) {
+			n.lab.t.Fatalf("node %d: %s: never; leader %q, lease %t, problems %+v", n.index+1, what, s.LeaderName, s.LeaseValid, s.Problems)
+		}
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+// allUp waits until every node sees every node up and has a lease itself.
+func (l *lab) allUp() {
+	l.t.Helper()
+	for _, n := range l.nodes {
+		n.until("all nodes up", func(s *Status) bool {
+			up := 0
+			for _, x := range s.Nodes {
+				if x.State == "up" {
+					up++
+				}
+			}
+			return up == len(l.nodes) && s.LeaseValid && s.Leader != 0 && n.voters() == len(l.nodes)
+		})
+	}
+}
+
+// voters returns how many nodes vote, in Raft and for leases alike, as a node has applied it; 0 while that changes.
+func (n *labNode) voters() int {
+	n.lab.t.Helper()
+	count := 0
+	err := n.r.inspect(n.lab.t.Context(), func(r *Runtime) {
+		view := r.node.Group().View()
+		for _, m := range view.Members {
+			if !m.Learner {
+				count++
+			}
+		}
+		if v := r.node.State().Voters; v.Joint() || len(v.Cur) != count {
+			count = 0
+		}
+	})
+	if err != nil {
+		n.lab.t.Fatal(err)
+	}
+	return count
+}
+
+func TestThreeNodesFormAClusterAndSurviveTheLossOfOne(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 0)
+	l.allUp()
+	term := l.nodes[0].status().Nodes[2].Term
+	l.nodes[2].kill()
+	l.nodes[0].until("node 3 is down", func(s *Status) bool { return s.Nodes[2].State == "down" && s.LeaseValid && s.Health != "healthy" })
+	l.nodes[2].start()
+	l.allUp()
+	if now := l.nodes[0].status().Nodes[2].Term; now <= term {
+		t.Fatalf("node 3 has term %d after its restart, it had %d before", now, term)
+	}
+}
+
+func TestAKilledLeaderIsReplacedAndItsSuccessorKeepsTheClusterGoing(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 0)
+	l.allUp()
+	lead := l.nodes[0].until("a leader", func(s *Status) bool { return s.Leader != 0 }).Leader
+	l.nodes[lead-1].kill()
+	rest := l.nodes[lead%3]
+	rest.until("another leader", func(s *Status) bool { return s.Leader != 0 && s.Leader != lead && s.LeaseValid })
+	l.nodes[lead-1].start()
+	l.allUp()
+}
+
+func TestJoinSaysWhyItIsRefused(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, 0)
+	l.allUp()
+	free, silent := need.Port(t, "127.0.0.1"), need.Port(t, "127.0.0.1")
+	for _, test := range []struct {
+		name string
+		edit func(*setup.JoinOptions)
+		want any
+	}{
+		{"name in use", func(o *setup.JoinOptions) { o.Config.Node = "n1" }, new(*refusal.Error)},
+		{"address in use", func(o *setup.JoinOptions) { o.Config.Advertise = l.nodes[0].addr }, new(*refusal.Error)},
+		{"MTU too small", func(o *setup.JoinOptions) { o.MTUs = []int{1500} }, new(*refusal.Error)},
+		{"no address", func(o *setup.JoinOptions) { o.Addr = "nowhere" }, new(*refusal.Error)},
+		{"nobody there", func(o *setup.JoinOptions) { o.Addr = silent }, new(*setup.UnreachableError)},
+		{"witness with a disk", func(o *setup.JoinOptions) { o.Disks = []string{"/dev/null"} }, new(*refusal.Error)},
+		{"directory of another node", func(o *setup.JoinOptions) { o.Dir = l.nodes[0].dir }, new(*refusal.Error)},
+	} {
+		opt := setup.JoinOptions{Dir: t.TempDir(), Addr: l.nodes[0].addr, Witness: true, MTUs: []int{9000},
+			Config: config.Config{Node: "n9", Listen: free}}
+		test.edit(&opt)
+		_, err := setup.Join(t.Context(), opt)
+		if err == nil || !errors.As(err, test.want) {
+			t.Errorf("%s: %v; want %T", test.name, err, test.want)
+		}
+	}
+	if got := len(l.nodes[0].status().Nodes); got != 1 {
+		t.Fatalf("%d nodes after joins that were all refused", got)
+	}
+}
+
+func TestASecondProcessOnTheSameDirectoryIsRefused(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, 0)
+	cfg, err := config.Load(l.nodes[0].dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var refused *refusal.Error
+	if _, err := Start(Options{Dir: l.nodes[0].dir, Config: cfg, Listener: l.listen("127.0.0.1:0")}); !errors.As(err, &refused) {
+		t.Fatalf("a second process: %v; want a refusal", err)
+	}
+}
+
+// TestARemovedNodeIsToldSo: one that runs applies its own removal, one that was down learns of it from those that refuse it.
+func TestARemovedNodeIsToldSo(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 4, 0)
+	l.allUp()
+	running, down := l.nodes[2], l.nodes[3]
+	removed := func(s *Status) bool {
+		return len(s.Problems) > 0 && strings.Contains(s.Problems[0].What, "removed from the cluster") && strings.Contains(s.Problems[0].Do, "clade join")
+	}
+	down.kill()
+	for _, id := range []raid.NodeID{4, 3} {
+		if _, err := l.nodes[0].r.proposeCommand(t.Context(), &membership.NodeLeave{Node: id}); err != nil {
+			t.Fatal(err)
+		}
+		l.nodes[0].until("it is out", func(s *Status) bool {
+			return !slices.ContainsFunc(s.Nodes, func(n report.NodeStatus) bool { return n.ID == id })
+		})
+	}
+	running.until("it has applied its own removal, and says so", func(s *Status) bool {
+		knows := false
+		if err := running.r.inspect(t.Context(), func(r *Runtime) { knows = r.node.Removed() != nil }); err != nil {
+			t.Fatal(err)
+		}
+		return knows && removed(s)
+	})
+	_, err := setup.Join(l.within(patience), setup.JoinOptions{Dir: t.TempDir(), Addr: running.r.Addr(), Config: config.Config{Node: "late", Listen: "127.0.0.1:1"}})
+	var refused *refusal.Error
+	if !errors.As(err, &refused) || !strings.Contains(refused.What, "ask a member: n1 ("+l.nodes[0].r.Addr()) {
+		t.Errorf("a join through it: %v", err)
+	}
+	if _, err := running.r.proposeCommand(t.Context(), &membership.Handoff{}); err == nil || !strings.Contains(err.Error(), "ask a member") {
+		t.Errorf("a command to it: %v", err)
+	}
+	running.kill() // it knows as much, and would refuse the other one, too
+	down.start()
+	s := down.until("it says so", removed)
+	if s.Problems[0].Key != "refused-by-1" && s.Problems[0].Key != "refused-by-2" {
+		t.Errorf("nobody refuses it: the test tests nothing: %+v", s.Problems)
+	}
+	l.nodes[0].until("nobody misses them", func(s *Status) bool { return s.Health == "healthy" })
+}
+
+// TestNoNodeIsRemovedThatTheQuorumNeeds: the one that is lost goes first.
+func TestNoNodeIsRemovedThatTheQuorumNeeds(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 0)
+	l.allUp()
+	l.nodes[2].kill()
+	l.nodes[0].until("it is down, and the other one up", func(s *Status) bool { return s.Nodes[2].State == "down" && s.Nodes[1].State == "up" })
+	leaves := func(id raid.NodeID) error {
+		r := l.nodes[0].r
+		w, err := inbox.Ask(t.Context(), &r.inbox, func() *report.View { return r.node.View(clock.BootNs()) })
+		if err != nil {
+			t.Fatal(err)
+		}
+		return mayLeave(w, id)
+	}
+	var refused *refusal.Error
+	if err := leaves(2); !errors.As(err, &refused) || !strings.Contains(refused.What, "no quorum") {
+		t.Errorf("the node that still makes a majority: %v", err)
+	}
+	l.nodes[0].until("the one that is lost may leave", func(*Status) bool { return leaves(3) == nil }) // not while node 2 is silent for a moment
+}
+
+// TestNothingInTheStatusIsNull: scripts go through its lists without asking whether there are any.
+func TestNothingInTheStatusIsNull(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 4<<20)
+	n := l.nodes[0]
+	all := []*Status{n.until("all is well", func(s *Status) bool { return s.Health == "healthy" && len(s.Volumes) == 1 })}
+	l.stopAll()
+	cfg, err := config.Load(n.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.r, err = Start(Options{Dir: n.dir, Config: cfg, Listener: l.listen(n.addr), Log: slog.New(slog.DiscardHandler)}) // and without a SAN
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range append(all, n.status()) {
+		raw, err := json.MarshalIndent(s, "", " ")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, line := range strings.Split(string(raw), "\n") {
+			if strings.Contains(line, ": null") {
+				t.Error(line)
+			}
+		}
+	}
+}
+
+// TestAProblemThatComesBackIsNew, however long ago somebody saw it last.
+func TestAProblemThatComesBackIsNew(t *testing.T) {
+	waitsLong(t)
+	t.Parallel()
+	l := newLab(t, 3, 0)
+	l.allUp()
+	n := l.nodes[0]
+	down := func(s *Status) bool { return s.Nodes[2].State == "down" }
+	age := func(s *Status) time.Duration { return time.Duration(s.NowMs-s.SinceMs["node-3"]) * time.Millisecond }
+	l.nodes[2].kill()
+	n.until("it is old", func(s *Status) bool { return down(s) && age(s) > 1500*time.Millisecond })
+	for up := 1500 * time.Millisecond; ; up *= 2 { // on a busy machine it takes longer until node 1 has seen it up
+		l.nodes[2].start()
+		for !l.nodes[2].status().LeaseValid { // nobody asks node 1 for its status meanwhile
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(up)
+		killed := time.Now()
+		l.nodes[2].kill()
+		time.Sleep(time.Second) // the first one who asks finds it down
+		got := age(n.until("it is down again", down))
+		if got <= time.Since(killed)+time.Second {
+			return
+		}
+		if up > 20*time.Second {
+			t.Fatalf("it was killed %s ago, and is said to be down for %s", time.Since(killed), got)
+		}
+	}
+}

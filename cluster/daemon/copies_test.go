@@ -1,0 +1,100 @@
+package daemon
+
+import (
+	"bytes"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"clade/aoe"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/store"
+	"clade/store/device"
+)
+
+// copied waits until all disks of a node have a copy of the state that it has now.
+func (n *labNode) copied() {
+	n.lab.t.Helper()
+	index := uint64(0)
+	if err := n.r.inspect(n.lab.t.Context(), func(r *Runtime) { index = r.node.Group().Applied() }); err != nil {
+		n.lab.t.Fatal(err)
+	}
+	n.until("its disks have copies of the control state", func(*Status) bool { return n.r.copies.durable.Load() >= index })
+}
+
+// Nobody asks for it: each disk has a copy of the control state soon after that has changed, with what its node needs to be set up as it was.
+func TestEachDiskHasTheControlState(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 8<<20)
+	for _, n := range l.nodes {
+		n.copied()
+	}
+	want := l.nodes[0].r.Identity().Cluster
+	l.stopAll()
+	for _, n := range l.nodes {
+		dev, err := device.OpenFile(filepath.Join(n.dir, "disk"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := store.Look(dev)
+		if err != nil || len(got.Copies) == 0 {
+			t.Fatalf("%d copies, %v", len(got.Copies), err)
+		}
+		c, err := membership.DecodeBackup(got.Copies[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(c.State.Volumes) != 1 || c.State.Volumes[0].Name != "v1" || c.State.Cluster != want || int(c.Writer) != n.index+1 {
+			t.Errorf("node %d: %+v", n.index+1, c)
+		}
+		if !bytes.Contains(c.Setup, []byte(n.addr)) {
+			t.Errorf("node %d: its address is not among its settings: %s", n.index+1, c.Setup)
+		}
+		if err := dev.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestADecisionIsOnDisksWhenItIsTold: of three disks one may fail, so two know of a config string when its setting is answered.
+func TestADecisionIsOnDisksWhenItIsTold(t *testing.T) {
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 8<<20)
+	for _, n := range l.nodes {
+		n.copied()
+	}
+	for i := range 20 {
+		// The owner waits for disks whose nodes it hears, unless they took too long lately.
+		owner, began, before, waits := l.owner(1), time.Now(), uint64(0), false
+		if err := owner.r.inspect(t.Context(), func(r *Runtime) { before, waits = r.node.Group().Applied(), !r.node.CopiesLate() }); err != nil {
+			t.Fatal(err)
+		}
+		for _, x := range owner.status().Nodes {
+			waits = waits && (x.ID == owner.r.id.Node || x.HeardNs >= 0 && x.HeardNs < report.NodeDownNs/2)
+		}
+		set := &aoe.ControlRequest{Kind: aoe.ControlConfigForce, Config: []byte{byte(i)}}
+		if _, err := l.nodes[0].r.Admin(t.Context(), wire.AdminRequest{Kind: "control", Vol: 1, Control: set}); err != nil {
+			t.Fatal(err)
+		}
+		if !waits || time.Since(began) > time.Duration(report.NodeDownNs/2) { // a busy machine: the answer may have left without copies
+			for _, n := range l.nodes {
+				n.copied()
+			}
+			continue
+		}
+		know := 0
+		for _, n := range l.nodes {
+			if n.r.copies.durable.Load() > before {
+				know++
+			}
+		}
+		if know < 2 {
+			t.Fatalf("%d disks know what was answered as number %d", know, i)
+		}
+	}
+}

@@ -1,0 +1,249 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	goruntime "runtime"
+	"time"
+
+	"clade/cluster/core"
+	"clade/cluster/core/wire"
+	"clade/cluster/daemon/disks/runner"
+	"clade/cluster/daemon/inbox"
+	"clade/cluster/daemon/san"
+	"clade/cluster/local/clock"
+	"clade/cluster/mesh"
+	"clade/membership"
+)
+
+// core is the goroutine that owns the node. In each turn it notes the time, passes on the frames that the kernel had received by then and the
+// messages of other goroutines, lets time pass, calls Turn with a fresh clock reading, and executes the effects.
+func (r *Runtime) core() {
+	var watch clock.Watch
+	watch.Look()
+	lookedNs := clock.NearBootNs()
+	for !r.stop.Load() {
+		began := clock.NearBootNs()
+		if began-lookedNs >= jumpLookNs {
+			lookedNs = began
+			if d := watch.Look(); d != 0 {
+				r.log.Warn("wall clock jumped or host was paused; checking the lease with peers",
+					"by", time.Duration(d))
+				r.node.ClockJumped(clock.BootNs())
+			}
+			r.followSlew(clock.SlewPercent())
+			r.node.Machine().WallNs = clock.Wall().UnixNano() - began
+			if bad, ok := r.peers.links.Look(began, r.peers.conns); ok {
+				r.node.Machine().Links = bad
+			}
+			r.disks.Tick(began)
+			r.clients.follow(began)
+		}
+		more := r.turn(began)
+		r.stats.turn(clock.NearBootNs() - began)
+		if err := r.sleep(more); err != nil {
+			r.fail(err)
+		}
+	}
+}
+
+// followSlew tells the node when the host's clock is slewed by more than leases allow for.
+func (r *Runtime) followSlew(percent int64) {
+	if percent == r.slew {
+		return
+	}
+	if r.slew == 0 {
+		r.log.Warn("clock is slewing fast; leases are shortened",
+			"hint", "set maxslewrate 5000 in chrony.conf", "percent", percent)
+	}
+	r.slew = percent
+	r.node.ClockSlewed(clock.BootNs(), percent)
+}
+
+// turn does one turn. It returns whether there is more to do at once.
+func (r *Runtime) turn(began int64) bool {
+	more := r.san.Take(began)
+	r.peers.read()
+	r.disks.Collect()
+	for _, item := range r.inbox.Take() {
+		r.feed(item)
+	}
+	if now := clock.NearBootNs(); now >= r.nextNs {
+		r.node.Tick(now)
+	}
+	r.execute(r.node.Turn(clock.BootNs())) // Turn evaluates the serving rule: nothing may come between it and the sends
+	if items := r.inbox.Take(); len(items) > 0 {
+		// A disk in memory has answered at once.
+		for _, item := range items {
+			r.feed(item)
+		}
+		r.execute(r.node.Turn(clock.BootNs()))
+	}
+	if r.peers.follow(r.node.State()) {
+		r.disks.Follow(r.node.State())
+		r.history.past.follow(r.node.State(), r.peers)
+	}
+	return more || r.inbox.Waiting()
+}
+
+// sleep waits for frames, peers, the inbox, or the node's next tick. If there is more to do at once it does not wait, and only looks for input.
+func (r *Runtime) sleep(more bool) error {
+	now := clock.NearBootNs()
+	wait := min(r.nextNs-now, sleepMaxNs)
+	if more || wait < 0 {
+		wait = 0
+	}
+	if r.woke && wait > 0 {
+		r.woke = false
+		goruntime.Gosched() // let them run first
+	}
+	err := r.san.Sleep(now, wait, r.restNs)
+	if late := clock.NearBootNs() - now - wait; wait > 0 && late > 0 {
+		r.stats.late(late)
+	}
+	return err
+}
+
+// feed passes one item of the inbox to the node.
+func (r *Runtime) feed(item any) {
+	now := clock.NearBootNs()
+	switch x := item.(type) {
+	case mesh.Frames:
+		r.peers.frames(x)
+		x.Conn.Consumed(&x)
+	case *runner.Event:
+		r.disks.Event(now, x)
+	case storageDone:
+		r.stored(now, x)
+	case mesh.Up:
+		r.peers.up(now, x.Conn)
+	case mesh.Down:
+		r.peers.down(now, x)
+	case mesh.Death:
+		r.log.Info("peer process died", "peer", x.Node, "term", x.Term)
+		r.node.Peer(now, x.Node, &wire.PeerMessage{Dead: &membership.NodeTerm{Node: x.Node, Term: x.Term}})
+	case mesh.Copied:
+		r.fail(copied(x))
+	case san.State:
+		r.san.Report(x)
+		r.node.PathInterface(x.Path, x.MTU, x.Fault, x.Interface)
+		r.node.PathState(now, x.Path, x.Carrier, x.MTUOK)
+	case *adminCall:
+		r.callID++
+		x.req.ID = r.callID
+		r.calls[r.callID] = x
+		r.node.Admin(now, x.req)
+	case func():
+		x()
+	default:
+		panic(fmt.Sprintf("runtime: %T in the inbox", item))
+	}
+}
+
+func (r *Runtime) stored(now int64, d storageDone) {
+	if d.err != nil {
+		r.fail(cannotStore(r.opt.Dir, d.err))
+		return
+	}
+	r.stats.commit(d.tookN)
+	if d.seq != 0 {
+		r.node.RaftStored(now, d.seq)
+	}
+	for _, id := range d.meta {
+		r.node.MetaStored(now, id)
+	}
+}
+
+// execute carries out the effects of one Turn.
+func (r *Runtime) execute(rd *core.Effects) {
+	r.san.Send(rd.Frames, rd.UntilNs)
+	r.san.Change(rd.Link)
+	if r.peers.send(rd.Peers) { // before the requests to this node's own disks, which have the shorter way
+		r.woke = true
+	}
+	if len(rd.Disk) > 0 && r.disks.Enqueue(rd.Disk) {
+		r.woke = true
+	}
+	if len(rd.Raft) > 0 || len(rd.Meta) > 0 {
+		r.woke = true
+		r.store.enqueue(rd.Raft, rd.Meta)
+	}
+	if rd.Copy {
+		r.copies.ring()
+	}
+	for _, a := range rd.Admin {
+		if c := r.calls[a.ID]; c != nil {
+			delete(r.calls, a.ID)
+			c.end(a, nil)
+			r.woke = true
+		}
+	}
+	for i := range rd.Events {
+		r.logEvent(&rd.Events[i])
+	}
+	if rd.Stop != nil {
+		r.fail(rd.Stop)
+	}
+	r.nextNs, r.restNs = rd.NextNs, rd.RestNs
+}
+
+// adminCall is an operator's request that waits for its reply.
+type adminCall struct {
+	req   wire.AdminRequest
+	reply chan adminResult // capacity 1
+}
+
+type adminResult struct {
+	reply wire.AdminReply
+	err   error
+}
+
+func (c *adminCall) end(reply wire.AdminReply, err error) { c.reply <- adminResult{reply, err} }
+
+// Admin sends a request to the cluster through this node and waits for the reply. After an error the outcome is unknown; a refusal is in the reply's
+// Err.
+func (r *Runtime) Admin(ctx context.Context, req wire.AdminRequest) (wire.AdminReply, error) {
+	if err := r.addKeys(ctx, &req); err != nil {
+		return wire.AdminReply{Err: err.Error()}, nil
+	}
+	c := &adminCall{req: req, reply: make(chan adminResult, 1)}
+	if !r.inbox.Put(c) {
+		return wire.AdminReply{}, inbox.ErrStopped
+	}
+	select {
+	case res := <-c.reply:
+		return res.reply, res.err
+	case <-ctx.Done():
+		return wire.AdminReply{}, ctx.Err()
+	case <-r.quit:
+		return wire.AdminReply{}, inbox.ErrStopped
+	}
+}
+
+// logEvent writes an event of the node to the log, with the project's fixed keys.
+func (r *Runtime) logEvent(e *core.Event) {
+	args := make([]any, 0, 12)
+	if e.Volume != 0 {
+		args = append(args, "volume", uint64(e.Volume), "slot", e.Slot)
+	}
+	if e.Epoch != 0 {
+		args = append(args, "epoch", uint64(e.Epoch))
+	}
+	if e.Disk != 0 {
+		args = append(args, "disk", uint32(e.Disk))
+	}
+	if e.Node != 0 {
+		args = append(args, "peer", uint64(e.Node))
+	}
+	r.stats.event(e)
+	r.history.add(e)
+	r.history.past.event(e, r.id.Shelf)
+	if e.Kind == core.EventBooted {
+		r.undrain()
+	}
+	if e.Text != "" {
+		args = append(args, "detail", e.Text)
+	}
+	level, text := eventMessage(e)
+	r.log.Log(context.Background(), level, text, args...)
+}

@@ -1,0 +1,242 @@
+package daemon
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/cluster/core/report"
+	"clade/cluster/daemon/disks"
+	"clade/cluster/local/config"
+	"clade/cluster/local/datadir"
+	"clade/membership"
+	"clade/raid"
+)
+
+// addDisk makes a file in the node's directory a disk of it.
+func (n *labNode) addDisk(name string, replace raid.DiskID) (path string, d raid.DiskID) {
+	n.lab.t.Helper()
+	path = filepath.Join(n.dir, name)
+	reply, err := n.r.disks.Add(n.lab.within(patience), disks.AddRequest{Path: path, SizeBytes: 64 << 20, Replace: uint32(replace), Force: replace != 0})
+	if err != nil {
+		n.lab.t.Fatal(err)
+	}
+	return path, raid.DiskID(reply.Disk)
+}
+
+func (n *labNode) removeDisk(d raid.DiskID) {
+	n.lab.t.Helper()
+	if _, err := n.r.proposeCommand(n.lab.within(patience), &membership.DiskRemove{Disk: d}); err != nil {
+		n.lab.t.Fatal(err)
+	}
+}
+
+// listed returns the paths that a node will look for when it starts again.
+func (n *labNode) listed() (paths []string) {
+	n.lab.t.Helper()
+	if err := datadir.ReadJSON(filepath.Join(n.dir, datadir.DisksFile), &paths); err != nil {
+		n.lab.t.Fatal(err)
+	}
+	return paths
+}
+
+// usesJust waits until a node uses these paths, knows of no other, now or after a restart, and misses nothing.
+func (n *labNode) usesJust(paths ...string) {
+	n.lab.t.Helper()
+	n.until("healthy with "+strings.Join(paths, ", "), func(s *Status) bool {
+		for _, d := range s.LocalDisks {
+			if d.State != "open" || !slices.Contains(paths, d.Path) {
+				return false
+			}
+		}
+		return len(s.LocalDisks) == len(paths) && s.Health == "healthy" && s.LeaseValid && slices.Equal(n.listed(), paths)
+	})
+}
+
+// TestAPathIsForgottenWhenTheClusterHasLetGoOfItsDisk: removed or replaced, whether its node ran then or not, and its device is there or not.
+func TestAPathIsForgottenWhenTheClusterHasLetGoOfItsDisk(t *testing.T) {
+	waitsLong(t)
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	n, other := l.nodes[2], l.nodes[0]
+	first := filepath.Join(n.dir, "disk")
+
+	_, d := n.addDisk("removed", 0)
+	n.removeDisk(d)
+	n.usesJust(first)
+
+	for _, there := range []bool{true, false} {
+		path, d := n.addDisk("removed-while-down", 0)
+		n.kill()
+		other.removeDisk(d)
+		if !there {
+			if err := os.Remove(path); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.start()
+		n.usesJust(first)
+		_ = os.Remove(path)
+	}
+
+	lost, d := n.addDisk("lost", 0)
+	n.kill()
+	if err := os.Remove(lost); err != nil {
+		t.Fatal(err)
+	}
+	n.start()
+	n.until("it is missed, and its number known", func(s *Status) bool {
+		return s.LeaseValid && strings.Contains(localDisk(s, lost).Do, fmt.Sprintf("clade disk replace %d ", d))
+	})
+	second, same := n.addDisk("second", d)
+	if same != d {
+		t.Fatalf("disk %d took the place of disk %d", same, d)
+	}
+	n.usesJust(first, second)
+
+	// What is replaced in its own place stays.
+	n.kill()
+	if err := os.WriteFile(second, make([]byte, 64<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n.start()
+	n.until("it is refused", func(s *Status) bool { return s.LeaseValid && localDisk(s, second).State == "absent" })
+	n.addDisk("second", d)
+	n.usesJust(first, second)
+	n.kill()
+	n.start()
+	n.usesJust(first, second)
+}
+
+// TestNoPathIsForgottenWhileADiskIsMissing: it may turn up under that one.
+func TestNoPathIsForgottenWhileADiskIsMissing(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	n := l.nodes[2]
+	first := filepath.Join(n.dir, "disk")
+	second, d := n.addDisk("second", 0)
+	n.kill()
+	l.nodes[0].removeDisk(d)
+	if err := os.Rename(first, first+".away"); err != nil {
+		t.Fatal(err)
+	}
+	n.start()
+	s := n.until("the disk is missed", func(s *Status) bool {
+		return s.LeaseValid && localDisk(s, first).State == "absent" && len(s.Disks) == 3
+	})
+	if x := localDisk(s, second); x.Path == "" || x.Err != "" || !slices.Contains(n.listed(), second) {
+		t.Fatalf("the removed disk's path: %+v, listed %v", x, n.listed())
+	}
+	if err := os.Remove(second); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(first+".away", second); err != nil {
+		t.Fatal(err)
+	}
+	n.kill()
+	n.start()
+	n.until("the disk is found under the other name", func(s *Status) bool { return localDisk(s, second).State == "open" })
+}
+
+// TestAConfiguredPathWhoseDiskIsRemovedIsToBeTakenOutByHand, and it is said where.
+func TestAConfiguredPathWhoseDiskIsRemovedIsToBeTakenOutByHand(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, 1)
+	l.withDisks(1)
+	n := l.nodes[0]
+	path, d := n.addDisk("second", 0)
+	n.kill()
+	cfg, err := config.Load(n.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.Disks = []string{path}
+	if err := config.Save(n.dir, cfg); err != nil {
+		t.Fatal(err)
+	}
+	n.start()
+	l.withDisks(2)
+	n.removeDisk(d)
+	n.until("it is said where to take the path out", func(s *Status) bool {
+		return strings.Contains(localDisk(s, path).Do, filepath.Join(n.dir, datadir.ConfigFile))
+	})
+	cfg.Disks = nil
+	n.kill()
+	if err := config.Save(n.dir, cfg); err != nil {
+		t.Fatal(err)
+	}
+	n.start()
+	n.usesJust(filepath.Join(n.dir, "disk"))
+}
+
+// TestADiskIsMovedToAnotherNode with what it holds, whether its former node runs then or not; that one does not look for it any more.
+func TestADiskIsMovedToAnotherNode(t *testing.T) {
+	waitsLong(t)
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	from, to := l.nodes[2], l.nodes[1]
+	for _, down := range []bool{false, true} {
+		old, d := from.addDisk("moves", 0)
+		gen := from.status().AttachGens[d]
+		path := filepath.Join(to.dir, fmt.Sprintf("moved-%t", down))
+		attach := func() error {
+			_, err := to.r.disks.Add(l.within(patience), disks.AddRequest{Path: path, Attach: uint32(d)})
+			return err
+		}
+		if down {
+			from.kill()
+		} else {
+			copyFile(t, path, filepath.Join(from.dir, "disk"))
+			if err := attach(); err == nil || !strings.Contains(err.Error(), "disk 3 of this cluster") {
+				t.Fatalf("another disk was attached: %v", err)
+			}
+			if _, err := from.r.proposeCommand(l.within(patience), &membership.DiskSetState{Disk: d, Gen: gen, State: membership.DiskDetached}); err != nil {
+				t.Fatal(err)
+			}
+			from.until("it is let go of", func(s *Status) bool { return localDisk(s, old).State == "refused" })
+		}
+		if err := os.Rename(old, path); err != nil {
+			t.Fatal(err)
+		}
+		to.until("it may be attached", func(*Status) bool { return attach() == nil })
+		if down {
+			from.start()
+		}
+		from.usesJust(filepath.Join(from.dir, "disk"))
+		if x := localDisk(to.status(), path); x.State != "open" || x.Disk != d {
+			t.Fatalf("on its new node: %+v", x)
+		}
+		to.until("it is called by its new path", func(s *Status) bool { return s.Disks[d-1].Label == membership.DiskLabel(path) })
+	}
+	to.kill()
+	to.start()
+	to.until("it is known after a restart", func(s *Status) bool { return len(s.LocalDisks) == 3 && s.Health == "healthy" })
+}
+
+// TestStatusSaysHowTheConfigurationWasRead: who wrote it may never see the log.
+func TestStatusSaysHowTheConfigurationWasRead(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, 0)
+	n := l.nodes[0]
+	n.kill()
+	path := filepath.Join(n.dir, datadir.ConfigFile)
+	raw, err := os.ReadFile(path)
+	if err == nil {
+		err = os.WriteFile(path, regexp.MustCompile(`(?m)^scrub = .*`).ReplaceAll(raw, []byte("scrub = 30")), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.start()
+	s := n.until("it leads", func(s *Status) bool { return s.Leader != 0 })
+	if !slices.ContainsFunc(s.Notices, func(p report.Problem) bool { return strings.Contains(p.What, "scrub = 30 has no unit") }) {
+		t.Errorf("notices: %+v", s.Notices)
+	}
+}

@@ -1,0 +1,95 @@
+package disks
+
+import (
+	"time"
+
+	"clade/cluster/core/diskpolicy"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+	"clade/store"
+)
+
+const (
+	// paceWindowNs is how often the node judges the speed of its disks.
+	paceWindowNs = int64(5 * time.Second)
+	// paceTryNs is how often a disk that volumes do not use writes something, to show whether it has recovered.
+	paceTryNs = int64(250 * time.Millisecond)
+)
+
+// noteDisks reports this node's disks to the cluster, and makes volumes do without slow ones. Call it in the core's goroutine.
+func (m *Manager) noteDisks(now int64) {
+	s := m.opt.Node.State()
+	notes := make([]wire.DiskNote, 0, len(m.policy.Disks))
+	for _, d := range m.policy.Disks {
+		used := m.policy.Used
+		if row := s.DiskUUID(d.Ident.UUID); row != nil && row.Node == m.opt.ID.Node && (used(row.ID) == d || used(row.ID) == nil) {
+			note := wire.DiskNote{Disk: row.ID, Path: membership.PathText(d.Path)}
+			note.Err, note.Do = m.trouble(s, d)
+			note.Cut = d.Cut && note.Err != ""
+			note.Unknown = m.opt.Node.UnknownOn(row.ID)
+			if r := m.locals[d].look(s.UsedMiB(row.ID)); r != nil {
+				note.Pieces = r.Pieces
+				note.Room = &wire.DiskRoom{WrittenMiB: r.WrittenMiB, Twice: r.Twice, ByVolume: r.ByVolume}
+				note.Room.UnusedMiB = m.locals[d].size.unusedMiB(now, d.Path, r.FormattedBytes)
+			}
+			notes = append(notes, note)
+		}
+	}
+	m.opt.Node.DiskNotes(notes)
+	if now-m.pacedNs < paceWindowNs {
+		return
+	}
+	m.pacedNs = now
+	us := map[raid.DiskID]uint32{}
+	for id, x := range m.byID {
+		us[id] = x.runner.Pace()
+	}
+	out := m.opt.Node.DiskPace(now, us)
+	for id, x := range m.byID {
+		switch {
+		case out.Has(id) && !x.use.leftOut:
+			x.use.leftOut = true
+			m.tell(id, false, nil, "it is slow: volumes continue without it")
+		case !out.Has(id) && x.use.leftOut && !x.use.full:
+			if has, ok := x.runner.Holdings(); ok {
+				x.use.leftOut = false
+				m.tell(id, true, has, "it is used again")
+			}
+		}
+	}
+}
+
+// room remembers how a disk's room is used, because finding that out takes long for a disk with many shards.
+type room struct {
+	usage *store.Usage // nil: the disk has not been asked yet
+	used  uint64       // what the cluster had placed on the disk then
+	after int          // looks since: the disk may have yet to make or delete these shards
+}
+
+// A disk is asked roomLooks times after something has changed. Then the interval grows with the
+// work: by a second for each roomStepMiB on the disk, up to roomEvery seconds.
+const (
+	roomLooks   = 10
+	roomEvery   = 60
+	roomStepMiB = 16 << 10
+)
+
+// look returns how the disk's room is used now; nil: that is not known.
+func (x *local) look(used uint64) *store.Usage {
+	r := &x.room
+	if x.State != diskpolicy.Open {
+		*r = room{}
+		return nil
+	}
+	if used != r.used {
+		r.used, r.after = used, 0
+	}
+	if r.after++; r.after <= roomLooks || r.after%int(min(2+used/roomStepMiB, roomEvery)) == 0 {
+		if u, ok := x.runner.Usage(); ok {
+			u.Pieces = u.Pieces[:min(len(u.Pieces), wire.PiecesMax)]
+			r.usage = &u
+		}
+	}
+	return r.usage
+}

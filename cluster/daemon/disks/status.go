@@ -1,0 +1,77 @@
+package disks
+
+import (
+	"strconv"
+
+	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"clade/cluster/core/diskpolicy"
+	"clade/cluster/core/report"
+	"clade/membership"
+	"clade/raid"
+)
+
+// Local is one of the node's paths of disks.
+type Local struct {
+	Path   string      `json:"path"`
+	Disk   raid.DiskID `json:"disk,omitempty"`
+	UUID   string      `json:"uuid,omitempty"`
+	State  string      `json:"state"`
+	Queued int         `json:"queued"`
+	Err    string      `json:"err,omitempty"`
+	Do     string      `json:"do,omitempty"`
+}
+
+// List describes the disks. Call it in the core's goroutine.
+func (m *Manager) List() []Local {
+	out := make([]Local, 0, len(m.policy.Disks))
+	for _, s := range m.policy.Disks {
+		d := Local{Path: s.Path, Disk: s.ID, State: s.State.String()}
+		d.Err, d.Do = m.trouble(m.opt.Node.State(), s)
+		if s.Ident.UUID != [16]byte{} {
+			d.UUID = uuid.UUID(s.Ident.UUID).String()
+		}
+		if s.State == diskpolicy.Open {
+			d.Queued = m.locals[s].runner.Depth()
+		}
+		out = append(out, d)
+	}
+	return out
+}
+
+var (
+	upMetric    = prometheus.NewDesc("clade_disk_up", "1 for a disk in use.", []string{"disk", "path"}, nil)
+	queueMetric = prometheus.NewDesc("clade_disk_queue", "Requests that wait for a disk.", []string{"disk"}, nil)
+)
+
+// Metrics returns the disks' metrics. Call it in the core's goroutine.
+func (m *Manager) Metrics() (out []prometheus.Metric) {
+	for _, s := range m.policy.Disks {
+		id, up := strconv.FormatUint(uint64(s.ID), 10), 0.
+		if s.State == diskpolicy.Open {
+			up = 1
+			out = append(out, prometheus.MustNewConstMetric(queueMetric, prometheus.GaugeValue, float64(m.locals[s].runner.Depth()), id))
+		}
+		if up == 1 || !m.policy.LetGo(m.opt.Node.State(), s) {
+			out = append(out, prometheus.MustNewConstMetric(upMetric, prometheus.GaugeValue, up, id, s.Path))
+		}
+	}
+	return out
+}
+
+// Problems reports the disks of this node that do not work, except detached ones, which the cluster's status reports.
+func (m *Manager) Problems() (out []report.Problem) {
+	state := m.opt.Node.State()
+	for _, s := range m.policy.Disks {
+		row := state.DiskUUID(s.Ident.UUID)
+		if what, do := m.trouble(state, s); what != "" && (row == nil || row.State != membership.DiskDetached) {
+			p := report.Problem{Key: report.LocalDiskKey(s.Path), What: "disk " + s.Path + " of this node: " + what, Do: do}
+			if row != nil {
+				p.Cause = report.DiskKey(row.ID) // the whole cluster says so
+			}
+			out = append(out, p)
+		}
+	}
+	return out
+}

@@ -1,0 +1,71 @@
+package daemon
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"clade/aoe/link"
+	"clade/cluster/daemon/disks"
+	"clade/cluster/refusal"
+	"clade/raid"
+)
+
+// TestADrillChangesNothingAtHome: one disk of a mirror is taken to another machine, where somebody founds the cluster anew for practice, and writes. At home the
+// volume was not served meanwhile. The disk is refused until it was served without; then the disk is filled anew.
+func TestADrillChangesNothingAtHome(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 2)
+	l.withDisks(2)
+	l.create(1, raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, 8<<20)
+	ours, theirs := pattern(1<<20, 1), pattern(1<<20, 2)
+	if err := l.open(1).WriteAt(l.within(20*time.Second), ours, 0); err != nil {
+		t.Fatal(err)
+	}
+	n := l.nodes[1]
+	n.copied()
+	l.stopAll()
+
+	away := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	away.stopsAtTheEnd()
+	away.nodes = []*labNode{{lab: away, dir: t.TempDir(), addr: n.addr}}
+	path := filepath.Join(away.nodes[0].dir, "disk")
+	if err := os.Rename(filepath.Join(n.dir, "disk"), path); err != nil {
+		t.Fatal(err)
+	}
+	away.recoverAll(away.nodes[0])
+	if err := away.open(1).WriteAt(l.within(30*time.Second), theirs, 0); err != nil {
+		t.Fatal(err)
+	}
+	away.stopAll()
+
+	n.start()
+	l.nodes[2].start()
+	attach := func() error {
+		_, err := n.r.disks.Add(l.within(20*time.Second), disks.AddRequest{Path: path, Attach: 2})
+		return err
+	}
+	n.until("two of three nodes make a cluster", func(s *Status) bool { return s.LeaseValid && s.Leader != 0 })
+	var refused *refusal.Error
+	if err := attach(); !errors.As(err, &refused) || !strings.Contains(refused.What, `"v1"`) || !strings.Contains(refused.Next, "clade disk replace 2") {
+		t.Fatalf("what was written elsewhere would replace what is here: %v", err)
+	}
+	l.nodes[0].start()
+	n.until("the volume is served without it", func(s *Status) bool {
+		v := volumeIn(s, 1)
+		return v != nil && v.Health == "degraded" && !v.InSync.Has(2)
+	})
+	if err := attach(); err != nil {
+		t.Fatal(err)
+	}
+	n.until("the disk is filled anew", func(s *Status) bool { return volumeIn(s, 1).Health == "healthy" })
+	l.nodes[0].kill()
+	got := make([]byte, len(ours))
+	if err := l.open(1).ReadAt(l.within(30*time.Second), got, 0); err != nil || !bytes.Equal(got, ours) {
+		t.Errorf("the disk does not have what was written at home: %v", err)
+	}
+}

@@ -1,0 +1,63 @@
+package daemon
+
+import (
+	"log/slog"
+
+	"clade/cluster/core"
+	"clade/raid"
+)
+
+var eventMessages = map[core.EventKind]string{
+	core.EventBooted:    "lease term started",
+	core.EventTermEnded: "lease term revoked by the other nodes",
+	core.EventLease:     "lease state changed",
+	core.EventLeader:    "leader elected",
+	core.EventTakeover:  "taking over volume",
+	core.EventVolume:    "volume event",
+	core.EventRaft:      "Raft event",
+	core.EventDecision:  "leader decision",
+	core.EventDropped:   "invalid input dropped",
+	core.EventDisk:      "disk state changed",
+	core.EventRefused:   "node refused by the cluster",
+	core.EventRival:     "shelf conflict on the SAN",
+	core.EventOperator:  "operator command",
+}
+
+var volumeMessages = map[raid.OwnerEventKind]string{
+	raid.EventActive:     "volume active",
+	raid.EventDead:       "volume inactive on this node",
+	raid.EventDropped:    "volume degraded",
+	raid.EventRejoin:     "resync started",
+	raid.EventInSync:     "resync finished",
+	raid.EventSuspended:  "volume suspended",
+	raid.EventResumed:    "volume resumed",
+	raid.EventRepaired:   "blocks repaired",
+	raid.EventUnreadable: "unrecoverable read error",
+	raid.EventReleased:   "volume released for handoff",
+	raid.EventOdd:        "parity mismatch corrected",
+	raid.EventScrubbed:   "scrub finished",
+	raid.EventBehind:     "disks lack committed writes",
+	raid.EventFenced:     "disk fenced by a later epoch",
+}
+
+// eventMessage returns the level and the message of an event's log line. The message contains no
+// variable part, so that operators can filter and count by it.
+func eventMessage(e *core.Event) (slog.Level, string) {
+	message := eventMessages[e.Kind]
+	if m, ok := volumeMessages[e.Owner]; ok {
+		message = m
+	} else if message == "" {
+		message = "cluster event"
+	}
+	switch {
+	case e.Kind == core.EventLeader && e.Node == 0:
+		return slog.LevelWarn, "cluster has no leader"
+	case e.Kind == core.EventRefused, e.Kind == core.EventRival:
+		return slog.LevelError, message
+	case e.Kind == core.EventTermEnded, e.Bad:
+		return slog.LevelWarn, message
+	case e.Kind == core.EventRaft, e.Kind == core.EventDropped:
+		return slog.LevelDebug, message
+	}
+	return slog.LevelInfo, message
+}

@@ -1,0 +1,118 @@
+package daemon
+
+import (
+	"bytes"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"clade/aoe/link"
+	"clade/cluster/daemon/disks"
+	"clade/raid"
+	"clade/store/device"
+)
+
+// TestADiskThatHasFailedComesBackByItself when what ailed it is over; nobody is told to replace one that only lacks room.
+func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
+	var dev atomic.Pointer[device.FaultDevice]
+	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	l.wrap = func(_ int, _ string, d device.Device) device.Device {
+		f := device.NewFaultDevice(d)
+		dev.Store(f)
+		return f
+	}
+	l.stopsAtTheEnd()
+	n := l.add(true)
+	l.withDisks(1)
+	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
+	c := l.open(1)
+	path := filepath.Join(n.dir, "disk")
+	for i, x := range []struct {
+		err    error
+		advice string
+		not    string
+	}{{unix.ENOSPC, "free up space", "replace"}, {unix.EIO, "the node retries the disk", "restart"}} {
+		dev.Load().Set(device.Faults{Write: x.err, Sync: x.err})
+		data, wrote := pattern(64<<10, uint64(i)), make(chan error, 1)
+		go func() { wrote <- c.WriteAt(l.within(patience), data, 0) }()
+		s := n.until("the disk has failed", func(s *Status) bool { return localDisk(s, path).State == "failed" })
+		if do := localDisk(s, path).Do; !strings.Contains(do, x.advice) || strings.Contains(do, x.not) {
+			t.Errorf("%v: %q", x.err, do)
+		}
+		dev.Load().Set(device.Faults{})
+		if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(time.Minute) }); err != nil { // else it takes half a minute
+			t.Fatal(err)
+		}
+		n.until("it is used again", func(s *Status) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
+		got := make([]byte, len(data))
+		if err := <-wrote; err != nil {
+			t.Fatal(err)
+		}
+		if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("what was written meanwhile: %v, equal %t", err, bytes.Equal(got, data))
+		}
+	}
+}
+
+// TestADiskThatRecoversLateLeavesItsSuccessorAlone: while a failed disk is tried again, another takes its number. When the recovery of the first
+// one ends, the second one still gets the requests.
+func TestADiskThatRecoversLateLeavesItsSuccessorAlone(t *testing.T) {
+	t.Parallel()
+	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	var first atomic.Pointer[device.FaultDevice]
+	recovers := make(chan struct{})
+	recoverNow := sync.OnceFunc(func() { close(recovers) })
+	l.wrap = func(node int, path string, d device.Device) device.Device {
+		if node != 2 || filepath.Base(path) != "disk" {
+			return d
+		}
+		f := device.NewFaultDevice(d)
+		if first.CompareAndSwap(nil, f) {
+			return f
+		}
+		return &slowRecovery{f, recovers}
+	}
+	l.stopsAtTheEnd()
+	t.Cleanup(recoverNow) // a node that stops waits for its disks
+	for range 3 {
+		l.add(true)
+	}
+	l.withDisks(3)
+	l.create(1, layout21, 4<<20)
+	n, c := l.nodes[2], l.open(1)
+	path, next := filepath.Join(n.dir, "disk"), filepath.Join(n.dir, "next")
+	first.Load().Set(device.Faults{Write: unix.EIO, Sync: unix.EIO})
+	data := pattern(64<<10, 1)
+	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
+		t.Fatal(err)
+	}
+	n.until("the disk has failed", func(s *Status) bool { return localDisk(s, path).State == "failed" })
+	if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(time.Minute) }); err != nil {
+		t.Fatal(err)
+	}
+	n.until("it is tried again", func(s *Status) bool { return localDisk(s, path).State == "recovering" })
+	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: next, SizeBytes: labDiskBytes, Replace: 3}); err != nil {
+		t.Fatal(err)
+	}
+	healthy := func(s *Status) bool { return volumeIn(s, 1).Health == "healthy" && len(volumeIn(s, 1).InSync) == 3 }
+	n.until("the other disk has the data", healthy)
+	recoverNow()
+	n.until("the first one has recovered", func(s *Status) bool { return localDisk(s, path).State != "recovering" })
+	n.until("this node has forgotten it", func(s *Status) bool { return localDisk(s, path).State == "" })
+	if err := c.WriteAt(l.within(patience), data, 128<<10); err != nil {
+		t.Fatal(err)
+	}
+	if s := n.status(); !healthy(s) || localDisk(s, next).State != "open" {
+		t.Fatalf("the other disk is %+v, the volume %+v", localDisk(s, next), volumeIn(s, 1))
+	}
+	l.nodes[0].kill() // now the other disk is needed
+	got := make([]byte, len(data))
+	if err := c.ReadAt(l.within(patience), got, 128<<10); err != nil || !bytes.Equal(got, data) {
+		t.Fatalf("%v, equal %t", err, bytes.Equal(got, data))
+	}
+}

@@ -1,0 +1,92 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"clade/cluster/core/report"
+	"clade/cluster/local/clock"
+)
+
+const lookEvery = time.Second
+
+// looks remembers since when each problem exists, also while no operator looks, and the newest picture.
+type looks struct {
+	mu    sync.Mutex
+	watch report.Watch
+	paces report.Paces
+	moves report.MoveWatch
+	last  *picture // nil: there is none yet
+}
+
+// picture is the cluster as this node sees it.
+type picture struct {
+	status  *report.Status
+	own     []report.Problem // those that only this process knows: see localProblems
+	notices []report.Problem // likewise
+	filling []report.Filling
+}
+
+// look returns the cluster as this node sees it now. The core only says what it knows, as volumes wait meanwhile. It also runs more, if that is not nil.
+func (r *Runtime) look(ctx context.Context, more func()) (*picture, error) {
+	var view *report.View
+	p := &picture{}
+	err := r.inbox.Do(ctx, func() {
+		view, p.own, p.notices = r.node.View(clock.BootNs()), r.localProblems(), r.localNotices()
+		if more != nil {
+			more()
+		}
+	})
+	if err != nil {
+		return nil, err // the core may still write the others
+	}
+	p.status = report.Judge(view)
+	r.looks.mu.Lock()
+	defer r.looks.mu.Unlock()
+	r.looks.moves.Add(view, p.status)
+	for _, list := range p.lists() {
+		r.looks.watch.Ages(list, view.NowNs)
+	}
+	p.filling = r.looks.paces.Fillings(view.NowNs, p.status.Volumes)
+	return p, nil
+}
+
+func (p *picture) lists() [][]report.Problem {
+	return [][]report.Problem{p.own, p.status.Problems, p.notices, p.status.Notices}
+}
+
+// watchProblems looks once a second.
+func (r *Runtime) watchProblems() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	ticker := time.NewTicker(lookEvery)
+	defer ticker.Stop()
+	for {
+		p, err := r.look(ctx, nil)
+		if err != nil {
+			return // stopping
+		}
+		r.looks.mu.Lock()
+		r.looks.last = p
+		r.looks.watch.Step(clock.BootNs(), p.lists()...)
+		r.looks.paces.Step(clock.BootNs(), p.status.Volumes)
+		r.looks.mu.Unlock()
+		select {
+		case <-ticker.C:
+		case <-r.quit:
+			return
+		}
+	}
+}
+
+// problems returns the cluster's status as of the last second, and the problems that only this node knows.
+func (l *looks) problems(context.Context) (*report.Status, []report.Problem, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.last == nil {
+		return nil, nil, errors.New("this node has just started")
+	}
+	return l.last.status, l.last.own, nil
+}

@@ -1,0 +1,92 @@
+package daemon
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"net/http/httptest"
+	"regexp"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+)
+
+func TestMetricsSayWhatTheOwnerDid(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 8<<20)
+	c, data := l.open(1), pattern(1<<20, 1)
+	for began := time.Now(); ; {
+		owner := l.owner(1)
+		if err := c.WriteAt(l.within(patience), data, 0); err != nil {
+			t.Fatal(err)
+		}
+		wrong := owner.wrongMetrics(float64(len(data)))
+		if len(wrong) == 0 {
+			if problems, err := testutil.GatherAndLint(owner.r.stats.registry); err != nil || len(problems) > 0 { // two metrics of one name show here
+				t.Errorf("%v, %v", problems, err)
+			}
+			return
+		}
+		if time.Since(began) > patience { // on a busy machine the volume may have moved, or a node may be silent for a moment
+			t.Fatal(wrong)
+		}
+	}
+}
+
+// wrongMetrics returns what the metrics of a node that serves volume e7.1, and has written so much to it, should not say.
+func (n *labNode) wrongMetrics(written float64) (wrong []string) {
+	t := n.lab.t
+	t.Helper()
+	w := httptest.NewRecorder()
+	n.r.stats.handler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	text, err := io.ReadAll(w.Result().Body)
+	if err != nil || w.Code != 200 {
+		t.Fatalf("status %d, %v: %s", w.Code, err, text)
+	}
+	value := func(metric string) float64 {
+		m := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(metric) + ` (\S+)$`).FindSubmatch(text)
+		if m == nil {
+			wrong = append(wrong, "no "+metric)
+			return math.NaN()
+		}
+		v, err := strconv.ParseFloat(string(m[1]), 64)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+	is := func(ok bool, format string, args ...any) {
+		if !ok {
+			wrong = append(wrong, fmt.Sprintf(format, args...))
+		}
+	}
+	writes, bytes := value(`clade_io_total{kind="write"}`), value(`clade_io_bytes_total{kind="write"}`)
+	is(writes >= 1 && bytes >= written, "%v writes of %v bytes are counted for %v bytes", writes, bytes, written)
+	const ofVolume = `{kind="write",name="v1",volume="e7.1"}`
+	ops, seconds := value("clade_volume_io_total"+ofVolume), value("clade_volume_io_seconds_total"+ofVolume)
+	is(ops >= 1 && ops <= writes && seconds > 0, "the volume has %v of %v writes, in %v s", ops, writes, seconds)
+	is(value("clade_volume_io_bytes_total"+ofVolume) == bytes, "the only volume does not have all %v bytes", bytes)
+	stored := value(`clade_volume_written_bytes{name="v1",volume="e7.1"}`)
+	is(stored >= written && stored <= 2*written, "%v bytes count as written after a write of %v", stored, written)
+	is(value("clade_capacity_provisioned_bytes") == 8<<20, "the provisioned space is not the volume's size")
+	took := value(`clade_io_seconds_count{kind="write"}`)
+	is(took >= 1 && took <= writes, "%v latencies of %v writes", took, writes)
+	sum := value(`clade_io_seconds_sum{kind="write"}`)
+	is(sum > 0, "the writes took %v s", sum)
+	peer := strconv.Itoa(int(n.r.id.Node)%3 + 1)
+	gaps, sum := value(`clade_peer_heartbeat_gap_seconds_count{peer="`+peer+`"}`), value(`clade_peer_heartbeat_gap_seconds_sum{peer="`+peer+`"}`)
+	is(gaps >= 1 && sum > 0, "%v gaps of %v s between the heartbeats of node %s", gaps, sum, peer)
+	for metric, want := range map[string]float64{"clade_lease_valid": 1, `clade_node_up{node="n2"}`: 1, `clade_disk_usable{disk="3",node="n3"}`: 1,
+		`clade_volume_health{health="healthy",volume="e7.1"}`: 1, `clade_volume_health{health="down",volume="e7.1"}`: 0, `clade_volume_size_bytes{volume="e7.1"}`: 8 << 20,
+		"clade_quorum": 1, `clade_build_info{version="` + Release() + `"}`: 1} {
+		got := value(metric)
+		is(got == want, "%s is %v, not %v", metric, got, want)
+	}
+	used, all := value(`clade_disk_used_bytes{disk="1",node="n1"}`), value(`clade_disk_capacity_bytes{disk="1",node="n1"}`)
+	is(used > 0 && used <= all, "%v of %v bytes of disk 1 are used", used, all)
+	return wrong
+}

@@ -1,0 +1,167 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"clade/cluster/core"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/daemon/inbox"
+	"clade/cluster/local/clock"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+)
+
+// The methods of a node that cluster/admin needs, besides Status, AddDisk and SetFault.
+
+// Command executes an operator's request. A refusal is a refusal.Error or in the reply's Err. After any other error the outcome is unknown.
+func (r *Runtime) Command(ctx context.Context, q wire.AdminRequest) (wire.AdminReply, error) {
+	if err := q.Parse(); err != nil {
+		return wire.AdminReply{Err: err.Error()}, nil
+	}
+	if q.Kind == wire.KindReplicationNews {
+		return wire.AdminReply{Err: "only the leader reports on replication"}, nil
+	}
+	var err error
+	switch c := q.Command.(type) {
+	case *membership.Grow, *membership.Create, *membership.Widen:
+		err = r.raiseFor(ctx, c)
+	case *membership.NodeLeave:
+		var w *report.View
+		if w, err = inbox.Ask(ctx, &r.inbox, func() *report.View { return r.node.View(clock.BootNs()) }); err == nil {
+			err = mayLeave(w, c.Node)
+		}
+	case *membership.DiskEvacuate, *membership.NodeRetire, *membership.VolumeMove, *membership.SetMoving:
+		_, err = Moves{r}.foresee(ctx, c)
+	case *membership.DiskAttach:
+		err = r.disks.UntilLetGo(ctx, c.Disk)
+	case *membership.Note:
+		err = errors.New("only nodes can write to the audit log")
+	}
+	if err != nil {
+		var refused *refusal.Error
+		if !errors.As(err, &refused) {
+			err = refusal.WithCode(refusal.CodeOf(err), refusal.New("", "%v", err))
+		}
+		return wire.AdminReply{}, err
+	}
+	reply, err := r.Admin(ctx, q)
+	if err == nil && reply.Err == "" {
+		Moves{r}.rememberChoice(ctx, &q, reply.Volume)
+	}
+	return reply, err
+}
+
+// Metrics serves the node's metrics to Prometheus.
+func (r *Runtime) Metrics() http.Handler { return r.stats.handler() }
+
+// Ready returns why this node is not a working member of its cluster now, or nil. A member need not serve volumes: a witness never does.
+func (r *Runtime) Ready(ctx context.Context) error {
+	var lead raid.NodeID
+	var lease bool
+	var removed error
+	if err := r.inbox.Do(ctx, func() {
+		lead, _ = r.node.Group().Leader()
+		lease, removed = r.node.Hears(r.id.Node, clock.BootNs()), r.node.Removed()
+	}); err != nil {
+		return err
+	}
+	switch {
+	case removed != nil:
+		return removed
+	case lead == 0:
+		return errors.New("the cluster has no leader: more of its nodes must be up")
+	case !lease:
+		return errors.New("this node has no lease yet: it has just started, or the other nodes do not receive its heartbeats")
+	}
+	return nil
+}
+
+// State returns a copy of the cluster's state that the caller may change.
+func (r *Runtime) State(ctx context.Context) (*membership.State, error) {
+	return inbox.Ask(ctx, &r.inbox, func() *membership.State { return r.node.State().Clone() })
+}
+
+// SetPage sets the page's URL that Status returns.
+func (r *Runtime) SetPage(url string) { r.page.Store(&url) }
+
+// Loads returns how much each node has served, as far as it reports that.
+func (r *Runtime) Loads(ctx context.Context) ([]wire.Load, error) {
+	return inbox.Ask(ctx, &r.inbox, r.node.Loads)
+}
+
+// Said adds an operator's action to this node's log and events.
+func (r *Runtime) Said(atMs int64, text string) {
+	r.logEvent(&core.Event{Kind: core.EventOperator, Text: text, AtMs: atMs})
+}
+
+// Tell makes all other nodes log the same. It needs a quorum; nodes that are down log it when they are back.
+func (r *Runtime) Tell(atMs int64, text string) {
+	ctx, cancel := context.WithTimeout(context.Background(), adminTimeout)
+	defer cancel()
+	note := &membership.Note{AtMs: atMs, Text: text}
+	if s, err := r.State(ctx); err != nil || membership.FitsLevel(note, s.FeatureLevel) != nil {
+		return
+	}
+	if _, err := r.proposeCommand(ctx, note); err != nil {
+		r.log.Warn("this command could not be sent to the logs of the other nodes", "command", text, "err", err)
+	}
+}
+
+// Options returns what the node was started with.
+func (r *Runtime) Options() Options { return r.opt }
+
+// raiseFeatures raises the cluster's feature level, if all nodes support that.
+func (r *Runtime) raiseFeatures(ctx context.Context, level int) error {
+	if s, err := r.State(ctx); err != nil || s.FeatureLevel >= level {
+		return err
+	}
+	if _, err := r.proposeCommand(ctx, &membership.SetFeatureLevel{Level: level}); err != nil {
+		return refusal.New("upgrade all nodes first", "%v", err)
+	}
+	return r.inbox.Until(ctx, func() bool { return r.node.State().FeatureLevel >= level })
+}
+
+// raiseFor raises the feature level if a command about a volume needs it, unless the command would be refused anyway.
+func (r *Runtime) raiseFor(ctx context.Context, c membership.Body) error {
+	s, err := r.State(ctx)
+	if err != nil || s.FeatureLevel >= membership.MaxFeatureLevel {
+		return err
+	}
+	known := membership.LevelOf(c) <= s.FeatureLevel
+	level, err := membership.LevelFor(s, c)
+	switch {
+	case err == nil:
+		return r.raiseFeatures(ctx, level)
+	case known:
+		return nil // the cluster refuses it, or has a newer state than this node
+	}
+	return err
+}
+
+// mayLeave refuses to remove a node from the voters if those of the rest that are up have no majority: then nothing could be decided any more, not
+// even to undo it. The leader checks again.
+func mayLeave(w *report.View, id raid.NodeID) error {
+	voters := w.State.Voters.Cur
+	rest, name, down := 0, "", []string(nil)
+	for _, x := range w.State.Nodes {
+		switch {
+		case x.ID == id:
+			name = x.Name
+		case slices.Contains(voters, x.ID):
+			if rest++; !w.Up(x.ID) {
+				down = append(down, x.Name)
+			}
+		}
+	}
+	if slices.Contains(voters, id) && len(down) > 0 && 2*len(down) >= rest {
+		return refusal.New("start them first, or remove those that are permanently lost",
+			"without node %q the cluster would have no quorum, because these nodes are down: %s", name, strings.Join(down, ", "))
+	}
+	return nil
+}

@@ -1,0 +1,45 @@
+package daemon
+
+import (
+	"regexp"
+	"strconv"
+	"testing"
+
+	"clade/cluster/core/wire"
+	"clade/membership"
+)
+
+var sizeThatFits = regexp.MustCompile(`--size (\d+)MiB`)
+
+// TestAVolumeThatFitsInPiecesOnly is served, or refused at once with a size that is served. Disks of the format before feature level 8 need a run of free
+// room for each shard.
+func TestAVolumeThatFitsInPiecesOnly(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	mib := l.nodes[0].status().Disks[0].CapacityMiB / 5
+	for slot := uint8(1); slot <= 5; slot++ {
+		l.create(slot, layout21, 2*mib<<20)
+	}
+	for _, slot := range []uint8{1, 3} {
+		vol := volumeIn(l.nodes[0].status(), slot).ID
+		if r, err := l.nodes[0].r.Admin(l.within(patience), wire.AdminRequest{Kind: "delete", Vol: vol}); err != nil || r.Err != "" {
+			t.Fatal(err, r.Err)
+		}
+	}
+	c := &membership.Create{Slot: 9, Name: "v9", SizeBytes: 2 * (mib + 5) << 20, Layout: layout21}
+	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), c); err != nil {
+		fits := sizeThatFits.FindStringSubmatch(err.Error())
+		if fits == nil {
+			t.Fatalf("no size is named: %v", err)
+		}
+		n, _ := strconv.ParseUint(fits[1], 10, 64)
+		if c.SizeBytes = n << 20; n < 2*mib {
+			t.Errorf("%d MiB would fit: %v", 2*mib, err)
+		}
+		if _, err := l.nodes[0].r.proposeCommand(l.within(patience), c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l.nodes[0].until("the volume is served", func(s *Status) bool { return volumeIn(s, 9) != nil && volumeIn(s, 9).Health == "healthy" })
+}

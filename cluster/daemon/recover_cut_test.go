@@ -1,0 +1,195 @@
+package daemon
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"clade/cluster/local/datadir"
+	"clade/cluster/setup/recovery"
+	"clade/raid"
+	"clade/store"
+	"clade/store/device"
+)
+
+// The power fails while a cluster is founded anew: before node.json has its name, or before a disk has been told. Each time the same command, or the
+// start of the node, goes on.
+func TestRecoverAfterAPowerCut(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, 1)
+	l.withDisks(1)
+	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 8<<20)
+	c, data := l.open(1), pattern(1<<20, 1)
+	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
+		t.Fatal(err)
+	}
+	n := l.nodes[0]
+	disk := filepath.Join(n.dir, "disk")
+	for _, cut := range []string{"before node.json", "before the disk"} {
+		n.copied()
+		l.stopAll()
+		was := n.diskIdentity()
+		n.loses()
+		r, err := recovery.Prepare(n.recovery(nil), false)
+		if err != nil {
+			t.Fatalf("%s: %v", cut, err)
+		}
+		if err := r.Found(); err != nil {
+			t.Fatalf("%s: %v", cut, err)
+		}
+		if err := r.Close(); err != nil {
+			t.Fatal(err)
+		}
+		dev, err := device.OpenFile(disk)
+		if err == nil {
+			err = errors.Join(store.SetIdentity(dev, was), dev.Close())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if cut == "before node.json" {
+			if err := os.Remove(filepath.Join(n.dir, datadir.IdentityFile)); err != nil {
+				t.Fatal(err)
+			}
+			l.recoverAll(n)
+		} else {
+			n.start()
+		}
+		l.withDisks(1)
+		got := make([]byte, len(data))
+		if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("%s: the data are not what they were: %v", cut, err)
+		}
+		if n.copied(); cut == "before the disk" {
+			l.stopAll()
+			if now := n.diskIdentity(); now.Cluster == was.Cluster {
+				t.Errorf("%s: the disk still is of the former cluster", cut)
+			}
+		}
+	}
+}
+
+func (n *labNode) diskIdentity() store.Identity {
+	n.lab.t.Helper()
+	dev, err := device.OpenFile(filepath.Join(n.dir, "disk"))
+	if err != nil {
+		n.lab.t.Fatal(err)
+	}
+	defer dev.Close()
+	x, err := store.ReadIdentity(dev)
+	if err != nil {
+		n.lab.t.Fatal(err)
+	}
+	return x
+}
+
+// One of the machines loses its power before it knows that the cluster is founded: the same command on both goes on, and one that knows it stays as it is.
+func TestRecoverGoesOnWithMachinesThatHaveNotHeard(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	for _, n := range l.nodes {
+		n.copied()
+	}
+	l.stopAll()
+	for _, n := range l.nodes {
+		n.loses()
+	}
+	ctx := l.within(patience)
+	at := l.nodes[0]
+	r, err := recovery.Prepare(at.recovery(nil), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := r.Gather(ctx, "secret"); err != nil {
+		t.Fatal(err)
+	}
+	offers := make(chan error, 2)
+	offer := func(ctx context.Context) {
+		for _, n := range l.nodes[1:] {
+			go func() {
+				o, err := recovery.Prepare(n.recovery(at), true)
+				if err == nil {
+					_, err = o.Offer(ctx, at.addr, "secret", func(string) {})
+					err = errors.Join(err, o.Close())
+				}
+				offers <- err
+			}()
+		}
+	}
+	powered, cut := context.WithCancel(ctx)
+	defer cut()
+	offer(powered)
+	for len(r.Plan.Machines) < len(l.nodes) {
+		if _, err := r.Await(ctx, time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cut()
+	for range 2 {
+		if err := <-offers; err == nil {
+			t.Fatal("a machine without power has heard of the cluster")
+		}
+	}
+	if err := r.Found(); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := r.Tell(); err != nil || len(left) != 2 {
+		t.Fatalf("%v are left, %v", left, err)
+	}
+	if err := r.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if r, err = recovery.Prepare(at.recovery(nil), false); err != nil || len(r.Left()) != 2 {
+		t.Fatalf("%v, %v", r, err)
+	}
+	unheard, err := os.ReadFile(filepath.Join(at.dir, "recover.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := r.Gather(ctx, "secret"); err != nil {
+		t.Fatal(err)
+	}
+	offer(ctx)
+	for {
+		left, err := r.Tell()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(left) == 0 {
+			break
+		}
+		if _, err := r.Await(ctx, time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 2 {
+		if err := <-offers; err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := r.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range l.nodes {
+		n.start()
+	}
+	l.withDisks(3)
+
+	// The power went before the confirmations came. Later the others lose their directories: this is another disaster, not the rest of the first.
+	at.until("all nodes vote", func(*Status) bool { return at.voters() == 3 })
+	l.stopAll()
+	if err := os.WriteFile(filepath.Join(at.dir, "recover.json"), unheard, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r, err = recovery.Prepare(at.recovery(nil), false); err != nil || r.Plan == nil {
+		t.Fatalf("no plan, but %v are to be told: %v", r.Left(), err)
+	}
+	if err := r.Close(); err != nil {
+		t.Fatal(err)
+	}
+}

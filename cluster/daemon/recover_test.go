@@ -1,0 +1,299 @@
+package daemon
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"clade/cluster/core/report"
+	"clade/cluster/daemon/disks"
+	"clade/cluster/local/config"
+	"clade/cluster/mesh"
+	"clade/cluster/refusal"
+	"clade/cluster/setup/recovery"
+	"clade/membership"
+	"clade/raid"
+	"clade/store"
+	"clade/store/device"
+)
+
+// loses deletes a node's data directory, but for the disk in it.
+func (n *labNode) loses() {
+	n.lab.t.Helper()
+	files, err := os.ReadDir(n.dir)
+	if err != nil {
+		n.lab.t.Fatal(err)
+	}
+	for _, f := range files {
+		if f.Name() != "disk" {
+			if err := os.RemoveAll(filepath.Join(n.dir, f.Name())); err != nil {
+				n.lab.t.Fatal(err)
+			}
+		}
+	}
+}
+
+// recovery returns what a node's machine has. It calls nobody but nodes of the lab that run, and the one at which clade recover listens, if any.
+func (n *labNode) recovery(at *labNode) recovery.Options {
+	return recovery.Options{Dir: n.dir, Config: config.Config{Admin: n.config().Admin}, Disks: []string{filepath.Join(n.dir, "disk")}, Transport: mesh.Transport{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+		for _, x := range n.lab.nodes {
+			if x.addr == addr && (x.r != nil || x == at) {
+				return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+			}
+		}
+		return nil, syscall.ECONNREFUSED
+	}}}
+}
+
+// recoverAll founds the cluster anew at a node, with what all the others have, and starts it.
+func (l *lab) recoverAll(at *labNode) *recovery.Plan {
+	l.t.Helper()
+	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	defer cancel()
+	r, err := recovery.Prepare(at.recovery(nil), false)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	if err := r.Gather(ctx, "secret"); err != nil {
+		l.t.Fatal(err)
+	}
+	offers := make(chan error, len(l.nodes))
+	for _, n := range l.nodes {
+		if n == at {
+			continue
+		}
+		go func() {
+			o, err := recovery.Prepare(n.recovery(at), true)
+			if err == nil {
+				_, err = o.Offer(ctx, at.addr, "secret", func(string) {})
+				err = errors.Join(err, o.Close())
+			}
+			offers <- err
+		}()
+	}
+	for len(r.Plan.Machines) < len(l.nodes) {
+		if _, err := r.Await(ctx, time.Minute); err != nil {
+			l.t.Fatal(err)
+		}
+	}
+	if err := r.Alone(ctx); err != nil {
+		l.t.Fatal(err)
+	}
+	if err := r.Found(); err != nil {
+		l.t.Fatal(err)
+	}
+	if left, err := r.Tell(); err != nil || len(left) > 0 {
+		l.t.Fatalf("%v have not heard of it: %v", left, err)
+	}
+	for range l.nodes[1:] {
+		if err := <-offers; err != nil {
+			l.t.Fatal(err)
+		}
+	}
+	if err := r.Close(); err != nil {
+		l.t.Fatal(err)
+	}
+	for _, n := range l.nodes {
+		n.start()
+	}
+	return r.Plan
+}
+
+// Two of three directories are lost, then all: each time the data, the address and the MACs are what they were.
+func TestRecoverAfterTheLossOfDirectories(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 8<<20)
+	data := pattern(1<<20, 1)
+	c := l.open(1)
+	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
+		t.Fatal(err)
+	}
+	was := volumeIn(l.nodes[0].status(), 1)
+	for _, lost := range [][]*labNode{l.nodes[:2], l.nodes} {
+		for _, n := range l.nodes {
+			n.copied()
+		}
+		l.stopAll()
+		for _, n := range lost {
+			n.loses()
+		}
+		plan := l.recoverAll(l.nodes[2])
+		if v := plan.Volumes[0]; v.Loss != membership.LossNone || len(v.Found) != 3 {
+			t.Errorf("%+v", v)
+		}
+		if log := !slices.Contains(lost, l.nodes[2]); log != strings.HasSuffix(plan.Newest.Where, l.nodes[2].dir) {
+			t.Errorf("the newest state is that of %s", plan.Newest.Where)
+		}
+		l.withDisks(3)
+		l.nodes[0].until("the volume is healthy", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
+		got := make([]byte, len(data))
+		if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("the data are not what they were: %v", err)
+		}
+		if now := volumeIn(l.nodes[0].status(), 1); !slices.Equal(now.ServingMACs, was.ServingMACs) || now.Serial != was.Serial {
+			t.Errorf("initiators see another device: %+v, was %+v", now, was)
+		}
+	}
+}
+
+// The half of a mirror that went on alone has burned: once that loss is accepted, the other half is served with what it has.
+func TestAnAcceptedLossIsServed(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 2)
+	l.withDisks(2)
+	l.create(1, raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, 8<<20)
+	c := l.open(1)
+	older, newer := pattern(1<<20, 1), pattern(1<<20, 2)
+	if err := c.WriteAt(l.within(patience), older, 0); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range l.nodes[:2] {
+		n.copied()
+	}
+	l.nodes[1].kill()
+	if err := c.WriteAt(l.within(patience), newer, 0); err != nil {
+		t.Fatal(err)
+	}
+	l.stopAll()
+	for _, n := range l.nodes {
+		n.loses()
+	}
+	l.nodes = l.nodes[1:2]
+	plan := l.recoverAll(l.nodes[0])
+	if v := plan.Volumes[0]; v.Loss != membership.LossNewer {
+		t.Errorf("%+v", v)
+	}
+	got := make([]byte, len(older))
+	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, older) {
+		t.Fatalf("the half that is left is not served as it was: %v", err)
+	}
+}
+
+// A machine that was away is lost, and its disk is found later: a node that joins the new cluster takes it over.
+func TestANewNodeTakesOverADiskOfTheFormerCluster(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 8<<20)
+	for _, n := range l.nodes {
+		n.copied()
+	}
+	l.stopAll()
+	for _, n := range l.nodes {
+		n.loses()
+	}
+	left := filepath.Join(l.nodes[2].dir, "disk")
+	l.nodes = l.nodes[:2]
+	l.recoverAll(l.nodes[0])
+	l.withDisks(2)
+	n := l.add(true)
+	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: left, Attach: 3}); err != nil {
+		t.Fatal(err)
+	}
+	n.until("the volume is healthy", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
+}
+
+// Too few disks are left to read a volume, and that is accepted: it is not served, and status says which disks would bring it back.
+func TestAVolumeWithTooFewDisksSaysSo(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 8<<20)
+	for _, n := range l.nodes {
+		n.copied()
+	}
+	l.stopAll()
+	l.nodes = l.nodes[:1]
+	l.nodes[0].loses()
+	if v := l.recoverAll(l.nodes[0]).Volumes[0]; v.Loss != membership.LossData {
+		t.Errorf("%+v", v)
+	}
+	l.withDisks(1)
+	l.nodes[0].until("it is said which disks are needed", func(s *Status) bool {
+		return slices.ContainsFunc(s.Problems, func(p report.Problem) bool {
+			return strings.Contains(p.What, "is not served") && strings.Contains(p.Do, "clade disk attach") && strings.Contains(p.Do, "disks 2 and 3")
+		})
+	})
+}
+
+// An exported state founds the cluster as a copy on a disk does. The disk is in use meanwhile.
+func TestExportedStateFoundsTheCluster(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, 1)
+	l.withDisks(1)
+	n := l.nodes[0]
+	n.copied()
+	file := filepath.Join(t.TempDir(), "state")
+	if out, err := recovery.ExportState(n.dir, nil, file); err != nil || out.Name != "lab" {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	l.stopAll()
+	n.loses()
+	opt := n.recovery(nil)
+	opt.State, opt.Disks = file, nil
+	opt.Witness = true // no disk is looked for
+	r, err := recovery.Prepare(opt, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if r.Plan.Name != "lab" || !strings.HasSuffix(r.Plan.Newest.Where, file) {
+		t.Errorf("%+v", r.Plan)
+	}
+}
+
+// A cluster that is well is not founded anew, nor one of which a node still runs.
+func TestRecoverRefusesALivingCluster(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	var refused *refusal.Error
+	if _, err := recovery.Prepare(l.nodes[0].recovery(nil), false); !errors.As(err, &refused) || !strings.Contains(err.Error(), "is running") {
+		t.Errorf("with its own node: %v", err)
+	}
+	l.nodes[0].copied()
+	l.nodes[0].kill()
+	l.nodes[0].loses()
+	r, err := recovery.Prepare(l.nodes[0].recovery(nil), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := r.Alone(t.Context()); !errors.As(err, &refused) {
+		t.Errorf("while others run: %v", err)
+	}
+	if err := r.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The disks that a new cluster has taken refuse the nodes of the former one.
+func TestRecoveredDisksRefuseFormerNodes(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, 1)
+	l.withDisks(1)
+	l.nodes[0].copied()
+	was := l.nodes[0].r.Identity()
+	l.stopAll()
+	l.nodes[0].loses()
+	l.recoverAll(l.nodes[0])
+	l.withDisks(1)
+	l.stopAll()
+	dev, err := device.OpenFile(filepath.Join(l.nodes[0].dir, "disk"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dev.Close()
+	if x, err := store.ReadIdentity(dev); err != nil || x.Cluster == [16]byte(was.Cluster) {
+		t.Errorf("%+v, %v", x, err)
+	}
+}

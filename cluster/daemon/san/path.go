@@ -1,0 +1,241 @@
+package san
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+
+	"clade/aoe"
+	"clade/aoe/link"
+	"clade/cluster/core/front"
+	"clade/cluster/core/wire"
+	"clade/cluster/local/clock"
+)
+
+const (
+	// intakeFramesMax bounds the frames of one turn, so that a flood of frames does not delay other inputs. The remaining frames keep their order and
+	// their receive times.
+	intakeFramesMax = 1024
+	receiveFrames   = 64
+)
+
+// path is one path to the SAN. The core's goroutine uses it, except where a comment says that the watch does.
+type path struct {
+	index  int
+	spec   string // the interface as configured
+	port   link.Port
+	clock  link.Clock
+	frames []link.RxFrame
+	next   int // frames[next:have] are received but not yet handed to the node
+	have   int
+	empty  bool // the kernel's queue was seen empty in this turn
+	joined []aoe.MAC
+	slots  *link.Slots // for which the port takes requests; nil: it has not been told
+	again  bool        // the interface has refused one of joined: try again
+	all    bool        // switch it to promiscuous mode
+	tx     []link.TxFrame
+	why    string // the last report of the watch
+	known  bool
+	found  link.Port // set by the watch, once: it was opened after the node was made
+	late   bool      // and the core uses it
+	host   *link.OwnHost
+
+	sectorCount uint8
+	dropJump    uint64 // frames dropped because the wall clock had jumped
+}
+
+// State is the watch's report on a path.
+type State struct {
+	Path    int
+	MTU     int
+	Carrier bool
+	MTUOK   bool
+	why     string // empty when all is well
+
+	Fault     wire.InterfaceFault
+	Interface string // the interface that has the fault
+}
+
+// look reads the interface's state, and reopens it when it has come back under the same specification. The watch's goroutine calls it.
+func (p *path) look(port link.Port) State {
+	s := State{Path: p.index}
+	if port == nil {
+		return p.unopened(errors.New("the interface could not be opened"))
+	}
+	state := port.State()
+	if state == link.StateGone {
+		if err := port.Reopen(); err != nil {
+			return p.unopened(err)
+		}
+		state = port.State()
+	}
+	if state != link.StateUp {
+		s.why = "no carrier"
+		if ifi, err := net.InterfaceByName(port.Name()); err == nil && ifi.Flags&net.FlagUp == 0 {
+			s.Fault, s.Interface, s.why = wire.InterfaceDisabled, ifi.Name, "the interface is administratively down"
+		}
+		return s
+	}
+	s.MTU, s.Carrier = port.MTU(), true
+	if need := aoe.MTUFor(p.sectorCount); s.MTU < need {
+		s.why = fmt.Sprintf("MTU %d is too small: the cluster's requests of %d sectors need %d; set the MTU of %s and of its switch", s.MTU,
+			p.sectorCount, need, port.Name())
+		return s
+	}
+	s.MTUOK = true
+	return s
+}
+
+// unopened returns the state of a path whose interface could not be opened.
+func (p *path) unopened(err error) State {
+	s := State{Path: p.index, Fault: wire.InterfaceUnusable, Interface: p.spec, why: err.Error()}
+	if _, err := link.Resolve(p.spec); errors.Is(err, link.ErrGone) {
+		s.Fault, s.why = wire.InterfaceMissing, err.Error()
+	}
+	return s
+}
+
+// refill receives the next batch of a port whose frames have all been handed out.
+func (p *path) refill() error {
+	p.next, p.have = 0, 0
+	asked := clock.NearBootNs()
+	n, err := p.port.Receive(p.frames)
+	if err != nil {
+		p.empty = true
+		return err
+	}
+	if _, ok := p.clock.Convert(p.frames[:n]); !ok {
+		p.dropJump += uint64(n)
+		return nil // the next refill takes the rest of the queue: the clock trusts no frame until the queue was seen empty
+	}
+	if p.empty = n < len(p.frames); p.empty { // later frames belong to the next turn
+		p.clock.Emptied(asked)
+	}
+	p.have = n
+	return nil
+}
+
+// intake passes on the frames that the kernel had received by untilNs on all ports, in order of receive time (A.4.1). The frames that hand gets are
+// valid during the call only. It returns whether frames may be left for another turn, and the errors of ports.
+func intake(ports []*path, untilNs int64, buf []front.SANFrame, hand func([]front.SANFrame)) (more bool, errs []error) {
+	for _, p := range ports {
+		p.empty = p.port == nil
+	}
+	buf = buf[:0]
+	total := 0
+	for {
+		var first *path
+		for _, p := range ports {
+			for p.next == p.have && !p.empty {
+				if len(buf) > 0 { // refill overwrites the memory of frames in buf
+					hand(buf)
+					buf = buf[:0]
+				}
+				if err := p.refill(); err != nil && !errors.Is(err, link.ErrClosed) {
+					errs = append(errs, err)
+				}
+			}
+			if p.next < p.have && p.frames[p.next].TimeNs <= untilNs && (first == nil || p.frames[p.next].TimeNs < first.frames[first.next].TimeNs) {
+				first = p
+			}
+		}
+		if first == nil || total == intakeFramesMax {
+			if len(buf) > 0 {
+				hand(buf)
+			}
+			for _, p := range ports {
+				p.release()
+			}
+			return first != nil || slices.ContainsFunc(ports, func(p *path) bool { return p.next < p.have }), errs
+		}
+		f := &first.frames[first.next]
+		first.next++
+		total++
+		buf = append(buf, front.SANFrame{Path: first.index, RxNs: f.TimeNs, Data: f.Data})
+	}
+}
+
+// release frees the frames that have been handed out, if none are left. Otherwise their memory would keep the port readable, and wake the core.
+func (p *path) release() {
+	if p.have > 0 && p.next == p.have {
+		_, _ = p.port.Receive(nil) // a later one says what is wrong
+		p.forget()
+	}
+}
+
+// forget drops the frames that wait to be handed out.
+func (p *path) forget() { p.next, p.have = 0, 0 }
+
+// change joins or leaves a serving MAC. A port that is not open does so when it is opened.
+func (p *path) change(mac aoe.MAC, join bool) error {
+	at := slices.Index(p.joined, mac)
+	switch {
+	case join && at < 0:
+		p.joined = append(p.joined, mac)
+	case !join && at >= 0:
+		p.joined = slices.Delete(p.joined, at, at+1)
+	}
+	if p.port == nil {
+		return nil
+	}
+	if !join {
+		return p.port.Leave(mac)
+	}
+	err := p.port.Join(mac)
+	p.again = p.again || err != nil
+	return err
+}
+
+// receiveAll makes the interface receive all frames (promiscuous mode). A port that is not open does so when it is opened.
+func (p *path) receiveAll() error {
+	p.all = true
+	if p.port == nil {
+		return nil
+	}
+	return p.port.ReceiveAll()
+}
+
+// rejoin joins all serving MACs again: an interface may have refused one for lack of memory, and would then not receive the initiators' frames.
+func (p *path) rejoin() error {
+	errs := []error{p.filter(nil)}
+	for _, mac := range p.joined {
+		errs = append(errs, p.port.Join(mac))
+	}
+	if p.all {
+		errs = append(errs, p.port.ReceiveAll())
+	}
+	err := errors.Join(errs...)
+	p.again = err != nil
+	return err
+}
+
+// open begins to use a port that was opened for this path.
+func (p *path) open(port link.Port) error {
+	p.port, p.slots = port, nil
+	p.clock.Boottime = clock.NearBootNs
+	if p.frames == nil {
+		p.frames = make([]link.RxFrame, receiveFrames)
+	}
+	p.forget()
+	return p.rejoin()
+}
+
+// send sends the frames in tx, unless the time is past untilNs, because this process was paused. Their contents would still be right. But they
+// would lead the switches back to this node when another one serves the volume, and late answers raise the initiators' time-outs. 0: there is no
+// limit.
+func (p *path) send(untilNs int64) error {
+	if len(p.tx) == 0 {
+		return nil
+	}
+	var err error
+	if p.port != nil && (untilNs == 0 || clock.NearBootNs() < untilNs) {
+		_, err = p.port.Send(p.tx)
+	}
+	clear(p.tx) // lets go of the payloads
+	p.tx = p.tx[:0]
+	if errors.Is(err, link.ErrClosed) {
+		return nil
+	}
+	return err
+}

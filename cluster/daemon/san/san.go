@@ -1,0 +1,364 @@
+// Package san is a node's connection to the SAN: one interface per path, opened, watched and repaired while the node runs. It receives frames in the
+// order in which they came, whichever path they took.
+package san
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"clade/aoe"
+	"clade/aoe/link"
+	"clade/cluster/core/front"
+	"clade/cluster/core/report"
+	"clade/cluster/core/sanpaths"
+	"clade/cluster/local/ownuse"
+	"clade/cluster/refusal"
+)
+
+// Options says which interfaces there are, and where their frames go.
+type Options struct {
+	Interfaces  []string    // as configured, one per path
+	Ports       []link.Port // replaces them, for tests and labs
+	Node        uint32      // its id: other nodes of the machine may use the same interfaces
+	Shelf       uint16
+	SectorCount uint8
+	Log         *slog.Logger
+	Errors      prometheus.Counter     // counts errors besides link loss
+	Hand        func([]front.SANFrame) // takes frames, which are valid during the call only
+}
+
+// SAN is all paths. The core's goroutine uses it, except for Wake and what Watch returns.
+type SAN struct {
+	opt     Options
+	paths   []*path
+	poller  atomic.Pointer[link.Poller]
+	buf     []front.SANFrame // for the frames of a turn
+	arrived bool             // paths have, or may have, frames
+	deaf    bool             // the poller lacks a port that was opened late
+	use     atomic.Pointer[hostUse]
+}
+
+// Open opens the paths. The node starts without those that cannot be opened; Watch tries them again.
+func Open(opt Options) (*SAN, error) {
+	s := &SAN{opt: opt, buf: make([]front.SANFrame, 0, intakeFramesMax)}
+	for i, port := range opt.Ports {
+		p := &path{index: i, spec: port.Name(), sectorCount: opt.SectorCount}
+		if err := p.open(port); err != nil {
+			return s, fmt.Errorf("runtime: SAN path %d: %w", i, err)
+		}
+		s.paths = append(s.paths, p)
+	}
+	if len(opt.Ports) > 0 {
+		return s, s.newPoller()
+	}
+	for i, spec := range opt.Interfaces {
+		p := &path{index: i, spec: spec, sectorCount: opt.SectorCount, host: &link.OwnHost{Instance: opt.Node}}
+		s.paths = append(s.paths, p)
+		port, err := s.openPort(p)
+		if err == nil {
+			err = p.open(port)
+		}
+		if errors.Is(err, os.ErrPermission) {
+			return s, refusal.New("run this as root, or give it CAP_NET_RAW (setcap cap_net_raw+ep, or AmbientCapabilities=CAP_NET_RAW in the unit)",
+				"SAN interface %s: %v: raw Ethernet needs it", spec, err)
+		}
+		if err != nil {
+			s.opt.Log.Error("cannot open SAN interface; retrying", "path", i, "interface", spec, "err", err)
+		}
+	}
+	return s, s.newPoller()
+}
+
+// openPort opens an interface of the configuration.
+func (s *SAN) openPort(p *path) (link.Port, error) {
+	// Room for the 64 frames that each of 28 initiators may have in flight while this process does not run.
+	return link.Open(link.Config{Interface: p.spec, Beacons: true, Mapped: true, OwnHost: p.host, RcvBufBytes: 16 << 20,
+		Filter: &link.Filter{Shelf: s.opt.Shelf, Announcements: true, Answers: sanpaths.SeekTag}})
+}
+
+// newPoller makes the poller over all open ports. A goroutine that wakes the core loads the poller after putting an item into the inbox, and the core
+// checks the inbox after storing a new poller, so no wake-up is lost.
+func (s *SAN) newPoller() error {
+	var open []link.Port
+	for _, p := range s.paths {
+		if p.port != nil {
+			open = append(open, p.port)
+		}
+	}
+	poller, err := link.NewHoldingPoller(open...)
+	if err != nil {
+		return fmt.Errorf("runtime: %w", err)
+	}
+	if old := s.poller.Swap(poller); old != nil {
+		poller.Replace(old)
+	}
+	return nil
+}
+
+// Poller returns what the core sleeps in. It also watches descriptors that have nothing to do with the SAN.
+func (s *SAN) Poller() *link.Poller { return s.poller.Load() }
+
+// Wake ends the core's sleep, or the next one. Any goroutine may call it.
+func (s *SAN) Wake() {
+	if p := s.poller.Load(); p != nil {
+		p.Wake()
+	}
+}
+
+// Sleep waits for frames and for what else the poller watches, for at most waitNs. For restNs frames may be left in the kernel.
+func (s *SAN) Sleep(nowNs, waitNs, restNs int64) error {
+	arrived, err := true, error(nil)
+	if poller := s.poller.Load(); waitNs > 0 && restNs > 0 {
+		err = poller.Rest(min(waitNs, restNs))
+	} else {
+		arrived, err = poller.Wait(waitNs)
+	}
+	if err != nil {
+		return fmt.Errorf("runtime: wait for frames: %w", err)
+	}
+	if !s.arrived && !arrived {
+		for _, p := range s.paths {
+			p.clock.Emptied(nowNs) // the queue was empty, or it would have returned at once
+		}
+	}
+	s.arrived = s.arrived || arrived
+	return nil
+}
+
+// Take hands on the frames that were received before untilNs, and returns whether any may be left.
+func (s *SAN) Take(untilNs int64) (more bool) {
+	if !s.arrived {
+		return false
+	}
+	var errs []error
+	s.arrived, errs = intake(s.paths, untilNs, s.buf, s.opt.Hand)
+	for _, err := range errs {
+		s.count(err)
+		s.opt.Log.Warn("a SAN interface reports an error", "err", err) // once for each time it goes down
+	}
+	return s.arrived
+}
+
+// count counts an error, unless the link is lost.
+func (s *SAN) count(err error) {
+	if err != nil && !errors.Is(err, link.ErrDown) && !errors.Is(err, link.ErrGone) {
+		s.opt.Errors.Inc()
+	}
+}
+
+// Send sends frames, in one batch per path, unless this process has stood still until untilNs. Until then requests of this host to serving
+// MACs stay on it, so call it in each turn.
+func (s *SAN) Send(frames []front.TxFrame, untilNs int64) {
+	for _, p := range s.paths {
+		if p.host != nil {
+			p.host.Renew(untilNs)
+		}
+	}
+	if len(frames) == 0 {
+		return
+	}
+	for i := range frames {
+		f := &frames[i]
+		if f.Path < len(s.paths) {
+			p := s.paths[f.Path]
+			if p.late && [6]byte(f.Header[6:12]) == [6]byte{} {
+				mac := p.port.MAC() // the port was opened after the node was made, so the node does not know its MAC
+				copy(f.Header[6:12], mac[:])
+			}
+			p.tx = append(p.tx, link.TxFrame{Header: f.Header, Payload: f.Payload})
+		}
+	}
+	for _, p := range s.paths {
+		s.count(p.send(untilNs))
+	}
+}
+
+// Change has paths receive frames to other MACs than before.
+func (s *SAN) Change(changes []front.LinkChange) {
+	if len(changes) == 0 {
+		return
+	}
+	s.filter(changes)
+	defer s.filter(nil)
+	for _, c := range changes {
+		if c.Path >= len(s.paths) {
+			continue
+		}
+		if c.All {
+			if err := s.paths[c.Path].receiveAll(); err != nil {
+				s.opt.Log.Error("cannot enable promiscuous mode on a SAN interface", "path", c.Path, "err", err)
+			}
+			continue
+		}
+		if err := s.paths[c.Path].change(c.MAC, c.Join); err != nil && !errors.Is(err, link.ErrGone) {
+			s.opt.Log.Error("cannot update the MAC filter of a SAN interface",
+				"path", c.Path, "join", c.Join, "err", err)
+		}
+	}
+}
+
+// Watch returns two functions for one goroutine of their own. look looks at all interfaces: it puts a State for each into the core's inbox, and tells
+// the core to use those that have appeared. Call it a few times a second. glance only reports a carrier that was just lost. Hosts wait until that is
+// known, so call it often.
+func (s *SAN) Watch(put func(any) bool) (look, glance func()) {
+	opened, carrier := make([]link.Port, len(s.paths)), make([]bool, len(s.paths))
+	report := func(p *path) {
+		x := p.look(opened[p.index])
+		carrier[p.index] = x.Carrier
+		put(x)
+	}
+	glance = func() {
+		for i, p := range s.paths {
+			if carrier[i] && opened[i].State() != link.StateUp {
+				report(p)
+			}
+		}
+	}
+	for i, p := range s.paths {
+		opened[i] = p.port
+	}
+	looks := 0
+	return func() {
+		if looks%lookAtHostEvery == 0 {
+			s.use.Store(lookAtHost(ownuse.Host{}, s.opt.Shelf))
+		}
+		looks++
+		for i, p := range s.paths {
+			if opened[i] == nil {
+				if port, err := s.openPort(p); err == nil {
+					opened[i], p.found = port, port
+					put(func() { s.add(p) }) // if the node has stopped, Close closes it
+				}
+			}
+			report(p)
+		}
+	}, glance
+}
+
+// Report takes what Watch says of a path.
+func (s *SAN) Report(x State) {
+	p := s.paths[x.Path]
+	if p.again {
+		_ = p.rejoin() // already logged
+	}
+	if s.deaf {
+		s.Listen()
+	}
+	if p.why == x.why && p.known {
+		return
+	}
+	p.why, p.known = x.why, true
+	if x.why == "" {
+		s.opt.Log.Info("SAN path up", "path", x.Path, "interface", p.spec, "mtu", x.MTU)
+	} else {
+		s.opt.Log.Error("SAN path down", "path", x.Path, "interface", p.spec, "err", x.why)
+	}
+}
+
+// add begins to use an interface that was missing at the start.
+func (s *SAN) add(p *path) {
+	p.late = true
+	if err := p.open(p.found); err != nil {
+		s.opt.Log.Error("cannot update the MAC filter of a SAN interface", "path", p.index, "err", err)
+	}
+	s.Listen()
+}
+
+// Listen registers all open ports with the poller. If the process has too few descriptors it goes on with some of them, and Report calls it again.
+func (s *SAN) Listen() {
+	err := s.newPoller()
+	if err != nil && !s.deaf {
+		s.opt.Log.Error("cannot poll a SAN interface; retrying", "err", err)
+	}
+	s.deaf = err != nil
+}
+
+// MACs returns the addresses of the interfaces by path, zero for those that are not open.
+func (s *SAN) MACs() (out []aoe.MAC) {
+	for _, p := range s.paths {
+		mac := aoe.MAC{}
+		if p.port != nil {
+			mac = p.port.MAC()
+		}
+		out = append(out, mac)
+	}
+	return out
+}
+
+// Path describes one path.
+type Path struct {
+	Path      int    `json:"path"`
+	Interface string `json:"interface"`        // as configured
+	Device    string `json:"device,omitempty"` // the interface that it currently refers to
+	MTU       int    `json:"mtu"`
+	Err       string `json:"err,omitempty"`
+	OwnHost   bool   `json:"own_host"` // the host of the node can use volumes there while the node serves them
+	// OwnHostErr says why it cannot.
+	OwnHostErr string `json:"own_host_err,omitempty"`
+}
+
+// List describes the paths.
+func (s *SAN) List() (out []Path) {
+	for _, p := range s.paths {
+		x := Path{Path: p.index, Interface: p.spec, Err: p.why}
+		if p.port != nil {
+			x.Device, x.MTU = p.port.Name(), p.port.MTU()
+		}
+		if p.port != nil && p.host != nil {
+			err := p.host.Err()
+			if x.OwnHost = err == nil; err != nil {
+				x.OwnHostErr = err.Error()
+			}
+		}
+		out = append(out, x)
+	}
+	return out
+}
+
+// Stats calls each with the counters of all open paths. clockJump counts frames that were dropped because the wall clock had jumped.
+func (s *SAN) Stats(each func(path int, x link.Stats, clockJump uint64)) {
+	for _, p := range s.paths {
+		if p.port != nil {
+			each(p.index, p.port.Stats(), p.dropJump)
+		}
+	}
+}
+
+// Notices reports what the host of this node does with its volumes and cannot go well.
+func (s *SAN) Notices() []report.Problem {
+	if u := s.use.Load(); u != nil {
+		return u.problems(s.List())
+	}
+	return nil
+}
+
+// Problems reports interfaces that do not work. cause returns the key under which the cluster reports that a path is down.
+func (s *SAN) Problems(cause func(path int) string) (out []report.Problem) {
+	for _, p := range s.List() {
+		if p.Err != "" {
+			out = append(out, report.Problem{Key: fmt.Sprintf("local-san-%d", p.Path), Cause: cause(p.Path),
+				What: fmt.Sprintf("SAN path %d (%s) of this node: %s", p.Path, p.Interface, p.Err), Do: "check the interface: ip link"})
+		}
+	}
+	return out
+}
+
+// Close closes all interfaces.
+func (s *SAN) Close() {
+	if p := s.poller.Swap(nil); p != nil {
+		p.Close()
+	}
+	for _, p := range s.paths {
+		if port := cmp.Or(p.port, p.found); port != nil {
+			if err := port.Close(); err != nil {
+				s.opt.Log.Warn("a SAN interface could not be closed", "path", p.index, "err", err)
+			}
+		}
+	}
+}

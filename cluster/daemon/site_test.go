@@ -1,0 +1,57 @@
+package daemon
+
+import (
+	"testing"
+	"time"
+
+	"clade/membership"
+)
+
+// TestASiteIsSwitchedOffAndOn: the nodes stop one after another and come back in another order, and no disk has to be resynced.
+func TestASiteIsSwitchedOffAndOn(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 4<<20)
+	l.nodes[0].until("it is served", func(s *Status) bool { return s.Health == "healthy" && len(s.Volumes) == 1 })
+	data := pattern(64<<10, 5)
+	if err := l.open(1).WriteAt(l.within(patience), data, 0); err != nil {
+		t.Fatal(err)
+	}
+	site := func(off bool) {
+		t.Helper()
+		e := l.nodes[1].status().Volumes[0].Epoch
+		if _, err := l.nodes[1].r.proposeCommand(l.within(patience), &membership.Handoff{Vol: 1, Epoch: e, Rest: off}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	site(true)
+	for _, n := range l.nodes {
+		n.until("nobody serves it", func(s *Status) bool { return s.Volumes[0].Owner == 0 && len(s.Problems) == 1 })
+	}
+	epoch := l.nodes[0].status().Volumes[0].Epoch
+	for _, n := range l.nodes {
+		if err := n.r.Drain(l.within(patience)); err != nil {
+			t.Errorf("node %d has something to hand over: %v", n.index+1, err)
+		}
+		n.kill()
+		time.Sleep(300 * time.Millisecond) // the others notice, and have a reason to take over
+	}
+	for _, i := range []int{1, 0, 2} {
+		l.nodes[i].start()
+		time.Sleep(300 * time.Millisecond)
+	}
+	l.allUp()
+	if v := l.nodes[0].status().Volumes[0]; v.Owner != 0 || v.Epoch != epoch || len(v.InSync) != 3 {
+		t.Errorf("while the site is off: %+v", v)
+	}
+	site(false)
+	s := l.nodes[2].until("it is served again", func(s *Status) bool { return s.Health == "healthy" })
+	if v := s.Volumes[0]; v.Epoch != epoch+1 || len(v.InSync) != 3 || len(v.Resync) > 0 {
+		t.Errorf("after that: %+v", v)
+	}
+	got := make([]byte, len(data))
+	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || string(got) != string(data) {
+		t.Errorf("the data is another: %v", err)
+	}
+}

@@ -1,0 +1,147 @@
+package daemon
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/cluster/daemon/disks"
+	"clade/membership"
+	"clade/raid"
+)
+
+// TestAVolumeGrowsOntoDisksThatKeptAFormerPart: a mirror on disks 1 and 2 has grown onto disks 3 and 4 when all but disk 1 are lost, which knows nothing of that, or
+// knows it as planned. The volume goes on alone. Disks 3 and 4 return, and keep what they have. When an operator lets it go, the volume grows onto them, and is served.
+func TestAVolumeGrowsOntoDisksThatKeptAFormerPart(t *testing.T) {
+	t.Parallel()
+	for name, planned := range map[string]bool{"a growth that the state does not know": false, "one that it knows as planned": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			growOntoKeepers(t, planned)
+		})
+	}
+}
+
+func growOntoKeepers(t *testing.T, planned bool) {
+	l := newLab(t, 4, 4)
+	l.withDisks(4)
+	first := l.nodes[0]
+	propose := func(b membership.Body) {
+		t.Helper()
+		if _, err := l.nodes[0].r.proposeCommand(l.within(patience), b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	look := func(do func(s *membership.State)) {
+		t.Helper()
+		if err := l.nodes[0].r.inspect(l.within(patience), func(r *Runtime) { do(r.node.State()) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	rest := func(off bool) {
+		t.Helper()
+		var epoch raid.Epoch
+		look(func(s *membership.State) { epoch = s.Volume(1).Data.Epoch })
+		propose(&membership.Handoff{Vol: 1, Epoch: epoch, Rest: off})
+	}
+	grow := func() { t.Helper(); propose(&membership.Grow{Vol: 1, SizeBytes: 16 << 20, Disks: raid.DiskSet{3, 4}}) }
+	has := func(mib uint64) func(*Status) bool {
+		return func(s *Status) bool {
+			v := volumeIn(s, 1)
+			return v != nil && v.SizeBytes == mib<<20 && v.Suspended == "" && (v.Health == "healthy" || v.Health == "degraded")
+		}
+	}
+	propose(&membership.Create{Slot: 1, Name: "db", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, Disks: raid.DiskSet{1, 2}})
+	first.until("the volume is served", has(8))
+	data := pattern(1<<20, 1)
+	if err := l.open(1).WriteAt(l.within(patience), data, 0); err != nil {
+		t.Fatal(err)
+	}
+	if planned {
+		rest(true) // it stays planned until the volume is switched on
+		first.until("it is off", func(*Status) bool {
+			off := false
+			look(func(s *membership.State) { d := s.Volume(1).Data; off = d.Released == d.Epoch })
+			return off
+		})
+		grow()
+		first.until("disks 3 and 4 have made room", func(*Status) bool {
+			ready := false
+			look(func(s *membership.State) { ready = s.Volume(1).Grows() })
+			return ready
+		})
+	}
+	first.copied()
+	l.stopAll()
+	path := filepath.Join(first.dir, "disk")
+	was, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range l.nodes {
+		n.start()
+	}
+	l.withDisks(4)
+	if planned {
+		rest(false)
+	} else {
+		grow()
+	}
+	first.until("the volume has grown", has(16))
+	if err := l.open(1).WriteAt(l.within(patience), data, 12<<20); err != nil {
+		t.Fatal(err)
+	}
+	l.stopAll()
+	if err := os.WriteFile(path, was, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range l.nodes {
+		n.loses()
+	}
+	left := []string{filepath.Join(l.nodes[2].dir, "disk"), filepath.Join(l.nodes[3].dir, "disk")}
+	l.nodes = l.nodes[:1]
+	l.recoverAll(first)
+	l.withDisks(1)
+	if planned {
+		rest(false)
+	}
+	first.until("the volume is served without them", has(8))
+	for i, path := range left {
+		n := l.add(true)
+		if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: path, Attach: uint32(3 + i)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l.withDisks(5)
+	if !planned {
+		grow()
+	}
+	first.until("status says what to type", func(s *Status) bool {
+		forget := 0
+		for _, p := range s.Notices {
+			if strings.Contains(p.Do, "clade disk forget") {
+				forget++
+			}
+		}
+		return forget == 2 && has(8)(s)
+	})
+	for _, d := range []raid.DiskID{3, 4} {
+		var gen uint64
+		look(func(s *membership.State) { gen = s.Disk(d).AttachGen })
+		propose(&membership.DiskForget{Disk: d, Gen: gen})
+	}
+	first.until("the volume has grown once more", has(16))
+	c := l.open(1)
+	for at, want := range map[int64][]byte{0: data, 12 << 20: make([]byte, len(data))} {
+		got := slices.Clone(data)
+		if err := c.ReadAt(l.within(patience), got, at); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("at %d: not what it should be: %v", at, err)
+		}
+	}
+	if err := c.WriteAt(l.within(patience), data, 12<<20); err != nil {
+		t.Error(err)
+	}
+}

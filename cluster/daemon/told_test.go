@@ -1,0 +1,39 @@
+package daemon
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"clade/cluster/daemon/disks"
+)
+
+// A disk is back just after the cluster was told that it is lost: the cluster hears of that at once, and does not go on advising to replace it.
+func TestADiskThatIsBackIsNotCalledLost(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, 1)
+	l.withDisks(1)
+	n := l.nodes[0]
+	path := filepath.Join(n.dir, "disk")
+	n.kill()
+	if err := os.Rename(path, path+".away"); err != nil {
+		t.Fatal(err)
+	}
+	n.start()
+	pass := func(d time.Duration) {
+		t.Helper()
+		if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(d) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.until("the disk is missed", func(s *Status) bool { return len(s.Disks) == 1 && s.Disks[0].State == "missing" })
+	pass(time.Minute)
+	n.until("the cluster calls it lost", func(s *Status) bool { return s.Disks[0].State == "failed" })
+	if err := os.Rename(path+".away", path); err != nil {
+		t.Fatal(err)
+	}
+	pass(-time.Hour)                                                                      // the cluster was told just now
+	_, _ = n.r.disks.Add(n.lab.within(patience), disks.AddRequest{Path: path, Attach: 1}) // refused if the node has just found it by itself
+	n.until("it works again", func(s *Status) bool { return s.Disks[0].State == "ok" })
+}

@@ -1,0 +1,203 @@
+package daemon
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"clade/cluster/local/config"
+	"clade/cluster/local/datadir"
+	"clade/cluster/local/keyring"
+	"clade/cluster/mesh"
+	"clade/cluster/mesh/secure"
+	"clade/cluster/refusal"
+	"clade/cluster/setup"
+	"clade/membership"
+)
+
+// invite has the cluster let one more machine join, and returns the token.
+func (l *lab) invite() string {
+	l.t.Helper()
+	n := l.nodes[0]
+	token, c, err := setup.NewInvite(n.addr, n.r.keys.Own().Public)
+	if err == nil {
+		_, err = n.r.proposeCommand(l.t.Context(), c)
+	}
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return token
+}
+
+// door returns what a machine needs to join: an address, or a token if there are volumes.
+func (l *lab) door() string {
+	l.t.Helper()
+	if len(l.nodes[0].status().Volumes) > 0 {
+		return l.invite()
+	}
+	return l.nodes[0].addr
+}
+
+// stranger is a machine that knows all of a cluster but its keys.
+func stranger(t *testing.T) mesh.Caller {
+	t.Helper()
+	key, err := secure.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return mesh.Caller{Key: key}
+}
+
+// TestStrangersAreRefused: with the cluster's id, and in a node's name.
+func TestStrangersAreRefused(t *testing.T) {
+	t.Parallel()
+	l := newLabWith(t, 3, 3, func(c *config.Config) { c.Timing.Lease = config.Duration(time.Second) }) // a busy machine must not end a term, either
+	l.withDisks(3)
+	at, term := l.nodes[0].addr, l.nodes[0].status().Nodes[1].Term
+	as := func(purpose string) mesh.Hello {
+		id := l.nodes[1].r.id
+		h := mesh.Hello{Hello: mesh.NewHello(purpose, id.Self()), To: 1, Term: term}
+		return h
+	}
+	refused := func(what string, x mesh.Caller, h mesh.Hello, want string) {
+		t.Helper()
+		_, err := x.Call(t.Context(), at, h)
+		var no *mesh.RefusedError
+		if !errors.As(err, &no) || !strings.Contains(no.Why, want) {
+			t.Errorf("%s: %v; want a refusal with %q", what, err, want)
+		}
+	}
+	ask := mesh.Hello{Hello: mesh.NewHello(mesh.ForJoin, mesh.Self{})}
+	if _, err := stranger(t).Call(t.Context(), at, ask); err != nil {
+		t.Errorf("a cluster without volumes cannot be joined: %v", err)
+	}
+	l.create(1, layout21, 4<<20)
+	for _, purpose := range []string{mesh.ForPeer, mesh.ForDeath, mesh.ForRequest} {
+		refused("another key", stranger(t), as(purpose), "another key")
+		refused("plain text", mesh.Caller{}, as(purpose), "authenticated nodes")
+	}
+	refused("a join without a token", stranger(t), ask, "clade node invite")
+	refused("a join in plain text", mesh.Caller{}, ask, "install the release")
+	wrong := ask
+	wrong.Secret = secure.Secret{1}
+	refused("a wrong token", stranger(t), wrong, "clade node invite")
+	if s := l.nodes[0].until("node 2 is up", func(s *Status) bool { return s.Nodes[1].State == "up" }); s.Nodes[1].Term != term {
+		t.Errorf("node 2 has term %d, was %d", s.Nodes[1].Term, term)
+	}
+}
+
+// TestATokenWorksOnce, and for the node that has made it.
+func TestATokenWorksOnce(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 4<<20)
+	token := l.invite()
+	join := func(name, token string) error {
+		addr := l.listen("127.0.0.1:0").Addr().String()
+		_, err := setup.Join(l.within(patience), setup.JoinOptions{Dir: t.TempDir(), Addr: token, MTUs: []int{9000},
+			Config: config.Config{Node: name, Listen: addr, Advertise: addr}})
+		return err
+	}
+	_, secret, _ := strings.Cut(token, "/")
+	if err := join("n4", l.nodes[1].addr+"/"+secret); err == nil || !strings.Contains(err.Error(), "does not have the key that the token names") {
+		t.Errorf("a node with another key is believed: %v", err)
+	}
+	if err := join("n4", token); err != nil {
+		t.Fatal(err)
+	}
+	var refused *refusal.Error
+	if err := join("n5", token); !errors.As(err, &refused) || !strings.Contains(err.Error(), "clade node invite") {
+		t.Errorf("the same token again: %v", err)
+	}
+	for _, n := range l.nodes {
+		n.until("its log says who has joined", func(s *Status) bool {
+			return slices.ContainsFunc(s.Events, func(e HistoryEvent) bool {
+				return e.Kind == "operator" && e.Text == "join n4; by the machine at 127.0.0.1 with an invitation, through node n1: done"
+			})
+		})
+	}
+}
+
+// TestAChangedKeyIsFollowed: the node goes on, also after a restart, and who has the former key is refused.
+func TestAChangedKeyIsFollowed(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 0)
+	l.allUp()
+	n := l.nodes[1]
+	old, err := keyring.LoadKey(filepath.Join(n.dir, datadir.OwnKeyFile)) // somebody steals it
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.r.proposeCommand(l.within(patience), &membership.NodeKey{Node: 2}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.r.proposeCommand(l.within(patience), &membership.NodeKey{Node: 1}); err == nil || !strings.Contains(err.Error(), "clade node rekey") {
+		t.Errorf("a node makes another one's key: %v", err)
+	}
+	n.until("the new key is written down", func(*Status) bool {
+		own, err := keyring.LoadKey(filepath.Join(n.dir, datadir.OwnKeyFile))
+		return err == nil && own.Public != old.Public
+	})
+	l.allUp()
+	for _, to := range []*labNode{l.nodes[0], l.nodes[2]} {
+		to.until("it goes by the new key", func(*Status) bool { return to.r.keys.Of(2) != old.Public })
+		_, err := mesh.Caller{Key: old}.Call(t.Context(), to.addr, mesh.Hello{Hello: mesh.NewHello(mesh.ForPeer, n.r.id.Self())})
+		if err == nil || !strings.Contains(err.Error(), "another key") {
+			t.Errorf("the former key: %v", err)
+		}
+	}
+	n.kill()
+	n.start()
+	l.allUp()
+}
+
+// TestARemovedNodeIsCutOff at once: it hears nothing more, though it runs.
+func TestARemovedNodeIsCutOff(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 4, 0)
+	l.allUp()
+	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), &membership.NodeLeave{Node: 4}); err != nil {
+		t.Fatal(err)
+	}
+	l.nodes[0].until("node 4 is gone", func(s *Status) bool { return len(s.Nodes) == 3 })
+	for _, n := range l.nodes[:3] {
+		n.until("no connection to it", func(*Status) bool {
+			there := true
+			_ = n.r.inspect(t.Context(), func(r *Runtime) { there = r.peers.conns[4] != nil })
+			return !there
+		})
+	}
+	l.nodes[3].until("it knows why", func(s *Status) bool {
+		for _, p := range s.Problems {
+			if strings.Contains(p.What, "was removed") {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// TestANodeThatJoinsAsAnUpgradeEndsHasItsKey: it was let in when the cluster did not ask for keys yet, and became a member when it did.
+func TestANodeThatJoinsAsAnUpgradeEndsHasItsKey(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, 1)
+	l.allUp()
+	r, key := l.nodes[0].r, membership.PublicKey{7}
+	joined, err := r.proposeCommand(l.within(patience), &membership.NodeJoin{Name: "late", Key: membership.UUID{7},
+		Node: membership.NodeInfo{Addr: "127.0.0.1:1", MaxFeature: membership.MaxFeatureLevel}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if err := r.completeKey(l.within(patience), joined.Node, key); err != nil {
+			t.Fatal(err)
+		}
+		if row := r.node.State().Node(joined.Node); row.Public != key {
+			t.Fatalf("%+v", row)
+		}
+	}
+}

@@ -1,0 +1,44 @@
+package daemon
+
+import (
+	"errors"
+	"os"
+	"testing"
+	"time"
+
+	"clade/cluster/refusal"
+)
+
+// TestANodeReturnsBesideAnOldCopyOfItself that was started while the node was away, as a clone of its machine can be: the node goes on, and the copy ends
+// for good, with a reason.
+func TestANodeReturnsBesideAnOldCopyOfItself(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 0)
+	l.allUp()
+	n := l.nodes[1]
+	n.kill()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(n.dir)); err != nil {
+		t.Fatal(err)
+	}
+	n.start()
+	l.allUp()
+	n.kill()
+	l.nodes[0].until("node 2 is missed", func(s *Status) bool { return s.Nodes[1].State != "up" })
+
+	clone := &labNode{lab: l, index: 7, dir: dir, addr: "127.0.0.1:0"}
+	clone.start()
+	defer clone.kill()
+	clone.until("the copy is taken for the node", func(s *Status) bool { return s.LeaseValid })
+	n.start()
+	l.allUp()
+	select {
+	case <-clone.r.Done():
+	case <-time.After(patience):
+		t.Fatal("the copy runs on")
+	}
+	var refused *refusal.Error
+	if err := clone.r.Err(); !errors.As(err, &refused) || refused.Next == "" {
+		t.Errorf("the copy ended with %v", err)
+	}
+}

@@ -1,0 +1,37 @@
+package daemon
+
+import (
+	"strings"
+	"testing"
+
+	"clade/cluster/setup"
+	"clade/membership"
+	"clade/raid"
+)
+
+// TestUndoLeavesWhatIsUsed: a running node, volumes, other nodes.
+func TestUndoLeavesWhatIsUsed(t *testing.T) {
+	t.Parallel()
+	agreed := func(*setup.Undone) error { t.Error("it asks"); return nil }
+	refused := func(dir, want string) {
+		t.Helper()
+		if _, err := setup.Undo(dir, agreed); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v; want %q", err, want)
+		}
+	}
+	refused(t.TempDir(), "holds no node")
+	l := newLab(t, 1, 1)
+	n := l.nodes[0]
+	n.until("it is there", func(s *Status) bool { return s.Health == "healthy" })
+	refused(n.dir, "node n1 is running")
+	if _, err := n.r.proposeCommand(l.within(patience), &membership.Create{Slot: 1, Name: "db", SizeBytes: 4 << 20, Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}}); err != nil {
+		t.Fatal(err)
+	}
+	n.kill()
+	refused(n.dir, "has volumes: db")
+	n.start()
+	l.add(false)
+	l.allUp()
+	n.kill()
+	refused(n.dir, "has other nodes: n2")
+}

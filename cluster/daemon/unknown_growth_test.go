@@ -1,0 +1,57 @@
+package daemon
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/cluster/core/report"
+	"clade/cluster/daemon/disks"
+	"clade/membership"
+	"clade/raid"
+)
+
+// TestAReturningDiskKeepsAnUnknownGrowth: a mirror on disks 1 and 3 grows and is written to. Then disk 1 falls back to before that, and disk 3 is missing when the
+// cluster is founded anew: its loss is accepted. When disk 3 returns, it keeps all that it has of the volume, until an operator lets it go.
+func TestAReturningDiskKeepsAnUnknownGrowth(t *testing.T) {
+	waitsLong(t)
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	propose := func(b membership.Body) {
+		t.Helper()
+		if _, err := l.nodes[0].r.proposeCommand(l.within(patience), b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	propose(&membership.Create{Slot: 1, Name: "db", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, Disks: raid.DiskSet{1, 3}})
+	l.nodes[0].until("the volume is healthy", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
+	left := l.onlyThirdKnows(func() {
+		propose(&membership.Grow{Vol: 1, SizeBytes: 16 << 20, Disks: raid.DiskSet{1, 3}})
+		l.nodes[0].until("the volume has grown", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).SizeBytes == 16<<20 })
+		if err := l.open(1).WriteAt(l.within(patience), pattern(1<<20, 1), 12<<20); err != nil {
+			t.Fatal(err)
+		}
+	})
+
+	n := l.add(true)
+	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: left, Attach: 3}); err != nil {
+		t.Fatal(err)
+	}
+	keeps := func(s *Status) bool {
+		return slices.ContainsFunc(s.Notices, func(p report.Problem) bool { return strings.Contains(p.What, "larger version of volume db") })
+	}
+	l.nodes[0].until("status names the disk, the room that it has lost, and what to do", func(s *Status) bool {
+		return keeps(s) && s.Disks[2].UsedMiB >= 16 && slices.ContainsFunc(s.Problems, func(p report.Problem) bool {
+			return strings.Contains(p.What, "is degraded") && strings.Contains(p.Do, "clade disk forget 3")
+		})
+	})
+	var gen uint64
+	if err := l.nodes[0].r.inspect(l.within(patience), func(r *Runtime) { gen = r.node.State().Disk(3).AttachGen }); err != nil {
+		t.Fatal(err)
+	}
+	propose(&membership.DiskForget{Disk: 3, Gen: gen})
+	l.nodes[0].until("the volume uses the disk again", func(s *Status) bool {
+		return !keeps(s) && volumeIn(s, 1).Health == "healthy" && s.Disks[2].UsedMiB == 8
+	})
+}

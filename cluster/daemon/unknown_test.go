@@ -1,0 +1,189 @@
+package daemon
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/aoe/initiator"
+	"clade/cluster/core/report"
+	"clade/cluster/daemon/disks"
+	"clade/cluster/local/config"
+	"clade/cluster/local/diskformat"
+	"clade/cluster/refusal"
+	"clade/cluster/setup"
+	"clade/membership"
+	"clade/raid"
+	"clade/store"
+	"clade/store/device"
+)
+
+// onlyThirdKnows has three nodes do something that only the third one's disk still knows afterwards. That disk is missing when the cluster is founded anew. It
+// returns the disk's path.
+func (l *lab) onlyThirdKnows(do func()) string {
+	l.t.Helper()
+	for _, n := range l.nodes {
+		n.copied()
+	}
+	l.stopAll()
+	before := map[string][]byte{}
+	for _, n := range l.nodes[:2] {
+		path := filepath.Join(n.dir, "disk")
+		image, err := os.ReadFile(path)
+		if err != nil {
+			l.t.Fatal(err)
+		}
+		before[path] = image
+	}
+	for _, n := range l.nodes {
+		n.start()
+	}
+	l.withDisks(3)
+	do()
+	l.nodes[2].copied()
+	l.stopAll()
+	for path, image := range before {
+		if err := os.WriteFile(path, image, 0o600); err != nil {
+			l.t.Fatal(err)
+		}
+	}
+	for _, n := range l.nodes {
+		n.loses()
+	}
+	left := filepath.Join(l.nodes[2].dir, "disk")
+	l.nodes = l.nodes[:2]
+	l.recoverAll(l.nodes[0])
+	l.withDisks(2)
+	return left
+}
+
+// TestAReturningDiskKeepsUnknownVolumes: only disk 3 knows a volume, and is missing when the cluster is founded anew. The cluster then makes other
+// volumes. When disk 3 returns, it keeps the old volume, and all that clade recover needs to serve it from that disk alone.
+func TestAReturningDiskKeepsUnknownVolumes(t *testing.T) {
+	waitsLong(t)
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 8<<20)
+	createOn := func(d raid.DiskID) raid.VolumeID {
+		t.Helper()
+		r, err := l.nodes[0].r.proposeCommand(l.within(patience), &membership.Create{Slot: 2, Name: "alone", SizeBytes: 8 << 20,
+			Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}, Disks: raid.DiskSet{d}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.Volume
+	}
+	var unknown raid.VolumeID
+	var c *initiator.Client
+	data := pattern(1<<20, 1)
+	left := l.onlyThirdKnows(func() {
+		unknown = createOn(3)
+		c = l.open(2)
+		if err := c.WriteAt(l.within(patience), data, 0); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if id := createOn(1); id == unknown {
+		t.Errorf("another volume has the id %d", id)
+	}
+
+	dev, err := device.OpenFile(left) // the former cluster has attached it again and again
+	if err != nil {
+		t.Fatal(err)
+	}
+	ident, err := store.ReadIdentity(dev)
+	ident.AttachGen += 10
+	if err := errors.Join(err, store.SetIdentity(dev, ident), dev.Close()); err != nil {
+		t.Fatal(err)
+	}
+	n := l.add(true)
+	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: left, Attach: 3}); err != nil {
+		t.Fatal(err)
+	}
+	l.nodes[0].until("the known volume is healthy, and status speaks of the other one", func(s *Status) bool {
+		return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" &&
+			slices.ContainsFunc(s.Notices, func(p report.Problem) bool { return strings.Contains(p.What, "holds data of 1 volume") })
+	})
+	l.nodes[0].until("status says what the disk lacks, and how much it keeps", func(s *Status) bool {
+		return s.Disks[2].KeepsMiB > 0 && slices.ContainsFunc(s.Notices, func(p report.Problem) bool {
+			return strings.Contains(p.What, "takes no metadata backups") && strings.Contains(p.Do,
+				"clade state export FILE")
+		})
+	})
+	n.keepsUnlessNamed(left, 3)
+	l.stopAll()
+	if err := os.Rename(left, filepath.Join(n.dir, "disk")); err != nil {
+		t.Fatal(err)
+	}
+	n.loses()
+	l.nodes = []*labNode{n}
+	l.recoverAll(n)
+	got := make([]byte, len(data))
+	if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
+		t.Fatalf("the volume is not served from its disk: %v", err)
+	}
+}
+
+// use asks the node what its cluster uses a disk for, as clade disk wipe does.
+func (n *labNode) use(q diskformat.UseRequest) (*diskformat.Use, error) {
+	u, err := n.r.disks.UseOf(n.lab.within(patience), q)
+	return &u, err
+}
+
+// keepsUnlessNamed detaches a disk that keeps something, and tries to format it: in its own place, and as a former disk when another one has its place.
+func (n *labNode) keepsUnlessNamed(path string, d raid.DiskID) {
+	t, ctx := n.lab.t, n.lab.within(patience)
+	t.Helper()
+	var gen uint64
+	if err := n.r.inspect(ctx, func(r *Runtime) { gen = r.node.State().Disk(d).AttachGen }); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.r.proposeCommand(ctx, &membership.DiskSetState{Disk: d, Gen: gen, State: membership.DiskDetached}); err != nil {
+		t.Fatal(err)
+	}
+	n.until("the disk is released", func(s *Status) bool {
+		return !slices.ContainsFunc(s.LocalDisks, func(x disks.Local) bool { return x.Path == path && x.State == "open" })
+	})
+	var named []string
+	refused := func(err error, next string) {
+		t.Helper()
+		var r *refusal.Error
+		if !errors.As(err, &r) || !strings.Contains(r.What, "the only copy") || !strings.Contains(r.Next, next) || len(r.Destroy) == 0 {
+			t.Fatalf("%v; want what to do: %q", err, next)
+		}
+		named = r.Destroy
+	}
+	wipe := func() error {
+		_, err := diskformat.Wipe(diskformat.WipeOptions{Dir: n.dir, Path: path, Ask: n.use, Agreed: func(string) error { return nil }}) // as --yes does
+		return err
+	}
+	_, err := n.r.disks.Add(ctx, disks.AddRequest{Path: path, Force: true, Replace: uint32(d)})
+	refused(err, "clade disk forget 3")
+	if _, err := n.r.disks.Add(ctx, disks.AddRequest{Path: filepath.Join(t.TempDir(), "new"), SizeBytes: 64 << 20, Replace: uint32(d)}); err != nil {
+		t.Fatal(err)
+	}
+	_, err = n.r.disks.Add(ctx, disks.AddRequest{Path: path, Force: true})
+	refused(err, "clade recover")
+	if refused(wipe(), "clade recover"); !slices.Contains(named, "alone") {
+		t.Errorf("the volume that dies is not named: %q", named)
+	}
+	before, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	overwriteHead(t, path)
+	if refused(wipe(), "clade disk repair"); len(named) != 1 {
+		t.Errorf("%q is to be named", named)
+	}
+	if err := os.WriteFile(path, before, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err = setup.Join(ctx, setup.JoinOptions{Dir: t.TempDir(), Addr: n.lab.invite(), Disks: []string{path}, Force: true,
+		Config: config.Config{Node: "new", Listen: "127.0.0.1:1", Advertise: "127.0.0.1:1"}, MTUs: []int{9000}})
+	refused(err, "clade recover")
+}

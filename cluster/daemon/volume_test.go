@@ -1,0 +1,393 @@
+package daemon
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"math/rand/v2"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"clade/aoe"
+	"clade/aoe/initiator"
+	"clade/aoe/link"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/daemon/disks"
+	"clade/membership"
+	"clade/raid"
+	"clade/store/device"
+)
+
+// create makes volume e7.<slot> and waits until it is served and healthy.
+func (l *lab) create(slot uint8, layout raid.Layout, sizeBytes uint64) {
+	l.t.Helper()
+	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	defer cancel()
+	_, err := l.nodes[0].r.proposeCommand(ctx, &membership.Create{Slot: slot, Name: "v" + string(rune('0'+slot)), SizeBytes: sizeBytes, Layout: layout})
+	if err != nil {
+		l.t.Fatalf("create: %v", err)
+	}
+	l.nodes[0].until("the volume is healthy", func(s *Status) bool { return volumeIn(s, slot) != nil && volumeIn(s, slot).Health == "healthy" })
+}
+
+// owner waits until somebody serves a volume, and returns that node.
+func (l *lab) owner(slot uint8) *labNode {
+	l.t.Helper()
+	s := l.nodes[0].until("the volume has an owner", func(s *Status) bool { v := volumeIn(s, slot); return v != nil && v.Owner != 0 })
+	return l.nodes[volumeIn(s, slot).Owner-1]
+}
+
+func volumeIn(s *Status, slot uint8) *report.VolumeStatus {
+	for i := range s.Volumes {
+		if s.Volumes[i].Slot == slot {
+			return &s.Volumes[i]
+		}
+	}
+	return nil
+}
+
+// open returns an initiator's session with volume e7.<slot>.
+func (l *lab) open(slot uint8) *initiator.Client {
+	l.t.Helper()
+	mac := aoe.MAC{2, 0, 0, 0, 9, byte(len(l.t.Name())<<3) | slot}
+	port, err := l.sw.NewPort(link.SwitchPortConfig{MAC: mac})
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	h, err := initiator.NewHost(initiator.HostConfig{Ports: []link.Port{port}})
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.t.Cleanup(h.Close)
+	c, err := h.NewClient(initiator.Config{MAC: mac, Shelf: 7, Slot: slot})
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return c
+}
+
+func (l *lab) within(d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(l.t.Context(), d)
+	l.t.Cleanup(cancel)
+	return ctx
+}
+
+func pattern(n int, seed uint64) []byte {
+	p := make([]byte, n)
+	rng := rand.New(rand.NewPCG(seed, 1))
+	for i := 0; i+8 <= n; i += 8 {
+		binary.LittleEndian.PutUint64(p[i:], rng.Uint64())
+	}
+	return p
+}
+
+// withDisks waits until all nodes with disks have them open.
+func (l *lab) withDisks(n int) {
+	l.t.Helper()
+	l.allUp()
+	l.nodes[0].until("all disks open", func(s *Status) bool {
+		ok := 0
+		for _, d := range s.Disks {
+			if d.State == "ok" {
+				ok++
+			}
+		}
+		return ok == n
+	})
+}
+
+var layout21 = raid.Layout{K: 2, M: 1, UnitBytes: 64 << 10}
+
+func TestAVolumeSurvivesTheLossOfItsOwnerAndOfEachNodeInTurn(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 8<<20)
+	c := l.open(1)
+	data := pattern(1<<20, 1)
+	if err := c.WriteAt(l.within(patience), data, 4096); err != nil {
+		t.Fatal(err)
+	}
+	for round := range 3 {
+		n := l.owner(1)
+		n.kill()
+		got := make([]byte, len(data))
+		if err := c.ReadAt(l.within(patience), got, 4096); err != nil {
+			t.Fatalf("round %d: read after the owner's death: %v", round, err)
+		}
+		if !bytes.Equal(got, data) {
+			t.Fatalf("round %d: the data differ after a takeover", round)
+		}
+		data = pattern(1<<20, uint64(round)+2)
+		if err := c.WriteAt(l.within(patience), data, 4096); err != nil {
+			t.Fatalf("round %d: write without the former owner: %v", round, err)
+		}
+		n.start()
+		l.withDisks(3)
+		l.nodes[0].until("in sync again", func(s *Status) bool {
+			v := volumeIn(s, 1)
+			return v != nil && v.Health == "healthy" && len(v.InSync) == 3
+		})
+	}
+}
+
+func TestAllNodesRestartAndTheDataAreThere(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 8<<20)
+	c := l.open(1)
+	data := pattern(3<<20, 7)
+	if err := c.WriteAt(l.within(patience), data, 512); err != nil {
+		t.Fatal(err)
+	}
+	l.stopAll()
+	for _, n := range l.nodes {
+		n.start()
+	}
+	got := make([]byte, len(data))
+	if err := c.ReadAt(l.within(patience), got, 512); err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Equal(got, data) {
+		t.Fatal("the data differ after a restart of all nodes")
+	}
+}
+
+func TestADrainedNodeHandsItsVolumesOverBeforeItStopsAndTakesThemAgainLater(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 4<<20)
+	n := l.owner(1)
+	n.until("it is drained", func(*Status) bool {
+		err := n.r.Drain(l.within(patience))
+		if err != nil && !strings.Contains(err.Error(), "no other node can take them") { // on a busy machine they may be silent for a moment
+			t.Fatal(err)
+		}
+		return err == nil
+	})
+	if v := volumeIn(n.status(), 1); v.Owner == n.r.id.Node {
+		t.Fatalf("node %d still owns the volume after its drain", n.index+1)
+	}
+	n.kill()
+	n.start()
+	l.allUp()
+	n.until("the drain is undone", func(s *Status) bool { return !s.Nodes[n.index].Draining })
+}
+
+// TestADrainIsUndoneThoughThatFailsAtFirst: the node has just got its term when the others die, and it has more to do than it takes on.
+func TestADrainIsUndoneThoughThatFailsAtFirst(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 0)
+	l.allUp()
+	n := l.nodes[0]
+	if err := n.r.handOver(l.within(patience), false); err != nil {
+		t.Fatal(err)
+	}
+	l.nodes[1].kill()
+	l.nodes[2].kill()
+	n.until("no leader", func(s *Status) bool { return s.Leader == 0 })
+	for range 256 { // what a node takes on at once
+		go func() { _, _ = n.r.Admin(t.Context(), wire.AdminRequest{Kind: "scrub", Vol: 1}) }()
+	}
+	time.Sleep(100 * time.Millisecond)
+	n.r.undrain()
+	l.nodes[1].start()
+	l.nodes[2].start()
+	n.until("the drain is undone", func(s *Status) bool { return s.Leader != 0 && !s.Nodes[n.index].Draining })
+}
+
+// TestADrainDoesNotWaitForWhatNobodyCanServe: its disk is missing, whoever owns it.
+func TestADrainDoesNotWaitForWhatNobodyCanServe(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	plain := &membership.Create{Slot: 1, Name: "plain", SizeBytes: 4 << 20, Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}, Disks: raid.NewDiskSet(3)}
+	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), plain); err != nil {
+		t.Fatal(err)
+	}
+	n := l.nodes[0]
+	n.until("it is served", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
+	n.until("it is served here", func(s *Status) bool {
+		v := volumeIn(s, 1)
+		if v.Owner != 1 { // refused until the leader has heard that this node reaches the disk
+			_, _ = n.r.proposeCommand(l.within(patience), &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Target: 1})
+		}
+		return v.Owner == 1 && v.Health == "healthy"
+	})
+	l.nodes[2].kill()
+	n.until("it stands still", func(s *Status) bool { return volumeIn(s, 1).Health == "suspended" })
+	if err := n.r.Drain(l.within(patience)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// slowDevice delays its syncs while it is told to.
+type slowDevice struct {
+	device.Device
+	mu    sync.Mutex
+	delay time.Duration
+}
+
+func (d *slowDevice) set(delay time.Duration) {
+	d.mu.Lock()
+	d.delay = delay
+	d.mu.Unlock()
+}
+
+func (d *slowDevice) wait() {
+	d.mu.Lock()
+	delay := d.delay
+	d.mu.Unlock()
+	time.Sleep(delay)
+}
+
+func (d *slowDevice) Sync() error {
+	d.wait()
+	return d.Device.Sync()
+}
+
+func (d *slowDevice) WriteThrough(p []byte, off int64) (int, error) {
+	d.wait()
+	return d.Device.WriteThrough(p, off)
+}
+
+func TestASlowDiskIsLeftOutAndComesBack(t *testing.T) {
+	waitsLong(t)
+	slow := make(chan *slowDevice, 8)
+	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	l.wrap = func(node int, _ string, dev device.Device) device.Device {
+		if node != 2 {
+			return dev
+		}
+		d := &slowDevice{Device: dev}
+		slow <- d
+		return d
+	}
+	l.stopsAtTheEnd()
+	for range 3 {
+		l.add(true)
+	}
+	l.withDisks(3)
+	l.create(1, layout21, 4<<20)
+	dev := <-slow
+	c := l.open(1)
+	dev.set(5 * time.Second) // longer than the owner waits
+	data := pattern(64<<10, 3)
+	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
+		t.Fatalf("write with a slow disk: %v", err)
+	}
+	l.nodes[0].until("the slow disk is stale", func(s *Status) bool { return len(volumeIn(s, 1).Stale) == 1 })
+	dev.set(0)
+	l.nodes[0].until("it is in sync again", func(s *Status) bool { return volumeIn(s, 1).Health == "healthy" })
+	got := make([]byte, len(data))
+	if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
+		t.Fatalf("read: %v, equal %t", err, bytes.Equal(got, data))
+	}
+}
+
+func TestAFailedDiskIsReportedAndItsVolumeGoesOn(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 4<<20)
+	c := l.open(1)
+	victim := l.nodes[1]
+	path := victim.status().LocalDisks[0].Path
+	if err := victim.r.disks.SetFault(disks.FaultRequest{Path: path, Write: true, Sync: true}); err != nil {
+		t.Fatal(err)
+	}
+	data := pattern(256<<10, 5)
+	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
+		t.Fatalf("write with a failed disk: %v", err)
+	}
+	victim.until("the failure is reported", func(s *Status) bool {
+		return s.LocalDisks[0].State == "failed" && s.Disks[1].State == "failed" && len(s.Problems) > 0
+	})
+	got := make([]byte, len(data))
+	if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
+		t.Fatalf("read: %v, equal %t", err, bytes.Equal(got, data))
+	}
+	other, _ := victim.addDisk("other", 2)
+	victim.usesJust(other)
+}
+
+func TestOverloadDropsFramesAndNothingElse(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, layout21, 16<<20)
+	var wg sync.WaitGroup
+	c := l.open(1)
+	errs := make(chan error, 32)
+	for w := range 16 {
+		wg.Go(func() {
+			data := pattern(256<<10, uint64(w))
+			for range 4 {
+				if err := c.WriteAt(l.within(patience), data, int64(w)<<20); err != nil {
+					errs <- err
+					return
+				}
+			}
+			got := make([]byte, len(data))
+			if err := c.ReadAt(l.within(patience), got, int64(w)<<20); err != nil {
+				errs <- err
+			} else if !bytes.Equal(got, data) {
+				t.Errorf("writer %d reads something else", w)
+			}
+		})
+	}
+	wg.Wait()
+	close(errs)
+	for err := range errs {
+		t.Error(err)
+	}
+	l.nodes[0].until("the volume is healthy after the load", func(s *Status) bool { return volumeIn(s, 1).Health == "healthy" })
+}
+
+// TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode: it takes over number and shards, is filled from the others, and the lost one is
+// refused when it comes back.
+func TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode(t *testing.T) {
+	waitsLong(t)
+	t.Parallel()
+	l := newLab(t, 4, 4)
+	l.withDisks(4)
+	_, err := l.nodes[0].r.proposeCommand(l.within(patience), &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: layout21, Disks: raid.NewDiskSet(1, 2, 3)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.nodes[0].until("the volume is healthy", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
+	c := l.open(1)
+	data := pattern(1<<20, 7)
+	if err := c.WriteAt(l.within(patience), data, 8192); err != nil {
+		t.Fatal(err)
+	}
+	spare := l.nodes[3]
+	path := filepath.Join(t.TempDir(), "new")
+	q := disks.AddRequest{Path: path, SizeBytes: 128 << 20, Replace: 3}
+	l.nodes[2].kill()
+	spare.until("its disk is stale, and its node's term over", func(s *Status) bool {
+		held, v := true, volumeIn(s, 1)
+		err := spare.r.inspect(l.within(patience), func(r *Runtime) { held = r.node.State().Node(3).Held })
+		return err == nil && !held && v != nil && v.Health == "degraded" && len(v.InSync) == 2 && s.Nodes[2].State == "down"
+	})
+	reply, err := spare.r.disks.Add(l.within(patience), q)
+	if err != nil || reply.Disk != 3 {
+		t.Fatalf("%+v, %v", reply, err)
+	}
+	l.nodes[0].until("the new disk is in sync", func(s *Status) bool { return len(volumeIn(s, 1).InSync) == 3 })
+	l.nodes[2].start()
+	l.nodes[2].until("the lost disk is neither used nor missed", func(s *Status) bool {
+		return s.LeaseValid && len(s.LocalDisks) == 0 && s.Health == "healthy"
+	})
+	l.nodes[0].kill()
+	got := make([]byte, len(data))
+	if err := c.ReadAt(l.within(patience), got, 8192); err != nil || !bytes.Equal(got, data) {
+		t.Fatalf("read with what was rebuilt: %v, equal %t", err, bytes.Equal(got, data))
+	}
+}

@@ -1,0 +1,20 @@
+package config
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"clade/cluster/mesh"
+	"clade/cluster/refusal"
+)
+
+func TestAnAddressOfAnotherMachineIsNamed(t *testing.T) {
+	_, err := (&Config{Listen: "192.0.2.1:7770"}).ListenTo(mesh.Transport{}) // documentation's own
+	var refused *refusal.Error
+	if err == nil || errors.As(err, &refused) || !strings.Contains(err.Error(), "no interface of this machine") {
+		t.Errorf("%v", err)
+	}
+}
+
+// TestOnlyACopyWithoutConnectionsStaysDown: one peer that takes the real node for the copy must not end it for good.

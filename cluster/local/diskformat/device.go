@@ -1,0 +1,363 @@
+// Package diskformat makes a device a disk of a cluster, or blank again, and protects the data on it.
+//
+// If the disk's cluster says that no volume needs them, --force suffices to destroy them. Otherwise the operator has to name what is destroyed: the
+// volumes, or the disk's UUID if their names are unknown.
+package diskformat
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"clade/cluster/local/datadir"
+	"clade/cluster/mesh"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/store"
+	"clade/store/device"
+)
+
+// Consent is what the operator has agreed to destroy.
+type Consent struct {
+	Force bool     // whatever no cluster needs
+	Names []string // volumes, or the disk's UUID
+}
+
+// Device is an opened device that may be formatted.
+type Device struct {
+	Path  string
+	Dev   device.Device
+	Ident store.Identity      // identity of the Clade disk on it; zero: none. If its head is lost the cluster may be missing
+	Has   membership.Holdings // as far as that can be read
+	Holds string              // what formatting would destroy; empty: nothing
+	dies  []string            // what the operator has to name; nil: --force suffices
+	lives bool                // this node's cluster uses the volumes in dies, so naming the disk instead does not suffice
+	have  string              // how to use the data instead, if there are any
+	uuid  membership.UUID     // UUID for the new disk; zero: any
+}
+
+// close closes the device, unless format has done so.
+func (p *Device) close() error {
+	dev := p.Dev
+	if p.Dev = nil; dev == nil {
+		return nil
+	}
+	return dev.Close()
+}
+
+// Probe opens a device, to make it a disk of that cluster, and finds out what it holds.
+func Probe(path string, cluster membership.UUID) (*Device, error) {
+	if other := device.HeldAs(path); other != "" {
+		return nil, refusal.New(refusal.EndUse(other), "disk %s is in use, or mounted, under another name: %s", path, other)
+	}
+	dev, err := device.OpenFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, refusal.New("name a block device or a file; to create a file, give its size too",
+			"disk %s does not exist", path)
+	}
+	if errors.Is(err, device.ErrLocked) {
+		return nil, refusal.New(refusal.EndUse(path), "disk %s is %v", path, device.ErrLocked)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("disk %s: %w", path, err)
+	}
+	p := &Device{Path: path, Dev: dev}
+	if err = p.look(cluster); err != nil {
+		_ = dev.Close() // nothing was written
+		return nil, err
+	}
+	return p, nil
+}
+
+// look finds out what the device holds.
+func (p *Device) look(cluster membership.UUID) (err error) {
+	remains := (*store.Remains)(nil)
+	if p.Ident, err = store.ReadIdentity(p.Dev); err != nil {
+		if remains = store.FindRemains(p.Dev); remains == nil {
+			p.Ident = store.Identity{}
+			if p.Holds, err = store.Occupied(p.Dev); p.Holds != "" {
+				p.lookInside()
+			}
+			return err
+		}
+		p.Ident = remains.Identity
+	}
+	name := uuid.UUID(p.Ident.UUID).String()
+	switch {
+	case p.Ident.Cluster == [16]byte{}:
+		p.Holds = fmt.Sprintf("a disk of a clade cluster (UUID %s)", name)
+	case p.Ident.Cluster == [16]byte(cluster):
+		p.Holds = fmt.Sprintf("disk %d of this cluster (UUID %s)", p.Ident.Disk, name)
+	case cluster == (membership.UUID{}):
+		p.Holds = fmt.Sprintf("disk %d of a clade cluster (UUID %s)", p.Ident.Disk, name)
+	default:
+		p.Holds = fmt.Sprintf("disk %d of another clade cluster (UUID %s)", p.Ident.Disk, name)
+	}
+	if remains != nil {
+		if p.Has, err = remains.Holdings(p.Dev); err != nil {
+			p.Has = membership.Unreadable()
+		}
+		p.have = "to restore its data: clade disk repair " + refusal.Quote(p.Path)
+		p.dies = []string{name} // also if only zeros are there: an installer may have written them, and the data be whole
+		p.Holds += strings.TrimSuffix(", whose beginning was overwritten by "+remains.Covered, " by ")
+		return nil
+	}
+	p.Has, err = store.HoldingsOn(p.Dev)
+	n := len(p.Has)
+	if err == nil && n == 0 {
+		return nil
+	}
+	p.dies = []string{name}
+	p.have = fmt.Sprintf("to use its data, start the node that it belongs to; if that node's directory is lost, "+
+		"join that cluster as a new node, then %s; if too many directories are lost: %s",
+		refusal.Command("disk", "attach", p.Ident.Disk, p.Path), refusal.Command("recover", "--disk", p.Path))
+	if err != nil {
+		p.Has = membership.Unreadable()
+		p.Holds += " whose volumes cannot be read"
+		return nil
+	}
+	p.Holds = fmt.Sprintf("%s with data of %d of its volumes", p.Holds, n)
+	if names := p.volumes(); names != nil {
+		p.dies, p.Holds = names, p.Holds+": "+refusal.Names(names)
+	}
+	return nil
+}
+
+// lookInside finds out whether partitions of the device are disks of clusters. None is asked about them, so they have to be named if they have
+// volumes.
+func (p *Device) lookInside() {
+	for _, x := range store.FindNested(p.Dev) {
+		name := uuid.UUID(x.UUID).String()
+		p.Holds += fmt.Sprintf(", and in partition %d a disk of a clade cluster (UUID %s)", x.Partition, name)
+		if x.Used {
+			p.dies = append(p.dies, name)
+			p.have = "to use that disk as it is, give the path of its partition"
+		}
+	}
+}
+
+// volumes returns the names of the volumes with data on the disk, from its copy of the cluster's state; nil: that does not know all of them. A disk
+// that keeps volumes which its cluster has forgotten has a copy from before, so they have names.
+func (p *Device) volumes() (names []string) {
+	copies, err := store.ReadCopies(p.Dev)
+	if err != nil || len(copies) == 0 {
+		return nil
+	}
+	c, err := membership.DecodeBackup(copies[0])
+	if err != nil {
+		return nil
+	}
+	for _, h := range p.Has {
+		v := c.State.Volume(h.Vol)
+		if v == nil {
+			return nil
+		}
+		names = append(names, v.Name)
+	}
+	return names
+}
+
+// MayBeOf reports whether the cluster may know the disk.
+func (p *Device) MayBeOf(cluster membership.UUID) bool {
+	return p.Ident.UUID != [16]byte{} && (p.Ident.Cluster == [16]byte(cluster) || p.Ident.Cluster == [16]byte{})
+}
+
+// Unneeded notes that no volume needs the data, so that --force suffices.
+func (p *Device) Unneeded() { p.dies, p.have = nil, "" }
+
+// onlyCopy says of a disk that it keeps something.
+const onlyCopy = "may have the only copy of data that clade recover orphaned"
+
+// Keep notes that the cluster may have forgotten data on the disk, so that the operator has to name the disk, too. have says how to use or delete
+// them.
+func (p *Device) Keep(have string) {
+	p.dies, p.have = append(slices.Clip(p.dies), uuid.UUID(p.Ident.UUID).String()), have
+	p.Holds += ", and " + onlyCopy
+}
+
+// Permit returns an error if the device holds data that the operator has not agreed to destroy.
+func (p *Device) Permit(may Consent) error {
+	missing := slices.DeleteFunc(slices.Clone(p.dies), func(name string) bool { return slices.Contains(may.Names, name) })
+	if !p.lives && slices.Contains(may.Names, uuid.UUID(p.Ident.UUID).String()) {
+		missing = nil // scripts know the disk, not the names of volumes
+	}
+	switch {
+	case len(missing) > 0:
+		refused := &refusal.Error{What: fmt.Sprintf("disk %s holds %s", p.Path, p.Holds), Next: p.have}
+		if may.Force || len(may.Names) > 0 { // mention how to destroy it only to an operator who tried
+			refused.Destroy = p.dies
+		}
+		return refused
+	case p.Holds != "" && len(p.dies) == 0 && !may.Force:
+		next := "to destroy that, use --force"
+		if p.have != "" {
+			next = p.have + "; " + next
+		}
+		return refusal.New(next, "disk %s holds %s", p.Path, p.Holds)
+	}
+	return nil
+}
+
+// UseOf returns what a cluster uses a disk for, which has this of volumes.
+func UseOf(s *membership.State, x store.Identity, has membership.Holdings) (u mesh.DiskUse) {
+	row := s.DiskUUID(membership.UUID(x.UUID))
+	if row != nil {
+		u.Disk = row.ID
+	}
+	u.Keeps = s.AnyOrphaned(u.Disk, has)
+	if row == nil {
+		u.Unheard = x.Disk != 0 && !s.LetGo(x.Disk, membership.UUID(x.UUID), x.AttachGen)
+		return u
+	}
+	for _, v := range s.Volumes {
+		if v.Data.Member(row.ID) != nil {
+			u.Volumes = append(u.Volumes, v.Name)
+		}
+	}
+	return u
+}
+
+// Judge applies the cluster's answer about a disk. have says how to use the disk as it is. It refuses a member that no volume uses, because its
+// number would be left behind.
+func (p *Device) Judge(u mesh.DiskUse, have string) error {
+	repair := strings.Contains(p.have, "clade disk repair")
+	switch {
+	case u.Unheard:
+		p.dies = []string{uuid.UUID(p.Ident.UUID).String()}
+		p.Holds = fmt.Sprintf("disk %d of this cluster, which the node that was asked does not know yet", p.Ident.Disk)
+		if !repair {
+			p.have = "wait until clade disk list shows it, then: " +
+				refusal.Command("disk", "attach", p.Ident.Disk, p.Path)
+		}
+	case u.Disk == 0 && p.Ident.Cluster == [16]byte{}: // it may belong to any cluster
+	case u.Disk == 0:
+		p.Holds = strings.Replace(p.Holds, "disk", "the removed disk",
+			1) // after a replacement another disk has its number
+		names, next := p.dies, p.have
+		if p.Unneeded(); !u.Keeps {
+			return nil
+		}
+		if !repair {
+			next = "to read it: clade recover with this disk alone, on a machine that cannot reach the cluster"
+		}
+		if p.Keep(next); len(names) > 0 {
+			p.dies = names
+		}
+	case len(u.Volumes) == 0 && u.Keeps:
+		return refusal.New(fmt.Sprintf("to delete that data: %s, then clade disk forget %d",
+			refusal.Command("disk", "attach", u.Disk, p.Path), u.Disk),
+			"disk %s is disk %d of this cluster, and %s", p.Path, u.Disk, onlyCopy)
+	case len(u.Volumes) == 0:
+		return refusal.New(fmt.Sprintf("no volume uses it: to remove it from the cluster, clade disk remove %d, "+
+			"then repeat this command; to use it, %s", u.Disk, refusal.Command("disk", "attach", u.Disk, p.Path)),
+			"disk %s is disk %d of this cluster", p.Path, u.Disk)
+	default:
+		p.dies, p.lives = u.Volumes, true
+		p.Holds = fmt.Sprintf("disk %d of this cluster, with data of volumes %s", u.Disk, refusal.Names(u.Volumes))
+		if !repair {
+			p.have = fmt.Sprintf("%s; if it is lost, replace it with an empty disk: clade disk replace %d PATH",
+				have, u.Disk)
+		}
+		if u.Keeps {
+			p.Keep(p.have)
+		}
+	}
+	return nil
+}
+
+// UseRequest asks a node what its cluster uses a disk for.
+type UseRequest struct {
+	Ident store.Identity      `json:"ident"`
+	Has   membership.Holdings `json:"has"`
+}
+
+// Use is the answer.
+type Use = mesh.DiskUse
+
+// WipeOptions says which device to make blank.
+type WipeOptions struct {
+	Dir, Path string
+	Destroy   []string                       // as in DiskAddRequest
+	Ask       func(UseRequest) (*Use, error) // the node in Dir; nil: there is none that runs
+	Agreed    func(holds string) error
+}
+
+// Wipe makes a device blank that no node uses, if the operator has agreed to what is destroyed. It returns what the device held.
+func Wipe(opt WipeOptions) (held string, err error) {
+	path := opt.Path
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return "", refusal.New("name a block device or a file", "disk %s does not exist", path)
+	}
+	id, _ := datadir.LoadIdentity(opt.Dir) // usually there is no node in the directory
+	var used []string
+	if !awaitFree(path) && datadir.ReadJSON(filepath.Join(opt.Dir, datadir.DisksFile), &used) == nil &&
+		slices.ContainsFunc(used, func(o string) bool { return device.Overlap(o, path) }) {
+		return "", refusal.New("if the cluster can do without it: clade disk remove DISK; clade disk list shows its number",
+			"disk %s is in use by the node of this machine", path)
+	}
+	p, err := Probe(path, id.Cluster)
+	if err != nil {
+		return "", err
+	}
+	if p.Holds == "" {
+		err = refusal.New("it can be used as it is", "disk %s is blank", path)
+	}
+	if err == nil && id.Cluster != (membership.UUID{}) && p.MayBeOf(id.Cluster) {
+		err = p.askNode(opt)
+	}
+	if err == nil {
+		err = p.Permit(Consent{true, opt.Destroy})
+	}
+	if err == nil && len(p.dies) == 0 { // otherwise the operator has named them
+		err = opt.Agreed(p.Holds)
+	}
+	if err == nil {
+		err = store.Wipe(p.Dev)
+	}
+	return p.Holds, errors.Join(err, p.Dev.Close())
+}
+
+// letsGo is how long a node may take to let go of a disk that has just been removed from its cluster.
+const (
+	letsGo    = 2 * time.Second
+	lookAgain = 10 * time.Millisecond
+)
+
+// awaitFree waits for a moment if a device is in use, and reports whether that has ended.
+func awaitFree(path string) bool {
+	for range letsGo / lookAgain {
+		dev, err := device.OpenFile(path)
+		if err == nil {
+			_ = dev.Close() // nothing was written
+		}
+		if !errors.Is(err, device.ErrLocked) {
+			return true
+		}
+		time.Sleep(lookAgain) //nolint:forbidigo // another process ends meanwhile
+	}
+	return false
+}
+
+// askNode finds out from the node in a directory whether its cluster needs the disk. The cluster's status would not do: it does not say which
+// volumes the cluster may have forgotten. If there is no answer, the operator has to name the disk.
+func (p *Device) askNode(opt WipeOptions) error {
+	why, next := "which does not answer", "start the node: clade serve --dir "+refusal.Quote(opt.Dir)
+	if opt.Ask != nil {
+		u, err := opt.Ask(UseRequest{Ident: p.Ident, Has: p.Has})
+		if err == nil {
+			return p.Judge(*u, "to use it as it is: "+refusal.Command("disk", "attach", u.Disk, p.Path))
+		}
+		why, next = fmt.Sprintf("which does not say whether the disk is needed: %v", err), "see what is wrong: clade status"
+	}
+	p.dies = []string{uuid.UUID(p.Ident.UUID).String()}
+	p.Holds += ", that of the node in " + opt.Dir + ", " + why
+	p.have = next
+	return nil
+}

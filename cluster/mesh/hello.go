@@ -1,0 +1,171 @@
+package mesh
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"clade/aoe/link"
+	"clade/cluster/core/wire"
+	"clade/cluster/mesh/secure"
+	"clade/membership"
+	"clade/raid"
+	"clade/store"
+)
+
+// The handshake: each side sends one frame of JSON, first the one that dialled. It is the same for all purposes, so that a
+// connection of any version and any cluster gets an answer that says what is wrong.
+const (
+	helloBytesMax = 64 << 10
+	helloTimeout  = 3 * time.Second
+	joinTimeout   = 15 * time.Second
+)
+
+// What a connection is for.
+const (
+	ForPeer  = "peer"     // messages follow
+	ForDeath = "guardian" // the guardian's word (A.2); the answer ends the connection
+	ForJoin  = "join"     // a node wants to become a member; the answer ends the connection
+
+	ForRequest = "request" // see Mesh.Ask; the answer ends the connection
+)
+
+// Hello is what the dialling side says: Cluster and Node are zero for a join.
+type Hello struct {
+	wire.Hello
+	To   raid.NodeID          `json:"to"` // 0: any node
+	Term raid.Term            `json:"term,omitempty"`
+	Join *membership.NodeJoin `json:"join,omitempty"`
+
+	Secret  secure.Secret       `json:"secret,omitzero"`    // of the token that lets a node join
+	Formats *store.Identity     `json:"formats,omitempty"`  // a disk that a node which is joining would format: is it needed?
+	Has     membership.Holdings `json:"has,omitempty"`      // on that disk
+	DiskAdd *membership.DiskAdd `json:"disk_add,omitempty"` // of a node that is joining
+	Key     membership.UUID     `json:"key"`                // that node's
+
+	Request json.RawMessage `json:"request,omitempty"`
+
+	From membership.PublicKey `json:"-"` // what the connection has proven; zero: it is a plain one, as the former release makes them
+	Addr string               `json:"-"` // the address from which the connection comes
+}
+
+// Welcome is what the listening side answers. Err says why it closes the connection, fit for an operator.
+type Welcome struct {
+	wire.Hello
+	Err    string           `json:"err,omitempty"`
+	Twin   bool             `json:"twin,omitempty"` // Err is that another process lives with the same identity
+	Joined *Joined          `json:"joined,omitempty"`
+	Disk   *wire.AdminReply `json:"disk,omitempty"`
+	Use    *DiskUse         `json:"use,omitempty"` // of the disk that Formats names; older binaries say nothing
+
+	Reply json.RawMessage `json:"reply,omitempty"` // to Hello.Request
+}
+
+// DiskUse says what a disk is to the cluster.
+type DiskUse struct {
+	Disk    raid.DiskID `json:"disk,omitempty"`    // its number; 0: the cluster does not know it
+	Unheard bool        `json:"unheard,omitempty"` // it has a number that the node which answers has not heard of yet
+	Volumes []string    `json:"volumes,omitempty"` // that count on it
+	// Keeps says that the disk holds orphaned data: see membership.State.Orphaned.
+	Keeps bool `json:"keeps,omitempty"`
+}
+
+// Joined is what a new member needs to know.
+type Joined struct {
+	Node        raid.NodeID `json:"node"`
+	Name        string      `json:"name"` // of the cluster
+	Shelf       uint16      `json:"shelf"`
+	SectorCount uint8       `json:"sector_count"`
+	Members     []Peer      `json:"members"`
+
+	Keys []membership.KeyOf `json:"keys,omitempty"` // of the members; empty: the cluster does not go by them yet
+}
+
+// RefusedError is a peer's own word on why it will not talk.
+type RefusedError struct {
+	Why  string
+	Twin bool // another process lives with the same identity
+}
+
+func (e *RefusedError) Error() string { return e.Why }
+
+// NewHello returns what this process says of itself.
+func NewHello(purpose string, by Self) wire.Hello {
+	return wire.Hello{Magic: wire.HelloMagic, Protocol: wire.ProtocolVersion, Feature: membership.MaxFeatureLevel,
+		Cluster: by.Cluster, Node: by.Node, Name: by.Name, Purpose: purpose, RealNs: link.RealtimeNs(), Reads: wire.ReadsAll}
+}
+
+func writeHello(w io.Writer, v any) error {
+	frame := bytes.NewBuffer(make([]byte, wire.FrameHeaderBytes))
+	if err := json.NewEncoder(frame).Encode(v); err != nil {
+		return fmt.Errorf("peer: handshake: %w", err)
+	}
+	if frame.Len() > helloBytesMax {
+		return fmt.Errorf("peer: handshake of %d bytes, at most %d", frame.Len(), helloBytesMax)
+	}
+	if err := wire.Seal(frame.Bytes(), nil); err != nil {
+		return fmt.Errorf("peer: handshake: %w", err)
+	}
+	if _, err := w.Write(frame.Bytes()); err != nil {
+		return fmt.Errorf("peer: handshake: %w", err)
+	}
+	return nil
+}
+
+// readHello reads one side's word into v, whose Hello is h.
+func readHello(r io.Reader, v any, h *wire.Hello) error {
+	var head [wire.FrameHeaderBytes]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		return fmt.Errorf("peer: handshake: %w", err)
+	}
+	n, err := wire.FrameLength(head[:])
+	if err != nil || n > helloBytesMax {
+		return errors.New("peer: handshake: the other side does not speak Clade's peer protocol")
+	}
+	body := make([]byte, n)
+	if _, err := io.ReadFull(r, body); err != nil {
+		return fmt.Errorf("peer: handshake: %w", err)
+	}
+	if err := wire.CheckFrame(head[:], body); err != nil {
+		return fmt.Errorf("peer: handshake: %w", err)
+	}
+	if err := json.Unmarshal(body, v); err != nil {
+		return fmt.Errorf("peer: handshake: %w", err)
+	}
+	switch {
+	case h.Magic != wire.HelloMagic:
+		return errors.New("peer: handshake: the other side does not speak Clade's peer protocol")
+	case h.Protocol != wire.ProtocolVersion:
+		return fmt.Errorf("peer: handshake: the other side speaks protocol %d, this binary %d: upgrade the older one", h.Protocol, wire.ProtocolVersion)
+	}
+	return nil
+}
+
+// greet is the dialling side's handshake. A refusal is a RefusedError.
+func greet(c net.Conn, h Hello) (Welcome, error) {
+	var w Welcome
+	_ = c.SetDeadline(time.Now().Add(helloTimeout)) // a connection without deadlines ends with the process
+	defer c.SetDeadline(time.Time{})                //nolint:errcheck // as above
+	if err := writeHello(c, h); err != nil {
+		return w, err
+	}
+	if h.Purpose == ForRequest {
+		_ = c.SetDeadline(time.Now().Add(requestTimeout + helloTimeout))
+	}
+	if err := readHello(c, &w, &w.Hello); err != nil {
+		return w, err
+	}
+	switch {
+	case w.Err != "":
+		return w, &RefusedError{w.Err, w.Twin}
+	case h.Cluster != membership.UUID{} && w.Cluster != h.Cluster:
+		return w, &RefusedError{Why: "the node there belongs to another cluster"}
+	case h.To != 0 && w.Node != h.To:
+		return w, &RefusedError{Why: fmt.Sprintf("node %d answers where node %d was expected", w.Node, h.To)}
+	}
+	return w, nil
+}

@@ -1,0 +1,162 @@
+package mesh
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"clade/aoe/link"
+	"clade/cluster/core/wire"
+	"clade/cluster/mesh/secure"
+	"clade/membership"
+	"clade/raid"
+)
+
+// accept is the listener's goroutine.
+func (m *Mesh) accept() {
+	var under handshakes
+	for {
+		c, err := m.opt.Listener.Accept()
+		if err != nil {
+			if m.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
+				return
+			}
+			m.opt.Log.Warn("cannot accept a peer's connection", "err", err)
+			time.Sleep(10 * time.Millisecond) // out of descriptors, for instance
+			continue
+		}
+		ctx, end := under.begin(m.ctx, c.RemoteAddr())
+		m.wg.Go(func() {
+			p, err := m.welcome(ctx, c)
+			end()
+			if p == nil {
+				_ = c.Close() // all has been said
+				if err != nil {
+					m.opt.Log.Debug("a connection to the cluster address was refused", "addr", c.RemoteAddr().String(), "err", err)
+				}
+				return
+			}
+			m.serve(p)
+		})
+	}
+}
+
+// welcome is the listening side's handshake; nil when the connection is over.
+func (m *Mesh) welcome(ctx context.Context, c net.Conn) (*Conn, error) {
+	tune(c)
+	_ = c.SetDeadline(time.Now().Add(helloTimeout))
+	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
+	var h Hello
+	said, session, err := m.open(ctx, c)
+	if err == nil {
+		err = readHello(said, &h, &h.Hello)
+	}
+	if stop(); err != nil {
+		return nil, err
+	}
+	if h.Addr = c.RemoteAddr().String(); session != nil {
+		h.From = session.Peer
+	}
+	w := Welcome{Hello: m.hello(h.Purpose)}
+	if err = m.judge(&h); err == nil && h.Purpose == ForJoin {
+		_ = c.SetDeadline(time.Now().Add(joinTimeout + helloTimeout))
+		ctx, cancel := context.WithTimeout(m.ctx, joinTimeout)
+		err = m.opt.Join(ctx, &h, &w)
+		cancel()
+	}
+	if err == nil && h.Purpose == ForRequest {
+		w.Reply, err = m.answer(&h)
+		_ = c.SetDeadline(time.Now().Add(helloTimeout))
+	}
+	if err == nil && h.Purpose == ForPeer {
+		err = m.alone(&h, c.RemoteAddr().String())
+	}
+	if err != nil {
+		w.Err = err.Error()
+		_, w.Twin = err.(twinError) //nolint:errorlint // alone has made it
+	}
+	if werr := writeHello(said, w); werr != nil || err != nil {
+		return nil, errors.Join(err, werr)
+	}
+	_ = c.SetDeadline(time.Time{})
+	switch h.Purpose {
+	case ForPeer:
+		p, err := m.newConn(h.Node, h.Node, c, &h.Hello)
+		if err != nil {
+			return nil, err
+		}
+		if err := p.secure(session, m.opt.Keys != nil && m.opt.Keys.Plain && h.Plain); err != nil {
+			p.discard()
+			return nil, err
+		}
+		return p, nil
+	case ForDeath:
+		m.opt.Put(Death{h.Node, h.Term})
+	}
+	return nil, nil
+}
+
+// hello returns what this process says of itself.
+func (m *Mesh) hello(purpose string) wire.Hello {
+	h := NewHello(purpose, m.opt.Self)
+	h.Run, h.Host, h.Plain = m.run, hostName(), m.opt.Keys != nil && m.opt.Keys.Plain
+	h.Applied = m.applied.Load()
+	if link.BoottimeNs()-m.began < newNs {
+		h.LogEnd, h.Met = m.opt.LogEnd, m.met.Load()
+	}
+	return h
+}
+
+// open returns what the hellos are said on: TLS, or the connection itself where the other side speaks as the former release does.
+func (m *Mesh) open(ctx context.Context, c net.Conn) (net.Conn, *secure.Session, error) {
+	first, c, err := secure.Peek(c)
+	if err != nil || first != secure.FirstByte || m.opt.Keys == nil {
+		return c, nil, err
+	}
+	s, err := secure.Server(ctx, c, m.opt.Keys.Own())
+	return s, s, err
+}
+
+// Death is a guardian's word, for the core, that a process of its node is dead.
+type Death struct {
+	Node raid.NodeID
+	Term raid.Term
+}
+
+// judge says what is wrong with a hello.
+func (m *Mesh) judge(h *Hello) error {
+	switch {
+	case m.opt.Keys != nil && m.opt.Keys.Trusts() && h.From == membership.PublicKey{} && !mutated("PLAIN_TEXT"):
+		return fmt.Errorf("cluster %q accepts only authenticated nodes; install the release that its nodes run",
+			m.opt.Self.ClusterName)
+	case h.Purpose == ForJoin:
+		return nil
+	case h.Cluster != m.opt.Self.Cluster:
+		return fmt.Errorf("this node belongs to cluster %x, not %x", m.opt.Self.Cluster[:4], h.Cluster[:4])
+	case h.To != 0 && h.To != m.opt.Self.Node:
+		return fmt.Errorf("this is node %d, not %d", m.opt.Self.Node, h.To)
+	case h.Node == 0 || h.Node == m.opt.Self.Node:
+		return fmt.Errorf("node %d cannot be the peer of node %d: was a data directory copied?",
+			h.Node, m.opt.Self.Node)
+	case h.Purpose != ForPeer && h.Purpose != ForDeath && h.Purpose != ForRequest:
+		return fmt.Errorf("unknown purpose %q: is the other side newer?", h.Purpose)
+	case m.former(h.Node):
+		return fmt.Errorf("node %d was removed from the cluster; to use its machine again, join with a new data directory: clade join", h.Node)
+	case m.opt.Keys != nil && m.opt.Keys.Trusts() && m.opt.Keys.Of(h.Node) == membership.PublicKey{}:
+		return fmt.Errorf("node %q was away, and has not heard of node %d yet; wait until it has reached another member of the cluster, which tells it",
+			m.opt.Self.Name, h.Node)
+	case m.opt.Keys != nil && !m.opt.Keys.fits(h.Node, h.From):
+		return fmt.Errorf("node %d is known here by another key than this one shows; its data directory may be a copy from before an upgrade or 'clade node rekey': "+
+			"start it from the newest one, or join as a new node", h.Node)
+	}
+	return nil
+}
+
+// former reports whether a node was a member and is none any more, as far as this node has applied: no id is given twice.
+func (m *Mesh) former(id raid.NodeID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return uint64(id) < m.next.Load() && m.peers[id] == nil
+}

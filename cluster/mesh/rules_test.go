@@ -1,0 +1,110 @@
+package mesh
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"clade/cluster/mesh/secure"
+	"clade/membership"
+	"clade/raid"
+)
+
+// as says a hello for a new process of a node to a mesh.
+func as(t *testing.T, m *Mesh, node raid.NodeID, key *secure.Key, logEnd uint64) error {
+	t.Helper()
+	h := Hello{Hello: NewHello(ForPeer, Self{Cluster: m.opt.Self.Cluster, Node: node, Name: "n"}), To: m.opt.Self.Node}
+	h.Run, h.LogEnd = "new", logEnd
+	_, err := Caller{Key: key}.Call(t.Context(), m.Addr(), h)
+	return err
+}
+
+func refusedWith(t *testing.T, err error, want string) {
+	t.Helper()
+	var refused *RefusedError
+	if !errors.As(err, &refused) || !strings.Contains(refused.Why, want) {
+		t.Errorf("%v; want a refusal with %q", err, want)
+	}
+}
+
+// TestAKeyBelongsToOneNode: a member cannot speak as another one.
+func TestAKeyBelongsToOneNode(t *testing.T) {
+	a, b, _, _ := knowing(t)
+	s := &membership.State{FeatureLevel: membership.MaxFeatureLevel, Nodes: []membership.Node{
+		{ID: 1, Public: a.opt.Keys.Own().Public}, {ID: 2, Public: b.opt.Keys.Own().Public}, {ID: 3, Public: newKeys(t).Own().Public}}}
+	a.Follow(s)
+	refusedWith(t, as(t, a, 3, b.opt.Keys.Own(), 0), "another key")
+	if err := as(t, a, 2, b.opt.Keys.Own(), 0); err != nil {
+		t.Errorf("its own name: %v", err)
+	}
+}
+
+func TestPlainTextIsRefusedOnceTheClusterGoesByKeys(t *testing.T) {
+	a, _, _, _ := knowing(t)
+	for _, purpose := range []string{ForPeer, ForDeath, ForJoin} {
+		h := Hello{Hello: NewHello(purpose, Self{Cluster: a.opt.Self.Cluster, Node: 2}), To: 1}
+		_, err := Caller{}.Call(t.Context(), a.Addr(), h)
+		refusedWith(t, err, "authenticated nodes")
+	}
+}
+
+// TestARemovedNodeIsCutOffAtOnce: its connections end with the command that removes it, and no new one is made with its key.
+func TestARemovedNodeIsCutOffAtOnce(t *testing.T) {
+	a, b, ca, cb := knowing(t)
+	a.SetPeers([]Peer{{2, b.Addr()}})
+	up := func(x []any) bool { return len(ups(x)) > 0 }
+	ca.until(t, "connection at n1", up)
+	cb.until(t, "connection at n2", up)
+	a.SetPeers(nil)
+	a.Follow(&membership.State{FeatureLevel: membership.MaxFeatureLevel, NextNode: 3, Nodes: []membership.Node{{ID: 1, Public: a.opt.Keys.Own().Public}}})
+	ca.until(t, "its end", func(x []any) bool { return slices.ContainsFunc(x, isDown) })
+	refusedWith(t, as(t, a, 2, b.opt.Keys.Own(), 0), "was removed")
+}
+
+// meetCopy returns a mesh with a living connection to a process of node 2 whose log ended at 100 when the cluster's did at 200.
+func meetCopy(t *testing.T) (a *Mesh, key *secure.Key) {
+	t.Helper()
+	a, b, ca, cb := knowing(t)
+	a.applied.Store(200)
+	b.opt.LogEnd = 100
+	a.SetPeers([]Peer{{2, b.Addr()}})
+	up := func(x []any) bool { return len(ups(x)) > 0 }
+	ca.until(t, "connection at n1", up)
+	conn := ups(cb.until(t, "connection at n2", up))[0]
+	stop, stopped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for n := 1; ; n++ {
+			select {
+			case <-stop:
+				return
+			case <-time.After(5 * time.Millisecond):
+				conn.out.put(ack(n), 1, true)
+			}
+		}
+	}()
+	t.Cleanup(func() {
+		close(stop)
+		<-stopped
+	})
+	return a, b.opt.Keys.Own()
+}
+
+// TestASecondProcessOfANodeIsRefused while the first one speaks.
+func TestASecondProcessOfANodeIsRefused(t *testing.T) {
+	a, key := meetCopy(t)
+	refusedWith(t, as(t, a, 2, key, 0), "same identity")
+}
+
+// TestTheNodeItselfReturnsBesideACopy that was started while it was away: only the node can have what the copy had missed.
+func TestTheNodeItselfReturnsBesideACopy(t *testing.T) {
+	a, key := meetCopy(t)
+	for _, logEnd := range []uint64{99, 100, 201} { // an older copy, another one of the same time, one of the process that runs
+		refusedWith(t, as(t, a, 2, key, logEnd), "same identity")
+	}
+	if err := as(t, a, 2, key, 150); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,69 @@
+package secure
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"math/big"
+	"time"
+
+	"clade/membership"
+)
+
+// Key is what a node proves its identity with.
+type Key struct {
+	Public membership.PublicKey
+	cert   tls.Certificate
+}
+
+// NewKey returns a key that nobody else has.
+func NewKey() (*Key, error) {
+	_, private, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		return nil, fmt.Errorf("peer: new key: %w", err)
+	}
+	return newKey(private)
+}
+
+const keyBlock = "PRIVATE KEY"
+
+// ParseKey reads what Marshal has written.
+func ParseKey(text []byte) (*Key, error) {
+	block, _ := pem.Decode(text)
+	if block == nil || block.Type != keyBlock {
+		return nil, errors.New("peer: there is no private key in it")
+	}
+	k, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+	if err != nil {
+		return nil, fmt.Errorf("peer: private key: %w", err)
+	}
+	private, ok := k.(ed25519.PrivateKey)
+	if !ok {
+		return nil, fmt.Errorf("peer: the private key is a %T, not an Ed25519 key", k)
+	}
+	return newKey(private)
+}
+
+// Marshal returns the key as a file holds it. Only its node may read that.
+func (k *Key) Marshal() []byte {
+	der, err := x509.MarshalPKCS8PrivateKey(k.cert.PrivateKey)
+	if err != nil {
+		panic(fmt.Sprintf("peer: own key: %v", err)) // every Ed25519 key can be encoded
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: der})
+}
+
+// newKey puts a key into the form that TLS asks for: a certificate, which says nothing but the public key.
+func newKey(private ed25519.PrivateKey) (*Key, error) {
+	never := time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC) // what RFC 5280 writes for "does not expire"
+	form := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Unix(0, 0), NotAfter: never}
+	der, err := x509.CreateCertificate(rand.Reader, form, form, private.Public(), private)
+	if err != nil {
+		return nil, fmt.Errorf("peer: key: %w", err)
+	}
+	return &Key{Public: membership.PublicKey(private.Public().(ed25519.PublicKey)), cert: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}}, nil
+}

@@ -1,0 +1,6 @@
+//go:build !mutation
+
+package secure
+
+// mutated reports whether a rule of trust is switched off. Outside mutation builds none ever is.
+func mutated(string) bool { return false }

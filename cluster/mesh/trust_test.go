@@ -1,0 +1,131 @@
+package mesh
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"clade/cluster/core/wire"
+	"clade/cluster/mesh/secure"
+	"clade/membership"
+)
+
+// TestAnAlteredStreamEndsTheConnection, and nothing of what was altered arrives.
+func TestAnAlteredStreamEndsTheConnection(t *testing.T) {
+	one, two := Self{Cluster: newUUID(), Node: 1, Name: "n1"}, Self{Node: 2, Name: "n2"}
+	two.Cluster = one.Cluster
+	ca, cb := newCollected(), newCollected()
+	a, b := newKeyedMesh(t, one, ca.put, newKeys(t)), newKeyedMesh(t, two, cb.put, newKeys(t))
+	var on atomic.Bool
+	a.opt.Transport.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+		c, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+		return &altering{Conn: c, on: &on}, err
+	}
+	a.SetPeers([]Peer{{2, b.Addr()}})
+	conn := ups(ca.until(t, "connection at n1", func(x []any) bool { return len(ups(x)) > 0 }))[0]
+	send := func(m *wire.PeerMessage) { conn.out.put(m, messageBytes(m), isControl(m)) }
+	send(request(1))
+	cb.until(t, "a message", func(x []any) bool { return len(messages(x)) == 1 })
+	on.Store(true)
+	send(request(2))
+	items := cb.until(t, "the end", func(x []any) bool { return slices.ContainsFunc(x, isDown) })
+	if d := items[slices.IndexFunc(items, isDown)].(Down); !errors.Is(d.Err, secure.ErrRecord) || len(messages(items)) != 1 {
+		t.Errorf("%d messages, and the connection ended with %v", len(messages(items)), d.Err)
+	}
+}
+
+// altering is a connection that flips a bit of each piece that is sent while on, as an attacker in the middle may.
+type altering struct {
+	net.Conn
+	on *atomic.Bool
+}
+
+func (a *altering) Write(p []byte) (int, error) {
+	if a.on.Load() {
+		p = bytes.Clone(p)
+		p[len(p)/2] ^= 1
+	}
+	return a.Conn.Write(p)
+}
+
+// TestPlainTextNeedsBothSides: the setting is for a cable between two hosts. The nodes still prove who they are.
+func TestPlainTextNeedsBothSides(t *testing.T) {
+	for _, both := range []bool{true, false} {
+		one, two := Self{Cluster: newUUID(), Node: 1}, Self{Node: 2}
+		two.Cluster = one.Cluster
+		ca, cb := newCollected(), newCollected()
+		ka, kb := newKeys(t), newKeys(t)
+		ka.Plain, kb.Plain = true, both
+		a, b := newKeyedMesh(t, one, ca.put, ka), newKeyedMesh(t, two, cb.put, kb)
+		a.SetPeers([]Peer{{2, b.Addr()}})
+		up := func(x []any) bool { return len(ups(x)) > 0 }
+		near, far := ups(ca.until(t, "connection at n1", up))[0], ups(cb.until(t, "connection at n2", up))[0]
+		if (near.sealer == nil) != both || (far.opener == nil) != both || near.Key == (membership.PublicKey{}) || far.Key == (membership.PublicKey{}) {
+			t.Errorf("both want plain text: %t; sealed there: %t, back: %t", both, near.sealer != nil, far.sealer != nil)
+		}
+		m := request(1)
+		near.out.put(m, messageBytes(m), isControl(m))
+		cb.until(t, "a message", func(x []any) bool { return len(messages(x)) == 1 })
+	}
+}
+
+// TestANodeThatHungUpOnceStillProvesItsKey: only the former release speaks plainly. A node that was just being restarted has a key, which the cluster
+// needs before it can go by keys.
+func TestANodeThatHungUpOnceStillProvesItsKey(t *testing.T) {
+	one, two := Self{Cluster: newUUID(), Node: 1}, Self{Node: 2}
+	two.Cluster = one.Cluster
+	ca, cb := newCollected(), newCollected()
+	a, b := newKeyedMesh(t, one, ca.put, newKeys(t)), newKeyedMesh(t, two, cb.put, newKeys(t))
+	ending, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ending.Close()
+	go func() {
+		if c, err := ending.Accept(); err == nil {
+			_, _ = c.Read(make([]byte, 1))
+			_ = c.Close()
+		}
+	}()
+	dials := 0
+	a.opt.Transport.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+		if dials++; dials == 1 {
+			addr = ending.Addr().String()
+		}
+		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	}
+	a.SetPeers([]Peer{{2, b.Addr()}})
+	conn := ups(ca.until(t, "connection at n1", func(x []any) bool { return len(ups(x)) > 0 }))[0]
+	if conn.Key != b.opt.Keys.Own().Public || dials < 3 {
+		t.Errorf("after %d calls node 2 has proven the key %x", dials, conn.Key)
+	}
+}
+
+// newKeys returns the keys of a new node.
+func newKeys(t *testing.T) *Keys {
+	t.Helper()
+	own, err := secure.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return NewKeys(own, nil, nil)
+}
+
+// TestAMemberThatIsNewToANodeIsToldToWait: nothing is wrong with it.
+func TestAMemberThatIsNewToANodeIsToldToWait(t *testing.T) {
+	m := New(Options{Self: Self{Node: 3, Name: "n3"}, Keys: newKeys(t)})
+	m.opt.Keys.members.Store(&[]membership.KeyOf{{Node: 1, Public: membership.PublicKey{1}}})
+	h := &Hello{Hello: wire.Hello{Node: 4, Purpose: ForPeer}, From: membership.PublicKey{4}}
+	if err := m.judge(h); err == nil || !strings.Contains(err.Error(), "has not heard of node 4 yet; wait") {
+		t.Error(err)
+	}
+	h.Node = 1
+	if err := m.judge(h); err == nil || !strings.Contains(err.Error(), "another key") {
+		t.Errorf("another one's name: %v", err)
+	}
+}

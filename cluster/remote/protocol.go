@@ -1,0 +1,141 @@
+package remote
+
+import (
+	"errors"
+	"regexp"
+
+	"clade/cluster/core/replication"
+	"clade/cluster/remote/transport"
+	"clade/membership"
+)
+
+// request is what one cluster asks of another. Exactly one part is set.
+type request struct {
+	Pair *pairRequest `json:"pair,omitempty"`
+	Poll *poll        `json:"poll,omitempty"`
+	Pull *pullRequest `json:"pull,omitempty"`
+}
+
+// reply answers a request. The stream of a pull follows it.
+type reply struct {
+	Error string `json:"error,omitempty"`
+	Poll  *poll  `json:"poll,omitempty"`
+}
+
+// pairRequest redeems an invitation.
+type pairRequest struct {
+	Cluster   string            `json:"cluster"`
+	Key       membership.Secret `json:"key"`
+	Addresses []string          `json:"addresses"`
+}
+
+// pullRequest asks for the stream of a recovery point.
+type pullRequest struct {
+	Link           replication.ID `json:"link"`
+	Point          replication.ID `json:"point"`
+	Base           replication.ID `json:"base"`
+	FromBytes      uint64         `json:"from_bytes"`
+	BytesPerSecond uint64         `json:"bytes_per_second"` // the receiver's limit; 0: none
+}
+
+// poll is what a cluster says about its links with a peer, in a request or in the reply.
+//
+// The cluster that has started a link lists it until it ends there. The other one lists it from
+// the creation of the replica until the first has ended it.
+type poll struct {
+	Addresses []string `json:"addresses"`
+	// Unreachable is why the sender's own polls fail.
+	Unreachable string     `json:"unreachable,omitempty"`
+	Links       []linkInfo `json:"links"`
+}
+
+// linkInfo is one side of a link.
+type linkInfo struct {
+	ID    replication.ID    `json:"id"`
+	Ended bool              `json:"ended,omitempty"`
+	View  *replication.View `json:"view,omitempty"` // nil: it is not known now
+	Offer *offer            `json:"offer,omitempty"`
+
+	// The rest is only shown in the status.
+	Volume    string `json:"volume,omitempty"`
+	Layout    string `json:"layout,omitempty"`
+	DoneBytes uint64 `json:"done_bytes,omitempty"` // of the transfer that it receives
+	Trouble   string `json:"trouble,omitempty"`    // why it cannot create the replica, or receive
+	Lasting   bool   `json:"lasting,omitempty"`    // that needs an operator
+}
+
+// offer proposes a replica, and its initial settings.
+type offer struct {
+	Name            string                `json:"name"`
+	IntervalSeconds int64                 `json:"interval_seconds"`
+	AlertSeconds    int64                 `json:"alert_seconds,omitempty"`
+	Keep            replication.Retention `json:"keep"`
+}
+
+var (
+	addressPattern = regexp.MustCompile(`^e[0-9]{1,5}\.[0-9]{1,3}$`)
+	layoutPattern  = regexp.MustCompile(`^[0-9]{1,2}\+[0-9]{1,2}$`)
+)
+
+// sanitize checks a poll that a peer has sent, and makes its texts safe to show. The owner of each
+// volume checks the view.
+func (p *poll) sanitize() error {
+	if p == nil || len(p.Links) > membership.MaxLinks {
+		return errors.New("the poll is malformed")
+	}
+	p.Unreachable = transport.Printable(p.Unreachable)
+	for i := range p.Links {
+		l := &p.Links[i]
+		if l.Offer != nil {
+			l.Offer.Name = transport.Printable(l.Offer.Name)
+		}
+		if l.Trouble = transport.Printable(l.Trouble); !addressPattern.MatchString(l.Volume) ||
+			!layoutPattern.MatchString(l.Layout) {
+			l.Volume, l.Layout = "", ""
+		}
+	}
+	return transport.CheckAddresses(p.Addresses)
+}
+
+// link returns what a poll says about a link, or nil.
+func (p *poll) link(id membership.UUID) *linkInfo {
+	for i := range p.Links {
+		if p.Links[i].ID == replication.ID(id) {
+			return &p.Links[i]
+		}
+	}
+	return nil
+}
+
+var errNotReady = errors.New("the other side of the link is not ready")
+
+// viewOf returns the other side's view from the reply to a poll, as replication.Ask does.
+func (p *poll) viewOf(row *membership.Link) (*replication.View, error) {
+	switch far := p.link(row.ID); {
+	case far == nil && row.Replica, far != nil && far.Ended:
+		return nil, nil
+	case far == nil || far.View == nil:
+		return nil, errNotReady
+	default:
+		return far.View, nil
+	}
+}
+
+// peerRefusal is an error that the peer has sent.
+type peerRefusal struct{ text string }
+
+func (e *peerRefusal) Error() string { return e.text }
+
+// exchange sends a request and reads the reply.
+func exchange(c *transport.Conn, q *request) (out reply, err error) {
+	if err = c.Send(q); err == nil {
+		err = c.Receive(&out)
+	}
+	if err == nil && out.Error != "" {
+		err = &peerRefusal{transport.Printable(out.Error)}
+	}
+	if err == nil && q.Poll != nil {
+		err = out.Poll.sanitize()
+	}
+	return out, err
+}

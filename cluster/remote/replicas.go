@@ -1,0 +1,172 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"clade/cluster/admin/service"
+	"clade/cluster/core/replication"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+)
+
+const replicaUnitBytes = 64 << 10
+
+// reconcile brings the table of links up to date with the reply to a poll: it creates the replicas
+// that the peer offers, and forgets links that have ended on both sides.
+func (p *session) reconcile(st *membership.State, theirs *poll) {
+	ctx, cancel := context.WithTimeout(p.ctx, 2*stepTimeout)
+	defer cancel()
+	for _, row := range st.Replication.Links { // the next round repeats what fails
+		switch far := theirs.link(row.ID); {
+		case row.Peer != p.id:
+		case row.Vol == 0 && (far == nil || mutated("REPLICA_ONCE")):
+			_ = p.s.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) {
+				return &membership.ReplicationEdit{DropLink: row.ID}, nil
+			})
+		case far != nil && far.Volume != "" && row.PeerVolume == "":
+			_ = p.s.editLink(ctx, row.ID, func(l *membership.Link) { l.PeerVolume = far.Volume })
+		}
+	}
+	declined := map[membership.UUID]error{}
+	for i := range theirs.Links {
+		far := &theirs.Links[i]
+		id := membership.UUID(far.ID)
+		if far.Offer == nil || far.View == nil || far.View.Role != replication.Primary || far.View.Link != far.ID ||
+			st.Replication.LinkWithID(id) != nil || len(declined) == membership.MaxVolumes || ctx.Err() != nil {
+			continue
+		}
+		if err := p.createReplica(ctx, st, far); err != nil {
+			declined[id] = fmt.Errorf("cannot create the replica: %w", err)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.declined = declined
+}
+
+// createReplica creates the volume and the link for an offer, in one command.
+func (p *session) createReplica(ctx context.Context, st *membership.State, far *linkInfo) error {
+	plan := func(st *membership.State) (*membership.ReplicationEdit, error) { return p.planReplica(st, far) }
+	if _, err := plan(st); err != nil { // so that a declined offer costs no write to the Raft log
+		return err
+	}
+	if err := p.s.edit(ctx, plan); err != nil {
+		return err
+	}
+	p.s.opt.Log.Info("created a replica for a peer", "name", far.Offer.Name, "primary", far.Volume)
+	defer p.pollAgain()
+	return p.s.settle(ctx, membership.UUID(far.ID))
+}
+
+func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.ReplicationEdit, error) {
+	peer, status, id := st.Replication.Peer(p.id), p.s.status.Load(), membership.UUID(far.ID)
+	if err := mayTalk(peer); err != nil || st.Replication.LinkWithID(id) != nil {
+		return nil, err
+	}
+	row := &membership.Link{ID: id, Peer: p.id, PeerVolume: far.Volume, Replica: true,
+		IntervalSeconds: far.Offer.IntervalSeconds, AlertSeconds: far.Offer.AlertSeconds,
+		Retention: membership.Retention(far.Offer.Keep)}
+	if err := checkSettings(row); err != nil {
+		return nil, err
+	}
+	if p.usedBytes(&st.Replication) >= peer.CapacityBytes && !mutated("PEER_CAPACITY") {
+		return nil, refusal.New("raise it with "+refusal.Command("peer", "set", peer.Name, "--capacity", "SIZE"),
+			"cluster %s has no capacity left for replicas from %s", st.Name, peer.Name)
+	}
+	slot, err := freeSlot(st, status, peer)
+	if err != nil {
+		return nil, err
+	}
+	layout, domain, err := service.DefaultLayout(status, nil, true)
+	if err != nil {
+		return nil, err
+	}
+	layout.UnitBytes = replicaUnitBytes
+	c := &membership.Create{Slot: slot, Name: replicaName(st, peer.Name, far.Offer.Name), SizeBytes: far.View.SizeBytes,
+		Layout: layout, Domain: domain, Thin: true, Nobody: true, CopyOf: id, CreatedMs: p.s.nowMs()}
+	var working raid.DiskSet
+	for _, d := range status.Disks {
+		if d.State == "ok" {
+			working = working.With(d.ID)
+		}
+	}
+	c.Prefer(st, working)
+	edit := &membership.ReplicationEdit{Version: st.Replication.Version, Link: row, Replica: c}
+	if _, result := st.DryRun(edit); result.Err != nil {
+		return nil, refusal.New("see clade status", "%v", result.Err)
+	}
+	return edit, nil
+}
+
+// freeSlot returns the lowest of a peer's slots that nothing on the SAN uses.
+func freeSlot(st *membership.State, status *report.Status, peer *membership.Peer) (uint8, error) {
+	taken := slices.Clone(status.TakenSlots)
+	for _, v := range st.Volumes {
+		taken = append(taken, int(v.Slot))
+		for _, x := range v.Exports {
+			taken = append(taken, int(x.Slot))
+		}
+	}
+	for slot := int(peer.FirstSlot); slot < int(peer.FirstSlot)+int(peer.Slots); slot++ {
+		if !slices.Contains(taken, slot) {
+			return uint8(slot), nil
+		}
+	}
+	return 0, refusal.New("allow more with "+refusal.Command("peer", "set", peer.Name, "--slots", "FIRST-LAST"),
+		"cluster %s has no free slot for replicas from %s", st.Name, peer.Name)
+}
+
+// replicaName returns the primary's name, unless that is taken or could pass for the address or the
+// slot of another volume.
+func replicaName(st *membership.State, peer, primary string) string {
+	taken := func(name string) bool {
+		return slices.ContainsFunc(st.Volumes, func(v *membership.Volume) bool { return v.Name == name })
+	}
+	if !taken(primary) && strings.Trim(primary, "eE.0123456789") != "" {
+		return primary
+	}
+	name := fmt.Sprintf("%.20s-%.36s", peer, primary)
+	for n, base := 2, name; taken(name); n++ {
+		name = fmt.Sprintf("%s-%d", base, n)
+	}
+	return name
+}
+
+// statusLag is the time after which the status counts the space that a write has taken.
+const statusLag = 4 * lookEvery
+
+// usedBytes returns the space that the peer's replicas use. A volume that was created here does not
+// count, even while it is a replica: otherwise a failback could not begin.
+func (p *session) usedBytes(r *membership.Replication) (sum uint64) {
+	status := p.s.status.Load()
+	for i := range status.Volumes {
+		v := &status.Volumes[i]
+		row := r.Link(v.ID)
+		if row == nil || row.Peer != p.id || !row.Replica {
+			continue
+		}
+		p.with(row.ID, func(l *linkState) {
+			if v.Room != nil && v.Room.Known && time.Since(l.brokeOffAt) > statusLag {
+				l.usedBytes = v.Room.UsedBytes
+			}
+			if l.pulling != nil { // the status does not have its latest writes
+				sum += max(l.usedBytes, l.pulling.usedBytes.Load())
+			} else if l.mine.Role != replication.Primary {
+				sum += l.usedBytes
+			}
+		})
+	}
+	return sum
+}
+
+// overCapacity reports whether a link's volume may receive no more data.
+func (p *session) overCapacity(st *membership.State, row *membership.Link) bool {
+	peer := st.Replication.Peer(p.id)
+	return row.Replica && p.usedBytes(&st.Replication) >= peer.CapacityBytes && !mutated("PEER_CAPACITY")
+}

@@ -1,0 +1,323 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"clade/aoe"
+	"clade/aoe/initiator"
+	"clade/aoe/link"
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/daemon"
+	"clade/cluster/local/config"
+	"clade/cluster/local/diskformat"
+	"clade/cluster/setup"
+	"clade/cluster/snapcopy"
+	"clade/integration/need"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap/transfer"
+)
+
+// patience is how long tests wait for what must come. Reaching it is a failure.
+const patience = 3 * time.Minute
+
+const mib = 1 << 20
+
+// site is a cluster whose nodes run in this process, on a SAN in memory.
+type site struct {
+	t     testing.TB
+	name  string
+	san   *link.Switch
+	nodes []*testNode
+	hosts byte
+}
+
+type testNode struct {
+	site *site
+	dir  string
+	r    *daemon.Runtime // nil while it is stopped
+	*Service
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newSite(t testing.TB, name string, nodes int) *site {
+	t.Helper()
+	s := &site{t: t, name: name, san: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	t.TempDir() // so that the directories are removed after the nodes have stopped
+	t.Cleanup(func() {
+		for _, n := range s.nodes {
+			n.kill()
+		}
+	})
+	for range nodes {
+		s.addNode()
+	}
+	s.awaitHealthy()
+	return s
+}
+
+func (s *site) addNode() {
+	t := s.t
+	n := &testNode{site: s, dir: t.TempDir()}
+	addr, disk := need.Port(t, "127.0.0.1"), filepath.Join(n.dir, "disk")
+	cfg := config.Config{Node: fmt.Sprintf("n%d", len(s.nodes)+1), Listen: addr, Advertise: addr,
+		Admin: config.Admin{Peer: need.Port(t, "127.0.0.1")}}.WithDefaults()
+	// These nodes have no precedence over other tests, which must not cost a lease or a leader.
+	cfg.Timing.Lease, cfg.Timing.Election = config.Duration(time.Second), config.Duration(time.Second)
+	err := diskformat.MakeFile(disk, 256*mib)
+	if check(t, err); len(s.nodes) == 0 {
+		_, err = setup.Init(setup.InitOptions{Dir: n.dir, Cluster: s.name, Shelf: 7, SectorCount: 16, Config: cfg,
+			Disks: []string{disk}, MTUs: []int{9000}})
+	} else {
+		_, err = setup.Join(s.ctx(), setup.JoinOptions{Dir: n.dir, Addr: s.nodes[0].r.Addr(), Config: cfg,
+			Disks: []string{disk}, MTUs: []int{9000}})
+	}
+	check(t, err)
+	s.nodes = append(s.nodes, n)
+	n.start()
+}
+
+type closer func()
+
+func (c closer) Close() error { c(); return nil }
+
+func (n *testNode) start() {
+	t := n.site.t
+	port, err := n.site.san.NewPort(link.SwitchPortConfig{Beacons: true,
+		MAC: aoe.MAC{2, 0, 0, 0, 0, byte(slices.Index(n.site.nodes, n) + 1)}})
+	check(t, err)
+	cfg, err := config.Load(n.dir)
+	check(t, err)
+	listener, err := net.Listen("tcp", cfg.Listen)
+	check(t, err)
+	log := slog.New(slog.DiscardHandler)
+	if os.Getenv("CLADE_TEST_LOG") != "" {
+		log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("site", n.site.name)
+	}
+	serve := func(r *daemon.Runtime) (io.Closer, error) {
+		status := func(ctx context.Context) (*report.Status, error) {
+			st, err := r.Status(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return st.Status, nil
+		}
+		n.Service = New(Node{ID: r.Identity().Node, Admin: r.Admin, State: r.State, Status: status},
+			Options{Listen: cfg.Admin.Peer, Wall: time.Now, Log: log, pollEvery: 250 * time.Millisecond})
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func(s *Service) { s.Run(ctx); close(done) }(n.Service)
+		return closer(func() { cancel(); <-done }), nil
+	}
+	n.r, err = daemon.Start(daemon.Options{Dir: n.dir, Config: cfg, Listener: listener, Ports: []link.Port{port},
+		Log: log, Admin: serve})
+	check(t, err)
+}
+
+func (n *testNode) kill() {
+	if n.r != nil {
+		n.r.Stop()
+		n.r = nil
+	}
+}
+
+func (s *site) ctx() context.Context {
+	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	s.t.Cleanup(cancel)
+	return ctx
+}
+
+// any returns a running node, and avoids the leader.
+func (s *site) any() (found *testNode) {
+	for _, n := range s.nodes {
+		if n.r != nil && (found == nil || n.leader.Load() == nil) {
+			found = n
+		}
+	}
+	return found
+}
+
+func (s *site) status() *report.Status {
+	s.t.Helper()
+	status, err := s.any().node.Status(s.t.Context())
+	check(s.t, err)
+	return status
+}
+
+func (s *site) state() *membership.State {
+	s.t.Helper()
+	st, err := s.any().latest(s.ctx())
+	check(s.t, err)
+	return st
+}
+
+func (s *site) until(what string, holds func(*report.Status) bool) *report.Status {
+	s.t.Helper()
+	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+		status := s.status()
+		if holds(status) {
+			return status
+		}
+		if time.Since(began) > patience {
+			seen := []any{status.Problems, status.Peers}
+			for _, v := range status.Volumes {
+				seen = append(seen, v.Replication)
+			}
+			text, _ := json.Marshal(seen)
+			s.t.Fatalf("%s: never: %s: %s", s.name, what, text)
+		}
+	}
+}
+
+func (s *site) awaitHealthy() {
+	s.t.Helper()
+	s.until("healthy", func(status *report.Status) bool {
+		notOK := func(d report.DiskStatus) bool { return d.State != "ok" }
+		return status.Health == "healthy" && len(status.Disks) == len(s.nodes) &&
+			!slices.ContainsFunc(status.Disks, notOK)
+	})
+}
+
+// awaitLink returns the volume in a slot once its link meets a condition.
+func (s *site) awaitLink(slot uint8, what string, holds func(*api.Replication) bool) (found *report.VolumeStatus) {
+	s.t.Helper()
+	s.until(what, func(status *report.Status) bool {
+		for i := range status.Volumes {
+			if found = &status.Volumes[i]; found.Slot == slot {
+				return found.Replication != nil && holds(found.Replication)
+			}
+		}
+		return false
+	})
+	return found
+}
+
+func (s *site) awaitState(slot uint8, state string) *report.VolumeStatus {
+	s.t.Helper()
+	return s.awaitLink(slot, state, func(r *api.Replication) bool { return r.State == state })
+}
+
+func (s *site) create(slot uint8, sizeBytes uint64, thin bool) raid.VolumeID {
+	s.t.Helper()
+	layout := raid.Layout{K: max(len(s.nodes)-1, 1), M: min(len(s.nodes)-1, 1), UnitBytes: 64 << 10}
+	check(s.t, s.any().propose(s.ctx(), &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), Thin: thin,
+		SizeBytes: sizeBytes, Layout: layout}))
+	return s.state().Slot(slot).ID()
+}
+
+// host uses a volume as an initiator does, and closes it again.
+func (s *site) host(slot uint8, use func(*initiator.Client) error) {
+	s.t.Helper()
+	s.hosts++
+	mac := aoe.MAC{2, 0, 0, 0, 9, s.hosts}
+	port, err := s.san.NewPort(link.SwitchPortConfig{MAC: mac})
+	check(s.t, err)
+	h, err := initiator.NewHost(initiator.HostConfig{Ports: []link.Port{port}})
+	check(s.t, err)
+	defer h.Close()
+	c, err := h.NewClient(initiator.Config{MAC: mac, Shelf: 7, Slot: slot})
+	check(s.t, err)
+	check(s.t, errors.Join(use(c), c.Close()))
+}
+
+func randomBytes(n int, seed byte) []byte {
+	data := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{seed}).Read(data)
+	return data
+}
+
+// write writes to a volume, and to the image that the test keeps of it.
+func (s *site) write(slot uint8, image []byte, offset int, data []byte) {
+	s.t.Helper()
+	copy(image[offset:], data)
+	s.host(slot, func(c *initiator.Client) error { return c.WriteAt(s.ctx(), data, int64(offset)) })
+}
+
+// expectServed opens a volume to hosts, and compares what they read.
+func (s *site) expectServed(slot uint8, want []byte) {
+	s.t.Helper()
+	st := s.state()
+	check(s.t, s.any().propose(s.ctx(), &membership.VolumeAttach{Vol: st.Slot(slot).ID(), Everybody: true,
+		Seen: st.Applied}))
+	got := make([]byte, len(want))
+	s.host(slot, func(c *initiator.Client) error { return c.ReadAt(s.ctx(), got, 0) })
+	if !bytes.Equal(got, want) {
+		s.t.Fatalf("%s: hosts read other data from slot %d", s.name, slot)
+	}
+}
+
+func (s *site) snapshots(vol raid.VolumeID) []wire.Snapshot {
+	s.t.Helper()
+	reply, err := s.any().control.Ask(s.ctx(), wire.AdminRequest{Kind: "snapshot", Vol: vol,
+		Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}})
+	check(s.t, err)
+	return reply.Snapshots
+}
+
+// expectSnapshot compares a snapshot's contents.
+func (s *site) expectSnapshot(vol raid.VolumeID, name string, want []byte) {
+	s.t.Helper()
+	runner := s.any().data
+	h, err := runner.Describe(s.ctx(), snapcopy.Source{Vol: vol, Name: name})
+	check(s.t, err)
+	var stream bytes.Buffer
+	check(s.t, runner.Send(s.ctx(), vol, h, &stream))
+	got := make([]byte, h.Size)
+	in, err := transfer.NewReader(&stream)
+	for err == nil {
+		var r transfer.Record
+		r, err = in.Next()
+		copy(got[min(r.Offset, h.Size):], r.Data)
+	}
+	if !errors.Is(err, io.EOF) || !bytes.Equal(got, want) {
+		s.t.Fatalf("%s: snapshot %s has other data: %v", s.name, name, err)
+	}
+}
+
+// expectCurrent compares the point that a replica equals.
+func (s *site) expectCurrent(slot uint8, want []byte) {
+	s.t.Helper()
+	v := s.awaitLink(slot, "a point", func(r *api.Replication) bool { return r.CurrentPoint != "" })
+	all := s.snapshots(v.ID)
+	s.expectSnapshot(v.ID, all[len(all)-1].Name, want)
+}
+
+var testSlots = &api.SlotRange{First: 20, Last: 22}
+
+// pair lets prod replicate to dr.
+func pair(prod, dr *site, mbps float64) (token string) {
+	prod.t.Helper()
+	token, _, err := prod.any().Invite(prod.ctx(), "", nil)
+	check(prod.t, err)
+	_, err = dr.any().AddPeer(dr.ctx(), api.PeerSpec{Token: token, CapacityBytes: 100 * mib, Slots: testSlots,
+		MBps: mbps})
+	check(prod.t, err)
+	return token
+}
+
+func (s *site) start(vol raid.VolumeID, peer string) {
+	s.t.Helper()
+	spec := api.ReplicationSpec{Peer: peer, IntervalSeconds: 3600, Retention: &api.Retention{Hourly: 24}}
+	check(s.t, s.any().Start(s.ctx(), vol, spec))
+}

@@ -1,0 +1,142 @@
+package transport
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"clade/membership"
+)
+
+const (
+	// strangersMax limits the connections that have not proved a secret yet. A further one
+	// replaces the oldest, so idle strangers cannot lock a peer out.
+	strangersMax = 64
+	// connectionsMax limits the connections of one peer.
+	connectionsMax = 16
+)
+
+// Handler is the cluster behind a port.
+type Handler interface {
+	// Greet returns the secret with the given name, which is zero if there is none.
+	Greet(ctx context.Context, name Credential) (membership.Secret, Greeting)
+	// Serve answers the request of a connection. It is called only if the greeting said Leader.
+	Serve(ctx context.Context, c *Conn)
+}
+
+type server struct {
+	handler Handler
+	config  *tls.Config
+
+	mu        sync.Mutex
+	strangers []net.Conn
+	open      map[membership.UUID]int
+}
+
+// Serve accepts connections until ctx ends. It then closes the listener and the connections, and
+// returns when their handlers have.
+func Serve(ctx context.Context, l net.Listener, h Handler) error {
+	context.AfterFunc(ctx, func() { _ = l.Close() })
+	config, err := serverConfig()
+	if err != nil {
+		return err
+	}
+	s := &server{handler: h, config: config, open: map[membership.UUID]int{}}
+	var handlers sync.WaitGroup
+	defer handlers.Wait()
+	for {
+		switch raw, err := l.Accept(); {
+		case errors.Is(err, net.ErrClosed):
+			return nil
+		case err != nil: // such as a lack of file descriptors
+			time.Sleep(100 * time.Millisecond)
+		default:
+			s.addStranger(raw)
+			handlers.Go(func() { s.serve(ctx, raw) })
+		}
+	}
+}
+
+// serverConfig returns a configuration with a throwaway certificate, which no client examines.
+func serverConfig() (*tls.Config, error) {
+	public, key, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		return nil, fmt.Errorf("key for the peer port: %w", err)
+	}
+	template := &x509.Certificate{}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
+	if err != nil {
+		return nil, fmt.Errorf("certificate for the peer port: %w", err)
+	}
+	return &tls.Config{MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true,
+		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}, nil
+}
+
+func (s *server) serve(ctx context.Context, raw net.Conn) {
+	c := &Conn{raw: raw, tls: tls.Server(raw, s.config), release: context.AfterFunc(ctx, func() { _ = raw.Close() })}
+	defer c.Close()
+	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout)) // if it is closed, the handshake fails
+	admitted := s.greet(ctx, c)
+	s.dropStranger(raw)
+	if !admitted {
+		return
+	}
+	defer s.count(c.ID, -1)
+	if s.count(c.ID, 1) <= connectionsMax {
+		s.handler.Serve(ctx, c)
+	}
+}
+
+// greet is the server's half of the handshake. It reports whether a request may follow.
+func (s *server) greet(ctx context.Context, c *Conn) bool {
+	var h hello
+	if c.read(&h, helloBytesMax) != nil {
+		return false
+	}
+	secret, about := s.handler.Greet(ctx, h.Credential)
+	if secret == (membership.Secret{}) || !hmac.Equal(h.Proof, c.proof(secret, fromClient)) && !mutated("PEER_PROOF") {
+		_ = c.write(greeting{Greeting: Greeting{Leader: about.Leader}}) // the connection ends either way
+		return false
+	}
+	g := greeting{Greeting: about, Proof: c.proof(secret, fromServer)}
+	if version := min(h.Newest, newestVersion); version >= max(h.Oldest, oldestVersion) {
+		g.Version = version
+	}
+	c.Credential, c.Greeting = h.Credential, about
+	return c.write(g) == nil && g.Version != 0 && about.Leader
+}
+
+func (s *server) addStranger(raw net.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.strangers = append(s.strangers, raw); len(s.strangers) > strangersMax {
+		_ = s.strangers[0].Close() // its handler then ends
+		s.strangers = s.strangers[1:]
+	}
+}
+
+func (s *server) dropStranger(raw net.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.strangers = slices.DeleteFunc(s.strangers, func(other net.Conn) bool { return other == raw })
+}
+
+// count changes the number of a peer's connections, and returns it.
+func (s *server) count(id membership.UUID, change int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := s.open[id] + change
+	if s.open[id] = n; n == 0 {
+		delete(s.open, id)
+	}
+	return n
+}

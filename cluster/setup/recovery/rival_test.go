@@ -1,0 +1,165 @@
+package recovery
+
+import (
+	"errors"
+	"net"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"clade/cluster/local/config"
+	"clade/cluster/local/datadir"
+	"clade/cluster/mesh"
+	"clade/cluster/mesh/secure"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/store"
+	"clade/store/device"
+)
+
+// founder is a clade recover on a machine of a cluster of two, which listens.
+func founder(t *testing.T, at int, listeners []net.Listener) *Recovery {
+	t.Helper()
+	key, err := secure.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &membership.State{Cluster: membership.UUID{1}}
+	for i, l := range listeners {
+		s.Nodes = append(s.Nodes, membership.Node{ID: 1, Name: []string{"n1", "n2"}[i], Addr: l.Addr().String()})
+	}
+	m := &remains{Name: s.Nodes[at].Name, Info: membership.NodeInfo{Addr: s.Nodes[at].Addr}, key: key}
+	r := &Recovery{opt: Options{Dir: t.TempDir(), Transport: mesh.Transport{Listen: func(string) (net.Listener, error) { return listeners[at], nil }}},
+		machines: []*remains{m}, Plan: &Plan{state: s}}
+	if err := r.Gather(t.Context(), "secret"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = r.Close() })
+	return r
+}
+
+func twoListeners(t *testing.T) (out []net.Listener) {
+	t.Helper()
+	for range 2 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		out = append(out, l)
+	}
+	return out
+}
+
+// An operator types clade recover on two machines without --with: the second one names the command that joins the first.
+func TestTheSecondOfTwoFoundersIsSentToTheFirst(t *testing.T) {
+	t.Parallel()
+	l := twoListeners(t)
+	first := founder(t, 0, l)
+	if err := first.Alone(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	second := founder(t, 1, l)
+	err := second.Alone(t.Context())
+	var refused *refusal.Error
+	if !errors.As(err, &refused) || !strings.Contains(refused.Next, "clade recover --with "+l[0].Addr().String()) {
+		t.Errorf("the second: %v", err)
+	}
+	if err := first.Alone(t.Context()); err != nil { // it looks again before it founds anything
+		t.Errorf("the first: %v", err)
+	}
+}
+
+// The machine has another address now, or a name for it, and still listens at the one that the old state has.
+func TestAFounderIsNoRivalOfItself(t *testing.T) {
+	t.Parallel()
+	l := twoListeners(t)
+	r := founder(t, 0, l)
+	r.machines[0].Info.Addr = "n1.lan:7770"
+	for range 2 { // it looks again before it founds anything
+		if err := r.Alone(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var refused *refusal.Error
+	if err := founder(t, 1, l).Alone(t.Context()); !errors.As(err, &refused) {
+		t.Errorf("another one is not sent to it: %v", err)
+	}
+}
+
+// Both ask at the same time: one of them goes on, whatever comes first.
+func TestOneOfTwoFoundersGoesOn(t *testing.T) {
+	t.Parallel()
+	for range 20 {
+		l := twoListeners(t)
+		both := []*Recovery{founder(t, 0, l), founder(t, 1, l)}
+		errs := make(chan error, 2)
+		for _, r := range both {
+			go func() { errs <- r.Alone(t.Context()) }()
+		}
+		if a, b := <-errs, <-errs; (a == nil) == (b == nil) {
+			t.Fatalf("%v, %v", a, b)
+		}
+		for _, r := range both {
+			if err := r.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+// Clusters that have nothing to do with each other may be founded anew at the same time.
+func TestFoundersOfOtherClustersAreNoRivals(t *testing.T) {
+	t.Parallel()
+	a, b := &claims{mine: claim{ID: [16]byte{2}, Cluster: membership.UUID{1}}}, &claim{ID: [16]byte{1}, Cluster: membership.UUID{2}}
+	if v := a.judge(b); v.Stop || a.settle(nil) != nil {
+		t.Errorf("%+v", v)
+	}
+}
+
+// Two machines that cannot hear each other see the same disk. The first that founds the cluster has it; the other one changes nothing.
+func TestADiskThatWasTakenIsNotTakenAgain(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	path := filepath.Join(dir, "disk")
+	if err := device.CreateFile(path, 64<<20); err != nil {
+		t.Fatal(err)
+	}
+	dev, err := device.OpenFile(path)
+	if err == nil {
+		err = errors.Join(store.Format(dev, store.Identity{Cluster: membership.UUID{1}, UUID: membership.UUID{9}, Disk: 1}, store.FormatOptions{}), dev.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	var both []*Recovery
+	for _, name := range []string{"n1", "n2"} {
+		opt := Options{Dir: filepath.Join(dir, name), Disks: []string{path}, Config: config.Config{Node: name, Listen: "127.0.0.1:7770", Advertise: "127.0.0.1:7770"}}
+		r, err := Prepare(opt, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		both = append(both, r)
+	}
+	found := func(r *Recovery, cluster membership.UUID) error {
+		x := &Recovered{Disks: map[string]store.Identity{path: {Cluster: cluster, UUID: membership.UUID{9}, Disk: 1, AttachGen: 1}},
+			Identity: datadir.Founded{Log: "raft-02.db", Identity: datadir.Identity{Cluster: cluster, Node: 2, Name: "n"}}}
+		return r.settle(x, nil)
+	}
+	if err := found(both[0], membership.UUID{2}); err != nil {
+		t.Fatal(err)
+	}
+	if err := found(both[1], membership.UUID{3}); !errors.As(err, new(*refusal.Error)) {
+		t.Errorf("the second founding: %v", err)
+	}
+	if id := datadir.LoadFounded(filepath.Join(dir, "n2")); id.Node != 0 {
+		t.Errorf("its directory belongs to %+v", id)
+	}
+	if dev, err = device.OpenFile(path); err != nil {
+		t.Fatal(err)
+	}
+	defer dev.Close()
+	if now, err := store.ReadIdentity(dev); err != nil || now.Cluster != (membership.UUID{2}) {
+		t.Errorf("the disk is of %+v, %v", now, err)
+	}
+}

@@ -1,0 +1,288 @@
+package snapcopy
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap/transfer"
+)
+
+// A receiver records its progress in the volume after noteBytes or noteEvery. If its node dies, the
+// data since then is sent again.
+const (
+	noteBytes = 32 << 20
+	noteEvery = 5 * time.Second
+)
+
+// scanMax is how long a host has a volume open that it has just discovered: Linux looks for partitions and file systems.
+const scanMax = 2 * time.Second
+
+// Received says what a volume has got.
+type Received struct {
+	Name  string `json:"name"` // of the snapshot
+	ID    string `json:"id"`
+	Bytes uint64 `json:"bytes"` // of data that were written
+	Had   bool   `json:"had"`   // the volume had all of it before; the stream was not read further than its header
+}
+
+// Stopped is the error of a transfer that had begun. Unless the copy was discarded, the volume
+// keeps what has arrived, and stays closed to hosts until it has the rest.
+type Stopped struct {
+	AtBytes uint64 // where it can go on
+	Cause   error
+}
+
+func (e *Stopped) Error() string {
+	return fmt.Sprintf("the transfer has stopped at byte %d: %v", e.AtBytes, e.Cause)
+}
+
+func (e *Stopped) Unwrap() error { return e.Cause }
+
+// Receive writes a stream into a volume, which gets the snapshot if the whole stream fits. A volume that is too small grows first. What has come of
+// a stream that breaks is written and noted, so ctx should outlive the stream.
+func (r *Runner) Receive(ctx context.Context, vol raid.VolumeID, stream io.Reader) (Received, error) {
+	in, err := transfer.NewReader(stream)
+	if err != nil {
+		return Received{}, refusal.New("", "%v", err)
+	}
+	x := &receiver{runner: r, vol: vol, header: in.Header}
+	if had, err := x.begin(ctx); had || err != nil {
+		return x.result(had), err
+	}
+	err = x.fill(ctx, in)
+	return x.result(false), err
+}
+
+// Clone copies a snapshot into a thin volume of the same cluster that was never written, and leaves that without a snapshot. If it is repeated, it
+// goes on where it had stopped, or finds that all is done.
+//
+// A copy that is known not to fit is refused before it writes. One that runs out of space or loses
+// its source is discarded, because it would only hold space that other volumes need.
+func (r *Runner) Clone(ctx context.Context, vol raid.VolumeID, from raid.VolumeID, name string) (Received, error) {
+	h, err := r.Describe(ctx, Source{Vol: from, Name: name})
+	if err != nil {
+		return Received{}, err
+	}
+	has, err := r.list(ctx, vol)
+	if err != nil {
+		return Received{}, err
+	}
+	if part := has.Receiving; part != nil && part.ID == hex.EncodeToString(h.ID[:]) {
+		h.From = part.AtBytes
+	}
+	x := &receiver{runner: r, vol: vol, header: h, clone: true}
+	if had, err := x.begin(ctx); had || err != nil { // first, because it closes the volume to hosts
+		return x.result(had), err
+	}
+	err = x.copyFrom(ctx, from)
+	if code := refusal.CodeOf(err); code == refusal.NoRoom || code == refusal.NotFound {
+		abort := &wire.SnapshotRequest{Op: wire.SnapshotAbort, ID: hex.EncodeToString(h.ID[:])}
+		_, failed := r.Ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: abort})
+		if stopped := (*Stopped)(nil); failed == nil && errors.As(err, &stopped) {
+			stopped.AtBytes = 0
+		}
+	}
+	return x.result(false), err
+}
+
+// copyFrom fills a volume that has begun to receive a snapshot of the volume from.
+func (x *receiver) copyFrom(ctx context.Context, from raid.VolumeID) (err error) {
+	h := x.header
+	if x.need, err = x.runner.dataBytes(ctx, from, h); err != nil {
+		return &Stopped{h.From, err}
+	}
+	if x.need > 0 { // now the owner can tell whether the data fits
+		if had, err := x.begin(ctx); had || err != nil {
+			return err
+		}
+	}
+	stream, w := io.Pipe()
+	defer stream.Close() //nolint:errcheck // it ends the sender, and never fails
+	go func() { _ = w.CloseWithError(x.runner.Send(ctx, from, h, w)) }()
+	in, err := transfer.NewReader(stream)
+	if err != nil {
+		return &Stopped{h.From, err}
+	}
+	return x.fill(context.WithoutCancel(ctx), in)
+}
+
+// dataBytes returns how much data a full stream has. It returns 0 if only reading all of it would
+// tell, as with a thick volume, whose blocks may be zeros.
+func (r *Runner) dataBytes(ctx context.Context, vol raid.VolumeID, h transfer.Header) (sum uint64, err error) {
+	for h.From < h.Size {
+		changes, err := r.step(ctx, vol, &wire.TransferRequest{Step: wire.StepChanges, Stream: h})
+		if err != nil || !changes.Exact {
+			return 0, err
+		}
+		for _, s := range changes.Spans {
+			sum += s.Bytes
+		}
+		h.From = changes.Next
+	}
+	return sum, nil
+}
+
+// receiver is one transfer into a volume.
+type receiver struct {
+	runner *Runner
+	vol    raid.VolumeID
+	header transfer.Header
+	clone  bool
+	need   uint64 // bytes of data that will come; 0: unknown
+	gen    uint32 // see wire.TransferReply
+
+	over     [16]byte                                   // see replication.Pull
+	progress func(doneBytes, writtenBytes uint64) error // may be nil
+
+	written uint64 // bytes of data
+	done    uint64 // all before it is written
+	noted   uint64 // the volume knows that all before it is written
+	unnoted uint64 // bytes since then
+	notedAt time.Time
+}
+
+func (x *receiver) result(had bool) Received {
+	return Received{Name: x.header.Name, ID: hex.EncodeToString(x.header.ID[:]), Bytes: x.written, Had: had}
+}
+
+// begin makes the volume ready for the stream, unless it had all of it before.
+func (x *receiver) begin(ctx context.Context) (had bool, err error) {
+	var growing time.Time
+	for began := time.Now(); ; {
+		q := &wire.TransferRequest{Step: wire.StepBegin, Stream: x.header, Clone: x.clone, NeedBytes: x.need}
+		reply, err := x.runner.step(ctx, x.vol, q)
+		switch {
+		case refusal.CodeOf(err) == refusal.InUse && time.Since(began) < scanMax:
+			err = sleep(ctx, 5*pause)
+		case err != nil:
+			return false, err
+		case !reply.Small:
+			x.gen, x.done, x.noted, x.notedAt = reply.Gen, x.header.From, x.header.From, time.Now()
+			return reply.Has, nil
+		case growing.IsZero():
+			growing, err = time.Now(), x.grow(ctx)
+		case time.Since(growing) > patience:
+			err = refusal.New("see clade status, and try again when it has", "the volume has not grown to the snapshot's size yet")
+		default:
+			err = sleep(ctx, 5*pause)
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+}
+
+func (x *receiver) grow(ctx context.Context) error {
+	c := &membership.Grow{Vol: x.vol, SizeBytes: x.header.Size}
+	body, err := json.Marshal(c)
+	if err == nil {
+		_, err = x.runner.Ask(ctx, wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: body})
+	}
+	if err != nil {
+		return fmt.Errorf("the volume has to grow to the snapshot's %d bytes: %w", x.header.Size, err)
+	}
+	return nil
+}
+
+// fill writes the records of a stream, and ends the transfer.
+func (x *receiver) fill(ctx context.Context, in *transfer.Reader) error {
+	if err := x.write(ctx, in); err != nil {
+		return err
+	}
+	end := &wire.TransferRequest{Step: wire.StepEnd, Gen: x.gen, Stream: x.header, Clone: x.clone}
+	_, err := x.runner.step(ctx, x.vol, end)
+	return x.stopped(ctx, err)
+}
+
+// sink takes the records of a stream.
+type sink interface {
+	add(ctx context.Context, s wire.Span, data []byte) error
+	// finish returns when the volume is complete up to end, after which no record has been added.
+	finish(ctx context.Context, end uint64) error
+}
+
+// write writes the records of a stream. It returns nil if the stream has ended as it should.
+func (x *receiver) write(ctx context.Context, in *transfer.Reader) error {
+	pieces, cancel := context.WithCancel(ctx) // ends those that are under way after an error
+	defer cancel()
+	p := &pipeline{runner: x.runner, vol: x.vol,
+		kind: wire.TransferRequest{Step: wire.StepWrite, Gen: x.gen, Stream: transfer.Header{ID: x.header.ID}}}
+	p.take = func(c *piece) error {
+		last := c.Spans[len(c.Spans)-1]
+		x.written += uint64(len(c.Data))
+		return x.advance(ctx, last.Offset+last.Bytes, c.bytes)
+	}
+	var to sink = p
+	if x.over != [16]byte{} {
+		to = newOverlay(pieces, x, p)
+	}
+	err := x.records(pieces, in, to)
+	cancel()
+	return x.stopped(ctx, err)
+}
+
+// advance notes that the volume is complete up to an offset, after some more bytes of work.
+func (x *receiver) advance(ctx context.Context, done, bytes uint64) error {
+	x.done, x.unnoted = done, x.unnoted+bytes
+	if x.progress != nil {
+		if err := x.progress(x.done, x.written); err != nil {
+			return err
+		}
+	}
+	if x.unnoted < noteBytes && time.Since(x.notedAt) < noteEvery {
+		return nil
+	}
+	return x.note(ctx)
+}
+
+// stopped records how far a transfer has come that ends with an error.
+func (x *receiver) stopped(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	if x.done > x.noted && refusal.CodeOf(err) != refusal.NoAnswer {
+		_ = x.note(ctx) // without it, more is sent again
+	}
+	return &Stopped{x.noted, err}
+}
+
+// records passes on all good records. It returns nil if the stream has ended as it should.
+func (x *receiver) records(ctx context.Context, in *transfer.Reader, to sink) error {
+	for {
+		rec, broken := in.Next()
+		if cut := (*transfer.Interrupted)(nil); errors.As(broken, &cut) {
+			if err := to.finish(ctx, cut.Next); err != nil {
+				return err
+			}
+			x.done = max(x.done, cut.Next)
+			return cut.Cause
+		}
+		if broken != nil {
+			return to.finish(ctx, x.header.Size)
+		}
+		if rec.Data == nil && x.header.Base == [16]byte{} { // the same as an omitted range
+			continue
+		}
+		if err := to.add(ctx, wire.Span{Offset: rec.Offset, Bytes: rec.Bytes, Zeros: rec.Data == nil},
+			rec.Data); err != nil {
+			return err
+		}
+	}
+}
+
+func (x *receiver) note(ctx context.Context) error {
+	_, err := x.runner.step(ctx, x.vol, &wire.TransferRequest{Step: wire.StepNote, Gen: x.gen, Stream: transfer.Header{ID: x.header.ID, From: x.done}})
+	if err == nil {
+		x.noted, x.unnoted, x.notedAt = x.done, 0, time.Now()
+	}
+	return err
+}

@@ -1,0 +1,100 @@
+package snapcopy
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/raid"
+	"clade/raid/blockmap/transfer"
+)
+
+// Source says what is sent.
+type Source struct {
+	Vol  raid.VolumeID
+	Name string
+	From string // the name of an older snapshot that the receiver has; empty: all is sent
+	At   uint64 // what lies before is left out
+}
+
+// Describe returns the header of the stream of a source, or why there is none.
+func (r *Runner) Describe(ctx context.Context, s Source) (h transfer.Header, err error) {
+	has, err := r.list(ctx, s.Vol)
+	if err != nil {
+		return h, err
+	}
+	named := func(name string) (*wire.Snapshot, [16]byte, error) {
+		i := slices.IndexFunc(has.Snapshots, func(x wire.Snapshot) bool { return x.Name == name })
+		if i < 0 {
+			return nil, [16]byte{}, refusal.WithCode(refusal.NotFound, refusal.New("see clade snapshot list", "the volume has no snapshot %q", name))
+		}
+		id, err := parseID(has.Snapshots[i].ID)
+		return &has.Snapshots[i], id, err
+	}
+	x, id, err := named(s.Name)
+	if err != nil {
+		return h, err
+	}
+	h = transfer.Header{ID: id, Name: x.Name, TimeMs: x.CreatedMs, Size: x.SizeBytes, From: s.At}
+	switch {
+	case s.At%raid.SectorBytes != 0 || s.At > h.Size:
+		return h, refusal.New("use the number that clade snapshot receive --where prints",
+			"a stream cannot begin at byte %d: the offset must be a multiple of 512, up to the snapshot's %d bytes",
+			s.At, h.Size)
+	case s.From == s.Name:
+		return h, refusal.New("name an older one that the receiver has", "snapshot %q cannot be its own base", s.From)
+	case s.From != "":
+		var base *wire.Snapshot
+		if base, h.Base, err = named(s.From); err == nil && base.SizeBytes > h.Size { // the copy would keep what that has behind the end
+			return h, refusal.New("name one from before the volume grew, or send a full stream, without --from",
+				"the changes since %q cannot be sent: it is larger than %q", s.From, s.Name)
+		}
+	}
+	return h, err
+}
+
+// Send writes the stream that a header describes. After an error the stream lacks its end, so no receiver takes it for whole.
+func (r *Runner) Send(ctx context.Context, vol raid.VolumeID, h transfer.Header, w io.Writer) error {
+	ctx, cancel := context.WithCancel(ctx) // ends the pieces that are under way after an error
+	defer cancel()
+	out, err := transfer.NewWriter(w, h)
+	if err != nil {
+		return err
+	}
+	p := &pipeline{runner: r, vol: vol, kind: wire.TransferRequest{Step: wire.StepRead, Stream: transfer.Header{ID: h.ID}}}
+	p.take = func(x *piece) error { return writePiece(out, x) }
+	for at := h; at.From < h.Size; {
+		changes, err := r.step(ctx, vol, &wire.TransferRequest{Step: wire.StepChanges, Stream: at})
+		if err != nil {
+			return err
+		}
+		for _, s := range changes.Spans {
+			if err := p.add(ctx, s, nil); err != nil {
+				return err
+			}
+		}
+		at.From = changes.Next
+	}
+	if err := p.flush(ctx, 0); err != nil {
+		return err
+	}
+	return out.Close()
+}
+
+// writePiece adds what was read to a stream.
+func writePiece(out *transfer.Writer, x *piece) (err error) {
+	data := x.reply.Data
+	if len(data) != 0 && uint64(len(data)) != x.bytes {
+		return io.ErrUnexpectedEOF
+	}
+	for i := 0; i < len(x.Spans) && err == nil; i++ {
+		if s := x.Spans[i]; len(data) == 0 {
+			err = out.Zeros(s.Offset, s.Bytes)
+		} else {
+			err, data = out.Data(s.Offset, data[:s.Bytes]), data[s.Bytes:]
+		}
+	}
+	return err
+}
