@@ -28,7 +28,7 @@
 //   - membership/consensus runs State under Raft.
 //   - membership/plan makes the leader's decisions (A.5). It only proposes commands, so any release
 //     may change it.
-//   - cluster/core/lease has the lease by which a node may answer initiators (A.2). Nowhere else does
+//   - cluster/core/lease has the lease for answering initiators (A.2). Nowhere else does
 //     safety depend on time.
 //
 // A node is dead for the cluster when NodeDead or NodeRevoke has ended its lease term. The first

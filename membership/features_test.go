@@ -103,7 +103,7 @@ func TestWhatIsNewNeedsTheNewLevel(t *testing.T) {
 	}{
 		{"former-fields.txt", levelTrust, []string{
 			"cluster_init public",                                  // it founds the cluster, at the level of its own release
-			"feature_level keys node", "feature_level keys public", // said with the new level only: see provenKeys in cluster/daemon
+			"feature_level keys node", "feature_level keys public", // sent only at the new level: see provenKeys
 			"volume upto", // of a kind that is new itself
 		}},
 		{"fields-level8.txt", levelMoves, nil},

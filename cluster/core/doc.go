@@ -1,6 +1,7 @@
-// Package core is one node as a pure state machine. It joins the AoE targets, the volumes' owners, the lease and the Raft group: it routes
-// requests between initiators, owners and disks, answers only while the lease is valid, and takes volumes over. Production (package runtime)
-// and the simulator (integration/sim) run the same code; neither sockets nor files are here.
+// Package core is one node as a pure state machine. It joins the AoE targets, the volumes' owners,
+// the lease and the Raft group: it routes requests between initiators, owners and disks, answers
+// only while the lease is valid, and takes volumes over. Production (package runtime) and the
+// simulator (integration/sim) run the same code; neither sockets nor files are here.
 //
 // Start reading with node.go, which has the type Node. It joins parts that each have a job and fields of their own, and put their effects into one
 // outlet:

@@ -8,39 +8,14 @@ import (
 
 	"clade/aoe/link"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon/disks"
-	"clade/cluster/daemon/san"
 	"clade/raid"
 )
 
 const adminTimeout = 15 * time.Second
 
-// Status is report.Status with additions that only this node's process knows.
-type Status struct {
-	*report.Status
-	NowMs      int64         `json:"now_ms"` // CLOCK_REALTIME
-	Dir        string        `json:"dir"`
-	Pid        int           `json:"pid"`
-	StartedMs  int64         `json:"started_ms"`
-	LocalDisks []disks.Local `json:"local_disks"`
-	// AttachGens are the disks' attach generations, which commands about a disk must name.
-	AttachGens map[raid.DiskID]uint64 `json:"attach_gens"`
-	SAN        []san.Path             `json:"san"`
-	SinceMs    map[string]int64       `json:"since_ms"` // Problem.Key -> since when this node has seen it
-	Events     []HistoryEvent         `json:"events"`
-	Past       []report.Story         `json:"past"`           // the same for people, from the whole cluster
-	Findings   []report.Finding       `json:"findings"`       // the problems, summed up for people: one for each cause
-	Filling    []report.Filling       `json:"filling"`        // disks that are given the data that they lack
-	Page       string                 `json:"page,omitempty"` // URL of the page for a browser on this machine
-
-	// Voters are the nodes of which a majority must be up. While they change, so must a majority of FormerVoters.
-	Voters       []raid.NodeID `json:"voters"`
-	FormerVoters []raid.NodeID `json:"former_voters,omitempty"`
-}
-
 // Status returns the cluster as this node sees it.
-func (r *Runtime) Status(ctx context.Context) (*Status, error) {
-	s := &Status{NowMs: link.RealtimeNs() / 1e6, Dir: r.opt.Dir, Pid: os.Getpid(), StartedMs: r.startedMs}
+func (r *Runtime) Status(ctx context.Context) (*report.LocalStatus, error) {
+	s := &report.LocalStatus{NowMs: link.RealtimeNs() / 1e6, Dir: r.opt.Dir, Pid: os.Getpid(), StartedMs: r.startedMs}
 	p, err := r.look(ctx, func() {
 		s.LocalDisks = r.disks.List()
 		s.AttachGens = map[raid.DiskID]uint64{}

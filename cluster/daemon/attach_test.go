@@ -16,6 +16,7 @@ import (
 	"github.com/google/uuid"
 
 	"clade/aoe/link"
+	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/local/clock"
 	"clade/cluster/local/datadir"
@@ -28,13 +29,13 @@ import (
 )
 
 // localDisk returns what a node says of one of its paths.
-func localDisk(s *Status, path string) disks.Local {
+func localDisk(s *report.LocalStatus, path string) report.LocalDisk {
 	for _, d := range s.LocalDisks {
 		if d.Path == path {
 			return d
 		}
 	}
-	return disks.Local{}
+	return report.LocalDisk{}
 }
 
 func copyFile(t *testing.T, to, from string) {
@@ -109,7 +110,7 @@ func TestANodeStartsWithoutTheDisksThatItMustNotUseAndSaysWhy(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	s := n.until("all disks are judged", func(s *Status) bool {
+	s := n.until("all disks are judged", func(s *report.LocalStatus) bool {
 		judged := 0
 		for _, d := range s.LocalDisks {
 			if d.State == "absent" || d.State == "refused" {
@@ -152,7 +153,7 @@ func TestACopyOfADiskThatIsInUseIsRefused(t *testing.T) {
 	}
 	n.kill()
 	n.start() // if it knew both paths now, it could not tell which is the disk
-	n.until("the disk itself is in use", func(s *Status) bool { return localDisk(s, filepath.Join(n.dir, "disk")).State == "open" })
+	n.until("the disk itself is in use", func(s *report.LocalStatus) bool { return localDisk(s, filepath.Join(n.dir, "disk")).State == "open" })
 }
 
 func TestADiskThatComesBackIsUsedAgain(t *testing.T) {
@@ -166,11 +167,11 @@ func TestADiskThatComesBackIsUsedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	n.until("the disk is missed", func(s *Status) bool { return localDisk(s, path).State == "absent" && s.Health != "healthy" })
+	n.until("the disk is missed", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "absent" && s.Health != "healthy" })
 	if err := os.Rename(path+".away", path); err != nil {
 		t.Fatal(err)
 	}
-	n.until("the disk is used", func(s *Status) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
+	n.until("the disk is used", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
 }
 
 // shrunkDevice is smaller than it was while it is told to.
@@ -208,7 +209,7 @@ func TestADiskThatCannotBeOpenedKeepsWhatItHolds(t *testing.T) {
 	n.kill()
 	shrunk.Store(true)
 	n.start()
-	s := n.until("the disk is refused", func(s *Status) bool { return localDisk(s, path).State == "refused" && s.LeaseValid })
+	s := n.until("the disk is refused", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "refused" && s.LeaseValid })
 	d := localDisk(s, path)
 	if !strings.Contains(d.Err, "has shrunk") || strings.Contains(d.Do, "--force") || !strings.Contains(d.Do, "clade disk replace 1 PATH") {
 		t.Errorf("it is said of the disk: %q, do %q", d.Err, d.Do)
@@ -224,7 +225,7 @@ func TestADiskThatCannotBeOpenedKeepsWhatItHolds(t *testing.T) {
 	if err := n.r.inspect(t.Context(), tryNow); err != nil {
 		t.Fatal(err)
 	}
-	n.until("it is refused again", func(s *Status) bool {
+	n.until("it is refused again", func(s *report.LocalStatus) bool {
 		if d := localDisk(s, path); d.Err == "" || d.Do == "" {
 			t.Fatalf("while it is tried again nothing is said of it: %+v", d)
 		}
@@ -234,7 +235,7 @@ func TestADiskThatCannotBeOpenedKeepsWhatItHolds(t *testing.T) {
 	if err := n.r.inspect(t.Context(), tryNow); err != nil {
 		t.Fatal(err)
 	}
-	n.until("it is used again", func(s *Status) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
+	n.until("it is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
 	got := make([]byte, len(data))
 	if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
 		t.Fatalf("what it held: %v, equal %t", err, bytes.Equal(got, data))
@@ -255,7 +256,7 @@ func newDetached(t *testing.T) (n *labNode, path string, propose func(membership
 		}
 	}
 	propose(&membership.DiskSetState{Disk: 1, Gen: 1, State: membership.DiskDetached})
-	n.until("the disk is let go of", func(s *Status) bool { return localDisk(s, path).State == "refused" })
+	n.until("the disk is let go of", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "refused" })
 	return n, path, propose
 }
 
@@ -272,7 +273,7 @@ func TestADiskOfTheClusterIsAddedAnewOnceItIsRemoved(t *testing.T) {
 	if reply, err := add(); err != nil || reply.Disk != 2 {
 		t.Fatalf("%+v, %v", reply, err)
 	}
-	n.until("it is used", func(s *Status) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
+	n.until("it is used", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
 }
 
 func TestADiskIsAddedToARunningNodeAndKnownAfterARestart(t *testing.T) {
@@ -296,7 +297,7 @@ func TestADiskIsAddedToARunningNodeAndKnownAfterARestart(t *testing.T) {
 func TestADetachedDiskIsLetGoOfAndUsedAgainWhenAttached(t *testing.T) {
 	n, path, propose := newDetached(t)
 	propose(&membership.DiskAttach{Disk: 1, Node: 1, Gen: 1})
-	s := n.until("the disk is used again", func(s *Status) bool { return localDisk(s, path).State == "open" })
+	s := n.until("the disk is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" })
 	if s.AttachGens[1] != 2 {
 		t.Fatalf("attach generation %d, want 2", s.AttachGens[1])
 	}
@@ -331,12 +332,15 @@ func TestADetachedDiskIsAttachedBeforeItsDeviceIsClosed(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	s := n.until("it is tried", func(s *Status) bool { d := localDisk(s, path); return d.State == "probing" || d.State == "absent" })
+	s := n.until("it is tried", func(s *report.LocalStatus) bool {
+		d := localDisk(s, path)
+		return d.State == "probing" || d.State == "absent"
+	})
 	if d := localDisk(s, path); d.Err != "" {
 		t.Errorf("%+v", d)
 	}
 	open()
-	n.until("it is used", func(s *Status) bool { return localDisk(s, path).State == "open" })
+	n.until("it is used", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" })
 }
 
 // TestAStoppedNodeHasNoDiskOpen, not even one whose identity it had just read.
@@ -351,7 +355,7 @@ func TestAStoppedNodeHasNoDiskOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	n.until("the disk is missed", func(s *Status) bool { return localDisk(s, path).State == "absent" })
+	n.until("the disk is missed", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "absent" })
 	last := func() {
 		if err := os.Rename(path+".away", path); err != nil {
 			t.Error(err)
@@ -403,13 +407,13 @@ func TestADiskThatKnowsMoreThanItsNodeIsUsedWhenTheNodeHasHeardOfIt(t *testing.T
 		t.Fatal(err)
 	}
 	n.start()
-	n.until("the disk is refused", func(s *Status) bool { return strings.Contains(localDisk(s, path).Err, "generation 2") })
+	n.until("the disk is refused", func(s *report.LocalStatus) bool { return strings.Contains(localDisk(s, path).Err, "generation 2") })
 	for _, c := range []membership.Body{&membership.DiskSetState{Disk: 1, Gen: 1, State: membership.DiskDetached}, &membership.DiskAttach{Disk: 1, Node: 1, Gen: 1}} {
 		if _, err := n.r.proposeCommand(t.Context(), c); err != nil {
 			t.Fatal(err)
 		}
 	}
-	n.until("the disk is used", func(s *Status) bool { return localDisk(s, path).State == "open" })
+	n.until("the disk is used", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" })
 }
 
 // TestADiskThatCannotBeReadForAMoment when its node starts is tried again, and has lost nothing: there is no other copy of it.
@@ -417,12 +421,14 @@ func TestADiskThatCannotBeReadForAMoment(t *testing.T) {
 	waitsLong(t)
 	n, path, data, loose := newLoose(t)
 	l := n.lab
-	n.until("it is not used", func(s *Status) bool {
+	n.until("it is not used", func(s *report.LocalStatus) bool {
 		d := localDisk(s, path)
 		return d.State == "refused" && strings.Contains(d.Err, store.ErrUnread.Error())
 	})
 	loose.Store(false)
-	n.until("it is used", func(s *Status) bool { return localDisk(s, path).State == "open" && volumeIn(s, 1).Health == "healthy" })
+	n.until("it is used", func(s *report.LocalStatus) bool {
+		return localDisk(s, path).State == "open" && volumeIn(s, 1).Health == "healthy"
+	})
 	got := make([]byte, len(data))
 	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%v, equal %v", err, bytes.Equal(got, data))
@@ -480,7 +486,9 @@ func TestANodeStopsWhileADiskRecovers(t *testing.T) {
 	l.log = slog.New(slog.NewTextHandler(&log, nil))
 	l.wrap = func(_ int, _ string, dev device.Device) device.Device { return &slowRecovery{dev, gate} }
 	n.start()
-	n.until("it recovers", func(s *Status) bool { return localDisk(s, filepath.Join(n.dir, "disk")).State == "recovering" })
+	n.until("it recovers", func(s *report.LocalStatus) bool {
+		return localDisk(s, filepath.Join(n.dir, "disk")).State == "recovering"
+	})
 	n.r.begin()
 	time.Sleep(500 * time.Millisecond) // the core has ended
 	close(gate)
@@ -519,7 +527,7 @@ func TestADiskOfALostFoundingIsAttachedByName(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	n.until("the disk is refused, and status says how to use it", func(s *Status) bool {
+	n.until("the disk is refused, and status says how to use it", func(s *report.LocalStatus) bool {
 		d := localDisk(s, path)
 		return d.State == "refused" && strings.Contains(d.Do, "clade disk attach 1 "+path)
 	})

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"clade/cluster/local/datadir"
+	"clade/cluster/local/diskformat"
 	"clade/cluster/mesh"
 	"clade/cluster/refusal"
-	"clade/cluster/setup/recovery"
 	"clade/membership"
 	"clade/raid"
 	"clade/store/raftlog"
@@ -66,7 +66,7 @@ func newestCopy(dir string, configured []string, own membership.UUID) (newest *m
 	found := make(chan *membership.Backup, len(paths))
 	for _, path := range paths {
 		go func() {
-			_, c, _ := recovery.ReadState(path) // an unreadable copy is ignored
+			_, c, _ := diskformat.ReadState(path) // an unreadable copy is ignored
 			found <- c
 		}()
 	}

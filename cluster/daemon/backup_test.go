@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
@@ -48,7 +49,9 @@ func TestDirectoriesFromABackupCatchUpFromTheirDisks(t *testing.T) {
 	second()
 	l.nodes[0].start()
 	l.nodes[1].start()
-	l.nodes[0].until("the volume is served", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Owner != 0 && s.LeaseValid })
+	l.nodes[0].until("the volume is served", func(s *report.LocalStatus) bool {
+		return volumeIn(s, 1) != nil && volumeIn(s, 1).Owner != 0 && s.LeaseValid
+	})
 }
 
 // A directory from before the cluster was founded anew is refused, and says what to do.
@@ -118,7 +121,9 @@ func TestADamagedLog(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	l.recoverAll(n)
-	n.until("the volume is served", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Owner != 0 && s.LeaseValid })
+	n.until("the volume is served", func(s *report.LocalStatus) bool {
+		return volumeIn(s, 1) != nil && volumeIn(s, 1).Owner != 0 && s.LeaseValid
+	})
 }
 
 // A disk of another cluster among a node's own says nothing of its directory.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
 )
@@ -33,13 +34,13 @@ func TestABlockedNodeIsCutOff(t *testing.T) {
 		t.Fatal(refused)
 	}
 	for _, n := range l.nodes[:2] {
-		n.until("no connection to it", func(*Status) bool {
+		n.until("no connection to it", func(*report.LocalStatus) bool {
 			there := true
 			_ = n.r.inspect(t.Context(), func(r *Runtime) { there = r.peers.conns[3] != nil })
 			return !there
 		})
 	}
-	l.nodes[2].until("it knows why", func(s *Status) bool {
+	l.nodes[2].until("it knows why", func(s *report.LocalStatus) bool {
 		for _, p := range s.Problems {
 			if strings.Contains(p.What, "another key") {
 				return true

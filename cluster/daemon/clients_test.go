@@ -44,7 +44,7 @@ func (m *mount) write() {
 }
 
 // open reports whether the host has the volume open, as a node sees it.
-func (m *mount) open(s *Status) bool {
+func (m *mount) open(s *report.LocalStatus) bool {
 	v := volumeIn(s, 1)
 	return v != nil && slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.MAC == m.mac && c.Open && !c.Former })
 }
@@ -56,7 +56,7 @@ func TestAnIdleMountIsKnownWhenAllNodesHaveRestarted(t *testing.T) {
 	l.withDisks(3)
 	l.create(1, layout21, 8<<20)
 	host := l.mount()
-	l.nodes[0].until("the host has it open", func(s *Status) bool {
+	l.nodes[0].until("the host has it open", func(s *report.LocalStatus) bool {
 		host.write()
 		return host.open(s)
 	})
@@ -71,7 +71,7 @@ func TestAnIdleMountIsKnownWhenAllNodesHaveRestarted(t *testing.T) {
 		l.withDisks(3)
 	}
 	for _, n := range l.nodes {
-		n.until("that is on disk, while the node runs", func(*Status) bool {
+		n.until("that is on disk, while the node runs", func(*report.LocalStatus) bool {
 			raw, err := os.ReadFile(filepath.Join(n.dir, datadir.ClientsFile))
 			return err == nil && strings.Contains(string(raw), host.mac.String())
 		})
@@ -81,7 +81,7 @@ func TestAnIdleMountIsKnownWhenAllNodesHaveRestarted(t *testing.T) {
 		n.until("the idle host still has it open", host.open)
 	}
 	former := volumeIn(l.nodes[0].status(), 1).ID
-	l.nodes[0].until("the volume is deleted", func(s *Status) bool {
+	l.nodes[0].until("the volume is deleted", func(s *report.LocalStatus) bool {
 		if volumeIn(s, 1) == nil {
 			return true
 		}
@@ -93,13 +93,13 @@ func TestAnIdleMountIsKnownWhenAllNodesHaveRestarted(t *testing.T) {
 	l.create(1, layout21, 8<<20)
 	restart()
 	for _, n := range l.nodes {
-		n.until("it knows the old mount", func(s *Status) bool {
+		n.until("it knows the old mount", func(s *report.LocalStatus) bool {
 			v := volumeIn(s, 1)
 			return v != nil && slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.MAC == host.mac && c.Former })
 		})
 	}
 	refused := func(p report.Problem) bool { return p.Key == "client-"+host.mac.String()+"-former-1" }
-	l.nodes[0].until("its old mount gets no answers", func(*Status) bool {
+	l.nodes[0].until("its old mount gets no answers", func(*report.LocalStatus) bool {
 		host.write()
 		return slices.ContainsFunc(l.nodes, func(n *labNode) bool { return slices.ContainsFunc(n.status().Notices, refused) })
 	})

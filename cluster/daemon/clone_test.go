@@ -33,7 +33,7 @@ func TestACloneThroughALayoutChangeAndARecovery(t *testing.T) {
 	}
 	until := func(what string, so func(*report.VolumeStatus) bool) {
 		t.Helper()
-		n.until(what, func(s *Status) bool {
+		n.until(what, func(s *report.LocalStatus) bool {
 			v := volumeIn(s, 2)
 			return v != nil && v.Health == "healthy" && so(v)
 		})

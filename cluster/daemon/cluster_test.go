@@ -197,7 +197,7 @@ func (l *lab) stopAll() {
 }
 
 // status returns what a node sees.
-func (n *labNode) status() *Status {
+func (n *labNode) status() *report.LocalStatus {
 	n.lab.t.Helper()
 	ctx, cancel := context.WithTimeout(n.lab.t.Context(), patience)
 	defer cancel()
@@ -209,7 +209,7 @@ func (n *labNode) status() *Status {
 }
 
 // until asks a node for its status until cond holds.
-func (n *labNode) until(what string, cond func(*Status) bool) *Status {
+func (n *labNode) until(what string, cond func(*report.LocalStatus) bool) *report.LocalStatus {
 	n.lab.t.Helper()
 	deadline := time.Now().Add(patience)
 	for {
@@ -228,7 +228,7 @@ func (n *labNode) until(what string, cond func(*Status) bool) *Status {
 func (l *lab) allUp() {
 	l.t.Helper()
 	for _, n := range l.nodes {
-		n.until("all nodes up", func(s *Status) bool {
+		n.until("all nodes up", func(s *report.LocalStatus) bool {
 			up := 0
 			for _, x := range s.Nodes {
 				if x.State == "up" {
@@ -267,7 +267,9 @@ func TestThreeNodesFormAClusterAndSurviveTheLossOfOne(t *testing.T) {
 	l.allUp()
 	term := l.nodes[0].status().Nodes[2].Term
 	l.nodes[2].kill()
-	l.nodes[0].until("node 3 is down", func(s *Status) bool { return s.Nodes[2].State == "down" && s.LeaseValid && s.Health != "healthy" })
+	l.nodes[0].until("node 3 is down", func(s *report.LocalStatus) bool {
+		return s.Nodes[2].State == "down" && s.LeaseValid && s.Health != "healthy"
+	})
 	l.nodes[2].start()
 	l.allUp()
 	if now := l.nodes[0].status().Nodes[2].Term; now <= term {
@@ -279,10 +281,10 @@ func TestAKilledLeaderIsReplacedAndItsSuccessorKeepsTheClusterGoing(t *testing.T
 	t.Parallel()
 	l := newLab(t, 3, 0)
 	l.allUp()
-	lead := l.nodes[0].until("a leader", func(s *Status) bool { return s.Leader != 0 }).Leader
+	lead := l.nodes[0].until("a leader", func(s *report.LocalStatus) bool { return s.Leader != 0 }).Leader
 	l.nodes[lead-1].kill()
 	rest := l.nodes[lead%3]
-	rest.until("another leader", func(s *Status) bool { return s.Leader != 0 && s.Leader != lead && s.LeaseValid })
+	rest.until("another leader", func(s *report.LocalStatus) bool { return s.Leader != 0 && s.Leader != lead && s.LeaseValid })
 	l.nodes[lead-1].start()
 	l.allUp()
 }
@@ -337,7 +339,7 @@ func TestARemovedNodeIsToldSo(t *testing.T) {
 	l := newLab(t, 4, 0)
 	l.allUp()
 	running, down := l.nodes[2], l.nodes[3]
-	removed := func(s *Status) bool {
+	removed := func(s *report.LocalStatus) bool {
 		return len(s.Problems) > 0 && strings.Contains(s.Problems[0].What, "removed from the cluster") && strings.Contains(s.Problems[0].Do, "clade join")
 	}
 	down.kill()
@@ -345,11 +347,11 @@ func TestARemovedNodeIsToldSo(t *testing.T) {
 		if _, err := l.nodes[0].r.proposeCommand(t.Context(), &membership.NodeLeave{Node: id}); err != nil {
 			t.Fatal(err)
 		}
-		l.nodes[0].until("it is out", func(s *Status) bool {
+		l.nodes[0].until("it is out", func(s *report.LocalStatus) bool {
 			return !slices.ContainsFunc(s.Nodes, func(n report.NodeStatus) bool { return n.ID == id })
 		})
 	}
-	running.until("it has applied its own removal, and says so", func(s *Status) bool {
+	running.until("it has applied its own removal, and says so", func(s *report.LocalStatus) bool {
 		knows := false
 		if err := running.r.inspect(t.Context(), func(r *Runtime) { knows = r.node.Removed() != nil }); err != nil {
 			t.Fatal(err)
@@ -370,7 +372,7 @@ func TestARemovedNodeIsToldSo(t *testing.T) {
 	if s.Problems[0].Key != "refused-by-1" && s.Problems[0].Key != "refused-by-2" {
 		t.Errorf("nobody refuses it: the test tests nothing: %+v", s.Problems)
 	}
-	l.nodes[0].until("nobody misses them", func(s *Status) bool { return s.Health == "healthy" })
+	l.nodes[0].until("nobody misses them", func(s *report.LocalStatus) bool { return s.Health == "healthy" })
 }
 
 // TestNoNodeIsRemovedThatTheQuorumNeeds: the one that is lost goes first.
@@ -379,7 +381,7 @@ func TestNoNodeIsRemovedThatTheQuorumNeeds(t *testing.T) {
 	l := newLab(t, 3, 0)
 	l.allUp()
 	l.nodes[2].kill()
-	l.nodes[0].until("it is down, and the other one up", func(s *Status) bool { return s.Nodes[2].State == "down" && s.Nodes[1].State == "up" })
+	l.nodes[0].until("it is down, and the other one up", func(s *report.LocalStatus) bool { return s.Nodes[2].State == "down" && s.Nodes[1].State == "up" })
 	leaves := func(id raid.NodeID) error {
 		r := l.nodes[0].r
 		w, err := inbox.Ask(t.Context(), &r.inbox, func() *report.View { return r.node.View(clock.BootNs()) })
@@ -392,7 +394,7 @@ func TestNoNodeIsRemovedThatTheQuorumNeeds(t *testing.T) {
 	if err := leaves(2); !errors.As(err, &refused) || !strings.Contains(refused.What, "no quorum") {
 		t.Errorf("the node that still makes a majority: %v", err)
 	}
-	l.nodes[0].until("the one that is lost may leave", func(*Status) bool { return leaves(3) == nil }) // not while node 2 is silent for a moment
+	l.nodes[0].until("the one that is lost may leave", func(*report.LocalStatus) bool { return leaves(3) == nil }) // not while node 2 is silent for a moment
 }
 
 // TestNothingInTheStatusIsNull: scripts go through its lists without asking whether there are any.
@@ -402,7 +404,7 @@ func TestNothingInTheStatusIsNull(t *testing.T) {
 	l.withDisks(3)
 	l.create(1, layout21, 4<<20)
 	n := l.nodes[0]
-	all := []*Status{n.until("all is well", func(s *Status) bool { return s.Health == "healthy" && len(s.Volumes) == 1 })}
+	all := []*report.LocalStatus{n.until("all is well", func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(s.Volumes) == 1 })}
 	l.stopAll()
 	cfg, err := config.Load(n.dir)
 	if err != nil {
@@ -432,10 +434,12 @@ func TestAProblemThatComesBackIsNew(t *testing.T) {
 	l := newLab(t, 3, 0)
 	l.allUp()
 	n := l.nodes[0]
-	down := func(s *Status) bool { return s.Nodes[2].State == "down" }
-	age := func(s *Status) time.Duration { return time.Duration(s.NowMs-s.SinceMs["node-3"]) * time.Millisecond }
+	down := func(s *report.LocalStatus) bool { return s.Nodes[2].State == "down" }
+	age := func(s *report.LocalStatus) time.Duration {
+		return time.Duration(s.NowMs-s.SinceMs["node-3"]) * time.Millisecond
+	}
 	l.nodes[2].kill()
-	n.until("it is old", func(s *Status) bool { return down(s) && age(s) > 1500*time.Millisecond })
+	n.until("it is old", func(s *report.LocalStatus) bool { return down(s) && age(s) > 1500*time.Millisecond })
 	for up := 1500 * time.Millisecond; ; up *= 2 { // on a busy machine it takes longer until node 1 has seen it up
 		l.nodes[2].start()
 		for !l.nodes[2].status().LeaseValid { // nobody asks node 1 for its status meanwhile

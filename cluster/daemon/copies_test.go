@@ -21,7 +21,7 @@ func (n *labNode) copied() {
 	if err := n.r.inspect(n.lab.t.Context(), func(r *Runtime) { index = r.node.Group().Applied() }); err != nil {
 		n.lab.t.Fatal(err)
 	}
-	n.until("its disks have copies of the control state", func(*Status) bool { return n.r.copies.durable.Load() >= index })
+	n.until("its disks have copies of the control state", func(*report.LocalStatus) bool { return n.r.copies.durable.Load() >= index })
 }
 
 // Nobody asks for it: each disk has a copy of the control state soon after that has changed, with what its node needs to be set up as it was.

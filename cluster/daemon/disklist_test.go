@@ -47,7 +47,7 @@ func (n *labNode) listed() (paths []string) {
 // usesJust waits until a node uses these paths, knows of no other, now or after a restart, and misses nothing.
 func (n *labNode) usesJust(paths ...string) {
 	n.lab.t.Helper()
-	n.until("healthy with "+strings.Join(paths, ", "), func(s *Status) bool {
+	n.until("healthy with "+strings.Join(paths, ", "), func(s *report.LocalStatus) bool {
 		for _, d := range s.LocalDisks {
 			if d.State != "open" || !slices.Contains(paths, d.Path) {
 				return false
@@ -90,7 +90,7 @@ func TestAPathIsForgottenWhenTheClusterHasLetGoOfItsDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	n.until("it is missed, and its number known", func(s *Status) bool {
+	n.until("it is missed, and its number known", func(s *report.LocalStatus) bool {
 		return s.LeaseValid && strings.Contains(localDisk(s, lost).Do, fmt.Sprintf("clade disk replace %d ", d))
 	})
 	second, same := n.addDisk("second", d)
@@ -105,7 +105,7 @@ func TestAPathIsForgottenWhenTheClusterHasLetGoOfItsDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	n.until("it is refused", func(s *Status) bool { return s.LeaseValid && localDisk(s, second).State == "absent" })
+	n.until("it is refused", func(s *report.LocalStatus) bool { return s.LeaseValid && localDisk(s, second).State == "absent" })
 	n.addDisk("second", d)
 	n.usesJust(first, second)
 	n.kill()
@@ -127,7 +127,7 @@ func TestNoPathIsForgottenWhileADiskIsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	s := n.until("the disk is missed", func(s *Status) bool {
+	s := n.until("the disk is missed", func(s *report.LocalStatus) bool {
 		return s.LeaseValid && localDisk(s, first).State == "absent" && len(s.Disks) == 3
 	})
 	if x := localDisk(s, second); x.Path == "" || x.Err != "" || !slices.Contains(n.listed(), second) {
@@ -141,7 +141,7 @@ func TestNoPathIsForgottenWhileADiskIsMissing(t *testing.T) {
 	}
 	n.kill()
 	n.start()
-	n.until("the disk is found under the other name", func(s *Status) bool { return localDisk(s, second).State == "open" })
+	n.until("the disk is found under the other name", func(s *report.LocalStatus) bool { return localDisk(s, second).State == "open" })
 }
 
 // TestAConfiguredPathWhoseDiskIsRemovedIsToBeTakenOutByHand, and it is said where.
@@ -163,7 +163,7 @@ func TestAConfiguredPathWhoseDiskIsRemovedIsToBeTakenOutByHand(t *testing.T) {
 	n.start()
 	l.withDisks(2)
 	n.removeDisk(d)
-	n.until("it is said where to take the path out", func(s *Status) bool {
+	n.until("it is said where to take the path out", func(s *report.LocalStatus) bool {
 		return strings.Contains(localDisk(s, path).Do, filepath.Join(n.dir, datadir.ConfigFile))
 	})
 	cfg.Disks = nil
@@ -200,12 +200,12 @@ func TestADiskIsMovedToAnotherNode(t *testing.T) {
 			if _, err := from.r.proposeCommand(l.within(patience), &membership.DiskSetState{Disk: d, Gen: gen, State: membership.DiskDetached}); err != nil {
 				t.Fatal(err)
 			}
-			from.until("it is let go of", func(s *Status) bool { return localDisk(s, old).State == "refused" })
+			from.until("it is let go of", func(s *report.LocalStatus) bool { return localDisk(s, old).State == "refused" })
 		}
 		if err := os.Rename(old, path); err != nil {
 			t.Fatal(err)
 		}
-		to.until("it may be attached", func(*Status) bool { return attach() == nil })
+		to.until("it may be attached", func(*report.LocalStatus) bool { return attach() == nil })
 		if down {
 			from.start()
 		}
@@ -213,11 +213,11 @@ func TestADiskIsMovedToAnotherNode(t *testing.T) {
 		if x := localDisk(to.status(), path); x.State != "open" || x.Disk != d {
 			t.Fatalf("on its new node: %+v", x)
 		}
-		to.until("it is called by its new path", func(s *Status) bool { return s.Disks[d-1].Label == membership.DiskLabel(path) })
+		to.until("it is called by its new path", func(s *report.LocalStatus) bool { return s.Disks[d-1].Label == membership.DiskLabel(path) })
 	}
 	to.kill()
 	to.start()
-	to.until("it is known after a restart", func(s *Status) bool { return len(s.LocalDisks) == 3 && s.Health == "healthy" })
+	to.until("it is known after a restart", func(s *report.LocalStatus) bool { return len(s.LocalDisks) == 3 && s.Health == "healthy" })
 }
 
 // TestStatusSaysHowTheConfigurationWasRead: who wrote it may never see the log.
@@ -235,7 +235,7 @@ func TestStatusSaysHowTheConfigurationWasRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	s := n.until("it leads", func(s *Status) bool { return s.Leader != 0 })
+	s := n.until("it leads", func(s *report.LocalStatus) bool { return s.Leader != 0 })
 	if !slices.ContainsFunc(s.Notices, func(p report.Problem) bool { return strings.Contains(p.What, "scrub = 30 has no unit") }) {
 		t.Errorf("notices: %+v", s.Notices)
 	}

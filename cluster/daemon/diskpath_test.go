@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/membership"
 )
@@ -21,7 +22,7 @@ func TestADiskIsShownWhereItIsNow(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	n.until("it misses the disk", func(s *Status) bool { return s.LeaseValid && localDisk(s, path).State == "absent" })
+	n.until("it misses the disk", func(s *report.LocalStatus) bool { return s.LeaseValid && localDisk(s, path).State == "absent" })
 	d := localDisk(n.status(), path).Disk
 	for _, x := range n.status().Disks {
 		if x.Label == membership.DiskLabel(path) {
@@ -32,6 +33,6 @@ func TestADiskIsShownWhereItIsNow(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, o := range l.nodes {
-		o.until("it shows the path", func(s *Status) bool { return s.Disks[d-1].Label == membership.DiskLabel(now) })
+		o.until("it shows the path", func(s *report.LocalStatus) bool { return s.Disks[d-1].Label == membership.DiskLabel(now) })
 	}
 }

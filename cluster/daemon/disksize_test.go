@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 )
 
@@ -21,7 +22,7 @@ func TestStatusReportsAnEnlargedDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.nodes[0].until("it names the unused space and the remedy", func(s *Status) bool {
+	l.nodes[0].until("it names the unused space and the remedy", func(s *report.LocalStatus) bool {
 		for _, n := range s.Notices {
 			if strings.Contains(n.What, "enlarged by 1.0 GiB") && strings.Contains(n.Do, "clade disk replace") {
 				return s.Health == "healthy"
@@ -46,7 +47,7 @@ func TestADiskKeepsItsPathInStatus(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shown := func(s *Status) bool { return len(s.Disks) == 4 && s.Disks[3].Label == path }
+	shown := func(s *report.LocalStatus) bool { return len(s.Disks) == 4 && s.Disks[3].Label == path }
 	l.nodes[0].until("it shows the path", shown)
 	l.stopAll()
 	l.nodes[0].start()

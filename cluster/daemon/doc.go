@@ -1,5 +1,6 @@
-// Package daemon runs one core.Node: it owns every goroutine, clock, socket, file and lock of a node, and executes the effects that the pure
-// packages ask for. Volumes, leases and takeovers are decided in package cluster, not here.
+// Package daemon runs one core.Node: it owns every goroutine, clock, socket, file and lock of a
+// node, and executes the effects that the pure packages ask for. Volumes, leases and takeovers are
+// decided in package cluster, not here.
 //
 // Start reading with core.go, the loop around core.Node. storage.go writes the Raft log. Package san receives and sends frames, package disks runs
 // the disks, package mesh makes the connections to other nodes, of which peers.go keeps the current ones. Their goroutines reach the core through

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"clade/aoe/link"
+	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/refusal"
 	"clade/raid"
@@ -49,20 +50,20 @@ func TestADrillChangesNothingAtHome(t *testing.T) {
 		_, err := n.r.disks.Add(l.within(20*time.Second), disks.AddRequest{Path: path, Attach: 2})
 		return err
 	}
-	n.until("two of three nodes make a cluster", func(s *Status) bool { return s.LeaseValid && s.Leader != 0 })
+	n.until("two of three nodes make a cluster", func(s *report.LocalStatus) bool { return s.LeaseValid && s.Leader != 0 })
 	var refused *refusal.Error
 	if err := attach(); !errors.As(err, &refused) || !strings.Contains(refused.What, `"v1"`) || !strings.Contains(refused.Next, "clade disk replace 2") {
 		t.Fatalf("what was written elsewhere would replace what is here: %v", err)
 	}
 	l.nodes[0].start()
-	n.until("the volume is served without it", func(s *Status) bool {
+	n.until("the volume is served without it", func(s *report.LocalStatus) bool {
 		v := volumeIn(s, 1)
 		return v != nil && v.Health == "degraded" && !v.InSync.Has(2)
 	})
 	if err := attach(); err != nil {
 		t.Fatal(err)
 	}
-	n.until("the disk is filled anew", func(s *Status) bool { return volumeIn(s, 1).Health == "healthy" })
+	n.until("the disk is filled anew", func(s *report.LocalStatus) bool { return volumeIn(s, 1).Health == "healthy" })
 	l.nodes[0].kill()
 	got := make([]byte, len(ours))
 	if err := l.open(1).ReadAt(l.within(30*time.Second), got, 0); err != nil || !bytes.Equal(got, ours) {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/aoe/link"
+	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/raid"
 	"clade/store/device"
@@ -40,7 +41,7 @@ func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
 		dev.Load().Set(device.Faults{Write: x.err, Sync: x.err})
 		data, wrote := pattern(64<<10, uint64(i)), make(chan error, 1)
 		go func() { wrote <- c.WriteAt(l.within(patience), data, 0) }()
-		s := n.until("the disk has failed", func(s *Status) bool { return localDisk(s, path).State == "failed" })
+		s := n.until("the disk has failed", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "failed" })
 		if do := localDisk(s, path).Do; !strings.Contains(do, x.advice) || strings.Contains(do, x.not) {
 			t.Errorf("%v: %q", x.err, do)
 		}
@@ -48,7 +49,7 @@ func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
 		if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(time.Minute) }); err != nil { // else it takes half a minute
 			t.Fatal(err)
 		}
-		n.until("it is used again", func(s *Status) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
+		n.until("it is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
 		got := make([]byte, len(data))
 		if err := <-wrote; err != nil {
 			t.Fatal(err)
@@ -91,19 +92,21 @@ func TestADiskThatRecoversLateLeavesItsSuccessorAlone(t *testing.T) {
 	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
 		t.Fatal(err)
 	}
-	n.until("the disk has failed", func(s *Status) bool { return localDisk(s, path).State == "failed" })
+	n.until("the disk has failed", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "failed" })
 	if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(time.Minute) }); err != nil {
 		t.Fatal(err)
 	}
-	n.until("it is tried again", func(s *Status) bool { return localDisk(s, path).State == "recovering" })
+	n.until("it is tried again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "recovering" })
 	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: next, SizeBytes: labDiskBytes, Replace: 3}); err != nil {
 		t.Fatal(err)
 	}
-	healthy := func(s *Status) bool { return volumeIn(s, 1).Health == "healthy" && len(volumeIn(s, 1).InSync) == 3 }
+	healthy := func(s *report.LocalStatus) bool {
+		return volumeIn(s, 1).Health == "healthy" && len(volumeIn(s, 1).InSync) == 3
+	}
 	n.until("the other disk has the data", healthy)
 	recoverNow()
-	n.until("the first one has recovered", func(s *Status) bool { return localDisk(s, path).State != "recovering" })
-	n.until("this node has forgotten it", func(s *Status) bool { return localDisk(s, path).State == "" })
+	n.until("the first one has recovered", func(s *report.LocalStatus) bool { return localDisk(s, path).State != "recovering" })
+	n.until("this node has forgotten it", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "" })
 	if err := c.WriteAt(l.within(patience), data, 128<<10); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/local/config"
@@ -82,7 +83,7 @@ func TestNoDiskIsFormattedWithoutAQuorum(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.nodes[1].kill()
-	l.nodes[0].until("it has no leader", func(s *Status) bool { return s.Leader == 0 })
+	l.nodes[0].until("it has no leader", func(s *report.LocalStatus) bool { return s.Leader == 0 })
 	var refused *refusal.Error
 	if _, err := l.nodes[0].r.disks.Add(l.within(patience), disks.AddRequest{Path: path, Force: true}); !errors.As(err, &refused) {
 		t.Errorf("it is not refused: %v", err)
@@ -111,7 +112,7 @@ func TestADiskIsInUseThoughTheCommandWasInterrupted(t *testing.T) {
 	if _, err := n.r.disks.Add(ctx, disks.AddRequest{Path: path, SizeBytes: 64 << 20}); err != nil {
 		t.Errorf("the node gave up: %v", err)
 	}
-	n.until("the disk is in use", func(s *Status) bool { return len(s.Disks) == 2 && s.Disks[1].State == "ok" })
+	n.until("the disk is in use", func(s *report.LocalStatus) bool { return len(s.Disks) == 2 && s.Disks[1].State == "ok" })
 }
 
 // Somebody who waits for the cluster's leader, and gives the command once more.

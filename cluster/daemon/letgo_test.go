@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
 	"clade/membership"
@@ -20,7 +21,7 @@ func TestADeadNodesDiskIsAttachedAtOnce(t *testing.T) {
 	l := newLab(t, 5, 5)
 	l.withDisks(5)
 	here := l.nodes[0]
-	here.until("all disks are known", func(s *Status) bool { return len(s.Disks) == 5 })
+	here.until("all disks are known", func(s *report.LocalStatus) bool { return len(s.Disks) == 5 })
 	attach := func(d raid.DiskID) (refused string) {
 		t.Helper()
 		c := &membership.DiskAttach{Disk: d, Node: here.r.id.Node, Gen: here.status().AttachGens[d]}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"os"
@@ -45,47 +44,6 @@ func (l *logged) lines(part string) (out []string) {
 		}
 	}
 	return out
-}
-
-// stoppedReader takes nothing until it goes on.
-type stoppedReader struct {
-	logged
-	goOn chan struct{}
-}
-
-func (s *stoppedReader) Write(p []byte) (int, error) {
-	<-s.goOn
-	return s.logged.Write(p)
-}
-
-// TestALogThatNobodyReadsHoldsNobodyUp, and says afterwards what is missing.
-func TestALogThatNobodyReadsHoldsNobodyUp(t *testing.T) {
-	reader := stoppedReader{goOn: make(chan struct{})}
-	w := NewLogWriter(&reader)
-	log := slog.New(slog.NewTextHandler(w, nil))
-	long := strings.Repeat("x", 1000)
-	for i := range 2 * logQueueBytesMax / 1000 {
-		log.Info(long, "line", i)
-	}
-	w.Flush(time.Millisecond) // gives up
-	close(reader.goOn)
-	w.Flush(time.Minute)
-	log.Info("last")
-	w.Flush(time.Minute)
-	lines, lost := len(reader.lines("line=")), 0
-	for _, line := range reader.lines("lines of this log are lost") {
-		n := 0
-		if _, err := fmt.Sscan(line, &n); err != nil {
-			t.Errorf("%q: %v", line, err)
-		}
-		lost += n
-	}
-	if want := 2 * logQueueBytesMax / 1000; lines < want/3 || lost == 0 || lines+lost != want {
-		t.Errorf("%d lines, and %d are said to be lost, of %d", lines, lost, want)
-	}
-	if len(reader.lines("msg=last")) != 1 {
-		t.Error("nothing follows")
-	}
 }
 
 // TestACopiedDataDirectoryIsRefused: the node that runs goes on undisturbed, and the second process ends. Both are told where the other is.
@@ -148,7 +106,7 @@ func TestACopiedDataDirectoryIsRefused(t *testing.T) {
 	if got := log.lines("broke"); atOnce && len(got) > 0 {
 		t.Errorf("the node that runs was disturbed: %q", got)
 	}
-	n.until("node 3 is up, and its copy a problem", func(s *Status) bool {
+	n.until("node 3 is up, and its copy a problem", func(s *report.LocalStatus) bool {
 		return slices.ContainsFunc(s.Problems, func(p report.Problem) bool { return p.Key == "twin-3" }) && s.Nodes[2].State == "up"
 	})
 }
@@ -173,17 +131,17 @@ func TestWhatStandsStillIsLoggedAsAWarning(t *testing.T) {
 		set(d, func(gen uint64) membership.Body {
 			return &membership.DiskSetState{Disk: d, Gen: gen, State: membership.DiskDetached}
 		})
-		l.nodes[0].until(health, func(s *Status) bool { return volumeIn(s, 1).Health == health })
+		l.nodes[0].until(health, func(s *report.LocalStatus) bool { return volumeIn(s, 1).Health == health })
 	}
 	for _, d := range []raid.DiskID{2, 3} {
 		set(d, func(gen uint64) membership.Body {
 			return &membership.DiskAttach{Disk: d, Node: raid.NodeID(d), Gen: gen}
 		})
 	}
-	l.nodes[0].until("healthy", func(s *Status) bool { return s.Health == "healthy" })
+	l.nodes[0].until("healthy", func(s *report.LocalStatus) bool { return s.Health == "healthy" })
 	for part, level := range map[string]string{"continues without disk 2": "WARN", "in sync without disk 3": "WARN",
 		`msg="volume resumed"`: "INFO", "disk 2 is in sync again": "INFO"} {
-		l.nodes[0].until("the log has "+part, func(*Status) bool { return len(log.lines(part)) > 0 }) // whoever owns the volume may be a moment later
+		l.nodes[0].until("the log has "+part, func(*report.LocalStatus) bool { return len(log.lines(part)) > 0 }) // whoever owns the volume may be a moment later
 		if got := log.lines(part); !strings.Contains(got[0], "level="+level) {
 			t.Errorf("want %q at level %s, the log says %q", part, level, got)
 		}

@@ -188,26 +188,14 @@ type history struct {
 	past past
 
 	mu     sync.Mutex
-	events []HistoryEvent // oldest first
-}
-
-// HistoryEvent is an event with its time.
-type HistoryEvent struct {
-	TimeMs int64  `json:"time_ms"` // CLOCK_REALTIME
-	Kind   string `json:"kind"`
-	Volume uint64 `json:"volume,omitempty"`
-	Slot   uint8  `json:"slot,omitempty"`
-	Epoch  uint64 `json:"epoch,omitempty"`
-	Disk   uint32 `json:"disk,omitempty"`
-	Peer   uint64 `json:"peer,omitempty"`
-	Text   string `json:"text,omitempty"`
+	events []report.HistoryEvent // oldest first
 }
 
 func (h *history) add(e *core.Event) {
 	if e.Kind == core.EventRaft || e.Kind == core.EventDropped {
 		return
 	}
-	x := HistoryEvent{TimeMs: link.RealtimeNs() / 1e6, Kind: eventNames[e.Kind], Volume: uint64(e.Volume), Slot: e.Slot, Epoch: uint64(e.Epoch),
+	x := report.HistoryEvent{TimeMs: link.RealtimeNs() / 1e6, Kind: eventNames[e.Kind], Volume: uint64(e.Volume), Slot: e.Slot, Epoch: uint64(e.Epoch),
 		Disk: uint32(e.Disk), Peer: uint64(e.Node), Text: e.Text}
 	if e.AtMs != 0 {
 		x.TimeMs = e.AtMs
@@ -221,10 +209,10 @@ func (h *history) add(e *core.Event) {
 }
 
 // list returns the events, oldest first.
-func (h *history) list() []HistoryEvent {
+func (h *history) list() []report.HistoryEvent {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return append([]HistoryEvent{}, h.events...)
+	return append([]report.HistoryEvent{}, h.events...)
 }
 
 // collectVolumes returns the metrics of the volumes that this node serves.

@@ -17,6 +17,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/aoe/link"
 	"clade/cluster/core/front"
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/daemon/disks/runner"
@@ -64,7 +65,9 @@ func TestEachOutageOfADiskIsWaitedFor(t *testing.T) {
 	waitsLong(t)
 	n, path, data, loose := newLoose(t)
 	l := n.lab
-	n.until("it is not used", func(s *Status) bool { return strings.Contains(localDisk(s, path).Err, store.ErrUnread.Error()) })
+	n.until("it is not used", func(s *report.LocalStatus) bool {
+		return strings.Contains(localDisk(s, path).Err, store.ErrUnread.Error())
+	})
 	// Somebody pulls it out to look at its cable.
 	if err := os.Rename(path, path+".out"); err != nil {
 		t.Fatal(err)
@@ -75,19 +78,22 @@ func TestEachOutageOfADiskIsWaitedFor(t *testing.T) {
 		}
 	}
 	pass(5 * time.Second)
-	n.until("it is gone", func(s *Status) bool { return localDisk(s, path).State == "absent" })
+	n.until("it is gone", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "absent" })
 	// An hour later he puts it back. It answers a second later.
 	pass(time.Hour)
 	if err := os.Rename(path+".out", path); err != nil {
 		t.Fatal(err)
 	}
 	pass(5 * time.Second)
-	s := n.until("it was tried", func(s *Status) bool { d := localDisk(s, path); return d.State == "refused" || d.State == "open" })
+	s := n.until("it was tried", func(s *report.LocalStatus) bool {
+		d := localDisk(s, path)
+		return d.State == "refused" || d.State == "open"
+	})
 	loose.Store(false)
 	if d := localDisk(s, path); d.State == "open" {
 		t.Errorf("it was not waited for: %+v", d)
 	}
-	n.until("it is used", func(s *Status) bool { return localDisk(s, path).State == "open" })
+	n.until("it is used", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" })
 	got := make([]byte, len(data))
 	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("what it held: %v, equal %v; %+v", err, bytes.Equal(got, data), volumeIn(n.status(), 1))
@@ -125,7 +131,7 @@ func TestADiskThatIsSlowToCloseHoldsNobodyUp(t *testing.T) {
 	n.start()
 	free := sync.OnceFunc(func() { close(end) })
 	defer free() // also when the core stands still
-	n.until("the disk is being closed", func(*Status) bool { return closing.Load() })
+	n.until("the disk is being closed", func(*report.LocalStatus) bool { return closing.Load() })
 	n.status() // the core answers meanwhile
 	shrunk.Store(false)
 	free()
@@ -145,18 +151,18 @@ func TestTheClusterHearsThatADiskWorksAgain(t *testing.T) {
 	if err := l.open(1).WriteAt(l.within(patience), pattern(64<<10, 5), 0); err != nil {
 		t.Fatal(err)
 	}
-	failed := func(s *Status) bool { return len(s.Disks) == 3 && s.Disks[0].State == "failed" }
+	failed := func(s *report.LocalStatus) bool { return len(s.Disks) == 3 && s.Disks[0].State == "failed" }
 	for _, n := range l.nodes {
 		n.until("disk 1 has failed", failed)
 	}
 	l.stopAll()
 	l.nodes[0].start() // the others' machines take longer
-	l.nodes[0].until("the disk works", func(s *Status) bool { return localDisk(s, path).State == "open" })
+	l.nodes[0].until("the disk works", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" })
 	time.Sleep(12 * time.Second)
 	l.nodes[1].start()
 	l.nodes[2].start()
 	l.allUp()
-	l.nodes[1].until("the disk that works has not failed", func(s *Status) bool { return !failed(s) })
+	l.nodes[1].until("the disk that works has not failed", func(s *report.LocalStatus) bool { return !failed(s) })
 }
 
 // A disk that died while its machine was off is lost as well.
@@ -169,19 +175,19 @@ func TestASpareTakesThePlaceOfADiskThatDoesNotComeBack(t *testing.T) {
 	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), create); err != nil {
 		t.Fatal(err)
 	}
-	l.nodes[0].until("it is served", func(s *Status) bool { v := volumeIn(s, 1); return v != nil && v.Health == "healthy" })
+	l.nodes[0].until("it is served", func(s *report.LocalStatus) bool { v := volumeIn(s, 1); return v != nil && v.Health == "healthy" })
 	n := l.nodes[2]
 	n.kill()
 	if err := os.Remove(filepath.Join(n.dir, "disk")); err != nil {
 		t.Fatal(err)
 	}
 	n.start()
-	l.nodes[0].until("node 3 is back", func(s *Status) bool { return s.Nodes[2].State == "up" })
-	l.nodes[0].until("its disk is missed, or has been replaced since", func(s *Status) bool {
+	l.nodes[0].until("node 3 is back", func(s *report.LocalStatus) bool { return s.Nodes[2].State == "up" })
+	l.nodes[0].until("its disk is missed, or has been replaced since", func(s *report.LocalStatus) bool {
 		v := volumeIn(s, 1)
 		return v != nil && len(v.InSync) == 2 || s.Disks[2].Node == 4
 	})
-	l.nodes[0].until("the volume is whole again", func(s *Status) bool {
+	l.nodes[0].until("the volume is whole again", func(s *report.LocalStatus) bool {
 		v := volumeIn(s, 1)
 		return v != nil && v.Health == "healthy" && len(v.InSync) == 3 && s.Disks[2].Node == 4
 	})
@@ -212,7 +218,7 @@ func TestADiskThatWasBeingAddedIsUsedAfterACrash(t *testing.T) {
 	}
 	n.kill()
 	n.start()
-	n.until("it is used", func(s *Status) bool { return localDisk(s, path).State == "open" })
+	n.until("it is used", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" })
 }
 
 // Without them the guardian cannot tell a new member of its worker's death, however long the node has run since.
@@ -228,7 +234,7 @@ func TestThePeersAreKeptForTheGuardianWhenThereIsRoomAgain(t *testing.T) {
 	if err := os.Remove(full); err != nil {
 		t.Fatal(err)
 	}
-	l.nodes[0].until("it has written down both nodes", func(*Status) bool {
+	l.nodes[0].until("it has written down both nodes", func(*report.LocalStatus) bool {
 		var known []mesh.Peer
 		return datadir.ReadJSON(filepath.Join(l.nodes[0].dir, datadir.PeersFile), &known) == nil && len(known) == 2
 	})
@@ -310,8 +316,8 @@ func (n *labNode) hasNoRoomFor(c *initiator.Client) {
 	n.lab.t.Helper()
 	ctx := n.lab.within(patience)
 	go func() { _ = c.WriteAt(ctx, pattern(4096, 1), 0) }()
-	n.until("the queue is full", func(s *Status) bool {
-		return slices.ContainsFunc(s.Events, func(e HistoryEvent) bool { return e.Text == "its queue is full" })
+	n.until("the queue is full", func(s *report.LocalStatus) bool {
+		return slices.ContainsFunc(s.Events, func(e report.HistoryEvent) bool { return e.Text == "its queue is full" })
 	})
 }
 
@@ -331,7 +337,7 @@ func TestADiskThatHasFailedIsReplacedWhenItIsClosed(t *testing.T) {
 	w.Enqueue(&raid.ReqShards{Envelope: raid.Envelope{Vol: 99, Disk: 1}, Shards: []raid.ShardRef{{Gen: 1, Regions: 1}}})
 	free := sync.OnceFunc(func() { close(end) })
 	defer free() // whatever happens
-	n.until("it has failed, and is being closed", func(s *Status) bool { return localDisk(s, path).State == "failed" && closing.Load() })
+	n.until("it has failed, and is being closed", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "failed" && closing.Load() })
 	time.AfterFunc(2*time.Second, free)
 	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: path, Replace: 1, Force: true}); err != nil {
 		t.Error(err)
@@ -359,7 +365,7 @@ func TestADeletedVolumeLeavesADiskWhoseQueueWasFull(t *testing.T) {
 	if err != nil || reply.Err != "" {
 		t.Fatal(err, reply.Err)
 	}
-	n.until("the disk holds no volume", func(*Status) bool {
+	n.until("the disk holds no volume", func(*report.LocalStatus) bool {
 		held := 1
 		w.Use(func(d *store.Disk) { held = len(d.Volumes()) })
 		return held == 0
@@ -403,5 +409,5 @@ func TestAServingMACThatWasRefusedIsJoinedLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	port.full.Store(false)
-	n.until("the addresses are joined", func(*Status) bool { return n.port.Stats().JoinedMACs == joined+2 })
+	n.until("the addresses are joined", func(*report.LocalStatus) bool { return n.port.Stats().JoinedMACs == joined+2 })
 }

@@ -3,6 +3,8 @@ package daemon
 import (
 	"slices"
 	"testing"
+
+	"clade/cluster/core/report"
 )
 
 // TestEveryNodeHearsWhatAnOperatorDid, once, also one that starts again later.
@@ -13,7 +15,7 @@ func TestEveryNodeHearsWhatAnOperatorDid(t *testing.T) {
 	const did = "drain n2; by root, through node n1: done"
 	l.nodes[0].r.Said(1000, did)
 	l.nodes[0].r.Tell(1000, did)
-	count := func(s *Status) int {
+	count := func(s *report.LocalStatus) int {
 		return len(slices.Collect(func(yield func(int) bool) {
 			for i, e := range s.Events {
 				if e.Kind == "operator" && e.Text == did && e.TimeMs == 1000 && !yield(i) {
@@ -23,7 +25,7 @@ func TestEveryNodeHearsWhatAnOperatorDid(t *testing.T) {
 		}))
 	}
 	for _, n := range l.nodes {
-		n.until("it has heard", func(s *Status) bool { return count(s) == 1 })
+		n.until("it has heard", func(s *report.LocalStatus) bool { return count(s) == 1 })
 	}
 	l.nodes[2].kill()
 	l.nodes[2].start()

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
 )
@@ -41,5 +42,5 @@ func TestAVolumeThatFitsInPiecesOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	l.nodes[0].until("the volume is served", func(s *Status) bool { return volumeIn(s, 9) != nil && volumeIn(s, 9).Health == "healthy" })
+	l.nodes[0].until("the volume is served", func(s *report.LocalStatus) bool { return volumeIn(s, 9) != nil && volumeIn(s, 9).Health == "healthy" })
 }

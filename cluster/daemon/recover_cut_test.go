@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
 	"clade/cluster/setup/recovery"
 	"clade/raid"
@@ -181,7 +182,7 @@ func TestRecoverGoesOnWithMachinesThatHaveNotHeard(t *testing.T) {
 	l.withDisks(3)
 
 	// The power went before the confirmations came. Later the others lose their directories: this is another disaster, not the rest of the first.
-	at.until("all nodes vote", func(*Status) bool { return at.voters() == 3 })
+	at.until("all nodes vote", func(*report.LocalStatus) bool { return at.voters() == 3 })
 	l.stopAll()
 	if err := os.WriteFile(filepath.Join(at.dir, "recover.json"), unheard, 0o600); err != nil {
 		t.Fatal(err)

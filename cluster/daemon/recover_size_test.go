@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/setup/recovery"
 	"clade/membership"
 	"clade/raid"
@@ -30,7 +31,7 @@ func TestRecoveryWarnsOfTheSizeOfAThinVolume(t *testing.T) {
 		t.Helper()
 		_, err := n.r.proposeCommand(l.within(patience), c)
 		must(err)
-		n.until("the volume has its size", func(s *Status) bool {
+		n.until("the volume has its size", func(s *report.LocalStatus) bool {
 			v := volumeIn(s, 1)
 			return v != nil && v.Health == "healthy" && v.SizeBytes == sizeBytes
 		})

@@ -135,7 +135,7 @@ func TestRecoverAfterTheLossOfDirectories(t *testing.T) {
 			t.Errorf("the newest state is that of %s", plan.Newest.Where)
 		}
 		l.withDisks(3)
-		l.nodes[0].until("the volume is healthy", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
+		l.nodes[0].until("the volume is healthy", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
 		got := make([]byte, len(data))
 		if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
 			t.Fatalf("the data are not what they were: %v", err)
@@ -200,7 +200,7 @@ func TestANewNodeTakesOverADiskOfTheFormerCluster(t *testing.T) {
 	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: left, Attach: 3}); err != nil {
 		t.Fatal(err)
 	}
-	n.until("the volume is healthy", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
+	n.until("the volume is healthy", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
 }
 
 // Too few disks are left to read a volume, and that is accepted: it is not served, and status says which disks would bring it back.
@@ -219,7 +219,7 @@ func TestAVolumeWithTooFewDisksSaysSo(t *testing.T) {
 		t.Errorf("%+v", v)
 	}
 	l.withDisks(1)
-	l.nodes[0].until("it is said which disks are needed", func(s *Status) bool {
+	l.nodes[0].until("it is said which disks are needed", func(s *report.LocalStatus) bool {
 		return slices.ContainsFunc(s.Problems, func(p report.Problem) bool {
 			return strings.Contains(p.What, "is not served") && strings.Contains(p.Do, "clade disk attach") && strings.Contains(p.Do, "disks 2 and 3")
 		})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/local/diskformat"
 	"clade/cluster/refusal"
@@ -50,7 +51,7 @@ func TestAnOverwrittenDiskIsRepaired(t *testing.T) {
 	n.kill()
 	overwriteHead(t, path)
 	n.start()
-	n.until("the repair is advised", func(s *Status) bool {
+	n.until("the repair is advised", func(s *report.LocalStatus) bool {
 		return s.LeaseValid && strings.Contains(localDisk(s, path).Do, "clade disk repair "+path)
 	})
 	var refused *refusal.Error
@@ -76,7 +77,7 @@ func TestAnOverwrittenDiskIsRepaired(t *testing.T) {
 	if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(time.Minute) }); err != nil { // it would look by itself in a moment
 		t.Fatal(err)
 	}
-	n.until("it is used again", func(s *Status) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
+	n.until("it is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
 	got := make([]byte, len(data))
 	if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
 		t.Fatalf("what it held: %v, equal %t", err, bytes.Equal(got, data))

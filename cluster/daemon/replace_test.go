@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/refusal"
@@ -28,7 +29,7 @@ func TestALostDiskIsReplacedForAllVolumesAtOnce(t *testing.T) {
 	if _, err := n.r.proposeCommand(l.within(patience), plain); err != nil {
 		t.Fatal(err)
 	}
-	n.until("both volumes are healthy", func(s *Status) bool { return s.Health == "healthy" && len(s.Volumes) == 2 })
+	n.until("both volumes are healthy", func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(s.Volumes) == 2 })
 	data := pattern(64<<10, 3)
 	for slot := range uint8(2) {
 		if err := l.open(slot+1).WriteAt(l.within(patience), data, 0); err != nil {
@@ -40,7 +41,9 @@ func TestALostDiskIsReplacedForAllVolumesAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	s := n.until("one volume is degraded", func(s *Status) bool { return s.LeaseValid && volumeIn(s, 1) != nil && len(volumeIn(s, 1).Stale) == 1 })
+	s := n.until("one volume is degraded", func(s *report.LocalStatus) bool {
+		return s.LeaseValid && volumeIn(s, 1) != nil && len(volumeIn(s, 1).Stale) == 1
+	})
 	path := filepath.Join(n.dir, "new")
 	q := disks.AddRequest{Path: path, SizeBytes: 64 << 20, Replace: 3}
 	var err error
@@ -73,7 +76,7 @@ func TestALostDiskIsReplacedForAllVolumesAtOnce(t *testing.T) {
 	if _, err := n.r.disks.Add(l.within(patience), q); err != nil {
 		t.Fatal(err)
 	}
-	lost := func(s *Status) bool {
+	lost := func(s *report.LocalStatus) bool {
 		v := volumeIn(s, 1)
 		return v != nil && v.Health == "healthy" && len(v.InSync) == 3 && volumeIn(s, 2).Health == "lost" && s.LeaseValid
 	}
@@ -130,7 +133,7 @@ func TestAVolumeLosesMoreDisksThanItCan(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	healthy := func(s *Status) bool { return s.Health == "healthy" && len(volumeIn(s, 1).InSync) == 3 }
+	healthy := func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(volumeIn(s, 1).InSync) == 3 }
 
 	restart(os.Rename)
 	replace(1)
@@ -149,7 +152,7 @@ func TestAVolumeLosesMoreDisksThanItCan(t *testing.T) {
 	restart(func(from, _ string) error { return os.Remove(from) })
 	replace(1)
 	replace(2)
-	l.nodes[0].until("it is lost", func(s *Status) bool { return volumeIn(s, 1).Health == "lost" })
+	l.nodes[0].until("it is lost", func(s *report.LocalStatus) bool { return volumeIn(s, 1).Health == "lost" })
 	if err := l.open(1).ReadAt(l.within(2*time.Second), got, 0); err == nil {
 		t.Fatalf("lost data were read, as zeros: %t", bytes.Equal(got, make([]byte, len(got))))
 	}
@@ -170,7 +173,7 @@ func TestADiskIsLostBeforeAVolumeHasAnythingOnIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	s := n.until("it is back", func(s *Status) bool { return s.LeaseValid && volumeIn(s, 1) != nil })
+	s := n.until("it is back", func(s *report.LocalStatus) bool { return s.LeaseValid && volumeIn(s, 1) != nil })
 	q := disks.AddRequest{Path: filepath.Join(n.dir, "disk2"), SizeBytes: 64 << 20, Replace: 3}
 	_, err := n.r.disks.Add(l.within(patience), q)
 	var refused *refusal.Error
@@ -182,7 +185,7 @@ func TestADiskIsLostBeforeAVolumeHasAnythingOnIt(t *testing.T) {
 	if _, err := n.r.disks.Add(l.within(patience), q); err != nil {
 		t.Fatal(err)
 	}
-	n.until("it is served", func(s *Status) bool { return s.Health == "healthy" })
+	n.until("it is served", func(s *report.LocalStatus) bool { return s.Health == "healthy" })
 	data := pattern(64<<10, 3)
 	if err := l.open(1).WriteAt(l.within(patience), data, 0); err != nil {
 		t.Fatal(err)

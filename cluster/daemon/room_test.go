@@ -26,12 +26,12 @@ func TestLittleRoomIsToldEverywhere(t *testing.T) {
 		return false
 	}
 	k.look(n.r)
-	l.nodes[0].until("a notice", func(s *Status) bool { return says(s.Notices, "has only 150 MiB left") })
+	l.nodes[0].until("a notice", func(s *report.LocalStatus) bool { return says(s.Notices, "has only 150 MiB left") })
 	free, k.looked = 3, k.looked.Add(-roomEvery)
 	k.look(n.r)
-	l.nodes[0].until("a problem", func(s *Status) bool { return says(s.Problems, "is full") })
+	l.nodes[0].until("a problem", func(s *report.LocalStatus) bool { return says(s.Problems, "is full") })
 	n.kill()
-	l.nodes[0].until("why it is down", func(s *Status) bool { return says(s.Problems, "is down; the file system of") })
+	l.nodes[0].until("why it is down", func(s *report.LocalStatus) bool { return says(s.Problems, "is down; the file system of") })
 }
 
 func TestWhyANodeCannotStoreItsState(t *testing.T) {

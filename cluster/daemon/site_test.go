@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/membership"
 )
 
@@ -13,7 +14,7 @@ func TestASiteIsSwitchedOffAndOn(t *testing.T) {
 	l := newLab(t, 3, 3)
 	l.withDisks(3)
 	l.create(1, layout21, 4<<20)
-	l.nodes[0].until("it is served", func(s *Status) bool { return s.Health == "healthy" && len(s.Volumes) == 1 })
+	l.nodes[0].until("it is served", func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(s.Volumes) == 1 })
 	data := pattern(64<<10, 5)
 	if err := l.open(1).WriteAt(l.within(patience), data, 0); err != nil {
 		t.Fatal(err)
@@ -27,7 +28,7 @@ func TestASiteIsSwitchedOffAndOn(t *testing.T) {
 	}
 	site(true)
 	for _, n := range l.nodes {
-		n.until("nobody serves it", func(s *Status) bool { return s.Volumes[0].Owner == 0 && len(s.Problems) == 1 })
+		n.until("nobody serves it", func(s *report.LocalStatus) bool { return s.Volumes[0].Owner == 0 && len(s.Problems) == 1 })
 	}
 	epoch := l.nodes[0].status().Volumes[0].Epoch
 	for _, n := range l.nodes {
@@ -46,7 +47,7 @@ func TestASiteIsSwitchedOffAndOn(t *testing.T) {
 		t.Errorf("while the site is off: %+v", v)
 	}
 	site(false)
-	s := l.nodes[2].until("it is served again", func(s *Status) bool { return s.Health == "healthy" })
+	s := l.nodes[2].until("it is served again", func(s *report.LocalStatus) bool { return s.Health == "healthy" })
 	if v := s.Volumes[0]; v.Epoch != epoch+1 || len(v.InSync) != 3 || len(v.Resync) > 0 {
 		t.Errorf("after that: %+v", v)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/cluster/local/config"
 	"clade/membership"
 	"clade/raid"
@@ -21,13 +22,13 @@ func TestAnUnusedDiskTakesThePlaceOfALostOne(t *testing.T) {
 	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), create); err != nil {
 		t.Fatal(err)
 	}
-	l.nodes[0].until("it is served", func(s *Status) bool { v := volumeIn(s, 1); return v != nil && v.Health == "healthy" })
+	l.nodes[0].until("it is served", func(s *report.LocalStatus) bool { v := volumeIn(s, 1); return v != nil && v.Health == "healthy" })
 	data := pattern(1<<20, 1)
 	if err := l.open(1).WriteAt(l.within(patience), data, 4096); err != nil {
 		t.Fatal(err)
 	}
 	l.nodes[2].kill()
-	healthy := func(s *Status) bool {
+	healthy := func(s *report.LocalStatus) bool {
 		v := volumeIn(s, 1)
 		return v != nil && v.Health == "healthy" && len(v.InSync) == 3 && len(s.Disks) == 3 && s.Disks[2].Node == 4
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/membership"
 	"clade/raid"
@@ -48,8 +49,8 @@ func growOntoKeepers(t *testing.T, planned bool) {
 		propose(&membership.Handoff{Vol: 1, Epoch: epoch, Rest: off})
 	}
 	grow := func() { t.Helper(); propose(&membership.Grow{Vol: 1, SizeBytes: 16 << 20, Disks: raid.DiskSet{3, 4}}) }
-	has := func(mib uint64) func(*Status) bool {
-		return func(s *Status) bool {
+	has := func(mib uint64) func(*report.LocalStatus) bool {
+		return func(s *report.LocalStatus) bool {
 			v := volumeIn(s, 1)
 			return v != nil && v.SizeBytes == mib<<20 && v.Suspended == "" && (v.Health == "healthy" || v.Health == "degraded")
 		}
@@ -62,13 +63,13 @@ func growOntoKeepers(t *testing.T, planned bool) {
 	}
 	if planned {
 		rest(true) // it stays planned until the volume is switched on
-		first.until("it is off", func(*Status) bool {
+		first.until("it is off", func(*report.LocalStatus) bool {
 			off := false
 			look(func(s *membership.State) { d := s.Volume(1).Data; off = d.Released == d.Epoch })
 			return off
 		})
 		grow()
-		first.until("disks 3 and 4 have made room", func(*Status) bool {
+		first.until("disks 3 and 4 have made room", func(*report.LocalStatus) bool {
 			ready := false
 			look(func(s *membership.State) { ready = s.Volume(1).Grows() })
 			return ready
@@ -119,7 +120,7 @@ func growOntoKeepers(t *testing.T, planned bool) {
 	if !planned {
 		grow()
 	}
-	first.until("status says what to type", func(s *Status) bool {
+	first.until("status says what to type", func(s *report.LocalStatus) bool {
 		forget := 0
 		for _, p := range s.Notices {
 			if strings.Contains(p.Do, "clade disk forget") {

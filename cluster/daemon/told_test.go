@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 )
 
@@ -27,13 +28,13 @@ func TestADiskThatIsBackIsNotCalledLost(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	n.until("the disk is missed", func(s *Status) bool { return len(s.Disks) == 1 && s.Disks[0].State == "missing" })
+	n.until("the disk is missed", func(s *report.LocalStatus) bool { return len(s.Disks) == 1 && s.Disks[0].State == "missing" })
 	pass(time.Minute)
-	n.until("the cluster calls it lost", func(s *Status) bool { return s.Disks[0].State == "failed" })
+	n.until("the cluster calls it lost", func(s *report.LocalStatus) bool { return s.Disks[0].State == "failed" })
 	if err := os.Rename(path+".away", path); err != nil {
 		t.Fatal(err)
 	}
 	pass(-time.Hour)                                                                      // the cluster was told just now
 	_, _ = n.r.disks.Add(n.lab.within(patience), disks.AddRequest{Path: path, Attach: 1}) // refused if the node has just found it by itself
-	n.until("it works again", func(s *Status) bool { return s.Disks[0].State == "ok" })
+	n.until("it works again", func(s *report.LocalStatus) bool { return s.Disks[0].State == "ok" })
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
 	"clade/cluster/local/keyring"
@@ -84,7 +85,7 @@ func TestStrangersAreRefused(t *testing.T) {
 	wrong := ask
 	wrong.Secret = secure.Secret{1}
 	refused("a wrong token", stranger(t), wrong, "clade node invite")
-	if s := l.nodes[0].until("node 2 is up", func(s *Status) bool { return s.Nodes[1].State == "up" }); s.Nodes[1].Term != term {
+	if s := l.nodes[0].until("node 2 is up", func(s *report.LocalStatus) bool { return s.Nodes[1].State == "up" }); s.Nodes[1].Term != term {
 		t.Errorf("node 2 has term %d, was %d", s.Nodes[1].Term, term)
 	}
 }
@@ -114,8 +115,8 @@ func TestATokenWorksOnce(t *testing.T) {
 		t.Errorf("the same token again: %v", err)
 	}
 	for _, n := range l.nodes {
-		n.until("its log says who has joined", func(s *Status) bool {
-			return slices.ContainsFunc(s.Events, func(e HistoryEvent) bool {
+		n.until("its log says who has joined", func(s *report.LocalStatus) bool {
+			return slices.ContainsFunc(s.Events, func(e report.HistoryEvent) bool {
 				return e.Kind == "operator" && e.Text == "join n4; by the machine at 127.0.0.1 with an invitation, through node n1: done"
 			})
 		})
@@ -138,13 +139,13 @@ func TestAChangedKeyIsFollowed(t *testing.T) {
 	if _, err := n.r.proposeCommand(l.within(patience), &membership.NodeKey{Node: 1}); err == nil || !strings.Contains(err.Error(), "clade node rekey") {
 		t.Errorf("a node makes another one's key: %v", err)
 	}
-	n.until("the new key is written down", func(*Status) bool {
+	n.until("the new key is written down", func(*report.LocalStatus) bool {
 		own, err := keyring.LoadKey(filepath.Join(n.dir, datadir.OwnKeyFile))
 		return err == nil && own.Public != old.Public
 	})
 	l.allUp()
 	for _, to := range []*labNode{l.nodes[0], l.nodes[2]} {
-		to.until("it goes by the new key", func(*Status) bool { return to.r.keys.Of(2) != old.Public })
+		to.until("it goes by the new key", func(*report.LocalStatus) bool { return to.r.keys.Of(2) != old.Public })
 		_, err := mesh.Caller{Key: old}.Call(t.Context(), to.addr, mesh.Hello{Hello: mesh.NewHello(mesh.ForPeer, n.r.id.Self())})
 		if err == nil || !strings.Contains(err.Error(), "another key") {
 			t.Errorf("the former key: %v", err)
@@ -163,15 +164,15 @@ func TestARemovedNodeIsCutOff(t *testing.T) {
 	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), &membership.NodeLeave{Node: 4}); err != nil {
 		t.Fatal(err)
 	}
-	l.nodes[0].until("node 4 is gone", func(s *Status) bool { return len(s.Nodes) == 3 })
+	l.nodes[0].until("node 4 is gone", func(s *report.LocalStatus) bool { return len(s.Nodes) == 3 })
 	for _, n := range l.nodes[:3] {
-		n.until("no connection to it", func(*Status) bool {
+		n.until("no connection to it", func(*report.LocalStatus) bool {
 			there := true
 			_ = n.r.inspect(t.Context(), func(r *Runtime) { there = r.peers.conns[4] != nil })
 			return !there
 		})
 	}
-	l.nodes[3].until("it knows why", func(s *Status) bool {
+	l.nodes[3].until("it knows why", func(s *report.LocalStatus) bool {
 		for _, p := range s.Problems {
 			if strings.Contains(p.What, "was removed") {
 				return true

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/local/datadir"
 	"clade/cluster/local/diskformat"
@@ -74,7 +75,7 @@ func TestADiskIsUsedUnderOneNameOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	n.until("one of the paths is used, and the other one is explained", func(s *Status) bool {
+	n.until("one of the paths is used, and the other one is explained", func(s *report.LocalStatus) bool {
 		a, b := localDisk(s, path), localDisk(s, link)
 		if b.State == "open" {
 			a, b = b, a

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 )
 
@@ -24,12 +25,12 @@ func TestANodeReturnsBesideAnOldCopyOfItself(t *testing.T) {
 	n.start()
 	l.allUp()
 	n.kill()
-	l.nodes[0].until("node 2 is missed", func(s *Status) bool { return s.Nodes[1].State != "up" })
+	l.nodes[0].until("node 2 is missed", func(s *report.LocalStatus) bool { return s.Nodes[1].State != "up" })
 
 	clone := &labNode{lab: l, index: 7, dir: dir, addr: "127.0.0.1:0"}
 	clone.start()
 	defer clone.kill()
-	clone.until("the copy is taken for the node", func(s *Status) bool { return s.LeaseValid })
+	clone.until("the copy is taken for the node", func(s *report.LocalStatus) bool { return s.LeaseValid })
 	n.start()
 	l.allUp()
 	select {

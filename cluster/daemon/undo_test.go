@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/setup"
 	"clade/membership"
 	"clade/raid"
@@ -22,7 +23,7 @@ func TestUndoLeavesWhatIsUsed(t *testing.T) {
 	refused(t.TempDir(), "holds no node")
 	l := newLab(t, 1, 1)
 	n := l.nodes[0]
-	n.until("it is there", func(s *Status) bool { return s.Health == "healthy" })
+	n.until("it is there", func(s *report.LocalStatus) bool { return s.Health == "healthy" })
 	refused(n.dir, "node n1 is running")
 	if _, err := n.r.proposeCommand(l.within(patience), &membership.Create{Slot: 1, Name: "db", SizeBytes: 4 << 20, Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}}); err != nil {
 		t.Fatal(err)

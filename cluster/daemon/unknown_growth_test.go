@@ -25,10 +25,10 @@ func TestAReturningDiskKeepsAnUnknownGrowth(t *testing.T) {
 		}
 	}
 	propose(&membership.Create{Slot: 1, Name: "db", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, Disks: raid.DiskSet{1, 3}})
-	l.nodes[0].until("the volume is healthy", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
+	l.nodes[0].until("the volume is healthy", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
 	left := l.onlyThirdKnows(func() {
 		propose(&membership.Grow{Vol: 1, SizeBytes: 16 << 20, Disks: raid.DiskSet{1, 3}})
-		l.nodes[0].until("the volume has grown", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).SizeBytes == 16<<20 })
+		l.nodes[0].until("the volume has grown", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).SizeBytes == 16<<20 })
 		if err := l.open(1).WriteAt(l.within(patience), pattern(1<<20, 1), 12<<20); err != nil {
 			t.Fatal(err)
 		}
@@ -38,10 +38,10 @@ func TestAReturningDiskKeepsAnUnknownGrowth(t *testing.T) {
 	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: left, Attach: 3}); err != nil {
 		t.Fatal(err)
 	}
-	keeps := func(s *Status) bool {
+	keeps := func(s *report.LocalStatus) bool {
 		return slices.ContainsFunc(s.Notices, func(p report.Problem) bool { return strings.Contains(p.What, "larger version of volume db") })
 	}
-	l.nodes[0].until("status names the disk, the room that it has lost, and what to do", func(s *Status) bool {
+	l.nodes[0].until("status names the disk, the room that it has lost, and what to do", func(s *report.LocalStatus) bool {
 		return keeps(s) && s.Disks[2].UsedMiB >= 16 && slices.ContainsFunc(s.Problems, func(p report.Problem) bool {
 			return strings.Contains(p.What, "is degraded") && strings.Contains(p.Do, "clade disk forget 3")
 		})
@@ -51,7 +51,7 @@ func TestAReturningDiskKeepsAnUnknownGrowth(t *testing.T) {
 		t.Fatal(err)
 	}
 	propose(&membership.DiskForget{Disk: 3, Gen: gen})
-	l.nodes[0].until("the volume uses the disk again", func(s *Status) bool {
+	l.nodes[0].until("the volume uses the disk again", func(s *report.LocalStatus) bool {
 		return !keeps(s) && volumeIn(s, 1).Health == "healthy" && s.Disks[2].UsedMiB == 8
 	})
 }

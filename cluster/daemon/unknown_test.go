@@ -105,11 +105,11 @@ func TestAReturningDiskKeepsUnknownVolumes(t *testing.T) {
 	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: left, Attach: 3}); err != nil {
 		t.Fatal(err)
 	}
-	l.nodes[0].until("the known volume is healthy, and status speaks of the other one", func(s *Status) bool {
+	l.nodes[0].until("the known volume is healthy, and status speaks of the other one", func(s *report.LocalStatus) bool {
 		return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" &&
 			slices.ContainsFunc(s.Notices, func(p report.Problem) bool { return strings.Contains(p.What, "holds data of 1 volume") })
 	})
-	l.nodes[0].until("status says what the disk lacks, and how much it keeps", func(s *Status) bool {
+	l.nodes[0].until("status says what the disk lacks, and how much it keeps", func(s *report.LocalStatus) bool {
 		return s.Disks[2].KeepsMiB > 0 && slices.ContainsFunc(s.Notices, func(p report.Problem) bool {
 			return strings.Contains(p.What, "takes no metadata backups") && strings.Contains(p.Do,
 				"clade state export FILE")
@@ -146,8 +146,8 @@ func (n *labNode) keepsUnlessNamed(path string, d raid.DiskID) {
 	if _, err := n.r.proposeCommand(ctx, &membership.DiskSetState{Disk: d, Gen: gen, State: membership.DiskDetached}); err != nil {
 		t.Fatal(err)
 	}
-	n.until("the disk is released", func(s *Status) bool {
-		return !slices.ContainsFunc(s.LocalDisks, func(x disks.Local) bool { return x.Path == path && x.State == "open" })
+	n.until("the disk is released", func(s *report.LocalStatus) bool {
+		return !slices.ContainsFunc(s.LocalDisks, func(x report.LocalDisk) bool { return x.Path == path && x.State == "open" })
 	})
 	var named []string
 	refused := func(err error, next string) {

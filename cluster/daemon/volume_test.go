@@ -31,17 +31,19 @@ func (l *lab) create(slot uint8, layout raid.Layout, sizeBytes uint64) {
 	if err != nil {
 		l.t.Fatalf("create: %v", err)
 	}
-	l.nodes[0].until("the volume is healthy", func(s *Status) bool { return volumeIn(s, slot) != nil && volumeIn(s, slot).Health == "healthy" })
+	l.nodes[0].until("the volume is healthy", func(s *report.LocalStatus) bool {
+		return volumeIn(s, slot) != nil && volumeIn(s, slot).Health == "healthy"
+	})
 }
 
 // owner waits until somebody serves a volume, and returns that node.
 func (l *lab) owner(slot uint8) *labNode {
 	l.t.Helper()
-	s := l.nodes[0].until("the volume has an owner", func(s *Status) bool { v := volumeIn(s, slot); return v != nil && v.Owner != 0 })
+	s := l.nodes[0].until("the volume has an owner", func(s *report.LocalStatus) bool { v := volumeIn(s, slot); return v != nil && v.Owner != 0 })
 	return l.nodes[volumeIn(s, slot).Owner-1]
 }
 
-func volumeIn(s *Status, slot uint8) *report.VolumeStatus {
+func volumeIn(s *report.LocalStatus, slot uint8) *report.VolumeStatus {
 	for i := range s.Volumes {
 		if s.Volumes[i].Slot == slot {
 			return &s.Volumes[i]
@@ -89,7 +91,7 @@ func pattern(n int, seed uint64) []byte {
 func (l *lab) withDisks(n int) {
 	l.t.Helper()
 	l.allUp()
-	l.nodes[0].until("all disks open", func(s *Status) bool {
+	l.nodes[0].until("all disks open", func(s *report.LocalStatus) bool {
 		ok := 0
 		for _, d := range s.Disks {
 			if d.State == "ok" {
@@ -128,7 +130,7 @@ func TestAVolumeSurvivesTheLossOfItsOwnerAndOfEachNodeInTurn(t *testing.T) {
 		}
 		n.start()
 		l.withDisks(3)
-		l.nodes[0].until("in sync again", func(s *Status) bool {
+		l.nodes[0].until("in sync again", func(s *report.LocalStatus) bool {
 			v := volumeIn(s, 1)
 			return v != nil && v.Health == "healthy" && len(v.InSync) == 3
 		})
@@ -164,7 +166,7 @@ func TestADrainedNodeHandsItsVolumesOverBeforeItStopsAndTakesThemAgainLater(t *t
 	l.withDisks(3)
 	l.create(1, layout21, 4<<20)
 	n := l.owner(1)
-	n.until("it is drained", func(*Status) bool {
+	n.until("it is drained", func(*report.LocalStatus) bool {
 		err := n.r.Drain(l.within(patience))
 		if err != nil && !strings.Contains(err.Error(), "no other node can take them") { // on a busy machine they may be silent for a moment
 			t.Fatal(err)
@@ -177,7 +179,7 @@ func TestADrainedNodeHandsItsVolumesOverBeforeItStopsAndTakesThemAgainLater(t *t
 	n.kill()
 	n.start()
 	l.allUp()
-	n.until("the drain is undone", func(s *Status) bool { return !s.Nodes[n.index].Draining })
+	n.until("the drain is undone", func(s *report.LocalStatus) bool { return !s.Nodes[n.index].Draining })
 }
 
 // TestADrainIsUndoneThoughThatFailsAtFirst: the node has just got its term when the others die, and it has more to do than it takes on.
@@ -191,7 +193,7 @@ func TestADrainIsUndoneThoughThatFailsAtFirst(t *testing.T) {
 	}
 	l.nodes[1].kill()
 	l.nodes[2].kill()
-	n.until("no leader", func(s *Status) bool { return s.Leader == 0 })
+	n.until("no leader", func(s *report.LocalStatus) bool { return s.Leader == 0 })
 	for range 256 { // what a node takes on at once
 		go func() { _, _ = n.r.Admin(t.Context(), wire.AdminRequest{Kind: "scrub", Vol: 1}) }()
 	}
@@ -199,7 +201,7 @@ func TestADrainIsUndoneThoughThatFailsAtFirst(t *testing.T) {
 	n.r.undrain()
 	l.nodes[1].start()
 	l.nodes[2].start()
-	n.until("the drain is undone", func(s *Status) bool { return s.Leader != 0 && !s.Nodes[n.index].Draining })
+	n.until("the drain is undone", func(s *report.LocalStatus) bool { return s.Leader != 0 && !s.Nodes[n.index].Draining })
 }
 
 // TestADrainDoesNotWaitForWhatNobodyCanServe: its disk is missing, whoever owns it.
@@ -212,8 +214,8 @@ func TestADrainDoesNotWaitForWhatNobodyCanServe(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := l.nodes[0]
-	n.until("it is served", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
-	n.until("it is served here", func(s *Status) bool {
+	n.until("it is served", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
+	n.until("it is served here", func(s *report.LocalStatus) bool {
 		v := volumeIn(s, 1)
 		if v.Owner != 1 { // refused until the leader has heard that this node reaches the disk
 			_, _ = n.r.proposeCommand(l.within(patience), &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Target: 1})
@@ -221,7 +223,7 @@ func TestADrainDoesNotWaitForWhatNobodyCanServe(t *testing.T) {
 		return v.Owner == 1 && v.Health == "healthy"
 	})
 	l.nodes[2].kill()
-	n.until("it stands still", func(s *Status) bool { return volumeIn(s, 1).Health == "suspended" })
+	n.until("it stands still", func(s *report.LocalStatus) bool { return volumeIn(s, 1).Health == "suspended" })
 	if err := n.r.Drain(l.within(patience)); err != nil {
 		t.Fatal(err)
 	}
@@ -282,9 +284,9 @@ func TestASlowDiskIsLeftOutAndComesBack(t *testing.T) {
 	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
 		t.Fatalf("write with a slow disk: %v", err)
 	}
-	l.nodes[0].until("the slow disk is stale", func(s *Status) bool { return len(volumeIn(s, 1).Stale) == 1 })
+	l.nodes[0].until("the slow disk is stale", func(s *report.LocalStatus) bool { return len(volumeIn(s, 1).Stale) == 1 })
 	dev.set(0)
-	l.nodes[0].until("it is in sync again", func(s *Status) bool { return volumeIn(s, 1).Health == "healthy" })
+	l.nodes[0].until("it is in sync again", func(s *report.LocalStatus) bool { return volumeIn(s, 1).Health == "healthy" })
 	got := make([]byte, len(data))
 	if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
 		t.Fatalf("read: %v, equal %t", err, bytes.Equal(got, data))
@@ -306,7 +308,7 @@ func TestAFailedDiskIsReportedAndItsVolumeGoesOn(t *testing.T) {
 	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
 		t.Fatalf("write with a failed disk: %v", err)
 	}
-	victim.until("the failure is reported", func(s *Status) bool {
+	victim.until("the failure is reported", func(s *report.LocalStatus) bool {
 		return s.LocalDisks[0].State == "failed" && s.Disks[1].State == "failed" && len(s.Problems) > 0
 	})
 	got := make([]byte, len(data))
@@ -347,7 +349,7 @@ func TestOverloadDropsFramesAndNothingElse(t *testing.T) {
 	for err := range errs {
 		t.Error(err)
 	}
-	l.nodes[0].until("the volume is healthy after the load", func(s *Status) bool { return volumeIn(s, 1).Health == "healthy" })
+	l.nodes[0].until("the volume is healthy after the load", func(s *report.LocalStatus) bool { return volumeIn(s, 1).Health == "healthy" })
 }
 
 // TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode: it takes over number and shards, is filled from the others, and the lost one is
@@ -361,7 +363,7 @@ func TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.nodes[0].until("the volume is healthy", func(s *Status) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
+	l.nodes[0].until("the volume is healthy", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
 	c := l.open(1)
 	data := pattern(1<<20, 7)
 	if err := c.WriteAt(l.within(patience), data, 8192); err != nil {
@@ -371,7 +373,7 @@ func TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new")
 	q := disks.AddRequest{Path: path, SizeBytes: 128 << 20, Replace: 3}
 	l.nodes[2].kill()
-	spare.until("its disk is stale, and its node's term over", func(s *Status) bool {
+	spare.until("its disk is stale, and its node's term over", func(s *report.LocalStatus) bool {
 		held, v := true, volumeIn(s, 1)
 		err := spare.r.inspect(l.within(patience), func(r *Runtime) { held = r.node.State().Node(3).Held })
 		return err == nil && !held && v != nil && v.Health == "degraded" && len(v.InSync) == 2 && s.Nodes[2].State == "down"
@@ -380,9 +382,9 @@ func TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode(t *testing.T) {
 	if err != nil || reply.Disk != 3 {
 		t.Fatalf("%+v, %v", reply, err)
 	}
-	l.nodes[0].until("the new disk is in sync", func(s *Status) bool { return len(volumeIn(s, 1).InSync) == 3 })
+	l.nodes[0].until("the new disk is in sync", func(s *report.LocalStatus) bool { return len(volumeIn(s, 1).InSync) == 3 })
 	l.nodes[2].start()
-	l.nodes[2].until("the lost disk is neither used nor missed", func(s *Status) bool {
+	l.nodes[2].until("the lost disk is neither used nor missed", func(s *report.LocalStatus) bool {
 		return s.LeaseValid && len(s.LocalDisks) == 0 && s.Health == "healthy"
 	})
 	l.nodes[0].kill()

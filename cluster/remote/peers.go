@@ -66,7 +66,8 @@ func (s *Service) Invite(ctx context.Context, name string, at []string) (token s
 	if err != nil {
 		return "", 0, err
 	}
-	t := transport.Token{ID: i.ID, Secret: i.Secret, ExpiresMs: i.ExpiresMs, Cluster: st.Name, Addresses: at, Fixed: true}
+	t := transport.Token{ID: i.ID, Secret: i.Secret, ExpiresMs: i.ExpiresMs, Cluster: st.Name,
+		Addresses: at, Fixed: true}
 	if len(at) == 0 {
 		all := addresses(st)
 		t.Addresses, t.Fixed = all[:min(len(all), 3)], false // any node names the others

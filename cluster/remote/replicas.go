@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"clade/cluster/admin/service"
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
@@ -83,7 +82,7 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 	if err != nil {
 		return nil, err
 	}
-	layout, domain, err := service.DefaultLayout(status, nil, true)
+	layout, domain, err := report.ChooseLayout(status, nil, true)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,6 @@
-// Package remote replicates volumes between this cluster and its peers. It is the shell around
-// the pure package cluster/core/replication: it has the sockets, goroutines and timers, and leaves every
-// decision about a volume to that volume's owner.
+// Package remote replicates volumes between this cluster and its peers. It is the shell around the
+// pure package cluster/core/replication: it has the sockets, goroutines and timers, and leaves
+// every decision about a volume to that volume's owner.
 //
 // Every node runs a Service, which executes operators' commands and keeps the port for peers open.
 // The Raft leader also runs a session for each peer, which polls it and pulls recovery points. A

@@ -20,7 +20,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"clade/cluster/daemon"
+	"clade/cluster/core/report"
 	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 )
@@ -51,7 +51,7 @@ func TestSurfaceStays(t *testing.T) {
 func surface(t *testing.T) (out []string) {
 	t.Helper()
 	commands("clade", newRootCommand(), &out)
-	jsonKeys("json status", reflect.TypeFor[daemon.Status](), &out)
+	jsonKeys("json status", reflect.TypeFor[report.LocalStatus](), &out)
 	configKeys("config ", reflect.TypeFor[config.Config](), &out)
 	literals(t, &out)
 	for _, pkg := range []string{"aoe", "aoe/link", "aoe/initiator", "cluster/api", "cluster/client"} {

@@ -11,7 +11,6 @@ import (
 	"clade/cluster/admin"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -20,8 +19,8 @@ import (
 // TestANodeThatHasJustStartedChoosesNoPoorLayout: for a moment it knows the disks of some nodes only, and a volume keeps its layout for good.
 func TestANodeThatHasJustStartedChoosesNoPoorLayout(t *testing.T) {
 	for _, lateMs := range []int64{0, 60_000} { // since when the last two nodes are away
-		seen := func(up int) *daemon.Status {
-			s := &daemon.Status{Status: &report.Status{Self: 1, Leader: 1}, NowMs: 100_000, SinceMs: map[string]int64{}}
+		seen := func(up int) *report.LocalStatus {
+			s := &report.LocalStatus{Status: &report.Status{Self: 1, Leader: 1}, NowMs: 100_000, SinceMs: map[string]int64{}}
 			for i := range 3 {
 				state, disk := "up", "ok"
 				if i >= up {

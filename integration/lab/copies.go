@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"clade/cluster/setup/recovery"
+	"clade/cluster/local/diskformat"
 )
 
 // AwaitCopies waits until every disk has a copy of the control state that knows all that the cluster has agreed on until now. What is lost with the data
@@ -28,7 +28,7 @@ func (l *Lab) AwaitCopies(ctx context.Context) error {
 	for i := range l.Nodes {
 		for _, disk := range l.disksOf(i) {
 			if err := patiently(ctx, func() error {
-				_, c, err := recovery.ReadState(disk)
+				_, c, err := diskformat.ReadState(disk)
 				if err == nil && c.Index < index {
 					err = fmt.Errorf("it ends at %d, and the cluster is at %d", c.Index, index)
 				}

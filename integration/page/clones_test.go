@@ -6,11 +6,10 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 )
 
 // withClones gives e7.1 a linked clone and one that is being flattened, and has an orphan.
-func withClones(s *daemon.Status) {
+func withClones(s *report.LocalStatus) {
 	nodeDown(s)
 	parent := &s.Volumes[0]
 	for i, state := range []string{report.OriginLinked, report.OriginFlattening} {
@@ -47,7 +46,7 @@ func testClones(t *testing.T, b *browser) {
 func (c *console) clones(t *testing.T) {
 	state := func(clone, want string) {
 		t.Helper()
-		c.until(t, clone+" is "+want, func(s *daemon.Status) bool {
+		c.until(t, clone+" is "+want, func(s *report.LocalStatus) bool {
 			return slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool {
 				return v.Name == clone && v.Origin != nil && v.Origin.Parent == name && v.Origin.State == want
 			})

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/integration/lab"
 )
 
@@ -52,7 +51,7 @@ func openConsole(t *testing.T, b *browser, spec lab.Spec) (*console, *lab.Memory
 // enter makes the browser show this cluster.
 func (c *console) enter(t *testing.T) {
 	t.Helper()
-	page := c.until(t, "it answers", func(*daemon.Status) bool { return true }).Page
+	page := c.until(t, "it answers", func(*report.LocalStatus) bool { return true }).Page
 	c.open(t, page)
 	c.holds(t, fmt.Sprintf(`location.origin === %q && document.querySelector("#health")`, page))
 }
@@ -99,7 +98,7 @@ func testCluster(t *testing.T, b *browser) {
 }
 
 // until waits for a status for which is holds, and returns it.
-func (c *console) until(t *testing.T, what string, is func(*daemon.Status) bool) (s *daemon.Status) {
+func (c *console) until(t *testing.T, what string, is func(*report.LocalStatus) bool) (s *report.LocalStatus) {
 	t.Helper()
 	eventually(t, func() (err error) {
 		if s, err = askStatus(c.node); err == nil && !is(s) {
@@ -113,7 +112,7 @@ func (c *console) until(t *testing.T, what string, is func(*daemon.Status) bool)
 // volume waits until the volume under test exists and is holds for it, and returns it.
 func (c *console) volume(t *testing.T, what string, is func(*report.VolumeStatus) bool) (v *report.VolumeStatus) {
 	t.Helper()
-	c.until(t, what, func(s *daemon.Status) bool {
+	c.until(t, what, func(s *report.LocalStatus) bool {
 		i := slices.IndexFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Name == name })
 		if i >= 0 {
 			v = &s.Volumes[i]
@@ -245,7 +244,7 @@ func (c *console) snapshots(t *testing.T) {
 	c.begin(t, oldest, "Copy", "name", "copy")
 	c.finish(t)
 	c.shows(t, "#volume .title", "copy")
-	c.until(t, "the copy is complete", func(s *daemon.Status) bool {
+	c.until(t, "the copy is complete", func(s *report.LocalStatus) bool {
 		return len(s.Volumes) == 3 && s.Volumes[2].Room != nil && s.Volumes[2].Room.Known &&
 			!s.Volumes[2].Room.Receiving
 	})
@@ -266,23 +265,23 @@ func (c *console) drain(t *testing.T) {
 	c.begin(t, "[data-key=n2]", "Drain")
 	c.counts(t, "#dialog-plan", 1)
 	c.finish(t)
-	c.until(t, "n2 is drained", func(s *daemon.Status) bool { return s.Nodes[1].Draining && s.Nodes[1].Owns == 0 })
+	c.until(t, "n2 is drained", func(s *report.LocalStatus) bool { return s.Nodes[1].Draining && s.Nodes[1].Owns == 0 })
 	c.begin(t, "[data-key=n2]", "Undrain")
 	c.finish(t)
-	c.until(t, "n2 may serve", func(s *daemon.Status) bool { return !s.Nodes[1].Draining })
+	c.until(t, "n2 may serve", func(s *report.LocalStatus) bool { return !s.Nodes[1].Draining })
 }
 
 // replaceDisk replaces a disk of another node than the one that serves the web UI.
 func (c *console) replaceDisk(t *testing.T) {
 	path := filepath.Join(c.dir, "new disk")
-	s := c.until(t, "it is healthy", func(s *daemon.Status) bool { return s.Health == "healthy" })
+	s := c.until(t, "it is healthy", func(s *report.LocalStatus) bool { return s.Health == "healthy" })
 	i := slices.IndexFunc(s.Disks, func(d report.DiskStatus) bool { return d.NodeName == "n2" })
 	old := fmt.Sprint(s.Disks[i].ID)
 	c.visit(t, "disks")
 	c.begin(t, "[data-key='"+old+"']", "Replace", "path", path, "size", "1GiB")
 	c.submit(t) // the dry run
 	c.confirm(t, "isk "+old, old)
-	c.until(t, "the new disk has the data", func(s *daemon.Status) bool {
+	c.until(t, "the new disk has the data", func(s *report.LocalStatus) bool {
 		return s.Health == "healthy" && len(s.Disks) == 3 && len(s.Moves) == 0 &&
 			slices.ContainsFunc(s.Disks, func(d report.DiskStatus) bool {
 				return d.Label == path && d.NodeName == "n2" && d.UsedMiB > 0
@@ -294,16 +293,16 @@ func (c *console) removeHost(t *testing.T) {
 	c.visit(t, "hosts")
 	c.begin(t, "[data-key=db1]", "Remove")
 	c.finish(t)
-	c.until(t, "the host is gone", func(s *daemon.Status) bool { return len(s.Hosts) == 0 })
+	c.until(t, "the host is gone", func(s *report.LocalStatus) bool { return len(s.Hosts) == 0 })
 }
 
 // evacuateDisk adds a second disk to n3, evacuates the first one, and removes it.
 func (c *console) evacuateDisk(t *testing.T) {
 	path := filepath.Join(c.dir, "second")
-	onN3 := func(s *daemon.Status) []report.DiskStatus {
+	onN3 := func(s *report.LocalStatus) []report.DiskStatus {
 		return slices.DeleteFunc(s.Disks, func(d report.DiskStatus) bool { return d.NodeName != "n3" })
 	}
-	old := fmt.Sprint(onN3(c.until(t, "it answers", func(*daemon.Status) bool { return true }))[0].ID)
+	old := fmt.Sprint(onN3(c.until(t, "it answers", func(*report.LocalStatus) bool { return true }))[0].ID)
 	c.begin(t, "#disks", "Add disk", "node", "n3", "path", path)
 	c.submit(t)
 	c.holds(t, `document.querySelector("#dialog[open] .error").textContent.includes("does not exist")`) // says n3
@@ -315,7 +314,7 @@ func (c *console) evacuateDisk(t *testing.T) {
 	c.finish(t)
 	c.begin(t, row, "Remove") // it appears when the disk is empty
 	c.confirm(t, "is removed", old)
-	c.until(t, "the second disk has the data", func(s *daemon.Status) bool {
+	c.until(t, "the second disk has the data", func(s *report.LocalStatus) bool {
 		disks := onN3(s)
 		return s.Health == "healthy" && len(disks) == 1 && disks[0].Label == path && disks[0].UsedMiB > 0
 	})
@@ -327,7 +326,7 @@ func (c *console) retire(t *testing.T) {
 	c.begin(t, "[data-key=n4]", "Retire")
 	c.confirm(t, "permanently removed", "n4")
 	c.shows(t, "#nodes td b", "n1", "n2", "n3")
-	c.until(t, "three nodes hold the volume", func(s *daemon.Status) bool {
+	c.until(t, "three nodes hold the volume", func(s *report.LocalStatus) bool {
 		return s.Health == "healthy" && len(s.Disks) == 3 && len(s.Voters) == 3
 	})
 	c.begin(t, "[data-key=n3]", "Retire")

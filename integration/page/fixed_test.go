@@ -12,18 +12,17 @@ import (
 
 	"clade/cluster/admin"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 )
 
 // serveRecorded serves the files of the page with a status that does not change: testdata/resync.json, after edit. `clade status --json` has printed
 // that file while a volume of three nodes was resyncing. The node's Content-Security-Policy is not there, so nothing stops code that gets into the page.
-func serveRecorded(t *testing.T, edit func(*daemon.Status), load func(nowMs int64) *admin.LoadHistory) (url string) {
+func serveRecorded(t *testing.T, edit func(*report.LocalStatus), load func(nowMs int64) *admin.LoadHistory) (url string) {
 	t.Helper()
 	raw, err := os.ReadFile("testdata/resync.json")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &daemon.Status{}
+	s := &report.LocalStatus{}
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.DisallowUnknownFields()
 	if err := d.Decode(s); err != nil {

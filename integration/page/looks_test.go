@@ -14,7 +14,6 @@ import (
 	"clade/cluster/admin"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/daemon"
 	"clade/raid"
 )
 
@@ -24,7 +23,7 @@ var pictures = flag.String("page.pictures", "", "directory for pictures of the p
 const longName = "Backup der Buchhaltung 2019–2026 (nicht löschen!!) 会計バックアップ_final_FINAL_v2_reallyfinal_donaudampfschifffahrtsgesellschaft"
 
 // large makes a status one of a cluster of 12 nodes and 255 volumes, some with strange names.
-func large(s *daemon.Status) {
+func large(s *report.LocalStatus) {
 	node, disk, volume := s.Nodes[0], s.Disks[0], s.Volumes[0]
 	s.Nodes, s.Disks, s.Volumes = nil, nil, nil
 	for i := range 12 {
@@ -73,7 +72,7 @@ func large(s *daemon.Status) {
 }
 
 // broken lets a node of a large cluster be down, a disk fail, and a volume resync.
-func broken(s *daemon.Status) {
+func broken(s *report.LocalStatus) {
 	large(s)
 	s.Health = "down"
 	s.Nodes[4].State = "down"
@@ -101,7 +100,7 @@ func broken(s *daemon.Status) {
 }
 
 // nodeDown lets one of three nodes be down, which have 30 volumes, and adds other problems, of which the last is urgent.
-func nodeDown(s *daemon.Status) {
+func nodeDown(s *report.LocalStatus) {
 	large(s)
 	s.Nodes, s.Disks, s.Volumes = s.Nodes[:3], s.Disks[:12], s.Volumes[:30]
 	s.Health, s.Nodes[2].State, s.Nodes[2].Stop = "degraded", "down", nil
@@ -133,7 +132,7 @@ func nodeDown(s *daemon.Status) {
 // where the cause is. The other problems are one click away.
 func testUrgentFirst(t *testing.T, b *browser) {
 	for urgent, shown := range map[int]int{0: 3, 4: 5} { // problems besides the one that is always urgent
-		b.open(t, serveRecorded(t, func(s *daemon.Status) {
+		b.open(t, serveRecorded(t, func(s *report.LocalStatus) {
 			nodeDown(s)
 			slices.Reverse(s.Volumes)
 			for i := range urgent {
@@ -215,7 +214,7 @@ func working(nowMs int64) *admin.LoadHistory {
 func testFits(t *testing.T, b *browser) {
 	for _, shelf := range []struct {
 		name  string
-		edit  func(*daemon.Status)
+		edit  func(*report.LocalStatus)
 		pages []string
 	}{
 		{"resync", nil, []string{"", "volumes/e7.1"}},

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/integration/need"
 )
 
@@ -54,13 +53,13 @@ func TestWebUI(t *testing.T) {
 }
 
 // askStatus returns what `clade status --json` prints. node is the option that names the node.
-func askStatus(node string) (*daemon.Status, error) {
+func askStatus(node string) (*report.LocalStatus, error) {
 	out, err := exec.Command(program, "status", "--json", node).Output()
 	var exit *exec.ExitError
 	if err != nil && (!errors.As(err, &exit) || len(out) == 0) { // a cluster that is not healthy is an exit code as well
 		return nil, fmt.Errorf("clade status: %w", err)
 	}
-	s := &daemon.Status{}
+	s := &report.LocalStatus{}
 	return s, json.Unmarshal(out, s)
 }
 
@@ -99,7 +98,7 @@ const readView = `(() => {
 })()`
 
 // differ says where the page shows something else than a node's status.
-func (v *view) differ(s *daemon.Status) error {
+func (v *view) differ(s *report.LocalStatus) error {
 	if v.Health != strings.ToUpper(s.Health) {
 		return fmt.Errorf("the page says %q, clade status %q", v.Health, s.Health)
 	}

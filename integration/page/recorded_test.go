@@ -7,11 +7,10 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 )
 
 func testSearchAndSort(t *testing.T, b *browser) {
-	b.open(t, serveRecorded(t, func(s *daemon.Status) {
+	b.open(t, serveRecorded(t, func(s *report.LocalStatus) {
 		large(s)
 		s.Volumes[204].IO = &report.VolumeIO{WriteIOPS: 1e6}
 	}, working))
@@ -42,7 +41,7 @@ func testSearchAndSort(t *testing.T, b *browser) {
 
 // testProgress: a resync and each migration have a bar, and what is left or what they wait for.
 func testProgress(t *testing.T, b *browser) {
-	url := serveRecorded(t, func(s *daemon.Status) {
+	url := serveRecorded(t, func(s *report.LocalStatus) {
 		s.Moves = []report.Move{
 			{What: "disk 3 to disk 9", DoneMiB: 40, TotalMiB: 100, LeftNs: 95e9, Volumes: []string{"e7.1"}},
 			{What: "node <b>n1</b> to other nodes", TotalMiB: 100, Waits: "others go first", Volumes: []string{}}}
@@ -77,7 +76,7 @@ func testTypedTextStaysText(t *testing.T, b *browser) {
 		typed = append(typed, markup+where)
 		return markup + where
 	}
-	b.openAsAdmin(t, serveRecorded(t, func(s *daemon.Status) {
+	b.openAsAdmin(t, serveRecorded(t, func(s *report.LocalStatus) {
 		s.Name, s.LeaderName, s.Nodes[0].Name = evil("cluster"), evil("leader"), evil("node")
 		s.Disks[1].Label, s.Capacity.Rebuild = evil("disk"), report.Rebuild{Reason: evil("reason")}
 		s.Volumes[0].Name, s.Volumes[0].OwnerName = evil("volume"), evil("owner")

@@ -6,12 +6,11 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/integration/lab"
 )
 
 // withReplication has links that work, lag, and need an operator.
-func withReplication(s *daemon.Status) {
+func withReplication(s *report.LocalStatus) {
 	large(s)
 	s.Health = "degraded"
 	s.Peers = []api.Peer{
@@ -57,7 +56,7 @@ func testReplication(t *testing.T, b *browser) {
 	prod.useToken(t)
 	link := func(c *console, what string, is func(*api.Replication) bool) {
 		t.Helper()
-		c.until(t, what, func(s *daemon.Status) bool {
+		c.until(t, what, func(s *report.LocalStatus) bool {
 			return len(s.Volumes) == 1 && s.Volumes[0].Replication != nil && is(s.Volumes[0].Replication)
 		})
 	}
@@ -80,7 +79,7 @@ func testReplication(t *testing.T, b *browser) {
 	b.finish(t)
 	b.begin(t, "#peers", "Limits", "mbps", "80")
 	b.finish(t)
-	dr.until(t, "prod is a peer", func(s *daemon.Status) bool {
+	dr.until(t, "prod is a peer", func(s *report.LocalStatus) bool {
 		return slices.ContainsFunc(s.Peers, func(p api.Peer) bool { return p.MBps == 80 && p.CapacityBytes == 256<<20 })
 	})
 
@@ -105,12 +104,12 @@ func testReplication(t *testing.T, b *browser) {
 	b.begin(t, "#replication", "Promote")
 	b.finish(t)
 	link(dr, "it is primary", func(r *api.Replication) bool { return r.Role == api.RolePrimary })
-	name := dr.until(t, "it answers", func(*daemon.Status) bool { return true }).Volumes[0].Name
+	name := dr.until(t, "it answers", func(*report.LocalStatus) bool { return true }).Volumes[0].Name
 	b.begin(t, "#replication", "Stop")
 	b.confirm(t, "e9.20", name)
 	b.visit(t, "replication")
 	b.counts(t, "#links tbody tr", 0)
 	b.begin(t, "#peers", "Remove")
 	b.confirm(t, "prod", "prod")
-	dr.until(t, "the peer is gone", func(s *daemon.Status) bool { return len(s.Peers) == 0 })
+	dr.until(t, "the peer is gone", func(s *report.LocalStatus) bool { return len(s.Peers) == 0 })
 }

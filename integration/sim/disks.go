@@ -13,9 +13,10 @@ import (
 	"clade/store/disktest"
 )
 
-// diskKeeper carries out the orders of a node's disk policy, as cluster/daemon/disks does with goroutines. Here they take virtual time, during which
-// the cluster's state may change: a spare disk takes number and shards of one that has been lost for long, and each process finds out when it
-// has applied that.
+// diskKeeper carries out the orders of a node's disk policy, as cluster/daemon/disks does with
+// goroutines. Here they take virtual time, during which the cluster's state may change: a spare
+// disk takes number and shards of one that has been lost for long, and each process finds out when
+// it has applied that.
 type diskKeeper struct {
 	p        *process
 	policy   *diskpolicy.Policy

@@ -31,9 +31,12 @@ func tooWide(line string) bool {
 
 var qualifier = regexp.MustCompile(`\b[a-z]+\.([A-Z])`)
 
+// renamed maps the names that types got when they moved to another package to their earlier names.
+var renamed = strings.NewReplacer("LocalStatus", "Status", "LocalDisk", "Local", "LocalPath", "Path")
+
 // essence is what remains of a line when it moves: indentation and package qualifiers may change.
 func essence(line string) string {
-	return strings.Join(strings.Fields(qualifier.ReplaceAllString(line, "$1")), " ")
+	return strings.Join(strings.Fields(qualifier.ReplaceAllString(renamed.Replace(line), "$1")), " ")
 }
 
 // TestNewLinesFit applies the limits on width to new and changed lines, but not to those that have

@@ -28,7 +28,8 @@ const (
 
 // Link is a volume's side of replication to or from another cluster. It is stored in the head, so
 // it changes atomically with the contents that it describes. The map only enforces the role and
-// pins the points. Package cluster/core/replication makes all the decisions, and explains the fields.
+// pins the points. Package cluster/core/replication makes all the decisions, and explains the
+// fields.
 type Link struct {
 	ID   [16]byte // the same on both sides
 	Gen  uint64   // counts the changes that make earlier requests obsolete

@@ -193,7 +193,7 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 	}
 	if spec.Layout == "" {
 		byMachine := c.Domain == "" || c.Domain == membership.DomainMachine
-		layout, domain, err := DefaultLayout(&st.Cluster, c.Disks, byMachine)
+		layout, domain, err := report.ChooseLayout(&st.Cluster, c.Disks, byMachine)
 		if err != nil {
 			return nil, err
 		}

@@ -1,14 +1,12 @@
 package service
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/membership"
-	"clade/raid"
 )
 
 const (
@@ -49,76 +47,6 @@ func FreeSlot(s *report.Status) (int, error) {
 		}
 	}
 	return 0, noRoom("see clade volume list", "all slots from 1 to %d are taken", membership.MaxSlot)
-}
-
-// DefaultLayout returns the default layout, and the failure domain if that is not the default: on a
-// single machine it is the node, on a single node the disk. If on is not empty, only its disks
-// count. A volume keeps its layout, so nodes and disks that are down or drained count too. While a
-// node is down, the volume may start degraded. If it could not be placed or served, DefaultLayout
-// refuses rather than choose a weaker layout.
-func DefaultLayout(s *report.Status, on raid.DiskSet, byMachine bool) (
-	raid.Layout, membership.FailureDomain, error) {
-	var all, available, placeable []*report.DiskStatus
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		if d.Emptying || len(on) > 0 && !on.Has(d.ID) {
-			continue
-		}
-		all = append(all, d)
-		if n := s.Node(d.Node); n != nil && n.Draining {
-			continue
-		}
-		switch d.State {
-		case "ok":
-			available, placeable = append(available, d), append(placeable, d)
-		case "unreachable":
-			placeable = append(placeable, d)
-		}
-	}
-	if len(available) == 0 {
-		return raid.Layout{}, "", noRoom(
-			"add one with clade disk add PATH, or see in clade status why the others are not in use",
-			"no disk is available for a new volume")
-	}
-	countBy, domain := membership.DomainNode, membership.FailureDomain("")
-	nodes, machines := domains(s, all, membership.DomainNode), domains(s, all, membership.DomainMachine)
-	switch {
-	case nodes == 1 && len(all) > 1:
-		countBy, domain = membership.DomainDisk, membership.DomainDisk
-	case byMachine && machines > 1:
-		countBy = membership.DomainMachine
-	case nodes > 1 && machines == 1 && len(s.Machines) > 1:
-		domain = membership.DomainNode
-	}
-	layout, usable := report.DefaultLayout(domains(s, all, countBy)), domains(s, available, countBy)
-	if usable >= layout.K && domains(s, placeable, countBy) >= layout.Width() {
-		return layout, domain, nil
-	}
-	weaker := report.DefaultLayout(usable)
-	next := fmt.Sprintf("wait until they are back (see clade status), or choose a narrower layout "+
-		"with --layout %d+%d", weaker.K, weaker.M)
-	if weaker.M == 0 {
-		next += " (no redundancy)"
-	}
-	return raid.Layout{}, "", noRoom(next,
-		"the default layout %d+%d needs %d %ss, but only %d can take data now: the rest are down or drained",
-		layout.K, layout.M, layout.Width(), countBy, usable)
-}
-
-// domains counts the failure domains that the disks belong to.
-func domains(s *report.Status, disks []*report.DiskStatus, domain membership.FailureDomain) int {
-	seen := map[any]bool{}
-	for _, d := range disks {
-		switch domain {
-		case membership.DomainMachine:
-			seen[s.MachineOf(d.Node)] = true
-		case membership.DomainNode:
-			seen[d.Node] = true
-		default:
-			seen[d.ID] = true
-		}
-	}
-	return len(seen)
 }
 
 func noRoom(next, format string, args ...any) error {

@@ -1,6 +1,7 @@
-// Package diskpolicy decides which disks a node has open, and as which disks of the cluster. It is pure: the node (cluster/daemon/disks) and the
-// simulator carry out its orders, which takes time, and tell it what came of them. Meanwhile the cluster's state may change: another disk may
-// have taken a number.
+// Package diskpolicy decides which disks a node has open, and as which disks of the cluster. It is
+// pure: the node (cluster/daemon/disks) and the simulator carry out its orders, which takes time,
+// and tell it what came of them. Meanwhile the cluster's state may change: another disk may have
+// taken a number.
 package diskpolicy
 
 import (

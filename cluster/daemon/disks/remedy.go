@@ -82,9 +82,10 @@ func failure(d *diskpolicy.Disk, err error) *diskpolicy.Trouble {
 	if noRoom(err) {
 		return &diskpolicy.Trouble{Err: err, Do: remedy(d, err), Soon: true}
 	}
-	return &diskpolicy.Trouble{Err: err, Cut: true, Do: fmt.Sprintf("nothing: the node retries the disk automatically; "+
-		"if it has another name now (see lsblk): clade disk attach %d PATH; if it fails again, "+
-		"replace it with an empty disk: clade disk replace %d PATH", d.ID, d.ID)}
+	return &diskpolicy.Trouble{Err: err, Cut: true,
+		Do: fmt.Sprintf("nothing: the node retries the disk automatically; "+
+			"if it has another name now (see lsblk): clade disk attach %d PATH; if it fails again, "+
+			"replace it with an empty disk: clade disk replace %d PATH", d.ID, d.ID)}
 }
 
 // noRoom reports whether a disk file failed because its file system is full.

@@ -9,25 +9,13 @@ import (
 	"clade/cluster/core/diskpolicy"
 	"clade/cluster/core/report"
 	"clade/membership"
-	"clade/raid"
 )
 
-// Local is one of the node's paths of disks.
-type Local struct {
-	Path   string      `json:"path"`
-	Disk   raid.DiskID `json:"disk,omitempty"`
-	UUID   string      `json:"uuid,omitempty"`
-	State  string      `json:"state"`
-	Queued int         `json:"queued"`
-	Err    string      `json:"err,omitempty"`
-	Do     string      `json:"do,omitempty"`
-}
-
 // List describes the disks. Call it in the core's goroutine.
-func (m *Manager) List() []Local {
-	out := make([]Local, 0, len(m.policy.Disks))
+func (m *Manager) List() []report.LocalDisk {
+	out := make([]report.LocalDisk, 0, len(m.policy.Disks))
 	for _, s := range m.policy.Disks {
-		d := Local{Path: s.Path, Disk: s.ID, State: s.State.String()}
+		d := report.LocalDisk{Path: s.Path, Disk: s.ID, State: s.State.String()}
 		d.Err, d.Do = m.trouble(m.opt.Node.State(), s)
 		if s.Ident.UUID != [16]byte{} {
 			d.UUID = uuid.UUID(s.Ident.UUID).String()

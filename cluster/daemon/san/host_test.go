@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/local/ownuse"
 )
 
@@ -12,12 +13,12 @@ func TestTheHostsOwnUse(t *testing.T) {
 	u := &hostUse{volumes: []ownuse.Volume{{Name: "e7.1", Interfaces: []string{"san0", "san1"}}, {Name: "e7.2", Interfaces: []string{"eth9"}}}}
 	for _, c := range []struct {
 		name  string
-		paths []Path
+		paths []report.LocalPath
 		swaps []string
 		want  []string // parts of each
 	}{
-		{"served", []Path{{Device: "san0", OwnHost: true}}, nil, nil},
-		{"not served", []Path{{Device: "san0", OwnHostErr: "no right"}, {Device: "san1", OwnHostErr: "no right"}}, nil,
+		{"served", []report.LocalPath{{Device: "san0", OwnHost: true}}, nil, nil},
+		{"not served", []report.LocalPath{{Device: "san0", OwnHostErr: "no right"}, {Device: "san1", OwnHostErr: "no right"}}, nil,
 			[]string{"uses e7.1, whose"}},
 		{"over other interfaces", []Path{{Device: "san3", OwnHostErr: "no right"}}, nil, nil},
 		{"swap", []Path{{Device: "san0", OwnHost: true}}, []string{"e7.3"}, []string{"swaps to e7.3"}},

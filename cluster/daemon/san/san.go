@@ -291,22 +291,10 @@ func (s *SAN) MACs() (out []aoe.MAC) {
 	return out
 }
 
-// Path describes one path.
-type Path struct {
-	Path      int    `json:"path"`
-	Interface string `json:"interface"`        // as configured
-	Device    string `json:"device,omitempty"` // the interface that it currently refers to
-	MTU       int    `json:"mtu"`
-	Err       string `json:"err,omitempty"`
-	OwnHost   bool   `json:"own_host"` // the host of the node can use volumes there while the node serves them
-	// OwnHostErr says why it cannot.
-	OwnHostErr string `json:"own_host_err,omitempty"`
-}
-
 // List describes the paths.
-func (s *SAN) List() (out []Path) {
+func (s *SAN) List() (out []report.LocalPath) {
 	for _, p := range s.paths {
-		x := Path{Path: p.index, Interface: p.spec, Err: p.why}
+		x := report.LocalPath{Path: p.index, Interface: p.spec, Err: p.why}
 		if p.port != nil {
 			x.Device, x.MTU = p.port.Name(), p.port.MTU()
 		}

@@ -1,4 +1,5 @@
-// Package diskformat makes a device a disk of a cluster, or blank again, and protects the data on it.
+// Package diskformat makes a device a disk of a cluster, or blank again, and protects the data on
+// it.
 //
 // If the disk's cluster says that no volume needs them, --force suffices to destroy them. Otherwise the operator has to name what is destroyed: the
 // volumes, or the disk's UUID if their names are unknown.

@@ -3,14 +3,12 @@ package recovery
 import (
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 
 	"clade/cluster/local/datadir"
+	"clade/cluster/local/diskformat"
 	"clade/cluster/refusal"
 	"clade/membership"
-	"clade/store"
 )
 
 // Exported describes what ExportState has written.
@@ -46,7 +44,7 @@ func NewestState(dir string, disks []string) ([]byte, *Exported, error) {
 	var raw []byte
 	var why error
 	for _, path := range disks {
-		b, c, err := ReadState(path)
+		b, c, err := diskformat.ReadState(path)
 		if err != nil {
 			why = errors.Join(why, fmt.Errorf("disk %s: %w", path, err))
 		} else if newest == nil || c.Newer(newest) {
@@ -59,38 +57,3 @@ func NewestState(dir string, disks []string) ([]byte, *Exported, error) {
 	}
 	return raw, &Exported{Name: newest.State.Name, Volumes: len(newest.State.Volumes), WallMs: newest.WallMs}, nil
 }
-
-// ReadState returns the newest control state on a disk that may be in use.
-func ReadState(path string) ([]byte, *membership.Backup, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer func() { go f.Close() }() //nolint:errcheck // the last one to close a block device waits until all that is in its cache is written
-	size, err := f.Seek(0, io.SeekEnd)
-	if err != nil {
-		return nil, nil, err
-	}
-	copies, err := store.ReadCopies(readOnly{f, size})
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, b := range copies {
-		if c, err := membership.DecodeBackup(b); err == nil {
-			return b, c, nil
-		}
-	}
-	return nil, nil, membership.ErrBackup
-}
-
-// readOnly is a device that another process may have open.
-type readOnly struct {
-	*os.File
-	size int64
-}
-
-var errReadOnly = errors.New("open for reading only")
-
-func (d readOnly) Size() int64                             { return d.size }
-func (d readOnly) WriteAt([]byte, int64) (int, error)      { return 0, errReadOnly }
-func (d readOnly) WriteThrough([]byte, int64) (int, error) { return 0, errReadOnly }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/daemon"
+	"clade/cluster/local/logging"
 	"clade/cluster/refusal"
 	"clade/membership"
 )
@@ -46,7 +46,7 @@ func Run(root *cobra.Command, args []string) int {
 	root.SetArgs(args)
 	cmd, err := root.ExecuteC()
 	defer func() {
-		if w, ok := root.ErrOrStderr().(*daemon.LogWriter); ok {
+		if w, ok := root.ErrOrStderr().(*logging.LogWriter); ok {
 			w.Flush(logFlushMax)
 		}
 	}()

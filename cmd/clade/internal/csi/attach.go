@@ -15,14 +15,13 @@ import (
 	"clade/aoe"
 	resources "clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
 
 // hostOf returns the host that a node id stands for. A bare name is that of a host which was added by hand, or of this process' own.
-func (c *controller) hostOf(s *daemon.Status, id string) host {
+func (c *controller) hostOf(s *report.LocalStatus, id string) host {
 	h := parseNodeID(id)
 	if len(h.macs) > 0 {
 		return h
@@ -40,7 +39,7 @@ func (c *controller) hostOf(s *daemon.Status, id string) host {
 
 // namesIn returns the cluster's hosts that have one of the host's MACs. The cluster fences by MAC, so names do not count: two machines may have
 // the same, and an operator may have chosen another.
-func (h *host) namesIn(s *daemon.Status) (names []string) {
+func (h *host) namesIn(s *report.LocalStatus) (names []string) {
 	for _, known := range s.Hosts {
 		if h.sends(known.MACs...) {
 			names = append(names, known.Name)
@@ -55,7 +54,7 @@ func (h *host) has(v *report.VolumeStatus) bool {
 }
 
 // register makes sure that the cluster knows all MACs of a host, and returns its name there.
-func (a *api) register(ctx context.Context, s *daemon.Status, h host) (string, error) {
+func (a *api) register(ctx context.Context, s *report.LocalStatus, h host) (string, error) {
 	names := h.namesIn(s)
 	if len(names) > 1 {
 		return "", status.Errorf(codes.FailedPrecondition, "the MACs of node %s belong to several hosts, %s. See: clade host list",
@@ -88,7 +87,7 @@ func (a *api) register(ctx context.Context, s *daemon.Status, h host) (string, e
 
 // changeAccess proposes what was decided on the status s. The cluster refuses it if a change in the other direction came after that status, so a
 // request that was held up cannot undo a later one.
-func (a *api) changeAccess(ctx context.Context, s *daemon.Status, v *report.VolumeStatus,
+func (a *api) changeAccess(ctx context.Context, s *report.LocalStatus, v *report.VolumeStatus,
 	change *resources.AccessUpdate) error {
 	change.DecidedAt = s.Applied
 	return a.translate(a.node.ChangeAccess(ctx, byID(v), *change))
@@ -179,7 +178,7 @@ func (c *controller) ControllerUnpublishVolume(ctx context.Context, req *spec.Co
 
 // fenceOf returns the command after which a node cannot write to a volume. There is one also if the node is not attached: an earlier command may
 // have shut it out without having waited for its writes, and the cluster refuses a command that was decided on an outdated status.
-func (c *controller) fenceOf(s *daemon.Status, v *report.VolumeStatus, node string, former []string) (
+func (c *controller) fenceOf(s *report.LocalStatus, v *report.VolumeStatus, node string, former []string) (
 	*resources.AccessUpdate, error) {
 	h := c.hostOf(s, node)
 	switch names := append(h.namesIn(s), former...); {

@@ -20,7 +20,6 @@ import (
 	resources "clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
@@ -137,10 +136,10 @@ func (a *api) translate(err error) error {
 }
 
 // status returns the cluster as the node sees it. A node without a leader may know nothing of what the others have decided.
-func (a *api) status(ctx context.Context) (s *daemon.Status, err error) {
+func (a *api) status(ctx context.Context) (s *report.LocalStatus, err error) {
 	const electionMax = 5 * time.Second
 	if !machine.Await(ctx, electionMax, func() bool {
-		s = &daemon.Status{Status: &report.Status{}}
+		s = &report.LocalStatus{Status: &report.Status{}}
 		err = a.call(ctx, 10*time.Second, http.MethodGet, admin.PathStatus, nil, s)
 		return err != nil || s.Leader != 0
 	}) {
@@ -158,7 +157,7 @@ func (a *api) update(ctx context.Context, v *report.VolumeStatus, change resourc
 }
 
 // latest returns a status that includes everything that was committed before the call.
-func (a *api) latest(ctx context.Context) (*daemon.Status, error) {
+func (a *api) latest(ctx context.Context) (*report.LocalStatus, error) {
 	if err := a.node.Sync(ctx); err != nil {
 		return nil, a.translate(err)
 	}
@@ -166,8 +165,8 @@ func (a *api) latest(ctx context.Context) (*daemon.Status, error) {
 }
 
 // volume finds a volume by its CSI id. Its absence lets a detach succeed, so that is never concluded from a status that may lag.
-func (a *api) volume(ctx context.Context, id string) (*daemon.Status, *report.VolumeStatus, error) {
-	for _, ask := range []func(context.Context) (*daemon.Status, error){a.status, a.latest} {
+func (a *api) volume(ctx context.Context, id string) (*report.LocalStatus, *report.VolumeStatus, error) {
+	for _, ask := range []func(context.Context) (*report.LocalStatus, error){a.status, a.latest} {
 		s, err := ask(ctx)
 		if err != nil {
 			return nil, nil, err

@@ -19,7 +19,6 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -90,7 +89,7 @@ func TestParameters(t *testing.T) {
 }
 
 func TestEverySlotIsUsedAndRestsAfterwards(t *testing.T) {
-	s := &daemon.Status{Status: &report.Status{}}
+	s := &report.LocalStatus{Status: &report.Status{}}
 	for id := range raid.VolumeID(membership.MaxVolumes) {
 		slot, err := freeSlot(s)
 		if err != nil || int(slot) != int(id+1)%membership.MaxVolumes {

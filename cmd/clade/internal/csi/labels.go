@@ -12,7 +12,6 @@ import (
 
 	resources "clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/membership"
 )
 
@@ -71,7 +70,7 @@ func (o *order) matchSource(v *report.VolumeStatus) error {
 
 // noteAccessMode records whether a publication is for one node, before the host is attached. It
 // refuses a multi-node publication beside one for a single node.
-func (a *api) noteAccessMode(ctx context.Context, s *daemon.Status, v *report.VolumeStatus, host string,
+func (a *api) noteAccessMode(ctx context.Context, s *report.LocalStatus, v *report.VolumeStatus, host string,
 	shared bool) error {
 	wasAlone := v.Labels[labelOneNode] != ""
 	others := len(v.Attached) > 1 || len(v.Attached) == 1 && v.Attached[0] != host

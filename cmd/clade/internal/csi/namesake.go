@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/blockdev"
 )
 
@@ -24,7 +23,8 @@ func (h *host) distinctName() string { return fmt.Sprintf("%.200s-%x", h.name, h
 // formerSelves returns the hosts that are attached to a volume and stand for h with its previous
 // MACs. If the cluster has never seen h's MACs, the name decides. Otherwise a namesake that is
 // using the volume is another machine.
-func (a *api) formerSelves(ctx context.Context, s *daemon.Status, v *report.VolumeStatus, h host) ([]string, error) {
+func (a *api) formerSelves(ctx context.Context, s *report.LocalStatus, v *report.VolumeStatus,
+	h host) ([]string, error) {
 	own := h.namesIn(s)
 	if len(h.macs) == 0 || slices.ContainsFunc(own, func(n string) bool { return slices.Contains(v.Attached, n) }) {
 		return nil, nil

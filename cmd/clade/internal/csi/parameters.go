@@ -9,9 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"clade/cluster/admin/service"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -80,11 +78,11 @@ func parseParameters(given map[string]string) (*parameters, error) {
 }
 
 // placement returns the layout and the failure domain that such a volume would get now.
-func (p *parameters) placement(s *daemon.Status) (raid.Layout, membership.FailureDomain, error) {
+func (p *parameters) placement(s *report.LocalStatus) (raid.Layout, membership.FailureDomain, error) {
 	if p.layout.K != 0 {
 		return p.layout, p.domain, nil
 	}
-	layout, domain, err := service.DefaultLayout(s.Status, nil, p.domain == "" || p.domain == membership.DomainMachine)
+	layout, domain, err := report.ChooseLayout(s.Status, nil, p.domain == "" || p.domain == membership.DomainMachine)
 	return layout, cmp.Or(p.domain, domain), err
 }
 

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"clade/cluster/daemon"
+	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
@@ -80,7 +80,7 @@ func (a *api) tooLarge(ctx context.Context, size uint64, err error) error {
 }
 
 // freeSlot returns the first free slot after that of the newest volume. So a slot rests as long as possible: hosts remember a deleted volume by it.
-func freeSlot(s *daemon.Status) (uint8, error) {
+func freeSlot(s *report.LocalStatus) (uint8, error) {
 	var taken [membership.MaxSlot + 1]bool
 	newest, from := raid.VolumeID(0), 0
 	for i := range s.Volumes {
@@ -135,7 +135,7 @@ func (c *controller) GetCapacity(ctx context.Context, req *spec.GetCapacityReque
 			return none, nil
 		}
 	}
-	var s *daemon.Status
+	var s *report.LocalStatus
 	if err := c.cluster.do(ctx, func(a *api) (err error) { s, err = a.status(ctx); return err }); err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func (c *controller) GetCapacity(ctx context.Context, req *spec.GetCapacityReque
 }
 
 // freeByDomain sums up the free MiB of the disks that take new volumes.
-func freeByDomain(s *daemon.Status, domain membership.FailureDomain) (out []uint64) {
+func freeByDomain(s *report.LocalStatus, domain membership.FailureDomain) (out []uint64) {
 	leaves := map[raid.NodeID]bool{}
 	for i := range s.Nodes {
 		leaves[s.Nodes[i].ID] = s.Nodes[i].Draining || s.Nodes[i].Leaving

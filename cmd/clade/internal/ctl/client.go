@@ -23,7 +23,6 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/daemon"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
@@ -186,10 +185,10 @@ func apiError(e *api.Error) error {
 }
 
 // Status asks the node for the cluster's status.
-func (t *Target) Status(ctx context.Context) (*daemon.Status, error) {
+func (t *Target) Status(ctx context.Context) (*report.LocalStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	s := &daemon.Status{}
+	s := &report.LocalStatus{}
 	return s, t.call(ctx, http.MethodGet, admin.PathStatus, nil, s)
 }
 
@@ -227,7 +226,7 @@ func (t *Target) Print(cmd *cobra.Command, v any, text func(w io.Writer)) error 
 }
 
 // findNode finds a node by name, number or cluster address. If the name of one node is the number of another, it returns the one with the name.
-func findNode(s *daemon.Status, arg string) (*report.NodeStatus, error) {
+func findNode(s *report.LocalStatus, arg string) (*report.NodeStatus, error) {
 	for _, called := range []func(*report.NodeStatus) string{
 		func(n *report.NodeStatus) string { return n.Name },
 		func(n *report.NodeStatus) string { return fmt.Sprint(n.ID) },
@@ -245,7 +244,7 @@ func findNode(s *daemon.Status, arg string) (*report.NodeStatus, error) {
 
 // findVolume finds a volume by address, name or slot number. An argument that looks like an address is never taken for a name. The name of
 // one volume may be the address or slot of another, and a command such as delete must not hit the wrong one.
-func findVolume(s *daemon.Status, arg string) (*report.VolumeStatus, error) {
+func findVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
 	var found *report.VolumeStatus
 	at, err := cli.ParseAddress(arg)
 	for i := range s.Volumes {
@@ -265,12 +264,12 @@ func findVolume(s *daemon.Status, arg string) (*report.VolumeStatus, error) {
 }
 
 // FindVolume finds a volume as all commands do.
-func FindVolume(s *daemon.Status, arg string) (*report.VolumeStatus, error) {
+func FindVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
 	return findVolume(s, arg)
 }
 
 // findDisk finds a disk by number or UUID, or by its path on the node that answers.
-func findDisk(s *daemon.Status, arg string) (*report.DiskStatus, error) {
+func findDisk(s *report.LocalStatus, arg string) (*report.DiskStatus, error) {
 	for _, called := range []func(*report.DiskStatus) bool{
 		func(d *report.DiskStatus) bool { return fmt.Sprint(d.ID) == arg || d.UUID == arg },
 		func(d *report.DiskStatus) bool { return d.Node == s.Self && d.Label == membership.PathText(arg) },
@@ -285,7 +284,7 @@ func findDisk(s *daemon.Status, arg string) (*report.DiskStatus, error) {
 }
 
 // noVolume is the error for what names no volume of a cluster.
-func noVolume(s *daemon.Status, arg string) error {
+func noVolume(s *report.LocalStatus, arg string) error {
 	var addresses, names []string
 	for i := range s.Volumes {
 		addresses, names = append(addresses, s.Volumes[i].Address), append(names, s.Volumes[i].Name)

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid"
 )
@@ -30,7 +29,7 @@ func TestAWaitThatRunsOutShowsTheLastStatus(t *testing.T) {
 	}))
 	defer node.Close()
 	c := Target{addr: strings.TrimPrefix(node.URL, "http://")}
-	s, err := c.WaitFor(t.Context(), 2*time.Second, func(*daemon.Status) bool { return false })
+	s, err := c.WaitFor(t.Context(), 2*time.Second, func(*report.LocalStatus) bool { return false })
 	if err == nil || !strings.HasPrefix(err.Error(), "not done after") || strings.Contains(err.Error(), "See: ") || s == nil || s.Status == nil ||
 		len(s.Nodes) != 1 {
 		t.Fatalf("%+v, %v", s, err)
@@ -99,7 +98,7 @@ func TestAScrubGoesOnWhereAVolumeHasMovedTo(t *testing.T) {
 
 // TestNamesThatLookLikeOthers must not lead a command to another volume or node than was meant.
 func TestNamesThatLookLikeOthers(t *testing.T) {
-	s := &daemon.Status{Status: &report.Status{
+	s := &report.LocalStatus{Status: &report.Status{
 		Volumes: []report.VolumeStatus{{Address: "e7.1", Slot: 1, Name: "2"}, {Address: "e7.2", Slot: 2, Name: "e7.3"},
 			{Address: "e7.4", Slot: 4, Name: "e7.5"},
 			{Address: "e7.3", Slot: 3, Name: "db"}},
@@ -123,7 +122,7 @@ func TestNamesThatLookLikeOthers(t *testing.T) {
 
 // TestNoNameMeansTheVolumeAtZero, whose address is also what is left of one that cannot be parsed.
 func TestNoNameMeansTheVolumeAtZero(t *testing.T) {
-	s := &daemon.Status{Status: &report.Status{Volumes: []report.VolumeStatus{{Address: "e0.0", Name: "db"}, {Address: "e0.1", Slot: 1, Name: "web"}}}}
+	s := &report.LocalStatus{Status: &report.Status{Volumes: []report.VolumeStatus{{Address: "e0.0", Name: "db"}, {Address: "e0.1", Slot: 1, Name: "web"}}}}
 	for arg, want := range map[string]string{"tmp": "", "7": "", "web": "e0.1", "1": "e0.1", "db": "e0.0", "0": "e0.0", "e0.0": "e0.0"} {
 		if v, err := findVolume(s, arg); (err != nil) != (want == "") || err == nil && v.Address != want {
 			t.Errorf("volume %q is %+v, not %q: %v", arg, v, want, err)

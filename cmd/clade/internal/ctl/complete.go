@@ -13,7 +13,7 @@ import (
 
 	"clade/cluster/admin"
 	"clade/cluster/api"
-	"clade/cluster/daemon"
+	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 )
 
@@ -139,7 +139,7 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 }
 
 // completeVolume offers the names and the addresses of the volumes.
-func completeVolume(s *daemon.Status, suffix, typed string) (out []cobra.Completion) {
+func completeVolume(s *report.LocalStatus, suffix, typed string) (out []cobra.Completion) {
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		facts := fmt.Sprintf(", %s, %s", humanize.IBytes(v.SizeBytes), v.Health)
@@ -154,7 +154,7 @@ func completeVolume(s *daemon.Status, suffix, typed string) (out []cobra.Complet
 }
 
 // completeSnapshot offers the snapshots of the volume that stands before the @.
-func completeSnapshot(ctx context.Context, t *Target, s *daemon.Status, typed string) (out []cobra.Completion) {
+func completeSnapshot(ctx context.Context, t *Target, s *report.LocalStatus, typed string) (out []cobra.Completion) {
 	volume, _, _ := strings.Cut(typed, "@")
 	v, err := findVolume(s, volume)
 	if err != nil {

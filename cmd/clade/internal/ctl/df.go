@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -47,7 +46,7 @@ usable space, the cluster is overcommitted, and thin volumes can run out of spac
 Free space assumes the layout that most provisioned space has. Unusable space is on
 disks that are being evacuated, or on a node that is much larger than the others.`,
 		Args: cli.Args(cobra.NoArgs),
-		RunE: t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
+		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 			if s.Capacity == nil {
 				return notReported(s, "capacity")
 			}
@@ -65,7 +64,7 @@ disks that are being evacuated, or on a node that is much larger than the others
 }
 
 // notReported is the error for a status that lacks the figures which release 0.10.0 has added.
-func notReported(s *daemon.Status, what string) error {
+func notReported(s *report.LocalStatus, what string) error {
 	if !knowsItself(s) || s.FeatureLevel == 0 {
 		return cli.Fail(cli.Unreachable, "See: clade status", "this node has not heard from its cluster yet")
 	}
@@ -109,7 +108,7 @@ func (u spaceUsage) print(w io.Writer) {
 }
 
 // printCapacity prints the capacity line of the status.
-func printCapacity(w io.Writer, s *daemon.Status) {
+func printCapacity(w io.Writer, s *report.LocalStatus) {
 	c := s.Capacity
 	if c == nil || c.RawBytes == 0 {
 		return

@@ -17,7 +17,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/local/diskformat"
 	"clade/cmd/clade/internal/cli"
@@ -44,17 +43,17 @@ func diskListCommand(t *Target) *cobra.Command {
 
 ALLOCATED is the space reserved for volumes and snapshots, and WRITTEN the part of it
 that holds data. ALLOCATED and FREE add up to CAPACITY. All figures include parity.`,
-		RunE: t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
+		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 			all := struct {
 				Disks []report.DiskStatus `json:"disks"`
-				Local []disks.Local       `json:"local"`
+				Local []report.LocalDisk  `json:"local"`
 			}{s.Disks, s.LocalDisks}
 			return t.Print(cmd, all, func(w io.Writer) { printDisks(w, s) })
 		}),
 	}
 }
 
-func printDisks(w io.Writer, s *daemon.Status) {
+func printDisks(w io.Writer, s *report.LocalStatus) {
 	tw := cli.PlainTable(w, "DISK", "NODE", "STATE", "WRITTEN", "ALLOCATED", "FREE", "CAPACITY", "PATH")
 	for i := range s.Disks {
 		d := &s.Disks[i]
@@ -187,7 +186,7 @@ it loses nothing.`,
 			}
 			return cli.ExactArgs(2)(cmd, args)
 		},
-		RunE: about(t, findDisk, func(cmd *cobra.Command, args []string, s *daemon.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, args []string, s *report.LocalStatus, d *report.DiskStatus) error {
 			if f.undo {
 				return f.evacuate(cmd, t, s, d)
 			}
@@ -267,11 +266,11 @@ detached. PATH is where the disk is now. Omit it if the disk was attached here b
 or if config.toml names it.`,
 		Example: "  clade disk attach 3 /dev/sdc",
 		Args:    cli.Args(cobra.RangeArgs(1, 2)),
-		RunE: about(t, findDisk, func(cmd *cobra.Command, args []string, s *daemon.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, args []string, s *report.LocalStatus, d *report.DiskStatus) error {
 			if len(args) == 2 {
 				return attachPath(cmd, t, d, args[1])
 			}
-			if !slices.ContainsFunc(s.LocalDisks, func(x disks.Local) bool { return x.UUID == d.UUID && x.State != "absent" }) {
+			if !slices.ContainsFunc(s.LocalDisks, func(x report.LocalDisk) bool { return x.UUID == d.UUID && x.State != "absent" }) {
 				return cli.Fail(cli.Refused, fmt.Sprintf("Say where it is: clade disk attach %d PATH", d.ID), "this node does not find disk %d", d.ID)
 			}
 			if _, err := t.propose(cmd.Context(), &membership.DiskAttach{Disk: d.ID, Node: s.Self, Gen: s.AttachGens[d.ID]}); err != nil {
@@ -309,7 +308,7 @@ func diskDetachCommand(t *Target) *cobra.Command {
 The disk is neither read nor written until you attach it again, to this node or another,
 with 'clade disk attach'. Volumes that depend on it stop until then.`,
 		Args: cli.ExactArgs(1),
-		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *daemon.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, d *report.DiskStatus) error {
 			if err := cli.Confirm(cmd, yes, "Disk %d (%s on node %s) is not used until it is attached again. %s", d.ID, d.Label, d.NodeName,
 				stopText(d.NeededBy)); err != nil {
 				return err
@@ -346,7 +345,7 @@ func diskRemoveCommand(t *Target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "remove DISK", Short: "Remove an unused disk from the cluster", Args: cli.ExactArgs(1),
-		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, _ *daemon.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, d *report.DiskStatus) error {
 			kept := ""
 			if d.KeepsMiB > 0 {
 				kept = fmt.Sprintf(" It may have the only copy of %s of orphaned data, left from clade recover.",

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -22,7 +21,7 @@ clade status warns about a disk with read or checksum errors until you replace t
 or dismiss the warning.`,
 		Example: "  clade disk dismiss 3",
 		Args:    cli.ExactArgs(1),
-		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *daemon.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, d *report.DiskStatus) error {
 			if d.BadBlocks > 0 {
 				if _, err := t.propose(cmd.Context(), &membership.DiskDismiss{Disk: d.ID, Gen: s.AttachGens[d.ID]}); err != nil {
 					return err

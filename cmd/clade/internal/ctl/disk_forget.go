@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -26,7 +25,7 @@ the recovered cluster does not know. When the disk returns, it keeps that data, 
 clade status reports it. This command deletes the orphaned data and nothing else.`,
 		Example: "  clade disk forget 3",
 		Args:    cli.ExactArgs(1),
-		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *daemon.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, d *report.DiskStatus) error {
 			if len(d.Keeps) == 0 {
 				return cli.Fail(cli.Refused, "See what is wrong: clade status", "disk %d has no orphaned data", d.ID)
 			}
@@ -52,7 +51,7 @@ clade status reports it. This command deletes the orphaned data and nothing else
 const forgetWait = 20 * time.Second
 
 func (t *Target) awaitForgotten(ctx context.Context, d *report.DiskStatus) error {
-	last, err := t.WaitFor(ctx, forgetWait, func(s *daemon.Status) bool {
+	last, err := t.WaitFor(ctx, forgetWait, func(s *report.LocalStatus) bool {
 		now, err := findDisk(s, fmt.Sprint(d.ID))
 		return err == nil && len(now.Keeps) == 0
 	})

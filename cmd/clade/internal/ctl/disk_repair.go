@@ -11,8 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/daemon"
-	"clade/cluster/daemon/disks"
+	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cluster/setup/recovery"
 	"clade/cmd/clade/internal/cli"
@@ -96,8 +95,8 @@ func awaitUse(ctx context.Context, t *Target, done []recovery.DiskRepair) {
 	}
 }
 
-func inUse(s *daemon.Status, uuid string) bool {
-	return slices.ContainsFunc(s.LocalDisks, func(d disks.Local) bool { return d.UUID == uuid && d.State == "open" })
+func inUse(s *report.LocalStatus, uuid string) bool {
+	return slices.ContainsFunc(s.LocalDisks, func(d report.LocalDisk) bool { return d.UUID == uuid && d.State == "open" })
 }
 
 func printRepaired(ctx context.Context, w io.Writer, t *Target, done []recovery.DiskRepair) {

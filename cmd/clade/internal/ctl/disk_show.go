@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -23,7 +22,7 @@ func diskShowCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "show DISK", Short: "Show the details of a disk, given by number, UUID or path", Args: cli.ExactArgs(1),
 		Example: "  clade disk show 3",
-		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *daemon.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, d *report.DiskStatus) error {
 			volumes := volumesWhere(s, func(v *report.VolumeStatus) bool {
 				return v.InSync.Has(d.ID) || slices.Contains(v.Stale, d.ID)
 			})
@@ -33,7 +32,7 @@ func diskShowCommand(t *Target) *cobra.Command {
 	}
 }
 
-func printDisk(line fieldPrinter, s *daemon.Status, d *report.DiskStatus, volumes []*report.VolumeStatus) {
+func printDisk(line fieldPrinter, s *report.LocalStatus, d *report.DiskStatus, volumes []*report.VolumeStatus) {
 	line("disk", "%d", d.ID)
 	line("state", "%s", diskState(d))
 	for _, local := range s.LocalDisks {
@@ -90,7 +89,7 @@ func writtenText(d *report.DiskStatus) string {
 	return humanize.IBytes(*d.WrittenMiB << 20)
 }
 
-func volumesWhere(s *daemon.Status, match func(*report.VolumeStatus) bool) (out []*report.VolumeStatus) {
+func volumesWhere(s *report.LocalStatus, match func(*report.VolumeStatus) bool) (out []*report.VolumeStatus) {
 	for i := range s.Volumes {
 		if v := &s.Volumes[i]; match(v) {
 			out = append(out, v)

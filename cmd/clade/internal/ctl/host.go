@@ -13,7 +13,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -83,7 +82,7 @@ succeeds. No volume is affected until you attach it: see 'clade volume attach --
 func hostListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List registered hosts and their volumes", Args: cli.Args(cobra.NoArgs),
-		RunE: t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
+		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 			return t.Print(cmd, append([]report.HostStatus{}, s.Hosts...), func(w io.Writer) {
 				if len(s.Hosts) == 0 {
 					fmt.Fprintln(w, "no hosts: clade host add NAME --mac MAC,...")

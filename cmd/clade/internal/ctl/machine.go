@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -18,7 +17,7 @@ import (
 )
 
 // findMachine returns the machine with a name or id, or that of the node with that name; nil if the status lists none such.
-func findMachine(s *daemon.Status, name string) *report.MachineStatus {
+func findMachine(s *report.LocalStatus, name string) *report.MachineStatus {
 	if i := slices.IndexFunc(s.Machines, func(m report.MachineStatus) bool { return m.Name == name || m.ID == name && name != "" }); i >= 0 {
 		return &s.Machines[i]
 	}
@@ -29,7 +28,7 @@ func findMachine(s *daemon.Status, name string) *report.MachineStatus {
 }
 
 // findNodeOrMachine is findNode, which also takes the name of a machine for its first node.
-func findNodeOrMachine(s *daemon.Status, name string) (*report.NodeStatus, error) {
+func findNodeOrMachine(s *report.LocalStatus, name string) (*report.NodeStatus, error) {
 	n, err := findNode(s, name)
 	if m := findMachine(s, name); err != nil && m != nil {
 		return s.Node(m.Nodes[0]), nil
@@ -38,7 +37,7 @@ func findNodeOrMachine(s *daemon.Status, name string) (*report.NodeStatus, error
 }
 
 // drainMachine is 'clade drain' for all nodes of a machine.
-func drainMachine(cmd *cobra.Command, t *Target, s *daemon.Status, m *report.MachineStatus, undo, wait bool) error {
+func drainMachine(cmd *cobra.Command, t *Target, s *report.LocalStatus, m *report.MachineStatus, undo, wait bool) error {
 	ctx := cmd.Context()
 	if _, err := t.propose(ctx, &membership.SetDraining{Node: m.Nodes[0], On: !undo, Machine: true}); err != nil {
 		return err
@@ -72,7 +71,7 @@ func drainMachine(cmd *cobra.Command, t *Target, s *daemon.Status, m *report.Mac
 }
 
 // printMachineStops says which machines may stop now, and which nodes if not their whole machine.
-func printMachineStops(w io.Writer, s *daemon.Status) {
+func printMachineStops(w io.Writer, s *report.LocalStatus) {
 	var may, alone, not []string
 	for i := range s.Machines {
 		m := &s.Machines[i]
@@ -105,7 +104,7 @@ func printMachineStops(w io.Writer, s *daemon.Status) {
 }
 
 // printMachines lists the nodes of each machine, if some has several.
-func printMachines(w io.Writer, s *daemon.Status) {
+func printMachines(w io.Writer, s *report.LocalStatus) {
 	if len(s.Machines) == 0 || len(s.Machines) == len(s.Nodes) {
 		return
 	}
@@ -145,7 +144,7 @@ together.`,
 			if err := domain.Valid(); err != nil {
 				return cli.WrongUsage(cmd, "%w", err)
 			}
-			return about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+			return about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 				return setDomain(cmd, t, v, domain)
 			})(cmd, args)
 		},
@@ -156,7 +155,7 @@ func setDomain(cmd *cobra.Command, t *Target, v *report.VolumeStatus, domain mem
 	if _, err := t.propose(cmd.Context(), &membership.SetDomain{Vol: v.ID, Domain: domain}); err != nil {
 		return err
 	}
-	_, err := t.WaitFor(cmd.Context(), 10*time.Second, func(s *daemon.Status) bool {
+	_, err := t.WaitFor(cmd.Context(), 10*time.Second, func(s *report.LocalStatus) bool {
 		now, err := findVolume(s, v.Address)
 		if err == nil {
 			v = now
@@ -175,7 +174,7 @@ func setDomain(cmd *cobra.Command, t *Target, v *report.VolumeStatus, domain mem
 }
 
 // neighbours returns the names of the other nodes on a node's machine.
-func neighbours(s *daemon.Status, n *report.NodeStatus) (names []string) {
+func neighbours(s *report.LocalStatus, n *report.NodeStatus) (names []string) {
 	if m := s.MachineOf(n.ID); m != nil {
 		for _, id := range m.Nodes {
 			if id != n.ID {
@@ -188,7 +187,7 @@ func neighbours(s *daemon.Status, n *report.NodeStatus) (names []string) {
 
 // onlyTheNode warns an operator who may have meant the machine: by default, that and its first node are both named after the host. It returns "" if
 // the name is not that of a machine with further nodes.
-func onlyTheNode(s *daemon.Status, n *report.NodeStatus, name string) string {
+func onlyTheNode(s *report.LocalStatus, n *report.NodeStatus, name string) string {
 	others := neighbours(s, n)
 	if len(others) == 0 || s.MachineOf(n.ID).Name != name {
 		return ""
@@ -197,7 +196,7 @@ func onlyTheNode(s *daemon.Status, n *report.NodeStatus, name string) string {
 }
 
 // machinesOf counts the machines of some nodes; 1 if the status lists none.
-func machinesOf(s *daemon.Status, nodes []report.NodeStatus) int {
+func machinesOf(s *report.LocalStatus, nodes []report.NodeStatus) int {
 	all := map[*report.MachineStatus]bool{}
 	for i := range nodes {
 		all[s.MachineOf(nodes[i].ID)] = true

@@ -8,18 +8,17 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/raid"
 )
 
 // twoMachines has two nodes with a disk on each machine, which is named as its first node is.
-func twoMachines() *daemon.Status {
+func twoMachines() *report.LocalStatus {
 	s := &report.Status{Self: 4, Machines: []report.MachineStatus{{Name: "a", Nodes: []raid.NodeID{1, 2}}, {Name: "b", Nodes: []raid.NodeID{3, 4}}}}
 	for i, name := range []string{"a", "a2", "b", "b2"} {
 		s.Nodes = append(s.Nodes, report.NodeStatus{ID: raid.NodeID(i + 1), Name: name})
 		s.Disks = append(s.Disks, report.DiskStatus{ID: raid.DiskID(i + 1), Node: raid.NodeID(i + 1), State: "ok"})
 	}
-	return &daemon.Status{Status: s}
+	return &report.LocalStatus{Status: s}
 }
 
 // TestANodeDoesNotPassForItsMachine: the operator would switch the machine off, or believe that it is locked out.

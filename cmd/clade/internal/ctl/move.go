@@ -29,7 +29,7 @@ func NewHandoffCommand() *cobra.Command {
 copied. Hosts see a pause of less than 0.15 s.`,
 		Example: "  clade handoff e7.1 n2",
 		Args:    cli.ExactArgs(2),
-		RunE: about(&t, findVolume, func(cmd *cobra.Command, args []string, s *daemon.Status, v *report.VolumeStatus) error {
+		RunE: about(&t, findVolume, func(cmd *cobra.Command, args []string, s *report.LocalStatus, v *report.VolumeStatus) error {
 			n, err := findNode(s, args[1])
 			if err != nil {
 				return err
@@ -72,7 +72,7 @@ To drain all nodes of a machine together, give the name of the machine, or --mac
 and one of its nodes.`,
 		Example: "  clade drain n2\n  clade drain n2 --undo\n  clade drain --machine n2",
 		Args:    cli.ExactArgs(1),
-		RunE: about(&t, findNodeOrMachine, func(cmd *cobra.Command, args []string, s *daemon.Status, n *report.NodeStatus) error {
+		RunE: about(&t, findNodeOrMachine, func(cmd *cobra.Command, args []string, s *report.LocalStatus, n *report.NodeStatus) error {
 			wait, undrain := !noWait, refusal.Command("drain", n.Name, "--undo")
 			if _, err := findNode(s, args[0]); (machine || err != nil) && findMachine(s, args[0]) != nil {
 				return drainMachine(cmd, &t, s, findMachine(s, args[0]), undo, wait)
@@ -152,7 +152,7 @@ func awaitDrained(cmd *cobra.Command, t *Target, name, back string) error {
 // can serve them.
 func waitDrained(ctx context.Context, w io.Writer, t *Target, name, back string) (still []string, err error) {
 	serves, said, alone, began := 0, 0, false, time.Now()
-	_, err = t.WaitFor(ctx, 60*time.Second, func(s *daemon.Status) bool {
+	_, err = t.WaitFor(ctx, 60*time.Second, func(s *report.LocalStatus) bool {
 		n, err := findNode(s, name)
 		if err != nil {
 			return false

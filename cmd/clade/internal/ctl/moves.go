@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -24,7 +23,7 @@ type movesResult struct {
 	Moves []report.Move `json:"moves"`
 }
 
-func movesOf(s *daemon.Status) movesResult {
+func movesOf(s *report.LocalStatus) movesResult {
 	return movesResult{s.Moving, append([]report.Move{}, s.Moves...)} // a node of a former release has none
 }
 
@@ -32,7 +31,7 @@ func movesOf(s *daemon.Status) movesResult {
 func NewMovesCommand() *cobra.Command {
 	var t Target
 	var wait bool
-	list := t.withStatus(func(cmd *cobra.Command, s *daemon.Status) (err error) {
+	list := t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) (err error) {
 		if wait {
 			if s, err = t.awaitMoves(cmd); err != nil {
 				return err
@@ -114,7 +113,7 @@ pinned volumes: pin those first, with 'clade volume migrate VOLUME --disks DISKS
 		Example: "  clade rebalance on --dry-run\n  clade rebalance off",
 	}, on, setMovingCommand(&t, "off", "Turn automatic rebalancing off; new disks get only new data",
 		&membership.SetMoving{Rebalance: &no}, "automatic rebalancing is off; migrated data stays where it is"))
-	cmd.RunE = t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
+	cmd.RunE = t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 		return t.Print(cmd, movesOf(s), func(w io.Writer) {
 			fmt.Fprintf(w, "automatic rebalancing is %s\n", map[bool]string{true: "on", false: "off"}[s.Moving.Spread])
 		})
@@ -123,7 +122,7 @@ pinned volumes: pin those first, with 'clade volume migrate VOLUME --disks DISKS
 }
 
 // printMoves writes the lines of the status.
-func printMoves(w io.Writer, s *daemon.Status) {
+func printMoves(w io.Writer, s *report.LocalStatus) {
 	for i := range s.Moves {
 		if i == 0 {
 			fmt.Fprintln(w)
@@ -140,7 +139,7 @@ var reasonWords = map[string]string{
 	report.MoveHeal: "rebuild", report.MoveEmpty: "evacuate", report.MoveSpread: "rebalance", "room": "free space",
 }
 
-func printMoveTable(w io.Writer, s *daemon.Status) {
+func printMoveTable(w io.Writer, s *report.LocalStatus) {
 	if len(s.Moves) == 0 {
 		fmt.Fprintln(w, "no migration is in progress")
 	} else {
@@ -179,7 +178,7 @@ const (
 )
 
 // awaitMoves waits until nothing moves, and prints the progress from time to time.
-func (t *Target) awaitMoves(cmd *cobra.Command) (*daemon.Status, error) {
+func (t *Target) awaitMoves(cmd *cobra.Command) (*report.LocalStatus, error) {
 	went, said := time.Now(), time.Now()
 	for {
 		s, err := t.Status(cmd.Context())

@@ -19,7 +19,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -154,7 +153,7 @@ For a failed disk, it refuses only if no volume can be rebuilt.
 The command returns immediately. 'clade status' says when you can pull the disk.`,
 		Example: "  clade disk evacuate 3 --dry-run\n  clade disk evacuate 3\n  clade disk evacuate 3 --undo",
 		Args:    cli.ExactArgs(1),
-		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *daemon.Status, d *report.DiskStatus) error {
+		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, d *report.DiskStatus) error {
 			return f.evacuate(cmd, t, s, d)
 		}),
 	}
@@ -162,7 +161,7 @@ The command returns immediately. 'clade status' says when you can pull the disk.
 	return cmd
 }
 
-func (f *moveFlags) evacuate(cmd *cobra.Command, t *Target, s *daemon.Status, d *report.DiskStatus) error {
+func (f *moveFlags) evacuate(cmd *cobra.Command, t *Target, s *report.LocalStatus, d *report.DiskStatus) error {
 	done := fmt.Sprintf("disk %d is being evacuated", d.ID)
 	if f.undo {
 		done = fmt.Sprintf("disk %d stays in use; migrated data stays where it is", d.ID)
@@ -195,7 +194,7 @@ nodes stay degraded, and the node stays in the list, until you add a node.
 The command returns immediately. 'clade status' says when you can power the node off.`,
 		Example: "  clade node retire n1 --dry-run\n  clade node retire n1\n  clade node retire n1 --undo",
 		Args:    cli.ExactArgs(1),
-		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *daemon.Status, n *report.NodeStatus) error {
+		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, n *report.NodeStatus) error {
 			done := fmt.Sprintf("node %s is being retired, and leaves the cluster when it is empty", n.Name)
 			stay := slices.DeleteFunc(slices.Clone(s.Nodes), func(x report.NodeStatus) bool { return x.ID == n.ID || x.Retiring || x.Leaving })
 			if f.undo {
@@ -244,7 +243,7 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 'clade handoff'.`,
 		Example: "  clade volume migrate e7.1 --disks 4,5,6 --dry-run\n  clade volume migrate e7.1 --layout 4+2",
 		Args:    cli.ExactArgs(1),
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 			on, err := diskSet(cmd, disks)
 			if err == nil {
 				err = t.known(cmd.Context(), on)

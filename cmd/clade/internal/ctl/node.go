@@ -9,7 +9,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -26,7 +25,7 @@ func NewNodeCommand() *cobra.Command {
 func nodeListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List nodes", Args: cli.Args(cobra.NoArgs),
-		RunE: t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
+		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 			return t.Print(cmd, s.Nodes, func(w io.Writer) { printNodes(w, s, 0) })
 		}),
 	}
@@ -42,7 +41,7 @@ func nodeRemoveCommand(t *Target) *cobra.Command {
 Its disks must not hold shards of any volume: see clade node retire. Stop the node
 when this command is done.`,
 		Args: cli.ExactArgs(1),
-		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *daemon.Status, n *report.NodeStatus) error {
+		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, n *report.NodeStatus) error {
 			warning := ""
 			if len(s.Nodes) == 3 {
 				warning = " Both remaining nodes must then be up. " +

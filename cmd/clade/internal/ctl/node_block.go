@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -29,7 +28,7 @@ If the machine runs several nodes, block each of them.
 The node stays in the list, and its disks count as failed, until you replace them with
 'clade disk replace'. Then run 'clade node remove NODE'.`,
 		Args: cli.ExactArgs(1),
-		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *daemon.Status, n *report.NodeStatus) error {
+		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, n *report.NodeStatus) error {
 			if n.ID == s.Self {
 				return cli.Fail(cli.Refused, "Ask another node: --dir, --api.", "node %s is the one that answers", n.Name)
 			}

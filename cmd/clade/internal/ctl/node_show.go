@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid"
 )
@@ -25,7 +24,7 @@ func nodeShowCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "show NODE", Short: "Show the details of a node, given by name, number or address", Args: cli.ExactArgs(1),
 		Example: "  clade node show n2",
-		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *daemon.Status, n *report.NodeStatus) error {
+		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, n *report.NodeStatus) error {
 			volumes := volumesWhere(s, func(v *report.VolumeStatus) bool { return v.Owner == n.ID })
 			out := nodeDetails{n, n.ID == s.Leader, []raid.DiskID{}, cli.Texts(volumes, addressOf)}
 			for i := range s.Disks {
@@ -38,7 +37,7 @@ func nodeShowCommand(t *Target) *cobra.Command {
 	}
 }
 
-func printNode(line fieldPrinter, s *daemon.Status, n *report.NodeStatus, volumes []*report.VolumeStatus) {
+func printNode(line fieldPrinter, s *report.LocalStatus, n *report.NodeStatus, volumes []*report.VolumeStatus) {
 	line("node", "%s (number %d)", n.Name, n.ID)
 	state := n.State
 	if note := nodeNote(s, n); note != "" {

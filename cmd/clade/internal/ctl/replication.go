@@ -14,7 +14,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -88,7 +87,7 @@ func changesRetention(u api.ReplicationUpdate) bool {
 func replicationStartCommand(t *Target) *cobra.Command {
 	var peer string
 	settings := linkSettings{every: 60}
-	start := func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+	start := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		if settings.every == 0 { // in the API, 0 is the default
 			return cli.WrongUsage(cmd, "--every 0s: choose 10s to 24h")
 		}
@@ -142,7 +141,7 @@ func startedText(x *api.Replication, isNew bool) string {
 
 func replicationSetCommand(t *Target) *cobra.Command {
 	var settings linkSettings
-	set := func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+	set := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		change := settings.given(cmd)
 		if change == (api.ReplicationUpdate{}) {
 			return cli.WrongUsage(cmd, "give --every, --alert, --hourly, --daily or --weekly")
@@ -195,7 +194,7 @@ replica.`,
 
 func replicationSyncCommand(t *Target) *cobra.Command {
 	var timeout time.Duration
-	sync := func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+	sync := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(timeout, math.MaxInt64))
 		defer cancel()
 		result, err := replicate(t, func(r client.Replication) (*api.Result, error) { return r.Sync(ctx, byID(v)) })

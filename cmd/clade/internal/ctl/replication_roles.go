@@ -14,7 +14,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -60,7 +59,7 @@ func (a *action) run(cmd *cobra.Command, t *Target,
 func (a *action) onVolume(t *Target, cmd *cobra.Command,
 	call func(ctx context.Context, r client.Replication, volume string, dryRun bool) (*api.Result, error),
 ) *cobra.Command {
-	run := func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+	run := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		return a.run(cmd, t, func(r client.Replication, dryRun bool) (*api.Result, error) {
 			return call(cmd.Context(), r, byID(v), dryRun)
 		})

@@ -14,7 +14,6 @@ import (
 
 	"clade/cluster/admin"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -41,17 +40,17 @@ still in sync when the machines are back. A power cut in between does no harm:
 }
 
 // siteIsOff reports whether the site is switched off, as far as a node knows.
-func siteIsOff(s *daemon.Status) bool {
+func siteIsOff(s *report.LocalStatus) bool {
 	return slices.ContainsFunc(s.Problems, func(p report.Problem) bool { return p.Key == report.SiteOffKey })
 }
 
 // volumeIsOff reports whether a volume is switched off. After a power cut during site off, only some may be.
-func volumeIsOff(s *daemon.Status, id raid.VolumeID) bool {
+func volumeIsOff(s *report.LocalStatus, id raid.VolumeID) bool {
 	return slices.ContainsFunc(s.Problems, func(p report.Problem) bool { return p.Key == report.SiteOffKey || p.Key == report.RestKey(id) })
 }
 
 // switchVolumes switches all volumes off or on. If the owner of a volume changes meanwhile, the request must be repeated.
-func (t *Target) switchVolumes(ctx context.Context, s *daemon.Status, off bool) error {
+func (t *Target) switchVolumes(ctx context.Context, s *report.LocalStatus, off bool) error {
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		if volumeIsOff(s, v.ID) == off {
@@ -81,7 +80,7 @@ This is refused while hosts use volumes: they would lose data that they have not
 written yet. --force stops the volumes anyway, for instance before a UPS is empty.`,
 		Example: "  clade site off\n  clade site off --yes --force   # from a UPS's script",
 		Args:    cli.Args(cobra.NoArgs),
-		RunE: t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
+		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 			if len(s.Volumes) > 0 && !siteIsOff(s) {
 				if err := t.stopSite(cmd, s, yes, force); err != nil {
 					return err
@@ -100,7 +99,7 @@ written yet. --force stops the volumes anyway, for instance before a UPS is empt
 	return cmd
 }
 
-func (t *Target) stopSite(cmd *cobra.Command, s *daemon.Status, yes, force bool) error {
+func (t *Target) stopSite(cmd *cobra.Command, s *report.LocalStatus, yes, force bool) error {
 	used, err := t.siteUsers(cmd.Context())
 	if err != nil {
 		return err
@@ -115,7 +114,7 @@ func (t *Target) stopSite(cmd *cobra.Command, s *daemon.Status, yes, force bool)
 		return err
 	}
 	var refused error
-	last, err := t.WaitFor(cmd.Context(), siteStopMax, func(s *daemon.Status) bool {
+	last, err := t.WaitFor(cmd.Context(), siteStopMax, func(s *report.LocalStatus) bool {
 		if !siteIsOff(s) {
 			refused = t.switchVolumes(cmd.Context(), s, true)
 			return refused != nil
@@ -157,7 +156,7 @@ run it at boot, on all nodes: if the site is on already, it does nothing.`,
 				return err
 			}
 			var refused error
-			s, err = t.WaitFor(cmd.Context(), siteStopMax, func(s *daemon.Status) bool {
+			s, err = t.WaitFor(cmd.Context(), siteStopMax, func(s *report.LocalStatus) bool {
 				if slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return volumeIsOff(s, v.ID) }) {
 					refused = t.switchVolumes(cmd.Context(), s, false)
 					return refused != nil
@@ -182,7 +181,7 @@ run it at boot, on all nodes: if the site is on already, it does nothing.`,
 
 // awaitSite waits until all nodes of a site that is off are there, with their disks, and says what it waits for when that changes. A node
 // that does not answer may be booting.
-func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Duration) (*daemon.Status, error) {
+func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Duration) (*report.LocalStatus, error) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), wait)
 	defer cancel()
 	said, nodes := "", []string{}
@@ -226,7 +225,7 @@ func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Durat
 }
 
 // siteLacks says which nodes and disks of the site are not there yet.
-func siteLacks(s *daemon.Status, without []string) (nodes []string, text string) {
+func siteLacks(s *report.LocalStatus, without []string) (nodes []string, text string) {
 	var parts []string
 	excused := map[string]bool{}
 	for _, name := range without {

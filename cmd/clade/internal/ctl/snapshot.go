@@ -16,7 +16,6 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/daemon"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -241,7 +240,7 @@ because its cache no longer matches the volume.`,
 // closed refuses a rollback while hosts have the volume open. The owner checks again.
 func (t *Target) closed(ctx context.Context, v *report.VolumeStatus, to *wire.Snapshot) error {
 	var open []string
-	_, _ = t.WaitFor(ctx, closeMax, func(s *daemon.Status) bool { // what else is wrong shows with the request
+	_, _ = t.WaitFor(ctx, closeMax, func(s *report.LocalStatus) bool { // what else is wrong shows with the request
 		open = nil
 		if now, err := findVolume(s, v.Address); err == nil {
 			for _, c := range now.Clients {

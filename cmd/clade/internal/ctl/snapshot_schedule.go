@@ -11,7 +11,6 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
@@ -39,7 +38,7 @@ With --when-full wait, the newest snapshot that is older than a day is also reta
 oldest, if none is), and writes that need space wait instead. Each deletion is logged.`,
 		Example: "  clade snapshot schedule e7.1 --hourly 24 --daily 7 --weekly 4\n  clade snapshot schedule e7.1 --off",
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 			have, err := t.snapshots(cmd.Context(), v)
 			if err != nil {
 				return err

@@ -14,7 +14,6 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -71,7 +70,7 @@ func (t *Target) export(ctx context.Context, v *report.VolumeStatus, x *wire.Sna
 		return nil, err
 	}
 	var shown *report.ShownStatus
-	_, err := t.WaitFor(ctx, appliedMax, func(s *daemon.Status) bool {
+	_, err := t.WaitFor(ctx, appliedMax, func(s *report.LocalStatus) bool {
 		_, shown = findShown(s, func(_ *report.VolumeStatus, y *report.ShownStatus) bool {
 			return y.Snapshot == x.ID && int(y.Slot) == exported.Export.Slot
 		})
@@ -81,7 +80,7 @@ func (t *Target) export(ctx context.Context, v *report.VolumeStatus, x *wire.Sna
 }
 
 // findShown returns the first shown snapshot that is wanted, and its volume; nil: there is none.
-func findShown(s *daemon.Status, wanted func(*report.VolumeStatus, *report.ShownStatus) bool) (*report.VolumeStatus, *report.ShownStatus) {
+func findShown(s *report.LocalStatus, wanted func(*report.VolumeStatus, *report.ShownStatus) bool) (*report.VolumeStatus, *report.ShownStatus) {
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		for k := range v.Shown {
@@ -94,7 +93,7 @@ func findShown(s *daemon.Status, wanted func(*report.VolumeStatus, *report.Shown
 }
 
 // shownNamed finds a shown snapshot by its address, its slot, or as VOLUME@NAME.
-func shownNamed(s *daemon.Status, arg string) (*report.VolumeStatus, *report.ShownStatus, error) {
+func shownNamed(s *report.LocalStatus, arg string) (*report.VolumeStatus, *report.ShownStatus, error) {
 	at, bad := cli.ParseAddress(arg)
 	wanted := func(_ *report.VolumeStatus, x *report.ShownStatus) bool {
 		return bad == nil && x.Address == at.String() || fmt.Sprint(x.Slot) == arg
@@ -142,7 +141,7 @@ slot until it has closed the device, even after the slot has been reused.`,
 			if err := t.do(func(c *client.Client) error { return c.Unexport(ctx, byID(v), x.Snapshot) }); err != nil {
 				return err
 			}
-			if _, err := t.WaitFor(ctx, appliedMax, func(s *daemon.Status) bool {
+			if _, err := t.WaitFor(ctx, appliedMax, func(s *report.LocalStatus) bool {
 				_, still := findShown(s, func(_ *report.VolumeStatus, y *report.ShownStatus) bool { return y.ID == x.ID })
 				return still == nil
 			}); err != nil {
@@ -171,7 +170,7 @@ func mayDeleteShown(ctx context.Context, t *Target, v *report.VolumeStatus) erro
 		return nil
 	}
 	var open *report.ShownStatus
-	_, _ = t.WaitFor(ctx, closeMax, func(s *daemon.Status) bool { // what else is wrong shows when it is deleted
+	_, _ = t.WaitFor(ctx, closeMax, func(s *report.LocalStatus) bool { // what else is wrong shows when it is deleted
 		_, open = findShown(s, func(of *report.VolumeStatus, x *report.ShownStatus) bool { return of.ID == v.ID && len(openOn(x)) > 0 })
 		return open == nil
 	})
@@ -185,7 +184,7 @@ func mayDeleteShown(ctx context.Context, t *Target, v *report.VolumeStatus) erro
 }
 
 // printShown names the slots that snapshots have.
-func printShown(w io.Writer, s *daemon.Status) {
+func printShown(w io.Writer, s *report.LocalStatus) {
 	for i := range s.Volumes {
 		for _, x := range s.Volumes[i].Shown {
 			fmt.Fprintf(w, "%s exports snapshot %s@%s, read-only\n", x.Address, s.Volumes[i].Address, x.Name)

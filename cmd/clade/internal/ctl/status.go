@@ -17,7 +17,6 @@ import (
 	"clade/cluster/admin/service"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -115,7 +114,7 @@ type resyncMark struct {
 }
 
 // print shows a bar and the time left for each resync.
-func (r resyncRates) print(w io.Writer, s *daemon.Status) {
+func (r resyncRates) print(w io.Writer, s *report.LocalStatus) {
 	for _, v := range s.Volumes {
 		for _, x := range v.Resync {
 			key := fmt.Sprintf("%s/%d", v.Address, x.Disk)
@@ -130,7 +129,7 @@ func (r resyncRates) print(w io.Writer, s *daemon.Status) {
 }
 
 // printFilling shows how far the disks have come that lack data. The node has measured their pace.
-func printFilling(w io.Writer, s *daemon.Status) {
+func printFilling(w io.Writer, s *report.LocalStatus) {
 	for i, f := range s.Filling {
 		left := ""
 		if f.LeftNs != 0 {
@@ -162,7 +161,7 @@ func timeLeft(m resyncMark, done, total int, nowMs int64) string {
 }
 
 // printStatus writes what fits a screen.
-func printStatus(w io.Writer, s *daemon.Status, events bool) {
+func printStatus(w io.Writer, s *report.LocalStatus, events bool) {
 	leader := "none"
 	if s.LeaderName != "" {
 		leader = s.LeaderName
@@ -214,7 +213,7 @@ func lease(valid bool) string {
 	return "cannot serve volumes now (it has no lease)"
 }
 
-func eventLine(e *daemon.HistoryEvent) string {
+func eventLine(e *report.HistoryEvent) string {
 	parts := []string{e.Kind}
 	if e.Volume != 0 {
 		parts = append(parts, fmt.Sprintf("slot %d", e.Slot))
@@ -235,7 +234,7 @@ func eventLine(e *daemon.HistoryEvent) string {
 	return line
 }
 
-func printNodes(w io.Writer, s *daemon.Status, rowsMax int) {
+func printNodes(w io.Writer, s *report.LocalStatus, rowsMax int) {
 	tw := cli.PlainTable(w, "NODE", "STATE", "ADDRESS", "OWNS", "SAN", "NOTE")
 	for i, n := range s.Nodes {
 		if rowsMax > 0 && i == rowsMax && len(s.Nodes) > rowsMax+1 {
@@ -265,7 +264,7 @@ func sanText(paths []wire.PathReport) string {
 	return fmt.Sprintf("%d/%d", good, len(paths))
 }
 
-func nodeNote(s *daemon.Status, n *report.NodeStatus) string {
+func nodeNote(s *report.LocalStatus, n *report.NodeStatus) string {
 	var notes []string
 	if n.ID == s.Self {
 		notes = append(notes, "this node")
@@ -287,7 +286,7 @@ func nodeNote(s *daemon.Status, n *report.NodeStatus) string {
 }
 
 // printVolumes prints the short table of the status.
-func printVolumes(w io.Writer, s *daemon.Status) {
+func printVolumes(w io.Writer, s *report.LocalStatus) {
 	head := []any{"VOLUME", "NAME", "SIZE", "LAYOUT", "HEALTH", "OWNER", "IN SYNC"}
 	tw := cli.PlainTable(w, append(head, originColumn(s.Volumes, nil)...)...)
 	for i := range s.Volumes {
@@ -305,10 +304,10 @@ func printVolumes(w io.Writer, s *daemon.Status) {
 }
 
 // WaitFor polls the status until done returns true, the time is over, or the command is interrupted.
-func (t *Target) WaitFor(ctx context.Context, limit time.Duration, done func(*daemon.Status) bool) (*daemon.Status, error) {
+func (t *Target) WaitFor(ctx context.Context, limit time.Duration, done func(*report.LocalStatus) bool) (*report.LocalStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	var last *daemon.Status
+	var last *report.LocalStatus
 	for {
 		s, err := t.Status(ctx)
 		if err == nil && done(s) {

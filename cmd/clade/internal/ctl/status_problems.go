@@ -7,12 +7,11 @@ import (
 	"strings"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
 // printProblems says what is wrong, since when, what follows from it, and what to do.
-func printProblems(w io.Writer, s *daemon.Status) {
+func printProblems(w io.Writer, s *report.LocalStatus) {
 	findings := report.Findings(s.Problems)
 	for i := range findings {
 		if i == statusProblemsMax && !findings[i].Urgent {
@@ -38,7 +37,7 @@ func printProblems(w io.Writer, s *daemon.Status) {
 }
 
 // printStops says which nodes may stop now.
-func printStops(w io.Writer, s *daemon.Status) {
+func printStops(w io.Writer, s *report.LocalStatus) {
 	var may []string
 	var not []*report.NodeStatus
 	for i := range s.Nodes {

@@ -7,12 +7,11 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 )
 
 // TestProblemsOfOneKindAreOneLine: what stands still among sixty volumes must not be in the part that no screen shows.
 func TestProblemsOfOneKindAreOneLine(t *testing.T) {
-	s := &daemon.Status{Status: &report.Status{Name: "lab", Health: "down"}}
+	s := &report.LocalStatus{Status: &report.Status{Name: "lab", Health: "down"}}
 	say := func(slot int, kind, do string, urgent bool) {
 		at := fmt.Sprintf("e7.%d", slot)
 		s.Problems = append(s.Problems, report.Problem{Key: fmt.Sprintf("volume-%d", slot), What: "volume " + at + " is not well",
@@ -67,7 +66,7 @@ func TestStatusSaysWhichNodesMayStop(t *testing.T) {
 		"no node may stop now: volumes would stop\n":                                                {never, never},
 		"may stop now, one at a time: n1, n3\nstopping n2 also stops e7.1\n":                        {may, never, may},
 	} {
-		s := &daemon.Status{Status: &report.Status{LeaderName: "n1", Volumes: make([]report.VolumeStatus, 3)}}
+		s := &report.LocalStatus{Status: &report.Status{LeaderName: "n1", Volumes: make([]report.VolumeStatus, 3)}}
 		for i, stop := range stops {
 			s.Nodes = append(s.Nodes, report.NodeStatus{Name: fmt.Sprintf("n%d", i+1), Stop: stop})
 		}
@@ -78,7 +77,7 @@ func TestStatusSaysWhichNodesMayStop(t *testing.T) {
 		}
 	}
 	var b bytes.Buffer
-	printStops(&b, &daemon.Status{Status: &report.Status{LeaderName: "n1", Health: "down", Nodes: []report.NodeStatus{{Stop: may}, {Stop: may}}}})
+	printStops(&b, &report.LocalStatus{Status: &report.Status{LeaderName: "n1", Health: "down", Nodes: []report.NodeStatus{{Stop: may}, {Stop: may}}}})
 	if b.Len() > 0 {
 		t.Errorf("while no volume is served: %q", b.String())
 	}
@@ -86,7 +85,7 @@ func TestStatusSaysWhichNodesMayStop(t *testing.T) {
 
 func TestStatusSaysHowLongFillingTakes(t *testing.T) {
 	var b strings.Builder
-	printFilling(&b, &daemon.Status{Filling: []report.Filling{{Disk: 3, DoneMiB: 40, TotalMiB: 100, LeftNs: 95e9}, {Disk: 4, TotalMiB: 7}}})
+	printFilling(&b, &report.LocalStatus{Filling: []report.Filling{{Disk: 3, DoneMiB: 40, TotalMiB: 100, LeftNs: 95e9}, {Disk: 4, TotalMiB: 7}}})
 	if want := "\ndisk 3 is being resynced: 40 of 100 MiB, 1m35s left\n" +
 		"disk 4 is being resynced: 0 of 7 MiB\n"; b.String() != want {
 		t.Errorf("printed %q", b.String())

@@ -11,19 +11,16 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/daemon"
-	"clade/cluster/daemon/disks"
-	"clade/cluster/daemon/san"
 	"clade/raid"
 )
 
 // TestStatusHasOneStyleOfKeys: scripts read them.
 func TestStatusHasOneStyleOfKeys(t *testing.T) {
 	volume := report.VolumeStatus{Resync: []raid.ResyncStatus{{}}}
-	raw, err := json.Marshal(daemon.Status{Status: &report.Status{Nodes: []report.NodeStatus{{Paths: []wire.PathReport{{}}}},
+	raw, err := json.Marshal(report.LocalStatus{Status: &report.Status{Nodes: []report.NodeStatus{{Paths: []wire.PathReport{{}}}},
 		Disks:   []report.DiskStatus{{}},
-		Volumes: []report.VolumeStatus{volume}, Problems: []report.Problem{{}}}, LocalDisks: []disks.Local{{}}, SAN: []san.Path{{}},
-		Events: []daemon.HistoryEvent{{}}})
+		Volumes: []report.VolumeStatus{volume}, Problems: []report.Problem{{}}}, LocalDisks: []report.LocalDisk{{}}, SAN: []report.LocalPath{{}},
+		Events: []report.HistoryEvent{{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +32,7 @@ func TestStatusHasOneStyleOfKeys(t *testing.T) {
 // In a pipe, grep has to find every name, however long. The status still fits on one screen.
 func TestTablesCutNoNamesInAPipe(t *testing.T) {
 	long := strings.Repeat("n", 64)
-	s := &daemon.Status{Status: &report.Status{Name: "lab"}}
+	s := &report.LocalStatus{Status: &report.Status{Name: "lab"}}
 	for i := range 40 {
 		s.Nodes = append(s.Nodes, report.NodeStatus{ID: 1, Name: long, Addr: long, State: "unreachable", Draining: true, Witness: true})
 		s.Volumes = append(s.Volumes, report.VolumeStatus{Address: "e65534.254", Name: long, SizeBytes: 1<<57 + 1, Layout: "16+16", Health: "suspended",

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -25,7 +24,7 @@ func (t *Target) group(cmd *cobra.Command, commands ...*cobra.Command) *cobra.Co
 const newsMax = 10 * time.Second
 
 // lookUp asks the node for the status, and finds in it what an argument names: find is findNode, findVolume or findDisk.
-func lookUp[T any](ctx context.Context, t *Target, arg string, find func(*daemon.Status, string) (*T, error)) (*daemon.Status, *T, error) {
+func lookUp[T any](ctx context.Context, t *Target, arg string, find func(*report.LocalStatus, string) (*T, error)) (*report.LocalStatus, *T, error) {
 	s, err := t.Status(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -42,13 +41,13 @@ func lookUp[T any](ctx context.Context, t *Target, arg string, find func(*daemon
 }
 
 // knowsItself reports whether a node has applied its own joining, and so everything that was in the cluster before.
-func knowsItself(s *daemon.Status) bool {
+func knowsItself(s *report.LocalStatus) bool {
 	return s.Status == nil || s.Self == 0 || slices.ContainsFunc(s.Nodes, func(n report.NodeStatus) bool { return n.ID == s.Self })
 }
 
 // about returns the RunE of a command whose first argument names a node, volume or disk. find is as for lookUp.
-func about[T any](t *Target, find func(*daemon.Status, string) (*T, error),
-	run func(cmd *cobra.Command, args []string, s *daemon.Status, found *T) error) func(*cobra.Command, []string) error {
+func about[T any](t *Target, find func(*report.LocalStatus, string) (*T, error),
+	run func(cmd *cobra.Command, args []string, s *report.LocalStatus, found *T) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		s, found, err := lookUp(cmd.Context(), t, args[0], find)
 		if err != nil {
@@ -59,7 +58,7 @@ func about[T any](t *Target, find func(*daemon.Status, string) (*T, error),
 }
 
 // withStatus returns the RunE of a command that needs the cluster's status.
-func (t *Target) withStatus(run func(cmd *cobra.Command, s *daemon.Status) error) func(*cobra.Command, []string) error {
+func (t *Target) withStatus(run func(cmd *cobra.Command, s *report.LocalStatus) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
 		s, err := t.Status(cmd.Context())
 		if err != nil {

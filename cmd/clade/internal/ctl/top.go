@@ -14,7 +14,6 @@ import (
 	"golang.org/x/term"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -136,7 +135,7 @@ func screenRows(w io.Writer) int {
 	return cmp.Or(max(rows, 0), 24)
 }
 
-func sampleOf(s *daemon.Status, order func(*volumeLoad) float64) (topSample, error) {
+func sampleOf(s *report.LocalStatus, order func(*volumeLoad) float64) (topSample, error) {
 	out := topSample{TimeMs: s.NowMs, Volumes: make([]volumeLoad, len(s.Volumes))}
 	for i := range s.Volumes {
 		v := &s.Volumes[i]

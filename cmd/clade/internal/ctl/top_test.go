@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -18,7 +17,7 @@ import (
 func runAgainst(t *testing.T, s *report.Status, cmd *cobra.Command, args ...string) (output string, code int) {
 	t.Helper()
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(daemon.Status{Status: s})
+		_ = json.NewEncoder(w).Encode(report.LocalStatus{Status: s})
 	}))
 	defer node.Close()
 	var out strings.Builder

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -79,7 +78,7 @@ previous release.`,
 func upgradeStatusCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "List the release of each node, and what is left to do", Args: cli.Args(cobra.NoArgs),
-		RunE: t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
+		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 			u, err := upgradeOf(s)
 			if err != nil {
 				return err
@@ -99,7 +98,7 @@ func upgradeFinishCommand(t *Target) *cobra.Command {
 All nodes must run the new release. After this no node can be downgraded,
 and no machine that runs the previous release can join.`,
 		Args: cli.Args(cobra.NoArgs),
-		RunE: t.withStatus(func(cmd *cobra.Command, s *daemon.Status) error {
+		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 			u, err := upgradeOf(s)
 			switch {
 			case err != nil:
@@ -127,7 +126,7 @@ and no machine that runs the previous release can join.`,
 }
 
 // upgradeOf says how far an upgrade to this program's release has come.
-func upgradeOf(s *daemon.Status) (*upgradeStatus, error) {
+func upgradeOf(s *report.LocalStatus) (*upgradeStatus, error) {
 	u := &upgradeStatus{FeatureLevel: s.FeatureLevel, Highest: membership.MaxFeatureLevel, Missing: []string{}, Nodes: []upgradeNode{}}
 	u.Finished = u.FeatureLevel >= u.Highest
 	for i := range s.Nodes {
@@ -182,7 +181,7 @@ func (u *upgradeStatus) brings() string {
 	return "This enables:\n" + out
 }
 
-func (u *upgradeStatus) print(w io.Writer, s *daemon.Status) {
+func (u *upgradeStatus) print(w io.Writer, s *report.LocalStatus) {
 	tw := cli.PlainTable(w, "NODE", "STATE", "RELEASE", "MAX LEVEL")
 	for _, n := range u.Nodes {
 		release := n.Release

@@ -6,14 +6,13 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/membership"
 )
 
 // A node that is starting with the new release has not said so yet: it is not said to run the former one.
 func TestUpgradeStatusOfABootingNode(t *testing.T) {
 	const former = int(membership.CapFormat4) - 1
-	s := &daemon.Status{Status: &report.Status{Self: 1, Name: "prod", FeatureLevel: former, Nodes: []report.NodeStatus{
+	s := &report.LocalStatus{Status: &report.Status{Self: 1, Name: "prod", FeatureLevel: former, Nodes: []report.NodeStatus{
 		{ID: 1, Name: "n1", State: "up", Release: "2.0", MaxFeature: membership.MaxFeatureLevel},
 		{ID: 2, Name: "n2", State: "up", MaxFeature: former},
 		{ID: 3, Name: "n3", State: "down", MaxFeature: former},

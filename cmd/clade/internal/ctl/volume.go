@@ -16,7 +16,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -210,7 +209,7 @@ func (t *Target) known(ctx context.Context, disks raid.DiskSet) error {
 
 // await waits until a volume is there and, unless told not to, served; then it prints it.
 func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.VolumeID) error {
-	byID := func(s *daemon.Status) *report.VolumeStatus {
+	byID := func(s *report.LocalStatus) *report.VolumeStatus {
 		for i := range s.Volumes {
 			if s.Volumes[i].ID == id {
 				return &s.Volumes[i]
@@ -218,7 +217,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 		}
 		return nil
 	}
-	s, err := t.WaitFor(cmd.Context(), 15*time.Second, func(s *daemon.Status) bool {
+	s, err := t.WaitFor(cmd.Context(), 15*time.Second, func(s *report.LocalStatus) bool {
 		v := byID(s)
 		return v != nil && (f.noWait || v.Health == "healthy" || v.Health == "degraded")
 	})
@@ -269,7 +268,7 @@ The command refuses while a host has the volume open (see clade volume clients),
 you add --force. That host then gets no responses, even from a new volume in the same
 slot, until it has closed the device. A volume with clones cannot be deleted until each
 of them is flattened or deleted.`,
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 			if err := service.CheckNoClones("volume "+named(v), v.Clones); err != nil {
 				return t.explain(err)
 			}
@@ -303,7 +302,7 @@ of them is flattened or deleted.`,
 }
 
 // tolerance says how many failures a layout with parity survives.
-func tolerance(s *daemon.Status, l raid.Layout, domain membership.FailureDomain) string {
+func tolerance(s *report.LocalStatus, l raid.Layout, domain membership.FailureDomain) string {
 	of, too := "nodes", ", disks included"
 	if domain == membership.DomainMachine && len(s.Machines) > 0 {
 		of = "machines"

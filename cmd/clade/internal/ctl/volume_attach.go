@@ -12,7 +12,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -74,7 +73,7 @@ type volumeAccess struct {
 
 // changeAccess returns the RunE of attach and detach, which prints who may then use the volume.
 func (t *Target) changeAccess(change *api.AccessUpdate) func(*cobra.Command, []string) error {
-	run := func(cmd *cobra.Command, args []string, _ *daemon.Status, v *report.VolumeStatus) error {
+	run := func(cmd *cobra.Command, args []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		ctx := cmd.Context()
 		change.Hosts = args[1:]
 		err := t.doWith(cli.Unreachable, func(c *client.Client) error { return c.ChangeAccess(ctx, byID(v), *change) })

@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
@@ -30,7 +29,7 @@ retransmitted before they were answered.
 A host that has not been heard from for minutes is powered off or disconnected, or uses
 an initiator that is silent when idle (clade initiator nbd).`,
 		Example: "  clade volume clients e7.1",
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 			if v.Clients == nil {
 				return cli.Fail(cli.Refused, "Ask a node that runs this release: --api host:port",
 					"the release of this node does not know which hosts use a volume")
@@ -94,7 +93,7 @@ const closeMax = time.Second
 func mayDelete(ctx context.Context, t *Target, v *report.VolumeStatus) error {
 	var open []string
 	var silent int
-	_, err := t.WaitFor(ctx, closeMax, func(s *daemon.Status) bool {
+	_, err := t.WaitFor(ctx, closeMax, func(s *report.LocalStatus) bool {
 		open, silent = nil, 0
 		now, err := findVolume(s, v.Address)
 		if err != nil || now.ID != v.ID {

@@ -15,7 +15,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
@@ -29,7 +28,7 @@ const (
 
 func volumeFlattenCommand(t *Target) *cobra.Command {
 	var noWait, cancel bool
-	flatten := func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+	flatten := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		ctx := cmd.Context()
 		var started *api.Result
 		err := t.do(func(c *client.Client) (err error) {

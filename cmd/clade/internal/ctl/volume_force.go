@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -48,7 +47,7 @@ the volume then hold stale data next to newer data: check file systems afterward
 
 Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possible.`,
 		Example: "  clade volume force db --dry-run\n  clade volume force db\n  clade volume force db --confirm db",
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, s *daemon.Status, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, v *report.VolumeStatus) error {
 			if err := mayForce(s, v, oldData); err != nil {
 				return err
 			}
@@ -86,7 +85,7 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 }
 
 // mayForce says why a volume is not forced.
-func mayForce(s *daemon.Status, v *report.VolumeStatus, oldData bool) error {
+func mayForce(s *report.LocalStatus, v *report.VolumeStatus, oldData bool) error {
 	f := v.Forcing
 	bringBack := func() string {
 		return "Bring back one of " + f.Gone.Text() + ". If all are lost permanently: " +
@@ -127,7 +126,7 @@ func have(disks raid.DiskSet) string {
 	return disks.Text() + " have"
 }
 
-func planForce(s *daemon.Status, v *report.VolumeStatus) *forcePlan {
+func planForce(s *report.LocalStatus, v *report.VolumeStatus) *forcePlan {
 	p := &forcePlan{Volume: v.Address, Name: v.Name, Forcing: v.Forcing, GoneSinceMs: map[raid.DiskID]int64{}}
 	p.Clones = slices.Clone(v.Clones)
 	for i := range s.Volumes { // a clone comes after its parent

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/membership"
 	"clade/raid"
 )
@@ -25,7 +24,7 @@ func TestAForcePlanPromisesNothingThatOnlyDisksKnow(t *testing.T) {
 
 // The cluster refuses old data for a volume with a pool, so no plan promises them, and no advice names them.
 func TestOldDataAreNotOfferedForAVolumeWithAPool(t *testing.T) {
-	s := &daemon.Status{Status: &report.Status{FeatureLevel: membership.MaxFeatureLevel}}
+	s := &report.LocalStatus{Status: &report.Status{FeatureLevel: membership.MaxFeatureLevel}}
 	for _, c := range []struct{ only, asked, may bool }{{true, false, false}, {true, true, false}, {false, true, false}, {false, false, true}} {
 		v := &report.VolumeStatus{Room: &report.VolumeRoom{}, Forcing: &membership.Forcing{Behind: raid.DiskSet{1}, OldDataOnly: c.only}}
 		if err := mayForce(s, v, c.asked); (err == nil) != c.may || err != nil &&
@@ -36,7 +35,7 @@ func TestOldDataAreNotOfferedForAVolumeWithAPool(t *testing.T) {
 }
 
 func TestForceNamesTheClonesThatItAffects(t *testing.T) {
-	s := &daemon.Status{Status: &report.Status{Volumes: []report.VolumeStatus{
+	s := &report.LocalStatus{Status: &report.Status{Volumes: []report.VolumeStatus{
 		{Name: "golden", Clones: []string{"vm1"}, Forcing: &membership.Forcing{}},
 		{Name: "other", Clones: []string{"vm9"}},
 		{Name: "vm1", Clones: []string{"vm2"}},

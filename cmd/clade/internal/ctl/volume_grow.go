@@ -16,7 +16,6 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
@@ -33,7 +32,7 @@ The added space is allocated on the disks with the most free space. Hosts see on
 request, and can then use it: on Linux, run aoe-revalidate e7.1, then grow the file
 system. To cancel a growth in progress, give the volume's current size.`,
 		Example: "  clade volume grow e7.1 --size 20GiB\n  clade volume grow e7.1 --size +10GiB --disks 4,5,6",
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 			bytes, err := cli.ParseSize(cmd, strings.TrimPrefix(size, "+"))
 			switch {
 			case err != nil:

@@ -10,7 +10,6 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -38,7 +37,7 @@ into frames; consecutive full frames count as one request, up to 256KiB.`,
 			}
 			return nil
 		},
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) (err error) {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) (err error) {
 			var c api.LimitUpdate
 			if cmd.Flags().Changed("iops") {
 				c.IOPS = &to.IOPS
@@ -88,7 +87,7 @@ func limitValues(l *report.LimitStatus) (values []string) {
 }
 
 // printLimited names the volumes whose limits hold requests back now.
-func printLimited(w io.Writer, s *daemon.Status) {
+func printLimited(w io.Writer, s *report.LocalStatus) {
 	for i := range s.Volumes {
 		if v := &s.Volumes[i]; v.Limit != nil && v.Limit.Throttled {
 			fmt.Fprintf(w, "%s is throttled by its QoS limit of %s\n", named(v),

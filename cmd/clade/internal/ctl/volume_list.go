@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -106,7 +105,7 @@ func (f volumeFilter) matches(v *report.VolumeStatus) bool {
 	return true
 }
 
-func printVolumeList(w io.Writer, s *daemon.Status, wide bool) {
+func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 	head := []any{"VOLUME", "NAME", "SIZE", "ALLOCATED", "LAYOUT", "HEALTH", "OWNER", "HOSTS", "LIMIT"}
 	replicated := slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Replication != nil })
 	if replicated {

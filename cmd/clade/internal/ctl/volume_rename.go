@@ -8,14 +8,13 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
 
 func volumeRenameCommand(t *Target) *cobra.Command {
 	var force bool
-	rename := func(cmd *cobra.Command, args []string, s *daemon.Status, v *report.VolumeStatus) (err error) {
+	rename := func(cmd *cobra.Command, args []string, s *report.LocalStatus, v *report.VolumeStatus) (err error) {
 		if !membership.CapRename.At(s.FeatureLevel) {
 			return cli.Fail(cli.Refused, "When all nodes run the new release: clade upgrade finish",
 				"volumes can be renamed only after the upgrade of the cluster is finished")

@@ -10,7 +10,6 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid"
@@ -37,7 +36,7 @@ one of the volume's disks is missing. If you interrupt this command, the scrub
 continues. Nodes also scrub all volumes periodically: see scrub in config.toml.
 
 Exit codes: 0 no block is lost, 4 some blocks are lost.`,
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 			if err := t.askScrub(cmd.Context(), v); err != nil {
 				return err
 			}

@@ -9,13 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid"
 )
 
 func volumeShowCommand(t *Target) *cobra.Command {
-	show := func(cmd *cobra.Command, _ []string, _ *daemon.Status, v *report.VolumeStatus) error {
+	show := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		return t.Print(cmd, v, func(w io.Writer) { printVolume(w, v) })
 	}
 	return &cobra.Command{

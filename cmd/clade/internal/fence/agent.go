@@ -13,7 +13,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/ctl"
 	"clade/membership"
 )
@@ -30,7 +29,7 @@ type agent struct {
 
 // hostNamed returns the host of a name, or nil. Pacemaker ignores case, so a name in another case
 // counts too, unless it fits several hosts.
-func hostNamed(s *daemon.Status, name string) *report.HostStatus {
+func hostNamed(s *report.LocalStatus, name string) *report.HostStatus {
 	var found []*report.HostStatus
 	for i := range s.Hosts {
 		if h := &s.Hosts[i]; h.Name == name {
@@ -48,7 +47,7 @@ func hostNamed(s *daemon.Status, name string) *report.HostStatus {
 // ownHost returns the host that this machine is, or nil if it is none. Pacemaker often has the
 // short name of a machine that calls itself by its full one, or the other way round. An ambiguous
 // name is an error: a machine that does not recognize itself could fence the survivor of a split.
-func (a *agent) ownHost(s *daemon.Status) (*report.HostStatus, error) {
+func (a *agent) ownHost(s *report.LocalStatus) (*report.HostStatus, error) {
 	if h := hostNamed(s, a.self); h != nil {
 		return h, nil
 	}
@@ -71,7 +70,7 @@ func (a *agent) ownHost(s *daemon.Status) (*report.HostStatus, error) {
 }
 
 // find returns the agent's volumes, sorted by id: two hosts that fence each other then meet at the same volume first, where one of them loses.
-func (a *agent) find(s *daemon.Status) (out []*report.VolumeStatus, _ error) {
+func (a *agent) find(s *report.LocalStatus) (out []*report.VolumeStatus, _ error) {
 	for _, name := range a.volumes {
 		v, err := ctl.FindVolume(s, name)
 		if err != nil {
@@ -84,7 +83,7 @@ func (a *agent) find(s *daemon.Status) (out []*report.VolumeStatus, _ error) {
 }
 
 // subject returns the host, by its whole name, and the volumes.
-func (a *agent) subject(s *daemon.Status) (*report.HostStatus, []*report.VolumeStatus, error) {
+func (a *agent) subject(s *report.LocalStatus) (*report.HostStatus, []*report.VolumeStatus, error) {
 	h := hostNamed(s, a.host)
 	if h == nil {
 		return nil, nil, fmt.Errorf("there is no host %q; see: clade host list", a.host)
@@ -99,7 +98,7 @@ func admits(v *report.VolumeStatus, host string) bool {
 }
 
 // on attaches the host. It never forces: a volume that is open to all may be in use by hosts that Pacemaker does not know.
-func (a *agent) on(ctx context.Context, node *client.Client, s *daemon.Status) error {
+func (a *agent) on(ctx context.Context, node *client.Client, s *report.LocalStatus) error {
 	h, volumes, err := a.subject(s)
 	if err != nil {
 		return err
@@ -131,7 +130,7 @@ func hasInterface(macs []aoe.MAC) bool {
 
 // off detaches the host, also if it seems detached: an earlier attempt may have ended before its last writes did. A machine that is a host itself
 // fences only while it is attached, so one side of a split survives.
-func (a *agent) off(ctx context.Context, node *client.Client, s *daemon.Status) error {
+func (a *agent) off(ctx context.Context, node *client.Client, s *report.LocalStatus) error {
 	h, volumes, err := a.subject(s)
 	if err != nil {
 		return err
@@ -160,12 +159,12 @@ func (a *agent) off(ctx context.Context, node *client.Client, s *daemon.Status) 
 }
 
 // isOn reports whether the host may use any of the volumes.
-func (a *agent) isOn(s *daemon.Status) (bool, error) {
+func (a *agent) isOn(s *report.LocalStatus) (bool, error) {
 	h, volumes, err := a.subject(s)
 	return slices.ContainsFunc(volumes, func(v *report.VolumeStatus) bool { return admits(v, h.Name) }), err
 }
 
-func (a *agent) status(_ context.Context, _ *client.Client, s *daemon.Status) error {
+func (a *agent) status(_ context.Context, _ *client.Client, s *report.LocalStatus) error {
 	on, err := a.isOn(s)
 	switch {
 	case err != nil:
@@ -179,7 +178,7 @@ func (a *agent) status(_ context.Context, _ *client.Client, s *daemon.Status) er
 }
 
 // monitor checks what fencing needs. The volumes need not be served for it.
-func (a *agent) monitor(_ context.Context, _ *client.Client, s *daemon.Status) error {
+func (a *agent) monitor(_ context.Context, _ *client.Client, s *report.LocalStatus) error {
 	if err := membership.FitsLevel(&membership.VolumeDetach{}, s.FeatureLevel); err != nil {
 		return err
 	}
@@ -188,7 +187,7 @@ func (a *agent) monitor(_ context.Context, _ *client.Client, s *daemon.Status) e
 }
 
 // list prints the hosts that can be fenced, each with an empty alias.
-func (a *agent) list(_ context.Context, _ *client.Client, s *daemon.Status) error {
+func (a *agent) list(_ context.Context, _ *client.Client, s *report.LocalStatus) error {
 	for _, h := range s.Hosts {
 		fmt.Fprintf(a.out, "%s,\n", h.Name)
 	}

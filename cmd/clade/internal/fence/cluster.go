@@ -12,7 +12,7 @@ import (
 
 	"clade/cluster/admin"
 	"clade/cluster/client"
-	"clade/cluster/daemon"
+	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
 	"clade/cmd/clade/internal/ctl"
 )
@@ -51,7 +51,7 @@ func (c *Cluster) valid() error {
 }
 
 // step is an action, done through a node that has just given its status.
-type step func(ctx context.Context, node *client.Client, s *daemon.Status) error
+type step func(ctx context.Context, node *client.Client, s *report.LocalStatus) error
 
 // ask has a step done through the first node that can. The status of a node that is cut off from
 // the others may be out of date, so it does not count.
@@ -77,10 +77,10 @@ func (c *Cluster) ask(ctx context.Context, do step) error {
 	})
 }
 
-func statusOf(ctx context.Context, node *client.Client) (*daemon.Status, error) {
+func statusOf(ctx context.Context, node *client.Client) (*report.LocalStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusMax)
 	defer cancel()
-	s := &daemon.Status{}
+	s := &report.LocalStatus{}
 	return s, node.Do(ctx, http.MethodGet, admin.PathStatus, nil, s)
 }
 

@@ -15,7 +15,6 @@ import (
 	"clade/cluster/admin"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -51,7 +50,7 @@ func newNode(t *testing.T, attached ...string) *node {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		var answer any = daemon.Status{Status: &n.status}
+		var answer any = report.LocalStatus{Status: &n.status}
 		if r.URL.Path == admin.PathRequest {
 			var q struct {
 				Type string

@@ -12,7 +12,6 @@ import (
 
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/local/datadir"
 	"clade/raid"
 )
@@ -33,7 +32,7 @@ type record struct {
 }
 
 // keep writes a record, in place of an earlier one about the same volumes.
-func (dir records) keep(c Cluster, host string, s *daemon.Status, volumes []*report.VolumeStatus) (err error) {
+func (dir records) keep(c Cluster, host string, s *report.LocalStatus, volumes []*report.VolumeStatus) (err error) {
 	r := record{Cluster: c, UUID: s.Cluster, Host: host, Applied: s.Applied}
 	for _, path := range []*string{&r.Cluster.Dir, &r.Cluster.TokenFile} { // the watchdog runs in another directory
 		if *path != "" {
@@ -66,7 +65,7 @@ func (dir records) check(ctx context.Context, out io.Writer) error {
 		var r record
 		failed := datadir.ReadJSON(filepath.Join(string(dir), e.Name()), &r)
 		if failed == nil {
-			failed = r.Cluster.ask(ctx, func(_ context.Context, _ *client.Client, s *daemon.Status) error {
+			failed = r.Cluster.ask(ctx, func(_ context.Context, _ *client.Client, s *report.LocalStatus) error {
 				return r.compare(s, out)
 			})
 		}
@@ -75,7 +74,7 @@ func (dir records) check(ctx context.Context, out io.Writer) error {
 	return err
 }
 
-func (r *record) compare(s *daemon.Status, out io.Writer) error {
+func (r *record) compare(s *report.LocalStatus, out io.Writer) error {
 	if s.Cluster != r.UUID || s.Applied < r.Applied {
 		return nil
 	}

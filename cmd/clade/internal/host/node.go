@@ -13,7 +13,6 @@ import (
 
 	"clade/aoe/link"
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
 	"clade/cmd/clade/internal/cli"
@@ -64,7 +63,7 @@ func nodeInterfaces() (names []string) {
 }
 
 // ownNode asks the node of this host; nil: there is none, or it does not answer.
-func ownNode() *daemon.Status {
+func ownNode() *report.LocalStatus {
 	if !isNode("/") {
 		return nil
 	}
@@ -76,7 +75,7 @@ func ownNode() *daemon.Status {
 }
 
 // unserved says why a node does not serve its own host; empty: it does.
-func unserved(s *daemon.Status) string {
+func unserved(s *report.LocalStatus) string {
 	for _, p := range s.SAN {
 		if p.OwnHostErr != "" {
 			return p.OwnHostErr
@@ -86,7 +85,7 @@ func unserved(s *daemon.Status) string {
 }
 
 // renewNode restarts the node of this host if it has to and no volume stops by that.
-func renewNode(w io.Writer, s *daemon.Status, restart func() error) error {
+func renewNode(w io.Writer, s *report.LocalStatus, restart func() error) error {
 	if s == nil || unserved(s) == "" {
 		return nil
 	}
@@ -108,7 +107,7 @@ func restartNode() error {
 }
 
 // judgeNode checks whether a host can use the volumes of its own node. set: setup has been here.
-func judgeNode(s *daemon.Status, set bool, add func(do, what string, args ...any)) {
+func judgeNode(s *report.LocalStatus, set bool, add func(do, what string, args ...any)) {
 	if s == nil {
 		return
 	}

@@ -14,8 +14,6 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
-	"clade/cluster/daemon/san"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/need"
 )
@@ -67,7 +65,7 @@ func TestRenewNode(t *testing.T) {
 		{"may stop", "no right", true, true, "restarting"},
 		{"may not", "no right", false, false, "systemctl restart clade"},
 	} {
-		s := &daemon.Status{SAN: []san.Path{{OwnHostErr: c.why}},
+		s := &report.LocalStatus{SAN: []report.LocalPath{{OwnHostErr: c.why}},
 			Status: &report.Status{Self: 2, Nodes: []report.NodeStatus{{ID: 2, Stop: &report.StopStatus{May: c.may}}}}}
 		var out bytes.Buffer
 		restarted := false

@@ -16,6 +16,7 @@ import (
 	"clade/cluster/daemon"
 	"clade/cluster/local/config"
 	"clade/cluster/local/guardian"
+	"clade/cluster/local/logging"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
@@ -111,9 +112,9 @@ func (f *serveFlags) config() (config.Config, error) {
 
 // detach makes a guardian or a worker independent of the process that started it: neither a closed terminal nor a pipe without a reader ends or
 // blocks it. All its output from now on, errors included, goes through the result.
-func detach(cmd *cobra.Command) *daemon.LogWriter {
+func detach(cmd *cobra.Command) *logging.LogWriter {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
-	w := daemon.NewLogWriter(cmd.ErrOrStderr())
+	w := logging.NewLogWriter(cmd.ErrOrStderr())
 	cmd.Root().SetErr(w)
 	return w
 }
@@ -142,7 +143,7 @@ func (f *serveFlags) runGuardian(cmd *cobra.Command) error {
 	if cli.IsTerminal(cmd.ErrOrStderr()) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "The node runs here, in the foreground; Ctrl-C stops it. To run it as a service: systemctl enable --now clade")
 	}
-	log, err := daemon.NewLogger(detach(cmd), c.Log)
+	log, err := logging.NewLogger(detach(cmd), c.Log)
 	if err != nil {
 		return cli.Fail(cli.Usage, "", "%w", err)
 	}
@@ -212,7 +213,7 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	log, err := daemon.NewLogger(detach(cmd), c.Log)
+	log, err := logging.NewLogger(detach(cmd), c.Log)
 	if err != nil {
 		return cli.Fail(cli.Usage, "", "%w", err)
 	}

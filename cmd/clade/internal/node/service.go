@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
@@ -40,6 +39,6 @@ func (f *nodeFlags) startService(cmd *cobra.Command) error {
 }
 
 // takesPart reports whether a node and its disks can be used: the next volume's layout is chosen for the disks that are there.
-func takesPart(s *daemon.Status) bool {
+func takesPart(s *report.LocalStatus) bool {
 	return s.Leader != 0 && s.LeaseValid && !slices.ContainsFunc(s.Disks, func(d report.DiskStatus) bool { return d.Node == s.Self && d.State != "ok" })
 }

@@ -4,12 +4,11 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/daemon"
 )
 
 // A volume that is created right after a join has to find the new node's disks.
 func TestANodeTakesPartWithItsDisks(t *testing.T) {
-	s := &daemon.Status{Status: &report.Status{Self: 2, Leader: 1, LeaseValid: true,
+	s := &report.LocalStatus{Status: &report.Status{Self: 2, Leader: 1, LeaseValid: true,
 		Disks: []report.DiskStatus{{ID: 1, Node: 1, State: "missing"}, {ID: 2, Node: 2, State: "missing"}}}}
 	if takesPart(s) {
 		t.Error("it does without its disk")

@@ -1,4 +1,5 @@
-package daemon
+// Package logging builds a node's logger, and a writer for it that never blocks.
+package logging
 
 import (
 	"fmt"

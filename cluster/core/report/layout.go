@@ -1,0 +1,83 @@
+package report
+
+import (
+	"fmt"
+
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+)
+
+// ChooseLayout returns the default layout, and the failure domain if that is not the default: on a
+// single machine it is the node, on a single node the disk. If on is not empty, only its disks
+// count. A volume keeps its layout, so nodes and disks that are down or drained count too. While a
+// node is down, the volume may start degraded. If it could not be placed or served, ChooseLayout
+// refuses rather than choose a weaker layout.
+func ChooseLayout(s *Status, on raid.DiskSet, byMachine bool) (
+	raid.Layout, membership.FailureDomain, error) {
+	var all, available, placeable []*DiskStatus
+	for i := range s.Disks {
+		d := &s.Disks[i]
+		if d.Emptying || len(on) > 0 && !on.Has(d.ID) {
+			continue
+		}
+		all = append(all, d)
+		if n := s.Node(d.Node); n != nil && n.Draining {
+			continue
+		}
+		switch d.State {
+		case "ok":
+			available, placeable = append(available, d), append(placeable, d)
+		case "unreachable":
+			placeable = append(placeable, d)
+		}
+	}
+	if len(available) == 0 {
+		return raid.Layout{}, "", refuseNoSpace(
+			"add one with clade disk add PATH, or see in clade status why the others are not in use",
+			"no disk is available for a new volume")
+	}
+	countBy, domain := membership.DomainNode, membership.FailureDomain("")
+	nodes, machines := countDomains(s, all, membership.DomainNode), countDomains(s, all, membership.DomainMachine)
+	switch {
+	case nodes == 1 && len(all) > 1:
+		countBy, domain = membership.DomainDisk, membership.DomainDisk
+	case byMachine && machines > 1:
+		countBy = membership.DomainMachine
+	case nodes > 1 && machines == 1 && len(s.Machines) > 1:
+		domain = membership.DomainNode
+	}
+	layout, usable := DefaultLayout(countDomains(s, all, countBy)), countDomains(s, available, countBy)
+	if usable >= layout.K && countDomains(s, placeable, countBy) >= layout.Width() {
+		return layout, domain, nil
+	}
+	weaker := DefaultLayout(usable)
+	next := fmt.Sprintf("wait until they are back (see clade status), or choose a narrower layout "+
+		"with --layout %d+%d", weaker.K, weaker.M)
+	if weaker.M == 0 {
+		next += " (no redundancy)"
+	}
+	return raid.Layout{}, "", refuseNoSpace(next,
+		"the default layout %d+%d needs %d %ss, but only %d can take data now: the rest are down or drained",
+		layout.K, layout.M, layout.Width(), countBy, usable)
+}
+
+// countDomains counts the failure domains that the disks belong to.
+func countDomains(s *Status, disks []*DiskStatus, domain membership.FailureDomain) int {
+	seen := map[any]bool{}
+	for _, d := range disks {
+		switch domain {
+		case membership.DomainMachine:
+			seen[s.MachineOf(d.Node)] = true
+		case membership.DomainNode:
+			seen[d.Node] = true
+		default:
+			seen[d.ID] = true
+		}
+	}
+	return len(seen)
+}
+
+func refuseNoSpace(next, format string, args ...any) error {
+	return refusal.WithCode(refusal.NoRoom, refusal.New(next, format, args...))
+}

@@ -1,0 +1,18 @@
+// Package cluster has no code. Its directories make up a node, and each imports only from the
+// floors below it. integration/tidy enforces that.
+//
+//	7  client    the public Go client of the admin API
+//	6  admin     the HTTP server: admin API, management logic, web UI
+//	5  daemon    the running node: drives core with sockets, disks and clocks
+//	4  remote    replication to other clusters
+//	4  setup     creating, joining and recovering a cluster
+//	3  snapcopy  sending, receiving and copying snapshots
+//	3  local     this machine: configuration, data directory, keys, guardian
+//	2  mesh      encrypted connections between the nodes of a cluster
+//	1  core      all decisions of a node, as pure state machines
+//	0  api       the public types of the admin API
+//	0  refusal   errors that name a cause and the next command
+//
+// Start with core, which holds the rules, and then daemon, which carries them out.
+// docs/dev/architecture.md traces a write, a command and a replication transfer through the floors.
+package cluster

@@ -1,0 +1,139 @@
+package tidy
+
+import (
+	"go/ast"
+	"go/token"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// A floor is a directory with everything below it. Its packages may import each other, and those
+// of the directories that it names.
+type floor struct{ dir, imports string }
+
+// base is what every directory of cluster may import.
+const base = "aoe raid store membership cluster/api cluster/refusal "
+
+// floors lists the tree from the bottom up. The longest matching directory applies to a package.
+var floors = []floor{
+	{"aoe", ""},
+	{"raid", ""},
+	{"store", "raid"},
+	{"membership", "aoe raid"},
+	{"cluster/api", ""},
+	{"cluster/refusal", "membership"},
+	{"cluster/core", base},
+	{"cluster/mesh", base + "cluster/core"},
+	{"cluster/local", base + "cluster/core cluster/mesh"},
+	{"cluster/snapcopy", base + "cluster/core"},
+	{"cluster/setup", base + "cluster/core cluster/mesh cluster/local"},
+	{"cluster/remote", base + "cluster/core cluster/local cluster/snapcopy"},
+	{"cluster/daemon", base + "cluster/core cluster/mesh cluster/local cluster/snapcopy cluster/remote"},
+	{"cluster/admin", base + "cluster/core cluster/local cluster/snapcopy cluster/remote cluster/daemon"},
+	{"cluster/client", base + "cluster/core cluster/admin/service cluster/admin/token"},
+	{"cluster", ""},
+	{"integration", "aoe raid store membership cluster"},
+	{"cmd", "aoe raid store membership cluster integration"},
+}
+
+const clusterDirectoriesMax = 12
+
+func within(name, dir string) bool { return name == dir || strings.HasPrefix(name, dir+"/") }
+
+// floorOf returns the index of a package's floor, or -1.
+func floorOf(name string) int {
+	return slices.IndexFunc(floors, func(f floor) bool { return within(name, f.dir) })
+}
+
+func mayImport(from, to string) bool {
+	const anyone = "raid/backoff" // it imports nothing
+	i := floorOf(from)
+	if i < 0 {
+		return false
+	}
+	named := func(dir string) bool { return within(to, dir) }
+	return to == anyone || floorOf(to) == i || slices.ContainsFunc(strings.Fields(floors[i].imports), named)
+}
+
+// isPure reports whether a package does no I/O: time, randomness and bytes enter as inputs, and
+// effects leave as values. Helpers for tests are exempt.
+func isPure(name string) bool {
+	if strings.HasSuffix(name, "test") {
+		return false
+	}
+	dirs := []string{"raid", "membership", "cluster/api", "cluster/refusal", "cluster/core"}
+	return name == "aoe" || slices.ContainsFunc(dirs, func(dir string) bool { return within(name, dir) })
+}
+
+var impure = strings.Fields("os net syscall time log log/slog math/rand math/rand/v2 crypto/rand sync sync/atomic " +
+	"golang.org/x/sys/unix context")
+
+func TestImportsFollowTheFloors(t *testing.T) {
+	for _, p := range packages(t) {
+		for _, imported := range p.Imports {
+			ours, isOurs := strings.CutPrefix(imported, module+"/")
+			if isOurs && !mayImport(p.name(), ours) {
+				t.Errorf("%s imports %s, which its floor does not allow", p.name(), ours)
+			}
+			// The disk policy uses the types and errors of store, but opens no disk.
+			doesIO := slices.Contains(impure, imported) || isOurs && !isPure(ours) && ours != "store"
+			if isPure(p.name()) && doesIO {
+				t.Errorf("%s is pure and imports %s", p.name(), imported)
+			}
+		}
+	}
+}
+
+func TestFloorsNeverLeadUp(t *testing.T) {
+	for i, f := range floors {
+		for dir := range strings.FieldsSeq(f.imports) {
+			if below := floorOf(dir); below < 0 || below >= i {
+				t.Errorf("%s may import %s, which is not below it", f.dir, dir)
+			}
+		}
+	}
+	for _, up := range [][2]string{
+		{"cluster/core/report", "cluster/daemon"}, {"cluster/remote", "cluster/setup"}, {"aoe/link", "raid"},
+		{"cluster/client", "cluster/admin"}, {"cluster/new", "raid"},
+	} {
+		if mayImport(up[0], up[1]) {
+			t.Errorf("%s may import %s", up[0], up[1])
+		}
+	}
+}
+
+func TestClusterHoldsOnlyFloors(t *testing.T) {
+	entries, err := os.ReadDir("../../cluster")
+	if err != nil {
+		t.Fatal(err)
+	}
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return e.Name() == "doc.go" })
+	if len(entries) > clusterDirectoriesMax {
+		t.Errorf("cluster has %d directories, the limit is %d", len(entries), clusterDirectoriesMax)
+	}
+	for _, e := range entries {
+		if name := path.Join("cluster", e.Name()); floors[floorOf(name)].dir != name {
+			t.Errorf("%s is not a floor: move it into one, or add it to floors", name)
+		}
+	}
+}
+
+func TestPureCodeStartsNothing(t *testing.T) {
+	for _, p := range packages(t) {
+		if !isPure(p.name()) {
+			continue
+		}
+		eachFile(t, p, func(fset *token.FileSet, file *ast.File, _ []byte) {
+			ast.Inspect(file, func(n ast.Node) bool {
+				switch n := n.(type) {
+				case *ast.GoStmt, *ast.SelectStmt, *ast.ChanType, *ast.SendStmt:
+					t.Errorf("%s: a pure package has no goroutine and no channel", fset.Position(n.Pos()))
+				}
+				return true
+			})
+		})
+	}
+}
