@@ -21,6 +21,7 @@ linters:
         leaves:
           list-mode: lax
           files: ["**/aoe/*.go", "**/raid/*.go", "!$test"]
+          allow: [clade/raid/rule]
           deny:
             - {pkg: clade, desc: "aoe and raid are leaves"}
         pure:

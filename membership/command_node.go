@@ -7,6 +7,7 @@ import (
 
 	"clade/aoe"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // NodeInfo is what a node reports about itself when it joins, and at each start.
@@ -141,7 +142,7 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 		if err := s.admits(c); err != nil {
 			return Result{Err: err}
 		}
-		s.Invites = slices.DeleteFunc(slices.Clone(s.Invites), func(i Invite) bool { return i.Secret == c.Secret && !mutated("TOKEN_TWICE") })
+		s.Invites = slices.DeleteFunc(slices.Clone(s.Invites), func(i Invite) bool { return i.Secret == c.Secret && !rule.Off("TOKEN_TWICE") })
 	}
 	id := s.NextNode
 	s.NextNode++
@@ -250,7 +251,7 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 		return void("node %d: %w", c.Node, ErrNotFound)
 	case n.Term != c.Term:
 		return Result{Node: n.ID, Term: n.Term, Err: fmt.Errorf("node %q is at term %d, not %d: %w", n.Name, n.Term, c.Term, ErrTerm)}
-	case n.Held && !c.Proof && !mutated("BOOT_NO_PROOF"):
+	case n.Held && !c.Proof && !rule.Off("BOOT_NO_PROOF"):
 		return Result{Node: n.ID, Term: n.Term, Err: fmt.Errorf("node %q, term %d: %w and there is no proof that its holder died", n.Name, n.Term, ErrHeld)}
 	case c.Info.MaxFeature < s.FeatureLevel:
 		return void("the cluster runs at %w %d, the binary of node %q supports only %d",
@@ -264,7 +265,7 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 			return void("cluster address %s is %w by node %q", o.Addr, ErrExists, o.Name)
 		}
 	}
-	if !c.Proof || !mutated("C3") {
+	if !c.Proof || !rule.Off("C3") {
 		n.Term++
 	}
 	n.Held = true

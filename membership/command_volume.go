@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Delete deletes a volume. It has Takeover's guard, so that no former owner can still serve the volume from its cache (B: C29).
@@ -25,10 +26,10 @@ func (c *Delete) apply(s *State, h Header) Result {
 	if c.Ver != v.Data.Ver {
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
 	}
-	if s.OwnerLives(v.Data) && !mutated("DELETE_LIVE") {
+	if s.OwnerLives(v.Data) && !rule.Off("DELETE_LIVE") {
 		return void("volume %q is served by node %d: %w; release it first", v.Name, v.Data.Owner, ErrOwned)
 	}
-	if err := c.CheckClones(s); err != nil && !mutated("PARENT_DELETE") {
+	if err := c.CheckClones(s); err != nil && !rule.Off("PARENT_DELETE") {
 		return Result{Err: err}
 	}
 	i, _ := s.volumeIndex(c.Vol)
@@ -70,7 +71,7 @@ func (c *Takeover) apply(s *State, h Header) Result {
 		return void("node %q is at term %d (held: %t), not %d: %w", n.Name, n.Term, n.Held, c.Term, ErrTerm)
 	case v.Resting():
 		return void("volume %q is switched off: %w", v.Name, ErrInUse)
-	case s.OwnerLives(v.Data) && !mutated("TAKEOVER_LIVE"):
+	case s.OwnerLives(v.Data) && !rule.Off("TAKEOVER_LIVE"):
 		return void("volume %q is served by node %d: %w", v.Name, v.Data.Owner, ErrOwned)
 	}
 	w := *v
@@ -111,7 +112,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 		return void("volume %q: %s: %w", v.Name, c.Kind, ErrFeature)
 	}
 	cmd := c.VolumeCommand
-	if cmd.Kind == raid.CmdStale && mutated("STALE_NO_CAS") || cmd.Kind == raid.CmdInSync && mutated("INSYNC_NO_CAS") {
+	if cmd.Kind == raid.CmdStale && rule.Off("STALE_NO_CAS") || cmd.Kind == raid.CmdInSync && rule.Off("INSYNC_NO_CAS") {
 		cmd.Epoch, cmd.Ver = v.Data.Epoch, v.Data.Ver
 	}
 	d, err := v.Data.Apply(cmd)

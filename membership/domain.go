@@ -6,6 +6,7 @@ import (
 
 	"clade/membership/placement"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // A volume's failure domain is a guarantee about all its extents: no two shards of an extent are in
@@ -27,7 +28,7 @@ func (d FailureDomain) Kind() placement.Domain { return placement.Domain(d) }
 // of returns the node that represents the failure domain of node n. The disks of all nodes with the
 // same result are in one domain.
 func (d FailureDomain) of(s *State, n raid.NodeID) raid.NodeID {
-	if d == DomainMachine && !mutated("N1") {
+	if d == DomainMachine && !rule.Off("N1") {
 		return Machines(s.Nodes).Of(n)
 	}
 	return n
@@ -38,7 +39,7 @@ func (d FailureDomain) Joins(s *State, a, b raid.NodeID) bool {
 	switch {
 	case d == DomainDisk:
 		return false
-	case d == DomainMachine && a != b && !mutated("N1"):
+	case d == DomainMachine && a != b && !rule.Off("N1"):
 		return s.Node(a).Beside(s.Node(b))
 	}
 	return a == b

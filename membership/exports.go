@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // errStale says that an ExportSnapshot was built for an older state. The owner proposes it again.
@@ -78,7 +79,7 @@ func (c *ExportSnapshot) check(s *State) error {
 	switch {
 	case err != nil:
 		return err
-	case c.ID != s.NextVolume && !mutated("SHOW_LATE"):
+	case c.ID != s.NextVolume && !rule.Off("SHOW_LATE"):
 		return fmt.Errorf("snapshot %q: %w", c.Name, errStale)
 	case c.Slot > MaxSlot:
 		return fmt.Errorf("slot %d, at most %d: %w", c.Slot, MaxSlot, ErrInvalid)

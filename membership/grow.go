@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // A volume grows in two steps, so that no disk has to find out by itself that a shard is missing (B: C27). Grow plans the new extents. Every disk
@@ -67,7 +68,7 @@ func (v *Volume) Waits() raid.DiskSet {
 // be taken for one that has missed everything.
 func (v *Volume) Grows() bool {
 	g := v.Growth
-	if g == nil || v.Data.Unsure && !mutated("GROW_UNSURE") || len(v.Waits()) > 0 && !mutated("C27_GROW") {
+	if g == nil || v.Data.Unsure && !rule.Off("GROW_UNSURE") || len(v.Waits()) > 0 && !rule.Off("C27_GROW") {
 		return false
 	}
 	return v.GrowsOn(g.Disks)
@@ -104,7 +105,7 @@ func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 			v.dropParts(d)
 		}
 	}
-	if !v.Grows() || s.Has(CapRecovery) && !v.GrowsOn(s.Working()) && !mutated("GROW_MISSING") {
+	if !v.Grows() || s.Has(CapRecovery) && !v.GrowsOn(s.Working()) && !rule.Off("GROW_MISSING") {
 		return d
 	}
 	v.takeIn(d, came)
@@ -120,7 +121,7 @@ func (v *Volume) takeIn(d *raid.Volume, came raid.Epoch) {
 		if m := d.Member(disk); m == nil {
 			d.Members = append(d.Members, raid.Member{Disk: disk, InSync: true, Came: came})
 			slices.SortFunc(d.Members, byDisk)
-		} else if !g.Made.Has(disk) && g.Mapped && came != 0 && !mutated("LATE") {
+		} else if !g.Made.Has(disk) && g.Mapped && came != 0 && !rule.Off("LATE") {
 			late = append(late, disk)
 		} else if !g.Made.Has(disk) {
 			m.Stale = 0
@@ -149,7 +150,7 @@ func (v *Volume) growing(s *State, sizeBytes uint64, extents []raid.Extent, mapp
 		w.Pool, p.Shrink = &p, nil
 	}
 	w.Growth = &Growth{SizeBytes: sizeBytes, Gen: w.Data.Ver, Extents: extents, Disks: disksOf(extents), Mapped: mapped}
-	if mapped && !mutated("POOL_UNCOPIED") {
+	if mapped && !rule.Off("POOL_UNCOPIED") {
 		w.Growth.Index = s.Applied
 	}
 	return &w

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // The shards of a volume migrate in batches, so that only a few of them at a time need space for a
@@ -213,7 +214,7 @@ func (m ShardMove) Check(s *State, v *Volume) (position int, err error) {
 // apart returns an error if the migrated shard would share a disk or a failure domain with another
 // shard of its extent.
 func (m ShardMove) apart(s *State, v *Volume, node raid.NodeID) error {
-	if mutated("TWIN_APART") {
+	if rule.Off("TWIN_APART") {
 		return nil
 	}
 	for _, p := range v.Data.Extents[m.Extent].Shards {
@@ -237,7 +238,7 @@ func (v *Volume) Frozen() bool {
 // Destinations returns the volume's destination shards, including planned ones. They take space,
 // and their disks count as used.
 func (v *Volume) Destinations() []raid.Twin {
-	if v.Planned == nil || mutated("TWIN_USES") {
+	if v.Planned == nil || rule.Off("TWIN_USES") {
 		return v.Data.Twins
 	}
 	return slices.Concat(v.Data.Twins, v.Planned.Shards)
@@ -271,7 +272,7 @@ func (v *Volume) migrationStarts(s *State) bool {
 // hands the volume off to itself.
 func (v *Volume) ReadyForCutover(s *State) bool {
 	d := v.Data
-	if (!d.Full() && !mutated("SWAP_EARLY")) || len(d.Twins) == 0 || d.Swapped || v.Dropped || v.Frozen() {
+	if (!d.Full() && !rule.Off("SWAP_EARLY")) || len(d.Twins) == 0 || d.Swapped || v.Dropped || v.Frozen() {
 		return false
 	}
 	if d.Recodes() && (!d.Exchangeable() || !v.layoutReady()) {
@@ -301,7 +302,7 @@ func (v *Volume) advanceMigration(s *State, d *raid.Volume, handed bool) {
 		v.undoCutover(d)
 		return
 	}
-	if (handed || mutated("SWAP_TAKEOVER")) && v.ReadyForCutover(s) {
+	if (handed || rule.Off("SWAP_TAKEOVER")) && v.ReadyForCutover(s) {
 		d.Exchange()
 		return
 	}
@@ -324,7 +325,7 @@ func (v *Volume) advanceMigration(s *State, d *raid.Volume, handed bool) {
 
 // undoCutover restores the source shards after a cutover whose epoch never became active.
 func (v *Volume) undoCutover(d *raid.Volume) {
-	if !mutated("SWAP_STAYS") {
+	if !rule.Off("SWAP_STAYS") {
 		d.Exchange()
 		v.Retries = min(v.Retries, 1<<7) + 1
 	}
@@ -334,7 +335,7 @@ func (v *Volume) undoCutover(d *raid.Volume) {
 // leader uses the shards' locations to decide which node can serve a volume.
 func (s *State) undoOrphanedCutovers() {
 	for _, v := range slices.Clone(s.Volumes) {
-		if !v.Data.Swapped || s.OwnerLives(v.Data) || mutated("SWAP_ORPHANED") {
+		if !v.Data.Swapped || s.OwnerLives(v.Data) || rule.Off("SWAP_ORPHANED") {
 			continue
 		}
 		w := *v

@@ -7,12 +7,8 @@ import (
 
 	"clade/integration/rules"
 	"clade/raid"
+	"clade/raid/rule"
 )
-
-func init() {
-	Mutation = rules.Off()
-	raid.Mutate(rules.Off())
-}
 
 // TestMutationsOfTables runs the test of a rule once more with the rule switched off: it must fail.
 func TestMutationsOfTables(t *testing.T) {
@@ -69,7 +65,7 @@ func TestMutationsOfTables(t *testing.T) {
 
 // A guard that is switched off lets a command through that the tables say is void.
 func TestGuardMutationsAreCaught(t *testing.T) {
-	defer func() { Mutation = "" }()
+	defer rule.SwitchOff("")
 	for name, cmd := range map[string]Body{
 		"BOOT_NO_PROOF":  &NodeBoot{Node: 1, Term: 1, Info: testInfo(1)},
 		"TAKEOVER_LIVE":  &Takeover{Vol: 1, Epoch: 1, Next: 2, Node: 2, Term: 1},
@@ -83,7 +79,7 @@ func TestGuardMutationsAreCaught(t *testing.T) {
 			m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdStale, Vol: 1, Epoch: 1, Ver: 2, Disk: 2}))
 			m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdStale, Vol: 1, Epoch: 1, Ver: 3, Disk: 2}))
 		}
-		Mutation = name
+		rule.SwitchOff(name)
 		if r := m.apply(1, cmd); r.OK() != (name != "nothing at all") {
 			t.Errorf("%s: %v", name, r.Err)
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Before a recovery, the cluster may have created or grown volumes that only missing disks know
@@ -73,10 +74,10 @@ func (v *Volume) skipGrowths(old *raid.Volume, found raid.Found) {
 	known := old.Epoch
 	// A later epoch may have become active after a cutover. Then only the destination disks have
 	// its writes.
-	if old.Full() && !mutated("TWINS_SERVED") {
+	if old.Full() && !rule.Off("TWINS_SERVED") {
 		known = old.LastActive
 	}
-	if !mutated("REFOUND_GROWTH") {
+	if !rule.Off("REFOUND_GROWTH") {
 		v.Unknown = append(slices.Clip(v.Unknown),
 			UnknownGrowth{From: max(old.Ver, found.Gen) + 1, End: v.Data.Ver + 1, Epoch: known})
 	}
@@ -125,7 +126,7 @@ func (v *Volume) Stray(d raid.DiskID, h *raid.Holding) bool {
 	n := len(v.Unknown)
 	if n == 0 || v.Data.Member(d) != nil || h.Start == 0 || h.Gen == 0 || h.Start > v.Data.Epoch ||
 		h.Gen >= v.Unknown[n-1].End ||
-		mutated("STRAY_GROWTH") {
+		rule.Off("STRAY_GROWTH") {
 		return false
 	}
 	first := slices.IndexFunc(v.Unknown, func(u UnknownGrowth) bool { return h.Gen < u.End })

@@ -6,6 +6,7 @@ import (
 
 	"clade/membership/placement"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Parity can be added to a volume online. The first parity shards of a row do not depend on how
@@ -142,11 +143,11 @@ func (r *Migration) addParity(d *raid.Volume, came raid.Epoch) {
 		x.Shards = append(slices.Clip(x.Shards), t.Placement)
 	}
 	for _, disk := range r.Disks() {
-		d.Members = append(d.Members, raid.Member{Disk: disk, InSync: mutated("PARITY_IN_SYNC"), Came: came})
+		d.Members = append(d.Members, raid.Member{Disk: disk, InSync: rule.Off("PARITY_IN_SYNC"), Came: came})
 	}
 	slices.SortFunc(d.Members, byDisk)
 	d.Extents, d.Unrotated, d.Layout.M = extents, d.Unrotated+r.Parity-d.Layout.M, r.Parity
-	if !mutated("PARITY_UNTOLD") { // as after a cutover: an older state must not serve the volume
+	if !rule.Off("PARITY_UNTOLD") { // as after a cutover: an older state must not serve the volume
 		d.Moved = r.Gen
 	}
 }

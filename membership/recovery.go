@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Recovery is the input of a cluster's recovery, besides its metadata.
@@ -97,7 +98,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	if out.Has(CapRecoveryIndex) {
 		out.Founded = s.Applied
 	}
-	if out.Nodes = nil; mutated("REFOUND_NODES") {
+	if out.Nodes = nil; rule.Off("REFOUND_NODES") {
 		out.NextNode = 1
 	}
 	for _, n := range f.Nodes { // with new ids, because terms and votes of the old ones may be in flight
@@ -109,7 +110,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	out.Replication = s.Replication.recovered()
 	out.Voters = Voters{Cur: []raid.NodeID{out.Nodes[0].ID}, LV: s.Voters.LV + 1}
 	out.recoverDisks(f, f.listedDisks(s))
-	if !mutated("REFOUND_VOLUMES") {
+	if !rule.Off("REFOUND_VOLUMES") {
 		out.skipVolumes(s, f)
 	}
 	for i, v := range out.Volumes {
@@ -134,7 +135,7 @@ func (s *State) ancestorsWith(f *Recovery) []UUID {
 	out := slices.Clone(s.Ancestors)
 	for _, d := range f.Disks {
 		if s.DiskUUID(d.UUID) != nil && d.Cluster != (UUID{}) && d.Cluster != s.Cluster &&
-			!slices.Contains(out, d.Cluster) && !mutated("RECOVER_LABELS") {
+			!slices.Contains(out, d.Cluster) && !rule.Off("RECOVER_LABELS") {
 			out = append(out, d.Cluster)
 		}
 	}
@@ -151,7 +152,7 @@ func (s *State) recoverDisks(f *Recovery, named raid.DiskSet) {
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		x := f.disk(d.UUID)
-		if x != nil && !mutated("RECOVER_LABELS") {
+		if x != nil && !rule.Off("RECOVER_LABELS") {
 			d.AttachGen = max(d.AttachGen, x.Gen)
 		}
 		if d.AttachGen++; x != nil {
@@ -234,7 +235,7 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 		out.Loss = LossMoved // whichever disks were found: a newer state is missing
 	case !d.EveryExtentKeeps(in.And(whole)):
 		out.Loss = LossData
-	case len(out.Missing) > 0 && d.MayGoOn(out.Missing) && !mutated("RECOVER_ALONE"):
+	case len(out.Missing) > 0 && d.MayGoOn(out.Missing) && !rule.Off("RECOVER_ALONE"):
 		out.Loss = LossNewer
 	case found.Roster != nil && found.Roster.Epoch > d.LastActive && d.Elsewhere(found.Roster.Places):
 		out.Loss = LossMoved
@@ -243,7 +244,7 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 			// otherwise they are empty parts of its pool
 			out.Loss = LossGrowth
 		}
-	case found.Roster != nil && len(found.Roster.In.Minus(d.Disks())) > 0 && !mutated("RECOVER_GROWN"):
+	case found.Roster != nil && len(found.Roster.In.Minus(d.Disks())) > 0 && !rule.Off("RECOVER_GROWN"):
 		// it has grown onto those disks
 		out.Loss = LossGrowth
 	case found.Gen > d.Ver && (found.Roster == nil || found.Roster.Epoch > d.Epoch): // a growth begins an epoch

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // A cluster that has permanently lost a majority of its logs is recovered from the newest state
@@ -55,7 +56,7 @@ func Choose(sources []Source) (*Chosen, error) {
 			log = x
 		}
 	}
-	if log == nil || saved != nil && !log.Log.holds(saved.Copy.Index, saved.Copy.Term) && !mutated("RECOVER_OLD_LOG") {
+	if log == nil || saved != nil && !log.Log.holds(saved.Copy.Index, saved.Copy.Term) && !rule.Off("RECOVER_OLD_LOG") {
 		why := "no Raft log is left, and no other backup is newer"
 		if log != nil {
 			why = "newer than all Raft logs that are left"
@@ -80,7 +81,7 @@ func Choose(sources []Source) (*Chosen, error) {
 func (c *Chosen) HasQuorum(sources []Source) (logs int, lives bool) {
 	have, newest := map[raid.NodeID]bool{}, false
 	for _, x := range sources {
-		if x.Log != nil && (x.Cluster == c.Copy.State.ID() || mutated("RECOVER_LIVING")) {
+		if x.Log != nil && (x.Cluster == c.Copy.State.ID() || rule.Off("RECOVER_LIVING")) {
 			have[x.Node] = true
 			newest = newest || x.Where == c.Where
 		}
@@ -133,7 +134,7 @@ func newestRecovery(found []Source) (out []Source, err error) {
 	s := newest.Copy.State
 	for _, x := range found {
 		o := x.Copy.State
-		if o.ID() == s.ID() || mutated("RECOVER_FORMER") {
+		if o.ID() == s.ID() || rule.Off("RECOVER_FORMER") {
 			out = append(out, x)
 		} else if !s.Was(o.ID()) {
 			id, other := s.ID(), o.ID()
@@ -163,7 +164,7 @@ func checkDrill(found []Source, newest Source) error {
 			e.Former, later = append(e.Former, x), max(later, c.WallMs)
 		}
 	}
-	if last == 0 || later <= last || mutated("RECOVER_DRILL") {
+	if last == 0 || later <= last || rule.Off("RECOVER_DRILL") {
 		return nil
 	}
 	return e

@@ -7,6 +7,7 @@ import (
 
 	"clade/aoe"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Limits of the replicated state. They bound memory and the length of a snapshot, whatever is proposed.
@@ -194,7 +195,7 @@ func (v Voters) Majority(yes func(raid.NodeID) bool) bool {
 	if !majority(v.Cur, yes) {
 		return false
 	}
-	if !v.Joint() || mutated("NOT_JOINT") {
+	if !v.Joint() || rule.Off("NOT_JOINT") {
 		return true
 	}
 	return majority(v.Prev, yes)

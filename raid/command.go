@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"clade/raid/rule"
 )
 
 // CommandKind names the commands that a volume's owner proposes (A.1).
@@ -84,7 +86,7 @@ var (
 // Apply returns the volume after c, or why c has no effect; v itself never changes. It implements the guards and effects of A.1 for the commands of
 // an owner. It is total: every c gets a result, however malformed.
 func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
-	if c.Epoch != v.Epoch && !(mutated("STALE_NO_CAS") && c.Kind == CmdStale) {
+	if c.Epoch != v.Epoch && !(rule.Off("STALE_NO_CAS") && c.Kind == CmdStale) {
 		return nil, ErrEpoch
 	}
 	if c.Kind == CmdRelease {
@@ -92,7 +94,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 		n.Released = c.Epoch
 		return n, nil
 	}
-	if c.Ver != v.Ver && !(mutated("STALE_NO_CAS") && c.Kind == CmdStale) && !(mutated("INSYNC_NO_CAS") && c.Kind == CmdInSync) {
+	if c.Ver != v.Ver && !(rule.Off("STALE_NO_CAS") && c.Kind == CmdStale) && !(rule.Off("INSYNC_NO_CAS") && c.Kind == CmdInSync) {
 		return nil, ErrVersion
 	}
 	switch c.Kind {
@@ -171,7 +173,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 			if m.InSync || m.Stale == 0 {
 				m.Stale = c.C0
 			}
-			if m.InSync = false; z.Has(m.Disk) || v.GoneForGood.Has(m.Disk) && !mutated("FORCE_RETURN") { // a liar may lack data below C0 (B: C32)
+			if m.InSync = false; z.Has(m.Disk) || v.GoneForGood.Has(m.Disk) && !rule.Off("FORCE_RETURN") { // a liar may lack data below C0 (B: C32)
 				m.Stale = 0
 			}
 		}
@@ -181,7 +183,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 	case !v.Unsure:
 		n.voidSkipped(begun, c.Epoch, c.End)
 		n.closeEpochs(c.Epoch, c.End)
-	case mutated("VOID"):
+	case rule.Off("VOID"):
 		n.closeEpochs(c.Epoch, c.End)
 	default:
 		n.forgetEpochs(begun, c.Epoch, c.End)
@@ -190,7 +192,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 	if n.Swapped {
 		n.moved()
 	}
-	if n.Recodes() && (v.Unsure || v.Forced || n.Short()) && !mutated("RECODE_UNSURE") { // Raft may have forgotten what disks have missed
+	if n.Recodes() && (v.Unsure || v.Forced || n.Short()) && !rule.Off("RECODE_UNSURE") { // Raft may have forgotten what disks have missed
 		n.Copied, n.Recoding.Had = 0, 0
 	}
 	if n.Short() {

@@ -1,6 +1,10 @@
 package raid
 
-import "slices"
+import (
+	"slices"
+
+	"clade/raid/rule"
+)
 
 // When Raft's state was lost (A.4 Unsure), a volume continues with the contents of the disks in F. Other disks may have been used in epochs that F
 // does not know: after a takeover that was forgotten, or for writes that an operator has given up. Such epochs are void. In the history they end at
@@ -17,7 +21,7 @@ const apartEpochs = 1 << 10
 // Otherwise these disks could take the new owner for their last one, or have newer rosters than the disks in use. founding is a number that differs
 // between foundings, so that disks of a lost founding have started other epochs.
 func (v *Volume) SkipEpochs(founding uint16) {
-	if !mutated("REFOUND_EPOCH") {
+	if !rule.Off("REFOUND_EPOCH") {
 		v.Epoch += skippedEpochs + Epoch(founding%1024)*apartEpochs
 	}
 }
@@ -29,7 +33,7 @@ func (v *Volume) NextEpoch(fenced Epoch) Epoch {
 	switch {
 	case fenced <= v.Epoch:
 		return v.Epoch + 1
-	case mutated("NEXT_EPOCH"):
+	case rule.Off("NEXT_EPOCH"):
 		return fenced + 1
 	}
 	return fenced + 2
@@ -73,7 +77,7 @@ func (v *Volume) forgetEpochs(begun []Epoch, e Epoch, end Seq) {
 // started any of them. But Raft may have forgotten such an epoch, or a cluster that is now lost may have been founded from the disk. begun is empty
 // below feature level 7.
 func (v *Volume) voidSkipped(begun []Epoch, e Epoch, end Seq) {
-	if len(begun) == 0 || e < v.LastActive+2 || mutated("VOID_SKIPPED") {
+	if len(begun) == 0 || e < v.LastActive+2 || rule.Off("VOID_SKIPPED") {
 		return
 	}
 	v.closeEpochs(v.LastActive+1, end)

@@ -1,6 +1,10 @@
 package raid
 
-import "cmp"
+import (
+	"cmp"
+
+	"clade/raid/rule"
+)
 
 // Roster is a disk's copy of its volume's in-sync set: the list that the owner sent in Epoch of disks with every acknowledged write. Normally
 // Raft decides this. Rosters are used when Raft's log is lost or comes from a backup (A.4 Unsure).
@@ -42,7 +46,7 @@ func (r *Roster) Compare(s *Roster) int {
 		return 1
 	}
 	lists, steps := cmp.Compare(r.list(), s.list()), cmp.Compare(r.Steps(), s.Steps())
-	if mutated("STEPS_OUTRANK") {
+	if rule.Off("STEPS_OUTRANK") {
 		lists, steps = steps, lists
 	}
 	return cmp.Or(cmp.Compare(r.Epoch, s.Epoch), lists, steps)
@@ -63,14 +67,14 @@ func (r *Roster) NextStep() uint64 { return r.list()<<32 | (r.Steps() + 1) }
 // step only when all disks of W have the last one. The disk was restored from an old copy, and no record may be left that shows it.
 func (r *Roster) Outdated(d DiskID, newest *Roster) bool {
 	return r != nil && newest != nil && r.Epoch == newest.Epoch && newest.In.Has(d) &&
-		newest.Steps() >= r.Steps()+2 && !mutated("OLD_COPY")
+		newest.Steps() >= r.Steps()+2 && !rule.Off("OLD_COPY")
 }
 
 // Forgotten reports whether disk d was in sync when an epoch began of which Raft knows nothing: Raft has last listed it in epoch since. That epoch is forgotten, and
 // another one may have its number. What the disk was given there may have changed any region. Later lists of an epoch do not count: they name a disk shortly
 // before Raft lists it.
 func (r *Roster) Forgotten(d DiskID, since Epoch) bool {
-	return r != nil && r.list() == 1 && r.Epoch > since && r.In.Has(d) && !mutated("SAME_EPOCH")
+	return r != nil && r.list() == 1 && r.Epoch > since && r.In.Has(d) && !rule.Off("SAME_EPOCH")
 }
 
 // Found is what the disks know about a volume when its cluster is founded anew. Every readable disk counts, in sync or not.
@@ -97,13 +101,13 @@ func (v *Volume) Refound(f Found) *Volume {
 	n := v.Clone()
 	n.Unsure, n.Forced, n.Active = true, f.Accepted, false
 	n.Owner, n.OwnerTerm, n.Released = 0, 0, 0
-	if !mutated("REFOUND_EPOCH") {
+	if !rule.Off("REFOUND_EPOCH") {
 		n.Epoch = max(n.Epoch, f.Fence) + skippedEpochs*Epoch(f.Lost) // a disk of a lost founding must not seem to be of a later one
 	}
-	if n.Ver++; !mutated("REFOUND_GEN") {
+	if n.Ver++; !rule.Off("REFOUND_GEN") {
 		n.Ver = max(n.Ver, f.Gen+1) + skippedVersions*uint64(1+f.Lost) // each of them began after the same gap
 	}
-	if f.Roster == nil || mutated("REFOUND_SINCE") {
+	if f.Roster == nil || rule.Off("REFOUND_SINCE") {
 		return n
 	}
 	for _, d := range f.Roster.In {
@@ -126,7 +130,7 @@ type Places struct {
 // Places returns the places of an active volume.
 func (v *Volume) Places() Places {
 	p := Places{Extents: uint32(len(v.Extents)), Moved: v.Moved, Pooled: v.Pooled}
-	if !mutated("PLACES_MOVING") {
+	if !rule.Off("PLACES_MOVING") {
 		p.Moving = NewestGen(v.Twins)
 	}
 	return p
@@ -137,7 +141,7 @@ func (v *Volume) MayGoOn(disks DiskSet) bool {
 	if v.EveryExtentKeeps(disks) {
 		return true
 	}
-	if !v.Exchangeable() || mutated("TWINS_ALONE") {
+	if !v.Exchangeable() || rule.Off("TWINS_ALONE") {
 		return false
 	}
 	n := v.Clone()
@@ -150,14 +154,14 @@ func (v *Volume) MayGoOn(disks DiskSet) bool {
 // unknown do not count.
 func (v *Volume) Elsewhere(p Places) bool {
 	now := v.Places()
-	return p.Extents > 0 && (p.Moved != now.Moved || p.Moving != now.Moving && !v.Forced) && !mutated("PLACES_OLD") || v.LacksPool(p)
+	return p.Extents > 0 && (p.Moved != now.Moved || p.Moving != now.Moving && !v.Forced) && !rule.Off("PLACES_OLD") || v.LacksPool(p)
 }
 
 // LacksPool reports whether the disks' rosters say that the volume has extents for a block map that
 // its state does not know. Any block may lie there by now. Without them the volume would show a mix
 // of old and new data, so it is not served at all. Nor is it if it has given such extents back.
 func (v *Volume) LacksPool(p Places) bool {
-	return p.Extents > 0 && (p.Pooled != v.Pooled || v.Pooled != 0 && int(p.Extents) < len(v.Extents)) && !mutated("V14")
+	return p.Extents > 0 && (p.Pooled != v.Pooled || v.Pooled != 0 && int(p.Extents) < len(v.Extents)) && !rule.Off("V14")
 }
 
 // PlacesAfter returns the places in the roster if it is of a later epoch than e.

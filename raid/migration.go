@@ -3,6 +3,8 @@ package raid
 import (
 	"cmp"
 	"slices"
+
+	"clade/raid/rule"
 )
 
 // A shard moves to another disk while it is served. A twin is its future copy there: from the epoch that begins with it on, every batch brings it the
@@ -48,7 +50,7 @@ func (v *Volume) TwinRegions() (n uint32) {
 
 // Full reports whether the volume has twins that could take the places of their shards.
 func (v *Volume) Full() bool {
-	return v.Exchangeable() && !v.Swapped && (v.Copied == v.TwinRegions() || mutated("T3"))
+	return v.Exchangeable() && !v.Swapped && (v.Copied == v.TwinRegions() || rule.Off("T3"))
 }
 
 // EndsBy reports whether the exchange gives a volume that has too few disks enough of them; s are
@@ -93,7 +95,7 @@ func (v *Volume) TwinsOn(d DiskID) (out []ShardRef) {
 // them (T7): else the former places, which were complete until now, would be given up for a disk
 // that has just failed.
 func (v *Volume) CutoverDisks() (s DiskSet) {
-	if !v.Swapped || mutated("T7") {
+	if !v.Swapped || rule.Off("T7") {
 		return nil
 	}
 	for _, t := range v.Twins {
@@ -146,7 +148,7 @@ func (v *Volume) moved() {
 // none of that epoch's batches, though another round may have named it in them (T9).
 func (v *Volume) HadDiskIn(d DiskID, e Epoch) bool {
 	m := v.Member(d)
-	return m == nil || e >= m.Came || mutated("T9")
+	return m == nil || e >= m.Came || rule.Off("T9")
 }
 
 // copied is the effect of Copied: so many regions of the twins are full. The number falls when one has to be copied again. With another

@@ -3,6 +3,8 @@ package raid
 import (
 	"cmp"
 	"slices"
+
+	"clade/raid/rule"
 )
 
 // A volume gets another layout while it is served. Each extent gets a twin for every shard of the
@@ -102,7 +104,7 @@ func (v *Volume) MayRecode() bool {
 
 // rewind is called when disk d is in sync again, and was complete up to s. If it has such twins, these lack all that came later (T18).
 func (v *Volume) rewind(d DiskID, s Seq) {
-	if !v.Recodes() || !TwinDisks(v.Twins).Has(d) || mutated("T18") {
+	if !v.Recodes() || !TwinDisks(v.Twins).Has(d) || rule.Off("T18") {
 		return
 	}
 	r := &v.Recoding

@@ -3,6 +3,8 @@ package raid
 import (
 	"cmp"
 	"slices"
+
+	"clade/raid/rule"
 )
 
 // Layout is RS(k+m) with a stripe unit.
@@ -152,7 +154,7 @@ func (v *Volume) EveryExtentKeeps(s DiskSet) bool {
 				n++
 			}
 		}
-		if mutated("T5") && slices.ContainsFunc(v.Twins, func(t Twin) bool { return int(t.Extent) == i && s.Has(t.Disk) }) {
+		if rule.Off("T5") && slices.ContainsFunc(v.Twins, func(t Twin) bool { return int(t.Extent) == i && s.Has(t.Disk) }) {
 			n++ // a twin is half full, and so none of the k
 		}
 		if n < v.Layout.K {

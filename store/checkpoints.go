@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -129,9 +130,9 @@ func (c *checkpoints) durable(g *group) {
 func (c *checkpoints) assign() {
 	c.pages.begin()
 	switch {
-	case mutated("BLANK_SINCE"):
+	case rule.Off("BLANK_SINCE"):
 		c.cp.blank = slices.Clone(c.pages.blank)
-	case !mutated("BLANK_CUT"):
+	case !rule.Off("BLANK_CUT"):
 		c.cp.blank.keep(c.pages.blank)
 	}
 }
@@ -148,9 +149,9 @@ func (c *checkpoints) next(covered slicedPhase, nowNs int64) (done bool, err err
 		if len(c.pages.writing) == 0 {
 			cp.phase = slicedData
 		}
-	case cp.phase == slicedData && (covered == slicedData || mutated("GROUP_COVERS")):
+	case cp.phase == slicedData && (covered == slicedData || rule.Off("GROUP_COVERS")):
 		return false, c.writeImage(nowNs)
-	case cp.phase == slicedImage && (covered == slicedImage || mutated("GROUP_COVERS")):
+	case cp.phase == slicedImage && (covered == slicedImage || rule.Off("GROUP_COVERS")):
 		c.end(nowNs)
 		return true, nil
 	}
@@ -198,7 +199,7 @@ func (c *checkpoints) make(nowNs int64) error {
 	if !c.jrn.idle() {
 		panic("store: checkpoint with entries that are not durable")
 	}
-	if !mutated("L12") {
+	if !rule.Off("L12") {
 		if err := c.jrn.copyForward(); err != nil {
 			return err
 		}
@@ -237,7 +238,7 @@ func (c *checkpoints) write(nowNs int64) error {
 func (c *checkpoints) writeImage(nowNs int64) error {
 	img, next := c.cp.image, *c.super
 	if c.cp.blank != nil {
-		if mutated("BLANK_LATE") {
+		if rule.Off("BLANK_LATE") {
 			c.cp.blank = c.pages.blank
 		}
 		img = c.cp.blank.encode(img)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -63,7 +64,7 @@ func (c *checksums) changing(chunk uint64, id pageID) *page {
 	p := c.page(chunk, id)
 	switch {
 	case p == &c.zeros:
-		p = &page{id: id, chunk: chunk, version: c.super.seq << versionShift, remade: !mutated("BLANK_ONCE")}
+		p = &page{id: id, chunk: chunk, version: c.super.seq << versionShift, remade: !rule.Off("BLANK_ONCE")}
 		c.blank.remove(chunk)
 		c.put(p)
 	case p.unread:
@@ -157,7 +158,7 @@ func (c *checksums) write(n int) error {
 	b := c.room[:]
 	c.written++
 	for _, p := range c.writing[:min(n, len(c.writing))] {
-		if mutated("C16a") {
+		if rule.Off("C16a") {
 			break
 		}
 		for copies := 0; copies == 0 || p.remade && copies < 2; copies++ {

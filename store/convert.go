@@ -1,6 +1,10 @@
 package store
 
-import "fmt"
+import (
+	"fmt"
+
+	"clade/raid/rule"
+)
 
 // Formats of disks, for Config.Format and Disk.Convert. New disks have the first, which every release reads.
 const (
@@ -50,7 +54,7 @@ func (d *Disk) Convert(format uint32) (done bool, err error) {
 		if err != nil {
 			return false, d.fail(fmt.Errorf("convert: %w", err))
 		}
-		if len(all) == 2 && all[0].version == all[1].version || mutated("CONVERT_ONCE") {
+		if len(all) == 2 && all[0].version == all[1].version || rule.Off("CONVERT_ONCE") {
 			break
 		}
 	}
@@ -66,7 +70,7 @@ func (c *checkpoints) beginLong(nowNs int64) error {
 	for _, v := range *c.vols {
 		for _, r := range v.log {
 			for i := range r.long {
-				if !mutated("LONG_FORGOTTEN") {
+				if !rule.Off("LONG_FORGOTTEN") {
 					c.long.resting.add(r.long[i].chunk)
 				}
 			}

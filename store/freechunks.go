@@ -1,5 +1,7 @@
 package store
 
+import "clade/raid/rule"
+
 // ground knows the chunks that a long write may overwrite: those that nothing names which counts after a power cut. That is so once both checkpoints on the
 // disk were begun after the last use of the chunk (S18). Without sets, of disks before format 4, it knows none.
 type ground struct {
@@ -67,7 +69,7 @@ func (g *ground) wide(chunks uint64) uint64 {
 // word returns which of 64 chunks something names.
 func (g *ground) word(i uint64) uint64 {
 	w := g.named[0][i] | g.named[1][i]
-	if mutated("LONG_REUSED") {
+	if rule.Off("LONG_REUSED") {
 		w = g.named[0][i] & g.named[1][i]
 	}
 	if g.cut != nil {
@@ -100,7 +102,7 @@ func (g *ground) end(image uint32) {
 
 // apart returns the parts of free runs that are not resting.
 func (g *ground) apart(free []run) (out []run) {
-	if g.resting == nil || mutated("LONG_RESTING") {
+	if g.resting == nil || rule.Off("LONG_RESTING") {
 		return free
 	}
 	for _, r := range free {

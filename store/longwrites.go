@@ -7,6 +7,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"clade/raid"
+	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -157,7 +158,7 @@ func (w *longWriter) plan(g *group, vols *volumes, journal int64) (out []device.
 		for ; n < len(parts) && parts[n].v == parts[0].v && parts[n].id == parts[0].id; n++ {
 			twice = twice || parts[n].first < parts[n-1].first+parts[n-1].n
 		}
-		if !twice || mutated("LONG_TWICE") { // otherwise an older version of a block could be written last
+		if !twice || rule.Off("LONG_TWICE") { // otherwise an older version of a block could be written last
 			out, room = w.region(out, room, g, parts[:n])
 		}
 		parts = parts[n:]
@@ -229,7 +230,7 @@ func (v *volume) heirFor(id regionID, first, end uint32, long bool) *heir {
 		return nil
 	}
 	for b := first; b < end; b++ {
-		if h.has[b/8]&(1<<(b%8)) != 0 && !mutated("LONG_AGAIN") {
+		if h.has[b/8]&(1<<(b%8)) != 0 && !rule.Off("LONG_AGAIN") {
 			return nil // a place is written once until the region has moved (S19)
 		}
 	}
@@ -242,7 +243,7 @@ func (w *longWriter) newHeir(v *volume, id regionID) *heir {
 	if id.region > 0 {
 		id.region--
 		if h := v.long.heirs[id]; h != nil {
-			near, stream = h.chunk+1, !mutated("LONG_CROWDED")
+			near, stream = h.chunk+1, !rule.Off("LONG_CROWDED")
 		} else if s := v.shard(id.extent, id.gen); s != nil && id.region < s.Regions {
 			near = s.at(id.region) + 1
 		}
@@ -407,7 +408,7 @@ func (s *space) hidden(refs []raid.ShardRef) bool {
 // prove makes sure that a later group shows that all long writes of a volume have ended. What a resync writes in place could otherwise make the last group look as if
 // the power had failed within it. A checkpoint is no such proof: if it rots, recovery judges the group again.
 func (j *journal) prove(v *volume, flush func() error) error {
-	for !j.followed(v.long.lsn) && !mutated("LONG_UNPROVEN") {
+	for !j.followed(v.long.lsn) && !rule.Off("LONG_UNPROVEN") {
 		if err := flush(); err != nil {
 			return err
 		}
@@ -424,7 +425,7 @@ func (j *journal) followed(lsn uint64) bool {
 	if j.inflight != nil {
 		durable = j.inflight.lsn - 1
 	}
-	return lsn == 0 || lsn < durable || mutated("LONG_VOUCHED") && lsn <= j.vouched
+	return lsn == 0 || lsn < durable || rule.Off("LONG_VOUCHED") && lsn <= j.vouched
 }
 
 // quiet frees all chunks that long writes use and no region has moved to. Records that cannot be written in place yet go to the journal as a whole.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"clade/raid"
+	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -42,7 +43,7 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 		return nil, fmt.Errorf("store: disk %d: replay: %w", d.super.Disk, err)
 	}
 	for _, v := range d.vols {
-		if damaged && !mutated("C15c") {
+		if damaged && !rule.Off("C15c") {
 			v.damaged, v.held = true, held{}
 		}
 		v.commit, v.durable, v.based = v.logged, v.logged, v.base

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -133,7 +134,7 @@ func decodePages(b []byte, chunk uint64, id pageID, attempt uint64) *page {
 			*out = p
 		}
 	}
-	if whole == 1 && !mutated("TRUST_ONE_PAGE") {
+	if whole == 1 && !rule.Off("TRUST_ONE_PAGE") {
 		other := 1 - out.which
 		out.bad = !out.coversTorn(b[other*pageBytes:(other+1)*pageBytes], attempt)
 	}

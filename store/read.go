@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -39,7 +40,7 @@ func (a *reader) answer(rep *raid.DiskReply, r *raid.ReqRead, v *volume, p *page
 		limit = max(r.S, v.commit)
 		rep.R = max(rep.R, v.changed(r, limit))
 	}
-	if mutated("READ_UNCOMMITTED") {
+	if rule.Off("READ_UNCOMMITTED") {
 		limit = 1 << 62
 	}
 	ready := a.blocks(r, v, p, rep.Blocks, limit)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // A region moves to the chunk where long writes have put it, when the journal has a version of every block of it: those that are not there yet are written with
@@ -112,8 +113,8 @@ func (p *applier) heirPuts(a *applying, v *volume, at regionID, h *heir) bool {
 		var last image
 		v.overlay.each(blockID{at.gen, at.extent, at.region*raid.BlocksPerRegion + block}, func(im image) {
 			switch {
-			case !im.alive() && !mutated("LONG_DEAD"):
-			case !p.mayApply(v, im.rec) && !mutated("LONG_EARLY"):
+			case !im.alive() && !rule.Off("LONG_DEAD"):
+			case !p.mayApply(v, im.rec) && !rule.Off("LONG_EARLY"):
 				ok = false
 			case last.rec == nil || im.rec.Seq > last.rec.Seq:
 				last = im
@@ -129,7 +130,7 @@ func (p *applier) heirPuts(a *applying, v *volume, at regionID, h *heir) bool {
 			a.puts = append(a.puts, q)
 		}
 	}
-	if ok = ok && (len(a.there) > there || mutated("LONG_UNNAMED")); !ok {
+	if ok = ok && (len(a.there) > there || rule.Off("LONG_UNNAMED")); !ok {
 		a.puts, a.there = a.puts[:puts], a.there[:there]
 	}
 	return ok

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -143,20 +144,20 @@ func (p *applier) applicable() int64 {
 // mayApply is rule S3: the record is durable, and at or below the durable commit point (I5).
 func (p *applier) mayApply(v *volume, r *record) bool {
 	limit := v.durable
-	if mutated("C25") {
+	if rule.Off("C25") {
 		limit = v.commit
 	}
 	if p.space.find(v.id, true) != nil {
 		return false // its shards are being wiped
 	}
-	return r.durable && r.Seq <= limit || mutated("APPLY_EARLY")
+	return r.durable && r.Seq <= limit || rule.Off("APPLY_EARLY")
 }
 
 // superseded returns a later record that overwrites a block and can be applied as well (S3), nil if there is none. Then the block need not be
 // written: that record is never undone, reads find it in the overlay until it is in place, and the journal keeps it until then (S4).
 func (p *applier) superseded(v *volume, r *record, id blockID) *record {
 	return v.overlay.last(id, func(im image) bool {
-		return im.rec.Seq > r.Seq && im.alive() && (p.mayApply(v, im.rec) || mutated("SUPERSEDED_EARLY"))
+		return im.rec.Seq > r.Seq && im.alive() && (p.mayApply(v, im.rec) || rule.Off("SUPERSEDED_EARLY"))
 	})
 }
 
@@ -260,7 +261,7 @@ func (p *applier) giveBack(a *applying) {
 
 // settleApply waits for a job that writes in place, if there is one, and for all refills, and ends them.
 func (d *Disk) settleApply() error {
-	for d.failed == nil && (d.applier.job != nil || len(d.applier.waiting) > 0) && !mutated("APPLY_PASSED") {
+	for d.failed == nil && (d.applier.job != nil || len(d.applier.waiting) > 0) && !rule.Off("APPLY_PASSED") {
 		job := d.applier.job
 		if job == nil {
 			job = d.applier.beginRefills()
@@ -289,7 +290,7 @@ func (p *applier) mustSettle(q raid.DiskRequest) bool {
 		}
 	case *raid.ReqFill:
 		placing := slices.ContainsFunc(p.job.apply.moves, func(m move) bool {
-			return m.v == v && m.id == regionID{shardID{r.Extent, r.Gen}, r.Region} && !mutated("LONG_FILL")
+			return m.v == v && m.id == regionID{shardID{r.Extent, r.Gen}, r.Region} && !rule.Off("LONG_FILL")
 		})
 		for i := range r.Blocks {
 			v.overlay.each(idOf(&r.Blocks[i]), func(im image) { placing = placing || im.rec.placing })
@@ -302,7 +303,7 @@ func (p *applier) mustSettle(q raid.DiskRequest) bool {
 // underWay reports whether a Read wants an old version of a block that is being overwritten in place now. Neither the block's checksum nor r would
 // fit then (B: C14).
 func (p *applier) underWay(v *volume, r *raid.ReqRead) bool {
-	if p.job == nil || mutated("READ_PASSED") {
+	if p.job == nil || rule.Off("READ_PASSED") {
 		return false
 	}
 	for no := r.First; no < r.First+r.Count; no++ {
@@ -324,7 +325,7 @@ func (d *Disk) apply(n int) (bool, error) {
 	if job == nil {
 		return false, err
 	}
-	if d.pages.replaying && mutated("C11") {
+	if d.pages.replaying && rule.Off("C11") {
 		job.dev = nil // as if the data in place could be trusted
 	}
 	d.endApply(job, job.Run(), false)

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // An attach or detach takes three steps at the node that was asked. Raft decides it, whether or not the volume is served. Then disks get copies of
@@ -115,7 +116,7 @@ func fenceStep(n *Node, a *adminOpen) {
 	switch {
 	case v == nil: // it was deleted
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
-	case mine && !n.front.Copies.Know(r.Index, v.Conf.Data.Layout.M) && n.now-a.fence.appliedNs < copyPatienceNs && !mutated("DETACH_UNCOPIED"):
+	case mine && !n.front.Copies.Know(r.Index, v.Conf.Data.Layout.M) && n.now-a.fence.appliedNs < copyPatienceNs && !rule.Off("DETACH_UNCOPIED"):
 	case v.fenced(s.OwnerLives(v.Conf.Data)) || v.Fenced(n.front):
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 	case v.Conf.Data.Owner == n.opt.ID || !s.OwnerLives(v.Conf.Data):
@@ -134,10 +135,10 @@ func fenceStep(n *Node, a *adminOpen) {
 // A strict volume does not trust leases. Its former owner may go on writing until a takeover has fenced the disks, unless it has released the volume.
 func (v *volume) fenced(ownerLives bool) bool {
 	d := v.Conf.Data
-	if v.Conf.Strict && !mutated("DETACH_STRICT") {
+	if v.Conf.Strict && !rule.Off("DETACH_STRICT") {
 		return d.LastActive == 0 || d.Active && d.Released == d.Epoch
 	}
-	return !ownerLives || !d.Active || mutated("DETACH_UNASKED")
+	return !ownerLives || !d.Active || rule.Off("DETACH_UNASKED")
 }
 
 // unfenced is the reply to an attach or detach that has applied, and could not be confirmed.

@@ -14,6 +14,7 @@ import (
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // adminTable holds the operators' requests in progress at this node.
@@ -321,7 +322,7 @@ func (n *Node) deleteVolume(a adminOpen, lead raid.NodeID) {
 		return
 	}
 	// Delete checks this too, but only after the owner has released the volume.
-	if err := (&membership.Delete{Vol: mv.ID()}).CheckClones(n.group.State()); err != nil && !mutated("PARENT_STAYS") {
+	if err := (&membership.Delete{Vol: mv.ID()}).CheckClones(n.group.State()); err != nil && !rule.Off("PARENT_STAYS") {
 		n.leader.deleting = slices.DeleteFunc(n.leader.deleting, func(d deletion) bool { return d.vol == mv.ID() })
 		n.adminEnd(a.req, wire.Failed(err))
 		return

@@ -6,13 +6,7 @@ import (
 	"testing"
 
 	"clade/integration/rules"
-	"clade/membership"
 )
-
-func init() {
-	Mutate(rules.Off())
-	membership.Mutation = rules.Off()
-}
 
 // TestMutations runs the scenarios once more, each with the rule switched off that it is there for: it must fail.
 func TestMutations(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // peerTable holds the peers that are connected.
@@ -117,7 +118,7 @@ func (p *peerTable) control(s *membership.State, to raid.NodeID, m *wire.PeerMes
 	if row := s.Node(to); row == nil && (m.Raft == nil || s.Former(to)) || row != nil && !row.Held && m.Heartbeat != nil {
 		return // the receiver is no member, or has no process that could answer a heartbeat
 	}
-	if via := p.via(to); via != 0 && !mutated("L2") {
+	if via := p.via(to); via != 0 && !rule.Off("L2") {
 		c := *m
 		c.Relay = &wire.Relay{From: p.self, To: to}
 		p.send(via, &c)

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // When hosts' writes leave a volume short of space, things give way in one order for the whole
@@ -126,7 +127,7 @@ func (g *poolGrowth) relieve(nowNs int64, fr *front.Front, v *front.Volume, pool
 	}
 	// A growth that waits for a disk is no reason for a full transfer.
 	waits := g.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimPoints) || v.Conf.Growth != nil
-	if v.Room != nil && !v.Room.Relieves && (stalled || !waits || mutated("RECLAIM_POINTS")) {
+	if v.Room != nil && !v.Room.Relieves && (stalled || !waits || rule.Off("RECLAIM_POINTS")) {
 		v.Map.ReleasePoints(log)
 	}
 }
@@ -148,7 +149,7 @@ func neediest(s *membership.State, pools []poolView) *poolView {
 
 // nextToGive returns the volume whose turn it is to give way for the needy one, or nil.
 func nextToGive(pools []poolView, needy *poolView) (next *poolView) {
-	if needy == nil || mutated("RECLAIM_OTHERS") {
+	if needy == nil || rule.Off("RECLAIM_OTHERS") {
 		return nil
 	}
 	for i := range pools {
@@ -173,7 +174,7 @@ func (p *poolView) goesFirst(step wire.ReclaimStep) bool {
 // waitsForOthers reports whether a short volume puts off a step of its own, because another volume
 // may release space at a smaller cost, or has just done so.
 func (g *poolGrowth) waitsForOthers(nowNs int64, v *membership.Volume, pools []poolView, own wire.ReclaimStep) bool {
-	if v.Growth != nil || mutated("RECLAIM_ORDER") {
+	if v.Growth != nil || rule.Off("RECLAIM_ORDER") {
 		return false
 	}
 	if slices.ContainsFunc(pools, func(p poolView) bool {
@@ -201,7 +202,7 @@ func (p *poolView) headroomMiB() uint64 {
 // reservedMiB returns how much of the free space a copy into a volume has to leave to the others.
 func reservedMiB(v *membership.Volume, pools []poolView) (mib uint64) {
 	for i := range pools {
-		if p := &pools[i]; p.conf.ID() != v.ID() && !mutated("COPY_HEADROOM") {
+		if p := &pools[i]; p.conf.ID() != v.ID() && !rule.Off("COPY_HEADROOM") {
 			mib = max(mib, p.headroomMiB())
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/owner"
+	"clade/raid/rule"
 )
 
 // PeerUp says that a peer is connected.
@@ -245,7 +246,7 @@ func (n *Node) dispatch(from raid.NodeID, m *wire.PeerMessage) {
 			n.revokeReplyFrom(*m.RevokeReply)
 		}
 	case m.Dead != nil:
-		if m.Dead.Node != from && !mutated("C30_HEARSAY") { // only a node's own guardian can have seen its process end (A.2)
+		if m.Dead.Node != from && !rule.Off("C30_HEARSAY") { // only a node's own guardian can have seen its process end (A.2)
 			n.bad("node %d speaks of the death of node %d", from, m.Dead.Node)
 			return
 		}

@@ -12,6 +12,7 @@ import (
 	"clade/cluster/mesh/secure"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // accept is the listener's goroutine.
@@ -128,7 +129,7 @@ type Death struct {
 // judge says what is wrong with a hello.
 func (m *Mesh) judge(h *Hello) error {
 	switch {
-	case m.opt.Keys != nil && m.opt.Keys.Trusts() && h.From == membership.PublicKey{} && !mutated("PLAIN_TEXT"):
+	case m.opt.Keys != nil && m.opt.Keys.Trusts() && h.From == membership.PublicKey{} && !rule.Off("PLAIN_TEXT"):
 		return fmt.Errorf("cluster %q accepts only authenticated nodes; install the release that its nodes run",
 			m.opt.Self.ClusterName)
 	case h.Purpose == ForJoin:

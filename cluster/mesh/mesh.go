@@ -17,6 +17,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
+	"clade/raid/rule"
 )
 
 // Peer is where a node can be reached.
@@ -344,7 +345,7 @@ func (m *Mesh) cutOff() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for p := range m.conns {
-		if !m.fits(p) && !mutated("KEEPS_REMOVED") {
+		if !m.fits(p) && !rule.Off("KEEPS_REMOVED") {
 			p.Kill()
 		}
 	}

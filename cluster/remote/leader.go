@@ -11,6 +11,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/raid/rule"
 )
 
 // leader is the work of a node while it is the Raft leader.
@@ -108,7 +109,7 @@ func mayTalk(p *membership.Peer) error {
 	switch {
 	case p == nil:
 		return errPeerGone
-	case p.Suspended && !mutated("PEER_SUSPENDED"):
+	case p.Suspended && !rule.Off("PEER_SUSPENDED"):
 		return errSuspended
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/local/config"
 	"clade/cluster/remote/transport"
 	"clade/membership"
+	"clade/raid/rule"
 )
 
 // portOffset is the distance of the default peer port from the cluster port. Nodes on one machine
@@ -135,7 +136,7 @@ func (h handler) Greet(ctx context.Context, name transport.Credential) (membersh
 		return i.Secret, g
 	}
 	if p := st.Replication.Peer(name.ID); p != nil && !name.Invitation &&
-		(name.Inviter != p.Inviter || mutated("PEER_SELF")) {
+		(name.Inviter != p.Inviter || rule.Off("PEER_SELF")) {
 		return p.Key, g
 	}
 	return membership.Secret{}, g

@@ -12,6 +12,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 const replicaUnitBytes = 64 << 10
@@ -24,7 +25,7 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 	for _, row := range st.Replication.Links { // the next round repeats what fails
 		switch far := theirs.link(row.ID); {
 		case row.Peer != p.id:
-		case row.Vol == 0 && (far == nil || mutated("REPLICA_ONCE")):
+		case row.Vol == 0 && (far == nil || rule.Off("REPLICA_ONCE")):
 			_ = p.s.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) {
 				return &membership.ReplicationEdit{DropLink: row.ID}, nil
 			})
@@ -74,7 +75,7 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 	if err := checkSettings(row); err != nil {
 		return nil, err
 	}
-	if p.usedBytes(&st.Replication) >= peer.CapacityBytes && !mutated("PEER_CAPACITY") {
+	if p.usedBytes(&st.Replication) >= peer.CapacityBytes && !rule.Off("PEER_CAPACITY") {
 		return nil, refusal.New("raise it with "+refusal.Command("peer", "set", peer.Name, "--capacity", "SIZE"),
 			"cluster %s has no capacity left for replicas from %s", st.Name, peer.Name)
 	}
@@ -167,5 +168,5 @@ func (p *session) usedBytes(r *membership.Replication) (sum uint64) {
 // overCapacity reports whether a link's volume may receive no more data.
 func (p *session) overCapacity(st *membership.State, row *membership.Link) bool {
 	peer := st.Replication.Peer(p.id)
-	return row.Replica && p.usedBytes(&st.Replication) >= peer.CapacityBytes && !mutated("PEER_CAPACITY")
+	return row.Replica && p.usedBytes(&st.Replication) >= peer.CapacityBytes && !rule.Off("PEER_CAPACITY")
 }

@@ -17,6 +17,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/remote/transport"
 	"clade/membership"
+	"clade/raid/rule"
 )
 
 const (
@@ -199,7 +200,7 @@ func (p *session) notePoll(peer *membership.Peer, err error) {
 // running reports whether a row is a link with this peer that has a volume, and is not being ended.
 // A peer can reach nothing else.
 func (p *session) running(st *membership.State, row *membership.Link) bool {
-	return row != nil && (row.Peer == p.id || mutated("PEER_OWN_LINKS")) && !row.Stopped && st.Volume(row.Vol) != nil
+	return row != nil && (row.Peer == p.id || rule.Off("PEER_OWN_LINKS")) && !row.Stopped && st.Volume(row.Vol) != nil
 }
 
 // eachLink calls do concurrently for the running links whose volumes are served, and waits for the

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/blockmap/transfer"
+	"clade/raid/rule"
 )
 
 // Replicate has a volume's owner execute a request of the replication protocol.
@@ -36,7 +37,7 @@ func (r *Runner) ReceivePoint(ctx context.Context, vol raid.VolumeID, pull *repl
 	if err != nil {
 		return err
 	}
-	if in.Header != pull.Stream && !mutated("POINT_HEADER") {
+	if in.Header != pull.Stream && !rule.Off("POINT_HEADER") {
 		return errors.New("the peer sent another stream than the one that was requested")
 	}
 	from := in.Header.From
@@ -93,7 +94,7 @@ func (o *overlay) finish(ctx context.Context, end uint64) error {
 
 // zeroUpTo wants zeros wherever the snapshot may have data between next and end.
 func (o *overlay) zeroUpTo(ctx context.Context, end uint64) error {
-	for o.next < end && !mutated("OVERLAY_HOLES") {
+	for o.next < end && !rule.Off("OVERLAY_HOLES") {
 		if len(o.old) == 0 && o.scanned > o.next {
 			o.next = min(o.scanned, end)
 			continue
@@ -135,7 +136,7 @@ func (o *overlay) compare(ctx context.Context, c *piece) error {
 		for end = s.Offset + s.Bytes; s.Offset < end; {
 			n := min(end-s.Offset, raid.BlockBytes-s.Offset%raid.BlockBytes)
 			block, want := wire.Span{Offset: s.Offset, Bytes: n}, o.wanted.Next(int(n))
-			if !bytes.Equal(want, has[:n]) || mutated("OVERLAY_SAME") {
+			if !bytes.Equal(want, has[:n]) || rule.Off("OVERLAY_SAME") {
 				if block.Zeros = bytes.Equal(want, zeroPiece[:n]); block.Zeros {
 					want = nil
 				}

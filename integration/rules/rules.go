@@ -9,9 +9,6 @@ import (
 
 const env = "CLADE_MUTATION"
 
-// Off returns the rule that is switched off in this process; empty: none.
-func Off() string { return os.Getenv(env) }
-
 // Noticed runs the test of each rule twice more, each time in a process of its own: with all rules in force it must pass, and without its rule it
 // must fail. flags are for the test's process.
 func Noticed(t *testing.T, tests map[string]string, flags ...string) {

@@ -8,13 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/core"
-	"clade/cluster/core/diskpolicy"
 	"clade/integration/rules"
-	"clade/membership"
-	"clade/raid/blockmap"
 	"clade/raid/owner"
-	"clade/store"
 )
 
 var (
@@ -26,7 +21,6 @@ var (
 // mutation is one rule switched off, and the seeds that are good at noticing.
 type mutation struct {
 	name   string
-	set    func(name string)
 	first  []uint64 // tried first
 	rule   string
 	tweak  profile
@@ -34,101 +28,101 @@ type mutation struct {
 	clones bool // it needs the runs of -clone
 }
 
-func setRaid(name string)       { owner.MutateAll(name) }
-func setMembership(name string) { membership.Mutation = name }
-func setCluster(name string)    { core.Mutate(name) }
-func setStore(name string)      { store.Mutate(name) }
-
-func init() {
-	setCluster(rules.Off())
-	diskpolicy.Mutate(rules.Off())
-}
-
 // mutations are the rules that whole clusters can be tried without. Always tried are those that they notice within a few seeds; each
 // of the others has a test in its own package that notices at once (docs/dev/mutations.md), and is tried here only by name: to see what
 // chance finds.
 var mutations = []mutation{
-	{name: "ACK_EARLY", always: true, tweak: stressed, set: setRaid, rule: "a commit waits for a disk until Raft has marked it stale (A.4.4, C8)"},
-	{name: "ADMIT_EARLY", always: true, tweak: stressed, set: setRaid, rule: "InSync only when the disk has acknowledged everything (A.4.5, C8)"},
-	{name: "KEEP_UNREACHED", always: true, tweak: stressed, set: setRaid, rule: "in-sync after a takeover are the disks that answered (A.4, C1)"},
-	{name: "S_ACKED", tweak: stressed, set: setRaid, rule: "a disk goes stale as of the commit point (A.4.4, C2)"},
-	{name: "S_END", always: true, tweak: stressed, set: setRaid, rule: "who is left out of F is stale as of C0 (A.1, C2)"},
-	{name: "C32", tweak: stressed, set: setRaid, rule: "liars are stale as of 0 (A.1, C32)"},
-	{name: "RECON_NOHIST", tweak: stressed, set: setRaid, rule: "reports are filtered by the history (A.4, C10)"},
-	{name: "STALE_NO_CAS", tweak: stressed, set: func(n string) { setRaid(n); setMembership(n) }, rule: "Stale compares epoch and version (A.1, C7)"},
-	{name: "INSYNC_NO_CAS", tweak: stressed, set: func(n string) { setRaid(n); setMembership(n) }, rule: "InSync compares epoch and version (A.1, C7)"},
-	{name: "JOIN_INFLIGHT", tweak: stressed, set: setRaid, rule: "Regions only when the batches formed without the disk have committed (A.4.5, C23)"},
-	{name: "MISSED_INFLIGHT", tweak: stressed, set: setRaid, rule: "a disk that was given up lacks what was on its way to it (A.4.5)"},
-	{name: "FILL_UNLOCKED", tweak: stressed, set: setRaid, rule: "a Fill is made under the region's lock (A.4.5, C13)"},
-	{name: "READ_MIX", tweak: stressed, set: setRaid, rule: "a rebuild takes k blocks as of one seq (A.4.6, C14)"},
-	{name: "READ_UNCOMMITTED", tweak: stressed, set: setRaid, rule: "reads see the committed view (A.4.6, C14)"},
-	{name: "REUSE_EARLY", always: true, tweak: stressed, set: setRaid, rule: "a block's memory is used again when its disk has it (A.4.2)"},
-	{name: "C19", tweak: controlled, set: setRaid, rule: "a reservation is answered when the pipeline is clean (A.4.8, C19)"},
-	{name: "APPLY_EARLY", always: true, tweak: stressed, set: setStore, rule: "nothing is applied before it is committed (A.3, M3)"},
-	{name: "SUPERSEDED_EARLY", tweak: stressed, set: setStore, rule: "a block is left out only for a later one that stays (A.3, M3)"},
-	{name: "APPLY_PASSED", tweak: stressed, set: setStore, rule: "what changes where records go waits until they are in place (A.3)"},
-	{name: "C25", always: true, tweak: stressed, set: setStore, rule: "only what the durable commit point covers is applied (A.3, C25)"},
-	{name: "NO_FENCE", tweak: stressed, set: setStore, rule: "a disk refuses lower epochs (A.3, C10)"},
-	{name: "FENCE_VOLATILE", always: true, tweak: stressed, set: setStore, rule: "the fence is durable before the report (A.3, C10)"},
-	{name: "NO_TRUNC", always: true, tweak: stressed, set: setStore, rule: "Start drops what the history declares void (A.3, C10)"},
-	{name: "TRUNC_BY_SEQ", tweak: stressed, set: setStore, rule: "records are cut by epoch and seq (A.3, C10)"},
-	{name: "FILL_NO_BASE", always: true, tweak: stressed, set: setStore, rule: "the last Fill raises base and commit (A.3, C9)"},
-	{name: "REFILL_VOLATILE", tweak: stressed, set: setStore, rule: "what was refilled is durable before the last Fill is answered (A.3, C9)"},
-	{name: "REPAIR_DROPS", tweak: stressed, set: setStore, rule: "a Fill kills images only of its own blocks (A.3, C21)"},
-	{name: "C22", tweak: stressed, set: setStore, rule: "a disk hears one stream (A.3, C22)"},
-	{name: "C15c", tweak: stressed, set: setStore, rule: "damage is no torn tail (A.3, C15)"},
-	{name: "C26", tweak: stressed, set: setStore, rule: "a disk remembers that it lied (A.3, C26)"},
-	{name: "C27", tweak: stressed, set: setStore, rule: "a live shard is never made anew silently (A.3, C27)"},
-	{name: "READ_ANY_OWNER", tweak: leased, set: setCluster, rule: "no answer without a lease (A.2, C14)"},
-	{name: "C3", always: true, tweak: leased, set: setMembership, rule: "a restart is another incarnation (A.1, C3)"},
-	{name: "C31", tweak: stressed, set: setCluster, rule: "frames from before the takeover are nobody's (A.4.12, C31)"},
-	{name: "C16b", tweak: stressed, set: setRaid, rule: "a Fill carries the region's seq (A.3, C16)"},
-	{name: "C15a", tweak: stressed, set: setRaid, rule: "liars are left out (A.4, C15)"},
-	{name: "FORGET_PROMISE", tweak: leased, set: setMembership, rule: "a voter is silent for Dmax after its start (A.2, C5)"},
-	{name: "FORGET_REVOKE", tweak: leased, set: setMembership, rule: "a revocation is durable (A.2, C5)"},
-	{name: "NOT_BINDING", tweak: leased, set: setMembership, rule: "a Yes to a revocation binds the voter (A.2, C5)"},
-	{name: "NOT_JOINT", tweak: leased, set: setMembership, rule: "lease voters change through a joint phase (A.1, C6)"},
-	{name: "KEEP_OLD_LEASE", tweak: leased, set: setMembership, rule: "the lease is computed anew when the voters change (A.2, C6)"},
-	{name: "BOOT_NO_PROOF", tweak: leased, set: setMembership, rule: "a held term needs proof of death (A.1, C30)"},
-	{name: "TAKEOVER_LIVE", tweak: leased, set: setMembership, rule: "no takeover from a living owner (A.1)"},
-	{name: "RECOVER_LABELS", always: true, tweak: refounded, first: []uint64{12, 1084}, set: setMembership, rule: "disks of a founding that is lost are the next one's"},
-	{name: "RECOVER_OLD_LOG", tweak: refounded, set: setMembership, rule: "a disk may know more than any log that is left"},
-	{name: "RECOVER_ALONE", tweak: refounded, set: setMembership, rule: "missing disks may have gone on alone"},
-	{name: "REFOUND_GROWTH", tweak: refounded, set: setMembership, rule: "disks keep growths that a new cluster does not know"},
-	{name: "REFOUND_PLANNED", tweak: refounded, set: setMembership, rule: "a growth that was used is not made again"},
-	{name: "RECOVER_GROWN", tweak: refounded, set: setMembership, rule: "rosters say that a volume has grown"},
-	{name: "REFOUND_EPOCH", tweak: refounded, set: setRaid, rule: "a new cluster's epochs are above all promises"},
-	{name: "UNSURE", tweak: refounded, set: setRaid, rule: "a takeover waits for disks that may have gone on alone (A.4 Unsure)"},
-	{name: "R1", tweak: refounded, set: setRaid, rule: "nothing is answered before all have the first roster (A.4 Rosters)"},
-	{name: "R3", tweak: refounded, set: setRaid, rule: "nothing commits before all know who has left (A.4 Rosters)"},
-	{name: "UNCOPIED", tweak: refounded, set: setCluster, rule: "settings are answered when more disks have a copy than may fail (A.4.8)"},
-	{name: "FORCE_MIX", tweak: bereft, set: setRaid, rule: "what nobody knows has changed (A.4 Forced volumes)"},
-	{name: "FORCE_GAP", tweak: bereft, set: setRaid, rule: "batches that only lost disks had are passed over (A.4 Forced volumes)"},
-	{name: "FORCE_SEQ", tweak: bereft, set: setRaid, rule: "seqs are never given anew (A.4 Forced volumes)"},
-	{name: "FORCE_EARLY", tweak: bereft, set: setRaid, rule: "writes wait for k disks (A.4 Forced volumes)"},
-	{name: "FORCE_RETURN", tweak: bereft, set: setRaid, rule: "a disk that was given up is empty (A.4 Forced volumes)"},
-	{name: "FORCE_ORDER", tweak: bereft, set: setRaid, rule: "who has missed the least is filled first (A.4 Forced volumes)"},
-	{name: "FORCE_UNC", tweak: bereft, set: setRaid, rule: "no error before all disks are there (A.4 Forced volumes)"},
-	{name: "FORCE_OLD", tweak: bereft, set: setRaid, rule: "old data are no source (A.4 Forced volumes)"},
-	{name: "FORCE_WITNESS", tweak: bereft, set: setRaid, rule: "who was filled without knowing knows nothing (A.4 Forced volumes)"},
-	{name: "FORCE_BARE", tweak: bereft, set: setRaid, rule: "a parity beside a hole is lost (A.4 Forced volumes)"},
-	{name: "N1", always: true, tweak: crowded, set: setMembership, rule: "the shards of an extent lie on different machines"},
-	{name: "N2", always: true, tweak: crowded, set: setMembership, rule: "no machine has half of the votes"},
-	{name: "T1", always: true, tweak: moving, set: setRaid, rule: "every batch goes to the twins, too (A.6)"},
-	{name: "T2", tweak: moving, set: setRaid, rule: "a region counts as copied when its disk has it (A.6)"},
-	{name: "T3", tweak: moving, set: setRaid, rule: "no exchange before all is copied (A.6)"},
-	{name: "T4", tweak: moving, set: setRaid, rule: "a twin is refilled with its disk (A.6)"},
-	{name: "T5", tweak: moving, set: setRaid, rule: "a twin is none of the k (A.6)"},
-	{name: "TWIN_APART", tweak: moving, set: setMembership, rule: "a twin meets no other shard of its extent (A.6, T13)"},
-	{name: "PARITY_IN_SYNC", tweak: moving, set: setMembership, rule: "new parity is stale until it is filled (A.6, T15)"},
-	{name: "T16", tweak: moving, set: setRaid, rule: "every batch goes to the twins of another layout, too (A.6)"},
-	{name: "T18", tweak: moving, set: setRaid, rule: "what a disk has missed of these is copied again (A.6)"},
-	{name: "LATE_DISK", always: true, tweak: failing, set: diskpolicy.Mutate, rule: "a late recovery takes no number from another disk"},
-	{name: "PARENT_PIN", always: true, clones: true, set: setCluster, rule: "a clone pins its origin snapshot"},
-	{name: "INHERIT_PART", always: true, clones: true, set: blockmap.Mutate, rule: "a partial write fetches its block"},
-	{name: "INHERIT_ZEROS", clones: true, set: blockmap.Mutate, rule: "zeros over an inherited block are stored"},
-	{name: "FLATTEN_OLDEST", clones: true, set: blockmap.Mutate, rule: "a flatten copies for the oldest tree"},
-	{name: "WON_FOR_EVER", tweak: controlled, set: setMembership, rule: "who won is told so only while it is true (A.1, C20)"},
+	{name: "ACK_EARLY", always: true, tweak: stressed,
+		rule: "a commit waits for a disk until Raft has marked it stale (A.4.4, C8)"},
+	{name: "ADMIT_EARLY", always: true, tweak: stressed,
+		rule: "InSync only when the disk has acknowledged everything (A.4.5, C8)"},
+	{name: "KEEP_UNREACHED", always: true, tweak: stressed,
+		rule: "in-sync after a takeover are the disks that answered (A.4, C1)"},
+	{name: "S_ACKED", tweak: stressed, rule: "a disk goes stale as of the commit point (A.4.4, C2)"},
+	{name: "S_END", always: true, tweak: stressed, rule: "who is left out of F is stale as of C0 (A.1, C2)"},
+	{name: "C32", tweak: stressed, rule: "liars are stale as of 0 (A.1, C32)"},
+	{name: "RECON_NOHIST", tweak: stressed, rule: "reports are filtered by the history (A.4, C10)"},
+	{name: "STALE_NO_CAS", tweak: stressed, rule: "Stale compares epoch and version (A.1, C7)"},
+	{name: "INSYNC_NO_CAS", tweak: stressed, rule: "InSync compares epoch and version (A.1, C7)"},
+	{name: "JOIN_INFLIGHT", tweak: stressed,
+		rule: "Regions only when the batches formed without the disk have committed (A.4.5, C23)"},
+	{name: "MISSED_INFLIGHT", tweak: stressed,
+		rule: "a disk that was given up lacks what was on its way to it (A.4.5)"},
+	{name: "FILL_UNLOCKED", tweak: stressed, rule: "a Fill is made under the region's lock (A.4.5, C13)"},
+	{name: "READ_MIX", tweak: stressed, rule: "a rebuild takes k blocks as of one seq (A.4.6, C14)"},
+	{name: "READ_UNCOMMITTED", tweak: stressed, rule: "reads see the committed view (A.4.6, C14)"},
+	{name: "REUSE_EARLY", always: true, tweak: stressed,
+		rule: "a block's memory is used again when its disk has it (A.4.2)"},
+	{name: "C19", tweak: controlled, rule: "a reservation is answered when the pipeline is clean (A.4.8, C19)"},
+	{name: "APPLY_EARLY", always: true, tweak: stressed, rule: "nothing is applied before it is committed (A.3, M3)"},
+	{name: "SUPERSEDED_EARLY", tweak: stressed, rule: "a block is left out only for a later one that stays (A.3, M3)"},
+	{name: "APPLY_PASSED", tweak: stressed, rule: "what changes where records go waits until they are in place (A.3)"},
+	{name: "C25", always: true, tweak: stressed,
+		rule: "only what the durable commit point covers is applied (A.3, C25)"},
+	{name: "NO_FENCE", tweak: stressed, rule: "a disk refuses lower epochs (A.3, C10)"},
+	{name: "FENCE_VOLATILE", always: true, tweak: stressed, rule: "the fence is durable before the report (A.3, C10)"},
+	{name: "NO_TRUNC", always: true, tweak: stressed, rule: "Start drops what the history declares void (A.3, C10)"},
+	{name: "TRUNC_BY_SEQ", tweak: stressed, rule: "records are cut by epoch and seq (A.3, C10)"},
+	{name: "FILL_NO_BASE", always: true, tweak: stressed, rule: "the last Fill raises base and commit (A.3, C9)"},
+	{name: "REFILL_VOLATILE", tweak: stressed,
+		rule: "what was refilled is durable before the last Fill is answered (A.3, C9)"},
+	{name: "REPAIR_DROPS", tweak: stressed, rule: "a Fill kills images only of its own blocks (A.3, C21)"},
+	{name: "C22", tweak: stressed, rule: "a disk hears one stream (A.3, C22)"},
+	{name: "C15c", tweak: stressed, rule: "damage is no torn tail (A.3, C15)"},
+	{name: "C26", tweak: stressed, rule: "a disk remembers that it lied (A.3, C26)"},
+	{name: "C27", tweak: stressed, rule: "a live shard is never made anew silently (A.3, C27)"},
+	{name: "READ_ANY_OWNER", tweak: leased, rule: "no answer without a lease (A.2, C14)"},
+	{name: "C3", always: true, tweak: leased, rule: "a restart is another incarnation (A.1, C3)"},
+	{name: "C31", tweak: stressed, rule: "frames from before the takeover are nobody's (A.4.12, C31)"},
+	{name: "C16b", tweak: stressed, rule: "a Fill carries the region's seq (A.3, C16)"},
+	{name: "C15a", tweak: stressed, rule: "liars are left out (A.4, C15)"},
+	{name: "FORGET_PROMISE", tweak: leased, rule: "a voter is silent for Dmax after its start (A.2, C5)"},
+	{name: "FORGET_REVOKE", tweak: leased, rule: "a revocation is durable (A.2, C5)"},
+	{name: "NOT_BINDING", tweak: leased, rule: "a Yes to a revocation binds the voter (A.2, C5)"},
+	{name: "NOT_JOINT", tweak: leased, rule: "lease voters change through a joint phase (A.1, C6)"},
+	{name: "KEEP_OLD_LEASE", tweak: leased, rule: "the lease is computed anew when the voters change (A.2, C6)"},
+	{name: "BOOT_NO_PROOF", tweak: leased, rule: "a held term needs proof of death (A.1, C30)"},
+	{name: "TAKEOVER_LIVE", tweak: leased, rule: "no takeover from a living owner (A.1)"},
+	{name: "RECOVER_LABELS", always: true, tweak: refounded, first: []uint64{12, 1084},
+		rule: "disks of a founding that is lost are the next one's"},
+	{name: "RECOVER_OLD_LOG", tweak: refounded, rule: "a disk may know more than any log that is left"},
+	{name: "RECOVER_ALONE", tweak: refounded, rule: "missing disks may have gone on alone"},
+	{name: "REFOUND_GROWTH", tweak: refounded, rule: "disks keep growths that a new cluster does not know"},
+	{name: "REFOUND_PLANNED", tweak: refounded, rule: "a growth that was used is not made again"},
+	{name: "RECOVER_GROWN", tweak: refounded, rule: "rosters say that a volume has grown"},
+	{name: "REFOUND_EPOCH", tweak: refounded, rule: "a new cluster's epochs are above all promises"},
+	{name: "UNSURE", tweak: refounded, rule: "a takeover waits for disks that may have gone on alone (A.4 Unsure)"},
+	{name: "R1", tweak: refounded, rule: "nothing is answered before all have the first roster (A.4 Rosters)"},
+	{name: "R3", tweak: refounded, rule: "nothing commits before all know who has left (A.4 Rosters)"},
+	{name: "UNCOPIED", tweak: refounded,
+		rule: "settings are answered when more disks have a copy than may fail (A.4.8)"},
+	{name: "FORCE_MIX", tweak: bereft, rule: "what nobody knows has changed (A.4 Forced volumes)"},
+	{name: "FORCE_GAP", tweak: bereft, rule: "batches that only lost disks had are passed over (A.4 Forced volumes)"},
+	{name: "FORCE_SEQ", tweak: bereft, rule: "seqs are never given anew (A.4 Forced volumes)"},
+	{name: "FORCE_EARLY", tweak: bereft, rule: "writes wait for k disks (A.4 Forced volumes)"},
+	{name: "FORCE_RETURN", tweak: bereft, rule: "a disk that was given up is empty (A.4 Forced volumes)"},
+	{name: "FORCE_ORDER", tweak: bereft, rule: "who has missed the least is filled first (A.4 Forced volumes)"},
+	{name: "FORCE_UNC", tweak: bereft, rule: "no error before all disks are there (A.4 Forced volumes)"},
+	{name: "FORCE_OLD", tweak: bereft, rule: "old data are no source (A.4 Forced volumes)"},
+	{name: "FORCE_WITNESS", tweak: bereft, rule: "who was filled without knowing knows nothing (A.4 Forced volumes)"},
+	{name: "FORCE_BARE", tweak: bereft, rule: "a parity beside a hole is lost (A.4 Forced volumes)"},
+	{name: "N1", always: true, tweak: crowded, rule: "the shards of an extent lie on different machines"},
+	{name: "N2", always: true, tweak: crowded, rule: "no machine has half of the votes"},
+	{name: "T1", always: true, tweak: moving, rule: "every batch goes to the twins, too (A.6)"},
+	{name: "T2", tweak: moving, rule: "a region counts as copied when its disk has it (A.6)"},
+	{name: "T3", tweak: moving, rule: "no exchange before all is copied (A.6)"},
+	{name: "T4", tweak: moving, rule: "a twin is refilled with its disk (A.6)"},
+	{name: "T5", tweak: moving, rule: "a twin is none of the k (A.6)"},
+	{name: "TWIN_APART", tweak: moving, rule: "a twin meets no other shard of its extent (A.6, T13)"},
+	{name: "PARITY_IN_SYNC", tweak: moving, rule: "new parity is stale until it is filled (A.6, T15)"},
+	{name: "T16", tweak: moving, rule: "every batch goes to the twins of another layout, too (A.6)"},
+	{name: "T18", tweak: moving, rule: "what a disk has missed of these is copied again (A.6)"},
+	{name: "LATE_DISK", always: true, tweak: failing, rule: "a late recovery takes no number from another disk"},
+	{name: "PARENT_PIN", always: true, clones: true, rule: "a clone pins its origin snapshot"},
+	{name: "INHERIT_PART", always: true, clones: true, rule: "a partial write fetches its block"},
+	{name: "INHERIT_ZEROS", clones: true, rule: "zeros over an inherited block are stored"},
+	{name: "FLATTEN_OLDEST", clones: true, rule: "a flatten copies for the oldest tree"},
+	{name: "WON_FOR_EVER", tweak: controlled, rule: "who won is told so only while it is true (A.1, C20)"},
 }
 
 // TestMutations switches one rule off after the other: some seed must fail.
@@ -139,18 +133,18 @@ func TestMutations(t *testing.T) {
 			continue
 		}
 		t.Run(m.name, func(t *testing.T) {
-			defer m.set("")
+			defer owner.MutateAll("")
 			seeds, o := m.first, modes{clone: m.clones}.apply(options{profile: m.tweak})
 			for s := range *mutationSeeds {
 				seeds = append(seeds, *mutationStart+uint64(s))
 			}
 			for _, seed := range seeds {
-				m.set(m.name)
+				owner.MutateAll(m.name)
 				r := runSeed(t, seed, o)
 				if r.failure == "" {
 					continue
 				}
-				m.set("")
+				owner.MutateAll("")
 				if with := runSeed(t, seed, o); with.failure != "" { // proves nothing about the rule
 					t.Errorf("seed %d fails with all rules in force, too: %s", seed, with.failure)
 					continue

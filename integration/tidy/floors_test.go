@@ -49,13 +49,13 @@ func floorOf(name string) int {
 }
 
 func mayImport(from, to string) bool {
-	const anyone = "raid/backoff" // it imports nothing
+	anyone := to == "raid/backoff" || to == "raid/rule" // they import nothing
 	i := floorOf(from)
 	if i < 0 {
 		return false
 	}
 	named := func(dir string) bool { return within(to, dir) }
-	return to == anyone || floorOf(to) == i || slices.ContainsFunc(strings.Fields(floors[i].imports), named)
+	return anyone || floorOf(to) == i || slices.ContainsFunc(strings.Fields(floors[i].imports), named)
 }
 
 // isPure reports whether a package does no I/O: time, randomness and bytes enter as inputs, and

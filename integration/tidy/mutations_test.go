@@ -22,7 +22,7 @@ func TestEveryMutationIsAccountedFor(t *testing.T) {
 			names[strings.TrimSpace(name)] = "docs/dev/protocol.md"
 		}
 	}
-	hook := regexp.MustCompile(`mutated\("([A-Za-z0-9_]+)"\)`)
+	hook := regexp.MustCompile(`rule\.Off\("([A-Za-z0-9_]+)"\)`)
 	for _, p := range packages(t) {
 		eachFile(t, p, func(_ *token.FileSet, _ *ast.File, src []byte) {
 			for _, m := range hook.FindAllSubmatch(src, -1) {

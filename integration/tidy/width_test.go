@@ -31,8 +31,9 @@ func tooWide(line string) bool {
 
 var qualifier = regexp.MustCompile(`\b[a-z]+\.([A-Z])`)
 
-// renamed maps the names that types got when they moved to another package to their earlier names.
-var renamed = strings.NewReplacer("LocalStatus", "Status", "LocalDisk", "Local", "LocalPath", "Path")
+// renamed maps the names of what has moved to another package to the names at widthBaseline.
+var renamed = strings.NewReplacer("LocalStatus", "Status", "LocalDisk", "Local", "LocalPath", "Path",
+	"rule.Off(", "mutated(")
 
 // essence is what remains of a line when it moves: indentation and package qualifiers may change.
 func essence(line string) string {

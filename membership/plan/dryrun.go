@@ -7,6 +7,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Every node can schedule migrations as the leader does: to show how much is left, and to reject a
@@ -36,7 +37,7 @@ func TooManyLost(s *membership.State) (lost raid.DiskSet) {
 			lost = append(lost, d.ID)
 		}
 	}
-	if 4*len(lost) <= len(s.Disks) || mutated("HEAL_ALL") {
+	if 4*len(lost) <= len(s.Disks) || rule.Off("HEAL_ALL") {
 		return nil
 	}
 	return lost

@@ -40,12 +40,12 @@ func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Dec
 			return p.recall(s, h, nowNs) // one handoff at a time
 		}
 	}
-	for _, rule := range []handoffRule{{choose: p.moreDisks}, {choose: p.reachable, flaps: true},
+	for _, cause := range []handoffRule{{choose: p.moreDisks}, {choose: p.reachable, flaps: true},
 		{choose: p.betterSAN, flaps: true},
 		{choose: p.otherPort, flaps: true}, {choose: p.offDraining}, {choose: p.offWeak},
 		{choose: p.balanceOwners, flaps: true, evens: true}} {
 		for _, v := range s.Volumes {
-			if out, wanted := p.handOff(rule, s, h, v, owned, nowNs); wanted {
+			if out, wanted := p.handOff(cause, s, h, v, owned, nowNs); wanted {
 				return out
 			}
 		}
@@ -55,19 +55,19 @@ func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Dec
 
 // handOff applies a rule to a volume. wanted says whether the rule calls for a handoff; there is no
 // decision if one was just proposed. The volume is added to its new owner's count in owned.
-func (p *Planner) handOff(rule handoffRule, s *membership.State, h *Health, v *membership.Volume,
+func (p *Planner) handOff(cause handoffRule, s *membership.State, h *Health, v *membership.Volume,
 	owned map[raid.NodeID]int, nowNs int64) (out []Decision, wanted bool) {
 	d, o := v.Data, s.Node(v.Data.Owner)
 	if o == nil || v.Resting() || !s.OwnerLives(d) || !d.Active ||
-		rule.flaps && p.held(h, d.ID, o.ID, nowNs, rule.evens) {
+		cause.flaps && p.held(h, d.ID, o.ID, nowNs, cause.evens) {
 		return nil, false
 	}
-	target, why := rule.choose(s, h, v, o, owned, nowNs)
+	target, why := cause.choose(s, h, v, o, owned, nowNs)
 	if target == nil || !p.once(nowNs, keyOf("handoff", d.ID, d.Epoch)) {
 		return nil, target != nil
 	}
-	if rule.flaps {
-		p.moved(d.ID, nowNs, rule.evens, losesLarge(h, o.ID))
+	if cause.flaps {
+		p.moved(d.ID, nowNs, cause.evens, losesLarge(h, o.ID))
 	}
 	owned[target.ID]++
 	return []Decision{{Propose: &membership.Handoff{Vol: d.ID, Epoch: d.Epoch, Target: target.ID, Auto: true},

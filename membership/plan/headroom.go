@@ -6,6 +6,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // The shards of a new layout hold much space for days. Pools take priority: as soon as one cannot
@@ -27,7 +28,7 @@ func starvedPool(v *membership.Volume, s *membership.State, free membership.Spac
 	}
 	open := s.Eligible(membership.BlocksMigration &^ membership.DiskOrphaned)
 	for _, o := range s.Volumes {
-		if o.Pool == nil || mutated("POOL_FIRST") {
+		if o.Pool == nil || rule.Off("POOL_FIRST") {
 			continue
 		}
 		disks := open.Union(o.Data.Disks()) // as for a new part of the pool

@@ -6,6 +6,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // nextLayoutMigration returns the command for a layout migration that may be planned now, or nil.
@@ -50,7 +51,7 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
 		return false
 	}
 	kept := RetainedLayoutShards(v, p.s)
-	if !mutated("HEAL_FIRST") && p.rebuildFirst(v, lost) {
+	if !rule.Off("HEAL_FIRST") && p.rebuildFirst(v, lost) {
 		kept = nil
 	}
 	for _, t := range kept {

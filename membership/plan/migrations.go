@@ -6,6 +6,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Times and sizes for the leader's decisions about migrations.
@@ -189,7 +190,7 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 	// the shards of a new layout are useful only when they are complete
 	last := why != membership.MoveLayout || v.Data.Unsure || v.Data.Full() && !v.Frozen()
 	if v.Planned == nil && last && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) &&
-		!mutated("DROP_LAST") {
+		!rule.Off("DROP_LAST") {
 		return "" // a destination shard may hold the last copy
 	}
 	some := func(bad func(from, to *membership.Disk) bool) bool {

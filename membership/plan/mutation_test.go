@@ -6,14 +6,7 @@ import (
 	"testing"
 
 	"clade/integration/rules"
-	"clade/membership"
-	"clade/raid"
 )
-
-func init() {
-	membership.Mutation = rules.Off()
-	raid.Mutate(rules.Off())
-}
 
 // TestMutations runs the test of a rule once more with the rule switched off: it must fail.
 func TestMutations(t *testing.T) {

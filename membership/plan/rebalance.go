@@ -6,6 +6,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Rebalancing starts when free space differs by startPercent of the larger machine or disk, and
@@ -98,7 +99,7 @@ func (p *rebalancer) moveOne(a, b *machineState) bool {
 func (p *rebalancer) destination(k extentKey, from *diskState, g *machineState) *diskState {
 	p.steps++
 	v, mib := k.vol, p.mib(k)
-	if len(v.Choice.Disks) > 0 && !mutated("SPREAD_CHOSEN") || v.Frozen() || v.Choice.Busy() ||
+	if len(v.Choice.Disks) > 0 && !rule.Off("SPREAD_CHOSEN") || v.Frozen() || v.Choice.Busy() ||
 		g != from.group && g.free-from.group.free < 2*mib {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
+	"clade/raid/rule"
 )
 
 // A weak node sends heartbeats and keeps its lease, but its hosts wait: it gets too little CPU
@@ -73,7 +74,7 @@ func (all *weakNodes) judge(h *Health, nowNs int64) {
 // shuns reports whether a node should get a volume only if no other node can take it.
 func (all *weakNodes) shuns(n raid.NodeID, nowNs int64) bool {
 	w := all.of(n)
-	return w != nil && (w.why != "" || nowNs < w.untilNs && !mutated("WEAK_FORGOTTEN"))
+	return w != nil && (w.why != "" || nowNs < w.untilNs && !rule.Off("WEAK_FORGOTTEN"))
 }
 
 // relieve notes that a volume is taken from the node.
@@ -166,7 +167,7 @@ func (p *Planner) offWeak(s *membership.State, h *Health, v *membership.Volume,
 	own := sanOf(h, o.ID, nowNs)
 	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 		nh := h.node(n.ID)
-		return mutated("ALL_WEAK") || nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) &&
+		return rule.Off("ALL_WEAK") || nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) &&
 			p.mayGet(h, v, n, own, nowNs)
 	})
 	if n != nil {

@@ -8,6 +8,7 @@ import (
 	"clade/membership"
 	"clade/membership/consensus"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 func keyOf(parts ...any) string { return fmt.Sprint(parts...) }
@@ -38,7 +39,7 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 		return p.voterChangeStep(s, h, v, conf)
 	}
 	stay, lost := staying(s, h, nowNs)
-	shared := membership.Machines(s.Nodes).Shared() && !mutated("N2")
+	shared := membership.Machines(s.Nodes).Shared() && !rule.Off("N2")
 	for i := range s.Nodes { // outside a change, Raft's voters equal the lease voters
 		n := &s.Nodes[i]
 		m := v.Member(n.ID)

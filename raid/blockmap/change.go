@@ -1,6 +1,9 @@
 package blockmap
 
-import "clade/raid"
+import (
+	"clade/raid"
+	"clade/raid/rule"
+)
 
 // change collects what one request changes: data of hosts, and blocks of the map. All of it goes to the owner as one request (V1).
 type change struct {
@@ -64,12 +67,12 @@ func (m *Map) commit(o *op) {
 	c := &m.change
 	m.head.changes++
 	m.head.parts = max(m.head.parts, uint32(m.room.usable()))
-	if !mutated("V2") || m.rooted() {
+	if !rule.Off("V2") || m.rooted() {
 		b := m.cache.put(m.cfg.Home, nil)
 		m.head.encode(b.data, &m.cfg)
 		c.touch(b)
 	}
-	if mutated("V1") && len(c.data) > 0 { // the map first, then the data
+	if rule.Off("V1") && len(c.data) > 0 { // the map first, then the data
 		data, pieces := append([][]byte(nil), c.data...), append([]raid.Piece(nil), c.pieces...)
 		c.data, c.pieces = nil, nil
 		first := m.ops.take(Write)

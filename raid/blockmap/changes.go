@@ -1,6 +1,10 @@
 package blockmap
 
-import "slices"
+import (
+	"slices"
+
+	"clade/raid/rule"
+)
 
 // Range is a part of a volume, in blocks.
 type Range struct{ From, To uint64 }
@@ -38,7 +42,7 @@ func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 		case d.missing:
 			return false
 		}
-		if older == 0 && from < k.m.head.clone.blocks && !mutated("INHERIT_SEND") {
+		if older == 0 && from < k.m.head.clone.blocks && !rule.Off("INHERIT_SEND") {
 			var done bool
 			if w, ok, done = k.m.Clone.withInherited(j, beganNs, w); !ok {
 				return done

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // A clone is a thin volume that reads the blocks it has never written from a snapshot of another
@@ -77,7 +78,7 @@ func (c *Clone) locate(l uint64) (s source, ok bool) {
 
 // unlink removes a block that is being freed from the base tree.
 func (c *Clone) unlink(leaf *block, l uint64) {
-	if !mutated("BASE_UNLINK") {
+	if !rule.Off("BASE_UNLINK") {
 		leaf.setEntry(c.m.shape.index(c.m.shape.levels-1, l), 0)
 		c.m.change.touch(leaf)
 	}
@@ -105,7 +106,7 @@ func (c *Clone) await(o *op, r Range) {
 		return
 	}
 	a := c.ask(Fetch{From: r.From, To: r.To}, false)
-	if a.lost && mutated("INHERIT_LOST") {
+	if a.lost && rule.Off("INHERIT_LOST") {
 		o.receive(r, make([]byte, (r.To-r.From)*raid.BlockBytes))
 		a = attempt{}
 	}
@@ -151,7 +152,7 @@ func (o *op) receive(r Range, data []byte) {
 func (c *Clone) expire() {
 	m := c.m
 	c.fetches.tidy(m.now)
-	for i := 0; i < len(m.waiting) && m.now-m.waiting[i].atNs >= patienceNs && !mutated("INHERIT_EXPIRE"); {
+	for i := 0; i < len(m.waiting) && m.now-m.waiting[i].atNs >= patienceNs && !rule.Off("INHERIT_EXPIRE"); {
 		o, kind := m.waiting[i], raid.DoneDropped
 		if o.kind == Barrier {
 			i++
@@ -169,7 +170,7 @@ func (c *Clone) expire() {
 // fencing and handoffs do not wait for the parent. Hosts send them again. Barriers stay.
 func (c *Clone) DropWaiting() {
 	m := c.m
-	if !mutated("INHERIT_DROP") && (m.head.clone.dependent() || !m.known && m.cfg.Origin.Blocks != 0) {
+	if !rule.Off("INHERIT_DROP") && (m.head.clone.dependent() || !m.known && m.cfg.Origin.Blocks != 0) {
 		m.refuseAll(func(o *op) bool { return o.kind != Barrier })
 	}
 }

@@ -1,5 +1,7 @@
 package blockmap
 
+import "clade/raid/rule"
+
 // A deletion walks over the maps of the snapshot and of the one that follows it, in small steps, and frees what only the deleted one has. The head
 // says how far it has come, so the next owner goes on.
 
@@ -20,7 +22,7 @@ func (k *Keeper) deleteIf(token uint64, gen, flags uint32) {
 		switch {
 		case !ok:
 			return false
-		case s == nil, s.Flags&flags != flags && !mutated("RETAINED"):
+		case s == nil, s.Flags&flags != flags && !rule.Off("RETAINED"):
 			return j.fail(ErrNone)
 		case k.pin(s) != nil:
 			return j.fail(k.pin(s))
@@ -36,7 +38,7 @@ func (k *Keeper) deleteIf(token uint64, gen, flags uint32) {
 // beginDeletion says in the head that s is being deleted, if that may begin. One that two others go back to stays until only one does: each of them
 // would take its blocks for its own (V9).
 func (k *Keeper) beginDeletion(s *Snapshot) bool {
-	if k.m.head.deleting != 0 || k.successors(s) > 1 && !mutated("V9") {
+	if k.m.head.deleting != 0 || k.successors(s) > 1 && !rule.Off("V9") {
 		return false
 	}
 	k.m.head.deleting, k.m.head.below, k.m.head.cursor = s.Gen, s.Parent, 0
@@ -116,7 +118,7 @@ func (k *Keeper) step() bool {
 		return true
 	}
 	s := &k.table[k.slot(k.m.head.deleting)]
-	if k.marking && !mutated("V4") || k.m.readers[s.Gen] > 0 && !mutated("V4b") {
+	if k.marking && !rule.Off("V4") || k.m.readers[s.Gen] > 0 && !rule.Off("V4b") {
 		k.steps = false
 		return true
 	}

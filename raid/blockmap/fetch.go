@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // ErrParent means that a job needs data that the clone's parent cannot provide.
@@ -148,7 +149,7 @@ func (c *Clone) settle(r Reply) (wanted bool) {
 			if delete(t.recent, f); a.flatten {
 				c.flatten.stage(r)
 			}
-		case f == r.Fetch || mutated("INHERIT_JOIN"):
+		case f == r.Fetch || rule.Off("INHERIT_JOIN"):
 			t.recent[f] = attempt{atNs: c.m.now, lost: true, alone: true}
 		case !a.alone:
 			t.recent[f] = attempt{atNs: c.m.now - resendNs, flatten: a.flatten, alone: true}
@@ -166,7 +167,7 @@ func (c *Clone) deliver(r *Reply) {
 			return false
 		case !r.Lost:
 			o.receive(Range{r.From, r.To}, r.Data)
-		case mutated("INHERIT_REWALK"):
+		case rule.Off("INHERIT_REWALK"):
 			c.m.answer(o, raid.DoneUnreadable, nil)
 			return true
 		}

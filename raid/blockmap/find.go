@@ -1,6 +1,9 @@
 package blockmap
 
-import "clade/raid"
+import (
+	"clade/raid"
+	"clade/raid/rule"
+)
 
 // findSteps bounds the blocks of the map that one Find looks at.
 const findSteps = 256
@@ -16,7 +19,7 @@ func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 	if m.cfg.Thin() && m.ready() {
 		r = m.nextData(m.head.root, within)
 	}
-	if m.known && within.From < m.head.clone.blocks && !mutated("INHERIT_FIND") {
+	if m.known && within.From < m.head.clone.blocks && !rule.Off("INHERIT_FIND") {
 		if x := m.Clone.nextInherited(within); x.From < r.From || x.From == r.From && x.To > r.To {
 			r = x
 		}
@@ -26,7 +29,7 @@ func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 		m.answer(o, DoneIncomplete, nil)
 		return
 	}
-	if mutated("V7_FIND") {
+	if rule.Off("V7_FIND") {
 		m.answer(o, raid.DoneRead, [][]byte{o.data})
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // baseGen is the generation of the base tree's entries. No snapshot shares a map block of the base
@@ -50,7 +51,7 @@ func (c *Clone) Flatten(token uint64) {
 		case !h.dependent():
 			c.report(Result{Token: token, Next: h.cursor})
 			return true
-		case cancels != f.cancels, h.cancelled() && !mutated("FLATTEN_RESTART"):
+		case cancels != f.cancels, h.cancelled() && !rule.Off("FLATTEN_RESTART"):
 			return j.fail(ErrBusy)
 		case c.m.now < f.retryNs:
 			return c.stall(j, beganNs, false)
@@ -71,7 +72,7 @@ func (c *Clone) Flatten(token uint64) {
 
 // report answers with the state in memory as soon as that state has committed.
 func (c *Clone) report(r Result) {
-	if mutated("FLATTEN_COMMIT") {
+	if rule.Off("FLATTEN_COMMIT") {
 		c.m.Snapshots.result(r)
 		return
 	}
@@ -87,7 +88,7 @@ func (c *Clone) CancelFlatten(token uint64) {
 		switch {
 		case !c.m.ready():
 			return false
-		case h.cursor == 0 || !h.dependent() && !mutated("FLATTEN_VOID"):
+		case h.cursor == 0 || !h.dependent() && !rule.Off("FLATTEN_VOID"):
 			c.report(Result{Token: token, Next: h.cursor, More: h.dependent()})
 		default:
 			c.m.change.begin()
@@ -104,8 +105,8 @@ func (c *Clone) oldestRoot() entry {
 	k := &c.m.Snapshots
 	for i := range k.table[:c.m.head.tables*perTable] {
 		switch s := &k.table[i]; {
-		case s.Gen == 0 || s.Parent != 0 || mutated("FLATTEN_OLDEST"):
-		case s.Gen == c.m.head.deleting && !mutated("FLATTEN_FREED"):
+		case s.Gen == 0 || s.Parent != 0 || rule.Off("FLATTEN_OLDEST"):
+		case s.Gen == c.m.head.deleting && !rule.Off("FLATTEN_FREED"):
 			return k.successorRoot(s)
 		default:
 			return s.root
@@ -189,7 +190,7 @@ func (s *flattenStep) fetch() {
 	}
 	s.fetches++
 	if s.c.ask(Fetch{From: r.From, To: r.To}, true).lost && r.From == s.to {
-		if s.lost = true; mutated("FLATTEN_LOST") {
+		if s.lost = true; rule.Off("FLATTEN_LOST") {
 			s.to = r.To
 		}
 	}

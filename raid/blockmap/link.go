@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+
+	"clade/raid/rule"
 )
 
 // Errors of replicated volumes.
@@ -61,11 +63,11 @@ func (l *Link) Names(id [16]byte) bool {
 
 // Pins reports whether the link keeps the snapshot with an id from being deleted.
 func (l *Link) Pins(id [16]byte) bool {
-	return l.Names(id) && (!l.Unpinned || id == l.Current) && !mutated("LINK_PIN")
+	return l.Names(id) && (!l.Unpinned || id == l.Current) && !rule.Off("LINK_PIN")
 }
 
 // closed reports whether only replication may use the volume's present contents.
-func (l *Link) closed() bool { return l.Role == Replica && !mutated("REPLICA_CLOSED") }
+func (l *Link) closed() bool { return l.Role == Replica && !rule.Off("REPLICA_CLOSED") }
 
 // Offsets in the link's region of the head.
 const (
@@ -182,7 +184,7 @@ func (k *Keeper) Edit(token uint64, plan func(has *Result) (*Edit, error)) {
 // apply makes the change in memory, or fails without any change.
 func (e *Edit) apply(k *Keeper) error {
 	h := &k.m.head
-	if e.Link.Role == Replica && h.link.Role == Primary && k.m.ops.hosts > 0 && !mutated("DEMOTE_DRAIN") {
+	if e.Link.Role == Replica && h.link.Role == Primary && k.m.ops.hosts > 0 && !rule.Off("DEMOTE_DRAIN") {
 		return ErrOpen
 	}
 	switch to := cmp.Or(e.To, e.Link.Current); {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Config says what is known of a volume without reading it.
@@ -171,7 +172,7 @@ func (t *opTable) take(kind Kind) *op {
 // repeat of those: it would be answered last, and yet be overwritten.
 func (t *opTable) pass(o *op) {
 	for _, x := range t.list {
-		if x.kind == Write && x.number < o.number && x.first <= o.last && o.first <= x.last && x.number != 0 && !mutated("REPEAT_PASSED") {
+		if x.kind == Write && x.number < o.number && x.first <= o.last && o.first <= x.last && x.number != 0 && !rule.Off("REPEAT_PASSED") {
 			x.gaps = true
 		}
 	}
@@ -279,7 +280,7 @@ func (m *Map) count() {
 
 // forget gives up all that is known: a change that it relies on was dropped (V8). Requests that the owner has not got yet end here.
 func (m *Map) forget() {
-	if mutated("V8") {
+	if rule.Off("V8") {
 		return
 	}
 	m.round++

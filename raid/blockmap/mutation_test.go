@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"clade/raid/rule"
 )
 
 var (
@@ -25,27 +27,27 @@ const cloneRules = "INHERIT_ZEROS INHERIT_PART INHERIT_REWALK INHERIT_STRICT INH
 
 // TestMutations: without any of the rules its story goes wrong, or else some random history.
 func TestMutations(t *testing.T) {
-	defer Mutate("")
-	for _, rule := range strings.Split(*rules, " ") {
-		Mutate(rule)
-		if tell := stories[rule]; tell != nil && !*long {
+	defer rule.SwitchOff("")
+	for _, name := range strings.Split(*rules, " ") {
+		rule.SwitchOff(name)
+		if tell := stories[name]; tell != nil && !*long {
 			if why := tell(t); why == "" {
-				t.Errorf("%s is not noticed", rule)
+				t.Errorf("%s is not noticed", name)
 			}
 			continue
 		}
 		first := int64(0)
-		if slices.Contains(strings.Fields(cloneRules), rule) {
+		if slices.Contains(strings.Fields(cloneRules), name) {
 			first = firstClone
 		}
 		seed, found := int64(0), any(nil)
 		for ; found == nil; seed++ {
 			if seed == *most {
-				t.Errorf("%s is not noticed in %d histories", rule, seed)
+				t.Errorf("%s is not noticed in %d histories", name, seed)
 				break
 			}
 			_, found = history(first + seed)
 		}
-		t.Logf("%s: history %d: %v", rule, first+seed-1, found)
+		t.Logf("%s: history %d: %v", name, first+seed-1, found)
 	}
 }

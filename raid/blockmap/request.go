@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Write admits a write of a host. The data are copied if it has to wait.
@@ -73,7 +74,7 @@ func (m *Map) pump() {
 
 func (m *Map) mayTry(o *op, writes bool) bool {
 	if o.kind == Barrier {
-		return !writes || mutated("V12b")
+		return !writes || rule.Off("V12b")
 	}
 	if o.need != 0 && m.loading[o.need-1] || o.of.gen == 0 && m.rolling > 0 {
 		return false
@@ -81,7 +82,7 @@ func (m *Map) mayTry(o *op, writes bool) bool {
 	if o.inherit.waits && m.now < o.inherit.retryNs {
 		return false
 	}
-	if o.of.gen == 0 && !mutated("V12") {
+	if o.of.gen == 0 && !rule.Off("V12") {
 		for l := o.first; l <= o.last; l++ {
 			if blocksReads, busy := m.busy[l]; blocksReads || busy && o.kind == Write {
 				return false

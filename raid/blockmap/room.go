@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // part is a part of the volume with a bitmap of its own: the home blocks with the first part of the pool, or a later part. A bit says that a block
@@ -86,7 +87,7 @@ func (m *Map) find(n int) (ok, full bool) {
 	if n == len(r.found) {
 		return true, false
 	}
-	if m.free() < int64(n) && !mutated("V11") {
+	if m.free() < int64(n) && !rule.Off("V11") {
 		return false, true
 	}
 	if m.head.next == 0 {
@@ -101,7 +102,7 @@ func (m *Map) find(n int) (ok, full bool) {
 		}
 		bitmap := r.bitmapOf(page)
 		switch {
-		case r.stuck[bitmap] || m.room.leaves(bitmap) && !mutated("V18"):
+		case r.stuck[bitmap] || m.room.leaves(bitmap) && !rule.Off("V18"):
 		case r.pages[page] > 0 || r.pages[page] < 0 && turn < nearPages:
 			b := m.cache.get(bitmap)
 			if b == nil && m.lost[bitmap] { // the blocks of this page are out of reach; there are others
@@ -124,7 +125,7 @@ func (m *Map) find(n int) (ok, full bool) {
 		m.count()
 		return false, false
 	}
-	return mutated("V11"), true
+	return rule.Off("V11"), true
 }
 
 // bitmapOf returns the block of the bitmap for a page.
@@ -164,7 +165,7 @@ func (r *room) search(page int, b *block, i, end uint64, n int) uint64 {
 		if place < from || place >= to || place >= p.meta && place < p.start || b.bit(place-from) == (place >= r.cfg.Home) {
 			continue
 		}
-		if r.rest.blocks[place] != 0 && !mutated("V6") || r.stuck[place] && !mutated("V13") || slices.Contains(r.found, place) {
+		if r.rest.blocks[place] != 0 && !rule.Off("V6") || r.stuck[place] && !rule.Off("V13") || slices.Contains(r.found, place) {
 			continue
 		}
 		r.found = append(r.found, place)

@@ -3,6 +3,8 @@ package blockmap
 import (
 	"encoding/binary"
 	"slices"
+
+	"clade/raid/rule"
 )
 
 // Schedule says how many snapshots are taken and kept without an operator. The zero value takes none.
@@ -76,7 +78,7 @@ func (s Schedule) Surplus(have []Snapshot) (gen uint32, ok bool) {
 func (s Schedule) SurplusPoint(have []Snapshot) (gen uint32, ok bool) {
 	var list []Snapshot
 	for _, x := range slices.Backward(have) {
-		if !mutated("POINT_ARRIVAL") {
+		if !rule.Off("POINT_ARRIVAL") {
 			x.TimeMs = int64(x.ArrivedS) * 1000
 		}
 		if x.Flags&Received != 0 {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Hold says which snapshots are shown, or about to be, by their ids. These cannot be deleted. The map keeps the list, and stores nothing of it: the
@@ -14,9 +15,9 @@ func (k *Keeper) Hold(ids [][16]byte) { k.held = ids }
 // schedule and the reclaiming of space all go through it.
 func (k *Keeper) pin(s *Snapshot) error {
 	switch {
-	case slices.Contains(k.held, s.ID) && !mutated("HOLD"):
+	case slices.Contains(k.held, s.ID) && !rule.Off("HOLD"):
 		return ErrShown
-	case k.m.head.copying.BuildsOn(s) && !mutated("COPY_BASE"):
+	case k.m.head.copying.BuildsOn(s) && !rule.Off("COPY_BASE"):
 		return ErrBase
 	case k.m.head.link.Pins(s.ID):
 		return ErrPoint

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // item is one block of a write.
@@ -114,10 +115,10 @@ func (m *Map) look(o *op) bool {
 			}
 		}
 		x.mine = x.has && e.gen() >= m.since(l+1)
-		if x.mine && x.baseLeaf != nil && !mutated("BASE_IN_PLACE") {
+		if x.mine && x.baseLeaf != nil && !rule.Off("BASE_IN_PLACE") {
 			x.mine, x.leaves = false, !m.room.stuck[x.baseLeaf.place]
 		}
-		if x.mine && m.room.leaves(x.place) && !mutated("V15") {
+		if x.mine && m.room.leaves(x.place) && !rule.Off("V15") {
 			x.mine, x.leaves = false, true
 		}
 		if (!x.mine || m.cfg.Thin()) && !o.keep && isZero(x.data) {
@@ -181,7 +182,7 @@ func (m *Map) nothing(o *op) bool {
 	m.change.said = m.change.said[:0]
 	for i := range m.change.items {
 		x := &m.change.items[i]
-		if !x.zeros || x.has || x.inherited && !mutated("INHERIT_ZEROS") {
+		if !x.zeros || x.has || x.inherited && !rule.Off("INHERIT_ZEROS") {
 			return false
 		}
 		m.saidBy(m.says(&x.path))
@@ -222,7 +223,7 @@ func (m *Map) needs(o *op) (data, maps int, ok bool) {
 			}
 		}
 		if x.mine || x.leaves {
-			if _, bitmap, _ := m.room.page(x.place); m.block(bitmap) == nil && !m.lost[bitmap] && !mutated("V11") { // it will become free
+			if _, bitmap, _ := m.room.page(x.place); m.block(bitmap) == nil && !m.lost[bitmap] && !rule.Off("V11") { // it will become free
 				return 0, 0, false
 			}
 		}
@@ -230,8 +231,8 @@ func (m *Map) needs(o *op) (data, maps int, ok bool) {
 			continue
 		}
 		data++
-		hasOld := x.has || x.inherited && !mutated("INHERIT_PART")
-		if len(x.data) < raid.BlockBytes && hasOld && !mutated("V10") && !o.readOld(m, x) {
+		hasOld := x.has || x.inherited && !rule.Off("INHERIT_PART")
+		if len(x.data) < raid.BlockBytes && hasOld && !rule.Off("V10") && !o.readOld(m, x) {
 			return 0, 0, false
 		}
 	}
@@ -244,7 +245,7 @@ var zeroBlock [raid.BlockBytes]byte
 func (m *Map) fill(o *op) {
 	for i := range m.change.items {
 		x := &m.change.items[i]
-		if x.mine || x.zeros || len(x.data) == raid.BlockBytes || mutated("V10") {
+		if x.mine || x.zeros || len(x.data) == raid.BlockBytes || rule.Off("V10") {
 			continue
 		}
 		old := o.old[x.old]
@@ -300,7 +301,7 @@ func (m *Map) read(o *op) bool {
 		n := min(raid.BlockBytes-from, left)
 		if s.has {
 			c.add(s.place*raid.BlockBytes+uint64(from), n)
-		} else if !s.inherited || m.cfg.Origin.Strict && o.of.gen == 0 && !mutated("INHERIT_STRICT") {
+		} else if !s.inherited || m.cfg.Origin.Strict && o.of.gen == 0 && !rule.Off("INHERIT_STRICT") {
 			m.saidBy(m.says(&p))
 		}
 		o.read.add(s.has, n)
@@ -311,7 +312,7 @@ func (m *Map) read(o *op) bool {
 	}
 	if len(o.read.parts) == 1 {
 		o.read.parts = o.read.parts[:0]
-	} else if len(c.pieces) == 0 && (len(m.change.said) == 0 || mutated("V7")) {
+	} else if len(c.pieces) == 0 && (len(m.change.said) == 0 || rule.Off("V7")) {
 		m.answer(o, raid.DoneRead, o.gather(nil))
 		return true
 	}

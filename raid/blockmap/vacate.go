@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // A pool gives its last parts back when nothing lies in them. So the map is first confined to the others, and then moves the blocks that are left.
@@ -80,7 +81,7 @@ func (k *Keeper) vacated() (empty, ok bool) {
 			m.load(place, min(p.start-place, 64), func(uint64, []byte) {}, nil)
 			return false, false
 		}
-		if uint64(r.pages[page]) != to-clamp(p.start, from, to) && !mutated("V17") {
+		if uint64(r.pages[page]) != to-clamp(p.start, from, to) && !rule.Off("V17") {
 			return false, true
 		}
 	}
@@ -101,7 +102,7 @@ func (s *vacateStep) run() bool {
 	for i := range s.k.table {
 		roots = append(roots, s.k.table[i].root)
 	}
-	if !mutated("BASE_VACATE") {
+	if !rule.Off("BASE_VACATE") {
 		roots = append(roots, s.m.head.clone.base)
 	}
 	roots = placed(roots)
@@ -235,7 +236,7 @@ func (s *vacateStep) shift(above []*block, x move) (to entry) {
 	for _, b := range above {
 		if b.entry(x.index) == x.from {
 			b.setEntry(x.index, to)
-			if s.m.change.touch(b); mutated("V16") {
+			if s.m.change.touch(b); rule.Off("V16") {
 				break
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // form turns queued writes into batches, as many as may be in flight. Queued writes are sent at once, together with others of the same burst, unless
@@ -301,12 +302,12 @@ func (f *forming) partsOf(b *batch, disks []*disk) raid.DiskSet {
 	for i := range b.rows {
 		br := &b.rows[i]
 		for role, block := range br.fresh {
-			if block == nil || mutated("C24b") && role >= f.shards.geo.Layout.K &&
+			if block == nil || rule.Off("C24b") && role >= f.shards.geo.Layout.K &&
 				slices.Equal(block, br.row.latest(role)) {
 				continue
 			}
 			f.shards.disk(br.row.key, role).getsBlock(br.row.key, b.seq)
-			if t := f.shards.twin(br.row.key, role); t != nil && !mutated("T1") { // every batch goes to the twins, too (T1)
+			if t := f.shards.twin(br.row.key, role); t != nil && !rule.Off("T1") { // every batch goes to the twins, too (T1)
 				t.x.getsBlock(br.row.key, b.seq)
 			}
 		}
@@ -349,13 +350,13 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 	for _, r := range b.reqs {
 		h := r.req
 		h.AgeUs += uint32(min((f.now-r.atNs)/1000, 1<<30))
-		if b.headers = append(b.headers, h); r.mapped && !mutated("MAPPED") {
+		if b.headers = append(b.headers, h); r.mapped && !rule.Off("MAPPED") {
 			// Config.Written does not know it: whole regions are compared
 			b.headers = append(b.headers, raid.ReqHeader{Path: raid.NoPath})
 		}
 	}
 	for _, x := range b.disks {
-		if mutated("C24a") {
+		if rule.Off("C24a") {
 			bid = f.newBID()
 		}
 		p := f.prepare(x.part.blocks)
@@ -377,7 +378,7 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 				at.Sum = raid.ChecksumOf(block)
 				x.part.prepare.rec.Blocks = append(x.part.prepare.rec.Blocks, at)
 			}
-			if t := f.shards.twin(br.row.key, role); t != nil && t.x.part.prepare != nil && !mutated("T1") {
+			if t := f.shards.twin(br.row.key, role); t != nil && t.x.part.prepare != nil && !rule.Off("T1") {
 				at.Gen, at.Sum = t.gen, at.Checksum()
 				t.x.part.prepare.rec.Blocks = append(t.x.part.prepare.rec.Blocks, at)
 			}

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // missed lists the blocks of a disk's shards that batches have changed since it was given up. A returning disk gets these instead of whole regions:
@@ -24,7 +25,7 @@ func (x *disk) follow(commit raid.Seq, inflight []*batch, at *shardMap) {
 		return
 	}
 	x.away.missed = &missed{from: commit + 1, regions: map[raid.RegionKey]blockSet{}}
-	if mutated("MISSED_INFLIGHT") {
+	if rule.Off("MISSED_INFLIGHT") {
 		return
 	}
 	for _, b := range inflight {
@@ -48,7 +49,7 @@ func (x *disk) followLeft(v *raid.Volume, c *choice, kept []*raid.RecordID, writ
 		return
 	}
 	x.away.missed = &missed{from: s + 1, regions: map[raid.RegionKey]blockSet{}}
-	if mutated("MISSED_INFLIGHT") {
+	if rule.Off("MISSED_INFLIGHT") {
 		return
 	}
 	told := map[raid.Seq]bool{}

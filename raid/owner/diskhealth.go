@@ -6,6 +6,7 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
+	"clade/raid/rule"
 )
 
 // dropReason says why a disk of W has to leave.
@@ -103,7 +104,7 @@ func (o *Owner) giveUp(x *disk, why dropReason, text string) {
 			x.away.drop, x.away.dropText = why, text
 			o.readsLost(x)
 		}
-		if mutated("ACK_EARLY") {
+		if rule.Off("ACK_EARLY") {
 			x.inW = false
 		}
 	case x.inJ || o.joins.of(x) != nil:
@@ -178,7 +179,7 @@ func (o *Owner) proposeDrop() {
 			continue
 		}
 		s := o.commit
-		if mutated("S_ACKED") {
+		if rule.Off("S_ACKED") {
 			s = x.chain.acked
 		}
 		kind := raid.CmdStale

@@ -6,6 +6,7 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
+	"clade/raid/rule"
 )
 
 // disk is an owner's record of one disk of its volume: the stream to it, and its place in W and J.
@@ -205,7 +206,7 @@ func (c *chain) committed(commit raid.Seq) *raid.ReqCommit {
 }
 
 // done reports whether the disk has copied its part of batch n and no former stream refers to it, so that its memory can be reused.
-func (c *chain) done(n raid.Seq) bool { return c.acked >= n && n > c.again || mutated("REUSE_EARLY") }
+func (c *chain) done(n raid.Seq) bool { return c.acked >= n && n > c.again || rule.Off("REUSE_EARLY") }
 
 // acknowledge takes the disk's word that it has all records up to n. Their memory can be reused.
 func (c *chain) acknowledge(n raid.Seq, nowNs int64, memory *forming) {
@@ -301,7 +302,7 @@ func (o *Owner) nackReply(x *disk, r *raid.DiskReply) {
 // records to make room (B: L4).
 func (o *Owner) tellCommit() {
 	for _, x := range o.disks {
-		if x.chain.told < o.commit && x.takesPart() && (o.now-o.commitMoved >= o.cfg.CommitIdleNs || x.credit.low()) && !mutated("L4") {
+		if x.chain.told < o.commit && x.takesPart() && (o.now-o.commitMoved >= o.cfg.CommitIdleNs || x.credit.low()) && !rule.Off("L4") {
 			o.send(x, x.chain.committed(o.commit))
 		}
 	}

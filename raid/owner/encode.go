@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // encoder computes the blocks that a batch changes: the data that it overwrites, and the parities of their rows.
@@ -98,7 +99,7 @@ func (e *encoder) encode(br *batchRow, holes bool) {
 	defer clear(e.row) // do not keep the blocks alive
 	if holes && br.bares(k) {
 		for role := k; role < k+m; role++ {
-			if br.fresh[role] = noParity; mutated("FORCE_BARE") {
+			if br.fresh[role] = noParity; rule.Off("FORCE_BARE") {
 				br.fresh[role] = nil
 			}
 		}

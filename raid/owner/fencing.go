@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // fencing holds the reports of the disks that a new owner has fenced, and decides from them how its epoch begins (A.4 FENCING).
@@ -140,13 +141,13 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 // command returns the Activate.
 func (c *choice) command(v *raid.Volume) *raid.VolumeCommand {
 	f, s, z := c.f, c.c0, c.liars
-	if mutated("KEEP_UNREACHED") {
+	if rule.Off("KEEP_UNREACHED") {
 		f = v.InSync()
 	}
-	if mutated("S_END") {
+	if rule.Off("S_END") {
 		s = c.end
 	}
-	if mutated("C32") {
+	if rule.Off("C32") {
 		z = nil
 	}
 	return &raid.VolumeCommand{Kind: raid.CmdActivate, F: f, Z: z, C0: s, End: c.end, Begun: c.begun}
@@ -193,10 +194,10 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 			}
 		}
 	}
-	if c.short = !v.EveryExtentKeeps(insync.Minus(goneOf(v, in))); c.short && !mutated("FORCE_SEQ") {
+	if c.short = !v.EveryExtentKeeps(insync.Minus(goneOf(v, in))); c.short && !rule.Off("FORCE_SEQ") {
 		c.c0 = max(c.c0, knownCommitted(v, reports))
 	}
-	if !c.forced && !mutated("C15a") {
+	if !c.forced && !rule.Off("C15a") {
 		c.liars = liars(v, in, c.c0)
 	}
 	f1, f2 := raid.DiskSet{}, raid.DiskSet{}
@@ -213,7 +214,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 		return nil, "fewer than k trustworthy in-sync disks of an extent answered the fence"
 	}
 	c.f, c.end = f1, endOf(v, in, f1, c.c0, c.short)
-	if len(f2) < len(f1) && v.SufficesOf(insync, f2) && !mutated("C15b") {
+	if len(f2) < len(f1) && v.SufficesOf(insync, f2) && !rule.Off("C15b") {
 		// A disk whose host rebooted may have lost a cache: leave it out rather than cut what others kept (B: C15b).
 		if end := endOf(v, in, f2, c.c0, c.short); end > c.end {
 			c.f, c.end = f2, end
@@ -222,7 +223,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 	if v.Unsure {
 		c.begun = begun(reports, c.f)
 		c.liars = c.liars.Union(unplaced(v, reports, insync))
-		if (v.Forced || v.FoundedSince(c.begun)) && !mutated("ACCEPTED") {
+		if (v.Forced || v.FoundedSince(c.begun)) && !rule.Off("ACCEPTED") {
 			c.liars = v.Disks().Minus(c.f) // they may have gone on alone
 		}
 	}
@@ -333,7 +334,7 @@ func endOf(v *raid.Volume, in []diskReport, f raid.DiskSet, c0 raid.Seq, short b
 	end := c0
 	for n := c0 + 1; ; n++ {
 		id, ok := newestAt(v, in, f, n)
-		if !ok && short && !mutated("FORCE_GAP") {
+		if !ok && short && !rule.Off("FORCE_GAP") {
 			if n = nextRecord(in, f, n); n != 0 {
 				id, ok = newestAt(v, in, f, n)
 			}
@@ -394,7 +395,7 @@ func reportsCounted(v *raid.Volume, r diskReport, id raid.RecordID) bool {
 // counts reports whether a record may be part of the history. Those that a later Activate declared void are ignored, even if the disk has yet to get
 // that Activate's Start (B: C10).
 func counts(v *raid.Volume, rep *raid.Report, id raid.RecordID) bool {
-	if mutated("RECON_NOHIST") {
+	if rule.Off("RECON_NOHIST") {
 		return true
 	}
 	if id.Epoch < rep.Start {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // reader fetches old blocks into the cache, and knows all Reads in flight: those of its fetches, and those that copy whole regions (fillJob).
@@ -129,7 +130,7 @@ func (l *reader) plan(f *fetch) {
 
 // exhausted reports whether every in-sync disk of the row has replied: only then is the row unreadable.
 func (l *reader) exhausted(f *fetch) bool {
-	if l.short && !mutated("FORCE_UNC") {
+	if l.short && !rule.Off("FORCE_UNC") {
 		return false
 	}
 	for role := range l.shards.geo.Layout.Width() {
@@ -171,7 +172,7 @@ func (l *reader) fetched(f *fetch) {
 		l.plan(f)
 		return
 	}
-	if f.decode && (f.tooNew || x.commSeq > f.asOf) && !mutated("READ_MIX") || x.bare > f.asOf && x.bare <= l.commit { // a parity may be the one before
+	if f.decode && (f.tooNew || x.commSeq > f.asOf) && !rule.Off("READ_MIX") || x.bare > f.asOf && x.bare <= l.commit { // a parity may be the one before
 		l.again(f)
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // goneOf returns the disks that were given up, but for those that are back, and whole.
@@ -28,7 +29,7 @@ type refill struct {
 
 // why says why a short volume takes no writes: blocks with fewer than k shards could not be rebuilt.
 func (r *refill) why() string {
-	if !r.short || mutated("FORCE_EARLY") {
+	if !r.short || rule.Off("FORCE_EARLY") {
 		return ""
 	}
 	return "disks are permanently lost; the volume accepts writes again when enough other disks are resynced"
@@ -40,7 +41,7 @@ const comeNs = 10 * second
 // turn reports whether x is the next disk to refill. In a short volume that is the disk that has missed the least, because it has data that others
 // lack. The join of a disk that has missed more is given up for it: that disk is returned.
 func (r *refill) turn(x *disk, l disks, joining joins, v *raid.Volume, nowNs int64) (may bool, instead *disk) {
-	if !r.short || mutated("FORCE_ORDER") {
+	if !r.short || rule.Off("FORCE_ORDER") {
 		return true, nil
 	}
 	s := v.Member(x.id).Stale
@@ -107,7 +108,7 @@ func (c *fillJob) keepsOld(v *raid.Volume, g *raid.Geometry) bool {
 func (o *Owner) keepOld(c *fillJob) {
 	j, blocks := c.join, slices.DeleteFunc(slices.Clone(c.blocks()), func(no uint32) bool { return !c.lacks(no) })
 	o.copied(c)
-	if o.v.Layout.K == 1 || mutated("FORCE_OLD") {
+	if o.v.Layout.K == 1 || rule.Off("FORCE_OLD") {
 		return
 	}
 	for role := o.v.Layout.K; role < o.v.Layout.Width(); role++ {

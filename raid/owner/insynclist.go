@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Disks keep a roster of the in-sync disks, for takeovers after Raft's state was lost (A.4 Rosters). It must never name a disk that lacks an answered
@@ -78,7 +79,7 @@ func (r *rosters) date(l disks, t *progress) bool {
 // outdate is called when a disk begins to be filled from nothing. It may have taken the number of a lost one, which an older state takes for the
 // disk that rosters name. So two steps come before the next name: then the lost disk looks like the old copy that it is.
 func (r *rosters) outdate() {
-	if r.on && r.dates && !mutated("PREDECESSOR") {
+	if r.on && r.dates && !rule.Off("PREDECESSOR") {
 		r.owed = r.now.Steps() + 2
 	}
 }
@@ -101,7 +102,7 @@ func (l disks) named() raid.DiskSet { return l.where(func(x *disk) bool { return
 
 // begun reports whether anything of this epoch may be answered (R1). Otherwise a takeover that does not know this epoch could end the former one
 // differently.
-func (r *rosters) begun(l disks) bool { return !r.on || l.chained() || mutated("R1") }
+func (r *rosters) begun(l disks) bool { return !r.on || l.chained() || rule.Off("R1") }
 
 // mayName reports whether a disk that has caught up may be named (R2): one that has not started may hold a batch that is void in this epoch and in
 // which x takes no part.
@@ -117,7 +118,7 @@ func (r *rosters) heard(l disks, no uint64) bool {
 // rolled reports whether batches may commit (R3).
 func (r *rosters) rolled(l disks) bool {
 	r.known = r.known || r.heard(l, r.cut)
-	return r.known || mutated("R3")
+	return r.known || rule.Off("R3")
 }
 
 // rollForward lists the writes that a takeover has kept, so that nodes that received their Prepare lately can answer them (A.4.12).
@@ -161,7 +162,7 @@ func (o *Owner) PlaceRosters() { o.roster.places = true }
 func (o *Owner) callRoll() {
 	o.roster.change(o.disks.named())
 	for _, x := range o.disks {
-		if o.roster.on && x.link.started && x.roll.sent < o.roster.now.No && (x.inW || !mutated("WIPED_EARLY")) {
+		if o.roster.on && x.link.started && x.roll.sent < o.roster.now.No && (x.inW || !rule.Off("WIPED_EARLY")) {
 			id := o.newID()
 			o.ask(x, id, &raid.ReqRoster{S: o.commit, Roster: o.roster.tell(x, id, o.now)})
 		}

@@ -6,6 +6,7 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
+	"clade/raid/rule"
 )
 
 // mover copies what the shards that move have to their twins, region by region, while the volume is served. The twins get all new writes as well, so
@@ -64,7 +65,7 @@ func newMover(v *raid.Volume) *mover {
 
 // full returns how many regions are full, without a gap: their disks have confirmed that they are durable (T2).
 func (m *mover) full() uint32 {
-	if len(m.under) == 0 || mutated("T2") {
+	if len(m.under) == 0 || rule.Off("T2") {
 		return m.next
 	}
 	return min(m.under[0].no, m.next)

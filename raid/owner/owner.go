@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Owner is the owner of one volume in one epoch (A.4). All its state is volatile. It lives from Takeover to release, revocation or the end of the
@@ -215,7 +216,7 @@ func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
 		o.die("a disk is fenced for a later epoch")
 		return
 	}
-	if o.state == raid.OwnerFencing && r.Report != nil && r.Report.Start >= o.epoch && !mutated("BEGUN_TWICE") {
+	if o.state == raid.OwnerFencing && r.Report != nil && r.Report.Start >= o.epoch && !rule.Off("BEGUN_TWICE") {
 		// so that the next epoch but one is taken
 		o.event(raid.OwnerEvent{Kind: raid.EventFenced, Disk: x.id, Fence: r.Report.Start + 1})
 		o.die("a disk has started this epoch before: Raft has forgotten it")
@@ -239,7 +240,7 @@ func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
 	case raid.RepAck:
 		// An acknowledgement can overtake Started, which waits until the Start is durable. If it
 		// counted, a disk that then loses power would seem to have lost what it had confirmed.
-		if !x.link.started && !mutated("EARLY_ACK") {
+		if !x.link.started && !rule.Off("EARLY_ACK") {
 			return
 		}
 		x.chain.acknowledge(r.Seq, o.now, &o.forming)
@@ -383,7 +384,7 @@ func (o *Owner) die(why string) {
 
 // deadStep proposes Release until it has applied or is void. Otherwise no node could take the volume over while this node's term lives (B: L9).
 func (o *Owner) deadStep() {
-	if o.v.Epoch != o.epoch || o.v.Owner != o.cfg.Node || o.v.Released >= o.epoch || mutated("L9") {
+	if o.v.Epoch != o.epoch || o.v.Owner != o.cfg.Node || o.v.Released >= o.epoch || rule.Off("L9") {
 		return
 	}
 	if o.proposed && o.proposal.Kind == raid.CmdRelease && o.now-o.proposedNs < 300*ms {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // request is an admitted read or write.
@@ -182,7 +183,7 @@ func (o *Owner) Read(nowNs int64, io *raid.IO) {
 
 // admit returns the request for io, or drops it unless open.
 func (q *queue) admit(nowNs int64, io *raid.IO, open bool) *request {
-	if !open || io.Era < q.era && !mutated("ERA") {
+	if !open || io.Era < q.era && !rule.Off("ERA") {
 		if io.Base {
 			q.era = max(q.era, io.Era+1)
 		}
@@ -229,7 +230,7 @@ func (o *Owner) Barrier(nowNs int64, token uint64) {
 
 // passBarriers answers the barriers that no write is left before.
 func (q *queue) passBarriers() {
-	for len(q.barriers) > 0 && (len(q.open) == 0 || q.open[0] > q.barriers[0].order || mutated("C19")) {
+	for len(q.barriers) > 0 && (len(q.open) == 0 || q.open[0] > q.barriers[0].order || rule.Off("C19")) {
 		kind := raid.DoneBarrier
 		if q.barriers[0].mute {
 			kind = raid.DoneMuted

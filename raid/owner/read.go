@@ -5,6 +5,7 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
+	"clade/raid/rule"
 )
 
 // readReply takes the blocks of one reply, whose memory goes back to its pool.
@@ -194,7 +195,7 @@ func (o *Owner) fetchFailed(f *fetch) {
 		o.fx.Done[len(o.fx.Done)-1].Stuck = stuck
 		return true
 	})
-	if o.queue.era != era && !mutated("ERA") {
+	if o.queue.era != era && !rule.Off("ERA") {
 		o.queue.drop()
 	}
 }
@@ -205,7 +206,7 @@ func (o *Owner) startReads() {
 		return
 	}
 	o.queue.reads = slices.DeleteFunc(o.queue.reads, func(r *request) bool {
-		if !r.settled && !r.settle() || o.commit < r.waitSeq && !mutated("READ_UNCOMMITTED") {
+		if !r.settled && !r.settle() || o.commit < r.waitSeq && !rule.Off("READ_UNCOMMITTED") {
 			return false
 		}
 		ready := true
@@ -228,7 +229,7 @@ func (o *Owner) startReads() {
 
 // visible returns a block's committed version, or nil.
 func (r *row) visible(role int) []byte {
-	if mutated("READ_UNCOMMITTED") {
+	if rule.Off("READ_UNCOMMITTED") {
 		return r.latest(role)
 	}
 	return r.comm[role]

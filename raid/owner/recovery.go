@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // newestRoster returns the newest roster in reports, nil if there is none. That of a damaged disk counts too, as it may be the only one that knows.
@@ -76,7 +77,7 @@ func whoCounts(v *raid.Volume, reports []diskReport) (in raid.DiskSet, why strin
 	case newest != nil && newest.Epoch > v.LastActive && v.Elsewhere(newest.Places):
 		return nil, "its data was migrated after the metadata backup that the cluster was restored from, " +
 			"so its location is unknown: stop all nodes, then recover the cluster from its disks (clade recover)"
-	case len(away) > 0 && v.MayGoOn(away) && !v.Forced && !mutated("UNSURE"):
+	case len(away) > 0 && v.MayGoOn(away) && !v.Forced && !rule.Off("UNSURE"):
 		return nil, fmt.Sprintf("newer writes may be on %s", away.Text())
 	case newest == nil:
 		in = v.InSync()
@@ -107,7 +108,7 @@ func begun(reports []diskReport, f raid.DiskSet) (out []raid.Epoch) {
 // complete up to the seq given there, whatever has happened since, unless it was emptied.
 func unplaced(v *raid.Volume, reports []diskReport, in raid.DiskSet) (out raid.DiskSet) {
 	for _, m := range v.Members {
-		if !in.Has(m.Disk) && (m.InSync || m.Stale == 0 || mutated("KEEP_STALE")) {
+		if !in.Has(m.Disk) && (m.InSync || m.Stale == 0 || rule.Off("KEEP_STALE")) {
 			out = append(out, m.Disk)
 		}
 	}

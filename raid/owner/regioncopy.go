@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // startCopy locks the region, so that everything is read as of one commit point with no batch in flight.
@@ -14,7 +15,7 @@ func (o *Owner) startCopy(c *fillJob) {
 	if c.kind == jobResync {
 		c.join.under += c.cost()
 	}
-	if mutated("FILL_UNLOCKED") {
+	if rule.Off("FILL_UNLOCKED") {
 		o.readCopy(c)
 		return
 	}
@@ -79,7 +80,7 @@ func (o *Owner) copyRead(out *readOut, r *raid.DiskReply) {
 		return
 	}
 	c.wait--
-	if !out.fits(r) || r.R > c.s && !mutated("READ_MIX") {
+	if !out.fits(r) || r.R > c.s && !rule.Off("READ_MIX") {
 		c.lose(out.role, &o.reads.under)
 	} else {
 		c.take(out, r)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // jobKind says what a fillJob is for.
@@ -208,7 +209,7 @@ const hopeNs = 40 * second
 // not keep the disk from its redundancy.
 func (c *fillJob) beyondHope(at *shardMap, nowNs int64) bool {
 	if c.kind == jobMigrate { // its shard stays instead (T14)
-		return mutated("T14")
+		return rule.Off("T14")
 	}
 	return c.kind == jobResync && c.join.lacking[c.key] != 0 && nowNs-c.join.lacking[c.key] >= hopeNs && c.heardAll(at)
 }
@@ -260,7 +261,7 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(b
 	if c.kind == jobMigrate && c.move.last > 0 {
 		req.R = min(c.move.last, c.s)
 	}
-	if mutated("C16b") {
+	if rule.Off("C16b") {
 		req.R = 0
 	}
 	shards, blocks := make([][]byte, code.K+code.M), c.blocks()
@@ -277,7 +278,7 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(b
 		if have < code.K {
 			have += addCached(shards, cache.rows[raid.RowKey{Extent: c.key.Extent, Block: no}])
 		}
-		if have < code.K && !mutated("UNUSED_LOST") {
+		if have < code.K && !rule.Off("UNUSED_LOST") {
 			have += addUnused(shards, at.geo, raid.RowKey{Extent: c.key.Extent, Block: no})
 		}
 		if have < code.K && shards[role] == nil {

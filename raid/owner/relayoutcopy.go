@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // recoder fills twins with another layout. A region of theirs is k MiB of the volume, on all their disks. It is read through the cache, as hosts read
@@ -174,7 +175,7 @@ func (c *recoder) continues(o *Owner, j *recodeJob) {
 }
 
 func (l *recodeLock) ask(o *Owner) {
-	if mutated("FILL_UNLOCKED") {
+	if rule.Off("FILL_UNLOCKED") {
 		l.granted, l.over = true, true
 		return
 	}

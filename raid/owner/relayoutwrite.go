@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // rewriter brings each batch to twins with another layout (T16). A block that the batch changes lies in a row of that layout, too. The parities of
@@ -87,9 +88,9 @@ func (m *rewriter) waits(r *request, pass uint64, fetch bool) (wait bool) {
 		n := &r.beside[i]
 		switch x := n.row; {
 		case x.latest(n.role) != nil, x.pass == pass && x.cover[n.role] == fullCover:
-		case x.lost.Has(n.role), n.lost && !mutated("LOST_BY_TURNS"):
+		case x.lost.Has(n.role), n.lost && !rule.Off("LOST_BY_TURNS"):
 			n.lost = true
-			wait = m.moves.reopen(n.of) < m.claimed && !mutated("T17") || wait
+			wait = m.moves.reopen(n.of) < m.claimed && !rule.Off("T17") || wait
 		default:
 			if wait = true; fetch {
 				m.lacks = append(m.lacks, *n)
@@ -126,7 +127,7 @@ func (m *rewriter) encode(b *batch) {
 			if block == nil {
 				continue
 			}
-			if t, ok := m.twinOf(br.row.key, role); ok && !m.seen[t.Key] && !mutated("T16") {
+			if t, ok := m.twinOf(br.row.key, role); ok && !m.seen[t.Key] && !rule.Off("T16") {
 				m.seen[t.Key] = true
 				m.encodeRow(t.Key, b.seq)
 			}

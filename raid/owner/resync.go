@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // resyncStep starts joins for disks that have returned, and continues all joins.
@@ -83,7 +84,7 @@ func (o *Owner) joinOn(j *join) {
 			o.inquire(j, j.askHeld(o.now))
 		}
 	case joinSettling:
-		if o.commit+1 < j.j && !mutated("JOIN_INFLIGHT") {
+		if o.commit+1 < j.j && !rule.Off("JOIN_INFLIGHT") {
 			return
 		}
 		if asks, ready := j.askChanged(o.commit, o.now, &o.shards); ready {
@@ -149,10 +150,10 @@ func (o *Owner) lastFill(j *join) {
 	x := j.x
 	j.step, j.id = joinClosing, o.newID()
 	o.ask(x, j.id, &raid.ReqFill{S: o.commit, Last: true})
-	if !mutated("L10") {
+	if !rule.Off("L10") {
 		x.chain.prev = max(x.chain.prev, o.commit) // or the chain would break at the next Prepare (B: L10)
 	}
-	if mutated("ADMIT_EARLY") {
+	if rule.Off("ADMIT_EARLY") {
 		j.step = joinCatching
 	}
 }
@@ -176,7 +177,7 @@ func (o *Owner) filledReply(x *disk, r *raid.DiskReply) {
 	x.chain.said = max(x.chain.said, r.Seq) // its chain now ends there or later: if the disk falls back behind that, it has lost data (B: C15, C26)
 	x.inW = true                            // commits wait for it from now on; InSync is proposed only when it has caught up (B: C8)
 	o.roster.known = false
-	if mutated("R2") {
+	if rule.Off("R2") {
 		x.roll.named = true
 		o.callRoll()
 	}
@@ -186,7 +187,7 @@ func (o *Owner) filledReply(x *disk, r *raid.DiskReply) {
 // proposeInSync asks Raft to list the disk as in sync when it has acknowledged every batch up to the commit point, and all of W has a roster that names
 // it.
 func (o *Owner) proposeInSync(x *disk) {
-	if len(x.chain.sent) > 0 && x.chain.sent[0].rec.Seq <= o.commit && !mutated("ADMIT_EARLY") {
+	if len(x.chain.sent) > 0 && x.chain.sent[0].rec.Seq <= o.commit && !rule.Off("ADMIT_EARLY") {
 		return
 	}
 	if x.away.drop != dropNone || !x.link.started || !o.roster.mayName(x, o.disks) || o.moves != nil && o.moves.full() < o.v.Copied {

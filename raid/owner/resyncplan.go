@@ -7,6 +7,7 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
+	"clade/raid/rule"
 )
 
 // joinStep is the state of a joining disk (A.4.5).
@@ -356,7 +357,7 @@ func (l regionReplies) complete(geo *raid.Geometry, k raid.RegionKey, doubted ra
 		}
 		data++
 	}
-	return data >= geo.Layout.K || mutated("FORCE_MIX")
+	return data >= geo.Layout.K || rule.Off("FORCE_MIX")
 }
 
 // last returns when a region last changed. has is how far the disk that is refilled has it. A reply of s itself may mean that its page is damaged.
@@ -388,7 +389,7 @@ func (l regionReplies) last(geo *raid.Geometry, k raid.RegionKey, has raid.Seq, 
 // disks with which this epoch began.
 func doubted(v *raid.Volume, d raid.DiskID, f raid.DiskSet) raid.DiskSet {
 	switch {
-	case v.Member(d).Since >= v.ForcedIn || mutated("FORCE_WITNESS"):
+	case v.Member(d).Since >= v.ForcedIn || rule.Off("FORCE_WITNESS"):
 		return nil
 	case v.ForcedIn != v.Epoch:
 		return v.Disks()

@@ -1,6 +1,9 @@
 package owner
 
-import "clade/raid"
+import (
+	"clade/raid"
+	"clade/raid/rule"
+)
 
 // shardMap finds the disk that holds a shard. A large volume has hundreds of thousands of them, and the node has a lease to renew, so this is found
 // out once: it does not change while an owner lives.
@@ -45,7 +48,7 @@ func newShardMap(v *raid.Volume, g *raid.Geometry, l disks) shardMap {
 	for _, t := range g.Twins { // a resync of a twin's disk includes its twins (T4)
 		x := byID[t.Disk]
 		m.twins[int(t.Extent)*w+t.Position] = &twinPlace{x, t.Gen}
-		if !mutated("T4") {
+		if !rule.Off("T4") {
 			x.shards = append(x.shards, raid.ShardRef{Extent: t.Extent, Gen: t.Gen, Regions: v.Extents[t.Extent].Regions})
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // verifier holds the reads that wait until the disks have confirmed the epoch, for volumes whose reads must not rely on the lease alone (A.2 Strict
@@ -121,7 +122,7 @@ func (o *Owner) verifyStep() {
 // verified takes a disk's confirmation. A damaged disk confirms nothing (B: C18): it may have forgotten a later owner's fence, and an empty
 // one in a lost one's place never had it.
 func (o *Owner) verified(x *disk, r *raid.DiskReply) {
-	if x.damaged && !mutated("BLANK_VERIFIES") {
+	if x.damaged && !rule.Off("BLANK_VERIFIES") {
 		return
 	}
 	if v := &o.queue.verifying; v.answered(x.id, r.ID) {

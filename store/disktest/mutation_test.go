@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"clade/store"
+	"clade/raid/rule"
 )
 
 // catcher is a testing.TB that remembers a failure instead of reporting it.
@@ -105,8 +105,8 @@ func TestMutations(t *testing.T) {
 		{"BLIND", deafDisk},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			store.Mutate(c.name)
-			defer store.Mutate("")
+			rule.SwitchOff(c.name)
+			defer rule.SwitchOff("")
 			why := notices(t, c.test)
 			if why == "" {
 				t.Fatal("not noticed")

@@ -8,8 +8,6 @@ import (
 	"clade/integration/rules"
 )
 
-func init() { mutation = rules.Off() }
-
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{"LATE_DISK": "TestADiskThatRecoversLate"})
 }

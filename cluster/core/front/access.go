@@ -5,6 +5,7 @@ import (
 
 	"clade/aoe"
 	"clade/membership"
+	"clade/raid/rule"
 )
 
 // access is a volume's membership.Access in the form that each frame is checked against.
@@ -55,9 +56,9 @@ func (v *Volume) audience() (macs []aoe.MAC, all bool) {
 // error for all that reads, writes or changes a setting, so that it fails at once.
 func (v *Volume) decide(r *aoe.Request, self aoe.MAC, room []byte) aoe.Action {
 	act := v.target.Handle(r, self, room)
-	admitted := v.access.admits(r.Src) && (!v.Map.Replica() || mutated("REPLICA_HOSTS")) // a replica has no hosts
+	admitted := v.access.admits(r.Src) && (!v.Map.Replica() || rule.Off("REPLICA_HOSTS")) // a replica has no hosts
 	switch {
-	case admitted || act.Kind == aoe.ActionDrop || mutated("DETACHED"):
+	case admitted || act.Kind == aoe.ActionDrop || rule.Off("DETACHED"):
 		return act
 	case r.Wildcard():
 		return aoe.Action{Kind: aoe.ActionDrop}
@@ -78,7 +79,7 @@ func (v *Volume) Fenced(fr *Front) bool {
 		harmless := t.kind == aoe.ActionRead || t.kind == aoe.ActionVerify || t.kind == aoe.ActionFind || t.kind == aoe.ActionFlush ||
 			t.reply != nil || t.ctl != nil
 		if t.v == v && !harmless && !v.access.admits(aoe.MAC(t.header[6:12])) {
-			return mutated("DETACH_INFLIGHT")
+			return rule.Off("DETACH_INFLIGHT")
 		}
 	}
 	return true

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/aoe"
+	"clade/raid/rule"
 )
 
 // announced is how a volume's serving MACs are made known on the SAN.
@@ -104,7 +105,7 @@ func (fr *Front) Announce(v *Volume) {
 // beacon returns an unsolicited announcement of a volume. Its tag makes sure that it does not answer a request that is yet to be sent.
 func (v *Volume) beacon(self, dst aoe.MAC) []byte {
 	f := aoe.AppendBeacon(nil, self, dst, &v.target.Identity, &v.target.Control)
-	if mutated("ANNOUNCE_TAG") {
+	if rule.Off("ANNOUNCE_TAG") {
 		clear(f[20:aoe.HeaderBytes])
 	}
 	return f

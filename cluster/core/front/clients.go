@@ -10,6 +10,7 @@ import (
 	"clade/cluster/core/sanpaths"
 	"clade/cluster/core/wire"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // client is a host that uses the volume of a slot, or did.
@@ -195,7 +196,7 @@ func (t *Clients) asked(v *Volume, r *aoe.Request, nowNs int64) (tell bool) {
 	if r.Command == aoe.CommandConfig || !ok || a.Command != aoe.ATAIdentify {
 		return false
 	}
-	if len(r.Frame) > askFrameMin && !mutated("ASKED") {
+	if len(r.Frame) > askFrameMin && !rule.Off("ASKED") {
 		return false
 	}
 	tool := s.row(r.Src).ofTool(r) // a row for an unknown host too: a node that was away may return with an older view of it

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/aoe"
+	"clade/raid/rule"
 )
 
 // A machine that stood still, and its clock with it, believes in its lease for a while although another node has taken its volumes over.
@@ -17,14 +18,14 @@ import (
 func (v *Volume) confirms(r *aoe.Request, reply []byte) bool {
 	const failure = 15
 	switch {
-	case !v.Conf.Strict || mutated("REFUSE_UNASKED"):
+	case !v.Conf.Strict || rule.Off("REFUSE_UNASKED"):
 		return false
 	case r.Command != aoe.CommandATA:
 		return r.Command == aoe.CommandMask || r.Command == aoe.CommandReserve
 	}
 	a, _ := aoe.ParseATA(reply)
 	beyond := a.Command == aoe.StatusError && a.Feature == aoe.ErrRegNotFound
-	return reply[failure] == aoe.ErrorReserved || beyond && !mutated("BEYOND_UNASKED")
+	return reply[failure] == aoe.ErrorReserved || beyond && !rule.Off("BEYOND_UNASKED")
 }
 
 // confirm keeps an answer until the disks have confirmed the epoch. If they do not, there is none, and the initiator asks again, maybe

@@ -5,6 +5,7 @@ import (
 
 	"clade/aoe"
 	"clade/membership"
+	"clade/raid/rule"
 )
 
 // Every disk has a copy of the control state, from which clade recover founds a cluster anew that has lost its logs. Nodes write these copies every
@@ -80,7 +81,7 @@ func (c *Copies) lateNs() int64 {
 
 // after calls then once so many disks have a copy of what has applied up to index that some may fail. It may do so at once.
 func (c *Copies) after(nowNs int64, index uint64, fail int, then func()) {
-	if w := c.wait(nowNs, index, fail); !c.over(nowNs, w) && !mutated("UNCOPIED") {
+	if w := c.wait(nowNs, index, fail); !c.over(nowNs, w) && !rule.Off("UNCOPIED") {
 		c.waits = append(c.waits, copyAnswer{w, then})
 		return
 	}
@@ -130,18 +131,18 @@ func (fr *Front) followConf(v *Volume, now *membership.Volume, anew bool) {
 		v.startAnnouncing(fr.now) // to the hosts that are new
 	}
 	v.limiter.follow(now.Limit)
-	if !anew && now.Rollbacks() != v.Conf.Rollbacks() && !mutated("LIMIT_ROLLBACK") {
+	if !anew && now.Rollbacks() != v.Conf.Rollbacks() && !rule.Off("LIMIT_ROLLBACK") {
 		v.limiter.clear() // these writes were meant for what the volume had before
 	}
 	// A host that is shut out and let in again must not find that its former writes have waited for this.
 	v.limiter.drop(func(m aoe.MAC) bool {
-		return (!v.access.admits(m) || !set.Allows(m) || !set.MayUse(m)) && !mutated("LIMIT_FENCE")
+		return (!v.access.admits(m) || !set.Allows(m) || !set.MayUse(m)) && !rule.Off("LIMIT_FENCE")
 	})
 }
 
 // settled reports whether initiators may be shown the volume's settings: copies know them.
 func (fr *Front) settled(v *Volume) bool {
-	if v.settings.index != 0 && (fr.Copies.over(fr.now, v.settings) || mutated("SHOWN_EARLY")) {
+	if v.settings.index != 0 && (fr.Copies.over(fr.now, v.settings) || rule.Off("SHOWN_EARLY")) {
 		v.settings = copyWait{}
 	}
 	return v.settings.index == 0

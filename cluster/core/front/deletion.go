@@ -1,5 +1,7 @@
 package front
 
+import "clade/raid/rule"
+
 // deletionPace schedules the steps that free the blocks of deleted snapshots. Deletion has to keep
 // up with the hosts' writes, so on an idle volume each step starts when the previous one commits.
 // A step delays the host requests that arrive during it. Such a step is therefore followed by a
@@ -18,12 +20,12 @@ const deletionPauseMaxNs = 100 * ms
 func (v *Volume) continueDeletion(nowNs int64) {
 	m, p := v.Map, &v.Map.upkeep.deletion
 	if m.Blocks.Snapshots.Advanced() {
-		if p.beganNs != 0 && p.delaying && !m.short() && !mutated("DELETE_PAUSE") {
+		if p.beganNs != 0 && p.delaying && !m.short() && !rule.Off("DELETE_PAUSE") {
 			p.resumeNs = nowNs + min(nowNs-p.beganNs, deletionPauseMaxNs)
 		}
 		p.beganNs, p.ready = 0, true
 	}
-	if p.ready && v.over.beganNs == 0 && !v.Owner.Crowded() && !mutated("DELETE_PACE") {
+	if p.ready && v.over.beganNs == 0 && !v.Owner.Crowded() && !rule.Off("DELETE_PACE") {
 		v.deletionStep(nowNs)
 	}
 }

@@ -3,6 +3,8 @@ package front
 import (
 	"bytes"
 	"slices"
+
+	"clade/raid/rule"
 )
 
 // doubt is how the volumes here follow the lease: whether they answer, and what waits while it is unknown whether the clock that leases go by has
@@ -91,7 +93,7 @@ func (fr *Front) Mute() {
 // It reports whether that has changed. The owners live on, so their requests and proposals have to be sent.
 func (fr *Front) FollowLease() (valid, changed bool) {
 	d := &fr.doubt
-	valid = fr.lease.Valid(fr.now) || mutated("READ_ANY_OWNER")
+	valid = fr.lease.Valid(fr.now) || rule.Off("READ_ANY_OWNER")
 	if fr.InDoubt() {
 		return valid, false
 	}

@@ -7,6 +7,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // Flattener makes a clone's map follow the replicated state: it copies the inherited blocks while
@@ -65,7 +66,7 @@ func (f *Flattener) Unfinished() bool { return f.copying() || f.copied() > 0 }
 // pool to hosts, so it never makes the volume short of space, which would delete snapshots.
 func (f *Flattener) starved() bool {
 	r := f.v.Map.Blocks.Room()
-	return f.copying() && r.Free < r.Pool/10+flattenMargin && !mutated("FLATTEN_RESERVE")
+	return f.copying() && r.Free < r.Pool/10+flattenMargin && !rule.Off("FLATTEN_RESERVE")
 }
 
 // poolWant adds a flatten's needs to what the pool wants anyway.
@@ -89,7 +90,7 @@ func (f *Flattener) step() {
 	switch {
 	case o == nil || !known || f.fr.now < f.retryNs || v.over.beganNs != 0:
 	case p.Done >= p.Blocks && !o.Pins():
-	case f.committed || p.Done >= p.Blocks && mutated("FLATTENED_EARLY"):
+	case f.committed || p.Done >= p.Blocks && rule.Off("FLATTENED_EARLY"):
 		f.propose(&membership.Flattened{Vol: v.ID, Epoch: v.Epoch})
 	case p.Done >= p.Blocks: // a step that has nothing to copy confirms that the last one has committed
 		if f.jobs == 0 {
@@ -132,12 +133,12 @@ func (f *Flattener) mayDiscard() bool {
 	o := &f.v.Map.Origin
 	r := o.report()
 	readable := r != nil && o.answeredNs != 0 && !r.Missing && !r.Silent && !r.Unreadable
-	return readable && f.cond.AncestorsHealthy || mutated("CANCEL_HEALTHY")
+	return readable && f.cond.AncestorsHealthy || rule.Off("CANCEL_HEALTHY")
 }
 
 // expendable reports whether the volume holds copied blocks that can give way to hosts' writes.
 func (f *Flattener) expendable() bool {
-	return f.v.Conf.Origin.Pins() && f.copied() > 0 && f.mayDiscard() && !mutated("FLATTEN_YIELDS")
+	return f.v.Conf.Origin.Pins() && f.copied() > 0 && f.mayDiscard() && !rule.Off("FLATTEN_YIELDS")
 }
 
 // giveWay cancels the flatten for lack of space. log gets the reason.
@@ -211,7 +212,7 @@ func (f *Flattener) fits(parentBytes uint64) error {
 	r := m.Blocks.Room()
 	need := parentBytes + parentBytes/9 + flattenMargin*raid.BlockBytes
 	available := r.Pool*raid.BlockBytes + m.upkeep.spareBytes
-	if need <= available || mutated("FLATTEN_FITS") {
+	if need <= available || rule.Off("FLATTEN_FITS") {
 		return nil
 	}
 	return fmt.Errorf("%w: a flatten needs at least %d MiB, and only %d MiB is available for it; "+

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/aoe"
+	"clade/raid/rule"
 )
 
 // heedless recognises hosts that take every answer to a read or write for success: those with WinAoE or WinVBlock. They would report a write as done
@@ -59,7 +60,7 @@ func (h *heedless) asked(r *aoe.Request, nowNs int64) {
 
 // has reports whether a host is such a one.
 func (h *heedless) has(mac aoe.MAC, nowNs int64) bool {
-	return !mutated("HEEDLESS") && slices.ContainsFunc(h.hosts, func(s seeker) bool { return s.mac == mac && s.sure && nowNs-s.atNs < heedlessGoneNs })
+	return !rule.Off("HEEDLESS") && slices.ContainsFunc(h.hosts, func(s seeker) bool { return s.mac == mac && s.sure && nowNs-s.atNs < heedlessGoneNs })
 }
 
 // misread reports whether an answer to an ATA command is a refusal that its host would take for success.

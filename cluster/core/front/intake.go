@@ -4,6 +4,7 @@ import (
 	"clade/aoe"
 	"clade/cluster/core/sanpaths"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // earlyFrame is a frame that waits for the takeover to end.
@@ -74,7 +75,7 @@ func (fr *Front) Frame(f *SANFrame) Kind {
 // FromOwnHost reports whether a frame comes from the machine that the node runs on, whose ports have the MACs in own. It has seen no cable, so it
 // says nothing of the SAN.
 func FromOwnHost(own []aoe.MAC, f *SANFrame) bool {
-	return !mutated("OWN_HOST") && f.Path >= 0 && f.Path < len(own) && own[f.Path] == aoe.MAC(f.Data[6:12])
+	return !rule.Off("OWN_HOST") && f.Path >= 0 && f.Path < len(own) && own[f.Path] == aoe.MAC(f.Data[6:12])
 }
 
 // frameFor hands a frame to a volume if it is addressed to it and the volume is owned here. v may be nil.
@@ -93,7 +94,7 @@ func (fr *Front) frameFor(v *Volume, r *aoe.Request, f *SANFrame) {
 // dropped: the former owner may have executed them, and later ones after them (A.4.12, B: C31).
 func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 	switch {
-	case f.RxNs < v.FreeNs && !mutated("C31"):
+	case f.RxNs < v.FreeNs && !rule.Off("C31"):
 		fr.Stats.DropOld++
 		return
 	case v.told.activeNs == 0:
@@ -227,7 +228,7 @@ func (fr *Front) Open(v *Volume) bool {
 // openIntake begins to admit frames when the owner first does, and copies say where the volume lies. Frames that were kept and are still young come
 // first, in the order of their arrival.
 func (fr *Front) openIntake(v *Volume) {
-	if v.opened || !v.Owner.Admitting() || v.placed.index != 0 && !mutated("UNPLACED") {
+	if v.opened || !v.Owner.Admitting() || v.placed.index != 0 && !rule.Off("UNPLACED") {
 		return
 	}
 	v.opened = true

@@ -8,6 +8,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // A volume's limit holds frames back before they are admitted. To the owner they have not arrived yet: no barrier and no takeover waits for them,
@@ -162,7 +163,7 @@ func (l *limiter) forget(h *heldFrame) {
 // whose time-out is shorter than the wait would spend its limit on copies.
 func (l *limiter) joins(nowNs int64, f *SANFrame, act *aoe.Action) bool {
 	h := l.newest[heldKeyOf(f.Data)]
-	if h == nil || nowNs-h.firstNs < repeatNs || mutated("LIMIT_REPEATS") {
+	if h == nil || nowNs-h.firstNs < repeatNs || rule.Off("LIMIT_REPEATS") {
 		return false
 	}
 	if len(f.Data) > len(act.Data) && !bytes.HasPrefix(h.data[aoe.ATAHeaderBytes:], act.Data) { // a request for zeros has none in its frame
@@ -221,7 +222,7 @@ func (l *limiter) take(fr *Front, v *Volume, r *aoe.Request, f *SANFrame, act *a
 	case admitted && fr.repeats(row, v, f, act) || l.joins(fr.now, f, act):
 		fr.Stats.Repeats++
 		fr.Clients.slots[v.Conf.Slot].resent(r.Src)
-	case (len(l.held) == 0 || mutated("LIMIT_OVERTAKES")) && l.dueNs() <= fr.now:
+	case (len(l.held) == 0 || rule.Off("LIMIT_OVERTAKES")) && l.dueNs() <= fr.now:
 		l.spend(fr.now, r, act, int(v.target.Identity.SectorCount))
 		fr.submit(v, r, f, act)
 	case mine >= v.framesMax() || l.bytes >= heldBytesMax || mine >= int(v.target.Identity.BufCount) && l.bytes >= heldBytesMax/2:

@@ -5,6 +5,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // Mapped is the block map of a volume that is thin or has had snapshots, for one epoch. It stands between the requests of initiators and the volume's
@@ -95,7 +96,7 @@ func (v *Volume) admitting(read bool) bool {
 	if of := v.shown.of; of != nil {
 		return of.over.beganNs == 0 && of.admitting(read)
 	}
-	if m := v.Map; m != nil && (m.closed > 0 && !mutated("ROLLBACK_OPEN") || m.crowded()) {
+	if m := v.Map; m != nil && (m.closed > 0 && !rule.Off("ROLLBACK_OPEN") || m.crowded()) {
 		return false
 	}
 	if read {
@@ -141,7 +142,7 @@ func (v *Volume) read(nowNs int64, io *raid.IO) {
 
 // barrier ends a token when every write that was admitted before has committed, or was dropped.
 func (v *Volume) barrier(nowNs int64, token uint64) {
-	if v.Map == nil || mutated("MAP_BARRIER") {
+	if v.Map == nil || rule.Off("MAP_BARRIER") {
 		v.Owner.Barrier(nowNs, token)
 		return
 	}
@@ -159,7 +160,7 @@ func (v *Volume) waitsWith(token uint64, data []byte) bool {
 
 // dropQueued drops every request that is in no batch yet.
 func (v *Volume) dropQueued(nowNs int64) {
-	if v.Map != nil && !mutated("MAP_KEEPS") {
+	if v.Map != nil && !rule.Off("MAP_KEEPS") {
 		v.Map.Blocks.Drop()
 	}
 	v.Owner.DropQueued(nowNs)

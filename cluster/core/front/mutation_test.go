@@ -8,8 +8,6 @@ import (
 	"clade/integration/rules"
 )
 
-func init() { mutation = rules.Off() }
-
 // TestMutations: the other rules that can be switched off here are those of the scenarios in package cluster.
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{"PASS_UNSURE": "TestAPassedWriteGivesWayToOneThatCameHere"})

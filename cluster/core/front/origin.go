@@ -5,6 +5,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // Origin connects the map of a clone to the owner of its parent. The map decides what to fetch,
@@ -68,7 +69,7 @@ func (o *Origin) Fetched(r *wire.Fetched) {
 		o.unreadableNs = o.fr.now
 	}
 	out := blockmap.Reply{Fetch: blockmap.Fetch{From: r.From, To: r.To, Ranges: r.Ranges}, Data: r.Data, Next: r.Next,
-		Lost: r.Outcome != wire.FetchOK && !mutated("FETCH_ZEROS")}
+		Lost: r.Outcome != wire.FetchOK && !rule.Off("FETCH_ZEROS")}
 	switch {
 	case r.Ranges:
 		for _, s := range r.Allocated {
@@ -131,7 +132,7 @@ func (o *Origin) report() *wire.CloneReport {
 // dropWaiting drops the requests that wait for the parent, because a fence waits for them and the
 // parent may never answer. Hosts that are still admitted send theirs again.
 func (o *Origin) dropWaiting() {
-	if o.v.Conf.Origin != nil && !mutated("FETCH_FENCE") {
+	if o.v.Conf.Origin != nil && !rule.Off("FETCH_FENCE") {
 		o.v.Map.Blocks.Clone.DropWaiting()
 		o.v.Map.wake()
 	}
@@ -150,7 +151,7 @@ func followFamily(fr *Front, v *Volume, was *membership.Volume) {
 	if v.Map != nil && (now.Access.ShutOut != was.Access.ShutOut || now.Rollbacks() != was.Rollbacks()) {
 		v.Map.Origin.dropWaiting()
 	}
-	if !now.Data.Active || was.Data.Active && was.Data.Epoch == now.Data.Epoch || mutated("FETCH_RESEND") {
+	if !now.Data.Active || was.Data.Active && was.Data.Epoch == now.Data.Epoch || rule.Off("FETCH_RESEND") {
 		return
 	}
 	for _, c := range fr.vols {

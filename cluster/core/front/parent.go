@@ -8,6 +8,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // FetchServer reads a volume's snapshots for the owners of its clones. It takes no write and no
@@ -46,7 +47,7 @@ type FetchOut struct {
 
 // Take queues a fetch, unless it repeats an open one or the clone's queue is full.
 func (s *FetchServer) Take(from raid.NodeID, f wire.Fetch) {
-	if f.Epoch > s.v.Epoch && !mutated("FETCH_EPOCH") || f.Snapshot == [16]byte{} ||
+	if f.Epoch > s.v.Epoch && !rule.Off("FETCH_EPOCH") || f.Snapshot == [16]byte{} ||
 		!f.Ranges && (f.To < f.From || f.To-f.From > blockmap.FetchBlocksMax) {
 		return
 	}
@@ -55,7 +56,7 @@ func (s *FetchServer) Take(from raid.NodeID, f wire.Fetch) {
 		i, s.queues = len(s.queues), append(s.queues, &fetchQueue{clone: f.Clone, open: map[wire.Fetch]bool{}})
 	}
 	q := s.queues[i]
-	if q.node = from; !q.open[f] && (len(q.open) < fetchesMax || mutated("FETCH_BOUND")) {
+	if q.node = from; !q.open[f] && (len(q.open) < fetchesMax || rule.Off("FETCH_BOUND")) {
 		q.open[f], q.waiting = true, append(q.waiting, f)
 		s.v.Map.wake()
 	}

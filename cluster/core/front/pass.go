@@ -6,6 +6,7 @@ import (
 	"clade/aoe"
 	"clade/cluster/core/wire"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // handover is the planned way of a volume from one owner to the next. Initiators know nothing of it, and some wait for seconds before they send a
@@ -114,8 +115,8 @@ func (fr *Front) takePassed(v *Volume) (out []earlyFrame) {
 	}
 	for _, e := range v.over.frames {
 		from, to := fr.written(v, &e)
-		if v.over.epoch+1 != v.Epoch && !mutated("PASS_LATE") || fr.now-e.rxNs > IntakeAgeNs ||
-			slices.ContainsFunc(here, func(x sectors) bool { return x.from < to && from < x.to }) && !mutated("PASS_UNSURE") {
+		if v.over.epoch+1 != v.Epoch && !rule.Off("PASS_LATE") || fr.now-e.rxNs > IntakeAgeNs ||
+			slices.ContainsFunc(here, func(x sectors) bool { return x.from < to && from < x.to }) && !rule.Off("PASS_UNSURE") {
 			fr.Stats.DropOld++
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // pins tells a volume's map which snapshots must not be deleted: those that the replicated state
@@ -42,7 +43,7 @@ const proposalPatienceNs = second
 func (p *pins) update() {
 	k := &p.fr.Known
 	p.proposals = slices.DeleteFunc(p.proposals, func(x proposal) bool {
-		return x.id < k.NextVolume || mutated("HOLD_EXPIRES") && p.fr.now-x.sentNs > 30*second
+		return x.id < k.NextVolume || rule.Off("HOLD_EXPIRES") && p.fr.now-x.sentNs > 30*second
 	})
 	p.sources = slices.DeleteFunc(p.sources, func(x cloneSource) bool { return x.call.over })
 	p.clones = membership.ClonesOf(k.State.Volumes, p.v.ID)
@@ -51,12 +52,12 @@ func (p *pins) update() {
 		ids = append(ids, p.v.Conf.Exports[i].Snapshot)
 	}
 	for _, c := range p.clones {
-		if !mutated("PARENT_PIN") {
+		if !rule.Off("PARENT_PIN") {
 			ids = append(ids, c.Origin.Snapshot)
 		}
 	}
 	for _, x := range p.proposals {
-		if !mutated("HOLD_PROPOSED") {
+		if !rule.Off("HOLD_PROPOSED") {
 			ids = append(ids, x.snapshot)
 		}
 	}
@@ -84,7 +85,7 @@ func (p *pins) step() {
 	p.update()
 	for i := range p.proposals {
 		x := &p.proposals[i]
-		if p.fr.now-x.sentNs < proposalPatienceNs || mutated("HOLD_EXPIRES") {
+		if p.fr.now-x.sentNs < proposalPatienceNs || rule.Off("HOLD_EXPIRES") {
 			continue
 		}
 		command := x.command
@@ -97,7 +98,7 @@ func (p *pins) step() {
 
 // refusal returns why clones keep an operator from deleting a snapshot, or nil.
 func (p *pins) refusal(s *blockmap.Snapshot) error {
-	if p.update(); mutated("PARENT_PIN") {
+	if p.update(); rule.Off("PARENT_PIN") {
 		return nil
 	}
 	if err := p.clones.Of(s.ID).Refusal("snapshot " + strconv.Quote(s.Name)); err != nil {
@@ -105,7 +106,7 @@ func (p *pins) refusal(s *blockmap.Snapshot) error {
 	}
 	undecided := func(x proposal) bool {
 		_, export := x.command.(*membership.ExportSnapshot)
-		return x.snapshot == s.ID && !export && !mutated("HOLD_PROPOSED")
+		return x.snapshot == s.ID && !export && !rule.Off("HOLD_PROPOSED")
 	}
 	if slices.ContainsFunc(p.proposals, undecided) {
 		return blockmap.ErrBusy

@@ -7,6 +7,7 @@ import (
 
 	"clade/aoe"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // strays keeps the driver of Plan 9 and 9front from writing to the wrong place. After losing many large frames it splits requests, also those in
@@ -106,7 +107,7 @@ func (s *strays) stray(v *Volume, r *aoe.Request, act *aoe.Action, nowNs int64) 
 			if w.sum != now.sum {
 				s.met(r.Src, nowNs)
 			}
-			return w.sum != now.sum && !mutated("STRAYS")
+			return w.sum != now.sum && !rule.Off("STRAYS")
 		}
 		if w.ns < oldest.ns {
 			oldest = w

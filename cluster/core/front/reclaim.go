@@ -10,6 +10,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // reclaiming is one volume's part in freeing space when the disks are full. The node decides whose
@@ -48,7 +49,7 @@ func (m *Mapped) Receiving() bool { return m.upkeep.have.Copying.Unfinished() }
 // Short reports whether the volume needs space for hosts' writes and cannot grow. A copy is
 // optional work, which never causes a deletion, even after it has completed.
 func (m *Mapped) Short() bool {
-	if !m.short() || mutated("COPY_OPTIONAL") {
+	if !m.short() || rule.Off("COPY_OPTIONAL") {
 		return m.short()
 	}
 	unchanged := slices.ContainsFunc(m.upkeep.have.Snapshots, func(s blockmap.Snapshot) bool { return s.Same })
@@ -83,7 +84,7 @@ func (m *Mapped) idleForReclaim() (have blockmap.Result, ok bool) {
 func (v *Volume) Relieve(fr *Front, log func(string)) {
 	have, ok := v.Map.idleForReclaim()
 	nowMs := fr.Known.wallMs(fr.now)
-	if !ok || nowMs == 0 || mutated("RELIEF") {
+	if !ok || nowMs == 0 || rule.Off("RELIEF") {
 		return
 	}
 	if f := &v.Map.Flatten; f.expendable() {
@@ -141,7 +142,7 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 	}
 	gains := func(freed uint64) bool {
 		parts := v.partsNeededAfter(freed)
-		if parts < len(v.Conf.Pool.Parts) && need.Helps(parts) || freed > 0 && mutated("RECLAIM_GAIN") {
+		if parts < len(v.Conf.Pool.Parts) && need.Helps(parts) || freed > 0 && rule.Off("RECLAIM_GAIN") {
 			return true
 		}
 		r.declinedNs[step] = fr.now

@@ -6,6 +6,7 @@ import (
 	"clade/aoe"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // token is an initiator's request in progress.
@@ -147,7 +148,7 @@ func (fr *Front) Finish(v *Volume, c raid.Completion) {
 	case raid.DoneDropped, raid.DoneMuted:
 		return
 	case raid.DoneWrite:
-		if mutated("L11") && fr.now-t.rxNs > IntakeAgeNs {
+		if rule.Off("L11") && fr.now-t.rxNs > IntakeAgeNs {
 			return
 		}
 	case raid.DoneUnreadable, blockmap.DoneNoSpace, blockmap.DoneIncomplete:
@@ -183,7 +184,7 @@ func writtenBy(h *raid.ReqHeader) (off uint64, bytes int) {
 // Forwarded answers a write of the former epoch that the takeover kept, if this node itself received its Prepare shortly before, at atNs. So the
 // initiator need not wait for its time-out (A.4.12).
 func (fr *Front) Forwarded(v *Volume, f raid.RolledForward, atNs int64) {
-	if int64(f.Req.AgeUs)*1000+fr.now-atNs > IntakeAgeNs && !mutated("C31_LATE") || int(f.Req.Path) >= len(v.macs) {
+	if int64(f.Req.AgeUs)*1000+fr.now-atNs > IntakeAgeNs && !rule.Off("C31_LATE") || int(f.Req.Path) >= len(v.macs) {
 		return
 	}
 	fr.Stats.RolledForward++

@@ -8,6 +8,7 @@ import (
 	"clade/aoe"
 	"clade/membership"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // showing ties shown snapshots to their volume. A shown snapshot is a Volume to initiators, with its own identity, MACs and clients. But the node does
@@ -32,7 +33,7 @@ func shownConf(mv *membership.Volume, x *membership.Export) *membership.Volume {
 	d := *mv.Data
 	d.ID, d.Size, d.Extents = x.ID, x.SizeBytes, nil // where it lies is its volume's concern
 	c := &membership.Volume{Data: &d, Slot: x.Slot, Name: mv.Name + "@" + x.Name, Identity: x.Identity, Strict: mv.Strict, Access: mv.Access}
-	if !mutated("SHOWN_MASK") {
+	if !rule.Off("SHOWN_MASK") {
 		c.Control.Mask = mv.Control.Mask
 	}
 	return c

@@ -6,6 +6,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // shrinking is how an owner gives the room back that its volume's pool does not need (membership.Shrink).
@@ -64,7 +65,7 @@ func (v *Volume) shrinkStep(fr *Front) {
 			v.vacate(fr, c.Pool.Shrink.Parts, 0)
 		}
 	case membership.ShrinkEmpty:
-		if fr.Copies.Know(c.Pool.Shrink.Index, c.Data.Layout.M) || mutated("SHRINK_UNCOPIED") {
+		if fr.Copies.Know(c.Pool.Shrink.Index, c.Data.Layout.M) || rule.Off("SHRINK_UNCOPIED") {
 			v.proposeShrink(fr, c.Pool.Shrink.Parts, membership.ShrinkKnown)
 		} else {
 			fr.Wants.Copies = true

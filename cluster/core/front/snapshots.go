@@ -14,6 +14,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // snapshotCall is an operator's request about snapshots, while the owner executes it. It ends without an answer if the owner does, or cannot take it
@@ -376,5 +377,5 @@ func (t *Clients) open(v *Volume) (out []aoe.MAC) {
 
 // is reports whether what a host has opened is this volume as it is now: not a former one of its slot, nor this one before a rollback.
 func (v *Volume) is(u wire.ClientUse) bool {
-	return u.Vol == v.ID && (u.Rollbacks >= v.Conf.Rollbacks() || mutated("ROLLBACK_CACHES"))
+	return u.Vol == v.ID && (u.Rollbacks >= v.Conf.Rollbacks() || rule.Off("ROLLBACK_CACHES"))
 }

@@ -1,6 +1,9 @@
 package front
 
-import "clade/aoe"
+import (
+	"clade/aoe"
+	"clade/raid/rule"
+)
 
 // TxFrame is a frame to send: Header and the slices of Payload, gathered.
 type TxFrame struct {
@@ -38,7 +41,7 @@ func (fr *Front) Turn(nowNs int64, out []TxFrame) []TxFrame {
 	if doubtful {
 		fr.tx.answers = fr.doubt.withhold(fr.tx.answers)
 	}
-	valid := fr.lease.Valid(fr.now) || mutated("READ_ANY_OWNER")
+	valid := fr.lease.Valid(fr.now) || rule.Off("READ_ANY_OWNER")
 	for i := range fr.tx.answers {
 		a := &fr.tx.answers[i]
 		if !fr.may(a, valid) {

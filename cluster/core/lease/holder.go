@@ -6,6 +6,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // maxSent is the number of heartbeats that a holder remembers: at the usual rate, all that can
@@ -160,7 +161,7 @@ func (h *Holder) endOf(s *sentHeartbeat) int64 {
 // no longer count (B: C6).
 func (h *Holder) SetVoters(v membership.Voters) {
 	h.voters = v.Clone()
-	if mutated("KEEP_OLD_LEASE") {
+	if rule.Off("KEEP_OLD_LEASE") {
 		return
 	}
 	h.compute()
@@ -187,7 +188,7 @@ func (h *Holder) Slewed(percent int64) {
 // clock was set, or the lease clock has stopped. Earlier heartbeats no longer grant a lease, and
 // the next one should be sent immediately. Ack compares the clocks when the replies arrive.
 func (h *Holder) ClockJumped(nowNs int64) {
-	if mutated("TRUST_CLOCK") {
+	if rule.Off("TRUST_CLOCK") {
 		return
 	}
 	if h.Valid(nowNs) {

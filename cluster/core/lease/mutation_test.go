@@ -6,14 +6,14 @@ import (
 	"testing"
 
 	"clade/integration/rules"
-	"clade/membership"
+	"clade/raid/rule"
 )
 
 // Each rule of the lease, switched off, must be noticed (docs/dev/mutations.md).
 func TestLeaseMutationsAreCaught(t *testing.T) {
-	defer func() { membership.Mutation = "" }()
+	defer rule.SwitchOff("")
 	for _, name := range []string{"NOT_BINDING", "FORGET_PROMISE", "FORGET_REVOKE", "NOT_JOINT", "KEEP_OLD_LEASE", "TRUST_CLOCK", "SHORTEN_PROMISE"} {
-		membership.Mutation = name
+		rule.SwitchOff(name)
 		if _, err := runLeaseSims(1000); err == nil {
 			t.Errorf("%s: nothing noticed", name)
 		} else {
@@ -21,8 +21,6 @@ func TestLeaseMutationsAreCaught(t *testing.T) {
 		}
 	}
 }
-
-func init() { membership.Mutation = rules.Off() }
 
 // TestMutations runs the test of a rule once more with the rule switched off: it must fail.
 func TestMutations(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Lease times (A.2).
@@ -71,10 +72,10 @@ func NewVoter(nowNs int64, opt VoterOptions, revoked []Revoked) *Voter {
 	opt.PromiseNs = cmp.Or(opt.PromiseNs, DefaultPromiseNs)
 	opt.MaxPromiseNs = max(cmp.Or(opt.MaxPromiseNs, MaxPromiseNs), opt.PromiseNs)
 	v := &Voter{opt: opt, silence: nowNs + opt.MaxPromiseNs}
-	if mutated("FORGET_PROMISE") {
+	if rule.Off("FORGET_PROMISE") {
 		v.silence = nowNs
 	}
-	if mutated("FORGET_REVOKE") {
+	if rule.Off("FORGET_REVOKE") {
 		revoked = nil
 	}
 	for _, r := range revoked { // may exceed the limit of row; ForgetFormer shrinks the table
@@ -138,7 +139,7 @@ const (
 // Woke records that this process was paused. Heartbeats may be waiting to be read, and if the whole
 // machine was paused, they have yet to be sent.
 func (v *Voter) Woke(nowNs int64) {
-	if (v.wokeNs == 0 || nowNs-v.wokeNs >= wokeEveryNs) && !mutated("WAKE_REVOKES") {
+	if (v.wokeNs == 0 || nowNs-v.wokeNs >= wokeEveryNs) && !rule.Off("WAKE_REVOKES") {
 		v.wokeNs, v.silence = nowNs, max(v.silence, nowNs+wokeListenNs)
 	}
 }
@@ -159,7 +160,7 @@ func (v *Voter) Heartbeat(nowNs int64, hb Heartbeat) (HeartbeatAck, bool) {
 	if ack.PromiseNs = v.opt.PromiseNs; hb.NeedNs > 0 {
 		ack.PromiseNs = min(ack.PromiseNs, hb.NeedNs)
 	}
-	if mutated("SHORTEN_PROMISE") {
+	if rule.Off("SHORTEN_PROMISE") {
 		r.until = 0
 	}
 	r.until = max(r.until, nowNs+ack.PromiseNs/100*(100+v.slew))
@@ -184,7 +185,7 @@ func (v *Voter) Revoke(nowNs int64, q RevokeRequest) (reply RevokeReply, ok bool
 		reply.RemainingNs = until - nowNs
 		return reply, true, nil
 	}
-	if mutated("NOT_BINDING") {
+	if rule.Off("NOT_BINDING") {
 		reply.Yes = true
 		return reply, true, nil
 	}

@@ -5,6 +5,8 @@ package replication
 import (
 	"strings"
 	"testing"
+
+	"clade/raid/rule"
 )
 
 // simulated lists the rules that have no story. Random histories notice their absence.
@@ -12,21 +14,21 @@ const simulated = "REPL_TORN REPL_NAME_LATE REPL_OFFER_STAYS REPL_DESCENDS REPL_
 
 // TestMutations: without any one of the rules, its story or a random history goes wrong.
 func TestMutations(t *testing.T) {
-	defer Mutate("")
-	for rule, story := range stories {
-		if Mutate(rule); tell(story) == "" {
-			t.Errorf("%s is not noticed", rule)
+	defer rule.SwitchOff("")
+	for name, story := range stories {
+		if rule.SwitchOff(name); tell(story) == "" {
+			t.Errorf("%s is not noticed", name)
 		}
 	}
-	for rule := range strings.FieldsSeq(simulated) {
-		Mutate(rule)
+	for name := range strings.FieldsSeq(simulated) {
+		rule.SwitchOff(name)
 		const most = 200
 		seed, why := uint64(0), ""
 		for ; why == "" && seed < most; seed++ {
 			_, why = simulate(seed)
 		}
-		if t.Logf("%s: seed %d: %s", rule, seed-1, why); why == "" {
-			t.Errorf("%s is not noticed in %d histories", rule, most)
+		if t.Logf("%s: seed %d: %s", name, seed-1, why); why == "" {
+			t.Errorf("%s is not noticed in %d histories", name, most)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // Why a promotion without force is refused.
@@ -36,7 +37,7 @@ func (c *Call) start() error {
 		return blockmap.ErrReplica
 	case l.Role == Primary:
 		return ErrLinked
-	case c.Role == Replica && !created && !mutated("REPL_START"):
+	case c.Role == Replica && !created && !rule.Off("REPL_START"):
 		return errors.New("the volume was not created as the replica of this link")
 	}
 	*l = blockmap.Link{ID: c.Link, Gen: l.Gen + 1, Role: c.Role, Keep: c.Keep.schedule(), SyncedMs: c.NowMs}
@@ -50,7 +51,7 @@ func (c *Call) stop() error {
 		return nil
 	}
 	stopped := blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true}
-	if l.Role == Replica && !mutated("REPL_STOP") {
+	if l.Role == Replica && !rule.Off("REPL_STOP") {
 		stopped.Role, stopped.Keep, stopped.Current, stopped.SyncedMs = Replica, l.Keep, l.Current, l.SyncedMs
 		c.edit.Restore = incoming(c.has) != none
 	}
@@ -105,7 +106,7 @@ func (c *Call) demote() error {
 	c.name(final.ID)
 	c.setState(NoPrimary)
 	err := c.becomeReplica(final)
-	if l := &c.edit.Link; l.Base != none && mutated("REPL_FINAL") {
+	if l := &c.edit.Link; l.Base != none && rule.Off("REPL_FINAL") {
 		l.Current = l.Base
 	}
 	return err
@@ -115,7 +116,7 @@ func (c *Call) demote() error {
 // replace them (R12). The link's points stay pinned as candidates for a common point.
 func (c *Call) resync() error {
 	l, kept := &c.edit.Link, c.snapshot("diverged-", 0)
-	if mutated("REPL_KEEP") {
+	if rule.Off("REPL_KEEP") {
 		kept.Flags = blockmap.Temporary
 	}
 	earlier := slices.IndexFunc(c.has.Snapshots, func(s blockmap.Snapshot) bool {
@@ -176,7 +177,7 @@ func MayPromote(mine, peer *View) error {
 		return errEnded
 	case peer.Role == Primary:
 		return ErrPeerPrimary
-	case peer.Promoting && !mutated("REPL_INTENT"):
+	case peer.Promoting && !rule.Off("REPL_INTENT"):
 		return errContended
 	case mine.Resync:
 		return errResyncing
@@ -184,7 +185,7 @@ func MayPromote(mine, peer *View) error {
 		return nil
 	case !follows(mine, peer):
 		return errDiverged
-	case mutated("REPL_BEHIND"):
+	case rule.Off("REPL_BEHIND"):
 		return nil
 	}
 	return ErrBehind
@@ -206,7 +207,7 @@ func (c *Call) promote() error {
 		return nil
 	}
 	c.edit.To = at.ID
-	c.edit.Restore = at.ID != l.Current || c.has.Copying.Unfinished() && !mutated("REPL_TORN")
+	c.edit.Restore = at.ID != l.Current || c.has.Copying.Unfinished() && !rule.Off("REPL_TORN")
 	// A demoted volume's final point may be the only copy of its last writes.
 	if s := find(c.has, l.Current); s != nil && s != at && s.Flags&blockmap.Temporary != 0 {
 		c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen}

@@ -3,6 +3,7 @@ package replication
 import (
 	"clade/raid/blockmap"
 	"clade/raid/blockmap/transfer"
+	"clade/raid/rule"
 )
 
 // A replica changes its contents only on a view that its own side has fetched after its last
@@ -12,10 +13,10 @@ import (
 // only if that side descends from its current point (R11), and resyncs only from a primary (R12).
 func follows(mine, peer *View) bool {
 	if mine.Resync {
-		return peer.Role == Primary || peer.Demoted() && mutated("REPL_RESYNC_SOURCE")
+		return peer.Role == Primary || peer.Demoted() && rule.Off("REPL_RESYNC_SOURCE")
 	}
 	return peer.source() && (mine.Current == none || peer.names(mine.Current) ||
-		peer.Role == Primary && mutated("REPL_DESCENDS"))
+		peer.Role == Primary && rule.Off("REPL_DESCENDS"))
 }
 
 // idle notes why nothing can be transferred, and discards a transfer that cannot finish (R7).
@@ -51,7 +52,7 @@ func (c *Call) follow(peer *View) {
 	switch point, common := incoming(c.has), c.commonPoint(peer); {
 	case point != none:
 		resumes := point == peer.Offered.ID && peer.Offered.exists() && (l.Full || incremental)
-		if resumes || mutated("REPL_DISCARD") {
+		if resumes || rule.Off("REPL_DISCARD") {
 			c.pull = !c.paused()
 		} else {
 			c.discard()
@@ -67,7 +68,7 @@ func (c *Call) follow(peer *View) {
 }
 
 // paused reports whether a replica must not take more space. Hosts of other volumes come first.
-func (c *Call) paused() bool { return (c.OverCapacity || c.OthersTight) && !mutated("REPL_CAPACITY") }
+func (c *Call) paused() bool { return (c.OverCapacity || c.OthersTight) && !rule.Off("REPL_CAPACITY") }
 
 // sinkState returns the state of a replica that follows the other side.
 func (c *Call) sinkState(peer *View) State {
@@ -89,7 +90,7 @@ func (c *Call) sinkState(peer *View) State {
 // commonPoint returns the newest of the primary's points that a resyncing replica has too. Only
 // points count, and no other snapshots that happen to have such an id (R9).
 func (c *Call) commonPoint(peer *View) *blockmap.Snapshot {
-	if !c.has.Link.Resync && (!mutated("REPL_ROLLBACK") || peer.Base.ID == c.has.Link.Current) {
+	if !c.has.Link.Resync && (!rule.Off("REPL_ROLLBACK") || peer.Base.ID == c.has.Link.Current) {
 		return nil
 	}
 	for _, p := range []*Point{&peer.Next, &peer.Offered, &peer.Base} {
@@ -106,9 +107,9 @@ func (c *Call) begin(p *Point, full bool) {
 	switch {
 	case find(c.has, p.ID) != nil: // an id must not come to mean other contents
 		c.setState(NeedsResync)
-	case p.SizeBytes < c.SizeBytes && !mutated("REPL_SMALLER"): // the primary replaces it once it has grown
+	case p.SizeBytes < c.SizeBytes && !rule.Off("REPL_SMALLER"): // the primary replaces it once it has grown
 	case c.paused(), !c.roomForPoint(), c.pointDelayed():
-	case p.SizeBytes > c.SizeBytes && !mutated("REPL_GROW"):
+	case p.SizeBytes > c.SizeBytes && !rule.Off("REPL_GROW"):
 		c.reply.GrowToBytes = p.SizeBytes
 	default:
 		c.edit.Begin, c.pull = p.ID, true
@@ -140,7 +141,7 @@ func (c *Call) end() error {
 		return blockmap.ErrGivenUp
 	case l.Current == point:
 		return nil
-	case incoming(c.has) != point || c.has.Gen != c.Pull.Gen && !mutated("REPL_END"):
+	case incoming(c.has) != point || c.has.Gen != c.Pull.Gen && !rule.Off("REPL_END"):
 		return blockmap.ErrGivenUp
 	}
 	arrivedS := uint32(max(c.NowMs/1000, 1))

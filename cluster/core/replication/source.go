@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // A source is a primary, or a demoted one whose final point may not have arrived yet. It holds at
@@ -74,7 +75,7 @@ func (c *Call) refresh(peerHasBase bool) {
 	base := find(c.has, l.Base)
 	switch {
 	case peerHasBase && c.within(l.SyncedMs, c.IntervalMs-PollMs/2): // the nearest poll takes it
-	case peerHasBase && base != nil && base.Size == c.SizeBytes && (base.Same || mutated("REPL_SAME")):
+	case peerHasBase && base != nil && base.Size == c.SizeBytes && (base.Same || rule.Off("REPL_SAME")):
 		l.SyncedMs = c.NowMs
 	case c.mayTakePoint() && !c.pointDelayed():
 		c.takePoint()
@@ -84,7 +85,7 @@ func (c *Call) refresh(peerHasBase bool) {
 // mayTakePoint reports whether a primary can take a point. If not, its state says why.
 func (c *Call) mayTakePoint() bool {
 	switch {
-	case c.has.Link.Unpinned && (c.Tight || c.OthersTight) && !mutated("REPL_TIGHT"):
+	case c.has.Link.Unpinned && (c.Tight || c.OthersTight) && !rule.Off("REPL_TIGHT"):
 		c.setState(NoSpace)
 	case c.has.Copying.Unfinished():
 		c.setState(LocalReceive)
@@ -98,7 +99,7 @@ func (c *Call) mayTakePoint() bool {
 // the snapshot after it has committed, so it is not named until they have ended (R9).
 func (c *Call) takePoint() {
 	c.edit.Take, c.edit.Link.LastMs, c.again = c.snapshot("point-", blockmap.Temporary), c.NowMs, true
-	if mutated("REPL_NAME_LATE") {
+	if rule.Off("REPL_NAME_LATE") {
 		c.name(c.edit.Take.ID)
 	}
 }
@@ -118,7 +119,7 @@ func (c *Call) namePoint() {
 // name makes a point the newest one of the link.
 func (c *Call) name(point ID) {
 	l := &c.edit.Link
-	if l.Unpinned = false; l.Offered == none || mutated("REPL_OFFER_STAYS") {
+	if l.Unpinned = false; l.Offered == none || rule.Off("REPL_OFFER_STAYS") {
 		l.Offered = point
 	} else {
 		l.Next = point

@@ -18,7 +18,8 @@ func TestTheHostsOwnUse(t *testing.T) {
 		want  []string // parts of each
 	}{
 		{"served", []report.LocalPath{{Device: "san0", OwnHost: true}}, nil, nil},
-		{"not served", []report.LocalPath{{Device: "san0", OwnHostErr: "no right"}, {Device: "san1", OwnHostErr: "no right"}}, nil,
+		{"not served", []report.LocalPath{{Device: "san0", OwnHostErr: "no right"},
+			{Device: "san1", OwnHostErr: "no right"}}, nil,
 			[]string{"uses e7.1, whose"}},
 		{"over other interfaces", []Path{{Device: "san3", OwnHostErr: "no right"}}, nil, nil},
 		{"swap", []Path{{Device: "san0", OwnHost: true}}, []string{"e7.3"}, []string{"swaps to e7.3"}},

@@ -11,6 +11,8 @@ import (
 	"net"
 
 	"golang.org/x/crypto/chacha20poly1305"
+
+	"clade/raid/rule"
 )
 
 // A record is the length of what follows (BE32), then bytes that are encrypted and authenticated with a tag. Its number is part of the nonce
@@ -78,7 +80,7 @@ func (d *direction) derive(what string, n int) []byte {
 
 // next returns the nonce of the next record.
 func (d *direction) next() []byte {
-	if d.nonce = d.iv; mutated("SAME_NONCE") {
+	if d.nonce = d.iv; rule.Off("SAME_NONCE") {
 		return d.nonce[:]
 	}
 	at := d.nonce[nonceBytes-8:]

@@ -15,6 +15,7 @@ import (
 	"unicode"
 
 	"clade/membership"
+	"clade/raid/rule"
 )
 
 // The protocol versions that this release speaks.
@@ -86,10 +87,10 @@ func (c *Conn) proof(secret membership.Secret, direction string) []byte {
 		panic(fmt.Sprintf("peering: TLS 1.3 exports no keying material: %v", err))
 	}
 	mac := hmac.New(sha256.New, secret[:])
-	if !mutated("PEER_ECHO") {
+	if !rule.Off("PEER_ECHO") {
 		mac.Write([]byte(direction))
 	}
-	if !mutated("PEER_RELAY") {
+	if !rule.Off("PEER_RELAY") {
 		mac.Write(session)
 	}
 	return mac.Sum(nil)

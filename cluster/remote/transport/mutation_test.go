@@ -8,8 +8,6 @@ import (
 	"clade/integration/rules"
 )
 
-func init() { mutation = rules.Off() }
-
 // TestMutations runs the test of each rule with the rule switched off: it must fail.
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{

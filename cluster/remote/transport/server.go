@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"clade/membership"
+	"clade/raid/rule"
 )
 
 const (
@@ -103,7 +104,7 @@ func (s *server) greet(ctx context.Context, c *Conn) bool {
 		return false
 	}
 	secret, about := s.handler.Greet(ctx, h.Credential)
-	if secret == (membership.Secret{}) || !hmac.Equal(h.Proof, c.proof(secret, fromClient)) && !mutated("PEER_PROOF") {
+	if secret == (membership.Secret{}) || !hmac.Equal(h.Proof, c.proof(secret, fromClient)) && !rule.Off("PEER_PROOF") {
 		_ = c.write(greeting{Greeting: Greeting{Leader: about.Leader}}) // the connection ends either way
 		return false
 	}

@@ -3,22 +3,15 @@
 package owner
 
 import (
-	"slices"
-	"strings"
-
 	"clade/raid"
+	"clade/raid/rule"
 )
 
-var mutation []string
-
-// MutateAll switches rules of the protocol off, here and in package raid. names are those in
-// docs/dev/protocol.md, joined by +.
+// MutateAll is rule.SwitchOff, and also forgets the Fills that disorder holds back.
 func MutateAll(names string) {
-	raid.Mutate(names)
-	mutation, late = strings.Split(names, "+"), nil
+	rule.SwitchOff(names)
+	late = nil
 }
-
-func mutated(name string) bool { return slices.Contains(mutation, name) }
 
 type lateFill struct {
 	r  raid.DiskRequest
@@ -29,7 +22,7 @@ var late []lateFill
 
 // disorder lets a Fill leave a moment after what followed it (FILL_UNORDERED).
 func disorder(o *Owner) {
-	if !mutated("FILL_UNORDERED") {
+	if !rule.Off("FILL_UNORDERED") {
 		return
 	}
 	var now []raid.DiskRequest

@@ -1,6 +1,0 @@
-//go:build !mutation
-
-package diskpolicy
-
-// mutated reports whether a rule is switched off. Outside mutation builds none ever is.
-func mutated(string) bool { return false }

@@ -1,6 +1,0 @@
-//go:build !mutation
-
-package mesh
-
-// mutated reports whether a rule of trust is switched off. Outside mutation builds none ever is.
-func mutated(string) bool { return false }

@@ -1,0 +1,6 @@
+//go:build !mutation
+
+package owner
+
+// disorder does nothing outside mutation builds.
+func disorder(*Owner) {}
