@@ -9,7 +9,7 @@ import "fmt"
 // to the previous release.
 const (
 	MinFeatureLevel = 1
-	MaxFeatureLevel = 10
+	MaxFeatureLevel = 11
 	autoLevel       = 6
 )
 

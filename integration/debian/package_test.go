@@ -66,11 +66,11 @@ func TestPackageKeepsData(t *testing.T) {
 		}
 	}
 
-	running("0.10.0")
+	running("0.11.0")
 	if out := m.run("apt-get install -yq /root/second.deb"); !strings.Contains(out, "systemctl restart clade") {
 		t.Errorf("the upgrade does not say how to go on:\n%s", out)
 	}
-	running("0.10.0")
+	running("0.11.0")
 	m.run("systemctl restart clade")
 	running("0.10.1")
 	same("after the upgrade")

@@ -21,8 +21,8 @@ func TestTheHostsOwnUse(t *testing.T) {
 		{"not served", []report.LocalPath{{Device: "san0", OwnHostErr: "no right"},
 			{Device: "san1", OwnHostErr: "no right"}}, nil,
 			[]string{"uses e7.1, whose"}},
-		{"over other interfaces", []Path{{Device: "san3", OwnHostErr: "no right"}}, nil, nil},
-		{"swap", []Path{{Device: "san0", OwnHost: true}}, []string{"e7.3"}, []string{"swaps to e7.3"}},
+		{"over other interfaces", []report.LocalPath{{Device: "san3", OwnHostErr: "no right"}}, nil, nil},
+		{"swap", []report.LocalPath{{Device: "san0", OwnHost: true}}, []string{"e7.3"}, []string{"swaps to e7.3"}},
 	} {
 		u.swaps = c.swaps
 		got := u.problems(c.paths)
