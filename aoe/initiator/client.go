@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -27,7 +26,10 @@ type Client struct {
 	dirty   bool  // received since the last flush
 	closing bool  // refuses operations
 	closed  bool
-	ready   []*Queue // that have ended operations
+
+	// The queues that have ended operations, oldest first. They form a linked list, because a slice
+	// would make Client incomparable, which is an incompatible change.
+	firstReady, lastReady *Queue
 }
 
 // NewClient starts a session. cfg.MTUs is taken from the ports; a TagSeed of 0
@@ -217,9 +219,9 @@ func (c call) take(*Op) { close(c) }
 
 // unlock unlocks the session after act, and passes ended operations to their queues' callers.
 func (c *Client) unlock() {
-	for len(c.ready) > 0 {
-		q, done := c.ready[0], c.ready[0].done
-		c.ready, q.done = slices.Delete(c.ready, 0, 1), nil
+	for c.firstReady != nil {
+		q, done := c.firstReady, c.firstReady.done
+		c.firstReady, q.nextReady, q.done = q.nextReady, nil, nil
 		c.mu.Unlock()
 		q.ended(done)
 		c.mu.Lock()

@@ -13,7 +13,10 @@ type Queue struct {
 	ctx     context.Context //nolint:containedctx // the queue's lifetime
 	timeout time.Duration
 	ended   func([]*Op)
-	done    []*Op // not passed to ended yet; guarded by client.mu
+
+	// Guarded by client.mu:
+	done      []*Op  // not passed to ended yet
+	nextReady *Queue // see Client.firstReady
 }
 
 // NewQueue returns a queue whose operations end with ctx, as in Do, or with ErrTimeout after
@@ -33,7 +36,13 @@ func (q *Queue) Submit(ops ...*Op) { q.client.submit(q.ctx, q, q.timeout, false,
 
 func (q *Queue) take(op *Op) {
 	if len(q.done) == 0 {
-		q.client.ready = append(q.client.ready, q)
+		c := q.client
+		if c.firstReady == nil {
+			c.firstReady = q
+		} else {
+			c.lastReady.nextReady = q
+		}
+		c.lastReady = q
 	}
 	q.done = append(q.done, op)
 }

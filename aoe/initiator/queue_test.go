@@ -55,3 +55,6 @@ func TestAQueueEndsEachOperationOnce(t *testing.T) {
 	check("cancelled", 0, func(cancel context.CancelFunc) { cancel() }, initiator.ErrCanceled)
 	check("closed", 0, func(context.CancelFunc) { _ = c.Close() }, initiator.ErrDown)
 }
+
+// Client has been comparable since its first release. This line does not compile otherwise.
+var _ map[initiator.Client]bool
