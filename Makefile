@@ -12,23 +12,31 @@ COUNT ?= 6
 PREFIX ?= /usr/local
 BENCH ?= .
 PKGS ?= ./aoe ./aoe/link ./raid/owner ./store ./cluster/core ./cluster/core/wire
-# All that is built and tested has the same settings, so that Go compiles each package once. Only the race detector needs C.
-STATIC  := CGO_ENABLED=0 $(GO)
-# Most tests wait: for disks, leases and time-outs. So more of them run at once than there are processors; so many that nodes miss their
-# deadlines are too many.
-WAITING := -p 3 -parallel 4
-LABS    := -p 2
-TEST     = $(STATIC) test -json -vet=off -timeout 30m $(if $(ALL),,-short)
+SUITES ?= pure io labs
+# Everything is built with the same settings, so that Go compiles each package once. Only the race detector needs C.
+export CGO_ENABLED = 0
+
+# The tests form three suites. "pure" only computes, so it can run at idle priority beside the others. "io" runs nodes
+# and sockets in the test process, and "labs" runs the program. Those two mostly wait, so they run more tests at a time
+# than there are cores, but not so many that nodes miss their deadlines. The slowest packages start first.
+PURE := clade/(aoe|aoe/initiator/(drivers|load/register)|raid.*|membership.*|cluster/(api|refusal|core.*)|store/disktest|integration/(sim|tidy|portability))
+packages-pure = ./integration/sim $$($(GO) list ./... | grep -xE '$(PURE)')
+packages-io   = ./cluster/daemon ./cmd/clade ./cluster/admin ./cluster/remote ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/integration/.*')
+packages-labs = ./integration/lab ./integration/guest ./integration/upgrade $$($(GO) list ./integration/... | grep -vxE '$(PURE)')
+flags-io   := -p 4 -parallel 4
+flags-labs := -p 3 -parallel 3
+TEST    = $(GO) test -json -vet=off -timeout 40m
+SUMMARY = $(GO) run ./integration/need/summary
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall test check race sim sim-hashes soak mutations fuzz model initiators csi kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-compare ci clean
+.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model initiators csi kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-compare ci nightly clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## bin/clade, a static binary
-	$(STATIC) build -o bin/clade ./cmd/clade
+	$(GO) build -o bin/clade ./cmd/clade
 
 # Under sudo, go is often not in PATH: then the program of an earlier `make build` is installed.
 install: $(if $(shell command -v $(GO)),build) ## install the program as PREFIX/bin/clade (PREFIX=/usr/local, DESTDIR=)
@@ -38,26 +46,32 @@ install: $(if $(shell command -v $(GO)),build) ## install the program as PREFIX/
 uninstall: ## remove what make install has installed
 	rm -f "$(DESTDIR)$(PREFIX)/bin/clade"
 
-# Both runs feed one summary, so that the list of skipped tests is complete and comes last.
-# In each run, the package that takes longest starts first.
-test: ## the tests that this machine can run, then a list of the skipped ones; ALL=1 adds go vet, the slow tests, and those that download guests or use Docker
-	$(if $(ALL),$(STATIC) vet ./...)
-	$(STATIC) build -o bin/test-summary ./integration/need/summary
+# All suites feed one summary, so that the list of skipped tests is complete and comes last.
+test: ## the tests that this machine can run, then a list of the skipped ones; ALL=1 adds the slow tests, and those that download guests or use Docker (SUITES="pure io labs")
 	@set -o pipefail; export CLADE_TEST_ALL=$(if $(ALL),1); { failed=0; \
-	  $(TEST) $(WAITING) ./integration/sim $$($(GO) list ./... | grep -v /integration/) || failed=1; \
-	  $(TEST) $(LABS) ./integration/lab $$($(GO) list ./integration/... | grep -v /sim$$) || failed=1; \
-	  exit $$failed; } | bin/test-summary
+	  $(foreach s,$(SUITES),$(TEST) $(if $(ALL),,-short) $(flags-$s) $(packages-$s) || failed=1;) \
+	  exit $$failed; } | $(SUMMARY) $(if $(ALL),-slowest 30)
 	@$(if $(ALL),,echo "The tests that were skipped for their duration run with: make test ALL=1")
 
 check: ## a quick look between commits: format, vet, and short tests of all packages but those in integration
 	@u=$$(gofmt -l $$(git ls-files "*.go")); [ -z "$$u" ] || { echo "gofmt these: $$u"; exit 1; }
-	$(STATIC) vet ./...
-	$(STATIC) test -short -p 4 -parallel 4 $$($(GO) list ./... | grep -v /integration/)
-	$(STATIC) test ./integration/tidy -lower
+	$(GO) vet ./...
+	$(GO) test -short $(flags-io) $$($(GO) list ./... | grep -v /integration/)
+	$(GO) test ./integration/tidy -lower
 
-# Pure packages have no goroutines, which integration/tidy checks.
-race: ## the tests that use goroutines, under the race detector
-	$(GO) test -race $(RACEFLAGS) -timeout 30m $$($(GO) list ./aoe/... ./cluster/... ./cmd/... | grep -vxE 'clade/(aoe|cluster|cluster/core)') ./store ./store/device ./store/raftlog
+# The pure suite has no goroutines. A block device's server is a detached process, so it reports races in files.
+race: export GORACE = atexit_sleep_ms=0
+race: race-build ## the io suite and the server of block devices, under the race detector
+	@rm -f bin/race-report.*; set -o pipefail; { failed=0; \
+	  CGO_ENABLED=1 $(TEST) -race -p 3 -parallel 3 $(packages-io) || failed=1; \
+	  GORACE="$$GORACE log_path=$(CURDIR)/bin/race-report" \
+	    $(TEST) -count=1 ./integration/csi -run 'TestHostConnect$$' -csi.host-program $(CURDIR)/bin/clade-race || failed=1; \
+	  ! cat bin/race-report.* 2>/dev/null || failed=1; \
+	  exit $$failed; } | $(SUMMARY) -slowest 30
+
+race-build:
+	CGO_ENABLED=1 $(GO) build -race -o bin/clade-race ./cmd/clade
+	@CGO_ENABLED=1 $(GO) list -race -test -export $(packages-io) >/dev/null # compiles the tests without linking them
 
 sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from START (the newest generation); RECOVER=1: they are recovered, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots, CLONE=1: they have clones
 	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap) $(if $(CLONE),-clone); \
@@ -93,10 +107,10 @@ initiators: ## real initiators against labs: aoetools, Linux' driver and iPXE in
 	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 80m -guest.long
 
 csi: ## the CSI plugin: csi-sanity, every fault after every call, 255 volumes, the kernel's drivers in a guest (root; needs what .ci/run installs)
-	CI=true $(STATIC) test ./integration/csi -count=1 -v -timeout 60m -csi.long
+	CI=true $(GO) test ./integration/csi -count=1 -v -timeout 60m -csi.long
 
 kubernetes: build ## the CSI driver on a real Kubernetes cluster in namespaces: the chart, our scenarios, the external storage suite (root, micromamba; RUN=TestTwentyClaims)
-	$(STATIC) test ./integration/kubernetes -count=1 -v -timeout 3h -run '$(RUN)' -exec "$(CURDIR)/integration/kubernetes/cluster.sh" $(ARGS)
+	$(GO) test ./integration/kubernetes -count=1 -v -timeout 3h -run '$(RUN)' -exec "$(CURDIR)/integration/kubernetes/cluster.sh" $(ARGS)
 
 image: build ## the CSI driver's image as an archive, bin/clade-csi.tar; needs no registry (root, debootstrap)
 	cmd/clade/package/csi-image.sh bin/clade bin/clade-csi.tar
@@ -155,6 +169,9 @@ bench-compare: ## Go benchmarks of the hot packages at REF=commit against this t
 
 ci: ## what CI runs
 	.ci/run
+
+nightly: ## what is too slow or too random for CI: mutations, fuzzing, the model and fresh seeds (root; about two hours)
+	.ci/run nightly
 
 clean: ## remove what was built
 	rm -rf bin

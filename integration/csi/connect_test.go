@@ -1,8 +1,10 @@
 package csi
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,11 +17,14 @@ import (
 	"clade/integration/lab"
 )
 
+var hostProgram = flag.String("csi.host-program", "", "run 'clade host' with this program, such as a race build")
+
 // connector runs 'clade host' in a lab's host namespace. It shares its code with the plugin.
 type connector struct{ *site }
 
 func (c connector) try(args string) (string, error) {
-	return shell(c.t, fmt.Sprintf("nsenter --net=/run/netns/%s %s host %s", c.lab.InitiatorNamespace(), c.binary, args))
+	program := cmp.Or(*hostProgram, c.binary)
+	return shell(c.t, fmt.Sprintf("nsenter --net=/run/netns/%s %s host %s", c.lab.InitiatorNamespace(), program, args))
 }
 
 func (c connector) run(code int, args string) string {

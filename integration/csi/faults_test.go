@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"clade/integration/lab"
+	"clade/integration/need"
 )
 
 // life is a volume's from creation to deletion, on one host and then on another.
@@ -156,8 +157,7 @@ func TestPluginsDieInCalls(t *testing.T) {
 	}
 	s := newSite(t)
 	hosts := [2]*host{s.host("h1"), s.host("h2")}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := need.Seed(t)
 	random, cut := rand.New(rand.NewPCG(seed, 0)), 0
 	for round := range 6 {
 		l := &life{volume: s.volume(fmt.Sprint("cut-", round), []string{"xfs", "block"}[round%2], oneNode), hosts: hosts, at: hosts[0]}

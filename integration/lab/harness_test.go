@@ -129,12 +129,12 @@ func startLoad(t testing.TB, h *Host, l *Lab, slot uint8, edit func(*load.RunCon
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	v := &verifyingLoad{t: t, rec: load.NewRecorder(false), cancel: cancel, done: make(chan struct{})}
-	cfg := load.RunConfig{Host: h.Host, Shelf: l.Spec.Shelf, Slot: slot, Clients: 4, Depth: 2, Seed: uint64(time.Now().UnixNano()), Recorder: v.rec,
-		OpTimeout: ample, Workload: load.WorkloadConfig{Sectors: 16384, MaxSectors: 48, HotSectors: 512, HotPercent: 20}}
+	cfg := load.RunConfig{Host: h.Host, Shelf: l.Spec.Shelf, Slot: slot, Clients: 4, Depth: 2, Seed: need.Seed(t),
+		Recorder: v.rec, OpTimeout: ample,
+		Workload: load.WorkloadConfig{Sectors: 16384, MaxSectors: 48, HotSectors: 512, HotPercent: 20}}
 	if edit != nil {
 		edit(&cfg)
 	}
-	t.Logf("load: seed %d", cfg.Seed)
 	go func() {
 		defer close(v.done)
 		v.sum, v.err = load.Run(ctx, cfg)

@@ -46,15 +46,16 @@ func shown(t testing.TB, r *Result, dir string) {
 
 // TestTorture: the nemesis for some seconds, two SAN paths; nothing is lost, nobody is told of an error, health returns.
 func TestTorture(t *testing.T) {
+	t.Parallel()
 	t.Run("disks that lose what is not synced", func(t *testing.T) { tortured(t, lab.Spec{Nodes: 3, SANPaths: 2}) })
 	t.Run("block devices", func(t *testing.T) { tortured(t, lab.Spec{Nodes: 3, SANPaths: 2, BlockDevices: true}) })
 }
 
 func tortured(t *testing.T, s lab.Spec) {
 	t.Helper()
-	cfg := Config{Spec: spec(t, s), Seed: uint64(time.Now().UnixNano()) % 1e6, Duration: 20 * time.Second,
+	t.Parallel()
+	cfg := Config{Spec: spec(t, s), Seed: need.Seed(t), Duration: 20 * time.Second,
 		Slice: 4 * time.Second, KeepDir: filepath.Join(t.TempDir(), "evidence")}
-	t.Logf("seed %d", cfg.Seed)
 	res, err := Run(context.Background(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -89,6 +90,7 @@ func TestCalm(t *testing.T) {
 // TestForeignWritesAreNoticed: somebody who is not of the load writes to its volume; the run ends with a violation, and with the
 // history and the logs where it says.
 func TestForeignWritesAreNoticed(t *testing.T) {
+	t.Parallel()
 	cfg := Config{Spec: spec(t, lab.Spec{Nodes: 3}), Seed: 3, Duration: time.Minute, Slice: time.Second, KeepDir: filepath.Join(t.TempDir(), "evidence")}
 	stop := make(chan struct{})
 	spoiled := make(chan error, 1)

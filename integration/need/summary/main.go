@@ -1,10 +1,13 @@
-// Command summary reads the output of `go test -json`. It prints what plain `go test` would print,
-// and ends with the skipped tests, grouped by reason. It exits with 1 if a package has failed.
+// Command summary reads the output of `go test -json`. It prints each failure immediately, and ends
+// with the slowest tests, the failed ones, and the skipped ones by reason. It exits with 1 if a
+// package has failed.
 package main
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -15,7 +18,15 @@ import (
 )
 
 // event is a line of `go test -json`: see `go doc test2json`.
-type event struct{ Action, Package, Test, Output string }
+type event struct {
+	Action, Package, Test, Output string
+	Elapsed                       float64 // seconds
+}
+
+type timing struct {
+	name    string
+	seconds float64
+}
 
 type testID struct{ pkg, name string }
 
@@ -24,6 +35,7 @@ type summary struct {
 	pending map[testID][]string // output of the tests and packages that are still running
 	skipped map[string][]string // test names by reason
 	failed  []string
+	timings []timing
 }
 
 // logPrefix begins a message of t.Log or t.Skip.
@@ -32,6 +44,9 @@ var logPrefix = regexp.MustCompile(`^\s+\S+\.go:\d+: `)
 func (s *summary) add(e event) {
 	id := testID{e.Package, e.Test}
 	name := strings.TrimSpace(strings.TrimPrefix(e.Package, "clade/") + " " + e.Test)
+	if e.Test != "" && e.Elapsed > 0 {
+		s.timings = append(s.timings, timing{name, e.Elapsed})
+	}
 	switch e.Action {
 	case "build-output":
 		fmt.Fprint(s.out, e.Output)
@@ -64,6 +79,27 @@ func (s *summary) print(id testID) {
 	delete(s.pending, id)
 }
 
+// printSlowest lists the n slowest tests. A subtest is listed only if it took longer than its
+// parent, whose time does not include parallel subtests.
+func (s *summary) printSlowest(n int) {
+	slices.SortStableFunc(s.timings, func(a, b timing) int {
+		return cmp.Or(cmp.Compare(b.seconds, a.seconds), cmp.Compare(a.name, b.name))
+	})
+	var listed []timing
+	for _, t := range s.timings {
+		isParent := func(other timing) bool { return strings.HasPrefix(t.name, other.name+"/") }
+		if len(listed) < n && !slices.ContainsFunc(listed, isParent) {
+			listed = append(listed, t)
+		}
+	}
+	if len(listed) > 0 {
+		fmt.Fprintln(s.out, "\nSlowest tests:")
+	}
+	for _, t := range listed {
+		fmt.Fprintf(s.out, "%8.1f s  %s\n", t.seconds, t.name)
+	}
+}
+
 // skipReason returns the first line of a skipped test's last message.
 func skipReason(output []string) string {
 	for _, line := range slices.Backward(output) {
@@ -75,7 +111,7 @@ func skipReason(output []string) string {
 }
 
 // summarize copies the events of in to out as text, and reports whether all packages have passed.
-func summarize(in io.Reader, out io.Writer) bool {
+func summarize(in io.Reader, out io.Writer, slowest int) bool {
 	s := &summary{out: out, pending: map[testID][]string{}, skipped: map[string][]string{}}
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 16<<20)
@@ -90,6 +126,7 @@ func summarize(in io.Reader, out io.Writer) bool {
 	if err := lines.Err(); err != nil {
 		s.failed = append(s.failed, "reading the output of go test: "+err.Error())
 	}
+	s.printSlowest(slowest)
 	if len(s.failed) > 0 {
 		fmt.Fprintf(out, "\nFailed:\n    %s\n", strings.Join(s.failed, "\n    "))
 	}
@@ -106,7 +143,9 @@ func summarize(in io.Reader, out io.Writer) bool {
 }
 
 func main() {
-	if !summarize(os.Stdin, os.Stdout) {
+	slowest := flag.Int("slowest", 0, "list this many of the slowest tests")
+	flag.Parse()
+	if !summarize(os.Stdin, os.Stdout, *slowest) {
 		os.Exit(1)
 	}
 }

@@ -20,7 +20,7 @@ const passing = `{"Action":"output","Package":"clade/a","Test":"TestLab","Output
 func TestSkippedTestsAreListedLast(t *testing.T) {
 	var out strings.Builder
 	want := "ok  \tclade/a\t0.1s\n\nSkipped tests, by reason:\n  needs root\n    a TestLab\n"
-	if ok := summarize(strings.NewReader(passing), &out); !ok || out.String() != want {
+	if ok := summarize(strings.NewReader(passing), &out, 0); !ok || out.String() != want {
 		t.Errorf("%t:\n%s", ok, out.String())
 	}
 }
@@ -34,8 +34,23 @@ func TestFailuresAreShown(t *testing.T) {
 	} {
 		var out strings.Builder
 		in := strings.NewReader(events + "\n" + `{"Action":"fail","Package":"clade/b"}` + "\n" + passing)
-		if ok := summarize(in, &out); ok || !strings.Contains(out.String(), want) {
+		if ok := summarize(in, &out, 0); ok || !strings.Contains(out.String(), want) {
 			t.Errorf("%t, want %q in\n%s", ok, want, out.String())
 		}
+	}
+}
+
+func TestSlowestTestsAreListed(t *testing.T) {
+	const events = `{"Action":"pass","Package":"clade/a","Test":"TestQuick","Elapsed":1}
+{"Action":"pass","Package":"clade/a","Test":"TestSerial/one","Elapsed":9}
+{"Action":"pass","Package":"clade/a","Test":"TestSerial","Elapsed":9}
+{"Action":"pass","Package":"clade/a","Test":"TestParallel/one","Elapsed":5}
+{"Action":"pass","Package":"clade/a","Test":"TestParallel","Elapsed":0.1}
+{"Action":"pass","Package":"clade/a","Elapsed":15}`
+	var out strings.Builder
+	summarize(strings.NewReader(events), &out, 2)
+	want := "\nSlowest tests:\n     9.0 s  a TestSerial\n     5.0 s  a TestParallel/one\n\n"
+	if !strings.HasPrefix(out.String(), want) {
+		t.Errorf("got\n%s", out.String())
 	}
 }

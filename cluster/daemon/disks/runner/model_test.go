@@ -355,8 +355,7 @@ func useADisk(t *testing.T, path string) {
 	if err := errors.Join(err, dev.Close()); err != nil {
 		t.Fatal(err)
 	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := need.Seed(t)
 	u := &diskUser{t: t, rng: rand.New(rand.NewPCG(seed, 1)), reads: map[uint64]modelRead{}, waits: map[uint64]bool{}}
 	u.came.L = &u.mu
 	for i := range raid.VolumeID(2) {

@@ -1,6 +1,5 @@
-//go:build !race
-
-package main
+// Package portability checks that the program builds for systems other than Linux.
+package portability
 
 import (
 	"go/ast"
@@ -16,8 +15,9 @@ import (
 	sources "golang.org/x/tools/go/packages"
 )
 
-// TestOtherSystems: the program builds as a client for systems that have no nodes. Its sources are checked with their types, which takes a fraction
-// of the time of compiling them; of Go's own packages only what others can use is. Under the race detector it would take minutes.
+// TestOtherSystems: the program builds as a client for systems that have no nodes. Its sources are
+// checked with their types, which takes a fraction of the time of compiling them; of Go's own
+// packages only what others can use is.
 func TestOtherSystems(t *testing.T) {
 	if testing.Short() {
 		t.Skip("checks the types of the whole program for each system")
