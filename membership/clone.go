@@ -64,9 +64,29 @@ func ClonesOf(volumes []*Volume, parent raid.VolumeID) (out Clones) {
 
 // Descendants returns the clones of a volume, their clones, and so on.
 func Descendants(volumes []*Volume, id raid.VolumeID) Clones {
-	out := ClonesOf(volumes, id)
+	return IndexClones(volumes).Descendants(id)
+}
+
+// CloneIndex holds ClonesOf for every volume, by parent. Only look up values: the order of a map
+// must not have an effect.
+type CloneIndex map[raid.VolumeID]Clones
+
+// IndexClones finds the clones of all volumes in one pass.
+func IndexClones(volumes []*Volume) CloneIndex {
+	index := CloneIndex{}
+	for _, v := range volumes {
+		if v.Origin.Pins() {
+			index[v.Origin.Parent] = append(index[v.Origin.Parent], v)
+		}
+	}
+	return index
+}
+
+// Descendants returns the clones of a volume, their clones, and so on.
+func (index CloneIndex) Descendants(id raid.VolumeID) Clones {
+	out := slices.Clone(index[id])
 	for i := 0; i < len(out); i++ {
-		out = append(out, ClonesOf(volumes, out[i].ID())...)
+		out = append(out, index[out[i].ID()]...)
 	}
 	return out
 }
@@ -107,11 +127,13 @@ func ShortList(names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }
 
-// Ancestors returns the volumes that v depends on, its parent first.
+// Ancestors returns the volumes that v depends on, its parent first. volumes is sorted by id.
 func Ancestors(volumes []*Volume, v *Volume) (out []*Volume) {
 	for v.Origin.Pins() {
-		i := slices.IndexFunc(volumes, func(x *Volume) bool { return x.ID() == v.Origin.Parent })
-		if i < 0 {
+		i, found := slices.BinarySearchFunc(volumes, v.Origin.Parent, func(x *Volume, id raid.VolumeID) int {
+			return cmp.Compare(x.ID(), id)
+		})
+		if !found {
 			break
 		}
 		v = volumes[i]

@@ -206,7 +206,7 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 			v.Name, MappedBytesMax>>40, ErrInvalid)
 	}
 	a := allocation{layout: v.Data.Layout, domain: v.Domain, legacy: v.legacyLimits(s)}
-	for _, a.disks = range v.poolChoices(s, raid.NewDiskSet(c.Works...)) {
+	for _, a.disks = range v.poolChoices(s, s.Space(), raid.NewDiskSet(c.Works...)) {
 		for mib := max(min(c.MiB, partMaxMiB), least); len(a.disks) > 0; mib = max(mib/2, least) {
 			a.bytes = mib << 20
 			extents, err := a.place(s)
@@ -228,9 +228,9 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 // disks that an operator has chosen, and snapshots stay on the disks of their volume, while those
 // have space. The last choice includes the volume's own disks even if they are down, failed or
 // draining: with as many nodes as shards there are no others, and writes would stop.
-func (v *Volume) poolChoices(s *State, works raid.DiskSet) []Space {
-	space := s.Space()
+func (v *Volume) poolChoices(s *State, space Space, works raid.DiskSet) []Space {
 	if v.Growth != nil { // the part replaces it
+		space = slices.Clone(space)
 		for d, mib := range totalsOf(v.Growth.known, v.Growth.Extents).used {
 			space.Disk(d).FreeMiB += int64(mib)
 		}
@@ -261,7 +261,13 @@ func (v *Volume) poolChoices(s *State, works raid.DiskSet) []Space {
 // PoolHeadroomMiB returns by how much the working disks and the volume's own could still enlarge
 // its pool.
 func (v *Volume) PoolHeadroomMiB(s *State, works raid.DiskSet) uint64 {
-	all := v.poolChoices(s, works)
+	return v.PoolHeadroomIn(s, s.Space(), works)
+}
+
+// PoolHeadroomIn is PoolHeadroomMiB for callers that ask about many volumes: they compute s.Space,
+// which visits every volume, only once.
+func (v *Volume) PoolHeadroomIn(s *State, space Space, works raid.DiskSet) uint64 {
+	all := v.poolChoices(s, space, works)
 	return all[len(all)-1].UsableMiB(v.Data.Layout, v.Domain)
 }
 

@@ -271,6 +271,7 @@ func collectCluster(s *report.Status) []prometheus.Metric {
 			gauge("clade_disk_capacity_bytes", "Capacity of a disk for volumes.", float64(d.CapacityMiB)*(1<<20), labels...),
 			gauge("clade_disk_used_bytes", "Capacity of a disk that volumes use.", float64(d.UsedMiB)*(1<<20), labels...))
 	}
+	explained := s.Explained()
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		for _, h := range healths {
@@ -278,7 +279,7 @@ func collectCluster(s *report.Status) []prometheus.Metric {
 		}
 		out = append(out, gauge("clade_volume_explained",
 			"1 while a volume is unhealthy for a cause that has its own alert.",
-			b2f(s.Explained(v)), "volume", v.Address))
+			b2f(explained(v)), "volume", v.Address))
 		out = append(out, gauge("clade_volume_size_bytes", "Size of a volume.", float64(v.SizeBytes), "volume", v.Address))
 		out = append(out, collectRoom(v)...)
 	}

@@ -54,9 +54,11 @@ func (s *Status) explain() {
 			}
 		}
 	}
+	deadPath := s.deadPathKey()
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
-		if causes[volumeKey(v.ID)] = s.lacks(v, keys); keys["quorum"] && v.Health == "down" {
+		causes[volumeKey(v.ID)] = s.lacks(v, keys, deadPath)
+		if keys["quorum"] && v.Health == "down" {
 			causes[volumeKey(v.ID)] = "quorum"
 		}
 	}
@@ -68,8 +70,8 @@ func (s *Status) explain() {
 }
 
 // lacks returns the key of the problem for which a volume is not healthy: that of a disk that it lacks, or of its node. If the volume stands still
-// although all its disks are there, that of a SAN path.
-func (s *Status) lacks(v *VolumeStatus, problems map[string]bool) string {
+// although all its disks are there, deadPath.
+func (s *Status) lacks(v *VolumeStatus, problems map[string]bool, deadPath string) string {
 	if v.Health == "healthy" || v.Health == "lost" || s.keeper(v.ID, slices.Concat(v.InSync, v.Stale)) != 0 {
 		return ""
 	}
@@ -94,6 +96,11 @@ func (s *Status) lacks(v *VolumeStatus, problems map[string]bool) string {
 	if v.Health != "down" {
 		return ""
 	}
+	return deadPath
+}
+
+// deadPathKey returns the key of the first problem with a SAN path that is down, or "".
+func (s *Status) deadPathKey() string {
 	i := slices.IndexFunc(s.Problems, func(p Problem) bool {
 		return strings.HasPrefix(p.Kind, noCarrier) || strings.HasPrefix(p.Kind, noInterface)
 	})
@@ -121,7 +128,13 @@ func (s *Status) cutOff(v *VolumeStatus, problems map[string]bool) string {
 	return ""
 }
 
-// Explained reports whether another problem is the cause of a volume's.
-func (s *Status) Explained(v *VolumeStatus) bool {
-	return slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Cause != "" && p.Key == volumeKey(v.ID) })
+// Explained returns a function that reports whether another problem is the cause of a volume's.
+func (s *Status) Explained() func(*VolumeStatus) bool {
+	caused := map[string]bool{}
+	for i := range s.Problems {
+		if s.Problems[i].Cause != "" {
+			caused[s.Problems[i].Key] = true
+		}
+	}
+	return func(v *VolumeStatus) bool { return caused[volumeKey(v.ID)] }
 }

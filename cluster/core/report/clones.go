@@ -3,7 +3,7 @@ package report
 import (
 	"encoding/hex"
 	"fmt"
-	"slices"
+	"sort"
 	"strconv"
 
 	"clade/cluster/core/wire"
@@ -44,8 +44,9 @@ type OriginStatus struct {
 
 // origins adds each clone's origin, and each parent's clones.
 func (w *View) origins(out *Status) {
+	clones := membership.IndexClones(w.State.Volumes)
 	for i, v := range w.State.Volumes {
-		out.Volumes[i].Clones = membership.ClonesOf(w.State.Volumes, v.ID()).Names()
+		out.Volumes[i].Clones = clones[v.ID()].Names()
 		if v.Origin == nil {
 			continue
 		}
@@ -58,9 +59,7 @@ func (w *View) origins(out *Status) {
 func cloneReport(w *View, i int) *wire.CloneReport {
 	d, r := w.State.Volumes[i].Data, w.said(i)
 	if h := w.heard(d.Owner); r == nil && h != nil {
-		if k := slices.IndexFunc(h.Said.Volumes, func(r wire.VolumeReport) bool { return r.Vol == d.ID }); k >= 0 {
-			r = &h.Said.Volumes[k]
-		}
+		r = h.Said.Volume(d.ID)
 	}
 	if r == nil || r.Pool == nil || r.Pool.Clone == nil {
 		return &wire.CloneReport{}
@@ -70,7 +69,8 @@ func cloneReport(w *View, i int) *wire.CloneReport {
 
 // volumeWithID returns the status of a volume, or nil.
 func (s *Status) volumeWithID(id raid.VolumeID) *VolumeStatus {
-	if i := slices.IndexFunc(s.Volumes, func(v VolumeStatus) bool { return v.ID == id }); i >= 0 {
+	i := sort.Search(len(s.Volumes), func(i int) bool { return s.Volumes[i].ID >= id })
+	if i < len(s.Volumes) && s.Volumes[i].ID == id {
 		return &s.Volumes[i]
 	}
 	return nil
@@ -138,7 +138,7 @@ func faultOf(v *VolumeStatus) string {
 // cloneProblems reports clones that cannot read their inherited blocks, with one problem for each
 // ancestor at fault, and flattens that full disks have cancelled.
 func (s *Status) cloneProblems(state *membership.State) {
-	affected := map[*VolumeStatus][]string{}
+	affected, clones := map[*VolumeStatus][]string{}, membership.IndexClones(state.Volumes)
 	var causes []*OriginStatus
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
@@ -160,7 +160,7 @@ func (s *Status) cloneProblems(state *membership.State) {
 			s.add(volumeKey(v.ID)+"-origin", "copy what can be read, or restore the volume from a backup; then: "+
 				refusal.Command("volume", "delete", v.Address),
 				"clone %s (%s) has LOST the blocks that it never wrote%s: %s", v.Address, v.Name,
-				alsoClones(membership.Descendants(state.Volumes, v.ID)), o.Unavailable).urgent()
+				alsoClones(clones.Descendants(v.ID)), o.Unavailable).urgent()
 		default:
 			if affected[o.culprit] == nil {
 				causes = append(causes, o)
@@ -201,15 +201,25 @@ func (s *Status) inheritHealth(state *membership.State) {
 	}
 }
 
-// pinnedAdvice names the snapshots that a volume cannot free because of its clones, or returns "".
-func pinnedAdvice(volumes []VolumeStatus, parent *VolumeStatus) string {
-	var snapshots []string
-	for i := range volumes {
-		v := &volumes[i]
-		if slices.Contains(parent.Clones, v.Name) && !slices.Contains(snapshots, strconv.Quote(v.Origin.Snapshot)) {
-			snapshots = append(snapshots, strconv.Quote(v.Origin.Snapshot))
+// pinnedSnapshots returns the quoted names of the snapshots that clones depend on, by volume.
+func (s *Status) pinnedSnapshots() map[raid.VolumeID][]string {
+	type snapshot struct {
+		of   raid.VolumeID
+		name string
+	}
+	pinned, seen := map[raid.VolumeID][]string{}, map[snapshot]bool{}
+	for i := range s.Volumes {
+		o := s.Volumes[i].Origin
+		if o != nil && o.State != OriginIndependent && !seen[snapshot{o.ParentID, o.Snapshot}] {
+			seen[snapshot{o.ParentID, o.Snapshot}] = true
+			pinned[o.ParentID] = append(pinned[o.ParentID], strconv.Quote(o.Snapshot))
 		}
 	}
+	return pinned
+}
+
+// pinnedAdvice names the snapshots that a volume cannot free because of its clones, or returns "".
+func pinnedAdvice(snapshots []string, parent *VolumeStatus) string {
 	if len(snapshots) == 0 {
 		return ""
 	}

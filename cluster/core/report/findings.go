@@ -19,21 +19,16 @@ type Finding struct {
 // first.
 func Findings(problems []Problem) []Finding {
 	out := []Finding{}
-	var groups, effects [][]Problem
 	cause := Roots(problems)
+	roots := slices.DeleteFunc(slices.Clone(problems), func(p Problem) bool { return cause[p.Key] != p.Key })
+	groups := groupAlike(roots)
 	at := map[string]int{} // in groups, by the key of a cause
-	for _, p := range problems {
-		if cause[p.Key] != p.Key {
-			continue
+	for i, g := range groups {
+		for _, p := range g {
+			at[p.Key] = i
 		}
-		i := slices.IndexFunc(groups, func(g []Problem) bool { return alike(&g[0], &p) })
-		if i < 0 {
-			i = len(groups)
-			groups, effects = append(groups, nil), append(effects, nil)
-		}
-		groups[i] = append(groups[i], p)
-		at[p.Key] = i
 	}
+	effects := make([][]Problem, len(groups))
 	for _, p := range problems {
 		if c := cause[p.Key]; c != p.Key {
 			p.Do = furtherAdvice(p.Do)
@@ -47,11 +42,8 @@ func Findings(problems []Problem) []Finding {
 			f.Urgent = f.Urgent || p.Urgent
 		}
 		effects[i] = slices.DeleteFunc(effects[i], func(p Problem) bool { return strings.HasPrefix(p.Key, localDisk) })
-		for len(effects[i]) > 0 {
-			first := effects[i][0]
-			same := func(p Problem) bool { return p.Key == first.Key || alike(&first, &p) }
-			f.Effects = append(f.Effects, merge(slices.DeleteFunc(slices.Clone(effects[i]), func(p Problem) bool { return !same(p) })))
-			effects[i] = slices.DeleteFunc(effects[i], same)
+		for _, alike := range groupAlike(effects[i]) {
+			f.Effects = append(f.Effects, merge(alike))
 		}
 		WorstFirst(f.Effects)
 		out = append(out, f)
@@ -94,9 +86,20 @@ func Roots(problems []Problem) map[string]string {
 	return out
 }
 
-// alike reports whether two problems are of one kind and need the same done.
-func alike(a, b *Problem) bool {
-	return a.Kind != "" && a.Kind == b.Kind && strings.Join(around(a), "\x00") == strings.Join(around(b), "\x00")
+// groupAlike groups the problems that are of one kind and need the same done. The groups are in the
+// order of their first members.
+func groupAlike(problems []Problem) (groups [][]Problem) {
+	index := map[string]int{} // in groups, by kind and advice
+	for _, p := range problems {
+		key := p.Kind + "\x00" + strings.Join(around(&p), "\x00")
+		i, known := index[key]
+		if !known || p.Kind == "" {
+			i = len(groups)
+			index[key], groups = i, append(groups, nil)
+		}
+		groups[i] = append(groups[i], p)
+	}
+	return groups
 }
 
 // around returns an advice without the name of what the problem is about: the parts before, between and after. A part of a longer word is no name.
@@ -125,14 +128,13 @@ func merge(all []Problem) Problem {
 	var of []string
 	for _, p := range all {
 		out.AgeNs = max(out.AgeNs, p.AgeNs)
-		if !slices.Contains(of, p.Of) {
-			of = append(of, p.Of)
-		}
+		of = append(of, p.Of)
 	}
 	if len(all) < 2 {
 		return out
 	}
 	slices.SortFunc(of, bySlot)
+	of = slices.Compact(of)
 	out.What = fmt.Sprintf("%d %s: %s", len(of), out.Kind, ranges(of))
 	if len(around(&out)) > 1 {
 		out.Do = "for each, as for " + out.Of + ": " + out.Do

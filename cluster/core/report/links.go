@@ -10,6 +10,7 @@ import (
 	"clade/cluster/core/replication"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/raid"
 )
 
 // newsLastNs is how long the leader's news count. It sends them twice a second, and an election
@@ -63,9 +64,16 @@ func (w *View) addReplication(out *Status) {
 	for i := range r.Peers {
 		out.Peers = append(out.Peers, peerStatus(&r.Peers[i], &news, current))
 	}
+	rows, linkNews := map[raid.VolumeID]*membership.Link{}, map[membership.UUID]LinkNews{}
+	for i := range r.Links {
+		rows[r.Links[i].Vol] = &r.Links[i]
+	}
+	for _, n := range news.Links {
+		linkNews[n.ID] = n
+	}
 	for i := range out.Volumes {
 		v := &out.Volumes[i]
-		l := linkFacts{volume: v, row: r.Link(v.ID)}
+		l := linkFacts{volume: v, row: rows[v.ID]}
 		if said := w.said(i); said != nil && said.Pool != nil {
 			l.owner = said.Pool.Replication
 		}
@@ -76,8 +84,9 @@ func (w *View) addReplication(out *Status) {
 			if k := slices.IndexFunc(r.Peers, func(p membership.Peer) bool { return p.ID == l.row.Peer }); k >= 0 {
 				l.peer = &out.Peers[k]
 			}
-			if k := slices.IndexFunc(news.Links, func(n LinkNews) bool { return n.ID == l.row.ID }); k >= 0 {
-				l.news = news.Links[k]
+			n, known := linkNews[l.row.ID]
+			if known {
+				l.news = n
 				l.news.LagMs += (w.NowNs - w.News.AtNs) / 1e6
 			}
 		}

@@ -45,7 +45,7 @@ const (
 
 // rooms adds their room to the volumes that have a pool.
 func (s *Status) rooms(w *View) {
-	works := w.Working()
+	works, space := w.Working(), w.State.Space()
 	rates := 0.0 // bytes of the disks that all pools take in a day
 	lacks := 0.0 // and those that the growing ones can take at most: snapshots have no bound
 	for i, v := range w.State.Volumes {
@@ -69,7 +69,7 @@ func (s *Status) rooms(w *View) {
 		if r == nil || r.Pool == nil {
 			continue
 		}
-		p, more := r.Pool, v.PoolHeadroomMiB(w.State, works)<<20
+		p, more := r.Pool, v.PoolHeadroomIn(w.State, space, works)<<20
 		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes, p.FreeBytes+more
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs, p.Schedule, p.Deleting
@@ -93,6 +93,7 @@ func onDisks(v *membership.Volume, bytes uint64) float64 {
 // one has a key of its own, so that each is a notification.
 func (s *Status) poolProblems() {
 	var much, soon []Problem
+	pinned := s.pinnedSnapshots()
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		r := v.Room
@@ -104,7 +105,7 @@ func (s *Status) poolProblems() {
 		if r.Snapshots > 0 {
 			do = "delete snapshots (" + refusal.Command("snapshot", "list", v.Address) + "), " + do
 		}
-		do += pinnedAdvice(s.Volumes, v)
+		do += pinnedAdvice(pinned[v.ID], v)
 		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,
 			r.Percent, humanize.IBytes(r.AvailableBytes))
 		switch {

@@ -50,13 +50,9 @@ func count(n uint64, what string) string {
 // behind returns the disks that were too old for the last node that tried to serve a volume.
 func (w *View) behind(vol raid.VolumeID) (out raid.DiskSet) {
 	for i := range w.Heard {
-		if w.Heard[i].Said == nil || !w.alive(w.Heard[i].Node) {
-			continue
-		}
-		for k := range w.Heard[i].Said.Volumes {
-			if r := &w.Heard[i].Said.Volumes[k]; r.Vol == vol {
-				out = out.Union(r.Behind)
-			}
+		r := w.Heard[i].Said.Volume(vol)
+		if r != nil && w.alive(w.Heard[i].Node) {
+			out = out.Union(r.Behind)
 		}
 	}
 	return out

@@ -86,22 +86,25 @@ func (t *rebuildWatch) verdict(s *membership.State) Rebuild {
 // tryRebuild plans the rebuild of all lost disks, and judges the outcome for those in subject.
 func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 	out := Rebuild{Possible: true}
-	stuck, left := plan.Migrations(s, plan.Options{Lost: lost}).Blocked, s.Working().Minus(lost)
+	stuck, left := map[raid.VolumeID]string{}, s.Working().Minus(lost)
+	for _, x := range slices.Backward(plan.Migrations(s, plan.Options{Lost: lost}).Blocked) {
+		if subject.Has(x.Disk) {
+			stuck[x.Vol] = x.Why // the first reason remains
+		}
+	}
 	for _, v := range s.Volumes {
 		if !slices.ContainsFunc(subject, v.Uses) {
 			continue
 		}
 		address, layout, reason := fmt.Sprintf("e%d.%d", s.Shelf, v.Slot), layoutText(v.Data.Layout), ""
-		i := slices.IndexFunc(stuck, func(x plan.Blocked) bool {
-			return x.Vol == v.ID() && subject.Has(x.Disk)
-		})
+		why, blocked := stuck[v.ID()]
 		switch {
 		case v.Data.Layout.M == 0:
 			reason = fmt.Sprintf("%s (%s) has no redundancy", address, layout)
 		case !v.Data.EveryExtentKeeps(v.Whole().And(left)):
 			reason = fmt.Sprintf("%s (%s) would have too few disks left to rebuild from", address, layout)
-		case i >= 0:
-			reason = stuck[i].Why
+		case blocked:
+			reason = why
 		default:
 			continue
 		}

@@ -66,9 +66,8 @@ func (s *Strain) Prompt() bool { return s.prompt }
 // moved reports whether a node serves a volume that it did not serve before, or one that stands still.
 func moved(was, is *wire.Heartbeat) bool {
 	return slices.ContainsFunc(is.Volumes, func(v wire.VolumeReport) bool {
-		return v.Suspended != "" || !slices.ContainsFunc(was.Volumes, func(x wire.VolumeReport) bool {
-			return x.Vol == v.Vol && x.Epoch == v.Epoch && x.Suspended == ""
-		})
+		before := was.Volume(v.Vol)
+		return v.Suspended != "" || before == nil || before.Epoch != v.Epoch || before.Suspended != ""
 	})
 }
 

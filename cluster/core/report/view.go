@@ -161,10 +161,9 @@ func (w *View) said(i int) *wire.VolumeReport {
 		return w.Volumes[i].Owned
 	}
 	if h := w.heard(d.Owner); h != nil {
-		for k := range h.Said.Volumes {
-			if r := &h.Said.Volumes[k]; r.Vol == d.ID && r.Epoch == d.Epoch {
-				return r
-			}
+		r := h.Said.Volume(d.ID)
+		if r != nil && r.Epoch == d.Epoch {
+			return r
 		}
 	}
 	return nil

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"cmp"
+	"sort"
 
 	"clade/aoe"
 	"clade/cluster/core/lease"
@@ -16,13 +17,13 @@ type Heartbeat struct {
 	Disks   raid.DiskSet    // open on the node itself
 	Reach   raid.DiskSet    // its own open disks, and those of connected peers
 	Peers   []raid.NodeID   // connected peers: they can relay messages to it (B: L2)
-	Volumes []VolumeReport
-	NoRoom  []NoRoomReport `json:",omitempty"` // volumes that cannot grow because a disk of the node refuses
-	Notes   []DiskNote     `json:",omitempty"` // about the node's own disks
-	LogSlow bool           `json:",omitempty"` // its Raft log takes seconds for a write, or longer
-	Room    *Room          `json:",omitempty"` // for its own files, if that is little
-	WallMs  int64          `json:",omitempty"` // its wall clock, since 1970; 0: unknown
-	Release string         `json:",omitempty"` // Options.Release; for people
+	Volumes []VolumeReport  // sorted by volume
+	NoRoom  []NoRoomReport  `json:",omitempty"` // volumes that cannot grow because a disk of the node refuses
+	Notes   []DiskNote      `json:",omitempty"` // about the node's own disks
+	LogSlow bool            `json:",omitempty"` // its Raft log takes seconds for a write, or longer
+	Room    *Room           `json:",omitempty"` // for its own files, if that is little
+	WallMs  int64           `json:",omitempty"` // its wall clock, since 1970; 0: unknown
+	Release string          `json:",omitempty"` // Options.Release; for people
 
 	Settings *Settings    `json:",omitempty"` // nil: its release does not tell them
 	Links    []LinkReport `json:",omitempty"` // bad connections to other nodes
@@ -33,6 +34,18 @@ type Heartbeat struct {
 
 	Others []OtherReport `json:",omitempty"` // targets outside of the cluster that answer at addresses of its shelf
 	Rival  int64         `json:",omitempty"` // ns since another cluster with the same shelf was heard; 0: none is there
+}
+
+// Volume returns the report on a volume, or nil if there is none. h may be nil.
+func (h *Heartbeat) Volume(id raid.VolumeID) *VolumeReport {
+	if h == nil {
+		return nil
+	}
+	i := sort.Search(len(h.Volumes), func(i int) bool { return h.Volumes[i].Vol >= id })
+	if i == len(h.Volumes) || h.Volumes[i].Vol != id {
+		return nil
+	}
+	return &h.Volumes[i]
 }
 
 // Room is what is left on the file system of a node's data directory.
