@@ -118,8 +118,9 @@ image: build ## the CSI driver's image as an archive, bin/clade-csi.tar; needs n
 manifest: ## generate the plain Kubernetes manifest from the Helm chart (needs helm)
 	m=$$(cmd/clade/package/csi-manifest.sh) && echo "$$m" > cmd/clade/package/csi/kubernetes.yaml
 
-lint: ## golangci-lint with .golangci.yml
+lint: ## golangci-lint with .golangci.yml, and the types and format of the web UI (needs Node.js)
 	$(GOLANGCI) run --allow-parallel-runners ./...
+	GO="$(GO)" integration/page/lint.sh
 
 packages: ## deb, rpm and tarball for this machine, in bin/packages (ARCHS="amd64 arm64"; ARCHS=all: for all systems)
 	GO="$(GO)" cmd/clade/package/build.sh bin/packages $(or $(ARCHS),$(shell $(GO) env GOHOSTARCH))

@@ -14,7 +14,7 @@ import (
 
 // page holds what a browser loads. It asks for nothing from elsewhere. uplot/ is the chart library uPlot as its authors publish it, with its licence.
 //
-//go:embed page
+//go:embed page/*.js page/*.html page/*.css page/*.svg page/uplot
 var page embed.FS
 
 // The page's default address is the first of these loopback ports that is free: several nodes may run on one machine.

@@ -41,7 +41,7 @@ func TestWebUI(t *testing.T) {
 	}{
 		{"fits", testFits}, {"urgent first", testUrgentFirst}, {"one sample", testOneSampleIsSeen},
 		{"search and sort", testSearchAndSort}, {"progress", testProgress}, {"snapshots", testSnapshots},
-		{"clones", testClones},
+		{"clones", testClones}, {"stale", testStaleLooksStale}, {"sizes", testSizes},
 		{"text stays text", testTypedTextStaysText}, {"replication states", testReplicationStates},
 		{"cluster", testCluster}, {"replication", testReplication},
 	} {

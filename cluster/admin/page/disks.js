@@ -6,89 +6,164 @@ import { MiB, bytes, clade, parseSize, whole } from "./format.js";
 import { activity } from "./problems.js";
 import { action, actionsColumn, badge, card, meter, none, quiet, search, severity, table } from "./widgets.js";
 
+/** @param {Status} s @param {Disk} d */
 function diskState(s, d) {
   if (d.state !== "ok") return d.state;
   return d.emptying ? "evacuating" : s.filling.some((f) => f.disk === d.id) ? "resyncing" : "ok";
 }
 
-const size = (title, key, look = "number wide") =>
-  ({ title, look, sort: (d) => d[key] ?? -1, cell: (d) => (d[key] === undefined ? none() : bytes(d[key] * MiB)) });
+/**
+ * @param {string} title
+ * @param {"capacity_mib" | "used_mib" | "written_mib" | "free_mib"} key
+ * @param {string} look
+ * @returns {Column<Disk>}
+ */
+const size = (title, key, look = "number wide") => ({
+  title,
+  look,
+  sort: (d) => d[key] ?? -1,
+  cell: (d) => (d[key] === undefined ? none() : bytes(d[key] * MiB)),
+});
 
+/** @param {Status} s @returns {Column<Disk>[]} */
 export const diskColumns = (s) => [
   { title: "Disk", sort: (d) => d.id, cell: (d) => el("b", {}, String(d.id)) },
   { title: "Node", sort: (d) => d.node_name, cell: (d) => el("span", { class: "name short" }, d.node_name || none()) },
-  { title: "Path", look: "wide", sort: (d) => d.label, cell: (d) => el("span", { class: "name", title: d.label }, d.label) },
+  {
+    title: "Path",
+    look: "wide",
+    sort: (d) => d.label,
+    cell: (d) => el("span", { class: "name", title: d.label }, d.label),
+  },
   { title: "State", sort: (d) => severity(diskState(s, d)), cell: (d) => badge(diskState(s, d)) },
   {
-    title: "Usage", look: "wide", sort: (d) => d.used_mib / d.capacity_mib,
+    title: "Usage",
+    look: "wide",
+    sort: (d) => d.used_mib / d.capacity_mib,
     cell: (d) => meter(d.used_mib, d.capacity_mib, `allocated part of disk ${d.id}`),
   },
-  size("Capacity", "capacity_mib", "number"), size("Allocated", "used_mib"), size("Written", "written_mib"), size("Free", "free_mib"),
+  size("Capacity", "capacity_mib", "number"),
+  size("Allocated", "used_mib"),
+  size("Written", "written_mib"),
+  size("Free", "free_mib"),
   {
-    title: "Bad blocks", look: "number wide", sort: (d) => d.bad_blocks ?? 0,
+    title: "Bad blocks",
+    look: "number wide",
+    sort: (d) => d.bad_blocks ?? 0,
     cell: (d) => (d.bad_blocks ? el("span", { class: "warn" }, whole(d.bad_blocks)) : none()),
   },
 ];
 
+/** @param {Status} s */
 export function disksPage(s) {
+  /** @param {Disk} d */
   const buttons = (d) => [
     d.used_mib > 0 && action("Replace", () => replace(s, d)),
     d.emptying ? action("Keep", () => keep(d)) : d.used_mib > 0 && action("Evacuate", () => evacuate(d)),
     d.used_mib === 0 && action("Remove", () => remove(d), "plain danger"),
   ];
-  return [activity(s), card("disks", ["Disks ", quiet(`${s.disks.length} · raw space, including parity`)],
-    [search("disks", "Search disks"), action("Add disk", () => add(s), "primary")],
-    table("disks", s.disks, [...diskColumns(s), actionsColumn(buttons)], {
-      key: (d) => d.id, text: (d) => [d.id, d.node_name, d.label, diskState(s, d)], empty: "No disks yet.",
-    }))];
+  return [
+    activity(s),
+    card(
+      "disks",
+      ["Disks ", quiet(`${s.disks.length} · raw space, including parity`)],
+      [search("disks", "Search disks"), action("Add disk", () => add(s), "primary")],
+      table("disks", s.disks, [...diskColumns(s), actionsColumn(buttons)], {
+        key: (d) => d.id,
+        text: (d) => [d.id, d.node_name, d.label, diskState(s, d)],
+        empty: "No disks yet.",
+      }),
+    ),
+  ];
 }
 
-// newDisk asks for a device, by default on the given node.
+/**
+ * newDisk asks for a device, by default on the given node.
+ * @param {Status} s
+ * @param {number} preferred
+ */
 function newDisk(s, preferred) {
-  const options = s.nodes.filter((n) => n.state === "up" && !n.witness && !n.retiring)
-    .toSorted((a, b) => (b.id === preferred) - (a.id === preferred)).map((n) => n.name);
+  const options = s.nodes
+    .filter((n) => n.state === "up" && !n.witness && !n.retiring)
+    .toSorted((a, b) => Number(b.id === preferred) - Number(a.id === preferred))
+    .map((n) => n.name);
   return [
     { name: "node", label: "Node that has the new disk", options, value: options[0] },
     { name: "path", label: "Path on that node", placeholder: "/dev/disk/by-id/…" },
     { name: "size", label: "Size", optional: true, hint: "Only to create a file as the disk." },
   ];
 }
+/** @param {Values} i */
 const newDiskBody = (i) => ({ node: i.node, path: i.path, size_bytes: i.size ? parseSize(i.size) : undefined });
+/** @param {Values} i */
 const newDiskWords = (i) => [i.path || "PATH", "--node", i.node || "NODE", ...(i.size ? ["--size", i.size] : [])];
 
-const add = (s) => openDialog({
-  title: "Add a disk", verb: "Add disk", fields: newDisk(s, s.self), text: "Clade formats the disk. It refuses a disk that holds data.",
-  cli: (i) => clade("disk", "add", newDiskWords(i)),
-  run: (i) => request("POST", path("disks"), { body: { ...newDiskBody(i), exclusive: true } }),
-});
+/** @param {Status} s */
+const add = (s) =>
+  openDialog({
+    title: "Add a disk",
+    verb: "Add disk",
+    fields: newDisk(s, s.self),
+    text: "Clade formats the disk. It refuses a disk that holds data.",
+    cli: (i) => clade("disk", "add", newDiskWords(i)),
+    run: (i) => request("POST", path("disks"), { body: { ...newDiskBody(i), exclusive: true } }),
+  });
 
-// begin sends a request that starts a migration, or its dry run.
+/**
+ * begin sends a request that starts a migration, or its dry run.
+ * @param {string} method
+ * @param {Disk} d
+ * @param {string} what
+ * @param {boolean} dry
+ * @param {string} started
+ * @param {object} [body]
+ */
 async function begin(method, d, what, dry, started, body) {
   const result = await request(method, path("disks", d.uuid, what), { body, query: { dry_run: dry } });
   return dry ? result : `${started} disk ${d.id}`;
 }
 
-const replace = (s, d) => openDialog({
-  title: `Replace disk ${d.id}`, verb: "Replace", dryRun: true, confirm: String(d.id), fields: newDisk(s, d.node),
-  text: `The new disk takes over the data of disk ${d.id} (${d.label} on ${d.node_name}).`,
-  cli: (i) => clade("disk", "replace", d.id, newDiskWords(i)),
-  run: (i, dry) => begin("POST", d, "replace", dry, "Replacing", newDiskBody(i)),
-});
+/** @param {Status} s @param {Disk} d */
+const replace = (s, d) =>
+  openDialog({
+    title: `Replace disk ${d.id}`,
+    verb: "Replace",
+    dryRun: true,
+    confirm: String(d.id),
+    fields: newDisk(s, d.node),
+    text: `The new disk takes over the data of disk ${d.id} (${d.label} on ${d.node_name}).`,
+    cli: (i) => clade("disk", "replace", d.id, newDiskWords(i)),
+    run: (i, dry) => begin("POST", d, "replace", dry, "Replacing", newDiskBody(i)),
+  });
 
-const evacuate = (d) => openDialog({
-  title: `Evacuate disk ${d.id}`, verb: "Evacuate", dryRun: true, text: "Its data migrates to the other disks. Volumes stay online.",
-  cli: () => clade("disk", "evacuate", d.id),
-  run: (_, dry) => begin("PUT", d, "evacuation", dry, "Evacuating"),
-});
+/** @param {Disk} d */
+const evacuate = (d) =>
+  openDialog({
+    title: `Evacuate disk ${d.id}`,
+    verb: "Evacuate",
+    dryRun: true,
+    text: "Its data migrates to the other disks. Volumes stay online.",
+    cli: () => clade("disk", "evacuate", d.id),
+    run: (_, dry) => begin("PUT", d, "evacuation", dry, "Evacuating"),
+  });
 
-const keep = (d) => openDialog({
-  title: `Keep disk ${d.id}`, verb: "Keep", text: "The evacuation ends. Data that has already migrated stays where it is.",
-  cli: () => clade("disk", "evacuate", d.id, "--undo"),
-  run: () => request("DELETE", path("disks", d.uuid, "evacuation")),
-});
+/** @param {Disk} d */
+const keep = (d) =>
+  openDialog({
+    title: `Keep disk ${d.id}`,
+    verb: "Keep",
+    text: "The evacuation ends. Data that has already migrated stays where it is.",
+    cli: () => clade("disk", "evacuate", d.id, "--undo"),
+    run: () => request("DELETE", path("disks", d.uuid, "evacuation")),
+  });
 
-const remove = (d) => openDialog({
-  title: `Remove disk ${d.id}`, verb: "Remove", dryRun: true, confirm: String(d.id),
-  cli: () => clade("disk", "remove", d.id),
-  run: (_, dry) => request("DELETE", path("disks", d.uuid), { query: { dry_run: dry } }),
-});
+/** @param {Disk} d */
+const remove = (d) =>
+  openDialog({
+    title: `Remove disk ${d.id}`,
+    verb: "Remove",
+    dryRun: true,
+    confirm: String(d.id),
+    cli: () => clade("disk", "remove", d.id),
+    run: (_, dry) => request("DELETE", path("disks", d.uuid), { query: { dry_run: dry } }),
+  });

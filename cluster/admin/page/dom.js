@@ -1,31 +1,48 @@
 // Building and updating elements. Text reaches the document only as text nodes and attribute
 // values, so names that users typed can never become markup.
 
+/** @param {string} id */
 export const $ = (id) => document.getElementById(id);
 
 const handlers = ["onclick", "oninput", "onsubmit"];
+/** @param {unknown} x */
 const present = (x) => x !== null && x !== undefined && x !== false;
-const nodes = (children) => children.flat(Infinity).filter(present)
-  .map((c) => (c instanceof Node ? c : document.createTextNode(c)));
+/** @param {unknown[]} children */
+const nodes = (children) =>
+  children
+    .flat(Infinity)
+    .filter(present)
+    .map((c) => (c instanceof Node ? c : document.createTextNode(String(c))));
 
-// el creates an element. Attributes and children that are null, undefined or false are left out.
+/**
+ * el creates an element. Attributes and children that are null, undefined or false are left out.
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag
+ * @param {Record<string, any>} attributes
+ * @param {...Content} children
+ */
 export function el(tag, attributes, ...children) {
   const e = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes ?? {})) {
     if (!present(value)) continue;
-    if (handlers.includes(name)) e[name] = value;
+    if (handlers.includes(name)) Object.assign(e, { [name]: value });
     else e.setAttribute(name, value === true ? "" : value);
   }
   e.append(...nodes(children));
   return e;
 }
 
-// update makes parent show children, and keeps the elements that are already there where it can.
-// Focus, selection, scroll positions and half-typed input therefore survive each refresh.
-// Elements are matched by data-key if they have one, and otherwise by position. The content of an
-// element with data-own belongs to other code, and is left alone.
+/**
+ * update makes parent show children, and keeps the elements that are already there where it can.
+ * Focus, selection, scroll positions and half-typed input therefore survive each refresh.
+ * Elements are matched by data-key if they have one, and otherwise by position. The content of an
+ * element with data-own belongs to other code, and is left alone.
+ * @param {Element} parent
+ * @param {...Content} children
+ */
 export function update(parent, ...children) {
   const wanted = nodes(children);
+  /** @param {any} node */
   const keyOf = (node) => node?.dataset?.key;
   const keyed = new Map([...parent.children].filter(keyOf).map((e) => [keyOf(e), e]));
   let here = parent.firstChild;
@@ -43,6 +60,7 @@ export function update(parent, ...children) {
   }
 }
 
+/** @param {any} old @param {any} next */
 function copyInto(old, next) {
   if (old.nodeType === Node.TEXT_NODE) {
     if (old.data !== next.data) old.data = next.data;
@@ -55,6 +73,6 @@ function copyInto(old, next) {
   return old;
 }
 
-// redraw asks for the current page to be drawn again; refresh also fetches the status first.
+/** redraw asks for the current page to be drawn again; refresh also fetches the status first. */
 export const redraw = () => document.dispatchEvent(new Event("redraw"));
 export const refresh = () => document.dispatchEvent(new Event("refresh"));

@@ -11,69 +11,157 @@ import { badge, card, facts, quiet, severity, table, tone } from "./widgets.js";
 const fewVolumes = 8;
 const fewEvents = 5;
 
+/** @param {Status} s */
 export function overviewPage(s) {
+  /** @param {string} at @param {string} text */
   const more = (at, text) => el("a", { href: `#/${at}` }, text);
-  const first = s.volumes.toSorted((a, b) => severity(a.health) - severity(b.health) || iops(b) - iops(a)).slice(0, fewVolumes);
-  const columns = volumeColumns.filter((c) => c.overview).map((c) => ({ ...c, sort: null }));
+  const first = s.volumes
+    .toSorted((a, b) => severity(a.health) - severity(b.health) || iops(b) - iops(a))
+    .slice(0, fewVolumes);
+  const columns = volumeColumns.filter((c) => c.overview).map(({ sort, ...unsorted }) => unsorted);
   return [
-    hero(s), problems(s), activity(s),
-    el("div", { class: "pair", "data-key": "pair" }, capacity(s),
-      card("picture", "Nodes", more("nodes", "Details"), el("div", { class: "nodes" }, s.nodes.map((n) => node(s, n))), stops(s))),
+    hero(s),
+    problems(s),
+    activity(s),
+    el(
+      "div",
+      { class: "pair", "data-key": "pair" },
+      capacity(s),
+      card(
+        "picture",
+        "Nodes",
+        more("nodes", "Details"),
+        el(
+          "div",
+          { class: "nodes" },
+          s.nodes.map((n) => node(s, n)),
+        ),
+        stops(s),
+      ),
+    ),
     clusterCharts(),
-    card("volumes", s.volumes.length > fewVolumes ? "Top volumes" : "Volumes",
+    card(
+      "volumes",
+      s.volumes.length > fewVolumes ? "Top volumes" : "Volumes",
       more("volumes", "All volumes"),
-      table("first-volumes", first, columns, { key: (v) => v.address, empty: noVolumes() })),
+      table("first-volumes", first, columns, { key: (v) => v.address, empty: noVolumes() }),
+    ),
     card("past", "Recent events", more("events", "All events"), eventList(s.past.slice(-fewEvents))),
   ];
 }
 
+/** @param {Status} s */
 function hero(s) {
   const self = s.nodes.find((n) => n.id === s.self)?.name ?? "this node";
   const verdict = s.health !== "healthy" ? count(s.findings.length, "problem") : "No problems";
+  /**
+   * @template T
+   * @param {string} label
+   * @param {T[]} all
+   * @param {(item: T) => boolean} good
+   */
   const share = (label, all, good) => {
     const n = all.filter(good).length;
     return [label, `${n} of ${all.length}`, n < all.length && "off"];
   };
+  /** @param {(v: Volume) => number} of */
   const sum = (of) => s.volumes.reduce((n, v) => n + of(v), 0);
-  return el("section", { id: "hero" },
-    el("h1", {}, el("span", { class: "dot" }), el("span", { id: "health" }, s.health.toUpperCase()),
-      quiet(`${verdict} · shelf ${s.shelf} · ${s.leader_name ? `leader ${s.leader_name}` : "no leader"} · as seen from ${self}`)),
-    facts([share("Nodes up", s.nodes, (n) => n.state === "up"), share("Disks working", s.disks, (d) => d.state === "ok"),
+  return el(
+    "section",
+    { id: "hero" },
+    el(
+      "h1",
+      {},
+      el("span", { class: "dot" }),
+      el("span", { id: "health" }, s.health.toUpperCase()),
+      quiet(
+        `${verdict} · shelf ${s.shelf} · ${s.leader_name ? `leader ${s.leader_name}` : "no leader"} · as seen from ${self}`,
+      ),
+    ),
+    facts([
+      share("Nodes up", s.nodes, (n) => n.state === "up"),
+      share("Disks working", s.disks, (d) => d.state === "ok"),
       share("Volumes healthy", s.volumes, (v) => v.health === "healthy"),
-      ["IOPS", whole(sum(iops))], ["Throughput", rate(sum(throughput))]]));
+      ["IOPS", whole(sum(iops))],
+      ["Throughput", rate(sum(throughput))],
+    ]),
+  );
 }
 
-// capacity shows the figures of `clade df`.
+/**
+ * capacity shows the figures of `clade df`.
+ * @param {Status} s
+ */
 function capacity({ capacity: c }) {
+  /** @param {string} look @param {number} value */
   const bar = (look, value) => el("progress", { class: look, max: c.usable_bytes || 1, value, "aria-hidden": "true" });
   const { possible, reason, further } = c.rebuild;
-  return card("capacity", "Capacity", quiet(`${bytes(c.usable_bytes)} usable with layout ${c.layout}`),
+  return card(
+    "capacity",
+    "Capacity",
+    quiet(`${bytes(c.usable_bytes)} usable with layout ${c.layout}`),
     el("div", { class: "stack" }, bar("allocated", c.allocated_bytes), bar("written", c.written_bytes)),
-    facts([["Written", bytes(c.written_bytes), "written"], ["Allocated", bytes(c.allocated_bytes), "allocated"],
-      ["Free", bytes(c.free_bytes)], ["Raw", bytes(c.raw_bytes)], ["Provisioned", bytes(c.provisioned_bytes)],
-      ["Overcommit", c.overcommit > 1 ? `${c.overcommit.toFixed(2)}×` : "none", c.overcommit > 1 && "caution"]]),
-    el("p", { class: "quiet note" },
-      further ? "Another" : "A", " failed disk could ",
-      possible ? "be rebuilt on the other disks." : `not be rebuilt on the other disks: ${reason}.`));
+    facts([
+      ["Written", bytes(c.written_bytes), "written"],
+      ["Allocated", bytes(c.allocated_bytes), "allocated"],
+      ["Free", bytes(c.free_bytes)],
+      ["Raw", bytes(c.raw_bytes)],
+      ["Provisioned", bytes(c.provisioned_bytes)],
+      ["Overcommit", c.overcommit > 1 ? `${c.overcommit.toFixed(2)}×` : "none", c.overcommit > 1 && "caution"],
+    ]),
+    el(
+      "p",
+      { class: "quiet note" },
+      further ? "Another" : "A",
+      " failed disk could ",
+      possible ? "be rebuilt on the other disks." : `not be rebuilt on the other disks: ${reason}.`,
+    ),
+  );
 }
 
+/** @param {Status} s @param {ClusterNode} n */
 function node(s, n) {
   const disks = s.disks.filter((d) => d.node === n.id);
-  return el("article", { class: `node ${n.state}`, "data-key": n.id, "data-node": n.name },
+  return el(
+    "article",
+    { class: `node ${n.state}`, "data-key": n.id, "data-node": n.name },
     el("div", { class: "head" }, el("b", { class: "name", title: n.name }, n.name), badge(nodeState(n))),
     el("p", { class: "quiet" }, n.witness ? "witness" : count(n.owns, "volume"), n.id === s.leader && " · leader"),
-    el("div", { class: "bays" }, disks.map((d) => el("a", {
-      href: "#/disks", class: `bay ${tone(d.state)}`, "data-disk": d.id, title: `disk ${d.id} (${d.label}): ${d.state}`,
-    }, String(d.id)))));
+    el(
+      "div",
+      { class: "bays" },
+      disks.map((d) =>
+        el(
+          "a",
+          {
+            href: "#/disks",
+            class: `bay ${tone(d.state)}`,
+            "data-disk": d.id,
+            title: `disk ${d.id} (${d.label}): ${d.state}`,
+          },
+          String(d.id),
+        ),
+      ),
+    ),
+  );
 }
 
-// stops says which nodes may be stopped now, as `clade status` does.
+/**
+ * stops says which nodes may be stopped now, as `clade status` does.
+ * @param {Status} s
+ */
 function stops(s) {
   const up = s.nodes.filter((n) => n.stop);
   if (!s.leader_name || s.nodes.length < 2 || !up.length) return null;
   const warnings = up.filter((n) => !n.stop.may).map((n) => n.stop.warning);
-  return el("div", { id: "stops", class: "note" }, warnings.length
-    ? [warnings.slice(0, 3).map((text) => el("p", { class: "warning" }, text)),
-      warnings.length > 3 && el("a", { href: "#/nodes" }, `and ${warnings.length - 3} more`)]
-    : el("p", { class: "quiet" }, "Any one node may stop now."));
+  return el(
+    "div",
+    { id: "stops", class: "note" },
+    warnings.length
+      ? [
+          warnings.slice(0, 3).map((text) => el("p", { class: "warning" }, text)),
+          warnings.length > 3 && el("a", { href: "#/nodes" }, `and ${warnings.length - 3} more`),
+        ]
+      : el("p", { class: "quiet" }, "Any one node may stop now."),
+  );
 }

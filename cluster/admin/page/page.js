@@ -5,7 +5,7 @@ import { openDialog } from "./dialog.js";
 import { disksPage } from "./disks.js";
 import { $, el, update } from "./dom.js";
 import { eventsPage } from "./events.js";
-import { clade, duration } from "./format.js";
+import { clade, duration, moment } from "./format.js";
 import { hostsPage } from "./hosts.js";
 import { nodesPage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
@@ -15,6 +15,7 @@ import { volumesPage } from "./volumes.js";
 import { badge, command } from "./widgets.js";
 
 const pollMs = 2000;
+/** @type {{at: string, title: string, draw(s: Status, which: string): Content}[]} */
 const pages = [
   { at: "", title: "Overview", draw: overviewPage },
   { at: "volumes", title: "Volumes", draw: (s, which) => (which ? volumePage(s, which) : volumesPage(s)) },
@@ -25,50 +26,121 @@ const pages = [
   { at: "events", title: "Events", draw: eventsPage },
 ];
 
-let status = null; // the latest
-let heardMs = 0; // when it arrived, by this browser's clock
-let wake = () => {}; // ends the wait for the next poll
+/** @type {Status} the latest that could be drawn */
+let status = null;
+/** @type {RequestError} why the last poll did not lead to a new page */
+let failure = null;
+let heardMs = 0; // when the status arrived, by this browser's clock
+/** @type {(value?: unknown) => void} ends the wait for the next poll */
+let wake = () => {};
 
 async function poll() {
   for (;;) {
-    const woken = new Promise((resolve) => { wake = resolve; });
-    if (!document.hidden) {
-      const failure = await request("GET", "/v1/status").then((s) => { [status, heardMs] = [s, Date.now()]; }, (e) => e);
-      drawFailure(failure);
-      if (!failure) draw();
-    }
-    await Promise.race([woken, new Promise((resolve) => { setTimeout(resolve, pollMs); })]);
+    const woken = new Promise((resolve) => {
+      wake = resolve;
+    });
+    if (!document.hidden) await fetchStatus();
+    await Promise.race([
+      woken,
+      new Promise((resolve) => {
+        setTimeout(resolve, pollMs);
+      }),
+    ]);
   }
 }
 
-// drawFailure says that the node does not answer, or wants a token. The last status stays visible.
-function drawFailure(e) {
-  const locked = e?.status === 401 || e?.status === 403;
-  Object.assign($("silent"), { hidden: !e, className: locked ? "card" : "card bad" });
-  Object.assign($("key"), { hidden: false, textContent: token() ? "Forget the token" : "Use a token" });
-  if (!e) return;
-  document.title = locked ? "Clade" : "No answer · Clade";
-  update($("silent"), locked
-    ? [el("h2", {}, "This page needs a token"), el("p", {}, token() ? `${e.message}. ` : "", "To create one, run on any node: ",
-      command("clade token create NAME --role read"), el("button", { type: "button", onclick: askForToken }, "Use a token"))]
-    : [el("h2", {}, "This node does not answer"), el("p", {}, "Open the web UI of another node. If this node has stopped, start it: ",
-      command(clade("serve", status ? ["--dir", status.dir] : [])))]);
+/**
+ * fetchStatus counts a status as current only after it has been drawn. Any error, in the network,
+ * the answer or this code, therefore leaves the previous status marked as out of date.
+ */
+async function fetchStatus() {
+  const previous = status;
+  try {
+    status = await request("GET", "/v1/status");
+    drawPage();
+    [failure, heardMs] = [null, Date.now()];
+  } catch (e) {
+    [failure, status] = [e, previous];
+  }
+  drawFreshness();
 }
 
+/** drawFreshness says whether the page is current. It also runs on a timer, for polls that hang. */
+function drawFreshness() {
+  const age = Date.now() - heardMs;
+  const stale = Boolean(failure) || (Boolean(status) && Math.abs(age) >= 3 * pollMs);
+  document.documentElement.dataset.health = stale || !status ? "unknown" : status.health;
+  document.documentElement.toggleAttribute("data-stale", stale);
+  $("seen").textContent = !status ? "" : stale ? `as of ${duration(age)} ago` : "live";
+  $("seen").classList.toggle("late", stale);
+  Object.assign($("key"), { hidden: false, textContent: token() ? "Forget the token" : "Use a token" });
+  $("silent").hidden = !stale;
+  if (!stale) return;
+  if ($("health")) $("health").textContent = "UNKNOWN";
+  const locked = failure?.status === 401 || failure?.status === 403;
+  document.title = locked ? "Clade" : "No answer · Clade";
+  $("silent").className = locked ? "card" : "card bad";
+  update($("silent"), locked ? tokenNeeded() : noAnswer());
+}
+
+const tokenNeeded = () => [
+  el("h2", {}, "This page needs a token"),
+  el(
+    "p",
+    {},
+    token() ? `${failure.message}. ` : "",
+    "To create one, run on any node: ",
+    command("clade token create NAME --role read"),
+    el("button", { type: "button", onclick: askForToken }, "Use a token"),
+  ),
+];
+
+const noAnswer = () => [
+  el("h2", {}, "This node does not answer"),
+  el("p", {}, status && `What you see is from ${moment(heardMs)}, and may be out of date. `, failure?.message),
+  el(
+    "p",
+    {},
+    "Open the web UI of another node. If this node has stopped, start it: ",
+    command(clade("serve", status ? ["--dir", status.dir] : [])),
+  ),
+];
+
+/** draw draws the status again, for example after the user has chosen another page. */
 function draw() {
   if (!status) return;
+  try {
+    drawPage();
+  } catch (e) {
+    failure = e;
+  }
+  drawFreshness();
+}
+
+function drawPage() {
   const [at = "", ...rest] = location.hash.slice(2).split("/");
   const page = pages.find((p) => p.at === at) ?? pages[0];
   const unwell = status.health !== "healthy";
   document.title = `${unwell ? `${status.health.toUpperCase()} · ` : ""}${page.title} · ${status.name} · Clade`;
-  document.documentElement.dataset.health = status.health;
   $("cluster").textContent = status.name;
-  update($("nav"), pages.map((p) => el("a", { href: `#/${p.at}`, "aria-current": p === page && "page" },
-    p.at === "" && unwell ? badge(status.health, p.title) : p.title)));
-  update($("view"), el("div", { class: "page", "data-key": location.hash || "#/" }, page.draw(status, decode(rest.join("/")))));
+  update(
+    $("nav"),
+    pages.map((p) =>
+      el(
+        "a",
+        { href: `#/${p.at}`, "aria-current": p === page && "page" },
+        p.at === "" && unwell ? badge(status.health, p.title) : p.title,
+      ),
+    ),
+  );
+  update(
+    $("view"),
+    el("div", { class: "page", "data-key": location.hash || "#/" }, page.draw(status, decode(rest.join("/")))),
+  );
   drawCharts();
 }
 
+/** @param {string} text */
 function decode(text) {
   try {
     return decodeURIComponent(text);
@@ -79,9 +151,12 @@ function decode(text) {
 
 function askForToken() {
   openDialog({
-    title: "Use a token", verb: "Use it",
-    text: ["An admin token lets you make changes here. To create one, run on any node: ",
-      command("clade token create NAME --role admin")],
+    title: "Use a token",
+    verb: "Use it",
+    text: [
+      "An admin token lets you make changes here. To create one, run on any node: ",
+      command("clade token create NAME --role admin"),
+    ],
     fields: [{ name: "token", label: "Token", type: "password", placeholder: "clade_…" }],
     run: async (input) => {
       const previous = token();
@@ -101,12 +176,7 @@ $("key").onclick = () => {
   location.reload();
 };
 
-setInterval(() => {
-  const age = Date.now() - heardMs;
-  const late = age >= 3 * pollMs;
-  $("seen").textContent = !status ? "" : late ? `as of ${duration(age)} ago` : "live";
-  $("seen").classList.toggle("late", late);
-}, 1000);
+setInterval(drawFreshness, 1000);
 
 addEventListener("hashchange", () => {
   draw();

@@ -6,115 +6,245 @@ import { el } from "./dom.js";
 import { MiB, clade, duration } from "./format.js";
 import { peersCard } from "./peers.js";
 import { advice, problem, progress } from "./problems.js";
-import { amount, nameOf, of } from "./volume_actions.js";
+import { amount, nameOf, of, periods } from "./volume_actions.js";
 import { action, badge, card, command, facts, none, quiet, search, severity, table, volumeLink } from "./widgets.js";
 
+/** @param {Volume} v */
 export const isReplica = (v) => v.replication?.role === "replica";
 
+/** @param {api.Replication} r */
 const stateText = (r) => r.state.replace("_", " ");
+/** @param {api.Replication} r */
 const stateBadge = (r) => badge(r.state, stateText(r));
+/** @param {api.Replication} r */
 const lags = (r) => r.lag_seconds > r.alert_seconds;
-// A clearly negative lag means that a clock was set back.
+/**
+ * A clearly negative lag means that a clock was set back.
+ * @param {api.Replication} r
+ */
 const lagText = (r) => (r.lag_seconds < -5 ? "unknown" : duration(r.lag_seconds * 1000));
+/** @param {api.Replication} r */
 const farSide = (r) => [r.peer_volume, r.peer || "a removed peer"].filter(Boolean).join(" on ");
+/** @param {number} seconds */
 const period = (seconds) => duration(seconds * 1000).replace(/(?<=[hm])0[ms]$/, "");
-const periods = ["hourly", "daily", "weekly"];
 
+/** @param {Status} s */
 export function replicationPage(s) {
   const replicated = s.volumes.filter((v) => v.replication);
-  const column = (title, sort, cell, look) => ({ title, look, sort: (v) => sort(v.replication), cell: (v) => cell(v.replication) });
-  const transfer = ({ transfer: t }) => (t ? `${Math.floor(100 * t.done_bytes / t.total_bytes)}\u00a0%${t.full ? ", full" : ""}` : none());
+  /**
+   * @param {string} title
+   * @param {(r: api.Replication) => string | number} sort
+   * @param {(r: api.Replication) => Content} cell
+   * @param {string} [look]
+   * @returns {Column<Volume>}
+   */
+  const column = (title, sort, cell, look) => ({
+    title,
+    look,
+    sort: (v) => sort(v.replication),
+    cell: (v) => cell(v.replication),
+  });
+  /** @param {api.Replication} r */
+  const transfer = ({ transfer: t }) =>
+    t ? `${Math.floor((100 * t.done_bytes) / t.total_bytes)}\u00a0%${t.full ? ", full" : ""}` : none();
   return [
-    el("section", { id: "problems" }, s.problems.filter((p) => /^(replication|peer)-/.test(p.key)).map((p) => problem(s, p, "problem"))),
-    card("links", ["Replicated volumes ", quiet(String(replicated.length))], replicated.length > 0 && search("links", "Search volumes"),
-      table("links", replicated, [
-        { title: "Volume", sort: (v) => v.name, cell: (v) => volumeLink(v) },
-        column("Role", (r) => r.role, (r) => r.role, "wide"),
-        column("Other side", farSide, (r) => el("span", { class: "name" }, farSide(r)), "wide"),
-        column("State", (r) => severity(r.state), stateBadge),
-        column("Lag", (r) => r.lag_seconds, (r) => el("span", { class: lags(r) && "bad" }, lagText(r)), "number"),
-        column("Interval", (r) => r.interval_seconds, (r) => period(r.interval_seconds), "number wide"),
-        column("Recovery points", (r) => r.points, (r) => String(r.points), "number wide"),
-        column("Transfer", (r) => r.transfer?.done_bytes ?? -1, transfer, "number wide"),
-      ], {
-        key: (v) => v.id, text: (v) => [v.name, v.address, v.replication.role, farSide(v.replication), stateText(v.replication)],
-        empty: "No volume is replicated. Add a peer, then choose Replicate on the volume's page.",
-      })),
+    el(
+      "section",
+      { id: "problems" },
+      s.problems.filter((p) => /^(replication|peer)-/.test(p.key)).map((p) => problem(s, p, "problem")),
+    ),
+    card(
+      "links",
+      ["Replicated volumes ", quiet(String(replicated.length))],
+      replicated.length > 0 && search("links", "Search volumes"),
+      table(
+        "links",
+        replicated,
+        [
+          { title: "Volume", sort: (v) => v.name, cell: (v) => volumeLink(v) },
+          column(
+            "Role",
+            (r) => r.role,
+            (r) => r.role,
+            "wide",
+          ),
+          column("Other side", farSide, (r) => el("span", { class: "name" }, farSide(r)), "wide"),
+          column("State", (r) => severity(r.state), stateBadge),
+          column(
+            "Lag",
+            (r) => r.lag_seconds,
+            (r) => el("span", { class: lags(r) && "bad" }, lagText(r)),
+            "number",
+          ),
+          column(
+            "Interval",
+            (r) => r.interval_seconds,
+            (r) => period(r.interval_seconds),
+            "number wide",
+          ),
+          column(
+            "Recovery points",
+            (r) => r.points,
+            (r) => String(r.points),
+            "number wide",
+          ),
+          column("Transfer", (r) => r.transfer?.done_bytes ?? -1, transfer, "number wide"),
+        ],
+        {
+          key: (v) => v.id,
+          text: (v) => [v.name, v.address, v.replication.role, farSide(v.replication), stateText(v.replication)],
+          empty: "No volume is replicated. Add a peer, then choose Replicate on the volume's page.",
+        },
+      ),
+    ),
     peersCard(s),
   ];
 }
 
-export const replicateButton = (s, v) => !v.replication && s.peers?.length > 0 && action("Replicate", () => start(s, v));
+/** @param {Status} s @param {Volume} v */
+export const replicateButton = (s, v) =>
+  !v.replication && s.peers?.length > 0 && action("Replicate", () => start(s, v));
 
+/** @param {Volume} v */
 export function replicationCard(v) {
   const r = v.replication;
   if (!r) return null;
   const linked = r.state !== "stopped";
-  const kept = periods.filter((p) => r.retention[p]).map((p) => `${r.retention[p]}\u00a0${p}`).join(", ");
-  return card("replication", ["Replication ", stateBadge(r)], linked && [
-    !isReplica(v) && action("Sync now", () => sync(v)), action("Settings", () => settings(v)),
-    isReplica(v) ? r.state === "demoted" && action("Promote", () => promote(v)) : action("Demote", () => demote(v)),
-    action("Stop", () => stop(v), "plain danger")],
-  facts([["Role", r.role], [isReplica(v) ? "Source" : "Replica", farSide(r)],
-    ["Lag", [lagText(r), quiet(` alert at ${period(r.alert_seconds)}`)], lags(r) && "bad"],
-    ["Interval", period(r.interval_seconds)], ["Recovery points", [String(r.points), isReplica(v) && quiet(` ${kept}`)]]]),
-  r.transfer && progress(r.transfer.full ? "full transfer" : "incremental transfer", r.transfer.done_bytes / MiB, r.transfer.total_bytes / MiB),
-  r.message && el("p", { class: "warning note" }, r.message),
-  r.next && el("p", { class: "do" }, advice(r.next)),
-  isReplica(v) && r.state !== "demoted" && el("p", { class: "quiet note" },
-    "Hosts cannot use a replica. For a planned switchover, demote the primary first. If the primary is lost: ",
-    command(clade("replication", "promote", v.address, "--force"))));
+  const kept = periods
+    .filter((p) => r.retention[p])
+    .map((p) => `${r.retention[p]}\u00a0${p}`)
+    .join(", ");
+  return card(
+    "replication",
+    ["Replication ", stateBadge(r)],
+    linked && [
+      !isReplica(v) && action("Sync now", () => sync(v)),
+      action("Settings", () => settings(v)),
+      isReplica(v) ? r.state === "demoted" && action("Promote", () => promote(v)) : action("Demote", () => demote(v)),
+      action("Stop", () => stop(v), "plain danger"),
+    ],
+    facts([
+      ["Role", r.role],
+      [isReplica(v) ? "Source" : "Replica", farSide(r)],
+      ["Lag", [lagText(r), quiet(` alert at ${period(r.alert_seconds)}`)], lags(r) && "bad"],
+      ["Interval", period(r.interval_seconds)],
+      ["Recovery points", [String(r.points), isReplica(v) && quiet(` ${kept}`)]],
+    ]),
+    r.transfer &&
+      progress(
+        r.transfer.full ? "full transfer" : "incremental transfer",
+        r.transfer.done_bytes / MiB,
+        r.transfer.total_bytes / MiB,
+      ),
+    r.message && el("p", { class: "warning note" }, r.message),
+    r.next && el("p", { class: "do" }, advice(r.next)),
+    isReplica(v) &&
+      r.state !== "demoted" &&
+      el(
+        "p",
+        { class: "quiet note" },
+        "Hosts cannot use a replica. For a planned switchover, demote the primary first. If the primary is lost: ",
+        command(clade("replication", "promote", v.address, "--force")),
+      ),
+  );
 }
 
+/** @param {number} intervalSeconds @param {Partial<api.Retention>} retention */
 const linkFields = (intervalSeconds, retention) => [
-  { name: "every", label: "Seconds between recovery points", type: "number", min: 10, max: 86400, value: intervalSeconds },
-  ...(retention ? periods.map((p) => amount(p, `${p[0].toUpperCase()}${p.slice(1)} points that the replica keeps`, retention[p])) : []),
+  {
+    name: "every",
+    label: "Seconds between recovery points",
+    type: "number",
+    min: 10,
+    max: 86400,
+    value: intervalSeconds,
+  },
+  ...(retention
+    ? periods.map((p) => amount(p, `${p[0].toUpperCase()}${p.slice(1)} points that the replica keeps`, retention[p]))
+    : []),
 ];
+/** @param {Values} i */
 const retentionOf = (i) => Object.fromEntries(periods.filter((p) => p in i).map((p) => [p, Number(i[p])]));
-const linkWords = (i) => ["--every", `${i.every}s`, ...Object.entries(retentionOf(i)).flatMap(([p, n]) => [`--${p}`, n])];
+/** @param {Values} i */
+const linkWords = (i) => [
+  "--every",
+  `${i.every}s`,
+  ...Object.entries(retentionOf(i)).flatMap(([p, n]) => [`--${p}`, n]),
+];
 
+/** @param {Status} s @param {Volume} v */
 function start(s, v) {
   const options = s.peers.map((p) => p.name);
   openDialog({
-    title: `Replicate ${nameOf(v)}`, verb: "Start",
+    title: `Replicate ${nameOf(v)}`,
+    verb: "Start",
     text: "The peer gets a replica, which receives the whole volume once, and then only the changes.",
     fields: [{ name: "peer", label: "Peer", options, value: options[0] }, ...linkFields(60, { hourly: 24, daily: 7 })],
     cli: (i) => clade("replication", "start", v.address, "--to", i.peer, linkWords(i)),
-    run: (i) => request("POST", of(v, "replication"), { body: { peer: i.peer, interval_seconds: Number(i.every), retention: retentionOf(i) } }),
+    run: (i) =>
+      request("POST", of(v, "replication"), {
+        body: { peer: i.peer, interval_seconds: Number(i.every), retention: retentionOf(i) },
+      }),
   });
 }
 
-// The replica alone decides what it keeps.
-const settings = (v) => openDialog({
-  title: `Replication of ${nameOf(v)}`, verb: "Save",
-  text: isReplica(v) ? "Recovery points beyond these numbers are deleted." : "Retention is set in the replica's cluster.",
-  fields: linkFields(v.replication.interval_seconds, isReplica(v) && v.replication.retention),
-  cli: (i) => clade("replication", "set", v.address, linkWords(i)),
-  run: (i) => request("PATCH", of(v, "replication"), { body: { interval_seconds: Number(i.every), ...retentionOf(i) } }),
-});
+/**
+ * The replica alone decides what it keeps.
+ * @param {Volume} v
+ */
+const settings = (v) =>
+  openDialog({
+    title: `Replication of ${nameOf(v)}`,
+    verb: "Save",
+    text: isReplica(v)
+      ? "Recovery points beyond these numbers are deleted."
+      : "Retention is set in the replica's cluster.",
+    fields: linkFields(v.replication.interval_seconds, isReplica(v) && v.replication.retention),
+    cli: (i) => clade("replication", "set", v.address, linkWords(i)),
+    run: (i) =>
+      request("PATCH", of(v, "replication"), { body: { interval_seconds: Number(i.every), ...retentionOf(i) } }),
+  });
 
-const sync = (v) => openDialog({
-  title: `Sync ${nameOf(v)}`, verb: "Sync", text: "Takes a recovery point now, and waits until it has arrived at the peer.",
-  cli: () => clade("replication", "sync", v.address),
-  run: () => request("POST", of(v, "replication", "sync")),
-});
+/** @param {Volume} v */
+const sync = (v) =>
+  openDialog({
+    title: `Sync ${nameOf(v)}`,
+    verb: "Sync",
+    text: "Takes a recovery point now, and waits until it has arrived at the peer.",
+    cli: () => clade("replication", "sync", v.address),
+    run: () => request("POST", of(v, "replication", "sync")),
+  });
 
-const demote = (v) => openDialog({
-  title: `Demote ${nameOf(v)}`, verb: "Demote", dryRun: true, confirm: nameOf(v),
-  text: "This is the first step of a planned switchover. Unmount the volume on its hosts first.",
-  cli: () => clade("replication", "demote", v.address),
-  run: (_, dry) => request("POST", of(v, "replication", "demote"), { query: { dry_run: dry } }),
-});
+/** @param {Volume} v */
+const demote = (v) =>
+  openDialog({
+    title: `Demote ${nameOf(v)}`,
+    verb: "Demote",
+    dryRun: true,
+    confirm: nameOf(v),
+    text: "This is the first step of a planned switchover. Unmount the volume on its hosts first.",
+    cli: () => clade("replication", "demote", v.address),
+    run: (_, dry) => request("POST", of(v, "replication", "demote"), { query: { dry_run: dry } }),
+  });
 
-const promote = (v) => openDialog({
-  title: `Promote ${nameOf(v)}`, verb: "Promote", dryRun: true,
-  text: "This completes a planned switchover, after the final recovery point has arrived.",
-  cli: () => clade("replication", "promote", v.address),
-  run: (_, dry) => request("POST", of(v, "replication", "promote"), { query: { dry_run: dry } }),
-});
+/** @param {Volume} v */
+const promote = (v) =>
+  openDialog({
+    title: `Promote ${nameOf(v)}`,
+    verb: "Promote",
+    dryRun: true,
+    text: "This completes a planned switchover, after the final recovery point has arrived.",
+    cli: () => clade("replication", "promote", v.address),
+    run: (_, dry) => request("POST", of(v, "replication", "promote"), { query: { dry_run: dry } }),
+  });
 
-const stop = (v) => openDialog({
-  title: `Stop replicating ${nameOf(v)}`, verb: "Stop replication", dryRun: true, confirm: nameOf(v),
-  cli: () => clade("replication", "stop", v.address),
-  run: (_, dry) => request("DELETE", of(v, "replication"), { query: { dry_run: dry } }),
-});
+/** @param {Volume} v */
+const stop = (v) =>
+  openDialog({
+    title: `Stop replicating ${nameOf(v)}`,
+    verb: "Stop replication",
+    dryRun: true,
+    confirm: nameOf(v),
+    cli: () => clade("replication", "stop", v.address),
+    run: (_, dry) => request("DELETE", of(v, "replication"), { query: { dry_run: dry } }),
+  });

@@ -11,24 +11,64 @@ import * as change from "./volume_actions.js";
 import { iops, limitText, meanLatency, spaceTone, throughput } from "./volumes.js";
 import { action, actionsColumn, badge, card, facts, none, quiet, table, volumeLinks } from "./widgets.js";
 
+/** @param {Status} s @param {string} which */
 export function volumePage(s, which) {
   const v = s.volumes.find((x) => x.address === which) ?? s.volumes.find((x) => x.name === which);
-  if (!v) return card("gone", "No such volume", el("a", { href: "#/volumes" }, "All volumes"), el("p", { class: "empty" }, `There is no volume ${which}.`));
+  if (!v)
+    return card(
+      "gone",
+      "No such volume",
+      el("a", { href: "#/volumes" }, "All volumes"),
+      el("p", { class: "empty" }, `There is no volume ${which}.`),
+    );
+  /** @param {report.Problem} p */
   const about = (p) => `${p.key}-`.startsWith(`volume-${v.id}-`) || p.key === `replication-${v.id}`;
   return [
-    el("section", { id: "volume", "data-volume": v.address },
-      el("div", { class: "head" },
+    el(
+      "section",
+      { id: "volume", "data-volume": v.address },
+      el(
+        "div",
+        { class: "head" },
         el("h1", {}, el("span", { class: "title" }, v.name), quiet(v.address), badge(v.health)),
-        el("div", { class: "tools" }, action("Grow", () => change.grow(v)), action("Limit", () => change.limit(v)), action("Clone", () => clone(v)),
-          replicateButton(s, v), action("Rename", () => change.rename(v)), action("Hand off", () => change.handOff(s, v)), action("Delete", () => change.deleteVolume(v), "plain danger"))),
+        el(
+          "div",
+          { class: "tools" },
+          action("Grow", () => change.grow(v)),
+          action("Limit", () => change.limit(v)),
+          action("Clone", () => clone(v)),
+          replicateButton(s, v),
+          action("Rename", () => change.rename(v)),
+          action("Hand off", () => change.handOff(s, v)),
+          action("Delete", () => change.deleteVolume(v), "plain danger"),
+        ),
+      ),
       summary(v),
-      v.limit?.iops > 0 && el("p", { class: "quiet note" }, "IOPS count frames. The QoS limit counts the frames of a large request as one.")),
-    el("section", { id: "problems" }, s.problems.filter(about).map((p) => problem(s, p, "problem")),
-      s.notices.filter(about).map((p) => problem(s, p, "notice"))),
-    inProgress(s, v), replicationCard(v), originCard(s, v), volumeCharts(v), snapshots(s, v), clonesCard(s, v), hosts(s, v), disks(s, v),
+      v.limit?.iops > 0 &&
+        el(
+          "p",
+          { class: "quiet note" },
+          "IOPS count frames. The QoS limit counts the frames of a large request as one.",
+        ),
+    ),
+    el(
+      "section",
+      { id: "problems" },
+      s.problems.filter(about).map((p) => problem(s, p, "problem")),
+      s.notices.filter(about).map((p) => problem(s, p, "notice")),
+    ),
+    inProgress(s, v),
+    replicationCard(v),
+    originCard(s, v),
+    volumeCharts(v),
+    snapshots(s, v),
+    clonesCard(s, v),
+    hosts(s, v),
+    disks(s, v),
   ];
 }
 
+/** @param {Volume} v */
 function summary(v) {
   const served = v.health === "healthy" || v.health === "degraded";
   const r = v.room;
@@ -36,19 +76,32 @@ function summary(v) {
     ["Size", [bytes(v.size_bytes), v.thin && quiet(" thin")]],
     ["Allocated", [bytes(v.allocated_bytes), quiet(` ${bytes(v.disks_bytes)}\u00a0raw`)]],
     ["Written", bytes(v.written_bytes)],
-    r?.known && !r.safe && ["Space left", [bytes(r.available_bytes), r.days_left && quiet(` ${count(Math.ceil(r.days_left), "day")}`)],
-      spaceTone(v) && "caution"],
+    r?.known &&
+      !r.safe && [
+        "Space left",
+        [bytes(r.available_bytes), r.days_left && quiet(` ${count(Math.ceil(r.days_left), "day")}`)],
+        spaceTone(v) && "caution",
+      ],
     ["Layout", v.next_layout ? `${v.layout} → ${v.next_layout}` : v.layout],
     served && ["Tolerates", count(v.tolerates, "failed disk"), v.tolerates === 0 && "caution"],
     ["Node", v.owner_name || none()],
-    ["IOPS", [whole(iops(v)), quiet(" frames/s")]], ["Throughput", rate(throughput(v))], ["Latency", iops(v) ? latency(meanLatency(v)) : none()],
-    ["QoS limit", [limitText(v) || "none", v.limit?.throttled && quiet(" throttling")], v.limit?.throttled && "caution"],
+    ["IOPS", [whole(iops(v)), quiet(" frames/s")]],
+    ["Throughput", rate(throughput(v))],
+    ["Latency", iops(v) ? latency(meanLatency(v)) : none()],
+    [
+      "QoS limit",
+      [limitText(v) || "none", v.limit?.throttled && quiet(" throttling")],
+      v.limit?.throttled && "caution",
+    ],
   ]);
 }
 
+/** @param {Status} s @param {Volume} v */
 function inProgress(s, v) {
   const all = [
-    ...(v.resync ?? []).map((r) => progress(`resync of disk ${r.disk}`, r.done, r.total, s.filling.find((f) => f.disk === r.disk)?.left_ns)),
+    ...(v.resync ?? []).map((r) =>
+      progress(`resync of disk ${r.disk}`, r.done, r.total, s.filling.find((f) => f.disk === r.disk)?.left_ns),
+    ),
     ...(s.moves ?? []).filter((m) => m.volumes.includes(v.address)).map(migration),
     ...(v.growing ? [el("p", { class: "quiet note" }, `growing to ${bytes(v.grows_to_bytes)}: ${v.growing}`)] : []),
   ];
@@ -58,72 +111,158 @@ function inProgress(s, v) {
 // The status only counts snapshots. Their list is fetched when that count or an export changes,
 // after each change made here, and otherwise twice a minute.
 const snapshotsEveryMs = 30_000;
+/** @type {{version?: string, id?: number, all?: api.Snapshot[], usage?: {id: string, frees_bytes: number}[], error?: string}} */
 let listed = {};
-document.addEventListener("refresh", () => { listed.version = ""; });
+document.addEventListener("refresh", () => {
+  listed.version = "";
+});
 
+/** @param {Volume} v */
 function snapshotList(v) {
-  const version = JSON.stringify([v.id, v.room?.snapshots, v.room?.newest_ms, v.shown?.map((x) => x.id), Math.floor(Date.now() / snapshotsEveryMs)]);
+  const version = JSON.stringify([
+    v.id,
+    v.room?.snapshots,
+    v.room?.newest_ms,
+    v.shown?.map((x) => x.id),
+    Math.floor(Date.now() / snapshotsEveryMs),
+  ]);
   if (listed.version !== version) {
-    const next = (listed = { version, id: v.id, ...(listed.id === v.id && { all: listed.all, usage: listed.usage }) });
+    listed = { version, id: v.id, ...(listed.id === v.id && { all: listed.all, usage: listed.usage }) };
+    const next = listed;
     request("GET", path("volumes", v.address, "snapshots"))
-      .then((all) => { next.all = all; }, (e) => { next.error = e.message; }).then(redraw);
+      .then(
+        (all) => {
+          next.all = all;
+        },
+        (e) => {
+          next.error = e.message;
+        },
+      )
+      .then(redraw);
     // Counting what each snapshot holds takes a while, so the list does not wait for it.
     if (v.room?.snapshots) {
       request("GET", "/v1/snapshots", { query: { volume: v.id, usage: true } })
-        .then((reply) => { next.usage = reply.snapshots; }, () => {}).then(redraw);
+        .then(
+          (reply) => {
+            next.usage = reply.snapshots;
+          },
+          () => {},
+        )
+        .then(redraw);
     }
   }
   return listed;
 }
 
+/** @param {Status} s @param {Volume} v */
 function snapshots(s, v) {
   const { all, usage, error } = snapshotList(v);
+  /** @param {api.Snapshot} x */
   const frees = (x) => usage?.find((u) => u.id === x.id)?.frees_bytes;
-  const kept = ["hourly", "daily", "weekly"].filter((k) => v.room?.schedule?.[k]).map((k) => `${v.room.schedule[k]} ${k}`);
-  return card("snapshots", ["Snapshots ", quiet(kept.length ? `the schedule keeps ${kept.join(", ")}` : "no schedule")],
-    !isReplica(v) && [action("Schedule", () => change.schedule(v)), action("Take snapshot", () => change.snapshot(v), "primary")],
+  const kept = change.periods.filter((k) => v.room?.schedule?.[k]).map((k) => `${v.room.schedule[k]} ${k}`);
+  return card(
+    "snapshots",
+    ["Snapshots ", quiet(kept.length ? `the schedule keeps ${kept.join(", ")}` : "no schedule")],
+    !isReplica(v) && [
+      action("Schedule", () => change.schedule(v)),
+      action("Take snapshot", () => change.snapshot(v), "primary"),
+    ],
     el("p", { class: "error", hidden: !error }, `The snapshots cannot be listed: ${error}`),
-    all && table("snapshots", all.toReversed(), [
-      { title: "Name", sort: (x) => x.name, cell: (x) => el("span", { class: "name", title: x.name }, x.name) },
-      { title: "Created", sort: (x) => x.created_ms, cell: (x) => moment(x.created_ms) },
-      {
-        title: "Deleting frees", look: "number wide", sort: (x) => frees(x) ?? -1,
-        cell: (x) => (frees(x) === undefined ? none() : bytes(frees(x))),
-      },
-      v.clones?.length > 0 && { title: "Clones", look: "wide wrap", cell: (x) => volumeLinks(clonesOf(s, v, x), 2) },
-      { title: "Exported as", look: "wide", cell: (x) => x.export?.address ?? none() },
-      actionsColumn((x) => [!isReplica(v) && action("Roll back", () => change.rollBack(v, x)), action("Clone", () => clone(v, x)),
-        action("Copy", () => change.copySnapshot(v, x)),
-        x.export ? action("Unexport", () => change.unexport(v, x)) : action("Export", () => change.exportSnapshot(v, x)),
-        action("Delete", () => change.deleteSnapshot(v, x), "plain danger")]),
-    ], { key: (x) => x.id, empty: "No snapshots yet." }));
+    all &&
+      table(
+        "snapshots",
+        all.toReversed(),
+        [
+          { title: "Name", sort: (x) => x.name, cell: (x) => el("span", { class: "name", title: x.name }, x.name) },
+          { title: "Created", sort: (x) => x.created_ms, cell: (x) => moment(x.created_ms) },
+          {
+            title: "Deleting frees",
+            look: "number wide",
+            sort: (x) => frees(x) ?? -1,
+            cell: (x) => (frees(x) === undefined ? none() : bytes(frees(x))),
+          },
+          v.clones?.length > 0 && {
+            title: "Clones",
+            look: "wide wrap",
+            cell: (x) => volumeLinks(clonesOf(s, v, x), 2),
+          },
+          { title: "Exported as", look: "wide", cell: (x) => x.export?.address ?? none() },
+          actionsColumn((x) => [
+            !isReplica(v) && action("Roll back", () => change.rollBack(v, x)),
+            action("Clone", () => clone(v, x)),
+            action("Copy", () => change.copySnapshot(v, x)),
+            x.export
+              ? action("Unexport", () => change.unexport(v, x))
+              : action("Export", () => change.exportSnapshot(v, x)),
+            action("Delete", () => change.deleteSnapshot(v, x), "plain danger"),
+          ]),
+        ],
+        { key: (x) => x.id, empty: "No snapshots yet." },
+      ),
+  );
 }
 
-// hosts lists the attached hosts, and the other initiators that have used the volume.
+/**
+ * hosts lists the attached hosts, and the other initiators that have used the volume.
+ * @param {Status} s
+ * @param {Volume} v
+ */
 function hosts(s, v) {
   const [clients, attached] = [v.clients ?? [], v.attached ?? []];
   const rows = [
     ...attached.map((name) => ({
-      name, attached: true, macs: s.hosts.find((h) => h.name === name)?.macs ?? [], clients: clients.filter((c) => c.host === name),
+      name,
+      attached: true,
+      macs: s.hosts.find((h) => h.name === name)?.macs ?? [],
+      clients: clients.filter((c) => c.host === name),
     })),
-    ...clients.filter((c) => !attached.includes(c.host)).map((c) => ({ name: c.host, macs: [c.mac], clients: [c] })),
+    ...clients
+      .filter((c) => !attached.includes(c.host))
+      .map((c) => ({ name: c.host, attached: false, macs: [c.mac], clients: [c] })),
   ];
-  const state = (r) => (r.clients.some((c) => c.shut_out) ? "fenced" : r.clients.some((c) => c.open) ? "open" : "not in use");
+  /** @param {(typeof rows)[number]} r */
+  const state = (r) =>
+    r.clients.some((c) => c.shut_out) ? "fenced" : r.clients.some((c) => c.open) ? "open" : "not in use";
+  /** @param {(typeof rows)[number]} r */
   const lastIO = (r) => Math.min(...r.clients.map((c) => c.io_age_ns).filter((ns) => ns >= 0));
-  const who = { open: "any host on the SAN has access", hosts: "only attached hosts have access", nobody: "no host has access" };
-  return card("hosts", ["Hosts ", quiet(who[v.access])], action("Attach", () => change.attach(s, v), "primary"),
-    table("volume-hosts", rows, [
-      { title: "Host", cell: (r) => el("span", { class: "name" }, r.name ?? r.macs[0]) },
-      { title: "MAC addresses", look: "wide wrap", cell: (r) => r.macs.join(", ") },
-      { title: "State", cell: (r) => [badge(state(r)), r.attached && quiet(" attached")] },
-      { title: "Last I/O", look: "wide", cell: (r) => (lastIO(r) < Infinity ? `${duration(lastIO(r) / 1e6)} ago` : none()) },
-      actionsColumn((r) => r.attached && action("Detach", () => change.detach(v, r.name))),
-    ], { key: (r) => (r.attached ? r.name : r.macs[0]), empty: "No host is attached, and none has used the volume." }));
+  /** @type {Record<string, string>} */
+  const who = {
+    open: "any host on the SAN has access",
+    hosts: "only attached hosts have access",
+    nobody: "no host has access",
+  };
+  return card(
+    "hosts",
+    ["Hosts ", quiet(who[v.access])],
+    action("Attach", () => change.attach(s, v), "primary"),
+    table(
+      "volume-hosts",
+      rows,
+      [
+        { title: "Host", cell: (r) => el("span", { class: "name" }, r.name ?? r.macs[0]) },
+        { title: "MAC addresses", look: "wide wrap", cell: (r) => r.macs.join(", ") },
+        { title: "State", cell: (r) => [badge(state(r)), r.attached && quiet(" attached")] },
+        {
+          title: "Last I/O",
+          look: "wide",
+          cell: (r) => (lastIO(r) < Infinity ? `${duration(lastIO(r) / 1e6)} ago` : none()),
+        },
+        actionsColumn((r) => r.attached && action("Detach", () => change.detach(v, r.name))),
+      ],
+      { key: (r) => (r.attached ? r.name : r.macs[0]), empty: "No host is attached, and none has used the volume." },
+    ),
+  );
 }
 
+/** @param {Status} s @param {Volume} v */
 function disks(s, v) {
   const rows = s.disks.filter((d) => v.in_sync.includes(d.id) || v.stale.includes(d.id));
+  /** @type {Column<Disk>} */
   const data = { title: "Data", cell: (d) => (v.stale.includes(d.id) ? badge("degraded", "out of sync") : "in sync") };
-  return card("disks", "Disks", null,
-    table("volume-disks", rows, [...diskColumns(s).slice(0, 4), data], { key: (d) => d.id, empty: "No disks." }));
+  return card(
+    "disks",
+    "Disks",
+    null,
+    table("volume-disks", rows, [...diskColumns(s).slice(0, 4), data], { key: (d) => d.id, empty: "No disks." }),
+  );
 }

@@ -4,152 +4,269 @@ import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { bytes, clade, moment, parseSize } from "./format.js";
 
-export const of = (v, ...rest) => path("volumes", `id:${v.id}`, ...rest);
-export const nameOf = (v) => v.name || v.address;
-const ref = (v, x) => `${v.address}@${x.name}`;
-const force = (input) => input.force && "--force";
-export const amount = (name, label, value, step) => ({ name, label, value: value || "", type: "number", min: 0, step, optional: true });
+export const periods = /** @type {const} */ (["hourly", "daily", "weekly"]);
 
+/** @param {Volume} v @param {...string} rest */
+export const of = (v, ...rest) => path("volumes", `id:${v.id}`, ...rest);
+/** @param {Volume} v */
+export const nameOf = (v) => v.name || v.address;
+/** @param {Volume} v @param {api.Snapshot} x */
+const ref = (v, x) => `${v.address}@${x.name}`;
+/** @param {Values} input */
+const force = (input) => input.force && "--force";
+/**
+ * @param {string} name
+ * @param {string} label
+ * @param {number} value
+ * @param {string} [step]
+ * @returns {Field}
+ */
+export const amount = (name, label, value, step) => ({
+  name,
+  label,
+  value: value || "",
+  type: "number",
+  min: 0,
+  step,
+  optional: true,
+});
+
+/** @param {object} body */
 async function create(body) {
   const v = await request("POST", path("volumes"), { body: { ...body, exclusive: true } });
   location.hash = `#/volumes/${v.address}`;
-  return `Created ${v.name} (${v.address}) with layout ${v.layout}${v.layout.endsWith("+0") ? ", which has no redundancy" : ""}`;
+  return `Created ${v.name} (${v.address}) with ${bytes(v.size_bytes)} and layout ${v.layout}${v.layout.endsWith("+0") ? ", which has no redundancy" : ""}`;
 }
 
-export const createVolume = () => openDialog({
-  title: "Create a volume", verb: "Create",
-  fields: [
-    { name: "name", label: "Name" },
-    { name: "size", label: "Size", value: "100GiB" },
-    { name: "layout", label: "Layout", optional: true, placeholder: "automatic", hint: "Data and parity shards, such as 2+1." },
-    { name: "thin", type: "checkbox", label: "Thin provisioning: allocate space as data is written" },
-  ],
-  cli: (i) => clade("volume", "create", i.name || "NAME", "--size", i.size, i.layout ? ["--layout", i.layout] : [], i.thin && "--thin"),
-  run: (i) => create({ name: i.name, size_bytes: parseSize(i.size), thin: i.thin, layout: i.layout || undefined }),
-});
-
-export const copySnapshot = (v, x) => openDialog({
-  title: `Copy ${x.name} to a new volume`, verb: "Copy",
-  text: "The new volume is a full, independent copy. The copy continues if you leave this page.",
-  fields: [{ name: "name", label: "Name of the new volume" }],
-  cli: (i) => clade("volume", "create", i.name || "NAME", "--from", ref(v, x)),
-  run: (i) => create({ name: i.name, from_snapshot: { volume: v.address, snapshot: x.id } }),
-});
-
-export const grow = (v) => openDialog({
-  title: `Grow ${nameOf(v)}`, verb: "Grow",
-  text: `The volume has ${bytes(v.size_bytes)}, and stays online. Volumes cannot shrink.`,
-  fields: [{ name: "size", label: "New size", value: "+10GiB", hint: "A leading + adds to the present size." }],
-  cli: (i) => clade("volume", "grow", v.address, "--size", i.size),
-  run: async (i) => {
-    const size = i.size.startsWith("+") ? v.size_bytes + parseSize(i.size.slice(1)) : parseSize(i.size);
-    if (size <= v.size_bytes) throw new Error(`The volume already has ${bytes(v.size_bytes)}, and cannot shrink.`);
-    await request("PATCH", of(v), { body: { size_bytes: size, from_bytes: v.size_bytes } });
-    return `Growing ${nameOf(v)} to ${bytes(size)}`;
-  },
-});
-
-export const rename = (v) => openDialog({
-  title: `Rename ${nameOf(v)}`, verb: "Rename", text: `Hosts are not affected: the address stays ${v.address}.`,
-  fields: [{ name: "name", label: "New name", value: v.name }],
-  cli: (i) => clade("volume", "rename", v.address, i.name || "NAME"),
-  run: (i) => request("PATCH", of(v), { body: { name: i.name } }),
-});
-
-export const limit = (v) => openDialog({
-  title: `Limit ${nameOf(v)}`, verb: "Set limit",
-  text: "The QoS limit applies to all hosts of the volume together. Leave a field empty for no limit. " +
-    "A large request counts once here, but once for each frame in the IOPS chart.",
-  fields: [amount("iops", "IOPS", v.limit?.iops), amount("mbps", "Throughput in MB/s", v.limit?.mbps, "any")],
-  cli: (i) => clade("volume", "limit", v.address, "--iops", i.iops || 0, "--mbps", i.mbps || 0),
-  run: (i) => request("PATCH", of(v), { body: { limit: { iops: Number(i.iops), mbps: Number(i.mbps) } } }),
-});
-
-export function handOff(s, v) {
-  const options = s.nodes.filter((n) => n.id !== v.owner && n.state === "up" && !n.witness && !n.draining).map((n) => n.name);
+export const createVolume = () =>
   openDialog({
-    title: `Hand off ${nameOf(v)}`, verb: "Hand off",
-    text: options.length ? "Another node serves the volume. Hosts notice a short pause." : "No other node can serve the volume now.",
+    title: "Create a volume",
+    verb: "Create",
+    fields: [
+      { name: "name", label: "Name" },
+      { name: "size", label: "Size", value: "100GiB", hint: "GiB and TiB are powers of 1024, G and T powers of 1000." },
+      {
+        name: "layout",
+        label: "Layout",
+        optional: true,
+        placeholder: "automatic",
+        hint: "Data and parity shards, such as 2+1.",
+      },
+      { name: "thin", type: "checkbox", label: "Thin provisioning: allocate space as data is written" },
+    ],
+    cli: (i) =>
+      clade(
+        "volume",
+        "create",
+        i.name || "NAME",
+        "--size",
+        i.size,
+        i.layout ? ["--layout", i.layout] : [],
+        i.thin && "--thin",
+      ),
+    run: (i) => create({ name: i.name, size_bytes: parseSize(i.size), thin: i.thin, layout: i.layout || undefined }),
+  });
+
+/** @param {Volume} v @param {api.Snapshot} x */
+export const copySnapshot = (v, x) =>
+  openDialog({
+    title: `Copy ${x.name} to a new volume`,
+    verb: "Copy",
+    text: "The new volume is a full, independent copy. The copy continues if you leave this page.",
+    fields: [{ name: "name", label: "Name of the new volume" }],
+    cli: (i) => clade("volume", "create", i.name || "NAME", "--from", ref(v, x)),
+    run: (i) => create({ name: i.name, from_snapshot: { volume: v.address, snapshot: x.id } }),
+  });
+
+/** @param {Volume} v */
+export const grow = (v) =>
+  openDialog({
+    title: `Grow ${nameOf(v)}`,
+    verb: "Grow",
+    text: `The volume has ${bytes(v.size_bytes)}, and stays online. Volumes cannot shrink.`,
+    fields: [{ name: "size", label: "New size", value: "+10GiB", hint: "A leading + adds to the present size." }],
+    cli: (i) => clade("volume", "grow", v.address, "--size", i.size),
+    run: async (i) => {
+      const size = i.size.startsWith("+") ? v.size_bytes + parseSize(i.size.slice(1)) : parseSize(i.size);
+      if (size <= v.size_bytes) throw new Error(`The volume already has ${bytes(v.size_bytes)}, and cannot shrink.`);
+      await request("PATCH", of(v), { body: { size_bytes: size, from_bytes: v.size_bytes } });
+      return `Growing ${nameOf(v)} to ${bytes(size)}`;
+    },
+  });
+
+/** @param {Volume} v */
+export const rename = (v) =>
+  openDialog({
+    title: `Rename ${nameOf(v)}`,
+    verb: "Rename",
+    text: `Hosts are not affected: the address stays ${v.address}.`,
+    fields: [{ name: "name", label: "New name", value: v.name }],
+    cli: (i) => clade("volume", "rename", v.address, i.name || "NAME"),
+    run: (i) => request("PATCH", of(v), { body: { name: i.name } }),
+  });
+
+/** @param {Volume} v */
+export const limit = (v) =>
+  openDialog({
+    title: `Limit ${nameOf(v)}`,
+    verb: "Set limit",
+    text:
+      "The QoS limit applies to all hosts of the volume together. Leave a field empty for no limit. " +
+      "A large request counts once here, but once for each frame in the IOPS chart.",
+    fields: [amount("iops", "IOPS", v.limit?.iops), amount("mbps", "Throughput in MB/s", v.limit?.mbps, "any")],
+    cli: (i) => clade("volume", "limit", v.address, "--iops", i.iops || 0, "--mbps", i.mbps || 0),
+    run: (i) => request("PATCH", of(v), { body: { limit: { iops: Number(i.iops), mbps: Number(i.mbps) } } }),
+  });
+
+/** @param {Status} s @param {Volume} v */
+export function handOff(s, v) {
+  const options = s.nodes
+    .filter((n) => n.id !== v.owner && n.state === "up" && !n.witness && !n.draining)
+    .map((n) => n.name);
+  openDialog({
+    title: `Hand off ${nameOf(v)}`,
+    verb: "Hand off",
+    text: options.length
+      ? "Another node serves the volume. Hosts notice a short pause."
+      : "No other node can serve the volume now.",
     fields: [{ name: "node", label: "Node", options, value: options[0] }],
     cli: (i) => clade("handoff", v.address, i.node || "NODE"),
     run: (i) => request("PATCH", of(v), { body: { node: i.node } }),
   });
 }
 
-export const deleteVolume = (v) => openDialog({
-  title: `Delete ${nameOf(v)}`, verb: "Delete volume", dryRun: true, confirm: nameOf(v),
-  text: "This cannot be undone.", force: "Delete the volume although it is in use",
-  cli: (i) => clade("volume", "delete", v.address, force(i)),
-  run: async (i, dry) => {
-    const result = await request("DELETE", of(v), { query: { force: i.force, dry_run: dry } });
-    if (!dry) location.hash = "#/volumes";
-    return result;
-  },
-});
-
-export const snapshot = (v) => openDialog({
-  title: `Take a snapshot of ${nameOf(v)}`, verb: "Take snapshot",
-  text: "A snapshot is a crash-consistent, point-in-time image. The volume stays online.",
-  fields: [{ name: "name", label: "Name", value: `manual-${new Date().toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}` }],
-  cli: (i) => clade("snapshot", "create", v.address, i.name || "NAME"),
-  run: (i) => request("POST", of(v, "snapshots"), { body: { name: i.name, exclusive: true } }),
-});
-
-export function schedule(v) {
-  const [now, periods] = [v.room?.schedule ?? {}, ["hourly", "daily", "weekly"]];
+/** @param {Volume} v */
+export const deleteVolume = (v) =>
   openDialog({
-    title: `Schedule snapshots of ${nameOf(v)}`, verb: "Set schedule",
+    title: `Delete ${nameOf(v)}`,
+    verb: "Delete volume",
+    dryRun: true,
+    confirm: nameOf(v),
+    text: "This cannot be undone.",
+    force: "Delete the volume although it is in use",
+    cli: (i) => clade("volume", "delete", v.address, force(i)),
+    run: async (i, dry) => {
+      const result = await request("DELETE", of(v), { query: { force: i.force, dry_run: dry } });
+      if (!dry) location.hash = "#/volumes";
+      return result;
+    },
+  });
+
+/** @param {Volume} v */
+export const snapshot = (v) =>
+  openDialog({
+    title: `Take a snapshot of ${nameOf(v)}`,
+    verb: "Take snapshot",
+    text: "A snapshot is a crash-consistent, point-in-time image. The volume stays online.",
+    fields: [
+      {
+        name: "name",
+        label: "Name",
+        value: `manual-${new Date().toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}`,
+      },
+    ],
+    cli: (i) => clade("snapshot", "create", v.address, i.name || "NAME"),
+    run: (i) => request("POST", of(v, "snapshots"), { body: { name: i.name, exclusive: true } }),
+  });
+
+/** @param {Volume} v */
+export function schedule(v) {
+  const now = v.room?.schedule;
+  openDialog({
+    title: `Schedule snapshots of ${nameOf(v)}`,
+    verb: "Set schedule",
     text: "Enter how many snapshots of each kind to keep. Scheduled snapshots beyond these numbers are deleted.",
-    fields: periods.map((p) => amount(p, p[0].toUpperCase() + p.slice(1), now[p])),
-    cli: (i) => clade("snapshot", "schedule", v.address,
-      periods.some((p) => Number(i[p])) ? periods.flatMap((p) => [`--${p}`, i[p] || 0]) : "--off"),
-    run: (i) => request("PUT", of(v, "schedule"), { body: { ...Object.fromEntries(periods.map((p) => [p, Number(i[p])])), wait: now.wait } }),
+    fields: periods.map((p) => amount(p, p[0].toUpperCase() + p.slice(1), now?.[p])),
+    cli: (i) =>
+      clade(
+        "snapshot",
+        "schedule",
+        v.address,
+        periods.some((p) => Number(i[p])) ? periods.flatMap((p) => [`--${p}`, i[p] || 0]) : "--off",
+      ),
+    run: (i) =>
+      request("PUT", of(v, "schedule"), {
+        body: { ...Object.fromEntries(periods.map((p) => [p, Number(i[p])])), wait: now?.wait },
+      }),
   });
 }
 
-export const rollBack = (v, x) => openDialog({
-  title: `Roll ${nameOf(v)} back to ${x.name}`, verb: "Roll back", dryRun: true, confirm: nameOf(v),
-  text: `The volume returns to its state of ${moment(x.created_ms)}.`, force: "Roll back although the volume is in use",
-  cli: (i) => clade("snapshot", "rollback", ref(v, x), force(i)),
-  run: async (i, dry) => {
-    const result = await request("POST", of(v, "snapshots", x.id, "rollback"), { query: { force: i.force, dry_run: dry } });
-    return !dry && result.undo_snapshot ? `Rolled back. Snapshot ${result.undo_snapshot} holds the previous state.` : result;
-  },
-});
+/** @param {Volume} v @param {api.Snapshot} x */
+export const rollBack = (v, x) =>
+  openDialog({
+    title: `Roll ${nameOf(v)} back to ${x.name}`,
+    verb: "Roll back",
+    dryRun: true,
+    confirm: nameOf(v),
+    text: `The volume returns to its state of ${moment(x.created_ms)}.`,
+    force: "Roll back although the volume is in use",
+    cli: (i) => clade("snapshot", "rollback", ref(v, x), force(i)),
+    run: async (i, dry) => {
+      const result = await request("POST", of(v, "snapshots", x.id, "rollback"), {
+        query: { force: i.force, dry_run: dry },
+      });
+      return !dry && result.undo_snapshot
+        ? `Rolled back. Snapshot ${result.undo_snapshot} holds the previous state.`
+        : result;
+    },
+  });
 
-export const deleteSnapshot = (v, x) => openDialog({
-  title: `Delete snapshot ${x.name}`, verb: "Delete snapshot", dryRun: true, confirm: x.name, text: "This cannot be undone.",
-  cli: () => clade("snapshot", "delete", ref(v, x)),
-  run: (_, dry) => request("DELETE", of(v, "snapshots", x.id), { query: { dry_run: dry } }),
-});
+/** @param {Volume} v @param {api.Snapshot} x */
+export const deleteSnapshot = (v, x) =>
+  openDialog({
+    title: `Delete snapshot ${x.name}`,
+    verb: "Delete snapshot",
+    dryRun: true,
+    confirm: x.name,
+    text: "This cannot be undone.",
+    cli: () => clade("snapshot", "delete", ref(v, x)),
+    run: (_, dry) => request("DELETE", of(v, "snapshots", x.id), { query: { dry_run: dry } }),
+  });
 
-export const exportSnapshot = (v, x) => openDialog({
-  title: `Export ${x.name}`, verb: "Export", text: "Hosts can read the snapshot at an address of its own.",
-  cli: () => clade("snapshot", "export", ref(v, x)),
-  run: async () => `Exported as ${(await request("PUT", of(v, "snapshots", x.id, "export"), { body: {} })).export.address}`,
-});
+/** @param {Volume} v @param {api.Snapshot} x */
+export const exportSnapshot = (v, x) =>
+  openDialog({
+    title: `Export ${x.name}`,
+    verb: "Export",
+    text: "Hosts can read the snapshot at an address of its own.",
+    cli: () => clade("snapshot", "export", ref(v, x)),
+    run: async () =>
+      `Exported as ${(await request("PUT", of(v, "snapshots", x.id, "export"), { body: {} })).export.address}`,
+  });
 
-export const unexport = (v, x) => openDialog({
-  title: `Unexport ${x.name}`, verb: "Unexport", text: `Hosts can no longer read ${x.export.address}. The snapshot is kept.`,
-  cli: () => clade("snapshot", "unexport", x.export.address),
-  run: () => request("DELETE", of(v, "snapshots", x.id, "export")),
-});
+/** @param {Volume} v @param {api.Snapshot} x */
+export const unexport = (v, x) =>
+  openDialog({
+    title: `Unexport ${x.name}`,
+    verb: "Unexport",
+    text: `Hosts can no longer read ${x.export.address}. The snapshot is kept.`,
+    cli: () => clade("snapshot", "unexport", x.export.address),
+    run: () => request("DELETE", of(v, "snapshots", x.id, "export")),
+  });
 
+/** @param {Status} s @param {Volume} v */
 export function attach(s, v) {
   const options = s.hosts.map((h) => h.name).filter((name) => !v.attached?.includes(name));
   openDialog({
-    title: `Attach ${nameOf(v)}`, verb: "Attach", force: "Attach although other hosts that use the volume lose access",
-    text: options.length ? "Only attached hosts can read and write the volume." : "There is no host to attach. Add one on the Hosts page first.",
+    title: `Attach ${nameOf(v)}`,
+    verb: "Attach",
+    force: "Attach although other hosts that use the volume lose access",
+    text: options.length
+      ? "Only attached hosts can read and write the volume."
+      : "There is no host to attach. Add one on the Hosts page first.",
     fields: [{ name: "host", label: "Host", options, value: options[0] }],
     cli: (i) => clade("volume", "attach", v.address, i.host || "HOST", force(i)),
     run: (i) => request("PUT", of(v, "attachments", i.host), { query: { force: i.force } }),
   });
 }
 
-export const detach = (v, host) => openDialog({
-  title: `Detach ${nameOf(v)} from ${host}`, verb: "Detach",
-  text: `${host} loses access immediately. Unmount the volume there first, or unwritten data is lost.`,
-  confirm: v.clients?.some((c) => c.host === host && c.open) ? host : undefined,
-  cli: () => clade("volume", "detach", v.address, host),
-  run: () => request("DELETE", of(v, "attachments", host)),
-});
+/** @param {Volume} v @param {string} host */
+export const detach = (v, host) =>
+  openDialog({
+    title: `Detach ${nameOf(v)} from ${host}`,
+    verb: "Detach",
+    text: `${host} loses access immediately. Unmount the volume there first, or unwritten data is lost.`,
+    confirm: v.clients?.some((c) => c.host === host && c.open) ? host : undefined,
+    cli: () => clade("volume", "detach", v.address, host),
+    run: () => request("DELETE", of(v, "attachments", host)),
+  });

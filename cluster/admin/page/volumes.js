@@ -5,56 +5,104 @@ import { bytes, latency, rate, whole } from "./format.js";
 import { createVolume } from "./volume_actions.js";
 import { action, badge, card, command, none, quiet, search, severity, table, volumeLink } from "./widgets.js";
 
+/** @param {Volume} v */
 export const iops = ({ io }) => io.read_iops + io.write_iops;
+/** @param {Volume} v */
 export const throughput = ({ io }) => io.read_bytes_per_second + io.write_bytes_per_second;
-export const meanLatency = (v) => (v.io.read_latency_ns * v.io.read_iops + v.io.write_latency_ns * v.io.write_iops) / (iops(v) || 1);
+/** @param {Volume} v */
+export const meanLatency = (v) =>
+  (v.io.read_latency_ns * v.io.read_iops + v.io.write_latency_ns * v.io.write_iops) / (iops(v) || 1);
 
-export const accessText = (v) => ({ open: "any host", nobody: "none" }[v.access] ?? v.attached.join(", "));
+/** @param {Volume} v */
+export const accessText = (v) => ({ open: "any host", nobody: "none" })[v.access] ?? v.attached.join(", ");
 
+/** @param {Volume} v */
 export function limitText({ limit }) {
   if (!limit) return "";
-  return [limit.iops && `${whole(limit.iops)}\u00a0IOPS`, limit.mbps && `${limit.mbps}\u00a0MB/s`].filter(Boolean).join(", ");
+  return [limit.iops && `${whole(limit.iops)}\u00a0IOPS`, limit.mbps && `${limit.mbps}\u00a0MB/s`]
+    .filter(Boolean)
+    .join(", ");
 }
 
-// spaceTone says how close a volume is to running out of space, with the thresholds of `clade status`.
+/**
+ * spaceTone says how close a volume is to running out of space, with the thresholds of `clade status`.
+ * @param {Volume} v
+ */
 export function spaceTone({ room: r }) {
-  if (!r?.known || r.safe && !r.full) return null;
+  if (!r?.known || (r.safe && !r.full)) return null;
   return r.full || r.percent >= 90 ? "bad" : r.percent >= 75 ? "warn" : null;
 }
 
 export const noVolumes = () => ["No volumes yet. To create one: ", command("clade volume create NAME --size 100GiB")];
 
-const kind = (v) => (v.replication?.role === "replica" ? "replica" : dependsOnParent(v) ? "clone" : v.thin ? "thin" : "");
+/** @param {Volume} v */
+const kind = (v) =>
+  v.replication?.role === "replica" ? "replica" : dependsOnParent(v) ? "clone" : v.thin ? "thin" : "";
 
+/**
+ * @param {string} title
+ * @param {(v: Volume) => number} of
+ * @param {(n: number) => string} format
+ * @param {string} look
+ * @returns {Column<Volume>}
+ */
 const figure = (title, of, format, look) => ({ title, look, sort: of, cell: (v) => (of(v) ? format(of(v)) : none()) });
 
+/** @type {Column<Volume>[]} */
 export const volumeColumns = [
   { title: "Name", overview: true, sort: (v) => v.name, cell: (v) => volumeLink(v) },
   { title: "Address", overview: true, look: "wide", sort: (v) => v.slot, cell: (v) => v.address },
   { title: "Health", overview: true, sort: (v) => severity(v.health), cell: (v) => badge(v.health) },
   { ...figure("Size", (v) => v.size_bytes, bytes, "number"), overview: true },
   {
-    title: "Written", look: "number wide", overview: true, sort: (v) => v.written_bytes,
-    cell: (v) => el("span", { class: spaceTone(v), title: spaceTone(v) && "running out of space" }, bytes(v.written_bytes)),
+    title: "Written",
+    look: "number wide",
+    overview: true,
+    sort: (v) => v.written_bytes,
+    cell: (v) =>
+      el("span", { class: spaceTone(v), title: spaceTone(v) && "running out of space" }, bytes(v.written_bytes)),
   },
   { title: "Layout", look: "wide", sort: (v) => v.layout, cell: (v) => [v.layout, " ", quiet(kind(v))] },
-  { title: "Node", look: "wide", overview: true, sort: (v) => v.owner_name, cell: (v) => el("span", { class: "name short" }, v.owner_name || none()) },
   {
-    title: "Hosts", look: "wide", sort: accessText,
+    title: "Node",
+    look: "wide",
+    overview: true,
+    sort: (v) => v.owner_name,
+    cell: (v) => el("span", { class: "name short" }, v.owner_name || none()),
+  },
+  {
+    title: "Hosts",
+    look: "wide",
+    sort: accessText,
     cell: (v) => (v.access === "hosts" ? el("span", { class: "name short" }, accessText(v)) : quiet(accessText(v))),
   },
   figure("Snapshots", (v) => v.room?.snapshots ?? 0, whole, "number wide"),
   { ...figure("IOPS", iops, whole, "number"), overview: true },
   { ...figure("Throughput", throughput, rate, "number wide"), overview: true },
   { ...figure("Latency", meanLatency, latency, "number wide"), overview: true },
-  { title: "QoS limit", look: "wide wrap", sort: limitText, cell: (v) => el("span", { class: v.limit?.throttled && "warn" }, limitText(v) || none()) },
+  {
+    title: "QoS limit",
+    look: "wide wrap",
+    sort: limitText,
+    cell: (v) => el("span", { class: v.limit?.throttled && "warn" }, limitText(v) || none()),
+  },
 ];
 
+/** @param {Status} s */
 export function volumesPage(s) {
-  return card("volumes", ["Volumes ", quiet(String(s.volumes.length))],
+  return card(
+    "volumes",
+    ["Volumes ", quiet(String(s.volumes.length))],
     [search("volumes", "Search volumes"), action("Create volume", () => createVolume(), "primary")],
-    table("volumes", s.volumes.toSorted((a, b) => a.slot - b.slot), volumeColumns, {
-      key: (v) => v.address, empty: noVolumes(),
-      text: (v) => [v.name, v.address, v.health, v.layout, kind(v), v.owner_name, ...v.attached ?? []],
-    }));
+    table(
+      "volumes",
+      s.volumes.toSorted((a, b) => a.slot - b.slot),
+      volumeColumns,
+      {
+        key: (v) => v.address,
+        empty: noVolumes(),
+        text: (v) => [v.name, v.address, v.health, v.layout, kind(v), v.owner_name, ...(v.attached ?? [])],
+      },
+    ),
+  );
 }

@@ -2,52 +2,125 @@
 import { isAdmin } from "./api.js";
 import { el, redraw } from "./dom.js";
 
+/** @type {Record<string, string>} */
 const tones = {
-  healthy: "good", independent: "good", flattening: "warn", cancelling: "warn", up: "good", ok: "good", open: "good",
-  degraded: "warn", booting: "warn", draining: "warn", retiring: "warn", evacuating: "warn", resyncing: "warn",
-  detached: "warn", fenced: "warn",
-  connected: "good", idle: "good", sending: "good", receiving: "good", pairing: "warn", starting: "warn", demoted: "warn",
-  stopped: "warn", stalled: "bad", needs_resync: "bad", split_brain: "bad",
-  down: "bad", lost: "bad", suspended: "bad", missing: "bad", failed: "bad", unreachable: "bad",
+  healthy: "good",
+  independent: "good",
+  flattening: "warn",
+  cancelling: "warn",
+  up: "good",
+  ok: "good",
+  open: "good",
+  degraded: "warn",
+  booting: "warn",
+  draining: "warn",
+  retiring: "warn",
+  evacuating: "warn",
+  resyncing: "warn",
+  detached: "warn",
+  fenced: "warn",
+  connected: "good",
+  idle: "good",
+  sending: "good",
+  receiving: "good",
+  pairing: "warn",
+  starting: "warn",
+  demoted: "warn",
+  stopped: "warn",
+  stalled: "bad",
+  needs_resync: "bad",
+  split_brain: "bad",
+  down: "bad",
+  lost: "bad",
+  suspended: "bad",
+  missing: "bad",
+  failed: "bad",
+  unreachable: "bad",
 };
 
+/** @param {string} state */
 export const tone = (state) => tones[state] ?? "none";
+/** @param {string} state @param {string} text */
 export const badge = (state, text = state) => el("span", { class: `badge ${tone(state)}` }, text);
+/** @param {...Content} text */
 export const quiet = (...text) => el("span", { class: "quiet" }, text);
 export const none = () => quiet("–");
 
-// severity orders states for sorting, the worst first.
+/**
+ * severity orders states for sorting, the worst first.
+ * @param {string} state
+ */
 export const severity = (state) => ["bad", "warn", "none", "good"].indexOf(tone(state));
 
+/** @param {Volume} v @param {string} text */
 export const volumeLink = (v, text = v.name || v.address) =>
   el("a", { href: `#/volumes/${v.address}`, class: "name", title: v.name }, text);
 
-// volumeLinks lists the first few volumes by name.
+/**
+ * volumeLinks lists the first few volumes by name.
+ * @param {Volume[]} volumes
+ * @param {number} few
+ */
 export function volumeLinks(volumes, few = 4) {
   if (!volumes.length) return none();
   const rest = volumes.length - few;
-  return el("span", { class: "list" }, volumes.slice(0, few).map((v) => volumeLink(v)), rest > 0 && quiet(`and ${rest} more`));
+  return el(
+    "span",
+    { class: "list" },
+    volumes.slice(0, few).map((v) => volumeLink(v)),
+    rest > 0 && quiet(`and ${rest} more`),
+  );
 }
 
-export const card = (id, title, tools, ...content) => el("section", { id, class: "card", "data-key": id },
-  el("div", { class: "head" }, el("h2", {}, title), el("div", { class: "tools" }, tools)), content);
+/** @param {string} id @param {Content} title @param {Content} tools @param {...Content} content */
+export const card = (id, title, tools, ...content) =>
+  el(
+    "section",
+    { id, class: "card", "data-key": id },
+    el("div", { class: "head" }, el("h2", {}, title), el("div", { class: "tools" }, tools)),
+    content,
+  );
 
-// facts shows labelled values. Each entry is [label, value, class].
-export const facts = (entries) => el("dl", { class: "facts" }, entries.filter(Boolean)
-  .map(([label, value, look]) => el("div", { class: look }, el("dt", {}, label), el("dd", {}, value))));
+/**
+ * facts shows labelled values. Each entry is [label, value, class].
+ * @param {(false | Content[])[]} entries
+ */
+export const facts = (entries) =>
+  el(
+    "dl",
+    { class: "facts" },
+    entries
+      .filter(Array.isArray)
+      .map(([label, value, look]) => el("div", { class: look }, el("dt", {}, label), el("dd", {}, value))),
+  );
 
-export const meter = (value, max, label, look) => el("progress", { max: max || 1, value, "aria-label": label, class: look });
+/** @param {number} value @param {number} max @param {string} label @param {string} [look] */
+export const meter = (value, max, label, look) =>
+  el("progress", { max: max || 1, value, "aria-label": label, class: look });
 
-// action is a button that changes the cluster. It is shown only with an admin token.
+/**
+ * action is a button that changes the cluster. It is shown only with an admin token.
+ * @param {string} label
+ * @param {() => void} onclick
+ * @param {string} look
+ */
 export const action = (label, onclick, look = "plain") =>
   isAdmin() && el("button", { type: "button", class: look, "data-action": label, onclick }, label);
 
+/**
+ * @template Row
+ * @param {(row: Row) => Content} buttons
+ * @returns {Column<Row> | false}
+ */
 export const actionsColumn = (buttons) =>
   isAdmin() && { title: "", look: "actions", cell: (row) => el("div", { class: "tools" }, buttons(row)) };
 
-// command shows a command line with a button that copies it.
+/**
+ * command shows a command line with a button that copies it.
+ * @param {string} text
+ */
 export function command(text) {
-  const copy = async ({ currentTarget: button }) => {
+  const copy = async (/** @type {{currentTarget: HTMLElement}} */ { currentTarget: button }) => {
     try {
       await navigator.clipboard.writeText(text);
       button.textContent = "Copied";
@@ -56,51 +129,97 @@ export function command(text) {
       button.textContent = "Press Ctrl+C";
     }
   };
-  return el("span", { class: "command" }, el("code", {}, text),
-    el("button", { type: "button", class: "copy", onclick: copy }, "Copy"));
+  return el(
+    "span",
+    { class: "command" },
+    el("code", {}, text),
+    el("button", { type: "button", class: "copy", onclick: copy }, "Copy"),
+  );
 }
 
 const orders = new Map(); // by table: the column that the user chose, and the direction
-const queries = new Map(); // by table: the content of its search field
+/** @type {Map<string, string>} by table: the content of its search field */
+const queries = new Map();
 const collator = new Intl.Collator(undefined, { numeric: true });
 
-// search is the field that filters the table with the same name.
-export const search = (name, placeholder) => el("input", {
-  type: "search", placeholder, "aria-label": placeholder, "data-key": `search-${name}`, value: queries.get(name),
-  oninput: (e) => {
-    queries.set(name, e.target.value);
-    redraw();
-  },
-});
+/**
+ * search is the field that filters the table with the same name.
+ * @param {string} name
+ * @param {string} placeholder
+ */
+export const search = (name, placeholder) =>
+  el("input", {
+    type: "search",
+    placeholder,
+    "aria-label": placeholder,
+    "data-key": `search-${name}`,
+    value: queries.get(name),
+    oninput: (/** @type {{target: HTMLInputElement}} */ e) => {
+      queries.set(name, e.target.value);
+      redraw();
+    },
+  });
 
-// table shows rows, filtered by search(name) and sorted by the column that the user chose.
-//
-// A column has a title, cell(row), and optionally sort(row) and look: "number" aligns it right and
-// sorts the largest first, "wide" hides it on narrow screens. key(row) identifies a row, text(row)
-// lists what a search looks at, and empty is shown if there are no rows.
-export function table(name, allRows, allColumns, { key, text, empty }) {
+/**
+ * table shows rows, filtered by search(name) and sorted by the column that the user chose.
+ * @template Row
+ * @param {string} name
+ * @param {Row[]} allRows
+ * @param {(Column<Row> | false)[]} allColumns
+ * @param {TableOptions<Row>} options
+ */
+export function table(name, allRows, allColumns, options) {
+  const { key, text, empty } = options;
   if (!allRows.length) return el("p", { class: "quiet empty" }, empty);
-  const columns = allColumns.filter(Boolean);
-  const words = (text && queries.get(name) || "").toLowerCase().split(/\s+/).filter(Boolean);
+  const columns = /** @type {Column<Row>[]} */ (allColumns.filter(Boolean));
+  const words = ((text && queries.get(name)) || "").toLowerCase().split(/\s+/).filter(Boolean);
   const rows = allRows.filter((row) => words.every((w) => text(row).join("\n").toLowerCase().includes(w)));
   const order = orders.get(name);
   const by = columns.find((c) => c.title === order?.title)?.sort;
+  /** @param {any} a @param {any} b */
   const compare = (a, b) => (typeof a === "number" ? a - b : collator.compare(a, b));
   if (by) rows.sort((a, b) => order.direction * compare(by(a), by(b)));
-  return el("div", { class: "scroll" },
-    el("table", { "data-table": name },
-      el("thead", {}, el("tr", {}, columns.map((c) => heading(name, c)))),
-      el("tbody", {}, rows.map((row) => el("tr", { "data-key": key(row) },
-        columns.map((c) => el("td", { class: c.look }, c.cell(row))))))),
-    words.length > 0 && el("p", { class: "quiet empty", role: "status" }, `${rows.length} of ${allRows.length} match`));
+  return el(
+    "div",
+    { class: "scroll" },
+    el(
+      "table",
+      { "data-table": name },
+      el(
+        "thead",
+        {},
+        el(
+          "tr",
+          {},
+          columns.map((c) => heading(name, c)),
+        ),
+      ),
+      el(
+        "tbody",
+        {},
+        rows.map((row) =>
+          el(
+            "tr",
+            { "data-key": key(row) },
+            columns.map((c) => el("td", { class: c.look }, c.cell(row))),
+          ),
+        ),
+      ),
+    ),
+    words.length > 0 && el("p", { class: "quiet empty", role: "status" }, `${rows.length} of ${allRows.length} match`),
+  );
 }
 
+/** @param {string} name @param {Column<any>} column */
 function heading(name, { title, sort, look }) {
   const direction = orders.get(name)?.title === title ? orders.get(name).direction : 0;
   const choose = () => {
     orders.set(name, { title, direction: -direction || (look?.includes("number") ? -1 : 1) });
     redraw();
   };
-  return el("th", { scope: "col", class: look, "aria-sort": direction ? (direction > 0 ? "ascending" : "descending") : null },
-    sort ? el("button", { type: "button", onclick: choose }, title) : title);
+  return el(
+    "th",
+    { scope: "col", class: look, "aria-sort": direction ? (direction > 0 ? "ascending" : "descending") : null },
+    sort ? el("button", { type: "button", onclick: choose }, title) : title,
+  );
 }
