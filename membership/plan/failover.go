@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"clade/membership"
@@ -62,7 +63,6 @@ const forgottenEpochs = 1 << 10
 
 // try is a takeover that the planner has proposed, and its outcome.
 type try struct {
-	vol    raid.VolumeID
 	node   raid.NodeID
 	epoch  raid.Epoch // of the takeover
 	failed int        // consecutive releases without having become active
@@ -74,15 +74,9 @@ type try struct {
 // (B: L7).
 func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []Decision {
 	var out []Decision
-	owned := ownedCounts(s)
-	for _, v := range s.Volumes {
+	owned := maps.Clone(p.census.owned)
+	for _, v := range p.census.unsettled {
 		if s.OwnerLives(v.Data) {
-			if v.Data.Active {
-				p.tries = slices.DeleteFunc(p.tries, func(t try) bool { return t.vol == v.Data.ID })
-			}
-			continue
-		}
-		if v.Resting() {
 			continue
 		}
 		p.noteFailure(v, nowNs)
@@ -126,9 +120,10 @@ func opening(s *membership.State, h *Health, v *membership.Volume, nowNs int64) 
 }
 
 func (p *Planner) tryOf(v raid.VolumeID, n raid.NodeID) *try {
-	for i := range p.tries {
-		if p.tries[i].vol == v && p.tries[i].node == n {
-			return &p.tries[i]
+	tries := p.tries[v]
+	for i := range tries {
+		if tries[i].node == n {
+			return &tries[i]
 		}
 	}
 	return nil
@@ -137,8 +132,8 @@ func (p *Planner) tryOf(v raid.VolumeID, n raid.NodeID) *try {
 func (p *Planner) tried(v raid.VolumeID, n raid.NodeID, e raid.Epoch) {
 	t := p.tryOf(v, n)
 	if t == nil {
-		p.tries = append(p.tries, try{vol: v, node: n})
-		t = &p.tries[len(p.tries)-1]
+		p.tries[v] = append(p.tries[v], try{node: n})
+		t = p.tryOf(v, n)
 	}
 	t.epoch = e
 }
@@ -160,16 +155,6 @@ func (p *Planner) noteFailure(v *membership.Volume, nowNs int64) {
 	t.epoch = 0
 	t.failed++
 	t.until = nowNs + backoff.New[int64](takeoverRetryNs, takeoverRetryMax).After(t.failed-1)
-}
-
-func ownedCounts(s *membership.State) map[raid.NodeID]int {
-	out := make(map[raid.NodeID]int, len(s.Nodes))
-	for _, v := range s.Volumes {
-		if s.OwnerLives(v.Data) {
-			out[v.Data.Owner]++
-		}
-	}
-	return out
 }
 
 // candidate returns the node that should own v, or nil if none can now. The last choices are

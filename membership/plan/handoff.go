@@ -15,42 +15,90 @@ import (
 // and lengthen it (B: L14). Handoffs from draining and weak nodes do neither, because those nodes
 // get no volume back.
 type handoffRule struct {
-	choose func(*membership.State, *Health, *membership.Volume, *membership.Node,
+	// concerns reports whether the rule might apply to any volume of an owner. It spares a healthy
+	// cluster the scan of its volumes.
+	concerns func(*membership.Node) bool
+	choose   func(*membership.State, *Health, *membership.Volume, *membership.Node,
 		map[raid.NodeID]int, int64) (*membership.Node, string)
 	flaps bool
 	evens bool // it only balances counts, so it must not delay a handoff from a failing SAN
 }
 
+// handoffRules returns the rules, the most urgent first.
+func (p *Planner) handoffRules(s *membership.State, h *Health, nowNs int64) []handoffRule {
+	troubled := map[raid.NodeID]bool{} // owners of suspended or unreachable volumes
+	for _, x := range h.Volumes {
+		v := s.Volume(x.Vol)
+		if v != nil && (x.Suspended || x.Unreached) {
+			troubled[v.Data.Owner] = true
+		}
+	}
+	type node = *membership.Node
+	return []handoffRule{
+		{choose: p.moreDisks, concerns: func(o node) bool { return troubled[o.ID] }},
+		{choose: p.reachable, concerns: func(o node) bool { return troubled[o.ID] }, flaps: true},
+		{choose: p.betterSAN, concerns: func(o node) bool { return outdone(s, h, o, nowNs) }, flaps: true},
+		{choose: p.otherPort, concerns: func(o node) bool { return guessed(h, o.ID, nowNs) }, flaps: true},
+		{choose: p.offDraining, concerns: func(o node) bool { return o.Draining }},
+		{choose: p.offWeak, concerns: func(o node) bool { return p.weak.shuns(o.ID, nowNs) }},
+		{choose: p.balanceOwners, concerns: func(o node) bool { return p.overloaded(s, o) }, flaps: true, evens: true},
+	}
+}
+
 // planHandoff hands off at most one volume of the cluster at a time, for the most urgent reason.
 // Only volumes that no host can reach are handed off together.
 func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Decision {
-	p.holds = slices.DeleteFunc(p.holds, func(o hold) bool {
-		return s.Volume(o.vol) == nil || h.volume(o.vol).CalmNs >= handoffCalmNs && nowNs-o.since >= o.forNs
-	})
-	for i := range p.holds {
-		o := &p.holds[i]
-		o.loses = o.loses && losesLarge(h, s.Volume(o.vol).Data.Owner)
-	}
-	owned := ownedCounts(s)
+	p.forgetOutdated(s, h, nowNs)
+	owned := maps.Clone(p.census.owned)
 	if out := p.rescue(s, h, owned, nowNs); len(out) > 0 {
 		return out
 	}
-	for _, v := range s.Volumes {
+	for _, v := range p.census.unsettled {
 		if p.moving(s, h, v, owned, nowNs) {
 			return p.recall(s, h, nowNs) // one handoff at a time
 		}
 	}
-	for _, cause := range []handoffRule{{choose: p.moreDisks}, {choose: p.reachable, flaps: true},
-		{choose: p.betterSAN, flaps: true},
-		{choose: p.otherPort, flaps: true}, {choose: p.offDraining}, {choose: p.offWeak},
-		{choose: p.balanceOwners, flaps: true, evens: true}} {
-		for _, v := range s.Volumes {
+	for _, cause := range p.handoffRules(s, h, nowNs) {
+		for _, v := range p.concerned(s, cause) {
 			if out, wanted := p.handOff(cause, s, h, v, owned, nowNs); wanted {
 				return out
 			}
 		}
 	}
 	return nil
+}
+
+// concerned returns the volumes whose owners a rule concerns.
+func (p *Planner) concerned(s *membership.State, cause handoffRule) []*membership.Volume {
+	var owners []raid.NodeID
+	for i := range s.Nodes {
+		if o := &s.Nodes[i]; p.census.owned[o.ID] > 0 && cause.concerns(o) {
+			owners = append(owners, o.ID)
+		}
+	}
+	if len(owners) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(s.Volumes), func(v *membership.Volume) bool {
+		return !slices.Contains(owners, v.Data.Owner)
+	})
+}
+
+// forgetOutdated ends the hold-offs of volumes that have long served their hosts without a gap, and
+// the suspicions that no longer apply.
+func (p *Planner) forgetOutdated(s *membership.State, h *Health, nowNs int64) {
+	for _, x := range h.Volumes {
+		if x.CalmNs >= handoffCalmNs && nowNs-p.holds[x.Vol].since >= p.holds[x.Vol].forNs {
+			delete(p.holds, x.Vol)
+		}
+	}
+	maps.DeleteFunc(p.losing, func(id raid.VolumeID, _ bool) bool {
+		return s.Volume(id) == nil || !losesLarge(h, s.Volume(id).Data.Owner)
+	})
+	maps.DeleteFunc(p.doubts, func(id raid.VolumeID, _ doubt) bool {
+		o := s.Node(s.Volume(id).Data.Owner)
+		return o == nil || !outdone(s, h, o, nowNs)
+	})
 }
 
 // handOff applies a rule to a volume. wanted says whether the rule calls for a handoff; there is no
@@ -79,10 +127,7 @@ func (p *Planner) handOff(cause handoffRule, s *membership.State, h *Health, v *
 // has released since it was last served, because the next node may do the same.
 func (p *Planner) moving(s *membership.State, h *Health, v *membership.Volume,
 	owned map[raid.NodeID]int, nowNs int64) bool {
-	if slices.ContainsFunc(p.tries, func(t try) bool { return t.vol == v.Data.ID && t.failed > 0 }) {
-		return false
-	}
-	if v.Resting() {
+	if slices.ContainsFunc(p.tries[v.ID()], func(t try) bool { return t.failed > 0 }) {
 		return false
 	}
 	if !s.OwnerLives(v.Data) {
@@ -93,8 +138,8 @@ func (p *Planner) moving(s *membership.State, h *Health, v *membership.Volume,
 
 // recall cancels a handoff whose target can no longer take over, while the owner still serves.
 func (p *Planner) recall(s *membership.State, h *Health, nowNs int64) []Decision {
-	for _, v := range s.Volumes {
-		if v.Handoff == 0 || v.Resting() || !s.OwnerLives(v.Data) {
+	for _, v := range p.census.unsettled {
+		if v.Handoff == 0 || !s.OwnerLives(v.Data) {
 			continue
 		}
 		n := s.Node(v.Handoff)
@@ -110,36 +155,36 @@ func (p *Planner) recall(s *membership.State, h *Health, nowNs int64) []Decision
 // unreachable, because an unsuccessful handoff costs only tens of milliseconds. It is also short
 // for the first guess at which port loses large frames.
 func (p *Planner) held(h *Health, v raid.VolumeID, owner raid.NodeID, nowNs int64, evens bool) bool {
-	i := slices.IndexFunc(p.holds, func(o hold) bool { return o.vol == v })
-	if i < 0 || p.holds[i].evens && !evens {
+	o, ok := p.holds[v]
+	if !ok || o.evens && !evens {
 		return false
 	}
-	forNs, guess := p.holds[i].forNs, guessed(h, owner, nowNs)
-	if !evens && (sanOf(h, owner, nowNs).notDead == 0 || losesFrames(h, v, owner, nowNs) ||
-		guess && !p.holds[i].loses) {
-		forNs = p.holds[i].urgentNs
+	forNs, guess := o.forNs, guessed(h, owner, nowNs)
+	if !evens && (sanOf(h, owner, nowNs).notDead == 0 || losesFrames(h, v, owner, nowNs) || guess && !p.losing[v]) {
+		forNs = o.urgentNs
 	} else if guess {
 		forNs = min(forNs, guessHoldMaxNs)
 	}
-	return nowNs-p.holds[i].since < forNs
+	return nowNs-o.since < forNs
 }
 
 // moved starts the volume's hold-off, twice as long as the previous one. The urgent hold-off grows
 // only while handoffs follow each other immediately: then every owner seems unreachable, and
 // handoffs do not help.
 func (p *Planner) moved(v raid.VolumeID, nowNs int64, evens, loses bool) {
-	for i := range p.holds {
-		if o := &p.holds[i]; o.vol == v {
-			urgent := int64(urgentHoldMinNs)
-			if nowNs-o.since < o.urgentNs+urgentAgainNs {
-				urgent = backoff.New[int64](urgentHoldMinNs, handoffHoldMinNs).Next(o.urgentNs)
-			}
-			forNs := backoff.New[int64](handoffHoldMinNs, handoffHoldMaxNs).Next(o.forNs)
-			*o = hold{v, nowNs, forNs, evens, urgent, loses}
-			return
-		}
+	next := hold{since: nowNs, forNs: handoffHoldMinNs, evens: evens, urgentNs: urgentHoldMinNs}
+	last, again := p.holds[v]
+	if again {
+		next.forNs = backoff.New[int64](handoffHoldMinNs, handoffHoldMaxNs).Next(last.forNs)
 	}
-	p.holds = append(p.holds, hold{v, nowNs, handoffHoldMinNs, evens, urgentHoldMinNs, loses})
+	if again && nowNs-last.since < last.urgentNs+urgentAgainNs {
+		next.urgentNs = backoff.New[int64](urgentHoldMinNs, handoffHoldMinNs).Next(last.urgentNs)
+	}
+	p.holds[v] = next
+	delete(p.losing, v)
+	if loses {
+		p.losing[v] = true
+	}
 }
 
 // moreDisks is the rule for a volume that is suspended because its owner cannot reach enough of its
@@ -151,7 +196,7 @@ func (p *Planner) moreDisks(s *membership.State, h *Health, v *membership.Volume
 		return nil, ""
 	}
 	n := best(s, h, v, o, owned, nowNs, func(*membership.Node) bool { return true })
-	if n == nil || nowNs-found(&p.cutOff, v.Data.ID, nowNs) < cutOffNs {
+	if n == nil || nowNs-p.cutOff.since(v.Data.ID, nowNs) < cutOffNs {
 		return nil, ""
 	}
 	return n, "its owner reaches too few of its disks"
@@ -172,7 +217,7 @@ func (p *Planner) betterSAN(s *membership.State, h *Health, v *membership.Volume
 		})
 	}
 	if n == nil {
-		p.doubts = slices.DeleteFunc(p.doubts, func(d doubt) bool { return d.vol == v.Data.ID })
+		delete(p.doubts, v.ID())
 		return nil, ""
 	}
 	oh := h.node(o.ID) // an owner that has never reported cannot object
@@ -185,9 +230,10 @@ func (p *Planner) betterSAN(s *membership.State, h *Health, v *membership.Volume
 // doubt records since when an owner has continuously had worse SAN connectivity, or reached fewer
 // disks, than another node.
 type doubt struct {
-	vol             raid.VolumeID
 	sinceNs, seenNs int64
 }
+
+type doubts map[raid.VolumeID]doubt
 
 const (
 	doubtGapNs    = 100e6 // an interruption of this length restarts it
@@ -198,19 +244,19 @@ const (
 // sure reports whether the owner's heartbeat at toldNs was sent after another node was found to be
 // better connected. When a switch fails or returns, some node reports it before the others.
 func (p *Planner) sure(v raid.VolumeID, toldNs, nowNs int64) bool {
-	return toldNs > found(&p.doubts, v, nowNs)+doubtFlightNs
+	return toldNs > p.doubts.since(v, nowNs)+doubtFlightNs
 }
 
-// found adds a volume to a list, and returns since when it has been there without interruption.
-func found(list *[]doubt, v raid.VolumeID, nowNs int64) int64 {
-	*list = slices.DeleteFunc(*list, func(d doubt) bool { return nowNs-d.seenNs > doubtGapNs })
-	i := slices.IndexFunc(*list, func(d doubt) bool { return d.vol == v })
-	if i < 0 {
-		*list = append(*list, doubt{v, nowNs, nowNs})
-		return nowNs
+// since notes that a volume is in doubt now, and returns since when it has been without
+// interruption.
+func (all doubts) since(v raid.VolumeID, nowNs int64) int64 {
+	d, ok := all[v]
+	if !ok || nowNs-d.seenNs > doubtGapNs {
+		d.sinceNs = nowNs
 	}
-	(*list)[i].seenNs = nowNs
-	return (*list)[i].sinceNs
+	d.seenNs = nowNs
+	all[v] = d
+	return d.sinceNs
 }
 
 // offDraining is the rule for a draining owner. No volume goes to a node that hosts cannot reach,
@@ -232,16 +278,11 @@ func (p *Planner) offDraining(s *membership.State, h *Health, v *membership.Volu
 // the target. Volumes that an operator has placed stay. A volume that each node in turn fails to
 // serve does not count, or the others would follow it around.
 func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Volume,
-	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
-	if p.opt.NoOwnerBalance || v.Placed == o.ID || nowNs-h.LeadNs < handoffHoldMinNs {
+	o *membership.Node, _ map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+	if v.Placed == o.ID || nowNs-h.LeadNs < handoffHoldMinNs {
 		return nil, ""
 	}
-	owned = maps.Clone(owned)
-	for _, x := range s.Volumes {
-		if s.OwnerLives(x.Data) && !x.Data.Active {
-			owned[x.Data.Owner]--
-		}
-	}
+	owned := p.census.served
 	for i := range s.Nodes {
 		if owned[s.Nodes[i].ID] > owned[o.ID] {
 			return nil, ""
@@ -252,6 +293,13 @@ func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Vo
 		return owned[o.ID]-owned[n.ID] >= 2 && settled(h.node(n.ID), nowNs) && !p.weak.shuns(n.ID, nowNs) &&
 			p.mayGet(h, v, n, own, nowNs)
 	}), "that node owns fewer volumes"
+}
+
+// overloaded reports whether a node serves at least two volumes more than one that could take them.
+func (p *Planner) overloaded(s *membership.State, o *membership.Node) bool {
+	return !p.opt.NoOwnerBalance && slices.ContainsFunc(s.Nodes, func(n membership.Node) bool {
+		return n.Held && !n.Witness && !n.Draining && p.census.served[o.ID]-p.census.served[n.ID] >= 2
+	})
 }
 
 // mayGet reports whether hosts would reach a volume on node n at least as well as on its owner,

@@ -57,9 +57,11 @@ type VolumeHealth struct {
 type Health struct {
 	Self    raid.NodeID
 	Nodes   []NodeHealth
-	Volumes []VolumeHealth
-	LeadNs  int64       // when this node became leader
-	Silent  raid.NodeID // the previous leader, if it was abandoned because its heartbeats stopped
+	Volumes []VolumeHealth // reports with nothing to say may be left out
+	LeadNs  int64          // when this node became leader
+	Silent  raid.NodeID    // the previous leader, if it was abandoned because its heartbeats stopped
+
+	byVolume map[raid.VolumeID]VolumeHealth // see indexVolumes
 }
 
 func (h *Health) node(n raid.NodeID) *NodeHealth {
@@ -71,19 +73,19 @@ func (h *Health) node(n raid.NodeID) *NodeHealth {
 	return nil
 }
 
-// volume combines the reports on a volume. It includes previous owners, which know the fence that
-// rejected them.
-func (h *Health) volume(v raid.VolumeID) VolumeHealth {
-	out := VolumeHealth{Vol: v}
-	for i := range h.Volumes {
-		if x := &h.Volumes[i]; x.Vol == v {
-			out.FenceSeen, out.CalmNs, out.Suspended = max(out.FenceSeen, x.FenceSeen),
-				max(out.CalmNs, x.CalmNs), out.Suspended || x.Suspended
-			out.Unreached = out.Unreached || x.Unreached
-		}
+// indexVolumes combines the reports on each volume. It includes previous owners, which know the
+// fence that rejected them.
+func (h *Health) indexVolumes() {
+	h.byVolume = make(map[raid.VolumeID]VolumeHealth, len(h.Volumes))
+	for _, x := range h.Volumes {
+		all := h.byVolume[x.Vol]
+		h.byVolume[x.Vol] = VolumeHealth{Vol: x.Vol, FenceSeen: max(all.FenceSeen, x.FenceSeen),
+			CalmNs: max(all.CalmNs, x.CalmNs), Suspended: all.Suspended || x.Suspended,
+			Unreached: all.Unreached || x.Unreached}
 	}
-	return out
 }
+
+func (h *Health) volume(v raid.VolumeID) VolumeHealth { return h.byVolume[v] }
 
 // alive reports whether a node holds its term and has sent a recent heartbeat.
 func alive(n *membership.Node, h *NodeHealth, nowNs int64) bool {

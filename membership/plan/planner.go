@@ -2,7 +2,7 @@ package plan
 
 import (
 	"cmp"
-	"slices"
+	"maps"
 
 	"clade/membership"
 	"clade/membership/consensus"
@@ -58,13 +58,15 @@ type Config struct {
 // the times of earlier decisions, so a new leader starts with an empty Planner.
 type Planner struct {
 	opt         Config
-	made        []madeDecision
-	holds       []hold
-	tries       []try
-	doubts      []doubt // whether an owner's SAN paths work
-	cutOff      []doubt // whether an owner reaches its disks
-	guesses     []doubt // which port loses large frames
-	unreached   []unreached
+	census      census
+	made        map[string]int64 // when each recent decision was made: see once
+	holds       map[raid.VolumeID]hold
+	losing      map[raid.VolumeID]bool // its owners have lost large frames since before its last handoff
+	tries       map[raid.VolumeID][]try
+	doubts      doubts // whether an owner's SAN paths work
+	cutOff      doubts // whether an owner reaches its disks
+	guesses     doubts // which port loses large frames
+	unreached   map[raid.VolumeID][]unreached
 	weak        weakNodes
 	lost        []lostDisk
 	lastMove    int64
@@ -72,26 +74,21 @@ type Planner struct {
 	moves       migrationState
 }
 
-type madeDecision struct {
-	key string
-	at  int64
-}
-
 // hold is a volume's hold-off: after a handoff, it stays with its owner for a while.
 type hold struct {
-	vol   raid.VolumeID
 	since int64
 	forNs int64
 	evens bool // see handoffRule
 
 	urgentNs int64 // instead of forNs, if the owner cannot be reached
-	loses    bool  // its owners have lost large frames since before the move
 }
 
 // New returns the planner of a node that has just become leader.
 func New(opt Config) *Planner {
 	opt.MaxVoters = cmp.Or(opt.MaxVoters, DefaultMaxVoters)
-	return &Planner{opt: opt, lastMove: -handoffHoldMaxNs}
+	return &Planner{opt: opt, lastMove: -handoffHoldMaxNs, made: map[string]int64{},
+		holds: map[raid.VolumeID]hold{}, losing: map[raid.VolumeID]bool{}, tries: map[raid.VolumeID][]try{},
+		doubts: doubts{}, cutOff: doubts{}, guesses: doubts{}, unreached: map[raid.VolumeID][]unreached{}}
 }
 
 // Plan returns what to do now, most urgent first. The leader calls it every few ticks and after
@@ -100,7 +97,9 @@ func (p *Planner) Plan(s *membership.State, h *Health, v *consensus.View, nowNs 
 	if !s.Initialised() {
 		return nil
 	}
-	p.made = slices.DeleteFunc(p.made, func(m madeDecision) bool { return nowNs-m.at >= proposeAgainNs })
+	maps.DeleteFunc(p.made, func(_ string, atNs int64) bool { return nowNs-atNs >= proposeAgainNs })
+	p.takeCensus(s)
+	h.indexVolumes()
 	h.shareFrames(s, nowNs)
 	var out []Decision
 	out = append(out, p.planRevoke(s, h, nowNs)...)
@@ -119,9 +118,9 @@ func (p *Planner) Plan(s *membership.State, h *Health, v *consensus.View, nowNs 
 
 // once reports whether a decision was not made in the last proposeAgainNs, and remembers it.
 func (p *Planner) once(nowNs int64, key string) bool {
-	if slices.ContainsFunc(p.made, func(m madeDecision) bool { return m.key == key }) {
-		return false
+	_, repeated := p.made[key]
+	if !repeated {
+		p.made[key] = nowNs
 	}
-	p.made = append(p.made, madeDecision{key, nowNs})
-	return true
+	return !repeated
 }

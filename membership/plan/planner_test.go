@@ -375,7 +375,7 @@ func TestPlanHoldsOffAfterAHandoff(t *testing.T) {
 		w.tell(300e9, 1, 2, 3)
 		w.plan()
 		w.tell(20*ms, 1, 2, 3)
-		if p := w.plan(); !strings.HasPrefix(p, "handoff v1") || len(w.p.holds) != 1 || w.p.holds[0].forNs != handoffHoldMinNs {
+		if p := w.plan(); !strings.HasPrefix(p, "handoff v1") || len(w.p.holds) != 1 || w.p.holds[1].forNs != handoffHoldMinNs {
 			t.Errorf("after a minute of initiator frames: %q, %+v; want a hold-off of 2 s again", p, w.p.holds)
 		}
 	}

@@ -19,7 +19,6 @@ const (
 
 // unreached records a node that frames to a volume's serving MACs did not reach.
 type unreached struct {
-	vol   raid.VolumeID
 	node  raid.NodeID
 	epoch raid.Epoch // the last epoch in which that happened
 	times int        // the number of such epochs
@@ -65,7 +64,7 @@ func guessed(h *Health, owner raid.NodeID, nowNs int64) bool {
 // tries. The clients' behaviour then decides, or the next attempt does.
 func (p *Planner) otherPort(s *membership.State, h *Health, v *membership.Volume,
 	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
-	if !guessed(h, o.ID, nowNs) || nowNs-found(&p.guesses, v.Data.ID, nowNs) < guessAfterNs {
+	if !guessed(h, o.ID, nowNs) || nowNs-p.guesses.since(v.Data.ID, nowNs) < guessAfterNs {
 		return nil, ""
 	}
 	own := sanOf(h, o.ID, nowNs)
@@ -134,7 +133,7 @@ func cutOffBeside(h *Health, id, owner raid.NodeID, nowNs int64) bool {
 func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]int, nowNs int64) (out []Decision) {
 	for i := range s.Nodes {
 		o := &s.Nodes[i]
-		if owned[o.ID] == 0 || sanOf(h, o.ID, nowNs).notDead > 0 {
+		if owned[o.ID] == 0 || sanOf(h, o.ID, nowNs).notDead > 0 || !outdone(s, h, o, nowNs) {
 			continue
 		}
 		for _, v := range s.Volumes {
@@ -149,19 +148,20 @@ func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]i
 
 // noteUnreached records that frames to a volume's serving MACs do not reach its owner.
 func (p *Planner) noteUnreached(v *membership.Volume, nowNs int64) {
-	p.unreached = slices.DeleteFunc(p.unreached, func(u unreached) bool { return nowNs-u.atNs >= unreachedNs })
-	u := p.unreachedAt(v.Data.ID, v.Data.Owner)
-	if u == nil {
-		p.unreached = append(p.unreached, unreached{vol: v.Data.ID, node: v.Data.Owner})
-		u = &p.unreached[len(p.unreached)-1]
+	id := v.ID()
+	p.unreached[id] = slices.DeleteFunc(p.unreached[id], func(u unreached) bool { return nowNs-u.atNs >= unreachedNs })
+	if p.unreachedAt(id, v.Data.Owner) == nil {
+		p.unreached[id] = append(p.unreached[id], unreached{node: v.Data.Owner})
 	}
+	u := p.unreachedAt(id, v.Data.Owner)
 	u.times += boolRank(u.epoch != v.Data.Epoch)
 	u.epoch, u.atNs = v.Data.Epoch, nowNs
 }
 
 func (p *Planner) unreachedAt(v raid.VolumeID, n raid.NodeID) *unreached {
-	if i := slices.IndexFunc(p.unreached, func(u unreached) bool { return u.vol == v && u.node == n }); i >= 0 {
-		return &p.unreached[i]
+	i := slices.IndexFunc(p.unreached[v], func(u unreached) bool { return u.node == n })
+	if i >= 0 {
+		return &p.unreached[v][i]
 	}
 	return nil
 }
@@ -241,4 +241,10 @@ func hears(h *NodeHealth, nowNs int64) bool {
 func more(target, owner sanView) bool {
 	return target.recent > owner.notDead && target.carriers >= owner.carriers ||
 		target.carriers > owner.carriers && target.recent >= owner.notDead
+}
+
+// outdone reports whether some node has better SAN connectivity than o.
+func outdone(s *membership.State, h *Health, o *membership.Node, nowNs int64) bool {
+	own := sanOf(h, o.ID, nowNs)
+	return slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return more(sanOf(h, n.ID, nowNs), own) })
 }

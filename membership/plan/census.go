@@ -1,0 +1,52 @@
+package plan
+
+import (
+	"maps"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// census summarizes the volumes of one applied state. The leader plans 50 times a second in the
+// loop that serves hosts, so it scans the volumes only when the state has changed.
+type census struct {
+	state   *membership.State
+	applied uint64
+
+	owned  map[raid.NodeID]int // volumes by live owner
+	served map[raid.NodeID]int // those of them that are active
+	// unsettled lists the volumes that lack an owner, are not active yet, or are being handed off.
+	unsettled []*membership.Volume
+}
+
+// takeCensus updates the census, and forgets what is no longer needed about each volume.
+func (p *Planner) takeCensus(s *membership.State) {
+	if p.census.state == s && p.census.applied == s.Applied {
+		return
+	}
+	c := census{state: s, applied: s.Applied, owned: map[raid.NodeID]int{}, served: map[raid.NodeID]int{}}
+	for _, v := range s.Volumes {
+		lives := s.OwnerLives(v.Data)
+		if lives {
+			c.owned[v.Data.Owner]++
+		}
+		if lives && v.Data.Active {
+			c.served[v.Data.Owner]++
+			delete(p.tries, v.ID())
+		}
+		if !v.Resting() && (!lives || !v.Data.Active || v.Handoff != 0) {
+			c.unsettled = append(c.unsettled, v)
+		}
+	}
+	p.census = c
+	forgetDeleted(s, p.holds)
+	forgetDeleted(s, p.tries)
+	forgetDeleted(s, p.unreached)
+	for _, d := range []doubts{p.doubts, p.cutOff, p.guesses} {
+		forgetDeleted(s, d)
+	}
+}
+
+func forgetDeleted[M ~map[raid.VolumeID]T, T any](s *membership.State, byVolume M) {
+	maps.DeleteFunc(byVolume, func(id raid.VolumeID, _ T) bool { return s.Volume(id) == nil })
+}
