@@ -19,6 +19,26 @@ type linkFacts struct {
 type counters struct {
 	rxFrames, rxBytes, rxBatches, rxDropped, rxBad atomic.Uint64
 	txFrames, txBytes, txDropped, txBad            atomic.Uint64
+
+	rxDroppedBeacons atomic.Uint64 // a part of rxDropped
+}
+
+// BeaconDrops returns how many frames of EtherTypeBeacon a port has dropped because its own receive
+// queue was full. A drop is counted before Receive returns any later frame of that type, so a
+// caller can tell such a gap from loss on the network. It costs no system call.
+func BeaconDrops(p Port) uint64 {
+	counted, ok := p.(interface{ beaconDrops() uint64 })
+	if !ok {
+		return 0
+	}
+	return counted.beaconDrops()
+}
+
+func (c *counters) beaconDrops() uint64 { return c.rxDroppedBeacons.Load() }
+
+func (c *counters) droppedBeacons(frames uint64) {
+	c.rxDropped.Add(frames)
+	c.rxDroppedBeacons.Add(frames)
 }
 
 func (c *counters) received(frames, bytes, bad int) {

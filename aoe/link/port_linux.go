@@ -16,12 +16,14 @@ import (
 )
 
 const (
-	beaconBatch = 16
+	// beaconBufBytes sizes the queue of beacons. It also holds probes, and the announcements of a
+	// takeover: several frames for each volume.
+	beaconBufBytes = 4 << 20
 	// A port whose AoE queue is never empty still looks at its beacons in every 16th batch.
 	beaconTurn = 16
 )
 
-// socketPort is the Linux port: one packet socket for AoE, a second small one
+// socketPort is the Linux port: one packet socket for AoE, a second one
 // for beacons, and a third that receives nothing, holds the memberships and sends.
 //
 // Locks are taken in the order ctl, rx, tx. Both fast ones are taken once a
@@ -47,7 +49,7 @@ type socketPort struct {
 	mapped   *mappedRing   // instead of aoeRing; nil: none is wanted, or to be had
 	retired  []*mappedRing // replaced ones of which frames may still be in use
 	beacons  *rxRing
-	turn     uint
+	turn     uint // batches since it was last the beacons' turn
 
 	tx       sync.Mutex // Send
 	closedTx bool
@@ -170,7 +172,7 @@ func (p *socketPort) replace(aoeFD, beaconFD int, mapped *mappedRing, facts *lin
 	case p.aoeRing == nil:
 		p.aoeRing = newRxRing(EtherTypeAoE, p.cfg.BatchFrames, frameBytes)
 		if beaconFD >= 0 {
-			p.beacons = newRxRing(EtherTypeBeacon, beaconBatch, frameBytes)
+			p.beacons = newRxRing(EtherTypeBeacon, p.cfg.BatchFrames, frameBytes)
 		}
 	case p.aoeRing.stride < frameBytes:
 		p.resize(frameBytes)
@@ -242,15 +244,20 @@ func (p *socketPort) Receive(frames []RxFrame) (int, error) {
 	frames = frames[:min(len(frames), p.cfg.BatchFrames)]
 	n := 0
 	p.turn++
-	if p.turn%beaconTurn == 0 {
-		n = p.receiveBeacons(frames)
+	beaconsFirst := p.turn >= beaconTurn
+	if beaconsFirst {
+		share := max(len(frames)/2, 1)
+		n = p.receiveBeacons(frames[:share])
+		if n < share || share == len(frames) { // otherwise more are waiting, and the next batch continues
+			p.turn = 0
+		}
 	}
 	res := p.receiveAoE(frames[n:])
 	n += res.frames
 	if res.errno != 0 {
 		return n, p.receiveError(res)
 	}
-	if res.taken == 0 && p.turn%beaconTurn != 0 { // otherwise a caller that waits for more is told of beacons
+	if res.taken == 0 && !beaconsFirst { // otherwise a caller that waits for more is told of beacons
 		n = p.receiveBeacons(frames)
 	}
 	return n, nil
@@ -281,6 +288,9 @@ func (p *socketPort) receiveBeacons(frames []RxFrame) int {
 	}
 	res := p.beacons.receive(p.beaconFD, frames)
 	p.received(res.frames, res.bytes, res.bad)
+	if res.frames > 0 { // the kernel drops frames only while others are queued
+		p.droppedBeacons(socketDrops(p.beaconFD))
+	}
 	return res.frames
 }
 
@@ -469,14 +479,17 @@ func (p *socketPort) MTU() int     { return p.facts.Load().mtu }
 
 // countDrops adds the frames the kernel dropped since the last time. Under ctl.
 func (p *socketPort) countDrops() {
-	for _, fd := range []int{p.aoeFD, p.beaconFD} {
-		if fd < 0 {
-			continue
-		}
-		if s, err := unix.GetsockoptTpacketStats(fd, unix.SOL_PACKET, unix.PACKET_STATISTICS); err == nil {
-			p.rxDropped.Add(uint64(s.Drops))
-		}
+	p.rxDropped.Add(socketDrops(p.aoeFD))
+	p.droppedBeacons(socketDrops(p.beaconFD))
+}
+
+// socketDrops returns how many frames a socket has dropped since the last call. fd may be -1.
+func socketDrops(fd int) uint64 {
+	s, err := unix.GetsockoptTpacketStats(fd, unix.SOL_PACKET, unix.PACKET_STATISTICS)
+	if err != nil {
+		return 0
 	}
+	return uint64(s.Drops)
 }
 
 func (p *socketPort) Stats() Stats {

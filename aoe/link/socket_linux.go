@@ -42,6 +42,8 @@ func setUpSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
 	if etherType == EtherTypeAoE {
 		growBuffer(fd, unix.SO_RCVBUFFORCE, unix.SO_RCVBUF, cfg.RcvBufBytes)
 		growBuffer(fd, unix.SO_SNDBUFFORCE, unix.SO_SNDBUF, cfg.SndBufBytes)
+	} else {
+		growBuffer(fd, unix.SO_RCVBUFFORCE, unix.SO_RCVBUF, min(cfg.RcvBufBytes, beaconBufBytes))
 	}
 	if err := filterSocket(fd, cfg, ifindex, etherType); err != nil {
 		return err

@@ -164,7 +164,12 @@ func (s *Switch) arrive(d *Delivery) {
 	if p.closed || !p.attached || p.state != StateUp || !p.wants(d.Data) {
 		return
 	}
-	if !p.queue.put(d.Data, d.AtNs, binary.BigEndian.Uint16(d.Data[offsetType:])) {
+	etherType := binary.BigEndian.Uint16(d.Data[offsetType:])
+	switch {
+	case p.queue.put(d.Data, d.AtNs, etherType):
+	case etherType == EtherTypeBeacon:
+		p.droppedBeacons(1)
+	default:
 		p.rxDropped.Add(1)
 	}
 	p.signal()

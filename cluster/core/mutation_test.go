@@ -37,6 +37,7 @@ func TestMutations(t *testing.T) {
 		"ROLLBACK_OPEN":   "TestNoHostSeesTheVolumeDuringARollback",
 		"ROLLBACK_CACHES": "TestAHostThatMissedARollbackStaysOut",
 		"RELIEF":          "TestAScheduleKeepsItsNumberAndGivesWay",
+		"OWN_DROPS":       "TestOwnDropsAreNoLossOnTheSAN",
 		"OWN_HOST":        "TestADeafNodeIsNotSavedByItsOwnHost",
 
 		"RECLAIM_OTHERS": "TestOtherVolumesScheduledSnapshotsGiveWay",

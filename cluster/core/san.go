@@ -39,6 +39,12 @@ func (n *Node) PathInterface(path, mtu int, fault wire.InterfaceFault, name stri
 	}
 }
 
+// PathDropped says that this process has dropped beacons or probes that arrived on a SAN path.
+func (n *Node) PathDropped(nowNs int64, path int) {
+	n.tick(nowNs)
+	n.san.Dropped(n.now, path)
+}
+
 // sanStep sends the frames by which nodes watch the SAN.
 func (n *Node) sanStep() {
 	for _, f := range n.san.Step(n.now, n.group.State()) {
@@ -49,7 +55,7 @@ func (n *Node) sanStep() {
 
 // nodeFrame takes a beacon or a probe of another node; it reports whether the frame was one.
 func (n *Node) nodeFrame(f *front.SANFrame) bool {
-	ok, other := n.san.Beacon(n.now, n.group.State(), f.Path, f.Data)
+	ok, other := n.san.Beacon(n.now, f.RxNs, n.group.State(), f.Path, f.Data)
 	if other {
 		n.ready.event(Event{Kind: EventRival, Bad: true, Text: rival(n.opt.Shelf).What})
 	}

@@ -168,7 +168,8 @@ func (r *Runtime) open() error {
 		r.cfg.Advertise = r.opt.Listener.Addr().String()
 	}
 	r.san, err = san.Open(san.Options{Interfaces: r.cfg.SAN, Ports: r.opt.Ports, Shelf: r.id.Shelf, SectorCount: r.id.SectorCount, Log: r.log, Errors: r.stats.sanErrors,
-		Node: uint32(r.id.Node), Hand: func(frames []front.SANFrame) { r.node.Frames(clock.NearBootNs(), frames) }})
+		Node: uint32(r.id.Node), Hand: func(frames []front.SANFrame) { r.node.Frames(clock.NearBootNs(), frames) },
+		Dropped: func(path int) { r.node.PathDropped(clock.NearBootNs(), path) }})
 	if err != nil {
 		return err
 	}

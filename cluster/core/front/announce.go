@@ -1,8 +1,6 @@
 package front
 
 import (
-	"slices"
-
 	"clade/aoe"
 	"clade/raid/rule"
 )
@@ -118,11 +116,10 @@ func (fr *Front) ownMACSeen(f *SANFrame) {
 		return
 	}
 	src := aoe.MAC(f.Data[6:12])
-	for _, v := range fr.vols {
-		if v.Owner != nil && slices.Contains(v.macs[f.Path], src) && v.Serving() && fr.now-v.told.repeatedNs >= announceRepeatNs {
-			v.told.repeatedNs = fr.now
-			fr.Announce(v)
-		}
+	v := fr.servedAt(f.Path, src)
+	if v != nil && fr.now-v.told.repeatedNs >= announceRepeatNs {
+		v.told.repeatedNs = fr.now
+		fr.Announce(v)
 	}
 }
 

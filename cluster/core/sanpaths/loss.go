@@ -36,6 +36,13 @@ func (l *loss) weigh(gap uint64) uint64 {
 	return min(gap, recentRun)
 }
 
+// excuse leaves the beacons before seq out of the count: they may have arrived.
+func (l *loss) excuse(seq uint64) {
+	if seq > l.seq {
+		l.seq = seq - 1
+	}
+}
+
 // beacon notes that a beacon has arrived. It may be the second one of its number, sent from another address.
 func (l *loss) beacon(seq uint64) {
 	switch {

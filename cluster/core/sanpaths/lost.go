@@ -35,7 +35,7 @@ const (
 // port has to receive everything from now on.
 func (w *Watch) Lost(nowNs int64, path int, mac aoe.MAC, serving bool) (all bool) {
 	w.lost = slices.DeleteFunc(w.lost, func(l lostMAC) bool { return nowNs-max(l.toldNs, l.cameNs) > lostGoneNs })
-	if !serving {
+	if !serving || w.ports[path].droppedSince(nowNs-lostGoneNs) { // this node may have dropped the probes
 		return false
 	}
 	i := slices.IndexFunc(w.lost, func(l lostMAC) bool { return l.path == path && l.mac == mac })
@@ -61,7 +61,14 @@ func (w *Watch) Lost(nowNs int64, path int, mac aoe.MAC, serving bool) (all bool
 
 // barredOn returns the serving MACs that could not be reached on a path lately while this node served them.
 func (w *Watch) barredOn(nowNs int64, s *membership.State, path int) (out []wire.UnreachedMAC) {
-	w.barred = slices.DeleteFunc(w.barred, func(b lostMAC) bool { return nowNs-b.toldNs > barredNs || !serves(s, b.path, b.mac) })
+	if len(w.barred) == 0 {
+		return nil
+	}
+	used := make(map[uint8]bool, len(s.Volumes))
+	for _, v := range s.Volumes {
+		used[v.Slot] = true
+	}
+	w.barred = slices.DeleteFunc(w.barred, func(b lostMAC) bool { return nowNs-b.toldNs > barredNs || !used[b.mac[5]] })
 	for _, b := range w.barred {
 		if b.path == path {
 			out = append(out, wire.UnreachedMAC{MAC: b.mac, Age: nowNs - b.toldNs})

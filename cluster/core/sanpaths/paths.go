@@ -64,6 +64,8 @@ type heardBeacon struct {
 	node raid.NodeID
 	path uint8
 	ns   int64
+	rxNs int64 // when the kernel received it
+	on   int   // our path on which it came
 	loss loss
 }
 
@@ -74,6 +76,7 @@ type port struct {
 	frameBytes  int   // the longest frame that its interface sends; 0: unknown
 	beaconNs    int64 // last beacon of another node; 0: never
 	initiatorNs int64 // last frame of an initiator; 0: never
+	droppedNs   int64 // see Dropped; 0: never
 	fault       wire.InterfaceFault
 	name        string                 // of the interface that has the fault
 	passages    [PassageNone + 1]int64 // by kind: when a client's request last showed that; 0: never
@@ -151,8 +154,8 @@ func (w *Watch) LastBeacon() aoe.NodeBeacon {
 func (w *Watch) sends(path int) bool { return path < len(w.cfg.MACs) && w.ports[path].carrier }
 
 // Beacon takes a frame that may be another node's beacon; ok reports whether it was one. rival reports that another cluster with our shelf number has
-// appeared.
-func (w *Watch) Beacon(nowNs int64, s *membership.State, path int, frame []byte) (ok, rival bool) {
+// appeared. rxNs is when the kernel received the frame.
+func (w *Watch) Beacon(nowNs, rxNs int64, s *membership.State, path int, frame []byte) (ok, rival bool) {
 	b, ok := aoe.ParseNodeBeacon(frame)
 	if !ok {
 		return false, false
@@ -173,7 +176,10 @@ func (w *Watch) Beacon(nowNs int64, s *membership.State, path int, frame []byte)
 	}
 	p.beaconNs = nowNs
 	if h := w.heardFrom(nowNs, s, node, b.Path); h != nil {
-		h.ns = nowNs
+		if p.droppedSince(h.rxNs) {
+			h.loss.excuse(b.Seq)
+		}
+		h.ns, h.rxNs, h.on = nowNs, rxNs, path
 		h.loss.beacon(b.Seq)
 	}
 	if mac := aoe.MAC(frame[6:12]); int(b.Path) == path && !serves(s, path, mac) { // beacons for masked volumes come from serving MACs
@@ -195,7 +201,7 @@ func (w *Watch) heardFrom(nowNs int64, s *membership.State, id raid.NodeID, path
 	if s.Node(id) == nil || int(path) >= maxBeaconPaths {
 		return nil
 	}
-	w.heard = append(w.heard, heardBeacon{node: id, path: path, ns: nowNs})
+	w.heard = append(w.heard, heardBeacon{node: id, path: path, ns: nowNs, on: int(path)})
 	return &w.heard[len(w.heard)-1]
 }
 
@@ -239,10 +245,9 @@ func (w *Watch) Report(nowNs int64, s *membership.State) []wire.PathReport {
 	return out
 }
 
-// serves reports whether an address serves a volume on a path, whichever node owns the volume.
+// serves reports whether an address is one of the cluster's serving MACs on a path, in use or not.
 func serves(s *membership.State, path int, mac aoe.MAC) bool {
-	v := s.Slot(mac[5]) // see aoe.ServingMAC
-	return v != nil && slices.Contains(servingMACs(s, v, path), mac)
+	return aoe.ServingMAC([16]byte(s.Cluster), s.Shelf, mac[5], uint8(path), mac[4]>>4) == mac
 }
 
 // servingMACs returns a volume's MACs on a path.

@@ -42,7 +42,9 @@ type path struct {
 	host   *link.OwnHost
 
 	sectorCount uint8
-	dropJump    uint64 // frames dropped because the wall clock had jumped
+	dropJump    uint64         // frames dropped because the wall clock had jumped
+	ownDrops    uint64         // dropped beacons and dropJump, as last reported
+	dropped     func(path int) // Options.Dropped
 }
 
 // State is the watch's report on a path.
@@ -101,6 +103,7 @@ func (p *path) refill() error {
 	p.next, p.have = 0, 0
 	asked := clock.NearBootNs()
 	n, err := p.port.Receive(p.frames)
+	defer p.reportDrops()
 	if err != nil {
 		p.empty = true
 		return err
@@ -114,6 +117,16 @@ func (p *path) refill() error {
 	}
 	p.have = n
 	return nil
+}
+
+// reportDrops tells the node that this process may have dropped beacons or probes, before the node
+// sees the gap.
+func (p *path) reportDrops() {
+	drops := link.BeaconDrops(p.port) + p.dropJump
+	if drops != p.ownDrops && p.dropped != nil {
+		p.dropped(p.index)
+	}
+	p.ownDrops = drops
 }
 
 // intake passes on the frames that the kernel had received by untilNs on all ports, in order of receive time (A.4.1). The frames that hand gets are

@@ -31,6 +31,7 @@ type Options struct {
 	Log         *slog.Logger
 	Errors      prometheus.Counter     // counts errors besides link loss
 	Hand        func([]front.SANFrame) // takes frames, which are valid during the call only
+	Dropped     func(path int)         // called when a port has dropped beacons or probes; may be nil
 }
 
 // SAN is all paths. The core's goroutine uses it, except for Wake and what Watch returns.
@@ -48,7 +49,7 @@ type SAN struct {
 func Open(opt Options) (*SAN, error) {
 	s := &SAN{opt: opt, buf: make([]front.SANFrame, 0, intakeFramesMax)}
 	for i, port := range opt.Ports {
-		p := &path{index: i, spec: port.Name(), sectorCount: opt.SectorCount}
+		p := &path{index: i, spec: port.Name(), sectorCount: opt.SectorCount, dropped: opt.Dropped}
 		if err := p.open(port); err != nil {
 			return s, fmt.Errorf("runtime: SAN path %d: %w", i, err)
 		}
@@ -58,7 +59,8 @@ func Open(opt Options) (*SAN, error) {
 		return s, s.newPoller()
 	}
 	for i, spec := range opt.Interfaces {
-		p := &path{index: i, spec: spec, sectorCount: opt.SectorCount, host: &link.OwnHost{Instance: opt.Node}}
+		p := &path{index: i, spec: spec, sectorCount: opt.SectorCount, dropped: opt.Dropped,
+			host: &link.OwnHost{Instance: opt.Node}}
 		s.paths = append(s.paths, p)
 		port, err := s.openPort(p)
 		if err == nil {

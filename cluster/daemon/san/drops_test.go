@@ -1,0 +1,34 @@
+package san
+
+import (
+	"slices"
+	"testing"
+
+	"clade/aoe"
+	"clade/aoe/link"
+	"clade/cluster/core/front"
+	"clade/cluster/local/clock"
+)
+
+func TestDropsAreReportedBeforeLaterFrames(t *testing.T) {
+	w := newWire(t, 0)
+	port, err := w.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 0, 0, 0, 0, 1}, Beacons: true, QueueFrames: 4})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var seen []string
+	p := &path{dropped: func(int) { seen = append(seen, "dropped") }}
+	if err := p.open(port); err != nil {
+		t.Fatal(err)
+	}
+	for _, beacons := range []int{4, 5, 4} {
+		frame := link.TxFrame{Header: aoe.AppendNodeBeacon(nil, w.initiator.MAC(), aoe.NodeBeacon{})}
+		if _, err := w.initiator.Send(slices.Repeat([]link.TxFrame{frame}, beacons)); err != nil {
+			t.Fatal(err)
+		}
+		intake([]*path{p}, clock.BootNs()+1e9, nil, func([]front.SANFrame) { seen = append(seen, "frames") })
+	}
+	if want := []string{"frames", "dropped", "frames", "frames"}; !slices.Equal(seen, want) {
+		t.Errorf("got %v, want %v", seen, want)
+	}
+}
