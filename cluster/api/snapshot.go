@@ -12,6 +12,9 @@ type Snapshot struct {
 	Export       *Export `json:"export,omitempty" doc:"Present while hosts can read the snapshot"`
 
 	Clones []string `json:"clones" doc:"Names of the clones that depend on it"`
+
+	Temporary bool `json:"temporary,omitempty" doc:"Not a backup: it is deleted with its clone or its transfer"`
+	Received  bool `json:"received,omitempty" doc:"A replica's recovery point, which the link's retention deletes"`
 }
 
 // Export is the read-only AoE target of a snapshot.

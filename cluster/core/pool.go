@@ -17,6 +17,7 @@ type poolGrowth struct {
 	sinceNs int64  // when this node first saw that one
 
 	reservedMiB uint64 // of the free space, what a copy into this volume leaves to other volumes
+	othersShort bool   // hosts wait, or soon will, for space that another volume cannot get
 
 	// offeredNs has, for each step that this volume could take while it was short, when another
 	// volume last offered an earlier one.
@@ -125,6 +126,8 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 	case want.MostMiB == 0:
 	case !p.due(out.now, c):
 		return
+	case p.othersShort && !v.Map.NearlyFull():
+		// Growing in advance would take back the space that this volume may just have released.
 	default:
 		if (v.Map.Receiving() || v.Map.Replica() || want.Optional) && p.reservedMiB > 0 {
 			want.MostMiB = min(want.MostMiB, p.spareMiB(s, c))

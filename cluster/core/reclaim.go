@@ -24,8 +24,9 @@ import (
 //  5. The short volume gives up the recovery points that it holds as a primary.
 //  6. Other primaries do.
 //
-// Heartbeats carry each volume's need and offer to all nodes. Every node derives the same order
-// from them and acts only on the volumes that it owns, so no step needs a message or a leader.
+// Each owner lists what its volume holds in that order: see wire.HoldKind. Heartbeats carry each
+// volume's need and offer to all nodes. Every node derives the same order from them and acts only
+// on the volumes that it owns, so no step needs a message or a leader.
 
 const (
 	reclaimEveryNs = 100 * ms
@@ -93,11 +94,12 @@ func reclaimStep(n *Node) {
 	needy := neediest(s, pools)
 	giver := nextToGive(pools, needy)
 	tight := slices.DeleteFunc(slices.Clone(pools), func(p poolView) bool { return p.headroomMiB() == 0 })
+	anyShort := slices.ContainsFunc(pools, func(p poolView) bool { return p.Short })
 	for _, v := range n.vols {
 		if v.Map == nil || !v.Serving() {
 			continue
 		}
-		v.pool.reservedMiB = reservedMiB(v.Conf, tight)
+		v.pool.reservedMiB, v.pool.othersShort = reservedMiB(v.Conf, tight), anyShort
 		log := func(text string) {
 			n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
 				Text: text})

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"clade/aoe"
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -355,5 +356,34 @@ func TestACompletedCopyDeletesNoSnapshot(t *testing.T) {
 	l.transmit(nil, l.station(1).write(1, 0, 1))
 	if l.pass(3 * second); slices.Contains(l.listed(vol), names[0]) {
 		t.Errorf("a host needs space, and %v are left", l.listed(vol))
+	}
+}
+
+// TestStatusNamesWhatHoldsTheSpace, in the order of release, including what is never released.
+func TestStatusNamesWhatHoldsTheSpace(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	s, vol, other := l.station(1), l.createThin(1, 1<<40), l.createThin(2, 4<<20)
+	l.mustSnap(vol, wire.SnapshotCreate, "mine")
+	names := l.hourly(other, func(byte) {})
+	s.fillSlot(2, 0, 300, 1)
+	if l.pass(second); len(l.box(1).status().Alerts()) > 0 {
+		t.Fatalf("with free space: %+v", l.box(1).status().Alerts())
+	}
+	l.crowd(1)
+	l.pass(second)
+	status := l.box(3).status()
+	var got []string
+	for _, h := range status.Capacity.Holders {
+		got = append(got, h.Volume+" "+h.Kind+" "+h.Oldest)
+	}
+	want := []string{"e7.2 scheduled " + names[0], "e7.2 newest_scheduled " + names[2], "e7.1 manual mine"}
+	if !slices.Equal(got, want) {
+		t.Errorf("the holders are %q, want %q", got, want)
+	}
+	alerts := status.Alerts()
+	if status.Health != "degraded" || alerts[0].Key != report.CapacityKey ||
+		!strings.Contains(alerts[0].Do, "clade snapshot delete e7.2@"+names[2]) {
+		t.Errorf("a full, overcommitted cluster is %s: %+v", status.Health, alerts)
 	}
 }

@@ -33,7 +33,7 @@ func collectRoom(v *report.VolumeStatus) []prometheus.Metric {
 		out = append(out, gauge("clade_volume_room_left_seconds",
 			"Time until a volume is out of space, at the recent rate.", r.DaysLeft*86400, of...))
 	}
-	if r.Snapshots > 0 {
+	if r.NewestMs > 0 {
 		out = append(out, gauge("clade_volume_snapshot_timestamp_seconds", "When the newest snapshot was taken.", float64(r.NewestMs)/1000, of...))
 	}
 	return out

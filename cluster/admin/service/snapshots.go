@@ -16,7 +16,8 @@ import (
 
 func snapshotOf(st *Status, v *report.VolumeStatus, x *wire.Snapshot) *api.Snapshot {
 	out := &api.Snapshot{ID: x.ID, Name: x.Name, Volume: v.Name, CreatedMs: x.CreatedMs,
-		SizeBytes: x.SizeBytes, WrittenBytes: x.WrittenBytes, Scheduled: x.Scheduled}
+		SizeBytes: x.SizeBytes, WrittenBytes: x.WrittenBytes, Scheduled: x.Scheduled,
+		Temporary: x.Temporary, Received: x.Received}
 	out.Clones = append([]string{}, x.Clones...)
 	if x.Slot != nil {
 		out.Export = &api.Export{Slot: *x.Slot, Address: fmt.Sprintf("e%d.%d", st.Cluster.Shelf, *x.Slot)}

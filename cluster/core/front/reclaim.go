@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
@@ -56,6 +55,12 @@ func (m *Mapped) Short() bool {
 	return !m.Receiving() && !m.Replica() && !m.reclaim.copying && (m.reclaim.wroteNs != 0 || !unchanged)
 }
 
+// NearlyFull reports whether the pool has to grow now, and not merely in advance.
+func (m *Mapped) NearlyFull() bool {
+	r := m.Blocks.Room()
+	return r.Known && r.Free < max(r.Pool/20, fullBlocks)
+}
+
 // noteCopyEnd resets what was observed during a copy. Writes of hosts were refused then, and the
 // pool may have stopped growing only to leave headroom for other volumes.
 func (m *Mapped) noteCopyEnd() {
@@ -87,37 +92,48 @@ func (v *Volume) Relieve(fr *Front, log func(string)) {
 	if !ok || nowMs == 0 || rule.Off("RELIEF") {
 		return
 	}
-	if f := &v.Map.Flatten; f.expendable() {
-		f.giveWay("the volume is running out of space", log)
-	} else if list := have.Keep.Expendable(nowMs, have.Snapshots, false); len(list) > 0 {
-		log(fmt.Sprintf("deleting scheduled snapshot %q: the volume is running out of space", list[0].Name))
-		v.Map.expire(list[0].Gen)
+	switch h := ownRelief(holdings(v, &have, nowMs)); {
+	case h == nil:
+	case h.Kind == wire.HoldFlatten:
+		v.Map.Flatten.giveWay("the volume is running out of space", log)
+	default:
+		log(fmt.Sprintf("deleting scheduled snapshot %q: the volume is running out of space", h.Oldest))
+		v.Map.expire(h.snapshots[0].Gen)
 	}
 }
 
-// offer returns the first step by which the volume might return space to the disks.
-func (v *Volume) offer(fr *Front) wire.Offer {
+// offer returns the first of the volume's holdings that it might release for another volume, or
+// nil. After a release, the freed space has to go back to the disks first.
+func (v *Volume) offer(fr *Front, list []holding) *holding {
 	m, r, u, nowMs := v.Map, &v.Map.reclaim, &v.Map.upkeep, fr.Known.wallMs(fr.now)
-	parts := len(v.Conf.Pool.Parts)
 	r.giving = r.giving && (u.deleting || u.busy || m.Flatten.expendable())
-	if parts == 1 || !v.Conf.MayShrink() || m.shrink.rests(nowMs) {
-		return wire.Offer{}
+	switch {
+	case len(v.Conf.Pool.Parts) == 1 || !v.Conf.MayShrink() || m.shrink.rests(nowMs):
+		return nil
+	case r.giving:
+		return &holding{Holding: wire.Holding{Kind: wire.HoldUnused}}
 	}
-	open := func(step wire.ReclaimStep) bool {
+	for i := range list {
+		step := list[i].Kind.Step()
 		at, declined := r.declinedNs[step]
-		return !declined || fr.now-at > declineNs
+		if step != 0 && (!declined || fr.now-at > declineNs) && (step != wire.ReclaimSnapshot || nowMs != 0) {
+			return &list[i]
+		}
 	}
-	switch list := u.have.Keep.Expendable(nowMs, u.have.Snapshots, true); {
-	case r.giving, open(wire.ReclaimUnused) && v.partsNeededAfter(0) < parts:
-		return wire.Offer{Step: wire.ReclaimUnused}
-	case open(wire.ReclaimCopy) && (m.Receiving() && !u.have.Copying.Discarded || m.Flatten.expendable()):
-		return wire.Offer{Step: wire.ReclaimCopy}
-	case open(wire.ReclaimSnapshot) && len(list) > 0 && nowMs != 0:
-		return wire.Offer{Step: wire.ReclaimSnapshot, OldestMs: list[0].TimeMs}
-	case open(wire.ReclaimPoints) && len(replication.Expendable(&u.have)) > 0:
-		return wire.Offer{Step: wire.ReclaimPoints}
+	return nil
+}
+
+// reportHoldings tells status and the other nodes what the volume holds, and would release next.
+func reportHoldings(fr *Front, v *Volume, out *wire.PoolReport) {
+	u := &v.Map.upkeep
+	list := holdings(v, &u.have, fr.Known.wallMs(fr.now))
+	for i := range list {
+		out.Holds = append(out.Holds, list[i].Holding)
 	}
-	return wire.Offer{}
+	out.Relieves = u.deleting || u.busy || ownRelief(list) != nil
+	if h := v.offer(fr, list); h != nil {
+		out.Offer = wire.Offer{Step: h.Kind.Step(), OldestMs: h.OldestMs}
+	}
 }
 
 // partsNeededAfter returns the fewest parts that the pool could do with if more blocks were free.
@@ -137,7 +153,9 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 	if !ok || v.Conf.ShrinkStage() != membership.ShrinkNone {
 		return
 	}
-	if m.upkeep.have, m.upkeep.deleting = have, false; v.offer(fr).Step != step { // the offer is outdated
+	m.upkeep.have, m.upkeep.deleting = have, false
+	h := v.offer(fr, holdings(v, &have, fr.Known.wallMs(fr.now)))
+	if h == nil || h.Kind.Step() != step { // the offer is outdated
 		return
 	}
 	gains := func(freed uint64) bool {
@@ -148,21 +166,21 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 		r.declinedNs[step] = fr.now
 		return false
 	}
-	switch m.upkeep.lookedNs = 0; step {
-	case wire.ReclaimUnused:
+	m.upkeep.lookedNs = 0
+	switch h.Kind {
+	case wire.HoldUnused:
 		if r.giving && m.Flatten.expendable() { // the cancellation is under way, or its proposal was lost
 			m.Flatten.giveWay("volume "+need.Address+" is running out of space", log)
 		} else if gains(0) {
 			v.proposeShrink(fr, v.partsNeededAfter(0), membership.ShrinkLeaving)
 		}
-	case wire.ReclaimCopy:
-		if room := m.Blocks.Room(); !m.Receiving() {
-			// The map does not count the copied blocks, so this is the most that they can be.
-			if gains(min(m.Flatten.copied(), room.Pool-min(room.Free, room.Pool))) {
-				r.beginGiving()
-				m.Flatten.giveWay("volume "+need.Address+" is running out of space", log)
-			}
-		} else if id := have.Copying.ID; gains(have.Written) {
+	case wire.HoldFlatten:
+		if gains(h.Bytes / raid.BlockBytes) {
+			r.beginGiving()
+			m.Flatten.giveWay("volume "+need.Address+" is running out of space", log)
+		}
+	case wire.HoldCopy:
+		if id := have.Copying.ID; gains(h.Bytes / raid.BlockBytes) {
 			log("discarding its unfinished copy of a snapshot: volume " + need.Address + " is running out of space")
 			r.beginGiving()
 			m.runJob(func(k *blockmap.Keeper, token uint64) { k.Discard(token, id) }, func(err error) {
@@ -171,16 +189,15 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 				}
 			})
 		}
-	case wire.ReclaimSnapshot:
-		list := have.Keep.Expendable(fr.Known.wallMs(fr.now), have.Snapshots, true)
-		if freed, known := m.freedBy(fr, list); known && len(list) > 0 && gains(freed) {
+	case wire.HoldScheduled:
+		if freed, known := m.freedBy(fr, h.snapshots); known && gains(freed) {
 			log(fmt.Sprintf("deleting scheduled snapshot %q: volume %s is running out of space",
-				list[0].Name, need.Address))
+				h.Oldest, need.Address))
 			r.beginGiving()
-			m.expire(list[0].Gen)
+			m.expire(h.snapshots[0].Gen)
 		}
-	case wire.ReclaimPoints:
-		if freed, known := m.freedBy(fr, replication.Expendable(&have)); known && gains(freed) {
+	case wire.HoldPoints:
+		if freed, known := m.freedBy(fr, h.snapshots); known && gains(freed) {
 			r.beginGiving()
 			m.releasePoints("volume "+need.Address, log)
 		}

@@ -307,7 +307,8 @@ func (c *snapshotCall) schedule() {
 // rollback replaces the contents with those of a snapshot, while no host can use the volume.
 func (c *snapshotCall) rollback() {
 	c.list(func(r blockmap.Result) {
-		undo := c.v.newSnapshot(c.fr, freeName(r.Snapshots, "before-rollback-", c.fr.Known.wallMs(c.fr.now)), c.req.From, c.req.ID)
+		name := freeName(r.Snapshots, wire.UndoPrefix, c.fr.Known.wallMs(c.fr.now))
+		undo := c.v.newSnapshot(c.fr, name, c.req.From, c.req.ID)
 		done := slices.IndexFunc(r.Snapshots, func(s blockmap.Snapshot) bool { return s.SameRequest(&undo) })
 		s := c.named(r.Snapshots)
 		switch {

@@ -110,10 +110,7 @@ func (v *Volume) keepUp(fr *Front) {
 }
 
 // short reports whether the pool is nearly used up, and cannot grow.
-func (m *Mapped) short() bool {
-	r := m.Blocks.Room()
-	return m.upkeep.cramped && r.Known && r.Free < max(r.Pool/20, fullBlocks)
-}
+func (m *Mapped) short() bool { return m.upkeep.cramped && m.NearlyFull() }
 
 // full reports whether writes find no room.
 func (m *Mapped) full() bool {
@@ -264,15 +261,17 @@ func (v *Volume) report(fr *Front) *wire.PoolReport {
 	r, u := m.Blocks.Room(), &m.upkeep
 	out := &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes, DayBytes: m.Blocks.Trend(nowMs) * raid.BlockBytes,
 		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting, Full: m.full() && u.cramped}
-	out.Receiving, out.Parts, out.Offer = m.Receiving(), len(v.Conf.Pool.Parts), v.offer(fr)
+	out.Receiving, out.Parts = m.Receiving(), len(v.Conf.Pool.Parts)
+	reportHoldings(fr, v, out)
 	out.Clone = m.Origin.report()
 	out.Short = m.Short() && m.reclaim.wroteNs != 0 && fr.now-m.reclaim.wroteNs < writingNs
 	out.Replication = replication.ReportOf(&u.have)
-	out.Relieves = u.deleting || u.busy || m.Flatten.expendable() ||
-		len(u.have.Keep.Expendable(nowMs, u.have.Snapshots, false)) > 0
 	for i := range u.have.Snapshots {
 		s := &u.have.Snapshots[i]
-		if out.NewestMs = s.TimeMs; s.Flags&blockmap.Scheduled == 0 {
+		if s.Flags&blockmap.Temporary == 0 {
+			out.NewestMs = s.TimeMs
+		}
+		if s.Flags&blockmap.Scheduled == 0 {
 			continue
 		}
 		if out.Scheduled++; nowMs-s.TimeMs > dayMs {

@@ -34,6 +34,8 @@ type Capacity struct {
 	// Layout is the one with the most provisioned space, or the default if there is no volume.
 	Layout  string  `json:"layout"`
 	Rebuild Rebuild `json:"rebuild"`
+
+	Holders []Holder `json:"holders"` // in the order in which they are released
 }
 
 // Text summarizes the capacity in one line.
@@ -77,7 +79,7 @@ func addCapacity(w *View, out *Status) {
 	if c.UsableBytes > 0 {
 		c.Overcommit = float64(c.ProvisionedBytes) / float64(c.UsableBytes)
 	}
-	out.Capacity = c
+	c.Holders, out.Capacity = w.holders(out), c
 }
 
 // allocatedBytes returns the space that is reserved for a volume and its snapshots, without parity.

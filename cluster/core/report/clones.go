@@ -4,7 +4,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"sort"
-	"strconv"
 
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
@@ -199,30 +198,4 @@ func (s *Status) inheritHealth(state *membership.State) {
 			v.Health = "degraded"
 		}
 	}
-}
-
-// pinnedSnapshots returns the quoted names of the snapshots that clones depend on, by volume.
-func (s *Status) pinnedSnapshots() map[raid.VolumeID][]string {
-	type snapshot struct {
-		of   raid.VolumeID
-		name string
-	}
-	pinned, seen := map[raid.VolumeID][]string{}, map[snapshot]bool{}
-	for i := range s.Volumes {
-		o := s.Volumes[i].Origin
-		if o != nil && o.State != OriginIndependent && !seen[snapshot{o.ParentID, o.Snapshot}] {
-			seen[snapshot{o.ParentID, o.Snapshot}] = true
-			pinned[o.ParentID] = append(pinned[o.ParentID], strconv.Quote(o.Snapshot))
-		}
-	}
-	return pinned
-}
-
-// pinnedAdvice names the snapshots that a volume cannot free because of its clones, or returns "".
-func pinnedAdvice(snapshots []string, parent *VolumeStatus) string {
-	if len(snapshots) == 0 {
-		return ""
-	}
-	return fmt.Sprintf(". To free the pinned snapshots (%s), flatten (clade volume flatten) or delete their clones: %s",
-		membership.ShortList(snapshots), membership.ShortList(parent.Clones))
 }

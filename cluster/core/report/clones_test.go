@@ -24,7 +24,6 @@ func family(change func(*VolumeStatus)) *Status {
 	}
 	change(&s.Volumes[0])
 	w.origins(s)
-	s.poolProblems()
 	s.cloneProblems(w.State)
 	s.inheritHealth(w.State)
 	return s
@@ -53,8 +52,10 @@ func TestAParentsDamageIsReportedForItsClones(t *testing.T) {
 }
 
 func TestAFullParentNamesWhatPinsItsSpace(t *testing.T) {
-	s := family(func(v *VolumeStatus) { v.Room = &VolumeRoom{Known: true, Full: true, Snapshots: 2} })
-	if do := s.Problems[0].Do; !strings.Contains(do, `snapshots ("base")`) || !strings.HasSuffix(do, "clones: v2") {
+	parent := &family(func(*VolumeStatus) {}).Volumes[0]
+	held := holderOf(parent, wire.Holding{Kind: wire.HoldCloned, Bytes: 1 << 20, Snapshots: 1, Oldest: "base"})
+	do := (&Capacity{Holders: []Holder{held}}).holderAdvice()
+	if !strings.Contains(do, `cloned snapshot "base" of e7.1`) || !strings.Contains(do, "or delete v2.") {
 		t.Errorf("the advice is %q", do)
 	}
 }

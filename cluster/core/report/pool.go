@@ -93,7 +93,8 @@ func onDisks(v *membership.Volume, bytes uint64) float64 {
 // one has a key of its own, so that each is a notification.
 func (s *Status) poolProblems() {
 	var much, soon []Problem
-	pinned := s.pinnedSnapshots()
+	advice := s.Capacity.holderAdvice()
+	capacityProblem(s, advice)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		r := v.Room
@@ -105,7 +106,7 @@ func (s *Status) poolProblems() {
 		if r.Snapshots > 0 {
 			do = "delete snapshots (" + refusal.Command("snapshot", "list", v.Address) + "), " + do
 		}
-		do += pinnedAdvice(pinned[v.ID], v)
+		do += advice
 		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,
 			r.Percent, humanize.IBytes(r.AvailableBytes))
 		switch {

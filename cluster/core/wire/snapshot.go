@@ -27,6 +27,9 @@ const (
 // SnapshotReplicate asks for SnapshotRequest.Replication. Only nodes send it.
 const SnapshotReplicate = "replicate"
 
+// UndoPrefix begins the name of the snapshot in which a rollback keeps the previous contents.
+const UndoPrefix = "before-rollback-"
+
 // SnapshotRequest is an AdminRequest of the kind "snapshot". The volume's owner executes it. Nodes repeat it until it is answered, also with the next
 // owner, and it has its effect once.
 type SnapshotRequest struct {
@@ -120,7 +123,7 @@ type PoolReport struct {
 	Snapshots int      `json:",omitempty"`
 	Scheduled int      `json:",omitempty"` // of these
 	DayOld    int      `json:",omitempty"` // of these, older than a day
-	NewestMs  int64    `json:",omitempty"` // when the newest snapshot was taken
+	NewestMs  int64    `json:",omitempty"` // when the newest snapshot was taken that is not temporary
 	Schedule  Schedule `json:",omitzero"`
 	Deleting  bool     `json:",omitempty"` // deleted snapshots still take room
 	Receiving bool     `json:",omitempty"` // it holds an unfinished copy, and is closed to hosts
@@ -132,6 +135,8 @@ type PoolReport struct {
 	Short    bool  `json:",omitempty"` // hosts are writing, and the pool is nearly full and cannot grow
 	Relieves bool  `json:",omitempty"` // it is deleting snapshots, or has scheduled ones that it can delete
 	Offer    Offer `json:",omitzero"`
+
+	Holds []Holding `json:",omitempty"` // in the order of release
 
 	Clone *CloneReport `json:",omitempty"` // nil: the volume is not a clone
 }

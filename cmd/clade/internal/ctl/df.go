@@ -1,8 +1,10 @@
 package ctl
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -44,7 +46,11 @@ that holds data. Provisioned space is the sum of the volume sizes. If it exceeds
 usable space, the cluster is overcommitted, and thin volumes can run out of space.
 
 Free space assumes the layout that most provisioned space has. Unusable space is on
-disks that are being evacuated, or on a node that is much larger than the others.`,
+disks that are being evacuated, or on a node that is much larger than the others.
+
+The last table lists what holds space besides live data, in the order in which it is
+released when the disks are full. Its sizes are estimates; clade snapshot list counts
+what deleting a snapshot would free.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 			if s.Capacity == nil {
@@ -105,6 +111,32 @@ func (u spaceUsage) print(w io.Writer) {
 			humanize.IBytes(v.AllocatedBytes), humanize.IBytes(v.WrittenBytes), humanize.IBytes(v.RawBytes)})
 	}
 	tw.Render()
+	printHolders(w, u.Holders)
+}
+
+func printHolders(w io.Writer, holders []report.Holder) {
+	if len(holders) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	tw := cli.PlainTable(w, "VOLUME", "SPACE HELD BY", "ESTIMATE", "RELEASED WHEN FULL")
+	for _, h := range holders {
+		tw.AppendRow([]any{cmp.Or(h.Volume, "-"), h.What, humanize.IBytes(h.Bytes), h.Released})
+	}
+	tw.Render()
+}
+
+// warnIfFull warns, after a command that has taken space, if the cluster is now nearly full.
+func (t *Target) warnIfFull(cmd *cobra.Command) {
+	s, err := t.Status(cmd.Context())
+	if err != nil {
+		return // the command itself has succeeded
+	}
+	for _, p := range slices.Concat(s.Problems, s.Notices) {
+		if p.Key == report.CapacityKey {
+			warn(cmd, p.What+". See: clade df")
+		}
+	}
 }
 
 // printCapacity prints the capacity line of the status.

@@ -231,6 +231,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 		return err
 	}
 	warnCrowded(cmd, layout, v)
+	t.warnIfFull(cmd)
 	unprotected := layout.M == 0
 	if unprotected {
 		warn(cmd, fmt.Sprintf("layout %s has no redundancy: if a disk fails, the volume loses data. To add parity "+

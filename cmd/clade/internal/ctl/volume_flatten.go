@@ -47,6 +47,7 @@ func volumeFlattenCommand(t *Target) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		t.warnIfFull(cmd)
 		return t.Print(cmd, v, func(w io.Writer) {
 			fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("volume %s is %s", named(v), originText(v.Origin)), "  ", cli.Columns))
 		})

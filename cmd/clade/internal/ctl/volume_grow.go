@@ -59,6 +59,7 @@ system. To cancel a growth in progress, give the volume's current size.`,
 					return err
 				}
 			}
+			t.warnIfFull(cmd)
 			return t.Print(cmd, v, func(w io.Writer) {
 				switch {
 				case bytes == former:

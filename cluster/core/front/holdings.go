@@ -1,0 +1,103 @@
+package front
+
+import (
+	"slices"
+
+	"clade/cluster/core/replication"
+	"clade/cluster/core/wire"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// holding is a wire.Holding with its snapshots, oldest first.
+type holding struct {
+	wire.Holding
+	snapshots []blockmap.Snapshot
+}
+
+// holdings lists everything for which a volume holds space beyond its live data, in the order of
+// release. Reclaiming chooses from this list, and status and df show it.
+func holdings(v *Volume, have *blockmap.Result, nowMs int64) (list []holding) {
+	m, parts := v.Map, v.Conf.Pool.Parts
+	var byKind [wire.HoldKinds + 1]holding
+	add := func(kind wire.HoldKind, blocks uint64) *holding {
+		h := &byKind[kind]
+		h.Kind, h.Bytes = kind, h.Bytes+blocks*raid.BlockBytes
+		return h
+	}
+	if needed := v.partsNeededAfter(0); needed < len(parts) {
+		add(wire.HoldUnused, parts[len(parts)-1]-parts[needed-1])
+	}
+	if have.Copying.Unfinished() && !have.Copying.Discarded {
+		add(wire.HoldCopy, have.Written)
+	}
+	if room := m.Blocks.Room(); m.Flatten.expendable() {
+		// The map does not count the copied blocks, so this is the most that they can be.
+		add(wire.HoldFlatten, min(m.Flatten.copied(), room.Pool-min(room.Free, room.Pool)))
+	}
+	expendable := expendableKinds(have, nowMs)
+	for i := range have.Snapshots {
+		s := &have.Snapshots[i]
+		h := add(holdKind(v, s, &have.Link, expendable[s.Gen]), s.BlocksAfter)
+		if h.Snapshots == 0 {
+			h.Oldest, h.OldestMs = s.Name, s.TimeMs
+		}
+		h.Snapshots, h.snapshots = h.Snapshots+1, append(h.snapshots, *s)
+	}
+	for _, h := range byKind {
+		if h.Kind != 0 {
+			list = append(list, h)
+		}
+	}
+	return list
+}
+
+// expendableKinds returns the kinds of the snapshots that their schedule or link would give up, by
+// generation.
+func expendableKinds(have *blockmap.Result, nowMs int64) map[uint32]wire.HoldKind {
+	kinds := map[uint32]wire.HoldKind{}
+	for _, s := range have.Keep.Expendable(nowMs, have.Snapshots, false) {
+		kinds[s.Gen] = wire.HoldNewest
+	}
+	for _, s := range have.Keep.Expendable(nowMs, have.Snapshots, true) {
+		kinds[s.Gen] = wire.HoldScheduled
+	}
+	for _, s := range replication.Expendable(have) {
+		kinds[s.Gen] = wire.HoldPoints
+	}
+	return kinds
+}
+
+// holdKind returns the strongest reason for which a snapshot is kept. expendable may be 0. A
+// temporary snapshot that nothing pins yet is about to be cloned, or to be deleted.
+func holdKind(v *Volume, s *blockmap.Snapshot, link *blockmap.Link, expendable wire.HoldKind) wire.HoldKind {
+	switch {
+	case len(v.Map.pins.clones.Of(s.ID)) > 0:
+		return wire.HoldCloned
+	case v.Conf.ExportOf(s.ID) != nil:
+		return wire.HoldExported
+	case expendable != 0:
+		return expendable
+	case s.Flags&blockmap.Received != 0 || link.Role == blockmap.Replica && link.Pins(s.ID):
+		return wire.HoldReceived
+	case s.Flags&blockmap.Scheduled != 0:
+		return wire.HoldProtected
+	case s.Flags&blockmap.Temporary != 0:
+		return wire.HoldCloned
+	}
+	return wire.HoldManual
+}
+
+// firstOf returns the first holding of one of the given kinds, or nil.
+func firstOf(list []holding, kinds ...wire.HoldKind) *holding {
+	if i := slices.IndexFunc(list, func(h holding) bool { return slices.Contains(kinds, h.Kind) }); i >= 0 {
+		return &list[i]
+	}
+	return nil
+}
+
+// ownRelief returns the first holding that a volume releases for its own writes, or nil. Recovery
+// points are a later step: see ReleasePoints.
+func ownRelief(list []holding) *holding {
+	return firstOf(list, wire.HoldFlatten, wire.HoldScheduled, wire.HoldNewest)
+}

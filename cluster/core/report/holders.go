@@ -1,0 +1,161 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+)
+
+// Holder is something other than live data that holds space.
+type Holder struct {
+	Kind      string `json:"kind"`             // see holderKinds
+	Volume    string `json:"volume,omitempty"` // its address; empty: orphaned data
+	Name      string `json:"name,omitempty"`   // of the volume
+	Bytes     uint64 `json:"bytes"`            // an estimate: see wire.Holding
+	Snapshots int    `json:"snapshots,omitempty"`
+	Oldest    string `json:"oldest,omitempty"` // name of the oldest of these snapshots
+	What      string `json:"what"`
+	// Released says for whom the cluster releases the space when the disks are full.
+	Released string `json:"released"`
+	Do       string `json:"do,omitempty"` // how an operator releases it
+
+	order wire.Holding
+}
+
+// The values of Holder.Released.
+const (
+	ReleasedForAll = "automatically"
+	ReleasedForOwn = "for its own volume"
+	ReleasedNever  = "never"
+)
+
+// holderKinds describes each kind of holding. command is followed by the volume's address.
+var holderKinds = [wire.HoldKinds + 1]struct{ kind, noun, command string }{
+	wire.HoldUnused:    {"unused", "unused allocation", ""},
+	wire.HoldCopy:      {"copy", "unfinished copy", "clade snapshot receive --abort"},
+	wire.HoldFlatten:   {"flatten", "unfinished flatten", "clade volume flatten --cancel"},
+	wire.HoldScheduled: {"scheduled", "scheduled snapshot", "clade snapshot list"},
+	wire.HoldNewest:    {"newest_scheduled", "newest scheduled snapshot", "clade snapshot list"},
+	wire.HoldPoints:    {"recovery_points", "recovery point", "clade snapshot list"},
+	wire.HoldProtected: {"protected_scheduled", "protected scheduled snapshot", "clade snapshot list"},
+	wire.HoldReceived:  {"received_points", "received recovery point", "clade snapshot list"},
+	wire.HoldCloned:    {"cloned", "cloned snapshot", "clade snapshot list"},
+	wire.HoldExported:  {"exported", "exported snapshot", "clade snapshot list"},
+	wire.HoldManual:    {"manual", "snapshot", "clade snapshot list"},
+}
+
+// holders lists what holds space in the whole cluster, in the order of release.
+func (w *View) holders(out *Status) []Holder {
+	list := []Holder{}
+	var migrations []Holder
+	for i, v := range w.State.Volumes {
+		x := &out.Volumes[i]
+		if r := w.said(i); r != nil && r.Pool != nil {
+			for _, h := range r.Pool.Holds {
+				if h.Kind != 0 && h.Kind <= wire.HoldKinds { // a later release may know more
+					list = append(list, holderOf(x, h))
+				}
+			}
+		}
+		mib := uint64(0)
+		for _, d := range v.Destinations() {
+			mib += uint64(d.MiB(v.Data))
+		}
+		if mib > 0 {
+			migrations = append(migrations, Holder{Kind: "migration", Volume: x.Address, Name: x.Name,
+				Bytes: mib << 20, What: "migration in progress", Released: ReleasedNever, Do: "clade migration pause"})
+		}
+	}
+	slices.SortStableFunc(list, func(a, b Holder) int {
+		return cmp.Or(cmp.Compare(a.order.Kind, b.order.Kind), cmp.Compare(a.order.OldestMs, b.order.OldestMs))
+	})
+	list = append(list, migrations...)
+	for i := range out.Disks {
+		if d := &out.Disks[i]; d.KeepsMiB > 0 {
+			list = append(list, Holder{Kind: "orphaned", Bytes: d.KeepsMiB << 20, Released: ReleasedNever,
+				What: fmt.Sprintf("orphaned data on disk %d", d.ID), Do: fmt.Sprintf("clade disk forget %d", d.ID)})
+		}
+	}
+	return list
+}
+
+func holderOf(v *VolumeStatus, h wire.Holding) Holder {
+	text := holderKinds[h.Kind]
+	x := Holder{Kind: text.kind, Volume: v.Address, Name: v.Name, Bytes: h.Bytes, Snapshots: h.Snapshots,
+		Oldest: h.Oldest, What: text.noun, Released: ReleasedNever, order: h}
+	switch {
+	case h.Snapshots == 1:
+		x.What = fmt.Sprintf("%s %q", text.noun, h.Oldest)
+	case h.Snapshots > 1:
+		x.What = fmt.Sprintf("%d %ss, from %q", h.Snapshots, text.noun, h.Oldest)
+	}
+	switch {
+	case h.Kind.Step() != 0:
+		x.Released = ReleasedForAll
+	case h.Kind == wire.HoldNewest:
+		x.Released = ReleasedForOwn
+	}
+	switch {
+	case h.Kind == wire.HoldCloned && len(v.Clones) > 0:
+		x.Do = "flatten (clade volume flatten) or delete " + membership.ShortList(v.Clones)
+	case h.Snapshots == 1 && (h.Kind == wire.HoldScheduled || h.Kind == wire.HoldNewest || h.Kind == wire.HoldManual):
+		x.Do = refusal.Command("snapshot", "delete", v.Address+"@"+h.Oldest)
+	case text.command != "":
+		x.Do = text.command + " " + v.Address
+	}
+	return x
+}
+
+// holderAdvice names the largest holders that an operator can release, or returns "".
+func (c *Capacity) holderAdvice() string {
+	const most = 3
+	largest := slices.DeleteFunc(slices.Clone(c.Holders), func(h Holder) bool { return h.Do == "" || h.Bytes == 0 })
+	slices.SortStableFunc(largest, func(a, b Holder) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	var texts []string
+	for _, h := range largest[:min(len(largest), most)] {
+		if h.Volume != "" {
+			h.What += fmt.Sprintf(" of %s (%s)", h.Volume, h.Name)
+		}
+		texts = append(texts, fmt.Sprintf("%s, about %s: %s", h.What, humanize.IBytes(h.Bytes), h.Do))
+	}
+	if len(texts) == 0 {
+		return ""
+	}
+	return ". Space is held by " + strings.Join(texts, "; by ") + ". For the whole list: clade df"
+}
+
+// CapacityKey is the key of the problem or notice that the cluster's disks are nearly full.
+const CapacityKey = "capacity"
+
+// capacityProblem warns when the disks are more than 90 % allocated, as the alert rule CladeNoRoom
+// does. The thresholds of single volumes miss that, because a thin volume with little data has used
+// little of its space. It is only a notice unless the volumes are much larger than the space that
+// exists.
+func capacityProblem(s *Status, advice string) {
+	var usedMiB, allMiB uint64
+	for i := range s.Disks {
+		usedMiB, allMiB = usedMiB+s.Disks[i].UsedMiB, allMiB+s.Disks[i].CapacityMiB
+	}
+	if 100*usedMiB <= roomUrgentPercent*allMiB || allMiB == 0 {
+		return
+	}
+	c, do := s.Capacity, "add disks (clade disk add), or delete volumes or snapshots"+advice
+	what := fmt.Sprintf("the cluster is nearly full: %d %% of its capacity is allocated, and %s is free",
+		100*usedMiB/allMiB, humanize.IBytes(c.FreeBytes))
+	if c.Overcommit <= overcommitMax {
+		s.notice(CapacityKey, do, "%s", what).alerts = true
+		return
+	}
+	s.add(CapacityKey, do, "%s; it is overcommitted %.2fx, so writes to thin volumes will run out of space",
+		what, c.Overcommit)
+}
+
+// overcommitMax is the overcommitment up to which a nearly full cluster is still healthy.
+const overcommitMax = 1.1
