@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/token"
 	"clade/cluster/client"
 	"clade/cluster/core/wire"
@@ -36,7 +37,7 @@ func (n *node) propose(b membership.Body) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	if code, text := ask(n.t, n.overSocket(), "POST", "http://node"+PathRequest, string(q)); code != http.StatusOK {
+	if code, text := ask(n.t, n.overSocket(), "POST", "http://node"+lowlevel.PathRequest, string(q)); code != http.StatusOK {
 		n.t.Fatalf("%s: %d %s", b.CommandType(), code, text)
 	}
 }
@@ -87,8 +88,8 @@ func TestEachAddressGivesWhatItsCallersMayHave(t *testing.T) {
 		for _, x := range []struct {
 			method, path, body string
 			want               int
-		}{{"GET", pathHealth, "", c.health}, {"GET", pathMetrics, "", c.metrics}, {"GET", PathStatus, "", c.status}, {"GET", PathTokens, "", c.tokens},
-			{"POST", PathRequest, scrub, c.act}, {"POST", PathFault, `{"path":"x"}`, c.faults}} {
+		}{{"GET", pathHealth, "", c.health}, {"GET", pathMetrics, "", c.metrics}, {"GET", lowlevel.PathStatus, "", c.status}, {"GET", lowlevel.PathTokens, "", c.tokens},
+			{"POST", lowlevel.PathRequest, scrub, c.act}, {"POST", lowlevel.PathFault, `{"path":"x"}`, c.faults}} {
 			code, text := ask(t, insecure, x.method, c.base+x.path, x.body, headers...)
 			for began := time.Now(); code == http.StatusServiceUnavailable && time.Since(began) < patience; { // its lease is over when the machine has stood still
 				code, text = ask(t, insecure, x.method, c.base+x.path, x.body, headers...)
@@ -110,7 +111,7 @@ func TestEachAddressGivesWhatItsCallersMayHave(t *testing.T) {
 	for _, c := range []membership.Body{&membership.TokenCreate{}, &membership.TokenRevoke{Name: "ops"}, invite} {
 		body, _ := json.Marshal(c)
 		q, _ := json.Marshal(wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: body})
-		if code, text := ask(t, http.DefaultClient, "POST", "http://"+open+PathRequest, string(q)); code != http.StatusForbidden {
+		if code, text := ask(t, http.DefaultClient, "POST", "http://"+open+lowlevel.PathRequest, string(q)); code != http.StatusForbidden {
 			t.Errorf("admin.tcp takes %s: %d %s", c.CommandType(), code, text)
 		}
 	}
@@ -123,7 +124,7 @@ func TestATokenIsToldToNodesOnly(t *testing.T) {
 	n.ready()
 	secret := n.token("ops", membership.RoleAdmin, time.Time{})
 	status := func(address, secret string) error {
-		return newClient(t, secret, address).Do(t.Context(), "GET", PathStatus, nil, nil)
+		return newClient(t, secret, address).Do(t.Context(), "GET", lowlevel.PathStatus, nil, nil)
 	}
 	if err := status("https://"+at, secret); err != nil {
 		t.Errorf("the node: %v", err)
@@ -236,7 +237,8 @@ func TestWhoDidWhatIsLogged(t *testing.T) {
 	body, _ := json.Marshal(membership.Create{Name: "a\nb\x1b[31m", Slot: 1})
 	q, _ := json.Marshal(wire.AdminRequest{Kind: "propose", Type: "create", Body: body})
 	insecure := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
-	code, text := ask(t, insecure, "POST", "https://"+at+PathRequest, string(q), "Authorization", "Bearer "+token)
+	code, text := ask(t, insecure, "POST", "https://"+at+lowlevel.PathRequest, string(q),
+		"Authorization", "Bearer "+token)
 	if code != http.StatusConflict {
 		t.Errorf("a volume with such a name: %d %s", code, text)
 	}

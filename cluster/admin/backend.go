@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
@@ -95,6 +96,6 @@ func (b backend) FormatDisk(ctx context.Context, r service.DiskRequest) (service
 }
 
 func (b backend) Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) error {
-	_, err := b.s.transfers.copySnapshot(ctx, CloneRequest{Vol: to, FromVol: from, Name: snapshot})
+	_, err := b.s.transfers.copySnapshot(ctx, lowlevel.CopyRequest{Vol: to, FromVol: from, Name: snapshot})
 	return err
 }

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/client"
 )
@@ -40,13 +41,34 @@ func (n *node) proxy(filter func(w http.ResponseWriter, req *http.Request, node 
 
 // onlyOlderRoutes hides the resource API, as a node of the previous release does.
 func onlyOlderRoutes(w http.ResponseWriter, req *http.Request, node http.Handler) {
-	older := []string{"GET " + PathStatus, "GET " + PathSnapshots, "GET " + PathTokens, "POST " + PathRequest,
-		"POST " + PathPlan, "POST " + PathDisk, "POST " + PathClone}
+	older := []string{"GET /v1/status", "GET /v1/snapshots", "GET /v1/tokens", "POST /v1/request", "POST /v1/plan",
+		"POST /v1/disk", "POST /v1/snapshots/clone"}
 	if slices.Contains(older, req.Method+" "+req.URL.Path) {
 		node.ServeHTTP(w, req)
 	} else {
 		http.NotFound(w, req)
 	}
+}
+
+// losesResponses returns the address of a node that executes changes, then calls meanwhile, and
+// then drops the connection.
+func (n *node) losesResponses(meanwhile func()) string {
+	return n.proxy(func(w http.ResponseWriter, req *http.Request, node http.Handler) {
+		if req.Method == http.MethodGet {
+			node.ServeHTTP(w, req)
+			return
+		}
+		node.ServeHTTP(httptest.NewRecorder(), req)
+		meanwhile()
+		panic(http.ErrAbortHandler)
+	})
+}
+
+// withoutSeen rejects what the first release of the resource API lacked for an attach or detach.
+func withoutSeen(w http.ResponseWriter, req *http.Request, node http.Handler) {
+	req.URL.RawQuery = strings.Replace(req.URL.RawQuery, "seen=", "unheard_of=", 1)
+	req.URL.Path = strings.Replace(req.URL.Path, "/v1/sync", "/v1/unheard-of", 1)
+	node.ServeHTTP(w, req)
 }
 
 // must returns a call's result. It panics on an error, which fails the test with a stack trace.
@@ -59,15 +81,15 @@ func must[T any](value T, err error) T {
 
 func TestClientWithNewAndOlderNodes(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"new", "older"} {
+	for _, release := range []string{"new", "previous", "older"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			n := newNode(t, nil)
 			n.ready()
-			c := newClient(t, "", "unix:"+n.socket)
-			if release == "older" {
-				c = newClient(t, "", n.proxy(onlyOlderRoutes))
-			}
+			address := map[string]string{
+				"new": "unix:" + n.socket, "previous": n.proxy(withoutSeen), "older": n.proxy(onlyOlderRoutes),
+			}[release]
+			c := newClient(t, "", address, address) // with several addresses it resolves names first
 			exerciseClient(t, c, n.dir)
 		})
 	}
@@ -121,7 +143,7 @@ func exerciseClient(t *testing.T, c *client.Client, dir string) {
 	must(c.Drain(ctx, "n1", dryRun))
 	equal(must(c.Node(ctx, "n1")).Draining, false)
 	equal(errors.Join(c.Undrain(ctx, "n1"), c.CancelRetirement(ctx, "n1"), c.CancelEvacuation(ctx, "1")), nil)
-	replacement := api.ReplacementSpec{DiskSpec: api.DiskSpec{Path: dir + "/d2.img", SizeBytes: 2 << 30}}
+	replacement := api.ReplacementSpec{DiskSpec: api.DiskSpec{Path: dir + "/d2.img", SizeBytes: 2 << 30, Node: "n1"}}
 	equal(must(c.ReplaceDisk(ctx, "1", replacement, dryRun)).DryRun, true)
 	_, err = c.DeleteDisk(ctx, "1", dryRun)
 	equal(api.HasCode(err, api.CodeInUse), true)
@@ -133,7 +155,7 @@ func exerciseClient(t *testing.T, c *client.Client, dir string) {
 	equal(api.HasCode(err, api.CodeNotFound), true)
 	equal(len(must(c.Volumes(ctx))), 1)
 
-	err = c.Do(ctx, "POST", PathRequest, map[string]any{"kind": "propose", "type": "of_a_later_release"}, nil)
+	err = c.Do(ctx, "POST", lowlevel.PathRequest, map[string]any{"kind": "propose", "type": "of_a_later_release"}, nil)
 	equal(api.HasCode(err, api.CodeNeedsUpgrade), true)
 }
 
@@ -145,10 +167,7 @@ func TestClientFailsOver(t *testing.T) {
 	noQuorum := n.proxy(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 		answer(w, http.StatusServiceUnavailable, api.Error{Message: "no quorum", Code: api.CodeNoAnswer})
 	})
-	losesResponses := n.proxy(func(_ http.ResponseWriter, req *http.Request, node http.Handler) {
-		node.ServeHTTP(httptest.NewRecorder(), req)
-		panic(http.ErrAbortHandler)
-	})
+	losesResponses := n.losesResponses(func() {})
 	fresh := func() *client.Client { return newClient(t, "", down, noQuorum, losesResponses, good) }
 
 	c := fresh()
@@ -170,12 +189,74 @@ func TestClientFailsOver(t *testing.T) {
 		t.Errorf("a device without its node: %v", err)
 	}
 	scrub := map[string]any{"kind": "scrub", "vol": 1}
-	if err := newClient(t, "", losesResponses, good).Do(ctx, "POST", PathRequest, scrub, nil); !client.Temporary(err) {
+	err = newClient(t, "", losesResponses, good).Do(ctx, "POST", lowlevel.PathRequest, scrub, nil)
+	if !client.Temporary(err) {
 		t.Errorf("a raw change was repeated: %v", err)
 	}
 	if _, err := newClient(t, "", down, noQuorum).Volumes(ctx); !client.Temporary(err) {
 		t.Errorf("no node can answer: %v", err)
 	}
+}
+
+// While the response to a change is lost, somebody gives the name to a new object.
+func TestClientRepeatsNoChangeOnAnotherObject(t *testing.T) {
+	t.Parallel()
+	n := newStorageNode(t, nil)
+	ctx, good := t.Context(), "unix:"+n.socket
+	c := newClient(t, "", good)
+	racing := func(meanwhile func()) *client.Client { return newClient(t, "", n.losesResponses(meanwhile), good) }
+	unknown := func(what string, err error) {
+		t.Helper()
+		if !client.Temporary(err) || !strings.Contains(err.Error(), "outcome unknown") {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	newVolume := func() { must(c.CreateVolume(ctx, api.VolumeSpec{Name: "db", SizeBytes: 1 << 20, Thin: true})) }
+	newVolume()
+	must(racing(newVolume).DeleteVolume(ctx, "e7.1", api.DeleteOptions{}))
+	must(c.Volume(ctx, "e7.1"))
+
+	_, err := racing(func() {
+		must(c.DeleteVolume(ctx, "db", api.DeleteOptions{}))
+		newVolume()
+	}).UpdateVolume(ctx, "db", api.VolumeUpdate{Name: "db", Labels: map[string]string{"old": "yes"}})
+	unknown("the repetition of an update is rejected", err)
+	n.expect("GET /v1/volumes/db", "", 200, `"id":3,`)
+	if labels := must(c.Volume(ctx, "db")).Labels; len(labels) > 0 {
+		t.Errorf("the new volume has the labels %v", labels)
+	}
+
+	newSnapshot := func() { must(c.CreateSnapshot(ctx, "db", api.SnapshotSpec{Name: "s"})) }
+	newSnapshot()
+	must(racing(newSnapshot).DeleteSnapshot(ctx, "db", "s", api.ActionOptions{}))
+	must(c.Snapshot(ctx, "db", "s"))
+
+	newHost := func() { must(c.CreateHost(ctx, api.HostSpec{Name: "web", MACs: []string{"02:00:00:00:00:11"}})) }
+	newHost()
+	unknown("deleting a host", racing(newHost).DeleteHost(ctx, "web"))
+	must(c.Host(ctx, "web"))
+
+	newToken := func() { must(c.CreateToken(ctx, api.TokenSpec{Name: "ops", Role: "read"})) }
+	newToken()
+	unknown("revoking a token", racing(newToken).DeleteToken(ctx, "ops"))
+	if err := racing(func() {}).DeleteToken(ctx, "ops"); err != nil {
+		t.Errorf("the token is gone, so the outcome is known: %v", err)
+	}
+
+	var sent []string
+	watched := n.proxy(func(w http.ResponseWriter, req *http.Request, node http.Handler) {
+		if req.Method != http.MethodGet {
+			sent = append(sent, req.URL.RequestURI())
+		}
+		node.ServeHTTP(w, req)
+	})
+	c = newClient(t, "", watched, good)
+	err = errors.Join(c.Undrain(ctx, "n1"), c.CancelEvacuation(ctx, "1"))
+	want := []string{"/v1/nodes/n1/drain?id=1", "/v1/disks/" + must(c.Disk(ctx, "1")).UUID + "/evacuation"}
+	if err != nil || !slices.Equal(sent, want) {
+		t.Errorf("sent %q: %v", sent, err)
+	}
+	n.expect("DELETE /v1/nodes/n1/drain?id=2", "", 404, "has id 1")
 }
 
 // A paused node finds a request in its socket after the caller has given up and detached the host.
@@ -202,7 +283,7 @@ func TestAbandonedAttachHasNoEffect(t *testing.T) {
 			node.ServeHTTP(w, req)
 			return
 		}
-		held <- string(must(io.ReadAll(req.Body)))
+		held <- req.URL.RequestURI()
 		giveUp()
 		<-req.Context().Done()
 	})
@@ -210,7 +291,7 @@ func TestAbandonedAttachHasNoEffect(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.expect("DELETE /v1/volumes/db/attachments/web", "", 204)
-	if text := n.expect("POST "+PathRequest, <-held, 409); !strings.Contains(text, `"code":"changed"`) {
+	if text := n.expect("PUT "+<-held, "", 409); !strings.Contains(text, `"code":"changed"`) {
 		t.Errorf("the late attach: %s", text)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cluster/snapcopy"
@@ -29,7 +30,7 @@ func (s *Server) detach(request context.Context, job func(context.Context)) {
 
 // copySnapshot copies a snapshot into a volume, or joins the same copy if this node is running it.
 // The copy continues when ctx ends.
-func (t *transferRoutes) copySnapshot(ctx context.Context, q CloneRequest) (snapcopy.Received, error) {
+func (t *transferRoutes) copySnapshot(ctx context.Context, q lowlevel.CopyRequest) (snapcopy.Received, error) {
 	var got any
 	done := make(chan error, 1)
 	t.detach(ctx, func(ctx context.Context) {
@@ -122,7 +123,8 @@ func (w copyWatcher) resume(ctx context.Context, vol, from raid.VolumeID, snapsh
 		return
 	}
 	if i := slices.IndexFunc(source.Snapshots, func(x wire.Snapshot) bool { return x.ID == snapshot }); i >= 0 {
-		_, _ = w.transfers.copySnapshot(ctx, CloneRequest{Vol: vol, FromVol: from, Name: source.Snapshots[i].Name})
+		q := lowlevel.CopyRequest{Vol: vol, FromVol: from, Name: source.Snapshots[i].Name}
+		_, _ = w.transfers.copySnapshot(ctx, q)
 		return
 	}
 	abort := &wire.SnapshotRequest{Op: wire.SnapshotAbort, ID: snapshot}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap/transfer"
@@ -24,7 +25,7 @@ func newCopySource(t *testing.T) (*node, string) {
 	if w.Data(0, bytes.Repeat([]byte("data"), 1<<20)) != nil || w.Close() != nil {
 		t.Fatal("no stream was written")
 	}
-	n.expect("POST "+PathReceive+"?volume=1", stream.String(), 200)
+	n.expect("POST "+lowlevel.PathReceive+"?volume=1", stream.String(), 200)
 	return n, stream.String()
 }
 
@@ -40,7 +41,7 @@ func (n *node) createForCopy(slot uint8, from raid.VolumeID) {
 func (n *node) hasCopy(slot int) {
 	n.eventually(fmt.Sprint("/v1/snapshots?volume=", slot), `"cloned_from":"01`)
 	n.expect(fmt.Sprintf("POST /v1/volumes/copy%d/snapshots", slot), `{"name":"b"}`, 201)
-	stream := n.expect(fmt.Sprintf("GET %s?volume=%d&name=b", PathSend, slot), "", 200)
+	stream := n.expect(fmt.Sprintf("GET %s?volume=%d&name=b", lowlevel.PathSend, slot), "", 200)
 	if got := strings.Count(stream, "data"); got != 1<<20 {
 		n.t.Errorf("the copy has %d of %d words", got, 1<<20)
 	}
@@ -53,7 +54,7 @@ func TestACopyOutlivesItsCaller(t *testing.T) {
 	const body = `{"vol":2,"from_vol":1,"name":"a"}`
 	conn := must(net.Dial("unix", n.socket))
 	must(fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: node\r\nContent-Length: %d\r\n\r\n%s",
-		PathClone, len(body), body))
+		lowlevel.PathCopy, len(body), body))
 	if err := conn.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +68,7 @@ func TestTheOwnerResumesAnInterruptedCopy(t *testing.T) {
 	const streamed, deleted = 0, 99
 	for i, from := range []raid.VolumeID{streamed, deleted, 1} {
 		n.createForCopy(uint8(2+i), from)
-		path := fmt.Sprint("http://node", PathReceive, "?volume=", 2+i)
+		path := fmt.Sprint("http://node", lowlevel.PathReceive, "?volume=", 2+i)
 		if _, text := ask(t, n.overSocket(), "POST", path, stream[:len(stream)/2]); !strings.Contains(text, "stopped") {
 			t.Fatal(text)
 		}

@@ -1,8 +1,8 @@
 // Package admin serves a node's admin API: HTTP with JSON, for the CLI, the web UI, other programs
 // and Prometheus. docs/admin-api.md describes the routes.
 //
-// resources.go defines the resource API, whose logic is in package resource, and router.go derives
-// the OpenAPI description from those definitions. routes.go has the older, low-level routes. The
+// Package rest defines the routes of the resource API, and package service has their logic.
+// routes.go has the older, low-level routes, whose paths are in package lowlevel. This
 // package decides only who may make a request, and records changes in the audit log. It knows the
 // node through the exported methods of daemon.Runtime alone.
 //

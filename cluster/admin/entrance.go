@@ -1,16 +1,15 @@
 package admin
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"net/http"
 	"os"
 	"time"
 
+	"clade/cluster/admin/rest"
 	"clade/cluster/refusal"
 )
 
@@ -19,7 +18,6 @@ const (
 	openMax = 256
 	// answerMax is how long a client may take to read an answer.
 	answerMax = 30 * time.Second
-	bodyMax   = 1 << 20
 )
 
 // requestMax is how long a client may take to send a request's header, and again for its body. Tests shorten it.
@@ -85,27 +83,12 @@ func timed(next http.Handler) http.Handler {
 // whole passes a request on when its whole body has arrived. The body is held in memory, so the client's role is checked first.
 func whole(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
-		if _, err := bufferBody(w, req); err != nil {
+		if _, err := rest.BufferBody(w, req); err != nil {
 			refuse(w, http.StatusBadRequest, err)
 			return
 		}
 		next(w, req)
 	}
-}
-
-// bufferBody reads a request's body, and leaves a copy in the request.
-func bufferBody(w http.ResponseWriter, req *http.Request) ([]byte, error) {
-	if req.ContentLength == 0 {
-		return nil, nil
-	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, req.Body, bodyMax))
-	if err != nil {
-		w.Header().Set("Connection", "close")
-		return nil, fmt.Errorf("request: its body did not arrive: %w", err)
-	}
-	req.Body = io.NopCloser(bytes.NewReader(body))
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // as in timed
-	return body, nil
 }
 
 // timedAnswer limits the time in which a client has to read an answer, counted from its first byte.

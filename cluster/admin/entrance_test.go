@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 )
@@ -82,10 +83,10 @@ func TestUnfinishedRequestsShutNobodyOut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if code, text := ask(t, n.overSocket(), "GET", "http://node"+PathStatus, ""); code != http.StatusOK {
+	if code, text := ask(t, n.overSocket(), "GET", "http://node"+lowlevel.PathStatus, ""); code != http.StatusOK {
 		t.Errorf("the unix socket answers %d: %s", code, text)
 	}
-	if code, text := ask(t, http.DefaultClient, "GET", "http://"+at+PathStatus, ""); code != http.StatusOK {
+	if code, text := ask(t, http.DefaultClient, "GET", "http://"+at+lowlevel.PathStatus, ""); code != http.StatusOK {
 		t.Errorf("admin.tcp answers %d: %s", code, text)
 	}
 	for i, c := range conns {

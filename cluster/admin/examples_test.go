@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/daemon/disks"
 	"clade/membership"
 	"clade/raid"
@@ -32,8 +33,9 @@ func TestExamplesOfTheAdminAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := string(raw)
-	for _, path := range []string{PathStatus, PathRequest, PathDisk, PathFault, PathLoad, PathTokens,
-		PathDiskUse, PathPlan, pathMetrics, pathHealth, "/v1/proof"} {
+	for _, path := range []string{lowlevel.PathStatus, lowlevel.PathRequest, lowlevel.PathDisk, lowlevel.PathFault,
+		lowlevel.PathLoad, lowlevel.PathTokens,
+		lowlevel.PathDiskUse, lowlevel.PathPlan, pathMetrics, pathHealth, "/v1/proof"} {
 		if !strings.Contains(page, path) {
 			t.Errorf("the page does not have %s", path)
 		}
@@ -54,7 +56,7 @@ func TestExamplesOfTheAdminAPI(t *testing.T) {
 	for _, c := range calls {
 		name, path, body, shown := strings.Trim(c[2], "'"), strings.Trim(c[2], "'"), c[3], c[4]
 		if c[1] == "propose" {
-			path, body = PathRequest, `{"kind":"propose","type":"`+name+`","body":`+body+`}`
+			path, body = lowlevel.PathRequest, `{"kind":"propose","type":"`+name+`","body":`+body+`}`
 		}
 		method := http.MethodGet
 		if body != "" {
@@ -84,7 +86,7 @@ func (n *node) addDisk(path string) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	if code, text := ask(n.t, n.overSocket(), http.MethodPost, "http://node"+PathDisk, string(body)); code != http.StatusOK {
+	if code, text := ask(n.t, n.overSocket(), http.MethodPost, "http://node"+lowlevel.PathDisk, string(body)); code != http.StatusOK {
 		n.t.Fatalf("%s: %d %s", path, code, text)
 	}
 }
@@ -110,7 +112,7 @@ func TestBodyInBase64(t *testing.T) {
 		`{"nodes":1}`:        http.StatusConflict,
 		`null`:               http.StatusConflict,
 	} {
-		code, text := ask(t, n.overSocket(), http.MethodPost, "http://node"+PathRequest, `{"kind":"propose","type":"set_draining","body":`+body+`}`)
+		code, text := ask(t, n.overSocket(), http.MethodPost, "http://node"+lowlevel.PathRequest, `{"kind":"propose","type":"set_draining","body":`+body+`}`)
 		if code != want {
 			t.Errorf("%s: %d %s", body, code, text)
 		}

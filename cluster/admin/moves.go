@@ -7,10 +7,6 @@ import (
 	"clade/cluster/daemon"
 )
 
-// PathPlan is the route of dry runs: it takes a request about moves as PathRequest does, changes nothing, and answers with the moves that there would
-// be.
-const PathPlan = "/v1/plan"
-
 func (s *Server) plan(w http.ResponseWriter, req *http.Request) {
 	var body requestBody
 	if !read(w, req, &body) {

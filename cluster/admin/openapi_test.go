@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"net/http/httptest"
 	"os"
 	"path"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/admin/rest"
 	"clade/cluster/admin/service"
 )
 
@@ -42,7 +44,7 @@ type payload struct {
 }
 
 func (p payload) typeName() string {
-	switch schema := p.Content[mediaJSON].Schema; {
+	switch schema := p.Content["application/json"].Schema; {
 	case schema.Ref != "":
 		return path.Base(schema.Ref)
 	case schema.Items.Ref != "":
@@ -51,18 +53,25 @@ func (p payload) typeName() string {
 	return ""
 }
 
+func allRoutes() []rest.Route {
+	s := service.New(nil, nil)
+	s.EnableReplication(nil, nil)
+	return rest.Routes(s)
+}
+
 func TestTheManualListsTheRoutesOfTheOpenAPIDescription(t *testing.T) {
-	r := newResourceRouter(service.New(nil, nil))
+	routes, served := allRoutes(), httptest.NewRecorder()
+	routes[0].Handler.ServeHTTP(served, httptest.NewRequest("GET", rest.PathOpenAPI, nil))
 	var d description
-	if err := json.Unmarshal(must(json.Marshal(must(r.describe()))), &d); err != nil || d.OpenAPI != "3.0.3" {
+	if err := json.Unmarshal(served.Body.Bytes(), &d); err != nil || d.OpenAPI != "3.0.3" {
 		t.Fatalf("version %q: %v", d.OpenAPI, err)
 	}
 	table := "| Request | Purpose | Options | Body | Response |\n|---|---|---|---|---|\n"
-	for _, route := range r.routes {
-		method, path, _ := strings.Cut(route.pattern, " ")
+	for _, route := range routes {
+		method, path, _ := strings.Cut(route.Pattern, " ")
 		op := d.Paths[path][strings.ToLower(method)]
 		if op.Responses["default"].typeName() != "Error" {
-			t.Errorf("%s does not describe its errors", route.pattern)
+			t.Errorf("%s does not describe its errors", route.Pattern)
 		}
 		delete(op.Responses, "default")
 		var options []string
@@ -73,7 +82,7 @@ func TestTheManualListsTheRoutesOfTheOpenAPIDescription(t *testing.T) {
 		}
 		statuses := slices.Sorted(maps.Keys(op.Responses))
 		response := strings.Join(statuses, ", ") + " " + op.Responses[statuses[0]].typeName()
-		table += fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", route.pattern, op.Summary,
+		table += fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", route.Pattern, op.Summary,
 			strings.Join(options, ", "), op.RequestBody.typeName(), strings.TrimSpace(response))
 	}
 	page := string(must(os.ReadFile(apiPage)))
@@ -92,7 +101,7 @@ func TestTheManualListsTheRoutesOfTheOpenAPIDescription(t *testing.T) {
 func TestTheManualsExampleOfTheResourceAPI(t *testing.T) {
 	t.Parallel()
 	n := newStorageNode(t, nil)
-	n.expect("GET "+pathOpenAPI, "", 200, `"operationId":"createVolume"`)
+	n.expect("GET "+rest.PathOpenAPI, "", 200, `"operationId":"createVolume"`)
 	page := string(must(os.ReadFile(apiPage)))
 	calls := regexp.MustCompile(`(?m)^    rest (\w+) '?([^ '\n]+)'?(?: '(.*)')?$`).FindAllStringSubmatch(page, -1)
 	if len(calls) < 10 {

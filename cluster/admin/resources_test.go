@@ -11,7 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"clade/cluster/admin/service"
+	"clade/cluster/admin/lowlevel"
+	"clade/cluster/admin/rest"
 	"clade/cluster/api"
 	"clade/cluster/local/config"
 	"clade/membership"
@@ -224,17 +225,35 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 		``, `null`, `[]`, `{`, `{"name":"a"}`, `{"size_bytes":4096}`, `{"name":"a","size_bytes":-1}`,
 		`{"name":"a","size_bytes":"1GiB"}`, `{"name":"a","size_bytes":18446744073709551615}`,
 		`{"name":"a","size_bytes":4096} {}`, `{"name":"a","size_bytes":4096}x`,
-		`{"name":"a","size_bytes":4096,"sparse":1}`,
+		`{"name":"a","size_bytes":4096,"sparse":1}`, `{"name":"a","size_bytes":4096,"Size_Bytes":8192}`,
 		`{"name":"e7.3","size_bytes":4096}`, `{"name":"3","size_bytes":4096}`, `{"name":"a b","size_bytes":4096}`,
 		`{"name":"a","size_bytes":4096,"slot":256}`, `{"name":"a","size_bytes":4096,"layout":"2"}`,
 		`{"name":"` + long + `","size_bytes":4096}`, `{"name":"a","size_bytes":4096,"` + long + `":1}`,
 	} {
 		n.expect("POST /v1/volumes", body, 400, `"code":"invalid"`)
 	}
-	n.expect("POST /v1/volumes", strings.Repeat(" ", bodyMax+1), 413, `"code":"too_large"`)
+	n.expect("POST /v1/volumes", strings.Repeat(" ", rest.BodyMax+1), 413, `"code":"too_large"`)
 	for _, query := range []string{"dry_run=", "dry_run", "dryrun=true", "dry_run=yes", "dry_run=true;force=true",
 		"dry_run=false&dry_run=true"} {
 		n.expect("DELETE /v1/volumes/db?"+query, "", 400)
+	}
+	for _, path := range []string{"db/snapshots/..", "db/.", "/db", "db/snapshots/x/../.."} {
+		n.expect("DELETE /v1/volumes/"+path, "", 400, `"code":"invalid"`)
+	}
+	status, text := ask(t, n.overSocket(), "DELETE", "http://node/v1/volumes/db", "", "If-Match", "7")
+	if status != 400 {
+		t.Errorf("a deletion with If-Match: %d %s", status, text)
+	}
+	n.expect("POST "+lowlevel.PathRequest+"?dry_run=true", `{"kind":"delete","vol":1}`, 400, "unknown query parameter")
+	n.expect("POST "+lowlevel.PathRequest, `{"kind":"scrub","vol":1,"Kind":"delete"}`, 400, "twice")
+	n.expect("GET "+lowlevel.PathSnapshots+"?volume=1&usage=yes", "", 400)
+	for _, target := range []string{"/v1/volumes?nmae=db", lowlevel.PathStatus + "?volume=1"} {
+		req := must(http.NewRequestWithContext(t.Context(), "GET", "http://node"+target, nil))
+		req.Header.Set("If-None-Match", "7")
+		resp := must(n.overSocket().Do(req))
+		if warnings := resp.Header.Values("Warning"); resp.Body.Close() != nil || len(warnings) != 2 {
+			t.Errorf("GET %s: %s with the warnings %q", target, resp.Status, warnings)
+		}
 	}
 	n.expect("DELETE /v1/volumes/db", `{"dry_run":true}`, 400)
 	n.expect("PATCH /v1/volumes/db?dry_run=true", `{"size_bytes":134217728}`, 400)
@@ -248,11 +267,11 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	n.expect("PUT /v1/volumes", "", 405)
 
 	const remove = `{"kind":"delete","vol":1}`
-	n.expect("POST "+PathRequest, remove+remove, 400, "after the JSON value")
-	n.expect("POST "+PathPlan, remove+"]", 400, "after the JSON value")
-	n.expect("POST "+PathRequest, `{"kind":"propose","type":"set_draining","body":"eyJub2RlIjoxfXt9"}`, 400,
+	n.expect("POST "+lowlevel.PathRequest, remove+remove, 400, "after the JSON value")
+	n.expect("POST "+lowlevel.PathPlan, remove+"]", 400, "after the JSON value")
+	n.expect("POST "+lowlevel.PathRequest, `{"kind":"propose","type":"set_draining","body":"eyJub2RlIjoxfXt9"}`, 400,
 		"after the JSON value") // {"node":1}{}
-	n.expect("POST "+PathRequest, `{"kind":"propose","type":"host_remove","body":{"name":"`+long+`"}}`, 409)
+	n.expect("POST "+lowlevel.PathRequest, `{"kind":"propose","type":"host_remove","body":{"name":"`+long+`"}}`, 409)
 	if text := n.expect("GET /v1/volumes", "", 200, `"size_bytes":67108864`); strings.Count(text, `"serial"`) != 1 {
 		t.Errorf("the volumes have changed: %s", text)
 	}
@@ -277,8 +296,8 @@ func TestEveryResourceRouteChecksRoleAndOrigin(t *testing.T) {
 	}
 	c := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	const allowed = 0
-	for _, r := range newResourceRouter(service.New(nil, nil)).routes {
-		method, path, _ := strings.Cut(r.pattern, " ")
+	for _, r := range allRoutes() {
+		method, path, _ := strings.Cut(r.Pattern, " ")
 		path = regexp.MustCompile(`\{\w+\}`).ReplaceAllString(path, "none")
 		reader := http.StatusForbidden
 		if method == http.MethodGet && !strings.Contains(path, "tokens") {

@@ -10,10 +10,13 @@ import (
 	"io"
 	"net/http"
 	"net/http/pprof"
+	"path"
 	"slices"
 	"strings"
 	"time"
 
+	"clade/cluster/admin/lowlevel"
+	"clade/cluster/admin/rest"
 	"clade/cluster/admin/token"
 	"clade/cluster/api"
 	"clade/cluster/core/wire"
@@ -27,16 +30,7 @@ const (
 	statusTimeout  = 3 * time.Second
 )
 
-// Routes that programs use by name.
 const (
-	PathStatus  = "/v1/status"
-	PathRequest = "/v1/request"
-	PathDisk    = "/v1/disk"
-	PathFault   = "/v1/fault"
-	PathLoad    = "/v1/load"
-	PathTokens  = "/v1/tokens"
-	PathDiskUse = "/v1/disk/use"
-
 	pathMetrics = "/metrics"
 	pathHealth  = "/healthz"
 )
@@ -44,33 +38,40 @@ const (
 // handler returns what an entrance serves.
 func (s *Server) handler(e *entrance) http.Handler {
 	mux := http.NewServeMux()
-	route := func(pattern string, role membership.Role, h http.HandlerFunc) {
-		if role == membership.RoleAdmin && !e.local { // no other role sends a body
+	route := func(pattern string, role membership.Role, h http.HandlerFunc, params ...string) {
+		if role == membership.RoleAdmin && pattern != "POST "+lowlevel.PathReceive { // no other role sends a body
 			h = whole(h)
 		}
-		mux.Handle(pattern, needs(role, h))
+		known := rest.Params{}
+		for _, name := range params {
+			known[name] = false
+		}
+		mux.Handle(pattern, needs(role, rest.Strict(known, h)))
 	}
 	mux.HandleFunc("GET "+pathHealth, s.health)
 	route("GET "+pathMetrics, membership.RoleMetrics, s.node.Metrics().ServeHTTP)
 	if e.setting != settingMetrics {
-		route("GET "+PathStatus, membership.RoleRead, s.status)
-		route("GET "+PathLoad, membership.RoleRead, s.load)
-		route("GET "+PathSnapshots, membership.RoleRead, s.snapshots)
-		route("POST "+PathRequest, membership.RoleAdmin, s.request)
-		route("POST "+PathPlan, membership.RoleAdmin, s.plan)
-		route("POST "+PathDisk, membership.RoleAdmin, s.disk)
-		route("POST "+PathDiskUse, membership.RoleAdmin, s.diskUse)
-		s.transfers.add(mux, route)
-		for _, r := range s.resources.routes {
-			mux.Handle(r.pattern, needs(r.role, r.handler))
+		route("GET "+lowlevel.PathStatus, membership.RoleRead, s.status)
+		route("GET "+lowlevel.PathLoad, membership.RoleRead, s.load, "since_ms", "volume")
+		route("GET "+lowlevel.PathSnapshots, membership.RoleRead, s.snapshots, "volume", "usage")
+		route("POST "+lowlevel.PathRequest, membership.RoleAdmin, s.request)
+		route("POST "+lowlevel.PathPlan, membership.RoleAdmin, s.plan)
+		route("POST "+lowlevel.PathDisk, membership.RoleAdmin, s.disk)
+		route("POST "+lowlevel.PathDiskUse, membership.RoleAdmin, s.diskUse)
+		route("GET "+lowlevel.PathSend, membership.RoleAdmin, s.transfers.send, "volume", "name", "from", "at")
+		route("POST "+lowlevel.PathReceive, membership.RoleAdmin, s.transfers.receive, "volume")
+		route("POST "+lowlevel.PathCopy, membership.RoleAdmin, s.transfers.clone)
+		for _, r := range s.resources {
+			mux.Handle(r.Pattern, needs(r.Role, r.Handler))
 		}
-		route("/debug/pprof/", membership.RoleAdmin, pprof.Index)
-		route("/debug/pprof/profile", membership.RoleAdmin, pprof.Profile)
-		route("/debug/pprof/symbol", membership.RoleAdmin, pprof.Symbol)
-		route("/debug/pprof/trace", membership.RoleAdmin, pprof.Trace)
+		for name, h := range map[string]http.HandlerFunc{
+			"": pprof.Index, "profile": pprof.Profile, "symbol": pprof.Symbol, "trace": pprof.Trace,
+		} {
+			mux.Handle("/debug/pprof/"+name, needs(membership.RoleAdmin, whole(h)))
+		}
 	}
 	if s.opt.Faults && e.local {
-		route("POST "+PathFault, membership.RoleAdmin, s.fault)
+		route("POST "+lowlevel.PathFault, membership.RoleAdmin, s.fault)
 	}
 	pages := e.setting == settingPage || e.setting == settingHTTPS
 	if pages {
@@ -88,7 +89,11 @@ func (s *Server) handler(e *entrance) http.Handler {
 		if refuseUnknown(mux, w, req) {
 			return
 		}
-		mux.ServeHTTP(w, req.WithContext(context.WithValue(req.Context(), callerKey{}, c)))
+		ctx := context.WithValue(req.Context(), callerKey{}, c)
+		if c.open {
+			ctx = rest.Anonymous(ctx)
+		}
+		mux.ServeHTTP(w, req.WithContext(ctx))
 	})
 	if e.local {
 		return known
@@ -112,6 +117,13 @@ func refuseUnknown(mux *http.ServeMux, w http.ResponseWriter, req *http.Request)
 		_, pattern := mux.Handler(&probe)
 		return pattern != "" && pattern != "/"
 	}
+	// The mux would redirect such a path, and so turn the deletion of the snapshot ".." into that
+	// of its volume.
+	if at := req.URL.EscapedPath(); at != "/" && path.Clean(at) != strings.TrimSuffix(at, "/") {
+		answer(w, http.StatusBadRequest, api.Error{Code: api.CodeInvalid, Refused: true,
+			Message: fmt.Sprintf(`request: the path %.200s has an empty name, "." or ".."`, at)})
+		return true
+	}
 	if !strings.HasPrefix(req.URL.Path, "/v1/") || serves(req.Method) {
 		return false
 	}
@@ -122,7 +134,7 @@ func refuseUnknown(mux *http.ServeMux, w http.ResponseWriter, req *http.Request)
 		status = http.StatusMethodNotAllowed
 		w.Header().Set("Allow", strings.Join(allowed, ", "))
 	}
-	message := fmt.Sprintf("there is no %.20s %.200s; see %s", req.Method, req.URL.EscapedPath(), pathOpenAPI)
+	message := fmt.Sprintf("there is no %.20s %.200s; see %s", req.Method, req.URL.EscapedPath(), rest.PathOpenAPI)
 	answer(w, status, api.Error{Message: message, Refused: true})
 	return true
 }
@@ -159,9 +171,10 @@ func conclude(w http.ResponseWriter, result any, err error, failed int) {
 
 // read parses a body. If it returns false it has sent an error.
 func read(w http.ResponseWriter, req *http.Request, v any) bool {
-	d := json.NewDecoder(http.MaxBytesReader(w, req.Body, bodyMax))
+	body, err := io.ReadAll(req.Body) // whole has buffered it
+	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
-	err := d.Decode(v)
+	err = cmp.Or(err, rest.CheckJSON(body), d.Decode(v))
 	if err == nil {
 		err = expectEnd(d)
 	}
@@ -230,7 +243,7 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 	}
 	q := body.request()
 	if q.Snapshot != nil && q.Snapshot.Transfer != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("request: snapshots are transferred by %s and %s", PathSend, PathReceive))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("request: snapshots are transferred by %s and %s", lowlevel.PathSend, lowlevel.PathReceive))
 		return
 	}
 	if q.Snapshot != nil && q.Snapshot.Replication != nil {

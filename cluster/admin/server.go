@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
+	"clade/cluster/admin/rest"
 	"clade/cluster/admin/service"
 	"clade/cluster/daemon"
 	"clade/cluster/local/config"
@@ -42,7 +43,7 @@ type Server struct {
 	known      knownTokens
 	transfers  transferRoutes
 	replicator *remote.Service
-	resources  *router
+	resources  []rest.Route
 	running    context.Context // ends when the server closes
 	stop       context.CancelFunc
 	wg         sync.WaitGroup
@@ -61,7 +62,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		s.replicator = newReplicator(s)
 		service := service.New(backend{s}, s.detach)
 		service.EnableReplication(s.replicator, s.audit)
-		s.resources = newResourceRouter(service)
+		s.resources = rest.Routes(service)
 		if err := s.open(); err != nil {
 			return nil, errors.Join(err, s.Close())
 		}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,25 +9,27 @@ import (
 	"strconv"
 	"strings"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/raid"
 )
 
-// PathSnapshots lists the snapshots of the volume whose id is the parameter "volume". With
-// "usage=true" it also counts what deleting each one would free.
-const PathSnapshots = "/v1/snapshots"
-
 // snapshots changes nothing, so it is not recorded.
 func (s *Server) snapshots(w http.ResponseWriter, req *http.Request) {
 	id, err := strconv.ParseUint(req.URL.Query().Get("volume"), 10, 64)
 	if err != nil {
-		refuse(w, http.StatusBadRequest, errors.New("name the volume by its id in the status, as in "+PathSnapshots+"?volume=1"))
+		refuse(w, http.StatusBadRequest, errors.New("name the volume by its id in the status, as in "+lowlevel.PathSnapshots+"?volume=1"))
+		return
+	}
+	usage, err := strconv.ParseBool(cmp.Or(req.URL.Query().Get("usage"), "false"))
+	if err != nil {
+		refuse(w, http.StatusBadRequest, errors.New("request: usage must be true or false"))
 		return
 	}
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
-	list := &wire.SnapshotRequest{Op: wire.SnapshotList, Usage: req.URL.Query().Get("usage") == "true"}
+	list := &wire.SnapshotRequest{Op: wire.SnapshotList, Usage: usage}
 	reply, err := s.node.Command(ctx, wire.AdminRequest{Kind: "snapshot", Vol: raid.VolumeID(id), Snapshot: list})
 	switch {
 	case err != nil:

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cluster/snapcopy"
@@ -18,38 +19,14 @@ import (
 	"clade/raid"
 )
 
-// Routes by which snapshots are sent, received, and copied into new volumes.
-const (
-	PathSend    = "/v1/snapshots/send"
-	PathReceive = "/v1/snapshots/receive"
-	PathClone   = "/v1/snapshots/clone"
-
-	// TrailerError follows a stream that has stopped early, and says why.
-	TrailerError = "Clade-Error"
-)
-
 // stallMax is how long the client of a transfer may neither send nor read.
 const stallMax = time.Hour
-
-// CloneRequest is the body of PathClone.
-type CloneRequest struct {
-	Vol     raid.VolumeID `json:"vol"` // thin, and never written
-	FromVol raid.VolumeID `json:"from_vol"`
-	Name    string        `json:"name"` // of the snapshot
-}
 
 // transferRoutes serves the transfers of a node.
 type transferRoutes struct {
 	*Server
 	run    *snapcopy.Runner
 	copies singleflight.Group
-}
-
-// add adds the routes. A stream is not held in memory, and has no limit but stallMax.
-func (t *transferRoutes) add(mux *http.ServeMux, route func(string, membership.Role, http.HandlerFunc)) {
-	route("GET "+PathSend, membership.RoleAdmin, t.send)
-	route("POST "+PathClone, membership.RoleAdmin, t.clone)
-	mux.Handle("POST "+PathReceive, needs(membership.RoleAdmin, http.HandlerFunc(t.receive)))
 }
 
 // number reads a number of the query. If it returns false it has sent an error.
@@ -127,10 +104,10 @@ func (t *transferRoutes) send(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set("Trailer", TrailerError)
+	w.Header().Set("Trailer", lowlevel.TrailerError)
 	w.WriteHeader(http.StatusOK)
 	if err := t.run.Send(ctx, s.Vol, h, &flowing{w: w, req: req}); err != nil {
-		w.Header().Set(TrailerError, oneLine(err.Error()))
+		w.Header().Set(lowlevel.TrailerError, oneLine(err.Error()))
 	}
 }
 
@@ -151,7 +128,7 @@ func (t *transferRoutes) receive(w http.ResponseWriter, req *http.Request) {
 }
 
 func (t *transferRoutes) clone(w http.ResponseWriter, req *http.Request) {
-	var q CloneRequest
+	var q lowlevel.CopyRequest
 	if !read(w, req, &q) {
 		return
 	}

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/admin/lowlevel"
+	"clade/cluster/admin/rest"
 	"clade/cluster/local/config"
 	"clade/membership"
 	"clade/raid"
@@ -26,21 +28,22 @@ func TestStreamsAreForAdminsAndOfAnyLength(t *testing.T) {
 	admin, reader := n.token("ops", membership.RoleAdmin, time.Time{}), n.token("wall", membership.RoleRead, time.Time{})
 	var stream strings.Builder
 	w, err := transfer.NewWriter(&stream, transfer.Header{ID: [16]byte{1}, Name: "a&b ü", Size: 100 << 40})
-	if err != nil || w.Data(99<<40, bytes.Repeat([]byte{1}, 2*bodyMax)) != nil || w.Close() != nil {
+	if err != nil || w.Data(99<<40, bytes.Repeat([]byte{1}, 2*rest.BodyMax)) != nil || w.Close() != nil {
 		t.Fatal("no stream was written: ", err)
 	}
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
-	send, receive := PathSend+"?volume=1&name=a%26b+%C3%BC", PathReceive+"?volume=1"
+	send, receive := lowlevel.PathSend+"?volume=1&name=a%26b+%C3%BC", lowlevel.PathReceive+"?volume=1"
 	const step = `{"kind":"snapshot","vol":1,"snapshot":{"op":"transfer","transfer":{"step":3}}}`
 	var last string
 	for _, c := range []struct {
 		token, method, path, body string
 		want                      int
 	}{
-		{reader, "POST", receive, "", 403}, {reader, "GET", send, "", 403}, {reader, "POST", PathClone, "{}", 403},
-		{admin, "POST", PathRequest, step, 400}, {admin, "GET", PathSend, "", 400}, {admin, "GET", send, "", 409},
+		{reader, "POST", receive, "", 403}, {reader, "GET", send, "", 403},
+		{reader, "POST", lowlevel.PathCopy, "{}", 403},
+		{admin, "POST", lowlevel.PathRequest, step, 400}, {admin, "GET", lowlevel.PathSend, "", 400}, {admin, "GET", send, "", 409},
 		{admin, "POST", receive, "no stream", 409}, {admin, "POST", receive, stream.String(), 200},
-		{admin, "POST", PathClone, `{"vol":1,"from_vol":1,"name":"a&b ü"}`, 409}, {admin, "GET", send, "", 200},
+		{admin, "POST", lowlevel.PathCopy, `{"vol":1,"from_vol":1,"name":"a&b ü"}`, 409}, {admin, "GET", send, "", 200},
 	} {
 		var code int
 		if code, last = ask(t, client, c.method, "https://"+addr+c.path, c.body, "Authorization", "Bearer "+c.token); code != c.want {
@@ -55,7 +58,7 @@ func TestStreamsAreForAdminsAndOfAnyLength(t *testing.T) {
 			data += bytes.Count(r.Data, []byte{1})
 		}
 	}
-	if err != io.EOF || data != 2*bodyMax { //nolint:errorlint // an Interrupted may wrap it
+	if err != io.EOF || data != 2*rest.BodyMax { //nolint:errorlint // an Interrupted may wrap it
 		t.Errorf("%d bytes of data come back: %v", data, err)
 	}
 }

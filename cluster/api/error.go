@@ -6,6 +6,7 @@ import "errors"
 const (
 	CodeInvalid      = "invalid"       // the request is malformed, or a value is out of range
 	CodeNotFound     = "not_found"     // the request names something that does not exist
+	CodeNoRoute      = "no_route"      // the API has no such path or method
 	CodeExists       = "exists"        // the name, slot or address is taken
 	CodeNoRoom       = "no_room"       // there is not enough free space, or a limit is reached
 	CodeInUse        = "in_use"        // something depends on what the request would change

@@ -59,3 +59,8 @@ type Result struct {
 type ActionOptions struct {
 	DryRun bool `query:"dry_run" doc:"Only check the request and describe its effects"`
 }
+
+// Synced says how far a node has followed the cluster's log of changes.
+type Synced struct {
+	Applied uint64 `json:"applied" doc:"Index of the last change that the node has applied"`
+}

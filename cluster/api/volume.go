@@ -134,11 +134,14 @@ type Attachment struct {
 type AttachOptions struct {
 	Force     bool `query:"force" doc:"On the first attach, fence other hosts that have the volume open"`
 	Exclusive bool `query:"exclusive" doc:"Reject the request if another host is attached"`
+
+	Seen uint64 `query:"seen" doc:"From /v1/sync. Reject the request if it could undo a later change"`
 }
 
 // DetachOptions are the query parameters for detaching a host.
 type DetachOptions struct {
-	By string `query:"by" doc:"Reject the request unless this host is attached"`
+	By   string `query:"by" doc:"Reject the request unless this host is attached"`
+	Seen uint64 `query:"seen" doc:"From /v1/sync. Reject the request if it could undo a later change"`
 }
 
 // AccessUpdate attaches or detaches several hosts in one atomic step.
@@ -150,7 +153,7 @@ type AccessUpdate struct {
 	Exclusive bool     `json:"exclusive,omitempty" doc:"Reject an attach if another host is attached"`
 	By        string   `json:"by,omitempty" doc:"Reject a detach unless this host is attached"`
 
-	// DecidedAt is for Go programs that decide on /v1/status: its key "applied". The change then
-	// fails with CodeChanged if it could undo one that was made after that status.
-	DecidedAt uint64 `json:"-"`
+	// DecidedAt is the key "applied" of /v1/sync or /v1/status. The change fails with CodeChanged
+	// if it could undo one that was made after that response.
+	DecidedAt uint64 `json:"seen,omitempty" doc:"From /v1/sync. Reject the request if it could undo a later change"`
 }

@@ -2,149 +2,154 @@ package client
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"reflect"
+	"slices"
 	"strings"
 
-	"clade/cluster/admin/service"
 	"clade/cluster/api"
 )
 
 // request is a request of the resource API.
 type request struct {
-	method, path string
-	options      any // a struct whose fields have query tags, or nil
-	body         any
-	device       *api.DiskSpec // set if the request formats a device
-	copies       bool          // it may wait until data is copied, so it has no timeout
-	once         bool          // a repetition would have another result
+	method  string
+	path    []string // the segments after /v1, not escaped
+	options any      // a struct whose fields have query tags, a pointer to one, or nil
+	body    any
+
+	device *api.DiskSpec // set if the request formats a device
+	copies bool          // it may wait until data is copied, so it has no timeout
+	once   bool          // a repetition would have another result
+	refs   []reference   // names in the body or the options, which pin resolves as well
+	nodeID uint64        // set by pin, if the path names a node
+
+	// seen points into the options or the body of an attach or a detach, which then carries the log
+	// index that it was decided on. So a request that was abandoned in a paused node cannot undo a
+	// later change, even if the node never learns that its caller has gone.
+	seen *uint64
 }
 
-// inProcess is the request of calls that always run package resource in the calling process. An
-// attach or detach then carries the log index that it was decided on. So a request that was
-// abandoned in a paused node cannot undo a later change, even if the node never learns that its
-// caller has gone.
-var inProcess = request{}
+func path(segments ...string) []string { return segments }
 
-func path(segments ...string) string {
-	for i, s := range segments {
-		// Dots are escaped because . and .. would name another resource.
-		if segments[i] = url.PathEscape(s); strings.Trim(s, ".") == "" {
-			segments[i] = strings.Repeat("%2E", len(s))
+func (q *request) query() url.Values {
+	query := url.Values{}
+	if q.nodeID != 0 {
+		query.Set("id", fmt.Sprint(q.nodeID))
+	}
+	if q.options == nil {
+		return query
+	}
+	for field, value := range reflect.Indirect(reflect.ValueOf(q.options)).Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("query"), ",")
+		if list, ok := value.Interface().([]string); ok {
+			query[name] = list
+		} else if !value.IsZero() {
+			query.Set(name, fmt.Sprint(value.Interface()))
 		}
 	}
-	return "/v1/" + strings.Join(segments, "/")
+	return query
 }
 
 func (q *request) target() string {
-	if q.options == nil {
-		return q.path
-	}
-	query := url.Values{}
-	for field, value := range reflect.ValueOf(q.options).Fields() {
-		if !value.IsZero() {
-			query.Set(field.Tag.Get("query"), fmt.Sprint(value.Interface()))
+	target := "/v1"
+	for _, s := range q.path {
+		if strings.Trim(s, ".") == "" { // . and .. would name another resource
+			target += "/" + strings.Repeat("%2E", len(s))
+		} else {
+			target += "/" + url.PathEscape(s)
 		}
 	}
-	return strings.TrimSuffix(q.path+"?"+query.Encode(), "?")
+	return strings.TrimSuffix(target+"?"+q.query().Encode(), "?")
 }
 
-// call sends a request to the first node that answers. If that node lacks the route, call executes
-// the same logic as a newer node would, through the node's older routes.
-func call[T any](ctx context.Context, c *Client, q request,
-	fallback func(context.Context, *service.Service) (T, error)) (out T, _ error) {
+func (q *request) changes() bool { return q.method != http.MethodGet && !q.query().Has("dry_run") }
+
+// sender is all that a group of calls, such as Replication, needs of its Client.
+type sender interface {
+	send(ctx context.Context, q request, out any) error
+}
+
+// get reads a resource or a list.
+func get[T any](ctx context.Context, c sender, segments ...string) (T, error) {
+	return call[T](ctx, c, request{method: http.MethodGet, path: segments})
+}
+
+// call sends a request and returns its response.
+func call[T any](ctx context.Context, c sender, q request) (out T, _ error) {
+	err := c.send(ctx, q, &out)
+	return out, err
+}
+
+// remove is call for a deletion, whose response has no body unless it is a dry run.
+func remove(ctx context.Context, c sender, q request) (*api.Result, error) {
+	result := &api.Result{}
+	if err := c.send(ctx, q, result); err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// send sends a request to the first node that answers, and decodes the response into out, which
+// may be nil.
+func (c *Client) send(ctx context.Context, q request, out any) error {
 	switch {
-	case strings.Contains(q.path+"/", "//"):
-		return out, rejected("a name is empty")
+	case slices.Contains(q.path, ""):
+		return rejected("a name is empty")
 	case q.device != nil && q.device.Node == "" && len(c.nodes) > 1:
-		return out, rejected("name the node of the device: the same path is a different device on each node")
+		return rejected("name the node of the device: the same path is a different device on each node")
+	case q.changes() && len(c.nodes) > 1:
+		if err := c.Failover(ctx, func(node *Client) error { return q.pin(ctx, node) }); err != nil {
+			return err
+		}
 	}
 	tryNext := func(err error) bool {
 		return neverSent(err) || Temporary(err) && !q.once || api.HasCode(err, api.CodeWrongNode)
 	}
-	uncertain := false
-	err := c.failover(ctx, tryNext, func(node *Client) (err error) {
-		ctx := ctx
-		if q.device == nil && !q.copies {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, c.timeout)
-			defer cancel()
+	var unknown, last error // the first attempt that may have changed something, and the last one
+	err := c.failover(ctx, tryNext, func(node *Client) error {
+		last = q.attempt(ctx, node, out)
+		if unknown == nil && q.changes() && Temporary(last) && !neverSent(last) {
+			unknown = last
 		}
-		if q.path != "" {
-			err = node.Do(ctx, q.method, q.target(), q.body, &out)
-		}
-		if q.path == "" || lacksRoute(err) {
-			out, err = fallback(ctx, service.New(olderRoutes{node}, nil))
-			err = fallbackError(node, err)
-		}
-		if uncertain && q.method == http.MethodDelete && api.HasCode(err, api.CodeNotFound) {
-			return nil // the previous attempt has succeeded
-		}
-		uncertain = uncertain || Temporary(err) && !neverSent(err)
-		return err
+		return last
 	})
-	return out, err
+	switch {
+	case err == nil || unknown == nil:
+		return supported(err, q.target())
+	case q.method == http.MethodDelete && (api.HasCode(last, api.CodeNotFound) || q.once && q.isGone(ctx, c)):
+		return nil // the attempt whose response was lost has succeeded
+	case last == unknown: //nolint:errorlint // the same attempt, not the same kind of error
+		return fmt.Errorf("outcome unknown: %w", unknown)
+	}
+	// A later rejection says nothing about the earlier attempt, so it is only quoted.
+	return fmt.Errorf("outcome unknown: %w; the last repetition failed: %s", unknown, last.Error())
 }
 
-// sender is call for the requests of a feature that older nodes do not have at all.
-type sender func(ctx context.Context, q request, out any) error
-
-func newSender(c *Client, feature string) sender {
-	return func(ctx context.Context, q request, out any) error {
-		raw, err := call(ctx, c, q, func(context.Context, *service.Service) (json.RawMessage, error) {
-			return nil, needsUpgrade(feature)
-		})
-		if err != nil || raw == nil {
+// attempt sends the request to one node.
+func (q *request) attempt(ctx context.Context, node *Client, out any) error {
+	if q.device == nil && !q.copies {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, node.timeout)
+		defer cancel()
+	}
+	if q.seen == nil || *q.seen != 0 { // the caller may have decided on an index of its own
+		return node.Do(ctx, q.method, q.target(), q.body, out)
+	}
+	defer func() { *q.seen = 0 }()
+	for {
+		now, err := get[api.Synced](ctx, node, "sync")
+		if err != nil {
 			return err
 		}
-		return json.Unmarshal(raw, out)
+		*q.seen = now.Applied
+		if err := node.Do(ctx, q.method, q.target(), q.body, out); !api.HasCode(err, api.CodeChanged) {
+			return err
+		}
 	}
 }
-
-// remove is call for a deletion, whose response has no body unless it is a dry run.
-func remove(ctx context.Context, c *Client, q request,
-	fallback func(context.Context, *service.Service) (*api.Result, error)) (*api.Result, error) {
-	result, err := call(ctx, c, q, fallback)
-	if result == nil && err == nil {
-		result = &api.Result{}
-	}
-	return result, err
-}
-
-// perform is call for a request without a result.
-func perform(ctx context.Context, c *Client, q request, fallback func(context.Context, *service.Service) error) error {
-	_, err := call(ctx, c, q, func(ctx context.Context, s *service.Service) (struct{}, error) {
-		return struct{}{}, fallback(ctx, s)
-	})
-	return err
-}
-
-// withoutFlag drops the flag that says whether a resource is new, which a repeated request loses.
-func withoutFlag[T any](value T, _ bool, err error) (T, error) { return value, err }
 
 func rejected(message string) error {
 	return &api.Error{Status: http.StatusBadRequest, Message: message, Refused: true, Code: api.CodeInvalid}
-}
-
-// lacksRoute tells a missing route from a missing resource, whose error has a code.
-func lacksRoute(err error) bool {
-	e, ok := errors.AsType[*api.Error](err)
-	return ok && e.Code == "" && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed)
-}
-
-// fallbackError gives an error of package resource the form that it would have had over HTTP.
-func fallbackError(node *Client, err error) error {
-	_, unreachable := errors.AsType[*UnreachableError](err)
-	_, noToken := errors.AsType[tokenError](err)
-	switch {
-	case err == nil, unreachable, noToken:
-		return err
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return &UnreachableError{node.Address(), err}
-	}
-	return service.AsError(err)
 }

@@ -2,8 +2,12 @@
 //
 // A Client knows one or more nodes of a cluster. If a node does not answer or has no quorum, the
 // client repeats the request on the next node, and continues to use the node that answered. Nodes
-// whose release predates the resource API are served through the older routes, but leave the
-// newer figures of a volume at 0. What such a node cannot do fails with api.CodeNeedsUpgrade.
+// of older releases are served through their low-level routes, but leave the newer figures of a
+// volume at 0. What such a node cannot do fails with api.CodeNeedsUpgrade.
+//
+// A repeated change never affects another object that has since taken the same name: the client
+// resolves names to ids first, and does not repeat changes to hosts, tokens and peers, which have
+// none. If any attempt may have taken effect, the error of a failed change is Temporary.
 //
 // A request that a node has answered with an error fails with an *api.Error, and one that no node
 // has answered fails with an *UnreachableError.
@@ -172,31 +176,31 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 // returns only successful responses, which the caller must close.
 func (c *Client) Open(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
 	n := c.nodes[c.preferred.Load()]
-	transport, err := n.httpClient()
-	if err != nil {
-		return nil, err
-	}
 	req, err := http.NewRequestWithContext(ctx, method, n.base+path, body)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := transport.Do(req)
-	if err != nil {
+	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	resp, err := (&http.Client{Transport: n.transport, CheckRedirect: stay}).Do(req)
+	if noToken, ok := errors.AsType[tokenError](err); ok {
+		return nil, noToken
+	} else if err != nil {
 		return nil, &UnreachableError{n.address, err}
 	}
 	if resp.StatusCode < http.StatusMultipleChoices {
 		return resp, nil
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
-	return nil, responseError(resp)
+	return nil, decodeError(resp.StatusCode, resp.Body)
 }
 
-func responseError(resp *http.Response) *api.Error {
+func decodeError(status int, body io.Reader) *api.Error {
 	e := &api.Error{}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, errorBytesMax)).Decode(e); err != nil || e.Message == "" {
-		e = &api.Error{Message: "the node answers " + resp.Status} // as a proxy or an old node does
+	if err := json.NewDecoder(io.LimitReader(body, errorBytesMax)).Decode(e); err != nil || e.Message == "" {
+		// as a proxy or an old node does
+		e = &api.Error{Message: fmt.Sprint("the node answers ", status, " ", http.StatusText(status))}
 	}
-	e.Status = resp.StatusCode
+	e.Status = status
 	if e.Code == "" && unknownToNode.MatchString(e.Message) {
 		return needsUpgrade(e.Message)
 	}

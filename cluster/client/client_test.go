@@ -21,7 +21,7 @@ func TestWhatAnOlderNodeLacksNeedsTheUpgrade(t *testing.T) {
 		if err := json.NewEncoder(w).Encode(api.Error{Message: text, Refused: true}); err != nil {
 			t.Fatal(err)
 		}
-		if e := responseError(w.Result()); api.HasCode(e, api.CodeNeedsUpgrade) != lacks {
+		if e := decodeError(w.Code, w.Body); api.HasCode(e, api.CodeNeedsUpgrade) != lacks {
 			t.Errorf("%s: %+v", text, e)
 		}
 	}

@@ -4,219 +4,153 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
-	"clade/cluster/admin/service"
 	"clade/cluster/api"
 )
 
 // Hosts lists the registered hosts.
 func (c *Client) Hosts(ctx context.Context) ([]api.Host, error) {
-	q := request{method: http.MethodGet, path: path("hosts")}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) ([]api.Host, error) {
-		return s.Hosts(ctx)
-	})
+	return get[[]api.Host](ctx, c, "hosts")
 }
 
 // Host returns a host.
 func (c *Client) Host(ctx context.Context, name string) (*api.Host, error) {
-	q := request{method: http.MethodGet, path: path("hosts", name)}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Host, error) {
-		return s.Host(ctx, name)
-	})
+	return get[*api.Host](ctx, c, "hosts", name)
 }
 
 // CreateHost registers a host. It fails if the host is registered with other addresses.
 func (c *Client) CreateHost(ctx context.Context, spec api.HostSpec) (*api.Host, error) {
-	q := request{method: http.MethodPost, path: path("hosts"), body: spec}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Host, error) {
-		return withoutFlag(s.PutHost(ctx, spec, false))
-	})
+	return call[*api.Host](ctx, c, request{method: http.MethodPost, path: path("hosts"), body: spec})
 }
 
 // PutHost registers a host, or replaces its addresses.
 func (c *Client) PutHost(ctx context.Context, spec api.HostSpec) (*api.Host, error) {
 	q := request{method: http.MethodPut, path: path("hosts", spec.Name), body: api.HostUpdate{MACs: spec.MACs}}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Host, error) {
-		return withoutFlag(s.PutHost(ctx, spec, true))
-	})
+	return call[*api.Host](ctx, c, q)
 }
 
 // DeleteHost unregisters a host that is attached to no volume.
 func (c *Client) DeleteHost(ctx context.Context, name string) error {
-	q := request{method: http.MethodDelete, path: path("hosts", name)}
-	return perform(ctx, c, q, func(ctx context.Context, s *service.Service) error {
-		return s.DeleteHost(ctx, name)
-	})
+	return c.send(ctx, request{method: http.MethodDelete, path: path("hosts", name)}, nil)
 }
 
 // Nodes lists the nodes.
 func (c *Client) Nodes(ctx context.Context) ([]api.Node, error) {
-	q := request{method: http.MethodGet, path: path("nodes")}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) ([]api.Node, error) {
-		return s.Nodes(ctx)
-	})
+	return get[[]api.Node](ctx, c, "nodes")
 }
 
 // Node returns a node.
 func (c *Client) Node(ctx context.Context, name string) (*api.Node, error) {
-	q := request{method: http.MethodGet, path: path("nodes", name)}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Node, error) {
-		return s.Node(ctx, name)
-	})
+	return get[*api.Node](ctx, c, "nodes", name)
 }
 
 // DeleteNode removes a node that holds no data.
 func (c *Client) DeleteNode(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	q := request{method: http.MethodDelete, path: path("nodes", name), options: opt}
-	return remove(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Result, error) {
-		return s.DeleteNode(ctx, name, opt)
-	})
+	return remove(ctx, c, request{method: http.MethodDelete, path: path("nodes", name), options: opt})
 }
 
 // Drain makes a node hand its volumes off to other nodes.
 func (c *Client) Drain(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	q := request{method: http.MethodPut, path: path("nodes", name, "drain"), options: opt}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Result, error) {
-		return s.Drain(ctx, name, opt)
-	})
+	return call[*api.Result](ctx, c, request{method: http.MethodPut, path: path("nodes", name, "drain"), options: opt})
 }
 
 // Undrain lets a node serve volumes again.
 func (c *Client) Undrain(ctx context.Context, name string) error {
-	q := request{method: http.MethodDelete, path: path("nodes", name, "drain")}
-	return perform(ctx, c, q, func(ctx context.Context, s *service.Service) error {
-		return s.Undrain(ctx, name)
-	})
+	return c.send(ctx, request{method: http.MethodDelete, path: path("nodes", name, "drain")}, nil)
 }
 
 // Retire migrates a node's data to the other nodes, and then removes the node.
 func (c *Client) Retire(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
 	q := request{method: http.MethodPut, path: path("nodes", name, "retirement"), options: opt}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Result, error) {
-		return s.Retire(ctx, name, opt)
-	})
+	return call[*api.Result](ctx, c, q)
 }
 
 // CancelRetirement keeps a node in the cluster.
 func (c *Client) CancelRetirement(ctx context.Context, name string) error {
-	q := request{method: http.MethodDelete, path: path("nodes", name, "retirement")}
-	return perform(ctx, c, q, func(ctx context.Context, s *service.Service) error {
-		return s.CancelRetirement(ctx, name)
-	})
+	return c.send(ctx, request{method: http.MethodDelete, path: path("nodes", name, "retirement")}, nil)
 }
 
 // Sync returns when the node that answers knows of every change that was committed before the call.
 // Use it inside Failover, before requests that must not see an outdated state.
 func (c *Client) Sync(ctx context.Context) error {
-	return perform(ctx, c, inProcess, func(ctx context.Context, s *service.Service) error { return s.Sync(ctx) })
+	return c.send(ctx, request{method: http.MethodGet, path: path("sync")}, nil)
 }
 
 // Capacity returns the space of the whole cluster.
 func (c *Client) Capacity(ctx context.Context) (*api.Capacity, error) {
-	q := request{method: http.MethodGet, path: path("capacity")}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Capacity, error) {
-		return s.Capacity(ctx)
-	})
+	return get[*api.Capacity](ctx, c, "capacity")
 }
 
 // Disks lists the disks of all nodes.
 func (c *Client) Disks(ctx context.Context) ([]api.Disk, error) {
-	q := request{method: http.MethodGet, path: path("disks")}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) ([]api.Disk, error) {
-		return s.Disks(ctx)
-	})
+	return get[[]api.Disk](ctx, c, "disks")
 }
 
 // Disk returns a disk, by id or UUID.
 func (c *Client) Disk(ctx context.Context, id string) (*api.Disk, error) {
-	q := request{method: http.MethodGet, path: path("disks", id)}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Disk, error) {
-		return s.Disk(ctx, id)
-	})
+	return get[*api.Disk](ctx, c, "disks", id)
 }
 
 // AddDisk formats a device as a disk. A client with several addresses needs spec.Node.
 func (c *Client) AddDisk(ctx context.Context, spec api.DiskSpec) (*api.Disk, error) {
 	q := request{method: http.MethodPost, path: path("disks"), body: spec, device: &spec, once: spec.Exclusive}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Disk, error) {
-		return withoutFlag(s.AddDisk(ctx, spec))
-	})
+	return call[*api.Disk](ctx, c, q)
 }
 
 // ReplaceDisk replaces a lost or working disk with a device. spec.Node is as for AddDisk.
 func (c *Client) ReplaceDisk(ctx context.Context, id string, spec api.ReplacementSpec, opt api.ActionOptions) (
 	*api.Result, error) {
-	q := request{method: http.MethodPost, path: path("disks", id, "replace"), options: opt, body: spec,
+	q := request{method: http.MethodPost, path: path("disks", id, "replace"), options: opt, body: &spec,
 		device: &spec.DiskSpec, once: spec.Exclusive}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Result, error) {
-		return s.ReplaceDisk(ctx, id, spec, opt)
-	})
+	spec.GiveUp = slices.Clone(spec.GiveUp)
+	for i := range spec.GiveUp {
+		q.refs = append(q.refs, reference{volume: &spec.GiveUp[i]})
+	}
+	return call[*api.Result](ctx, c, q)
 }
 
 // Evacuate migrates a disk's data to the other disks.
 func (c *Client) Evacuate(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
 	q := request{method: http.MethodPut, path: path("disks", id, "evacuation"), options: opt}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Result, error) {
-		return s.Evacuate(ctx, id, opt)
-	})
+	return call[*api.Result](ctx, c, q)
 }
 
 // CancelEvacuation keeps a disk in use.
 func (c *Client) CancelEvacuation(ctx context.Context, id string) error {
-	q := request{method: http.MethodDelete, path: path("disks", id, "evacuation")}
-	return perform(ctx, c, q, func(ctx context.Context, s *service.Service) error {
-		return s.CancelEvacuation(ctx, id)
-	})
+	return c.send(ctx, request{method: http.MethodDelete, path: path("disks", id, "evacuation")}, nil)
 }
 
 // DeleteDisk removes a disk that holds no data.
 func (c *Client) DeleteDisk(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
-	q := request{method: http.MethodDelete, path: path("disks", id), options: opt}
-	return remove(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Result, error) {
-		return s.DeleteDisk(ctx, id, opt)
-	})
+	return remove(ctx, c, request{method: http.MethodDelete, path: path("disks", id), options: opt})
 }
 
 // Tokens lists the tokens, without their secrets.
 func (c *Client) Tokens(ctx context.Context) ([]api.Token, error) {
-	q := request{method: http.MethodGet, path: path("tokens")}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) ([]api.Token, error) {
-		return s.Tokens(ctx)
-	})
+	return get[[]api.Token](ctx, c, "tokens")
 }
 
 // CreateToken creates a token. If the response is lost, revoke the token and create it again.
 func (c *Client) CreateToken(ctx context.Context, spec api.TokenSpec) (*api.NewToken, error) {
-	q := request{method: http.MethodPost, path: path("tokens"), body: spec, once: true}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.NewToken, error) {
-		return s.CreateToken(ctx, spec)
-	})
+	return call[*api.NewToken](ctx, c, request{method: http.MethodPost, path: path("tokens"), body: spec, once: true})
 }
 
 // DeleteToken revokes a token.
 func (c *Client) DeleteToken(ctx context.Context, name string) error {
-	q := request{method: http.MethodDelete, path: path("tokens", name)}
-	return perform(ctx, c, q, func(ctx context.Context, s *service.Service) error {
-		return s.DeleteToken(ctx, name)
-	})
+	return c.send(ctx, request{method: http.MethodDelete, path: path("tokens", name)}, nil)
 }
 
 // Operations lists the operations that have not finished.
 func (c *Client) Operations(ctx context.Context) ([]api.Operation, error) {
-	q := request{method: http.MethodGet, path: path("operations")}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) ([]api.Operation, error) {
-		return s.Operations(ctx)
-	})
+	return get[[]api.Operation](ctx, c, "operations")
 }
 
 // Operation returns an operation, which may have finished.
 func (c *Client) Operation(ctx context.Context, id string) (*api.Operation, error) {
-	q := request{method: http.MethodGet, path: path("operations", id)}
-	return call(ctx, c, q, func(ctx context.Context, s *service.Service) (*api.Operation, error) {
-		return s.Operation(ctx, id)
-	})
+	return get[*api.Operation](ctx, c, "operations", id)
 }
 
 const waitInterval = 200 * time.Millisecond

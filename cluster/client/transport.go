@@ -34,22 +34,17 @@ func (e tokenError) Unwrap() error { return e.error }
 
 // node is one address of the admin API.
 type node struct {
-	address string                 // as configured
-	base    string                 // of its URLs
-	token   func() (string, error) // nil if the address takes no token
-
-	mu     sync.Mutex
-	secret string // the token that http sends
-	http   *http.Client
+	address   string // as configured
+	base      string // of its URLs
+	transport http.RoundTripper
 }
 
 func newNode(address string, token func() (string, error)) (*node, error) {
 	address = strings.TrimSpace(address)
+	n := &node{address, strings.TrimSuffix(address, "/"), http.DefaultTransport}
 	if path, ok := strings.CutPrefix(address, "unix:"); ok {
-		return &node{address: address, base: "http://node", http: socketClient(path)}, nil
-	}
-	n := &node{address: address, base: strings.TrimSuffix(address, "/"), http: &http.Client{}}
-	if !strings.Contains(address, "://") {
+		n.base, n.transport = "http://node", socketTransport(path)
+	} else if !strings.Contains(address, "://") {
 		n.base = "http://" + n.base
 	}
 	u, err := url.Parse(n.base)
@@ -57,31 +52,41 @@ func newNode(address string, token func() (string, error)) (*node, error) {
 		return nil, fmt.Errorf("address %q: write https://host:port", address)
 	}
 	if u.Scheme == "https" {
-		n.token = token
+		n.transport = &bearer{token: token}
 	}
+	n.transport = newFallback(*n)
 	return n, nil
 }
 
-// httpClient starts over when the token has changed, because each connection is proven for one.
-func (n *node) httpClient() (*http.Client, error) {
-	if n.token == nil {
-		return n.http, nil
-	}
-	secret, err := n.token()
+// bearer adds the token to requests.
+type bearer struct {
+	token func() (string, error)
+
+	mu     sync.Mutex
+	secret string          // the token that the connections of proven were proven for
+	proven *http.Transport // nil before the first request
+}
+
+// RoundTrip implements http.RoundTripper.
+func (b *bearer) RoundTrip(req *http.Request) (*http.Response, error) {
+	secret, err := b.token()
 	if err != nil {
 		return nil, tokenError{err}
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if secret != n.secret || n.http.Transport == nil {
-		n.secret, n.http = secret, tokenClient(secret)
+	b.mu.Lock()
+	if b.proven == nil || secret != b.secret {
+		b.secret, b.proven = secret, provenTransport(secret)
 	}
-	return n.http, nil
+	next := b.proven
+	b.mu.Unlock()
+	req = req.Clone(req.Context())
+	req.Header.Set("Authorization", "Bearer "+secret)
+	return next.RoundTrip(req)
 }
 
-// tokenClient returns an HTTP client that sends a token only to servers that prove to be nodes. A
+// provenTransport connects only to servers that prove to be nodes, by knowing the token. A
 // server whose certificate this machine trusts needs no proof, so that a proxy may terminate TLS.
-func tokenClient(secret string) *http.Client {
+func provenTransport(secret string) *http.Transport {
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, proofTimeout)
 		defer cancel()
@@ -104,24 +109,7 @@ func tokenClient(secret string) *http.Client {
 		}
 		return c, nil
 	}
-	return &http.Client{Transport: bearer{secret, &http.Transport{DialTLSContext: dial, IdleConnTimeout: idleMax}},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-}
-
-// bearer adds the token to requests.
-type bearer struct {
-	token string
-	next  http.RoundTripper
-}
-
-// RoundTrip implements http.RoundTripper.
-func (b bearer) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.URL.Scheme != "https" {
-		return nil, errors.New("a token is sent over https only")
-	}
-	req = req.Clone(req.Context())
-	req.Header.Set("Authorization", "Bearer "+b.token)
-	return b.next.RoundTrip(req)
+	return &http.Transport{DialTLSContext: dial, IdleConnTimeout: idleMax}
 }
 
 // proven returns an error unless the other end is a node, or has a certificate that this machine trusts.
@@ -164,10 +152,10 @@ func trusted(state *tls.ConnectionState, host string) bool {
 	return err == nil
 }
 
-func socketClient(path string) *http.Client {
+func socketTransport(path string) *http.Transport {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		var d net.Dialer
 		return d.DialContext(ctx, "unix", path)
 	}
-	return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	return &http.Transport{DialContext: dial, DisableKeepAlives: true}
 }

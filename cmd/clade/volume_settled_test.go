@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cmd/clade/internal/cli"
@@ -35,14 +35,14 @@ func TestANodeThatHasJustStartedChoosesNoPoorLayout(t *testing.T) {
 		asked := 0
 		var made membership.Create
 		mux := http.NewServeMux()
-		mux.HandleFunc(admin.PathStatus, func(w http.ResponseWriter, _ *http.Request) {
+		mux.HandleFunc(lowlevel.PathStatus, func(w http.ResponseWriter, _ *http.Request) {
 			if asked++; asked == 1 {
 				_ = json.NewEncoder(w).Encode(seen(1))
 			} else {
 				_ = json.NewEncoder(w).Encode(seen(3))
 			}
 		})
-		mux.HandleFunc(admin.PathRequest, func(w http.ResponseWriter, r *http.Request) {
+		mux.HandleFunc(lowlevel.PathRequest, func(w http.ResponseWriter, r *http.Request) {
 			var q wire.AdminRequest
 			if err := json.NewDecoder(r.Body).Decode(&q); err != nil || json.Unmarshal(q.Body, &made) != nil {
 				t.Errorf("asked for %+v: %v", q, err)

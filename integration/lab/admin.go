@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/raid"
@@ -63,7 +63,7 @@ func (l *Lab) Metrics(ctx context.Context, node string) ([]byte, error) {
 // AskNode returns the cluster as one node sees it. Any goroutine may call it.
 func (l *Lab) AskNode(ctx context.Context, node string) (*NodeStatus, error) {
 	out := &NodeStatus{}
-	if err := call(ctx, l.adminSocket(node), adminTimeout, http.MethodGet, admin.PathStatus, nil, out); err != nil {
+	if err := call(ctx, l.adminSocket(node), adminTimeout, http.MethodGet, lowlevel.PathStatus, nil, out); err != nil {
 		return nil, err
 	}
 	return out, nil

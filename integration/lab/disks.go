@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/daemon/disks"
 )
 
@@ -22,7 +22,7 @@ func (l *Lab) DiskFault(ctx context.Context, node string, disk int, read, write,
 
 // setFault replaces the faults of one of a node's disks.
 func setFault(ctx context.Context, socket, node string, q disks.FaultRequest) error {
-	if err := call(ctx, socket, commandMax, http.MethodPost, admin.PathFault, q, nil); err != nil {
+	if err := call(ctx, socket, commandMax, http.MethodPost, lowlevel.PathFault, q, nil); err != nil {
 		return fmt.Errorf("fault of %s on %s: %w", q.Path, node, err)
 	}
 	return nil

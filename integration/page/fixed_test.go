@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/report"
 )
 
@@ -44,12 +45,12 @@ func serveRecorded(t *testing.T, edit func(*report.LocalStatus), load func(nowMs
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", http.FileServer(http.Dir("../../cluster/admin/page")))
-	mux.HandleFunc(admin.PathStatus, func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc(lowlevel.PathStatus, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Clade-Role", "admin")
 		_, _ = w.Write(raw) // Chromium may have left the page
 	})
-	mux.HandleFunc(admin.PathLoad, func(w http.ResponseWriter, req *http.Request) {
+	mux.HandleFunc(lowlevel.PathLoad, func(w http.ResponseWriter, req *http.Request) {
 		h := load(time.Now().UnixMilli())
 		if !req.URL.Query().Has("volume") {
 			_ = json.NewEncoder(w).Encode(h) // Chromium may have left the page
@@ -59,7 +60,7 @@ func serveRecorded(t *testing.T, edit func(*report.LocalStatus), load func(nowMs
 			ReadBytes: h.ReadBytes, WriteBytes: h.WriteBytes, ReadLatencyNs: h.TypicalNs, WriteLatencyNs: h.SlowNs})
 	})
 	mux.HandleFunc("GET /v1/volumes/{name}/snapshots", someSnapshots)
-	mux.HandleFunc(admin.PathSnapshots, someSnapshots)
+	mux.HandleFunc(lowlevel.PathSnapshots, someSnapshots)
 	mux.HandleFunc("/v1/", func(w http.ResponseWriter, req *http.Request) { // shows a test what was sent
 		w.WriteHeader(http.StatusConflict)
 		_ = json.NewEncoder(w).Encode(map[string]string{"err": "recorded: " + req.Method + " " + req.URL.Path})
@@ -83,7 +84,7 @@ func someSnapshots(w http.ResponseWriter, req *http.Request) {
 	out[0]["export"] = map[string]any{"address": "e7.8"}
 	out[10]["name"], out[11]["name"] = markup, longName[:58]
 	var answer any = out
-	if req.URL.Path == admin.PathSnapshots {
+	if req.URL.Path == lowlevel.PathSnapshots {
 		answer = map[string]any{"snapshots": out}
 	}
 	_ = json.NewEncoder(w).Encode(answer) // Chromium may have left the page

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/report"
 )
 
@@ -25,7 +25,7 @@ func testStaleLooksStale(t *testing.T, b *browser) {
 	var fault atomic.Pointer[http.HandlerFunc]
 	proxy := httputil.NewSingleHostReverseProxy(node)
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if f := fault.Load(); f != nil && req.URL.Path == admin.PathStatus {
+		if f := fault.Load(); f != nil && req.URL.Path == lowlevel.PathStatus {
 			(*f)(w, req)
 			return
 		}

@@ -33,7 +33,8 @@ var floors = []floor{
 	{"cluster/remote", base + "cluster/core cluster/local cluster/snapcopy"},
 	{"cluster/daemon", base + "cluster/core cluster/mesh cluster/local cluster/snapcopy cluster/remote"},
 	{"cluster/admin", base + "cluster/core cluster/local cluster/snapcopy cluster/remote cluster/daemon"},
-	{"cluster/client", base + "cluster/core cluster/admin/service cluster/admin/token"},
+	{"cluster/client", base + "cluster/core cluster/admin/service cluster/admin/rest cluster/admin/token " +
+		"cluster/admin/lowlevel"},
 	{"cluster", ""},
 	{"integration", "aoe raid store membership cluster"},
 	{"cmd", "aoe raid store membership cluster integration"},

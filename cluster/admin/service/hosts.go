@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -107,7 +108,7 @@ func (s *Service) Attach(ctx context.Context, volume, host string, opt api.Attac
 		return nil, false, err
 	}
 	c := &membership.VolumeAttach{Vol: v.ID, Hosts: []string{h.Name}, Force: opt.Force, Exclusive: opt.Exclusive}
-	if err := s.changeAccess(ctx, st.Cluster.Applied, c); err != nil {
+	if err := s.changeAccess(ctx, st, opt.Seen, c); err != nil {
 		return nil, false, err
 	}
 	return new(attachmentOf(v, h)), !slices.Contains(v.Attached, h.Name), nil
@@ -130,7 +131,7 @@ func (s *Service) Detach(ctx context.Context, volume, host string, opt api.Detac
 		}
 	}
 	c := &membership.VolumeDetach{Vol: v.ID, Hosts: []string{h.Name}, By: opt.By}
-	return s.changeAccess(ctx, st.Cluster.Applied, c)
+	return s.changeAccess(ctx, st, opt.Seen, c)
 }
 
 // ChangeAccess attaches or detaches several hosts atomically. It returns when no write of a host
@@ -142,11 +143,7 @@ func (s *Service) ChangeAccess(ctx context.Context, volume string, change api.Ac
 	case change.Detach && change.Exclusive, !change.Detach && change.By != "":
 		return invalid("exclusive is an option of an attach, and by of a detach")
 	}
-	read := s.cluster.latest
-	if change.DecidedAt != 0 { // the cluster rejects the change if that status was outdated
-		read = s.cluster.status
-	}
-	st, v, err := lookUp(ctx, read, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
 	if err != nil {
 		return err
 	}
@@ -156,28 +153,24 @@ func (s *Service) ChangeAccess(ctx context.Context, volume string, change api.Ac
 		c = &membership.VolumeDetach{Vol: v.ID, Hosts: change.Hosts,
 			Everybody: change.Everybody, Force: change.Force, By: change.By}
 	}
-	if change.DecidedAt == 0 {
-		return s.changeAccess(ctx, st.Cluster.Applied, c)
-	}
-	c.After(change.DecidedAt)
-	_, err = s.cluster.propose(ctx, c)
-	return err
+	return s.changeAccess(ctx, st, change.DecidedAt, c)
 }
 
-// changeAccess proposes an attach or a detach that was decided on the status with the given log
-// index. However late the command arrives, it cannot undo a change that was made after that status.
-// It is proposed again on a newer status only while the caller is still waiting.
-func (s *Service) changeAccess(ctx context.Context, applied uint64, c membership.AccessChange) error {
+// changeAccess proposes an attach or a detach that was decided at the log index seen, or else on
+// the status st. However late the command arrives, it cannot undo a change that was made after
+// that. Without seen, it is proposed again on a newer status while the caller is still waiting.
+func (s *Service) changeAccess(ctx context.Context, st *Status, seen uint64, c membership.AccessChange) error {
+	if seen > st.Cluster.Applied { // the node would wait for that index
+		return invalid("seen is %d, but the cluster has committed only %d changes", seen, st.Cluster.Applied)
+	}
 	for deadline := time.Now().Add(contentionLimit); ; {
-		c.After(applied)
+		c.After(cmp.Or(seen, st.Cluster.Applied))
 		_, err := s.cluster.propose(ctx, c)
-		if !rejectedAs(err, refusal.Changed) || time.Now().After(deadline) {
+		if seen != 0 || !rejectedAs(err, refusal.Changed) || time.Now().After(deadline) {
 			return err
 		}
-		st, err := s.cluster.status(ctx)
-		if err != nil {
+		if st, err = s.cluster.status(ctx); err != nil {
 			return err
 		}
-		applied = st.Cluster.Applied
 	}
 }

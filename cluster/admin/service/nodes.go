@@ -12,6 +12,20 @@ import (
 	"clade/membership"
 )
 
+// NodeRef names a node. A later node may get the same name, but never the same id.
+type NodeRef struct {
+	Name string
+	ID   uint64 // 0: any
+}
+
+func (ref NodeRef) find(st *Status, name string) (*report.NodeStatus, error) {
+	n, err := findNode(st, name)
+	if err == nil && ref.ID != 0 && ref.ID != uint64(n.ID) {
+		return nil, fail(api.CodeNotFound, "", "node %s has id %d, not %d", n.Name, n.ID, ref.ID)
+	}
+	return n, err
+}
+
 func (st *Status) nodeOf(n *report.NodeStatus) api.Node {
 	out := api.Node{
 		ID: uint64(n.ID), Name: n.Name, Address: n.Addr, State: n.State, Machine: n.Machine, Release: n.Release,
@@ -37,8 +51,8 @@ func (s *Service) Nodes(ctx context.Context) ([]api.Node, error) {
 }
 
 // Node returns one node.
-func (s *Service) Node(ctx context.Context, name string) (*api.Node, error) {
-	st, n, err := lookUp(ctx, s.cluster.status, findNode, name)
+func (s *Service) Node(ctx context.Context, node NodeRef) (*api.Node, error) {
+	st, n, err := lookUp(ctx, s.cluster.status, node.find, node.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -46,8 +60,8 @@ func (s *Service) Node(ctx context.Context, name string) (*api.Node, error) {
 }
 
 // Drain makes a node hand its volumes off to other nodes.
-func (s *Service) Drain(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	st, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
+func (s *Service) Drain(ctx context.Context, node NodeRef, opt api.ActionOptions) (*api.Result, error) {
+	st, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -76,8 +90,8 @@ func (st *Status) hasSuccessor(n *report.NodeStatus) bool {
 }
 
 // Undrain lets a node serve volumes again.
-func (s *Service) Undrain(ctx context.Context, name string) error {
-	_, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
+func (s *Service) Undrain(ctx context.Context, node NodeRef) error {
+	_, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)
 	if err == nil {
 		_, err = s.cluster.propose(ctx, &membership.SetDraining{Node: n.ID})
 	}
@@ -85,8 +99,8 @@ func (s *Service) Undrain(ctx context.Context, name string) error {
 }
 
 // Retire migrates a node's data to the other nodes, and then removes the node.
-func (s *Service) Retire(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	st, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
+func (s *Service) Retire(ctx context.Context, node NodeRef, opt api.ActionOptions) (*api.Result, error) {
+	st, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -102,8 +116,8 @@ func (s *Service) Retire(ctx context.Context, name string, opt api.ActionOptions
 }
 
 // CancelRetirement keeps a node in the cluster. Data that has been migrated stays where it is.
-func (s *Service) CancelRetirement(ctx context.Context, name string) error {
-	_, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
+func (s *Service) CancelRetirement(ctx context.Context, node NodeRef) error {
+	_, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)
 	if err == nil && n.Retiring {
 		_, err = s.cluster.propose(ctx, &membership.NodeRetire{Node: n.ID, Undo: true})
 	}
@@ -122,8 +136,8 @@ func (st *Status) quorumWarnings(leaving *report.NodeStatus) []string {
 }
 
 // DeleteNode removes a node whose disks hold no shards.
-func (s *Service) DeleteNode(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	st, n, err := lookUp(ctx, s.cluster.latest, findNode, name)
+func (s *Service) DeleteNode(ctx context.Context, node NodeRef, opt api.ActionOptions) (*api.Result, error) {
+	st, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)
 	if err != nil {
 		return nil, err
 	}

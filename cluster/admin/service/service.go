@@ -2,8 +2,7 @@
 // and its commands. It resolves names, chooses defaults, supplies epochs and generations, and makes
 // repeated requests safe.
 //
-// It knows nothing of HTTP routing. Package admin runs it inside a node. Package client runs it in
-// the calling process when a node's release predates the resource API.
+// It knows nothing of HTTP: package rest defines the routes.
 package service
 
 import (
@@ -65,9 +64,12 @@ func New(node Backend, spawn func(request context.Context, job func(context.Cont
 }
 
 // Sync returns when the node knows of every change that was committed before the call.
-func (s *Service) Sync(ctx context.Context) error {
-	_, err := s.cluster.latest(ctx)
-	return err
+func (s *Service) Sync(ctx context.Context) (*api.Synced, error) {
+	st, err := s.cluster.latest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &api.Synced{Applied: st.Cluster.Applied}, nil
 }
 
 // rejectedAs reports whether the backend has rejected a request with a code.

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	resources "clade/cluster/api"
 	"clade/cluster/core/report"
 )
@@ -156,11 +156,11 @@ func (a *api) copy(ctx context.Context, o *order, v *report.VolumeStatus) (err e
 	if err != nil {
 		return err
 	}
-	body, err := json.Marshal(admin.CloneRequest{Vol: v.ID, FromVol: from.ID, Name: s.Name})
+	body, err := json.Marshal(lowlevel.CopyRequest{Vol: v.ID, FromVol: from.ID, Name: s.Name})
 	if err != nil {
 		return err
 	}
-	return a.call(ctx, copyMax, http.MethodPost, admin.PathClone, body, &struct{}{})
+	return a.call(ctx, copyMax, http.MethodPost, lowlevel.PathCopy, body, &struct{}{})
 }
 
 // copySnapshot is the name of the source's snapshot while a volume is cloned from it.

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	resources "clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
@@ -140,7 +140,7 @@ func (a *api) status(ctx context.Context) (s *report.LocalStatus, err error) {
 	const electionMax = 5 * time.Second
 	if !machine.Await(ctx, electionMax, func() bool {
 		s = &report.LocalStatus{Status: &report.Status{}}
-		err = a.call(ctx, 10*time.Second, http.MethodGet, admin.PathStatus, nil, s)
+		err = a.call(ctx, 10*time.Second, http.MethodGet, lowlevel.PathStatus, nil, s)
 		return err != nil || s.Leader != 0
 	}) {
 		return nil, silence(codes.Unavailable, "%s reaches no majority of the cluster", a.name)
@@ -208,6 +208,6 @@ func (c *cluster) do(ctx context.Context, job func(*api) error) (err error) {
 
 func (c *cluster) ping(ctx context.Context) error {
 	return c.do(ctx, func(a *api) error {
-		return a.call(ctx, 5*time.Second, http.MethodGet, admin.PathStatus, nil, &struct{}{})
+		return a.call(ctx, 5*time.Second, http.MethodGet, lowlevel.PathStatus, nil, &struct{}{})
 	})
 }

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	resources "clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -45,7 +45,7 @@ func (a *api) listSnapshots(ctx context.Context, v *report.VolumeStatus) (*wire.
 	if v.Room == nil && !v.Active {
 		return reply, nil
 	}
-	return reply, a.call(ctx, 20*time.Second, http.MethodGet, fmt.Sprintf("%s?volume=%d", admin.PathSnapshots, v.ID), nil, reply)
+	return reply, a.call(ctx, 20*time.Second, http.MethodGet, fmt.Sprintf("%s?volume=%d", lowlevel.PathSnapshots, v.ID), nil, reply)
 }
 
 // snapshots returns those of some volumes.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -189,7 +189,7 @@ func (t *Target) Status(ctx context.Context) (*report.LocalStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	s := &report.LocalStatus{}
-	return s, t.call(ctx, http.MethodGet, admin.PathStatus, nil, s)
+	return s, t.call(ctx, http.MethodGet, lowlevel.PathStatus, nil, s)
 }
 
 // volume asks the node for one volume, as findVolume names it.
@@ -203,7 +203,7 @@ func (t *Target) request(ctx context.Context, q wire.AdminRequest) (*wire.AdminR
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	reply := &wire.AdminReply{}
-	return reply, t.call(ctx, http.MethodPost, admin.PathRequest, q, reply)
+	return reply, t.call(ctx, http.MethodPost, lowlevel.PathRequest, q, reply)
 }
 
 // propose commits a command.

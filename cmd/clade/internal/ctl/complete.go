@@ -11,7 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
@@ -114,7 +114,7 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 		}
 	case "TOKEN-NAME":
 		var tokens []api.Token
-		_ = t.call(ctx, http.MethodGet, admin.PathTokens, nil, &tokens) // else there is nothing to offer
+		_ = t.call(ctx, http.MethodGet, lowlevel.PathTokens, nil, &tokens) // else there is nothing to offer
 		for _, x := range tokens {
 			add(x.Name, "%s", x.Role)
 		}

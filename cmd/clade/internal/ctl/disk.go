@@ -13,7 +13,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
@@ -292,7 +292,7 @@ func attachPath(cmd *cobra.Command, t *Target, d *report.DiskStatus, path string
 		return cli.Fail(cli.Usage, "", "%w", err)
 	}
 	var r diskformat.Added
-	if err := t.call(cmd.Context(), http.MethodPost, admin.PathDisk, disks.AddRequest{Path: path, Attach: uint32(d.ID)}, &r); err != nil {
+	if err := t.call(cmd.Context(), http.MethodPost, lowlevel.PathDisk, disks.AddRequest{Path: path, Attach: uint32(d.ID)}, &r); err != nil {
 		return err
 	}
 	return t.Print(cmd, r, func(w io.Writer) { fmt.Fprintf(w, "disk %d now belongs to this node: %s\n", d.ID, path) })

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/local/diskformat"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -42,7 +42,7 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 			if _, err := t.Status(cmd.Context()); err == nil { // most disks are wiped where no node runs
 				opt.Ask = func(q diskformat.UseRequest) (*diskformat.Use, error) {
 					u := &diskformat.Use{}
-					return u, t.call(cmd.Context(), http.MethodPost, admin.PathDiskUse, q, u)
+					return u, t.call(cmd.Context(), http.MethodPost, lowlevel.PathDiskUse, q, u)
 				}
 			}
 			held, err := diskformat.Wipe(opt)

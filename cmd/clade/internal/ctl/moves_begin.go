@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -55,7 +55,7 @@ func (t *Target) plan(ctx context.Context, c membership.Body) (moves []report.Mo
 	if err != nil {
 		return nil, err
 	}
-	return moves, t.call(ctx, http.MethodPost, admin.PathPlan, q, &moves)
+	return moves, t.call(ctx, http.MethodPost, lowlevel.PathPlan, q, &moves)
 }
 
 // run plans a command, proposes it unless this is a dry run, and says what moves. its picks the command's moves; done says what holds from now on.

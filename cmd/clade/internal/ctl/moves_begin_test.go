@@ -7,13 +7,13 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 )
 
 // TestAPlanSaysThatRedundancyIsGivenUp: a dry run shows the plan, and so does the question at a terminal. Afterwards it may be too late.
 func TestAPlanSaysThatRedundancyIsGivenUp(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if req.URL.Path == admin.PathPlan {
+		if req.URL.Path == lowlevel.PathPlan {
 			fmt.Fprint(w, `[]`)
 			return
 		}
@@ -40,7 +40,7 @@ func TestRetiringWarnsOfTwoVotersBeforehand(t *testing.T) {
 		three + `, {"id": 4}], "machines": [{"nodes": [1, 4]}, {"nodes": [2]}, {"nodes": [3]}]`: "warning: only two machines",
 	} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-			if req.URL.Path == admin.PathPlan {
+			if req.URL.Path == lowlevel.PathPlan {
 				fmt.Fprint(w, `[]`)
 				return
 			}

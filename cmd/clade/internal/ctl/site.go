@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -268,7 +268,7 @@ func (t *Target) siteUsers(ctx context.Context) (out []string, err error) {
 	var s struct {
 		Volumes []usedSlot `json:"volumes"`
 	}
-	if err := t.call(ctx, http.MethodGet, admin.PathStatus, nil, &s); err != nil {
+	if err := t.call(ctx, http.MethodGet, lowlevel.PathStatus, nil, &s); err != nil {
 		return nil, err
 	}
 	var slots []usedSlot

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -55,7 +55,7 @@ func (t *Target) listSnapshots(ctx context.Context, v *report.VolumeStatus, usag
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	out := &wire.SnapshotReply{Schedule: &wire.Schedule{}}
-	path := fmt.Sprintf("%s?volume=%d&usage=%t", admin.PathSnapshots, v.ID, usage)
+	path := fmt.Sprintf("%s?volume=%d&usage=%t", lowlevel.PathSnapshots, v.ID, usage)
 	return out, t.call(ctx, http.MethodGet, path, nil, out)
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -267,7 +267,7 @@ func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header) 
 // pour sends a stream to a volume. If it succeeds, all of the stream has been read, also if the volume had it: so its sender succeeds, too.
 func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, one *transfer.Cutter) (got snapcopy.Received, err error) {
 	stream := &lockedReader{r: one}
-	resp, err := t.open(ctx, http.MethodPost, fmt.Sprint(admin.PathReceive, "?volume=", uint64(v.ID)), stream)
+	resp, err := t.open(ctx, http.MethodPost, fmt.Sprint(lowlevel.PathReceive, "?volume=", uint64(v.ID)), stream)
 	switch e, answered := errors.AsType[*api.Error](err); {
 	case answered && e.AtBytes != nil:
 		has, unknown := t.snapshots(ctx, v)

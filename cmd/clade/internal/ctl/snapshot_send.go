@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/local/config"
@@ -96,7 +96,7 @@ func (c *counted) Read(p []byte) (n int, err error) {
 
 func (t *Target) send(cmd *cobra.Command, v *report.VolumeStatus, x *wire.Snapshot, from string, at uint64) error {
 	query := url.Values{"volume": {fmt.Sprint(v.ID)}, "name": {x.Name}, "from": {from}, "at": {fmt.Sprint(at)}}
-	resp, err := t.open(cmd.Context(), http.MethodGet, admin.PathSend+"?"+query.Encode(), nil)
+	resp, err := t.open(cmd.Context(), http.MethodGet, lowlevel.PathSend+"?"+query.Encode(), nil)
 	if err != nil {
 		return t.explain(err)
 	}
@@ -104,7 +104,7 @@ func (t *Target) send(cmd *cobra.Command, v *report.VolumeStatus, x *wire.Snapsh
 	in := &counted{Reader: resp.Body, bar: cli.NewProgress(cmd.ErrOrStderr(), atTerminal(cmd.ErrOrStderr()), "sent", -1)}
 	_, err = io.CopyBuffer(struct{ io.Writer }{cmd.OutOrStdout()}, in, make([]byte, 256<<10))
 	in.bar.Finish()
-	switch why := resp.Trailer.Get(admin.TrailerError); {
+	switch why := resp.Trailer.Get(lowlevel.TrailerError); {
 	case err != nil && in.err != nil && in.err != io.EOF: //nolint:errorlint // readers return it as it is
 		return cli.Fail(cli.Unreachable, resumeSend, "the node has stopped sending: %w", err)
 	case err != nil:

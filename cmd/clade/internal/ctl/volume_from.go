@@ -13,7 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -73,7 +73,8 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 		return err
 	}
 	var got snapcopy.Received
-	if err := t.call(ctx, http.MethodPost, admin.PathClone, admin.CloneRequest{Vol: id, FromVol: of.ID, Name: x.Name}, &got); err != nil {
+	q := lowlevel.CopyRequest{Vol: id, FromVol: of.ID, Name: x.Name}
+	if err := t.call(ctx, http.MethodPost, lowlevel.PathCopy, q, &got); err != nil {
 		if ctx.Err() != nil {
 			return cli.Fail(cli.Failed, afterCopy(c, x, nil, false),
 				"stopped waiting; the copy into volume %q continues in the background", c.Name)

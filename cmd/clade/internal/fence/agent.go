@@ -104,7 +104,7 @@ func (a *agent) on(ctx context.Context, node *client.Client, s *report.LocalStat
 		return err
 	}
 	for _, v := range volumes {
-		if _, err := node.Attach(ctx, v.Address, h.Name, api.AttachOptions{}); err != nil {
+		if _, err := node.Attach(ctx, api.VolumeByID(uint64(v.ID)), h.Name, api.AttachOptions{}); err != nil {
 			return err
 		}
 	}
@@ -144,7 +144,7 @@ func (a *agent) off(ctx context.Context, node *client.Client, s *report.LocalSta
 		by = self.Name
 	}
 	for _, v := range volumes {
-		if err := node.Detach(ctx, v.Address, h.Name, api.DetachOptions{By: by}); err != nil {
+		if err := node.Detach(ctx, api.VolumeByID(uint64(v.ID)), h.Name, api.DetachOptions{By: by}); err != nil {
 			return err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
@@ -81,7 +81,7 @@ func statusOf(ctx context.Context, node *client.Client) (*report.LocalStatus, er
 	ctx, cancel := context.WithTimeout(ctx, statusMax)
 	defer cancel()
 	s := &report.LocalStatus{}
-	return s, node.Do(ctx, http.MethodGet, admin.PathStatus, nil, s)
+	return s, node.Do(ctx, http.MethodGet, lowlevel.PathStatus, nil, s)
 }
 
 // insist is ask, again and again until the context ends: an election or a restart takes a moment.

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
@@ -50,8 +50,12 @@ func newNode(t *testing.T, attached ...string) *node {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
+		if !slices.Contains([]string{lowlevel.PathStatus, lowlevel.PathSnapshots, lowlevel.PathRequest}, r.URL.Path) {
+			http.NotFound(w, r) // the client then uses these low-level routes
+			return
+		}
 		var answer any = report.LocalStatus{Status: &n.status}
-		if r.URL.Path == admin.PathRequest {
+		if r.URL.Path == lowlevel.PathRequest {
 			var q struct {
 				Type string
 				Body []byte

@@ -1,13 +1,12 @@
-package admin
+package rest
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,55 +15,31 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/membership"
 )
 
-const (
-	pathOpenAPI = "/v1/openapi.json"
-	mediaJSON   = "application/json"
-	// problemsShown limits how many validation errors one response lists.
-	problemsShown = 5
-)
+// PathOpenAPI is the route of the OpenAPI description.
+const PathOpenAPI = "/v1/openapi.json"
 
-// huma takes both settings from global variables.
-func init() {
-	huma.DefaultArrayNullable = false
-	huma.NewError = validationError
+const mediaJSON = "application/json"
+
+// Route is a route of the resource API.
+type Route struct {
+	Pattern string          // as for http.ServeMux
+	Role    membership.Role // the weakest role that may use it
+	Handler http.Handler
 }
 
-// validationError gives the requests that huma rejects the API's error shape. It does not repeat
-// the offending values, which may be large or secret.
-func validationError(status int, message string, problems ...error) huma.StatusError {
-	var texts []string
-	for _, p := range problems[:min(len(problems), problemsShown)] {
-		if d, ok := errors.AsType[*huma.ErrorDetail](p); ok {
-			texts = append(texts, fmt.Sprintf("%.100s: %.200s", d.Location, d.Message))
-		}
-	}
-	if len(texts) > 0 {
-		message = strings.Join(texts, "; ")
-	}
-	if status >= http.StatusInternalServerError {
-		return &api.Error{Status: status, Message: message}
-	}
-	return &api.Error{Status: http.StatusBadRequest, Message: "request: " + message,
-		Refused: true, Code: api.CodeInvalid}
-}
-
-// router holds the routes of the resource API. One call defines a route's handler, its validation,
-// its role and its OpenAPI description, so these cannot drift apart.
+// router collects routes. One call defines a route's handler, its validation, its role and its
+// OpenAPI description, so these cannot drift apart. It leaves huma's global settings alone,
+// because programs that import the client may use huma themselves.
 type router struct {
 	huma.Adapter
 	api    huma.API
-	routes []route
-}
-
-type route struct {
-	pattern string
-	role    membership.Role
-	handler http.Handler
+	routes []Route
 }
 
 func newRouter() *router {
@@ -77,66 +52,70 @@ func newRouter() *router {
 			}},
 			Security: []map[string][]string{{"token": {}}, {}}, // the unix socket needs none
 		},
-		Formats: map[string]huma.Format{mediaJSON: huma.DefaultJSONFormat},
+		Formats:       map[string]huma.Format{mediaJSON: huma.DefaultJSONFormat, "json": huma.DefaultJSONFormat},
+		DefaultFormat: mediaJSON,
+		Transformers:  []huma.Transformer{reshapeError},
 	}, r)
 	description := sync.OnceValues(r.describe)
-	handle(r, endpoint{"GET " + pathOpenAPI, "getOpenAPI", "Get this OpenAPI description", statusOK},
+	handle(r, endpoint{"GET " + PathOpenAPI, "getOpenAPI", "Get this OpenAPI description", statusOK},
 		func(context.Context, *struct{}) (int, map[string]any, error) { return ok(description()) })
 	return r
 }
 
+// reshapeError gives huma's own errors the API's shape. It does not repeat the offending values,
+// which may be large or secret.
+func reshapeError(ctx huma.Context, _ string, body any) (any, error) {
+	e, isError := body.(*huma.ErrorModel)
+	if !isError {
+		return body, nil
+	}
+	ctx.SetHeader("Content-Type", mediaJSON)
+	if e.Status >= http.StatusInternalServerError {
+		return &api.Error{Message: e.Detail, Code: api.CodeNoAnswer}, nil
+	}
+	var texts []string
+	for _, d := range e.Errors[:min(len(e.Errors), problemsShown)] {
+		texts = append(texts, fmt.Sprintf("%.100s: %.200s", d.Location, d.Message))
+	}
+	return invalid("%s", cmp.Or(strings.Join(texts, "; "), e.Detail)), nil
+}
+
+// badRequests sends 400 where huma sends 422.
+type badRequests struct{ http.ResponseWriter }
+
+func (w badRequests) WriteHeader(status int) {
+	if status == http.StatusUnprocessableEntity {
+		status = http.StatusBadRequest
+	}
+	w.ResponseWriter.WriteHeader(status)
+}
+
 // Handle implements huma.Adapter.
 func (r *router) Handle(op *huma.Operation, serve func(huma.Context)) {
+	params := Params{}
+	for _, p := range op.Parameters {
+		if p.In == "query" {
+			params[p.Name] = p.Explode != nil && *p.Explode
+		}
+	}
 	handler := func(w http.ResponseWriter, req *http.Request) {
-		if err := checkRequest(w, req, op); err != nil {
-			answer(w, err.Status, err)
+		if err := checkInput(w, req, params, op.RequestBody != nil); err != nil {
+			reject(w, err)
 			return
 		}
-		serve(humago.NewContext(op, req, w))
+		req.Header.Set("Content-Type", mediaJSON) // curl -d labels JSON as a form
+		serve(humago.NewContext(op, req, badRequests{w}))
 	}
-	role := roleFor(op.Method, op.Path)
-	r.routes = append(r.routes, route{op.Method + " " + op.Path, role, http.HandlerFunc(handler)})
+	r.routes = append(r.routes,
+		Route{op.Method + " " + op.Path, roleFor(op.Method, op.Path), Strict(params, http.HandlerFunc(handler))})
 }
 
 // roleFor returns the weakest role that may use a route.
 func roleFor(method, path string) membership.Role {
-	if method == http.MethodGet && !strings.HasPrefix(path, PathTokens) {
+	if method == http.MethodGet && !strings.HasPrefix(path, lowlevel.PathTokens) {
 		return membership.RoleRead
 	}
 	return membership.RoleAdmin
-}
-
-// checkRequest rejects the input to a change that huma would ignore. A misplaced or empty dry_run
-// must not turn into a real deletion.
-func checkRequest(w http.ResponseWriter, req *http.Request, op *huma.Operation) *api.Error {
-	if op.Method == http.MethodGet {
-		return nil
-	}
-	invalid := func(format string, args ...any) *api.Error {
-		return &api.Error{Status: http.StatusBadRequest, Code: api.CodeInvalid, Refused: true,
-			Message: fmt.Sprintf("request: "+format, args...)}
-	}
-	body, err := bufferBody(w, req)
-	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return &api.Error{Status: http.StatusRequestEntityTooLarge, Code: api.CodeTooLarge, Refused: true,
-			Message: fmt.Sprintf("request: its body is longer than %d bytes", bodyMax)}
-	} else if err != nil {
-		return invalid("its body did not arrive")
-	}
-	if body = bytes.TrimSpace(body); op.RequestBody == nil && len(body) > 0 && string(body) != "{}" {
-		return invalid("this route takes no body; its options are query parameters")
-	}
-	query, err := url.ParseQuery(req.URL.RawQuery)
-	if err != nil {
-		return invalid("%.200s", err)
-	}
-	for name, values := range query {
-		if len(values) != 1 || values[0] == "" {
-			return invalid("the query parameter %.100q needs exactly one value", name)
-		}
-	}
-	req.Header.Set("Content-Type", mediaJSON) // curl -d labels JSON as a form; foreign has seen the original
-	return nil
 }
 
 // endpoint describes a route.
@@ -156,10 +135,9 @@ func handle[In, Out any](r *router, e endpoint, serve func(context.Context, *In)
 	method, path, _ := strings.Cut(e.pattern, " ")
 	op := huma.Operation{
 		Method: method, Path: path, OperationID: e.id, Summary: e.summary,
-		Description:                  fmt.Sprintf("Requires the role %s.", roleFor(method, path)),
-		RejectUnknownQueryParameters: method != http.MethodGet,
-		BodyReadTimeout:              -1, // checkRequest has read it
-		MaxBodyBytes:                 -1,
+		Description:     fmt.Sprintf("Requires the role %s.", roleFor(method, path)),
+		BodyReadTimeout: -1, // checkInput has read it
+		MaxBodyBytes:    -1,
 	}
 	huma.Register(r.api, op, func(ctx context.Context, in *In) (*response[Out], error) {
 		status, body, err := serve(ctx, in)
@@ -177,6 +155,8 @@ func handle[In, Out any](r *router, e endpoint, serve func(context.Context, *In)
 	}[method].Responses
 	content := responses["200"].Content
 	delete(responses, "200")
+	failure := r.api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[api.Error](), true, "")
+	responses["default"].Content = map[string]*huma.MediaType{mediaJSON: {Schema: failure}}
 	for status, meaning := range e.statuses {
 		x := &huma.Response{Description: meaning}
 		if responses[strconv.Itoa(status)] = x; status != http.StatusNoContent {
@@ -198,6 +178,8 @@ func (r *router) describe() (map[string]any, error) {
 	// Requests must not have unknown keys, but responses get new ones in later releases.
 	components, _ := out["components"].(map[string]any)
 	schemas, _ := components["schemas"].(map[string]any)
+	delete(schemas, "ErrorModel") // see reshapeError
+	delete(schemas, "ErrorDetail")
 	for name, schema := range schemas {
 		isRequest := slices.ContainsFunc([]string{"Spec", "Update", "Ref"},
 			func(suffix string) bool { return strings.HasSuffix(name, suffix) })
@@ -205,7 +187,25 @@ func (r *router) describe() (map[string]any, error) {
 			delete(fields, "additionalProperties")
 		}
 	}
+	forbidNullLists(out)
 	return out, nil
+}
+
+// forbidNullLists corrects huma's assumption that a list may be null. An empty one is [].
+func forbidNullLists(description any) {
+	switch x := description.(type) {
+	case []any:
+		for _, child := range x {
+			forbidNullLists(child)
+		}
+	case map[string]any:
+		if x["type"] == "array" {
+			delete(x, "nullable")
+		}
+		for _, child := range x {
+			forbidNullLists(child)
+		}
+	}
 }
 
 // The usual sets of statuses, each with the function that chooses among them.

@@ -1,4 +1,4 @@
-package admin
+package rest
 
 import (
 	"context"
@@ -8,12 +8,19 @@ import (
 	"clade/cluster/api"
 )
 
+type anonymousKey struct{}
+
+// Anonymous marks the context of a request whose caller has not been authenticated.
+func Anonymous(ctx context.Context) context.Context {
+	return context.WithValue(ctx, anonymousKey{}, true)
+}
+
 // authenticated rejects changes to peers through admin.tcp. Like a token, a peer's key would keep
 // working after that address is closed.
 func authenticated[In, Out any](serve func(context.Context, *In) (int, Out, error)) func(context.Context, *In) (
 	int, Out, error) {
 	return func(ctx context.Context, in *In) (status int, out Out, _ error) {
-		if callerOf(ctx).open {
+		if ctx.Value(anonymousKey{}) != nil {
 			return 0, out, &api.Error{Status: http.StatusForbidden, Refused: true, Message: "peers are managed on a " +
 				"node, or over https with an admin token; admin.tcp has no authentication"}
 		}

@@ -1,4 +1,4 @@
-package admin
+package rest
 
 import (
 	"cmp"
@@ -26,7 +26,12 @@ type (
 		VolumePath
 		Host string `path:"host"`
 	}
-	// NamePath names a node, a host or a token.
+	// NodePath names a node.
+	NodePath struct {
+		Name string `path:"name"`
+		ID   uint64 `query:"id" doc:"Act only if the node has this id"`
+	}
+	// NamePath names a host, a peer or a token.
 	NamePath struct {
 		Name string `path:"name"`
 	}
@@ -40,21 +45,26 @@ type (
 	}
 )
 
-// newResourceRouter defines all routes of the resource API.
-func newResourceRouter(s *service.Service) *router {
+func (p NodePath) ref() service.NodeRef { return service.NodeRef(p) }
+
+// Routes returns the routes of the resource API. Without s.Replication, as in the client, it leaves
+// out those that only a node can serve.
+func Routes(s *service.Service) []Route {
 	r := newRouter()
 	volumeRoutes(r, s)
 	accessRoute(r, s)
 	snapshotRoutes(r, s)
-	cloneRoutes(r, service.NewClones(s))
-	peerRoutes(r, s)
-	replicationRoutes(r, s)
+	if s.Replication != nil { // a release that lacks these routes lacks the features too
+		cloneRoutes(r, service.NewClones(s))
+		peerRoutes(r, s)
+		replicationRoutes(r, s)
+	}
 	hostRoutes(r, s)
 	nodeRoutes(r, s)
 	diskRoutes(r, s)
 	tokenRoutes(r, s)
 	operationRoutes(r, s)
-	return r
+	return r.routes
 }
 
 var (
@@ -227,41 +237,41 @@ func nodeRoutes(r *router, s *service.Service) {
 			return ok(s.Nodes(ctx))
 		})
 	handle(r, endpoint{"GET /v1/nodes/{name}", "getNode", "Get a node", statusOK},
-		func(ctx context.Context, in *NamePath) (int, *api.Node, error) {
-			return ok(s.Node(ctx, in.Name))
+		func(ctx context.Context, in *NodePath) (int, *api.Node, error) {
+			return ok(s.Node(ctx, in.ref()))
 		})
 	handle(r, endpoint{"DELETE /v1/nodes/{name}", "deleteNode", "Remove a node that holds no data", statusDeleted},
 		func(ctx context.Context, in *struct {
-			NamePath
+			NodePath
 			api.ActionOptions
 		}) (int, *api.Result, error) {
-			return deleted(s.DeleteNode(ctx, in.Name, in.ActionOptions))
+			return deleted(s.DeleteNode(ctx, in.ref(), in.ActionOptions))
 		})
 	handle(r, endpoint{"PUT /v1/nodes/{name}/drain", "drainNode",
 		"Hand a node's volumes off to other nodes", statusStarted},
 		func(ctx context.Context, in *struct {
-			NamePath
+			NodePath
 			api.ActionOptions
 		}) (int, *api.Result, error) {
-			return started(s.Drain(ctx, in.Name, in.ActionOptions))
+			return started(s.Drain(ctx, in.ref(), in.ActionOptions))
 		})
 	handle(r, endpoint{"DELETE /v1/nodes/{name}/drain", "undrainNode",
 		"Let a node serve volumes again", statusNoContent},
-		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
-			return noContent(s.Undrain(ctx, in.Name))
+		func(ctx context.Context, in *NodePath) (int, *api.Result, error) {
+			return noContent(s.Undrain(ctx, in.ref()))
 		})
 	handle(r, endpoint{"PUT /v1/nodes/{name}/retirement", "retireNode",
 		"Evacuate a node, then remove it", statusStarted},
 		func(ctx context.Context, in *struct {
-			NamePath
+			NodePath
 			api.ActionOptions
 		}) (int, *api.Result, error) {
-			return started(s.Retire(ctx, in.Name, in.ActionOptions))
+			return started(s.Retire(ctx, in.ref(), in.ActionOptions))
 		})
 	handle(r, endpoint{"DELETE /v1/nodes/{name}/retirement", "cancelRetirement",
 		"Keep a node that is being retired", statusNoContent},
-		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
-			return noContent(s.CancelRetirement(ctx, in.Name))
+		func(ctx context.Context, in *NodePath) (int, *api.Result, error) {
+			return noContent(s.CancelRetirement(ctx, in.ref()))
 		})
 }
 
@@ -334,6 +344,10 @@ func tokenRoutes(r *router, s *service.Service) {
 }
 
 func operationRoutes(r *router, s *service.Service) {
+	handle(r, endpoint{"GET /v1/sync", "sync", "Wait until this node knows of every committed change", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, *api.Synced, error) {
+			return ok(s.Sync(ctx))
+		})
 	handle(r, endpoint{"GET /v1/operations", "listOperations", "List the unfinished operations", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, []api.Operation, error) {
 			return ok(s.Operations(ctx))

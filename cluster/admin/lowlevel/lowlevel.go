@@ -1,0 +1,37 @@
+// Package lowlevel names the low-level routes of the admin API, which predate the resource API.
+// Programs import it instead of the server. docs/admin-api.md describes the routes.
+package lowlevel
+
+import "clade/raid"
+
+// The low-level routes.
+const (
+	PathStatus  = "/v1/status"
+	PathRequest = "/v1/request"
+	PathDisk    = "/v1/disk"
+	PathDiskUse = "/v1/disk/use"
+	PathFault   = "/v1/fault"
+	PathLoad    = "/v1/load"
+	PathTokens  = "/v1/tokens"
+
+	// PathPlan takes a request as PathRequest does, changes nothing, and returns the data
+	// migrations that would result.
+	PathPlan = "/v1/plan"
+	// PathSnapshots lists the snapshots of the volume whose id is the parameter "volume". With
+	// "usage=true" it also counts what deleting each one would free.
+	PathSnapshots = "/v1/snapshots"
+
+	PathSend    = "/v1/snapshots/send"
+	PathReceive = "/v1/snapshots/receive"
+	PathCopy    = "/v1/snapshots/clone" // a full copy, not an instant clone
+)
+
+// TrailerError follows a stream that has stopped early, and says why.
+const TrailerError = "Clade-Error"
+
+// CopyRequest is the body of PathCopy.
+type CopyRequest struct {
+	Vol     raid.VolumeID `json:"vol"` // thin, and never written
+	FromVol raid.VolumeID `json:"from_vol"`
+	Name    string        `json:"name"` // of the snapshot
+}

@@ -1,0 +1,90 @@
+package client
+
+import (
+	"context"
+
+	"clade/cluster/api"
+)
+
+// A name is not an identity: between two attempts of a request, the volume e7.1 may be deleted and
+// another one created at that address. So before the first attempt of a change that might be
+// repeated, the client replaces each name with an id. A change is never repeated if it names
+// something that has no id, such as a host, a token, a peer, or a resource unknown to pin.
+
+// reference points to the name of a volume, and to that of one of its snapshots or nil.
+type reference struct{ volume, snapshot *string }
+
+// pin makes a change safe to repeat, or sets q.once. It fails only if the node cannot answer, so it
+// also moves the client to a node with quorum before anything is at stake.
+func (q *request) pin(ctx context.Context, node *Client) error {
+	if err := node.Sync(ctx); Temporary(err) { // a lagging node may know a previous bearer of the name
+		return err
+	}
+	err := q.pinPath(ctx, node)
+	for _, r := range q.refs {
+		if err == nil {
+			err = r.pin(ctx, node)
+		}
+	}
+	if Temporary(err) {
+		return err
+	}
+	q.once = q.once || err != nil // the request itself gets the error that says what is wrong
+	return nil
+}
+
+func (q *request) pinPath(ctx context.Context, node *Client) error {
+	if len(q.path) == 1 { // it creates something
+		return nil
+	}
+	switch name := &q.path[1]; q.path[0] {
+	case "volumes":
+		r := reference{volume: name}
+		if len(q.path) > 3 && q.path[2] == "snapshots" {
+			r.snapshot = &q.path[3]
+		}
+		return r.pin(ctx, node)
+	case "disks": // the replacement of a lost disk takes over its number
+		d, err := node.Disk(ctx, *name)
+		if err == nil {
+			*name = d.UUID
+		}
+		return err
+	case "nodes":
+		n, err := node.Node(ctx, *name)
+		if err == nil {
+			q.nodeID = n.ID
+		}
+		return err
+	}
+	q.once = true
+	return nil
+}
+
+func (r reference) pin(ctx context.Context, node *Client) error {
+	v, err := node.Volume(ctx, *r.volume)
+	if err != nil {
+		return err
+	}
+	*r.volume = api.VolumeByID(v.ID)
+	if r.snapshot == nil || *r.snapshot == "" {
+		return nil
+	}
+	x, err := node.Snapshot(ctx, *r.volume, *r.snapshot)
+	if err == nil {
+		*r.snapshot = x.ID
+	}
+	return err
+}
+
+// isGone reports whether the resource certainly does not exist. That is how the outcome of a
+// deletion that must not be repeated can still become known.
+func (q *request) isGone(ctx context.Context, c *Client) bool {
+	return len(c.nodes) > 1 && api.HasCode(c.Failover(ctx, func(node *Client) error {
+		err := node.Sync(ctx)
+		if err == nil {
+			_, err = get[any](ctx, node, q.path...)
+		}
+		return err
+	}), api.CodeNotFound)
+}
