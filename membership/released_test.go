@@ -30,7 +30,7 @@ var errorKinds = []error{
 // apply the same log. Any difference in their results would split the cluster without an error.
 func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 	effective := map[string]int{}
-	for _, c := range []struct{ level, seeds int }{{6, 10}, {7, 10}, {8, 10}, {9, 120}} {
+	for _, c := range []struct{ level, seeds int }{{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}} {
 		var digests []string
 		for seed := range c.seeds {
 			sum := sha256.New()
@@ -63,7 +63,7 @@ func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 				"Never regenerate these digests: put the change behind a capability of a new feature level.")
 		})
 	}
-	fields, err := os.ReadFile("testdata/fields-level9.txt")
+	fields, err := os.ReadFile("testdata/fields-level10.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,6 +100,7 @@ func TestFormerLevel(t *testing.T) {
 		6: {"invites", "tokens", "ancestors", "founded", "public", "unsure"},
 		7: {"founded", "repairs"},
 		8: {"hosts", "moving", "pool", "round", "machine", "access", "limit", "shown"},
+		9: {"replication", "labels", "origin", "priority", "copy_of"},
 	} {
 		for seed := range uint64(5) {
 			statetest.History(seed, level, 300, func(step statetest.Step) {

@@ -9,8 +9,10 @@ import (
 
 // TestLevelWaitsForFinish upgrades a cluster of each former release node by node. Until it is finished every node can go back.
 func TestLevelWaitsForFinish(t *testing.T) {
+	t.Parallel()
 	for _, r := range releases {
 		t.Run(r.name, func(t *testing.T) {
+			t.Parallel()
 			before, now := programs(t, r.program)
 			levelWaits(t, before, now, r.level, r.tooOld)
 		})

@@ -22,6 +22,7 @@ var releases = []release{
 	{"093e526", "093e526d8f6177092c65039a5c4b2042425d1460", 6, "install the release"},
 	{"6c6bec4", "6c6bec45c2e79654d92e96733bf784949f309f71", 7, "upgrade it first"},
 	{"e6853411", "e685341167ebfc8d2ae9ba7a39c19e5040e762db", 9, "upgrade it first"},
+	{"4d454e2c", "4d454e2c08672a5a4004ccf39e872d9a0595da64", 10, "upgrade it first"},
 }
 
 // ErrNoHistory says that git's history lacks the former release, as in a shallow clone.
@@ -32,8 +33,9 @@ var Former = sync.OnceValues(releases[0].program)
 
 func inHistory(commit string) bool { return run("", "git", "cat-file", "-e", commit+"^{tree}") == nil }
 
-// program builds the release's program from git's history, and keeps it in the user's cache.
-func (r release) program() (string, error) {
+// cached returns the path of a file or directory in the user's cache. If it does not exist yet,
+// create makes it under a temporary name, because other tests may be doing the same.
+func (r release) cached(name string, create func(path string) error) (string, error) {
 	if !inHistory(r.commit) {
 		return "", ErrNoHistory
 	}
@@ -41,39 +43,54 @@ func (r release) program() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("upgrade: %w", err)
 	}
-	kept := filepath.Join(cache, "clade-test", "clade-"+r.commit[:12])
-	if run("", kept, "version") == nil {
+	kept := filepath.Join(cache, "clade-test", name+"-"+r.commit[:12])
+	exists := func() bool { _, err := os.Stat(kept); return err == nil }
+	if exists() {
 		return kept, nil
 	}
 	if err := os.MkdirAll(filepath.Dir(kept), 0o755); err != nil {
 		return "", fmt.Errorf("upgrade: %w", err)
 	}
-	dir, err := os.MkdirTemp("", "clade-former-")
+	dir, err := os.MkdirTemp(filepath.Dir(kept), "unfinished-")
 	if err != nil {
 		return "", fmt.Errorf("upgrade: %w", err)
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // in the directory for temporary files
-	if err := formerSource(r.commit, dir); err != nil {
+	defer os.RemoveAll(dir) //nolint:errcheck // only a cache
+	fresh := filepath.Join(dir, name)
+	if err := create(fresh); err != nil {
 		return "", err
 	}
-	fresh := fmt.Sprintf("%s.%d", kept, os.Getpid())
-	if err := run(dir, "go", "build", "-buildvcs=false", "-o", fresh, "./cmd/clade"); err != nil {
-		return "", err
+	if err := os.Rename(fresh, kept); err != nil && !exists() {
+		return "", fmt.Errorf("upgrade: %w", err)
 	}
-	return kept, os.Rename(fresh, kept)
+	return kept, nil
 }
 
-// formerSource writes a release's source into a directory.
-func formerSource(release, dir string) error {
-	top, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
-	if err != nil {
-		return fmt.Errorf("upgrade: git rev-parse: %w", err)
-	}
-	tar := filepath.Join(dir, "former.tar")
-	if err := run(strings.TrimSpace(string(top)), "git", "archive", "-o", tar, release, "go.mod", "go.sum", "aoe", "cluster", "cmd", "membership", "raid", "store", "integration"); err != nil {
-		return err
-	}
-	return run(dir, "tar", "xf", tar)
+// program builds the release's program, and returns its path.
+func (r release) program() (string, error) {
+	return r.cached("clade", func(path string) error {
+		source, err := r.source()
+		if err != nil {
+			return err
+		}
+		return run(source, "go", "build", "-trimpath", "-buildvcs=false", "-o", path, "./cmd/clade")
+	})
+}
+
+// source returns a directory with the release's source. Its path is always the same, so that Go
+// compiles each package of the release only once.
+func (r release) source() (string, error) {
+	return r.cached("source", func(dir string) error {
+		top, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
+		if err != nil {
+			return fmt.Errorf("upgrade: git rev-parse: %w", err)
+		}
+		tar, prefix := dir+".tar", "--prefix="+filepath.Base(dir)+"/"
+		if err := run(strings.TrimSpace(string(top)), "git", "archive", prefix, "-o", tar, r.commit); err != nil {
+			return err
+		}
+		return run(filepath.Dir(dir), "tar", "xf", tar)
+	})
 }
 
 func run(dir, name string, args ...string) error {

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -18,9 +16,10 @@ import (
 // other's snapshots. So each release must compute the same states from random logs as this tree,
 // byte for byte, at all feature levels that it knows.
 func TestBothReleasesAgree(t *testing.T) {
+	t.Parallel()
 	for _, r := range releases {
 		t.Run(r.name, func(t *testing.T) {
-			cmd := exec.Command(buildReplay(t, r.commit))
+			cmd := exec.Command(buildReplay(t, r))
 			cmd.Stdin = histories(t, r.level)
 			out, err := cmd.CombinedOutput()
 			if err != nil {
@@ -56,16 +55,11 @@ func histories(t *testing.T, level int) *bytes.Buffer {
 }
 
 // buildReplay compiles testdata/replay against the source of a release.
-func buildReplay(t *testing.T, commit string) string {
-	skipIfShort(t)
-	if !inHistory(commit) {
-		t.Skip(ErrNoHistory)
-	}
-	src := t.TempDir()
-	dir, replay := filepath.Join(src, "replay"), filepath.Join(src, "replay.bin")
-	err := errors.Join(formerSource(commit, src), os.CopyFS(dir, os.DirFS("testdata/replay")))
+func buildReplay(t *testing.T, r release) string {
+	main, err := filepath.Abs("testdata/replay/main.go")
+	replay := filepath.Join(t.TempDir(), "replay")
 	if err == nil {
-		err = run(dir, "go", "build", "-trimpath", "-buildvcs=false", "-o", replay)
+		err = run(sourceOf(t, r), "go", "build", "-trimpath", "-buildvcs=false", "-o", replay, main)
 	}
 	if err != nil {
 		t.Fatal(err)

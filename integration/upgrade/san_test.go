@@ -30,8 +30,10 @@ const keptSlot = 4
 // TestUpgradeUnderLoad upgrades a serving cluster of each former release node by node, half of it back, and then all of it. Initiators read and write
 // meanwhile, reserve, mask, and race for config strings: see package torture for what is checked.
 func TestUpgradeUnderLoad(t *testing.T) {
+	t.Parallel()
 	for _, r := range releases {
 		t.Run(r.name, func(t *testing.T) {
+			t.Parallel()
 			before, now := programs(t, r.program)
 			upgradeUnderLoad(t, before, now, r.level)
 		})
@@ -45,9 +47,8 @@ func upgradeUnderLoad(t *testing.T, before, now string, level int) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	cfg := torture.Config{Seed: uint64(time.Now().UnixNano()) % 1e6, Slice: 4 * time.Second, KeepDir: filepath.Join(t.TempDir(), "evidence"),
+	cfg := torture.Config{Seed: need.Seed(t), Slice: 4 * time.Second, KeepDir: filepath.Join(t.TempDir(), "evidence"),
 		Spec: lab.Spec{Name: filepath.Base(dir), Dir: filepath.Join(dir, "lab"), Binary: before, Nodes: 3, Witnesses: 1, Slots: keptSlot}}
-	t.Logf("seed %d", cfg.Seed)
 	res, err := torture.Operate(t.Context(), cfg, func(ctx context.Context, o *torture.Operator) error {
 		u := &upgrading{t: t, o: o, before: before, now: now, level: level}
 		return u.work(ctx)

@@ -27,12 +27,20 @@ func TestRootsDirectoryGetsAUser(t *testing.T) {
 	n.await(now, "up with the new release, as root", allUp(1))
 	n.stop()
 
-	for _, dir := range []string{scratch, filepath.Dir(n.dir), filepath.Dir(filepath.Dir(n.dir)), filepath.Dir(disk)} {
+	program, err := os.ReadFile(now) // the checkout may be closed to other users
+	if err != nil {
+		t.Fatal(err)
+	}
+	now = filepath.Join(filepath.Dir(disk), "clade")
+	if err := os.WriteFile(now, program, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{filepath.Dir(n.dir), filepath.Dir(filepath.Dir(n.dir)), filepath.Dir(disk)} {
 		if err := os.Chmod(dir, 0o755); err != nil { // the program and the disk are in directories of this test's user
 			t.Fatal(err)
 		}
 	}
-	err := filepath.WalkDir(n.dir, func(path string, _ fs.DirEntry, err error) error {
+	err = filepath.WalkDir(n.dir, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}

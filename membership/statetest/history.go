@@ -36,6 +36,12 @@ func History(seed uint64, maxLevel, length int, visit func(Step)) {
 	for h.s.Applied < uint64(length) {
 		v := h.volume()
 		switch n := r.IntN(100); {
+		case maxLevel >= 10 && h.oneIn(6):
+			by := h.node().ID
+			if v != nil && v.Data.Owner != 0 {
+				by = v.Data.Owner
+			}
+			h.apply(by, h.level10Command(v))
 		case n < 50 && v != nil:
 			h.advance(v)
 		case n < 78 && v != nil:
