@@ -108,8 +108,8 @@ func (c *Client) send(ctx context.Context, q request, out any) error {
 		return neverSent(err) || Temporary(err) && !q.once || api.HasCode(err, api.CodeWrongNode)
 	}
 	var unknown, last error // the first attempt that may have changed something, and the last one
-	err := c.failover(ctx, tryNext, func(node *Client) error {
-		last = q.attempt(ctx, node, out)
+	err := failover(ctx, c, tryNext, func(node *Client) error {
+		last = supported(q.attempt(ctx, node, out), q.target())
 		if unknown == nil && q.changes() && Temporary(last) && !neverSent(last) {
 			unknown = last
 		}
@@ -117,7 +117,7 @@ func (c *Client) send(ctx context.Context, q request, out any) error {
 	})
 	switch {
 	case err == nil || unknown == nil:
-		return supported(err, q.target())
+		return err
 	case q.method == http.MethodDelete && (api.HasCode(last, api.CodeNotFound) || q.once && q.isGone(ctx, c)):
 		return nil // the attempt whose response was lost has succeeded
 	case last == unknown: //nolint:errorlint // the same attempt, not the same kind of error

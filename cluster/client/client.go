@@ -115,11 +115,11 @@ func neverSent(err error) bool {
 // Temporary, the job starts over on the next node, so it must be safe to repeat. Use Failover for
 // a sequence of requests that must see the same node.
 func (c *Client) Failover(ctx context.Context, job func(node *Client) error) error {
-	return c.failover(ctx, Temporary, job)
+	return failover(ctx, c, Temporary, job)
 }
 
 // failover tries each node at most once. If all fail, it returns the errors of all of them.
-func (c *Client) failover(ctx context.Context, tryNext func(error) bool, job func(*Client) error) error {
+func failover(ctx context.Context, c *Client, tryNext func(error) bool, job func(*Client) error) error {
 	var failures []error
 	first := int(c.preferred.Load())
 	for i := range c.nodes {
@@ -152,7 +152,7 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 		}
 	}
 	tryNext := func(err error) bool { return neverSent(err) || method == http.MethodGet && Temporary(err) }
-	return c.failover(ctx, tryNext, func(node *Client) error {
+	return failover(ctx, c, tryNext, func(node *Client) error {
 		resp, err := node.Open(ctx, method, path, bytes.NewReader(body))
 		if err != nil {
 			return err
