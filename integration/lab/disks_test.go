@@ -90,7 +90,7 @@ func TestNoNodeTooManyIsReplaced(t *testing.T) {
 	everywhere := func(what string, ok func(*NodeStatus) bool) { // Replace asks any of them
 		t.Helper()
 		for _, node := range []string{"n1", "n2"} {
-			must(t, l.awaitAt(within(t, ample), node, what, ok))
+			must(t, awaitAt(within(t, ample), l, node, what, ok))
 		}
 	}
 	everywhere("the end of n3", func(s *NodeStatus) bool {

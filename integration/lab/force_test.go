@@ -129,7 +129,7 @@ func loseTooMany(n *numbered, l *Lab, serves, behind, gone string) (lost raid.Di
 	must(t, os.Remove(l.diskPath(gone, 0)))
 	must(t, l.Do(FaultRestart, AllNodes))
 	for i := range l.Nodes { // the next command may be typed at any of them
-		must(t, l.awaitAt(ctx, l.Nodes[i].Name, "a volume without enough disks", func(s *NodeStatus) bool {
+		must(t, awaitAt(ctx, l, l.Nodes[i].Name, "a volume without enough disks", func(s *NodeStatus) bool {
 			i := slices.IndexFunc(s.Disks, func(d report.DiskStatus) bool {
 				return d.NodeName == gone && (d.State == "missing" || d.State == "failed")
 			})

@@ -127,7 +127,7 @@ func TestSweep(t *testing.T) {
 
 // TestForeignProcessIsSafe: a lab signals nobody whose mark or start time is not its own.
 func TestForeignProcessIsSafe(t *testing.T) {
-	l := &Lab{Mark: "0123", Spec: Spec{Name: "x"}, Nodes: []Member{{Name: "n1"}}}
+	l := &Lab{State: State{Mark: "0123", Spec: Spec{Name: "x"}, Nodes: []Member{{Name: "n1"}}}}
 	self, err := readProcess(os.Getpid())
 	must(t, err)
 	must(t, l.signal("n1", self, unix.SIGKILL)) // this process has no such mark: it lives on
@@ -160,7 +160,7 @@ func TestMakeDirKeepsForeignFiles(t *testing.T) {
 	dir := t.TempDir()
 	precious := filepath.Join(dir, "precious")
 	must(t, os.WriteFile(precious, nil, 0o600))
-	if err := (&Lab{Spec: Spec{Dir: dir}}).makeDir(func(string) {}); err == nil {
+	if err := (&Lab{State: State{Spec: Spec{Dir: dir}}}).makeDir(func(string) {}); err == nil {
 		t.Error("a directory in use was taken")
 	}
 	if _, err := os.Stat(precious); err != nil {
@@ -171,7 +171,7 @@ func TestMakeDirKeepsForeignFiles(t *testing.T) {
 // TestTheFilesOfAnEarlierLabAreReplacedWithAWord: after a restart of the machine they are all that is left of it.
 func TestTheFilesOfAnEarlierLabAreReplacedWithAWord(t *testing.T) {
 	dir, said := t.TempDir(), ""
-	l := &Lab{Spec: Spec{Name: "x", Dir: dir}, Nodes: []Member{{Name: "n1"}}}
+	l := &Lab{State: State{Spec: Spec{Name: "x", Dir: dir}, Nodes: []Member{{Name: "n1"}}}}
 	must(t, l.makeDir(func(s string) { said += s }))
 	if said != "" {
 		t.Errorf("a new lab says %q", said)
@@ -185,11 +185,12 @@ func TestTheFilesOfAnEarlierLabAreReplacedWithAWord(t *testing.T) {
 
 // Each 'clade lab fault' has its own copy of the state, from when it began.
 func TestCommandsInParallelKeepEachOthersChanges(t *testing.T) {
-	l := &Lab{Spec: Spec{Name: "x", Dir: t.TempDir()}, Nodes: []Member{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}}
+	l := &Lab{State: State{Spec: Spec{Name: "x", Dir: t.TempDir()},
+		Nodes: []Member{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}}}
 	must(t, l.save())
 	errs := make(chan error, len(l.Nodes))
 	for _, n := range l.Nodes {
-		command := &Lab{Spec: l.Spec, Nodes: slices.Clone(l.Nodes)}
+		command := &Lab{State: State{Spec: l.Spec, Nodes: slices.Clone(l.Nodes)}}
 		go func() { errs <- command.Install(n.Name, "clade-"+n.Name) }()
 	}
 	for range l.Nodes {

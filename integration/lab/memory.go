@@ -242,40 +242,29 @@ func (m *Memory) runtimes() []*daemon.Runtime {
 // Shape returns what the cluster was made like.
 func (m *Memory) Shape() Spec { return m.spec }
 
-// AskCluster is Site's.
-func (m *Memory) AskCluster(ctx context.Context) (*NodeStatus, error) {
-	var best *NodeStatus
-	var errs []error
+// NodeNames is Site's.
+func (m *Memory) NodeNames() []string { return m.spec.nodeNames() }
+
+// AskNode is Site's.
+func (m *Memory) AskNode(ctx context.Context, node string) (*NodeStatus, error) {
 	for _, r := range m.runtimes() {
+		if r.Options().Config.Node != node {
+			continue
+		}
 		ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 		s, err := r.Status(ctx)
 		cancel()
 		if err != nil {
-			errs = append(errs, err)
-			continue
+			return nil, err
 		}
-		if x := (&NodeStatus{Status: *s.Status, Pid: s.Pid, Page: s.Page, Voters: s.Voters, FormerVoters: s.FormerVoters}); best == nil || rank(x) > rank(best) {
-			best = x
-		}
+		return &NodeStatus{Status: *s.Status, Pid: s.Pid, Page: s.Page,
+			Voters: s.Voters, FormerVoters: s.FormerVoters}, nil
 	}
-	if best == nil {
-		return nil, fmt.Errorf("lab %s: no node answers: %w", m.spec.Name, errors.Join(errs...))
-	}
-	return best, nil
+	return nil, fmt.Errorf("lab %s: %s does not run", m.spec.Name, node)
 }
 
-// awaitLeases is Site's.
-func (m *Memory) awaitLeases(ctx context.Context) error {
-	return Await(ctx, m, "leases of all nodes", func(*NodeStatus) bool {
-		leased := 0
-		for _, r := range m.runtimes() {
-			if s, err := r.Status(ctx); err == nil && s.LeaseValid {
-				leased++
-			}
-		}
-		return leased == len(m.nodes)
-	})
-}
+// AskCluster is Site's.
+func (m *Memory) AskCluster(ctx context.Context) (*NodeStatus, error) { return AskInTurn(ctx, m) }
 
 func (m *Memory) find(name string) (*memoryNode, error) {
 	for _, n := range m.nodes {
@@ -331,7 +320,7 @@ func (m *Memory) Drain(ctx context.Context, node string, undo bool) error {
 	return err
 }
 
-// OpenHost is Site's.
+// OpenHost opens initiators on the SAN.
 func (m *Memory) OpenHost() (*Host, error) {
 	h := &Host{}
 	m.mu.Lock()

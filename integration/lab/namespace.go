@@ -55,14 +55,11 @@ func shareNamespaces() error {
 	if err := os.MkdirAll(netnsDir, 0o755); err != nil { //nolint:gosec // everybody may list them
 		return err
 	}
-	dir, err := os.Open(netnsDir)
+	unlock, err := lockDir(netnsDir)
 	if err != nil {
 		return err
 	}
-	defer dir.Close() //nolint:errcheck // only locked
-	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); err != nil {
-		return fmt.Errorf("lock %s: %w", netnsDir, err)
-	}
+	defer unlock()
 	share := func() error { return unix.Mount("", netnsDir, "none", unix.MS_SHARED|unix.MS_REC, "") }
 	if err := share(); !errors.Is(err, unix.EINVAL) { // EINVAL: it is no mount yet
 		return err

@@ -121,3 +121,31 @@ func (p *Prober) Close() error {
 	<-p.done
 	return p.client.Close()
 }
+
+// Probers is a group of probers.
+type Probers []*Prober
+
+// Reset forgets the longest stalls so far.
+func (ps Probers) Reset() {
+	for _, p := range ps {
+		p.Reset()
+	}
+}
+
+// Await waits until each prober has completed n more writes.
+func (ps Probers) Await(ctx context.Context, n int64) error {
+	for _, p := range ps {
+		if err := p.Await(ctx, n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Longest returns the longest stall of any prober since Reset.
+func (ps Probers) Longest() (longest time.Duration) {
+	for _, p := range ps {
+		longest = max(longest, p.Longest())
+	}
+	return longest
+}

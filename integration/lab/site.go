@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,27 +13,35 @@ import (
 	"clade/raid"
 )
 
-// Site is a running cluster that can be hurt: a Lab, or a Memory where namespaces cannot be had. Any goroutine may call its
-// methods but Down.
+// Site is a running cluster into which faults can be injected: a Lab, a Memory, or the containers
+// of integration/compose. Any goroutine may call its methods, except Down.
 type Site interface {
-	// Shape returns what the cluster was made like.
+	// Shape returns the specification that the cluster was created with.
 	Shape() Spec
-	// AskCluster returns the cluster as the node sees it that knows best.
+	// NodeNames lists its nodes, including those that are down.
+	NodeNames() []string
+	// AskCluster returns the status of the best informed node.
 	AskCluster(ctx context.Context) (*NodeStatus, error)
-	// Do lets a fault happen to a node.
+	// AskNode returns the status of one node.
+	AskNode(ctx context.Context, node string) (*NodeStatus, error)
+	// Do injects a fault into a node.
 	Do(f Fault, node string) error
-	// Drain moves everything off a node, or undoes that.
+	// Drain moves all volumes off a node, or undoes that.
 	Drain(ctx context.Context, node string, undo bool) error
-	// OpenHost opens initiators on the SAN.
-	OpenHost() (*Host, error)
-	// Down takes it all away.
+	// Down removes the cluster.
 	Down() error
-
-	awaitLeases(ctx context.Context) error
 }
 
 // Shape returns what the lab was made like.
 func (l *Lab) Shape() Spec { return l.Spec }
+
+// NodeNames is Site's.
+func (l *Lab) NodeNames() (names []string) {
+	for i := range l.Nodes {
+		names = append(names, l.Nodes[i].Name)
+	}
+	return names
+}
 
 // Drain runs `clade drain` at some node that is not the one that is drained.
 func (l *Lab) Drain(ctx context.Context, node string, undo bool) error {
@@ -93,15 +102,41 @@ func (l *Lab) Running(node string) (int, error) {
 	return len(ps), err
 }
 
-// Await asks a cluster until ok says yes, or ctx ends; then it tells what is not yet as wanted.
-func Await(ctx context.Context, s Site, what string, ok func(*NodeStatus) bool) error {
-	return await(ctx, fmt.Sprintf("lab %s: %s", s.Shape().Name, what), ok, func() (*NodeStatus, error) { return s.AskCluster(ctx) })
+// AskInTurn implements Site.AskCluster by asking one node after the other.
+func AskInTurn(ctx context.Context, s Site) (best *NodeStatus, err error) {
+	for _, node := range s.NodeNames() {
+		st, failure := s.AskNode(ctx, node)
+		switch {
+		case failure != nil:
+			err = errors.Join(err, failure)
+		case rank(st) == rankLeader:
+			return st, nil
+		case best == nil || rank(st) > rank(best):
+			best = st
+		}
+	}
+	if best == nil {
+		return nil, fmt.Errorf("lab %s: no node answers: %w", s.Shape().Name, err)
+	}
+	return best, nil
 }
 
-func await(ctx context.Context, what string, ok func(*NodeStatus) bool, ask func() (*NodeStatus, error)) error {
+// Await polls a cluster's status until ok returns true. If ctx ends first, the error describes the
+// last status.
+func Await(ctx context.Context, s Site, what string, ok func(*NodeStatus) bool) error {
+	return AwaitEvery(ctx, s, statusRetryMs*time.Millisecond, what, ok)
+}
+
+// AwaitEvery is Await with another interval, for measurements that frequent polling would disturb.
+func AwaitEvery(ctx context.Context, s Site, interval time.Duration, what string, ok func(*NodeStatus) bool) error {
+	return await(ctx, interval, fmt.Sprintf("lab %s: %s", s.Shape().Name, what), ok, s.AskCluster)
+}
+
+func await(ctx context.Context, interval time.Duration, what string, ok func(*NodeStatus) bool,
+	ask func(context.Context) (*NodeStatus, error)) error {
 	last := "no node has answered"
 	for {
-		st, err := ask()
+		st, err := ask(ctx)
 		switch {
 		case err == nil && ok(st):
 			return nil
@@ -111,7 +146,7 @@ func await(ctx context.Context, what string, ok func(*NodeStatus) bool, ask func
 			last = err.Error()
 		}
 		select {
-		case <-time.After(statusRetryMs * time.Millisecond):
+		case <-time.After(interval):
 		case <-ctx.Done():
 			return fmt.Errorf("%s: not in time; last seen: %s", what, last)
 		}
@@ -120,27 +155,29 @@ func await(ctx context.Context, what string, ok func(*NodeStatus) bool, ask func
 
 // AwaitHealthy waits until all nodes are up and all volumes are served and complete, so that the cluster bears the next loss.
 func AwaitHealthy(ctx context.Context, s Site) error {
-	if err := s.awaitLeases(ctx); err != nil {
+	if err := awaitLeases(ctx, s); err != nil {
 		return err
 	}
 	spec := s.Shape()
 	return Await(ctx, s, "health", func(st *NodeStatus) bool { return IsHealthy(spec, st) })
 }
 
-// awaitLeases waits until every node serves, by its own word: for half a second the others take one that has died for alive, and its successor for it.
-func (l *Lab) awaitLeases(ctx context.Context) error {
-	for i := range l.Nodes {
-		name := l.Nodes[i].Name
-		if err := l.awaitAt(ctx, name, "a lease", func(s *NodeStatus) bool { return s.LeaseValid }); err != nil {
+// awaitLeases waits until every node reports a lease of its own. The others' view is not enough:
+// for half a second they consider a dead node alive.
+func awaitLeases(ctx context.Context, s Site) error {
+	for _, name := range s.NodeNames() {
+		if err := awaitAt(ctx, s, name, "a lease", func(st *NodeStatus) bool { return st.LeaseValid }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// awaitAt asks one node until ok says yes, or ctx ends. What others know, it may learn a little later.
-func (l *Lab) awaitAt(ctx context.Context, node, what string, ok func(*NodeStatus) bool) error {
-	return await(ctx, fmt.Sprintf("lab %s: %s: %s", l.Spec.Name, node, what), ok, func() (*NodeStatus, error) { return l.AskNode(ctx, node) })
+// awaitAt is Await for one node, which may learn of a change later than the others.
+func awaitAt(ctx context.Context, s Site, node, what string, ok func(*NodeStatus) bool) error {
+	ask := func(ctx context.Context) (*NodeStatus, error) { return s.AskNode(ctx, node) }
+	what = fmt.Sprintf("lab %s: %s: %s", s.Shape().Name, node, what)
+	return await(ctx, statusRetryMs*time.Millisecond, what, ok, ask)
 }
 
 // IsHealthy says that a cluster of this shape has all nodes up and all volumes served and complete.
@@ -156,17 +193,18 @@ func IsHealthy(spec Spec, s *NodeStatus) bool {
 func OwnerOf(ctx context.Context, s Site, slot uint8) (string, error) {
 	owner := ""
 	err := Await(ctx, s, fmt.Sprintf("an owner of slot %d", slot), func(st *NodeStatus) bool {
-		owner = ownerIn(st, slot)
-		if l, ok := s.(*Lab); ok && owner != "" { // the others may not have noticed yet that it is dead
-			own, err := l.AskNode(ctx, owner)
-			return err == nil && own.LeaseValid && ownerIn(own, slot) == owner
+		owner = OwnerIn(st, slot)
+		if owner == "" {
+			return false
 		}
-		return owner != ""
+		own, err := s.AskNode(ctx, owner) // the others may not have noticed yet that it is dead
+		return err == nil && own.LeaseValid && OwnerIn(own, slot) == owner
 	})
 	return owner, err
 }
 
-func ownerIn(s *NodeStatus, slot uint8) string {
+// OwnerIn returns the node that serves a slot according to a status, or "".
+func OwnerIn(s *NodeStatus, slot uint8) string {
 	for i := range s.Volumes {
 		if v := &s.Volumes[i]; v.Slot == slot && v.Active {
 			return v.OwnerName

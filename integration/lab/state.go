@@ -29,14 +29,19 @@ const (
 	phaseUp     = "up"
 )
 
-// Lab is a lab of this machine. Its methods may be called by one goroutine at a time, if not said otherwise.
-type Lab struct {
+// State is the part of a lab that lab.json stores.
+type State struct {
 	Spec  Spec     `json:"spec"`
 	Phase string   `json:"phase"`
 	Mark  string   `json:"mark"` // in the environment of all its processes
 	Nodes []Member `json:"nodes"`
 
 	Uplink *Uplink `json:"uplink,omitempty"` // nil without Spec.Connect
+}
+
+// Lab is a lab of this machine. Its methods may be called by one goroutine at a time, if not said otherwise.
+type Lab struct {
+	State
 
 	mu     sync.Mutex           // guards Nodes' processes and lab.json
 	endMu  sync.Mutex           // guards ending
@@ -69,14 +74,14 @@ func (e *UsageError) Unwrap() error { return e.Err }
 // ErrExists says that there is one already.
 var ErrExists = errors.New("a lab of this name exists")
 
-func (l *Lab) path(parts ...string) string {
+func (l *State) path(parts ...string) string {
 	return filepath.Join(append([]string{l.Spec.Dir}, parts...)...)
 }
 
 func registryPath(name string) string { return filepath.Join(registryDir, name) }
 
 // save writes lab.json so that a crash leaves the old or the new one.
-func (l *Lab) save() error {
+func (l *State) save() error {
 	raw, err := json.MarshalIndent(l, "", "  ")
 	if err != nil {
 		return fmt.Errorf("lab %s: %w", l.Spec.Name, err)
@@ -95,30 +100,40 @@ func (l *Lab) save() error {
 // parallel 'clade lab fault' commands do, so it keeps what the file says about those. The caller
 // holds mu.
 func (l *Lab) saveNode(i int) error {
-	dir, err := os.Open(l.Spec.Dir)
+	unlock, err := lockDir(l.Spec.Dir)
 	if err != nil {
 		return fmt.Errorf("lab %s: %w", l.Spec.Name, err)
 	}
-	defer dir.Close() //nolint:errcheck // only locked
-	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); err != nil {
-		return fmt.Errorf("lock %s: %w", l.Spec.Dir, err)
-	}
+	defer unlock()
 	stored, err := readState(l.Spec.Dir)
 	if err != nil {
 		return fmt.Errorf("lab %s: %w", l.Spec.Name, err)
 	}
-	nodes := slices.Clone(l.Nodes)
+	merged := l.State
+	merged.Nodes = slices.Clone(l.Nodes)
 	for _, n := range stored.Nodes {
-		if k := slices.IndexFunc(nodes, func(m Member) bool { return m.Name == n.Name }); k >= 0 && k != i {
-			nodes[k] = n
+		if k := slices.IndexFunc(l.Nodes, func(m Member) bool { return m.Name == n.Name }); k >= 0 && k != i {
+			merged.Nodes[k] = n
 		}
 	}
-	return (&Lab{Spec: l.Spec, Phase: l.Phase, Mark: l.Mark, Nodes: nodes, Uplink: l.Uplink}).save()
+	return merged.save()
+}
+
+// lockDir waits for an exclusive lock on a directory, which excludes other processes too.
+func lockDir(path string) (unlock func(), err error) {
+	dir, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); err != nil {
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), dir.Close())
+	}
+	return func() { _ = dir.Close() }, nil // nothing was written
 }
 
 // claim makes the lab's directory and its entry in the registry, which holds the directory's path and is locked.
 func claim(spec Spec, uplink *Uplink, tell func(string)) (*Lab, error) {
-	l := &Lab{Spec: spec, Phase: phaseMaking, Uplink: uplink}
+	l := &Lab{State: State{Spec: spec, Phase: phaseMaking, Uplink: uplink}}
 	mark := make([]byte, 12)
 	if _, err := rand.Read(mark); err != nil {
 		return nil, fmt.Errorf("lab: no random numbers: %w", err)

@@ -95,7 +95,7 @@ func TestOnlyMembersGetIn(t *testing.T) {
 	if out, code := s.clade(nil, "volume", "list", "--json", "--api", open); code != 0 || !strings.Contains(out, `"e7.1"`) {
 		t.Errorf("a program of the former release gets exit code %d:\n%s", code, out)
 	}
-	must(t, l.awaitAt(within(t, ample), "n1", "a cluster that strangers have not changed", func(s *NodeStatus) bool {
+	must(t, awaitAt(within(t, ample), l, "n1", "a cluster that strangers have not changed", func(s *NodeStatus) bool {
 		return len(s.Nodes) == 2 && len(s.Volumes) == 1 && s.Health == "healthy" && !s.Nodes[0].Draining
 	}))
 }

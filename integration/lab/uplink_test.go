@@ -56,7 +56,7 @@ func TestAClockJumpHitsOneNodeAndSurvivesItsRestart(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, Spec{Slots: -1})
 	awaitNotice := func(want bool) {
-		must(t, l.awaitAt(within(t, ample), "n1", "the notice about the clock", func(s *NodeStatus) bool {
+		must(t, awaitAt(within(t, ample), l, "n1", "the notice about the clock", func(s *NodeStatus) bool {
 			return s.Health == "healthy" && want == slices.ContainsFunc(s.Notices, func(p report.Problem) bool {
 				return strings.Contains(p.What, "node n2 is 365 days ahead")
 			})
