@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"clade/integration/lab"
 	"clade/integration/story"
 )
 
@@ -61,7 +62,7 @@ func (d *demo) writeWithDeath() error {
 		return err
 	}
 	copy(d.sum[:], h.Sum(nil))
-	node, err := d.owner()
+	node, err := d.Owner()
 	if err != nil {
 		return err
 	}
@@ -70,15 +71,15 @@ func (d *demo) writeWithDeath() error {
 	go func() {
 		select {
 		case <-f.half:
-			_, err := d.docker(d.ctx, "kill", d.ids[node])
+			err := d.Do(lab.FaultKill, node)
 			d.Say("half is written: docker kill of %s, which serves the volume", node)
 			killed <- err
-		case <-d.ctx.Done():
-			killed <- d.ctx.Err()
+		case <-d.Ctx.Done():
+			killed <- d.Ctx.Err()
 		}
 	}()
 	var out bytes.Buffer
-	if err := d.stream(d.ctx, clientName, f, &out, d.initiator("write", volumeName)...); err != nil {
+	if err := d.stream(d.Ctx, clientName, f, &out, d.initiator("write", volumeName)...); err != nil {
 		return err
 	}
 	var r struct {
@@ -91,41 +92,27 @@ func (d *demo) writeWithDeath() error {
 	}
 	longest := time.Duration(r.Longest * float64(time.Millisecond))
 	d.Say("%d MiB written over AoE in %.1f s; the longest that any write waited: %s", r.Bytes>>20, r.Seconds, story.InMs(longest))
-	d.Time("stall: docker kill while writing", story.InMs(longest), limitDeath, longest < limitDeath)
+	d.Time("stall: docker kill while writing", story.InMs(longest), d.KillLimit, longest < d.KillLimit)
 	if r.Bytes != demoBytes || !f.dead {
 		return fmt.Errorf("%d of %d bytes were written, and the node is dead: %t", r.Bytes, demoBytes, f.dead)
 	}
-	_, err = d.docker(d.ctx, "start", d.ids[node])
-	d.Say("%s is started again", node)
-	return err
-}
-
-// comeBack waits until the node that was away holds everything again.
-func (d *demo) comeBack() error {
-	began := time.Now()
-	if err := d.healthy(); err != nil {
-		return err
-	}
-	took := fmt.Sprintf("%.1f s", time.Since(began).Seconds())
-	d.Say("it resynced automatically in %s", took)
-	d.Check("the node that came back is in sync", took, "automatic", true)
-	return nil
+	return d.ComeBack(node)
 }
 
 // readBack kills another node, leaves it dead, and reads everything from the rest.
 func (d *demo) readBack() error {
-	node, err := d.owner()
+	node, err := d.Owner()
 	if err != nil {
 		return err
 	}
-	if _, err := d.docker(d.ctx, "kill", d.ids[node]); err != nil {
+	if err := d.Do(lab.FaultKill, node); err != nil {
 		return err
 	}
-	d.dead = node
 	d.Say("docker kill of %s; it stays dead while everything is read back from the other two", node)
 	h := sha256.New()
 	began := time.Now()
-	if err := d.stream(d.ctx, clientName, nil, h, "initiator", "read", "-i", d.san, volumeName, "--length", fmt.Sprint(demoBytes)); err != nil {
+	read := []string{"initiator", "read", "-i", d.san, volumeName, "--length", fmt.Sprint(demoBytes)}
+	if err := d.stream(d.Ctx, clientName, nil, h, read...); err != nil {
 		return err
 	}
 	d.Say("%d MiB read in %.1f s", demoBytes>>20, time.Since(began).Seconds())

@@ -65,11 +65,11 @@ func run(ctx context.Context, w io.Writer, args []string) error {
 	case "demo":
 		return runDemo(ctx, w, l)
 	}
-	return l.down(ctx)
+	return l.Down()
 }
 
 // howToUse says what to do with a lab that is up.
-func (l *lab) howToUse(w io.Writer) {
+func (l *containers) howToUse(w io.Writer) {
 	if l.own {
 		fmt.Fprintf(w, "No Docker engine ran, so one was started for the lab alone. To talk to it:\n    export DOCKER_HOST=unix://%s\n", l.socket())
 	}
@@ -82,4 +82,6 @@ Take it down: make compose-down
 }
 
 // name is a container's id as people can type it.
-func (l *lab) name(service string) string { return l.ids[service][:min(12, len(l.ids[service]))] }
+func (l *containers) name(service string) string {
+	return l.ids[service][:min(12, len(l.ids[service]))]
+}

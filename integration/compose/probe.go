@@ -8,9 +8,14 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"clade/integration/story"
 )
 
-const probeMax = 4 * time.Minute // without the line that is waited for
+const (
+	steadyMs    = 500 // a prober whose longest wait in an interval is shorter writes steadily
+	steadyLines = 4   // a second
+)
 
 // probeLine is what the client's `clade initiator probe --json` logs four times a second.
 type probeLine struct {
@@ -19,9 +24,10 @@ type probeLine struct {
 	LinuxMs   float64 `json:"linux_ms"`
 }
 
-// probeLog follows the client's log. Any goroutine may call its methods.
+// probeLog follows the client's log, and implements story.Probes.
 type probeLog struct {
 	done chan struct{} // closed when the log has ended
+	from int           // the first line since Reset
 
 	mu    sync.Mutex
 	lines []probeLine
@@ -30,7 +36,7 @@ type probeLog struct {
 }
 
 // follow reads the client's log from now on, until ctx ends.
-func (l *lab) follow(ctx context.Context) *probeLog {
+func (l *containers) follow(ctx context.Context) *probeLog {
 	p := &probeLog{done: make(chan struct{}), grown: make(chan struct{})}
 	go func() {
 		defer close(p.done)
@@ -39,7 +45,7 @@ func (l *lab) follow(ctx context.Context) *probeLog {
 	return p
 }
 
-func (p *probeLog) read(ctx context.Context, l *lab) error {
+func (p *probeLog) read(ctx context.Context, l *containers) error {
 	cmd := l.command(ctx, "docker", "logs", "-f", "--tail", "0", l.ids[clientName])
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -80,7 +86,7 @@ func (p *probeLog) len() int {
 
 // await waits for a line that is so, the from-th at the earliest, and returns its number.
 func (p *probeLog) await(ctx context.Context, from int, so func(probeLine) bool) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, probeMax)
+	ctx, cancel := context.WithTimeout(ctx, story.WaitMax)
 	defer cancel()
 	for {
 		p.mu.Lock()
@@ -103,13 +109,21 @@ func (p *probeLog) await(ctx context.Context, from int, so func(probeLine) bool)
 	}
 }
 
-// longest returns the longest waits since line from.
-func (p *probeLog) longest(from int) (library, linux time.Duration) {
+func (p *probeLog) Reset() { p.from = p.len() }
+
+func (p *probeLog) Longest(ctx context.Context) (library, linux time.Duration, err error) {
+	last := p.len() // the interval under way does not count
+	for range steadyLines {
+		last, err = p.await(ctx, last+1, func(l probeLine) bool { return max(l.LongestMs, l.LinuxMs) < steadyMs })
+		if err != nil {
+			return 0, 0, err
+		}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, l := range p.lines[min(from, len(p.lines)):] {
+	for _, l := range p.lines[p.from:] {
 		library = max(library, time.Duration(l.LongestMs*float64(time.Millisecond)))
 		linux = max(linux, time.Duration(l.LinuxMs*float64(time.Millisecond)))
 	}
-	return library, linux
+	return library, linux, nil
 }

@@ -49,11 +49,6 @@ func (s *Story) Time(what, measured string, limit time.Duration, ok bool) {
 	}
 }
 
-// Stall adds the stall that two initiators saw, one with this library's timing and one with that of the Linux driver. Both must be within the limit.
-func (s *Story) Stall(what string, library, linux, limit time.Duration) {
-	s.Time(what, fmt.Sprintf("%s (Linux timing: %s)", InMs(library), InMs(linux)), limit, library < limit && linux < limit)
-}
-
 // SumUp prints the table. It returns an error if a check failed.
 func (s *Story) SumUp() error {
 	t := table.NewWriter()
@@ -85,8 +80,7 @@ func InMs(t time.Duration) string {
 	return fmt.Sprintf("%d ms", t.Round(time.Millisecond).Milliseconds())
 }
 
-// AllInMs prints several.
-func AllInMs(list []time.Duration) (out string) {
+func allInMs(list []time.Duration) (out string) {
 	for i, t := range list {
 		if i > 0 {
 			out += ", "

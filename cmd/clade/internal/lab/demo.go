@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -31,30 +30,37 @@ const (
 	demoDepth       = 8
 	demoRacers      = 8
 	demoMax         = 20 * time.Minute // a demo that takes longer hangs
-	demoWaitMax     = 5 * time.Minute  // for any one thing, on a machine that does much else
-	demoPause       = 3 * time.Second  // how long a stopped node stands still
 
-	limitKill  = time.Second
-	limitPause = 1500 * time.Millisecond
-	limitDrain = 150 * time.Millisecond
+	limitKill = time.Second // where a guardian proves the death, so that no lease has to expire
 )
 
 // demo is one run.
 type demo struct {
-	story.Story
-	ctx    context.Context
+	story.Failover
 	bar    bool // progress bars
-	site   lab.Site
 	name   string
 	keep   bool
 	dead   string // the node that is left dead
 	real   bool   // processes in namespaces, not goroutines
 	host   *lab.Host
-	slot   uint8
 	dir    string // for the image
 	image  string
 	sum    [sha256.Size]byte
-	probes [2]*lab.Prober // library timing, Linux timing
+	probes probes
+}
+
+// probes implements story.Probes: library timing first, then Linux timing.
+type probes struct{ lab.Probers }
+
+func (ps *probes) await(ctx context.Context, writes int64) error {
+	ctx, cancel := context.WithTimeout(ctx, story.WaitMax)
+	defer cancel()
+	return ps.Await(ctx, writes)
+}
+
+func (ps *probes) Longest(ctx context.Context) (library, linux time.Duration, err error) {
+	err = ps.await(ctx, 50)
+	return ps.Probers[0].Longest(), ps.Probers[1].Longest(), err
 }
 
 func (o *labOptions) demoCommand() *cobra.Command {
@@ -77,9 +83,13 @@ Without root it does the same with nodes in this process and a switch in memory.
 			defer cancel()
 			ctx, cancel = context.WithTimeout(ctx, demoMax)
 			defer cancel()
-			d := &demo{Story: story.Story{W: cmd.OutOrStdout(), Began: time.Now(), Rows: []story.Row{}}, ctx: ctx,
-				bar: cli.IsTerminal(cmd.ErrOrStderr()), slot: 1, real: lab.CheckPrivileges() == nil && !memory}
-			d.name, d.keep = o.name, keep
+			d := &demo{name: o.name, keep: keep, bar: cli.IsTerminal(cmd.ErrOrStderr()),
+				real: lab.CheckPrivileges() == nil && !memory}
+			d.Story = story.Story{W: cmd.OutOrStdout(), Began: time.Now(), Rows: []story.Row{}}
+			d.Ctx, d.Probes = ctx, &d.probes
+			if d.bar {
+				d.Progress = os.Stderr
+			}
 			if !cmd.Flags().Changed("name") {
 				d.name = fmt.Sprintf("demo-%d", os.Getpid()) // beside any other demo
 				if keep {
@@ -105,27 +115,31 @@ func (d *demo) run() (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(d.dir)) }()
-	if err := d.up(); err != nil {
+	openHost, err := d.up()
+	if err != nil {
 		return err
 	}
 	defer func() {
 		if d.host != nil {
 			err = errors.Join(err, d.host.Close())
 		}
-		if l, ok := d.site.(*lab.Lab); ok && d.keep && d.ctx.Err() == nil {
+		if l, ok := d.Site.(*lab.Lab); ok && d.keep && d.Ctx.Err() == nil {
 			if d.dead != "" {
-				err = errors.Join(err, d.restart(d.dead))
+				err = errors.Join(err, d.Restart(d.dead))
 			}
 			d.howToAttach(l)
 			return
 		}
-		err = errors.Join(err, d.site.Down())
+		err = errors.Join(err, d.Site.Down())
 	}()
-	for _, step := range []func() error{d.discover, d.makeImage, d.warmUp, d.writeWithDeath, d.comeBack, d.measureKill,
-		d.measurePause, d.measureDrain, d.readBack, d.race} {
+	if d.host, err = openHost(); err != nil {
+		return err
+	}
+	for _, step := range []func() error{d.discover, d.makeImage, d.warmUp, d.writeWithDeath, d.MeasureKill,
+		d.MeasurePause, d.MeasureDrain, d.readBack, d.race} {
 		if err := step(); err != nil {
-			if d.ctx.Err() != nil {
-				return fmt.Errorf("interrupted: %w", d.ctx.Err())
+			if d.Ctx.Err() != nil {
+				return fmt.Errorf("interrupted: %w", d.Ctx.Err())
 			}
 			return err
 		}
@@ -133,49 +147,47 @@ func (d *demo) run() (err error) {
 	return d.SumUp()
 }
 
-func (d *demo) up() error {
+// up creates the cluster, and returns the function that opens initiators on its SAN.
+func (d *demo) up() (openHost func() (*lab.Host, error), err error) {
 	spec := lab.Spec{Name: d.name, Held: !d.keep, Nodes: 3, Layout: "2+1", SizeBytes: demoVolumeBytes, MTU: 9000}
-	var err error
 	if d.real {
 		fmt.Fprintln(d.W, "Three real processes, each in its own network namespace, on an Ethernet switch with MTU 9000.")
-		var l *lab.Lab
 		if old, oerr := lab.Open(d.name); oerr == nil && d.keep { // kept by a former run
 			if err := old.Down(); err != nil {
-				return err
+				return nil, err
 			}
 		}
-		if l, err = lab.Up(d.ctx, spec, nil); err == nil {
-			d.site = l
+		l, err := lab.Up(d.Ctx, spec, nil)
+		if err != nil {
+			return nil, err
 		}
+		d.Site, openHost, d.Kill, d.KillLimit = l, l.OpenHost, "kill -9", limitKill
 	} else {
 		fmt.Fprintln(d.W, "Three nodes in this process, on an Ethernet switch in memory. As root: real processes and links.")
 		spec.Dir = filepath.Join(d.dir, "lab")
-		var m *lab.Memory
-		if m, err = lab.NewMemory(d.ctx, spec); err == nil {
-			d.site = m
+		m, err := lab.NewMemory(d.Ctx, spec)
+		if err != nil {
+			return nil, err
 		}
-	}
-	if err != nil {
-		return err
+		d.Site, openHost, d.Kill, d.KillLimit = m, m.OpenHost, "sudden end", story.LeaseLimit
 	}
 	d.Say("cluster is up: layout 2+1, so any one node may be lost")
-	if s, err := d.site.AskCluster(d.ctx); err == nil && s.Page != "" {
+	if s, err := d.Site.AskCluster(d.Ctx); err == nil && s.Page != "" {
 		d.Say("web UI: %s", s.Page)
 	}
-	d.host, err = d.site.OpenHost()
-	return err
+	return openHost, nil
 }
 
-func (d *demo) shelf() uint16 { return d.site.Shape().Shelf }
+func (d *demo) shelf() uint16 { return d.Site.Shape().Shelf }
 
 func (d *demo) discover() error {
 	var found []initiator.Found
-	for began := time.Now(); len(found) == 0 && time.Since(began) < demoWaitMax; { // a busy machine may answer late
-		ctx, cancel := context.WithTimeout(d.ctx, time.Second)
+	for began := time.Now(); len(found) == 0 && time.Since(began) < story.WaitMax; {
+		ctx, cancel := context.WithTimeout(d.Ctx, time.Second)
 		var err error
 		found, err = d.host.Discover(ctx, initiator.NewMAC(), d.shelf(), 0xFF)
 		if cancel(); err == nil {
-			err = d.ctx.Err()
+			err = d.Ctx.Err()
 		}
 		if err != nil {
 			return err
@@ -191,181 +203,27 @@ func (d *demo) discover() error {
 	return nil
 }
 
-func (d *demo) owner() (string, error) {
-	ctx, cancel := context.WithTimeout(d.ctx, demoWaitMax)
-	defer cancel()
-	return lab.OwnerOf(ctx, d.site, d.slot)
-}
-
-func (d *demo) healthy() error {
-	ctx, cancel := context.WithTimeout(d.ctx, demoWaitMax)
-	defer cancel()
-	return lab.AwaitHealthy(ctx, d.site)
-}
-
 // warmUp starts two initiators that write a block at a time, beside everything else that happens.
 func (d *demo) warmUp() error {
 	for i, mode := range []initiator.Mode{initiator.ModeLibrary, initiator.ModeLinux} {
 		off := int64(demoVolumeBytes - (i+1)<<20)
-		p, err := lab.StartProber(d.ctx, d.host, d.shelf(), d.slot, off, mode)
+		p, err := lab.StartProber(d.Ctx, d.host, d.shelf(), story.Slot, off, mode)
 		if err != nil {
 			return err
 		}
-		d.probes[i] = p
+		d.probes.Probers = append(d.probes.Probers, p)
 	}
-	ctx, cancel := context.WithTimeout(d.ctx, demoWaitMax)
-	defer cancel()
-	for _, p := range d.probes {
-		if err := p.Await(ctx, lab.WarmUpWrites); err != nil {
-			return err
-		}
+	if err := d.probes.await(d.Ctx, lab.WarmUpWrites); err != nil {
+		return err
 	}
 	d.Say("two initiators are warm after %d writes each; one has the Linux driver's timing", lab.WarmUpWrites)
 	return nil
 }
 
-// stall lets something happen and returns the longest write that each prober saw from then until it went on well.
-func (d *demo) stall(happen func() error, settled func() error) (library, linux time.Duration, err error) {
-	for _, p := range d.probes {
-		p.Reset()
-	}
-	if err := happen(); err != nil {
-		return 0, 0, err
-	}
-	if err := settled(); err != nil {
-		return 0, 0, err
-	}
-	ctx, cancel := context.WithTimeout(d.ctx, demoWaitMax)
-	defer cancel()
-	for _, p := range d.probes {
-		if err := p.Await(ctx, 50); err != nil {
-			return 0, 0, err
-		}
-	}
-	return d.probes[0].Longest(), d.probes[1].Longest(), nil
-}
-
-// movedFrom waits until another node serves.
-func (d *demo) movedFrom(node string) func() error {
-	return func() error {
-		ctx, cancel := context.WithTimeout(d.ctx, demoWaitMax)
-		defer cancel()
-		return lab.Await(ctx, d.site, "another owner than "+node, func(s *lab.NodeStatus) bool {
-			for i := range s.Volumes {
-				if v := &s.Volumes[i]; v.Slot == d.slot {
-					return v.Active && v.OwnerName != "" && v.OwnerName != node
-				}
-			}
-			return false
-		})
-	}
-}
-
-func (d *demo) kill(node string) func() error {
-	return func() error { return d.site.Do(lab.FaultKill, node) }
-}
-
-// killing says how nodes die here.
-func (d *demo) killing() string {
-	if d.real {
-		return "kill -9"
-	}
-	return "sudden end"
-}
-
-// killLimit is a second where a guardian proves the death; nodes in one process have none, so the lease must run out.
-func (d *demo) killLimit() time.Duration {
-	if d.real {
-		return limitKill
-	}
-	return limitPause
-}
-
-func (d *demo) measureKill() error {
-	node, err := d.owner()
-	if err != nil {
-		return err
-	}
-	lib, linux, err := d.stall(d.kill(node), d.movedFrom(node))
-	if err != nil {
-		return err
-	}
-	d.Say("%s of %s, the owner: I/O stalled for %s (Linux timing: %s)",
-		d.killing(), node, story.InMs(lib), story.InMs(linux))
-	d.Stall("stall: "+d.killing()+" of the owner", lib, linux, d.killLimit())
-	if err := d.restart(node); err != nil {
-		return err
-	}
-	return d.healthy()
-}
-
-func (d *demo) measurePause() error {
-	node, err := d.owner()
-	if err != nil {
-		return err
-	}
-	lib, linux, err := d.stall(func() error { return d.site.Do(lab.FaultStop, node) }, d.movedFrom(node))
-	if err != nil {
-		return errors.Join(err, d.site.Do(lab.FaultCont, node))
-	}
-	select {
-	case <-time.After(demoPause):
-	case <-d.ctx.Done():
-	}
-	if err := d.site.Do(lab.FaultCont, node); err != nil {
-		return err
-	}
-	if err := d.healthy(); err != nil {
-		return err
-	}
-	lib, linux = max(lib, d.probes[0].Longest()), max(linux, d.probes[1].Longest()) // its return must not disturb either
-	d.Say("%s, the owner, was paused for over %s: %s (Linux timing: %s)",
-		node, demoPause, story.InMs(lib), story.InMs(linux))
-	d.Stall("stall: owner paused, and back", lib, linux, limitPause)
-	return nil
-}
-
-// measureDrain drains three times and judges the median: what else runs on the machine easily costs more than a handoff.
-func (d *demo) measureDrain() error {
-	var lib, linux []time.Duration
-	for range 3 {
-		node, err := d.owner()
-		if err != nil {
-			return err
-		}
-		a, b, err := d.stall(func() error { return d.site.Drain(d.ctx, node, false) }, d.movedFrom(node))
-		if err != nil {
-			return err
-		}
-		lib, linux = append(lib, a), append(linux, b)
-		if err := d.site.Drain(d.ctx, node, true); err != nil {
-			return err
-		}
-		if err := d.healthy(); err != nil {
-			return err
-		}
-	}
-	d.Say("clade drain, three times: %s (Linux timing: %s)", story.AllInMs(lib), story.AllInMs(linux))
-	slices.Sort(lib)
-	slices.Sort(linux)
-	d.Time("stall: owner drained, median of 3", fmt.Sprintf("%s (Linux timing: %s)", story.InMs(lib[1]), story.InMs(linux[1])), limitDrain,
-		lib[1] < limitDrain)
-	return nil
-}
-
-func (d *demo) restart(node string) error {
-	if l, ok := d.site.(*lab.Lab); ok {
-		if err := l.AwaitExit(node, demoWaitMax); err != nil {
-			return err
-		}
-	}
-	return d.site.Do(lab.FaultRestart, node)
-}
-
 func (d *demo) race() error {
-	ctx, cancel := context.WithTimeout(d.ctx, demoWaitMax)
+	ctx, cancel := context.WithTimeout(d.Ctx, story.WaitMax)
 	defer cancel()
-	res, err := d.host.Race(ctx, d.shelf(), d.slot, demoRacers, "host-")
+	res, err := d.host.Race(ctx, d.shelf(), story.Slot, demoRacers, "host-")
 	if err != nil {
 		return err
 	}
@@ -408,6 +266,6 @@ func (d *demo) tool(name string, args ...string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	out, err := exec.CommandContext(d.ctx, path, args...).CombinedOutput() //nolint:gosec // mkfs.ext4 and e2fsck
+	out, err := exec.CommandContext(d.Ctx, path, args...).CombinedOutput() //nolint:gosec // mkfs.ext4 and e2fsck
 	return string(out), err
 }

@@ -116,13 +116,13 @@ func (d *demo) newBar(title string, total int64) *cli.Progress {
 
 // client starts an initiator and warms it up.
 func (d *demo) client() (*initiator.Client, error) {
-	c, err := d.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: d.shelf(), Slot: d.slot})
+	c, err := d.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: d.shelf(), Slot: story.Slot})
 	if err != nil {
 		return nil, err
 	}
 	scratch := make([]byte, 4096)
 	for range lab.WarmUpWrites {
-		if err := c.WriteAt(d.ctx, scratch, demoVolumeBytes-4<<20); err != nil {
+		if err := c.WriteAt(d.Ctx, scratch, demoVolumeBytes-4<<20); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
 	}
@@ -162,7 +162,7 @@ func (d *demo) writeWithDeath() (err error) {
 		return err
 	}
 	defer f.Close() //nolint:errcheck // only read
-	node, err := d.owner()
+	node, err := d.Owner()
 	if err != nil {
 		return err
 	}
@@ -172,16 +172,16 @@ func (d *demo) writeWithDeath() (err error) {
 	go func() {
 		select {
 		case <-half:
-			d.Say("half is written: %s of %s, which serves the volume", d.killing(), node)
-			killed <- d.site.Do(lab.FaultKill, node)
-		case <-d.ctx.Done():
-			killed <- d.ctx.Err()
+			d.Say("half is written: %s of %s, which serves the volume", d.Kill, node)
+			killed <- d.Site.Do(lab.FaultKill, node)
+		case <-d.Ctx.Done():
+			killed <- d.Ctx.Err()
 		}
 	}()
 	bar := d.newBar("writing", demoImageBytes)
 	began := time.Now()
 	gauge.last = began
-	err = chunks.Each(d.ctx, 0, demoImageBytes, demoChunkBytes, demoDepth, func(ctx context.Context, off int64, p []byte) error {
+	write := func(ctx context.Context, off int64, p []byte) error {
 		if _, err := f.ReadAt(p, off); err != nil {
 			return err
 		}
@@ -194,7 +194,8 @@ func (d *demo) writeWithDeath() (err error) {
 		}
 		bar.Add(len(p))
 		return nil
-	})
+	}
+	err = chunks.Each(d.Ctx, 0, demoImageBytes, demoChunkBytes, demoDepth, write)
 	if err == nil {
 		err = <-killed
 	}
@@ -204,71 +205,29 @@ func (d *demo) writeWithDeath() (err error) {
 	took := time.Since(began)
 	d.Say("%s written in %.1f s (%.0f MB/s); no answer for %s, slowest write %s", sizeText(demoImageBytes), took.Seconds(),
 		demoImageBytes/1e6/took.Seconds(), story.InMs(gauge.gap), story.InMs(gauge.longest))
-	d.Time("stall: "+d.killing()+" while writing", fmt.Sprintf("%s (slowest write: %s)", story.InMs(gauge.gap), story.InMs(gauge.longest)),
-		d.killLimit(), gauge.gap < d.killLimit())
-	return d.returnOf(node)
-}
-
-// returnOf starts a killed node again.
-func (d *demo) returnOf(node string) error {
-	if err := d.restart(node); err != nil {
-		return err
-	}
-	d.Say("%s is started again", node)
-	return nil
-}
-
-// comeBack shows the resync of the node that was away.
-func (d *demo) comeBack() error {
-	ctx, cancel := context.WithTimeout(d.ctx, demoWaitMax)
-	defer cancel()
-	began, last := time.Now(), ""
-	shape := d.site.Shape()
-	seen := uint64(0)
-	err := lab.Await(ctx, d.site, "resync", func(s *lab.NodeStatus) bool {
-		for i := range s.Volumes {
-			for _, r := range s.Volumes[i].Resync {
-				seen = max(seen, uint64(r.Total))
-				if now := fmt.Sprintf("resync: disk %d, %d of %d MiB", r.Disk, r.Done, r.Total); now != last {
-					last = now
-					if d.bar {
-						fmt.Fprintf(os.Stderr, "\r          %s   ", now)
-					}
-				}
-			}
-		}
-		return lab.IsHealthy(shape, s)
-	})
-	if d.bar && last != "" {
-		fmt.Fprint(os.Stderr, "\r\033[K")
-	}
-	if err != nil {
-		return err
-	}
-	d.Say("it resynced automatically in %.1f s, copying only the missed writes (of %d MiB)",
-		time.Since(began).Seconds(), seen)
-	d.Check("the node that came back is in sync", fmt.Sprintf("%.1f s", time.Since(began).Seconds()),
-		"automatic", true)
-	return nil
+	d.Time("stall: "+d.Kill+" while writing",
+		fmt.Sprintf("%s (slowest write: %s)", story.InMs(gauge.gap), story.InMs(gauge.longest)),
+		d.KillLimit, gauge.gap < d.KillLimit)
+	return d.ComeBack(node)
 }
 
 // readBack kills another node for good and reads everything from the rest.
 func (d *demo) readBack() (err error) {
-	node, err := d.owner()
+	node, err := d.Owner()
 	if err != nil {
 		return err
 	}
-	if err := d.site.Do(lab.FaultKill, node); err != nil {
+	if err := d.Site.Do(lab.FaultKill, node); err != nil {
 		return err
 	}
 	d.dead = node
-	d.Say("%s of %s; it stays dead while everything is read back from the other two", d.killing(), node)
-	for _, p := range d.probes {
+	d.Say("%s of %s; it stays dead while everything is read back from the other two", d.Kill, node)
+	for _, p := range d.probes.Probers {
 		if err := p.Close(); err != nil {
 			return err
 		}
 	}
-	c, err := d.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: d.shelf(), Slot: d.slot})
+	c, err := d.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: d.shelf(), Slot: story.Slot})
 	if err != nil {
 		return err
 	}
@@ -281,10 +240,11 @@ func (d *demo) readBack() (err error) {
 	bar := d.newBar("reading", demoImageBytes)
 	h := sha256.New()
 	began := time.Now()
-	err = chunks.Ordered(d.ctx, 0, demoImageBytes, demoChunkBytes, demoDepth, func(ctx context.Context, off, n int64) ([]byte, error) {
+	read := func(ctx context.Context, off, n int64) ([]byte, error) {
 		p := make([]byte, n)
 		return p, c.ReadAt(ctx, p, off)
-	}, func(p []byte) error {
+	}
+	err = chunks.Ordered(d.Ctx, 0, demoImageBytes, demoChunkBytes, demoDepth, read, func(p []byte) error {
 		bar.Add(len(p))
 		_, _ = h.Write(p) // a hash takes everything
 		_, err := f.Write(p)

@@ -72,11 +72,11 @@ func TestLabRefuses(t *testing.T) {
 // TestTheDemosTableFits: it is the first one that anybody sees.
 func TestTheDemosTableFits(t *testing.T) {
 	var out bytes.Buffer
-	d := &demo{Story: story.Story{W: &out}, real: true}
+	d := &story.Story{W: &out}
 	d.Check("the node that came back is in sync", "2.7 s", "automatic", true)
 	d.Check("SHA-256 of the data read", "4970c392...", "4970c392...", true)
 	d.Check("e2fsck -fn of the data read", "658/40960 files (0.8% non-contiguous), 122278/163840 blocks", "clean", true)
-	d.Time("stall: "+d.killing()+" while writing", "1730 ms (slowest write: 1728 ms)", limitPause, true)
+	d.Time("stall: kill -9 while writing", "1730 ms (slowest write: 1728 ms)", story.LeaseLimit, true)
 	if err := d.SumUp(); err != nil {
 		t.Error(err)
 	}
