@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -152,34 +153,24 @@ func (c *ceph) down() error {
 	return errors.Join(err, os.RemoveAll(c.dir))
 }
 
-// measureCeph is its row. Reads from disks are left out: its caches cannot be emptied as Clade's are.
-func (b *bencher) measureCeph(ctx context.Context) error {
+func (b *bencher) measureCeph(ctx context.Context) (err error) {
 	b.tell("%s", rowCeph)
 	c, err := b.startCeph(ctx)
 	if err != nil {
-		return b.goOn(ctx, err)
+		return err
 	}
-	_, err = c.run(ctx, &loads[0], newTime, 0) // fills the span that all others use
-	for i := range loads {
-		l := &loads[i]
-		if err != nil {
-			break
-		}
-		if l.cold || !b.wantsLoad(l) {
-			continue
-		}
-		var r *bench.Result
-		if r, err = c.run(ctx, l, b.each, warmTime); err == nil {
-			b.note(rowCeph, l, r)
+	defer func() { err = errors.Join(err, c.down()) }()
+	if _, err := c.run(ctx, findLoad("sw"), newTime, 0); err != nil { // fills the span
+		return err
+	}
+	for _, l := range b.loads {
+		for round := 0; round < b.rounds && l.appliesTo(rowCeph); round++ {
+			if r, err := c.run(ctx, l, b.each, warmTime); b.ok(err) {
+				b.note(l, rowCeph, r)
+			}
 		}
 	}
-	if down := c.down(); down != nil {
-		b.tell("%s is not down: %v", rowCeph, down)
-	}
-	if err != nil {
-		err = fmt.Errorf("%s: %w", rowCeph, err)
-	}
-	return b.goOn(ctx, err)
+	return nil
 }
 
 // fioReport is what is used of fio's.
@@ -207,27 +198,21 @@ func (c *ceph) run(ctx context.Context, l *load, each, warmUp time.Duration) (*b
 	if l.large {
 		kind, size = "", 1<<20
 	}
-	direction := "read"
-	if l.write {
-		direction = "write"
-	}
+	direction := l.op
 	ctx, cancel := context.WithTimeout(ctx, each+2*time.Minute)
 	defer cancel()
-	before, err := processorTime(c.pids())
-	if err != nil {
-		return nil, err
-	}
+	before := cpuTime(c.pids())
 	out, err := command(ctx, "ip", c.inside("fio", "--name=clade", "--ioengine=rbd", "--clientname=admin", "--pool="+cephPool, "--rbdname="+cephImage,
 		"--rw="+kind+direction, fmt.Sprintf("--bs=%d", size), fmt.Sprintf("--iodepth=%d", l.depth), fmt.Sprintf("--size=%d", spanBytes), "--time_based",
 		fmt.Sprintf("--runtime=%dms", each.Milliseconds()), fmt.Sprintf("--ramp_time=%dms", warmUp.Milliseconds()), "--output-format=json")...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", l.title, err)
 	}
-	after, err := processorTime(c.pids())
-	if err != nil {
-		return nil, err
+	used := cpuTime(c.pids()) - before
+	if math.IsNaN(used) {
+		return nil, fmt.Errorf("%s: a daemon has exited", rowCeph)
 	}
-	r, err := readFio(out, each+warmUp, after-before)
+	r, err := readFio(out, each+warmUp, time.Duration(used*1e9))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", l.title, err)
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -16,19 +17,7 @@ import (
 	"clade/aoe/initiator/bench"
 )
 
-// The disk's own limits, by what a target would have to do on it.
-const (
-	limitAppend1  = "append1"
-	limitAppend3  = "append3"
-	limitPlace3   = "place3"
-	limitDsync16  = "dsync16"
-	limitRead1    = "read1"
-	limitRead16   = "read16"
-	limitRead64   = "read64"
-	limitBigWrite = "bigwrite"
-	limitBigRead  = "bigread"
-	limitCopy     = "copy"
-)
+const tableDisk = "The disk itself"
 
 const (
 	pageBytes  = 4096
@@ -37,46 +26,65 @@ const (
 
 // diskProbe is one way to use a disk: workers that do the same for a while, each in its own file or all in the one that exists.
 type diskProbe struct {
-	name, title string
-	workers     int
-	bytes       int
-	flags       int  // of open
-	own         bool // a file of its own for each worker, new and empty
-	sync        bool // fdatasync after each
-	append      bool // at the end; otherwise at random
-	read        bool
-	reads       int // before each write
+	title   string
+	workers int
+	bytes   int
+	flags   int  // of open
+	own     bool // a file of its own for each worker, new and empty
+	sync    bool // fdatasync after each
+	append  bool // at the end; otherwise at random
+	read    bool
+	reads   int // before each write
 }
 
-var diskProbes = []diskProbe{
-	{name: limitAppend1, title: "4 KiB append + fdatasync, one file", workers: 1, bytes: pageBytes, own: true, sync: true, append: true},
-	{name: limitAppend3, title: "4 KiB append + fdatasync, three files in parallel, all together", workers: 3, bytes: pageBytes, own: true, sync: true, append: true},
-	{name: limitPlace3, title: "4 KiB random overwrite + fdatasync, three in parallel, all together", workers: 3, bytes: pageBytes, sync: true},
-	{name: limitDsync16, title: "4 KiB random overwrite, O_DIRECT, O_DSYNC, qd 16", workers: 16, bytes: pageBytes, flags: unix.O_DIRECT | unix.O_DSYNC},
-	{name: limitRead1, title: "4 KiB random read, O_DIRECT, qd 1", workers: 1, bytes: pageBytes, flags: unix.O_DIRECT, read: true},
-	{name: limitRead16, title: "4 KiB random read, O_DIRECT, qd 16", workers: 16, bytes: pageBytes, flags: unix.O_DIRECT, read: true},
-	{name: limitRead64, title: "4 KiB random read, O_DIRECT, qd 64", workers: 64, bytes: pageBytes, flags: unix.O_DIRECT, read: true},
-	{name: limitBigWrite, title: "1 MiB random overwrite, O_DIRECT, O_DSYNC, qd 4", workers: 4, bytes: 1 << 20, flags: unix.O_DIRECT | unix.O_DSYNC},
-	{name: limitBigRead, title: "1 MiB random read, O_DIRECT, qd 4", workers: 4, bytes: 1 << 20, flags: unix.O_DIRECT, read: true},
-	{name: limitCopy, title: "two of 1 MiB read and one overwritten, O_DIRECT, O_DSYNC, qd 16", workers: 16, bytes: 1 << 20, flags: unix.O_DIRECT | unix.O_DSYNC, reads: 2},
+const durable = unix.O_DIRECT | unix.O_DSYNC
+
+func appendProbe(files int) diskProbe {
+	return diskProbe{title: fmt.Sprintf("4 KiB append + fdatasync, %d in parallel", files), workers: files,
+		bytes: pageBytes, own: true, sync: true, append: true}
 }
 
-// measureLimits measures the speed of the disk below a directory in several ways. The first call makes the file that it needs, which stays until the
-// directory is removed.
-func measureLimits(dir string, each time.Duration, probes []diskProbe) ([]limit, error) {
-	big := filepath.Join(dir, "limits")
-	if err := makeProbeFile(big); err != nil {
-		return nil, fmt.Errorf("limits of the disk: %w", err)
+func readProbe(bytes, depth int) diskProbe {
+	return diskProbe{title: fmt.Sprintf("%d KiB random read, O_DIRECT, qd %d", bytes>>10, depth), workers: depth,
+		bytes: bytes, flags: unix.O_DIRECT, read: true}
+}
+
+func writeProbe(bytes, depth int) diskProbe {
+	return diskProbe{title: fmt.Sprintf("%d KiB random overwrite, O_DIRECT, O_DSYNC, qd %d", bytes>>10, depth),
+		workers: depth, bytes: bytes, flags: durable}
+}
+
+var (
+	probeAppend3 = appendProbe(3)
+	probePlace3  = diskProbe{title: "4 KiB overwrite + fdatasync, 3 in parallel", workers: 3, bytes: pageBytes,
+		sync: true}
+	probeDsync16  = writeProbe(pageBytes, 16)
+	probeRead1    = readProbe(pageBytes, 1)
+	probeRead16   = readProbe(pageBytes, 16)
+	probeRead64   = readProbe(pageBytes, 64)
+	probeBigWrite = writeProbe(mib, 4)
+	probeBigRead  = readProbe(mib, 4)
+	probeCopy     = diskProbe{title: "two reads and one overwrite of 1 MiB, qd 16", workers: 16, bytes: mib,
+		flags: durable, reads: 2}
+
+	diskProbes = []diskProbe{appendProbe(1), probeAppend3, probePlace3, probeDsync16, probeRead1, probeRead16,
+		probeRead64, probeBigWrite, probeBigRead, probeCopy}
+)
+
+// measureDisk measures the disk below the run's directory, without a network.
+func (b *bencher) measureDisk(ctx context.Context, rounds int, probes ...diskProbe) {
+	b.tell(tableDisk)
+	big := filepath.Join(b.dir, "limits")
+	if !b.ok(makeProbeFile(big)) {
+		return
 	}
-	var out []limit
-	for i := range probes {
-		l, err := probes[i].run(dir, big, each)
-		if err != nil {
-			return nil, fmt.Errorf("limits of the disk: %s: %w", probes[i].title, err)
+	for range rounds {
+		for _, p := range probes {
+			if ctx.Err() == nil {
+				b.ok(p.run(&b.record, big, min(b.each, 2*time.Second)))
+			}
 		}
-		out = append(out, l)
 	}
-	return out, nil
 }
 
 // makeProbeFile makes a file without holes.
@@ -110,7 +118,7 @@ func alignedBytes(n int) []byte {
 }
 
 // run lets all workers go at once, for a while.
-func (p *diskProbe) run(dir, big string, each time.Duration) (limit, error) {
+func (p *diskProbe) run(r *record, big string, each time.Duration) error {
 	type worker struct {
 		f    *os.File
 		buf  []byte
@@ -131,11 +139,11 @@ func (p *diskProbe) run(dir, big string, each time.Duration) (limit, error) {
 	for i := range workers {
 		path, flags := big, os.O_RDWR|p.flags
 		if p.own {
-			path, flags = filepath.Join(dir, fmt.Sprintf("append%d", i)), flags|os.O_CREATE|os.O_TRUNC
+			path, flags = fmt.Sprint(big, i), flags|os.O_CREATE|os.O_TRUNC
 		}
 		f, err := os.OpenFile(path, flags, 0o600)
 		if err != nil {
-			return limit{}, err
+			return err
 		}
 		workers[i] = &worker{f: f, buf: alignedBytes(p.bytes)}
 	}
@@ -151,13 +159,16 @@ func (p *diskProbe) run(dir, big string, each time.Duration) (limit, error) {
 	var all bench.Histogram
 	for _, w := range workers {
 		if w.err != nil {
-			return limit{}, w.err
+			return w.err
 		}
 		all.Merge(&w.hist)
 	}
-	n := float64(all.Count())
-	return limit{Name: p.name, Title: p.title, PerSecond: n / took, MBps: n * float64(p.bytes) / took / 1e6, MeanUs: float64(all.MeanNs()) / 1e3,
-		P50Us: float64(all.QuantileNs(0.5)) / 1e3, P99Us: float64(all.QuantileNs(0.99)) / 1e3}, nil
+	perSecond := float64(all.Count()) / took
+	r.add(tableDisk, p.title, figIOPS, perSecond)
+	r.add(tableDisk, p.title, figMBps, perSecond*float64(p.bytes)/1e6)
+	r.add(tableDisk, p.title, figP50, float64(all.QuantileNs(0.5))/1e3)
+	r.add(tableDisk, p.title, figP99, float64(all.QuantileNs(0.99))/1e3)
+	return nil
 }
 
 // work is one worker. It does one operation at least.

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"html"
+	"math"
 	"strings"
 )
 
@@ -24,12 +25,12 @@ var rowColours = map[string]string{rowNull: "#8f8f8f", rowVblade: "#c2573b", row
 const cladeColour = "#3b8ec2"
 
 // picture draws all columns of which anything was measured, two beside each other.
-func picture(t *table) []byte {
+func picture(r *record) []byte {
 	var b strings.Builder
 	bottoms := [2]float64{10, 10}
 	n := 0
-	for i := range loads {
-		chart, height := chartOf(t, &loads[i])
+	for _, l := range loads {
+		chart, height := chartOf(r, l)
 		if chart == "" {
 			continue
 		}
@@ -44,26 +45,23 @@ func picture(t *table) []byte {
 }
 
 // chartOf draws one column and returns its height; nothing if nothing was measured.
-func chartOf(t *table, l *load) (string, float64) {
+func chartOf(r *record, l *load) (string, float64) {
 	longest := 0.0
 	for _, row := range allRows {
-		if v, ok := t.rate(row, l.name); ok {
-			longest = max(longest, v)
+		if v := r.get(l.title, row, l.rate()); v > longest {
+			longest = v
 		}
 	}
 	if longest == 0 {
 		return "", 0
 	}
 	var b strings.Builder
-	unit := "IOPS"
-	if l.large {
-		unit = "MB/s"
-	}
+	unit := l.rate()
 	fmt.Fprintf(&b, "<text x=\"0\" y=\"12\" fill=\"%s\" font-weight=\"bold\">%s, %s</text>\n", ink, html.EscapeString(l.title), unit)
 	y := titleHeight
 	for _, row := range allRows {
-		v, ok := t.rate(row, l.name)
-		if !ok {
+		v := r.get(l.title, row, l.rate())
+		if math.IsNaN(v) {
 			continue
 		}
 		colour := rowColours[row]

@@ -1,14 +1,9 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/dustin/go-humanize"
-
-	"clade/aoe/initiator/bench"
 )
 
 const (
@@ -22,18 +17,12 @@ const (
 	scaleSpan   = 128 * mib // that is used of all volumes together
 	scalePlaces = 4096      // of a volume that is used all over
 	fillTime    = 100 * time.Millisecond
-
-	idleTime      = 2 * time.Second
-	scaleWithin   = 0.75 // of the base case's operations per CPU second
-	sharedWithin  = 0.8  // the same, where the nodes of a machine share its interface
-	caseBase      = "3 nodes, 1 volume of 1 GiB, 1 MAC"
-	scaleSlackMiB = 32 // of RSS, that says nothing
+	caseBase    = "base case"
 )
 
 // scaleCase is a cluster that differs from the base case in one thing.
 type scaleCase struct {
 	name       string
-	key        string // short, for names of labs
 	nodes      int
 	volumes    int
 	sizeBytes  uint64 // of each
@@ -46,22 +35,23 @@ type scaleCase struct {
 	perMachine int // nodes; the first machine's serve a volume each. 0: one
 }
 
-// The cases. The first is the base.
+// scaleCases begins with the base case: three nodes, one volume of 1 GiB, and one initiator.
 var scaleCases = []scaleCase{
-	{name: caseBase, key: "base", nodes: 3, volumes: 1, sizeBytes: gib, macs: 1, own: true},
+	{name: caseBase, nodes: 3, volumes: 1, sizeBytes: gib, macs: 1, own: true},
 	{name: "8 MACs", nodes: 3, volumes: 1, sizeBytes: gib, macs: 8},
 	{name: "32 MACs", nodes: 3, volumes: 1, sizeBytes: gib, macs: 32},
-	{name: "4 volumes", key: "vol4", nodes: 3, volumes: 4, sizeBytes: gib, macs: 1, own: true},
+	{name: "4 volumes", nodes: 3, volumes: 4, sizeBytes: gib, macs: 1, own: true},
 	{name: "4 volumes, each as busy", nodes: 3, volumes: 4, sizeBytes: gib, macs: 1, with: "4 volumes", each: true},
-	{name: "16 volumes", key: "vol16", nodes: 3, volumes: 16, sizeBytes: gib, macs: 1, own: true, take: takeMany},
+	{name: "16 volumes", nodes: 3, volumes: 16, sizeBytes: gib, macs: 1, own: true, take: takeMany},
 	{name: "16 volumes, each as busy", nodes: 3, volumes: 16, sizeBytes: gib, macs: 1, with: "16 volumes", each: true},
-	{name: "5 nodes", key: "five", nodes: 5, volumes: 1, sizeBytes: gib, macs: 1, own: true},
-	{name: "9 nodes", key: "nine", nodes: 9, volumes: 1, sizeBytes: gib, macs: 1, own: true},
-	{name: "2 nodes on a machine, each as busy", key: "two", nodes: 6, perMachine: 2, volumes: 2, sizeBytes: gib, macs: 1, own: true, each: true},
+	{name: "5 nodes", nodes: 5, volumes: 1, sizeBytes: gib, macs: 1, own: true},
+	{name: "9 nodes", nodes: 9, volumes: 1, sizeBytes: gib, macs: 1, own: true},
+	{name: "2 nodes on a machine, each as busy", nodes: 6, perMachine: 2, volumes: 2, sizeBytes: gib, macs: 1,
+		own: true, each: true},
 	{name: "2 nodes on a machine, both busy against one", nodes: 6, perMachine: 2, volumes: 2, sizeBytes: gib, macs: 1,
 		with: "2 nodes on a machine, each as busy", each: true},
-	{name: "64 MiB", key: "small", nodes: 3, volumes: 1, sizeBytes: 64 * mib, macs: 1, own: true, take: takeSmall},
-	{name: "1 TiB", key: "large", nodes: 3, volumes: 1, sizeBytes: tib, macs: 1, spread: true, own: true, take: takeLarge},
+	{name: "64 MiB", nodes: 3, volumes: 1, sizeBytes: 64 * mib, macs: 1, own: true, take: takeSmall},
+	{name: "1 TiB", nodes: 3, volumes: 1, sizeBytes: tib, macs: 1, spread: true, own: true, take: takeLarge},
 }
 
 // caseNames returns the cases that can be chosen. Those that follow another come with it.
@@ -104,7 +94,7 @@ func (c *scaleCase) ofOne() bool { return c.perMachine > 1 && !c.own }
 // firstAlone returns the same cluster with a load on its first volume only.
 func (at *scaleLab) firstAlone() *scaleLab {
 	one, c := *at, *at.scaleCase
-	c.name, c.volumes = "its first volume alone", 1
+	c.name, c.volumes = "2 nodes on a machine, one volume busy", 1
 	one.scaleCase, one.addresses = &c, at.addresses[:1]
 	return &one
 }
@@ -123,39 +113,4 @@ func (at *scaleLab) args(op string, fill bool, usedBytes uint64) []string {
 		out = append(out, "--fill")
 	}
 	return out
-}
-
-func bytesText(n uint64) string { return humanize.IBytes(n) }
-
-// The loads of a case, as the columns of the other report name them.
-var scaleLoads = []struct{ name, op string }{{"r16", "read"}, {"w16", "write"}}
-
-// round measures reads and writes of the base case and of another, each second time the other way round: what changes slowly hits both.
-func (s *scaler) round(ctx context.Context, base, at *scaleLab, turn int) error {
-	order := []*scaleLab{base, at}
-	if turn%2 == 1 {
-		slices.Reverse(order)
-	}
-	for _, l := range scaleLoads {
-		for i, x := range order {
-			if i == 1 && base == at {
-				continue
-			}
-			r, err := s.bench(ctx, &x.site, s.each, x.args(l.op, false, at.usedBytes())...)
-			if err != nil {
-				return fmt.Errorf("%s: %s: %w", x.name, l.op, err)
-			}
-			s.tell("%-34s %-6s %10s IOPS  %8s per CPU second, p50 %s µs, p99.9 %s µs", x.name, l.op, number(r.IOPS), number(perCPU(r)), number(r.Latency.P50), number(r.Latency.P999))
-			s.result.add(at.name, l.name, x == base, r)
-		}
-	}
-	return nil
-}
-
-// perCPU is operations for a second of processor time of all of the target's processes.
-func perCPU(r *bench.Result) float64 {
-	if r == nil || r.TargetUsPerIO <= 0 {
-		return 0
-	}
-	return 1e6 / r.TargetUsPerIO
 }

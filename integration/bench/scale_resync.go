@@ -1,361 +1,255 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
-	"clade/aoe/initiator/bench"
 	"clade/integration/lab"
 )
 
-// The resync is of a cluster of its own, whose volume takes long enough to copy.
-var resyncCase = scaleCase{name: "resync", key: "resync", nodes: 3, volumes: 1, sizeBytes: 2 * gib, macs: 1}
+// resyncCase has a volume that takes long enough to copy.
+var resyncCase = scaleCase{name: rowResync, nodes: 3, volumes: 1, sizeBytes: 2 * gib, macs: 1}
 
 const (
+	tableResync   = "Resync of a 1 GiB shard"
+	tableScrub    = "Scrub of a 2 GiB volume"
+	rowNoLoad     = "no load"
+	rowLight      = "100 reads a second"
+	figWithout    = "IOPS without"
+	figDuring     = "IOPS during"
+	figP50Without = "p50 µs without"
+	figP50During  = "p50 µs during"
+
 	resyncMax  = 90 * time.Second
-	sampleTime = 700 * time.Millisecond // of one foreground measurement; they are repeated
+	sampleTime = 700 * time.Millisecond // of one measurement of the hosts' rate
 	samplesMax = 8
 )
 
-// resyncLoads are the foregrounds beside a resync or scrubbing. Of the reads, some are answered by memory, and others, all over the volume, mostly by
-// disks.
-var resyncLoads = []struct {
-	name, op, title string
-	spanBytes       uint64
-}{
-	{"r16", "read", "reads from memory", scaleSpan},
-	{"a16", "read", "reads from disks", 2 * gib},
-	{"w16", "write", "writes", scaleSpan},
+// hostLoad is a saturating load beside a resync or a scrub.
+type hostLoad struct {
+	title, op string
+	spanBytes uint64
 }
 
-// measureResync lets a disk go stale in all its regions and measures how fast it is filled again: without any load, and under one.
-func (s *scaler) measureResync(ctx context.Context) error {
-	if err := s.resyncLimits(); err != nil {
-		return err
-	}
-	at, err := s.startCluster(ctx, &resyncCase)
+var hostLoads = []hostLoad{
+	{"reads from memory", "read", scaleSpan}, {"reads from disks", "read", 2 * gib}, {"writes", "write", scaleSpan},
+}
+
+// resyncLab is the cluster on which resyncs and scrubs are measured.
+type resyncLab struct {
+	*bencher
+	at *scaleLab
+}
+
+func (b *bencher) measureResync(ctx context.Context) error {
+	b.measureDisk(ctx, b.rounds, probeBigWrite, probeBigRead, probeCopy)
+	at, err := b.startCase(ctx, &resyncCase)
 	if err != nil {
 		return err
 	}
-	defer s.remove(&at.site)
-	s.tell("resync: filling the volume")
-	if err := s.overwrite(ctx, at); err != nil {
-		return err
+	defer b.remove(&at.site)
+	at.pids = nil // nodes will be killed, so their CPU time cannot be measured
+	s := resyncLab{b, at}
+	steps := []func(context.Context) error{s.overwrite, s.idleResync, s.lightResync, s.idleScrub}
+	for _, l := range hostLoads {
+		steps = append(steps, func(ctx context.Context) error { return s.busyResync(ctx, l) },
+			func(ctx context.Context) error { return s.busyScrub(ctx, l) })
 	}
-	s.result.Resync = resyncResult{MBps: map[string][]float64{}, Undisturbed: map[string][]float64{}, During: map[string][]float64{}}
-	r := &s.result.Resync
-	if err := s.oneResync(ctx, at, "", r); err != nil {
-		return err
-	}
-	if err := s.lightResync(ctx, at, r); err != nil {
-		return err
-	}
-	for _, l := range resyncLoads {
-		if err := s.oneResync(ctx, at, l.name, r); err != nil {
-			return err
-		}
-	}
-	return s.measureScrub(ctx, at)
-}
-
-// measureScrub has the volume scrubbed: without any load, and again and again under one.
-func (s *scaler) measureScrub(ctx context.Context, at *scaleLab) error {
-	r := &s.result.Scrub
-	*r = resyncResult{MBps: map[string][]float64{}, Undisturbed: map[string][]float64{}, During: map[string][]float64{}}
-	began := time.Now()
-	if _, err := at.lab.Scrub(ctx, 1); err != nil {
-		return err
-	}
-	const perByte = 1.5 // of 2+1, which reads its parity as well
-	r.MBps[""] = []float64{perByte * float64(at.sizeBytes) / 1e6 / time.Since(began).Seconds()}
-	s.tell("scrubbing: %.0f MB/s", r.MBps[""][0])
-	for _, l := range resyncLoads {
-		if err := s.samples(ctx, at, l.name, r.Undisturbed, samplesMax/2); err != nil {
-			return err
-		}
-		scrubbing, stop := context.WithCancel(ctx)
-		var over sync.WaitGroup
-		over.Go(func() {
-			for scrubbing.Err() == nil {
-				_, _ = at.lab.Scrub(scrubbing, 1) // it takes longer than the command may: then it continues, and is started again
+	for range b.rounds {
+		for _, step := range steps {
+			if err := step(ctx); err != nil {
+				return err
 			}
-		})
-		err := s.samples(ctx, at, l.name, r.During, samplesMax)
-		stop()
-		over.Wait()
-		if _, quiet := at.lab.Scrub(ctx, 1); err == nil { // nothing of it is left
-			err = quiet
-		}
-		if err == nil {
-			err = s.samples(ctx, at, l.name, r.Undisturbed, samplesMax/2)
-		}
-		if err != nil {
-			return err
 		}
 	}
 	return nil
 }
 
-// resyncLimits measures what the disk gives to one that writes large pieces.
-func (s *scaler) resyncLimits() error {
-	var probes []diskProbe
-	for i := range diskProbes {
-		if n := diskProbes[i].name; n == limitBigWrite || n == limitBigRead || n == limitCopy {
-			probes = append(probes, diskProbes[i])
-		}
-	}
-	found, err := measureLimits(s.dir, s.each, probes)
-	s.result.Limits = append(s.result.Limits, found...)
-	return err
-}
-
-// oneResync is one of them, under a load or none. The load ends before a long resync does.
-func (s *scaler) oneResync(ctx context.Context, at *scaleLab, load string, r *resyncResult) error {
-	ctx, cancel := context.WithTimeout(ctx, resyncMax)
-	defer cancel()
-	if load != "" {
-		if err := s.undisturbed(ctx, at, load, r); err != nil {
-			return err
-		}
-	}
-	victim, err := at.makeStale(ctx, s)
-	if err != nil {
-		return err
-	}
-	if err := at.lab.Do(lab.FaultRestart, victim); err != nil {
-		return err
-	}
-	var first, last resyncSeen
-	if load != "" {
-		first, last, err = s.besideLoad(ctx, at, load, r)
-	} else if first, err = at.resyncNow(ctx); err == nil {
-		err = at.awaitResyncEnd(ctx)
-		last = resyncSeen{time.Now(), first.total, first.total}
-	}
-	if err == nil {
-		err = lab.AwaitHealthy(ctx, at.lab)
-	}
-	if err != nil {
-		return err
-	}
-	mbps := float64(last.done-first.done) * mib / last.at.Sub(first.at).Seconds() / 1e6
-	s.tell("resync under %s: %d of %d MiB: %.0f MB/s", cmp.Or(load, "none"), last.done-first.done, first.total, mbps)
-	r.MBps[load] = append(r.MBps[load], mbps)
-	if load != "" {
-		return s.undisturbed(ctx, at, load, r)
-	}
-	return nil
-}
-
-// The light load is 100 small reads a second, all over the volume.
-const (
-	lightLoad     = "light"
-	lightTitle    = "100 reads a second"
-	lightInterval = 10 * time.Millisecond
-	lightAlone    = 2 * time.Second
-)
-
-// lightResync measures a whole resync beside the light load, and the load's latency before and
-// during the resync.
-func (s *scaler) lightResync(ctx context.Context, at *scaleLab, r *resyncResult) error {
-	ctx, cancel := context.WithTimeout(ctx, resyncMax)
-	defer cancel()
-	medianDuring := func(f func() error) (float64, error) {
-		us, err := at.lab.LightLoad(ctx, 1, int64(at.sizeBytes), lightInterval, f)
-		return median(us), err
-	}
-	var err error
-	if r.LightAloneUs, err = medianDuring(func() error { time.Sleep(lightAlone); return nil }); err != nil {
-		return err
-	}
-	victim, err := at.makeStale(ctx, s)
-	if err == nil {
-		err = at.lab.Do(lab.FaultRestart, victim)
-	}
-	if err != nil {
-		return err
-	}
-	first, err := at.resyncNow(ctx)
-	if err != nil {
-		return err
-	}
-	var took time.Duration
-	r.LightDuringUs, err = medianDuring(func() error {
-		err := at.awaitResyncEnd(ctx)
-		took = time.Since(first.at)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	mbps := float64(first.total-first.done) * mib / took.Seconds() / 1e6
-	s.tell("resync under %s: %.0f MB/s; median %.0f µs, before %.0f", lightTitle, mbps, r.LightDuringUs, r.LightAloneUs)
-	r.MBps[lightLoad] = append(r.MBps[lightLoad], mbps)
-	return nil
-}
-
-// undisturbed measures the foreground without a resync. Writes come after the volume was overwritten, as they do beside a resync: they are a third
-// fewer then, for as long as disks put in place what their journals hold.
-func (s *scaler) undisturbed(ctx context.Context, at *scaleLab, load string, r *resyncResult) error {
-	if load == "w16" {
-		if err := s.overwrite(ctx, at); err != nil {
-			return err
-		}
-	}
-	return s.samples(ctx, at, load, r.Undisturbed, samplesMax/2)
-}
-
-// overwrite writes all of the volume.
-func (s *scaler) overwrite(ctx context.Context, at *scaleLab) error {
-	return s.pass(ctx, at, "write", at.sizeBytes)
-}
-
-// pass reads or writes the first bytes of the volume once, in order.
-func (s *scaler) pass(ctx context.Context, at *scaleLab, op string, bytes uint64) error {
-	_, err := s.unwatched(ctx, at, fillTime, "--op", op, "--fill", "--size", "1MiB", "--depth", "4", "--span", fmt.Sprintf("%dB", bytes))
-	return err
-}
-
-// unwatched runs clade bench without a look at the nodes' processes: one of them may have gone.
-func (s *scaler) unwatched(ctx context.Context, at *scaleLab, each time.Duration, args ...string) (*bench.Result, error) {
-	quiet := at.site
-	quiet.pids = nil
-	return s.bench(ctx, &quiet, each, append([]string{at.addresses[0]}, args...)...)
-}
-
-// resyncSeen is how far a resync was at some time, in regions of 1 MiB.
-type resyncSeen struct {
+// progress is how far a resync was at some time, in regions of 1 MiB.
+type progress struct {
 	at          time.Time
 	done, total int
 }
 
-// resyncNow waits until a resync is in progress and knows how much there is to copy.
-func (at *scaleLab) resyncNow(ctx context.Context) (seen resyncSeen, err error) {
-	err = lab.Await(ctx, at.lab, "a resync", func(st *lab.NodeStatus) bool {
-		seen, _ = resyncOf(st)
-		return seen.total > 0
-	})
-	return seen, err
-}
-
-// awaitResyncEnd asks for the status seldom. Asking as often as lab.Await does would be a heavier
-// load than the light one.
-func (at *scaleLab) awaitResyncEnd(ctx context.Context) error {
-	for {
-		time.Sleep(200 * time.Millisecond)
-		st, err := at.lab.AskCluster(ctx)
-		if err != nil {
-			return err
-		}
-		if lab.IsHealthy(at.lab.Shape(), st) {
-			return nil
-		}
-	}
-}
-
-// resyncOf finds the resync in a status.
-func resyncOf(st *lab.NodeStatus) (resyncSeen, bool) {
+// progressIn returns a total of 0 if no resync runs.
+func progressIn(st *lab.NodeStatus) progress {
 	for i := range st.Volumes {
 		for _, j := range st.Volumes[i].Resync {
-			return resyncSeen{time.Now(), j.Done, j.Total}, true
+			return progress{time.Now(), j.Done, j.Total}
 		}
 	}
-	return resyncSeen{}, false
+	return progress{}
 }
 
-// besideLoad measures the foreground for as long as the resync runs, but not longer than samplesMax times; a measurement that it did not
-// run through does not count.
-func (s *scaler) besideLoad(ctx context.Context, at *scaleLab, load string, r *resyncResult) (first, last resyncSeen, err error) {
-	if first, err = at.resyncNow(ctx); err != nil {
-		return first, last, err
-	}
-	if err := s.warm(ctx, at, load); err != nil {
-		return first, last, err
-	}
-	for range samplesMax {
-		iops, err := s.sample(ctx, at, load)
-		if err != nil {
-			return first, last, err
-		}
-		st, err := at.lab.AskCluster(ctx)
-		if err != nil {
-			return first, last, err
-		}
-		seen, runs := resyncOf(st)
-		if !runs {
-			break
-		}
-		last = seen
-		r.During[load] = append(r.During[load], iops)
-	}
-	if len(r.During[load]) == 0 {
-		return first, last, errors.New("resync: it was over before the foreground was measured")
-	}
-	return first, last, nil
+func (s resyncLab) noteRate(row string, first, last progress) {
+	mbps := float64(last.done-first.done) * mib / last.at.Sub(first.at).Seconds() / 1e6
+	s.tell("resync beside %s: %.0f MB/s", row, mbps)
+	s.add(tableResync, row, figMBps, mbps)
 }
 
-// makeStale kills a node that serves nothing and overwrites the volume. It returns the node.
-func (at *scaleLab) makeStale(ctx context.Context, s *scaler) (string, error) {
-	owner, err := lab.OwnerOf(ctx, at.lab, 1)
+// startResync overwrites the volume while a node that is not its owner is dead, restarts the node,
+// and waits until its resync has begun.
+func (s resyncLab) startResync(ctx context.Context) (first progress, err error) {
+	ctx, cancel := context.WithTimeout(ctx, resyncMax)
+	defer cancel()
+	l := s.at.lab
+	owner, err := lab.OwnerOf(ctx, l, 1)
 	if err != nil {
-		return "", err
+		return first, err
 	}
-	victim := at.lab.Nodes[0].Name
+	victim := l.Nodes[0].Name
 	if victim == owner {
-		victim = at.lab.Nodes[1].Name
+		victim = l.Nodes[1].Name
 	}
-	if err := at.lab.Do(lab.FaultKillAll, victim); err != nil {
-		return "", err
+	if err := l.Do(lab.FaultKillAll, victim); err != nil {
+		return first, err
 	}
-	err = lab.Await(ctx, at.lab, "a stale disk", func(st *lab.NodeStatus) bool {
+	err = lab.Await(ctx, l, "a stale disk", func(st *lab.NodeStatus) bool {
 		return len(st.Volumes) == 1 && len(st.Volumes[0].Stale) == 1 && st.Volumes[0].Health == "degraded"
 	})
+	if err := errors.Join(err, s.overwrite(ctx), l.Do(lab.FaultRestart, victim)); err != nil {
+		return first, err
+	}
+	err = lab.Await(ctx, l, "a resync", func(st *lab.NodeStatus) bool {
+		first = progressIn(st)
+		return first.total > 0
+	})
+	return first, err
+}
+
+// awaitHealth polls seldom: the usual interval would be a heavier load than the light one.
+func (s resyncLab) awaitHealth(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, resyncMax)
+	defer cancel()
+	healthy := func(st *lab.NodeStatus) bool { return lab.IsHealthy(s.at.lab.Shape(), st) }
+	return lab.AwaitEvery(ctx, s.at.lab, 200*time.Millisecond, "the end of the resync", healthy)
+}
+
+// finishResync waits for the end of a resync, and records its rate.
+func (s resyncLab) finishResync(ctx context.Context, row string, first progress) error {
+	err := s.awaitHealth(ctx)
+	if err == nil {
+		s.noteRate(row, first, progress{at: time.Now(), done: first.total})
+	}
+	return err
+}
+
+func (s resyncLab) idleResync(ctx context.Context) error {
+	first, err := s.startResync(ctx)
 	if err != nil {
-		return "", err
-	}
-	return victim, s.overwrite(ctx, at)
-}
-
-// warm has memory hold what the load reads, if that is all it reads: some seconds of random reads are needed for that else, which is what would be
-// measured.
-func (s *scaler) warm(ctx context.Context, at *scaleLab, load string) error {
-	if load != "r16" {
-		return nil
-	}
-	return s.pass(ctx, at, "read", scaleSpan)
-}
-
-// samples measures the foreground some times.
-func (s *scaler) samples(ctx context.Context, at *scaleLab, load string, into map[string][]float64, n int) error {
-	if err := s.warm(ctx, at, load); err != nil {
 		return err
 	}
-	for range n {
-		iops, err := s.sample(ctx, at, load)
-		if err != nil {
+	return s.finishResync(ctx, rowNoLoad, first)
+}
+
+// lightResync measures a resync beside small reads all over the volume, and their latency.
+func (s resyncLab) lightResync(ctx context.Context) error {
+	latency := func(figure string, during func() error) error {
+		us, err := s.at.lab.LightLoad(ctx, 1, int64(s.at.sizeBytes), 10*time.Millisecond, during)
+		s.add(tableResync, rowLight, figure, median(us))
+		return err
+	}
+	if err := latency(figP50Without, func() error { return pause(ctx, 2*time.Second) }); err != nil {
+		return err
+	}
+	first, err := s.startResync(ctx)
+	if err != nil {
+		return err
+	}
+	return latency(figP50During, func() error { return s.finishResync(ctx, rowLight, first) })
+}
+
+// busyResync samples a load while a resync runs. A sample counts only if the resync outlasted it.
+func (s resyncLab) busyResync(ctx context.Context, l hostLoad) error {
+	undisturbed := func() error {
+		// Writes are a third slower while disks write back their journals, as they do during a
+		// resync.
+		if l.op == "write" {
+			if err := s.overwrite(ctx); err != nil {
+				return err
+			}
+		}
+		return s.sample(ctx, l, tableResync, figWithout, samplesMax/2, nil)
+	}
+	if err := undisturbed(); err != nil {
+		return err
+	}
+	first, err := s.startResync(ctx)
+	if err != nil {
+		return err
+	}
+	var last progress
+	err = s.sample(ctx, l, tableResync, figDuring, samplesMax, func() bool {
+		st, err := s.at.lab.AskCluster(ctx)
+		if !s.ok(err) || progressIn(st).total == 0 {
+			return false
+		}
+		last = progressIn(st)
+		return true
+	})
+	if err := errors.Join(err, s.awaitHealth(ctx)); err != nil {
+		return err
+	}
+	if last.total == 0 {
+		return fmt.Errorf("the resync ended before %s were measured", l.title)
+	}
+	s.noteRate(l.title, first, last)
+	return undisturbed()
+}
+
+func (s resyncLab) idleScrub(ctx context.Context) error {
+	const perByte = 1.5 // a scrub of 2+1 also reads the parity
+	began := time.Now()
+	_, err := s.at.lab.Scrub(ctx, 1)
+	if err == nil {
+		s.add(tableScrub, rowNoLoad, figMBps, perByte*float64(s.at.sizeBytes)/1e6/time.Since(began).Seconds())
+	}
+	return err
+}
+
+// busyScrub samples a load before, during and after continuous scrubbing.
+func (s resyncLab) busyScrub(ctx context.Context, l hostLoad) error {
+	before := s.sample(ctx, l, tableScrub, figWithout, samplesMax/2, nil)
+	scrubbing, stop := context.WithCancel(ctx)
+	var scrubs sync.WaitGroup
+	scrubs.Go(func() {
+		for scrubbing.Err() == nil {
+			_, _ = s.at.lab.Scrub(scrubbing, 1) // if the command times out, the scrub continues
+		}
+	})
+	during := s.sample(ctx, l, tableScrub, figDuring, samplesMax, nil)
+	stop()
+	scrubs.Wait()
+	_, ended := s.at.lab.Scrub(ctx, 1) // waits for the last one
+	return errors.Join(before, during, ended, s.sample(ctx, l, tableScrub, figWithout, samplesMax/2, nil))
+}
+
+// sample records the rate of a load n times, or until valid, if not nil, rejects a sample.
+func (s resyncLab) sample(ctx context.Context, l hostLoad, table, figure string, n int, valid func() bool) error {
+	if l.op == "read" && l.spanBytes == scaleSpan { // random reads would take seconds to fill the cache
+		if err := s.pass(ctx, "read", scaleSpan); err != nil {
 			return err
 		}
-		into[load] = append(into[load], iops)
+	}
+	for range n {
+		r, err := s.bench(ctx, &s.at.site, sampleTime, s.at.addresses[0], "--op", l.op,
+			"--span", fmt.Sprintf("%dB", l.spanBytes), "--total-depth", fmt.Sprint(scaleDepth))
+		if err != nil || valid != nil && !valid() {
+			return err
+		}
+		s.add(table, l.title, figure, r.IOPS)
 	}
 	return nil
 }
 
-// sample measures the foreground once.
-func (s *scaler) sample(ctx context.Context, at *scaleLab, load string) (float64, error) {
-	var args []string
-	for _, l := range resyncLoads {
-		if l.name == load {
-			args = []string{"--op", l.op, "--span", fmt.Sprintf("%dB", l.spanBytes), "--total-depth", fmt.Sprint(scaleDepth)}
-		}
-	}
-	r, err := s.unwatched(ctx, at, sampleTime, args...)
-	if err != nil {
-		return 0, err
-	}
-	s.tell("foreground %s: %s IOPS, p99.9 %s µs", load, number(r.IOPS), number(r.Latency.P999))
-	return r.IOPS, nil
+func (s resyncLab) overwrite(ctx context.Context) error { return s.pass(ctx, "write", s.at.sizeBytes) }
+
+// pass reads or writes the first bytes of the volume once.
+func (s resyncLab) pass(ctx context.Context, op string, bytes uint64) error {
+	_, err := s.bench(ctx, &s.at.site, fillTime, s.at.addresses[0], "--op", op, "--fill", "--size", "1MiB",
+		"--depth", "4", "--span", fmt.Sprintf("%dB", bytes))
+	return err
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,8 +35,7 @@ type site struct {
 	lab       *lab.Lab // nil: the target is no Clade
 	disks     []string // files whose pages are thrown away before a cold read
 	filled    bool     // the span was written once
-	takeOff   func() error
-	forget    func(ctx context.Context) error // empties the target's own caches; nil: it has none
+	down      func() error
 }
 
 // command runs a program that has to end well, and returns what it printed.
@@ -45,6 +44,7 @@ func command(ctx context.Context, name string, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Stdout, cmd.Stderr = &out, &complaints
 	if err := cmd.Run(); err != nil {
+		err = cmp.Or(ctx.Err(), err)
 		return nil, fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, strings.TrimSpace(complaints.String()))
 	}
 	return out.Bytes(), nil
@@ -105,7 +105,7 @@ func simple(ctx context.Context, row, name, volume string, mtu int, args func(ni
 		return nil, errors.Join(fmt.Errorf("%s: %w", row, err), w.remove())
 	}
 	s := &site{row: row, addresses: []string{volume}, netns: w.initiator, nic: nic, pids: []int{cmd.Process.Pid}}
-	s.takeOff = func() error {
+	s.down = func() error {
 		_ = cmd.Process.Kill() // it may have ended
 		_ = cmd.Wait()         // killed
 		return w.remove()
@@ -158,56 +158,53 @@ func install(ctx context.Context, tell func(string, ...any), packages ...string)
 	return err
 }
 
-// shape is a Clade row.
-type shape struct {
-	row    string
-	layout string
-	nodes  int
-	mtu    int
-	inRAM  bool
-}
+// diskBytes is the size of the smallest disk that has a whole journal. Disk files are sparse.
+const diskBytes = 32 << 30
 
-var shapes = []shape{
-	{rowRAM, "1+0", 1, 9000, true},
-	{row10, "1+0", 1, 9000, false},
-	{row11, "1+1", 2, 9000, false},
-	{row21, "2+1", 3, 9000, false},
-	{row21Small, "2+1", 3, 1500, false},
-	{row12, "1+2", 3, 9000, false},
-	{row42, "4+2", 6, 9000, false},
-}
-
-var unnamed = regexp.MustCompile(`[^a-z0-9]+`)
-
-// startClade makes a lab and waits until its volume is healthy.
-func (b *bencher) startClade(ctx context.Context, s *shape) (*site, error) {
-	root, size := b.dir, uint64(diskBytes)
-	if s.inRAM {
-		root, size = b.ram, 0
+// shape returns the lab of one of cladeRows.
+func (b *bencher) shape(row string) lab.Spec {
+	spec := map[string]lab.Spec{
+		rowRAM: {Layout: "1+0", Nodes: 1, Dir: b.ram}, row10: {Layout: "1+0", Nodes: 1},
+		row11: {Layout: "1+1", Nodes: 2},
+		row21: {Layout: "2+1", Nodes: 3}, row21Small: {Layout: "2+1", Nodes: 3, MTU: 1500},
+		row12: {Layout: "1+2", Nodes: 3}, row42: {Layout: "4+2", Nodes: 6},
+	}[row]
+	spec.SizeBytes, spec.MTU = volumeBytes, cmp.Or(spec.MTU, 9000)
+	if row != rowRAM {
+		spec.DiskBytes = diskBytes
 	}
-	name := fmt.Sprintf("b%d-%s", os.Getpid(), strings.Trim(unnamed.ReplaceAllString(strings.ToLower(s.row), "-"), "-"))
-	name = name[:min(len(name), 32)]
-	l, err := lab.Up(ctx, lab.Spec{Name: name, Dir: filepath.Join(root, name), Nodes: s.nodes, Layout: s.layout, SizeBytes: volumeBytes,
-		DiskBytes: size, MTU: s.mtu, Binary: b.binary, Held: true}, nil)
+	return spec
+}
+
+// startLab creates a lab below spec.Dir, or else in the run's directory.
+func (b *bencher) startLab(ctx context.Context, row string, spec lab.Spec) (*site, error) {
+	b.tell("%s", row)
+	b.labs++
+	spec.Name = fmt.Sprintf("b%d-%d", os.Getpid(), b.labs)
+	spec.Dir = filepath.Join(cmp.Or(spec.Dir, b.dir), spec.Name)
+	spec.Binary, spec.Held = cmp.Or(spec.Binary, b.binary), true
+	l, err := lab.Up(ctx, spec, nil)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", s.row, err)
+		return nil, fmt.Errorf("%s: %w", row, err)
 	}
-	out := &site{row: s.row, netns: l.InitiatorNamespace(), takeOff: l.Down, lab: l}
-	out.forget = func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, time.Minute)
-		defer cancel()
-		if err := errors.Join(l.Do(lab.FaultKillAll, lab.AllNodes), l.Do(lab.FaultRestart, lab.AllNodes)); err != nil {
-			return err
-		}
-		if err := lab.AwaitHealthy(ctx, l); err != nil {
-			return err
-		}
-		return out.look(ctx)
+	s := &site{row: row, netns: l.InitiatorNamespace(), down: l.Down, lab: l}
+	if err := s.look(ctx); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", row, err), l.Down())
 	}
-	if err := out.look(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: %w", s.row, err), l.Down())
+	return s, nil
+}
+
+func (b *bencher) remove(s *site) { b.ok(s.down()) }
+
+// emptyCaches restarts all nodes, and drops their disks from the page cache.
+func (s *site) emptyCaches(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	err := errors.Join(s.lab.Do(lab.FaultKillAll, lab.AllNodes), s.lab.Do(lab.FaultRestart, lab.AllNodes))
+	if err != nil {
+		return err
 	}
-	return out, nil
+	return errors.Join(lab.AwaitHealthy(ctx, s.lab), s.look(ctx), s.syncDisks(true))
 }
 
 // look notes which volumes, processes and files the site's lab has.
@@ -232,53 +229,6 @@ func (s *site) look(ctx context.Context) error {
 		s.disks = append(s.disks, disks...)
 	}
 	return nil
-}
-
-const (
-	coldTime = 600 * time.Millisecond  // how long reads from disks are measured
-	warmTime = 1500 * time.Millisecond // of load before anything else is measured
-	newTime  = 5 * time.Second         // of load on a new target before its first measurement: virtual machines make memory dear that is touched for the first time
-)
-
-// run measures one column.
-func (b *bencher) run(ctx context.Context, s *site, l *load) (*bench.Result, error) {
-	if l.cold {
-		if s.forget != nil {
-			if err := s.forget(ctx); err != nil {
-				return nil, fmt.Errorf("%s: restart for empty caches: %w", s.row, err)
-			}
-		}
-		if err := s.syncDisks(true); err != nil {
-			return nil, err
-		}
-	}
-	args := []string{s.addresses[0], "--span", fmt.Sprintf("%dB", spanBytes)}
-	each, warmUp := b.each, warmTime
-	if !s.filled {
-		args, warmUp = append(args, "--fill"), newTime
-	}
-	if l.cold {
-		each = min(each, coldTime) // a fast target has the whole span in memory after a second
-		warmUp = each / 3
-	}
-	args = append(args, "--warm-up", fmt.Sprint(warmUp.Seconds()))
-	before, err := s.readHeaps(ctx)
-	if err != nil {
-		return nil, err
-	}
-	r, err := b.bench(ctx, s, each, append(args, l.args...)...)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %s: %w", s.row, l.title, err)
-	}
-	after, err := s.readHeaps(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if s.lab != nil && s.filled { // to fill it was more than the column
-		b.table.addGarbage(s.row, l.name, after.since(before, r.IOPS))
-	}
-	s.filled = true
-	return r, nil
 }
 
 // bench runs `clade bench` where a site's initiator is.

@@ -2,247 +2,148 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"flag"
 	"fmt"
-	"io"
-	"path/filepath"
-	"runtime"
-	"slices"
-	"strings"
 	"time"
 
 	"clade/aoe/initiator/bench"
-	"clade/integration/lab"
 )
 
-// sustainedCommand is the first argument that asks for the third report: `make bench-sustained`.
-const sustainedCommand = "sustained"
+// Sustained writes cover a whole volume for longer than journals and caches can absorb.
+var sustainedBenchmark = benchmark{title: "Sustained writes", each: 30 * time.Second, rounds: 2,
+	rows: volumeKindNames(), loads: []string{"sw", "w16"}, measure: (*bencher).measureSustained, goals: sustainedGoals}
 
-// sustainer measures long writes to a whole volume, which show what a disk can take for good, not what fits into journals and caches. With a second program it
-// measures both by turns.
-type sustainer struct {
-	bencher
-	against string
-	limit   uint64 // bytes per second of the disk; 0: its own
-	result  sustained
-
-	plainOnly  bool
-	mappedEach time.Duration
+// volumeKind is a row of the benchmark.
+type volumeKind struct {
+	name      string
+	thin      bool
+	snapshots int     // taken beforehand; all blocks are overwritten after the last one
+	first     bool    // each measurement follows a new snapshot
+	goal      float64 // the least rate of small writes, relative to the plain volume
 }
 
-// sustained is the result.
-type sustained struct {
-	Machine machine        `json:"machine"`
-	Limit   uint64         `json:"limit,omitempty"` // see --limit
-	Rows    []sustainedRow `json:"rows"`
-	Mapped  []sustainedRow `json:"mapped,omitempty"` // Program is the title of a mappedCase
-	Failed  []string       `json:"failed,omitempty"`
+const (
+	rowAlone = "the only volume"
+	rowPlain = "plain"
+)
+
+// With the cluster's first volume there are six, so each of the three nodes serves two, and all
+// volumes have the same share of a cache.
+var volumeKinds = []volumeKind{
+	{name: rowPlain},
+	{name: "after a snapshot", snapshots: 1, goal: 0.9},
+	{name: "first writes after a snapshot", first: true, goal: 0.6},
+	{name: "30 snapshots", snapshots: 30, goal: 0.9},
+	{name: "thin", thin: true, goal: 0.9},
 }
 
-// sustainedRow is one measurement.
-type sustainedRow struct {
-	Program string       `json:"program"`
-	Load    string       `json:"load"`
-	Result  bench.Result `json:"result"`
+func volumeKindNames() []string {
+	names := []string{rowAlone}
+	for _, k := range volumeKinds {
+		names = append(names, k.name)
+	}
+	return names
 }
 
-// sustainedLoads are the columns of the big table that are measured.
-var sustainedLoads = []string{"sw", "w16"}
+const (
+	// firstTime is short, so that few writes hit a block that was written since the snapshot: one
+	// in twenty at 15,000 a second.
+	firstTime   = 2 * time.Second
+	betweenTime = 200 * time.Millisecond // of writes between two of the initial snapshots
+)
 
-func runSustained(ctx context.Context, stderr io.Writer, args []string) error {
-	runtime.LockOSThread() // children are tied to the thread that started them
-	defer runtime.UnlockOSThread()
-	f := flag.NewFlagSet("bench sustained", flag.ContinueOnError)
-	f.SetOutput(stderr)
-	root := f.String("dir", "/var/tmp", "directory on the disk to measure; not a file system in memory")
-	binary := f.String("clade", "bin/clade", "the program to measure")
-	against := f.String("against", "", "another program, such as an older release, to be measured by turns with it")
-	out := f.String("out", "bin", "where bench-sustained.md and bench-sustained.json go")
-	docs := f.Bool("docs", false, "also write docs/dev/performance-sustained.md")
-	each := f.Duration("each", 30*time.Second, "time of one measurement; those of volumes with snapshots take a fifth of it")
-	rounds := f.Int("rounds", 2, "rounds")
-	limit := f.Uint64("limit", 0, "MB that the disk takes in a second, for all nodes together (default: as many as it can)")
-	loads := f.String("loads", "", "measure only these, of "+strings.Join(sustainedLoads, ","))
-	plainOnly := f.Bool("plain", false, "leave out the volumes with snapshots, and the thin one")
-	if err := f.Parse(args); err != nil {
+type sustainedVolume struct {
+	volumeKind
+	at      *site
+	address string
+	each    time.Duration
+	taken   int // snapshots
+}
+
+// measureSustained writes to one volume alone, and then to the other kinds by turns, for a fifth
+// of the time each.
+func (b *bencher) measureSustained(ctx context.Context) {
+	at, err := b.startLab(ctx, rowAlone, b.shape(row21))
+	if !b.ok(err) {
+		return
+	}
+	defer b.remove(at)
+	alone := &sustainedVolume{volumeKind: volumeKind{name: rowAlone}, at: at, address: at.addresses[0], each: b.each}
+	if b.wants(rowAlone) && b.ok(b.age(ctx, alone)) {
+		b.sustain(ctx, alone)
+	}
+	var volumes []*sustainedVolume
+	for i, kind := range volumeKinds {
+		if !b.wants(kind.name) {
+			continue
+		}
+		v := &sustainedVolume{volumeKind: kind, at: at, address: fmt.Sprintf("e%d.%d", at.lab.Spec.Shelf, 2+i),
+			each: b.each / 5}
+		err := v.operate(ctx, "volume", "create", "--slot", fmt.Sprint(2+i), "--size", fmt.Sprintf("%dB", volumeBytes),
+			"--layout", at.lab.Spec.Layout, fmt.Sprint("--thin=", kind.thin))
+		if b.ok(err) && b.ok(b.age(ctx, v)) {
+			volumes = append(volumes, v)
+		}
+	}
+	b.sustain(ctx, volumes...)
+}
+
+func (v *sustainedVolume) operate(ctx context.Context, args ...string) error {
+	_, err := v.at.lab.Run(ctx, 0, append(args, "--dir", v.at.lab.DataDir(v.at.lab.Nodes[0].Name)))
+	return err
+}
+
+func (v *sustainedVolume) snapshot(ctx context.Context) error {
+	v.taken++
+	return v.operate(ctx, "snapshot", "create", v.address, fmt.Sprint("s", v.taken))
+}
+
+// age fills a volume and takes its snapshots.
+func (b *bencher) age(ctx context.Context, v *sustainedVolume) error {
+	write := func(more ...string) error {
+		_, err := b.bench(ctx, v.at, betweenTime, append(findLoad("w16").args(v.address, volumeBytes, 0), more...)...)
 		return err
 	}
-	s := &sustainer{bencher: bencher{each: *each, rounds: *rounds, cols: pick(sustainedLoads, *loads), began: time.Now(), log: stderr}, limit: *limit * 1e6}
-	s.result.Limit, s.plainOnly, s.mappedEach = s.limit, *plainOnly, *each/5
-	if s.each <= 0 || s.rounds < 1 || len(s.cols) == 0 || f.NArg() > 0 {
-		return errors.New("nothing to measure: see --help")
-	}
-	var err error
-	if *against != "" {
-		if s.against, err = filepath.Abs(*against); err != nil {
-			return err
+	err := write("--fill")
+	for i := 0; i < v.snapshots && err == nil; i++ {
+		if err = write(); err == nil {
+			err = v.snapshot(ctx)
 		}
 	}
-	if s.result.Machine, err = s.session(ctx, *root, *binary, s.measureSustained); err != nil {
-		return err
+	if err == nil && v.snapshots > 0 {
+		err = write("--fill")
 	}
-	s.result.Failed = s.failed
-	raw, err := json.MarshalIndent(&s.result, "", " ")
-	if err != nil {
-		return err
-	}
-	report := s.result.markdown()
-	fmt.Print(report)
-	files := map[string][]byte{filepath.Join(*out, "bench-sustained.md"): []byte(report), filepath.Join(*out, "bench-sustained.json"): raw}
-	if *docs {
-		files["docs/dev/performance-sustained.md"] = []byte(report)
-	}
-	return writeFiles(files)
+	return err
 }
 
-// measureSustained brings up a cluster for each program and writes to them by turns.
-func (s *sustainer) measureSustained(ctx context.Context) error {
-	if s.limit > 0 {
-		undo, err := throttle(s.dir, s.limit)
-		if err != nil {
-			return err
-		}
-		defer func() {
-			if err := undo(); err != nil {
-				s.tell("the limit of the disk stays: %v", err)
-			}
-		}()
-	}
-	programs := []string{s.binary}
-	if s.against != "" {
-		programs = append(programs, s.against)
-	}
-	var sites []*site
-	defer func() {
-		for _, at := range sites {
-			s.remove(at)
-		}
-	}()
-	for i, program := range programs {
-		at, err := s.startProgram(ctx, program, i)
-		if err != nil {
-			return s.goOn(ctx, err)
-		}
-		sites = append(sites, at)
-	}
-	for _, name := range s.cols {
-		for range s.rounds {
-			for i, at := range sites {
-				if err := s.goOn(ctx, s.write(ctx, programs[i], at, findLoad(name))); err != nil {
-					return err
+func (b *bencher) sustain(ctx context.Context, volumes ...*sustainedVolume) {
+	for _, l := range b.loads {
+		for range b.rounds {
+			for _, v := range volumes {
+				if r, err := b.writeTo(ctx, v, l); b.ok(err) {
+					b.note(l, v.name, r)
 				}
 			}
 		}
 	}
-	if s.plainOnly {
-		return nil
-	}
-	return s.compareMapped(ctx, sites[0])
 }
 
-// startProgram makes a lab of a program.
-func (s *sustainer) startProgram(ctx context.Context, program string, n int) (*site, error) {
-	s.tell("%s", program)
-	name := fmt.Sprintf("s%d%s", n, strings.TrimPrefix(filepath.Base(s.dir), namePrefix))
-	l, err := lab.Up(ctx, lab.Spec{Name: name, Dir: filepath.Join(s.dir, name), Nodes: 3, Layout: "2+1", SizeBytes: volumeBytes, DiskBytes: diskBytes, MTU: 9000,
-		Binary: program, Held: true}, nil)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", program, err)
+func (b *bencher) writeTo(ctx context.Context, v *sustainedVolume, l *load) (*bench.Result, error) {
+	if !v.first {
+		return b.bench(ctx, v.at, v.each, l.args(v.address, volumeBytes, newTime)...)
 	}
-	at := &site{row: filepath.Base(program), netns: l.InitiatorNamespace(), takeOff: l.Down, lab: l}
-	if err := at.look(ctx); err != nil {
-		return nil, errors.Join(err, l.Down())
+	if err := v.snapshot(ctx); err != nil {
+		return nil, err
 	}
-	return at, nil
+	return b.bench(ctx, v.at, min(v.each, firstTime), l.args(v.address, volumeBytes, 0)...)
 }
 
-// write measures one load over the whole volume. The first one fills it before.
-func (s *sustainer) write(ctx context.Context, program string, at *site, l *load) error {
-	args := append([]string{at.addresses[0], "--span", fmt.Sprintf("%dB", volumeBytes), "--warm-up", fmt.Sprint(newTime.Seconds())}, l.args...)
-	if !at.filled {
-		args = append(args, "--fill")
+func sustainedGoals(r *record) []goal {
+	long, small := findLoad("sw").title, findLoad("w16").title
+	goals := []goal{atMost(1.65, r.get(long, rowAlone, figWritten), "x",
+		"bytes written to disk for each byte of a "+long)}
+	for _, k := range volumeKinds[1:] {
+		goals = append(goals, atLeast(k.goal, r.ratio(small, k.name, rowPlain, figIOPS), "x",
+			fmt.Sprintf("%s: %s, relative to a plain volume", k.name, small)))
 	}
-	r, err := s.bench(ctx, at, s.each, args...)
-	if err != nil {
-		return fmt.Errorf("%s: %s: %w", program, l.title, err)
-	}
-	at.filled = true
-	s.tell("%-22s %-24s %10s  %.2f bytes to the disks for each", at.row, l.title, number(l.rate(r)), r.DiskWritePerIO/float64(r.SizeBytes))
-	s.result.Rows = append(s.result.Rows, sustainedRow{program, l.name, *r})
-	return nil
-}
-
-// median returns the median of one figure of a program.
-func (t *sustained) median(program, load string, of func(r *bench.Result) float64) (float64, bool) {
-	var list []float64
-	for i := range t.Rows {
-		if x := &t.Rows[i]; x.Program == program && x.Load == load {
-			list = append(list, of(&x.Result))
-		}
-	}
-	if len(list) == 0 {
-		return 0, false
-	}
-	slices.Sort(list)
-	return (list[(len(list)-1)/2] + list[len(list)/2]) / 2, true
-}
-
-// bytesPerByteMax is the goal for long writes.
-const bytesPerByteMax = 1.65
-
-func (t *sustained) markdown() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "# Sustained writes\n\nMade by `make bench-sustained`; [performance.md](performance.md) says more.\n\n%s", t.Machine.text())
-	if t.Limit > 0 {
-		fmt.Fprintf(&b, "The disk was limited to %d MB/s for all nodes together.\n", t.Limit/1e6)
-	}
-	b.WriteString("\n| program | load | rate | MB/s | bytes to the disks for each byte | CPU µs | p99.9 ms |\n|---|---|---:|---:|---:|---:|---:|\n")
-	var programs []string
-	for i := range t.Rows {
-		if p := t.Rows[i].Program; !slices.Contains(programs, p) {
-			programs = append(programs, p)
-		}
-	}
-	for _, name := range sustainedLoads {
-		l := findLoad(name)
-		for _, program := range programs {
-			rate, ok := t.median(program, name, l.rate)
-			if !ok {
-				continue
-			}
-			mbps, _ := t.median(program, name, func(r *bench.Result) float64 { return r.MBps })
-			per, _ := t.median(program, name, func(r *bench.Result) float64 { return r.DiskWritePerIO / float64(r.SizeBytes) })
-			cpu, _ := t.median(program, name, func(r *bench.Result) float64 { return r.TargetUsPerIO })
-			tail, _ := t.median(program, name, func(r *bench.Result) float64 { return r.Latency.P999 / 1000 })
-			fmt.Fprintf(&b, "| %s | %s | %s | %.1f | %.2f | %s | %.1f |\n", filepath.Base(program), l.title, number(rate), mbps, per, number(cpu), tail)
-		}
-	}
-	if len(programs) > 0 {
-		if per, ok := t.median(programs[0], "sw", func(r *bench.Result) float64 { return r.DiskWritePerIO / float64(r.SizeBytes) }); ok {
-			v := newVerdict("", "", true, bytesPerByteMax, per, true)
-			fmt.Fprintf(&b, "\nGoal: at most %.2f bytes for each byte of a long write: %s.\n", bytesPerByteMax, v.word())
-		}
-	}
-	for i, name := range sustainedLoads {
-		if len(programs) < 2 {
-			break
-		}
-		l := findLoad(name)
-		a, _ := t.median(programs[0], name, l.rate)
-		c, ok := t.median(programs[1], name, l.rate)
-		if !ok || c == 0 {
-			continue
-		}
-		if i == 0 {
-			b.WriteString("\n")
-		}
-		fmt.Fprintf(&b, "- %s: %.2f times the rate of %s\n", l.title, a/c, filepath.Base(programs[1]))
-	}
-	t.mappedTable(&b)
-	for _, f := range t.Failed {
-		fmt.Fprintf(&b, "\nNot measured: %s\n", f)
-	}
-	return b.String()
+	return goals
 }

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"clade/aoe/initiator/bench"
+)
+
+const (
+	volumeBytes = 1 << 30
+	spanBytes   = 256 << 20 // the part of the volume that loads use
+
+	coldTime  = 600 * time.Millisecond  // of reads from disk: a fast target caches the whole span in a second
+	warmTime  = 1500 * time.Millisecond // of load before a measurement
+	newTime   = 5 * time.Second         // likewise on a new target: virtual machines fault in memory slowly
+	coldTries = 3
+)
+
+// load is one way to use a volume.
+type load struct {
+	name  string // for --loads
+	title string
+	op    string // "read" or "write"
+	cold  bool   // all caches are emptied first
+	large bool   // 1 MiB in sequence, instead of 4 KiB at random
+	depth int
+}
+
+// loads are measured in this order.
+var loads = []*load{
+	{"sw", "1 MiB sequential write", "write", false, true, 4},
+	{"sr", "1 MiB sequential read from memory", "read", false, true, 4},
+	{"w1", "4 KiB write, qd 1", "write", false, false, 1},
+	{"w16", "4 KiB write, qd 16", "write", false, false, 16},
+	{"w64", "4 KiB write, qd 64", "write", false, false, 64},
+	{"r1", "4 KiB read from memory, qd 1", "read", false, false, 1},
+	{"r16", "4 KiB read from memory, qd 16", "read", false, false, 16},
+	{"r64", "4 KiB read from memory, qd 64", "read", false, false, 64},
+	{"d1", "4 KiB read from disk, qd 1", "read", true, false, 1},
+	{"d16", "4 KiB read from disk, qd 16", "read", true, false, 16},
+	{"d64", "4 KiB read from disk, qd 64", "read", true, false, 64},
+}
+
+func loadNames() (names []string) {
+	for _, l := range loads {
+		names = append(names, l.name)
+	}
+	return names
+}
+
+func findLoad(name string) *load { return loads[slices.Index(loadNames(), name)] }
+
+// rate returns the figure by which targets are compared under this load.
+func (l *load) rate() string {
+	if l.large {
+		return figMBps
+	}
+	return figIOPS
+}
+
+// appliesTo reports whether a row is measured under this load. Ceph's caches cannot be emptied.
+func (l *load) appliesTo(row string) bool {
+	return !l.cold || !slices.Contains([]string{rowNull, rowVblade, rowCeph, rowRAM, row21Small}, row)
+}
+
+// args returns the arguments of `clade bench`.
+func (l *load) args(volume string, span uint64, warmUp time.Duration) []string {
+	args := []string{volume, "--op", l.op, "--depth", fmt.Sprint(l.depth), "--span", fmt.Sprintf("%dB", span),
+		"--warm-up", fmt.Sprint(warmUp.Seconds())}
+	if l.large {
+		args = append(args, "--size", "1MiB", "--sequential")
+	}
+	return args
+}
+
+// fromDisk reports whether at least half of what was read came from a disk.
+func fromDisk(r *bench.Result) bool { return r.DiskReadPerIO >= float64(r.SizeBytes)/2 }
+
+// measure runs a load on a site, and records the result.
+func (b *bencher) measure(ctx context.Context, s *site, l *load) (*bench.Result, error) {
+	if !s.filled {
+		args := append(l.args(s.addresses[0], spanBytes, newTime), "--fill")
+		if _, err := b.bench(ctx, s, fillTime, args...); err != nil {
+			return nil, err
+		}
+		s.filled = true
+	}
+	each, warmUp := b.each, warmTime
+	if l.cold {
+		each = min(each, coldTime)
+		warmUp = each / 3
+	}
+	for range coldTries {
+		if l.cold {
+			if err := s.emptyCaches(ctx); err != nil {
+				return nil, fmt.Errorf("%s: restart for empty caches: %w", s.row, err)
+			}
+		}
+		before := s.readHeaps(ctx)
+		r, err := b.bench(ctx, s, each, l.args(s.addresses[0], spanBytes, warmUp)...)
+		if err != nil {
+			return nil, err
+		}
+		if l.cold && !fromDisk(r) { // pages that were being written have stayed in memory
+			continue
+		}
+		after := s.readHeaps(ctx)
+		seconds := after.at.Sub(before.at).Seconds()
+		b.note(l, s.row, r)
+		b.add(l.title, s.row, "bytes allocated", (after.bytes-before.bytes)/(r.IOPS*seconds))
+		b.add(l.title, s.row, "GCs per second", (after.collections-before.collections)/seconds)
+		return r, nil
+	}
+	return nil, fmt.Errorf("%s: %s: most reads were answered from memory", s.row, l.title)
+}
+
+// note records a result and logs it.
+func (b *bencher) note(l *load, row string, r *bench.Result) {
+	b.tell("%-34s %-34s %8s IOPS, CPU %s µs", row, l.title, number(r.IOPS), number(r.TargetUsPerIO))
+	b.addRun(l.title, row, r)
+}
