@@ -30,7 +30,7 @@ SUMMARY = $(GO) run ./integration/need/summary
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model initiators csi kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-compare ci nightly clean
+.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model initiators csi kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -155,14 +155,26 @@ compose-demo: build ## the demo in containers: docker kill, pause and network di
 compose-down: ## remove the containers, their disks, and the engine if it was started for them
 	@$(GO) run ./integration/compose down
 
-bench: build ## speed against vblade, the wire alone and the disk's limits, and the goals: one table, under ten minutes (root; ARGS="--rows 2+1")
+bench: build ## speed against vblade, the wire alone and the disk, and the goals (root; about 15 minutes; ARGS="--rows 2+1")
 	$(GO) run ./integration/bench $(ARGS)
 
-bench-scale: build ## what more volumes, nodes, bytes and initiators cost, takeovers, tail and resync: one table, about fifteen minutes (root; ARGS="--cases 1.TiB")
+bench-scale: build ## the cost of more volumes, nodes, bytes and initiators; takeover and resync (root; about 20 minutes; ARGS="--rows resync")
 	$(GO) run ./integration/bench scale $(ARGS)
 
-bench-sustained: build ## writes to a whole volume for 30 s each: rates, and bytes to the disks for each byte, also thin and with snapshots (root; ARGS="--against FILE", "--plain")
+bench-sustained: build ## long runs of writes to whole volumes, also thin and with snapshots (root; about 8 minutes; ARGS="--loads sw")
 	$(GO) run ./integration/bench sustained $(ARGS)
+
+# program-of names the program of a commit. The abbreviated hash is part of the name, so the file never goes stale.
+program-of = bin/clade-at-$(or $(shell git rev-parse --quiet --verify --short=12 '$1^{commit}'),$(error "$1" is not a commit: make bench-commits REF=HEAD~10))
+CANDIDATE  = $(if $(NEW),$(call program-of,$(NEW)),bin/clade)
+
+bench-commits: ## clusters of REF=commit and of this tree (or NEW=commit) by turns: ratios of rate and CPU time for each load (root; ARGS="--loads sw,w1 --rounds 5")
+	@$(MAKE) --no-print-directory $(call program-of,$(REF)) $(if $(NEW),$(CANDIDATE),build)
+	$(GO) run ./integration/bench compare --against $(call program-of,$(REF)) --clade $(CANDIDATE) $(ARGS)
+
+bin/clade-at-%:
+	source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive $* | tar -xC "$$source" && \
+	  $(GO) build -C "$$source" -trimpath -buildvcs=false -o "$(CURDIR)/$@" ./cmd/clade
 
 bench-compare: ## Go benchmarks of the hot packages at REF=commit against this tree (COUNT=6, BENCH=regexp, BENCHTIME=1s, PKGS="./store")
 	@[ -n "$(REF)" ] || { echo "which commit? make bench-compare REF=HEAD~10"; exit 2; }
