@@ -29,7 +29,7 @@ type reader struct {
 	dev   device.Device
 	super *super
 	pages *checksums
-	left  *left
+	left  *deferredWork
 	cache int64              // bytes of the device that the kernel should be able to cache
 	async device.AsyncReader // nil: the device does not read by itself
 	bell  int

@@ -3,17 +3,22 @@ package store
 import "clade/raid"
 
 const (
-	applyBlocks  = 1024    // in one piece of Background
-	unsyncedMax  = 1 << 20 // a checkpoint on an idle disk syncs at most so many bytes itself, since writers wait for it; more is synced beforehand by a job
+	applyBlocks = 1024 // in one piece of Background
+	// A checkpoint on an idle disk syncs at most so many bytes itself, since writers wait for it;
+	// more is synced beforehand by a job.
+	unsyncedMax  = 1 << 20
 	idleNs       = 20_000_000
-	applyAgainNs = 500_000_000    // pause after a job that could not finish
-	sealNs       = 500_000_000    // an idle disk writes an empty group after this time (S11); a write that comes just then waits for its sync
+	applyAgainNs = 500_000_000 // pause after a job that could not finish
+	// An idle disk writes an empty group after this time (S11); a write that comes just then waits
+	// for its sync.
+	sealNs       = 500_000_000
 	checkpointNs = 2_000_000_000  // an idle disk checkpoints after so long
 	trimNs       = 60_000_000_000 // and frees memory
 )
 
-// Background does a bounded piece of background work: writing blocks in place, and a checkpoint when the journal fills or the disk is idle. more says
-// that there is more to do now. An error is final; Failed returns it too.
+// Background does a bounded piece of background work: writing blocks in place, and a checkpoint
+// when the journal fills or the disk is idle. more says that there is more to do now. An error is
+// final; Failed returns it too.
 func (d *Disk) Background(nowNs int64) (more bool, err error) {
 	more, job, err := d.BeginBackground(nowNs)
 	if job != nil {
@@ -23,14 +28,16 @@ func (d *Disk) Background(nowNs int64) (more bool, err error) {
 	return more, err
 }
 
-// BeginBackground is like Background, but returns a job for what is to be written in place, nil if there is none; the disk goes on meanwhile. Only
-// one such job exists at a time; more does not count the work after it.
+// BeginBackground is like Background, but returns a job for what is to be written in place, nil if
+// there is none; the disk continues meanwhile. Only one such job exists at a time; more does not
+// count the work after it.
 func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error) {
 	d.tick(nowNs)
-	if d.payOff(); d.failed != nil {
+	d.runDeferred()
+	if d.failed != nil {
 		return false, nil, d.failed
 	}
-	closing, err := d.closingOn()
+	closing, err := d.continueClosing()
 	if err != nil {
 		return false, nil, err
 	}
@@ -42,7 +49,8 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 	if making && !full && !d.recordsFirst() {
 		return true, nil, nil
 	}
-	if d.jrn.inflight != nil || d.busy.settled { // a disk that waits for a slow device is not idle, nor one whose write has only just ended
+	if d.jrn.inflight != nil || d.busy.settled {
+		// A disk that waits for a slow device is not idle, nor one whose write has only just ended.
 		d.busy.ns, d.busy.settled = nowNs, false
 	}
 	idle := nowNs-max(d.lastNs, d.busy.ns) >= idleNs
@@ -50,7 +58,7 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 	if d.applier.job != nil || nowNs < d.applier.pauseNs {
 		return reading, nil, nil
 	}
-	if idle || full || d.applier.much() || d.applier.streamed() {
+	if idle || full || d.applier.backlogged() || d.applier.streamed() {
 		n := d.applier.piece(idle, full)
 		if d.applier.memory() { // waking a goroutine would take longer
 			more, err = d.apply(n)
@@ -66,9 +74,13 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 		}
 	}
 	quiet := d.jrn.idle()
-	if quiet && idle && len(d.closing) == 0 && (d.saved.lsn < d.jrn.head.lsn-1 || d.saved.filled > 0) && (full || nowNs-d.checkNs >= checkpointNs) {
-		if d.saved.emptying = d.pages.unsynced > unsyncedMax; d.saved.emptying || d.saved.flushing != nil {
-			return reading, nil, nil // a job syncs first, so that a write that comes now does not wait for everything that was applied
+	if quiet && idle && len(d.closing) == 0 && (d.saved.lsn < d.jrn.head.lsn-1 || d.saved.filled > 0) &&
+		(full || nowNs-d.checkNs >= checkpointNs) {
+		d.saved.flushAsked = d.pages.unsynced > unsyncedMax
+		if d.saved.flushAsked || d.saved.flushing != nil {
+			// A job syncs first, so that a write that comes now does not wait foreverything that
+			// was applied.
+			return reading, nil, nil
 		}
 		d.checkNs = nowNs
 		if err := d.saved.make(d.clockNs); err != nil {
@@ -93,13 +105,13 @@ func (d *Disk) Seal() {
 	}
 }
 
-// keepUp writes blocks in place on a disk in memory as soon as more than lazy wait, so that each caller that logs records does its share, instead of
-// waiting for another goroutine.
+// keepUp writes blocks in place on a disk in memory as soon as more than lazy wait, so that each
+// caller that logs records does its share, instead of waiting for another goroutine.
 func (d *Disk) keepUp() {
 	if !d.applier.memory() || d.failed != nil {
 		return
 	}
-	if more := d.vols.pinned() - d.applier.lazy(); more > 16*raid.BlockBytes {
+	if more := d.vols.pinned() - d.applier.delayBytes(); more > 16*raid.BlockBytes {
 		if _, err := d.apply(int(min(more/raid.BlockBytes+1, applyBlocks/16))); err != nil {
 			_ = d.fail(err)
 		}

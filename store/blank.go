@@ -6,7 +6,7 @@ import (
 )
 
 // A region that was never written has no checksums on the device: the checkpoint says so, with a
-// bit for each chunk. So shards of any size are made and emptied at once, and their first write
+// bit for each chunk. So shards of any size are created and wiped instantly, and their first write
 // makes the page. Disks of format 2 have no such bits, and write a page for each region of a new
 // shard (shardinit.go).
 
@@ -30,7 +30,8 @@ func (s chunkSet) keep(other chunkSet) {
 	}
 }
 
-// next returns the first chunk from `from` on that is in the set, or not in it; beyond the last one if there is none.
+// next returns the first chunk from `from` on that is in the set, or not in it; beyond the last one
+// if there is none.
 func (s chunkSet) next(from uint64, in bool) uint64 {
 	for i := from / 64; i < uint64(len(s)); i++ {
 		w := s[i]
@@ -47,13 +48,14 @@ func (s chunkSet) next(from uint64, in bool) uint64 {
 	return uint64(len(s)) * 64
 }
 
-// How a set is encoded: as runs, which are uvarints, by turns the chunks that are not in the set and those that are; or as its bits, if that is shorter.
+// How a set is encoded: as runs, which are uvarints, alternating between the chunks that are not in
+// the set and those that are; or as its bits, if that is shorter.
 const (
 	chunkRuns byte = iota
 	chunkBits
 )
 
-// chunkSetBytes is the most that a set of so many chunks takes in an image.
+// chunkSetBytes is the maximum size in an image of a set with that many chunks.
 func chunkSetBytes(chunks uint64) uint64 { return 5 + (chunks+63)/64*8 }
 
 // encode appends the length of the encoded set, and the set.
@@ -76,7 +78,8 @@ func (s chunkSet) encode(b []byte) []byte {
 	return b
 }
 
-// decodeChunkSet reads an encoded set without its length; ok is false if it is not one of so many chunks.
+// decodeChunkSet reads an encoded set without its length; ok is false if it is not a set with that
+// many chunks.
 func decodeChunkSet(b []byte, chunks uint64) (s chunkSet, ok bool) {
 	s = newChunkSet(chunks)
 	if len(b) == 0 || b[0] == chunkBits && len(b) != 1+8*len(s) || b[0] > chunkBits {

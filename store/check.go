@@ -173,7 +173,7 @@ func (all besideDamage) report(rep *CheckReport) {
 // checkOwners reports chunks that belong to two shards, or to none that the disk can have.
 func (s *space) checkOwners(rep *CheckReport) {
 	end := uint64(0)
-	for _, r := range s.taken() {
+	for _, r := range s.allocated() {
 		if r.at < end || r.at+r.n > s.super.regions {
 			rep.add(Damage{Place: "image", Offset: s.super.dataOffset(r.at),
 				Text: "two shards overlap, or one extends beyond the end of the disk"})

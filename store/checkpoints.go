@@ -9,30 +9,32 @@ import (
 	"clade/store/device"
 )
 
-// Under load a checkpoint is done in steps, so that no group waits for it (S4): 1. With a group, the state of the volumes is copied. 2. When that
-// group is durable, the pages that were dirty are written, a few after each further group. 3. A job syncs the device, which makes these pages and all
-// data in place durable. 4. Image and superblock are written, and another sync makes them count. What is applied meanwhile stays in the journal until
-// the next checkpoint.
+// Under load a checkpoint is done in steps, so that no group waits for it (S4): 1. With a group,
+// the state of the volumes is copied. 2. When that group is durable, the pages that were dirty are
+// written, a few after each further group. 3. A job syncs the device, which makes these pages and
+// all data in place durable. 4. Image and superblock are written, and another sync makes them
+// count. What is applied meanwhile stays in the journal until the next checkpoint.
 
 const (
-	slicedPagesMin = 64             // pages written after one group
-	slicedSteps    = 32             // after so many groups all pages are written
-	rotNs          = 60_000_000_000 // after this time the newest checkpoint is checked before the next one, as it may be corrupt
+	pagesPerStepMin = 64 // pages written after one group
+	checkpointSteps = 32 // all pages are written after this many groups
+	// After this time the newest checkpoint is checked before the next one, as it may be corrupt.
+	rotNs = 60_000_000_000
 )
 
-type slicedPhase uint8
+type checkpointPhase uint8
 
 const (
-	slicedCut   slicedPhase = iota // the group is not durable yet
-	slicedPages                    // pages are being written
-	slicedData                     // pages are written, not durable
-	slicedImage                    // image and superblock are written, not durable
+	phaseCut   checkpointPhase = iota // the group is not durable yet
+	phasePages                        // pages are being written
+	phaseData                         // pages are written, not durable
+	phaseImage                        // image and superblock are written, not durable
 )
 
-// sliced is a checkpoint in progress.
-type sliced struct {
-	phase slicedPhase
-	lsn   uint64 // of the group as of which the image is
+// checkpoint is a checkpoint in progress.
+type checkpoint struct {
+	phase checkpointPhase
+	lsn   uint64 // of the last group that the image covers
 	blank chunkSet
 	tail  position
 	image []byte
@@ -41,46 +43,49 @@ type sliced struct {
 	next  *super
 }
 
-// checkpoints makes what is in place durable, then the state of the volumes, and then frees the journal (S4). It knows the newest checkpoint and the
-// one in progress.
+// checkpoints makes what is in place durable, then the state of the volumes, and then frees the
+// journal (S4). It knows the newest checkpoint and the one in progress.
 type checkpoints struct {
-	dev      device.Device
-	super    *super // of the newest
-	pages    *checksums
-	jrn      *journal
-	vols     *volumes
-	space    *space
-	long     *longWriter
-	lsn      uint64       // newest group that the newest covers
-	madeNs   int64        // when it was made
-	made     uint64       // how many
-	cp       *sliced      // in progress, done in pieces; nil: none
-	room     []byte       // for the next image
-	copies   [2]savedCopy // of the control state, one behind each image
-	flushing *SyncJob     // empties the device's cache
-	emptying bool         // a flush is wanted
-	filled   int          // regions that resyncs have filled since the last checkpoint
+	dev        device.Device
+	super      *super // of the newest
+	pages      *checksums
+	jrn        *journal
+	vols       *volumes
+	space      *space
+	long       *longWriter
+	lsn        uint64         // newest group that the newest checkpoint covers
+	madeNs     int64          // when it was made
+	made       uint64         // how many
+	cp         *checkpoint    // in progress, done in pieces; nil: none
+	imageBuf   []byte         // for the next image
+	backups    [2]savedBackup // of the cluster metadata, one after each image
+	flushing   *SyncJob       // flushes the device's cache
+	flushAsked bool           // a flush is wanted
+	filled     int            // regions that resyncs have filled since the last checkpoint
 }
 
-// begin begins a checkpoint as of the group that was just written, if it is wanted, or much was refilled, or the journal is filling up and a
-// checkpoint would free enough of it. The volumes' state was logged up to this group, and its Fills are in place when it is durable.
+// begin begins a checkpoint as of the group that was just written, if it is wanted, or many regions
+// were resynced, or the journal is filling up and a checkpoint would free enough of it. The
+// volumes' state was logged up to this group, and its Fills are in place when it is durable.
 func (c *checkpoints) begin(wanted bool) {
 	used := c.jrn.used()
-	if c.cp != nil || !wanted && c.filled < refilledMax && (used <= c.jrn.size/4 || !c.jrn.frees(used)) {
+	if c.cp != nil || !wanted && c.filled < resyncedRegionsMax && (used <= c.jrn.size/4 || !c.jrn.frees(used)) {
 		return
 	}
 	c.cut(c.jrn.oldestStart())
 }
 
-// cut begins a checkpoint as of the group that was formed last. It will free the journal up to tail.
+// cut begins a checkpoint as of the group that was formed last. It will free the journal up to
+// tail.
 func (c *checkpoints) cut(tail position) {
 	lsn := c.jrn.head.lsn - 1
-	c.cp = &sliced{lsn: lsn, tail: tail, held: c.vols.heldState(), blank: slices.Clone(c.pages.blank),
-		image: encodeImage(&imageState{version: c.super.version, lsn: lsn, vols: *c.vols, room: c.room})}
-	c.room = nil
-	c.long.cutNow(c.space)
+	c.cp = &checkpoint{lsn: lsn, tail: tail, held: c.vols.heldState(), blank: slices.Clone(c.pages.blank),
+		image: encodeImage(&imageState{version: c.super.version, lsn: lsn, vols: *c.vols, buf: c.imageBuf})}
+	c.imageBuf = nil
+	c.long.checkpointBegins(c.space)
 	for _, v := range *c.vols {
-		v.covering = v.refilled > 0 // Fills from now on are not covered: the image still has records that they replace
+		// Fills from now on are not covered: the image still has records that they replace.
+		v.covering = v.checkpointsOwed > 0
 	}
 }
 
@@ -91,42 +96,46 @@ func (c *checkpoints) ask() {
 	}
 }
 
-// late reports whether records must be written in place now: otherwise the next checkpoint could free too little of the journal, or the current one
-// takes long and the next has to free all it can.
+// late reports whether records must be written in place now: otherwise the next checkpoint could
+// free too little of the journal, or the current one takes long and the next has to free all it
+// can.
 func (c *checkpoints) late() bool {
 	used := c.jrn.used()
 	return used > c.jrn.size*3/8 || used > c.jrn.size/4 && c.cp == nil && !c.jrn.frees(used)
 }
 
-// writing reports whether the checkpoint in progress has pages to write, which needs no group and no sync.
-func (c *checkpoints) writing() bool { return c.cp != nil && c.cp.phase == slicedPages }
+// writing reports whether the checkpoint in progress has pages to write, which needs no group and
+// no sync.
+func (c *checkpoints) writing() bool { return c.cp != nil && c.cp.phase == phasePages }
 
 // flushWanted reports whether a checkpoint waits for a sync of the device that no job is doing.
 func (c *checkpoints) flushWanted() bool {
-	return c.flushing == nil && (c.emptying || c.cp != nil && (c.cp.phase == slicedData || c.cp.phase == slicedImage))
+	return c.flushing == nil && (c.flushAsked || c.cp != nil && (c.cp.phase == phaseData || c.cp.phase == phaseImage))
 }
 
-// flush returns the job that empties the device's cache.
+// flush returns the job that flushes the device's cache.
 func (c *checkpoints) flush() *SyncJob {
-	c.flushing, c.emptying, c.pages.unsynced = &SyncJob{dev: c.dev, cp: c.cp}, false, 0
+	c.flushing, c.flushAsked, c.pages.unsynced = &SyncJob{dev: c.dev, cp: c.cp}, false, 0
 	if c.cp != nil {
 		c.flushing.covers = c.cp.phase
 	}
 	return c.flushing
 }
 
-// durable notes that the group g is durable. If the checkpoint began with it, everything that it covers is in place now.
+// durable notes that the group g is durable. If the checkpoint began with it, everything that it
+// covers is in place now.
 func (c *checkpoints) durable(g *group) {
-	if cp := c.cp; cp != nil && cp.phase == slicedCut && g.lsn >= cp.lsn {
-		cp.phase = slicedPages
+	if cp := c.cp; cp != nil && cp.phase == phaseCut && g.lsn >= cp.lsn {
+		cp.phase = phasePages
 		c.assign()
 		c.filled = 0
-		cp.slice = max(slicedPagesMin, len(c.pages.writing)/slicedSteps)
+		cp.slice = max(pagesPerStepMin, len(c.pages.writing)/checkpointSteps)
 	}
 }
 
-// assign assigns all dirty pages to the checkpoint in progress. So the regions that have been written by now, for instance by Fills of its group, are no
-// longer blank in it. But what was emptied since its cut is not blank there: that may not be durable yet, and the journal says it again.
+// assign assigns all dirty pages to the checkpoint in progress. So the regions that have been
+// written by now, for instance by Fills of its group, are no longer blank in it. But what was wiped
+// since its cut is not blank there: that may not be durable yet, and the journal says it again.
 func (c *checkpoints) assign() {
 	c.pages.begin()
 	switch {
@@ -137,21 +146,22 @@ func (c *checkpoints) assign() {
 	}
 }
 
-// next continues the checkpoint in progress after a job, and reports whether that has completed it. covered is the phase in which the checkpoint was
-// when a sync job began, and slicedCut after a group.
-func (c *checkpoints) next(covered slicedPhase, nowNs int64) (done bool, err error) {
+// next continues the checkpoint in progress after a job, and reports whether that has completed it.
+// covered is the phase in which the checkpoint was when a sync job began, and phaseCut after a
+// group.
+func (c *checkpoints) next(covered checkpointPhase, nowNs int64) (done bool, err error) {
 	switch cp := c.cp; {
 	case cp == nil:
-	case cp.phase == slicedPages:
+	case cp.phase == phasePages:
 		if err := c.pages.write(cp.slice); err != nil {
 			return false, err
 		}
 		if len(c.pages.writing) == 0 {
-			cp.phase = slicedData
+			cp.phase = phaseData
 		}
-	case cp.phase == slicedData && (covered == slicedData || rule.Off("GROUP_COVERS")):
+	case cp.phase == phaseData && (covered == phaseData || rule.Off("GROUP_COVERS")):
 		return false, c.writeImage(nowNs)
-	case cp.phase == slicedImage && (covered == slicedImage || rule.Off("GROUP_COVERS")):
+	case cp.phase == phaseImage && (covered == phaseImage || rule.Off("GROUP_COVERS")):
 		c.end(nowNs)
 		return true, nil
 	}
@@ -165,7 +175,7 @@ func (c *checkpoints) end(nowNs int64) {
 	for _, v := range *c.vols {
 		if v.covering {
 			v.covering = false
-			v.refilled--
+			v.checkpointsOwed--
 		}
 	}
 	c.long.end(cp.next.image)
@@ -176,8 +186,8 @@ func (c *checkpoints) end(nowNs int64) {
 	c.made++
 }
 
-// stop ends the checkpoint in progress before another one begins. Pages that it has written are made durable before they are overwritten (S5), and a
-// superblock that it has written counts.
+// stop ends the checkpoint in progress before another one begins. Pages that it has written are
+// made durable before they are overwritten (S5), and a superblock that it has written takes effect.
 func (c *checkpoints) stop(nowNs int64) error {
 	if c.cp == nil {
 		return nil
@@ -185,7 +195,7 @@ func (c *checkpoints) stop(nowNs int64) error {
 	if err := c.dev.Sync(); err != nil {
 		return fmt.Errorf("checkpoint: sync: %w", err)
 	}
-	if c.cp.phase == slicedImage {
+	if c.cp.phase == phaseImage {
 		c.end(nowNs)
 	}
 	c.cp = nil
@@ -193,8 +203,8 @@ func (c *checkpoints) stop(nowNs int64) error {
 	return nil
 }
 
-// make does a whole checkpoint. Everything that was logged must be durable. Records that are not applied and would hold back the tail are copied forward
-// under the same identity (B: L12).
+// make does a whole checkpoint. Everything that was logged must be durable. Records that are not
+// applied and would hold back the tail are copied forward under the same identity (B: L12).
 func (c *checkpoints) make(nowNs int64) error {
 	if !c.jrn.idle() {
 		panic("store: checkpoint with entries that are not durable")
@@ -233,8 +243,8 @@ func (c *checkpoints) write(nowNs int64) error {
 	return nil
 }
 
-// writeImage writes the volumes' state, the lists on unfinished resyncs, and the superblock that names the state and the tail. The checkpoint counts
-// when that is durable.
+// writeImage writes the volumes' state, the lists on unfinished resyncs, and the superblock that
+// names the state and the tail. The checkpoint counts when that is durable.
 func (c *checkpoints) writeImage(nowNs int64) error {
 	img, next := c.cp.image, *c.super
 	if c.cp.blank != nil {
@@ -249,29 +259,31 @@ func (c *checkpoints) writeImage(nowNs int64) error {
 	}
 	next.seq++
 	next.image = 1 - c.super.image
-	if nowNs-c.madeNs >= rotNs && !c.super.isWhole(c.dev) { // the newest checkpoint is corrupt: overwrite it, and keep the one before, which may be the only valid one
+	if nowNs-c.madeNs >= rotNs && !c.super.isWhole(c.dev) {
+		// The newest checkpoint is corrupt: overwrite it, and keep the one before, which may be the
+		// only valid one.
 		next.seq++
 		next.image = c.super.image
 		for _, v := range *c.vols {
-			if v.refilled > 0 { // the one before does not cover these
-				v.refilled++
+			if v.checkpointsOwed > 0 { // the one before does not cover these
+				v.checkpointsOwed++
 			}
 		}
 	}
 	next.imageLen, next.imageCRC, next.tail = uint32(len(img)), raid.ChecksumOf(img), c.cp.tail
 	next.incarnation = c.jrn.incarnation
-	behind := encodeHeld(c.cp.held, &next, c.roomBehind(next.image, len(img)))
+	behind := encodeHeld(c.cp.held, &next, c.spaceAfterImage(next.image, len(img)))
 	img = append(img, behind...)
 	if err := device.WriteFull(c.dev, wholePages(img), next.imageAt(next.image)); err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
-	c.room = img
+	c.imageBuf = img
 	if err := next.writeMirror(c.dev, img); err != nil {
 		return err
 	}
 	if err := device.WriteFull(c.dev, next.encode(), int64(next.seq%2)*pageBytes); err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
-	c.cp.next, c.cp.phase = &next, slicedImage
+	c.cp.next, c.cp.phase = &next, phaseImage
 	return nil
 }

@@ -10,19 +10,22 @@ import (
 	"clade/store/device"
 )
 
-// checksums has the pages of a disk's regions: some in memory, all on the device. It knows which of them cannot be read now.
+// checksums has the pages of a disk's regions: some in memory, all on the device. It knows which of
+// them cannot be read now.
 type checksums struct {
 	pageCache
-	dev       device.Device
-	super     *super // of the newest checkpoint
-	vols      *volumes
-	nowNs     int64             // the disk's clock
-	unsynced  int               // bytes written in regions since the device's cache was last emptied
-	replaying bool              // Open has not yet checkpointed: pages may be torn
-	gaveUp    bool              // Open had to do without a page that could not be read
-	unread    map[uint64]Outage // by chunk: pages that could not be read; nil: all could
-	blank     chunkSet          // chunks whose region was never written, so that their pages on the device say nothing; nil: format 2
-	zeros     page              // stands for the page of such a region
+	dev         device.Device
+	super       *super // of the newest checkpoint
+	vols        *volumes
+	nowNs       int64             // the disk's clock
+	unsynced    int               // bytes written in regions since the device's cache was last flushed
+	replaying   bool              // Open has not yet checkpointed: pages may be torn
+	skippedPage bool              // Open had to do without a page that could not be read
+	unread      map[uint64]Outage // by chunk: pages that could not be read; nil: all could
+	// Chunks whose region was never written, so that their pages on the device say nothing; nil:
+	// format 2.
+	blank chunkSet
+	zeros page // stands for the page of such a region
 }
 
 // cached is like page, but returns nil if the device would have to be read.
@@ -33,8 +36,9 @@ func (c *checksums) cached(chunk uint64, id pageID) *page {
 	return nil
 }
 
-// never returns the page of a region if that was never written, otherwise nil. It is valid until the next call.
-func (c *checksums) never(chunk uint64, id pageID) *page {
+// blankPage returns the page of a region if that was never written, otherwise nil. It is valid
+// until the next call.
+func (c *checksums) blankPage(chunk uint64, id pageID) *page {
 	if !c.blank.has(chunk) {
 		return nil
 	}
@@ -47,19 +51,21 @@ func (c *checksums) page(chunk uint64, id pageID) *page {
 	if p := c.cached(chunk, id); p != nil {
 		return p
 	}
-	if p := c.never(chunk, id); p != nil {
+	if p := c.blankPage(chunk, id); p != nil {
 		return p
 	}
 	p := readPage(c.dev, c.super, chunk, id, c.replaying)
-	if p.unread = p.unread && c.mayBeReadYet(chunk); !p.unread {
+	p.unread = p.unread && c.mayBeReadYet(chunk)
+	if !p.unread {
 		delete(c.unread, chunk)
 		c.put(p)
 	}
 	return p
 }
 
-// changing returns a region's checksums in order to change them; the caller must touch them. If they cannot be read, it no longer waits for them. The
-// first change of a region makes its page, which is written to both places: they may have pages of a former use of the chunk.
+// changing returns a region's checksums in order to change them; the caller must touch them. If
+// they cannot be read, it no longer waits for them. The first change of a region makes its page,
+// which is written to both places: both may hold pages from a previous use of the chunk.
 func (c *checksums) changing(chunk uint64, id pageID) *page {
 	p := c.page(chunk, id)
 	switch {
@@ -75,7 +81,8 @@ func (c *checksums) changing(chunk uint64, id pageID) *page {
 	return p
 }
 
-// note stores the checksums of sorted blocks that were written in place, and the last changes of their regions.
+// note stores the checksums of sorted blocks that were written in place, and the last changes of
+// their regions.
 func (c *checksums) note(puts []put) {
 	for i := range puts {
 		q := &puts[i]
@@ -84,8 +91,8 @@ func (c *checksums) note(puts []put) {
 	}
 }
 
-// noteDead notes sorted blocks that were not written, as later ones replace them. Their regions have changed anyway, and the replacing blocks may not be
-// in place yet (B: C16).
+// noteDead notes sorted blocks that were not written, as later ones replace them. Their regions
+// have changed anyway, and the replacing blocks may not be in place yet (B: C16).
 func (c *checksums) noteDead(puts []put) {
 	for i := range puts {
 		if !c.page(puts[i].chunk, puts[i].id).bad {
@@ -106,19 +113,21 @@ func (c *checksums) setSum(chunk uint64, id pageID, block, sum uint32, rseq raid
 	c.touch(p)
 }
 
-// lose marks a block as lost, because its correct contents are unknown. The data in place stay, with the complement of their checksum: they may be
-// all that is left.
+// lose marks a block as lost, because its correct contents are unknown. The data in place stay,
+// with the complement of their checksum: they may be all that is left.
 func (c *checksums) lose(chunk uint64, block uint32, id pageID, rseq raid.Seq) {
 	b, _ := c.super.readBlocks(c.dev, chunk, block, 1)
 	c.setSum(chunk, id, block, ^raid.ChecksumOf(b), rseq)
 }
 
-// distrust makes a page for a region whose page is lost. Each block gets a checksum that does not fit its data, so that all are bad until they are
-// written (S6). The version is far above that of a copy that cannot be read now, should that come back.
+// distrust makes a page for a region whose page is lost. Each block gets a checksum that does not
+// fit its data, so that all are bad until they are written (S6). The version is far above that of a
+// copy that cannot be read now, should that come back.
 func (c *checksums) distrust(p *page) {
 	p.bad, p.remade = false, true
 	p.version += 1 << (versionShift - 1)
-	if v := c.vols.find(p.id.vol); v != nil && !p.dated { // the time of its last change is lost as well: it may be the newest (B: C16)
+	if v := c.vols.find(p.id.vol); v != nil && !p.dated {
+		// The time of its last change is lost as well: it may be the newest (B: C16).
 		p.rseq = max(p.rseq, v.applied, v.base)
 	}
 	for at := range uint32(raid.BlocksPerRegion) {
@@ -146,14 +155,16 @@ func (c *checksums) forgetShards(shards []shard) {
 	}
 	slices.SortFunc(all, func(a, b run) int { return cmp.Compare(a.at, b.at) })
 	for chunk := range c.pages {
-		i, found := slices.BinarySearchFunc(all, chunk, func(r run, chunk uint64) int { return cmp.Compare(r.at, chunk) })
+		i, found := slices.BinarySearchFunc(all, chunk,
+			func(r run, chunk uint64) int { return cmp.Compare(r.at, chunk) })
 		if found || i > 0 && chunk < all[i-1].at+all[i-1].n {
 			c.forget(chunk)
 		}
 	}
 }
 
-// write writes up to n of the pages of a checkpoint to their older copies (S5). Pages that were made because the old one was lost are written to both.
+// write writes up to n of the pages of a checkpoint to their older copies (S5). Pages that were
+// made because the old one was lost are written to both.
 func (c *checksums) write(n int) error {
 	b := c.room[:]
 	c.written++
@@ -176,10 +187,12 @@ func (c *checksums) write(n int) error {
 	return nil
 }
 
-// outageMaxNs is how long unreadable data are waited for before they are given up: a cable, a controller or a path may recover.
+// outageMaxNs is how long unreadable data is waited for before it counts as lost: a cable, a
+// controller or a path may recover.
 const outageMaxNs = 30_000_000_000
 
-// Outage notes when something could not be read for the first and for the last time. The zero value means never.
+// Outage notes when something could not be read for the first and for the last time. The zero value
+// means never.
 type Outage struct{ FirstNs, LastNs int64 }
 
 // Note notes a failed read.
@@ -190,17 +203,18 @@ func (o *Outage) Note(nowNs int64) {
 	o.LastNs = nowNs
 }
 
-// Patient reports whether to keep waiting instead of giving the data up.
+// Patient reports whether to keep waiting instead of counting the data as lost.
 func (o *Outage) Patient(nowNs int64) bool { return !o.lasts(nowNs) || nowNs-o.FirstNs < outageMaxNs }
 
-// lasts reports whether a further failure would belong to the same outage. If there was no attempt for long, it is another one.
+// lasts reports whether a further failure would belong to the same outage. If there was no attempt
+// for long, it is another one.
 func (o *Outage) lasts(nowNs int64) bool { return o.FirstNs != 0 && nowNs-o.LastNs <= outageMaxNs }
 
-// mayBeReadYet reports whether to wait for a page that cannot be read. Writing in its region would mean making the page anew, and giving up all other
-// blocks there.
+// mayBeReadYet reports whether to wait for a page that cannot be read. Writing in its region would
+// mean recreating the page, and losing all other blocks of the region.
 func (c *checksums) mayBeReadYet(chunk uint64) bool {
 	if c.replaying {
-		c.gaveUp = true
+		c.skippedPage = true
 		return false // nothing can be postponed
 	}
 	if c.unread == nil {
@@ -212,7 +226,7 @@ func (c *checksums) mayBeReadYet(chunk uint64) bool {
 	return o.Patient(c.nowNs)
 }
 
-// readable reports whether the pages of all regions of sorted puts can be read, or are given up.
+// readable reports whether the pages of all regions of sorted puts can be read, or count as lost.
 func (c *checksums) readable(puts []put) bool {
 	for i := range puts {
 		if i > 0 && puts[i].chunk == puts[i-1].chunk {

@@ -6,20 +6,25 @@ import (
 	"clade/raid/rule"
 )
 
-// Formats of disks, for Config.Format and Disk.Convert. New disks have the first, which every release reads.
+// Formats of disks, for Config.Format and Disk.Convert. New disks have the first, which every
+// release reads.
 const (
 	FormatFirst uint32 = formatVersion
 	FormatBlank uint32 = formatBlank // from feature level 8 on
 	FormatLong  uint32 = formatLong  // from feature level 9 on
 )
 
-// Convert brings the disk to a newer format, which former releases cannot read, and reports whether it has that now. It takes a few syncs. While pages of shards
-// are being made, or if there is no room for what the format adds to a checkpoint, the disk stays as it is, and the caller may try again.
+// Convert brings the disk to a newer format, which earlier releases cannot read, and reports
+// whether it has that now. It takes a few syncs. While pages of shards are being made, or if there
+// is no space for what the format adds to a checkpoint, the disk stays as it is, and the caller may
+// try again.
 //
-// Checkpoints of the new format follow each other, with no group in between, until they have replaced both superblocks and mirrors of the old one. If the
-// power fails before, an older release opens the disk with the other superblock and finds everything that was acknowledged.
+// Checkpoints of the new format follow each other, with no group in between, until they have
+// replaced both superblocks and mirrors of the old one. If the power fails before, an older release
+// opens the disk with the other superblock and finds everything that was acknowledged.
 func (d *Disk) Convert(format uint32) (done bool, err error) {
-	if d.payOff(); d.failed != nil {
+	d.runDeferred()
+	if d.failed != nil {
 		return false, d.failed
 	}
 	finish := func() (bool, error) {
@@ -28,10 +33,12 @@ func (d *Disk) Convert(format uint32) (done bool, err error) {
 		}
 		return true, nil
 	}
-	if format = min(format, formatNewest); d.super.version >= format {
+	format = min(format, formatNewest)
+	if d.super.version >= format {
 		return finish()
 	}
-	if len(d.space.jobs) > 0 || d.pages.blank == nil && d.space.stateBytes(0, 0)+chunkSetBytes(d.super.regions) > d.super.imageBytes {
+	if len(d.space.jobs) > 0 ||
+		d.pages.blank == nil && d.space.stateBytes(0, 0)+chunkSetBytes(d.super.regions) > d.super.imageBytes {
 		return false, nil
 	}
 	if err := d.flush(); err != nil {
@@ -43,7 +50,8 @@ func (d *Disk) Convert(format uint32) (done bool, err error) {
 	if err := d.saved.stop(d.clockNs); err != nil { // its superblock may say the old format
 		return false, d.fail(err)
 	}
-	if d.super.version = format; d.pages.blank == nil {
+	d.super.version = format
+	if d.pages.blank == nil {
 		d.pages.blank = newChunkSet(d.super.regions)
 	}
 	for {
@@ -61,17 +69,18 @@ func (d *Disk) Convert(format uint32) (done bool, err error) {
 	return finish()
 }
 
-// beginLong lets long writes go beside the journal from now on, if the disk has format 4. Two checkpoints say which chunks are free for them.
+// beginLong lets long writes bypass the journal from now on, if the disk has format 4. Two
+// checkpoints say which chunks are free for them.
 func (c *checkpoints) beginLong(nowNs int64) error {
-	if c.super.version < formatLong || c.long.resting != nil {
+	if c.super.version < formatLong || c.long.quarantined != nil {
 		return nil
 	}
-	c.long.ground = newGround(c.super.regions)
+	c.long.reusableChunks = newReusableChunks(c.super.regions)
 	for _, v := range *c.vols {
 		for _, r := range v.log {
 			for i := range r.long {
 				if !rule.Off("LONG_FORGOTTEN") {
-					c.long.resting.add(r.long[i].chunk)
+					c.long.quarantined.add(r.long[i].chunk)
 				}
 			}
 		}

@@ -40,7 +40,7 @@ type Disk struct {
 	mayRead int // regions of which this Step may still read the pages
 
 	records    recordPool
-	left       left
+	left       deferredWork
 	out        outbox
 	failed     error
 	streamless bool  // the journal does not say where streams end, because an older release wrote it
@@ -119,10 +119,10 @@ func (d *Disk) fail(err error) error {
 // SyncWanted reports whether BeginSync has something to do: a group to write and none under way, or a checkpoint that waits for the
 // device's cache and no job that empties it under way. With one from BeginBackground there are at most three jobs at a time.
 func (d *Disk) SyncWanted() bool {
-	return d.failed == nil && (d.jrn.groupWanted(d.left.hurried) || d.refillWanted() || d.saved.flushWanted())
+	return d.failed == nil && (d.jrn.groupWanted(d.left.hurried) || d.resyncFillWanted() || d.saved.flushWanted())
 }
 
-func (d *Disk) refillWanted() bool {
+func (d *Disk) resyncFillWanted() bool {
 	return d.applier.job == nil && len(d.applier.waiting) > 0 && !d.recordsFirst()
 }
 
@@ -136,8 +136,8 @@ func (d *Disk) BeginSync() *SyncJob {
 		job := d.jrn.beginGroup()
 		d.saved.begin(len(d.closing) > 0 || d.long.due(d.jrn.size))
 		return job
-	case d.refillWanted():
-		return d.applier.beginRefills()
+	case d.resyncFillWanted():
+		return d.applier.beginResyncFills()
 	}
 	return d.saved.flush()
 }
@@ -167,12 +167,12 @@ func (d *Disk) endSync(job *SyncJob, err error) {
 }
 
 // endJob is the part of EndSync that waits for nothing. It returns what the job has covered of a checkpoint, and false if that is all.
-func (d *Disk) endJob(job *SyncJob, err error) (slicedPhase, bool) {
+func (d *Disk) endJob(job *SyncJob, err error) (checkpointPhase, bool) {
 	if job.apply != nil {
-		refilled := len(job.apply.refills) > 0
+		refilled := len(job.apply.resyncFills) > 0
 		d.endApply(job, err, true)
 		d.applier.giveBack(job.apply)
-		return slicedCut, refilled && d.failed == nil
+		return phaseCut, refilled && d.failed == nil
 	}
 	d.stats.Syncs++
 	if err != nil && d.failed == nil {
@@ -183,9 +183,9 @@ func (d *Disk) endJob(job *SyncJob, err error) (slicedPhase, bool) {
 	}
 	if d.failed != nil || job.dev == nil {
 		d.jrn.inflight = nil
-		return slicedCut, false
+		return phaseCut, false
 	}
-	covered := slicedCut
+	covered := phaseCut
 	if job.g != nil {
 		if d.jrn.inflight == job.g { // else a flush was quicker
 			d.settle()
@@ -198,7 +198,7 @@ func (d *Disk) endJob(job *SyncJob, err error) (slicedPhase, bool) {
 }
 
 // afterSync keeps the journal from filling, and gets on with a checkpoint.
-func (d *Disk) afterSync(covered slicedPhase) {
+func (d *Disk) afterSync(covered checkpointPhase) {
 	d.left.sync, d.left.soon = false, false
 	done, err := false, d.maintain()
 	if err == nil {
@@ -207,7 +207,7 @@ func (d *Disk) afterSync(covered slicedPhase) {
 	if err != nil {
 		_ = d.fail(err)
 	} else if done {
-		d.closeRefills()
+		d.closeResyncs()
 	}
 }
 

@@ -12,7 +12,7 @@ func TestGround(t *testing.T) {
 	const chunks = 150
 	for seed := range uint64(50) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		g := newGround(chunks)
+		g := newReusableChunks(chunks)
 		var last [chunks]int // the first checkpoint that does not name it any more
 		inUse := map[uint64]bool{}
 		begun, slots := 1, [2]int{}
@@ -45,7 +45,7 @@ func TestGround(t *testing.T) {
 				if c := uint64(rng.IntN(chunks)); inUse[c] {
 					delete(inUse, c)
 					last[c] = begun
-					g.left(c)
+					g.vacated(c)
 				}
 			case !cut:
 				names := newChunkSet(chunks)
@@ -63,7 +63,7 @@ func TestGround(t *testing.T) {
 				g.end(uint32(which))
 				slots[which], cut = begun-1, false
 			}
-			for _, r := range g.apart([]run{{0, chunks}}) {
+			for _, r := range g.allocatable([]run{{0, chunks}}) {
 				for c := r.at; c < r.at+r.n; c++ {
 					if inUse[c] && last[c] > 1 && min(slots[0], slots[1]) < last[c] {
 						t.Fatalf("seed %d: a shard would get chunk %d", seed, c)
@@ -115,7 +115,7 @@ func TestMovesCountTheirPieces(t *testing.T) {
 			a, want := &applying{}, max(len(s.pieces), 1)
 			for _, region := range rng.Perm(8)[:1+rng.IntN(8)] {
 				m := move{id: regionID{region: uint32(region)}, to: 100*(job+1) + 20*rng.Uint64N(2) + uint64(region)}
-				want += a.breaks(s, m)
+				want += a.addedPieces(s, m)
 				a.moves = append(a.moves, m)
 			}
 			for _, m := range a.moves {

@@ -11,29 +11,33 @@ import (
 	"clade/store/device"
 )
 
-// Long writes are written once (format 4). Their blocks do not go to the journal, but to a free chunk, each to the place in it that it has in its region. The
-// journal only says where. When the chunk has the newest version of each block, the region moves there and its old chunk is free. What does not come to that is
-// written in place later, from memory, like any other record.
+// Long writes are written once (format 4). Their blocks go to a free chunk instead of the journal,
+// each at the offset that it has in its region, and the journal records only the location. When the
+// chunk holds the newest version of every block, the region moves there and its old chunk is freed.
+// Otherwise the blocks are later written in place from memory, like any other record.
 //
-// Recovery moves nothing: it reads what the journal names, and writes that to the places that the checkpoint knows.
+// Recovery moves nothing: it reads what the journal names, and writes that to the places that the
+// checkpoint knows.
 
-// longRun says that neighbouring blocks of a record lie beside the journal.
+// longRun says that neighbouring blocks of a record are stored outside the journal.
 type longRun struct {
 	from, n uint32 // in the record
 	chunk   uint64
 	hash    uint64 // XXH3 of the blocks together
 }
 
-// longRunBytes is what a run takes in the journal.
+// longRunBytes is the size of a run's entry in the journal.
 const longRunBytes = 24
 
-// longBlocks is how many neighbouring blocks a group must have for it to be worth a write of its own.
+// longBlocks is how many neighbouring blocks a group must have for it to be worth a write of its
+// own.
 const longBlocks = 32
 
-// longPartsMin is how many neighbouring blocks there have to be on average before a group is looked at more closely.
+// longPartsMin is how many neighbouring blocks there have to be on average before a group is looked
+// at more closely.
 const longPartsMin = 4
 
-// longIn returns the chunk where a record's block lies beside the journal.
+// longIn returns the chunk where a record's block is stored outside the journal.
 func longIn(runs []longRun, at int) (chunk uint64, ok bool) {
 	for i := range runs {
 		if r := &runs[i]; uint32(at)-r.from < r.n {
@@ -43,29 +47,29 @@ func longIn(runs []longRun, at int) (chunk uint64, ok bool) {
 	return 0, false
 }
 
-// heir is the chunk to which a region may move.
-type heir struct {
+// targetChunk is the chunk to which a region may move.
+type targetChunk struct {
 	chunk uint64
 	has   [raid.BlocksPerRegion / 8]byte // places that were written
 	end   uint32                         // of the latest run
 }
 
-// longWrites is what a volume has beside the journal.
+// longWrites is what a volume has stored outside the journal.
 type longWrites struct {
-	heirs map[regionID]*heir
-	lsn   uint64 // of the newest group with long records
+	targets map[regionID]*targetChunk
+	lsn     uint64 // of the newest group with long records
 }
 
-// longWriter decides what goes beside the journal.
+// longWriter decides which blocks bypass the journal.
 type longWriter struct {
-	ground
-	super *super
-	least int   // Config.LongBlocks
-	since int64 // bytes written since the last checkpoint began
-	buf   []byte
-	parts []longPart
+	reusableChunks
+	super     *super
+	minBlocks int   // Config.LongBlocks
+	since     int64 // bytes written since the last checkpoint began
+	buf       []byte
+	parts     []longPart
 
-	pieces int // into so many more pieces may regions that move break their shards: checkpoints have to have room for them
+	pieces int // how many more pieces region moves may split shards into; limited by the space in a checkpoint
 }
 
 // longPart is a run of neighbouring blocks of one region within a record.
@@ -79,9 +83,10 @@ type longPart struct {
 	n     uint32
 }
 
-// entersLong reports whether the volume's writes may go beside the journal. During a resync blocks come to their places by other ways, too.
-func (v *volume) entersLong() bool {
-	return !v.damaged && !v.wiping && !v.held.unfinished() && v.refilled == 0
+// allowsLongWrites reports whether the volume's writes may bypass the journal. They may not during
+// a resync, which also writes blocks in place.
+func (v *volume) allowsLongWrites() bool {
+	return !v.damaged && !v.wiping && !v.held.unfinished() && v.checkpointsOwed == 0
 }
 
 // split adds the parts of a record.
@@ -89,19 +94,24 @@ func (w *longWriter) split(out []longPart, v *volume, r *record, e *entry) []lon
 	blocks := r.Blocks
 	for i := 0; i < len(blocks); {
 		b, n := &blocks[i], 1
-		for i+n < len(blocks) && !blocks[i+n].Lost() && blocks[i+n].No == b.No+uint32(n) && blocks[i+n].Extent == b.Extent && blocks[i+n].Gen == b.Gen &&
-			blocks[i+n].No%raid.BlocksPerRegion != 0 {
-			n++
+		for ; i+n < len(blocks); n++ {
+			next := &blocks[i+n]
+			adjacent := next.Extent == b.Extent && next.Gen == b.Gen && next.No == b.No+uint32(n)
+			if next.Lost() || !adjacent || next.No%raid.BlocksPerRegion == 0 {
+				break
+			}
 		}
 		if !b.Lost() {
-			out = append(out, longPart{v, r, e, regionID{shardID{b.Extent, b.Gen}, b.No / raid.BlocksPerRegion}, b.No % raid.BlocksPerRegion, uint32(i), uint32(n)})
+			out = append(out, longPart{v, r, e, regionID{shardID{b.Extent, b.Gen}, b.No / raid.BlocksPerRegion},
+				b.No % raid.BlocksPerRegion, uint32(i), uint32(n)})
 		}
 		i += n
 	}
 	return out
 }
 
-// long reports whether a group has long writes: it is asked for each group, also of small ones.
+// long reports whether a group has long writes: it must be cheap, because it is called forevery
+// group.
 func (g *group) long() bool {
 	runs := 0
 	for i := range g.entries {
@@ -117,12 +127,13 @@ func (g *group) long() bool {
 
 // streaming reports whether some region is being filled with long writes.
 func (vs volumes) streaming() bool {
-	return slices.ContainsFunc(vs, func(v *volume) bool { return len(v.long.heirs) > 0 })
+	return slices.ContainsFunc(vs, func(v *volume) bool { return len(v.long.targets) > 0 })
 }
 
-// plan chooses what of a group goes beside the journal, and returns those writes. Their memory is reused for the next group.
+// plan chooses the blocks of a group that bypass the journal, and returns those writes. Their
+// memory is reused for the next group.
 func (w *longWriter) plan(g *group, vols *volumes, journal int64) (out []device.Write) {
-	if w.resting == nil || g.blocks < w.least && !vols.streaming() || !g.long() {
+	if w.quarantined == nil || g.blocks < w.minBlocks && !vols.streaming() || !g.long() {
 		return nil
 	}
 	if w.since >= journal/2 { // recovery has to read all that was written since a checkpoint
@@ -135,7 +146,7 @@ func (w *longWriter) plan(g *group, vols *volumes, journal int64) (out []device.
 		if e.rec == nil || e.kind != entryRecord {
 			continue
 		}
-		if v := vols.find(e.vol); v != nil && v.entersLong() {
+		if v := vols.find(e.vol); v != nil && v.allowsLongWrites() {
 			if r := v.find(e.rec.Epoch, e.rec.Seq, e.rec.BID); r != nil && r.Record == e.rec {
 				parts = w.split(parts, v, r, e)
 			}
@@ -143,13 +154,14 @@ func (w *longWriter) plan(g *group, vols *volumes, journal int64) (out []device.
 	}
 	w.parts = parts
 	slices.SortStableFunc(parts, func(a, b longPart) int {
-		return cmp.Or(cmp.Compare(a.v.id, b.v.id), cmp.Compare(a.id.extent, b.id.extent), cmp.Compare(a.id.gen, b.id.gen), cmp.Compare(a.id.region, b.id.region),
+		return cmp.Or(cmp.Compare(a.v.id, b.v.id), cmp.Compare(a.id.extent, b.id.extent),
+			cmp.Compare(a.id.gen, b.id.gen), cmp.Compare(a.id.region, b.id.region),
 			cmp.Compare(a.first, b.first))
 	})
 	if n := g.blocks * raid.BlockBytes; cap(w.buf) < n {
 		w.buf = device.AlignedBytes(n)
 	}
-	room := w.buf[:0]
+	data := w.buf[:0]
 	if cap(w.buf) > bufBytesMax {
 		w.buf = nil
 	}
@@ -159,7 +171,7 @@ func (w *longWriter) plan(g *group, vols *volumes, journal int64) (out []device.
 			twice = twice || parts[n].first < parts[n-1].first+parts[n-1].n
 		}
 		if !twice || rule.Off("LONG_TWICE") { // otherwise an older version of a block could be written last
-			out, room = w.region(out, room, g, parts[:n])
+			out, data = w.region(out, data, g, parts[:n])
 		}
 		parts = parts[n:]
 	}
@@ -169,30 +181,30 @@ func (w *longWriter) plan(g *group, vols *volumes, journal int64) (out []device.
 	return out
 }
 
-// region puts the long runs among a region's parts beside the journal.
-func (w *longWriter) region(out []device.Write, room []byte, g *group, parts []longPart) ([]device.Write, []byte) {
+// region plans the writes for the long runs among a region's parts.
+func (w *longWriter) region(out []device.Write, data []byte, g *group, parts []longPart) ([]device.Write, []byte) {
 	for len(parts) > 0 {
 		n, end := 1, parts[0].first+parts[0].n
 		for ; n < len(parts) && parts[n].first == end; n++ {
 			end += parts[n].n
 		}
 		v, id, first := parts[0].v, parts[0].id, parts[0].first
-		long := int(end-first) >= w.least || end-first >= longPartsMin && v.streamsInto(id, first)
-		if h := v.heirFor(id, first, end, long); h != nil || long {
+		long := int(end-first) >= w.minBlocks || end-first >= longPartsMin && v.streamsInto(id, first)
+		if h := v.targetFor(id, first, end, long); h != nil || long {
 			if h == nil {
-				h = w.newHeir(v, id)
+				h = w.newTarget(v, id)
 			}
 			if h == nil {
-				return out, room
+				return out, data
 			}
-			at := len(room)
+			at := len(data)
 			for i := range parts[:n] {
 				p := &parts[i]
-				begin := len(room)
+				begin := len(data)
 				for _, b := range p.r.Blocks[p.from : p.from+p.n] {
-					room = append(room, b.Data...)
+					data = append(data, b.Data...)
 				}
-				p.r.long = append(p.r.long, longRun{p.from, p.n, h.chunk, xxh3.Hash(room[begin:])})
+				p.r.long = append(p.r.long, longRun{p.from, p.n, h.chunk, xxh3.Hash(data[begin:])})
 				p.e.long = p.r.long
 				g.meta += longRunBytes
 			}
@@ -201,31 +213,31 @@ func (w *longWriter) region(out []device.Write, room []byte, g *group, parts []l
 			}
 			h.end = end
 			out = append(out, device.Write{Off: w.super.blockOffset(h.chunk, first),
-				Bytes: room[at:len(room):len(room)]})
+				Bytes: data[at:len(data):len(data)]})
 			g.blocks -= int(end - first)
-			w.since += int64(len(room) - at)
+			w.since += int64(len(data) - at)
 		}
 		parts = parts[n:]
 	}
-	return out, room
+	return out, data
 }
 
 // streamsInto reports whether a run that begins at a block of a region continues long writes, so
 // that it is worth a write of its own even if it is short. A host with few frames in flight sends
-// no longer ones. Random writes seldom qualify, and so take no chunks that they would never fill.
+// only short runs. Random writes seldom qualify, and so take no chunks that they would never fill.
 func (v *volume) streamsInto(id regionID, first uint32) bool {
-	if h := v.long.heirs[id]; h != nil {
+	if h := v.long.targets[id]; h != nil {
 		return h.end <= first && first < h.end+longBlocks
 	}
 	id.region--
-	h := v.long.heirs[id]
+	h := v.long.targets[id]
 	return h != nil && raid.BlocksPerRegion+first < h.end+longBlocks
 }
 
-// heirFor returns the heir of a region that has room for these blocks, if they are a long run or
-// continue what it has; otherwise nil.
-func (v *volume) heirFor(id regionID, first, end uint32, long bool) *heir {
-	h := v.long.heirs[id]
+// targetFor returns a region's target chunk if these blocks are still unwritten there, and are a
+// long run or continue an earlier one; otherwise nil.
+func (v *volume) targetFor(id regionID, first, end uint32, long bool) *targetChunk {
+	h := v.long.targets[id]
 	if h == nil || !long && (first == 0 || h.has[(first-1)/8]&(1<<((first-1)%8)) == 0) {
 		return nil
 	}
@@ -237,12 +249,12 @@ func (v *volume) heirFor(id regionID, first, end uint32, long bool) *heir {
 	return h
 }
 
-// newHeir gives a region a chunk to which it may move; nil: none is free.
-func (w *longWriter) newHeir(v *volume, id regionID) *heir {
+// newTarget gives a region a chunk to which it may move; nil: none is free.
+func (w *longWriter) newTarget(v *volume, id regionID) *targetChunk {
 	near, stream := ^uint64(0), false
 	if id.region > 0 {
 		id.region--
-		if h := v.long.heirs[id]; h != nil {
+		if h := v.long.targets[id]; h != nil {
 			near, stream = h.chunk+1, !rule.Off("LONG_CROWDED")
 		} else if s := v.shard(id.extent, id.gen); s != nil && id.region < s.Regions {
 			near = s.at(id.region) + 1
@@ -253,20 +265,22 @@ func (w *longWriter) newHeir(v *volume, id regionID) *heir {
 	if !ok {
 		return nil
 	}
-	if v.long.heirs == nil {
-		v.long.heirs = map[regionID]*heir{}
+	if v.long.targets == nil {
+		v.long.targets = map[regionID]*targetChunk{}
 	}
-	h := &heir{chunk: chunk}
-	v.long.heirs[id] = h
+	h := &targetChunk{chunk: chunk}
+	v.long.targets[id] = h
 	return h
 }
 
-// due reports whether a checkpoint is wanted: it frees chunks, and bounds what recovery has to read.
+// due reports whether a checkpoint is wanted: it frees chunks, and bounds what recovery has to
+// read.
 func (w *longWriter) due(journal int64) bool { return w.since >= journal/4 }
 
-// cutNow notes that a checkpoint begins. Heirs that no record uses any more are given up.
-func (w *longWriter) cutNow(s *space) {
-	if w.resting == nil {
+// checkpointBegins notes that a checkpoint begins. Target chunks that no record uses any more are
+// released.
+func (w *longWriter) checkpointBegins(s *space) {
+	if w.quarantined == nil {
 		return
 	}
 	w.begin(w.names(s))
@@ -278,10 +292,11 @@ func (w *longWriter) cutNow(s *space) {
 	w.pieces = int(max(min(size/piecesShare-pieces, (size-int64(s.stateBytes(0, 0)))/2), 0) / pieceStateBytes)
 }
 
-// piecesShare is the part of an image that shards in pieces may take: the rest is for volumes to come, and a copy of the cluster's control state.
+// piecesShare is the part of an image that shards in pieces may take: the rest is for future
+// volumes and a metadata backup.
 const piecesShare = 32
 
-// names returns the chunks that a checkpoint names which begins now.
+// names returns the chunks that a new checkpoint names.
 func (w *longWriter) names(s *space) chunkSet {
 	out := newChunkSet(w.super.regions)
 	var runs []run
@@ -299,9 +314,9 @@ func (w *longWriter) names(s *space) chunkSet {
 				out.add(r.long[i].chunk)
 			}
 		}
-		for id, h := range v.long.heirs {
+		for id, h := range v.long.targets {
 			if !used[h.chunk] {
-				delete(v.long.heirs, id)
+				delete(v.long.targets, id)
 			}
 		}
 	}
@@ -318,12 +333,14 @@ func (w *buf) longRuns(list []longRun) {
 	}
 }
 
-// longRuns reads the runs of a record of so many blocks.
+// longRuns reads the runs of a record with the given number of blocks.
 func (r *view) longRuns(blocks int) (out []longRun) {
 	end := uint32(0)
 	for range r.count(longRunBytes) {
 		x := longRun{r.u32(), r.u32(), r.u64(), r.u64()}
-		if r.bad = r.bad || x.from < end || x.n == 0 || x.n > raid.BlocksPerRegion || uint64(x.from)+uint64(x.n) > uint64(blocks); r.bad {
+		r.bad = r.bad || x.from < end || x.n == 0 || x.n > raid.BlocksPerRegion ||
+			uint64(x.from)+uint64(x.n) > uint64(blocks)
+		if r.bad {
 			return nil
 		}
 		end = x.from + x.n
@@ -332,7 +349,7 @@ func (r *view) longRuns(blocks int) (out []longRun) {
 	return out
 }
 
-// inGroup iterates over the blocks that lie in the journal.
+// inGroup iterates over the blocks that are in the journal.
 func (e *entry) inGroup(yield func(*raid.Block) bool) {
 	blocks, runs := e.data(), e.long
 	for i := 0; i < len(blocks); i++ {
@@ -345,14 +362,17 @@ func (e *entry) inGroup(yield func(*raid.Block) bool) {
 	}
 }
 
-// readBeside reads the blocks of a group that lie beside the journal. torn says that one of these writes is not as it was: the power failed before it had ended,
-// or the region has moved there and changed since. Then its blocks that do not fit their checksums are lost, or a later entry has them.
+// readBeside reads the blocks of a group that are stored outside the journal. torn says that one of
+// these writes does not match its hash: the power failed before it had ended, or the region has
+// moved there and changed since. Then its blocks that do not fit their checksums are lost, or a
+// later entry has them.
 func (j *journal) readBeside(entries []entry) (torn bool, err error) {
 	for i := range entries {
 		e := &entries[i]
 		for _, l := range e.long {
 			blocks := e.rec.Blocks[l.from : l.from+l.n]
-			if j.super == nil || l.chunk >= j.super.regions || blocks[0].No%raid.BlocksPerRegion+l.n > raid.BlocksPerRegion {
+			if j.super == nil || l.chunk >= j.super.regions ||
+				blocks[0].No%raid.BlocksPerRegion+l.n > raid.BlocksPerRegion {
 				return true, nil
 			}
 			at := blocks[0].No % raid.BlocksPerRegion
@@ -380,16 +400,17 @@ func (j *journal) readBeside(entries []entry) (torn bool, err error) {
 // begins reports whether a group was begun at p. Then all before it had ended (S1).
 func (j *journal) begins(p position) bool {
 	for _, off := range []int64{p.off, 0} {
-		if h, whole, err := j.readHeader(off); err == nil && whole && h.lsn == p.lsn && h.chain == p.chain && j.mine(h) {
+		if h, whole, err := j.readHeader(off); err == nil && whole && h.lsn == p.lsn && h.chain == p.chain &&
+			j.mine(h) {
 			return true
 		}
 	}
 	return false
 }
 
-// hidden reports whether shards would fit if no chunks were kept from them.
-func (s *space) hidden(refs []raid.ShardRef) bool {
-	if s.long.resting == nil {
+// blockedByQuarantine reports whether shards would fit if no chunks were quarantined.
+func (s *space) blockedByQuarantine(refs []raid.ShardRef) bool {
+	if s.long.quarantined == nil {
 		return false
 	}
 	all, free, need := uint64(0), uint64(0), uint64(0)
@@ -405,8 +426,9 @@ func (s *space) hidden(refs []raid.ShardRef) bool {
 	return free < need && need <= all
 }
 
-// prove makes sure that a later group shows that all long writes of a volume have ended. What a resync writes in place could otherwise make the last group look as if
-// the power had failed within it. A checkpoint is no such proof: if it rots, recovery judges the group again.
+// prove makes sure that a later group shows that all long writes of a volume have ended. What a
+// resync writes in place could otherwise make the last group look as if the power had failed within
+// it. A checkpoint is no such proof: if it becomes corrupt, recovery judges the group again.
 func (j *journal) prove(v *volume, flush func() error) error {
 	for !j.followed(v.long.lsn) && !rule.Off("LONG_UNPROVEN") {
 		if err := flush(); err != nil {
@@ -428,13 +450,14 @@ func (j *journal) followed(lsn uint64) bool {
 	return lsn == 0 || lsn < durable || rule.Off("LONG_VOUCHED") && lsn <= j.vouched
 }
 
-// quiet frees all chunks that long writes use and no region has moved to. Records that cannot be written in place yet go to the journal as a whole.
-func (d *Disk) quiet() error {
+// drainLongWrites frees all chunks that long writes use and no region has moved to. Records that
+// cannot be written in place yet go to the journal as a whole.
+func (d *Disk) drainLongWrites() error {
 	if err := d.reclaim(); err != nil {
 		return err
 	}
 	for _, v := range d.vols {
-		v.long.heirs = nil
+		v.long.targets = nil
 	}
 	if err := d.jrn.copyWhile(d.vols.long); err != nil {
 		return err
@@ -447,7 +470,7 @@ func (d *Disk) quiet() error {
 	return nil
 }
 
-// long reports whether a record that is not in place lies beside the journal.
+// long reports whether a record that is not in place is stored outside the journal.
 func (vs volumes) long() bool {
 	return slices.ContainsFunc(vs, func(v *volume) bool {
 		return slices.ContainsFunc(v.log, func(r *record) bool { return len(r.long) > 0 })

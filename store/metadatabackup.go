@@ -13,9 +13,10 @@ import (
 	"clade/store/device"
 )
 
-// Each disk carries two copies of the cluster's control state, written alternately, so that a cluster can be founded anew from its disks alone. They
-// lie at the ends of the places of the two images, which have room for volumes that a disk does not have yet. Releases that do not know copies never
-// read that room, and write there only the lists of long resyncs. The contents of a copy are the caller's business.
+// Each disk carries two backups of the cluster metadata, written alternately, so that a cluster can
+// be recovered from its disks alone. They are stored at the ends of the two image slots, in the
+// space that is reserved for future volumes. Releases without backups never read that space, and
+// write there only the lists of long resyncs. The contents of a backup are opaque here.
 //
 //	image A  | state | lists |  ...  | copy, padded with zeros to 4 KiB | its last page |
 //
@@ -30,17 +31,19 @@ const (
 	copyLastBytes = 48
 )
 
-// ErrCopyRoom says that a disk has no room for a copy of the control state: it is small, and the cluster large.
+// ErrCopyRoom says that a disk has no space for a metadata backup: it is small, and the cluster
+// large.
 var ErrCopyRoom = errors.New("no space for a metadata backup")
 
-// savedCopy is one of a disk's two copies.
-type savedCopy struct {
+// savedBackup is one of a disk's two metadata backups.
+type savedBackup struct {
 	seq   uint64
 	bytes int64    // its length on the disk, with its last page; 0: there is none
 	job   *FillJob // the job that writes it; nil: it is durable
 }
 
-// FillJob makes one copy durable. The holder of the disk begins and ends it; any goroutine may run it.
+// FillJob makes one metadata backup durable. The holder of the disk begins and ends it; any
+// goroutine may run it.
 type FillJob struct {
 	dev   device.Device
 	data  []byte
@@ -61,11 +64,11 @@ func (j *FillJob) Run() error {
 	return j.err
 }
 
-// copyTakes returns the length of a copy of n bytes on the disk.
-func copyTakes(n int) int64 { return (int64(n)+pageBytes-1)/pageBytes*pageBytes + pageBytes }
+// backupBytes returns the length of a backup of n bytes on the disk.
+func backupBytes(n int) int64 { return (int64(n)+pageBytes-1)/pageBytes*pageBytes + pageBytes }
 
 func encodeCopy(data []byte, seq uint64, uuid [16]byte) []byte {
-	n := copyTakes(len(data))
+	n := backupBytes(len(data))
 	b := device.AlignedBytes(int(n))[:n]
 	copy(b, data)
 	last := append(b[n-pageBytes:n-pageBytes], copyMagic...)
@@ -80,64 +83,68 @@ func encodeCopy(data []byte, seq uint64, uuid [16]byte) []byte {
 	return b
 }
 
-// BeginCopy returns a job that makes data durable as the disk's newest copy of the control state. The previous copy stays until it has ended. Only
-// one job may exist at a time.
+// BeginCopy returns a job that makes data durable as the disk's newest metadata backup. The
+// previous backup stays until it has ended. Only one job may exist at a time.
 func (d *Disk) BeginCopy(data []byte) (*FillJob, error) {
 	if d.failed != nil {
 		return nil, d.failed
 	}
-	at, copies := 0, &d.saved.copies
+	at, copies := 0, &d.saved.backups
 	if copies[0].bytes > 0 && (copies[1].bytes == 0 || copies[0].seq > copies[1].seq) {
 		at = 1
 	}
-	takes, free := copyTakes(len(data)), int64(d.super.imageBytes)-int64(d.space.stateBytes(0, 0))
+	takes, free := backupBytes(len(data)), int64(d.super.imageBytes)-int64(d.space.stateBytes(0, 0))
 	if takes > free {
-		return nil, fmt.Errorf("store: disk %d has %w: that takes %d KiB, and there are %d", d.super.Disk, ErrCopyRoom, takes>>10, max(free, 0)>>10)
+		return nil, fmt.Errorf("store: disk %d has %w: that takes %d KiB, and there are %d", d.super.Disk, ErrCopyRoom,
+			takes>>10, max(free, 0)>>10)
 	}
-	job := &FillJob{dev: d.dev, data: data, uuid: d.super.UUID, seq: 1 + max(copies[0].seq, copies[1].seq), end: d.super.copyEnd(at), which: at}
-	copies[at] = savedCopy{seq: job.seq, bytes: takes, job: job}
+	job := &FillJob{dev: d.dev, data: data, uuid: d.super.UUID, seq: 1 + max(copies[0].seq, copies[1].seq),
+		end: d.super.backupEnd(at), which: at}
+	copies[at] = savedBackup{seq: job.seq, bytes: takes, job: job}
 	return job, nil
 }
 
-// EndCopy ends a job. After an error the previous copy is still there, and the disk stays in use: only errors of the journal count against it.
+// EndCopy ends a job. After an error the previous backup is still there, and the disk stays in use:
+// only errors of the journal count against it.
 func (d *Disk) EndCopy(job *FillJob, err error) {
-	c := &d.saved.copies[job.which]
+	c := &d.saved.backups[job.which]
 	switch {
 	case c.job != job: // an image needed the place
 	case err != nil:
-		*c = savedCopy{}
+		*c = savedBackup{}
 	default:
 		c.job = nil
 	}
 }
 
-// roomBehind returns how much may be written behind an image of n bytes. If the image, or the lists that must be complete, need the place of the copy
-// there, they get it: the state of the disk's own volumes comes first.
-func (c *checkpoints) roomBehind(which uint32, n int) int {
-	x := &c.copies[which]
+// spaceAfterImage returns how much may be written behind an image of n bytes. If the image, or the
+// lists that must be complete, need the space of the backup, they get it: the state of the disk's
+// own volumes comes first.
+func (c *checkpoints) spaceAfterImage(which uint32, n int) int {
+	x := &c.backups[which]
 	free := int64(c.super.imageBytes) - int64(n)
 	if x.bytes == 0 {
 		return int(free)
 	}
-	lists := heldState{streams: c.vols.heldStreams(), names: c.vols.heldNames()}
+	lists := heldState{streams: c.vols.heldStreams(), names: c.vols.listEntries()}
 	if left := free - x.bytes; left >= int64(lists.bytes()) {
 		return int(left)
 	}
 	if x.job != nil {
 		_ = x.job.Run() // it must not write after the image; EndCopy gets its error
 	}
-	*x = savedCopy{seq: x.seq}
+	*x = savedBackup{seq: x.seq}
 	return int(free)
 }
 
-// copyEnd returns where the place of a copy ends.
-func (s *super) copyEnd(which int) int64 {
+// backupEnd returns the offset at which a backup ends.
+func (s *super) backupEnd(which int) int64 {
 	return s.imageAt(uint32(which)) + int64(s.imageBytes)
 }
 
-// readCopy returns a copy and its seq; nil: there is none that is whole.
-func (s *super) readCopy(dev device.Device, which int) ([]byte, uint64) {
-	end := s.copyEnd(which) - pageBytes
+// readBackup returns a backup and its seq; nil: there is no intact one.
+func (s *super) readBackup(dev device.Device, which int) ([]byte, uint64) {
+	end := s.backupEnd(which) - pageBytes
 	last := make([]byte, pageBytes)
 	if end < s.imageAt(uint32(which)) || device.ReadFull(dev, last, end) != nil ||
 		!bytes.HasPrefix(last, []byte(copyMagic)) {
@@ -145,8 +152,9 @@ func (s *super) readCopy(dev device.Device, which int) ([]byte, uint64) {
 	}
 	le := binary.LittleEndian
 	n := int64(le.Uint32(last[40:]))
-	from := end + pageBytes - copyTakes(int(n))
-	if le.Uint32(last[8:]) != raid.ChecksumOf(last[12:copyLastBytes]) || le.Uint32(last[12:]) != copyVersion || [16]byte(last[24:]) != s.UUID ||
+	from := end + pageBytes - backupBytes(int(n))
+	if le.Uint32(last[8:]) != raid.ChecksumOf(last[12:copyLastBytes]) || le.Uint32(last[12:]) != copyVersion ||
+		[16]byte(last[24:]) != s.UUID ||
 		from < s.imageAt(uint32(which)) {
 		return nil, 0
 	}
@@ -157,16 +165,16 @@ func (s *super) readCopy(dev device.Device, which int) ([]byte, uint64) {
 	return b, le.Uint64(last[16:])
 }
 
-// findCopies notes which copies there are, so that checkpoints leave them alone.
-func (c *checkpoints) findCopies() {
-	for i := range c.copies {
-		if b, seq := c.super.readCopy(c.dev, i); b != nil {
-			c.copies[i] = savedCopy{seq: seq, bytes: copyTakes(len(b))}
+// findBackups notes which backups exist, so that checkpoints leave them alone.
+func (c *checkpoints) findBackups() {
+	for i := range c.backups {
+		if b, seq := c.super.readBackup(c.dev, i); b != nil {
+			c.backups[i] = savedBackup{seq: seq, bytes: backupBytes(len(b))}
 		}
 	}
 }
 
-// ReadCopies returns the copies of the control state that a formatted device carries, the newest first.
+// ReadCopies returns the metadata backups that a formatted device carries, the newest first.
 func ReadCopies(dev device.Device) ([][]byte, error) {
 	all, err := readSupers(dev)
 	if err != nil {
@@ -178,7 +186,7 @@ func ReadCopies(dev device.Device) ([][]byte, error) {
 	}
 	var list []found
 	for i := range 2 {
-		if b, seq := all[0].readCopy(dev, i); b != nil {
+		if b, seq := all[0].readBackup(dev, i); b != nil {
 			list = append(list, found{b, seq})
 		}
 	}

@@ -9,26 +9,30 @@ import (
 	"clade/store/device"
 )
 
-// Mirrors are copies of a disk's head: the superblock of a checkpoint and the beginning of its image. Partitioning tools, installers and firmware
-// overwrite the first sectors of a device without asking, and with them both superblocks, while the rest of the disk stays intact. Repair then
-// restores the head from a mirror.
+// Mirrors are copies of a disk's head: the superblock of a checkpoint and the beginning of its
+// image. Partitioning tools, installers and firmware overwrite the first sectors of a device
+// without asking, and with them both superblocks, while the rest of the disk stays intact. Repair
+// then restores the head from a mirror.
 //
 //	0  magic "CLADESPR"      12  image bytes that follow u32      4096  the superblock, 4 KiB
-//	8  crc u32 of 12..end    16  zero                             8192  the image's beginning, with what lies behind the image
+//	8  crc u32 of 12..end    16  zero                             8192  the start of the image
 //
-// There are two mirrors, written alternately with the superblocks. They lie where there are no regions and where older releases write nothing: between
-// the pages and the data, and between the data and the device's end. Format rounds both to a MiB, so together these gaps have at least 1 MiB.
+// There are two mirrors, written alternately with the superblocks. They are stored where there are
+// no regions and where older releases write nothing: between the pages and the data, and between
+// the data and the device's end. Format rounds both to a MiB, so together these gaps have at least
+// 1 MiB.
 const (
 	mirrorMagic      = "CLADESPR"
 	mirrorHeadBytes  = 2 * pageBytes
 	mirrorBytes      = 128 << 10
 	mirrorImageBytes = mirrorBytes - mirrorHeadBytes
-	// endBytes at the device's end hold no mirror: partition tables, and the superblocks of some RAIDs, go there.
+	// endBytes at the device's end hold no mirror: partition tables, and the superblocks of some
+	// RAIDs, go there.
 	endBytes = 128 << 10
 )
 
-// mirrorPlaces returns the offsets of the mirrors: one in each gap, or both in the only one that is large enough. It returns nil if a layout has no
-// room.
+// mirrorPlaces returns the offsets of the mirrors: one in each gap, or both in the only one that is
+// large enough. It returns nil if a layout has no space.
 func (s *super) mirrorPlaces() []int64 {
 	front, frontEnd := s.pagesOffset()+2*pageBytes*int64(s.regions), s.dataOffset(0)
 	back, backEnd := s.dataOffset(s.regions), int64(s.deviceBytes)-endBytes
@@ -53,7 +57,8 @@ func (s *super) mirrorPlaces() []int64 {
 	return places
 }
 
-// writeMirror writes the mirror of a checkpoint whose image, and what lies behind it, is img. It is durable when the superblock is.
+// writeMirror writes the mirror of a checkpoint whose image, and what lies behind it, is img. It is
+// durable when the superblock is.
 func (s *super) writeMirror(dev device.Device, img []byte) error {
 	places := s.mirrorPlaces()
 	if places == nil {
@@ -78,8 +83,9 @@ func encodeMirror(s *super, img []byte) []byte {
 	return wholePages(b)
 }
 
-// wholePages fills the last page up with zeros. The kernel reads a page before it writes a part of it, so a sector that cannot be read would take the
-// disk out, again and again. To write the whole page heals it.
+// wholePages fills the last page up with zeros. The kernel reads a page before it writes a part of
+// it, so a sector that cannot be read would take the disk out, again and again. Writing the whole
+// page repairs the sector.
 func wholePages(b []byte) []byte { return append(b, make([]byte, -len(b)&(pageBytes-1))...) }
 
 // mirror is a copy of the head, as it was read.

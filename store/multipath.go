@@ -9,13 +9,16 @@ import (
 	"clade/store/device"
 )
 
-// One device may have several names: a LUN that is reached by two cables, a file behind two loop devices. Neither the locks of the kernel nor the
-// contents tell that from a copy. A mark does: it is written under one name and looked for under the other.
+// One device may have several names: a LUN that is reached by two cables, a file behind two loop
+// devices. Neither the locks of the kernel nor the contents tell that from a copy. A mark does: it
+// is written under one name and looked for under the other.
 
-// markPlace returns the offset of a page that never holds anything: beside the mirrors, in the gaps before and behind the regions. 0: there is none.
+// markPlace returns the offset of a page that never holds anything: beside the mirrors, in the gaps
+// before and behind the regions. 0: there is none.
 func (s *super) markPlace() int64 {
 	mirrors := s.mirrorPlaces()
-	gaps := [][2]int64{{s.pagesOffset() + 2*pageBytes*int64(s.regions), s.dataOffset(0)}, {s.dataOffset(s.regions), int64(s.deviceBytes) - endBytes}}
+	gaps := [][2]int64{{s.pagesOffset() + 2*pageBytes*int64(s.regions), s.dataOffset(0)},
+		{s.dataOffset(s.regions), int64(s.deviceBytes) - endBytes}}
 	for _, gap := range gaps {
 		for at := gap[0]; at+pageBytes <= gap[1]; at += pageBytes {
 			free := true
@@ -30,7 +33,8 @@ func (s *super) markPlace() int64 {
 	return 0
 }
 
-// IsOn reports whether the open disk is what another device shows, or a partition of one: not a copy, but the same storage under another name.
+// IsOn reports whether the open disk is what another device shows, or a partition of one: not a
+// copy, but the same storage under another name.
 func (d *Disk) IsOn(other device.Device) (bool, error) {
 	at := d.super.markPlace()
 	if at == 0 || other.Size() < at+pageBytes {
@@ -40,8 +44,9 @@ func (d *Disk) IsOn(other device.Device) (bool, error) {
 	return one >= 0, err
 }
 
-// Shared looks for two devices that are the same storage, and returns their indices; -1: there are none. For a moment it changes a page in the
-// middle of each device, so call it only for devices that may be formatted.
+// Shared looks for two devices that are the same storage, and returns their indices; -1: there are
+// none. For a moment it changes a page in the middle of each device, so call it only for devices
+// that may be formatted.
 func Shared(devs []device.Device) (one, other int, err error) {
 	if len(devs) < 2 {
 		return -1, -1, nil
@@ -53,7 +58,8 @@ func Shared(devs []device.Device) (one, other int, err error) {
 	return shared(devs, devs, least/2/pageBytes*pageBytes)
 }
 
-// shared marks the page at an offset on some devices, looks for the marks on others, and restores what was there.
+// shared marks the page at an offset on some devices, looks for the marks on others, and restores
+// what was there.
 func shared(marked, seen []device.Device, at int64) (one, other int, err error) {
 	marks, was := make([][]byte, len(marked)), make([][]byte, len(marked))
 	for i, dev := range marked {

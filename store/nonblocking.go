@@ -2,35 +2,40 @@ package store
 
 import "clade/raid"
 
-// One goroutine at a time holds a disk, that is, may call its methods. Most goroutines may block on the device. The core of a node must not block: it
-// executes short requests itself, because waking another goroutine takes about as long as many devices take to write. Both call the same methods. For a
-// holder in a hurry, such as the core, these do only what is quick and does not need the device. They leave the rest, in order, to the next holder that
-// may block.
+// One goroutine at a time holds a disk, that is, may call its methods. Most goroutines may block on
+// the device. The core of a node must not block: it executes short requests itself, because waking
+// another goroutine takes about as long as many devices take to write. Both call the same methods.
+// For a non-blocking holder (see Hurry), such as the core, these do only what is quick and does not
+// need the device. They leave the rest, in order, to the next holder that may block.
 
-// Hurry sets whether the present holder of the disk is in a hurry.
+// Hurry sets whether the current holder of the disk must not block.
 func (d *Disk) Hurry(on bool) { d.left.hurried = on }
 
-// Left reports whether a holder in a hurry has left work, so that one that may block should soon call EndReads, Step, and BeginSync if SyncWanted.
+// Left reports whether a non-blocking holder has left work, so that one that may block should soon
+// call EndReads, Step, and BeginSync if SyncWanted.
 func (d *Disk) Left() bool {
 	l := &d.left
-	return len(l.reqs)+len(l.jobs) > 0 || l.soon || len(d.reads.again)+len(d.reads.ended) > 0 || d.jrn.inflight == nil && d.jrn.building.large()
+	return len(l.reqs)+len(l.jobs) > 0 || l.soon || len(d.reads.again)+len(d.reads.ended) > 0 ||
+		d.jrn.inflight == nil && d.jrn.building.large()
 }
 
-// RequestsLeft returns how many requests holders in a hurry have left. The disk does not limit their number.
+// RequestsLeft returns how many requests non-blocking holders have left. The disk does not limit
+// their number.
 func (d *Disk) RequestsLeft() int { return len(d.left.reqs) }
 
-// left is what holders in a hurry leave to do.
-type left struct {
+// deferredWork is what non-blocking holders leave to do.
+type deferredWork struct {
 	hurried bool               // the present holder must not block on the device
-	waits   bool               // set if a request that is executed in a hurry would have to block on the device
+	waits   bool               // set if a request of a non-blocking holder would have to block on the device
 	reqs    []raid.DiskRequest // to be executed before all others
 	jobs    []*SyncJob         // jobs that have succeeded, and for which EndSync is not finished
 	sync    bool               // afterSync is due
 	soon    bool               // and should not wait for the next request
 }
 
-// withLeft returns the requests to execute now: those that were left, then reqs. A holder in a hurry executes none before those that were left.
-func (l *left) withLeft(reqs []raid.DiskRequest) []raid.DiskRequest {
+// withLeft returns the requests to execute now: those that were left, then reqs. A non-blocking
+// holder executes none before those that were left.
+func (l *deferredWork) withLeft(reqs []raid.DiskRequest) []raid.DiskRequest {
 	switch {
 	case len(l.reqs) == 0:
 		return reqs
@@ -43,8 +48,8 @@ func (l *left) withLeft(reqs []raid.DiskRequest) []raid.DiskRequest {
 	return reqs
 }
 
-// payOff does the work that was left, except for requests.
-func (d *Disk) payOff() {
+// runDeferred does the work that was left, except for requests.
+func (d *Disk) runDeferred() {
 	if d.left.hurried {
 		return
 	}
@@ -54,7 +59,7 @@ func (d *Disk) payOff() {
 		d.endSync(job, nil)
 	}
 	if d.left.sync && d.failed == nil {
-		d.afterSync(slicedCut)
+		d.afterSync(phaseCut)
 	}
 	if len(d.reads.again) > 0 {
 		d.readAgainNow()
@@ -64,7 +69,8 @@ func (d *Disk) payOff() {
 // nowBlocksMax is the most blocks that are copied in less than a millisecond.
 const nowBlocksMax = 1024
 
-// mayStepNow reports whether a holder in a hurry may try to execute a request: a read, or one for which the journal has room.
+// mayStepNow reports whether a non-blocking holder may try to execute a request: a read, or one for
+// which the journal has space.
 func (j *journal) mayStepNow(r raid.DiskRequest) bool {
 	switch r.(type) {
 	case *raid.ReqRead:

@@ -61,7 +61,7 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 			break
 		}
 	}
-	if d.pages.gaveUp && cfg.Patient { // nothing has been written yet
+	if d.pages.skippedPage && cfg.Patient { // nothing has been written yet
 		return nil, fmt.Errorf("store: disk %d: checksums: %w", d.super.Disk, ErrUnread)
 	}
 	d.pages.replaying = false
@@ -125,13 +125,13 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		d.jrn = journal{building: &group{}, dev: dev, vols: &d.vols, base: s.journalOffset(), size: int64(s.journalBytes), uuid: s.UUID,
 			incarnation: s.incarnation, current: img.lsn + 1, tail: s.tail, head: s.tail}
 		d.jrn.super, d.jrn.long, d.jrn.patient = s, &d.long, cfg.Patient
-		d.long = longWriter{super: s, least: cfg.LongBlocks}
+		d.long = longWriter{super: s, minBlocks: cfg.LongBlocks}
 		d.saved = checkpoints{dev: dev, super: s, pages: &d.pages, jrn: &d.jrn, vols: &d.vols, space: &d.space, long: &d.long}
 		d.space = space{super: s, vols: &d.vols, long: &d.long}
 		d.reads = reader{dev: dev, super: s, pages: &d.pages, left: &d.left, cache: cfg.KeptBytes}
 		d.applier = applier{dev: dev, super: s, vols: &d.vols, space: &d.space, long: &d.long, late: int64(cfg.LateBytes), journal: d.jrn.size}
 		d.streamless = d.vols.keepHeld(readHeld(dev, s))
-		d.saved.findCopies()
+		d.saved.findBackups()
 		return d, img, nil
 	}
 	return nil, nil, fmt.Errorf("no checkpoint is intact: %w", unread)
@@ -209,7 +209,7 @@ func (d *Disk) redo(e *entry, lsn uint64) error {
 	if e.kind == entryShards {
 		return d.redoShards(e)
 	}
-	if d.vols.redoRoster(e) {
+	if d.vols.redoInSyncList(e) {
 		return nil
 	}
 	v := d.vols.find(e.vol)
@@ -223,7 +223,7 @@ func (d *Disk) redo(e *entry, lsn uint64) error {
 	case entryRecord:
 		if r := v.find(e.rec.Epoch, e.rec.Seq, e.rec.BID); r != nil {
 			r.lsn = lsn // copied forward
-			r.mend(e.rec)
+			r.repairFrom(e.rec)
 			return nil
 		}
 		if e.rec.Seq > max(v.applied, v.base) || e.rec.Seq > v.endseq() {
@@ -279,7 +279,7 @@ type imageState struct {
 	lsn   uint64
 	vols  []*volume
 	alive map[aliveID]aliveRecord // a busy disk has tens of thousands
-	room  []byte                  // for its encoding, may be nil
+	buf   []byte                  // for its encoding, may be nil
 }
 
 const imageHeaderBytes = 16
@@ -288,7 +288,7 @@ func encodeImage(s *imageState) []byte {
 	if s == nil {
 		s = &imageState{}
 	}
-	w := buf{s.room[:0]}
+	w := buf{s.buf[:0]}
 	w.u32(max(s.version, formatVersion))
 	w.u64(s.lsn)
 	w.u32(uint32(len(s.vols)))

@@ -2,8 +2,9 @@ package store
 
 import "clade/raid"
 
-// outbox holds replies that became valid within a call that does not return replies, for instance when a request had to flush the journal. The next Step,
-// EndSync or EndReads returns them. The outbox also reuses the memory of replies.
+// outbox holds replies that became valid within a call that does not return replies, for instance
+// when a request had to flush the journal. The next Step, EndSync or EndReads returns them. The
+// outbox also reuses the memory of replies.
 type outbox struct {
 	ready []raid.DiskReply // replies, or an empty slice whose memory is reused, or nil
 }

@@ -31,8 +31,8 @@ func (s *section) ReadPast(b []byte, off int64) error {
 	return device.ReadPast(s.Device, b, s.from+off)
 }
 
-// FindNested looks for disks of Clade in the partitions of a device. Whoever formats the device destroys them, though all that is seen at its
-// beginning is a partition table.
+// FindNested looks for disks of Clade in the partitions of a device. Formatting the device would
+// destroy them, although its beginning shows only a partition table.
 func FindNested(dev device.Device) (out []Nested) {
 	for _, sector := range []int64{512, 4096} {
 		for i, p := range partitions(dev, sector) {
@@ -62,7 +62,8 @@ func FindNested(dev device.Device) (out []Nested) {
 // partitionsMax is how many entries a partition table usually has.
 const partitionsMax = 128
 
-// partitions reads a device's partition table, for sectors of that many bytes. Entries that are not in use have no bytes.
+// partitions reads a device's partition table, for sectors of that many bytes. Entries that are not
+// in use have no bytes.
 func partitions(dev device.Device, sector int64) (out []section) {
 	le := binary.LittleEndian
 	head := make([]byte, 2*sector)
@@ -70,7 +71,8 @@ func partitions(dev device.Device, sector int64) (out []section) {
 		return nil
 	}
 	if gpt := head[sector:]; bytes.HasPrefix(gpt, tableMagic) {
-		at, count, length := int64(le.Uint64(gpt[72:])), int(min(le.Uint32(gpt[80:]), partitionsMax)), int(le.Uint32(gpt[84:]))
+		at, count, length := int64(le.Uint64(gpt[72:])), int(min(le.Uint32(gpt[80:]), partitionsMax)),
+			int(le.Uint32(gpt[84:]))
 		if at <= 0 || at > dev.Size()/sector || length < 128 || length > 4096 {
 			return nil
 		}

@@ -100,9 +100,9 @@ func metaBytes(r raid.DiskRequest) int64 {
 	case *raid.ReqFence:
 		return int64(least + 24*len(r.Shards))
 	case *raid.ReqStart:
-		return int64(least+24*len(r.Hist)+24*len(r.Shards)) + rosterBytes(r.Roster)
+		return int64(least+24*len(r.Hist)+24*len(r.Shards)) + inSyncListBytes(r.Roster)
 	case *raid.ReqRoster:
-		return least + rosterBytes(r.Roster)
+		return least + inSyncListBytes(r.Roster)
 	case *raid.ReqWipe:
 		return int64(least + 24*len(r.Shards))
 	case *raid.ReqShards:
@@ -126,7 +126,7 @@ func named(r raid.DiskRequest) []raid.ShardRef {
 	return nil
 }
 
-func rosterBytes(r *raid.Roster) int64 {
+func inSyncListBytes(r *raid.Roster) int64 {
 	if r == nil {
 		return 0
 	}

@@ -15,7 +15,7 @@ var zeroBlock = make([]byte, raid.BlockBytes)
 func (a *reader) page(r *raid.ReqRead, chunk uint64, id pageID) *page {
 	p := a.pages.cached(chunk, id)
 	if p == nil {
-		p = a.pages.never(chunk, id)
+		p = a.pages.blankPage(chunk, id)
 	}
 	if p == nil {
 		p = a.gotPage(chunk, id)
@@ -30,7 +30,8 @@ func (a *reader) page(r *raid.ReqRead, chunk uint64, id pageID) *page {
 	return p
 }
 
-// answer completes the reply to r, whose blocks are all of the region p. It returns false if r has to wait for the device.
+// answer completes the reply to r, whose blocks are all of the region p. It returns false if r has
+// to wait for the device.
 func (a *reader) answer(rep *raid.DiskReply, r *raid.ReqRead, v *volume, p *page) bool {
 	a.blind = false
 	rep.Extent, rep.First, rep.R = r.Extent, r.First, p.rseq
@@ -46,7 +47,8 @@ func (a *reader) answer(rep *raid.DiskReply, r *raid.ReqRead, v *volume, p *page
 	ready := a.blocks(r, v, p, rep.Blocks, limit)
 	rep.Err, a.why = a.why, ""
 	if a.lent != nil {
-		if rep.Done = a.lent.Done; !ready {
+		rep.Done = a.lent.Done
+		if !ready {
 			rep.Done()
 		}
 		a.lent = nil
@@ -54,8 +56,9 @@ func (a *reader) answer(rep *raid.DiskReply, r *raid.ReqRead, v *volume, p *page
 	return ready
 }
 
-// blocks fills out with the newest versions at or below limit of the blocks of r, all of one region. Blocks that cannot be trusted stay nil. It returns
-// false if r has to wait for the device: the read was left to it, or a.left.waits is set because the caller must not wait.
+// blocks fills out with the newest versions at or below limit of the blocks of r, all of one
+// region. Blocks that cannot be trusted stay nil. It returns false if r has to wait for the device:
+// the read was left to it, or a.left.waits is set because the caller must not wait.
 func (a *reader) blocks(r *raid.ReqRead, v *volume, p *page, out [][]byte, limit raid.Seq) bool {
 	if a.left.hurried && p.bad { // damage has to be counted and repaired: leave it to a caller that may wait
 		a.left.waits = true
@@ -92,12 +95,13 @@ func (a *reader) blocks(r *raid.ReqRead, v *volume, p *page, out [][]byte, limit
 // readPlan says what a Read needs besides the blocks that are in memory, or were never written.
 type readPlan struct {
 	from, n int  // these blocks are to be read in place, except those that are in memory
-	damaged int  // so many blocks have no checksums
+	damaged int  // number of blocks without checksums
 	memory  bool // some blocks are those of the journal's overlay
 	lost    bool // some of these are lost
 }
 
-// planRead fills out with the blocks from first on that need no device, all of the region p, and says what is to be done for the others. It reads nothing.
+// planRead fills out with the blocks from first on that need no device, all of the region p, and
+// says what is to be done for the others. It reads nothing.
 func planRead(v *volume, p *page, first uint32, out [][]byte, limit raid.Seq) (x readPlan) {
 	for i := range out {
 		no := first + uint32(i)
@@ -118,7 +122,8 @@ func planRead(v *volume, p *page, first uint32, out [][]byte, limit raid.Seq) (x
 	return x
 }
 
-// finish takes the planned blocks that are still missing from place, if their checksums fit. It returns false if r has to wait for the device.
+// finish takes the planned blocks that are still missing from place, if their checksums fit. It
+// returns false if r has to wait for the device.
 func (a *reader) finish(r *raid.ReqRead, p *page, x readPlan, out [][]byte, place []byte, unread []bool) bool {
 	for i := range x.n {
 		if out[x.from+i] != nil {
@@ -141,7 +146,8 @@ func (a *reader) finish(r *raid.ReqRead, p *page, x readPlan, out [][]byte, plac
 					a.blind = true
 					a.distrusted("block %d cannot be read", no)
 				} else {
-					a.distrusted("block %d has checksum %08x, not %08x as in version %d of its region's", no, sum, want, p.version)
+					a.distrusted("block %d has checksum %08x, not %08x as in version %d of its region's", no, sum, want,
+						p.version)
 				}
 				continue
 			}
@@ -151,7 +157,8 @@ func (a *reader) finish(r *raid.ReqRead, p *page, x readPlan, out [][]byte, plac
 	return true
 }
 
-// slicesTogether is the number of slice headers that are allocated at once for the replies to short Reads.
+// slicesTogether is the number of slice headers that are allocated together for the replies to
+// short Reads.
 const slicesTogether = 64
 
 // sliceFor returns memory for the slices of a reply.
@@ -169,13 +176,14 @@ func (a *reader) sliceFor(n int) [][]byte {
 
 // distrusted counts a block that is missing in a reply. The reply says why the first one is.
 func (a *reader) distrusted(why string, args ...any) {
-	if a.bad++; a.why == "" {
+	a.bad++
+	if a.why == "" {
 		a.why = fmt.Sprintf(why, args...)
 	}
 }
 
-// keep copies blocks of the overlay, since their memory is reused when they are in place: into the buffer that was read, which begins with the block
-// at from, or into new memory.
+// keep copies blocks of the overlay, since their memory is reused when they are in place: into the
+// buffer that was read, which begins with the block at from, or into new memory.
 func keep(out [][]byte, place []byte, from int) {
 	for i, b := range out {
 		if b == nil || &b[0] == &zeroBlock[0] || isLost(b) {
@@ -190,16 +198,20 @@ func keep(out [][]byte, place []byte, from int) {
 	}
 }
 
-// inPlace reads n blocks of a chunk from block at on, and says which of them the device cannot read. nil: r has to wait for the device.
+// inPlace reads n blocks of a chunk from block at on, and says which of them the device cannot
+// read. nil: r has to wait for the device.
 func (a *reader) inPlace(r *raid.ReqRead, chunk uint64, at uint32, n int) (place []byte, unread []bool) {
 	off := a.super.blockOffset(chunk, at)
-	whole := r.Count == raid.BlocksPerRegion // it is being copied: read once, so do not let it displace data that are read often
-	if place = a.got(off, n*raid.BlockBytes); place != nil {
+	// It is being copied: read once, so do not let it displace data that are read often.
+	whole := r.Count == raid.BlocksPerRegion
+	place = a.got(off, n*raid.BlockBytes)
+	if place != nil {
 		a.lent, a.have.loan = a.have.loan, nil
 		return place, nil
 	}
 	if !whole {
-		if a.lent = a.kept(off, n*raid.BlockBytes); a.lent != nil {
+		a.lent = a.kept(off, n*raid.BlockBytes)
+		if a.lent != nil {
 			return a.lent.Bytes, nil
 		}
 	}
@@ -224,8 +236,9 @@ func (a *reader) inPlace(r *raid.ReqRead, chunk uint64, at uint32, n int) (place
 	return place, nil
 }
 
-// readBlockPast reads a block with a wrong checksum from the device itself, as only the kernel's cached copy may be wrong. That is dropped for later
-// reads. But the drop fails if the page is in use, so it is no evidence.
+// readBlockPast reads a block with a wrong checksum from the device itself, as only the kernel's
+// cached copy may be wrong. That is dropped for later reads. But the drop fails if the page is in
+// use, so it is no evidence.
 func (s *super) readBlockPast(dev device.Device, chunk uint64, at uint32) []byte {
 	off := s.blockOffset(chunk, at)
 	device.Uncache(dev, off, raid.BlockBytes)
@@ -236,8 +249,9 @@ func (s *super) readBlockPast(dev device.Device, chunk uint64, at uint32) []byte
 	return b
 }
 
-// readBlocks reads blocks individually after reading all of them has failed: a bad sector costs one block, not the disk. It says which cannot be read;
-// these are filled with 0xA5, whose checksum will hardly fit.
+// readBlocks reads blocks individually after reading all of them has failed: a bad sector costs one
+// block, not the disk. It says which cannot be read; these are filled with 0xA5, whose checksum
+// will hardly fit.
 func (s *super) readBlocks(dev device.Device, chunk uint64, at uint32, n int) (out []byte, unread []bool) {
 	out, unread = make([]byte, n*raid.BlockBytes), make([]bool, n)
 	for i := range n {

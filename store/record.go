@@ -10,11 +10,11 @@ type record struct {
 	durable bool
 	placing bool      // a job is writing it in place
 	dead    []bool    // by block: replaced by a later Fill (B: C21); nil: none
-	long    []longRun // what lies beside the journal
+	long    []longRun // the runs that bypassed the journal
 }
 
-// mend takes blocks that are lost from a later copy of the record.
-func (r *record) mend(from *raid.Record) {
+// repairFrom takes blocks that are lost from a later copy of the record.
+func (r *record) repairFrom(from *raid.Record) {
 	for i := range min(len(r.Blocks), len(from.Blocks)) {
 		if b := &r.Blocks[i]; b.Lost() && !from.Blocks[i].Lost() {
 			*b = from.Blocks[i]
@@ -22,11 +22,12 @@ func (r *record) mend(from *raid.Record) {
 	}
 }
 
-// recordPool keeps empty records for reuse, and the memory of their blocks. Hundreds of MiB may wait to be applied, for seconds: as Loans, which the garbage
-// collector frees between two bursts of writes, they cost a third of the processor time of the next one.
+// recordPool keeps empty records for reuse, and the memory of their blocks. Hundreds of MiB may
+// wait to be applied, for seconds: as Loans, which the garbage collector frees between two bursts
+// of writes, they cost a third of the CPU time of the next one.
 type recordPool struct {
 	free   []*record
-	blocks int // that they have room for
+	blocks int // their total capacity
 	memory raid.Blocks
 }
 
@@ -46,7 +47,8 @@ func (p *recordPool) copyOf(rec *raid.Record) *record {
 		r = &record{}
 	}
 	own := &r.own
-	parts, reqs, blocks := append(own.Parts[:0], rec.Parts...), append(own.Reqs[:0], rec.Reqs...), append(own.Blocks[:0], rec.Blocks...)
+	parts, reqs, blocks := append(own.Parts[:0], rec.Parts...), append(own.Reqs[:0], rec.Reqs...),
+		append(own.Blocks[:0], rec.Blocks...)
 	*own = *rec
 	own.Parts, own.Reqs, own.Blocks = parts, reqs, blocks
 	for i := range blocks {

@@ -7,8 +7,9 @@ import (
 	"clade/raid/rule"
 )
 
-// A region moves to the chunk where long writes have put it, when the journal has a version of every block of it: those that are not there yet are written with
-// the move. Nothing else is needed of the old chunk, which stays as it is until no checkpoint names it.
+// A region moves to the chunk where long writes have put it, when the journal has a version of
+// every block of it: those that are not there yet are written with the move. Nothing else is needed
+// of the old chunk, which stays as it is until no checkpoint names it.
 
 // move is a region that a job moves.
 type move struct {
@@ -17,8 +18,9 @@ type move struct {
 	to uint64
 }
 
-// A long write gains nothing by waiting in memory once its region is complete, and memory that is used again soon is still in the processor's
-// cache. So only this much of them waits, and some more for each region that is being filled: each stream needs time to complete its own.
+// A long write gains nothing by waiting in memory once its region is complete, and memory that is
+// used again soon is still in the CPU's cache. So only this many bytes of long writes wait, and
+// some more for each region that is being filled: each stream needs time to complete its own.
 const (
 	streamedBytes     = 8 << 20
 	streamedBytesEach = 2 << 20
@@ -28,10 +30,10 @@ const (
 func (p *applier) streamed() bool {
 	beside, keep := 0, streamedBytes
 	for _, v := range *p.vols {
-		if len(v.long.heirs) == 0 {
+		if len(v.long.targets) == 0 {
 			continue
 		}
-		for _, h := range v.long.heirs {
+		for _, h := range v.long.targets {
 			if h.has[len(h.has)-1] != 0xFF {
 				keep += streamedBytesEach
 			}
@@ -48,39 +50,41 @@ func (p *applier) streamed() bool {
 	return beside > keep
 }
 
-// moves reports whether a job moves the region of a block, and plans that if it is possible. Then all of its blocks are seen to.
+// moves reports whether a job moves the region of a block, and plans that if it is possible. The
+// move then covers all blocks of the region.
 func (p *applier) moves(a *applying, v *volume, id blockID) bool {
-	if len(v.long.heirs) == 0 && len(a.moves) == 0 {
+	if len(v.long.targets) == 0 && len(a.moves) == 0 {
 		return false
 	}
 	at := regionID{shardID{id.extent, id.gen}, id.no / raid.BlocksPerRegion}
 	if slices.ContainsFunc(a.moves, func(m move) bool { return m.v == v && m.id == at }) {
 		return true
 	}
-	h := v.long.heirs[at]
+	h := v.long.targets[at]
 	if h == nil || a.stays == h {
 		return false
 	}
 	s := v.shard(id.extent, id.gen)
-	if s == nil || !v.entersLong() {
+	if s == nil || !v.allowsLongWrites() {
 		a.stays = h
 		return false
 	}
 	m := move{v, at, h.chunk}
-	more := a.breaks(s, m)
-	if more > 0 && (more > p.long.pieces || len(s.pieces)+more > piecesMax) || !p.heirPuts(a, v, at, h) {
+	more := a.addedPieces(s, m)
+	if more > 0 && (more > p.long.pieces || len(s.pieces)+more > piecesMax) || !p.targetPuts(a, v, at, h) {
 		a.stays = h
 		return false
 	}
 	p.long.pieces -= max(more, 0)
 	a.moves = append(a.moves, m)
-	delete(v.long.heirs, at) // from now on blocks are overwritten there
+	delete(v.long.targets, at) // from now on blocks are overwritten there
 	return true
 }
 
-// breaks returns how many more pieces a shard has after a move, which follows the job's other moves. A move that adds none is always possible, so a
-// stream mends a shard that lies in too many pieces.
-func (a *applying) breaks(s *shard, m move) (more int) {
+// addedPieces returns how many more pieces a shard has after a move, which follows the job's other
+// moves. A move that adds none is always possible, so a stream defragments a shard that has too
+// many pieces.
+func (a *applying) addedPieces(s *shard, m move) (more int) {
 	from := s.at(m.id.region)
 	for _, step := range [...]int64{-1, 1} {
 		region := int64(m.id.region) + step
@@ -103,11 +107,12 @@ func (a *applying) breaks(s *shard, m move) (more int) {
 	return more
 }
 
-// heirPuts adds all blocks of a region as they are to be in its new chunk. It returns false if the region cannot move: one of them is not in the journal, or
-// has a version that may yet be undone. Nor does it move if none of them is there already. That would save nothing, and no record would
-// name the chunk: checkpoints that begin while the job runs would free it.
-func (p *applier) heirPuts(a *applying, v *volume, at regionID, h *heir) bool {
-	puts, there := len(a.puts), len(a.there)
+// targetPuts adds all blocks of a region as they are to be in its new chunk. It returns false if
+// the region cannot move: one of them is not in the journal, or has a version that may yet be
+// undone. Nor does it move if none of them is there already. That would save nothing, and no record
+// would name the chunk: checkpoints that begin while the job runs would free it.
+func (p *applier) targetPuts(a *applying, v *volume, at regionID, h *targetChunk) bool {
+	puts, inPlace := len(a.puts), len(a.inPlace)
 	ok := true
 	for block := uint32(0); block < raid.BlocksPerRegion && ok; block++ {
 		var last image
@@ -125,13 +130,13 @@ func (p *applier) heirPuts(a *applying, v *volume, at regionID, h *heir) bool {
 		}
 		q := p.putOf(v, h.chunk, block, &last.rec.Blocks[last.at], last.rec.Seq)
 		if in, long := longIn(last.rec.long, last.at); long && in == h.chunk {
-			a.there = append(a.there, q)
+			a.inPlace = append(a.inPlace, q)
 		} else {
 			a.puts = append(a.puts, q)
 		}
 	}
-	if ok = ok && (len(a.there) > there || rule.Off("LONG_UNNAMED")); !ok {
-		a.puts, a.there = a.puts[:puts], a.there[:there]
+	if ok = ok && (len(a.inPlace) > inPlace || rule.Off("LONG_UNNAMED")); !ok {
+		a.puts, a.inPlace = a.puts[:puts], a.inPlace[:inPlace]
 	}
 	return ok
 }
@@ -166,7 +171,8 @@ func (s *shard) move(region uint32, to uint64) (from uint64) {
 			add(region+1, p.chunk+uint64(region+1-p.region))
 		}
 	}
-	if s.chunk, s.pieces = pieces[0].chunk, pieces; len(pieces) == 1 {
+	s.chunk, s.pieces = pieces[0].chunk, pieces
+	if len(pieces) == 1 {
 		s.pieces = nil
 	}
 	return from

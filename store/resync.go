@@ -6,13 +6,14 @@ import (
 	"clade/raid"
 )
 
-// Fills of a resync go straight to their places, not through the journal, which halves what the device has to write. They are answered when they are
-// written, durable or not. After a power cut such a region may hold old data, new data, or bad blocks. The disk is not in sync, so the owner
-// continues from the last checkpoint and fills those regions again. The last Fill promises that all Fills are durable, so checkpoints cover them
-// before it is answered (B: C9).
+// Fills of a resync go straight to their places, not through the journal, which halves what the
+// device has to write. They are answered when they are written, durable or not. After a power cut
+// such a region may hold old data, new data, or bad blocks. The disk is not in sync, so the owner
+// continues from the last checkpoint and fills those regions again. The last Fill promises that all
+// Fills are durable, so checkpoints cover them before it is answered (B: C9).
 
-// refill is such a Fill in flight. Until it has ended, the images that it replaces count (S4).
-type refill struct {
+// resyncFill is such a Fill in flight. Until it has ended, the images that it replaces count (S4).
+type resyncFill struct {
 	v   *volume
 	e   entry
 	req *raid.ReqFill
@@ -21,41 +22,47 @@ type refill struct {
 // closing has the last Fills of resyncs that wait for a checkpoint.
 type closing []*raid.ReqFill
 
-// refilledMax is the number of refilled regions after which a checkpoint writes their checksums, even if the journal is not filling.
-const refilledMax = 1024
+// resyncedRegionsMax is the number of resynced regions after which a checkpoint writes their
+// checksums, even if the journal is not filling.
+const resyncedRegionsMax = 1024
 
-// refillCheckpoints is the number of checkpoints that must cover refilled regions before the resync ends. If the newest superblock becomes corrupt,
-// the one before it is used, and the journal does not contain these regions.
-const refillCheckpoints = 2
+// resyncCheckpoints is the number of checkpoints that must cover resynced regions before the resync
+// ends. If the newest superblock becomes corrupt, the one before it is used, and the journal does
+// not contain these regions.
+const resyncCheckpoints = 2
 
-// recordsFirst reports whether refills must wait until Background has written records in place. If refills followed each other without a pause the
-// journal would fill, and then all writes would wait. While this is true Background must write records.
+// recordsFirst reports whether Fills of resyncs must wait until Background has written records in
+// place. If they followed each other without a pause the journal would fill, and then all writes
+// would wait. While this is true Background must write records.
 func (d *Disk) recordsFirst() bool {
-	return len(d.applier.waiting) > 0 && d.applier.refilled && d.clockNs >= d.applier.pauseNs && (d.saved.late() || d.applier.much())
+	return len(d.applier.waiting) > 0 && d.applier.lastWasResync && d.clockNs >= d.applier.pauseNs &&
+		(d.saved.late() || d.applier.backlogged())
 }
 
-// refillOlder reports whether a refill that is not in place yet may be older than a record. It must not overwrite the record.
-func (p *applier) refillOlder(v *volume, r *record) bool {
-	return slices.ContainsFunc(p.waiting, func(f refill) bool { return f.v == v && f.e.seq < r.Seq })
+// resyncFillOlder reports whether a resync Fill that is not in place yet may be older than a
+// record. It must not overwrite the record.
+func (p *applier) resyncFillOlder(v *volume, r *record) bool {
+	return slices.ContainsFunc(p.waiting, func(f resyncFill) bool { return f.v == v && f.e.seq < r.Seq })
 }
 
-// beginRefills returns a job that writes all waiting refills in place. No two of them are for the same region.
-func (p *applier) beginRefills() *SyncJob {
-	a := &applying{refills: p.waiting}
+// beginResyncFills returns a job that writes all waiting Fills of resyncs in place. No two of them
+// are for the same region.
+func (p *applier) beginResyncFills() *SyncJob {
+	a := &applying{resyncFills: p.waiting}
 	p.waiting = nil
-	for i := range a.refills {
-		f := &a.refills[i]
+	for i := range a.resyncFills {
+		f := &a.resyncFills[i]
 		a.puts = p.fillPuts(a.puts, f.v, &f.e)
 	}
 	return p.start(a)
 }
 
-// endRefills answers the Fills whose blocks have been written.
-func (d *Disk) endRefills(list []refill) {
+// endResyncFills answers the Fills whose blocks have been written.
+func (d *Disk) endResyncFills(list []resyncFill) {
 	for i := range list {
 		f := &list[i]
 		f.v.kill(f.e.blocks, f.e.seq)
-		f.v.refilled, f.v.covering = refillCheckpoints, false
+		f.v.checkpointsOwed, f.v.covering = resyncCheckpoints, false
 		f.v.held.note(f.v, f)
 		d.pages.fillEnded(f.v, &f.e)
 		rep := d.reply(f.req, raid.RepFilled)
@@ -65,24 +72,29 @@ func (d *Disk) endRefills(list []refill) {
 			f.req.Done()
 		}
 	}
-	if d.saved.filled += len(list); d.saved.filled >= refilledMax && len(list) > 0 {
+	d.saved.filled += len(list)
+	if d.saved.filled >= resyncedRegionsMax && len(list) > 0 {
 		d.saved.ask()
 	}
 }
 
-// refilling reports whether a request has to wait for refills in flight: it brings a newer version of a region, or frees its place.
-func (p *applier) refilling(v *volume, r raid.DiskRequest) bool {
-	var under []refill
+// waitsForResync reports whether a request has to wait for resync Fills in flight: it brings a
+// newer version of a region, or frees its place.
+func (p *applier) waitsForResync(v *volume, r raid.DiskRequest) bool {
+	var under []resyncFill
 	if p.job != nil {
-		under = p.job.apply.refills
+		under = p.job.apply.resyncFills
 	}
 	if len(under)+len(p.waiting) == 0 {
 		return false
 	}
 	fill, _ := r.(*raid.ReqFill)
-	for _, list := range [][]refill{under, p.waiting} {
+	for _, list := range [][]resyncFill{under, p.waiting} {
 		for i := range list {
-			if f := &list[i]; f.v == v && (fill != nil && (fill.Last || f.e.region == fill.Region && f.e.extent == fill.Extent && f.e.gen == fill.Gen) || v.frees(r)) {
+			f := &list[i]
+			sameRegion := fill != nil && f.e.region == fill.Region && f.e.extent == fill.Extent && f.e.gen == fill.Gen
+			endsResync := fill != nil && fill.Last
+			if f.v == v && (sameRegion || endsResync || v.frees(r)) {
 				return true
 			}
 		}
@@ -90,9 +102,10 @@ func (p *applier) refilling(v *volume, r raid.DiskRequest) bool {
 	return false
 }
 
-// closeRefills answers the last Fills of resyncs whose other Fills are durable, and requests the next checkpoint for the others. That is done in
-// steps. The disk's other volumes do not wait for it, nor does it wait for what is being written in place for them, which may take hours.
-func (d *Disk) closeRefills() {
+// closeResyncs answers the last Fills of resyncs whose other Fills are durable, and requests the
+// next checkpoint for the others. That is done in steps. The disk's other volumes do not wait for
+// it, nor does it wait for what is being written in place for them, which may take hours.
+func (d *Disk) closeResyncs() {
 	if len(d.closing) == 0 {
 		return
 	}
@@ -101,7 +114,7 @@ func (d *Disk) closeRefills() {
 	for _, r := range reqs {
 		switch v := d.vols.find(r.Vol); {
 		case v == nil:
-		case v.refilled > 0 || !d.jrn.joins(closingBytes, closingBytes) || !d.jrn.fits(closingBytes, 0):
+		case v.checkpointsOwed > 0 || !d.jrn.joins(closingBytes, closingBytes) || !d.jrn.fits(closingBytes, 0):
 			d.closing = append(d.closing, r)
 		default:
 			d.logFill(&d.out.ready, v, r)
@@ -115,25 +128,26 @@ func (d *Disk) closeRefills() {
 // closingBytes is more than a last Fill takes in the journal.
 const closingBytes = 256
 
-// closingOn continues the end of resyncs if no job does. more says that there is some left.
-func (d *Disk) closingOn() (more bool, err error) {
+// continueClosing continues the end of resyncs if no job does. more says that there is some left.
+func (d *Disk) continueClosing() (more bool, err error) {
 	if len(d.closing) == 0 {
 		return false, nil
 	}
 	switch reserve := d.jrn.reserve(); {
 	case d.saved.writing():
-		_, err = d.saved.next(slicedCut, d.clockNs)
+		_, err = d.saved.next(phaseCut, d.clockNs)
 	case d.saved.cp == nil && !d.jrn.fits(0, reserve):
-		_, err = d.admitBytes(closingBytes, closingBytes, reserve) // writes wait for room now, too
+		_, err = d.admitBytes(closingBytes, closingBytes, reserve) // writes wait for space now, too
 	}
 	if err != nil {
 		return false, d.fail(err)
 	}
-	d.closeRefills()
+	d.closeResyncs()
 	return d.saved.writing(), nil
 }
 
-// reopen takes back a last Fill that is not durable yet, because its stream has ended. It was not answered, and what was filled stays.
+// reopen takes back a last Fill that is not durable yet, because its stream has ended. It was not
+// answered, and what was filled stays.
 func (c *closing) reopen(v *volume) {
 	i := slices.IndexFunc(*c, func(r *raid.ReqFill) bool { return r.Vol == v.id })
 	if i >= 0 {
@@ -165,7 +179,8 @@ func (d *Disk) fillInPlace(v *volume, e *entry) error {
 	return err
 }
 
-// fillPuts appends the blocks of a Fill that have a place. The shard of others was deleted meanwhile.
+// fillPuts appends the blocks of a Fill that have a place. The shard of others was deleted
+// meanwhile.
 func (p *applier) fillPuts(puts []put, v *volume, e *entry) []put {
 	for i := range e.blocks {
 		b := &e.blocks[i]

@@ -54,7 +54,7 @@ func (h *held) asOf(s, upto raid.Seq) raid.Seq {
 
 // note adds a Fill that is in place. If it has called blocks lost, or left some out, its other blocks are remembered like those of records: their
 // sources may become corrupt before the resync has ended.
-func (h *held) note(v *volume, f *refill) {
+func (h *held) note(v *volume, f *resyncFill) {
 	e := &f.e
 	sh, id := v.shard(e.extent, e.gen), regionID{shardID{e.extent, e.gen}, e.region}
 	switch {
@@ -259,7 +259,7 @@ type heldState struct {
 	runs    []heldRun
 	blocks  []heldBlocks
 	streams []heldStream // nil: not known
-	names   []heldName
+	names   []listEntry
 }
 
 // heldRunsMax bounds the runs in a checkpoint, because everything on the disk waits while they are collected. Further regions are simply filled
@@ -270,13 +270,13 @@ const heldRunsMax = 1 << 16
 const heldBlocksMax = 1 << 14
 
 func (vs volumes) heldState() heldState {
-	return heldState{vs.heldRuns(), vs.heldBlocks(), vs.heldStreams(), vs.heldNames()}
+	return heldState{vs.heldRuns(), vs.heldBlocks(), vs.heldStreams(), vs.listEntries()}
 }
 
 // bytes returns the length of the lists that must be complete. There is always room for them: an image reserves room for a journal full of records
 // that are not applied, and such records need as much again to be copied forward.
 func (h *heldState) bytes() int {
-	return 4*heldHeaderBytes + heldStreamBytes*len(h.streams) + heldNameBytes*len(h.names)
+	return 4*heldHeaderBytes + heldStreamBytes*len(h.streams) + listEntryBytes*len(h.names)
 }
 
 func (vs volumes) heldStreams() (out []heldStream) {
@@ -371,7 +371,7 @@ func encodeHeld(h heldState, s *super, room int) []byte {
 	if len(h.names) == 0 {
 		return out
 	}
-	return append(out, encodeHeldList(h.names, heldNameBytes, s, last, func(w *buf, n *heldName) {
+	return append(out, encodeHeldList(h.names, listEntryBytes, s, last, func(w *buf, n *listEntry) {
 		w.u64(uint64(n.vol))
 		w.u64(uint64(n.epoch))
 		w.u64(n.no)
@@ -407,8 +407,8 @@ func readHeld(dev device.Device, s *super) (out heldState) {
 	out.streams, at = readHeldList(dev, s, at, heldStreamBytes, func(r *view) heldStream {
 		return heldStream{raid.VolumeID(r.u64()), raid.Seq(r.u64()), raid.Seq(r.u64()), r.flag()}
 	})
-	out.names, _ = readHeldList(dev, s, at, heldNameBytes, func(r *view) heldName {
-		return heldName{raid.VolumeID(r.u64()), raid.Epoch(r.u64()), r.u64(), raid.DiskID(r.u32())}
+	out.names, _ = readHeldList(dev, s, at, listEntryBytes, func(r *view) listEntry {
+		return listEntry{raid.VolumeID(r.u64()), raid.Epoch(r.u64()), r.u64(), raid.DiskID(r.u32())}
 	})
 	return out
 }
@@ -439,7 +439,7 @@ func readHeldList[T any](dev device.Device, s *super, at, bytes int64, get func(
 
 // keepHeld restores unfinished resyncs from a checkpoint. streamless: the journal does not say where streams end, because an older release wrote it.
 func (vs volumes) keepHeld(h heldState) (streamless bool) {
-	vs.keepNames(h.names)
+	vs.restoreLists(h.names)
 	for _, v := range vs {
 		v.held.from = noSeq
 	}

@@ -20,10 +20,11 @@ type Remains struct {
 	uuid     [16]byte // UUID in the journal's groups
 }
 
-// FindRemains looks for a disk whose beginning was overwritten. It reads only a few pages. It returns nil if there is none, or if the disk has a
-// superblock.
+// FindRemains looks for a disk whose beginning was overwritten. It reads only a few pages. It
+// returns nil if there is none, or if the disk has a superblock.
 func FindRemains(dev device.Device) *Remains {
-	if _, err := readSupers(dev); !errors.Is(err, ErrNotFormatted) && !errors.Is(err, ErrSuperblock) || dev.Size() < blankBytes {
+	if _, err := readSupers(dev); !errors.Is(err, ErrNotFormatted) && !errors.Is(err, ErrSuperblock) ||
+		dev.Size() < blankBytes {
 		return nil
 	}
 	layout, err := plan(dev.Size(), 0)
@@ -52,9 +53,10 @@ func FindRemains(dev device.Device) *Remains {
 type Repair struct {
 	Identity
 	Volumes []raid.VolumeID // that the disk has
-	Copies  [][]byte        // copies of the control state on it, newest first
-	// Whole says that the disk is restored completely. Otherwise the newest checkpoint is lost and the journal does not continue from the one before:
-	// the disk's volumes are refilled from other disks.
+	Copies  [][]byte        // its metadata backups, newest first
+	// Whole says that the disk is restored completely. Otherwise the newest checkpoint is lost and
+	// the journal does not continue from the one before: the disk's volumes are resynced from other
+	// disks.
 	Whole bool
 
 	super  *super
@@ -65,8 +67,8 @@ type Repair struct {
 // ErrUnknown says that nothing on a device tells which disk it is.
 var ErrUnknown = errors.New("it has no record of its cluster and disk number")
 
-// Plan finds out how to restore the disk, and writes nothing. known is its identity according to its node or cluster; the identity in a mirror takes
-// precedence.
+// Plan finds out how to restore the disk, and writes nothing. known is its identity according to
+// its node or cluster; the identity in a mirror takes precedence.
 func (r *Remains) Plan(dev device.Device, known Identity) (*Repair, error) {
 	id := r.Identity
 	if len(r.mirrors) == 0 {
@@ -88,7 +90,7 @@ func (r *Remains) Plan(dev device.Device, known Identity) (*Repair, error) {
 		return nil, fmt.Errorf("no checkpoint is intact: %w", ErrSuperblock)
 	}
 	best.Identity = best.super.Identity
-	best.Copies, _ = ReadCopies(&patched{dev, best.writes()}) // older releases write no copies
+	best.Copies, _ = ReadCopies(&patched{dev, best.writes()}) // older releases write no backups
 	return best, nil
 }
 
@@ -124,11 +126,12 @@ func try(dev device.Device, s mirror) *Repair {
 // writes returns what to write: the image first, the decisive superblock last.
 func (x *Repair) writes() []patch {
 	which := int64(x.super.seq % 2)
-	return []patch{{x.super.imageAt(x.super.image), wholePages(x.image)}, {(1 - which) * pageBytes, make([]byte, pageBytes)}, {which * pageBytes, x.super.encode()}}
+	return []patch{{x.super.imageAt(x.super.image), wholePages(x.image)},
+		{(1 - which) * pageBytes, make([]byte, pageBytes)}, {which * pageBytes, x.super.encode()}}
 }
 
-// Write restores the head. If power fails at any moment, the disk is either intact or can be repaired again: mirrors, journal and the other image stay
-// unchanged.
+// Write restores the head. If power fails at any moment, the disk is either intact or can be
+// repaired again: mirrors, journal and the other image stay unchanged.
 func (x *Repair) Write(dev device.Device) error {
 	for _, w := range x.writes() {
 		if len(w.b) == 0 {
@@ -167,8 +170,8 @@ func (p *patched) ReadAt(b []byte, off int64) (int, error) {
 	return n, err
 }
 
-// rebuilt reconstructs superblocks if there is no mirror: from the images, which say which state they hold, and the journal, which continues from
-// there.
+// rebuilt reconstructs superblocks if there is no mirror: from the images, which say which state
+// they hold, and the journal, which continues from there.
 func (r *Remains) rebuilt(dev device.Device, id Identity) (out []mirror) {
 	s := *r.layout
 	s.Identity = id
@@ -184,7 +187,8 @@ func (r *Remains) rebuilt(dev device.Device, id Identity) (out []mirror) {
 			continue
 		}
 		s.version, s.image, s.imageLen, s.imageCRC, s.seq = img.version, which, uint32(n), raid.ChecksumOf(place[:n]), 2
-		if behind := (view{b: place[n:]}); len(behind.b) >= heldHeaderBytes { // a list behind the image names its checkpoint
+		if behind := (view{b: place[n:]}); len(behind.b) >= heldHeaderBytes {
+			// A list behind the image names its checkpoint.
 			_, seq, crc := behind.u32(), behind.u64(), behind.u32()
 			if crc != s.imageCRC {
 				continue // a later image has overwritten a part of this one
@@ -227,13 +231,15 @@ func (j *journal) groups() (out []foundGroup) {
 			}
 			padded := int64(h.meta+pageBytes-1) / pageBytes * pageBytes
 			begins := off + int64(at)
-			out = append(out, foundGroup{position{begins, h.lsn, h.chain}, h.incarnation, h.crc, (begins + padded + int64(h.blocks)*pageBytes) % j.size})
+			out = append(out, foundGroup{position{begins, h.lsn, h.chain}, h.incarnation, h.crc,
+				(begins + padded + int64(h.blocks)*pageBytes) % j.size})
 		}
 	}
 	return out
 }
 
-// tails returns where the journal may begin for an image: at the oldest record that the image relies on, or after the last group that it covers.
+// tails returns where the journal may begin for an image: at the oldest record that the image
+// relies on, or after the last group that it covers.
 func tails(img *imageState, groups []foundGroup) (out []foundGroup) {
 	first := img.lsn + 1
 	for _, a := range img.alive {

@@ -10,8 +10,10 @@ import (
 // shard is a shard and its chunks on the disk.
 type shard struct {
 	raid.ShardRef
-	chunk  uint64  // of its first region
-	pieces []piece // nil: its chunks are neighbours. Otherwise where each piece begins, in order of regions, the first one included
+	chunk uint64 // of its first region
+	// nil: its chunks are neighbours. Otherwise where each piece begins, in order of regions, the
+	// first one included.
+	pieces []piece
 }
 
 // piece is a part of a shard whose chunks are neighbours.
@@ -31,7 +33,8 @@ func (s *shard) from(region uint32) (chunk uint64, n uint32) {
 	if s.pieces == nil {
 		return s.chunk + uint64(region), s.Regions - region
 	}
-	i, found := slices.BinarySearchFunc(s.pieces, region, func(p piece, region uint32) int { return cmp.Compare(p.region, region) })
+	i, found := slices.BinarySearchFunc(s.pieces, region,
+		func(p piece, region uint32) int { return cmp.Compare(p.region, region) })
 	if !found {
 		i--
 	}
@@ -78,7 +81,8 @@ func shardsBytes(list []shard) (n int) {
 	return n
 }
 
-// piecesShift is where a shard's first chunk says how many further pieces follow. Format 2 has none.
+// piecesShift is where a shard's first chunk says how many further pieces follow. Format 2 has
+// none.
 const (
 	piecesShift = 48
 	piecesMax   = 1 << 15
@@ -108,7 +112,8 @@ func (r *view) shards() []shard {
 		s.chunk = first & (1<<piecesShift - 1)
 		for last := uint32(0); first>>piecesShift > 0; first -= 1 << piecesShift {
 			region, chunk := r.u32(), r.u64()
-			if r.bad = r.bad || region <= last || region >= s.Regions || chunk >= 1<<piecesShift; r.bad {
+			r.bad = r.bad || region <= last || region >= s.Regions || chunk >= 1<<piecesShift
+			if r.bad {
 				return nil
 			}
 			s.take(region, chunk)

@@ -190,8 +190,8 @@ func compareShards(a, b raid.ShardRef) int {
 // wiped, which makes the pages with all others. Until it is done the volume is damaged, so it does not matter which part is durable.
 func (d *Disk) makeShards(id raid.VolumeID, refs []raid.ShardRef, wipe bool) error {
 	e, err := d.space.allot(id, refs)
-	if err != nil && d.space.hidden(refs) { // chunks may be free that long writes have used
-		if err := d.quiet(); err != nil {
+	if err != nil && d.space.blockedByQuarantine(refs) { // chunks may be free that long writes have used
+		if err := d.drainLongWrites(); err != nil {
 			return d.fail(err)
 		}
 		e, err = d.space.allot(id, refs)

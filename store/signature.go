@@ -8,15 +8,16 @@ import (
 	"clade/store/device"
 )
 
-// What a device says of its contents lies at its ends: libblkid, and so mount, udev and installers, knows no signature that lies further from
-// the beginning than headBytes, or further from the end than tailBytes.
+// Signatures are at the ends of a device: libblkid, and so mount, udev and installers, knows no
+// signature that is further from the beginning than headBytes, or further from the end than
+// tailBytes.
 const (
 	headBytes = 8 << 20
 	tailBytes = 2 << 20
 )
 
-// clearEnds removes all signatures. The backup of a partition table at the end of a device suffices for a tool or firmware to restore the table one
-// day, over the data.
+// clearEnds removes all signatures. The backup of a partition table at the end of a device suffices
+// for a tool or firmware to restore the table one day, over the data.
 func clearEnds(dev device.Device) error {
 	size := dev.Size()
 	zeros, now := make([]byte, 1<<20), make([]byte, 1<<20)
@@ -34,7 +35,8 @@ func clearEnds(dev device.Device) error {
 	return nil
 }
 
-// clearMirrors removes the mirrors of an earlier disk: with a higher checkpoint number they would seem newer than those of the next disk.
+// clearMirrors removes the mirrors of an earlier disk: with a higher checkpoint number they would
+// seem newer than those of the next disk.
 func clearMirrors(dev device.Device, s *super) error {
 	for _, at := range s.mirrorPlaces() {
 		if err := device.WriteFull(dev, make([]byte, pageBytes), at); err != nil {
@@ -46,9 +48,10 @@ func clearMirrors(dev device.Device, s *super) error {
 
 var tableMagic = []byte("EFI PART")
 
-// clearBackupTable removes the header of a backup partition table from the last sector of a disk in use, because tools that find it write the table
-// over the disk's head. No region reaches that sector. The table's entries may lie within a region and are left alone: without the header they have
-// no effect.
+// clearBackupTable removes the header of a backup partition table from the last sector of a disk in
+// use, because tools that find it write the table over the disk's head. No region reaches that
+// sector. The table's entries may lie within a region and are left alone: without the header they
+// have no effect.
 func clearBackupTable(dev device.Device, s *super) error {
 	for _, sector := range []int64{512, 4096} {
 		at, b := dev.Size()-sector, make([]byte, 512)
@@ -97,10 +100,11 @@ func signature(dev device.Device) (string, error) {
 	return "", nil
 }
 
-// Some tools write nothing, or only a copy, to a device's beginning: RAID controllers and Linux' first RAID formats keep what they know at its end.
-// Installers and people zero the first MiB. So a device whose first MiB is blank may still be in use by somebody.
+// Some tools write nothing, or only a copy, to a device's beginning: RAID controllers and Linux'
+// first RAID formats keep what they know at its end. Installers and people zero the first MiB. So a
+// device whose first MiB is blank may still be in use.
 
-// label is what a format writes at a place that says so. from is where it lies: from the end if it is negative.
+// label is the signature of a format. from is its offset, counted from the end if it is negative.
 type label struct {
 	from  int64
 	magic string
@@ -136,7 +140,8 @@ func endLabels(size int64) []label {
 		{1 << 20, "\x0d\xd0\x01\xc0", isVMFS}, {2 << 20, "\x5e\xf1\xab\x2f", isVMFS},
 	}
 	for _, sector := range []int64{512, 4096} {
-		out = append(out, label{-sector, string(tableMagic), isBackupPT}, label{-2 * sector, "Intel Raid ISM Cfg Sig. ", isMember + " (Intel)"})
+		out = append(out, label{-sector, string(tableMagic), isBackupPT},
+			label{-2 * sector, "Intel Raid ISM Cfg Sig. ", isMember + " (Intel)"})
 	}
 	for _, sectors := range []int64{63, 255, 256, 16, 399, 591, 675, 735, 911, 974, 991, 951, 3087} {
 		out = append(out, label{-sectors * 512, "Promise Technology, Inc.", isMember + " (Promise)"})
@@ -144,13 +149,15 @@ func endLabels(size int64) []label {
 	for _, magic := range []string{"\x83\x74\x02\x6b", "\x83\x74\x02\x6c", "\x83\x74\x02\x6d"} {
 		out = append(out, label{roundedTo(size, 4096) + 60, magic, isDRBD})
 	}
-	for at := int64(blankBytes); at <= 4<<20; at *= 2 { // the second header of a volume lies behind the first, which may be large
+	for at := int64(blankBytes); at <= 4<<20; at *= 2 {
+		// The second header of a volume lies behind the first, which may be large.
 		out = append(out, label{at, "SKUL\xba\xbe", "an encrypted volume (LUKS)"})
 	}
 	return append(out, label{64<<20 + 64, "_BHRfS_M", "a btrfs file system"})
 }
 
-// endSignature names what a device holds according to labels beyond its first MiB; "": nothing that is known.
+// endSignature names what a device holds according to labels beyond its first MiB; "": nothing that
+// is known.
 func endSignature(dev device.Device) (string, error) {
 	size := dev.Size()
 	for _, x := range endLabels(size) {
@@ -175,7 +182,8 @@ func endSignature(dev device.Device) (string, error) {
 	if bytes.Contains(tail, []byte("\x20LVM2\x20x[5A%r0N*>")) { // the second copy of a volume group's description
 		return "an LVM physical volume", nil
 	}
-	// ZFS writes two of its four labels to the last 512 KiB. In the second half of each there is a list of blocks that begin with a number.
+	// ZFS writes two of its four labels to the last 512 KiB. In the second half of each there is a
+	// list of blocks that begin with a number.
 	for at := size/(256<<10)*(256<<10) - 512<<10; at+256<<10 <= size; at += 256 << 10 {
 		for block := at + 128<<10; block < at+256<<10; block += 1 << 10 {
 			i := block - (size - int64(len(tail)))

@@ -8,7 +8,7 @@ import (
 	"clade/raid"
 )
 
-// space knows which regions of a disk are taken, and the jobs that make or empty shards.
+// space knows which regions of a disk are allocated, and the jobs that create or wipe shards.
 type space struct {
 	super *super
 	vols  *volumes
@@ -26,8 +26,9 @@ func (s *space) find(vol raid.VolumeID, wipe bool) *freshJob {
 	return nil
 }
 
-// cancel cancels a job because the volume is gone, or another owner or stream has begun. If a shard is half wiped, Raft says S = 0 for the disk,
-// which has called itself damaged: it is wiped again before it counts.
+// cancel cancels a job because the volume is gone, or another owner or stream has begun. If a shard
+// is half wiped, Raft says S = 0 for the disk, which has called itself damaged: it is wiped again
+// before it counts.
 func (s *space) cancel(vol raid.VolumeID, wipe bool) {
 	s.jobs = slices.DeleteFunc(s.jobs, func(job *freshJob) bool { return job.vol == vol && job.wipe == wipe })
 }
@@ -48,13 +49,14 @@ func (s *space) allot(id raid.VolumeID, refs []raid.ShardRef) (entry, error) {
 			return e, fmt.Errorf("disk %d: volume %d extent %d has a shard of nothing", s.super.Disk, id, ref.Extent)
 		}
 		sh := shard{ShardRef: ref}
-		if !free.together(&sh) && (s.super.version < formatBlank || !free.apart(&sh)) {
+		if !free.takeContiguous(&sh) && (s.super.version < formatBlank || !free.takeScattered(&sh)) {
 			return e, fmt.Errorf("disk %d has no space for %d MiB of volume %d extent %d",
 				s.super.Disk, ref.Regions, id, ref.Extent)
 		}
 		e.shards = append(e.shards, sh)
 	}
-	if !s.stateFits(volumes, len(refs)+(shardsBytes(e.shards)-shardStateBytes*len(refs)+shardStateBytes-1)/shardStateBytes) {
+	piecesBytes := shardsBytes(e.shards) - shardStateBytes*len(refs)
+	if !s.stateFits(volumes, len(refs)+(piecesBytes+shardStateBytes-1)/shardStateBytes) {
 		return e, s.errState(id)
 	}
 	return e, nil
@@ -63,13 +65,13 @@ func (s *space) allot(id raid.VolumeID, refs []raid.ShardRef) (entry, error) {
 // freeChunks gives free chunks to shards.
 type freeChunks struct {
 	runs  []run  // ascending
-	n     uint32 // a shard of so many regions
+	n     uint32 // a shard with this many regions
 	from  int    // fits in no run before this one
 	first int    // no run before this one has a chunk left
 }
 
-// together gives a shard neighbouring chunks, if there are enough.
-func (f *freeChunks) together(s *shard) bool {
+// takeContiguous gives a shard neighbouring chunks, if there are enough.
+func (f *freeChunks) takeContiguous(s *shard) bool {
 	if s.Regions < f.n {
 		f.from = 0
 	}
@@ -84,8 +86,9 @@ func (f *freeChunks) together(s *shard) bool {
 	return false
 }
 
-// apart gives a shard the first chunks that are free, in pieces. If it returns false, it may have taken some.
-func (f *freeChunks) apart(s *shard) bool {
+// takeScattered gives a shard the first chunks that are free, in pieces. If it returns false, it
+// may have taken some.
+func (f *freeChunks) takeScattered(s *shard) bool {
 	for region := uint32(0); f.first < len(f.runs); f.first++ {
 		r := &f.runs[f.first]
 		if r.n == 0 {
@@ -94,25 +97,29 @@ func (f *freeChunks) apart(s *shard) bool {
 		n := uint32(min(r.n, uint64(s.Regions-region)))
 		s.take(region, r.at)
 		r.at, r.n = r.at+uint64(n), r.n-uint64(n)
-		if region += n; region == s.Regions {
+		region += n
+		if region == s.Regions {
 			return len(s.pieces) <= piecesMax
 		}
 	}
 	return false
 }
 
-// Bytes that a volume, a shard, and a record of one block take in a checkpoint's image (encodeImage). Further blocks of a record take less.
+// Bytes that a volume, a shard, and a record of one block take in a checkpoint's image
+// (encodeImage). Further blocks of a record take less.
 const (
 	volumeStateBytes = 82
 	recordStateBytes = 40
 )
 
-// stateFits reports whether an image has room for so many more volumes and shards, besides all records that the journal can hold.
+// stateFits reports whether an image has space for that many more volumes and shards, besides all
+// records that the journal can hold.
 func (s *space) stateFits(volumes, shards int) bool {
 	return s.stateBytes(volumes, shards) <= s.super.imageBytes
 }
 
-// stateBytes returns the largest possible length of an image with so many more volumes and shards.
+// stateBytes returns the largest possible length of an image with that many more volumes and
+// shards.
 func (s *space) stateBytes(volumes, shards int) uint64 {
 	volumes += len(*s.vols)
 	n := uint64(imageHeaderBytes) + uint64(shards)*shardStateBytes
@@ -139,8 +146,8 @@ func (s *space) errState(id raid.VolumeID) error {
 // run is a range of free chunks.
 type run struct{ at, n uint64 }
 
-// taken returns the chunks of all shards, lowest first.
-func (s *space) taken() (out []run) {
+// allocated returns the chunks of all shards, lowest first.
+func (s *space) allocated() (out []run) {
 	for _, v := range *s.vols {
 		for i := range v.shards {
 			out = v.shards[i].runs(out)
@@ -158,12 +165,12 @@ func (s *space) taken() (out []run) {
 }
 
 // freeRuns returns the chunks that a new shard may have, lowest first.
-func (s *space) freeRuns() []run { return s.long.apart(s.unused()) }
+func (s *space) freeRuns() []run { return s.long.allocatable(s.unused()) }
 
 // unused returns the chunks of no shard.
 func (s *space) unused() (out []run) {
 	at := uint64(0)
-	for _, x := range s.taken() {
+	for _, x := range s.allocated() {
 		if x.at > at {
 			out = append(out, run{at, x.at - at})
 		}

@@ -14,7 +14,7 @@ import (
 func (d *Disk) Step(nowNs int64, reqs []raid.DiskRequest) []raid.DiskReply {
 	d.tick(nowNs)
 	d.mayRead = d.cfg.AtOnce
-	d.payOff()
+	d.runDeferred()
 	if reqs = d.left.withLeft(reqs); len(reqs) > 0 {
 		d.lastNs = nowNs
 	}
@@ -161,7 +161,7 @@ func (d *Disk) request(out []raid.DiskReply, q raid.DiskRequest) []raid.DiskRepl
 	case *raid.ReqFill:
 		return d.doFill(out, v, r)
 	case *raid.ReqRoster:
-		d.jrn.logRoster(v, r.Roster)
+		d.jrn.logInSyncList(v, r.Roster)
 		d.jrn.hold(&out, func() []raid.DiskReply { return []raid.DiskReply{d.reply(r, raid.RepFilled)} })
 	case *raid.ReqRegions:
 		return d.doRegions(out, v, r)
@@ -214,7 +214,7 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 	}
 	d.closing.reopen(v)
 	// It has lost something that it acknowledged in this epoch (B: C26), or knows an epoch that Raft has forgotten (A.4 Unsure).
-	gone := r.Acked > v.endseq() || r.Acked > 0 && r.Epoch > v.start || v.roster.Forgotten(d.super.Disk, r.Since)
+	gone := r.Acked > v.endseq() || r.Acked > 0 && r.Epoch > v.start || v.inSyncList.Forgotten(d.super.Disk, r.Since)
 	damaged := (v.damaged || gone || v.liar(r.Since) || v.strayed(r) || v.without(r.Shards)) && (!r.Forced || v.wiping)
 	if damaged {
 		v.held = held{}
@@ -241,7 +241,7 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 		}
 		d.jrn.grant(v, false)
 	}
-	d.jrn.logRoster(v, r.Roster)
+	d.jrn.logInSyncList(v, r.Roster)
 	d.space.cancel(v.id, true)
 	v.stream, v.owner, v.acked, v.told = r.Stream, r.From, 0, 0
 	quota := d.jrn.baseQuota(len(d.vols)) + v.extra
@@ -339,7 +339,7 @@ func (d *Disk) doFill(out []raid.DiskReply, v *volume, r *raid.ReqFill) []raid.D
 		v.filledTo = max(v.filledTo, r.S)
 	}
 	switch {
-	case r.Last && v.refilled > 0 && len(r.Blocks) == 0 && !rule.Off("REFILL_VOLATILE"):
+	case r.Last && v.checkpointsOwed > 0 && len(r.Blocks) == 0 && !rule.Off("REFILL_VOLATILE"):
 		d.closing = append(d.closing, r)                              // the next group begins a checkpoint
 		d.jrn.log(entry{kind: entryCommit, vol: v.id, seq: v.logged}) // the owner's credit depends on it
 	case r.Resync && !r.Last:
@@ -351,7 +351,7 @@ func (d *Disk) doFill(out []raid.DiskReply, v *volume, r *raid.ReqFill) []raid.D
 		if v.held.first == 0 {
 			v.held.first = r.S
 		}
-		d.applier.waiting = append(d.applier.waiting, refill{v, e, r})
+		d.applier.waiting = append(d.applier.waiting, resyncFill{v, e, r})
 		v.fillOverlay(&e)
 	default:
 		d.logFill(&out, v, r)
@@ -424,7 +424,7 @@ func (d *Disk) doRead(out []raid.DiskReply, v *volume, r *raid.ReqRead) []raid.D
 	region := r.First / raid.BlocksPerRegion
 	chunk := s.at(region)
 	id := pageID{v.id, s.Extent, s.Gen, region}
-	if d.applier.underWay(v, r) && (d.left.hurried || d.settleApply() != nil) {
+	if d.applier.overwriting(v, r) && (d.left.hurried || d.settleApply() != nil) {
 		if d.left.waits = d.left.hurried; d.left.hurried {
 			return out
 		}

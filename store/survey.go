@@ -13,7 +13,7 @@ type Survey struct {
 	Identity    Identity
 	CapacityMiB uint64
 	Damaged     bool     // the journal is not whole: the disk may lack what it has acknowledged
-	Copies      [][]byte // of the cluster's control state, newest first
+	Copies      [][]byte // its metadata backups, newest first
 	Volumes     []VolumeFound
 }
 
@@ -23,10 +23,11 @@ type VolumeFound struct {
 	Fence   raid.Epoch
 	Damaged bool
 	Shards  []raid.ShardRef
-	Roster  *raid.Roster // the newest roster that the disk was told; nil: it was only used below feature level 7
+	Roster  *raid.Roster // the disk's newest in-sync list; nil: it was only used below feature level 7
 }
 
-// Look surveys a disk that is not open, from the newest checkpoint and the journal since. It writes nothing.
+// Look surveys a disk that is not open, from the newest checkpoint and the journal since. It writes
+// nothing.
 func Look(dev device.Device) (*Survey, error) {
 	d, img, err := load(dev, Config{CacheBytes: 1 << 20})
 	if err != nil {
@@ -39,7 +40,7 @@ func Look(dev device.Device) (*Survey, error) {
 	_, whole := d.look(img)
 	out.Damaged = !whole
 	for _, v := range d.vols {
-		f := VolumeFound{ID: v.id, Fence: v.fence, Damaged: v.damaged || v.wiping || out.Damaged, Roster: v.roster}
+		f := VolumeFound{ID: v.id, Fence: v.fence, Damaged: v.damaged || v.wiping || out.Damaged, Roster: v.inSyncList}
 		for _, s := range v.shards {
 			f.Shards = append(f.Shards, s.ShardRef)
 		}
@@ -58,8 +59,8 @@ func IsDisk(head []byte) bool {
 	return false
 }
 
-// look brings the volumes' state up to date with the journal, and writes nothing. It returns the newest group, and whether the journal is whole, as
-// replay would judge it.
+// look brings the volumes' state up to date with the journal, and writes nothing. It returns the
+// newest group, and whether the journal is whole, as replay would judge it.
 func (d *Disk) look(img *imageState) (newest uint64, whole bool) {
 	end, err := d.jrn.each(func(e *entry, lsn uint64) {
 		if lsn > img.lsn {
@@ -79,7 +80,7 @@ func (d *Disk) lookAt(e *entry) {
 		d.vols.addShards(e)
 		return
 	}
-	if d.vols.redoRoster(e) {
+	if d.vols.redoInSyncList(e) {
 		return
 	}
 	v := d.vols.find(e.vol)
@@ -111,10 +112,11 @@ func (d *Disk) Holdings() []raid.Holding {
 	return out
 }
 
-// ErrJournal says that a part of a disk's journal is damaged: nobody knows what it said.
+// ErrJournal says that a part of a disk's journal is damaged: its contents are unknown.
 var ErrJournal = errors.New("its journal is damaged")
 
-// HoldingsOn does the same for a disk that is not open: from the newest checkpoint and the journal since. After ErrJournal there may be more.
+// HoldingsOn does the same for a disk that is not open: from the newest checkpoint and the journal
+// since. After ErrJournal there may be more.
 func HoldingsOn(dev device.Device) ([]raid.Holding, error) {
 	d, img, err := load(dev, Config{CacheBytes: 1 << 20})
 	if err != nil {

@@ -7,21 +7,23 @@ import (
 	"clade/store/device"
 )
 
-// SyncJob makes a journal group durable, or syncs the device, or writes records in place. There are two ways to execute it:
+// SyncJob makes a journal group durable, or syncs the device, or writes records in place. There are
+// two ways to execute it:
 //
-//   - Any goroutine calls Run, which may block, while the disk goes on and other jobs run.
-//   - The holder of the disk calls Start. If that returns true, the device executes the job asynchronously. The holder then calls Ended until that returns
-//     true, and Run for the result. So no other goroutine has to be woken.
+//   - Any goroutine calls Run, which may block, while the disk continues and other jobs run.
+//   - The holder of the disk calls Start. If that returns true, the device executes the job
+//     asynchronously. The holder then calls Ended until that returns true, and Run for the result.
+//     So no other goroutine has to be woken.
 type SyncJob struct {
 	dev    device.Device
 	g      *group    // makes it durable
-	apply  *applying // writes them in place; with neither, it empties the device's cache
+	apply  *applying // writes them in place; with neither, it flushes the device's cache
 	bytes  []byte    // the group as it is written, at off
 	off    int64
-	apart  device.Span    // instead, where the device takes it in pieces
-	beside []device.Write // what of the group does not go to the journal
-	cp     *sliced        // the checkpoint under way when it began
-	covers slicedPhase    // and how far it was
+	apart  device.Span     // instead, where the device takes it in pieces
+	beside []device.Write  // the group's long writes, which bypass the journal
+	cp     *checkpoint     // the checkpoint under way when it began
+	covers checkpointPhase // and how far it was
 
 	state jobState  // written by the holder of the disk, before another goroutine gets the job
 	once  sync.Once // runs the job: from Run, or from a flush that needed it earlier
@@ -39,8 +41,8 @@ const (
 // quickBytesMax is the most bytes that are copied in less time than it takes to wake a goroutine.
 const quickBytesMax = 256 << 10
 
-// Quick reports whether Run neither blocks nor takes long, so that the holder of the disk should call it at once. This is so on a device in memory,
-// for a group of moderate size or a sync.
+// Quick reports whether Run neither blocks nor takes long, so that the holder of the disk should
+// call it immediately. This is so on a device in memory, for a group of moderate size or a sync.
 func (j *SyncJob) Quick() bool {
 	return j.apply == nil && (j.g == nil || j.g.bytes() <= quickBytesMax) && device.InMemory(j.dev)
 }
@@ -51,11 +53,11 @@ func (j *SyncJob) Group() bool { return j.g != nil }
 // Applies reports whether the job writes records in place.
 func (j *SyncJob) Applies() bool { return j.apply != nil }
 
-// Start lets the device write a group asynchronously, if it can. If it returns false, nothing was started: call Run. The holder of the disk calls
-// Start at most once, before Run.
+// Start lets the device write a group asynchronously, if it can. If it returns false, nothing was
+// started: call Run. The holder of the disk calls Start at most once, before Run.
 //
-// At the end the device signals the eventfd bell; then call Ended. It signals it for every started job, even if a flush within another call has
-// already called Run, but not after Close.
+// At the end the device signals the eventfd bell; then call Ended. It signals it forevery started
+// job, even if a flush within another call has already called Run, but not after Close.
 func (j *SyncJob) Start(bell int) bool {
 	if j.g == nil || j.state != jobIdle {
 		return false
@@ -72,11 +74,12 @@ func (j *SyncJob) Start(bell int) bool {
 	return true
 }
 
-// Ended reports, without blocking, whether the device has finished a job that was started. If so, Run returns the result at once. But if again is
-// true, the device could not execute the job asynchronously: any goroutine that may block must call Run, as for a job that was never started.
+// Ended reports, without blocking, whether the device has finished a job that was started. If so,
+// Run returns the result immediately. But if again is true, the device could not execute the job
+// asynchronously: any goroutine that may block must call Run, as for a job that was never started.
 //
-// Only the holder of the disk calls Ended. Before it has returned true, only the holder may call Run, which then blocks until the job is finished,
-// and executes it itself if again would be true.
+// Only the holder of the disk calls Ended. Before it has returned true, only the holder may call
+// Run, which then blocks until the job is finished, and executes it itself if again would be true.
 func (j *SyncJob) Ended() (ended, again bool) {
 	if j.state == jobStarted {
 		j.take(false)

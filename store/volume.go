@@ -24,26 +24,26 @@ func (b blockID) page(vol raid.VolumeID) pageID {
 
 // volume is the state of (disk, volume) in A.3. Recovery replays the journal through the same methods (redo).
 type volume struct {
-	id        raid.VolumeID
-	fence     raid.Epoch
-	start     raid.Epoch
-	damaged   bool
-	wiping    bool // a Wipe has begun: blocks in place may be zeros that were never written, so not even a forced Start trusts them
-	bootStart raid.BootID
-	commit    raid.Seq // as told by the owner
-	logged    raid.Seq // written to a group, perhaps not durable yet
-	durable   raid.Seq // durable: records may be applied up to here
-	applied   raid.Seq
-	base      raid.Seq
-	based     raid.Seq // durable part of base
-	shards    []shard  // sorted by extent, generation
-	extra     uint64   // part of its quota beyond the base quota (quota.go)
-	refilled  int      // number of checkpoints that still have to cover its refilled regions (resync.go)
-	covering  bool     // the present checkpoint is one of them
-	held      held
-	roster    *raid.Roster // immutable; nil: none yet
-	filledTo  raid.Seq     // seq of the newest Fill
-	long      longWrites
+	id              raid.VolumeID
+	fence           raid.Epoch
+	start           raid.Epoch
+	damaged         bool
+	wiping          bool // a Wipe has begun: blocks in place may be zeros that were never written, so not even a forced Start trusts them
+	bootStart       raid.BootID
+	commit          raid.Seq // as told by the owner
+	logged          raid.Seq // written to a group, perhaps not durable yet
+	durable         raid.Seq // durable: records may be applied up to here
+	applied         raid.Seq
+	base            raid.Seq
+	based           raid.Seq // durable part of base
+	shards          []shard  // sorted by extent, generation
+	extra           uint64   // part of its quota beyond the base quota (quota.go)
+	checkpointsOwed int      // number of checkpoints that still have to cover its refilled regions (resync.go)
+	covering        bool     // the present checkpoint is one of them
+	held            held
+	inSyncList      *raid.Roster // immutable; nil: none yet
+	filledTo        raid.Seq     // seq of the newest Fill
+	long            longWrites
 
 	log      []*record // not applied, ascending seq
 	logRoom  []*record // the memory behind log
@@ -194,7 +194,7 @@ func (v *volume) redoStart(e *entry) {
 			if void, _ := v.beyond(r, e.hist); void {
 				v.drop(r)
 				if !rule.Off("LONG_VOID") {
-					v.long.heirs = nil // it may still be on its way to one of them
+					v.long.targets = nil // it may still be on its way to one of them
 				}
 				continue
 			}
@@ -257,7 +257,7 @@ func (v *volume) redoWipe() {
 	for _, r := range v.log {
 		v.drop(r)
 	}
-	v.log, v.long.heirs = nil, nil
+	v.log, v.long.targets = nil, nil
 	v.commit, v.logged, v.durable, v.applied, v.base, v.based = 0, 0, 0, 0, 0, 0
 	v.damaged, v.wiping = false, false
 	v.acked, v.told = 0, 0
@@ -266,7 +266,8 @@ func (v *volume) redoWipe() {
 
 // report returns the disk's reply to a Fence.
 func (v *volume) report(now raid.BootID) *raid.Report {
-	out := &raid.Report{Roster: v.roster, Start: v.start, Commit: v.durable, Applied: v.applied, EndSeq: v.endseq(), Base: v.base, Damaged: v.damaged || v.held.emptied(),
+	out := &raid.Report{Roster: v.inSyncList, Start: v.start, Commit: v.durable, Applied: v.applied, EndSeq: v.endseq(),
+		Base: v.base, Damaged: v.damaged || v.held.emptied(),
 		BootStart: v.bootStart, BootNow: now}
 	for _, r := range v.log {
 		if r.Seq <= v.applied {

@@ -10,49 +10,51 @@ import (
 	"clade/store/device"
 )
 
-// A job writes records in place while the disk goes on. Until it has ended, the records stay in log and overlay as if it had not begun: reads find
-// them there, the journal keeps them (S4), and after a power cut they are applied again. Only one job runs at a time, so that the later of two
-// versions of a block is written last. Requests that would change what the job writes, or free its places, wait for it: settleApply. That may take as
-// long as the device takes for a piece, so other requests do not wait.
+// A job writes records in place while the disk continues. Until it has ended, the records stay in
+// log and overlay as if it had not begun: reads find them there, the journal keeps them (S4), and
+// after a power cut they are applied again. Only one job runs at a time, so that the later of two
+// versions of a block is written last. Requests that would change what the job writes, or free its
+// places, wait for it: settleApply. That may take as long as the device takes for a piece, so other
+// requests do not wait.
 
 // applying holds the records that a job writes in place.
 type applying struct {
-	parts []applyPart
-	puts  []put // to be written
-	dead  []put // not to be written, because a later record or a Fill overwrites them
-	there []put // in place already, as they were written beside the journal
-	moves []move
-	stays *heir // of a region that was found not to move
-	ended bool
+	parts   []applyPart
+	puts    []put // to be written
+	dead    []put // not to be written, because a later record or a Fill overwrites them
+	inPlace []put // in place already, as they bypassed the journal
+	moves   []move
+	stays   *targetChunk // of a region that cannot move
+	ended   bool
 
-	refills []refill // instead of records: Fills of resyncs
-	job     SyncJob
-	scratch writeScratch
+	resyncFills []resyncFill // instead of records: Fills of resyncs
+	job         SyncJob
+	scratch     writeScratch
 }
 
 // applier decides what is written in place, and knows the job that does it.
 type applier struct {
-	dev        device.Device
-	super      *super
-	vols       *volumes
-	space      *space    // records of volumes that it empties have to wait
-	late       int64     // Config.LateBytes
-	journal    int64     // its size
-	job        *SyncJob  // nil: none
-	free       *applying // for the next one, nil: none
-	turn       int       // rotates among the volumes
-	pauseNs    int64     // nothing is written in place before this time, because the last job failed to finish
-	unreadable bool      // set if that was because checksums could not be read
-	waiting    []refill  // to be written in place next
-	refilled   bool      // the last job was of refills
-	long       *longWriter
+	dev           device.Device
+	super         *super
+	vols          *volumes
+	space         *space       // records of volumes that it wipes have to wait
+	late          int64        // Config.LateBytes
+	journal       int64        // its size
+	job           *SyncJob     // nil: none
+	free          *applying    // for the next one, nil: none
+	turn          int          // rotates among the volumes
+	pauseNs       int64        // nothing is written in place before this time, because the last job failed to finish
+	unreadable    bool         // set if that was because checksums could not be read
+	waiting       []resyncFill // to be written in place next
+	lastWasResync bool         // the last job wrote Fills of a resync
+	long          *longWriter
 }
 
 // start returns the job that writes the collected blocks in place.
 func (p *applier) start(a *applying) *SyncJob {
 	sortPuts(a.puts)
 	a.job = SyncJob{dev: p.dev, apply: a}
-	p.job, p.refilled = &a.job, len(a.refills) > 0
+	p.job, p.lastWasResync = &a.job, len(a.resyncFills) > 0
 	return p.job
 }
 
@@ -63,20 +65,22 @@ type applyPart struct {
 	first *record
 }
 
-// begin returns a job that writes about n blocks of the volumes' oldest records in place, except those that later records overwrite; nil if there is
-// nothing to apply. Refills go first, if there are any, unless recordsFirst.
+// begin returns a job that writes about n blocks of the volumes' oldest records in place, except
+// those that later records overwrite; nil if there is nothing to apply. Fills of resyncs go first,
+// if there are any, unless recordsFirst.
 func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 	if len(p.waiting) > 0 && !recordsFirst {
-		return p.beginRefills(), nil
+		return p.beginResyncFills(), nil
 	}
 	a := p.free
-	if p.free = nil; a == nil {
+	p.free = nil
+	if a == nil {
 		a = &applying{}
 	}
 	for range *p.vols {
 		p.turn++ // continue with the next volume, also in the next call
 		v, k := (*p.vols)[p.turn%len(*p.vols)], 0
-		for k < len(v.log) && n > 0 && p.mayApply(v, v.log[k]) && !p.refillOlder(v, v.log[k]) {
+		for k < len(v.log) && n > 0 && p.mayApply(v, v.log[k]) && !p.resyncFillOlder(v, v.log[k]) {
 			if err := p.collect(a, v, v.log[k]); err != nil {
 				return nil, err
 			}
@@ -91,15 +95,15 @@ func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 	if len(a.parts) == 0 {
 		p.free = a
 		if len(p.waiting) > 0 {
-			return p.beginRefills(), nil
+			return p.beginResyncFills(), nil
 		}
 		return nil, nil
 	}
 	return p.start(a), nil
 }
 
-// piece returns how many blocks are written in place at a time: many on an idle disk; few on a disk in memory while requests come, as these wait for
-// it; more if much has piled up.
+// piece returns how many blocks are written in place at a time: many on an idle disk; few on a disk
+// in memory while requests come, as these wait for it; more if much has piled up.
 func (p *applier) piece(idle, full bool) int {
 	switch {
 	case idle:
@@ -112,15 +116,19 @@ func (p *applier) piece(idle, full bool) int {
 	return int(min(max(p.applicable()/raid.BlockBytes/32, applyBlocks/8), applyBlocks))
 }
 
-// much reports whether more records can be applied than may wait. The sum of all records is checked first, as it is cheap.
-func (p *applier) much() bool { return p.vols.pinned() > p.lazy() && p.applicable() > p.lazy() }
+// backlogged reports whether more records can be applied than may wait. The sum of all records is
+// checked first, as it is cheap.
+func (p *applier) backlogged() bool {
+	return p.vols.pinned() > p.delayBytes() && p.applicable() > p.delayBytes()
+}
 
 // memory reports whether the disk is in memory. A test may make it slow while it is open.
 func (p *applier) memory() bool { return device.InMemory(p.dev) }
 
-// lazy returns how many bytes may wait in memory before they are written in place: blocks that are overwritten meanwhile are never written. On a disk
-// in memory that saves little, and only delays checkpoints.
-func (p *applier) lazy() int64 {
+// delayBytes returns how many bytes may wait in memory before they are written in place: blocks
+// that are overwritten meanwhile are never written. On a disk in memory that saves little, and only
+// delays checkpoints.
+func (p *applier) delayBytes() int64 {
 	if p.memory() {
 		return min(p.late, p.journal/32)
 	}
@@ -153,8 +161,9 @@ func (p *applier) mayApply(v *volume, r *record) bool {
 	return r.durable && r.Seq <= limit || rule.Off("APPLY_EARLY")
 }
 
-// superseded returns a later record that overwrites a block and can be applied as well (S3), nil if there is none. Then the block need not be
-// written: that record is never undone, reads find it in the overlay until it is in place, and the journal keeps it until then (S4).
+// superseded returns a later record that overwrites a block and can be applied as well (S3), nil if
+// there is none. Then the block need not be written: that record is never undone, reads find it in
+// the overlay until it is in place, and the journal keeps it until then (S4).
 func (p *applier) superseded(v *volume, r *record, id blockID) *record {
 	return v.overlay.last(id, func(im image) bool {
 		return im.rec.Seq > r.Seq && im.alive() && (p.mayApply(v, im.rec) || rule.Off("SUPERSEDED_EARLY"))
@@ -184,7 +193,7 @@ func (p *applier) collect(a *applying, v *volume, r *record) error {
 		}
 		q := p.putOf(v, chunk, block, &r.Blocks[i], r.Seq)
 		if in, long := longIn(r.long, i); long && in == chunk && !r.Blocks[i].Lost() {
-			a.there = append(a.there, q)
+			a.inPlace = append(a.inPlace, q)
 		} else {
 			a.puts = append(a.puts, q)
 		}
@@ -192,8 +201,9 @@ func (p *applier) collect(a *applying, v *volume, r *record) error {
 	return nil
 }
 
-// endApply ends a job that writes in place, unless settleApply has done so. If the checksums of a region cannot be read now, and it may wait or
-// nothing at all can be read, the records are applied again later.
+// endApply ends a job that writes in place, unless settleApply has done so. If the checksums of a
+// region cannot be read now, and it may wait or nothing at all can be read, the records are applied
+// again later.
 func (d *Disk) endApply(job *SyncJob, err error, mayWait bool) {
 	a := job.apply
 	if a.ended {
@@ -206,11 +216,12 @@ func (d *Disk) endApply(job *SyncJob, err error, mayWait bool) {
 	if d.failed != nil {
 		return
 	}
-	for _, m := range a.moves { // what its pages say is of a former use
+	for _, m := range a.moves { // its pages are from a previous use
 		d.pages.forget(m.to)
 		d.pages.blank.add(m.to)
 	}
-	if len(a.refills) == 0 && !(d.pages.readable(a.puts) && d.pages.readable(a.there)) && (mayWait || d.Answers() != nil) {
+	if len(a.resyncFills) == 0 && !(d.pages.readable(a.puts) && d.pages.readable(a.inPlace)) &&
+		(mayWait || d.Answers() != nil) {
 		for _, part := range a.parts {
 			for _, r := range part.v.log[:part.n] {
 				r.placing = false
@@ -222,11 +233,11 @@ func (d *Disk) endApply(job *SyncJob, err error, mayWait bool) {
 	d.applier.unreadable = false
 	d.reads.pass(a.puts)
 	d.pages.note(a.puts)
-	d.pages.note(a.there)
-	d.endRefills(a.refills)
+	d.pages.note(a.inPlace)
+	d.endResyncFills(a.resyncFills)
 	d.pages.noteDead(a.dead)
 	for _, m := range a.moves {
-		d.long.left(m.v.shard(m.id.extent, m.id.gen).move(m.id.region, m.to))
+		d.long.vacated(m.v.shard(m.id.extent, m.id.gen).move(m.id.region, m.to))
 		d.stats.Moved++
 	}
 	for _, part := range a.parts {
@@ -251,31 +262,32 @@ func (p *applier) giveBack(a *applying) {
 	clear(a.parts)
 	clear(a.puts)
 	clear(a.dead)
-	clear(a.there)
-	a.refills, a.moves, a.stays = nil, nil, nil
-	if cap(a.puts) <= 2*applyBlocks && cap(a.dead) <= 2*applyBlocks && cap(a.there) <= 2*applyBlocks {
-		*a = applying{parts: a.parts[:0], puts: a.puts[:0], dead: a.dead[:0], there: a.there[:0]}
+	clear(a.inPlace)
+	a.resyncFills, a.moves, a.stays = nil, nil, nil
+	if cap(a.puts) <= 2*applyBlocks && cap(a.dead) <= 2*applyBlocks && cap(a.inPlace) <= 2*applyBlocks {
+		*a = applying{parts: a.parts[:0], puts: a.puts[:0], dead: a.dead[:0], inPlace: a.inPlace[:0]}
 		p.free = a
 	}
 }
 
-// settleApply waits for a job that writes in place, if there is one, and for all refills, and ends them.
+// settleApply waits for a job that writes in place, if there is one, and for all Fills of resyncs,
+// and ends them.
 func (d *Disk) settleApply() error {
 	for d.failed == nil && (d.applier.job != nil || len(d.applier.waiting) > 0) && !rule.Off("APPLY_PASSED") {
 		job := d.applier.job
 		if job == nil {
-			job = d.applier.beginRefills()
+			job = d.applier.beginResyncFills()
 		}
 		d.endApply(job, job.Run(), true)
 	}
 	return d.failed
 }
 
-// mustSettle reports whether a request has to wait for the present job: it deletes or empties shards, drops records, or brings blocks that replace
-// those of the job.
+// mustSettle reports whether a request has to wait for the present job: it deletes or wipes shards,
+// drops records, or brings blocks that replace those of the job.
 func (p *applier) mustSettle(q raid.DiskRequest) bool {
 	v := p.vols.find(q.Env().Vol)
-	if v != nil && p.refilling(v, q) {
+	if v != nil && p.waitsForResync(v, q) {
 		return true
 	}
 	if p.job == nil || v == nil || len(v.log) == 0 || !v.log[0].placing {
@@ -300,9 +312,9 @@ func (p *applier) mustSettle(q raid.DiskRequest) bool {
 	return v.frees(q)
 }
 
-// underWay reports whether a Read wants an old version of a block that is being overwritten in place now. Neither the block's checksum nor r would
-// fit then (B: C14).
-func (p *applier) underWay(v *volume, r *raid.ReqRead) bool {
+// overwriting reports whether a Read wants an old version of a block that is being overwritten in
+// place now. Neither the block's checksum nor r would fit then (B: C14).
+func (p *applier) overwriting(v *volume, r *raid.ReqRead) bool {
 	if p.job == nil || rule.Off("READ_PASSED") {
 		return false
 	}
@@ -316,7 +328,8 @@ func (p *applier) underWay(v *volume, r *raid.ReqRead) bool {
 	return false
 }
 
-// apply writes up to n blocks of the oldest records in place and waits for that. It returns whether there were any.
+// apply writes up to n blocks of the oldest records in place and waits for that. It returns whether
+// there were any.
 func (d *Disk) apply(n int) (bool, error) {
 	if err := d.settleApply(); err != nil {
 		return false, err
@@ -344,7 +357,8 @@ type put struct {
 	data  []byte
 }
 
-// putOf returns a block as it goes in place. One that is lost gets a checksum that it does not have: it is bad until it is written.
+// putOf returns a block as it goes in place. One that is lost gets a checksum that it does not
+// have: it is bad until it is written.
 func (p *applier) putOf(v *volume, chunk uint64, block uint32, b *raid.Block, rseq raid.Seq) put {
 	sum := b.Checksum()
 	if b.Lost() {

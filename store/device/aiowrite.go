@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// iocb is the kernel's struct iocb on little-endian machines. On others key and flags are swapped: the kernel then ignores the flags.
+// iocb is the kernel's struct iocb on little-endian machines. On others key and flags are swapped:
+// the kernel then ignores the flags.
 type iocb struct {
 	data    uint64 // comes back with the event
 	_       uint32 // key
@@ -41,18 +42,19 @@ const (
 	iocbEventfd = 1 // IOCB_FLAG_RESFD
 )
 
-// togetherMax is the most writes that are started at once: a group, and its long writes in a few regions.
+// togetherMax is the most writes that are started together: a group, and its long writes in a few
+// regions.
 const togetherMax = 8
 
-// aioWrite is a write, or a few that belong together, that the kernel executes in the background (Linux' native AIO). Others begin only when
-// they have ended. The holder of the disk uses it.
+// aioWrite is a write, or a few that belong together, that the kernel executes in the background
+// (Linux' native AIO). Others begin only when they have ended. The holder of the disk uses it.
 type aioWrite struct {
 	ctx    uintptr // the kernel's io_context, 0: not made yet
 	never  bool    // not supported by this machine, file system or device
 	single bool    // only the journal is written this way: see stale
 	writes []Write // the kernel reads their memory until the outcome is taken; empty: there are none
-	begun  int     // so many of them the kernel has accepted
-	ended  int     // and so many events have been taken
+	begun  int     // how many of them the kernel has accepted
+	ended  int     // and how many events have been taken
 	cbs    [togetherMax]iocb
 	list   [togetherMax]*iocb
 	events [togetherMax]ioEvent
@@ -78,7 +80,8 @@ func (a *aioWrite) refused(errno unix.Errno) {
 	}
 }
 
-// open makes the io_context on first use. If that fails, or a sandbox forbids it, it is not tried again.
+// open makes the io_context on first use. If that fails, or a sandbox forbids it, it is not tried
+// again.
 func (a *aioWrite) open() bool {
 	if a.ctx == 0 && !a.never {
 		_, _, errno := unix.Syscall(unix.SYS_IO_SETUP, togetherMax, uintptr(unsafe.Pointer(&a.ctx)), 0)
@@ -89,9 +92,9 @@ func (a *aioWrite) open() bool {
 	return !a.never
 }
 
-// submit starts writes. With RWF_NOWAIT the kernel gives up instead of sleeping on an inode's lock or a full queue, at once or by way of the
-// event. So on a block device the call never blocks, and the Go runtime need not be told of a
-// system call. It returns false if no write has begun.
+// submit starts writes. With RWF_NOWAIT the kernel gives up instead of sleeping on an inode's lock
+// or a full queue, immediately or by way of the event. So on a block device the call never blocks,
+// and the Go runtime need not be told of a system call. It returns false if no write has begun.
 func (a *aioWrite) submit(fd uintptr, writes []Write, bell int) bool {
 	for i, w := range writes {
 		a.cbs[i] = iocb{
@@ -120,19 +123,21 @@ func (a *aioWrite) submit(fd uintptr, writes []Write, bell int) bool {
 // accepted learns how many writes the submitter has started, if it has not told yet.
 func (a *aioWrite) accepted(wait bool) {
 	if r, ok := a.submitter.result(wait); ok {
-		if a.begun = r.begun; r.errno != 0 {
+		a.begun = r.begun
+		if r.errno != 0 {
 			a.refused(r.errno)
 		}
 	}
 }
 
-// forget lets go of the memory of writes that the kernel no longer has.
+// forget releases the memory of writes that the kernel no longer has.
 func (a *aioWrite) forget() {
 	clear(a.writes)
 	a.writes = a.writes[:0]
 }
 
-// take takes the events of the writes, and reports whether it has all of them. After an error of its own, their memory still belongs to the kernel.
+// take takes the events of the writes, and reports whether it has all of them. After an error of
+// its own, their memory still belongs to the kernel.
 func (a *aioWrite) take(wait bool) (bool, error) {
 	a.accepted(wait)
 	for a.ended < a.begun {
@@ -143,14 +148,16 @@ func (a *aioWrite) take(wait bool) (bool, error) {
 			n, _, errno = syscall.Syscall6(unix.SYS_IO_GETEVENTS, a.ctx, left, left, uintptr(to), 0, 0)
 		} else {
 			var atOnce unix.Timespec
-			n, _, errno = syscall.RawSyscall6(unix.SYS_IO_GETEVENTS, a.ctx, 0, left, uintptr(to), uintptr(unsafe.Pointer(&atOnce)), 0)
+			n, _, errno = syscall.RawSyscall6(unix.SYS_IO_GETEVENTS, a.ctx, 0, left, uintptr(to),
+				uintptr(unsafe.Pointer(&atOnce)), 0)
 		}
 		switch {
 		case errno == unix.EINTR:
 		case errno != 0:
 			return false, errno
 		default:
-			if a.ended += int(n); !wait && a.ended < a.begun {
+			a.ended += int(n)
+			if !wait && a.ended < a.begun {
 				return false, nil
 			}
 		}
@@ -159,12 +166,14 @@ func (a *aioWrite) take(wait bool) (bool, error) {
 	return true, nil
 }
 
-// stale reports whether the page cache of a block device may have old versions of what was written beside the journal (see aioPlaces.dropKept).
+// stale reports whether the page cache of a block device may have old versions of what was written
+// beside the journal (see aioPlaces.dropKept).
 func (a *aioWrite) stale(fd uintptr) bool {
 	for _, w := range a.writes[:len(a.writes)-1] {
 		var kept unix.Cachestat_t
 		err := unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(w.Off), Len: uint64(len(w.Bytes))}, &kept, 0)
-		if a.single = err != nil; a.single {
+		a.single = err != nil
+		if a.single {
 			a.fallbacks.add(lacksCachestat, "large writes are synchronous, in separate threads", err)
 		}
 		if a.single || kept.Cache > 0 {
@@ -174,7 +183,8 @@ func (a *aioWrite) stale(fd uintptr) bool {
 	return false
 }
 
-// close ends the io_context, which waits for writes in flight. Their memory may be freed afterwards.
+// close ends the io_context, which waits for writes in flight. Their memory may be freed
+// afterwards.
 func (a *aioWrite) close() error {
 	a.submitter.stop()
 	ctx := a.ctx
@@ -186,7 +196,7 @@ func (a *aioWrite) close() error {
 	return nil
 }
 
-// destroyContext ends an io_context (0: none), which waits for everything in flight.
+// destroyContext ends an io_context (0: none), which waits foreverything in flight.
 func destroyContext(ctx uintptr) error {
 	if ctx == 0 {
 		return nil
@@ -197,14 +207,14 @@ func destroyContext(ctx uintptr) error {
 	return nil
 }
 
-// StartThrough starts a background write of p, if the kernel can write it past the page cache and without blocking the caller. A write through the
-// cache would be executed within the call.
+// StartThrough starts a background write of p, if the kernel can write it past the page cache and
+// without blocking the caller. A write through the cache would be executed within the call.
 func (d *fileDevice) StartThrough(p []byte, off int64, bell int) bool {
 	return d.StartTogether([]Write{{off, p}}, bell)
 }
 
-// StartTogether is the same for a group of the journal, which is the last of the writes, and what
-// lies beside it.
+// StartTogether is the same for a group of the journal, which is the last of the writes, and its
+// long writes.
 func (d *fileDevice) StartTogether(writes []Write, bell int) bool {
 	for _, w := range writes {
 		whole := Aligned(w.Bytes) && (int64(len(w.Bytes))|w.Off)%PageBytes == 0
@@ -221,8 +231,9 @@ func (d *fileDevice) StartTogether(writes []Write, bell int) bool {
 	return d.aio.submit(d.through.Fd(), writes, bell)
 }
 
-// EndThrough takes the outcome, and returns the length of the last write. WriteThrough has to repeat all of them if the kernel did one only
-// in part, or not at all because it would have had to wait, or does not support it here. Every other error is final.
+// EndThrough takes the outcome, and returns the length of the last write. WriteThrough has to
+// repeat all of them if the kernel did one only in part, or not at all because it would have had to
+// wait, or does not support it here. Every other error is final.
 func (d *fileDevice) EndThrough(wait bool) (int, error) {
 	a := &d.aio
 	if len(a.writes) == 0 {
@@ -259,7 +270,8 @@ func (d *fileDevice) EndThrough(wait bool) (int, error) {
 	return len(a.writes[len(a.writes)-1].Bytes), nil
 }
 
-// folioBytesMax is the largest piece in which the page cache keeps data. Such a piece is only dropped as a whole.
+// folioBytesMax is the largest piece in which the page cache keeps data. Such a piece is only
+// dropped as a whole.
 const folioBytesMax = 2 << 20
 
 // Uncache drops pages from the page cache, with their neighbours. If that fails, some writes are

@@ -6,8 +6,9 @@ import (
 	"sync"
 )
 
-// Device stores a disk. WriteAt may be volatile until Sync returns. A write of 512 aligned bytes is never torn. Sync may run beside ReadAt and
-// WriteAt; what they write meanwhile need not be durable. Errors are final.
+// Device stores a disk. WriteAt may be volatile until Sync returns. A write of 512 aligned bytes is
+// never torn. Sync may run beside ReadAt and WriteAt; what they write meanwhile need not be
+// durable. Errors are final.
 //
 // WriteThrough writes p durably, as with O_DSYNC, and makes nothing else durable. Until it returns,
 // any part of p may have been written. It may run beside all other methods, but not beside a write
@@ -35,24 +36,27 @@ type Prewriter interface {
 	Prewrite(off, n int64) error
 }
 
-// cachedReader is a Device that knows whether it can read without waiting for hardware. ReadCached is like ReadAt if it can, and returns true;
-// otherwise it returns false, with arbitrary contents in p.
+// cachedReader is a Device that knows whether it can read without waiting for hardware. ReadCached
+// is like ReadAt if it can, and returns true; otherwise it returns false, with arbitrary contents
+// in p.
 type cachedReader interface {
 	ReadCached(p []byte, off int64) bool
 }
 
-// prefetcher is a Device with a cache. Prefetch starts to read n bytes at off into it, or does nothing; it never waits.
+// prefetcher is a Device with a cache. Prefetch starts to read n bytes at off into it, or does
+// nothing; it never waits.
 type prefetcher interface {
 	Prefetch(off, n int64)
 }
 
-// placer is a Device that writes to many places at once, past its cache. writePlaces is like WriteAt for each of them and returns true, or returns
-// false if WriteAt has to write all of them. Several goroutines may call it.
+// placer is a Device that writes to many places simultaneously, past its cache. writePlaces is like
+// WriteAt for each of them and returns true, or returns false if WriteAt has to write all of them.
+// Several goroutines may call it.
 type placer interface {
 	writePlaces(spans []Span) (bool, error)
 }
 
-// Gatherer is a Device that can write from several buffers at once: writeGathered is like
+// Gatherer is a Device that can write from several buffers in one call: writeGathered is like
 // WriteThrough of all of p.
 type Gatherer interface {
 	writeGathered(p *Span) (int, error)
@@ -75,7 +79,7 @@ func (p *Span) appendTo(b []byte) []byte {
 	return b
 }
 
-// The most that is written at once: more would delay the journal.
+// The most that is written in one call: more would delay the journal.
 const (
 	PlacesMax       = 16
 	PlacesBlocksMax = 256
@@ -158,7 +162,8 @@ func ReadPast(dev Device, p []byte, off int64) error {
 	return ReadFull(dev, p, off)
 }
 
-// memoryDevice is a Device that knows whether it lies in memory: then a WriteThrough is a copy and never waits.
+// memoryDevice is a Device that knows whether it is in memory: then a WriteThrough is a copy and
+// never waits.
 type memoryDevice interface {
 	InMemory() bool
 }
@@ -240,12 +245,14 @@ func WriteTogether(dev Device, list []Write, turn uint64) error {
 	return errors.Join(errs...)
 }
 
-// A Read that would have to wait for the device is left to it, while the disk executes the next requests. So the device has as many reads in flight
-// as were requested. When it has read the data, the Read is executed as if it had just arrived. If the data are outdated by then, a goroutine that
+// A Read that would have to wait for the device is left to it, while the disk executes the next
+// requests. So the device has as many reads in flight as were requested. When it has read the data,
+// the Read is executed as if it had just arrived. If the data is outdated by then, a goroutine that
 // may wait executes it.
 //
-// By then the disk may no longer have the versions as of S, as later records and Fills have overwritten them. So the reply contains what is committed
-// now, and r tells the owner if any of that is later than S (B: C14).
+// By then the disk may no longer have the versions as of S, as later records and Fills have
+// overwritten them. So the reply contains what is committed now, and r tells the owner if any of
+// that is later than S (B: C14).
 
 // Read is one asynchronous read of a device. P belongs to the device until the read has ended; Err
 // is its result.

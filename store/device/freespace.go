@@ -17,12 +17,13 @@ func inWords(bytes int64) string {
 	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
 }
 
-// roomy is a Device whose room may be taken by others: see the Room of a file.
+// roomy is a Device whose space may be taken by others: see the Room of a file.
 type roomy interface {
 	Room() (lacks, free int64, on uint64, err error)
 }
 
-// Fit returns a NoRoomError, and the index of a disk, if the file systems of disk files lack the room for all of them together.
+// Fit returns a NoRoomError, and the index of a disk, if the file systems of disk files lack the
+// space for all of them together.
 func Fit(devs []Device) (int, error) {
 	used := map[uint64]int64{}
 	for i, dev := range devs {
@@ -34,7 +35,8 @@ func Fit(devs []Device) (int, error) {
 		if err != nil {
 			return i, fmt.Errorf("store: %w", err)
 		}
-		if used[on] += lacks; lacks > 0 && used[on] > free {
+		used[on] += lacks
+		if lacks > 0 && used[on] > free {
 			return i, &NoRoomError{lacks, max(0, free-(used[on]-lacks))}
 		}
 	}

@@ -13,21 +13,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// extent is where the contents of a path lie on a file or a device below it.
+// extent is where the contents of a path are on a file or a device below it.
 type extent struct {
 	from, bytes int64 // bytes = 0: it is not known where
 }
 
-// Overlap reports whether two paths lead to the same storage, wholly or in part: one of them may be a link, a partition or a part of the other, or
-// both are loop devices on one file. It knows what the kernel knows, so a LUN with two cables has to be found by a mark (see IsOn).
+// Overlap reports whether two paths lead to the same storage, wholly or in part: one of them may be
+// a link, a partition or a part of the other, or both are loop devices on one file. It knows what
+// the kernel knows, so a LUN with two cables has to be found by a mark (see IsOn).
 func Overlap(a, b string) bool {
 	x, y := newStack(a), newStack(b)
 	return x.overlaps(y)
 }
 
-// HeldAs returns the path of a block device with the same contents as a path, wholly or in part, that is mounted or in use; "": there is none. The
-// kernel itself refuses to open a device whose partition is in use, or that is a part of another device, but not one that only shares a file with
-// it.
+// HeldAs returns the path of a block device with the same contents as a path, wholly or in part,
+// that is mounted or in use; "": there is none. The kernel itself refuses to open a device whose
+// partition is in use, or that is a part of another device, but not one that only shares a file
+// with it.
 func HeldAs(path string) string {
 	mine := newStack(path)
 	devices, _ := os.ReadDir("/sys/class/block")
@@ -75,7 +77,8 @@ func (s stack) overlaps(o stack) bool {
 	return false
 }
 
-// layers adds to out the file or device of a path and all that lie below it, and returns which one is the path's own.
+// layers adds to out the file or device of a path and all that lie below it, and returns which one
+// is the path's own.
 func layers(path string, out map[string]extent) (top string) {
 	var st unix.Stat_t
 	if unix.Stat(path, &st) != nil {
@@ -93,7 +96,8 @@ func layers(path string, out map[string]extent) (top string) {
 	return top
 }
 
-// below adds a block device and what lies below it. x is where the contents that are looked for lie on it; x.bytes = -1: they are all of it.
+// below adds a block device and what lies below it. x is where the contents that are looked for are
+// on it; x.bytes = -1: they are all of it.
 func below(sys, key string, x extent, out map[string]extent) {
 	if x.bytes < 0 {
 		x.bytes = 512 * number(sys, "size")

@@ -11,13 +11,17 @@ import (
 	"syscall"
 )
 
-// NewestSuffix is the end of the name of the file that lies beside a log and says which transaction is its newest one.
+// NewestSuffix is the end of the name of the file that lies beside a log and says which transaction
+// is its newest one.
 //
-// bbolt writes its two meta pages by turns. If the newest is damaged it goes on from the other one, without the last transaction: a
-// vote or an entry that others rely on. So each transaction leaves a record with both meta pages, and a digest of what the log then
-// holds. It becomes durable before the next transaction begins. A damaged meta page is restored from the record that has the other one.
+// bbolt writes its two meta pages by turns. If the newest is damaged it continues from the other
+// one, without the last transaction: a vote or an entry that others rely on. So each transaction
+// leaves a record with both meta pages, and a digest of what the log then holds. It becomes durable
+// before the next transaction begins. A damaged meta page is restored from the record that has the
+// other one.
 //
-// A release that does not know this file leaves it as it is, and the log's transactions then go beyond it. Such a record says nothing.
+// A release that does not know this file leaves it as it is, and the log's transactions then go
+// beyond it. Such a record says nothing.
 const NewestSuffix = ".newest"
 
 const (
@@ -44,7 +48,8 @@ func (r *record) encode() []byte {
 }
 
 func decodeRecord(b []byte) (r record, ok bool) {
-	if len(b) != recordBytes || !bytes.HasPrefix(b, []byte(newestMagic)) || binary.BigEndian.Uint32(b[8:]) != crc32.Checksum(b[12:], castagnoli) {
+	if len(b) != recordBytes || !bytes.HasPrefix(b, []byte(newestMagic)) ||
+		binary.BigEndian.Uint32(b[8:]) != crc32.Checksum(b[12:], castagnoli) {
 		return r, false
 	}
 	r.digest = binary.BigEndian.Uint32(b[12:])
@@ -83,18 +88,21 @@ func readRecord(path string) (*record, error) {
 		if _, err := f.ReadAt(b, slot*recordSpace); err != nil {
 			continue // it may be the one that a power cut has prevented
 		}
-		if r, ok := decodeRecord(b); ok && (found == nil || r.metas.newest().transaction() > found.metas.newest().transaction()) {
+		if r, ok := decodeRecord(b); ok &&
+			(found == nil || r.metas.newest().transaction() > found.metas.newest().transaction()) {
 			found = &r
 		}
 	}
 	return found, nil
 }
 
-// write writes the record of a transaction that is durable. It returns before the record is, and before the log has room for the next.
+// write writes the record of a transaction that is durable. It returns before the record is, and
+// before the log has space for the next.
 func (n *newest) write(r *record, sync bool, room func()) error {
 	_, err := n.f.WriteAt(r.encode(), int64(r.metas.newest().transaction()%2)*recordSpace)
 	if errors.Is(err, syscall.ENOSPC) {
-		// The log goes on without a record, as those of older releases do. An older record must not stay: mend would go back to it.
+		// The log continues without a record, as those of older releases do. An older record must
+		// not stay: mend would go back to it.
 		err = n.f.Truncate(0)
 	}
 	if err != nil {
@@ -123,7 +131,8 @@ func (n *newest) wait() error {
 
 func (n *newest) close() error { return errors.Join(n.wait(), n.f.Close()) }
 
-// mend restores a damaged meta page. Without a record that fits, the damaged page may have been the newest, and the log must not be used.
+// mend restores a damaged meta page. Without a record that fits, the damaged page may have been the
+// newest, and the log must not be used.
 func mend(f *os.File, m metas, r *record) (metas, error) {
 	if m[0].valid() == m[1].valid() {
 		return m, nil // nothing is damaged, or nothing is left

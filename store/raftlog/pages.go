@@ -8,17 +8,20 @@ import (
 	"io"
 )
 
-// bbolt checks none of its pages but the two meta pages, and relies on what they say: a damaged page ends the process, or hides keys,
-// and a damaged list of free pages has pages in use written over. So the structure is checked before bbolt reads it. These are the
-// offsets and flags of its format.
+// bbolt checks none of its pages but the two meta pages, and relies on what they say: a damaged
+// page ends the process, or hides keys, and a damaged list of free pages has pages in use written
+// over. So the structure is checked before bbolt reads it. These are the offsets and flags of its
+// format.
 const (
 	headerBytes  = 16 // id u64, flags u16, count u16, overflow u32
 	elementBytes = 16
-	metaBytes    = headerBytes + 64 // magic, version, page size, flags: u32; root, sequence, free list, end, transaction, checksum: u64
-	boltMagic    = 0xED0CDAED
-	boltVersion  = 2
-	minPage      = 1 << 10
-	maxPage      = 1 << 24
+	// magic, version, page size, flags: u32; root, sequence, free list, end, transaction, checksum:
+	// u64.
+	metaBytes   = headerBytes + 64
+	boltMagic   = 0xED0CDAED
+	boltVersion = 2
+	minPage     = 1 << 10
+	maxPage     = 1 << 24
 
 	flagBranch, flagLeaf, flagFree = 1, 2, 16
 	noFreeList                     = ^uint64(0)
@@ -32,7 +35,8 @@ type meta [metaBytes]byte
 func (m *meta) valid() bool {
 	sum := fnv.New64a()
 	_, _ = sum.Write(m[headerBytes : metaBytes-8])
-	return order.Uint32(m[16:]) == boltMagic && order.Uint32(m[20:]) == boltVersion && order.Uint64(m[metaBytes-8:]) == sum.Sum64()
+	return order.Uint32(m[16:]) == boltMagic && order.Uint32(m[20:]) == boltVersion &&
+		order.Uint64(m[metaBytes-8:]) == sum.Sum64()
 }
 
 func (m *meta) pageSize() int64     { return int64(order.Uint32(m[24:])) }
@@ -41,7 +45,8 @@ func (m *meta) freeList() uint64    { return order.Uint64(m[48:]) }
 func (m *meta) end() uint64         { return order.Uint64(m[56:]) }
 func (m *meta) transaction() uint64 { return order.Uint64(m[64:]) }
 
-// metas are both meta pages. Transactions write them by turns, so the valid one with the larger transaction counts.
+// metas are both meta pages. Transactions write them by turns, so the valid one with the larger
+// transaction counts.
 type metas [2]meta
 
 // readMetas reads them. One that cannot be read is all zeros.
@@ -141,19 +146,22 @@ func (t *tree) read(id uint64) ([]byte, error) {
 // check checks a page of keys, and notes the pages below it.
 func (t *tree) check(p []byte, s subtree) error {
 	kind, count := order.Uint16(p[8:]), int(order.Uint16(p[10:]))
-	if kind != flagBranch && kind != flagLeaf || kind == flagBranch && count == 0 || headerBytes+count*elementBytes > len(p) {
+	if kind != flagBranch && kind != flagLeaf || kind == flagBranch && count == 0 ||
+		headerBytes+count*elementBytes > len(p) {
 		return fmt.Errorf("kind %d with %d keys: %w", kind, count, ErrCorrupt)
 	}
 	last := s.from
 	for i := range count {
 		at := headerBytes + i*elementBytes
 		e := p[at : at+elementBytes]
-		flags, pos, keyBytes, valueBytes := order.Uint32(e), order.Uint32(e[4:]), order.Uint32(e[8:]), order.Uint32(e[12:])
+		flags, pos, keyBytes, valueBytes := order.Uint32(e), order.Uint32(e[4:]), order.Uint32(e[8:]),
+			order.Uint32(e[12:])
 		if kind == flagBranch {
 			pos, keyBytes, valueBytes = order.Uint32(e), order.Uint32(e[4:]), 0
 		}
 		key, value, ok := cut(p[at:], pos, keyBytes, valueBytes)
-		if order := bytes.Compare(key, last); !ok || order < 0 || i > 0 && order == 0 || s.to != nil && bytes.Compare(key, s.to) >= 0 {
+		if order := bytes.Compare(key, last); !ok || order < 0 || i > 0 && order == 0 ||
+			s.to != nil && bytes.Compare(key, s.to) >= 0 {
 			return fmt.Errorf("key %d: %w", i, ErrCorrupt)
 		}
 		last = key
@@ -168,7 +176,7 @@ func (t *tree) check(p []byte, s subtree) error {
 			return fmt.Errorf("bucket %d: %w", i, ErrCorrupt)
 		case order.Uint64(value) != 0:
 			t.todo = append(t.todo, subtree{id: order.Uint64(value)})
-		default: // a small bucket lies in its value, as a page behind root and sequence
+		default: // a small bucket is in its value, as a page behind root and sequence
 			inner := value[headerBytes:]
 			if len(inner) < headerBytes || order.Uint16(inner[8:]) != flagLeaf {
 				return fmt.Errorf("bucket %d: %w", i, ErrCorrupt)
