@@ -11,6 +11,10 @@ type IO struct {
 	Base   bool    // Write: later IOs of its blocks rely on it. If it is dropped, so is all that has no seq, and all that comes later in its era
 	Mapped bool    // Write: Req does not say where the bytes lie
 	Era    uint32  // the caller begins a new one when it hears that such a write was dropped
+
+	// Background says that no host waits for the request: it belongs to a flatten, a transfer or
+	// the block map. Rebuilds are not throttled for it.
+	Background bool
 }
 
 // Piece is a part of an IO that lies elsewhere than the others. All pieces of a write commit together or not at all, and they do not overlap.

@@ -114,6 +114,7 @@ func (m *Map) handChange(o *op) {
 func (m *Map) hand(kind Kind, o *op, io raid.IO) {
 	o.round = m.round // it may have waited while the map forgot
 	io.Token, io.Req, io.Era, io.Mapped = o.id, o.req, o.round, true
+	io.Background = o.background || o.then != nil
 	if o.then != nil {
 		io.Req.Path = raid.NoPath
 	} else {

@@ -29,6 +29,8 @@ const (
 type Fetch struct {
 	From, To uint64 // logical blocks
 	Ranges   bool   // ask where the snapshot has data, from From on, instead of for the data
+
+	Background bool // no host waits for it; not part of its identity
 }
 
 // Reply is the parent's answer to a Fetch. A parent that is busy or away gives none.
@@ -73,7 +75,7 @@ func (t *fetchTable) tidy(nowNs int64) {
 func (t *fetchTable) queue(out []Fetch, f Fetch, joinable bool) []Fetch {
 	n := len(out)
 	if joinable && t.joinable && n > 0 && out[n-1].To == f.From && f.To-out[n-1].From <= FetchBlocksMax {
-		out[n-1].To = f.To
+		out[n-1].To, out[n-1].Background = f.To, out[n-1].Background && f.Background
 		return out
 	}
 	t.joinable = joinable
@@ -95,11 +97,12 @@ func (t *fetchTable) within(r Fetch) iter.Seq2[Fetch, attempt] {
 
 // ask sends a fetch, unless it was sent or has failed a moment ago.
 func (c *Clone) ask(f Fetch, flatten bool) attempt {
-	t, now := &c.fetches, c.m.now
+	t, now, sent := &c.fetches, c.m.now, f
+	f.Background, sent.Background = false, f.Background || flatten
 	a, known := t.recent[f]
 	if !known || now-a.atNs >= resendNs {
 		a.atNs, a.lost = now, false
-		c.m.fx.Fetches = t.queue(c.m.fx.Fetches, f, !f.Ranges && !flatten && !a.alone)
+		c.m.fx.Fetches = t.queue(c.m.fx.Fetches, sent, !f.Ranges && !flatten && !a.alone)
 		if t.lastNs = now; !t.unanswered {
 			t.unanswered, t.firstNs = true, now
 		}
@@ -116,6 +119,7 @@ func (c *Clone) ask(f Fetch, flatten bool) attempt {
 // them. Waiting requests are not answered from the reply: they walk the map again at the next Take.
 func (c *Clone) Fetched(r Reply) {
 	t := &c.fetches
+	r.Background = false
 	_, wanted := t.recent[r.Fetch]
 	switch {
 	case !r.Ranges && (r.Lost || uint64(len(r.Data)) == (r.To-r.From)*raid.BlockBytes):

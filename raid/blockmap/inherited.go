@@ -120,3 +120,52 @@ func (c *Clone) nextInOrigin(within Range) Range {
 	r.To = min(r.To, m.shape.end(m.shape.levels-1, r.From))
 	return r
 }
+
+// Inherited returns, from a block on, the next ranges that a flatten has yet to copy, and where to
+// continue. These are the blocks in which the parent has data, and that the clone had not
+// overwritten before its oldest snapshot.
+func (c *Clone) Inherited(token, from uint64) {
+	k, h, beganNs := &c.m.Snapshots, &c.m.head.clone, c.m.now
+	k.do(token, func(j *job) bool {
+		if !k.snapshots() {
+			return false
+		}
+		from = max(from, h.cursor)
+		if from >= h.blocks {
+			k.result(Result{Token: token, Next: from})
+			return true
+		}
+		w, a, ok := c.parentRanges(from)
+		if !ok {
+			return c.stall(j, beganNs, a.lost)
+		}
+		d := difference{m: c.m, from: from}
+		own := d.ranges(c.oldestRoot(), 0, true)
+		if d.lost || d.missing {
+			return d.lost && j.fail(ErrLost)
+		}
+		w.To = min(w.To, d.to)
+		k.result(Result{Token: token, Ranges: w.without(own), Next: w.To})
+		return true
+	})
+}
+
+// without returns the window's allocated blocks that are not in other, which is sorted.
+func (w window) without(other []Range) (out []Range) {
+	for _, r := range w.allocated {
+		for r = r.clip(w.Range); r.From < r.To; {
+			for len(other) > 0 && other[0].To <= r.From {
+				other = other[1:]
+			}
+			gap := Range{r.To, r.To}
+			if len(other) > 0 {
+				gap = other[0].clip(r)
+			}
+			if gap.From > r.From {
+				out = append(out, Range{r.From, gap.From})
+			}
+			r.From = gap.To
+		}
+	}
+	return out
+}

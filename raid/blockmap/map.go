@@ -138,7 +138,8 @@ type op struct {
 	gaps  bool     // write: some of its blocks are zeros and have no place, or have left theirs since
 	fresh []uint64 // places that it has taken
 
-	inherit inheritance
+	inherit    inheritance
+	background bool // see raid.IO
 }
 
 // reading is the state of a request for which the owner reads.

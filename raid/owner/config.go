@@ -37,7 +37,7 @@ type Config struct {
 	HistKept      int                        // ranges of the history of epochs before it is trimmed; default 16
 	RejoinBaseNs  int64                      // first hold-off before a dropped disk is taken back; default 200 ms, doubling to 5 min
 	AheadAfter    int                        // bytes read sequentially before reading ahead begins; default 32 KiB
-	ResyncWindow  int                        // regions in flight for a disk, unless Pace raises it; default 4
+	ResyncWindow  int                        // regions in flight for a disk, unless Pace decides; default 16
 	Blocks        *raid.Blocks               // pool for written blocks; shared by the owners of a node, which calls Turn; default: its own
 	Lend          func(bytes int) *raid.Loan // returns memory to rebuild a region in; nil: newly allocated
 	Pace          *Pace                      // shared by the owners of a node; default: one of its own
@@ -70,7 +70,7 @@ func (c Config) withDefaults() Config {
 	defi(&c.QueueBytesMax, 32<<20)
 	defi(&c.InflightMax, 64)
 	defi(&c.AheadAfter, 32<<10)
-	defi(&c.ResyncWindow, 4)
+	defi(&c.ResyncWindow, regionsInFlightMax)
 	defi(&c.HistKept, 16)
 	if c.Blocks == nil {
 		c.Blocks = &raid.Blocks{}

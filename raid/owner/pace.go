@@ -6,9 +6,9 @@ import (
 	"clade/raid"
 )
 
-// Pace schedules the background copying of one node: rebuilds, migrations and scrubbing. All owners
-// of the node share it, as they share CPUs and disks. One goroutine calls it. The zero value is
-// ready for use.
+// Pace schedules the background copying of one node: rebuilds, migrations, scrubbing and
+// transfers. All owners of the node share it, as they share CPUs and disks. One goroutine calls it.
+// The zero value is ready for use.
 //
 // While hosts send requests, copying runs in cycles. Copies start during a burst, and when the last
 // one has ended there is a rest. The throttle compares how hosts fare with and without copies in
@@ -93,10 +93,41 @@ func (p *Pace) stepCycle() {
 	}
 }
 
+// hostActivity tells the hosts that work on a volume from those that merely check it now and then,
+// as an idle 'clade host connect' does. It goes by the pauses between requests and not by their
+// rate, because a busy host that copying has slowed down has a low rate too.
+type hostActivity struct {
+	lastNs int64 // when a request last arrived or ended
+	streak int   // requests since the last pause
+}
+
+const (
+	hostPauseNs = 200 * ms
+	hostStreak  = 4 // the checks of a few hosts may coincide
+)
+
 // admitted notes that a request of a host has arrived.
+func (a *hostActivity) admitted(nowNs int64, p *Pace) {
+	if nowNs-a.lastNs >= hostPauseNs {
+		a.streak = 0
+	}
+	a.lastNs, a.streak = nowNs, min(a.streak+1, hostStreak)
+	p.scrub.hostUntilNs = nowNs + scrubHostsPresentNs
+	if a.streak == hostStreak {
+		p.admitted(nowNs)
+	}
+}
+
+// served notes that a request that arrived at sinceNs has been executed.
+func (a *hostActivity) served(sinceNs int64, p *Pace) {
+	a.lastNs = max(a.lastNs, p.nowNs)
+	p.served(sinceNs)
+}
+
+// admitted notes that a request of an active host has arrived.
 func (p *Pace) admitted(nowNs int64) {
 	p.advance(nowNs)
-	p.hostUntilNs, p.scrub.hostUntilNs = nowNs+hostsPresentNs, nowNs+scrubHostsPresentNs
+	p.hostUntilNs = nowNs + hostsPresentNs
 }
 
 // served notes that a request that arrived at sinceNs has been executed.
@@ -119,17 +150,11 @@ func (p *Pace) may(nowNs int64, u urgency, kind jobKind, left int) bool {
 	case p.Fast && kind != jobResync, p.Priority == raid.PriorityRedundancy && u != urgencyRoutine:
 		p.cycle, p.throttle = cycle{}, throttle{}
 	default:
-		if p.cycle.burstEndNs == 0 {
-			p.throttle = newThrottle(goalsOf(p.Priority))
-			p.cycle.burstEndNs = p.nowNs + p.throttle.burstNs()
-		}
-		if window = p.throttle.window; p.nowNs >= p.cycle.burstEndNs {
-			window = 0
-		}
+		window = p.throttledWindow()
 	}
 	switch w := &p.shortest[u]; {
 	case p.nowNs < w.untilNs && w.left < left:
-	case p.flight.blocks >= window*raid.BlocksPerRegion:
+	case p.flight.blocks-p.flight.transferBlocks >= window*raid.BlocksPerRegion:
 		*w = waiter{left, p.nowNs + wantedForNs}
 	default:
 		*w = waiter{}
@@ -137,6 +162,35 @@ func (p *Pace) may(nowNs int64, u urgency, kind jobKind, left int) bool {
 	}
 	p.refusedNs = p.nowNs + wantedForNs
 	return false
+}
+
+// throttledWindow returns how many regions may be in flight beside active hosts; 0: it is time for
+// a rest. It starts a cycle if none is running.
+func (p *Pace) throttledWindow() int {
+	if p.cycle.burstEndNs == 0 {
+		p.throttle = newThrottle(goalsOf(p.Priority))
+		p.cycle.burstEndNs = p.nowNs + p.throttle.burstNs()
+	}
+	if p.nowNs >= p.cycle.burstEndNs {
+		return 0
+	}
+	return p.throttle.window
+}
+
+// BeginTransfer asks whether a step of a flatten, of replication or of a snapshot copy may begin.
+// If so, the caller calls end when the step has ended; otherwise it asks again later.
+//
+// Transfers follow the same bursts and rests as rebuilds, so that together they cost the hosts no
+// more. They have a window of their own, because replication cannot wait for hours behind a
+// rebuild, and must not hold one back either.
+func (p *Pace) BeginTransfer(nowNs int64, blocks int) (end func(nowNs int64), ok bool) {
+	p.advance(nowNs)
+	p.wantedNs[urgencyRoutine] = p.nowNs + wantedForNs
+	if p.nowNs < p.hostUntilNs && p.flight.transferBlocks >= p.throttledWindow()*raid.BlocksPerRegion {
+		return nil, false
+	}
+	t := p.flight.add(ticket{beganNs: p.nowNs, blocks: blocks, urgency: urgencyRoutine, transfer: true})
+	return func(nowNs int64) { p.end(nowNs, t, false) }, true // its duration says nothing about regions
 }
 
 // volumeWindow returns how many regions one volume may have in flight. Beside deep queues of hosts,
@@ -150,7 +204,9 @@ func (p *Pace) heldBack(u urgency) bool {
 }
 
 // begin notes that a copy of the given size has begun.
-func (p *Pace) begin(u urgency, blocks int) ticket { return p.flight.add(p.nowNs, u, blocks) }
+func (p *Pace) begin(u urgency, blocks int) ticket {
+	return p.flight.add(ticket{beganNs: p.nowNs, blocks: blocks, urgency: u})
+}
 
 // end notes that a copy has ended, successfully or not.
 func (p *Pace) end(nowNs int64, t ticket, succeeded bool) {
@@ -172,10 +228,11 @@ func (p *Pace) mayScrub(nowNs int64) bool {
 
 // ticket stands for one copy in flight.
 type ticket struct {
-	id      uint64
-	beganNs int64
-	blocks  int
-	urgency urgency
+	id       uint64
+	beganNs  int64
+	blocks   int
+	urgency  urgency
+	transfer bool // see BeginTransfer
 }
 
 // inFlight counts the copies in flight. A ticket expires if its copy takes far longer than usual,
@@ -187,6 +244,8 @@ type inFlight struct {
 	peak    int   // the maximum of blocks since takePeak
 	emptyNs int64 // when blocks last fell to 0
 	usualNs int64 // moving average of the duration of successful copies
+
+	transferBlocks int // the part of blocks that transfers have
 }
 
 // regionsInFlightMax bounds the unthrottled copying of a node, however many volumes it has. More
@@ -198,11 +257,14 @@ const (
 	ticketLifeMaxNs = 5 * second
 )
 
-func (f *inFlight) add(nowNs int64, u urgency, blocks int) ticket {
+func (f *inFlight) add(t ticket) ticket {
 	f.lastID++
-	t := ticket{f.lastID, nowNs, blocks, u}
+	t.id = f.lastID
 	f.tickets = append(f.tickets, t)
-	f.blocks += blocks
+	f.blocks += t.blocks
+	if t.transfer {
+		f.transferBlocks += t.blocks
+	}
 	f.peak = max(f.peak, f.blocks)
 	return t
 }
@@ -213,6 +275,9 @@ func (f *inFlight) remove(nowNs int64, t ticket, succeeded bool) {
 	}
 	if i := slices.Index(f.tickets, t); i >= 0 {
 		f.tickets = slices.Delete(f.tickets, i, i+1)
+		if t.transfer {
+			f.transferBlocks -= t.blocks
+		}
 		if f.blocks -= t.blocks; f.blocks == 0 {
 			f.emptyNs = nowNs
 		}

@@ -16,6 +16,9 @@ func twoRegionsStale(t *testing.T, p *Pace) (*trace, *tracedOwner) {
 	tr.pace = p
 	w = tr.serve()
 	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqFill](r) }
+	for i := 0; p != nil && i < 4; i++ { // fewer requests might be the checks of an idle host
+		w.read(1)
+	}
 	tr.restore(diskC)
 	return tr, w
 }

@@ -29,6 +29,7 @@ type request struct {
 	base     bool // write: if it is dropped, so are all others of its era
 	mapped   bool // write: its header does not say where it lies
 	era      uint32
+	host     bool // it is not a background request
 
 	beside []neighbour // write: see rewriter
 }
@@ -38,6 +39,7 @@ type queue struct {
 	geo   *raid.Geometry
 	cache *cache
 	pace  *Pace
+	hosts hostActivity
 	fx    *Effects // where the answers go
 
 	order     uint64
@@ -190,11 +192,13 @@ func (q *queue) admit(nowNs int64, io *raid.IO, open bool) *request {
 		q.fx.done(io.Token, raid.DoneDropped, nil)
 		return nil
 	}
-	q.pace.admitted(nowNs)
+	if !io.Background {
+		q.hosts.admitted(nowNs, q.pace)
+	}
 	q.order++
 	r := q.take()
 	r.token, r.order, r.bytes, r.req, r.atNs, r.base, r.era = io.Token, q.order, io.Bytes, io.Req, nowNs, io.Base, io.Era
-	r.spans = q.geo.SpansOf(r.spans, io)
+	r.host, r.spans = !io.Background, q.geo.SpansOf(r.spans, io)
 	for _, s := range r.spans {
 		x := q.cache.get(s.Key)
 		x.refs++
@@ -262,8 +266,8 @@ func (q *queue) finish(r *request, kind raid.DoneKind, data [][]byte) {
 	if r.mute && kind == raid.DoneWrite {
 		kind = raid.DoneMuted
 	}
-	if kind == raid.DoneRead || kind == raid.DoneWrite {
-		q.pace.served(r.atNs)
+	if r.host && (kind == raid.DoneRead || kind == raid.DoneWrite) {
+		q.hosts.served(r.atNs, q.pace)
 	}
 	q.fx.done(r.token, kind, data)
 	q.give(r)
