@@ -19,6 +19,7 @@ import (
 // leaderDuty is what the leader does about the others' health, and what every node does for it.
 type leaderDuty struct {
 	peers    *peerTable
+	inUse    func(raid.VolumeID) bool
 	planner  *plan.Planner // nil: not leading
 	revoke   lease.Revocations
 	leadNs   int64
@@ -211,7 +212,7 @@ func (l *leaderDuty) endTerms(s *membership.State) {
 
 // health is the leader's view of the cluster, in its own clock.
 func (l *leaderDuty) health(s *membership.State) *plan.Health {
-	h := &plan.Health{Self: l.peers.self, LeadNs: l.leadNs, Silent: l.silent}
+	h := &plan.Health{Self: l.peers.self, LeadNs: l.leadNs, Silent: l.silent, InUse: l.inUse}
 	l.peers.book.judge(h, s)
 	return h
 }

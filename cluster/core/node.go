@@ -96,6 +96,7 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.front = front.New(front.Config{Node: opt.ID, Cluster: opt.Cluster, PathMACs: opt.PathMACs, Paths: opt.Paths,
 		CacheBytes: opt.CacheBytes, CacheVolumeBytes: opt.CacheVolumeBytes, Lend: opt.Owner.Lend}, &n.lease.Record)
 	n.front.Tick(nowNs)
+	n.leader.inUse = n.front.InUse
 	n.disks.copies = &n.front.Copies
 	n.front.Known.FrameBytes = make([]int, opt.Paths)
 	n.front.Clients.Load(&opt.Clients, group.State().NextVolume, opt.Cluster)

@@ -71,11 +71,11 @@ type try struct {
 
 // planTakeover assigns each volume without a live owner to the best candidate. The target of a
 // handoff comes first. A node that released a volume without having become active must back off
-// (B: L7).
+// (B: L7). Volumes that are in use get their owners first.
 func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []Decision {
 	var out []Decision
-	owned := maps.Clone(p.census.owned)
-	for _, v := range p.census.unsettled {
+	owned, pending := maps.Clone(p.census.owned), 0
+	for _, v := range h.inUseFirst(p.census.unsettled) {
 		if s.OwnerLives(v.Data) {
 			continue
 		}
@@ -84,6 +84,10 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 			continue
 		}
 		n := p.candidate(s, h, v, owned, nowNs)
+		pending += boolRank(n != nil)
+		if pending > takeoverVolumes {
+			break
+		}
 		if n == nil || !p.once(nowNs, keyOf("takeover", v.Data.ID, v.Data.Epoch)) {
 			continue
 		}

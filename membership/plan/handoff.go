@@ -22,6 +22,7 @@ type handoffRule struct {
 		map[raid.NodeID]int, int64) (*membership.Node, string)
 	flaps bool
 	evens bool // it only balances counts, so it must not delay a handoff from a failing SAN
+	waves bool // it hands off many volumes simultaneously
 }
 
 // handoffRules returns the rules, the most urgent first.
@@ -39,14 +40,15 @@ func (p *Planner) handoffRules(s *membership.State, h *Health, nowNs int64) []ha
 		{choose: p.reachable, concerns: func(o node) bool { return troubled[o.ID] }, flaps: true},
 		{choose: p.betterSAN, concerns: func(o node) bool { return outdone(s, h, o, nowNs) }, flaps: true},
 		{choose: p.otherPort, concerns: func(o node) bool { return guessed(h, o.ID, nowNs) }, flaps: true},
-		{choose: p.offDraining, concerns: func(o node) bool { return o.Draining }},
+		{choose: p.offDraining, concerns: func(o node) bool { return o.Draining }, waves: true},
 		{choose: p.offWeak, concerns: func(o node) bool { return p.weak.shuns(o.ID, nowNs) }},
-		{choose: p.balanceOwners, concerns: func(o node) bool { return p.overloaded(s, o) }, flaps: true, evens: true},
+		{choose: p.balanceOwners, concerns: func(o node) bool { return p.overloaded(s, o, nowNs) },
+			flaps: true, evens: true, waves: true},
 	}
 }
 
-// planHandoff hands off at most one volume of the cluster at a time, for the most urgent reason.
-// Only volumes that no host can reach are handed off together.
+// planHandoff hands off one volume or one wave at a time, for the most urgent reason. Only volumes
+// that no host can reach do not wait for other handoffs.
 func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Decision {
 	p.forgetOutdated(s, h, nowNs)
 	owned := maps.Clone(p.census.owned)
@@ -55,14 +57,13 @@ func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Dec
 	}
 	for _, v := range p.census.unsettled {
 		if p.moving(s, h, v, owned, nowNs) {
-			return p.recall(s, h, nowNs) // one handoff at a time
+			return p.recall(s, h, nowNs)
 		}
 	}
 	for _, cause := range p.handoffRules(s, h, nowNs) {
-		for _, v := range p.concerned(s, cause) {
-			if out, wanted := p.handOff(cause, s, h, v, owned, nowNs); wanted {
-				return out
-			}
+		out, wanted := p.handOffSome(cause, s, h, nowNs)
+		if wanted {
+			return out
 		}
 	}
 	return nil
@@ -102,7 +103,7 @@ func (p *Planner) forgetOutdated(s *membership.State, h *Health, nowNs int64) {
 }
 
 // handOff applies a rule to a volume. wanted says whether the rule calls for a handoff; there is no
-// decision if one was just proposed. The volume is added to its new owner's count in owned.
+// decision if one was just proposed. The volume counts for its new owner in owned.
 func (p *Planner) handOff(cause handoffRule, s *membership.State, h *Health, v *membership.Volume,
 	owned map[raid.NodeID]int, nowNs int64) (out []Decision, wanted bool) {
 	d, o := v.Data, s.Node(v.Data.Owner)
@@ -117,6 +118,7 @@ func (p *Planner) handOff(cause handoffRule, s *membership.State, h *Health, v *
 	if cause.flaps {
 		p.moved(d.ID, nowNs, cause.evens, losesLarge(h, o.ID))
 	}
+	owned[o.ID]--
 	owned[target.ID]++
 	return []Decision{{Propose: &membership.Handoff{Vol: d.ID, Epoch: d.Epoch, Target: target.ID, Auto: true},
 		Why: fmt.Sprintf("volume %s is handed off to node %s: %s", v.Name, target.Name, why)}}, true
@@ -136,19 +138,19 @@ func (p *Planner) moving(s *membership.State, h *Health, v *membership.Volume,
 	return v.Handoff != 0 || !v.Data.Active && eligible(s, h, v, s.Node(v.Data.Owner), nowNs)
 }
 
-// recall cancels a handoff whose target can no longer take over, while the owner still serves.
-func (p *Planner) recall(s *membership.State, h *Health, nowNs int64) []Decision {
+// recall cancels the handoffs whose target can no longer take over, while the owner still serves.
+func (p *Planner) recall(s *membership.State, h *Health, nowNs int64) (out []Decision) {
 	for _, v := range p.census.unsettled {
 		if v.Handoff == 0 || !s.OwnerLives(v.Data) {
 			continue
 		}
 		n := s.Node(v.Handoff)
 		if (n == nil || !eligible(s, h, v, n, nowNs)) && p.once(nowNs, keyOf("recall", v.Data.ID, v.Data.Epoch)) {
-			return []Decision{{Propose: &membership.Handoff{Vol: v.Data.ID, Epoch: v.Data.Epoch, Auto: true},
-				Why: fmt.Sprintf("handoff of volume %s is cancelled: node %d cannot serve it", v.Name, v.Handoff)}}
+			out = append(out, Decision{Propose: &membership.Handoff{Vol: v.Data.ID, Epoch: v.Data.Epoch, Auto: true},
+				Why: fmt.Sprintf("handoff of volume %s is cancelled: node %d cannot serve it", v.Name, v.Handoff)})
 		}
 	}
-	return nil
+	return out
 }
 
 // held reports whether a volume is in its hold-off. The hold-off is short if the owner is
@@ -278,11 +280,10 @@ func (p *Planner) offDraining(s *membership.State, h *Health, v *membership.Volu
 // the target. Volumes that an operator has placed stay. A volume that each node in turn fails to
 // serve does not count, or the others would follow it around.
 func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Volume,
-	o *membership.Node, _ map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
+	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
 	if v.Placed == o.ID || nowNs-h.LeadNs < handoffHoldMinNs {
 		return nil, ""
 	}
-	owned := p.census.served
 	for i := range s.Nodes {
 		if owned[s.Nodes[i].ID] > owned[o.ID] {
 			return nil, ""
@@ -296,8 +297,11 @@ func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Vo
 }
 
 // overloaded reports whether a node serves at least two volumes more than one that could take them.
-func (p *Planner) overloaded(s *membership.State, o *membership.Node) bool {
-	return !p.opt.NoOwnerBalance && slices.ContainsFunc(s.Nodes, func(n membership.Node) bool {
+func (p *Planner) overloaded(s *membership.State, o *membership.Node, nowNs int64) bool {
+	if p.opt.NoOwnerBalance || p.balancing.pending(s, nowNs) {
+		return false
+	}
+	return slices.ContainsFunc(s.Nodes, func(n membership.Node) bool {
 		return n.Held && !n.Witness && !n.Draining && p.census.served[o.ID]-p.census.served[n.ID] >= 2
 	})
 }

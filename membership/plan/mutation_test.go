@@ -23,6 +23,9 @@ func TestMutations(t *testing.T) {
 		"N2":             "TestVotesOutliveAnyMachine",
 		"ALL_WEAK":       "TestNothingMovesIfAllNodesAreWeak",
 		"WEAK_FORGOTTEN": "TestAWeakOwnerGivesUpItsVolumes",
+		"WAVE_IN_USE":    "TestADrainMovesWavesWithVolumesInUseFirst",
+		"IN_USE_FIRST":   "TestVolumesInUseAreTakenOverFirst",
+		"WAVE_PENDING":   "TestRebalancingDoesNotOvershoot",
 
 		"LAYOUT_CANCELLED": "TestARecoveryForgetsACancelledLayout",
 	})

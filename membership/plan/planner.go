@@ -70,6 +70,7 @@ type Planner struct {
 	weak        weakNodes
 	lost        []lostDisk
 	lastMove    int64
+	balancing   wave
 	separatedNs int64
 	moves       migrationState
 }

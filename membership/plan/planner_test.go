@@ -375,7 +375,8 @@ func TestPlanHoldsOffAfterAHandoff(t *testing.T) {
 		w.tell(300e9, 1, 2, 3)
 		w.plan()
 		w.tell(20*ms, 1, 2, 3)
-		if p := w.plan(); !strings.HasPrefix(p, "handoff v1") || len(w.p.holds) != 1 || w.p.holds[1].forNs != handoffHoldMinNs {
+		p := w.plan()
+		if !strings.HasPrefix(p, "handoff v1") || len(w.p.holds) != 1 || w.p.holds[1].forNs != handoffHoldMinNs {
 			t.Errorf("after a minute of initiator frames: %q, %+v; want a hold-off of 2 s again", p, w.p.holds)
 		}
 	}
@@ -383,8 +384,8 @@ func TestPlanHoldsOffAfterAHandoff(t *testing.T) {
 
 // What was moved to even the numbers out is not held when its new owner's SAN side fails a moment later.
 func TestPlanTakesAVolumeAtOnceFromWhoGotItToEvenNumbersOut(t *testing.T) {
-	w := newWorld(t, 3, 3)
-	w.want("3/0/0", "handoff v1 n2")
+	w := newWorld(t, 3, 2)
+	w.want("2/0/0", "handoff v1 n2")
 	w.own(1, 2)
 	w.node(2).Paths[0].Carrier = false
 	for range 3 {
@@ -398,17 +399,17 @@ func TestPlanTakesAVolumeAtOnceFromWhoGotItToEvenNumbersOut(t *testing.T) {
 
 func TestPlanSpreadsAndDrains(t *testing.T) {
 	w := newWorld(t, 3, 3)
-	w.want("3/0/0", "handoff v1 n2")
+	w.want("3/0/0", "handoff v1 n2, handoff v2 n3")
 	w.Must(1, &Handoff{Vol: 1, Epoch: 1, Target: 2})
 	w.tell(300*ms, 1, 2, 3)
-	w.want("one at a time", "")
+	w.want("one wave at a time", "")
 	w.node(2).Paths[0].Carrier = false
 	w.want("the target cannot take it any more", "handoff v1 n0")
 	w.Must(1, &Handoff{Vol: 1, Epoch: 1})
 	w.node(2).Paths[0].Carrier = true
 	w.own(1, 2)
-	w.tell(300*ms, 1, 2, 3)
-	w.want("2/1/0", "handoff v2 n3")
+	w.tell(2000*ms, 1, 2, 3)
+	w.want("2/1/0: the second proposal was lost", "handoff v2 n3")
 	w.own(2, 3)
 	w.tell(300e9, 1, 2, 3)
 	w.want("1/1/1", "")

@@ -129,7 +129,7 @@ func cutOffBeside(h *Health, id, owner raid.NodeID, nowNs int64) bool {
 }
 
 // rescue hands off all volumes of owners whose SAN paths are all dead. Their hosts are already
-// waiting, and one handoff at a time would delay the last ones by seconds.
+// waiting, and waiting for other handoffs would delay the last ones by seconds.
 func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]int, nowNs int64) (out []Decision) {
 	for i := range s.Nodes {
 		o := &s.Nodes[i]

@@ -1,6 +1,8 @@
 package front
 
 import (
+	"slices"
+
 	"clade/aoe"
 	"clade/cluster/core/wire"
 	"clade/membership"
@@ -57,4 +59,14 @@ func (t *Clients) Load(known *KnownClients, next raid.VolumeID, cluster membersh
 			c.use = k.Use
 		}
 	}
+}
+
+// InUse reports whether some host has a volume, or one of its exported snapshots, open.
+func (fr *Front) InUse(id raid.VolumeID) bool {
+	open := func(v *Volume) bool {
+		rows := fr.Clients.slots[v.Conf.Slot].rows
+		return slices.ContainsFunc(rows, func(c client) bool { return c.use.Open() && v.is(c.use) })
+	}
+	i, ok := fr.index(id)
+	return ok && (open(fr.vols[i]) || slices.ContainsFunc(fr.vols[i].shown.slots, open))
 }

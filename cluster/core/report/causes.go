@@ -54,7 +54,7 @@ func (s *Status) explain() {
 			}
 		}
 	}
-	deadPath := s.deadPathKey()
+	deadPath := deadPathKey(s.Problems)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		causes[volumeKey(v.ID)] = s.lacks(v, keys, deadPath)
@@ -100,14 +100,14 @@ func (s *Status) lacks(v *VolumeStatus, problems map[string]bool, deadPath strin
 }
 
 // deadPathKey returns the key of the first problem with a SAN path that is down, or "".
-func (s *Status) deadPathKey() string {
-	i := slices.IndexFunc(s.Problems, func(p Problem) bool {
+func deadPathKey(problems []Problem) string {
+	i := slices.IndexFunc(problems, func(p Problem) bool {
 		return strings.HasPrefix(p.Kind, noCarrier) || strings.HasPrefix(p.Kind, noInterface)
 	})
 	if i < 0 {
 		return ""
 	}
-	return s.Problems[i].Key
+	return problems[i].Key
 }
 
 // cutOff returns the key of the problem with the network between a volume's node and a stale disk that works; empty: there is none.

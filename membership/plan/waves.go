@@ -1,0 +1,82 @@
+package plan
+
+import (
+	"maps"
+
+	"clade/membership"
+	"clade/raid/rule"
+)
+
+// Drains and rebalancing hand volumes off in waves. A wave begins when the previous one has ended,
+// and no more urgent rule applies. Raft and the journals batch the work of a wave, so it takes
+// little longer than one handoff.
+const (
+	waveVolumes = 64
+	waveInUse   = 16 // their hosts pause during the handoff, and the pause grows with the wave
+	// takeoverVolumes bounds the takeovers that have not applied yet. Raft accepts 1,024 proposals.
+	takeoverVolumes = 256
+)
+
+// wave is the last wave of rebalancing. Until it has applied, the counts still show the imbalance.
+type wave struct {
+	last *membership.Volume // as it was when its handoff was proposed
+	atNs int64
+}
+
+// pending reports whether the wave may still apply. Raft keeps the order of its proposals.
+func (w wave) pending(s *membership.State, nowNs int64) bool {
+	if w.last == nil || nowNs-w.atNs >= handoffHoldMinNs || rule.Off("WAVE_PENDING") {
+		return false
+	}
+	v := s.Volume(w.last.ID())
+	return v != nil && v.Data.Epoch == w.last.Data.Epoch
+}
+
+// handOffSome applies a rule to its volumes until one, or a whole wave, is handed off. The results
+// are those of handOff.
+func (p *Planner) handOffSome(cause handoffRule, s *membership.State, h *Health,
+	nowNs int64) (out []Decision, wanted bool) {
+	volumes, owned, inUse := p.concerned(s, cause), p.census.owned, 0
+	if len(volumes) == 0 {
+		return nil, false
+	}
+	if cause.evens { // in any other order, one node could get all the volumes that are in use
+		owned = p.census.served
+	} else if cause.waves { // a stopping node may not wait for the last wave
+		volumes = h.inUseFirst(volumes)
+	}
+	owned = maps.Clone(owned)
+	for _, v := range volumes {
+		used := h.inUse(v)
+		if used && inUse >= waveInUse && !rule.Off("WAVE_IN_USE") {
+			continue
+		}
+		move, wanted := p.handOff(cause, s, h, v, owned, nowNs)
+		if !wanted {
+			continue
+		}
+		out, inUse = append(out, move...), inUse+boolRank(used)
+		if cause.evens && move != nil {
+			p.balancing = wave{v, nowNs}
+		}
+		if move == nil || !cause.waves || len(out) == waveVolumes {
+			return out, true
+		}
+	}
+	return out, len(out) > 0
+}
+
+func (h *Health) inUse(v *membership.Volume) bool { return h.InUse != nil && h.InUse(v.ID()) }
+
+// inUseFirst returns the volumes that hosts have open, followed by the others.
+func (h *Health) inUseFirst(volumes []*membership.Volume) []*membership.Volume {
+	var used, idle []*membership.Volume
+	for _, v := range volumes {
+		if h.inUse(v) && !rule.Off("IN_USE_FIRST") {
+			used = append(used, v)
+		} else {
+			idle = append(idle, v)
+		}
+	}
+	return append(used, idle...)
+}

@@ -1,0 +1,68 @@
+package plan
+
+import (
+	"maps"
+	"testing"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// wave returns the handoffs of one plan.
+func (w *world) wave() (out []*membership.Handoff) {
+	w.tell(20*ms, 1, 2, 3)
+	for _, d := range w.p.Plan(w.State, &w.h, &w.v, w.now) {
+		out = append(out, d.Propose.(*membership.Handoff))
+	}
+	return out
+}
+
+func (w *world) carryOut(wave []*membership.Handoff) {
+	for _, c := range wave {
+		w.own(c.Vol, c.Target)
+	}
+}
+
+func TestADrainMovesWavesWithVolumesInUseFirst(t *testing.T) {
+	w := newWorld(t, 3, 150)
+	w.h.InUse = func(id raid.VolumeID) bool { return id > 130 }
+	w.Must(1, &membership.SetDraining{Node: 1, On: true})
+	for i, want := range []struct{ volumes, inUse int }{{64, 16}, {64, 4}, {22, 0}, {0, 0}} {
+		wave, inUse := w.wave(), 0
+		for _, c := range wave {
+			inUse += boolRank(w.h.InUse(c.Vol))
+		}
+		if len(wave) != want.volumes || inUse != want.inUse {
+			t.Fatalf("wave %d has %d volumes, %d in use; want %+v", i, len(wave), inUse, want)
+		}
+		if early := w.wave(); len(early) > 0 {
+			t.Fatalf("%d more handoffs before wave %d has applied", len(early), i)
+		}
+		w.carryOut(wave)
+	}
+	if want := map[raid.NodeID]int{2: 75, 3: 75}; !maps.Equal(w.p.census.owned, want) {
+		t.Errorf("owners: %v, want %v", w.p.census.owned, want)
+	}
+}
+
+// Even if Raft is slow, rebalancing moves no more volumes than it has to.
+func TestRebalancingDoesNotOvershoot(t *testing.T) {
+	w := newWorld(t, 3, 150)
+	for _, want := range []int{64, 36, 0} {
+		wave := w.wave()
+		for range 50 {
+			wave = append(wave, w.wave()...)
+		}
+		if len(wave) != want {
+			t.Fatalf("%d handoffs, want %d", len(wave), want)
+		}
+		w.carryOut(wave)
+	}
+}
+
+func TestVolumesInUseAreTakenOverFirst(t *testing.T) {
+	w := newWorld(t, 3, 3)
+	w.h.InUse = func(id raid.VolumeID) bool { return id == 3 }
+	w.Must(1, &membership.NodeDead{Node: 1, Term: 1})
+	w.want("n1 is dead", "takeover v3 1->2 n2, takeover v1 1->2 n3, takeover v2 1->2 n2")
+}
