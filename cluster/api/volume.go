@@ -32,7 +32,7 @@ type Volume struct {
 	IO             *IO         `json:"io,omitempty" doc:"Omitted by nodes of older releases"`
 	Layout         string      `json:"layout" doc:"Data and parity shards, such as 2+1"`
 	FailureDomain  string      `json:"failure_domain" doc:"machine, node or disk"`
-	Health         string      `json:"health" doc:"healthy, degraded, suspended, down or lost"`
+	Health         string      `json:"health" doc:"healthy, degraded, receiving, suspended, down or lost"`
 	Node           string      `json:"node" doc:"The node that serves the volume; empty if there is none"`
 	Access         string      `json:"access" doc:"Who may use the volume: open, hosts or nobody"`
 	Hosts          []string    `json:"hosts" doc:"Names of the attached hosts"`

@@ -260,6 +260,9 @@ func whyNoAnswer(s *membership.State, r wire.AdminRequest, lead raid.NodeID) str
 	switch {
 	case lead == 0:
 		return "the cluster has no leader, so it has no quorum: start more of its nodes, then try again"
+	case r.Kind != "delete" && mv != nil && mv.Resting():
+		return fmt.Sprintf("the site is switched off, so volume %q is not served; to switch it on: clade site on",
+			mv.Name)
 	case r.Kind == "snapshot" && mv != nil && mv.Data.Active:
 		return fmt.Sprintf("volume %q has not answered in 10 s: it may be suspended, or wait for a disk; see clade status, and clade snapshot list", mv.Name)
 	case (r.Kind == "control" || r.Kind == "scrub" || r.Kind == "snapshot") && mv != nil && !mv.Data.Active:

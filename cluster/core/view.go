@@ -22,7 +22,7 @@ func (n *Node) View(nowNs int64) *report.View {
 	for i := range n.book.rows {
 		x := &n.book.rows[i]
 		w.Heard = append(w.Heard, report.Heard{Node: x.id, Term: x.term, TermNs: x.termNs, AtNs: x.heard, Said: x.hb,
-			Load: x.load, LoadBefore: x.before, Lapses: x.strain.Lapses(nowNs),
+			Load: x.load, LoadBefore: x.before, Lapses: x.strain.Lapses(nowNs), Restarts: x.strain.Restarts(nowNs),
 			Waited: x.strain.Waited(nowNs), Starved: x.strain.Starved(nowNs), Starts: x.strain.Starts(nowNs), Beats: x.strain.Beats(), AheadMs: x.aheadMs})
 	}
 	for _, o := range n.san.Others(nowNs) {

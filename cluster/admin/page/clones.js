@@ -4,7 +4,7 @@ import { openDialog } from "./dialog.js";
 import { el } from "./dom.js";
 import { MiB, bytes, clade } from "./format.js";
 import { progress } from "./problems.js";
-import { nameOf, of } from "./volume_actions.js";
+import { nameOf, of, protection } from "./volume_actions.js";
 import { action, actionsColumn, badge, card, quiet, table, volumeLink } from "./widgets.js";
 
 /** @param {Volume} v */
@@ -119,7 +119,7 @@ export const clone = (v, snapshot) =>
         body: { name: i.name, snapshot: snapshot?.id, flatten: i.flatten, exclusive: true },
       });
       location.hash = `#/volumes/${made.address}`;
-      return `Created clone ${made.name} (${made.address})`;
+      return `Created clone ${made.name} (${made.address}). ${protection(made)}`;
     },
   });
 

@@ -8,7 +8,7 @@ import { action, actionsColumn, badge, card, meter, none, quiet, search, severit
 
 /** @param {Status} s @param {Disk} d */
 function diskState(s, d) {
-  if (d.state !== "ok") return d.state;
+  if (d.state !== "ok") return d.opening ? "opening" : d.state;
   return d.emptying ? "evacuating" : s.filling.some((f) => f.disk === d.id) ? "resyncing" : "ok";
 }
 

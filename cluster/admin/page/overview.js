@@ -95,7 +95,13 @@ function hero(s) {
 function capacity({ capacity: c }) {
   /** @param {string} look @param {number} value */
   const bar = (look, value) => el("progress", { class: look, max: c.usable_bytes || 1, value, "aria-hidden": "true" });
-  const { possible, reason, further } = c.rebuild;
+  const { possible, reason, further, unprotected } = c.rebuild;
+  const subject = further ? "Another failed disk" : "A failed disk";
+  const verdict = possible
+    ? `${subject} could be rebuilt on the other disks.`
+    : unprotected
+      ? `${subject} could not be rebuilt: ${reason}.`
+      : `No spare capacity: ${reason}.`;
   return card(
     "capacity",
     "Capacity",
@@ -109,13 +115,7 @@ function capacity({ capacity: c }) {
       ["Provisioned", bytes(c.provisioned_bytes)],
       ["Overcommit", c.overcommit > 1 ? `${c.overcommit.toFixed(2)}×` : "none", c.overcommit > 1 && "caution"],
     ]),
-    el(
-      "p",
-      { class: "quiet note" },
-      further ? "Another" : "A",
-      " failed disk could ",
-      possible ? "be rebuilt on the other disks." : `not be rebuilt on the other disks: ${reason}.`,
-    ),
+    el("p", { class: "quiet note" }, verdict),
   );
 }
 

@@ -70,7 +70,7 @@ export function volumePage(s, which) {
 
 /** @param {Volume} v */
 function summary(v) {
-  const served = v.health === "healthy" || v.health === "degraded";
+  const served = ["healthy", "degraded", "receiving"].includes(v.health);
   const r = v.room;
   return facts([
     ["Size", [bytes(v.size_bytes), v.thin && quiet(" thin")]],

@@ -2,7 +2,7 @@
 // to a new volume by the time that a dialog is confirmed.
 import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
-import { bytes, clade, moment, parseSize } from "./format.js";
+import { bytes, clade, count, moment, parseSize } from "./format.js";
 
 export const periods = /** @type {const} */ (["hourly", "daily", "weekly"]);
 
@@ -35,7 +35,16 @@ export const amount = (name, label, value, step) => ({
 async function create(body) {
   const v = await request("POST", path("volumes"), { body: { ...body, exclusive: true } });
   location.hash = `#/volumes/${v.address}`;
-  return `Created ${v.name} (${v.address}) with ${bytes(v.size_bytes)} and layout ${v.layout}${v.layout.endsWith("+0") ? ", which has no redundancy" : ""}`;
+  return `Created ${v.name} (${v.address}) with ${bytes(v.size_bytes)} and layout ${v.layout}. ${protection(v)}`;
+}
+
+/**
+ * protection says which failures a new volume tolerates now, whatever its layout promises.
+ * @param {{health: string, tolerates: number}} v
+ */
+export function protection({ health, tolerates }) {
+  if (health !== "healthy" && health !== "degraded") return `It is ${health}.`;
+  return `It is ${health}, and ${tolerates ? `tolerates ${count(tolerates, "failed disk")}` : "has no redundancy"}.`;
 }
 
 export const createVolume = () =>

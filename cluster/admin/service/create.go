@@ -67,7 +67,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 // awaitServed returns a new volume once it is served, or as it is after serveWait.
 func (s *Service) awaitServed(ctx context.Context, id raid.VolumeID, noWait bool) (*api.Volume, error) {
 	st, v, err := s.cluster.awaitVolume(ctx, id, serveWait, func(v *report.VolumeStatus) bool {
-		return noWait || v.Health == "healthy" || v.Health == "degraded"
+		return noWait || v.Served()
 	})
 	if err != nil {
 		return nil, err

@@ -36,6 +36,7 @@ func Judge(w *View) *Status {
 	w.origins(out)
 	w.problems(out)
 	out.inheritHealth(s)
+	markReceiving(out.Volumes)
 	out.upgradeNotice()
 	if s.Has(membership.CapKeys) && s.Open() {
 		out.notice("open", "create the first volume when all machines have joined; from then on a machine needs a token to join: clade node invite",
@@ -64,7 +65,10 @@ func (w *View) nodes(out *Status) {
 			HeardNs: -1, State: w.nodeState(row), Owns: owns[row.ID], MaxFeature: row.MaxFeature, PublicKey: row.Public, Retiring: row.Retires,
 			Machine: row.MachineID()}
 		if h := w.heard(row.ID); h != nil {
-			x.HeardNs, x.Paths, x.Release = w.NowNs-h.AtNs, h.Said.Paths, h.Said.Release
+			x.HeardNs, x.Release = w.NowNs-h.AtNs, h.Said.Release
+			if x.State != "down" { // otherwise its last report says nothing about its paths now
+				x.Paths = h.Said.Paths
+			}
 		}
 		out.Nodes = append(out.Nodes, x)
 	}
@@ -91,6 +95,7 @@ func (w *View) disks(out *Status) {
 			State: w.DiskState(d), CapacityMiB: d.CapacityMiB, KeepsMiB: d.OrphanedMiB,
 			UsedMiB: used[d.ID] + d.OrphanedMiB, NeededBy: needed[d.ID],
 			BadBlocks: d.Repairs.Blocks, BadPlaces: d.Repairs.Places, Emptying: d.Leaving(s)}
+		x.Opening = x.State == "missing" && w.opening(d)
 		x.FreeMiB = x.CapacityMiB - min(x.UsedMiB, x.CapacityMiB)
 		if note := w.Note(d); note != nil && note.Room != nil {
 			written := min(note.Room.WrittenMiB, x.UsedMiB)

@@ -25,6 +25,10 @@ func (w *View) diskProblems(out *Status) {
 			d.Label = x.Path
 		}
 		unused := !slices.ContainsFunc(w.State.Volumes, func(v *membership.Volume) bool { return v.Uses(d.ID) })
+		if d.Opening {
+			w.openingProblem(out, d)
+			continue
+		}
 		out.diskProblem(d, x, unused)
 		out.badBlocks(d)
 		out.enlarged(d, x)
@@ -43,6 +47,39 @@ func (w *View) diskProblems(out *Status) {
 		}
 	}
 	out.sharedProblems(cut)
+}
+
+const (
+	// probeNs is how long a node that has started may take to identify its disks.
+	probeNs = int64(5e9)
+	// startingNs is how long after its start a node with unopened disks counts as starting.
+	startingNs = int64(120e9)
+)
+
+// opening reports whether a disk that is not open is about to be.
+func (w *View) opening(d *membership.Disk) bool {
+	note := w.Note(d)
+	if note != nil && (note.Opening || note.Err != "") {
+		return note.Opening
+	}
+	return w.startedWithin(d.Node, probeNs)
+}
+
+func (w *View) startedWithin(node raid.NodeID, ns int64) bool {
+	h := w.heard(node)
+	if h == nil {
+		return node == w.Self
+	}
+	return w.NowNs-h.TermNs < ns
+}
+
+func (w *View) openingProblem(out *Status, d *DiskStatus) {
+	what := fmt.Sprintf("disk %d (%s) is being opened", d.ID, d.location())
+	if w.startedWithin(d.Node, startingNs) {
+		what = fmt.Sprintf("node %s is starting, and has not opened disk %d (%s) yet", d.NodeName, d.ID, d.Label)
+	}
+	out.add(DiskKey(d.ID), "nothing: volumes use the disk as soon as it is open", "%s", what).
+		among("disks are being opened", fmt.Sprint(d.ID))
 }
 
 // sharedProblems reports nodes of which several disks are gone: few disks fail together by themselves.

@@ -48,6 +48,10 @@ func (w *View) nodeProblems(out *Status) {
 			out.add(nodeKey(x), "start it, unless it runs at another address", "node %s does not answer at %s", x.Name, x.Addr)
 		case x.ID != out.Self && x.State == "booting":
 			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers", "node %s runs, but is not admitted to the cluster yet", x.Name)
+		case x.ID != out.Self && out.Leader != 0 && holdsNoData(out, x):
+			out.add(nodeKey(x), "if it is lost permanently: "+refusal.Command("node", "remove", x.Name)+
+				". Otherwise, "+out.startAdvice(x), "node %s is %s; no volume has data on it", x.Name, x.State).
+				among("nodes without data are down", x.Name)
 		case x.ID != out.Self && out.Leader != 0:
 			out.add(nodeKey(x), out.startAdvice(x)+". If it is running, check its cluster network. "+
 				"If it is lost permanently, replace it with a new node: clade node invite",

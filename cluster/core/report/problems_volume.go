@@ -95,14 +95,24 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		if d := s.keeper(v.ID, v.Stale); d != 0 {
 			do = keeperText(d)
 		}
-		left, kind := "has no redundancy left", "volumes are degraded, with no redundancy left"
+		kind := "volumes are degraded, with no redundancy left"
 		if v.Tolerates > 0 {
-			failures := count(uint64(v.Tolerates), "more disk failure")
-			left, kind = "tolerates only "+failures, "volumes are degraded, and tolerate only "+failures
+			kind = "volumes are degraded, and tolerate only " + count(uint64(v.Tolerates), "more disk failure")
 		}
-		s.add(key, do, "volume %s (%s) is degraded: hosts can use it, but it %s until %s in sync again%s",
-			v.Address, v.Name, left, areText(v.Stale), progress(v.Resync)).among(kind, v.Address)
+		s.add(key, do, "%s%s", degradedText(v), progress(v.Resync)).among(kind, v.Address)
 	}
+}
+
+func degradedText(v *VolumeStatus) string {
+	return fmt.Sprintf("volume %s (%s) is degraded: hosts can use it, but it %s until %s in sync again",
+		v.Address, v.Name, redundancyLeft(v), areText(v.Stale))
+}
+
+func redundancyLeft(v *VolumeStatus) string {
+	if v.Tolerates == 0 {
+		return "has no redundancy left"
+	}
+	return "tolerates only " + count(uint64(v.Tolerates), "more disk failure")
 }
 
 // areText begins a statement about disks: "disk 3 is", "disks 3 and 4 are".

@@ -16,6 +16,20 @@ type Rebuild struct {
 	Reason   string   `json:"reason,omitempty"`  // why not, for the first such disk
 	Volumes  []string `json:"volumes,omitempty"` // addresses of the volumes that could not be rebuilt
 	Further  bool     `json:"further,omitempty"` // disks are lost already; this is about one more failure
+
+	// Unprotected says that Reason is a lack of redundancy, so spare capacity would not help.
+	Unprotected bool `json:"unprotected,omitempty"`
+}
+
+// Summary returns the verdict in a few words.
+func (r *Rebuild) Summary() string {
+	switch {
+	case r.Possible:
+		return r.Subject() + " could be rebuilt"
+	case r.Unprotected:
+		return r.Subject() + " could not be rebuilt: see clade df"
+	}
+	return "no spare capacity: see clade df"
 }
 
 // Text returns the verdict as a sentence without a period.
@@ -23,7 +37,10 @@ func (r *Rebuild) Text() string {
 	if r.Possible {
 		return r.Subject() + " could be rebuilt on the other disks"
 	}
-	return r.Subject() + " could not be rebuilt on the other disks: " + r.Reason
+	if r.Unprotected {
+		return r.Subject() + " could not be rebuilt: " + r.Reason
+	}
+	return "no spare capacity: " + r.Reason
 }
 
 // Subject names what the verdict is about.
@@ -72,7 +89,7 @@ func (t *rebuildWatch) verdict(s *membership.State) Rebuild {
 			continue
 		}
 		if out.Possible {
-			out.Possible, out.Reason = false, trial.Reason
+			out.Possible, out.Reason, out.Unprotected = false, trial.Reason, trial.Unprotected
 		}
 		for _, address := range trial.Volumes {
 			if !seen[address] {
@@ -98,18 +115,19 @@ func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 		}
 		address, layout, reason := fmt.Sprintf("e%d.%d", s.Shelf, v.Slot), layoutText(v.Data.Layout), ""
 		why, blocked := stuck[v.ID()]
+		unprotected := true
 		switch {
 		case v.Data.Layout.M == 0:
 			reason = fmt.Sprintf("%s (%s) has no redundancy", address, layout)
 		case !v.Data.EveryExtentKeeps(v.Whole().And(left)):
 			reason = fmt.Sprintf("%s (%s) would have too few disks left to rebuild from", address, layout)
 		case blocked:
-			reason = why
+			reason, unprotected = why, false
 		default:
 			continue
 		}
 		if out.Volumes = append(out.Volumes, address); out.Possible {
-			out.Possible, out.Reason = false, reason
+			out.Possible, out.Reason, out.Unprotected = false, reason, unprotected
 		}
 	}
 	return out

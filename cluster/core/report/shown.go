@@ -51,3 +51,14 @@ func (s *Status) receivingNotice(v *VolumeStatus) {
 		"volume %s (%s) is receiving a snapshot: hosts can neither read nor write it until the copy is complete",
 		v.Address, v.Name)
 }
+
+// markReceiving keeps volumes that hold only part of a copy from being listed as healthy. A replica
+// is complete from its first recovery point on.
+func markReceiving(volumes []VolumeStatus) {
+	for i := range volumes {
+		v := &volumes[i]
+		if v.Health == "healthy" && v.Room != nil && v.Room.Receiving && (!v.IsReplica() || v.Replication.Points == 0) {
+			v.Health = "receiving"
+		}
+	}
+}

@@ -82,6 +82,8 @@ type DiskStatus struct {
 	NeededBy    []string    `json:"needed_by,omitempty"`    // addresses of the volumes that could not go on without it
 	Emptying    bool        `json:"emptying,omitempty"`     // its shards move to other disks, and it gets no new ones
 
+	Opening bool `json:"opening,omitempty"` // it is missing only because its node is still opening it
+
 	Keeps    []raid.VolumeID `json:"keeps,omitempty"`     // volumes of which it has data that the cluster has not known since it was founded anew
 	KeepsMiB uint64          `json:"keeps_mib,omitempty"` // room that those data take, also while the disk is away
 
@@ -112,7 +114,7 @@ type VolumeStatus struct {
 	Stale        []raid.DiskID       `json:"stale"`
 	ChosenDisks  raid.DiskSet        `json:"chosen_disks,omitempty"` // by an operator: it is not spread over others
 	NextLayout   string              `json:"next_layout,omitempty"`  // that it is getting
-	Health       string              `json:"health"`                 // healthy, degraded, suspended, down or lost
+	Health       string              `json:"health"`                 // see docs/concepts.md
 	Unreached    bool                `json:"unreached,omitempty"`    // it is served, but no host can reach it; then its health is down
 	GivenUp      raid.DiskSet        `json:"given_up,omitempty"`     // disks that were replaced although it needed them
 	Suspended    string              `json:"suspended,omitempty"`

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
@@ -34,6 +35,7 @@ type nodeStanding struct {
 	id     raid.NodeID
 	name   string
 	up     bool
+	empty  bool          // see holdsNoData
 	serves bool          // the node itself is fit to own volumes
 	peers  []raid.NodeID // connected to it
 	reach  raid.DiskSet  // disks that it can use
@@ -106,13 +108,20 @@ func (s *standing) bears(ids []raid.NodeID, stays func(raid.NodeID) bool) bool {
 
 // waitFor says what to wait for until the nodes that do not stay may stop.
 func (s *standing) waitFor(stays func(raid.NodeID) bool) string {
-	var down []string
+	var down, rebuilt []string
 	for i := range s.nodes {
-		if x := &s.nodes[i]; !x.up && stays(x.id) {
+		switch x := &s.nodes[i]; {
+		case x.up || !stays(x.id):
+		case x.empty:
+			rebuilt = append(rebuilt, x.name)
+		default:
 			down = append(down, x.name)
 		}
 	}
 	switch {
+	case len(down) == 0 && len(rebuilt) > 0:
+		return fmt.Sprintf("%s, which holds no data, is started or replaced (%s)", rebuilt[0],
+			refusal.Command("node", "remove", rebuilt[0]))
 	case len(down) == 1:
 		return down[0] + " is back"
 	case len(down) > 1:
@@ -258,9 +267,9 @@ func (w *View) standing(st *Status) *standing {
 	for i := range st.Nodes {
 		x := &st.Nodes[i]
 		row := nodeStanding{id: x.ID, name: x.Name, up: x.State == "up"}
-		row.serves = !x.Witness && !x.Leaving && slices.ContainsFunc(x.Paths, func(p wire.PathReport) bool { return p.Carrier && p.MTUOK })
+		row.empty = !row.up && holdsNoData(st, x)
 		if h := w.heard(x.ID); h != nil {
-			row.peers, row.reach = h.Said.Peers, h.Said.Reach
+			row.serves, row.peers, row.reach = mayServe(x, h.Said.Paths), h.Said.Peers, h.Said.Reach
 		}
 		out.nodes = append(out.nodes, row)
 	}
@@ -269,7 +278,7 @@ func (w *View) standing(st *Status) *standing {
 		// A drain returns as soon as the last handoff has begun, and must still warn about that
 		// volume.
 		starting := x.Owner != 0 && !x.Active && mv.Data.EveryExtentKeeps(mv.Whole().And(s.Working()))
-		served := x.Health == "healthy" || x.Health == "degraded" || starting
+		served := x.Served() || starting
 		out.volumes = append(out.volumes, volumeStanding{address: x.Address, served: served, whole: mv.Whole(),
 			all: mv.Data.Disks(), keeps: func(in raid.DiskSet, without []raid.NodeID) bool {
 				for _, id := range without {
@@ -279,4 +288,18 @@ func (w *View) standing(st *Status) *standing {
 			}})
 	}
 	return out
+}
+
+// mayServe reports whether a node with the given SAN paths is fit to own volumes.
+func mayServe(n *NodeStatus, paths []wire.PathReport) bool {
+	works := func(p wire.PathReport) bool { return p.Carrier && p.MTUOK }
+	return !n.Witness && !n.Leaving && slices.ContainsFunc(paths, works)
+}
+
+// holdsNoData reports whether a node has disks, and all volumes are on other disks, as after a
+// rebuild. A drained node is expected back, so it does not count.
+func holdsNoData(s *Status, n *NodeStatus) bool {
+	own := func(d DiskStatus) bool { return d.Node == n.ID }
+	return len(s.Volumes) > 0 && !n.Draining && slices.ContainsFunc(s.Disks, own) &&
+		!slices.ContainsFunc(s.Disks, func(d DiskStatus) bool { return own(d) && d.UsedMiB > 0 })
 }

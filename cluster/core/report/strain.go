@@ -17,6 +17,7 @@ type Strain struct {
 	starve []int64         // when loads came between which the node had sent too few heartbeats
 	starts []int64         // when its terms began
 	lapses []int64         // when a process of the node was seen to have outlived its lease term
+	boots  []int64         // when a new process of the node was seen
 	beats  int             // number of heartbeats a second between the last two loads of that kind
 	inRow  int             // number of loads in a row of that kind
 	prompt bool            // between the last two loads it sent nearly all heartbeats
@@ -36,8 +37,8 @@ func (s *Strain) Note(nowNs int64, hb *wire.Heartbeat, everyNs int64) {
 	s.waited, s.starve = slices.DeleteFunc(s.waited, old), slices.DeleteFunc(s.starve, old)
 	inRow := s.inRow
 	s.inRow, s.prompt = 0, false
-	if was != nil && was.Term != hb.Term && hb.Load.StartedNs != 0 && hb.Load.StartedNs == was.Load.StartedNs {
-		s.lapses = append(slices.DeleteFunc(s.lapses, func(at int64) bool { return nowNs-at > restartsNs }), nowNs)
+	if was != nil && hb.Load.StartedNs != 0 {
+		s.noteTerms(nowNs, was, hb)
 	}
 	if was != nil && was.Term == hb.Term && hb.Load.Follows(was.Load) {
 		var served wire.LoadCounts
@@ -55,6 +56,21 @@ func (s *Strain) Note(nowNs int64, hb *wire.Heartbeat, everyNs int64) {
 		s.prompt = sent*everyNs >= took*85/100
 	}
 	s.last = hb
+}
+
+// noteTerms explains the terms that a node has begun between two loads. There may be several: the
+// term advances by one when a lease ends, and by one when the next begins.
+func (s *Strain) noteTerms(nowNs int64, was, is *wire.Heartbeat) {
+	old := func(at int64) bool { return nowNs-at > restartsNs }
+	s.lapses, s.boots = slices.DeleteFunc(s.lapses, old), slices.DeleteFunc(s.boots, old)
+	if is.Load.StartedNs != was.Load.StartedNs {
+		s.boots = append(s.boots, nowNs)
+		return
+	}
+	const mostLapses = 1000 // bounds the work if a heartbeat has a senseless term
+	for term := was.Term; term < is.Term && len(s.lapses) < mostLapses; term += 2 {
+		s.lapses = append(s.lapses, nowNs)
+	}
 }
 
 // Starving reports whether the node has sent far too few heartbeats between each of its last three loads. One pause does not do that.
@@ -78,6 +94,9 @@ func (s *Strain) Started(nowNs int64) {
 
 // Lapses returns how many of the recent Starts followed a lost lease, and not a restart.
 func (s *Strain) Lapses(nowNs int64) int { return lately(s.lapses, nowNs, restartsNs) }
+
+// Restarts returns how many of the recent Starts were seen to come from a new process.
+func (s *Strain) Restarts(nowNs int64) int { return lately(s.boots, nowNs, restartsNs) }
 
 // Starts returns how often the node has begun a lease term lately.
 func (s *Strain) Starts(nowNs int64) int { return lately(s.starts, nowNs, restartsNs) }
@@ -138,16 +157,16 @@ func (w *View) strainProblems(out *Status, links map[raid.NodeID]string) {
 // termsText says why a node has had many lease terms, and where to look for the cause.
 func termsText(h *Heard) (what, do string) {
 	const log = "see why on that machine: journalctl -u clade"
-	lapses := min(h.Lapses, h.Starts)
+	lapses, restarts := min(h.Lapses, h.Starts), min(h.Restarts, h.Starts)
 	times := func(n int) string { return count(uint64(n), "time") }
 	switch {
-	case h.Load == nil || h.Load.StartedNs == 0: // an older release
-		return "has restarted or lost its lease " + times(h.Starts), log
-	case lapses == 0:
+	case lapses == 0 && restarts+1 >= h.Starts: // the first start follows no other process
 		return "has started " + times(h.Starts), log
+	case lapses == 0: // an older release, or processes that ended before they were heard
+		return "has restarted or lost its lease " + times(h.Starts), log
 	}
 	what = "has lost its lease " + times(lapses)
-	if restarts := h.Starts - lapses; restarts > 1 { // one may be the first start
+	if restarts > 0 {
 		what += " and started " + times(restarts)
 	}
 	return what, "look for pauses of that machine and for packet loss on its cluster network; " + log

@@ -83,20 +83,26 @@ func TestANodeThatStartsAgainAndAgain(t *testing.T) {
 
 // A process that outlives its lease term has not restarted, and its log shows no start.
 func TestALostLeaseIsNoRestart(t *testing.T) {
-	for want, started := range map[string][]int64{
-		"has lost its lease 3 times":                    {1, 1, 1, 1},
-		"has started 3 times":                           {1, 2, 3, 4},
-		"has lost its lease 1 time and started 2 times": {1, 1, 2, 3},
-		"has restarted or lost its lease 3 times":       {0, 0, 0, 0},
+	type load struct {
+		term      raid.Term
+		startedNs int64
+	}
+	for want, loads := range map[string][]load{
+		"has lost its lease 3 times":                    {{1, 1}, {3, 1}, {5, 1}, {7, 1}},
+		"has lost its lease 13 times":                   {{1, 1}, {27, 1}}, // between two loads
+		"has started 3 times":                           {{1, 1}, {3, 2}, {5, 3}, {7, 4}},
+		"has lost its lease 1 time and started 2 times": {{1, 1}, {3, 1}, {5, 2}, {7, 3}},
+		"has restarted or lost its lease 3 times":       {{1, 0}, {3, 0}, {5, 0}, {7, 0}},
+		"has restarted or lost its lease 5 times":       {{1, 1}, {11, 2}},
 	} {
 		var s Strain
-		hb := &wire.Heartbeat{}
-		for i, ns := range started {
-			hb = &wire.Heartbeat{Load: &wire.Load{StartedNs: ns}}
-			hb.Term = raid.Term(i + 1)
+		for i, l := range loads {
+			hb := &wire.Heartbeat{Load: &wire.Load{StartedNs: l.startedNs}}
+			hb.Term = l.term
 			s.Note(int64(i)*10e9, hb, 50e6)
 		}
-		if got, _ := termsText(&Heard{Load: hb.Load, Starts: 3, Lapses: s.Lapses(40e9)}); got != want {
+		h := &Heard{Starts: int(loads[len(loads)-1].term / 2), Lapses: s.Lapses(40e9), Restarts: s.Restarts(40e9)}
+		if got, _ := termsText(h); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -54,6 +54,7 @@ type Heard struct {
 	Load, LoadBefore *wire.Load // its last two; nil: none came
 
 	Waited, Starved, Starts, Lapses int // see Strain
+	Restarts                        int // see Strain
 	Beats                           int // heartbeats a second while it is starved
 
 	AheadMs int64 // how far its wall clock is ahead of this node's

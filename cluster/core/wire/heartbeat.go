@@ -134,6 +134,8 @@ type DiskNote struct {
 	OthersUs uint32 `json:",omitempty"` // if the disk is slow: how long other disks take for a write
 	LeftOut  bool   `json:",omitempty"` // volumes do not use it
 
+	Opening bool `json:",omitempty"` // the node is opening it, and has found nothing wrong
+
 	Unknown []raid.VolumeID `json:",omitempty"` // see UnknownOn
 	Pieces  []uint64        `json:",omitempty"` // see membership.FreeRuns
 	Room    *DiskRoom       `json:",omitempty"` // nil: its node has yet to tell, or is of an older release

@@ -27,6 +27,8 @@ func (m *Manager) noteDisks(now int64) {
 			note := wire.DiskNote{Disk: row.ID, Path: membership.PathText(d.Path)}
 			note.Err, note.Do = m.trouble(s, d)
 			note.Cut = d.Cut && note.Err != ""
+			note.Opening = note.Err == "" &&
+				(d.State == diskpolicy.Probing || d.State == diskpolicy.Waiting || d.State == diskpolicy.Opening)
 			note.Unknown = m.opt.Node.UnknownOn(row.ID)
 			if r := m.locals[d].look(s.UsedMiB(row.ID)); r != nil {
 				note.Pieces = r.Pieces

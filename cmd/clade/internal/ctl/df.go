@@ -146,12 +146,8 @@ func printCapacity(w io.Writer, s *report.LocalStatus) {
 		return
 	}
 	text := "capacity: " + c.Text()
-	switch {
-	case len(s.Volumes) == 0:
-	case c.Rebuild.Possible:
-		text += "; " + c.Rebuild.Subject() + " could be rebuilt"
-	default:
-		text += "; " + c.Rebuild.Subject() + " could not be rebuilt without a replacement: see clade df"
+	if len(s.Volumes) > 0 {
+		text += "; " + c.Rebuild.Summary()
 	}
 	fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
 }

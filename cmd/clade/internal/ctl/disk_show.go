@@ -73,6 +73,8 @@ func printDisk(line fieldPrinter, s *report.LocalStatus, d *report.DiskStatus, v
 // diskState adds the progress of an evacuation to the state of a working disk.
 func diskState(d *report.DiskStatus) string {
 	switch {
+	case d.Opening:
+		return "opening"
 	case !d.Emptying || d.State != "ok":
 		return d.State
 	case d.UsedMiB == 0:

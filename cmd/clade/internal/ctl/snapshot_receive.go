@@ -179,6 +179,9 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 			return fmt.Errorf("snapshot %s@%s is received, but --keep has failed: %w", v.Address, out.Name, err)
 		}
 	}
+	if out.Created && !strings.HasSuffix(out.Layout, "+0") { // printCreated has the warning for that layout
+		t.checkProtection(cmd, v.ID)
+	}
 	return t.Print(cmd, out, out.print)
 }
 

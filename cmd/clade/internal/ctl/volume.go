@@ -219,7 +219,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 	}
 	s, err := t.WaitFor(cmd.Context(), 15*time.Second, func(s *report.LocalStatus) bool {
 		v := byID(s)
-		return v != nil && (f.noWait || v.Health == "healthy" || v.Health == "degraded")
+		return v != nil && (f.noWait || v.Served())
 	})
 	if err != nil {
 		return cli.Fail(cli.Failed, "This may take a while. See what is wrong: clade status",
@@ -232,13 +232,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 	}
 	warnCrowded(cmd, layout, v)
 	t.warnIfFull(cmd)
-	unprotected := layout.M == 0
-	if unprotected {
-		warn(cmd, fmt.Sprintf("layout %s has no redundancy: if a disk fails, the volume loses data. To add parity "+
-			"later: %s",
-			v.Layout, refusal.Command("volume", "migrate", v.Address, "--layout",
-				strings.TrimSuffix(v.Layout, "0")+"1")))
-	}
+	protection := t.checkProtection(cmd, id)
 	return t.Print(cmd, v, func(w io.Writer) {
 		fmt.Fprintf(w, "volume %s, %s, layout %s", named(v), humanize.IBytes(v.SizeBytes), v.Layout)
 		if v.OwnerName != "" {
@@ -249,8 +243,8 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 			fmt.Fprintln(w, cli.Wrap("it is "+originText(v.Origin), "  ", cli.Columns))
 		}
 		if !cmd.Flags().Changed("layout") && f.from == "" { // a copy must not be formatted
-			if !unprotected {
-				fmt.Fprintln(w, tolerance(s, layout, cmp.Or(v.Domain, membership.FailureDomain(f.domain))))
+			if protection != "" {
+				fmt.Fprintln(w, cli.Wrap(protection, "  ", cli.Columns))
 			}
 			fmt.Fprintf(w, "\nTo use it, on a Linux host of the SAN:\n\n  dev=$(%s) && mkfs.ext4 $dev && mount "+
 				"$dev /mnt\n",
@@ -300,19 +294,4 @@ of them is flattened or deleted.`,
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&force, "force", false, "delete it even if a host has it open")
 	return cmd
-}
-
-// tolerance says how many failures a layout with parity survives.
-func tolerance(s *report.LocalStatus, l raid.Layout, domain membership.FailureDomain) string {
-	of, too := "nodes", ", disks included"
-	if domain == membership.DomainMachine && len(s.Machines) > 0 {
-		of = "machines"
-	}
-	if domain == membership.DomainDisk {
-		of, too = "disks", ""
-	}
-	if l.M == 1 {
-		return fmt.Sprintf("any one of its %d %s may fail%s", l.Width(), of, too)
-	}
-	return fmt.Sprintf("any %d of its %d %s may fail simultaneously%s", l.M, l.Width(), of, too)
 }

@@ -5,8 +5,15 @@
 groups:
   - name: clade
     rules:
+      # After a day the alert sustains itself, until a node answers or the job is removed from Prometheus.
       - alert: CladeNotMeasured
-        expr: absent(clade_build_info) or (max by (job) (max_over_time(clade_build_info[1d])) unless on (job) clade_build_info)
+        expr: >-
+          absent(clade_build_info) or (
+            (
+              max by (job) (max_over_time(clade_build_info[1d]))
+              or (max by (job) (max_over_time(ALERTS{alertname="CladeNotMeasured", job!=""}[1d])) and on (job) up)
+            ) unless on (job) clade_build_info
+          )
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -203,6 +203,22 @@ tests:
           - exp_labels: {severity: critical, job: north}
             exp_annotations: {summary: Prometheus reaches no Clade node., command: clade status}
 
+  - name: a cluster stays unmeasured for days, and another one is removed from Prometheus
+    interval: 5m
+    input_series:
+      - {series: 'clade_build_info{job="east",instance="a"}', values: "1x320"}
+      - {series: 'clade_build_info{job="north",instance="c"}', values: "1x2"}
+      - {series: 'up{job="north",instance="c"}', values: "1x2 0x320"}
+      - {series: 'clade_build_info{job="south",instance="d"}', values: "1x2"}
+      - {series: 'up{job="south",instance="d"}', values: "1x2 0x10"}
+      - {series: 'up{job="mail",instance="e"}', values: "0x320"}
+    alert_rule_test:
+      - eval_time: 26h
+        alertname: CladeNotMeasured
+        exp_alerts:
+          - exp_labels: {severity: critical, job: north}
+            exp_annotations: {summary: Prometheus reaches no Clade node., command: clade status}
+
   - name: replication lags, a clock is set back, and both sides are primary
     interval: 1m
     input_series:

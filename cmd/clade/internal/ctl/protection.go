@@ -1,0 +1,45 @@
+package ctl
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/raid"
+)
+
+// protectionSettles is how long a command waits for a new volume to reach its full protection.
+const protectionSettles = 5 * time.Second
+
+// checkProtection warns if a volume that a command has just created lacks redundancy. Otherwise it
+// returns a sentence about the failures that the volume tolerates now.
+func (t *Target) checkProtection(cmd *cobra.Command, id raid.VolumeID) string {
+	var p report.Protection
+	var v *report.VolumeStatus
+	// After a timeout, the last status is still the best that is known.
+	_, _ = t.WaitFor(cmd.Context(), protectionSettles, func(s *report.LocalStatus) bool {
+		i := slices.IndexFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.ID == id })
+		if i >= 0 {
+			v, p = &s.Volumes[i], report.ProtectionOf(s, &s.Volumes[i])
+		}
+		return !p.Settling
+	})
+	switch {
+	case v == nil:
+		return "its redundancy is unknown: see clade status"
+	case strings.HasSuffix(v.Layout, "+0"):
+		addParity := refusal.Command("volume", "migrate", v.Address, "--layout", strings.TrimSuffix(v.Layout, "0")+"1")
+		warn(cmd, fmt.Sprintf("layout %s has no redundancy: if a disk fails, the volume loses data. "+
+			"To add parity later: %s", v.Layout, addParity))
+	case p.Reduced():
+		warn(cmd, p.Text())
+	default:
+		return p.Text()
+	}
+	return ""
+}
