@@ -18,6 +18,9 @@ const (
 	MaxLinks           = 4 * MaxVolumes // ended links count until the peer has ended them too
 )
 
+// CapFollowPrimary is ReplicationEdit.Follow, and the fields of Link that go with it.
+const CapFollowPrimary Capability = 11
+
 // ErrStale says that the replication settings have changed since a ReplicationEdit was prepared.
 var ErrStale = errors.New("the replication settings have changed meanwhile")
 
@@ -79,6 +82,11 @@ type Link struct {
 	Vol  raid.VolumeID `json:"vol,omitempty"` // 0: the link has ended
 	// PeerVolume is the address of the other side, for people.
 	PeerVolume string `json:"peer_volume,omitempty"`
+
+	// A replica follows its primary's name and labels. These need CapFollowPrimary.
+	PeerName   string `json:"peer_name,omitempty"`   // the primary's name
+	GivenName  string `json:"given_name,omitempty"`  // the replica's, unless an operator has renamed it
+	PeerLabels string `json:"peer_labels,omitempty"` // the keys of the primary's labels, separated by spaces
 
 	IntervalSeconds int64 `json:"interval_seconds"`
 	AlertSeconds    int64 `json:"alert_seconds,omitempty"` // 0: the default
@@ -210,16 +218,44 @@ type ReplicationEdit struct {
 
 	// Replica creates the volume of Link.
 	Replica *Create `json:"replica,omitempty"`
+	// Follow changes the volume of Link.
+	Follow *Follow `json:"follow,omitempty"`
 
 	DropInvitations []UUID `json:"drop_invitations,omitempty"`
 	DropPeer        UUID   `json:"drop_peer,omitzero"` // this stops its links
 	DropLink        UUID   `json:"drop_link,omitzero"`
 }
 
+// Follow is the name and all labels of a replica.
+type Follow struct {
+	Name   string `json:"name"`
+	Labels Labels `json:"labels,omitempty"`
+}
+
+func (f *Follow) apply(s *State, h Header, vol raid.VolumeID) Result {
+	if err := f.Labels.Valid(); err != nil {
+		return Result{Err: err}
+	}
+	if result := (&VolumeRename{Vol: vol, Name: f.Name}).apply(s, h); !result.OK() {
+		return result
+	}
+	w := *s.Volume(vol)
+	if w.Labels = nil; len(f.Labels) > 0 {
+		w.Labels = f.Labels
+	}
+	s.putVolume(&w)
+	return Result{Volume: vol}
+}
+
 // CommandType returns the tag on the wire.
 func (*ReplicationEdit) CommandType() string { return "replication" }
 
-func (*ReplicationEdit) needs() Capability { return CapReplication }
+func (c *ReplicationEdit) needs() Capability {
+	if l := c.Link; c.Follow != nil || l != nil && l.PeerName+l.GivenName+l.PeerLabels != "" {
+		return CapFollowPrimary
+	}
+	return CapReplication
+}
 
 // FitFreeRuns is Create.FitFreeRuns for the replica.
 func (c *ReplicationEdit) FitFreeRuns(s *State, p FreeRuns) error {
@@ -239,17 +275,22 @@ func (c *ReplicationEdit) apply(s *State, h Header) Result {
 	if c.Replica != nil && (c.Link == nil || c.Link.ID == UUID{}) {
 		return void("a replica without a link: %w", ErrInvalid)
 	}
+	if c.Follow != nil && (c.Link == nil || c.Replica != nil) {
+		return void("a name without a link: %w", ErrInvalid)
+	}
 	r := c.edited(s)
 	if err := r.check(); err != nil {
 		return Result{Err: err}
 	}
 	var result Result
 	if c.Replica != nil {
-		if result = c.Replica.apply(s, h); !result.OK() {
-			return result
-		}
+		result = c.Replica.apply(s, h)
+	} else if c.Follow != nil {
+		result = c.Follow.apply(s, h, c.Link.Vol)
 	}
-	s.Replication = r
+	if result.OK() {
+		s.Replication = r
+	}
 	return result
 }
 

@@ -74,8 +74,8 @@ const (
 	ReplicationUnreachable = "unreachable"  // there is no contact with the peer
 	ReplicationDemoted     = "demoted"      // both sides are replicas, and one has to be promoted
 	ReplicationStalled     = "stalled"      // see Replication.Message
-	ReplicationStopped     = "stopped"      // a replica whose link has ended
-	ReplicationNeedsResync = "needs_resync" // the two sides have no usable common point
+	ReplicationStopped     = "stopped"      // the link has ended, here or at the peer
+	ReplicationNeedsResync = "needs_resync" // the replica is damaged, or has no usable common point
 	ReplicationSplitBrain  = "split_brain"  // both sides are primaries
 )
 
@@ -86,6 +86,7 @@ type Replication struct {
 	Role       string `json:"role" doc:"primary or replica"`
 	Peer       string `json:"peer" doc:"Empty if the peer has been removed"`
 	PeerVolume string `json:"peer_volume,omitempty" doc:"AoE address of the other side, once it is known"`
+	PeerName   string `json:"peer_name,omitempty" doc:"On a replica: the name of its primary, once it is known"`
 	PeerLayout string `json:"peer_layout,omitempty" doc:"Layout of the other side, once it is known"`
 	State      string `json:"state" doc:"Such as idle, sending, receiving, unreachable, stalled or split_brain"`
 	Message    string `json:"message,omitempty" doc:"Why replication does not proceed"`
@@ -94,6 +95,8 @@ type Replication struct {
 	// LagSeconds is negative if a clock was set back. Until the first point has arrived, it is the
 	// time since the start of replication.
 	LagSeconds      float64   `json:"lag_seconds" doc:"Age of the newest data that the replica holds"`
+	Empty           bool      `json:"empty,omitempty" doc:"No point has arrived yet, so a failover would lose everything"`
+	Damaged         bool      `json:"damaged,omitempty" doc:"The replica has lost blocks, or differs from the primary"`
 	AlertSeconds    int64     `json:"alert_seconds" doc:"A greater lag is reported as a problem"`
 	IntervalSeconds int64     `json:"interval_seconds" doc:"Time between recovery points"`
 	Points          int       `json:"points" doc:"Recovery points on the replica"`

@@ -57,10 +57,16 @@ func (k *linked) owner(side int) replication.Owner {
 	}
 }
 
+// side is one end of the link. No view is overtaken here.
+func (k *linked) side(side int) replication.Side {
+	return replication.Side{Owner: k.owner(side), Admit: func(*replication.View) bool { return true },
+		Observation: replication.Request{Link: testLink}}
+}
+
 // askOther sends one side's view to the other.
 func (k *linked) askOther(side int) replication.Ask {
 	return func(mine replication.View) (*replication.View, error) {
-		view, err := replication.Answer(k.owner(1-side), mine, replication.Request{Link: testLink})
+		view, err := replication.Answer(k.side(1-side), &mine)
 		return &view, err
 	}
 }
@@ -77,7 +83,7 @@ func (k *linked) order(side int, q replication.Request) replication.Reply {
 
 func (k *linked) poll(side int) replication.Reply {
 	k.t.Helper()
-	reply, err := replication.Exchange(k.owner(side), k.askOther(side), replication.Request{Link: testLink})
+	reply, err := replication.Exchange(k.side(side), k.askOther(side))
 	if err != nil {
 		k.t.Fatal(err)
 	}

@@ -19,6 +19,9 @@ const (
 	Changed   Code = "changed"     // the request is based on a status that is out of date
 	TooDeep   Code = "too_deep"    // a clone would have too many ancestors
 	NoAnswer  Code = "no_answer"   // the request timed out: it may have taken effect, or not
+
+	// Damaged says that a step of a transfer needs blocks that are lost. Only nodes exchange it.
+	Damaged Code = "damaged"
 )
 
 type coded struct {

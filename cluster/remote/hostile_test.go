@@ -31,6 +31,7 @@ type mock struct {
 	stream    func(io.Writer, transfer.Header) error
 	heard     *poll // the site's last one
 	polls     int
+	hashed    *hashed // its answer to a verification; nil: it is of a release without those
 }
 
 var mockSecret = membership.Secret{1}
@@ -78,7 +79,7 @@ func (m *mock) Serve(_ context.Context, c *transport.Conn) {
 		return
 	}
 	m.mu.Lock()
-	links, stream, at := slices.Clone(m.links), m.stream, m.addresses
+	links, stream, at, sum := slices.Clone(m.links), m.stream, m.addresses, m.hashed
 	switch {
 	case q.Pair != nil:
 		m.key = q.Pair.Key
@@ -86,7 +87,7 @@ func (m *mock) Serve(_ context.Context, c *transport.Conn) {
 		m.heard, m.polls = q.Poll, m.polls+1
 	}
 	m.mu.Unlock()
-	if c.Send(reply{Poll: &poll{Links: links, Addresses: at}}) != nil || q.Pull == nil {
+	if c.Send(reply{Poll: &poll{Links: links, Addresses: at, Verifies: sum != nil}, Hashed: sum}) != nil || q.Pull == nil {
 		return
 	}
 	view := (&poll{Links: links}).link(membership.UUID(q.Pull.Link)).View

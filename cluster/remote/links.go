@@ -50,6 +50,9 @@ func (s *Service) Start(ctx context.Context, vol raid.VolumeID, spec api.Replica
 	if err := checkSettings(row); err != nil {
 		return err
 	}
+	if err := s.checkFits(ctx, vol, peer); err != nil {
+		return err
+	}
 	err = s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		switch old := st.Replication.Link(vol); {
 		case old != nil && old.ID == row.ID:
@@ -100,7 +103,9 @@ func (s *Service) Stop(ctx context.Context, vol raid.VolumeID) error {
 	if err != nil {
 		return err
 	}
-	return s.awaitLink(ctx, vol, func(r *api.Replication) bool { return r.State == api.ReplicationStopped })
+	return s.awaitLink(ctx, vol, func(r *api.Replication) bool {
+		return r.State == api.ReplicationStopped && r.Next == "" // with advice, only the other side has stopped
+	})
 }
 
 func (s *Service) stop(ctx context.Context, id membership.UUID) error {
@@ -214,6 +219,20 @@ func replicationOf(status *report.Status, vol raid.VolumeID) *api.Replication {
 	for i := range status.Volumes {
 		if v := &status.Volumes[i]; v.ID == vol {
 			return v.Replication
+		}
+	}
+	return nil
+}
+
+// volumeStatus returns the present status of a volume, or nil if it is not known.
+func (s *Service) volumeStatus(ctx context.Context, vol raid.VolumeID) *report.VolumeStatus {
+	status, err := s.node.Status(ctx)
+	if err != nil {
+		return nil
+	}
+	for i := range status.Volumes {
+		if v := &status.Volumes[i]; v.ID == vol {
+			return v
 		}
 	}
 	return nil

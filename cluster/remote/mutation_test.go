@@ -17,6 +17,7 @@ func TestMutations(t *testing.T) {
 		"PEER_OWN_LINKS": "TestAPeerReadsOnlyItsOwnLinks",
 		"PEER_SUSPENDED": "TestSuspendedAndRemovedPeersGetNothing",
 		"PEER_CAPACITY":  "TestAPeerCannotExceedItsCapacity",
+		"OVERLAY_LOST":   "TestADamagedReplicaIsRepaired",
 		"REPLICA_ONCE":   "TestADeletedReplicaIsNotCreatedAgain",
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"clade/cluster/api"
+	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cluster/remote/transport"
@@ -270,9 +271,25 @@ func (s *Service) RemovePeer(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return s.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) {
+	var before *membership.State
+	err = s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+		before = cmp.Or(before, st)
 		return &membership.ReplicationEdit{DropPeer: p.ID}, nil
 	})
+	if err != nil {
+		return err
+	}
+	// Without a last word, the other cluster could not tell this from an outage.
+	var ended []linkInfo
+	for _, row := range before.Replication.Links {
+		if row.Peer == p.ID {
+			ended = append(ended, linkInfo{ID: replication.ID(row.ID), Ended: true})
+		}
+	}
+	if len(ended) > 0 {
+		_, _ = glance(ctx, before, p, ended...) // the peer may be lost
+	}
+	return nil
 }
 
 // ResumePeer ends the suspension of a peer after a recovery.

@@ -2,10 +2,12 @@ package remote
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 
 	"clade/cluster/core/replication"
 	"clade/cluster/remote/transport"
+	"clade/cluster/snapcopy"
 	"clade/membership"
 )
 
@@ -14,12 +16,15 @@ type request struct {
 	Pair *pairRequest `json:"pair,omitempty"`
 	Poll *poll        `json:"poll,omitempty"`
 	Pull *pullRequest `json:"pull,omitempty"`
+
+	Verify *verifyRequest `json:"verify,omitempty"`
 }
 
 // reply answers a request. The stream of a pull follows it.
 type reply struct {
-	Error string `json:"error,omitempty"`
-	Poll  *poll  `json:"poll,omitempty"`
+	Error  string  `json:"error,omitempty"`
+	Poll   *poll   `json:"poll,omitempty"`
+	Hashed *hashed `json:"hashed,omitempty"`
 }
 
 // pairRequest redeems an invitation.
@@ -38,6 +43,23 @@ type pullRequest struct {
 	BytesPerSecond uint64         `json:"bytes_per_second"` // the receiver's limit; 0: none
 }
 
+// verifyRequest asks for the hash of a range of a recovery point, or tells a replica the verdict.
+type verifyRequest struct {
+	Link      replication.ID `json:"link"`
+	Point     replication.ID `json:"point"`
+	FromBytes uint64         `json:"from_bytes"`
+	ToBytes   uint64         `json:"to_bytes"`
+	Damaged   *bool          `json:"damaged,omitempty"`
+}
+
+// hashed is one side's answer about a range.
+type hashed struct {
+	snapcopy.Digest
+
+	Lost bool `json:"lost,omitempty"` // the range has lost blocks
+	Gone bool `json:"gone,omitempty"` // a newer point has replaced this one
+}
+
 // poll is what a cluster says about its links with a peer, in a request or in the reply.
 //
 // The cluster that has started a link lists it until it ends there. The other one lists it from
@@ -47,6 +69,17 @@ type poll struct {
 	// Unreachable is why the sender's own polls fail.
 	Unreachable string     `json:"unreachable,omitempty"`
 	Links       []linkInfo `json:"links"`
+
+	// Earlier releases neither send nor read the rest.
+	Only     bool   `json:"only,omitempty"`     // the reply need not describe other links than those listed
+	Verifies bool   `json:"verifies,omitempty"` // the sender understands a verifyRequest
+	Grant    *grant `json:"grant,omitempty"`
+}
+
+// grant is the space that the sender allows the other cluster's replicas.
+type grant struct {
+	CapacityBytes uint64 `json:"capacity_bytes"`
+	UsedBytes     uint64 `json:"used_bytes"`
 }
 
 // linkInfo is one side of a link.
@@ -55,6 +88,8 @@ type linkInfo struct {
 	Ended bool              `json:"ended,omitempty"`
 	View  *replication.View `json:"view,omitempty"` // nil: it is not known now
 	Offer *offer            `json:"offer,omitempty"`
+	// LabelsSum is the labelsSum of the primary's labels that a replica has. Empty: it wants none.
+	LabelsSum string `json:"labels_sum,omitempty"`
 
 	// The rest is only shown in the status.
 	Volume    string `json:"volume,omitempty"`
@@ -70,6 +105,8 @@ type offer struct {
 	IntervalSeconds int64                 `json:"interval_seconds"`
 	AlertSeconds    int64                 `json:"alert_seconds,omitempty"`
 	Keep            replication.Retention `json:"keep"`
+	// Labels are sent only if the replica has other ones, because a message's size is limited.
+	Labels *membership.Labels `json:"labels,omitempty"`
 }
 
 var (
@@ -114,6 +151,8 @@ func (p *poll) viewOf(row *membership.Link) (*replication.View, error) {
 	switch far := p.link(row.ID); {
 	case far == nil && row.Replica, far != nil && far.Ended:
 		return nil, nil
+	case far != nil && far.View == nil && far.Trouble != "":
+		return nil, fmt.Errorf("%w: %s", errNotReady, far.Trouble)
 	case far == nil || far.View == nil:
 		return nil, errNotReady
 	default:

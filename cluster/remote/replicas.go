@@ -4,9 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
-	"time"
 
+	"clade/cluster/api"
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
@@ -31,6 +30,10 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 			})
 		case far != nil && far.Volume != "" && row.PeerVolume == "":
 			_ = p.s.editLink(ctx, row.ID, func(l *membership.Link) { l.PeerVolume = far.Volume })
+		case far != nil && far.Offer != nil && far.View != nil && far.View.Role == replication.Primary && row.Replica:
+			if v := replicationOf(p.s.status.Load(), row.Vol); v != nil && v.Role == api.RoleReplica {
+				p.followPrimary(ctx, st, &row, far.Offer)
+			}
 		}
 	}
 	declined := map[membership.UUID]error{}
@@ -88,8 +91,12 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 		return nil, err
 	}
 	layout.UnitBytes = replicaUnitBytes
-	c := &membership.Create{Slot: slot, Name: replicaName(st, peer.Name, far.Offer.Name), SizeBytes: far.View.SizeBytes,
-		Layout: layout, Domain: domain, Thin: true, Nobody: true, CopyOf: id, CreatedMs: p.s.nowMs()}
+	c := &membership.Create{Slot: slot, Name: replicaName(st, peer.Name, far.Offer.Name, 0),
+		SizeBytes: far.View.SizeBytes, Layout: layout, Domain: domain, Thin: true, Nobody: true, CopyOf: id,
+		CreatedMs: p.s.nowMs()}
+	if st.Has(membership.CapFollowPrimary) {
+		row.GivenName = c.Name
+	}
 	var working raid.DiskSet
 	for _, d := range status.Disks {
 		if d.State == "ok" {
@@ -120,53 +127,4 @@ func freeSlot(st *membership.State, status *report.Status, peer *membership.Peer
 	}
 	return 0, refusal.New("allow more with "+refusal.Command("peer", "set", peer.Name, "--slots", "FIRST-LAST"),
 		"cluster %s has no free slot for replicas from %s", st.Name, peer.Name)
-}
-
-// replicaName returns the primary's name, unless that is taken or could pass for the address or the
-// slot of another volume.
-func replicaName(st *membership.State, peer, primary string) string {
-	taken := func(name string) bool {
-		return slices.ContainsFunc(st.Volumes, func(v *membership.Volume) bool { return v.Name == name })
-	}
-	if !taken(primary) && strings.Trim(primary, "eE.0123456789") != "" {
-		return primary
-	}
-	name := fmt.Sprintf("%.20s-%.36s", peer, primary)
-	for n, base := 2, name; taken(name); n++ {
-		name = fmt.Sprintf("%s-%d", base, n)
-	}
-	return name
-}
-
-// statusLag is the time after which the status counts the space that a write has taken.
-const statusLag = 4 * lookEvery
-
-// usedBytes returns the space that the peer's replicas use. A volume that was created here does not
-// count, even while it is a replica: otherwise a failback could not begin.
-func (p *session) usedBytes(r *membership.Replication) (sum uint64) {
-	status := p.s.status.Load()
-	for i := range status.Volumes {
-		v := &status.Volumes[i]
-		row := r.Link(v.ID)
-		if row == nil || row.Peer != p.id || !row.Replica {
-			continue
-		}
-		p.with(row.ID, func(l *linkState) {
-			if v.Room != nil && v.Room.Known && time.Since(l.brokeOffAt) > statusLag {
-				l.usedBytes = v.Room.UsedBytes
-			}
-			if l.pulling != nil { // the status does not have its latest writes
-				sum += max(l.usedBytes, l.pulling.usedBytes.Load())
-			} else if l.mine.Role != replication.Primary {
-				sum += l.usedBytes
-			}
-		})
-	}
-	return sum
-}
-
-// overCapacity reports whether a link's volume may receive no more data.
-func (p *session) overCapacity(st *membership.State, row *membership.Link) bool {
-	peer := st.Replication.Peer(p.id)
-	return row.Replica && p.usedBytes(&st.Replication) >= peer.CapacityBytes && !rule.Off("PEER_CAPACITY")
 }

@@ -65,7 +65,9 @@ func TestSwitchoverSplitBrainAndResync(t *testing.T) {
 	dr.awaitState(20, api.ReplicationSplitBrain)
 	kept, err := prod.any().Resync(prod.ctx(), vol, true)
 	check(t, err)
-	check(t, dr.any().Demote(dr.ctx(), replica.ID, true)) // immediately, as a script does
+	_, err = dr.any().CheckDemote(dr.ctx(), replica.ID, false) // immediately, as a script does
+	check(t, err)
+	check(t, dr.any().Demote(dr.ctx(), replica.ID, true))
 	check(t, prod.any().Promote(prod.ctx(), vol, false, ""))
 	prod.expectServed(1, image)
 	prod.expectSnapshot(vol, kept, diverged)

@@ -20,8 +20,6 @@ const (
 	// the first if it needs an operator, the second if it may recover, as from the death of a node.
 	lastingTroubleWait = 3 * pollEvery
 	passingTroubleWait = 20 * time.Second
-	// resyncWait is how long a demotion waits for the other side to find a common point.
-	resyncWait = 5 * pollEvery
 	// growthWait is how long a promotion waits for the volume to grow.
 	growthWait = time.Minute
 )
@@ -46,6 +44,9 @@ func (s *Service) Sync(ctx context.Context, vol raid.VolumeID) error {
 		if err == nil && (now.View.Link != taken.View.Link || now.View.Stopped) {
 			err = refusal.New("", "replication was stopped before the recovery point arrived")
 		}
+		if err == nil && now.View.State == replication.ReplicaDamaged {
+			return false, nil // await reports it
+		}
 		return now.View.Arrived(&taken.View), err
 	})
 }
@@ -62,6 +63,8 @@ func (s *Service) await(ctx context.Context, vol raid.VolumeID, done func() (boo
 			return err
 		case r.Message == "" || r.State == api.ReplicationDemoted:
 			fine = time.Now()
+		case r.Damaged && r.Next != "" && time.Since(fine) > lastingTroubleWait:
+			return refusal.New(r.Next, "%s", r.Message)
 		case r.Next != "" && time.Since(fine) > lastingTroubleWait:
 			return refusal.New(r.Next, "the recovery point cannot be transferred: %s", r.Message)
 		case time.Since(fine) > passingTroubleWait:
@@ -76,47 +79,17 @@ func (s *Service) await(ctx context.Context, vol raid.VolumeID, done func() (boo
 
 // Demote makes a primary a replica, with a final recovery point that the other side pulls.
 func (s *Service) Demote(ctx context.Context, vol raid.VolumeID, force bool) error {
-	for began := time.Now(); s.peerResyncs(ctx, vol); _ = sleep(ctx, lookEvery) {
-		if time.Since(began) < resyncWait {
-			continue
-		}
-		if force {
-			break
-		}
-		return refusal.New("wait for it with clade replication sync, then repeat the command",
-			"the other side has not finished its resync, so it could not be promoted")
-	}
 	if _, err := s.command(ctx, vol, replication.Request{Op: replication.OpDemote, Force: force}); err != nil {
 		return err
 	}
 	return s.awaitRole(ctx, vol, api.RoleReplica)
 }
 
-// peerResyncs reports whether the other side of a link is known to be in a resync. That needs a
-// primary, so a demotion now would leave both sides waiting.
-func (s *Service) peerResyncs(ctx context.Context, vol raid.VolumeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, pollEvery) // a demotion does not depend on the peer
-	defer cancel()
-	st, err := s.node.State(ctx)
-	if err != nil {
-		return false
-	}
-	row := st.Replication.Link(vol)
-	if row == nil || mayTalk(st.Replication.Peer(row.Peer)) != nil {
-		return false
-	}
-	theirs, err := ask(ctx, new(transport.Dialer), st.Replication.Peer(row.Peer), &poll{Addresses: addresses(st)})
-	if err != nil {
-		return false
-	}
-	view, _ := theirs.viewOf(row)
-	return view != nil && view.Resync
-}
-
 // Resync keeps a volume's contents as a snapshot, whose name it returns, and makes the volume a
 // replica of the other side.
 func (s *Service) Resync(ctx context.Context, vol raid.VolumeID, force bool) (kept string, err error) {
-	reply, err := s.command(ctx, vol, replication.Request{Op: replication.OpResync, Force: force})
+	q := replication.Request{Op: replication.OpResync, Force: force, Damaged: s.scrubFoundLoss(ctx, vol)}
+	reply, err := s.command(ctx, vol, q)
 	if err != nil {
 		return "", err
 	}
@@ -134,13 +107,22 @@ func (s *Service) Promote(ctx context.Context, vol raid.VolumeID, force bool, at
 	if err := q.Check(); err != nil {
 		return refusal.New("", "%v", err)
 	}
+	before, err := s.view(ctx, vol)
+	if err == nil && force && before.State == replication.PeerGone { // so that the link does not outlive the role
+		if err = s.rehearse(ctx, vol, q); err == nil {
+			err = s.Stop(ctx, vol)
+		}
+	}
+	if err != nil {
+		return err
+	}
 	for began := time.Now(); ; {
 		var reply replication.Reply
 		var err error
 		if force {
 			reply, err = s.command(ctx, vol, q)
 		} else {
-			reply, err = s.switchOver(ctx, vol)
+			reply, err = s.switchOver(ctx, vol, replication.Promote, func() bool { return false })
 		}
 		switch {
 		case err != nil:
@@ -158,24 +140,33 @@ func (s *Service) Promote(ctx context.Context, vol raid.VolumeID, force bool, at
 	}
 }
 
-// switchOver promotes a replica with the consent of the other side.
-func (s *Service) switchOver(ctx context.Context, vol raid.VolumeID) (reply replication.Reply, err error) {
+// switchOver runs replication.Promote, or its checks, with the consent of the other side. After
+// replication.ErrBehind it tries again, unless accept says that waiting would be all that is left.
+func (s *Service) switchOver(ctx context.Context, vol raid.VolumeID,
+	promote func(replication.Owner, replication.Ask) (replication.Reply, error), accept func() bool) (
+	reply replication.Reply, err error) {
 	st, err := s.latest(ctx)
 	if err != nil {
 		return reply, err
 	}
+	row := st.Replication.Link(vol)
+	if row != nil && s.scrubFoundLoss(ctx, vol) {
+		if err := s.checkReadable(ctx, row); err != nil {
+			return reply, err
+		}
+	}
 	var dialer transport.Dialer
 	askPeer := func(mine replication.View) (*replication.View, error) {
-		row := st.Replication.Link(vol)
-		if row == nil || row.Stopped {
+		if row == nil || row.Stopped || mine.State == replication.PeerGone {
 			return nil, nil
 		}
-		return s.askAbout(ctx, &dialer, st, row, &mine)
+		_, view, err := askAbout(ctx, &dialer, st, row, &mine)
+		return view, unconfirmedDemotion(st.Replication.Peer(row.Peer), err)
 	}
 	err = s.await(ctx, vol, func() (bool, error) {
-		reply, err = replication.Promote(s.owner(ctx, vol), askPeer)
+		reply, err = promote(s.owner(ctx, vol), askPeer)
 		if errors.Is(err, replication.ErrBehind) {
-			return false, nil
+			return accept(), nil
 		}
 		return true, err
 	})
@@ -186,24 +177,22 @@ func (s *Service) switchOver(ctx context.Context, vol raid.VolumeID) (reply repl
 	return reply, err
 }
 
-// askAbout exchanges the views of one link with the peer. It allows for an election there.
-func (s *Service) askAbout(ctx context.Context, d *transport.Dialer, st *membership.State, row *membership.Link,
-	mine *replication.View) (view *replication.View, err error) {
-	peer := st.Replication.Peer(row.Peer)
-	if err := mayTalk(peer); err != nil {
-		return nil, err
+// unconfirmedDemotion explains why a peer could not be asked. It suggests force only if the peer
+// may be lost.
+func unconfirmedDemotion(peer *membership.Peer, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, errSuspended):
+		return err
+	case peerIsUp(err):
+		return unanswered(peer, err)
 	}
-	info := infoOf(st, row)
-	info.View = mine
-	for began := time.Now(); time.Since(began) < stepTimeout && ctx.Err() == nil; _ = sleep(ctx, lookEvery) {
-		var theirs *poll
-		if theirs, err = ask(ctx, d, peer, &poll{Addresses: addresses(st), Links: []linkInfo{info}}); err != nil {
-			continue
-		}
-		if view, err = theirs.viewOf(row); err == nil {
-			return view, nil
-		}
-	}
-	return nil, refusal.New("if that site is lost, promote with --force, which gives up its latest writes",
-		"peer %s cannot confirm that its volume has been demoted: %v", peer.Name, cmp.Or(err, ctx.Err()))
+	return refusal.New("if that site is lost, promote with --force, which gives up its latest writes",
+		"peer %s cannot confirm that its volume has been demoted: %v", peer.Name, err)
+}
+
+func (s *Service) scrubFoundLoss(ctx context.Context, vol raid.VolumeID) bool {
+	v := s.volumeStatus(ctx, vol)
+	return v != nil && v.Scrub.Lost > 0
 }

@@ -153,6 +153,11 @@ func (s *Service) owner(ctx context.Context, vol raid.VolumeID) replication.Owne
 	return func(q replication.Request) (replication.Reply, error) { return s.control.Replicate(ctx, vol, q) }
 }
 
+func (s *Service) view(ctx context.Context, vol raid.VolumeID) (*replication.View, error) {
+	reply, err := s.owner(ctx, vol)(replication.Request{Op: replication.OpView})
+	return &reply.View, err
+}
+
 func newNonce() (nonce replication.ID) {
 	_, _ = rand.Read(nonce[:]) // it never fails
 	return nonce

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,10 +12,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"clade/cluster/core/replication"
-	"clade/cluster/core/report"
-	"clade/cluster/refusal"
+	"clade/cluster/core/wire"
 	"clade/cluster/remote/transport"
 	"clade/membership"
+	"clade/raid"
 	"clade/raid/rule"
 )
 
@@ -59,7 +58,7 @@ type session struct {
 // linkState is what a session knows about a link. It is guarded by session.mu.
 type linkState struct {
 	far    linkInfo
-	farAt  time.Time
+	newest replication.Newest
 	mine   replication.View
 	mineAt time.Time
 
@@ -73,6 +72,11 @@ type linkState struct {
 	finished         replication.Pull // the last transfer that has ended well
 	usedBytes        uint64           // by the volume, when that was last known
 	brokeOffAt       time.Time        // when a transfer that had written data last ended early
+	lost             []wire.Span      // what the last point that could not be sent has lost
+	misfit           misfit
+
+	checking bool             // the replica is being read after a scrub
+	checked  raid.ScrubStatus // the findings for which that was last done
 }
 
 func newSession(ctx context.Context, s *Service, id membership.UUID) *session {
@@ -135,18 +139,8 @@ func (p *session) round() {
 	if len(peer.Addresses) == 0 { // its first poll names them
 		return
 	}
-	mine := p.describe(st, func(ctx context.Context, row *membership.Link) (replication.View, error) {
-		reply, err := p.s.owner(ctx, row.Vol)(replication.Request{Op: replication.OpView})
-		return reply.View, err
-	})
-	theirs, err := ask(p.ctx, &p.dialer, peer, mine)
-	if p.notePoll(peer, err); err == nil {
-		p.hear(st, theirs)
-		p.eachLink(st, func(ctx context.Context, row *membership.Link) {
-			if sent := mine.link(row.ID); sent.View != nil {
-				p.observe(ctx, st, row, sent.View.Gen, theirs)
-			}
-		})
+	p.checkScrubbed(st)
+	if theirs := p.exchangeAll(st, peer); theirs != nil {
 		p.reconcile(st, theirs)
 	}
 }
@@ -169,16 +163,35 @@ func (p *session) state() (*membership.State, *membership.Peer, error) {
 func ask(ctx context.Context, d *transport.Dialer, peer *membership.Peer, mine *poll) (*poll, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
 	defer cancel()
+	out, err := call(ctx, d, peer, &request{Poll: mine})
+	return out.Poll, err
+}
+
+// call sends a peer a request that has no stream.
+func call(ctx context.Context, d *transport.Dialer, peer *membership.Peer, q *request) (reply, error) {
 	conn, err := d.Dial(ctx, target(peer))
 	if err != nil {
-		return nil, err
+		return reply{}, err
 	}
 	defer conn.Close()
-	out, err := exchange(conn, &request{Poll: mine})
+	out, err := exchange(conn, q)
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("it did not answer in time")
 	}
-	return out.Poll, err
+	if err != nil {
+		return out, reached{err}
+	}
+	return out, nil
+}
+
+// reached is the error of a request to a peer that has accepted the connection, so its site is up.
+type reached struct{ error }
+
+func (e reached) Unwrap() error { return e.error }
+
+// peerIsUp reports whether a request has failed although the other cluster is running.
+func peerIsUp(err error) bool {
+	return errors.As(err, new(reached)) || errors.Is(err, transport.ErrBusy) || errors.Is(err, errNotReady)
 }
 
 func (p *session) notePoll(peer *membership.Peer, err error) {
@@ -201,183 +214,6 @@ func (p *session) notePoll(peer *membership.Peer, err error) {
 // A peer can reach nothing else.
 func (p *session) running(st *membership.State, row *membership.Link) bool {
 	return row != nil && (row.Peer == p.id || rule.Off("PEER_OWN_LINKS")) && !row.Stopped && st.Volume(row.Vol) != nil
-}
-
-// eachLink calls do concurrently for the running links whose volumes are served, and waits for the
-// calls. A volume that has just failed to answer gets less time, because all the others wait.
-func (p *session) eachLink(st *membership.State, do func(context.Context, *membership.Link)) {
-	const hungTimeout, hungFor = time.Second, 30 * time.Second
-	var calls sync.WaitGroup
-	for _, v := range p.s.status.Load().Volumes {
-		row := st.Replication.Link(v.ID)
-		if !p.running(st, row) || !row.Started || !v.Active || v.Health == "suspended" {
-			continue
-		}
-		timeout := stepTimeout
-		p.with(row.ID, func(l *linkState) {
-			if time.Since(l.hungAt) < hungFor {
-				timeout = hungTimeout
-			}
-		})
-		calls.Go(func() {
-			ctx, cancel := context.WithTimeout(p.ctx, timeout)
-			defer cancel()
-			if do(ctx, row); ctx.Err() != nil && timeout == stepTimeout {
-				p.with(row.ID, func(l *linkState) { l.hungAt = time.Now() })
-			}
-		})
-	}
-	calls.Wait()
-}
-
-func ownerError(err error) error {
-	if errors.Is(err, context.DeadlineExceeded) {
-		return errors.New("the volume's owner does not answer")
-	}
-	return err
-}
-
-// describe returns this side's part of a poll, with the views that view returns.
-func (p *session) describe(st *membership.State,
-	view func(context.Context, *membership.Link) (replication.View, error)) *poll {
-	out := &poll{Addresses: addresses(st)}
-	for i := range st.Replication.Links {
-		if row := &st.Replication.Links[i]; p.running(st, row) {
-			out.Links = append(out.Links, infoOf(st, row))
-		} else if row.Peer == p.id {
-			out.Links = append(out.Links, linkInfo{ID: replication.ID(row.ID), Ended: true})
-		}
-	}
-	p.eachLink(st, func(ctx context.Context, row *membership.Link) {
-		v, err := view(ctx, row)
-		p.with(row.ID, func(l *linkState) {
-			info := out.link(row.ID)
-			if l.viewErr = ownerError(err); err == nil {
-				info.View, l.mine, l.mineAt = &v, v, time.Now()
-			}
-			if err == nil && v.Role == replication.Standalone {
-				l.viewErr = refusal.New(refusal.Command("replication", "stop", info.Volume),
-					"the cluster metadata contains a link that the volume has left")
-			}
-			if l.pulling != nil {
-				info.DoneBytes = l.pulling.doneBytes.Load()
-			}
-			info.setTrouble(l.pullErr)
-		})
-	})
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for id, why := range p.declined {
-		info := linkInfo{ID: replication.ID(id)}
-		info.setTrouble(why)
-		out.Links = append(out.Links, info)
-	}
-	if p.pollErr != nil && p.silent(p.polled) {
-		out.Unreachable = p.pollErr.Error()
-	}
-	return out
-}
-
-func infoOf(st *membership.State, row *membership.Link) linkInfo {
-	v := st.Volume(row.Vol)
-	info := linkInfo{ID: replication.ID(row.ID), Volume: fmt.Sprintf("e%d.%d", st.Shelf, v.Slot),
-		Layout: fmt.Sprintf("%d+%d", v.Data.Layout.K, v.Data.Layout.M)}
-	if !row.Replica {
-		info.Offer = &offer{Name: v.Name, IntervalSeconds: row.IntervalSeconds, AlertSeconds: row.AlertSeconds,
-			Keep: replication.Retention(row.Retention)}
-	}
-	return info
-}
-
-func (l *linkInfo) setTrouble(err error) {
-	if err != nil {
-		_, next := explain(err)
-		l.Trouble, l.Lasting = transport.Printable(err.Error()), next != ""
-	}
-}
-
-// explain splits an error into its cause and what an operator has to do, if anything.
-func explain(err error) (cause, next string) {
-	var refused *refusal.Error
-	switch {
-	case errors.As(err, &refused) && refused.Next != "":
-		return refused.What, refused.Next
-	case refusal.CodeOf(err) == refusal.NoRoom:
-		return err.Error(), "see clade status"
-	}
-	return err.Error(), ""
-}
-
-// hear notes what the other side has said, and removes a view that a newer one has overtaken: polls
-// run in both directions. If the old generation persists, that side has been restored.
-func (l *linkState) hear(far *linkInfo) {
-	if far.View != nil && l.far.View != nil && far.View.Gen < l.far.View.Gen && time.Since(l.farAt) < 2*stepTimeout {
-		far.View = nil
-		return
-	}
-	l.far, l.farAt = *far, time.Now()
-}
-
-// hear notes what the peer has said in a poll.
-func (p *session) hear(st *membership.State, theirs *poll) {
-	for _, row := range st.Replication.Links {
-		if far := theirs.link(row.ID); far != nil && p.running(st, &row) {
-			p.with(row.ID, func(l *linkState) { l.hear(far) })
-		}
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.heard, p.farErr, p.addresses = time.Now(), theirs.Unreachable, theirs.Addresses
-}
-
-// observe passes the other side's view to a volume's owner, and does what the owner asks for.
-func (p *session) observe(ctx context.Context, st *membership.State, row *membership.Link, gen uint64, theirs *poll) {
-	view, err := theirs.viewOf(row)
-	if err != nil {
-		return
-	}
-	q := observation(row)
-	q.Op, q.Gen, q.Peer, q.OverCapacity = replication.OpObserve, gen, view, p.overCapacity(st, row)
-	reply, err := p.s.owner(ctx, row.Vol)(q)
-	if err == nil {
-		p.steer(row, reply.Pull)
-		if reply.GrowToBytes != 0 {
-			err = p.s.propose(ctx, &membership.Grow{Vol: row.Vol, SizeBytes: reply.GrowToBytes})
-		}
-	}
-	p.with(row.ID, func(l *linkState) { l.observeErr = ownerError(err) })
-}
-
-func observation(row *membership.Link) replication.Request {
-	return replication.Request{Link: replication.ID(row.ID), Nonce: newNonce(), IntervalMs: row.IntervalSeconds * 1000}
-}
-
-// answer executes a peer's request.
-func (p *session) answer(ctx context.Context, c *transport.Conn, q *request) (reply, error) {
-	if q.Pull != nil {
-		return reply{}, p.send(ctx, c, q.Pull)
-	}
-	st, _, err := p.state()
-	if err == nil {
-		err = q.Poll.sanitize()
-	}
-	if err != nil {
-		return reply{}, err
-	}
-	p.hear(st, q.Poll)
-	return reply{Poll: p.describe(st, func(ctx context.Context, row *membership.Link) (replication.View, error) {
-		local, far := p.s.owner(ctx, row.Vol), q.Poll.link(row.ID)
-		if far != nil && far.View != nil {
-			return replication.Answer(local, *far.View, observation(row))
-		}
-		next := replication.Request{Op: replication.OpView}
-		if far != nil && far.Ended {
-			next = observation(row)
-			next.Op = replication.OpObserve
-		}
-		reply, err := local(next)
-		return reply.View, err
-	})}, nil
 }
 
 // followAddresses stores where the peer's nodes are now.
@@ -407,56 +243,4 @@ func (p *session) forget(r *membership.Replication) {
 			delete(p.links, id)
 		}
 	}
-}
-
-// silent reports whether too much time has passed since a contact.
-func (p *session) silent(contact time.Time) bool {
-	return time.Since(contact) > contactLost && time.Since(p.began) > contactLost
-}
-
-func (p *session) news() report.PeerNews {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	news := report.PeerNews{ID: p.id, Connected: !p.silent(p.heard) && (!p.heard.IsZero() || p.pollErr == nil)}
-	switch {
-	case p.pollErr != nil && !news.Connected:
-		news.Message = p.pollErr.Error()
-	case p.pollErr != nil && p.silent(p.polled):
-		news.Message = "it connects to this cluster, but this cluster cannot connect to it: " + p.pollErr.Error()
-	case p.farErr != "":
-		news.Message = "it cannot connect to this cluster: " + p.farErr
-	}
-	return news
-}
-
-func (p *session) linkNews(row *membership.Link) report.LinkNews {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	news, l := report.LinkNews{ID: row.ID}, p.links[row.ID]
-	if l == nil {
-		return news
-	}
-	news.PeerVolume, news.PeerLayout, news.DoneBytes = l.far.Volume, l.far.Layout, l.far.DoneBytes
-	if news.Role = l.mine.Role; !l.mineAt.IsZero() {
-		news.LagMs = l.mine.LagMs + time.Since(l.mineAt).Milliseconds()
-	}
-	if l.far.View != nil {
-		news.PeerPoints = l.far.View.Points
-	}
-	// Points move only over connections that the replica makes.
-	news.OneWay = l.mine.Role == replication.Replica && p.silent(p.polled) ||
-		l.mine.Role == replication.Primary && p.farErr != ""
-	if l.pulling != nil {
-		news.DoneBytes, news.BytesPerSecond = l.pulling.doneBytes.Load(), l.pulling.rate()
-	} else if l.sending != nil {
-		news.BytesPerSecond = l.sending.rate()
-	}
-	if err := cmp.Or(l.pullErr, l.viewErr, l.observeErr); err != nil {
-		news.Message, news.Next = explain(err)
-	} else if l.far.Trouble != "" {
-		if news.Message = "the peer reports: " + l.far.Trouble; l.far.Lasting {
-			news.Next = "correct that in the other cluster; replication then continues automatically"
-		}
-	}
-	return news
 }

@@ -13,8 +13,11 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"clade/cluster/core/replication"
+	"clade/cluster/core/wire"
 	"clade/cluster/remote/transport"
+	"clade/cluster/snapcopy"
 	"clade/membership"
+	"clade/raid/blockmap/transfer"
 )
 
 const (
@@ -158,9 +161,28 @@ func (p *session) send(ctx context.Context, c *transport.Conn, q *pullRequest) e
 	defer context.AfterFunc(ctx, c.Close)()
 	if c.Send(reply{}) == nil { // the receiver reports errors, and asks again
 		_ = c.SendStream(p.gate(ctx, row.ID, j, &p.out, q.BytesPerSecond),
-			func(w io.Writer) error { return p.s.data.Send(ctx, row.Vol, header, w) })
+			func(w io.Writer) error { return p.stream(ctx, row, header, w) })
 	}
 	return errStreamed
+}
+
+// stream writes a point, and tells the volume's owner if it has lost blocks (R23). It first tries
+// the blocks that the previous point had lost, so that no long transfer is repeated in vain.
+func (p *session) stream(ctx context.Context, row *membership.Link, h transfer.Header, w io.Writer) (err error) {
+	var suspect []wire.Span
+	p.with(row.ID, func(l *linkState) { suspect, l.lost = l.lost, nil })
+	if len(suspect) > 0 {
+		err = p.s.data.Probe(ctx, row.Vol, h.ID, suspect)
+	}
+	if err == nil {
+		err = p.s.data.Send(ctx, row.Vol, h, w)
+	}
+	if lost, ok := errors.AsType[*snapcopy.Lost](err); ok {
+		p.with(row.ID, func(l *linkState) { l.lost = lost.Spans })
+		q := replication.Request{Op: replication.OpUnreadable, Link: replication.ID(row.ID), Point: h.ID}
+		_, _ = p.s.owner(ctx, row.Vol)(q) // otherwise the next attempt tells it
+	}
+	return err
 }
 
 // steer makes the transfer into a link's volume the one that its owner asks for, which may be none.
@@ -190,6 +212,9 @@ func (p *session) steer(row *membership.Link, pull *replication.Pull) {
 
 // errCapacity ends a transfer. The next poll records the reason in the volume.
 var errCapacity = errors.New("the peer's replicas have reached their capacity")
+
+// errNewLimit ends a transfer, which then resumes. The sender learns the limit only at the start.
+var errNewLimit = errors.New("the bandwidth limit has changed")
 
 // pull receives a point, or the rest of it, and makes it the current one.
 func (p *session) pull(ctx context.Context, row *membership.Link, j *job) error {
@@ -221,7 +246,14 @@ func (p *session) pull(ctx context.Context, row *membership.Link, j *job) error 
 		return err
 	}
 	limit := h.Size + h.Size/16 + 1<<20 // every sector could be a record of its own
-	err = conn.ReceiveStream(p.gate(ctx, row.ID, j, &p.in, 0), limit, func(stream io.Reader) error {
+	paced := p.gate(ctx, row.ID, j, &p.in, 0)
+	gate := func(bytes int) error {
+		if now := p.recent.Load().Replication.Peer(p.id); now.BytesPerSecond != q.BytesPerSecond {
+			return errNewLimit
+		}
+		return paced(bytes)
+	}
+	err = conn.ReceiveStream(gate, limit, func(stream io.Reader) error {
 		// Cancelling closes the connection, and what has arrived is then still noted for a resume.
 		return p.s.data.ReceivePoint(p.ctx, row.Vol, &j.pull, stream, p.progress(row, j))
 	})
@@ -273,6 +305,13 @@ func (p *session) pulled(row *membership.Link, j *job, err error) {
 			return
 		}
 		l.brokeOff(j)
+		if errors.Is(err, errNewLimit) {
+			p.pollAgain()
+			return
+		}
+		if errors.Is(err, errCapacity) {
+			l.noteMisfit(j)
+		}
 		if l.backoff == 0 {
 			p.s.opt.Log.Warn("the transfer of a recovery point has failed, and will be resumed",
 				"volume", row.Vol, "err", err)

@@ -67,7 +67,8 @@ var zeroPiece [wire.PieceBytesMax]byte
 func newOverlay(ctx context.Context, x *receiver, writes *pipeline) *overlay {
 	o := &overlay{x: x, writes: writes, next: x.header.From, scanned: x.header.From}
 	o.reads = &pipeline{runner: x.runner, vol: x.vol, take: func(c *piece) error { return o.compare(ctx, c) },
-		kind: wire.TransferRequest{Step: wire.StepRead, Stream: transfer.Header{ID: x.over}}}
+		kind:      wire.TransferRequest{Step: wire.StepRead, Stream: transfer.Header{ID: x.over}},
+		takesLost: !rule.Off("OVERLAY_LOST")}
 	return o
 }
 
@@ -101,11 +102,11 @@ func (o *overlay) zeroUpTo(ctx context.Context, end uint64) error {
 		}
 		if len(o.old) == 0 {
 			h := transfer.Header{ID: o.x.over, Size: o.x.header.Size, From: o.next}
-			found, err := o.x.runner.step(ctx, o.x.vol, &wire.TransferRequest{Step: wire.StepChanges, Stream: h})
+			var err error
+			o.old, o.scanned, err = o.x.runner.allocated(ctx, o.x.vol, h)
 			if err != nil {
 				return err
 			}
-			o.old, o.scanned = found.Spans, found.Next
 			continue
 		}
 		s := o.old[0]
@@ -123,11 +124,12 @@ func (o *overlay) zeroUpTo(ctx context.Context, end uint64) error {
 	return nil
 }
 
-// compare takes a piece of the snapshot, and writes the blocks that are to be different.
+// compare takes a piece of the snapshot, and writes the blocks that are to be different. If the
+// piece has lost blocks, it writes all of it.
 func (o *overlay) compare(ctx context.Context, c *piece) error {
-	has, end := c.reply.Data, uint64(0)
-	if len(has) == 0 {
-		has = zeroPiece[:c.bytes]
+	has, end, lost := zeroPiece[:c.bytes], uint64(0), c.err != nil
+	if !lost && len(c.reply.Data) > 0 {
+		has = c.reply.Data
 	}
 	if uint64(len(has)) != c.bytes {
 		return io.ErrUnexpectedEOF
@@ -136,7 +138,7 @@ func (o *overlay) compare(ctx context.Context, c *piece) error {
 		for end = s.Offset + s.Bytes; s.Offset < end; {
 			n := min(end-s.Offset, raid.BlockBytes-s.Offset%raid.BlockBytes)
 			block, want := wire.Span{Offset: s.Offset, Bytes: n}, o.wanted.Next(int(n))
-			if !bytes.Equal(want, has[:n]) || rule.Off("OVERLAY_SAME") {
+			if lost || !bytes.Equal(want, has[:n]) || rule.Off("OVERLAY_SAME") {
 				if block.Zeros = bytes.Equal(want, zeroPiece[:n]); block.Zeros {
 					want = nil
 				}

@@ -85,10 +85,26 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
+// Lost is the error of a step that needs lost blocks. Repeating the step does not help.
+type Lost struct {
+	Spans []wire.Span // of the step; none if a part of the block map is lost
+	cause error
+}
+
+func (e *Lost) Error() string { return e.cause.Error() }
+
+func (e *Lost) Unwrap() error { return e.cause }
+
+// IsLost reports whether an error is due to lost blocks.
+func IsLost(err error) bool { return errors.As(err, new(*Lost)) }
+
 // step has the owner of a volume do a step.
 func (r *Runner) step(ctx context.Context, vol raid.VolumeID, q *wire.TransferRequest) (*wire.TransferReply, error) {
 	reply, err := r.Ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol,
 		Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: q}})
+	if refusal.CodeOf(err) == refusal.Damaged {
+		return nil, &Lost{Spans: q.Spans, cause: refusal.New("", "%v", err)}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -132,6 +148,8 @@ type pipeline struct {
 	vol    raid.VolumeID
 	kind   wire.TransferRequest // what all pieces have in common
 	take   func(*piece) error   // gets those that have succeeded
+	// takesLost says that take also gets the pieces that have lost blocks, without a reply.
+	takesLost bool
 
 	open    *piece // being gathered
 	running []*piece
@@ -172,7 +190,7 @@ func (p *pipeline) flush(ctx context.Context, left int) error {
 	}
 	for len(p.running) > left {
 		x := p.running[0]
-		if <-x.ended; x.err != nil {
+		if <-x.ended; x.err != nil && !(p.takesLost && IsLost(x.err)) {
 			return x.err
 		}
 		p.running[0], p.running = nil, p.running[1:]

@@ -43,10 +43,13 @@ type Link struct {
 	Next    [16]byte // the point that is offered after that
 	Current [16]byte // replica: the snapshot that it equals, apart from an unfinished copy
 
+	Unreadable [16]byte // a point that could not be sent, because blocks of it are lost
+
 	Stopped  bool // the link has ended
 	Resync   bool // replica: an operator has allowed it to replace its contents
 	Unpinned bool // Base, Offered and Next are not pinned, because the disks were full
 	Full     bool // the unfinished copy is of a whole point, not of its changes
+	Damaged  bool // replica: its contents are unreadable, or differ from the primary's
 	State    uint8
 
 	SyncedMs    int64  // when the primary had the contents that the replica has, by the local clock
@@ -76,6 +79,9 @@ const (
 	atLinkRole    = 136
 	atLinkState   = 137
 	atLinkFlags   = 138
+
+	// Earlier releases ignore and erase Unreadable and Damaged. Both can be found out again.
+	atLinkUnreadable = 144
 )
 
 // The following three lists are in the order of the format.
@@ -88,7 +94,9 @@ func (l *Link) times() [4]*int64 {
 	return [...]*int64{&l.SyncedMs, &l.IncomingMs, &l.LastMs, &l.PromotingMs}
 }
 
-func (l *Link) flags() [4]*bool { return [...]*bool{&l.Stopped, &l.Resync, &l.Unpinned, &l.Full} }
+func (l *Link) flags() [5]*bool {
+	return [...]*bool{&l.Stopped, &l.Resync, &l.Unpinned, &l.Full, &l.Damaged}
+}
 
 // encode writes the link into its zeroed region. The zero Link leaves the region unused.
 func (l *Link) encode(b []byte) {
@@ -102,6 +110,7 @@ func (l *Link) encode(b []byte) {
 		le.PutUint64(b[atLinkNumbers+16+8*i:], uint64(*ms))
 	}
 	l.Keep.encode(b[atLinkKeep:])
+	copy(b[atLinkUnreadable:], l.Unreadable[:])
 	b[atLinkRole], b[atLinkState] = byte(l.Role), l.State
 	for i, set := range l.flags() {
 		if *set {
@@ -120,6 +129,7 @@ func (l *Link) decode(b []byte) {
 		*ms = int64(le.Uint64(b[atLinkNumbers+16+8*i:]))
 	}
 	l.Keep.decode(b[atLinkKeep:])
+	l.Unreadable = [16]byte(b[atLinkUnreadable:])
 	l.Role, l.State = Role(b[atLinkRole]), b[atLinkState]
 	for i, set := range l.flags() {
 		*set = b[atLinkFlags]&(1<<i) != 0
@@ -179,6 +189,18 @@ func (k *Keeper) Edit(token uint64, plan func(has *Result) (*Edit, error)) {
 		}
 		return true
 	})
+}
+
+// Check returns why the snapshot table has no place for an edit, for a dry run.
+func (e *Edit) Check(has *Result) error {
+	switch {
+	case e.Take == nil && !e.Restore:
+	case has.Entries >= SnapshotsMax:
+		return ErrMany
+	case has.Gen == generationMax:
+		return ErrRetired
+	}
+	return nil
 }
 
 // apply makes the change in memory, or fails without any change.

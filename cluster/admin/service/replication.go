@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
@@ -31,6 +33,15 @@ type Replicator interface {
 	Promote(ctx context.Context, vol raid.VolumeID, force bool, at string) error
 	// Resync returns the name of the snapshot that keeps the volume's previous contents.
 	Resync(ctx context.Context, vol raid.VolumeID, force bool) (kept string, err error)
+	// Verify compares both sides, and returns the size of what it has compared.
+	Verify(ctx context.Context, vol raid.VolumeID) (bytes uint64, err error)
+
+	// These change nothing. Promote includes its checks; the other commands rely on the caller.
+	CheckDemote(ctx context.Context, vol raid.VolumeID, force bool) (warnings []string, err error)
+	CheckPromote(ctx context.Context, vol raid.VolumeID, force bool, at string) error
+	CheckResync(ctx context.Context, vol raid.VolumeID, force bool) (warnings []string, err error)
+	// Ended asks the peer whether it has ended a volume's link.
+	Ended(ctx context.Context, vol raid.VolumeID) bool
 }
 
 // Replication executes the requests about peers and replicated volumes.
@@ -136,13 +147,22 @@ func (r *Replication) Start(ctx context.Context, volume string, spec api.Replica
 		return nil, false, err
 	}
 	if x := v.Replication; x != nil {
-		return x, false, checkRepeatedStart(x, spec)
+		if x.Role == api.RoleReplica || x.State != api.ReplicationStopped && !r.links.Ended(ctx, v.ID) {
+			return x, false, checkRepeatedStart(x, spec)
+		}
+		// The replica is gone, and an ended link cannot continue.
+		err = r.links.Stop(ctx, v.ID)
+		if r.audit(ctx, "replication stop "+v.Address, err); err != nil {
+			return nil, false, err
+		}
 	}
 	err = r.links.Start(ctx, v.ID, spec)
 	if r.audit(ctx, "replication start "+v.Address+" "+asJSON(spec), err); err != nil {
 		return nil, false, err
 	}
-	x, err := r.await(ctx, v, func(x *api.Replication) bool { return x.PeerLayout != "" || x.Next != "" })
+	x, err := r.await(ctx, v, func(x *api.Replication) bool {
+		return x.State != api.ReplicationStopped && (x.PeerLayout != "" || x.Next != "")
+	})
 	return x, true, err
 }
 
@@ -207,6 +227,9 @@ func (r *Replication) Stop(ctx context.Context, volume string, opt api.ActionOpt
 	x := v.Replication
 	result := newResult(opt.DryRun, fmt.Sprintf("Volume %s is no longer replicated.", v.Address),
 		fmt.Sprintf("Its replica, %s, keeps its data and its recovery points.", report.FarSide(x)))
+	if x.State == api.ReplicationStopped {
+		result.Effects = result.Effects[:1]
+	}
 	if x.Role == api.RoleReplica {
 		result.Effects = []string{fmt.Sprintf("Replica %s is no longer updated. It keeps its recovery points.",
 			v.Address), "To use it: " + refusal.Command("replication", "promote", v.Address, "--force")}
@@ -220,7 +243,7 @@ func (r *Replication) Stop(ctx context.Context, volume string, opt api.ActionOpt
 		return nil, err
 	}
 	_, _, err = r.cluster.awaitVolume(ctx, v.ID, peerWait, func(v *report.VolumeStatus) bool {
-		return v.Replication == nil || v.Replication.State == api.ReplicationStopped
+		return v.Replication == nil || v.Replication.State == api.ReplicationStopped && v.Replication.Next == ""
 	})
 	return result, err
 }
@@ -247,6 +270,22 @@ func (r *Replication) Sync(ctx context.Context, volume string) (*api.Result, err
 		v.Address, report.FarSide(x)))
 	result.Replication = x
 	return result, nil
+}
+
+// Verify compares the newest recovery point that both sides have. It fails if they differ.
+func (r *Replication) Verify(ctx context.Context, volume string) (*api.Result, error) {
+	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
+	if err != nil {
+		return nil, err
+	}
+	bytes, err := r.links.Verify(ctx, v.ID)
+	if r.audit(ctx, "replication verify "+v.Address, err); err != nil {
+		return nil, err
+	}
+	result := newResult(false, fmt.Sprintf("%s and %s are identical in their newest common recovery point (%s).",
+		v.Address, report.FarSide(v.Replication), humanize.IBytes(bytes)))
+	result.Replication, err = r.await(ctx, v, func(x *api.Replication) bool { return !x.Damaged })
+	return result, err
 }
 
 // DeletionWarning says what deleting a replicated volume means for its other side, or is empty.

@@ -44,10 +44,11 @@ func (r *Replication) Demote(ctx context.Context, volume string, opt api.DemoteO
 	result := newResult(opt.DryRun, fmt.Sprintf("%s is demoted, and hosts can no longer use it.", v.Address),
 		fmt.Sprintf("To complete the switchover, run on %s: %s", x.Peer, promoteCommand(x.PeerVolume)),
 		"To undo the demotion, run here: "+promoteCommand(v.Address))
-	if x.State == api.ReplicationUnreachable {
-		result.Warnings = append(result.Warnings,
-			fmt.Sprintf("Peer %s cannot be reached, so neither side can be promoted without force.", x.Peer))
+	warnings, err := r.links.CheckDemote(ctx, v.ID, opt.Force)
+	if err != nil {
+		return nil, err
 	}
+	result.Warnings = append(result.Warnings, warnings...)
 	if err := r.service.checkClosed(ctx, v, opt.Force, result, allClients); err != nil || opt.DryRun {
 		return result, err
 	}
@@ -106,7 +107,7 @@ func (r *Replication) Promote(ctx context.Context, volume string, opt api.Promot
 			"No host may use it yet: "+refusal.Command("volume", "attach", v.Address, "HOST"))
 	}
 	if opt.DryRun {
-		return result, nil
+		return result, r.links.CheckPromote(ctx, v.ID, opt.Force, opt.At)
 	}
 	err = r.links.Promote(ctx, v.ID, opt.Force, opt.At)
 	if r.audit(ctx, what, err); err != nil {
@@ -146,6 +147,10 @@ func (r *Replication) describeForced(ctx context.Context, v *report.VolumeStatus
 		result.Effects[0] = fmt.Sprintf("%s is primary, with the data of %s. Its age is unknown, because a clock "+
 			"was set back.", v.Address, source)
 	}
+	if x.Damaged {
+		result.Warnings = append(result.Warnings,
+			"The replica is damaged: some of its blocks cannot be read, or differ from the primary's.")
+	}
 	if x.State != api.ReplicationStopped {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("Later writes to %s are missing here. Keep hosts away "+
 			"from that volume, and when %s is reachable, run there: %s", report.FarSide(x), x.Peer,
@@ -160,14 +165,14 @@ func (r *Replication) Resync(ctx context.Context, volume string, opt api.DemoteO
 	if err != nil {
 		return nil, err
 	}
-	if !opt.Force {
-		if err := r.checkDiverged(ctx, v); err != nil {
-			return nil, err
-		}
+	warnings, err := r.links.CheckResync(ctx, v.ID, opt.Force)
+	if err != nil {
+		return nil, err
 	}
 	opt.Force = opt.Force || openOnlyBeforeOutage(v)
 	result := newResult(opt.DryRun, fmt.Sprintf("%s becomes a replica, and receives the contents of %s. "+
 		"Its present contents are kept as a snapshot.", v.Address, report.FarSide(v.Replication)))
+	result.Warnings = append(result.Warnings, warnings...)
 	if err := r.service.checkClosed(ctx, v, opt.Force, result, allClients); err != nil || opt.DryRun {
 		return result, err
 	}
@@ -179,16 +184,26 @@ func (r *Replication) Resync(ctx context.Context, volume string, opt api.DemoteO
 	if result.UndoSnapshot != "" {
 		kept = fmt.Sprintf(" Its previous contents are kept as %s@%s.", v.Address, result.UndoSnapshot)
 	}
-	result.Effects = []string{fmt.Sprintf("%s is now a replica.%s Receiving the differences.", v.Address, kept)}
 	// The other side must stay primary until the common point is found, and the operator's next
 	// command may demote it.
 	following := func(x *api.Replication) bool {
-		return x.Role == api.RoleReplica && (x.State == api.ReplicationIdle || x.State == api.ReplicationReceiving)
+		return x.Role == api.RoleReplica && (x.State == api.ReplicationIdle || x.State == api.ReplicationReceiving) &&
+			!x.Damaged
 	}
 	x, err := r.await(ctx, v, following)
 	if err != nil {
 		return nil, err
 	}
+	progress := "Receiving the differences."
+	switch {
+	case x.Message != "":
+		progress = "Nothing is being received: " + x.Message + "."
+	case x.Damaged:
+		progress = "Its repair needs a full transfer, which continues in the background."
+	case v.Replication.Damaged:
+		progress = "It has been repaired."
+	}
+	result.Effects = []string{fmt.Sprintf("%s is now a replica.%s %s", v.Address, kept, progress)}
 	if result.Replication = x; !following(x) || x.Transfer != nil && x.Transfer.Full {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("Before a switchover, wait for the resync on %s: %s",
 			x.Peer, refusal.Command("replication", "sync", cmp.Or(x.PeerVolume, "VOLUME"))))
@@ -201,19 +216,4 @@ func (r *Replication) Resync(ctx context.Context, volume string, opt api.DemoteO
 func openOnlyBeforeOutage(v *report.VolumeStatus) bool {
 	open := slices.DeleteFunc(slices.Clone(v.Clients), func(c report.ClientStatus) bool { return !c.Open || c.Former })
 	return len(open) > 0 && !slices.ContainsFunc(open, func(c report.ClientStatus) bool { return c.HeardAgeNs >= 0 })
-}
-
-// checkDiverged rejects the resync of a primary whose replica follows it: that is the wrong site,
-// and the resync would stop production. It allows time for a split brain to be noticed.
-func (r *Replication) checkDiverged(ctx context.Context, v *report.VolumeStatus) error {
-	followed := func(x *api.Replication) bool {
-		return x.Role == api.RolePrimary && (x.State == api.ReplicationIdle || x.State == api.ReplicationSending)
-	}
-	x, err := r.await(ctx, v, func(x *api.Replication) bool { return !followed(x) })
-	if err == nil && followed(x) {
-		return fail(api.CodeConflict, "for a switchover: "+refusal.Command("replication", "demote", v.Address),
-			"volume %s is the only primary, and %s follows it, so there is nothing to resync",
-			v.Address, report.FarSide(x))
-	}
-	return err
 }

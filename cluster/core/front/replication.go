@@ -2,6 +2,7 @@ package front
 
 import (
 	"errors"
+	"fmt"
 
 	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
@@ -78,11 +79,18 @@ func (m *Mapped) Replica() bool { return m != nil && m.Blocks.Snapshots.Role() =
 // SetOthersTight says whether another volume is past 90 % and cannot get the space that it needs.
 func (m *Mapped) SetOthersTight(yes bool) { m.reclaim.othersTight = yes }
 
-// prunePoints deletes a recovery point that a replica's retention no longer keeps.
-func (m *Mapped) prunePoints(nowNs int64) {
-	if gen, ok := replication.Surplus(&m.upkeep.have); ok && !m.upkeep.isSending(nowNs, gen) {
-		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Prune(token, gen) }, func(error) {})
+// prunePoints deletes a received point that the retention no longer keeps, if there is one.
+func (m *Mapped) prunePoints(nowNs int64) bool {
+	gen, ok := replication.Surplus(&m.upkeep.have, 0)
+	if !ok || m.upkeep.isSending(nowNs, gen) {
+		return false
 	}
+	m.prune(gen)
+	return true
+}
+
+func (m *Mapped) prune(gen uint32) {
+	m.runJob(func(k *blockmap.Keeper, token uint64) { k.Prune(token, gen) }, func(error) {})
 }
 
 // ReleasePoints gives up a primary's recovery points to make room for its own writes. log is as for
@@ -93,8 +101,16 @@ func (m *Mapped) ReleasePoints(log func(string)) {
 	}
 }
 
-// releasePoints unpins a primary's points for a volume in need, and the map then deletes them.
+// releasePoints deletes a point from the volume's time as a replica, for a volume in need. Without
+// one, it unpins a primary's points, and the map then deletes them.
 func (m *Mapped) releasePoints(needy string, log func(string)) {
+	have, _ := m.Blocks.Snapshots.Have()
+	if s := replication.Leftover(&have); s != nil {
+		log(fmt.Sprintf("deleting recovery point %q, which it received as a replica: %s is running out of space",
+			s.Name, needy))
+		m.prune(s.Gen)
+		return
+	}
 	log("deleting its recovery points, so replication will need a full transfer: " + needy +
 		" is running out of space")
 	m.runJob(func(k *blockmap.Keeper, token uint64) { k.Edit(token, replication.Release) }, func(error) {})

@@ -9,6 +9,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/core/wire"
+	coded "clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
@@ -241,7 +242,7 @@ func (p *pieceCall) failure() error {
 	if has, known := p.m.Blocks.Snapshots.Have(); !p.reads && known && (has.Copying.ID != id || has.Gen != p.q.Transfer.Gen) {
 		return blockmap.ErrGivenUp
 	}
-	return fmt.Errorf("its blocks near byte %d are lost; see clade status", p.failed-1)
+	return coded.WithCode(coded.Damaged, fmt.Errorf("its blocks near byte %d are lost; see clade status", p.failed-1))
 }
 
 // receiving returns what a list says of the snapshot that is being received, or else of the one that the volume was copied from.

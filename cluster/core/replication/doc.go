@@ -7,6 +7,6 @@
 // that drives a link remembers nothing, and may die or be duplicated at any time.
 //
 // Start reading with procedures.go, which has what such a node does. source.go and sink.go decide
-// how points move, and roles.go has the operators' commands. docs/dev/replication.md explains the
-// rules, to which comments refer as R1 to R21.
+// how points move, roles.go has the operators' commands, and damage.go deals with lost blocks.
+// docs/dev/replication.md explains the rules, to which comments refer as R1 to R26.
 package replication

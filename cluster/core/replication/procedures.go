@@ -1,6 +1,10 @@
 package replication
 
-import "errors"
+import (
+	"errors"
+
+	"clade/raid/rule"
+)
 
 // The procedures put several requests into the order that the rules require. They block only in the
 // functions that they are given, and can run on any node.
@@ -12,26 +16,64 @@ type Owner func(Request) (Reply, error)
 // view. It returns nil if the other side has ended the link, and an error if it cannot tell.
 type Ask func(View) (*View, error)
 
+// Newest is the newest view of the other side that a node has heard. Polls run in both directions,
+// so an older view can arrive after it (R22).
+type Newest struct {
+	gen  uint64
+	atMs int64
+}
+
+// overtakenMs is how long a message can be under way. If an older generation persists beyond that,
+// the other side has been restored from a backup.
+const overtakenMs = 10_000
+
+// Admit notes a view, and reports whether it may be acted on. nowMs is from a monotonic clock.
+func (n *Newest) Admit(v *View, nowMs int64) bool {
+	if v.Gen < n.gen && nowMs-n.atMs < overtakenMs && !rule.Off("REPL_OVERTAKEN") {
+		return false
+	}
+	*n = Newest{v.Gen, nowMs}
+	return true
+}
+
+// Side is the local end of a link, as the node that drives the link reaches it.
+type Side struct {
+	Owner Owner
+	Admit func(*View) bool // calls Newest.Admit
+	// Observation has the Link, Nonce, IntervalMs, OverCapacity and Yield.
+	Observation Request
+}
+
 // Exchange is one poll. A replica has to make one every PollMs, and again after each transfer; a
-// primary may. q has the Link, Nonce, IntervalMs and OverCapacity. The caller then grows the volume
-// if the reply says so, or transfers the reply's Pull and completes it with OpEnd.
-func Exchange(local Owner, ask Ask, q Request) (Reply, error) {
-	mine, err := local(Request{Op: OpView})
+// primary may. The caller then grows the volume if the reply says so, or transfers the reply's Pull
+// and completes it with OpEnd. An Obsolete reply says nothing about the transfer.
+func Exchange(local Side, ask Ask) (Reply, error) {
+	mine, err := local.Owner(Request{Op: OpView})
 	if err != nil {
 		return Reply{}, err
 	}
-	if q.Peer, err = ask(mine.View); err != nil {
+	peer, err := ask(mine.View)
+	if err != nil {
 		return mine, err
 	}
-	q.Op, q.Gen = OpObserve, mine.View.Gen
-	return local(q)
+	return local.observe(peer, mine.View.Gen)
 }
 
-// Answer is the other side's half of Exchange. q has the Link, Nonce and IntervalMs.
-func Answer(local Owner, peer View, q Request) (View, error) {
-	q.Op, q.Gen, q.Peer = OpObserve, 0, &peer
-	reply, err := local(q)
+// Answer is the other side's half of Exchange. A nil view says that the link has ended there.
+func Answer(local Side, peer *View) (View, error) {
+	reply, err := local.observe(peer, 0)
 	return reply.View, err
+}
+
+func (s Side) observe(peer *View, gen uint64) (Reply, error) {
+	if peer != nil && !s.Admit(peer) {
+		reply, err := s.Owner(Request{Op: OpView})
+		reply.Obsolete = true
+		return reply, err
+	}
+	q := s.Observation
+	q.Op, q.Gen, q.Peer = OpObserve, gen, peer
+	return s.Owner(q)
 }
 
 // attempts bounds how often a procedure starts again because the volume has changed meanwhile.
@@ -56,27 +98,46 @@ func Command(local Owner, q Request) (Reply, error) {
 	return Reply{}, errChanging
 }
 
+// Rehearse returns the error that a command would get now, and changes nothing.
+func Rehearse(local Owner, q Request) error {
+	q.Op, q.Rehearse = OpView, q.Op
+	_, err := local(q)
+	return err
+}
+
+// CheckPromotion makes the checks of Promote, and changes nothing. It returns the local view.
+func CheckPromotion(local Owner, ask Ask) (Reply, error) {
+	for range attempts {
+		mine, err := local(Request{Op: OpView})
+		if err != nil || mine.View.Role == Primary {
+			return mine, err
+		}
+		peer, err := ask(mine.View)
+		if err != nil {
+			return mine, err
+		}
+		refused := MayPromote(&mine.View, peer)
+		if refused == nil {
+			return mine, nil
+		}
+		now, err := local(Request{Op: OpView})
+		if err != nil || now.View.Gen == mine.View.Gen { // otherwise a point has arrived meanwhile
+			return now, refused
+		}
+	}
+	return Reply{}, errChanging
+}
+
 // Promote promotes a replica without losing a write, or fails. After ErrBehind, the caller tries
 // again a little later. GrowToBytes is as for Command.
 func Promote(local Owner, ask Ask) (Reply, error) {
 	for range attempts {
-		reply, err := local(Request{Op: OpView})
+		// An announcement would hold up the transfer of the final point, so look first.
+		reply, err := CheckPromotion(local, ask)
 		if err != nil || reply.View.Role == Primary {
 			return reply, err
 		}
-		// An announcement would hold up the transfer of the final point, so look first.
-		peer, err := ask(reply.View)
-		if err != nil {
-			return reply, err
-		}
-		mine := reply.View
-		if refused := MayPromote(&mine, peer); refused != nil {
-			if reply, err = local(Request{Op: OpView}); err == nil && reply.View.Gen != mine.Gen {
-				continue // a point has arrived between the two views
-			}
-			return reply, refused
-		}
-		reply, err = local(Request{Op: OpAnnounce, Gen: mine.Gen})
+		reply, err = local(Request{Op: OpAnnounce, Gen: reply.View.Gen})
 		if err == nil && !reply.Obsolete {
 			reply, err = promoteAnnounced(local, ask, reply.View)
 		}

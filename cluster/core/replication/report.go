@@ -26,10 +26,14 @@ const (
 	TableFull            // the volume has too many snapshots
 	Exhausted            // it has used up its generations
 	LocalReceive         // the primary is in the middle of clade snapshot receive
+
+	PointUnreadable      // the offered point has lost blocks
+	ReplicaDamaged       // the replica has lost blocks, or differs from the primary
+	ResyncWithoutPrimary // this side was the only primary when it was told to resync
 )
 
 // stalls reports whether a side has stopped for a reason that the other cannot see for itself.
-func (s State) stalls() bool { return s >= NoSpace }
+func (s State) stalls() bool { return s >= NoSpace && s != ReplicaDamaged }
 
 var causes = map[State]string{
 	NoPrimary:      "both sides are replicas",
@@ -44,6 +48,10 @@ var causes = map[State]string{
 	TableFull:      "the volume has too many snapshots",
 	Exhausted:      "the volume has used up its snapshot numbers",
 	LocalReceive:   "the volume holds an unfinished snapshot receive",
+
+	PointUnreadable:      "the volume has lost blocks, so its recovery point cannot be sent",
+	ReplicaDamaged:       "the replica is damaged: it has lost blocks, or differs from the primary",
+	ResyncWithoutPrimary: "this volume was the only primary, and has the newest data, but a resync has made it a replica",
 }
 
 // Report is what a volume's owner tells the other nodes of its cluster, for status and metrics.
@@ -53,6 +61,7 @@ type Report struct {
 	State   State     `json:",omitempty"`
 	Stopped bool      `json:",omitempty"`
 	Resync  bool      `json:",omitempty"`
+	Damaged bool      `json:",omitempty"`
 	Keep    Retention `json:",omitzero"`
 
 	// SyncedMs is when the primary had the contents that the replica has, or when the link started.
@@ -82,7 +91,7 @@ func ReportOf(has *blockmap.Result) *Report {
 	r := &Report{Link: l.ID, Role: l.Role, State: State(l.State), Stopped: l.Stopped, Resync: l.Resync,
 		Keep: Retention{l.Keep.Hourly, l.Keep.Daily, l.Keep.Weekly}, SyncedMs: l.SyncedMs,
 		Complete: l.Base != none || l.Current != none, Points: received(has), PointsLeft: limit - min(has.Gen, limit),
-		Expendable: len(Expendable(has)) > 0}
+		Damaged: l.Damaged, Expendable: len(Expendable(has)) > 0}
 	if s := find(has, l.Current); s != nil {
 		r.Current = s.Name
 	}
@@ -91,7 +100,7 @@ func ReportOf(has *blockmap.Result) *Report {
 		r.SizeBytes = l.SizeBytes
 	case incoming(has) != none:
 		r.Receiving, r.Full, r.DoneBytes, r.SizeBytes = true, l.Full, has.Copying.Done, l.SizeBytes
-	case offered != nil && !l.Resync:
+	case offered != nil && !l.Resync && r.State != PointUnreadable:
 		r.Sending, r.Full, r.SizeBytes = true, find(has, l.Base) == nil, offered.Size
 	}
 	return r
@@ -121,9 +130,22 @@ func (r *Report) Explain(volume, peer string) (cause, next string) {
 			next = "run clade replication resync for the replica on " + peer
 		}
 	case PeerGone:
-		if next = refusal.Command("replication", "stop", volume); r.Role == Replica {
-			next += "; to use the replica, " + refusal.Command("replication", "promote", volume, "--force")
+		next = "for a new replica: " + refusal.Command("replication", "start", volume, "--to", peer) +
+			"; otherwise: " + refusal.Command("replication", "stop", volume)
+		if r.Role == Replica {
+			next = "to use it: " + refusal.Command("replication", "promote", volume, "--force") +
+				"; otherwise: " + refusal.Command("volume", "delete", volume)
 		}
+	case PointUnreadable:
+		next = "rewrite or restore that data, and replication continues automatically; to find it: " +
+			refusal.Command("volume", "scrub", volume)
+	case ReplicaDamaged:
+		if next = resync; r.Role == Primary {
+			next = "run clade replication resync for the replica on " + peer
+		}
+	case ResyncWithoutPrimary:
+		next = "to make it primary again, with that data: " +
+			refusal.Command("replication", "promote", volume, "--force")
 	case PeerStalled, ReplicaLarger:
 		next = "see clade replication status on " + peer
 	case PrimarySmaller:
@@ -133,6 +155,11 @@ func (r *Report) Explain(volume, peer string) (cause, next string) {
 	case OverCapacity:
 		next = "delete recovery points, or raise the limit: " +
 			refusal.Command("peer", "set", peer, "--capacity", "SIZE")
+		if !r.Complete {
+			return "volume " + volume + " does not fit into the capacity that is left for the peer's replicas",
+				"raise the limit: " + refusal.Command("peer", "set", peer, "--capacity", "SIZE") +
+					"; or give up this replica: " + refusal.Command("volume", "delete", volume)
+		}
 	case TableFull:
 		next = "delete some; see " + refusal.Command("snapshot", "list", volume)
 	case Exhausted:

@@ -13,11 +13,14 @@ import (
 // Op says what a Request asks for.
 type Op string
 
-// The operations. All but the first three are conditional on Request.Gen; see Command.
+// The operations. All but the first four are conditional on Request.Gen; see Command.
 const (
 	OpView    Op = "view"    // changes nothing
 	OpObserve Op = "observe" // acts on the other side's view; see Exchange and Answer
 	OpEnd     Op = "end"     // all of Pull has been written, and becomes the current point
+
+	OpUnreadable Op = "unreadable" // Point could not be sent, because blocks of it are lost
+	OpVerdict    Op = "verdict"    // a check has found the replica Damaged, or intact
 
 	OpStart    Op = "start"    // the volume joins Link, in Role and with Keep
 	OpStop     Op = "stop"     // it leaves Link; no error if it is not in that link
@@ -77,7 +80,14 @@ type Request struct {
 	Peer         *View `json:"peer,omitempty"`
 	IntervalMs   int64 `json:"interval_ms,omitempty"`   // observe: between points
 	OverCapacity bool  `json:"over_capacity,omitempty"` // observe: the peer's replicas may not grow (R5)
+	Yield        bool  `json:"yield,omitempty"`         // observe: other links need that capacity (R26)
 	Pull         *Pull `json:"pull,omitempty"`          // end
+
+	Point   ID   `json:"point,omitzero"`    // unreadable
+	Damaged bool `json:"damaged,omitempty"` // verdict; resync: it may have lost blocks
+	// Rehearse makes a view fail as that operation would. It is not a flag of the operation itself,
+	// because an owner of an earlier release would ignore the flag.
+	Rehearse Op `json:"rehearse,omitempty"`
 
 	Role  Role      `json:"role,omitempty"`  // start
 	Keep  Retention `json:"keep,omitzero"`   // start, set
@@ -88,7 +98,7 @@ type Request struct {
 // Check returns what is wrong with the request itself.
 func (q *Request) Check() error {
 	switch {
-	case q == nil || plans[q.Op] == nil:
+	case q == nil || plans[q.Op] == nil || q.Rehearse != "" && plans[q.Rehearse] == nil:
 		return errors.New("unknown replication request")
 	case q.Nonce == none && (q.Op == OpObserve || q.Op == OpSync || q.Op == OpDemote || q.Op == OpResync),
 		q.Op == OpEnd && q.Pull == nil,
@@ -160,25 +170,29 @@ type Call struct {
 }
 
 var plans = map[Op]func(*Call) error{
-	OpView:     func(*Call) error { return nil },
-	OpObserve:  (*Call).observe,
-	OpEnd:      (*Call).end,
-	OpStart:    (*Call).start,
-	OpStop:     (*Call).stop,
-	OpSet:      (*Call).set,
-	OpSync:     (*Call).sync,
-	OpDemote:   (*Call).demote,
-	OpResync:   (*Call).resync,
-	OpAnnounce: (*Call).announce,
-	OpWithdraw: (*Call).withdraw,
-	OpPromote:  (*Call).promote,
+	OpView:       func(*Call) error { return nil },
+	OpObserve:    (*Call).observe,
+	OpEnd:        (*Call).end,
+	OpUnreadable: (*Call).unreadable,
+	OpVerdict:    (*Call).verdict,
+	OpStart:      (*Call).start,
+	OpStop:       (*Call).stop,
+	OpSet:        (*Call).set,
+	OpSync:       (*Call).sync,
+	OpDemote:     (*Call).demote,
+	OpResync:     (*Call).resync,
+	OpAnnounce:   (*Call).announce,
+	OpWithdraw:   (*Call).withdraw,
+	OpPromote:    (*Call).promote,
 }
 
 // Plan returns the call's next commit, or nil if it changes nothing.
 func (c *Call) Plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	c.has, c.edit, c.reply, c.pull, c.again = has, blockmap.Edit{Link: has.Link}, Reply{}, false, false
-	conditional := c.Op != OpView && c.Op != OpObserve && c.Op != OpEnd
+	conditional := c.Op != OpView && c.Op != OpObserve && c.Op != OpEnd && c.Op != OpUnreadable
 	switch {
+	case c.Rehearse != "":
+		return nil, c.rehearse()
 	case c.taken != none:
 		c.namePoint()
 	case conditional && !c.current():
@@ -192,6 +206,16 @@ func (c *Call) Plan(has *blockmap.Result) (*blockmap.Edit, error) {
 		return nil, nil
 	}
 	return &c.edit, nil
+}
+
+// rehearse plans an operation as if hosts were fenced, and returns why it could not be committed.
+func (c *Call) rehearse() error {
+	trial := *c
+	trial.Op, trial.Fenced = c.Rehearse, true
+	if err := plans[trial.Op](&trial); err != nil {
+		return err
+	}
+	return trial.edit.Check(c.has)
 }
 
 // Done takes the result of the commit that Plan has returned. It returns nil if Plan has to be
@@ -280,6 +304,10 @@ func (c *Call) observe() error {
 		if c.current() { // otherwise a point may have arrived since the view was taken
 			c.idle(NeedsResync)
 		}
+	case mine.lastPrimary(peer):
+		c.idle(ResyncWithoutPrimary)
+	case peer.State == ResyncWithoutPrimary:
+		c.idle(PeerStalled)
 	default:
 		c.idle(NoPrimary)
 	}

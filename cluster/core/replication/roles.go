@@ -21,6 +21,12 @@ var (
 		"promote the side that you want to keep with --force, and resync the other")
 	errResyncing = errors.New("the resync of this volume has not finished, and needs a primary; " +
 		"promote the other side again, and run clade replication sync there before you demote it")
+	errLastPrimary = errors.New("this volume was the last primary, and has the newest data, but a resync has made " +
+		"it a replica; promote it with --force, which keeps that data")
+	errDamaged = errors.New("the replica is damaged; repair it with clade replication resync while the other " +
+		"side is the primary (promote that side again if it is demoted), or use --force to accept the damage")
+	errFinalUnreadable = errors.New("the other side has lost blocks, and cannot send its final recovery point; " +
+		"promote it again and rewrite that data, or use --force to give up its latest writes")
 	errEnded   = errors.New("replication has been stopped, so the other side cannot be asked; use --force")
 	errNoPoint = errors.New("no recovery point has arrived yet, so there is nothing to promote")
 )
@@ -50,9 +56,9 @@ func (c *Call) stop() error {
 	if l.ID != c.Link || l.ID == none || l.Stopped {
 		return nil
 	}
-	stopped := blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true}
+	stopped := blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep}
 	if l.Role == Replica && !rule.Off("REPL_STOP") {
-		stopped.Role, stopped.Keep, stopped.Current, stopped.SyncedMs = Replica, l.Keep, l.Current, l.SyncedMs
+		stopped.Role, stopped.Damaged, stopped.Current, stopped.SyncedMs = Replica, l.Damaged, l.Current, l.SyncedMs
 		c.edit.Restore = incoming(c.has) != none
 	}
 	*l = stopped
@@ -136,7 +142,7 @@ func (c *Call) resync() error {
 		return nil
 	}
 	c.keepAsBase()
-	l.Resync, c.reply.Snapshot = true, kept.Name
+	l.Resync, l.Damaged, c.reply.Snapshot = true, l.Damaged || c.Damaged, kept.Name
 	c.setState(Running)
 	return c.becomeReplica(kept)
 }
@@ -168,6 +174,24 @@ func (c *Call) withdraw() error {
 	return nil
 }
 
+// MayResync returns why a volume should not be resynced, given the other side's view. A resync
+// needs a primary, and would otherwise stop the only one.
+func MayResync(mine, peer *View) error {
+	switch {
+	case !peer.shares(mine.Link):
+		return errors.New("the other side has stopped replication, so there is nothing to resync from")
+	case peer.Role == Primary, mine.Role == Primary && peer.State == NeedsResync:
+		return nil
+	case mine.Role == Primary:
+		return ErrOnlyPrimary
+	}
+	return errors.New("a resync needs a primary, and both sides are replicas; promote the side that has the data " +
+		"that you want to keep")
+}
+
+// ErrOnlyPrimary refuses the resync of a primary whose other side is a replica.
+var ErrOnlyPrimary = errors.New("it is the only primary, so there is nothing to resync")
+
 // MayPromote returns why a replica cannot be promoted without force, given the other side's view.
 func MayPromote(mine, peer *View) error {
 	switch {
@@ -179,12 +203,18 @@ func MayPromote(mine, peer *View) error {
 		return ErrPeerPrimary
 	case peer.Promoting && !rule.Off("REPL_INTENT"):
 		return errContended
+	case mine.lastPrimary(peer):
+		return errLastPrimary
 	case mine.Resync:
 		return errResyncing
+	case mine.Damaged && !mine.Demoted() && !rule.Off("REPL_DAMAGED"):
+		return errDamaged
 	case mine.names(peer.Current), mine.Demoted() && (peer.Current == none || peer.Resync):
 		return nil
 	case !follows(mine, peer):
 		return errDiverged
+	case peer.Unreadable && peer.Offered.ID == peer.Current:
+		return errFinalUnreadable
 	case rule.Off("REPL_BEHIND"):
 		return nil
 	}
@@ -213,13 +243,13 @@ func (c *Call) promote() error {
 		c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen}
 	}
 	if l.Stopped {
-		*l = blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true}
+		*l = blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep}
 		return nil
 	}
 	if c.keepAsBase(); !c.Force && c.Peer.Current == l.Current {
 		l.SyncedMs = c.NowMs
 	}
-	l.Role, l.Current, l.Resync, l.PromotingMs, l.LastMs = Primary, none, false, 0, 0
+	l.Role, l.Current, l.Resync, l.Damaged, l.PromotingMs, l.LastMs = Primary, none, false, false, 0, 0
 	l.Gen++
 	c.setState(Running)
 	return nil

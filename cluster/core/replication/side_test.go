@@ -224,9 +224,12 @@ type side struct {
 	skewMs int64 // of its clock
 	fences int   // calls that keep hosts out
 
-	tight, overCapacity bool
-	backup              *backup
-	restores            int
+	newest Newest      // of its leaders
+	lost   map[ID]bool // points that cannot be sent
+
+	tight, overCapacity, yield bool
+	backup                     *backup
+	restores                   int
 }
 
 // stored is what a machine backup restores besides the disk: the size, and what the checks know.

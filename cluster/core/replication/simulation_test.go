@@ -45,6 +45,8 @@ func (t tally) note(was, now *blockmap.Result) {
 	for name, happened := range map[string]bool{
 		"incremental points":      ended && b.Current == incoming(was) && !a.Full,
 		"full points over others": ended && b.Current == incoming(was) && a.Full && a.Current != none,
+		"unreadable points":       offersUnreadable(a) && b.Offered != a.Offered,
+		"repairs":                 ended && a.Damaged && !b.Damaged && b.Role == Replica,
 		"discarded transfers":     ended && b.Current != incoming(was),
 		"planned promotions":      a.PromotingMs != 0 && b.Role == Primary,
 		"forced promotions":       a.PromotingMs == 0 && a.Role == Replica && b.Role == Primary,
@@ -137,8 +139,7 @@ func (w *world) staff(s *side) {
 
 // fault lets something happen to a side.
 func (w *world) fault(s *side, disastrous bool) {
-	const hourMs = 3600_000
-	switch w.rnd.IntN(16) {
+	switch w.rnd.IntN(18) {
 	case 0, 1, 2:
 		w.crash(s)
 	case 3:
@@ -146,7 +147,7 @@ func (w *world) fault(s *side, disastrous bool) {
 	case 4:
 		s.skewMs = []int64{0, 3000, -hourMs, 365 * 24 * hourMs, -365 * 24 * hourMs}[w.rnd.IntN(5)]
 	case 5:
-		s.overCapacity = w.chance(30)
+		s.overCapacity, s.yield = w.chance(30), w.chance(50)
 	case 6:
 		if s.tight = w.chance(40); s.tight {
 			w.log("%s is short of space", s.name)
@@ -171,6 +172,16 @@ func (w *world) fault(s *side, disastrous bool) {
 	case 12, 13, 14:
 		w.log("%s drops its requests", s.name)
 		s.suspend()
+	case 16:
+		if l := &s.seen.Link; l.Offered != none && l.Offered != l.Current {
+			w.log("%s loses a block of its offered point", s.name)
+			s.lost[l.Offered], w.released = true, true
+		}
+	case 17:
+		if disastrous {
+			w.diverge()
+			w.spawn(s, func(a *actor) { _, _ = a.command(Request{Op: OpVerdict, Link: link, Damaged: true}) })
+		}
 	case 15:
 		if disastrous {
 			w.restore(s)
@@ -259,7 +270,8 @@ func (w *world) heal() {
 	if State(primary.seen.Link.State) == PrimarySmaller {
 		primary.blocks = replica.blocks
 	}
-	if state := State(replica.seen.Link.State); state == NeedsResync || state == SplitBrain {
+	if state := State(replica.seen.Link.State); state == NeedsResync || state == SplitBrain ||
+		state == ReplicaDamaged {
 		if !w.diverged && !w.released {
 			failf("%s needs a resync for no reason", replica.name)
 		}

@@ -52,7 +52,8 @@ func (c *Call) follow(peer *View) {
 	switch point, common := incoming(c.has), c.commonPoint(peer); {
 	case point != none:
 		resumes := point == peer.Offered.ID && peer.Offered.exists() && (l.Full || incremental)
-		if resumes || rule.Off("REPL_DISCARD") {
+		yields := c.OverCapacity && c.Yield && l.Current == none && !rule.Off("REPL_YIELD")
+		if resumes && !yields || rule.Off("REPL_DISCARD") {
 			c.pull = !c.paused()
 		} else {
 			c.discard()
@@ -79,7 +80,9 @@ func (c *Call) sinkState(peer *View) State {
 		return NoSpace
 	case peer.SizeBytes < c.SizeBytes:
 		return ReplicaLarger
-	case peer.Role == Replica:
+	case needsRepair(&c.has.Link):
+		return ReplicaDamaged
+	case peer.Role == Replica && !peer.Unreadable:
 		return NoPrimary
 	case peer.State.stalls():
 		return PeerStalled
@@ -88,8 +91,13 @@ func (c *Call) sinkState(peer *View) State {
 }
 
 // commonPoint returns the newest of the primary's points that a resyncing replica has too. Only
-// points count, and no other snapshots that happen to have such an id (R9).
+// points count, and no other snapshots that happen to have such an id (R9). A damaged replica
+// trusts none of its points, and so receives a full stream (R24).
 func (c *Call) commonPoint(peer *View) *blockmap.Snapshot {
+	// An offered point that has already arrived has to be acknowledged, or no other would follow.
+	if c.has.Link.Damaged && find(c.has, peer.Offered.ID) == nil && !rule.Off("REPL_REPAIR") {
+		return nil
+	}
 	if !c.has.Link.Resync && (!rule.Off("REPL_ROLLBACK") || peer.Base.ID == c.has.Link.Current) {
 		return nil
 	}
@@ -153,16 +161,8 @@ func (c *Call) end() error {
 		c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen, Flags: blockmap.Received, ArrivedS: arrivedS}
 	}
 	l.Base, l.Offered, l.Next, l.Current = none, none, none, point
+	l.Damaged = l.Damaged && !l.Resync
 	l.Resync, l.SyncedMs = false, l.IncomingMs
 	l.Gen++
 	return nil
-}
-
-// Surplus returns a point that a replica's retention no longer keeps, for blockmap.Keeper.Prune.
-// Nothing else deletes received points, not even a lack of space (R5).
-func Surplus(has *blockmap.Result) (gen uint32, ok bool) {
-	if has.Link.Role != Replica {
-		return 0, false
-	}
-	return has.Link.Keep.SurplusPoint(has.Snapshots)
 }

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"fmt"
+	"slices"
 
 	"clade/raid/blockmap"
 	"clade/raid/rule"
@@ -31,10 +32,14 @@ func (c *Call) offer(peer *View) {
 	case peer.SizeBytes > c.SizeBytes:
 		c.setState(PrimarySmaller)
 		l.SizeBytes = peer.SizeBytes
+	case offersUnreadable(l) && l.Next == none:
+		c.setState(PointUnreadable)
 	case l.Role == Replica:
 		c.setState(NoPrimary)
 	default:
-		if c.setState(Running); peer.State.stalls() {
+		if c.setState(Running); peer.NeedsRepair() && !rule.Off("REPL_DAMAGE_HEARD") {
+			c.setState(ReplicaDamaged)
+		} else if peer.State.stalls() {
 			c.setState(PeerStalled)
 		}
 		if l.Offered == none {
@@ -61,11 +66,11 @@ func (c *Call) acknowledge(point ID) {
 	}
 }
 
-// useless reports whether a point will never arrive: it was deleted for space, or the replica
-// refuses it as too small while a new one would be large enough.
+// useless reports whether a point will never arrive: it was deleted for space, it cannot be read,
+// or the replica refuses it as too small while a new one would be large enough.
 func (c *Call) useless(point ID, peer *View) bool {
 	s := find(c.has, point)
-	return s == nil || s.Size < peer.SizeBytes && peer.SizeBytes <= c.SizeBytes
+	return s == nil || c.replacesUnreadable() || s.Size < peer.SizeBytes && peer.SizeBytes <= c.SizeBytes
 }
 
 // refresh takes a point if one is due. If nothing has changed since the base, it only notes that
@@ -135,24 +140,33 @@ func (c *Call) sync() error {
 	if !c.mayTakePoint() {
 		return fmt.Errorf("no recovery point can be taken: %s", causes[State(c.edit.Link.State)])
 	}
+	if State(c.edit.Link.State) == PointUnreadable {
+		c.setState(Running) // until the new point has been tried
+	}
 	c.takePoint()
 	return nil
 }
 
-// Expendable returns the points that a primary may give up when the disks are full.
+// Expendable returns the points that a volume may give up when the disks are full: those that a
+// primary holds for its link, and those that it received while it was a replica (R25).
 func Expendable(has *blockmap.Result) (points []blockmap.Snapshot) {
 	for _, s := range has.Snapshots {
-		if has.Link.Role == Primary && s.Flags&blockmap.Temporary != 0 && has.Link.Pins(s.ID) {
+		if releasable(has, &s) || leftover(has, &s) {
 			points = append(points, s)
 		}
 	}
 	return points
 }
 
-// Release is a plan for blockmap.Keeper.Edit that gives up the Expendable points. The head goes on
-// naming them, so that replication can continue with a full transfer (R11).
+// releasable reports whether a primary keeps a snapshot only for its link.
+func releasable(has *blockmap.Result, s *blockmap.Snapshot) bool {
+	return has.Link.Role == Primary && s.Flags&(blockmap.Temporary|blockmap.Received) != 0 && has.Link.Pins(s.ID)
+}
+
+// Release is a plan for blockmap.Keeper.Edit that gives up the points that a primary holds for its
+// link. The head goes on naming them, so that replication can continue with a full transfer (R11).
 func Release(has *blockmap.Result) (*blockmap.Edit, error) {
-	if len(Expendable(has)) == 0 {
+	if !slices.ContainsFunc(has.Snapshots, func(s blockmap.Snapshot) bool { return releasable(has, &s) }) {
 		return nil, nil
 	}
 	e := &blockmap.Edit{Link: has.Link}

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -117,8 +118,7 @@ var stories = map[string]func(w *world, prod, dr *side){
 		w.must(prod, Request{Op: OpStop, Link: link})
 		w.must(prod, Request{Op: OpStart, Link: ID{0x22}, Role: Primary})
 		view := w.must(prod, Request{Op: OpSync}).View
-		reply, _ := Exchange(w.direct(dr).owner(dr), func(View) (*View, error) { return &view, nil },
-			Request{Link: link, Nonce: w.nonce()})
+		reply, _ := Exchange(w.direct(dr).side(dr), func(View) (*View, error) { return &view, nil })
 		expect(reply.Pull == nil && stateOf(dr) == PeerGone, "a replica follows the primary of another link")
 	},
 	"REPL_START": func(w *world, prod, _ *side) {
@@ -156,6 +156,145 @@ var stories = map[string]func(w *world, prod, dr *side){
 		w.replicate()
 		w.checkCaughtUp(prod)
 	},
+	"REPL_OVERTAKEN": func(w *world, prod, dr *side) {
+		w.replicate()
+		old := w.must(prod, Request{Op: OpView}).View
+		w.must(prod, Request{Op: OpDemote})
+		w.rounds(4)
+		a := w.direct(dr)
+		_, err := Promote(a.owner(dr), a.ask)
+		w.rounds(1)
+		view, _ := Answer(a.side(dr), &old)
+		expect(err == nil && view.State == Running, "a late view from before a switchover raises a split brain")
+	},
+	"REPL_UNREADABLE": func(w *world, prod, dr *side) {
+		w.replicate()
+		w.direct(prod).write()
+		prod.lost[w.must(prod, Request{Op: OpSync}).View.Offered.ID] = true
+		w.rounds(4)
+		expect(stateOf(prod) == PointUnreadable && stateOf(dr) == PeerStalled, "an unreadable point is not reported")
+		w.replicate()
+		w.checkCaughtUp(prod)
+
+		prod.lost[w.must(prod, Request{Op: OpDemote}).View.Offered.ID] = true
+		w.rounds(4)
+		a := w.direct(dr)
+		_, err := Promote(a.owner(dr), a.ask)
+		expect(errors.Is(err, errFinalUnreadable), "a promotion waits for a point that cannot be read")
+	},
+	"REPL_DAMAGE_HEARD": func(w *world, prod, dr *side) {
+		w.damage(dr)
+		expect(stateOf(prod) == ReplicaDamaged && stateOf(dr) == ReplicaDamaged, "damage is not reported on both sides")
+		w.must(dr, Request{Op: OpVerdict, Link: link})
+		w.rounds(1)
+		w.checkCaughtUp(prod)
+	},
+	"REPL_DAMAGED": func(w *world, prod, dr *side) {
+		w.damage(dr)
+		w.must(prod, Request{Op: OpDemote})
+		w.rounds(4)
+		a := w.direct(dr)
+		_, err := Promote(a.owner(dr), a.ask)
+		expect(errors.Is(err, errDamaged), "a planned switchover promotes a damaged replica")
+	},
+	"REPL_REPAIR": func(w *world, prod, dr *side) {
+		w.damage(dr)
+		w.diverge()
+		w.must(dr, Request{Op: OpResync})
+		w.rounds(8)
+		expect(w.covered["full points over others"] == 1, "a resync relies on a damaged point")
+		w.checkCaughtUp(prod)
+	},
+	"REPL_HASH_POINTS": func(w *world, prod, dr *side) {
+		w.replicate()
+		source, replica := w.must(prod, Request{Op: OpView}).View, w.must(dr, Request{Op: OpView}).View
+		p, err := CommonPoint(&replica, &source)
+		expect(err == nil && source.Shows(link, p.ID) && replica.Shows(link, p.ID), "no point can be compared")
+		expect(!source.Shows(link, ID{0x22}), "a peer gets the hashes of another snapshot")
+	},
+	"REPL_LEFTOVER": func(w *world, prod, dr *side) {
+		w.replicate()
+		w.nowMs += hourMs
+		w.replicate()
+		w.must(prod, Request{Op: OpDemote})
+		w.rounds(4)
+		a := w.direct(dr)
+		_, err := Promote(a.owner(dr), a.ask)
+		a.write()
+		w.rounds(8)
+		kept := received(&dr.seen)
+		expect(err == nil && kept > 0, "a promotion deletes the history")
+		expect(len(Expendable(&dr.seen)) == kept+1, "a primary's received points do not give way to writes")
+		w.nowMs += 2*dayMs + hourMs
+		w.rounds(8)
+		expect(received(&dr.seen) == 0, "a primary keeps its received points beyond their retention")
+		w.checkCaughtUp(dr)
+	},
+	"REPL_YIELD": func(w *world, _, dr *side) {
+		w.begin(dr)
+		dr.overCapacity = true
+		w.rounds(1)
+		expect(incoming(&dr.seen) != none, "a first transfer is discarded although no other link needs its space")
+		dr.yield = true
+		w.rounds(1)
+		expect(incoming(&dr.seen) == none, "a first transfer that does not fit keeps its space")
+	},
+}
+
+// damage lets a check find that a replica is damaged.
+func (w *world) damage(s *side) {
+	w.replicate()
+	w.must(s, Request{Op: OpVerdict, Link: link, Damaged: true})
+	w.rounds(2)
+}
+
+// TestResyncOfTheOnlyPrimary: all advice leads back to the side with the newest data.
+func TestResyncOfTheOnlyPrimary(t *testing.T) {
+	if why := tell(func(w *world, prod, dr *side) {
+		w.replicate()
+		a := w.direct(prod)
+		a.write()
+		mine, peer := w.must(prod, Request{Op: OpView}).View, w.must(dr, Request{Op: OpView}).View
+		expect(errors.Is(MayResync(&mine, &peer), ErrOnlyPrimary) && MayResync(&peer, &mine) == nil, "wrong side")
+		newest := prod.present
+		w.diverge()
+		w.must(prod, Request{Op: OpResync})
+		w.rounds(2)
+		_, err := Promote(a.owner(prod), a.ask)
+		expect(stateOf(prod) == ResyncWithoutPrimary && stateOf(dr) == PeerStalled && errors.Is(err, errLastPrimary),
+			"the advice points to the older data")
+		w.must(prod, Request{Op: OpPromote, Force: true})
+		w.rounds(8)
+		expect(prod.present == newest, "the advice loses writes")
+		w.checkCaughtUp(prod)
+	}); why != "" {
+		t.Error(why)
+	}
+}
+
+// TestARehearsalHasTheVerdictOfItsCommand tries every command in every role.
+func TestARehearsalHasTheVerdictOfItsCommand(t *testing.T) {
+	for _, q := range []Request{{Op: OpDemote}, {Op: OpResync}, {Op: OpPromote, Force: true},
+		{Op: OpPromote, Force: true, At: "missing"}} {
+		for state := range 6 {
+			if why := tell(func(w *world, _, _ *side) {
+				s := w.sides[state%2]
+				if w.diverge(); state >= 2 {
+					w.replicate()
+				}
+				if state >= 4 {
+					w.must(s, Request{Op: OpStop, Link: link})
+				}
+				a, before := w.direct(s), s.seen.Link
+				predicted := Rehearse(a.owner(s), q)
+				expect(s.seen.Link == before, "a rehearsal changes the volume")
+				_, err := a.command(q)
+				expect(fmt.Sprint(predicted) == fmt.Sprint(err), fmt.Sprint(predicted, " instead of ", err))
+			}); why != "" {
+				t.Errorf("%s in state %d: %s", q.Op, state, why)
+			}
+		}
+	}
 }
 
 func expect(ok bool, otherwise string) {
@@ -177,7 +316,7 @@ func (w *world) begin(s *side) *Pull {
 	w.nowMs += intervalMs
 	a := w.direct(s)
 	a.upkeep()
-	reply, err := Exchange(a.owner(s), a.ask, Request{Link: link, Nonce: w.nonce(), IntervalMs: intervalMs})
+	reply, err := Exchange(a.side(s), a.ask)
 	expect(err == nil && reply.Pull != nil, "no transfer begins")
 	return reply.Pull
 }
@@ -191,7 +330,7 @@ func (w *world) madeUp(s *side) Point {
 
 // pullFrom is a poll that is answered with the given view.
 func (w *world) pullFrom(s *side, view View) {
-	view.Link, view.SizeBytes = link, s.blocks*raid.BlockBytes
+	view.Link, view.Gen, view.SizeBytes = link, s.newest.gen, s.blocks*raid.BlockBytes
 	w.direct(s).pollWith(func(View) (*View, error) { return &view, nil })
 }
 

@@ -51,16 +51,18 @@ func (p *Point) exists() bool { return p.Number != 0 }
 // View is what one side tells the other about its committed state. It holds ages and no timestamps,
 // because the clusters' clocks are unrelated (R20).
 type View struct {
-	Link      ID     `json:"link"` // none: the volume has never been replicated
-	Gen       uint64 `json:"gen"`
-	Role      Role   `json:"role"`
-	State     State  `json:"state,omitempty"`
-	Stopped   bool   `json:"stopped,omitempty"`
-	Resync    bool   `json:"resync,omitempty"`    // an operator has asked for one, and it has not finished
-	Promoting bool   `json:"promoting,omitempty"` // a promotion has been announced (R15)
-	SizeBytes uint64 `json:"size_bytes"`
-	LagMs     int64  `json:"lag_ms"`
-	Points    int    `json:"points,omitempty"` // received points that the volume holds
+	Link       ID     `json:"link"` // none: the volume has never been replicated
+	Gen        uint64 `json:"gen"`
+	Role       Role   `json:"role"`
+	State      State  `json:"state,omitempty"`
+	Stopped    bool   `json:"stopped,omitempty"`
+	Resync     bool   `json:"resync,omitempty"`     // an operator has asked for one, and it has not finished
+	Promoting  bool   `json:"promoting,omitempty"`  // a promotion has been announced (R15)
+	Damaged    bool   `json:"damaged,omitempty"`    // the replica needs a resync (R24)
+	Unreadable bool   `json:"unreadable,omitempty"` // the offered point cannot be sent (R23)
+	SizeBytes  uint64 `json:"size_bytes"`
+	LagMs      int64  `json:"lag_ms"`
+	Points     int    `json:"points,omitempty"` // received points that the volume holds
 
 	Base     Point `json:"base,omitzero"`
 	Offered  Point `json:"offered,omitzero"`
@@ -79,6 +81,12 @@ func (v *View) source() bool { return v.Role == Primary || v.Demoted() }
 
 func (v *View) names(id ID) bool {
 	return id != none && (id == v.Base.ID || id == v.Offered.ID || id == v.Next.ID || id == v.Current)
+}
+
+// lastPrimary reports whether a resyncing volume has newer data than the other side, which has not
+// been the primary since it received a point from here.
+func (v *View) lastPrimary(peer *View) bool {
+	return v.Resync && !peer.source() && !peer.Resync && (peer.Current == none || v.names(peer.Current))
 }
 
 // shares reports whether the view is of the other end of a link that is still running there (R18).
@@ -131,6 +139,11 @@ func viewOf(has *blockmap.Result, nowMs int64, sizeBytes uint64) View {
 	v := View{Link: l.ID, Gen: l.Gen, Role: l.Role, State: State(l.State), Stopped: l.Stopped, Resync: l.Resync,
 		Promoting: l.PromotingMs != 0, SizeBytes: sizeBytes, Points: received(has), Incoming: incoming(has),
 		Base: point(l.Base), Offered: point(l.Offered), Next: point(l.Next), Current: l.Current}
+	// To the replica, an unreadable point looks deleted, so that it discards what it has of it. A
+	// final point cannot be replaced, and stays on offer in case its blocks come back.
+	if v.Damaged, v.Unreadable = l.Damaged, offersUnreadable(l); v.Unreadable && l.Offered != l.Current {
+		v.Offered = Point{ID: l.Offered}
+	}
 	if l.Role != Standalone {
 		v.LagMs = nowMs - l.SyncedMs
 	}

@@ -66,7 +66,7 @@ func newWorld(seed, pool uint64, primary kind) *world {
 	w := &world{rnd: rand.New(rand.NewPCG(seed, 1)), nowMs: 1_800_000_000_000}
 	w.checker = checker{points: map[ID]*point{}, pruned: map[ID]bool{}, covered: tally{}}
 	for i, name := range []string{"prod", "dr"} {
-		s := &side{name: name, stored: stored{blocks: 6}, cfg: blockmap.Config{Volume: 1, K: 2, UnitBlocks: 1}}
+		s := &side{name: name, lost: map[ID]bool{}, stored: stored{blocks: 6}, cfg: blockmap.Config{Volume: 1, K: 2, UnitBlocks: 1}}
 		switch {
 		case i == 1:
 			s.cfg.CopyOf = link
@@ -102,6 +102,7 @@ func (w *world) boot(s *side, disk map[uint64][]byte) {
 
 func (w *world) crash(s *side) {
 	w.log("%s crashes", s.name)
+	s.newest = Newest{}
 	w.boot(s, s.disk)
 }
 
@@ -270,8 +271,15 @@ func (a *actor) owner(s *side) Owner {
 }
 
 func (a *actor) ask(mine View) (*View, error) {
-	view, err := Answer(a.owner(a.s.peer), mine, Request{Link: link, Nonce: a.w.nonce(), IntervalMs: intervalMs})
+	view, err := Answer(a.side(a.s.peer), &mine)
 	return &view, err
+}
+
+// side is how a leader of a cluster reaches its volume.
+func (a *actor) side(s *side) Side {
+	return Side{Owner: a.owner(s), Admit: func(v *View) bool { return s.newest.Admit(v, a.w.nowMs) },
+		Observation: Request{Link: link, Nonce: a.w.nonce(), IntervalMs: intervalMs, OverCapacity: s.overCapacity,
+			Yield: s.yield}}
 }
 
 func (a *actor) command(q Request) (Reply, error) {
@@ -295,8 +303,7 @@ func (a *actor) poll() {
 
 func (a *actor) pollWith(ask Ask) {
 	s := a.s
-	q := Request{Link: link, Nonce: a.w.nonce(), IntervalMs: intervalMs, OverCapacity: s.overCapacity}
-	reply, err := Exchange(a.owner(s), ask, q)
+	reply, err := Exchange(a.side(s), ask)
 	if a.grow(reply); err == nil && reply.Pull != nil && a.transfer(reply.Pull) == nil {
 		_, _ = a.owner(s)(Request{Op: OpEnd, Link: link, Pull: reply.Pull})
 	}
@@ -315,7 +322,7 @@ func (a *actor) lie(mine View) (*View, error) {
 		}
 		return p
 	}
-	view := &View{Link: link, Role: Primary, SizeBytes: size, Base: pick(), Offered: pick(), Next: pick()}
+	view := &View{Link: link, Gen: a.s.newest.gen, Role: Primary, SizeBytes: size, Base: pick(), Offered: pick(), Next: pick()}
 	if w.chance(70) {
 		view.Next = Point{}
 		view.Offered.ID = w.nonce()
@@ -386,6 +393,10 @@ func (a *actor) stream(p *Pull) (data contents, changed [blocksMax]bool, err err
 	if got, err := reply.View.Stream(link, h.ID, h.Base, h.From); err != nil || got != h {
 		return data, changed, errCut
 	}
+	if from.lost[h.ID] {
+		_, _ = a.owner(from)(Request{Op: OpUnreadable, Link: link, Point: h.ID})
+		return data, changed, errCut
+	}
 	has, err := a.job(from, (*blockmap.Keeper).List)
 	base, point := find(&has, h.Base), find(&has, h.ID)
 	if err != nil || point == nil || base == nil && h.Base != none {
@@ -453,7 +464,7 @@ func (a *actor) upkeep() {
 		k.Step(true)
 	}
 	if has, known := k.Have(); known {
-		if gen, ok := Surplus(&has); ok {
+		if gen, ok := Surplus(&has, a.w.nowMs+a.s.skewMs); ok {
 			for _, s := range has.Snapshots {
 				a.w.pruned[s.ID] = a.w.pruned[s.ID] || s.Gen == gen
 			}

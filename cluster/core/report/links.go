@@ -34,6 +34,7 @@ type News struct {
 type PeerNews struct {
 	ID        membership.UUID `json:"id"`
 	Connected bool            `json:"connected,omitempty"` // in at least one direction
+	Revoked   bool            `json:"revoked,omitempty"`   // it no longer knows this cluster's key
 	Message   string          `json:"message,omitempty"`
 }
 
@@ -73,7 +74,7 @@ func (w *View) addReplication(out *Status) {
 	}
 	for i := range out.Volumes {
 		v := &out.Volumes[i]
-		l := linkFacts{volume: v, row: rows[v.ID]}
+		l := linkFacts{volume: v, row: rows[v.ID], off: w.State.Volumes[i].Resting()}
 		if said := w.said(i); said != nil && said.Pool != nil {
 			l.owner = said.Pool.Replication
 		}
@@ -83,6 +84,8 @@ func (w *View) addReplication(out *Status) {
 		if l.row != nil {
 			if k := slices.IndexFunc(r.Peers, func(p membership.Peer) bool { return p.ID == l.row.Peer }); k >= 0 {
 				l.peer = &out.Peers[k]
+				l.revoked = current &&
+					slices.ContainsFunc(news.Peers, func(n PeerNews) bool { return n.ID == l.row.Peer && n.Revoked })
 			}
 			n, known := linkNews[l.row.ID]
 			if known {
@@ -140,6 +143,9 @@ type linkFacts struct {
 	owner  *replication.Report
 	peer   *api.Peer
 	news   LinkNews
+
+	off     bool // the volume is switched off
+	revoked bool // see PeerNews
 }
 
 func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
@@ -148,7 +154,7 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 	replica := l.news.Role == replication.Replica
 	if row := l.row; row != nil {
 		out.PeerVolume, out.Retention = cmp.Or(row.PeerVolume, l.news.PeerVolume), api.Retention(row.Retention)
-		out.IntervalSeconds = row.IntervalSeconds
+		out.IntervalSeconds, out.PeerName = row.IntervalSeconds, row.PeerName
 		out.AlertSeconds = cmp.Or(row.AlertSeconds, replication.DefaultAlertMs(row.IntervalSeconds*1000)/1000)
 		replica = replica || l.news.Role == replication.Standalone && row.Replica
 	}
@@ -157,6 +163,7 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 	}
 	if o := l.owner; o != nil {
 		out.LagSeconds, out.Retention = float64(ownersNowMs-o.SyncedMs)/1000, api.Retention(o.Keep)
+		out.Empty, out.Damaged = !o.Complete, o.Damaged || o.State == replication.ReplicaDamaged
 		if replica = o.Role == replication.Replica; replica {
 			out.Points, out.CurrentPoint = o.Points, o.Current
 		}
@@ -174,9 +181,11 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 
 // linkStates are the states in a volume's head that have a name of their own in the API.
 var linkStates = map[replication.State]string{
-	replication.NoPrimary:   api.ReplicationDemoted,
-	replication.SplitBrain:  api.ReplicationSplitBrain,
-	replication.NeedsResync: api.ReplicationNeedsResync,
+	replication.NoPrimary:      api.ReplicationDemoted,
+	replication.SplitBrain:     api.ReplicationSplitBrain,
+	replication.NeedsResync:    api.ReplicationNeedsResync,
+	replication.ReplicaDamaged: api.ReplicationNeedsResync,
+	replication.PeerGone:       api.ReplicationStopped,
 }
 
 // state says how the link is doing, why it does not proceed, and what an operator can do.
@@ -187,6 +196,8 @@ func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 		return api.ReplicationStalled, l.news.Message, l.news.Next
 	case o != nil && o.Stopped, row != nil && row.Stopped:
 		return api.ReplicationStopped, "", ""
+	case l.off:
+		return api.ReplicationStalled, "the site is off, until clade site on is run", ""
 	case o == nil && l.news.Next != "":
 		return api.ReplicationStalled, l.news.Message, l.news.Next
 	case row != nil && !row.Started, o == nil && l.volume.Active && r.PeerVolume == "":
@@ -196,7 +207,13 @@ func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 	case row == nil || l.peer == nil || replication.ID(row.ID) != o.Link:
 		return api.ReplicationStalled, "the volume belongs to a link that the cluster metadata does not contain",
 			refusal.Command("replication", "stop", r.Address)
-	case o.State == replication.SplitBrain || o.State == replication.NeedsResync:
+	case l.revoked:
+		_, next = (&replication.Report{Role: replication.Replica, State: replication.PeerGone}).Explain(r.Address, r.Peer)
+		if r.Role == api.RolePrimary {
+			next = refusal.Command("peer", "remove", r.Peer)
+		}
+		return api.ReplicationStopped, "peer " + r.Peer + " has removed this cluster from its peers", next
+	case o.State != replication.NoPrimary && linkStates[o.State] != "": // these outlast an outage
 	case l.peer.State != api.PeerConnected || l.news.OneWay:
 		return api.ReplicationUnreachable, "peer " + r.Peer + ": " + cmp.Or(l.peer.Message, l.peer.State), ""
 	case o.State == replication.Running,

@@ -40,6 +40,9 @@ func (s *Status) linkProblem(v *VolumeStatus) {
 			refusal.Command("replication", "resync", "VOLUME"),
 			"split brain: both %s and %s are primary, and nothing is replicated", v.Address, FarSide(r)).
 			urgent().among("volumes have a split brain", v.Address)
+	case r.State == api.ReplicationStopped && r.Role == api.RolePrimary && r.Next != "":
+		p = s.add(key, r.Next, "%s is no longer replicated: %s", v.Address, r.Message).
+			among("volumes are no longer replicated", v.Address)
 	case r.State == api.ReplicationStopped:
 		p = s.add(key, "to use it: "+refusal.Command("replication", "promote", v.Address, "--force")+
 			"; otherwise: "+refusal.Command("volume", "delete", v.Address),
@@ -52,6 +55,11 @@ func (s *Status) linkProblem(v *VolumeStatus) {
 		p = s.add(key, "check the clocks of this cluster: timedatectl",
 			"the replication lag of %s is unknown, because a clock was set back by %s or more",
 			v.Address, SecondsText(-r.LagSeconds)).among("volumes have an unknown replication lag", v.Address)
+	case r.LagSeconds > float64(r.AlertSeconds) && r.Empty:
+		cause, next := s.lagCause(r)
+		p = s.add(key, next, "the replication lag of %s is %s, above its limit of %s, and no recovery point has "+
+			"arrived yet: %s", v.Address, SecondsText(r.LagSeconds), SecondsText(float64(r.AlertSeconds)), cause).
+			among("volumes exceed their replication lag", v.Address)
 	case r.LagSeconds > float64(r.AlertSeconds):
 		cause, next := s.lagCause(r)
 		p = s.add(key, next, "the replication lag of %s is %s, above its limit of %s: %s", v.Address,

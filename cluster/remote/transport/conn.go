@@ -61,6 +61,7 @@ type greeting struct {
 	Greeting
 	Version int    `json:"version,omitempty"` // 0: there is none in common
 	Proof   []byte `json:"proof,omitempty"`   // nil: the node does not know the secret
+	Busy    bool   `json:"busy,omitempty"`    // the client has too many connections, and this one ends
 }
 
 // The labels of the two proofs.

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -23,6 +24,7 @@ var (
 	ErrProof    = errors.New("it could not prove that it is the peer")
 	ErrVersion  = errors.New("its release has no replication protocol in common with this one")
 	ErrNoLeader = errors.New("its leader cannot be reached, or it has none")
+	ErrBusy     = errors.New("it has too many connections from this cluster")
 )
 
 // Target says how to reach a cluster.
@@ -42,8 +44,24 @@ type attempt struct {
 	err  error
 }
 
-// Dial returns a connection to the cluster's leader, which is closed when ctx ends.
+// Dial returns a connection to the cluster's leader, which is closed when ctx ends. While the leader
+// has too many connections from this cluster, Dial waits.
 func (d *Dialer) Dial(ctx context.Context, t Target) (*Conn, error) {
+	conn, err := d.dialAny(ctx, t)
+	for errors.Is(err, ErrBusy) {
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-time.After(stagger/4 + rand.N(stagger)):
+		}
+		if conn, err = d.dialAny(ctx, t); err != nil && ctx.Err() != nil {
+			return nil, ErrBusy
+		}
+	}
+	return conn, err
+}
+
+func (d *Dialer) dialAny(ctx context.Context, t Target) (*Conn, error) {
 	addresses := slices.Clone(t.Addresses)
 	if last := d.last.Load(); last != nil {
 		if i := slices.Index(addresses, *last); i >= 0 {
@@ -94,7 +112,7 @@ func (t *Target) with(addresses, named []string) []string {
 
 // weight ranks errors by how much they tell an operator.
 func weight(err error) int {
-	return slices.IndexFunc([]error{ErrProof, ErrNoLeader, ErrVersion, ErrUnknown},
+	return slices.IndexFunc([]error{ErrProof, ErrNoLeader, ErrVersion, ErrUnknown, ErrBusy},
 		func(kind error) bool { return errors.Is(err, kind) })
 }
 
@@ -147,6 +165,8 @@ func (c *Conn) introduce(secret membership.Secret) error {
 		return ErrProof
 	case g.Version < oldestVersion || g.Version > newestVersion:
 		return ErrVersion
+	case g.Busy:
+		return ErrBusy
 	}
 	c.Greeting = g.Greeting
 	return CheckAddresses(c.Addresses)

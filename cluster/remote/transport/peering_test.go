@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -130,7 +131,7 @@ func TestAClientWithoutTheSecretLearnsNothing(t *testing.T) {
 }
 
 func TestAnEchoedProofIsRejected(t *testing.T) {
-	addr := impostor(t, func(_ *Conn, h hello) greeting { return greeting{Greeting{Leader: true}, 1, h.Proof} })
+	addr := impostor(t, func(_ *Conn, h hello) greeting { return greeting{Greeting: Greeting{Leader: true}, Version: 1, Proof: h.Proof} })
 	if _, err := connect(t, addr); !errors.Is(err, ErrProof) {
 		t.Errorf("got %v", err)
 	}
@@ -184,6 +185,27 @@ func TestIdleConnectionsDoNotLockAPeerOut(t *testing.T) {
 	}
 	if _, err := connect(t, addr); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestDialWaitsForABusyPeer(t *testing.T) {
+	n := leader(func(c *Conn) { _ = c.Receive(new(int)) }) // until the client closes the connection
+	to := Target{Credential: testName, Secret: testSecret, Addresses: []string{n.start(t)}}
+	var d Dialer
+	var last *Conn
+	for range connectionsMax {
+		c, err := d.Dial(t.Context(), to)
+		if err != nil {
+			t.Fatal(err)
+		}
+		last = c
+	}
+	if _, err := d.dialAny(t.Context(), to); !errors.Is(err, ErrBusy) {
+		t.Errorf("one connection too many: %v", err)
+	}
+	time.AfterFunc(stagger, last.Close)
+	if _, err := d.Dial(t.Context(), to); err != nil {
+		t.Errorf("after another connection has ended: %v", err)
 	}
 }
 

@@ -86,34 +86,36 @@ func (s *server) serve(ctx context.Context, raw net.Conn) {
 	c := &Conn{raw: raw, tls: tls.Server(raw, s.config), release: context.AfterFunc(ctx, func() { _ = raw.Close() })}
 	defer c.Close()
 	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout)) // if it is closed, the handshake fails
-	admitted := s.greet(ctx, c)
+	g := s.examine(ctx, c)
 	s.dropStranger(raw)
-	if !admitted {
+	if g == nil {
 		return
 	}
 	defer s.count(c.ID, -1)
-	if s.count(c.ID, 1) <= connectionsMax {
+	g.Busy = s.count(c.ID, 1) > connectionsMax
+	if c.write(g) == nil && g.Version != 0 && g.Leader && !g.Busy {
 		s.handler.Serve(ctx, c)
 	}
 }
 
-// greet is the server's half of the handshake. It reports whether a request may follow.
-func (s *server) greet(ctx context.Context, c *Conn) bool {
+// examine reads the client's half of the handshake, and returns the greeting that answers it. It
+// turns away a client that does not prove a secret, and returns nil.
+func (s *server) examine(ctx context.Context, c *Conn) *greeting {
 	var h hello
 	if c.read(&h, helloBytesMax) != nil {
-		return false
+		return nil
 	}
 	secret, about := s.handler.Greet(ctx, h.Credential)
 	if secret == (membership.Secret{}) || !hmac.Equal(h.Proof, c.proof(secret, fromClient)) && !rule.Off("PEER_PROOF") {
 		_ = c.write(greeting{Greeting: Greeting{Leader: about.Leader}}) // the connection ends either way
-		return false
+		return nil
 	}
-	g := greeting{Greeting: about, Proof: c.proof(secret, fromServer)}
+	g := &greeting{Greeting: about, Proof: c.proof(secret, fromServer)}
 	if version := min(h.Newest, newestVersion); version >= max(h.Oldest, oldestVersion) {
 		g.Version = version
 	}
 	c.Credential, c.Greeting = h.Credential, about
-	return c.write(g) == nil && g.Version != 0 && about.Leader
+	return g
 }
 
 func (s *server) addStranger(raw net.Conn) {

@@ -1,0 +1,46 @@
+package replication
+
+import (
+	"clade/raid/blockmap"
+	"clade/raid/rule"
+)
+
+const (
+	hourMs = 3600_000
+	dayMs  = 24 * hourMs
+	weekMs = 7 * dayMs
+)
+
+// Surplus returns a received point that the retention no longer keeps, for blockmap.Keeper.Prune.
+//
+// A replica's points are pushed out by newer ones, and by nothing else, not even a lack of space
+// (R5). A promoted volume receives no newer ones, so it counts the periods by its clock (R25).
+func Surplus(has *blockmap.Result, nowMs int64) (gen uint32, ok bool) {
+	keep := has.Link.Keep
+	switch {
+	case has.Link.Role == Replica:
+		return keep.SurplusPoint(has.Snapshots)
+	case has.Link.Role == Standalone && keep.Off(): // earlier releases forgot the retention
+		return 0, false
+	}
+	longestMs := max(int64(keep.Hourly)*hourMs, int64(keep.Daily)*dayMs, int64(keep.Weekly)*weekMs, hourMs)
+	if s := Leftover(has); s != nil && (nowMs-int64(s.ArrivedS)*1000 > longestMs || has.Link.Names(s.ID)) {
+		return s.Gen, true // one that the link names has been released for space
+	}
+	return 0, false
+}
+
+// Leftover returns the oldest point that a volume received before its promotion, and may delete.
+func Leftover(has *blockmap.Result) *blockmap.Snapshot {
+	for i := range has.Snapshots {
+		if s := &has.Snapshots[i]; leftover(has, s) {
+			return s
+		}
+	}
+	return nil
+}
+
+func leftover(has *blockmap.Result, s *blockmap.Snapshot) bool {
+	return has.Link.Role != Replica && s.Flags&(blockmap.Received|blockmap.Pinned) == blockmap.Received &&
+		!rule.Off("REPL_LEFTOVER")
+}

@@ -1,0 +1,109 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/core/replication"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// statusLag is the time after which the status counts the space that a write has taken.
+const statusLag = 4 * lookEvery
+
+// usedBytes returns the space that the peer's replicas use. A volume that was created here does not
+// count, even while it is a replica: otherwise a failback could not begin.
+func (p *session) usedBytes(r *membership.Replication) (sum uint64) {
+	status := p.s.status.Load()
+	for i := range status.Volumes {
+		v := &status.Volumes[i]
+		row := r.Link(v.ID)
+		if row == nil || row.Peer != p.id || !row.Replica {
+			continue
+		}
+		p.with(row.ID, func(l *linkState) {
+			if v.Room != nil && v.Room.Known && time.Since(l.brokeOffAt) > statusLag {
+				l.usedBytes = v.Room.UsedBytes
+			}
+			if l.pulling != nil { // the status does not have its latest writes
+				sum += max(l.usedBytes, l.pulling.usedBytes.Load())
+			} else if l.mine.Role != replication.Primary {
+				sum += l.usedBytes
+			}
+		})
+	}
+	return sum
+}
+
+// misfit remembers a first transfer that has reached the capacity. It gives its space back (R26),
+// and is not tried again until more is left than it had then.
+type misfit struct {
+	bytes         uint64 // that it needs at least
+	capacityBytes uint64 // at that time; another capacity deserves another attempt
+}
+
+// overCapacity reports whether a link's volume may receive no more data.
+func (p *session) overCapacity(st *membership.State, row *membership.Link) bool {
+	if !row.Replica || rule.Off("PEER_CAPACITY") {
+		return false
+	}
+	capacity, used := st.Replication.Peer(p.id).CapacityBytes, p.usedBytes(&st.Replication)
+	p.with(row.ID, func(l *linkState) {
+		switch first := l.mine.Current == (replication.ID{}); {
+		case !first || l.misfit.capacityBytes != capacity:
+			l.misfit = misfit{capacityBytes: capacity}
+		case l.pulling == nil:
+			used += l.misfit.bytes - min(l.misfit.bytes, l.usedBytes)
+		}
+	})
+	return used >= capacity
+}
+
+// noteMisfit records that a transfer has ended at the capacity. Doubling keeps two transfers that
+// have shared the capacity from repeating that forever.
+func (l *linkState) noteMisfit(j *job) {
+	if j.usedBytes.Load() > 0 {
+		l.misfit.bytes = max(j.usedBytes.Load(), min(2*l.misfit.bytes, j.pull.Stream.Size))
+	}
+}
+
+// shared reports whether other links than row use the peer's capacity.
+func (p *session) shared(st *membership.State, row *membership.Link) bool {
+	return slices.ContainsFunc(st.Replication.Links, func(other membership.Link) bool {
+		return other.ID != row.ID && other.Replica && p.running(st, &other)
+	})
+}
+
+// checkFits refuses to replicate a volume that is larger than what a peer has left of its capacity.
+// If the peer cannot tell now, or has granted nothing yet, the status reports any problem later.
+func (s *Service) checkFits(ctx context.Context, vol raid.VolumeID, peer *membership.Peer) error {
+	st, err := s.node.State(ctx)
+	if err != nil {
+		return err
+	}
+	theirs, err := glance(ctx, st, peer)
+	v := s.volumeStatus(ctx, vol)
+	if err != nil || v == nil || theirs.Grant == nil || theirs.Grant.CapacityBytes == 0 {
+		return nil //nolint:nilerr // a start does not depend on the peer
+	}
+	needs, g := v.SizeBytes, theirs.Grant
+	if v.Thin && st.Volume(vol) != nil && st.Volume(vol).Origin == nil {
+		needs = min(needs, cmp.Or(v.Room, &report.VolumeRoom{}).UsedBytes)
+	}
+	left := g.CapacityBytes - min(g.CapacityBytes, g.UsedBytes)
+	if needs <= left {
+		return nil
+	}
+	return refusal.WithCode(refusal.NoRoom, refusal.New(
+		"raise the limit on "+peer.Name+": "+refusal.Command("peer", "set", st.Name, "--capacity", "SIZE"),
+		"volume %s (%s) needs up to %s, and only %s of the capacity of %s is left on %s", v.Address, v.Name,
+		humanize.IBytes(needs), humanize.IBytes(left), humanize.IBytes(g.CapacityBytes), peer.Name))
+}

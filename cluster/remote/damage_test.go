@@ -1,0 +1,118 @@
+package remote
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"clade/aoe/initiator"
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/snapcopy"
+	"clade/raid"
+)
+
+// rot overwrites every copy of a block of data in a site's disks.
+func (s *site) rot(block []byte) {
+	s.t.Helper()
+	for _, n := range s.nodes {
+		f, err := os.OpenFile(filepath.Join(n.dir, "disk"), os.O_RDWR, 0)
+		check(s.t, err)
+		chunk := make([]byte, 4*mib)
+		for at := int64(0); err == nil; at += int64(len(chunk)) {
+			_, err = f.ReadAt(chunk, at)
+			for i := bytes.Index(chunk, block[:64]); i >= 0; i = bytes.Index(chunk, block[:64]) {
+				clear(chunk[i : i+64])
+				_, failed := f.WriteAt(chunk[i:i+64], at+int64(i))
+				check(s.t, failed)
+			}
+		}
+		check(s.t, f.Close())
+	}
+}
+
+// lose rots a block of a volume until a reader notices: the journal or a cache may still have it.
+func (s *site) lose(block []byte, read func() error) {
+	s.t.Helper()
+	s.until("the block is lost", func(*report.Status) bool {
+		s.rot(block)
+		return read() != nil
+	})
+}
+
+// linkedSites returns two sites, with a volume in slot 1 whose image has arrived in slot 20.
+func linkedSites(t *testing.T) (prod, dr *site, vol, replica raid.VolumeID, image []byte) {
+	t.Helper()
+	prod, dr = newSite(t, "prod", 1), newSite(t, "dr", 1)
+	pair(prod, dr, 0)
+	vol, image = prod.create(1, 4*mib, false), make([]byte, 4*mib)
+	prod.write(1, image, mib, randomBytes(2*mib, 1))
+	prod.start(vol, "dr")
+	return prod, dr, vol, dr.awaitState(20, api.ReplicationIdle).ID, image
+}
+
+func TestAnUnreadablePointIsReplaced(t *testing.T) {
+	waitsLong(t)
+	prod, dr, vol, _, image := linkedSites(t)
+	prod.write(1, image, 0, randomBytes(mib, 2))
+	prod.lose(image[8192:], func() (err error) {
+		prod.host(1, func(c *initiator.Client) error {
+			err = c.ReadAt(prod.ctx(), make([]byte, 4096), 8192)
+			return nil
+		})
+		return err
+	})
+	expectError(t, prod.any().Sync(prod.ctx(), vol), "has lost blocks")
+	prod.write(1, image, 0, randomBytes(mib, 3))
+	check(t, prod.any().Sync(prod.ctx(), vol))
+	dr.expectCurrent(20, image)
+}
+
+func TestADamagedReplicaIsRepaired(t *testing.T) {
+	waitsLong(t)
+	prod, dr, vol, replica, image := linkedSites(t)
+	if size, err := prod.any().Verify(prod.ctx(), vol); err != nil || size != 4*mib {
+		t.Fatalf("a thick volume and its thin replica: %d bytes, %v", size, err)
+	}
+	mine, err := dr.any().view(dr.ctx(), replica)
+	check(t, err)
+	dr.lose(image[2*mib:], func() error {
+		return dr.any().data.Probe(dr.ctx(), replica, mine.Current, []wire.Span{{Offset: 2 * mib, Bytes: 4096}})
+	})
+	_, err = dr.any().control.Ask(dr.ctx(), wire.AdminRequest{Kind: "scrub", Vol: replica})
+	check(t, err)
+	prod.awaitState(1, api.ReplicationNeedsResync)
+	_, err = prod.any().Verify(prod.ctx(), vol)
+	expectError(t, err, "the replica is damaged: it has lost blocks")
+
+	check(t, prod.any().Demote(prod.ctx(), vol, true))
+	expectError(t, dr.any().CheckPromote(dr.ctx(), replica, false, ""), "the replica is damaged")
+	expectError(t, dr.any().Promote(dr.ctx(), replica, false, ""), "the replica is damaged")
+	check(t, prod.any().Promote(prod.ctx(), vol, false, ""))
+
+	_, err = dr.any().Resync(dr.ctx(), replica, false)
+	check(t, err)
+	dr.awaitLink(20, "repaired", func(r *api.Replication) bool { return !r.Damaged && r.State == api.ReplicationIdle })
+	_, err = dr.any().Verify(dr.ctx(), replica)
+	check(t, err)
+	dr.expectCurrent(20, image)
+	prod.awaitHealthy()
+}
+
+// The replica receives other data than the primary later hashes.
+func TestVerifyFindsADifference(t *testing.T) {
+	waitsLong(t)
+	dr := newSite(t, "dr", 1)
+	m := newMock(dr, 100*mib)
+	m.offer(1, "db", 1, randomBytes(mib, 1))
+	v := dr.awaitState(20, api.ReplicationIdle)
+	_, err := dr.any().Verify(dr.ctx(), v.ID)
+	expectError(t, err, "a release that cannot verify")
+
+	m.change(func() { m.hashed = &hashed{Digest: snapcopy.Digest{ToBytes: mib, Sum: []byte{1}}} })
+	_, err = dr.any().Verify(dr.ctx(), v.ID)
+	expectError(t, err, "differs from the primary between bytes 0 and 1048576")
+	dr.awaitState(20, api.ReplicationNeedsResync)
+}

@@ -1,0 +1,227 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"clade/cluster/core/replication"
+	"clade/cluster/refusal"
+	"clade/cluster/remote/transport"
+	"clade/membership"
+)
+
+// served returns the running links whose volumes can take requests.
+func (p *session) served(st *membership.State) (rows []*membership.Link) {
+	for _, v := range p.s.status.Load().Volumes {
+		row := st.Replication.Link(v.ID)
+		if p.running(st, row) && row.Started && v.Active && v.Health != "suspended" {
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// side returns the local end of a link, for one poll.
+func (p *session) side(row *membership.Link) replication.Side {
+	admit := func(v *replication.View) (ok bool) {
+		p.with(row.ID, func(l *linkState) { ok = l.newest.Admit(v, time.Since(p.began).Milliseconds()) })
+		return ok
+	}
+	return replication.Side{Owner: p.promptOwner(row), Admit: admit, Observation: replication.Request{
+		Link: replication.ID(row.ID), Nonce: newNonce(), IntervalMs: row.IntervalSeconds * 1000}}
+}
+
+// promptOwner returns the way to a volume's owner for requests that all other links wait for. A
+// volume that has just failed to answer gets less time.
+func (p *session) promptOwner(row *membership.Link) replication.Owner {
+	const hungTimeout, hungFor = time.Second, 30 * time.Second
+	return func(q replication.Request) (replication.Reply, error) {
+		timeout := stepTimeout
+		p.with(row.ID, func(l *linkState) {
+			if time.Since(l.hungAt) < hungFor {
+				timeout = hungTimeout
+			}
+		})
+		ctx, cancel := context.WithTimeout(p.ctx, timeout)
+		defer cancel()
+		reply, err := p.s.owner(ctx, row.Vol)(q)
+		if ctx.Err() != nil && timeout == stepTimeout {
+			p.with(row.ID, func(l *linkState) { l.hungAt = time.Now() })
+		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = errors.New("the volume's owner does not answer")
+		}
+		return reply, err
+	}
+}
+
+// exchangeAll runs replication.Exchange for every link, with all views in a single poll. It returns
+// the peer's reply, or nil.
+func (p *session) exchangeAll(st *membership.State, peer *membership.Peer) (theirs *poll) {
+	var gathered, links sync.WaitGroup
+	var pollErr error
+	mine, answered := p.describe(st), make(chan struct{})
+	for _, row := range p.served(st) {
+		gathered.Add(1)
+		links.Go(func() {
+			asked := false
+			local := p.side(row)
+			local.Observation.OverCapacity, local.Observation.Yield = p.overCapacity(st, row), p.shared(st, row)
+			reply, err := replication.Exchange(local, func(v replication.View) (*replication.View, error) {
+				asked = true
+				p.noteView(mine.link(row.ID), v, nil)
+				gathered.Done()
+				if <-answered; pollErr != nil {
+					return nil, errNotReady
+				}
+				return theirs.viewOf(row)
+			})
+			if !asked {
+				p.noteView(mine.link(row.ID), reply.View, err)
+				gathered.Done()
+			} else if !errors.Is(err, errNotReady) && !reply.Obsolete {
+				p.obey(row, reply, err)
+			}
+		})
+	}
+	gathered.Wait()
+	theirs, pollErr = ask(p.ctx, &p.dialer, peer, mine)
+	if p.notePoll(peer, pollErr); pollErr == nil {
+		p.hear(st, theirs)
+	}
+	close(answered)
+	links.Wait()
+	if pollErr != nil {
+		return nil
+	}
+	return theirs
+}
+
+// obey does what a volume's owner has asked for at the end of an exchange.
+func (p *session) obey(row *membership.Link, reply replication.Reply, err error) {
+	if err == nil {
+		p.steer(row, reply.Pull)
+	}
+	if err == nil && reply.GrowToBytes != 0 {
+		ctx, cancel := context.WithTimeout(p.ctx, stepTimeout)
+		defer cancel()
+		err = p.s.propose(ctx, &membership.Grow{Vol: row.Vol, SizeBytes: reply.GrowToBytes})
+	}
+	p.with(row.ID, func(l *linkState) { l.observeErr = err })
+}
+
+// answer executes a peer's request.
+func (p *session) answer(ctx context.Context, c *transport.Conn, q *request) (reply, error) {
+	if q.Pull != nil {
+		return reply{}, p.send(ctx, c, q.Pull)
+	}
+	st, _, err := p.state()
+	switch {
+	case err != nil:
+		return reply{}, err
+	case q.Verify != nil:
+		return p.answerVerify(ctx, st, q.Verify)
+	}
+	if err := q.Poll.sanitize(); err != nil {
+		return reply{}, err
+	}
+	p.hear(st, q.Poll)
+	mine := p.describe(st)
+	var links sync.WaitGroup
+	for _, row := range p.served(st) {
+		far := q.Poll.link(row.ID)
+		if far == nil && q.Poll.Only {
+			continue
+		}
+		links.Go(func() {
+			view, err := answerLink(p.side(row), far)
+			p.noteView(mine.link(row.ID), view, err)
+		})
+	}
+	links.Wait()
+	return reply{Poll: mine}, nil
+}
+
+// answerLink returns the local view of a link, after acting on what the peer has said about it.
+func answerLink(local replication.Side, far *linkInfo) (replication.View, error) {
+	if far != nil && (far.View != nil || far.Ended) {
+		return replication.Answer(local, far.View)
+	}
+	reply, err := local.Owner(replication.Request{Op: replication.OpView})
+	return reply.View, err
+}
+
+// describe returns this side's part of a poll, without the views.
+func (p *session) describe(st *membership.State) *poll {
+	out := &poll{Addresses: addresses(st), Verifies: true, Grant: &grant{
+		CapacityBytes: st.Replication.Peer(p.id).CapacityBytes, UsedBytes: p.usedBytes(&st.Replication)}}
+	for i := range st.Replication.Links {
+		if row := &st.Replication.Links[i]; p.running(st, row) {
+			out.Links = append(out.Links, infoOf(st, row))
+		} else if row.Peer == p.id {
+			out.Links = append(out.Links, linkInfo{ID: replication.ID(row.ID), Ended: true})
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.addLabels(st, out)
+	for id, why := range p.declined {
+		info := linkInfo{ID: replication.ID(id)}
+		info.setTrouble(why)
+		out.Links = append(out.Links, info)
+	}
+	if p.pollErr != nil && p.silent(p.polled) {
+		out.Unreachable = p.pollErr.Error()
+	}
+	return out
+}
+
+// noteView completes the description of a link with its owner's view, or notes why there is none.
+func (p *session) noteView(info *linkInfo, v replication.View, err error) {
+	p.with(membership.UUID(info.ID), func(l *linkState) {
+		if l.viewErr = err; err == nil {
+			info.View, l.mine, l.mineAt = &v, v, time.Now()
+		}
+		if err == nil && v.Role == replication.Standalone {
+			l.viewErr = refusal.New(refusal.Command("replication", "stop", info.Volume),
+				"the cluster metadata contains a link that the volume has left")
+		}
+		if l.pulling != nil {
+			info.DoneBytes = l.pulling.doneBytes.Load()
+		}
+		info.setTrouble(l.pullErr)
+	})
+}
+
+func infoOf(st *membership.State, row *membership.Link) linkInfo {
+	v := st.Volume(row.Vol)
+	info := linkInfo{ID: replication.ID(row.ID), Volume: fmt.Sprintf("e%d.%d", st.Shelf, v.Slot),
+		Layout: fmt.Sprintf("%d+%d", v.Data.Layout.K, v.Data.Layout.M)}
+	if v.Resting() {
+		info.Trouble = "its site is off, until clade site on is run there"
+	}
+	if !row.Replica {
+		info.Offer = &offer{Name: v.Name, IntervalSeconds: row.IntervalSeconds, AlertSeconds: row.AlertSeconds,
+			Keep: replication.Retention(row.Retention)}
+	} else if st.Has(membership.CapFollowPrimary) {
+		info.LabelsSum = labelsSum(inheritedLabels(v, row))
+	}
+	return info
+}
+
+// hear notes what the peer has said in a poll, for the status.
+func (p *session) hear(st *membership.State, theirs *poll) {
+	for _, row := range st.Replication.Links {
+		if far := theirs.link(row.ID); far != nil && p.running(st, &row) && (far.View != nil || !theirs.Only) {
+			p.with(row.ID, func(l *linkState) { l.far = *far })
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.heard, p.addresses = time.Now(), theirs.Addresses; !theirs.Only {
+		p.farErr = theirs.Unreachable
+	}
+}

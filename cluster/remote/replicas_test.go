@@ -1,0 +1,72 @@
+package remote
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/membership"
+	"clade/raid/blockmap/transfer"
+)
+
+func TestAFirstTransferThatDoesNotFitStallsAlone(t *testing.T) {
+	waitsLong(t)
+	dr := newSite(t, "dr", 1)
+	m := newMock(dr, 6*mib)
+	m.offer(1, "small", 1, randomBytes(mib, 1))
+	first := dr.awaitState(20, api.ReplicationIdle).Replication.CurrentPoint
+	m.change(func() {
+		m.links = append(m.links, offered(2, "large", 1, 32*mib))
+		m.stream = func(w io.Writer, h transfer.Header) error { return streamOf(randomBytes(int(h.Size), 2))(w, h) }
+	})
+	dr.awaitLink(21, "named", func(r *api.Replication) bool { return strings.Contains(r.Message, "e7.21 does not fit") })
+	m.change(func() { m.links[0] = offered(1, "small", 2, mib) })
+	dr.awaitLink(20, "the next point", func(r *api.Replication) bool { return r.CurrentPoint != first })
+}
+
+func TestAReplicaFollowsNameAndLabels(t *testing.T) {
+	waitsLong(t)
+	prod, dr, vol, replica, _ := linkedSites(t)
+	follows := func(slot int, name, labels string) {
+		t.Helper()
+		dr.until(name+" "+labels, func(s *report.Status) bool {
+			return slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool {
+				return int(v.Slot) == slot && v.Name == name && membership.Labels(v.Labels).String() == labels
+			})
+		})
+	}
+	propose := func(s *site, c membership.Body) { check(t, s.any().propose(s.ctx(), c)) }
+	propose(dr, &membership.SetLabels{Vol: replica, Labels: membership.Labels{"own": "x"}})
+	propose(prod, &membership.SetLabels{Vol: vol, Labels: membership.Labels{"a": "1", "b": "2"}})
+	follows(20, "v1", `a="1" b="2" own="x"`)
+
+	other := dr.create(5, mib, true)
+	propose(prod, &membership.VolumeRename{Vol: vol, Name: "v5"})
+	propose(prod, &membership.SetLabels{Vol: vol, Labels: membership.Labels{"a": "", "b": ""}})
+	follows(20, "prod-v5", `own="x"`)
+	follows(5, "v5", "")
+	propose(dr, &membership.VolumeRename{Vol: other, Name: "other"})
+	follows(20, "v5", `own="x"`)
+
+	propose(dr, &membership.VolumeRename{Vol: replica, Name: "mine"})
+	propose(prod, &membership.VolumeRename{Vol: vol, Name: "db"})
+	dr.awaitLink(20, "the primary's name", func(r *api.Replication) bool { return r.PeerName == "db" })
+	follows(20, "mine", `own="x"`)
+}
+
+func TestANewLimitReachesARunningTransfer(t *testing.T) {
+	waitsLong(t)
+	prod, dr := newSite(t, "prod", 1), newSite(t, "dr", 1)
+	pair(prod, dr, slowestMBps) // the transfer would outlast the test's patience
+	vol, image := prod.create(1, 16*mib, true), make([]byte, 16*mib)
+	prod.write(1, image, 0, randomBytes(16*mib, 1))
+	prod.start(vol, "dr")
+	dr.awaitLink(20, "data flows", func(r *api.Replication) bool {
+		return r.Empty && r.Transfer != nil && r.Transfer.BytesPerSecond > 0
+	})
+	check(t, dr.any().UpdatePeer(dr.ctx(), "prod", api.PeerUpdate{MBps: new(0.0)}))
+	dr.expectCurrent(20, image)
+}
