@@ -140,6 +140,8 @@ func (c *snapshotCall) explain(err error) error {
 		return coded.WithCode(coded.NotFound, fmt.Errorf("volume %q: %w", name, err))
 	case errors.Is(err, replication.ErrLinked):
 		return coded.WithCode(coded.Exists, fmt.Errorf("volume %q: %w", name, err))
+	case errors.Is(err, blockmap.ErrLost) && c.q.Op == wire.SnapshotTransfer:
+		return coded.WithCode(coded.Damaged, fmt.Errorf("volume %q: %w", name, err))
 	case errors.As(err, new(cloneError)):
 		return err
 	case errors.Is(err, blockmap.ErrNone):
