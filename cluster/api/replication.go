@@ -95,7 +95,7 @@ type Replication struct {
 	// LagSeconds is negative if a clock was set back. Until the first point has arrived, it is the
 	// time since the start of replication.
 	LagSeconds      float64   `json:"lag_seconds" doc:"Age of the newest data that the replica holds"`
-	Empty           bool      `json:"empty,omitempty" doc:"No point has arrived yet, so a failover would lose everything"`
+	Empty           bool      `json:"empty,omitempty" doc:"No point has arrived yet: a failover would lose all data"`
 	Damaged         bool      `json:"damaged,omitempty" doc:"The replica has lost blocks, or differs from the primary"`
 	AlertSeconds    int64     `json:"alert_seconds" doc:"A greater lag is reported as a problem"`
 	IntervalSeconds int64     `json:"interval_seconds" doc:"Time between recovery points"`

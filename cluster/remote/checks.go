@@ -99,7 +99,7 @@ func (s *Service) rehearse(ctx context.Context, vol raid.VolumeID, q replication
 	return replication.Rehearse(s.owner(ctx, vol), q)
 }
 
-// otherSide asks a peer once for its view of a volume's link. The view is nil if the link has ended.
+// otherSide asks a peer once for its view of a volume's link. Nil says that the link has ended.
 func (s *Service) otherSide(ctx context.Context, vol raid.VolumeID) (*membership.Peer, *replication.View, error) {
 	st, err := s.node.State(ctx)
 	if err != nil {

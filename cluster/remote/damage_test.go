@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"clade/aoe/initiator"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -33,13 +32,16 @@ func (s *site) rot(block []byte) {
 	}
 }
 
-// lose rots a block of a volume until a reader notices: the journal or a cache may still have it.
-func (s *site) lose(block []byte, read func() error) {
+// lose makes a site with one node lose a block. The first restart empties the journal, and the
+// second one the caches.
+func (s *site) lose(block []byte) {
 	s.t.Helper()
-	s.until("the block is lost", func(*report.Status) bool {
-		s.rot(block)
-		return read() != nil
-	})
+	for _, whileDown := range []func(){func() {}, func() { s.rot(block) }} {
+		s.nodes[0].kill()
+		whileDown()
+		s.nodes[0].start()
+		s.until("served", func(status *report.Status) bool { return status.Leader != 0 && status.Volumes[0].Active })
+	}
 }
 
 // linkedSites returns two sites, with a volume in slot 1 whose image has arrived in slot 20.
@@ -57,13 +59,7 @@ func TestAnUnreadablePointIsReplaced(t *testing.T) {
 	waitsLong(t)
 	prod, dr, vol, _, image := linkedSites(t)
 	prod.write(1, image, 0, randomBytes(mib, 2))
-	prod.lose(image[8192:], func() (err error) {
-		prod.host(1, func(c *initiator.Client) error {
-			err = c.ReadAt(prod.ctx(), make([]byte, 4096), 8192)
-			return nil
-		})
-		return err
-	})
+	prod.lose(image[8192:])
 	expectError(t, prod.any().Sync(prod.ctx(), vol), "has lost blocks")
 	prod.write(1, image, 0, randomBytes(mib, 3))
 	check(t, prod.any().Sync(prod.ctx(), vol))
@@ -76,12 +72,8 @@ func TestADamagedReplicaIsRepaired(t *testing.T) {
 	if size, err := prod.any().Verify(prod.ctx(), vol); err != nil || size != 4*mib {
 		t.Fatalf("a thick volume and its thin replica: %d bytes, %v", size, err)
 	}
-	mine, err := dr.any().view(dr.ctx(), replica)
-	check(t, err)
-	dr.lose(image[2*mib:], func() error {
-		return dr.any().data.Probe(dr.ctx(), replica, mine.Current, []wire.Span{{Offset: 2 * mib, Bytes: 4096}})
-	})
-	_, err = dr.any().control.Ask(dr.ctx(), wire.AdminRequest{Kind: "scrub", Vol: replica})
+	dr.lose(image[2*mib:])
+	_, err := dr.any().control.Ask(dr.ctx(), wire.AdminRequest{Kind: "scrub", Vol: replica})
 	check(t, err)
 	prod.awaitState(1, api.ReplicationNeedsResync)
 	_, err = prod.any().Verify(prod.ctx(), vol)

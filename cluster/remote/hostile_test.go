@@ -87,7 +87,8 @@ func (m *mock) Serve(_ context.Context, c *transport.Conn) {
 		m.heard, m.polls = q.Poll, m.polls+1
 	}
 	m.mu.Unlock()
-	if c.Send(reply{Poll: &poll{Links: links, Addresses: at, Verifies: sum != nil}, Hashed: sum}) != nil || q.Pull == nil {
+	out := reply{Poll: &poll{Links: links, Addresses: at, Verifies: sum != nil}, Hashed: sum}
+	if c.Send(out) != nil || q.Pull == nil {
 		return
 	}
 	view := (&poll{Links: links}).link(membership.UUID(q.Pull.Link)).View

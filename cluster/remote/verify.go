@@ -31,7 +31,7 @@ type verification struct {
 }
 
 // Verify compares the newest recovery point that both sides have by hashes, and records on the
-// replica whether it is damaged. It returns the bytes compared, or a refusal that says what is wrong.
+// replica whether it is damaged. It returns the bytes compared, or what is wrong.
 func (s *Service) Verify(ctx context.Context, vol raid.VolumeID) (uint64, error) {
 	st, err := s.latest(ctx)
 	if err != nil {
@@ -97,7 +97,7 @@ func (x *verification) agree(ctx context.Context) error {
 	}
 }
 
-// hashBoth hashes the same range on both sides. It begins at an offset, and each side can shorten it.
+// hashBoth hashes the same range on both sides. It begins at from, and each side can shorten it.
 func (x *verification) hashBoth(ctx context.Context, from uint64) (mine, theirs *hashed, err error) {
 	q := &verifyRequest{Link: replication.ID(x.row.ID), Point: x.point.ID, FromBytes: from, ToBytes: x.point.SizeBytes}
 	for {
@@ -143,7 +143,7 @@ func (x *verification) reject(ctx context.Context, at uint64, mine, theirs *hash
 			refusal.Command("replication", "resync", cmp.Or(x.row.PeerVolume, "VOLUME")))
 	}
 	if primary.Lost {
-		return refusal.New("find them with clade volume scrub on the primary, and restore them from a clone of the replica",
+		return refusal.New("see clade volume scrub there, and restore that data from a clone of the replica",
 			"the primary has lost blocks after byte %d", at)
 	}
 	if err := x.record(ctx, true); err != nil {

@@ -94,6 +94,7 @@ func hashPiece(sum hash.Hash, x *piece) error {
 
 // Probe reads some spans of a snapshot, such as those that were Lost in an earlier one.
 func (r *Runner) Probe(ctx context.Context, vol raid.VolumeID, id [16]byte, spans []wire.Span) error {
-	_, err := r.step(ctx, vol, &wire.TransferRequest{Step: wire.StepRead, Stream: transfer.Header{ID: id}, Spans: spans})
+	q := &wire.TransferRequest{Step: wire.StepRead, Stream: transfer.Header{ID: id}, Spans: spans}
+	_, err := r.step(ctx, vol, q)
 	return err
 }

@@ -51,7 +51,7 @@ var causes = map[State]string{
 
 	PointUnreadable:      "the volume has lost blocks, so its recovery point cannot be sent",
 	ReplicaDamaged:       "the replica is damaged: it has lost blocks, or differs from the primary",
-	ResyncWithoutPrimary: "this volume was the only primary, and has the newest data, but a resync has made it a replica",
+	ResyncWithoutPrimary: "a resync has made this volume a replica, although it has the newest data",
 }
 
 // Report is what a volume's owner tells the other nodes of its cluster, for status and metrics.

@@ -66,7 +66,8 @@ func newWorld(seed, pool uint64, primary kind) *world {
 	w := &world{rnd: rand.New(rand.NewPCG(seed, 1)), nowMs: 1_800_000_000_000}
 	w.checker = checker{points: map[ID]*point{}, pruned: map[ID]bool{}, covered: tally{}}
 	for i, name := range []string{"prod", "dr"} {
-		s := &side{name: name, lost: map[ID]bool{}, stored: stored{blocks: 6}, cfg: blockmap.Config{Volume: 1, K: 2, UnitBlocks: 1}}
+		s := &side{name: name, lost: map[ID]bool{}, stored: stored{blocks: 6},
+			cfg: blockmap.Config{Volume: 1, K: 2, UnitBlocks: 1}}
 		switch {
 		case i == 1:
 			s.cfg.CopyOf = link
@@ -322,7 +323,8 @@ func (a *actor) lie(mine View) (*View, error) {
 		}
 		return p
 	}
-	view := &View{Link: link, Gen: a.s.newest.gen, Role: Primary, SizeBytes: size, Base: pick(), Offered: pick(), Next: pick()}
+	view := &View{Link: link, Gen: a.s.newest.gen, Role: Primary, SizeBytes: size,
+		Base: pick(), Offered: pick(), Next: pick()}
 	if w.chance(70) {
 		view.Next = Point{}
 		view.Offered.ID = w.nonce()

@@ -208,7 +208,8 @@ func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 		return api.ReplicationStalled, "the volume belongs to a link that the cluster metadata does not contain",
 			refusal.Command("replication", "stop", r.Address)
 	case l.revoked:
-		_, next = (&replication.Report{Role: replication.Replica, State: replication.PeerGone}).Explain(r.Address, r.Peer)
+		orphan := replication.Report{Role: replication.Replica, State: replication.PeerGone}
+		_, next = orphan.Explain(r.Address, r.Peer)
 		if r.Role == api.RolePrimary {
 			next = refusal.Command("peer", "remove", r.Peer)
 		}

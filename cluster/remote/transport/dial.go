@@ -44,8 +44,8 @@ type attempt struct {
 	err  error
 }
 
-// Dial returns a connection to the cluster's leader, which is closed when ctx ends. While the leader
-// has too many connections from this cluster, Dial waits.
+// Dial returns a connection to the cluster's leader, which is closed when ctx ends. While the
+// leader has too many connections from this cluster, Dial waits.
 func (d *Dialer) Dial(ctx context.Context, t Target) (*Conn, error) {
 	conn, err := d.dialAny(ctx, t)
 	for errors.Is(err, ErrBusy) {

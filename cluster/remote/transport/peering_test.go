@@ -131,7 +131,9 @@ func TestAClientWithoutTheSecretLearnsNothing(t *testing.T) {
 }
 
 func TestAnEchoedProofIsRejected(t *testing.T) {
-	addr := impostor(t, func(_ *Conn, h hello) greeting { return greeting{Greeting: Greeting{Leader: true}, Version: 1, Proof: h.Proof} })
+	addr := impostor(t, func(_ *Conn, h hello) greeting {
+		return greeting{Greeting: Greeting{Leader: true}, Version: 1, Proof: h.Proof}
+	})
 	if _, err := connect(t, addr); !errors.Is(err, ErrProof) {
 		t.Errorf("got %v", err)
 	}
