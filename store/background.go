@@ -78,7 +78,7 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 		(full || nowNs-d.checkNs >= checkpointNs) {
 		d.saved.flushAsked = d.pages.unsynced > unsyncedMax
 		if d.saved.flushAsked || d.saved.flushing != nil {
-			// A job syncs first, so that a write that comes now does not wait foreverything that
+			// A job syncs first, so that a write that comes now does not wait for everything that
 			// was applied.
 			return reading, nil, nil
 		}

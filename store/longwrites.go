@@ -110,7 +110,7 @@ func (w *longWriter) split(out []longPart, v *volume, r *record, e *entry) []lon
 	return out
 }
 
-// long reports whether a group has long writes: it must be cheap, because it is called forevery
+// long reports whether a group has long writes: it must be cheap, because it is called for every
 // group.
 func (g *group) long() bool {
 	runs := 0

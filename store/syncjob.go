@@ -56,7 +56,7 @@ func (j *SyncJob) Applies() bool { return j.apply != nil }
 // Start lets the device write a group asynchronously, if it can. If it returns false, nothing was
 // started: call Run. The holder of the disk calls Start at most once, before Run.
 //
-// At the end the device signals the eventfd bell; then call Ended. It signals it forevery started
+// At the end the device signals the eventfd bell; then call Ended. It signals it for every started
 // job, even if a flush within another call has already called Run, but not after Close.
 func (j *SyncJob) Start(bell int) bool {
 	if j.g == nil || j.state != jobIdle {

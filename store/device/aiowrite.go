@@ -196,7 +196,7 @@ func (a *aioWrite) close() error {
 	return nil
 }
 
-// destroyContext ends an io_context (0: none), which waits foreverything in flight.
+// destroyContext ends an io_context (0: none), which waits for everything in flight.
 func destroyContext(ctx uintptr) error {
 	if ctx == 0 {
 		return nil
