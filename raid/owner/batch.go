@@ -63,9 +63,9 @@ type forming struct {
 	prepares []*prepare     // for reuse
 	room     int            // number of blocks for which prepares has room
 
-	waiting bool // writes are waiting for more writes: see worthwhile
-	company company
-	stream  stream
+	waiting     bool // writes are waiting for more writes: see worthwhile
+	groupCommit groupCommit
+	stream      stream
 }
 
 const (

@@ -7,11 +7,12 @@ import (
 	"clade/raid/rule"
 )
 
-// form turns queued writes into batches, as many as may be in flight. Queued writes are sent at once, together with others of the same burst, unless
-// waiting for more is faster or cheaper (worthwhile).
+// form turns queued writes into batches, as many as may be in flight. Queued writes are sent
+// immediately, together with others of the same burst, unless waiting for more is faster or cheaper
+// (worthwhile).
 func (o *Owner) form() {
 	q, f := &o.queue, &o.forming
-	if f.company.over(o.now) {
+	if f.groupCommit.expired(o.now) {
 		q.dirty = true
 	}
 	for q.dirty {
@@ -19,13 +20,13 @@ func (o *Owner) form() {
 		if len(q.writes) == 0 || o.suspendedNs != 0 || len(q.batches) >= o.cfg.InflightMax || !o.disks.chained() {
 			return
 		}
-		rows, ok := batchRoom(o.disks)
+		rows, ok := batchCapacity(o.disks)
 		if !ok {
 			return
 		}
 		take := f.choose(o.v, q.first(f.rowsFor(rows), o.cfg.BatchBytesMax))
 		for _, x := range f.lacks {
-			o.reads.fetch(x, x.need) // if they are rebuilt from memory at once, q is dirty again
+			o.reads.fetch(x, x.need) // if they are rebuilt from memory immediately, q is dirty again
 		}
 		if len(take) > 0 {
 			o.makeBatch(take)
@@ -39,9 +40,9 @@ func (o *Owner) form() {
 
 const rowsPerBatchMax = 256
 
-// batchRoom returns the most rows that a batch may have, by the disks' quotas: a disk gets at most one block of each. ok reports whether all disks have
-// credit for such a batch now.
-func batchRoom(disks []*disk) (rows int, ok bool) {
+// batchCapacity returns the maximum number of rows in a batch, by the disks' quotas: a disk gets at
+// most one block of each. ok reports whether all disks have credit for such a batch now.
+func batchCapacity(disks []*disk) (rows int, ok bool) {
 	rows = rowsPerBatchMax
 	for _, x := range disks {
 		if x.inW || x.inJ {
@@ -56,7 +57,8 @@ func batchRoom(disks []*disk) (rows int, ok bool) {
 	return rows, true
 }
 
-// rowsFor returns how many rows a batch may have if a disk is to get so many blocks at most. With two layouts it may get one of each row of both.
+// rowsFor returns how many rows a batch may have if each disk may get at most the given number of
+// blocks. With two layouts it may get one of each row of both.
 func (f *forming) rowsFor(blocks int) int {
 	if f.shards.rewriter != nil {
 		return blocks / 2
@@ -77,9 +79,11 @@ func (q *queue) first(rowsMax, bytesMax int) []*request {
 	return q.writes
 }
 
-// choose takes from the queue those of its first writes (cand) that can form a batch now, and leaves in lacks the rows of which the others need old blocks. The
-// result is valid until the next call. A write waits if one of its rows lacks old bytes, lies in a locked region, or has an earlier write that waits:
-// so each row keeps the order of admission. A write that waits no longer covers its other rows, which may then lack old bytes too; hence the loop.
+// choose takes from the queue those of its first writes (cand) that can form a batch now, and lists
+// in lacks the rows whose old blocks the other writes need. The result is valid until the next
+// call. A write waits if one of its rows lacks old bytes, is in a locked region, or has an earlier
+// write that waits: so each row keeps the order of admission. A write that waits no longer covers
+// its other rows, which may then lack old bytes too; hence the loop.
 func (f *forming) choose(v *raid.Volume, cand []*request) []*request {
 	q := f.queue
 	f.pass++
@@ -111,9 +115,10 @@ func (f *forming) choose(v *raid.Volume, cand []*request) []*request {
 			bytes += r.bytes
 		}
 	}
-	if awaiting > 0 && (ready == 0 || awaiting >= ready+q.underWay()) { // the others have to wait anyway, or would go now as a small batch
+	if awaiting > 0 && (ready == 0 || awaiting >= ready+q.writesInFlight()) {
+		// The others have to wait anyway, or would go now as a small batch.
 		for _, r := range cand {
-			r.left = r.left || f.stream.awaits(f.shards.geo, r)
+			r.deferred = r.deferred || f.stream.awaits(f.shards.geo, r)
 		}
 		q.dirty = true // choose again
 		return nil
@@ -128,7 +133,7 @@ func (f *forming) choose(v *raid.Volume, cand []*request) []*request {
 		if i < len(cand) && r.heldPass != turn {
 			take = append(take, r)
 		} else {
-			r.left = r.left || awaiting > 0 && f.stream.awaits(f.shards.geo, r)
+			r.deferred = r.deferred || awaiting > 0 && f.stream.awaits(f.shards.geo, r)
 			rest = append(rest, r)
 		}
 	}
@@ -145,17 +150,19 @@ func (r *request) hold(turn uint64) {
 	}
 }
 
-// leaveUnfinished holds back writes whose rows the next writes of the stream will complete, unless there are no others. It returns their number.
+// leaveUnfinished holds back writes whose rows the next writes of the stream will complete, unless
+// there are no others. It returns their number.
 func (f *forming) leaveUnfinished(cand []*request, turn uint64) (n int) {
 	if !f.stream.unfinished(f.shards.geo) {
 		return 0
 	}
-	bytes := 0 // under way
+	bytes := 0 // in flight
 	for _, b := range f.queue.batches {
 		bytes += b.bytes
 	}
 	for _, r := range cand {
-		if bytes += r.bytes; f.stream.awaits(f.shards.geo, r) {
+		bytes += r.bytes
+		if f.stream.awaits(f.shards.geo, r) {
 			n++
 		}
 	}
@@ -170,37 +177,39 @@ func (f *forming) leaveUnfinished(cand []*request, turn uint64) (n int) {
 	return n
 }
 
-// enoughBytes is the size from which a batch's own overhead is small. Such a batch is sent whatever is in flight. Otherwise disks and network would
-// idle by turns.
+// enoughBytes is the size from which a batch's own overhead is small. Such a batch is sent whatever
+// is in flight. Otherwise disks and network would take turns being idle.
 const enoughBytes = 256 << 10
 
-// worthwhile reports whether this many writes should form a batch now. Each batch costs every participant a message, a record, and often a journal
-// group, and batches commit in order. So writes that arrive while others are in flight wait until they are as many, or the others have committed. If
-// none are in flight, they wait for a short group-commit delay (company).
+// worthwhile reports whether this many writes should form a batch now. Each batch costs every
+// participant a message, a record, and often a journal group, and batches commit in order. So
+// writes that arrive while others are in flight wait until they are as many, or the others have
+// committed. If none are in flight, they wait for a short group-commit delay (groupCommit).
 func (f *forming) worthwhile(writes int) bool {
-	under := f.queue.underWay()
-	if under == 0 && writes > 0 {
-		return f.queue.writes[0].left || !f.company.awaited(f.now, writes)
+	inFlight := f.queue.writesInFlight()
+	if inFlight == 0 && writes > 0 {
+		return f.queue.writes[0].deferred || !f.groupCommit.shouldWait(f.now, writes)
 	}
-	return writes >= under
+	return writes >= inFlight
 }
 
-// underWay returns the number of writes in flight.
-func (q *queue) underWay() (n int) {
+// writesInFlight returns the number of writes in flight.
+func (q *queue) writesInFlight() (n int) {
 	for _, b := range q.batches {
 		n += len(b.reqs)
 	}
 	return n
 }
 
-// restNs is how long new frames may stay in the kernel if their writes would only wait here. Waking the core for every few frames of a burst would
-// double its work.
+// restNs is how long new frames may stay in the kernel if their writes would only wait here. Waking
+// the core for every few frames of a burst would double its work.
 const restNs = 300_000
 
-// RestNs returns how long the driver may leave frames in the kernel because new writes could not be batched yet; 0: deliver them now. During a
-// group-commit delay it is 0, because the delay ends when enough writes have arrived.
+// RestNs returns how long the driver may leave frames in the kernel because new writes could not be
+// batched yet; 0: deliver them now. During a group-commit delay it is 0, because the delay ends
+// when enough writes have arrived.
 func (o *Owner) RestNs() int64 {
-	if o.forming.waiting && !o.forming.company.waiting {
+	if o.forming.waiting && !o.forming.groupCommit.waiting {
 		return restNs
 	}
 	return 0
@@ -208,10 +217,10 @@ func (o *Owner) RestNs() int64 {
 
 // FormNs returns the end of the group-commit delay; 0: no writes are waiting for it.
 func (o *Owner) FormNs() int64 {
-	if !o.forming.company.waiting || o.state != raid.OwnerActive {
+	if !o.forming.groupCommit.waiting || o.state != raid.OwnerActive {
 		return 0
 	}
-	return o.forming.company.untilNs
+	return o.forming.groupCommit.untilNs
 }
 
 // cover notes in the rows what the write overwrites, together with the others of this pass.
@@ -226,16 +235,18 @@ func (r *request) cover(pass uint64) {
 	}
 }
 
-// mustWait reports whether a write cannot be part of a batch now. With fetch, it lists the old blocks that the write needs.
+// mustWait reports whether a write cannot be part of a batch now. With fetch, it lists the old
+// blocks that the write needs.
 func (f *forming) mustWait(v *raid.Volume, r *request, turn uint64, fetch bool) bool {
 	wait := false
 	for _, x := range r.rows {
-		if x.held == turn || x.fetch != nil || f.locks.taken(x.key.Region()) || x.bare > f.commit {
+		if x.held == turn || x.fetch != nil || f.locks.taken(x.key.Region()) || x.parityLostAt > f.commit {
 			wait = true
 			continue
 		}
 		if need := f.encoder.oldNeeded(v, x); need != 0 {
-			if wait = true; fetch {
+			wait = true
+			if fetch {
 				x.held, x.need = turn, need
 				f.lacks = append(f.lacks, x)
 			}
@@ -244,7 +255,8 @@ func (f *forming) mustWait(v *raid.Volume, r *request, turn uint64, fetch bool) 
 	return f.shards.rewriter != nil && f.shards.rewriter.waits(r, f.pass, fetch) || wait
 }
 
-// needsLost reports whether writes, taken together, need lost blocks of a row. Writes that overwrite all of them do not, and make the row good again.
+// needsLost reports whether writes, taken together, need lost blocks of a row. Writes that
+// overwrite all of them do not, and make the row good again.
 func (f *forming) needsLost(v *raid.Volume, x *row, writes ...*request) bool {
 	f.pass++
 	for _, r := range writes {
@@ -253,7 +265,8 @@ func (f *forming) needsLost(v *raid.Volume, x *row, writes ...*request) bool {
 	return x.pass == f.pass && f.encoder.oldNeeded(v, x)&x.lost != 0
 }
 
-// makeBatch gives writes their seq and sends them. From now on the seq is never given up in this epoch (A.4.2).
+// makeBatch gives writes their seq and sends them. From now on the seq is never reused in this
+// epoch (A.4.2).
 func (o *Owner) makeBatch(take []*request) {
 	b := o.forming.build(o.v, take, o.next)
 	o.next++
@@ -268,7 +281,7 @@ func (o *Owner) makeBatch(take []*request) {
 		for role, block := range br.fresh {
 			if isNoParity(block) {
 				o.cache.drop(x, role)
-				x.bare = b.seq
+				x.parityLostAt = b.seq
 			} else if block != nil {
 				x.pend[role] = block
 			}
@@ -296,8 +309,9 @@ func (f *forming) build(v *raid.Volume, take []*request, n raid.Seq) *batch {
 	return b
 }
 
-// partsOf returns the participants that are in W or J, and notes them in the batch: the disks of the changed data blocks and of all m parities of
-// each row. A parity that does not change takes part too: otherwise the loss of the data disk would hide the batch (B: C24).
+// partsOf returns the participants that are in W or J, and notes them in the batch: the disks of
+// the changed data blocks and of all m parities of each row. A parity that does not change takes
+// part too: otherwise the loss of the data disk would hide the batch (B: C24).
 func (f *forming) partsOf(b *batch, disks []*disk) raid.DiskSet {
 	for i := range b.rows {
 		br := &b.rows[i]
@@ -307,7 +321,8 @@ func (f *forming) partsOf(b *batch, disks []*disk) raid.DiskSet {
 				continue
 			}
 			f.shards.disk(br.row.key, role).getsBlock(br.row.key, b.seq)
-			if t := f.shards.twin(br.row.key, role); t != nil && !rule.Off("T1") { // every batch goes to the twins, too (T1)
+			if t := f.shards.destination(br.row.key, role); t != nil && !rule.Off("T1") {
+				// Every batch goes to the destination shards, too (T1).
 				t.x.getsBlock(br.row.key, b.seq)
 			}
 		}
@@ -331,7 +346,8 @@ func (x *disk) getsBlock(key raid.RowKey, n raid.Seq) {
 	x.takesBlock(n)
 }
 
-// takesBlock reports whether the disk takes part in batches, and then notes that batch n has a block for it.
+// takesBlock reports whether the disk takes part in batches, and then notes that batch n has a
+// block for it.
 func (x *disk) takesBlock(n raid.Seq) bool {
 	if !x.inW && !x.inJ {
 		return false
@@ -343,14 +359,16 @@ func (x *disk) takesBlock(n raid.Seq) bool {
 	return true
 }
 
-// address makes a record of the batch for each participant, which is its disk's part. The batch id is the same in all.
+// address makes a record of the batch for each participant, which is its disk's part. The batch id
+// is the same in all.
 func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 	b.parts = f.partsOf(b, disks)
 	bid := f.newBID()
 	for _, r := range b.reqs {
 		h := r.req
 		h.AgeUs += uint32(min((f.now-r.atNs)/1000, 1<<30))
-		if b.headers = append(b.headers, h); r.mapped && !rule.Off("MAPPED") {
+		b.headers = append(b.headers, h)
+		if r.mapped && !rule.Off("MAPPED") {
 			// Config.Written does not know it: whole regions are compared
 			b.headers = append(b.headers, raid.ReqHeader{Path: raid.NoPath})
 		}
@@ -360,7 +378,8 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 			bid = f.newBID()
 		}
 		p := f.prepare(x.part.blocks)
-		p.rec = raid.Record{Epoch: epoch, Seq: b.seq, BID: bid, Commit: f.commit, Parts: b.parts, Reqs: b.headers, Blocks: p.rec.Blocks}
+		p.rec = raid.Record{Epoch: epoch, Seq: b.seq, BID: bid, Commit: f.commit, Parts: b.parts, Reqs: b.headers,
+			Blocks: p.rec.Blocks}
 		x.part.prepare = p
 	}
 	for i := range b.rows {
@@ -378,7 +397,7 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 				at.Sum = raid.ChecksumOf(block)
 				x.part.prepare.rec.Blocks = append(x.part.prepare.rec.Blocks, at)
 			}
-			if t := f.shards.twin(br.row.key, role); t != nil && t.x.part.prepare != nil && !rule.Off("T1") {
+			if t := f.shards.destination(br.row.key, role); t != nil && t.x.part.prepare != nil && !rule.Off("T1") {
 				at.Gen, at.Sum = t.gen, at.Checksum()
 				t.x.part.prepare.rec.Blocks = append(t.x.part.prepare.rec.Blocks, at)
 			}
@@ -389,7 +408,8 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 	}
 }
 
-// newBID returns a random id for a batch (splitmix64), so that two owners never give two batches the same name (B: C24).
+// newBID returns a random id for a batch (splitmix64), so that two owners never give two batches
+// the same name (B: C24).
 func (f *forming) newBID() uint64 {
 	f.bids += 0x9E3779B97F4A7C15
 	z := f.bids

@@ -16,8 +16,8 @@ type row struct {
 	lostVer uint64     // version of the volume when lost was found out
 	// the last batch that has left the row without parities (encode.go); 0: none since the row came
 	// into the cache
-	bare raid.Seq
-	ours raid.Roles // blocks of comm that come from the pool and that nothing else refers to
+	parityLostAt raid.Seq
+	ours         raid.Roles // blocks of comm that come from the pool and that nothing else refers to
 
 	queued []uint64   // admission numbers of the writes of this row that have no seq yet, ascending
 	pass   uint64     // forming pass to which cover belongs

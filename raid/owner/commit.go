@@ -9,7 +9,7 @@ import (
 
 // settle commits batch commit+1, and so on, when every participant that is in W now has acknowledged it (A.4.3).
 func (o *Owner) settle() {
-	if len(o.queue.batches) > 0 && !o.roster.rolled(o.disks) {
+	if len(o.queue.batches) > 0 && !o.lists.mayCommit(o.disks) {
 		return // the disks left in W have yet to hear that another one is out (R3)
 	}
 	for len(o.queue.batches) > 0 {
@@ -48,7 +48,7 @@ func (o *Owner) committed(b *batch) {
 		panic(fmt.Sprintf("raid: volume %d epoch %d: commit %d after %d", o.v.ID, o.epoch, b.seq, o.commit))
 	}
 	o.commit, o.commitMoved = b.seq, o.now
-	o.forming.company.committed(o.now, o.now-b.atNs, len(b.reqs)+len(o.queue.writes), b.bytes)
+	o.forming.groupCommit.committed(o.now, o.now-b.atNs, len(b.reqs)+len(o.queue.writes), b.bytes)
 	for _, x := range b.disks {
 		if (x.inW || x.inJ) && b.seq >= x.chain.from {
 			x.chain.touch = b.seq
@@ -61,7 +61,7 @@ func (o *Owner) committed(b *batch) {
 				o.cache.drop(br.row, role)
 			} else if block != nil {
 				done := o.shards.disk(br.row.key, role).part.done
-				if t := o.shards.twin(br.row.key, role); t != nil {
+				if t := o.shards.destination(br.row.key, role); t != nil {
 					done = done && t.x.part.done
 				}
 				o.cache.install(br.row, role, block, done)
@@ -71,7 +71,7 @@ func (o *Owner) committed(b *batch) {
 		if br.row.pendSeq == b.seq {
 			clear(br.row.pend)
 		}
-		o.locks.landed(br.row.key.Region())
+		o.locks.committed(br.row.key.Region())
 		o.reads.away.written(br.row.key)
 	}
 	for _, r := range b.reqs {

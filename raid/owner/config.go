@@ -2,8 +2,9 @@ package owner
 
 import "clade/raid"
 
-// Effects are the results of Take. They and their slices are valid until the next call of any method of the owner. What requests point to is
-// immutable; for a Prepare, until its disk has acknowledged it.
+// Effects are the results of Turn. They and their slices are valid until the next call of any
+// method of the owner. What requests point to is immutable; for a Prepare, until its disk has
+// acknowledged it.
 type Effects struct {
 	Requests  []raid.DiskRequest
 	Proposals []raid.VolumeCommand
@@ -21,31 +22,36 @@ func (e *Effects) done(token uint64, kind raid.DoneKind, data [][]byte) {
 // Config holds the options of an owner. Zero values mean the documented defaults.
 type Config struct {
 	Node          raid.NodeID
-	Local         raid.DiskSet               // disks of this node: preferred for reads
-	Seed          uint64                     // for batch ids; must differ between incarnations
-	Strict        bool                       // reads are confirmed by the disks (A.2 Strict lease)
-	CacheBytes    int                        // stripe cache; default 64 MiB
-	BatchBytesMax int                        // data bytes in one batch; default 1 MiB
-	QueueBytesMax int                        // data of admitted, unfinished requests; default 32 MiB
-	InflightMax   int                        // batches between Prepare and commit; default 64
-	AckTimeoutNs  int64                      // a disk in W that owes an acknowledgement for this long is dropped; default 3 s
-	HangNs        int64                      // the same if it is the only one, and was not dropped lately; default 1 s
-	DisconnectNs  int64                      // a disk in W whose stream is broken this long is dropped; default 150 ms
-	FenceWaitNs   int64                      // T of A.4 FENCING; default 3 s
-	ReadTimeoutNs int64                      // after this time a read goes to other disks; default 300 ms
-	CommitIdleNs  int64                      // after this time Commit is sent alone; default 20 ms
-	HistKept      int                        // ranges of the history of epochs before it is trimmed; default 16
-	RejoinBaseNs  int64                      // first hold-off before a dropped disk is taken back; default 200 ms, doubling to 5 min
-	AheadAfter    int                        // bytes read sequentially before reading ahead begins; default 32 KiB
-	ResyncWindow  int                        // regions in flight for a disk, unless Pace decides; default 16
-	Blocks        *raid.Blocks               // pool for written blocks; shared by the owners of a node, which calls Turn; default: its own
-	Lend          func(bytes int) *raid.Loan // returns memory to rebuild a region in; nil: newly allocated
-	Pace          *Pace                      // shared by the owners of a node; default: one of its own
-	ScrubNs       int64                      // duration of a normal scrubbing pass; 0: only requested ones
-	Scrub         raid.ScrubStatus           // progress of a former owner; the zero value: unknown
-	Missed        *Missed                    // of the last owner, if that was in this process; nil: nobody knows
+	Local         raid.DiskSet // disks of this node: preferred for reads
+	Seed          uint64       // for batch ids; must differ between incarnations
+	Strict        bool         // reads are confirmed by the disks (A.2 Strict lease)
+	CacheBytes    int          // stripe cache; default 64 MiB
+	BatchBytesMax int          // data bytes in one batch; default 1 MiB
+	QueueBytesMax int          // data of admitted, unfinished requests; default 32 MiB
+	InflightMax   int          // batches between Prepare and commit; default 64
+	// A disk in W that owes an acknowledgement for this long is dropped; default 3 s.
+	AckTimeoutNs int64
+	// The same if it is the only one, and was not dropped recently; default 1 s.
+	HangNs        int64
+	DisconnectNs  int64 // a disk in W whose stream is broken this long is dropped; default 150 ms
+	FenceWaitNs   int64 // T of A.4 FENCING; default 3 s
+	ReadTimeoutNs int64 // after this time a read goes to other disks; default 300 ms
+	CommitIdleNs  int64 // after this time Commit is sent alone; default 20 ms
+	HistKept      int   // ranges of the history of epochs before it is trimmed; default 16
+	// First hold-off before a dropped disk is taken back; default 200 ms, doubling to 5 min.
+	RejoinBaseNs int64
+	AheadAfter   int // bytes read sequentially before reading ahead begins; default 32 KiB
+	ResyncWindow int // regions in flight for a disk, unless Pace decides; default 16
+	// Pool for written blocks; shared by the owners of a node, which calls Turn; default: its own.
+	Blocks  *raid.Blocks
+	Lend    func(bytes int) *raid.Loan // returns memory to rebuild a region in; nil: newly allocated
+	Pace    *Pace                      // shared by the owners of a node; default: one of its own
+	ScrubNs int64                      // duration of a normal scrubbing pass; 0: only requested ones
+	Scrub   raid.ScrubStatus           // progress of a previous owner; the zero value: unknown
+	Missed  *Missed                    // of the last owner, if that was in this process; nil: unknown
 
-	// Written returns the bytes of the volume that a write changes, by its header; 0 bytes: unknown. nil: always unknown.
+	// Written returns the bytes of the volume that a write changes, by its header; 0 bytes:
+	// unknown. nil: always unknown.
 	Written func(*raid.ReqHeader) (off uint64, bytes int)
 }
 

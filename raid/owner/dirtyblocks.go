@@ -7,20 +7,24 @@ import (
 	"clade/raid/rule"
 )
 
-// missed lists the blocks of a disk's shards that batches have changed since it was given up. A returning disk gets these instead of whole regions:
-// with random writes that is a hundredth. The list is lost with the owner; then the region tables of the other disks have to do (A.4.5).
+// missed lists the blocks of a disk's shards that batches have changed since it was dropped. A
+// returning disk gets these instead of whole regions: with random writes that is a hundredth of the
+// data. The list is lost with the owner; a resync then relies on the region tables of the other
+// disks (A.4.5).
 type missed struct {
 	from    raid.Seq // the list includes all batches from here on
 	regions map[raid.RegionKey]blockSet
 	whole   map[raid.RegionKey]bool  // regions to be copied whole
-	refused map[raid.RegionKey]int64 // since when the disk refuses even that: see hopeless
+	refused map[raid.RegionKey]int64 // since when the disk refuses even that: see noteRefusal
 }
 
-// missedMax is the number of regions that are tracked: 20 MiB of memory. Beyond it whole regions are copied.
+// missedMax is the number of regions that are tracked: 20 MiB of memory. Beyond it whole regions
+// are copied.
 const missedMax = 1 << 18
 
-// follow starts to record what x misses, unless that is being done. Batches in flight count, since x will be stale as of the commit point.
-func (x *disk) follow(commit raid.Seq, inflight []*batch, at *shardMap) {
+// trackMissed starts to record what x misses, unless that is being done. Batches in flight count,
+// since x will be stale as of the commit point.
+func (x *disk) trackMissed(commit raid.Seq, inflight []*batch, at *shardMap) {
 	if x.away.missed != nil {
 		return
 	}
@@ -40,10 +44,13 @@ func (x *disk) follow(commit raid.Seq, inflight []*batch, at *shardMap) {
 	}
 }
 
-// followLeft starts to record what a disk misses that a takeover has left out. The reports contain the requests (kept) of all batches from the disk's S
-// to the end of the former epoch; written finds out what they have changed. A disk that was stale before may have whole regions that a power cut has
-// torn, and gets whole regions again. If the choice is unsure, the end of the last epoch that the disk knows may be forgotten.
-func (x *disk) followLeft(v *raid.Volume, c *choice, kept []*raid.RecordID, written func(*raid.ReqHeader) (off uint64, bytes int), at *shardMap) {
+// trackLeftOut starts to record the missed blocks of a disk that a takeover has left out. The
+// reports contain the requests (kept) of all batches from the disk's S to the end of the former
+// epoch; written finds out what they have changed. A disk that was stale before may have whole
+// regions that a power cut has torn, and gets whole regions again. If the choice is unsure, the end
+// of the last epoch that the disk knows may be forgotten.
+func (x *disk) trackLeftOut(v *raid.Volume, c *choice, kept []*raid.RecordID,
+	written func(*raid.ReqHeader) (off uint64, bytes int), at *shardMap) {
 	s := v.Member(x.id).Stale
 	if c.unsure || c.forced || s == 0 || s < c.c0 || s > c.end {
 		return
@@ -98,9 +105,9 @@ func (a *absence) misses(key raid.RowKey) {
 	a.missed.regions[key.Region()] = set
 }
 
-// handMissed returns the list of what the disk has missed if it is stale as of s, for a join that refills it; nil: unknown. A new list begins,
-// because the disk will lack later changes too if the join fails.
-func (a *absence) handMissed(s raid.Seq) *missed {
+// takeMissed returns the list of what the disk has missed if it is stale as of s, for its resync;
+// nil: unknown. A new list begins, because the disk will lack later changes too if the join fails.
+func (a *absence) takeMissed(s raid.Seq) *missed {
 	m := a.missed
 	if m == nil || s == 0 || m.from > s+1 {
 		return nil
@@ -109,14 +116,15 @@ func (a *absence) handMissed(s raid.Seq) *missed {
 	return m
 }
 
-// complete reports whether the disk is known to have missed nothing since it was stale as of s. Then no other disk is needed to take it back, not
-// even while the volume is suspended.
+// complete reports whether the disk is known to have missed nothing since it was stale as of s.
+// Then no other disk is needed to take it back, not even while the volume is suspended.
 func (a *absence) complete(s raid.Seq) bool {
 	return a.missed != nil && s != 0 && a.missed.from <= s+1 && len(a.missed.regions) == 0
 }
 
-// backMissed merges the list of a failed join with the newer one. If the newer list was lost and restarted later, only that remains.
-func (a *absence) backMissed(m *missed) {
+// restoreMissed merges the list of a failed join with the newer one. If the newer list was lost and
+// restarted later, only that remains.
+func (a *absence) restoreMissed(m *missed) {
 	if m == nil || a.missed == nil || a.missed.from != m.from {
 		return
 	}
@@ -142,15 +150,16 @@ func (m *missed) copyWhole(k raid.RegionKey) {
 	m.whole[k] = true
 }
 
-// hopeless notes that a disk refuses the copy of a whole region which leaves out blocks that the sources lack and the disk has not missed: the disk
-// has lost these as well. If that lasts, all of the region counts as missed.
-func (m *missed) hopeless(k raid.RegionKey, nowNs int64) {
+// noteRefusal notes that a disk has refused the copy of a whole region. The copy omits blocks that
+// the sources lack and that the disk has not missed, so the disk must have lost those blocks too.
+// If that lasts, all of the region counts as missed.
+func (m *missed) noteRefusal(k raid.RegionKey, nowNs int64) {
 	if m.refused == nil {
 		m.refused = map[raid.RegionKey]int64{}
 	}
 	if since, known := m.refused[k]; !known {
 		m.refused[k] = nowNs
-	} else if nowNs-since >= hopeNs {
+	} else if nowNs-since >= lostAfterNs {
 		var all blockSet
 		for i := range all {
 			all[i] = 0xFF
@@ -165,14 +174,16 @@ func (m *missed) nothingOf(k raid.RegionKey) bool {
 	return !known
 }
 
-// The overhead of a Read and its reply is worth some blocks, so short gaps are read along. Many Reads cost more than the whole region.
+// A Read and its reply cost as much as a few blocks, so short gaps are read as well. Many Reads
+// cost more than the whole region.
 const (
 	rangeGapMax = 4
 	rangesMax   = 32
 )
 
-// ranges returns the missed blocks of a region, with short gaps between them, or nil if copying the whole region is as fast. Then it is copied whole
-// from now on, since a power cut may tear blocks of such a copy that the disk had not missed.
+// ranges returns the missed blocks of a region, with short gaps between them, or nil if copying the
+// whole region is as fast. Then it is copied whole from now on, since a power cut may tear blocks
+// of such a copy that the disk had not missed.
 func (m *missed) ranges(k raid.RegionKey) []blockRange {
 	if m.whole[k] {
 		return nil
@@ -215,7 +226,8 @@ func (s *blockSet) add(no uint32) {
 	s[at/8] |= 1 << (at % 8)
 }
 
-// Missed is what an owner knows about the blocks that stale disks have missed. The next owner uses it if it is in the same process.
+// Missed is what an owner knows about the blocks that stale disks have missed. The next owner uses
+// it if it is in the same process.
 type Missed struct {
 	epoch raid.Epoch
 	of    raid.Layout
@@ -237,8 +249,8 @@ func (o *Owner) Missed() *Missed {
 	return m
 }
 
-// Outdated reports whether another owner may have been active since, or the rows are others. Then this is of no use any more, and may take 20 MiB
-// for each disk.
+// Outdated reports whether another owner may have been active since, or the layout has changed. The
+// list is then useless, and may occupy 20 MiB for each disk.
 func (m *Missed) Outdated(v *raid.Volume) bool {
 	return m != nil && (m.epoch != v.LastActive || v.Unsure || m.of != v.Layout)
 }
@@ -246,7 +258,9 @@ func (m *Missed) Outdated(v *raid.Volume) bool {
 // passOn gives this knowledge to the disks of the next owner.
 func (m *Missed) passOn(l disks, v *raid.Volume) {
 	for _, x := range l {
-		if row := v.Member(x.id); m != nil && x.away.missed == nil && !row.InSync && row.Stale != 0 && row.Stale == m.stale[x.id] {
+		member := v.Member(x.id)
+		stale := !member.InSync && member.Stale != 0
+		if m != nil && x.away.missed == nil && stale && member.Stale == m.stale[x.id] {
 			x.away.missed = m.disks[x.id]
 		}
 	}

@@ -10,17 +10,17 @@ import (
 // nothing then, does not know what was between.
 func TestWhatWasForgottenStaysForgotten(t *testing.T) {
 	x := &disk{}
-	x.follow(2, nil, nil)
-	m := x.away.handMissed(2)
+	x.trackMissed(2, nil, nil)
+	m := x.away.takeMissed(2)
 	for i := range uint32(missedMax + 1) {
 		x.away.misses(raid.RowKey{Block: i * raid.BlocksPerRegion})
 	}
-	x.follow(9, nil, nil)
-	x.away.backMissed(m)
-	if m := x.away.handMissed(2); m != nil {
+	x.trackMissed(9, nil, nil)
+	x.away.restoreMissed(m)
+	if m := x.away.takeMissed(2); m != nil {
 		t.Fatalf("it is said to have missed blocks of %d regions since %d", len(m.regions), m.from)
 	}
-	if x.away.handMissed(9) == nil {
+	if x.away.takeMissed(9) == nil {
 		t.Fatal("what it has missed since is forgotten")
 	}
 }

@@ -36,15 +36,15 @@ func (x *disk) overdueNs(t *clock) int64 {
 		return t.now - max(x.link.owesNs, x.link.backNs, t.sleptNs)
 	case len(x.chain.sent) > 0:
 		return t.now - max(x.chain.sent[0].sentNs, t.sleptNs)
-	case x.roll.sent > x.roll.has:
-		return t.now - max(x.roll.sentNs, t.sleptNs)
-	case x.triedNs != 0 && t.now-max(x.triedNs, t.sleptNs) >= hopeNs:
-		return t.now - max(x.triedNs, t.sleptNs)
+	case x.list.sentNo > x.list.storedNo:
+		return t.now - max(x.list.sentNs, t.sleptNs)
+	case x.probedNs != 0 && t.now-max(x.probedNs, t.sleptNs) >= lostAfterNs:
+		return t.now - max(x.probedNs, t.sleptNs)
 	}
 	return 0
 }
 
-// quietNs returns for how long the disk has acknowledged nothing, although it owes that.
+// quietNs returns for how long the disk has acknowledged none of its outstanding records.
 func (c *chain) quietNs(t *clock) int64 {
 	if len(c.sent) == 0 {
 		return 0
@@ -52,26 +52,32 @@ func (c *chain) quietNs(t *clock) int64 {
 	return t.now - max(c.sent[0].sentNs, c.ackedNs, t.wokeNs)
 }
 
-// answers reports whether a disk responds. One that does not may be lost, though it is too early to say so.
+// answers reports whether a disk responds. One that does not may be lost, though it is too early to
+// say so.
 func (x *disk) answers(t *clock, hangNs int64) bool {
 	return x.away.drop == dropNone && x.link.started && x.chain.quietNs(t) <= hangNs/4
 }
 
-// hangs reports whether a disk may be given up after HangNs instead of AckTimeoutNs: it alone has acknowledged nothing for that long, as a drive that
-// retries a bad sector for seconds. A disk that was given up lately is slow, not dead, and gets the full time; otherwise it would cost redundancy
-// again and again (B: L5).
+// hangs reports whether a disk may be dropped after HangNs instead of AckTimeoutNs: it alone has
+// acknowledged nothing for that long, like a drive that retries a bad sector for seconds. A disk
+// that was dropped recently is slow, not dead, and gets the full time; otherwise it would cost
+// redundancy again and again (B: L5).
 func (l disks) hangs(x *disk, t *clock, hangNs int64) bool {
-	return x.link.started && x.chain.quietNs(t) > hangNs && (x.away.backoffNs == 0 || x.away.steady(t.now)) &&
-		!slices.ContainsFunc(l, func(y *disk) bool { return y != x && y.inW && (!y.link.started || y.overdueNs(t) > hangNs/4) })
+	silent := x.link.started && x.chain.quietNs(t) > hangNs
+	droppedRecently := x.away.backoffNs != 0 && !x.away.steady(t.now)
+	alsoLate := func(y *disk) bool { return y != x && y.inW && (!y.link.started || y.overdueNs(t) > hangNs/4) }
+	return silent && !droppedRecently && !slices.ContainsFunc(l, alsoLate)
 }
 
-// calm reports whether a disk can be reached, owes nothing, and is not about to be dropped. So are all disks of an idle volume.
-func (x *disk) calm() bool {
+// idle reports whether a disk can be reached, owes nothing, and is not about to be dropped. That is
+// true of all disks of an idle volume.
+func (x *disk) idle() bool {
 	return x.link.up && x.link.started && !x.link.nodeDead && x.away.drop == dropNone &&
-		len(x.chain.sent) == 0 && x.roll.sent <= x.roll.has && x.triedNs == 0
+		len(x.chain.sent) == 0 && x.list.sentNo <= x.list.storedNo && x.probedNs == 0
 }
 
-// backOff sets when a disk may join again: later each time, so that a flapping disk does not cost redundancy again and again (B: L5).
+// backOff sets when a disk may join again: later each time, so that a flapping disk does not cost
+// redundancy again and again (B: L5).
 func (a *absence) backOff(nowNs, firstNs, limit int64) {
 	if a.backoffNs == 0 || a.steady(nowNs) {
 		a.backoffNs = firstNs
@@ -90,14 +96,15 @@ func (a *absence) steady(nowNs int64) bool { return a.inSyncNs != 0 && nowNs-a.i
 func (x *disk) reset() {
 	x.inW, x.inJ = false, false
 	x.chain.sent, x.chain.acked, x.chain.touch, x.chain.known = nil, 0, 0, false
-	x.credit.forgive()
+	x.credit.reset()
 }
 
-// spares reports whether the volume can go on without an in-sync disk.
-func spares(v *raid.Volume, d raid.DiskID) bool { return v.Suffices(v.InSync().Without(d)) }
+// survivesWithout reports whether the volume can continue without an in-sync disk.
+func survivesWithout(v *raid.Volume, d raid.DiskID) bool { return v.Suffices(v.InSync().Without(d)) }
 
-// giveUp starts to drop a disk. Until Raft has marked it stale, every commit still waits for it (A.4.4, B: C8).
-func (o *Owner) giveUp(x *disk, why dropReason, text string) {
+// dropDisk starts to drop a disk. Until Raft has marked it stale, every commit still waits for it
+// (A.4.4, B: C8).
+func (o *Owner) dropDisk(x *disk, why dropReason, text string) {
 	switch {
 	case x.inW:
 		if why > x.away.drop {
@@ -112,52 +119,61 @@ func (o *Owner) giveUp(x *disk, why dropReason, text string) {
 	}
 }
 
-// watchMembers finds disks that hold up the volume, and asks Raft to mark them stale, one at a time.
+// watchMembers finds disks that hold up the volume, and asks Raft to mark them stale, one at a
+// time.
 func (o *Owner) watchMembers() {
 	var slowest *disk
 	for _, x := range o.disks {
-		if !x.inW && !x.inJ || x.calm() {
+		if !x.inW && !x.inJ || x.idle() {
 			continue
 		}
 		overdue := x.overdueNs(&o.clock)
+		reconnected := x.link.up && x.link.started && overdue < o.cfg.DisconnectNs
 		switch {
 		case !x.inW:
 			if overdue > o.cfg.AckTimeoutNs/2 {
 				o.leave(x, "it is too slow")
-				x.away.backOff(o.now, o.cfg.RejoinBaseNs, backoffSlowMaxNs) // writes may have waited for its credit: wait longer each time
+				// Writes may have waited for its credit: wait longer each time.
+				x.away.backOff(o.now, o.cfg.RejoinBaseNs, backoffSlowMaxNs)
 			}
-		case x.away.drop == dropSlow && overdue == 0, x.away.drop == dropDisconnected && x.link.up && x.link.started && overdue < o.cfg.DisconnectNs:
+		case x.away.drop == dropSlow && overdue == 0, x.away.drop == dropDisconnected && reconnected:
 			x.away.drop = dropNone
 		case x.away.drop != dropNone:
 		case !x.link.up && (x.link.nodeDead || o.now-x.link.downNs >= o.cfg.DisconnectNs):
-			o.giveUp(x, dropDisconnected, "it cannot be reached")
+			o.dropDisk(x, dropDisconnected, "it cannot be reached")
 		case x.link.up && x.link.nodeDead && overdue >= o.cfg.DisconnectNs:
-			o.giveUp(x, dropDisconnected, "its node has lost its lease and does not answer")
-		case (overdue > o.cfg.AckTimeoutNs || o.disks.hangs(x, &o.clock, o.cfg.HangNs) && spares(o.v, x.id)) &&
+			o.dropDisk(x, dropDisconnected, "its node has lost its lease and does not answer")
+		case (overdue > o.cfg.AckTimeoutNs || o.disks.hangs(x, &o.clock, o.cfg.HangNs) && survivesWithout(o.v, x.id)) &&
 			(slowest == nil || overdue > slowest.overdueNs(&o.clock)):
 			slowest = x
 		}
 	}
-	if slowest != nil { // never two at once: the slow one may be this node (B: L5)
-		o.giveUp(slowest, dropSlow, fmt.Sprintf("it has not acknowledged a write for %d ms", slowest.overdueNs(&o.clock)/ms))
+	if slowest != nil { // never two simultaneously: the slow one may be this node (B: L5)
+		o.dropDisk(slowest, dropSlow,
+			fmt.Sprintf("it has not acknowledged a write for %d ms", slowest.overdueNs(&o.clock)/ms))
 	}
 	o.proposeDrop()
 }
 
-// tryOut checks whether a disk hangs that does not reply as a source for a resync. A write would show that, but there may be none for days. So the
-// disk has to make an empty Fill durable. It has longer than for a write, since no initiator waits and a drive may retry a bad sector for long. A
-// disk that the volume needs is not checked, as it is waited for anyway.
-func (o *Owner) tryOut(x *disk) {
-	if x.triedNs == 0 && x.readable() && spares(o.v, x.id) {
-		x.triedNs, x.tryID = o.now, o.newID()
-		o.ask(x, x.tryID, &raid.ReqFill{S: o.commit})
+// probe checks whether a resync source that does not reply has hung. A write would show that, but
+// there may be none for days. So the disk has to make an empty Fill durable. It gets more time than
+// for a write, since no initiator waits and a drive may retry a bad sector for long. A disk that
+// the volume needs is not checked, as it is waited for anyway.
+func (o *Owner) probe(x *disk) {
+	if x.probedNs == 0 && x.readable() && survivesWithout(o.v, x.id) {
+		x.probedNs, x.probeID = o.now, o.newID()
+		o.ask(x, x.probeID, &raid.ReqFill{S: o.commit})
 	}
 }
 
-// proposeDrop asks Raft to mark the first disk that has to leave as stale. If none may leave, because an extent would keep fewer than k disks, the
-// volume is suspended (B: C17). If several disks are lost and not all may leave, none is marked, so that whichever returns first ends the suspension.
+// proposeDrop asks Raft to mark the first disk that has to leave as stale. If none may leave,
+// because an extent would keep fewer than k disks, the volume is suspended (B: C17). If several
+// disks are lost and not all may leave, none is marked, so that whichever returns first ends the
+// suspension.
 func (o *Owner) proposeDrop() {
 	why := ""
+	stays := func(y *disk) bool { return y.inSync && y.away.drop == dropNone }
+	responds := func(y *disk) bool { return y.inSync && y.answers(&o.clock, o.cfg.HangNs) }
 	for _, x := range o.disks {
 		if !x.inW || x.away.drop == dropNone {
 			if x.inSync && !o.proposed {
@@ -165,17 +181,18 @@ func (o *Owner) proposeDrop() {
 			}
 			continue
 		}
-		if x.inSync && !o.v.Suffices(o.disks.where(func(y *disk) bool { return y.inSync && y.away.drop == dropNone })) {
+		if x.inSync && !o.v.Suffices(o.disks.where(stays)) {
 			if why == "" {
 				why = fmt.Sprintf("too few disks are in sync without disk %d: %s", x.id, x.away.dropText)
 			}
-			if x.link.started && (x.away.drop == dropGap || x.away.drop == dropGone) && o.now-x.link.askedNs >= second { // it has refused a request: if it answers a Start, the reason is withdrawn
+			refused := x.away.drop == dropGap || x.away.drop == dropGone
+			if x.link.started && refused && o.now-x.link.askedNs >= second { // it stays if it answers a new Start
 				o.streamBroken(x)
 				o.openStream(x)
 			}
 			continue
 		}
-		if !o.mayPropose() || x.inSync && !o.v.Suffices(o.disks.where(func(y *disk) bool { return y.inSync && y.answers(&o.clock, o.cfg.HangNs) })) {
+		if !o.mayPropose() || x.inSync && !o.v.Suffices(o.disks.where(responds)) {
 			continue
 		}
 		s := o.commit
@@ -187,21 +204,23 @@ func (o *Owner) proposeDrop() {
 			kind = raid.CmdDamaged
 		}
 		o.propose(raid.VolumeCommand{Kind: kind, Disk: x.id, S: s})
-		x.follow(o.commit, o.queue.batches, &o.shards)
+		x.trackMissed(o.commit, o.queue.batches, &o.shards)
 	}
 	if why == "" {
-		why = o.refill.why()
+		why = o.forcedResync.why()
 	}
 	o.suspend(why)
 }
 
-// readWaitNs is how long a read waits during a suspension. Until then its initiator keeps repeating it, and can be answered at once. Later it may
-// have given up or restarted.
+// readWaitNs is how long a read waits during a suspension. Until then its initiator keeps repeating
+// it, and can be answered immediately. Later the initiator may have timed out or restarted.
 const readWaitNs = 10 * second
 
 // suspend suspends the volume while why is not empty, and resumes it.
 func (o *Owner) suspend(why string) {
-	if o.suspendedNs != 0 && o.now-o.suspendedNs > second { // the initiator may have reused the tag (A.4.1); batches that do not need the missing disk may still commit
+	if o.suspendedNs != 0 && o.now-o.suspendedNs > second {
+		// The initiator may have reused the tag (A.4.1); batches that do not need the missing disk
+		// may still commit.
 		o.queue.mute()
 		o.queue.dropReads(func(r *request) bool { return o.now-r.atNs > readWaitNs })
 	}
@@ -231,7 +250,7 @@ func (o *Owner) membersChanged(old *raid.Volume) {
 			o.leave(x, x.away.dropText)
 		case x.inJ && m.InSync:
 			x.inJ, x.away.missed, x.away.inSyncNs = false, nil, o.now
-			if o.refill.filled(o.joins.of(x), o.v) {
+			if o.forcedResync.filled(o.joins.of(x), o.v) {
 				o.scrub.request()
 			}
 			o.endJoin(x)
@@ -240,22 +259,22 @@ func (o *Owner) membersChanged(old *raid.Volume) {
 			panic(fmt.Sprintf("raid: volume %d: disk %d is in-sync and not in W (I1)", o.v.ID, x.id))
 		}
 	}
-	if was := o.refill.short; was && !o.v.Short() {
+	if was := o.forcedResync.short; was && !o.v.Short() {
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: fmt.Sprintf(
 			"%d rows of %d bytes are lost: reading them fails until they are written again",
-			o.refill.lostRows, o.v.Layout.K*raid.BlockBytes)})
+			o.forcedResync.lostRows, o.v.Layout.K*raid.BlockBytes)})
 	}
-	o.refill.short = o.v.Short()
-	o.reads.short = o.refill.short
+	o.forcedResync.short = o.v.Short()
+	o.reads.short = o.forcedResync.short
 	if o.shards.rewriter != nil {
-		o.moves.recoder.follow(o.v)
+		o.migration.recoder.follow(o.v)
 	}
-	o.callRoll()
+	o.sendInSyncList()
 	o.queue.dirty = true
 }
 
-// leave removes a disk from W and J, drops everything in flight with it, and opens a new stream. Batches in which it takes part keep their seq and
-// participants, but no longer wait for it.
+// leave removes a disk from W and J, drops everything in flight with it, and opens a new stream.
+// Batches in which it takes part keep their seq and participants, but no longer wait for it.
 func (o *Owner) leave(x *disk, why string) {
 	limit := backoffOtherMaxNs
 	if x.away.drop == dropSlow {
@@ -264,7 +283,7 @@ func (o *Owner) leave(x *disk, why string) {
 	o.event(raid.OwnerEvent{Kind: raid.EventDropped, Disk: x.id, Text: why})
 	x.away.backOff(o.now, o.cfg.RejoinBaseNs, limit)
 	x.reset()
-	x.away.drop, x.away.dropText, x.roll.named = dropNone, "", false
+	x.away.drop, x.away.dropText, x.list.named = dropNone, "", false
 	o.endJoin(x)
 	o.queue.dirty = true
 	o.readsLost(x)

@@ -17,23 +17,23 @@ type disk struct {
 	chain  chain
 	credit credit
 	part   part
-	roll   rollCall
+	list   listDelivery
 	away   absence
 
-	refilled []raid.ShardRef // those of its shards that a resync fills
+	resyncShards []raid.ShardRef // those of its shards that a resync fills
 
-	inSync   bool // copy of Raft's list in the owner's volume
-	inW, inJ bool
-	damaged  bool // it has reported that it is damaged
-	forgive  bool // the volume was forced with this disk (A.4): its first Start clears earlier damage
+	inSync      bool // copy of Raft's list in the owner's volume
+	inW, inJ    bool
+	damaged     bool // it has reported that it is damaged
+	clearDamage bool // the volume was forced with this disk (A.4): its first Start clears earlier damage
 
 	readFailed int64  // reads avoid it until this time
 	why        string // why its last reply to a Read lacked blocks; empty: it had all of them
-	triedNs    int64  // since when it owes the answer to an empty Fill, see tryOut; 0: it does not
-	tryID      uint64 // id of that Fill
+	probedNs   int64  // since when it owes the answer to an empty Fill, see probe; 0: it does not
+	probeID    uint64 // id of that Fill
 }
 
-// diskLink says whether a disk can be reached, and how far its present stream is.
+// diskLink says whether a disk can be reached, and the state of its current stream.
 type diskLink struct {
 	up       bool        // a FIFO can be opened
 	downNs   int64       // since when it cannot, in this epoch
@@ -46,19 +46,22 @@ type diskLink struct {
 	asks     int         // number of Starts without an answer
 }
 
-// chain is the sequence of records that a disk is sent, in which each names the one before, and how far the disk has confirmed it.
+// chain is the sequence of records that a disk is sent, in which each names the one before, and how
+// far the disk has confirmed it.
 type chain struct {
-	known    bool     // prev is known, as Started came at least once in this epoch
-	from     raid.Seq // first batch of the disk's present stay in W or J
-	prev     raid.Seq // the disk's newest seq: what the next record's Prev must be
-	acked    raid.Seq // everything sent up to here is durable on the disk
-	reported raid.Seq // endseq that the disk reported when it was fenced; 0 once it is wiped
-	again    raid.Seq // records up to here may still be in flight on a former stream
-	said     raid.Seq // highest endseq that the disk has confirmed in this epoch; unlike acked it is kept when the disk leaves W and J (B: C15, C26)
-	touch    raid.Seq // last seq <= commit that was sent to the disk
-	told     raid.Seq // commit point that the disk was last sent
-	sent     []sentRecord
-	ackedNs  int64 // when the disk last acknowledged a record
+	known         bool     // prev is known, as Started came at least once in this epoch
+	from          raid.Seq // first batch of the disk's present stay in W or J
+	prev          raid.Seq // the disk's newest seq: what the next record's Prev must be
+	acked         raid.Seq // everything sent up to here is durable on the disk
+	reported      raid.Seq // endseq that the disk reported when it was fenced; 0 once it is wiped
+	oldStreamUpTo raid.Seq // records up to here may still be in flight on a previous stream
+	// Highest endseq that the disk has confirmed in this epoch; unlike acked it is kept when the
+	// disk leaves W and J (B: C15, C26).
+	confirmed  raid.Seq
+	touch      raid.Seq // last seq <= commit that was sent to the disk
+	commitSent raid.Seq // commit point that the disk was last sent
+	sent       []sentRecord
+	ackedNs    int64 // when the disk last acknowledged a record
 }
 
 // part is what a disk gets of one batch.
@@ -73,7 +76,7 @@ type part struct {
 type absence struct {
 	drop      dropReason
 	dropText  string
-	missed    *missed // blocks that the disk lacks since it was given up; nil: unknown
+	missed    *missed // blocks that the disk lacks since it was dropped; nil: unknown
 	rejoinNs  int64   // the disk is not taken back before
 	backoffNs int64
 	inSyncNs  int64  // since when the disk is in-sync again
@@ -109,12 +112,14 @@ func (l disks) where(ok func(*disk) bool) (out raid.DiskSet) {
 	return out
 }
 
-// chained reports whether every disk of W has told where its chain ends. Before that no record can be made for it.
+// chained reports whether every disk of W has told where its chain ends. Before that no record can
+// be made for it.
 func (l disks) chained() bool {
 	return !slices.ContainsFunc(l, func(x *disk) bool { return x.inW && !x.chain.known })
 }
 
-// readable reports whether d may be asked for old bytes: in-sync by Raft and in W, on a started stream, not damaged (A.4.2).
+// readable reports whether d may be asked for old bytes: in-sync by Raft and in W, on a started
+// stream, not damaged (A.4.2).
 func (x *disk) readable() bool {
 	return x.inW && x.inSync && x.link.up && x.link.started && !x.damaged && x.away.drop == dropNone
 }
@@ -133,37 +138,39 @@ func (x *disk) stop(nowNs int64) {
 	}
 }
 
-// restart begins a stream. Records up to last may still be in flight on a former one.
+// restart begins a stream. Records up to last may still be in flight on a previous stream.
 func (x *disk) restart(stream raid.Stream, last raid.Seq, nowNs int64) {
 	if x.link.started || x.link.stream == 0 { // the first attempt
 		x.link.asks = 0
 	}
 	x.stop(nowNs)
 	x.link.asks++
-	x.link.stream, x.chain.again, x.link.askedNs, x.triedNs = stream, last, nowNs, 0
+	x.link.stream, x.chain.oldStreamUpTo, x.link.askedNs, x.probedNs = stream, last, nowNs, 0
 }
 
 var streamRetries = backoff.New(retryNs, 16*retryNs)
 
-// silent reports whether the disk has to be asked for a stream once more, less and less often: a new stream invalidates the answer that a slow disk
-// was about to give.
+// silent reports whether the disk has to be asked for a stream once more, less and less often: a
+// new stream invalidates the answer that a slow disk was about to give.
 func (l *diskLink) silent(nowNs int64) bool {
 	return l.up && !l.started && (l.stream == 0 || nowNs-l.askedNs >= streamRetries.After(l.asks-1))
 }
 
-// answered takes the answer to a Start, but for the place where the disk's chain ends: see resume. No record was made from next on.
+// answered processes the reply to a Start; resume handles the end of the disk's chain. No record
+// was made from next on.
 func (x *disk) answered(r *raid.DiskReply, next raid.Seq) {
-	x.link.started, x.forgive, x.credit.quota = true, false, r.Quota
-	x.damaged = r.Damaged || r.EndSeq >= next || r.EndSeq < x.chain.reported // either it has a record that was never made, or it has lost something that it had confirmed
-	x.chain.said = max(x.chain.said, r.EndSeq)
-	x.chain.told, x.readFailed = r.Commit, 0
+	x.link.started, x.clearDamage, x.credit.quota = true, false, r.Quota
+	hasUnknownRecord, lostConfirmed := r.EndSeq >= next, r.EndSeq < x.chain.reported
+	x.damaged = r.Damaged || hasUnknownRecord || lostConfirmed
+	x.chain.confirmed = max(x.chain.confirmed, r.EndSeq)
+	x.chain.commitSent, x.readFailed = r.Commit, 0
 	if x.away.drop != dropDamaged {
 		x.away.drop = dropNone
 	}
 }
 
-// resume continues where the disk says that its chain ends, and returns the records to send again. The chain must end where one of them begins:
-// otherwise fits is false.
+// resume continues where the disk says that its chain ends, and returns the records to send again.
+// The chain must end where one of them begins: otherwise fits is false.
 func (x *disk) resume(endseq raid.Seq, nowNs int64, memory *forming) (again []sentRecord, fits bool) {
 	switch {
 	case !x.inW && !x.inJ:
@@ -178,13 +185,15 @@ func (x *disk) resume(endseq raid.Seq, nowNs int64, memory *forming) (again []se
 		return nil, len(x.chain.sent) == 0 && x.chain.prev == endseq
 	}
 	for i := range x.chain.sent {
-		// A short break does not reset the time: connections that pass small messages only break again and again.
+		// A short break does not reset the time: connections that pass small messages only break
+		// again and again.
 		x.chain.sent[i].live, x.chain.sent[i].sentNs = true, max(x.chain.sent[i].sentNs, x.link.backNs)
 	}
 	return x.chain.sent, true
 }
 
-// extend adds the disk's part of a batch to its chain. It has to be sent now if the disk's stream has started, otherwise when it does.
+// extend adds the disk's part of a batch to its chain. It has to be sent now if the disk's stream
+// has started, otherwise when it does.
 func (x *disk) extend(p *prepare, nowNs int64) {
 	p.rec.Prev = x.chain.prev
 	x.chain.prev = p.rec.Seq
@@ -192,25 +201,29 @@ func (x *disk) extend(p *prepare, nowNs int64) {
 	x.chain.sent = append(x.chain.sent, sentRecord{prepare: p, sentNs: nowNs, live: x.link.started})
 }
 
-// record returns the message with a record, which also tells the disk the commit point. late: it is sent again or late.
+// record returns the message with a record, which also tells the disk the commit point. late: it is
+// sent again or late.
 func (c *chain) record(rec *raid.Record, r *raid.ReqPrepare, commit raid.Seq, late bool) *raid.ReqPrepare {
 	*r = raid.ReqPrepare{Rec: rec, Commit: commit, Touch: c.touch, Late: late}
-	c.told = commit
+	c.commitSent = commit
 	return r
 }
 
 // committed returns the message that tells the disk the commit point alone.
 func (c *chain) committed(commit raid.Seq) *raid.ReqCommit {
-	c.told = commit
+	c.commitSent = commit
 	return &raid.ReqCommit{Commit: commit, Touch: c.touch}
 }
 
-// done reports whether the disk has copied its part of batch n and no former stream refers to it, so that its memory can be reused.
-func (c *chain) done(n raid.Seq) bool { return c.acked >= n && n > c.again || rule.Off("REUSE_EARLY") }
+// done reports whether the disk has copied its part of batch n and no previous stream refers to it,
+// so that its memory can be reused.
+func (c *chain) done(n raid.Seq) bool {
+	return c.acked >= n && n > c.oldStreamUpTo || rule.Off("REUSE_EARLY")
+}
 
-// acknowledge takes the disk's word that it has all records up to n. Their memory can be reused.
+// acknowledge notes that the disk has all records up to n. Their memory can be reused.
 func (c *chain) acknowledge(n raid.Seq, nowNs int64, memory *forming) {
-	c.said = max(c.said, n)
+	c.confirmed = max(c.confirmed, n)
 	i := 0
 	for i < len(c.sent) && c.sent[i].rec.Seq <= n {
 		c.acked = max(c.acked, c.sent[i].rec.Seq)
@@ -219,7 +232,8 @@ func (c *chain) acknowledge(n raid.Seq, nowNs int64, memory *forming) {
 		}
 		i++
 	}
-	if c.sent = slices.Delete(c.sent, 0, i); i > 0 {
+	c.sent = slices.Delete(c.sent, 0, i)
+	if i > 0 {
 		c.ackedNs = nowNs
 	}
 }
@@ -236,15 +250,17 @@ func (o *Owner) ask(x *disk, id uint64, r raid.DiskRequest) {
 	o.send(x, r)
 }
 
-// openStream begins a new stream. Start is its first message, and nothing else is sent before Started (A.4 ACTIVE).
+// openStream begins a new stream. Start is its first message, and nothing else is sent before
+// Started (A.4 ACTIVE).
 func (o *Owner) openStream(x *disk) {
 	o.stream++
 	x.restart(o.stream, o.next-1, o.now)
-	o.ask(x, o.newID(), &raid.ReqStart{Acked: x.chain.said, Hist: o.v.Hist, End: o.end, Forced: x.forgive,
-		Since: o.v.Member(x.id).Since, Shards: x.shards, Roster: o.roster.tell(x, 0, o.now)})
+	o.ask(x, o.newID(), &raid.ReqStart{Acked: x.chain.confirmed, Hist: o.v.Hist, End: o.end, Forced: x.clearDamage,
+		Since: o.v.Member(x.id).Since, Shards: x.shards, Roster: o.lists.sendTo(x, 0, o.now)})
 }
 
-// streamBroken gives up everything in flight on x's stream: reads go elsewhere, a resync or repair begins anew (A.4.2).
+// streamBroken abandons everything in flight on x's stream: reads go elsewhere, a resync or repair
+// starts again (A.4.2).
 func (o *Owner) streamBroken(x *disk) {
 	x.stop(o.now)
 	o.readsLost(x)
@@ -256,12 +272,12 @@ func (o *Owner) startedReply(x *disk, r *raid.DiskReply) {
 		return
 	}
 	x.answered(r, o.next)
-	x.roll.stored()
-	o.callRoll() // the roster may have changed since its Start, and must be sent before anything else
+	x.list.stored()
+	o.sendInSyncList() // the in-sync list may have changed since its Start, and must be sent before anything else
 	o.queue.dirty = true
 	x.credit.repay(r.Commit) // it can apply records up to there, and free their space
 	if x.damaged && (x.inW || x.inSync) {
-		o.giveUp(x, dropDamaged, "it reports damage")
+		o.dropDisk(x, dropDamaged, "it reports damage")
 		return
 	}
 	again, fits := x.resume(r.EndSeq, o.now, &o.forming)
@@ -269,13 +285,15 @@ func (o *Owner) startedReply(x *disk, r *raid.DiskReply) {
 		o.send(x, x.chain.record(&again[i].rec, &raid.ReqPrepare{}, o.commit, true))
 	}
 	if !fits {
-		o.giveUp(x, dropGap, fmt.Sprintf("its journal ends at batch %d, which does not match what was sent", r.EndSeq))
+		o.dropDisk(x, dropGap, fmt.Sprintf("its journal ends at batch %d, which does not match what was sent",
+			r.EndSeq))
 	}
 }
 
 // prepare sends a disk its part of a batch, now or when its stream has started again.
 func (o *Owner) prepare(x *disk, p *prepare) {
-	if x.extend(p, o.now); x.link.started {
+	x.extend(p, o.now)
+	if x.link.started {
 		o.send(x, x.chain.record(&p.rec, &p.req, o.commit, false))
 	}
 }
@@ -287,7 +305,7 @@ func (o *Owner) nackReply(x *disk, r *raid.DiskReply) {
 			x.link.started, x.link.askedNs = false, o.now
 			return
 		}
-		o.giveUp(x, dropGone, "its node cannot use it: "+r.Err)
+		o.dropDisk(x, dropGone, "its node cannot use it: "+r.Err)
 	case raid.NackGap:
 		if x.link.started {
 			o.streamBroken(x) // requests in flight on it will not be answered
@@ -298,11 +316,12 @@ func (o *Owner) nackReply(x *disk, r *raid.DiskReply) {
 	}
 }
 
-// tellCommit sends the commit point alone to disks that got no Prepare for a while, and at once to those whose quota is half used: they must apply
-// records to make room (B: L4).
+// tellCommit sends the commit point alone to disks that got no Prepare for a while, and immediately
+// to those whose quota is half used: they must apply records to free space (B: L4).
 func (o *Owner) tellCommit() {
 	for _, x := range o.disks {
-		if x.chain.told < o.commit && x.takesPart() && (o.now-o.commitMoved >= o.cfg.CommitIdleNs || x.credit.low()) && !rule.Off("L4") {
+		if x.chain.commitSent < o.commit && x.takesPart() &&
+			(o.now-o.commitMoved >= o.cfg.CommitIdleNs || x.credit.low()) && !rule.Off("L4") {
 			o.send(x, x.chain.committed(o.commit))
 		}
 	}

@@ -72,28 +72,28 @@ func TestDiskIsTakenBackLaterEachTime(t *testing.T) {
 
 func TestRosterPrecedesWhatComesAfterALoss(t *testing.T) {
 	a, b, c := &disk{id: 1, inW: true}, &disk{id: 2, inW: true}, &disk{id: 3, inW: true}
-	l, r := disks{a, b, c}, &rosters{on: true}
+	l, r := disks{a, b, c}, &inSyncLists{enabled: true}
 	r.first(&raid.Volume{Epoch: 9}, raid.DiskSet{1, 2, 3})
 	tell := func(to ...*disk) {
 		for _, x := range to {
-			r.tell(x, 0, 0)
-			x.roll.stored()
+			r.sendTo(x, 0, 0)
+			x.list.stored()
 		}
 	}
-	if tell(a, b); r.rolled(l) {
+	if tell(a, b); r.mayCommit(l) {
 		t.Fatal("disk 3 has no roster yet")
 	}
-	if tell(c); !r.rolled(l) {
+	if tell(c); !r.mayCommit(l) {
 		t.Fatal("all have the first roster")
 	}
 	c.inW = false
-	if r.change(raid.DiskSet{1, 2}); r.rolled(l) {
+	if r.change(raid.DiskSet{1, 2}); r.mayCommit(l) {
 		t.Fatal("the others have yet to hear that disk 3 is out")
 	}
-	if tell(a, b); !r.rolled(l) || r.now.No != 2 {
+	if tell(a, b); !r.mayCommit(l) || r.current.No != 2 {
 		t.Fatal("they have heard it")
 	}
-	if r.change(raid.DiskSet{1, 2, 3}); !r.rolled(l) || r.heard(l, r.now.No) {
+	if r.change(raid.DiskSet{1, 2, 3}); !r.mayCommit(l) || r.storedByAll(l, r.current.No) {
 		t.Fatal("batches need not wait until all know that a disk is back; its InSync does")
 	}
 }

@@ -3,7 +3,7 @@
 //
 // The package is pure: it has no goroutine, clock, socket or file. Events and the time go in; disk
 // requests, Raft proposals and completions come out, so production and the simulator run the same
-// code. It knows nothing of AoE, leases or Raft itself: package cluster decides when replies may be
+// code. It knows nothing of AoE, leases or Raft itself: package core decides when replies may be
 // sent, package membership applies the proposals, and package store implements the disks.
 //
 // The rules are in docs/dev/protocol.md. Labels such as A.4.5, C18 and I4 in comments refer to that

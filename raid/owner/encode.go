@@ -7,7 +7,8 @@ import (
 	"clade/raid/rule"
 )
 
-// encoder computes the blocks that a batch changes: the data that it overwrites, and the parities of their rows.
+// encoder computes the blocks that a batch changes: the data that it overwrites, and the parities
+// of their rows.
 type encoder struct {
 	shards *shardMap
 	code   *raid.Coder
@@ -18,8 +19,9 @@ type encoder struct {
 // fullCover is the mask of a block whose eight sectors are all overwritten.
 const fullCover = 0xFF
 
-// oldNeeded returns the roles whose old blocks are missing to encode the row with the new data. There are two ways: reconstruct-write reads the data
-// blocks that stay; parity update reads the data blocks that are replaced, and the parities. It chooses the one that reads less.
+// oldNeeded returns the roles whose old blocks are missing to encode the row with the new data.
+// There are two ways: reconstruct-write reads the data blocks that stay; parity update reads the
+// data blocks that are replaced, and the parities. It chooses the one that reads less.
 func (e *encoder) oldNeeded(v *raid.Volume, x *row) raid.Roles {
 	var rebuild, delta raid.Roles
 	k, m := e.code.K, e.code.M
@@ -43,7 +45,8 @@ func (e *encoder) oldNeeded(v *raid.Volume, x *row) raid.Roles {
 		}
 	}
 	switch {
-	case delta&x.lost != 0 && rebuild&x.lost != 0 && v.Holes && x.lostVer == v.Ver: // otherwise a disk may have returned that has them
+	case delta&x.lost != 0 && rebuild&x.lost != 0 && v.Holes && x.lostVer == v.Ver:
+		// Otherwise a disk may have returned that has them.
 		return x.torn()
 	case delta&x.lost != 0:
 		return rebuild
@@ -53,7 +56,8 @@ func (e *encoder) oldNeeded(v *raid.Volume, x *row) raid.Roles {
 	return rebuild
 }
 
-// readCost is the number of blocks to read for a set of roles: one each, or k when one of them has to be rebuilt.
+// readCost is the number of blocks to read for a set of roles: one each, or k when one of them has
+// to be rebuilt.
 func (e *encoder) readCost(key raid.RowKey, r raid.Roles) int {
 	for role := range e.code.K + e.code.M {
 		if r.Has(role) && !e.shards.disk(key, role).readable() {
@@ -97,9 +101,10 @@ func (e *encoder) encode(br *batchRow, holes bool) {
 	x := br.row
 	shards, old := e.row[:k+m], e.row[k+m:]
 	defer clear(e.row) // do not keep the blocks alive
-	if holes && br.bares(k) {
+	if holes && br.losesParity(k) {
 		for role := k; role < k+m; role++ {
-			if br.fresh[role] = noParity; rule.Off("FORCE_BARE") {
+			br.fresh[role] = noParity
+			if rule.Off("FORCE_BARE") {
 				br.fresh[role] = nil
 			}
 		}
@@ -133,17 +138,18 @@ func (e *encoder) encode(br *batchRow, holes bool) {
 	e.code.Delta(old, br.fresh, br.fresh[k:])
 }
 
-// A volume that was forced may have rows with holes: they have lost more blocks than the parities can replace. The other blocks of such a row can
-// still be written, or a file system could not go on beside the smallest loss. The same batch then marks the parities as lost, as they do not fit the
-// new data, so the row has no redundancy until its holes are written. This never happens in other volumes: a single write must not give up a parity
-// that is unreadable for a moment.
+// A volume that was forced may have rows with holes: they have lost more blocks than the parities
+// can replace. The other blocks of such a row can still be written, or the smallest loss would stop
+// a whole file system. The same batch then marks the parities as lost, as they do not fit the new
+// data, so the row has no redundancy until its holes are written. This never happens in other
+// volumes: a single write must not discard a parity that is unreadable for a moment.
 
 // noParity marks the parities of such a row.
 var noParity = make([]byte, raid.BlockBytes)
 
 func isNoParity(block []byte) bool { return block != nil && &block[0] == &noParity[0] }
 
-// torn returns the roles whose old data are needed themselves, because they are overwritten in part.
+// torn returns the roles whose old data is needed, because it is only partly overwritten.
 func (r *row) torn() (out raid.Roles) {
 	for role, c := range r.cover {
 		if c != 0 && c != fullCover && r.latest(role) == nil {
@@ -153,8 +159,9 @@ func (r *row) torn() (out raid.Roles) {
 	return out
 }
 
-// bares reports whether a row's parities cannot be computed: neither all data are known, nor all blocks that a parity update needs.
-func (br *batchRow) bares(k int) bool {
+// losesParity reports whether a row's parities cannot be computed: some data blocks are unknown,
+// and so are some blocks that a parity update needs.
+func (br *batchRow) losesParity(k int) bool {
 	x := br.row
 	if x.lost == 0 {
 		return false

@@ -9,7 +9,8 @@ import (
 	"clade/raid/rule"
 )
 
-// fencing holds the reports of the disks that a new owner has fenced, and decides from them how its epoch begins (A.4 FENCING).
+// fencing holds the reports of the disks that a new owner has fenced, and decides from them how its
+// epoch begins (A.4 FENCING).
 type fencing struct {
 	startNs    int64
 	alive      raid.DiskSet
@@ -33,12 +34,13 @@ type choice struct {
 	c0, end  raid.Seq
 	forced   bool
 	unsure   bool
-	short    bool         // too many disks are gone for good
+	short    bool         // too many disks are permanently lost
 	begun    []raid.Epoch // if unsure: see begun
 }
 
-// again forgets the reports: a disk was replaced, and its report is about the lost one. Answers to requests up to lastID no longer count.
-func (f *fencing) again(lastID uint64) { f.reports, f.choice, f.since = nil, nil, lastID }
+// restart forgets the reports: a disk was replaced, and its report describes the lost disk. Answers
+// to requests up to lastID no longer count.
+func (f *fencing) restart(lastID uint64) { f.reports, f.choice, f.since = nil, nil, lastID }
 
 func (f *fencing) of(d raid.DiskID) *diskReport {
 	for i := range f.reports {
@@ -49,13 +51,16 @@ func (f *fencing) of(d raid.DiskID) *diskReport {
 	return nil
 }
 
-// giveUpNs is how long a candidate with fewer than k disks of some extent waits before it releases the volume, so that another node may try (B: L7).
-const giveUpNs = 5 * second
+// releaseAfterNs is how long a candidate with fewer than k disks of some extent waits before it
+// releases the volume, so that another node may try (B: L7).
+const releaseAfterNs = 5 * second
 
-// newPlaceNs is how long a candidate waits for the disks onto which shards move. Then it releases the volume, which brings back the former places.
-const newPlaceNs = 300 * ms
+// destinationWaitNs is how long a candidate waits for the destination disks of a migration. Then it
+// releases the volume, which restores the previous placement.
+const destinationWaitNs = 300 * ms
 
-// retryNs is the time after which an unanswered Fence or Start is sent again: a node may learn of the volume later than its owner.
+// retryNs is the time after which an unanswered Fence or Start is sent again: a node may learn of
+// the volume later than its owner.
 const retryNs = 200 * ms
 
 // take notes a disk's reply to a Fence.
@@ -86,50 +91,53 @@ func (f *fencing) lacks(d raid.DiskID) bool {
 	return r == nil || r.gone
 }
 
-// decide returns the command to propose, or nil if it is too early: disks that may still report are waited for until waitNs have passed, but for those
-// whose node is dead. If hopeless is not empty it says why the volume should be released.
-func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.DiskID) bool) (c *raid.VolumeCommand, hopeless string) {
+// decide returns the command to propose, or nil if it is too early. It waits up to waitNs for disks
+// that may still report, unless their node is dead. If releaseWhy is not empty, it says why the
+// volume should be released.
+func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.DiskID) bool) (c *raid.VolumeCommand,
+	releaseWhy string) {
 	asked := v.InSync()
 	if v.Unsure {
-		asked = v.Disks() // any of them may know most
+		asked = v.Disks() // any of them may have the newest list
 	}
-	heard, waiting, emptied := raid.DiskSet{}, false, v.Emptied()
+	heard, waiting, evacuated := raid.DiskSet{}, false, v.Emptied()
 	for _, d := range asked {
 		r := f.of(d)
 		switch {
 		case r != nil && !r.gone:
 			heard = append(heard, d)
-		case r == nil && (!f.aliveKnown || f.alive.Has(d)) && !dead(d) && !emptied[d]:
+		case r == nil && (!f.aliveKnown || f.alive.Has(d)) && !dead(d) && !evacuated[d]:
 			waiting = true
 		}
 	}
 	waited := nowNs - f.startNs
 	if !v.CutoverDisks().SubsetOf(heard) {
-		if waited >= newPlaceNs {
-			hopeless = "the destination disk of a migration does not answer"
+		if waited >= destinationWaitNs {
+			releaseWhy = "the destination disk of a migration does not answer"
 		}
-		return nil, hopeless
+		return nil, releaseWhy
 	}
 	if !v.SufficesOf(asked, heard) {
-		if waited >= giveUpNs {
-			hopeless = "fewer than k in-sync disks of an extent answered the fence"
+		if waited >= releaseAfterNs {
+			releaseWhy = "fewer than k in-sync disks of an extent answered the fence"
 		}
-		return nil, hopeless
+		return nil, releaseWhy
 	}
 	waiting = waiting || len(v.GoneForGood) > 0 && !v.EveryExtentKeeps(heard) // one of those may be back after all
 	if waiting && waited < waitNs {
 		return nil, ""
 	}
 	if contradicted(v, f.reports) {
-		return &raid.VolumeCommand{Kind: raid.CmdUnsure, Places: newestRoster(f.reports).PlacesAfter(v.LastActive)}, ""
+		return &raid.VolumeCommand{Kind: raid.CmdUnsure, Places: newestList(f.reports).PlacesAfter(v.LastActive)}, ""
 	}
 	var best *choice
-	if best, f.why = reconcile(v, f.reports); best == nil {
+	best, f.why = reconcile(v, f.reports)
+	if best == nil {
 		f.behind = behind(v, f.reports)
-		if waited >= giveUpNs {
-			hopeless = f.why
+		if waited >= releaseAfterNs {
+			releaseWhy = f.why
 		}
-		return nil, hopeless
+		return nil, releaseWhy
 	}
 	if !v.CutoverDisks().SubsetOf(best.f) {
 		return nil, "the destination disk of a migration has lost data"
@@ -153,7 +161,8 @@ func (c *choice) command(v *raid.Volume) *raid.VolumeCommand {
 	return &raid.VolumeCommand{Kind: raid.CmdActivate, F: f, Z: z, C0: s, End: c.end, Begun: c.begun}
 }
 
-// chainEnds returns for each disk that has reported the least endseq that it must have when it is started.
+// chainEnds returns for each disk that has reported the lowest endseq that it must have when it is
+// started.
 func (f *fencing) chainEnds(v *raid.Volume) map[raid.DiskID]raid.Seq {
 	out := map[raid.DiskID]raid.Seq{}
 	for _, r := range f.reports {
@@ -164,7 +173,8 @@ func (f *fencing) chainEnds(v *raid.Volume) map[raid.DiskID]raid.Seq {
 	return out
 }
 
-// chainEnd returns the least endseq that a disk must have when it is started after an epoch that ended at end.
+// chainEnd returns the lowest endseq that a disk must have when it is started after an epoch that
+// ended at end.
 func chainEnd(v *raid.Volume, rep *raid.Report, end raid.Seq) raid.Seq {
 	n := max(rep.Applied, rep.Base)
 	for _, id := range rep.Records {
@@ -175,14 +185,17 @@ func chainEnd(v *raid.Volume, rep *raid.Report, end raid.Seq) raid.Seq {
 	return n
 }
 
-// reconcile decides from the reports which disks are kept and where the former epoch ends; nil, and why, if fewer than k disks of an extent can be
-// trusted. No batch at or below c0 is ever cut; each batch above is kept whole or dropped whole (B: C1, C2, C15, L6).
+// reconcile decides from the reports which disks are kept and where the previous epoch ends; nil,
+// and why, if fewer than k disks of an extent can be trusted. No batch at or below c0 is ever cut;
+// each batch above is kept whole or dropped whole (B: C1, C2, C15, L6).
 func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 	insync := v.InSync()
 	var in []diskReport
-	c = &choice{forced: v.Forced && !v.Unsure, unsure: v.Unsure} // for an unsure volume, Forced only says which disks not to wait for: see whoCounts
+	// For an unsure volume, Forced only says which disks not to wait for: see trustedDisks.
+	c = &choice{forced: v.Forced && !v.Unsure, unsure: v.Unsure}
 	if v.Unsure {
-		if insync, why = whoCounts(v, reports); why != "" {
+		insync, why = trustedDisks(v, reports)
+		if why != "" {
 			return nil, why
 		}
 	}
@@ -194,7 +207,8 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 			}
 		}
 	}
-	if c.short = !v.EveryExtentKeeps(insync.Minus(goneOf(v, in))); c.short && !rule.Off("FORCE_SEQ") {
+	c.short = !v.EveryExtentKeeps(insync.Minus(goneOf(v, in)))
+	if c.short && !rule.Off("FORCE_SEQ") {
 		c.c0 = max(c.c0, knownCommitted(v, reports))
 	}
 	if !c.forced && !rule.Off("C15a") {
@@ -215,7 +229,8 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 	}
 	c.f, c.end = f1, endOf(v, in, f1, c.c0, c.short)
 	if len(f2) < len(f1) && v.SufficesOf(insync, f2) && !rule.Off("C15b") {
-		// A disk whose host rebooted may have lost a cache: leave it out rather than cut what others kept (B: C15b).
+		// A disk whose host rebooted may have lost a cache: leave it out rather than cut what
+		// others kept (B: C15b).
 		if end := endOf(v, in, f2, c.c0, c.short); end > c.end {
 			c.f, c.end = f2, end
 		}
@@ -224,14 +239,15 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 		c.begun = begun(reports, c.f)
 		c.liars = c.liars.Union(unplaced(v, reports, insync))
 		if (v.Forced || v.FoundedSince(c.begun)) && !rule.Off("ACCEPTED") {
-			c.liars = v.Disks().Minus(c.f) // they may have gone on alone
+			c.liars = v.Disks().Minus(c.f) // they may have continued alone
 		}
 	}
 	return c, ""
 }
 
-// behind returns the in-sync disks that are whole, and yet lack what others know was committed. If too many of them are, they are from different
-// times: their machines were restored from copies that were taken one after the other.
+// behind returns the in-sync disks that are undamaged, but lack what others know was committed. If
+// too many of them are, they are from different times: their machines were restored from images
+// that were taken one after the other.
 func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
 	insync, c0 := v.InSync(), raid.Seq(0)
 	var in []diskReport
@@ -241,15 +257,16 @@ func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
 		}
 	}
 	for _, r := range in {
-		if lacksCommitted(v, in, r, c0) || r.rep.Roster.Outdated(r.disk, newestRoster(in)) {
+		if lacksCommitted(v, in, r, c0) || r.rep.Roster.Outdated(r.disk, newestList(in)) {
 			out = append(out, r.disk)
 		}
 	}
 	return out
 }
 
-// liars returns the disks that are damaged, or lack a batch at or below c0 in which another disk's report says they take part (B: C15). If a disk was
-// started in an epoch that Raft does not know as active, a majority of nodes has lost its memory. Disks that were not started in that epoch have
+// liars returns the disks that are damaged, or lack a batch at or below c0 in which another disk's
+// report says they take part (B: C15). If a disk was started in an epoch that Raft does not know as
+// active, a majority of nodes has lost its memory. Disks that were not started in that epoch have
 // missed it.
 func liars(v *raid.Volume, in []diskReport, c0 raid.Seq) raid.DiskSet {
 	var out raid.DiskSet
@@ -257,10 +274,10 @@ func liars(v *raid.Volume, in []diskReport, c0 raid.Seq) raid.DiskSet {
 	for _, r := range in {
 		forgotten = max(forgotten, r.rep.Start)
 	}
-	known := v.Unsure && newestRoster(in) != nil // then the roster tells which disks have missed it
+	known := v.Unsure && newestList(in) != nil // then the in-sync list tells which disks have missed it
 	for _, r := range in {
 		missed := forgotten > v.LastActive && r.rep.Start < forgotten && !known
-		if r.rep.Damaged || missed || lacksCommitted(v, in, r, c0) || r.rep.Roster.Outdated(r.disk, newestRoster(in)) {
+		if r.rep.Damaged || missed || lacksCommitted(v, in, r, c0) || r.rep.Roster.Outdated(r.disk, newestList(in)) {
 			out = append(out, r.disk)
 		}
 	}
@@ -273,8 +290,10 @@ func lacksCommitted(v *raid.Volume, in []diskReport, r diskReport, c0 raid.Seq) 
 			continue
 		}
 		for _, id := range other.rep.Records {
-			if id.Seq <= c0 && counts(v, other.rep, id) && id.Parts.Has(r.disk) && v.HadDiskIn(r.disk, id.Epoch) &&
-				id.Seq > r.rep.Applied && id.Seq > r.rep.Base && !hasSeq(r.rep, id) {
+			committed := id.Seq <= c0 && counts(v, other.rep, id)
+			tookPart := committed && id.Parts.Has(r.disk) && v.HadDiskIn(r.disk, id.Epoch)
+			inPlace := id.Seq <= r.rep.Applied || id.Seq <= r.rep.Base
+			if tookPart && !inPlace && !hasSeq(r.rep, id) {
 				return true
 			}
 		}
@@ -308,9 +327,10 @@ func recordsAt(r *raid.Report, n raid.Seq) []raid.RecordID {
 	return all[from:to]
 }
 
-// knownCommitted returns the largest seq of which the volume's state says that it was committed. Where too many disks are lost, none may be left that has
-// heard so: were seqs given anew below it, a disk that is stale as of later would not be told what they change. Nor would one that was being filled, and has
-// heard of more than it is stale as of.
+// knownCommitted returns the highest seq that the volume's state or any report shows as committed.
+// If too many disks are lost, no remaining in-sync disk may know that seq. Seqs below it must never
+// be reused: a disk that is stale as of a later seq would not be resynced for them, and neither
+// would a disk whose interrupted resync has seen later seqs.
 func knownCommitted(v *raid.Volume, reports []diskReport) (c raid.Seq) {
 	if n := len(v.Hist); n > 0 {
 		c = v.Hist[n-1].End
@@ -328,14 +348,16 @@ func knownCommitted(v *raid.Volume, reports []diskReport) (c raid.Seq) {
 	return c
 }
 
-// endOf returns the last seq of the longest run after c0 in which every participant among f reports the same batch. If the volume is short, batches may have
-// been answered that only lost disks had: those are passed over.
+// endOf returns the last seq of the longest run after c0 in which every participant among f reports
+// the same batch. If the volume is short, batches may have been answered that only lost disks had:
+// those are skipped.
 func endOf(v *raid.Volume, in []diskReport, f raid.DiskSet, c0 raid.Seq, short bool) raid.Seq {
 	end := c0
 	for n := c0 + 1; ; n++ {
 		id, ok := newestAt(v, in, f, n)
 		if !ok && short && !rule.Off("FORCE_GAP") {
-			if n = nextRecord(in, f, n); n != 0 {
+			n = nextRecord(in, f, n)
+			if n != 0 {
 				id, ok = newestAt(v, in, f, n)
 			}
 		}
@@ -392,8 +414,8 @@ func reportsCounted(v *raid.Volume, r diskReport, id raid.RecordID) bool {
 	return false
 }
 
-// counts reports whether a record may be part of the history. Those that a later Activate declared void are ignored, even if the disk has yet to get
-// that Activate's Start (B: C10).
+// counts reports whether a record may be part of the history. Those that a later Activate declared
+// void are ignored, even if the disk has yet to get that Activate's Start (B: C10).
 func counts(v *raid.Volume, rep *raid.Report, id raid.RecordID) bool {
 	if rule.Off("RECON_NOHIST") {
 		return true
@@ -421,11 +443,12 @@ func (o *Owner) fencingStep() {
 	if o.v.Active || !o.mayPropose() {
 		return
 	}
-	c, hopeless := o.fence.decide(o.v, o.now, o.cfg.FenceWaitNs, func(d raid.DiskID) bool { return o.disks.find(d).link.nodeDead })
+	nodeDead := func(d raid.DiskID) bool { return o.disks.find(d).link.nodeDead }
+	c, releaseWhy := o.fence.decide(o.v, o.now, o.cfg.FenceWaitNs, nodeDead)
 	o.suspendedFor = o.fence.why
 	switch {
-	case hopeless != "":
-		o.die(hopeless)
+	case releaseWhy != "":
+		o.die(releaseWhy)
 		if len(o.fence.behind) > 0 {
 			o.event(raid.OwnerEvent{Kind: raid.EventBehind, Disks: o.fence.behind,
 				Text: o.fence.behind.Text() + " lack writes that others know of: the disks are from different times"})
@@ -434,7 +457,7 @@ func (o *Owner) fencingStep() {
 	case c == nil:
 		return
 	case c.Kind == raid.CmdActivate:
-		if o.roster.on {
+		if o.lists.enabled {
 			c.Begun = begun(o.fence.reports, c.F)
 		}
 		for d, end := range o.fence.chainEnds(o.v) {
@@ -444,7 +467,8 @@ func (o *Owner) fencingStep() {
 	o.propose(*c)
 }
 
-// activate begins ACTIVE when the Activate command has applied. before is the in-sync set until then.
+// activate begins ACTIVE when the Activate command has applied. before is the in-sync set until
+// then.
 func (o *Owner) activate(before raid.DiskSet) {
 	f := o.v.InSync()
 	end := raid.Seq(0)
@@ -455,24 +479,25 @@ func (o *Owner) activate(before raid.DiskSet) {
 		o.die("another node activated this epoch")
 		return
 	}
-	o.disks = slices.DeleteFunc(o.disks, func(x *disk) bool { return o.v.Member(x.id) == nil }) // it was emptied
+	o.disks = slices.DeleteFunc(o.disks, func(x *disk) bool { return o.v.Member(x.id) == nil }) // it was evacuated
 	o.state, o.end, o.commit, o.next, o.commitMoved = raid.OwnerActive, end, end, end+1, o.now
-	if o.moves = newMover(o.v); o.v.Recodes() {
-		o.moves.recoder = newRecoder(o.v, o.geo, o.cache, o.disks, o.moves)
-		o.shards.rewriter = &o.moves.recoder.rewriter
+	o.migration = newMigrator(o.v)
+	if o.v.Recodes() {
+		o.migration.recoder = newRecoder(o.v, o.geo, o.cache, o.disks, o.migration)
+		o.shards.rewriter = &o.migration.recoder.rewriter
 	}
-	o.forced, o.refill = o.fence.choice.forced, refill{sinceNs: o.now, short: o.v.Short()}
-	o.reads.short = o.refill.short
+	o.forced, o.forcedResync = o.fence.choice.forced, forcedResync{sinceNs: o.now, short: o.v.Short()}
+	o.reads.short = o.forcedResync.short
 	kept := o.fence.keptRecords(o.v, f, end)
 	for _, x := range o.disks {
 		x.inW, x.link.owesNs = f.Has(x.id), o.now
-		x.roll.named = x.inW
+		x.list.named = x.inW
 	}
-	o.roster.first(o.v, f)
+	o.lists.first(o.v, f)
 	for _, x := range o.disks {
-		x.forgive = x.inW && o.forced
+		x.clearDamage = x.inW && o.forced
 		if !x.inW && before.Has(x.id) && o.cfg.Written != nil {
-			x.followLeft(o.v, o.fence.choice, kept, o.cfg.Written, &o.shards)
+			x.trackLeftOut(o.v, o.fence.choice, kept, o.cfg.Written, &o.shards)
 		}
 		if x.link.up {
 			o.openStream(x)
@@ -484,15 +509,16 @@ func (o *Owner) activate(before raid.DiskSet) {
 		o.cfg.Missed.passOn(o.disks, o.v)
 	}
 	o.cfg.Missed = nil
-	if !o.refill.short { // else part of a write may be lost: its initiator sends it again
-		o.roster.rollForward(kept)
+	if !o.forcedResync.short { // else part of a write may be lost: its initiator sends it again
+		o.lists.rollForward(kept)
 	}
 	o.fence.reports = nil
 	o.scrub.start(o.now, o.cfg.Seed)
 	o.event(raid.OwnerEvent{Kind: raid.EventActive, Disks: f})
 }
 
-// keptRecords returns the records up to end that the disks of in have reported and that count, each once.
+// keptRecords returns the records up to end that the disks of in have reported and that count, each
+// once.
 func (f *fencing) keptRecords(v *raid.Volume, in raid.DiskSet, end raid.Seq) (out []*raid.RecordID) {
 	type name struct {
 		epoch raid.Epoch

@@ -8,7 +8,8 @@ import (
 	"clade/raid/rule"
 )
 
-// reader fetches old blocks into the cache, and knows all Reads in flight: those of its fetches, and those that copy whole regions (fillJob).
+// reader fetches old blocks into the cache, and knows all Reads in flight: those of its fetches,
+// and those that copy whole regions (fillJob).
 type reader struct {
 	*progress
 	shards *shardMap
@@ -17,21 +18,22 @@ type reader struct {
 	locks  *locks
 	queue  *queue
 	local  raid.DiskSet           // disks of this node: preferred
-	repair func(raid.RowKey, int) // has a bad block rebuilt on its disk
+	repair func(raid.RowKey, int) // starts the repair of a bad block
 	ahead  sequences
-	short  bool // no k in-sync disks are left: a stale one that is being filled up may have what is missing
+	short  bool // no k in-sync disks are left: a resyncing disk may have what is missing
 	away   awaited
 
-	under  outs
-	want   []readWant // blocks to request this turn
-	sends  []*readOut // the Reads made of them
-	stuck  []*fetch   // waiting: too few disks can be read now
-	failed []*fetch   // too few good blocks: their requests end after this turn's loops
-	ending []*readOut // answered, and being processed
-	free   readFree
+	inFlight outs
+	want     []readWant // blocks to request this turn
+	sends    []*readOut // the Reads made of them
+	stuck    []*fetch   // waiting: too few disks can be read now
+	failed   []*fetch   // too few good blocks: their requests end after this turn's loops
+	ending   []*readOut // answered, and being processed
+	free     readFree
 }
 
-// fetch reads missing committed blocks of one row into the cache, from their own disks or rebuilt from k others, all as of one committed seq (A.4.6).
+// fetch reads missing committed blocks of one row into the cache, from their own disks or rebuilt
+// from k others, all as of one committed seq (A.4.6).
 type fetch struct {
 	row     *row
 	want    raid.Roles
@@ -66,8 +68,9 @@ func (l *reader) usable(f *fetch, role int) bool {
 	return !f.bad.Has(role) && x.readable() && x.readFailed <= l.now
 }
 
-// sources returns the roles to read for a fetch, and whether the wanted blocks have to be rebuilt; ok is false if too few disks can be read now. Then
-// src are the wanted roles whose own disks can be read: reads of these blocks need not wait.
+// sources returns the roles to read for a fetch, and whether the wanted blocks have to be rebuilt;
+// ok is false if too few disks can be read now. Then src are the wanted roles whose own disks can
+// be read: reads of these blocks need not wait.
 func (l *reader) sources(f *fetch) (src raid.Roles, decode, ok bool) {
 	k, width := l.shards.geo.Layout.K, l.shards.geo.Layout.Width()
 	missing, direct := raid.Roles(0), raid.Roles(0)
@@ -106,7 +109,8 @@ func (l *reader) sources(f *fetch) (src raid.Roles, decode, ok bool) {
 // plan chooses the disks to read from, as of the present commit point.
 func (l *reader) plan(f *fetch) {
 	src, decode, ok := l.sources(f)
-	switch f.partly = !ok; {
+	f.partly = !ok
+	switch {
 	case ok || src != 0:
 	case l.exhausted(f):
 		l.failed = append(l.failed, f)
@@ -128,7 +132,8 @@ func (l *reader) plan(f *fetch) {
 	}
 }
 
-// exhausted reports whether every in-sync disk of the row has replied: only then is the row unreadable.
+// exhausted reports whether every in-sync disk of the row has replied: only then is the row
+// unreadable.
 func (l *reader) exhausted(f *fetch) bool {
 	if l.short && !rule.Off("FORCE_UNC") {
 		return false
@@ -150,7 +155,8 @@ func (l *reader) answered(out *readOut, r *raid.DiskReply) {
 		switch {
 		case w.f == nil: // planned again, perhaps because of an earlier block
 			continue
-		case len(b) != raid.BlockBytes, r.R > l.commit: // nothing above the commit point is ever in place, so this would never be old enough
+		case len(b) != raid.BlockBytes, r.R > l.commit:
+			// Nothing above the commit point is ever in place, so this would never be old enough.
 			w.f.bad = w.f.bad.With(w.role)
 		default:
 			w.f.got[w.role] = l.cache.memory.Copy(b)
@@ -158,7 +164,8 @@ func (l *reader) answered(out *readOut, r *raid.DiskReply) {
 		if r.R > w.f.asOf {
 			w.f.tooNew = true
 		}
-		if w.f.waiting--; w.f.waiting == 0 {
+		w.f.waiting--
+		if w.f.waiting == 0 {
 			l.fetched(w.f)
 		}
 	}
@@ -172,7 +179,9 @@ func (l *reader) fetched(f *fetch) {
 		l.plan(f)
 		return
 	}
-	if f.decode && (f.tooNew || x.commSeq > f.asOf) && !rule.Off("READ_MIX") || x.bare > f.asOf && x.bare <= l.commit { // a parity may be the one before
+	mixed := f.decode && (f.tooNew || x.commSeq > f.asOf) && !rule.Off("READ_MIX")
+	parityOutdated := x.parityLostAt > f.asOf && x.parityLostAt <= l.commit
+	if mixed || parityOutdated {
 		l.again(f)
 		return
 	}
@@ -204,9 +213,11 @@ func (l *reader) fetched(f *fetch) {
 	}
 }
 
-// again reads at a newer seq. The third time it locks the region, so that it cannot go on for ever.
+// again reads at a newer seq. The third time it locks the region, so that it cannot continue
+// forever.
 func (l *reader) again(f *fetch) {
-	if f.tries++; f.tries < 2 || f.locked {
+	f.tries++
+	if f.tries < 2 || f.locked {
 		l.plan(f)
 		return
 	}
@@ -237,7 +248,7 @@ func (l *reader) done(f *fetch) {
 	}
 }
 
-// replan plans the fetches of a Read again that will not be answered.
+// replan plans the fetches of an unanswerable Read again.
 func (l *reader) replan(out *readOut) {
 	out.req = &raid.ReqRead{} // the old message may still be in flight
 	l.ending = append(l.ending, out)
@@ -264,7 +275,7 @@ func (l *reader) avoid(x *disk) {
 // forget removes a fetch from every Read in flight.
 func (l *reader) forget(f *fetch) {
 	l.want = slices.DeleteFunc(l.want, func(w readWant) bool { return w.f == f })
-	for _, r := range l.under.list {
+	for _, r := range l.inFlight.list {
 		if r.out != nil {
 			r.out.forget(f)
 		}
@@ -282,7 +293,7 @@ func (out *readOut) forget(f *fetch) {
 	}
 }
 
-// retry plans the fetches again that too few disks could be read for.
+// retry plans again the fetches for which too few disks were readable.
 func (l *reader) retry() {
 	stuck := l.stuck
 	l.stuck = nil
@@ -303,7 +314,8 @@ func (l *reader) otherSources(out *readOut) bool {
 	})
 }
 
-// merge makes Reads of what is wanted, each of neighbouring blocks of one disk and region. They are valid until the next call.
+// merge makes Reads of what is wanted, each of neighbouring blocks of one disk and region. They are
+// valid until the next call.
 func (l *reader) merge() []*readOut {
 	want := l.want
 	slices.SortFunc(want, func(a, b readWant) int { // no two are equal

@@ -6,7 +6,8 @@ import (
 	"clade/raid"
 )
 
-// credit limits the records above a disk's durable commit point, which the disk cannot apply yet and has to keep in its journal (B: L4).
+// credit limits the records above a disk's durable commit point, which the disk cannot apply yet
+// and has to keep in its journal (B: L4).
 type credit struct {
 	quota   uint64   // how many bytes of them the disk accepts; 0: not known yet
 	durable raid.Seq // the disk's durable commit point
@@ -46,10 +47,11 @@ func (c *credit) repay(durable raid.Seq) bool {
 	return i > 0
 }
 
-// forgive forgets all records: the disk leaves W or J, and those that it lacks will not be sent.
-func (c *credit) forgive() { c.owed, c.used = nil, 0 }
+// reset forgets all records: the disk leaves W or J, and those that it lacks will not be sent.
+func (c *credit) reset() { c.owed, c.used = nil, 0 }
 
-// covers reports whether the disk may get so many bytes more. A single record may exceed the quota.
+// covers reports whether the disk may be sent that many more bytes. A single record may exceed the
+// quota.
 func (c *credit) covers(bytes uint64) bool {
 	return c.quota == 0 || c.used == 0 || c.used+bytes <= c.quota
 }
@@ -57,7 +59,8 @@ func (c *credit) covers(bytes uint64) bool {
 // low reports whether more than half of the quota is used.
 func (c *credit) low() bool { return c.used > c.quota/2 }
 
-// blocks returns the most blocks that a record should have, so that several of them fit in the quota.
+// blocks returns the maximum number of blocks in a record, so that several of them fit in the
+// quota.
 func (c *credit) blocks() int {
 	if c.quota == 0 {
 		return rowsPerBatchMax

@@ -7,7 +7,8 @@ import (
 	"clade/raid/rule"
 )
 
-// goneOf returns the disks that were given up, but for those that are back, and whole.
+// goneOf returns the disks that an operator has declared lost, except those that have returned
+// undamaged.
 func goneOf(v *raid.Volume, in []diskReport) raid.DiskSet {
 	gone := v.GoneForGood
 	for _, r := range in {
@@ -18,29 +19,33 @@ func goneOf(v *raid.Volume, in []diskReport) raid.DiskSet {
 	return gone
 }
 
-// refill is an owner's state for a volume that was forced.
-type refill struct {
+// forcedResync is an owner's state for a volume that was forced.
+type forcedResync struct {
 	short    bool  // see Volume.Short
 	sinceNs  int64 // of this epoch
 	lostRows uint64
-	uncount  bool // a disk was refilled with lost blocks: a scrubbing pass has to count them
+	recount  bool // a resync has marked blocks as lost: a scrub has to count them
 	whole    bool // such a pass has found no lost blocks
 }
 
-// why says why a short volume takes no writes: blocks with fewer than k shards could not be rebuilt.
-func (r *refill) why() string {
+// why says why a short volume takes no writes: blocks with fewer than k shards could not be
+// rebuilt.
+func (r *forcedResync) why() string {
 	if !r.short || rule.Off("FORCE_EARLY") {
 		return ""
 	}
 	return "disks are permanently lost; the volume accepts writes again when enough other disks are resynced"
 }
 
-// comeNs is how long to wait for a reachable disk to be opened: it may have missed less than the others.
-const comeNs = 10 * second
+// openWaitNs is how long to wait for a reachable disk to be opened: it may have missed less than
+// the others.
+const openWaitNs = 10 * second
 
-// turn reports whether x is the next disk to refill. In a short volume that is the disk that has missed the least, because it has data that others
-// lack. The join of a disk that has missed more is given up for it: that disk is returned.
-func (r *refill) turn(x *disk, l disks, joining joins, v *raid.Volume, nowNs int64) (may bool, instead *disk) {
+// mayResync reports whether x is the next disk to resync. In a short volume that is the disk that
+// has missed the least, because it has data that others lack. If the resync of a disk that has
+// missed more must be aborted for x, that disk is returned.
+func (r *forcedResync) mayResync(x *disk, l disks, joining joins, v *raid.Volume, nowNs int64) (may bool,
+	preempted *disk) {
 	if !r.short || rule.Off("FORCE_ORDER") {
 		return true, nil
 	}
@@ -51,41 +56,43 @@ func (r *refill) turn(x *disk, l disks, joining joins, v *raid.Volume, nowNs int
 		}
 		t := v.Member(y.id).Stale
 		first := t > s || t == s && y.id < x.id
-		there := y.link.started && nowNs >= y.away.rejoinNs && !(y.damaged && t != 0)
+		ready := y.link.started && nowNs >= y.away.rejoinNs && !(y.damaged && t != 0)
 		switch joined := joining.of(y) != nil; {
-		case first && (joined || there || t > 0 && !y.link.started && nowNs-r.sinceNs < comeNs):
+		case first && (joined || ready || t > 0 && !y.link.started && nowNs-r.sinceNs < openWaitNs):
 			return false, nil
 		case !first && joined:
-			if !y.inW && x.away.backoffNs < backoffOtherMaxNs { // else x comes and goes, and the other one would never be filled
-				instead = y
+			if !y.inW && x.away.backoffNs < backoffOtherMaxNs {
+				// Else x comes and goes, and the other one would never be filled.
+				preempted = y
 			}
-			return false, instead
+			return false, preempted
 		}
 	}
 	return true, nil
 }
 
-// lose counts the rows of which a joining disk was told that its block is lost, and returns how
-// many more rows that makes. Other disks may lack blocks of the same rows.
-func (r *refill) lose(j *join, n int) (more uint64) {
-	if j.lost.rows += uint64(n); r.short && j.lost.rows > r.lostRows {
+// lose counts the rows whose block was marked as lost on a resyncing disk, and returns how many
+// more rows that makes. Other disks may lack blocks of the same rows.
+func (r *forcedResync) lose(j *join, n int) (more uint64) {
+	j.lost.rows += uint64(n)
+	if r.short && j.lost.rows > r.lostRows {
 		more = j.lost.rows - r.lostRows
 		r.lostRows = j.lost.rows
 	}
 	return more
 }
 
-// filled notes that a disk is refilled. It reports whether lost rows have to be counted, which is possible when all disks are: earlier the number is
-// unknown.
-func (r *refill) filled(j *join, v *raid.Volume) (count bool) {
-	r.uncount = r.uncount || j != nil && j.lost.rows > 0
-	count = r.uncount && len(v.InSync()) == len(v.Members)
-	r.uncount = r.uncount && !count
+// filled notes that a disk is resynced. It reports whether lost rows have to be counted, which is
+// possible only when all disks are in sync.
+func (r *forcedResync) filled(j *join, v *raid.Volume) (count bool) {
+	r.recount = r.recount || j != nil && j.lost.rows > 0
+	count = r.recount && len(v.InSync()) == len(v.Members)
+	r.recount = r.recount && !count
 	return count
 }
 
-// sourceless reports whether an extent has too few in-sync disks to rebuild a block of x. In a short volume there will be no more of them, so what x
-// lacks is lost.
+// sourceless reports whether an extent has too few in-sync disks to rebuild a block of x. In a
+// short volume there will be no more of them, so what x lacks is lost.
 func (m *shardMap) sourceless(ext uint32, x *disk) bool {
 	n := 0
 	for _, y := range m.extent(ext) {
@@ -96,15 +103,16 @@ func (m *shardMap) sourceless(ext uint32, x *disk) bool {
 	return n < m.geo.Layout.K
 }
 
-// keepsOld reports whether a stale disk keeps its blocks of a region, because the operator prefers old data to errors. A parity is useless then, as
-// it does not fit data that have changed since.
+// keepsOld reports whether a stale disk keeps its blocks of a region, because the operator prefers
+// old data to errors. A parity is useless then, because it does not match data that has changed
+// since.
 func (c *fillJob) keepsOld(v *raid.Volume, g *raid.Geometry) bool {
 	role, _ := g.Held(c.x.id, c.key)
 	return v.OldData && c.join.stale != 0 && (v.Layout.K == 1 || role < v.Layout.K)
 }
 
-// keepOld leaves a joining disk its blocks, and marks every parity of their rows as lost. Parities belong to newer data, so a block rebuilt with them
-// would be neither old nor new.
+// keepOld leaves a joining disk its blocks, and marks every parity of their rows as lost. Parities
+// belong to newer data, so a block rebuilt with them would be neither old nor new.
 func (o *Owner) keepOld(c *fillJob) {
 	j, blocks := c.join, slices.DeleteFunc(slices.Clone(c.blocks()), func(no uint32) bool { return !c.lacks(no) })
 	o.copied(c)
@@ -113,7 +121,7 @@ func (o *Owner) keepOld(c *fillJob) {
 	}
 	for role := o.v.Layout.K; role < o.v.Layout.Width(); role++ {
 		if y := o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); y.inSync {
-			j.spoiling++
+			j.marking++
 			o.startCopy(&fillJob{kind: jobMarkLost, x: y, join: j, key: c.key, first: c.first, count: c.count,
 				only: blocks, why: "its data is out of date"})
 		}

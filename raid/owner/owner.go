@@ -7,11 +7,12 @@ import (
 	"clade/raid/rule"
 )
 
-// Owner is the owner of one volume in one epoch (A.4). All its state is volatile. It lives from Takeover to release, revocation or the end of the
-// process, and never again with the same epoch.
+// Owner is the owner of one volume in one epoch (A.4). All its state is volatile. It lives from
+// Takeover to release, revocation or the end of the process, and never again with the same epoch.
 //
-// One goroutine calls its methods, with a clock that never falls. Inputs only change state. Take does the work (forms batches, sends what can be
-// sent) and returns the effects. All requests to one disk form one FIFO.
+// One goroutine calls its methods, with a monotonic clock. Inputs only change state. Turn does the
+// work (forms batches, sends what can be sent) and returns the effects. All requests to one disk
+// form one FIFO.
 type Owner struct {
 	cfg   Config
 	v     *raid.Volume
@@ -22,8 +23,8 @@ type Owner struct {
 	state raid.OwnerState
 	dead  string // why, once DEAD
 
-	fx, free Effects // one is being filled, the caller has the other
-	alone    bool    // its Blocks are not shared
+	fx, free   Effects // one is being filled, the caller has the other
+	ownsBlocks bool    // Config.Blocks is not shared with other owners
 
 	fence fencing
 
@@ -42,7 +43,7 @@ type Owner struct {
 	locks   locks
 	reads   reader
 
-	roster rosters
+	lists inSyncLists
 
 	proposal     raid.VolumeCommand // the latest, while Ver still fits
 	proposedNs   int64
@@ -54,8 +55,8 @@ type Owner struct {
 	joins        joins
 	copies       copies
 	scrub        scrubber
-	refill       refill
-	moves        *mover // nil: no shard moves
+	forcedResync forcedResync
+	migration    *migrator // nil: no migration
 }
 
 // release says whether the owner is ending on request, and since when.
@@ -64,7 +65,7 @@ type release struct {
 	sinceNs int64
 }
 
-// progress is how far an owner has come. Its parts read it, the owner alone moves on.
+// progress is an owner's time and commit point. Its parts read them; only the owner advances them.
 type progress struct {
 	clock
 	commit raid.Seq
@@ -78,17 +79,19 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 		state: raid.OwnerFencing, locks: locks{held: map[raid.RegionKey]*lock{}, inflight: map[raid.RegionKey]int{}},
 	}
 	o.clock = clock{now: nowNs, longNs: o.cfg.AckTimeoutNs / 2}
-	o.alone = cfg.Blocks == nil
+	o.ownsBlocks = cfg.Blocks == nil
 	o.cache = newCache(v.Layout, o.cfg.CacheBytes, o.cfg.Blocks)
 	for _, m := range v.Members {
 		o.disks = append(o.disks, &disk{id: m.Disk, inSync: m.InSync, link: diskLink{downNs: nowNs}})
 	}
 	o.shards = newShardMap(v, o.geo, o.disks)
 	o.queue = queue{geo: o.geo, cache: o.cache, pace: o.cfg.Pace, fx: &o.fx}
-	o.reads = reader{progress: &o.progress, shards: &o.shards, cache: o.cache, code: o.code, locks: &o.locks, queue: &o.queue,
+	o.reads = reader{progress: &o.progress, shards: &o.shards, cache: o.cache, code: o.code, locks: &o.locks,
+		queue: &o.queue,
 		local: o.cfg.Local, repair: o.repair, ahead: sequences{after: uint64(o.cfg.AheadAfter)}}
 	o.forming = forming{progress: &o.progress, shards: &o.shards, queue: &o.queue, locks: &o.locks,
-		encoder: encoder{&o.shards, o.code, o.cfg.Blocks, make([][]byte, v.Layout.K+v.Layout.Width())}, bids: cfg.Seed ^ uint64(v.ID)<<40 ^ uint64(v.Epoch)}
+		encoder: encoder{&o.shards, o.code, o.cfg.Blocks, make([][]byte, v.Layout.K+v.Layout.Width())},
+		bids:    cfg.Seed ^ uint64(v.ID)<<40 ^ uint64(v.Epoch)}
 	if o.cfg.Missed.Outdated(v) {
 		o.cfg.Missed = nil
 	}
@@ -109,7 +112,8 @@ func (o *Owner) newID() uint64 { o.lastID++; return o.lastID }
 // first.
 func (o *Owner) SetCacheBytes(bytes int) { o.cache.bound(bytes) }
 
-// SetVolume gives the owner the volume's state after an applied command. Only here does a disk that has left the in-sync set leave W (I1).
+// SetVolume gives the owner the volume's state after an applied command. Only here does a disk that
+// has left the in-sync set leave W (I1).
 func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 	o.tick(nowNs)
 	old := o.v
@@ -132,7 +136,7 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 	case o.state == raid.OwnerFencing && v.Active:
 		o.activate(old.InSync())
 	case o.state == raid.OwnerFencing && v.Ver != old.Ver:
-		o.fence.again(o.lastID)
+		o.fence.restart(o.lastID)
 		for _, x := range o.disks {
 			x.link.askedNs = 0 // ask it once more
 		}
@@ -173,7 +177,8 @@ func (o *Owner) Connected(nowNs int64, d raid.DiskID, up bool) {
 	}
 }
 
-// Opened says that a disk can be used whose node was already reachable: it is asked now, not at the next retry.
+// Opened says that a disk can be used whose node was already reachable: it is asked now, not at the
+// next retry.
 func (o *Owner) Opened(nowNs int64, d raid.DiskID) {
 	o.tick(nowNs)
 	x := o.disks.find(d)
@@ -183,7 +188,8 @@ func (o *Owner) Opened(nowNs int64, d raid.DiskID) {
 	x.link.askedNs, x.link.asks = 0, min(x.link.asks, 1)
 }
 
-// NodeDead says that the node of these disks has lost its lease term: they are given up without a time-out.
+// NodeDead says that the node of these disks has lost its lease term: they are dropped without a
+// timeout.
 func (o *Owner) NodeDead(nowNs int64, disks raid.DiskSet) {
 	o.tick(nowNs)
 	for _, d := range disks {
@@ -193,7 +199,8 @@ func (o *Owner) NodeDead(nowNs int64, disks raid.DiskSet) {
 	}
 }
 
-// NodeAlive names all disks of nodes that are known to live; FENCING waits for them, and only for them.
+// NodeAlive names all disks of nodes that are known to live; FENCING waits for them, and only for
+// them.
 func (o *Owner) NodeAlive(nowNs int64, disks raid.DiskSet) {
 	o.tick(nowNs)
 	for _, d := range disks {
@@ -204,7 +211,7 @@ func (o *Owner) NodeAlive(nowNs int64, disks raid.DiskSet) {
 	o.fence.alive, o.fence.aliveKnown = disks, true
 }
 
-// Reply takes a disk's answer. Answers of former streams and epochs are ignored.
+// Reply takes a disk's answer. Replies from previous streams and epochs are ignored.
 func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
 	o.tick(nowNs)
 	x := o.disks.find(r.Disk)
@@ -217,7 +224,7 @@ func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
 		return
 	}
 	if o.state == raid.OwnerFencing && r.Report != nil && r.Report.Start >= o.epoch && !rule.Off("BEGUN_TWICE") {
-		// so that the next epoch but one is taken
+		// The next takeover then skips an epoch.
 		o.event(raid.OwnerEvent{Kind: raid.EventFenced, Disk: x.id, Fence: r.Report.Start + 1})
 		o.die("a disk has started this epoch before: Raft has forgotten it")
 		return
@@ -253,7 +260,7 @@ func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
 		o.regionsReply(x, r)
 	case raid.RepWiped:
 		if j := o.joins.of(x); j != nil && j.step == joinWiping && r.ID == j.id {
-			x.chain.prev, x.credit.durable, x.chain.told, x.damaged = 0, 0, 0, false
+			x.chain.prev, x.credit.durable, x.chain.commitSent, x.damaged = 0, 0, 0, false
 			j.enter(o.next)
 		}
 	case raid.RepFilled:
@@ -276,12 +283,12 @@ func (o *Owner) NextTickNs() int64 {
 	}
 	if o.state == raid.OwnerActive && len(o.queue.batches) == 0 {
 		for _, x := range o.disks {
-			if x.chain.told < o.commit && x.takesPart() { // as in tellCommit
+			if x.chain.commitSent < o.commit && x.takesPart() { // as in tellCommit
 				t = min(t, max(o.now, o.commitMoved+o.cfg.CommitIdleNs))
 			}
 		}
 	}
-	if o.state == raid.OwnerActive && o.moves != nil && o.moves.recoder.ready() {
+	if o.state == raid.OwnerActive && o.migration != nil && o.migration.recoder.ready() {
 		return o.now
 	}
 	for _, j := range o.joins {
@@ -289,7 +296,7 @@ func (o *Owner) NextTickNs() int64 {
 			return o.now
 		}
 	}
-	if at := o.cfg.Pace.wakeNs; at >= o.now && (len(o.joins) > 0 || o.moves != nil) {
+	if at := o.cfg.Pace.wakeNs; at >= o.now && (len(o.joins) > 0 || o.migration != nil) {
 		t = min(t, at)
 	}
 	return t
@@ -297,7 +304,7 @@ func (o *Owner) NextTickNs() int64 {
 
 // Turn does what is due and returns the effects. They are valid until the next call of any method.
 func (o *Owner) Turn() *Effects {
-	if o.alone {
+	if o.ownsBlocks {
 		o.cfg.Blocks.Turn()
 	}
 	switch o.state {
@@ -322,10 +329,11 @@ func (e *Effects) reset() {
 	clear(e.Requests)
 	clear(e.Done)
 	clear(e.parts)
-	*e = Effects{Requests: e.Requests[:0], Proposals: e.Proposals[:0], Done: e.Done[:0], Forward: e.Forward[:0], Events: e.Events[:0], parts: e.parts[:0]}
+	*e = Effects{Requests: e.Requests[:0], Proposals: e.Proposals[:0], Done: e.Done[:0], Forward: e.Forward[:0],
+		Events: e.Events[:0], parts: e.parts[:0]}
 }
 
-// activeStep is one turn of an ACTIVE owner. Members first: a disk given up may let batches commit.
+// activeStep is one turn of an ACTIVE owner. Members first: dropping a disk may let batches commit.
 func (o *Owner) activeStep() {
 	o.cfg.Pace.advance(o.now)
 	o.reads.free.turn()
@@ -337,14 +345,14 @@ func (o *Owner) activeStep() {
 	o.watchMembers()
 	o.settle()
 	o.resyncStep()
-	if o.moves != nil {
-		o.moveStep()
+	if o.migration != nil {
+		o.migrationStep()
 	}
-	if len(o.roster.forward) > 0 {
-		o.fx.Forward = append(o.fx.Forward, o.roster.answerable(o.disks)...)
+	if len(o.lists.forward) > 0 {
+		o.fx.Forward = append(o.fx.Forward, o.lists.answerable(o.disks)...)
 	}
-	if o.roster.date(o.disks, &o.progress) {
-		o.callRoll()
+	if o.lists.stepIfDue(o.disks, &o.progress) {
+		o.sendInSyncList()
 	}
 	o.form()
 	o.scrubStep() // it locks regions for which writes may be waiting
@@ -356,12 +364,13 @@ func (o *Owner) activeStep() {
 	o.sendReads()
 	o.verifyStep()
 	o.endFailed()
-	if len(o.queue.barriers) > 0 && o.suspendedNs == 0 && o.roster.begun(o.disks) { // control requests are not answered while suspended (A.4.4)
+	if len(o.queue.barriers) > 0 && o.suspendedNs == 0 && o.lists.mayAnswer(o.disks) {
+		// Control requests are not answered while suspended (A.4.4).
 		o.queue.passBarriers()
 	}
 	o.tellCommit()
 	o.trimStep()
-	if o.refill.whole && o.v.Holes && o.mayPropose() { // the volume was forced, and has no holes left
+	if o.forcedResync.whole && o.v.Holes && o.mayPropose() { // the volume was forced, and has no holes left
 		o.propose(raid.VolumeCommand{Kind: raid.CmdWhole})
 	}
 	o.releaseStep()
@@ -376,13 +385,14 @@ func (o *Owner) die(why string) {
 	o.state, o.dead = raid.OwnerDead, why
 	o.queue.end()
 	for _, j := range o.joins {
-		j.x.away.backMissed(j.missed) // for the next owner, see Missed: the disk may lack all that was to be copied
+		j.x.away.restoreMissed(j.missed) // for the next owner, see Missed: the disk may lack all that was to be copied
 	}
 	o.joins, o.copies = nil, nil
 	o.event(raid.OwnerEvent{Kind: raid.EventDead, Text: why})
 }
 
-// deadStep proposes Release until it has applied or is void. Otherwise no node could take the volume over while this node's term lives (B: L9).
+// deadStep proposes Release until it has applied or is void. Otherwise no node could take the
+// volume over while this node's term lives (B: L9).
 func (o *Owner) deadStep() {
 	if o.v.Epoch != o.epoch || o.v.Owner != o.cfg.Node || o.v.Released >= o.epoch || rule.Off("L9") {
 		return
@@ -393,17 +403,20 @@ func (o *Owner) deadStep() {
 	o.propose(raid.VolumeCommand{Kind: raid.CmdRelease})
 }
 
-// propose sends a command with the epoch and version that the owner knows. At most one is in flight per version; SetVolume shows its outcome.
+// propose sends a command with the epoch and version that the owner knows. At most one is in flight
+// per version; SetVolume shows its outcome.
 func (o *Owner) propose(c raid.VolumeCommand) {
 	c.Vol, c.Epoch, c.Ver = o.v.ID, o.epoch, o.v.Ver
 	o.proposal, o.proposed, o.proposedNs = c, true, o.now
 	o.fx.Proposals = append(o.fx.Proposals, c)
 }
 
-// mayPropose reports whether no proposal is in flight, or the last one seems lost. Repeating it is safe: the version makes the second one void.
+// mayPropose reports whether no proposal is in flight, or the last one seems lost. Repeating it is
+// safe: the version makes the second one void.
 func (o *Owner) mayPropose() bool { return !o.proposed || o.now-o.proposedNs > 500*ms }
 
-// Release begins a planned handoff: admit nothing more, drop requests without a seq, finish the batches in flight, then propose Release (A.4.9).
+// Release begins a planned handoff: admit nothing more, drop requests without a seq, finish the
+// batches in flight, then propose Release (A.4.9).
 func (o *Owner) Release(nowNs int64) {
 	o.tick(nowNs)
 	switch {
@@ -415,10 +428,11 @@ func (o *Owner) Release(nowNs int64) {
 	}
 }
 
-// Settled reports whether this is a good moment for a Release that can wait: no disk is being refilled, which the next owner would have to restart,
-// and no disk is missing. soon: also wait for disks that have returned and will be refilled soon.
+// Settled reports whether this is a good moment for a Release that can wait: no disk is being
+// resynced, which the next owner would have to restart, and no disk is missing. soon: also wait for
+// disks that have returned and will be resynced soon.
 //
-// A volume that is suspended need not wait if the exchange with its twins ends that.
+// A suspended volume need not wait if the cutover of its migration ends the suspension.
 func (o *Owner) Settled(soon bool) bool {
 	if o.state != raid.OwnerActive || o.release.on {
 		return false
@@ -426,7 +440,8 @@ func (o *Owner) Settled(soon bool) bool {
 	if o.suspendedNs != 0 || len(o.joins) > 0 {
 		return o.suspendedNs != 0 && o.v.EndsBy(o.disks.where((*disk).readable))
 	}
-	return !soon || !slices.ContainsFunc(o.disks, func(x *disk) bool { return !x.inSync && x.link.up && (x.link.started || x.link.asks <= 1) })
+	returned := func(x *disk) bool { return !x.inSync && x.link.up && (x.link.started || x.link.asks <= 1) }
+	return !soon || !slices.ContainsFunc(o.disks, returned)
 }
 
 func (o *Owner) releaseStep() {
@@ -437,9 +452,10 @@ func (o *Owner) releaseStep() {
 	if !done && o.now-o.release.sinceNs < second {
 		return
 	}
-	if o.moves != nil && o.moves.full() < o.v.Copied && !o.v.Swapped { // or the next epoch would begin with the exchange
+	if o.migration != nil && o.migration.full() < o.v.Copied && !o.v.Swapped {
+		// Otherwise the next epoch would begin with the cutover.
 		if o.mayPropose() {
-			o.propose(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: o.moves.full()})
+			o.propose(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: o.migration.full()})
 		}
 		return
 	}
@@ -463,25 +479,34 @@ func (o *Owner) Committed() raid.Seq { return o.commit }
 
 // Status returns a snapshot.
 func (o *Owner) Status() raid.OwnerStatus {
-	s := raid.OwnerStatus{State: o.state, InSync: o.v.InSync(), Commit: o.commit, Next: o.next, Suspended: o.suspendedFor,
-		Waiting: o.disks.where(func(x *disk) bool { return x.inW }), Joining: o.disks.where(func(x *disk) bool { return x.inJ }),
-		Queued: len(o.queue.writes) + len(o.queue.reads), CacheRows: len(o.cache.rows), Forced: o.forced, Scrub: o.scrub.ScrubStatus,
-		Awaited: o.reads.away.status(o.v.Layout.K), Move: o.moves.status()}
+	s := raid.OwnerStatus{State: o.state, InSync: o.v.InSync(), Commit: o.commit, Next: o.next,
+		Suspended: o.suspendedFor,
+		Waiting:   o.disks.where(func(x *disk) bool { return x.inW }),
+		Joining:   o.disks.where(func(x *disk) bool { return x.inJ }),
+		Queued:    len(o.queue.writes) + len(o.queue.reads), CacheRows: len(o.cache.rows), Forced: o.forced,
+		Scrub:   o.scrub.ScrubStatus,
+		Awaited: o.reads.away.status(o.v.Layout.K), Move: o.migration.status()}
 	for _, j := range o.joins {
 		s.Resync = append(s.Resync, raid.ResyncStatus{Disk: j.x.id, Done: j.done, Total: j.total})
 	}
 	return s
 }
 
-// The history of epochs grows with every takeover and is sent with every Start. What it says of an epoch is needed as long as a disk may hold records
-// of that epoch, or an earlier one, without having been told whether they count (B: M9).
+// The history of epochs grows with every takeover and is sent with every Start. What it says of an
+// epoch is needed as long as a disk may hold records of that epoch, or an earlier one, without
+// having been told whether they count (B: M9).
 
 // histMax is the length at which the history is trimmed even if stale disks are then copied whole.
 const histMax = 1000
 
-// trimStep proposes HistTrim once every in-sync disk has started this epoch: a Start vouches for all records of the epochs before.
+// trimStep proposes HistTrim once every in-sync disk has started this epoch: a Start vouches for
+// all records of the epochs before.
 func (o *Owner) trimStep() {
-	if len(o.v.Hist) <= o.cfg.HistKept || !o.roster.on || !o.disks.chained() || len(o.joins) > 0 || o.suspendedNs != 0 || !o.mayPropose() {
+	if len(o.v.Hist) <= o.cfg.HistKept || !o.lists.enabled {
+		return
+	}
+	steady := o.disks.chained() && len(o.joins) == 0 && o.suspendedNs == 0
+	if !steady || !o.mayPropose() {
 		return
 	}
 	upto := o.epoch - 2
@@ -495,7 +520,7 @@ func (o *Owner) trimStep() {
 	}
 }
 
-// clock is an owner's time. It never falls, and knows when the process was paused.
+// clock is an owner's time. It is monotonic, and records when the process was paused.
 type clock struct {
 	now     int64
 	wokeNs  int64 // when a pause of the process ended: replies that came meanwhile may be unread

@@ -87,16 +87,16 @@ func TestWhichBatchIsFull(t *testing.T) {
 			t.Errorf("%d rows and %d bytes have room for %d writes, want %d", c.rows, c.bytes, got, c.want)
 		}
 	}
-	if rows, ok := batchRoom(p.disks); rows != rowsPerBatchMax || !ok {
+	if rows, ok := batchCapacity(p.disks); rows != rowsPerBatchMax || !ok {
 		t.Errorf("without quotas: %d rows, %v", rows, ok)
 	}
 	c := &p.disks[1].credit
 	c.quota = 40 * (raid.BlockBytes + 64)
-	if rows, ok := batchRoom(p.disks); rows != 10 || !ok {
+	if rows, ok := batchCapacity(p.disks); rows != 10 || !ok {
 		t.Errorf("with a quota of 40 blocks: %d rows, %v", rows, ok)
 	}
 	c.used = 31 * (raid.BlockBytes + 64)
-	if _, ok := batchRoom(p.disks); ok {
+	if _, ok := batchCapacity(p.disks); ok {
 		t.Error("a disk is sent more than its quota")
 	}
 }

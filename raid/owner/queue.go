@@ -10,11 +10,13 @@ import (
 
 // request is an admitted read or write.
 type request struct {
-	token    uint64
-	order    uint64 // admission number
-	write    bool
-	blocks   [][]byte // write, by span: a copy of a block that is overwritten whole, which becomes the new block; otherwise nil
-	data     []byte   // write: a copy of all data, if some block is overwritten in part
+	token uint64
+	order uint64 // admission number
+	write bool
+	// write, by span: a copy of a block that is overwritten whole, which becomes the new block;
+	// otherwise nil.
+	blocks   [][]byte
+	data     []byte // write: a copy of all data, if some block is overwritten in part
 	bytes    int
 	spans    []raid.Span
 	rows     []*row // the rows of the spans; refs keeps them in the cache
@@ -25,16 +27,17 @@ type request struct {
 	waitSeq  raid.Seq // read: may run when commit has reached it
 	heldPass uint64
 	offset   uint64
-	left     bool // write: a batch went without it once, to wait for the rest of its stripe (stream)
+	deferred bool // write: a batch went without it once, to wait for the rest of its stripe (stream)
 	base     bool // write: if it is dropped, so are all others of its era
-	mapped   bool // write: its header does not say where it lies
+	mapped   bool // write: its header does not give its location
 	era      uint32
 	host     bool // it is not a background request
 
-	beside []neighbour // write: see rewriter
+	neighbours []neighbour // write: see rewriter
 }
 
-// queue holds the admitted requests in order, and answers them: writes, which become batches, and reads until their data are there.
+// queue holds the admitted requests in order, and answers them: writes, which become batches, and
+// reads until their data has arrived.
 type queue struct {
 	geo   *raid.Geometry
 	cache *cache
@@ -52,7 +55,7 @@ type queue struct {
 	bytes     int
 	dirty     bool       // something has changed that may let writes proceed
 	free      []*request // finished requests, for reuse
-	era       uint32     // IOs of earlier ones are dropped: a write that they may rely on was
+	era       uint32     // I/Os of earlier eras are dropped, as they may rely on a dropped write
 }
 
 // freeMax bounds the finished requests that are kept for reuse: a burst of a few initiators.
@@ -86,7 +89,8 @@ type barrier struct {
 	mute  bool
 }
 
-// Admitting reports whether writes are admitted. If not, the caller drops frames silently, and the initiator sends them again.
+// Admitting reports whether writes are admitted. If not, the caller drops frames silently, and the
+// initiator sends them again.
 func (o *Owner) Admitting() bool {
 	if o.state != raid.OwnerActive || o.release.on || o.suspendedNs != 0 || o.queue.bytes >= o.cfg.QueueBytesMax {
 		return false
@@ -94,15 +98,18 @@ func (o *Owner) Admitting() bool {
 	return o.disks.chained()
 }
 
-// AdmittingReads reports whether reads are admitted: also while the volume is suspended, since k in-sync disks can serve some of them (A.4.4).
+// AdmittingReads reports whether reads are admitted: also while the volume is suspended, since k
+// in-sync disks can serve some of them (A.4.4).
 func (o *Owner) AdmittingReads() bool {
 	return o.state == raid.OwnerActive && !o.release.on && o.queue.bytes < o.cfg.QueueBytesMax && o.disks.chained()
 }
 
-// Crowded reports whether half of the room for requests is used. The rest is for initiators with few requests in flight.
+// Crowded reports whether half of the queue is used. The rest is for initiators with few requests
+// in flight.
 func (o *Owner) Crowded() bool { return o.queue.bytes >= o.cfg.QueueBytesMax/2 }
 
-// Write admits a write. This fixes its place in the order of all requests for the same sectors (A.4.1).
+// Write admits a write. This fixes its place in the order of all requests for the same sectors
+// (A.4.1).
 func (o *Owner) Write(nowNs int64, io *raid.IO) {
 	o.tick(nowNs)
 	if r := o.queue.admit(o.now, io, o.Admitting()); r != nil {
@@ -116,8 +123,9 @@ func (o *Owner) Write(nowNs int64, io *raid.IO) {
 	}
 }
 
-// Repeats reports whether a waiting write has these data at the same place and will be answered: then one execution serves both frames. If a later
-// write has overwritten some bytes meanwhile, those are compared as they are now; both become visible together.
+// Repeats reports whether a waiting write has this data at the same place and will be answered:
+// then one execution serves both frames. If a later write has overwritten some bytes meanwhile,
+// those are compared as they are now; both become visible together.
 func (o *Owner) Repeats(token uint64, data []byte) bool {
 	for _, r := range o.queue.writes {
 		if r.token == token {
@@ -134,7 +142,8 @@ func (o *Owner) Repeats(token uint64, data []byte) bool {
 	return false
 }
 
-// has reports whether a write begins with these data. What follows them in its pieces is the caller's own.
+// has reports whether a write begins with this data. What follows them in its pieces is the
+// caller's own.
 func (r *request) has(data []byte) bool {
 	for i, s := range r.spans {
 		if s.At >= len(data) {
@@ -197,7 +206,8 @@ func (q *queue) admit(nowNs int64, io *raid.IO, open bool) *request {
 	}
 	q.order++
 	r := q.take()
-	r.token, r.order, r.bytes, r.req, r.atNs, r.base, r.era = io.Token, q.order, io.Bytes, io.Req, nowNs, io.Base, io.Era
+	r.token, r.order, r.bytes, r.req, r.atNs, r.base, r.era = io.Token, q.order, io.Bytes, io.Req, nowNs, io.Base,
+		io.Era
 	r.host, r.spans = !io.Background, q.geo.SpansOf(r.spans, io)
 	for _, s := range r.spans {
 		x := q.cache.get(s.Key)
@@ -222,7 +232,8 @@ func (q *queue) addWrite(r *request, io *raid.IO) {
 	q.dirty = true
 }
 
-// Barrier completes when every write admitted before it has committed or was dropped (A.4.8; FLUSH).
+// Barrier completes when every write admitted before it has committed or was dropped (A.4.8;
+// FLUSH).
 func (o *Owner) Barrier(nowNs int64, token uint64) {
 	o.tick(nowNs)
 	if o.state != raid.OwnerActive {
@@ -232,7 +243,7 @@ func (o *Owner) Barrier(nowNs int64, token uint64) {
 	o.queue.barriers = append(o.queue.barriers, barrier{token: token, order: o.queue.order})
 }
 
-// passBarriers answers the barriers that no write is left before.
+// passBarriers answers the barriers that no unfinished write precedes.
 func (q *queue) passBarriers() {
 	for len(q.barriers) > 0 && (len(q.open) == 0 || q.open[0] > q.barriers[0].order || rule.Off("C19")) {
 		kind := raid.DoneBarrier
@@ -244,12 +255,13 @@ func (q *queue) passBarriers() {
 	}
 }
 
-// finish ends a request and releases its rows. The request must not be used afterwards: its memory is reused.
+// finish ends a request and releases its rows. The request must not be used afterwards: its memory
+// is reused.
 func (q *queue) finish(r *request, kind raid.DoneKind, data [][]byte) {
 	for _, x := range r.rows {
 		x.refs--
 	}
-	for _, n := range r.beside {
+	for _, n := range r.neighbours {
 		n.row.refs--
 	}
 	q.bytes -= r.bytes
@@ -285,7 +297,8 @@ func (r *request) leave() {
 	}
 }
 
-// DropQueued drops every request that has no seq yet, for instance because the lease is not valid (A.4.10).
+// DropQueued drops every request that has no seq yet, for instance because the lease is not valid
+// (A.4.10).
 func (o *Owner) DropQueued(nowNs int64) {
 	o.tick(nowNs)
 	o.queue.drop()
@@ -297,10 +310,10 @@ func (q *queue) drop() {
 	q.dropReads(func(*request) bool { return true })
 }
 
-// dropReads drops the reads for which so is true.
-func (q *queue) dropReads(so func(*request) bool) {
+// dropReads drops the reads that match.
+func (q *queue) dropReads(matches func(*request) bool) {
 	drop := func(r *request) bool {
-		if !so(r) {
+		if !matches(r) {
 			return false
 		}
 		q.finish(r, raid.DoneDropped, nil)
@@ -317,13 +330,14 @@ func (q *queue) dropWrites() {
 	}
 	clear(q.writes)
 	q.writes = q.writes[:0]
-	q.dropFormer()
+	q.dropOldEra()
 }
 
-// dropFormer drops the reads that may rely on a dropped write.
-func (q *queue) dropFormer() { q.dropReads(func(r *request) bool { return r.era < q.era }) }
+// dropOldEra drops the reads that may rely on a dropped write.
+func (q *queue) dropOldEra() { q.dropReads(func(r *request) bool { return r.era < q.era }) }
 
-// end ends all requests when the owner dies. The next owner may still commit batches in flight, but this one does not answer them.
+// end ends all requests when the owner dies. The next owner may still commit batches in flight, but
+// this one does not answer them.
 func (q *queue) end() {
 	q.drop()
 	for _, b := range q.batches {
@@ -337,8 +351,8 @@ func (q *queue) end() {
 	q.batches, q.barriers = nil, nil
 }
 
-// Mute says that batches in flight and barriers are not to be answered when they commit: the lease was invalid for so long that initiators have
-// repeated the requests, or reused their tags (A.4.1).
+// Mute says that batches in flight and barriers are not to be answered when they commit: the lease
+// was invalid for so long that initiators have repeated the requests, or reused their tags (A.4.1).
 func (o *Owner) Mute(nowNs int64) {
 	o.tick(nowNs)
 	o.queue.mute()

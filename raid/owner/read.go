@@ -10,7 +10,7 @@ import (
 
 // readReply takes the blocks of one reply, whose memory goes back to its pool.
 func (o *Owner) readReply(x *disk, r *raid.DiskReply) {
-	out := o.reads.under.take(x, r.ID)
+	out := o.reads.inFlight.take(x, r.ID)
 	if out == nil {
 		return
 	}
@@ -20,7 +20,7 @@ func (o *Owner) readReply(x *disk, r *raid.DiskReply) {
 		o.copyRead(out, r)
 		return
 	}
-	if !out.fits(r) { // the reply would be the same if it were asked at once
+	if !out.fits(r) { // the reply would be the same if it were asked immediately
 		x.readFailed = o.now + second
 		o.reads.replan(out)
 		return
@@ -48,8 +48,8 @@ func (o *Owner) requeue(out *readOut) {
 
 // readsLost reads from other disks what was requested of x.
 func (o *Owner) readsLost(x *disk) {
-	for _, out := range o.reads.under.all() {
-		if out.x == x && o.reads.under.take(x, out.id) != nil {
+	for _, out := range o.reads.inFlight.all() {
+		if out.x == x && o.reads.inFlight.take(x, out.id) != nil {
 			o.requeue(out)
 		}
 	}
@@ -58,19 +58,19 @@ func (o *Owner) readsLost(x *disk) {
 
 // overdueReads looks for other sources for blocks with which a disk takes too long.
 func (o *Owner) overdueReads() {
-	if out := o.reads.under.oldest(); out == nil || o.now-out.sentNs < min(o.cfg.ReadTimeoutNs, copyTimeoutNs) {
+	if out := o.reads.inFlight.oldest(); out == nil || o.now-out.sentNs < min(o.cfg.ReadTimeoutNs, copyTimeoutNs) {
 		return // no later one is overdue either
 	}
-	for _, out := range o.reads.under.all() {
+	for _, out := range o.reads.inFlight.all() {
 		switch wait := o.now - out.sentNs; {
-		case o.reads.under.find(out.x, out.id) < 0: // it has ended meanwhile
+		case o.reads.inFlight.find(out.x, out.id) < 0: // it has ended meanwhile
 			continue
-		case out.copy != nil: // it holds a region's lock, which must not last for ever
+		case out.copy != nil: // it holds a region's lock, which must not last forever
 			if wait > out.copy.patienceNs() {
-				o.reads.under.take(out.x, out.id)
+				o.reads.inFlight.take(out.x, out.id)
 				if c := out.copy; c.kind == jobResync {
 					c.join.slow[c.key]++
-					o.tryOut(out.x)
+					o.probe(out.x)
 				}
 				o.copySourceLost(out)
 			}
@@ -87,18 +87,20 @@ func (o *Owner) overdueReads() {
 			out.late = true
 			continue
 		}
-		o.reads.under.take(out.x, out.id)
+		o.reads.inFlight.take(out.x, out.id)
 		o.requeue(out)
 	}
 }
 
-// copyTimeoutNs is how long a copy waits for a source before it looks for another, or gives up for now.
+// copyTimeoutNs is how long a copy waits for a source before it looks for another, or fails for
+// now.
 const copyTimeoutNs = 2 * second
 
 var copyTimeouts = backoff.New(copyTimeoutNs, 16*copyTimeoutNs)
 
-// patienceNs returns how long this copy waits for a source. A drive may retry a bad sector for seconds, each time it is read. So a resync doubles the
-// time after each failure, or it would never learn which blocks can be read. Such a drive holds up writes anyway.
+// patienceNs returns how long this copy waits for a source. A drive may retry a bad sector for
+// seconds, each time it is read. So a resync doubles the time after each failure, or it would never
+// learn which blocks can be read. Such a drive holds up writes anyway.
 func (c *fillJob) patienceNs() int64 {
 	switch c.kind {
 	case jobMigrate:
@@ -122,14 +124,15 @@ func (o *Owner) sendReads() {
 // sendRead sends a Read. All its blocks have one role in one region.
 func (o *Owner) sendRead(out *readOut, count uint32, asOf raid.Seq) {
 	out.id, out.sentNs = o.newID(), o.now
-	o.reads.under.add(out)
+	o.reads.inFlight.add(out)
 	*out.req = raid.ReqRead{Envelope: raid.Envelope{ID: out.id}, S: asOf, Touch: out.x.chain.touch, Extent: out.ext,
 		Gen: o.geo.Placement(raid.RowKey{Extent: out.ext, Block: out.first}, out.role).Gen, First: out.first,
 		Count: count}
 	o.send(out.x, out.req)
 }
 
-// endFailed ends the requests that need a row with fewer than k good blocks: the only case of ATA UNC, unless a disk is away that may have them.
+// endFailed ends the requests that need a row with fewer than k good blocks: the only case of ATA
+// UNC, unless an absent disk may have them.
 func (o *Owner) endFailed() {
 	l := &o.reads
 	if len(l.failed) == 0 {
@@ -150,7 +153,7 @@ func (o *Owner) fetchFailed(f *fetch) {
 	o.reads.done(f)
 	kind, lostVer := raid.DoneUnreadable, o.v.Ver
 	if from := o.reads.elsewhere(f, o.v, o.joins); len(from) > 0 {
-		lostVer = 0 // writes must not take for lost what is only away: see oldNeeded
+		lostVer = 0 // writes must not treat the blocks of an absent disk as lost: see oldNeeded
 		first, long := o.reads.away.add(f, from, o.now)
 		if long {
 			o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: o.geo.RowText(x.key) +
@@ -180,7 +183,7 @@ func (o *Owner) fetchFailed(f *fetch) {
 			x.lost = x.lost.With(role)
 		}
 	}
-	rows, _ := batchRoom(o.disks)
+	rows, _ := batchCapacity(o.disks)
 	if !o.forming.needsLost(o.v, x, o.queue.first(o.forming.rowsFor(rows), o.cfg.BatchBytesMax)...) {
 		return
 	}
@@ -200,7 +203,8 @@ func (o *Owner) fetchFailed(f *fetch) {
 	}
 }
 
-// startReads completes the reads whose blocks are in the committed view, and starts fetching for the others.
+// startReads completes the reads whose blocks are in the committed view, and starts fetching for
+// the others.
 func (o *Owner) startReads() {
 	if len(o.queue.reads) == 0 {
 		return
@@ -235,8 +239,8 @@ func (r *row) visible(role int) []byte {
 	return r.comm[role]
 }
 
-// settle finds out for which seq a read has to wait: that of the last write to its rows that was admitted before it. It returns false while such a
-// write has no seq.
+// settle finds out for which seq a read has to wait: that of the last write to its rows that was
+// admitted before it. It returns false while such a write has no seq.
 func (r *request) settle() bool {
 	for _, x := range r.rows {
 		if len(x.queued) > 0 && x.queued[0] < r.order {

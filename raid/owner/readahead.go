@@ -2,8 +2,9 @@ package owner
 
 import "clade/raid"
 
-// Reading ahead. Initiators read large amounts in small frames, one after the other, so disks would be asked for a few blocks at a time. When reads
-// follow each other and the cache lacks their data, the next blocks are fetched in long runs before they are requested. These fetches follow the same
+// Reading ahead. Initiators read large amounts in small frames, one after the other, so disks would
+// be asked for a few blocks at a time. When reads follow each other and the cache lacks their data,
+// the next blocks are fetched in long runs before they are requested. These fetches follow the same
 // rules as all others (A.4.6).
 
 const (
@@ -38,7 +39,8 @@ func (q *sequences) follow(off uint64, n int, order uint64) {
 		if s.length > 0 && s.next == off {
 			s.next += uint64(n)
 			s.length += uint64(n)
-			if s.usedAt = order; len(q.due) == 0 || q.due[len(q.due)-1] != s {
+			s.usedAt = order
+			if len(q.due) == 0 || q.due[len(q.due)-1] != s {
 				q.due = append(q.due, s)
 			}
 			return
@@ -60,13 +62,14 @@ func (q *sequences) longerThan(bytes uint64) (n int) {
 	return n
 }
 
-// wants returns the range to read ahead, if window bytes may be. due is false while enough of them are.
+// wants returns the range to read ahead, for a window of the given size. due is false while at
+// least half of the window has been read ahead.
 func (s *sequence) wants(window, size uint64) (from, to uint64, due bool) {
 	return max(s.ahead, s.next), min(s.next+window, size), s.ahead <= s.next+window/2
 }
 
-// readAhead fetches what will probably be read next of a volume of this size. It runs after the reads of this turn have requested the blocks that they
-// lack.
+// readAhead fetches what will probably be read next of a volume of this size. It runs after the
+// reads of this turn have requested the blocks that they lack.
 func (l *reader) readAhead(size uint64) {
 	q := &l.ahead
 	for _, s := range q.due {
@@ -77,7 +80,8 @@ func (l *reader) readAhead(size uint64) {
 		window, long := min(s.length, aheadBytesMax, cacheBytes/aheadCachePart), cacheBytes/longCachePart
 		if from, to, due := s.wants(window, size); due {
 			l.cache.streamedMin = q.longerThan(long) * int(2*window/raid.BlockBytes)
-			if s.ahead = 0; from < to && l.fetchRange(from, int(to-from), s.length > long) {
+			s.ahead = 0
+			if from < to && l.fetchRange(from, int(to-from), s.length > long) {
 				s.ahead = to
 			}
 		}
@@ -92,14 +96,16 @@ func (l *reader) lacking(off uint64) bool {
 	return x != nil && x.fetch != nil
 }
 
-// fetchRange starts to fetch the blocks of a range that the cache lacks, and reports whether there are any.
+// fetchRange starts to fetch the blocks of a range that the cache lacks, and reports whether there
+// are any.
 func (l *reader) fetchRange(off uint64, n int, long bool) (any bool) {
 	l.ahead.spans = l.shards.geo.Spans(l.ahead.spans[:0], off, n)
 	for _, s := range l.ahead.spans {
 		x := l.cache.rows[s.Key]
 		if x == nil || !x.streamed { // reading ahead must not make a streamed row count as consumed
 			isNew := x == nil
-			if x = l.cache.get(s.Key); isNew && long {
+			x = l.cache.get(s.Key)
+			if isNew && long {
 				x.streamed, l.cache.streamed = true, append(l.cache.streamed, s.Key)
 			}
 		}

@@ -20,10 +20,10 @@ func BenchmarkReconcile(b *testing.B) {
 					if c == nil || int(c.end) != records || len(c.liars) != 0 {
 						b.Fatalf("%+v", c)
 					}
-					o.roster.forward = o.roster.forward[:0]
-					o.roster.rollForward(o.fence.keptRecords(v, c.f, c.end))
-					if len(o.roster.forward) != records {
-						b.Fatalf("%d rolled forward", len(o.roster.forward))
+					o.lists.forward = o.lists.forward[:0]
+					o.lists.rollForward(o.fence.keptRecords(v, c.f, c.end))
+					if len(o.lists.forward) != records {
+						b.Fatalf("%d rolled forward", len(o.lists.forward))
 					}
 				}
 				b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(records), "ns/record")

@@ -8,8 +8,9 @@ import (
 	"clade/raid/rule"
 )
 
-// newestRoster returns the newest roster in reports, nil if there is none. That of a damaged disk counts too, as it may be the only one that knows.
-func newestRoster(reports []diskReport) (out *raid.Roster) {
+// newestList returns the newest in-sync list in reports, nil if there is none. A damaged disk's
+// list counts too, because no other disk may have it.
+func newestList(reports []diskReport) (out *raid.Roster) {
 	for _, r := range reports {
 		if !r.gone && r.rep != nil && r.rep.Roster.Compare(out) > 0 {
 			out = r.rep.Roster
@@ -18,8 +19,9 @@ func newestRoster(reports []diskReport) (out *raid.Roster) {
 	return out
 }
 
-// contradicted reports whether an in-sync disk's roster contradicts Raft: then a majority of nodes has lost its memory. Normally Raft knows an epoch
-// before any disk does, and changes its in-sync set before rosters lose a disk and after they gain one.
+// contradicted reports whether an in-sync disk's stored list contradicts Raft: then a majority of
+// nodes has lost its memory. Normally Raft knows an epoch before any disk does, and changes its
+// in-sync set before in-sync lists lose a disk and after they gain one.
 func contradicted(v *raid.Volume, reports []diskReport) bool {
 	if v.Unsure || v.Forced {
 		return false
@@ -31,7 +33,7 @@ func contradicted(v *raid.Volume, reports []diskReport) bool {
 			in = append(in, r)
 		}
 	}
-	r := newestRoster(in)
+	r := newestList(in)
 	if r == nil || r.Epoch < v.LastActive {
 		return false
 	}
@@ -43,28 +45,29 @@ func contradicted(v *raid.Volume, reports []diskReport) bool {
 	return r.Epoch > v.LastActive
 }
 
-// whoCounts returns the disks that held everything that was answered when the newest known roster was written, or why it is too early to rely on it.
-// If writes were answered later without one of these disks, then by others that are missing now and have k shards of every extent: the disks left in
-// W were told first (R3).
-func whoCounts(v *raid.Volume, reports []diskReport) (in raid.DiskSet, why string) {
+// trustedDisks returns the disks that held everything that was answered when the newest known
+// in-sync list was written, or why it is too early to rely on it. If writes were answered later
+// without one of these disks, then by others that are missing now and have k shards of every
+// extent: the disks left in W were told first (R3).
+func trustedDisks(v *raid.Volume, reports []diskReport) (in raid.DiskSet, why string) {
 	var here raid.DiskSet
 	for _, r := range reports {
 		if !r.gone && r.rep != nil && !r.rep.Damaged {
 			here = append(here, r.disk)
 		}
 	}
-	newest := newestRoster(reports)
-	for _, r := range reports { // every Start brings a roster, so this disk has lost a newer one
+	newest := newestList(reports)
+	for _, r := range reports { // every Start brings an in-sync list, so this disk has lost a newer one
 		if newest != nil && !r.gone && r.rep != nil && r.rep.Start > newest.Epoch {
 			newest = nil
 		}
 	}
 	switch {
-	case newest == nil: // no disk has a roster: any of them may have gone on
+	case newest == nil: // no disk has an in-sync list: any of them may have continued
 		in = v.Disks()
 	case v.LastActive < newest.Epoch:
 		in = newest.In
-	default: // disks that were added since are in rosters from the next epoch on
+	default: // disks that were added since are in the lists from the next epoch on
 		in = newest.In
 		for _, m := range v.Members {
 			if m.InSync && (m.Since == 0 || m.Since > newest.Epoch) {
@@ -82,7 +85,7 @@ func whoCounts(v *raid.Volume, reports []diskReport) (in raid.DiskSet, why strin
 	case newest == nil:
 		in = v.InSync()
 	}
-	// the others would be emptied, and may be all that is left
+	// The other disks would be wiped, and may hold all the data that is left.
 	if len(v.GoneForGood) > 0 && len(in.And(here)) == 0 && !(v.OldData && v.AnyStale(here)) {
 		return nil, fmt.Sprintf("no disk that answers has all writes: needs one of %s", in.Text())
 	}
@@ -92,8 +95,8 @@ func whoCounts(v *raid.Volume, reports []diskReport) (in raid.DiskSet, why strin
 	return in, ""
 }
 
-// begun returns the epochs that the disks of f have started last. Everything that was answered in them is on these disks. If f is empty, old data are
-// all that is left, and every disk may have them.
+// begun returns the epochs that the disks of f have started last. Everything that was answered in
+// them is on these disks. If f is empty, only old data is left, and every disk may have some.
 func begun(reports []diskReport, f raid.DiskSet) (out []raid.Epoch) {
 	for _, r := range reports {
 		if (len(f) == 0 || f.Has(r.disk)) && !r.gone && r.rep != nil && r.rep.Start > 0 {
@@ -104,8 +107,9 @@ func begun(reports []diskReport, f raid.DiskSet) (out []raid.Epoch) {
 	return slices.Compact(out)
 }
 
-// unplaced returns the disks outside in for which it is unknown up to which seq they are complete. A disk that Raft's state lists as stale is
-// complete up to the seq given there, whatever has happened since, unless it was emptied.
+// unplaced returns the disks outside in for which it is unknown up to which seq they are complete.
+// A disk that Raft's state lists as stale is complete up to the seq given there, whatever has
+// happened since, unless it was wiped.
 func unplaced(v *raid.Volume, reports []diskReport, in raid.DiskSet) (out raid.DiskSet) {
 	for _, m := range v.Members {
 		if !in.Has(m.Disk) && (m.InSync || m.Stale == 0 || rule.Off("KEEP_STALE")) {

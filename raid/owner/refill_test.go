@@ -11,8 +11,8 @@ func TestShortVolumeRefillsTheNewestDiskFirst(t *testing.T) {
 		v.Member(x.id).InSync = false
 	}
 	v.Member(old.id).Stale, v.Member(newer.id).Stale = 5, 8
-	r := &refill{short: true}
-	turn := func(x *disk, joining joins, nowNs int64) (bool, *disk) { return r.turn(x, l, joining, v, nowNs) }
+	r := &forcedResync{short: true}
+	turn := func(x *disk, joining joins, nowNs int64) (bool, *disk) { return r.mayResync(x, l, joining, v, nowNs) }
 	if may, _ := turn(old, nil, 0); may {
 		t.Error("the newer disk is there, and goes first")
 	}
@@ -23,10 +23,10 @@ func TestShortVolumeRefillsTheNewestDiskFirst(t *testing.T) {
 		t.Error("the older disk does not make way")
 	}
 	newer.link.started = false
-	if may, _ := turn(old, nil, comeNs-1); may {
+	if may, _ := turn(old, nil, openWaitNs-1); may {
 		t.Error("the newer disk may still be opened")
 	}
-	if may, _ := turn(old, nil, comeNs); !may {
+	if may, _ := turn(old, nil, openWaitNs); !may {
 		t.Error("the newer disk has been waited for long enough")
 	}
 	r.short, newer.link.started = false, true
@@ -38,7 +38,7 @@ func TestShortVolumeRefillsTheNewestDiskFirst(t *testing.T) {
 // Several disks may lack blocks of the same rows. What is lost is counted exactly by a scrubbing pass when all disks are filled.
 func TestLostRowsAreCountedWhenAllDisksAreFilled(t *testing.T) {
 	v, l, _ := threeDisks(1)
-	r, a, b := &refill{short: true}, newJoin(l[1], 0), newJoin(l[2], 0)
+	r, a, b := &forcedResync{short: true}, newJoin(l[1], 0), newJoin(l[2], 0)
 	if n := r.lose(a, 3) + r.lose(a, 2) + r.lose(b, 4) + r.lose(b, 2); n != 6 || r.lostRows != 6 {
 		t.Errorf("%d rows, %d in all: the second disk lacks one more than the first", n, r.lostRows)
 	}

@@ -8,19 +8,21 @@ import (
 	"clade/raid/rule"
 )
 
-// startCopy locks the region, so that everything is read as of one commit point with no batch in flight.
+// startCopy locks the region, so that everything is read as of one commit point with no batch in
+// flight.
 func (o *Owner) startCopy(c *fillJob) {
 	c.got = make([][][]byte, o.v.Layout.Width())
 	o.copies = append(o.copies, c)
 	if c.kind == jobResync {
-		c.join.under += c.cost()
+		c.join.inFlight += c.cost()
 	}
 	if rule.Off("FILL_UNLOCKED") {
 		o.readCopy(c)
 		return
 	}
 	o.locks.lock(c.key, func() {
-		if c.locked = true; c.over {
+		c.locked = true
+		if c.ended {
 			o.releaseCopy(c)
 			return
 		}
@@ -32,7 +34,7 @@ func (o *Owner) startCopy(c *fillJob) {
 func (o *Owner) readCopy(c *fillJob) {
 	c.s, c.wait, c.src = o.commit, 0, 0
 	clear(c.got)
-	sourceless := c.kind == jobResync && o.refill.short && o.shards.sourceless(c.key.Extent, c.x)
+	sourceless := c.kind == jobResync && o.forcedResync.short && o.shards.sourceless(c.key.Extent, c.x)
 	if sourceless && c.keepsOld(o.v, o.geo) {
 		o.keepOld(c)
 		return
@@ -47,7 +49,8 @@ func (o *Owner) readCopy(c *fillJob) {
 		n = o.v.Layout.Width()
 	case c.kind == jobMigrate:
 		role, _ := o.geo.Held(c.x.id, c.key)
-		if c.moves = raid.Roles(0).With(role); o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first},
+		c.sourceRole = raid.Roles(0).With(role)
+		if o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first},
 			role).readable() {
 			n = 1 // the shard itself, instead of k others
 		}
@@ -57,7 +60,7 @@ func (o *Owner) readCopy(c *fillJob) {
 	}
 }
 
-// moreSources reads from n further disks. It reports whether there were so many.
+// moreSources reads from n further disks. It reports whether that many were available.
 func (o *Owner) moreSources(c *fillJob, n int) bool {
 	for range n {
 		role, ok := c.source(&o.shards)
@@ -76,35 +79,35 @@ func (o *Owner) moreSources(c *fillJob, n int) bool {
 
 func (o *Owner) copyRead(out *readOut, r *raid.DiskReply) {
 	c := out.copy
-	if c.over {
+	if c.ended {
 		return
 	}
 	c.wait--
 	if !out.fits(r) || r.R > c.s && !rule.Off("READ_MIX") {
-		c.lose(out.role, &o.reads.under)
+		c.lose(out.role, &o.reads.inFlight)
 	} else {
 		c.take(out, r)
 	}
 	if c.wait == 0 {
-		o.copyHeard(c)
+		o.sourcesReplied(c)
 	}
 }
 
 // copySourceLost looks for another source after a disk has gone.
 func (o *Owner) copySourceLost(out *readOut) {
 	c := out.copy
-	if c.over {
+	if c.ended {
 		return
 	}
 	c.wait--
-	c.lose(out.role, &o.reads.under)
+	c.lose(out.role, &o.reads.inFlight)
 	if !o.moreSources(c, 1) && c.wait == 0 {
 		o.copyFailed(c)
 	}
 }
 
-// copyHeard continues when all sources have replied.
-func (o *Owner) copyHeard(c *fillJob) {
+// sourcesReplied continues when all sources have replied.
+func (o *Owner) sourcesReplied(c *fillJob) {
 	if c.kind == jobScrub {
 		o.compare(c)
 		return
@@ -114,7 +117,7 @@ func (o *Owner) copyHeard(c *fillJob) {
 	case n > 0 && (o.moreSources(c, n) || c.wait > 0):
 	case n > 0 && c.kind == jobResync && c.join.missedNothing(c.key):
 		o.copied(c)
-	case n > 0 && !c.beyondHope(&o.shards, o.now):
+	case n > 0 && !c.lostPermanently(&o.shards, o.now):
 		o.copyFailed(c)
 	default:
 		o.sendFill(c)
@@ -127,11 +130,12 @@ func (o *Owner) copied(c *fillJob) {
 	c.join.copied(c.key)
 }
 
-// sendFill rebuilds the disk's blocks and sends them on the stream of its Prepares: later records follow it (B: C13).
+// sendFill rebuilds the disk's blocks and sends them on the stream of its Prepares: later records
+// follow it (B: C13).
 func (o *Owner) sendFill(c *fillJob) {
 	req, lost := c.fill(&o.shards, o.code, o.cache, o.cfg.Lend)
 	// The source shard of a migration may have the missing blocks, now or later (T14).
-	if len(lost) > 0 && c.kind == jobResync && o.moves != nil && o.moves.again(c.x, c.key) {
+	if len(lost) > 0 && c.kind == jobResync && o.migration != nil && o.migration.recopy(c.x, c.key) {
 		c.forgetRead()
 		o.copied(c)
 		return
@@ -141,10 +145,10 @@ func (o *Owner) sendFill(c *fillJob) {
 		o.cache.correct(req, role)
 	}
 	if len(lost) > 0 && c.kind == jobResync {
-		o.scrub.Lost += o.refill.lose(c.join, len(lost))
+		o.scrub.Lost += o.forcedResync.lose(c.join, len(lost))
 		c.join.lost.add(c.key, lost)
 	}
-	if len(lost) > 0 && !o.refill.short { // else it is told of all together
+	if len(lost) > 0 && !o.forcedResync.short { // otherwise one event reports all lost rows
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(
 			"%d blocks of extent %d are lost, the first is %d (volume offset %d): "+
 				"the resync of disk %d continues without the blocks that it lacks",
@@ -166,24 +170,24 @@ func (o *Owner) releaseCopy(c *fillJob) {
 
 // endCopy ends a job and removes it from the list.
 func (o *Owner) endCopy(c *fillJob) {
-	if c.over {
+	if c.ended {
 		return
 	}
 	if c.kind == jobMarkLost {
-		c.join.spoiling--
-		c.join.spoiled = c.join.spoiled || !c.filled
+		c.join.marking--
+		c.join.markFailed = c.join.markFailed || !c.filled
 	}
-	c.over = true
+	c.ended = true
 	o.releaseCopy(c)
 	o.copies = slices.DeleteFunc(o.copies, func(x *fillJob) bool { return x == c })
 	switch c.kind {
 	case jobResync:
-		c.join.under -= c.cost()
+		c.join.inFlight -= c.cost()
 		o.cfg.Pace.end(o.now, c.ticket, c.filled)
 	case jobRelayout:
-		o.moves.recoder.filled(o, c)
+		o.migration.recoder.filled(o, c)
 	case jobMigrate:
-		o.moves.ended(c.move, c.filled, o.now)
+		o.migration.ended(c.move, c.filled, o.now)
 		o.cfg.Pace.end(o.now, c.ticket, c.filled)
 	}
 }
@@ -194,8 +198,8 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 		return
 	}
 	c.filled = true
-	if c.room != nil {
-		c.room.Done()
+	if c.loan != nil {
+		c.loan.Done()
 	}
 	if c.kind == jobResync {
 		o.copied(c)
@@ -212,10 +216,11 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 	}
 }
 
-// copyFailed gives up a job for now: a repair until the block is read again, a region for a joining disk for a moment.
+// copyFailed abandons a job for now: a repair until the block is read again, a region for a joining
+// disk for a moment.
 func (o *Owner) copyFailed(c *fillJob) {
 	o.endCopy(c)
-	heard := c.heardAll(&o.shards)
+	heard := c.allReplied(&o.shards)
 	// Nothing is marked as lost in order to migrate it (T14).
 	if c.kind == jobResync && c.join.failed(c.key, heard, o.now) || c.kind == jobMigrate && c.move.fails == 1 {
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(
@@ -224,12 +229,15 @@ func (o *Owner) copyFailed(c *fillJob) {
 	}
 }
 
-// copiesLost ends the copies to x: its stream has broken, and with it the order of Fills and Prepares.
+// copiesLost ends the copies to x: its stream has broken, and with it the order of Fills and
+// Prepares.
 func (o *Owner) copiesLost(x *disk) {
 	for _, c := range o.copies.to(x) {
 		o.endCopy(c)
 	}
-	if o.joins.of(x) != nil && !x.inW { // a disk in W has acknowledged its last Fill: it continues like other disks of W, where its chain ends
+	if o.joins.of(x) != nil && !x.inW {
+		// A disk in W has acknowledged its last Fill: it continues like other disks of W, where its
+		// chain ends.
 		limit := backoffOtherMaxNs
 		if len(x.chain.sent) > 0 && o.now-x.chain.sent[0].sentNs > o.cfg.HangNs/4 {
 			limit = backoffSlowMaxNs // writes may have waited for its credit: wait longer each time
@@ -239,22 +247,22 @@ func (o *Owner) copiesLost(x *disk) {
 		o.queue.dirty = true // writes may have waited for its credit
 		o.endJoin(x)
 	}
-	o.joins.askAnew()
+	o.joins.restartAsking()
 }
 
 // refused takes a Nack of Fill, Read, Wipe or Prepare.
 func (o *Owner) refused(x *disk, r *raid.DiskReply) {
-	if r.ID == x.tryID {
-		x.triedNs = 0 // it may have no room in its journal, but it answers
+	if r.ID == x.probeID {
+		x.probedNs = 0 // it may have no space in its journal, but it answers
 	}
-	if out := o.reads.under.take(x, r.ID); out != nil {
+	if out := o.reads.inFlight.take(x, r.ID); out != nil {
 		x.readFailed = o.now + second
 		o.requeue(out)
 		return
 	}
 	if j := o.joins.asking(x, r.ID); j != nil && j.step == joinResuming {
 		j.answered(r, o.now)
-		o.told(j)
+		o.continueAsking(j)
 		return
 	} else if j != nil {
 		o.leave(j.x, fmt.Sprintf("disk %d does not report its changes: %s", x.id, r.Err))
@@ -265,8 +273,10 @@ func (o *Owner) refused(x *disk, r *raid.DiskReply) {
 	case j != nil && !x.inW && (c == nil || !j.refused(c, o.now)):
 		o.leave(x, "it refused: "+r.Err)
 		return
-	case x.inW && (r.ID == 0 || r.ID == x.roll.id): // a Prepare or a roster; other requests with an id were repeated elsewhere meanwhile, or are Fills
-		o.giveUp(x, dropGap, "it refused: "+r.Err)
+	case x.inW && (r.ID == 0 || r.ID == x.list.id):
+		// A Prepare or an in-sync list; other requests with an id were repeated elsewhere
+		// meanwhile, or are Fills.
+		o.dropDisk(x, dropGap, "it refused: "+r.Err)
 	}
 	if c != nil {
 		o.endCopy(c)

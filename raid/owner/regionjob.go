@@ -26,25 +26,27 @@ func (k jobKind) bulk() bool { return k == jobResync || k == jobMigrate || k == 
 // fillJob is background work on one region. Most kinds read the region from other disks, rebuild
 // the blocks of disk x, and send them to x as a Fill.
 type fillJob struct {
-	kind   jobKind
-	x      *disk      // nil for jobScrub
-	join   *join      // jobResync, and jobMarkLost: the resync that waits for it
-	move   *moving    // jobMigrate and jobRelayout
-	moves  raid.Roles // jobMigrate: the role of the source shard, whose good blocks are copied directly
-	key    raid.RegionKey
-	first  uint32
-	count  uint32
-	only   []uint32     // exactly these block numbers; nil: all
-	ranges []blockRange // for a join that knows which blocks its disk has missed: the blocks to read; nil: first and count
+	kind       jobKind
+	x          *disk          // nil for jobScrub
+	join       *join          // jobResync, and jobMarkLost: the resync that waits for it
+	move       *pendingRegion // jobMigrate and jobRelayout
+	sourceRole raid.Roles     // jobMigrate: the role of the source shard, whose good blocks are copied directly
+	key        raid.RegionKey
+	first      uint32
+	count      uint32
+	only       []uint32 // exactly these block numbers; nil: all
+	// For a join that knows which blocks its disk has missed: the blocks to read; nil: first and
+	// count.
+	ranges []blockRange
 	s      raid.Seq
 	src    raid.Roles
 	lost   raid.Roles // roles of which a block was bad or whose disk did not answer
 	got    [][][]byte
 	read   []func()   // Done functions of the replies in got
-	room   *raid.Loan // pooled memory of the Fill; nil: left to the garbage collector
+	loan   *raid.Loan // pooled memory of the Fill; nil: left to the garbage collector
 	wait   int
 	locked bool
-	over   bool   // cancelled
+	ended  bool   // cancelled
 	filled bool   // the disk has it
 	why    string // repair: what the disk reported as wrong, if anything
 	bad    int    // repair: how many of its blocks the disk could not read, or not as they were written
@@ -73,14 +75,16 @@ func (l copies) to(x *disk) (out copies) {
 
 // sent returns the job whose Fill to x has this id, nil if there is none.
 func (l copies) sent(x *disk, id uint64) *fillJob {
-	i := slices.IndexFunc(l, func(c *fillJob) bool { return c.x == x && c.id == id && id != 0 }) // 0: the Fill is not sent yet
+	// 0: the Fill is not sent yet.
+	i := slices.IndexFunc(l, func(c *fillJob) bool { return c.x == x && c.id == id && id != 0 })
 	if i < 0 {
 		return nil
 	}
 	return l[i]
 }
 
-// repairs reports whether a bad block of x needs no further job: it is being rebuilt, or there are too many jobs.
+// repairs reports whether a bad block of x needs no further job: it is being rebuilt, or there are
+// too many jobs.
 func (l copies) repairs(x *disk, k raid.RowKey) bool {
 	n := 0
 	for _, c := range l {
@@ -136,8 +140,8 @@ func (c *fillJob) blocks() []uint32 {
 	return out
 }
 
-// lacks reports whether the disk may lack the current version of a block. Blocks between the missed ones are copied along, although the disk may hold
-// their only good copy.
+// lacks reports whether the disk may lack the current version of a block. Blocks between the missed
+// ones are copied too, although the disk may hold their only good copy.
 func (c *fillJob) lacks(no uint32) bool {
 	if c.kind != jobResync || c.join.missed == nil {
 		return true
@@ -151,7 +155,7 @@ func (c *fillJob) source(at *shardMap) (role int, ok bool) {
 	for _, itself := range []bool{true, false} {
 		for role := range at.geo.Layout.Width() {
 			x := at.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role)
-			if c.moves.Has(role) == itself && x != c.x && !c.src.Has(role) &&
+			if c.sourceRole.Has(role) == itself && x != c.x && !c.src.Has(role) &&
 				(!c.lost.Has(role) || c.got[role] != nil) && x.readable() {
 				c.src = c.src.With(role)
 				return role, true
@@ -176,7 +180,8 @@ func (c *fillJob) take(out *readOut, r *raid.DiskReply) {
 	copy(c.got[out.role][out.first-c.first:], r.Blocks)
 }
 
-// lose drops a source: what it has returned does not count, and its other replies are not waited for.
+// lose drops a source: what it has returned does not count, and its other replies are not waited
+// for.
 func (c *fillJob) lose(role int, reads *outs) {
 	c.lost, c.got[role] = c.lost.With(role), nil
 	c.wait -= reads.forget(c, role)
@@ -191,8 +196,8 @@ func (c *fillJob) forgetRead() {
 	c.read = nil
 }
 
-// heardAll reports whether every in-sync disk has replied.
-func (c *fillJob) heardAll(at *shardMap) bool {
+// allReplied reports whether every in-sync disk has replied.
+func (c *fillJob) allReplied(at *shardMap) bool {
 	for role := range c.got {
 		if x := at.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); x != c.x && x.inSync &&
 			c.got[role] == nil {
@@ -202,19 +207,22 @@ func (c *fillJob) heardAll(at *shardMap) bool {
 	return true
 }
 
-// hopeNs is how long a joining disk waits for blocks that its sources cannot read: a disk may be unreadable for a while.
-const hopeNs = 40 * second
+// lostAfterNs is how long a joining disk waits for blocks that its sources cannot read: a disk may
+// be unreadable for a while.
+const lostAfterNs = 40 * second
 
-// beyondHope reports whether blocks for a joining disk are lost: every in-sync disk has been asked, repeatedly. One corrupt block on a source must
-// not keep the disk from its redundancy.
-func (c *fillJob) beyondHope(at *shardMap, nowNs int64) bool {
-	if c.kind == jobMigrate { // its shard stays instead (T14)
+// lostPermanently reports whether blocks for a joining disk are lost: every in-sync disk has been
+// asked, repeatedly. One corrupt block on a source must not keep the disk from its redundancy.
+func (c *fillJob) lostPermanently(at *shardMap, nowNs int64) bool {
+	if c.kind == jobMigrate { // the source shard stays instead (T14)
 		return rule.Off("T14")
 	}
-	return c.kind == jobResync && c.join.lacking[c.key] != 0 && nowNs-c.join.lacking[c.key] >= hopeNs && c.heardAll(at)
+	return c.kind == jobResync && c.join.lacking[c.key] != 0 && nowNs-c.join.lacking[c.key] >= lostAfterNs &&
+		c.allReplied(at)
 }
 
-// good puts the good blocks of a row that were read into shards, by role, at most k. It returns their number.
+// good puts the good blocks of a row that were read into shards, by role, at most k. It returns
+// their number.
 func (c *fillJob) good(no uint32, shards [][]byte, k int) (n int) {
 	clear(shards)
 	for role, blocks := range c.got {
@@ -235,7 +243,7 @@ func (c *fillJob) shortBy(k int) (worst int) {
 		}
 		n := c.good(no, shards, k)
 		for role := range shards {
-			if c.moves.Has(role) && shards[role] != nil {
+			if c.sourceRole.Has(role) && shards[role] != nil {
 				n = k
 			}
 		}
@@ -246,9 +254,10 @@ func (c *fillJob) shortBy(k int) (worst int) {
 
 var lostData = make([]byte, raid.BlockBytes)
 
-// fill returns the message that brings the disk its blocks, rebuilt from what was read and from the cache, and the numbers of those that are lost. For
-// whole regions the memory is lent.
-func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(bytes int) *raid.Loan) (req *raid.ReqFill, lost []uint32) {
+// fill returns the message that brings the disk its blocks, rebuilt from what was read and from the
+// cache, and the numbers of those that are lost. For whole regions the memory is lent.
+func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache,
+	lend func(bytes int) *raid.Loan) (req *raid.ReqFill, lost []uint32) {
 	role, gen := at.geo.Held(c.x.id, c.key)
 	req = &raid.ReqFill{S: c.s, R: c.s, Extent: c.key.Extent, Gen: gen, Region: c.key.Region}
 	var given touched
@@ -265,12 +274,12 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(b
 		req.R = 0
 	}
 	shards, blocks := make([][]byte, code.K+code.M), c.blocks()
-	var room []byte
+	var buffer []byte
 	if bytes := len(blocks) * raid.BlockBytes; bytes != raid.RegionBytes || !c.kind.bulk() || lend == nil {
-		room = make([]byte, bytes)
+		buffer = make([]byte, bytes)
 	} else {
-		c.room = lend(bytes)
-		room = c.room.Bytes
+		c.loan = lend(bytes)
+		buffer = c.loan.Bytes
 	}
 	req.Blocks = make([]raid.Block, 0, len(blocks))
 	for i, no := range blocks {
@@ -282,14 +291,14 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(b
 			have += addUnused(shards, at.geo, raid.RowKey{Extent: c.key.Extent, Block: no})
 		}
 		if have < code.K && shards[role] == nil {
-			if !given.gave.has(no) && c.lacks(no) { // otherwise the disk has the current version
+			if !given.written.has(no) && c.lacks(no) { // otherwise the disk has the current version
 				req.Blocks = append(req.Blocks,
 					raid.Block{Extent: c.key.Extent, Gen: gen, No: no | raid.LostBlock, Data: lostData})
 				lost = append(lost, no)
 			}
 			continue
 		}
-		own := room[i*raid.BlockBytes : i*raid.BlockBytes : (i+1)*raid.BlockBytes]
+		own := buffer[i*raid.BlockBytes : i*raid.BlockBytes : (i+1)*raid.BlockBytes]
 		if shards[role] == nil {
 			shards[role] = own
 			code.Rebuild(shards, raid.Roles(0).With(role))
@@ -302,8 +311,8 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache, lend func(b
 	return req, lost
 }
 
-// addUnused adds the blocks of a row that have no address, and returns their number. They are zeros, and must never be called lost: no host could
-// write them again.
+// addUnused adds the blocks of a row that have no address, and returns their number. They are
+// zeros, and must never be marked as lost: no host could write them again.
 func addUnused(shards [][]byte, g *raid.Geometry, key raid.RowKey) (n int) {
 	for role := range g.Layout.K {
 		if shards[role] == nil && !g.Holds(key.Extent, key.Block, role) {
@@ -314,7 +323,8 @@ func addUnused(shards [][]byte, g *raid.Geometry, key raid.RowKey) (n int) {
 	return n
 }
 
-// addCached adds cached blocks of a row to the good ones, and returns their number. While the region is locked these are the committed versions.
+// addCached adds cached blocks of a row to the good ones, and returns their number. While the
+// region is locked these are the committed versions.
 func addCached(shards [][]byte, x *row) (n int) {
 	if x == nil {
 		return 0

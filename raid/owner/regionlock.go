@@ -2,8 +2,9 @@ package owner
 
 import "clade/raid"
 
-// locks are the region locks. While a region is locked or its lock is requested, no new batch touches it. The lock is granted when no batch that
-// touches it is between Prepare and commit (A.4.5).
+// locks are the region locks. While a region is locked or its lock is requested, no new batch
+// touches it. The lock is granted when no batch that touches it is between Prepare and commit
+// (A.4.5).
 type locks struct {
 	held     map[raid.RegionKey]*lock
 	inflight map[raid.RegionKey]int // rows of batches above the commit point
@@ -39,7 +40,8 @@ func (l *locks) grant(k raid.RegionKey) {
 	g()
 }
 
-// unlock ends a lock. It reports whether writes to the region may go on, because no other lock of it is waiting.
+// unlock ends a lock. It reports whether writes to the region may continue, because no other lock
+// of it is waiting.
 func (l *locks) unlock(k raid.RegionKey) bool {
 	x := l.held[k]
 	x.granted = false
@@ -51,9 +53,10 @@ func (l *locks) unlock(k raid.RegionKey) bool {
 	return false
 }
 
-// landed is called when a row of a batch has committed.
-func (l *locks) landed(k raid.RegionKey) {
-	if l.inflight[k]--; l.inflight[k] == 0 {
+// committed is called when a row of a batch has committed.
+func (l *locks) committed(k raid.RegionKey) {
+	l.inflight[k]--
+	if l.inflight[k] == 0 {
 		delete(l.inflight, k)
 		l.grant(k)
 	}

@@ -22,9 +22,9 @@ func TestLocksAreGrantedInOrder(t *testing.T) {
 	l.inflight[k] = 2
 	ask(1)
 	ask(2)
-	l.landed(k)
+	l.committed(k)
 	expect("with a row in flight")
-	l.landed(k)
+	l.committed(k)
 	expect("when all rows have committed", 1)
 	ask(3)
 	for n := 2; n <= 3; n++ {

@@ -8,8 +8,10 @@ import (
 	"clade/raid/rule"
 )
 
-// recoder fills twins with another layout. A region of theirs is k MiB of the volume, on all their disks. It is read through the cache, as hosts read
-// it, so bad blocks and missing disks are dealt with as ever. Then the present regions with these addresses are locked, until the Fills are sent.
+// recoder fills the destination shards of a layout change. One of their regions is k MiB of the
+// volume, spread over all their disks. It is read through the cache like a host's read, which takes
+// care of bad blocks and missing disks. The source regions with those addresses are then locked
+// until the Fills are sent.
 type recoder struct {
 	rewriter
 	running bool // see raid.Volume.MayRecode
@@ -18,24 +20,24 @@ type recoder struct {
 
 // recodeJob is the copy of one region.
 type recodeJob struct {
-	r      *moving
+	r      *pendingRegion
 	blocks []neighbour // its data by role, then by row; without a row: zeros
-	have   int         // so many of them are in the cache
+	have   int         // how many of them are in the cache
 	locks  []*recodeLock
-	fills  int  // that their disks have yet to answer
-	failed bool // one of them has not arrived, or a write has left the twins out since they were sent
+	fills  int  // Fills that have not been answered
+	failed bool // a Fill was lost, or a later write has skipped the destination shards
 	ticket ticket
 }
 
 // recodeLock is a lock that a job has asked for.
 type recodeLock struct {
-	key     raid.RegionKey
-	granted bool
-	over    bool // the job needs it no more
+	key      raid.RegionKey
+	granted  bool
+	released bool // the job does not need it any more
 }
 
 // newRecoder returns the recoder for an owner that has just become active.
-func newRecoder(v *raid.Volume, old *raid.Geometry, cache *cache, disks disks, moves *mover) *recoder {
+func newRecoder(v *raid.Volume, old *raid.Geometry, cache *cache, disks disks, moves *migrator) *recoder {
 	l := v.Recoding.Layout
 	geo := raid.NewGeometry(&raid.Volume{Layout: l, Extents: v.TwinExtents()})
 	c := &recoder{rewriter: rewriter{
@@ -55,15 +57,16 @@ func (c *recoder) follow(v *raid.Volume) {
 // step tells Raft the progress, continues the jobs, and begins further ones.
 func (c *recoder) step(o *Owner) {
 	for _, j := range slices.Clone(c.jobs) {
-		c.continues(o, j)
+		c.advance(o, j)
 	}
 	if o.release.on {
 		return
 	}
 	m := c.moves
-	n, due := m.news(o.v, o.now)
+	n, due := m.progressDue(o.v, o.now)
 	if (due && c.running || n < c.claimed) && o.mayPropose() {
-		if m.toldNs, c.claimed = o.now, max(c.claimed, n); !c.running {
+		m.proposedNs, c.claimed = o.now, max(c.claimed, n)
+		if !c.running {
 			n = min(n, o.v.Copied)
 		}
 		o.propose(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: n})
@@ -78,22 +81,24 @@ func (c *recoder) step(o *Owner) {
 	}
 }
 
-// sources returns the first and the last region of the present layout that have addresses of a region of the twins.
+// sources returns the first and the last region of the present layout that have addresses of a
+// region of the destination shards.
 func (c *recoder) sources(k raid.RegionKey) (first, last uint32) {
 	from, to := uint64(c.old.Layout.K), uint64(c.code.K)
 	return uint32(uint64(k.Region) * to / from),
 		min(uint32((uint64(k.Region+1)*to-1)/from), c.old.Extents[k.Extent].Regions-1)
 }
 
-// choose returns the region that is to be copied next, or nil. It skips those that were never written, or that the twins have from an earlier pass.
-func (c *recoder) choose(o *Owner) *moving {
+// choose returns the region that is to be copied next, or nil. It skips those that were never
+// written, or that the destination shards have from an earlier pass.
+func (c *recoder) choose(o *Owner) *pendingRegion {
 	m := c.moves
-	for _, r := range m.under {
+	for _, r := range m.pending {
 		if r.recode == nil && o.now >= r.dueNs {
 			return r
 		}
 	}
-	for i := 0; i < moveSkipsMax && m.next < m.ends[len(m.ends)-1] && len(m.under) < movingMax; i++ {
+	for i := 0; i < moveSkipsMax && m.next < m.ends[len(m.ends)-1] && len(m.pending) < pendingRegionsMax; i++ {
 		k := c.geo.RegionAt(uint64(m.next))
 		if !m.table.knows(k.Extent) {
 			if m.table.due(o.now, k.Extent) {
@@ -116,7 +121,7 @@ func (c *recoder) choose(o *Owner) *moving {
 }
 
 // begin starts to read the data of a region.
-func (c *recoder) begin(o *Owner, r *moving) {
+func (c *recoder) begin(o *Owner, r *pendingRegion) {
 	j := &recodeJob{r: r, blocks: make([]neighbour, c.code.K*raid.BlocksPerRegion)}
 	j.ticket = o.cfg.Pace.begin(urgencyRoutine, len(j.blocks))
 	r.recode, c.jobs = j, append(c.jobs, j)
@@ -133,17 +138,17 @@ func (c *recoder) begin(o *Owner, r *moving) {
 			wanted[b.row] = wanted[b.row].With(b.role)
 		}
 	}
-	for _, b := range j.blocks { // all that is wanted of a row at once: a block that has to be rebuilt needs the others
+	for _, b := range j.blocks { // fetch a row's blocks together: rebuilding one of them needs the others
 		if want := wanted[b.row]; want != 0 {
 			delete(wanted, b.row)
 			o.reads.fetch(b.row, want)
 		}
 	}
-	c.continues(o, j)
+	c.advance(o, j)
 }
 
-// continues brings a job as far as it can come now.
-func (c *recoder) continues(o *Owner, j *recodeJob) {
+// advance continues a job as far as is possible now.
+func (c *recoder) advance(o *Owner, j *recodeJob) {
 	if j.fills > 0 {
 		return
 	}
@@ -152,8 +157,9 @@ func (c *recoder) continues(o *Owner, j *recodeJob) {
 		case b.row == nil || b.row.comm[b.role] != nil:
 		case b.row.fetch != nil:
 			return
-		default: // nothing is called lost in order to move it (T14)
-			if c.end(o, j, false); j.r.fails == 1 {
+		default: // nothing is marked as lost in order to migrate it (T14)
+			c.end(o, j, false)
+			if j.r.fails == 1 {
 				o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: fmt.Sprintf(
 					"the block at volume offset %d cannot be read, so it cannot get the new layout now",
 					c.old.Address(b.row.key, b.role))})
@@ -161,7 +167,7 @@ func (c *recoder) continues(o *Owner, j *recodeJob) {
 			return
 		}
 	}
-	if j.locks == nil { // all at once, so that two jobs do not wait for each other
+	if j.locks == nil { // all together, so that two jobs do not wait for each other
 		first, last := c.sources(j.r.key)
 		for region := first; region <= last; region++ {
 			l := &recodeLock{key: raid.RegionKey{Extent: j.r.key.Extent, Region: region}}
@@ -176,11 +182,12 @@ func (c *recoder) continues(o *Owner, j *recodeJob) {
 
 func (l *recodeLock) ask(o *Owner) {
 	if rule.Off("FILL_UNLOCKED") {
-		l.granted, l.over = true, true
+		l.granted, l.released = true, true
 		return
 	}
 	o.locks.lock(l.key, func() {
-		if l.granted = true; l.over {
+		l.granted = true
+		if l.released {
 			o.queue.dirty = o.locks.unlock(l.key) || o.queue.dirty
 		}
 	})
@@ -188,28 +195,30 @@ func (l *recodeLock) ask(o *Owner) {
 
 // release ends the lock, now or when it is granted.
 func (l *recodeLock) release(o *Owner) {
-	if l.granted && !l.over {
+	if l.granted && !l.released {
 		o.queue.dirty = o.locks.unlock(l.key) || o.queue.dirty
 	}
-	l.over = true
+	l.released = true
 }
 
-// locked reports whether a job has its data, no batch in flight changes them, and it has yet to send them.
+// locked reports whether a job has its data, which no batch in flight changes, and has yet to send
+// it.
 func (j *recodeJob) locked() bool {
 	return len(j.locks) > 0 && !slices.ContainsFunc(j.locks, func(l *recodeLock) bool { return !l.granted })
 }
 
-// ready reports whether a job could go on: writes wait for it. It works for nil, too.
+// ready reports whether a job could continue: writes wait for it. It works for nil, too.
 func (c *recoder) ready() bool { return c != nil && slices.ContainsFunc(c.jobs, (*recodeJob).locked) }
 
-// send encodes a region, and sends each disk its part on the stream of its Prepares: later records follow it (B: C13).
+// send encodes a region, and sends each disk its part on the stream of its Prepares: later records
+// follow it (B: C13).
 func (c *recoder) send(o *Owner, j *recodeJob) {
 	k := j.r.key
 	first := raid.RowKey{Extent: k.Extent, Block: k.Region * raid.BlocksPerRegion}
 	if slices.ContainsFunc(c.geo.Extents[k.Extent].Shards,
 		func(p raid.Placement) bool { return !c.disks.find(p.Disk).readable() }) {
 		c.end(o, j, false)
-		j.r.fails = 0 // it is no matter of its blocks
+		j.r.fails = 0 // its blocks are not the cause
 		return
 	}
 	shards, fills := make([][]byte, c.code.K+c.code.M), make([]*fillJob, c.code.K+c.code.M)
@@ -219,12 +228,13 @@ func (c *recoder) send(o *Owner, j *recodeJob) {
 		if o.cfg.Lend == nil {
 			shards[role] = make([]byte, raid.RegionBytes)
 		} else {
-			fills[role].room = o.cfg.Lend(raid.RegionBytes)
-			shards[role] = fills[role].room.Bytes[:raid.RegionBytes]
+			fills[role].loan = o.cfg.Lend(raid.RegionBytes)
+			shards[role] = fills[role].loan.Bytes[:raid.RegionBytes]
 		}
 	}
 	for i, b := range j.blocks {
-		if to := shards[i/raid.BlocksPerRegion][i%raid.BlocksPerRegion*raid.BlockBytes:][:raid.BlockBytes]; b.row == nil {
+		to := shards[i/raid.BlocksPerRegion][i%raid.BlocksPerRegion*raid.BlockBytes:][:raid.BlockBytes]
+		if b.row == nil {
 			clear(to)
 		} else {
 			copy(to, b.row.comm[b.role])
@@ -244,17 +254,19 @@ func (c *recoder) send(o *Owner, j *recodeJob) {
 		o.ask(f.x, f.id, req)
 	}
 	j.fills, j.failed = len(fills), false
-	c.letGo(o, j)
+	c.release(o, j)
 }
 
-// letGo releases a job's locks and rows. Rows that no batch has changed leave the cache at once, or the copying would push out all that hosts need.
-func (c *recoder) letGo(o *Owner, j *recodeJob) {
+// release releases a job's locks and rows. Rows that no batch has changed leave the cache
+// immediately, or the copying would push out all that hosts need.
+func (c *recoder) release(o *Owner, j *recodeJob) {
 	for _, l := range j.locks {
 		l.release(o)
 	}
 	for _, b := range j.blocks {
 		if x := b.row; x != nil {
-			if x.refs--; x.commSeq == 0 && !x.pinned(o.commit) {
+			x.refs--
+			if x.commSeq == 0 && !x.pinned(o.commit) {
 				c.cache.forget(x)
 			}
 		}
@@ -266,7 +278,8 @@ func (c *recoder) letGo(o *Owner, j *recodeJob) {
 func (c *recoder) filled(o *Owner, f *fillJob) {
 	j := f.move.recode
 	j.failed = j.failed || !f.filled
-	if j.fills--; j.fills == 0 {
+	j.fills--
+	if j.fills == 0 {
 		c.end(o, j, !j.failed)
 		j.r.fails = 0
 	}
@@ -274,7 +287,7 @@ func (c *recoder) filled(o *Owner, f *fillJob) {
 
 // end ends a job. A region that is not full is tried again.
 func (c *recoder) end(o *Owner, j *recodeJob, full bool) {
-	c.letGo(o, j)
+	c.release(o, j)
 	c.jobs = slices.DeleteFunc(c.jobs, func(x *recodeJob) bool { return x == j })
 	j.r.recode = nil
 	c.moves.ended(j.r, full, o.now)

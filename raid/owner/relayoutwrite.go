@@ -7,54 +7,60 @@ import (
 	"clade/raid/rule"
 )
 
-// rewriter brings each batch to twins with another layout (T16). A block that the batch changes lies in a row of that layout, too. The parities of
-// that row are computed from all its data blocks, and these are taken from the present layout, like the old bytes of a write.
+// rewriter applies each batch to the destination shards of a layout change (T16). A block that the
+// batch changes also belongs to a row of the new layout. The parities of that row are computed from
+// all its data blocks, and these are taken from the present layout, like the old bytes of a write.
 type rewriter struct {
 	old   *raid.Geometry
-	geo   *raid.Geometry // of the twins
+	geo   *raid.Geometry // of the destination shards
 	code  *raid.Coder
 	cache *cache
 	disks disks
-	moves *mover
+	moves *migrator
 
-	claimed uint32 // the most regions that Raft counts as full, or will if a proposal applies that is under way
+	claimed uint32 // the most regions that Raft counts as full, or will once a pending proposal applies
 	ver     uint64 // of the volume, for which claimed holds
 
-	lacks  []neighbour // result of waits: blocks to fetch
-	blocks []twinBlock // of the batch that is being formed
+	lacks  []neighbour        // result of waits: blocks to fetch
+	blocks []destinationBlock // of the batch that is being formed
 	seen   map[raid.RowKey]bool
 	spans  []raid.Span
 }
 
-// neighbour is a block of the present layout that shares a row of the other layout with a block that is written.
+// neighbour is a block of the present layout that shares a row of the other layout with a block
+// that is written.
 type neighbour struct {
 	row  *row // refs keeps it in the cache
 	role int
 	of   raid.RegionKey // of that other row
-	lost bool           // it could not be read. The row itself knows that only of the blocks that its last fetch has tried
+	// It could not be read. The row itself knows that only of the blocks that its last fetch has
+	// tried.
+	lost bool
 }
 
-// twinBlock is a block for a disk.
-type twinBlock struct {
+// destinationBlock is a block for a disk.
+type destinationBlock struct {
 	x *disk
 	raid.Block
 }
 
-// locate returns where the block at an address lies.
+// locate returns the location of the block at an address.
 func (m *rewriter) locate(g *raid.Geometry, off uint64) raid.Span {
 	m.spans = g.Spans(m.spans[:0], off, raid.BlockBytes)
 	return m.spans[0]
 }
 
-// twinOf returns where a block of the present layout lies in the other one; ok is false if its extent has no twins yet.
-func (m *rewriter) twinOf(key raid.RowKey, role int) (s raid.Span, ok bool) {
+// destinationOf returns the location of a block in the new layout; ok is false if its extent has no
+// destination shards yet.
+func (m *rewriter) destinationOf(key raid.RowKey, role int) (s raid.Span, ok bool) {
 	if int(key.Extent) >= len(m.geo.Extents) {
 		return s, false
 	}
 	return m.locate(m.geo, m.old.Address(key, role)), true
 }
 
-// sourceOf is the inverse of twinOf; ok is false for a block behind the end of its extent, which is zeros.
+// sourceOf is the inverse of destinationOf; ok is false for a block beyond the end of its extent,
+// which is zeros.
 func (m *rewriter) sourceOf(key raid.RowKey, role int) (s raid.Span, ok bool) {
 	if !m.geo.Holds(key.Extent, key.Block, role) {
 		return s, false
@@ -68,31 +74,34 @@ func (m *rewriter) admit(r *request) {
 		return
 	}
 	for _, s := range r.spans {
-		t, ok := m.twinOf(s.Key, s.Role)
+		t, ok := m.destinationOf(s.Key, s.Role)
 		for role := 0; ok && role < m.code.K; role++ {
 			if from, ok := m.sourceOf(t.Key, role); ok && role != t.Role {
 				x := m.cache.get(from.Key)
 				x.refs++
-				r.beside = append(r.beside, neighbour{row: x, role: from.Role, of: t.Key.Region()})
+				r.neighbours = append(r.neighbours, neighbour{row: x, role: from.Role, of: t.Key.Region()})
 			}
 		}
 	}
 }
 
-// waits reports whether a write lacks neighbours that the writes of this pass do not overwrite. With fetch it lists them in lacks.
+// waits reports whether a write lacks neighbours that the writes of this pass do not overwrite.
+// With fetch it lists them in lacks.
 //
-// A neighbour that no disk can read must not keep a host from writing. The write then leaves the twins out, but only when Raft no longer counts their
-// region as full: this owner may die in the next moment (T17).
+// A neighbour that no disk can read must not keep a host from writing. The write then leaves the
+// destination shards out, but only when Raft no longer counts their region as full: this owner may
+// die in the next moment (T17).
 func (m *rewriter) waits(r *request, pass uint64, fetch bool) (wait bool) {
-	for i := range r.beside {
-		n := &r.beside[i]
+	for i := range r.neighbours {
+		n := &r.neighbours[i]
 		switch x := n.row; {
 		case x.latest(n.role) != nil, x.pass == pass && x.cover[n.role] == fullCover:
 		case x.lost.Has(n.role), n.lost && !rule.Off("LOST_BY_TURNS"):
 			n.lost = true
 			wait = m.moves.reopen(n.of) < m.claimed && !rule.Off("T17") || wait
 		default:
-			if wait = true; fetch {
+			wait = true
+			if fetch {
 				m.lacks = append(m.lacks, *n)
 			}
 		}
@@ -111,14 +120,16 @@ func (m *rewriter) fetch(reads *reader) {
 	m.lacks = m.lacks[:0]
 }
 
-// follow notes the volume's state after an applied command: proposals for former versions are void now.
+// follow notes the volume's state after an applied command: proposals for previous versions are
+// void now.
 func (m *rewriter) follow(v *raid.Volume) {
 	if v.Ver != m.ver {
 		m.ver, m.claimed = v.Ver, v.Copied
 	}
 }
 
-// encode computes what a batch changes in the twins, and makes their disks participants.
+// encode computes what a batch changes in the destination shards, and makes their disks
+// participants.
 func (m *rewriter) encode(b *batch) {
 	clear(m.seen)
 	for i := range b.rows {
@@ -127,7 +138,7 @@ func (m *rewriter) encode(b *batch) {
 			if block == nil {
 				continue
 			}
-			if t, ok := m.twinOf(br.row.key, role); ok && !m.seen[t.Key] && !rule.Off("T16") {
+			if t, ok := m.destinationOf(br.row.key, role); ok && !m.seen[t.Key] && !rule.Off("T16") {
 				m.seen[t.Key] = true
 				m.encodeRow(t.Key, b.seq)
 			}
@@ -135,7 +146,8 @@ func (m *rewriter) encode(b *batch) {
 	}
 }
 
-// encodeRow does that for one row of the twins. Its blocks are copies: the cache reuses its own when the disks of the present layout have them.
+// encodeRow does that for one row of the destination shards. Its blocks are copies: the cache
+// reuses its own when the disks of the present layout have them.
 func (m *rewriter) encodeRow(key raid.RowKey, n raid.Seq) {
 	shards, changed := make([][]byte, m.code.K+m.code.M), raid.Roles(0)
 	for role := range m.code.K {
@@ -159,7 +171,7 @@ func (m *rewriter) encodeRow(key raid.RowKey, n raid.Seq) {
 	for role, block := range shards {
 		at := m.geo.Placement(key, role)
 		if x := m.disks.find(at.Disk); changed.Has(role) && x.takesBlock(n) {
-			m.blocks = append(m.blocks, twinBlock{x,
+			m.blocks = append(m.blocks, destinationBlock{x,
 				raid.Block{Extent: key.Extent, Gen: at.Gen, No: key.Block, Sum: raid.ChecksumOf(block), Data: block}})
 		}
 	}

@@ -11,20 +11,23 @@ import (
 // resyncStep starts joins for disks that have returned, and continues all joins.
 func (o *Owner) resyncStep() {
 	for _, x := range o.disks {
-		if x.inSync || x.inW || x.inJ || !x.link.started || o.now < x.away.rejoinNs || o.joins.of(x) != nil || o.release.on {
+		outside := !x.inSync && !x.inW && !x.inJ
+		ready := x.link.started && o.now >= x.away.rejoinNs
+		if !outside || !ready || o.joins.of(x) != nil || o.release.on {
 			continue
 		}
 		stale := o.v.Member(x.id).Stale
-		if o.suspendedNs != 0 && !o.refill.short && !x.away.complete(stale) { // no other disk could supply what it lacks
+		if o.suspendedNs != 0 && !o.forcedResync.short && !x.away.complete(stale) {
+			// No other disk could supply what it lacks.
 			continue
 		}
-		if x.damaged && stale != 0 { // its data are worthless: Raft must say so first (B: C26)
+		if x.damaged && stale != 0 { // its data is worthless: Raft must say so first (B: C26)
 			if o.mayPropose() {
 				o.propose(raid.VolumeCommand{Kind: raid.CmdDamaged, Disk: x.id})
 			}
 			continue
 		}
-		may, instead := o.refill.turn(x, o.disks, o.joins, o.v, o.now)
+		may, instead := o.forcedResync.mayResync(x, o.disks, o.joins, o.v, o.now)
 		if instead != nil {
 			o.leave(instead, fmt.Sprintf("disk %d has less to resync, and has priority", x.id))
 		}
@@ -32,30 +35,31 @@ func (o *Owner) resyncStep() {
 			continue
 		}
 		if stale == 0 {
-			o.roster.outdate()
+			o.lists.outdate()
 		}
 		j := newJoin(x, stale)
 		o.joins = append(o.joins, j)
 		o.event(raid.OwnerEvent{Kind: raid.EventRejoin, Disk: x.id})
 		if x.damaged {
-			o.told(j) // it holds nothing
+			o.continueAsking(j) // it holds nothing
 		} else {
 			o.inquire(j, j.askHeld(o.now))
 		}
 	}
 	for _, j := range append(joins(nil), o.joins...) {
-		o.joinOn(j)
+		o.continueJoin(j)
 	}
 }
 
-// inquire asks questions about regions. The join goes on when all are answered.
+// inquire asks questions about regions. The join continues when all are answered.
 func (o *Owner) inquire(j *join, asks []regionsAsk) {
 	j.asks, j.asked = asks, map[uint64]regionsAsk{}
-	o.told(j)
+	o.continueAsking(j)
 }
 
-// told continues a join whose questions are all answered. A disk that holds nothing and is stale as of 0 is wiped.
-func (o *Owner) told(j *join) {
+// continueAsking continues a join whose questions are all answered. A disk that holds nothing and
+// is stale as of 0 is wiped.
+func (o *Owner) continueAsking(j *join) {
 	for _, a := range j.ask() {
 		id := o.newID()
 		j.asked[id] = a
@@ -67,14 +71,14 @@ func (o *Owner) told(j *join) {
 		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.f), o.commit)
 	case j.stale == 0 && len(j.held) == 0:
 		j.step, j.id = joinWiping, o.newID()
-		j.x.chain.said, j.x.chain.reported = 0, 0
+		j.x.chain.confirmed, j.x.chain.reported = 0, 0
 		o.ask(j.x, j.id, &raid.ReqWipe{Shards: j.x.shards})
 	default:
 		j.enter(o.next)
 	}
 }
 
-func (o *Owner) joinOn(j *join) {
+func (o *Owner) continueJoin(j *join) {
 	if j.step == joinPlanning {
 		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.f), o.commit)
 	}
@@ -97,14 +101,14 @@ func (o *Owner) joinOn(j *join) {
 		for _, id := range j.repeat(o.now) {
 			a := j.asked[id]
 			o.ask(a.x, id, a.request())
-			o.tryOut(a.x)
+			o.probe(a.x)
 		}
 	case joinCopying:
-		if o.now < j.againNs && j.under == 0 {
+		if o.now < j.againNs && j.inFlight == 0 {
 			return
 		}
-		o.copyOn(j)
-		if j.spoiled {
+		o.startCopies(j)
+		if j.markFailed {
 			o.leave(j.x, "a parity block that does not match its data could not be marked as lost")
 		} else if j.filled() {
 			o.lastFill(j)
@@ -114,8 +118,8 @@ func (o *Owner) joinOn(j *join) {
 	}
 }
 
-// copyOn starts copies as far as the window and the pace allow.
-func (o *Owner) copyOn(j *join) {
+// startCopies starts copies as far as the window and the pace allow.
+func (o *Owner) startCopies(j *join) {
 	u := o.shards.rebuildUrgency(o.v)
 	// A copy may fail immediately, and end the join.
 	for o.now >= j.againNs && j.more(o.cfg.Pace.volumeWindow(o.cfg.ResyncWindow)) && o.joins.of(j.x) == j {
@@ -133,8 +137,8 @@ func (o *Owner) regionsReply(x *disk, r *raid.DiskReply) {
 	j := o.joins.asking(x, r.ID)
 	if j == nil {
 		o.scrub.table.answered(r)
-		if o.moves != nil {
-			o.moves.table.answered(r)
+		if o.migration != nil {
+			o.migration.table.answered(r)
 		}
 		return
 	}
@@ -142,10 +146,11 @@ func (o *Owner) regionsReply(x *disk, r *raid.DiskReply) {
 		o.leave(j.x, why)
 		return
 	}
-	o.told(j)
+	o.continueAsking(j)
 }
 
-// lastFill makes the disk raise its base and commit point: everything up to s that it was given is committed (B: C9).
+// lastFill makes the disk raise its base and commit point: everything up to s that it was given is
+// committed (B: C9).
 func (o *Owner) lastFill(j *join) {
 	x := j.x
 	j.step, j.id = joinClosing, o.newID()
@@ -158,15 +163,15 @@ func (o *Owner) lastFill(j *join) {
 	}
 }
 
-// filledReply takes the answer to a Fill or a roster.
+// filledReply takes the answer to a Fill or an in-sync list.
 func (o *Owner) filledReply(x *disk, r *raid.DiskReply) {
-	if r.ID == x.tryID {
-		x.triedNs = 0
+	if r.ID == x.probeID {
+		x.probedNs = 0
 	}
-	if r.ID == x.roll.id {
-		x.roll.stored()
+	if r.ID == x.list.id {
+		x.list.stored()
 		o.queue.dirty = true
-		o.callRoll()
+		o.sendInSyncList()
 		return
 	}
 	j := o.joins.of(x)
@@ -174,28 +179,32 @@ func (o *Owner) filledReply(x *disk, r *raid.DiskReply) {
 		o.copyFilled(x, r)
 		return
 	}
-	x.chain.said = max(x.chain.said, r.Seq) // its chain now ends there or later: if the disk falls back behind that, it has lost data (B: C15, C26)
-	x.inW = true                            // commits wait for it from now on; InSync is proposed only when it has caught up (B: C8)
-	o.roster.known = false
+	// Its chain now ends there or later: if the disk falls back behind that, it has lost data (B:
+	// C15, C26).
+	x.chain.confirmed = max(x.chain.confirmed, r.Seq)
+	// Commits wait for it from now on; InSync is proposed only when it has caught up (B: C8).
+	x.inW = true
+	o.lists.removalStored = false
 	if rule.Off("R2") {
-		x.roll.named = true
-		o.callRoll()
+		x.list.named = true
+		o.sendInSyncList()
 	}
 	j.step = joinCatching
 }
 
-// proposeInSync asks Raft to list the disk as in sync when it has acknowledged every batch up to the commit point, and all of W has a roster that names
-// it.
+// proposeInSync asks Raft to list the disk as in sync when it has acknowledged every batch up to
+// the commit point, and all of W has an in-sync list that names it.
 func (o *Owner) proposeInSync(x *disk) {
 	if len(x.chain.sent) > 0 && x.chain.sent[0].rec.Seq <= o.commit && !rule.Off("ADMIT_EARLY") {
 		return
 	}
-	if x.away.drop != dropNone || !x.link.started || !o.roster.mayName(x, o.disks) || o.moves != nil && o.moves.full() < o.v.Copied {
+	recopying := o.migration != nil && o.migration.full() < o.v.Copied
+	if x.away.drop != dropNone || !x.link.started || !o.lists.mayName(x, o.disks) || recopying {
 		return
 	}
-	x.roll.named = true
-	o.callRoll()
-	if o.roster.heard(o.disks, o.roster.now.No) && o.mayPropose() {
+	x.list.named = true
+	o.sendInSyncList()
+	if o.lists.storedByAll(o.disks, o.lists.current.No) && o.mayPropose() {
 		x.away.inSyncVer = o.v.Ver
 		o.propose(raid.VolumeCommand{Kind: raid.CmdInSync, Disk: x.id})
 	}
@@ -209,7 +218,7 @@ func (o *Owner) endJoin(x *disk) {
 	}
 	i := slices.Index(o.joins, j)
 	o.joins = slices.Concat(o.joins[:i], o.joins[i+1:]) // first: a copy that ends may end another join
-	x.away.backMissed(j.missed)
+	x.away.restoreMissed(j.missed)
 	for _, c := range o.copies.to(x) {
 		o.endCopy(c)
 	}

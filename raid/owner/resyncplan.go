@@ -24,44 +24,48 @@ const (
 	joinCatching
 )
 
-// join is the resync of one disk: the regions that have changed since it went stale, and how many are copied. The owner sends what it asks for.
+// join is the resync of one disk: the regions that have changed since it went stale, and how many
+// are copied. The owner sends what it asks for.
 type join struct {
-	x       *disk
-	step    joinStep
-	stale   raid.Seq                      // S[d] at the beginning
-	j       raid.Seq                      // first batch that was formed with it
-	asks    []regionsAsk                  // questions that have yet to be asked
-	asked   map[uint64]regionsAsk         // questions that have yet to be answered, by request
-	held    map[raid.RegionKey]raid.Seq   // as of when an earlier resync filled each region, as the disk reports
-	told    map[uint32]regionReplies      // replies by extent, until the copies are planned
-	shards  []raid.ShardRef               // those whose copies have yet to be planned
-	region  uint32                        // the next one of the first of them
-	changed map[raid.RegionKey]lastChange // last change of each region to copy, before j
-	touched map[raid.RegionKey]touched    // changes by batches since j
-	todo    []raid.RegionKey
-	missed  *missed                  // the blocks to copy of these regions; nil: all
-	lacking map[raid.RegionKey]int64 // since when all sources of a region have replied without sufficing
-	slow    map[raid.RegionKey]int   // how often a source has not replied in time
-	under   int                      // size of the copies in progress, see cost
-	againNs int64                    // no copy begins before this time, because the last one found too few sources; while disks are being asked: when to repeat that
-	vain    int                      // how often they were asked again which regions changed
-	stuck   bool                     // sources have been insufficient
+	x        *disk
+	step     joinStep
+	stale    raid.Seq                      // S[d] at the beginning
+	j        raid.Seq                      // first batch that was formed with it
+	asks     []regionsAsk                  // questions that have yet to be asked
+	asked    map[uint64]regionsAsk         // questions that have yet to be answered, by request
+	held     map[raid.RegionKey]raid.Seq   // as of when an earlier resync filled each region, as the disk reports
+	replies  map[uint32]regionReplies      // replies by extent, until the copies are planned
+	shards   []raid.ShardRef               // those whose copies have yet to be planned
+	region   uint32                        // the next one of the first of them
+	changed  map[raid.RegionKey]lastChange // last change of each region to copy, before j
+	touched  map[raid.RegionKey]touched    // changes by batches since j
+	todo     []raid.RegionKey
+	missed   *missed                  // the blocks to copy of these regions; nil: all
+	lacking  map[raid.RegionKey]int64 // since when all sources of a region have replied without sufficing
+	slow     map[raid.RegionKey]int   // how often a source has not replied in time
+	inFlight int                      // size of the copies in progress, see cost
+	// No copy begins before this time, because the last one found too few sources; while disks are
+	// being asked: when to repeat that.
+	againNs int64
+	repeats int  // how often the disks were asked again which regions changed
+	stuck   bool // sources have been insufficient
 
-	spoiling int        // see keepOld: parities that are to be called lost, and are not yet
-	spoiled  bool       // one of them could not be
-	lost     lostBlocks // rows of which the disk has no block any more
-	done     int
-	total    int
-	id       uint64 // of the Wipe or last Fill
+	marking    int        // see keepOld: parities that have yet to be marked as lost
+	markFailed bool       // one of them could not be marked
+	lost       lostBlocks // rows of which the disk has no block any more
+	done       int
+	total      int
+	id         uint64 // of the Wipe or last Fill
 }
 
 // touched says what batches have changed in a region since the disk takes part.
 type touched struct {
-	last raid.Seq
-	gave blockSet // blocks that they have brought to the disk
+	last    raid.Seq
+	written blockSet // blocks that they have brought to the disk
 }
 
-// regionsAsk is a question to a disk about one of its shards: when its regions last changed, as of s, or which of them a resync since s has filled.
+// regionsAsk is a question to a disk about one of its shards: when its regions last changed, as of
+// s, or which of them a resync since s has filled.
 type regionsAsk struct {
 	x     *disk
 	shard raid.ShardRef
@@ -76,7 +80,7 @@ func (a *regionsAsk) request() raid.DiskRequest {
 	return &raid.ReqRegions{S: a.s, Touch: a.x.chain.touch, Extent: a.shard.Extent, Gen: a.shard.Gen}
 }
 
-// joins are the disks that are being refilled.
+// joins are the disks that are being resynced.
 type joins []*join
 
 // of returns the join of a disk, or nil.
@@ -95,11 +99,12 @@ func (l joins) asking(x *disk, id uint64) *join {
 	return nil
 }
 
-// askAnew makes joins begin anew that have asked disks which regions changed: one of these is gone.
-func (l joins) askAnew() {
+// restartAsking restarts the joins that are asking which regions changed, because one of the asked
+// disks is gone.
+func (l joins) restartAsking() {
 	for _, j := range l {
 		if j.step == joinAsking {
-			j.x.away.backMissed(j.missed)
+			j.x.away.restoreMissed(j.missed)
 			j.step, j.asks, j.asked, j.missed = joinSettling, nil, nil, nil
 		}
 	}
@@ -113,7 +118,7 @@ func (l joins) touched(br *batchRow, n raid.Seq, at *shardMap) {
 		t.last = n
 		for role, block := range br.fresh {
 			if block != nil && !isNoParity(block) && j.x.inJ && at.on(j.x, k, role) {
-				t.gave.add(k.Block)
+				t.written.add(k.Block)
 			}
 		}
 		j.touched[k.Region()] = t
@@ -125,16 +130,18 @@ func newJoin(x *disk, stale raid.Seq) *join {
 		slow: map[raid.RegionKey]int{}}
 }
 
-// heldAgainNs is the time after which a disk is asked again what it holds. It may be busy, so its silence does not mean that it holds nothing: then
-// it would be wiped.
+// heldAgainNs is the time after which a disk is asked again what it holds. It may be busy, so its
+// silence does not mean that it holds nothing: then it would be wiped.
 const heldAgainNs = 10 * second
 
-// changedAgainNs is the time without replies after which the disks are asked again; it doubles each time. A large shard takes minutes.
+// changedAgainNs is the time without replies after which the disks are asked again; it doubles each
+// time. A large shard takes minutes.
 const changedAgainNs = 10 * second
 
 var changedRetries = backoff.New(changedAgainNs, 64*changedAgainNs)
 
-// asksMax is how many questions of a join are open at a time: a disk's queue is limited, and may get a hundred thousand of a large volume.
+// asksMax is how many questions of a join are open at a time: a disk's queue is limited, and may
+// get a hundred thousand of a large volume.
 const asksMax = 1 << 12
 
 // ask returns the questions to be asked now.
@@ -145,19 +152,21 @@ func (j *join) ask() []regionsAsk {
 	return now
 }
 
-// askHeld returns the questions to the disk about what an interrupted resync has left. Disks of the first release refuse, as they do not keep that.
+// askHeld returns the questions to the disk about what an interrupted resync has left. Disks of the
+// first release refuse, as they do not keep that.
 func (j *join) askHeld(nowNs int64) (asks []regionsAsk) {
 	j.step, j.againNs, j.held = joinResuming, nowNs+heldAgainNs, map[raid.RegionKey]raid.Seq{}
-	for _, s := range j.x.refilled {
+	for _, s := range j.x.resyncShards {
 		asks = append(asks, regionsAsk{x: j.x, shard: s, s: j.stale, held: true})
 	}
 	return asks
 }
 
-// askChanged returns the questions when each region last changed, to every in-sync disk of the extents of which the disk has missed something. ready is
-// false if one of its sources cannot be asked: then the join waits until that returns, or leaves the in-sync set.
+// askChanged returns the questions when each region last changed, to every in-sync disk of the
+// extents of which the disk has missed something. ready is false if one of its sources cannot be
+// asked: then the join waits until that returns, or leaves the in-sync set.
 func (j *join) askChanged(commit raid.Seq, nowNs int64, at *shardMap) (asks []regionsAsk, ready bool) {
-	shards := j.x.refilled
+	shards := j.x.resyncShards
 	if j.x.away.complete(j.stale) {
 		shards = nil // there is nothing to copy
 	}
@@ -173,23 +182,24 @@ func (j *join) askChanged(commit raid.Seq, nowNs int64, at *shardMap) (asks []re
 			asks = append(asks, regionsAsk{x: y, shard: shard, s: min(commit, j.j-1)})
 		}
 	}
-	if j.missed = j.x.away.handMissed(j.stale); j.missed != nil { // to answer, a disk reads all checksums of a shard
+	j.missed = j.x.away.takeMissed(j.stale)
+	if j.missed != nil { // to answer, a disk reads all checksums of a shard
 		some := map[uint32]bool{}
 		for k := range j.missed.regions {
 			some[k.Extent] = true
 		}
 		asks = slices.DeleteFunc(asks, func(a regionsAsk) bool { return !some[a.shard.Extent] })
 	}
-	j.step, j.changed, j.told = joinAsking, map[raid.RegionKey]lastChange{}, map[uint32]regionReplies{}
-	j.againNs, j.vain = nowNs+changedAgainNs, 0
+	j.step, j.changed, j.replies = joinAsking, map[raid.RegionKey]lastChange{}, map[uint32]regionReplies{}
+	j.againNs, j.repeats = nowNs+changedAgainNs, 0
 	return asks, true
 }
 
-// repeat returns the first unanswered question to each disk, by request: of two replies the first counts. A disk that no longer knows its stream says
-// so, and then the stream is opened again.
+// repeat returns the first unanswered question to each disk, by request: of two replies the first
+// counts. A disk that no longer knows its stream says so, and then the stream is opened again.
 func (j *join) repeat(nowNs int64) (ids []uint64) {
-	j.vain++
-	j.againNs = nowNs + changedRetries.After(j.vain)
+	j.repeats++
+	j.againNs = nowNs + changedRetries.After(j.repeats)
 	var asked raid.DiskSet
 	for _, id := range slices.Sorted(maps.Keys(j.asked)) {
 		if d := j.asked[id].x.id; !asked.Has(d) {
@@ -200,7 +210,8 @@ func (j *join) repeat(nowNs int64) (ids []uint64) {
 	return ids
 }
 
-// answered takes the reply to a question. It returns why the join cannot go on: a region of which an in-sync disk does not tell would not be copied.
+// answered takes the reply to a question. It returns why the join must be aborted, if so: a region
+// that an in-sync disk omits would not be copied.
 func (j *join) answered(r *raid.DiskReply, nowNs int64) (why string) {
 	a := j.asked[r.ID]
 	delete(j.asked, r.ID)
@@ -219,8 +230,8 @@ func (j *join) answered(r *raid.DiskReply, nowNs int64) (why string) {
 	case !fits:
 		return fmt.Sprintf("disk %d does not report the changes of all regions of extent %d", a.x.id, a.shard.Extent)
 	default:
-		j.againNs = nowNs + changedRetries.After(j.vain)
-		j.told[r.Extent] = append(j.told[r.Extent], regionReply{a.x.id, a.s, r.Regions})
+		j.againNs = nowNs + changedRetries.After(j.repeats)
+		j.replies[r.Extent] = append(j.replies[r.Extent], regionReply{a.x.id, a.s, r.Regions})
 	}
 	return ""
 }
@@ -231,19 +242,23 @@ func (j *join) enter(next raid.Seq) {
 	j.j, j.step = next, joinSettling
 }
 
-// planMax is how many regions are planned in one turn: a disk may have millions, and the node has a lease to renew.
+// planMax is how many regions are planned in one turn: a disk may have millions, and the node has a
+// lease to renew.
 const planMax = 1 << 12
 
-// plan lists the regions to copy: those that changed after the disk went stale, and after an earlier resync filled them. For an empty disk (S = 0,
-// wiped) these are all regions that ever changed. A region that no in-sync disk saw change is zeros on both sides. It is called until copying may begin.
+// plan lists the regions to copy: those that changed after the disk went stale, and after an
+// earlier resync filled them. For an empty disk (S = 0, wiped) these are all regions that ever
+// changed. A region that no in-sync disk saw change is zeros on both sides. It is called until
+// copying may begin.
 func (j *join) plan(geo *raid.Geometry, doubted raid.DiskSet, commit raid.Seq) {
 	if j.step == joinAsking {
-		j.step, j.againNs, j.shards = joinPlanning, 0, j.x.refilled
+		j.step, j.againNs, j.shards = joinPlanning, 0, j.x.resyncShards
 	}
 	for n := 0; len(j.shards) > 0; j.shards, j.region = j.shards[1:], 0 {
 		s := &j.shards[0]
 		for ; j.region < s.Regions; j.region++ {
-			if n++; n > planMax {
+			n++
+			if n > planMax {
 				return
 			}
 			k := raid.RegionKey{Extent: s.Extent, Region: j.region}
@@ -251,24 +266,25 @@ func (j *join) plan(geo *raid.Geometry, doubted raid.DiskSet, commit raid.Seq) {
 				continue // only other disks' blocks have changed
 			}
 			has := max(j.stale, j.held[k])
-			if c := j.told[s.Extent].last(geo, k, has, doubted); c.any > has && commit > 0 {
+			if c := j.replies[s.Extent].last(geo, k, has, doubted); c.any > has && commit > 0 {
 				j.todo = append(j.todo, k)
 				j.changed[k] = c
 			}
 		}
-		delete(j.told, s.Extent)
+		delete(j.replies, s.Extent)
 	}
 	j.step, j.total = joinCopying, len(j.todo)
 }
 
-// missedNothing reports whether a joining disk already has all of a region that was to be copied. Its copy is then as good as that of the sources.
+// missedNothing reports whether a joining disk already has all of a region that was to be copied.
+// Its copy is then as good as that of the sources.
 func (j *join) missedNothing(k raid.RegionKey) bool {
 	return j.changed[k].sure <= max(j.stale, j.held[k])
 }
 
-// more reports whether there is more to copy, and room in the window of so many regions.
+// more reports whether there is more to copy, and fewer than window regions are in flight.
 func (j *join) more(window int) bool {
-	return j.step == joinCopying && len(j.todo) > 0 && j.under < window*raid.BlocksPerRegion
+	return j.step == joinCopying && len(j.todo) > 0 && j.inFlight < window*raid.BlocksPerRegion
 }
 
 // next returns the copy of the region that is next.
@@ -284,7 +300,7 @@ func (j *join) next() *fillJob {
 }
 
 // filled reports whether all regions are copied.
-func (j *join) filled() bool { return j.under == 0 && len(j.todo) == 0 && j.spoiling == 0 }
+func (j *join) filled() bool { return j.inFlight == 0 && len(j.todo) == 0 && j.marking == 0 }
 
 // copied notes that the disk has a region.
 func (j *join) copied(k raid.RegionKey) {
@@ -292,8 +308,9 @@ func (j *join) copied(k raid.RegionKey) {
 	delete(j.lacking, k)
 }
 
-// failed notes that a region could not be copied now; heardAll says that every source has replied. It is copied later. What the disk has got so far
-// stays good, since it takes part in every batch. The first time failed reports true.
+// failed notes that a region could not be copied now; allReplied says that every source has
+// replied. It is copied later. What the disk has got so far stays good, since it takes part in
+// every batch. The first time failed reports true.
 func (j *join) failed(k raid.RegionKey, heardAll bool, nowNs int64) (first bool) {
 	j.todo = append(j.todo, k)
 	switch {
@@ -309,14 +326,14 @@ func (j *join) failed(k raid.RegionKey, heardAll bool, nowNs int64) (first bool)
 	return first
 }
 
-// refused takes a disk's refusal of a copy. It reports whether the copy was of a part of a region: then the whole region is copied, because the disk
-// has lost the checksums of the rest.
+// refused takes a disk's refusal of a copy. It reports whether the copy was of a part of a region:
+// then the whole region is copied, because the disk has lost the checksums of the rest.
 func (j *join) refused(c *fillJob, nowNs int64) bool {
 	if j.missed == nil {
 		return false
 	}
 	if c.ranges == nil {
-		j.missed.hopeless(c.key, nowNs)
+		j.missed.noteRefusal(c.key, nowNs)
 		return false
 	}
 	j.missed.copyWhole(c.key)
@@ -326,15 +343,18 @@ func (j *join) refused(c *fillJob, nowNs int64) bool {
 
 // lastChange bounds when a region last changed.
 type lastChange struct {
-	any  raid.Seq // not later than this, by all replies
-	sure raid.Seq // nor later than this, by a disk that knows every change. A damaged page elsewhere raises any, not this
+	any raid.Seq // not later than this, by all replies
+	// Nor later than this, by a disk that knows every change. A damaged page elsewhere raises any,
+	// not this.
+	sure raid.Seq
 }
 
 // unknownChange is the last change of a region if no remaining disk can know it.
 const unknownChange = raid.Seq(1) << 62
 
-// regionReplies is what in-sync disks reply about the regions of one extent. A single one would not do: a disk that was rebuilt lately, or was out of
-// sync at the time, may not know of a change (B: C16).
+// regionReplies is what in-sync disks reply about the regions of one extent. A single one would not
+// do: a disk that was rebuilt recently, or was out of sync at the time, may not know of a change
+// (B: C16).
 type regionReplies []regionReply
 
 // regionReply is one disk's reply: when the regions of the extent last changed, as of s.
@@ -344,8 +364,8 @@ type regionReply struct {
 	changed []raid.Seq
 }
 
-// complete reports whether the disks, but for the doubted ones, know all changes of a region: one parity does, as it takes part in every change, or
-// all data together (B: C24).
+// complete reports whether the disks that are not doubted know all changes of a region: one parity
+// does, as it takes part in every change, or all data together (B: C24).
 func (l regionReplies) complete(geo *raid.Geometry, k raid.RegionKey, doubted raid.DiskSet) bool {
 	data := 0
 	for i := range l {
@@ -360,7 +380,8 @@ func (l regionReplies) complete(geo *raid.Geometry, k raid.RegionKey, doubted ra
 	return data >= geo.Layout.K || rule.Off("FORCE_MIX")
 }
 
-// last returns when a region last changed. has is how far the disk that is refilled has it. A reply of s itself may mean that its page is damaged.
+// last returns when a region last changed. has is the seq up to which the resyncing disk has the
+// region. A reply of s itself may mean that its page is damaged.
 func (l regionReplies) last(geo *raid.Geometry, k raid.RegionKey, has raid.Seq, doubted raid.DiskSet) (c lastChange) {
 	if !l.complete(geo, k, nil) {
 		return lastChange{unknownChange, unknownChange}
@@ -377,16 +398,18 @@ func (l regionReplies) last(geo *raid.Geometry, k raid.RegionKey, has raid.Seq, 
 		c.sure = c.any
 	}
 	if len(doubted) > 0 && !l.complete(geo, k, doubted) { // it may have changed later
-		if c.sure = unknownChange; c.any == has && has > 0 {
+		c.sure = unknownChange
+		if c.any == has && has > 0 {
 			c.any = unknownChange
 		}
 	}
 	return c
 }
 
-// doubted returns the disks whose word on when regions last changed is not enough for disk d. If d was stale when the volume was forced, some may
-// have been filled since without knowing. They say that a region changed at the commit point of then, up to which d may have all, too. f are the
-// disks with which this epoch began.
+// doubted returns the disks whose region tables cannot be trusted for the resync of disk d. If d
+// was stale when the volume was forced, other disks may have been resynced since from sources that
+// lacked changes. They report that such a region changed at the commit point of that resync, and d
+// may appear to be complete up to that point. f are the disks with which this epoch began.
 func doubted(v *raid.Volume, d raid.DiskID, f raid.DiskSet) raid.DiskSet {
 	switch {
 	case v.Member(d).Since >= v.ForcedIn || rule.Off("FORCE_WITNESS"):

@@ -169,6 +169,6 @@ func TestOnlyWhatWasMissedIsAskedAbout(t *testing.T) {
 			t.Fatalf("%+v, %+v", x.away.missed, j.missed)
 		}
 		delete(x.away.missed.regions, raid.RegionKey{Extent: 2, Region: 0})
-		joins{j}.askAnew()
+		joins{j}.restartAsking()
 	}
 }

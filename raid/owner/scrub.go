@@ -31,8 +31,8 @@ func (o *Owner) scrubStep() {
 	}
 }
 
-// askRegions asks all in-sync disks of an extent when its regions last changed, and begins the table with these requests. It waits while one of them
-// cannot be read.
+// askRegions asks all in-sync disks of an extent when its regions last changed, and begins the
+// table with these requests. It waits while one of them cannot be read.
 func (o *Owner) askRegions(t *regionTable, ext uint32) {
 	x, asked := &o.v.Extents[ext], map[uint64]raid.DiskID{}
 	if slices.ContainsFunc(o.shards.extent(ext), func(d *disk) bool { return d.inSync && !d.readable() }) {
@@ -65,12 +65,13 @@ func (o *Owner) mayScrub() bool {
 func (o *Owner) passEnded(ended bool) {
 	if ended {
 		s := &o.scrub.ScrubStatus
-		o.refill.whole = s.Lost+s.Kept == 0
+		o.forcedResync.whole = s.Lost+s.Kept == 0
 		o.event(raid.OwnerEvent{Kind: raid.EventScrubbed, Text: s.Found()})
 	}
 }
 
-// compare checks a region that was read from all disks as of one commit point, and has bad blocks rebuilt.
+// compare checks a region that was read from all disks as of one commit point, and starts the
+// repair of bad blocks.
 func (o *Owner) compare(c *fillJob) {
 	o.endCopy(c) // the repairs need the region's lock
 	if slices.ContainsFunc(c.got, func(blocks [][]byte) bool { return blocks == nil }) {
@@ -88,29 +89,32 @@ func (o *Owner) compare(c *fillJob) {
 			o.startCopy(&fillJob{kind: jobRepair, x: x, key: c.key, first: c.first, count: c.count,
 				only: w.blocks, why: x.why, bad: w.bad})
 		}
-		if t := o.shards.twin(at, role); t != nil && len(w.blocks) > 0 {
-			o.moves.again(t.x, c.key) // it may have been copied with a parity that did not fit
+		if t := o.shards.destination(at, role); t != nil && len(w.blocks) > 0 {
+			o.migration.recopy(t.x, c.key) // it may have been copied with a parity that did not fit
 		}
 	}
 	o.passEnded(o.scrub.end(o.now, true, found.Bad+found.Odd))
 }
 
-// wrongBlocks are the blocks of a disk that have to be rebuilt in a region. So many are bad; the others are parities that do not fit.
+// wrongBlocks are the blocks of a disk that have to be rebuilt in a region. bad counts the
+// unreadable ones; the others are parities that do not match the data.
 type wrongBlocks struct {
 	blocks []uint32
 	bad    int
 }
 
-// check returns what is wrong in a region that was read from all disks, and by role the blocks to rebuild. Parities that do not fit are computed from
-// the data: that is what initiators read now, and they would read something else after the loss of a disk.
+// check returns what is wrong in a region that was read from all disks, and by role the blocks to
+// rebuild. Parities that do not fit are computed from the data: that is what initiators read now,
+// and they would read something else after the loss of a disk.
 func (c *fillJob) check(code *raid.Coder) (wrong []wrongBlocks, found raid.ScrubStatus) {
 	width := code.K + code.M
 	wrong = make([]wrongBlocks, width)
-	row, room := make([][]byte, width), make([]byte, code.M*raid.BlockBytes)
+	row, buffer := make([][]byte, width), make([]byte, code.M*raid.BlockBytes)
 	for i := range c.count {
 		missing := 0
 		for role := range row {
-			if row[role] = c.got[role][i]; len(row[role]) != raid.BlockBytes {
+			row[role] = c.got[role][i]
+			if len(row[role]) != raid.BlockBytes {
 				row[role] = nil
 				missing++
 			}
@@ -120,14 +124,15 @@ func (c *fillJob) check(code *raid.Coder) (wrong []wrongBlocks, found raid.Scrub
 			found.Lost++
 			continue
 		case missing == 0:
-			found.Odd += code.TakeMisfits(row, room)
+			found.Odd += code.TakeMisfits(row, buffer)
 		default:
 			found.Bad += uint64(missing)
 		}
 		for role, block := range row {
 			if block == nil {
 				w := &wrong[role]
-				if w.blocks = append(w.blocks, c.first+i); missing > 0 {
+				w.blocks = append(w.blocks, c.first+i)
+				if missing > 0 {
 					w.bad++
 				}
 			}

@@ -8,36 +8,36 @@ import (
 )
 
 // scrubber decides when each region of a volume is read from all its disks, and counts what is
-// found. A pass takes at most Config.ScrubNs; an operator can request one at once. The owner reads
-// the regions and compares them, see scrub.go.
+// found. A pass takes at most Config.ScrubNs; an operator can request one immediately. The owner
+// reads the regions and compares them, see scrub.go.
 type scrubber struct {
 	raid.ScrubStatus
 	geo    *raid.Geometry
 	turns  *scrubTurns
 	passNs int64 // duration of a normal pass; 0: only requested ones
 
-	dueNs  int64    // when the next region is due, unless a pass was requested
-	turnNs int64    // when the last region was read: see scrubTurns
-	job    *fillJob // the region that is being read
-	look   *look    // the region of job
-	next   *look    // state of the next region; nil: not read yet
+	dueNs   int64        // when the next region is due, unless a pass was requested
+	turnNs  int64        // when the last region was read: see scrubTurns
+	job     *fillJob     // the region that is being read
+	current *regionScrub // the region of job
+	next    *regionScrub // state of the next region; nil: not read yet
 
-	ending   bool    // a requested pass ends when no suspect is left
-	suspects []*look // regions that are read first: a read has found a bad block there, or a repair has failed
+	ending   bool           // a requested pass ends when no suspect is left
+	suspects []*regionScrub // regions that are read first: a read has found a bad block there, or a repair has failed
 	table    regionTable
 }
 
-// look is the state of one region until it is whole.
-type look struct {
-	key    raid.RegionKey
-	tries  int   // immediate retries
-	told   bool  // its problems have been reported
-	dueNs  int64 // not before: see again
-	rounds int   // of unsuccessful tries
+// regionScrub is the state of one region's scrub until the region is undamaged.
+type regionScrub struct {
+	key      raid.RegionKey
+	tries    int   // immediate retries
+	reported bool  // its problems have been reported
+	dueNs    int64 // not before: see again
+	rounds   int   // of unsuccessful tries
 }
 
-// anew forgets all but the region: its problems are reported again.
-func (l *look) anew() { *l = look{key: l.key} }
+// reset forgets all but the region: its problems are reported again.
+func (l *regionScrub) reset() { *l = regionScrub{key: l.key} }
 
 // scrubTask is what a scrubber wants its owner to do.
 type scrubTask struct {
@@ -47,14 +47,15 @@ type scrubTask struct {
 	ended bool // a requested pass has ended
 }
 
-// scrubSkips is how many regions that were never written are skipped in one turn: there may be millions.
+// scrubSkips is how many regions that were never written are skipped in one turn: there may be
+// millions.
 const scrubSkips = 1 << 14
 
-// scrubTries is how often a region that is not whole is read before the next one is.
+// scrubTries is how often a damaged region is read before the next one is.
 const scrubTries = 3
 
-// Such a region is read again after 5, 10, 20 and 40 s. A disk that cannot read a region's checksums refuses repairs there for half a minute, as they
-// may become readable.
+// Such a region is read again after 5, 10, 20 and 40 s. A disk that cannot read a region's
+// checksums refuses repairs there for half a minute, as they may become readable.
 const (
 	againFirstNs = 5 * second
 	againRounds  = 4
@@ -71,15 +72,16 @@ func (s *scrubber) request() {
 	s.ending = false
 	s.table.forget()
 	for _, l := range s.suspects {
-		l.anew()
+		l.reset()
 	}
 	if s.next != nil { // it may be read for the second time now
-		s.next.anew()
+		s.next.reset()
 	}
 }
 
-// start continues where a former owner was, if that is known. Otherwise it starts anywhere, as seed has it: in a cluster that is often switched off,
-// the same regions would never be reached.
+// start continues where a previous owner stopped, if that is known. Otherwise it starts at a
+// position chosen by seed, or a cluster that is often switched off would never reach the last
+// regions.
 func (s *scrubber) start(nowNs int64, seed uint64) {
 	total := s.geo.Regions()
 	if s.Total > 0 && s.Total < total { // the volume has grown at its end
@@ -94,10 +96,12 @@ func (s *scrubber) start(nowNs int64, seed uint64) {
 	s.dueNs = nowNs + s.everyNs()
 }
 
-// restart forgets how far the pass has come: the volume's regions are others now, as after a change of layout. A requested pass reads them all.
+// restart forgets how far the pass has come: the volume's regions have changed, as after a change
+// of layout. A requested pass reads them all.
 func (s *scrubber) restart(seed uint64) {
 	total := s.geo.Regions()
-	if s.Next, s.Total = seed%max(total, 1), total; s.Left > 0 {
+	s.Next, s.Total = seed%max(total, 1), total
+	if s.Left > 0 {
 		s.Left = total
 	}
 }
@@ -105,19 +109,20 @@ func (s *scrubber) restart(seed uint64) {
 // everyNs returns the time between two regions of a normal pass, 0 if there is none.
 func (s *scrubber) everyNs() int64 { return s.passNs / int64(max(s.Total, 1)) }
 
-// suspect makes a region be read soon in which a block was bad: the same cause may have damaged others that are never read until they are needed.
-func (s *scrubber) suspect(k raid.RegionKey) { s.keep(s.lookAt(k)) }
+// suspect schedules an early read of a region that had a bad block: the same cause may have damaged
+// others that are never read until they are needed.
+func (s *scrubber) suspect(k raid.RegionKey) { s.keep(s.scrubOf(k)) }
 
-// lookAt returns the pending look of a region, or a new one.
-func (s *scrubber) lookAt(k raid.RegionKey) *look {
-	if i := slices.IndexFunc(s.suspects, func(l *look) bool { return l.key == k }); i >= 0 {
+// scrubOf returns the pending scrub of a region, or a new one.
+func (s *scrubber) scrubOf(k raid.RegionKey) *regionScrub {
+	if i := slices.IndexFunc(s.suspects, func(l *regionScrub) bool { return l.key == k }); i >= 0 {
 		return s.suspects[i]
 	}
-	return &look{key: k}
+	return &regionScrub{key: k}
 }
 
 // keep adds a region to those read out of turn. It reports false if there are too many.
-func (s *scrubber) keep(l *look) bool {
+func (s *scrubber) keep(l *regionScrub) bool {
 	if slices.Contains(s.suspects, l) {
 		return true
 	}
@@ -137,7 +142,7 @@ func (s *scrubber) due(nowNs int64) bool {
 func (s *scrubber) passDue(nowNs int64) bool { return s.Left > 0 || s.passNs != 0 && nowNs >= s.dueNs }
 
 // suspectDue returns the first suspect that is due, or nil.
-func (s *scrubber) suspectDue(nowNs int64) *look {
+func (s *scrubber) suspectDue(nowNs int64) *regionScrub {
 	for _, l := range s.suspects {
 		if nowNs >= l.dueNs {
 			return l
@@ -167,7 +172,7 @@ func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 		if s.table.changed[k.Region] > 0 {
 			if s.turns.begin(nowNs, s.turnNs) {
 				if s.next == nil {
-					s.next = s.lookAt(k)
+					s.next = s.scrubOf(k)
 				}
 				do.read = s.begin(nowNs, s.next)
 			}
@@ -179,33 +184,37 @@ func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 }
 
 // begin returns the job that reads a region from all its disks.
-func (s *scrubber) begin(nowNs int64, l *look) *fillJob {
-	s.turnNs, s.look = nowNs, l
+func (s *scrubber) begin(nowNs int64, l *regionScrub) *fillJob {
+	s.turnNs, s.current = nowNs, l
 	s.job = regionJob(jobScrub, nil, l.key)
 	return s.job
 }
 
-// broken reports whether the job has ended without its blocks having been compared: a disk did not answer.
-func (s *scrubber) broken() bool { return s.job != nil && s.job.over }
+// broken reports whether the job has ended without its blocks having been compared: a disk did not
+// answer.
+func (s *scrubber) broken() bool { return s.job != nil && s.job.ended }
 
-// count adds up the problems of the region that was read. It reports whether there are any that the operator has yet to be told.
+// count adds up the problems of the region that was read. It reports whether there are any that the
+// operator has yet to be told.
 func (s *scrubber) count(found raid.ScrubStatus) bool {
-	l := s.look
-	if l.told {
+	l := s.current
+	if l.reported {
 		return false
 	}
-	l.told = found != raid.ScrubStatus{}
+	l.reported = found != raid.ScrubStatus{}
 	s.Bad, s.Odd, s.Lost = s.Bad+found.Bad, s.Odd+found.Odd, s.Lost+found.Lost
-	return l.told
+	return l.reported
 }
 
-// end ends the reading of a region. heard: all disks have answered, and so many blocks were wrong. If the region is not whole it is read again, after
-// some tries only later. It reports whether that ends a requested pass.
+// end ends the reading of a region. heard says that all disks have answered, and wrong counts the
+// bad blocks. A damaged region is read again: immediately at first, later with a delay. It reports
+// whether that ends a requested pass.
 func (s *scrubber) end(nowNs int64, heard bool, wrong uint64) bool {
 	s.turns.end(nowNs, nowNs-s.turnNs)
-	l, whole := s.look, heard && wrong == 0
-	s.job, s.look = nil, nil
-	if l.tries++; !whole && l.tries < scrubTries {
+	l, whole := s.current, heard && wrong == 0
+	s.job, s.current = nil, nil
+	l.tries++
+	if !whole && l.tries < scrubTries {
 		return false
 	}
 	if wrong > 0 && l.rounds < againRounds && s.keep(l) {
@@ -213,7 +222,7 @@ func (s *scrubber) end(nowNs int64, heard bool, wrong uint64) bool {
 		l.rounds++
 	} else {
 		s.Kept += wrong
-		s.suspects = slices.DeleteFunc(s.suspects, func(x *look) bool { return x == l })
+		s.suspects = slices.DeleteFunc(s.suspects, func(x *regionScrub) bool { return x == l })
 	}
 	return l == s.next && s.advance()
 }
@@ -222,7 +231,8 @@ func (s *scrubber) end(nowNs int64, heard bool, wrong uint64) bool {
 func (s *scrubber) advance() bool {
 	s.next = nil
 	s.dueNs += s.everyNs()
-	if s.Next++; s.Next == s.Total {
+	s.Next++
+	if s.Next == s.Total {
 		s.Next = 0
 	}
 	if s.geo.RegionAt(s.Next).Region == 0 {
@@ -236,7 +246,8 @@ func (s *scrubber) advance() bool {
 	return s.ending && s.endPass()
 }
 
-// endPass ends a requested pass if everything that was found is repaired or given up, and reports whether that is so.
+// endPass ends a requested pass if everything that was found is repaired or counted as
+// unrepairable, and reports whether that is so.
 func (s *scrubber) endPass() bool {
 	if len(s.suspects) > 0 {
 		return false
@@ -246,7 +257,8 @@ func (s *scrubber) endPass() bool {
 	return true
 }
 
-// regionTable says when each region of an extent last changed on any disk, once all in-sync disks have answered.
+// regionTable says when each region of an extent last changed on any disk, once all in-sync disks
+// have answered.
 type regionTable struct {
 	ext     uint32
 	changed []raid.Seq // 0: never written
@@ -264,13 +276,13 @@ func (t *regionTable) knows(ext uint32) bool {
 
 var tableRetries = backoff.New(copyTimeoutNs, 4096*copyTimeoutNs)
 
-// due reports whether the disks of an extent have to be asked. With large extents they take long, and start again when they are asked again, so the
-// time doubles with each attempt.
+// due reports whether the disks of an extent have to be asked. With large extents they take long,
+// and start again when they are asked again, so the time doubles with each attempt.
 func (t *regionTable) due(nowNs int64, ext uint32) bool {
 	return t.ext != ext || len(t.asked) == 0 || nowNs-t.askedNs >= tableRetries.After(t.asks)
 }
 
-// begin notes that the disks of an extent of so many regions are asked, by these requests.
+// begin notes that the disks of an extent are asked, by these requests.
 func (t *regionTable) begin(nowNs int64, ext, regions uint32, asked map[uint64]raid.DiskID) {
 	if t.ext != ext || len(t.asked) == 0 {
 		t.asks = 0

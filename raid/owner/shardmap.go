@@ -5,22 +5,23 @@ import (
 	"clade/raid/rule"
 )
 
-// shardMap finds the disk that holds a shard. A large volume has hundreds of thousands of them, and the node has a lease to renew, so this is found
-// out once: it does not change while an owner lives.
+// shardMap finds the disk that holds a shard. A large volume has hundreds of thousands of them, and
+// the node has a lease to renew, so the map is computed once: it does not change while an owner
+// lives.
 type shardMap struct {
 	geo *raid.Geometry
 	at  []*disk // by extent and position
 
-	twins []*twinPlace // likewise; nil: the volume has none
+	destinations []*destination // likewise; nil: the volume has none
 
-	rewriter *rewriter // knows where twins with another layout lie, once the owner is active; nil: there are none
+	rewriter *rewriter // locates destination shards of a new layout, once the owner is active; nil: no such change
 
 	urgency   urgency      // see rebuildUrgency
 	urgencyOf *raid.Volume // the state for which it was computed
 }
 
-// twinPlace is where a twin lies.
-type twinPlace struct {
+// destination is the location of a destination shard.
+type destination struct {
 	x   *disk
 	gen uint64
 }
@@ -43,17 +44,18 @@ func newShardMap(v *raid.Volume, g *raid.Geometry, l disks) shardMap {
 		}
 	}
 	if len(g.Twins) > 0 {
-		m.twins = make([]*twinPlace, len(m.at))
+		m.destinations = make([]*destination, len(m.at))
 	}
-	for _, t := range g.Twins { // a resync of a twin's disk includes its twins (T4)
+	for _, t := range g.Twins { // a disk's resync includes its destination shards (T4)
 		x := byID[t.Disk]
-		m.twins[int(t.Extent)*w+t.Position] = &twinPlace{x, t.Gen}
+		m.destinations[int(t.Extent)*w+t.Position] = &destination{x, t.Gen}
 		if !rule.Off("T4") {
-			x.shards = append(x.shards, raid.ShardRef{Extent: t.Extent, Gen: t.Gen, Regions: v.Extents[t.Extent].Regions})
+			x.shards = append(x.shards,
+				raid.ShardRef{Extent: t.Extent, Gen: t.Gen, Regions: v.Extents[t.Extent].Regions})
 		}
 	}
 	for _, x := range l {
-		x.refilled = x.shards
+		x.resyncShards = x.shards
 	}
 	if v.Recodes() && !v.Swapped { // these count for damage, and are wiped, but a resync leaves them out (T18)
 		for _, t := range v.Twins {
@@ -69,20 +71,20 @@ func (m *shardMap) disk(key raid.RowKey, role int) *disk {
 	return m.at[int(key.Extent)*m.geo.Layout.Width()+m.geo.Position(key.Block/raid.BlocksPerRegion, role)]
 }
 
-// twin returns where the twin of that block lies, or nil.
-func (m *shardMap) twin(key raid.RowKey, role int) *twinPlace {
-	if m.twins == nil {
+// destination returns the destination shard of that block, or nil.
+func (m *shardMap) destination(key raid.RowKey, role int) *destination {
+	if m.destinations == nil {
 		return nil
 	}
-	return m.twins[int(key.Extent)*m.geo.Layout.Width()+m.geo.Position(key.Block/raid.BlocksPerRegion, role)]
+	return m.destinations[int(key.Extent)*m.geo.Layout.Width()+m.geo.Position(key.Block/raid.BlocksPerRegion, role)]
 }
 
-// on reports whether disk x has the block of a role in a row, or its twin.
+// on reports whether disk x has the block of a role in a row, or its destination shard.
 func (m *shardMap) on(x *disk, key raid.RowKey, role int) bool {
 	if m.disk(key, role) == x {
 		return true
 	}
-	t := m.twin(key, role)
+	t := m.destination(key, role)
 	return t != nil && t.x == x
 }
 

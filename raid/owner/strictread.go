@@ -7,9 +7,10 @@ import (
 	"clade/raid/rule"
 )
 
-// verifier holds the reads that wait until the disks have confirmed the epoch, for volumes whose reads must not rely on the lease alone (A.2 Strict
-// lease, B: C18). If the clock has stood still the lease may seem valid, but every later owner has fenced one of the disks that answered. The disks are
-// asked in rounds: each is for all reads that have come since the one before.
+// verifier holds the reads that wait until the disks have confirmed the epoch, for volumes whose
+// reads must not rely on the lease alone (A.2 Strict lease, B: C18). If the clock has stood still
+// the lease may seem valid, but every later owner has fenced one of the disks that answered. The
+// disks are asked in rounds: each is for all reads that have come since the one before.
 type verifier struct {
 	round   uint64 // id of the latest round; 0: none yet
 	startNs int64
@@ -23,11 +24,11 @@ type verifyRead struct {
 	round uint64 // a round that began after the read arrived
 }
 
-// verifyAgainNs is when a round is repeated, as its answers may have been lost with a stream. Late answers count as well: disks that are slower than
-// this would otherwise never confirm anything.
+// verifyAgainNs is when a round is repeated, as its answers may have been lost with a stream. Late
+// answers count as well: disks that are slower than this would otherwise never confirm anything.
 const verifyAgainNs = 100 * ms
 
-// add takes a read whose data are there.
+// add takes a read whose data is there.
 func (v *verifier) add(r *request) { v.next = append(v.next, r) }
 
 // due reports whether a round has to begin.
@@ -57,8 +58,8 @@ func (v *verifier) answered(d raid.DiskID, id uint64) bool {
 	return true
 }
 
-// end removes the reads that are confirmed in all their extents, and calls done for each. For one of no data any extent will do, since a
-// later owner needs k disks of each.
+// end removes the reads that are confirmed in all their extents, and calls done for each. For a
+// read without data any extent will do, since a later owner needs k disks of each.
 func (v *verifier) end(shards *shardMap, done func(*request)) {
 	v.reads = slices.DeleteFunc(v.reads, func(w verifyRead) bool {
 		if len(w.r.spans) == 0 && !v.confirmed(shards.extent(0), shards.geo.Layout.K, w.round) {
@@ -74,14 +75,14 @@ func (v *verifier) end(shards *shardMap, done func(*request)) {
 	})
 }
 
-// drop removes the reads for which so is true.
-func (v *verifier) drop(so func(*request) bool) {
-	v.next = slices.DeleteFunc(v.next, so)
-	v.reads = slices.DeleteFunc(v.reads, func(w verifyRead) bool { return so(w.r) })
+// drop removes the reads that match.
+func (v *verifier) drop(matches func(*request) bool) {
+	v.next = slices.DeleteFunc(v.next, matches)
+	v.reads = slices.DeleteFunc(v.reads, func(w verifyRead) bool { return matches(w.r) })
 }
 
-// confirmed reports whether so many disks of an extent have answered this or a later round that fewer than k others are left, which a later owner
-// could have fenced instead.
+// confirmed reports whether enough disks of an extent have answered this or a later round. Fewer
+// than k others must be left, so that no later owner can have fenced only those.
 func (v *verifier) confirmed(disks []*disk, k int, round uint64) bool {
 	inW, heard := 0, 0
 	for _, x := range disks {
@@ -95,8 +96,9 @@ func (v *verifier) confirmed(disks []*disk, k int, round uint64) bool {
 	return heard >= inW-k+1
 }
 
-// Confirm completes with DoneRead when the disks have confirmed the epoch in a round that begins after this call. No later owner was active
-// before: what the caller knew of the volume when it asked was right.
+// Confirm completes with DoneRead when the disks have confirmed the epoch in a round that begins
+// after this call. No later owner was active before: what the caller knew of the volume when it
+// asked was right.
 func (o *Owner) Confirm(nowNs int64, token uint64) {
 	o.tick(nowNs)
 	if r := o.queue.admit(o.now, &raid.IO{Token: token}, o.AdmittingReads()); r != nil {
@@ -119,8 +121,8 @@ func (o *Owner) verifyStep() {
 	}
 }
 
-// verified takes a disk's confirmation. A damaged disk confirms nothing (B: C18): it may have forgotten a later owner's fence, and an empty
-// one in a lost one's place never had it.
+// verified takes a disk's confirmation. A damaged disk confirms nothing (B: C18): it may have
+// forgotten a later owner's fence, and an empty replacement disk never had that fence.
 func (o *Owner) verified(x *disk, r *raid.DiskReply) {
 	if x.damaged && !rule.Off("BLANK_VERIFIES") {
 		return

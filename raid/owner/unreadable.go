@@ -8,15 +8,19 @@ import (
 	"clade/raid/rule"
 )
 
-// A disk has a bad sector while another one is away: all in-sync disks have answered, and still a row has fewer than k good blocks. The disk
-// that is away may have a block that makes it readable. To tell the host now that its data are lost would be wrong, and make its file system
-// read-only. So requests that need such a block are dropped in silence, as in a suspension: their initiators send them again (A.4.6).
+// A disk has a bad sector while another one is away: all in-sync disks have answered, and still a
+// row has fewer than k good blocks. The disk that is away may have a block that makes it readable.
+// Reporting the data as lost would be wrong, and would make its file system read-only. So requests
+// that need such a block are dropped silently, as in a suspension: their initiators send them again
+// (A.4.6).
 //
-// Linux fails the whole device if it gets no answer for aoe_deadsecs, 180 s by default. So a row whose requests have been dropped for awaitedLongNs
-// gives errors from then on, until a disk that may have the block is back.
+// Linux fails the whole device if it gets no answer for aoe_deadsecs, 180 s by default. So a row
+// whose requests have been dropped for awaitedLongNs gives errors from then on, until a disk that
+// may have the block is back.
 //
-// Nothing waits here, which bounds the memory and keeps the way free for other requests. The rows are remembered, so that requests for them
-// are dropped without another attempt to read the bad sector, for which a drive may take seconds.
+// Nothing waits here, which bounds the memory and keeps the way free for other requests. The rows
+// are remembered, so that requests for them are dropped without another attempt to read the bad
+// sector, for which a drive may take seconds.
 
 // awaited are the rows that cannot be read until a disk is back.
 type awaited struct {
@@ -38,8 +42,9 @@ const (
 	awaitedLongNs  = 120 * second
 )
 
-// volumeChanged forgets what could not be read, as the volume's disks have changed. How long hosts have waited still counts, unless a disk is back for
-// which they did: another one that comes and goes must not prolong that.
+// volumeChanged forgets what could not be read, as the volume's disks have changed. The hosts'
+// waiting time keeps running unless an awaited disk has returned, so that another flapping disk
+// cannot extend it.
 func (a *awaited) volumeChanged(v *raid.Volume) {
 	if len(a.from.And(v.InSync())) > 0 {
 		*a = awaited{}
@@ -60,7 +65,8 @@ func (a *awaited) bad(key raid.RowKey, want raid.Roles, nowNs int64) raid.Roles 
 	return 0
 }
 
-// add notes a row. It reports whether it is the first one, and whether hosts have waited for it too long.
+// add notes a row. It reports whether it is the first one, and whether hosts have waited for it too
+// long.
 func (a *awaited) add(f *fetch, from raid.DiskSet, nowNs int64) (first, long bool) {
 	if a.rows == nil {
 		a.rows = map[raid.RowKey]awaitedRow{}
@@ -100,9 +106,10 @@ func (a *awaited) status(k int) (s raid.AwaitedStatus) {
 	return s
 }
 
-// elsewhere returns the disks that are not in sync and may have what a fetch lacks; none if even they would not make the row readable. In a volume
-// that was forced and still has holes, hosts get errors at once: an operator had it go on without what is away.
-func (l *reader) elsewhere(f *fetch, v *raid.Volume, refilled joins) (from raid.DiskSet) {
+// elsewhere returns the disks that are not in sync and may have what a fetch lacks; none if even
+// they would not make the row readable. In a volume that was forced and still has holes, hosts get
+// errors immediately: an operator has accepted the loss of the absent disks.
+func (l *reader) elsewhere(f *fetch, v *raid.Volume, resyncs joins) (from raid.DiskSet) {
 	if v.Holes {
 		return nil
 	}
@@ -111,7 +118,7 @@ func (l *reader) elsewhere(f *fetch, v *raid.Volume, refilled joins) (from raid.
 		switch x := l.shards.disk(f.row.key, role); {
 		case f.row.comm[role] != nil, x.inSync && !f.bad.Has(role):
 			good++
-		case !x.inSync && x.mayHave(f.row.key, v, refilled.of(x)):
+		case !x.inSync && x.mayHave(f.row.key, v, resyncs.of(x)):
 			away, from = away.With(role), from.With(x.id)
 		}
 	}
@@ -127,13 +134,14 @@ func (l *reader) elsewhere(f *fetch, v *raid.Volume, refilled joins) (from raid.
 	return from
 }
 
-// mayHave reports whether a disk that is not in sync may have the current version of its block of a row. j is its resync, or nil.
+// mayHave reports whether a disk that is not in sync may have the current version of its block of a
+// row. j is its resync, or nil.
 func (x *disk) mayHave(key raid.RowKey, v *raid.Volume, j *join) bool {
 	if j != nil {
 		return j.mayHave(key)
 	}
 	s := v.Member(x.id).Stale
-	if s == 0 || x.damaged { // it is empty, or will be
+	if s == 0 || x.damaged { // it is empty, or will be wiped
 		return false
 	}
 	return x.away.missed == nil || x.away.missed.from > s+1 || !x.away.missed.has(key)
@@ -162,7 +170,8 @@ func (l *lostBlocks) add(k raid.RegionKey, blocks []uint32) {
 	l.of[k] = set
 }
 
-// mayHave reports whether the joining disk has, or may have, the current version of its block of a row.
+// mayHave reports whether the joining disk has, or may have, the current version of its block of a
+// row.
 func (j *join) mayHave(key raid.RowKey) bool {
 	k := key.Region()
 	if lost := j.lost.of[k]; lost.has(key.Block) {
