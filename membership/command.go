@@ -20,6 +20,9 @@ type Header struct {
 	By raid.NodeID // proposer; 0 before ClusterInit
 	// ClockMs is the proposer's own clock (CLOCK_BOOTTIME in ms). Log time is made of it: see State.advanceClock.
 	ClockMs int64
+	// WallMs is the time of the command's events, in Unix milliseconds, or 0. Apply ignores it, and
+	// so do earlier releases.
+	WallMs int64
 }
 
 // Body is the payload of a command: one of the structs of this package with a CommandType.
@@ -59,6 +62,16 @@ type envelope struct {
 	By      raid.NodeID     `json:"by"`
 	ClockMs int64           `json:"ms"`
 	Body    json.RawMessage `json:"body"`
+	WallMs  int64           `json:"wall_ms,omitempty"`
+}
+
+// WallMs returns Header.WallMs of an encoded command.
+func WallMs(data []byte) int64 {
+	var e envelope
+	if json.Unmarshal(data, &e) != nil {
+		return 0
+	}
+	return e.WallMs
 }
 
 // Encode returns a command as it goes into the Raft log.
@@ -67,7 +80,7 @@ func Encode(h Header, b Body) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("membership: encode %s: %w", b.CommandType(), err)
 	}
-	data, err := json.Marshal(envelope{commandVersion, b.CommandType(), h.ID, h.By, h.ClockMs, body})
+	data, err := json.Marshal(envelope{commandVersion, b.CommandType(), h.ID, h.By, h.ClockMs, body, h.WallMs})
 	if err != nil {
 		return nil, fmt.Errorf("membership: encode %s: %w", b.CommandType(), err)
 	}
@@ -90,7 +103,7 @@ func Decode(data []byte) (Header, Body, error) {
 	if err := json.Unmarshal(data, &e); err != nil {
 		return Header{}, nil, fmt.Errorf("command is not JSON of the expected structure: %w", ErrInvalid)
 	}
-	h := Header{ID: e.ID, By: e.By, ClockMs: e.ClockMs}
+	h := Header{ID: e.ID, By: e.By, ClockMs: e.ClockMs, WallMs: e.WallMs}
 	if e.V != commandVersion {
 		return h, nil, fmt.Errorf("command version %d: %w", e.V, errUnknown)
 	}

@@ -62,6 +62,8 @@ const (
 	CapLabels          Capability = 10 // SetLabels, Volume.Labels
 	CapBarrier         Capability = 10 // Barrier
 	CapClones          Capability = 10 // Clone, Flatten, Flattened, SkipVolumeID, Volume.Origin
+
+	CapEvents Capability = 11 // a node sends its events to the others, at any level of the cluster
 )
 
 // At reports whether a cluster at the given feature level has the capability.

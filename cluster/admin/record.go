@@ -1,62 +1,76 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
-	"strconv"
-	"strings"
+	"regexp"
 	"time"
-	"unicode"
 
 	"clade/aoe"
+	"clade/cluster/api"
+	"clade/cluster/core/events"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
 	"clade/membership"
+	"clade/raid"
 )
-
-// recordMax bounds the log text of one command, in bytes.
-const recordMax = 400
 
 // record is audit for the caller of a request.
 func (s *Server) record(req *http.Request, what string, err error) { s.audit(req.Context(), what, err) }
 
-// audit writes to the log of every node who gave which command, and its result.
+// audit records a command and its result, as an event and in the log of every node. The event is
+// about the first volume whose address the text contains.
 func (s *Server) audit(ctx context.Context, what string, err error) {
-	result := "done"
-	if err != nil {
-		result = "failed: " + err.Error()
+	var about api.EventObjects
+	if address := volumeAddress.FindString(what); address != "" {
+		st := s.stateOrEmpty(context.WithoutCancel(ctx))
+		if v := volumeCalled(st, address); v != nil {
+			about = events.About(st, v.ID(), 0)
+		}
 	}
-	text := fmt.Sprintf("%s; by %s, through node %s: %s",
-		oneLine(what), callerOf(ctx).name, s.opt.Config.Node, oneLine(result))
-	now := time.Now().UnixMilli()
-	s.node.Said(now, text) // before the answer: what was done is in the log even if the node stops next
-	s.wg.Go(func() { s.node.Tell(now, text) })
+	s.auditAbout(ctx, about, what, err)
 }
 
-// oneLine shows what people typed as one line of text without anything that a terminal, or a reader's eye, takes for more.
-func oneLine(text string) string {
-	var b strings.Builder
-	for _, r := range text {
-		if b.Len() > recordMax {
-			b.WriteString("...")
-			break
-		}
-		if unicode.IsPrint(r) {
-			b.WriteRune(r)
-		} else {
-			b.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
-		}
+var volumeAddress = regexp.MustCompile(`\be\d+\.\d+\b`)
+
+func (s *Server) auditAbout(ctx context.Context, about api.EventObjects, what string, err error) {
+	e := events.Command(time.Now().UnixMilli(), what, callerOf(ctx).name, s.opt.Config.Node, err)
+	e.EventObjects = about
+	s.node.Said(e) // before the answer: what was done is in the log even if the node stops next
+	s.wg.Go(func() { s.node.Tell(e.TimeMs, e.Message) })
+}
+
+// stateOrEmpty returns the state for the names in a record. Without it, numbers have to do.
+func (s *Server) stateOrEmpty(ctx context.Context) *membership.State {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	st, err := s.node.State(ctx)
+	if err != nil {
+		return &membership.State{}
 	}
-	return b.String()
+	return st
+}
+
+// objectsOf returns what a request is about. All commands use the same JSON keys for their objects.
+func objectsOf(st *membership.State, q *wire.AdminRequest) api.EventObjects {
+	var keys struct {
+		Vol          raid.VolumeID
+		Node, Target raid.NodeID
+		Disk         raid.DiskID
+	}
+	_ = json.Unmarshal(q.Body, &keys) // a request without these keys has no objects
+	o := events.About(st, cmp.Or(q.Vol, keys.Vol), cmp.Or(keys.Node, keys.Target), keys.Disk)
+	if c, creates := q.Command.(*membership.Create); creates {
+		o.Volume, o.Address = events.OneLine(c.Name, membership.MaxNameBytes), fmt.Sprintf("e%d.%d", st.Shelf, c.Slot)
+	}
+	return o
 }
 
 // describe says what a request asks for, in the words of clade's commands. It never has secrets: those that a cluster knows are hashes, and left out.
-func (s *Server) describe(ctx context.Context, q *wire.AdminRequest) string {
-	st, err := s.node.State(ctx)
-	if err != nil {
-		st = &membership.State{} // then numbers have to do
-	}
+func describe(st *membership.State, q *wire.AdminRequest) string {
 	switch q.Kind {
 	case "delete", "scrub":
 		return "volume " + q.Kind + " " + st.VolumeName(q.Vol)

@@ -275,10 +275,11 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 func (s *Server) execute(ctx context.Context, q *wire.AdminRequest) (wire.AdminReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	what := s.describe(ctx, q)
+	before := s.stateOrEmpty(ctx)
+	what := describe(before, q)
 	reply, err := s.node.Command(ctx, *q)
 	if what != "" { // a read barrier changes nothing
-		s.audit(ctx, what, cmp.Or(err, reply.Failure()))
+		s.auditAbout(ctx, objectsOf(before, q), what, cmp.Or(err, reply.Failure()))
 	}
 	return reply, err
 }

@@ -62,6 +62,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		s.replicator = newReplicator(s)
 		service := service.New(backend{s}, s.detach)
 		service.EnableReplication(s.replicator, s.audit)
+		service.Events = s.listEvents
 		s.resources = rest.Routes(service)
 		if err := s.open(); err != nil {
 			return nil, errors.Join(err, s.Close())

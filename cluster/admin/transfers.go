@@ -13,6 +13,7 @@ import (
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
+	"clade/cluster/core/events"
 	"clade/cluster/refusal"
 	"clade/cluster/snapcopy"
 	"clade/membership"
@@ -107,7 +108,7 @@ func (t *transferRoutes) send(w http.ResponseWriter, req *http.Request) {
 	w.Header().Set("Trailer", lowlevel.TrailerError)
 	w.WriteHeader(http.StatusOK)
 	if err := t.run.Send(ctx, s.Vol, h, &flowing{w: w, req: req}); err != nil {
-		w.Header().Set(lowlevel.TrailerError, oneLine(err.Error()))
+		w.Header().Set(lowlevel.TrailerError, events.OneLine(err.Error(), 400))
 	}
 }
 

@@ -34,4 +34,6 @@ type Event struct {
 	Text   string
 	AtMs   int64 // EventOperator: when, as Unix time by the clock of that node
 	Bad    bool  // something is wrong: a disk is out, a volume is suspended, a block is corrupt
+
+	Deletes bool // EventVolume: data is deleted automatically; with Bad, for lack of space
 }

@@ -65,6 +65,9 @@ func (n *Node) takeFront() {
 	for _, s := range w.Shown {
 		n.san.Showed(n.now, s.Path, s.What)
 	}
+	for _, x := range w.Expired {
+		n.ready.event(Event{Kind: EventVolume, Deletes: true, Volume: x.Volume.ID(), Slot: x.Volume.Slot, Text: x.Text})
+	}
 	if w.Copies {
 		n.copies.want(n.group.Applied(), &n.ready)
 	}

@@ -102,7 +102,7 @@ func reclaimStep(n *Node) {
 		v.pool.reservedMiB, v.pool.othersShort = reservedMiB(v.Conf, tight), anyShort
 		log := func(text string) {
 			n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
-				Text: text})
+				Text: text, Deletes: true})
 		}
 		if v.Map.Flatten.Unfinished() {
 			said := func(d *raid.Volume) *wire.VolumeReport { return n.book.reported(n.now, d) }

@@ -55,7 +55,8 @@ func (r *Runtime) Status(ctx context.Context) (*report.LocalStatus, error) {
 	for _, p := range slices.Concat(s.Problems, s.Notices) {
 		s.SinceMs[p.Key] = s.NowMs - p.AgeNs/1e6
 	}
-	s.Events, s.Past, s.Filling = r.history.list(), r.history.past.list(s.NowMs), p.filling
+	history := r.events.Summary()
+	s.Events, s.Past, s.Filling = history.Newest(s.Nodes), history.Past.Stories(s.NowMs), p.filling
 	if page := r.page.Load(); page != nil {
 		s.Page = *page
 	}

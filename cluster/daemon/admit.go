@@ -7,6 +7,7 @@ import (
 	"net"
 
 	"clade/aoe/link"
+	"clade/cluster/core/events"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/inbox"
 	"clade/cluster/local/diskformat"
@@ -91,9 +92,12 @@ func (r *Runtime) recordAdmission(h *mesh.Hello) {
 	if h.Secret != (secure.Secret{}) {
 		by += " with an invitation"
 	}
-	text, now := fmt.Sprintf("%s; by the machine at %s, through node %s: done", what, by, r.id.Name), link.RealtimeNs()/1e6
-	r.Said(now, text)
-	r.wg.Go(func() { r.Tell(now, text) })
+	e := events.Command(link.RealtimeNs()/1e6, what, "the machine at "+by, r.id.Name, nil)
+	if h.Join != nil {
+		e.Node = h.Join.Name
+	}
+	r.Said(e)
+	r.wg.Go(func() { r.Tell(e.TimeMs, e.Message) })
 }
 
 // addForeignDisk adds a disk of a node that is joining and cannot propose by itself yet. The node's key authorises it.

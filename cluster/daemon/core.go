@@ -81,7 +81,6 @@ func (r *Runtime) turn(began int64) bool {
 	}
 	if r.peers.follow(r.node.State()) {
 		r.disks.Follow(r.node.State())
-		r.history.past.follow(r.node.State(), r.peers)
 	}
 	return more || r.inbox.Waiting()
 }
@@ -117,6 +116,7 @@ func (r *Runtime) feed(item any) {
 		r.stored(now, x)
 	case mesh.Up:
 		r.peers.up(now, x.Conn)
+		r.events.PeerUp(x.Conn.ID)
 	case mesh.Down:
 		r.peers.down(now, x)
 	case mesh.Death:
@@ -179,7 +179,13 @@ func (r *Runtime) execute(rd *core.Effects) {
 		}
 	}
 	for i := range rd.Events {
-		r.logEvent(&rd.Events[i])
+		e := &rd.Events[i]
+		logEvent(r.log, e)
+		r.stats.event(e)
+		r.events.observed(e)
+		if e.Kind == core.EventBooted {
+			r.undrain()
+		}
 	}
 	if rd.Stop != nil {
 		r.fail(rd.Stop)
@@ -218,32 +224,4 @@ func (r *Runtime) Admin(ctx context.Context, req wire.AdminRequest) (wire.AdminR
 	case <-r.quit:
 		return wire.AdminReply{}, inbox.ErrStopped
 	}
-}
-
-// logEvent writes an event of the node to the log, with the project's fixed keys.
-func (r *Runtime) logEvent(e *core.Event) {
-	args := make([]any, 0, 12)
-	if e.Volume != 0 {
-		args = append(args, "volume", uint64(e.Volume), "slot", e.Slot)
-	}
-	if e.Epoch != 0 {
-		args = append(args, "epoch", uint64(e.Epoch))
-	}
-	if e.Disk != 0 {
-		args = append(args, "disk", uint32(e.Disk))
-	}
-	if e.Node != 0 {
-		args = append(args, "peer", uint64(e.Node))
-	}
-	r.stats.event(e)
-	r.history.add(e)
-	r.history.past.event(e, r.id.Shelf)
-	if e.Kind == core.EventBooted {
-		r.undrain()
-	}
-	if e.Text != "" {
-		args = append(args, "detail", e.Text)
-	}
-	level, text := eventMessage(e)
-	r.log.Log(context.Background(), level, text, args...)
 }

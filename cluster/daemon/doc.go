@@ -33,6 +33,7 @@
 //	watch      looks at carrier and MTU a few times a second, opens interfaces that were missing, keeps the peers' addresses for the guardian.
 //	           The core itself compares the clocks.
 //	clients    keeps a file of the hosts that have volumes open. The core hands it over once a second at most.
+//	events     store events and exchange them with the other nodes: see package eventlog.
 //	probe      short-lived: one reads a disk's identity, one recovers a disk, one reports a disk's state to the cluster, one saves the list of
 //	           disks.
 package daemon

@@ -8,6 +8,7 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/local/clock"
+	"clade/membership"
 )
 
 const lookEvery = time.Second
@@ -27,6 +28,7 @@ type picture struct {
 	own     []report.Problem // those that only this process knows: see localProblems
 	notices []report.Problem // likewise
 	filling []report.Filling
+	state   *membership.State
 }
 
 // look returns the cluster as this node sees it now. The core only says what it knows, as volumes wait meanwhile. It also runs more, if that is not nil.
@@ -42,7 +44,7 @@ func (r *Runtime) look(ctx context.Context, more func()) (*picture, error) {
 	if err != nil {
 		return nil, err // the core may still write the others
 	}
-	p.status = report.Judge(view)
+	p.status, p.state = report.Judge(view), view.State
 	r.looks.mu.Lock()
 	defer r.looks.mu.Unlock()
 	r.looks.moves.Add(view, p.status)
@@ -68,6 +70,7 @@ func (r *Runtime) watchProblems() {
 		if err != nil {
 			return // stopping
 		}
+		r.events.noteProblems(p)
 		r.looks.mu.Lock()
 		r.looks.last = p
 		r.looks.watch.Step(clock.BootNs(), p.lists()...)

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -178,41 +177,6 @@ func collectPort(path string, s link.Stats, jump uint64) []prometheus.Metric {
 		frames("out", "ok", s.TxFrames), frames("out", "queue_full", s.TxDropped), frames("out", "bad", s.TxBad),
 		gauge("clade_san_queue_frames", "Frames of full size that the receive queue holds.", float64(s.RxQueueFrames), "path", path),
 	}
-}
-
-// historyMax bounds the events that status can show.
-const historyMax = 256
-
-// history holds the newest events, for the status.
-type history struct {
-	past past
-
-	mu     sync.Mutex
-	events []report.HistoryEvent // oldest first
-}
-
-func (h *history) add(e *core.Event) {
-	if e.Kind == core.EventRaft || e.Kind == core.EventDropped {
-		return
-	}
-	x := report.HistoryEvent{TimeMs: link.RealtimeNs() / 1e6, Kind: eventNames[e.Kind], Volume: uint64(e.Volume), Slot: e.Slot, Epoch: uint64(e.Epoch),
-		Disk: uint32(e.Disk), Peer: uint64(e.Node), Text: e.Text}
-	if e.AtMs != 0 {
-		x.TimeMs = e.AtMs
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.events) == historyMax {
-		h.events = slices.Delete(h.events, 0, 1)
-	}
-	h.events = append(h.events, x)
-}
-
-// list returns the events, oldest first.
-func (h *history) list() []report.HistoryEvent {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return append([]report.HistoryEvent{}, h.events...)
 }
 
 // collectVolumes returns the metrics of the volumes that this node serves.

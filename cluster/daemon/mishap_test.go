@@ -301,13 +301,10 @@ func TestAFullQueueDoesNotKeepTheCoreBusy(t *testing.T) {
 	}
 	n.hasNoRoomFor(c)
 	time.Sleep(2 * time.Second)
-	kinds := map[string]int{}
-	for _, e := range n.status().Events {
-		kinds[e.Text]++
-	}
+	full := slices.DeleteFunc(n.status().Events, func(e report.HistoryEvent) bool { return !saysQueueIsFull(e) })
 	release()
-	if full := kinds["its queue is full"]; full > 20 {
-		t.Errorf("%d of the newest %d events say that the queue is full", full, historyMax)
+	if len(full) > 20 {
+		t.Errorf("%d events say that the queue is full", len(full))
 	}
 }
 
@@ -317,9 +314,11 @@ func (n *labNode) hasNoRoomFor(c *initiator.Client) {
 	ctx := n.lab.within(patience)
 	go func() { _ = c.WriteAt(ctx, pattern(4096, 1), 0) }()
 	n.until("the queue is full", func(s *report.LocalStatus) bool {
-		return slices.ContainsFunc(s.Events, func(e report.HistoryEvent) bool { return e.Text == "its queue is full" })
+		return slices.ContainsFunc(s.Events, saysQueueIsFull)
 	})
 }
+
+func saysQueueIsFull(e report.HistoryEvent) bool { return e.Text == "disk 1: its queue is full" }
 
 // A disk that has failed may take long to close. Until then nobody else can have it, but this node must not take itself for somebody else.
 func TestADiskThatHasFailedIsReplacedWhenItIsClosed(t *testing.T) {

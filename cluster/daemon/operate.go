@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"clade/cluster/api"
 	"clade/cluster/core"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -95,12 +96,16 @@ func (r *Runtime) Loads(ctx context.Context) ([]wire.Load, error) {
 	return inbox.Ask(ctx, &r.inbox, r.node.Loads)
 }
 
-// Said adds an operator's action to this node's log and events.
-func (r *Runtime) Said(atMs int64, text string) {
-	r.logEvent(&core.Event{Kind: core.EventOperator, Text: text, AtMs: atMs})
+// Said adds a command to this node's log, and to the cluster's events.
+func (r *Runtime) Said(e api.Event) {
+	line := &core.Event{Kind: core.EventOperator, Text: e.Message}
+	logEvent(r.log, line)
+	r.stats.event(line)
+	r.events.Record(e)
 }
 
-// Tell makes all other nodes log the same. It needs a quorum; nodes that are down log it when they are back.
+// Tell makes all other nodes log a command. It needs a quorum; nodes that are down log it when
+// they are back.
 func (r *Runtime) Tell(atMs int64, text string) {
 	ctx, cancel := context.WithTimeout(context.Background(), adminTimeout)
 	defer cancel()

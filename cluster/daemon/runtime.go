@@ -1,10 +1,8 @@
 package daemon
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -78,7 +76,7 @@ type Runtime struct {
 	page    atomic.Pointer[string] // see SetPage
 	inbox   inbox.Inbox
 	stats   metrics
-	history history
+	events  *recorder
 	looks   looks
 	copies  *copyKeeper
 	clients *clientKeeper
@@ -128,6 +126,7 @@ func (r *Runtime) open() error {
 		return err
 	}
 	r.log = r.log.With("node", r.id.Name)
+	r.events = newRecorder(r)
 	if r.cfg.Node != r.id.Name {
 		r.log.Warn("config.toml has another name for this node than the cluster; a node keeps the name that it joined with", "ignored", r.cfg.Node)
 	}
@@ -180,9 +179,7 @@ func (r *Runtime) open() error {
 	}
 	r.mesh = mesh.New(mesh.Options{LogEnd: logEnd, Self: r.id.Self(), Transport: r.opt.Transport, Listener: r.opt.Listener, Keys: r.keys.Keys, Log: r.log,
 		Put: r.inbox.Put, Join: r.admit, Direct: r.san.Poller().Watches(),
-		Request: func(ctx context.Context, q json.RawMessage) (json.RawMessage, error) {
-			return disks.AddForPeer(ctx, r.disks, q)
-		}})
+		Request: r.events.answerPeer})
 	if err := r.newNode(caught); err != nil {
 		return err
 	}
@@ -220,7 +217,7 @@ func (r *Runtime) newNode(caught bool) error {
 		Paths:     len(macs), PathMACs: macs, Seed: binary.LittleEndian.Uint64(seed[:]),
 		HeartbeatNs: int64(t.Heartbeat), CacheBytes: int(r.cfg.Cache.Total), CacheVolumeBytes: int(r.cfg.Cache.Volume),
 		Group: consensus.Options{TickNs: int64(t.RaftTick), ElectionTicks: int(t.Election / t.RaftTick),
-			HeartbeatTicks: int(t.RaftHeartbeat / t.RaftTick)},
+			HeartbeatTicks: int(t.RaftHeartbeat / t.RaftTick), Observer: r.events},
 		Lease: lease.VoterOptions{PromiseNs: int64(t.Lease)},
 		Owner: owner.Config{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
 		Planner: plan.Config{SpareNs: max(int64(r.cfg.Spare), 0), RebuildNs: max(int64(r.cfg.Spare), 0),
@@ -242,6 +239,7 @@ func (r *Runtime) newNode(caught bool) error {
 // start starts all goroutines; see the package comment.
 func (r *Runtime) start() {
 	r.wg.Go(r.store.run)
+	r.events.Start()
 	r.mesh.Start(r.id.Seeds, r.cfg.Peers)
 	r.disks.Start()
 	r.wg.Go(r.watch)
@@ -314,6 +312,7 @@ func (r *Runtime) shutdown() {
 	r.store.stop()
 	r.wg.Wait()
 	r.clients.end()
+	r.events.Close()
 	r.closeAll()
 }
 

@@ -78,7 +78,7 @@ func addCommands(root *cobra.Command) {
 			root.AddCommand(c)
 		}
 	}
-	group("Monitoring", ctl.NewStatusCommand(), ctl.NewDFCommand(), ctl.NewTopCommand())
+	group("Monitoring", ctl.NewStatusCommand(), ctl.NewEventsCommand(), ctl.NewDFCommand(), ctl.NewTopCommand())
 	group("Storage", ctl.NewVolumeCommand(), ctl.NewSnapshotCommand(), ctl.NewDiskCommand(),
 		ctl.NewMovesCommand(), ctl.NewSpreadCommand())
 	group("Disaster recovery", ctl.NewPeerCommand(), ctl.NewReplicationCommand())

@@ -90,6 +90,15 @@ func testCluster(t *testing.T, b *browser) {
 		b.holds(t, `document.querySelector("#events .failure span").textContent.startsWith("n3 went down")`)
 		b.holds(t, `document.querySelector("#stops").textContent.includes("do not stop n2 before n3 is back")`)
 		picture(t, b, "real-node-down")
+		b.visit(t, "events")
+		b.fill(t, "[name=node]", "n3")
+		b.fill(t, "[name=severity]", "warning")
+		b.visibleTexts(t, "#event-log tbody tr", func(rows []string) bool {
+			return !slices.ContainsFunc(rows, func(row string) bool { return strings.Contains(row, "joined") }) &&
+				slices.ContainsFunc(rows, func(row string) bool { return strings.Contains(row, "n3 went down") })
+		})
+		picture(t, b, "real-events")
+		b.visit(t, "")
 	})
 	t.Run("no quorum", func(t *testing.T) {
 		kill(t, "n2")

@@ -7,11 +7,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"strconv"
 	"testing"
 	"time"
 
 	"clade/cluster/admin"
 	"clade/cluster/admin/lowlevel"
+	"clade/cluster/api"
+	"clade/cluster/core/events"
 	"clade/cluster/core/report"
 )
 
@@ -58,6 +61,14 @@ func serveRecorded(t *testing.T, edit func(*report.LocalStatus), load func(nowMs
 		}
 		_ = json.NewEncoder(w).Encode(admin.VolumeLoadHistory{AtMs: h.AtMs, ReadIOPS: h.IOPS, WriteIOPS: h.IOPS,
 			ReadBytes: h.ReadBytes, WriteBytes: h.WriteBytes, ReadLatencyNs: h.TypicalNs, WriteLatencyNs: h.SlowNs})
+	})
+	mux.HandleFunc("GET /v1/events", func(w http.ResponseWriter, _ *http.Request) {
+		list := api.EventList{Events: []api.Event{}, More: true}
+		for i, x := range s.Past {
+			list.Events = append(list.Events, api.Event{ID: strconv.Itoa(i), TimeMs: x.TimeMs, Message: x.Text,
+				Severity: events.Severities[i%3], Kind: api.EventNodeDown, By: s.LeaderName, Outcome: api.OutcomeDone})
+		}
+		_ = json.NewEncoder(w).Encode(list) // Chromium may have left the page
 	})
 	mux.HandleFunc("GET /v1/volumes/{name}/snapshots", someSnapshots)
 	mux.HandleFunc(lowlevel.PathSnapshots, someSnapshots)

@@ -35,8 +35,20 @@ type Options struct {
 	TickNs          int64
 	ElectionTicks   int
 	HeartbeatTicks  int
-	SnapshotEntries uint64 // number of applied entries after which a snapshot is taken
-	KeepEntries     uint64 // entries kept below a snapshot for followers that lag a little
+	SnapshotEntries uint64   // number of applied entries after which a snapshot is taken
+	KeepEntries     uint64   // entries kept below a snapshot for followers that lag a little
+	Observer        Observer // may be nil
+}
+
+// An Observer follows the state command by command, for the event log. It has no influence on any
+// decision. The Group calls it in the caller's goroutine, so its methods must not block.
+type Observer interface {
+	// WallMs returns Header.WallMs for a command that this node proposes.
+	WallMs(membership.Body) int64
+	// Restored is called with the initial state, and whenever a snapshot has replaced the state.
+	Restored(*membership.State)
+	// Applied is called after each command, with the command in its encoded form.
+	Applied(s *membership.State, r *membership.Result, data []byte)
 }
 
 // StorageWrite is one durable write to the Raft log. Writes are executed in order of Seq, and
@@ -128,6 +140,9 @@ func NewGroup(nowNs int64, opt Options) (*Group, error) {
 		g.applied, g.term = snap.GetMetadata().GetIndex(), snap.GetMetadata().GetTerm()
 	}
 	g.snap = g.applied
+	if opt.Observer != nil {
+		opt.Observer.Restored(g.state)
+	}
 	if g.last, err = opt.Storage.LastIndex(); err != nil {
 		return nil, fmt.Errorf("membership: read last index: %w", err)
 	}
@@ -369,6 +384,9 @@ func (g *Group) Propose(h membership.Header, b membership.Body) error {
 	if err := g.state.CheckSnapshotSize(b); err != nil {
 		return err
 	}
+	if g.opt.Observer != nil {
+		h.WallMs = g.opt.Observer.WallMs(b)
+	}
 	data, err := membership.Encode(h, b)
 	if err != nil {
 		return err
@@ -526,6 +544,9 @@ func (g *Group) apply(e *raftpb.Entry) {
 				return
 			}
 			g.out.Applied = append(g.out.Applied, r)
+			if g.opt.Observer != nil {
+				g.opt.Observer.Applied(g.state, &r, e.GetData())
+			}
 		}
 	case raftpb.EntryConfChange, raftpb.EntryConfChangeV2:
 		// A change that confChangeOK rejects has no effect on any node, because the check depends
@@ -566,6 +587,9 @@ func (g *Group) restore(s *raftpb.Snapshot) {
 	g.applied, g.term = s.GetMetadata().GetIndex(), s.GetMetadata().GetTerm()
 	g.snap = g.applied
 	g.out.Restored = true
+	if g.opt.Observer != nil {
+		g.opt.Observer.Restored(g.state)
+	}
 }
 
 // Backup returns the currently applied state. Later commands do not change the result.

@@ -58,6 +58,7 @@ func Routes(s *service.Service) []Route {
 		cloneRoutes(r, service.NewClones(s))
 		peerRoutes(r, s)
 		replicationRoutes(r, s)
+		eventRoutes(r, s)
 	}
 	hostRoutes(r, s)
 	nodeRoutes(r, s)

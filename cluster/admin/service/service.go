@@ -50,6 +50,8 @@ type LocalDisk struct {
 // Service executes requests of the resource API. It is safe for concurrent use.
 type Service struct {
 	Replication *Replication // nil until EnableReplication
+	// Events answers a query for events. Only a node sets it.
+	Events func(context.Context, *api.EventQuery) (*api.EventList, error)
 
 	node    Backend
 	cluster gateway

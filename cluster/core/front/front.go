@@ -106,6 +106,7 @@ type Wants struct {
 	Fetches  []FetchOut
 	Ended    []EndedControl
 	Shown    []Shown
+	Expired  []Expired
 	Copies   bool // copies of the control state should be written at once
 	Tell     bool // the other nodes should hear at once who uses the volumes
 }
@@ -130,10 +131,16 @@ type Shown struct {
 	What sanpaths.Passage
 }
 
+// Expired reports a snapshot that a retention rule has deleted.
+type Expired struct {
+	Volume *membership.Volume
+	Text   string
+}
+
 // Any reports whether there are wishes.
 func (w *Wants) Any() bool {
 	return len(w.Links)+len(w.Controls)+len(w.Commands)+len(w.Passed)+len(w.Fetches)+len(w.Ended)+len(w.Shown) > 0 ||
-		w.Copies || w.Tell
+		len(w.Expired) > 0 || w.Copies || w.Tell
 }
 
 // Done forgets the wishes.

@@ -176,7 +176,7 @@ func (v *Volume) followSchedule(fr *Front) {
 	}
 	switch {
 	case drop && !u.isSending(fr.now, gen):
-		m.expire(gen)
+		v.deleteSurplus(fr, gen, "scheduled snapshot", (*blockmap.Keeper).Expire)
 	case nowMs != 0 && (nowMs >= u.retryMs || nowMs < u.retryMs-60_000) && keep.Due(nowMs, u.have.TakenMs, m.short()):
 		s := v.newSnapshot(fr, freeName(u.have.Snapshots, "auto-", nowMs), 0, uint64(nowMs))
 		s.Flags = blockmap.Scheduled

@@ -48,7 +48,7 @@ type LocalPath struct {
 	OwnHostErr string `json:"own_host_err,omitempty"`
 }
 
-// HistoryEvent is an event with its time.
+// HistoryEvent is an event in the format that status has always had. api.Event says more.
 type HistoryEvent struct {
 	TimeMs int64  `json:"time_ms"` // CLOCK_REALTIME
 	Kind   string `json:"kind"`

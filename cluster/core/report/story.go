@@ -35,7 +35,6 @@ type story struct {
 	lastMs int64 // when it went on; 0: it did not
 	text   string
 	name   string
-	node   raid.NodeID
 	of     []string // addresses of volumes
 	by     []string // who did it: operators, or the nodes that took volumes over
 	disks  raid.DiskSet
@@ -84,21 +83,21 @@ func (p *Past) join(kind storyKind, name string, nowMs int64) *story {
 
 func (t *story) about(volume string) {
 	if i, there := slices.BinarySearchFunc(t.of, volume, bySlot); !there {
-		t.of = slices.Insert(slices.Clip(t.of), i, volume) // a copy: see Past.Clone
+		t.of = slices.Insert(t.of, i, volume)
 	}
 }
 
 // drop forgets a volume of a node that went down: it was deleted before another node served it.
 func (t *story) drop(volume string) {
 	t.waiting--
-	t.of = slices.DeleteFunc(slices.Clone(t.of), func(v string) bool { return v == volume })
+	t.of = slices.DeleteFunc(t.of, func(v string) bool { return v == volume })
 }
 
 // served notes that a node serves a volume of one that went down.
 func (t *story) served(nowMs int64, node string) {
 	t.waiting--
 	if t.servedMs = nowMs; !slices.Contains(t.by, node) {
-		t.by = append(slices.Clip(t.by), node)
+		t.by = append(t.by, node)
 		slices.Sort(t.by)
 	}
 }

@@ -41,6 +41,8 @@ const (
 	OtherKeysFile = "node.key.other" // all keys by which the cluster may know the node: see mesh.Keys
 	KeysFile      = "keys.json"      // keys of all members, once the cluster uses them
 	SocketFile    = "admin.sock"
+	EventsFile    = "events.jsonl"   // the cluster's newest events: see package eventlog
+	OldEventsFile = "events.jsonl.1" // the events before those
 )
 
 // Identity says which node of which cluster a data directory belongs to. It never changes.

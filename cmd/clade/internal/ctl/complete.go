@@ -36,12 +36,13 @@ func AddCompletions(cmd *cobra.Command) {
 		return complete(cmd, argumentAt(cmd.Use, len(args)), typed)
 	}
 	for name, argument := range map[string]string{"disks": "DISK", "give-up": "VOLUME", "by": "HOST",
-		"without": "NODE"} {
+		"without": "NODE", "volume": "VOLUME", "node": "NODE"} {
 		completeFlag(cmd, name, argument)
 	}
 	if cmd.Name() == "create" { // other commands mean something else by --from
 		completeFlag(cmd, "from", "VOLUME@NAME")
 	}
+	completeFlag(cmd, "severity", "info|warning|error")
 	completeFlag(cmd, "role", "metrics|read|admin")
 	completeFlag(cmd, "domain", "machine|node|disk")
 	completeFlag(cmd, "sort", "iops|throughput|latency|name")

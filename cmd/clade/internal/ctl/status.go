@@ -61,7 +61,7 @@ Exit codes: 0 healthy, 3 the node does not answer, 4 degraded or down.`,
 	}
 	t.addFlags(cmd)
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every second, with the resync rate, until interrupted")
-	cmd.Flags().BoolVar(&events, "events", false, "also show the latest events of this node")
+	cmd.Flags().BoolVar(&events, "events", false, "also show the latest events; clade events has them all")
 	return cmd
 }
 
@@ -202,7 +202,7 @@ func printStatus(w io.Writer, s *report.LocalStatus, events bool) {
 	}
 	fmt.Fprintln(w)
 	for _, e := range s.Events[max(0, len(s.Events)-20):] {
-		fmt.Fprintf(w, "%s  %s\n", time.UnixMilli(e.TimeMs).Format("15:04:05.000"), eventLine(&e))
+		fmt.Fprintf(w, "%s  %s: %s\n", time.UnixMilli(e.TimeMs).Format(eventTime), e.Kind, e.Text)
 	}
 }
 
@@ -211,27 +211,6 @@ func lease(valid bool) string {
 		return "may serve volumes (its lease is valid)"
 	}
 	return "cannot serve volumes now (it has no lease)"
-}
-
-func eventLine(e *report.HistoryEvent) string {
-	parts := []string{e.Kind}
-	if e.Volume != 0 {
-		parts = append(parts, fmt.Sprintf("slot %d", e.Slot))
-	}
-	if e.Epoch != 0 {
-		parts = append(parts, fmt.Sprintf("epoch %d", e.Epoch))
-	}
-	if e.Disk != 0 {
-		parts = append(parts, fmt.Sprintf("disk %d", e.Disk))
-	}
-	if e.Peer != 0 {
-		parts = append(parts, fmt.Sprintf("node %d", e.Peer))
-	}
-	line := strings.Join(parts, ", ")
-	if e.Text != "" {
-		line += ": " + e.Text
-	}
-	return line
 }
 
 func printNodes(w io.Writer, s *report.LocalStatus, rowsMax int) {

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"log/slog"
 
 	"clade/cluster/core"
@@ -38,6 +39,28 @@ var volumeMessages = map[raid.OwnerEventKind]string{
 	raid.EventScrubbed:   "scrub finished",
 	raid.EventBehind:     "disks lack committed writes",
 	raid.EventFenced:     "disk fenced by a later epoch",
+}
+
+// logEvent writes an event of the core to the log, with the project's fixed keys.
+func logEvent(log *slog.Logger, e *core.Event) {
+	args := make([]any, 0, 12)
+	if e.Volume != 0 {
+		args = append(args, "volume", uint64(e.Volume), "slot", e.Slot)
+	}
+	if e.Epoch != 0 {
+		args = append(args, "epoch", uint64(e.Epoch))
+	}
+	if e.Disk != 0 {
+		args = append(args, "disk", uint32(e.Disk))
+	}
+	if e.Node != 0 {
+		args = append(args, "peer", uint64(e.Node))
+	}
+	if e.Text != "" {
+		args = append(args, "detail", e.Text)
+	}
+	level, text := eventMessage(e)
+	log.Log(context.Background(), level, text, args...)
 }
 
 // eventMessage returns the level and the message of an event's log line. The message contains no

@@ -1,0 +1,180 @@
+package daemon
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"clade/cluster/api"
+	"clade/cluster/core"
+	"clade/cluster/core/events"
+	"clade/cluster/daemon/disks"
+	"clade/cluster/daemon/eventlog"
+	"clade/cluster/local/clock"
+	"clade/membership"
+	"clade/raid"
+)
+
+// repeatAfter is how long an event is left out if it repeats the last one about its object.
+const repeatAfter = time.Minute
+
+// recorder passes what the core does to the event log. The core's goroutine owns all but the Log.
+type recorder struct {
+	*eventlog.Log
+	r       *Runtime
+	changes events.Changes
+	booted  bool                    // the node has caught up with the Raft log once
+	last    map[eventObject]repeats // see repeatAfter
+}
+
+type eventObject struct {
+	slot uint8
+	disk raid.DiskID
+}
+
+type repeats struct {
+	message string
+	since   time.Time
+}
+
+func newRecorder(r *Runtime) *recorder {
+	ask := func(ctx context.Context, to raid.NodeID, q json.RawMessage) (json.RawMessage, error) {
+		return r.mesh.Ask(ctx, to, q)
+	}
+	members := func() (ids []raid.NodeID) {
+		if all := r.peers.members.Load(); all != nil {
+			for _, p := range *all {
+				ids = append(ids, p.Node)
+			}
+		}
+		return ids
+	}
+	log := eventlog.New(eventlog.Options{Dir: r.opt.Dir, Node: r.id.Name, Log: r.log, Ask: ask, Members: members})
+	return &recorder{Log: log, r: r, last: map[eventObject]repeats{}}
+}
+
+// Events returns the cluster's events.
+func (r *Runtime) Events() *eventlog.Log { return r.events.Log }
+
+// answerPeer answers mesh.Mesh.Ask.
+func (x *recorder) answerPeer(ctx context.Context, q json.RawMessage) (json.RawMessage, error) {
+	if reply, isExchange, err := x.Answer(ctx, q); isExchange {
+		return reply, err
+	}
+	return disks.AddForPeer(ctx, x.r.disks, q)
+}
+
+// WallMs implements consensus.Observer. A node's failure is dated to its last heartbeat, because
+// that is when hosts began to wait for its volumes.
+func (x *recorder) WallMs(command membership.Body) int64 {
+	var failed raid.NodeID
+	switch c := command.(type) {
+	case *membership.NodeDead:
+		failed = c.Node
+	case *membership.NodeRevoke:
+		failed = c.Node
+	}
+	now := time.Now()
+	if failed == 0 || x.r.peers == nil || x.r.peers.turnover[failed] == nil {
+		return now.UnixMilli()
+	}
+	if beatNs := x.r.peers.turnover[failed].beatNs; beatNs != 0 {
+		now = now.Add(-time.Duration(clock.NearBootNs() - beatNs))
+	}
+	return now.UnixMilli()
+}
+
+// Restored implements consensus.Observer.
+func (x *recorder) Restored(s *membership.State) { x.changes.Reset(s) }
+
+// Applied implements consensus.Observer.
+func (x *recorder) Applied(s *membership.State, result *membership.Result, data []byte) {
+	list := x.changes.Applied(s, result)
+	if len(list) == 0 {
+		return
+	}
+	timeMs := membership.WallMs(data)
+	if timeMs == 0 { // an earlier release has proposed the command
+		if !x.booted {
+			return // it may be months old
+		}
+		timeMs = time.Now().UnixMilli()
+	}
+	for _, e := range list {
+		e.TimeMs = timeMs
+		x.Record(e)
+	}
+}
+
+// observed records an event of the core, unless the replicated state tells the same.
+func (x *recorder) observed(c *core.Event) {
+	s, self := x.r.node.State(), x.r.id
+	e := api.Event{Severity: api.SeverityInfo, By: api.ByClade, Outcome: api.OutcomeDone}
+	if c.Bad {
+		e.Severity = api.SeverityWarning
+	}
+	switch {
+	case c.Kind == core.EventBooted:
+		x.booted = true
+		return
+	case c.Kind == core.EventLeader && c.Node == self.Node:
+		e.Kind, e.Node, e.Message = api.EventLeader, self.Name, self.Name+" was elected leader"
+	case c.Kind == core.EventRefused, c.Kind == core.EventRival:
+		e.Kind, e.Node, e.Message = api.EventNode, self.Name, self.Name+": "+c.Text
+		e.Severity, e.Outcome = api.SeverityError, api.OutcomeFailed
+	case c.Kind == core.EventDisk && c.Bad:
+		e.Kind, e.EventObjects = api.EventDisk, events.About(s, 0, 0, c.Disk)
+		e.Node, e.Outcome, e.Message = self.Name, api.OutcomeFailed, fmt.Sprintf("disk %d: %s", c.Disk, c.Text)
+	case c.Kind == core.EventVolume && classifyVolumeEvent(c, &e):
+		e.EventObjects = events.About(s, c.Volume, 0, c.Disk)
+		e.Message = s.VolumeName(c.Volume) + ": " + c.Text
+	default:
+		return
+	}
+	if x.isRepeat(c, e.Message) {
+		return
+	}
+	x.Record(e)
+}
+
+// noteProblems records the problems that have begun or ended. Any goroutine may call it.
+func (x *recorder) noteProblems(p *picture) {
+	x.Observe(&events.Observation{NowMs: time.Now().UnixMilli(), State: p.state, Status: p.status, Own: p.own})
+}
+
+// isRepeat keeps a fault that is reported many times a second from displacing the history.
+func (x *recorder) isRepeat(c *core.Event, message string) bool {
+	if c.Kind == core.EventLeader {
+		return false
+	}
+	object := eventObject{c.Slot, c.Disk}
+	if last := x.last[object]; last.message == message && time.Since(last.since) < repeatAfter {
+		return true
+	}
+	x.last[object] = repeats{message, time.Now()}
+	return false
+}
+
+// classifyVolumeEvent sets the kind, severity and outcome for an event of a volume's owner, and
+// reports whether it belongs in the event log.
+func classifyVolumeEvent(c *core.Event, e *api.Event) bool {
+	e.Kind = api.EventVolume
+	switch c.Owner {
+	case raid.EventSuspended, raid.EventUnreadable, raid.EventBehind:
+		e.Severity, e.Outcome = api.SeverityError, api.OutcomeFailed
+	case raid.EventResumed, raid.EventScrubbed, raid.EventRepaired, raid.EventOdd:
+	case 0:
+		switch {
+		case c.Deletes && c.Bad: // announced in advance, so that no crash can hide it
+			e.Kind, e.Outcome = api.EventDeletion, api.OutcomeStarted
+		case c.Deletes:
+			e.Kind = api.EventDeletion
+		case c.Bad:
+			e.Outcome = api.OutcomeFailed
+		}
+	default:
+		return false
+	}
+	return true
+}

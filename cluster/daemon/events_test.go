@@ -1,0 +1,84 @@
+package daemon
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"testing"
+
+	"clade/cluster/api"
+	"clade/cluster/core/events"
+	"clade/cluster/core/report"
+	"clade/cluster/local/datadir"
+	"clade/raid"
+)
+
+func (n *labNode) name() string { return fmt.Sprint("n", n.index+1) }
+
+func (n *labNode) eventsOf(kinds ...string) []api.Event {
+	return n.r.Events().Newest(events.Filter{Kinds: kinds}, api.EventsMax).Events
+}
+
+func TestEveryNodeAccountsForEveryFailoverAndCommand(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 3)
+	l.withDisks(3)
+	l.create(1, raid.Layout{K: 2, M: 1}, 4<<20)
+	var failed []string
+	for range 3 {
+		owner := l.owner(1)
+		owner.kill()
+		failed = append(failed, owner.name())
+		other := l.nodes[(slices.Index(l.nodes, owner)+1)%3]
+		other.r.Said(events.Command(0, "while "+owner.name()+" is down", "root", other.name(), nil))
+		other.until("another node serves the volume", func(s *report.LocalStatus) bool {
+			v := volumeIn(s, 1)
+			return v.Active && v.OwnerName != owner.name()
+		})
+		owner.start()
+		l.allUp()
+		other.until("the volume is healthy", func(s *report.LocalStatus) bool {
+			return volumeIn(s, 1).Health == "healthy"
+		})
+	}
+	// Under load there may be more failovers, and stopping the nodes one by one causes some, too.
+	want := l.nodes[0].eventsOf(api.EventFailover, api.EventHandoff)
+	missing := failed
+	for i, e := range want {
+		if i > 0 && (e.FromNode != want[i-1].Node || e.Epoch <= want[i-1].Epoch) {
+			t.Errorf("%+v does not follow %+v", e, want[i-1])
+		}
+		if len(missing) > 0 && e.Kind == api.EventFailover && e.FromNode == missing[0] {
+			missing = missing[1:]
+		}
+	}
+	if len(missing) > 0 {
+		t.Fatalf("after %v have failed: %+v", failed, want)
+	}
+	agree := func() {
+		t.Helper()
+		for _, n := range l.nodes {
+			n.until("it has all events, once", func(s *report.LocalStatus) bool {
+				have := n.eventsOf(api.EventFailover, api.EventHandoff)
+				commands := slices.DeleteFunc(n.eventsOf(api.EventCommand), func(e api.Event) bool {
+					return e.By != "root"
+				})
+				return len(have) >= len(want) && reflect.DeepEqual(have[:len(want)], want) && len(commands) == 3 &&
+					slices.ContainsFunc(s.Past, func(x report.Story) bool { return x.Failure })
+			})
+		}
+	}
+	agree()
+	for _, n := range l.nodes {
+		n.kill()
+	}
+	if err := os.Remove(filepath.Join(l.nodes[1].dir, datadir.EventsFile)); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range l.nodes {
+		n.start()
+	}
+	agree()
+}

@@ -1,0 +1,143 @@
+package ctl
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/admin/service"
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/events"
+	"clade/cmd/clade/internal/cli"
+)
+
+const (
+	eventTime = "2006-01-02 15:04:05.000"
+	// followBacklog is how many earlier events --follow prints by default.
+	followBacklog = 20
+)
+
+// NewEventsCommand returns 'clade events'.
+func NewEventsCommand() *cobra.Command {
+	var t Target
+	var q api.EventQuery
+	var follow bool
+	cmd := &cobra.Command{
+		Use:   "events",
+		Short: "Show what has happened in the cluster: commands, failovers, problems, migrations, deletions",
+		Long: `Show what has happened in the cluster, the oldest event first.
+
+Every node keeps the newest 100,000 events of the whole cluster, also across restarts, and answers
+without a quorum. Times are in this machine's time zone. With --follow, --json prints one event per
+line instead of an array.`,
+		Example: `  clade events --since 12h --severity warning
+  clade events --volume db --kind failover,handoff
+  clade events --follow --json`,
+		Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := completeEventQuery(cmd, &q, follow); err != nil {
+				return err
+			}
+			if follow {
+				return followEvents(cmd, &t, q)
+			}
+			return listEvents(cmd, &t, q)
+		},
+	}
+	t.addFlags(cmd)
+	f := cmd.Flags()
+	f.StringVar(&q.Since, "since", "", `only events since an age or a time: 90m, 7d, 03:00, "2026-12-24 18:00"`)
+	f.StringVar(&q.Volume, "volume", "", "only events about this volume, by name or address; it may have been deleted")
+	f.StringVar(&q.Node, "node", "", "only events about this node or its disks")
+	f.StringVar(&q.Severity, "severity", "", "only events of this severity or a higher one: info, warning, error")
+	f.StringVar(&q.Kind, "kind", "", "only events of these kinds, such as command,failover,problem,migration,deletion")
+	f.IntVarP(&q.Limit, "limit", "n", 0, "only this many of the newest events (default: all, or 20 with --follow)")
+	f.BoolVarP(&follow, "follow", "f", false, "keep printing new events until interrupted")
+	return cmd
+}
+
+// completeEventQuery checks the flags, and turns them into what the API takes.
+func completeEventQuery(cmd *cobra.Command, q *api.EventQuery, follow bool) error {
+	for _, name := range []string{"since", "volume", "node", "severity", "kind"} {
+		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
+			return cli.UsageError("--%s is empty", name)
+		}
+	}
+	q.Severity, q.Kind = strings.ToLower(q.Severity), strings.ToLower(q.Kind)
+	if q.Severity == "warn" {
+		q.Severity = api.SeverityWarning
+	}
+	if q.Severity != "" && !slices.Contains(events.Severities, q.Severity) {
+		return cli.UsageError("--severity must be info, warning or error, not %.40q", q.Severity)
+	}
+	if q.Since != "" {
+		since, err := service.ParseSince(q.Since, time.Now())
+		if err != nil {
+			return cli.UsageError("--since: %w", err)
+		}
+		q.Since = since.Format(time.RFC3339Nano)
+	}
+	switch {
+	case cmd.Flag("limit").Changed && q.Limit < 1:
+		return cli.UsageError("--limit must be at least 1")
+	case follow && q.Since == "":
+		q.Limit = cmp.Or(q.Limit, followBacklog)
+	}
+	q.Limit = min(cmp.Or(q.Limit, api.EventsMax), api.EventsMax)
+	return nil
+}
+
+func listEvents(cmd *cobra.Command, t *Target, q api.EventQuery) error {
+	var list *api.EventList
+	if err := t.doWith(cli.Unreachable, func(c *client.Client) (err error) {
+		list, err = c.Events().List(cmd.Context(), q)
+		return err
+	}); err != nil {
+		return err
+	}
+	return t.Print(cmd, list.Events, func(w io.Writer) {
+		if len(list.Events) == 0 {
+			fmt.Fprintln(w, "no events")
+		}
+		for i := range list.Events {
+			fmt.Fprintln(w, eventLine(&list.Events[i]))
+		}
+	})
+}
+
+func followEvents(cmd *cobra.Command, t *Target, q api.EventQuery) error {
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
+	defer stop()
+	c, err := t.client()
+	if err != nil {
+		return err
+	}
+	w := cmd.OutOrStdout()
+	lines := json.NewEncoder(w)
+	lines.SetEscapeHTML(false)
+	emit := func(e api.Event) error {
+		if t.JSON {
+			return lines.Encode(e)
+		}
+		_, err := fmt.Fprintln(w, eventLine(&e))
+		return err
+	}
+	interrupted := func(err error) { fmt.Fprintf(cmd.ErrOrStderr(), "waiting for the node to answer again: %v\n", err) }
+	if err = c.Events().Follow(ctx, q, emit, interrupted); ctx.Err() != nil {
+		return nil //nolint:nilerr // an interrupt is how following ends
+	}
+	return t.explain(err)
+}
+
+func eventLine(e *api.Event) string {
+	return fmt.Sprintf("%s  %-7s  %-14s  %s", time.UnixMilli(e.TimeMs).Format(eventTime), e.Severity, e.Kind, e.Message)
+}
