@@ -39,7 +39,11 @@ func (l *Lab) Replace(ctx context.Context, node string) (string, error) {
 		}
 		time.Sleep(statusRetryMs * time.Millisecond)
 	}
-	if err := l.endAtOnce([]int{i}); err != nil {
+	running, err := l.processesOf(node)
+	if err == nil && len(running) > 0 {
+		err = l.endAtOnce([]int{i})
+	}
+	if err != nil {
 		return "", err
 	}
 	var disks []report.DiskStatus

@@ -3,6 +3,7 @@
 package host
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -179,7 +181,7 @@ changes nothing, neither on this host nor on a volume. The exit code is 4 if any
 is wrong.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r, err := h.check()
+			r, err := h.check(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -194,7 +196,7 @@ is wrong.`,
 	}
 }
 
-func (h *hostOptions) check() (*hostReport, error) {
+func (h *hostOptions) check(ctx context.Context) (*hostReport, error) {
 	s := readHost(h.root)
 	r := &hostReport{Interfaces: h.Interfaces, Volumes: []string{}, Problems: []hostProblem{}}
 	var unused []string
@@ -204,7 +206,10 @@ func (h *hostOptions) check() (*hostReport, error) {
 			return nil, err
 		}
 		if r.Interfaces = s.listed(s.loaded); len(r.Interfaces) == 0 {
-			r.Interfaces = found
+			r.Interfaces = slices.Clone(found)
+		}
+		if len(r.Interfaces) == 0 && h.running() { // nodes may be heard where no volume answers
+			r.Interfaces, _, _ = blockdev.FindInterfaces(ctx, nil)
 		}
 		unused = slices.DeleteFunc(found, func(name string) bool { return slices.Contains(r.Interfaces, name) })
 	}

@@ -359,3 +359,10 @@ func TestHostCheck(t *testing.T) {
 		})
 	}
 }
+
+func TestCheckFindsTheInterfacesWithoutTheDriver(t *testing.T) {
+	out, _ := runHost(t, t.TempDir(), link.NewSwitch(link.SwitchConfig{MTU: 9000}), "check", "--json")
+	if !strings.Contains(strings.Join(strings.Fields(out), ""), `"interfaces":["san","san2"]`) {
+		t.Error(out)
+	}
+}

@@ -333,8 +333,12 @@ func parseMACs(list []string) ([]aoe.MAC, error) {
 	return macs, nil
 }
 
-// firstContact is how long a command waits for a volume that never answered.
+// firstContact is how long a command waits for a volume that never answered. Without --timeout, a
+// mistyped address should not cost the whole default.
 func (o *Options) firstContact(cmd *cobra.Command) (context.Context, context.CancelFunc) {
+	if cmd.Flags().Changed("timeout") {
+		return context.WithTimeout(cmd.Context(), o.Timeout)
+	}
 	return context.WithTimeout(cmd.Context(), min(o.Timeout, 5*time.Second))
 }
 

@@ -97,7 +97,8 @@ func (o *Options) copyToVolume(cmd *cobra.Command, t *transferOptions, file, vol
 			return v.write(ctx, p, off)
 		})
 		if err != nil {
-			return unfinished(ctx, err, done, roundUp(size), v.at.String()+" holds a part of "+file+" only: copy it again.")
+			return v.unfinished(ctx, err, done, roundUp(size),
+				v.at.String()+" holds a part of "+file+" only: copy it again.")
 		}
 		return v.copied(cmd, f, file, size, time.Since(started), verify)
 	})
@@ -135,7 +136,8 @@ func (o *Options) copyToFile(cmd *cobra.Command, t *transferOptions, volume, fil
 			return err
 		})
 		if err != nil {
-			return unfinished(ctx, err, done, size, file+" has its full size, but only a part of "+v.at.String()+" is in it: copy it again, or delete it.")
+			return v.unfinished(ctx, err, done, size,
+				file+" has its full size, but only a part of "+v.at.String()+" is in it: copy it again, or delete it.")
 		}
 		if err := f.Sync(); err != nil {
 			return err
@@ -165,13 +167,13 @@ func untilSignal(cmd *cobra.Command) (stop func()) {
 
 // unfinished says how far a transfer came that did not get to its end, and what it has left. ctx is what a signal ends; total is -1 if it is
 // not known.
-func unfinished(ctx context.Context, err error, done, total int64, left string) error {
+func (v *connected) unfinished(ctx context.Context, err error, done, total int64, left string) error {
 	out := &cli.Error{Code: cli.Failed, Err: errors.New("interrupted"), Next: left}
 	if ctx.Err() == nil {
 		out.Err = err
 		var known *cli.Error
-		if errors.As(explain(err), &known) {
-			out.Code = known.Code
+		if errors.As(diagnose(v.client, err), &known) {
+			out.Code, out.Err = known.Code, known.Err
 			out.Next = strings.TrimSpace(known.Next + "\n" + left)
 		}
 	}

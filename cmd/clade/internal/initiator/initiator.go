@@ -215,7 +215,7 @@ func (o *Options) withClient(args []string, work func(s *session, c *initiator.C
 	if err != nil {
 		return explain(err)
 	}
-	return explain(work(s, c))
+	return diagnose(c, work(s, c))
 }
 
 // within returns the context of a single operation. If the operation takes long, that is printed.

@@ -275,7 +275,7 @@ func (o *Options) readTo(ctx context.Context, cmd *cobra.Command, v *connected, 
 	if done, err := v.stream(ctx, "read "+v.at.String(), from, bytes, w); errors.Is(err, syscall.EPIPE) {
 		return cli.NoReader(err)
 	} else if err != nil {
-		return unfinished(ctx, err, done, bytes, "Only the beginning was written.")
+		return v.unfinished(ctx, err, done, bytes, "Only the beginning was written.")
 	}
 	if output == "-" {
 		return nil
@@ -338,7 +338,8 @@ func (v *connected) writeFrom(ctx context.Context, r io.Reader, size, from int64
 		return bar.Count(), fmt.Errorf("the input is larger than the rest of %s, %d bytes; what fits was written", v.at, room)
 	}
 	if err = cmp.Or(err, ctx.Err()); err != nil {
-		err = unfinished(ctx, err, bar.Count(), size, v.at.String()+" holds a part of the input only: write it again.")
+		err = v.unfinished(ctx, err, bar.Count(), size,
+			v.at.String()+" holds a part of the input only: write it again.")
 	}
 	return bar.Count(), err
 }

@@ -6,7 +6,7 @@ imagePullSecrets: []
 
 # The admin API (admin.https) of several Clade nodes, such as [https://10.0.0.1:7772, https://10.0.0.2:7772].
 api: []
-# The hosts' SAN interface: a name or an IP prefix on it. Separate several paths with commas.
+# The hosts' SAN interface: a name or an IP prefix on it. For several paths, give a list: [eth1, eth2].
 # If both api and interface are empty, create the ConfigMap "clade" with these two keys yourself.
 interface: ""
 # An existing Secret whose key "token" holds a token with the role admin.

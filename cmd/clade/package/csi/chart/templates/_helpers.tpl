@@ -20,6 +20,6 @@ tolerations: {{ toJson $pod.tolerations }}
 
 {{/* The data of the ConfigMap. Pods carry its checksum, so a change restarts them. */}}
 {{- define "clade.config" -}}
-api: {{ if kindIs "string" .Values.api }}{{ quote .Values.api }}{{ else }}{{ join "," .Values.api | quote }}{{ end }}
-interface: {{ quote .Values.interface }}
+api: {{ join "," .Values.api | quote }}
+interface: {{ join "," .Values.interface | quote }}
 {{- end }}
