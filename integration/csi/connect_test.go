@@ -86,7 +86,7 @@ func TestHostConnect(t *testing.T) {
 	c := connector{newSite(t)}
 	serial, dir := filepath.Base(c.dir), filepath.Join(c.dir, "mnt")
 	c.clade("volume", "create", "--slot", "1", "--size", "32MiB", "--thin", "--serial", serial, "--name", "db")
-	const connect = "connect -i san0 --transport nbdfuse "
+	const connect = "connect -i san0 --transport NBDfuse "
 	says := func(out, want string) {
 		t.Helper()
 		if !strings.Contains(out, want) {
@@ -154,13 +154,40 @@ func TestHostConnect(t *testing.T) {
 	c.clade("volume", "create", "--slot", "2", "--size", "16MiB")
 	c.run(0, "disconnect "+device)
 
+	t.Log("an unexported snapshot")
+	c.clade("snapshot", "create", "e7.1", "s")
+	c.clade("volume", "attach", "e7.1", "--everybody")
+	c.clade("snapshot", "export", "e7.1@s", "--slot", "3")
+	device = c.run(0, connect+"e7.3")
+	t.Cleanup(func() { c.try("disconnect e7.3 --force") })
+	c.clade("snapshot", "unexport", "e7.3")
+	says(c.sh("! dd if="+device+" of=/dev/null bs=4k count=1 iflag=direct"), "Input/output error")
+	eventually(t, "the device has failed", func() bool { return c.state() == "nbdfuse failed" })
+	says(c.run(0, "devices"), "unexported")
+	c.run(0, "disconnect e7.3")
+
 	t.Log("an outage")
 	device = c.run(0, connect+"e7.2")
 	t.Cleanup(func() {
 		c.try("disconnect e7.2")
 	})
+	c.clade("volume", "create", "--slot", "4", "--size", "16MiB")
+	used, err := os.OpenFile(c.run(0, connect+"e7.4"), os.O_RDONLY, 0)
+	must(t, err)
+	defer used.Close()
+	t.Cleanup(func() { c.try("disconnect e7.4 --force") })
 	must(t, c.lab.Do(lab.FaultKillAll, lab.AllNodes))
 	says(c.state(), "unreachable")
+	read := make(chan error, 1)
+	go func() {
+		_, err := used.ReadAt(make([]byte, 512), 8*mib)
+		read <- err
+	}()
+	says(c.run(8, "disconnect e7.4"), "disconnect e7.4 --force")
+	c.run(0, "disconnect e7.4 --force")
+	if err := <-read; !errors.Is(err, syscall.EIO) {
+		t.Errorf("a read that waited during a forced disconnect: %v", err)
+	}
 	c.run(0, "disconnect 2")
 	says(c.state(), "none")
 }

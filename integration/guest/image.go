@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -23,6 +24,8 @@ type Image struct {
 
 // Features is what an image has besides the AoE driver, ext4 and busybox.
 type Features struct {
+	Kernel Kernel // default: Linux61
+
 	OCFS2 bool // the cluster file system and its tools
 	GFS2  bool // the cluster file system, its tools and its cluster stack, corosync and dlm_controld
 	LVM   bool // volume groups that several hosts share: LVM, its lock daemon, sanlock, and a watchdog
@@ -76,7 +79,7 @@ func BuildImage(ctx context.Context, cache string, f Features) (*Image, error) {
 	if f.Node {
 		packages = append(packages, "nbd-client")
 		modules = append(modules, "sch_ingress", "cls_bpf", "nbd")
-		programs = append(programs, "nbd-client")
+		programs = append(programs, "nbd-client", "blkdiscard")
 	}
 	if f.CSI {
 		programs = append(programs, "blkid")
@@ -94,7 +97,7 @@ func BuildImage(ctx context.Context, cache string, f Features) (*Image, error) {
 		packages = append(packages, "fio")
 		programs = append(programs, "fio")
 	}
-	t, err := unpack(ctx, cache, packages)
+	t, err := unpack(ctx, cache, cmp.Or(f.Kernel, Linux61), packages)
 	if err != nil {
 		return nil, err
 	}

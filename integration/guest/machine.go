@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -100,13 +101,24 @@ const lifeMax = "40m"
 // kernelArgs is the command line of every guest's kernel.
 const kernelArgs = "console=ttyS0 panic=-1 loglevel=5 rdinit=/init"
 
+// accelerators lets QEMU try KVM before it emulates. Some virtual machines have a /dev/kvm that
+// opens but cannot run a guest, so the CPU's flags decide.
+func accelerators() string {
+	info, _ := os.ReadFile("/proc/cpuinfo") // without it, QEMU emulates
+	if flags := strings.Fields(string(info)); slices.Contains(flags, "vmx") || slices.Contains(flags, "svm") {
+		return "kvm:tcg"
+	}
+	return "tcg"
+}
+
 // Boot starts a machine and waits until its agent answers. Close it in the end.
 func Boot(ctx context.Context, spec Spec) (*Machine, error) {
 	spec.MiB = cmp.Or(spec.MiB, 768)
 	spec.Append = cmp.Or(spec.Append, kernelArgs)
 	m := &Machine{spec: spec, exit: make(chan struct{}), waiting: map[int]chan result{}}
 	// A test run that is killed leaves nothing for longer than lifeMax.
-	args := []string{lifeMax, "ip", "netns", "exec", spec.Space, "qemu-system-x86_64", "-machine", "pc,accel=tcg", "-cpu", "max", "-smp", "1",
+	args := []string{lifeMax, "ip", "netns", "exec", spec.Space, "qemu-system-x86_64",
+		"-machine", "pc,accel=" + accelerators(), "-cpu", "max", "-smp", "1",
 		"-m", strconv.Itoa(spec.MiB), "-nodefaults", "-display", "none", "-no-reboot", "-serial", "file:" + m.ConsolePath(), "-serial", "unix:" + m.socket() + ",server=on,wait=off"}
 	if spec.Disk != "" {
 		args = append(args, "-drive", "if=virtio,format=raw,"+spec.Disk)

@@ -21,9 +21,9 @@ type tree struct {
 	kernel string // version, as in /lib/modules
 }
 
-// unpack returns the tree of some packages and of the kernel behind linux-image-amd64, from the cache or from Debian.
-func unpack(ctx context.Context, cache string, packages []string) (*tree, error) {
-	kernel, err := kernelPackage(ctx)
+// unpack returns the tree of some packages and of a kernel, from the cache or from Debian.
+func unpack(ctx context.Context, cache string, k Kernel, packages []string) (*tree, error) {
+	kernel, err := k.findPackage(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -67,20 +67,6 @@ func unpack(ctx context.Context, cache string, packages []string) (*tree, error)
 		return nil, fmt.Errorf("guest: cache: %w", err)
 	}
 	return t, nil
-}
-
-// kernelPackage returns the package behind linux-image-amd64. The cloud flavour lacks the driver.
-func kernelPackage(ctx context.Context) (string, error) {
-	out, err := output(ctx, "", "apt-cache", "depends", "linux-image-amd64")
-	if err != nil {
-		return "", err
-	}
-	for _, f := range strings.Fields(out) {
-		if strings.HasPrefix(f, "linux-image-") && f != "linux-image-amd64" {
-			return f, nil
-		}
-	}
-	return "", fmt.Errorf("guest: linux-image-amd64 depends on no kernel: run apt-get update")
 }
 
 // closure returns the packages and all that they depend on.

@@ -58,9 +58,12 @@ func TestANodeIsReplaced(t *testing.T) {
 	l := newLab(t, Spec{Nodes: 3, Disks: 2, SizeBytes: 64 << 20})
 	h := openHost(t, l)
 	v := startLoad(t, h, l, 1, nil)
-	for range rounds(2, 6) { // the owner each time
+	for round := range rounds(2, 6) { // the owner each time
 		v.progress(300)
 		lost := owner(t, l, 1)
+		if round%2 == 0 {
+			must(t, l.Do(FaultPowerLoss, lost))
+		}
 		name, err := l.Replace(within(t, ample), lost)
 		must(t, err)
 		must(t, Await(within(t, ample), l, name+" in the place of "+lost, func(s *NodeStatus) bool {

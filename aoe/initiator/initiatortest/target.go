@@ -44,6 +44,7 @@ type Target struct {
 	answers  map[string][]byte // control requests by source, tag and body
 	truth    map[string]string // the state that they left, for Real
 	requests int
+	deleted  bool
 	poller   *link.Poller
 	stop     bool
 	done     sync.WaitGroup
@@ -146,6 +147,9 @@ func (t *Target) take(req []byte) {
 		if t.Real {
 			handle = t.handleReal
 		}
+		if t.deleted {
+			handle = t.handleDeleted
+		}
 		answer := handle(req)
 		t.mu.Unlock()
 		if answer == nil {
@@ -158,6 +162,21 @@ func (t *Target) take(req []byte) {
 			_, _ = t.Port.Send([]link.TxFrame{{Header: answer}})
 		}
 	}
+}
+
+// Delete makes the target behave like a Clade cluster that has deleted the volume.
+func (t *Target) Delete() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.deleted = true
+}
+
+func (t *Target) handleDeleted(req []byte) []byte {
+	var r aoe.Request
+	if aoe.ParseRequest(req, &r) != nil || r.Command != aoe.CommandOccupant {
+		return nil
+	}
+	return aoe.AppendOccupantReply(nil, &r, t.Port.MAC(), "")
 }
 
 // handle executes a request and returns the answer, nil for silence.

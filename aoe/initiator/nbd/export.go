@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -31,6 +32,8 @@ type Export struct {
 	// Memory is a file that has the volume's serial number while clients are connected. They may connect again to a server that was started anew, which must
 	// not serve them another volume then, nor one that was rolled back. Empty: there is none.
 	Memory string
+	// Monitor keeps checking that the volume exists while no client is connected. See Err.
+	Monitor bool
 
 	order  order
 	users  atomic.Int32 // connections that may do I/O
@@ -85,6 +88,7 @@ func (e *Export) ask(ctx context.Context) (t traits, err error) {
 	if err = e.Aside.Do(ctx, op); err != nil {
 		return t, e.volume.explain(err)
 	}
+	e.volume.vacancies.Store(0)
 	id, err := initiator.ParseIdentity(op.Data)
 	if err != nil {
 		return t, err
@@ -101,7 +105,7 @@ func (e *Export) ask(ctx context.Context) (t traits, err error) {
 	return t, e.volume.check(e.Name, e.Memory, id.Serial, rollbacks)
 }
 
-// Err returns why the export has failed permanently: its volume was replaced or rolled back.
+// Err returns why the export has failed permanently: its volume was deleted or rolled back.
 func (e *Export) Err() error { return e.volume.gone() }
 
 // courtesyMax is how long requests may take whose answer is only useful, not needed.
@@ -120,16 +124,48 @@ func (e *Export) touch(ctx context.Context) {
 // lookMax is how long a look may take.
 const lookMax = time.Second
 
-// look finds out whether the volume is still the same one, and keeps it marked as in use: another program of this host may have closed it.
+// look finds out whether the volume is still the same one. While clients are connected, it also
+// keeps the volume marked as in use: another program of this host may have closed it.
 func (e *Export) look(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, lookMax)
+	limited, cancel := context.WithTimeout(ctx, lookMax)
 	defer cancel()
-	if _, err := e.ask(ctx); err != nil {
-		return
+	t, err := e.ask(limited)
+	switch {
+	case errors.Is(err, initiator.ErrTimeout):
+		e.checkDeleted(ctx)
+	case err != nil || e.users.Load() == 0:
+	case !e.served.Load():
+		if e.touch(limited); !e.served.Load() {
+			// A killed process of this host may have had the slot's previous volume open. Clade
+			// then answers no I/O until the host has closed that volume.
+			_ = e.Aside.EndUse(limited) // the next look does it again
+		}
+	case !t.cached: // Clade has no write cache
+		// Not a read, for which the cluster would throttle its rebuilds.
+		_ = e.Aside.Flush(limited) // the next look does it again
 	}
-	if e.touch(ctx); !e.served.Load() {
-		// A process that was killed on this host may have had the slot's former volume open. Clade then answers no I/O until the host has closed it.
-		_ = e.Aside.EndUse(ctx) // the next look does it again
+}
+
+// deletedAfter is how many consecutive looks must find the address vacated. A single one may have
+// been answered only by a node that is still catching up.
+const deletedAfter = 3
+
+// checkDeleted fails the export if the cluster keeps saying that the silent volume does not exist.
+func (e *Export) checkDeleted(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, courtesyMax)
+	defer cancel()
+	if serial := e.volume.expected(e.Memory); serial == "" || !e.Aside.Vacated(ctx, serial) {
+		e.volume.vacancies.Store(0)
+	} else if e.volume.vacancies.Add(1) >= deletedAfter {
+		e.volume.fail(fmt.Errorf("%s: %w", e.Name, errDeleted))
+	}
+}
+
+// succeed holds back writes if a previous server had clients. That server's last writes may still
+// be on the network, and must not land on top of newer ones.
+func (e *Export) succeed() {
+	if hadClients(e.Memory) {
+		e.order.linger(e.order.enter(0, math.MaxInt64, true), strayMax)
 	}
 }
 

@@ -1,6 +1,8 @@
 package nbd
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"time"
 )
@@ -87,17 +89,18 @@ func (o *order) leave(s *span) {
 
 // settle waits until no copy of an earlier write can reach the volume any more.
 func (o *order) settle() {
-	var writes []*span
-	o.mu.Lock()
-	for s := range o.spans {
+	for _, s := range o.all() {
 		if s.write {
-			writes = append(writes, s)
+			<-s.left
 		}
 	}
-	o.mu.Unlock()
-	for _, s := range writes {
-		<-s.left
-	}
+}
+
+// all returns the spans that exist now.
+func (o *order) all() []*span {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Collect(maps.Keys(o.spans))
 }
 
 // oldest is how long the oldest request has been under way.

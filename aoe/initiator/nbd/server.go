@@ -24,11 +24,13 @@ type Server struct {
 	Exports []*Export
 	// Log is called for failed connections and requests; nil: they are not logged.
 	Log func(format string, args ...any)
+	// Disconnected, if not nil, is called when a client announces that it disconnects.
+	Disconnected func()
 }
 
 // aheadBytes bounds the data of one connection's requests in progress. It is more than clients have, because a connection that is not being read does
-// not show that its client is gone.
-const aheadBytes = 128 << 20
+// not show that its client is gone. Linux sends up to 128 requests of 1280 KiB.
+const aheadBytes = 192 << 20
 
 // requestWeight is what a request counts besides its data, so that their number is bounded, too.
 const requestWeight = 64 << 10
@@ -51,6 +53,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	for _, e := range s.Exports {
+		e.succeed()
 		go s.watch(ctx, e)
 	}
 	for {
@@ -88,7 +91,7 @@ func (s *Server) watch(ctx context.Context, e *Export) {
 		case <-ctx.Done():
 			return
 		}
-		if e.users.Load() > 0 {
+		if e.Monitor || e.users.Load() > 0 || e.order.oldest() > 0 {
 			e.look(ctx)
 		}
 		s.report(ctx, e, &o, e.order.oldest())
@@ -289,6 +292,9 @@ func (l *link) requests(connected context.Context, running *sync.WaitGroup) erro
 			return errors.New("the client sent an invalid request")
 		}
 		if r.kind == cmdDisconnect {
+			if l.server.Disconnected != nil {
+				l.server.Disconnected()
+			}
 			return nil
 		}
 		code, why := r.check(&l.traits, l.structured)
@@ -344,7 +350,7 @@ func (l *link) carryOut(connected context.Context, r *request, data []byte) {
 
 // outcome logs a request's error, and returns it as NBD tells it.
 func (l *link) outcome(err error) (errno, string) {
-	if err != nil && !errors.Is(err, errReplaced) { // that was logged once
+	if err != nil && !errors.Is(err, errReplaced) && !errors.Is(err, errDeleted) { // that was logged once
 		l.server.log("%v", err)
 	}
 	return errorOf(err)

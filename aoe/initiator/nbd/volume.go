@@ -21,10 +21,13 @@ type volume struct {
 	cached    bool            // a client may have data of the volume as it was with that number
 	alive     context.Context //nolint:containedctx // the requests of all connections end with it
 	end       context.CancelCauseFunc
+	vacancies atomic.Int32 // see deletedAfter
 }
 
 var errReplaced = errors.New("the volume was deleted, and another one has its address now: " +
 	"disconnect the clients of the old volume, then start this server again")
+
+var errDeleted = errors.New("the volume was deleted, or the snapshot unexported")
 
 // scratchMark follows the serial number of an export with a scratch file, and the file's id follows it.
 const scratchMark = " with scratch file "
@@ -93,6 +96,31 @@ func (v *volume) remember(memory string, users *atomic.Int32, left bool) {
 	default:
 		_ = os.Remove(memory) // it may not be there
 	}
+}
+
+// hadClients reports whether the memory is that of a server whose clients were still connected.
+func hadClients(memory string) bool {
+	old, _ := os.ReadFile(memory) // usually there is none
+	return strings.Contains(string(old), rollbackMark)
+}
+
+// expected returns the serial number of the export's volume, or "" if it is not known yet.
+func (v *volume) expected(memory string) string {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	serial := v.serial
+	if !v.known {
+		old, _ := os.ReadFile(memory) // usually there is none
+		serial, _, _ = strings.Cut(string(old), rollbackMark)
+	}
+	serial, _, _ = strings.Cut(serial, scratchMark)
+	return serial
+}
+
+// fail ends all requests, now and in future.
+func (v *volume) fail(why error) {
+	v.life()
+	v.end(why)
 }
 
 // gone says that the volume was deleted, or rolled back.

@@ -60,6 +60,10 @@ func (fr *Front) Frame(f *SANFrame) Kind {
 	if sanpaths.Seeks(&r) {
 		return Old
 	}
+	if r.Command == aoe.CommandOccupant {
+		tellOccupant(fr, &r, f)
+		return Request
+	}
 	if r.Slot != aoe.SlotWildcard {
 		fr.frameFor(fr.slots[r.Slot], &r, f)
 		return Request

@@ -10,5 +10,8 @@ import (
 
 // TestMutations: the other rules that can be switched off here are those of the scenarios in package cluster.
 func TestMutations(t *testing.T) {
-	rules.Noticed(t, map[string]string{"PASS_UNSURE": "TestAPassedWriteGivesWayToOneThatCameHere"})
+	rules.Noticed(t, map[string]string{
+		"PASS_UNSURE":     "TestAPassedWriteGivesWayToOneThatCameHere",
+		"OCCUPANT_UNSURE": "TestOnlyANodeThatKnowsNamesTheOccupant",
+	})
 }

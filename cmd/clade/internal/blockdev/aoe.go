@@ -82,9 +82,7 @@ func aoeIsUp(at cli.Address) bool {
 
 // AoEIsBusy reports whether the driver has requests under way. It repeats those that are refused,
 // so they would arrive after the next attach.
-func AoEIsBusy(at cli.Address) bool {
-	return strings.ContainsAny(attribute(cli.Etherd+at.String(), "inflight"), "123456789")
-}
+func AoEIsBusy(at cli.Address) bool { return hasRequests(cli.Etherd + at.String()) }
 
 // revalidate has the driver ask a volume again who and how large it is.
 func revalidate(at cli.Address) error {

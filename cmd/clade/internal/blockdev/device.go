@@ -8,9 +8,8 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/machine"
@@ -29,11 +28,13 @@ const (
 // transports has the fastest first.
 var transports = []Transport{AoE, NBD, FUSE}
 
-// CheckTransport validates the value of a --transport flag.
-func CheckTransport(wanted string) error {
-	if wanted != "auto" && !slices.Contains(transports, Transport(wanted)) {
-		return cli.UsageError("--transport %q: choose aoe, nbd, nbdfuse or auto", wanted)
+// CheckTransport validates the value of a --transport flag, and converts it to lower case.
+func CheckTransport(wanted *string) error {
+	name := strings.ToLower(*wanted)
+	if name != "auto" && !slices.Contains(transports, Transport(name)) {
+		return cli.UsageError("--transport %q: choose aoe, nbd, nbdfuse or auto", *wanted)
 	}
+	*wanted = name
 	return nil
 }
 
@@ -121,6 +122,21 @@ func (d *Device) Works() bool {
 // Failure returns why a standalone device has failed permanently, or "".
 func (d *Device) Failure() string { return machine.Text(d.file(failedFile)) }
 
+// attach creates the block device for the server in the current directory, or resumes the device
+// of the previous server.
+func (d *Device) attach(ctx context.Context, size int64) (connected, error) {
+	switch path := d.Path(); {
+	case d.Transport == NBD:
+		return d.connectNBD(ctx, path)
+	case d.Transport == FUSE:
+		return d.connectFUSE(ctx, size)
+	case aoeIsUp(d.Address) && aoeSerial(path) == d.Volume:
+		return connected{Device: path}, nil
+	}
+	err := d.ConnectAoE(ctx, size)
+	return connected{Device: d.Path()}, err
+}
+
 // Disconnect releases the block device and stops the server. A device of the AoE driver stays.
 func (d *Device) Disconnect(ctx context.Context) error {
 	path := d.Path()
@@ -166,42 +182,16 @@ func (d *Device) detach(path string) error {
 	return nil
 }
 
-// Resize gives the block device the size that the volume has grown to.
-func (d *Device) Resize(ctx context.Context, size int64) error {
-	path := d.Path()
-	if Bytes(path) < size {
-		var err error
-		if d.Transport == FUSE {
-			err = WriteJSON(d.file(sizeFile), size) // see growLoop
-		} else {
-			err = d.grow(size)
-		}
-		if err != nil {
-			return fmt.Errorf("resize %s: %w", path, err)
-		}
-		if !machine.Await(ctx, AnswerMax, func() bool { return Bytes(path) >= size }) {
-			return unavailable("%s still has %d bytes, and the volume %d", path, Bytes(path), size)
-		}
-	}
-	if view := ReadOnlyView(path); view != "" {
-		return WithFile(view, func(fd int) error { return unix.IoctlSetInt(fd, unix.LOOP_SET_CAPACITY, 0) })
-	}
-	return nil
-}
-
-// grow tells the kernel the new size, unless the device is large enough.
-func (d *Device) grow(size int64) error {
-	if size == 0 {
-		return nil
-	}
+// FailIO fails the requests that the NBD driver still holds for a server that has exited.
+func (d *Device) FailIO() error {
 	switch path := d.Path(); {
-	case path == "" || Bytes(path) >= size:
+	case path == "" || d.Transport != NBD:
 		return nil
-	case d.Transport == AoE:
-		return revalidate(d.Address)
-	case d.Transport == NBD:
-		return resizeNBD(path, size)
+	case d.Standalone:
+		return disconnectNBD(path)
 	default:
-		return growLoop(path, size)
+		// A container may still have the device file, so the number must not be reused yet. With a
+		// request timeout, the driver fails the requests within resendEvery.
+		return reconfigureNBD(path, 0, nbdTimeouts{request: time.Second})
 	}
 }

@@ -38,13 +38,31 @@ const (
 	nbdSockFD   = 1
 )
 
-// The kernel resends the requests of a dead connection only when they time out, so a standalone
-// device needs a timeout. A timeout also closes a live connection, during an outage of the cluster
-// for example. The server then connects again, for which the kernel waits up to reconnectMax.
-const (
-	requestTimeout = 30 * time.Second
-	reconnectMax   = 24 * time.Hour
-)
+// nbdTimeouts are the kernel's timeouts for a device.
+type nbdTimeouts struct {
+	// request is when the kernel closes the connection of an unanswered request. With 0 it never
+	// does, and only checks every resendEvery whether the connection has been replaced.
+	request time.Duration
+	// reconnect is how long requests wait for a new connection before they fail.
+	reconnect time.Duration
+}
+
+// resendEvery is the kernel's interval for resending the requests of a replaced connection.
+const resendEvery = 30 * time.Second
+
+// timeouts returns the usual timeouts. Requests have none: an outage of the cluster or zeroing
+// 4 GiB may take any time, and a request that the kernel aborts would start from scratch.
+func (d *Device) timeouts() nbdTimeouts {
+	if d.Standalone {
+		return nbdTimeouts{reconnect: 24 * time.Hour}
+	}
+	return nbdTimeouts{} // no other server will come
+}
+
+func (t nbdTimeouts) attributes(more ...*nl.RtAttr) []*nl.RtAttr {
+	return append(more, nbdNumber(nbdAttrTimeout, uint64(t.request.Seconds())),
+		nbdNumber(nbdAttrDeadTimeout, uint64(t.reconnect.Seconds())))
+}
 
 const nbdPrefix = "/dev/nbd"
 
@@ -108,18 +126,12 @@ func (d *Device) connectNBD(ctx context.Context, path string) (connected, error)
 	}
 	sockets := nl.NewRtAttr(nbdAttrSockets|unix.NLA_F_NESTED, nil)
 	sockets.AddRtAttr(nbdSockItem|unix.NLA_F_NESTED, nil).AddRtAttr(nbdSockFD, nl.Uint32Attr(uint32(fd)))
-	if path != "" {
-		_, err := nbdCommand(nbdCmdReconfigure, path, sockets)
+	if path != "" { // the previous server may have left other timeouts
+		_, err := nbdCommand(nbdCmdReconfigure, path, d.timeouts().attributes(sockets)...)
 		return connected{path, nbdPid(path)}, err
 	}
-	var timeout, deadTimeout time.Duration // none: requests wait, and fail when the server exits
-	if d.Standalone {
-		timeout, deadTimeout = requestTimeout, reconnectMax
-	}
-	reply, err := nbdCommand(nbdCmdConnect, "", sockets, nbdNumber(nbdAttrSize, c.size),
-		nbdNumber(nbdAttrBlockSize, 512), nbdNumber(nbdAttrServerFlags, uint64(c.flags)),
-		nbdNumber(nbdAttrTimeout, uint64(timeout.Seconds())),
-		nbdNumber(nbdAttrDeadTimeout, uint64(deadTimeout.Seconds())))
+	reply, err := nbdCommand(nbdCmdConnect, "", d.timeouts().attributes(sockets, nbdNumber(nbdAttrSize, c.size),
+		nbdNumber(nbdAttrBlockSize, 512), nbdNumber(nbdAttrServerFlags, uint64(c.flags)))...)
 	if err != nil {
 		return connected{}, err
 	}
@@ -132,12 +144,18 @@ func (d *Device) connectNBD(ctx context.Context, path string) (connected, error)
 	return connected{path, nbdPid(path)}, nil
 }
 
-func resizeNBD(path string, size int64) error {
-	_, err := nbdCommand(nbdCmdReconfigure, path, nbdNumber(nbdAttrSize, uint64(size)))
+// reconfigureNBD sets a device's timeouts. Before that it sets the size, unless size is 0.
+func reconfigureNBD(path string, size int64, t nbdTimeouts) error {
+	attributes := t.attributes()
+	if size != 0 {
+		attributes = append(attributes, nbdNumber(nbdAttrSize, uint64(size)))
+	}
+	_, err := nbdCommand(nbdCmdReconfigure, path, attributes...)
 	return err
 }
 
-// disconnectNBD fails all I/O. The device is free when its last user has closed it.
+// disconnectNBD fails all I/O. The device is free when its last user has closed it. The kernel
+// first writes to the connection, so the server must be reading it, or have closed it.
 func disconnectNBD(path string) error {
 	_, err := nbdCommand(nbdCmdDisconnect, path)
 	return err

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -24,23 +25,44 @@ import (
 var (
 	errDisconnected = errors.New("the device was disconnected")
 	errStopped      = errors.New("the server was told to stop")
+	errShutdown     = errors.New("the host is shutting down")
 )
 
 // fatalError ends a server, and no later server may resume its device.
 type fatalError struct{ error }
 
+func (e fatalError) Unwrap() error { return e.error }
+
+// kernel is what a server needs of the block device. Device implements it; tests replace it.
+type kernel interface {
+	Path() string
+	FailIO() error
+	attach(ctx context.Context, size int64) (connected, error)
+	grow(ctx context.Context, size int64, drain drainFunc) error
+	busy() bool
+}
+
 // server is the state of Serve.
 type server struct {
 	*Device
+	kernel kernel
 	log    *slog.Logger
 	export *nbd.Export
 	end    context.CancelCauseFunc
 	closed chan struct{} // a client's connection has ended
+	wanted atomic.Int64  // the size that the block device should have
+
+	// strandedUntil is when the kernel has resent all requests of its previous connection.
+	strandedUntil time.Time
+}
+
+func newServer(d *Device, k kernel, e *nbd.Export, log *slog.Logger) *server {
+	return &server{Device: d, kernel: k, log: log, export: e, closed: make(chan struct{}, 1)}
 }
 
 // Serve is the main function of a server process, which must hold the lock. It calls ready, if not
 // nil, when the block device exists. It changes to the device's directory, because the path of a
-// socket must be short.
+// socket must be short. It returns nil only if the server was stopped or the device disconnected.
 func (d *Device) Serve(ctx context.Context, log *slog.Logger, ready func(path string) error) error {
 	runtime.LockOSThread() // nbdfuse is killed when the thread that started it exits
 	// Otherwise ps calls the process exe.
@@ -63,7 +85,7 @@ func (d *Device) Serve(ctx context.Context, log *slog.Logger, ready func(path st
 		return err
 	}
 	defer wire.close()
-	e := &nbd.Export{Name: d.Address.String(), Memory: memoryFile, Grows: true}
+	e := &nbd.Export{Name: d.Address.String(), Memory: memoryFile, Grows: true, Monitor: true}
 	if d.Transport == FUSE {
 		e.AnnounceBytes = fuseBytes
 	}
@@ -78,7 +100,7 @@ func (d *Device) Serve(ctx context.Context, log *slog.Logger, ready func(path st
 			return err
 		}
 	}
-	return (&server{Device: d, log: log, export: e, closed: make(chan struct{}, 1)}).run(ctx, ready)
+	return newServer(d, d, e, log).run(ctx, ready)
 }
 
 func (s *server) run(signaled context.Context, ready func(path string) error) error {
@@ -96,11 +118,11 @@ func (s *server) run(signaled context.Context, ready func(path string) error) er
 	listener := &countingListener{Listener: l, closed: s.connectionEnded}
 	nbdServer := &nbd.Server{Exports: []*nbd.Export{s.export},
 		Log: func(format string, args ...any) { s.log.Warn(fmt.Sprintf(format, args...)) }}
-	served := make(chan struct{})
-	go func() {
-		defer close(served)
-		s.end(nbdServer.Serve(serving, listener))
-	}()
+	if s.Transport == NBD {
+		nbdServer.Disconnected = func() { s.end(errDisconnected) }
+	}
+	var serve, manage sync.WaitGroup
+	serve.Go(func() { s.end(nbdServer.Serve(serving, listener)) })
 	go s.watch(ctx)
 	if s.Standalone && s.Transport == NBD {
 		// This idle connection keeps the volume open while the kernel is between two connections.
@@ -112,29 +134,68 @@ func (s *server) run(signaled context.Context, ready func(path string) error) er
 	if err == nil {
 		err = s.connect(ctx, ready)
 	}
-	for err == nil && ctx.Err() == nil {
+	if err != nil {
+		s.end(s.explain(err))
+	}
+	manage.Go(func() { s.end(s.explain(s.manage(ctx))) })
+	<-ctx.Done()
+
+	why := context.Cause(ctx)
+	fatal := errors.As(why, &fatalError{})
+	interrupted := signaled.Err() != nil && !fatal
+	if s.Standalone && interrupted && s.leave(s.log) != nil {
+		why, fatal = errShutdown, true
+	}
+	s.log.Info("the server exits", "why", why)
+	var cleanup error
+	if s.Standalone && fatal {
+		cleanup = s.markFailed(why)
+	}
+	failsIO := fatal || !s.Standalone
+	if failsIO {
+		_ = s.export.Client.Close() // immediately: no write is resent after this
+	}
+	manage.Wait() // a resize waits in the kernel for requests, which must be answered until then
+	stopServing()
+	serve.Wait()
+	if failsIO && !errors.Is(why, errDisconnected) {
+		cleanup = errors.Join(cleanup, s.kernel.FailIO())
+	}
+	if interrupted || errors.Is(why, errStopped) || errors.Is(why, errDisconnected) {
+		return cleanup
+	}
+	return errors.Join(why, cleanup)
+}
+
+// explain replaces an error by its cause if the volume is gone.
+func (s *server) explain(err error) error {
+	if gone := s.export.Err(); gone != nil {
+		return fatalError{gone}
+	}
+	return err
+}
+
+// pollEvery is how often a server checks its volume and the size of its device.
+const pollEvery = 500 * time.Millisecond
+
+// manage reconnects and resizes a connected device. One goroutine does both, because a resize
+// deadlocks the kernel unless the device has a connection.
+func (s *server) manage(ctx context.Context) error {
+	poll := time.NewTicker(pollEvery)
+	defer poll.Stop()
+	for ctx.Err() == nil {
 		select {
 		case <-s.closed:
-			err = s.reconnect(ctx)
+			if err := s.reconnect(ctx); err != nil {
+				return err
+			}
+		case <-poll.C:
+			if err := s.kernel.grow(ctx, s.wanted.Load(), s.drain); err != nil && !errors.Is(err, errBusy) {
+				s.log.Warn("the device does not grow", "err", err)
+			}
 		case <-ctx.Done():
 		}
 	}
-	if gone := s.export.Err(); gone != nil {
-		err = fatalError{gone}
-	}
-	s.end(err)
-	why := context.Cause(ctx)
-	s.log.Info("the server exits", "why", why)
-	if s.Standalone && errors.As(why, &fatalError{}) {
-		s.fail(why, s.log)
-	} else if s.Standalone && signaled.Err() != nil {
-		s.leave(s.log)
-	}
-	stopServing()
-	if !s.Standalone || s.Failure() != "" {
-		_ = s.export.Client.Close() // immediately: no write is resent after this
-	}
-	<-served
 	return nil
 }
 
@@ -144,16 +205,7 @@ func (s *server) connect(ctx context.Context, ready func(path string) error) err
 	if err != nil {
 		return err
 	}
-	c := connected{Device: s.Path()}
-	switch {
-	case s.Transport == NBD:
-		c, err = s.connectNBD(ctx, c.Device)
-	case s.Transport == FUSE:
-		c, err = s.connectFUSE(ctx, id.Bytes())
-	case !aoeIsUp(s.Address) || aoeSerial(c.Device) != s.Volume:
-		err = s.ConnectAoE(ctx, id.Bytes())
-		c.Device = s.Path()
-	}
+	c, err := s.attach(ctx, id.Bytes())
 	if err != nil {
 		return err
 	}
@@ -162,6 +214,16 @@ func (s *server) connect(ctx context.Context, ready func(path string) error) err
 	}
 	s.log.Info("connected", "volume", s.Address, "device", c.Device, "transport", s.Transport)
 	return ready(c.Device)
+}
+
+// attach gives the kernel a connection, and notes whether it replaces another one.
+func (s *server) attach(ctx context.Context, size int64) (connected, error) {
+	replaces := s.kernel.Path() != ""
+	c, err := s.kernel.attach(ctx, size)
+	if replaces {
+		s.strandedUntil = time.Now().Add(resendEvery + drainMax)
+	}
+	return c, err
 }
 
 func (s *server) connectionEnded(open int32) {
@@ -175,24 +237,33 @@ func (s *server) connectionEnded(open int32) {
 	}
 }
 
-// reconnect replaces a connection that the kernel has closed after a timeout.
+// reconnect replaces a connection that the kernel has closed without announcing a disconnect.
 func (s *server) reconnect(ctx context.Context) error {
-	select {
-	case <-time.After(time.Second): // for a device that is being disconnected to disappear
-	case <-ctx.Done():
-		return nil
-	}
-	path := s.Path()
-	if path == "" {
+	path := s.kernel.Path()
+	if path == "" || ctx.Err() != nil {
 		return errDisconnected
 	}
 	s.log.Warn("the kernel has closed its connection; reconnecting", "device", path)
-	_, err := s.connectNBD(ctx, path)
+	_, err := s.attach(ctx, 0)
 	return err
 }
 
+// drain is the server's drainFunc.
+func (s *server) drain(ctx context.Context) error {
+	if time.Now().Before(s.strandedUntil) && s.kernel.busy() {
+		return errBusy // perhaps with requests that the export has not seen yet
+	}
+	s.strandedUntil = time.Time{}
+	ctx, cancel := context.WithTimeout(ctx, drainMax)
+	defer cancel()
+	if s.export.Drain(ctx) != nil || ctx.Err() != nil || len(s.closed) > 0 {
+		return errBusy
+	}
+	return nil
+}
+
 // watch ends the server when it is told to stop, when the host is fenced, and when the volume is
-// gone. It also grows the device.
+// gone. It never calls the kernel's block layer, so it cannot get stuck there.
 func (s *server) watch(ctx context.Context) {
 	for ctx.Err() == nil {
 		size, err := s.check(ctx)
@@ -204,12 +275,8 @@ func (s *server) watch(ctx context.Context) {
 			size = 0
 			_ = ReadJSON(sizeFile, &size) // it exists after the first Resize
 		}
-		if err := s.grow(size); err != nil {
-			s.log.Warn("the device does not grow", "err", err)
-		}
-		if machine.Await(ctx, 500*time.Millisecond, func() bool { return machine.Exists(stopFile) }) {
-			s.end(fatalError{errStopped})
-		}
+		s.wanted.Store(size)
+		machine.Await(ctx, pollEvery, func() bool { return machine.Exists(stopFile) })
 	}
 }
 
@@ -224,7 +291,8 @@ func (s *server) check(ctx context.Context) (int64, error) {
 	if err == nil && id.Serial != s.Volume {
 		return 0, fmt.Errorf("%s is another volume now, with the serial number %q", s.Address, id.Serial)
 	}
-	err = s.export.Aside.ReadAt(ctx, make([]byte, initiator.SectorBytes), 0)
+	// A fenced host is refused a flush, too. For a read, the cluster would throttle its rebuilds.
+	err = s.export.Aside.Flush(ctx)
 	if errors.Is(err, initiator.ErrReserved) {
 		return 0, fmt.Errorf("this host was fenced: %w", err)
 	}

@@ -14,8 +14,7 @@ import (
 	"clade/cmd/clade/internal/machine"
 )
 
-// retryEvery is the pause between attempts to open a volume. It also outlasts the frames that a
-// killed server may have left on the network.
+// retryEvery is the pause between attempts to open a volume.
 const retryEvery = 1500 * time.Millisecond
 
 // Resumable reports whether a new server would take over the existing block device.
@@ -45,15 +44,16 @@ func (d *Device) awaitVolume(ctx context.Context, log *slog.Logger) error {
 		return ctx.Err() == nil && !machine.Exists(stopFile)
 	}
 	if d.Resumable() && machine.Exists(deviceFile) {
-		if !pause("taking over " + d.Path()) {
-			return errStopped
-		}
+		log.Info("taking over", "device", d.Path())
 		return nil
 	}
-	for machine.Exists(deviceFile) && Claimed(d.Path()) {
-		if d.Failure() == "" {
-			d.fail(errors.New("its server was killed"), log)
+	if machine.Exists(deviceFile) {
+		// First, because closing the device in Claimed may wait for I/O that nobody answers.
+		if err := errors.Join(d.markFailed(errors.New("its server was killed")), d.FailIO()); err != nil {
+			return err
 		}
+	}
+	for machine.Exists(deviceFile) && Claimed(d.Path()) {
 		if !pause(d.Path() + " has failed and is still mounted") {
 			return errStopped
 		}
@@ -72,24 +72,20 @@ func (d *Device) awaitVolume(ctx context.Context, log *slog.Logger) error {
 	}
 }
 
-// fail records that the device must not be resumed, and fails the I/O that the kernel would hold
-// for the next server.
-func (d *Device) fail(why error, log *slog.Logger) {
-	err := os.WriteFile(d.file(failedFile), []byte(why.Error()), 0o600)
-	if path := d.Path(); path != "" && d.Transport == NBD {
-		err = errors.Join(err, disconnectNBD(path))
+// markFailed records that no server may resume the device. An earlier reason is kept.
+func (d *Device) markFailed(why error) error {
+	if d.Failure() != "" {
+		return nil
 	}
-	if err != nil {
-		log.Warn("the device was not marked as failed", "err", err)
-	}
+	return os.WriteFile(d.file(failedFile), []byte(why.Error()), 0o600)
 }
 
 // leave handles a signal to a standalone server. An NBD device that is in use waits for the next
-// server, except at shutdown, when none will come.
-func (d *Device) leave(log *slog.Logger) {
+// server, except at shutdown, when none will come: leave then returns errShutdown.
+func (d *Device) leave(log *slog.Logger) error {
 	path := d.Path()
 	if path == "" || d.Transport == AoE {
-		return
+		return nil
 	}
 	// In another process: one that waits in the kernel for its own server could never exit.
 	if flush := exec.Command("blockdev", "--flushbufs", path); flush.Start() == nil {
@@ -105,6 +101,7 @@ func (d *Device) leave(log *slog.Logger) {
 		}
 	}
 	if state, _ := machine.Run("systemctl", "is-system-running"); state == "stopping" {
-		d.fail(errors.New("the host is shutting down"), log)
+		return errShutdown
 	}
+	return nil
 }

@@ -115,7 +115,7 @@ func (o *options) socket() (string, error) {
 	case o.name != "" && !hostName.MatchString(o.name):
 		return "", cli.UsageError("--node-id %q: up to 253 letters, digits, '-', '_' and '.', beginning with a letter or digit", o.name)
 	}
-	return socket, blockdev.CheckTransport(o.transport)
+	return socket, blockdev.CheckTransport(&o.transport)
 }
 
 func (o *options) run(cmd *cobra.Command) error {

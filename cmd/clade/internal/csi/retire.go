@@ -135,6 +135,9 @@ func (n *node) sweepOne(ctx context.Context, dir string) error {
 	if s.Retired || s.Boot != n.boot {
 		return n.retire(ctx, s)
 	}
+	if err := s.FailIO(); err != nil {
+		n.log.Warn("requests to a dead server may keep waiting", "volume", s.Volume, "err", err)
+	}
 	// The dead mounts stay until a call comes: in their place a program would find an empty directory, and write into it.
 	if s.Closed = s.EndUse(ctx, false); s.Closed {
 		n.log.Warn("a volume's server has ended: its mounts fail until the volume is published again", "volume", s.Volume,

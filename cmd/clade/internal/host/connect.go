@@ -111,7 +111,7 @@ With --persistent, a systemd service connects the volume at every boot as
 }
 
 func (o *connectOptions) connect(ctx context.Context, volume string) (*blockdev.Device, error) {
-	if err := blockdev.CheckTransport(o.transport); err != nil {
+	if err := blockdev.CheckTransport(&o.transport); err != nil {
 		return nil, err
 	}
 	if volume == "" {

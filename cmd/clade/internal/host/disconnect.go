@@ -23,6 +23,7 @@ import (
 
 func (h *hostOptions) disconnectCommand() *cobra.Command {
 	var finder *ctl.VolumeFinder
+	var force bool
 	cmd := &cobra.Command{
 		Use:   "disconnect VOLUME",
 		Short: disconnectShort,
@@ -30,7 +31,11 @@ func (h *hostOptions) disconnectCommand() *cobra.Command {
 device, or the volume's address, slot, serial number or name. A name needs the admin API.
 
 The command refuses while the device is mounted or open. It works while the cluster is
-down. The kernel's AoE driver keeps listing the volume in /dev/etherd.`,
+down. The kernel's AoE driver keeps listing the volume in /dev/etherd.
+
+--force also disconnects a device that is in use. Its waiting and future I/O fails, and
+writes that are still cached on this host are lost. With the aoe transport, --force only
+stops the server: the kernel's driver keeps the device and its I/O.`,
 		Example: "  umount /srv && clade host disconnect e7.1",
 		Args:    cli.ExactArgs(1),
 		PreRunE: h.onThisHost,
@@ -39,8 +44,16 @@ down. The kernel's AoE driver keeps listing the volume in /dev/etherd.`,
 			if err != nil {
 				return err
 			}
-			if err := exclusively(d.Address, func() error { return remove(cmd.Context(), d) }); err != nil {
+			disconnect := remove
+			if force {
+				disconnect = removeByForce
+			}
+			if err := exclusively(d.Address, func() error { return disconnect(cmd.Context(), d) }); err != nil {
 				return err
+			}
+			if force && d.Transport == blockdev.AoE {
+				fmt.Fprintf(cmd.ErrOrStderr(), "Note: the kernel's AoE driver keeps %s. If the volume is gone, "+
+					"its I/O waits until aoe_deadsecs expires.\n", cli.Etherd+d.Address.String())
 			}
 			if finder.JSON() {
 				return cli.PrintJSON(cmd.OutOrStdout(), map[string]string{"volume": d.Address.String()})
@@ -49,6 +62,7 @@ down. The kernel's AoE driver keeps listing the volume in /dev/etherd.`,
 			return err
 		},
 	}
+	cmd.Flags().BoolVar(&force, "force", false, "disconnect even if the device is in use, and fail its I/O")
 	finder = ctl.NewVolumeFinder(cmd)
 	return cli.ExitByCode(cmd)
 }
@@ -57,10 +71,25 @@ down. The kernel's AoE driver keeps listing the volume in /dev/etherd.`,
 func remove(ctx context.Context, d *blockdev.Device) error {
 	if path := d.Path(); path != "" {
 		var err error // udev opens a device briefly after each change
-		if machine.Await(ctx, 2*time.Second, func() bool { err = checkUnused(path); return err == nil }); err != nil {
+		machine.Await(ctx, 2*time.Second, func() bool { err = checkUnused(d, path); return err == nil })
+		if err != nil {
 			return err
 		}
 	}
+	return release(ctx, d)
+}
+
+// removeByForce disconnects a device that may be in use. It does not open the device, which could
+// wait for the same I/O as its users do.
+func removeByForce(ctx context.Context, d *blockdev.Device) error {
+	if err := d.StopServer(ctx); err != nil { // before the service: on a signal, a server flushes
+		return err
+	}
+	return release(ctx, d)
+}
+
+// release removes a device's service, the block device and the directory.
+func release(ctx context.Context, d *blockdev.Device) error {
 	if err := removeService(d.Address); err != nil {
 		return err
 	}
@@ -77,13 +106,17 @@ func remove(ctx context.Context, d *blockdev.Device) error {
 }
 
 // checkUnused names what uses a block device.
-func checkUnused(path string) error {
+func checkUnused(d *blockdev.Device, path string) error {
+	orForce := ". To fail its I/O instead: " + refusal.Command("host", "disconnect", d.Address, "--force")
+	if d.Transport == blockdev.AoE {
+		orForce = ""
+	}
 	if mounts := mountPoints(path); len(mounts) > 0 {
-		return cli.Refuse(refusal.InUse, "Unmount it first: "+refusal.Shell("umount", mounts[0]),
+		return cli.Refuse(refusal.InUse, "Unmount it first: "+refusal.Shell("umount", mounts[0])+orForce,
 			"%s is mounted at %s", path, strings.Join(mounts, ", "))
 	}
 	if blockdev.Claimed(path) {
-		return cli.Refuse(refusal.InUse, "See: "+refusal.Shell("lsblk", path),
+		return cli.Refuse(refusal.InUse, "See: "+refusal.Shell("lsblk", path)+orForce,
 			"%s is in use: a partition or a container has it mounted, or LVM, RAID, LUKS or a program holds it", path)
 	}
 	var users []string
@@ -93,7 +126,7 @@ func checkUnused(path string) error {
 		}
 	})
 	if len(users) > 0 {
-		return cli.Refuse(refusal.InUse, "Stop that first.", "%s is open in %s", path, strings.Join(users, ", "))
+		return cli.Refuse(refusal.InUse, "Stop that first"+orForce, "%s is open in %s", path, strings.Join(users, ", "))
 	}
 	return nil
 }

@@ -1,0 +1,27 @@
+package front
+
+import (
+	"clade/aoe"
+	"clade/raid/rule"
+)
+
+// tellOccupant answers aoe.CommandOccupant. Every node answers, because a deleted volume has no
+// owner. The host fails its I/O if no answer names its volume, so a node stays silent unless it
+// knows: it holds a lease, and has applied the creation of the volume that the host last used.
+// This also keeps the node silent about slots that another target serves on the same shelf.
+func tellOccupant(fr *Front, r *aoe.Request, f *SANFrame) {
+	c, v := fr.Clients.slots[r.Slot].find(r.Src), fr.slots[r.Slot]
+	if c == nil || r.Shelf != fr.Known.Shelf || v == nil && !c.use.Open() {
+		return
+	}
+	knows := fr.lease.Valid(fr.now) && c.use.Vol < fr.Known.NextVolume
+	if !knows && !rule.Off("OCCUPANT_UNSURE") {
+		return
+	}
+	serial := ""
+	if v != nil {
+		serial = v.Conf.Identity.Serial
+	}
+	reply := aoe.AppendOccupantReply(fr.tx.header(aoe.FrameBytesMin), r, fr.cfg.PathMACs[f.Path], serial)
+	fr.tx.stage(answer{probe: true, frame: TxFrame{Path: f.Path, Header: reply}})
+}
