@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
@@ -14,6 +13,7 @@ import (
 	"clade/aoe/link"
 	"clade/aoe/link/linktest"
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 // wire is a veth pair whose ends, both named "san0", are in network namespaces
@@ -117,11 +117,9 @@ func (w *wire) plug(t testing.TB) {
 func (w *wire) passes(t testing.TB) {
 	t.Helper()
 	for end := range w.handles {
-		for limit := time.Now().Add(20 * time.Second); w.link(t, end, "san0").Attrs().OperState != netlink.OperUp; time.Sleep(time.Millisecond) {
-			if time.Now().After(limit) {
-				t.Fatalf("end %d is %v", end, w.link(t, end, "san0").Attrs().OperState)
-			}
-		}
+		wait.Until(t, "the link is up", func() bool {
+			return w.link(t, end, "san0").Attrs().OperState == netlink.OperUp
+		})
 	}
 }
 

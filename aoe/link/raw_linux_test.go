@@ -4,9 +4,9 @@ import (
 	"errors"
 	"os"
 	"testing"
-	"time"
 
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 // TestRawPortWithoutReader: whatever ended the reader of a portable port, only Reopen brings another one, so the port has to ask for it.
@@ -23,11 +23,7 @@ func TestRawPortWithoutReader(t *testing.T) {
 		t.Fatalf("lo is %v", s)
 	}
 	_ = port.(*rawPort).conns.Load().aoe.Close()
-	for limit := time.Now().Add(5 * time.Second); port.State() != StateGone; time.Sleep(time.Millisecond) {
-		if time.Now().After(limit) {
-			t.Fatalf("nobody reads any more, and the port is %v", port.State())
-		}
-	}
+	wait.Until(t, "the port is gone", func() bool { return port.State() == StateGone })
 	if err := port.Reopen(); err != nil || port.State() != StateUp {
 		t.Errorf("reopened: %v, %v", err, port.State())
 	}

@@ -3,7 +3,6 @@ package admin
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -19,6 +18,7 @@ import (
 	"clade/cluster/local/config"
 	"clade/cluster/setup"
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 // node is a cluster of one, in this process, with its admin API.
@@ -110,13 +110,8 @@ func ask(t *testing.T, c *http.Client, method, url, body string, headers ...stri
 // ready waits until the node takes part in its cluster.
 func (n *node) ready() {
 	n.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
-		code, text := ask(n.t, n.overSocket(), "GET", "http://node"+pathHealth, "")
-		if code == http.StatusOK {
-			return
-		}
-		if time.Now().After(deadline) {
-			n.t.Fatal(fmt.Errorf("never ready: %s", text))
-		}
-	}
+	wait.Until(n.t, "the node is ready", func() bool {
+		code, _ := ask(n.t, n.overSocket(), "GET", "http://node"+pathHealth, "")
+		return code == http.StatusOK
+	})
 }

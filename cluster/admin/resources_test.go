@@ -9,12 +9,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/rest"
 	"clade/cluster/api"
 	"clade/cluster/local/config"
+	"clade/integration/wait"
 	"clade/membership"
 )
 
@@ -51,15 +51,10 @@ func (n *node) expect(request, body string, status int, contains ...string) stri
 // eventually repeats a GET until its response contains a text.
 func (n *node) eventually(path, want string) {
 	n.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	wait.For(n.t, path+" contains "+want, func() string {
 		_, text := ask(n.t, n.overSocket(), "GET", "http://node"+path, "")
-		if strings.Contains(text, want) {
-			return
-		}
-		if time.Now().After(deadline) {
-			n.t.Fatalf("%s never had %s: %s", path, want, text)
-		}
-	}
+		return text
+	}, func(text string) bool { return strings.Contains(text, want) })
 }
 
 const (

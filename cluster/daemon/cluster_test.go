@@ -24,6 +24,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/integration/need"
+	"clade/integration/wait"
 	"clade/membership"
 	"clade/raid"
 	"clade/store/device"
@@ -211,17 +212,7 @@ func (n *labNode) status() *report.LocalStatus {
 // until asks a node for its status until cond holds.
 func (n *labNode) until(what string, cond func(*report.LocalStatus) bool) *report.LocalStatus {
 	n.lab.t.Helper()
-	deadline := time.Now().Add(patience)
-	for {
-		s := n.status()
-		if cond(s) {
-			return s
-		}
-		if time.Now().After(deadline) {
-			n.lab.t.Fatalf("node %d: %s: never; leader %q, lease %t, problems %+v", n.index+1, what, s.LeaderName, s.LeaseValid, s.Problems)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+	return wait.For(n.lab.t, fmt.Sprintf("node %d: %s", n.index+1, what), n.status, cond)
 }
 
 // allUp waits until every node sees every node up and has a lease itself.

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/spf13/cobra"
@@ -22,6 +21,7 @@ import (
 	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/node"
+	"clade/integration/wait"
 )
 
 // script runs command lines as a shell would: against nodes in this process, whose SAN is a switch in memory.
@@ -217,18 +217,7 @@ func (s *script) wait(dir, text string) {
 // until waits until a text is in what something prints.
 func (s *script) until(text string, prints func() string) {
 	s.t.Helper()
-	const patience = 3 * time.Minute
-	deadline := time.Now().Add(patience)
-	for {
-		got := prints()
-		if strings.Contains(got, text) {
-			return
-		}
-		if time.Now().After(deadline) {
-			s.t.Fatalf("no %q in %v:\n%s", text, patience, got)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	wait.For(s.t, text, prints, func(got string) bool { return strings.Contains(got, text) })
 }
 
 func TestMissingPermissionSaysWhatToDo(t *testing.T) {

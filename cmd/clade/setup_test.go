@@ -18,6 +18,7 @@ import (
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 // serving is a 'clade init --serve' or 'clade join --serve' under way, as a container runs it.
@@ -76,17 +77,12 @@ func (s *serving) stop(t *testing.T) int {
 // eventually looks again and again until it is so; what says what was waited for.
 func eventually(t *testing.T, what string, so func() bool, all ...*serving) {
 	t.Helper()
-	const patience = 3 * time.Minute
-	deadline := time.Now().Add(patience)
-	for !so() {
-		if time.Now().After(deadline) {
-			for _, s := range all {
-				t.Logf("%v:\n%s", s.cmd.Args[1:], s.out.String())
-			}
-			t.Fatalf("no %s within %v", what, patience)
+	defer func() {
+		for i := 0; i < len(all) && t.Failed(); i++ {
+			t.Logf("%v:\n%s", all[i].cmd.Args[1:], all[i].out.String())
 		}
-		time.Sleep(20 * time.Millisecond)
-	}
+	}()
+	wait.Until(t, what, so)
 }
 
 // freeAddress returns an address for one node of the test.

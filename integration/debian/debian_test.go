@@ -15,6 +15,7 @@ import (
 
 	"clade/cluster/daemon"
 	"clade/integration/guest"
+	"clade/integration/wait"
 )
 
 var (
@@ -127,15 +128,10 @@ func TestReadme(t *testing.T) {
 			join = found
 		}
 	}
-	for limit := time.Now().Add(3 * time.Minute); ; time.Sleep(time.Second) { // a busy machine may be late with a heartbeat
+	wait.Until(t, "clade status says HEALTHY", func() bool {
 		screen, err := machines["n3"].types("clade status")
-		if err == nil && strings.Contains(screen, "HEALTHY") {
-			break
-		}
-		if time.Now().After(limit) {
-			t.Fatalf("clade status: %v", err)
-		}
-	}
+		return err == nil && strings.Contains(screen, "HEALTHY")
+	})
 	t.Logf("%d commands", len(lines))
 }
 

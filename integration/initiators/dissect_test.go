@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"clade/integration/wait"
 )
 
 // TestDissectors captures what a lab's volume says during the suite and lets Wireshark's and tcpdump's dissectors read it: other
@@ -85,18 +87,10 @@ func capture(t testing.TB, netns, file string) (stop func()) {
 	}
 	return func() {
 		_ = exec.Command("ip", "netns", "exec", netns, program, "initiator", "discover", "-i", nic, "--shelf", fmt.Sprint(lastAsked)).Run() // nobody answers
-		for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		wait.Until(t, "tcpdump sees the last frame", func() bool {
 			raw, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if bytes.Contains(raw, []byte{0x88, 0xA2, 0x10, 0, lastAsked >> 8, lastAsked & 0xFF}) {
-				break
-			}
-			if time.Since(began) > 2*time.Minute {
-				t.Fatal("tcpdump does not see the last frame")
-			}
-		}
+			return err == nil && bytes.Contains(raw, []byte{0x88, 0xA2, 0x10, 0, lastAsked >> 8, lastAsked & 0xFF})
+		})
 		_ = cmd.Process.Signal(os.Interrupt)
 		rest, _ := io.ReadAll(r) // its counts, at its end
 		if err := cmd.Wait(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"clade/aoe/initiator"
+	"clade/integration/wait"
 )
 
 // A dialogue runs the commands of docs/recovery.md in a lab: on a node, or on "the host", where
@@ -87,15 +88,12 @@ func (d *dialogue) play(steps []step) {
 
 // awaitHealthy repeats clade status until it succeeds, as the last step of a procedure asks.
 func (d *dialogue) awaitHealthy(node string) {
-	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
-		text, err := d.try(node, "status")
-		if err == nil {
-			return
+	wait.NoError(d.t, func() error {
+		if text, err := d.try(node, "status"); err != nil {
+			return fmt.Errorf("%s# clade status: %w\n%s", node, err, text)
 		}
-		if time.Since(began) > ample {
-			d.t.Fatalf("%s# clade status: %v\n%s", node, err, text)
-		}
-	}
+		return nil
+	})
 }
 
 // runs types a command, and compares what it prints with the page.

@@ -19,6 +19,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/daemon/disks"
+	"clade/integration/wait"
 )
 
 // operate runs a command of clade on the first node.
@@ -86,21 +87,11 @@ func pause(ctx context.Context) {
 	}
 }
 
-// eventually waits for a state.
-func eventually(t testing.TB, what string, so func() bool) {
-	t.Helper()
-	for ctx := within(t, ample); !so(); pause(ctx) {
-		if ctx.Err() != nil {
-			t.Fatalf("waited in vain until %s", what)
-		}
-	}
-}
-
 // grows waits until a count has grown by 20.
 func grows(t testing.TB, what string, n *atomic.Int64) {
 	t.Helper()
 	to := n.Load() + 20
-	eventually(t, what, func() bool { return n.Load() >= to })
+	wait.Until(t, what, func() bool { return n.Load() >= to })
 }
 
 func firstBlocks(t testing.TB, c *initiator.Client) []byte {
@@ -161,7 +152,7 @@ func TestTheFenceAgentShutsAWritingHostOut(t *testing.T) {
 			t.Fatalf("%s: a write of the fenced host has landed", fault)
 		}
 		agent(asked, "victim", "off", "survivor", 1)
-		eventually(t, "the watchdog resets the fenced host", func() bool { return resets("victim") })
+		wait.Until(t, "the watchdog resets the fenced host", func() bool { return resets("victim") })
 		if resets("survivor") {
 			t.Fatal("the watchdog resets the other host")
 		}

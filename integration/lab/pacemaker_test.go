@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"clade/integration/wait"
 )
 
 var pacemakerFiles = flag.String("lab.pacemaker", "", "run two nodes of Pacemaker. The value is / if pacemaker, corosync, pacemaker-cli-utils, "+
@@ -221,7 +223,7 @@ func TestPacemakerFencesAHostThatHangs(t *testing.T) {
 	attached := func(want string) func() bool {
 		return func() bool { return strings.Contains(operate(t, l, "volume show e7.1"), "attached to "+want+"\n") }
 	}
-	eventually(t, "both nodes are online", func() bool {
+	wait.Until(t, "both nodes are online", func() bool {
 		_, out := other.run("sleep 1; crm_mon -1")
 		return strings.Contains(out, "Online: [ p1 p2 ]")
 	})
@@ -231,8 +233,8 @@ func TestPacemakerFencesAHostThatHangs(t *testing.T) {
 			t.Fatalf("%s:\n%s", line, out)
 		}
 	}
-	eventually(t, "both hosts are unfenced", attached("observer, p1, p2"))
-	eventually(t, "the resource writes", func() bool { return hangs.count("done")+other.count("done") > 2 })
+	wait.Until(t, "both hosts are unfenced", attached("observer, p1, p2"))
+	wait.Until(t, "the resource writes", func() bool { return hangs.count("done")+other.count("done") > 2 })
 	if other.count("done") > 0 {
 		hangs, other = other, hangs
 	}
@@ -241,13 +243,13 @@ func TestPacemakerFencesAHostThatHangs(t *testing.T) {
 	}
 
 	hangs.signal(syscall.SIGSTOP)
-	eventually(t, "the other host takes over", func() bool { return other.count("done") > 2 })
+	wait.Until(t, "the other host takes over", func() bool { return other.count("done") > 2 })
 	if !attached("observer, " + other.name)() {
 		t.Fatal("the resource has moved, and its former host is not fenced")
 	}
 	other.signal(syscall.SIGSTOP) // so that any write that lands stays
 	hangs.signal(syscall.SIGCONT)
-	eventually(t, "the host that hung writes again", func() bool { return hangs.count("failed") > 1 })
+	wait.Until(t, "the host that hung writes again", func() bool { return hangs.count("failed") > 1 })
 	if b := firstBlocks(t, observer); !bytes.HasPrefix(b, []byte(other.name+" ")) {
 		t.Fatalf("the volume has %q", b[:32])
 	}
@@ -256,10 +258,10 @@ func TestPacemakerFencesAHostThatHangs(t *testing.T) {
 		_, err := os.Stat(filepath.Join(work, "shared", p.name+".reset"))
 		return err == nil
 	}
-	eventually(t, "its watchdog resets it", func() bool { return reset(hangs) })
+	wait.Until(t, "its watchdog resets it", func() bool { return reset(hangs) })
 	hangs.halt()
 	hangs.boot()
-	eventually(t, "it is unfenced after the restart", attached("observer, p1, p2"))
+	wait.Until(t, "it is unfenced after the restart", attached("observer, p1, p2"))
 	if reset(other) {
 		t.Error("the watchdog has reset the host that was not fenced")
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 // callMax is how long Chromium may take for one answer, on a machine that does much else.
@@ -164,16 +165,14 @@ func (b *browser) click(t *testing.T, selector string) {
 	eventually(t, func() error { return b.eval(fmt.Sprintf("document.querySelector(%q).click()", selector), nil) })
 }
 
-// eventually repeats f until it returns nil. The time it has is for a machine that does much else.
+// eventually repeats f until it returns nil. An exception in the page ends the test immediately.
 func eventually(t *testing.T, f func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
+	wait.NoError(t, func() error {
 		err := f()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) || errors.Is(err, errUncaught) {
+		if errors.Is(err, errUncaught) {
 			t.Fatal(err)
 		}
-	}
+		return err
+	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"clade/aoe"
 	aoelink "clade/aoe/link"
+	"clade/integration/wait"
 )
 
 // TestAnotherVolumeInTheSameSlot gets nothing of what the deleted one's client writes: neither a request that waited, nor later ones, nor those that come
@@ -59,15 +60,7 @@ func TestAServerThatIsStartedAnew(t *testing.T) {
 		t.Errorf("while a client may come back: %v", err)
 	}
 	must(t, c.Close())
-	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		err := again()
-		if err == nil {
-			return
-		}
-		if time.Since(began) > patience {
-			t.Fatalf("after the last client has left: %v", err)
-		}
-	}
+	wait.NoError(t, again)
 }
 
 // rollBack makes the volume one that has had one more rollback, and answers no I/O until the host has closed it.
@@ -86,11 +79,7 @@ func TestAClientThatMissedARollback(t *testing.T) {
 	c.do(cmdRead, 0, 512, nil)
 	b.rollBack()
 	must(t, c.Close())
-	for began := time.Now(); b.idle.Load(); time.Sleep(time.Millisecond) {
-		if time.Since(began) > patience {
-			t.Fatal("the server does not close the volume")
-		}
-	}
+	wait.Until(t, "the server closes the volume", func() bool { return !b.idle.Load() })
 	if kinds, answers := b.dial().option(optGo, infoOf("")); kinds[0] < repError {
 		t.Errorf("a new connection: %x %q", kinds, answers)
 	}
@@ -198,9 +187,5 @@ func TestDisconnect(t *testing.T) {
 	must(t, c.Close())
 	time.Sleep(answerWait + 300*time.Millisecond)
 	b.silent.Store(false)
-	for began := time.Now(); !bytes.Equal(b.target.Disk()[:512], data); time.Sleep(50 * time.Millisecond) {
-		if time.Since(began) > patience {
-			t.Fatal("the last write is lost")
-		}
-	}
+	wait.Until(t, "the last write arrives", func() bool { return bytes.Equal(b.target.Disk()[:512], data) })
 }
