@@ -4,10 +4,21 @@ import (
 	"fmt"
 	"math/bits"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // ShardsMax bounds k+m.
 const ShardsMax = 32
+
+// ParseLayout reads the shard counts of a layout such as "2+1". It reports false if the text has
+// another form. Validate checks the counts.
+func ParseLayout(text string) (l Layout, ok bool) {
+	data, parity, _ := strings.Cut(text, "+")
+	k, errK := strconv.ParseUint(strings.TrimSpace(data), 10, 16)
+	m, errM := strconv.ParseUint(strings.TrimSpace(parity), 10, 16)
+	return Layout{K: int(k), M: int(m)}, errK == nil && errM == nil
+}
 
 // Validate returns why l is not a valid layout, or nil.
 func (l Layout) Validate() error {

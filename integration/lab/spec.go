@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+
+	"clade/raid"
 )
 
 // Bounds of a lab. They keep one machine alive, not the cluster.
@@ -54,8 +56,7 @@ type Spec struct {
 }
 
 var (
-	nameForm   = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,31}$`)
-	layoutForm = regexp.MustCompile(`^([0-9]{1,2})\+([0-9]{1,2})$`)
+	nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,31}$`)
 )
 
 // DefaultDir returns where a lab of this name keeps its files: below /var/lib, or in the directory for temporary files where
@@ -132,13 +133,11 @@ func (s Spec) Validate() error {
 
 // shape returns k and m of the layout.
 func (s Spec) shape() (k, m int, err error) {
-	if !layoutForm.MatchString(s.Layout) {
+	l, ok := raid.ParseLayout(s.Layout)
+	if !ok || l.K < 1 {
 		return 0, 0, fmt.Errorf("--layout %q: write k+m, as in 2+1", s.Layout)
 	}
-	if _, err := fmt.Sscanf(s.Layout, "%d+%d", &k, &m); err != nil || k < 1 {
-		return 0, 0, fmt.Errorf("--layout %q: write k+m, as in 2+1", s.Layout)
-	}
-	return k, m, nil
+	return l.K, l.M, nil
 }
 
 // diskBytes returns how large each disk file is made: as the spec says, or its share of all volumes with room for whole extents, the

@@ -12,6 +12,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/aoe/initiator/load"
 	"clade/integration/lab"
+	"clade/raid"
 )
 
 // Config describes a run.
@@ -116,14 +117,14 @@ func newRun(cfg Config) (*run, error) {
 	r := &run{cfg: cfg, rnd: rand.New(rand.NewPCG(cfg.Seed, 2)), epochs: map[uint8]uint64{}}
 	r.result = &Result{Shape: Shape(*s), Nodes: s.Nodes, Witnesses: s.Witnesses, Layout: s.Layout, SANPaths: s.SANPaths,
 		PerMachine: s.PerMachine, BlockDevices: s.BlockDevices, Seed: cfg.Seed}
-	var k, m int
-	if _, err := fmt.Sscanf(s.Layout, "%d+%d", &k, &m); err != nil {
-		return nil, fmt.Errorf("torture: layout %q: %w", s.Layout, err)
+	layout, ok := raid.ParseLayout(s.Layout)
+	if !ok {
+		return nil, fmt.Errorf("torture: layout %q: write k+m, as in 2+1", s.Layout)
 	}
 	if s.Nodes <= s.PerMachine && s.PerMachine > 1 {
 		return nil, &lab.UsageError{Err: fmt.Errorf("--nodes %d with --per-machine %d is one machine, and torture kills machines", s.Nodes, s.PerMachine)}
 	}
-	r.plan = newPlan(cfg.Seed, *s, m)
+	r.plan = newPlan(cfg.Seed, *s, layout.M)
 	return r, nil
 }
 

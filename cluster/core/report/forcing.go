@@ -56,7 +56,6 @@ func (v *VolumeStatus) forceCommand() string {
 
 // rowBytes returns the number of the volume's bytes in one row.
 func (v *VolumeStatus) rowBytes() uint64 {
-	k := uint64(1)
-	_, _ = fmt.Sscanf(v.Layout, "%d+", &k)
-	return k * raid.BlockBytes
+	l, _ := raid.ParseLayout(v.Layout)
+	return uint64(max(l.K, 1)) * raid.BlockBytes
 }

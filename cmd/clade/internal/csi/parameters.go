@@ -5,7 +5,6 @@ package csi
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -30,19 +29,16 @@ const kubernetesKeys = "csi.storage.k8s.io/"
 
 const defaultUnit = 64 << 10
 
-var layoutForm = regexp.MustCompile(`^\s*([1-9]\d?)\s*\+\s*(\d\d?)\s*$`)
-
 func parseParameters(given map[string]string) (*parameters, error) {
 	p := &parameters{claim: membership.Labels{}}
 	for key, value := range given {
 		switch key {
 		case "layout":
-			m := layoutForm.FindStringSubmatch(value)
-			if m == nil {
+			l, ok := raid.ParseLayout(value)
+			if !ok || l.K < 1 {
 				return nil, fmt.Errorf("parameter layout %q: write data+parity, as in 2+1", value)
 			}
-			p.layout.K, _ = strconv.Atoi(m[1]) // they are digits
-			p.layout.M, _ = strconv.Atoi(m[2])
+			p.layout.K, p.layout.M = l.K, l.M
 		case "unit":
 			unit, err := config.ParseSize(value)
 			if unit = cli.AsBinary(value, unit, cli.PowerOfTwo); err != nil || unit == 0 || unit > raid.RegionBytes {

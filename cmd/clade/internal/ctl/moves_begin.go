@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -301,12 +300,9 @@ func (f *moveFlags) newLayout(cmd *cobra.Command, v *report.VolumeStatus, layout
 	return want, text, nil
 }
 
-func parseLayout(cmd *cobra.Command, text string) (l raid.Layout, err error) {
-	k, m, _ := strings.Cut(text, "+")
-	if l.K, err = strconv.Atoi(strings.TrimSpace(k)); err == nil {
-		l.M, err = strconv.Atoi(strings.TrimSpace(m))
-	}
-	if err != nil || l.K < 1 || l.M < 0 || l.K > raid.ShardsMax || l.M > raid.ShardsMax-l.K {
+func parseLayout(cmd *cobra.Command, text string) (raid.Layout, error) {
+	l, ok := raid.ParseLayout(text)
+	if !ok || l.K < 1 || l.Width() > raid.ShardsMax {
 		return l, cli.WrongUsage(cmd, "--layout %q: write data+parity, as in 2+2, with %d shards in all at most", text, raid.ShardsMax)
 	}
 	return l, nil

@@ -20,6 +20,7 @@ import (
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/lab"
 	"clade/integration/torture"
+	"clade/raid"
 )
 
 // tortureOptions are the flags of lab torture.
@@ -98,11 +99,11 @@ func (t *tortureOptions) shapes() ([]lab.Spec, error) {
 	}
 	s := lab.Spec{Layout: t.layout, Nodes: t.nodes, PerMachine: t.perMachine, Witnesses: t.witnesses, BlockDevices: t.block}
 	if s.Nodes == 0 {
-		var k, m int
-		if _, err := fmt.Sscanf(t.layout, "%d+%d", &k, &m); err != nil {
+		l, ok := raid.ParseLayout(t.layout)
+		if !ok {
 			return nil, &lab.UsageError{Err: fmt.Errorf("--layout %q: write k+m, as in 2+1", t.layout)}
 		}
-		s.Nodes = (k + m) * t.perMachine
+		s.Nodes = l.Width() * t.perMachine
 	}
 	return []lab.Spec{s}, nil
 }
