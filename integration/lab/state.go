@@ -15,6 +15,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"clade/store/device"
 )
 
 // registryDir lists the labs of this machine by name, so that a name means one lab whatever its directory is. It is on a file
@@ -86,14 +88,7 @@ func (l *State) save() error {
 	if err != nil {
 		return fmt.Errorf("lab %s: %w", l.Spec.Name, err)
 	}
-	file := l.path(stateFileName)
-	if err := os.WriteFile(file+".new", append(raw, '\n'), 0o644); err != nil {
-		return fmt.Errorf("lab %s: %w", l.Spec.Name, err)
-	}
-	if err := os.Rename(file+".new", file); err != nil {
-		return fmt.Errorf("lab %s: %w", l.Spec.Name, err)
-	}
-	return nil
+	return device.ReplaceFile(l.path(stateFileName), append(raw, '\n'), 0o644)
 }
 
 // saveNode writes one node to lab.json. Other processes may change other nodes at the same time, as

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/cmd/clade/internal/machine"
+	"clade/store/device"
 )
 
 // The files in a device's directory.
@@ -78,17 +79,7 @@ func WriteJSON(path string, v any) error {
 	if err != nil {
 		return err
 	}
-	fresh := path + ".new"
-	if err := os.WriteFile(fresh, append(raw, '\n'), 0o600); err != nil {
-		return err
-	}
-	if err := Sync(fresh); err != nil {
-		return err
-	}
-	if err := os.Rename(fresh, path); err != nil {
-		return err
-	}
-	return Sync(filepath.Dir(path))
+	return device.ReplaceFile(path, append(raw, '\n'), 0o600)
 }
 
 // Sync makes a file or directory durable.

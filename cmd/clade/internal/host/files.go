@@ -15,6 +15,7 @@ import (
 
 	"clade/cluster/local/datadir"
 	"clade/cmd/clade/internal/cli"
+	"clade/store/device"
 )
 
 // hostFile is a file that clade host setup writes on a client.
@@ -165,14 +166,8 @@ func (f *hostFile) write(root string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil { //nolint:gosec // as the system's own
 		return err
 	}
-	fresh := path + ".clade-new" // a name that modprobe, udev and systemd do not read
-	if err := os.WriteFile(fresh, []byte(sealed(f.text)), 0o644); err != nil {
-		return err
-	}
-	if err := os.Rename(fresh, path); err != nil {
-		return errors.Join(err, os.Remove(fresh))
-	}
-	return nil
+	// modprobe, udev and systemd ignore the temporary file, because of its suffix.
+	return device.ReplaceFile(path, []byte(sealed(f.text)), 0o644)
 }
 
 // enable makes the further name. It says whether it was not there.
