@@ -9,8 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"time"
 
+	"clade/cluster/mesh/tlsauth"
 	"clade/membership"
 )
 
@@ -59,11 +59,9 @@ func (k *Key) Marshal() []byte {
 
 // newKey puts a key into the form that TLS asks for: a certificate, which says nothing but the public key.
 func newKey(private ed25519.PrivateKey) (*Key, error) {
-	never := time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC) // what RFC 5280 writes for "does not expire"
-	form := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Unix(0, 0), NotAfter: never}
-	der, err := x509.CreateCertificate(rand.Reader, form, form, private.Public(), private)
+	cert, err := tlsauth.SelfSigned(private, x509.Certificate{SerialNumber: big.NewInt(1)})
 	if err != nil {
 		return nil, fmt.Errorf("peer: key: %w", err)
 	}
-	return &Key{Public: membership.PublicKey(private.Public().(ed25519.PublicKey)), cert: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}}, nil
+	return &Key{Public: membership.PublicKey(private.Public().(ed25519.PublicKey)), cert: cert}, nil
 }

@@ -2,24 +2,19 @@ package recovery
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/hmac"
-	"crypto/rand"
-	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"math/big"
 	"net"
 	"os"
 	"time"
 
 	"clade/cluster/mesh"
+	"clade/cluster/mesh/tlsauth"
 )
 
 // Machines that found a cluster anew together can no longer rely on the cluster's keys. An operator types one token on each of them. Both sides prove
@@ -47,22 +42,10 @@ func dialRecover(ctx context.Context, t mesh.Transport, addr, token string) (*re
 	return proveToken(ctx, tls.Client(raw, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}), token, false) //nolint:gosec // the token says who it is
 }
 
-func acceptRecover(ctx context.Context, raw net.Conn, cert *tls.Certificate, token string) (*recoverConn, error) {
-	return proveToken(ctx, tls.Server(raw, &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{*cert}, NextProtos: []string{rivalProtocol}}), token, true)
-}
-
-// newRecoverCert returns a meaningless certificate, as TLS requires one.
-func newRecoverCert() (*tls.Certificate, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, fmt.Errorf("runtime: recover: %w", err)
-	}
-	form := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)}
-	der, err := x509.CreateCertificate(rand.Reader, form, form, key.Public(), key)
-	if err != nil {
-		return nil, fmt.Errorf("runtime: recover: %w", err)
-	}
-	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
+func acceptRecover(ctx context.Context, raw net.Conn, cert tls.Certificate, token string) (*recoverConn, error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{cert},
+		NextProtos: []string{rivalProtocol}}
+	return proveToken(ctx, tls.Server(raw, config), token, true)
 }
 
 // proveToken does the handshake. The side that was dialled sends its proof last, so a stranger learns nothing.
@@ -83,16 +66,12 @@ func proveToken(ctx context.Context, c *tls.Conn, token string, dialled bool) (_
 	if state.NegotiatedProtocol == rivalProtocol {
 		return &recoverConn{c}, errRival
 	}
-	secret, err := state.ExportKeyingMaterial("clade recover", nil, 32)
-	if err != nil {
+	mine, errMine := tlsauth.Proof(&state, "clade recover", []byte(token), "", "\x00")
+	theirs, errTheirs := tlsauth.Proof(&state, "clade recover", []byte(token), "", "\x01")
+	if err := errors.Join(errMine, errTheirs); err != nil {
 		return nil, fmt.Errorf("runtime: recover: %w", err)
 	}
-	proof := func(who byte) []byte {
-		m := hmac.New(sha256.New, []byte(token))
-		m.Write(append(secret, who))
-		return m.Sum(nil)
-	}
-	mine, theirs, got := proof(0), proof(1), make([]byte, sha256.Size)
+	got := make([]byte, len(theirs))
 	if dialled {
 		mine, theirs = theirs, mine
 	} else if _, err := c.Write(mine); err != nil {

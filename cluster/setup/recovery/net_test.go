@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"clade/cluster/mesh"
+	"clade/cluster/mesh/tlsauth"
 )
 
 // Who does not know the token learns nothing, and is told.
@@ -14,7 +15,7 @@ func TestRecoverWithAnotherToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	cert, err := newRecoverCert()
+	cert, err := tlsauth.Throwaway()
 	if err != nil {
 		t.Fatal(err)
 	}

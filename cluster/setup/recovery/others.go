@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"clade/cluster/local/datadir"
+	"clade/cluster/mesh/tlsauth"
 	"clade/cluster/refusal"
 	"clade/membership"
 )
@@ -52,7 +53,7 @@ func (r *Recovery) Gather(ctx context.Context, token string) error {
 		}
 		return refusal.New("on a new machine, give its own address: --advertise HOST:PORT", "%v", err)
 	}
-	cert, err := newRecoverCert()
+	cert, err := tlsauth.Throwaway()
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
