@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"clade/aoe"
+	"clade/cluster/core/front"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -123,6 +124,8 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	err := n.Removed()
 	switch {
 	case err != nil:
+	case r.DryRun:
+		err = mayDryRun(n.group.State(), &r)
 	case r.Kind == "propose":
 		err = a.req.Parse()
 		if c, ok := a.req.Command.(*membership.Create); ok && err == nil {
@@ -154,6 +157,18 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	}
 	n.admin.open = append(n.admin.open, a)
 	n.adminStep()
+}
+
+// mayDryRun refuses a dry run that an owner might take for the real request.
+func mayDryRun(s *membership.State, r *wire.AdminRequest) error {
+	switch {
+	case r.Kind != "snapshot" || !front.HasDryRun(r.Snapshot):
+		return fmt.Errorf("this request has no dry run: %w", membership.ErrInvalid)
+	case !s.Has(membership.CapDryRun):
+		return fmt.Errorf("this dry run needs %w %d; when all nodes run the new release: clade upgrade finish",
+			membership.ErrFeature, membership.CapDryRun)
+	}
+	return mayAskSnapshot(s.FeatureLevel, r.Snapshot)
 }
 
 // Removed returns an error if this node was removed from the cluster. The error names members that an operator can ask instead.

@@ -24,8 +24,8 @@ func (k *Keeper) deleteIf(token uint64, gen, flags uint32) {
 			return false
 		case s == nil, s.Flags&flags != flags && !rule.Off("RETAINED"):
 			return j.fail(ErrNone)
-		case k.pin(s) != nil:
-			return j.fail(k.pin(s))
+		case k.Pin(s) != nil:
+			return j.fail(k.Pin(s))
 		}
 		k.m.change.begin()
 		s.Flags |= Deleted
@@ -87,7 +87,7 @@ func (k *Keeper) next() *Snapshot {
 // abandoned returns a temporary snapshot that nothing pins, or nil.
 func (k *Keeper) abandoned() *Snapshot {
 	for i := range k.table {
-		if s := &k.table[i]; s.Flags&(Temporary|Deleted) == Temporary && k.pin(s) == nil {
+		if s := &k.table[i]; s.Flags&(Temporary|Deleted) == Temporary && k.Pin(s) == nil {
 			return s
 		}
 	}

@@ -11,9 +11,9 @@ import (
 // caller gives it to each new map before anything else.
 func (k *Keeper) Hold(ids [][16]byte) { k.held = ids }
 
-// pin returns why a snapshot cannot be deleted, or nil. It is the only such check: operators, the
+// Pin returns why a snapshot cannot be deleted, or nil. It is the only such check: operators, the
 // schedule and the reclaiming of space all go through it.
-func (k *Keeper) pin(s *Snapshot) error {
+func (k *Keeper) Pin(s *Snapshot) error {
 	switch {
 	case slices.Contains(k.held, s.ID) && !rule.Off("HOLD"):
 		return ErrShown

@@ -384,7 +384,7 @@ func (k *Keeper) Have() (r Result, ok bool) {
 	for i := range k.table {
 		if s := k.table[i]; s.Gen != 0 && s.Flags&Deleted == 0 {
 			s.Same = s.root == h.root // the first write since would have copied the root
-			if s.BlocksAfter = after[s.Gen]; k.pin(&s) != nil {
+			if s.BlocksAfter = after[s.Gen]; k.Pin(&s) != nil {
 				s.Flags |= Pinned
 			}
 			r.Snapshots = append(r.Snapshots, s)

@@ -53,6 +53,12 @@ var snapshotOps = map[string]func(*snapshotCall){
 	wire.SnapshotReplicate: replicate,
 }
 
+// dryRunOps are the operations that end after their checks if the request is a dry run.
+var dryRunOps = []string{wire.SnapshotDelete, wire.SnapshotRollback}
+
+// HasDryRun reports whether the owner honors wire.AdminRequest.DryRun for a request.
+func HasDryRun(q *wire.SnapshotRequest) bool { return q != nil && slices.Contains(dryRunOps, q.Op) }
+
 // CheckSnapshot returns what is wrong with a request itself.
 func CheckSnapshot(q *wire.SnapshotRequest) error {
 	switch {
@@ -282,6 +288,8 @@ func (c *snapshotCall) remove() {
 		switch s := c.named(r.Snapshots); {
 		case s != nil && c.m.pins.refusal(s) != nil:
 			c.end(nil, c.m.pins.refusal(s))
+		case s != nil && c.req.DryRun:
+			c.end(c.reply(), c.m.Blocks.Snapshots.Pin(s))
 		case s != nil:
 			c.token = c.m.Ask(func(k *blockmap.Keeper, token uint64) { k.Delete(token, s.Gen) }, func(r blockmap.Result) {
 				if errors.Is(r.Err, blockmap.ErrNone) { // another request has just deleted it, which may not have committed yet
@@ -335,6 +343,10 @@ func (c *snapshotCall) fenceHosts(force bool, alternative string, then func()) {
 	if open := c.fr.Clients.open(c.v); len(open) > 0 && !force {
 		c.end(nil, fmt.Errorf("it is %w by %v; close it on these hosts first, or %s",
 			membership.ErrInUse, open, alternative))
+		return
+	}
+	if c.req.DryRun {
+		c.end(c.reply(), nil)
 		return
 	}
 	c.closes = true

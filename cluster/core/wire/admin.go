@@ -24,6 +24,10 @@ type AdminRequest struct {
 
 	Snapshot *SnapshotRequest `json:"snapshot,omitempty"`
 
+	// DryRun makes the owner run the checks of a request about snapshots, and change nothing.
+	// Older releases would ignore it, so it needs membership.CapDryRun.
+	DryRun bool `json:"dry_run,omitempty"`
+
 	// Index is where in Raft's log an attach or detach has applied. Only nodes set it, and only they send the kind "fence", which waits for that.
 	Index uint64 `json:"index,omitempty"`
 

@@ -129,7 +129,10 @@ func (f *recoverFlags) run(cmd *cobra.Command) error {
 	case f.with != "":
 		return f.offer(ctx, cmd, r, opt.Dir, say)
 	case f.plan && r.Plan != nil:
-		return f.show(cmd, r.Plan)
+		if err := f.show(cmd, r.Plan); err != nil {
+			return err
+		}
+		return checkStopped(ctx, r)
 	case f.plan:
 		say("The cluster is recovered; these machines do not know it yet: " + strings.Join(r.Left(), ", ") + ".")
 		return nil
@@ -211,14 +214,22 @@ func missingNodes(p *recovery.Plan) string {
 	return strings.Join(cli.Texts(p.Missing, func(m recovery.Machine) string { return m.Name }), ", ")
 }
 
-// found waits for the machines that the plan names, asks, and founds the cluster.
-func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recovery.Recovery, say func(string)) error {
+// checkStopped returns an error if a node of the cluster is still running.
+func checkStopped(ctx context.Context, r *recovery.Recovery) error {
 	err := r.Alone(ctx)
 	if err == nil {
 		err = r.Silent(ctx)
 	}
 	if err != nil {
 		return ctl.LocalError(err)
+	}
+	return nil
+}
+
+// found waits for the machines that the plan names, asks, and founds the cluster.
+func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recovery.Recovery, say func(string)) error {
+	if err := checkStopped(ctx, r); err != nil {
+		return err
 	}
 	if len(r.Plan.Missing) > 0 {
 		say(fmt.Sprintf("Run this on the machines that have the disks of %s: %s",
@@ -254,6 +265,7 @@ func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recover
 		question := fmt.Sprintf("No running node of %s was found; all of them must stay off. A node that takes no "+
 			"part now must never run with its old data directory again.\nTo recover the cluster, type its name: ",
 			r.Plan.Name)
+		var err error
 		if name, err = ctl.AskName(cmd, question, r.Plan.Name); err != nil {
 			return err
 		}
