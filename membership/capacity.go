@@ -177,6 +177,10 @@ func (a allocation) place(s *State) ([]raid.Extent, error) {
 	return extents, nil
 }
 
+// ErrTooFewDomains is the kind of ErrNoSpace that no deletion can remedy: a layout needs more
+// failure domains than can take data. Its text is that of ErrNoSpace, because Apply returns it.
+var ErrTooFewDomains = fmt.Errorf("%w", ErrNoSpace)
+
 // explain turns an error of the allocator into one for operators.
 func (a allocation) explain(s *State, err error) error {
 	if full, ok := errors.AsType[*placement.FullError](err); ok {
@@ -188,7 +192,7 @@ func (a allocation) explain(s *State, err error) error {
 			"(clade volume create --domain node, clade volume domain)"
 	}
 	return fmt.Errorf("layout %d+%d needs disks on %d different %ss, there are %d: %w%s", a.layout.K, a.layout.M,
-		a.layout.Width(), a.domain.Noun(s), a.domain.Kind().Count(a.disks), ErrNoSpace, advice)
+		a.layout.Width(), a.domain.Noun(s), a.domain.Kind().Count(a.disks), ErrTooFewDomains, advice)
 }
 
 // noSpaceError says how much would fit.

@@ -213,7 +213,7 @@ func (c *SetDomain) apply(s *State, _ Header) Result {
 	l := v.Data.Layout
 	if n := c.Domain.Count(s, nodesWith(s.Disks, nil)); c.Domain != DomainDisk && n < l.Width() {
 		return void("volume %q: layout %d+%d needs disks on %d different %ss, there are %d: %w; add a %[5]s first",
-			v.Name, l.K, l.M, l.Width(), c.Domain, n, ErrNoSpace)
+			v.Name, l.K, l.M, l.Width(), c.Domain, n, ErrTooFewDomains)
 	}
 	w := *v
 	w.Domain, w.Separating = c.Domain, v.Concentration(s, c.Domain).Shards > 1

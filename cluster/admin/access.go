@@ -3,18 +3,18 @@ package admin
 import (
 	"context"
 	"crypto/subtle"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/admin/token"
-	"clade/cluster/daemon"
+	"clade/cluster/api"
 	"clade/cluster/refusal"
+	"clade/internal/poll"
 	"clade/membership"
 )
 
@@ -30,28 +30,52 @@ type caller struct {
 // good for so much longer.
 const tokensFresh = 50 * time.Millisecond
 
+// catchUpPause limits how often unknown tokens make a node catch up with the cluster.
+const catchUpPause = 200 * time.Millisecond
+
 // knownTokens are the tokens as looked up last.
 type knownTokens struct {
-	mu   sync.Mutex
-	at   time.Time
-	rows []membership.Token
+	recent, current poll.Shared[[]membership.Token]
 }
 
-// list returns the tokens.
-func (k *knownTokens) list(ctx context.Context, node *daemon.Runtime) ([]membership.Token, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if time.Since(k.at) < tokensFresh {
-		return k.rows, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+// find returns the token that matches. Before it denies that there is one, the node catches up
+// with the cluster, because the token may be new. A node that cannot tell answers with 503, not
+// with 401, so that the client keeps its token and asks another node.
+func (k *knownTokens) find(ctx context.Context, b backend, matches func(membership.Token) bool) (
+	*membership.Token, *api.Error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*statusTimeout)
 	defer cancel()
-	state, err := node.State(ctx)
-	if err != nil {
-		return nil, err
+	read := func(ctx context.Context) ([]membership.Token, error) {
+		state, err := b.s.node.State(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return state.Tokens, nil
 	}
-	k.rows, k.at = state.Tokens, time.Now()
-	return k.rows, nil
+	arrived := time.Now()
+	tokens, err := k.recent.Get(ctx, arrived.Add(-tokensFresh), read)
+	if err == nil && !slices.ContainsFunc(tokens, matches) {
+		tokens, err = k.current.Get(ctx, arrived, func(ctx context.Context) ([]membership.Token, error) {
+			poll.Sleep(ctx, catchUpPause)
+			if err := b.Barrier(ctx); err != nil && !service.AsError(err).Refused {
+				return nil, err
+			}
+			return read(ctx)
+		})
+	}
+	if err != nil {
+		return nil, &api.Error{Status: http.StatusServiceUnavailable, Code: api.CodeNoAnswer,
+			Message: "this node cannot verify the token now: it is busy or has no quorum; ask another node"}
+	}
+	if i := slices.IndexFunc(tokens, matches); i >= 0 {
+		return &tokens[i], nil
+	}
+	return nil, unauthorized("this token is unknown, or was revoked; a new one: clade token create")
+}
+
+func unauthorized(format string, args ...any) *api.Error {
+	return &api.Error{Status: http.StatusUnauthorized, Code: api.CodeUnauthorized, Refused: true,
+		Message: fmt.Sprintf(format, args...)}
 }
 
 type callerKey struct{}
@@ -63,7 +87,7 @@ func callerOf(ctx context.Context) caller {
 }
 
 // identify finds out who makes a request. A token that is not valid is an error also where none is needed: its user would wonder.
-func (s *Server) identify(e *entrance, req *http.Request) (caller, error) {
+func (s *Server) identify(e *entrance, req *http.Request) (caller, *api.Error) {
 	from := req.RemoteAddr
 	if host, _, err := net.SplitHostPort(from); err == nil {
 		from = host
@@ -84,22 +108,20 @@ func (s *Server) identify(e *entrance, req *http.Request) (caller, error) {
 		}
 		return c, nil
 	}
-	secret, ok := strings.CutPrefix(given, "Bearer ")
-	if !ok {
-		return caller{}, errors.New("the header must be Authorization: Bearer TOKEN")
+	scheme, secret, _ := strings.Cut(given, " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		return caller{}, unauthorized("the header must be Authorization: Bearer TOKEN")
 	}
 	hash := token.Hash(strings.TrimSpace(secret))
-	tokens, err := s.known.list(req.Context(), s.node)
-	if err == nil && !slices.ContainsFunc(tokens, func(t membership.Token) bool { return string(t.Hash) == string(hash) }) {
-		time.Sleep(tokensFresh) // it may be new
-		tokens, err = s.known.list(req.Context(), s.node)
-	}
+	t, err := s.known.find(req.Context(), backend{s}, func(t membership.Token) bool {
+		return subtle.ConstantTimeCompare(t.Hash, hash) == 1
+	})
 	if err != nil {
 		return caller{}, err
 	}
-	t, err := findToken(tokens, hash, time.Now())
-	if err != nil {
-		return caller{}, err
+	if t.Expired(time.Now().UnixMilli()) {
+		return caller{}, unauthorized("token %s expired at %s; a new one: clade token create",
+			t.Name, time.UnixMilli(t.ExpiresMs).UTC().Format(time.DateTime))
 	}
 	return caller{role: t.Role, name: fmt.Sprintf("token %s, from %s", t.Name, from)}, nil
 }
@@ -107,41 +129,23 @@ func (s *Server) identify(e *entrance, req *http.Request) (caller, error) {
 // proof answers a client that is about to send its token. The answer reveals whether a token is
 // known, which is useless without the token. Package token explains the protocol.
 func (s *Server) proof(w http.ResponseWriter, req *http.Request) {
-	time.Sleep(tokensFresh) // the token may be new
-	tokens, err := s.known.list(req.Context(), s.node)
-	if err != nil {
-		refuse(w, http.StatusServiceUnavailable, err)
+	id := req.URL.Query().Get("token")
+	t, denied := s.known.find(req.Context(), backend{s}, func(t membership.Token) bool {
+		return req.TLS != nil && token.ID(t.Hash) == id
+	})
+	if denied != nil {
+		if denied.Refused {
+			denied.Status, denied.Code = http.StatusNotFound, api.CodeNotFound
+		}
+		answer(w, denied.Status, denied)
 		return
 	}
-	for _, t := range tokens {
-		if req.TLS != nil && token.ID(t.Hash) == req.URL.Query().Get("token") {
-			p, err := token.Proof(t.Hash, req.TLS)
-			if err != nil {
-				refuse(w, http.StatusInternalServerError, err)
-				return
-			}
-			fmt.Fprint(w, p)
-			return
-		}
+	p, err := token.Proof(t.Hash, req.TLS)
+	if err != nil {
+		refuse(w, http.StatusInternalServerError, err)
+		return
 	}
-	refuse(w, http.StatusNotFound, errors.New("this token is unknown, or was revoked; a new one: clade token create"))
-}
-
-// findToken returns the token that has a hash, if it is still good.
-func findToken(tokens []membership.Token, hash []byte, now time.Time) (*membership.Token, error) {
-	var found *membership.Token
-	for i := range tokens {
-		if subtle.ConstantTimeCompare(tokens[i].Hash, hash) == 1 {
-			found = &tokens[i]
-		}
-	}
-	switch {
-	case found == nil:
-		return nil, errors.New("this token is unknown, or was revoked; a new one: clade token create")
-	case found.Expired(now.UnixMilli()):
-		return nil, fmt.Errorf("token %s expired at %s; a new one: clade token create", found.Name, time.UnixMilli(found.ExpiresMs).UTC().Format(time.DateTime))
-	}
-	return found, nil
+	fmt.Fprint(w, p)
 }
 
 // needs lets a request through to h if its caller has a role.

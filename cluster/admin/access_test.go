@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -18,6 +19,7 @@ import (
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/token"
+	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/wire"
 	"clade/cluster/local/config"
@@ -267,5 +269,27 @@ func TestUnsafeAddressesAreRefused(t *testing.T) {
 		if err := check(&config.Admin{Page: at}); err != nil {
 			t.Errorf("%q: %v", at, err)
 		}
+	}
+}
+
+func TestOnlyAWrongTokenIsUnauthorized(t *testing.T) {
+	t.Parallel()
+	at := freeAddr(t)
+	n := newNode(t, func(c *config.Config) { c.Admin.HTTPS = at })
+	n.ready()
+	local := newClient(t, "", "unix:"+n.socket)
+	secret := must(local.CreateToken(t.Context(), api.TokenSpec{Name: "a", Role: "read"})).Secret
+	must(newClient(t, secret, at).Nodes(t.Context())) // an address without a scheme
+	c := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	for scheme, want := range map[string]int{"bearer ": 200, "Bearer x": 401, "Basic ": 401} {
+		if got, text := ask(t, c, "GET", "https://"+at+"/v1/nodes", "", "Authorization", scheme+secret); got != want {
+			t.Errorf("%q: %d %s", scheme, got, text)
+		}
+	}
+	busy, stop := context.WithCancel(t.Context()) // as if the core did not answer in time
+	stop()
+	_, denied := new(knownTokens).find(busy, backend{&Server{node: n.r}}, func(membership.Token) bool { return false })
+	if denied.Status != http.StatusServiceUnavailable || denied.Refused {
+		t.Errorf("a node that cannot tell: %+v", denied)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"clade/cluster/daemon/disks"
 	"clade/cluster/local/diskformat"
 	"clade/cluster/refusal"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -58,6 +59,16 @@ func (b backend) Snapshots(ctx context.Context, vol raid.VolumeID) (*wire.Snapsh
 	return reply.Snapshots, nil
 }
 
+func (b backend) Barrier(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_, err := outcome(b.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: &membership.Barrier{}}))
+	if refusal.CodeOf(err) == refusal.NeedsUpgrade {
+		return service.OlderBarrier(ctx, b)
+	}
+	return err
+}
+
 func (b backend) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -66,7 +77,8 @@ func (b backend) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, 
 
 func (b backend) Execute(ctx context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
 	if err := mayTokens(callerOf(ctx), &q); err != nil {
-		return nil, &api.Error{Status: http.StatusForbidden, Message: err.Error(), Refused: true}
+		return nil, &api.Error{Status: http.StatusForbidden, Code: api.CodeForbidden, Message: err.Error(),
+			Refused: true}
 	}
 	return outcome(b.s.execute(ctx, &q))
 }

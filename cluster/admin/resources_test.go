@@ -42,7 +42,8 @@ func (n *node) expect(request, body string, status int, contains ...string) stri
 		}
 	}
 	var e api.Error
-	if status >= 400 && (json.Unmarshal([]byte(text), &e) != nil || e.Message == "" || !e.Refused || len(text) > 2000) {
+	if status >= 400 && (json.Unmarshal([]byte(text), &e) != nil || e.Message == "" || e.Code == "" ||
+		!e.Refused || len(text) > 2000) {
 		n.t.Errorf("%s: malformed error: %.600s", request, text)
 	}
 	return text
@@ -257,8 +258,10 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	n.expect("POST /v1/hosts", `{"name":"h","macs":["nonsense"]}`, 400)
 	n.expect("POST /v1/tokens", `{"name":"a b","role":"read"}`, 400)
 	n.expect("POST /v1/disks", `{"path":"relative"}`, 400)
+	n.expect("POST /v1/volumes", `{"name":"a","size_bytes":4096,"layout":"2+1"}`, 409, `"code":"too_few_nodes"`)
+	n.expect("GET /v1/volumes/E7.1", "", 200, `"name":"db"`)
 	n.expect("GET /v1/operations/drain-x", "", 404)
-	n.expect("GET /v1/nothing", "", 404)
+	n.expect("GET /v1/nothing", "", 404, `"code":"no_route"`)
 	n.expect("PUT /v1/volumes", "", 405)
 
 	const remove = `{"kind":"delete","vol":1}`
@@ -317,10 +320,11 @@ func TestEveryResourceRouteChecksRoleAndOrigin(t *testing.T) {
 			{"http://" + metrics, 404, nil},
 		} {
 			got, text := ask(t, c, method, x.base+path, "", x.headers...)
-			if x.want == allowed && (got == 200 || strings.Contains(text, `"code":`)) {
-				continue
-			}
-			if got != x.want || strings.Contains(text, `"code":`) {
+			var e api.Error
+			_ = json.Unmarshal([]byte(text), &e) // a response that is no error has no code
+			code, denied := map[int]string{401: "unauthorized", 403: "forbidden", 404: "no_route"}[got]
+			denied = denied && e.Code == code
+			if denied != (x.want != allowed) || denied && got != x.want {
 				t.Errorf("%s %s with %q: status %d, want %d: %s", method, x.base+path, x.headers, got, x.want, text)
 			}
 		}

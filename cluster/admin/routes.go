@@ -79,10 +79,12 @@ func (s *Server) handler(e *entrance) http.Handler {
 		mux.HandleFunc("GET "+token.ProofPath, s.proof)
 	}
 	known := http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		c, err := s.identify(e, req)
-		if err != nil {
-			w.Header().Set("WWW-Authenticate", "Bearer")
-			refuse(w, http.StatusUnauthorized, err)
+		c, denied := s.identify(e, req)
+		if denied != nil {
+			if denied.Status == http.StatusUnauthorized {
+				w.Header().Set("WWW-Authenticate", "Bearer")
+			}
+			answer(w, denied.Status, denied)
 			return
 		}
 		w.Header().Set("Clade-Role", string(c.role)) // the page offers only what this role may do
@@ -109,7 +111,6 @@ func (s *Server) handler(e *entrance) http.Handler {
 }
 
 // refuseUnknown answers a request for an API route that does not exist, and reports whether it did.
-// The error has no code, which is how clients tell a missing route from a missing resource.
 func refuseUnknown(mux *http.ServeMux, w http.ResponseWriter, req *http.Request) bool {
 	serves := func(method string) bool {
 		probe := *req
@@ -135,7 +136,7 @@ func refuseUnknown(mux *http.ServeMux, w http.ResponseWriter, req *http.Request)
 		w.Header().Set("Allow", strings.Join(allowed, ", "))
 	}
 	message := fmt.Sprintf("there is no %.20s %.200s; see %s", req.Method, req.URL.EscapedPath(), rest.PathOpenAPI)
-	answer(w, status, api.Error{Message: message, Refused: true})
+	answer(w, status, api.Error{Message: message, Refused: true, Code: api.CodeNoRoute})
 	return true
 }
 
@@ -145,10 +146,16 @@ func answer(w http.ResponseWriter, code int, v any) {
 	_ = json.NewEncoder(w).Encode(v) // the client is gone if this fails
 }
 
+// defaultCodes has the code of an error that brings none, by HTTP status. Any other is no_answer.
+var defaultCodes = map[int]string{
+	http.StatusBadRequest: api.CodeInvalid, http.StatusUnauthorized: api.CodeUnauthorized,
+	http.StatusForbidden: api.CodeForbidden, http.StatusNotFound: api.CodeNoRoute,
+	http.StatusConflict: api.CodeConflict,
+}
+
 func refuse(w http.ResponseWriter, code int, err error) {
-	rejections := []int{http.StatusConflict, http.StatusBadRequest, http.StatusForbidden, http.StatusUnauthorized}
-	out := api.Error{Message: err.Error(), Refused: slices.Contains(rejections, code)}
-	out.Code = string(refusal.CodeOf(err))
+	out := api.Error{Message: err.Error(), Refused: defaultCodes[code] != "",
+		Code: cmp.Or(string(refusal.CodeOf(err)), defaultCodes[code], api.CodeNoAnswer)}
 	var refused *refusal.Error
 	if errors.As(err, &refused) && len(refused.Destroy) > 0 {
 		out.Next, out.Destroy = refused.Next, refused.Destroy

@@ -54,8 +54,8 @@ func failed(w http.ResponseWriter, err error) {
 	var refused *refusal.Error
 	switch {
 	case errors.As(err, &stopped):
-		answer(w, http.StatusInternalServerError,
-			api.Error{Message: err.Error(), Code: string(refusal.CodeOf(err)), AtBytes: &stopped.AtBytes})
+		answer(w, http.StatusInternalServerError, api.Error{Message: err.Error(),
+			Code: cmp.Or(string(refusal.CodeOf(err)), api.CodeNoAnswer), AtBytes: &stopped.AtBytes})
 	case errors.As(err, &refused):
 		refuse(w, http.StatusConflict, err)
 	default:

@@ -9,6 +9,9 @@ const (
 	CodeNoRoute      = "no_route"      // the API has no such path or method
 	CodeExists       = "exists"        // the name, slot or address is taken
 	CodeNoRoom       = "no_room"       // there is not enough free space, or a limit is reached
+	CodeTooFewNodes  = "too_few_nodes" // the layout needs more machines, nodes or disks
+	CodeUnauthorized = "unauthorized"  // the token is missing, unknown or expired
+	CodeForbidden    = "forbidden"     // the caller may not make this request
 	CodeInUse        = "in_use"        // something depends on what the request would change
 	CodeOpenToAll    = "open_to_all"   // the volume admits every host, so one cannot be detached
 	CodeWrongNode    = "wrong_node"    // only another node can execute the request

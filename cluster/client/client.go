@@ -23,6 +23,8 @@ import (
 	"net"
 	"net/http"
 	"regexp"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -39,7 +41,7 @@ const (
 // Config says how to reach a cluster.
 type Config struct {
 	// Addresses lists nodes in the order in which they are tried. Each is https://HOST:PORT for
-	// admin.https, http://HOST:PORT or HOST:PORT for admin.tcp, or unix:PATH for admin.socket.
+	// admin.https, http://HOST:PORT for admin.tcp, HOST:PORT for either, or unix:PATH for admin.socket.
 	Addresses []string
 	// Token is the access token for https addresses.
 	Token string
@@ -201,8 +203,14 @@ func decodeError(status int, body io.Reader) *api.Error {
 		e = &api.Error{Message: fmt.Sprint("the node answers ", status, " ", http.StatusText(status))}
 	}
 	e.Status = status
-	if e.Code == "" && unknownToNode.MatchString(e.Message) {
+	uncoded, vague := e.Code == "" && e.Refused, []string{"", api.CodeInvalid, api.CodeConflict}
+	switch {
+	case slices.Contains(vague, e.Code) && unknownToNode.MatchString(e.Message):
 		return needsUpgrade(e.Message)
+	case uncoded && strings.HasSuffix(e.Message, ": invalid"): // also the texts of released binaries
+		e.Code = api.CodeInvalid
+	case uncoded && strings.Contains(e.Message, "feature level"):
+		e.Code = api.CodeNeedsUpgrade
 	}
 	return e
 }

@@ -35,7 +35,7 @@ func newFallback(n node) withFallback {
 	direct := &Client{nodes: []*node{{n.address, n.base, n.transport}}}
 	return withFallback{n.transport, sync.OnceValue(func() *http.ServeMux {
 		mux := http.NewServeMux()
-		for _, r := range rest.Routes(service.New(olderRoutes{direct}, nil)) {
+		for _, r := range rest.Routes(service.New(olderRoutes{direct.Do}, nil)) {
 			mux.Handle(r.Pattern, r.Handler)
 		}
 		return mux
@@ -83,11 +83,13 @@ func lacksRoute(err error) bool {
 }
 
 // olderRoutes implements service.Backend with a node's low-level routes.
-type olderRoutes struct{ node *Client }
+type olderRoutes struct {
+	do func(ctx context.Context, method, path string, in, out any) error
+}
 
 // send treats a missing route as a feature that the node's release does not have.
 func send[T any](ctx context.Context, o olderRoutes, method, path string, in any) (out T, _ error) {
-	err := o.node.Do(ctx, method, path, in, &out)
+	err := o.do(ctx, method, path, in, &out)
 	return out, supported(err, path)
 }
 
@@ -118,6 +120,8 @@ func (o olderRoutes) Snapshots(ctx context.Context, vol raid.VolumeID) (*wire.Sn
 	reply, err := send[wire.SnapshotReply](ctx, o, http.MethodGet, path, nil)
 	return &reply, err
 }
+
+func (o olderRoutes) Barrier(ctx context.Context) error { return service.OlderBarrier(ctx, o) }
 
 func (o olderRoutes) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, error) {
 	return send[[]report.Move](ctx, o, http.MethodPost, lowlevel.PathPlan, q)

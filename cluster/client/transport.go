@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"clade/cluster/admin/token"
@@ -45,7 +46,7 @@ func newNode(address string, token func() (string, error)) (*node, error) {
 	if path, ok := strings.CutPrefix(address, "unix:"); ok {
 		n.base, n.transport = "http://node", socketTransport(path)
 	} else if !strings.Contains(address, "://") {
-		n.base = "http://" + n.base
+		n.base, n.transport = "http://"+n.base, &eitherScheme{secure: bearer{token: token}}
 	}
 	u, err := url.Parse(n.base)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
@@ -56,6 +57,33 @@ func newNode(address string, token func() (string, error)) (*node, error) {
 	}
 	n.transport = newFallback(*n)
 	return n, nil
+}
+
+// eitherScheme is the transport to an address without a scheme. It uses HTTP, as admin.tcp needs,
+// until the server says that it speaks HTTPS.
+type eitherScheme struct {
+	secure   bearer
+	needsTLS atomic.Bool
+}
+
+// RoundTrip implements http.RoundTripper.
+func (e *eitherScheme) RoundTrip(req *http.Request) (*http.Response, error) {
+	again := req.Clone(req.Context())
+	again.URL.Scheme = "https"
+	if e.needsTLS.Load() {
+		return e.secure.RoundTrip(again)
+	}
+	resp, err := http.DefaultTransport.RoundTrip(req)
+	// A node answers in HTTP/1.1. Only its TLS layer, which has not read the request, uses HTTP/1.0.
+	if err != nil || resp.StatusCode != http.StatusBadRequest || resp.ProtoAtLeast(1, 1) || req.GetBody == nil {
+		return resp, err
+	}
+	_ = resp.Body.Close() // it only names the mistake
+	e.needsTLS.Store(true)
+	if again.Body, err = req.GetBody(); err != nil {
+		return nil, err
+	}
+	return e.secure.RoundTrip(again)
 }
 
 // bearer adds the token to requests.
@@ -135,6 +163,9 @@ func proven(c *tls.Conn, addr, host string, hash []byte) error {
 	want, err := token.Proof(hash, &state)
 	if err != nil {
 		return err
+	}
+	if resp.StatusCode == http.StatusServiceUnavailable { // as for a failed dial, no request was sent
+		return &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("the node is busy or has no quorum")}
 	}
 	if resp.StatusCode != http.StatusOK || !hmac.Equal(said, []byte(want)) {
 		return ErrNoProof

@@ -9,16 +9,19 @@ import (
 // Code tells a program what kind of error it has got, so that it need not read the text. Later releases may add codes.
 type Code string
 
-// The codes. Most errors have none.
+// The codes. The admin API calls a refusal without one a conflict.
 const (
-	Exists    Code = "exists"      // the name, slot or address is taken
-	NotFound  Code = "not_found"   // the request names something that the cluster does not have
-	NoRoom    Code = "no_room"     // the disks are too full, or a table of the cluster is
-	InUse     Code = "in_use"      // something else depends on what the request would change
-	OpenToAll Code = "open_to_all" // a single host cannot be shut out of a volume that admits every host
-	Changed   Code = "changed"     // the request is based on a status that is out of date
-	TooDeep   Code = "too_deep"    // a clone would have too many ancestors
-	NoAnswer  Code = "no_answer"   // the request timed out: it may have taken effect, or not
+	Exists       Code = "exists"        // the name, slot or address is taken
+	NotFound     Code = "not_found"     // the request names something that the cluster does not have
+	NoRoom       Code = "no_room"       // the disks are too full, or a table of the cluster is
+	InUse        Code = "in_use"        // something else depends on what the request would change
+	OpenToAll    Code = "open_to_all"   // a single host cannot be shut out of a volume that admits every host
+	Changed      Code = "changed"       // the request is based on a status that is out of date
+	TooDeep      Code = "too_deep"      // a clone would have too many ancestors
+	TooFewNodes  Code = "too_few_nodes" // a layout needs more failure domains than can take data
+	Invalid      Code = "invalid"       // a value is malformed or out of range
+	NeedsUpgrade Code = "needs_upgrade" // the cluster's feature level is too low
+	NoAnswer     Code = "no_answer"     // the request timed out: it may have taken effect, or not
 
 	// Damaged says that a step of a transfer needs blocks that are lost. Only nodes exchange it.
 	Damaged Code = "damaged"
@@ -51,6 +54,8 @@ func CodeOf(err error) Code {
 		return Exists
 	case errors.Is(err, membership.ErrNotFound):
 		return NotFound
+	case errors.Is(err, membership.ErrTooFewDomains):
+		return TooFewNodes
 	case errors.Is(err, membership.ErrNoSpace):
 		return NoRoom
 	case errors.Is(err, membership.ErrInUse):
@@ -61,6 +66,10 @@ func CodeOf(err error) Code {
 		return Changed
 	case errors.Is(err, membership.ErrTooDeep):
 		return TooDeep
+	case errors.Is(err, membership.ErrFeature):
+		return NeedsUpgrade
+	case errors.Is(err, membership.ErrInvalid):
+		return Invalid
 	}
 	return ""
 }

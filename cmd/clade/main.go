@@ -59,6 +59,7 @@ Exit codes:
 	root.CompletionOptions.HiddenDefaultCmd = true
 	addCommands(root)
 	cli.AddSynonyms(root)
+	cli.AcceptSpellings(root)
 	clientsOnly(root)
 	ctl.AddCompletions(root)
 	root.InitDefaultCompletionCmd()

@@ -14,7 +14,7 @@ func TestWhatIsPossibleInsteadIsSaidWithFlagsToo(t *testing.T) {
 		"volume shrink e7.1 --size 1GiB":     "Volumes cannot shrink",
 		"volume shrink --json e7.1 --size=1": "Volumes cannot shrink",
 		"volume limit e7.1 --mbps fast":      "or add a unit, as in 20MiB",
-		"volume limit e7.1 --iops 2k":        "write a whole number",
+		"volume limit e7.1 --iops 2x":        "write a whole number",
 		"volume grow e7.1 --disks a":         "numbers separated by commas",
 		"volume move e7.1 --to n2":           "clade handoff VOLUME NODE",
 		"move e7.1 -n n2":                    "clade handoff VOLUME NODE",

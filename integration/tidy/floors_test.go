@@ -19,6 +19,7 @@ const base = "aoe raid store membership cluster/api cluster/refusal "
 
 // floors lists the tree from the bottom up. The longest matching directory applies to a package.
 var floors = []floor{
+	{"internal/poll", ""},
 	{"aoe", ""},
 	{"raid", ""},
 	{"store", "raid"},
@@ -50,7 +51,7 @@ func floorOf(name string) int {
 }
 
 func mayImport(from, to string) bool {
-	anyone := to == "raid/backoff" || to == "raid/rule" // they import nothing
+	anyone := to == "raid/backoff" || to == "raid/rule" || to == "internal/poll" // they import nothing
 	i := floorOf(from)
 	if i < 0 {
 		return false

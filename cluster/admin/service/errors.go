@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"clade/cluster/api"
 	"clade/cluster/refusal"
-	"clade/membership"
 )
 
 // httpStatus has the codes whose HTTP status is not 409 Conflict.
@@ -40,15 +38,10 @@ func AsError(err error) *api.Error {
 	} else if e, ok := errors.AsType[*refusal.Error](err); ok {
 		out.Refused, out.Next, out.Destroy = true, e.Next, e.Destroy
 	}
-	// Replies cross the network as text, and these two reasons have no code there.
 	switch {
 	case out.Code != "":
 	case !out.Refused:
 		out.Code = api.CodeNoAnswer
-	case strings.HasSuffix(out.Message, membership.ErrInvalid.Error()):
-		out.Code = api.CodeInvalid
-	case strings.Contains(out.Message, membership.ErrFeature.Error()):
-		out.Code = api.CodeNeedsUpgrade
 	default:
 		out.Code = api.CodeConflict
 	}

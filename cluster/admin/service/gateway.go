@@ -36,17 +36,25 @@ func (g gateway) status(ctx context.Context) (*Status, error) {
 // latest returns a status that includes every change committed before the call. Changes are based
 // on it, so that a lagging node cannot report an existing volume as deleted.
 func (g gateway) latest(ctx context.Context) (*Status, error) {
-	// Before a node denies that a volume exists, it catches up with the Raft log. Like any command,
-	// that waits for an election.
-	_, barrier := g.node.Snapshots(ctx, raid.VolumeID(math.MaxUint32))
-	if barrier != nil && !AsError(barrier).Refused {
-		return nil, barrier
+	if err := g.node.Barrier(ctx); err != nil {
+		return nil, err
 	}
-	st, err := g.status(ctx)
-	if err != nil && rejectedAs(barrier, api.CodeConflict) { // it says why, as on a removed node
-		return nil, barrier
+	return g.status(ctx)
+}
+
+// OlderBarrier is Backend.Barrier for feature levels without that command. Before a node denies
+// that a volume exists, it catches up with the Raft log.
+func OlderBarrier(ctx context.Context, node Backend) error {
+	_, err := node.Snapshots(ctx, raid.VolumeID(math.MaxUint32))
+	if err == nil || !AsError(err).Refused {
+		return err
 	}
-	return st, err
+	if rejectedAs(err, api.CodeConflict) { // early releases have no code for "not found"
+		if st, _ := node.Status(ctx); st != nil && st.Cluster.Leader == 0 {
+			return err // it says why, as on a removed node
+		}
+	}
+	return nil
 }
 
 // await polls the status until done accepts it or the time is up, and returns the last status.

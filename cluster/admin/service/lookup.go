@@ -1,10 +1,12 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
@@ -45,12 +47,14 @@ func lookUp[T any](ctx context.Context, read func(context.Context) (*Status, err
 }
 
 // findVolume finds a volume by name, address or id. Early releases allowed names that look like
-// addresses; as in the CLI, such an argument always means the address.
+// addresses; as in the CLI, such an argument always means the address. Only E7.1 is a name first.
 func findVolume(st *Status, name string) (*report.VolumeStatus, error) {
 	isAddress := addressPattern.MatchString(name)
-	return orNotFound(first(st.Cluster.Volumes, func(v *report.VolumeStatus) bool {
-		return v.Address == name || !isAddress && v.Name == name || api.VolumeByID(uint64(v.ID)) == name
-	}), "volume", name)
+	named := func(v *report.VolumeStatus) bool {
+		return !isAddress && v.Name == name || api.VolumeByID(uint64(v.ID)) == name
+	}
+	at := func(v *report.VolumeStatus) bool { return strings.EqualFold(v.Address, name) }
+	return orNotFound(cmp.Or(first(st.Cluster.Volumes, named), first(st.Cluster.Volumes, at)), "volume", name)
 }
 
 func findNode(st *Status, name string) (*report.NodeStatus, error) {

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
 )
@@ -59,6 +61,10 @@ func (s *Service) Node(ctx context.Context, node NodeRef) (*api.Node, error) {
 	return new(st.nodeOf(n)), nil
 }
 
+// stuckWait is how long a drain waits for suspended volumes. If another node could serve them, they
+// would have moved by then.
+const stuckWait = 2 * time.Second
+
 // Drain makes a node hand its volumes off to other nodes.
 func (s *Service) Drain(ctx context.Context, node NodeRef, opt api.ActionOptions) (*api.Result, error) {
 	st, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)
@@ -79,13 +85,21 @@ func (s *Service) Drain(ctx context.Context, node NodeRef, opt api.ActionOptions
 	if opt.DryRun {
 		return result, nil
 	}
-	return s.begin(ctx, &membership.SetDraining{Node: n.ID, On: true}, result, api.KindDrain, uint64(n.ID))
+	if _, err := s.cluster.propose(ctx, &membership.SetDraining{Node: n.ID, On: true}); err != nil {
+		return nil, err
+	}
+	st, _, err = s.cluster.await(ctx, stuckWait, func(st *Status) bool { return len(st.stuckVolumes(n)) == 0 })
+	if err == nil {
+		result.Operation = st.drainOperation(n.ID)
+	}
+	return result, err
 }
 
 // hasSuccessor reports whether another node could take over a node's volumes.
 func (st *Status) hasSuccessor(n *report.NodeStatus) bool {
+	works := func(p wire.PathReport) bool { return p.Carrier && p.MTUOK }
 	return slices.ContainsFunc(st.Cluster.Nodes, func(x report.NodeStatus) bool {
-		return x.ID != n.ID && x.State == "up" && !x.Witness && !x.Draining
+		return x.ID != n.ID && x.State == "up" && !x.Witness && !x.Draining && slices.ContainsFunc(x.Paths, works)
 	})
 }
 

@@ -201,17 +201,33 @@ func (st *Status) drainOperation(id raid.NodeID) *api.Operation {
 	}
 	op := newOperation(api.KindDrain, uint64(id), "Drain node "+n.Name)
 	op.Node = n.Name
-	switch {
+	stuck := st.stuckVolumes(n)
+	switch left := n.Owns - len(stuck); {
 	case !n.Draining:
 		op.State = api.StateCancelled
-	case n.Owns == 0:
+	case left <= 0 && len(stuck) > 0:
+		op.State = api.StateDone
+		op.Message = "suspended volumes stay on the node, because no other node can serve them either: " +
+			strings.Join(stuck, ", ")
+	case left <= 0:
 		op.State = api.StateDone
 	case !st.hasSuccessor(n):
-		op.State, op.Message = api.StateBlocked, "no other node can serve its volumes"
+		op.State = api.StateBlocked
+		op.Message = fmt.Sprintf("node %s still serves %d volumes, and no other node can take them", n.Name, left)
 	default:
-		op.Message = fmt.Sprintf("volumes left to hand off: %d", n.Owns)
+		op.Message = fmt.Sprintf("node %s still serves %d volumes", n.Name, left)
 	}
 	return op
+}
+
+// stuckVolumes returns the addresses of a node's volumes that no node can serve.
+func (st *Status) stuckVolumes(n *report.NodeStatus) (addresses []string) {
+	for i := range st.Cluster.Volumes {
+		if v := &st.Cluster.Volumes[i]; v.Owner == n.ID && (v.Health == "suspended" || v.Health == "lost") {
+			addresses = append(addresses, v.Address)
+		}
+	}
+	return addresses
 }
 
 func (st *Status) retireOperation(id raid.NodeID) *api.Operation {

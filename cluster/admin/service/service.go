@@ -20,6 +20,8 @@ import (
 type Backend interface {
 	Status(ctx context.Context) (*Status, error)
 	Tokens(ctx context.Context) ([]api.Token, error)
+	// Barrier returns when the node has applied every change that was committed before the call.
+	Barrier(ctx context.Context) error
 	Snapshots(ctx context.Context, vol raid.VolumeID) (*wire.SnapshotReply, error)
 	// Plan returns the data migrations that would exist after a command, without executing it.
 	Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, error)

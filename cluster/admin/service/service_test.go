@@ -43,10 +43,14 @@ func (n *fakeNode) Snapshots(_ context.Context, vol raid.VolumeID) (*wire.Snapsh
 	if n.status.volumeByID(vol) != nil {
 		return &n.snapshots, nil
 	}
+	return nil, refusal.WithCode(refusal.NotFound, refusal.New("", "no such volume"))
+}
+
+func (n *fakeNode) Barrier(context.Context) error {
 	if n.onBarrier != nil {
 		n.onBarrier()
 	}
-	return nil, refusal.WithCode(refusal.NotFound, refusal.New("", "no such volume"))
+	return nil
 }
 
 func (n *fakeNode) Execute(_ context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
@@ -122,4 +126,14 @@ func TestACopyWhoseNodeHasStoppedBecomesBlocked(t *testing.T) {
 		n.snapshots.Receiving.Discarded = true
 		expect(api.StateFailed, 1024)
 	})
+}
+
+func TestADrainEndsAlthoughASuspendedVolumeStays(t *testing.T) {
+	n := newFakeNode()
+	n.status.Cluster.Nodes = []report.NodeStatus{{ID: 1, Name: "n1", Draining: true, Owns: 1}}
+	n.status.Cluster.Volumes[0].Owner, n.status.Cluster.Volumes[0].Health = 1, "suspended"
+	op, err := New(n, nil).Operation(t.Context(), "drain-1")
+	if err != nil || op.State != api.StateDone || !strings.Contains(op.Message, "e7.1") {
+		t.Errorf("%+v, %v", op, err)
+	}
 }

@@ -33,7 +33,7 @@ func ChooseLayout(s *Status, on raid.DiskSet, byMachine bool) (
 		}
 	}
 	if len(available) == 0 {
-		return raid.Layout{}, "", refuseNoSpace(
+		return raid.Layout{}, "", refuseTooFew(
 			"add one with clade disk add PATH, or see in clade status why the others are not in use",
 			"no disk is available for a new volume")
 	}
@@ -57,7 +57,7 @@ func ChooseLayout(s *Status, on raid.DiskSet, byMachine bool) (
 	if weaker.M == 0 {
 		next += " (no redundancy)"
 	}
-	return raid.Layout{}, "", refuseNoSpace(next,
+	return raid.Layout{}, "", refuseTooFew(next,
 		"the default layout %d+%d needs %d %ss, but only %d can take data now: the rest are down or drained",
 		layout.K, layout.M, layout.Width(), countBy, usable)
 }
@@ -78,6 +78,6 @@ func countDomains(s *Status, disks []*DiskStatus, domain membership.FailureDomai
 	return len(seen)
 }
 
-func refuseNoSpace(next, format string, args ...any) error {
-	return refusal.WithCode(refusal.NoRoom, refusal.New(next, format, args...))
+func refuseTooFew(next, format string, args ...any) error {
+	return refusal.WithCode(refusal.TooFewNodes, refusal.New(next, format, args...))
 }

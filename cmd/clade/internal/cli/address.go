@@ -23,7 +23,7 @@ const Etherd = "/dev/etherd/"
 // ParseAddress reads e<shelf>.<slot>, also as the name of a device. 4095, 65535 and 255 are no addresses of
 // volumes: initiators refuse the first or take the others for wildcards.
 func ParseAddress(s string) (Address, error) {
-	rest, ok := strings.CutPrefix(strings.TrimPrefix(s, Etherd), "e")
+	rest, ok := strings.CutPrefix(strings.ToLower(strings.TrimPrefix(s, Etherd)), "e")
 	major, minor, dot := strings.Cut(rest, ".")
 	shelf, err1 := strconv.ParseUint(major, 10, 16)
 	slot, err2 := strconv.ParseUint(minor, 10, 8)

@@ -53,7 +53,8 @@ func Refuse(code refusal.Code, next, format string, args ...any) error {
 }
 
 // exitByCode has the exit codes that take the place of Refused in commands that ExitByCode has marked.
-var exitByCode = map[refusal.Code]int{refusal.Exists: 5, refusal.NotFound: 6, refusal.NoRoom: 7, refusal.InUse: 8}
+var exitByCode = map[refusal.Code]int{refusal.Exists: 5, refusal.NotFound: 6, refusal.NoRoom: 7,
+	refusal.TooFewNodes: 7, refusal.InUse: 8}
 
 const exitByCodeMark = "exit-by-code"
 

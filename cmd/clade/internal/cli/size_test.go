@@ -21,13 +21,14 @@ func TestUnitsThatMustBeBinary(t *testing.T) {
 }
 
 func TestBandwidthAcceptsUnits(t *testing.T) {
-	for text, want := range map[string]Bandwidth{"20": 20, "0.5": 0.5, "20MiB": 20.97152, "20MB/s": 20, "1G": 1000} {
+	for text, want := range map[string]Bandwidth{"20": 20, "0.5": 0.5, "20MiB": 20.97152, "20MB/s": 20, "1G": 1000,
+		"100Mbit": 12.5, "1gbit/s": 125, "1Gbps": 125, "20MBps": 20, "20mb": 20} {
 		var got Bandwidth
 		if err := got.Set(text); err != nil || got != want {
 			t.Errorf("%s: %v (%v), want %v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "fast", "20/s", "1,5", "20Mbit", "-1MiB"} {
+	for _, text := range []string{"", "fast", "20/s", "1,5", "1Gb", "1Gb/s", "bit", "-1MiB"} {
 		if b := new(Bandwidth); b.Set(text) == nil {
 			t.Errorf("%q is accepted as %v", text, b)
 		}

@@ -92,7 +92,8 @@ func is(err error, kind refusal.Code) bool {
 	return errors.As(err, &e) && e.kind == kind
 }
 
-var csiCodes = map[refusal.Code]codes.Code{refusal.Exists: codes.AlreadyExists, refusal.NotFound: codes.NotFound, refusal.NoRoom: codes.ResourceExhausted}
+var csiCodes = map[refusal.Code]codes.Code{refusal.Exists: codes.AlreadyExists, refusal.NotFound: codes.NotFound,
+	refusal.NoRoom: codes.ResourceExhausted, refusal.TooFewNodes: codes.ResourceExhausted}
 
 func (a *api) call(ctx context.Context, limit time.Duration, method, path string, body []byte, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)

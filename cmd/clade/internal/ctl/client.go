@@ -164,7 +164,7 @@ func apiError(e *api.Error) error {
 	if len(e.Destroy) > 0 {
 		return &refusal.Error{What: strings.TrimSuffix(e.Message, "; "+e.Next), Next: e.Next, Destroy: e.Destroy}
 	}
-	if e.Status == http.StatusNotFound && e.Code == "" { // the route is missing, not a resource
+	if e.Code == api.CodeNoRoute || e.Status == http.StatusNotFound && e.Code == "" {
 		return refusal.WithCode(api.CodeNeedsUpgrade, cli.Fail(cli.Failed,
 			"If it runs an older release, upgrade it, or ask an upgraded node with --dir or --api.",
 			"the node does not support this command: %s", e.Message))
@@ -249,6 +249,9 @@ func findVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error)
 	at, err := cli.ParseAddress(arg)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
+		if err == nil && arg[0] == 'E' && v.Name == arg { // earlier releases took E7.1 for a name
+			return v, nil
+		}
 		if err == nil && v.Address != at.String() || err != nil && v.Name != arg && fmt.Sprint(v.Slot) != arg {
 			continue
 		}

@@ -66,6 +66,8 @@ what deleting a snapshot would free.`,
 		}),
 	}
 	t.addFlags(cmd)
+	cmd.Flags().Bool("help", false, "help for df") // without -h
+	cmd.Flags().BoolP("human-readable", "h", false, "has no effect: sizes always have units")
 	return cmd
 }
 

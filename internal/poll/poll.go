@@ -1,0 +1,35 @@
+// Package poll waits for conditions that nothing announces.
+package poll
+
+import (
+	"context"
+	"math"
+	"time"
+)
+
+// Forever is the limit of a wait that only its context ends.
+const Forever = time.Duration(math.MaxInt64)
+
+const pauseMin, pauseMax = 5 * time.Millisecond, 200 * time.Millisecond
+
+// Until calls done, often at first, and reports whether it returned true before the limit had
+// passed or ctx had ended. It calls done at least once.
+func Until(ctx context.Context, limit time.Duration, done func() bool) bool {
+	began := time.Now()
+	for pause := pauseMin; !done(); pause = min(2*pause, pauseMax) {
+		if time.Since(began) >= limit || !Sleep(ctx, pause) {
+			return false
+		}
+	}
+	return true
+}
+
+// Sleep reports whether the whole duration has passed before ctx ended.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}
