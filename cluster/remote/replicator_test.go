@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -268,10 +270,10 @@ func TestTheDefaultPort(t *testing.T) {
 }
 
 func TestThePacerSharesItsLimit(t *testing.T) {
-	var p pacer
+	var limiter rate.Limiter
 	began := time.Now()
 	for range 4 {
-		check(t, p.wait(t.Context(), 100_000, 1e6))
+		check(t, pace(t.Context(), &limiter, 100_000, 1e6))
 	}
 	if took := time.Since(began); took < 300*time.Millisecond {
 		t.Errorf("400 kB at 1 MB/s took %v", took)

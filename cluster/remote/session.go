@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"golang.org/x/time/rate"
+
 	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
 	"clade/cluster/remote/transport"
@@ -42,7 +44,7 @@ type session struct {
 	recent atomic.Pointer[membership.State] // the last result of state
 
 	slots, fullSlots *semaphore.Weighted
-	in, out          pacer
+	in, out          rate.Limiter
 
 	mu        sync.Mutex
 	began     time.Time

@@ -6,11 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"golang.org/x/time/rate"
 
 	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
@@ -72,41 +73,32 @@ func (j *job) rate() float64 {
 	return j.bytesPerSecond
 }
 
-// pacer shares a bandwidth limit among the transfers in one direction.
-type pacer struct {
-	mu   sync.Mutex
-	free time.Time // when the bytes so far have had their time
-}
-
-// wait blocks until some bytes may pass. A short burst makes up for delays elsewhere.
-func (p *pacer) wait(ctx context.Context, bytes int, bytesPerSecond uint64) error {
-	const burst = 100 * time.Millisecond
+// pace waits until a limiter, which all transfers in one direction share, lets some bytes pass. A
+// burst of a tenth of a second makes up for delays elsewhere.
+func pace(ctx context.Context, limiter *rate.Limiter, bytes int, bytesPerSecond uint64) (err error) {
+	const piece = 64 << 10 // the limiter refuses more than a burst
 	if bytesPerSecond == 0 {
 		return nil
 	}
-	p.mu.Lock()
-	if earliest := time.Now().Add(-burst); p.free.Before(earliest) {
-		p.free = earliest
+	limiter.SetLimit(rate.Limit(bytesPerSecond))
+	limiter.SetBurst(max(int(bytesPerSecond/10), piece))
+	for ; bytes > 0 && err == nil; bytes -= piece {
+		err = limiter.WaitN(ctx, min(bytes, piece))
 	}
-	p.free = p.free.Add(time.Duration(bytes) * time.Second / time.Duration(bytesPerSecond))
-	delay := time.Until(p.free)
-	p.mu.Unlock()
-	if delay <= 0 {
-		return nil
-	}
-	return sleep(ctx, delay)
+	return err
 }
 
 // gate paces a transfer, and ends it as soon as the peer is removed or the link is stopped.
 // farLimit is the other side's bandwidth limit.
-func (p *session) gate(ctx context.Context, id membership.UUID, j *job, pace *pacer, farLimit uint64) transport.Gate {
+func (p *session) gate(ctx context.Context, id membership.UUID, j *job, limiter *rate.Limiter,
+	farLimit uint64) transport.Gate {
 	var checked time.Time
 	var limit uint64
 	if farLimit != 0 {
 		farLimit = min(max(farLimit, slowestMBps*1e6), fastestMBps*1e6)
 	}
 	return func(bytes int) error {
-		if err := pace.wait(ctx, bytes, limit); err != nil {
+		if err := pace(ctx, limiter, bytes, limit); err != nil {
 			return err
 		}
 		if j.wireBytes.Add(uint64(bytes)); time.Since(checked) < checkEvery {
