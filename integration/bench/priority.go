@@ -1,13 +1,14 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"clade/cluster/local/guardian"
 )
 
 // nodeNice is the nice value that a Clade node gives itself. Everything that is measured, and what measures, gets the same: or a node
@@ -20,8 +21,9 @@ const autogroupFile = "/proc/self/autogroup"
 // shares processors among sessions. The function that it returns undoes the latter.
 func goFirst() (undo func(), err error) {
 	undo = func() {}
-	if err := raiseProcess(); err != nil {
-		return undo, err
+	raise := func(tid int) error { return unix.Setpriority(unix.PRIO_PROCESS, tid, nodeNice) }
+	if err := guardian.ChangeThreads(raise); err != nil {
+		return undo, fmt.Errorf("nice value %d: %w", nodeNice, err)
 	}
 	raw, err := os.ReadFile(autogroupFile)
 	if err != nil {
@@ -42,22 +44,4 @@ func parseAutogroup(s string) (nice int, ok bool) {
 	_, value, found := strings.Cut(strings.TrimSpace(s), " nice ")
 	nice, err := strconv.Atoi(value)
 	return nice, found && err == nil
-}
-
-// raiseProcess raises the priority of all threads of this process, and so of those that they will start.
-func raiseProcess() error {
-	tasks, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		return err
-	}
-	for _, t := range tasks {
-		tid, err := strconv.Atoi(t.Name())
-		if err != nil {
-			continue
-		}
-		if err := unix.Setpriority(unix.PRIO_PROCESS, tid, nodeNice); err != nil && !errors.Is(err, unix.ESRCH) { // one that has ended needs none
-			return fmt.Errorf("nice value %d: %w", nodeNice, err)
-		}
-	}
-	return nil
 }

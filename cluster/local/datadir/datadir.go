@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"unicode/utf8"
 
@@ -131,25 +130,7 @@ func Text(raw []byte) (text []byte, notes []string) {
 
 // WriteDurably replaces a file so that a crash leaves the old or the new one.
 func WriteDurably(path string, data []byte) error {
-	tmp := path + ".new"
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return fmt.Errorf("runtime: %w", err)
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err == nil {
-		err = device.SyncDir(filepath.Dir(path))
-	}
-	if err != nil {
+	if err := device.ReplaceFile(path, data, 0o600); err != nil {
 		return fmt.Errorf("runtime: write %s: %w", path, err)
 	}
 	return nil
