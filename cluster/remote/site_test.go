@@ -3,7 +3,6 @@ package remote
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -28,6 +27,7 @@ import (
 	"clade/cluster/setup"
 	"clade/cluster/snapcopy"
 	"clade/integration/need"
+	"clade/integration/wait"
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap/transfer"
@@ -174,20 +174,7 @@ func (s *site) state() *membership.State {
 
 func (s *site) until(what string, holds func(*report.Status) bool) *report.Status {
 	s.t.Helper()
-	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		status := s.status()
-		if holds(status) {
-			return status
-		}
-		if time.Since(began) > patience {
-			seen := []any{status.Problems, status.Peers}
-			for _, v := range status.Volumes {
-				seen = append(seen, v.Replication)
-			}
-			text, _ := json.Marshal(seen)
-			s.t.Fatalf("%s: never: %s: %s", s.name, what, text)
-		}
-	}
+	return wait.For(s.t, s.name+": "+what, s.status, holds)
 }
 
 func (s *site) awaitHealthy() {

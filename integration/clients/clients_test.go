@@ -3,7 +3,6 @@ package clients
 import (
 	"context"
 	"flag"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -22,11 +21,7 @@ var (
 // TestAClientUsesALab over real sockets: the others run against simulated nodes, see package cluster.
 func TestAClientUsesALab(t *testing.T) {
 	need.Root(t, "for network namespaces")
-	dir, err := os.MkdirTemp("", "tc-") //nolint:usetesting // its name is the lab's, and short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := need.ShortDir(t, "tc-")
 	binary := *program
 	if binary == "" {
 		binary = need.Clade(t)

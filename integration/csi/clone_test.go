@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"clade/cluster/core/report"
+	"clade/integration/wait"
 	"clade/membership"
 )
 
@@ -58,7 +59,7 @@ func linkedClones(s *site, one, _ *host) {
 	for _, v := range slices.Backward(chain) {
 		s.patiently(v.remove)
 	}
-	eventually(s.t, "the clone is flattened", func() bool {
+	wait.Until(s.t, "the clone is flattened", func() bool {
 		return s.status(flat.id).Origin.State == report.OriginIndependent
 	})
 	s.removeSnapshot(snapshot.GetSnapshotId())

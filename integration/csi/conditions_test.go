@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"clade/integration/wait"
 )
 
 // abnormal returns the message of an abnormal volume condition, decoded as the kubelet does, or "".
@@ -52,9 +54,9 @@ func aLostSANIsReported(s *site, one, _ *host) {
 	if entries := health.GetVolumeHealth().GetHealthStatuses(); err != nil || len(entries) != 1 {
 		s.t.Fatalf("health without a link: %v, %v", health, err)
 	}
-	eventually(s.t, "the log reports it", func() bool { return one.plugin.hasLogged("unreachable over the SAN") })
+	wait.Until(s.t, "the log reports it", func() bool { return one.plugin.hasLogged("unreachable over the SAN") })
 	one.sh(link + "up")
-	eventually(s.t, "the condition is normal", func() bool { return v.abnormal(one) == "" })
+	wait.Until(s.t, "the condition is normal", func() bool { return v.abnormal(one) == "" })
 	v.write(one, 0, "after")
 	v.take(one)
 	s.patiently(v.remove)
@@ -117,7 +119,7 @@ func checkBlank(s *site, one *host, thin string) {
 	s.patiently(v.create)
 	reported := func() uint64 { // the counters lag, and include the slot's previous volumes
 		first := v.reads()
-		eventually(s.t, "the server's own reads are reported", func() bool { return v.reads() > first })
+		wait.Until(s.t, "the server's own reads are reported", func() bool { return v.reads() > first })
 		return v.reads()
 	}
 	v.as("block").bring(one)
@@ -167,7 +169,7 @@ func aCloneOutlivesItsCaller(s *site, one, _ *host) {
 		s.t.Fatal(err)
 	}
 	<-ctx.Done()
-	eventually(s.t, "the copy has finished", func() bool {
+	wait.Until(s.t, "the copy has finished", func() bool {
 		return s.controller.hasLogged(`msg="a copy has finished" name=abandoned`)
 	})
 	s.patiently(v.remove) // so the repeated call cannot copy anything

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"clade/integration/lab"
+	"clade/integration/wait"
 )
 
 var hostProgram = flag.String("csi.host-program", "", "run 'clade host' with this program, such as a race build")
@@ -120,9 +121,9 @@ func TestHostConnect(t *testing.T) {
 	t.Log("discard")
 	allocated := func() uint64 { return c.status(serial).Room.UsedBytes }
 	c.sh("yes | dd of=" + device + " bs=1M count=8 iflag=fullblock oflag=direct")
-	eventually(t, "the data is allocated", func() bool { return allocated() >= 8*mib })
+	wait.Until(t, "the data is allocated", func() bool { return allocated() >= 8*mib })
 	c.sh("blkdiscard " + device)
-	eventually(t, "the space is free", func() bool { return allocated() < 4*mib })
+	wait.Until(t, "the space is free", func() bool { return allocated() < 4*mib })
 
 	t.Log("growth under a mount")
 	c.sh(fmt.Sprintf("mkfs.ext4 -q %[1]s; mkdir %[2]s; mount %[1]s %[2]s", device, dir))
@@ -131,13 +132,13 @@ func TestHostConnect(t *testing.T) {
 	says(c.run(8, "disconnect db"+node), "is mounted at "+dir)
 	says(c.run(0, "devices"), dir)
 	c.clade("volume", "grow", "e7.1", "--size", "64MiB")
-	eventually(t, "the device has grown", func() bool {
+	wait.Until(t, "the device has grown", func() bool {
 		return c.sh("blockdev --getsize64 "+device) == fmt.Sprint(64*mib)
 	})
 
 	t.Log("a killed server")
 	c.copyMounts()
-	eventually(t, "the server has died", func() bool {
+	wait.Until(t, "the server has died", func() bool {
 		return killServers(serial) == 0 &&
 			c.state() == "nbdfuse failed"
 	})
@@ -149,7 +150,7 @@ func TestHostConnect(t *testing.T) {
 	t.Log("a fence")
 	c.clade("host", "add", "other", "--mac", "02:00:00:00:02:01")
 	c.clade("volume", "attach", "e7.1", "other", "--force")
-	eventually(t, "the device has failed", func() bool { return c.state() == "nbdfuse failed" })
+	wait.Until(t, "the device has failed", func() bool { return c.state() == "nbdfuse failed" })
 	says(c.run(4, connect+"e7.1"), "refuses this host")
 	c.clade("volume", "create", "--slot", "2", "--size", "16MiB")
 	c.run(0, "disconnect "+device)
@@ -162,7 +163,7 @@ func TestHostConnect(t *testing.T) {
 	t.Cleanup(func() { c.try("disconnect e7.3 --force") })
 	c.clade("snapshot", "unexport", "e7.3")
 	says(c.sh("! dd if="+device+" of=/dev/null bs=4k count=1 iflag=direct"), "Input/output error")
-	eventually(t, "the device has failed", func() bool { return c.state() == "nbdfuse failed" })
+	wait.Until(t, "the device has failed", func() bool { return c.state() == "nbdfuse failed" })
 	says(c.run(0, "devices"), "unexported")
 	c.run(0, "disconnect e7.3")
 

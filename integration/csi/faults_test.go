@@ -10,6 +10,7 @@ import (
 
 	"clade/integration/lab"
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 // life is a volume's from creation to deletion, on one host and then on another.
@@ -73,7 +74,7 @@ func killPlugins(l *life) func() {
 
 // killServer leaves dead mounts. The orchestrator only starts the program anew, and believes the volume to be staged.
 func killServer(l *life) func() {
-	eventually(l.t, "the servers have died", func() bool { return l.at.signalServers(syscall.SIGKILL) == 0 })
+	wait.Until(l.t, "the servers have died", func() bool { return l.at.signalServers(syscall.SIGKILL) == 0 })
 	if l.published {
 		l.on(l.at, l.publish)
 	}

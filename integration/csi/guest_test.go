@@ -18,6 +18,7 @@ import (
 
 	"clade/integration/guest"
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 // relay is what this program does in a guest: it makes one call, and prints code and answer. An Empty keeps all fields that it does not know.
@@ -159,7 +160,9 @@ func TestKernelDrivers(t *testing.T) {
 	v.write(g, 0, "second")
 	v.on(g, v.detach)
 	g.sh("(" + v.writing(g, 0, "late") + ") > /dev/null 2>&1 < /dev/null &")
-	eventually(t, "the write is under way", func() bool { return g.sh("awk '{ print $2 }' /sys/block/etherd*/inflight | sort | tail -n 1") != "0" })
+	wait.Until(t, "the write is under way", func() bool {
+		return g.sh("awk '{ print $2 }' /sys/block/etherd*/inflight | sort | tail -n 1") != "0"
+	})
 	refused(t, v.attach(g), codes.FailedPrecondition, "may still hold old writes")
 	g.sh("umount -l " + v.target(g)) // as if the program were in a container, with a device file of its own
 	v.on(g, v.unpublish, v.unstage)
@@ -167,7 +170,7 @@ func TestKernelDrivers(t *testing.T) {
 	machine.Close()
 	g, _ = s.guest()
 	g.startPod("--transport aoe -i eth0")
-	eventually(t, "the restarted host has closed the volume", func() bool { return v.attach(g) == nil })
+	wait.Until(t, "the restarted host has closed the volume", func() bool { return v.attach(g) == nil })
 	v.bring(g)
 	v.holds(g, 0, "second")
 }

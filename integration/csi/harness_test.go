@@ -24,6 +24,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/integration/lab"
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 var long = flag.Bool("csi.long", false, "also csi-sanity, every fault after every call, 255 volumes, and guests: some minutes")
@@ -57,15 +58,6 @@ func within(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), ample) // cleanups need it, too
 	t.Cleanup(cancel)
 	return ctx
-}
-
-func eventually(t testing.TB, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(ample); !is(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("still not so: %s", what)
-		}
-	}
 }
 
 // refused checks the code of an error, and that its text has some words.
@@ -113,7 +105,7 @@ func (p *plugin) start() {
 	p.cmd = exec.Command("nsenter", append([]string{"--net=/run/netns/" + p.namespace}, p.args...)...)
 	p.cmd.Env, p.cmd.Stderr = append(append(os.Environ(), "CSI_ENDPOINT=unix://"+p.socket), p.env...), log
 	must(p.t, p.cmd.Start())
-	eventually(p.t, "the plugin answers", func() bool {
+	wait.Until(p.t, "the plugin answers", func() bool {
 		if stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid)); strings.Contains(string(stat), ") Z ") {
 			p.t.Fatal("the plugin has ended")
 		}
@@ -151,11 +143,10 @@ func newSite(t testing.TB) *site {
 	for program, debian := range map[string]string{"nbdfuse": "libnbd-bin", "nsenter": "util-linux", "mkfs.ext4": "e2fsprogs", "mkfs.xfs": "xfsprogs"} {
 		need.Program(t, program, debian)
 	}
-	dir, err := os.MkdirTemp("", "cs-") //nolint:usetesting // short, for the paths of sockets
-	must(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := need.ShortDir(t, "cs-")
 	shareMounts(t, dir)
 	s := &site{t: t, dir: dir, binary: need.Clade(t)}
+	var err error
 	s.lab, err = lab.Up(within(t), lab.Spec{Name: filepath.Base(dir), Dir: filepath.Join(dir, "lab"), Held: true, Binary: s.binary, Slots: -1,
 		DiskBytes: 16 << 30}, nil)
 	must(t, err)
@@ -327,7 +318,7 @@ func (h *host) powerOff() {
 	if h.plugin != nil {
 		h.plugin.kill()
 	}
-	eventually(h.t, "the servers have died", func() bool { return h.signalServers(syscall.SIGKILL) == 0 })
+	wait.Until(h.t, "the servers have died", func() bool { return h.signalServers(syscall.SIGKILL) == 0 })
 	for _, path := range h.mounts() {
 		syscall.Unmount(path, syscall.MNT_DETACH)
 	}
@@ -358,7 +349,7 @@ func (h *host) isClean() {
 	if left := h.mounts(); len(left) > 0 {
 		h.t.Fatalf("still mounted: %v", left)
 	}
-	eventually(h.t, "no notes are left", func() bool { return h.sh("ls "+h.dir+"/state") == "" })
+	wait.Until(h.t, "no notes are left", func() bool { return h.sh("ls "+h.dir+"/state") == "" })
 	if h.plugin != nil && h.signalServers(0) > 0 {
 		h.t.Fatal("a server still runs")
 	}

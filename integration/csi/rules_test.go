@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"clade/cluster/core/report"
+	"clade/integration/wait"
 )
 
 // TestRules runs its cases on one lab, which takes longer to make than most of them take.
@@ -165,7 +166,7 @@ func anInterruptedMkfsIsRepeated(s *site, one, two *host) {
 	v.on(one, v.detach)
 	v.bring(two)
 	v.write(two, 0, "made")
-	eventually(s.t, "the mark is gone", func() bool { return s.status(v.id).Config == "" })
+	wait.Until(s.t, "the mark is gone", func() bool { return s.status(v.id).Config == "" })
 	v.take(two)
 	s.patiently(v.remove)
 }
@@ -259,7 +260,7 @@ func readOnlyTargets(s *site, one, _ *host) {
 		reader.on(one, reader.unpublish)
 		sessions := one.sessions()
 		v.take(one)
-		eventually(s.t, "the loop devices are free", func() bool { return len(loops(sessions)) == 0 })
+		wait.Until(s.t, "the loop devices are free", func() bool { return len(loops(sessions)) == 0 })
 		s.patiently(v.remove)
 	}
 }

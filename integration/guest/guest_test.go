@@ -78,9 +78,7 @@ func newSite(t testing.TB, spec lab.Spec) *site {
 	need.Root(t, "for network namespaces")
 	needPrograms(t, tools)
 	need.Consent(t, "downloads Debian packages for a guest")
-	dir, err := os.MkdirTemp("", "cg-") //nolint:usetesting // short, for the paths of sockets
-	must(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) }) // in the directory for temporary files
+	dir := need.ShortDir(t, "cg-")
 	spec.Name, spec.Dir, spec.Held = strings.ToLower(filepath.Base(dir)), filepath.Join(dir, "lab"), true
 	if spec.Binary == "" {
 		spec.Binary = built(t)

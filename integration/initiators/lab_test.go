@@ -2,23 +2,19 @@ package initiators
 
 import (
 	"context"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"clade/integration/lab"
+	"clade/integration/need"
 )
 
 // newLab starts a cluster of one node, with the volume e7.1, that the test's end takes away.
 func newLab(t testing.TB, mtu int) *lab.Lab {
 	t.Helper()
 	needs(t, map[string]string{"ip": "iproute2"})
-	dir, err := os.MkdirTemp("", "cl-") //nolint:usetesting // its name is the lab's, and short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := need.ShortDir(t, "cl-")
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	l, err := lab.Up(ctx, lab.Spec{Name: filepath.Base(dir), Dir: filepath.Join(dir, "lab"), Binary: program, Held: true, Nodes: 1, Layout: "1+0", Slots: 1,

@@ -39,11 +39,7 @@ func newLab(t testing.TB, spec Spec) *Lab {
 	t.Helper()
 	need.Root(t, "for network namespaces")
 	spec.Binary, spec.Held = cmp.Or(spec.Binary, need.Clade(t)), true
-	dir, err := os.MkdirTemp("", "cl-") //nolint:usetesting // its name is the lab's, and short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := need.ShortDir(t, "cl-")
 	spec.Name = filepath.Base(dir)
 	if !nameForm.MatchString(spec.Name) {
 		t.Fatalf("%q is no name for a lab", spec.Name)

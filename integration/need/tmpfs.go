@@ -24,3 +24,15 @@ func Tmpfs(t testing.TB, freeMiB int) string {
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	return dir
 }
+
+// ShortDir is t.TempDir with a short path, as Unix sockets require. Its base name begins with
+// prefix, and can name a lab or a network namespace.
+func ShortDir(t testing.TB, prefix string) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", prefix) //nolint:usetesting // t.TempDir contains the test's name
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
+}

@@ -20,11 +20,7 @@ import (
 func spec(t testing.TB, s lab.Spec) lab.Spec {
 	t.Helper()
 	need.Root(t, "for network namespaces")
-	dir, err := os.MkdirTemp("", "tt-") //nolint:usetesting // its name is the lab's, and short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := need.ShortDir(t, "tt-")
 	s.Name, s.Dir, s.Binary = filepath.Base(dir), filepath.Join(dir, "lab"), need.Clade(t)
 	return s
 }

@@ -42,11 +42,7 @@ func TestUpgradeUnderLoad(t *testing.T) {
 
 func upgradeUnderLoad(t *testing.T, before, now string, level int) {
 	need.Root(t, "for network namespaces")
-	dir, err := os.MkdirTemp("", "up-") //nolint:usetesting // its name is the lab's, and short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := need.ShortDir(t, "up-")
 	cfg := torture.Config{Seed: need.Seed(t), Slice: 4 * time.Second, KeepDir: filepath.Join(t.TempDir(), "evidence"),
 		Spec: lab.Spec{Name: filepath.Base(dir), Dir: filepath.Join(dir, "lab"), Binary: before, Nodes: 3, Witnesses: 1, Slots: keptSlot}}
 	res, err := torture.Operate(t.Context(), cfg, func(ctx context.Context, o *torture.Operator) error {
