@@ -80,17 +80,14 @@ func (m *Mapped) Replica() bool { return m != nil && m.Blocks.Snapshots.Role() =
 func (m *Mapped) SetOthersTight(yes bool) { m.reclaim.othersTight = yes }
 
 // prunePoints deletes a received point that the retention no longer keeps, if there is one.
-func (m *Mapped) prunePoints(nowNs int64) bool {
-	gen, ok := replication.Surplus(&m.upkeep.have, 0)
-	if !ok || m.upkeep.isSending(nowNs, gen) {
+func (v *Volume) prunePoints(fr *Front) bool {
+	u := &v.Map.upkeep
+	gen, ok := replication.Surplus(&u.have, fr.Known.wallMs(fr.now))
+	if !ok || u.isSending(fr.now, gen) {
 		return false
 	}
-	m.prune(gen)
+	v.deleteSurplus(fr, gen, "recovery point", (*blockmap.Keeper).Prune)
 	return true
-}
-
-func (m *Mapped) prune(gen uint32) {
-	m.runJob(func(k *blockmap.Keeper, token uint64) { k.Prune(token, gen) }, func(error) {})
 }
 
 // ReleasePoints gives up a primary's recovery points to make room for its own writes. log is as for
@@ -108,7 +105,7 @@ func (m *Mapped) releasePoints(needy string, log func(string)) {
 	if s := replication.Leftover(&have); s != nil {
 		log(fmt.Sprintf("deleting recovery point %q, which it received as a replica: %s is running out of space",
 			s.Name, needy))
-		m.prune(s.Gen)
+		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Prune(token, s.Gen) }, func(error) {})
 		return
 	}
 	log("deleting its recovery points, so replication will need a full transfer: " + needy +

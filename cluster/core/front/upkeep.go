@@ -100,9 +100,7 @@ func (v *Volume) keepUp(fr *Front) {
 		m.noteCopyEnd()
 		v.withdrawOrphanedExports(fr)
 		switch v.Room = v.report(fr); {
-		case u.busy:
-		case m.Replica():
-			m.prunePoints(fr.now)
+		case u.busy, v.prunePoints(fr), m.Replica():
 		default:
 			v.followSchedule(fr)
 		}
