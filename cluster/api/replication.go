@@ -83,6 +83,7 @@ const (
 type Replication struct {
 	Volume     string `json:"volume" doc:"The volume's name"`
 	Address    string `json:"address" doc:"Its AoE address, such as e7.1"`
+	Link       string `json:"link,omitempty" doc:"Identifies the link. It is the same in both clusters"`
 	Role       string `json:"role" doc:"primary or replica"`
 	Peer       string `json:"peer" doc:"Empty if the peer has been removed"`
 	PeerVolume string `json:"peer_volume,omitempty" doc:"AoE address of the other side, once it is known"`

@@ -81,6 +81,13 @@ func (r Replication) Sync(ctx context.Context, volume string) (*api.Result, erro
 	return call[*api.Result](ctx, r.client, q)
 }
 
+// Verify compares the newest recovery point that both sides have, and fails if they differ or one
+// has lost blocks. Only ctx limits the wait.
+func (r Replication) Verify(ctx context.Context, volume string) (*api.Result, error) {
+	q := request{method: http.MethodPost, path: linkPath(volume, "verify"), copies: true}
+	return call[*api.Result](ctx, r.client, q)
+}
+
 // Demote makes a primary a replica, as the first step of a planned switchover.
 func (r Replication) Demote(ctx context.Context, volume string, opt api.DemoteOptions) (*api.Result, error) {
 	q := request{method: http.MethodPost, path: linkPath(volume, "demote"), options: opt}

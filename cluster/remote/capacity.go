@@ -89,6 +89,15 @@ func (s *Service) checkFits(ctx context.Context, vol raid.VolumeID, peer *member
 	if err != nil {
 		return err
 	}
+	// A cluster that has just redeemed an invitation names its addresses with its first polls.
+	for began := time.Now(); len(peer.Addresses) == 0 && time.Since(began) < stepTimeout; {
+		if err := sleep(ctx, lookEvery/2); err != nil {
+			return err
+		}
+		if now, err := s.node.State(ctx); err == nil {
+			peer = cmp.Or(now.Replication.Peer(peer.ID), peer)
+		}
+	}
 	theirs, err := glance(ctx, st, peer)
 	v := s.volumeStatus(ctx, vol)
 	if err != nil || v == nil || theirs.Grant == nil || theirs.Grant.CapacityBytes == 0 {

@@ -4,9 +4,14 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"clade/cluster/api"
+	"clade/cmd/clade/internal/ctl"
 )
 
 // sites are two clusters of one node each, in this process.
@@ -65,7 +70,9 @@ func TestReplicationCommands(t *testing.T) {
 	invitation := s.expect("prod", "peer invite", "--capacity 1TiB --slots 20-39")
 	add := regexp.MustCompile(`(?m)^clade (peer add .*)`).FindStringSubmatch(invitation)[1]
 	s.expect("dr", add, "prod is a peer", "1.0 TiB in slots 20-39")
-	s.expect("dr", add+" --mbps 50", "50 MB/s")
+	s.expect("dr", add+" --mbps 50", "50 MB/s (400 Mbit/s)")
+	s.expect("dr", "peer set prod --capacity 1T", "931 GiB")
+	s.expect("dr", "peer set prod --capacity 1TiB")
 	s.expect("dr", "peer set prod --mbps 0", "1.0 TiB in slots 20-39", "unlimited")
 	s.expect("prod", "peer list --json", `"name": "dr"`, `"capacity_bytes": 0`)
 
@@ -111,4 +118,106 @@ func TestReplicationCommands(t *testing.T) {
 	s.expect("prod", "replication promote db --force", "e7.1 is primary")
 	s.wait("dr", "HEALTHY")
 	s.wait("prod", "HEALTHY")
+}
+
+// pairedSites returns sites in which prod may use a capacity on dr.
+func pairedSites(t *testing.T, capacity string) sites {
+	s := newSites(t)
+	invitation := s.expect("prod", "peer invite --capacity "+capacity)
+	s.expect("dr", regexp.MustCompile(`(?m)^clade (peer add .*)`).FindStringSubmatch(invitation)[1])
+	return s
+}
+
+// both runs a command dry and then for real, and expects the same of both.
+func (s sites) both(site, command string, texts ...string) {
+	s.t.Helper()
+	s.expect(site, command+" --dry-run", texts...)
+	s.expect(site, command, texts...)
+}
+
+func TestWholeSiteCommands(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "64MiB")
+	s.expect("prod", "volume create huge --size 128MiB --slot 9")
+	s.expect("prod", "replication start huge --to dr", "e7.9 (huge) needs up to 128 MiB", "[exit 7]")
+	s.expect("prod", "replication sync --peer dr", "no volume is replicated", "[exit 6]")
+	for _, name := range []string{"db", "logs"} {
+		s.expect("prod", "volume create "+name+" --size 4MiB")
+		s.expect("prod", "replication start "+name+" --to dr --every 1h")
+	}
+	s.label("prod", "db", "kubernetes.claim", "data", "kubernetes.namespace", "shop",
+		"kubernetes.use", "xfs ReadWriteOnce")
+	s.expect("prod", "replication sync db --peer dr", "either", "[exit 2]")
+	s.expect("prod", "replication sync --peer nobody", "clade peer list", "[exit 6]")
+	s.expect("prod", "replication sync --peer dr", "db: Everything written to e7.1", "logs: Everything")
+	s.expect("dr", "replication sync --peer prod", "none of the 2 volumes", "[exit 4]")
+	s.expect("dr", "replication verify --peer prod", "logs: e9.21 and e7.2 on prod are identical")
+	s.both("prod", "replication resync db --force", "only primary", "[exit 4]")
+	s.both("prod", "replication resync --peer dr", "none of the 2 volumes", "[exit 4]")
+
+	s.expect("prod", "replication demote logs")
+	s.both("dr", "replication promote --peer prod", "db: e9.20 FAILED", "still the primary",
+		"logs: e9.21 is primary. No writes were lost", "1 of 2 volumes failed", "[exit 4]")
+	s.await("dr", "volume show db", "shop")
+	s.expect("dr", "replication manifests --peer prod", "has not been promoted", "[exit 6]")
+	s.both("dr", "replication promote --peer prod --force", "db: e9.20 is primary, with the data",
+		"logs: e9.21 is already the primary", "resync --peer dr")
+	s.expect("dr", "replication manifests --peer prod", "kind: PersistentVolumeClaim", `namespace: "shop"`,
+		`fsType: "xfs"`, "e9.21 (logs) is left out")
+	s.label("dr", "db", "kubernetes.claim", `x", "a": "b`)
+	s.expect("dr", "replication manifests db", "valid claim", "[exit 6]")
+
+	s.expect("prod", "replication resync --peer dr", "db: e7.1 is now a replica", "logs: e7.2 is already the replica")
+	s.both("dr", "replication demote --peer prod", "db: e9.20 is demoted", "logs: e9.21 is demoted")
+	s.both("prod", "replication promote --peer dr", "db: e7.1 is primary. No writes",
+		"logs: e7.2 is primary. No writes")
+}
+
+func TestReplicationWhenOneSideGoesAway(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "64MiB")
+	for _, name := range []string{"db", "logs"} {
+		s.expect("prod", "volume create "+name+" --size 4MiB")
+		s.expect("prod", "replication start "+name+" --to dr --every 1h")
+	}
+	if out := s.expect("prod", "site off --yes"); strings.Contains(out, "may lack") {
+		t.Error("the last transfer has failed")
+	}
+	s.expect("prod", "replication status", "the site is off")
+	s.await("dr", "replication status", "its site is off")
+	s.expect("prod", "site on")
+	s.expect("dr", "site off --yes")
+	s.await("prod", "replication status", "its site is off")
+	s.both("prod", "replication resync db", "may be the only primary", "[exit 4]")
+	s.expect("prod", "site off --yes --sync-timeout 1s", "the replica of e7.1 (db) may lack the last writes")
+	s.expect("prod", "site on")
+	s.expect("dr", "site on")
+
+	s.expect("dr", "volume delete db --yes")
+	s.expect("prod", "replication start db --to dr --every 1h", "e7.1 replicates to e9.20")
+	s.expect("prod", "replication sync db")
+	s.expect("prod", "volume delete logs --yes")
+	s.await("dr", "replication status logs", "stopped")
+	s.expect("dr", "status", "clade replication promote e9.21 --force", "[exit 4]")
+	s.both("dr", "replication resync logs", "[exit 4]")
+	s.both("dr", "replication promote logs --force", "e9.21 is primary")
+	s.wait("dr", "HEALTHY")
+	s.expect("prod", "peer remove dr")
+	s.await("dr", "replication status db", "stopped")
+}
+
+// label sets labels of a volume, given as keys and values.
+func (s sites) label(site, volume string, pairs ...string) {
+	s.t.Helper()
+	labels := map[string]string{}
+	for pair := range slices.Chunk(pairs, 2) {
+		labels[pair[0]] = pair[1]
+	}
+	c, err := ctl.Connect(filepath.Join(s.work, site), nil, "")
+	if err == nil {
+		_, err = c.UpdateVolume(s.t.Context(), volume, api.VolumeUpdate{Labels: labels})
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
 }

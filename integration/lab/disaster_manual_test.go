@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/integration/need"
 )
 
@@ -52,6 +54,7 @@ func (r *rehearsal) play(steps ...step) {
 			dir = r.lab(sites[len(sites)-1][1]).nodeDir("n1")
 		}
 		for _, command := range s.commands {
+			command, _, _ = strings.Cut(command, " | ") // there is no Kubernetes here
 			line := strings.Replace(siteName.ReplaceAllString(command, "${1}"+r.suffix), "TOKEN", r.token, 1)
 			cmd := exec.CommandContext(within(r.t, ample), r.binary, strings.Fields(line)[1:]...)
 			cmd.Env = append(os.Environ(), "CLADE_DIR="+dir)
@@ -98,6 +101,15 @@ func TestDisasterRecoveryManual(t *testing.T) {
 
 	data.change(prod, mib, 8*mib)
 	r.play(r.section("Set up replication")...)
+	prod.run("volume create logs --size 4MiB --slot 2")
+	admin, err := client.New(client.Config{Addresses: []string{"unix:" + prod.l.adminSocket("n1")}})
+	must(t, err)
+	claim := map[string]string{"kubernetes.claim": "logs", "kubernetes.namespace": "shop"}
+	_, err = admin.UpdateVolume(t.Context(), "logs", api.VolumeUpdate{Labels: claim})
+	must(t, err)
+	prod.run("replication start logs --to dr%s", r.suffix)
+	prod.run("replication sync logs")
+	r.play(r.section("Verify and repair a replica")...)
 
 	drill := r.section("Run a drill")
 	r.play(drill[0])
@@ -109,8 +121,9 @@ func TestDisasterRecoveryManual(t *testing.T) {
 	r.play(switchover...)
 	dr.holds(20, data.bytes, "after the switchover")
 	data.change(dr, 20*mib, mib)
-	dr.run("replication demote e9.20")
-	prod.run("replication promote e7.1")
+	r.play(r.section("Bring up Kubernetes claims")...)
+	dr.run("replication demote --peer prod%s", r.suffix)
+	prod.run("replication promote --peer dr%s", r.suffix)
 	prod.holds(1, data.bytes, "after switching back")
 
 	prod.run("replication set e7.1 --every 24h") // the next write must stay at prod

@@ -46,7 +46,11 @@ export function peersCard(s) {
           cell: (p) => (p.capacity_bytes ? part(p.used_bytes, p.capacity_bytes) : none()),
         },
         { title: "Slots", look: "number wide", cell: (p) => slotsText(p) || none() },
-        { title: "Bandwidth limit", look: "number wide", cell: (p) => (p.mbps ? `${p.mbps}\u00a0MB/s` : none()) },
+        {
+          title: "Bandwidth limit",
+          look: "number wide",
+          cell: (p) => (p.mbps ? `${p.mbps}\u00a0MB/s (${8 * p.mbps}\u00a0Mbit/s)` : none()),
+        },
         actionsColumn((p) => [
           p.state === "suspended" && action("Resume", () => resume(p)),
           action("Limits", () => setLimits(p)),

@@ -22,7 +22,7 @@ const lags = (r) => r.lag_seconds > r.alert_seconds;
  * A clearly negative lag means that a clock was set back.
  * @param {api.Replication} r
  */
-const lagText = (r) => (r.lag_seconds < -5 ? "unknown" : duration(r.lag_seconds * 1000));
+const lagText = (r) => (r.empty ? "no data" : r.lag_seconds < -5 ? "unknown" : duration(r.lag_seconds * 1000));
 /** @param {api.Replication} r */
 const farSide = (r) => [r.peer_volume, r.peer || "a removed peer"].filter(Boolean).join(" on ");
 /** @param {number} seconds */
@@ -109,7 +109,7 @@ export const replicateButton = (s, v) =>
 export function replicationCard(v) {
   const r = v.replication;
   if (!r) return null;
-  const linked = r.state !== "stopped";
+  const linked = r.state !== "stopped" || Boolean(r.next); // with advice, only the other side has stopped
   const kept = periods
     .filter((p) => r.retention[p])
     .map((p) => `${r.retention[p]}\u00a0${p}`)

@@ -110,6 +110,11 @@ func replicationRoutes(r *router, s *service.Service) {
 		func(ctx context.Context, in *VolumePath) (int, *api.Result, error) {
 			return ok(s.Replication.Sync(ctx, in.Name))
 		})
+	handle(r, endpoint{"POST" + path + "/verify", "verifyReplication",
+		"Compare the newest common recovery point on both sides", statusOK},
+		func(ctx context.Context, in *VolumePath) (int, *api.Result, error) {
+			return ok(s.Replication.Verify(ctx, in.Name))
+		})
 	handle(r, endpoint{"POST" + path + "/demote", "demoteVolume", "Make a primary a replica", statusOK},
 		func(ctx context.Context, in *demotion) (int, *api.Result, error) {
 			return ok(s.Replication.Demote(ctx, in.Name, in.DemoteOptions))

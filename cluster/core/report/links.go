@@ -2,6 +2,7 @@ package report
 
 import (
 	"cmp"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -154,7 +155,7 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 	replica := l.news.Role == replication.Replica
 	if row := l.row; row != nil {
 		out.PeerVolume, out.Retention = cmp.Or(row.PeerVolume, l.news.PeerVolume), api.Retention(row.Retention)
-		out.IntervalSeconds, out.PeerName = row.IntervalSeconds, row.PeerName
+		out.Link, out.IntervalSeconds, out.PeerName = hex.EncodeToString(row.ID[:]), row.IntervalSeconds, row.PeerName
 		out.AlertSeconds = cmp.Or(row.AlertSeconds, replication.DefaultAlertMs(row.IntervalSeconds*1000)/1000)
 		replica = replica || l.news.Role == replication.Standalone && row.Replica
 	}

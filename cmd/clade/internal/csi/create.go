@@ -3,6 +3,7 @@
 package csi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	resources "clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/ctl"
 	"clade/membership"
 )
 
@@ -68,6 +70,9 @@ func orderOf(req *spec.CreateVolumeRequest) (*order, error) {
 	o := &order{name: cladeName(req.GetName()), within: req.GetCapacityRange()}
 	if o.parameters, err = parseParameters(req.GetParameters()); err != nil {
 		return nil, invalid("%v", err)
+	}
+	if o.claim[labelClaim] != "" {
+		o.claim[ctl.LabelUse] = useLabel(req.GetVolumeCapabilities())
 	}
 	if source := req.GetVolumeContentSource(); source != nil {
 		if o.fromSnapshot, o.fromVolume = source.GetSnapshot().GetSnapshotId(), source.GetVolume().GetVolumeId(); !o.copies() {
@@ -145,7 +150,7 @@ func (c *controller) provide(ctx context.Context, o *order, out *spec.CreateVolu
 			return err
 		}
 		out.Volume = volumeOf(v)
-		return nil
+		return o.replication.start(ctx, a, v)
 	})
 }
 
@@ -168,7 +173,7 @@ func (c *controller) findOrCreate(ctx context.Context, a *api, o *order) (v *rep
 		if refused != nil && !is(refused, refusal.Exists) { // the name is looked for once more: an earlier call may have taken the last room
 			return nil, false, a.tooLarge(ctx, o.size, refused)
 		}
-		if err := a.measure(ctx, o); err != nil {
+		if err := cmp.Or(o.replication.checkPeer(s), a.measure(ctx, o)); err != nil {
 			return nil, false, err
 		}
 		slot, err := freeSlot(s)

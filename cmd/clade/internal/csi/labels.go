@@ -3,22 +3,26 @@
 package csi
 
 import (
+	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"strings"
 
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	resources "clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cmd/clade/internal/ctl"
 	"clade/membership"
 )
 
 // The labels in which the controller keeps what CSI knows about a volume and the cluster does not.
 const (
-	labelClaim     = "kubernetes.claim"
-	labelNamespace = "kubernetes.namespace"
+	labelClaim     = ctl.LabelClaim
+	labelNamespace = ctl.LabelNamespace
 	labelSource    = "csi.source"      // what the volume was created from
 	labelOneNode   = "csi.single-node" // its last publication was for one node
 )
@@ -27,6 +31,27 @@ const (
 var claimLabels = map[string]string{
 	kubernetesKeys + "pvc/name":      labelClaim,
 	kubernetesKeys + "pvc/namespace": labelNamespace,
+}
+
+// accessModes are Kubernetes' names of the access modes of CSI. The rest is ReadWriteOnce.
+var accessModes = map[spec.VolumeCapability_AccessMode_Mode]string{
+	spec.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER: "ReadWriteOncePod",
+	spec.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY:    "ReadOnlyMany",
+	spec.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER:   "ReadWriteMany",
+}
+
+// useLabel returns the value of ctl.LabelUse, from which the claim can be created at another site.
+func useLabel(capabilities []*spec.VolumeCapability) string {
+	words := []string{cmp.Or(strings.ToLower(capabilities[0].GetMount().GetFsType()), ctl.UseDefault)}
+	if capabilities[0].GetBlock() != nil {
+		words[0] = ctl.UseBlock
+	}
+	for _, c := range capabilities {
+		if mode := cmp.Or(accessModes[c.GetAccessMode().GetMode()], "ReadWriteOnce"); !slices.Contains(words, mode) {
+			words = append(words, mode)
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 func (o *order) source() string {

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/ctl"
 	"clade/membership"
 	"clade/raid"
 )
@@ -22,6 +23,8 @@ type parameters struct {
 	thin   *bool
 	clone  string // how a volume with a content source gets its data
 	claim  membership.Labels
+
+	replication replicationParameters
 }
 
 // kubernetesKeys is the prefix of the parameters that Kubernetes adds itself.
@@ -57,17 +60,24 @@ func parseParameters(given map[string]string) (*parameters, error) {
 			if p.clone = value; value != cloneCopy && value != cloneLinked && value != cloneFlatten {
 				return nil, fmt.Errorf("parameter clone %q: choose copy, linked or flatten", value)
 			}
+		case "className": // Kubernetes does not pass it on
+			p.claim[ctl.LabelClass] = value
 		default:
-			if label := claimLabels[key]; label != "" && value != "" {
+			if strings.HasPrefix(key, "replicate") {
+				if err := p.replication.parse(key, value); err != nil {
+					return nil, err
+				}
+			} else if label := claimLabels[key]; label != "" && value != "" {
 				p.claim[label] = value
 			} else if !strings.HasPrefix(key, kubernetesKeys) {
-				return nil, fmt.Errorf("unknown parameter %q: there are layout, unit, domain, thin and clone", key)
+				return nil, fmt.Errorf("unknown parameter %q: there are layout, unit, domain, thin, clone, "+
+					"replicateTo and className", key)
 			}
 		}
 	}
 	trial := membership.Create{Name: "trial", SizeBytes: mib, Domain: p.domain,
 		Layout: raid.Layout{K: max(p.layout.K, 1), M: p.layout.M, UnitBytes: cmp.Or(p.layout.UnitBytes, defaultUnit)}}
-	if err := cmp.Or(trial.Valid(), p.claim.Valid()); err != nil {
+	if err := cmp.Or(trial.Valid(), p.claim.Valid(), p.replication.check()); err != nil {
 		return nil, fmt.Errorf("parameters: %s", cli.ForPeople(err.Error()))
 	}
 	return p, nil

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,12 +32,15 @@ the primary. To pair two clusters first, see 'clade peer'.
 
   planned switchover   demote on the primary, then promote on the replica
   failover             promote --force on the replica
-  failback             resync on the old primary, then a planned switchover`,
+  failback             resync on the old primary, then a planned switchover
+
+With --peer instead of a volume, these commands act on a whole site.`,
 		Example: `  prod# clade replication start e7.1 --to dr --every 1m --hourly 24 --daily 30
   dr#   clade replication status`,
 	}, replicationStartCommand(&t), replicationSetCommand(&t), replicationStopCommand(&t),
 		replicationStatusCommand(&t), replicationSyncCommand(&t), replicationDemoteCommand(&t),
-		replicationPromoteCommand(&t), replicationResyncCommand(&t)))
+		replicationPromoteCommand(&t), replicationResyncCommand(&t), replicationVerifyCommand(&t),
+		replicationManifestsCommand(&t)))
 }
 
 // secondsFlag is a duration in whole seconds.
@@ -106,7 +108,8 @@ func replicationStartCommand(t *Target) *cobra.Command {
 			warn(cmd, v.Address+" now has a block map, as after a snapshot, and keeps it permanently. "+
 				"The first write to a block after each recovery point is slower.")
 		}
-		return t.Print(cmd, x, func(w io.Writer) { printSentences(w, startedText(x, v.Replication == nil)) })
+		isNew := v.Replication == nil || v.Replication.Link != x.Link
+		return t.Print(cmd, x, func(w io.Writer) { printSentences(w, startedText(x, isNew)) })
 	}
 	cmd := &cobra.Command{
 		Use: "start VOLUME --to PEER", Short: "Start replicating a volume to a peer", Args: cli.ExactArgs(1),
@@ -187,30 +190,7 @@ func replicationStopCommand(t *Target) *cobra.Command {
 The replica keeps its recovery points, and its cluster reports a problem until you delete
 the replica or promote it with --force. Stopping is permanent: a later start creates a new
 replica.`,
-	}, func(ctx context.Context, r client.Replication, volume string, dryRun bool) (*api.Result, error) {
-		return r.Stop(ctx, volume, api.ActionOptions{DryRun: dryRun})
+	}, func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (*api.Result, error) {
+		return r.Stop(ctx, byID(v), api.ActionOptions{DryRun: dryRun})
 	})
-}
-
-func replicationSyncCommand(t *Target) *cobra.Command {
-	var timeout time.Duration
-	sync := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
-		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(timeout, math.MaxInt64))
-		defer cancel()
-		result, err := replicate(t, func(r client.Replication) (*api.Result, error) { return r.Sync(ctx, byID(v)) })
-		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return refusal.WithCode(refusal.NoAnswer, cli.Fail(cli.Unreachable,
-				"Replication continues. See: clade replication status", "the point has not arrived within %s", timeout))
-		}
-		if err != nil {
-			return err
-		}
-		return printResult(cmd, t, result)
-	}
-	cmd := &cobra.Command{
-		Use: "sync VOLUME", Short: "Take a recovery point now, and wait until it has arrived",
-		Args: cli.ExactArgs(1), RunE: about(t, findVolume, sync),
-	}
-	cli.TimeoutFlag(cmd, &timeout, 0, "stop waiting after this time; the transfer continues (default: no limit)")
-	return cmd
 }

@@ -14,6 +14,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -26,6 +27,11 @@ func (a *action) addFlags(cmd *cobra.Command) {
 	cli.DryRunFlag(cmd, &a.dryRun, "only show what would happen")
 }
 
+func (a *action) mayAsk(cmd *cobra.Command) bool {
+	input, _ := cmd.InOrStdin().(*os.File)
+	return !a.yes && input != nil && term.IsTerminal(int(input.Fd()))
+}
+
 // run shows the result of a dry run, and asks if that has warnings. Then it executes the action.
 func (a *action) run(cmd *cobra.Command, t *Target,
 	call func(r client.Replication, dryRun bool) (*api.Result, error)) error {
@@ -36,9 +42,7 @@ func (a *action) run(cmd *cobra.Command, t *Target,
 	if a.dryRun {
 		return printResult(cmd, t, plan)
 	}
-	input, _ := cmd.InOrStdin().(*os.File)
-	asks := !a.yes && len(plan.Warnings) > 0 && input != nil && term.IsTerminal(int(input.Fd()))
-	if asks {
+	if len(plan.Warnings) > 0 && a.mayAsk(cmd) {
 		printSentences(cmd.ErrOrStderr(), slices.Concat([]string{"After this command:"}, plan.Effects)...)
 		printSentences(cmd.ErrOrStderr(), plan.Warnings...)
 		if err := cli.Confirm(cmd, false, "Nothing has changed yet."); err != nil {
@@ -56,17 +60,31 @@ func (a *action) run(cmd *cobra.Command, t *Target,
 }
 
 // onVolume makes cmd an action on the volume that its argument names.
-func (a *action) onVolume(t *Target, cmd *cobra.Command,
-	call func(ctx context.Context, r client.Replication, volume string, dryRun bool) (*api.Result, error),
-) *cobra.Command {
+func (a *action) onVolume(t *Target, cmd *cobra.Command, call linkCall) *cobra.Command {
 	run := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		return a.run(cmd, t, func(r client.Replication, dryRun bool) (*api.Result, error) {
-			return call(cmd.Context(), r, byID(v), dryRun)
+			return call(cmd.Context(), r, v, dryRun)
 		})
 	}
-	cmd.Args, cmd.RunE = cli.ExactArgs(1), about(t, findVolume, run)
+	cmd.Args, cmd.RunE = cli.ExactArgs(1), about(t, findLink, run)
 	a.addFlags(cmd)
 	return cmd
+}
+
+// findLink is findVolume, but refuses a name that means different volumes at the two sites.
+func findLink(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
+	found, err := findVolume(s, arg)
+	if err != nil || found.Name != arg || !found.IsReplica() || found.Replication.PeerName == arg {
+		return found, err
+	}
+	for i := range s.Volumes {
+		if v := &s.Volumes[i]; v.IsReplica() && v.Replication.PeerName == arg {
+			return nil, cli.Fail(cli.Refused, "Give its address: "+found.Address+" or "+v.Address,
+				"%q is the name of %s here, but the primary of that name is replicated to %s",
+				arg, found.Address, v.Address)
+		}
+	}
+	return found, nil
 }
 
 func printResult(cmd *cobra.Command, t *Target, result *api.Result) error {
@@ -91,7 +109,11 @@ func printSentences(w io.Writer, texts ...string) {
 
 func replicationDemoteCommand(t *Target) *cobra.Command {
 	var a action
-	var opt api.DemoteOptions
+	var force bool
+	demote := func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (
+		*api.Result, error) {
+		return r.Demote(ctx, byID(v), api.DemoteOptions{DryRun: dryRun, Force: force})
+	}
 	cmd := a.onVolume(t, &cobra.Command{
 		Use: "demote VOLUME", Short: "Make a primary a replica, for a planned switchover",
 		Long: `Make a primary a replica, for a planned switchover. Unmount the volume first.
@@ -99,17 +121,23 @@ func replicationDemoteCommand(t *Target) *cobra.Command {
 The command fences all hosts, and takes a final recovery point with every acknowledged
 write. Then promote the other side. To undo the demotion, promote this side again.`,
 		Example: "  prod# clade replication demote e7.1\n  dr#   clade replication promote e9.20",
-	}, func(ctx context.Context, r client.Replication, volume string, dryRun bool) (*api.Result, error) {
-		opt.DryRun = dryRun
-		return r.Demote(ctx, volume, opt)
-	})
-	cmd.Flags().BoolVar(&opt.Force, "force", false, "demote it even if a host has it open")
+	}, demote)
+	a.onSite(t, cmd, &siteWide{call: demote, next: func(w *siteWide, _ []*report.VolumeStatus) []string {
+		return []string{"To complete the switchover, run on " + w.peer + ": " +
+			refusal.Command("replication", "promote", "--peer", w.cluster)}
+	}})
+	cmd.Flags().BoolVar(&force, "force", false, "demote it even if a host has it open")
 	return cmd
 }
 
 func replicationPromoteCommand(t *Target) *cobra.Command {
 	var a action
 	var opt api.PromoteOptions
+	promote := func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (
+		*api.Result, error) {
+		at := opt.At[strings.LastIndex(opt.At, "@")+1:]
+		return r.Promote(ctx, byID(v), api.PromoteOptions{DryRun: dryRun, Force: opt.Force, At: at})
+	}
 	cmd := a.onVolume(t, &cobra.Command{
 		Use: "promote VOLUME", Short: "Make a replica the primary",
 		Long: `Make a replica the primary, so that hosts can use it.
@@ -122,12 +150,17 @@ prints how old its data is. --at chooses an older one, for example from before a
 attack. If the old primary returns, both sides report a split brain until you resync one.`,
 		Example: `  clade replication promote e9.20
   clade replication promote e9.20 --force
-  clade replication promote e9.20 --force --at SNAPSHOT`,
-	}, func(ctx context.Context, r client.Replication, volume string, dryRun bool) (*api.Result, error) {
-		opt.DryRun, opt.At = dryRun, opt.At[strings.LastIndex(opt.At, "@")+1:]
-		return r.Promote(ctx, volume, opt)
-	})
+  clade replication promote e9.20 --force --at SNAPSHOT
+  clade replication promote --peer prod --force --dry-run`,
+	}, promote)
+	a.onSite(t, cmd, &siteWide{call: promote, brief: func(result *api.Result) string { return result.Effects[0] },
+		next: func(w *siteWide, volumes []*report.VolumeStatus) []string {
+			return afterPromotion(w, volumes, opt.Force)
+		}})
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if cmd.Flags().Changed("at") && cmd.Flags().Changed("peer") {
+			return cli.WrongUsage(cmd, "--at names a snapshot of one volume, so it cannot be combined with --peer")
+		}
 		if cmd.Flags().Changed("at") && (!opt.Force || opt.At == "" || strings.HasSuffix(opt.At, "@")) {
 			return cli.WrongUsage(cmd, "--at needs the name of a snapshot, and --force")
 		}
@@ -138,22 +171,76 @@ attack. If the old primary returns, both sides report a split brain until you re
 	return cmd
 }
 
+// afterPromotion says what is left to do for the volumes of a site, given their previous status.
+func afterPromotion(w *siteWide, volumes []*report.VolumeStatus, forced bool) (next []string) {
+	var closed, damaged []string
+	diverge := false
+	for _, v := range volumes {
+		if v.Access == report.AccessNobody {
+			closed = append(closed, v.Address)
+		}
+		if v.IsReplica() && v.Replication.Damaged {
+			damaged = append(damaged, v.Address)
+		}
+		diverge = diverge || forced && v.IsReplica() && v.Replication.State != api.ReplicationStopped
+	}
+	if len(damaged) > 0 {
+		next = append(next, "These are damaged, so check their data: "+strings.Join(damaged, ", "))
+	}
+	if len(closed) > 0 {
+		next = append(next, "No host may use these yet (see clade volume attach): "+strings.Join(closed, ", "))
+	}
+	if diverge {
+		next = append(next, fmt.Sprintf("Later writes at %s are missing here. Keep hosts away from that site, "+
+			"and when it is reachable, run there: %s", w.peer,
+			refusal.Command("replication", "resync", "--peer", w.cluster)))
+	}
+	return next
+}
+
+// ifSplitBrain limits a resync to the volumes that are in a split brain. The status may not show
+// that yet when a site has just returned, so a dry run without force asks the peer.
+func ifSplitBrain(resync linkCall) linkCall {
+	return func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (*api.Result, error) {
+		switch x := v.Replication; {
+		case x.State == api.ReplicationSplitBrain:
+		case x.State == api.ReplicationNeedsResync || x.State == api.ReplicationStopped:
+			return nil, skipped("it is not in a split brain; see clade replication status")
+		case x.Role == api.RoleReplica:
+			return &api.Result{DryRun: dryRun, Warnings: []string{}, Replication: x,
+				Effects: []string{x.Address + " is already the replica; nothing changes."}}, nil
+		default:
+			_, err := r.Resync(ctx, byID(v), api.DemoteOptions{DryRun: true})
+			if api.HasCode(err, api.CodeConflict) && x.State != api.ReplicationUnreachable {
+				return nil, skipped(err.Error())
+			}
+			if err != nil && !api.HasCode(err, api.CodeInUse) {
+				return nil, err
+			}
+		}
+		return resync(ctx, r, v, dryRun)
+	}
+}
+
 func replicationResyncCommand(t *Target) *cobra.Command {
 	var a action
-	var opt api.DemoteOptions
+	var force bool
+	resync := func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (
+		*api.Result, error) {
+		return r.Resync(ctx, byID(v), api.DemoteOptions{DryRun: dryRun, Force: force})
+	}
 	cmd := a.onVolume(t, &cobra.Command{
-		Use: "resync VOLUME", Short: "Resolve a split brain: make this side follow the other",
-		Long: `Resolve a split brain, or a replica without a common recovery point. Run it on the side
-whose changes you give up, after its hosts have unmounted the volume.
+		Use: "resync VOLUME", Short: "Make this side follow the other, after a split brain or damage",
+		Long: `Resolve a split brain, or repair a replica that is damaged or has no common recovery point.
+Run it on the side whose changes you give up, after its hosts have unmounted the volume.
+The other side must be primary. With --peer, only volumes in a split brain are resynced.
 
 Nothing is discarded: the present contents are kept as the snapshot diverged-TIME. The
 volume becomes a replica, returns to the newest point that both sides have, and receives
-only the differences. Without such a point, it receives the whole volume.`,
+only the differences. Without such a point, or if it is damaged, it receives the whole volume.`,
 		Example: "  clade replication resync e7.1",
-	}, func(ctx context.Context, r client.Replication, volume string, dryRun bool) (*api.Result, error) {
-		opt.DryRun = dryRun
-		return r.Resync(ctx, volume, opt)
-	})
-	cmd.Flags().BoolVar(&opt.Force, "force", false, "resync it even if a host has it open")
+	}, resync)
+	a.onSite(t, cmd, &siteWide{call: ifSplitBrain(resync)})
+	cmd.Flags().BoolVar(&force, "force", false, "resync it even if a host has it open, or the peer cannot be asked")
 	return cmd
 }

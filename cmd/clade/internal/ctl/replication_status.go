@@ -24,8 +24,9 @@ func replicationStatusCommand(t *Target) *cobra.Command {
 		Short: "Show the role, lag and state of replicated volumes", Args: cli.Args(cobra.MaximumNArgs(1)),
 		Long: `Show the role, lag and state of replicated volumes.
 
-LAG is the age of the newest data on the replica: what a failover would lose now. Above
-ALERT AT, 'clade status' reports a problem. POINTS counts the replica's recovery points.`,
+LAG is the age of the newest data on the replica: what a failover would lose now. It is
+"no data" until the first transfer has finished. Above ALERT AT, 'clade status' reports a
+problem. POINTS counts the replica's recovery points.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			read := func(r client.Replication) ([]api.Replication, error) { return r.List(cmd.Context()) }
 			if len(args) == 1 {
@@ -63,7 +64,7 @@ func printReplications(w io.Writer, list []api.Replication) {
 	for i := range list {
 		x := &list[i]
 		tw.AppendRow(table.Row{x.Address, x.Role, strings.TrimSpace(cmp.Or(x.Peer, "-") + " " + x.PeerVolume),
-			report.SecondsText(x.LagSeconds), report.SecondsText(float64(x.AlertSeconds)), fmt.Sprint(x.Points),
+			lagText(x), report.SecondsText(float64(x.AlertSeconds)), fmt.Sprint(x.Points),
 			replicationState(x)})
 	}
 	tw.Render()
@@ -79,14 +80,28 @@ func printReplicationSummary(w io.Writer, list []api.Replication) {
 		printReplications(w, list)
 		return
 	}
+	empty := slices.DeleteFunc(slices.Clone(list), func(x api.Replication) bool { return !x.Empty })
+	if len(empty) > 0 {
+		fmt.Fprintf(w, "%d volumes are replicated, but %d replicas have no data yet: see clade replication status\n",
+			len(list), len(empty))
+		return
+	}
 	worst := slices.MaxFunc(list, func(a, b api.Replication) int { return cmp.Compare(a.LagSeconds, b.LagSeconds) })
 	fmt.Fprintf(w, "%d volumes are replicated, with a lag of up to %s (%s): see clade replication status\n",
 		len(list), report.SecondsText(worst.LagSeconds), worst.Address)
 }
 
+// lagText says what a failover would lose.
+func lagText(x *api.Replication) string {
+	if x.Empty {
+		return "no data"
+	}
+	return report.SecondsText(x.LagSeconds)
+}
+
 func replicationState(x *api.Replication) string {
 	state := strings.ReplaceAll(x.State, "_", " ")
-	if transfer := x.Transfer; transfer != nil {
+	if transfer := x.Transfer; transfer != nil && x.Message == "" {
 		if transfer.Full && transfer.TotalBytes > 0 {
 			state += fmt.Sprintf(" in full (%d%%)", 100*transfer.DoneBytes/transfer.TotalBytes)
 		}
@@ -105,7 +120,10 @@ func printReplication(line fieldPrinter, x *api.Replication) {
 	} else {
 		line("replication", "replica of %s; hosts cannot use it", report.FarSide(x))
 	}
-	line("", "%s; lag %s, alert at %s", replicationState(x), report.SecondsText(x.LagSeconds),
+	if x.PeerName != "" && x.PeerName != x.Volume {
+		line("", "its name on %s is %s", x.Peer, x.PeerName)
+	}
+	line("", "%s; lag %s, alert at %s", replicationState(x), lagText(x),
 		report.SecondsText(float64(x.AlertSeconds)))
 	if x.Message != "" {
 		line("", "%s", x.Message)

@@ -69,50 +69,76 @@ func (t *Target) switchVolumes(ctx context.Context, s *report.LocalStatus, off b
 // siteStopMax is how long volumes may take to finish writes in flight.
 const siteStopMax = 30 * time.Second
 
+type siteOffOptions struct {
+	yes, force  bool
+	syncTimeout time.Duration
+}
+
 func siteOffCommand(t *Target) *cobra.Command {
-	var yes, force bool
+	var opt siteOffOptions
 	cmd := &cobra.Command{
 		Use:   "off",
 		Short: "Stop all volumes, so that every machine can be powered off",
 		Long: `Stop all volumes, so that every machine can be powered off, in any order.
 
 This is refused while hosts use volumes: they would lose data that they have not
-written yet. --force stops the volumes anyway, for instance before a UPS is empty.`,
+written yet. --force stops the volumes anyway, for instance before a UPS is empty.
+
+Replicated volumes first send a last recovery point, for up to --sync-timeout.
+The command names those whose replicas may still lack writes.`,
 		Example: "  clade site off\n  clade site off --yes --force   # from a UPS's script",
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
+			out := struct {
+				Site    string        `json:"site"`
+				Lagging []linkOutcome `json:"lagging,omitempty"`
+			}{Site: "off"}
 			if len(s.Volumes) > 0 && !siteIsOff(s) {
-				if err := t.stopSite(cmd, s, yes, force); err != nil {
+				err := t.confirmSiteOff(cmd, s, opt)
+				if err == nil {
+					out.Lagging, err = lastTransfer(cmd.Context(), t, opt.syncTimeout)
+				}
+				if err == nil {
+					err = t.stopSite(cmd)
+				}
+				if err != nil {
 					return err
 				}
 			}
-			return t.Print(cmd, map[string]any{"site": "off"}, func(w io.Writer) {
+			return t.Print(cmd, out, func(w io.Writer) {
 				fmt.Fprintln(w, "the site is off: no volume is served, and all data is on disk")
+				for _, o := range out.Lagging {
+					fmt.Fprintf(w, "warning: the replica of %s (%s) may lack the last writes: %s\n",
+						o.Address, o.Volume, o.Error)
+				}
 				fmt.Fprintf(w, "now power the machines off, in any order: %s\n",
 					strings.Join(cli.Texts(s.Nodes, func(n report.NodeStatus) string { return n.Name }), ", "))
 				fmt.Fprintln(w, "when they all run again: clade site on")
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	cmd.Flags().BoolVar(&force, "force", false, "stop the volumes even if hosts use them")
+	cmd.Flags().BoolVarP(&opt.yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&opt.force, "force", false, "stop the volumes even if hosts use them")
+	cmd.Flags().DurationVar(&opt.syncTimeout, "sync-timeout", 30*time.Second,
+		"how long replicated volumes may take for a last transfer")
 	return cmd
 }
 
-func (t *Target) stopSite(cmd *cobra.Command, s *report.LocalStatus, yes, force bool) error {
+func (t *Target) confirmSiteOff(cmd *cobra.Command, s *report.LocalStatus, opt siteOffOptions) error {
 	used, err := t.siteUsers(cmd.Context())
 	if err != nil {
 		return err
 	}
-	if len(used) > 0 && !force {
+	if len(used) > 0 && !opt.force {
 		return cli.Refuse(refusal.InUse, "Unmount them there, and stop any 'clade initiator nbd'. Then try again. "+
 			"To stop the volumes anyway: clade site off --force",
 			"hosts still use volumes: %s", strings.Join(used, "; "))
 	}
-	if err := cli.Confirm(cmd, yes, "The volumes of cluster %s stop (%d), and hosts cannot use them until 'clade site on'.", s.Name,
-		len(s.Volumes)); err != nil {
-		return err
-	}
+	return cli.Confirm(cmd, opt.yes,
+		"The volumes of cluster %s stop (%d), and hosts cannot use them until 'clade site on'.", s.Name, len(s.Volumes))
+}
+
+func (t *Target) stopSite(cmd *cobra.Command) error {
 	var refused error
 	last, err := t.WaitFor(cmd.Context(), siteStopMax, func(s *report.LocalStatus) bool {
 		if !siteIsOff(s) {

@@ -12,8 +12,12 @@ provisioner: {{ $.Values.driverName }}
 allowVolumeExpansion: true
 reclaimPolicy: {{ .reclaimPolicy | default "Delete" }}
 volumeBindingMode: {{ .volumeBindingMode | default "Immediate" }}
+{{- $name := .name }}
 {{- with .parameters }}
 parameters:
+  {{- if and .replicateTo (not .className) }}
+  className: {{ quote $name }}
+  {{- end }}
   {{- range $key, $value := . }}
   {{ $key }}: {{ quote $value }}
   {{- end }}

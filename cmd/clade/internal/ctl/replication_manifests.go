@@ -1,0 +1,151 @@
+package ctl
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"text/template"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cmd/clade/internal/cli"
+)
+
+// The labels in which the CSI driver describes a volume's Kubernetes claim.
+const (
+	LabelClaim     = "kubernetes.claim"
+	LabelNamespace = "kubernetes.namespace"
+	LabelClass     = "kubernetes.class"
+	// LabelUse has the file system or UseBlock, and then the access modes, separated by spaces.
+	LabelUse = "kubernetes.use"
+)
+
+// UseBlock stands for a claim without a file system, and UseDefault for the driver's default one.
+const UseBlock, UseDefault = "block", "default"
+
+// claim is what the manifests say about a volume.
+type claim struct {
+	Name, Namespace, Class string
+	FileSystem             string // empty: the one that the volume has
+	Block                  bool
+	AccessModes            []string
+
+	Driver, Serial, Address string
+	SizeBytes               uint64
+}
+
+// A peer has chosen the labels, so only what Kubernetes allows in a name gets into a manifest.
+var (
+	kubernetesName = regexp.MustCompile(`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`)
+	kubernetesUse  = regexp.MustCompile(`^[a-z0-9]+( (ReadWriteOnce|ReadWriteOncePod|ReadOnlyMany|ReadWriteMany))+$`)
+)
+
+// claimOf reads a volume's labels. Volumes of earlier releases have no LabelUse.
+func claimOf(v *report.VolumeStatus, driver, class string) (*claim, error) {
+	c := &claim{Name: v.Labels[LabelClaim], Namespace: v.Labels[LabelNamespace],
+		Class:  cmp.Or(class, v.Labels[LabelClass]),
+		Driver: driver, Serial: v.Serial, Address: v.Address, SizeBytes: v.SizeBytes}
+	use := cmp.Or(v.Labels[LabelUse], UseDefault+" ReadWriteOnce")
+	if !kubernetesName.MatchString(c.Name) || !kubernetesName.MatchString(c.Namespace) ||
+		!kubernetesName.MatchString(cmp.Or(c.Class, "none")) || !kubernetesUse.MatchString(use) {
+		return nil, errors.New("its labels do not describe a valid claim")
+	}
+	words := strings.Fields(use)
+	if c.Block, c.AccessModes = words[0] == UseBlock, words[1:]; !c.Block && words[0] != UseDefault {
+		c.FileSystem = words[0]
+	}
+	return c, nil
+}
+
+var manifests = template.Must(template.New("").Funcs(template.FuncMap{"lower": strings.ToLower}).Parse(
+	`{{define "shared"}}  storageClassName: {{printf "%q" .Class}}
+  volumeMode: {{if .Block}}Block{{else}}Filesystem{{end}}
+  accessModes:{{range .AccessModes}}
+    - {{.}}{{end}}{{end}}---
+apiVersion: v1
+kind: PersistentVolume
+metadata:
+  name: clade-{{lower .Serial}}
+spec:
+{{template "shared" .}}
+  capacity:
+    storage: "{{.SizeBytes}}"
+  persistentVolumeReclaimPolicy: Retain
+  claimRef:
+    namespace: "{{.Namespace}}"
+    name: "{{.Name}}"
+  csi:
+    driver: {{printf "%q" .Driver}}
+    volumeHandle: "{{.Serial}}"{{with .FileSystem}}
+    fsType: "{{.}}"{{end}}
+    volumeAttributes:
+      address: "{{.Address}}"
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  namespace: "{{.Namespace}}"
+  name: "{{.Name}}"
+spec:
+{{template "shared" .}}
+  resources:
+    requests:
+      storage: "{{.SizeBytes}}"
+  volumeName: clade-{{lower .Serial}}
+`))
+
+func replicationManifestsCommand(t *Target) *cobra.Command {
+	var driver, class string
+	printAll := func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
+		var claims []*claim
+		for _, v := range volumes {
+			c, err := claimOf(v, driver, class)
+			switch {
+			case v.Labels[LabelClaim] == "":
+				warn(cmd, fmt.Sprintf("%s (%s) is left out: it holds no Kubernetes claim", v.Address, v.Name))
+			case v.IsReplica():
+				warn(cmd, fmt.Sprintf("%s (%s) is left out: it has not been promoted", v.Address, v.Name))
+			case err != nil:
+				warn(cmd, fmt.Sprintf("%s (%s) is left out: %v", v.Address, v.Name, err))
+			default:
+				claims = append(claims, c)
+			}
+		}
+		if len(claims) == 0 {
+			return cli.Refuse(api.CodeNotFound, "See: clade replication status", "no promoted volume holds a claim")
+		}
+		for _, c := range claims {
+			if err := manifests.Execute(cmd.OutOrStdout(), c); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	printOne := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+		return printAll(cmd, []*report.VolumeStatus{v})
+	}
+	cmd := &cobra.Command{
+		Use: "manifests VOLUME", Short: "Print the Kubernetes manifests for promoted replicas",
+		Long: `Print a PersistentVolume and its claim for each promoted replica that holds a Kubernetes claim.
+
+Apply them to the Kubernetes cluster at this site, in which the namespaces must exist. The
+claims keep their names. The reclaim policy is Retain. The other cluster has chosen the names
+and namespaces, so read the output first if that cluster may be compromised.`,
+		Example: "  clade replication manifests --peer prod | kubectl apply -f -",
+		RunE:    about(t, findLink, printOne),
+	}
+	cmd.Flags().StringVar(&driver, "driver-name", "csi.clade", "the name of the CSI driver for this cluster")
+	cmd.Flags().StringVar(&class, "storage-class", "", "the claims' storage class (default: the recorded one, or none)")
+	new(siteWide).addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
+		// A volume that was created here has its claim here already.
+		return printAll(cmd, slices.DeleteFunc(volumes, func(v *report.VolumeStatus) bool {
+			return v.Replication.PeerName == ""
+		}))
+	})
+	return cmd
+}

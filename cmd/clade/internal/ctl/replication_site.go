@@ -1,0 +1,197 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/report"
+	"clade/cmd/clade/internal/cli"
+)
+
+// siteParallelism is how many volumes a command works on simultaneously. A peer accepts 16
+// connections, and its polls and transfers need some of them.
+const siteParallelism = 8
+
+// linkCall is a request about one replicated volume.
+type linkCall func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (*api.Result, error)
+
+// skipped is the error of a volume to which a command for a whole site does not apply.
+type skipped string
+
+func (s skipped) Error() string { return string(s) }
+
+// linkOutcome is what a command for a whole site has done with one volume.
+type linkOutcome struct {
+	Volume  string      `json:"volume"`
+	Address string      `json:"address"`
+	Result  *api.Result `json:"result,omitempty"`
+	Skipped string      `json:"skipped,omitempty"`
+	Error   string      `json:"error,omitempty"`
+}
+
+// siteWide is the flag --peer, which repeats a command for all volumes that are replicated with a
+// peer. That is a loop and no transaction: it continues after a refusal, and can be repeated.
+type siteWide struct {
+	peer    string
+	cluster string // this one's name, by which the peer knows it unless an operator has chosen another
+
+	call linkCall
+	// brief returns a volume's line. Nil prints the first effect and all warnings.
+	brief func(*api.Result) string
+	// next returns what to do afterwards, and may be nil.
+	next func(w *siteWide, volumes []*report.VolumeStatus) []string
+}
+
+// addTo lets a command take --peer instead of its VOLUME. run is called with the peer's volumes.
+func (w *siteWide) addTo(t *Target, cmd *cobra.Command, run func(*cobra.Command, []*report.VolumeStatus) error) {
+	one := cmd.RunE
+	cmd.Use = strings.Replace(cmd.Use, "VOLUME", "[VOLUME]", 1)
+	cmd.Flags().StringVar(&w.peer, "peer", "", "act on all volumes that are replicated with this peer")
+	completeFlag(cmd, "peer", "PEER")
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if !cmd.Flags().Changed("peer") {
+			return cli.ExactArgs(1)(cmd, args)
+		}
+		if len(args) > 0 || w.peer == "" {
+			return cli.WrongUsage(cmd, "give either a volume, or --peer with the name of a peer")
+		}
+		return nil
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if w.peer == "" {
+			return one(cmd, args)
+		}
+		s, err := t.Status(cmd.Context())
+		if err != nil {
+			return err
+		}
+		volumes, err := volumesOfPeer(s, w.peer)
+		if err != nil {
+			return err
+		}
+		w.cluster = s.Name
+		return run(cmd, volumes)
+	}
+}
+
+func volumesOfPeer(s *report.LocalStatus, peer string) (volumes []*report.VolumeStatus, _ error) {
+	if s.Peer(peer) == nil {
+		return nil, cli.Refuse(api.CodeNotFound, "See: clade peer list", "there is no peer %.80q", peer)
+	}
+	for i := range s.Volumes {
+		if v := &s.Volumes[i]; v.Replication != nil && v.Replication.Peer == peer {
+			volumes = append(volumes, v)
+		}
+	}
+	if len(volumes) == 0 {
+		return nil, cli.Refuse(api.CodeNotFound, "See: clade replication status",
+			"no volume is replicated with %s", peer)
+	}
+	return volumes, nil
+}
+
+// forLinks makes a call for each of some volumes.
+func forLinks(ctx context.Context, t *Target, volumes []*report.VolumeStatus, call linkCall, dryRun bool) (
+	[]linkOutcome, error) {
+	return replicate(t, func(r client.Replication) ([]linkOutcome, error) {
+		outcomes := make([]linkOutcome, len(volumes))
+		var calls errgroup.Group
+		calls.SetLimit(siteParallelism)
+		for i, v := range volumes {
+			calls.Go(func() error {
+				result, err := call(ctx, r, v, dryRun)
+				outcomes[i] = linkOutcome{Volume: v.Name, Address: v.Address, Result: result}
+				if errors.As(err, new(skipped)) {
+					outcomes[i].Skipped = err.Error()
+				} else if err != nil {
+					outcomes[i].Error = cli.ForPeople(err.Error())
+				}
+				return nil
+			})
+		}
+		err := calls.Wait()
+		return outcomes, err
+	})
+}
+
+// run executes the command for all volumes, and fails unless it has worked wherever it applies.
+func (w *siteWide) run(ctx context.Context, cmd *cobra.Command, t *Target, volumes []*report.VolumeStatus,
+	dryRun bool) error {
+	outcomes, err := forLinks(ctx, t, volumes, w.call, dryRun)
+	if err != nil {
+		return err
+	}
+	var failed []string
+	var done []*report.VolumeStatus
+	for i, o := range outcomes {
+		if o.Error != "" {
+			failed = append(failed, o.Address)
+		} else if o.Skipped == "" {
+			done = append(done, volumes[i])
+		}
+	}
+	err = t.Print(cmd, outcomes, func(out io.Writer) {
+		if dryRun {
+			fmt.Fprintln(out, "Dry run. After this command:")
+		}
+		if w.print(out, outcomes); w.next != nil && len(done) > 0 {
+			printSentences(out, w.next(w, done)...)
+		}
+	})
+	switch {
+	case err != nil:
+		return err
+	case len(failed) > 0:
+		return cli.Fail(cli.Refused, "Correct that, and repeat the command; finished volumes stay as they are.",
+			"%d of %d volumes failed: %s", len(failed), len(outcomes), strings.Join(failed, ", "))
+	case len(done) == 0:
+		return cli.Fail(cli.Refused, "Is this the right site? See: clade replication status",
+			"the command applies to none of the %d volumes", len(outcomes))
+	}
+	return nil
+}
+
+// print prints one line for each volume.
+func (w *siteWide) print(out io.Writer, outcomes []linkOutcome) {
+	for _, o := range outcomes {
+		var line string
+		switch {
+		case o.Error != "":
+			line = o.Address + " FAILED: " + o.Error
+		case o.Skipped != "":
+			line = o.Address + " is skipped: " + o.Skipped
+		case w.brief != nil:
+			line = w.brief(o.Result)
+		default:
+			line = strings.Join(slices.Concat(o.Result.Effects[:1], o.Result.Warnings), " ")
+		}
+		fmt.Fprintf(out, "%s: %s\n", o.Volume, line)
+	}
+}
+
+// onSite adds --peer to an action on a volume. At a terminal it asks once, for all volumes.
+func (a *action) onSite(t *Target, cmd *cobra.Command, w *siteWide) {
+	w.addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
+		if !a.dryRun && a.mayAsk(cmd) {
+			plan, err := forLinks(cmd.Context(), t, volumes, w.call, true)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(cmd.ErrOrStderr(), "After this command:")
+			w.print(cmd.ErrOrStderr(), plan)
+			if err := cli.Confirm(cmd, false, "Nothing has changed yet."); err != nil {
+				return err
+			}
+		}
+		return w.run(cmd.Context(), cmd, t, volumes, a.dryRun)
+	})
+}

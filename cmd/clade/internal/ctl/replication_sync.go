@@ -1,0 +1,126 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/cli"
+)
+
+func replicationSyncCommand(t *Target) *cobra.Command {
+	var timeout time.Duration
+	sync := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(timeout, math.MaxInt64))
+		defer cancel()
+		result, err := replicate(t, func(r client.Replication) (*api.Result, error) { return r.Sync(ctx, byID(v)) })
+		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return refusal.WithCode(refusal.NoAnswer, cli.Fail(cli.Unreachable,
+				"Replication continues. See: clade replication status", "the point has not arrived within %s", timeout))
+		}
+		if err != nil {
+			return err
+		}
+		return printResult(cmd, t, result)
+	}
+	cmd := &cobra.Command{
+		Use: "sync VOLUME", Short: "Take a recovery point now, and wait until it has arrived",
+		Args: cli.ExactArgs(1), RunE: about(t, findLink, sync),
+	}
+	cli.TimeoutFlag(cmd, &timeout, 0, "stop waiting after this time; the transfer continues (default: no limit)")
+	site := &siteWide{call: syncPrimary}
+	site.addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
+		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(timeout, math.MaxInt64))
+		defer cancel()
+		return site.run(ctx, cmd, t, volumes, false)
+	})
+	return cmd
+}
+
+func syncPrimary(ctx context.Context, r client.Replication, v *report.VolumeStatus, _ bool) (*api.Result, error) {
+	if v.IsReplica() {
+		return nil, skipped("it is a replica")
+	}
+	result, err := r.Sync(ctx, byID(v))
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err = errors.New("the recovery point has not arrived in time")
+	}
+	return result, err
+}
+
+// lastTransfer syncs all primaries before the site is switched off. It returns the volumes whose
+// replicas may lack writes, and why.
+func lastTransfer(ctx context.Context, t *Target, limit time.Duration) (lagging []linkOutcome, _ error) {
+	s, err := t.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var primaries []*report.VolumeStatus
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		x := v.Replication
+		switch {
+		case x == nil:
+		case x.Role == api.RolePrimary:
+			primaries = append(primaries, v)
+		case x.State == api.ReplicationSending:
+			lagging = append(lagging, linkOutcome{Volume: v.Name, Address: v.Address,
+				Error: "its final recovery point is still in transit"})
+		}
+	}
+	if len(primaries) == 0 {
+		return lagging, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	outcomes, err := forLinks(ctx, t, primaries, syncPrimary, false)
+	for i, o := range outcomes {
+		open := slices.ContainsFunc(primaries[i].Clients, func(c report.ClientStatus) bool { return c.Open })
+		if o.Error == "" && open {
+			o.Result, o.Error = nil, "a host still had it open after the last transfer"
+		}
+		if o.Error != "" {
+			lagging = append(lagging, o)
+		}
+	}
+	return lagging, err
+}
+
+func replicationVerifyCommand(t *Target) *cobra.Command {
+	check := func(ctx context.Context, r client.Replication, v *report.VolumeStatus, _ bool) (*api.Result, error) {
+		return r.Verify(ctx, byID(v))
+	}
+	verify := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+		result, err := replicate(t, func(r client.Replication) (*api.Result, error) {
+			return check(cmd.Context(), r, v, false)
+		})
+		if err != nil {
+			return err
+		}
+		return printResult(cmd, t, result)
+	}
+	cmd := &cobra.Command{
+		Use: "verify VOLUME", Short: "Check that the replica has the same data as the primary",
+		Long: `Check that the replica has the same data as the primary. Run it on either side.
+
+Both clusters read the newest recovery point that they have in common, and exchange only
+hashes. Hosts and replication continue meanwhile. If the replica has lost blocks or differs,
+the command fails, and both clusters report a problem until you resync the replica.`,
+		Example: "  clade replication verify e7.1\n  clade replication verify --peer dr",
+		RunE:    about(t, findLink, verify),
+	}
+	site := &siteWide{call: check}
+	site.addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
+		return site.run(cmd.Context(), cmd, t, volumes, false)
+	})
+	return cmd
+}
