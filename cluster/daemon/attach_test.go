@@ -15,7 +15,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"clade/aoe/link"
 	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/local/clock"
@@ -191,12 +190,11 @@ func (d *shrunkDevice) Size() int64 {
 // device is what it was it is used again, without a restart.
 func TestADiskThatCannotBeOpenedKeepsWhatItHolds(t *testing.T) {
 	shrunk, tries := new(atomic.Bool), new(atomic.Int64)
-	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	l := newLab(t, 0, 0)
 	l.wrap = func(_ int, _ string, dev device.Device) device.Device {
 		tries.Add(1)
 		return &shrunkDevice{dev, shrunk}
 	}
-	l.stopsAtTheEnd()
 	n := l.add(true)
 	l.withDisks(1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)

@@ -78,17 +78,12 @@ func newLab(t *testing.T, n, disks int) *lab {
 func newLabWith(t *testing.T, n, disks int, edit func(*config.Config)) *lab {
 	t.Helper()
 	l := &lab{t: t, edit: edit, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
-	l.stopsAtTheEnd()
+	t.TempDir() // so that the directories are removed after the nodes have stopped
+	t.Cleanup(l.stopAll)
 	for i := range n {
 		l.add(i < disks)
 	}
 	return l
-}
-
-// stopsAtTheEnd stops all nodes before their directories go: what is registered first is done last, and that is the directories.
-func (l *lab) stopsAtTheEnd() {
-	l.t.TempDir()
-	l.t.Cleanup(l.stopAll)
 }
 
 // add founds the cluster or joins it, and starts the new node.

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"clade/aoe/link"
 	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/refusal"
@@ -31,8 +30,7 @@ func TestADrillChangesNothingAtHome(t *testing.T) {
 	n.copied()
 	l.stopAll()
 
-	away := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
-	away.stopsAtTheEnd()
+	away := newLab(t, 0, 0)
 	away.nodes = []*labNode{{lab: away, dir: t.TempDir(), addr: n.addr}}
 	path := filepath.Join(away.nodes[0].dir, "disk")
 	if err := os.Rename(filepath.Join(n.dir, "disk"), path); err != nil {

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"clade/aoe/link"
 	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/raid"
@@ -21,13 +20,12 @@ import (
 // TestADiskThatHasFailedComesBackByItself when what ailed it is over; nobody is told to replace one that only lacks room.
 func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
 	var dev atomic.Pointer[device.FaultDevice]
-	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	l := newLab(t, 0, 0)
 	l.wrap = func(_ int, _ string, d device.Device) device.Device {
 		f := device.NewFaultDevice(d)
 		dev.Store(f)
 		return f
 	}
-	l.stopsAtTheEnd()
 	n := l.add(true)
 	l.withDisks(1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
@@ -64,7 +62,7 @@ func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
 // one ends, the second one still gets the requests.
 func TestADiskThatRecoversLateLeavesItsSuccessorAlone(t *testing.T) {
 	t.Parallel()
-	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	l := newLab(t, 0, 0)
 	var first atomic.Pointer[device.FaultDevice]
 	recovers := make(chan struct{})
 	recoverNow := sync.OnceFunc(func() { close(recovers) })
@@ -78,7 +76,6 @@ func TestADiskThatRecoversLateLeavesItsSuccessorAlone(t *testing.T) {
 		}
 		return &slowRecovery{f, recovers}
 	}
-	l.stopsAtTheEnd()
 	t.Cleanup(recoverNow) // a node that stops waits for its disks
 	for range 3 {
 		l.add(true)

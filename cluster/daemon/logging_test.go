@@ -114,8 +114,8 @@ func TestACopiedDataDirectoryIsRefused(t *testing.T) {
 // TestWhatStandsStillIsLoggedAsAWarning, and what works again is not.
 func TestWhatStandsStillIsLoggedAsAWarning(t *testing.T) {
 	var log logged
-	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000}), log: slog.New(slog.NewTextHandler(&log, nil))}
-	l.stopsAtTheEnd()
+	l := newLab(t, 0, 0)
+	l.log = slog.New(slog.NewTextHandler(&log, nil))
 	for range 3 {
 		l.add(true)
 	}

@@ -116,14 +116,13 @@ func (d *slowClose) Close() error {
 // A node must not stand still because a disk that cannot be used takes long to close.
 func TestADiskThatIsSlowToCloseHoldsNobodyUp(t *testing.T) {
 	shrunk, closing, end := new(atomic.Bool), new(atomic.Bool), make(chan struct{})
-	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	l := newLab(t, 0, 0)
 	l.wrap = func(_ int, _ string, dev device.Device) device.Device {
 		if !shrunk.Load() {
 			return dev
 		}
 		return &slowClose{&shrunkDevice{dev, shrunk}, closing, end}
 	}
-	l.stopsAtTheEnd()
 	n := l.add(true)
 	l.withDisks(1)
 	n.kill()
@@ -322,10 +321,9 @@ func saysQueueIsFull(e report.HistoryEvent) bool { return e.Text == "disk 1: its
 
 // A disk that has failed may take long to close. Until then nobody else can have it, but this node must not take itself for somebody else.
 func TestADiskThatHasFailedIsReplacedWhenItIsClosed(t *testing.T) {
-	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	l := newLab(t, 0, 0)
 	closing, end := new(atomic.Bool), make(chan struct{})
 	l.wrap = func(_ int, _ string, dev device.Device) device.Device { return &slowClose{dev, closing, end} }
-	l.stopsAtTheEnd()
 	n := l.add(true)
 	l.withDisks(1)
 	path := filepath.Join(n.dir, "disk")

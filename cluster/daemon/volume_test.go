@@ -262,7 +262,7 @@ func (d *slowDevice) WriteThrough(p []byte, off int64) (int, error) {
 func TestASlowDiskIsLeftOutAndComesBack(t *testing.T) {
 	waitsLong(t)
 	slow := make(chan *slowDevice, 8)
-	l := &lab{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	l := newLab(t, 0, 0)
 	l.wrap = func(node int, _ string, dev device.Device) device.Device {
 		if node != 2 {
 			return dev
@@ -271,7 +271,6 @@ func TestASlowDiskIsLeftOutAndComesBack(t *testing.T) {
 		slow <- d
 		return d
 	}
-	l.stopsAtTheEnd()
 	for range 3 {
 		l.add(true)
 	}
