@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -21,6 +20,7 @@ import (
 	"time"
 
 	"clade/cluster/local/datadir"
+	"clade/cluster/mesh/tlsauth"
 	"clade/cluster/refusal"
 )
 
@@ -102,12 +102,8 @@ func makeCertificate(certPath, keyPath string, names []string) error {
 	if err != nil {
 		return fmt.Errorf("key for admin.https: %w", err)
 	}
-	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
-	if err != nil {
-		return fmt.Errorf("key for admin.https: %w", err)
-	}
-	t := &x509.Certificate{SerialNumber: serial, Subject: pkix.Name{CommonName: "Clade node " + names[0]}, NotBefore: time.Unix(0, 0),
-		NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
+	t := x509.Certificate{Subject: pkix.Name{CommonName: "Clade node " + names[0]},
+		KeyUsage:    x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, BasicConstraintsValid: true, IsCA: true, MaxPathLenZero: true}
 	for _, n := range append(slices.Clone(names), "localhost", "127.0.0.1", "::1") {
 		if ip := net.ParseIP(n); ip == nil {
@@ -123,7 +119,7 @@ func makeCertificate(certPath, keyPath string, names []string) error {
 			}
 		}
 	}
-	der, err := x509.CreateCertificate(rand.Reader, t, t, &key.PublicKey, key)
+	cert, err := tlsauth.SelfSigned(key, t)
 	if err != nil {
 		return fmt.Errorf("certificate for admin.https: %w", err)
 	}
@@ -134,7 +130,8 @@ func makeCertificate(certPath, keyPath string, names []string) error {
 	if err := datadir.WriteDurably(keyPath, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})); err != nil {
 		return fmt.Errorf("key for admin.https: %w", err)
 	}
-	if err := datadir.WriteDurably(certPath, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})); err != nil {
+	public := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]})
+	if err := datadir.WriteDurably(certPath, public); err != nil {
 		return fmt.Errorf("certificate for admin.https: %w", err)
 	}
 	if err := os.Chmod(certPath, 0o644); err != nil { //nolint:gosec // everybody may know it

@@ -27,13 +27,15 @@ var floors = []floor{
 	{"cluster/api", ""},
 	{"cluster/refusal", "membership"},
 	{"cluster/core", base},
-	{"cluster/mesh", base + "cluster/core"},
+	{"cluster/mesh/tlsauth", ""},
+	{"cluster/mesh", base + "cluster/core cluster/mesh/tlsauth"},
 	{"cluster/local", base + "cluster/core cluster/mesh"},
 	{"cluster/snapcopy", base + "cluster/core"},
 	{"cluster/setup", base + "cluster/core cluster/mesh cluster/local"},
-	{"cluster/remote", base + "cluster/core cluster/local cluster/snapcopy"},
+	{"cluster/remote", base + "cluster/core cluster/mesh/tlsauth cluster/local cluster/snapcopy"},
 	{"cluster/daemon", base + "cluster/core cluster/mesh cluster/local cluster/snapcopy cluster/remote"},
-	{"cluster/admin", base + "cluster/core cluster/local cluster/snapcopy cluster/remote cluster/daemon"},
+	{"cluster/admin", base + "cluster/core cluster/mesh/tlsauth " +
+		"cluster/local cluster/snapcopy cluster/remote cluster/daemon"},
 	{"cluster/client", base + "cluster/core cluster/admin/service cluster/admin/rest cluster/admin/token " +
 		"cluster/admin/lowlevel"},
 	{"cluster", ""},

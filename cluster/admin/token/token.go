@@ -8,12 +8,12 @@
 package token
 
 import (
-	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/hex"
-	"fmt"
+
+	"clade/cluster/mesh/tlsauth"
 )
 
 const (
@@ -45,11 +45,6 @@ func ID(hash []byte) string {
 
 // Proof computes the proof of knowing a token's hash, for one TLS connection.
 func Proof(hash []byte, state *tls.ConnectionState) (string, error) {
-	binding, err := state.ExportKeyingMaterial(exporterLabel, nil, 32)
-	if err != nil {
-		return "", fmt.Errorf("proof: %w", err)
-	}
-	mac := hmac.New(sha256.New, hash)
-	mac.Write(binding)
-	return hex.EncodeToString(mac.Sum(nil)), nil
+	proof, err := tlsauth.Proof(state, exporterLabel, hash, "", "")
+	return hex.EncodeToString(proof), err
 }

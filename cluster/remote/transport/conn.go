@@ -2,8 +2,6 @@ package transport
 
 import (
 	"bytes"
-	"crypto/hmac"
-	"crypto/sha256"
 	"crypto/tls"
 	"encoding/binary"
 	"encoding/json"
@@ -14,6 +12,7 @@ import (
 	"time"
 	"unicode"
 
+	"clade/cluster/mesh/tlsauth"
 	"clade/membership"
 	"clade/raid/rule"
 )
@@ -82,19 +81,15 @@ type Conn struct {
 
 // proof returns what one end sends to show that it knows a secret.
 func (c *Conn) proof(secret membership.Secret, direction string) []byte {
+	if rule.Off("PEER_ECHO") {
+		direction = ""
+	}
 	state := c.tls.ConnectionState()
-	session, err := state.ExportKeyingMaterial("EXPORTER-clade-peer-proof", nil, 32)
+	proof, err := tlsauth.Proof(&state, "EXPORTER-clade-peer-proof", secret[:], direction, "")
 	if err != nil {
 		panic(fmt.Sprintf("peering: TLS 1.3 exports no keying material: %v", err))
 	}
-	mac := hmac.New(sha256.New, secret[:])
-	if !rule.Off("PEER_ECHO") {
-		mac.Write([]byte(direction))
-	}
-	if !rule.Off("PEER_RELAY") {
-		mac.Write(session)
-	}
-	return mac.Sum(nil)
+	return proof
 }
 
 // Close ends the connection immediately.

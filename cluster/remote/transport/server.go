@@ -2,18 +2,15 @@ package transport
 
 import (
 	"context"
-	"crypto/ed25519"
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"sync"
 	"time"
 
+	"clade/cluster/mesh/tlsauth"
 	"clade/membership"
 	"clade/raid/rule"
 )
@@ -69,17 +66,9 @@ func Serve(ctx context.Context, l net.Listener, h Handler) error {
 
 // serverConfig returns a configuration with a throwaway certificate, which no client examines.
 func serverConfig() (*tls.Config, error) {
-	public, key, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		return nil, fmt.Errorf("key for the peer port: %w", err)
-	}
-	template := &x509.Certificate{}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
-	if err != nil {
-		return nil, fmt.Errorf("certificate for the peer port: %w", err)
-	}
+	cert, err := tlsauth.Throwaway()
 	return &tls.Config{MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true,
-		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}, nil
+		Certificates: []tls.Certificate{cert}}, err
 }
 
 func (s *server) serve(ctx context.Context, raw net.Conn) {
