@@ -60,7 +60,9 @@ func (a *api) snapshots(ctx context.Context, volumes ...report.VolumeStatus) ([]
 		asking.Go(func() error {
 			reply, err := a.listSnapshots(ctx, &volumes[i])
 			for _, s := range reply.Snapshots {
-				each[i] = append(each[i], snapshot{volumes[i].Serial, s})
+				if !s.Temporary { // it disappears with its clone or its transfer
+					each[i] = append(each[i], snapshot{volumes[i].Serial, s})
+				}
 			}
 			return goneIsDone(err)
 		})

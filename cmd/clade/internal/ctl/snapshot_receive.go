@@ -58,7 +58,10 @@ neither read nor write it until the stream is complete. Exported snapshots stay 
 An interrupted transfer can be resumed: --where prints the offset to pass to clade
 snapshot send --at, or 0. --abort discards it instead, and returns the volume to the base
 snapshot; without a base, the volume stays closed until it receives a full stream. An
-unfinished transfer is also discarded when another volume needs its space.`,
+unfinished transfer is also discarded when another volume needs its space.
+
+--keep counts received and manual snapshots. It neither counts nor deletes scheduled and
+temporary snapshots or recovery points, and does not count before-rollback snapshots.`,
 		Example: `  ssh near clade snapshot send e7.1@monday | clade snapshot receive e9.3 --keep 30
   clade snapshot receive e9.3 --where
   clade snapshot receive e9.3 --abort`,
@@ -307,14 +310,31 @@ func afterReceive(address string, h *transfer.Header, part *wire.Receiving, why 
 		resume, part.AtBytes, address, refusal.Command("snapshot", "receive", address, "--abort"))
 }
 
-// prune deletes the oldest snapshots of a volume until so many are left. The one that was just received stays, and those that are shown.
+// beyondKeep returns the snapshots that are older than the newest keep backups. Snapshots that the
+// cluster has taken for its own purposes are not backups, so they never displace one. Those that
+// have their own retention are left to it.
+func beyondKeep(all []wire.Snapshot, keep int) (old []wire.Snapshot) {
+	for _, x := range slices.Backward(all) {
+		switch {
+		case x.Temporary || x.Scheduled || x.Received:
+		case keep == 0:
+			old = append(old, x)
+		case !strings.HasPrefix(x.Name, wire.UndoPrefix):
+			keep--
+		}
+	}
+	slices.Reverse(old)
+	return old
+}
+
+// prune applies --keep. The snapshot that was just received stays, and so do pinned ones.
 func (t *Target) prune(cmd *cobra.Command, v *report.VolumeStatus, keep int, received string) (deleted []string, err error) {
 	has, err := t.snapshots(cmd.Context(), v)
 	if err != nil {
 		return nil, err
 	}
 	deleted = []string{}
-	for _, x := range has.Snapshots[:max(len(has.Snapshots)-keep, 0)] {
+	for _, x := range beyondKeep(has.Snapshots, keep) {
 		if x.ID == received {
 			continue
 		}
