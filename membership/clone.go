@@ -160,7 +160,7 @@ type Clone struct {
 // CommandType returns the tag on the wire.
 func (*Clone) CommandType() string { return "clone" }
 
-func (*Clone) needs() Capability { return CapClones }
+func (c *Clone) needs() Capability { return max(CapClones, c.Volume.needs()) }
 
 // WithDefaults returns the description of a clone of a snapshot with the given size. What c leaves
 // out is taken from the parent and the snapshot.
@@ -176,6 +176,17 @@ func (c Create) WithDefaults(parent *Volume, snapshotBytes uint64) Create {
 
 // Check returns why the clone cannot be created now, whoever proposes it.
 func (c *Clone) Check(s *State) error { return c.create(s.Clone()).Err }
+
+// SpaceMiB returns how much the clone could allocate in all, or 0 if it cannot be created.
+func (c *Clone) SpaceMiB(s *State) uint64 {
+	s = s.Clone()
+	r := c.create(s)
+	if r.Err != nil {
+		return 0
+	}
+	v := s.Volume(r.Volume)
+	return v.Pool.MiB() + v.PoolHeadroomMiB(s, s.Working())
+}
 
 func (c *Clone) apply(s *State, h Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {

@@ -71,6 +71,7 @@ var commands = byName(
 	operators[HostRemove]("host_remove"),
 	operators[VolumeAttach]("attach"),
 	operators[VolumeDetach]("detach"),
+	operators[SetDefaultAccess]("set_default_access"),
 	operators[SetLimit]("limit"),
 	operators[SetLabels]("labels"),
 	operators[Barrier]("barrier"),

@@ -49,7 +49,7 @@ func TestOperatorsCommands(t *testing.T) {
 		"feature_level force grow handoff node_invite node_join node_key node_leave set_domain set_draining token_create token_revoke widen")
 	want = slices.Sorted(slices.Values(append(want, "disk_empty", "node_retire", "set_moving", "volume_move")))
 	want = slices.Sorted(slices.Values(append(want, "attach", "detach", "host_add", "host_remove", "limit",
-		"volume_rename", "set_rebuild_priority", "labels", "barrier")))
+		"volume_rename", "set_rebuild_priority", "labels", "barrier", "set_default_access")))
 	page, err := os.ReadFile("../docs/admin-api.md")
 	if err != nil {
 		t.Fatal(err)

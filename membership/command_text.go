@@ -74,6 +74,9 @@ func (c *Create) Text(*State) string {
 	if c.Thin {
 		text += " --thin"
 	}
+	for _, host := range c.Hosts {
+		text += " --attach " + host
+	}
 	return text
 }
 

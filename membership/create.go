@@ -50,6 +50,13 @@ type Create struct {
 	// CopyFrom is the volume that holds that snapshot, if the cluster makes the copy itself. It
 	// lets another node resume the copy.
 	CopyFrom raid.VolumeID `json:"copy_from,omitempty"`
+
+	// The following fields need feature level 11.
+	Hosts []string `json:"hosts,omitempty"` // attach these hosts, and admit no others
+	Open  bool     `json:"open,omitempty"`  // admit all hosts, whatever State.DefaultClosed says
+	// Chosen has the disks that an operator has named: see Choice. Disks cannot tell, because the
+	// proposer narrows it.
+	Chosen raid.DiskSet `json:"chosen,omitempty"`
 }
 
 // SetCopyOf sets CopyOf if the feature level allows it. At a lower level, the volume is closed to
@@ -72,6 +79,8 @@ func (*Create) CommandType() string { return "create" }
 
 func (c *Create) needs() Capability {
 	switch {
+	case len(c.Hosts) > 0, c.Open, len(c.Chosen) > 0:
+		return CapCreateOptions
 	case c.CopyOf != UUID{}, c.CopyFrom != 0:
 		return CapDiscardCopy
 	case c.Thin:
@@ -93,7 +102,7 @@ func (c *Create) apply(s *State, h Header) Result {
 	id := s.NextVolume
 	extents, err := c.allocation(s).place(s)
 	if err != nil {
-		return Result{Err: fmt.Errorf("volume %q: %w", c.Name, err)}
+		return Result{Err: fmt.Errorf("volume %q: %w%s", c.Name, err, drainedAdvice(s))}
 	}
 	d := &raid.Volume{ID: id, Layout: c.Layout, Size: c.SizeBytes, Extents: extents}
 	seen := map[raid.DiskID]bool{}
@@ -108,7 +117,10 @@ func (c *Create) apply(s *State, h Header) Result {
 	slices.SortFunc(d.Members, func(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) })
 	v := &Volume{Data: d, Slot: c.Slot, Name: c.Name, Identity: c.identity(s, id), Domain: c.domain(s), Strict: c.Strict, CreatedMs: c.CreatedMs}
 	c.pooled(v)
-	v.Access.Restricted = c.Nobody
+	v.Access = c.access(s)
+	if len(c.Chosen) > 0 {
+		v.Choice.Disks = d.Disks().Union(raid.NewDiskSet(c.Chosen...))
+	}
 	v.sumUp()
 	s.NextVolume++
 	s.Volumes = append(s.Volumes, v)
@@ -160,6 +172,10 @@ func (c *Create) Valid() error {
 		return fmt.Errorf("only a thin volume can receive a copy: %w", ErrInvalid)
 	case c.CopyFrom != 0 && c.CopyOf == UUID{}:
 		return fmt.Errorf("copy_from requires copy_of: %w", ErrInvalid)
+	case c.Open && c.Nobody, len(c.Hosts) > 0 && (c.Open || c.Nobody):
+		return fmt.Errorf("a new volume is either open, closed, or attached to hosts: %w", ErrInvalid)
+	case len(c.Hosts) > MaxAttached:
+		return fmt.Errorf("a volume may be attached to %d hosts at most: %w", MaxAttached, ErrInvalid)
 	case c.ExtentMiB > MaxExtentMiB:
 		return fmt.Errorf("extents of %d MiB: choose at most %d: %w", c.ExtentMiB, MaxExtentMiB, ErrInvalid)
 	case c.Domain != "" && c.Domain.Valid() != nil:
@@ -179,7 +195,8 @@ func (c *Create) validate(s *State) error {
 		return err
 	}
 	if c.Thin && !s.Has(CapSnapshots) || c.Domain == DomainMachine && !s.Has(CapMachines) ||
-		c.CopyOf != (UUID{}) && !s.Has(CapDiscardCopy) {
+		c.CopyOf != (UUID{}) && !s.Has(CapDiscardCopy) ||
+		c.needs() == CapCreateOptions && !s.Has(CapCreateOptions) {
 		return FitsLevel(c, s.FeatureLevel)
 	}
 	if len(s.Volumes) >= MaxVolumes {
@@ -196,9 +213,14 @@ func (c *Create) validate(s *State) error {
 			return fmt.Errorf("volume name %q is %w in slot %d", c.Name, ErrExists, v.Slot)
 		}
 	}
-	for _, d := range c.Disks {
+	for _, d := range slices.Concat(c.Disks, c.Chosen) {
 		if s.Disk(d) == nil {
 			return fmt.Errorf("disk %d: %w", d, ErrNotFound)
+		}
+	}
+	for _, name := range c.Hosts {
+		if s.Hosts.Named(name) == nil {
+			return noHost(name)
 		}
 	}
 	return nil
@@ -266,14 +288,17 @@ func (c *Widen) apply(s *State, _ Header) Result {
 // allocation returns what the new volume allocates immediately. A thin volume takes at most a
 // quarter of the free space.
 func (c *Create) allocation(s *State) allocation {
-	disks := s.Eligible(BlocksExtents)
+	disks := s.Eligible(0)
 	if len(c.Disks) > 0 {
-		disks = disks.And(raid.NewDiskSet(c.Disks...))
+		disks = raid.NewDiskSet(c.Disks...)
 	}
-	a := allocation{bytes: c.SizeBytes, layout: c.Layout, extentMiB: uint64(c.ExtentMiB), domain: c.domain(s),
-		disks: s.Space().Only(disks)}
+	a := allocation{bytes: c.SizeBytes, layout: c.Layout, extentMiB: uint64(c.ExtentMiB), domain: c.domain(s)}
+	mib := min(c.SizeBytes>>20/2+1, thinFirstMiB)
 	if c.Thin {
-		mib := min(c.SizeBytes>>20/2+1, thinFirstMiB)
+		a.bytes = mib << 20
+	}
+	a.chooseFrom(s, disks)
+	if c.Thin {
 		for a.bytes = 4 * mib << 20; mib > 1 && !a.fits(s); a.bytes = 4 * mib << 20 {
 			mib /= 2
 		}

@@ -63,7 +63,10 @@ const (
 	CapBarrier         Capability = 10 // Barrier
 	CapClones          Capability = 10 // Clone, Flatten, Flattened, SkipVolumeID, Volume.Origin
 
-	CapEvents Capability = 11 // a node sends its events to the others, at any level of the cluster
+	CapEvents           Capability = 11 // a node sends its events to the others, at any level of the cluster
+	CapCreateOptions    Capability = 11 // Create.Hosts, Create.Open, Create.Chosen, SetDefaultAccess
+	CapDrainedPlacement Capability = 11 // new extents go to drained nodes if they have to
+	CapBackgroundFetch  Capability = 11 // a clone tells its parent which reads no host waits for
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -238,8 +238,8 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 	if len(disks) == 0 {
 		return nil, fmt.Errorf("neither on its disks nor on those of other nodes that are up: %w", ErrNoSpace)
 	}
-	a := allocation{bytes: more, layout: d.Layout, extentMiB: eachMiB, domain: v.Domain, legacy: v.legacyLimits(s),
-		disks: s.Space().Only(disks.And(s.Eligible(BlocksExtents)))}
+	a := allocation{bytes: more, layout: d.Layout, extentMiB: eachMiB, domain: v.Domain, legacy: v.legacyLimits(s)}
+	a.chooseFrom(s, disks)
 	if rest := v.awayFromParity(s, disks); rest != nil {
 		preferred := a
 		if preferred.disks = a.disks.Only(rest); preferred.fits(s) {
@@ -251,7 +251,7 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 		short.fitsMiB -= min(short.fitsMiB, mapMiB(short.fitsMiB<<20))
 	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w%s", err, drainedAdvice(s))
 	}
 	if len(extents)+len(d.Extents) > MaxExtents {
 		return nil, fmt.Errorf("%d extents, at most %d: %w", len(extents)+len(d.Extents), MaxExtents, ErrInvalid)

@@ -45,13 +45,26 @@ func (v *Volume) MayShrink() bool {
 		len(v.Data.InSync()) == len(v.Data.Members)
 }
 
-// FitsInParts reports whether a pool with freeBytes left would fit in its first parts without
-// having to grow again. A thick-provisioned volume keeps the space that it needs without snapshots.
+// FitsInParts reports whether a pool with freeBytes left could do with its first parts if another
+// volume needed the rest. It keeps a sixteenth free, just enough not to be short of space itself.
 func (v *Volume) FitsInParts(parts int, freeBytes uint64) bool {
+	rest, free := v.firstParts(parts, freeBytes)
+	return free > 0 && (!rest.Low(free) || free >= rest.MiB()<<20/16+reserveLeastBytes)
+}
+
+// reserveLeastBytes is what a small pool keeps free for the writes that are in flight.
+const reserveLeastBytes = 512 << 10
+
+// firstParts returns the pool without its later parts, and the space that would be free in it; 0:
+// it would be too small. A thick-provisioned volume keeps the space that it needs without
+// snapshots.
+func (v *Volume) firstParts(parts int, freeBytes uint64) (rest *Pool, free uint64) {
 	p := v.Pool
 	rest, end := &Pool{Home: p.Home, Parts: p.Parts[:parts]}, p.Parts[parts-1]
-	given := (p.Parts[len(p.Parts)-1] - end) * raid.BlockBytes
-	return freeBytes > given && !rest.Low(freeBytes-given) && (v.Thin() || end/blocksPerMiB >= v.fullyWrittenMiB())
+	if !v.Thin() && end/blocksPerMiB < v.fullyWrittenMiB() {
+		return rest, 0
+	}
+	return rest, freeBytes - min(freeBytes, (p.Parts[len(p.Parts)-1]-end)*raid.BlockBytes)
 }
 
 // PartsNeeded returns how many parts a pool with freeBytes left should keep. It keeps 50% more free
@@ -59,8 +72,7 @@ func (v *Volume) FitsInParts(parts int, freeBytes uint64) bool {
 func (v *Volume) PartsNeeded(freeBytes uint64) int {
 	p := v.Pool
 	for n := 1; n < len(p.Parts); n++ {
-		given := (p.Parts[len(p.Parts)-1] - p.Parts[n-1]) * raid.BlockBytes
-		if freeBytes > given && v.FitsInParts(n, given+(freeBytes-given)/3*2) {
+		if rest, free := v.firstParts(n, freeBytes); free > 0 && !rest.Low(free/3*2) {
 			return n
 		}
 	}

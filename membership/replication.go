@@ -254,6 +254,9 @@ func (c *ReplicationEdit) needs() Capability {
 	if l := c.Link; c.Follow != nil || l != nil && l.PeerName+l.GivenName+l.PeerLabels != "" {
 		return CapFollowPrimary
 	}
+	if c.Replica != nil {
+		return max(CapReplication, c.Replica.needs())
+	}
 	return CapReplication
 }
 

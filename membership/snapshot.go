@@ -90,7 +90,8 @@ type snapshotJSON struct {
 	Hosts        Hosts            `json:"hosts,omitempty"`     // feature level 9
 	Moving       Moving           `json:"moving,omitzero"`     // feature level 9
 
-	Replication Replication `json:"replication,omitzero"` // feature level 10
+	Replication   Replication `json:"replication,omitzero"`     // feature level 10
+	DefaultClosed bool        `json:"default_closed,omitempty"` // feature level 11
 }
 
 type snapshotVolume struct {
@@ -107,6 +108,7 @@ func (s *State) Snapshot() []byte {
 		Voters: Voters{Cur: normalise(s.Voters.Cur), Prev: normalise(s.Voters.Prev), LV: s.Voters.LV},
 		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe), Invites: s.Invites, Tokens: s.Tokens, Ancestors: s.Ancestors,
 		Unknown: s.Unknown, Founded: s.Founded, Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
+		DefaultClosed: s.DefaultClosed,
 	}
 	for _, v := range s.Volumes {
 		d := *v.Data
@@ -191,6 +193,7 @@ func Restore(data []byte) (*State, error) {
 		SectorCount: j.SectorCount, TimeMs: j.TimeMs, NextNode: j.NextNode, NextDisk: j.NextDisk, NextVolume: j.NextVolume,
 		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe, Invites: j.Invites, Tokens: j.Tokens, Ancestors: j.Ancestors,
 		Unknown: j.Unknown, Founded: j.Founded, Moving: j.Moving, Hosts: j.Hosts, Replication: j.Replication,
+		DefaultClosed: j.DefaultClosed,
 	}
 	for i := range j.Volumes {
 		v := &j.Volumes[i].Volume

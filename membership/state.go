@@ -242,7 +242,8 @@ type State struct {
 	Moving       Moving    // feature level 9
 	Founded      uint64    // last command (its index) of its former self that the last founding knew; 0: not recorded; feature level 8
 
-	Replication Replication // feature level 10
+	Replication   Replication // feature level 10
+	DefaultClosed bool        // new volumes admit no host unless they say so; feature level 11
 }
 
 // Clone returns a copy that is independent of later commands: these replace volumes, and change rows in place. It is quick, and another goroutine may

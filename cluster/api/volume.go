@@ -81,7 +81,8 @@ type VolumeSpec struct {
 	Slot          *int         `json:"slot,omitempty" doc:"0 to 254. Default: the first free slot from 1"`
 	FailureDomain string       `json:"failure_domain,omitempty" enum:"machine,node,disk"`
 	Disks         []uint32     `json:"disks,omitempty" maxItems:"2048" doc:"Use only these disks"`
-	Access        string       `json:"access,omitempty" enum:"open,nobody" doc:"Default: open"`
+	Access        string       `json:"access,omitempty" enum:"open,nobody" doc:"Default: see the settings"`
+	Hosts         []string     `json:"hosts,omitempty" maxItems:"256" doc:"Instead of access: attach these hosts"`
 	FromSnapshot  *SnapshotRef `json:"from_snapshot,omitempty" doc:"Create a thin, full copy of this snapshot"`
 
 	UnitBytes   uint64 `json:"unit_bytes,omitempty" doc:"Stripe unit, a power of two up to 1 MiB. Default: 64 KiB"`

@@ -517,3 +517,29 @@ func TestASuspendedParentSaysWhereItHasData(t *testing.T) {
 		t.Errorf("the replies are %+v", got)
 	}
 }
+
+// TestACloneIsJudgedWithItsParent: the clone has parity, and its parent has none.
+func TestACloneIsJudgedWithItsParent(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	parent, q := l.create(1, 1, 0), cloning("", 2)
+	q.Clone.Volume.Layout = raid.Layout{K: 2, M: 1}
+	l.clone(parent, q)
+	disk := l.running().node.State().Volume(parent).Data.Disks()[0]
+	st, v := l.volumeStatus(2)
+	weak := func(p report.Problem) bool { return strings.Contains(p.What, "tolerates 0 failures, not 1") }
+	if !slices.ContainsFunc(st.Notices, weak) || v.Tolerates != 0 {
+		t.Errorf("the clone tolerates %d failures, and the notices are %+v", v.Tolerates, st.Notices)
+	}
+	both, d := []string{"e7.1", "e7.2"}, st.Disks[disk-1]
+	if stop := st.Node(d.Node).Stop; !slices.Equal(d.NeededBy, both) || !slices.Equal(stop.Volumes, both) {
+		t.Errorf("the parent's disk is needed by %v, and its node by %v", d.NeededBy, stop.Volumes)
+	}
+	l.box(d.Node).kill()
+	l.box(d.Node).proveDeath()
+	l.pass(3 * second)
+	st, v = l.volumeStatus(2)
+	if text := fmt.Sprint(st.Problems); v.Health != "degraded" || strings.Contains(text, "hosts can use it") {
+		t.Errorf("without its parent, the clone is %s: %s", v.Health, text)
+	}
+}

@@ -193,6 +193,34 @@ func TestAFlattenThatCannotFitIsRefused(t *testing.T) {
 	}
 }
 
+// TestAFlattenNeedsNoSpaceForOverwrittenBlocks, whether with data or with zeros.
+func TestAFlattenNeedsNoSpaceForOverwrittenBlocks(t *testing.T) {
+	l, _, clone, s := imageLab(t)
+	s.fillFast(2, 0, 100, 2)
+	s.fillFast(2, 100, imageBlocks-10, 0)
+	l.crowd(0)
+	if r := l.snap(1, clone, startFlatten); r.Err != "" {
+		t.Fatal(r.Err)
+	}
+	l.untilIndependent(clone)
+	if own, zeros, copied := s.read(2, 0), s.read(2, 8*100), s.read(2, 8*(imageBlocks-1)); own != 2 || zeros != 0 ||
+		copied != 1 {
+		t.Errorf("the clone has %d, %d and %d", own, zeros, copied)
+	}
+}
+
+func TestACloneIsRefusedIfItsFlattenCannotFit(t *testing.T) {
+	l, parent, _, _ := imageLab(t)
+	spacer, q := l.crowd(2), cloning("", 3)
+	q.Clone.Flatten = true
+	if r := l.snap(1, parent, q); r.Code != refusal.NoRoom || !strings.Contains(r.Err, "a flatten needs") ||
+		len(l.running().node.State().Volumes) != 3 {
+		t.Errorf("%+v", r)
+	}
+	l.operate(1, wire.AdminRequest{Kind: "delete", Vol: spacer})
+	l.untilIndependent(l.clone(parent, q))
+}
+
 // TestAFlattenDeletesNoSnapshot: the disks fill up while it runs, and it is cancelled instead.
 func TestAFlattenDeletesNoSnapshot(t *testing.T) {
 	l, _, clone, s := imageLab(t)

@@ -387,3 +387,25 @@ func TestStatusNamesWhatHoldsTheSpace(t *testing.T) {
 		t.Errorf("a full, overcommitted cluster is %s: %+v", status.Health, alerts)
 	}
 }
+
+// TestAnIdleVolumeReleasesItsMargin: it has grown in advance, and its data fits in its first part.
+func TestAnIdleVolumeReleasesItsMargin(t *testing.T) {
+	l := newLab(t, 3)
+	l.found()
+	s, busy := l.station(1), l.createThin(1, 8<<20)
+	names := l.hourly(busy, func(byte) {})
+	idle := l.createThin(2, 10<<20)
+	parts := func() int { return len(l.box(1).node.State().Volume(idle).Pool.Parts) }
+	s.fillSlot(2, 0, 900, 1)
+	if l.pass(2 * second); parts() != 2 {
+		t.Fatalf("the idle volume has %d parts", parts())
+	}
+	l.crowd(0)
+	s.fill(0, 1700, 2)
+	if got := l.listed(busy); !slices.Equal(got, names) || parts() != 1 {
+		t.Errorf("of %v, %v are left; the idle volume has %d parts", names, got, parts())
+	}
+	if got := s.read(2, 8*899); got != 1 {
+		t.Errorf("the idle volume has %d", got)
+	}
+}

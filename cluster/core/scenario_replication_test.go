@@ -220,7 +220,7 @@ func TestPointsGiveWayLast(t *testing.T) {
 	l := newLab(t, 3)
 	l.found()
 	s, other, vol := l.station(1), l.createThin(2, 4<<20), l.createThin(1, 8<<20)
-	names := l.hourly(other, func(hour byte) { s.fillSlot(2, 0, 450, 1+hour) })
+	names := l.hourly(other, func(hour byte) { s.fillSlot(2, 0, 300, 1+hour) })
 	k := l.link(vol, 3)
 	s.fill(0, 2048, 1)
 	k.pull(1)

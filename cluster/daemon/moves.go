@@ -49,9 +49,10 @@ func (x Moves) rememberChoice(ctx context.Context, q *wire.AdminRequest, vol rai
 		return
 	}
 	var typed struct {
-		Disks raid.DiskSet `json:"disks"`
+		Disks  raid.DiskSet `json:"disks"`
+		Chosen raid.DiskSet `json:"chosen"` // the command has recorded them itself
 	}
-	if json.Unmarshal(q.Body, &typed) != nil || len(typed.Disks) == 0 {
+	if json.Unmarshal(q.Body, &typed) != nil || len(typed.Disks) == 0 || len(typed.Chosen) > 0 {
 		return
 	}
 	if s, err := r.State(ctx); err != nil || !s.Has(membership.CapMigration) {

@@ -4,7 +4,7 @@ import { openDialog } from "./dialog.js";
 import { el } from "./dom.js";
 import { MiB, bytes, clade } from "./format.js";
 import { progress } from "./problems.js";
-import { nameOf, of, protection } from "./volume_actions.js";
+import { accessFields, accessFlags, accessOf, accessWarning, nameOf, of, protection } from "./volume_actions.js";
 import { action, actionsColumn, badge, card, quiet, table, volumeLink } from "./widgets.js";
 
 /** @param {Volume} v */
@@ -55,6 +55,7 @@ export function originCard(s, v) {
     o.state === "cancelling" && o.waiting && el("p", { class: "quiet note" }, `Waiting: ${o.waiting}`),
     o.out_of_space && el("p", { class: "warning note" }, "The last flatten was cancelled because the disks were full."),
     o.unavailable && el("p", { class: "error" }, `Inherited blocks cannot be read: ${o.unavailable}`),
+    [o.degraded, o.weakness].map((text) => text && el("p", { class: "warning" }, `Warning: ${text}`)),
   );
 }
 
@@ -97,7 +98,9 @@ export const clone = (v, snapshot) =>
   openDialog({
     title: `Clone ${nameOf(v)}${snapshot ? `@${snapshot.name}` : ""}`,
     verb: "Clone",
-    text: "The clone is writable immediately, and needs space only for its changes. It depends on this volume until it is flattened.",
+    text:
+      "The clone is writable immediately, and needs space only for its changes. It depends on this volume until it is flattened." +
+      accessWarning(v),
     fields: [
       { name: "name", label: "Name of the clone" },
       {
@@ -105,6 +108,7 @@ export const clone = (v, snapshot) =>
         type: "checkbox",
         label: "Flatten: copy the data in the background, to make the clone independent",
       },
+      ...accessFields,
     ],
     cli: (i) =>
       clade(
@@ -113,10 +117,11 @@ export const clone = (v, snapshot) =>
         snapshot ? `${v.address}@${snapshot.name}` : v.address,
         i.name || "NAME",
         i.flatten && "--flatten",
+        accessFlags(i),
       ),
     run: async (i) => {
       const made = await request("POST", of(v, "clones"), {
-        body: { name: i.name, snapshot: snapshot?.id, flatten: i.flatten, exclusive: true },
+        body: { name: i.name, snapshot: snapshot?.id, flatten: i.flatten, exclusive: true, ...accessOf(i) },
       });
       location.hash = `#/volumes/${made.address}`;
       return `Created clone ${made.name} (${made.address}). ${protection(made)}`;

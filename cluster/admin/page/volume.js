@@ -173,7 +173,11 @@ function snapshots(s, v) {
         "snapshots",
         all.toReversed(),
         [
-          { title: "Name", sort: (x) => x.name, cell: (x) => el("span", { class: "name", title: x.name }, x.name) },
+          {
+            title: "Name",
+            sort: (x) => x.name,
+            cell: (x) => [el("span", { class: "name", title: x.name }, x.name), x.temporary && quiet(" temporary")],
+          },
           { title: "Created", sort: (x) => x.created_ms, cell: (x) => moment(x.created_ms) },
           {
             title: "Deleting frees",

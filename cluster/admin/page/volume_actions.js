@@ -47,6 +47,45 @@ export function protection({ health, tolerates }) {
   return `It is ${health}, and ${tolerates ? `tolerates ${count(tolerates, "failed disk")}` : "has no redundancy"}.`;
 }
 
+/** @type {Field[]} */
+export const accessFields = [
+  {
+    name: "access",
+    label: "Access",
+    options: ["default", "open", "nobody"],
+    hint: "open admits every host. The cluster's default is open, unless clade volume default-access has changed it.",
+  },
+  { name: "hosts", label: "Or attach to hosts", optional: true, placeholder: "web1, web2" },
+];
+
+/**
+ * accessOf returns the part of a new volume's specification that accessFields describe.
+ * @param {Values} i
+ * @returns {{ access?: string, hosts?: string[] }}
+ */
+export function accessOf(i) {
+  const hosts = i.hosts.split(/[\s,]+/).filter(Boolean);
+  return {
+    access: ["open", "nobody"].includes(i.access) ? i.access : undefined,
+    hosts: hosts.length ? hosts : undefined,
+  };
+}
+
+/** @param {Values} i */
+export function accessFlags(i) {
+  const { access, hosts } = accessOf(i);
+  return [...(access ? ["--access", access] : []), ...(hosts ? ["--attach", hosts.join(",")] : [])];
+}
+
+/**
+ * accessWarning completes the text of a dialog that makes a volume from another one.
+ * @param {Volume} source
+ */
+export const accessWarning = (source) =>
+  source.access === "open"
+    ? ""
+    : " Warning: the source is restricted, and the new volume does not inherit that. Choose its access below.";
+
 export const createVolume = () =>
   openDialog({
     title: "Create a volume",
@@ -62,6 +101,7 @@ export const createVolume = () =>
         hint: "Data and parity shards, such as 2+1.",
       },
       { name: "thin", type: "checkbox", label: "Thin provisioning: allocate space as data is written" },
+      ...accessFields,
     ],
     cli: (i) =>
       clade(
@@ -72,8 +112,16 @@ export const createVolume = () =>
         i.size,
         i.layout ? ["--layout", i.layout] : [],
         i.thin && "--thin",
+        accessFlags(i),
       ),
-    run: (i) => create({ name: i.name, size_bytes: parseSize(i.size), thin: i.thin, layout: i.layout || undefined }),
+    run: (i) =>
+      create({
+        name: i.name,
+        size_bytes: parseSize(i.size),
+        thin: i.thin,
+        layout: i.layout || undefined,
+        ...accessOf(i),
+      }),
   });
 
 /** @param {Volume} v @param {api.Snapshot} x */
@@ -81,10 +129,10 @@ export const copySnapshot = (v, x) =>
   openDialog({
     title: `Copy ${x.name} to a new volume`,
     verb: "Copy",
-    text: "The new volume is a full, independent copy. The copy continues if you leave this page.",
-    fields: [{ name: "name", label: "Name of the new volume" }],
-    cli: (i) => clade("volume", "create", i.name || "NAME", "--from", ref(v, x)),
-    run: (i) => create({ name: i.name, from_snapshot: { volume: v.address, snapshot: x.id } }),
+    text: "The new volume is a full, independent copy. The copy continues if you leave this page." + accessWarning(v),
+    fields: [{ name: "name", label: "Name of the new volume" }, ...accessFields],
+    cli: (i) => clade("volume", "create", i.name || "NAME", "--from", ref(v, x), accessFlags(i)),
+    run: (i) => create({ name: i.name, from_snapshot: { volume: v.address, snapshot: x.id }, ...accessOf(i) }),
   });
 
 /** @param {Volume} v */

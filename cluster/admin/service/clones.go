@@ -80,7 +80,7 @@ func (s *Clones) askParent(ctx context.Context, parent *report.VolumeStatus, spe
 		return 0, err
 	}
 	id := reply.Snapshots.Clone
-	if len(c.Disks) > 0 { // so that rebalancing keeps the clone on these disks
+	if len(c.Disks) > 0 && len(c.Chosen) == 0 { // at an older feature level, the pin is a second command
 		_, err = s.cluster.propose(ctx, &membership.VolumeMove{Vol: id, Disks: c.Disks, Add: true})
 	}
 	return id, err

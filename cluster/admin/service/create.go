@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -137,6 +138,7 @@ func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
 		ExtentMiB: uint32(min(spec.ExtentBytes>>20, math.MaxUint32)), Strict: spec.Strict,
 		Identity: membership.Identity{Serial: spec.Serial, MACs: spec.MACs},
 		Domain:   membership.FailureDomain(spec.FailureDomain), Nobody: spec.Access == api.AccessNobody,
+		Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts,
 	}
 	if err := checkVolumeName(c.Name); err != nil {
 		return nil, err
@@ -184,6 +186,16 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 	if _, err := st.diskSet(spec.Disks); err != nil {
 		return nil, err
 	}
+	switch {
+	case membership.CapCreateOptions.At(st.Cluster.FeatureLevel):
+		c.Chosen = c.Disks
+	case len(c.Hosts) > 0:
+		return nil, fail(api.CodeNeedsUpgrade, "create it with the access nobody and attach the hosts afterwards, "+
+			"or upgrade all nodes and run: clade upgrade finish",
+			"the cluster still runs at the feature level of an older release, which cannot create a volume attached")
+	default:
+		c.Open = false // every new volume is
+	}
 	if spec.Slot == nil {
 		slot, err := FreeSlot(&st.Cluster)
 		if err != nil {
@@ -227,6 +239,8 @@ func checkSame(v *report.VolumeStatus, spec api.VolumeSpec) error {
 		differs = "serial " + v.Serial
 	case c.Nobody && v.Access == report.AccessOpen:
 		differs = "access open"
+	case slices.ContainsFunc(spec.Hosts, func(host string) bool { return !slices.Contains(v.Attached, host) }):
+		differs = "other hosts"
 	default:
 		return nil
 	}

@@ -72,7 +72,7 @@ func (c cloneCall) start() {
 			c.end(nil, blockmap.ErrNone)
 			return
 		}
-		c.propose(*s)
+		c.check(*s)
 	})
 }
 
@@ -101,7 +101,7 @@ func (c cloneCall) live(have *blockmap.Result) {
 	for _, s := range have.Snapshots {
 		if s.Flags&blockmap.Temporary != 0 && strings.HasPrefix(s.Name, sourcePrefix) && s.Same &&
 			s.Size == c.v.Conf.SizeBytes() && !have.Copying.Unfinished() && c.m.has(s.ID) {
-			c.propose(s)
+			c.check(s)
 			return
 		}
 	}
@@ -121,7 +121,7 @@ func (c cloneCall) live(have *blockmap.Result) {
 		case r.Err != nil:
 			c.end(nil, r.Err)
 		default:
-			c.propose(r.Snapshots[0])
+			c.check(r.Snapshots[0])
 		}
 	})
 }
@@ -143,6 +143,17 @@ func (c cloneCall) command(s *blockmap.Snapshot) *membership.Clone {
 type cloneError struct{ error }
 
 func (e cloneError) Unwrap() error { return e.error }
+
+// check proposes the clone of a committed snapshot, unless its flatten cannot fit.
+func (c cloneCall) check(s blockmap.Snapshot) {
+	checkFlatClone(c, &s, func() {
+		if c.m.has(s.ID) {
+			c.propose(s)
+		} else { // it was deleted during the check
+			c.start()
+		}
+	})
+}
 
 // propose proposes the clone until it exists. The snapshot has committed and is not deleted.
 func (c cloneCall) propose(s blockmap.Snapshot) {

@@ -2,7 +2,6 @@ package front
 
 import (
 	"errors"
-	"fmt"
 
 	"clade/membership"
 	"clade/raid"
@@ -23,6 +22,7 @@ type Flattener struct {
 	committed  bool  // the last step has
 	proposedNs int64
 	stuckNs    int64 // since when it has lacked space that the disks cannot give; 0: it has not
+	copiesNone bool  // the clone has overwritten all of its parent's data
 }
 
 // FlattenConditions is what the node knows about the surroundings of a clone.
@@ -39,9 +39,8 @@ const (
 	flattenMargin = 2*fullBlocks + flattenJobs*70
 	// flattenStuckNs is how long a flatten waits on full disks before it gives way.
 	flattenStuckNs = 10 * second
-	// censusPatienceNs is how long a request counts the parent's data. What it has by then is a
-	// lower bound, so it never refuses a flatten that fits.
-	censusPatienceNs = second
+	// flattenStepBlocks is about what one step copies.
+	flattenStepBlocks = 48
 )
 
 // copying reports whether blocks remain to be copied. An independent origin has some only if a
@@ -66,7 +65,7 @@ func (f *Flattener) Unfinished() bool { return f.copying() || f.copied() > 0 }
 // pool to hosts, so it never makes the volume short of space, which would delete snapshots.
 func (f *Flattener) starved() bool {
 	r := f.v.Map.Blocks.Room()
-	return f.copying() && r.Free < r.Pool/10+flattenMargin && !rule.Off("FLATTEN_RESERVE")
+	return f.copying() && !f.copiesNone && r.Free < r.Pool/10+flattenMargin && !rule.Off("FLATTEN_RESERVE")
 }
 
 // poolWant adds a flatten's needs to what the pool wants anyway.
@@ -94,22 +93,30 @@ func (f *Flattener) step() {
 		f.propose(&membership.Flattened{Vol: v.ID, Epoch: v.Epoch})
 	case p.Done >= p.Blocks: // a step that has nothing to copy confirms that the last one has committed
 		if f.jobs == 0 {
-			f.run(clone.Flatten)
+			f.run(clone.Flatten, nil)
 		}
 	case o.State == membership.Linked:
 		if p.Done > 0 && f.jobs == 0 && f.mayDiscard() {
-			f.run(clone.CancelFlatten)
+			f.run(clone.CancelFlatten, nil)
 		}
 	default:
 		for f.jobs < flattenJobs && !f.cond.Paused && !f.starved() && !v.Owner.Crowded() {
-			f.run(clone.Flatten)
+			end, ok := f.fr.pace.BeginTransfer(f.fr.now, flattenStepBlocks)
+			if !ok {
+				return
+			}
+			f.run(clone.Flatten, end)
 		}
 	}
 }
 
-func (f *Flattener) run(job func(token uint64)) {
+// run gives the map a job. end, which may be nil, tells the throttle when the job has ended.
+func (f *Flattener) run(job func(token uint64), end func(nowNs int64)) {
 	f.jobs++
 	f.v.Map.Ask(func(_ *blockmap.Keeper, token uint64) { job(token) }, func(r blockmap.Result) {
+		if end != nil {
+			end(f.fr.now)
+		}
 		if f.jobs--; r.Err != nil {
 			f.retryNs = f.fr.now + flattenRetryNs
 		}
@@ -164,7 +171,7 @@ func (f *Flattener) Follow(cond FlattenConditions, log func(string)) {
 
 // flatten executes an operator's request to start or cancel a flatten.
 func flatten(c *snapshotCall) {
-	o, untilNs := c.v.Conf.Origin, c.fr.now+censusPatienceNs
+	o := c.v.Conf.Origin
 	switch {
 	case o == nil:
 		c.end(nil, errors.New("it is not a clone, so there is nothing to flatten"))
@@ -173,28 +180,11 @@ func flatten(c *snapshotCall) {
 	case !o.Pins(), c.q.Cancel && o.State == membership.Linked && !o.OutOfSpace,
 		!c.q.Cancel && o.State == membership.Flattening:
 		c.end(c.reply(), nil)
-	case c.q.Cancel || !thinAncestry(c.fr.Known.State, c.v.Conf):
+	case c.q.Cancel || !thinBase(c.fr.Known.State, c.v.Conf):
 		proposeFlatten(c, o)
 	default:
-		count := &c.m.Origin.census
-		c.when(func() bool {
-			count.ask(&c.m.Origin)
-			return c.m.Blocks.Room().Known && (count.done || c.fr.now > untilNs)
-		}, func() {
-			if err := c.m.Flatten.fits(count.bytes); err != nil {
-				c.end(nil, err)
-				return
-			}
-			proposeFlatten(c, o)
-		})
+		checkFlatten(c, func() { proposeFlatten(c, o) })
 	}
-}
-
-// thinAncestry reports whether a clone's ancestors can tell where they have data. A
-// thick-provisioned one may be mostly zeros, which a flatten does not store.
-func thinAncestry(s *membership.State, v *membership.Volume) bool {
-	all := membership.Ancestors(s.Volumes, v)
-	return len(all) > 0 && all[len(all)-1].Thin()
 }
 
 func proposeFlatten(c *snapshotCall, o *membership.Origin) {
@@ -204,17 +194,4 @@ func proposeFlatten(c *snapshotCall, o *membership.Origin) {
 		c.m.upkeep.lookedNs = 0
 		flatten(c)
 	})
-}
-
-// fits refuses a flatten if the pool could not hold even the parent's data and the hosts' reserve.
-func (f *Flattener) fits(parentBytes uint64) error {
-	m := f.v.Map
-	r := m.Blocks.Room()
-	need := parentBytes + parentBytes/9 + flattenMargin*raid.BlockBytes
-	available := r.Pool*raid.BlockBytes + m.upkeep.spareBytes
-	if need <= available || rule.Off("FLATTEN_FITS") {
-		return nil
-	}
-	return fmt.Errorf("%w: a flatten needs at least %d MiB, and only %d MiB is available for it; "+
-		"add disks, or delete snapshots or volumes", membership.ErrNoSpace, (need+1<<20-1)>>20, available>>20)
 }

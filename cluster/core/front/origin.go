@@ -19,7 +19,6 @@ type Origin struct {
 	probedNs     int64
 	fetchedNs    int64 // when the map last sent a fetch
 	answeredNs   int64 // the last reply
-	census       census
 }
 
 const (
@@ -43,7 +42,7 @@ func MapOf(fr *Front, id raid.VolumeID) *Mapped {
 func (o *Origin) send(f blockmap.Fetch) {
 	origin := o.v.Conf.Origin
 	q := wire.Fetch{Clone: o.v.ID, Parent: origin.Parent, Snapshot: origin.Snapshot, From: f.From, To: f.To,
-		Ranges: f.Ranges}
+		Ranges: f.Ranges, Background: f.Background && o.fr.Known.State.Has(membership.CapBackgroundFetch)}
 	parent := o.fr.Known.State.Volume(origin.Parent)
 	if parent == nil {
 		o.Fetched(&wire.Fetched{Fetch: q, Outcome: wire.FetchMissing})
@@ -76,7 +75,6 @@ func (o *Origin) Fetched(r *wire.Fetched) {
 			from := s.Offset / raid.BlockBytes
 			out.Allocated = append(out.Allocated, blockmap.Range{From: from, To: from + s.Bytes/raid.BlockBytes})
 		}
-		o.census.add(o, r)
 	case blocks == 0:
 		return
 	case len(r.Data) == 0 && !out.Lost:
@@ -161,33 +159,4 @@ func followFamily(fr *Front, v *Volume, was *membership.Volume) {
 			c.Map.wake()
 		}
 	}
-}
-
-// census adds up the data of the origin, to tell whether a flatten can fit.
-type census struct {
-	askedNs int64 // 0: nobody has asked for it
-	next    uint64
-	bytes   uint64
-	done    bool
-}
-
-// ask starts or resumes the census.
-func (c *census) ask(o *Origin) {
-	const againNs = 100 * ms
-	if !c.done && (c.askedNs == 0 || o.fr.now-c.askedNs >= againNs) {
-		c.askedNs = o.fr.now
-		o.send(blockmap.Fetch{From: c.next, Ranges: true})
-	}
-}
-
-func (c *census) add(o *Origin, r *wire.Fetched) {
-	if c.askedNs == 0 || c.done || r.From != c.next {
-		return
-	}
-	for _, s := range r.Allocated {
-		c.bytes += s.Bytes
-	}
-	c.next, c.askedNs = r.Next, 0
-	c.done = r.Outcome != wire.FetchOK || r.Next <= r.From || r.Next >= o.v.Conf.Origin.SizeBytes/raid.BlockBytes
-	c.ask(o)
 }

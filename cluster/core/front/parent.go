@@ -109,7 +109,7 @@ func (s *FetchServer) serve(q *fetchQueue, f wire.Fetch) {
 		s.look(f, end)
 		return
 	}
-	io := raid.IO{Offset: f.From * raid.BlockBytes, Bytes: int(blocks) * raid.BlockBytes}
+	io := raid.IO{Offset: f.From * raid.BlockBytes, Bytes: int(blocks) * raid.BlockBytes, Background: f.Background}
 	io.Token = m.tokenFor(func(c raid.Completion) {
 		switch {
 		case c.Kind == raid.DoneRead:

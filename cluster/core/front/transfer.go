@@ -136,7 +136,8 @@ func pieceFits(t *wire.TransferRequest, size uint64) (sum uint64, ok bool) {
 	return sum, sum > 0 && sum <= wire.PieceBytesMax && len(t.Spans) <= wire.PieceSpansMax && data == uint64(len(t.Data))
 }
 
-// piece reads or writes the spans of a step. Hosts come first: it is put off while the owner's queue is crowded.
+// piece reads or writes the spans of a step. Hosts come first: it is put off while the owner's
+// queue is crowded, and while the throttle rests.
 func (c *snapshotCall) piece(t *wire.TransferRequest) {
 	v, reads := c.v, t.Step == wire.StepRead
 	size, ok := pieceFits(t, v.Conf.SizeBytes())
@@ -148,7 +149,12 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 		c.end(nil, blockmap.ErrBusy)
 		return
 	}
-	p := &pieceCall{snapshotCall: c, reads: reads, size: size, left: 1}
+	endStep, ok := c.fr.pace.BeginTransfer(c.fr.now, int((size+raid.BlockBytes-1)/raid.BlockBytes))
+	if !ok {
+		c.end(nil, blockmap.ErrBusy)
+		return
+	}
+	p := &pieceCall{snapshotCall: c, reads: reads, size: size, left: 1, endStep: endStep}
 	if reads {
 		c.m.upkeep.noteRead(c.fr.now, t.Stream.ID)
 	}
@@ -158,6 +164,7 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 		for end := s.Offset + s.Bytes; s.Offset < end; {
 			n := min(end-s.Offset, transferIOBytes-s.Offset%transferIOBytes)
 			io := raid.IO{Token: p.token(at, s.Offset), Offset: s.Offset, Bytes: int(n), Data: zeroPiece[:n], Req: raid.ReqHeader{Path: raid.NoPath}}
+			io.Background = true
 			switch {
 			case reads:
 				io.Data = nil
@@ -184,6 +191,8 @@ type pieceCall struct {
 	left   int
 	again  bool   // one was dropped
 	failed uint64 // 1 + the offset of one that has failed
+
+	endStep func(nowNs int64) // tells the throttle
 }
 
 // token returns that of a read or write at an offset of the volume. What it reads goes to a place in the reply.
@@ -215,6 +224,7 @@ func (p *pieceCall) ended() {
 	if p.left--; p.left > 0 {
 		return
 	}
+	p.endStep(p.fr.now)
 	if err := p.failure(); err != nil {
 		p.end(nil, err)
 		return

@@ -36,6 +36,8 @@ type OriginStatus struct {
 	OutOfSpace bool   `json:"out_of_space,omitempty"` // full disks cancelled the last flatten
 
 	Unavailable string `json:"unavailable,omitempty"` // why inherited blocks cannot be read now
+	Degraded    string `json:"degraded,omitempty"`    // which ancestor lacks a disk
+	Weakness    string `json:"weakness,omitempty"`    // which ancestor has less parity than the clone
 
 	culprit *VolumeStatus // the ancestor that Unavailable is about; nil: the origin is missing
 	fault   string        // what is wrong with that ancestor
@@ -91,9 +93,19 @@ func (s *Status) origin(volumes []*membership.Volume, v *membership.Volume, said
 	if said.Complete {
 		return x
 	}
+	parity := v.Data.Layout.M
 	for _, a := range ancestors {
-		if p := s.volumeWithID(a.ID()); x.culprit == nil && faultOf(p) != "" && !a.Resting() {
+		p := s.volumeWithID(a.ID())
+		if x.culprit == nil && faultOf(p) != "" && !a.Resting() {
 			x.culprit, x.fault = p, faultOf(p)
+		}
+		if p.Health == "degraded" && x.Degraded == "" {
+			x.Degraded = fmt.Sprintf("volume %s (%s), which it depends on, is degraded", p.Address, p.Name)
+		}
+		if m := a.Data.Layout.M; m < parity {
+			parity, x.Weakness = m, fmt.Sprintf("clone %s has the layout %s, but depends on volume %s (%s) with the "+
+				"layout %s, so it tolerates %s, not %d", v.Name, layoutText(v.Data.Layout), p.Address, p.Name,
+				layoutText(a.Data.Layout), count(uint64(m), "failure"), v.Data.Layout.M)
 		}
 	}
 	switch {
@@ -139,11 +151,15 @@ func faultOf(v *VolumeStatus) string {
 func (s *Status) cloneProblems(state *membership.State) {
 	affected, clones := map[*VolumeStatus][]string{}, membership.IndexClones(state.Volumes)
 	var causes []*OriginStatus
+	var weak []*VolumeStatus
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		o := v.Origin
 		if o == nil {
 			continue
+		}
+		if o.Weakness != "" && o.State != OriginFlattening {
+			weak = append(weak, v)
 		}
 		if o.OutOfSpace {
 			s.add(volumeKey(v.ID)+"-flatten", "add disks or free space, then: "+
@@ -172,6 +188,18 @@ func (s *Status) cloneProblems(state *membership.State) {
 			". Until then, reads of inherited blocks wait or fail; blocks that a clone has written are not affected",
 			"%s, which affects its clones: %s", o.Unavailable, membership.ShortList(affected[o.culprit])).urgent()
 	}
+	if len(weak) > 0 {
+		var likewise []string
+		for _, v := range weak[1:] {
+			likewise = append(likewise, v.Name)
+		}
+		what := weak[0].Origin.Weakness
+		if len(likewise) > 0 {
+			what += "; likewise " + membership.ShortList(likewise)
+		}
+		s.notice("clone-parity", "flatten the clone ("+refusal.Command("volume", "flatten", weak[0].Address)+
+			"), or add parity to the parent (clade volume migrate --layout)", "%s", what)
+	}
 }
 
 func alsoClones(clones membership.Clones) string {
@@ -189,7 +217,7 @@ func (s *Status) inheritHealth(state *membership.State) {
 		if v.Origin == nil {
 			continue
 		}
-		unhealthy := v.Origin.Unavailable != ""
+		unhealthy := v.Origin.Unavailable != "" || v.Origin.Degraded != ""
 		if parent := s.volumeWithID(v.Origin.ParentID); parent != nil && state.Volumes[i].Origin.Pins() {
 			v.Tolerates = min(v.Tolerates, parent.Tolerates)
 			unhealthy = unhealthy || parent.Origin != nil && parent.Origin.Unavailable != ""

@@ -46,7 +46,8 @@ func TestAParentsDamageIsReportedForItsClones(t *testing.T) {
 		}
 	}
 	s := family(func(v *VolumeStatus) { v.Health, v.Tolerates = "degraded", 1 })
-	if len(s.Problems) > 0 || s.Volumes[2].Tolerates != 1 || s.Volumes[3].Tolerates != 2 {
+	if len(s.Problems) > 0 || s.Volumes[2].Tolerates != 1 || s.Volumes[3].Tolerates != 2 ||
+		s.Volumes[2].Health != "degraded" || s.Volumes[3].Health != "healthy" {
 		t.Errorf("with a degraded parent: %+v, %+v", s.Problems, s.Volumes[2:])
 	}
 }

@@ -29,7 +29,7 @@ func Judge(w *View) *Status {
 	w.addReplication(out)
 	addCapacity(w, out)
 	out.addHosts(s.Hosts, s.Volumes)
-	out.Applied = s.Applied
+	out.Applied, out.DefaultAccess = s.Applied, accessText(&membership.Access{Restricted: s.DefaultClosed})
 	out.machines(s)
 	out.forcings(s)
 	w.unreachable(out)
@@ -109,8 +109,14 @@ func (w *View) disks(out *Status) {
 // working disks than it needs.
 func (w *View) neededBy() map[raid.DiskID][]string {
 	out, ok := map[raid.DiskID][]string{}, w.Working()
-	for _, v := range w.State.Volumes {
-		for _, id := range Needed(v.Data, v.Whole().And(ok)) {
+	needs := map[raid.VolumeID]raid.DiskSet{}
+	for _, v := range w.State.Volumes { // a parent comes before its clones
+		disks := Needed(v.Data, v.Whole().And(ok))
+		if v.Origin.Pins() {
+			disks = disks.Union(needs[v.Origin.Parent])
+		}
+		needs[v.ID()] = disks
+		for _, id := range disks {
 			out[id] = append(out[id], fmt.Sprintf("e%d.%d", w.State.Shelf, v.Slot))
 		}
 	}

@@ -104,8 +104,12 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 }
 
 func degradedText(v *VolumeStatus) string {
-	return fmt.Sprintf("volume %s (%s) is degraded: hosts can use it, but it %s until %s in sync again",
-		v.Address, v.Name, redundancyLeft(v), areText(v.Stale))
+	usable := "hosts can use it, but"
+	if v.Origin != nil && v.Origin.Unavailable != "" {
+		usable = "reads of inherited blocks may wait or fail, and"
+	}
+	return fmt.Sprintf("volume %s (%s) is degraded: %s it %s until %s in sync again",
+		v.Address, v.Name, usable, redundancyLeft(v), areText(v.Stale))
 }
 
 func redundancyLeft(v *VolumeStatus) string {

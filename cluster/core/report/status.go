@@ -35,6 +35,8 @@ type Status struct {
 
 	Capacity *Capacity `json:"capacity,omitempty"` // nil: the node's release does not report it
 
+	DefaultAccess string `json:"default_access,omitempty"` // of new volumes: open or nobody
+
 	Peers []api.Peer `json:"peers,omitempty"` // clusters with which volumes are replicated
 
 	Moves  []Move `json:"moves"` // see MoveWatch

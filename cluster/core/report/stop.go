@@ -43,6 +43,7 @@ type nodeStanding struct {
 
 type volumeStanding struct {
 	address string
+	parent  string // address of the volume that a clone depends on, which is listed before it
 	served  bool
 	whole   raid.DiskSet // disks that are complete
 	all     raid.DiskSet // all disks of the volume
@@ -65,6 +66,8 @@ func (s *standing) stopping(ids ...raid.NodeID) *StopStatus {
 		v := &s.volumes[i]
 		if v.served && !slices.ContainsFunc(rest, func(x *nodeStanding) bool { return x.serves && v.keeps(v.whole.And(x.reach), ids) }) {
 			out.May = false
+			out.Volumes = append(out.Volumes, v.address)
+		} else if v.served && v.parent != "" && slices.Contains(out.Volumes, v.parent) {
 			out.Volumes = append(out.Volumes, v.address)
 		}
 	}
@@ -286,6 +289,9 @@ func (w *View) standing(st *Status) *standing {
 				}
 				return mv.Data.EveryExtentKeeps(in)
 			}})
+		if mv.Origin.Pins() {
+			out.volumes[i].parent = x.Origin.Address
+		}
 	}
 	return out
 }

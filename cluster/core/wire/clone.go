@@ -32,6 +32,8 @@ type Fetch struct {
 	Snapshot [16]byte
 	From, To uint64 // blocks; an empty range only asks whether the snapshot exists
 	Ranges   bool   // asks where the snapshot has data, from block From on
+
+	Background bool // no host waits for it; feature level 11
 }
 
 // FetchOutcome says how a Fetch has ended. The values are part of the format.
@@ -61,13 +63,14 @@ func (w *writer) fetch(f *Fetch) {
 	w.b = append(w.b, f.Snapshot[:]...)
 	w.u64(f.From)
 	w.u64(f.To)
-	w.flag(f.Ranges)
+	w.flags(f.Ranges, f.Background)
 }
 
 func (r *reader) fetch() (f Fetch) {
 	f.Clone, f.Parent, f.Epoch = raid.VolumeID(r.u64()), raid.VolumeID(r.u64()), raid.Epoch(r.u64())
 	copy(f.Snapshot[:], r.take(len(f.Snapshot)))
-	f.From, f.To, f.Ranges = r.u64(), r.u64(), r.flag()
+	f.From, f.To = r.u64(), r.u64()
+	f.Ranges, f.Background = r.flags()
 	return f
 }
 

@@ -33,6 +33,7 @@ import (
 type received struct {
 	Volume     string `json:"volume"`
 	volumeName string
+	access     string // of the volume, if it was created
 	snapcopy.Received
 	Created bool     `json:"created"`          // the volume
 	Layout  string   `json:"layout,omitempty"` // of the volume, if it was created
@@ -44,6 +45,7 @@ type received struct {
 func snapshotReceiveCommand(t *Target) *cobra.Command {
 	var where, abort bool
 	var keep int
+	var access accessFlags
 	cmd := &cobra.Command{
 		Use: "receive VOLUME", Args: cli.ExactArgs(1),
 		Short: "Receive a stream from clade snapshot send on standard input",
@@ -78,13 +80,14 @@ temporary snapshots or recovery points, and does not count before-rollback snaps
 			case atTerminal(cmd.InOrStdin()):
 				return cli.Fail(cli.Usage, "Put before it: clade snapshot send VOLUME@NAME |, or add: < FILE", "a snapshot is not read from a terminal")
 			}
-			return t.receive(cmd, args[0], keep)
+			return t.receive(cmd, args[0], keep, &access)
 		},
 	}
 	cmd.Flags().BoolVar(&where, "where", false, "only print the byte offset at which an interrupted transfer resumes")
 	cmd.Flags().BoolVar(&abort, "abort", false, "discard the volume's unfinished transfer or copy")
 	cmd.Flags().IntVar(&keep, "keep", 0,
 		"afterwards, delete all but this number of the newest snapshots (default: keep all)")
+	access.add(cmd)
 	return cmd
 }
 
@@ -148,8 +151,12 @@ func (t *Target) abortReceive(cmd *cobra.Command, arg string) error {
 		func(w io.Writer) { fmt.Fprintln(w, text) })
 }
 
-func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
+func (t *Target) receive(cmd *cobra.Command, arg string, keep int, access *accessFlags) error {
 	ctx := cmd.Context()
+	var spec api.VolumeSpec
+	if err := access.enter(cmd, &spec); err != nil {
+		return err
+	}
 	v, err := t.receiver(ctx, arg)
 	if err != nil {
 		return err
@@ -164,10 +171,13 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 	}
 	out := received{Created: v == nil, Deleted: []string{}}
 	if v == nil {
-		if v, err = t.createFor(ctx, arg, stream.Header()); err != nil {
+		if v, err = t.createFor(ctx, arg, stream.Header(), spec); err != nil {
 			return err
 		}
-		out.Layout = v.Layout
+		out.Layout, out.access = v.Layout, accessText(v)
+	} else if access.restricts() && !restricted(v) {
+		warn(cmd, fmt.Sprintf("volume %s exists, so it stays open to all hosts. To restrict it: %s", named(v),
+			refusal.Command("volume", "attach", v.Address, "HOST")))
 	}
 	out.Volume, out.volumeName = v.Address, v.Name
 	if out.Received, err = t.pour(ctx, v, stream); err != nil {
@@ -185,6 +195,7 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int) error {
 	if out.Created && !strings.HasSuffix(out.Layout, "+0") { // printCreated has the warning for that layout
 		t.checkProtection(cmd, v.ID)
 	}
+	t.warnIfFull(cmd)
 	return t.Print(cmd, out, out.print)
 }
 
@@ -220,7 +231,7 @@ func (l *lockedReader) Read(p []byte) (int, error) {
 
 func (r *received) printCreated(w io.Writer) {
 	if r.Created {
-		fmt.Fprintf(w, "created thin volume %s, layout %s\n", r.Volume, r.Layout)
+		fmt.Fprintf(w, "created thin volume %s, layout %s, %s\n", r.Volume, r.Layout, r.access)
 		if strings.HasSuffix(r.Layout, "+0") {
 			fmt.Fprintln(w, "warning: this layout has no redundancy: if a disk fails, the volume loses data")
 		}
@@ -246,12 +257,13 @@ func (r *received) print(w io.Writer) {
 var likeAddress = regexp.MustCompile(`^e\d+\.\d*$`)
 
 // createFor makes the volume for a stream. The argument is its address, its slot, or its name.
-func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header) (*report.VolumeStatus, error) {
+func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header, spec api.VolumeSpec) (
+	*report.VolumeStatus, error) {
 	if h.Base != [16]byte{} || h.From > 0 {
 		return nil, cli.Refuse(refusal.NotFound, "Send a full stream, without --from and --at.",
 			"there is no volume %q, and the stream has only a part of snapshot %q", arg, h.Name)
 	}
-	spec := api.VolumeSpec{SizeBytes: h.Size, Thin: true, Receives: hex.EncodeToString(h.ID[:])}
+	spec.SizeBytes, spec.Thin, spec.Receives = h.Size, true, hex.EncodeToString(h.ID[:])
 	slot, noSlot := strconv.Atoi(arg)
 	switch at, noAddress := cli.ParseAddress(arg); {
 	case noAddress == nil:

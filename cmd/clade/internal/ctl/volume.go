@@ -31,7 +31,7 @@ func NewVolumeCommand() *cobra.Command {
 	}, volumeCreateCommand(&t), volumeListCommand(&t), volumeShowCommand(&t), volumeGrowCommand(&t), volumeWidenCommand(&t),
 		volumeMoveCommand(&t), volumeScrubCommand(&t), volumeForceCommand(&t), volumeClientsCommand(&t), volumeDeleteCommand(&t),
 		volumeAttachCommand(&t), volumeDetachCommand(&t), volumeLimitCommand(&t), volumeDomainCommand(&t),
-		volumeRenameCommand(&t), volumeCloneCommand(&t), volumeFlattenCommand(&t))
+		volumeRenameCommand(&t), volumeCloneCommand(&t), volumeFlattenCommand(&t), volumeDefaultAccessCommand(&t))
 }
 
 // createFlags are the flags of volume create.
@@ -42,6 +42,9 @@ type createFlags struct {
 	disks                            []uint
 	macs                             uint8
 	strict, noWait, thin             bool
+
+	access accessFlags
+	source *report.VolumeStatus // the volume that from names
 }
 
 func volumeCreateCommand(t *Target) *cobra.Command {
@@ -113,6 +116,7 @@ func (f *createFlags) add(cmd *cobra.Command) {
 	fl.BoolVar(&f.strict, "strict", false, "check the lease with the disks before each read: for nodes in virtual machines whose clock may stop")
 	fl.BoolVar(&f.thin, "thin", false,
 		"thin provisioning: allocate space on write; the size may exceed the capacity")
+	f.access.add(cmd)
 	cli.WaitFlags(cmd, &f.noWait, "the volume is served")
 	fl.Lookup("slot").DefValue = "0" // keeps "(default -1)" out of the help
 }
@@ -153,6 +157,9 @@ func (f *createFlags) spec(cmd *cobra.Command) (spec api.VolumeSpec, err error) 
 	}
 	if cmd.Flags().Changed("layout") && !strings.Contains(f.layout, "+") {
 		return spec, cli.WrongUsage(cmd, "--layout %q: write data+parity, as in 2+1", f.layout)
+	}
+	if err := f.access.enter(cmd, &spec); err != nil {
+		return spec, err
 	}
 	size, errSize := cli.ParseSize(cmd, f.size)
 	unit, errUnit := cli.ParseSize(cmd, f.unit)
@@ -232,6 +239,8 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 	}
 	warnCrowded(cmd, layout, v)
 	t.warnIfFull(cmd)
+	f.access.warnIfExposed(cmd, f.source, v)
+	warnAboutParent(cmd, s, f.source, v)
 	protection := t.checkProtection(cmd, id)
 	return t.Print(cmd, v, func(w io.Writer) {
 		fmt.Fprintf(w, "volume %s, %s, layout %s", named(v), humanize.IBytes(v.SizeBytes), v.Layout)
@@ -242,6 +251,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 		if v.Origin != nil {
 			fmt.Fprintln(w, cli.Wrap("it is "+originText(v.Origin), "  ", cli.Columns))
 		}
+		printRestriction(w, v)
 		if !cmd.Flags().Changed("layout") && f.from == "" { // a copy must not be formatted
 			if protection != "" {
 				fmt.Fprintln(w, cli.Wrap(protection, "  ", cli.Columns))

@@ -87,6 +87,7 @@ func (f *createFlags) clone(cmd *cobra.Command, t *Target, flatten bool) error {
 			"overwritten, and is kept even if the disks fill. To release it: %s",
 			parent.Name, refusal.Command("volume", "flatten", v.Name)))
 	}
+	f.source = parent
 	return f.await(cmd, t, v.Name, raid.VolumeID(v.ID))
 }
 
@@ -116,6 +117,24 @@ func (f *createFlags) cloneSource(cmd *cobra.Command, t *Target, spec *api.Clone
 	return parent, nil
 }
 
+// warnAboutParent warns of what a new clone inherits from its parent besides the data.
+func warnAboutParent(cmd *cobra.Command, s *report.LocalStatus, parent, v *report.VolumeStatus) {
+	o := v.Origin
+	if o == nil {
+		return
+	}
+	if o.State == report.OriginLinked && o.Weakness != "" {
+		warn(cmd, fmt.Sprintf("%s. To make the clone independent: %s", o.Weakness,
+			refusal.Command("volume", "flatten", v.Address)))
+	}
+	// The cluster refuses a flatten that cannot fit, but knows the amount only for a thin parent.
+	if c := s.Capacity; o.State == report.OriginFlattening && !parent.Thin && c != nil &&
+		parent.WrittenBytes > c.FreeBytes+v.AllocatedBytes {
+		warn(cmd, fmt.Sprintf("the flatten may need %s, and only %s is free; it is cancelled if the disks fill up",
+			humanize.IBytes(parent.WrittenBytes), humanize.IBytes(c.FreeBytes)))
+	}
+}
+
 // originText completes the sentence "the volume is".
 func originText(o *report.OriginStatus) string {
 	source := cmp.Or(o.Parent, "(deleted volume)") + "@" + o.Snapshot
@@ -130,7 +149,7 @@ func originText(o *report.OriginStatus) string {
 	case o.OutOfSpace:
 		text += "; its flatten was cancelled because the disks were full"
 	}
-	if why := cmp.Or(o.Waiting, o.Unavailable); why != "" {
+	if why := cmp.Or(o.Waiting, o.Unavailable, o.Degraded); why != "" {
 		text += "; " + why
 	}
 	return text

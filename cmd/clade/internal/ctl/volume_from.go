@@ -48,6 +48,7 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 	case size < x.SizeBytes:
 		return cli.WrongUsage(cmd, "--size %s is less than the %s (%d bytes) of the snapshot; leave it out", f.size, humanize.IBytes(x.SizeBytes), x.SizeBytes)
 	}
+	f.source = of
 	s, err := t.Status(ctx)
 	if err != nil {
 		return err

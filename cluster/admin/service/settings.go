@@ -1,0 +1,35 @@
+package service
+
+import (
+	"cmp"
+	"context"
+
+	"clade/cluster/api"
+	"clade/membership"
+)
+
+// Settings executes the requests about the cluster's settings.
+type Settings struct{ cluster gateway }
+
+// Settings returns the part of the service that deals with settings.
+func (s *Clones) Settings() Settings { return Settings{s.cluster} }
+
+// Get returns the settings.
+func (s Settings) Get(ctx context.Context) (*api.Settings, error) {
+	st, err := s.cluster.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &api.Settings{DefaultAccess: cmp.Or(st.Cluster.DefaultAccess, api.AccessOpen)}, nil
+}
+
+// Update changes the settings that are not empty, and returns all of them.
+func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Settings, error) {
+	if change.DefaultAccess != "" {
+		closed := &membership.SetDefaultAccess{Closed: change.DefaultAccess == api.AccessNobody}
+		if _, err := s.cluster.propose(ctx, closed); err != nil {
+			return nil, err
+		}
+	}
+	return s.Get(ctx)
+}

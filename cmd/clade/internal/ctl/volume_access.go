@@ -1,0 +1,112 @@
+package ctl
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/cli"
+)
+
+// accessFlags say who may use a new volume from its first moment.
+type accessFlags struct {
+	access string
+	hosts  []string
+}
+
+func (f *accessFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.access, "access", "",
+		"who may use the new volume: open or nobody (default: see clade volume default-access)")
+	cmd.Flags().StringSliceVar(&f.hosts, "attach", nil, "attach the new volume to these hosts, and admit no others")
+}
+
+// enter checks the flags, and enters them into a specification.
+func (f *accessFlags) enter(cmd *cobra.Command, spec *api.VolumeSpec) error {
+	spec.Access, spec.Hosts = strings.ToLower(f.access), f.hosts
+	switch {
+	case cmd.Flags().Changed("access") && spec.Access != api.AccessOpen && spec.Access != api.AccessNobody:
+		return cli.WrongUsage(cmd, "--access %.40q: choose open or nobody; to name hosts, use --attach", f.access)
+	case cmd.Flags().Changed("attach") && len(f.hosts) == 0:
+		return cli.WrongUsage(cmd, "--attach names no host; to admit none, use --access nobody")
+	case spec.Access != "" && len(f.hosts) > 0:
+		return cli.WrongUsage(cmd, "--access cannot be combined with --attach")
+	}
+	return nil
+}
+
+// restricts reports whether the flags ask for a volume that is not open to all hosts.
+func (f *accessFlags) restricts() bool {
+	return strings.EqualFold(f.access, api.AccessNobody) || len(f.hosts) > 0
+}
+
+// warnIfExposed warns if a new volume gives every host the data of a restricted source, which may
+// be nil, and the operator has not asked for that.
+func (f *accessFlags) warnIfExposed(cmd *cobra.Command, source, v *report.VolumeStatus) {
+	if source != nil && restricted(source) && !restricted(v) && f.access == "" {
+		warn(cmd, fmt.Sprintf("volume %s is open to all hosts, although its source %s is %s. To restrict it: %s. "+
+			"To create a volume restricted, use --attach or --access nobody", named(v), named(source),
+			accessText(source), refusal.Command("volume", "attach", v.Address, "HOST")))
+	}
+}
+
+func restricted(v *report.VolumeStatus) bool {
+	return v.Access == report.AccessHosts || v.Access == report.AccessNobody
+}
+
+// printRestriction says who may use a new volume, unless every host may.
+func printRestriction(w io.Writer, v *report.VolumeStatus) {
+	switch v.Access {
+	case report.AccessHosts:
+		fmt.Fprintln(w, "it is "+accessText(v))
+	case report.AccessNobody:
+		fmt.Fprintln(w, "no host can use it until you attach one: "+
+			refusal.Command("volume", "attach", v.Address, "HOST"))
+	}
+}
+
+func volumeDefaultAccessCommand(t *Target) *cobra.Command {
+	return cli.ExitByCode(&cobra.Command{
+		Use: "default-access [open|nobody]", Short: "Show or set who may use new volumes",
+		Long: `Show or set who may use new volumes, including clones, copies, received volumes and replicas.
+
+  open     every host on the SAN, until a host is attached (the default)
+  nobody   no host, until a host is attached
+
+Existing volumes do not change. --access and --attach override the setting for one volume.`,
+		Example:   "  clade volume default-access\n  clade volume default-access nobody",
+		Args:      cli.Args(cobra.MaximumNArgs(1)),
+		ValidArgs: []string{api.AccessOpen, api.AccessNobody},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var change api.Settings
+			if len(args) == 1 {
+				change.DefaultAccess = strings.ToLower(args[0])
+				if change.DefaultAccess != api.AccessOpen && change.DefaultAccess != api.AccessNobody {
+					return cli.WrongUsage(cmd, "unknown access %.40q: choose open or nobody", args[0])
+				}
+			}
+			var now *api.Settings
+			err := t.do(func(c *client.Client) (err error) {
+				if len(args) == 0 {
+					now, err = c.Settings().Get(cmd.Context())
+				} else {
+					now, err = c.Settings().Update(cmd.Context(), change)
+				}
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			text := "open: every host can use a new volume until a host is attached"
+			if now.DefaultAccess == api.AccessNobody {
+				text = "nobody: no host can use a new volume until it is attached"
+			}
+			return t.Print(cmd, now, func(w io.Writer) { fmt.Fprintln(w, text) })
+		},
+	})
+}

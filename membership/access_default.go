@@ -1,0 +1,37 @@
+package membership
+
+// SetDefaultAccess chooses whether new volumes are closed to all hosts, unless their Create says
+// otherwise. Existing volumes do not change.
+type SetDefaultAccess struct {
+	Closed bool `json:"closed"`
+}
+
+// CommandType returns the tag on the wire.
+func (*SetDefaultAccess) CommandType() string { return "set_default_access" }
+
+func (*SetDefaultAccess) needs() Capability { return CapCreateOptions }
+
+// Text is the command line.
+func (c *SetDefaultAccess) Text(*State) string {
+	if c.Closed {
+		return "volume default-access nobody"
+	}
+	return "volume default-access open"
+}
+
+func (c *SetDefaultAccess) apply(s *State, _ Header) Result {
+	if err := FitsLevel(c, s.FeatureLevel); err != nil {
+		return Result{Err: err}
+	}
+	s.DefaultClosed = c.Closed
+	return Result{}
+}
+
+// access returns who may use the new volume from its first moment. The command has been validated.
+func (c *Create) access(s *State) Access {
+	a := Access{Restricted: c.Nobody || len(c.Hosts) > 0 || s.DefaultClosed && !c.Open}
+	for _, name := range c.Hosts {
+		a.Hosts, a.LetIn = a.Hosts.with(*s.Hosts.Named(name)), s.Applied
+	}
+	return a
+}
