@@ -66,7 +66,7 @@ func protocolLabels(protocol string) (labels []string) {
 		labels = append(labels, "part "+m[1])
 	}
 	_, active, _ := strings.Cut(protocol, "\n**ACTIVE.**")
-	active, _, _ = strings.Cut(active, "\n**Rosters**")
+	active, _, _ = strings.Cut(active, "\n**Invariants**")
 	for _, m := range regexp.MustCompile(`(?m)^(\d+)\. `).FindAllStringSubmatch(active, -1) {
 		labels = append(labels, "A.4."+m[1])
 	}
