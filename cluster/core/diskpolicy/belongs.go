@@ -10,21 +10,24 @@ import (
 	"clade/store"
 )
 
-// ours reports whether this node may use a disk. A founding that was lost again is unknown to all if the disks that it had taken were missing
-// at the next one: then an operator's word counts, from feature level 7 on. Before that, a volume's history does not say that what such a
-// founding has written is void, and the disk would pass as one that has only missed something.
+// ours reports whether this node may use a disk. A recovery that was itself lost is unknown if its
+// disks were missing at the next recovery. From feature level 7 on, an operator may attach such a
+// disk. At lower levels a volume's history does not void what the lost cluster has written, so the
+// disk would pass as merely stale.
 func (p *Policy) ours(s *membership.State, x store.Identity) bool {
 	return p.named[x.UUID] && s.Has(membership.CapRecovery) || p.Born(s, x)
 }
 
-// Born reports whether a disk belongs to this cluster, or to one of its former identities. A node that joined later knows those from the
-// control state only; one that took part knows them by itself, before it has that state.
+// Born reports whether a disk belongs to this cluster, or to one of its identities before a
+// recovery. A node that joined later knows those only from the cluster metadata. A node that took
+// part in the recovery knows them even before it has the metadata.
 func (p *Policy) Born(s *membership.State, x store.Identity) bool {
 	u := membership.UUID(x.Cluster)
 	return u == p.opt.Cluster || s.Was(u) || slices.Contains(p.opt.Ancestors(), u)
 }
 
-// notOurs says what to do about a disk of another cluster. If this one knows the disk, that may have been founded from it, and may be lost or alive.
+// notOurs says what to do about a disk of another cluster. If this cluster knows the disk, the
+// other one may have been recovered from it, and may be lost or running.
 func notOurs(s *membership.State, d *Disk) string {
 	do := "connect it to a node of that cluster"
 	if row := s.DiskUUID(membership.UUID(d.Ident.UUID)); row != nil && s.Has(membership.CapRecovery) {
@@ -35,24 +38,29 @@ func notOurs(s *membership.State, d *Disk) string {
 		"remove it from disks.json in the data directory and from disks in config.toml, and restart it"
 }
 
-// LetGo reports whether the disk that a path last held is no longer expected there: the cluster has removed or replaced it, or it is attached
-// to another node, or it works under another path. A disk that is present stays in the list even if it belongs to another node: it may have
-// been moved here to be attached.
+// LetGo reports whether the disk that a path last held is no longer expected there: the cluster has
+// removed or replaced it, or it is attached to another node, or it works under another path. A disk
+// that is present stays in the list even if it belongs to another node: it may have been moved here
+// to be attached.
 func (p *Policy) LetGo(s *membership.State, d *Disk) bool {
 	moved := false
 	switch d.State {
 	case Absent, Refused, Failed:
 		row := s.DiskUUID(membership.UUID(d.Ident.UUID))
-		moved = row != nil && (row.Node != p.opt.Node && row.AttachGen > d.Ident.AttachGen || d.State == Absent && p.Used(row.ID) != nil)
+		onOtherNode := row != nil && row.Node != p.opt.Node && row.AttachGen > d.Ident.AttachGen
+		underOtherPath := row != nil && d.State == Absent && p.Used(row.ID) != nil
+		moved = onOtherNode || underOtherPath
 	case Waiting:
 	default:
 		return false
 	}
-	return d.Ident.Cluster == [16]byte(p.opt.Cluster) && (moved || s.LetGo(d.Ident.Disk, membership.UUID(d.Ident.UUID), d.Ident.AttachGen))
+	return d.Ident.Cluster == [16]byte(p.opt.Cluster) &&
+		(moved || s.LetGo(d.Ident.Disk, membership.UUID(d.Ident.UUID), d.Ident.AttachGen))
 }
 
-// Forget drops the disks that are no longer expected, unless keep wants them, and returns them. While a disk of this node is missing it drops
-// none: device names change, and the disk may appear under one of those.
+// Forget drops the disks that are no longer expected, unless keep wants them, and returns them.
+// While a disk of this node is missing it drops none: device names change, and the disk may appear
+// under one of those.
 func (p *Policy) Forget(s *membership.State, keep func(path string) bool) (gone []*Disk) {
 	for _, d := range p.Disks {
 		if p.LetGo(s, d) && !keep(d.Path) {

@@ -6,47 +6,50 @@ import (
 	"slices"
 )
 
-// Every disk has a copy of the cluster's control state, at most a second old, so that `clade recover` can found the cluster anew from the
-// disks alone. Copies are written in the background. Only answers about config strings, masks and reservations wait for them, and the first
-// use of a new volume.
+// Every disk holds a backup (a "copy") of the cluster metadata, at most a second old, so that
+// `clade recover` can restore the cluster from the disks alone. Backups are written in the
+// background. Only answers about config strings, masks and reservations wait for them, and the
+// first use of a new volume.
 const (
 	copyEveryNs = second / 2
-	// copyShare bounds the share of time spent on copies of a very large state: 1/copyShare.
-	copyShare = 10
-	// copyRestNs is how long a copy for which an answer waits may be put off, so that many such answers do not keep the disks busy.
-	copyRestNs = second / 10
+	// backupTimeShare bounds the share of time spent on backups of a very large state:
+	// 1/backupTimeShare.
+	backupTimeShare = 10
+	// backupDelayNs is how long a backup for which an answer waits may be delayed, so that many
+	// such answers do not keep the disks busy.
+	backupDelayNs = second / 10
 )
 
-// Copies decides which disk writes a copy of the control state, and when. D is what has a disk open.
+// Copies decides which disk writes a metadata backup, and when. D identifies an open disk.
 type Copies[D comparable] struct {
 	disks   []Copied[D]
-	tookNs  int64  // what the last copy has cost
+	tookNs  int64  // how long the last backup took
 	beganNs int64  // when it was made
-	wanted  uint64 // an answer waits for copies up to this index
-	rushed  bool   // an answer waits for a copy that is to be begun
+	wanted  uint64 // an answer waits for backups up to this index
+	rushed  bool   // an answer waits for a backup that has yet to begin
 }
 
-// Copied is the copy on one disk.
+// Copied is the backup on one disk.
 type Copied[D comparable] struct {
 	Disk  D
-	Index uint64 // of the newest one that it has, or had no room for
-	Small bool   // it has no room for one
+	Index uint64 // of the newest one that it has, or had no space for
+	Small bool   // it has no space for one
 	Err   error  // why it did not take the last one
 
-	alone bool // it must keep an old copy
-	busy  bool // it is writing one
-	gone  bool // it is not in use any more
+	keepOld bool // it must keep an old copy
+	busy    bool // it is writing one
+	gone    bool // it is not in use any more
 }
 
-// Rush has copies written at once: an answer waits for them.
+// Rush requests backups immediately: an answer waits for them.
 func (c *Copies[D]) Rush() { c.rushed = true }
 
 // WaitNs returns how long to wait before the next call of Look.
 func (c *Copies[D]) WaitNs(now int64) int64 {
 	if c.rushed {
-		return max(0, min(2*c.tookNs, copyRestNs)-(now-c.beganNs))
+		return max(0, min(2*c.tookNs, backupDelayNs)-(now-c.beganNs))
 	}
-	return max(copyEveryNs, copyShare*c.tookNs)
+	return max(copyEveryNs, backupTimeShare*c.tookNs)
 }
 
 func (c *Copies[D]) of(d D) *Copied[D] {
@@ -57,8 +60,9 @@ func (c *Copies[D]) of(d D) *Copied[D] {
 	return &c.disks[i]
 }
 
-// Look takes the disks in use, and up to where the control state is applied. It returns those that lack the newest state and write no copy
-// now. alone says that the old copy of a disk is the only one that knows how some volumes lie on it, so it must stay.
+// Look takes the disks in use and the applied index. It returns the disks that lack the newest
+// state and are not writing a backup. alone reports whether a disk's old backup is the only record
+// of where some volumes are stored on it, and must be kept.
 func (c *Copies[D]) Look(applied uint64, disks []D, alone func(D) bool) (behind []D) {
 	if c.rushed {
 		c.rushed, c.wanted = false, applied
@@ -68,7 +72,8 @@ func (c *Copies[D]) Look(applied uint64, disks []D, alone func(D) bool) (behind 
 	}
 	for _, d := range disks {
 		x := c.of(d)
-		if x.gone, x.alone = false, alone(d); !x.alone && !x.busy && x.Index < applied {
+		x.gone, x.keepOld = false, alone(d)
+		if !x.keepOld && !x.busy && x.Index < applied {
 			behind = append(behind, d)
 		}
 	}
@@ -99,7 +104,8 @@ func (c *Copies[D]) End(now int64, d D, index uint64, small bool, err error) {
 	x := c.of(d)
 	c.tookNs = now - c.beganNs
 	c.rushed = c.rushed || index < c.wanted
-	if x.busy, x.Err = false, err; err == nil {
+	x.busy, x.Err = false, err
+	if err == nil {
 		x.Index, x.Small = index, small
 	}
 }
@@ -110,13 +116,14 @@ func (c *Copies[D]) Left(d D) {
 	x.busy, x.gone = false, true
 }
 
-// Indices returns for each disk in use up to where its copy goes, in ascending order; 0: it has none that counts.
+// Indices returns for each disk in use the index of its backup, in ascending order; 0: it has none
+// that counts.
 func (c *Copies[D]) Indices() []uint64 {
 	out := make([]uint64, 0, len(c.disks))
 	for _, x := range c.disks {
 		switch {
 		case x.gone:
-		case x.alone, x.Small:
+		case x.keepOld, x.Small:
 			out = append(out, 0)
 		default:
 			out = append(out, max(x.Index, 1))
@@ -126,11 +133,11 @@ func (c *Copies[D]) Indices() []uint64 {
 	return out
 }
 
-// Durable returns up to where all disks that can have a copy do; 0: there is none.
+// Durable returns the index up to which all capable disks have a backup; 0: there is none.
 func (c *Copies[D]) Durable() uint64 {
 	least := uint64(math.MaxUint64)
 	for _, x := range c.disks {
-		if !x.gone && !x.alone && !x.Small {
+		if !x.gone && !x.keepOld && !x.Small {
 			least = min(least, x.Index)
 		}
 	}
@@ -140,10 +147,10 @@ func (c *Copies[D]) Durable() uint64 {
 	return least
 }
 
-// Troubled returns the disks in use that have no room for a copy, or do not take one.
+// Troubled returns the disks in use that have no space for a backup, or fail to write one.
 func (c *Copies[D]) Troubled(order func(a, b D) int) (out []Copied[D]) {
 	for _, x := range c.disks {
-		if !x.gone && !x.alone && (x.Small || x.Err != nil) {
+		if !x.gone && !x.keepOld && (x.Small || x.Err != nil) {
 			out = append(out, x)
 		}
 	}

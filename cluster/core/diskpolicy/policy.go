@@ -33,7 +33,8 @@ const (
 	Failed // was open and has failed; tried again later and later
 )
 
-var stateNames = [...]string{Probing: "probing", Absent: "absent", Refused: "refused", Waiting: "waiting", Opening: "recovering", Open: "open",
+var stateNames = [...]string{Probing: "probing", Absent: "absent", Refused: "refused", Waiting: "waiting",
+	Opening: "recovering", Open: "open",
 	Failed: "failed"}
 
 func (s State) String() string { return stateNames[s] }
@@ -42,15 +43,18 @@ const second = int64(1e9)
 
 const (
 	probeAgainNs = 5 * second
-	// openAgainNs is how long to wait before a failed disk is opened again. Opening may take long, and the cause seldom disappears at once.
+	// openAgainNs is how long to wait before a failed disk is opened again. Opening may take long,
+	// and the cause seldom disappears quickly.
 	openAgainNs = 30 * second
-	// failedMostNs is the longest such wait, for a disk that keeps failing: each attempt costs its volumes a resync.
+	// failedMostNs is the longest such wait, for a disk that keeps failing: each attempt costs its
+	// volumes a resync.
 	failedMostNs = 30 * 60 * second
 	// missedMaxNs is how long a disk may be missing before it counts as failed.
 	missedMaxNs = 10 * second
-	// probeMaxNs is how long the other disks wait for one that is being probed: if it is a copy of one of them, neither must be used.
+	// probeMaxNs is how long the other disks wait for one that is being probed: if it is a copy of
+	// one of them, neither must be used.
 	probeMaxNs = 5 * second
-	// reportAgainNs is how long the cluster may take to take in what is reported of a disk.
+	// reportAgainNs is how long the cluster may take to apply a report about a disk.
 	reportAgainNs = 15 * second
 )
 
@@ -64,12 +68,12 @@ type Disk struct {
 	Err   string         // why it is not in use; empty: nothing is wrong
 	Do    string         // what to do about Err
 	Cut   bool           // see Trouble
-	News  bool           // Err is new: the one that logs it sets this to false
+	News  bool           // Err is new: the caller that logs it sets this to false
 
 	again    bool         // it is tried again: Err and Do stay until that has ended, and the same Err is no news
-	released bool         // it worked, and was let go of because the cluster said so
+	released bool         // it worked, and was released at the cluster's request
 	outage   store.Outage // it cannot be read in part; none since it was open
-	retryNs  int64        // when to try it again; 0: not by itself
+	retryNs  int64        // when to try it again; 0: not automatically
 	probedNs int64        // when the last probe began
 	missedNs int64        // since when it is not in use; 0: it is, or the cluster does not know it
 	reportNs int64        // when the cluster may be told of its state again
@@ -85,7 +89,7 @@ type Order struct {
 	ID       raid.DiskID              // its number when the order was given
 	Identity store.Identity           // Recover: who it is from now on
 	Renamed  bool                     // Recover: on the disk there is another identity
-	Patient  bool                     // Recover: rather fail than give up what cannot be read now
+	Patient  bool                     // Recover: fail instead of discarding what cannot be read now
 	Why      string                   // Release
 	Report   *membership.DiskSetState // Tell
 }
@@ -106,18 +110,22 @@ const (
 type Trouble struct {
 	Err  error
 	Do   string // what to do about it
-	Soon bool   // it may be over at any moment, without anybody touching the disk
-	Cut  bool   // the device is gone or does not work, so its cable, controller or power may be the cause, which other disks have too
+	Soon bool   // it may be over at any moment, without an operator
+	// The device is gone or does not work, so its cable, controller or power may be the cause,
+	// which other disks have too.
+	Cut bool
 }
 
 // Options says whose disks these are.
 type Options struct {
-	Node      raid.NodeID
-	Cluster   membership.UUID
-	Ancestors func() []membership.UUID // what the cluster was before it was founded anew, as far as the node remembers that itself
+	Node    raid.NodeID
+	Cluster membership.UUID
+	// The cluster's identities before recoveries, as far as this node has stored them.
+	Ancestors func() []membership.UUID
 }
 
-// Policy knows a node's disks. Its caller passes the time with each event; it need not be wall time.
+// Policy knows a node's disks. Its caller passes the time with each event; it need not be wall
+// time.
 type Policy struct {
 	opt    Options
 	Disks  []*Disk
@@ -162,7 +170,8 @@ func (p *Policy) Used(id raid.DiskID) *Disk {
 	return nil
 }
 
-// Use begins to use a path, which held that disk last; one that is known is tried again if it is not in use.
+// Use begins to use a path, which held that disk last; one that is known is tried again if it is
+// not in use.
 func (p *Policy) Use(now int64, path string, held store.Identity) {
 	d := p.At(path)
 	if d == nil {
@@ -174,10 +183,12 @@ func (p *Policy) Use(now int64, path string, held store.Identity) {
 	p.probe(now, d, false)
 }
 
-// Name notes that an operator has attached a disk by its number, though the cluster may not know the name of the one that the disk has been in.
+// Name notes that an operator has attached a disk by its number, though the cluster may not know
+// the name of the one that the disk has been in.
 func (p *Policy) Name(uuid [16]byte) { p.named[uuid] = true }
 
-// Spare leaves a path alone for a while, as another program needs it, and takes it out of use if it only waits.
+// Spare leaves a path alone for a while, as another program needs it, and takes it out of use if it
+// only waits.
 func (p *Policy) Spare(now int64, d *Disk) {
 	if d.State == Waiting {
 		d.State = Absent
@@ -193,7 +204,8 @@ func (p *Policy) order(o Order) {
 	p.orders = append(p.orders, o)
 }
 
-// probe has a disk's identity read. again says that this repeats an attempt that has failed.
+// probe orders a read of a disk's identity. again says that this repeats an attempt that has
+// failed.
 func (p *Policy) probe(now int64, d *Disk, again bool) {
 	d.State, d.ID, d.probedNs, d.released, d.again, d.retryNs = Probing, 0, now, false, again, 0
 	if !again {
@@ -212,15 +224,19 @@ func (p *Policy) Read(now int64, s *membership.State, d *Disk, id store.Identity
 		d.outage = store.Outage{} // that was another disk
 	}
 	d.Ident = id
-	if s.Initialised() && !p.ours(s, id) { // a node that has just joined does not know yet which clusters this one was: admit judges then
+	if s.Initialised() && !p.ours(s, id) {
+		// A node that has just joined does not know yet which clusters this one was: admit judges
+		// then.
 		p.refuseForeign(s, d)
 		return
 	}
 	for _, o := range p.Disks {
-		if o == d || o.Ident.UUID != id.UUID || o.State != Waiting && o.State != Opening && o.State != Open {
+		present := o.State == Waiting || o.State == Opening || o.State == Open
+		if o == d || o.Ident.UUID != id.UUID || !present {
 			continue
 		}
-		const do = "disconnect the copy and restart the node; if both paths lead to the same disk, remove one of them from the node's disks"
+		const do = "disconnect the copy and restart the node; " +
+			"if both paths lead to the same disk, remove one of them from the node's disks"
 		p.refuse(d, do, "it and %s carry the same UUID, %s: one is a copy of the other", o.Path, uuid.UUID(id.UUID))
 		if o.State == Waiting { // it is unknown which of the two is the original
 			p.refuse(o, do, "it and %s carry the same UUID, %s: one is a copy of the other", d.Path, uuid.UUID(id.UUID))
@@ -238,7 +254,8 @@ func (p *Policy) Opened(now int64, s *membership.State, d *Disk, t *Trouble) {
 		p.reject(now, d, Refused, probeAgainNs, t)
 	case t != nil:
 		p.reject(now, d, Refused, openAgainNs, t)
-	case !p.mine(s, d) && !rule.Off("LATE_DISK"): // it was detached meanwhile, or another disk has taken its number and gets its requests
+	case !p.mine(s, d) && !rule.Off("LATE_DISK"):
+		// It was detached meanwhile, or another disk has taken its number and gets its requests.
 		p.order(Order{Disk: d, Do: Close})
 		p.probe(now, d, false)
 	default:
@@ -248,8 +265,9 @@ func (p *Policy) Opened(now int64, s *membership.State, d *Disk, t *Trouble) {
 	}
 }
 
-// Failed notes that an open disk has failed, and when to open it again. Opening it reads from the device itself, not from the kernel's cache,
-// so it is as good as a restart of the node. The time doubles if it soon fails again.
+// Failed notes that an open disk has failed, and when to open it again. Opening it reads from the
+// device itself, not from the kernel's cache, so it is as good as a restart of the node. The time
+// doubles if it soon fails again.
 func (p *Policy) Failed(now int64, d *Disk, t *Trouble) {
 	d.State, d.Err, d.Do, d.Cut = Failed, t.Err.Error(), t.Do, t.Cut
 	if t.Soon {
@@ -263,14 +281,15 @@ func (p *Policy) Failed(now int64, d *Disk, t *Trouble) {
 	d.retryNs = now + d.failNs
 }
 
-// Stop takes a disk out of use that works.
+// Stop takes a working disk out of use.
 func (p *Policy) Stop(d *Disk, why string) {
 	p.order(Order{Disk: d, Do: Release, Why: why})
 	d.State, d.Err, d.released = Refused, why, true
 	d.Do = fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d", d.ID)
 }
 
-// reject takes a disk that could not be opened, read or recovered out of use until it is tried again.
+// reject takes a disk that could not be opened, read or recovered out of use until it is tried
+// again.
 func (p *Policy) reject(now int64, d *Disk, state State, againNs int64, t *Trouble) {
 	p.out(d, state, t.Err.Error(), t.Do)
 	d.Cut = t.Cut
@@ -293,12 +312,14 @@ func (p *Policy) out(d *Disk, state State, err, do string) {
 	d.State, d.Err, d.Do, d.Cut = state, err, do, false
 }
 
-// Step compares the disks with the newest state of the cluster and with the time, and returns what is to be done, also for the events since
-// the last call. Call it after each of these, when a state was applied, and from time to time.
+// Step compares the disks with the newest state of the cluster and with the time, and returns what
+// is to be done, also for the events since the last call. Call it after each of these, when a state
+// was applied, and from time to time.
 func (p *Policy) Step(now int64, s *membership.State) []Order {
 	probing := false
 	for _, d := range p.Disks {
-		if (d.State == Absent || d.State == Refused || d.State == Failed) && d.retryNs != 0 && now >= d.retryNs {
+		unusable := d.State == Absent || d.State == Refused || d.State == Failed
+		if unusable && d.retryNs != 0 && now >= d.retryNs {
 			p.probe(now, d, true)
 		}
 		if d.State == Refused && d.released && p.wanted(s, d) {
@@ -322,20 +343,22 @@ func (p *Policy) Step(now int64, s *membership.State) []Order {
 	return out
 }
 
-// mine reports whether the cluster still gives a disk to this node under the number that it was opened as.
+// mine reports whether the cluster still gives a disk to this node under the number that it was
+// opened as.
 func (p *Policy) mine(s *membership.State, d *Disk) bool {
 	row := s.Disk(d.ID)
-	return row != nil && row.UUID == membership.UUID(d.Ident.UUID) && row.Node == p.opt.Node && row.AttachGen == d.Gen &&
+	return row != nil && row.UUID == membership.UUID(d.Ident.UUID) && row.Node == p.opt.Node &&
+		row.AttachGen == d.Gen &&
 		row.State != membership.DiskDetached
 }
 
-// wanted reports whether a disk that was let go of belongs to this node again.
+// wanted reports whether a released disk belongs to this node again.
 func (p *Policy) wanted(s *membership.State, d *Disk) bool {
 	row := s.DiskUUID(membership.UUID(d.Ident.UUID))
 	return row != nil && row.Node == p.opt.Node && row.State == membership.DiskOK
 }
 
-// admit has a disk opened that the cluster knows as this node's.
+// admit orders the opening of a disk that the cluster assigns to this node.
 func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 	row := s.DiskUUID(membership.UUID(d.Ident.UUID))
 	switch {
@@ -343,8 +366,9 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 		p.refuseForeign(s, d)
 		return
 	case row == nil:
-		d.Err, d.Do = "the cluster does not know it", "wait: this node may not know it yet; if this message stays, the disk was removed from the cluster, "+
-			"or the cluster's state comes from an older backup. The data on the disk is kept"
+		d.Err, d.Do = "the cluster does not know it",
+			"wait: this node may not know it yet; if this message stays, the disk was removed from the cluster, "+
+				"or the cluster's state comes from an older backup. The data on the disk is kept"
 		return
 	case row.Node != p.opt.Node:
 		d.Err = fmt.Sprintf("the cluster knows it as disk %d of node %s", row.ID, nodeName(s, row.Node))
@@ -353,10 +377,12 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 	case row.State == membership.DiskDetached:
 		d.Err, d.Do = "it is detached", fmt.Sprintf("to use it again: clade disk attach %d", row.ID)
 		return
-	// Generations of a former cluster say nothing: this one may have been founded from an older state.
+	// Generations of a former cluster say nothing: this one may have been recovered from an older
+	// state.
 	case d.Ident.Cluster == [16]byte(p.opt.Cluster) && d.Ident.AttachGen > row.AttachGen,
 		d.Ident.Disk != 0 && d.Ident.Disk != row.ID && d.Ident.Disk != row.Former:
-		p.refuse(d, fmt.Sprintf("see clade disk list; if the cluster was restored from a backup, detach the disk and attach it again: "+
+		p.refuse(d, fmt.Sprintf("see clade disk list; if the cluster was restored from a backup, "+
+			"detach the disk and attach it again: "+
 			"clade disk detach %d, then %s", row.ID, refusal.Command("disk", "attach", row.ID, d.Path)),
 			"it says that it is disk %d, generation %d; the cluster knows it as disk %d, generation %d",
 			d.Ident.Disk, d.Ident.AttachGen, row.ID, row.AttachGen)
@@ -369,11 +395,13 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 	}
 	was := d.Ident
 	d.Ident.Cluster, d.Ident.Disk, d.Ident.AttachGen = p.opt.Cluster, row.ID, row.AttachGen
-	p.order(Order{Disk: d, Do: Recover, Identity: d.Ident, Renamed: d.Ident != was, Patient: d.outage.Patient(now)}) // it was added or attached
+	// It was added or attached.
+	p.order(Order{Disk: d, Do: Recover, Identity: d.Ident, Renamed: d.Ident != was, Patient: d.outage.Patient(now)})
 }
 
-// agree reports to the cluster which disks have failed and which work again, so that new shards go to disks that work, and spare disks replace
-// lost ones. It repeats the report until the cluster's state agrees, because there may be no quorum now.
+// agree reports to the cluster which disks have failed and which work again, so that new shards go
+// to disks that work, and spare disks replace lost ones. It repeats the report until the cluster's
+// state agrees, because there may be no quorum now.
 func (p *Policy) agree(now int64, s *membership.State, d *Disk) {
 	row := s.DiskUUID(membership.UUID(d.Ident.UUID))
 	if d.State == Open || row == nil || row.State == membership.DiskDetached { // it is not missing
@@ -387,7 +415,8 @@ func (p *Policy) agree(now int64, s *membership.State, d *Disk) {
 	c := &membership.DiskSetState{Disk: row.ID, Gen: row.AttachGen, State: membership.DiskOK}
 	switch {
 	case d.State == Open && row.State == membership.DiskFailed:
-	case p.Used(row.ID) == nil && row.State == membership.DiskOK && d.State != Opening && (d.State == Failed || now-d.missedNs > missedMaxNs):
+	case p.Used(row.ID) == nil && row.State == membership.DiskOK && d.State != Opening &&
+		(d.State == Failed || now-d.missedNs > missedMaxNs):
 		c.State = membership.DiskFailed
 	default:
 		return

@@ -5,7 +5,7 @@ import (
 	"clade/raid"
 )
 
-// NextNs returns when the next heartbeat is due if there is one every so many ns.
+// NextNs returns when the next heartbeat is due at the given interval.
 func (l *Lease) NextNs(every int64) int64 {
 	if l.holder == nil {
 		return 1 << 62
@@ -13,11 +13,12 @@ func (l *Lease) NextNs(every int64) int64 {
 	return l.beatNs + every
 }
 
-// BeatNow makes a heartbeat due at once.
+// BeatNow makes a heartbeat due immediately.
 func (l *Lease) BeatNow() { l.beatNs = 0 }
 
-// Due reports whether to send a heartbeat, as the last one is at least ns old. If the term can never be valid again, there is a command to propose
-// instead: a living process may prove the end of its own term.
+// Due reports whether to send a heartbeat, as the last one is at least ns old. If the term can
+// never be valid again, there is a command to propose instead: a living process may prove the end
+// of its own term.
 func (l *Lease) Due(nowNs, ns int64) (beat bool, end *membership.NodeDead) {
 	if l.holder == nil || l.beatNs != 0 && nowNs-l.beatNs < ns {
 		return false, nil
@@ -33,18 +34,19 @@ func (l *Lease) Due(nowNs, ns int64) (beat bool, end *membership.NodeDead) {
 	return true, nil
 }
 
-// Beat returns the heartbeat that asks all members for a lease, this node included. nowNs counts as its send time, so it must have been read before.
+// Beat returns the heartbeat that asks all members for a lease, this node included. nowNs counts as
+// its send time, so it must have been read before.
 func (l *Lease) Beat(nowNs int64) Heartbeat {
 	hb := l.holder.Send(nowNs)
 	hb.NeedNs = l.need.ns(nowNs)
 	return hb
 }
 
-// BeatIn makes the next heartbeat due after ns at the latest, if there is one every so many ns.
+// BeatIn makes the next heartbeat due after ns at the latest, at the given interval.
 func (l *Lease) BeatIn(nowNs, ns, every int64) { l.beatNs = min(l.beatNs, nowNs+ns-every) }
 
-// Ack takes a voter's answer to a heartbeat. It reports whether the clock has stood still, so that the lease is void and the next heartbeat should be
-// sent at once.
+// Ack takes a voter's answer to a heartbeat. It reports whether the clock was paused, so that the
+// lease is void and the next heartbeat should be sent immediately.
 func (l *Lease) Ack(nowNs int64, a HeartbeatAck) (void bool) {
 	if l.holder == nil {
 		return false
@@ -61,8 +63,9 @@ func (l *Lease) Ack(nowNs int64, a HeartbeatAck) (void bool) {
 	return void
 }
 
-// Heartbeat answers a lease holder as a voter; false: no answer. A voter that lost its directory, or runs on a backup of it, has forgotten what it
-// revoked. So terms that have ended in the applied state count as revoked too, and it promises nothing until it has caught up with the log.
+// Heartbeat answers a lease holder as a voter; false: no answer. A voter that lost its directory,
+// or runs on a backup of it, has forgotten what it revoked. So terms that have ended in the applied
+// state count as revoked too, and it promises nothing until it has caught up with the log.
 func (l *Lease) Heartbeat(nowNs int64, s *membership.State, hb Heartbeat) (ack HeartbeatAck, ok bool) {
 	if !l.boot.current {
 		return ack, false
@@ -73,8 +76,8 @@ func (l *Lease) Heartbeat(nowNs int64, s *membership.State, hb Heartbeat) (ack H
 	return l.voter.Heartbeat(nowNs, hb)
 }
 
-// Revoke answers the leader's request to end a term, if ok. If there is a write, the caller has to make it durable, and the answer comes from Stored:
-// see StoreRevoked.
+// Revoke answers the leader's request to end a term, if ok. If there is a write, the caller has to
+// make it durable, and the answer comes from Stored: see StoreRevoked.
 func (l *Lease) Revoke(nowNs int64, q RevokeRequest) (reply RevokeReply, ok bool, write *RevokeWrite) {
 	return l.voter.Revoke(nowNs, q)
 }

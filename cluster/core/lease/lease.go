@@ -46,9 +46,9 @@ type Lease struct {
 	wokeNs int64 // see WokeNs
 }
 
-// boot is how this process comes to a term.
+// boot is how this process obtains a term.
 type boot struct {
-	proof   raid.Term // there is a proof of death for this term of the former process; 0: none
+	proof   raid.Term // there is a proof of death for this term of the previous process; 0: none
 	proven  bool      // the proof has been used
 	refused error     // why our last NodeBoot was rejected for a lasting reason; nil: it was not
 	current bool      // everything that was agreed before this process began has applied here
@@ -63,8 +63,9 @@ type voterWrite struct {
 	to    raid.NodeID
 }
 
-// New returns the Lease of a process that has no term yet. revoked is what earlier processes have made durable, and proof the term of the former
-// process for which there is a proof of death, 0 for none.
+// New returns the Lease of a process that has no term yet. revoked is what earlier processes have
+// made durable, and proof the term of the previous process for which there is a proof of death, 0
+// for none.
 func New(nowNs int64, opt VoterOptions, revoked []Revoked, proof raid.Term) Lease {
 	return Lease{node: opt.Node, voter: NewVoter(nowNs, opt, revoked), boot: boot{proof: proof},
 		need: need{mostNs: cmp.Or(opt.PromiseNs, DefaultPromiseNs), sinceNs: nowNs}}
@@ -87,8 +88,9 @@ func (l *Lease) Begun() bool { return l.holder != nil }
 // Refused returns why the cluster does not admit this node; nil if it does, or has not answered.
 func (l *Lease) Refused() error { return l.boot.refused }
 
-// Step returns the NodeBoot to propose, nil if none is due; the caller adds what the cluster shall know of the node. If the former process's term is
-// still held and there is no proof of its death, that term has to be revoked first: held is that term, otherwise 0.
+// Step returns the NodeBoot to propose, nil if none is due; the caller adds what the cluster shall
+// know of the node. If the previous process's term is still held and there is no proof of its
+// death, that term has to be revoked first: held is that term, otherwise 0.
 func (l *Lease) Step(nowNs int64, s *membership.State) (ask *membership.NodeBoot, held raid.Term) {
 	b := &l.boot
 	if l.term != 0 || b.askedNs != 0 && nowNs-b.askedNs < retryNs {
@@ -100,7 +102,8 @@ func (l *Lease) Step(nowNs int64, s *membership.State) (ask *membership.NodeBoot
 	}
 	proof := row.Held && !b.proven && b.proof == row.Term
 	if row.Held && !proof {
-		if held = row.Term; b.current {
+		held = row.Term
+		if b.current {
 			return nil, held
 		}
 	}
@@ -108,11 +111,13 @@ func (l *Lease) Step(nowNs int64, s *membership.State) (ask *membership.NodeBoot
 	return &membership.NodeBoot{Node: l.node, Term: row.Term, Proof: proof}, held
 }
 
-// AskAgain makes the next NodeBoot due at once, because the last one may be lost.
+// AskAgain makes the next NodeBoot due immediately, because the last one may be lost.
 func (l *Lease) AskAgain() { l.boot.askedNs = 0 }
 
-// Booted takes the result of a NodeBoot of this process. Any of them may be the one that took effect, also one that seemed lost. began reports that
-// it has begun a term, which the caller has to make durable: see StoreTerm. refused is why the cluster does not admit this node, if that is new.
+// Booted takes the result of a NodeBoot of this process. Any of them may be the one that took
+// effect, also one that seemed lost. began reports that it has begun a term, which the caller has
+// to make durable: see StoreTerm. refused is why the cluster does not admit this node, if that is
+// new.
 func (l *Lease) Booted(r *membership.Result) (began bool, refused error) {
 	b := &l.boot
 	b.current = true
@@ -136,7 +141,8 @@ func (l *Lease) Booted(r *membership.Result) (began bool, refused error) {
 // StoreTerm says which write makes the new term durable.
 func (l *Lease) StoreTerm(id uint64) { l.boot.write = id }
 
-// TermStored begins the lease if the write with that id has made the term durable. A heartbeat is due then.
+// TermStored begins the lease if the write with that id has made the term durable. A heartbeat is
+// due then.
 func (l *Lease) TermStored(id uint64, v membership.Voters) bool {
 	if id != l.boot.write || l.term == 0 {
 		return false
@@ -149,7 +155,8 @@ func (l *Lease) TermStored(id uint64, v membership.Voters) bool {
 	return true
 }
 
-// Ended reports whether the applied state has ended our term: by a command, in a snapshot, or because this node was removed.
+// Ended reports whether the applied state has ended our term: by a command, in a snapshot, or
+// because this node was removed.
 func (l *Lease) Ended(s *membership.State) bool {
 	if l.term == 0 {
 		return false
@@ -158,7 +165,7 @@ func (l *Lease) Ended(s *membership.State) bool {
 	return row == nil || row.Term > l.term
 }
 
-// End gives up the term. The same process may then ask for a new one.
+// End ends the term. The same process may then ask for a new one.
 func (l *Lease) End() {
 	if l.holder != nil {
 		l.need.waited(l.nowNs, l.nowNs-l.holder.SinceNs()) // a longer promise might have saved the term
@@ -175,7 +182,7 @@ func (l *Lease) SetVoters(v membership.Voters) {
 	}
 }
 
-// version tells the voters during a change from those after it.
+// version distinguishes the voters during a change from those after it.
 func version(v membership.Voters) uint64 {
 	if v.Joint() {
 		return v.LV*2 + 1
@@ -183,7 +190,8 @@ func version(v membership.Voters) uint64 {
 	return v.LV * 2
 }
 
-// Slewed says by how many percent, beyond the 1 % that leases allow for, the host's clock is being made to run fast or slow from now on.
+// Slewed says by how many percent, beyond the 1 % that leases allow for, the host's clock is being
+// made to run fast or slow from now on.
 func (l *Lease) Slewed(nowNs, percent int64) {
 	l.slew = percent
 	l.voter.Slewed(nowNs, percent)
@@ -192,8 +200,8 @@ func (l *Lease) Slewed(nowNs, percent int64) {
 	}
 }
 
-// ClockJumped says that the clock that leases go by may have stood still. A heartbeat should be sent at once, to ask the voters. It returns false if
-// there is no lease to ask about.
+// ClockJumped says that the lease clock may have been paused. A heartbeat should be sent
+// immediately, to ask the voters. It returns false if there is no lease to ask about.
 func (l *Lease) ClockJumped(nowNs int64) bool {
 	if l.holder == nil {
 		return false

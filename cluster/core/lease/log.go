@@ -5,9 +5,11 @@ import (
 	"clade/membership/consensus"
 )
 
-// logHangsNs is how long a write of the Raft log may take before the node's volumes move. A node applies only what is durable on itself, so with a
-// file system that hangs it learns nothing new: a leader would give no volume an owner, and an owner would wait for ever for a dead disk, while its
-// heartbeats go on because they need no disk. Shorter stalls come from busy hosts, and cost less than a takeover.
+// logHangsNs is how long a write of the Raft log may take before the node's volumes move. A node
+// applies only what is durable on itself, so with a file system that hangs it learns nothing new: a
+// leader would give no volume an owner, and an owner would wait forever for a dead disk, while its
+// heartbeats continue because they need no disk. Shorter stalls come from busy hosts, and cost less
+// than a takeover.
 const logHangsNs = 5 * second
 
 // Log tracks the writes of the Raft log in flight.
@@ -31,12 +33,14 @@ func (g *Log) Begun(nowNs int64, writes []consensus.StorageWrite) {
 
 // Ended says that all writes up to seq are durable.
 func (g *Log) Ended(nowNs int64, seq uint64) {
-	if g.sinceNs = nowNs; seq >= g.last {
+	g.sinceNs = nowNs
+	if seq >= g.last {
 		g.sinceNs = 0
 	}
 }
 
-// Slow reports whether other nodes should not rely on this log. It stays true for a while, as the cause may come and go.
+// Slow reports whether other nodes should not rely on this log. It stays true for a while, as the
+// cause may come and go.
 func (g *Log) Slow(nowNs int64) bool {
 	if g.sinceNs != 0 && nowNs-g.sinceNs >= logHangsNs/2 {
 		g.slowNs = nowNs
@@ -44,11 +48,12 @@ func (g *Log) Slow(nowNs int64) bool {
 	return g.slowNs != 0 && nowNs-g.slowNs < 2*logHangsNs
 }
 
-// Hangs reports whether the node should give up leadership and volumes if other nodes can take them over.
+// Hangs reports whether the node should give up leadership and volumes if other nodes can take them
+// over.
 func (g *Log) Hangs(nowNs int64) bool { return g.sinceNs != 0 && nowNs-g.sinceNs >= logHangsNs }
 
-// TryLogs returns a command that makes all nodes write to their logs while the log of this one hangs: otherwise it would not show whether theirs
-// work. nil: none is due.
+// TryLogs returns a command that makes all nodes write to their logs while the log of this one
+// hangs: otherwise it would not show whether theirs work. nil: none is due.
 func (l *Lease) TryLogs(nowNs int64) *membership.NodeDead {
 	g := &l.Log
 	if g.sinceNs == 0 || l.term == 0 || nowNs-max(g.sinceNs, g.triedNs) < logHangsNs/5 {

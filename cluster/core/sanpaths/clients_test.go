@@ -68,10 +68,10 @@ func TestClientsShowWhetherLargeFramesPass(t *testing.T) {
 			now += 100 * ms
 			p.passages[ports.Asked(now, 0, aoe.MAC{2, 1}, 1, c.ask(i))] = now
 		}
-		if got := p.clientsSay(now, 0); got != c.want {
+		if got := p.clientEvidence(now, 0); got != c.want {
 			t.Errorf("%s: %d", name, got)
 		}
-		if got := p.clientsSay(now+clientsSayNs, 0); got != 0 {
+		if got := p.clientEvidence(now+evidenceNs, 0); got != 0 {
 			t.Errorf("%s: a second later: %d", name, got)
 		}
 	}
@@ -90,11 +90,11 @@ func TestReadsProveNothingWhereWritesHaveStopped(t *testing.T) {
 	} {
 		var p port
 		p.passages[PassageWrite], p.passages[PassageRead] = c.wroteNs, nowNs
-		if got := p.clientsSay(nowNs, lostNs); got != c.want {
+		if got := p.clientEvidence(nowNs, lostNs); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 		p.passages[PassageRead] += stoppedNs
-		if got := p.clientsSay(nowNs+stoppedNs, lostNs); got != 1 {
+		if got := p.clientEvidence(nowNs+stoppedNs, lostNs); got != 1 {
 			t.Errorf("%s: reads do not count later on", name)
 		}
 	}

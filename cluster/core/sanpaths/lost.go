@@ -8,33 +8,35 @@ import (
 	"clade/membership"
 )
 
-// Some network cards have room for a few addresses only and silently drop frames to all others. Other nodes notice, because their probes to a serving
-// MAC are lost while those to the port itself arrive. The port is then switched to promiscuous mode. If that does not help, the card is not the
+// Some network cards can filter only a few addresses and silently drop frames to all others. Other
+// nodes notice, because their probes to a serving MAC are lost while those to the port itself
+// arrive. The port is then switched to promiscuous mode. If that does not help, the card is not the
 // cause.
 
-// lostMAC is a serving MAC of this node that another node cannot reach, although it reaches this node's port.
+// lostMAC is a serving MAC of this node that another node cannot reach, although it reaches this
+// node's port.
 type lostMAC struct {
-	path   int
-	mac    aoe.MAC
-	cameNs int64 // when a frame to it last arrived; 0: not since the report
-	toldNs int64
-	told   int // number of reports since then, and since the port receives everything
+	path      int
+	mac       aoe.MAC
+	arrivedNs int64 // when a frame to it last arrived; 0: not since the report
+	toldNs    int64
+	reports   int // number of reports since then, and since the port receives everything
 }
 
 const (
-	lostTold   = 3          // reports after promiscuous mode was switched on until the card is ruled out
-	lostGoneNs = 2 * second // without reports for so long the problem is over
-	lostCameNs = second     // a frame so recent shows that the address works
+	reportsMax = 3          // reports after promiscuous mode was switched on until the card is ruled out
+	lostGoneNs = 2 * second // without reports for this long the problem is over
+	lostCameNs = second     // a frame this recent shows that the address works
 
-	// barredNs is how long an unreachable MAC is reported. Its volume has moved meanwhile, so no probe tests it, and the planner does not give it back
-	// for as long (plan.Planner).
+	// barredNs is how long an unreachable MAC is reported. Its volume has moved meanwhile, so no
+	// probe tests it, and the planner does not give it back for as long (plan.Planner).
 	barredNs = 600 * second
 )
 
-// Lost takes another node's report that frames to a serving MAC do not arrive here; serving: this node serves that MAC now. It reports whether the
-// port has to receive everything from now on.
+// Lost takes another node's report that frames to a serving MAC do not arrive here; serving: this
+// node serves that MAC now. It reports whether the port has to receive everything from now on.
 func (w *Watch) Lost(nowNs int64, path int, mac aoe.MAC, serving bool) (all bool) {
-	w.lost = slices.DeleteFunc(w.lost, func(l lostMAC) bool { return nowNs-max(l.toldNs, l.cameNs) > lostGoneNs })
+	w.lost = slices.DeleteFunc(w.lost, func(l lostMAC) bool { return nowNs-max(l.toldNs, l.arrivedNs) > lostGoneNs })
 	if !serving || w.ports[path].droppedSince(nowNs-lostGoneNs) { // this node may have dropped the probes
 		return false
 	}
@@ -44,7 +46,7 @@ func (w *Watch) Lost(nowNs int64, path int, mac aoe.MAC, serving bool) (all bool
 		i = len(w.lost) - 1
 	}
 	l := &w.lost[i]
-	if l.cameNs != 0 && nowNs-l.cameNs < lostCameNs {
+	if l.arrivedNs != 0 && nowNs-l.arrivedNs < lostCameNs {
 		return false
 	}
 	l.toldNs = nowNs
@@ -52,14 +54,16 @@ func (w *Watch) Lost(nowNs int64, path int, mac aoe.MAC, serving bool) (all bool
 		p.all = true
 		return true
 	}
-	if l.told++; l.told >= lostTold {
+	l.reports++
+	if l.reports >= reportsMax {
 		w.barred = slices.DeleteFunc(w.barred, func(b lostMAC) bool { return b.path == path && b.mac == mac })
 		w.barred = append(w.barred, *l)
 	}
 	return false
 }
 
-// barredOn returns the serving MACs that could not be reached on a path lately while this node served them.
+// barredOn returns the serving MACs that could not be reached on a path recently while this node
+// served them.
 func (w *Watch) barredOn(nowNs int64, s *membership.State, path int) (out []wire.UnreachedMAC) {
 	if len(w.barred) == 0 {
 		return nil
@@ -84,15 +88,16 @@ func (w *Watch) Misses() bool { return len(w.lost) > 0 }
 func (w *Watch) Arrived(nowNs int64, path int, mac aoe.MAC) {
 	for i := range w.lost {
 		if l := &w.lost[i]; l.path == path && l.mac == mac {
-			l.cameNs, l.told = nowNs, 0
+			l.arrivedNs, l.reports = nowNs, 0
 			w.barred = slices.DeleteFunc(w.barred, func(b lostMAC) bool { return b.path == l.path && b.mac == l.mac })
 		}
 	}
 }
 
-// Unreached reports whether frames to one of these serving MACs, by path, are lost even in promiscuous mode.
+// Unreached reports whether frames to one of these serving MACs, by path, are lost even in
+// promiscuous mode.
 func (w *Watch) Unreached(nowNs int64, macs [][]aoe.MAC) bool {
 	return slices.ContainsFunc(w.lost, func(l lostMAC) bool {
-		return l.told >= lostTold && nowNs-l.toldNs < lostGoneNs && slices.Contains(macs[l.path], l.mac)
+		return l.reports >= reportsMax && nowNs-l.toldNs < lostGoneNs && slices.Contains(macs[l.path], l.mac)
 	})
 }

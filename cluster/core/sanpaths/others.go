@@ -9,24 +9,27 @@ import (
 	"clade/membership"
 )
 
-// If two targets have one address, initiators take them for one volume with several paths and send each request to either. Nodes recognise other
-// clusters by their beacons (see Rival). Other makes of targets send none, so nodes discover them as initiators do.
+// If two targets have one address, initiators take them for one volume with several paths and send
+// each request to either. Nodes recognise other clusters by their beacons (see Rival). Other
+// vendors' targets send none, so nodes discover them as initiators do.
 //
-// Not every node hears them: a witness has no SAN, and cables break. So heartbeats tell of them, and all nodes report them and refuse to create
-// volumes there.
+// Not every node hears them: a witness has no SAN, and cables break. So heartbeats report them, and
+// all nodes report them and refuse to create volumes there.
 
-// SeekTag is the tag of the nodes' own discovery. Linux ignores answers whose tag has the highest bit set, so it does no harm on a node that also is
-// an initiator. Nodes do not answer it, except those of release 093e526.
+// SeekTag is the tag of the nodes' own discovery. Linux ignores answers whose tag has the highest
+// bit set, so it does no harm on a node that also is an initiator. Nodes do not answer it, except
+// those of release 093e526.
 const SeekTag uint32 = 0xC1ADE5EE
 
 // How long others are remembered.
 const (
 	SeekEveryNs = 10 * second
 	OtherGoneNs = 25 * second // it has missed two discoveries
-	RivalGoneNs = 3 * second  // without a beacon for so long, another cluster counts as gone
+	RivalGoneNs = 3 * second  // without a beacon for this long, another cluster counts as gone
 
-	// ToldLaterNs is how much later than known here something must have been heard to be taken from a report. It is longer than a heartbeat takes, so
-	// two nodes do not keep each other's reports alive.
+	// ToldLaterNs is how much later than known here something must have been heard to be taken from
+	// a report. It is longer than a heartbeat takes, so two nodes do not keep each other's reports
+	// alive.
 	ToldLaterNs = second
 )
 
@@ -54,19 +57,23 @@ func (w *Watch) seek(nowNs int64, out []Frame) []Frame {
 	return out
 }
 
-// Seeks reports whether a request is another node's discovery. Initiators may use the same tag for other requests.
+// Seeks reports whether a request is another node's discovery. Initiators may use the same tag for
+// other requests.
 func Seeks(r *aoe.Request) bool {
 	return r.Slot == aoe.SlotWildcard && r.Command == aoe.CommandConfig && binary.BigEndian.Uint32(r.Tag[:]) == SeekTag
 }
 
-// Response notes a target outside of this cluster that answers as a slot of our shelf, or announces itself there.
+// Response notes a target outside of this cluster that answers as a slot of our shelf, or announces
+// itself there.
 func (w *Watch) Response(nowNs int64, s *membership.State, frame []byte) {
 	var r aoe.Response
-	if !s.Initialised() || aoe.ParseResponse(frame, &r) != nil || r.Command != aoe.CommandConfig || r.Shelf != s.Shelf || r.Slot == aoe.SlotWildcard {
+	if !s.Initialised() || aoe.ParseResponse(frame, &r) != nil || r.Command != aoe.CommandConfig ||
+		r.Shelf != s.Shelf || r.Slot == aoe.SlotWildcard {
 		return
 	}
 	ours := aoe.ServingMAC([16]byte(s.Cluster), s.Shelf, r.Slot, 0, 0)
-	if [4]byte(r.Src[:4]) == [4]byte(ours[:4]) && r.Src[5] == ours[5] { // the byte between them is the path and the MAC's number there
+	if [4]byte(r.Src[:4]) == [4]byte(ours[:4]) && r.Src[5] == ours[5] {
+		// The byte between them is the path and the MAC's number there.
 		return
 	}
 	w.others = slices.DeleteFunc(w.others, func(o Other) bool { return o.Slot == r.Slot || nowNs-o.ns > OtherGoneNs })
@@ -86,7 +93,8 @@ func (w *Watch) Others(nowNs int64) (out []Other) {
 // Rival reports whether there is another cluster on the SAN that uses our shelf.
 func (w *Watch) Rival(nowNs int64) bool { return w.rivalNs != 0 && nowNs-w.rivalNs <= RivalGoneNs }
 
-// Tell adds to a heartbeat what this node knows of other targets and clusters with the addresses of its own.
+// Tell adds to a heartbeat what this node knows of other targets and clusters with the addresses of
+// its own.
 func (w *Watch) Tell(nowNs int64, hb *wire.Heartbeat) {
 	for _, o := range w.Others(nowNs) {
 		hb.Others = append(hb.Others, wire.OtherReport{Slot: o.Slot, MAC: o.MAC, Age: nowNs - o.ns})

@@ -2,8 +2,8 @@
 // whether large frames and frames to all serving MACs pass, and whether others use the cluster's
 // addresses. It is pure: frames and time come in, frames to send come out.
 //
-// A node has one Watch, however many groups its volumes are divided into. Clients belongs to a group: it sees each request, and tells the Watch only
-// what that shows.
+// A node has one Watch, however many groups its volumes are divided into. Clients belongs to a
+// group: it sees each request, and tells the Watch only what that shows.
 package sanpaths
 
 import (
@@ -59,7 +59,8 @@ type Frame struct {
 	Filling int // number of zeros that follow
 }
 
-// heardBeacon is when the last beacon that a node sent on one of its paths was heard, on any path of ours.
+// heardBeacon is when the last beacon that a node sent on one of its paths was heard, on any path
+// of ours.
 type heardBeacon struct {
 	node raid.NodeID
 	path uint8
@@ -92,14 +93,15 @@ func (w *Watch) Fault(path int, fault wire.InterfaceFault, name string) {
 	}
 }
 
-// Port says whether a path has carrier, and whether its MTU suffices for the cluster's sector count. It reports whether the carrier has just
-// returned, or was just lost.
+// Port says whether a path has carrier, and whether its MTU suffices for the cluster's sector
+// count. It reports whether the carrier has just returned, or was just lost.
 func (w *Watch) Port(path int, carrier, mtuOK bool) (back, lost bool) {
 	if path < 0 || path >= len(w.ports) {
 		return false, false
 	}
 	p := &w.ports[path]
-	if back = carrier && !p.carrier; back {
+	back = carrier && !p.carrier
+	if back {
 		w.soughtNs = 0
 	}
 	lost = p.carrier && !carrier
@@ -126,7 +128,8 @@ func (w *Watch) NextNs() int64 {
 	return next
 }
 
-// Step returns the frames that are due: a beacon to the other nodes on every path, a search for other targets, and probes.
+// Step returns the frames that are due: a beacon to the other nodes on every path, a search for
+// other targets, and probes.
 func (w *Watch) Step(nowNs int64, s *membership.State) (out []Frame) {
 	if nowNs < w.NextNs() || !s.Initialised() {
 		return nil
@@ -146,15 +149,17 @@ func (w *Watch) Step(nowNs int64, s *membership.State) (out []Frame) {
 	return w.probe(nowNs, s, w.seek(nowNs, out))
 }
 
-// LastBeacon returns the beacon that was sent last, without its path. Serving MACs are announced with it too, so that switches learn where they are.
+// LastBeacon returns the beacon that was sent last, without its path. Serving MACs are announced
+// with it too, so that switches learn where they are.
 func (w *Watch) LastBeacon() aoe.NodeBeacon {
 	return aoe.NodeBeacon{Cluster: w.cfg.Cluster, Node: uint64(w.cfg.Node), Seq: w.seq, Shelf: w.cfg.Shelf}
 }
 
 func (w *Watch) sends(path int) bool { return path < len(w.cfg.MACs) && w.ports[path].carrier }
 
-// Beacon takes a frame that may be another node's beacon; ok reports whether it was one. rival reports that another cluster with our shelf number has
-// appeared. rxNs is when the kernel received the frame.
+// Beacon takes a frame that may be another node's beacon; ok reports whether it was one. rival
+// reports that another cluster with our shelf number has appeared. rxNs is when the kernel received
+// the frame.
 func (w *Watch) Beacon(nowNs, rxNs int64, s *membership.State, path int, frame []byte) (ok, rival bool) {
 	b, ok := aoe.ParseNodeBeacon(frame)
 	if !ok {
@@ -169,7 +174,9 @@ func (w *Watch) Beacon(nowNs, rxNs int64, s *membership.State, path int, frame [
 		return true, rival
 	}
 	p := &w.ports[path]
-	if nowNs-p.beaconNs > listenGapNs { // the path was silent, as when a switch returns: the other nodes' first beacons may take a moment
+	if nowNs-p.beaconNs > listenGapNs {
+		// The path was silent, as when a switch returns: the other nodes' first beacons may take a
+		// moment.
 		for i := range w.heard {
 			w.heard[i].ns = nowNs
 		}
@@ -182,7 +189,8 @@ func (w *Watch) Beacon(nowNs, rxNs int64, s *membership.State, path int, frame [
 		h.ns, h.rxNs, h.on = nowNs, rxNs, path
 		h.loss.beacon(b.Seq)
 	}
-	if mac := aoe.MAC(frame[6:12]); int(b.Path) == path && !serves(s, path, mac) { // beacons for masked volumes come from serving MACs
+	if mac := aoe.MAC(frame[6:12]); int(b.Path) == path && !serves(s, path, mac) {
+		// Beacons for masked volumes come from serving MACs.
 		w.links.heard(node, path, mac, w.tests(s, node))
 	}
 	return true, rival
@@ -191,7 +199,8 @@ func (w *Watch) Beacon(nowNs, rxNs int64, s *membership.State, path int, frame [
 // Initiator notes that an initiator was heard on a path.
 func (w *Watch) Initiator(nowNs int64, path int) { w.ports[path].initiatorNs = nowNs }
 
-// heardFrom returns the row of a member's path, and adds it if needed; nil if there is no such member.
+// heardFrom returns the row of a member's path, and adds it if needed; nil if there is no such
+// member.
 func (w *Watch) heardFrom(nowNs int64, s *membership.State, id raid.NodeID, path uint8) *heardBeacon {
 	for i := range w.heard {
 		if h := &w.heard[i]; h.node == id && h.path == path {
@@ -205,11 +214,12 @@ func (w *Watch) heardFrom(nowNs int64, s *membership.State, id raid.NodeID, path
 	return &w.heard[len(w.heard)-1]
 }
 
-// Silence returns for how long each other member has not been heard. For a node that was never heard, that counts from the first report.
+// Silence returns for how long each other member has not been heard. For a node that was never
+// heard, that counts from the first report.
 func (w *Watch) Silence(nowNs int64, s *membership.State) []wire.SilenceReport {
 	w.heard = slices.DeleteFunc(w.heard, func(h heardBeacon) bool { return s.Node(h.node) == nil })
 	if !slices.ContainsFunc(w.ports, func(p port) bool { return p.carrier && p.mtuOK }) {
-		w.heard = w.heard[:0] // a node that hears nothing proves nothing, and starts anew when it hears again
+		w.heard = w.heard[:0] // a node that hears nothing proves nothing, and starts again when it hears again
 		return nil
 	}
 	var out []wire.SilenceReport
@@ -219,7 +229,8 @@ func (w *Watch) Silence(nowNs int64, s *membership.State) []wire.SilenceReport {
 		}
 	}
 	for _, h := range w.heard {
-		out = append(out, wire.SilenceReport{Node: h.node, Path: h.path, Ns: nowNs - h.ns, Lost: h.loss.percent, Counts: true, Missed: h.loss.missed()})
+		out = append(out, wire.SilenceReport{Node: h.node, Path: h.path, Ns: nowNs - h.ns, Lost: h.loss.percent,
+			Counts: true, Missed: h.loss.missed()})
 	}
 	return out
 }
@@ -234,11 +245,12 @@ func (w *Watch) Report(nowNs int64, s *membership.State) []wire.PathReport {
 	}
 	var out []wire.PathReport
 	for i, p := range w.ports {
-		r := wire.PathReport{Carrier: p.carrier, MTUOK: p.mtuOK, BeaconAge: age(p.beaconNs), InitiatorAge: age(p.initiatorNs), Promiscuous: p.all}
+		r := wire.PathReport{Carrier: p.carrier, MTUOK: p.mtuOK, BeaconAge: age(p.beaconNs),
+			InitiatorAge: age(p.initiatorNs), Promiscuous: p.all}
 		r.Fault, r.Interface = p.fault, p.name
 		var sinceNs int64
 		r.Full, r.SmallOnly, sinceNs = w.links.on(i, nowNs)
-		r.Clients = p.clientsSay(nowNs, sinceNs)
+		r.Clients = p.clientEvidence(nowNs, sinceNs)
 		r.Unreached = w.barredOn(nowNs, s, i)
 		out = append(out, r)
 	}

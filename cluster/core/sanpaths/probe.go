@@ -10,24 +10,27 @@ import (
 	"clade/raid"
 )
 
-// Nodes test each other's SAN ports with frames like those of initiators: full-size ones, and some to each serving MAC. Beacons and discovery are
-// small broadcasts, which still pass where these frames are lost and every read or write hangs.
+// Nodes test each other's SAN ports with frames like those of initiators: full-size ones, and some
+// to each serving MAC. Beacons and discovery are small broadcasts, which still pass where these
+// frames are lost and every read or write hangs.
 //
-// A round of probes ends with a small one to the port's own address. Frames between two ports keep their order. So when that last probe is answered,
-// every unanswered probe of its round was lost. No clock is involved, and a busy or paused node is not blamed. A release without probes answers none,
-// and is not judged. Nor is a link that loses frames of all kinds, where any probe may be lost several times in a row.
+// A round of probes ends with a small one to the port's own address. Frames between two ports keep
+// their order. So when that last probe is answered, every unanswered probe of its round was lost.
+// No clock is involved, and a busy or paused node is not blamed. A release without probes answers
+// none, and is not judged. Nor is a link that loses frames of all kinds, where any probe may be
+// lost several times in a row.
 
 const (
 	reachEveryNs  = 300 * ms // between two rounds while no probe is lost
 	reachHurryNs  = 40 * ms  // and after a loss
 	reachMisses   = 5        // probes in a row that must be lost to count
-	reachHurryMax = 30       // a lost probe is repeated soon so many times, then at the usual pace
+	reachHurryMax = 30       // a lost probe is repeated quickly this many times, then at the usual pace
 	reachPeersMax = 3        // nodes that each node tests, unless they share a machine
 	reachMACsMax  = 32       // serving MACs of a port that a round tests; if there are more, they take turns
 	reachGoneNs   = 3 * second
 )
 
-// test is a probe that is repeated for ever.
+// test is a probe that is repeated forever.
 type test struct {
 	mac    aoe.MAC
 	vol    raid.VolumeID // the volume that mac serves; 0: it is the port's own
@@ -54,9 +57,10 @@ type link struct {
 	fullSize int // index in macs of the one that gets a full-size probe
 }
 
-// tests reports whether this node tests another's ports. It tests the few after it in order of id, and goes on until these are on two machines:
-// if all were behind one faulty port, it would blame its own. Those on its own machine do not count, as they may share its port, and then cannot
-// be sent to.
+// tests reports whether this node tests another's ports. It tests the few after it in order of id,
+// and continues until these are on two machines: if all were behind one faulty port, it would blame
+// its own. Those on its own machine do not count, as they may share its port, and then cannot be
+// sent to.
 func (w *Watch) tests(s *membership.State, id raid.NodeID) bool {
 	takesPart := func(x *membership.Node) bool { return x.Held && !x.Witness }
 	at := slices.IndexFunc(s.Nodes, func(x membership.Node) bool { return x.ID == w.cfg.Node })
@@ -92,7 +96,8 @@ func (w *Watch) probe(nowNs int64, s *membership.State, out []Frame) []Frame {
 			continue
 		}
 		for _, q := range l.ask(nowNs, servedBy(s, l.node, l.path)) {
-			p := aoe.Probe{Cluster: w.cfg.Cluster, Kind: q.kind, Path: uint8(l.path), From: uint64(w.cfg.Node), To: uint64(l.node), Seq: l.round, MAC: q.about}
+			p := aoe.Probe{Cluster: w.cfg.Cluster, Kind: q.kind, Path: uint8(l.path), From: uint64(w.cfg.Node),
+				To: uint64(l.node), Seq: l.round, MAC: q.about}
 			f := Frame{Path: l.path, Data: aoe.AppendProbe(nil, q.to, w.cfg.MACs[l.path], &p)}
 			if q.full {
 				f.Filling = aoe.LongestFrame(s.SectorCount) - aoe.ProbeBytesMin
@@ -117,11 +122,13 @@ func servedBy(s *membership.State, id raid.NodeID, path int) (out []test) {
 
 // Answered takes a node's answer to a probe of this node.
 func (w *Watch) Answered(nowNs int64, s *membership.State, path int, p *aoe.Probe, bytes int) {
-	i := slices.IndexFunc(w.links, func(l link) bool { return uint64(l.node) == p.To && l.path == path && int(p.Path) == path })
+	i := slices.IndexFunc(w.links,
+		func(l link) bool { return uint64(l.node) == p.To && l.path == path && int(p.Path) == path })
 	if i >= 0 {
 		l := &w.links[i]
 		h := w.heardFrom(nowNs, s, l.node, p.Path)
-		l.answered(nowNs, p, bytes >= aoe.LongestFrame(s.SectorCount), h != nil && h.loss.missed() >= plan.UnsteadyBeacons)
+		l.answered(nowNs, p, bytes >= aoe.LongestFrame(s.SectorCount),
+			h != nil && h.loss.missed() >= plan.UnsteadyBeacons)
 		if w.hurryNs == 0 && l.doubtful() {
 			w.hurryNs = nowNs + reachHurryNs
 		}
@@ -135,7 +142,8 @@ type question struct {
 	full      bool // of full size
 }
 
-// ask begins a round and returns its probes, with the small one to the port's own address last. serving are fresh tests for the peer's serving MACs.
+// ask begins a round and returns its probes, with the small one to the port's own address last.
+// serving are fresh tests for the peer's serving MACs.
 func (l *link) ask(nowNs int64, serving []test) (out []question) {
 	l.askedNs = nowNs
 	l.round++
@@ -170,7 +178,8 @@ func (l *link) askMACs(out []question) []question {
 			out = append(out, l.about(t))
 			asked++
 		}
-		// if full-size frames are lost to the port's own address too, the size is the cause, not the MAC
+		// if full-size frames are lost to the port's own address too, the size is the cause, not
+		// the MAC
 		if t.missed >= reachMisses && (!t.full || l.full.missed == 0) {
 			out = append(out, question{kind: aoe.ProbeLost, to: l.mac, about: t.mac})
 		}
@@ -179,7 +188,8 @@ func (l *link) askMACs(out []question) []question {
 	return out
 }
 
-// follow replaces the tests of serving MACs. Those that the peer still serves go on. Both lists are in the order of volumes.
+// follow replaces the tests of serving MACs. Those that the peer still serves continue. Both lists
+// are in the order of volumes.
 func (l *link) follow(serving []test) {
 	old := l.macs
 	for i := range serving {
@@ -197,7 +207,8 @@ func (l *link) follow(serving []test) {
 	l.macs = serving
 }
 
-// answered notes an answer. The last answer of a round also shows which probes were lost. lossy says that the peer's beacons are lost, too.
+// answered notes an answer. The last answer of a round also shows which probes were lost. lossy
+// says that the peer's beacons are lost, too.
 func (l *link) answered(nowNs int64, p *aoe.Probe, full, lossy bool) {
 	l.spokeNs = nowNs
 	if p.MAC == l.mac && !full {
@@ -224,7 +235,8 @@ func (l *link) answered(nowNs int64, p *aoe.Probe, full, lossy bool) {
 	}
 }
 
-// lostBefore counts a probe as lost if it is unanswered although a later one was answered. On a lossy link the count begins anew.
+// lostBefore counts a probe as lost if it is unanswered although a later one was answered. On a
+// lossy link the count restarts.
 func (t *test) lostBefore(round uint32, lossy bool) {
 	if t.asked != 0 && int32(round-t.asked) >= 0 {
 		if lossy && t.missed < reachMisses {
@@ -238,7 +250,8 @@ func (t *test) lostBefore(round uint32, lossy bool) {
 // links are the ports that this node tests.
 type links []link
 
-// heard notes the address from which a peer's port sends beacons. tested: this node tests that peer's ports.
+// heard notes the address from which a peer's port sends beacons. tested: this node tests that
+// peer's ports.
 func (all *links) heard(id raid.NodeID, path int, mac aoe.MAC, tested bool) {
 	if i := slices.IndexFunc(*all, func(l link) bool { return l.node == id && l.path == path }); i >= 0 {
 		if l := &(*all)[i]; l.mac != mac {
@@ -249,7 +262,8 @@ func (all *links) heard(id raid.NodeID, path int, mac aoe.MAC, tested bool) {
 	}
 }
 
-// on counts the nodes that exchange full-size frames with this one on a path, and those that exchange small ones only, since sinceNs.
+// on counts the nodes that exchange full-size frames with this one on a path, and those that
+// exchange small ones only, since sinceNs.
 func (all links) on(path int, nowNs int64) (full, smallOnly int, sinceNs int64) {
 	for i := range all {
 		switch l := &all[i]; {
