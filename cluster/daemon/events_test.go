@@ -12,7 +12,6 @@ import (
 	"clade/cluster/core/events"
 	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
-	"clade/raid"
 )
 
 func (n *labNode) name() string { return fmt.Sprint("n", n.index+1) }
@@ -25,7 +24,7 @@ func TestEveryNodeAccountsForEveryFailoverAndCommand(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 3, 3)
 	l.withDisks(3)
-	l.create(1, raid.Layout{K: 2, M: 1}, 4<<20)
+	l.create(1, layout21, 4<<20)
 	var failed []string
 	for range 3 {
 		owner := l.owner(1)
