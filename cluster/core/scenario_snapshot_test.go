@@ -298,6 +298,17 @@ func TestAScheduleKeepsItsNumberAndGivesWay(t *testing.T) {
 	if len(names) != 3 || names[0] != "mine" || !strings.HasPrefix(names[1], "auto-20010909-03") || !strings.HasPrefix(names[2], "auto-20010909-04") {
 		t.Fatalf("after four hours: %v", names)
 	}
+	var deleted []string
+	for _, b := range l.boxes {
+		for _, e := range b.events {
+			if e.Deletes && !e.Bad {
+				deleted = append(deleted, e.Text)
+			}
+		}
+	}
+	if slices.Sort(deleted); len(deleted) != 2 || !strings.Contains(deleted[0], `snapshot "auto-20010909-01`) {
+		t.Errorf("the retention's deletions are reported as %q", deleted)
+	}
 	l.crowd(0)
 	half := l.room().AvailableBytes / raid.BlockBytes * 6 / 10
 	s.fill(0, half, 1)

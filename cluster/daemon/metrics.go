@@ -49,10 +49,11 @@ func newMetrics(r *Runtime) metrics {
 		return prometheus.HistogramOpts{Name: name, Help: help, Buckets: latencyBuckets}
 	}
 	m := metrics{
-		registry:   prometheus.NewRegistry(),
-		turnSecs:   prometheus.NewHistogram(hist("clade_core_turn_seconds", "Duration of one turn of the core loop.")),
-		lateSecs:   prometheus.NewHistogram(hist("clade_core_late_seconds", "Wake-up delay of the core loop. High values mean a busy host.")),
-		beatSecs:   prometheus.NewHistogramVec(hist("clade_peer_heartbeat_gap_seconds", "Time between two heartbeats of a peer: a busy host, here or there, or lost frames."), []string{"peer"}),
+		registry: prometheus.NewRegistry(),
+		turnSecs: prometheus.NewHistogram(hist("clade_core_turn_seconds", "Duration of one turn of the core loop.")),
+		lateSecs: prometheus.NewHistogram(hist("clade_core_late_seconds", "Wake-up delay of the core loop. High values mean a busy host.")),
+		beatSecs: prometheus.NewHistogramVec(hist("clade_peer_heartbeat_gap_seconds",
+			"Time between two heartbeats of a node: a busy host, here or there, or lost frames."), []string{"peer"}),
 		commitSecs: prometheus.NewHistogram(hist("clade_raft_commit_seconds", "Duration of one durable write of the Raft log.")),
 		stepSecs:   prometheus.NewHistogramVec(hist("clade_disk_step_seconds", "Duration of one batch of requests to a disk, without its sync."), []string{"disk"}),
 		syncSecs:   prometheus.NewHistogramVec(hist("clade_disk_sync_seconds", "Duration of one sync of a disk."), []string{"disk"}),
@@ -148,7 +149,7 @@ func (c *nodeCollector) collect() []prometheus.Metric {
 		counter("clade_repeats_total", "Requests that initiators repeated while the first copy still waited here.", float64(s.Repeats)),
 		counter("clade_rolled_forward_total",
 			"Writes of a previous owner answered by this node.", float64(s.RolledForward)),
-		counter("clade_peer_bad_total", "Malformed or invalid peer messages.", float64(s.BadPeer)),
+		counter("clade_peer_bad_total", "Invalid messages from other nodes.", float64(s.BadPeer)),
 		gauge("clade_raft_leader", "1 on the Raft leader.", b2f(r.node.Group().IsLeader())),
 		gauge("clade_raft_applied", "Index of the last applied entry.", float64(r.node.Group().Applied())),
 	}
@@ -160,9 +161,11 @@ func (c *nodeCollector) collect() []prometheus.Metric {
 		peer := strconv.FormatUint(uint64(id), 10)
 		in, sent := c.Traffic()
 		out = append(out,
-			gauge("clade_peer_queue_bytes", "Bytes that wait to be sent to a peer.", float64(c.Queued()), "peer", peer),
-			counter("clade_peer_bytes_total", "Bytes exchanged with a peer on this connection.", float64(in), "peer", peer, "direction", "in"),
-			counter("clade_peer_bytes_total", "Bytes exchanged with a peer on this connection.", float64(sent), "peer", peer, "direction", "out"))
+			gauge("clade_peer_queue_bytes", "Bytes that wait to be sent to a node.", float64(c.Queued()), "peer", peer),
+			counter("clade_peer_bytes_total", "Bytes exchanged with a node on this connection.",
+				float64(in), "peer", peer, "direction", "in"),
+			counter("clade_peer_bytes_total", "Bytes exchanged with a node on this connection.",
+				float64(sent), "peer", peer, "direction", "out"))
 	}
 	return append(out, r.disks.Metrics()...)
 }

@@ -33,7 +33,7 @@ func NewEventsCommand() *cobra.Command {
 	var follow bool
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Show what has happened in the cluster: commands, failovers, problems, migrations, deletions",
+		Short: "Show the history of commands, failovers, problems and deletions",
 		Long: `Show what has happened in the cluster, the oldest event first.
 
 Every node keeps the newest 100,000 events of the whole cluster, also across restarts, and answers
@@ -55,12 +55,12 @@ line instead of an array.`,
 	}
 	t.addFlags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&q.Since, "since", "", `only events since an age or a time: 90m, 7d, 03:00, "2026-12-24 18:00"`)
-	f.StringVar(&q.Volume, "volume", "", "only events about this volume, by name or address; it may have been deleted")
-	f.StringVar(&q.Node, "node", "", "only events about this node or its disks")
-	f.StringVar(&q.Severity, "severity", "", "only events of this severity or a higher one: info, warning, error")
-	f.StringVar(&q.Kind, "kind", "", "only events of these kinds, such as command,failover,problem,migration,deletion")
-	f.IntVarP(&q.Limit, "limit", "n", 0, "only this many of the newest events (default: all, or 20 with --follow)")
+	f.StringVar(&q.Since, "since", "", "an age or a time: 90m, 7d, 03:00, 2026-12-24")
+	f.StringVar(&q.Volume, "volume", "", "only this volume, which may have been deleted")
+	f.StringVar(&q.Node, "node", "", "only this node and its disks")
+	f.StringVar(&q.Severity, "severity", "", "the lowest severity: info, warning or error")
+	f.StringVar(&q.Kind, "kind", "", "only these kinds, as in command,failover,problem")
+	f.IntVarP(&q.Limit, "limit", "n", 0, "number of events (default: all; 20 with --follow)")
 	f.BoolVarP(&follow, "follow", "f", false, "keep printing new events until interrupted")
 	return cmd
 }
