@@ -6,6 +6,9 @@
 // package decides only who may make a request, and records changes in the audit log. It knows the
 // node through the exported methods of daemon.Runtime alone.
 //
+// Start with server.go, which opens the addresses, and routes.go, which authenticates a request
+// (access.go) and dispatches it. record.go writes the audit log.
+//
 // # Addresses
 //
 //	admin.socket   everything, for root and for the user that runs the node

@@ -11,6 +11,9 @@
 //
 // A request that a node has answered with an error fails with an *api.Error, and one that no node
 // has answered fails with an *UnreachableError.
+//
+// Start with client.go, then call.go, which sends and repeats a request. The other files have the
+// methods for one kind of resource each, except older_nodes.go and transport.go.
 package client
 
 import (

@@ -1,4 +1,7 @@
-// Package refusal is the error of a request that was refused: it names the cause, and what to type next.
+// Package refusal has the error for a rejected request, which names the cause and the next command.
+//
+// Start with refusal.go. code.go has the codes for programs, and command.go quotes the commands
+// that messages suggest.
 package refusal
 
 import (

@@ -5,6 +5,9 @@
 // Every node runs a Service, which executes operators' commands and keeps the port for peers open.
 // The Raft leader also runs a session for each peer, which polls it and pulls recovery points. A
 // session remembers nothing that matters, so the next leader simply starts new ones.
+//
+// Start with service.go, then leader.go and session.go. poll.go and transfer.go have the two
+// exchanges with a peer, and peers.go, links.go and roles.go the operators' commands.
 package remote
 
 import (

@@ -1,5 +1,8 @@
-// Package setup makes a data directory that of a node, which then starts from it: Init founds a cluster, Join makes the node a member of one. Undo takes
-// an Init back. Each can be repeated after a failure or a power cut.
+// Package setup prepares the data directory from which a node starts. Init creates a cluster, Join
+// adds the node to one, and Undo reverses an Init. Each can be repeated after a failure or a power
+// cut.
+//
+// Start with setup.go.
 package setup
 
 import (

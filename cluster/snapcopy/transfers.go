@@ -1,8 +1,10 @@
-// Package snapcopy sends snapshots as streams, receives them, and copies them into new volumes.
-// Replication uses it for recovery points. It runs beside a node's core, on any node: it cuts the
-// work into small requests to the volume's owner (wire.TransferRequest), keeps a few of them under
-// way, and repeats them through takeovers. So it needs no SAN, and its memory does not depend on
-// the volume's size.
+// Package snapcopy sends snapshots as streams, receives such streams, and copies snapshots into new
+// volumes. Replication uses it for recovery points. It runs outside the core, on any node: it
+// divides the work into small requests to the volume's owner (wire.TransferRequest), keeps a few of
+// them in flight, and repeats them after a failover. So it needs no SAN access, and its memory use
+// does not depend on the volume's size.
+//
+// Start with transfers.go, then send.go and receive.go.
 package snapcopy
 
 import (

@@ -3,6 +3,9 @@
 // repeated requests safe.
 //
 // It knows nothing of HTTP: package rest defines the routes.
+//
+// Start with service.go, then gateway.go, through which every change passes. The other files each
+// have one kind of resource, such as volumes.go and disks.go.
 package service
 
 import (

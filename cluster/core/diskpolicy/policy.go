@@ -1,7 +1,10 @@
-// Package diskpolicy decides which disks a node has open, and as which disks of the cluster. It is
-// pure: the node (cluster/daemon/disks) and the simulator carry out its orders, which takes time,
-// and tell it what came of them. Meanwhile the cluster's state may change: another disk may have
-// taken a number.
+// Package diskpolicy decides which devices a node has open, and as which disks of the cluster. It
+// is pure: the node (cluster/daemon/disks) and the simulator carry out its orders, and report the
+// results. The cluster's state may change in the meantime; for example, another disk may have taken
+// over an id.
+//
+// Start with policy.go. belongs.go decides whether a disk is the node's, and copies.go schedules
+// the metadata backups on the disks.
 package diskpolicy
 
 import (

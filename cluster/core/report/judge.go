@@ -1,5 +1,9 @@
-// Package report judges the cluster as one node sees it: Judge turns what the node knows, a View, into a Status with problems, and what to do about
-// each. It takes long with large volumes, so no goroutine that volumes wait for should call it.
+// Package report computes the cluster's status as one node sees it. Judge turns a View, which is
+// what the node knows, into a Status with problems and advice. That is slow with large volumes, so
+// the core's goroutine must not call it.
+//
+// Start with view.go, status.go and judge.go. problems.go lists the checks, which are in
+// problems_*.go by topic, and findings.go groups problems by their cause.
 package report
 
 import (

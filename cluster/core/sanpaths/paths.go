@@ -1,9 +1,9 @@
-// Package sanpaths watches a node's SAN ports: whether each hears the other nodes and is heard,
-// whether large frames and frames to all serving MACs pass, and whether others use the cluster's
-// addresses. It is pure: frames and time come in, frames to send come out.
+// Package sanpaths watches a node's SAN ports: whether each can send to and receive from the other
+// nodes, whether large frames and frames to all serving MACs pass, and whether other targets use
+// the cluster's addresses. It is pure: frames and time come in, and frames to send come out.
 //
-// A node has one Watch, however many groups its volumes are divided into. Clients belongs to a
-// group: it sees each request, and tells the Watch only what that shows.
+// Start with paths.go, which has the node's single Watch, then probe.go. clients.go detects hosts
+// whose own port loses large frames.
 package sanpaths
 
 import (

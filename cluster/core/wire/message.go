@@ -1,4 +1,6 @@
-// Package wire is what nodes tell each other: the messages, and their form as bytes. It knows nothing of what a node does with them.
+// Package wire defines the messages between nodes, and their encoding. It does not interpret them.
+//
+// Start with message.go, then codec.go. heartbeat.go has what nodes regularly report to each other.
 package wire
 
 import (

@@ -1,5 +1,9 @@
-// Package disks decides which disks a node uses, and brings them into use: it finds them, recovers them, gives them to a runner each (package
-// runner), takes failed ones out, and adds or replaces disks when an operator asks for it.
+// Package disks finds, opens and recovers a node's disks, gives each a runner (package runner), and
+// closes those that fail. It also adds and replaces disks for operators. Package diskpolicy decides
+// which disks are to be open.
+//
+// Start with disks.go, which carries out the policy's orders. add.go and replace.go have the
+// operators' requests, and status.go and remedy.go what the status says about the disks.
 package disks
 
 import (

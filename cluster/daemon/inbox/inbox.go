@@ -1,5 +1,5 @@
-// Package inbox is the way into a node's core, the one goroutine that owns core.Node: other goroutines leave messages there, or have the core
-// run a function for them.
+// Package inbox is how other goroutines reach a node's core, the single goroutine that owns
+// core.Node. They leave messages in the Inbox, or have the core run a function.
 package inbox
 
 import (

@@ -1,5 +1,5 @@
-// Package notify tells the operator of problems that last: it runs the command of the key notify in config.toml. Every node watches the cluster, and one
-// of them speaks for it.
+// Package notify runs the command in the key notify of config.toml when a lasting problem begins or
+// ends. Every node watches the cluster's problems, but only one of them reports each.
 package notify
 
 import (

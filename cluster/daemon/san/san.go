@@ -1,5 +1,7 @@
-// Package san is a node's connection to the SAN: one interface per path, opened, watched and repaired while the node runs. It receives frames in the
-// order in which they came, whichever path they took.
+// Package san connects a node to the SAN. It opens one interface per path, watches it, and reopens
+// it if necessary. It delivers the frames of all paths in the order of their arrival.
+//
+// Start with san.go, which receives and sends frames, then path.go, which manages one interface.
 package san
 
 import (

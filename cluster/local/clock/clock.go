@@ -1,5 +1,7 @@
-// Package clock reads the host's clocks for a node, and notices when the wall clock is set, or when the kernel runs the clocks fast or slow to
-// correct them. It avoids system calls where it can.
+// Package clock reads the machine's clocks, with few system calls. It also detects when the wall
+// clock is set, and when the kernel speeds up or slows down the clocks to correct them.
+//
+// Start with clock.go.
 package clock
 
 import (

@@ -1,5 +1,7 @@
-// Package config is a node's config.toml: its keys with their defaults, what is wrong with a file, and how sizes, durations and addresses are typed.
-// It does not know the running node, so that commands use it, too.
+// Package config reads, checks and writes a node's config.toml. It also parses sizes, durations and
+// addresses. It does not depend on a running node, so commands use it too.
+//
+// Start with config.go, which has the keys and their defaults, then file.go, which reads a file.
 package config
 
 import (

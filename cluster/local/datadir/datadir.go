@@ -1,7 +1,11 @@
-// Package datadir is a node's data directory: which files it has, and to which node of which cluster it belongs.
+// Package datadir defines the files of a node's data directory, and the identity of the node that
+// it belongs to.
 //
-// node.json makes a directory that of a node, so it is written last and removed first. All files are replaced as a whole (WriteDurably), so a crash
-// at any time leaves the old or the new one.
+// A directory belongs to a node only while it has node.json, so that file is written last and
+// removed first. Small files are replaced as a whole (WriteDurably), so a crash leaves either the
+// old or the new version.
+//
+// Start with datadir.go.
 package datadir
 
 import (

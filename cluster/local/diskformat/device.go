@@ -1,8 +1,11 @@
-// Package diskformat makes a device a disk of a cluster, or blank again, and protects the data on
-// it.
+// Package diskformat formats a device as a disk of a cluster, or wipes it, and protects the data
+// that is on it.
 //
-// If the disk's cluster says that no volume needs them, --force suffices to destroy them. Otherwise the operator has to name what is destroyed: the
-// volumes, or the disk's UUID if their names are unknown.
+// If the disk's cluster says that no volume needs the data, --force is enough to destroy it.
+// Otherwise the operator has to name what is destroyed: the volumes, or the disk's UUID if their
+// names are unknown.
+//
+// Start with device.go, which has these checks, then format.go.
 package diskformat
 
 import (

@@ -1,13 +1,15 @@
-// Package guardian proves that a node is dead, so that others may take its volumes over at once.
+// Package guardian proves that a node is dead, so that other nodes can take its volumes over
+// immediately.
 //
 // `clade serve` is two processes. The guardian starts the worker, which runs the node, and waits
-// for its end. Then the worker's lock on the state file (StateFile) is free. The process that gets
-// the lock and finds the worker's term in the file has proof of death (A.2 Proof of death), and the
-// guardian tells all peers. With that the cluster ends the term: NodeDead, in
-// membership/command_node.go.
+// for it to exit. That releases the worker's lock on the state file (StateFile). A process that
+// gets the lock and finds the worker's term in the file has proof of death (A.2 Proof of death).
+// The guardian tells all other nodes, which end the term with membership.NodeDead.
 //
-// If a whole host dies, nobody can prove that: the lease voters end its term when their promises
-// have run out (cluster/core/lease/voter.go, revoke.go).
+// If a whole machine dies, there is no such proof. The lease voters then end its term when their
+// promises have expired: see package lease.
+//
+// Start with guardian.go, then statefile.go.
 package guardian
 
 import (

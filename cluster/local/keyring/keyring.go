@@ -1,4 +1,5 @@
-// Package keyring keeps the keys of package mesh in the data directory of a node: its own, and those by which it knows the others.
+// Package keyring stores the keys of package mesh in a node's data directory: the node's own key,
+// and the public keys of the other nodes.
 package keyring
 
 import (

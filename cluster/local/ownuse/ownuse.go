@@ -1,5 +1,7 @@
-// Package ownuse finds out what a node's host does with the volumes of the node's own cluster. Some of it cannot work: a node that needs a
-// volume waits for itself as soon as it serves it.
+// Package ownuse finds out how a node's machine uses the volumes of the node's own cluster. Some
+// uses deadlock: a node whose files are on a volume waits for itself when it serves that volume.
+//
+// Start with ownuse.go.
 package ownuse
 
 import (

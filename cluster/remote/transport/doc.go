@@ -11,4 +11,6 @@
 //	server  reply, which a stream may follow
 //
 // Every message is JSON after a 32-bit length. Every length and every wait has a limit.
+//
+// Start with conn.go, which has the messages, then dial.go and server.go for the two ends.
 package transport

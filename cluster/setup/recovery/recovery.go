@@ -1,8 +1,10 @@
-// Package recovery brings back what a cluster has lost, on machines whose nodes do not run: it founds a cluster anew from disks and data directories
-// (Recovery), writes back the overwritten beginning of a disk (Repair), and saves the control state to a file (ExportState).
+// Package recovery restores what a cluster has lost, while its nodes are stopped. It recovers a
+// cluster from disks and data directories (Recovery), rewrites the overwritten beginning of a disk
+// (Repair), and saves the cluster metadata to a file (ExportState).
 //
-// find.go looks for what is left, plan.go says what would be lost, net.go and others.go gather other machines. Which control state is the newest, and
-// what becomes of each volume, is decided in package membership (recovery*.go).
+// Start with recovery.go. find.go looks for what is left, plan.go says what would be lost, and
+// net.go and others.go involve the other machines. Package membership (recovery*.go) decides which
+// metadata is the newest, and what becomes of each volume.
 package recovery
 
 import (

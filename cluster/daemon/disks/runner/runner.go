@@ -1,5 +1,8 @@
-// Package runner runs one open disk: it passes requests to store.Disk and returns the replies, in order. The core, which is the goroutine that runs the
-// node, executes short requests itself; the runner's own goroutines execute the rest. The package knows nothing of the cluster, nor why the disk is open.
+// Package runner runs one open disk: it passes requests to store.Disk, and returns the replies in
+// order. The node's core executes short requests itself, and the runner's goroutines execute the
+// rest. The package knows nothing about the cluster.
+//
+// Start with runner.go.
 package runner
 
 import (
