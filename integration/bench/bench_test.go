@@ -121,9 +121,9 @@ func TestTargetsRun(t *testing.T) {
 
 func TestScaleRun(t *testing.T) {
 	r := runBriefly(t, "scale", "--rows", "8 MACs,64 MiB,takeover")
-	for _, load := range scaleBenchmark.loads {
-		wantTwoRounds(t, r, findLoad(load).title, "8 MACs", figEfficiency)
-		wantTwoRounds(t, r, findLoad(load).title, "64 MiB", figEfficiency)
+	for _, row := range []string{"8 MACs", "64 MiB"} {
+		wantTwoRounds(t, r, findLoad("r16").title, row, figEfficiency)
+		wantTwoRounds(t, r, findLoad("w16").title, row, figIOPS) // on a busy disk, they may use no measurable CPU
 	}
 	wantTwoRounds(t, r, tableTakeover, takeSmall, figStall)
 	for _, run := range r.Runs {
@@ -140,9 +140,9 @@ func TestScaleRun(t *testing.T) {
 }
 
 func TestCompareRun(t *testing.T) {
-	r := runBriefly(t, "compare", "--against", need.Clade(t), "--rows", rowRAM, "--loads", "w1")
+	r := runBriefly(t, "compare", "--against", need.Clade(t), "--rows", rowRAM, "--loads", "r16")
 	for _, figure := range []string{figRateRatio, figCPURatio} {
-		wantTwoRounds(t, r, r.Cells[0].Table, findLoad("w1").title, figure)
+		wantTwoRounds(t, r, r.Cells[0].Table, findLoad("r16").title, figure)
 	}
 	old, current := r.Runs[0], r.Runs[1]
 	if old.Row != rowRAM+", old" || r.Runs[3].Row != old.Row ||

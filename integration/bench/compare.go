@@ -51,7 +51,7 @@ func (b *bencher) compareRow(ctx context.Context, row string) (err error) {
 			}
 			if now, before := results[current], results[baseline]; now != nil && before != nil {
 				b.add(table, l.title, figRateRatio, now.IOPS/before.IOPS)
-				b.add(table, l.title, figCPURatio, now.TargetUsPerIO/before.TargetUsPerIO)
+				b.add(table, l.title, figCPURatio, known(now.TargetUsPerIO)/before.TargetUsPerIO)
 			}
 		}
 	}

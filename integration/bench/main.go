@@ -146,7 +146,7 @@ func (b *bencher) session(ctx context.Context, root string, kind *benchmark) (er
 		b.Machine += fmt.Sprintf(" Its writes were limited to %d MB/s.", b.limitMBps)
 	}
 	kind.measure(b, ctx)
-	b.Machine += fmt.Sprintf(" %d rounds took %.1f minutes.", b.rounds, time.Since(b.began).Minutes())
+	b.Machine += fmt.Sprintf(" Rounds: %d, in %.1f minutes.", b.rounds, time.Since(b.began).Minutes())
 	return context.Cause(ctx)
 }
 

@@ -69,7 +69,6 @@ func (r *record) add(table, row, figure string, v float64) {
 func (r *record) addRun(table, row string, res *bench.Result) {
 	r.Runs = append(r.Runs, run{table, row, res})
 	add := func(figure string, v float64) { r.add(table, row, figure, v) }
-	known := func(v float64) float64 { return cmp.Or(v, math.NaN()) } // not every client reports all
 	add(figIOPS, res.IOPS)
 	add(figMBps, res.MBps)
 	add(figCPU, known(res.TargetUsPerIO))
@@ -83,6 +82,10 @@ func (r *record) addRun(table, row string, res *bench.Result) {
 	add(figWritten, known(res.DiskWritePerIO)/float64(res.SizeBytes))
 	add(figOthers, res.Others)
 }
+
+// known turns zero into "not measured". fio reports fewer figures than `clade bench`, and the
+// kernel counts CPU time in steps of 10 ms.
+func known(v float64) float64 { return cmp.Or(v, math.NaN()) }
 
 // get returns the median of a cell.
 func (r *record) get(table, row, figure string) float64 {

@@ -99,7 +99,7 @@ func (b *bencher) measureCost(ctx context.Context, base, at *scaleLab) error {
 				if err != nil {
 					return err
 				}
-				cpu[x] = r.TargetUsPerIO
+				cpu[x] = known(r.TargetUsPerIO)
 				if x == at || at.usedBytes() == scaleSpan { // else the base ran on a smaller span than usual
 					b.note(l, x.name, r)
 				}
