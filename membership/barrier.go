@@ -13,6 +13,3 @@ func (*Barrier) needs() Capability { return CapBarrier }
 func (*Barrier) Text(*State) string { return "" }
 
 func (c *Barrier) apply(s *State, _ Header) Result { return Result{Err: FitsLevel(c, s.FeatureLevel)} }
-
-// CapDryRun: owners honor the dry run of a request about snapshots.
-const CapDryRun Capability = 11

@@ -66,6 +66,7 @@ const (
 	CapEvents           Capability = 11 // a node sends its events to the others, at any level of the cluster
 	CapCreateOptions    Capability = 11 // Create.Hosts, Create.Open, Create.Chosen, SetDefaultAccess
 	CapDrainedPlacement Capability = 11 // new extents go to drained nodes if they have to
+	CapDryRun           Capability = 11 // owners honor the dry run of a request about snapshots
 	CapBackgroundFetch  Capability = 11 // a clone tells its parent which reads no host waits for
 )
 

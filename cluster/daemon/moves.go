@@ -9,35 +9,12 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/daemon/inbox"
-	"clade/cluster/local/clock"
-	"clade/cluster/refusal"
 	"clade/membership"
-	"clade/membership/plan"
 	"clade/raid"
 )
 
 // Moves is what a node does for commands that have data move.
 type Moves struct{ Node *Runtime }
-
-// foresee returns the cluster as it would be after a command about moves, or a refusal if these could not end. It plans outside of the core, as that
-// takes a while in a large cluster.
-func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, error) {
-	r := x.Node
-	w, err := inbox.Ask(ctx, &r.inbox, func() *report.View { return r.node.View(clock.BootNs()) })
-	if err != nil {
-		return nil, err
-	}
-	if retire, ok := c.(*membership.NodeRetire); ok && !retire.Undo {
-		if err := mayLeave(w, retire.Node); err != nil {
-			return nil, err
-		}
-	}
-	if w.State, err = plan.DryRun(w.State, c); err != nil {
-		return nil, refusal.WithCode(refusal.CodeOf(err), refusal.New("", "%v", err))
-	}
-	return w, nil
-}
 
 // rememberChoice tells the cluster that an operator has named the disks of a volume that was just created or enlarged, so that it is not spread over
 // others. The command itself cannot tell: the node narrows the disks of a new volume, too.
@@ -63,21 +40,6 @@ func (x Moves) rememberChoice(ctx context.Context, q *wire.AdminRequest, vol rai
 			"clade volume migrate VOLUME --disks",
 			"volume", vol, "err", err)
 	}
-}
-
-// Plan returns the moves that there would be after a command, and changes nothing. It refuses what Command would refuse.
-func (x Moves) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, error) {
-	if err := q.Parse(); err != nil {
-		return nil, refusal.New("", "%v", err)
-	}
-	if q.Command == nil {
-		return nil, refusal.New("", "a request of kind %q moves no data", q.Kind)
-	}
-	w, err := x.foresee(ctx, q.Command)
-	if err != nil {
-		return nil, err
-	}
-	return report.Foreseen(w), nil
 }
 
 // collectMoves returns the metrics of the cluster's moves, summed up by reason.

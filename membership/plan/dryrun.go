@@ -43,23 +43,11 @@ func TooManyLost(s *membership.State) (lost raid.DiskSet) {
 	return lost
 }
 
-// aboutMoves reports whether DryRun supports a command.
-func aboutMoves(b membership.Body) bool {
-	switch b.(type) {
-	case *membership.DiskEvacuate, *membership.NodeRetire, *membership.VolumeMove, *membership.SetMoving:
-		return true
-	}
-	return false
-}
-
-// DryRun returns the state after a command that starts or controls migrations. It returns an error
-// if the command would be rejected, or if its migrations could not complete or would block others.
+// DryRun returns the state after a command. It returns an error if the command would be rejected,
+// or if it starts migrations that could not complete or would block others.
 // The proposing node calls it first; Apply cannot, because releases may plan differently. DryRun
 // also fills in the fields of a VolumeMove that the proposer must set.
 func DryRun(s *membership.State, b membership.Body) (*membership.State, error) {
-	if !aboutMoves(b) {
-		return nil, fmt.Errorf("%s moves no data: %w", b.CommandType(), membership.ErrInvalid)
-	}
 	if err := membership.FitsLevel(b, s.FeatureLevel); err != nil {
 		return nil, err
 	}

@@ -42,12 +42,6 @@ func (st *Status) diskOf(d *report.DiskStatus) api.Disk {
 	return out
 }
 
-func (st *Status) holdsShards(disk raid.DiskID) bool {
-	return slices.ContainsFunc(st.Cluster.Volumes, func(v report.VolumeStatus) bool {
-		return v.InSync.Has(disk) || slices.Contains(v.Stale, disk)
-	})
-}
-
 // Disks lists the disks of all nodes.
 func (s *Service) Disks(ctx context.Context) ([]api.Disk, error) {
 	st, err := s.cluster.status(ctx)
@@ -256,13 +250,9 @@ func (s *Service) CancelEvacuation(ctx context.Context, id string) error {
 
 // DeleteDisk removes a disk that holds no shards.
 func (s *Service) DeleteDisk(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
-	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	_, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
 	if err != nil {
 		return nil, err
-	}
-	if opt.DryRun && st.holdsShards(d.ID) { // otherwise the cluster's refusal names the volumes
-		return nil, fail(api.CodeInUse, fmt.Sprint("to migrate them to other disks first: clade disk evacuate ", d.ID),
-			"disk %d holds shards", d.ID)
 	}
 	result := newResult(opt.DryRun,
 		fmt.Sprintf("Disk %d (%s on node %s) is removed from the cluster.", d.ID, d.Label, d.NodeName))
@@ -270,8 +260,5 @@ func (s *Service) DeleteDisk(ctx context.Context, id string, opt api.ActionOptio
 		result.Warnings = append(result.Warnings,
 			fmt.Sprintf("It may hold the only copy of %s of orphaned data.", humanize.IBytes(d.KeepsMiB<<20)))
 	}
-	if !opt.DryRun {
-		_, err = s.cluster.propose(ctx, &membership.DiskRemove{Disk: d.ID})
-	}
-	return result, err
+	return result, s.cluster.apply(ctx, &membership.DiskRemove{Disk: d.ID}, result)
 }

@@ -29,11 +29,9 @@ func (s *Clones) Flatten(ctx context.Context, name string, opt api.ActionOptions
 				v.Name, o.Parent, o.Snapshot, humanize.IBytes(o.SizeBytes)),
 			"Hosts can use it meanwhile. Afterwards it no longer depends on its parent."}
 	}
-	if opt.DryRun {
-		return result, nil
-	}
-	if _, err = s.service.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotFlatten}); err != nil {
-		return nil, err
+	q := wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotFlatten}}
+	if _, err = s.cluster.act(ctx, q, result); err != nil || opt.DryRun {
+		return result, err
 	}
 	if _, err = s.cluster.latest(ctx); err == nil { // the owner may be ahead of this node
 		result.Operation, err = s.service.Operation(ctx, operationID(api.KindFlatten, uint64(v.ID)))

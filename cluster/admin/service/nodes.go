@@ -10,7 +10,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/refusal"
 	"clade/membership"
 )
 
@@ -82,11 +81,8 @@ func (s *Service) Drain(ctx context.Context, node NodeRef, opt api.ActionOptions
 	if warning := st.Cluster.StopWarning(n); warning != "" {
 		result.Warnings = append(result.Warnings, sentence(warning))
 	}
-	if opt.DryRun {
-		return result, nil
-	}
-	if _, err := s.cluster.propose(ctx, &membership.SetDraining{Node: n.ID, On: true}); err != nil {
-		return nil, err
+	if err := s.cluster.apply(ctx, &membership.SetDraining{Node: n.ID, On: true}, result); err != nil || opt.DryRun {
+		return result, err
 	}
 	st, _, err = s.cluster.await(ctx, stuckWait, func(st *Status) bool { return len(st.stuckVolumes(n)) == 0 })
 	if err == nil {
@@ -155,21 +151,10 @@ func (s *Service) DeleteNode(ctx context.Context, node NodeRef, opt api.ActionOp
 	if err != nil {
 		return nil, err
 	}
-	for i := range st.Cluster.Disks {
-		if d := &st.Cluster.Disks[i]; opt.DryRun && d.Node == n.ID && st.holdsShards(d.ID) {
-			return nil, fail(api.CodeInUse, "to migrate them to other nodes first: "+
-				refusal.Command("node", "retire", n.Name), "disk %d of node %s holds shards", d.ID, n.Name)
-		}
-	}
-	if opt.DryRun && len(st.Cluster.Nodes) == 1 {
-		return nil, fail(api.CodeInUse, "", "node %s is the only node of the cluster", n.Name)
-	}
 	result := newResult(opt.DryRun, fmt.Sprintf("Node %s and its disks permanently leave the cluster.", n.Name))
 	result.Warnings = st.quorumWarnings(n)
-	if opt.DryRun {
-		return result, nil
-	}
-	if _, err := s.cluster.propose(ctx, &membership.NodeLeave{Node: n.ID}); err != nil || n.ID == st.Cluster.Self {
+	err = s.cluster.apply(ctx, &membership.NodeLeave{Node: n.ID}, result)
+	if err != nil || opt.DryRun || n.ID == st.Cluster.Self {
 		return result, err // a node cannot see its own removal
 	}
 	_, gone, err := s.cluster.await(ctx, removalWait, func(st *Status) bool { return st.Cluster.Node(n.ID) == nil })

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"clade/cluster/api"
@@ -117,15 +116,12 @@ func (s *Service) DeleteSnapshot(ctx context.Context, volume, name string, opt a
 			"to unexport it first: "+refusal.Command("snapshot", "unexport", export.Address),
 			"snapshot %q is exported as %s", x.Name, export.Address)
 	}
-	if len(x.PinnedBy) > 0 && opt.DryRun { // otherwise the owner says more
-		return nil, fail(api.CodeInUse, "", "snapshot %q is pinned by: %s", x.Name, strings.Join(x.PinnedBy, ", "))
-	}
-	if !opt.DryRun {
-		_, err = s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: x.Name, ID: x.ID})
-	}
-	return newResult(opt.DryRun,
+	result := newResult(opt.DryRun,
 		fmt.Sprintf("Snapshot %s@%s of %s is permanently deleted.", v.Name, x.Name, createdText(x)),
-		"The volume and its other snapshots are not affected."), err
+		"The volume and its other snapshots are not affected.")
+	q := wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: x.Name, ID: x.ID}
+	_, err = s.cluster.act(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q}, result)
+	return result, err
 }
 
 // Rollback returns a volume to a snapshot. The previous contents become another snapshot.
@@ -145,12 +141,11 @@ func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.Rol
 	if v.Room != nil && v.Room.Receiving {
 		result.Effects[1] = "The unfinished copy that it is receiving is discarded."
 	}
-	err = s.checkClosed(ctx, v, opt.Force, result, allClients)
-	if err != nil || opt.DryRun {
-		return result, err
+	if err := s.checkClosed(ctx, v, opt.Force, result, allClients); err != nil {
+		return nil, err
 	}
 	q := wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: x.Name, ID: x.ID, Force: opt.Force}
-	reply, err := s.cluster.execute(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
+	reply, err := s.cluster.act(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q}, result)
 	if err != nil {
 		return nil, err
 	}

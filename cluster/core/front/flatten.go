@@ -188,6 +188,10 @@ func flatten(c *snapshotCall) {
 }
 
 func proposeFlatten(c *snapshotCall, o *membership.Origin) {
+	if c.req.DryRun {
+		c.end(c.reply(), nil)
+		return
+	}
 	c.fr.Wants.Commands = append(c.fr.Wants.Commands,
 		&membership.Flatten{Vol: c.v.ID, Changes: o.Changes, Cancel: c.q.Cancel})
 	c.when(func() bool { return c.v.Conf.Origin != o }, func() {

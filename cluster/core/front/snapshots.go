@@ -54,7 +54,7 @@ var snapshotOps = map[string]func(*snapshotCall){
 }
 
 // dryRunOps are the operations that end after their checks if the request is a dry run.
-var dryRunOps = []string{wire.SnapshotDelete, wire.SnapshotRollback}
+var dryRunOps = []string{wire.SnapshotDelete, wire.SnapshotRollback, wire.SnapshotFlatten}
 
 // HasDryRun reports whether the owner honors wire.AdminRequest.DryRun for a request.
 func HasDryRun(q *wire.SnapshotRequest) bool { return q != nil && slices.Contains(dryRunOps, q.Op) }

@@ -52,6 +52,12 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 				return err
 			}
 			p := planForce(s, v)
+			c := &membership.Force{Vol: v.ID, Epoch: p.Epoch, Ver: p.Ver, Gone: p.Gone, OldData: oldData}
+			if plan && membership.CapDryRun.At(s.FeatureLevel) {
+				if _, err := t.plan(cmd.Context(), c); err != nil {
+					return err
+				}
+			}
 			if plan {
 				return t.Print(cmd, p, func(w io.Writer) { p.write(w, oldData) })
 			}
@@ -66,7 +72,6 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 			if name != v.Name {
 				return cli.Fail(cli.Refused, "", "the volume is called %s, not %s; nothing was done", v.Name, name)
 			}
-			c := &membership.Force{Vol: v.ID, Epoch: v.Forcing.Epoch, Ver: v.Forcing.Ver, Gone: v.Forcing.Gone, OldData: oldData}
 			if _, err := t.propose(cmd.Context(), c); err != nil {
 				return err
 			}

@@ -1,0 +1,185 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+)
+
+// dryRunStories has every command and every route with a dry run. The actions of a story are
+// executed in order, so an accepted one changes the cluster for the next.
+var dryRunStories = map[string]struct {
+	build  func(*testing.T) sites
+	stages []stage
+}{
+	"volumes":     {threeDisks, volumeStages},
+	"nodes":       {threeNodes, nodeStages},
+	"replication": {newSites, replicationStages},
+}
+
+var volumeStages = []stage{
+	{at: "n1", prepare: running("n1", "migration pause", "volume create db --size 4MiB --layout 2+1 --domain disk",
+		"snapshot create db a", "snapshot create db b", "snapshot create db c", "snapshot export db@c",
+		"volume clone db@a copy"), actions: []action{
+		refused("", "DELETE /v1/volumes/db"), // it has a clone
+		refused("", "DELETE /v1/volumes/db/snapshots/a"),
+		refused("", "DELETE /v1/volumes/db/snapshots/c"),
+		accepted("", "POST /v1/volumes/db/snapshots/b/rollback"),
+		accepted("", "DELETE /v1/volumes/db/snapshots/b"),
+		refused("", "POST /v1/volumes/db/snapshots/b/rollback"),
+		refused("", "PUT /v1/volumes/db/flatten"),
+		accepted("", "PUT /v1/volumes/copy/flatten"),
+		accepted("", "DELETE /v1/volumes/copy"),
+		refused("volume force db --confirm db", ""),
+		refused("", "DELETE /v1/disks/1"),
+		refused("", "DELETE /v1/nodes/n1"),
+		refused("disk replace 1 $WORK/a", `POST /v1/disks/2/replace {"path":"$WORK/a"}`), // in use
+		accepted("rebalance on", ""),
+		accepted("host setup --root $WORK -i eth1", ""),
+	}},
+	{at: "n1", prepare: func(s sites) {
+		if err := os.WriteFile(filepath.Join(s.work, "etc/modprobe.d/aoe.conf"), []byte("mine\n"), 0o600); err != nil {
+			s.t.Fatal(err)
+		}
+		running("n1", "volume delete db --yes --force", "volume create db --size 4MiB --layout 2+1 --domain disk",
+			"disk detach 2 --yes")(s)
+		s.wait("n1", "degraded:")
+		running("n1", "disk detach 3 --yes")(s)
+		s.wait("n1", "suspended:")
+	}, actions: []action{
+		refused("host setup --root $WORK -i eth1", ""),
+		refused("disk replace 3 $WORK/d --size 64MiB", // the volume needs it
+			`POST /v1/disks/3/replace {"path":"$WORK/d","size_bytes":67108864}`),
+		refused("disk evacuate 1", "PUT /v1/disks/1/evacuation"),
+		accepted("volume force db --confirm db", ""),
+		accepted("disk replace 3 $WORK/d --size 64MiB", `POST /v1/disks/3/replace {"path":"$WORK/d","size_bytes":67108864}`),
+		refused("recover --confirm lab", ""), // the node runs
+	}},
+	{at: "n1", prepare: stopping("n1"), actions: []action{
+		refused("recover --confirm lab --accept-loss nothing", ""),
+		accepted("recover --confirm lab --accept-loss db --timeout 1ms", ""),
+	}},
+}
+
+var nodeStages = []stage{
+	{at: "n1", prepare: running("n1", "migration pause", "volume create mirror --size 4MiB --layout 1+1 --disks 2,3",
+		"volume migrate mirror --undo", "disk add $WORK/spare --size 64MiB"), actions: []action{
+		accepted("", "DELETE /v1/disks/4"),
+		refused("", "DELETE /v1/nodes/n2"),
+		accepted("disk evacuate 2", "PUT /v1/disks/2/evacuation"),
+		refused("disk evacuate 3", "PUT /v1/disks/3/evacuation"), // one disk would be left
+		accepted("disk evacuate 2 --undo", ""),
+		accepted("node retire n2", "PUT /v1/nodes/n2/retirement"),
+		refused("node retire n3", "PUT /v1/nodes/n3/retirement"),
+		accepted("node retire n2 --undo", ""),
+		refused("volume migrate mirror --layout 3+1", ""),
+		accepted("volume migrate mirror --disks 1,2", ""),
+		accepted("volume migrate mirror --undo", ""),
+		accepted("", "PUT /v1/nodes/n1/drain"),
+	}},
+	{at: "n1", prepare: func(s sites) {
+		running("n1", "drain n1 --undo")(s)
+		s.wait("n1", "any one node may stop now")
+		stopping("n3")(s)
+		s.wait("n1", "node n3 is down")
+	}, actions: []action{
+		refused("", "DELETE /v1/nodes/n1"), // it holds no data, but the quorum needs it
+		refused("node retire n1", "PUT /v1/nodes/n1/retirement"),
+		refused("", "DELETE /v1/nodes/n3"),
+		accepted("", "DELETE /v1/volumes/mirror"),
+		accepted("", "DELETE /v1/nodes/n3"),
+	}},
+	{at: "n1", prepare: func(s sites) {
+		running("n1", "volume create mirror --size 4MiB --layout 1+1")(s)
+		stopping("n2")(s)
+		s.wait("n1", "no quorum")
+	}, concurrent: true, actions: []action{
+		refused("rebalance on", "PUT /v1/nodes/n1/drain"),
+		refused("disk evacuate 1 --undo", "DELETE /v1/volumes/mirror"),
+		refused("volume migrate mirror --undo", "DELETE /v1/disks/1"),
+	}},
+}
+
+const (
+	primary = "/v1/volumes/db/replication"
+	replica = "/v1/volumes/e9.20/replication"
+)
+
+var peerAdd = regexp.MustCompile(`(?m)^clade (peer add .*)`)
+
+var replicationStages = []stage{
+	{at: "prod", prepare: func(s sites) {
+		s.expect("dr", peerAdd.FindStringSubmatch(s.expect("prod", "peer invite"))[1])
+		running("prod", "volume create db --size 4MiB")(s)
+	}, actions: []action{
+		refused("replication demote db --yes", "POST "+primary+"/demote"),
+		refused("replication stop db --yes", "DELETE "+primary),
+		refused("peer remove nobody --yes", "DELETE /v1/peers/nobody"),
+	}},
+	{at: "dr", prepare: running("prod", "replication start db --to dr --every 1h", "replication sync db"),
+		actions: []action{
+			refused("replication promote e9.20 --force --at x --yes", "POST "+replica+"/promote?force=true&at=x"),
+		}},
+	{at: "prod", actions: []action{
+		refused("replication resync db --yes", "POST "+primary+"/resync"), // it is the only primary
+		accepted("replication demote db --yes", "POST "+primary+"/demote"),
+	}},
+	{at: "dr", actions: []action{accepted("replication promote e9.20 --yes", "POST "+replica+"/promote")}},
+	{at: "prod", actions: []action{
+		accepted("replication promote db --force --yes", "POST "+primary+"/promote?force=true"),
+	}},
+	{at: "dr", prepare: func(s sites) { s.await("dr", "status", "split brain") }, actions: []action{
+		accepted("replication resync e9.20 --yes", "POST "+replica+"/resync"),
+		accepted("replication stop e9.20 --yes", "DELETE "+replica),
+		accepted("peer remove prod --yes", "DELETE /v1/peers/prod"),
+	}},
+}
+
+// running returns a preparation that runs commands at a node. All of them must succeed.
+func running(at string, lines ...string) func(sites) {
+	return func(s sites) {
+		for _, line := range lines {
+			s.expect(at, line)
+		}
+	}
+}
+
+func stopping(node string) func(sites) {
+	return func(s sites) {
+		s.nodes[node].Stop()
+		delete(s.nodes, node)
+	}
+}
+
+// threeDisks is a cluster of one node with three disks.
+func threeDisks(t *testing.T) sites {
+	return clusterOf(t, "init --cluster lab --shelf 7 --disk $WORK/a,$WORK/b,$WORK/c")
+}
+
+// threeNodes is a cluster of three nodes with one disk each.
+func threeNodes(t *testing.T) sites {
+	return clusterOf(t, "init --shelf 7 --disk $WORK/a", "join $HOST:7770 --disk $WORK/b", "join $HOST:7770 --disk $WORK/c")
+}
+
+// clusterOf starts one node for each setup command.
+func clusterOf(t *testing.T, setups ...string) sites {
+	s := sites{newScript(t)}
+	s.joins = true
+	t.Cleanup(func() {
+		for _, r := range s.nodes {
+			r.Stop()
+		}
+	})
+	for i, setup := range setups {
+		name := fmt.Sprint("n", i+1)
+		s.expect(name, fmt.Sprintf("%s --node %s --advertise $HOST:%d --disk-size 64MiB", setup, name, 7770+10*i))
+		s.start(name)
+		s.wait("n1", "HEALTHY")
+		s.wait(name, "HEALTHY")
+	}
+	return s
+}
