@@ -305,6 +305,9 @@ func (n *Node) askOwner(r wire.AdminRequest) {
 		if r.Kind == "snapshot" {
 			n.admin.sent(n.now-adminRetryNs+askAgainNs, r, 0)
 		}
+		if v != nil {
+			v.Wake()
+		}
 		switch {
 		case v == nil || !v.Serving() || !n.lease.Valid(n.now):
 		case r.Kind == "snapshot":

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"maps"
 	"slices"
 
 	"clade/cluster/core/front"
@@ -19,7 +20,7 @@ type localDisks struct {
 	open    raid.DiskSet
 	odd     []oddShards
 	gone    []*raid.DiskReply // refusals for disks that are not open, for owners on this node
-	streams []remoteStream
+	streams map[raid.VolumeID][]remoteStream
 	notes   []wire.DiskNote // what heartbeats say about them
 	paces   map[raid.DiskID]*diskPace
 	keepsNs int64 // when the cluster was last told what they keep
@@ -38,15 +39,18 @@ type remoteStream struct {
 // opened notes the stream that a remote owner has opened.
 func (t *localDisks) opened(r *raid.ReqStart) {
 	s := remoteStream{r.Disk, r.Vol, r.Epoch, r.Stream, r.From}
-	for i := range t.streams {
-		if x := &t.streams[i]; x.disk == s.disk && x.vol == s.vol {
+	for i := range t.streams[s.vol] {
+		if x := &t.streams[s.vol][i]; x.disk == s.disk {
 			if x.epoch <= s.epoch { // a former owner that wakes up is ignored
 				*x = s
 			}
 			return
 		}
 	}
-	t.streams = append(t.streams, s)
+	if t.streams == nil {
+		t.streams = map[raid.VolumeID][]remoteStream{}
+	}
+	t.streams[s.vol] = append(t.streams[s.vol], s)
 }
 
 // sendAll tells a local disk which shards it has of all volumes.
@@ -59,14 +63,16 @@ func (t *localDisks) sendAll(s *membership.State, d raid.DiskID) {
 // lost returns what to tell the owners on other nodes when a local disk is gone. They would wait for its answers otherwise, since their connection to
 // this node goes on.
 func (t *localDisks) lost(d raid.DiskID) (out []*raid.DiskReply) {
-	t.streams = slices.DeleteFunc(t.streams, func(s remoteStream) bool {
-		if s.disk != d {
-			return false
+	for _, vol := range slices.Sorted(maps.Keys(t.streams)) {
+		i := slices.IndexFunc(t.streams[vol], func(s remoteStream) bool { return s.disk == d })
+		if i < 0 {
+			continue
 		}
-		out = append(out, &raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackGone, Vol: s.vol, Disk: d, Epoch: s.epoch, Stream: s.stream, To: s.owner,
-			Err: "the disk is not open on this node any more"})
-		return true
-	})
+		s := t.streams[vol][i]
+		t.streams[vol] = slices.Delete(t.streams[vol], i, i+1)
+		out = append(out, &raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackGone, Vol: vol, Disk: d, Epoch: s.epoch,
+			Stream: s.stream, To: s.owner, Err: "the disk is not open on this node any more"})
+	}
 	return out
 }
 

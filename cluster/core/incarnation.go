@@ -70,7 +70,7 @@ func whyRefused(former bool, err error) *report.Problem {
 func (n *Node) termEnded() {
 	n.lease.End()
 	n.ready.event(Event{Kind: EventTermEnded, Node: n.opt.ID})
-	n.checkOwners()
+	n.checkOwners(n.vols)
 }
 
 // MetaStored says that a MetaWrite is durable.
@@ -78,7 +78,7 @@ func (n *Node) MetaStored(nowNs int64, id uint64) {
 	n.tick(nowNs)
 	if n.lease.TermStored(id, n.group.State().Voters) {
 		n.beatAfter(n.opt.HeartbeatNs)
-		n.checkOwners()
+		n.checkOwners(n.vols)
 		return
 	}
 	if to, reply, ok := n.lease.Stored(id); ok {
@@ -100,7 +100,7 @@ func (n *Node) beatAfter(ns int64) {
 	hb := &wire.Heartbeat{Heartbeat: n.lease.Beat(n.now), Release: n.opt.Release, LogSlow: n.lease.Log.Slow(n.now),
 		Paths: n.san.Report(n.now, n.group.State()), Silent: n.san.Silence(n.now, n.group.State()),
 		Disks: n.disks.open, Reach: n.reach(), Copied: n.copies.own, Peers: slices.Clone(n.peers.conn),
-		Volumes: n.vols.reports(n.now, &n.san), NoRoom: n.vols.noRoom(),
+		Volumes: n.vols.reports(n.now, &n.san), NoRoom: n.vols.noRoom(n.front),
 		Clients: n.front.Clients.Reports(n.now), Load: n.book.load(n.now, n.opt.ID, n.front, n.vols, n.disks.notes),
 		Room: m.ScantRoom, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
 	for i := range n.group.State().Nodes {

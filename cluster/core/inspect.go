@@ -29,3 +29,6 @@ func (n *Node) Owners(nowNs int64) []OwnerView {
 	}
 	return out
 }
+
+// MissedWork returns an error if a volume that turns do not visit has work. It scans all volumes.
+func (n *Node) MissedWork() error { return n.front.Schedule.MissedWork() }

@@ -38,6 +38,8 @@ type lab struct {
 	group consensus.Options
 	paths int // SAN paths of each node; 0: one
 	level int // feature level at which the cluster is founded; 0: the newest
+
+	unchecked bool // no scan for missed work follows each turn
 }
 
 const (
@@ -347,6 +349,11 @@ func (b *box) ready() {
 	r := *b.node.Turn(l.now)
 	if r.Stop != nil {
 		l.t.Fatalf("node %d stops: %v", b.id, r.Stop)
+	}
+	if !l.unchecked {
+		if err := b.node.MissedWork(); err != nil {
+			l.t.Fatalf("node %d: %v", b.id, err)
+		}
 	}
 	b.events = append(b.events, r.Events...)
 	for _, f := range r.Frames {

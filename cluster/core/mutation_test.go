@@ -40,6 +40,10 @@ func TestMutations(t *testing.T) {
 		"OWN_DROPS":       "TestOwnDropsAreNoLossOnTheSAN",
 		"OWN_HOST":        "TestADeafNodeIsNotSavedByItsOwnHost",
 
+		"WAKE_INPUT": "TestIdleVolumesSleepAndWake",
+		"WAKE_TIMER": "TestIdleVolumesSleepAndWake",
+		"IDLE_STEP":  "TestIdleVolumesSleepAndWake",
+
 		"RECLAIM_OTHERS": "TestOtherVolumesScheduledSnapshotsGiveWay",
 		"RECLAIM_GAIN":   "TestNoHistoryIsDeletedForNothing",
 		"RECLAIM_ORDER":  "TestAnUnfinishedCopyGivesWayFirst",

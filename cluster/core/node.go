@@ -71,6 +71,7 @@ type Node struct {
 	heard    uint64 // last index of the Raft log when this process began: notes up to there are old
 
 	reclaimNs int64 // when reclaimStep is due
+	level     int   // the feature level at the last checkOwners
 }
 
 // New creates a node from its storage. It serves nothing before its own NodeBoot has applied.
@@ -102,7 +103,7 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.front.Clients.Load(&opt.Clients, group.State().NextVolume, opt.Cluster)
 	n.san = sanpaths.New(sanpaths.Config{Cluster: opt.Cluster, Node: opt.ID, Shelf: opt.Shelf, Paths: opt.Paths, MACs: opt.PathMACs})
 	n.front.Known.Beacon = n.san.LastBeacon()
-	n.syncState()
+	n.syncState(true)
 	return n, nil
 }
 
@@ -140,6 +141,7 @@ func (n *Node) bad(f string, a ...any) {
 func (n *Node) Tick(nowNs int64) {
 	n.tick(nowNs)
 	n.tickedNs = n.now
+	n.front.Schedule.Tick()
 	n.group.Tick(n.now)
 	n.takeGroup()
 	n.bootStep()
@@ -153,7 +155,7 @@ func (n *Node) Tick(nowNs int64) {
 	n.copiesStep()
 	n.disks.keepsStep(n.now, n.group.State())
 	reclaimStep(n)
-	for _, v := range n.vols {
+	for v := range n.vols.ready(n.front) {
 		n.disks.growStep(n.now, n.group.State(), v)
 		if v.Owner != nil {
 			v.Owner.Tick(n.now)
@@ -193,7 +195,7 @@ func (n *Node) takeGroup() {
 			n.ready.event(Event{Kind: EventRaft, Text: e})
 		}
 		if len(fx.Applied) > 0 || fx.Restored {
-			n.syncState()
+			n.syncState(fx.Restored || slices.ContainsFunc(fx.Applied, beyondVolumes))
 		}
 		for i := range fx.Applied {
 			n.applied(&fx.Applied[i])
@@ -262,31 +264,42 @@ func (n *Node) applied(r *membership.Result) {
 	}
 }
 
-// syncState brings volumes, voters and disks in line with the applied state.
-func (n *Node) syncState() {
+// beyondVolumes reports whether a command may have done more than to replace rows of existing
+// volumes. A failover applies a few commands of the other types for each volume.
+func beyondVolumes(r membership.Result) bool {
+	return r.Type != "takeover" && r.Type != "handoff" && r.Type != "volume"
+}
+
+// syncState brings volumes, voters and disks in line with the applied state. Unless all is set, it
+// only compares the volumes' rows, and visits those that have changed.
+func (n *Node) syncState(all bool) {
 	s := n.group.State()
 	n.lease.SetVoters(s.Voters)
 	n.followSettings()
-	gone := false
-	for _, v := range n.vols {
-		if s.Volume(v.ID) == nil {
-			n.volumeDeleted(v)
-			gone = true
-		}
+	if all {
+		n.vols = slices.DeleteFunc(n.vols, func(v *volume) bool {
+			gone := s.Volume(v.ID) == nil
+			if gone {
+				n.volumeDeleted(v)
+			}
+			return gone
+		})
 	}
-	if gone {
-		n.vols = slices.DeleteFunc(n.vols, func(v *volume) bool { return s.Volume(v.ID) == nil })
-	}
+	var changed volumes
 	for i, mv := range s.Volumes {
 		if i >= len(n.vols) || n.vols[i].ID != mv.Data.ID {
 			n.vols = slices.Insert(n.vols, i, &volume{Volume: n.front.Add(mv), fresh: true})
 		}
 		if v := n.vols[i]; v.Conf != mv || v.fresh {
 			n.volumeChanged(v, mv)
+			changed = append(changed, v)
 		}
 	}
 	n.disks.settle(n.group.State())
-	n.checkOwners()
+	if all {
+		changed = n.vols
+	}
+	n.checkOwners(changed)
 	n.takeFront()
 }
 

@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"slices"
 
 	"clade/cluster/core/front"
 	"clade/membership"
@@ -80,11 +79,16 @@ func (n *Node) passToGrow(v *volume) {
 }
 
 // checkOwners creates and ends owners according to the applied state, and notes when a volume became free.
-func (n *Node) checkOwners() {
+func (n *Node) checkOwners(vols volumes) {
 	s := n.group.State()
 	n.front.Known.FastMoves, n.front.Known.MovesStopped = s.Moving.Fast, s.Moving.Stopped
 	n.front.Known.Priority = s.Moving.Priority
-	for _, v := range n.vols {
+	upgraded := n.level != s.FeatureLevel
+	n.level = s.FeatureLevel
+	for _, v := range vols {
+		if upgraded { // owners may have in-sync lists to send
+			v.Wake()
+		}
 		d := v.Conf.Data
 		if s.OwnerLives(d) {
 			if d.Owner != n.opt.ID && v.Owner == nil {
@@ -158,7 +162,7 @@ func (n *Node) dropOwner(v *volume) {
 }
 
 func (n *Node) volumeDeleted(v *volume) {
-	n.disks.streams = slices.DeleteFunc(n.disks.streams, func(s remoteStream) bool { return s.vol == v.ID })
+	delete(n.disks.streams, v.ID)
 	n.front.Remove(v.Volume)
 	for _, d := range n.disks.open {
 		if v.Conf.Uses(d) {
@@ -170,7 +174,7 @@ func (n *Node) volumeDeleted(v *volume) {
 // runOwners executes the effects of all owners.
 func (n *Node) runOwners() {
 	n.front.Known.WallNs = n.book.machine.WallNs
-	for _, v := range n.vols {
+	for v := range n.vols.ready(n.front) {
 		if n.front.Step(v.Volume); v.Owner == nil {
 			continue
 		}
@@ -180,7 +184,7 @@ func (n *Node) runOwners() {
 			n.runOwner(v) // send the writes that waited to the disks now, not at the next tick
 		}
 	}
-	for _, v := range n.vols { // a parent comes before its clones, which may have just given it fetches
+	for v := range n.vols.ready(n.front) { // a parent comes before its clones, which may have just given it fetches
 		if v.Map != nil && v.Map.Woken() && (v.Conf.Origin != nil || v.Map.Fetches.Open() > 0) {
 			n.runOwner(v)
 		}

@@ -2,12 +2,15 @@ package core
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
+	"clade/cluster/core/front"
 	"clade/cluster/core/sanpaths"
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/owner"
+	"clade/raid/rule"
 )
 
 // volumes are those of the applied state, sorted by id. Its methods concern those whose owner is this node.
@@ -22,10 +25,22 @@ func (l volumes) of(id raid.VolumeID) *volume {
 	return l[i]
 }
 
+// ready returns the volumes that a turn has to visit.
+func (l volumes) ready(fr *front.Front) iter.Seq[*volume] {
+	return func(yield func(*volume) bool) {
+		for v := range fr.Schedule.Ready() {
+			if !yield(l.of(v.ID)) {
+				return
+			}
+		}
+	}
+}
+
 // tell calls tell for the owners of the volumes that a disk belongs to.
 func (l volumes) tell(d raid.DiskID, tell func(*owner.Owner)) {
 	for _, v := range l {
 		if v.Owner != nil && v.Conf.Data.Member(d) != nil {
+			v.Wake()
 			tell(v.Owner)
 		}
 	}
@@ -34,11 +49,7 @@ func (l volumes) tell(d raid.DiskID, tell func(*owner.Owner)) {
 // connected tells every owner whether some disks can be reached.
 func (l volumes) connected(nowNs int64, disks []raid.DiskID, up bool) {
 	for _, d := range disks {
-		for _, v := range l {
-			if v.Owner != nil {
-				v.Owner.Connected(nowNs, d, up)
-			}
-		}
+		l.tell(d, func(o *owner.Owner) { o.Connected(nowNs, d, up) })
 	}
 }
 
@@ -46,6 +57,7 @@ func (l volumes) connected(nowNs int64, disks []raid.DiskID, up bool) {
 func (l volumes) alive(nowNs int64, disks raid.DiskSet) {
 	for _, v := range l {
 		if v.Owner != nil {
+			v.Wake()
 			v.Owner.NodeAlive(nowNs, disks)
 		}
 	}
@@ -54,6 +66,9 @@ func (l volumes) alive(nowNs int64, disks raid.DiskSet) {
 // reply brings a disk's answer to the owner that asked.
 func (l volumes) reply(nowNs int64, r *raid.DiskReply) {
 	if v := l.of(r.Vol); v != nil && v.Owner != nil {
+		if !rule.Off("WAKE_INPUT") {
+			v.Wake()
+		}
 		v.Owner.Reply(nowNs, r)
 	}
 }
@@ -61,14 +76,15 @@ func (l volumes) reply(nowNs int64, r *raid.DiskReply) {
 // release makes an owner release a volume that the leader wants to delete.
 func (l volumes) release(nowNs int64, m wire.ReleaseVolume) {
 	if v := l.of(m.Vol); v != nil && v.Owner != nil && v.Epoch == m.Epoch {
+		v.Wake()
 		v.Owner.Release(nowNs)
 	}
 }
 
 // noRoom returns the volumes for which local disks refuse to make shards.
-func (l volumes) noRoom() []wire.NoRoomReport {
+func (l volumes) noRoom(fr *front.Front) []wire.NoRoomReport {
 	var out []wire.NoRoomReport
-	for _, v := range l {
+	for v := range l.ready(fr) {
 		for i := range v.making {
 			if why := v.making[i].why; why != "" {
 				out = append(out, wire.NoRoomReport{Vol: v.ID, Why: why})

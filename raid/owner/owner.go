@@ -323,7 +323,7 @@ func (o *Owner) Turn() *Effects {
 }
 
 func (e *Effects) reset() {
-	if len(e.Requests)+len(e.Proposals)+len(e.Done)+len(e.Forward)+len(e.Events)+len(e.parts) == 0 {
+	if !e.any() {
 		return // as in most turns of most volumes
 	}
 	clear(e.Requests)
@@ -502,22 +502,28 @@ const histMax = 1000
 // trimStep proposes HistTrim once every in-sync disk has started this epoch: a Start vouches for
 // all records of the epochs before.
 func (o *Owner) trimStep() {
-	if len(o.v.Hist) <= o.cfg.HistKept || !o.lists.enabled {
+	upto, due := histTrim(o.v, o.cfg.HistKept)
+	if !due || !o.lists.enabled {
 		return
 	}
 	steady := o.disks.chained() && len(o.joins) == 0 && o.suspendedNs == 0
-	if !steady || !o.mayPropose() {
-		return
+	if steady && o.mayPropose() {
+		o.propose(raid.VolumeCommand{Kind: raid.CmdHistTrim, Upto: upto})
 	}
-	upto := o.epoch - 2
-	for _, m := range o.v.Members {
-		if !m.InSync && len(o.v.Hist) <= histMax {
+}
+
+// histTrim returns the epoch up to which a history may be trimmed, and whether that is worthwhile.
+func histTrim(v *raid.Volume, kept int) (upto raid.Epoch, due bool) {
+	if len(v.Hist) <= kept {
+		return 0, false
+	}
+	upto = v.Epoch - 2
+	for _, m := range v.Members {
+		if !m.InSync && len(v.Hist) <= histMax {
 			upto = min(upto, max(m.Since, 1)-1)
 		}
 	}
-	if upto >= o.v.Hist[len(o.v.Hist)/2].To {
-		o.propose(raid.VolumeCommand{Kind: raid.CmdHistTrim, Upto: upto})
-	}
+	return upto, upto >= v.Hist[len(v.Hist)/2].To
 }
 
 // clock is an owner's time. It is monotonic, and records when the process was paused.

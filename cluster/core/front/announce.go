@@ -44,13 +44,14 @@ func (v *Volume) startAnnouncing(nowNs int64) {
 	if v.told.activeNs == 0 {
 		return
 	}
+	v.Wake()
 	v.told.activeNs, v.told.times, v.told.nextNs = nowNs, 0, nowNs
 }
 
 // announce sends the broadcasts from which switches learn where the serving MACs are. The serving rule applies to them too.
 func (fr *Front) announce() {
 	frames := 0
-	for _, v := range fr.vols {
+	for v := range fr.Schedule.targets() {
 		t := &v.told
 		if v.Owner == nil || t.nextNs == 0 || fr.now < t.nextNs || !v.Serving() {
 			continue

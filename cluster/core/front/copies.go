@@ -90,7 +90,7 @@ func (c *Copies) after(nowNs int64, index uint64, fail int, then func()) {
 
 // CopyStep ends the waits that are over.
 func (fr *Front) CopyStep() {
-	for _, v := range fr.vols {
+	for v := range fr.Schedule.targets() {
 		if v.placed.index != 0 && fr.Copies.over(fr.now, v.placed) {
 			v.placed = copyWait{}
 		}

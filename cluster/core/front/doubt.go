@@ -60,6 +60,9 @@ func (fr *Front) ClockJumped(asked bool) {
 // Begin begins a turn. It releases or drops what has waited once the voters have answered, or should have, and returns the frames to be taken now.
 func (fr *Front) Begin() []SANFrame {
 	fr.blocks.Turn()
+	if fr.reshare {
+		fr.shareCache()
+	}
 	fr.pace.Fast, fr.pace.Stopped = fr.Known.FastMoves, fr.Known.MovesStopped
 	fr.pace.Priority = fr.Known.Priority
 	d := &fr.doubt
@@ -82,7 +85,7 @@ const longSilenceNs = second
 
 // Mute suppresses the answers to everything that is in flight.
 func (fr *Front) Mute() {
-	for _, v := range fr.vols {
+	for v := range fr.Schedule.Ready() {
 		if v.Owner != nil {
 			v.Owner.Mute(fr.now)
 		}
@@ -105,6 +108,7 @@ func (fr *Front) FollowLease() (valid, changed bool) {
 	}
 	d.valid, d.sinceNs = valid, fr.now
 	for _, v := range fr.vols {
+		v.Wake()
 		switch {
 		case v.Owner == nil:
 		case valid:

@@ -71,6 +71,7 @@ type Front struct {
 	Latencies Latencies
 	Copies    Copies
 	Clients   Clients
+	Schedule  Schedule
 
 	cfg    Config
 	now    int64
@@ -80,17 +81,20 @@ type Front struct {
 	blocks raid.Blocks  // pool for the blocks that the owners write
 	pace   owner.Pace   // paces the copying of all owners
 
-	tokens   tokenTable
-	tx       txQueue
-	heedless heedless
-	strays   strays
-	doubt    doubt
+	tokens     tokenTable
+	tx         txQueue
+	heedless   heedless
+	strays     strays
+	doubt      doubt
+	clones     cloneIndex
+	reshare    bool // the owned volumes or the cache have changed: see shareCache
+	cacheShare int  // bytes for each owned volume
 }
 
 // New returns a Front without volumes.
 func New(cfg Config, record *lease.Record) *Front {
 	fr := &Front{cfg: cfg, lease: record}
-	fr.Clients.vols = &fr.slots
+	fr.Clients.vols, fr.Schedule.fr = &fr.slots, fr
 	return fr
 }
 

@@ -87,6 +87,7 @@ func (fr *Front) frameFor(v *Volume, r *aoe.Request, f *SANFrame) {
 	if v == nil || !r.Matches(v.target.Identity.Shelf, v.target.Identity.Slot) || fr.passOn(v, r, f) || v.Owner == nil {
 		return
 	}
+	v.Wake()
 	if v.heard.spokeNs == 0 || fr.now-v.heard.spokeNs > second {
 		v.heard.calmNs = fr.now
 	}

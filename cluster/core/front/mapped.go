@@ -63,7 +63,10 @@ func newMapped(fr *Front, v *Volume) *Mapped {
 }
 
 // wake notes that the map has got work from outside of its own Pump.
-func (m *Mapped) wake() { m.more, m.again = true, true }
+func (m *Mapped) wake() {
+	m.pins.v.Wake()
+	m.more, m.again = true, true
+}
 
 // Woken reports whether the volume needs another turn immediately.
 func (m *Mapped) Woken() bool { return m.again }
@@ -73,6 +76,7 @@ func (m *Mapped) crowded() bool { return m.Blocks.Waiting()-m.Fetches.running >=
 
 // Ask gives the keeper of snapshots a job, and returns its token. then gets the result, unless the owner ends first.
 func (m *Mapped) Ask(start func(k *blockmap.Keeper, token uint64), then func(blockmap.Result)) uint64 {
+	m.pins.v.Wake()
 	m.last++
 	m.asks[m.last], m.more = then, true
 	start(&m.Blocks.Snapshots, m.last)
@@ -86,6 +90,7 @@ func (m *Mapped) Inspect(gen uint32, offset uint64, bytes int, then func(raid.Co
 
 // tokenFor returns the token of a read or write that this node gives the map. then gets its end, unless the owner ends first.
 func (m *Mapped) tokenFor(then func(raid.Completion)) uint64 {
+	m.pins.v.Wake()
 	m.last++
 	m.ios[m.last|tokenOfNode], m.more = then, true
 	return m.last | tokenOfNode

@@ -46,7 +46,7 @@ func (p *pins) update() {
 		return x.id < k.NextVolume || rule.Off("HOLD_EXPIRES") && p.fr.now-x.sentNs > 30*second
 	})
 	p.sources = slices.DeleteFunc(p.sources, func(x cloneSource) bool { return x.call.over })
-	p.clones = membership.ClonesOf(k.State.Volumes, p.v.ID)
+	p.clones = membership.ClonesOf(p.fr.clones.of(k.State, p.v.ID), p.v.ID)
 	var ids [][16]byte
 	for i := range p.v.Conf.Exports {
 		ids = append(ids, p.v.Conf.Exports[i].Snapshot)
@@ -112,4 +112,28 @@ func (p *pins) refusal(s *blockmap.Snapshot) error {
 		return blockmap.ErrBusy
 	}
 	return nil
+}
+
+// cloneIndex finds the clones of a volume without a scan of all volumes. It is rebuilt when volumes
+// were created or deleted, which changes their number or the next id.
+type cloneIndex struct {
+	volumes  int
+	next     raid.VolumeID
+	byParent map[raid.VolumeID][]raid.VolumeID
+}
+
+// of returns the volumes that were cloned from a parent, flattened ones included.
+func (x *cloneIndex) of(s *membership.State, parent raid.VolumeID) (out []*membership.Volume) {
+	if x.volumes != len(s.Volumes) || x.next != s.NextVolume {
+		*x = cloneIndex{len(s.Volumes), s.NextVolume, map[raid.VolumeID][]raid.VolumeID{}}
+		for _, v := range s.Volumes {
+			if v.Origin != nil {
+				x.byParent[v.Origin.Parent] = append(x.byParent[v.Origin.Parent], v.ID())
+			}
+		}
+	}
+	for _, id := range x.byParent[parent] {
+		out = append(out, s.Volume(id))
+	}
+	return out
 }

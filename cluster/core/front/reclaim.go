@@ -148,6 +148,7 @@ func (v *Volume) partsNeededAfter(freed uint64) int {
 // GiveWay takes a step that the volume has offered, unless the volume in need would gain nothing by
 // it. The node calls it repeatedly while it is this volume's turn. log is as for Relieve.
 func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(string)) {
+	v.Wake()
 	m, r := v.Map, &v.Map.reclaim
 	have, ok := v.Map.idleForReclaim()
 	if !ok || v.Conf.ShrinkStage() != membership.ShrinkNone {

@@ -46,7 +46,7 @@ func served(t *testing.T, slot uint8, record *lease.Record) (*Front, *Volume) {
 
 	fr := New(Config{Node: 1, Paths: 1, CacheBytes: 1 << 20}, record)
 	fr.Tick(10 * second)
-	fr.Known.FrameBytes = []int{0}
+	fr.Known.FrameBytes, fr.Known.State = []int{0}, s
 	fr.Known.Cluster, fr.Known.Shelf, fr.Known.SectorCount = s.Cluster, s.Shelf, s.SectorCount
 	v := fr.Add(s.Volumes[0])
 	fr.Change(v, s.Volumes[0], true)

@@ -112,8 +112,8 @@ func (t *txQueue) giveBack(h []byte) { t.buf = t.buf[:len(t.buf)-cap(h)] }
 // NextNs returns when an owner needs a Tick, or a volume is to be announced. formNs is when writes that wait for group commit need a Turn; 0: none
 // do.
 func (fr *Front) NextNs() (tickNs, formNs int64) {
-	tickNs = 1 << 62
-	for _, v := range fr.vols {
+	tickNs = fr.Schedule.nextNs()
+	for v := range fr.Schedule.targets() {
 		if v.Owner != nil {
 			tickNs = min(tickNs, v.Owner.NextTickNs())
 			if ns := v.Owner.FormNs(); ns != 0 && (formNs == 0 || ns < formNs) {
@@ -139,7 +139,7 @@ func (fr *Front) NextNs() (tickNs, formNs int64) {
 // could not be batched yet.
 func (fr *Front) RestNs() int64 {
 	rest := int64(0)
-	for _, v := range fr.vols {
+	for v := range fr.Schedule.targets() {
 		if v.Owner == nil || fr.now-v.heard.spokeNs > ms {
 			continue
 		}

@@ -23,8 +23,9 @@ type Volume struct {
 	Room *wire.PoolReport // what its map has told last, in this epoch or the one before; nil: nothing
 	IO   wire.IOCounters  // what this process has served, in all epochs
 
-	access  access
-	limiter limiter
+	access    access
+	limiter   limiter
+	scheduled scheduled
 
 	shown  showing
 	target aoe.Target
@@ -55,7 +56,7 @@ func (fr *Front) Add(mv *membership.Volume) *Volume {
 	v.target.Identity = aoe.Identity{Shelf: fr.Known.Shelf, Slot: mv.Slot, Sectors: mv.SizeBytes() / raid.SectorBytes, Serial: mv.Identity.Serial,
 		Model: mv.Identity.Model, Firmware: mv.Identity.Firmware, BufCount: mv.Identity.BufCount, FirmwareWord: mv.Identity.FirmwareWord,
 		SectorCount: fr.Known.SectorCount}
-	v.target.Blank = v.blank
+	v.target.Blank, v.scheduled.in = v.blank, &fr.Schedule
 	fr.setMACs(v)
 	i, _ := fr.index(v.ID)
 	fr.vols = slices.Insert(fr.vols, i, v)
@@ -69,26 +70,30 @@ func (fr *Front) Remove(v *Volume) {
 	if v.Owner != nil {
 		fr.tokens.release(v)
 		v.Owner, v.Map = nil, nil
-		fr.shareCache()
+		fr.reshare = true
 	}
 	v.receive(&fr.Wants, false)
+	fr.Schedule.remove(v)
 	if i, ok := fr.index(v.ID); ok {
 		fr.vols = slices.Delete(fr.vols, i, i+1)
 	}
 	if fr.slots[v.Conf.Slot] == v {
 		fr.slots[v.Conf.Slot] = nil
 	}
+	fr.wakeParent(v)
 	followFamily(fr, v, v.Conf)
 }
 
 // Change takes a volume's new replicated state; anew says that this process hears of the volume for the first time.
 func (fr *Front) Change(v *Volume, mv *membership.Volume, anew bool) {
+	v.Wake()
 	fr.followConf(v, mv, anew)
 	was := v.Conf
 	v.Conf = mv
 	fr.setMACs(v)
 	v.target.Identity.Sectors, v.target.Identity.Features = mv.SizeBytes()/raid.SectorBytes, v.features()
 	v.followShown(fr, mv.Exports)
+	fr.wakeParent(v)
 	followFamily(fr, v, was)
 }
 
@@ -143,6 +148,7 @@ func (v *Volume) CalmNs(nowNs int64) int64 {
 // Take begins to own a volume in a new epoch. The MACs are joined at once, to receive frames that initiators send meanwhile. They are executed only
 // after Activate (B: L3).
 func (fr *Front) Take(v *Volume, cfg owner.Config) {
+	v.Wake()
 	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Pace, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.pace, writtenBy
 	if v.Conf.Data.Epoch != v.Epoch+1 {
 		v.Room = nil
@@ -151,19 +157,20 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	if v.Map != nil {
 		v.Map.pins.update()
 	}
-	fr.shareCache()
+	fr.reshare = true
 	v.early, v.opened, v.told = nil, false, announced{repeatedNs: v.told.repeatedNs}
 	v.receive(&fr.Wants, true)
 }
 
 // Drop ends an owner that is gone: there is another epoch, or our term is over.
 func (fr *Front) Drop(v *Volume) {
+	v.Wake()
 	for _, x := range v.shown.slots {
 		fr.Drop(x)
 	}
 	fr.tokens.release(v)
 	v.Owner, v.Map, v.early, v.told.nextNs = nil, nil, nil, 0
-	fr.shareCache()
+	fr.reshare = true
 	v.controls = nil
 	v.limiter.clear()
 	clear(v.queued)
@@ -191,11 +198,12 @@ func (fr *Front) Step(v *Volume) {
 func (fr *Front) SetCacheBytes(n int) {
 	if n != fr.cfg.CacheBytes {
 		fr.cfg.CacheBytes = n
-		fr.shareCache()
+		fr.reshare = true
 	}
 }
 
 // shareCache gives each owned volume an equal part of the cache. A block map takes what it can use of that, a quarter at most.
+// It runs once at the beginning of a turn, however many volumes were taken over.
 func (fr *Front) shareCache() {
 	owned := 0
 	for _, v := range fr.vols {
@@ -207,7 +215,12 @@ func (fr *Front) shareCache() {
 	if most := fr.cfg.CacheVolumeBytes; most > 0 {
 		each = min(each, most)
 	}
+	shrinks := each < fr.cacheShare
+	fr.reshare, fr.cacheShare = false, each
 	for _, v := range fr.vols {
+		if v.Owner != nil && shrinks {
+			v.Wake()
+		}
 		if v.Map != nil {
 			maps := int(min(uint64(each/4), blockmap.CacheBytesFor(v.Conf.SizeBytes())))
 			v.Map.Blocks.SetCacheBlocks(maps / raid.BlockBytes)

@@ -1,0 +1,99 @@
+package front
+
+import (
+	"fmt"
+
+	"clade/membership"
+)
+
+// idleLookNs is the time between two looks at the snapshots and the space of an idle mapped volume.
+const idleLookNs = second
+
+// idleUntilNs returns until when a volume needs no visit, unless it gets an input. It returns 0 if
+// the volume has work in progress. Whoever adds work to a visit has to add its condition here.
+func (v *Volume) idleUntilNs(fr *Front) int64 {
+	c := v.Conf
+	if c.Growth != nil || c.Planned != nil || len(c.Data.Twins) > 0 || len(c.PendingShards()) > 0 {
+		return 0
+	}
+	untilNs := v.targetIdleUntilNs()
+	for _, x := range v.shown.slots {
+		if x.Owner != v.Owner {
+			return 0
+		}
+		untilNs = min(untilNs, x.targetIdleUntilNs())
+	}
+	if v.Owner != nil {
+		untilNs = min(untilNs, v.Owner.IdleUntilNs())
+	}
+	if v.Map != nil && untilNs != 0 {
+		untilNs = min(untilNs, v.mapIdleUntilNs(fr))
+	}
+	return untilNs
+}
+
+// targetIdleUntilNs is idleUntilNs for what a volume and an exported snapshot have in common.
+func (v *Volume) targetIdleUntilNs() int64 {
+	switch {
+	case v.placed.index != 0:
+		return 0
+	case v.Owner == nil && v.over.overNs == 0:
+		return never
+	case !v.Serving() || !v.opened || v.over.beganNs != 0 || len(v.controls)+len(v.limiter.held) > 0:
+		return 0
+	case v.told.times < len(announceAfter): // the first announcements have to be punctual
+		return 0
+	}
+	return v.told.nextNs
+}
+
+// mapIdleUntilNs is idleUntilNs for the block map and its upkeep.
+func (v *Volume) mapIdleUntilNs(fr *Front) int64 {
+	m, u := v.Map, &v.Map.upkeep
+	calls := len(m.asks) + len(m.ios) + len(m.calls) + len(m.pins.proposals) + m.Fetches.Open()
+	switch {
+	case !m.admits || m.more || m.again || m.closed > 0 || calls > 0 || !m.Blocks.Idle() || !m.Flatten.idle():
+		return 0
+	case !u.known || u.lookedNs == 0 || u.deleting || u.cramped || u.fullNs != 0 || u.ver != v.Conf.Data.Ver:
+		return 0
+	case v.Conf.ShrinkStage() != membership.ShrinkNone || v.PoolWant().MostMiB > 0:
+		return 0
+	}
+	snapshotSoon := u.have.Keep.Due(fr.Known.wallMs(u.lookedNs+idleLookNs), u.have.TakenMs, false)
+	if snapshotSoon || u.lookedNs <= v.scheduled.busyNs { // or its report would stay outdated
+		return u.lookedNs + lookNs
+	}
+	return u.lookedNs + idleLookNs
+}
+
+// idle reports whether the volume is no clone, or one whose flatten has nothing left to do.
+func (f *Flattener) idle() bool {
+	o := f.v.Conf.Origin
+	if o == nil {
+		return true
+	}
+	p, known := f.v.Map.Blocks.Clone.Progress()
+	return known && (o.State == membership.Linked && p.Done == 0 || !o.Pins() && p.Done >= p.Blocks)
+}
+
+// MissedWork scans all volumes, as turns would without the ready list, and returns an error if a
+// sleeping one has work. It is for tests and the simulator, which call it after each turn.
+func (s *Schedule) MissedWork() error {
+	for _, v := range s.fr.vols {
+		at := &v.scheduled
+		switch {
+		case v.shown.of != nil || at.ready:
+		case at.untilNs <= s.tickedNs:
+			return fmt.Errorf("volume %d sleeps although its timer has expired", v.ID)
+		case v.idleUntilNs(s.fr) == 0:
+			return fmt.Errorf("volume %d has got work without being woken", v.ID)
+		case v.Owner != nil && s.fr.now < at.untilNs:
+			v.Owner.Tick(s.fr.now)
+			fx := v.Owner.Turn()
+			if len(fx.Requests)+len(fx.Proposals)+len(fx.Done)+len(fx.Forward)+len(fx.Events) > 0 {
+				return fmt.Errorf("the owner of volume %d sleeps although it has work: %+v", v.ID, *fx)
+			}
+		}
+	}
+	return nil
+}

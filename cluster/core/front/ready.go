@@ -1,0 +1,204 @@
+package front
+
+import (
+	"container/heap"
+	"iter"
+	"math"
+	"slices"
+	"sort"
+
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// A node may have thousands of volumes, of which few are busy. So a turn visits only the volumes on
+// the ready list. A volume joins the list with any input (Wake), or when its timer expires. It
+// leaves the list when it is idle (idle.go), and is then said to sleep. An exported snapshot is
+// ready whenever its volume is.
+
+const (
+	// lingerNs is how long a volume stays ready after an input, because more may follow.
+	lingerNs = 20 * ms
+	// timerSlackNs is how late a timer may expire. Timers share the node's ticks, instead of waking
+	// the process once for each volume.
+	timerSlackNs = 50 * ms
+
+	never = math.MaxInt64
+)
+
+// Schedule decides which volumes a turn visits.
+type Schedule struct {
+	fr       *Front
+	ready    []*Volume // sorted by id
+	timers   timerHeap
+	tickedNs int64
+	ticked   bool // since the last Retire
+}
+
+// scheduled is a volume's place in the Schedule.
+type scheduled struct {
+	in      *Schedule // nil: the volume was removed
+	ready   bool
+	inputNs int64 // its last input
+	busyNs  int64 // when it was last found to have work
+
+	untilNs int64 // of a sleeping volume: when its timer expires, or never
+	timer   int   // index in the heap plus 1; 0: it has no timer
+}
+
+// Wake has the next turns visit the volume. It has to precede each input to the volume's owner or
+// block map that does not come from such a visit.
+func (v *Volume) Wake() {
+	if v.shown.of != nil {
+		v = v.shown.of
+	}
+	s := v.scheduled.in
+	if s == nil {
+		return
+	}
+	v.scheduled.inputNs = s.fr.now
+	if !v.scheduled.ready {
+		s.makeReady(v)
+	}
+}
+
+// wakeParent wakes the volume that a clone was made from, whose pinned snapshots may change.
+func (fr *Front) wakeParent(clone *Volume) {
+	if clone.Conf.Origin == nil {
+		return
+	}
+	i, ok := fr.index(clone.Conf.Origin.Parent)
+	if ok {
+		fr.vols[i].Wake()
+	}
+}
+
+func (s *Schedule) makeReady(v *Volume) {
+	s.stopTimer(v)
+	v.scheduled.ready = true
+	s.ready = slices.Insert(s.ready, s.after(v.ID), v)
+	if v.Map != nil {
+		v.Map.Blocks.Resume(s.fr.now)
+	}
+}
+
+func (s *Schedule) stopTimer(v *Volume) {
+	if v.scheduled.timer != 0 {
+		heap.Remove(&s.timers, v.scheduled.timer-1)
+	}
+}
+
+// after returns the index of the first ready volume with a higher id.
+func (s *Schedule) after(id raid.VolumeID) int {
+	return sort.Search(len(s.ready), func(i int) bool { return s.ready[i].ID > id })
+}
+
+// remove forgets a deleted volume.
+func (s *Schedule) remove(v *Volume) {
+	s.stopTimer(v)
+	if v.scheduled.ready {
+		i := s.after(v.ID)
+		s.ready = slices.Delete(s.ready, i-1, i)
+	}
+	v.scheduled = scheduled{}
+}
+
+// Ready returns the ready volumes in the order of their ids. The loop may wake further ones.
+func (s *Schedule) Ready() iter.Seq[*Volume] {
+	return func(yield func(*Volume) bool) {
+		for i := 0; i < len(s.ready); {
+			v := s.ready[i]
+			if !yield(v) {
+				return
+			}
+			if i < len(s.ready) && s.ready[i] == v {
+				i++
+			} else {
+				i = s.after(v.ID)
+			}
+		}
+	}
+}
+
+// targets returns the ready volumes and their exported snapshots.
+func (s *Schedule) targets() iter.Seq[*Volume] {
+	return func(yield func(*Volume) bool) {
+		for v := range s.Ready() {
+			if !yield(v) {
+				return
+			}
+			for _, x := range v.shown.slots {
+				if !yield(x) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Tick makes the volumes ready whose timers have expired.
+func (s *Schedule) Tick() {
+	s.tickedNs, s.ticked = s.fr.now, true
+	for len(s.timers) > 0 && s.timers[0].scheduled.untilNs <= s.fr.now && !rule.Off("WAKE_TIMER") {
+		s.makeReady(s.timers[0])
+	}
+}
+
+// Retire lets the idle volumes sleep, and appends their ids to slept. It is called at the end of
+// each turn, but looks at the volumes only after a Tick.
+func (s *Schedule) Retire(slept []raid.VolumeID) []raid.VolumeID {
+	if !s.ticked {
+		return slept
+	}
+	s.ticked = false
+	s.ready = slices.DeleteFunc(s.ready, func(v *Volume) bool {
+		at, nowNs := &v.scheduled, s.fr.now
+		if nowNs-at.inputNs < lingerNs {
+			at.busyNs = nowNs
+			return false
+		}
+		at.untilNs = v.idleUntilNs(s.fr)
+		if at.untilNs <= nowNs {
+			at.busyNs = nowNs
+			return false
+		}
+		if at.untilNs != never {
+			heap.Push(&s.timers, v)
+		}
+		at.ready, slept = false, append(slept, v.ID)
+		return true
+	})
+	return slept
+}
+
+// nextNs returns when the timers need a Tick.
+func (s *Schedule) nextNs() int64 {
+	if len(s.timers) == 0 {
+		return never
+	}
+	return max(s.timers[0].scheduled.untilNs, s.tickedNs+timerSlackNs)
+}
+
+// timerHeap implements heap.Interface for the sleeping volumes that have a timer.
+type timerHeap []*Volume
+
+func (h timerHeap) Len() int           { return len(h) }
+func (h timerHeap) Less(i, j int) bool { return h[i].scheduled.untilNs < h[j].scheduled.untilNs }
+
+func (h timerHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].scheduled.timer, h[j].scheduled.timer = i+1, j+1
+}
+
+func (h *timerHeap) Push(x any) {
+	v := x.(*Volume)
+	*h = append(*h, v)
+	v.scheduled.timer = len(*h)
+}
+
+func (h *timerHeap) Pop() any {
+	last := len(*h) - 1
+	v := (*h)[last]
+	v.scheduled.timer, *h = 0, slices.Delete(*h, last, last+1)
+	return v
+}
