@@ -100,15 +100,16 @@ func (n *Node) beatAfter(ns int64) {
 	hb := &wire.Heartbeat{Heartbeat: n.lease.Beat(n.now), Release: n.opt.Release, LogSlow: n.lease.Log.Slow(n.now),
 		Paths: n.san.Report(n.now, n.group.State()), Silent: n.san.Silence(n.now, n.group.State()),
 		Disks: n.disks.open, Reach: n.reach(), Copied: n.copies.own, Peers: slices.Clone(n.peers.conn),
-		Volumes: n.vols.reports(n.now, &n.san), NoRoom: n.vols.noRoom(n.front),
+		Sync: n.book.own.refresh(n.now, n.vols, n.front, &n.san), NoRoom: n.vols.noRoom(n.front),
 		Clients: n.front.Clients.Reports(n.now), Load: n.book.load(n.now, n.opt.ID, n.front, n.vols, n.disks.notes),
 		Room: m.ScantRoom, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
+	hb.Sync.Follows = n.book.followed()
+	n.heartbeatFrom(n.opt.ID, hb) // which adds the last fields
 	for i := range n.group.State().Nodes {
 		if id := n.group.State().Nodes[i].ID; id != n.opt.ID {
-			n.peers.control(n.group.State(), id, &wire.PeerMessage{Heartbeat: hb})
+			n.peers.control(n.group.State(), id, &wire.PeerMessage{Heartbeat: n.book.heartbeatFor(n.now, id, hb)})
 		}
 	}
-	n.heartbeatFrom(n.opt.ID, hb)
 }
 
 // standsAside reports whether this node should give up leadership and volumes: its log hangs, and a majority of other nodes has logs that work. If

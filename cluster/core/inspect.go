@@ -1,6 +1,10 @@
 package core
 
 import (
+	"fmt"
+	"reflect"
+	"slices"
+
 	"clade/cluster/core/front"
 	"clade/cluster/core/wire"
 	"clade/raid"
@@ -30,5 +34,25 @@ func (n *Node) Owners(nowNs int64) []OwnerView {
 	return out
 }
 
-// MissedWork returns an error if a volume that turns do not visit has work. It scans all volumes.
-func (n *Node) MissedWork() error { return n.front.Schedule.MissedWork() }
+// MissedWork returns an error if a volume that turns do not visit has work, or an outdated report.
+// It scans all volumes.
+func (n *Node) MissedWork() error {
+	own := &n.book.own
+	refreshed := slices.Clone(own.stale) // by the next heartbeat
+	for v := range n.front.Schedule.Ready() {
+		refreshed = append(refreshed, v.ID)
+	}
+	for _, v := range n.vols {
+		if slices.Contains(refreshed, v.ID) || own.notable.of(v.ID) != nil {
+			continue
+		}
+		now, told := v.heartbeatReport(n.now, &n.san), own.of(v.ID)
+		if now != nil {
+			now.CalmNs = 0 // only the report of a volume that is in use has to have it
+		}
+		if !reflect.DeepEqual(now, told) {
+			return fmt.Errorf("volume %d sleeps although its report has changed from %+v to %+v", v.ID, told, now)
+		}
+	}
+	return n.front.Schedule.MissedWork()
+}

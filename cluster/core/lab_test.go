@@ -40,6 +40,7 @@ type lab struct {
 	level int // feature level at which the cluster is founded; 0: the newest
 
 	unchecked bool // no scan for missed work follows each turn
+	batching  bool // inputs that arrive simultaneously share a turn, as they do in the daemon
 }
 
 const (
@@ -106,6 +107,7 @@ type box struct {
 	former   bool                    // it is of a release that does not say which hosts use its volumes
 	dropped  func(frame []byte) bool // by its switch port, both ways; nil: none
 	paused   bool
+	turnDue  bool // see lab.batching
 	hung     bool // the file system of its log
 	unsaved  []*Effects
 	stallNs  int64 // once: stop for so long between the next inputs and their Turn
@@ -311,7 +313,12 @@ func (b *box) input(in func(now int64)) {
 			b.held = append(b.held, b.ready)
 			return
 		}
-		b.ready()
+		if !b.lab.batching {
+			b.ready()
+		} else if !b.turnDue {
+			b.turnDue = true
+			b.lab.after(0, func() { b.turnDue = false; b.ready() })
+		}
 	}
 	b.lab.after(linkNs, do)
 }

@@ -60,7 +60,8 @@ func (n *Node) noteHealth(from raid.NodeID, hb *wire.Heartbeat) {
 		if hb.Settings != nil && hb.Settings.Heartbeat > 0 {
 			every = hb.Settings.Heartbeat
 		}
-		n.book.last(from).strain.Note(n.now, hb, every)
+		row := n.book.last(from)
+		row.strain.Note(n.now, row.reports.complete(hb), every)
 	}
 	if from == n.leader.silent {
 		n.leader.silent = 0

@@ -40,9 +40,11 @@ func TestMutations(t *testing.T) {
 		"OWN_DROPS":       "TestOwnDropsAreNoLossOnTheSAN",
 		"OWN_HOST":        "TestADeafNodeIsNotSavedByItsOwnHost",
 
-		"WAKE_INPUT": "TestIdleVolumesSleepAndWake",
-		"WAKE_TIMER": "TestIdleVolumesSleepAndWake",
-		"IDLE_STEP":  "TestIdleVolumesSleepAndWake",
+		"REPORT_GAP":   "TestAMissedChangeMakesReportsUnknown",
+		"REPORT_WHOLE": "TestOlderPeersGetAllReports",
+		"WAKE_INPUT":   "TestIdleVolumesSleepAndWake",
+		"WAKE_TIMER":   "TestIdleVolumesSleepAndWake",
+		"IDLE_STEP":    "TestIdleVolumesSleepAndWake",
 
 		"RECLAIM_OTHERS": "TestOtherVolumesScheduledSnapshotsGiveWay",
 		"RECLAIM_GAIN":   "TestNoHistoryIsDeletedForNothing",

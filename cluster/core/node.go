@@ -70,8 +70,8 @@ type Node struct {
 	free     lists
 	heard    uint64 // last index of the Raft log when this process began: notes up to there are old
 
-	reclaimNs int64 // when reclaimStep is due
-	level     int   // the feature level at the last checkOwners
+	reclaim reclaimer
+	level   int // the feature level at the last checkOwners
 }
 
 // New creates a node from its storage. It serves nothing before its own NodeBoot has applied.
@@ -93,7 +93,7 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.lease = lease.New(nowNs, voter, opt.Revoked, opt.ProofTerm)
 	n.lease.ForgetFormer(group.State())
 	n.disks.node, n.disks.out, n.peers.self, n.peers.out, n.peers.book = opt.ID, &n.ready, opt.ID, &n.ready, &n.book
-	n.leader.peers = &n.peers
+	n.leader.peers, n.book.self = &n.peers, opt.ID
 	n.front = front.New(front.Config{Node: opt.ID, Cluster: opt.Cluster, PathMACs: opt.PathMACs, Paths: opt.Paths,
 		CacheBytes: opt.CacheBytes, CacheVolumeBytes: opt.CacheVolumeBytes, Lend: opt.Owner.Lend}, &n.lease.Record)
 	n.front.Tick(nowNs)

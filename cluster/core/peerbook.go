@@ -13,6 +13,8 @@ import (
 
 // peerBook has what was last heard from each node of the cluster, this one included.
 type peerBook struct {
+	self    raid.NodeID
+	own     ownReports
 	rows    []peerRow // sorted by node
 	toldNs  int64     // when this node last told its load
 	firstNs int64     // and when it first did
@@ -20,17 +22,18 @@ type peerBook struct {
 }
 
 type peerRow struct {
-	id     raid.NodeID
-	term   raid.Term
-	heard  int64
-	voteNs int64 // when its voter last answered a request to end a term
-	termNs int64 // when its present term was applied here
-	resets bool
-	lv     uint64
-	hb     *wire.Heartbeat
-	load   *wire.Load // as told last; nil: never
-	before *wire.Load // the load before that; nil: none
-	strain report.Strain
+	id      raid.NodeID
+	term    raid.Term
+	heard   int64
+	voteNs  int64 // when its voter last answered a request to end a term
+	termNs  int64 // when its present term was applied here
+	resets  bool
+	lv      uint64
+	hb      *wire.Heartbeat // read its volume reports from reports
+	reports *reportSet
+	load    *wire.Load // as told last; nil: never
+	before  *wire.Load // the load before that; nil: none
+	strain  report.Strain
 
 	aheadMs int64 // how far its wall clock is ahead of this node's
 }
@@ -54,7 +57,10 @@ func (b *peerBook) row(id raid.NodeID) *peerRow {
 		if len(b.rows) >= membership.MaxNodes {
 			return nil
 		}
-		b.rows = slices.Insert(b.rows, i, peerRow{id: id})
+		b.rows = slices.Insert(b.rows, i, peerRow{id: id, reports: &reportSet{}})
+		if id == b.self {
+			b.rows[i].reports = &b.own.reportSet
+		}
 	}
 	return &b.rows[i]
 }
@@ -72,6 +78,9 @@ func (b *peerBook) heard(nowNs int64, from raid.NodeID, hb *wire.Heartbeat) (bef
 	}
 	if hb.Term == r.term { // another process has opened its disks anew
 		before = r.hb
+	}
+	if from != b.self {
+		r.reports.take(hb, before != nil)
 	}
 	r.term, r.heard, r.resets, r.lv, r.hb = hb.Term, nowNs, false, hb.LV, hb
 	if hb.Load != nil {
@@ -104,14 +113,9 @@ func (b *peerBook) loads() (out []wire.Load) {
 // scrubbed returns the progress of scrubbing a volume that the owner of the latest epoch after the given one has told, otherwise last.
 func (b *peerBook) scrubbed(vol raid.VolumeID, epoch raid.Epoch, last raid.ScrubStatus) raid.ScrubStatus {
 	for i := range b.rows {
-		hb := b.rows[i].hb
-		if hb == nil {
-			continue
-		}
-		for k := range hb.Volumes {
-			if r := &hb.Volumes[k]; r.Vol == vol && r.Epoch > epoch && r.Scrub.Total > 0 {
-				last, epoch = r.Scrub, r.Epoch
-			}
+		r := b.rows[i].reports.all.of(vol) // outdated progress is better than none
+		if r != nil && r.Epoch > epoch && r.Scrub.Total > 0 {
+			last, epoch = r.Scrub, r.Epoch
 		}
 	}
 	return last
@@ -135,7 +139,7 @@ func (b *peerBook) judge(h *plan.Health, s *membership.State) {
 				}
 				m.Heard = append(m.Heard, heard)
 			}
-			for _, v := range x.hb.Volumes {
+			for _, v := range x.reports.notable {
 				said := plan.VolumeHealth{Vol: v.Vol, FenceSeen: v.FenceSeen}
 				if mv := s.Volume(v.Vol); mv != nil && mv.Data.Epoch == v.Epoch { // the last report of a former owner is ignored
 					said.CalmNs, said.Suspended, said.Unreached = v.CalmNs, v.Suspended != "", v.Unreached

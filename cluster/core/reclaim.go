@@ -72,21 +72,41 @@ func (b *peerBook) reported(nowNs int64, v *raid.Volume) *wire.VolumeReport {
 	if owner == nil || owner.hb == nil || nowNs-owner.heard >= report.NodeDownNs {
 		return nil
 	}
-	for i := range owner.hb.Volumes {
-		if r := &owner.hb.Volumes[i]; r.Vol == v.ID {
-			return r
+	return owner.reports.of(v.ID)
+}
+
+// lowOnSpace reports whether a volume is short of space, or has used 90 % of its pool.
+func lowOnSpace(r *wire.VolumeReport) bool {
+	return r.Pool != nil && (r.Pool.Short || r.Pool.FreeBytes <= r.Pool.Bytes/10)
+}
+
+// anyPressure reports whether reclaimStep has a reason to look at all volumes.
+func anyPressure(fr *front.Front, book *peerBook) bool {
+	for v := range fr.Schedule.Ready() {
+		if v.Map != nil && (v.Map.Short() || v.Map.Flatten.Unfinished()) {
+			return true
 		}
 	}
-	return nil
+	return slices.ContainsFunc(book.rows, func(x peerRow) bool {
+		return slices.ContainsFunc(x.reports.notable, lowOnSpace)
+	})
+}
+
+// reclaimer is what reclaimStep remembers.
+type reclaimer struct {
+	dueNs    int64
+	pressure bool // at the last step, so the volumes may have to be told that it is over
 }
 
 // reclaimStep does what the order asks of the volumes that are owned here.
 func reclaimStep(n *Node) {
-	if n.now < n.reclaimNs {
+	r := &n.reclaim
+	if n.now < r.dueNs || n.book.catchingUp(n.now) { // an unknown report may offer an earlier step
 		return
 	}
-	n.reclaimNs = n.now + reclaimEveryNs
-	if !slices.ContainsFunc(n.vols, func(v *volume) bool { return v.Map != nil }) {
+	before := r.pressure
+	r.dueNs, r.pressure = n.now+reclaimEveryNs, anyPressure(n.front, &n.book)
+	if !r.pressure && !before {
 		return
 	}
 	s := n.group.State()

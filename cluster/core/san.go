@@ -81,6 +81,9 @@ func (n *Node) nodeFrame(f *front.SANFrame) bool {
 // macLost takes another node's report that frames to a serving MAC do not arrive here.
 func (n *Node) macLost(path int, mac aoe.MAC) {
 	v := n.front.ReceivedAt(path, mac)
+	if v != nil {
+		v.Wake() // its report may change
+	}
 	if !n.san.Lost(n.now, path, mac, v != nil) {
 		return
 	}

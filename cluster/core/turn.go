@@ -32,7 +32,7 @@ func (n *Node) Turn(nowNs int64) *Effects {
 		}
 	}
 	n.takeFront()
-	n.front.Schedule.Retire(nil)
+	n.book.own.stale = n.front.Schedule.Retire(n.book.own.stale)
 	n.front.HandOver()
 	n.handed = n.ready.Effects
 	out := &n.handed

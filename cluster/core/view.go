@@ -21,7 +21,8 @@ func (n *Node) View(nowNs int64) *report.View {
 	}
 	for i := range n.book.rows {
 		x := &n.book.rows[i]
-		w.Heard = append(w.Heard, report.Heard{Node: x.id, Term: x.term, TermNs: x.termNs, AtNs: x.heard, Said: x.hb,
+		w.Heard = append(w.Heard, report.Heard{Node: x.id, Term: x.term, TermNs: x.termNs, AtNs: x.heard,
+			Said: x.reports.complete(x.hb),
 			Load: x.load, LoadBefore: x.before, Lapses: x.strain.Lapses(nowNs), Restarts: x.strain.Restarts(nowNs),
 			Waited: x.strain.Waited(nowNs), Starved: x.strain.Starved(nowNs), Starts: x.strain.Starts(nowNs), Beats: x.strain.Beats(), AheadMs: x.aheadMs})
 	}

@@ -164,6 +164,7 @@ func (n *Node) dropOwner(v *volume) {
 func (n *Node) volumeDeleted(v *volume) {
 	delete(n.disks.streams, v.ID)
 	n.front.Remove(v.Volume)
+	n.book.own.stale = append(n.book.own.stale, v.ID)
 	for _, d := range n.disks.open {
 		if v.Conf.Uses(d) {
 			n.disks.deleteOn(d, v.ID)

@@ -94,16 +94,6 @@ func (l volumes) noRoom(fr *front.Front) []wire.NoRoomReport {
 	return out
 }
 
-// reports returns the reports on the volumes that are owned here, for heartbeats.
-func (l volumes) reports(nowNs int64, san *sanpaths.Watch) (out []wire.VolumeReport) {
-	for _, v := range l {
-		if v.Owner != nil || v.fence != 0 || v.behind != nil {
-			out = append(out, v.report(nowNs, san))
-		}
-	}
-	return out
-}
-
 func (v *volume) report(nowNs int64, san *sanpaths.Watch) wire.VolumeReport {
 	if v.Conf.Data.Active {
 		v.behind = nil

@@ -17,7 +17,8 @@ type Heartbeat struct {
 	Disks   raid.DiskSet    // open on the node itself
 	Reach   raid.DiskSet    // its own open disks, and those of connected peers
 	Peers   []raid.NodeID   // connected peers: they can relay messages to it (B: L2)
-	Volumes []VolumeReport  // sorted by volume
+	Volumes []VolumeReport  // sorted by volume; see Sync
+	Sync    ReportSync      `json:",omitzero"`
 	NoRoom  []NoRoomReport  `json:",omitempty"` // volumes that cannot grow because a disk of the node refuses
 	Notes   []DiskNote      `json:",omitempty"` // about the node's own disks
 	LogSlow bool            `json:",omitempty"` // its Raft log takes seconds for a write, or longer

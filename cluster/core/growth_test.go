@@ -1,0 +1,97 @@
+package core
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+	"testing/cryptotest"
+
+	"clade/cluster/core/front"
+	"clade/cluster/core/report"
+	"clade/membership"
+	"clade/raid"
+)
+
+// integration/growth runs TestWorkload with statement counters, for few and for many volumes.
+var (
+	workloadVolumes = flag.Int("workload-volumes", 16, "TestWorkload: number of volumes")
+	workloadStages  = flag.Int("workload-stages", 3, "TestWorkload: number of stages to run")
+)
+
+// TestWorkload has three stages: a setup, in which node 1 gets all volumes; work that visits each
+// volume; and work that must visit no idle volume.
+func TestWorkload(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 1)
+	l := newLab(t, 3)
+	l.unchecked, l.batching = true, true
+	l.found()
+	busy := l.createThin(0, 8<<20)
+	l.moveTo(busy, 0, 1)
+	stages := []func(){func() { l.multiply(busy, *workloadVolumes) }, l.visitAll, l.serveOne}
+	for _, stage := range stages[:*workloadStages] {
+		stage()
+	}
+}
+
+// multiply puts copies of a volume directly into every node's state. There are too few slots, so
+// the copies share some, and stay on node 1 to keep their MACs there.
+func (l *lab) multiply(id raid.VolumeID, volumes int) {
+	for _, node := range []raid.NodeID{2, 3} {
+		l.must(1, &membership.SetDraining{Node: node, On: true})
+	}
+	for _, b := range l.boxes {
+		b.old = true // no probes, which would find the shared MACs
+	}
+	l.pass(second)
+	for _, b := range l.boxes {
+		s := b.node.State()
+		for i := range s.Disks {
+			s.Disks[i].CapacityMiB *= uint64(volumes)
+		}
+		for len(s.Volumes) < volumes {
+			v, d := *s.Volume(id), s.Volume(id).Data
+			v.Data = &raid.Volume{ID: s.NextVolume, Layout: d.Layout, Size: d.Size, Extents: d.Extents}
+			for _, m := range d.Members {
+				v.Data.Members = append(v.Data.Members, raid.Member{Disk: m.Disk, InSync: true})
+			}
+			v.Name, v.Slot = fmt.Sprint("copy", s.NextVolume), uint8(1+len(s.Volumes)%254)
+			s.Volumes, s.NextVolume = append(s.Volumes, &v), s.NextVolume+1
+		}
+	}
+	l.must(1, &membership.SetDraining{Node: 3, On: true}) // the nodes look at their state
+	l.pass(2 * second)
+	l.until("all volumes sleep", l.asleep)
+	if owners := l.box(1).node.Owners(l.now); len(owners) != volumes || !owners[volumes-1].Serving {
+		l.t.Fatalf("node 1 owns %d of %d volumes", len(owners), volumes)
+	}
+}
+
+// visitAll lets all timers expire, applies a command, and judges a healthy and a stopped cluster.
+func (l *lab) visitAll() {
+	l.pass(5 * second)
+	l.must(1, &membership.SetDraining{Node: 3, On: true})
+	var moves report.MoveWatch
+	for _, laterNs := range []int64{0, 60 * second} {
+		view := l.box(2).node.View(l.now + laterNs)
+		status := report.Judge(view)
+		moves.Add(view, status)
+		report.Findings(status.Problems)
+	}
+	l.station(1).read(0, 0) // the first read divides the cache again
+	l.pass(200 * ms)
+}
+
+// serveOne runs turns that serve a host, with the heartbeats and plans that such turns may include.
+func (l *lab) serveOne() {
+	s, n := l.station(1), l.box(1).node
+	for range 20 {
+		n.Frames(l.now, []front.SANFrame{{RxNs: l.now, Data: s.readRequest(0, 0)}})
+		n.beatAfter(0)
+		n.plan()
+		n.reclaim.dueNs = 0
+		reclaimStep(n)
+		if len(n.Turn(l.now).Frames) != 1 || n.leader.planner == nil {
+			l.t.Fatal("node 1 does not answer the read, or does not lead")
+		}
+	}
+}

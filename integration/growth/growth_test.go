@@ -1,0 +1,101 @@
+// Package growth_test checks how a node's work grows with the number of volumes. It builds
+// TestWorkload of cluster/core with Go's statement counters, so it sees every loop, names the line
+// that is at fault, and does not depend on the speed of the machine.
+package growth_test
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+)
+
+const (
+	few, many = 256, 4096
+	stages    = 3
+	counted   = "clade/cluster/core/...,clade/membership/...,clade/raid/owner,clade/raid/blockmap"
+)
+
+// counts says how often each block of statements has run, by file and position.
+type counts map[string]int
+
+func TestWorkGrowsAtMostLinearly(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds cluster/core again")
+	}
+	binary := filepath.Join(t.TempDir(), "core.test")
+	build := exec.Command("go", "test", "-c", "-vet=off", "-covermode=count", "-coverpkg="+counted, "-o", binary,
+		"clade/cluster/core")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	small, large := countStages(t, binary, few), countStages(t, binary, many)
+	// Quadratic work grows 256 times, linear work 16 times. The slack is for logarithmic factors,
+	// and for timers that expire at other moments.
+	compare(t, "timers, a command and status", small[1], large[1], 6*many/few, 4*many)
+	compare(t, "turns that serve one volume", small[2], large[2], 2, 100)
+}
+
+// compare reports the blocks whose counts grow by more than a factor and a constant.
+func compare(t *testing.T, stage string, small, large counts, factor, constant int) {
+	t.Helper()
+	if len(large) == 0 {
+		t.Errorf("%s: nothing was counted", stage)
+	}
+	for _, block := range slices.Sorted(maps.Keys(large)) {
+		if large[block] > factor*small[block]+constant {
+			t.Errorf("%s: %s runs %d times with %d volumes, and %d times with %d",
+				stage, block, small[block], few, large[block], many)
+		}
+	}
+}
+
+// countStages returns the counts of each stage. A process writes its counts only when it ends, so
+// each stage is the difference between two runs, which are deterministic.
+func countStages(t *testing.T, binary string, volumes int) (out [stages]counts) {
+	var wg sync.WaitGroup
+	for stage := range out {
+		wg.Go(func() {
+			var err error
+			if out[stage], err = run(binary, volumes, stage+1); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	if wg.Wait(); t.Failed() {
+		t.FailNow()
+	}
+	for stage := stages - 1; stage > 0; stage-- {
+		for block, before := range out[stage-1] {
+			out[stage][block] -= before
+		}
+	}
+	for _, c := range out {
+		maps.DeleteFunc(c, func(_ string, n int) bool { return n <= 0 })
+	}
+	return out
+}
+
+func run(binary string, volumes, stages int) (counts, error) {
+	profile := fmt.Sprintf("%s.%d.%d", binary, volumes, stages)
+	out, err := exec.Command(binary, "-test.run=^TestWorkload$", "-test.coverprofile="+profile,
+		fmt.Sprint("-workload-volumes=", volumes), fmt.Sprint("-workload-stages=", stages)).CombinedOutput()
+	if err != nil {
+		return nil, fmt.Errorf("%w\n%s", err, out)
+	}
+	text, err := os.ReadFile(profile)
+	all := counts{}
+	for line := range strings.Lines(string(text)) {
+		if fields := strings.Fields(line); len(fields) == 3 { // position, statements, count
+			n, _ := strconv.Atoi(fields[2])
+			all[fields[0]] += n
+		}
+	}
+	return all, err
+}
