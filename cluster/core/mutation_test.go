@@ -42,6 +42,7 @@ func TestMutations(t *testing.T) {
 
 		"REPORT_GAP":   "TestAMissedChangeMakesReportsUnknown",
 		"REPORT_WHOLE": "TestOlderPeersGetAllReports",
+		"CACHE_USERS":  "TestTheCacheGoesToTheVolumeInUse",
 		"WAKE_INPUT":   "TestIdleVolumesSleepAndWake",
 		"WAKE_TIMER":   "TestIdleVolumesSleepAndWake",
 		"IDLE_STEP":    "TestIdleVolumesSleepAndWake",

@@ -42,7 +42,7 @@ type Options struct {
 	Group       consensus.Options  // timing only
 	Lease       lease.VoterOptions
 	HeartbeatNs int64 // default 50 ms
-	CacheBytes  int   // stripe caches of all owned volumes, in equal parts; default 64 MiB
+	CacheBytes  int   // stripe caches of all owned volumes; default 64 MiB
 
 	CacheVolumeBytes int // the largest part of CacheBytes for one volume; 0: no bound
 	Planner          plan.Config

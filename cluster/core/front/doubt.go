@@ -60,7 +60,7 @@ func (fr *Front) ClockJumped(asked bool) {
 // Begin begins a turn. It releases or drops what has waited once the voters have answered, or should have, and returns the frames to be taken now.
 func (fr *Front) Begin() []SANFrame {
 	fr.blocks.Turn()
-	if fr.reshare {
+	if fr.cache.stale {
 		fr.shareCache()
 	}
 	fr.pace.Fast, fr.pace.Stopped = fr.Known.FastMoves, fr.Known.MovesStopped

@@ -37,7 +37,7 @@ type Config struct {
 	PathMACs []aoe.MAC // the ports' own addresses, by path
 	Paths    int
 
-	CacheBytes       int // stripe caches of all owned volumes, in equal parts
+	CacheBytes       int // stripe caches of all owned volumes: see cache.go
 	CacheVolumeBytes int // the largest part of it for one volume; 0: no bound
 
 	Lend func(bytes int) *raid.Loan // pooled memory for replies to other nodes; nil: allocate it
@@ -81,14 +81,13 @@ type Front struct {
 	blocks raid.Blocks  // pool for the blocks that the owners write
 	pace   owner.Pace   // paces the copying of all owners
 
-	tokens     tokenTable
-	tx         txQueue
-	heedless   heedless
-	strays     strays
-	doubt      doubt
-	clones     cloneIndex
-	reshare    bool // the owned volumes or the cache have changed: see shareCache
-	cacheShare int  // bytes for each owned volume
+	tokens   tokenTable
+	tx       txQueue
+	heedless heedless
+	strays   strays
+	doubt    doubt
+	clones   cloneIndex
+	cache    cacheShares
 }
 
 // New returns a Front without volumes.

@@ -91,6 +91,7 @@ func (m *Mapped) Inspect(gen uint32, offset uint64, bytes int, then func(raid.Co
 // tokenFor returns the token of a read or write that this node gives the map. then gets its end, unless the owner ends first.
 func (m *Mapped) tokenFor(then func(raid.Completion)) uint64 {
 	m.pins.v.Wake()
+	m.pins.fr.useCache(m.pins.v)
 	m.last++
 	m.ios[m.last|tokenOfNode], m.more = then, true
 	return m.last | tokenOfNode

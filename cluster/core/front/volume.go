@@ -7,7 +7,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/blockmap"
 	"clade/raid/owner"
 )
 
@@ -26,6 +25,7 @@ type Volume struct {
 	access    access
 	limiter   limiter
 	scheduled scheduled
+	cache     cacheShare
 
 	shown  showing
 	target aoe.Target
@@ -70,7 +70,7 @@ func (fr *Front) Remove(v *Volume) {
 	if v.Owner != nil {
 		fr.tokens.release(v)
 		v.Owner, v.Map = nil, nil
-		fr.reshare = true
+		fr.cache.stale = true
 	}
 	v.receive(&fr.Wants, false)
 	fr.Schedule.remove(v)
@@ -157,7 +157,7 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	if v.Map != nil {
 		v.Map.pins.update()
 	}
-	fr.reshare = true
+	fr.cache.stale = true
 	v.early, v.opened, v.told = nil, false, announced{repeatedNs: v.told.repeatedNs}
 	v.receive(&fr.Wants, true)
 }
@@ -170,7 +170,7 @@ func (fr *Front) Drop(v *Volume) {
 	}
 	fr.tokens.release(v)
 	v.Owner, v.Map, v.early, v.told.nextNs = nil, nil, nil, 0
-	fr.reshare = true
+	fr.cache.stale = true
 	v.controls = nil
 	v.limiter.clear()
 	clear(v.queued)
@@ -191,42 +191,5 @@ func (fr *Front) Step(v *Volume) {
 	}
 	if v.Owner.Tick(fr.now); v.Map != nil {
 		v.keepUp(fr)
-	}
-}
-
-// SetCacheBytes changes Config.CacheBytes.
-func (fr *Front) SetCacheBytes(n int) {
-	if n != fr.cfg.CacheBytes {
-		fr.cfg.CacheBytes = n
-		fr.reshare = true
-	}
-}
-
-// shareCache gives each owned volume an equal part of the cache. A block map takes what it can use of that, a quarter at most.
-// It runs once at the beginning of a turn, however many volumes were taken over.
-func (fr *Front) shareCache() {
-	owned := 0
-	for _, v := range fr.vols {
-		if v.Owner != nil && v.shown.of == nil {
-			owned++
-		}
-	}
-	each := fr.cfg.CacheBytes / max(owned, 1)
-	if most := fr.cfg.CacheVolumeBytes; most > 0 {
-		each = min(each, most)
-	}
-	shrinks := each < fr.cacheShare
-	fr.reshare, fr.cacheShare = false, each
-	for _, v := range fr.vols {
-		if v.Owner != nil && shrinks {
-			v.Wake()
-		}
-		if v.Map != nil {
-			maps := int(min(uint64(each/4), blockmap.CacheBytesFor(v.Conf.SizeBytes())))
-			v.Map.Blocks.SetCacheBlocks(maps / raid.BlockBytes)
-			v.Owner.SetCacheBytes(each - maps)
-		} else if v.Owner != nil && v.shown.of == nil {
-			v.Owner.SetCacheBytes(each)
-		}
 	}
 }

@@ -1,0 +1,94 @@
+package front
+
+import (
+	"clade/raid"
+	"clade/raid/blockmap"
+	"clade/raid/rule"
+)
+
+// The volumes that a node owns share its cache. Those that are in use get most of it, so that idle
+// volumes do not slow a busy one down.
+
+const (
+	cacheUseNs   = 10 * second // a volume counts as in use for this long after a read or write
+	reshareNs    = 250 * ms    // the least time between two divisions that reads and writes cause
+	idleFraction = 4           // while others are in use, an idle volume keeps 1/4 of an equal share
+)
+
+// cacheShares says when the cache has to be divided again.
+type cacheShares struct {
+	stale    bool // at the beginning of the next turn, however many volumes have come or gone by then
+	sharedNs int64
+	users    int // volumes that were in use then
+}
+
+// cacheShare is a volume's part of the cache.
+type cacheShare struct {
+	usedNs int64 // 0: never
+	user   bool  // it was in use at the last division
+	bytes  int
+}
+
+// SetCacheBytes changes Config.CacheBytes.
+func (fr *Front) SetCacheBytes(n int) {
+	if n != fr.cfg.CacheBytes {
+		fr.cfg.CacheBytes, fr.cache.stale = n, true
+	}
+}
+
+// useCache notes a read or write. Shares change only then: nobody needs the share of a volume that
+// has become idle until another one is used.
+func (fr *Front) useCache(v *Volume) {
+	if v.shown.of != nil {
+		v = v.shown.of
+	}
+	c := &fr.cache
+	v.cache.usedNs = fr.now
+	ageNs := fr.now - c.sharedNs
+	c.stale = c.stale || !v.cache.user && ageNs >= reshareNs || c.users > 1 && ageNs >= cacheUseNs
+}
+
+// shareCache divides the cache.
+func (fr *Front) shareCache() {
+	var owned []*Volume
+	users := 0
+	for _, v := range fr.vols {
+		if v.Owner == nil || v.shown.of != nil {
+			continue
+		}
+		owned = append(owned, v)
+		v.cache.user = v.cache.usedNs != 0 && fr.now-v.cache.usedNs < cacheUseNs
+		if v.cache.user {
+			users++
+		}
+	}
+	fr.cache = cacheShares{sharedNs: fr.now, users: users}
+	idle := fr.cfg.CacheBytes / max(len(owned), 1)
+	if users > 0 && !rule.Off("CACHE_USERS") {
+		idle /= idleFraction
+	}
+	for _, v := range owned {
+		bytes := idle
+		if v.cache.user {
+			bytes = (fr.cfg.CacheBytes - idle*(len(owned)-users)) / users
+		}
+		if most := fr.cfg.CacheVolumeBytes; most > 0 {
+			bytes = min(bytes, most)
+		}
+		v.setCache(fr, bytes)
+	}
+}
+
+// setCache gives a volume its share. A block map takes what it can use of that, a quarter at most.
+func (v *Volume) setCache(fr *Front, bytes int) {
+	maps := 0
+	if v.Map != nil {
+		maps = int(min(uint64(bytes/4), blockmap.CacheBytesFor(v.Conf.SizeBytes())))
+		v.Map.Blocks.SetCacheBlocks(maps / raid.BlockBytes)
+	}
+	v.Owner.SetCacheBytes(bytes - maps)
+	if bytes < v.cache.bytes && v.idleUntilNs(fr) == 0 { // it has blocks to evict
+		v.Wake()
+	}
+	v.cache.bytes = bytes
+}
