@@ -17,7 +17,8 @@ import (
 
 // Owners report on their volumes in heartbeats, 20 times a second. To a peer that has all of them,
 // a node sends only the reports that have changed. A peer that has missed a change treats all of
-// that node's reports as unknown (A9), and says so in its own heartbeat. It then gets the whole set.
+// that node's reports as unknown (A9), and says so in its own heartbeat. It then gets the whole set
+// again.
 
 // reportSet holds the volume reports of one node.
 type reportSet struct {
@@ -136,7 +137,7 @@ func (t *ownReports) refresh(nowNs int64, vols volumes, fr *front.Front, san *sa
 	slices.Sort(ids)
 	changes := &wire.ReportChanges{From: t.seq}
 	for _, id := range slices.Compact(ids) {
-		r := vols.of(id).heartbeatReport(nowNs, san)
+		r := heartbeatReport(nowNs, vols.of(id), san)
 		if reflect.DeepEqual(r, t.all.of(id)) {
 			continue
 		}
@@ -153,7 +154,7 @@ func (t *ownReports) refresh(nowNs int64, vols volumes, fr *front.Front, san *sa
 }
 
 // heartbeatReport returns what heartbeats say of a volume, or nil. v may be nil.
-func (v *volume) heartbeatReport(nowNs int64, san *sanpaths.Watch) *wire.VolumeReport {
+func heartbeatReport(nowNs int64, v *volume, san *sanpaths.Watch) *wire.VolumeReport {
 	if v != nil && v.Conf.Data.Active {
 		v.behind = nil
 	}

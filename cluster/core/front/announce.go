@@ -90,19 +90,20 @@ func (fr *Front) Announce(v *Volume) {
 				b.Path = uint8(p)
 				say(aoe.AppendNodeBeacon(nil, self, b))
 			} else {
-				say(v.beacon(self, aoe.Broadcast))
+				say(announcement(v, self, aoe.Broadcast))
 			}
 		}
 		if settled {
 			for _, dst := range audience {
-				say(v.beacon(macs[0], dst))
+				say(announcement(v, macs[0], dst))
 			}
 		}
 	}
 }
 
-// beacon returns an unsolicited announcement of a volume. Its tag makes sure that it does not answer a request that is yet to be sent.
-func (v *Volume) beacon(self, dst aoe.MAC) []byte {
+// announcement returns an unsolicited frame that names a volume. Its tag makes sure that it does
+// not answer a request that is yet to be sent.
+func announcement(v *Volume, self, dst aoe.MAC) []byte {
 	f := aoe.AppendBeacon(nil, self, dst, &v.target.Identity, &v.target.Control)
 	if rule.Off("ANNOUNCE_TAG") {
 		clear(f[20:aoe.HeaderBytes])

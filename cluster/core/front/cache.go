@@ -22,13 +22,6 @@ type cacheShares struct {
 	users    int // volumes that were in use then
 }
 
-// cacheShare is a volume's part of the cache.
-type cacheShare struct {
-	usedNs int64 // 0: never
-	user   bool  // it was in use at the last division
-	bytes  int
-}
-
 // SetCacheBytes changes Config.CacheBytes.
 func (fr *Front) SetCacheBytes(n int) {
 	if n != fr.cfg.CacheBytes {
@@ -36,20 +29,19 @@ func (fr *Front) SetCacheBytes(n int) {
 	}
 }
 
-// useCache notes a read or write. Shares change only then: nobody needs the share of a volume that
-// has become idle until another one is used.
-func (fr *Front) useCache(v *Volume) {
+// use notes a read or write. Shares change only then: nobody needs the share of a volume that has
+// become idle until another one is used.
+func (c *cacheShares) use(nowNs int64, v *Volume) {
 	if v.shown.of != nil {
 		v = v.shown.of
 	}
-	c := &fr.cache
-	v.cache.usedNs = fr.now
-	ageNs := fr.now - c.sharedNs
-	c.stale = c.stale || !v.cache.user && ageNs >= reshareNs || c.users > 1 && ageNs >= cacheUseNs
+	v.heard.usedNs = nowNs
+	ageNs := nowNs - c.sharedNs
+	c.stale = c.stale || !v.heard.cached && ageNs >= reshareNs || c.users > 1 && ageNs >= cacheUseNs
 }
 
-// shareCache divides the cache.
-func (fr *Front) shareCache() {
+// divide gives each owned volume its share.
+func (c *cacheShares) divide(fr *Front) {
 	var owned []*Volume
 	users := 0
 	for _, v := range fr.vols {
@@ -57,38 +49,37 @@ func (fr *Front) shareCache() {
 			continue
 		}
 		owned = append(owned, v)
-		v.cache.user = v.cache.usedNs != 0 && fr.now-v.cache.usedNs < cacheUseNs
-		if v.cache.user {
+		v.heard.cached = v.heard.usedNs != 0 && fr.now-v.heard.usedNs < cacheUseNs
+		if v.heard.cached {
 			users++
 		}
 	}
-	fr.cache = cacheShares{sharedNs: fr.now, users: users}
+	*c = cacheShares{sharedNs: fr.now, users: users}
 	idle := fr.cfg.CacheBytes / max(len(owned), 1)
 	if users > 0 && !rule.Off("CACHE_USERS") {
 		idle /= idleFraction
 	}
 	for _, v := range owned {
 		bytes := idle
-		if v.cache.user {
+		if v.heard.cached {
 			bytes = (fr.cfg.CacheBytes - idle*(len(owned)-users)) / users
 		}
 		if most := fr.cfg.CacheVolumeBytes; most > 0 {
 			bytes = min(bytes, most)
 		}
-		v.setCache(fr, bytes)
+		setCache(v, bytes)
 	}
 }
 
 // setCache gives a volume its share. A block map takes what it can use of that, a quarter at most.
-func (v *Volume) setCache(fr *Front, bytes int) {
+func setCache(v *Volume, bytes int) {
 	maps := 0
 	if v.Map != nil {
 		maps = int(min(uint64(bytes/4), blockmap.CacheBytesFor(v.Conf.SizeBytes())))
 		v.Map.Blocks.SetCacheBlocks(maps / raid.BlockBytes)
 	}
 	v.Owner.SetCacheBytes(bytes - maps)
-	if bytes < v.cache.bytes && v.idleUntilNs(fr) == 0 { // it has blocks to evict
+	if !v.scheduled.ready && idleUntilNs(v) == 0 { // it has blocks to evict
 		v.Wake()
 	}
-	v.cache.bytes = bytes
 }

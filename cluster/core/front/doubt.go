@@ -61,7 +61,7 @@ func (fr *Front) ClockJumped(asked bool) {
 func (fr *Front) Begin() []SANFrame {
 	fr.blocks.Turn()
 	if fr.cache.stale {
-		fr.shareCache()
+		fr.cache.divide(fr)
 	}
 	fr.pace.Fast, fr.pace.Stopped = fr.Known.FastMoves, fr.Known.MovesStopped
 	fr.pace.Priority = fr.Known.Priority

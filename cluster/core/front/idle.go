@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"clade/membership"
+	"clade/raid/blockmap"
 )
 
 // idleLookNs is the time between two looks at the snapshots and the space of an idle mapped volume.
@@ -11,29 +12,29 @@ const idleLookNs = second
 
 // idleUntilNs returns until when a volume needs no visit, unless it gets an input. It returns 0 if
 // the volume has work in progress. Whoever adds work to a visit has to add its condition here.
-func (v *Volume) idleUntilNs(fr *Front) int64 {
+func idleUntilNs(v *Volume) int64 {
 	c := v.Conf
 	if c.Growth != nil || c.Planned != nil || len(c.Data.Twins) > 0 || len(c.PendingShards()) > 0 {
 		return 0
 	}
-	untilNs := v.targetIdleUntilNs()
+	untilNs := targetIdleUntilNs(v)
 	for _, x := range v.shown.slots {
 		if x.Owner != v.Owner {
 			return 0
 		}
-		untilNs = min(untilNs, x.targetIdleUntilNs())
+		untilNs = min(untilNs, targetIdleUntilNs(x))
 	}
 	if v.Owner != nil {
 		untilNs = min(untilNs, v.Owner.IdleUntilNs())
 	}
 	if v.Map != nil && untilNs != 0 {
-		untilNs = min(untilNs, v.mapIdleUntilNs(fr))
+		untilNs = min(untilNs, v.Map.idleUntilNs())
 	}
 	return untilNs
 }
 
 // targetIdleUntilNs is idleUntilNs for what a volume and an exported snapshot have in common.
-func (v *Volume) targetIdleUntilNs() int64 {
+func targetIdleUntilNs(v *Volume) int64 {
 	switch {
 	case v.placed.index != 0:
 		return 0
@@ -47,12 +48,12 @@ func (v *Volume) targetIdleUntilNs() int64 {
 	return v.told.nextNs
 }
 
-// mapIdleUntilNs is idleUntilNs for the block map and its upkeep.
-func (v *Volume) mapIdleUntilNs(fr *Front) int64 {
-	m, u := v.Map, &v.Map.upkeep
+// idleUntilNs returns until when the block map and its upkeep need no visit, or 0.
+func (m *Mapped) idleUntilNs() int64 {
+	fr, v, u := m.pins.fr, m.pins.v, &m.upkeep
 	calls := len(m.asks) + len(m.ios) + len(m.calls) + len(m.pins.proposals) + m.Fetches.Open()
 	switch {
-	case !m.admits || m.more || m.again || m.closed > 0 || calls > 0 || !m.Blocks.Idle() || !m.Flatten.idle():
+	case !m.admits || m.more || m.again || m.closed > 0 || calls > 0 || !blockmap.Idle(m.Blocks) || !m.Flatten.idle():
 		return 0
 	case !u.known || u.lookedNs == 0 || u.deleting || u.cramped || u.fullNs != 0 || u.ver != v.Conf.Data.Ver:
 		return 0
@@ -85,7 +86,7 @@ func (s *Schedule) MissedWork() error {
 		case v.shown.of != nil || at.ready:
 		case at.untilNs <= s.tickedNs:
 			return fmt.Errorf("volume %d sleeps although its timer has expired", v.ID)
-		case v.idleUntilNs(s.fr) == 0:
+		case idleUntilNs(v) == 0:
 			return fmt.Errorf("volume %d has got work without being woken", v.ID)
 		case v.Owner != nil && s.fr.now < at.untilNs:
 			v.Owner.Tick(s.fr.now)

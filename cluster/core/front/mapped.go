@@ -5,6 +5,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/owner"
 	"clade/raid/rule"
 )
 
@@ -91,7 +92,7 @@ func (m *Mapped) Inspect(gen uint32, offset uint64, bytes int, then func(raid.Co
 // tokenFor returns the token of a read or write that this node gives the map. then gets its end, unless the owner ends first.
 func (m *Mapped) tokenFor(then func(raid.Completion)) uint64 {
 	m.pins.v.Wake()
-	m.pins.fr.useCache(m.pins.v)
+	m.pins.fr.cache.use(m.pins.fr.now, m.pins.v)
 	m.last++
 	m.ios[m.last|tokenOfNode], m.more = then, true
 	return m.last | tokenOfNode
@@ -195,7 +196,7 @@ func (v *Volume) Pump(fr *Front) bool {
 		fx := m.Blocks.Take(fr.now, m.admits)
 		m.Origin.forward(fx.Fetches)
 		for i := range fx.Requests {
-			v.hand(fr.now, &fx.Requests[i])
+			m.hand(fr.now, v.Owner, &fx.Requests[i])
 		}
 		for _, c := range fx.Done {
 			if c.Token&tokenOfNode == 0 {
@@ -217,16 +218,16 @@ func (v *Volume) Pump(fr *Front) bool {
 }
 
 // hand gives the owner a request of the map.
-func (v *Volume) hand(nowNs int64, r *blockmap.Request) {
+func (m *Mapped) hand(nowNs int64, o *owner.Owner, r *blockmap.Request) {
 	r.IO.Token |= tokenOfMap
-	v.Map.again = true
+	m.again = true
 	switch r.Kind {
 	case blockmap.Write:
-		v.Owner.Write(nowNs, &r.IO)
+		o.Write(nowNs, &r.IO)
 	case blockmap.Read:
-		v.Owner.Read(nowNs, &r.IO)
+		o.Read(nowNs, &r.IO)
 	case blockmap.Barrier:
-		v.Owner.Barrier(nowNs, r.IO.Token)
+		o.Barrier(nowNs, r.IO.Token)
 	}
 }
 

@@ -152,11 +152,12 @@ func followFamily(fr *Front, v *Volume, was *membership.Volume) {
 	if !now.Data.Active || was.Data.Active && was.Data.Epoch == now.Data.Epoch || rule.Off("FETCH_RESEND") {
 		return
 	}
-	for _, c := range fr.vols {
-		if o := c.Conf.Origin; o != nil && o.Parent == v.ID && c.Map != nil {
-			c.Map.Blocks.Clone.Resend()
-			c.Map.Origin.probedNs = 0
-			c.Map.wake()
+	for _, c := range fr.clones.of(fr.Known.State, v.ID) {
+		m := MapOf(fr, c.ID())
+		if m != nil {
+			m.Blocks.Clone.Resend()
+			m.Origin.probedNs = 0
+			m.wake()
 		}
 	}
 }

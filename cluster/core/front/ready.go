@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"clade/raid"
+	"clade/raid/blockmap"
 	"clade/raid/rule"
 )
 
@@ -63,13 +64,13 @@ func (v *Volume) Wake() {
 }
 
 // wakeParent wakes the volume that a clone was made from, whose pinned snapshots may change.
-func (fr *Front) wakeParent(clone *Volume) {
+func (s *Schedule) wakeParent(clone *Volume) {
 	if clone.Conf.Origin == nil {
 		return
 	}
-	i, ok := fr.index(clone.Conf.Origin.Parent)
+	i, ok := s.fr.index(clone.Conf.Origin.Parent)
 	if ok {
-		fr.vols[i].Wake()
+		s.fr.vols[i].Wake()
 	}
 }
 
@@ -78,7 +79,7 @@ func (s *Schedule) makeReady(v *Volume) {
 	v.scheduled.ready = true
 	s.ready = slices.Insert(s.ready, s.after(v.ID), v)
 	if v.Map != nil {
-		v.Map.Blocks.Resume(s.fr.now)
+		blockmap.Resume(v.Map.Blocks, s.fr.now)
 	}
 }
 
@@ -157,7 +158,7 @@ func (s *Schedule) Retire(slept []raid.VolumeID) []raid.VolumeID {
 			at.busyNs = nowNs
 			return false
 		}
-		at.untilNs = v.idleUntilNs(s.fr)
+		at.untilNs = idleUntilNs(v)
 		if at.untilNs <= nowNs {
 			at.busyNs = nowNs
 			return false

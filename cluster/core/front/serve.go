@@ -77,7 +77,7 @@ func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action)
 		return
 	}
 	v.queued[r.Src]++
-	fr.useCache(v)
+	fr.cache.use(fr.now, v)
 	i := fr.tokens.take()
 	*newest = i + 1
 	t := &fr.tokens.rows[i]

@@ -25,7 +25,6 @@ type Volume struct {
 	access    access
 	limiter   limiter
 	scheduled scheduled
-	cache     cacheShare
 
 	shown  showing
 	target aoe.Target
@@ -48,6 +47,9 @@ type heard struct {
 	spokeNs int64
 	askedNs int64 // the last request other than a write
 	calmNs  int64 // since when they were heard without a gap
+
+	usedNs int64 // the last read or write, also by this node; 0: none
+	cached bool  // it was in use when the cache was last divided
 }
 
 // Add makes a volume known. Change has to follow.
@@ -80,7 +82,7 @@ func (fr *Front) Remove(v *Volume) {
 	if fr.slots[v.Conf.Slot] == v {
 		fr.slots[v.Conf.Slot] = nil
 	}
-	fr.wakeParent(v)
+	fr.Schedule.wakeParent(v)
 	followFamily(fr, v, v.Conf)
 }
 
@@ -93,7 +95,7 @@ func (fr *Front) Change(v *Volume, mv *membership.Volume, anew bool) {
 	fr.setMACs(v)
 	v.target.Identity.Sectors, v.target.Identity.Features = mv.SizeBytes()/raid.SectorBytes, v.features()
 	v.followShown(fr, mv.Exports)
-	fr.wakeParent(v)
+	fr.Schedule.wakeParent(v)
 	followFamily(fr, v, was)
 }
 
