@@ -155,17 +155,24 @@ func TestACopyOfADiskThatIsInUseIsRefused(t *testing.T) {
 	n.until("the disk itself is in use", func(s *report.LocalStatus) bool { return localDisk(s, filepath.Join(n.dir, "disk")).State == "open" })
 }
 
-func TestADiskThatComesBackIsUsedAgain(t *testing.T) {
-	t.Parallel()
+// restartedWithoutDisk returns a cluster's only node, whose disk has moved from path to path.away.
+func restartedWithoutDisk(t *testing.T) (n *labNode, path string) {
+	t.Helper()
 	l := newLab(t, 1, 1)
 	l.withDisks(1)
-	n := l.nodes[0]
-	path := filepath.Join(n.dir, "disk")
+	n = l.nodes[0]
+	path = filepath.Join(n.dir, "disk")
 	n.kill()
 	if err := os.Rename(path, path+".away"); err != nil {
 		t.Fatal(err)
 	}
 	n.start()
+	return n, path
+}
+
+func TestADiskThatComesBackIsUsedAgain(t *testing.T) {
+	t.Parallel()
+	n, path := restartedWithoutDisk(t)
 	n.until("the disk is missed", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "absent" && s.Health != "healthy" })
 	if err := os.Rename(path+".away", path); err != nil {
 		t.Fatal(err)
@@ -344,15 +351,7 @@ func TestADetachedDiskIsAttachedBeforeItsDeviceIsClosed(t *testing.T) {
 // TestAStoppedNodeHasNoDiskOpen, not even one whose identity it had just read.
 func TestAStoppedNodeHasNoDiskOpen(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
-	n := l.nodes[0]
-	path := filepath.Join(n.dir, "disk")
-	n.kill()
-	if err := os.Rename(path, path+".away"); err != nil {
-		t.Fatal(err)
-	}
-	n.start()
+	n, path := restartedWithoutDisk(t)
 	n.until("the disk is missed", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "absent" })
 	last := func() {
 		if err := os.Rename(path+".away", path); err != nil {

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -13,15 +12,7 @@ import (
 // A disk is back just after the cluster was told that it is lost: the cluster hears of that at once, and does not go on advising to replace it.
 func TestADiskThatIsBackIsNotCalledLost(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
-	n := l.nodes[0]
-	path := filepath.Join(n.dir, "disk")
-	n.kill()
-	if err := os.Rename(path, path+".away"); err != nil {
-		t.Fatal(err)
-	}
-	n.start()
+	n, path := restartedWithoutDisk(t)
 	pass := func(d time.Duration) {
 		t.Helper()
 		if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(d) }); err != nil {
