@@ -11,6 +11,7 @@
 //	2  mesh      encrypted connections between the nodes of a cluster
 //	1  core      all decisions of a node, as pure state machines
 //	0  api       the public types of the admin API
+//	0  poll      waiting for conditions that nothing announces
 //	0  refusal   errors that name a cause and the next command
 //
 // Start with core, which holds the rules, and then daemon, which carries them out.

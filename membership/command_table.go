@@ -17,6 +17,7 @@ var commands = byName(
 	operators[ClusterInit]("cluster_init"),
 	operators[NodeJoin]("node_join"),
 	operators[NodeInvite]("node_invite").grantsAccess(),
+	core[NodeUninvite]("node_uninvite"),
 	operators[NodeKey]("node_key"),
 	operators[NodeLeave]("node_leave"),
 	core[NodeRemove]("node_remove"),

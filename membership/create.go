@@ -57,6 +57,7 @@ type Create struct {
 	// Chosen has the disks that an operator has named: see Choice. Disks cannot tell, because the
 	// proposer narrows it.
 	Chosen raid.DiskSet `json:"chosen,omitempty"`
+	Labels Labels       `json:"labels,omitempty"`
 }
 
 // SetCopyOf sets CopyOf if the feature level allows it. At a lower level, the volume is closed to
@@ -79,7 +80,7 @@ func (*Create) CommandType() string { return "create" }
 
 func (c *Create) needs() Capability {
 	switch {
-	case len(c.Hosts) > 0, c.Open, len(c.Chosen) > 0:
+	case len(c.Hosts) > 0, c.Open, len(c.Chosen) > 0, len(c.Labels) > 0:
 		return CapCreateOptions
 	case c.CopyOf != UUID{}, c.CopyFrom != 0:
 		return CapDiscardCopy
@@ -118,6 +119,9 @@ func (c *Create) apply(s *State, h Header) Result {
 	v := &Volume{Data: d, Slot: c.Slot, Name: c.Name, Identity: c.identity(s, id), Domain: c.domain(s), Strict: c.Strict, CreatedMs: c.CreatedMs}
 	c.pooled(v)
 	v.Access = c.access(s)
+	if len(c.Labels) > 0 {
+		v.Labels = c.Labels
+	}
 	if len(c.Chosen) > 0 {
 		v.Choice.Disks = d.Disks().Union(raid.NewDiskSet(c.Chosen...))
 	}
@@ -174,6 +178,8 @@ func (c *Create) Valid() error {
 		return fmt.Errorf("copy_from requires copy_of: %w", ErrInvalid)
 	case c.Open && c.Nobody, len(c.Hosts) > 0 && (c.Open || c.Nobody):
 		return fmt.Errorf("a new volume is either open, closed, or attached to hosts: %w", ErrInvalid)
+	case c.Labels.Valid() != nil:
+		return c.Labels.Valid()
 	case len(c.Hosts) > MaxAttached:
 		return fmt.Errorf("a volume may be attached to %d hosts at most: %w", MaxAttached, ErrInvalid)
 	case c.ExtentMiB > MaxExtentMiB:

@@ -68,6 +68,7 @@ const (
 	CapDrainedPlacement Capability = 11 // new extents go to drained nodes if they have to
 	CapDryRun           Capability = 11 // owners honor the dry run of a request about snapshots
 	CapBackgroundFetch  Capability = 11 // a clone tells its parent which reads no host waits for
+	CapUninvite         Capability = 11 // NodeUninvite
 )
 
 // At reports whether a cluster at the given feature level has the capability.

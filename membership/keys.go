@@ -81,6 +81,28 @@ func (c *NodeInvite) apply(s *State, h Header) Result {
 	return Result{}
 }
 
+// NodeUninvite revokes an invite. It fails if a machine has used the invite meanwhile.
+type NodeUninvite struct {
+	Secret Hash `json:"secret"`
+}
+
+// CommandType returns the tag on the wire.
+func (*NodeUninvite) CommandType() string { return "node_uninvite" }
+
+func (*NodeUninvite) needs() Capability { return CapUninvite }
+
+func (c *NodeUninvite) apply(s *State, _ Header) Result {
+	if err := FitsLevel(c, s.FeatureLevel); err != nil {
+		return Result{Err: err}
+	}
+	left := slices.DeleteFunc(slices.Clone(s.Invites), func(i Invite) bool { return i.Secret == c.Secret })
+	if len(left) == len(s.Invites) {
+		return void("invite: %w", ErrNotFound)
+	}
+	s.Invites = normalise(left)
+	return Result{}
+}
+
 // Invited returns an error unless a machine with this secret may join now.
 func (s *State) Invited(secret Hash, nowMs int64) error {
 	for _, i := range s.Invites {

@@ -13,8 +13,8 @@ import (
 	"clade/cluster/admin/service"
 	"clade/cluster/admin/token"
 	"clade/cluster/api"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
-	"clade/internal/poll"
 	"clade/membership"
 )
 

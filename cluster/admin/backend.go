@@ -2,9 +2,10 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"time"
 
-	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
@@ -21,10 +22,16 @@ import (
 // of the resource API can bypass the audit log.
 type backend struct{ s *Server }
 
-func (b backend) Status(ctx context.Context) (*service.Status, error) {
+func (b backend) Status(ctx context.Context, seen *service.Status) (*service.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	st, err := b.s.node.Status(ctx)
+	var st *report.LocalStatus
+	var err error
+	if seen == nil {
+		st, err = b.s.work.Status.Now(ctx)
+	} else {
+		st, err = b.s.work.Status.Next(ctx, seen.Cluster.Applied)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +114,19 @@ func (b backend) FormatDisk(ctx context.Context, r service.DiskRequest) (service
 	return service.Formatted{Disk: raid.DiskID(added.Disk), Destroyed: added.Destroyed}, err
 }
 
-func (b backend) Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) error {
-	_, err := b.s.transfers.copySnapshot(ctx, lowlevel.CopyRequest{Vol: to, FromVol: from, Name: snapshot})
-	return err
+// refusalWait is how long a request waits for a copy to turn out not to fit.
+const refusalWait = time.Second
+
+func (b backend) Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) (finished bool, _ error) {
+	briefly, cancel := context.WithTimeout(ctx, refusalWait)
+	defer cancel()
+	_, err := b.s.startCopy(ctx, to, from, snapshot)(briefly)
+	if err != nil && errors.Is(err, briefly.Err()) {
+		return false, ctx.Err()
+	}
+	return true, err
+}
+
+func (b backend) ObserveCopy(vol raid.VolumeID, now *wire.Receiving) (running bool, idle time.Duration, _ error) {
+	return b.s.work.Copies.Observe(vol, now)
 }

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"clade/cluster/admin/lowlevel"
+	"clade/cluster/snapcopy"
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap/transfer"
 )
 
-func init() { copyCheckInterval = 300 * time.Millisecond }
+func init() { snapcopy.CheckInterval = 300 * time.Millisecond }
 
 // newCopySource returns a node whose volume 1 has the snapshot "a" with data, and its stream.
 func newCopySource(t *testing.T) (*node, string) {
@@ -89,4 +90,28 @@ func TestTheOwnerStartsACopyThatNeverBegan(t *testing.T) {
 	n.createForCopy(3, 1)
 	n.hasCopy(3)
 	n.eventually("/v1/snapshots?volume=2", `"discarded":true}`) // and no longer pending
+}
+
+func TestARepeatedCreateMustAskForTheSameVolume(t *testing.T) {
+	t.Parallel()
+	n, _ := newCopySource(t)
+	other := `"receives":"` + strings.Repeat("02", 16) + `"`
+	variants := []string{`"no_wait":false`, `"strict":true`, `"disks":[1]`, other,
+		`"from_snapshot":{"volume":"db","snapshot":"a"}`}
+	create := func(i int, variant string) (int, string) {
+		return ask(t, n.overSocket(), "POST", "http://node/v1/volumes",
+			fmt.Sprintf(`{"name":"v%d","size_bytes":4194304,"thin":true,%s}`, i, variant))
+	}
+	for i, first := range variants {
+		create(i, first)
+		for _, second := range append(variants, `"labels":{"a":"b"}`, `"macs":9`) {
+			if status, text := create(i, second); (status < 300) != (second == first) || status > 300 && status != 409 {
+				t.Errorf("%s after %s: %d %s", second, first, status, text)
+			}
+		}
+	}
+	n.expect("POST /v1/volumes/db/clones", `{"name":"v9"}`, 201)
+	if status, text := create(9, variants[0]); status != 409 {
+		t.Errorf("a clone passes for an empty volume: %d %s", status, text)
+	}
 }

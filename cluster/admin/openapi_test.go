@@ -54,7 +54,7 @@ func (p payload) typeName() string {
 }
 
 func allRoutes() []rest.Route {
-	s := service.New(nil, nil)
+	s := service.New(nil)
 	s.EnableReplication(nil, nil)
 	return rest.Routes(s)
 }

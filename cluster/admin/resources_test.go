@@ -341,3 +341,37 @@ func TestEveryResourceRouteChecksRoleAndOrigin(t *testing.T) {
 	n.expect("DELETE /v1/tokens/read", "", 204)
 	n.expect("DELETE /v1/tokens/read", "", 404)
 }
+
+func TestVolumesAreFilteredSortedAndPaged(t *testing.T) {
+	t.Parallel()
+	n := newStorageNode(t, nil)
+	const spec = `{"name":%[1]q,"slot":%[2]d,"size_bytes":4096,"labels":{"app":"%.2[1]s",%[1]q:"a,b"}}`
+	for name, slot := range map[string]int{"db": 10, "db2": 9, "web": 0} {
+		n.expect("POST /v1/volumes", fmt.Sprintf(spec, name, slot), 201)
+	}
+	for query, want := range map[string]string{
+		"": "web db2 db", "name=db": "db", "name=db*": "db2 db", "name=d": "", "label=app=db": "db2 db",
+		"label=app&label=db=a,b": "db", "label=app=x": "", "limit=2": "web db2", "limit=2&after=e7.9": "db",
+	} {
+		var list []api.Volume
+		var got []string
+		err := json.Unmarshal([]byte(n.expect("GET /v1/volumes?"+query, "", 200, "[")), &list)
+		for _, v := range list {
+			got = append(got, v.Name)
+		}
+		if err != nil || strings.Join(got, " ") != want {
+			t.Errorf("%s: %q, want %q: %v", query, got, want, err)
+		}
+	}
+	for _, query := range []string{"name=", "name=[", "label=", "label=app=", "limit=0", "after=db"} {
+		n.expect("GET /v1/volumes?"+query, "", 400)
+	}
+	ignoresOptions := n.proxy(func(w http.ResponseWriter, req *http.Request, node http.Handler) {
+		req.URL.RawQuery = ""
+		node.ServeHTTP(w, req)
+	})
+	found := must(newClient(t, "", ignoresOptions).FindVolumes(t.Context(), api.ListOptions{Label: []string{"web"}}))
+	if len(found) != 1 {
+		t.Errorf("through a node of the previous release: %+v", found)
+	}
+}

@@ -58,9 +58,9 @@ func (s *Server) handler(e *entrance) http.Handler {
 		route("POST "+lowlevel.PathPlan, membership.RoleAdmin, s.plan)
 		route("POST "+lowlevel.PathDisk, membership.RoleAdmin, s.disk)
 		route("POST "+lowlevel.PathDiskUse, membership.RoleAdmin, s.diskUse)
-		route("GET "+lowlevel.PathSend, membership.RoleAdmin, s.transfers.send, "volume", "name", "from", "at")
-		route("POST "+lowlevel.PathReceive, membership.RoleAdmin, s.transfers.receive, "volume")
-		route("POST "+lowlevel.PathCopy, membership.RoleAdmin, s.transfers.clone)
+		route("GET "+lowlevel.PathSend, membership.RoleAdmin, s.send, "volume", "name", "from", "at")
+		route("POST "+lowlevel.PathReceive, membership.RoleAdmin, s.receive, "volume")
+		route("POST "+lowlevel.PathCopy, membership.RoleAdmin, s.copySnapshot)
 		for _, r := range s.resources {
 			mux.Handle(r.Pattern, needs(r.Role, r.Handler))
 		}
@@ -235,7 +235,7 @@ func (c *command) UnmarshalJSON(b []byte) error {
 func (s *Server) status(w http.ResponseWriter, req *http.Request) {
 	ctx, cancel := context.WithTimeout(req.Context(), statusTimeout)
 	defer cancel()
-	out, err := s.node.Status(ctx)
+	out, err := s.work.Status.Now(ctx)
 	if err != nil {
 		refuse(w, http.StatusServiceUnavailable, err)
 		return

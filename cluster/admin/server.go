@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -17,10 +18,9 @@ import (
 	"clade/cluster/admin/rest"
 	"clade/cluster/admin/service"
 	"clade/cluster/daemon"
+	"clade/cluster/daemon/background"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
-	"clade/cluster/remote"
-	"clade/cluster/snapcopy"
 )
 
 // Options says where a node's admin API is.
@@ -34,35 +34,29 @@ type Options struct {
 
 // Server is a node's admin API.
 type Server struct {
-	opt        Options
-	node       *daemon.Runtime
-	log        *slog.Logger
-	entrances  []*entrance
-	cert       *certificate // of admin.https; nil: there is none
-	loads      loads
-	known      knownTokens
-	transfers  transferRoutes
-	replicator *remote.Service
-	resources  []rest.Route
-	running    context.Context // ends when the server closes
-	stop       context.CancelFunc
-	wg         sync.WaitGroup
+	opt       Options
+	node      *daemon.Runtime
+	log       *slog.Logger
+	entrances []*entrance
+	cert      *certificate // of admin.https; nil: there is none
+	loads     loads
+	known     knownTokens
+	work      *background.Work
+	resources []rest.Route
+	stop      context.CancelFunc
+	wg        sync.WaitGroup
 }
 
 // Serve returns what daemon.Options.Admin takes: it opens the admin API of a node that is starting, and serves it until the node ends.
 func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
-	return func(r *daemon.Runtime) (io.Closer, error) {
-		s := &Server{opt: opt, node: r, log: opt.Log}
-		s.transfers = transferRoutes{Server: s, run: snapcopy.New(r.Command)}
-		if s.log == nil {
-			s.log = slog.New(slog.DiscardHandler)
-		}
+	log := cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
+	return background.With(log, func(r *daemon.Runtime, work *background.Work) (io.Closer, error) {
 		ctx, cancel := context.WithCancel(context.Background())
-		s.running, s.stop = ctx, cancel
-		s.replicator = newReplicator(s)
-		service := service.New(backend{s}, s.detach)
-		service.EnableReplication(s.replicator, s.audit)
+		s := &Server{opt: opt, node: r, work: work, log: log, stop: cancel}
+		service := service.New(backend{s})
+		service.EnableReplication(work.Replicator, s.audit)
 		service.Events = s.listEvents
+		service.Invitations = invitations{backend{s}}
 		s.resources = rest.Routes(service)
 		if err := s.open(); err != nil {
 			return nil, errors.Join(err, s.Close())
@@ -75,10 +69,8 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 			})
 		}
 		s.wg.Go(func() { s.watchLoad(ctx) })
-		s.wg.Go(func() { s.watchCopies(ctx) })
-		s.wg.Go(func() { s.replicator.Run(ctx) })
 		return s, nil
-	}
+	})
 }
 
 // open opens all addresses: those that somebody has chosen before the page's, which takes any that is free.

@@ -9,26 +9,16 @@ import (
 	"strconv"
 	"time"
 
-	"golang.org/x/sync/singleflight"
-
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/core/events"
 	"clade/cluster/refusal"
 	"clade/cluster/snapcopy"
-	"clade/membership"
 	"clade/raid"
 )
 
 // stallMax is how long the client of a transfer may neither send nor read.
 const stallMax = time.Hour
-
-// transferRoutes serves the transfers of a node.
-type transferRoutes struct {
-	*Server
-	run    *snapcopy.Runner
-	copies singleflight.Group
-}
 
 // number reads a number of the query. If it returns false it has sent an error.
 func number(w http.ResponseWriter, req *http.Request, key, otherwise string) (uint64, bool) {
@@ -37,15 +27,6 @@ func number(w http.ResponseWriter, req *http.Request, key, otherwise string) (ui
 		refuse(w, http.StatusBadRequest, fmt.Errorf("request: it needs a number as %s=", key))
 	}
 	return n, err == nil
-}
-
-// volume names a volume for the log.
-func (t *transferRoutes) volume(ctx context.Context, id raid.VolumeID) string {
-	st, err := t.node.State(ctx)
-	if err != nil {
-		st = &membership.State{} // then its number has to do
-	}
-	return st.VolumeName(id)
 }
 
 // failed answers a transfer that has failed.
@@ -87,7 +68,7 @@ func (f *flowing) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func (t *transferRoutes) send(w http.ResponseWriter, req *http.Request) {
+func (s *Server) send(w http.ResponseWriter, req *http.Request) {
 	vol, ok := number(w, req, "volume", "")
 	if !ok {
 		return
@@ -97,9 +78,11 @@ func (t *transferRoutes) send(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	ctx := req.Context()
-	s := snapcopy.Source{Vol: raid.VolumeID(vol), Name: req.URL.Query().Get("name"), From: req.URL.Query().Get("from"), At: at}
-	h, err := t.run.Describe(ctx, s)
-	t.record(req, fmt.Sprintf("snapshot send of %q of volume %s begins", s.Name, t.volume(ctx, s.Vol)), err)
+	from := snapcopy.Source{Vol: raid.VolumeID(vol), Name: req.URL.Query().Get("name"),
+		From: req.URL.Query().Get("from"), At: at}
+	h, err := s.work.Copies.Describe(ctx, from)
+	s.record(req, fmt.Sprintf("snapshot send of %q of volume %s begins", from.Name,
+		s.stateOrEmpty(ctx).VolumeName(from.Vol)), err)
 	if err != nil {
 		failed(w, err)
 		return
@@ -107,19 +90,20 @@ func (t *transferRoutes) send(w http.ResponseWriter, req *http.Request) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Trailer", lowlevel.TrailerError)
 	w.WriteHeader(http.StatusOK)
-	if err := t.run.Send(ctx, s.Vol, h, &flowing{w: w, req: req}); err != nil {
+	if err := s.work.Copies.Send(ctx, from.Vol, h, &flowing{w: w, req: req}); err != nil {
 		w.Header().Set(lowlevel.TrailerError, events.OneLine(err.Error(), 400))
 	}
 }
 
-func (t *transferRoutes) receive(w http.ResponseWriter, req *http.Request) {
+func (s *Server) receive(w http.ResponseWriter, req *http.Request) {
 	vol, ok := number(w, req, "volume", "")
 	if !ok {
 		return
 	}
 	ctx := context.WithoutCancel(req.Context()) // what has come from a client that is gone is still written
-	got, err := t.run.Receive(ctx, raid.VolumeID(vol), &flowing{w: w, req: req})
-	t.record(req, fmt.Sprintf("snapshot receive of %q into volume %s", got.Name, t.volume(ctx, raid.VolumeID(vol))), err)
+	got, err := s.work.Copies.Receive(ctx, raid.VolumeID(vol), &flowing{w: w, req: req})
+	s.record(req, fmt.Sprintf("snapshot receive of %q into volume %s", got.Name,
+		s.stateOrEmpty(ctx).VolumeName(raid.VolumeID(vol))), err)
 	w.Header().Set("Connection", "close") // so that the answer need not wait for the rest of a stream that is of no use
 	if err != nil {
 		failed(w, err)
@@ -128,15 +112,21 @@ func (t *transferRoutes) receive(w http.ResponseWriter, req *http.Request) {
 	answer(w, http.StatusOK, got)
 }
 
-func (t *transferRoutes) clone(w http.ResponseWriter, req *http.Request) {
+func (s *Server) copySnapshot(w http.ResponseWriter, req *http.Request) {
 	var q lowlevel.CopyRequest
 	if !read(w, req, &q) {
 		return
 	}
-	got, err := t.copySnapshot(req.Context(), q)
+	got, err := s.startCopy(req.Context(), q.Vol, q.FromVol, q.Name)(req.Context())
 	if err != nil {
 		failed(w, err)
 		return
 	}
 	answer(w, http.StatusOK, got)
+}
+
+// startCopy is snapcopy.Supervisor.Start on behalf of a request's caller.
+func (s *Server) startCopy(ctx context.Context, to, from raid.VolumeID, name string) (
+	wait func(context.Context) (snapcopy.Received, error)) {
+	return s.work.Copies.Start(to, from, name, func(what string, err error) { s.audit(ctx, what, err) })
 }

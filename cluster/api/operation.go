@@ -35,6 +35,7 @@ type Operation struct {
 	TotalBytes       uint64 `json:"total_bytes" doc:"0 if progress is not measured in bytes"`
 	RemainingSeconds int64  `json:"remaining_seconds,omitempty" doc:"An estimate"`
 	Message          string `json:"message,omitempty" doc:"What it is waiting for, or why it failed"`
+	Code             string `json:"code,omitempty" doc:"The error code of a failure, if it is known"`
 }
 
 // Ended reports whether the operation's state is final.

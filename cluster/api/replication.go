@@ -35,10 +35,11 @@ type InvitationSpec struct {
 	Slots         *SlotRange `json:"slots,omitempty" doc:"Slots to suggest in the command"`
 }
 
-// Invitation lets one other cluster become a peer of this one.
+// Invitation lets one other cluster become a peer of this one, or one machine become a node.
 type Invitation struct {
+	ID        string `json:"id" doc:"For revoking it"`
 	Token     string `json:"token" doc:"A single-use secret. It cannot be retrieved again"`
-	Command   string `json:"command" doc:"The command to run in the other cluster"`
+	Command   string `json:"command" doc:"The command to run in the other cluster, or on the machine"`
 	ExpiresMs int64  `json:"expires_ms"`
 }
 

@@ -85,6 +85,8 @@ type VolumeSpec struct {
 	Hosts         []string     `json:"hosts,omitempty" maxItems:"256" doc:"Instead of access: attach these hosts"`
 	FromSnapshot  *SnapshotRef `json:"from_snapshot,omitempty" doc:"Create a thin, full copy of this snapshot"`
 
+	Labels map[string]string `json:"labels,omitempty" doc:"Up to 8. Lists can be filtered by them"`
+
 	UnitBytes   uint64 `json:"unit_bytes,omitempty" doc:"Stripe unit, a power of two up to 1 MiB. Default: 64 KiB"`
 	ExtentBytes uint64 `json:"extent_bytes,omitempty" doc:"A multiple of 1 MiB. Default: 1 GiB"`
 	Serial      string `json:"serial,omitempty" doc:"Serial number that hosts see. Default: generated"`
@@ -121,6 +123,8 @@ type DeleteOptions struct {
 	DryRun bool   `query:"dry_run" doc:"Only check the request and describe its effects"`
 	Force  bool   `query:"force" doc:"Delete the volume even if a host has it open"`
 	ID     uint64 `query:"id" doc:"Delete the volume only if it has this id"`
+
+	AfterClones bool `query:"after_clones" doc:"In a dry run: assume that its clones are deleted first"`
 }
 
 // Attachment is a host's permission to use a volume.
@@ -157,4 +161,12 @@ type AccessUpdate struct {
 	// DecidedAt is the key "applied" of /v1/sync or /v1/status. The change fails with CodeChanged
 	// if it could undo one that was made after that response.
 	DecidedAt uint64 `json:"seen,omitempty" doc:"From /v1/sync. Reject the request if it could undo a later change"`
+}
+
+// ListOptions are the query parameters for listing volumes. The list is sorted by address.
+type ListOptions struct {
+	Name  string   `query:"name" doc:"Only the volume of this name. * and ? are wildcards"`
+	Label []string `query:"label,explode" doc:"Only volumes with all these labels, each KEY=VALUE or KEY"`
+	Limit int      `query:"limit" minimum:"1" doc:"At most this many. A shorter page is the last one"`
+	After string   `query:"after" doc:"Only volumes after this address, the last one of the previous page"`
 }

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"clade/cluster/api"
+	"clade/cluster/poll"
 )
 
 // Hosts lists the registered hosts.
@@ -60,6 +60,23 @@ func (c *Client) Drain(ctx context.Context, name string, opt api.ActionOptions) 
 // Undrain lets a node serve volumes again.
 func (c *Client) Undrain(ctx context.Context, name string) error {
 	return c.send(ctx, request{method: http.MethodDelete, path: path("nodes", name, "drain")}, nil)
+}
+
+type machineOptions struct {
+	Machine bool `query:"machine"`
+	DryRun  bool `query:"dry_run"`
+}
+
+// DrainMachine drains all nodes on the machine of a node.
+func (c *Client) DrainMachine(ctx context.Context, node string, opt api.ActionOptions) (*api.Result, error) {
+	q := request{method: http.MethodPut, path: path("nodes", node, "drain"), options: machineOptions{true, opt.DryRun}}
+	return call[*api.Result](ctx, c, q)
+}
+
+// UndrainMachine lets all nodes on the machine of a node serve volumes again.
+func (c *Client) UndrainMachine(ctx context.Context, node string) error {
+	q := request{method: http.MethodDelete, path: path("nodes", node, "drain"), options: machineOptions{Machine: true}}
+	return c.send(ctx, q, nil)
 }
 
 // Retire migrates a node's data to the other nodes, and then removes the node.
@@ -153,25 +170,19 @@ func (c *Client) Operation(ctx context.Context, id string) (*api.Operation, erro
 	return get[*api.Operation](ctx, c, "operations", id)
 }
 
-const waitInterval = 200 * time.Millisecond
-
 // Wait waits until an operation has ended, and returns an error unless it is done. It continues to
 // wait while the operation is blocked or the cluster does not answer.
 func (c *Client) Wait(ctx context.Context, id string) error {
-	for {
-		op, err := c.Operation(ctx, id)
-		switch {
-		case err != nil && !Temporary(err):
-			return err
-		case err == nil && op.State == api.StateDone:
-			return nil
-		case err == nil && op.Ended():
-			return fmt.Errorf("%s: %s", op.Description, strings.TrimSuffix(op.State+": "+op.Message, ": "))
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(waitInterval):
-		}
+	var op *api.Operation
+	var err error
+	if !poll.Until(ctx, poll.Forever, func() bool {
+		op, err = c.Operation(ctx, id)
+		return err == nil && op.Ended() || err != nil && !Temporary(err)
+	}) {
+		return ctx.Err()
 	}
+	if err == nil && op.State != api.StateDone {
+		return fmt.Errorf("%s: %s", op.Description, strings.TrimSuffix(op.State+": "+op.Message, ": "))
+	}
+	return err
 }

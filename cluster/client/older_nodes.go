@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"time"
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/rest"
@@ -20,6 +21,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/cluster/poll"
 	"clade/raid"
 )
 
@@ -35,7 +37,7 @@ func newFallback(n node) withFallback {
 	direct := &Client{nodes: []*node{{n.address, n.base, n.transport}}}
 	return withFallback{n.transport, sync.OnceValue(func() *http.ServeMux {
 		mux := http.NewServeMux()
-		for _, r := range rest.Routes(service.New(olderRoutes{direct.Do}, nil)) {
+		for _, r := range rest.Routes(service.New(olderRoutes{direct.Do})) {
 			mux.Handle(r.Pattern, r.Handler)
 		}
 		return mux
@@ -102,7 +104,10 @@ func supported(err error, target string) error {
 	return needsUpgrade("it lacks " + route)
 }
 
-func (o olderRoutes) Status(ctx context.Context) (*service.Status, error) {
+func (o olderRoutes) Status(ctx context.Context, seen *service.Status) (*service.Status, error) {
+	if seen != nil && !poll.Sleep(ctx, 50*time.Millisecond) {
+		return nil, ctx.Err()
+	}
 	raw, err := send[json.RawMessage](ctx, o, http.MethodGet, lowlevel.PathStatus, nil)
 	if err != nil {
 		return nil, err
@@ -140,8 +145,12 @@ func (o olderRoutes) FormatDisk(ctx context.Context, q service.DiskRequest) (ser
 }
 
 // Copy returns when the copy has finished. If it is interrupted, repeating it resumes it.
-func (o olderRoutes) Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) error {
+func (o olderRoutes) Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) (bool, error) {
 	q := lowlevel.CopyRequest{Vol: to, FromVol: from, Name: snapshot}
 	_, err := send[struct{}](ctx, o, http.MethodPost, lowlevel.PathCopy, q)
-	return err
+	return true, err
+}
+
+func (olderRoutes) ObserveCopy(raid.VolumeID, *wire.Receiving) (bool, time.Duration, error) {
+	return false, 0, nil
 }

@@ -22,8 +22,9 @@ import (
 // that an operator asked for stays.
 const drainedFileName = "drained"
 
-// StandstillSettles is how long a drain waits for volumes that are suspended: if another node could serve them, they would have moved by then.
-const StandstillSettles = 2 * time.Second
+// standstillSettles is how long a drain waits for volumes that are suspended: if another node could
+// serve them, they would have moved by then.
+const standstillSettles = 2 * time.Second
 
 // Drain hands all volumes and the leadership of this node to others, until ctx ends. The node goes on running, but takes nothing new before its next
 // start.
@@ -92,7 +93,7 @@ func (r *Runtime) handOver(ctx context.Context, draining bool) error {
 			}
 		}
 		alone = !r.successors()
-		return owned == 0 || alone || owned <= still && time.Since(began) > StandstillSettles
+		return owned == 0 || alone || owned <= still && time.Since(began) > standstillSettles
 	})
 	if err != nil {
 		return fmt.Errorf("drain: volumes are still served here: %w", err) // the core may still write the counts

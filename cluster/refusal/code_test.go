@@ -10,12 +10,15 @@ import (
 
 func TestCodesSurviveWrapping(t *testing.T) {
 	for want, err := range map[Code]error{
-		"":       membership.ErrInvalid,
-		Exists:   membership.ErrExists,
-		NotFound: membership.ErrNotFound,
-		NoRoom:   membership.ErrNoSpace,
-		InUse:    membership.ErrInUse,
-		NoAnswer: WithCode(NoAnswer, membership.ErrInUse),
+		"":           membership.ErrHeld,
+		Invalid:      membership.ErrInvalid,
+		NeedsUpgrade: membership.ErrFeature,
+		TooFewNodes:  membership.ErrTooFewDomains,
+		Exists:       membership.ErrExists,
+		NotFound:     membership.ErrNotFound,
+		NoRoom:       membership.ErrNoSpace,
+		InUse:        membership.ErrInUse,
+		NoAnswer:     WithCode(NoAnswer, membership.ErrInUse),
 	} {
 		if got := CodeOf(fmt.Errorf("volume 1: %w", err)); got != want {
 			t.Errorf("%v has code %q, want %q", err, got, want)

@@ -62,12 +62,12 @@ func (r *Runner) Receive(ctx context.Context, vol raid.VolumeID, stream io.Reade
 	return x.result(false), err
 }
 
-// Clone copies a snapshot into a thin volume of the same cluster that was never written, and leaves that without a snapshot. If it is repeated, it
-// goes on where it had stopped, or finds that all is done.
+// Copy copies a snapshot into a thin volume of the same cluster that was never written, and leaves
+// that volume without a snapshot. If it is repeated, it resumes, or finds that all is done.
 //
 // A copy that is known not to fit is refused before it writes. One that runs out of space or loses
 // its source is discarded, because it would only hold space that other volumes need.
-func (r *Runner) Clone(ctx context.Context, vol raid.VolumeID, from raid.VolumeID, name string) (Received, error) {
+func (r *Runner) Copy(ctx context.Context, vol raid.VolumeID, from raid.VolumeID, name string) (Received, error) {
 	h, err := r.Describe(ctx, Source{Vol: from, Name: name})
 	if err != nil {
 		return Received{}, err

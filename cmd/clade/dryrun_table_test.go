@@ -31,8 +31,8 @@ var volumeStages = []stage{
 		accepted("", "POST /v1/volumes/db/snapshots/b/rollback"),
 		accepted("", "DELETE /v1/volumes/db/snapshots/b"),
 		refused("", "POST /v1/volumes/db/snapshots/b/rollback"),
-		refused("", "PUT /v1/volumes/db/flatten"),
-		accepted("", "PUT /v1/volumes/copy/flatten"),
+		refused("volume flatten db", "PUT /v1/volumes/db/flatten"),
+		accepted("volume flatten copy --no-wait", "PUT /v1/volumes/copy/flatten"),
 		accepted("", "DELETE /v1/volumes/copy"),
 		refused("volume force db --confirm db", ""),
 		refused("", "DELETE /v1/disks/1"),
@@ -76,10 +76,10 @@ var nodeStages = []stage{
 		accepted("node retire n2", "PUT /v1/nodes/n2/retirement"),
 		refused("node retire n3", "PUT /v1/nodes/n3/retirement"),
 		accepted("node retire n2 --undo", ""),
-		refused("volume migrate mirror --layout 3+1", ""),
-		accepted("volume migrate mirror --disks 1,2", ""),
+		refused("volume migrate mirror --layout 3+1", `PUT /v1/volumes/mirror/migration {"layout":"3+1"}`),
+		accepted("volume migrate mirror --disks 1,2", `PUT /v1/volumes/mirror/migration {"disks":[1,2]}`),
 		accepted("volume migrate mirror --undo", ""),
-		accepted("", "PUT /v1/nodes/n1/drain"),
+		accepted("drain n1", "PUT /v1/nodes/n1/drain"),
 	}},
 	{at: "n1", prepare: func(s sites) {
 		running("n1", "drain n1 --undo")(s)
@@ -98,7 +98,8 @@ var nodeStages = []stage{
 		stopping("n2")(s)
 		s.wait("n1", "no quorum")
 	}, concurrent: true, actions: []action{
-		refused("rebalance on", "PUT /v1/nodes/n1/drain"),
+		refused("rebalance on", ""),
+		refused("drain n1", "PUT /v1/nodes/n1/drain"),
 		refused("disk evacuate 1 --undo", "DELETE /v1/volumes/mirror"),
 		refused("volume migrate mirror --undo", "DELETE /v1/disks/1"),
 	}},

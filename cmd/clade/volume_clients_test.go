@@ -9,22 +9,33 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cmd/clade/internal/cli"
 )
 
 // TestAVolumeInUseIsNotDeleted: its host is named, and what to type; --force deletes it. One that was closed, or never used, goes as ever.
 func TestAVolumeInUseIsNotDeleted(t *testing.T) {
-	clients, deleted := "", 0
+	clients, deleted, gone := "", 0, false
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if req.Method == http.MethodDelete && req.URL.Path == "/v1/volumes/id:3" {
+		switch req.URL.Path { // the client serves the other routes on top of these
+		case lowlevel.PathStatus, lowlevel.PathSnapshots:
+		case lowlevel.PathRequest:
 			deleted++
-			_, _ = io.WriteString(w, "{}")
+			gone = true
+		default:
+			http.NotFound(w, req)
 			return
 		}
-		_, _ = io.WriteString(w, `{"volumes": [{"id": 3, "address": "e7.5", "name": "db", "slot": 5, "clients": [`+clients+`]}]}`)
+		if gone {
+			_, _ = io.WriteString(w, `{"leader": 1}`)
+			return
+		}
+		_, _ = io.WriteString(w, `{"leader": 1,
+			"volumes": [{"id": 3, "address": "e7.5", "name": "db", "slot": 5, "clients": [`+clients+`]}]}`)
 	}))
 	defer node.Close()
 	run := func(args ...string) (string, error) {
+		gone = false
 		var out bytes.Buffer
 		root := newRootCommand()
 		root.SetOut(&out)
@@ -58,7 +69,7 @@ func TestAVolumeInUseIsNotDeleted(t *testing.T) {
 	}
 	const dead = `{"mac": "02:00:00:00:00:04", "open": true, "io_age_ns": 10800000000000, "heard_age_ns": 10800000000000, "paths": []}`
 	clients = closed + "," + dead
-	if _, err := run("delete", "e7.5", "--yes"); err == nil || !strings.Contains(err.Error(), "02:00:00:00:00:04 (not heard for 3h0m)") ||
+	if _, err := run("delete", "e7.5", "--yes"); err == nil || !strings.Contains(err.Error(), "02:00:00:00:00:04 (not heard for 3h)") ||
 		!strings.Contains(err.Error(), "gone permanently: clade volume delete e7.5 --force") || deleted != before {
 		t.Errorf("a dead host: %v; deleted %d times", err, deleted-before)
 	}

@@ -40,6 +40,12 @@ func testClones(t *testing.T, b *browser) {
 	b.visit(t, "volumes")
 	b.fill(t, "[type=search]", "clone")
 	b.shows(t, "#volumes a.name", "mail1", "postgres-replica2")
+	b.click(t, `[data-action="Select all"]`)
+	b.click(t, "#volumes tbody tr:first-child [role=checkbox]")
+	b.begin(t, "#volumes", "Delete 1 volume")
+	b.shows(t, "#dialog .cli code", "clade volume delete e7.3")
+	b.shows(t, "#dialog-error", "recorded: DELETE /v1/volumes/id:3?dry_run=true")
+	b.click(t, "#dialog .buttons .plain")
 }
 
 // clones clones the volume and a snapshot, flattens one clone, and deletes both.

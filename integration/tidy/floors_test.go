@@ -15,16 +15,16 @@ import (
 type floor struct{ dir, imports string }
 
 // base is what every directory of cluster may import.
-const base = "aoe raid store membership cluster/api cluster/refusal "
+const base = "aoe raid store membership cluster/api cluster/refusal cluster/poll "
 
 // floors lists the tree from the bottom up. The longest matching directory applies to a package.
 var floors = []floor{
-	{"internal/poll", ""},
 	{"aoe", ""},
 	{"raid", ""},
 	{"store", "raid"},
 	{"membership", "aoe raid"},
 	{"cluster/api", ""},
+	{"cluster/poll", ""},
 	{"cluster/refusal", "membership"},
 	{"cluster/core", base},
 	{"cluster/mesh/tlsauth", ""},
@@ -35,7 +35,8 @@ var floors = []floor{
 	{"cluster/remote", base + "cluster/core cluster/mesh/tlsauth cluster/local cluster/snapcopy"},
 	{"cluster/daemon", base + "cluster/core cluster/mesh cluster/local cluster/snapcopy cluster/remote"},
 	{"cluster/admin", base + "cluster/core cluster/mesh/tlsauth " +
-		"cluster/local cluster/snapcopy cluster/remote cluster/daemon"},
+		"cluster/local cluster/snapcopy cluster/remote cluster/daemon " +
+		"cluster/setup"},
 	{"cluster/client", base + "cluster/core cluster/admin/service cluster/admin/rest cluster/admin/token " +
 		"cluster/admin/lowlevel"},
 	{"cluster", ""},
@@ -53,7 +54,7 @@ func floorOf(name string) int {
 }
 
 func mayImport(from, to string) bool {
-	anyone := to == "raid/backoff" || to == "raid/rule" || to == "internal/poll" // they import nothing
+	anyone := to == "raid/backoff" || to == "raid/rule" // they import nothing
 	i := floorOf(from)
 	if i < 0 {
 		return false

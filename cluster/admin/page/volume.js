@@ -4,12 +4,12 @@ import { volumeCharts } from "./charts.js";
 import { clone, clonesCard, clonesOf, originCard } from "./clones.js";
 import { diskColumns } from "./disks.js";
 import { el, redraw } from "./dom.js";
-import { bytes, count, duration, latency, moment, rate, whole } from "./format.js";
+import { bytes, clade, count, duration, latency, moment, rate, whole } from "./format.js";
 import { migration, problem, progress } from "./problems.js";
 import { isReplica, replicateButton, replicationCard } from "./replication.js";
 import * as change from "./volume_actions.js";
 import { iops, limitText, meanLatency, spaceTone, throughput } from "./volumes.js";
-import { action, actionsColumn, badge, card, facts, none, quiet, table, volumeLinks } from "./widgets.js";
+import { action, actionsColumn, badge, card, command, facts, none, quiet, table, volumeLinks } from "./widgets.js";
 
 /** @param {Status} s @param {string} which */
 export function volumePage(s, which) {
@@ -60,6 +60,7 @@ export function volumePage(s, which) {
     inProgress(s, v),
     replicationCard(v),
     originCard(s, v),
+    connectCard(v),
     volumeCharts(v),
     snapshots(s, v),
     clonesCard(s, v),
@@ -268,5 +269,21 @@ function disks(s, v) {
     "Disks",
     null,
     table("volume-disks", rows, [...diskColumns(s).slice(0, 4), data], { key: (d) => d.id, empty: "No disks." }),
+  );
+}
+
+/**
+ * connectCard says how a host starts to use the volume.
+ * @param {Volume} v
+ */
+function connectCard(v) {
+  if (isReplica(v)) return false;
+  return card(
+    "connect",
+    "Connect",
+    null,
+    v.access !== "open" &&
+      el("p", {}, "Only attached hosts can use it. To attach one: ", command(clade("volume", "attach", v.address, "HOST"))),
+    el("p", {}, "On a Linux host of the SAN, this prints its block device: ", command(clade("host", "connect", v.address))),
   );
 }

@@ -1,9 +1,11 @@
 // The table of all volumes.
+import { isAdmin } from "./api.js";
 import { dependsOnParent } from "./clones.js";
 import { el } from "./dom.js";
 import { bytes, latency, rate, whole } from "./format.js";
+import { selectColumn, selectionTools } from "./selection.js";
 import { createVolume } from "./volume_actions.js";
-import { action, badge, card, command, none, quiet, search, severity, table, volumeLink } from "./widgets.js";
+import { action, badge, card, command, matching, none, quiet, search, severity, table, volumeLink } from "./widgets.js";
 
 /** @param {Volume} v */
 export const iops = ({ io }) => io.read_iops + io.write_iops;
@@ -51,9 +53,10 @@ const figure = (title, of, format, look) => ({ title, look, sort: of, cell: (v) 
 /** @type {Column<Volume>[]} */
 export const volumeColumns = [
   { title: "Name", overview: true, sort: (v) => v.name, cell: (v) => volumeLink(v) },
-  { title: "Address", overview: true, look: "wide", sort: (v) => v.slot, cell: (v) => v.address },
+  { title: "Address", overview: true, look: "wide", sort: (v) => addressRank(v), cell: (v) => v.address },
   { title: "Health", overview: true, sort: (v) => severity(v.health), cell: (v) => badge(v.health) },
   { ...figure("Size", (v) => v.size_bytes, bytes, "number"), overview: true },
+  figure("Allocated", (v) => v.allocated_bytes, bytes, "number wide"),
   {
     title: "Written",
     look: "number wide",
@@ -88,21 +91,41 @@ export const volumeColumns = [
   },
 ];
 
+/** @param {Volume} v */
+const parentName = (v) => (dependsOnParent(v) ? v.origin.parent : "");
+
+/** @type {Column<Volume>} */
+const parentColumn = {
+  title: "Parent",
+  look: "wide",
+  sort: parentName,
+  cell: (v) => el("span", { class: "name short" }, parentName(v) || none()),
+};
+
+/** @param {Volume} v */
+const searchText = (v) => [
+  v.name, v.address, v.health, v.layout, kind(v), v.owner_name, ...(v.attached ?? []),
+  ...Object.entries(v.labels ?? {}).map(([key, value]) => `${key}=${value}`),
+];
+
+/** @param {Volume} v */
+const addressRank = (v) => parseInt(v.address.slice(1)) * 256 + Number(v.address.split(".")[1]);
+
 /** @param {Status} s */
 export function volumesPage(s) {
+  const volumes = s.volumes.toSorted((a, b) => addressRank(a) - addressRank(b));
   return card(
     "volumes",
-    ["Volumes ", quiet(String(s.volumes.length))],
-    [search("volumes", "Search volumes"), action("Create volume", () => createVolume(), "primary")],
-    table(
-      "volumes",
-      s.volumes.toSorted((a, b) => a.slot - b.slot),
-      volumeColumns,
-      {
-        key: (v) => v.address,
-        empty: noVolumes(),
-        text: (v) => [v.name, v.address, v.health, v.layout, kind(v), v.owner_name, ...(v.attached ?? [])],
-      },
-    ),
+    ["Volumes ", quiet(String(volumes.length))],
+    [
+      search("volumes", "Search volumes"),
+      selectionTools(matching("volumes", volumes, searchText)),
+      action("Create volume", () => createVolume(), "primary"),
+    ],
+    table("volumes", volumes, [isAdmin() && selectColumn, ...volumeColumns, volumes.some(dependsOnParent) && parentColumn], {
+      key: (v) => v.address,
+      empty: noVolumes(),
+      text: searchText,
+    }),
   );
 }

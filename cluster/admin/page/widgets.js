@@ -173,8 +173,7 @@ export function table(name, allRows, allColumns, options) {
   const { key, text, empty } = options;
   if (!allRows.length) return el("p", { class: "quiet empty" }, empty);
   const columns = /** @type {Column<Row>[]} */ (allColumns.filter(Boolean));
-  const words = ((text && queries.get(name)) || "").toLowerCase().split(/\s+/).filter(Boolean);
-  const rows = allRows.filter((row) => words.every((w) => text(row).join("\n").toLowerCase().includes(w)));
+  const rows = matching(name, allRows, text);
   const order = orders.get(name);
   const by = columns.find((c) => c.title === order?.title)?.sort;
   /** @param {any} a @param {any} b */
@@ -207,8 +206,21 @@ export function table(name, allRows, allColumns, options) {
         ),
       ),
     ),
-    words.length > 0 && el("p", { class: "quiet empty", role: "status" }, `${rows.length} of ${allRows.length} match`),
+    Boolean(text && queries.get(name)?.trim()) && el("p", { class: "quiet empty", role: "status" }, `${rows.length} of ${allRows.length} match`),
   );
+}
+
+/**
+ * matching returns the rows of a table that its search shows.
+ * @template Row
+ * @param {string} name
+ * @param {Row[]} rows
+ * @param {(row: Row) => unknown[]} text
+ */
+export function matching(name, rows, text) {
+  /** @type {string[]} */
+  const words = ((text && queries.get(name)) || "").toLowerCase().split(/\s+/).filter(Boolean);
+  return rows.filter((row) => words.every((w) => text(row).join("\n").toLowerCase().includes(w)));
 }
 
 /** @param {string} name @param {Column<any>} column */

@@ -21,8 +21,9 @@ func authenticated[In, Out any](serve func(context.Context, *In) (int, Out, erro
 	int, Out, error) {
 	return func(ctx context.Context, in *In) (status int, out Out, _ error) {
 		if ctx.Value(anonymousKey{}) != nil {
-			return 0, out, &api.Error{Status: http.StatusForbidden, Refused: true, Message: "peers are managed on a " +
-				"node, or over https with an admin token; admin.tcp has no authentication"}
+			return 0, out, &api.Error{Status: http.StatusForbidden, Refused: true, Code: api.CodeForbidden,
+				Message: "peers and invitations are managed on a node, or over https with an admin token; " +
+					"admin.tcp has no authentication"}
 		}
 		return serve(ctx, in)
 	}
@@ -33,6 +34,9 @@ func peerRoutes(r *router, s *service.Service) {
 		map[int]string{201: "Created"}},
 		authenticated(func(ctx context.Context, in *struct{ Body api.InvitationSpec }) (int, *api.Invitation, error) {
 			invitation, err := s.Replication.Invite(ctx, in.Body)
+			if err == nil {
+				invitation.ID = s.Invitations.PeerID(invitation.Token)
+			}
 			return created(invitation, true, err)
 		}))
 	handle(r, endpoint{"GET /v1/peers", "listPeers", "List the peer clusters", statusOK},

@@ -31,6 +31,11 @@ type (
 		Name string `path:"name"`
 		ID   uint64 `query:"id" doc:"Act only if the node has this id"`
 	}
+	// DrainPath names a node, or its machine.
+	DrainPath struct {
+		NodePath
+		Machine bool `query:"machine" doc:"Include the other nodes of its machine"`
+	}
 	// NamePath names a host, a peer or a token.
 	NamePath struct {
 		Name string `path:"name"`
@@ -39,8 +44,8 @@ type (
 	DiskPath struct {
 		ID string `path:"id" doc:"The disk's id or UUID"`
 	}
-	// OperationPath names an operation.
-	OperationPath struct {
+	// IDPath names an operation or an invitation.
+	IDPath struct {
 		ID string `path:"id"`
 	}
 )
@@ -51,11 +56,14 @@ func (p NodePath) ref() service.NodeRef { return service.NodeRef(p) }
 // out those that only a node can serve.
 func Routes(s *service.Service) []Route {
 	r := newRouter()
+	healthRoutes(r, s)
 	volumeRoutes(r, s)
+	maintenanceRoutes(r, s)
 	accessRoute(r, s)
 	snapshotRoutes(r, s)
 	if s.Replication != nil { // a release that lacks these routes lacks the features too
 		cloneRoutes(r, service.NewClones(s))
+		invitationRoutes(r, s)
 		peerRoutes(r, s)
 		replicationRoutes(r, s)
 		eventRoutes(r, s)
@@ -79,8 +87,8 @@ func hasOperation(v *api.Volume, kind string) bool {
 
 func volumeRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"GET /v1/volumes", "listVolumes", "List the volumes", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.Volume, error) {
-			return ok(s.Volumes(ctx))
+		func(ctx context.Context, in *api.ListOptions) (int, []api.Volume, error) {
+			return ok(s.Volumes(ctx, *in))
 		})
 	handle(r, endpoint{"POST /v1/volumes", "createVolume",
 		"Create a volume, or copy a snapshot into a new one", statusVolumeCreated},
@@ -251,15 +259,15 @@ func nodeRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"PUT /v1/nodes/{name}/drain", "drainNode",
 		"Hand a node's volumes off to other nodes", statusStarted},
 		func(ctx context.Context, in *struct {
-			NodePath
+			DrainPath
 			api.ActionOptions
 		}) (int, *api.Result, error) {
-			return started(s.Drain(ctx, in.ref(), in.ActionOptions))
+			return started(s.Drain(ctx, in.ref(), in.Machine, in.ActionOptions))
 		})
 	handle(r, endpoint{"DELETE /v1/nodes/{name}/drain", "undrainNode",
 		"Let a node serve volumes again", statusNoContent},
-		func(ctx context.Context, in *NodePath) (int, *api.Result, error) {
-			return noContent(s.Undrain(ctx, in.ref()))
+		func(ctx context.Context, in *DrainPath) (int, *api.Result, error) {
+			return noContent(s.Undrain(ctx, in.ref(), in.Machine))
 		})
 	handle(r, endpoint{"PUT /v1/nodes/{name}/retirement", "retireNode",
 		"Evacuate a node, then remove it", statusStarted},
@@ -355,7 +363,7 @@ func operationRoutes(r *router, s *service.Service) {
 		})
 	handle(r, endpoint{"GET /v1/operations/{id}", "getOperation",
 		"Get an operation, which may have finished", statusOK},
-		func(ctx context.Context, in *OperationPath) (int, *api.Operation, error) {
+		func(ctx context.Context, in *IDPath) (int, *api.Operation, error) {
 			return ok(s.Operation(ctx, in.ID))
 		})
 }

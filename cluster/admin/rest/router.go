@@ -187,6 +187,7 @@ func (r *router) describe() (map[string]any, error) {
 			delete(fields, "additionalProperties")
 		}
 	}
+	addEnums(schemas)
 	forbidNullLists(out)
 	return out, nil
 }
@@ -236,7 +237,7 @@ func deleted(result *api.Result, err error) (int, *api.Result, error) {
 }
 
 func started(result *api.Result, err error) (int, *api.Result, error) {
-	if err == nil && result.Operation != nil && !result.Operation.Ended() {
+	if err == nil && !result.DryRun && result.Operation != nil && !result.Operation.Ended() {
 		return http.StatusAccepted, result, nil
 	}
 	return ok(result, err)

@@ -39,7 +39,7 @@ func (s *Clones) Create(ctx context.Context, name string, spec api.CloneSpec) (
 	full.Thin, full.Layout = true, cmp.Or(spec.Layout, parent.Layout)
 	full.SizeBytes = cmp.Or(spec.SizeBytes, parent.SizeBytes)
 	id, created, err := s.cluster.ensureVolume(ctx, full, creation{
-		same: func(v *report.VolumeStatus) error { return checkSameClone(v, parent, spec) },
+		same: func(st *Status, v *report.VolumeStatus) error { return checkSameClone(st, v, parent, spec) },
 		create: func(_ *Status, c *membership.Create) (raid.VolumeID, error) {
 			return s.askParent(ctx, parent, spec, *c)
 		},
@@ -97,13 +97,17 @@ func (s *Clones) findVolume(ctx context.Context, name string) (*report.VolumeSta
 }
 
 // checkSameClone returns an error unless the request that created a volume may have been this one.
-func checkSameClone(v, parent *report.VolumeStatus, spec api.CloneSpec) error {
+func checkSameClone(st *Status, v, parent *report.VolumeStatus, spec api.CloneSpec) error {
 	o := v.Origin
 	if o == nil || o.ParentID != parent.ID || !slices.Contains([]string{"", o.Snapshot, o.SnapshotID}, spec.Snapshot) {
 		return fail(api.CodeExists, "choose another name", "volume %s already exists with another origin", v.Name)
 	}
+	if spec.Flatten && o.State == report.OriginLinked {
+		return fail(api.CodeExists, "to flatten it: "+refusal.Command("volume", "flatten", v.Name),
+			"volume %s already exists, and is not being flattened", v.Name)
+	}
 	spec.Thin, spec.SizeBytes = true, cmp.Or(spec.SizeBytes, v.SizeBytes)
-	return checkSame(v, spec.VolumeSpec)
+	return checkSame(st, v, spec.VolumeSpec)
 }
 
 func originOf(o *report.OriginStatus) *api.Origin {

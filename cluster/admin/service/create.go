@@ -3,11 +3,11 @@ package service
 import (
 	"cmp"
 	"context"
-	"errors"
+	"encoding/hex"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -43,7 +43,9 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 		}
 	}
 	id, created, err := s.cluster.ensureVolume(ctx, spec, creation{
-		same: func(v *report.VolumeStatus) error { return checkSame(v, spec) },
+		same: func(st *Status, v *report.VolumeStatus) error {
+			return cmp.Or(checkSameOrigin(st, v, copyOf), checkSame(st, v, spec))
+		},
 		create: func(st *Status, c *membership.Create) (raid.VolumeID, error) {
 			c.SetCopyFrom(sourceID, copyOf, st.Cluster.FeatureLevel)
 			reply, err := s.cluster.propose(ctx, c)
@@ -79,7 +81,7 @@ func (s *Service) awaitServed(ctx context.Context, id raid.VolumeID, noWait bool
 // creation has the steps in which creating a clone differs from creating another volume.
 type creation struct {
 	// same returns an error unless an earlier attempt of this request may have created the volume.
-	same   func(*report.VolumeStatus) error
+	same   func(*Status, *report.VolumeStatus) error
 	create func(*Status, *membership.Create) (raid.VolumeID, error)
 }
 
@@ -99,7 +101,7 @@ func (g gateway) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 		}
 		v := first(st.Cluster.Volumes, func(v *report.VolumeStatus) bool { return v.Name == spec.Name })
 		if v != nil && !spec.Exclusive {
-			return v.ID, false, steps.same(v)
+			return v.ID, false, steps.same(st, v)
 		}
 		if spec.Layout == "" && !st.settled() {
 			if st, _, err = g.await(ctx, settleWait, (*Status).settled); err != nil {
@@ -138,7 +140,7 @@ func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
 		ExtentMiB: uint32(min(spec.ExtentBytes>>20, math.MaxUint32)), Strict: spec.Strict,
 		Identity: membership.Identity{Serial: spec.Serial, MACs: spec.MACs},
 		Domain:   membership.FailureDomain(spec.FailureDomain), Nobody: spec.Access == api.AccessNobody,
-		Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts,
+		Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts, Labels: spec.Labels,
 	}
 	if err := checkVolumeName(c.Name); err != nil {
 		return nil, err
@@ -160,13 +162,11 @@ func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
 		c.Slot = uint8(*spec.Slot)
 	}
 	if spec.Layout != "" {
-		data, parity, _ := strings.Cut(spec.Layout, "+")
-		k, errK := strconv.Atoi(data)
-		m, errM := strconv.Atoi(parity)
-		if errors.Join(errK, errM) != nil {
+		layout, ok := raid.ParseLayout(spec.Layout)
+		if !ok {
 			return nil, invalid("layout %.40q: write data+parity, such as 2+1", spec.Layout)
 		}
-		c.Layout.K, c.Layout.M = k, m
+		c.Layout.K, c.Layout.M = layout.K, layout.M
 	}
 	for _, disk := range spec.Disks {
 		c.Disks = c.Disks.With(raid.DiskID(disk))
@@ -216,11 +216,12 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 }
 
 // checkSame returns an error unless the request that created a volume may have been this one.
-func checkSame(v *report.VolumeStatus, spec api.VolumeSpec) error {
+func checkSame(st *Status, v *report.VolumeStatus, spec api.VolumeSpec) error {
 	c, err := parseSpec(spec)
 	if err != nil {
 		return err
 	}
+	otherLabel := func(key string) bool { return v.Labels[key] != c.Labels[key] }
 	var differs string
 	switch {
 	case v.SizeBytes != c.SizeBytes:
@@ -237,8 +238,16 @@ func checkSame(v *report.VolumeStatus, spec api.VolumeSpec) error {
 		differs = fmt.Sprintf("unit_bytes %d", v.UnitBytes)
 	case spec.Serial != "" && v.Serial != spec.Serial:
 		differs = "serial " + v.Serial
-	case c.Nobody && v.Access == report.AccessOpen:
-		differs = "access open"
+	case c.Nobody && v.Access == report.AccessOpen, c.Open && v.Access != report.AccessOpen:
+		differs = "access " + v.Access
+	case v.Strict != c.Strict:
+		differs = fmt.Sprintf("strict %t", v.Strict)
+	case spec.MACs != 0 && v.MACsPerPath != int(spec.MACs):
+		differs = fmt.Sprintf("macs %d", v.MACsPerPath)
+	case membership.CapMigration.At(st.Cluster.FeatureLevel) && !slices.Equal(v.ChosenDisks, c.Disks):
+		differs = fmt.Sprintf("disks %v", []raid.DiskID(v.ChosenDisks))
+	case slices.ContainsFunc(slices.Collect(maps.Keys(c.Labels)), otherLabel):
+		differs = "other labels"
 	case slices.ContainsFunc(spec.Hosts, func(host string) bool { return !slices.Contains(v.Attached, host) }):
 		differs = "other hosts"
 	default:
@@ -247,9 +256,25 @@ func checkSame(v *report.VolumeStatus, spec api.VolumeSpec) error {
 	return fail(api.CodeExists, "choose another name", "volume %s already exists with %s", v.Name, differs)
 }
 
+// checkSameOrigin returns an error unless a volume was created for the given snapshot, or for none
+// if that is zero. A copy that has begun needs no record, because the volume's owner compares it.
+func checkSameOrigin(st *Status, v *report.VolumeStatus, snapshot membership.UUID) error {
+	wanted := ""
+	if snapshot != (membership.UUID{}) {
+		wanted = hex.EncodeToString(snapshot[:])
+	}
+	unrecorded := v.CopyOf == "" &&
+		(!membership.CapDiscardCopy.At(st.Cluster.FeatureLevel) || v.Room != nil && v.Room.Receiving)
+	if v.Origin != nil || v.IsReplica() || v.CopyOf != wanted && !unrecorded {
+		return fail(api.CodeExists, "choose another name", "volume %s already exists with another origin", v.Name)
+	}
+	return nil
+}
+
 func checkVolumeName(name string) error {
 	switch {
-	case addressPattern.MatchString(name), name != "" && strings.Trim(name, "0123456789") == "":
+	case addressPattern.MatchString(strings.ToLower(name)),
+		name != "" && strings.Trim(name, "0123456789") == "":
 		return invalid("the name %.300q would be mistaken for a volume's address or slot", name)
 	case len(name) > membership.MaxNameBytes:
 		return invalid("a volume name has at most %d characters", membership.MaxNameBytes)

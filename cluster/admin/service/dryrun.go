@@ -14,7 +14,7 @@ func (g gateway) act(ctx context.Context, q wire.AdminRequest, result *api.Resul
 	if !result.DryRun {
 		return g.execute(ctx, q)
 	}
-	st, err := g.node.Status(ctx)
+	st, err := g.node.Status(ctx, nil)
 	if err != nil {
 		return nil, err
 	}

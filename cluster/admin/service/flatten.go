@@ -78,6 +78,7 @@ func flattenOperation(v *report.VolumeStatus) *api.Operation {
 		op.State, op.DoneBytes = api.StateDone, op.TotalBytes
 	case o.State != report.OriginFlattening && o.OutOfSpace:
 		op.State, op.Message = api.StateFailed, "the disks ran out of space; free some, then flatten the volume again"
+		op.Code = api.CodeNoRoom
 	case o.State != report.OriginFlattening:
 		op.State = api.StateCancelled
 	case o.Unavailable != "":

@@ -17,7 +17,6 @@ import (
 type gateway struct{ node Backend }
 
 const (
-	pollInterval = 50 * time.Millisecond
 	electionWait = 3 * time.Second
 	// visibleWait is how long this node may take to learn of a change that another node has made.
 	visibleWait = 10 * time.Second
@@ -50,28 +49,24 @@ func OlderBarrier(ctx context.Context, node Backend) error {
 		return err
 	}
 	if rejectedAs(err, api.CodeConflict) { // early releases have no code for "not found"
-		if st, _ := node.Status(ctx); st != nil && st.Cluster.Leader == 0 {
+		if st, _ := node.Status(ctx, nil); st != nil && st.Cluster.Leader == 0 {
 			return err // it says why, as on a removed node
 		}
 	}
 	return nil
 }
 
-// await polls the status until done accepts it or the time is up, and returns the last status.
+// await follows the status until done accepts it or the time is up, and returns the last status.
 func (g gateway) await(ctx context.Context, limit time.Duration, done func(*Status) bool) (*Status, bool, error) {
-	for deadline := time.Now().Add(limit); ; {
-		st, err := g.node.Status(ctx)
+	for deadline, seen := time.Now().Add(limit), (*Status)(nil); ; {
+		st, err := g.node.Status(ctx, seen)
 		if err != nil {
 			return nil, false, err
 		}
 		if ok := done(st); ok || time.Now().After(deadline) {
 			return st, ok, nil
 		}
-		select {
-		case <-ctx.Done():
-			return nil, false, ctx.Err()
-		case <-time.After(pollInterval):
-		}
+		seen = st
 	}
 }
 

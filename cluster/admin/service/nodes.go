@@ -11,6 +11,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/raid"
 )
 
 // NodeRef names a node. A later node may get the same name, but never the same id.
@@ -64,31 +65,51 @@ func (s *Service) Node(ctx context.Context, node NodeRef) (*api.Node, error) {
 // would have moved by then.
 const stuckWait = 2 * time.Second
 
-// Drain makes a node hand its volumes off to other nodes.
-func (s *Service) Drain(ctx context.Context, node NodeRef, opt api.ActionOptions) (*api.Result, error) {
+// Drain makes a node hand its volumes off to other nodes. With machine, so do all nodes of its
+// machine. The operation of a dry run is the one that would begin.
+func (s *Service) Drain(ctx context.Context, node NodeRef, machine bool, opt api.ActionOptions) (*api.Result, error) {
 	st, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)
 	if err != nil {
 		return nil, err
 	}
-	result := newResult(opt.DryRun,
-		fmt.Sprintf("Node %s serves no volumes and gets no new shards until the drain is ended.", n.Name))
-	if serves := st.nodeOf(n).Volumes; len(serves) > 0 {
-		result.Effects = append(result.Effects, "These volumes are handed off: "+strings.Join(serves, ", ")+".")
-		if !st.hasSuccessor(n) {
-			result.Warnings = append(result.Warnings, "No other node can serve them now, so they stay until one can.")
+	c := &membership.SetDraining{Node: n.ID, On: true, Machine: machine}
+	ids, warning := []raid.NodeID{n.ID}, st.Cluster.StopWarning(n)
+	if m := st.Cluster.MachineOf(n.ID); machine && m != nil {
+		ids, warning = m.Nodes, st.Cluster.MachineWarning(m)
+	}
+	result, after := newResult(opt.DryRun), *st
+	after.Cluster.Nodes = slices.Clone(st.Cluster.Nodes)
+	for _, id := range ids {
+		x := after.Cluster.Node(id)
+		x.Draining = true
+		result.Effects = append(result.Effects,
+			fmt.Sprintf("Node %s serves no volumes and gets no new shards until the drain is ended.", x.Name))
+		if serves := st.nodeOf(x).Volumes; len(serves) > 0 {
+			result.Effects = append(result.Effects, "These volumes are handed off: "+strings.Join(serves, ", ")+".")
 		}
 	}
-	if warning := st.Cluster.StopWarning(n); warning != "" {
+	if err := s.cluster.apply(ctx, c, result); err != nil {
+		return nil, err
+	}
+	st = &after
+	if !opt.DryRun {
+		st, _, err = s.cluster.await(ctx, stuckWait, func(st *Status) bool { return len(st.stuckVolumes(n)) == 0 })
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, id := range ids { // the result has the first one that has not ended
+		if result.Operation == nil || result.Operation.Ended() {
+			result.Operation = st.drainOperation(id)
+		}
+	}
+	if result.Operation != nil && result.Operation.State == api.StateBlocked {
+		result.Warnings = append(result.Warnings, "No other node can serve them now, so they stay until one can.")
+	}
+	if warning != "" {
 		result.Warnings = append(result.Warnings, sentence(warning))
 	}
-	if err := s.cluster.apply(ctx, &membership.SetDraining{Node: n.ID, On: true}, result); err != nil || opt.DryRun {
-		return result, err
-	}
-	st, _, err = s.cluster.await(ctx, stuckWait, func(st *Status) bool { return len(st.stuckVolumes(n)) == 0 })
-	if err == nil {
-		result.Operation = st.drainOperation(n.ID)
-	}
-	return result, err
+	return result, nil
 }
 
 // hasSuccessor reports whether another node could take over a node's volumes.
@@ -100,10 +121,10 @@ func (st *Status) hasSuccessor(n *report.NodeStatus) bool {
 }
 
 // Undrain lets a node serve volumes again.
-func (s *Service) Undrain(ctx context.Context, node NodeRef) error {
+func (s *Service) Undrain(ctx context.Context, node NodeRef, machine bool) error {
 	_, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)
 	if err == nil {
-		_, err = s.cluster.propose(ctx, &membership.SetDraining{Node: n.ID})
+		_, err = s.cluster.propose(ctx, &membership.SetDraining{Node: n.ID, Machine: machine})
 	}
 	return err
 }

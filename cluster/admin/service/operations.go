@@ -56,7 +56,8 @@ func (s *Service) operations(ctx context.Context, st *Status) []api.Operation {
 	}
 	for i := range st.Cluster.Volumes {
 		v := &st.Cluster.Volumes[i]
-		if v.Room != nil && v.Room.Receiving && !v.IsReplica() || s.copies.running(v.ID) {
+		copying, _, failure := s.node.ObserveCopy(v.ID, nil)
+		if v.Room != nil && v.Room.Receiving && !v.IsReplica() || copying || failure != nil {
 			op, _ := s.copyOperation(ctx, v) // the operation's message has the error
 			add(op)
 		}
@@ -178,7 +179,7 @@ func growOperation(v *report.VolumeStatus, size uint64) *api.Operation {
 		op.State = api.StateDone
 	case v.GrowsToBytes != size:
 		op.State = api.StateCancelled
-	case v.GrowthHeld:
+	case v.GrowthHeld, v.Health == "suspended", v.Health == "lost":
 		op.State, op.Message = api.StateBlocked, v.Growing
 	default:
 		op.Message = v.Growing

@@ -10,6 +10,7 @@ package service
 
 import (
 	"context"
+	"time"
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
@@ -21,7 +22,9 @@ import (
 // Backend is the low-level interface of one node. Its methods return a rejected request as a
 // refusal.Error or an api.Error. After any other error the outcome is unknown.
 type Backend interface {
-	Status(ctx context.Context) (*Status, error)
+	// Status returns the node's status, which callers share and must not change. If seen is not nil,
+	// it first waits until the cluster's state differs from that status, or for a moment.
+	Status(ctx context.Context, seen *Status) (*Status, error)
 	Tokens(ctx context.Context) ([]api.Token, error)
 	// Barrier returns when the node has applied every change that was committed before the call.
 	Barrier(ctx context.Context) error
@@ -32,8 +35,11 @@ type Backend interface {
 	Execute(ctx context.Context, q wire.AdminRequest) (*wire.AdminReply, error)
 	// FormatDisk formats a device of the node, or of the node that q.Node names.
 	FormatDisk(ctx context.Context, q DiskRequest) (Formatted, error)
-	// Copy copies a snapshot into an unwritten thin volume, or resumes an interrupted copy.
-	Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) error
+	// Copy copies a snapshot into an unwritten thin volume, or resumes or joins that copy. If it
+	// returns before the copy has finished, the copy continues in the background.
+	Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) (finished bool, _ error)
+	// ObserveCopy is snapcopy.Supervisor.Observe.
+	ObserveCopy(vol raid.VolumeID, now *wire.Receiving) (running bool, idle time.Duration, failure error)
 }
 
 // Status is the part of a node's status that the service needs.
@@ -52,23 +58,28 @@ type LocalDisk struct {
 	UUID string `json:"uuid"`
 }
 
+// Invitations manages the invitations of nodes and peers, whose secrets no status contains.
+type Invitations interface {
+	InviteNode(ctx context.Context) (*api.Invitation, error)
+	// PeerID returns the id of the invitation of a peer with the given token.
+	PeerID(token string) string
+	List(ctx context.Context) ([]api.OpenInvitation, error)
+	Revoke(ctx context.Context, id string) error
+}
+
 // Service executes requests of the resource API. It is safe for concurrent use.
 type Service struct {
 	Replication *Replication // nil until EnableReplication
+	Invitations Invitations  // only a node sets it
 	// Events answers a query for events. Only a node sets it.
 	Events func(context.Context, *api.EventQuery) (*api.EventList, error)
 
 	node    Backend
 	cluster gateway
-	copies  *copies
 }
 
-// New returns a Service for a node. spawn runs a job that must outlive its request, and ends the
-// job's context when the node stops. If spawn is nil, requests wait for such jobs instead.
-func New(node Backend, spawn func(request context.Context, job func(context.Context))) *Service {
-	return &Service{node: node, cluster: gateway{node},
-		copies: &copies{spawn: spawn, byVolume: map[raid.VolumeID]*copyState{}}}
-}
+// New returns a Service for a node.
+func New(node Backend) *Service { return &Service{node: node, cluster: gateway{node}} }
 
 // Sync returns when the node knows of every change that was committed before the call.
 func (s *Service) Sync(ctx context.Context) (*api.Synced, error) {

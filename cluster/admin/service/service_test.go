@@ -13,6 +13,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
+	"clade/cluster/snapcopy"
 	"clade/raid"
 )
 
@@ -23,17 +24,22 @@ type fakeNode struct {
 	snapshots wire.SnapshotReply
 	executed  []string
 	onBarrier func()
+	copies    *snapcopy.Supervisor
 }
 
 func newFakeNode() *fakeNode {
 	return &fakeNode{
+		copies: snapcopy.NewSupervisor(context.Background(), nil, snapcopy.Node{}),
 		status: Status{Cluster: report.Status{Leader: 1,
 			Volumes: []report.VolumeStatus{{ID: 1, Name: "db", Address: "e7.1", Thin: true}}}},
 		snapshots: wire.SnapshotReply{Snapshots: []wire.Snapshot{{Name: "monday", ID: "ab"}}},
 	}
 }
 
-func (n *fakeNode) Status(context.Context) (*Status, error) {
+func (n *fakeNode) Status(_ context.Context, seen *Status) (*Status, error) {
+	if seen != nil {
+		time.Sleep(time.Second)
+	}
 	st := n.status
 	st.Cluster.Volumes = slices.Clone(st.Cluster.Volumes)
 	return &st, nil
@@ -44,6 +50,10 @@ func (n *fakeNode) Snapshots(_ context.Context, vol raid.VolumeID) (*wire.Snapsh
 		return &n.snapshots, nil
 	}
 	return nil, refusal.WithCode(refusal.NotFound, refusal.New("", "no such volume"))
+}
+
+func (n *fakeNode) ObserveCopy(vol raid.VolumeID, now *wire.Receiving) (bool, time.Duration, error) {
+	return n.copies.Observe(vol, now)
 }
 
 func (n *fakeNode) Barrier(context.Context) error {
@@ -64,7 +74,7 @@ func TestAnOpenVolumeIsDeletedOrRolledBackOnlyByForce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := []report.ClientStatus{{Host: "web", Open: true}}
 		ctx, n := t.Context(), newFakeNode()
-		s := New(n, nil)
+		s := New(n)
 		n.status.Cluster.Volumes[0].Shown = []report.ShownStatus{{Clients: open}}
 		if _, err := s.DeleteVolume(ctx, "db", api.DeleteOptions{}); !api.HasCode(err, api.CodeInUse) {
 			t.Errorf("deleting a volume whose export is open: %v", err)
@@ -81,7 +91,7 @@ func TestAnOpenVolumeIsDeletedOrRolledBackOnlyByForce(t *testing.T) {
 			t.Fatalf("executed: %v", n.executed)
 		}
 		result, err := s.DeleteVolume(ctx, "db", api.DeleteOptions{Force: true})
-		if err != nil || len(n.executed) != 1 || !strings.Contains(strings.Join(result.Warnings, ""), "open on web") {
+		if err != nil || len(n.executed) != 1 || !strings.Contains(strings.Join(result.Warnings, ""), "by web") {
 			t.Errorf("by force: %+v, %v, executed %v", result, err, n.executed)
 		}
 	})
@@ -91,7 +101,7 @@ func TestALaggingNodeDoesNotReportAVolumeAsDeleted(t *testing.T) {
 	n := newFakeNode()
 	volumes := n.status.Cluster.Volumes
 	n.status.Cluster.Volumes, n.onBarrier = nil, func() { n.status.Cluster.Volumes = volumes }
-	if _, err := New(n, nil).DeleteVolume(t.Context(), "db", api.DeleteOptions{}); err != nil || len(n.executed) != 1 {
+	if _, err := New(n).DeleteVolume(t.Context(), "db", api.DeleteOptions{}); err != nil || len(n.executed) != 1 {
 		t.Errorf("%v, executed %v", err, n.executed)
 	}
 }
@@ -100,7 +110,7 @@ func TestANodeWithoutQuorumSendsTheCallerElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode()
 		n.status.Cluster.Leader = 0
-		_, err := New(n, nil).Volumes(t.Context())
+		_, err := New(n).Volumes(t.Context(), api.ListOptions{})
 		if err == nil || AsError(err).Status != 503 || AsError(err).Refused {
 			t.Errorf("%+v", err)
 		}
@@ -110,7 +120,7 @@ func TestANodeWithoutQuorumSendsTheCallerElsewhere(t *testing.T) {
 func TestACopyWhoseNodeHasStoppedBecomesBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode()
-		s := New(n, nil)
+		s := New(n)
 		expect := func(state string, done uint64) {
 			t.Helper()
 			if op, err := s.Operation(t.Context(), "copy-1"); err != nil || op.State != state || op.DoneBytes != done {
@@ -132,7 +142,7 @@ func TestADrainEndsAlthoughASuspendedVolumeStays(t *testing.T) {
 	n := newFakeNode()
 	n.status.Cluster.Nodes = []report.NodeStatus{{ID: 1, Name: "n1", Draining: true, Owns: 1}}
 	n.status.Cluster.Volumes[0].Owner, n.status.Cluster.Volumes[0].Health = 1, "suspended"
-	op, err := New(n, nil).Operation(t.Context(), "drain-1")
+	op, err := New(n).Operation(t.Context(), "drain-1")
 	if err != nil || op.State != api.StateDone || !strings.Contains(op.Message, "e7.1") {
 		t.Errorf("%+v, %v", op, err)
 	}

@@ -141,7 +141,8 @@ func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.Rol
 	if v.Room != nil && v.Room.Receiving {
 		result.Effects[1] = "The unfinished copy that it is receiving is discarded."
 	}
-	if err := s.checkClosed(ctx, v, opt.Force, result, allClients); err != nil {
+	err = s.checkClosed(ctx, v, opt.Force, result, "snapshot", "rollback", v.Address+"@"+x.Name)
+	if err != nil {
 		return nil, err
 	}
 	q := wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: x.Name, ID: x.ID, Force: opt.Force}

@@ -49,7 +49,8 @@ func (r *Replication) Demote(ctx context.Context, volume string, opt api.DemoteO
 		return nil, err
 	}
 	result.Warnings = append(result.Warnings, warnings...)
-	if err := r.service.checkClosed(ctx, v, opt.Force, result, allClients); err != nil || opt.DryRun {
+	err = r.service.checkClosed(ctx, v, opt.Force, result, "replication", "demote", v.Address)
+	if err != nil || opt.DryRun {
 		return result, err
 	}
 	err = r.links.Demote(ctx, v.ID, opt.Force)
@@ -63,8 +64,6 @@ func (r *Replication) Demote(ctx context.Context, volume string, opt api.DemoteO
 func promoteCommand(address string) string {
 	return refusal.Command("replication", "promote", cmp.Or(address, "VOLUME"))
 }
-
-func allClients(v *report.VolumeStatus) []report.ClientStatus { return v.Clients }
 
 func hasRole(role string) func(*api.Replication) bool {
 	return func(x *api.Replication) bool { return x.Role == role }
@@ -173,7 +172,8 @@ func (r *Replication) Resync(ctx context.Context, volume string, opt api.DemoteO
 	result := newResult(opt.DryRun, fmt.Sprintf("%s becomes a replica, and receives the contents of %s. "+
 		"Its present contents are kept as a snapshot.", v.Address, report.FarSide(v.Replication)))
 	result.Warnings = append(result.Warnings, warnings...)
-	if err := r.service.checkClosed(ctx, v, opt.Force, result, allClients); err != nil || opt.DryRun {
+	err = r.service.checkClosed(ctx, v, opt.Force, result, "replication", "resync", v.Address)
+	if err != nil || opt.DryRun {
 		return result, err
 	}
 	result.UndoSnapshot, err = r.links.Resync(ctx, v.ID, opt.Force)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -19,20 +18,22 @@ import (
 )
 
 const (
-	// closeWait is how long it may take until every node knows that a host has closed a volume.
-	closeWait = time.Second
 	// growWait is how long a request waits for a growth before it reports an operation instead.
 	growWait = 3 * time.Second
 )
 
-// Volumes lists the volumes.
-func (s *Service) Volumes(ctx context.Context) ([]api.Volume, error) {
+// Volumes lists the volumes that the options select.
+func (s *Service) Volumes(ctx context.Context, opt api.ListOptions) ([]api.Volume, error) {
 	st, err := s.cluster.status(ctx)
 	if err != nil {
 		return nil, err
 	}
+	selected, err := SelectStatus(st.Cluster.Volumes, opt)
+	if err != nil {
+		return nil, err
+	}
 	running := s.operations(ctx, st)
-	return collect(st.Cluster.Volumes, func(v *report.VolumeStatus) api.Volume { return *volumeOf(v, running) }), nil
+	return collect(selected, func(v *report.VolumeStatus) api.Volume { return *volumeOf(v, running) }), nil
 }
 
 // Volume returns one volume.
@@ -236,7 +237,10 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	if opt.ID != 0 && opt.ID != uint64(v.ID) {
 		return nil, fail(api.CodeNotFound, "", "volume %s has id %d, not %d", v.Name, v.ID, opt.ID)
 	}
-	if err := CheckNoClones("volume "+v.Name, v.Clones); err != nil {
+	if opt.AfterClones && !opt.DryRun {
+		return nil, invalid("after_clones is an option of a dry run")
+	}
+	if err := CheckNoClones("volume "+v.Name, v.Clones); err != nil && !opt.AfterClones {
 		return nil, err
 	}
 	result := newResult(opt.DryRun, fmt.Sprintf("Volume %s (%s, %s) and all its data will be permanently deleted.",
@@ -250,13 +254,7 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	if len(v.Attached) > 0 {
 		result.Warnings = append(result.Warnings, "It is attached to "+strings.Join(v.Attached, ", ")+".")
 	}
-	err = s.checkClosed(ctx, v, opt.Force, result, func(v *report.VolumeStatus) []report.ClientStatus {
-		clients := slices.Clone(v.Clients)
-		for _, export := range v.Shown {
-			clients = append(clients, export.Clients...)
-		}
-		return slices.DeleteFunc(clients, func(c report.ClientStatus) bool { return c.ShutOut })
-	})
+	err = s.checkClosed(ctx, v, opt.Force, result, "volume", "delete", v.Address)
 	if err != nil || opt.DryRun {
 		return result, err
 	}
@@ -269,29 +267,4 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 		return nil, fail(api.CodeNoAnswer, "ask another node", "volume %s is deleted, but this node lists it", v.Name)
 	}
 	return result, err
-}
-
-// checkClosed rejects an action while any of the affected clients has the volume open. With force,
-// it adds a warning to the result instead.
-func (s *Service) checkClosed(ctx context.Context, v *report.VolumeStatus, force bool, result *api.Result,
-	affected func(*report.VolumeStatus) []report.ClientStatus) error {
-	var open []string
-	_, _, err := s.cluster.awaitVolume(ctx, v.ID, closeWait, func(v *report.VolumeStatus) bool {
-		open = nil
-		for _, c := range affected(v) {
-			if name := cmp.Or(c.Host, c.MAC.String()); c.Open && !c.Former && !slices.Contains(open, name) {
-				open = append(open, name)
-			}
-		}
-		return force || len(open) == 0
-	})
-	if err != nil || len(open) == 0 {
-		return err
-	}
-	hosts := strings.Join(open, ", ")
-	if !force {
-		return fail(api.CodeInUse, "unmount it there, or use force", "volume %s is open on %s", v.Name, hosts)
-	}
-	result.Warnings = append(result.Warnings, "It is open on "+hosts+", where all I/O to it will fail.")
-	return nil
 }

@@ -43,11 +43,15 @@ type OriginStatus struct {
 	fault   string        // what is wrong with that ancestor
 }
 
-// origins adds each clone's origin, and each parent's clones.
+// origins adds how each volume was created, and each parent's clones.
 func (w *View) origins(out *Status) {
 	clones := membership.IndexClones(w.State.Volumes)
 	for i, v := range w.State.Volumes {
 		out.Volumes[i].Clones = clones[v.ID()].Names()
+		out.Volumes[i].Strict = v.Strict
+		if v.Pool != nil && v.Pool.CopyOf != (membership.UUID{}) {
+			out.Volumes[i].CopyOf = hex.EncodeToString(v.Pool.CopyOf[:])
+		}
 		if v.Origin == nil {
 			continue
 		}

@@ -135,6 +135,9 @@ type VolumeStatus struct {
 	Tolerates      int       `json:"tolerates"`    // how many more of its disks may fail, whichever they are
 	IO             *VolumeIO `json:"io,omitempty"` // nil: the node's release does not report it
 
+	Strict bool   `json:"strict,omitempty"`  // disks confirm the lease before each read
+	CopyOf string `json:"copy_of,omitempty"` // id of the snapshot that it was created to receive
+
 	Thin bool        `json:"thin"`
 	Room *VolumeRoom `json:"room,omitempty"` // nil: it is not thin, and never had a snapshot
 

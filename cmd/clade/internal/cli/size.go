@@ -21,7 +21,7 @@ const SizeUnits = "; GiB and TiB are powers of 1024, G and T powers of 1000"
 
 // ParseSize reads a size with a unit; empty is 0. It prints the note of NoteDecimal.
 func ParseSize(cmd *cobra.Command, s string) (uint64, error) {
-	n, err := parseSize(cmd, s)
+	n, err := ParseBytes(cmd, s)
 	if err == nil {
 		NoteDecimal(cmd, s, n)
 	}
@@ -30,11 +30,12 @@ func ParseSize(cmd *cobra.Command, s string) (uint64, error) {
 
 // ParseAligned is ParseSize for a size that must fit a rule, which decides what 64K means.
 func ParseAligned(cmd *cobra.Command, s string, fits func(uint64) bool) (uint64, error) {
-	n, err := parseSize(cmd, s)
+	n, err := ParseBytes(cmd, s)
 	return AsBinary(s, n, fits), err
 }
 
-func parseSize(cmd *cobra.Command, s string) (uint64, error) {
+// ParseBytes is ParseSize without the note, for a size that goes on to WholeBlocks.
+func ParseBytes(cmd *cobra.Command, s string) (uint64, error) {
 	if s == "" {
 		return 0, nil
 	}
@@ -67,7 +68,8 @@ func MultipleOf(bytes uint64) func(uint64) bool { return func(n uint64) bool { r
 // PowerOfTwo is for AsBinary.
 func PowerOfTwo(n uint64) bool { return bits.OnesCount64(n) == 1 }
 
-// WholeBlocks rounds a volume's size up to whole blocks. It prints a note if it has rounded.
+// WholeBlocks rounds a volume's size up to whole blocks. It says if it has rounded, and
+// calls NoteDecimal.
 func WholeBlocks(cmd *cobra.Command, text string, bytes uint64) uint64 {
 	over := bytes % raid.BlockBytes
 	if over != 0 {
@@ -75,6 +77,7 @@ func WholeBlocks(cmd *cobra.Command, text string, bytes uint64) uint64 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "--size %s was rounded up to %d bytes (%s), a multiple of 4KiB\n",
 			text, bytes, humanize.IBytes(bytes))
 	}
+	NoteDecimal(cmd, text, bytes)
 	return bytes
 }
 

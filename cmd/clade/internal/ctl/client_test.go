@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid"
@@ -38,18 +41,21 @@ func TestAWaitThatRunsOutShowsTheLastStatus(t *testing.T) {
 
 // TestAGrowthThatIsHeldIsNotAwaitedForEver, nor one that somebody does not want to wait for: both go on.
 func TestAGrowthThatIsHeldIsNotAwaitedForEver(t *testing.T) {
-	patience := growHeldMax
+	usual := growHeldMax
 	growHeldMax = 200 * time.Millisecond
-	t.Cleanup(func() { growHeldMax = patience })
-	held := true
+	t.Cleanup(func() { growHeldMax = usual })
+	var state atomic.Value
+	state.Store(api.StateBlocked)
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, `{"volumes": [{"address": "e7.1", "active": true, "size_bytes": 4096, "grows_to_bytes": 8192, "growing": "waits", "growth_held": %t}]}`, held)
+		fmt.Fprintf(w, `{"id": "grow-0-8192", "state": %q, "message": "waits"}`, state.Load())
 	}))
 	defer node.Close()
 	c := Target{addr: strings.TrimPrefix(node.URL, "http://")}
 	wait := func(ctx context.Context, code int, want string) {
 		t.Helper()
-		_, err := c.awaitGrowth(ctx, io.Discard, &report.VolumeStatus{Address: "e7.1"}, 8192)
+		cmd := &cobra.Command{}
+		cmd.SetContext(ctx)
+		err := c.awaitGrowth(cmd, &report.VolumeStatus{Address: "e7.1", SizeBytes: 4096}, 8192)
 		var e *cli.Error
 		if !errors.As(err, &e) || e.Code != code || !strings.Contains(err.Error(), want) ||
 			!strings.Contains(err.Error(), " is still growing to 8.0 KiB: waits") {
@@ -57,7 +63,7 @@ func TestAGrowthThatIsHeldIsNotAwaitedForEver(t *testing.T) {
 		}
 	}
 	wait(t.Context(), cli.Refused, "once that is resolved")
-	held = false
+	state.Store(api.StateRunning)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	wait(ctx, cli.Failed, "It continues automatically. To cancel it: clade volume grow e7.1 --size 4096")

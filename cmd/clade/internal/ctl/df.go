@@ -57,8 +57,7 @@ what deleting a snapshot would free.`,
 				return notReported(s, "capacity")
 			}
 			out := spaceUsage{s.Capacity, make([]volumeSpace, len(s.Volumes))}
-			for i := range s.Volumes {
-				v := &s.Volumes[i]
+			for i, v := range byAddress(s.Volumes) {
 				out.Volumes[i] = volumeSpace{v.Address, v.Name, v.Layout, v.Thin,
 					v.SizeBytes, v.AllocatedBytes, v.WrittenBytes, v.DisksBytes}
 			}

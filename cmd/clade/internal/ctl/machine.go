@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -34,40 +33,6 @@ func findNodeOrMachine(s *report.LocalStatus, name string) (*report.NodeStatus, 
 		return s.Node(m.Nodes[0]), nil
 	}
 	return n, err
-}
-
-// drainMachine is 'clade drain' for all nodes of a machine.
-func drainMachine(cmd *cobra.Command, t *Target, s *report.LocalStatus, m *report.MachineStatus, undo, wait bool) error {
-	ctx := cmd.Context()
-	if _, err := t.propose(ctx, &membership.SetDraining{Node: m.Nodes[0], On: !undo, Machine: true}); err != nil {
-		return err
-	}
-	names := cli.Texts(m.Nodes, func(id raid.NodeID) string { return s.Node(id).Name })
-	back := refusal.Command("drain", "--machine", names[0], "--undo")
-	// The node that answers has applied the command, so the status from now on knows it.
-	for i := 0; wait && !undo && i < len(names); i++ {
-		if err := awaitDrained(cmd, t, names[i], back); err != nil {
-			return err
-		}
-	}
-	out := map[string]any{"machine": m.Name, "nodes": names, "draining": !undo}
-	if now, err := t.Status(ctx); err == nil && !undo && now.MachineOf(m.Nodes[0]) != nil {
-		if why := now.MachineWarning(now.MachineOf(m.Nodes[0])); why != "" {
-			out["warning"] = why
-			fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+why)
-		}
-	}
-	return t.Print(cmd, out, func(w io.Writer) {
-		who := fmt.Sprintf("machine %s (%s)", m.Name, strings.Join(names, ", "))
-		switch {
-		case undo:
-			fmt.Fprintf(w, "%s can serve volumes again\n", who)
-		case wait:
-			fmt.Fprintf(w, "%s serves no volume any more; after the maintenance: %s\n", who, back)
-		default:
-			fmt.Fprintf(w, "%s is draining; see clade status\n", who)
-		}
-	})
 }
 
 // printMachineStops says which machines may stop now, and which nodes if not their whole machine.

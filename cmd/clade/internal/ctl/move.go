@@ -1,10 +1,10 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -13,10 +13,9 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
+	"clade/raid"
 )
 
 // NewHandoffCommand returns 'clade handoff'.
@@ -57,7 +56,7 @@ copied. Hosts see a pause of less than 0.15 s.`,
 // NewDrainCommand returns 'clade drain'.
 func NewDrainCommand() *cobra.Command {
 	var t Target
-	var undo, noWait, machine bool
+	var f drainFlags
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
 		Short: "Hand off all volumes of a node or machine, before maintenance",
@@ -72,113 +71,127 @@ To drain all nodes of a machine together, give the name of the machine, or --mac
 and one of its nodes.`,
 		Example: "  clade drain n2\n  clade drain n2 --undo\n  clade drain --machine n2",
 		Args:    cli.ExactArgs(1),
-		RunE: about(&t, findNodeOrMachine, func(cmd *cobra.Command, args []string, s *report.LocalStatus, n *report.NodeStatus) error {
-			wait, undrain := !noWait, refusal.Command("drain", n.Name, "--undo")
-			if _, err := findNode(s, args[0]); (machine || err != nil) && findMachine(s, args[0]) != nil {
-				return drainMachine(cmd, &t, s, findMachine(s, args[0]), undo, wait)
-			} else if machine {
-				fmt.Fprintf(cmd.ErrOrStderr(), "no other node is known to share the machine of %s; if one does, see machines.md in the manual\n", n.Name)
-			} else if why := onlyTheNode(s, n, args[0]); why != "" {
-				warn(cmd, why)
-			}
-			if err := t.do(func(c *client.Client) error {
-				if undo {
-					return c.Undrain(cmd.Context(), n.Name)
-				}
-				return errorOf(c.Drain(cmd.Context(), n.Name, api.ActionOptions{}))
-			}); err != nil {
-				return err
-			}
-			if wait && !undo {
-				if err := awaitDrained(cmd, &t, n.Name, undrain); err != nil {
-					return err
-				}
-			}
-			out := map[string]any{"node": n.Name, "draining": !undo}
-			if !undo {
-				if why := stopWarning(cmd.Context(), &t, n.Name); why != "" {
-					out["warning"] = why
-					fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+why)
-				}
-			}
-			return t.Print(cmd, out, func(w io.Writer) {
-				switch {
-				case undo:
-					fmt.Fprintf(w, "node %s can serve volumes again\n", n.Name)
-				case wait:
-					fmt.Fprintf(w, "node %s serves no volume any more; after the maintenance: %s\n", n.Name, undrain)
-				default:
-					fmt.Fprintf(w, "node %s is draining; see clade status\n", n.Name)
-				}
-			})
-		}),
+		RunE:    about(&t, findNodeOrMachine, f.run(&t)),
 	}
 	t.addFlags(cmd)
-	cmd.Flags().BoolVar(&undo, "undo", false, "let the node serve volumes again")
-	cmd.Flags().BoolVar(&machine, "machine", false, "drain all nodes on the same machine")
-	cli.WaitFlags(cmd, &noWait, "the node serves no volume")
+	cmd.Flags().BoolVar(&f.undo, "undo", false, "let the node serve volumes again")
+	cmd.Flags().BoolVar(&f.machine, "machine", false, "drain all nodes on the same machine")
+	cli.WaitFlags(cmd, &f.noWait, "the node serves no volume")
+	cli.DryRunFlag(cmd, &f.DryRun, "show what would be handed off, and change nothing")
 	return cmd
 }
 
-// stopWarning says why a node must not be stopped yet, though it serves nothing; "" if it may.
-func stopWarning(ctx context.Context, t *Target, name string) string {
-	s, n, err := lookUp(ctx, t, name, findNode)
-	if err != nil {
-		return ""
+// drainFlags are the flags of 'clade drain'.
+type drainFlags struct {
+	api.ActionOptions
+	undo, noWait, machine bool
+}
+
+// drained is what 'clade drain' acts on: a node, or all nodes of a machine.
+type drained struct {
+	node    *report.NodeStatus
+	machine *report.MachineStatus // nil for a single node
+	ids     []raid.NodeID
+	text    string         // names it in a message
+	undo    string         // the command that ends the drain
+	json    map[string]any // names it in the result
+}
+
+func (f *drainFlags) choose(cmd *cobra.Command, s *report.LocalStatus, n *report.NodeStatus, arg string) drained {
+	_, notNode := findNode(s, arg)
+	if m := findMachine(s, arg); m != nil && (f.machine || notNode != nil) {
+		names := cli.Texts(m.Nodes, func(id raid.NodeID) string { return s.Node(id).Name })
+		text := fmt.Sprintf("machine %s (%s)", m.Name, strings.Join(names, ", "))
+		return drained{s.Node(m.Nodes[0]), m, m.Nodes, text, refusal.Command("drain", "--machine", names[0], "--undo"),
+			map[string]any{"machine": m.Name, "nodes": names}}
 	}
-	return s.StopWarning(n)
-}
-
-// takesVolumes reports whether volumes can be given to a node, as far as it depends on the node alone.
-func takesVolumes(x *report.NodeStatus) bool {
-	works := func(p wire.PathReport) bool { return p.Carrier && p.MTUOK }
-	return x.State == "up" && !x.Witness && !x.Draining && slices.ContainsFunc(x.Paths, works)
-}
-
-// drainSilence is how long a drain may take before its progress is printed.
-const drainSilence = 2 * time.Second
-
-// awaitDrained is waitDrained, and names the volumes that stay. back is the command that ends the drain.
-func awaitDrained(cmd *cobra.Command, t *Target, name, back string) error {
-	still, err := waitDrained(cmd.Context(), cmd.ErrOrStderr(), t, name, back)
-	if err == nil && len(still) > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "suspended volumes stay on the node, because no other node can serve them either: %s; see clade status\n",
-			strings.Join(still, ", "))
+	if f.machine {
+		fmt.Fprintf(cmd.ErrOrStderr(),
+			"no other node is known to share the machine of %s; if one does, see machines.md in the manual\n", n.Name)
+	} else if why := onlyTheNode(s, n, arg); why != "" {
+		warn(cmd, why)
 	}
-	return err
+	return drained{n, nil, []raid.NodeID{n.ID}, "node " + n.Name, refusal.Command("drain", n.Name, "--undo"),
+		map[string]any{"node": n.Name}}
 }
 
-// waitDrained waits until a node serves nothing, and prints how many volumes are left when that changes. It returns volumes that stay because no node
-// can serve them.
-func waitDrained(ctx context.Context, w io.Writer, t *Target, name, back string) (still []string, err error) {
-	serves, said, alone, began := 0, 0, false, time.Now()
-	_, err = t.WaitFor(ctx, 60*time.Second, func(s *report.LocalStatus) bool {
-		n, err := findNode(s, name)
-		if err != nil {
-			return false
+func (f *drainFlags) run(t *Target) func(*cobra.Command, []string, *report.LocalStatus, *report.NodeStatus) error {
+	return func(cmd *cobra.Command, args []string, s *report.LocalStatus, n *report.NodeStatus) error {
+		if f.undo && f.DryRun {
+			return cli.WrongUsage(cmd, "--undo cannot be combined with --dry-run")
 		}
-		serves, still = n.Owns, nil
-		for i := range s.Volumes {
-			if v := &s.Volumes[i]; v.Owner == n.ID && (v.Health == "suspended" || v.Health == "lost") {
-				serves--
-				still = append(still, v.Address)
+		ctx, d := cmd.Context(), f.choose(cmd, s, n, args[0])
+		result, err := ask(t, func(c *client.Client) (*api.Result, error) {
+			drain, undrain := c.Drain, c.Undrain
+			if d.machine != nil {
+				drain, undrain = c.DrainMachine, c.UndrainMachine
 			}
+			if f.undo {
+				return nil, undrain(ctx, d.node.Name)
+			}
+			return drain(ctx, d.node.Name, f.ActionOptions)
+		})
+		text := d.text + " can serve volumes again"
+		switch {
+		case err != nil || f.undo:
+		case f.noWait:
+			text = d.text + " is draining; see clade status"
+		default:
+			text = d.text + " serves no volume any more; after the maintenance: " + d.undo
+			err = d.await(cmd, t, result)
 		}
-		if serves > 0 && serves != said && time.Since(began) > drainSilence {
-			said = serves
-			fmt.Fprintf(w, "draining: %s still serves %d volumes\n", name, serves)
+		if err != nil {
+			return err
 		}
-		alone = serves > 0 && !slices.ContainsFunc(s.Nodes, func(x report.NodeStatus) bool { return x.ID != n.ID && takesVolumes(&x) })
-		return alone || serves == 0 && (len(still) == 0 || time.Since(began) > daemon.StandstillSettles)
-	})
-	if alone {
-		return nil, cli.Fail(cli.Failed,
-			"They are handed off as soon as another node can serve them. To let it serve again: "+back,
-			"node %s still serves %d volumes, and no other node can take them", name, serves)
+		if f.DryRun {
+			return t.printDryRun(cmd, result)
+		}
+		d.json["draining"] = !f.undo
+		if why := d.stopWarning(ctx, t); why != "" && !f.undo {
+			d.json["warning"] = why
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+why)
+		}
+		return t.Print(cmd, d.json, func(w io.Writer) { fmt.Fprintln(w, text) })
 	}
-	if err != nil {
-		err = cli.Fail(cli.Failed, "Another node must be able to serve them. See: clade status. To let it serve again: "+back,
-			"node %s still serves %d volumes: %w", name, serves, err)
+}
+
+// stopWarning says why the nodes must not be stopped yet, though they serve nothing.
+func (d drained) stopWarning(ctx context.Context, t *Target) string {
+	switch s, err := t.Status(ctx); {
+	case err != nil || s.Node(d.node.ID) == nil:
+		return ""
+	case d.machine != nil && s.MachineOf(d.node.ID) != nil:
+		return s.MachineWarning(s.MachineOf(d.node.ID))
+	default:
+		return s.StopWarning(s.Node(d.node.ID))
 	}
-	return still, err
+}
+
+// await waits until the nodes serve no volume. A dry run fails where the drain would be blocked.
+func (d drained) await(cmd *cobra.Command, t *Target, started *api.Result) (err error) {
+	for _, id := range d.ids {
+		op := *cmp.Or(started.Operation, &api.Operation{State: api.StateDone})
+		if !started.DryRun && op.State != api.StateBlocked {
+			if len(d.ids) > 1 {
+				op = api.Operation{ID: fmt.Sprintf("%s-%d", api.KindDrain, id)}
+			}
+			op, err = t.follow(cmd, "draining", op, patience{time.Minute, 0})
+		}
+		switch {
+		case err != nil:
+			return err
+		case op.State == api.StateBlocked && started.DryRun:
+			return cli.Fail(cli.Failed, "This was a dry run: nothing was changed.", "%s", op.Message)
+		case op.State == api.StateBlocked:
+			return cli.Fail(cli.Failed, "They are handed off as soon as another node can serve them. "+
+				"To let it serve again: "+d.undo, "%s", op.Message)
+		case started.DryRun:
+		case op.State != api.StateDone:
+			return cli.Fail(cli.Failed, "See: clade status. To let it serve again: "+d.undo,
+				"the drain has not finished: %s", cmp.Or(op.Message, "it was ended"))
+		case op.Message != "":
+			fmt.Fprintln(cmd.ErrOrStderr(), op.Message+"; see clade status")
+		}
+	}
+	return nil
 }

@@ -269,6 +269,14 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 					fmt.Fprintf(w, "%s has layout %s already\n", done, v.Layout)
 				})
 			}
+			f.request = func(nodes *client.Client) error {
+				if f.undo {
+					return nodes.Maintenance().CancelMigration(cmd.Context(), byID(v))
+				}
+				spec := api.MigrationSpec{Layout: layout}
+				spec.Disks, _ = diskIDs(cmd, disks) // checked above
+				return errorOf(nodes.Maintenance().Migrate(cmd.Context(), byID(v), spec, api.ActionOptions{}))
+			}
 			return f.run(cmd, t, c, func(m *report.Move) bool { return m.Volume == v.Address }, done)
 		}),
 	}
@@ -281,29 +289,15 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 // newLayout returns the layout that a volume is to get, and says so; the zero value if it has that layout, and is getting no other.
 // It sets the warning if fewer disks may fail then.
 func (f *moveFlags) newLayout(cmd *cobra.Command, v *report.VolumeStatus, layout string) (l raid.Layout, text string, err error) {
-	want, err := parseLayout(cmd, layout)
-	if err != nil {
-		return l, "", err
+	l, f.warning, err = service.LayoutChange(v, layout)
+	switch want := fmt.Sprintf("%d+%d", l.K, l.M); {
+	case err != nil:
+		return l, "", cli.WrongUsage(cmd, "--%w", err)
+	case l.K == 0:
+		return l, "", nil
+	case want == v.Layout:
+		return l, " keeps layout " + want, nil
+	default:
+		return l, " is migrating to layout " + want, nil
 	}
-	has, err := parseLayout(cmd, v.Layout)
-	text = fmt.Sprintf(" is migrating to layout %d+%d", want.K, want.M)
-	switch {
-	case err != nil || want == has && v.NextLayout == "":
-		return l, "", err
-	case want == has:
-		text = " keeps layout " + v.Layout
-	case want.M == 0 && has.M > 0:
-		f.warning = "the volume then has no redundancy: if a disk fails, it loses data"
-	case want.M < has.M:
-		f.warning = fmt.Sprintf("the volume then tolerates fewer disk failures: %d instead of %d", want.M, has.M)
-	}
-	return want, text, nil
-}
-
-func parseLayout(cmd *cobra.Command, text string) (raid.Layout, error) {
-	l, ok := raid.ParseLayout(text)
-	if !ok || l.K < 1 || l.Width() > raid.ShardsMax {
-		return l, cli.WrongUsage(cmd, "--layout %q: write data+parity, as in 2+2, with %d shards in all at most", text, raid.ShardsMax)
-	}
-	return l, nil
 }

@@ -3,6 +3,10 @@ package ctl
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -45,3 +49,25 @@ func (t *Target) update(ctx context.Context, v *report.VolumeStatus, change api.
 // errorOf drops the result of a request. Commands print the status instead, whose JSON keys
 // scripts know.
 func errorOf[T any](_ T, err error) error { return err }
+
+// ask is Target.do for one request and its response.
+func ask[T any](t *Target, request func(*client.Client) (T, error)) (out T, _ error) {
+	err := t.do(func(c *client.Client) (err error) {
+		out, err = request(c)
+		return err
+	})
+	return out, err
+}
+
+// printDryRun prints what the cluster says that a command would do.
+func (t *Target) printDryRun(cmd *cobra.Command, result *api.Result) error {
+	return t.Print(cmd, result, func(w io.Writer) {
+		for _, text := range result.Effects {
+			fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
+		}
+		for _, text := range result.Warnings {
+			fmt.Fprintln(w, cli.Wrap("warning: "+text, "  ", cli.Columns))
+		}
+		fmt.Fprintln(w, "this was a dry run: nothing was changed")
+	})
+}

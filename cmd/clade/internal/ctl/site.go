@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin/lowlevel"
+	"clade/cluster/admin/service"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -304,7 +305,7 @@ func (t *Target) siteUsers(ctx context.Context) (out []string, err error) {
 	for _, v := range slots {
 		var hosts []string
 		for _, c := range v.Clients {
-			if why := silence(c.HeardAgeNs); c.Open && why != "" {
+			if why := service.Silence(c.HeardAgeNs); c.Open && why != "" {
 				hosts = append(hosts, fmt.Sprintf("%s (%s)", c.MAC, why))
 			} else if c.Open {
 				hosts = append(hosts, c.MAC)

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin/lowlevel"
-	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
@@ -110,11 +110,10 @@ request. For consistent snapshots of several volumes, freeze all their file syst
 			if err != nil {
 				return err
 			}
-			var made *api.Snapshot
-			if err := t.do(func(c *client.Client) (err error) {
-				made, err = c.CreateSnapshot(cmd.Context(), byID(v), api.SnapshotSpec{Name: args[1], Exclusive: true})
-				return err
-			}); err != nil {
+			made, err := ask(t, func(c *client.Client) (*api.Snapshot, error) {
+				return c.CreateSnapshot(cmd.Context(), byID(v), api.SnapshotSpec{Name: args[1], Exclusive: true})
+			})
+			if err != nil {
 				return err
 			}
 			out := wire.Snapshot{Name: made.Name, ID: made.ID, CreatedMs: made.CreatedMs, SizeBytes: made.SizeBytes,
@@ -159,30 +158,44 @@ func (t *Target) deleteSnapshot(ctx context.Context, v *report.VolumeStatus, id 
 func snapshotDeleteCommand(t *Target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "delete VOLUME@NAME", Short: "Delete a snapshot", Args: cli.ExactArgs(1),
-		Long: `Delete a snapshot.
+		Use: "delete VOLUME@NAME...", Short: "Delete snapshots", Args: cli.Args(cobra.MinimumNArgs(1)),
+		Long: `Delete snapshots, after one confirmation. If any of them cannot be deleted, none is.
 
 The volume and its other snapshots are not affected. Space that only this snapshot
 holds is freed in the background; clade snapshot list shows how much. A snapshot that
 is exported, has clones, or is the base of an unfinished receive cannot be deleted.`,
 		Example: "  clade snapshot delete e7.1@before-upgrade --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			v, s, err := t.snapshot(cmd.Context(), args[0])
-			if err != nil {
+			type doomed struct {
+				v *report.VolumeStatus
+				x *wire.Snapshot
+			}
+			var list []doomed
+			var losses []string
+			for _, arg := range args {
+				v, x, err := t.snapshot(cmd.Context(), arg)
+				if err == nil {
+					err = t.do(func(c *client.Client) error {
+						return errorOf(c.DeleteSnapshot(cmd.Context(), byID(v), x.ID, api.ActionOptions{DryRun: true}))
+					})
+				}
+				if err != nil {
+					return err
+				}
+				loss := fmt.Sprintf("Snapshot %s, taken at %s UTC, will be lost.",
+					namedSnapshot(v, x.Name), takenText(x))
+				if !slices.Contains(losses, loss) {
+					list, losses = append(list, doomed{v, x}), append(losses, loss)
+				}
+			}
+			if err := cli.Confirm(cmd, yes, "%s", strings.Join(losses, "\n")); err != nil {
 				return err
 			}
-			if err := service.CheckNoClones("snapshot "+args[0], s.Clones); err != nil {
-				return t.explain(err)
-			}
-			if err := cli.Confirm(cmd, yes, "Snapshot %s, taken at %s UTC, will be lost.",
-				namedSnapshot(v, s.Name), takenText(s)); err != nil {
-				return err
-			}
-			if err := t.deleteSnapshot(cmd.Context(), v, s.ID); err != nil {
-				return err
-			}
-			return t.Print(cmd, map[string]any{"volume": v.Address, "name": s.Name, "deleted": true},
-				func(w io.Writer) { fmt.Fprintf(w, "snapshot %s is deleted\n", namedSnapshot(v, s.Name)) })
+			return forEach(cmd, t, list, func(d *doomed) (outcome, error) {
+				done := outcome{map[string]any{"volume": d.v.Address, "name": d.x.Name, "deleted": true},
+					"snapshot " + namedSnapshot(d.v, d.x.Name) + " is deleted"}
+				return done, t.deleteSnapshot(cmd.Context(), d.v, d.x.ID)
+			})
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
@@ -205,20 +218,22 @@ because its cache no longer matches the volume.`,
 		Example: "  clade snapshot rollback e7.1@before-upgrade --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, s, err := t.snapshot(cmd.Context(), args[0])
-			if err == nil && !force {
-				err = t.closed(cmd.Context(), v, s)
-			}
 			if err != nil {
+				return err
+			}
+			rollBack := func(dryRun bool) (*api.Result, error) {
+				return ask(t, func(c *client.Client) (*api.Result, error) {
+					return c.Rollback(cmd.Context(), byID(v), s.ID, api.RollbackOptions{Force: force, DryRun: dryRun})
+				})
+			}
+			if _, err := rollBack(true); err != nil {
 				return err
 			}
 			if err := cli.Confirm(cmd, yes, "Volume %s (%s) will be as it was at %s UTC.", v.Address, v.Name, takenText(s)); err != nil {
 				return err
 			}
-			var result *api.Result
-			if err := t.do(func(c *client.Client) (err error) {
-				result, err = c.Rollback(cmd.Context(), byID(v), s.ID, api.RollbackOptions{Force: force})
-				return err
-			}); err != nil {
+			result, err := rollBack(false)
+			if err != nil {
 				return err
 			}
 			undo := result.UndoSnapshot
@@ -235,29 +250,6 @@ because its cache no longer matches the volume.`,
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	cmd.Flags().BoolVar(&force, "force", false, "roll it back even if a host has it open")
 	return cmd
-}
-
-// closed refuses a rollback while hosts have the volume open. The owner checks again.
-func (t *Target) closed(ctx context.Context, v *report.VolumeStatus, to *wire.Snapshot) error {
-	var open []string
-	_, _ = t.WaitFor(ctx, closeMax, func(s *report.LocalStatus) bool { // what else is wrong shows with the request
-		open = nil
-		if now, err := findVolume(s, v.Address); err == nil {
-			for _, c := range now.Clients {
-				if c.Open && !c.Former {
-					open = append(open, fmt.Sprintf("%s (last I/O %s)", c.MAC, ago(c.IOAgeNs)))
-				}
-			}
-		}
-		return len(open) == 0
-	})
-	if len(open) == 0 {
-		return nil
-	}
-	next := "On that host, unmount the volume and close or disconnect the device. Then try again. " +
-		"If the host is gone, or may lose access: " +
-		refusal.Command("snapshot", "rollback", v.Address+"@"+to.Name, "--force")
-	return cli.Refuse(refusal.InUse, next, "volume %s may still be in use by %s", named(v), strings.Join(open, ", "))
 }
 
 func snapshotKeepCommand(t *Target) *cobra.Command {

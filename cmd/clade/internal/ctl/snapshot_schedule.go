@@ -11,7 +11,6 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -115,19 +114,4 @@ func scheduleText(s wire.Schedule) string {
 		text += "; when the disks are full, writes wait"
 	}
 	return text
-}
-
-// withSnapshots names the snapshots that are lost with a volume.
-func withSnapshots(v *report.VolumeStatus) string {
-	list := refusal.Command("snapshot", "list", v.Address)
-	switch r := v.Room; {
-	case r == nil || r.Known && r.Snapshots == 0:
-		return ""
-	case !r.Known:
-		return ", and all its snapshots"
-	case r.Snapshots == 1:
-		return ", and its snapshot (" + list + ")"
-	default:
-		return fmt.Sprintf(", and its %d snapshots (%s)", r.Snapshots, list)
-	}
 }

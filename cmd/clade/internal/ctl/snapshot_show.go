@@ -62,15 +62,14 @@ To mount it, use clade initiator nbd --scratch.`,
 // export exports a snapshot, and waits until this node's status shows that.
 func (t *Target) export(ctx context.Context, v *report.VolumeStatus, x *wire.Snapshot, spec api.ExportSpec) (
 	*report.ShownStatus, error) {
-	var exported *api.Snapshot
-	if err := t.do(func(c *client.Client) (err error) {
-		exported, err = c.Export(ctx, byID(v), x.ID, spec)
-		return err
-	}); err != nil {
+	exported, err := ask(t, func(c *client.Client) (*api.Snapshot, error) {
+		return c.Export(ctx, byID(v), x.ID, spec)
+	})
+	if err != nil {
 		return nil, err
 	}
 	var shown *report.ShownStatus
-	_, err := t.WaitFor(ctx, appliedMax, func(s *report.LocalStatus) bool {
+	_, err = t.WaitFor(ctx, appliedMax, func(s *report.LocalStatus) bool {
 		_, shown = findShown(s, func(_ *report.VolumeStatus, y *report.ShownStatus) bool {
 			return y.Snapshot == x.ID && int(y.Slot) == exported.Export.Slot
 		})
@@ -162,25 +161,6 @@ slot until it has closed the device, even after the slot has been reused.`,
 func openOn(x *report.ShownStatus) []string {
 	open := slices.DeleteFunc(slices.Clone(x.Clients), func(c report.ClientStatus) bool { return !c.Open || c.Former })
 	return cli.Texts(open, func(c report.ClientStatus) string { return c.MAC.String() })
-}
-
-// mayDeleteShown refuses to delete a volume while a host has one of its snapshots open.
-func mayDeleteShown(ctx context.Context, t *Target, v *report.VolumeStatus) error {
-	if len(v.Shown) == 0 {
-		return nil
-	}
-	var open *report.ShownStatus
-	_, _ = t.WaitFor(ctx, closeMax, func(s *report.LocalStatus) bool { // what else is wrong shows when it is deleted
-		_, open = findShown(s, func(of *report.VolumeStatus, x *report.ShownStatus) bool { return of.ID == v.ID && len(openOn(x)) > 0 })
-		return open == nil
-	})
-	if open == nil {
-		return nil
-	}
-	next := "Close it on that host, then try again. If the host is gone: " +
-		refusal.Command("snapshot", "unexport", open.Address)
-	return cli.Refuse(refusal.InUse, next, "snapshot %s@%s is exported as %s, and may still be in use by %s",
-		v.Address, open.Name, open.Address, cli.SomeMACs(openOn(open)))
 }
 
 // printShown names the slots that snapshots have.

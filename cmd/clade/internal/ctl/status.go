@@ -17,6 +17,7 @@ import (
 	"clade/cluster/admin/service"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -268,12 +269,13 @@ func nodeNote(s *report.LocalStatus, n *report.NodeStatus) string {
 func printVolumes(w io.Writer, s *report.LocalStatus) {
 	head := []any{"VOLUME", "NAME", "SIZE", "LAYOUT", "HEALTH", "OWNER", "IN SYNC"}
 	tw := cli.PlainTable(w, append(head, originColumn(s.Volumes, nil)...)...)
-	for i := range s.Volumes {
+	volumes := byAddress(s.Volumes)
+	for i := range volumes {
 		if i == statusRowsMax && len(s.Volumes) > statusRowsMax+1 {
 			tw.AppendRow(table.Row{fmt.Sprintf("+%d more", len(s.Volumes)-i), "see clade volume list"})
 			break
 		}
-		v := &s.Volumes[i]
+		v := &volumes[i]
 		row := table.Row{v.Address, cli.Cut(w, v.Name, 24), humanize.IBytes(v.SizeBytes), v.Layout, v.Health,
 			cli.Cut(w, cmp.Or(v.OwnerName, "-"), 20), inSyncCell(v)}
 		tw.AppendRow(append(row, originColumn(s.Volumes, v)...))
@@ -287,21 +289,16 @@ func (t *Target) WaitFor(ctx context.Context, limit time.Duration, done func(*re
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var last *report.LocalStatus
-	for {
-		s, err := t.Status(ctx)
-		if err == nil && done(s) {
-			return s, nil
-		}
-		if err == nil {
+	var err error
+	finished := poll.Until(ctx, poll.Forever, func() bool {
+		var s *report.LocalStatus
+		if s, err = t.Status(ctx); err == nil {
 			last = s
 		}
-		select {
-		case <-ctx.Done():
-			if last != nil {
-				err = fmt.Errorf("not done after %s", limit)
-			}
-			return last, err
-		case <-time.After(200 * time.Millisecond):
-		}
+		return err == nil && done(s)
+	})
+	if !finished && last != nil {
+		err = fmt.Errorf("not done after %s", limit)
 	}
+	return last, err
 }

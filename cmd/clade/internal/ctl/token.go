@@ -48,11 +48,10 @@ func tokenCreateCommand(t *Target) *cobra.Command {
 				}
 				spec.ExpiresMs = now.Add(time.Duration(d)).UnixMilli()
 			}
-			var out *api.NewToken
-			if err := t.do(func(c *client.Client) (err error) {
-				out, err = c.CreateToken(cmd.Context(), spec)
-				return err
-			}); err != nil {
+			out, err := ask(t, func(c *client.Client) (*api.NewToken, error) {
+				return c.CreateToken(cmd.Context(), spec)
+			})
+			if err != nil {
 				return err
 			}
 			return t.Print(cmd, out, func(w io.Writer) {

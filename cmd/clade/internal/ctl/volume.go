@@ -31,7 +31,8 @@ func NewVolumeCommand() *cobra.Command {
 	}, volumeCreateCommand(&t), volumeListCommand(&t), volumeShowCommand(&t), volumeGrowCommand(&t), volumeWidenCommand(&t),
 		volumeMoveCommand(&t), volumeScrubCommand(&t), volumeForceCommand(&t), volumeClientsCommand(&t), volumeDeleteCommand(&t),
 		volumeAttachCommand(&t), volumeDetachCommand(&t), volumeLimitCommand(&t), volumeDomainCommand(&t),
-		volumeRenameCommand(&t), volumeCloneCommand(&t), volumeFlattenCommand(&t), volumeDefaultAccessCommand(&t))
+		volumeRenameCommand(&t), volumeCloneCommand(&t), volumeFlattenCommand(&t), volumeDefaultAccessCommand(&t),
+		volumeLabelCommand(&t))
 }
 
 // createFlags are the flags of volume create.
@@ -43,6 +44,7 @@ type createFlags struct {
 	macs                             uint8
 	strict, noWait, thin             bool
 
+	labels []string
 	access accessFlags
 	source *report.VolumeStatus // the volume that from names
 }
@@ -117,6 +119,7 @@ func (f *createFlags) add(cmd *cobra.Command) {
 	fl.BoolVar(&f.thin, "thin", false,
 		"thin provisioning: allocate space on write; the size may exceed the capacity")
 	f.access.add(cmd)
+	fl.StringArrayVarP(&f.labels, "label", "l", nil, "set a label, KEY=VALUE (repeatable)")
 	cli.WaitFlags(cmd, &f.noWait, "the volume is served")
 	fl.Lookup("slot").DefValue = "0" // keeps "(default -1)" out of the help
 }
@@ -158,18 +161,20 @@ func (f *createFlags) spec(cmd *cobra.Command) (spec api.VolumeSpec, err error) 
 	if cmd.Flags().Changed("layout") && !strings.Contains(f.layout, "+") {
 		return spec, cli.WrongUsage(cmd, "--layout %q: write data+parity, as in 2+1", f.layout)
 	}
+	if spec.Labels, err = parseLabels(cmd, f.labels); err != nil {
+		return spec, err
+	}
 	if err := f.access.enter(cmd, &spec); err != nil {
 		return spec, err
 	}
-	size, errSize := cli.ParseSize(cmd, f.size)
-	unit, errUnit := cli.ParseSize(cmd, f.unit)
-	extent, errExtent := cli.ParseSize(cmd, f.extent)
+	size, errSize := cli.ParseBytes(cmd, f.size)
+	unit, errUnit := cli.ParseAligned(cmd, f.unit, cli.PowerOfTwo)
+	extent, errExtent := cli.ParseAligned(cmd, f.extent, cli.MultipleOf(1<<20))
 	if err := cmp.Or(errSize, errUnit, errExtent); err != nil {
 		return spec, err
 	}
 	spec.SizeBytes = cli.WholeBlocks(cmd, f.size, size)
-	spec.UnitBytes = cli.AsBinary(f.unit, unit, cli.PowerOfTwo)
-	spec.ExtentBytes = cli.AsBinary(f.extent, extent, cli.MultipleOf(1<<20))
+	spec.UnitBytes, spec.ExtentBytes = unit, extent
 	if spec.ExtentBytes%(1<<20) != 0 {
 		return spec, cli.WrongUsage(cmd, "--extent %s: want a multiple of 1MiB, as in 1GiB", f.extent)
 	}
@@ -233,10 +238,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 			"volume %q exists but is not served yet: %w", name, err)
 	}
 	v := byID(s)
-	layout, err := parseLayout(cmd, v.Layout)
-	if err != nil {
-		return err
-	}
+	layout, _ := raid.ParseLayout(v.Layout) // a node has written it
 	warnCrowded(cmd, layout, v)
 	t.warnIfFull(cmd)
 	f.access.warnIfExposed(cmd, f.source, v)
@@ -261,47 +263,4 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 				refusal.Command("host", "connect", v.Address))
 		}
 	})
-}
-
-func volumeDeleteCommand(t *Target) *cobra.Command {
-	var yes, force bool
-	cmd := &cobra.Command{
-		Use: "delete VOLUME", Short: "Delete a volume and all its data", Args: cli.ExactArgs(1),
-		Long: `Delete a volume, its snapshots and all its data.
-
-The command refuses while a host has the volume open (see clade volume clients), unless
-you add --force. That host then gets no responses, even from a new volume in the same
-slot, until it has closed the device. A volume with clones cannot be deleted until each
-of them is flattened or deleted.`,
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
-			if err := service.CheckNoClones("volume "+named(v), v.Clones); err != nil {
-				return t.explain(err)
-			}
-			if !force {
-				if err := mayDelete(cmd.Context(), t, v); err != nil {
-					return err
-				}
-				if err := mayDeleteShown(cmd.Context(), t, v); err != nil {
-					return err
-				}
-			}
-			if warning := service.DeletionWarning(v); warning != "" {
-				warn(cmd, warning)
-			}
-			size := humanize.IBytes(v.SizeBytes)
-			if err := cli.Confirm(cmd, yes, "All data of volume %s (%s, %s) will be lost%s.", v.Address, v.Name, size, withSnapshots(v)); err != nil {
-				return err
-			}
-			if err := t.do(func(c *client.Client) error {
-				return errorOf(c.DeleteVolume(cmd.Context(), byID(v), api.DeleteOptions{Force: force}))
-			}); err != nil {
-				return err
-			}
-			return t.Print(cmd, map[string]any{"volume": v.Address, "deleted": true},
-				func(w io.Writer) { fmt.Fprintf(w, "volume %s is deleted\n", named(v)) })
-		}),
-	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	cmd.Flags().BoolVar(&force, "force", false, "delete it even if a host has it open")
-	return cmd
 }

@@ -75,11 +75,10 @@ func (f *createFlags) clone(cmd *cobra.Command, t *Target, flatten bool) error {
 	if err != nil {
 		return err
 	}
-	var v *api.Volume
-	if err := t.do(func(c *client.Client) (err error) {
-		v, err = c.Clones().Create(cmd.Context(), byID(parent), spec)
-		return err
-	}); err != nil {
+	v, err := ask(t, func(c *client.Client) (*api.Volume, error) {
+		return c.Clones().Create(cmd.Context(), byID(parent), spec)
+	})
+	if err != nil {
 		return err
 	}
 	if spec.Snapshot == "" && !flatten {

@@ -1,59 +1,54 @@
 package ctl
 
 import (
-	"context"
-	"fmt"
-	"io"
-	"os"
-	"os/signal"
-	"strings"
-	"syscall"
-	"time"
-
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-)
-
-const (
-	// progressInterval is the shortest time between two lines of progress.
-	progressInterval = 2 * time.Second
-	// nodeSilenceMax is how long a waiting command tolerates a node that does not answer.
-	nodeSilenceMax = 30 * time.Second
+	"clade/raid"
 )
 
 func volumeFlattenCommand(t *Target) *cobra.Command {
-	var noWait, cancel bool
-	flatten := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
-		ctx := cmd.Context()
-		var started *api.Result
-		err := t.do(func(c *client.Client) (err error) {
-			if cancel {
-				return c.Clones().CancelFlatten(ctx, byID(v))
-			}
-			started, err = c.Clones().Flatten(ctx, byID(v), api.ActionOptions{})
-			return err
-		})
-		if err == nil && !cancel && !noWait {
-			err = t.awaitFlatten(ctx, cmd.ErrOrStderr(), v, started.Operation)
-		}
-		if err == nil {
-			v, err = t.volume(ctx, v.Address)
-		}
+	var noWait, cancel, dryRun bool
+	var labels labelSelector
+	run := func(cmd *cobra.Command, args []string) error {
+		volumes, err := labels.volumes(cmd, t, args)
 		if err != nil {
 			return err
 		}
-		t.warnIfFull(cmd)
-		return t.Print(cmd, v, func(w io.Writer) {
-			fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("volume %s is %s", named(v), originText(v.Origin)), "  ", cli.Columns))
+		if dryRun {
+			return t.planFlatten(cmd, volumes)
+		}
+		started, failures := map[raid.VolumeID]*api.Result{}, map[raid.VolumeID]error{}
+		for i := range volumes { // all start before the wait for the first
+			v := &volumes[i]
+			started[v.ID], failures[v.ID] = ask(t, func(c *client.Client) (*api.Result, error) {
+				if cancel {
+					return nil, c.Clones().CancelFlatten(cmd.Context(), byID(v))
+				}
+				return c.Clones().Flatten(cmd.Context(), byID(v), api.ActionOptions{})
+			})
+		}
+		return forEach(cmd, t, volumes, func(v *report.VolumeStatus) (outcome, error) {
+			err := failures[v.ID]
+			if err == nil && !cancel && !noWait {
+				err = t.awaitFlatten(cmd, v, *started[v.ID].Operation)
+			}
+			if err == nil {
+				v, err = t.changed(cmd.Context(), v)
+			}
+			if err != nil {
+				return outcome{}, err
+			}
+			return outcome{v, cli.Wrap("volume "+named(v)+" is "+originText(v.Origin), "  ", cli.Columns)}, nil
 		})
 	}
 	cmd := &cobra.Command{
-		Use: "flatten VOLUME", Short: "Make a clone independent of its parent", Args: cli.ExactArgs(1),
+		Use: "flatten VOLUME...", Short: "Make clones independent of their parents", Args: labels.args,
 		Long: `Make a clone independent of its parent, by copying the blocks that it inherits.
 
 Hosts keep using the clone. The command shows the progress until the flatten is complete.
@@ -61,56 +56,54 @@ The flatten continues if the command is interrupted or a node fails. It pauses w
 is short, and is cancelled automatically if hosts need the space.
 
 --cancel frees the blocks that were copied, and leaves a working clone.`,
-		Example: "  clade volume flatten vm1\n  clade volume flatten vm1 --no-wait",
+		Example: "  clade volume flatten vm1\n  clade volume flatten --label image=v1 --no-wait",
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
-			if cancel && noWait {
-				return cli.WrongUsage(cmd, "--cancel cannot be combined with --no-wait")
+			if cancel && (noWait || dryRun) {
+				return cli.WrongUsage(cmd, "--cancel cannot be combined with --no-wait or --dry-run")
 			}
 			return nil
 		},
-		RunE: about(t, findVolume, flatten),
+		RunE: run,
 	}
+	labels.add(cmd)
+	cli.DryRunFlag(cmd, &dryRun, "check that each flatten could start now, and change nothing")
 	cli.WaitFlags(cmd, &noWait, "the clone is independent")
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel the flatten in progress")
 	return cli.ExitByCode(cmd)
 }
 
+// planFlatten is the dry run of volume flatten.
+func (t *Target) planFlatten(cmd *cobra.Command, volumes []report.VolumeStatus) error {
+	all := &api.Result{DryRun: true, Warnings: []string{}}
+	for i := range volumes {
+		one, err := ask(t, func(c *client.Client) (*api.Result, error) {
+			return c.Clones().Flatten(cmd.Context(), byID(&volumes[i]), api.ActionOptions{DryRun: true})
+		})
+		if err != nil {
+			return err
+		}
+		all.Effects, all.Warnings = append(all.Effects, one.Effects...), append(all.Warnings, one.Warnings...)
+	}
+	if len(volumes) > 1 {
+		all.Warnings = append(all.Warnings, "Each clone was checked alone. Together they need the sum of that space.")
+	}
+	return t.printDryRun(cmd, all)
+}
+
 // awaitFlatten prints the progress of a flatten until it has ended.
-func (t *Target) awaitFlatten(ctx context.Context, w io.Writer, v *report.VolumeStatus, op *api.Operation) error {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	c, err := t.client()
-	if err != nil {
-		return err
-	}
+func (t *Target) awaitFlatten(cmd *cobra.Command, v *report.VolumeStatus, op api.Operation) error {
+	op, err := t.follow(cmd, "flattening "+named(v), op, patience{poll.Forever, poll.Forever})
 	again := refusal.Command("volume", "flatten", v.Address)
-	for printed, printedAt, heard := "", time.Now(), time.Now(); !op.Ended(); {
-		time.Sleep(100 * time.Millisecond)
-		now, err := c.Operation(ctx, op.ID)
-		switch {
-		case ctx.Err() != nil, client.Temporary(err) && time.Since(heard) > nodeSilenceMax:
-			signal.Ignore(os.Interrupt, syscall.SIGTERM) // timeout(1) sends its signal twice
-			return cli.Fail(cli.Failed, "To wait for it: "+again+". To cancel it, add --cancel.",
-				"stopped waiting; the flatten of volume %s continues in the background", named(v))
-		case api.HasCode(err, api.CodeNotFound):
-			return cli.Refuse(refusal.NotFound, "", "volume %s was deleted while it was being flattened", named(v))
-		case client.Temporary(err):
-			continue
-		case err != nil:
-			return t.explain(err)
-		}
-		op, heard = now, time.Now()
-		line := fmt.Sprintf("flattening %s %s", bar(int(op.DoneBytes>>20), int(op.TotalBytes>>20), 30), op.Message)
-		if line != printed && time.Since(printedAt) >= progressInterval && !op.Ended() {
-			printed, printedAt = line, time.Now()
-			fmt.Fprintln(w, strings.TrimSpace(line))
-		}
-	}
-	switch op.State {
-	case api.StateFailed:
+	switch {
+	case refusal.CodeOf(err) == refusal.NotFound:
+		return cli.Refuse(refusal.NotFound, "", "volume %s was deleted while it was being flattened", named(v))
+	case !op.Ended():
+		return cli.Fail(cli.Failed, "To wait for it: "+again+". To cancel it, add --cancel.",
+			"stopped waiting; the flatten of volume %s continues in the background", named(v))
+	case op.State == api.StateFailed:
 		return cli.Refuse(refusal.NoRoom, "The clone still works. Free some space (see clade df), then run: "+again,
 			"the flatten of volume %s was cancelled because the disks are full", named(v))
-	case api.StateCancelled:
+	case op.State == api.StateCancelled:
 		return cli.Fail(cli.Failed, "The clone still works. To start again: "+again,
 			"the flatten of volume %s was cancelled", named(v))
 	}

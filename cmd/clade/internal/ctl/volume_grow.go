@@ -1,14 +1,9 @@
 package ctl
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -16,6 +11,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
@@ -33,7 +29,7 @@ request, and can then use it: on Linux, run aoe-revalidate e7.1, then grow the f
 system. To cancel a growth in progress, give the volume's current size.`,
 		Example: "  clade volume grow e7.1 --size 20GiB\n  clade volume grow e7.1 --size +10GiB --disks 4,5,6",
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
-			bytes, err := cli.ParseSize(cmd, strings.TrimPrefix(size, "+"))
+			bytes, err := cli.ParseBytes(cmd, strings.TrimPrefix(size, "+"))
 			switch {
 			case err != nil:
 				return err
@@ -47,19 +43,19 @@ system. To cancel a growth in progress, give the volume's current size.`,
 			}
 			former := v.SizeBytes
 			if strings.HasPrefix(size, "+") {
-				v, bytes, err = t.growBy(cmd, v, bytes, on, !noWait)
+				bytes, err = t.growBy(cmd, v, bytes, on, !noWait)
 			} else {
 				err = t.update(cmd.Context(), v, api.VolumeUpdate{SizeBytes: bytes, Disks: on, NoWait: true})
+			}
+			if err == nil && !noWait {
+				err = t.awaitGrowth(cmd, v, bytes)
+			}
+			if err == nil {
+				v, err = t.changed(cmd.Context(), v)
 			}
 			if err != nil {
 				return err
 			}
-			if !noWait {
-				if v, err = t.awaitGrowth(cmd.Context(), cmd.ErrOrStderr(), v, bytes); err != nil {
-					return err
-				}
-			}
-			t.warnIfFull(cmd)
 			return t.Print(cmd, v, func(w io.Writer) {
 				switch {
 				case bytes == former:
@@ -83,28 +79,29 @@ system. To cancel a growth in progress, give the volume's current size.`,
 	return cmd
 }
 
-// growBy enlarges the volume by more bytes, and returns its new size. If another command enlarges
-// it first, growBy starts over from their size.
+// growBy starts to enlarge a volume by more bytes, and returns its new size. If another command
+// enlarges it first, growBy starts over from that size.
 func (t *Target) growBy(cmd *cobra.Command, v *report.VolumeStatus, more uint64, on []uint32, wait bool) (
-	*report.VolumeStatus, uint64, error) {
+	uint64, error) {
 	for {
-		var err error
+		from := v.SizeBytes
 		if wait && v.Growing != "" {
-			if v, err = t.awaitGrowth(cmd.Context(), cmd.ErrOrStderr(), v, v.GrowsToBytes); err != nil {
-				return nil, 0, fmt.Errorf("%s were not added yet: %w", humanize.IBytes(more), err)
+			if err := t.awaitGrowth(cmd, v, v.GrowsToBytes); err != nil {
+				return 0, fmt.Errorf("%s were not added yet: %w", humanize.IBytes(more), err)
 			}
+			from = v.GrowsToBytes
 		}
-		bytes := v.SizeBytes + more
-		change := api.VolumeUpdate{SizeBytes: bytes, FromBytes: v.SizeBytes, Disks: on, NoWait: true}
-		if err = t.update(cmd.Context(), v, change); err == nil || refusal.CodeOf(err) == refusal.NoAnswer {
-			return v, bytes, err
+		change := api.VolumeUpdate{SizeBytes: from + more, FromBytes: from, Disks: on, NoWait: true}
+		err := t.update(cmd.Context(), v, change)
+		if err == nil || refusal.CodeOf(err) == refusal.NoAnswer {
+			return change.SizeBytes, err
 		}
-		now, nerr := t.volume(cmd.Context(), v.Address)
-		if nerr != nil || now.SizeBytes == v.SizeBytes && now.Growing == "" {
-			return nil, 0, errors.Join(err, nerr)
+		now, unknown := t.changed(cmd.Context(), v)
+		if unknown != nil || now.SizeBytes == from && now.Growing == "" {
+			return 0, err
 		}
 		if !wait {
-			return nil, 0, cli.Fail(cli.Refused,
+			return 0, cli.Fail(cli.Refused,
 				"See "+refusal.Command("volume", "show", v.Address)+", then grow it by the rest.",
 				"another command is growing volume %s: %s were not added", named(v), humanize.IBytes(more))
 		}
@@ -112,62 +109,30 @@ func (t *Target) growBy(cmd *cobra.Command, v *report.VolumeStatus, more uint64,
 	}
 }
 
-// growSilence is how long a growth may take before its progress is printed.
-const growSilence = 2 * time.Second
-
 // growHeldMax is how long to wait for a growth that needs an operator; tests shorten it.
 var growHeldMax = 30 * time.Second
 
-// awaitGrowth waits until a volume has its new size and is served again, and prints what it waits for when that changes. It does not wait for a disk
-// that an operator has to bring back.
-func (t *Target) awaitGrowth(ctx context.Context, w io.Writer, v *report.VolumeStatus, bytes uint64) (*report.VolumeStatus, error) {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	address, said, began, heard, went := v.Address, "", time.Now(), time.Now(), time.Now()
-	for {
-		s, err := t.Status(ctx)
-		if err == nil {
-			if v, err = findVolume(s, address); err != nil {
-				return nil, err
-			}
-			heard = time.Now()
-			if v.Active && !v.GrowthHeld {
-				went = heard
-			}
-			switch {
-			case v.SizeBytes == bytes && v.Active && v.Growing == "", v.SizeBytes > bytes: // others let it grow further
-				return v, nil
-			case v.SizeBytes < bytes && v.Growing == "":
-				return nil, cli.Fail(cli.Failed, "Unless it was cancelled on purpose, grow the volume again.",
-					"the growth of volume %s was cancelled", named(v))
-			case time.Since(went) > growHeldMax:
-				return nil, growsOn(cli.Refused, v)
-			case v.Growing != said && time.Since(began) > growSilence:
-				said = v.Growing
-				fmt.Fprintf(w, "growing: %s\n", said)
-			}
-		} else if ctx.Err() == nil && time.Since(heard) > 10*time.Second {
-			return nil, err
-		}
-		select {
-		case <-ctx.Done():
-			signal.Ignore(os.Interrupt, syscall.SIGTERM) // timeout(1) sends it twice: the second one would come before the words
-			return nil, growsOn(cli.Failed, v)
-		case <-time.After(100 * time.Millisecond):
-		}
+// awaitGrowth waits until a volume has its new size. It does not wait for a disk that an operator
+// has to bring back.
+func (t *Target) awaitGrowth(cmd *cobra.Command, v *report.VolumeStatus, bytes uint64) error {
+	growth := api.Operation{ID: fmt.Sprintf("%s-%d-%d", api.KindGrow, v.ID, bytes)}
+	op, err := t.follow(cmd, "growing", growth, patience{poll.Forever, growHeldMax})
+	code, next := cli.Failed, "It continues automatically."
+	switch {
+	case err != nil:
+		return err
+	case op.State == api.StateDone: // the owner now takes the volume over again, which takes a moment
+		_, _ = t.WaitFor(cmd.Context(), appliedMax, func(s *report.LocalStatus) bool {
+			now, err := findVolume(s, v.Address)
+			return err != nil || now.Active && now.Growing == "" || now.SizeBytes > bytes || now.GrowsToBytes > bytes
+		})
+		return nil
+	case op.State == api.StateCancelled:
+		return cli.Fail(cli.Failed, "Unless it was cancelled on purpose, grow the volume again.",
+			"the growth of volume %s was cancelled", named(v))
+	case op.State == api.StateBlocked:
+		code, next = cli.Refused, "It continues automatically once that is resolved: see clade status."
 	}
-}
-
-// growsOn returns an error that describes a growth for which the command no longer waits.
-func growsOn(code int, v *report.VolumeStatus) error {
-	if v.Growing == "" {
-		return cli.Fail(code, "See: clade status", "volume %s has %s so far", named(v), humanize.IBytes(v.SizeBytes))
-	}
-	next := "It continues automatically."
-	if v.GrowthHeld || !v.Active {
-		next = "It continues automatically once that is resolved: see clade status."
-	}
-	next += " To cancel it: " + refusal.Command("volume", "grow", v.Address, "--size", v.SizeBytes)
-	return cli.Fail(code, next, "volume %s is still growing to %s: %s",
-		named(v), humanize.IBytes(v.GrowsToBytes), v.Growing)
+	return cli.Fail(code, next+" To cancel it: "+refusal.Command("volume", "grow", v.Address, "--size", v.SizeBytes),
+		"volume %s is still growing to %s: %s", named(v), humanize.IBytes(bytes), op.Message)
 }

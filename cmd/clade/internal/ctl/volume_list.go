@@ -19,16 +19,17 @@ import (
 func volumeListCommand(t *Target) *cobra.Command {
 	var wide bool
 	var terms []string
+	var labels labelSelector
 	cmd := &cobra.Command{
 		Use: "list [PATTERN]", Short: "List volumes", Args: cli.Args(cobra.MaximumNArgs(1)),
-		Long: `List volumes, or only those whose name or address matches PATTERN. A pattern with *, ?
-or [ must match the whole name; any other pattern matches a part of it.
+		Long: `List volumes by address, or only those whose name or address matches PATTERN. A pattern
+with *, ? or [ must match the whole name; any other pattern matches a part of it.
 
 ALLOCATED is the space reserved for a volume and its snapshots, and WRITTEN the part of
 it that holds data. RAW is the allocated space with parity. See also: clade df.
 ORIGIN is the snapshot that a clone depends on.`,
 		Example: `  clade volume list --wide
-  clade volume list 'csi-*'
+  clade volume list 'csi-*' --label namespace=shop
   clade volume list --filter health=degraded --filter owner=n2`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			filter, err := parseVolumeFilter(slices.Concat(args, terms))
@@ -39,6 +40,9 @@ ORIGIN is the snapshot that a clone depends on.`,
 			if err != nil {
 				return err
 			}
+			if s.Volumes, err = labels.filter(cmd, s.Volumes); err != nil {
+				return err
+			}
 			s.Volumes = slices.DeleteFunc(s.Volumes, func(v report.VolumeStatus) bool { return !filter.matches(&v) })
 			return t.Print(cmd, s.Volumes, func(w io.Writer) {
 				printVolumeList(w, s, wide)
@@ -46,6 +50,7 @@ ORIGIN is the snapshot that a clone depends on.`,
 			})
 		},
 	}
+	labels.add(cmd)
 	cmd.Flags().BoolVar(&wide, "wide", false, "show more columns")
 	cmd.Flags().StringArrayVar(&terms, "filter", nil,
 		"list only volumes with KEY=VALUE (repeatable); the keys are "+strings.Join(filterKeyNames(), ", "))
@@ -58,10 +63,18 @@ var filterKeys = map[string]func(v *report.VolumeStatus) []string{
 	"health": func(v *report.VolumeStatus) []string { return []string{v.Health} },
 	"owner":  func(v *report.VolumeStatus) []string { return []string{v.OwnerName} },
 	"host":   func(v *report.VolumeStatus) []string { return v.Attached },
+	"label":  labelTerms,
 	"layout": func(v *report.VolumeStatus) []string { return []string{v.Layout} },
 	"parent": parentNames,
 	"role":   func(v *report.VolumeStatus) []string { return []string{roleCell(v)} },
 	"thin":   func(v *report.VolumeStatus) []string { return []string{yesNo(v.Thin), fmt.Sprint(v.Thin)} },
+}
+
+func labelTerms(v *report.VolumeStatus) (terms []string) {
+	for key, value := range v.Labels {
+		terms = append(terms, key, key+"="+value)
+	}
+	return terms
 }
 
 func filterKeyNames() []string { return slices.Sorted(maps.Keys(filterKeys)) }
@@ -112,7 +125,7 @@ func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 		head = append(head, "ROLE")
 	}
 	if wide {
-		head = append(head, "THIN", "WRITTEN", "RAW", "SNAPSHOTS", "IN SYNC", "DOMAIN", "SERIAL")
+		head = append(head, "THIN", "WRITTEN", "RAW", "SNAPSHOTS", "IN SYNC", "DOMAIN", "SERIAL", "LABELS")
 	}
 	tw := cli.PlainTable(w, append(head, originColumn(s.Volumes, nil)...)...)
 	for i := range s.Volumes {
@@ -131,7 +144,7 @@ func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 		}
 		if wide {
 			row = append(row, yesNo(v.Thin), written, humanize.IBytes(v.DisksBytes), snapshotsCell(v), inSyncCell(v),
-				v.Domain, v.Serial)
+				v.Domain, v.Serial, cmp.Or(v.Labels.String(), "-"))
 		}
 		tw.AppendRow(append(row, originColumn(s.Volumes, v)...))
 	}

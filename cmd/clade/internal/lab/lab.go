@@ -92,7 +92,7 @@ func (o *labOptions) upCommand() *cobra.Command {
 					return cli.WrongUsage(cmd, "--%s 0: choose more", name)
 				}
 			}
-			bytes, err := cli.ParseSize(cmd, size)
+			bytes, err := cli.ParseBytes(cmd, size)
 			if err != nil {
 				return fmt.Errorf("--size: %w", err)
 			}

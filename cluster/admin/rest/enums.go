@@ -1,0 +1,36 @@
+package rest
+
+import "strings"
+
+// enums lists the values of the responses' closed sets, by schema and property. They are not in
+// struct tags, because some are too long for a line.
+var enums = map[string]string{
+	"Error.code": "invalid unauthorized forbidden not_found no_route exists no_room too_few_nodes in_use too_deep " +
+		"open_to_all wrong_node needs_upgrade conflict changed damaged too_large no_answer unfinished",
+	"Node.state":            "up down booting",
+	"Disk.state":            "ok missing failed detached unreachable",
+	"Token.role":            "metrics read admin",
+	"NewToken.role":         "metrics read admin",
+	"Volume.access":         "open hosts nobody",
+	"Volume.failure_domain": "machine node disk",
+	"Volume.health":         "healthy degraded receiving suspended down lost",
+	"Origin.state":          "linked flattening cancelling independent",
+	"Operation.kind":        "copy flatten grow migrate drain retire evacuate replace rebuild rebalance",
+	"Operation.state":       "running blocked done failed cancelled",
+	"Peer.state":            "pairing connected unreachable suspended",
+	"Replication.role":      "primary replica",
+	"Replication.state": "starting idle sending receiving unreachable demoted stalled stopped needs_resync " +
+		"split_brain",
+}
+
+// addEnums enters the enums into the schemas of an OpenAPI description.
+func addEnums(schemas map[string]any) {
+	for name, values := range enums {
+		schema, key, _ := strings.Cut(name, ".")
+		fields, _ := schemas[schema].(map[string]any)
+		properties, _ := fields["properties"].(map[string]any)
+		if property, ok := properties[key].(map[string]any); ok {
+			property["enum"] = strings.Fields(values)
+		}
+	}
+}

@@ -1,0 +1,94 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+)
+
+// closeWait is how long it may take until every node knows that a host has closed a volume.
+const closeWait = time.Second
+
+// checkClosed rejects a command while a host has the volume open. With force, it adds a warning to
+// the result instead. command has the words of the command line, for the advice.
+func (s *Service) checkClosed(ctx context.Context, v *report.VolumeStatus, force bool, result *api.Result,
+	command ...any) error {
+	var address string
+	var open []report.ClientStatus
+	_, _, err := s.cluster.awaitVolume(ctx, v.ID, closeWait, func(v *report.VolumeStatus) bool {
+		address, open = openClients(v, slices.Contains(command, any("delete")))
+		return force || len(open) == 0
+	})
+	if err != nil || len(open) == 0 {
+		return err
+	}
+	what := fmt.Sprintf("volume %s (%s)", v.Address, v.Name)
+	if address != v.Address {
+		what = fmt.Sprintf("a snapshot of %s, exported as %s,", what, address)
+	}
+	hosts := strings.Join(collect(open, func(c *report.ClientStatus) string {
+		return strings.TrimSpace(fmt.Sprintf("%s %s (%s)", c.Host, c.MAC, cmp.Or(Silence(c.HeardAgeNs), "last I/O "+LastIO(c))))
+	}), ", ")
+	forced := refusal.Command(append(command, "--force")...)
+	switch {
+	case force:
+		result.Warnings = append(result.Warnings, "It may still be in use by "+hosts+", whose I/O to it will fail.")
+		return nil
+	case first(open, func(c *report.ClientStatus) bool { return Silence(c.HeardAgeNs) == "" }) == nil:
+		return fail(api.CodeInUse, "if they are gone permanently: "+forced+
+			". If they are only powered off, they will need the volume when they return",
+			"%s is still open on hosts that do not answer: %s", what, hosts)
+	}
+	// The cluster cannot tell which initiator a host runs.
+	return fail(api.CodeInUse, fmt.Sprintf("on that host: %s. If it uses NBD, unmount that device, then stop "+
+		"'clade initiator nbd' or run %s. If the host is gone, or may lose the volume: %s",
+		refusal.Shell("umount", "/dev/etherd/"+address), refusal.Command("host", "disconnect", address), forced),
+		"%s may still be in use by %s", what, hosts)
+}
+
+// openClients returns the clients that a command would cut off, and the address that they use. A
+// deletion also ends the exports, and is nothing to a fenced host, whose cache a rollback outdates.
+func openClients(v *report.VolumeStatus, deleting bool) (address string, open []report.ClientStatus) {
+	targets := []report.ShownStatus{{Address: v.Address, Clients: v.Clients}}
+	if deleting {
+		targets = append(targets, v.Shown...)
+	}
+	for _, t := range targets {
+		open = slices.DeleteFunc(slices.Clone(t.Clients), func(c report.ClientStatus) bool {
+			return !c.Open || c.Former || deleting && c.ShutOut
+		})
+		if len(open) > 0 {
+			return t.Address, open
+		}
+	}
+	return "", nil
+}
+
+// silentAfter is when a host counts as silent. The Linux driver looks for volumes once a minute.
+const silentAfter = 3 * time.Minute
+
+// Silence says for how long a host has not been heard. It is empty if the host is alive.
+func Silence(ageNs int64) string {
+	switch {
+	case ageNs < 0:
+		return "not heard since the nodes restarted"
+	case ageNs >= int64(silentAfter):
+		return "not heard for " + report.SecondsText(float64(ageNs)/1e9)
+	}
+	return ""
+}
+
+// LastIO says when a host has sent its last I/O. Restarted nodes know only that it has.
+func LastIO(c *report.ClientStatus) string {
+	if c.IOAgeNs < 0 {
+		return "before the nodes restarted"
+	}
+	return report.SecondsText(float64(c.IOAgeNs)/1e9) + " ago"
+}

@@ -1,0 +1,123 @@
+package service
+
+import (
+	"context"
+	"fmt"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// Migrate moves a volume to other disks or to another layout.
+func (s *Service) Migrate(ctx context.Context, name string, spec api.MigrationSpec, opt api.ActionOptions) (
+	*api.Result, error) {
+	if spec.Layout == "" && len(spec.Disks) == 0 {
+		return nil, invalid("give a layout, disks, or both")
+	}
+	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+	if err != nil {
+		return nil, err
+	}
+	c, result := &membership.VolumeMove{Vol: v.ID}, newResult(opt.DryRun)
+	if c.Disks, err = st.diskSet(spec.Disks); err != nil {
+		return nil, err
+	}
+	if len(c.Disks) > 0 {
+		result.Effects = append(result.Effects, fmt.Sprintf("Volume %s is pinned to %s.", v.Name, c.Disks.Text()))
+	}
+	if spec.Layout != "" {
+		var warning string
+		if c.Layout, warning, err = LayoutChange(v, spec.Layout); err != nil {
+			return nil, err
+		}
+		result.Effects = append(result.Effects, fmt.Sprintf("Volume %s gets the layout %s.", v.Name, spec.Layout))
+		if warning != "" {
+			result.Warnings = append(result.Warnings, sentence(warning))
+		}
+	}
+	if c.Layout.K == 0 && len(c.Disks) == 0 {
+		return newResult(opt.DryRun, fmt.Sprintf("Volume %s has the layout %s already.", v.Name, v.Layout)), nil
+	}
+	err = s.planMigration(ctx, c, result, func(m *report.Move) bool { return m.Volume == v.Address })
+	if err != nil || opt.DryRun {
+		return result, err
+	}
+	return s.begin(ctx, c, result, api.KindMigrate, uint64(v.ID))
+}
+
+// LayoutChange returns the layout to propose for a volume, and a warning if the volume then
+// tolerates fewer failures. The layout is zero if the volume has it, and is getting no other.
+func LayoutChange(v *report.VolumeStatus, layout string) (_ raid.Layout, warning string, _ error) {
+	want, err := parseLayout(layout)
+	has, _ := parseLayout(v.Layout) // a node has written it
+	switch {
+	case err != nil || want == has && v.NextLayout == "":
+		return raid.Layout{}, "", err
+	case want.M == 0 && has.M > 0:
+		warning = "the volume then has no redundancy: if a disk fails, it loses data"
+	case want.M < has.M:
+		warning = fmt.Sprintf("the volume then tolerates fewer disk failures: %d instead of %d", want.M, has.M)
+	}
+	return want, warning, nil
+}
+
+// parseLayout reads the numbers of data and parity shards, such as 2+1.
+func parseLayout(text string) (raid.Layout, error) {
+	l, ok := raid.ParseLayout(text)
+	if !ok || l.K < 1 || l.Width() > raid.ShardsMax {
+		return l, invalid("layout %.40q: write data+parity, as in 2+2, with %d shards in all at most", text,
+			raid.ShardsMax)
+	}
+	return l, nil
+}
+
+// CancelMigration cancels a volume's migration or, if there is none, unpins the volume.
+func (s *Service) CancelMigration(ctx context.Context, name string) error {
+	_, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+	if err == nil {
+		_, err = s.cluster.propose(ctx, &membership.VolumeMove{Vol: v.ID, Undo: true})
+	}
+	return err
+}
+
+func scrubOf(v *report.VolumeStatus) *api.Scrub {
+	x := &v.Scrub
+	out := &api.Scrub{Running: x.Left > 0, Passes: x.Asked, CorruptBlocks: x.Bad + x.Odd, UnrepairedBlocks: x.Kept,
+		LostRows: x.Lost}
+	if out.Running {
+		out.Percent = int(100 * (x.Total - x.Left) / x.Total)
+	}
+	return out
+}
+
+// Scrub returns the progress and the findings of a volume's scrubs.
+func (s *Service) Scrub(ctx context.Context, name string) (*api.Scrub, error) {
+	_, v, err := lookUp(ctx, s.cluster.status, findVolume, name)
+	if err != nil {
+		return nil, err
+	}
+	return scrubOf(v), nil
+}
+
+// StartScrub starts a pass over a volume, and returns when this node shows it as running or done.
+func (s *Service) StartScrub(ctx context.Context, name string) (*api.Scrub, error) {
+	_, before, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+	if err == nil {
+		_, err = s.cluster.execute(ctx, wire.AdminRequest{Kind: "scrub", Vol: before.ID})
+	}
+	if err != nil {
+		return nil, err
+	}
+	begun := func(v *report.VolumeStatus) bool { return v.Scrub.Left > 0 || v.Scrub.Asked != before.Scrub.Asked }
+	_, v, err := s.cluster.awaitVolume(ctx, before.ID, visibleWait, begun)
+	if err != nil {
+		return nil, err
+	}
+	if !begun(v) {
+		return nil, fail(api.CodeNoAnswer, "repeat the request", "the scrub of volume %s has not begun", v.Name)
+	}
+	return scrubOf(v), nil
+}

@@ -1,0 +1,35 @@
+package daemon
+
+import (
+	"context"
+	"time"
+
+	"clade/cluster/core/report"
+	"clade/cluster/poll"
+)
+
+// A waiting request gets a new status when the cluster's state has changed, but not sooner than
+// after statusPauseMin. Heartbeats change no state, so it gets one after statusPauseMax anyway.
+const statusPauseMin, statusPauseMax = 5 * time.Millisecond, 100 * time.Millisecond
+
+// Statuses lets concurrent requests share a node's status, whose cost grows with the number of
+// volumes and delays host I/O. Callers must not change the status.
+type Statuses struct {
+	Node   *Runtime
+	shared poll.Shared[*report.LocalStatus]
+}
+
+// Now returns a status that was taken after the call began.
+func (s *Statuses) Now(ctx context.Context) (*report.LocalStatus, error) {
+	return s.shared.Get(ctx, time.Now(), s.Node.Status)
+}
+
+// Next returns the status that follows the one with the given log index.
+func (s *Statuses) Next(ctx context.Context, applied uint64) (*report.LocalStatus, error) {
+	began := time.Now()
+	pause, cancel := context.WithTimeout(ctx, statusPauseMax)
+	defer cancel()
+	poll.Sleep(pause, statusPauseMin)
+	_ = s.Node.inbox.Until(pause, func() bool { return s.Node.node.State().Applied > applied })
+	return s.shared.Get(ctx, began, s.Node.Status)
+}

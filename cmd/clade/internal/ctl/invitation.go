@@ -1,0 +1,55 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cmd/clade/internal/cli"
+)
+
+// NewInvitationCommand returns 'clade invitation'.
+func NewInvitationCommand() *cobra.Command {
+	var t Target
+	list := &cobra.Command{
+		Use: "list", Short: "List the invitations that can still be redeemed", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			open, err := ask(&t, func(c *client.Client) ([]api.OpenInvitation, error) {
+				return c.Maintenance().Invitations(cmd.Context())
+			})
+			if err != nil {
+				return err
+			}
+			return t.Print(cmd, open, func(w io.Writer) {
+				tw := cli.PlainTable(w, "ID", "KIND", "NAME", "EXPIRES")
+				for _, i := range open {
+					expires := time.UnixMilli(i.ExpiresMs).Format("2006-01-02 15:04")
+					tw.AppendRow([]any{i.ID, i.Kind, cmp.Or(i.Name, "-"), expires})
+				}
+				tw.Render()
+			})
+		},
+	}
+	revoke := &cobra.Command{
+		Use: "revoke ID", Short: "Revoke an invitation", Args: cli.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			err := t.do(func(c *client.Client) error {
+				return c.Maintenance().RevokeInvitation(cmd.Context(), args[0])
+			})
+			if err != nil {
+				return err
+			}
+			return t.Print(cmd, map[string]any{"id": args[0], "revoked": true}, func(w io.Writer) {
+				fmt.Fprintf(w, "invitation %s is revoked\n", args[0])
+			})
+		},
+	}
+	return cli.ExitByCode(t.group(&cobra.Command{
+		Use: "invitation", Short: "List and revoke the tokens of 'node invite' and 'peer invite'",
+	}, list, revoke))
+}

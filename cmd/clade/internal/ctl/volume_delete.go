@@ -1,0 +1,93 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/cli"
+)
+
+func volumeDeleteCommand(t *Target) *cobra.Command {
+	var yes, force bool
+	var labels labelSelector
+	cmd := &cobra.Command{
+		Use: "delete VOLUME...", Short: "Delete volumes and all their data", Args: labels.args,
+		Long: `Delete volumes, their snapshots and all their data, after one confirmation. If any of
+them cannot be deleted, none is.
+
+The command refuses while a host has a volume open (see clade volume clients), unless
+you add --force. That host then gets no responses, even from a new volume in the same
+slot, until it has closed the device. A volume with clones can be deleted only together
+with them, or after they have been flattened.`,
+		Example: "  clade volume delete vm1 vm2\n  clade volume delete --label env=test",
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		volumes, err := labels.volumes(cmd, t, args)
+		if err != nil {
+			return err
+		}
+		remove := func(v *report.VolumeStatus, dryRun bool) (*api.Result, error) {
+			return ask(t, func(c *client.Client) (*api.Result, error) {
+				return c.DeleteVolume(cmd.Context(), byID(v), api.DeleteOptions{Force: force, DryRun: dryRun,
+					AfterClones: dryRun && clonesAmong(v, volumes)})
+			})
+		}
+		var losses []string
+		for i := range volumes {
+			v := &volumes[i]
+			planned, err := remove(v, true)
+			if err != nil {
+				return err
+			}
+			for _, warning := range planned.Warnings {
+				warn(cmd, v.Name+": "+warning)
+			}
+			losses = append(losses, fmt.Sprintf("All data of volume %s (%s, %s) will be lost%s.",
+				v.Address, v.Name, humanize.IBytes(v.SizeBytes), withSnapshots(v)))
+		}
+		if err := cli.Confirm(cmd, yes, "%s", strings.Join(losses, "\n")); err != nil {
+			return err
+		}
+		// A clone is newer than its parent, and has to go first.
+		slices.SortFunc(volumes, func(a, b report.VolumeStatus) int { return cmp.Compare(b.ID, a.ID) })
+		return forEach(cmd, t, volumes, func(v *report.VolumeStatus) (outcome, error) {
+			return outcome{map[string]any{"volume": v.Address, "deleted": true}, "volume " + named(v) + " is deleted"},
+				errorOf(remove(v, false))
+		})
+	}
+	labels.add(cmd)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&force, "force", false, "delete it even if a host has it open")
+	return cmd
+}
+
+// clonesAmong reports whether a volume has clones, and all of them are among the volumes.
+func clonesAmong(v *report.VolumeStatus, volumes []report.VolumeStatus) bool {
+	return len(v.Clones) > 0 && !slices.ContainsFunc(v.Clones, func(clone string) bool {
+		return !slices.ContainsFunc(volumes, func(x report.VolumeStatus) bool { return x.Name == clone })
+	})
+}
+
+// withSnapshots names the snapshots that are lost with a volume.
+func withSnapshots(v *report.VolumeStatus) string {
+	list := refusal.Command("snapshot", "list", v.Address)
+	switch r := v.Room; {
+	case r == nil || r.Known && r.Snapshots == 0:
+		return ""
+	case !r.Known:
+		return ", and all its snapshots"
+	case r.Snapshots == 1:
+		return ", and its snapshot (" + list + ")"
+	default:
+		return fmt.Sprintf(", and its %d snapshots (%s)", r.Snapshots, list)
+	}
+}

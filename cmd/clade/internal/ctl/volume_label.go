@@ -1,0 +1,52 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cmd/clade/internal/cli"
+)
+
+func volumeLabelCommand(t *Target) *cobra.Command {
+	run := func(cmd *cobra.Command, args []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+		labels, err := parseLabels(cmd, args[1:])
+		if err == nil && len(labels) > 0 {
+			if err = t.update(cmd.Context(), v, api.VolumeUpdate{Labels: labels}); err == nil {
+				v, err = t.changed(cmd.Context(), v)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		return t.Print(cmd, v, func(w io.Writer) {
+			fmt.Fprintf(w, "labels of volume %s: %s\n", named(v), cmp.Or(v.Labels.String(), "none"))
+		})
+	}
+	return cli.ExitByCode(&cobra.Command{
+		Use: "label VOLUME [KEY=VALUE...]", Short: "Set, remove or show the labels of a volume",
+		Args: cli.Args(cobra.MinimumNArgs(1)),
+		Long: `Set, remove or show the labels of a volume. An empty value removes a label.
+
+The commands list, delete and flatten select volumes with --label.`,
+		Example: "  clade volume label vm1 env=test owner=",
+		RunE:    about(t, findVolume, run),
+	})
+}
+
+func parseLabels(cmd *cobra.Command, terms []string) (map[string]string, error) {
+	labels := map[string]string{}
+	for _, term := range terms {
+		key, value, ok := strings.Cut(term, "=")
+		if _, twice := labels[key]; !ok || twice {
+			return nil, cli.WrongUsage(cmd, "label %q: write KEY=VALUE, with each key once", term)
+		}
+		labels[key] = value
+	}
+	return labels, nil
+}

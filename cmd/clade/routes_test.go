@@ -1,0 +1,105 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/admin/rest"
+	"clade/cluster/admin/service"
+)
+
+// commandRoutes has the route of the described API that does what a command does.
+var commandRoutes = map[string]string{
+	"status": "GET health", "df": "GET capacity", "top": "GET volumes", "events": "GET events",
+	"drain": "PUT nodes/{name}/drain", "handoff": "PATCH volumes/{name}",
+
+	"volume create": "POST volumes", "volume list": "GET volumes", "volume show": "GET volumes/{name}",
+	"volume clients": "GET volumes/{name}", "volume delete": "DELETE volumes/{name}",
+	"volume grow": "PATCH volumes/{name}", "volume limit": "PATCH volumes/{name}",
+	"volume rename": "PATCH volumes/{name}", "volume label": "PATCH volumes/{name}",
+	"volume attach": "PATCH volumes/{name}/access", "volume detach": "PATCH volumes/{name}/access",
+	"volume clone": "POST volumes/{name}/clones", "volume flatten": "PUT volumes/{name}/flatten",
+	"volume migrate": "PUT volumes/{name}/migration", "volume scrub": "POST volumes/{name}/scrub",
+	"volume default-access": "GET settings",
+
+	"snapshot create": "POST volumes/{name}/snapshots", "snapshot list": "GET volumes/{name}/snapshots",
+	"snapshot schedule": "PUT volumes/{name}/schedule",
+	"snapshot delete":   "DELETE volumes/{name}/snapshots/{snapshot}",
+	"snapshot rollback": "POST volumes/{name}/snapshots/{snapshot}/rollback",
+	"snapshot export":   "PUT volumes/{name}/snapshots/{snapshot}/export",
+	"snapshot unexport": "DELETE volumes/{name}/snapshots/{snapshot}/export",
+
+	"disk add": "POST disks", "disk list": "GET disks", "disk show": "GET disks/{id}",
+	"disk replace": "POST disks/{id}/replace", "disk evacuate": "PUT disks/{id}/evacuation",
+	"disk remove": "DELETE disks/{id}", "migration list": "GET operations",
+
+	"node list": "GET nodes", "node show": "GET nodes/{name}", "node invite": "POST node-invitations",
+	"node retire": "PUT nodes/{name}/retirement", "node remove": "DELETE nodes/{name}",
+	"upgrade status": "GET nodes",
+
+	"host add": "POST hosts", "host list": "GET hosts", "host remove": "DELETE hosts/{name}",
+	"token create": "POST tokens", "token list": "GET tokens", "token revoke": "DELETE tokens/{name}",
+	"invitation list": "GET invitations", "invitation revoke": "DELETE invitations/{id}",
+
+	"peer invite": "POST invitations", "peer add": "POST peers", "peer list": "GET peers",
+	"peer set": "PATCH peers/{name}", "peer remove": "DELETE peers/{name}", "peer resume": "POST peers/{name}/resume",
+	"replication start": "POST volumes/{name}/replication", "replication stop": "DELETE volumes/{name}/replication",
+	"replication set": "PATCH volumes/{name}/replication", "replication status": "GET replications",
+	"replication sync":    "POST volumes/{name}/replication/sync",
+	"replication verify":  "POST volumes/{name}/replication/verify",
+	"replication demote":  "POST volumes/{name}/replication/demote",
+	"replication promote": "POST volumes/{name}/replication/promote",
+	"replication resync":  "POST volumes/{name}/replication/resync",
+}
+
+// withoutRoute lists the other commands that talk to a node, by the reason why they have no route.
+var withoutRoute = map[string][]string{
+	"it acts on the machine where it runs": {"csi", "fence", "host connect", "host disconnect", "support",
+		"disk wipe", "disk repair"},
+	"its data is a stream, which has a low-level route": {"snapshot send", "snapshot receive"},
+	"it can lose data or lock a node out, so a person must read what it asks": {"volume force", "disk forget",
+		"node block", "upgrade finish"},
+	"it belongs to work on the hardware or the keys of one machine": {"disk attach", "disk detach", "disk dismiss",
+		"node rekey"},
+	"it is a sequence of steps that ends or begins with the nodes being off": {"site off", "site on"},
+	"it only formats what GET /v1/replications and /v1/volumes return":       {"replication manifests"},
+	"it only updates volumes of earlier releases":                            {"volume widen"},
+	"it is rare, and one low-level request does it": {"volume domain", "snapshot keep", "migration pause",
+		"migration resume", "migration fast", "migration priority", "rebalance on", "rebalance off"},
+}
+
+func TestEveryCommandHasARouteOrAReason(t *testing.T) {
+	node := service.New(nil)
+	node.EnableReplication(nil, nil)
+	routes, unused := rest.Routes(node), map[string]bool{}
+	for name, route := range commandRoutes {
+		unused[name] = true
+		pattern := strings.Replace(route, " ", " /v1/", 1)
+		if !slices.ContainsFunc(routes, func(r rest.Route) bool { return r.Pattern == pattern }) {
+			t.Errorf("clade %s: there is no route %s", name, pattern)
+		}
+	}
+	for _, names := range withoutRoute {
+		for _, name := range names {
+			unused[name] = true
+		}
+	}
+	var visit func(cmd *cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		name := strings.TrimPrefix(cmd.CommandPath(), "clade ")
+		if cmd.Flag("api") != nil && !cmd.HasSubCommands() && !unused[name] {
+			t.Errorf("clade %s: add it to commandRoutes, or to withoutRoute with its reason", name)
+		}
+		delete(unused, name)
+		for _, c := range cmd.Commands() {
+			visit(c)
+		}
+	}
+	visit(newRootCommand())
+	if len(unused) > 0 {
+		t.Errorf("these commands do not exist: %v", unused)
+	}
+}
