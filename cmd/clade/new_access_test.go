@@ -51,5 +51,5 @@ func TestAccessOfNewVolumes(t *testing.T) {
 	n.fails(nil, "volume clone db@a bad --attach web --access open", 2, "cannot be combined")
 	n.fails(nil, "volume create bad --size 1MiB --access web", 2, "use --attach")
 	n.fails(nil, "volume default-access closed", 2, "open or nobody")
-	n.fails(nil, "volume show bad", 6, "no volume")
+	n.fails(nil, "volume show bad", 4, "no volume")
 }

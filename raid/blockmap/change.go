@@ -113,12 +113,12 @@ func (m *Map) handChange(o *op) {
 // hand adds a request for the owner.
 func (m *Map) hand(kind Kind, o *op, io raid.IO) {
 	o.round = m.round // it may have waited while the map forgot
-	io.Token, io.Req, io.Era, io.Mapped = o.id, o.req, o.round, true
-	io.Background = o.background || o.then != nil
+	io.Token, io.Req, io.Era, io.Mapped = o.id, o.sent.req, o.round, true
+	io.Background = o.sent.background || o.then != nil
 	if o.then != nil {
 		io.Req.Path = raid.NoPath
 	} else {
-		io.Req.AgeUs += uint32(min((m.now-o.atNs)/1000, 1<<30))
+		io.Req.AgeUs += uint32(min((m.now-o.sent.atNs)/1000, 1<<30))
 	}
 	if kind == Read {
 		o.read.active, o.read.half = true, m.room.rest.begin()

@@ -105,7 +105,7 @@ func (c *Clone) await(o *op, r Range) {
 	if r.From == r.To {
 		return
 	}
-	a := c.ask(Fetch{From: r.From, To: r.To, Background: o.background}, false)
+	a := c.ask(Fetch{From: r.From, To: r.To, Background: o.sent.background}, false)
 	if a.lost && rule.Off("INHERIT_LOST") {
 		o.receive(r, make([]byte, (r.To-r.From)*raid.BlockBytes))
 		a = attempt{}

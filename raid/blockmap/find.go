@@ -24,7 +24,7 @@ func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 			r = x
 		}
 	}
-	o.token, o.atNs, o.data = token, m.now, answer(r)
+	o.token, o.sent.atNs, o.data = token, m.now, answer(r)
 	if m.known && m.head.incomplete() { // a backup would take the blocks that have yet to arrive for holes
 		m.answer(o, DoneIncomplete, nil)
 		return

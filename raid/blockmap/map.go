@@ -126,8 +126,7 @@ type op struct {
 	off         int    // where the data begin in the first one
 	bytes       int
 	data        []byte
-	req         raid.ReqHeader
-	atNs        int64     // when it came
+	sent        arrival
 	old         [2][]byte // what the first and the last block had, if only a part of them is written (V10)
 	need        uint64    // waits for this block, +1
 
@@ -138,7 +137,13 @@ type op struct {
 	gaps  bool     // write: some of its blocks are zeros and have no place, or have left theirs since
 	fresh []uint64 // places that it has taken
 
-	inherit    inheritance
+	inherit inheritance
+}
+
+// arrival says how a request came to the map.
+type arrival struct {
+	req        raid.ReqHeader
+	atNs       int64
 	background bool // see raid.IO
 }
 

@@ -31,8 +31,7 @@ func (m *Map) host(kind Kind, io *raid.IO, snapshot uint32) *op {
 	if o.of.gen = snapshot; snapshot == 0 {
 		m.ops.hosts++
 	}
-	o.token, o.bytes, o.data, o.req, o.atNs = io.Token, io.Bytes, io.Data, io.Req, m.now
-	o.background = io.Background
+	o.token, o.bytes, o.data, o.sent = io.Token, io.Bytes, io.Data, arrival{io.Req, m.now, io.Background}
 	o.first, o.off = io.Offset/raid.BlockBytes, int(io.Offset%raid.BlockBytes)
 	o.last = (io.Offset + uint64(io.Bytes) - 1) / raid.BlockBytes
 	return o
