@@ -365,8 +365,8 @@ func TestStatusNamesWhatHoldsTheSpace(t *testing.T) {
 	l.found()
 	s, vol, other := l.station(1), l.createThin(1, 1<<40), l.createThin(2, 4<<20)
 	l.mustSnap(vol, wire.SnapshotCreate, "mine")
-	names := l.hourly(other, func(byte) {})
-	s.fillSlot(2, 0, 300, 1)
+	names := l.hourly(other, func(hour byte) { s.fillSlot(2, 0, 10, 1+hour) })
+	s.fillSlot(2, 0, 300, 4)
 	if l.pass(second); len(l.box(1).status().Alerts()) > 0 {
 		t.Fatalf("with free space: %+v", l.box(1).status().Alerts())
 	}
@@ -380,6 +380,9 @@ func TestStatusNamesWhatHoldsTheSpace(t *testing.T) {
 	want := []string{"e7.2 scheduled " + names[0], "e7.2 newest_scheduled " + names[2], "e7.1 manual mine"}
 	if !slices.Equal(got, want) {
 		t.Errorf("the holders are %q, want %q", got, want)
+	}
+	if held := status.Capacity.Holders[1].Bytes; held > 50*raid.BlockBytes {
+		t.Errorf("the newest snapshot is said to hold %d bytes, although most writes were appended", held)
 	}
 	alerts := status.Alerts()
 	if status.Health != "degraded" || alerts[0].Key != report.CapacityKey ||

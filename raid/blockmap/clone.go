@@ -152,7 +152,7 @@ func (o *op) receive(r Range, data []byte) {
 func (c *Clone) expire() {
 	m := c.m
 	c.fetches.tidy(m.now)
-	for i := 0; i < len(m.waiting) && m.now-m.waiting[i].atNs >= patienceNs && !rule.Off("INHERIT_EXPIRE"); {
+	for i := 0; i < len(m.waiting) && m.now-m.waiting[i].sent.atNs >= patienceNs && !rule.Off("INHERIT_EXPIRE"); {
 		o, kind := m.waiting[i], raid.DoneDropped
 		if o.kind == Barrier {
 			i++

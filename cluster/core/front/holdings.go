@@ -35,10 +35,10 @@ func holdings(v *Volume, have *blockmap.Result, nowMs int64) (list []holding) {
 		// The map does not count the copied blocks, so this is the most that they can be.
 		add(wire.HoldFlatten, min(m.Flatten.copied(), room.Pool-min(room.Free, room.Pool)))
 	}
-	expendable := expendableKinds(have, nowMs)
+	expendable, held := expendableKinds(have, nowMs), heldBlocks(have.Snapshots, m.Blocks.Room(), v.Conf.Pool.Home)
 	for i := range have.Snapshots {
 		s := &have.Snapshots[i]
-		h := add(holdKind(v, s, &have.Link, expendable[s.Gen]), s.BlocksAfter)
+		h := add(holdKind(v, s, &have.Link, expendable[s.Gen]), held[i])
 		if h.Snapshots == 0 {
 			h.Oldest, h.OldestMs = s.Name, s.TimeMs
 		}
@@ -50,6 +50,24 @@ func holdings(v *Volume, have *blockmap.Result, nowMs int64) (list []holding) {
 		}
 	}
 	return list
+}
+
+// heldBlocks estimates how many blocks each snapshot keeps alive: those written after it, but no
+// more than the volume had then, because appending to a volume replaces nothing.
+func heldBlocks(snapshots []blockmap.Snapshot, room blockmap.Room, home uint64) []uint64 {
+	held, used := make([]uint64, len(snapshots)), room.Pool-min(room.Free, room.Pool)
+	var before, after uint64
+	for i := range snapshots {
+		after += snapshots[i].BlocksAfter
+	}
+	for i := range snapshots {
+		s := &snapshots[i]
+		before += s.Blocks
+		// Deleted snapshots are missing from before, and blocks that were freed again are in after.
+		had := home + max(before, used-min(after, used))
+		held[i], after = min(s.BlocksAfter, had), after-s.BlocksAfter
+	}
+	return held
 }
 
 // expendableKinds returns the kinds of the snapshots that their schedule or link would give up, by

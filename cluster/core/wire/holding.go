@@ -39,8 +39,7 @@ func (k HoldKind) Step() ReclaimStep {
 // Holding is all that one volume holds of one kind. Every heartbeat carries it, so keys are short.
 type Holding struct {
 	Kind HoldKind `cbor:"1,keyasint"`
-	// Bytes is an estimate. For snapshots it is the space that was allocated after them, because
-	// counting what they would free takes a walk of the block map.
+	// Bytes is an estimate. Counting what snapshots would free takes a walk of the block map.
 	Bytes     uint64 `cbor:"2,keyasint"`
 	Snapshots int    `cbor:"3,keyasint,omitempty"`
 	Oldest    string `cbor:"4,keyasint,omitempty"` // name of the oldest of these snapshots
