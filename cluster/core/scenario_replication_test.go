@@ -256,6 +256,47 @@ func TestPointsGiveWayToAnotherVolume(t *testing.T) {
 	}
 }
 
+// TestReceivedPointsEndAfterAFailback: the points from a volume's time as a replica give way to
+// hosts' writes, and otherwise expire.
+func TestReceivedPointsEndAfterAFailback(t *testing.T) {
+	for _, full := range []bool{true, false} {
+		l := newLab(t, 3)
+		l.found()
+		k := l.link(l.createThin(1, 8<<20), 3)
+		l.station(1).fill(0, 2048, 1)
+		k.pull(1)
+		for side := range 2 {
+			k.order(side, replication.Request{Op: replication.OpDemote, Force: true})
+			k.pull(1 - side)
+			if _, err := replication.Promote(k.owner(1-side), k.askOther(1-side)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		k.order(0, replication.Request{Op: replication.OpSync})
+		k.pull(1)
+		received := func() bool {
+			l.pass(2 * second)
+			return slices.ContainsFunc(l.mustSnap(k.vols[0], wire.SnapshotList, ""),
+				func(s wire.Snapshot) bool { return s.Received })
+		}
+		if !received() {
+			t.Fatal("the failback has deleted the history")
+		}
+		if full {
+			l.crowd(0)
+			s := l.station(2)
+			s.fill(0, 2048, 2)
+			l.mustSnap(k.vols[0], wire.SnapshotCreate, "manual")
+			s.fill(0, 2048, 3)
+		} else {
+			l.setWall(1e12 + 2*3600_000)
+		}
+		if received() {
+			t.Errorf("full disks %t: the primary keeps %v", full, l.listed(k.vols[0]))
+		}
+	}
+}
+
 func TestReplicationWaitsForTheUpgrade(t *testing.T) {
 	l := newLab(t, 3)
 	l.level = 9

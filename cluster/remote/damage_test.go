@@ -77,7 +77,7 @@ func TestADamagedReplicaIsRepaired(t *testing.T) {
 	check(t, err)
 	prod.awaitState(1, api.ReplicationNeedsResync)
 	_, err = prod.any().Verify(prod.ctx(), vol)
-	expectError(t, err, "the replica is damaged: it has lost blocks")
+	expectError(t, err, "the replica is damaged: it has lost blocks after byte 2097152")
 
 	check(t, prod.any().Demote(prod.ctx(), vol, true))
 	expectError(t, dr.any().CheckPromote(dr.ctx(), replica, false, ""), "the replica is damaged")
@@ -91,6 +91,7 @@ func TestADamagedReplicaIsRepaired(t *testing.T) {
 	check(t, err)
 	dr.expectCurrent(20, image)
 	prod.awaitHealthy()
+	dr.awaitHealthy() // although its older points still have the lost block
 }
 
 // The replica receives other data than the primary later hashes.

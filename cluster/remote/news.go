@@ -64,6 +64,9 @@ func (p *session) linkNews(row *membership.Link) report.LinkNews {
 	if news.Role = l.mine.Role; !l.mineAt.IsZero() {
 		news.LagMs = l.mine.LagMs + time.Since(l.mineAt).Milliseconds()
 	}
+	if !l.checking && !l.mine.Damaged {
+		news.CheckedLost = l.checked.Lost
+	}
 	if l.far.View != nil {
 		news.PeerPoints = l.far.View.Points
 	}

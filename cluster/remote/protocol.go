@@ -56,7 +56,7 @@ type verifyRequest struct {
 type hashed struct {
 	snapcopy.Digest
 
-	Lost bool `json:"lost,omitempty"` // the range has lost blocks
+	Lost bool `json:"lost,omitempty"` // the range has lost blocks, soon after ToBytes
 	Gone bool `json:"gone,omitempty"` // a newer point has replaced this one
 }
 

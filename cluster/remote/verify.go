@@ -144,13 +144,14 @@ func (x *verification) reject(ctx context.Context, at uint64, mine, theirs *hash
 	}
 	if primary.Lost {
 		return refusal.New("see clade volume scrub there, and restore that data from a clone of the replica",
-			"the primary has lost blocks after byte %d", at)
+			"the primary has lost blocks after byte %d", max(at, primary.ToBytes))
 	}
 	if err := x.record(ctx, true); err != nil {
 		return err
 	}
 	if replica.Lost {
-		return refusal.New("to repair it, run "+resync, "the replica is damaged: it has lost blocks after byte %d", at)
+		return refusal.New("to repair it, run "+resync, "the replica is damaged: it has lost blocks after byte %d",
+			max(at, replica.ToBytes))
 	}
 	return refusal.New("to repair it, run "+resync,
 		"the replica is damaged: it differs from the primary between bytes %d and %d", at, mine.ToBytes)
@@ -178,7 +179,11 @@ func (s *Service) recordVerdict(ctx context.Context, row *membership.Link, damag
 // hash hashes a range of a local point.
 func (s *Service) hash(ctx context.Context, vol raid.VolumeID, q *verifyRequest) (*hashed, error) {
 	digest, err := s.data.Digest(ctx, vol, q.Point, q.FromBytes, q.ToBytes)
-	out := &hashed{Digest: digest, Lost: snapcopy.IsLost(err), Gone: refusal.CodeOf(err) == refusal.NotFound}
+	lost, isLost := errors.AsType[*snapcopy.Lost](err)
+	out := &hashed{Digest: digest, Lost: isLost, Gone: refusal.CodeOf(err) == refusal.NotFound}
+	if isLost && len(lost.Spans) > 0 {
+		out.ToBytes = lost.Spans[0].Offset
+	}
 	if out.Lost || out.Gone {
 		return out, nil
 	}
@@ -236,7 +241,7 @@ func (p *session) checkScrubbed(st *membership.State) {
 			continue
 		}
 		p.with(row.ID, func(l *linkState) {
-			if l.checking || l.checked == found || l.mine.Resync {
+			if l.checking || l.checked == found || l.mine.Resync || l.mine.Role != replication.Replica {
 				return
 			}
 			l.checking = true

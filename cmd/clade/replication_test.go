@@ -3,7 +3,10 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -11,7 +14,9 @@ import (
 	"testing"
 
 	"clade/cluster/api"
+	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
+	"clade/raid/blockmap/transfer"
 )
 
 // sites are two clusters of one node each, in this process.
@@ -71,7 +76,7 @@ func TestReplicationCommands(t *testing.T) {
 	add := regexp.MustCompile(`(?m)^clade (peer add .*)`).FindStringSubmatch(invitation)[1]
 	s.expect("dr", add, "prod is a peer", "1.0 TiB in slots 20-39")
 	s.expect("dr", add+" --mbps 50", "50 MB/s (400 Mbit/s)")
-	s.expect("dr", "peer set prod --capacity 1T", "931 GiB")
+	s.expect("dr", "peer set prod --capacity 1T", "931 GiB", "write 1TiB")
 	s.expect("dr", "peer set prod --capacity 1TiB")
 	s.expect("dr", "peer set prod --mbps 0", "1.0 TiB in slots 20-39", "unlimited")
 	s.expect("prod", "peer list --json", `"name": "dr"`, `"capacity_bytes": 0`)
@@ -204,6 +209,37 @@ func TestReplicationWhenOneSideGoesAway(t *testing.T) {
 	s.wait("dr", "HEALTHY")
 	s.expect("prod", "peer remove dr")
 	s.await("dr", "replication status db", "stopped")
+}
+
+// At this bandwidth, the first transfer takes minutes.
+func TestAReplicaWithoutDataCannotBePromoted(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "64MiB")
+	s.expect("dr", "peer set prod --mbps 0.05")
+	s.expect("prod", "volume create db --size 8MiB --thin")
+	s.receiveRandom("prod", "db", 8<<20)
+	s.expect("prod", "replication start db --to dr")
+	s.await("dr", "replication status", "no data")
+	s.both("dr", "replication promote db --force", "no recovery point has arrived", "[exit 4]")
+}
+
+// receiveRandom fills a thin volume with data that cannot be compressed.
+func (s sites) receiveRandom(site, volume string, size int) {
+	s.t.Helper()
+	var stream bytes.Buffer
+	data := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // it never fails
+	out, err := transfer.NewWriter(&stream, transfer.Header{ID: [16]byte{1}, Name: "random", Size: uint64(size)})
+	if err == nil {
+		err = errors.Join(out.Data(0, data), out.Close())
+	}
+	root := newRootCommand()
+	root.SetIn(&stream)
+	root.SetOut(s.t.Output())
+	root.SetErr(s.t.Output())
+	if err != nil || cli.Run(root, []string{"snapshot", "receive", volume, "--dir", filepath.Join(s.work, site)}) != 0 {
+		s.t.Fatalf("the volume was not filled: %v", err)
+	}
 }
 
 // label sets labels of a volume, given as keys and values.

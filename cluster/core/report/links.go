@@ -47,6 +47,9 @@ type LinkNews struct {
 	PeerPoints int             `json:"peer_points,omitempty"`
 	OneWay     bool            `json:"one_way,omitempty"` // the replica's cluster cannot connect to the primary's
 
+	// CheckedLost is the number of lost rows after whose discovery the replica was last read.
+	CheckedLost uint64 `json:"checked_lost,omitempty"`
+
 	Message string `json:"message,omitempty"` // the last error
 	Next    string `json:"next,omitempty"`    // empty: it may pass without an operator
 
@@ -98,7 +101,11 @@ func (w *View) addReplication(out *Status) {
 		if h := w.heard(v.Owner); h != nil && v.Owner != w.Self {
 			ownersNowMs += h.AheadMs
 		}
-		if v.Replication = l.status(ownersNowMs); l.peer == nil {
+		v.Replication = l.status(ownersNowMs)
+		if v.IsReplica() && v.Scrub.Lost > 0 {
+			replicaScrubProblem(out, v, !v.Replication.Damaged && l.news.CheckedLost == v.Scrub.Lost)
+		}
+		if l.peer == nil {
 			continue
 		}
 		if l.owner != nil && l.owner.RunsOut(l.row.IntervalSeconds*1000) {
@@ -173,6 +180,7 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 		out.Role = api.RoleReplica
 	}
 	out.State, out.Message, out.Next = l.state(out)
+	out.Empty = out.Empty || l.owner == nil && out.State == api.ReplicationStarting
 	if o := l.owner; o != nil && (o.Sending || o.Receiving) && out.PeerVolume != "" {
 		out.Transfer = &api.Transfer{Full: o.Full, DoneBytes: min(max(o.DoneBytes, l.news.DoneBytes), o.SizeBytes),
 			TotalBytes: o.SizeBytes, BytesPerSecond: l.news.BytesPerSecond}

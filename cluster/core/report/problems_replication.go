@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/dustin/go-humanize"
+
 	"clade/cluster/api"
 	"clade/cluster/refusal"
 )
@@ -74,6 +76,20 @@ func (s *Status) linkProblem(v *VolumeStatus) {
 	if peer := s.Peer(r.Peer); peer != nil && peer.State == api.PeerSuspended {
 		p.Cause = peerKey(r.Peer)
 	}
+}
+
+// replicaScrubProblem reports lost blocks in a replica. They may belong only to its history.
+func replicaScrubProblem(s *Status, v *VolumeStatus, readable bool) {
+	key, lost := fmt.Sprintf("volume-%d-lost", v.ID), humanize.IBytes(v.Scrub.Lost*v.rowBytes())
+	if readable {
+		s.notice(key, "do not rely on snapshots from before the damage; see "+
+			refusal.Command("snapshot", "list", v.Address),
+			"replica %s (%s) has lost up to %s of older data; its newest recovery point is readable",
+			v.Address, v.Name, lost)
+		return
+	}
+	s.add(key, "to repair it: "+refusal.Command("replication", "resync", v.Address),
+		"replica %s (%s) has lost up to %s of data", v.Address, v.Name, lost)
 }
 
 // lagCause says why a link lags, and what to do.

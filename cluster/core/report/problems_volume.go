@@ -136,7 +136,7 @@ func (s *Status) lostOf(disks raid.DiskSet) raid.DiskSet {
 
 // scrubProblem reports damage that scrubbing found and could not repair.
 func (s *Status) scrubProblem(v *VolumeStatus) {
-	if v.Scrub.Lost > 0 {
+	if v.Scrub.Lost > 0 && !v.IsReplica() { // see replicaScrubProblem
 		s.add(fmt.Sprintf("volume-%d-lost", v.ID), "restore that data from a backup (the log names the blocks), then: "+
 			refusal.Command("volume", "scrub", v.Address),
 			"volume %s (%s) has lost up to %s of data: reading them fails until they are written again", v.Address, v.Name, humanize.IBytes(v.Scrub.Lost*v.rowBytes()))

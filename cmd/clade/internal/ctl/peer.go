@@ -17,7 +17,6 @@ import (
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-	"clade/raid"
 )
 
 // NewPeerCommand returns 'clade peer'.
@@ -52,24 +51,15 @@ func (l *peerLimits) addFlags(cmd *cobra.Command) {
 		"bandwidth limit for all transfers with the peer, in MB/s or as in 100Mbit; 0 is unlimited")
 }
 
-type sizeFlag struct {
-	text  string
-	bytes uint64
-}
-
-// read returns the size, and points out a decimal unit.
-func (s *sizeFlag) read(cmd *cobra.Command) uint64 {
-	cli.WholeBlocks(cmd, s.text, s.bytes-s.bytes%raid.BlockBytes)
-	return s.bytes
-}
+type sizeFlag uint64
 
 func (*sizeFlag) Type() string { return "size" }
 
-func (s *sizeFlag) String() string { return strconv.FormatUint(s.bytes, 10) }
+func (s *sizeFlag) String() string { return strconv.FormatUint(uint64(*s), 10) }
 
 func (s *sizeFlag) Set(text string) error {
 	bytes, err := config.ParseSize(text)
-	*s = sizeFlag{text, bytes}
+	*s = sizeFlag(bytes)
 	return err
 }
 
@@ -123,7 +113,7 @@ The command contains a secret token that works once, within a day. Its --capacit
 --slots say what this cluster may use in the other one; adjust them before you run it.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			spec.CapacityBytes, spec.Slots = suggested.capacity.read(cmd), suggested.slots.slots
+			spec.CapacityBytes, spec.Slots = uint64(suggested.capacity), suggested.slots.slots
 			invitation, err := replicate(t, func(r client.Replication) (*api.Invitation, error) {
 				return r.Invite(cmd.Context(), spec)
 			})
@@ -162,7 +152,7 @@ input, which keeps it out of the process list.`,
 				line, _ := cli.ReadAnswer(cmd) // the cluster rejects an incomplete token
 				spec.Token = strings.TrimSpace(line)
 			}
-			spec.CapacityBytes, spec.Slots = limits.capacity.read(cmd), limits.slots.slots
+			spec.CapacityBytes, spec.Slots = uint64(limits.capacity), limits.slots.slots
 			spec.MBps = float64(limits.mbps)
 			if err := checkBandwidth(cmd, spec.MBps); err != nil {
 				return err
@@ -216,7 +206,7 @@ func peerSetCommand(t *Target) *cobra.Command {
 		Use: "set PEER", Short: "Change a peer's limits or addresses", Args: cli.ExactArgs(1),
 		Example: "  clade peer set prod --capacity 30TiB\n  clade peer set dr --mbps 0",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			change.CapacityBytes = ifGiven(cmd, "capacity", limits.capacity.read(cmd))
+			change.CapacityBytes = ifGiven(cmd, "capacity", uint64(limits.capacity))
 			change.MBps, change.Slots = ifGiven(cmd, "mbps", float64(limits.mbps)), limits.slots.slots
 			if err := checkBandwidth(cmd, float64(limits.mbps)); err != nil {
 				return err

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,9 +18,9 @@ import (
 	"clade/cmd/clade/internal/cli"
 )
 
-// siteParallelism is how many volumes a command works on simultaneously. A peer accepts 16
-// connections, and its polls and transfers need some of them.
-const siteParallelism = 8
+// How many volumes a command works on simultaneously. A peer accepts 16 connections, and its polls
+// and transfers need some of them. A sync needs none of its own, and mostly waits for polls.
+const siteParallelism, syncParallelism = 8, 64
 
 // linkCall is a request about one replicated volume.
 type linkCall func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (*api.Result, error)
@@ -44,7 +45,8 @@ type siteWide struct {
 	peer    string
 	cluster string // this one's name, by which the peer knows it unless an operator has chosen another
 
-	call linkCall
+	call        linkCall
+	parallelism int // 0: siteParallelism
 	// brief returns a volume's line. Nil prints the first effect and all warnings.
 	brief func(*api.Result) string
 	// next returns what to do afterwards, and may be nil.
@@ -99,16 +101,16 @@ func volumesOfPeer(s *report.LocalStatus, peer string) (volumes []*report.Volume
 	return volumes, nil
 }
 
-// forLinks makes a call for each of some volumes.
-func forLinks(ctx context.Context, t *Target, volumes []*report.VolumeStatus, call linkCall, dryRun bool) (
+// callAll makes the call for each of some volumes.
+func (w *siteWide) callAll(ctx context.Context, t *Target, volumes []*report.VolumeStatus, dryRun bool) (
 	[]linkOutcome, error) {
 	return replicate(t, func(r client.Replication) ([]linkOutcome, error) {
 		outcomes := make([]linkOutcome, len(volumes))
 		var calls errgroup.Group
-		calls.SetLimit(siteParallelism)
+		calls.SetLimit(cmp.Or(w.parallelism, siteParallelism))
 		for i, v := range volumes {
 			calls.Go(func() error {
-				result, err := call(ctx, r, v, dryRun)
+				result, err := w.call(ctx, r, v, dryRun)
 				outcomes[i] = linkOutcome{Volume: v.Name, Address: v.Address, Result: result}
 				if errors.As(err, new(skipped)) {
 					outcomes[i].Skipped = err.Error()
@@ -126,7 +128,7 @@ func forLinks(ctx context.Context, t *Target, volumes []*report.VolumeStatus, ca
 // run executes the command for all volumes, and fails unless it has worked wherever it applies.
 func (w *siteWide) run(ctx context.Context, cmd *cobra.Command, t *Target, volumes []*report.VolumeStatus,
 	dryRun bool) error {
-	outcomes, err := forLinks(ctx, t, volumes, w.call, dryRun)
+	outcomes, err := w.callAll(ctx, t, volumes, dryRun)
 	if err != nil {
 		return err
 	}
@@ -182,7 +184,7 @@ func (w *siteWide) print(out io.Writer, outcomes []linkOutcome) {
 func (a *action) onSite(t *Target, cmd *cobra.Command, w *siteWide) {
 	w.addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
 		if !a.dryRun && a.mayAsk(cmd) {
-			plan, err := forLinks(cmd.Context(), t, volumes, w.call, true)
+			plan, err := w.callAll(cmd.Context(), t, volumes, true)
 			if err != nil {
 				return err
 			}

@@ -37,7 +37,7 @@ func replicationSyncCommand(t *Target) *cobra.Command {
 		Args: cli.ExactArgs(1), RunE: about(t, findLink, sync),
 	}
 	cli.TimeoutFlag(cmd, &timeout, 0, "stop waiting after this time; the transfer continues (default: no limit)")
-	site := &siteWide{call: syncPrimary}
+	site := syncSite()
 	site.addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(timeout, math.MaxInt64))
 		defer cancel()
@@ -45,6 +45,8 @@ func replicationSyncCommand(t *Target) *cobra.Command {
 	})
 	return cmd
 }
+
+func syncSite() *siteWide { return &siteWide{call: syncPrimary, parallelism: syncParallelism} }
 
 func syncPrimary(ctx context.Context, r client.Replication, v *report.VolumeStatus, _ bool) (*api.Result, error) {
 	if v.IsReplica() {
@@ -82,7 +84,7 @@ func lastTransfer(ctx context.Context, t *Target, limit time.Duration) (lagging 
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	outcomes, err := forLinks(ctx, t, primaries, syncPrimary, false)
+	outcomes, err := syncSite().callAll(ctx, t, primaries, false)
 	for i, o := range outcomes {
 		open := slices.ContainsFunc(primaries[i].Clients, func(c report.ClientStatus) bool { return c.Open })
 		if o.Error == "" && open {
