@@ -89,7 +89,11 @@ func (d *diff) nodes() {
 		}
 		if was.Held { // if the term is held now, too, that is by another process
 			down := api.EventObjects{Node: n.Name, Addresses: d.ownedBy(n.ID)}
-			d.add(api.EventNodeDown, down, "%s went down", n.Name).Severity = api.SeverityWarning
+			e := d.add(api.EventNodeDown, down, "%s went down", n.Name)
+			e.Severity = api.SeverityWarning
+			if n.Held {
+				e.Message += " some time before this restart"
+			}
 		}
 		if n.Held && was.Term != 0 {
 			d.add(api.EventNodeUp, o, "%s is up again", n.Name)

@@ -155,13 +155,13 @@ func TestPastOfShortAndLongGaps(t *testing.T) {
 	h.step(100)
 	h.serve(1, 1)
 	h.step(300)
-	short := "n1 was down for 0.0 s, and serves e7.1 again, after 0.3 s"
+	short := "n1 restarted, and serves e7.1 again"
 	h.tells(t, "e7.1 created", short)
 	h.serve(1, 1) // a living owner begins a new epoch, as it does to grow the volume
 	h.step(0)
 	h.has(t, "failover handoff", "warning clade done: e7.1 (vol1) was taken over again by n1, which had gone down")
 
-	quorum := api.EventObjects{Problem: "quorum" + localMark}
+	quorum := api.EventObjects{Problem: "quorum" + localMark, Node: "n3"}
 	behind := func(on bool) func(*raid.Volume) { return func(v *raid.Volume) { v.Members[1].InSync = !on } }
 	for _, lastsMs := range []int64{500, 5000} {
 		h.record(api.Event{Kind: api.EventProblem, Outcome: api.OutcomeStarted, EventObjects: quorum})
@@ -172,7 +172,7 @@ func TestPastOfShortAndLongGaps(t *testing.T) {
 		h.change(1, behind(false))
 		h.step(0)
 	}
-	h.tells(t, "e7.1 created", short, "e7.1 continued without disk 2 of n2", "the cluster had no leader for 5.0 s",
+	h.tells(t, "e7.1 created", short, "e7.1 continued without disk 2 of n2", "n3 had no quorum for 5.0 s",
 		"disk 2 of n2 is in sync again")
 }
 

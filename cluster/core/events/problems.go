@@ -129,6 +129,9 @@ func problemBegan(o *Observation, id problemID, x *report.Problem) api.Event {
 			e.EventObjects = About(o.State, 0, 0, raid.DiskID(n))
 		}
 	}
+	if id.node != "" {
+		e.Message = id.node + " reports: " + e.Message
+	}
 	e.Problem, e.Node = id.key, cmp.Or(e.Node, id.node)
 	return e
 }

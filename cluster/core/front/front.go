@@ -1,11 +1,13 @@
-// Package front is a group of volumes as initiators see them: it admits their frames, hands reads and writes to the volumes' owners, answers while
-// the lease is valid, and announces the serving MACs. It is pure: frames, time and values about the cluster come in; frames to send, and wishes that
-// the node carries out, come out.
+// Package front is the volumes as initiators see them. It admits their frames, passes reads and
+// writes to the volumes' owners, answers while the lease is valid, and announces the serving MACs.
+// It is pure: frames, time and facts about the cluster come in; frames to send, and requests to the
+// node (Wants), come out.
 //
-// A node has one Front today. Volumes on several processors need several. So nothing here is shared with volumes of another Front, but for the
-// record of the lease.
+// A node has one Front. It shares nothing with the rest of the node except the lease's record, so
+// that volumes could be divided among several Fronts on different CPUs.
 //
-// Start reading with intake.go, which takes a frame, then serve.go, which gives it to the volume's owner and answers it.
+// Start with intake.go, which takes a frame, then serve.go, which passes it to the volume's owner
+// and answers it. mapped.go adds thin provisioning and snapshots.
 package front
 
 import (

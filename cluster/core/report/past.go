@@ -74,7 +74,7 @@ func (p *Past) take(e *api.Event) {
 		}
 	case api.EventProblem: // status shows the others
 		if strings.HasPrefix(e.Problem, "quorum") {
-			p.leader(e.TimeMs, e.Outcome == api.OutcomeEnded)
+			p.leader(e.TimeMs, e.Node, e.Outcome == api.OutcomeEnded)
 		}
 	case api.EventVolume, api.EventDeletion:
 		if e.Severity != api.SeverityInfo {
@@ -113,7 +113,8 @@ func (p *Past) nodeUp(e *api.Event) {
 		return
 	}
 	delete(p.down, e.Node)
-	if t.backMs = e.TimeMs; !t.brief() {
+	t.backMs = e.TimeMs
+	if !t.brief() {
 		p.add(&story{kind: storySaid, atMs: e.TimeMs, text: e.Message + ", after " + tookText(e.TimeMs-t.atMs)})
 	}
 }
@@ -158,7 +159,8 @@ func (p *Past) caughtUp(e *api.Event) {
 	if g == nil {
 		return
 	}
-	if g.behind[e.Address] = g.behind[e.Address].Minus(disksOf(e)); len(g.behind[e.Address]) == 0 {
+	g.behind[e.Address] = g.behind[e.Address].Minus(disksOf(e))
+	if len(g.behind[e.Address]) == 0 {
 		delete(g.behind, e.Address)
 	}
 	if len(g.behind) > 0 {
@@ -188,14 +190,14 @@ func areOf(disks raid.DiskSet, node string) string {
 	return disks.Text() + " of " + node + " are"
 }
 
-// leader notes whether the cluster has a leader.
-func (p *Past) leader(nowMs int64, there bool) {
-	i := p.last(func(t *story) bool { return t.kind == storyNoLeader && t.backMs == 0 })
+// leader notes whether a node has a leader. One that is cut off has none, though the others do.
+func (p *Past) leader(nowMs int64, node string, there bool) {
+	i := p.last(func(t *story) bool { return t.kind == storyNoLeader && t.name == node && t.backMs == 0 })
 	switch {
 	case there && i >= 0:
 		p.stories[i].backMs = nowMs
 	case !there && i < 0:
-		p.add(&story{kind: storyNoLeader, atMs: nowMs})
+		p.add(&story{kind: storyNoLeader, atMs: nowMs, name: node})
 	}
 }
 

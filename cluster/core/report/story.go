@@ -13,6 +13,7 @@ const (
 	togetherMs = 60000 // what happens again within this time is the same story
 	briefMs    = 10000 // a node that is back this soon has one story, not two
 	momentMs   = 2000  // shorter gaps are a part of what caused them, such as the election after a node went down
+	unseenMs   = 50    // a node that seems to be back this soon went down at an unknown time
 )
 
 type storyKind uint8
@@ -25,7 +26,7 @@ const (
 	storyMoved                     // volumes moved to the node name
 	storyDown                      // the node name went down
 	storyWithout                   // volumes went on without disks of the node name, which was up
-	storyNoLeader                  // the cluster had no leader
+	storyNoLeader                  // the node name had no quorum
 )
 
 // story is a Story that may go on.
@@ -122,9 +123,9 @@ func (t *story) tell(nowMs int64) string {
 	case storyNoLeader:
 		switch {
 		case t.backMs == 0 && nowMs-t.atMs >= momentMs:
-			return "the cluster has no leader"
+			return t.name + " has no quorum"
 		case t.backMs-t.atMs >= momentMs:
-			return "the cluster had no leader for " + tookText(t.backMs-t.atMs)
+			return t.name + " had no quorum for " + tookText(t.backMs-t.atMs)
 		}
 		return ""
 	}
@@ -153,8 +154,11 @@ func (t *story) tellVolumes(what string) string {
 }
 
 func (t *story) tellDown() string {
-	text := t.name + " went down"
-	if t.brief() {
+	text, took := t.name+" went down", tookText(t.servedMs-t.atMs)
+	after, within := ", after "+took, ", "+took
+	if t.backMs != 0 && t.backMs-t.atMs < unseenMs {
+		text, after, within = t.name+" restarted", "", ""
+	} else if t.brief() {
 		text = fmt.Sprintf("%s was down for %s", t.name, tookText(t.backMs-t.atMs))
 	}
 	its := t.volumes()
@@ -169,9 +173,9 @@ func (t *story) tellDown() string {
 	case t.waiting > 0:
 		return fmt.Sprintf("%s; %s took over %d of its %d volumes so far", text, names(t.by), len(t.of)-t.waiting, len(t.of))
 	case len(t.by) == 1 && t.by[0] == t.name:
-		return fmt.Sprintf("%s, and serves %s again, after %s", text, its, tookText(t.servedMs-t.atMs))
+		return fmt.Sprintf("%s, and serves %s again%s", text, its, after)
 	}
-	return fmt.Sprintf("%s; %s took over %s, %s", text, names(t.by), its, tookText(t.servedMs-t.atMs))
+	return fmt.Sprintf("%s; %s took over %s%s", text, names(t.by), its, within)
 }
 
 // volumes names one volume, and counts several.

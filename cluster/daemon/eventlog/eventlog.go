@@ -159,7 +159,8 @@ func (l *Log) Summary() *events.Summary {
 func (l *Log) Observe(o *events.Observation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.drain(); l.log == nil {
+	l.drain()
+	if l.log == nil {
 		return
 	}
 	for _, e := range l.problems.Step(l.log, l.opt.Node, o) {

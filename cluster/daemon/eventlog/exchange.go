@@ -49,7 +49,8 @@ func fill(records events.Records, end int64, want func(*api.Event) bool) batch {
 			continue
 		}
 		text, _ := json.Marshal(e) // an Event has only strings and numbers
-		if size += len(text); size > batchBytes && len(b.Events) > 0 {
+		size += len(text)
+		if size > batchBytes && len(b.Events) > 0 {
 			b.Cursor, b.More = records[i-1].Seq, true
 			break
 		}
