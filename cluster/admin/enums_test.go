@@ -40,7 +40,8 @@ func TestClosedSetsAreCompleteEnums(t *testing.T) {
 	}
 	where := map[string][2]string{"Code": {"Error", "code"}, "Kind": {"Operation", "kind"},
 		"State": {"Operation", "state"}, "Origin": {"Origin", "state"}, "Peer": {"Peer", "state"},
-		"Replication": {"Replication", "state"}, "Role": {"Replication", "role"}, "Access": {"Volume", "access"}}
+		"Replication": {"Replication", "state"}, "Role": {"Replication", "role"}, "Access": {"Volume", "access"},
+		"Event": {"Event", "kind"}}
 	constant := regexp.MustCompile(`(?m)^(?:const |\t)([A-Z][a-z]+)\w* +(Code +)?= "(\w+)"`)
 	for _, file := range append(must(filepath.Glob("../api/*.go")), "../refusal/code.go") {
 		for _, m := range constant.FindAllStringSubmatch(string(must(os.ReadFile(file))), -1) {

@@ -39,7 +39,7 @@ func TestHealthMigrationsScrubsAndInvitations(t *testing.T) {
 	peer := must(c.Replication().Invite(ctx, api.InvitationSpec{Name: "dr", Addresses: []string{"127.0.0.1:1"}}))
 	want := []api.OpenInvitation{{ID: node.ID, Kind: "node", ExpiresMs: node.ExpiresMs},
 		{ID: peer.ID, Kind: "peer", Name: "dr", ExpiresMs: peer.ExpiresMs}}
-	secret := must(n.r.State(ctx)).Invites[0].Secret
+	secret := must(n.r.State(ctx)).Invites[1].Secret // the first is that of clade init
 	for _, i := range want {
 		if open := must(m.Invitations(ctx)); !slices.Contains(open, i) {
 			t.Errorf("%+v is not in %+v", i, open)
@@ -47,7 +47,9 @@ func TestHealthMigrationsScrubsAndInvitations(t *testing.T) {
 		n.expect("DELETE /v1/invitations/"+i.ID, "", 204)
 		n.expect("DELETE /v1/invitations/"+i.ID, "", 404, `"code":"not_found"`)
 	}
-	n.expect("GET /v1/invitations", "", 200, "[]")
+	if open := must(m.Invitations(ctx)); len(open) != 1 {
+		t.Errorf("left: %+v", open)
+	}
 	if state := must(n.r.State(ctx)); state.Invited(secret, time.Now().UnixMilli()) == nil {
 		t.Error("a revoked token still admits a machine")
 	}

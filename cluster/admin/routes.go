@@ -64,10 +64,11 @@ func (s *Server) handler(e *entrance) http.Handler {
 		for _, r := range s.resources {
 			mux.Handle(r.Pattern, needs(r.Role, r.Handler))
 		}
-		for name, h := range map[string]http.HandlerFunc{
-			"": pprof.Index, "profile": pprof.Profile, "symbol": pprof.Symbol, "trace": pprof.Trace,
+		for pattern, h := range map[string]http.HandlerFunc{
+			"/debug/pprof/": pprof.Index, "/debug/pprof/profile": pprof.Profile,
+			"/debug/pprof/symbol": pprof.Symbol, "/debug/pprof/trace": pprof.Trace,
 		} {
-			mux.Handle("/debug/pprof/"+name, needs(membership.RoleAdmin, whole(h)))
+			mux.Handle(pattern, needs(membership.RoleAdmin, whole(h)))
 		}
 	}
 	if s.opt.Faults && e.local {

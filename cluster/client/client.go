@@ -44,7 +44,8 @@ const (
 // Config says how to reach a cluster.
 type Config struct {
 	// Addresses lists nodes in the order in which they are tried. Each is https://HOST:PORT for
-	// admin.https, http://HOST:PORT for admin.tcp, HOST:PORT for either, or unix:PATH for admin.socket.
+	// admin.https, http://HOST:PORT for admin.tcp, HOST:PORT for either, or unix:PATH for
+	// admin.socket.
 	Addresses []string
 	// Token is the access token for https addresses.
 	Token string

@@ -17,7 +17,7 @@ func (c *Client) Clones() Clones { return Clones{c} }
 
 // Create clones a volume or one of its snapshots, or returns the matching clone that exists. To
 // wait for a flatten, pass the entries of Volume.Operations to Client.Wait.
-func (c Clones) Create(ctx context.Context, parent string, spec api.CloneSpec) (*api.Volume, error) {
+func (c Clones) Create(ctx context.Context, parent string, spec api.CloneSpec) (v *api.Volume, _ error) {
 	q := request{method: http.MethodPost, path: path("volumes", parent, "clones"), body: &spec,
 		once: spec.Exclusive || strings.Contains(spec.Name, api.SlotPlaceholder)}
 	q.refs = []reference{{&q.path[1], &spec.Snapshot}}
@@ -25,7 +25,7 @@ func (c Clones) Create(ctx context.Context, parent string, spec api.CloneSpec) (
 }
 
 // Flatten starts to make a clone independent of its parent.
-func (c Clones) Flatten(ctx context.Context, volume string, opt api.ActionOptions) (*api.Result, error) {
+func (c Clones) Flatten(ctx context.Context, volume string, opt api.ActionOptions) (result *api.Result, _ error) {
 	q := request{method: http.MethodPut, path: path("volumes", volume, "flatten"), options: opt}
 	return call[*api.Result](ctx, c.client, q)
 }

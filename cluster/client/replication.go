@@ -25,7 +25,7 @@ func (r Replication) AddPeer(ctx context.Context, spec api.PeerSpec) (*api.Peer,
 }
 
 // Peers lists the peers.
-func (r Replication) Peers(ctx context.Context) ([]api.Peer, error) {
+func (r Replication) Peers(ctx context.Context) (peers []api.Peer, _ error) {
 	return get[[]api.Peer](ctx, r.client, "peers")
 }
 
@@ -45,7 +45,7 @@ func (r Replication) RemovePeer(ctx context.Context, name string, opt api.Action
 }
 
 // List lists the replicated volumes.
-func (r Replication) List(ctx context.Context) ([]api.Replication, error) {
+func (r Replication) List(ctx context.Context) (list []api.Replication, _ error) {
 	return get[[]api.Replication](ctx, r.client, "replications")
 }
 

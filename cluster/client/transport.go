@@ -74,7 +74,7 @@ func (e *eitherScheme) RoundTrip(req *http.Request) (*http.Response, error) {
 		return e.secure.RoundTrip(again)
 	}
 	resp, err := http.DefaultTransport.RoundTrip(req)
-	// A node answers in HTTP/1.1. Only its TLS layer, which has not read the request, uses HTTP/1.0.
+	// Only the TLS layer of a node, which has not read the request, answers in HTTP/1.0.
 	if err != nil || resp.StatusCode != http.StatusBadRequest || resp.ProtoAtLeast(1, 1) || req.GetBody == nil {
 		return resp, err
 	}

@@ -69,7 +69,8 @@ func TestAVolumeInUseIsNotDeleted(t *testing.T) {
 	}
 	const dead = `{"mac": "02:00:00:00:00:04", "open": true, "io_age_ns": 10800000000000, "heard_age_ns": 10800000000000, "paths": []}`
 	clients = closed + "," + dead
-	if _, err := run("delete", "e7.5", "--yes"); err == nil || !strings.Contains(err.Error(), "02:00:00:00:00:04 (not heard for 3h)") ||
+	if _, err := run("delete", "e7.5", "--yes"); err == nil ||
+		!strings.Contains(err.Error(), "02:00:00:00:00:04 (not heard for 3h)") ||
 		!strings.Contains(err.Error(), "gone permanently: clade volume delete e7.5 --force") || deleted != before {
 		t.Errorf("a dead host: %v; deleted %d times", err, deleted-before)
 	}

@@ -277,7 +277,7 @@ function disks(s, v) {
  * @param {Volume} v
  */
 function connectCard(v) {
-  if (isReplica(v)) return false;
+  if (isReplica(v)) return null;
   return card(
     "connect",
     "Connect",

@@ -11,11 +11,11 @@ import (
 func healthRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"GET /v1/health", "getHealth", "Get the cluster's health, even without quorum", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, *api.Health, error) {
-			return ok(s.Health(ctx))
+			return ok(s.Monitoring.Health(ctx))
 		})
 	handle(r, endpoint{"GET /v1/problems", "listProblems", "List the problems and their remedies", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, []api.Problem, error) {
-			return ok(s.Problems(ctx))
+			return ok(s.Monitoring.Problems(ctx))
 		})
 }
 
@@ -36,12 +36,12 @@ func maintenanceRoutes(r *router, s *service.Service) {
 		})
 	handle(r, endpoint{"GET /v1/volumes/{name}/scrub", "getScrub", "Get the progress and findings of scrubs", statusOK},
 		func(ctx context.Context, in *VolumePath) (int, *api.Scrub, error) {
-			return ok(s.Scrub(ctx, in.Name))
+			return ok(s.Monitoring.Scrub(ctx, in.Name))
 		})
 	handle(r, endpoint{"POST /v1/volumes/{name}/scrub", "scrubVolume", "Verify a volume against its parity",
 		map[int]string{202: "The scrub continues", 200: "It has finished"}},
 		func(ctx context.Context, in *VolumePath) (int, *api.Scrub, error) {
-			scrub, err := s.StartScrub(ctx, in.Name)
+			scrub, err := s.Monitoring.StartScrub(ctx, in.Name)
 			if err == nil && scrub.Running {
 				return http.StatusAccepted, scrub, nil
 			}

@@ -7,9 +7,12 @@ import (
 	"clade/cluster/core/report"
 )
 
+// Monitoring executes the requests that examine the cluster and its data.
+type Monitoring struct{ cluster gateway }
+
 // Health returns the cluster's health. Unlike other requests, it needs no quorum.
-func (s *Service) Health(ctx context.Context) (*api.Health, error) {
-	st, err := s.node.Status(ctx, nil)
+func (s Monitoring) Health(ctx context.Context) (*api.Health, error) {
+	st, err := s.cluster.node.Status(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -22,8 +25,8 @@ func (s *Service) Health(ctx context.Context) (*api.Health, error) {
 }
 
 // Problems lists the problems, the worst first, and then the notices. It needs no quorum.
-func (s *Service) Problems(ctx context.Context) ([]api.Problem, error) {
-	st, err := s.node.Status(ctx, nil)
+func (s Monitoring) Problems(ctx context.Context) ([]api.Problem, error) {
+	st, err := s.cluster.node.Status(ctx, nil)
 	if err != nil {
 		return nil, err
 	}

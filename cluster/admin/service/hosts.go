@@ -108,7 +108,7 @@ func (s *Service) Attach(ctx context.Context, volume, host string, opt api.Attac
 		return nil, false, err
 	}
 	c := &membership.VolumeAttach{Vol: v.ID, Hosts: []string{h.Name}, Force: opt.Force, Exclusive: opt.Exclusive}
-	if err := s.changeAccess(ctx, st, opt.Seen, c); err != nil {
+	if err := s.cluster.changeAccess(ctx, st, opt.Seen, c); err != nil {
 		return nil, false, err
 	}
 	return new(attachmentOf(v, h)), !slices.Contains(v.Attached, h.Name), nil
@@ -131,7 +131,7 @@ func (s *Service) Detach(ctx context.Context, volume, host string, opt api.Detac
 		}
 	}
 	c := &membership.VolumeDetach{Vol: v.ID, Hosts: []string{h.Name}, By: opt.By}
-	return s.changeAccess(ctx, st, opt.Seen, c)
+	return s.cluster.changeAccess(ctx, st, opt.Seen, c)
 }
 
 // ChangeAccess attaches or detaches several hosts atomically. It returns when no write of a host
@@ -153,23 +153,23 @@ func (s *Service) ChangeAccess(ctx context.Context, volume string, change api.Ac
 		c = &membership.VolumeDetach{Vol: v.ID, Hosts: change.Hosts,
 			Everybody: change.Everybody, Force: change.Force, By: change.By}
 	}
-	return s.changeAccess(ctx, st, change.DecidedAt, c)
+	return s.cluster.changeAccess(ctx, st, change.DecidedAt, c)
 }
 
 // changeAccess proposes an attach or a detach that was decided at the log index seen, or else on
 // the status st. However late the command arrives, it cannot undo a change that was made after
 // that. Without seen, it is proposed again on a newer status while the caller is still waiting.
-func (s *Service) changeAccess(ctx context.Context, st *Status, seen uint64, c membership.AccessChange) error {
+func (g gateway) changeAccess(ctx context.Context, st *Status, seen uint64, c membership.AccessChange) error {
 	if seen > st.Cluster.Applied { // the node would wait for that index
 		return invalid("seen is %d, but the cluster has committed only %d changes", seen, st.Cluster.Applied)
 	}
 	for deadline := time.Now().Add(contentionLimit); ; {
 		c.After(cmp.Or(seen, st.Cluster.Applied))
-		_, err := s.cluster.propose(ctx, c)
+		_, err := g.propose(ctx, c)
 		if seen != 0 || !rejectedAs(err, refusal.Changed) || time.Now().After(deadline) {
 			return err
 		}
-		if st, err = s.cluster.status(ctx); err != nil {
+		if st, err = g.status(ctx); err != nil {
 			return err
 		}
 	}

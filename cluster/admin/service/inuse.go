@@ -34,7 +34,8 @@ func (s *Service) checkClosed(ctx context.Context, v *report.VolumeStatus, force
 		what = fmt.Sprintf("a snapshot of %s, exported as %s,", what, address)
 	}
 	hosts := strings.Join(collect(open, func(c *report.ClientStatus) string {
-		return strings.TrimSpace(fmt.Sprintf("%s %s (%s)", c.Host, c.MAC, cmp.Or(Silence(c.HeardAgeNs), "last I/O "+LastIO(c))))
+		activity := cmp.Or(Silence(c.HeardAgeNs), "last I/O "+LastIO(c))
+		return strings.TrimSpace(fmt.Sprintf("%s %s (%s)", c.Host, c.MAC, activity))
 	}), ", ")
 	forced := refusal.Command(append(command, "--force")...)
 	switch {

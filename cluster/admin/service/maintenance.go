@@ -94,7 +94,7 @@ func scrubOf(v *report.VolumeStatus) *api.Scrub {
 }
 
 // Scrub returns the progress and the findings of a volume's scrubs.
-func (s *Service) Scrub(ctx context.Context, name string) (*api.Scrub, error) {
+func (s Monitoring) Scrub(ctx context.Context, name string) (*api.Scrub, error) {
 	_, v, err := lookUp(ctx, s.cluster.status, findVolume, name)
 	if err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func (s *Service) Scrub(ctx context.Context, name string) (*api.Scrub, error) {
 }
 
 // StartScrub starts a pass over a volume, and returns when this node shows it as running or done.
-func (s *Service) StartScrub(ctx context.Context, name string) (*api.Scrub, error) {
+func (s Monitoring) StartScrub(ctx context.Context, name string) (*api.Scrub, error) {
 	_, before, err := lookUp(ctx, s.cluster.latest, findVolume, name)
 	if err == nil {
 		_, err = s.cluster.execute(ctx, wire.AdminRequest{Kind: "scrub", Vol: before.ID})

@@ -22,8 +22,8 @@ import (
 // Backend is the low-level interface of one node. Its methods return a rejected request as a
 // refusal.Error or an api.Error. After any other error the outcome is unknown.
 type Backend interface {
-	// Status returns the node's status, which callers share and must not change. If seen is not nil,
-	// it first waits until the cluster's state differs from that status, or for a moment.
+	// Status returns the node's status, which callers share and must not change. If seen is not
+	// nil, it first waits until the cluster's state differs from that status, or for a moment.
 	Status(ctx context.Context, seen *Status) (*Status, error)
 	Tokens(ctx context.Context) ([]api.Token, error)
 	// Barrier returns when the node has applied every change that was committed before the call.
@@ -69,6 +69,7 @@ type Invitations interface {
 
 // Service executes requests of the resource API. It is safe for concurrent use.
 type Service struct {
+	Monitoring  Monitoring
 	Replication *Replication // nil until EnableReplication
 	Invitations Invitations  // only a node sets it
 	// Events answers a query for events. Only a node sets it.
@@ -79,7 +80,9 @@ type Service struct {
 }
 
 // New returns a Service for a node.
-func New(node Backend) *Service { return &Service{node: node, cluster: gateway{node}} }
+func New(node Backend) *Service {
+	return &Service{Monitoring: Monitoring{gateway{node}}, node: node, cluster: gateway{node}}
+}
 
 // Sync returns when the node knows of every change that was committed before the call.
 func (s *Service) Sync(ctx context.Context) (*api.Synced, error) {

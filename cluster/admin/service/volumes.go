@@ -92,7 +92,7 @@ func (s *Service) UpdateVolume(ctx context.Context, name string, change api.Volu
 	for _, c := range commands {
 		switch c := c.(type) {
 		case membership.AccessChange:
-			err = s.changeAccess(ctx, st, 0, c)
+			err = s.cluster.changeAccess(ctx, st, 0, c)
 		case *membership.Handoff:
 			err = s.handOff(ctx, c)
 		case *membership.Grow:

@@ -21,7 +21,7 @@ func volumeFlattenCommand(t *Target) *cobra.Command {
 			return err
 		}
 		if dryRun {
-			return t.planFlatten(cmd, volumes)
+			return planFlatten(cmd, t, volumes)
 		}
 		started, failures := map[raid.VolumeID]*api.Result{}, map[raid.VolumeID]error{}
 		for i := range volumes { // all start before the wait for the first
@@ -36,7 +36,7 @@ func volumeFlattenCommand(t *Target) *cobra.Command {
 		return forEach(cmd, t, volumes, func(v *report.VolumeStatus) (outcome, error) {
 			err := failures[v.ID]
 			if err == nil && !cancel && !noWait {
-				err = t.awaitFlatten(cmd, v, *started[v.ID].Operation)
+				err = awaitFlatten(cmd, t, v, *started[v.ID].Operation)
 			}
 			if err == nil {
 				v, err = t.changed(cmd.Context(), v)
@@ -73,7 +73,7 @@ is short, and is cancelled automatically if hosts need the space.
 }
 
 // planFlatten is the dry run of volume flatten.
-func (t *Target) planFlatten(cmd *cobra.Command, volumes []report.VolumeStatus) error {
+func planFlatten(cmd *cobra.Command, t *Target, volumes []report.VolumeStatus) error {
 	all := &api.Result{DryRun: true, Warnings: []string{}}
 	for i := range volumes {
 		one, err := ask(t, func(c *client.Client) (*api.Result, error) {
@@ -91,7 +91,7 @@ func (t *Target) planFlatten(cmd *cobra.Command, volumes []report.VolumeStatus) 
 }
 
 // awaitFlatten prints the progress of a flatten until it has ended.
-func (t *Target) awaitFlatten(cmd *cobra.Command, v *report.VolumeStatus, op api.Operation) error {
+func awaitFlatten(cmd *cobra.Command, t *Target, v *report.VolumeStatus, op api.Operation) error {
 	op, err := t.follow(cmd, "flattening "+named(v), op, patience{poll.Forever, poll.Forever})
 	again := refusal.Command("volume", "flatten", v.Address)
 	switch {
