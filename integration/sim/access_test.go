@@ -63,9 +63,9 @@ func TestALimitProtectsTheNeighbour(t *testing.T) {
 		greedy, neighbour := w.clients[0].sessions[0], w.clients[1].sessions[1]
 		w.press(500*ms, greedy, neighbour) // the first write to a region takes longer
 		iops := uint32(w.press(500*ms, greedy)[0] / 4)
-		alone, beside := w.press(second, neighbour)[0], w.press(500*ms, greedy, neighbour)[1]
+		alone, beside := w.press(2*second, neighbour)[0], w.press(500*ms, greedy, neighbour)[1]
 		(&fencer{w: w}).insist(&membership.SetLimit{Vol: w.newestState().Slot(0).ID(), IOPS: &iops})
-		both := w.press(1500*ms, greedy, neighbour)
+		both := w.press(3*second, greedy, neighbour)
 		share, latency := both[0]/float64(iops), alone/both[1]
 		t.Logf("limit %d, of which it gets %.1f %%; the neighbour's latency is %.2f times that alone, and %.2f times without the limit",
 			iops, 100*share, latency, alone/beside)
