@@ -74,3 +74,15 @@ func TestTransfersAndRebuildsDoNotHoldEachOtherBack(t *testing.T) {
 		t.Error("transfers are throttled without hosts")
 	}
 }
+
+func TestBackgroundRequestsAreNotHosts(t *testing.T) {
+	for _, background := range []bool{false, true} {
+		p := newParts(raid.Layout{K: 1, UnitBytes: 65536})
+		for range 2 * hostStreak {
+			p.queue.admit(p.now, &raid.IO{Bytes: raid.BlockBytes, Background: background}, true)
+		}
+		if throttles := p.queue.pace.hostUntilNs > p.now; throttles == background {
+			t.Errorf("background %t: copying is throttled: %t", background, throttles)
+		}
+	}
+}
