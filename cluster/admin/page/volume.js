@@ -283,7 +283,17 @@ function connectCard(v) {
     "Connect",
     null,
     v.access !== "open" &&
-      el("p", {}, "Only attached hosts can use it. To attach one: ", command(clade("volume", "attach", v.address, "HOST"))),
-    el("p", {}, "On a Linux host of the SAN, this prints its block device: ", command(clade("host", "connect", v.address))),
+      el(
+        "p",
+        {},
+        "Only attached hosts can use it. To attach one: ",
+        command(clade("volume", "attach", v.address, "HOST")),
+      ),
+    el(
+      "p",
+      {},
+      "On a Linux host of the SAN, this prints its block device: ",
+      command(clade("host", "connect", v.address)),
+    ),
   );
 }
