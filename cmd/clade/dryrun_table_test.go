@@ -124,10 +124,14 @@ var replicationStages = []stage{
 	{at: "dr", prepare: running("prod", "replication start db --to dr --every 1h", "replication sync db"),
 		actions: []action{
 			refused("replication promote e9.20 --force --at x --yes", "POST "+replica+"/promote?force=true&at=x"),
+			refused("replication promote e9.20 --yes", "POST "+replica+"/promote"), // prod is primary
+			refused("replication promote --peer prod --yes", ""),
 		}},
 	{at: "prod", actions: []action{
 		refused("replication resync db --yes", "POST "+primary+"/resync"), // it is the only primary
+		refused("replication resync --peer dr --yes", ""),
 		accepted("replication demote db --yes", "POST "+primary+"/demote"),
+		refused("replication resync db --yes", "POST "+primary+"/resync"), // neither side is primary
 	}},
 	{at: "dr", actions: []action{accepted("replication promote e9.20 --yes", "POST "+replica+"/promote")}},
 	{at: "prod", actions: []action{
