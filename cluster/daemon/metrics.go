@@ -185,7 +185,7 @@ func collectPort(path string, s link.Stats, jump uint64) []prometheus.Metric {
 // collectVolumes returns the metrics of the volumes that this node serves.
 func collectVolumes(s *report.Status) []prometheus.Metric {
 	out := append(collectCluster(s), gauge("clade_lease_valid", "1 while this node may serve.", b2f(s.LeaseValid)))
-	states := map[string]int{"healthy": 0, "degraded": 0, "suspended": 0, "down": 0, "lost": 0}
+	states := map[string]int{"healthy": 0, "degraded": 0, "receiving": 0, "suspended": 0, "down": 0, "lost": 0}
 	for _, v := range s.Volumes {
 		states[v.Health]++
 		if v.Owner != s.Self {
@@ -215,7 +215,7 @@ func collectVolumes(s *report.Status) []prometheus.Metric {
 const regionBytes = 1 << 20
 
 // healths are the values of the label "health".
-var healths = []string{"healthy", "degraded", "suspended", "down", "lost"}
+var healths = []string{"healthy", "degraded", "receiving", "suspended", "down", "lost"}
 
 // collectCluster returns the metrics of the whole cluster: of each node, disk and volume, whichever node is asked.
 func collectCluster(s *report.Status) []prometheus.Metric {

@@ -42,6 +42,11 @@
 //
 // In the profile crowded, several nodes share a machine with its power and its SAN ports (machines.go).
 //
+// # Predictions
+//
+// With -predict, the checker does what status calls safe: it stops nodes, fails disks and fills
+// thin volumes. Writes must then still succeed (predictions.go).
+//
 // # What is checked
 //
 // At every frame that a node emits, with the knowledge of all deliveries, the history per sector must be linearizable, each

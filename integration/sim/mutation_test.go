@@ -20,12 +20,13 @@ var (
 
 // mutation is one rule switched off, and the seeds that are good at noticing.
 type mutation struct {
-	name   string
-	first  []uint64 // tried first
-	rule   string
-	tweak  profile
-	always bool
-	clones bool // it needs the runs of -clone
+	name    string
+	first   []uint64 // tried first
+	rule    string
+	tweak   profile
+	always  bool
+	clones  bool // it needs the runs of -clone
+	predict bool // it needs the runs of -predict
 }
 
 // mutations are the rules that whole clusters can be tried without. Always tried are those that they notice within a few seeds; each
@@ -122,6 +123,18 @@ var mutations = []mutation{
 	{name: "INHERIT_PART", always: true, clones: true, rule: "a partial write fetches its block"},
 	{name: "INHERIT_ZEROS", clones: true, rule: "zeros over an inherited block are stored"},
 	{name: "FLATTEN_OLDEST", clones: true, rule: "a flatten copies for the oldest tree"},
+	{name: "STOP_SHARDS", always: true, predict: true, first: []uint64{2},
+		rule: "a node may stop only if enough shards remain"},
+	{name: "STOP_QUORUM", always: true, predict: true, first: []uint64{13},
+		rule: "a node may stop only if a quorum remains"},
+	{name: "TOLERATES_STALE", always: true, predict: true, first: []uint64{2},
+		rule: "only in-sync disks that work count as redundancy"},
+	{name: "TOLERATES_QUORUM", always: true, predict: true, first: []uint64{9},
+		rule: "node failures are bounded by the quorum"},
+	{name: "HEALTHY_STALE", always: true, predict: true, first: []uint64{2},
+		rule: "a volume with a stale disk is not healthy"},
+	{name: "SPACE_PARITY", always: true, predict: true, first: []uint64{12},
+		rule: "available space excludes parity"},
 	{name: "WON_FOR_EVER", tweak: controlled, rule: "who won is told so only while it is true (A.1, C20)"},
 }
 
@@ -134,7 +147,7 @@ func TestMutations(t *testing.T) {
 		}
 		t.Run(m.name, func(t *testing.T) {
 			defer owner.MutateAll("")
-			seeds, o := m.first, modes{clone: m.clones}.apply(options{profile: m.tweak})
+			seeds, o := m.first, modes{clone: m.clones, predict: m.predict}.apply(options{profile: m.tweak})
 			for s := range *mutationSeeds {
 				seeds = append(seeds, *mutationStart+uint64(s))
 			}

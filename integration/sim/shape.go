@@ -20,6 +20,8 @@ type volumeShape struct {
 	snapshots bool // an operator takes some
 	tight     bool // the disks have little more room than it needs
 	clone     bool // the slot starts empty, and gets clones
+
+	overcommitted bool // the disks have much less space than its size
 }
 
 // initiatorShape is one initiator and its habits.
@@ -116,6 +118,7 @@ type options struct {
 	tweak    func(*shape)
 	profile  profile      // nil: the seed's own
 	script   func(*world) // scripted faults instead of random ones
+	flags    string       // that a replay needs, if the shape does not show them
 	echo     func(string) // every line of the timeline as it happens
 }
 

@@ -23,11 +23,12 @@ var (
 	snapFlag     = flag.Bool("snap", false, "TestSeed, TestManySeeds: volumes may be thin, and have snapshots; also with -recover and -move")
 	cloneFlag    = flag.Bool("clone", false, "TestSeed, TestManySeeds: volumes are cloned; also with -recover")
 	machinesFlag = flag.Bool("machines", false, "TestSeed, TestManySeeds: several nodes share a machine")
+	predictFlag  = flag.Bool("predict", false, "TestSeed, TestManySeeds: the predictions of status are tested")
 	linesFlag    = flag.Int("lines", 400, "lines of timeline to print for a failure")
 )
 
 // modes are the flags that shape a run.
-type modes struct{ recover, force, move, machines, stand, snap, clone bool }
+type modes struct{ recover, force, move, machines, stand, snap, clone, predict bool }
 
 func (m modes) apply(o options) options {
 	if m.recover {
@@ -55,13 +56,17 @@ func (m modes) apply(o options) options {
 			o.profile = stressed
 		}
 	}
+	if m.predict {
+		o.quiet, o.profile, o.script, o.flags = true, predictable, testPredictions, " -predict"
+	}
 	return o
 }
 
 // runSeed runs one seed with all randomness under its control.
 func runSeed(t *testing.T, seed uint64, o options) *result {
 	t.Helper()
-	o = modes{*recoverFlag, *forceFlag, *moveFlag, *machinesFlag, *standFlag, *snapFlag, *cloneFlag}.apply(o)
+	o = modes{*recoverFlag, *forceFlag, *moveFlag, *machinesFlag, *standFlag, *snapFlag, *cloneFlag,
+		*predictFlag}.apply(o)
 	cryptotest.SetGlobalRandom(t, seed)
 	return run(seed, o)
 }

@@ -47,6 +47,9 @@ func snapshotted(s *shape) {
 // tightMiB returns the room of each disk in a run whose disks run full: the volume fits with its map, and little else. 0: it is no such run.
 func (s *shape) tightMiB() uint64 {
 	v := &s.volumes[0]
+	if v.overcommitted {
+		return overcommittedMiB
+	}
 	if !v.tight {
 		return 0
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"runtime/debug"
 	"slices"
@@ -110,6 +111,7 @@ func run(seed uint64, o options) *result {
 	} else if w.shape.volumes[0].snapshots {
 		r.flags += " -snap"
 	}
+	r.flags = cmp.Or(o.flags, r.flags)
 	if r.failure != "" {
 		r.timeline = w.tl.String()
 	}

@@ -12,6 +12,7 @@ import (
 	"clade/aoe"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Judge says how the cluster is, what is wrong, and what to do about it. With large volumes it takes some milliseconds.
@@ -27,6 +28,9 @@ func Judge(w *View) *Status {
 		x := w.volume(i)
 		x.IO = volumeIO(w.Heard, w.NowNs, x.ID, w.Volumes[i].IO)
 		x.Tolerates = max(tolerates(v.Data, v.Whole().And(working)), 0)
+		if rule.Off("TOLERATES_STALE") {
+			x.Tolerates = v.Data.Layout.M
+		}
 		out.Volumes = append(out.Volumes, x)
 	}
 	out.rooms(w)
@@ -193,7 +197,7 @@ func (w *View) volume(i int) VolumeStatus {
 		out.Health, out.Behind = "down", w.behind(d.ID)
 	case out.Suspended != "", d.Short(): // the owner reports that only with its next heartbeat
 		out.Health = "suspended"
-	case len(out.Stale) > 0:
+	case len(out.Stale) > 0 && !rule.Off("HEALTHY_STALE"):
 		out.Health = "degraded"
 	default:
 		out.Health = "healthy"

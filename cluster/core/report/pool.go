@@ -10,6 +10,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/raid/rule"
 )
 
 // VolumeRoom is the room of a volume that is thin, or has had snapshots. Bytes are counted as hosts count them, without parity.
@@ -70,6 +71,9 @@ func (s *Status) rooms(w *View) {
 			continue
 		}
 		p, more := r.Pool, v.PoolHeadroomIn(w.State, space, works)<<20
+		if rule.Off("SPACE_PARITY") {
+			more = uint64(onDisks(v, more))
+		}
 		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes, p.FreeBytes+more
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs, p.Schedule, p.Deleting

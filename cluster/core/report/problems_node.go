@@ -51,7 +51,7 @@ func (w *View) nodeProblems(out *Status) {
 		case x.ID != out.Self && out.Leader != 0 && holdsNoData(out, x):
 			out.add(nodeKey(x), "if it is lost permanently: "+refusal.Command("node", "remove", x.Name)+
 				". Otherwise, "+out.startAdvice(x), "node %s is %s; no volume has data on it", x.Name, x.State).
-				among("nodes without data are down", x.Name)
+				among("empty nodes are down", x.Name)
 		case x.ID != out.Self && out.Leader != 0:
 			out.add(nodeKey(x), out.startAdvice(x)+". If it is running, check its cluster network. "+
 				"If it is lost permanently, replace it with a new node: clade node invite",

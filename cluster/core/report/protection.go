@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"clade/membership"
 	"clade/raid"
@@ -45,7 +46,7 @@ func ProtectionOf(s *LocalStatus, v *VolumeStatus) Protection {
 	p.Settling = allUp && len(v.Stale) > 0 && s.work(v.Stale)
 	if p.Domain != membership.DomainDisk && !rule.Off("TOLERATES_QUORUM") {
 		domains := FailureDomains(s.Status, p.Domain)
-		p.Domains = min(p.Disks, sparable(s, domains))
+		p.Domains = min(p.Disks, sparable(s, domains), linkMargin(s.Status, v, p.Domain))
 		p.Settling = p.Settling || allUp && p.Domains < min(p.Disks, (len(domains)-1)/2)
 	}
 	return p
@@ -95,6 +96,21 @@ func sparable(s *LocalStatus, domains [][]raid.NodeID) int {
 		}
 	}
 	return least
+}
+
+// linkMargin bounds the domains that may fail while some nodes do not reach each other. Then the
+// quorum and the disks depend on who relays for whom, which only the verdicts on stopping consider.
+func linkMargin(s *Status, v *VolumeStatus, domain membership.FailureDomain) int {
+	if !slices.ContainsFunc(s.Problems, func(p Problem) bool { return strings.HasPrefix(p.Key, "apart-") }) {
+		return len(s.Nodes)
+	}
+	stops := func(x *StopStatus) bool { return x != nil && slices.Contains(x.Volumes, v.Address) }
+	if slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return stops(n.Stop) }) ||
+		domain == membership.DomainMachine &&
+			slices.ContainsFunc(s.Machines, func(m MachineStatus) bool { return stops(m.Stop) }) {
+		return 0
+	}
+	return 1
 }
 
 // Reduced reports whether the volume tolerates fewer disk failures than its layout would.

@@ -9,6 +9,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // StopStatus says whether a node that is up, or all those of a machine, may be stopped now in the regular way (systemctl stop).
@@ -57,14 +58,18 @@ func (s *standing) stopping(ids ...raid.NodeID) *StopStatus {
 	var rest []*nodeStanding // nodes that would still hear a majority of the voters
 	for i := range s.nodes {
 		x := &s.nodes[i]
-		if x.up && stays(x.id) && s.voters.Majority(func(v raid.NodeID) bool { return stays(v) && s.hears(x, v, stays) }) {
+		heard := func(v raid.NodeID) bool { return stays(v) && s.hears(x, v, stays) }
+		if x.up && stays(x.id) && (s.voters.Majority(heard) || rule.Off("STOP_QUORUM")) {
 			rest = append(rest, x)
 		}
 	}
 	out := &StopStatus{May: len(rest) > 0}
 	for i := range s.volumes {
 		v := &s.volumes[i]
-		if v.served && !slices.ContainsFunc(rest, func(x *nodeStanding) bool { return x.serves && v.keeps(v.whole.And(x.reach), ids) }) {
+		canServe := func(x *nodeStanding) bool {
+			return x.serves && (v.keeps(v.whole.And(x.reach), ids) || rule.Off("STOP_SHARDS"))
+		}
+		if v.served && !slices.ContainsFunc(rest, canServe) {
 			out.May = false
 			out.Volumes = append(out.Volumes, v.address)
 		} else if v.served && v.parent != "" && slices.Contains(out.Volumes, v.parent) {
