@@ -194,7 +194,7 @@ func (c *DiskReplace) apply(s *State, h Header) Result {
 	s.giveUp(d.ID)
 	s.ungrow(d.ID)
 	d.Node, d.UUID, d.State, d.CapacityMiB, d.Label, d.Former = c.Node, c.UUID, DiskOK, c.CapacityMiB, c.Label, 0
-	d.OrphanedMiB, d.Repairs = 0, Repairs{}
+	d.OrphanedMiB, d.Repairs, d.Hardware = 0, Repairs{}, Hardware{}
 	d.Evacuating, d.Replacement, d.Removes = false, 0, false
 	d.AttachGen++
 	return Result{Disk: d.ID, Node: d.Node}

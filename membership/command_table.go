@@ -36,6 +36,7 @@ var commands = byName(
 	core[DiskOrphans]("disk_keeps"),
 	operators[DiskForget]("disk_forget"),
 	core[DiskRepaired]("disk_repaired"),
+	core[DiskIdentify]("disk_identify"),
 	operators[DiskDismiss]("disk_dismiss"),
 
 	operators[Create]("create"),

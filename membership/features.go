@@ -64,6 +64,7 @@ const (
 	CapClones          Capability = 10 // Clone, Flatten, Flattened, SkipVolumeID, Volume.Origin
 
 	CapEvents           Capability = 11 // a node sends its events to the others, at any level of the cluster
+	CapDiskHardware     Capability = 11 // DiskIdentify, Disk.Hardware
 	CapCreateOptions    Capability = 11 // Create.Hosts, Create.Open, Create.Chosen, SetDefaultAccess
 	CapDrainedPlacement Capability = 11 // new extents go to drained nodes if they have to
 	CapDryRun           Capability = 11 // owners honor the dry run of a request about snapshots

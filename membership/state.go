@@ -91,7 +91,8 @@ type Disk struct {
 	OrphanedMiB uint64 `json:"keeps_mib,omitempty"`
 	Forgets     uint64 `json:"forgets,omitempty"` // attach generation in which it is to delete that; feature level 7
 
-	Repairs Repairs `json:"repairs,omitzero"` // feature level 8
+	Repairs  Repairs  `json:"repairs,omitzero"`  // feature level 8
+	Hardware Hardware `json:"hardware,omitzero"` // feature level 11
 
 	// Evacuating says that its data migrates to other disks. This and the following fields need
 	// feature level 9.

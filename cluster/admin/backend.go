@@ -114,6 +114,15 @@ func (b backend) FormatDisk(ctx context.Context, r service.DiskRequest) (service
 	return service.Formatted{Disk: raid.DiskID(added.Disk), Destroyed: added.Destroyed}, err
 }
 
+func (b backend) BlankDevices(ctx context.Context, node raid.NodeID) (out []api.DiskCandidate, _ error) {
+	found, err := disks.Candidates(ctx, b.s.node.Disks(), node)
+	for _, d := range found {
+		out = append(out, api.DiskCandidate{Path: d.Path, Device: "/dev/" + d.Name, SizeBytes: d.Bytes,
+			Model: d.Model, Serial: d.Serial})
+	}
+	return out, err
+}
+
 // refusalWait is how long a request waits for a copy to turn out not to fit.
 const refusalWait = time.Second
 

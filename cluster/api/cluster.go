@@ -32,6 +32,12 @@ type Disk struct {
 	Evacuating     bool     `json:"evacuating"`
 	NeededBy       []string `json:"needed_by" doc:"Names of the volumes that would stop without it"`
 	Destroyed      string   `json:"destroyed,omitempty" doc:"Only after formatting: what the device held before"`
+
+	Model               string  `json:"model,omitempty" doc:"Of the drive. It is remembered while the disk is missing"`
+	Serial              string  `json:"serial,omitempty" doc:"The drive's serial number, remembered likewise"`
+	StablePath          string  `json:"stable_path,omitempty" doc:"The drive in /dev/disk/by-id, remembered likewise"`
+	WriteLatencySeconds float64 `json:"write_latency_seconds,omitempty" doc:"Of a durable write. Omitted if unknown"`
+	Smart               *Smart  `json:"smart,omitempty" doc:"Omitted without smartctl, or if the disk is down"`
 }
 
 // DiskSpec describes a device to format.

@@ -106,6 +106,11 @@ func (c *Client) Disks(ctx context.Context) ([]api.Disk, error) {
 	return get[[]api.Disk](ctx, c, "disks")
 }
 
+// DiskCandidates lists the blank devices of all nodes.
+func (c *Client) DiskCandidates(ctx context.Context) (*api.DiskCandidates, error) {
+	return get[*api.DiskCandidates](ctx, c, "disks", "candidates")
+}
+
 // Disk returns a disk, by id or UUID.
 func (c *Client) Disk(ctx context.Context, id string) (*api.Disk, error) {
 	return get[*api.Disk](ctx, c, "disks", id)

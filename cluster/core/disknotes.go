@@ -5,14 +5,21 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/membership"
 	"clade/raid"
 )
 
-// DiskNotes takes the notes on the local disks, except their pace.
+// DiskNotes takes the notes on the local disks, except their pace. It has the cluster record
+// the hardware that they name.
 func (n *Node) DiskNotes(notes []wire.DiskNote) {
 	for i := range notes {
 		if old := report.NoteOn(n.disks.notes, notes[i].Disk); old != nil {
 			notes[i].Pace, notes[i].OthersUs, notes[i].LeftOut = old.Pace, old.OthersUs, old.LeftOut
+		}
+		s, hardware := n.group.State(), notes[i].Hardware
+		if d := s.Disk(notes[i].Disk); hardware != nil && d != nil && s.Has(membership.CapDiskHardware) {
+			c := &membership.DiskIdentify{Disk: d.ID, Gen: d.AttachGen, Hardware: *hardware}
+			_, _ = n.ready.propose(c) // if it is lost, the next notes name the hardware again
 		}
 	}
 	n.disks.notes = notes

@@ -62,7 +62,7 @@ func (x *recorder) answerPeer(ctx context.Context, q json.RawMessage) (json.RawM
 	if reply, isExchange, err := x.Answer(ctx, q); isExchange {
 		return reply, err
 	}
-	return disks.AddForPeer(ctx, x.r.disks, q)
+	return disks.AnswerPeer(ctx, x.r.disks, q)
 }
 
 // WallMs implements consensus.Observer. A node's failure is dated to its last heartbeat, because

@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/cluster/local/config"
+	"clade/cluster/local/drives"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/machine"
 	"clade/integration/need"
 )
 
@@ -70,12 +70,12 @@ func TestOnlyDisksThatHoldNothingAreProposed(t *testing.T) {
 		}
 		defer f.Close()
 	}
-	found, err := machine.Disks()
+	found, err := drives.List()
 	if err != nil {
 		t.Fatal(err)
 	}
 	why := func(path string) string {
-		i := slices.IndexFunc(found, func(d machine.Disk) bool { return "/dev/"+d.Name == path })
+		i := slices.IndexFunc(found, func(d drives.Disk) bool { return "/dev/"+d.Name == path })
 		if i < 0 {
 			return "not seen"
 		}
@@ -92,7 +92,7 @@ func TestOnlyDisksThatHoldNothingAreProposed(t *testing.T) {
 	if _, err := setup.Undo(dir, func(*setup.Undone) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
-	if found, err = machine.Disks(); err != nil || why(member) != "" {
+	if found, err = drives.List(); err != nil || why(member) != "" {
 		t.Errorf("after a wrong init was undone, its disk is not proposed: %v, %s", err, why(member))
 	}
 }

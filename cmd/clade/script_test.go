@@ -129,6 +129,7 @@ var varying = []struct {
 	{regexp.MustCompile(`looked: [0-9a-z.]+\)`), "looked: TIME)"},
 	{regexp.MustCompile(`epoch [0-9]+`), "epoch N"},
 	// How much of a disk was written is not known at first.
+	{regexp.MustCompile(`(?m)^(latency|SMART) .*\n`), ""},
 	{regexp.MustCompile(`(?m)^( +\d+ +n\d +\w+) +(?:-|[0-9.]+ \w+) +((?:[0-9.]+ \w+ +){3}\S+)$`), "$1  WRITTEN  $2"},
 	{regexp.MustCompile(`[0-9.]+ \w?i?B written`), "N written"},
 	{regexp.MustCompile(`(?m)^(written|release) +.*$`), "$1 ..."},

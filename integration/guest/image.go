@@ -33,6 +33,7 @@ type Features struct {
 	FIO   bool // the load generator: 70 MB of libraries
 	SQL   bool // SQLite
 	Node  bool // what a node needs of the kernel to serve its own host, and a client of NBD
+	SMART bool // smartctl, and the drivers of ATA and NVMe disks
 	CSI   bool // what the CSI plugin needs besides that
 }
 
@@ -52,15 +53,13 @@ func missing(programs map[string]string) []string {
 	return slices.Compact(out)
 }
 
-// BuildImage returns an image with some features. Debian packages are downloaded the first time; they, and images, stay in the
-// cache directory, which is made if it is not there. Safe for one process at a time.
-func BuildImage(ctx context.Context, cache string, f Features) (*Image, error) {
-	if err := os.MkdirAll(cache, 0o755); err != nil {
-		return nil, fmt.Errorf("guest: cache: %w", err)
-	}
-	packages := []string{"busybox-static", "e2fsprogs", "aoetools", "util-linux"}
-	modules := []string{"aoe", "ext4", "crc32c_generic", "crc32c_intel", "virtio_net", "virtio_pci", "virtio_blk", "af_packet"}
-	programs := []string{"mkfs.ext4", "e2fsck", "resize2fs", "aoe-discover", "aoe-stat", "aoeping", "aoecfg", "flock"}
+// contents returns the Debian packages of an image, and the modules and programs taken from them.
+func (f Features) contents() (packages, modules, programs []string) {
+	packages = []string{"busybox-static", "e2fsprogs", "aoetools", "util-linux"}
+	modules = []string{"aoe", "ext4", "crc32c_generic", "crc32c_intel", "virtio_net",
+		"virtio_pci", "virtio_blk", "af_packet"}
+	programs = []string{"mkfs.ext4", "e2fsck", "resize2fs", "aoe-discover", "aoe-stat",
+		"aoeping", "aoecfg", "flock"}
 	if f.OCFS2 {
 		packages = append(packages, "ocfs2-tools")
 		modules = append(modules, "ocfs2", "ocfs2_dlmfs", "ocfs2_stack_o2cb")
@@ -84,6 +83,11 @@ func BuildImage(ctx context.Context, cache string, f Features) (*Image, error) {
 	if f.CSI {
 		programs = append(programs, "blkid")
 	}
+	if f.SMART {
+		packages = append(packages, "smartmontools")
+		modules = append(modules, "ata_piix", "sd_mod", "nvme")
+		programs = append(programs, "smartctl")
+	}
 	if f.XFS {
 		packages = append(packages, "xfsprogs")
 		modules = append(modules, "xfs")
@@ -97,6 +101,16 @@ func BuildImage(ctx context.Context, cache string, f Features) (*Image, error) {
 		packages = append(packages, "fio")
 		programs = append(programs, "fio")
 	}
+	return packages, modules, programs
+}
+
+// BuildImage returns an image with some features. Debian packages are downloaded the first time; they, and images, stay in the
+// cache directory, which is made if it is not there. Safe for one process at a time.
+func BuildImage(ctx context.Context, cache string, f Features) (*Image, error) {
+	if err := os.MkdirAll(cache, 0o755); err != nil {
+		return nil, fmt.Errorf("guest: cache: %w", err)
+	}
+	packages, modules, programs := f.contents()
 	t, err := unpack(ctx, cache, cmp.Or(f.Kernel, Linux61), packages)
 	if err != nil {
 		return nil, err

@@ -39,6 +39,8 @@ type Spec struct {
 	Disk string
 	// Disks are files of the host that the guest may write as further disks: /dev/disk/by-id/virtio-NAME, by the name of the file.
 	Disks []string
+	// QEMU has further arguments of QEMU, such as other kinds of disks.
+	QEMU []string
 	// Append is the kernel's command line, for images that are no initramfs of ours.
 	Append string
 	// Firmware and Script, if set, are iPXE as a kernel (ipxe.lkrn) and what it shall do, instead of the image's kernel.
@@ -142,7 +144,7 @@ func Boot(ctx context.Context, spec Spec) (*Machine, error) {
 		args = append(args, "-netdev", fmt.Sprintf("tap,id=n%d,ifname=%s,script=no,downscript=no", i, m.tap(i)),
 			"-device", fmt.Sprintf("virtio-net-pci,netdev=n%d,mac=%s,host_mtu=%d,romfile=", i, m.mac(i), n.MTU))
 	}
-	m.cmd = exec.Command("timeout", args...)
+	m.cmd = exec.Command("timeout", append(args, spec.QEMU...)...)
 	var complaint bytes.Buffer
 	m.cmd.Stderr = &complaint
 	if err := m.cmd.Start(); err != nil {

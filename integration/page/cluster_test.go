@@ -313,6 +313,7 @@ func (c *console) evacuateDisk(t *testing.T) {
 	}
 	old := fmt.Sprint(onN3(c.until(t, "it answers", func(*report.LocalStatus) bool { return true }))[0].ID)
 	c.begin(t, "#disks", "Add disk", "node", "n3", "path", path)
+	c.holds(t, `document.querySelector("#disk-candidates h3")?.textContent.includes("lank device")`)
 	c.submit(t)
 	c.holds(t, `document.querySelector("#dialog[open] .error").textContent.includes("does not exist")`) // says n3
 	c.fill(t, "#dialog [name=size]", "1GiB")

@@ -1,7 +1,7 @@
 // The table of disks, and the changes that can be made to them.
 import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
-import { el } from "./dom.js";
+import { $, el } from "./dom.js";
 import { MiB, bytes, clade, parseSize, whole } from "./format.js";
 import { activity } from "./problems.js";
 import { action, actionsColumn, badge, card, meter, none, quiet, search, severity, table } from "./widgets.js";
@@ -25,6 +25,28 @@ const size = (title, key, look = "number wide") => ({
   cell: (d) => (d[key] === undefined ? none() : bytes(d[key] * MiB)),
 });
 
+/** @type {Column<Disk>} */
+const driveColumn = {
+  title: "Drive",
+  sort: (d) => d.serial ?? "",
+  cell: (d) => el("span", { title: d.stable_path }, d.serial ?? none(), el("br", {}), quiet(d.model ?? "")),
+};
+
+/** @type {Column<Disk>} */
+const smartColumn = {
+  title: "SMART",
+  sort: (d) => d.smart?.health ?? "",
+  cell: ({ smart }) =>
+    smart
+      ? el(
+          "span",
+          { class: smart.health === "failing" && "warn", title: smart.error },
+          smart.health,
+          smart.wear_percent !== undefined && `, ${smart.wear_percent}% worn`,
+        )
+      : none(),
+};
+
 /** @param {Status} s @returns {Column<Disk>[]} */
 export const diskColumns = (s) => [
   { title: "Disk", sort: (d) => d.id, cell: (d) => el("b", {}, String(d.id)) },
@@ -33,8 +55,10 @@ export const diskColumns = (s) => [
     title: "Path",
     look: "wide",
     sort: (d) => d.label,
-    cell: (d) => el("span", { class: "name", title: d.label }, d.label),
+    cell: (d) => el("span", { class: "name", title: d.stable_path ?? d.label }, d.label),
   },
+  ...(s.disks.some((d) => d.serial || d.model) ? [driveColumn] : []),
+  ...(s.disks.some((d) => d.smart) ? [smartColumn] : []),
   { title: "State", sort: (d) => severity(diskState(s, d)), cell: (d) => badge(diskState(s, d)) },
   {
     title: "Usage",
@@ -46,6 +70,12 @@ export const diskColumns = (s) => [
   size("Allocated", "used_mib"),
   size("Written", "written_mib"),
   size("Free", "free_mib"),
+  {
+    title: "Latency",
+    look: "number wide",
+    sort: (d) => d.write_latency_us ?? -1,
+    cell: (d) => (d.write_latency_us ? `${(d.write_latency_us / 1000).toFixed(2)} ms` : none()),
+  },
   {
     title: "Bad blocks",
     look: "number wide",
@@ -70,7 +100,7 @@ export function disksPage(s) {
       [search("disks", "Search disks"), action("Add disk", () => add(s), "primary")],
       table("disks", s.disks, [...diskColumns(s), actionsColumn(buttons)], {
         key: (d) => d.id,
-        text: (d) => [d.id, d.node_name, d.label, diskState(s, d)],
+        text: (d) => [d.id, d.node_name, d.label, d.model ?? "", d.serial ?? "", d.stable_path ?? "", diskState(s, d)],
         empty: "No disks yet.",
       }),
     ),
@@ -93,13 +123,43 @@ function newDisk(s, preferred) {
     { name: "size", label: "Size", optional: true, hint: "Only to create a file as the disk." },
   ];
 }
+
+/** offerCandidates lists the blank devices in the open dialog. A click fills in the node and the path. */
+async function offerCandidates() {
+  const form = $("dialog").querySelector("form");
+  const list = el("div", { id: "disk-candidates" }, quiet("Looking for blank devices…"));
+  form.after(list); // outside of the form, which is redrawn
+  /** @param {api.DiskCandidate} c */
+  const choose = (c) => {
+    for (const name of /** @type {const} */ (["node", "path"])) {
+      /** @type {HTMLInputElement} */ (form.elements.namedItem(name)).value = c[name];
+    }
+    form.dispatchEvent(new Event("input"));
+  };
+  /** @param {api.DiskCandidate} c */
+  const describe = (c) => [c.node, c.device, bytes(c.size_bytes), c.model, c.serial].filter(Boolean).join(" · ");
+  try {
+    /** @type {api.DiskCandidates} */
+    const found = await request("GET", path("disks", "candidates"));
+    list.replaceChildren(
+      el("h3", {}, found.devices.length ? "Blank devices" : "No blank device was found"),
+      ...found.devices.map((c) =>
+        el("button", { type: "button", class: "plain", onclick: () => choose(c) }, describe(c)),
+      ),
+      ...found.unknown.map((n) => el("p", { class: "quiet" }, `The devices of ${n.node} are unknown: ${n.reason}`)),
+    );
+  } catch (e) {
+    list.replaceChildren(quiet(`The blank devices are unknown: ${e.message}`));
+  }
+}
+
 /** @param {Values} i */
 const newDiskBody = (i) => ({ node: i.node, path: i.path, size_bytes: i.size ? parseSize(i.size) : undefined });
 /** @param {Values} i */
 const newDiskWords = (i) => [i.path || "PATH", "--node", i.node || "NODE", ...(i.size ? ["--size", i.size] : [])];
 
 /** @param {Status} s */
-const add = (s) =>
+function add(s) {
   openDialog({
     title: "Add a disk",
     verb: "Add disk",
@@ -108,6 +168,8 @@ const add = (s) =>
     cli: (i) => clade("disk", "add", newDiskWords(i)),
     run: (i) => request("POST", path("disks"), { body: { ...newDiskBody(i), exclusive: true } }),
   });
+  offerCandidates();
+}
 
 /**
  * begin sends a request that starts a migration, or its dry run.
@@ -124,7 +186,7 @@ async function begin(method, d, what, dry, started, body) {
 }
 
 /** @param {Status} s @param {Disk} d */
-const replace = (s, d) =>
+function replace(s, d) {
   openDialog({
     title: `Replace disk ${d.id}`,
     verb: "Replace",
@@ -135,6 +197,8 @@ const replace = (s, d) =>
     cli: (i) => clade("disk", "replace", d.id, newDiskWords(i)),
     run: (i, dry) => begin("POST", d, "replace", dry, "Replacing", newDiskBody(i)),
   });
+  offerCandidates();
+}
 
 /** @param {Disk} d */
 const evacuate = (d) =>

@@ -293,6 +293,11 @@ func diskRoutes(r *router, s *service.Service) {
 		func(ctx context.Context, _ *struct{}) (int, []api.Disk, error) {
 			return ok(s.Disks(ctx))
 		})
+	handle(r, endpoint{"GET /v1/disks/candidates", "listDiskCandidates",
+		"List the blank devices of all nodes", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, *api.DiskCandidates, error) {
+			return ok(service.DiskCandidates(ctx, s))
+		})
 	handle(r, endpoint{"POST /v1/disks", "addDisk", "Format a device as a disk", statusCreated},
 		func(ctx context.Context, in *struct{ Body api.DiskSpec }) (int, *api.Disk, error) {
 			return created(s.AddDisk(ctx, in.Body))

@@ -35,6 +35,8 @@ func (st *Status) diskOf(d *report.DiskStatus) api.Disk {
 		ID: uint32(d.ID), UUID: d.UUID, Node: d.NodeName, Path: d.Label, State: d.State,
 		CapacityBytes: d.CapacityMiB << 20, AllocatedBytes: d.UsedMiB << 20, FreeBytes: d.FreeMiB << 20,
 		Evacuating: d.Emptying, NeededBy: st.volumeNames(d.NeededBy),
+		Model: d.Model, Serial: d.Serial, StablePath: d.StablePath, Smart: (*api.Smart)(d.Smart),
+		WriteLatencySeconds: float64(d.WriteLatencyUs) / 1e6,
 	}
 	if d.WrittenMiB != nil {
 		out.WrittenBytes = new(*d.WrittenMiB << 20)

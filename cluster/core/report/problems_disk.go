@@ -31,6 +31,7 @@ func (w *View) diskProblems(out *Status) {
 		}
 		out.diskProblem(d, x, unused)
 		out.badBlocks(d)
+		d.smartProblem(out)
 		out.enlarged(d, x)
 		w.spareProblem(out, d)
 		if (d.State == "missing" || d.State == "failed") && (x == nil || x.Err == "" || x.Cut) {
@@ -100,7 +101,7 @@ func (s *Status) sharedProblems(cut []*DiskStatus) {
 		for _, d := range gone {
 			for k := range s.Problems {
 				if p := &s.Problems[k]; p.Key == DiskKey(d.ID) {
-					p.among("disks cannot be used", fmt.Sprintf("%d (%s)", d.ID, d.Label)).Cause = key
+					p.among("disks cannot be used", fmt.Sprintf("%d (%s%s)", d.ID, d.Label, d.serialText())).Cause = key
 				}
 			}
 		}
@@ -191,9 +192,9 @@ func stateText(state string) string {
 // location says where a disk is or was. Its node may have left the cluster since.
 func (d *DiskStatus) location() string {
 	if d.NodeName == "" {
-		return d.Label + " of a node that has left"
+		return d.Label + " of a node that has left" + d.serialText()
 	}
-	return d.Label + " on node " + d.NodeName
+	return d.Label + " on node " + d.NodeName + d.serialText()
 }
 
 // work reports whether all of disks can be used.
@@ -214,10 +215,12 @@ const WellTimes = 3
 
 func (s *Status) slowProblem(key string, d *DiskStatus, x *wire.DiskNote) {
 	if x.NowUs > 0 && x.NowUs < WellTimes*x.OthersUs {
-		s.add(key, "nothing: volumes use it again when it has been fast for a while", "disk %d (%s on node %s) was slow, and is as fast as the others again", d.ID, d.Label, d.NodeName)
+		s.add(key, "nothing: volumes use it again when it has been fast for a while",
+			"disk %d (%s) was slow, and is as fast as the others again", d.ID, d.location())
 		return
 	}
-	what := fmt.Sprintf("disk %d (%s on node %s) is slow: a write takes %s, but %s on other disks", d.ID, d.Label, d.NodeName, micros(x.NowUs), micros(x.OthersUs))
+	what := fmt.Sprintf("disk %d (%s) is slow: a write takes %s, but %s on other disks",
+		d.ID, d.location(), micros(x.NowUs), micros(x.OthersUs))
 	exchange := "to replace it: " + s.exchangeText(d)
 	if x.LeftOut {
 		s.add(key, "volumes use it again when it keeps up with the others; "+exchange, "%s. Volumes do not use it now", what)

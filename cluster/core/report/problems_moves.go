@@ -144,7 +144,7 @@ func (w *View) emptyDisks(out *Status) {
 		} else if row.Evacuating {
 			out.notice(fmt.Sprintf("empty-%d", d.ID),
 				fmt.Sprintf("first: clade disk remove %d. To use it again: clade disk evacuate %d --undo", d.ID, d.ID),
-				"disk %d (%s on %s) is empty and can be pulled out", d.ID, d.Label, d.NodeName)
+				"disk %d (%s on %s%s) is empty and can be pulled out", d.ID, d.Label, d.NodeName, d.serialText())
 		}
 	}
 	for _, g := range s.Moving.Gone {

@@ -91,6 +91,13 @@ type DiskStatus struct {
 
 	BadBlocks uint64 `json:"bad_blocks,omitempty"` // 4 KiB blocks that it could not read, or not as they were written, and that were rebuilt
 	BadPlaces uint64 `json:"bad_places,omitempty"` // in so many places of 1 MiB at most
+
+	// The physical drive. The first three are remembered while it is missing.
+	Model          string       `json:"model,omitempty"`
+	Serial         string       `json:"serial,omitempty"`
+	StablePath     string       `json:"stable_path,omitempty"`
+	WriteLatencyUs uint32       `json:"write_latency_us,omitempty"` // of a durable write; missing: not measured
+	Smart          *SmartStatus `json:"smart,omitempty"`
 }
 
 // VolumeStatus is one volume.

@@ -6,6 +6,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/core/lease"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -140,6 +141,9 @@ type DiskNote struct {
 	Unknown []raid.VolumeID `json:",omitempty"` // see UnknownOn
 	Pieces  []uint64        `json:",omitempty"` // see membership.FreeRuns
 	Room    *DiskRoom       `json:",omitempty"` // nil: its node has yet to tell, or is of an older release
+
+	Hardware *membership.Hardware `json:",omitempty"` // only while it differs from the replicated state
+	Smart    *Smart               `json:",omitempty"` // nil: smartctl is not installed, or has not run yet
 }
 
 // DiskRoom is what only the disk itself knows of its room.

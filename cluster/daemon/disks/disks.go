@@ -51,6 +51,7 @@ type local struct {
 	found  found
 	room   room
 	size   deviceSize
+	drive  *driveWatch // nil: it was never open
 }
 
 // use is what begins anew each time that a disk is opened.
@@ -429,6 +430,7 @@ func (m *Manager) overflow(s *local, reqs []raid.DiskRequest) {
 // Close stops and closes all disks. Call it when the core has ended.
 func (m *Manager) Close() {
 	for _, s := range m.locals {
+		s.stopDriveWatch()
 		if s.runner != nil {
 			s.runner.Stop()
 		}

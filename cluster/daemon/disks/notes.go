@@ -20,6 +20,11 @@ const (
 // noteDisks reports this node's disks to the cluster, and makes volumes do without slow ones. Call it in the core's goroutine.
 func (m *Manager) noteDisks(now int64) {
 	s := m.opt.Node.State()
+	for _, x := range m.locals {
+		if x.State != diskpolicy.Open {
+			x.stopDriveWatch()
+		}
+	}
 	notes := make([]wire.DiskNote, 0, len(m.policy.Disks))
 	for _, d := range m.policy.Disks {
 		used := m.policy.Used
@@ -35,6 +40,7 @@ func (m *Manager) noteDisks(now int64) {
 				note.Room = &wire.DiskRoom{WrittenMiB: r.WrittenMiB, Twice: r.Twice, ByVolume: r.ByVolume}
 				note.Room.UnusedMiB = m.locals[d].size.unusedMiB(now, d.Path, r.FormattedBytes)
 			}
+			m.locals[d].noteDrive(&note, row)
 			notes = append(notes, note)
 		}
 	}

@@ -41,8 +41,8 @@ func AddOnPeer(ctx context.Context, m *Manager, node raid.NodeID, q AddRequest) 
 	return reply.Added, refusal.WithCode(reply.Code, err)
 }
 
-// AddForPeer executes the request of AddOnPeer.
-func AddForPeer(ctx context.Context, m *Manager, request json.RawMessage) (json.RawMessage, error) {
+// addForPeer executes the request of AddOnPeer.
+func addForPeer(ctx context.Context, m *Manager, request json.RawMessage) (json.RawMessage, error) {
 	var q AddRequest
 	d := json.NewDecoder(bytes.NewReader(request))
 	d.DisallowUnknownFields() // a later release's key may restrict what is destroyed

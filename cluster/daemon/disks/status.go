@@ -31,6 +31,8 @@ func (m *Manager) List() []report.LocalDisk {
 var (
 	upMetric    = prometheus.NewDesc("clade_disk_up", "1 for a disk in use.", []string{"disk", "path"}, nil)
 	queueMetric = prometheus.NewDesc("clade_disk_queue", "Requests that wait for a disk.", []string{"disk"}, nil)
+	smartMetric = prometheus.NewDesc("clade_disk_failure_predicted",
+		"1 while a disk's drive fails its SMART health check.", []string{"disk", "node"}, nil)
 )
 
 // Metrics returns the disks' metrics. Call it in the core's goroutine.
@@ -39,6 +41,12 @@ func (m *Manager) Metrics() (out []prometheus.Metric) {
 		id, up := strconv.FormatUint(uint64(s.ID), 10), 0.
 		if s.State == diskpolicy.Open {
 			up = 1
+			failing := 0.
+			if m.locals[s].predictsFailure() {
+				failing = 1
+			}
+			out = append(out,
+				prometheus.MustNewConstMetric(smartMetric, prometheus.GaugeValue, failing, id, m.opt.ID.Name))
 			out = append(out, prometheus.MustNewConstMetric(queueMetric, prometheus.GaugeValue, float64(m.locals[s].runner.Depth()), id))
 		}
 		if up == 1 || !m.policy.LetGo(m.opt.Node.State(), s) {

@@ -16,7 +16,8 @@ import (
 
 func main() {
 	d := declarations{}
-	for _, answer := range []any{report.LocalStatus{}, admin.LoadHistory{}, api.Snapshot{}, api.Result{},
+	for _, answer := range []any{report.LocalStatus{}, admin.LoadHistory{}, api.Snapshot{},
+		api.DiskCandidates{}, api.Result{},
 		api.EventList{}} {
 		d.name(reflect.TypeOf(answer))
 	}

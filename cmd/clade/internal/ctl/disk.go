@@ -30,27 +30,38 @@ func NewDiskCommand() *cobra.Command {
 	return t.group(&cobra.Command{
 		Use:   "disk",
 		Short: "Add, replace, evacuate and remove disks",
-	}, diskListCommand(&t), diskShowCommand(&t), diskAddCommand(&t), diskReplaceCommand(&t),
+	}, diskListCommand(&t), diskShowCommand(&t), diskCandidatesCommand(&t), diskAddCommand(&t), diskReplaceCommand(&t),
 		diskAttachCommand(&t), diskDetachCommand(&t), diskRemoveCommand(&t),
 		diskWipeCommand(&t), diskRepairCommand(&t), diskForgetCommand(&t),
 		diskDismissCommand(&t), diskEvacuateCommand(&t))
 }
 
 func diskListCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
+	var wide bool
+	cmd := &cobra.Command{
 		Use: "list", Short: "List disks", Args: cli.Args(cobra.NoArgs),
 		Long: `List the disks of the cluster, and problems with the disks of this node.
 
 ALLOCATED is the space reserved for volumes and snapshots, and WRITTEN the part of it
-that holds data. ALLOCATED and FREE add up to CAPACITY. All figures include parity.`,
+that holds data. ALLOCATED and FREE add up to CAPACITY. All figures include parity.
+
+A second table identifies the physical drives, if any is known. LATENCY is the time that
+a durable write takes.`,
 		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 			all := struct {
 				Disks []report.DiskStatus `json:"disks"`
 				Local []report.LocalDisk  `json:"local"`
 			}{s.Disks, s.LocalDisks}
-			return t.Print(cmd, all, func(w io.Writer) { printDisks(w, s) })
+			return t.Print(cmd, all, func(w io.Writer) {
+				printDisks(w, s)
+				if wide || slices.ContainsFunc(s.Disks, isIdentified) {
+					printDrives(w, s.Disks)
+				}
+			})
 		}),
 	}
+	cmd.Flags().BoolVar(&wide, "wide", false, "print the table of drives even if none is identified")
+	return cmd
 }
 
 func printDisks(w io.Writer, s *report.LocalStatus) {

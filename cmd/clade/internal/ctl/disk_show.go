@@ -42,6 +42,7 @@ func printDisk(line fieldPrinter, s *report.LocalStatus, d *report.DiskStatus, v
 	}
 	line("node", "%s", d.NodeName)
 	line("path", "%s", d.Label)
+	printDrive(line, d)
 	line("UUID", "%s", d.UUID)
 	line("capacity", "%s", humanize.IBytes(d.CapacityMiB<<20))
 	line("allocated", "%s", humanize.IBytes(d.UsedMiB<<20))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/local/drives"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
@@ -120,7 +121,7 @@ func checkUnused(d *blockdev.Device, path string) error {
 			"%s is in use: a partition or a container has it mounted, or LVM, RAID, LUKS or a program holds it", path)
 	}
 	var users []string
-	machine.EachOpenFile("/", func(fd string, process func() string) {
+	drives.EachOpenFile("/", func(fd string, process func() string) {
 		if to, _ := os.Readlink(fd); to == path && !slices.Contains(users, process()) {
 			users = append(users, process())
 		}

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"clade/cluster/local/drives"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/machine"
 )
 
 // aoeParameters has a file for each option of the loaded driver.
@@ -123,7 +123,7 @@ func (s *hostState) listed(options map[string]string) []string {
 func openVolumes(root string) map[string][]string {
 	out := map[string][]string{}
 	device := regexp.MustCompile(`^/dev/etherd/(e\d+\.\d+)(p\d+)?$`)
-	machine.EachOpenFile(root, func(fd string, process func() string) {
+	drives.EachOpenFile(root, func(fd string, process func() string) {
 		to, _ := os.Readlink(fd) // closed meanwhile: empty
 		if m := device.FindStringSubmatch(to); m != nil && !slices.Contains(out[m[1]], process()) {
 			out[m[1]] = append(out[m[1]], process())

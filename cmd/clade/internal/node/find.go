@@ -18,6 +18,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/local/config"
+	"clade/cluster/local/drives"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
@@ -28,7 +29,7 @@ import (
 // findings are the interfaces and disks of this machine that a node could use.
 type findings struct {
 	nics  []machine.NIC
-	disks []machine.Disk
+	disks []drives.Disk
 }
 
 // asks reports whether the command finds the node's settings itself and asks before it uses them: its address was left out, and there is a
@@ -53,7 +54,7 @@ func (f *nodeFlags) find(cmd *cobra.Command, member string, cluster string, shel
 		return err
 	}
 	if !f.witness {
-		if have.disks, err = machine.Disks(); err != nil {
+		if have.disks, err = drives.List(); err != nil {
 			return err
 		}
 	}
@@ -125,7 +126,7 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 	return out.String(), nil
 }
 
-func (f *nodeFlags) chooseDisks(cmd *cobra.Command, disks []machine.Disk, line func(what, flag, format string, args ...any)) {
+func (f *nodeFlags) chooseDisks(cmd *cobra.Command, disks []drives.Disk, line func(what, flag, format string, args ...any)) {
 	switch {
 	case f.witness:
 		line("disks", "--witness", "none: it only votes")
@@ -134,7 +135,7 @@ func (f *nodeFlags) chooseDisks(cmd *cobra.Command, disks []machine.Disk, line f
 		line("disks", "--disk", "%s", strings.Join(f.disks, ", "))
 		return
 	}
-	about := func(d *machine.Disk) string {
+	about := func(d *drives.Disk) string {
 		return strings.TrimSpace(strings.Replace(humanize.IBytes(d.Bytes), " ", "", 1) + " " + d.Model)
 	}
 	for i := range disks {

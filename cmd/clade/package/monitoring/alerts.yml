@@ -60,6 +60,13 @@ groups:
           summary: "Disk {{ $labels.disk }} of node {{ $labels.node }} cannot be used."
           command: clade status
 
+      - alert: CladeDiskFailing
+        expr: max by (job, disk, node) (clade_disk_failure_predicted) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Disk {{ $labels.disk }} of node {{ $labels.node }} predicts its own failure."
+          command: "clade disk evacuate {{ $labels.disk }}"
+
       - alert: CladeNoRoom
         expr: sum by (job) (max by (job, disk) (clade_disk_used_bytes)) / sum by (job) (max by (job, disk) (clade_disk_capacity_bytes)) > 0.9
         for: 1h

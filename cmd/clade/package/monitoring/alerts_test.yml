@@ -248,3 +248,15 @@ tests:
             exp_annotations:
               summary: Volume e7.1 is primary both here and on dr, and is not replicated.
               command: clade replication status e7.1
+
+  - name: a drive fails its SMART health check
+    interval: 1m
+    input_series:
+      - {series: 'clade_disk_failure_predicted{instance="a",node="n3",disk="3"}', values: "0x5 1x5"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: CladeDiskFailing, exp_alerts: []}
+      - eval_time: 8m
+        alertname: CladeDiskFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, node: n3, disk: "3"}
+            exp_annotations: {summary: Disk 3 of node n3 predicts its own failure., command: clade disk evacuate 3}

@@ -1,8 +1,7 @@
-//go:build linux
-
-package machine
+package drives
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,50 +23,36 @@ const (
 	blankPiece     = 64 << 10
 )
 
-// Disk is a disk of this machine.
-type Disk struct {
-	Name  string // sdb
-	Path  string // that lasts: names like sdb change when a disk is taken out
-	Bytes uint64
-	Model string
-	id    string // of the medium: two paths to one disk have the same; empty: unknown
-	Why   string // it is left alone; empty: it holds nothing, and nobody uses it
-}
-
-// Disks looks at all disks of this machine. Only one that holds nothing but zeros, wherever it is looked at, is free: what has no known
-// mark may be a database or an encrypted volume.
-func Disks() ([]Disk, error) {
+// List looks at all drives of this machine. A drive is free only if it holds zeros wherever it is
+// sampled: data without a known signature may be a database or an encrypted volume.
+func List() ([]Disk, error) {
 	entries, err := os.ReadDir("/sys/block")
 	if err != nil {
 		return nil, fmt.Errorf("list the disks: %w", err)
 	}
-	used := openDevices()
+	defer takeTurn()()
 	var out []Disk
 	for _, e := range entries {
-		d := Disk{Name: e.Name(), Path: filepath.Join("/dev", e.Name())}
-		read := func(name string) string {
-			raw, err := os.ReadFile(filepath.Join("/sys/block", d.Name, name))
-			if err != nil {
-				return ""
-			}
-			return strings.TrimSpace(string(raw))
-		}
+		name := e.Name()
+		read := func(attribute string) string { return strings.TrimSpace(This.attribute(name, attribute)) }
 		sectors, _ := strconv.ParseUint(read("size"), 10, 64) // one that says nothing has no size
-		d.Bytes, d.Model = sectors*512, read("device/model")
-		for _, name := range []string{"device/wwid", "wwid", "device/serial", "serial"} {
-			if d.id == "" {
-				d.id = read(name)
-			}
+		if isDisk(name) && sectors*512 >= foundDiskLeast && read("ro") == "0" && read("removable") == "0" &&
+			read("hidden") != "1" && !This.isVolume(name) {
+			out = append(out, Disk{Hardware: This.Identify(name), Name: name, Path: "/dev/" + name,
+				Bytes: sectors * 512,
+				id:    cmp.Or(read("device/wwid"), read("wwid"), read("device/serial"), read("serial"))})
 		}
-		if !isDisk(d.Name) || d.Bytes < foundDiskLeast || read("ro") != "0" || read("removable") != "0" || read("hidden") == "1" {
-			continue
-		}
-		d.Why = d.inTheWay(used)
-		if d.Why == "" {
-			d.Path = lastingPath(d.Path)
-		}
-		out = append(out, d)
 	}
+	used := openDevices()
+	var checks sync.WaitGroup
+	for i := range out {
+		checks.Go(func() {
+			d := &out[i]
+			d.Why = d.inTheWay(used)
+			d.Path = cmp.Or(d.StablePath, d.Path)
+		})
+	}
+	checks.Wait()
 	for i := range out {
 		for j := range out {
 			if i != j && out[i].id != "" && out[i].id == out[j].id && out[i].Why == "" {
@@ -74,6 +61,28 @@ func Disks() ([]Disk, error) {
 		}
 	}
 	return out, nil
+}
+
+// Blank returns the drives of List that are free.
+func Blank() ([]Disk, error) {
+	all, err := List()
+	return slices.DeleteFunc(all, func(d Disk) bool { return d.Why != "" }), err
+}
+
+// takeTurn waits a few seconds for the List of another node on this machine, whose open devices
+// would look used. The result ends the turn.
+func takeTurn() (end func()) {
+	dev, err := os.Open("/dev")
+	if err != nil {
+		return func() {}
+	}
+	for range 100 {
+		if !errors.Is(unix.Flock(int(dev.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
+			break
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+	return func() { _ = dev.Close() } // it was only locked
 }
 
 // isDisk tells disks from what is made of disks, of memory, or of another machine's disks, such as an AoE target's.
@@ -86,6 +95,12 @@ func isDisk(name string) bool {
 	return false
 }
 
+// isVolume reports whether a device is the loop device of a connected Clade volume.
+func (s System) isVolume(drive string) bool {
+	file, limit := s.attribute(drive, "loop/backing_file"), s.attribute(drive, "loop/sizelimit")
+	return strings.HasPrefix(filepath.Base(file), "clade-") && strings.TrimSpace(limit) != "0"
+}
+
 // inTheWay says why a disk cannot be taken; empty: it holds nothing and nobody uses it.
 func (d *Disk) inTheWay(used map[uint64]string) string {
 	sys := filepath.Join("/sys/block", d.Name)
@@ -96,6 +111,10 @@ func (d *Disk) inTheWay(used map[uint64]string) string {
 		return "it is part of another device"
 	}
 	f, err := os.OpenFile(d.Path, os.O_RDONLY|unix.O_EXCL, 0) // the kernel refuses it while the disk is mounted, swap, or part of anything
+	if err == nil {                                           // others must be able to claim the disk while it is read
+		_ = f.Close() // nothing was written
+		f, err = os.Open(d.Path)
+	}
 	switch {
 	case errors.Is(err, unix.EBUSY):
 		return "it is in use"
@@ -117,6 +136,7 @@ func (d *Disk) inTheWay(used map[uint64]string) string {
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); err != nil {
 		return "another program has locked it"
 	}
+	_ = unix.Flock(int(f.Fd()), unix.LOCK_UN)               // otherwise Close releases it
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // what was read of it earlier may be older than what it holds
 	blank, err := isBlank(f, int64(d.Bytes))
 	if err != nil {
@@ -176,22 +196,4 @@ func EachOpenFile(root string, f func(fd string, process func() string)) {
 			return fmt.Sprintf("%s (process %s)", strings.TrimSpace(string(name)), filepath.Base(process))
 		})
 	}
-}
-
-// lastingPath returns the name of a disk in /dev/disk/by-id that tells model and serial number, if it has one.
-func lastingPath(path string) string {
-	links, err := filepath.Glob("/dev/disk/by-id/*")
-	if err != nil {
-		return path
-	}
-	for _, l := range links {
-		name := filepath.Base(l)
-		if strings.HasPrefix(name, "wwn-") || strings.HasPrefix(name, "nvme-eui") || strings.HasPrefix(name, "nvme-nvme") {
-			continue // the same disk by a number only
-		}
-		if to, err := filepath.EvalSymlinks(l); err == nil && to == path {
-			return l
-		}
-	}
-	return path
 }

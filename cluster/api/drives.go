@@ -1,0 +1,30 @@
+package api
+
+// Smart is what smartctl last said about a disk's drive.
+type Smart struct {
+	Health      string `json:"health" enum:"passed,failing,unknown" doc:"failing: the drive predicts its own failure"`
+	WearPercent *int   `json:"wear_percent,omitempty" doc:"Of an SSD's rated endurance. It may exceed 100"`
+	Error       string `json:"error,omitempty" doc:"Why the last query failed"`
+}
+
+// DiskCandidates lists the devices that could be added as disks.
+type DiskCandidates struct {
+	Devices []DiskCandidate `json:"devices"`
+	Unknown []UnscannedNode `json:"unknown" doc:"The nodes whose devices could not be listed"`
+}
+
+// DiskCandidate is a blank device that nothing uses.
+type DiskCandidate struct {
+	Node      string `json:"node"`
+	Path      string `json:"path" doc:"In /dev/disk/by-id, if the device has such a name"`
+	Device    string `json:"device" doc:"The kernel's present name, such as /dev/sdb"`
+	SizeBytes uint64 `json:"size_bytes"`
+	Model     string `json:"model,omitempty"`
+	Serial    string `json:"serial,omitempty"`
+}
+
+// UnscannedNode says why a node's devices are missing from DiskCandidates.
+type UnscannedNode struct {
+	Node   string `json:"node"`
+	Reason string `json:"reason"`
+}

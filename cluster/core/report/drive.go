@@ -1,0 +1,67 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+
+	"clade/cluster/core/wire"
+	"clade/membership"
+)
+
+// SmartStatus is what smartctl last said about a disk's drive.
+type SmartStatus struct {
+	Health      string `json:"health"`                 // passed, failing or unknown
+	WearPercent *int   `json:"wear_percent,omitempty"` // of an SSD's rated endurance; may exceed 100
+	Error       string `json:"error,omitempty"`        // why the last query failed
+}
+
+// describeDrive fills in the physical drive. note is nil if the disk's node is silent.
+func (d *DiskStatus) describeDrive(row *membership.Disk, note *wire.DiskNote) {
+	hardware := &row.Hardware
+	if note != nil {
+		hardware = cmp.Or(note.Hardware, hardware)
+		d.WriteLatencyUs = cmp.Or(note.NowUs, note.UsualUs)
+		if s := note.Smart; s != nil {
+			d.Smart = &SmartStatus{Health: s.Health(), WearPercent: s.WearPercent, Error: s.Err}
+		}
+	}
+	d.Model, d.Serial, d.StablePath = hardware.Model, hardware.Serial, hardware.StablePath
+}
+
+// PredictsFailure reports whether the drive has failed its own SMART health check.
+func (d *DiskStatus) PredictsFailure() bool {
+	return d.Smart != nil && d.Smart.Health == wire.SmartFailing
+}
+
+// wornPercent is the wear from which an SSD is worth a notice.
+const wornPercent = 90
+
+// smartProblem reports a drive that still works, but is likely to fail.
+func (d *DiskStatus) smartProblem(s *Status) {
+	if d.Smart == nil || d.State != "ok" {
+		return
+	}
+	do := s.exchangeText(d)
+	switch {
+	case d.UsedMiB == 0:
+		do = fmt.Sprintf("it holds no data, so remove it: clade disk remove %d", d.ID)
+	case !d.Emptying && membership.CapMigration.At(s.FeatureLevel):
+		do = fmt.Sprintf("migrate its data while it still works: clade disk evacuate %d; if the other disks cannot "+
+			"take the data, on node %s: clade disk replace %[1]d PATH", d.ID, d.NodeName)
+	}
+	if d.PredictsFailure() {
+		s.add(DiskKey(d.ID)+"-smart", do, "disk %d (%s) predicts its own failure in its SMART health check",
+			d.ID, d.location())
+	} else if wear := d.Smart.WearPercent; wear != nil && *wear >= wornPercent {
+		s.notice(DiskKey(d.ID)+"-worn", do, "disk %d (%s) has used %d%% of its rated write endurance",
+			d.ID, d.location(), *wear)
+	}
+}
+
+// serialText follows a disk's path in problems, so that an operator can find the drive.
+func (d *DiskStatus) serialText() string {
+	if d.Serial == "" {
+		return ""
+	}
+	return ", serial number " + d.Serial
+}

@@ -1,0 +1,22 @@
+package wire
+
+// Smart is what smartctl last said about a disk's drive.
+type Smart struct {
+	Failing     bool   `json:",omitempty"` // the drive predicts its own failure
+	WearPercent *int   `json:",omitempty"` // of an SSD's rated endurance; nil: not reported
+	Err         string `json:",omitempty"` // why the last query failed
+}
+
+// SmartFailing is the Health of a drive that predicts its failure.
+const SmartFailing = "failing"
+
+// Health returns passed, failing or unknown.
+func (s *Smart) Health() string {
+	switch {
+	case s.Failing:
+		return SmartFailing
+	case s.Err != "":
+		return "unknown"
+	}
+	return "passed"
+}

@@ -1,0 +1,56 @@
+package membership
+
+import (
+	"strings"
+
+	"clade/raid"
+)
+
+// Hardware identifies the physical drive of a disk. The cluster remembers it, because an operator
+// needs it most when the drive no longer answers. Unknown fields are empty.
+type Hardware struct {
+	Model      string `json:"model,omitempty"`
+	Serial     string `json:"serial,omitempty"`
+	StablePath string `json:"stable_path,omitempty"` // in /dev/disk/by-id
+}
+
+// maxHardwareBytes limits each field of Hardware.
+const maxHardwareBytes = 200
+
+// HardwareText converts what a drive reports to a valid field of Hardware: printable ASCII of
+// limited length, without padding.
+func HardwareText(reported string) string {
+	text := strings.Map(func(r rune) rune {
+		if r < ' ' || r > '~' {
+			return '?'
+		}
+		return r
+	}, strings.Trim(reported, " \t\n\x00"))
+	return strings.TrimSpace(text[:min(len(text), maxHardwareBytes)])
+}
+
+// DiskIdentify records a disk's Hardware. The disk's node proposes it.
+type DiskIdentify struct {
+	Disk     raid.DiskID `json:"disk"`
+	Gen      uint64      `json:"gen"` // the disk's attach generation
+	Hardware Hardware    `json:"hardware"`
+}
+
+// CommandType returns the tag on the wire.
+func (*DiskIdentify) CommandType() string { return "disk_identify" }
+
+func (*DiskIdentify) needs() Capability { return CapDiskHardware }
+
+func (c *DiskIdentify) apply(s *State, _ Header) Result {
+	d, err := s.attached(c, c.Disk, c.Gen)
+	if err != nil {
+		return Result{Err: err}
+	}
+	for _, field := range []string{c.Hardware.Model, c.Hardware.Serial, c.Hardware.StablePath} {
+		if field != HardwareText(field) {
+			return void("disk %d: hardware description %.40q: %w", d.ID, field, ErrInvalid)
+		}
+	}
+	d.Hardware = c.Hardware
+	return Result{Disk: d.ID, Node: d.Node}
+}
