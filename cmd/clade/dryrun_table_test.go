@@ -56,14 +56,20 @@ var volumeStages = []stage{
 			`POST /v1/disks/3/replace {"path":"$WORK/d","size_bytes":67108864}`),
 		refused("disk evacuate 1", "PUT /v1/disks/1/evacuation"),
 		accepted("volume force db --confirm db", ""),
-		accepted("disk replace 3 $WORK/d --size 64MiB", `POST /v1/disks/3/replace {"path":"$WORK/d","size_bytes":67108864}`),
+		accepted("disk replace 3 $WORK/d --size 64MiB",
+			`POST /v1/disks/3/replace {"path":"$WORK/d","size_bytes":67108864}`),
 		refused("recover --confirm lab", ""), // the node runs
 	}},
 	{at: "n1", prepare: stopping("n1"), actions: []action{
-		refused("recover --confirm lab --accept-loss nothing", ""),
-		accepted("recover --confirm lab --accept-loss db --timeout 1ms", ""),
+		refused("recover --confirm lab", ""), // it still has its data directory
+	}},
+	{at: "new", actions: []action{
+		refused(recoverLab+" --accept-loss nothing", ""),
+		accepted(recoverLab+" --accept-loss db", ""),
 	}},
 }
+
+const recoverLab = "recover --confirm lab --disk $WORK/a,$WORK/b,$WORK/d --timeout 1ms"
 
 var nodeStages = []stage{
 	{at: "n1", prepare: running("n1", "migration pause", "volume create mirror --size 4MiB --layout 1+1 --disks 2,3",
@@ -167,7 +173,8 @@ func threeDisks(t *testing.T) sites {
 
 // threeNodes is a cluster of three nodes with one disk each.
 func threeNodes(t *testing.T) sites {
-	return clusterOf(t, "init --shelf 7 --disk $WORK/a", "join $HOST:7770 --disk $WORK/b", "join $HOST:7770 --disk $WORK/c")
+	return clusterOf(t, "init --shelf 7 --disk $WORK/a",
+		"join $HOST:7770 --disk $WORK/b", "join $HOST:7770 --disk $WORK/c")
 }
 
 // clusterOf starts one node for each setup command.
