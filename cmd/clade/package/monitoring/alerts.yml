@@ -29,7 +29,7 @@ groups:
           command: clade status
 
       - alert: CladeVolumeDown
-        expr: max by (job, volume) (clade_volume_health{health=~"healthy|degraded"}) == 0 unless on (job) max by (job) (clade_quorum) == 0
+        expr: max by (job, volume) (clade_volume_health{health=~"healthy|degraded|receiving"}) == 0 unless on (job) max by (job) (clade_quorum) == 0
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -203,6 +203,15 @@ tests:
           - exp_labels: {severity: critical, job: north}
             exp_annotations: {summary: Prometheus reaches no Clade node., command: clade status}
 
+  - name: a volume that receives a copy is not down
+    interval: 1m
+    input_series:
+      - {series: 'clade_quorum{instance="a"}', values: "1x20"}
+      - {series: 'clade_volume_health{instance="a",volume="e7.1",health="healthy"}', values: "0x20"}
+      - {series: 'clade_volume_health{instance="a",volume="e7.1",health="receiving"}', values: "1x20"}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: CladeVolumeDown, exp_alerts: []}
+
   - name: a cluster stays unmeasured for days, and another one is removed from Prometheus
     interval: 5m
     input_series:
