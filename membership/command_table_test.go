@@ -50,7 +50,7 @@ func TestOperatorsCommands(t *testing.T) {
 	want = slices.Sorted(slices.Values(append(want, "disk_empty", "node_retire", "set_moving", "volume_move")))
 	want = slices.Sorted(slices.Values(append(want, "attach", "detach", "host_add", "host_remove", "limit",
 		"volume_rename", "set_rebuild_priority", "labels", "barrier", "set_default_access")))
-	page, err := os.ReadFile("../docs/admin-api.md")
+	page, err := os.ReadFile("../docs/reference-low-level.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestOperatorsCommands(t *testing.T) {
 		if row.by == proposerOperator {
 			got = append(got, name)
 			if !strings.Contains(string(page), "propose "+name+" '") {
-				t.Errorf("docs/admin-api.md has no example of %s", name)
+				t.Errorf("docs/reference-low-level.md has no example of %s", name)
 			}
 		}
 		if _, err := ParseCommand(name, []byte("{}")); (err == nil) != (row.by != proposerCore) {

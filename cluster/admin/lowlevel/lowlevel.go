@@ -1,5 +1,5 @@
 // Package lowlevel names the low-level routes of the admin API, which predate the resource API.
-// Programs import it instead of the server. docs/admin-api.md describes the routes.
+// Programs import it instead of the server. docs/reference-low-level.md describes the routes.
 package lowlevel
 
 import "clade/raid"
