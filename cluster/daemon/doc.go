@@ -22,7 +22,7 @@
 //
 // All belong to a Runtime, and have ended when its Done channel is closed:
 //
-//	core       owns core.Node. It sleeps in a link.Poller over the SAN ports and the TCP connections
+//	core       owns core.Node. It sleeps in a link.Poller over the SAN ports and the connections
 //	           to other nodes, which it reads itself. Each of the following can wake it.
 //	storage    writes the Raft log and small durable values, in one bbolt transaction for all that
 //	           is queued. Raft's limit of uncommitted bytes bounds the queue.
@@ -32,7 +32,7 @@
 //	           Those are the sync of a checkpoint, and all jobs if there is no O_DIRECT.
 //	mesh       dial, accept, read and write the connections to other nodes: see package mesh.
 //	admin      those of net/http. A request waits for the core, which takes up to 256 at a time.
-//	watch      checks carrier and MTU a few times a second, opens interfaces that were missing, and
+//	watch      checks carrier and MTU a few times a second, opens missing interfaces, and
 //	           stores the peers' addresses for the guardian.
 //	clients    stores which hosts have volumes open, at most once a second.
 //	events     store events and exchange them with the other nodes: see package eventlog.

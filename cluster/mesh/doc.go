@@ -23,6 +23,6 @@
 //	           immediately, and the other one waits a moment.
 //	reader     one per connection that the core cannot read itself. It blocks when the core falls
 //	           behind, so that TCP slows the peer down.
-//	writer     one per connection: sends the messages that the core could not send without blocking.
+//	writer     one per connection: sends what the core could not send without blocking.
 //	           If its queue exceeds queueBytesMax, the connection breaks.
 package mesh
