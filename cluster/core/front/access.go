@@ -37,7 +37,8 @@ func (a *access) restricted() bool { return a.admitted != nil }
 
 func (a *access) admits(mac aoe.MAC) bool { return a.admitted == nil || a.admitted[mac] }
 
-// audience returns the addresses to which the volume is announced. all says that it may be broadcast instead.
+// audience returns the addresses to which the volume is announced. all says that it may be
+// broadcast instead.
 func (v *Volume) audience() (macs []aoe.MAC, all bool) {
 	c := &v.target.Control
 	switch {
@@ -51,11 +52,12 @@ func (v *Volume) audience() (macs []aoe.MAC, all bool) {
 	return slices.DeleteFunc(slices.Clone(c.Mask), func(m aoe.MAC) bool { return !v.access.admits(m) }), false
 }
 
-// decide returns what to do about a request. A host that is not attached does not find the volume by a search for all targets: Linux would make a
-// device of it, and hang in the search for partitions. A host that knows the address still gets the answers by which it closes the volume, and an
-// error for all that reads, writes or changes a setting, so that it fails at once.
-func (v *Volume) decide(r *aoe.Request, self aoe.MAC, room []byte) aoe.Action {
-	act := v.target.Handle(r, self, room)
+// decide returns what to do about a request. A host that is not attached does not find the volume
+// by a search for all targets: Linux would make a device of it, and hang in the search for
+// partitions. A host that knows the address still gets the answers by which it closes the volume,
+// and an error for all that reads, writes or changes a setting, so that it fails immediately.
+func (v *Volume) decide(r *aoe.Request, self aoe.MAC, buf []byte) aoe.Action {
+	act := v.target.Handle(r, self, buf)
 	admitted := v.access.admits(r.Src) && (!v.Map.Replica() || rule.Off("REPLICA_HOSTS")) // a replica has no hosts
 	switch {
 	case admitted || act.Kind == aoe.ActionDrop || rule.Off("DETACHED"):
@@ -65,18 +67,20 @@ func (v *Volume) decide(r *aoe.Request, self aoe.MAC, room []byte) aoe.Action {
 	case act.Kind == aoe.ActionReply:
 		return act
 	}
-	return v.target.Refuse(r, self, room)
+	return v.target.Refuse(r, self, buf)
 }
 
-// Fenced reports whether the owner here has ended all writes of the hosts that it does not admit any more. Writes of other hosts do not count, so
-// a volume that waits for a disk is fenced too, unless one of those writes waits with it.
+// Fenced reports whether the owner here has ended all writes of the hosts that it does not admit
+// any more. Writes of other hosts do not count, so a volume that waits for a disk is fenced too,
+// unless one of those writes waits with it.
 func (v *Volume) Fenced(fr *Front) bool {
 	if !v.Serving() {
-		return false // an owner that ends gives up writes which the next one may still commit
+		return false // an owner that ends abandons writes that the next one may still commit
 	}
 	for i := range fr.tokens.rows {
 		t := &fr.tokens.rows[i]
-		harmless := t.kind == aoe.ActionRead || t.kind == aoe.ActionVerify || t.kind == aoe.ActionFind || t.kind == aoe.ActionFlush ||
+		harmless := t.kind == aoe.ActionRead || t.kind == aoe.ActionVerify || t.kind == aoe.ActionFind ||
+			t.kind == aoe.ActionFlush ||
 			t.reply != nil || t.ctl != nil
 		if t.v == v && !harmless && !v.access.admits(aoe.MAC(t.header[6:12])) {
 			return rule.Off("DETACH_INFLIGHT")

@@ -13,27 +13,29 @@ type announced struct {
 	repeatedNs int64 // when another node was last seen to send from our MAC
 }
 
-// announceAfter are the times of the first announcements after a takeover; then there is one every announceEveryNs (B: L3).
+// announceAfter are the times of the first announcements after a takeover; then there is one every
+// announceEveryNs (B: L3).
 var announceAfter = [...]int64{0, 50 * ms, 200 * ms, second}
 
 const announceEveryNs = 5 * second
 
-// announceAtOnce is how many frames of announcements are sent on a path at a time: more would overflow the network card's queue, and answers behind
-// them would be lost. Other volumes follow a moment later.
-const announceAtOnce = 128
+// announceBurstMax is how many frames of announcements are sent on a path at a time: more would
+// overflow the network card's queue, and answers behind them would be lost. Other volumes follow a
+// moment later.
+const announceBurstMax = 128
 
-// announceRepeatNs limits how often the sight of our own MAC triggers an announcement: a network that reflects frames would turn each announcement
-// into the next one.
+// announceRepeatNs limits how often the sight of our own MAC triggers an announcement: a network
+// that reflects frames would turn each announcement into the next one.
 const announceRepeatNs = 20 * ms
 
 // Active says that the volume's owner has ended its takeover.
 func (v *Volume) Active(nowNs int64) {
-	v.told.activeNs = nowNs
+	v.announcements.activeNs = nowNs
 	v.startAnnouncing(nowNs)
 }
 
-// PathBack announces all volumes anew: announcements have not reached a path that had no carrier, so its switches may still send to a former owner
-// (B: L3).
+// PathBack announces all volumes again: announcements have not reached a path that had no carrier,
+// so its switches may still send to a previous owner (B: L3).
 func (fr *Front) PathBack() {
 	for _, v := range fr.vols {
 		v.startAnnouncing(fr.now)
@@ -41,28 +43,30 @@ func (fr *Front) PathBack() {
 }
 
 func (v *Volume) startAnnouncing(nowNs int64) {
-	if v.told.activeNs == 0 {
+	if v.announcements.activeNs == 0 {
 		return
 	}
 	v.Wake()
-	v.told.activeNs, v.told.times, v.told.nextNs = nowNs, 0, nowNs
+	v.announcements.activeNs, v.announcements.times, v.announcements.nextNs = nowNs, 0, nowNs
 }
 
-// announce sends the broadcasts from which switches learn where the serving MACs are. The serving rule applies to them too.
+// announce sends the broadcasts from which switches learn where the serving MACs are. The serving
+// rule applies to them too.
 func (fr *Front) announce() {
 	frames := 0
 	for v := range fr.Schedule.targets() {
-		t := &v.told
+		t := &v.announcements
 		if v.Owner == nil || t.nextNs == 0 || fr.now < t.nextNs || !v.Serving() {
 			continue
 		}
-		if frames >= announceAtOnce {
+		if frames >= announceBurstMax {
 			t.nextNs = fr.now + ms
 			continue
 		}
 		frames += v.Conf.Identity.MACsPerPath() + max(len(v.target.Control.Mask), len(v.access.macs))
-		if fr.Announce(v); !fr.settled(v) {
-			t.nextNs = fr.now + 10*ms // only switches have learned anything yet
+		fr.Announce(v)
+		if !fr.settled(v) {
+			t.nextNs = fr.now + 10*ms // so far only switches have been told
 			continue
 		}
 		t.times++
@@ -74,9 +78,11 @@ func (fr *Front) announce() {
 	}
 }
 
-// Announce announces a volume's MACs on every path. If it has a mask or attached hosts, the other hosts must not even see it: the allowed ones get an
-// announcement from its first MAC, and switches learn all MACs from node beacons. Announcing each MAC to each host would be thousands of frames at
-// once. An announcement shows the config string, so switches get node beacons alone until that may be shown.
+// Announce announces a volume's MACs on every path. If it has a mask or attached hosts, the other
+// hosts must not even see it: the allowed ones get an announcement from its first MAC, and switches
+// learn all MACs from node beacons. Announcing each MAC to each host would be thousands of frames
+// in one burst. An announcement shows the config string, so switches get node beacons alone until
+// that may be shown.
 func (fr *Front) Announce(v *Volume) {
 	settled := fr.settled(v)
 	audience, all := v.audience()
@@ -111,21 +117,21 @@ func announcement(v *Volume, self, dst aoe.MAC) []byte {
 	return f
 }
 
-// ownMACSeen repeats the announcement at once when another node sends from a serving MAC of ours: one late frame of a former owner makes switches
-// send our frames there (B: L3).
+// ownMACSeen repeats the announcement immediately when another node sends from a serving MAC of
+// ours: one late frame of a previous owner makes switches send our frames there (B: L3).
 func (fr *Front) ownMACSeen(f *SANFrame) {
 	if len(f.Data) < aoe.EthernetBytes {
 		return
 	}
 	src := aoe.MAC(f.Data[6:12])
 	v := fr.servedAt(f.Path, src)
-	if v != nil && fr.now-v.told.repeatedNs >= announceRepeatNs {
-		v.told.repeatedNs = fr.now
+	if v != nil && fr.now-v.announcements.repeatedNs >= announceRepeatNs {
+		v.announcements.repeatedNs = fr.now
 		fr.Announce(v)
 	}
 }
 
-// receive has the node receive what is sent to the volume's serving MACs on every path, or no longer.
+// receive joins or leaves the volume's serving MACs on every path.
 func (v *Volume) receive(w *Wants, join bool) {
 	if v.joined == join {
 		return

@@ -15,41 +15,44 @@ import (
 
 // client is a host that uses the volume of a slot, or did.
 type client struct {
-	mac      aoe.MAC
-	use      wire.ClientUse // of an older volume if the slot was used again since
-	ioNs     int64          // its last read or write; 0: none since this node knows of it
-	askedNs  int64          // its last Query Config for this slot alone
-	heardNs  int64          // its last request of any kind, other than I/O; 0: none since this node knows of it
-	paths    uint8
-	reads    uint64
-	writes   uint64
-	resends  uint64
-	turnedNs int64 // when it last opened or closed the volume
-	toldNs   int64 // when the other nodes were last told of it
-	tags     tagClock
-	tag      [4]byte // of its last read or write
-	counts   int     // how often in a row its tags have passed from one half to the other by counting
-	shutNs   int64   // when it was last refused because it has a deleted volume open; 0: never
+	mac        aoe.MAC
+	use        wire.ClientUse // of an older volume if the slot was used again since
+	ioNs       int64          // its last read or write; 0: none since this node knows of it
+	askedNs    int64          // its last Query Config for this slot alone
+	heardNs    int64          // its last request of any kind, other than I/O; 0: none since this node knows of it
+	paths      uint8
+	reads      uint64
+	writes     uint64
+	resends    uint64
+	changedNs  int64 // when it last opened or closed the volume
+	reportedNs int64 // when the other nodes were last told of it
+	tags       tagClock
+	tag        [4]byte // of its last read or write
+	counts     int     // how often in a row its tags have passed from one half to the other by counting
+	refusedNs  int64   // when it was last refused because it has a deleted volume open; 0: never
 }
 
-// turn notes that a host has opened or closed a volume. It is the one that is owned here, unless the host still has a former one open.
-func (t *Clients) turn(c *client, v *Volume, driver, tools, former bool, nowNs int64) {
+// noteOpen notes that a host has opened or closed a volume. It is the one that is owned here,
+// unless the host still has a previous one open.
+func (t *Clients) noteOpen(c *client, v *Volume, driver, tools, former bool, nowNs int64) {
 	if !former {
 		c.use.Vol, c.use.Epoch, c.use.Rollbacks = v.ID, v.Epoch, v.Conf.Rollbacks()
 	}
 	c.use.Turn, c.use.Driver, c.use.Tools = c.use.Turn+1, driver, tools
-	c.turnedNs = nowNs
+	c.changedNs = nowNs
 	t.changes++
 }
 
-// Drivers of Windows count their tags from the first byte on, so that half of them look like those of tools. Tags of successive requests differ by
-// countMax at most there, also where they pass from one half to the other; countFits such passages in a row are no accident.
+// Drivers of Windows count their tags from the first byte on, so that half of them look like those
+// of tools. Tags of successive requests differ by countMax at most there, also where they pass from
+// one half to the other; countFits such passages in a row are no accident.
 const (
 	countMax  = 64
 	countFits = 3
 )
 
-// ofTool reports whether a request is of a program in user space, and not of a driver that uses all tags, as those of Windows and Plan 9 do.
+// ofTool reports whether a request comes from a program in user space, and not of a driver that
+// uses all tags, as those of Windows and Plan 9 do.
 func (c *client) ofTool(r *aoe.Request) bool {
 	return r.OfTool() && c.counts < countFits && c.tags.fits < tagFits
 }
@@ -57,8 +60,9 @@ func (c *client) ofTool(r *aoe.Request) bool {
 // sample looks at the tag of a read or write.
 func (c *client) sample(r *aoe.Request, nowNs int64) {
 	if (r.Tag[0]^c.tag[0])&0x80 != 0 {
-		step := int32(binary.LittleEndian.Uint32(r.Tag[:]) - binary.LittleEndian.Uint32(c.tag[:])) //nolint:gosec // the difference of counters that wrap
-		if c.counts++; max(step, -step) > countMax {
+		step := int32(binary.LittleEndian.Uint32(r.Tag[:]) - binary.LittleEndian.Uint32(c.tag[:])) // they wrap
+		c.counts++
+		if max(step, -step) > countMax {
 			c.counts = 0
 		}
 		if c.counts == countFits {
@@ -69,7 +73,8 @@ func (c *client) sample(r *aoe.Request, nowNs int64) {
 	c.tags.sample(r.Tag, nowNs)
 }
 
-// slotClients holds the clients of one slot. They outlive its volume: a host that still has a deleted volume open must not write into the next one.
+// slotClients holds the clients of one slot. They outlive its volume: a host that still has a
+// deleted volume open must not write into the next one.
 type slotClients struct {
 	rows []client
 	last int // index of the row that was found last
@@ -77,18 +82,19 @@ type slotClients struct {
 
 // Clients holds the hosts that use the volumes of each slot, or did.
 //
-// A host closes a volume with an IDENTIFY that only the volume's owner hears. Former releases do not pass it on, so a node may take a host for one
-// that has a deleted volume open, though it has mounted the new one from such an owner. So no host is refused before the upgrade is finished, and
+// A host closes a volume with an IDENTIFY that only the volume's owner hears. Earlier releases do
+// not pass it on, so a node may take a host for one that has a deleted volume open, though it has
+// mounted the new one from such an owner. So no host is refused before the upgrade is finished, and
 // nothing that was noted until then counts afterwards.
 type Clients struct {
-	slots [256]slotClients
-	vols  *[256]*Volume // by slot: those that are there now
-	ports sanpaths.Clients
-	sure  bool // the upgrade is finished: all owners report their clients
+	slots    [256]slotClients
+	vols     *[256]*Volume // by slot: those that are there now
+	ports    sanpaths.Clients
+	complete bool // the upgrade is finished: all owners report their clients
 
-	reticent []raid.NodeID // nodes of a release that does not do so
-	resume   int           // slot at which the next reports start
-	changes  uint64        // see Changes
+	silentNodes []raid.NodeID // nodes whose release does not report clients
+	resume      int           // slot at which the next reports start
+	changes     uint64        // see Changes
 }
 
 const (
@@ -96,11 +102,12 @@ const (
 	clientsTellMax = 16 // in one heartbeat
 	clientTellNs   = 2 * second
 	clientTurnNs   = 500 * ms // after a host has opened or closed a volume, all heartbeats say so for this long
-	// closeTogetherNs is the longest time between the Query Config and the IDENTIFY of a Linux host that closes a device. The former leaves by all of
-	// its interfaces, the latter by one.
+	// closeTogetherNs is the longest time between the Query Config and the IDENTIFY of a Linux host
+	// that closes a device. The former leaves by all of its interfaces, the latter by one.
 	closeTogetherNs = 500 * ms
-	// askFrameMin is the length of a request without data, padded. Programs that only look at a volume make their reads and IDENTIFYs longer, as
-	// aoetools and Clade's do: these neither open nor close it.
+	// askFrameMin is the length of a request without data, padded. Programs that only look at a
+	// volume make their reads and IDENTIFYs longer, as aoetools and Clade's do: these neither open
+	// nor close it.
 	askFrameMin = aoe.FrameBytesMin
 )
 
@@ -117,7 +124,8 @@ func (s *slotClients) find(mac aoe.MAC) *client {
 	return nil
 }
 
-// row is like find, but adds a row if there is none. If there are too many, the one that was closed or silent for longest is dropped.
+// row is like find, but adds a row if there is none. If there are too many, the one that was closed
+// or silent for longest is dropped.
 func (s *slotClients) row(mac aoe.MAC) *client {
 	if c := s.find(mac); c != nil {
 		return c
@@ -139,8 +147,9 @@ func (s *slotClients) row(mac aoe.MAC) *client {
 	return &s.rows[s.last]
 }
 
-// mayUse notes a read or write, and reports whether it is meant for this volume. It is not if its sender still has the slot's former volume open,
-// or has had this one open since before a rollback.
+// mayUse notes a read or write, and reports whether it is meant for this volume. It is not if its
+// sender still has the slot's previous volume open, or has had this one open since before a
+// rollback.
 func (t *Clients) mayUse(v *Volume, r *aoe.Request, path int, write bool, nowNs int64) bool {
 	c := t.slots[v.Conf.Slot].row(r.Src)
 	c.sample(r, nowNs)
@@ -148,12 +157,13 @@ func (t *Clients) mayUse(v *Volume, r *aoe.Request, path int, write bool, nowNs 
 	if tool && !write && len(r.Frame) > askFrameMin {
 		return true // clade host check
 	}
-	if t.sure && c.use.Open() && !v.is(c.use) {
+	if t.complete && c.use.Open() && !v.is(c.use) {
 		if tool && !c.use.Tools && !write {
 			return true // it may be an operator who looks for the cause on that host
 		}
-		if c.shutNs = nowNs; nowNs-c.turnedNs > clientTellNs {
-			c.turnedNs = nowNs // another node may have heard that the host has closed that volume, and then says so
+		c.refusedNs = nowNs
+		if nowNs-c.changedNs > clientTellNs {
+			c.changedNs = nowNs // another node may have heard that the host has closed that volume, and then says so
 		}
 		return false
 	}
@@ -162,7 +172,7 @@ func (t *Clients) mayUse(v *Volume, r *aoe.Request, path int, write bool, nowNs 
 		was = wire.ClientUse{}
 	}
 	if tool && !was.Tools || !tool && !was.Driver {
-		t.turn(c, v, was.Driver || !tool, was.Tools || tool, false, nowNs)
+		t.noteOpen(c, v, was.Driver || !tool, was.Tools || tool, false, nowNs)
 	}
 	c.ioNs = nowNs
 	c.paths |= 1 << min(path, 7)
@@ -174,7 +184,7 @@ func (t *Clients) mayUse(v *Volume, r *aoe.Request, path int, write bool, nowNs 
 	return true
 }
 
-// heard notes that a host looks for volumes, as Linux' driver does each minute: it lives.
+// heard notes that a host looks for volumes, as Linux' driver does each minute: the host is alive.
 func (t *Clients) heard(mac aoe.MAC, nowNs int64) {
 	for slot := range t.slots {
 		if c := t.slots[slot].find(mac); c != nil {
@@ -183,7 +193,8 @@ func (t *Clients) heard(mac aoe.MAC, nowNs int64) {
 	}
 }
 
-// asked notes requests other than I/O. It reports whether the other nodes should hear of the change at once.
+// asked notes requests other than I/O. It reports whether the other nodes should hear of the change
+// immediately.
 func (t *Clients) asked(v *Volume, r *aoe.Request, nowNs int64) (tell bool) {
 	s := &t.slots[v.Conf.Slot]
 	if c := s.find(r.Src); c != nil {
@@ -199,7 +210,8 @@ func (t *Clients) asked(v *Volume, r *aoe.Request, nowNs int64) (tell bool) {
 	if len(r.Frame) > askFrameMin && !rule.Off("ASKED") {
 		return false
 	}
-	tool := s.row(r.Src).ofTool(r) // a row for an unknown host too: a node that was away may return with an older view of it
+	// A row for an unknown host too: a node that was away may return with an older view of it.
+	tool := s.row(r.Src).ofTool(r)
 	for i := range s.rows {
 		c := &s.rows[i]
 		if c.mac != r.Src && (tool || c.askedNs == 0 || nowNs-c.askedNs > closeTogetherNs || c.ioNs > c.askedNs) {
@@ -211,7 +223,7 @@ func (t *Clients) asked(v *Volume, r *aoe.Request, nowNs int64) (tell bool) {
 			continue
 		}
 		tell = tell || former
-		t.turn(c, v, driver, tools, former && (driver || tools), nowNs)
+		t.noteOpen(c, v, driver, tools, former && (driver || tools), nowNs)
 	}
 	return tell
 }
@@ -223,39 +235,42 @@ func (s *slotClients) resent(mac aoe.MAC) {
 	}
 }
 
-// Follow says whether the upgrade is finished, and which nodes are of a release that does not report the clients of its volumes. When it is finished,
-// the table forgets what was noted while such nodes may have owned volumes.
+// Follow says whether the upgrade is finished, and which nodes are of a release that does not
+// report the clients of its volumes. When it is finished, the table forgets what was noted while
+// such nodes may have owned volumes.
 func (t *Clients) Follow(trusts bool, reticent []raid.NodeID) {
-	if trusts && !t.sure {
-		*t = Clients{sure: true, vols: t.vols}
+	if trusts && !t.complete {
+		*t = Clients{complete: true, vols: t.vols}
 	}
-	t.reticent = reticent
+	t.silentNodes = reticent
 }
 
-// Reports returns the clients to be reported now: each every two seconds, and at once when it has opened or closed a volume. The owner reports
-// clients of its volumes; every node reports hosts that have a deleted volume open, and those of which it only knows what was kept on disk.
+// Reports returns the clients to be reported now: each every two seconds, and immediately when it
+// has opened or closed a volume. The owner reports clients of its volumes; every node reports hosts
+// that have a deleted volume open, and those of which it only knows what was kept on disk.
 func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 	for i, first := 0, t.resume; i < len(t.slots); i++ {
 		slot := (first + i) % len(t.slots)
 		v := t.vols[slot]
-		if v != nil && !t.sure && slices.Contains(t.reticent, v.Conf.Data.Owner) {
+		if v != nil && !t.complete && slices.Contains(t.silentNodes, v.Conf.Data.Owner) {
 			t.slots[slot] = slotClients{}
 		}
 		for i := range t.slots[slot].rows {
 			c := &t.slots[slot].rows[i]
-			former := t.sure && c.use.Open() && (v == nil || !v.is(c.use))
-			turned := c.turnedNs != 0 && nowNs-c.turnedNs <= clientTurnNs
-			kept := t.sure && c.use.Open() && c.ioNs == 0
+			former := t.complete && c.use.Open() && (v == nil || !v.is(c.use))
+			turned := c.changedNs != 0 && nowNs-c.changedNs <= clientTurnNs
+			kept := t.complete && c.use.Open() && c.ioNs == 0
 			mine := former || kept || v != nil && v.Owner != nil && c.ioNs != 0
-			if !turned && (!mine || nowNs-c.toldNs < clientTellNs) {
+			if !turned && (!mine || nowNs-c.reportedNs < clientTellNs) {
 				continue
 			}
 			if len(out) == clientsTellMax {
 				t.resume = slot
 				return out
 			}
-			c.toldNs = nowNs
-			r := wire.ClientReport{Slot: uint8(slot), MAC: c.mac, Use: c.use, Early: !t.sure, IO: -1, Paths: c.paths,
+			c.reportedNs = nowNs
+			r := wire.ClientReport{Slot: uint8(slot), MAC: c.mac, Use: c.use, Early: !t.complete, IO: -1,
+				Paths: c.paths,
 				Reads: c.reads, Writes: c.writes, Resends: c.resends, Plan9: c.tags.fits >= tagFits}
 			if c.ioNs != 0 {
 				r.IO = nowNs - c.ioNs
@@ -269,15 +284,16 @@ func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 	return out
 }
 
-// Remind has the next reports name all hosts that have a deleted volume open. It reports whether there are any.
+// Remind makes the next reports name all hosts that have a deleted volume open. It reports whether
+// there are any.
 func (t *Clients) Remind(nowNs int64) (any bool) {
-	if !t.sure {
+	if !t.complete {
 		return false
 	}
 	for slot := range t.slots {
 		for i := range t.slots[slot].rows {
 			if c := &t.slots[slot].rows[i]; c.use.Open() && (t.vols[slot] == nil || !t.vols[slot].is(c.use)) {
-				c.turnedNs, any = nowNs, true
+				c.changedNs, any = nowNs, true
 			}
 		}
 	}
@@ -288,13 +304,13 @@ func (t *Clients) Remind(nowNs int64) (any bool) {
 func (t *Clients) Reported(nowNs int64, reports []wire.ClientReport) {
 	for i := range reports {
 		r := &reports[i]
-		if r.Early && t.sure {
+		if r.Early && t.complete {
 			continue
 		}
 		c := t.slots[r.Slot].row(r.MAC)
 		later := r.Use.Compare(c.use)
 		if later < 0 { // that node has missed what the host did since: tell it
-			c.turnedNs = nowNs
+			c.changedNs = nowNs
 			continue
 		}
 		if later > 0 {
@@ -320,10 +336,11 @@ func (t *Clients) Of(nowNs int64, v *Volume) []report.ClientStatus {
 	out := []report.ClientStatus{}
 	for _, c := range t.slots[v.Conf.Slot].rows {
 		former := !v.is(c.use)
-		if !c.use.Open() && c.ioNs == 0 || former && !(t.sure && c.use.Open()) {
+		if !c.use.Open() && c.ioNs == 0 || former && !(t.complete && c.use.Open()) {
 			continue
 		}
-		x := report.ClientStatus{MAC: c.mac, Open: c.use.Open(), Former: former, IOAgeNs: -1, HeardAgeNs: -1, Paths: []int{}, Reads: c.reads,
+		x := report.ClientStatus{MAC: c.mac, Open: c.use.Open(), Former: former, IOAgeNs: -1, HeardAgeNs: -1,
+			Paths: []int{}, Reads: c.reads,
 			Writes: c.writes, Resends: c.resends}
 		if c.ioNs != 0 {
 			x.IOAgeNs = max(nowNs-c.ioNs, 0)
@@ -339,18 +356,20 @@ func (t *Clients) Of(nowNs int64, v *Volume) []report.ClientStatus {
 		out = append(out, x)
 	}
 	slices.SortFunc(out, func(a, b report.ClientStatus) int {
-		return cmp.Or(cmp.Compare(uint64(a.IOAgeNs), uint64(b.IOAgeNs)), slices.Compare(a.MAC[:], b.MAC[:])) //nolint:gosec // -1 comes last
+		return cmp.Or(cmp.Compare(uint64(a.IOAgeNs), uint64(b.IOAgeNs)),
+			slices.Compare(a.MAC[:], b.MAC[:])) //nolint:gosec // -1 comes last
 	})
 	return out
 }
 
-// Look adds to out what status tells of the hosts that use a volume which is owned here.
+// Look adds to out what status shows of the hosts that use a volume which is owned here.
 func (t *Clients) Look(nowNs int64, v *Volume, out *report.KnownVolume) {
 	for _, c := range t.ports.Narrow(nowNs, v.ID) {
 		out.Narrow = append(out.Narrow, report.ClientPort(c))
 	}
 	for i := range t.slots[v.Conf.Slot].rows {
-		if c := &t.slots[v.Conf.Slot].rows[i]; !v.is(c.use) && c.use.Open() && c.shutNs != 0 && nowNs-c.shutNs < sanpaths.ClientGoneNs {
+		if c := &t.slots[v.Conf.Slot].rows[i]; !v.is(c.use) && c.use.Open() && c.refusedNs != 0 &&
+			nowNs-c.refusedNs < sanpaths.ClientGoneNs {
 			out.Former = append(out.Former, c.mac)
 		}
 	}

@@ -9,15 +9,16 @@ import (
 	"clade/raid"
 )
 
-// KnownClients is what a node keeps on disk about the hosts that use volumes. Without it, nodes that are all restarted would forget who has a
-// volume mounted: it could be deleted under an idle host, which would later write into the next volume of that slot.
+// KnownClients is what a node keeps on disk about the hosts that use volumes. Without it, nodes
+// that are all restarted would forget who has a volume mounted: it could be deleted under an idle
+// host, which would later write into the next volume of that slot.
 type KnownClients struct {
 	Cluster membership.UUID `json:"cluster"`
 	Clients []KnownClient   `json:"clients"`
 }
 
-// KnownClient is the last that was heard of a host and a slot. Hosts that have closed their volume are kept too: another node may have been away
-// when they did, and still have them as open.
+// KnownClient is the last that was heard of a host and a slot. Hosts that have closed their volume
+// are kept too: another node may have been away when they did, and still have them as open.
 type KnownClient struct {
 	Slot uint8          `json:"slot"`
 	MAC  aoe.MAC        `json:"mac"`
@@ -26,7 +27,7 @@ type KnownClient struct {
 
 // Changes counts the changes of KnownClients in this process.
 func (t *Clients) Changes() uint64 {
-	if !t.sure {
+	if !t.complete {
 		return 0
 	}
 	return t.changes
@@ -45,16 +46,18 @@ func (t *Clients) Known(cluster membership.UUID) KnownClients {
 	return out
 }
 
-// Load takes over what a former process of this node has kept. next is the number of the volume that the cluster creates next. That was written
-// after the end of the upgrade, so it counts at once.
+// Load takes over what a previous process of this node has kept. next is the number of the volume
+// that the cluster creates next. That was written after the end of the upgrade, so it counts
+// immediately.
 //
-// A cluster that was founded anew may have forgotten its newest volumes, and gives their numbers to others: what was known of them counts no more.
+// A cluster that was recovered may have forgotten its newest volumes, and gives their numbers to
+// others: what was known of them is discarded.
 func (t *Clients) Load(known *KnownClients, next raid.VolumeID, cluster membership.UUID) {
 	for _, k := range known.Clients {
 		if k.Use.Vol == 0 || known.Cluster != cluster && k.Use.Vol >= next {
 			continue
 		}
-		t.sure = true
+		t.complete = true
 		if c := t.slots[k.Slot].row(k.MAC); k.Use.Compare(c.use) > 0 {
 			c.use = k.Use
 		}

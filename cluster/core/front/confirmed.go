@@ -7,14 +7,15 @@ import (
 	"clade/raid/rule"
 )
 
-// A machine that stood still, and its clock with it, believes in its lease for a while although another node has taken its volumes over.
-// What it knows of a strict volume's mask, reservation and size may then be out of date. So answers that go by these wait for the disks, as
-// reads do (B: C18): an initiator that has just got the reservation, or uses new room, would otherwise be refused, and take that for an error
-// of its disk.
-// Config strings and IDENTIFY do not wait: initiators find volumes by them, also while too few disks answer.
+// A paused machine, whose clock has stopped too, trusts its lease for a while although another node
+// has taken its volumes over. What it knows of a strict volume's mask, reservation and size may
+// then be out of date. So answers that depend on these wait for the disks, as reads do (B: C18): an
+// initiator that has just got the reservation, or uses new space, would otherwise be refused, and
+// take that for an error of its disk. Config strings and IDENTIFY do not wait: initiators find
+// volumes by them, also while too few disks answer.
 
-// confirms reports whether the disks have to confirm an answer: one of a strict volume that shows the mask or the reservation, or refuses
-// a command because of the reservation or the size.
+// confirms reports whether the disks have to confirm an answer: one of a strict volume that shows
+// the mask or the reservation, or refuses a command because of the reservation or the size.
 func (v *Volume) confirms(r *aoe.Request, reply []byte) bool {
 	const failure = 15
 	switch {
@@ -28,8 +29,9 @@ func (v *Volume) confirms(r *aoe.Request, reply []byte) bool {
 	return reply[failure] == aoe.ErrorReserved || beyond && !rule.Off("BEYOND_UNASKED")
 }
 
-// confirm keeps an answer until the disks have confirmed the epoch. If they do not, there is none, and the initiator asks again, maybe
-// another owner. It returns false if too many requests of this initiator wait.
+// confirm keeps an answer until the disks have confirmed the epoch. If they do not, there is none,
+// and the initiator asks again, maybe another owner. It returns false if too many requests of this
+// initiator wait.
 func (t *tokenTable) confirm(nowNs int64, v *Volume, r *aoe.Request, path int, reply []byte) bool {
 	if v.queued[r.Src] >= v.framesMax() {
 		return false
@@ -39,7 +41,7 @@ func (t *tokenTable) confirm(nowNs int64, v *Volume, r *aoe.Request, path int, r
 	x := &t.rows[i]
 	x.v, x.epoch, x.kind, x.path = v, v.Epoch, aoe.ActionReply, uint8(path)
 	copy(x.header[:], r.Frame)
-	x.reply = slices.Clone(reply) // its room is for answers that leave now
+	x.reply = slices.Clone(reply) // its buffer is reused after this turn
 	v.Owner.Confirm(nowNs, uint64(i))
 	return true
 }

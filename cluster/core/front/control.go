@@ -10,14 +10,15 @@ import (
 	"clade/membership"
 )
 
-// controlsMax bounds the control requests of one volume in flight. After controlLifeNs a request is forgotten whose proposal was lost and whose
-// initiator has given up.
+// controlsMax bounds the control requests of one volume in flight. After controlLifeNs a request is
+// forgotten whose proposal was lost and whose initiator has given up.
 const (
 	controlsMax   = 256
 	controlLifeNs = 3 * second
 )
 
-// pendingControl is a control request between its proposal and its answer. Retransmissions attach to it.
+// pendingControl is a control request between its proposal and its answer. Retransmissions attach
+// to it.
 type pendingControl struct {
 	id     uint64
 	req    aoe.ControlRequest
@@ -25,8 +26,8 @@ type pendingControl struct {
 	frame  []byte             // as received last: what the answer is made from
 	path   uint8
 	sentNs int64
-	done   *membership.ControlOutcome // it has applied, and waits for the barrier, then for copies
-	index  uint64                     // of Raft's log, where it has
+	done   *membership.ControlOutcome // it has applied, and waits for the barrier, then for metadata backups
+	index  uint64                     // of Raft's log, at which it has applied
 }
 
 // Proposal is a change of a volume's config string, mask or reservation that Raft has to decide.
@@ -51,16 +52,17 @@ func (fr *Front) control(v *Volume, r *aoe.Request, f *SANFrame, req aoe.Control
 	}
 }
 
-// Control takes an operator's change. Its answer is one of Wants.Ended. If the volume admits nothing now, there is none, and the operator's node asks
-// again.
+// Control takes an operator's change. Its answer is one of Wants.Ended. If the volume admits
+// nothing now, there is none, and the operator's node asks again.
 func (fr *Front) Control(v *Volume, r wire.AdminRequest) {
 	if c := fr.pendControl(v, *r.Control); c != nil {
 		c.admin = &r
 	}
 }
 
-// pendControl proposes a change, or finds the same request in flight. The replicated state decides it. The answer leaves when every frame admitted
-// before has committed (A.4.8, B: C19). It returns nil if the volume admits nothing now.
+// pendControl proposes a change, or finds the same request in flight. The replicated state decides
+// it. The answer leaves when every frame admitted before has committed (A.4.8, B: C19). It returns
+// nil if the volume admits nothing now.
 func (fr *Front) pendControl(v *Volume, req aoe.ControlRequest) *pendingControl {
 	if !v.Owner.Admitting() {
 		fr.Stats.DropClosed++
@@ -87,11 +89,13 @@ func (fr *Front) pendControl(v *Volume, req aoe.ControlRequest) *pendingControl 
 
 func (fr *Front) proposeControl(v *Volume, c *pendingControl) {
 	c.sentNs = fr.now
-	fr.Wants.Controls = append(fr.Wants.Controls, Proposal{&membership.Control{Vol: v.ID, Epoch: v.Epoch, Req: c.req}, c})
+	fr.Wants.Controls = append(fr.Wants.Controls,
+		Proposal{&membership.Control{Vol: v.ID, Epoch: v.Epoch, Req: c.req}, c})
 }
 
-// Applied takes the result of a proposal. Admission follows the new state already; the barrier now waits for every write
-// that was admitted before. This is what makes a reservation exclude writes in flight.
+// Applied takes the result of a proposal. Admission follows the new state already; the barrier now
+// waits for every write that was admitted before. This is what makes a reservation exclude writes
+// in flight.
 func (fr *Front) Applied(v *Volume, r *membership.Result) {
 	if v.Owner == nil {
 		return
@@ -116,10 +120,11 @@ func (fr *Front) Applied(v *Volume, r *membership.Result) {
 	}
 }
 
-// ControlStep forgets requests whose initiators have given up. If one applies later it gets no answer, and its next copy the outcome that the
-// replicated table remembers.
+// ControlStep forgets requests whose initiators have given up. If one applies later it gets no
+// answer, and its next copy the outcome that the replicated table remembers.
 func (v *Volume) ControlStep(nowNs int64) {
-	v.controls = slices.DeleteFunc(v.controls, func(c *pendingControl) bool { return c.done == nil && nowNs-c.sentNs > controlLifeNs })
+	v.controls = slices.DeleteFunc(v.controls,
+		func(c *pendingControl) bool { return c.done == nil && nowNs-c.sentNs > controlLifeNs })
 }
 
 func (v *Volume) endControl(c *pendingControl) {
@@ -131,13 +136,14 @@ func (v *Volume) endControl(c *pendingControl) {
 	}
 }
 
-// controlSettled has the answer sent when it is safe from the loss of all logs: no write admitted before the change is in flight any more.
+// controlSettled sends the answer once metadata backups contain the change. No write admitted
+// before the change is in flight any more.
 func (fr *Front) controlSettled(v *Volume, c *pendingControl, ok bool) {
 	if !ok {
 		v.endControl(c)
 		return
 	}
-	now := v.target.Control // later settings may not be copied yet when this one is
+	now := v.target.Control // later settings may not be in the backups yet
 	fr.Copies.after(fr.now, max(c.index, v.settings.index), v.Conf.Data.Layout.M, func() {
 		if slices.Contains(v.controls, c) { // else another owner answers
 			fr.answerControl(v, c, &now)
@@ -148,9 +154,11 @@ func (fr *Front) controlSettled(v *Volume, c *pendingControl, ok bool) {
 func (fr *Front) answerControl(v *Volume, c *pendingControl, now *aoe.Control) {
 	v.endControl(c)
 	if c.admin != nil {
-		fr.Wants.Ended = append(fr.Wants.Ended, EndedControl{c.admin, wire.AdminReply{Volume: v.ID, Err: refusal(c.done.Result, now)}})
+		fr.Wants.Ended = append(fr.Wants.Ended,
+			EndedControl{c.admin, wire.AdminReply{Volume: v.ID, Err: refusal(c.done.Result, now)}})
 	} else {
-		f := aoe.AppendControlReply(fr.tx.header(replyRoom(v)), c.frame, v.self(int(c.path), aoe.MAC(c.frame[0:6])), &v.target.Identity, now, c.done.Result)
+		f := aoe.AppendControlReply(fr.tx.header(replyBytesMax(v)), c.frame, v.self(int(c.path), aoe.MAC(c.frame[0:6])),
+			&v.target.Identity, now, c.done.Result)
 		fr.tx.stage(answer{v: v, frame: TxFrame{Path: int(c.path), Header: f}})
 	}
 	if c.done.Result.OK() && !c.done.Repeated {

@@ -8,46 +8,51 @@ import (
 	"clade/raid/rule"
 )
 
-// Every disk has a copy of the control state, from which clade recover founds a cluster anew that has lost its logs. Nodes write these copies every
-// now and then. An initiator that is told that a config string, mask or reservation is set relies on it, and so does one that writes to a new
-// volume. So both wait until more disks than may fail at once have a copy that knows of it. One copy does for all that was applied before it.
+// Every disk holds a backup (a "copy") of the cluster metadata, from which clade recover restores a
+// cluster that has lost its Raft logs. An initiator relies on the answer that a config string, mask
+// or reservation is set, and on a new volume to which it writes. Both therefore wait until the
+// change is backed up on more disks than may fail simultaneously. One backup covers everything that
+// was applied before it.
 
-// copyPatienceNs bounds these waits: disks that take no copies must not stop an initiator.
-const copyPatienceNs = 1e9
+// backupWaitMaxNs bounds these waits: disks that write no backups must not stop an initiator.
+const backupWaitMaxNs = 1e9
 
-// Copies says what the copies know, and who waits for that.
+// Copies tracks how far the metadata backups reach, and what waits for them.
 type Copies struct {
-	Disks int      // that take copies; 0: this process writes none
-	UpTo  []uint64 // by disk, the newest copies first: index of Raft's log up to which its copy goes
+	Disks int      // that take backups; 0: this process writes none
+	UpTo  []uint64 // the Raft index of each disk's backup, the newest first
 
 	waits []copyAnswer
-	late  copyWait // the last wait that took too long
+	late  backupWait // the last wait that took too long
 }
 
-// have reports whether more disks have a copy up to index than may fail, or all that take copies.
+// have reports whether the state up to index is backed up on fail+1 disks, or on all that take
+// backups.
 func (c *Copies) have(index uint64, fail int) bool {
 	need := min(fail+1, c.Disks)
 	return need == 0 || need <= len(c.UpTo) && c.UpTo[need-1] >= index
 }
 
-// Know reports whether so many disks have a copy of what has applied up to index that some may fail, or all that take copies.
+// Know reports whether the state up to index is backed up on fail+1 disks, or on all that take
+// backups.
 func (c *Copies) Know(index uint64, fail int) bool { return c.have(index, fail) }
 
-// copyWait is a wait for copies that know of what was applied up to an index of Raft's log.
-type copyWait struct {
+// backupWait is a wait for backups of the state up to a Raft index.
+type backupWait struct {
 	index   uint64 // 0: nothing is waited for
-	fail    int    // so many disks may fail
+	fail    int    // how many disks may fail
 	untilNs int64
 }
 
 type copyAnswer struct {
-	copyWait
+	backupWait
 	then func()
 }
 
-// wait begins a wait. After one that took too long, nothing waits until the disks have caught up with it.
-func (c *Copies) wait(nowNs int64, index uint64, fail int) copyWait {
-	w := copyWait{index, fail, nowNs + copyPatienceNs}
+// wait begins a wait. After one that took too long, nothing waits until the disks have caught up
+// with it.
+func (c *Copies) wait(nowNs int64, index uint64, fail int) backupWait {
+	w := backupWait{index, fail, nowNs + backupWaitMaxNs}
 	if c.lateNs() != 0 {
 		w.untilNs = nowNs
 	}
@@ -55,7 +60,7 @@ func (c *Copies) wait(nowNs int64, index uint64, fail int) copyWait {
 }
 
 // over reports whether a wait is over.
-func (c *Copies) over(nowNs int64, w copyWait) bool {
+func (c *Copies) over(nowNs int64, w backupWait) bool {
 	if w.index == 0 || c.have(w.index, w.fail) {
 		return true
 	}
@@ -68,18 +73,20 @@ func (c *Copies) over(nowNs int64, w copyWait) bool {
 	return true
 }
 
-// Late reports whether answers have left without copies for longer than ns, because disks took too long to write them.
+// Late reports whether answers have been sent without backups for longer than ns, because disks
+// took too long to write them.
 func (c *Copies) Late(nowNs, ns int64) bool { return c.lateNs() != 0 && nowNs-c.lateNs() > ns }
 
 // lateNs returns since when that is so; 0: it is not.
 func (c *Copies) lateNs() int64 {
 	if w := c.late; w.index != 0 && c.have(w.index, w.fail) {
-		c.late = copyWait{}
+		c.late = backupWait{}
 	}
 	return c.late.untilNs
 }
 
-// after calls then once so many disks have a copy of what has applied up to index that some may fail. It may do so at once.
+// after calls then once the state up to index is backed up on fail+1 disks. It may do so
+// immediately.
 func (c *Copies) after(nowNs int64, index uint64, fail int, then func()) {
 	if w := c.wait(nowNs, index, fail); !c.over(nowNs, w) && !rule.Off("UNCOPIED") {
 		c.waits = append(c.waits, copyAnswer{w, then})
@@ -92,13 +99,13 @@ func (c *Copies) after(nowNs int64, index uint64, fail int, then func()) {
 func (fr *Front) CopyStep() {
 	for v := range fr.Schedule.targets() {
 		if v.placed.index != 0 && fr.Copies.over(fr.now, v.placed) {
-			v.placed = copyWait{}
+			v.placed = backupWait{}
 		}
 	}
 	waits := fr.Copies.waits
 	fr.Copies.waits = nil
 	for _, w := range waits {
-		if fr.Copies.over(fr.now, w.copyWait) {
+		if fr.Copies.over(fr.now, w.backupWait) {
 			w.then()
 		} else {
 			fr.Copies.waits = append(fr.Copies.waits, w)
@@ -106,66 +113,69 @@ func (fr *Front) CopyStep() {
 	}
 }
 
-// followConf makes initiators wait for copies that know what is new about a volume: where it lies if it is new or has grown, or its config string,
-// mask or reservation.
-func (fr *Front) followConf(v *Volume, now *membership.Volume, anew bool) {
-	if g := now.Growth; !anew && g != nil && g.Index != 0 && (v.Conf.Growth == nil || v.Conf.Growth.Gen != g.Gen) {
-		fr.Wants.Copies = true // a part of a pool waits for them before it is made, so initiators need not
+// followConf makes initiators wait for backups of what is new about a volume: its placement if it
+// is new or has grown, or its config string, mask or reservation.
+func (fr *Front) followConf(v *Volume, now *membership.Volume, first bool) {
+	if g := now.Growth; !first && g != nil && g.Index != 0 && (v.Conf.Growth == nil || v.Conf.Growth.Gen != g.Gen) {
+		fr.Wants.Copies = true // a part of a pool waits for them before it is allocated, so initiators need not
 	}
-	if r := now.Planned; !anew && r != nil && (v.Conf.Planned == nil || v.Conf.Planned.Gen != r.Gen) {
-		fr.Wants.Copies = true // so does a round of moves (T10)
+	if r := now.Planned; !first && r != nil && (v.Conf.Planned == nil || v.Conf.Planned.Gen != r.Gen) {
+		fr.Wants.Copies = true // so does a migration (T10)
 	}
-	grown := len(v.Conf.Data.Extents) != len(now.Data.Extents) && now.Pool == nil || now.Thin() && v.Conf.SizeBytes() != now.SizeBytes()
-	if anew && now.Data.LastActive == 0 || !anew && grown {
+	grown := len(v.Conf.Data.Extents) != len(now.Data.Extents) && now.Pool == nil ||
+		now.Thin() && v.Conf.SizeBytes() != now.SizeBytes()
+	if first && now.Data.LastActive == 0 || !first && grown {
 		fr.Wants.Copies = true
 		v.placed = fr.Copies.wait(fr.now, fr.Known.Applied, now.Data.Layout.M)
 	}
 	was, set := &v.target.Control, now.Control
-	if !anew && (set.Mutation != was.Mutation || !slices.Equal(set.Mask, was.Mask) || !slices.Equal(set.Reserved, was.Reserved)) {
+	if !first && (set.Mutation != was.Mutation || !slices.Equal(set.Mask, was.Mask) ||
+		!slices.Equal(set.Reserved, was.Reserved)) {
 		fr.Wants.Copies = true
-		v.settings = copyWait{fr.Known.Applied, v.Conf.Data.Layout.M, fr.now + copyPatienceNs}
+		v.settings = backupWait{fr.Known.Applied, v.Conf.Data.Layout.M, fr.now + backupWaitMaxNs}
 	}
 	v.target.Control = set
-	if v.access.follow(&now.Access) && !anew {
+	if v.access.follow(&now.Access) && !first {
 		fr.Wants.Copies = true
 		v.startAnnouncing(fr.now) // to the hosts that are new
 	}
 	v.limiter.follow(now.Limit)
-	if !anew && now.Rollbacks() != v.Conf.Rollbacks() && !rule.Off("LIMIT_ROLLBACK") {
+	if !first && now.Rollbacks() != v.Conf.Rollbacks() && !rule.Off("LIMIT_ROLLBACK") {
 		v.limiter.clear() // these writes were meant for what the volume had before
 	}
-	// A host that is shut out and let in again must not find that its former writes have waited for this.
+	// The waiting writes of a detached host must not run when it is attached again.
 	v.limiter.drop(func(m aoe.MAC) bool {
 		return (!v.access.admits(m) || !set.Allows(m) || !set.MayUse(m)) && !rule.Off("LIMIT_FENCE")
 	})
 }
 
-// settled reports whether initiators may be shown the volume's settings: copies know them.
+// settled reports whether initiators may be shown the volume's settings: they are backed up.
 func (fr *Front) settled(v *Volume) bool {
 	if v.settings.index != 0 && (fr.Copies.over(fr.now, v.settings) || rule.Off("SHOWN_EARLY")) {
-		v.settings = copyWait{}
+		v.settings = backupWait{}
 	}
 	return v.settings.index == 0
 }
 
-// shownMax bounds how many answers wait for copies. Initiators ask again.
-const shownMax = 4096
+// waitingAnswersMax bounds how many answers wait for backups. Initiators ask again.
+const waitingAnswersMax = 4096
 
-// answerAtOnce sends an answer that the target has built without the help of disks. Copies have to say where the volume lies that it
-// shows. If it shows settings, those have to be settled.
-func (fr *Front) answerAtOnce(v *Volume, command uint8, path int, reply []byte) {
+// answerDirectly sends an answer that the target has built without the help of disks. The placement
+// of the volume that it shows must be backed up first. If it shows settings, those have to be
+// settled.
+func (fr *Front) answerDirectly(v *Volume, command uint8, path int, reply []byte) {
 	send := func(f []byte) {
 		fr.tx.stage(answer{v: v, frame: TxFrame{Path: path, Header: f}})
 	}
 	w := v.placed
 	if command != aoe.CommandATA && !fr.settled(v) && v.settings.index > w.index {
-		w = v.settings // these copies have both
+		w = v.settings // these backups cover both
 	}
 	switch {
 	case w.index == 0:
 		send(reply)
-	case len(fr.Copies.waits) < shownMax:
-		reply = slices.Clone(reply) // its room is for answers that leave now
+	case len(fr.Copies.waits) < waitingAnswersMax:
+		reply = slices.Clone(reply) // its buffer is reused after this turn
 		fr.Copies.after(fr.now, w.index, w.fail, func() { send(reply) })
 	}
 }

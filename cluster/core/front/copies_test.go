@@ -17,7 +17,7 @@ func TestAnAnswerWaitsForMoreCopiesThanMayFail(t *testing.T) {
 		{Copies{Disks: 1, UpTo: []uint64{9}}, 7, 2, true},
 		{Copies{Disks: 2, UpTo: []uint64{9}}, 7, 2, false}, // one disk has yet to say what it has
 	} {
-		if got := x.copies.over(0, copyWait{x.index, x.fail, 1}); got != x.want {
+		if got := x.copies.over(0, backupWait{x.index, x.fail, 1}); got != x.want {
 			t.Errorf("%d: over: %v", i, got)
 		}
 	}
@@ -25,7 +25,7 @@ func TestAnAnswerWaitsForMoreCopiesThanMayFail(t *testing.T) {
 	told := 0
 	for range 2 { // the first answer waits in vain, later ones do not wait
 		c.after(second, 7, 1, func() { told++ })
-		if w := (copyWait{7, 1, second + copyPatienceNs}); !c.over(second+copyPatienceNs, w) || !c.Late(3*second, 0) {
+		if w := (backupWait{7, 1, second + backupWaitMaxNs}); !c.over(second+backupWaitMaxNs, w) || !c.Late(3*second, 0) {
 			t.Fatal("it waits for ever")
 		}
 	}

@@ -7,9 +7,10 @@ import (
 	"clade/raid/rule"
 )
 
-// doubt is how the volumes here follow the lease: whether they answer, and what waits while it is unknown whether the clock that leases go by has
-// stood still (A.2 Clocks, B: C18). Asking the voters takes about a millisecond. If no time was lost, frames and answers are handled as if nothing
-// had happened. Otherwise they are dropped: the frames are too old, and the answers' tags may have been reused.
+// doubt is how the volumes here follow the lease: whether they answer, and what waits while it is
+// unknown whether the lease clock was paused (A.2 Clocks, B: C18). Asking the voters takes about a
+// millisecond. If no time was lost, frames and answers are handled as if nothing had happened.
+// Otherwise they are dropped: the frames are too old, and the answers' tags may have been reused.
 type doubt struct {
 	valid     bool  // whether the lease was valid at the last Turn
 	sinceNs   int64 // since when valid has its value
@@ -40,7 +41,8 @@ func (d *doubt) withhold(staged []answer) []answer {
 	for _, x := range staged {
 		payload := bytes.Join(x.frame.Payload, nil)
 		x.frame.Header = bytes.Clone(x.frame.Header)
-		if x.frame.Payload = nil; len(payload) > 0 {
+		x.frame.Payload = nil
+		if len(payload) > 0 {
 			x.frame.Payload = [][]byte{payload}
 		}
 		d.answers = append(d.answers, x)
@@ -49,15 +51,18 @@ func (d *doubt) withhold(staged []answer) []answer {
 	return staged[:0]
 }
 
-// ClockJumped says that the clock may have stood still. asked says that the voters will tell: otherwise there is no lease, or no other clock.
+// ClockJumped says that the clock may have been paused. asked says that the voters will tell:
+// otherwise there is no lease, or no other clock.
 func (fr *Front) ClockJumped(asked bool) {
 	d := &fr.doubt
-	if d.asked = asked; !asked {
+	d.asked = asked
+	if !asked {
 		d.notBefore, d.frames, d.answers = fr.now, nil, nil
 	}
 }
 
-// Begin begins a turn. It releases or drops what has waited once the voters have answered, or should have, and returns the frames to be taken now.
+// Begin begins a turn. It releases or drops what has waited once the voters have answered, or
+// should have, and returns the frames to be taken now.
 func (fr *Front) Begin() []SANFrame {
 	fr.blocks.Turn()
 	if fr.cache.stale {
@@ -80,7 +85,8 @@ func (fr *Front) Begin() []SANFrame {
 	return frames
 }
 
-// longSilenceNs: after the lease was lost for so long, requests admitted before are not answered any more (A.4.1).
+// longSilenceNs: after the lease was lost for this long, requests admitted before are not answered
+// any more (A.4.1).
 const longSilenceNs = second
 
 // Mute suppresses the answers to everything that is in flight.
@@ -92,8 +98,9 @@ func (fr *Front) Mute() {
 	}
 }
 
-// FollowLease empties the queues and leaves the serving MACs when the lease is lost, and comes back when the same term is valid again (A.4.10).
-// It reports whether that has changed. The owners live on, so their requests and proposals have to be sent.
+// FollowLease empties the queues and leaves the serving MACs when the lease is lost, and comes back
+// when the same term is valid again (A.4.10). It reports whether that has changed. The owners keep
+// running, so their requests and proposals have to be sent.
 func (fr *Front) FollowLease() (valid, changed bool) {
 	d := &fr.doubt
 	valid = fr.lease.Valid(fr.now) || rule.Off("READ_ANY_OWNER")

@@ -87,7 +87,7 @@ func (f *Flattener) step() {
 	o := v.Conf.Origin
 	p, known := clone.Progress()
 	switch {
-	case o == nil || !known || f.fr.now < f.retryNs || v.over.beganNs != 0:
+	case o == nil || !known || f.fr.now < f.retryNs || v.handoff.beganNs != 0:
 	case p.Done >= p.Blocks && !o.Pins():
 	case f.committed || p.Done >= p.Blocks && rule.Off("FLATTENED_EARLY"):
 		f.propose(&membership.Flattened{Vol: v.ID, Epoch: v.Epoch})
@@ -117,7 +117,8 @@ func (f *Flattener) run(job func(token uint64), end func(nowNs int64)) {
 		if end != nil {
 			end(f.fr.now)
 		}
-		if f.jobs--; r.Err != nil {
+		f.jobs--
+		if r.Err != nil {
 			f.retryNs = f.fr.now + flattenRetryNs
 		}
 		f.committed = f.committed || r.Err == nil && !r.More
@@ -159,7 +160,8 @@ func (f *Flattener) giveWay(why string, log func(string)) {
 
 // Follow takes the current conditions, and cancels a flatten that full disks have stopped.
 func (f *Flattener) Follow(cond FlattenConditions, log func(string)) {
-	switch f.cond = cond; {
+	f.cond = cond
+	switch {
 	case !cond.DisksFull || !f.starved():
 		f.stuckNs = 0
 	case f.stuckNs == 0:

@@ -29,7 +29,8 @@ const (
 	second = 1000 * ms
 )
 
-// IntakeAgeNs is the maximum age of a frame at intake, and of a write that was rolled forward when it is answered (A.4.1, A.4.12).
+// IntakeAgeNs is the maximum age of a frame at intake, and of a write that was rolled forward when
+// it is answered (A.4.1, A.4.12).
 const IntakeAgeNs = 100 * ms
 
 // Config says whose volumes these are, and what they have.
@@ -47,7 +48,7 @@ type Config struct {
 
 // Known is what a Front has to know of its node and of the cluster. The node keeps it up to date.
 type Known struct {
-	Cluster     membership.UUID // from which serving MACs are made: a cluster that was founded anew keeps it
+	Cluster     membership.UUID // from which serving MACs are made: a cluster that was recovered keeps it
 	Shelf       uint16
 	SectorCount uint8
 
@@ -56,8 +57,8 @@ type Known struct {
 	NextVolume   raid.VolumeID     // see membership.State
 	State        *membership.State // as applied; read only
 	PassesFrames bool              // see membership.CapPassFrames
-	FastMoves    bool              // shards move as fast as they can, at the cost of initiators
-	MovesStopped bool              // an operator has stopped all moves
+	FastMoves    bool              // migrations run as fast as they can, at the cost of initiators
+	MovesStopped bool              // an operator has stopped all migrations
 
 	Priority   raid.RebuildPriority // of background copying
 	Peers      []raid.NodeID        // nodes that are connected, sorted
@@ -85,7 +86,7 @@ type Front struct {
 
 	tokens   tokenTable
 	tx       txQueue
-	heedless heedless
+	heedless errorBlindHosts
 	strays   strays
 	doubt    doubt
 	clones   cloneIndex
@@ -102,7 +103,7 @@ func New(cfg Config, record *lease.Record) *Front {
 // Tick says what time it is for all that follows.
 func (fr *Front) Tick(nowNs int64) { fr.now = nowNs }
 
-// Wants are a Front's wishes since the node last carried them out and called Done.
+// Wants are what a Front has requested since the node last carried them out and called Done.
 type Wants struct {
 	Links    []LinkChange
 	Controls []Proposal
@@ -112,11 +113,12 @@ type Wants struct {
 	Ended    []EndedControl
 	Shown    []Shown
 	Expired  []Expired
-	Copies   bool // copies of the control state should be written at once
-	Tell     bool // the other nodes should hear at once who uses the volumes
+	Copies   bool // metadata backups should be written immediately
+	Tell     bool // the other nodes should hear immediately who uses the volumes
 }
 
-// LinkChange makes a SAN path receive frames to a MAC, or stop receiving them, or receive all frames from now on.
+// LinkChange makes a SAN path receive frames to a MAC, or stop receiving them, or receive all
+// frames from now on.
 type LinkChange struct {
 	Path int
 	MAC  aoe.MAC
@@ -142,13 +144,13 @@ type Expired struct {
 	Text   string
 }
 
-// Any reports whether there are wishes.
+// Any reports whether there are requests.
 func (w *Wants) Any() bool {
 	return len(w.Links)+len(w.Controls)+len(w.Commands)+len(w.Passed)+len(w.Fetches)+len(w.Ended)+len(w.Shown) > 0 ||
 		len(w.Expired) > 0 || w.Copies || w.Tell
 }
 
-// Done forgets the wishes.
+// Done forgets the requests.
 func (w *Wants) Done() {
 	clear(w.Controls)
 	clear(w.Passed)

@@ -8,7 +8,7 @@ import (
 
 // TestToolsAreToldWhatIsWrong: who asks all volumes for their identity only now and then is no Windows host.
 func TestToolsAreToldWhatIsWrong(t *testing.T) {
-	var h heedless
+	var h errorBlindHosts
 	ask := func(at int64, tag ...byte) {
 		f := aoe.AppendATARequest(nil, aoe.Header{Dst: aoe.Broadcast, Src: aoe.MAC{2}, Shelf: aoe.ShelfWildcard, Slot: aoe.SlotWildcard, Tag: [4]byte(tag)},
 			aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify})

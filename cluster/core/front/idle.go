@@ -38,14 +38,14 @@ func targetIdleUntilNs(v *Volume) int64 {
 	switch {
 	case v.placed.index != 0:
 		return 0
-	case v.Owner == nil && v.over.overNs == 0:
+	case v.Owner == nil && v.handoff.overNs == 0:
 		return never
-	case !v.Serving() || !v.opened || v.over.beganNs != 0 || len(v.controls)+len(v.limiter.held) > 0:
+	case !v.Serving() || !v.opened || v.handoff.beganNs != 0 || len(v.controls)+len(v.limiter.held) > 0:
 		return 0
-	case v.told.times < len(announceAfter): // the first announcements have to be punctual
+	case v.announcements.times < len(announceAfter): // the first announcements have to be punctual
 		return 0
 	}
-	return v.told.nextNs
+	return v.announcements.nextNs
 }
 
 // idleUntilNs returns until when the block map and its upkeep need no visit, or 0.
@@ -55,7 +55,7 @@ func (m *Mapped) idleUntilNs() int64 {
 	switch {
 	case !m.admits || m.more || m.again || m.closed > 0 || calls > 0 || !blockmap.Idle(m.Blocks) || !m.Flatten.idle():
 		return 0
-	case !u.known || u.lookedNs == 0 || u.deleting || u.cramped || u.fullNs != 0 || u.ver != v.Conf.Data.Ver:
+	case !u.known || u.lookedNs == 0 || u.deleting || u.cannotGrow || u.fullNs != 0 || u.ver != v.Conf.Data.Ver:
 		return 0
 	case v.Conf.ShrinkStage() != membership.ShrinkNone || v.PoolWant().MostMiB > 0:
 		return 0

@@ -14,7 +14,8 @@ type earlyFrame struct {
 	data []byte
 }
 
-// earlyMax bounds the early frames of one volume, earlyEachMax those of one initiator, whose windows for all MACs could fill it.
+// earlyMax bounds the early frames of one volume, earlyEachMax those of one initiator, whose
+// windows for all MACs could fill it.
 const (
 	earlyMax     = 256
 	earlyEachMax = earlyMax / 4
@@ -37,8 +38,8 @@ const (
 	Other                   // another target's, or no AoE
 )
 
-// Frame takes a frame. Frames older than 100 ms have waited through a pause. Their initiator has sent them again, and a late answer would distort its
-// round-trip estimate (A.4.1).
+// Frame takes a frame. Frames older than 100 ms have waited through a pause. Their initiator has
+// sent them again, and a late answer would distort its round-trip estimate (A.4.1).
 func (fr *Front) Frame(f *SANFrame) Kind {
 	if f.RxNs < fr.doubt.notBefore {
 		fr.Stats.DropOld++
@@ -76,15 +77,17 @@ func (fr *Front) Frame(f *SANFrame) Kind {
 	return Request
 }
 
-// FromOwnHost reports whether a frame comes from the machine that the node runs on, whose ports have the MACs in own. It has seen no cable, so it
-// says nothing of the SAN.
+// FromOwnHost reports whether a frame comes from the machine that the node runs on, whose ports
+// have the MACs in own. It has crossed no cable, so it says nothing of the SAN.
 func FromOwnHost(own []aoe.MAC, f *SANFrame) bool {
 	return !rule.Off("OWN_HOST") && f.Path >= 0 && f.Path < len(own) && own[f.Path] == aoe.MAC(f.Data[6:12])
 }
 
-// frameFor hands a frame to a volume if it is addressed to it and the volume is owned here. v may be nil.
+// frameFor hands a frame to a volume if it is addressed to it and the volume is owned here. v may
+// be nil.
 func (fr *Front) frameFor(v *Volume, r *aoe.Request, f *SANFrame) {
-	if v == nil || !r.Matches(v.target.Identity.Shelf, v.target.Identity.Slot) || fr.passOn(v, r, f) || v.Owner == nil {
+	if v == nil || !r.Matches(v.target.Identity.Shelf, v.target.Identity.Slot) || fr.forward(v, r, f) ||
+		v.Owner == nil {
 		return
 	}
 	v.Wake()
@@ -95,14 +98,15 @@ func (fr *Front) frameFor(v *Volume, r *aoe.Request, f *SANFrame) {
 	fr.handle(v, r, f)
 }
 
-// handle executes a frame for a volume that is owned here. Frames received before this node had applied the end of the former owner's term are
-// dropped: the former owner may have executed them, and later ones after them (A.4.12, B: C31).
+// handle executes a frame for a volume that is owned here. Frames received before this node had
+// applied the end of the previous owner's term are dropped: the previous owner may have executed
+// them, and later ones after them (A.4.12, B: C31).
 func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 	switch {
 	case f.RxNs < v.FreeNs && !rule.Off("C31"):
 		fr.Stats.DropOld++
 		return
-	case v.told.activeNs == 0:
+	case v.announcements.activeNs == 0:
 		if !v.keepEarly(r, f) {
 			fr.Stats.DropClosed++
 		}
@@ -114,7 +118,7 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 		return
 	}
 	fr.openIntake(v)
-	room := fr.tx.header(replyRoom(v))
+	room := fr.tx.header(replyBytesMax(v))
 	v.target.FrameBytes = fr.Known.FrameBytes[f.Path]
 	act := v.decide(r, v.self(f.Path, r.Dst), room)
 	if act.Kind != aoe.ActionWrite {
@@ -132,7 +136,7 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 			fr.Wants.Tell = true // with the answer, so that another owner knows the host too
 		}
 		if !v.confirms(r, act.Reply) {
-			fr.answerAtOnce(v, r.Command, f.Path, act.Reply)
+			fr.answerDirectly(v, r.Command, f.Path, act.Reply)
 		} else if !fr.tokens.confirm(fr.now, v, r, f.Path, act.Reply) {
 			fr.Stats.DropInitiator++
 		}
@@ -157,26 +161,30 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 	}
 }
 
-// introduce answers a broadcast discovery from the volume's other MACs too, since an initiator keeps a window of frames for each. Tools that list
-// volumes would list each answer, so they get only one.
+// introduce answers a broadcast discovery from the volume's other MACs too, since an initiator
+// keeps a window of frames for each. Tools that list volumes would list each answer, so they get
+// only one.
 func (fr *Front) introduce(v *Volume, r *aoe.Request, f *SANFrame) {
-	if r.Command != aoe.CommandConfig || r.Dst != aoe.Broadcast || r.Version != aoe.Version || r.Wildcard() && r.OfTool() {
+	if r.Command != aoe.CommandConfig || r.Dst != aoe.Broadcast || r.Version != aoe.Version ||
+		r.Wildcard() && r.OfTool() {
 		return
 	}
 	for _, self := range v.macs[f.Path][1:] {
-		act := v.target.Handle(r, self, fr.tx.header(replyRoom(v)))
-		fr.answerAtOnce(v, r.Command, f.Path, act.Reply)
+		act := v.target.Handle(r, self, fr.tx.header(replyBytesMax(v)))
+		fr.answerDirectly(v, r.Command, f.Path, act.Reply)
 	}
 }
 
-// joins reports whether a frame that cannot be admitted repeats a request that still waits. The answer then goes to this newest frame: after a
-// pause of this process it may be the only one that its initiator still waits for.
+// joins reports whether a frame that cannot be admitted repeats a request that still waits. The
+// answer then goes to this newest frame: after a pause of this process it may be the only one that
+// its initiator still waits for.
 func (fr *Front) joins(v *Volume, r *aoe.Request, f *SANFrame) bool {
 	if v == nil || v.Owner == nil || !v.Serving() || f.RxNs < v.FreeNs {
 		return false
 	}
 	act := fr.wanted(v, r, f.Path)
-	if act.Kind != aoe.ActionRead && act.Kind != aoe.ActionWrite || !fr.repeats(*fr.tokens.tags.of((*aoe.ATAHeader)(f.Data)), v, f, &act) {
+	if act.Kind != aoe.ActionRead && act.Kind != aoe.ActionWrite ||
+		!fr.repeats(*fr.tokens.tags.of((*aoe.ATAHeader)(f.Data)), v, f, &act) {
 		return false
 	}
 	fr.Stats.Repeats++
@@ -186,7 +194,7 @@ func (fr *Front) joins(v *Volume, r *aoe.Request, f *SANFrame) bool {
 
 // wanted returns what a request asks of a volume, without the answer that its target would give.
 func (fr *Front) wanted(v *Volume, r *aoe.Request, path int) aoe.Action {
-	room := fr.tx.header(replyRoom(v))
+	room := fr.tx.header(replyBytesMax(v))
 	v.target.FrameBytes = fr.Known.FrameBytes[path]
 	act := v.decide(r, v.self(path, r.Dst), room)
 	fr.tx.giveBack(room)
@@ -194,14 +202,14 @@ func (fr *Front) wanted(v *Volume, r *aoe.Request, path int) aoe.Action {
 	return act
 }
 
-// replyRoom is the length of the longest answer that Target.Handle builds.
-func replyRoom(v *Volume) int {
+// replyBytesMax is the length of the longest answer that Target.Handle builds.
+func replyBytesMax(v *Volume) int {
 	return aoe.ATAHeaderBytes + max(raid.SectorBytes, 32+len(v.target.Control.Config), 32+8*len(v.target.Control.Mask),
 		32+6*len(v.target.Control.Reserved))
 }
 
-// keepEarly keeps a frame until the takeover has ended, so that its initiator need not wait for its time-out (A.4.12). It returns false if there is
-// no room, or the frame is for another.
+// keepEarly keeps a frame until the takeover has ended, so that its initiator need not wait for its
+// time-out (A.4.12). It returns false if there is no space, or the frame is for another.
 func (v *Volume) keepEarly(r *aoe.Request, f *SANFrame) bool {
 	mine := 0
 	for i := range v.early {
@@ -216,28 +224,28 @@ func (v *Volume) keepEarly(r *aoe.Request, f *SANFrame) bool {
 	return true
 }
 
-// Open admits the frames that wait for the end of a takeover or for the volume's limit, if their time has come. It reports whether it has: the owner
-// then has requests for disks.
+// Open admits the frames that wait for the end of a takeover or for the volume's limit, if their
+// time has come. It reports whether it has: the owner then has requests for disks.
 func (fr *Front) Open(v *Volume) bool {
-	shown := len(v.shown.slots) > 0 && v.openShown(fr)
+	shown := len(v.shown.slots) > 0 && v.openExports(fr)
 	if v.opened {
 		return len(v.limiter.held) > 0 && v.limiter.release(fr, v, false) || shown
 	}
-	if v.told.activeNs == 0 || !v.Serving() || !fr.lease.Valid(fr.now) {
+	if v.announcements.activeNs == 0 || !v.Serving() || !fr.lease.Valid(fr.now) {
 		return false
 	}
 	fr.openIntake(v)
 	return v.opened || shown
 }
 
-// openIntake begins to admit frames when the owner first does, and copies say where the volume lies. Frames that were kept and are still young come
-// first, in the order of their arrival.
+// openIntake begins to admit frames when the owner first does, and the volume's placement is backed
+// up. Frames that were kept and are still young come first, in the order of their arrival.
 func (fr *Front) openIntake(v *Volume) {
 	if v.opened || !v.Owner.Admitting() || v.placed.index != 0 && !rule.Off("UNPLACED") {
 		return
 	}
 	v.opened = true
-	early := append(fr.takePassed(v), v.early...)
+	early := append(fr.takeForwarded(v), v.early...)
 	v.early = nil
 	for _, e := range early {
 		if fr.now-e.rxNs > IntakeAgeNs {

@@ -5,8 +5,8 @@ import (
 	"clade/cluster/core/wire"
 )
 
-// Latency counts requests by how long they took inside this node: from the kernel's time of receipt to handing the answer to the port. Requests
-// without an answer are not counted.
+// Latency counts requests by how long they took inside this node: from the kernel's time of receipt
+// to handing the answer to the port. Requests without an answer are not counted.
 type Latency struct {
 	Counts [wire.LatencyBuckets]uint64 // not cumulative
 	SumNs  int64

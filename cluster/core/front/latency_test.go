@@ -9,7 +9,7 @@ import (
 
 func TestAnExportedSnapshotCountsForItsVolume(t *testing.T) {
 	volume, node := &Volume{}, &Latencies{}
-	read := answer{v: &Volume{shown: showing{of: volume}}, counted: aoe.ActionRead, rxNs: 100}
+	read := answer{v: &Volume{shown: exports{of: volume}}, counted: aoe.ActionRead, rxNs: 100}
 	write := answer{v: volume, counted: aoe.ActionWrite, rxNs: 100}
 	read.observe(350, node)
 	write.observe(1100, node)

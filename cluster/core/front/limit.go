@@ -11,15 +11,19 @@ import (
 	"clade/raid/rule"
 )
 
-// A volume's limit holds frames back before they are admitted. To the owner they have not arrived yet: no barrier and no takeover waits for them,
-// and whether their host may still write is checked again when their turn comes. They leave in the order of their arrival, and no later read or
-// write overtakes them, so a late copy of a write can undo no newer one. The frames of an owner that ends are dropped, and their hosts repeat them.
+// A volume's limit holds frames back before they are admitted. To the owner they have not arrived
+// yet: no barrier and no takeover waits for them, and whether their host may still write is checked
+// again when their turn comes. They leave in the order of their arrival, and no later read or write
+// overtakes them, so a late copy of a write can undo no newer one. The frames of an owner that ends
+// are dropped, and their hosts repeat them.
 
 const (
-	// limitCreditNs is how much unused time a volume may save up. It makes up for turns that come late, and is all by which a rate can exceed its limit.
+	// limitCreditNs is how much unused time a volume may save up. It makes up for turns that come
+	// late, and is the only way in which a rate can exceed its limit.
 	limitCreditNs = 40 * ms
-	// limitPauseNs is the shortest wait. Frames then leave in groups, whose writes share a batch as they would without a limit. One by one, they
-	// would cost the disks and the other volumes several times as much.
+	// limitPauseNs is the shortest wait. Frames then leave in groups, whose writes share a batch as
+	// they would without a limit. One by one, they would cost the disks and the other volumes
+	// several times as much.
 	limitPauseNs = 10 * ms
 
 	heldBytesMax   = 16 << 20 // of one volume
@@ -37,7 +41,8 @@ type budget struct {
 	oldest         int    // index into runs
 }
 
-// run is a host's request that may go on in the next frame. AoE does not mark the end of a request, but all its other frames are full.
+// run is a host's request that may continue in the next frame. AoE does not mark the end of a
+// request, but all its other frames are full.
 type run struct {
 	src   aoe.MAC
 	kind  aoe.ActionKind
@@ -48,7 +53,8 @@ type run struct {
 // dueNs returns from when on the next frame may pass.
 func (b *budget) dueNs() int64 { return max(b.opsNs, b.bytesNs) }
 
-// spend pays for a frame that passes now. full is the number of sectors of the volume's largest frames.
+// spend pays for a frame that passes now. full is the number of sectors of the volume's largest
+// frames.
 func (b *budget) spend(nowNs int64, r *aoe.Request, act *aoe.Action, full int) {
 	if act.Kind == aoe.ActionFlush {
 		return
@@ -67,7 +73,8 @@ func (b *budget) spend(nowNs int64, r *aoe.Request, act *aoe.Action, full int) {
 		return
 	}
 	now := run{src, act.Kind, act.LBA, 0}
-	i := slices.IndexFunc(b.runs[:], func(r run) bool { return r.src == src && r.kind == act.Kind && r.next == act.LBA })
+	i := slices.IndexFunc(b.runs[:],
+		func(r run) bool { return r.src == src && r.kind == act.Kind && r.next == act.LBA })
 	if i >= 0 {
 		now, b.runs[i] = b.runs[i], run{}
 	} else {
@@ -82,7 +89,8 @@ func (b *budget) spend(nowNs int64, r *aoe.Request, act *aoe.Action, full int) {
 	}
 }
 
-// heldFrame is a request that waits for the limit. Like a token, it stands for its repeats too, and has the header of the newest.
+// heldFrame is a request that waits for the limit. Like a token, it stands for its repeats too, and
+// has the header of the newest.
 type heldFrame struct {
 	earlyFrame
 	firstNs int64
@@ -91,7 +99,8 @@ type heldFrame struct {
 	from, to uint64 // the sectors of a write
 }
 
-// heldKey is what a request and its repeats have in common, besides their data: the source and the ATA registers.
+// heldKey is what a request and its repeats have in common, besides their data: the source and the
+// ATA registers.
 type heldKey [18]byte
 
 func heldKeyOf(frame []byte) (k heldKey) {
@@ -116,7 +125,8 @@ type limiter struct {
 	delayed, delayedNs uint64 // requests that have waited, and for how long together
 }
 
-// on reports whether requests have to go through the limiter. After a limit has ended they do until none waits.
+// on reports whether requests have to go through the limiter. After a limit has ended they do until
+// none waits.
 func (l *limiter) on() bool { return l.limit != (membership.Limit{}) || len(l.held) > 0 }
 
 // follow takes the volume's limit. What was spent under another one is forgotten.
@@ -134,10 +144,10 @@ func (l *limiter) nextNs() int64 {
 	return max(l.dueNs(), l.pausedNs+limitPauseNs)
 }
 
-// drop forgets the waiting requests of the hosts for which so is true.
-func (l *limiter) drop(so func(aoe.MAC) bool) {
+// drop forgets the waiting requests of the hosts that match.
+func (l *limiter) drop(matches func(aoe.MAC) bool) {
 	l.held = slices.DeleteFunc(l.held, func(h *heldFrame) bool {
-		if !so(h.src()) {
+		if !matches(h.src()) {
 			return false
 		}
 		l.forget(h)
@@ -153,20 +163,23 @@ func (l *limiter) forget(h *heldFrame) {
 	if k := heldKeyOf(h.data); l.newest[k] == h {
 		delete(l.newest, k)
 	}
-	if l.each[h.src()]--; l.each[h.src()] == 0 {
+	l.each[h.src()]--
+	if l.each[h.src()] == 0 {
 		delete(l.each, h.src())
 	}
 	l.bytes -= h.size()
 }
 
-// joins reports whether a frame repeats a request that waits, and then has that answered as repeats does. A repeat costs nothing: otherwise a host
-// whose time-out is shorter than the wait would spend its limit on copies.
+// joins reports whether a frame repeats a request that waits, and then shares its answer, like
+// Front.repeats. A repeat costs nothing: otherwise a host whose time-out is shorter than the wait
+// would spend its limit on copies.
 func (l *limiter) joins(nowNs int64, f *SANFrame, act *aoe.Action) bool {
 	h := l.newest[heldKeyOf(f.Data)]
 	if h == nil || nowNs-h.firstNs < repeatNs || rule.Off("LIMIT_REPEATS") {
 		return false
 	}
-	if len(f.Data) > len(act.Data) && !bytes.HasPrefix(h.data[aoe.ATAHeaderBytes:], act.Data) { // a request for zeros has none in its frame
+	if len(f.Data) > len(act.Data) && !bytes.HasPrefix(h.data[aoe.ATAHeaderBytes:], act.Data) {
+		// A request for zeros has none in its frame.
 		return false
 	}
 	if act.Kind == aoe.ActionWrite && l.overwritten(h) {
@@ -214,10 +227,11 @@ func (l *limiter) hold(nowNs int64, f *SANFrame, act *aoe.Action) {
 	l.bytes += h.size()
 }
 
-// take passes a request of a volume with a limit to the owner, or has it wait.
+// take passes a request of a volume with a limit to the owner, or queues it.
 func (l *limiter) take(fr *Front, v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action) {
 	row := *fr.tokens.tags.of((*aoe.ATAHeader)(f.Data))
-	admitted := row != 0 && fr.tokens.rows[row-1].v == v && heldKeyOf(fr.tokens.rows[row-1].header[:]) == heldKeyOf(f.Data)
+	admitted := row != 0 && fr.tokens.rows[row-1].v == v &&
+		heldKeyOf(fr.tokens.rows[row-1].header[:]) == heldKeyOf(f.Data)
 	switch mine := l.each[r.Src]; {
 	case admitted && fr.repeats(row, v, f, act) || l.joins(fr.now, f, act):
 		fr.Stats.Repeats++
@@ -225,14 +239,16 @@ func (l *limiter) take(fr *Front, v *Volume, r *aoe.Request, f *SANFrame, act *a
 	case (len(l.held) == 0 || rule.Off("LIMIT_OVERTAKES")) && l.dueNs() <= fr.now:
 		l.spend(fr.now, r, act, int(v.target.Identity.SectorCount))
 		fr.submit(v, r, f, act)
-	case mine >= v.framesMax() || l.bytes >= heldBytesMax || mine >= int(v.target.Identity.BufCount) && l.bytes >= heldBytesMax/2:
+	case mine >= v.framesMax() || l.bytes >= heldBytesMax ||
+		mine >= int(v.target.Identity.BufCount) && l.bytes >= heldBytesMax/2:
 		fr.Stats.DropInitiator++
 	default:
 		l.hold(fr.now, f, act)
 	}
 }
 
-// release passes the waiting requests whose time has come to the owner, or all of them. It reports whether there were any.
+// release passes the waiting requests whose time has come to the owner, or all of them. It reports
+// whether there were any.
 func (l *limiter) release(fr *Front, v *Volume, all bool) (some bool) {
 	switch {
 	case len(l.held) == 0 || fr.InDoubt():
@@ -247,7 +263,8 @@ func (l *limiter) release(fr *Front, v *Volume, all bool) (some bool) {
 		h := l.held[0]
 		l.held[0], l.held = nil, l.held[1:]
 		l.forget(h)
-		l.delayed, l.delayedNs = l.delayed+1, l.delayedNs+uint64(fr.now-h.firstNs) //nolint:gosec // time does not go back
+		l.delayed, l.delayedNs = l.delayed+1,
+			l.delayedNs+uint64(fr.now-h.firstNs) //nolint:gosec // time does not go back
 		l.admit(fr, v, h)
 	}
 	return some

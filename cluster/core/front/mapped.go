@@ -9,8 +9,9 @@ import (
 	"clade/raid/rule"
 )
 
-// Mapped is the block map of a volume that is thin or has had snapshots, for one epoch. It stands between the requests of initiators and the volume's
-// owner. What waits in it counts as admitted (V12): barriers pass through it, and it is emptied with the owner's queue.
+// Mapped is the block map of a volume that is thin or has had snapshots, for one epoch. It stands
+// between the requests of initiators and the volume's owner. What waits in it counts as admitted
+// (V12): barriers pass through it, and it is emptied with the owner's queue.
 type Mapped struct {
 	Blocks  *blockmap.Map
 	Fetches FetchServer // for its clones
@@ -21,7 +22,7 @@ type Mapped struct {
 	pumping bool
 	more    bool // the map was given something while it was being pumped
 	again   bool // the owner has got requests since its last Turn
-	closed  int  // so many rollbacks keep hosts out
+	closed  int  // number of rollbacks that keep hosts out
 
 	last   uint64 // token of the last Ask or tokenFor
 	asks   map[uint64]func(blockmap.Result)
@@ -49,7 +50,8 @@ func newMapped(fr *Front, v *Volume) *Mapped {
 	if p == nil {
 		return nil
 	}
-	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K, UnitBlocks: l.UnitBytes / raid.BlockBytes}
+	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K,
+		UnitBlocks: l.UnitBytes / raid.BlockBytes}
 	cfg.CopyOf = p.CopyOf
 	if o := v.Conf.Origin; o != nil {
 		cfg.Origin.Blocks, cfg.Origin.Strict = (o.SizeBytes+raid.BlockBytes-1)/raid.BlockBytes, v.Conf.Strict
@@ -75,7 +77,8 @@ func (m *Mapped) Woken() bool { return m.again }
 // crowded reports whether too many requests wait in the map. Clones' fetches have their own bounds.
 func (m *Mapped) crowded() bool { return m.Blocks.Waiting()-m.Fetches.running >= mapWaitingMax }
 
-// Ask gives the keeper of snapshots a job, and returns its token. then gets the result, unless the owner ends first.
+// Ask gives the keeper of snapshots a job, and returns its token. then gets the result, unless the
+// owner ends first.
 func (m *Mapped) Ask(start func(k *blockmap.Keeper, token uint64), then func(blockmap.Result)) uint64 {
 	m.pins.v.Wake()
 	m.last++
@@ -84,12 +87,14 @@ func (m *Mapped) Ask(start func(k *blockmap.Keeper, token uint64), then func(blo
 	return m.last
 }
 
-// Inspect reads from a snapshot, for the simulator's checks. The data are valid while then runs, which it does not if the owner ends first.
+// Inspect reads from a snapshot, for the simulator's checks. The data is valid while then runs,
+// which it does not if the owner ends first.
 func (m *Mapped) Inspect(gen uint32, offset uint64, bytes int, then func(raid.Completion)) {
 	m.Blocks.Read(&raid.IO{Token: m.tokenFor(then), Offset: offset, Bytes: bytes}, gen)
 }
 
-// tokenFor returns the token of a read or write that this node gives the map. then gets its end, unless the owner ends first.
+// tokenFor returns the token of a read or write that this node gives the map. then gets its end,
+// unless the owner ends first.
 func (m *Mapped) tokenFor(then func(raid.Completion)) uint64 {
 	m.pins.v.Wake()
 	m.pins.fr.cache.use(m.pins.fr.now, m.pins.v)
@@ -101,7 +106,7 @@ func (m *Mapped) tokenFor(then func(raid.Completion)) uint64 {
 // admitting reports whether the volume takes a request of an initiator now.
 func (v *Volume) admitting(read bool) bool {
 	if of := v.shown.of; of != nil {
-		return of.over.beganNs == 0 && of.admitting(read)
+		return of.handoff.beganNs == 0 && of.admitting(read)
 	}
 	if m := v.Map; m != nil && (m.closed > 0 && !rule.Off("ROLLBACK_OPEN") || m.crowded()) {
 		return false
@@ -112,7 +117,7 @@ func (v *Volume) admitting(read bool) bool {
 	return v.Owner.Admitting()
 }
 
-// write admits a write. Its data are not needed after the call.
+// write admits a write. Its data is not needed after the call.
 func (v *Volume) write(fr *Front, io *raid.IO) {
 	m := v.Map
 	if m == nil {
@@ -120,7 +125,8 @@ func (v *Volume) write(fr *Front, io *raid.IO) {
 		return
 	}
 	m.upkeep.deletion.delaying = true
-	if m.reclaim.wroteNs = fr.now; !m.admits {
+	m.reclaim.wroteNs = fr.now
+	if !m.admits {
 		v.Pump(fr)
 	}
 	if aoe.Allocates(&io.Req.Header) {
@@ -156,7 +162,7 @@ func (v *Volume) barrier(nowNs int64, token uint64) {
 	v.Map.Blocks.Barrier(token)
 }
 
-// waitsWith reports whether the write with a token has these data, and will be answered.
+// waitsWith reports whether the write with a token has this data, and will be answered.
 func (v *Volume) waitsWith(token uint64, data []byte) bool {
 	if v.Map == nil {
 		return v.Owner.Repeats(token, data)
@@ -178,14 +184,16 @@ func (v *Volume) drained() bool {
 	return v.Owner.Status().Queued == 0 && (v.Map == nil || v.Map.Blocks.Waiting() == 0)
 }
 
-// Pump lets a volume's map go on: its requests go to the owner, and its answers to initiators and operators. It has to be called before each Turn of
-// the owner, and after Finish was called for all that the Turn has ended. It reports whether the owner needs another Turn.
+// Pump lets a volume's map continue: its requests go to the owner, and its answers to initiators
+// and operators. It has to be called before each Turn of the owner, and after Finish was called for
+// all that the Turn has ended. It reports whether the owner needs another Turn.
 func (v *Volume) Pump(fr *Front) bool {
 	m := v.Map
 	if m == nil {
 		return false
 	}
-	if m.more = true; m.pumping {
+	m.more = true
+	if m.pumping {
 		return false
 	}
 	m.pumping, m.again = true, false

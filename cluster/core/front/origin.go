@@ -64,7 +64,8 @@ func (o *Origin) Fetched(r *wire.Fetched) {
 		return
 	}
 	o.answeredNs = o.fr.now
-	if o.missing = r.Outcome == wire.FetchMissing; r.Outcome == wire.FetchUnreadable {
+	o.missing = r.Outcome == wire.FetchMissing
+	if r.Outcome == wire.FetchUnreadable {
 		o.unreadableNs = o.fr.now
 	}
 	out := blockmap.Reply{Fetch: blockmap.Fetch{From: r.From, To: r.To, Ranges: r.Ranges}, Data: r.Data, Next: r.Next,

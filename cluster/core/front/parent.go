@@ -56,7 +56,8 @@ func (s *FetchServer) Take(from raid.NodeID, f wire.Fetch) {
 		i, s.queues = len(s.queues), append(s.queues, &fetchQueue{clone: f.Clone, open: map[wire.Fetch]bool{}})
 	}
 	q := s.queues[i]
-	if q.node = from; !q.open[f] && (len(q.open) < fetchesMax || rule.Off("FETCH_BOUND")) {
+	q.node = from
+	if !q.open[f] && (len(q.open) < fetchesMax || rule.Off("FETCH_BOUND")) {
 		q.open[f], q.waiting = true, append(q.waiting, f)
 		s.v.Map.wake()
 	}
@@ -73,7 +74,7 @@ func (s *FetchServer) Open() (n int) {
 // start gives the map the fetches whose turn has come. A suspended volume still serves reads.
 func (s *FetchServer) start() {
 	v := s.v
-	if len(s.queues) == 0 || !v.Serving() || v.over.beganNs != 0 || !v.Owner.AdmittingReads() {
+	if len(s.queues) == 0 || !v.Serving() || v.handoff.beganNs != 0 || !v.Owner.AdmittingReads() {
 		return
 	}
 	share := uint64(max(fetchBlocksMax/len(s.queues), fetchBlocksMin))
@@ -100,7 +101,8 @@ func (s *FetchServer) serve(q *fetchQueue, f wire.Fetch) {
 	end := func(reply *wire.Fetched) { // nil: the clone has to repeat the fetch
 		s.running, q.blocks = s.running-1, q.blocks-blocks
 		delete(q.open, f)
-		if m.more = m.more || len(q.waiting) > 0; reply != nil {
+		m.more = m.more || len(q.waiting) > 0
+		if reply != nil {
 			reply.Fetch = f
 			s.reply(q.node, reply)
 		}

@@ -9,67 +9,73 @@ import (
 	"clade/raid/rule"
 )
 
-// handover is the planned way of a volume from one owner to the next. Initiators know nothing of it, and some wait for seconds before they send a
-// lost frame again. So the former owner finishes what it has admitted, and passes on what comes later (A.4.9).
-type handover struct {
-	beganNs int64 // at the former owner: since when it admits nothing; 0: it keeps the volume
-	overNs  int64 // at the former owner: when the next one had the volume; 0: long ago
-	passed  int   // frames that it has passed on
+// handoff is the planned transfer of a volume to its next owner. Initiators know nothing of it,
+// and some wait for seconds before they send a lost frame again. So the old owner finishes what it
+// has admitted, and forwards later frames (A.4.9).
+type handoff struct {
+	beganNs int64 // at the old owner: since when it admits nothing; 0: it keeps the volume
+	overNs  int64 // at the old owner: when the next one had the volume; 0: long ago
+	passed  int   // frames that it has forwarded
 
 	frames []earlyFrame // at the next owner: these frames
-	epoch  raid.Epoch   // at the next owner: the former one's
+	epoch  raid.Epoch   // at the next owner: the old owner's
 }
 
-// finishMaxNs is how long requests that were admitted may delay a planned handoff until they are in a batch, or read.
+// finishMaxNs is how long requests that were admitted may delay a planned handoff until they are in
+// a batch, or read.
 const finishMaxNs = 50 * ms
 
-// FollowHandoff begins a planned handover that has been agreed on, or ends one that was called off.
+// FollowHandoff begins a planned handoff that Raft has decided, or ends one that was cancelled.
 func (fr *Front) FollowHandoff(v *Volume) {
 	if next := v.Conf.Handoff; next != 0 && next != fr.cfg.Node {
 		v.limiter.release(fr, v, true) // their hosts would have to repeat them, and have learned to wait long
-		v.letGo(fr.now, fr.Known.PassesFrames)
+		v.releaseWhenDrained(fr.now, fr.Known.PassesFrames)
 	} else if v.Conf.Data.Epoch == v.Epoch && v.Conf.Data.Released < v.Epoch {
-		v.over.beganNs = 0
+		v.handoff.beganNs = 0
 	}
 }
 
-// letGo ends the owner here when it has done what it has admitted. It is called until then.
-func (v *Volume) letGo(nowNs int64, passes bool) {
-	if v.over.beganNs == 0 {
-		v.over.beganNs, v.over.passed = max(nowNs, 1), 0
+// releaseWhenDrained ends the local owner when it has finished what it has admitted. It is called
+// until then.
+func (v *Volume) releaseWhenDrained(nowNs int64, passes bool) {
+	if v.handoff.beganNs == 0 {
+		v.handoff.beganNs, v.handoff.passed = max(nowNs, 1), 0
 	}
-	if v.drained() || nowNs-v.over.beganNs >= finishMaxNs || !passes {
+	if v.drained() || nowNs-v.handoff.beganNs >= finishMaxNs || !passes {
 		v.Owner.Release(nowNs)
 	}
 }
 
-// letGone notes that a volume has another owner. Frames arrive here until switches have learned of that.
-func (fr *Front) letGone(v *Volume) {
-	if next := v.Conf.Data.Owner; v.over.beganNs == 0 || next == 0 || next == fr.cfg.Node {
-		v.over.overNs = 0
+// ownerChanged notes that a volume has another owner. Frames arrive here until switches have
+// learned of that.
+func (fr *Front) ownerChanged(v *Volume) {
+	if next := v.Conf.Data.Owner; v.handoff.beganNs == 0 || next == 0 || next == fr.cfg.Node {
+		v.handoff.overNs = 0
 		v.receive(&fr.Wants, false)
 	} else {
-		v.over.overNs = fr.now
+		v.handoff.overNs = fr.now
 	}
-	v.over.beganNs = 0
+	v.handoff.beganNs = 0
 }
 
-// passOn gives a frame to the next owner of a volume that is handed over, or was just now. It reports whether it did.
-func (fr *Front) passOn(v *Volume, r *aoe.Request, f *SANFrame) bool {
-	if v.over.beganNs|v.over.overNs == 0 {
+// forward gives a frame to the next owner of a volume that is being handed off, or just was. It
+// reports whether it did.
+func (fr *Front) forward(v *Volume, r *aoe.Request, f *SANFrame) bool {
+	if v.handoff.beganNs|v.handoff.overNs == 0 {
 		return false
 	}
 	to := v.Conf.Handoff
 	if v.Owner == nil || v.Conf.Data.Epoch != v.Epoch {
 		to = v.Conf.Data.Owner
 	}
-	if to == 0 || to == fr.cfg.Node || !fr.Known.connected(to) || v.over.passed == earlyMax ||
+	if to == 0 || to == fr.cfg.Node || !fr.Known.connected(to) || v.handoff.passed == earlyMax ||
 		r.Command != aoe.CommandATA || r.Dst == aoe.Broadcast || fr.now-f.RxNs > IntakeAgeNs || !fr.Known.PassesFrames {
 		return false
 	}
-	v.over.passed++
-	fr.Wants.Passed = append(fr.Wants.Passed, PassedFrame{to, &wire.PassedFrame{Vol: v.ID, Epoch: v.Epoch, Path: uint8(f.Path), AgeNs: fr.now - f.RxNs,
-		Data: append([]byte(nil), f.Data...)}})
+	v.handoff.passed++
+	fr.Wants.Passed = append(fr.Wants.Passed,
+		PassedFrame{to, &wire.PassedFrame{Vol: v.ID, Epoch: v.Epoch, Path: uint8(f.Path), AgeNs: fr.now - f.RxNs,
+			Data: append([]byte(nil), f.Data...)}})
 	return true
 }
 
@@ -78,8 +84,9 @@ func (k *Known) connected(id raid.NodeID) bool {
 	return ok
 }
 
-// Passed keeps a frame that the former owner of a volume has passed on, as long as the owner here has admitted none. Later it could undo a newer
-// write: its initiator may have sent it again, had an answer, and written anew.
+// Passed keeps a frame that the old owner of a volume has passed on, as long as the owner here has
+// admitted none. Later it could undo a newer write: its initiator may have sent it again, had an
+// answer, and written newer data.
 func (fr *Front) Passed(from raid.NodeID, p *wire.PassedFrame) {
 	i, ok := fr.index(p.Vol)
 	if !ok || int(p.Path) >= fr.cfg.Paths || p.AgeNs < 0 {
@@ -91,39 +98,41 @@ func (fr *Front) Passed(from raid.NodeID, p *wire.PassedFrame) {
 		fr.Stats.DropClosed++
 		return
 	}
-	if v.over.epoch != p.Epoch {
-		v.over.frames, v.over.epoch = nil, p.Epoch
+	if v.handoff.epoch != p.Epoch {
+		v.handoff.frames, v.handoff.epoch = nil, p.Epoch
 	}
-	if len(v.over.frames) < earlyMax {
-		v.over.frames = append(v.over.frames, earlyFrame{p.Path, fr.now - p.AgeNs, p.Data})
+	if len(v.handoff.frames) < earlyMax {
+		v.handoff.frames = append(v.handoff.frames, earlyFrame{p.Path, fr.now - p.AgeNs, p.Data})
 	}
 }
 
-// takePassed returns the frames that the former owner has passed on and that may be executed before those that came here. They were received there,
-// so it does not matter that they are from before the end of its epoch (B: C31). A write is left out if one that came here overlaps with it: over two
-// networks a copy of an answered write may have come here while the next write of the same blocks went there, and no node knows which is the newer
-// one.
-func (fr *Front) takePassed(v *Volume) (out []earlyFrame) {
+// takeForwarded returns the frames that the old owner has passed on and that may be executed before
+// those that came here. They were received there, so it does not matter that they are from before
+// the end of its epoch (B: C31). A write is left out if one that came here overlaps with it: over
+// two networks a copy of an answered write may have come here while the next write of the same
+// blocks went there, and no node knows which is the newer one.
+func (fr *Front) takeForwarded(v *Volume) (out []earlyFrame) {
 	type sectors struct{ from, to uint64 }
 	var here []sectors
-	if len(v.over.frames) > 0 {
+	if len(v.handoff.frames) > 0 {
 		for i := range v.early {
 			if from, to := fr.written(v, &v.early[i]); from < to {
 				here = append(here, sectors{from, to})
 			}
 		}
 	}
-	for _, e := range v.over.frames {
+	for _, e := range v.handoff.frames {
 		from, to := fr.written(v, &e)
-		if v.over.epoch+1 != v.Epoch && !rule.Off("PASS_LATE") || fr.now-e.rxNs > IntakeAgeNs ||
-			slices.ContainsFunc(here, func(x sectors) bool { return x.from < to && from < x.to }) && !rule.Off("PASS_UNSURE") {
+		if v.handoff.epoch+1 != v.Epoch && !rule.Off("PASS_LATE") || fr.now-e.rxNs > IntakeAgeNs ||
+			slices.ContainsFunc(here, func(x sectors) bool { return x.from < to && from < x.to }) &&
+				!rule.Off("PASS_UNSURE") {
 			fr.Stats.DropOld++
 			continue
 		}
 		e.rxNs = max(e.rxNs, v.FreeNs)
 		out = append(out, e)
 	}
-	v.over.frames = nil
+	v.handoff.frames = nil
 	return out
 }
 

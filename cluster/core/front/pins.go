@@ -98,7 +98,8 @@ func (p *pins) step() {
 
 // refusal returns why clones keep an operator from deleting a snapshot, or nil.
 func (p *pins) refusal(s *blockmap.Snapshot) error {
-	if p.update(); rule.Off("PARENT_PIN") {
+	p.update()
+	if rule.Off("PARENT_PIN") {
 		return nil
 	}
 	if err := p.clones.Of(s.ID).Refusal("snapshot " + strconv.Quote(s.Name)); err != nil {

@@ -10,13 +10,16 @@ import (
 	"clade/raid/rule"
 )
 
-// strays keeps the driver of Plan 9 and 9front from writing to the wrong place. After losing many large frames it splits requests, also those in
-// flight, into frames of two sectors; but each piece carries the address and tag of the first. So a write of two sectors that is repeated with other
-// data belongs elsewhere. It gets no answer, and the driver reports an error after 45 s or four minutes, where it would have reported success. Pieces
-// with equal data, such as zeros, cannot be recognised.
+// strays keeps the driver of Plan 9 and 9front from writing to the wrong place. After losing many
+// large frames it splits requests, also those in flight, into frames of two sectors; but each piece
+// carries the address and tag of the first. So a write of two sectors that is repeated with other
+// data belongs elsewhere. It gets no answer, and the driver reports an error after 45 s or four
+// minutes, where it would have reported success. Pieces with equal data, such as zeros, cannot be
+// recognised.
 //
-// Clients may reuse a tag as soon as it is answered, and tools do. So this applies only to hosts whose tags look like those of this driver. Linux'
-// may look alike on some processors, but Linux reuses a tag after 32768 frames at the earliest, and then repeats the request under another one.
+// Clients may reuse a tag as soon as it is answered, and tools do. So this applies only to hosts
+// whose tags look like those of this driver. Linux' may look alike on some CPUs, but Linux reuses a
+// tag after 32768 frames at the earliest, and then repeats the request under another one.
 type strays struct {
 	table []strayWrite // made when it is first needed
 	hosts []strayHost
@@ -37,8 +40,8 @@ type strayHost struct {
 	ns  int64
 }
 
-// tagClock recognises tags whose lower half is a 100 Hz clock and whose upper half counts, as those of Plan 9's driver. The other nodes are told,
-// because the next owner has to know it at once.
+// tagClock recognises tags whose lower half is a 100 Hz clock and whose upper half counts, as those
+// of Plan 9's driver. The other nodes are told, because the next owner has to know it immediately.
 type tagClock struct {
 	tag  uint32
 	ns   int64 // when it came; 0: none has
@@ -97,8 +100,11 @@ func (s *strays) stray(v *Volume, r *aoe.Request, act *aoe.Action, nowNs int64) 
 		s.table = make([]strayWrite, strayPlaces)
 	}
 	now := strayWrite{src: r.Src, tag: r.Tag, vol: v.ID, lba: act.LBA, sum: sumOf(act.Data), ns: nowNs}
-	tag, src := r.Tag, r.Src // crc32 makes what it reads escape, which for r would cost every frame of every host an allocation
-	at := (crc32.Update(crc32.Checksum(tag[:], hostSums), hostSums, src[:]) ^ uint32(act.LBA)) % (strayPlaces / strayWays) * strayWays
+	// crc32 makes what it reads escape, which for r would cost every frame of every host an
+	// allocation.
+	tag, src := r.Tag, r.Src
+	at := (crc32.Update(crc32.Checksum(tag[:], hostSums), hostSums,
+		src[:]) ^ uint32(act.LBA)) % (strayPlaces / strayWays) * strayWays
 	oldest := &s.table[at]
 	for i := range s.table[at : at+strayWays] {
 		w := &s.table[int(at)+i]
@@ -117,7 +123,8 @@ func (s *strays) stray(v *Volume, r *aoe.Request, act *aoe.Action, nowNs int64) 
 	return false
 }
 
-// sumOf returns a checksum to compare data. A CRC would not do: blocks that end with their own CRC all have the same.
+// sumOf returns a checksum to compare data. A CRC would not do: blocks that end with their own CRC
+// all have the same.
 func sumOf(data []byte) uint64 {
 	h := uint64(0x9E3779B97F4A7C15)
 	for ; len(data) >= 8; data = data[8:] {
@@ -127,7 +134,8 @@ func sumOf(data []byte) uint64 {
 	return h
 }
 
-// again compares two copies of a large request: only this driver keeps the tag while it switches to another MAC of the volume.
+// again compares two copies of a large request: only this driver keeps the tag while it switches to
+// another MAC of the volume.
 func (s *strays) again(was, now *aoe.ATAHeader, nowNs int64) {
 	const tag, count = 20, 26
 	if now[count] > straySectors && [4]byte(was[tag:]) == [4]byte(now[tag:]) && aoe.MAC(was[:]) != aoe.MAC(now[:]) {
@@ -147,7 +155,7 @@ func (s *strays) met(mac aoe.MAC, nowNs int64) {
 	s.hosts[i].ns = nowNs
 }
 
-// Plan9 returns the hosts whose driver has lost large frames lately, for status.
+// Plan9 returns the hosts whose driver has lost large frames recently, for status.
 func (fr *Front) Plan9(nowNs int64) (out []aoe.MAC) {
 	for _, h := range fr.strays.hosts {
 		if nowNs-h.ns < strayToldNs {

@@ -65,7 +65,7 @@ func (m *Mapped) NearlyFull() bool {
 // pool may have stopped growing only to leave headroom for other volumes.
 func (m *Mapped) noteCopyEnd() {
 	if m.reclaim.copying && !m.Receiving() {
-		m.reclaim.wroteNs, m.upkeep.cramped = 0, false
+		m.reclaim.wroteNs, m.upkeep.cannotGrow = 0, false
 	}
 	m.reclaim.copying = m.Receiving()
 }
@@ -84,8 +84,9 @@ func (m *Mapped) idleForReclaim() (have blockmap.Result, ok bool) {
 	return k.Have()
 }
 
-// Relieve cancels the volume's flatten, or else deletes its oldest scheduled snapshot, to make room
-// for its own writes. log gets a sentence before each step, so that no crash can hide a deletion.
+// Relieve cancels the volume's flatten, or else deletes its oldest scheduled snapshot, to free
+// space for its own writes. log gets a sentence before each step, so that no crash can hide a
+// deletion.
 func (v *Volume) Relieve(fr *Front, log func(string)) {
 	have, ok := v.Map.idleForReclaim()
 	nowMs := fr.Known.wallMs(fr.now)
@@ -108,7 +109,7 @@ func (v *Volume) offer(fr *Front, list []holding) *holding {
 	m, r, u, nowMs := v.Map, &v.Map.reclaim, &v.Map.upkeep, fr.Known.wallMs(fr.now)
 	r.giving = r.giving && (u.deleting || u.busy || m.Flatten.expendable())
 	switch {
-	case len(v.Conf.Pool.Parts) == 1 || !v.Conf.MayShrink() || m.shrink.rests(nowMs):
+	case len(v.Conf.Pool.Parts) == 1 || !v.Conf.MayShrink() || m.shrink.backsOff(nowMs):
 		return nil
 	case r.giving:
 		return &holding{Holding: wire.Holding{Kind: wire.HoldUnused}}
@@ -223,7 +224,7 @@ func (m *Mapped) freedBy(fr *Front, list []blockmap.Snapshot) (blocks uint64, kn
 			gens = append(gens, list[i].Gen)
 		}
 		r.tally, r.talliedNs = blockmap.NewTally(gens...), 0
-		m.countOn(fr)
+		m.continueTally(fr)
 	case r.talliedNs != 0:
 		r.tally = nil
 		return t.Blocks, fr.now-r.talliedNs < second // an older count is from an earlier shortage
@@ -231,8 +232,8 @@ func (m *Mapped) freedBy(fr *Front, list []blockmap.Snapshot) (blocks uint64, kn
 	return 0, false
 }
 
-// countOn completes the tally. After an error, the blocks counted so far have to do.
-func (m *Mapped) countOn(fr *Front) {
+// continueTally completes the tally. After an error, the blocks counted so far have to do.
+func (m *Mapped) continueTally(fr *Front) {
 	r := &m.reclaim
 	m.Ask(func(k *blockmap.Keeper, token uint64) { k.Count(token, r.tally) }, func(result blockmap.Result) {
 		switch {
@@ -241,7 +242,7 @@ func (m *Mapped) countOn(fr *Front) {
 		case result.Err != nil || r.tally.Done():
 			r.talliedNs = fr.now
 		default:
-			m.countOn(fr)
+			m.continueTally(fr)
 		}
 	})
 }

@@ -8,9 +8,11 @@ import (
 	"clade/cluster/core/sanpaths"
 )
 
-// Initiators repeat unanswered requests, each time under a new tag. When a slow disk has delayed a volume, a request waits together with its repeats.
-// To the initiator, an answer to any but the newest tag is just a very long round trip: fifteen of them raise the Linux driver's time-out from 20 ms
-// to 3 s, and the next lost frame waits that long. So requests that repeat a waiting one are handled together with it.
+// Initiators repeat unanswered requests, each time under a new tag. When a slow disk has delayed a
+// volume, a request waits together with its repeats. To the initiator, an answer to any but the
+// newest tag is just a very long round trip: fifteen of them raise the Linux driver's time-out from
+// 20 ms to 3 s, and the next lost frame waits that long. So requests that repeat a waiting one are
+// handled together with it.
 
 // sentBefore is a frame of a request that was sent again since.
 type sentBefore struct {
@@ -22,24 +24,27 @@ type sentBefore struct {
 // beforeMax bounds the frames that are remembered of a request.
 const beforeMax = 16
 
-// repeatNs is how long a request has to wait before an equal one counts as its repeat. Hardly any initiator has a shorter time-out. Earlier ones are
-// executed separately.
+// repeatNs is how long a request has to wait before an equal one counts as its repeat. Hardly any
+// initiator has a shorter time-out. Earlier ones are executed separately.
 const repeatNs = 5 * ms
 
-// tagTable finds the newest request, whatever its tag, that asks the same: index+1 of its row, which may have been reused. Requests that share an
-// entry hide each other, and are then both executed.
+// tagTable finds the newest request, whatever its tag, that asks the same: index+1 of its row,
+// which may have been reused. Requests that share an entry hide each other, and are then both
+// executed.
 type tagTable [1024]int
 
 // of returns the entry of a request, by source, slot, command, count and first sector.
 func (t *tagTable) of(h *aoe.ATAHeader) *int {
-	sum := binary.LittleEndian.Uint32(h[28:]) ^ binary.BigEndian.Uint32(h[8:])<<8 ^ uint32(h[18])<<24 ^ uint32(h[26])<<16 ^ uint32(h[27])<<20
+	sum := binary.LittleEndian.Uint32(h[28:]) ^ binary.BigEndian.Uint32(h[8:])<<8 ^
+		uint32(h[18])<<24 ^ uint32(h[26])<<16 ^ uint32(h[27])<<20
 	return &t[sum*0x9E3779B1>>22]
 }
 
-// repeats reports whether a frame repeats the waiting request of a row, as found in a tagTable. The answer then goes to the newest frame, and to
-// others not older than IntakeAgeNs: so nothing is lost if it was a different request after all. A write must have the same data. For a read,
-// nothing may have been committed since the first frame came. A strict volume never does this: it does not trust its lease, and the disks have to
-// confirm the epoch after each request (B: C18).
+// repeats reports whether a frame repeats the waiting request of a row, as found in a tagTable. The
+// answer then goes to the newest frame, and to others not older than IntakeAgeNs: so nothing is
+// lost if it was a different request after all. A write must have the same data. For a read,
+// nothing may have been committed since the first frame came. A strict volume never does this: it
+// does not trust its lease, and the disks have to confirm the epoch after each request (B: C18).
 func (fr *Front) repeats(row int, v *Volume, f *SANFrame, act *aoe.Action) bool {
 	said := sanpaths.PassageUnknown
 	if len(f.Data) > len(act.Data) { // zeros come in small frames, which show nothing

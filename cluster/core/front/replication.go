@@ -90,8 +90,8 @@ func (v *Volume) prunePoints(fr *Front) bool {
 	return true
 }
 
-// ReleasePoints gives up a primary's recovery points to make room for its own writes. log is as for
-// Volume.Relieve.
+// ReleasePoints gives up a primary's recovery points to make space for its own writes. log is as
+// for Volume.Relieve.
 func (m *Mapped) ReleasePoints(log func(string)) {
 	if have, ok := m.idleForReclaim(); ok && len(replication.Expendable(&have)) > 0 {
 		m.releasePoints("the volume", log)

@@ -134,12 +134,13 @@ func (fr *Front) Finish(v *Volume, c raid.Completion) {
 		return
 	}
 	src := aoe.MAC(t.header[6:12])
-	if v.queued[src]--; v.queued[src] <= 0 {
+	v.queued[src]--
+	if v.queued[src] <= 0 {
 		delete(v.queued, src)
 	}
 	if t.reply != nil {
 		if c.Kind == raid.DoneRead {
-			fr.answerAtOnce(v, t.header[19], int(t.path), t.reply)
+			fr.answerDirectly(v, t.header[19], int(t.path), t.reply)
 		}
 		return
 	}
@@ -163,7 +164,8 @@ func (fr *Front) Finish(v *Volume, c raid.Completion) {
 		}
 	}
 	reply := func(path uint8, h *aoe.ATAHeader, counted aoe.ActionKind) {
-		head := aoe.AppendATAReply(fr.tx.header(aoe.FrameBytesMin), h, v.self(int(path), aoe.MAC(h[0:6])), &v.target.Identity, status, errReg,
+		head := aoe.AppendATAReply(fr.tx.header(aoe.FrameBytesMin), h, v.self(int(path), aoe.MAC(h[0:6])),
+			&v.target.Identity, status, errReg,
 			payload != nil)
 		frame := TxFrame{Path: int(path), Header: head, Payload: payload}
 		fr.tx.stage(answer{v: v, counted: counted, rxNs: t.rxNs, frame: frame})
@@ -182,13 +184,15 @@ func writtenBy(h *raid.ReqHeader) (off uint64, bytes int) {
 	return lba * raid.SectorBytes, sectors * raid.SectorBytes
 }
 
-// Forwarded answers a write of the former epoch that the takeover kept, if this node itself received its Prepare shortly before, at atNs. So the
-// initiator need not wait for its time-out (A.4.12).
+// Forwarded answers a write of the previous epoch that the takeover kept, if this node itself
+// received its Prepare shortly before, at atNs. So the initiator need not wait for its time-out
+// (A.4.12).
 func (fr *Front) Forwarded(v *Volume, f raid.RolledForward, atNs int64) {
 	if int64(f.Req.AgeUs)*1000+fr.now-atNs > IntakeAgeNs && !rule.Off("C31_LATE") || int(f.Req.Path) >= len(v.macs) {
 		return
 	}
 	fr.Stats.RolledForward++
-	h := aoe.AppendATAReply(nil, &f.Req.Header, v.self(int(f.Req.Path), aoe.MAC(f.Req.Header[0:6])), &v.target.Identity, aoe.StatusReady, 0, false)
+	h := aoe.AppendATAReply(nil, &f.Req.Header, v.self(int(f.Req.Path), aoe.MAC(f.Req.Header[0:6])), &v.target.Identity,
+		aoe.StatusReady, 0, false)
 	fr.tx.stage(answer{v: v, frame: TxFrame{Path: int(f.Req.Path), Header: h}})
 }

@@ -88,8 +88,8 @@ func TestAPassedWriteGivesWayToOneThatCameHere(t *testing.T) {
 	fr, v := served(t, 1, &lease.Record{})
 	frame := func(lba uint64) earlyFrame { return earlyFrame{rxNs: fr.now, data: v.request(lba, aoe.ATAWriteExt)} }
 	v.early = []earlyFrame{frame(0)}
-	v.over.epoch, v.over.frames = v.Epoch-1, []earlyFrame{frame(0), frame(64)}
-	if got := fr.takePassed(v); len(got) != 1 || got[0].data[aoe.HeaderBytes+4] != 64 {
+	v.handoff.epoch, v.handoff.frames = v.Epoch-1, []earlyFrame{frame(0), frame(64)}
+	if got := fr.takeForwarded(v); len(got) != 1 || got[0].data[aoe.HeaderBytes+4] != 64 {
 		t.Errorf("of a write to the same place and another one %d are executed", len(got))
 	}
 }

@@ -11,15 +11,16 @@ import (
 	"clade/raid/rule"
 )
 
-// showing ties shown snapshots to their volume. A shown snapshot is a Volume to initiators, with its own identity, MACs and clients. But the node does
-// not know it: it borrows the Owner of its volume, and reads through that one's map.
-type showing struct {
-	of       *Volume   // of a shown snapshot: its volume
+// exports ties exported snapshots to their volume. An exported snapshot is a Volume to initiators,
+// with its own identity, MACs and clients. But the node does not know it: it borrows the Owner of
+// its volume, and reads through that one's map.
+type exports struct {
+	of       *Volume   // of an exported snapshot: its volume
 	snapshot [16]byte  // and its id there
 	slots    []*Volume // of a volume: one for each of Conf.Exports
 }
 
-// Snapshots returns the volume's shown snapshots, in the order of Conf.Exports.
+// Snapshots returns the volume's exported snapshots, in the order of Conf.Exports.
 func (v *Volume) Snapshots() []*Volume { return v.shown.slots }
 
 // features returns what IDENTIFY tells of a volume beyond ATA.
@@ -27,21 +28,24 @@ func (v *Volume) features() aoe.Features {
 	return aoe.Features{Thin: v.Conf.Thin(), ReadOnly: v.shown.of != nil, Rollbacks: v.Conf.Rollbacks()}
 }
 
-// shownConf describes a shown snapshot as a volume. It admits the hosts that its volume does. The reservation is left out: that keeps writers
-// apart, and a backup is usually made by another host.
-func shownConf(mv *membership.Volume, x *membership.Export) *membership.Volume {
+// exportConf describes an exported snapshot as a volume. It admits the hosts that its volume does.
+// The reservation is left out: that keeps writers apart, and a backup is usually made by another
+// host.
+func exportConf(mv *membership.Volume, x *membership.Export) *membership.Volume {
 	d := *mv.Data
-	d.ID, d.Size, d.Extents = x.ID, x.SizeBytes, nil // where it lies is its volume's concern
-	c := &membership.Volume{Data: &d, Slot: x.Slot, Name: mv.Name + "@" + x.Name, Identity: x.Identity, Strict: mv.Strict, Access: mv.Access}
+	d.ID, d.Size, d.Extents = x.ID, x.SizeBytes, nil // it uses its volume's extents
+	c := &membership.Volume{Data: &d, Slot: x.Slot, Name: mv.Name + "@" + x.Name, Identity: x.Identity,
+		Strict: mv.Strict, Access: mv.Access}
 	if !rule.Off("SHOWN_MASK") {
 		c.Control.Mask = mv.Control.Mask
 	}
 	return c
 }
 
-// followShown adds, changes and removes the shown snapshots of a volume, until they are those of a list. New ones get their owner in the next turn:
-// by then the former user of the slot has left its MACs.
-func (v *Volume) followShown(fr *Front, list []membership.Export) {
+// followExports adds, changes and removes the exported snapshots of a volume, until they are those
+// of a list. New ones get their owner in the next turn: by then the previous user of the slot has
+// left its MACs.
+func (v *Volume) followExports(fr *Front, list []membership.Export) {
 	was := v.shown.slots
 	v.shown.slots = nil
 	for _, x := range was {
@@ -51,14 +55,14 @@ func (v *Volume) followShown(fr *Front, list []membership.Export) {
 		}
 	}
 	for i := range list {
-		conf := shownConf(v.Conf, &list[i])
+		conf := exportConf(v.Conf, &list[i])
 		k := slices.IndexFunc(was, func(x *Volume) bool { return x.ID == list[i].ID })
 		var x *Volume
 		if k >= 0 {
 			x = was[k]
 		} else {
 			x = fr.Add(conf)
-			x.shown = showing{of: v, snapshot: list[i].Snapshot}
+			x.shown = exports{of: v, snapshot: list[i].Snapshot}
 		}
 		fr.Change(x, conf, k < 0)
 		v.shown.slots = append(v.shown.slots, x)
@@ -68,14 +72,15 @@ func (v *Volume) followShown(fr *Front, list []membership.Export) {
 	}
 }
 
-// openShown lets the shown snapshots of a volume that is owned here follow its takeover. It reports whether one has begun to admit frames.
-func (v *Volume) openShown(fr *Front) (opened bool) {
+// openExports lets the exported snapshots of a volume that is owned here follow its takeover. It
+// reports whether one has begun to admit frames.
+func (v *Volume) openExports(fr *Front) (opened bool) {
 	for _, x := range v.shown.slots {
 		if x.Owner == nil {
-			x.Owner, x.Epoch, x.opened, x.told = v.Owner, v.Epoch, false, announced{}
+			x.Owner, x.Epoch, x.opened, x.announcements = v.Owner, v.Epoch, false, announced{}
 			x.receive(&fr.Wants, true)
 		}
-		if v.told.activeNs != 0 && x.told.activeNs == 0 {
+		if v.announcements.activeNs != 0 && x.announcements.activeNs == 0 {
 			x.Active(fr.now)
 		}
 		opened = fr.Open(x) || opened
@@ -94,8 +99,8 @@ func (v *Volume) withdrawOrphanedExports(fr *Front) {
 	}
 }
 
-// show proposes a slot for a snapshot, and answers when that has applied.
-func (c *snapshotCall) show() {
+// export proposes a slot for a snapshot, and answers when that has applied.
+func (c *snapshotCall) export() {
 	c.list(func(r blockmap.Result) {
 		s, slot := c.named(r.Snapshots), uint8(*c.q.Slot)
 		if s == nil || !c.m.has(s.ID) { // a deletion may have come after the list
@@ -112,13 +117,14 @@ func (c *snapshotCall) show() {
 			c.end(nil, fmt.Errorf("slot %d is %w by %q", slot, membership.ErrExists, taken.Conf.Name))
 		default:
 			c.m.pins.propose(c, s.ID, &membership.ExportSnapshot{Vol: c.v.ID, Epoch: c.v.Epoch,
-				ID: c.fr.Known.NextVolume, Slot: slot, Snapshot: s.ID, Name: s.Name, SizeBytes: s.Size}, c.show)
+				ID: c.fr.Known.NextVolume, Slot: slot, Snapshot: s.ID, Name: s.Name, SizeBytes: s.Size}, c.export)
 		}
 	})
 }
 
-// hide takes the slot of a snapshot away, if it has one. The owner does it, so that a deletion that follows the answer finds the snapshot free.
-func (c *snapshotCall) hide() {
+// unexport frees the slot of a snapshot, if it has one. The owner does it, so that a deletion that
+// follows the answer finds the snapshot free.
+func (c *snapshotCall) unexport() {
 	for _, x := range c.v.Conf.Exports {
 		if c.m != nil && (c.q.ID == "" && x.Name == c.q.Name || c.q.ID == hex.EncodeToString(x.Snapshot[:])) {
 			c.fr.Wants.Commands = append(c.fr.Wants.Commands, &membership.UnexportSnapshot{Vol: c.v.ID, ID: x.ID})
@@ -129,13 +135,13 @@ func (c *snapshotCall) hide() {
 	c.end(c.reply(), nil)
 }
 
-// when goes on with a call once something is so.
-func (c *snapshotCall) when(so func() bool, then func()) {
-	if so() {
+// when continues a call once a condition holds.
+func (c *snapshotCall) when(condition func() bool, then func()) {
+	if condition() {
 		then()
 		return
 	}
-	c.next = func() { c.when(so, then) }
+	c.next = func() { c.when(condition, then) }
 }
 
 // has reports whether the volume has a snapshot, as far as the map knows now.

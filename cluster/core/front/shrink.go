@@ -9,10 +9,11 @@ import (
 	"clade/raid/rule"
 )
 
-// shrinking is how an owner gives the room back that its volume's pool does not need (membership.Shrink).
+// shrinking is how an owner returns the space that its volume's pool does not need
+// (membership.Shrink).
 type shrinking struct {
 	sinceMs int64 // since when the pool has parts to spare; 0: it has none
-	restMs  int64 // after it could not empty them: when it tries again
+	restMs  int64 // after it could not vacate them: when it tries again
 	askedNs int64 // its last proposal
 	ver     uint64
 	busy    bool // a step is under way
@@ -20,13 +21,13 @@ type shrinking struct {
 }
 
 const (
-	spareMs   = 60_000 // parts are spare for so long before they are given back: hosts may be about to write again
+	spareMs   = 60_000 // parts stay unused for this long before they are returned: hosts may be about to write again
 	restMs    = 3600_000
 	passesMax = 3 // the second one finds that they are empty
 )
 
-// rests reports whether the pool has lately failed to empty its last parts.
-func (s *shrinking) rests(nowMs int64) bool { return nowMs < s.restMs && nowMs >= s.restMs-restMs }
+// backsOff reports whether the pool has recently failed to vacate its last parts.
+func (s *shrinking) backsOff(nowMs int64) bool { return nowMs < s.restMs && nowMs >= s.restMs-restMs }
 
 // confined returns to how many parts of its pool a volume is confined; 0: to none.
 func confined(mv *membership.Volume) int {
@@ -49,7 +50,7 @@ func (v *Volume) shrinkStep(fr *Front) {
 			s.sinceMs = 0
 		case s.sinceMs == 0 || nowMs < s.sinceMs:
 			s.sinceMs = nowMs
-		case nowMs-s.sinceMs >= spareMs && !s.rests(nowMs):
+		case nowMs-s.sinceMs >= spareMs && !s.backsOff(nowMs):
 			v.proposeShrink(fr, parts, membership.ShrinkLeaving)
 		}
 	case membership.ShrinkLeaving:
@@ -74,12 +75,13 @@ func (v *Volume) shrinkStep(fr *Front) {
 	}
 }
 
-// vacate moves blocks out of the parts that go, one step after the other.
+// vacate moves blocks out of the parts to be returned, one step after the other.
 func (v *Volume) vacate(fr *Front, parts int, from uint64) {
 	m, s, began := v.Map, &v.Map.shrink, *v.Conf.Pool.Shrink
 	m.Ask(func(k *blockmap.Keeper, token uint64) { k.Vacate(token, from) }, func(r blockmap.Result) {
 		switch now := v.Conf.Pool.Shrink; {
-		case now == nil || *now != began || errors.Is(r.Err, blockmap.ErrBusy): // the map may have used these parts meanwhile
+		case now == nil || *now != began || errors.Is(r.Err, blockmap.ErrBusy):
+			// The map may have used these parts meanwhile.
 		case r.Err != nil:
 			s.passes = passesMax
 		case r.Empty:
@@ -98,6 +100,7 @@ func (v *Volume) vacate(fr *Front, parts int, from uint64) {
 func (v *Volume) proposeShrink(fr *Front, parts int, stage membership.ShrinkStage) {
 	if s := &v.Map.shrink; s.ver != v.Conf.Data.Ver || fr.now-s.askedNs >= second {
 		s.ver, s.askedNs = v.Conf.Data.Ver, fr.now
-		fr.Wants.Commands = append(fr.Wants.Commands, &membership.ShrinkPool{Vol: v.ID, Ver: s.ver, Parts: parts, Stage: stage})
+		fr.Wants.Commands = append(fr.Wants.Commands,
+			&membership.ShrinkPool{Vol: v.ID, Ver: s.ver, Parts: parts, Stage: stage})
 	}
 }

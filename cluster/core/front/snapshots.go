@@ -17,8 +17,8 @@ import (
 	"clade/raid/rule"
 )
 
-// snapshotCall is an operator's request about snapshots, while the owner executes it. It ends without an answer if the owner does, or cannot take it
-// now; then the node asks again.
+// snapshotCall is an operator's request about snapshots, while the owner executes it. It ends
+// without an answer if the owner does, or cannot take it now; then the node asks again.
 type snapshotCall struct {
 	fr      *Front
 	v       *Volume
@@ -32,7 +32,8 @@ type snapshotCall struct {
 	over    bool
 }
 
-// callLifeNs is how long a call may wait: it must not take effect long after its operator has given up.
+// callLifeNs is how long a call may wait: it must not take effect long after its operator has given
+// up.
 const callLifeNs = 2 * second
 
 // snapshotOps has what operators can ask for.
@@ -42,8 +43,8 @@ var snapshotOps = map[string]func(*snapshotCall){
 	wire.SnapshotDelete:   (*snapshotCall).remove,
 	wire.SnapshotRollback: (*snapshotCall).rollback,
 	wire.SnapshotSchedule: (*snapshotCall).schedule,
-	wire.SnapshotShow:     (*snapshotCall).show,
-	wire.SnapshotHide:     (*snapshotCall).hide,
+	wire.SnapshotShow:     (*snapshotCall).export,
+	wire.SnapshotHide:     (*snapshotCall).unexport,
 	wire.SnapshotTransfer: (*snapshotCall).transfer,
 	wire.SnapshotKeep:     (*snapshotCall).keep,
 	wire.SnapshotAbort:    (*snapshotCall).abort,
@@ -88,7 +89,8 @@ func CheckSnapshot(q *wire.SnapshotRequest) error {
 	return blockmap.CheckName(q.Name)
 }
 
-// scheduledMax leaves room for the snapshot that a schedule takes before it deletes one, and for some that operators take.
+// scheduledMax leaves space for the snapshot that a schedule takes before it deletes one, and for
+// some that operators take.
 const scheduledMax = blockmap.SnapshotsMax - 16
 
 // NeedsPool reports whether a volume has to get a pool before it can take a request.
@@ -100,7 +102,8 @@ func NeedsPool(q *wire.SnapshotRequest) bool {
 		q.Op == wire.SnapshotClone && q.Called() == ""
 }
 
-// Snapshot takes an operator's request that has passed CheckSnapshot, and the same one again until it is answered by one of Wants.Ended.
+// Snapshot takes an operator's request that has passed CheckSnapshot, and the same one again until
+// it is answered by one of Wants.Ended.
 func (v *Volume) Snapshot(fr *Front, r wire.AdminRequest) {
 	c := &snapshotCall{fr: fr, v: v, m: v.Map, req: r, q: r.Snapshot, untilNs: fr.now + callLifeNs}
 	if c.m != nil {
@@ -118,11 +121,13 @@ func (c *snapshotCall) end(reply *wire.SnapshotReply, err error) {
 	if c.over {
 		return
 	}
-	if c.over = true; c.m != nil {
+	c.over = true
+	if c.m != nil {
 		c.m.calls = slices.DeleteFunc(slices.Clone(c.m.calls), func(x *snapshotCall) bool { return x == c })
 		c.m.Blocks.Snapshots.Cancel(c.token)
 		delete(c.m.asks, c.token)
-		if c.m.upkeep.lookedNs = 0; c.closes {
+		c.m.upkeep.lookedNs = 0
+		if c.closes {
 			c.m.closed--
 		}
 	}
@@ -203,27 +208,32 @@ func (c *snapshotCall) reply(have ...blockmap.Snapshot) *wire.SnapshotReply {
 }
 
 func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
-	out := wire.Snapshot{Name: s.Name, ID: hex.EncodeToString(s.ID[:]), CreatedMs: s.TimeMs, SizeBytes: s.Size, WrittenBytes: s.Blocks * raid.BlockBytes,
-		Scheduled: s.Flags&blockmap.Scheduled != 0, State: "ready"}
+	out := wire.Snapshot{Name: s.Name, ID: hex.EncodeToString(s.ID[:]), CreatedMs: s.TimeMs, SizeBytes: s.Size,
+		WrittenBytes: s.Blocks * raid.BlockBytes,
+		Scheduled:    s.Flags&blockmap.Scheduled != 0, State: "ready"}
 	out.Temporary, out.Received = s.Flags&blockmap.Temporary != 0, s.Flags&blockmap.Received != 0
 	if x := v.Conf.ExportOf(s.ID); x != nil {
 		out.Slot, out.State, out.PinnedBy = new(int(x.Slot)), "shown", []string{"export"}
 	}
-	if out.Clones = v.Map.pins.clones.Of(s.ID).Names(); len(out.Clones) > 0 {
+	out.Clones = v.Map.pins.clones.Of(s.ID).Names()
+	if len(out.Clones) > 0 {
 		out.PinnedBy = append(out.PinnedBy, "clone")
 	}
 	return out
 }
 
-// newSnapshot describes a snapshot that is taken now. Its id follows from what it is taken for, so a request that is repeated finds its own.
+// newSnapshot describes a snapshot that is taken now. Its id follows from what it is taken for, so
+// a request that is repeated finds its own.
 func (v *Volume) newSnapshot(fr *Front, name string, by raid.NodeID, request uint64) blockmap.Snapshot {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%x %d %d %d", fr.cfg.Cluster, v.ID, by, request))
-	return blockmap.Snapshot{ID: [16]byte(sum[:]), Name: name, TimeMs: fr.Known.wallMs(fr.now), Size: v.Conf.SizeBytes()}
+	return blockmap.Snapshot{ID: [16]byte(sum[:]), Name: name, TimeMs: fr.Known.wallMs(fr.now),
+		Size: v.Conf.SizeBytes()}
 }
 
 func (c *snapshotCall) create() {
 	s := c.v.newSnapshot(c.fr, c.q.Name, c.req.From, c.req.ID)
-	c.ask(func(k *blockmap.Keeper, token uint64) { k.Take(token, s) }, func(r blockmap.Result) { c.end(c.reply(r.Snapshots...), nil) })
+	c.ask(func(k *blockmap.Keeper, token uint64) { k.Take(token, s) },
+		func(r blockmap.Result) { c.end(c.reply(r.Snapshots...), nil) })
 }
 
 func (c *snapshotCall) listAll() {
@@ -233,7 +243,8 @@ func (c *snapshotCall) listAll() {
 		out.Receiving, out.ClonedFrom = receiving(r.Copying, r.Gen)
 		for i := range r.Snapshots {
 			s, x := &r.Snapshots[i], &out.Snapshots[i]
-			if x.WrittenAfterBytes = new(s.BlocksAfter * raid.BlockBytes); r.Copying.BuildsOn(s) {
+			x.WrittenAfterBytes = new(s.BlocksAfter * raid.BlockBytes)
+			if r.Copying.BuildsOn(s) {
 				x.PinnedBy = append(x.PinnedBy, "receive")
 			}
 			if r.Link.Pins(s.ID) {
@@ -291,12 +302,14 @@ func (c *snapshotCall) remove() {
 		case s != nil && c.req.DryRun:
 			c.end(c.reply(), c.m.Blocks.Snapshots.Pin(s))
 		case s != nil:
-			c.token = c.m.Ask(func(k *blockmap.Keeper, token uint64) { k.Delete(token, s.Gen) }, func(r blockmap.Result) {
-				if errors.Is(r.Err, blockmap.ErrNone) { // another request has just deleted it, which may not have committed yet
-					r.Err = blockmap.ErrBusy
-				}
-				c.end(c.reply(), r.Err)
-			})
+			c.token = c.m.Ask(func(k *blockmap.Keeper, token uint64) { k.Delete(token, s.Gen) },
+				func(r blockmap.Result) {
+					if errors.Is(r.Err, blockmap.ErrNone) {
+						// Another request has just deleted it, which may not have committed yet.
+						r.Err = blockmap.ErrBusy
+					}
+					c.end(c.reply(), r.Err)
+				})
 		case c.q.ID != "":
 			c.end(c.reply(), nil)
 		default:
@@ -311,7 +324,8 @@ func (c *snapshotCall) schedule() {
 		c.end(out, nil)
 		return
 	}
-	c.ask(func(k *blockmap.Keeper, token uint64) { k.SetSchedule(token, blockmap.Schedule(*c.q.Schedule)) }, func(blockmap.Result) { c.end(out, nil) })
+	c.ask(func(k *blockmap.Keeper, token uint64) { k.SetSchedule(token, blockmap.Schedule(*c.q.Schedule)) },
+		func(blockmap.Result) { c.end(out, nil) })
 }
 
 // rollback replaces the contents with those of a snapshot, while no host can use the volume.
@@ -353,11 +367,12 @@ func (c *snapshotCall) fenceHosts(force bool, alternative string, then func()) {
 	c.m.closed++
 	count := c.v.Conf.Rollbacks()
 	c.fr.Wants.Commands = append(c.fr.Wants.Commands, &membership.Rollback{Vol: c.v.ID, Epoch: c.v.Epoch, Count: count})
-	c.when(func() bool { return c.v.Conf.Rollbacks() != count }, func() { c.copied(then) })
+	c.when(func() bool { return c.v.Conf.Rollbacks() != count }, func() { c.afterBackups(then) })
 }
 
-// copied goes on with a call once copies of the control state know what has applied: a cluster that is founded anew from them then knows it too.
-func (c *snapshotCall) copied(then func()) {
+// afterBackups continues a call once the applied state is in metadata backups, so that a recovered
+// cluster knows it too.
+func (c *snapshotCall) afterBackups(then func()) {
 	fr := c.fr
 	fr.Wants.Copies = true
 	w := fr.Copies.wait(fr.now, fr.Known.Applied, c.v.Conf.Data.Layout.M)
@@ -390,7 +405,8 @@ func (t *Clients) open(v *Volume) (out []aoe.MAC) {
 	return out
 }
 
-// is reports whether what a host has opened is this volume as it is now: not a former one of its slot, nor this one before a rollback.
+// is reports whether what a host has opened is this volume as it is now: not a previous one of its
+// slot, nor this one before a rollback.
 func (v *Volume) is(u wire.ClientUse) bool {
 	return u.Vol == v.ID && (u.Rollbacks >= v.Conf.Rollbacks() || rule.Off("ROLLBACK_CACHES"))
 }

@@ -17,11 +17,13 @@ import (
 	"clade/raid/rule"
 )
 
-// transferIOBytes is the most that one read or write of a step has. A write has to fit into one batch.
+// transferIOBytes is the most that one read or write of a step has. A write has to fit into one
+// batch.
 const transferIOBytes = 64 << 10
 
-// roomPatienceNs is how long a transfer waits for room when the disks are full: scheduled snapshots may make some.
-const roomPatienceNs = 3 * second
+// spaceWaitNs is how long a transfer waits for space when the disks are full: deleting scheduled
+// snapshots may free some.
+const spaceWaitNs = 3 * second
 
 var zeroPiece [wire.PieceBytesMax]byte
 
@@ -31,7 +33,8 @@ var errStep = errors.New("invalid transfer request")
 func (c *snapshotCall) transfer() {
 	switch t := c.q.Transfer; {
 	case c.m == nil:
-		c.end(nil, errors.New("it is not thin, and may have data; receive into a new volume, or into one made with --thin"))
+		c.end(nil, errors.New("it is not thin, and may have data; "+
+			"receive into a new volume, or into one made with --thin"))
 	case t.Stream.Check() != nil && (t.Step == wire.StepBegin || t.Step == wire.StepEnd), t.Stream.ID == [16]byte{}:
 		c.end(nil, errStep)
 	case t.Step == wire.StepChanges:
@@ -41,7 +44,8 @@ func (c *snapshotCall) transfer() {
 	case t.Step == wire.StepBegin:
 		c.begin(t)
 	case t.Step == wire.StepNote:
-		c.step(&wire.TransferReply{}, func(k *blockmap.Keeper, token uint64) { k.NoteCopy(token, t.Stream.ID, t.Gen, t.Stream.From) })
+		c.step(&wire.TransferReply{},
+			func(k *blockmap.Keeper, token uint64) { k.NoteCopy(token, t.Stream.ID, t.Gen, t.Stream.From) })
 	case t.Step == wire.StepEnd && t.Clone:
 		c.step(&wire.TransferReply{}, func(k *blockmap.Keeper, token uint64) { k.EndClone(token, t.Stream.ID, t.Gen) })
 	case t.Step == wire.StepEnd:
@@ -73,19 +77,21 @@ func (c *snapshotCall) changes(h *transfer.Header, have []blockmap.Snapshot) {
 		return
 	}
 	c.m.upkeep.noteSending(c.fr.now, h.ID, h.Base)
-	c.ask(func(k *blockmap.Keeper, token uint64) { k.Changes(token, older, newer, h.From/raid.BlockBytes) }, func(r blockmap.Result) {
-		out := &wire.TransferReply{Next: r.Next * raid.BlockBytes, Exact: older == 0 && c.v.Conf.Thin() &&
-			c.v.Conf.Origin == nil}
-		for _, x := range r.Ranges {
-			if from, to := max(x.From*raid.BlockBytes, h.From), min(x.To*raid.BlockBytes, h.Size); from < to {
-				out.Spans = append(out.Spans, wire.Span{Offset: from, Bytes: to - from})
+	c.ask(func(k *blockmap.Keeper, token uint64) { k.Changes(token, older, newer, h.From/raid.BlockBytes) },
+		func(r blockmap.Result) {
+			out := &wire.TransferReply{Next: r.Next * raid.BlockBytes, Exact: older == 0 && c.v.Conf.Thin() &&
+				c.v.Conf.Origin == nil}
+			for _, x := range r.Ranges {
+				if from, to := max(x.From*raid.BlockBytes, h.From), min(x.To*raid.BlockBytes, h.Size); from < to {
+					out.Spans = append(out.Spans, wire.Span{Offset: from, Bytes: to - from})
+				}
 			}
-		}
-		c.end(&wire.SnapshotReply{Transfer: out}, nil)
-	})
+			c.end(&wire.SnapshotReply{Transfer: out}, nil)
+		})
 }
 
-// begin lets the volume receive a stream, if that fits. Its size is looked at last, so that no volume grows for a stream that it refuses.
+// begin lets the volume receive a stream, if that fits. Its size is looked at last, so that no
+// volume grows for a stream that it refuses.
 func (c *snapshotCall) begin(t *wire.TransferRequest) {
 	h, out := &t.Stream, &wire.TransferReply{}
 	begins := func(has *blockmap.Result) (yes bool, err error) {
@@ -101,7 +107,8 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 		case t.Clone && out.Has:
 			err = transfer.ErrNotEmpty
 		case errors.Is(err, transfer.ErrOpen):
-			err = fmt.Errorf("it is %w by %v; close it on these hosts first (if they are gone: clade snapshot rollback --force)", membership.ErrInUse, open)
+			err = fmt.Errorf("it is %w by %v; close it on these hosts first "+
+				"(if they are gone: clade snapshot rollback --force)", membership.ErrInUse, open)
 		case err == nil && !out.Has:
 			err = c.m.fits(t.NeedBytes)
 		}
@@ -122,21 +129,25 @@ func (m *Mapped) fits(dataBytes uint64) error {
 		membership.ErrNoSpace, (need+1<<20-1)>>20, available>>20)
 }
 
-// pieceFits reports whether the spans of a step are whole sectors of a volume, within the bounds, and have their data. sum is their length.
+// pieceFits reports whether the spans of a step are whole sectors of a volume, within the bounds,
+// and have their data. sum is their length.
 func pieceFits(t *wire.TransferRequest, size uint64) (sum uint64, ok bool) {
 	data := uint64(0)
 	for _, s := range t.Spans {
-		if s.Bytes == 0 || s.Offset > size || s.Bytes > min(size-s.Offset, wire.PieceBytesMax) || (s.Offset|s.Bytes)%raid.SectorBytes != 0 {
+		if s.Bytes == 0 || s.Offset > size || s.Bytes > min(size-s.Offset, wire.PieceBytesMax) ||
+			(s.Offset|s.Bytes)%raid.SectorBytes != 0 {
 			return 0, false
 		}
-		if sum += s.Bytes; t.Step == wire.StepWrite && !s.Zeros {
+		sum += s.Bytes
+		if t.Step == wire.StepWrite && !s.Zeros {
 			data += s.Bytes
 		}
 	}
-	return sum, sum > 0 && sum <= wire.PieceBytesMax && len(t.Spans) <= wire.PieceSpansMax && data == uint64(len(t.Data))
+	return sum, sum > 0 && sum <= wire.PieceBytesMax && len(t.Spans) <= wire.PieceSpansMax &&
+		data == uint64(len(t.Data))
 }
 
-// piece reads or writes the spans of a step. Hosts come first: it is put off while the owner's
+// piece reads or writes the spans of a step. Hosts come first: it is deferred while the owner's
 // queue is crowded, and while the throttle rests.
 func (c *snapshotCall) piece(t *wire.TransferRequest) {
 	v, reads := c.v, t.Step == wire.StepRead
@@ -145,7 +156,7 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 	case !ok:
 		c.end(nil, errStep)
 		return
-	case v.over.beganNs != 0 || !v.admitting(reads) || v.Owner.Crowded():
+	case v.handoff.beganNs != 0 || !v.admitting(reads) || v.Owner.Crowded():
 		c.end(nil, blockmap.ErrBusy)
 		return
 	}
@@ -163,7 +174,8 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 	for _, s := range t.Spans {
 		for end := s.Offset + s.Bytes; s.Offset < end; {
 			n := min(end-s.Offset, transferIOBytes-s.Offset%transferIOBytes)
-			io := raid.IO{Token: p.token(at, s.Offset), Offset: s.Offset, Bytes: int(n), Data: zeroPiece[:n], Req: raid.ReqHeader{Path: raid.NoPath}}
+			io := raid.IO{Token: p.token(at, s.Offset), Offset: s.Offset, Bytes: int(n), Data: zeroPiece[:n],
+				Req: raid.ReqHeader{Path: raid.NoPath}}
 			io.Background = true
 			switch {
 			case reads:
@@ -195,7 +207,8 @@ type pieceCall struct {
 	endStep func(nowNs int64) // tells the throttle
 }
 
-// token returns that of a read or write at an offset of the volume. What it reads goes to a place in the reply.
+// token returns that of a read or write at an offset of the volume. What it reads goes to a place
+// in the reply.
 func (p *pieceCall) token(at, offset uint64) uint64 {
 	p.left++
 	return p.m.tokenFor(func(c raid.Completion) {
@@ -221,7 +234,8 @@ func (p *pieceCall) token(at, offset uint64) uint64 {
 }
 
 func (p *pieceCall) ended() {
-	if p.left--; p.left > 0 {
+	p.left--
+	if p.left > 0 {
 		return
 	}
 	p.endStep(p.fr.now)
@@ -236,26 +250,28 @@ func (p *pieceCall) ended() {
 	p.end(&wire.SnapshotReply{Transfer: out}, nil)
 }
 
-// failure returns why it is of no use to repeat the step, or nil.
+// failure returns why it is useless to repeat the step, or nil.
 func (p *pieceCall) failure() error {
 	id, u := p.q.Transfer.Stream.ID, &p.m.upkeep
 	switch {
 	case p.failed == 0 && !p.again:
 		return nil
-	case !p.reads && p.m.full() && u.cramped && !u.deleting && u.fullNs != 0 && p.fr.now-u.fullNs > roomPatienceNs:
+	case !p.reads && p.m.full() && u.cannotGrow && !u.deleting && u.fullNs != 0 && p.fr.now-u.fullNs > spaceWaitNs:
 		return fmt.Errorf("%w on the disks; delete snapshots or volumes, or add disks", membership.ErrNoSpace)
 	case p.failed == 0:
 		return nil
 	case p.reads && !p.m.has(id):
 		return errDeleted
 	}
-	if has, known := p.m.Blocks.Snapshots.Have(); !p.reads && known && (has.Copying.ID != id || has.Gen != p.q.Transfer.Gen) {
+	if has, known := p.m.Blocks.Snapshots.Have(); !p.reads && known &&
+		(has.Copying.ID != id || has.Gen != p.q.Transfer.Gen) {
 		return blockmap.ErrGivenUp
 	}
 	return coded.WithCode(coded.Damaged, fmt.Errorf("its blocks near byte %d are lost; see clade status", p.failed-1))
 }
 
-// receiving returns what a list says of the snapshot that is being received, or else of the one that the volume was copied from.
+// receiving returns what a list says of the snapshot that is being received, or else of the one
+// that the volume was copied from.
 func receiving(c blockmap.Copy, gen uint32) (part *wire.Receiving, clonedFrom string) {
 	switch {
 	case c.ID != [16]byte{}:
@@ -271,7 +287,8 @@ func receiving(c blockmap.Copy, gen uint32) (part *wire.Receiving, clonedFrom st
 func (v *Volume) find(token, offset uint64) {
 	const sectors = raid.BlockBytes / raid.SectorBytes
 	lba := offset / raid.SectorBytes
-	v.Map.Blocks.Find(token, blockmap.Range{From: offset / raid.BlockBytes, To: v.Conf.SizeBytes() / raid.BlockBytes}, func(r blockmap.Range) []byte {
-		return aoe.DataRange{From: max(r.From*sectors, lba), To: r.To * sectors}.Sector()
-	})
+	v.Map.Blocks.Find(token, blockmap.Range{From: offset / raid.BlockBytes, To: v.Conf.SizeBytes() / raid.BlockBytes},
+		func(r blockmap.Range) []byte {
+			return aoe.DataRange{From: max(r.From*sectors, lba), To: r.To * sectors}.Sector()
+		})
 }

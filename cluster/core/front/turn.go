@@ -12,7 +12,8 @@ type TxFrame struct {
 	Payload [][]byte
 }
 
-// txQueue holds the frames staged since the last Turn. There are two sets of buffers: one is filled while the caller uses the other.
+// txQueue holds the frames staged since the last Turn. There are two sets of buffers: one is filled
+// while the caller uses the other.
 type txQueue struct {
 	answers []answer // emitted only under the serving rule
 	buffers
@@ -33,8 +34,9 @@ type answer struct {
 	frame   TxFrame
 }
 
-// Turn appends the frames that may leave now. For every answer and announcement the serving rule of A.2 is evaluated here, when its content is
-// complete. So nowNs must have been read after the last input returned, and nothing is checked after that.
+// Turn appends the frames that may leave now. For every answer and announcement the serving rule of
+// A.2 is evaluated here, when its content is complete. So nowNs must have been read after the last
+// input returned, and nothing is checked after that.
 func (fr *Front) Turn(nowNs int64, out []TxFrame) []TxFrame {
 	fr.announce()
 	doubtful := fr.InDoubt()
@@ -67,7 +69,8 @@ func (fr *Front) HandOver() {
 	fr.tx.buffers = buffers{last.buf[:0], last.parts[:0]}
 }
 
-// may reports whether the serving rule lets a staged frame leave now. The answer to a probe always may, but then from the port's own address.
+// may reports whether the serving rule lets a staged frame leave now. The answer to a probe always
+// may, but then from the port's own address.
 func (fr *Front) may(a *answer, valid bool) bool {
 	switch {
 	case valid && a.v != nil && a.v.Serving():
@@ -82,15 +85,16 @@ func (fr *Front) may(a *answer, valid bool) bool {
 // stage keeps a frame until Turn decides whether it may leave.
 func (t *txQueue) stage(a answer) { t.answers = append(t.answers, a) }
 
-// payload keeps a list of slices for a frame that is staged now. The bytes they point to are immutable.
+// payload keeps a list of slices for a frame that is staged now. The bytes they point to are
+// immutable.
 func (t *txQueue) payload(parts [][]byte) [][]byte {
 	at := len(t.parts)
 	t.parts = append(t.parts, parts...)
 	return t.parts[at:len(t.parts):len(t.parts)]
 }
 
-// header returns an empty buffer of capacity c for a frame that is staged now. If the current block is full a new one begins; frames keep the old one
-// alive.
+// header returns an empty buffer of capacity c for a frame that is staged now. If the current block
+// is full a new one begins; frames keep the old one alive.
 func (t *txQueue) header(c int) []byte {
 	if cap(t.buf)-len(t.buf) < c {
 		t.buf = make([]byte, 0, min(max(headerBlockMin, 2*cap(t.buf), c), headerBlockMax+c))
@@ -109,8 +113,8 @@ const (
 // giveBack takes back the newest buffer of header, unused.
 func (t *txQueue) giveBack(h []byte) { t.buf = t.buf[:len(t.buf)-cap(h)] }
 
-// NextNs returns when an owner needs a Tick, or a volume is to be announced. formNs is when writes that wait for group commit need a Turn; 0: none
-// do.
+// NextNs returns when an owner needs a Tick, or a volume is to be announced. formNs is when writes
+// that wait for group commit need a Turn; 0: none do.
 func (fr *Front) NextNs() (tickNs, formNs int64) {
 	tickNs = fr.Schedule.nextNs()
 	for v := range fr.Schedule.targets() {
@@ -121,22 +125,23 @@ func (fr *Front) NextNs() (tickNs, formNs int64) {
 			}
 		}
 		if m := v.Map; m != nil {
-			if tickNs = min(tickNs, m.nextNs()); m.again {
+			tickNs = min(tickNs, m.nextNs())
+			if m.again {
 				formNs = fr.now
 			}
 		}
 		if ns := v.limiter.nextNs(); ns != 0 {
 			tickNs = min(tickNs, ns)
 		}
-		if v.told.nextNs != 0 && v.Serving() { // others do not announce
-			tickNs = min(tickNs, v.told.nextNs)
+		if v.announcements.nextNs != 0 && v.Serving() { // others do not announce
+			tickNs = min(tickNs, v.announcements.nextNs)
 		}
 	}
 	return tickNs, formNs
 }
 
-// RestNs returns for how long frames may stay in the kernel: more than 0 if all initiators heard in the last millisecond only write, and new writes
-// could not be batched yet.
+// RestNs returns for how long frames may stay in the kernel: more than 0 if all initiators heard in
+// the last millisecond only write, and new writes could not be batched yet.
 func (fr *Front) RestNs() int64 {
 	rest := int64(0)
 	for v := range fr.Schedule.targets() {

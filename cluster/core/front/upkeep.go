@@ -13,31 +13,33 @@ import (
 // upkeep is the background work of a mapped volume's owner: it frees the blocks of deleted
 // snapshots, and follows the schedule.
 type upkeep struct {
-	nextNs   int64
-	lookedNs int64           // when have was looked up; 0: it has changed
-	have     blockmap.Result // the snapshots and the schedule
-	known    bool            // have is
-	deleting bool
-	deletion deletionPace
-	busy     bool   // a snapshot is being taken or deleted
-	retryMs  int64  // after a scheduled snapshot has failed: when to try again
-	prune    bool   // a scheduled snapshot was taken: older ones may be surplus
-	cramped  bool   // the pool cannot grow
-	fullNs   int64  // since when writes find no room; 0: they do
-	ver      uint64 // of the volume
+	nextNs     int64
+	lookedNs   int64           // when have was looked up; 0: it has changed
+	have       blockmap.Result // the snapshots and the schedule
+	known      bool            // have is
+	deleting   bool
+	deletion   deletionPace
+	busy       bool   // a snapshot is being taken or deleted
+	retryMs    int64  // after a scheduled snapshot has failed: when to try again
+	prune      bool   // a scheduled snapshot was taken: older ones may be surplus
+	cannotGrow bool   // the pool cannot grow
+	fullNs     int64  // since when writes find no space; 0: they do
+	ver        uint64 // of the volume
 
 	spareBytes uint64       // see SetSpare
 	sending    []sentStream // recent transfers
 }
 
 const (
-	upkeepNs   = 10 * ms      // between steps of a deletion while the owner is crowded
-	lookNs     = 250 * ms     // between looks at the schedule
-	fullWaitNs = 120 * second // writes without room fail after this: Linux gives up the whole device after three minutes without an answer
-	sendingNs  = 30 * second  // a transfer that has read nothing for this long has ended
+	upkeepNs = 10 * ms  // between steps of a deletion while the owner is crowded
+	lookNs   = 250 * ms // between looks at the schedule
+	// Writes without space fail after this: Linux gives up the whole device after three minutes
+	// without an answer.
+	fullWaitNs = 120 * second
+	sendingNs  = 30 * second // a transfer that has read nothing for this long has ended
 	dayMs      = 24 * 3600_000
 
-	fullBlocks = 64 // with more free blocks a write that found no room will find some when it is sent again
+	fullBlocks = 64 // with more free blocks a write that found no space will find some when it is sent again
 )
 
 // wallMs returns the time in ms since 1970; 0: it is not known yet.
@@ -48,8 +50,8 @@ func (k *Known) wallMs(nowNs int64) int64 {
 	return (k.WallNs + nowNs) / ms
 }
 
-// keepUp does what is due for a mapped volume.
-func (v *Volume) keepUp(fr *Front) {
+// maintain does what is due for a mapped volume.
+func (v *Volume) maintain(fr *Front) {
 	m, u := v.Map, &v.Map.upkeep
 	if fr.now < u.nextNs {
 		return
@@ -74,7 +76,8 @@ func (v *Volume) keepUp(fr *Front) {
 		u.ver = d.Ver
 		m.Blocks.Retry()
 	}
-	if u.deleting = k.Deleting(); u.deleting {
+	u.deleting = k.Deleting()
+	if u.deleting {
 		v.deletionStep(fr.now)
 	} else {
 		u.deletion = deletionPace{}
@@ -94,12 +97,14 @@ func (v *Volume) keepUp(fr *Front) {
 		m.pins.update()
 		m.Fetches.forgetIdle()
 		m.Origin.probe()
-		if u.have, u.known = k.Have(); !u.known {
+		u.have, u.known = k.Have()
+		if !u.known {
 			return
 		}
 		m.noteCopyEnd()
 		v.withdrawOrphanedExports(fr)
-		switch v.Room = v.report(fr); {
+		v.Room = v.report(fr)
+		switch {
 		case u.busy, v.prunePoints(fr), m.Replica():
 		default:
 			v.followSchedule(fr)
@@ -108,9 +113,9 @@ func (v *Volume) keepUp(fr *Front) {
 }
 
 // short reports whether the pool is nearly used up, and cannot grow.
-func (m *Mapped) short() bool { return m.upkeep.cramped && m.NearlyFull() }
+func (m *Mapped) short() bool { return m.upkeep.cannotGrow && m.NearlyFull() }
 
-// full reports whether writes find no room.
+// full reports whether writes find no space.
 func (m *Mapped) full() bool {
 	r := m.Blocks.Room()
 	return r.Full && (!r.Known || r.Free < fullBlocks)
@@ -179,7 +184,8 @@ func (v *Volume) followSchedule(fr *Front) {
 		s := v.newSnapshot(fr, freeName(u.have.Snapshots, "auto-", nowMs), 0, uint64(nowMs))
 		s.Flags = blockmap.Scheduled
 		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) }, func(err error) {
-			if u.prune = true; err != nil {
+			u.prune = true
+			if err != nil {
 				u.retryMs = nowMs + 5000
 			}
 		})
@@ -196,7 +202,8 @@ func freeName(have []blockmap.Snapshot, prefix string, nowMs int64) string {
 	return name
 }
 
-// stamp writes a time in ms since 1970 as 20261225-183000, in UTC. Package time is out of reach for pure code.
+// stamp writes a time in ms since 1970 as 20261225-183000, in UTC. Package time is out of reach for
+// pure code.
 func stamp(ms int64) string {
 	days, secs := max(ms, 0)/dayMs, max(ms, 0)%dayMs/1000
 	for year := 1970; ; year++ {
@@ -213,7 +220,8 @@ func stamp(ms int64) string {
 	}
 }
 
-// nextNs returns when a mapped volume needs the next turn at the latest, apart from its owner's ticks.
+// nextNs returns when a mapped volume needs the next turn at the latest, apart from its owner's
+// ticks.
 func (m *Mapped) nextNs() int64 {
 	next := m.Blocks.Clone.NextNs()
 	if m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0 || m.Flatten.copying()) || m.closed > 0 ||
@@ -230,7 +238,8 @@ type PoolWant struct {
 	Optional bool   // only a flatten needs it, so it must leave space for other volumes
 }
 
-// PoolWant returns what the pool of a volume that is owned here lacks. Without snapshots a volume needs no more room than its size.
+// PoolWant returns what the pool of a volume that is owned here lacks. Without snapshots a volume
+// needs no more space than its size.
 func (v *Volume) PoolWant() PoolWant {
 	m, p := v.Map, v.Conf.Pool
 	r := m.Blocks.Room()
@@ -247,8 +256,8 @@ func (v *Volume) PoolWant() PoolWant {
 	return m.Flatten.poolWant(w)
 }
 
-// Cramped says whether the disks have no room for the part that the pool wants.
-func (m *Mapped) Cramped(yes bool) { m.upkeep.cramped = yes }
+// Cramped says whether the disks have no space for the part that the pool wants.
+func (m *Mapped) Cramped(yes bool) { m.upkeep.cannotGrow = yes }
 
 // SetSpare says by how much the pool could grow for a copy or flatten that is about to begin.
 func (m *Mapped) SetSpare(bytes uint64) { m.upkeep.spareBytes = bytes }
@@ -257,8 +266,10 @@ func (m *Mapped) SetSpare(bytes uint64) { m.upkeep.spareBytes = bytes }
 func (v *Volume) report(fr *Front) *wire.PoolReport {
 	m, nowMs := v.Map, fr.Known.wallMs(fr.now)
 	r, u := m.Blocks.Room(), &m.upkeep
-	out := &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes, DayBytes: m.Blocks.Trend(nowMs) * raid.BlockBytes,
-		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting, Full: m.full() && u.cramped}
+	out := &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes,
+		DayBytes:  m.Blocks.Trend(nowMs) * raid.BlockBytes,
+		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting,
+		Full: m.full() && u.cannotGrow}
 	out.Receiving, out.Parts = m.Receiving(), len(v.Conf.Pool.Parts)
 	reportHoldings(fr, v, out)
 	out.Clone = m.Origin.report()
@@ -272,7 +283,8 @@ func (v *Volume) report(fr *Front) *wire.PoolReport {
 		if s.Flags&blockmap.Scheduled == 0 {
 			continue
 		}
-		if out.Scheduled++; nowMs-s.TimeMs > dayMs {
+		out.Scheduled++
+		if nowMs-s.TimeMs > dayMs {
 			out.DayOld++
 		}
 	}

@@ -10,13 +10,14 @@ import (
 	"clade/raid/owner"
 )
 
-// Volume is one volume as initiators see it. All volumes of the cluster are here, because frames for one that moves may come to any node.
+// Volume is one volume as initiators see it. All volumes of the cluster are here, because frames
+// for one that moves may come to any node.
 type Volume struct {
 	ID     raid.VolumeID
 	Conf   *membership.Volume // as applied
 	Owner  *owner.Owner       // nil: another node owns the volume
 	Epoch  raid.Epoch         // of Owner, or of the last one here
-	FreeNs int64              // when the former owner's end applied here; 0: the volume has a living owner
+	FreeNs int64              // when the previous owner's end applied here; 0: the volume has a living owner
 
 	Map  *Mapped          // nil: the volume has no pool, or no Owner
 	Room *wire.PoolReport // what its map has told last, in this epoch or the one before; nil: nothing
@@ -26,20 +27,20 @@ type Volume struct {
 	limiter   limiter
 	scheduled scheduled
 
-	shown  showing
-	target aoe.Target
-	macs   [][]aoe.MAC // by path: the serving MACs
-	joined bool        // this node receives what is sent to them
-	told   announced
-	heard  heard
+	shown         exports
+	target        aoe.Target
+	macs          [][]aoe.MAC // by path: the serving MACs
+	joined        bool        // this node receives what is sent to them
+	announcements announced
+	heard         heard
 
 	opened   bool         // the owner admits requests: frames go straight to it
 	early    []earlyFrame // frames received before that (A.4.12)
-	over     handover
+	handoff  handoff
 	queued   map[aoe.MAC]int // requests in progress by initiator
 	controls []*pendingControl
-	placed   copyWait // for copies of the control state that say where its newest extents are
-	settings copyWait // for copies that know its config string, mask and reservation
+	placed   backupWait // for metadata backups of its newest extents' placement
+	settings backupWait // for backups of its config string, mask and reservation
 }
 
 // heard is when initiators were heard last.
@@ -55,9 +56,11 @@ type heard struct {
 // Add makes a volume known. Change has to follow.
 func (fr *Front) Add(mv *membership.Volume) *Volume {
 	v := &Volume{ID: mv.Data.ID, Conf: mv, queued: map[aoe.MAC]int{}, macs: make([][]aoe.MAC, fr.cfg.Paths)}
-	v.target.Identity = aoe.Identity{Shelf: fr.Known.Shelf, Slot: mv.Slot, Sectors: mv.SizeBytes() / raid.SectorBytes, Serial: mv.Identity.Serial,
-		Model: mv.Identity.Model, Firmware: mv.Identity.Firmware, BufCount: mv.Identity.BufCount, FirmwareWord: mv.Identity.FirmwareWord,
-		SectorCount: fr.Known.SectorCount}
+	v.target.Identity = aoe.Identity{Shelf: fr.Known.Shelf, Slot: mv.Slot, Sectors: mv.SizeBytes() / raid.SectorBytes,
+		Serial: mv.Identity.Serial,
+		Model:  mv.Identity.Model, Firmware: mv.Identity.Firmware, BufCount: mv.Identity.BufCount,
+		FirmwareWord: mv.Identity.FirmwareWord,
+		SectorCount:  fr.Known.SectorCount}
 	v.target.Blank, v.scheduled.in = v.blank, &fr.Schedule
 	fr.setMACs(v)
 	i, _ := fr.index(v.ID)
@@ -68,7 +71,7 @@ func (fr *Front) Add(mv *membership.Volume) *Volume {
 
 // Remove forgets a volume that was deleted.
 func (fr *Front) Remove(v *Volume) {
-	v.followShown(fr, nil)
+	v.followExports(fr, nil)
 	if v.Owner != nil {
 		fr.tokens.release(v)
 		v.Owner, v.Map = nil, nil
@@ -86,25 +89,27 @@ func (fr *Front) Remove(v *Volume) {
 	followFamily(fr, v, v.Conf)
 }
 
-// Change takes a volume's new replicated state; anew says that this process hears of the volume for the first time.
-func (fr *Front) Change(v *Volume, mv *membership.Volume, anew bool) {
+// Change takes a volume's new replicated state; first says that this process hears of the volume
+// for the first time.
+func (fr *Front) Change(v *Volume, mv *membership.Volume, first bool) {
 	v.Wake()
-	fr.followConf(v, mv, anew)
+	fr.followConf(v, mv, first)
 	was := v.Conf
 	v.Conf = mv
 	fr.setMACs(v)
 	v.target.Identity.Sectors, v.target.Identity.Features = mv.SizeBytes()/raid.SectorBytes, v.features()
-	v.followShown(fr, mv.Exports)
+	v.followExports(fr, mv.Exports)
 	fr.Schedule.wakeParent(v)
 	followFamily(fr, v, was)
 }
 
-// setMACs updates the serving MACs. They only ever become more.
+// setMACs updates the serving MACs. MACs are only ever added.
 func (fr *Front) setMACs(v *Volume) {
 	for p := range v.macs {
 		for i := len(v.macs[p]); i < v.Conf.Identity.MACsPerPath(); i++ {
 			m := aoe.ServingMAC([16]byte(fr.Known.Cluster), fr.Known.Shelf, v.Conf.Slot, uint8(p), uint8(i))
-			if v.macs[p] = append(v.macs[p], m); v.joined {
+			v.macs[p] = append(v.macs[p], m)
+			if v.joined {
 				fr.Wants.Links = append(fr.Wants.Links, LinkChange{Path: p, MAC: m, Join: true})
 				v.startAnnouncing(fr.now)
 			}
@@ -112,7 +117,8 @@ func (fr *Front) setMACs(v *Volume) {
 	}
 }
 
-// self returns the MAC that answers a frame sent to dst on a path: dst, if it serves the volume there, otherwise the first.
+// self returns the MAC that answers a frame sent to dst on a path: dst, if it serves the volume
+// there, otherwise the first.
 func (v *Volume) self(path int, dst aoe.MAC) aoe.MAC {
 	if slices.Contains(v.macs[path], dst) {
 		return dst
@@ -123,19 +129,23 @@ func (v *Volume) self(path int, dst aoe.MAC) aoe.MAC {
 // MACs returns the serving MACs by path.
 func (v *Volume) MACs() [][]aoe.MAC { return v.macs }
 
-// linuxFramesMax is how many frames Linux' driver keeps in flight per device, whatever its windows allow.
+// linuxFramesMax is how many frames Linux' driver keeps in flight per device, whatever its windows
+// allow.
 const linuxFramesMax = 512
 
-// framesMax returns how many frames of one initiator may wait: its windows for all MACs of all paths, which may share one wire. A time-out closes the
-// window of one MAC only, so the others may fill again while the timed-out frames are still here.
+// framesMax returns how many frames of one initiator may wait: its windows for all MACs of all
+// paths, which may share one wire. A time-out closes the window of one MAC only, so the others may
+// fill again while the timed-out frames are still here.
 func (v *Volume) framesMax() int {
 	window := int(v.target.Identity.BufCount)
 	return min(window*(2*v.Conf.Identity.MACsPerPath()*len(v.macs)-1), max(window, linuxFramesMax))
 }
 
-// Serving is the serving rule (A.2) without the lease: this node owns the volume in the active epoch and has not released it.
+// Serving is the serving rule (A.2) without the lease: this node owns the volume in the active
+// epoch and has not released it.
 func (v *Volume) Serving() bool {
-	return v.Owner != nil && v.Owner.State() == raid.OwnerActive && v.Conf.Data.Active && v.Conf.Data.Epoch == v.Epoch &&
+	return v.Owner != nil && v.Owner.State() == raid.OwnerActive && v.Conf.Data.Active &&
+		v.Conf.Data.Epoch == v.Epoch &&
 		v.Conf.Data.Released < v.Epoch
 }
 
@@ -147,11 +157,12 @@ func (v *Volume) CalmNs(nowNs int64) int64 {
 	return nowNs - v.heard.calmNs
 }
 
-// Take begins to own a volume in a new epoch. The MACs are joined at once, to receive frames that initiators send meanwhile. They are executed only
-// after Activate (B: L3).
+// Take begins to own a volume in a new epoch. The MACs are joined immediately, to receive frames
+// that initiators send meanwhile. They are executed only after Activate (B: L3).
 func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	v.Wake()
-	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Pace, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.pace, writtenBy
+	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Pace, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.pace,
+		writtenBy
 	if v.Conf.Data.Epoch != v.Epoch+1 {
 		v.Room = nil
 	}
@@ -160,7 +171,7 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 		v.Map.pins.update()
 	}
 	fr.cache.stale = true
-	v.early, v.opened, v.told = nil, false, announced{repeatedNs: v.told.repeatedNs}
+	v.early, v.opened, v.announcements = nil, false, announced{repeatedNs: v.announcements.repeatedNs}
 	v.receive(&fr.Wants, true)
 }
 
@@ -171,27 +182,28 @@ func (fr *Front) Drop(v *Volume) {
 		fr.Drop(x)
 	}
 	fr.tokens.release(v)
-	v.Owner, v.Map, v.early, v.told.nextNs = nil, nil, nil, 0
+	v.Owner, v.Map, v.early, v.announcements.nextNs = nil, nil, nil, 0
 	fr.cache.stale = true
 	v.controls = nil
 	v.limiter.clear()
 	clear(v.queued)
-	fr.letGone(v)
+	fr.ownerChanged(v)
 }
 
 // Step lets time pass for a volume's owner, or for what is left to do after it.
 func (fr *Front) Step(v *Volume) {
 	if v.Owner == nil {
-		if v.over.overNs != 0 && fr.now-v.over.overNs >= IntakeAgeNs { // switches have learned who serves it now
-			v.over.overNs = 0
+		if v.handoff.overNs != 0 && fr.now-v.handoff.overNs >= IntakeAgeNs { // switches have learned who serves it now
+			v.handoff.overNs = 0
 			v.receive(&fr.Wants, false)
 		}
 		return
 	}
-	if v.over.beganNs != 0 {
-		v.letGo(fr.now, fr.Known.PassesFrames)
+	if v.handoff.beganNs != 0 {
+		v.releaseWhenDrained(fr.now, fr.Known.PassesFrames)
 	}
-	if v.Owner.Tick(fr.now); v.Map != nil {
-		v.keepUp(fr)
+	v.Owner.Tick(fr.now)
+	if v.Map != nil {
+		v.maintain(fr)
 	}
 }
