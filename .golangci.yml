@@ -50,7 +50,7 @@ linters:
         - {name: package-comments}
   exclusions:
     rules:
-      - {path: '(cluster/(admin|client|daemon|local|mesh|remote|setup|snapcopy)|cmd|integration|aoe/link|aoe/initiator)/', linters: [forbidigo]}
+      - {path: '(cluster/(admin|client|daemon|local|mesh|poll|remote|setup|snapcopy)|cmd|integration|aoe/link|aoe/initiator)/', linters: [forbidigo]}
       - {path: '_test\.go', linters: [forbidigo, errcheck]}
       - {path: 'aoe/link/raw', text: 'SA1019', linters: [staticcheck]} # the portable port is built on it on purpose
 formatters:

@@ -36,7 +36,7 @@ func TestAReplicaFollowsNameAndLabels(t *testing.T) {
 		t.Helper()
 		dr.until(name+" "+labels, func(s *report.Status) bool {
 			return slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool {
-				return int(v.Slot) == slot && v.Name == name && membership.Labels(v.Labels).String() == labels
+				return int(v.Slot) == slot && v.Name == name && v.Labels.String() == labels
 			})
 		})
 	}

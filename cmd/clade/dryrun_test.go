@@ -159,7 +159,7 @@ func (s sites) tryRequest(at, request string, dry bool) (verdict, output string)
 		s.t.Error(err)
 		return "no answer", err.Error()
 	}
-	defer resp.Body.Close() //nolint:errcheck // it is only read
+	defer resp.Body.Close()
 	raw, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode < 300 {
 		return "", string(raw)

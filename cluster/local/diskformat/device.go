@@ -344,7 +344,7 @@ func awaitFree(path string) bool {
 		if !errors.Is(err, device.ErrLocked) {
 			return true
 		}
-		time.Sleep(lookAgain) //nolint:forbidigo // another process ends meanwhile
+		time.Sleep(lookAgain) // another process ends meanwhile
 	}
 	return false
 }

@@ -25,8 +25,11 @@ const (
 	LabelUse = "kubernetes.use"
 )
 
-// UseBlock stands for a claim without a file system, and UseDefault for the driver's default one.
-const UseBlock, UseDefault = "block", "default"
+// How a claim is used, if not with a named file system.
+const (
+	UseBlock   = "block"   // without a file system
+	UseDefault = "default" // with the driver's default file system
+)
 
 // claim is what the manifests say about a volume.
 type claim struct {
