@@ -104,7 +104,13 @@ const parentColumn = {
 
 /** @param {Volume} v */
 const searchText = (v) => [
-  v.name, v.address, v.health, v.layout, kind(v), v.owner_name, ...(v.attached ?? []),
+  v.name,
+  v.address,
+  v.health,
+  v.layout,
+  kind(v),
+  v.owner_name,
+  ...(v.attached ?? []),
   ...Object.entries(v.labels ?? {}).map(([key, value]) => `${key}=${value}`),
 ];
 
@@ -122,10 +128,11 @@ export function volumesPage(s) {
       selectionTools(matching("volumes", volumes, searchText)),
       action("Create volume", () => createVolume(), "primary"),
     ],
-    table("volumes", volumes, [isAdmin() && selectColumn, ...volumeColumns, volumes.some(dependsOnParent) && parentColumn], {
-      key: (v) => v.address,
-      empty: noVolumes(),
-      text: searchText,
-    }),
+    table(
+      "volumes",
+      volumes,
+      [isAdmin() && selectColumn, ...volumeColumns, volumes.some(dependsOnParent) && parentColumn],
+      { key: (v) => v.address, empty: noVolumes(), text: searchText },
+    ),
   );
 }

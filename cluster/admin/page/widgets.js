@@ -206,7 +206,8 @@ export function table(name, allRows, allColumns, options) {
         ),
       ),
     ),
-    Boolean(text && queries.get(name)?.trim()) && el("p", { class: "quiet empty", role: "status" }, `${rows.length} of ${allRows.length} match`),
+    Boolean(text && queries.get(name)?.trim()) &&
+      el("p", { class: "quiet empty", role: "status" }, `${rows.length} of ${allRows.length} match`),
   );
 }
 
