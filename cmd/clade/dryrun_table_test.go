@@ -174,7 +174,8 @@ func threeDisks(t *testing.T) sites {
 // threeNodes is a cluster of three nodes with one disk each.
 func threeNodes(t *testing.T) sites {
 	return clusterOf(t, "init --shelf 7 --disk $WORK/a",
-		"join $HOST:7770 --disk $WORK/b", "join $HOST:7770 --disk $WORK/c")
+		"join $HOST:7770 --disk $WORK/b",
+		"join $HOST:7770 --disk $WORK/c")
 }
 
 // clusterOf starts one node for each setup command.
