@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"clade/cluster/api"
@@ -86,7 +87,12 @@ func TestADamagedReplicaIsRepaired(t *testing.T) {
 
 	_, err = dr.any().Resync(dr.ctx(), replica, false)
 	check(t, err)
-	dr.awaitLink(20, "repaired", func(r *api.Replication) bool { return !r.Damaged && r.State == api.ReplicationIdle })
+	dr.awaitLink(20, "repaired", func(r *api.Replication) bool {
+		if strings.Contains(r.Message, "are lost") {
+			t.Fatalf("the repair needs the lost blocks: %s", r.Message)
+		}
+		return !r.Damaged && r.State == api.ReplicationIdle
+	})
 	_, err = dr.any().Verify(dr.ctx(), replica)
 	check(t, err)
 	dr.expectCurrent(20, image)
