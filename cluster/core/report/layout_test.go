@@ -44,7 +44,7 @@ func TestAnOutageNeverChangesTheDefaultLayout(t *testing.T) {
 				}
 				outage(s)
 				got, domain, err := ChooseLayout(s, nil, true)
-				refused, spare := refusal.CodeOf(err) == refusal.NoRoom, nodes > want.Width()
+				refused, spare := refusal.CodeOf(err) == refusal.TooFewNodes, nodes > want.Width()
 				spare = spare || name == "down" && nodes > 1 // the volume starts degraded
 				if refused && spare || !refused && (got != want || domain != wantDomain) {
 					t.Errorf("%d nodes with %d disks each, one %s: %v %q (%v), want %v %q",
