@@ -56,6 +56,7 @@ type Link struct {
 	IncomingMs  int64  // the same for the point that is being received
 	LastMs      int64  // when the last point was taken, or began to arrive
 	PromotingMs int64  // when a promotion was announced; 0: none is
+	PromotedMs  int64  // when the volume was last promoted; 0: never, or by an earlier release
 	SizeBytes   uint64 // of the point that is being received, or that State is about
 }
 
@@ -82,6 +83,7 @@ const (
 
 	// Earlier releases ignore and erase Unreadable and Damaged. Both can be found out again.
 	atLinkUnreadable = 144
+	atLinkPromoted   = 160
 )
 
 // The following three lists are in the order of the format.
@@ -111,6 +113,7 @@ func (l *Link) encode(b []byte) {
 	}
 	l.Keep.encode(b[atLinkKeep:])
 	copy(b[atLinkUnreadable:], l.Unreadable[:])
+	le.PutUint64(b[atLinkPromoted:], uint64(l.PromotedMs))
 	b[atLinkRole], b[atLinkState] = byte(l.Role), l.State
 	for i, set := range l.flags() {
 		if *set {
@@ -130,6 +133,7 @@ func (l *Link) decode(b []byte) {
 	}
 	l.Keep.decode(b[atLinkKeep:])
 	l.Unreadable = [16]byte(b[atLinkUnreadable:])
+	l.PromotedMs = int64(le.Uint64(b[atLinkPromoted:]))
 	l.Role, l.State = Role(b[atLinkRole]), b[atLinkState]
 	for i, set := range l.flags() {
 		*set = b[atLinkFlags]&(1<<i) != 0

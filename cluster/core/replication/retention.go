@@ -14,7 +14,9 @@ const (
 // Surplus returns a received point that the retention no longer keeps, for blockmap.Keeper.Prune.
 //
 // A replica's points are pushed out by newer ones, and by nothing else, not even a lack of space
-// (R5). A promoted volume receives no newer ones, so it counts the periods by its clock (R25).
+// (R5). A promoted volume receives no newer ones, so its points expire by the clock (R25). That
+// time counts from the promotion, because a replica may hold much older points, and an operator who
+// recovers from one of them may need the others. If that time is unknown, the points stay.
 func Surplus(has *blockmap.Result, nowMs int64) (gen uint32, ok bool) {
 	keep := has.Link.Keep
 	switch {
@@ -24,7 +26,8 @@ func Surplus(has *blockmap.Result, nowMs int64) (gen uint32, ok bool) {
 		return 0, false
 	}
 	longestMs := max(int64(keep.Hourly)*hourMs, int64(keep.Daily)*dayMs, int64(keep.Weekly)*weekMs, hourMs)
-	if s := Leftover(has); s != nil && (nowMs-int64(s.ArrivedS)*1000 > longestMs || has.Link.Names(s.ID)) {
+	expired := has.Link.PromotedMs != 0 && nowMs-has.Link.PromotedMs > longestMs
+	if s := Leftover(has); s != nil && (expired || has.Link.Names(s.ID)) {
 		return s.Gen, true // one that the link names has been released for space
 	}
 	return 0, false

@@ -46,7 +46,8 @@ func (c *Call) start() error {
 	case c.Role == Replica && !created && !rule.Off("REPL_START"):
 		return errors.New("the volume was not created as the replica of this link")
 	}
-	*l = blockmap.Link{ID: c.Link, Gen: l.Gen + 1, Role: c.Role, Keep: c.Keep.schedule(), SyncedMs: c.NowMs}
+	*l = blockmap.Link{ID: c.Link, Gen: l.Gen + 1, Role: c.Role, Keep: c.Keep.schedule(), SyncedMs: c.NowMs,
+		PromotedMs: l.PromotedMs}
 	return nil
 }
 
@@ -56,7 +57,7 @@ func (c *Call) stop() error {
 	if l.ID != c.Link || l.ID == none || l.Stopped {
 		return nil
 	}
-	stopped := blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep}
+	stopped := blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep, PromotedMs: l.PromotedMs}
 	if l.Role == Replica && !rule.Off("REPL_STOP") {
 		stopped.Role, stopped.Damaged, stopped.Current, stopped.SyncedMs = Replica, l.Damaged, l.Current, l.SyncedMs
 		c.edit.Restore = incoming(c.has) != none
@@ -243,9 +244,10 @@ func (c *Call) promote() error {
 		c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen}
 	}
 	if l.Stopped {
-		*l = blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep}
+		*l = blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep, PromotedMs: c.NowMs}
 		return nil
 	}
+	l.PromotedMs = c.NowMs
 	if c.keepAsBase(); !c.Force && c.Peer.Current == l.Current {
 		l.SyncedMs = c.NowMs
 	}

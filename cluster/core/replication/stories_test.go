@@ -218,12 +218,18 @@ var stories = map[string]func(w *world, prod, dr *side){
 		w.replicate()
 		w.must(prod, Request{Op: OpDemote})
 		w.rounds(4)
+		w.nowMs += 30 * dayMs // all points are now older than the retention
+		w.rounds(4)
 		a := w.direct(dr)
 		_, err := Promote(a.owner(dr), a.ask)
 		a.write()
 		w.rounds(8)
 		kept := received(&dr.seen)
 		expect(err == nil && kept > 0, "a promotion deletes the history")
+		upgraded := dr.seen
+		upgraded.Link.PromotedMs = 0
+		_, expires := Surplus(&upgraded, w.nowMs+30*dayMs)
+		expect(!expires, "an upgrade deletes the history of a volume that an earlier release has promoted")
 		expect(len(Expendable(&dr.seen)) == kept+1, "a primary's received points do not give way to writes")
 		w.nowMs += 2*dayMs + hourMs
 		w.rounds(8)
