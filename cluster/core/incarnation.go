@@ -106,9 +106,15 @@ func (n *Node) beatAfter(ns int64) {
 	hb.Sync.Follows = n.book.followed()
 	n.heartbeatFrom(n.opt.ID, hb) // which adds the last fields
 	for i := range n.group.State().Nodes {
-		if id := n.group.State().Nodes[i].ID; id != n.opt.ID {
-			n.peers.control(n.group.State(), id, &wire.PeerMessage{Heartbeat: n.book.heartbeatFor(n.now, id, hb)})
+		id := n.group.State().Nodes[i].ID
+		if id == n.opt.ID {
+			continue
 		}
+		form := n.book.heartbeatFor(n.now, id, hb)
+		if form == hb && !n.peers.up(id) { // a relay of an earlier release would drop hb.Sync
+			form = n.book.own.complete(hb)
+		}
+		n.peers.control(n.group.State(), id, &wire.PeerMessage{Heartbeat: form})
 	}
 }
 

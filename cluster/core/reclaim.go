@@ -117,6 +117,9 @@ func reclaimStep(n *Node) {
 	anyShort := slices.ContainsFunc(pools, func(p poolView) bool { return p.Short })
 	for _, v := range n.vols {
 		if v.Map == nil || !v.Serving() {
+			if !r.pressure { // this is the last step, and the volume may be served here later
+				v.pool.reservedMiB, v.pool.othersShort = 0, false
+			}
 			continue
 		}
 		v.pool.reservedMiB, v.pool.othersShort = reservedMiB(v.Conf, tight), anyShort
