@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"clade/raid"
@@ -230,9 +231,16 @@ type ReplicationEdit struct {
 type Follow struct {
 	Name   string `json:"name"`
 	Labels Labels `json:"labels,omitempty"`
+
+	// The proposer has seen these, so the edit cannot undo an operator's change since then.
+	WasName   string `json:"was_name"`
+	WasLabels Labels `json:"was_labels,omitempty"`
 }
 
 func (f *Follow) apply(s *State, h Header, vol raid.VolumeID) Result {
+	if v := s.Volume(vol); v != nil && (v.Name != f.WasName || !maps.Equal(v.Labels, f.WasLabels)) {
+		return Result{Err: ErrStale}
+	}
 	if err := f.Labels.Valid(); err != nil {
 		return Result{Err: err}
 	}

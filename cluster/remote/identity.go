@@ -67,7 +67,7 @@ func (p *session) planIdentity(st *membership.State, id membership.UUID, far *of
 		return nil
 	}
 	v, row := st.Volume(old.Vol), *old
-	follow := &membership.Follow{Name: v.Name, Labels: v.Labels}
+	follow := &membership.Follow{Name: v.Name, Labels: v.Labels, WasName: v.Name, WasLabels: v.Labels}
 	// An operator's own name for the replica stays. A link of an earlier release has no GivenName.
 	wanted := replicaName(st, peer.Name, far.Name, old.Vol)
 	if (v.Name == old.GivenName || v.Name == wanted) && (&membership.VolumeRename{Name: wanted}).Valid() == nil {
