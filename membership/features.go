@@ -70,6 +70,7 @@ const (
 	CapDryRun           Capability = 11 // owners honor the dry run of a request about snapshots
 	CapBackgroundFetch  Capability = 11 // a clone tells its parent which reads no host waits for
 	CapUninvite         Capability = 11 // NodeUninvite
+	CapFollowPrimary    Capability = 11 // replicas follow the name and labels of their primary
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -90,6 +90,9 @@ func fill(v reflect.Value) {
 		v.SetString("x")
 	case v.Kind() == reflect.Array:
 		fill(v.Index(0))
+	case v.Kind() == reflect.Map:
+		v.Set(reflect.MakeMap(v.Type()))
+		v.SetMapIndex(reflect.Zero(v.Type().Key()), reflect.Zero(v.Type().Elem()))
 	}
 }
 

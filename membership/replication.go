@@ -19,9 +19,6 @@ const (
 	MaxLinks           = 4 * MaxVolumes // ended links count until the peer has ended them too
 )
 
-// CapFollowPrimary is ReplicationEdit.Follow, and the fields of Link that go with it.
-const CapFollowPrimary Capability = 11
-
 // ErrStale says that the replication settings have changed since a ReplicationEdit was prepared.
 var ErrStale = errors.New("the replication settings have changed meanwhile")
 

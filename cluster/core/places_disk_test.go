@@ -19,7 +19,7 @@ func TestNoDiskIsShownWhereAnotherOneIs(t *testing.T) {
 	good := b.disks[0]
 	dead := l.must(2, &membership.DiskAdd{Node: 2, UUID: membership.UUID{0xDE}, CapacityMiB: 1000, Label: "/dev/sdb"}).Disk
 	b.input(func(int64) { b.node.DiskNotes([]wire.DiskNote{{Disk: good, Path: "/dev/sdb"}}) })
-	l.pass(second)
+	l.pass(15 * second) // until then the node counts as starting
 	look := func(when string, at *box) {
 		t.Helper()
 		st := at.status()

@@ -28,7 +28,7 @@
 //	           is queued. Raft's limit of uncommitted bytes bounds the queue.
 //	disk       one per disk: passes its queue to store.Disk.Step. The owners' credit bounds the
 //	           queue (A.3 Quota), and exceeding runner.QueueMax breaks the disk's stream.
-//	sync       three per disk: run the store.SyncJobs that the kernel cannot run asynchronously.
+//	sync       three per disk: run each store.SyncJob that the kernel cannot run asynchronously.
 //	           Those are the sync of a checkpoint, and all jobs if there is no O_DIRECT.
 //	mesh       dial, accept, read and write the connections to other nodes: see package mesh.
 //	admin      those of net/http. A request waits for the core, which takes up to 256 at a time.

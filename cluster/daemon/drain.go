@@ -35,7 +35,7 @@ func (r *Runtime) Drain(ctx context.Context) error {
 		if n := r.node.State().Node(r.id.Node); n != nil {
 			row, draining = n.ID, n.Draining
 		}
-		others = r.successors()
+		others = r.peers.hasSuccessor(r.node.State())
 		off = r.node.State().SiteOff()
 	})
 	if err != nil || row == 0 || off { // of a site that is switched off no node has anything to hand over
@@ -61,10 +61,11 @@ func stopWarning(s *report.Status) string {
 	return s.StopWarning(&s.Nodes[i])
 }
 
-// successors reports whether another node could take over this one's volumes. Call it in the core's goroutine.
-func (r *Runtime) successors() bool {
-	return slices.ContainsFunc(r.node.State().Nodes, func(n membership.Node) bool {
-		return n.ID != r.id.Node && !n.Witness && n.Held && !n.Draining && r.peers.conns[n.ID] != nil
+// hasSuccessor reports whether a connected node could take over this node's volumes. Call it in the
+// core's goroutine.
+func (p *peers) hasSuccessor(s *membership.State) bool {
+	return slices.ContainsFunc(s.Nodes, func(n membership.Node) bool {
+		return !n.Witness && n.Held && !n.Draining && p.conns[n.ID] != nil
 	})
 }
 
@@ -92,7 +93,7 @@ func (r *Runtime) handOver(ctx context.Context, draining bool) error {
 				still++
 			}
 		}
-		alone = !r.successors()
+		alone = !r.peers.hasSuccessor(r.node.State())
 		return owned == 0 || alone || owned <= still && time.Since(began) > standstillSettles
 	})
 	if err != nil {

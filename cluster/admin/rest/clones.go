@@ -11,7 +11,6 @@ import (
 var statusCloned = map[int]string{201: "Created", 200: "It existed already", 202: "It is usable, and being flattened"}
 
 func cloneRoutes(r *router, s *service.Clones) {
-	settingsRoutes(r, s.Settings())
 	handle(r, endpoint{"POST /v1/volumes/{name}/clones", "cloneVolume",
 		"Create an instant clone of a volume or of one of its snapshots", statusCloned},
 		func(ctx context.Context, in *struct {

@@ -83,7 +83,7 @@ func (s *Service) Drain(ctx context.Context, node NodeRef, machine bool, opt api
 		x := after.Cluster.Node(id)
 		x.Draining = true
 		result.Effects = append(result.Effects,
-			fmt.Sprintf("Node %s serves no volumes and gets no new shards until the drain is ended.", x.Name))
+			fmt.Sprintf("Node %s serves no volumes until the drain is ended.", x.Name))
 		if serves := st.nodeOf(x).Volumes; len(serves) > 0 {
 			result.Effects = append(result.Effects, "These volumes are handed off: "+strings.Join(serves, ", ")+".")
 		}

@@ -25,7 +25,8 @@ func TestAnAnswerWaitsForMoreCopiesThanMayFail(t *testing.T) {
 	told := 0
 	for range 2 { // the first answer waits in vain, later ones do not wait
 		c.after(second, 7, 1, func() { told++ })
-		if w := (backupWait{7, 1, second + backupWaitMaxNs}); !c.over(second+backupWaitMaxNs, w) || !c.Late(3*second, 0) {
+		w := backupWait{7, 1, second + backupWaitMaxNs}
+		if !c.over(second+backupWaitMaxNs, w) || !c.Late(3*second, 0) {
 			t.Fatal("it waits for ever")
 		}
 	}

@@ -61,7 +61,7 @@ func NewDrainCommand() *cobra.Command {
 		Use:   "drain NODE",
 		Short: "Hand off all volumes of a node or machine, before maintenance",
 		Long: `Hand off all volumes that a node serves to other nodes before maintenance, and wait
-until it serves none. A drained node serves no volume and gets no new shards; its disks
+until it serves none. A drained node serves no volume, and new shards avoid it; its disks
 keep their data and stay in use. Run the command with --undo after the maintenance.
 
 If the cluster needs the node because another one is down, a warning says what to wait
