@@ -14,25 +14,27 @@ import (
 	"clade/raid/rule"
 )
 
-// An attach or detach takes three steps at the node that was asked. Raft decides it, whether or not the volume is served. Then disks get copies of
-// the control state that know of it, so that it survives the loss of all logs. At last the node makes sure that no write of a host that is shut out
-// can take effect any more: see fenced. If another node owns the volume, a request of kindFence asks that node.
+// An attach or detach takes three steps at the node that was asked. Raft decides it, whether or not
+// the volume is served. Then the change is written to the metadata backups, so that it survives the
+// loss of all logs. Finally the node makes sure that no write of a detached host can still take
+// effect: see fenced. If another node owns the volume, a request of kindFence asks that node.
 
 const kindFence = "fence"
 
 const (
-	closePatienceNs = second // until all nodes know that a host has closed a volume
-	copyPatienceNs  = second // disks that take no copies must not stop a fence
+	closeWaitNs  = second // until all nodes know that a host has closed a volume
+	backupWaitNs = second // disks that write no backups must not stop a fence
 )
 
-// fenceWait is how far an attach or detach has come.
+// fenceWait is the progress of an attach or detach.
 type fenceWait struct {
 	retries   bool // this node sets the command's basis, since the operator has not
 	appliedNs int64
 	asked     raid.Epoch // whose owner was asked last
 }
 
-// accessApplied takes the result of a proposal of an attach or detach, and reports whether the request goes on.
+// accessApplied takes the result of a proposal of an attach or detach, and reports whether the
+// request continues.
 func (a *adminOpen) accessApplied(r *membership.Result) bool {
 	c, ok := a.req.Command.(membership.AccessChange)
 	switch {
@@ -49,8 +51,8 @@ func (a *adminOpen) accessApplied(r *membership.Result) bool {
 	return true
 }
 
-// accessStep does what is due for an attach, a detach, or another node's question about one. It reports whether the command is to be proposed.
-// Other requests are left alone.
+// accessStep does what is due for an attach, a detach, or another node's question about one. It
+// reports whether the command is to be proposed. Other requests are left alone.
 func accessStep(n *Node, r *wire.AdminRequest) (propose bool) {
 	c, ok := r.Command.(membership.AccessChange)
 	if !ok && r.Kind != kindFence {
@@ -71,19 +73,22 @@ func accessStep(n *Node, r *wire.AdminRequest) (propose bool) {
 	if spared, first := c.Spares(s); first {
 		var others []report.ClientStatus
 		v := n.vols.of(c.Volume()).Volume
-		for _, slot := range append(slices.Clone(v.Snapshots()), v) { // shown snapshots admit the same hosts
-			others = append(others, slices.DeleteFunc(n.front.Clients.Of(n.now, slot), func(x report.ClientStatus) bool {
-				return !x.Open || x.Former || spared.At(x.MAC) != nil
-			})...)
+		for _, slot := range append(slices.Clone(v.Snapshots()), v) { // exported snapshots admit the same hosts
+			others = append(others,
+				slices.DeleteFunc(n.front.Clients.Of(n.now, slot), func(x report.ClientStatus) bool {
+					return !x.Open || x.Former || spared.At(x.MAC) != nil
+				})...)
 		}
 		if len(others) > 0 {
-			if a.sent == 0 && n.now-a.atNs >= closePatienceNs { // a proposal that is on its way may still apply, so it cannot be refused then
+			if a.sent == 0 && n.now-a.atNs >= closeWaitNs {
+				// A proposal that is on its way may still apply, so it cannot be refused then.
 				n.adminEnd(a.req, wire.Failed(openElsewhere(s.VolumeName(c.Volume()), s.Hosts, others)))
 			}
 			return false
 		}
 	}
-	if a.fence.retries = a.fence.retries || c.Basis() == 0; a.fence.retries {
+	a.fence.retries = a.fence.retries || c.Basis() == 0
+	if a.fence.retries {
 		c.After(s.Applied)
 	}
 	return true
@@ -100,10 +105,12 @@ func openElsewhere(volume string, known membership.Hosts, others []report.Client
 	}
 	return refusal.WithCode(refusal.InUse, refusal.New("close it there, attach these hosts in the same command, "+
 		"or revoke their access with --force",
-		"volume %s is open on hosts that would lose it: %s", volume, strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")))
+		"volume %s is open on hosts that would lose it: %s", volume,
+		strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")))
 }
 
-// fenceStep ends a request whose command has applied, or asks the volume's owner whether it may end.
+// fenceStep ends a request whose command has applied, or asks the volume's owner whether it may
+// end.
 func fenceStep(n *Node, a *adminOpen) {
 	r, s := a.req, n.group.State()
 	if n.group.Applied() < r.Index {
@@ -116,7 +123,8 @@ func fenceStep(n *Node, a *adminOpen) {
 	switch {
 	case v == nil: // it was deleted
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
-	case mine && !n.front.Copies.Know(r.Index, v.Conf.Data.Layout.M) && n.now-a.fence.appliedNs < copyPatienceNs && !rule.Off("DETACH_UNCOPIED"):
+	case mine && !n.front.Copies.Know(r.Index, v.Conf.Data.Layout.M) && n.now-a.fence.appliedNs < backupWaitNs &&
+		!rule.Off("DETACH_UNCOPIED"):
 	case v.fenced(s.OwnerLives(v.Conf.Data)) || v.Fenced(n.front):
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 	case v.Conf.Data.Owner == n.opt.ID || !s.OwnerLives(v.Conf.Data):
@@ -129,10 +137,12 @@ func fenceStep(n *Node, a *adminOpen) {
 	}
 }
 
-// fenced reports whether the state alone shows that a volume's access is in force: no owner serves the volume, and each later one applies the change
-// before its own Activate. Writes that a former owner has left unfinished take effect in the takeover or never, and so before any host can read.
+// fenced reports whether the state alone shows that a volume's access is in force: no owner serves
+// the volume, and each later one applies the change before its own Activate. Writes that a previous
+// owner has left unfinished take effect in the takeover or never, and so before any host can read.
 //
-// A strict volume does not trust leases. Its former owner may go on writing until a takeover has fenced the disks, unless it has released the volume.
+// A strict volume does not trust leases. Its previous owner may continue writing until a takeover
+// has fenced the disks, unless it has released the volume.
 func (v *volume) fenced(ownerLives bool) bool {
 	d := v.Conf.Data
 	if v.Conf.Strict && !rule.Off("DETACH_STRICT") {
@@ -143,7 +153,8 @@ func (v *volume) fenced(ownerLives bool) bool {
 
 // unfenced is the reply to an attach or detach that has applied, and could not be confirmed.
 func unfenced(s *membership.State, r *wire.AdminRequest) wire.AdminReply {
-	return wire.AdminReply{Code: refusal.NoAnswer, Err: fmt.Sprintf("the change is recorded, but the owner of volume %s has not confirmed it, so writes "+
-		"of detached hosts may still be in flight; see clade status, then repeat the command",
-		s.VolumeName(r.Vol))}
+	return wire.AdminReply{Code: refusal.NoAnswer,
+		Err: fmt.Sprintf("the change is recorded, but the owner of volume %s has not confirmed it, so writes "+
+			"of detached hosts may still be in flight; see clade status, then repeat the command",
+			s.VolumeName(r.Vol))}
 }

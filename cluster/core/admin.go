@@ -30,7 +30,7 @@ type adminOpen struct {
 	atNs int64
 	sent int64
 
-	current bool // this node has applied all that was agreed before the request came: see adminStep
+	current bool // this node has applied everything that was committed before the request came: see adminStep
 	fence   fenceWait
 }
 
@@ -49,7 +49,8 @@ func (t *adminTable) ended(self raid.NodeID, out wire.AdminReply) (r wire.AdminR
 func (t *adminTable) sent(nowNs int64, r wire.AdminRequest, id uint64) {
 	for i := range t.open {
 		if a := &t.open[i]; a.is(&r) {
-			if a.sent = nowNs; id != 0 {
+			a.sent = nowNs
+			if id != 0 {
 				a.ids = append(a.ids, id)
 			}
 		}
@@ -57,7 +58,8 @@ func (t *adminTable) sent(nowNs int64, r wire.AdminRequest, id uint64) {
 }
 
 // applied returns the request whose command has applied, and the answer to it.
-func (t *adminTable) applied(r *membership.Result, s *membership.State) (q wire.AdminRequest, out wire.AdminReply, ok bool) {
+func (t *adminTable) applied(r *membership.Result, s *membership.State) (q wire.AdminRequest, out wire.AdminReply,
+	ok bool) {
 	i := slices.IndexFunc(t.open, func(a adminOpen) bool { return slices.Contains(a.ids, r.ID) })
 	if i >= 0 && t.open[i].req.Kind != "propose" && r.Type == (&membership.NodeDead{}).CommandType() {
 		a := &t.open[i]
@@ -90,7 +92,8 @@ const (
 
 var errVolumeGone = refusal.WithCode(refusal.NotFound, errors.New("this volume does not exist any more"))
 
-// Admin starts an operator's request. Its reply comes in a later Turn, after ten seconds at the latest.
+// Admin starts an operator's request. Its reply comes in a later Turn, after ten seconds at the
+// latest.
 func (n *Node) Admin(nowNs int64, r wire.AdminRequest) {
 	n.tick(nowNs)
 	r.From, r.Call, r.ID, r.Index = n.opt.ID, r.ID, n.ready.ids.next(), 0
@@ -108,7 +111,8 @@ func (n *Node) Admin(nowNs int64, r wire.AdminRequest) {
 func (n *Node) adminFrom(r wire.AdminRequest) {
 	if r.Kind == wire.KindReplicationNews {
 		lead, _ := n.group.Leader()
-		if n.admin.news.take(n.now, r, lead, &n.peers, n.group.State()); r.From == n.opt.ID {
+		n.admin.news.take(n.now, r, lead, &n.peers, n.group.State())
+		if r.From == n.opt.ID {
 			n.adminEnd(r, wire.AdminReply{})
 		}
 		return
@@ -171,7 +175,8 @@ func mayDryRun(s *membership.State, r *wire.AdminRequest) error {
 	return mayAskSnapshot(s.FeatureLevel, r.Snapshot)
 }
 
-// Removed returns an error if this node was removed from the cluster. The error names members that an operator can ask instead.
+// Removed returns an error if this node was removed from the cluster. The error names members that
+// an operator can ask instead.
 func (n *Node) Removed() error {
 	s := n.group.State()
 	if !s.Former(n.opt.ID) {
@@ -181,7 +186,8 @@ func (n *Node) Removed() error {
 	for _, m := range s.Nodes[:min(len(s.Nodes), 3)] {
 		members = append(members, fmt.Sprintf("%s (%s)", m.Name, m.Addr))
 	}
-	return fmt.Errorf("this node was removed from the cluster, so it cannot change anything; ask a member: %s", strings.Join(members, ", "))
+	return fmt.Errorf("this node was removed from the cluster, so it cannot change anything; ask a member: %s",
+		strings.Join(members, ", "))
 }
 
 // adminEnd replies to a request and forgets it.
@@ -199,8 +205,8 @@ func (n *Node) adminEnd(r wire.AdminRequest, out wire.AdminReply) {
 	n.peers.control(n.group.State(), r.From, &wire.PeerMessage{AdminReply: &out})
 }
 
-// adminStep executes the open requests, and repeats them every second, because a proposal may be lost; the guards make a repeated one harmless. A
-// request that is too old ends with an error.
+// adminStep executes the open requests, and repeats them every second, because a proposal may be
+// lost; the guards make a repeated one harmless. A request that is too old ends with an error.
 func (n *Node) adminStep() {
 	lead, _ := n.group.Leader()
 	for _, a := range slices.Clone(n.admin.open) {
@@ -212,15 +218,16 @@ func (n *Node) adminStep() {
 			continue
 		}
 		if a.req.Kind != "propose" && a.req.Vol >= n.group.State().NextVolume && !a.current {
-			// Other nodes may know the volume already, and "not found" would pass for "deleted". This command has no effect, as no node holds
-			// term 0, but once it has applied here, so has all that was agreed before the request.
+			// Other nodes may know the volume already, and "not found" would pass for "deleted".
+			// This command has no effect, as no node holds term 0, but once it has applied here, so
+			// has everything that was committed before the request.
 			id, _ := n.ready.propose(&membership.NodeDead{Node: n.opt.ID}) // it is repeated
 			n.admin.sent(n.now, a.req, id)
 			continue
 		}
 		if c := placementOf(&a.req, n.group.State().Volume(a.req.Vol), n.reach); c != nil && a.sent == 0 {
-			p, settled := piecesOf(n.View(n.now))
-			if !settled && n.now-a.atNs < roomPatienceNs {
+			p, settled := freeRunsOf(n.View(n.now))
+			if !settled && n.now-a.atNs < freeSpaceWaitNs {
 				continue
 			}
 			if err := c.FitFreeRuns(n.group.State(), p); err != nil {
@@ -249,8 +256,9 @@ func (n *Node) adminStep() {
 	}
 }
 
-// mayHandOff reports whether this node may propose an operator's handoff. Only the leader does, and it refuses if the target cannot serve the volume:
-// otherwise the owner would release the volume before that is found out.
+// mayHandOff reports whether this node may propose an operator's handoff. Only the leader does, and
+// it refuses if the target cannot serve the volume: otherwise the owner would release the volume
+// before that is found out.
 func (n *Node) mayHandOff(r wire.AdminRequest, c *membership.Handoff, lead raid.NodeID) bool {
 	if lead != n.opt.ID {
 		if r.From == n.opt.ID {
@@ -279,15 +287,17 @@ func whyNoAnswer(s *membership.State, r wire.AdminRequest, lead raid.NodeID) str
 		return fmt.Sprintf("the site is switched off, so volume %q is not served; to switch it on: clade site on",
 			mv.Name)
 	case r.Kind == "snapshot" && mv != nil && mv.Data.Active:
-		return fmt.Sprintf("volume %q has not answered in 10 s: it may be suspended, or wait for a disk; see clade status, and clade snapshot list", mv.Name)
+		return fmt.Sprintf("volume %q has not answered in 10 s: it may be suspended, or wait for a disk; "+
+			"see clade status, and clade snapshot list", mv.Name)
 	case (r.Kind == "control" || r.Kind == "scrub" || r.Kind == "snapshot") && mv != nil && !mv.Data.Active:
 		return fmt.Sprintf("volume %q is not served now, and this needs its owner; see clade status", mv.Name)
 	}
 	return "no answer in 10 s: is there a quorum? See clade status"
 }
 
-// askOwner sends the volume's owner what only the owner can do: a pass of scrubbing, or a change of the config string, mask or reservation, because
-// only the owner knows when all writes admitted before it have ended (B: C19).
+// askOwner sends the volume's owner what only the owner can do: a pass of scrubbing, or a change of
+// the config string, mask or reservation, because only the owner knows when all writes admitted
+// before it have ended (B: C19).
 func (n *Node) askOwner(r wire.AdminRequest) {
 	mv := n.group.State().Volume(r.Vol)
 	switch {
@@ -297,7 +307,8 @@ func (n *Node) askOwner(r wire.AdminRequest) {
 	case mv.Data.Owner != n.opt.ID:
 		if r.From == n.opt.ID {
 			n.peers.control(n.group.State(), mv.Data.Owner, &wire.PeerMessage{Admin: &r})
-		} else if r.Kind == "snapshot" { // the next owner executes it; if the volume came back, it would be executed again
+		} else if r.Kind == "snapshot" {
+			// The next owner executes it; if the volume came back, it would be executed again.
 			n.admin.open = slices.DeleteFunc(n.admin.open, func(a adminOpen) bool { return a.is(&r) })
 		}
 	default:
@@ -325,7 +336,8 @@ func (n *Node) askOwner(r wire.AdminRequest) {
 	}
 }
 
-// deleteVolume is executed by the leader, which keeps the volume without an owner until it is deleted (A.1 Delete's guard).
+// deleteVolume is executed by the leader, which keeps the volume without an owner until it is
+// deleted (A.1 Delete's guard).
 func (n *Node) deleteVolume(a adminOpen, lead raid.NodeID) {
 	if lead != n.opt.ID {
 		if a.req.From == n.opt.ID {
@@ -357,7 +369,8 @@ func (n *Node) deleteVolume(a adminOpen, lead raid.NodeID) {
 // deletionStep makes the owner release the volume, then proposes to delete it.
 func (n *Node) deletionStep(mv *membership.Volume) {
 	l := &n.leader
-	l.deleting = slices.DeleteFunc(l.deleting, func(d deletion) bool { return n.now > d.until || n.group.State().Volume(d.vol) == nil })
+	l.deleting = slices.DeleteFunc(l.deleting,
+		func(d deletion) bool { return n.now > d.until || n.group.State().Volume(d.vol) == nil })
 	if !n.leader.isDeleting(n.now, mv.Data.ID) {
 		return
 	}

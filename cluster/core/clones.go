@@ -17,11 +17,11 @@ type clonePlacement struct {
 }
 
 // placementOf returns what has to fit on the disks for a request, or nil.
-func placementOf(r *wire.AdminRequest, parent *membership.Volume, works func() raid.DiskSet) roomy {
+func placementOf(r *wire.AdminRequest, parent *membership.Volume, works func() raid.DiskSet) shardAllocator {
 	if q := r.Snapshot; r.Kind == "snapshot" && q.Op == wire.SnapshotClone && parent != nil {
 		return clonePlacement{parent, q.Clone, works()}
 	}
-	c, _ := r.Command.(roomy)
+	c, _ := r.Command.(shardAllocator)
 	return c
 }
 
@@ -41,9 +41,13 @@ func flattenConditions(v *volume, s *membership.State, works raid.DiskSet,
 	said func(*raid.Volume) *wire.VolumeReport) front.FlattenConditions {
 	unhealthy := func(a *membership.Volume) bool {
 		d, r := a.Data, said(a.Data)
-		return r == nil || !d.Active || !s.OwnerLives(d) || len(a.Whole()) < len(d.Members) ||
-			!a.Whole().SubsetOf(works) || r.Scrub.Lost > 0 || r.Awaited.Blocks > 0 ||
-			r.Pool != nil && r.Pool.Clone != nil && (r.Pool.Clone.Missing || r.Pool.Clone.Unreadable)
+		if r == nil || !d.Active || !s.OwnerLives(d) {
+			return true
+		}
+		degraded := len(a.Whole()) < len(d.Members) || !a.Whole().SubsetOf(works)
+		unreadable := r.Scrub.Lost > 0 || r.Awaited.Blocks > 0
+		badOrigin := r.Pool != nil && r.Pool.Clone != nil && (r.Pool.Clone.Missing || r.Pool.Clone.Unreadable)
+		return degraded || unreadable || badOrigin
 	}
 	ancestors := membership.Ancestors(s.Volumes, v.Conf)
 	return front.FlattenConditions{

@@ -10,38 +10,42 @@ import (
 	"clade/raid"
 )
 
-// copiesLostNs is for how long disks take no copies until status reports it: a very large state takes a while.
-const copiesLostNs = 10e9
+// backupsLostNs is how long disks may fail to write backups before status reports it: a very large
+// state takes a while.
+const backupsLostNs = 10e9
 
-// copies is what a node knows of the copies of the control state: see front.Copies.
+// copies is what a node knows of the metadata backups: see front.Copies.
 type copies struct {
-	own    []uint64 // by local disk: index of Raft's log up to which its newest copy goes; 0: it has no room for one
-	wanted uint64   // an initiator waits for copies up to here
+	own    []uint64 // by local disk: the Raft index of its newest backup; 0: it has no space for one
+	wanted uint64   // an initiator waits for backups up to this index
 }
 
-// want has copies written at once, here as on all nodes: they apply the same command.
+// want requests backups immediately. All nodes do so, because they apply the same command.
 func (c *copies) want(applied uint64, out *outlet) { c.wanted, out.Copy = applied, true }
 
-// Copied says up to which index of Raft's log the newest copy on each local disk goes: 0 if it takes none, 1 if it has none yet. A process that
-// writes copies begins with an empty list: it does not know yet what its disks have.
+// Copied reports the Raft index of the newest metadata backup on each local disk: 0 if the disk
+// takes none, 1 if it has none yet. A process that writes backups begins with an empty list,
+// because it does not know yet what its disks hold.
 func (n *Node) Copied(nowNs int64, own []uint64) {
 	n.tick(nowNs)
-	news := slices.ContainsFunc(own, func(i uint64) bool { return i >= n.copies.wanted }) && !slices.Equal(own, n.copies.own)
+	news := slices.ContainsFunc(own, func(i uint64) bool { return i >= n.copies.wanted }) &&
+		!slices.Equal(own, n.copies.own)
 	n.copies.own = own
 	if news && n.copies.wanted != 0 {
-		n.beatAfter(0) // the owner may be another node, and have an initiator wait
+		n.beatAfter(0) // the owner may be another node, where an initiator is waiting
 	}
 	n.copiesStep()
 }
 
-// count sets what the copies on all disks know. Nodes of former releases do not say.
+// count records how far the backups on all disks reach. Nodes of earlier releases do not report
+// this.
 func (c *copies) count(all *front.Copies, open raid.DiskSet, others []*wire.Heartbeat, rosters bool) {
 	all.Disks, all.UpTo = 0, all.UpTo[:0]
 	if c.own == nil {
-		return // this process writes no copies
+		return // this process writes no backups
 	}
 	count := func(list []uint64, disks raid.DiskSet) {
-		if len(list) == 0 && rosters { // it has just started: former releases are not among the nodes any more
+		if len(list) == 0 && rosters { // it has just started: no node runs an earlier release any more
 			all.Disks += len(disks)
 		}
 		for _, i := range list {
@@ -65,5 +69,6 @@ func (n *Node) copiesStep() {
 	n.takeFront()
 }
 
-// CopiesLate reports whether answers leave without copies, because disks took too long to write them.
+// CopiesLate reports whether answers are sent without backups, because disks took too long to write
+// them.
 func (n *Node) CopiesLate() bool { return n.front.Copies.Late(n.now, -1) }

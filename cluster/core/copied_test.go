@@ -79,7 +79,7 @@ func TestDisksWithoutCopiesStopNobody(t *testing.T) {
 			t.Fatalf("request %d is not answered", i)
 		}
 	}
-	if l.pass(copiesLostNs); !reported() {
+	if l.pass(backupsLostNs); !reported() {
 		t.Error("status does not say that the disks take no copies")
 	}
 	for _, b := range l.boxes {

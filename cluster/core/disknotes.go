@@ -9,8 +9,8 @@ import (
 	"clade/raid"
 )
 
-// DiskNotes takes the notes on the local disks, except their pace. It has the cluster record
-// the hardware that they name.
+// DiskNotes takes the notes on the local disks, except their pace. It proposes to record the
+// hardware that they name.
 func (n *Node) DiskNotes(notes []wire.DiskNote) {
 	for i := range notes {
 		if old := report.NoteOn(n.disks.notes, notes[i].Disk); old != nil {
@@ -25,14 +25,15 @@ func (n *Node) DiskNotes(notes []wire.DiskNote) {
 	n.disks.notes = notes
 }
 
-// DiskPace takes how long a durable write to each local disk takes now, in µs; 0: too few writes to tell. It returns the disks that are so slow that
-// volumes should not use them, if the rest can still lose another disk. It is called every few seconds.
+// DiskPace takes how long a durable write to each local disk takes now, in µs; 0: too few writes to
+// tell. It returns the disks that are so slow that volumes should not use them, if the rest can
+// still lose another disk. It is called every few seconds.
 func (n *Node) DiskPace(nowNs int64, us map[raid.DiskID]uint32) (leaveOut raid.DiskSet) {
 	n.tick(nowNs)
 	if n.disks.paces == nil {
 		n.disks.paces = map[raid.DiskID]*diskPace{}
 	}
-	n.disks.notes = slices.Clone(n.disks.notes) // heartbeats that are being sent have the others
+	n.disks.notes = slices.Clone(n.disks.notes) // heartbeats that are being sent still use the old slice
 	w := n.View(nowNs)
 	w.Notes = n.disks.notes
 	for i := range n.disks.notes {
@@ -50,10 +51,11 @@ func (n *Node) DiskPace(nowNs int64, us map[raid.DiskID]uint32) (leaveOut raid.D
 		}
 		others := otherPaces(w, x.Disk)
 		slow := p.step(now, others)
-		if p.dispensable++; p.bad == 0 && !slow || !dispensable(w, x.Disk) {
+		p.dispensable++
+		if p.bad == 0 && !slow || !dispensable(w, x.Disk) {
 			p.dispensable = 0
 		}
-		_, theirs := usually(others)
+		_, theirs := medianPace(others)
 		x.Pace, x.OthersUs, x.LeftOut = p.Pace, 0, slow && p.dispensable >= paceSlow
 		if slow {
 			x.OthersUs = max(uint32(theirs), 1)
@@ -66,9 +68,9 @@ func (n *Node) DiskPace(nowNs int64, us map[raid.DiskID]uint32) (leaveOut raid.D
 }
 
 // otherPaces returns the known paces of all disks but one.
-func otherPaces(w *report.View, but raid.DiskID) (out []wire.Pace) {
+func otherPaces(w *report.View, except raid.DiskID) (out []wire.Pace) {
 	for i := range w.State.Disks {
-		if d := &w.State.Disks[i]; d.ID != but {
+		if d := &w.State.Disks[i]; d.ID != except {
 			if x := w.Note(d); x != nil {
 				out = append(out, x.Pace)
 			}

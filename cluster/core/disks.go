@@ -10,15 +10,16 @@ import (
 	"clade/raid"
 )
 
-// localDisks are this node's disks, and what they have to do by the applied state: make, keep and delete shards.
+// localDisks are this node's disks, and what they have to do by the applied state: make, keep and
+// delete shards.
 type localDisks struct {
 	node raid.NodeID
 	out  *outlet
 
-	copies *front.Copies // what the copies of the control state know
+	copies *front.Copies // how far the metadata backups reach
 
 	open    raid.DiskSet
-	odd     []oddShards
+	odd     []strayShards
 	gone    []*raid.DiskReply // refusals for disks that are not open, for owners on this node
 	streams map[raid.VolumeID][]remoteStream
 	notes   []wire.DiskNote // what heartbeats say about them
@@ -41,7 +42,7 @@ func (t *localDisks) opened(r *raid.ReqStart) {
 	s := remoteStream{r.Disk, r.Vol, r.Epoch, r.Stream, r.From}
 	for i := range t.streams[s.vol] {
 		if x := &t.streams[s.vol][i]; x.disk == s.disk {
-			if x.epoch <= s.epoch { // a former owner that wakes up is ignored
+			if x.epoch <= s.epoch { // a previous owner that wakes up is ignored
 				*x = s
 			}
 			return
@@ -60,8 +61,8 @@ func (t *localDisks) sendAll(s *membership.State, d raid.DiskID) {
 	}
 }
 
-// lost returns what to tell the owners on other nodes when a local disk is gone. They would wait for its answers otherwise, since their connection to
-// this node goes on.
+// lost returns what to tell the owners on other nodes when a local disk is gone. They would wait
+// for its answers otherwise, since their connection to this node stays up.
 func (t *localDisks) lost(d raid.DiskID) (out []*raid.DiskReply) {
 	for _, vol := range slices.Sorted(maps.Keys(t.streams)) {
 		i := slices.IndexFunc(t.streams[vol], func(s remoteStream) bool { return s.disk == d })
@@ -89,7 +90,7 @@ func (t *localDisks) own(vol raid.VolumeID, d raid.DiskID, epoch raid.Epoch) rai
 // sendShards tells a local disk which shards of a volume it has, from applied state (A.3 Shards).
 func (t *localDisks) sendShards(s *membership.State, v *membership.Volume, d raid.DiskID) {
 	m := v.Data.Member(d)
-	if m == nil || !t.open.Has(d) || t.keeps(s, d, v.Data.ID) || v.Data.Swapped { // then the places may be exchanged once more
+	if m == nil || !t.open.Has(d) || t.keeps(s, d, v.Data.ID) || v.Data.Swapped { // then another cutover may follow
 		return
 	}
 	gen := v.Data.Ver
@@ -98,11 +99,13 @@ func (t *localDisks) sendShards(s *membership.State, v *membership.Volume, d rai
 			gen = min(gen, g.Gen-1) // shards that are being made do not count yet
 		}
 	}
-	t.out.Disk = append(t.out.Disk, &raid.ReqShards{Envelope: t.own(v.Data.ID, d, v.Data.Epoch), Since: m.Since, Shards: v.Data.ShardsOn(d), Gen: gen,
+	t.out.Disk = append(t.out.Disk, &raid.ReqShards{Envelope: t.own(v.Data.ID, d, v.Data.Epoch), Since: m.Since,
+		Shards: v.Data.ShardsOn(d), Gen: gen,
 		Active: max(v.Data.LastActive, 1)})
 }
 
-// sendKept tells local disks their shards again once the state has caught up with a disk that has kept some.
+// sendKept tells local disks their shards again once the state has caught up with a disk that has
+// kept some.
 func (t *localDisks) sendKept(s *membership.State, v *volume) {
 	if v.keptTo == 0 || v.Conf.Data.LastActive < v.keptTo {
 		return

@@ -21,10 +21,13 @@ type MetaWrite struct {
 	Term    raid.Term      // for the state file whose lock the process holds, if not 0 (A.2 Proof of death)
 }
 
-// Effects are what the driver has to execute. They are valid until the next Turn; see the contract in the package comment.
+// Effects are what the driver has to execute. They are valid until the next Turn; see the contract
+// in the package comment.
 type Effects struct {
-	Frames  []front.TxFrame
-	UntilNs int64 // when the lease that covers Frames ends: frames that are unsent by then are dropped; 0: there is none
+	Frames []front.TxFrame
+	// When the lease that covers Frames ends: frames that are unsent by then are dropped; 0: there
+	// is none.
+	UntilNs int64
 	Peers   []PeerOut
 	Disk    []raid.DiskRequest // to local disks
 	Raft    []consensus.StorageWrite
@@ -32,8 +35,8 @@ type Effects struct {
 	Link    []front.LinkChange
 	Admin   []wire.AdminReply
 	Events  []Event
-	Copy    bool  // answers wait for the disks' copies of the control state: write them now, then call Copied
+	Copy    bool  // answers wait for metadata backups: write them now, then call Copied
 	Stop    error // the process must end: see consensus.Group.Stopped
 	NextNs  int64 // call Tick then, at the latest
-	RestNs  int64 // frames may stay in the kernel for so long, as new writes could not be batched yet
+	RestNs  int64 // frames may stay in the kernel for this long, as new writes could not be batched yet
 }

@@ -21,13 +21,14 @@ type making struct {
 }
 
 const (
-	makeAgainNs    = 10 * second // a disk that refused may have room by then
-	grownAgainNs   = second
-	turnAgainNs    = 10 * second // after each failed exchange with twins the next one waits longer by this
-	growPatienceNs = 10 * second // how long growing waits for returned disks whose refill has yet to begin
+	makeAgainNs  = 10 * second // a disk that refused may have space by then
+	grownAgainNs = second
+	turnAgainNs  = 10 * second // after each failed cutover, the next one waits this much longer
+	growWaitNs   = 10 * second // how long growing waits for returned disks whose resync has yet to begin
 )
 
-// growStep lets local disks make the shards that a volume grows by, or that others move to, and tells the cluster when they have.
+// growStep lets local disks make the shards that a volume grows by, or that others move to, and
+// tells the cluster when they have.
 func (t *localDisks) growStep(nowNs int64, s *membership.State, v *volume) {
 	all := v.Conf.PendingShards()
 	if len(all) == 0 {
@@ -58,12 +59,12 @@ func (t *localDisks) makeStep(nowNs int64, s *membership.State, v *volume, g *me
 		case t.keeps(s, d, v.ID):
 			m.why = fmt.Sprintf("disk %d holds orphaned data of the volume: see clade status", d)
 		case m.made && g.Index != 0 && !t.copies.Know(g.Index, v.Conf.MaxParity()) && !rule.Off("T10"):
-			// It waits (T10): the cluster may have to be founded anew from such a copy.
+			// It waits (T10): the cluster may have to be recovered from such a backup.
 		case m.made && (m.askedNs == 0 || nowNs-m.askedNs >= grownAgainNs):
 			m.askedNs = nowNs
 			_, _ = t.out.propose(&membership.Grown{Vol: v.ID, Gen: g.Gen, Disk: d, UUID: m.uuid})
 		case !m.made && m.id == 0 && (m.askedNs == 0 || nowNs-m.askedNs >= makeAgainNs):
-			t.sendShards(s, v.Conf, d) // first deletes leftovers of an earlier growth, which take room
+			t.sendShards(s, v.Conf, d) // first deletes leftovers of an earlier growth, which take space
 			t.dropStray(v, d)
 			q := &raid.ReqMake{Envelope: t.own(v.ID, d, v.Conf.Data.Epoch), Shards: g.ShardsOn(v.Conf.Data, d),
 				New: v.Conf.Data.Member(d) == nil, Active: max(v.Conf.Data.LastActive, 1)}
@@ -73,7 +74,8 @@ func (t *localDisks) makeStep(nowNs int64, s *membership.State, v *volume, g *me
 	}
 }
 
-// shardsMade takes a disk's answer to a Make, and reports whether it is one. why is the reason if the disk has refused for a new one.
+// shardsMade takes a disk's answer to a Make, and reports whether it is one. If the disk has
+// refused for a new reason, why is that reason.
 func (t *localDisks) shardsMade(nowNs int64, s *membership.State, v *volume, r *raid.DiskReply) (ok bool, why string) {
 	if v == nil || r.To != t.node {
 		return false, ""
@@ -95,10 +97,11 @@ func (t *localDisks) shardsMade(nowNs int64, s *membership.State, v *volume, r *
 	return true, why
 }
 
-// regrown reports whether the set of shards that disks must hold for a volume has changed.
-func regrown(old, v *membership.Volume) bool {
+// shardSetChanged reports whether the set of shards that disks must hold for a volume has changed.
+func shardSetChanged(old, v *membership.Volume) bool {
 	a, b := old.Data, v.Data
-	return len(a.Extents) != len(b.Extents) || old.Growth != nil && (v.Growth == nil || v.Growth.Gen != old.Growth.Gen) ||
-		old.Planned != nil && (v.Planned == nil || v.Planned.Gen != old.Planned.Gen) ||
-		a.Moved != b.Moved || a.Swapped != b.Swapped || old.MigrationGen() != v.MigrationGen()
+	growthEnded := old.Growth != nil && (v.Growth == nil || v.Growth.Gen != old.Growth.Gen)
+	planEnded := old.Planned != nil && (v.Planned == nil || v.Planned.Gen != old.Planned.Gen)
+	migrated := a.Moved != b.Moved || a.Swapped != b.Swapped || old.MigrationGen() != v.MigrationGen()
+	return len(a.Extents) != len(b.Extents) || growthEnded || planEnded || migrated
 }

@@ -12,8 +12,9 @@ import (
 	"clade/raid"
 )
 
-// bootStep proposes NodeBoot until this process has a term. If the former process's term has to be revoked first, the leader does so by itself, as no
-// heartbeats come for it. If this node leads, it begins here.
+// bootStep proposes NodeBoot until this process has a term. If the previous process's term has to
+// be revoked first, the leader does so automatically, as no heartbeats come for it. If this node
+// leads, it begins here.
 func (n *Node) bootStep() {
 	ask, held := n.lease.Step(n.now, n.group.State())
 	if held != 0 && n.group.IsLeader() {
@@ -26,7 +27,8 @@ func (n *Node) bootStep() {
 	n.book.machine.step(&n.ready, n.front, n.lease.Term(), n.opt.Info.Machine)
 }
 
-// termApplied is called when NodeBoot, NodeDead or NodeRevoke has applied. The id of a NodeBoot tells whether this process proposed it.
+// termApplied is called when NodeBoot, NodeDead or NodeRevoke has applied. The id of a NodeBoot
+// tells whether this process proposed it.
 func (n *Node) termApplied(r *membership.Result) {
 	if r.Type == "node_boot" && r.By == n.opt.ID && n.ready.ids.made(r.ID) {
 		began, refused := n.lease.Booted(r)
@@ -45,7 +47,8 @@ func (n *Node) termApplied(r *membership.Result) {
 	}
 }
 
-// whyRefused says why the cluster does not admit this node and what to do about it; nil if it does, or has not answered.
+// whyRefused says why the cluster does not admit this node and what to do about it; nil if it does,
+// or has not answered.
 func whyRefused(former bool, err error) *report.Problem {
 	p := &report.Problem{Key: "refused"}
 	switch {
@@ -56,7 +59,8 @@ func whyRefused(former bool, err error) *report.Problem {
 	case err == nil:
 		return nil
 	case errors.Is(err, membership.ErrExists):
-		p.Do = "give it an address of its own (advertise in config.toml, or clade serve --advertise), and restart it; for two nodes to swap addresses, start one of them on another port first"
+		p.Do = "give it an address of its own (advertise in config.toml, or clade serve --advertise), " +
+			"and restart it; for two nodes to swap addresses, start one of them on another port first"
 	case errors.Is(err, membership.ErrFeature):
 		p.Do = "install the release that the other nodes run, and restart this node"
 	default:
@@ -66,7 +70,8 @@ func whyRefused(former bool, err error) *report.Problem {
 	return p
 }
 
-// termEnded gives up all that depends on the term. The same process may then ask for a new one (A.2).
+// termEnded discards everything that depends on the term. The same process may then ask for a new
+// one (A.2).
 func (n *Node) termEnded() {
 	n.lease.End()
 	n.ready.event(Event{Kind: EventTermEnded, Node: n.opt.ID})
@@ -86,8 +91,8 @@ func (n *Node) MetaStored(nowNs int64, id uint64) {
 	}
 }
 
-// beatAfter sends a heartbeat, which asks all members for a lease, if the last one is at least ns old. Its send time is the time of the last input,
-// which was read before, as the lease requires.
+// beatAfter sends a heartbeat, which asks all members for a lease, if the last one is at least ns
+// old. Its send time is the time of the last input, which was read before, as the lease requires.
 func (n *Node) beatAfter(ns int64) {
 	beat, end := n.lease.Due(n.now, ns)
 	if end != nil {
@@ -118,8 +123,8 @@ func (n *Node) beatAfter(ns int64) {
 	}
 }
 
-// standsAside reports whether this node should give up leadership and volumes: its log hangs, and a majority of other nodes has logs that work. If
-// all logs hang, no node could take anything over.
+// standsAside reports whether this node should give up leadership and volumes: its log hangs, and a
+// majority of other nodes has working logs. If all logs hang, no node could take anything over.
 func (n *Node) standsAside() bool {
 	return n.lease.Log.Hangs(n.now) && n.group.State().Voters.Majority(func(id raid.NodeID) bool {
 		h := n.book.last(id)
@@ -135,7 +140,9 @@ func (n *Node) heartbeatFrom(from raid.NodeID, hb *wire.Heartbeat) {
 	}
 	if from != n.opt.ID {
 		if h := n.book.last(hb.Node); (h == nil || h.term != hb.Term) && n.front.Clients.Remind(n.now) {
-			n.beatAfter(0) // that node asks for its first lease, without which it cannot own a volume: so it hears of them before
+			// That node asks for its first lease, without which it cannot own a volume: so it hears
+			// of them before.
+			n.beatAfter(0)
 		}
 		n.front.Clients.Reported(n.now, hb.Clients)
 	}
@@ -149,8 +156,8 @@ func (n *Node) heartbeatFrom(from raid.NodeID, hb *wire.Heartbeat) {
 		return
 	}
 	n.peers.control(n.group.State(), from, &wire.PeerMessage{HeartbeatAck: &ack})
-	// If half of the time until our own heartbeat has passed, it goes along with the answer. So all nodes come to send heartbeats at the same time,
-	// and each wakes up once for several messages.
+	// If half of the time until our own heartbeat has passed, it goes along with the answer. So all
+	// nodes come to send heartbeats at the same time, and each wakes up once for several messages.
 	n.beatAfter(n.opt.HeartbeatNs / 2)
 }
 
@@ -176,13 +183,14 @@ func (n *Node) sendRevokeReply(to raid.NodeID, r lease.RevokeReply) {
 	n.peers.control(n.group.State(), to, &wire.PeerMessage{RevokeReply: &r})
 }
 
-// ClockJumped says that the host's wall clock has moved against CLOCK_BOOTTIME: either it was set, or CLOCK_BOOTTIME has stood still. The voters are
-// asked at once.
+// ClockJumped says that the host's wall clock has moved against CLOCK_BOOTTIME: either it was set,
+// or CLOCK_BOOTTIME was paused. The voters are asked immediately.
 func (n *Node) ClockJumped(nowNs int64) {
 	n.tick(nowNs)
 	leased := n.lease.ClockJumped(n.now)
 	if leased {
 		n.beatAfter(0)
 	}
-	n.front.ClockJumped(leased && !n.lease.Valid(n.now)) // if it is valid now, this node alone is a majority, so no other clock can tell
+	// If it is valid now, this node alone is a majority, so no other clock can tell.
+	n.front.ClockJumped(leased && !n.lease.Valid(n.now))
 }

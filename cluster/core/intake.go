@@ -23,7 +23,8 @@ func (n *Node) Frames(nowNs int64, frames []front.SANFrame) {
 			n.front.Stats.DropOther++
 			continue
 		}
-		if len(f.Data) >= aoe.EthernetBytes && f.Data[12] == aoe.BeaconEtherType>>8 && f.Data[13] == aoe.BeaconEtherType&0xff && n.nodeFrame(f) {
+		if len(f.Data) >= aoe.EthernetBytes && f.Data[12] == aoe.BeaconEtherType>>8 &&
+			f.Data[13] == aoe.BeaconEtherType&0xff && n.nodeFrame(f) {
 			continue
 		}
 		switch n.front.Frame(f) {

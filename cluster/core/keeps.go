@@ -7,20 +7,22 @@ import (
 	"clade/raid"
 )
 
-// oddShards is what a local disk has of a volume although the applied state does not place it
-// there, or may have forgotten it: the volume was deleted meanwhile, this node has yet to learn of
-// it, or the cluster was founded anew without this disk (membership.State.Orphaned).
-type oddShards struct {
+// strayShards is data of a volume that a local disk holds although the applied state does not place
+// it there, or may have forgotten it: the volume was deleted meanwhile, this node has yet to learn
+// of it, or the cluster was recovered without this disk (membership.State.Orphaned).
+type strayShards struct {
 	disk raid.DiskID
 	raid.Holding
 	ver uint64 // the volume's version when the disk was last told to delete it
 }
 
-// keepsAgainNs is how often the cluster is told how much room a disk has lost to what it keeps, until the state says the same.
+// keepsAgainNs is how often the cluster is told how much space orphaned data takes on a disk, until
+// the state says the same.
 const keepsAgainNs = second
 
-// keeps reports whether a local disk has something of a volume that the cluster may have forgotten. As the disk may be the only one that has it, its
-// data of that volume stay as they are, and the volume does without the disk.
+// keeps reports whether a local disk holds orphaned data: data of a volume that the cluster may
+// have forgotten. As the disk may be the only one with that data, the data is left untouched, and
+// the volume does without the disk.
 func (t *localDisks) keeps(s *membership.State, d raid.DiskID, vol raid.VolumeID) bool {
 	for i := range t.odd {
 		if o := &t.odd[i]; o.disk == d && o.Vol == vol && s.Orphaned(d, &o.Holding) {
@@ -30,7 +32,8 @@ func (t *localDisks) keeps(s *membership.State, d raid.DiskID, vol raid.VolumeID
 	return false
 }
 
-// unknownOn returns the volumes of which a local disk holds data that the cluster does not know since it was founded anew.
+// unknownOn returns the volumes of which a local disk holds data that the cluster has not known
+// since it was recovered.
 func (t *localDisks) unknownOn(s *membership.State, d raid.DiskID) (out []raid.VolumeID) {
 	for i := range t.odd {
 		if o := &t.odd[i]; o.disk == d && s.Orphaned(d, &o.Holding) && !slices.Contains(out, o.Vol) {
@@ -40,8 +43,9 @@ func (t *localDisks) unknownOn(s *membership.State, d raid.DiskID) (out []raid.V
 	return out
 }
 
-// settle deletes data of volumes that the applied state has deleted, or does not place on that disk. Volumes that this node has yet to learn of
-// are looked at again when the state has moved on (A.3 Shards).
+// settle deletes data of volumes that the applied state has deleted, or does not place on that
+// disk. Volumes that this node has yet to learn of are looked at again when the state has moved on
+// (A.3 Shards).
 func (t *localDisks) settle(s *membership.State) {
 	rest := t.odd[:0]
 	for _, o := range t.odd {
@@ -53,7 +57,7 @@ func (t *localDisks) settle(s *membership.State) {
 			continue
 		case mv == nil:
 		case mv.Data.Member(o.disk) != nil:
-			t.dropFormer(s, mv, &o)
+			t.dropOldGrowth(s, mv, &o)
 			continue
 		case mv.Data.Ver > o.ver && !mv.AllocatesOn(o.disk):
 			o.ver = mv.Data.Ver
@@ -65,21 +69,25 @@ func (t *localDisks) settle(s *membership.State) {
 	t.odd = rest
 }
 
-// dropFormer has a disk delete shards of a former growth in which nothing is, or which an operator has given up. That comes before any Start: when
-// the disk is opened again it must not look as if something had been written there. The disk may have been fenced for an epoch that this node has
-// yet to learn of, but shards of these generations are named by no later state either.
-func (t *localDisks) dropFormer(s *membership.State, mv *membership.Volume, o *oddShards) {
+// dropOldGrowth makes a disk delete the shards of an earlier growth that are empty, or that an
+// operator has discarded. That comes before any Start: when the disk is opened again it must not
+// look as if something had been written there. The disk may have been fenced for an epoch that this
+// node has yet to learn of, but shards of these generations are named by no later state either.
+func (t *localDisks) dropOldGrowth(s *membership.State, mv *membership.Volume, o *strayShards) {
 	end := mv.Former(&o.Holding)
 	if end == 0 {
 		return
 	}
-	t.out.Disk = append(t.out.Disk, &raid.ReqShards{Envelope: t.own(o.Vol, o.disk, ^raid.Epoch(0)), Since: mv.Data.Member(o.disk).Since,
-		Shards: mv.Data.ShardsOn(o.disk), Gen: end - 1})
+	t.out.Disk = append(t.out.Disk,
+		&raid.ReqShards{Envelope: t.own(o.Vol, o.disk, ^raid.Epoch(0)), Since: mv.Data.Member(o.disk).Since,
+			Shards: mv.Data.ShardsOn(o.disk), Gen: end - 1})
 	t.sendShards(s, mv, o.disk)
 }
 
-// dropStray has a disk that is to come to a volume delete what it has of it from before the cluster was founded anew, now that an operator lets it.
-// With that record the disk would count as in sync, and call itself damaged when it is started: its last epoch is void.
+// dropStray makes a disk that is about to join a volume delete the data that it holds of that
+// volume from before the cluster was recovered, now that an operator allows it. With that record
+// the disk would count as in sync, and report itself damaged when it is started: its last epoch is
+// void.
 func (t *localDisks) dropStray(v *volume, d raid.DiskID) {
 	for i := range t.odd {
 		if o := &t.odd[i]; o.disk == d && o.Vol == v.ID && v.Conf.Stray(d, &o.Holding) {
@@ -89,9 +97,10 @@ func (t *localDisks) dropStray(v *volume, d raid.DiskID) {
 	}
 }
 
-// keepsStep tells the cluster how much room local disks have lost to what they keep, so that new shards go where there is room.
+// keepsStep tells the cluster how much space orphaned data takes on local disks, so that new shards
+// go where there is space.
 func (t *localDisks) keepsStep(nowNs int64, s *membership.State) {
-	if !s.Has(membership.CapRecovery) || nowNs-t.keepsNs < keepsAgainNs { // such a cluster was never founded anew
+	if !s.Has(membership.CapRecovery) || nowNs-t.keepsNs < keepsAgainNs { // such a cluster was never recovered
 		return
 	}
 	for _, d := range t.open {

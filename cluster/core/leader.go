@@ -28,9 +28,9 @@ type leaderDuty struct {
 	deleting []deletion
 
 	was     raid.NodeID // the leader when this node last looked
-	stoodNs int64       // when this node last stood for election by itself
+	stoodNs int64       // when this node last stood for election on its own initiative
 	standNs int64       // how long it waits before it stands again
-	silent  raid.NodeID // the leader that this node has given up because its heartbeats had stopped
+	silent  raid.NodeID // the leader that this node has stopped following because its heartbeats had stopped
 	quietNs int64       // when the last heartbeat of that node had come
 }
 
@@ -101,10 +101,11 @@ func (n *Node) leaderChanged(lead raid.NodeID) {
 	n.leader.deathStep(n.now, n.group)
 }
 
-// leaderStep does the leader's work. Every node repeats proofs of death here until they have applied.
+// leaderStep does the leader's work. Every node repeats proofs of death here until they have
+// applied.
 func (n *Node) leaderStep() {
 	l := &n.leader
-	if at := l.giveUpNs(n.group.State(), &n.lease); at != 0 && n.now >= at {
+	if at := l.leaderDeadlineNs(n.group.State(), &n.lease); at != 0 && n.now >= at {
 		l.silent, l.quietNs = l.was, n.book.last(l.was).heard
 		n.leaderLost(l.was)
 	}
@@ -134,7 +135,8 @@ func (n *Node) plan() {
 	}
 }
 
-// plan carries out what the planner decides. It reports whether terms are to be revoked. ended says that this node has no term.
+// plan carries out what the planner decides. It reports whether terms are to be revoked. ended says
+// that this node has no term.
 func (l *leaderDuty) plan(nowNs int64, g *consensus.Group, ended bool) (revoke bool) {
 	if l.planner == nil {
 		return false
@@ -166,7 +168,8 @@ func (l *leaderDuty) plan(nowNs int64, g *consensus.Group, ended bool) (revoke b
 	return revoke
 }
 
-// revokeStep asks the voters to end suspected terms, and proposes NodeRevoke where enough have agreed.
+// revokeStep asks the voters to end suspected terms, and proposes NodeRevoke where enough have
+// agreed.
 func (n *Node) revokeStep() {
 	for _, q := range n.leader.askVoters(n.now, n.group.State()) {
 		n.revokeFrom(n.opt.ID, q)
@@ -174,7 +177,8 @@ func (n *Node) revokeStep() {
 	n.leader.endTerms(n.group.State())
 }
 
-// askVoters sends the requests to end terms that are due, and returns those for this node's own voter.
+// askVoters sends the requests to end terms that are due, and returns those for this node's own
+// voter.
 func (l *leaderDuty) askVoters(nowNs int64, s *membership.State) (own []lease.RevokeRequest) {
 	for _, q := range l.revoke.Due(nowNs) {
 		missing := l.revoke.Missing(q, s.Voters)
@@ -189,7 +193,8 @@ func (l *leaderDuty) askVoters(nowNs int64, s *membership.State) (own []lease.Re
 	return own
 }
 
-// revokeReplyFrom takes a voter's answer. It may be the first sign of life of a node that has no term yet.
+// revokeReplyFrom takes a voter's answer. It may be the first sign of life of a node that has no
+// term yet.
 func (n *Node) revokeReplyFrom(r lease.RevokeReply) {
 	n.leader.revoke.Reply(n.now, r)
 	if h := n.book.row(r.From); h != nil {
@@ -197,7 +202,8 @@ func (n *Node) revokeReplyFrom(r lease.RevokeReply) {
 	}
 	q := lease.RevokeRequest{Node: r.Node, Term: r.Term}
 	voters := n.group.State().Voters
-	if missing := n.leader.revoke.Missing(q, voters); slices.Contains(missing, n.opt.ID) && n.peers.votersHeard(n.now, voters, missing) {
+	if missing := n.leader.revoke.Missing(q, voters); slices.Contains(missing, n.opt.ID) &&
+		n.peers.votersHeard(n.now, voters, missing) {
 		n.revokeFrom(n.opt.ID, q)
 	}
 	n.leader.endTerms(n.group.State())
@@ -218,14 +224,17 @@ func (l *leaderDuty) health(s *membership.State) *plan.Health {
 	return h
 }
 
-// deadFrom takes a proof of death, and proposes it. If the dead node was the leader, an election starts at once, without waiting for its time-out.
+// deadFrom takes a proof of death, and proposes it. If the dead node was the leader, an election
+// starts immediately, without waiting for its time-out.
 func (n *Node) deadFrom(t membership.NodeTerm) {
 	row := n.group.State().Node(t.Node)
 	if row == nil || row.Term != t.Term || !row.Held || t.Node == n.opt.ID {
 		return
 	}
-	n.ready.event(Event{Kind: EventDecision, Node: t.Node, Text: fmt.Sprintf("its guardian proves the end of term %d", t.Term)})
-	if !slices.ContainsFunc(n.leader.deaths, func(d death) bool { return d.NodeTerm == t }) && len(n.leader.deaths) < membership.MaxNodes {
+	n.ready.event(Event{Kind: EventDecision, Node: t.Node,
+		Text: fmt.Sprintf("its guardian proves the end of term %d", t.Term)})
+	if !slices.ContainsFunc(n.leader.deaths, func(d death) bool { return d.NodeTerm == t }) &&
+		len(n.leader.deaths) < membership.MaxNodes {
 		n.leader.deaths = append(n.leader.deaths, death{NodeTerm: t})
 	}
 	n.leaderLost(t.Node)
@@ -235,29 +244,34 @@ func (n *Node) deadFrom(t membership.NodeTerm) {
 // electionNs is about how long an election takes.
 const electionNs = 50 * ms
 
-// giveUpNs returns when this node gives up its leader unless another heartbeat comes; 0: never. That is just before the promises to the leader run
-// out, so that a new leader is there to end its term. The time counts from this node's own last pause, if that was later.
-func (l *leaderDuty) giveUpNs(s *membership.State, own *lease.Lease) int64 {
+// leaderDeadlineNs returns when this node stops following its leader unless another heartbeat
+// comes; 0: never. That is just before the promises to the leader run out, so that a new leader is
+// there to end its term. The time counts from this node's own last pause, if that was later.
+func (l *leaderDuty) leaderDeadlineNs(s *membership.State, own *lease.Lease) int64 {
 	if s.Former(l.peers.self) { // the leader sends no heartbeats to a removed node
 		return 0
 	}
 	row, h := s.Node(l.was), l.peers.book.last(l.was)
-	if l.was == l.peers.self || row == nil || !row.Held || h == nil || h.hb == nil || h.term != row.Term || h.heard == l.quietNs {
+	heardInTerm := row != nil && row.Held && h != nil && h.hb != nil && h.term == row.Term
+	if l.was == l.peers.self || !heardInTerm || h.heard == l.quietNs {
 		return 0
 	}
 	return max(h.heard, own.WokeNs()) + cmp.Or(h.hb.NeedNs, max(own.MostNs(), lease.DefaultPromiseNs)) - electionNs
 }
 
-// follow notes that Raft has another leader, or none. If the former one has long been silent, as when Raft's own time-out came before giveUpNs, it is
-// not listened for again. wokeNs is when this node last went on after a pause.
+// follow notes that Raft has another leader, or none. If the previous leader has long been silent,
+// as when Raft's own time-out came before leaderDeadlineNs, this node no longer waits for its
+// heartbeats. wokeNs is when this node last resumed after a pause.
 func (l *leaderDuty) follow(lead raid.NodeID, nowNs, wokeNs int64) {
-	if h := l.peers.book.last(l.was); l.was != l.peers.self && h != nil && nowNs-max(h.heard, wokeNs) >= plan.SuspectNs {
+	if h := l.peers.book.last(l.was); l.was != l.peers.self && h != nil &&
+		nowNs-max(h.heard, wokeNs) >= plan.SuspectNs {
 		l.silent = l.was
 	}
 	l.was = lead
 }
 
-// leaderLost starts an election at once after the leader's process has ended, or has fallen silent: followers forget the leader, and the one with the lowest id stands.
+// leaderLost starts an election immediately after the leader's process has ended, or has fallen
+// silent: followers forget the leader, and the one with the lowest id stands.
 func (n *Node) leaderLost(id raid.NodeID) {
 	lead, _ := n.group.Leader()
 	if lead != id && lead != 0 || id == n.opt.ID {
@@ -271,8 +285,9 @@ func (n *Node) leaderLost(id raid.NodeID) {
 // standAgainNs is how long a node waits before it stands for election again. It doubles each time.
 const standAgainNs = 20 * ms
 
-// standStep saves an election time-out when there is no leader: after a start of the whole cluster, or if the other nodes refused this one's
-// candidacy because they had yet to notice the last leader's death.
+// standStep avoids waiting for an election time-out when there is no leader: after a start of the
+// whole cluster, or if the other nodes refused this one's candidacy because they had yet to notice
+// the last leader's death.
 func (l *leaderDuty) standStep(nowNs int64, g *consensus.Group) {
 	if lead, _ := g.Leader(); lead != 0 || nowNs-l.stoodNs < l.standNs {
 		return
@@ -281,8 +296,9 @@ func (l *leaderDuty) standStep(nowNs int64, g *consensus.Group) {
 	l.peers.stand(g, l.silent)
 }
 
-// stand makes this node a candidate if it is the lowest voter that is connected, and a majority of voters is. dead is a node that is not there,
-// whatever its connection says. Its neighbours on the machine come last, as they may be gone, too.
+// stand makes this node a candidate if it is the lowest voter that is connected, and a majority of
+// voters is. dead is a node that counts as down, whatever its connection says. Its neighbours on
+// the machine come last, as they may be gone, too.
 func (p *peerTable) stand(g *consensus.Group, dead raid.NodeID) {
 	view := g.View()
 	voters, there, first, beside := 0, 0, raid.NodeID(0), raid.NodeID(0)
@@ -323,12 +339,13 @@ func (l *leaderDuty) deathStep(nowNs int64, g *consensus.Group) {
 	}
 }
 
-// nodeTermMoved is called when a node's term has changed. It tells the owners whose disks have lost their node, and plans at once.
+// nodeTermMoved is called when a node's term has changed. It tells the owners whose disks have lost
+// their node, and plans immediately.
 func (n *Node) nodeTermMoved(id raid.NodeID) {
 	s := n.group.State()
 	row := s.Node(id)
 	if h := n.book.row(id); h != nil {
-		h.termNs, h.resets = n.now, false              // connections that were reset belonged to the former term
+		h.termNs, h.resets = n.now, false              // connections that were reset belonged to the previous term
 		if row != nil && row.Held && n.lease.Begun() { // before this node has a term, it reads what happened long ago
 			h.strain.Started(n.now)
 		}

@@ -11,13 +11,14 @@ import (
 // loadEveryNs is the time between heartbeats that carry the load.
 const loadEveryNs = 2 * second
 
-// load returns the load of this node if it is time to send it with the next heartbeat, otherwise nil.
+// load returns the load of this node if it is time to send it with the next heartbeat, otherwise
+// nil.
 func (b *peerBook) load(nowNs int64, self raid.NodeID, fr *front.Front, vols volumes,
 	notes []wire.DiskNote) *wire.Load {
-	if b.toldNs != 0 && nowNs-b.toldNs < loadEveryNs {
+	if b.loadSentNs != 0 && nowNs-b.loadSentNs < loadEveryNs {
 		return nil
 	}
-	b.toldNs, b.firstNs = nowNs, cmp.Or(b.firstNs, nowNs)
+	b.loadSentNs, b.firstNs = nowNs, cmp.Or(b.firstNs, nowNs)
 	l := &wire.Load{Node: self, AtNs: nowNs, ReadBytes: fr.Stats.ReadBytes, WriteBytes: fr.Stats.WriteBytes}
 	l.StartedNs = b.firstNs
 	for i := range l.Requests {

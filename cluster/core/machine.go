@@ -7,21 +7,23 @@ import (
 	"clade/raid"
 )
 
-// Machine is what a node tells the others of its machine. The runtime keeps it up to date, in the node's goroutine.
+// Machine is what a node reports to the others about its machine. The runtime keeps it up to date,
+// in the node's goroutine.
 type Machine struct {
-	ScantRoom *wire.Room // what is left for the node's own files, nil if that is enough: a node without room may end
+	ScantRoom *wire.Room // what is left for the node's own files, nil if that is enough: a node without space may end
 	WallNs    int64      // how far CLOCK_REALTIME is ahead of CLOCK_BOOTTIME; 0: not known yet
 	Settings  *wire.Settings
 	Links     []wire.LinkReport // replaced, never changed
 
-	// CacheBytes takes the place of Options.CacheBytes while the machine has 1, 2, ... nodes; empty: that holds however many it has.
+	// CacheBytes replaces Options.CacheBytes while the machine has 1, 2, ... nodes; empty: that
+	// option applies to any number of nodes.
 	CacheBytes []int
 
-	applied uint64 // index of Raft's log at which the nodes were last counted
-	toldNs  int64  // when NodeMachine was last proposed
+	applied    uint64 // index of Raft's log at which the nodes were last counted
+	proposedNs int64  // when NodeMachine was last proposed
 }
 
-// Machine returns what this node tells of its machine.
+// Machine returns what this node reports about its machine.
 func (n *Node) Machine() *Machine { return &n.book.machine }
 
 // wallMs returns the wall clock in ms since 1970; 0: it is not known yet.
@@ -32,12 +34,13 @@ func (m *Machine) wallMs(nowNs int64) int64 {
 	return (m.WallNs + nowNs) / ms
 }
 
-// step tells the cluster on which machine this node runs, if it could not be told when the node got its term. It also follows the number of nodes
-// that share the machine's memory.
+// step tells the cluster on which machine this node runs, if it could not be told when the node got
+// its term. It also follows the number of nodes that share the machine's memory.
 func (m *Machine) step(out *outlet, fr *front.Front, term raid.Term, self membership.Machine) {
 	s := out.group.State()
-	if c := (membership.NodeMachine{Node: out.self, Term: term, Machine: self}); c.Due(s) && (m.toldNs == 0 || out.now-m.toldNs > 200*ms) {
-		m.toldNs = out.now
+	if c := (membership.NodeMachine{Node: out.self, Term: term, Machine: self}); c.Due(s) &&
+		(m.proposedNs == 0 || out.now-m.proposedNs > 200*ms) {
+		m.proposedNs = out.now
 		_, _ = out.propose(new(c)) // lost: proposed again
 	}
 	if len(m.CacheBytes) > 0 && m.applied != out.group.Applied() {

@@ -159,7 +159,7 @@ func (n *Node) Tick(nowNs int64) {
 		n.disks.growStep(n.now, n.group.State(), v)
 		if v.Owner != nil {
 			v.Owner.Tick(n.now)
-			n.passToGrow(v)
+			n.handOffToGrow(v)
 			v.ControlStep(n.now)
 		}
 	}

@@ -15,7 +15,8 @@ type outlet struct {
 	group   *consensus.Group
 }
 
-// propose puts a command to the group and returns its id. It may be lost: its part looks at the applied state, and proposes it again.
+// propose puts a command to the group and returns its id. It may be lost: its part looks at the
+// applied state, and proposes it again.
 func (o *outlet) propose(b membership.Body) (uint64, error) {
 	id := o.ids.next()
 	return id, o.group.Propose(membership.Header{ID: id, By: o.self, ClockMs: o.now / ms}, b)

@@ -33,8 +33,8 @@ func TestADiskThatBecomesSlowIsSlowUntilItIsWell(t *testing.T) {
 	if n := paced(p, 100, always(0), always(500)); n != 100 {
 		t.Errorf("well again though nobody has tried it: slow in %d of 100 windows", n)
 	}
-	if n := paced(p, 2*paceWell, always(600), always(500)); n != paceWell-1 {
-		t.Errorf("well again after %d windows; want %d", n, paceWell-1)
+	if n := paced(p, 2*paceRecovers, always(600), always(500)); n != paceRecovers-1 {
+		t.Errorf("well again after %d windows; want %d", n, paceRecovers-1)
 	}
 	// It does not come and go: each time it has to be well for longer.
 	outs := 0
@@ -43,7 +43,7 @@ func TestADiskThatBecomesSlowIsSlowUntilItIsWell(t *testing.T) {
 		if paced(p, paceSlow, always(60_000), always(500)); p.slow && !before {
 			outs++
 		}
-		paced(p, paceWell, always(600), always(500))
+		paced(p, paceRecovers, always(600), always(500))
 	}
 	if outs > 20 {
 		t.Errorf("left out %d times", outs)
@@ -56,8 +56,8 @@ func TestADiskThatWasAlwaysSlow(t *testing.T) {
 	if n := paced(p, paceLearns+2*paceSlow, always(70_000), always(500)); n != paceSlow+1 {
 		t.Errorf("slow in %d windows", n)
 	}
-	if n := paced(p, 2*paceWell, always(12_000), always(500)); n != paceWell-1 { // as a disk that turns
-		t.Errorf("well again after %d windows; want %d", n, paceWell-1)
+	if n := paced(p, 2*paceRecovers, always(12_000), always(500)); n != paceRecovers-1 { // as a disk that turns
+		t.Errorf("well again after %d windows; want %d", n, paceRecovers-1)
 	}
 }
 

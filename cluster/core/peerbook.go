@@ -13,12 +13,12 @@ import (
 
 // peerBook has what was last heard from each node of the cluster, this one included.
 type peerBook struct {
-	self    raid.NodeID
-	own     ownReports
-	rows    []peerRow // sorted by node
-	toldNs  int64     // when this node last told its load
-	firstNs int64     // and when it first did
-	machine Machine   // what this node tells of its own
+	self       raid.NodeID
+	own        ownReports
+	rows       []peerRow // sorted by node
+	loadSentNs int64     // when this node last sent its load
+	firstNs    int64     // and when it first did
+	machine    Machine   // what this node reports about its own machine
 }
 
 type peerRow struct {
@@ -31,7 +31,7 @@ type peerRow struct {
 	lv      uint64
 	hb      *wire.Heartbeat // read its volume reports from reports
 	reports *reportSet
-	load    *wire.Load // as told last; nil: never
+	load    *wire.Load // as last reported; nil: never
 	before  *wire.Load // the load before that; nil: none
 	strain  report.Strain
 
@@ -70,13 +70,14 @@ func (b *peerBook) forget(id raid.NodeID) {
 	b.rows = slices.DeleteFunc(b.rows, func(r peerRow) bool { return r.id == id })
 }
 
-// heard notes a heartbeat, and returns the one before it of the same process, if there was one. An old one is not noted.
+// heard notes a heartbeat, and returns the one before it of the same process, if there was one. An
+// old one is not noted.
 func (b *peerBook) heard(nowNs int64, from raid.NodeID, hb *wire.Heartbeat) (before *wire.Heartbeat, ok bool) {
 	r := b.row(from)
 	if r == nil || hb.Term < r.term {
 		return nil, false
 	}
-	if hb.Term == r.term { // another process has opened its disks anew
+	if hb.Term == r.term { // another process has opened its disks again
 		before = r.hb
 	}
 	if from != b.self {
@@ -90,10 +91,10 @@ func (b *peerBook) heard(nowNs int64, from raid.NodeID, hb *wire.Heartbeat) (bef
 	return before, true
 }
 
-// present returns the heartbeats of the nodes that were heard lately, but for one.
-func (b *peerBook) present(nowNs int64, but raid.NodeID) (out []*wire.Heartbeat) {
+// present returns the heartbeats of the nodes that were heard recently, except one node.
+func (b *peerBook) present(nowNs int64, except raid.NodeID) (out []*wire.Heartbeat) {
 	for i := range b.rows {
-		if x := &b.rows[i]; x.id != but && x.hb != nil && nowNs-x.heard < report.NodeDownNs {
+		if x := &b.rows[i]; x.id != except && x.hb != nil && nowNs-x.heard < report.NodeDownNs {
 			out = append(out, x.hb)
 		}
 	}
@@ -110,7 +111,8 @@ func (b *peerBook) loads() (out []wire.Load) {
 	return out
 }
 
-// scrubbed returns the progress of scrubbing a volume that the owner of the latest epoch after the given one has told, otherwise last.
+// scrubbed returns the progress of scrubbing a volume that the owner of the latest epoch after the
+// given one has reported, otherwise last.
 func (b *peerBook) scrubbed(vol raid.VolumeID, epoch raid.Epoch, last raid.ScrubStatus) raid.ScrubStatus {
 	for i := range b.rows {
 		r := b.rows[i].reports.all.of(vol) // outdated progress is better than none
@@ -125,15 +127,18 @@ func (b *peerBook) scrubbed(vol raid.VolumeID, epoch raid.Epoch, last raid.Scrub
 func (b *peerBook) judge(h *plan.Health, s *membership.State) {
 	for i := range b.rows {
 		x := &b.rows[i]
-		m := plan.NodeHealth{Node: x.id, Term: x.term, HeartbeatNs: x.heard, TermNs: x.termNs, Resets: x.resets, LV: x.lv}
+		m := plan.NodeHealth{Node: x.id, Term: x.term, HeartbeatNs: x.heard, TermNs: x.termNs, Resets: x.resets,
+			LV: x.lv}
 		if x.hb != nil {
 			m.Reach, m.Starved, m.Prompt = x.hb.Reach, x.strain.Starving(), x.strain.Prompt()
 			for _, p := range x.hb.Paths {
 				m.Paths = append(m.Paths, plan.PathHealth{Carrier: p.Carrier, MTUOK: p.MTUOK,
-					BeaconNs: since(x.heard, p.BeaconAge), InitiatorNs: since(x.heard, p.InitiatorAge), Full: p.Full, SmallOnly: p.SmallOnly, Clients: p.Clients})
+					BeaconNs: since(x.heard, p.BeaconAge), InitiatorNs: since(x.heard, p.InitiatorAge), Full: p.Full,
+					SmallOnly: p.SmallOnly, Clients: p.Clients})
 			}
 			for _, q := range x.hb.Silent {
-				heard := plan.HeardBeacon{Node: q.Node, Path: int(q.Path), AtNs: since(x.heard, max(q.Ns, 0)), Missed: -1}
+				heard := plan.HeardBeacon{Node: q.Node, Path: int(q.Path), AtNs: since(x.heard, max(q.Ns, 0)),
+					Missed: -1}
 				if q.Counts {
 					heard.Missed = int(q.Missed)
 				}
@@ -141,7 +146,8 @@ func (b *peerBook) judge(h *plan.Health, s *membership.State) {
 			}
 			for _, v := range x.reports.notable {
 				said := plan.VolumeHealth{Vol: v.Vol, FenceSeen: v.FenceSeen}
-				if mv := s.Volume(v.Vol); mv != nil && mv.Data.Epoch == v.Epoch { // the last report of a former owner is ignored
+				if mv := s.Volume(v.Vol); mv != nil && mv.Data.Epoch == v.Epoch {
+					// The last report of a previous owner is ignored.
 					said.CalmNs, said.Suspended, said.Unreached = v.CalmNs, v.Suspended != "", v.Unreached
 				}
 				h.Volumes = append(h.Volumes, said)

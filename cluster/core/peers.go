@@ -24,8 +24,9 @@ type peerTable struct {
 	receipts receipts
 }
 
-// peerBeat notes when a peer's heartbeats arrived, and when they resumed after a gap. A Prepare that arrives right after a gap may have waited in the
-// connection as long, so its receipt is not noted (A.4.12).
+// peerBeat notes when a peer's heartbeats arrived, and when they resumed after a gap. A Prepare
+// that arrives right after a gap may have waited in the connection as long, so its receipt is not
+// noted (A.4.12).
 type peerBeat struct {
 	id         raid.NodeID
 	heard, gap int64
@@ -63,7 +64,8 @@ func (p *peerTable) up(id raid.NodeID) bool {
 	return ok
 }
 
-// reach returns the disks that this node can use now, as their nodes report. The leader chooses owners by it.
+// reach returns the disks that this node can use now, as their nodes report. The leader chooses
+// owners by it.
 func (p *peerTable) reach(own raid.DiskSet, s *membership.State) raid.DiskSet {
 	out := own
 	for _, id := range p.conn {
@@ -75,8 +77,8 @@ func (p *peerTable) reach(own raid.DiskSet, s *membership.State) raid.DiskSet {
 	return out
 }
 
-// alive returns the disks of all nodes that answer, open or not. A takeover waits for those (B: L6), and their nodes say at once which of them are
-// missing.
+// alive returns the disks of all nodes that answer, open or not. A takeover waits for those (B:
+// L6), and their nodes say immediately which of them are missing.
 func (p *peerTable) alive(own raid.DiskSet, s *membership.State) raid.DiskSet {
 	out := own
 	for _, id := range p.conn {
@@ -87,7 +89,8 @@ func (p *peerTable) alive(own raid.DiskSet, s *membership.State) raid.DiskSet {
 	return out
 }
 
-// via returns the lowest connected peer that reports a connection to a node, otherwise the lowest connected peer, 0 if there is none.
+// via returns the lowest connected peer that reports a connection to a node, otherwise the lowest
+// connected peer, 0 if there is none.
 func (p *peerTable) via(to raid.NodeID) raid.NodeID {
 	for _, via := range p.conn {
 		if h := p.book.last(via); h != nil && h.hb != nil && slices.Contains(h.hb.Peers, to) {
@@ -100,22 +103,27 @@ func (p *peerTable) via(to raid.NodeID) raid.NodeID {
 	return 0
 }
 
-// send queues a message for a peer. Without a connection it is dropped, since a broken connection loses what was in flight anyway.
+// send queues a message for a peer. Without a connection it is dropped, since a broken connection
+// loses what was in flight anyway.
 func (p *peerTable) send(to raid.NodeID, m *wire.PeerMessage) {
 	if p.up(to) {
 		p.out.Peers = append(p.out.Peers, PeerOut{To: to, Msg: m})
 	}
 }
 
-// control is send for everything but disk requests and replies. Without a connection the message goes through a peer that has one, which passes
-// it on (B: L2).
+// control is like send, for everything but disk requests and replies. Without a connection the
+// message goes through a peer that has one, which relays it (B: L2).
 func (p *peerTable) control(s *membership.State, to raid.NodeID, m *wire.PeerMessage) {
 	if p.up(to) {
 		p.send(to, m)
 		return
 	}
-	// A node that was away must be able to answer a Raft leader that its own log does not name yet: that is how it learns of new members.
-	if row := s.Node(to); row == nil && (m.Raft == nil || s.Former(to)) || row != nil && !row.Held && m.Heartbeat != nil {
+	// A node that was away must be able to answer a Raft leader that its own log does not name yet:
+	// that is how it learns of new members.
+	row := s.Node(to)
+	noMember := row == nil && (m.Raft == nil || s.Former(to))
+	cannotAnswer := row != nil && !row.Held && m.Heartbeat != nil
+	if noMember || cannotAnswer {
 		return // the receiver is no member, or has no process that could answer a heartbeat
 	}
 	if via := p.via(to); via != 0 && !rule.Off("L2") {
@@ -125,17 +133,19 @@ func (p *peerTable) control(s *membership.State, to raid.NodeID, m *wire.PeerMes
 	}
 }
 
-// votersHeard reports whether this node's own voter may be asked to end a term: only if the other voters in missing that are heard, with those that
-// have agreed already, make a majority. A leader that is cut off suspects every node. What its voter revoked then would stay revoked, and end all
+// votersHeard reports whether this node's own voter may be asked to end a term: only if the other
+// voters in missing that are heard, with those that have agreed already, make a majority. A leader
+// that is cut off suspects every node. What its voter revoked then would stay revoked, and end all
 // those terms when the connection returns.
 func (p *peerTable) votersHeard(nowNs int64, voters membership.Voters, missing []raid.NodeID) bool {
 	return voters.Majority(func(id raid.NodeID) bool {
 		h := p.book.last(id)
-		return id == p.self || !slices.Contains(missing, id) || h != nil && nowNs-max(h.heard, h.voteNs) < plan.SuspectNs
+		return id == p.self || !slices.Contains(missing, id) ||
+			h != nil && nowNs-max(h.heard, h.voteNs) < plan.SuspectNs
 	})
 }
 
-// receipts are the Prepares received lately.
+// receipts are the Prepares received recently.
 type receipts struct {
 	all  []receipt
 	next int // where the next one goes once there are receiptsMax
@@ -143,7 +153,8 @@ type receipts struct {
 
 const receiptsMax = 1024
 
-// receipt notes when a Prepare arrived. Only a node that received it itself may answer its writes after a takeover (A.4.12).
+// receipt notes when a Prepare arrived. Only a node that received it itself may answer its writes
+// after a takeover (A.4.12).
 type receipt struct {
 	vol   raid.VolumeID
 	epoch raid.Epoch

@@ -6,17 +6,18 @@ import (
 	"clade/membership"
 )
 
-// roomy is a command that makes shards.
-type roomy interface {
+// shardAllocator is a command that makes shards.
+type shardAllocator interface {
 	FitFreeRuns(s *membership.State, p membership.FreeRuns) error
 }
 
-// roomPatienceNs is how long a new volume waits until all disks have told what room they have since the last change.
-const roomPatienceNs = 4 * second
+// freeSpaceWaitNs is how long a new volume waits until all disks have reported their free space
+// since the last change.
+const freeSpaceWaitNs = 4 * second
 
-// piecesOf returns the free room of the disks that need a run of it for each shard. settled is false if one has yet to make or delete shards, or to
-// tell that it has.
-func piecesOf(w *report.View) (out membership.FreeRuns, settled bool) {
+// freeRunsOf returns the free space of the disks that need a contiguous run for each shard. settled
+// is false if one has yet to make or delete shards, or to report that it has.
+func freeRunsOf(w *report.View) (out membership.FreeRuns, settled bool) {
 	out, settled = membership.FreeRuns{}, true
 	used := w.State.UsedByDisk()
 	for i := range w.State.Disks {

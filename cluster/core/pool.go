@@ -9,9 +9,9 @@ import (
 	"clade/raid"
 )
 
-// poolGrowth is how the owner of a volume has its pool made and enlarged (membership.Pool).
+// poolGrowth is how the owner of a volume creates and enlarges its pool (membership.Pool).
 type poolGrowth struct {
-	askedNs int64  // when it last looked for room
+	askedNs int64  // when it last looked for space
 	ver     uint64 // the volume's version then
 	gen     uint64 // of the part that is planned
 	sinceNs int64  // when this node first saw that one
@@ -25,15 +25,17 @@ type poolGrowth struct {
 }
 
 const (
-	poolAgainNs    = second     // between attempts to plan a part, if nothing has changed
-	poolPatienceNs = 3 * second // a part that disks have not made by then is planned anew
-	askAgainNs     = 10 * ms    // between attempts of an owner to execute a request about snapshots
+	poolAgainNs = second     // between attempts to plan a part, if nothing has changed
+	partWaitNs  = 3 * second // a part that disks have not made by then is planned again
+	askAgainNs  = 10 * ms    // between attempts of an owner to execute a request about snapshots
 )
 
-// mayAskSnapshot returns why a request about snapshots cannot be passed to an owner, at a feature level.
+// mayAskSnapshot returns why a request about snapshots cannot be passed to an owner, at a feature
+// level.
 func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 	if needs := membership.LevelOf(&membership.GrowPool{}); level < needs {
-		return fmt.Errorf("snapshots need %w %d, the cluster is at %d; when all nodes run the new release: clade upgrade finish",
+		return fmt.Errorf("snapshots need %w %d, the cluster is at %d; "+
+			"when all nodes run the new release: clade upgrade finish",
 			membership.ErrFeature, needs, level)
 	}
 	if needs := membership.CapDiscardCopy; q != nil && !needs.At(level) &&
@@ -53,8 +55,10 @@ func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 	return front.CheckSnapshot(q)
 }
 
-// askSnapshot lets the owner here execute a request. A volume's first snapshot waits for its pool; the error says why there will be none.
-func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership.State, reach raid.DiskSet, out *outlet) error {
+// askSnapshot lets the owner here execute a request. A volume's first snapshot waits for its pool;
+// the error says why there will be none.
+func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership.State, reach raid.DiskSet,
+	out *outlet) error {
 	t := r.Snapshot.Transfer
 	if v.Map != nil && (t != nil && t.NeedBytes > 0 || r.Snapshot.Op == wire.SnapshotFlatten) {
 		v.Map.SetSpare(v.pool.spareMiB(s, v.Conf) << 20)
@@ -76,17 +80,17 @@ func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership
 	}
 	err := v.planPart(s, reach, 1<<40, out)
 	if err != nil {
-		v.pool.askedNs = 0 // the next request is answered at once, too
+		v.pool.askedNs = 0 // the next request is answered immediately, too
 	}
 	return err
 }
 
-// due reports whether it is time to look for room.
+// due reports whether it is time to look for space.
 func (g *poolGrowth) due(nowNs int64, mv *membership.Volume) bool {
 	return g.askedNs == 0 || g.ver != mv.Data.Ver || nowNs-g.askedNs >= poolAgainNs
 }
 
-// planPart proposes the next part of the pool, if there is room for one.
+// planPart proposes the next part of the pool, if there is space for one.
 func (v *volume) planPart(s *membership.State, works raid.DiskSet, mostMiB uint64, out *outlet) error {
 	v.pool.askedNs, v.pool.ver = out.now, v.Conf.Data.Ver
 	c, err := v.Conf.NextPoolPart(s, works, mostMiB)
@@ -96,8 +100,9 @@ func (v *volume) planPart(s *membership.State, works raid.DiskSet, mostMiB uint6
 	return err
 }
 
-// poolStep enlarges the pool of a volume that is owned here before it is used up. A part that does not come, because a disk has gone or refuses its
-// shard, is replaced by a smaller one on other disks.
+// poolStep enlarges the pool of a volume that is owned here before it is used up. A part that is
+// not created, because a disk has gone or refuses its shard, is replaced by a smaller one on other
+// disks.
 func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *outlet) {
 	c, p := v.Conf, &v.pool
 	if c.Pool == nil && c.Growth == nil || !v.Serving() {
@@ -113,7 +118,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 		if p.gen != g.Gen {
 			p.gen, p.sinceNs = g.Gen, out.now
 		}
-		cramped = out.now-p.sinceNs > poolPatienceNs && (len(c.Waits()) > 0 || !c.GrowsOn(reach().And(s.Working())))
+		cramped = out.now-p.sinceNs > partWaitNs && (len(c.Waits()) > 0 || !c.GrowsOn(reach().And(s.Working())))
 		switch {
 		case !cramped || c.Enlarges() && want.MostMiB == 0:
 		case c.Enlarges() && !p.due(out.now, c):
@@ -121,7 +126,8 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 		case c.Enlarges():
 			cramped = !v.displaceGrowth(s, reach().Minus(c.Waits()), want, out)
 		case p.due(out.now, c):
-			_ = v.planPart(s, reach().Minus(c.Waits()), max(g.MiB(c.Data.Layout)/2, 1), out) // without other room it goes on waiting
+			// Without space elsewhere it keeps waiting.
+			_ = v.planPart(s, reach().Minus(c.Waits()), max(g.MiB(c.Data.Layout)/2, 1), out)
 		}
 	case want.MostMiB == 0:
 	case !p.due(out.now, c):
@@ -140,8 +146,10 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 	}
 }
 
-// displaceGrowth reports whether there is room for the part that the pool wants while an operator's growth hangs. A volume has one Growth at a time, so
-// the part takes that one's place before writes have to wait: the operator can ask again, but snapshots that are deleted for room do not come back.
+// displaceGrowth reports whether there is space for the part that the pool wants while an
+// operator's growth hangs. A volume has one Growth at a time, so the part takes that one's place
+// before writes have to wait: the operator can ask again, but snapshots that are deleted to free
+// space do not come back.
 func (v *volume) displaceGrowth(s *membership.State, works raid.DiskSet, want front.PoolWant, out *outlet) bool {
 	v.pool.askedNs, v.pool.ver = out.now, v.Conf.Data.Ver
 	c, err := v.Conf.NextPoolPart(s, works, want.MostMiB)
@@ -154,15 +162,16 @@ func (v *volume) displaceGrowth(s *membership.State, works raid.DiskSet, want fr
 	return err == nil
 }
 
-// poolTurns reports whether the owner is to hand the volume over to itself for its pool, though a disk is being refilled. grows says that a part is
-// ready: that waits for a better moment only as long as writes do not have to wait for it.
+// poolTurns reports whether the owner is to hand the volume over to itself for its pool, though a
+// disk is being resynced. grows says that a part is ready: that waits for a better moment only as
+// long as writes do not have to wait for it.
 func (v *volume) poolTurns(grows bool) bool {
 	c := v.Conf
 	urgent := grows && !c.Enlarges() && (v.Map == nil || v.PoolWant().Urgent)
 	return (urgent || c.ShrinkStage() == membership.ShrinkKnown) && v.Owner.Admitting()
 }
 
-// followLate has the owner ask the disks at once that have just made their shards late.
+// followLate makes the owner immediately ask the disks that have just made their shards late.
 func (v *volume) followLate(nowNs int64, old *membership.Volume) {
 	for _, m := range old.Data.Members {
 		if old.HasDeferredShards(m.Disk) && !v.Conf.HasDeferredShards(m.Disk) {

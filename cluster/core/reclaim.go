@@ -14,7 +14,7 @@ import (
 	"clade/raid/rule"
 )
 
-// When hosts' writes leave a volume short of space, things give way in one order for the whole
+// When hosts' writes leave a volume short of space, space is reclaimed in one order for the whole
 // cluster, one step at a time:
 //
 //  1. Other volumes return the parts of their pools that they do not use.
@@ -157,8 +157,9 @@ func (g *poolGrowth) relieve(nowNs int64, fr *front.Front, v *front.Volume, pool
 	}
 }
 
-// neediest returns a volume for which others have to give way, or nil. One that has no snapshots of
-// its own to delete comes first. A growth that merely waits for a disk affects no other volume.
+// neediest returns a volume for which others have to release space, or nil. One that has no
+// snapshots of its own to delete comes first. A growth that merely waits for a disk affects no
+// other volume.
 func neediest(s *membership.State, pools []poolView) *poolView {
 	for _, relieves := range []bool{false, true} {
 		for i := range pools {
@@ -172,7 +173,7 @@ func neediest(s *membership.State, pools []poolView) *poolView {
 	return nil
 }
 
-// nextToGive returns the volume whose turn it is to give way for the needy one, or nil.
+// nextToGive returns the volume whose turn it is to release space for the needy one, or nil.
 func nextToGive(pools []poolView, needy *poolView) (next *poolView) {
 	if needy == nil || rule.Off("RECLAIM_OTHERS") {
 		return nil
@@ -196,7 +197,7 @@ func (p *poolView) goesFirst(step wire.ReclaimStep) bool {
 		step == wire.ReclaimPoints && p.Replication != nil && p.Replication.Expendable
 }
 
-// waitsForOthers reports whether a short volume puts off a step of its own, because another volume
+// waitsForOthers reports whether a short volume defers a step of its own, because another volume
 // may release space at a smaller cost, or has just done so.
 func (g *poolGrowth) waitsForOthers(nowNs int64, v *membership.Volume, pools []poolView, own wire.ReclaimStep) bool {
 	if v.Growth != nil || rule.Off("RECLAIM_ORDER") {

@@ -7,20 +7,22 @@ import (
 	"clade/raid"
 )
 
-// repairs are the bad blocks of disks that owners here have had rebuilt, until the replicated state has counted them. So the count outlives restarts
-// and takeovers, and a disk that rots is found out whichever volumes it serves.
+// repairs are the bad blocks that local owners have rebuilt, until the replicated state has counted
+// them. So the count outlives restarts and takeovers, and a failing disk is detected whichever
+// volumes it serves.
 type repairs []repaired
 
 type repaired struct {
-	disk   raid.DiskID
-	gen    uint64 // its attach generation: another disk may take its number
-	places uint64
-	blocks uint64
-	told   *membership.DiskRepaired // proposed, perhaps not applied
-	atNs   int64
+	disk     raid.DiskID
+	gen      uint64 // its attach generation: another disk may take its number
+	places   uint64
+	blocks   uint64
+	proposed *membership.DiskRepaired // proposed, perhaps not applied
+	atNs     int64
 }
 
-// repairsEveryNs is the least time between two proposals for a disk: scrubbing may find thousands of blocks.
+// repairsEveryNs is the least time between two proposals for a disk: scrubbing may find thousands
+// of blocks.
 const repairsEveryNs = 5 * second
 
 // add counts a repair.
@@ -45,26 +47,28 @@ func (r *repairs) due(s *membership.State, nowNs int64) (out []*membership.DiskR
 	}
 	*r = slices.DeleteFunc(*r, func(x repaired) bool {
 		row := s.Disk(x.disk)
-		return row == nil || row.AttachGen != x.gen || x.blocks == 0 && x.told == nil
+		return row == nil || row.AttachGen != x.gen || x.blocks == 0 && x.proposed == nil
 	})
 	for i := range *r {
 		x := &(*r)[i]
 		known := s.Disk(x.disk).Repairs.Blocks
-		if x.told != nil && known != x.told.Known { // it has applied, or another owner was faster
-			if known != x.told.Known+x.told.Blocks && known != x.told.Blocks { // the latter if counting has begun anew
-				x.places, x.blocks = x.places+x.told.Places, x.blocks+x.told.Blocks
+		if x.proposed != nil && known != x.proposed.Known { // it has applied, or another owner was faster
+			if known != x.proposed.Known+x.proposed.Blocks && known != x.proposed.Blocks {
+				// The latter if counting has begun again.
+				x.places, x.blocks = x.places+x.proposed.Places, x.blocks+x.proposed.Blocks
 			}
-			x.told = nil
+			x.proposed = nil
 		}
-		if x.atNs != 0 && nowNs-x.atNs < repairsEveryNs || x.blocks == 0 && x.told == nil {
+		if x.atNs != 0 && nowNs-x.atNs < repairsEveryNs || x.blocks == 0 && x.proposed == nil {
 			continue
 		}
-		if x.told == nil {
-			x.told = &membership.DiskRepaired{Disk: x.disk, Gen: x.gen, Known: known, Places: x.places, Blocks: x.blocks}
+		if x.proposed == nil {
+			x.proposed = &membership.DiskRepaired{Disk: x.disk, Gen: x.gen, Known: known, Places: x.places,
+				Blocks: x.blocks}
 			x.places, x.blocks = 0, 0
 		}
 		x.atNs = nowNs
-		out = append(out, x.told)
+		out = append(out, x.proposed)
 	}
 	return out
 }

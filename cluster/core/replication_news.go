@@ -7,11 +7,11 @@ import (
 	"clade/raid"
 )
 
-// replicationNews is the leader's latest word on replication to other clusters. Only the leader
+// replicationNews is the leader's latest report on replication to other clusters. Only the leader
 // talks to those clusters, but every node reports the status.
 type replicationNews report.News
 
-// take keeps news that come from the leader. The leader itself also passes them on.
+// take keeps news that comes from the leader. The leader itself also forwards it.
 func (t *replicationNews) take(nowNs int64, r wire.AdminRequest, lead raid.NodeID, p *peerTable, s *membership.State) {
 	if r.From != lead || !s.Has(membership.CapReplication) {
 		return

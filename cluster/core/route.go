@@ -29,8 +29,9 @@ func (n *Node) PeerUp(nowNs int64, id raid.NodeID) {
 	n.beatAfter(n.opt.HeartbeatNs)
 }
 
-// PeerDown says that the connection to a peer has broken. reset says that the peer's kernel closed it, or refuses new ones. That proves no death, but
-// is reason enough to ask the voters at once (B: C4).
+// PeerDown says that the connection to a peer has broken. reset says that the peer's kernel closed
+// it, or refuses new ones. That proves no death, but is reason enough to ask the voters immediately
+// (B: C4).
 func (n *Node) PeerDown(nowNs int64, id raid.NodeID, reset bool) {
 	n.tick(nowNs)
 	if i, ok := slices.BinarySearch(n.peers.conn, id); ok {
@@ -41,7 +42,7 @@ func (n *Node) PeerDown(nowNs int64, id raid.NodeID, reset bool) {
 	n.vols.alive(n.now, n.peers.alive(n.disks.open, n.group.State()))
 	n.group.Unreachable(id)
 	if reset {
-		if h := n.book.last(id); h != nil { // known does not create a row: that of a removed node would stay for ever
+		if h := n.book.last(id); h != nil { // last does not create a row: that of a removed node would stay forever
 			h.resets = true
 		}
 		n.leaderLost(id)
@@ -50,7 +51,7 @@ func (n *Node) PeerDown(nowNs int64, id raid.NodeID, reset bool) {
 	n.plan()
 }
 
-// diskMoved tells every owner to look for a disk anew, as it may be attached to another node now.
+// diskMoved tells every owner to look for a disk again, as it may be attached to another node now.
 func (n *Node) diskMoved(d raid.DiskID) {
 	row := n.group.State().Disk(d)
 	if row == nil {
@@ -66,8 +67,8 @@ func (n *Node) diskMoved(d raid.DiskID) {
 // reach returns the disks that this node can use now.
 func (n *Node) reach() raid.DiskSet { return n.peers.reach(n.disks.open, n.group.State()) }
 
-// DiskHasRoom says that a local disk may now have room for shards that it has refused. If volumes do without the disk at the moment, they ask it
-// when it is used again.
+// DiskHasRoom says that a local disk may now have space for shards that it has refused. If volumes
+// do without the disk at the moment, they ask it when it is used again.
 func (n *Node) DiskHasRoom(nowNs int64, d raid.DiskID) {
 	n.tick(nowNs)
 	if n.disks.open.Has(d) {
@@ -84,10 +85,11 @@ func (n *Node) DiskState(nowNs int64, d raid.DiskID, up bool, has []raid.Holding
 		n.disks.open = n.disks.open.Without(d)
 	}
 	n.ready.event(Event{Kind: EventDisk, Disk: d, Text: why, Bad: !up})
-	if row := n.group.State().Disk(d); row == nil || row.Node == n.opt.ID { // otherwise its number belongs to a disk of another node by now
+	if row := n.group.State().Disk(d); row == nil || row.Node == n.opt.ID {
+		// Otherwise its number belongs to a disk of another node by now.
 		n.vols.tell(d, func(o *owner.Owner) { o.Connected(n.now, d, up) })
 	}
-	n.disks.odd = slices.DeleteFunc(n.disks.odd, func(o oddShards) bool { return o.disk == d })
+	n.disks.odd = slices.DeleteFunc(n.disks.odd, func(o strayShards) bool { return o.disk == d })
 	for _, v := range n.vols {
 		v.making = slices.DeleteFunc(v.making, func(m making) bool { return m.disk == d })
 	}
@@ -95,13 +97,13 @@ func (n *Node) DiskState(nowNs int64, d raid.DiskID, up bool, has []raid.Holding
 		for _, r := range n.disks.lost(d) {
 			n.routeReply(r)
 		}
-		// Requests that are still queued for the disk must not reach it if it is opened again at once: its owners have been told that it is gone, and
-		// would not expect the answers.
+		// Requests that are still queued for the disk must not reach it if it is opened again
+		// immediately: its owners have been told that it is gone, and would not expect the answers.
 		n.ready.Disk = slices.DeleteFunc(n.ready.Disk, func(r raid.DiskRequest) bool { return r.Env().Disk == d })
 		return
 	}
 	for _, h := range has {
-		n.disks.odd = append(n.disks.odd, oddShards{disk: d, Holding: h})
+		n.disks.odd = append(n.disks.odd, strayShards{disk: d, Holding: h})
 	}
 	n.disks.sendAll(n.group.State(), d)
 	n.disks.settle(n.group.State())
@@ -138,8 +140,9 @@ func (n *Node) localRequest(from raid.NodeID, r raid.DiskRequest) {
 		n.ready.Disk = append(n.ready.Disk, r)
 		return
 	}
-	gone := &raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackGone, Vol: e.Vol, Disk: e.Disk, Epoch: e.Epoch, Stream: e.Stream,
-		ID: e.ID, To: from, Err: "the disk is not open on this node"}
+	gone := &raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackGone, Vol: e.Vol, Disk: e.Disk, Epoch: e.Epoch,
+		Stream: e.Stream,
+		ID:     e.ID, To: from, Err: "the disk is not open on this node"}
 	if from == n.opt.ID { // the owner is running just now and cannot take an answer: runOwners delivers it later
 		n.disks.gone = append(n.disks.gone, gone)
 		return
@@ -156,7 +159,8 @@ func (n *Node) DiskReplies(nowNs int64, replies []raid.DiskReply) {
 			v := n.vols.of(r.Vol)
 			made, why := n.disks.shardsMade(n.now, n.group.State(), v, r)
 			if why != "" {
-				n.ready.event(Event{Kind: EventVolume, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Conf.Data.Epoch, Disk: r.Disk,
+				n.ready.event(Event{Kind: EventVolume, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Conf.Data.Epoch,
+					Disk: r.Disk,
 					Text: "cannot make its new shards: " + why, Bad: true})
 			}
 			if v != nil && r.Kind == raid.RepShards && r.Fence != 0 {
@@ -198,14 +202,17 @@ func (n *Node) Peer(nowNs int64, from raid.NodeID, m *wire.PeerMessage) {
 			}
 			return
 		}
-		if from = m.Relay.From; from == n.opt.ID {
+		from = m.Relay.From
+		if from == n.opt.ID {
 			n.bad("a relayed message claims to be this node's own")
 			return
 		}
 	}
 	s := n.group.State()
-	asks := m.Admin != nil || m.Raft.GetType() == raftpb.MsgProp // a new node may ask before this one has heard of it, a removed one may not
-	if s.Node(from) == nil && s.Initialised() && (m.Raft == nil && m.Dead == nil && m.Admin == nil || asks && s.Former(from)) {
+	// A new node may ask before this one has heard of it, a removed one may not.
+	asks := m.Admin != nil || m.Raft.GetType() == raftpb.MsgProp
+	membersOnly := m.Raft == nil && m.Dead == nil && m.Admin == nil
+	if s.Node(from) == nil && s.Initialised() && (membersOnly || asks && s.Former(from)) {
 		n.bad("message from node %d, which is not a member", from)
 		return
 	}
@@ -246,7 +253,8 @@ func (n *Node) dispatch(from raid.NodeID, m *wire.PeerMessage) {
 			n.revokeReplyFrom(*m.RevokeReply)
 		}
 	case m.Dead != nil:
-		if m.Dead.Node != from && !rule.Off("C30_HEARSAY") { // only a node's own guardian can have seen its process end (A.2)
+		if m.Dead.Node != from && !rule.Off("C30_HEARSAY") {
+			// Only a node's own guardian can have seen its process end (A.2).
 			n.bad("node %d speaks of the death of node %d", from, m.Dead.Node)
 			return
 		}

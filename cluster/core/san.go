@@ -12,7 +12,8 @@ import (
 	"clade/cluster/core/wire"
 )
 
-// PathState says whether a SAN path has carrier, and whether its MTU suffices for the cluster's sector count.
+// PathState says whether a SAN path has carrier, and whether its MTU suffices for the cluster's
+// sector count.
 func (n *Node) PathState(nowNs int64, path int, carrier, mtuOK bool) {
 	n.tick(nowNs)
 	back, lost := n.san.Port(path, carrier, mtuOK)
@@ -25,8 +26,8 @@ func (n *Node) PathState(nowNs int64, path int, carrier, mtuOK bool) {
 	}
 }
 
-// confirmLossNs is when a node says once more that it has lost a carrier: the leader wants to hear it twice. If the switch has died, the other nodes
-// have noticed by then, and no volume moves.
+// confirmLossNs is when a node says once more that it has lost a carrier: the leader wants to hear
+// it twice. If the switch has died, the other nodes have noticed by then, and no volume moves.
 const confirmLossNs = 25 * ms
 
 // PathInterface says how many bytes the interface of a SAN path carries after the Ethernet header.
@@ -48,7 +49,8 @@ func (n *Node) PathDropped(nowNs int64, path int) {
 // sanStep sends the frames by which nodes watch the SAN.
 func (n *Node) sanStep() {
 	for _, f := range n.san.Step(n.now, n.group.State()) {
-		n.ready.Frames = append(n.ready.Frames, front.TxFrame{Path: f.Path, Header: f.Data, Payload: n.front.Filling(f.Filling)})
+		n.ready.Frames = append(n.ready.Frames,
+			front.TxFrame{Path: f.Path, Header: f.Data, Payload: n.front.Filling(f.Filling)})
 	}
 	n.front.Known.Beacon = n.san.LastBeacon()
 }
@@ -89,15 +91,17 @@ func (n *Node) macLost(path int, mac aoe.MAC) {
 	}
 	n.ready.Link = append(n.ready.Link, front.LinkChange{Path: path, All: true})
 	n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot,
-		Text: fmt.Sprintf("frames to %v do not arrive on SAN path %d: its interface receives everything now (promiscuous mode)", mac, path)})
+		Text: fmt.Sprintf("frames to %v do not arrive on SAN path %d: "+
+			"its interface receives everything now (promiscuous mode)", mac, path)})
 }
 
-// rival is the problem that another cluster on the SAN uses our shelf. Initiators take two volumes with one address for one volume with several
-// paths, and send each request to either.
+// rival is the problem that another cluster on the SAN uses our shelf. Initiators take two volumes
+// with one address for one volume with several paths, and send each request to either.
 func rival(shelf uint16) *report.Problem {
 	return &report.Problem{Key: "shelf", Do: "stop one of the two clusters immediately, " +
 		"and create it again with another --shelf",
-		What: fmt.Sprintf("another cluster on this SAN also has shelf number %d: initiators MIX UP the volumes of the two, and their data", shelf)}
+		What: fmt.Sprintf("another cluster on this SAN also has shelf number %d: "+
+			"initiators MIX UP the volumes of the two, and their data", shelf)}
 }
 
 // mayCreate returns why no volume may be created in a slot, or nil.
@@ -108,7 +112,8 @@ func mayCreate(w *sanpaths.Watch, nowNs int64, shelf uint16, slot uint8) error {
 	}
 	all := w.Others(nowNs)
 	if i := slices.IndexFunc(all, func(o sanpaths.Other) bool { return o.Slot == slot }); i >= 0 {
-		return fmt.Errorf("e%d.%d is taken: another target on this SAN (MAC %s) has that address; stop it, or leave out --slot to get a free one",
+		return fmt.Errorf("e%d.%d is taken: another target on this SAN (MAC %s) has that address; "+
+			"stop it, or leave out --slot to get a free one",
 			shelf, slot, all[i].MAC)
 	}
 	return nil

@@ -372,7 +372,7 @@ func TestAWriteFromBeforeALongSuspensionIsAnsweredByNobody(t *testing.T) {
 	l.transmit(nil, w)
 	l.pass(second)
 	l.must(1, &membership.Grow{Vol: vol, SizeBytes: bytes})
-	l.pass(growPatienceNs)
+	l.pass(growWaitNs)
 	owner.pull(false)
 	l.until("the volume has grown", func() bool { return owner.node.State().Volume(vol).Data.Size == bytes && l.server(1) != nil })
 	l.pass(50 * ms)

@@ -62,7 +62,7 @@ func TestASlowDiskIsNamedAndLeftOut(t *testing.T) {
 			t.Errorf("2+%d: a slow disk: %q, in sync: %t", m, named, in)
 		}
 		s.put(1, 0, 6)
-		l.windows(paceWell+5, 2, 600)
+		l.windows(paceRecovers+5, 2, 600)
 		l.until("it is in sync again", func() bool { named, in := status(); return named == "" && in })
 		if got := s.read(1, 0); got != 6 {
 			t.Errorf("2+%d: %d is read", m, got)

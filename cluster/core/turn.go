@@ -12,8 +12,9 @@ type lists struct {
 	disk   []raid.DiskRequest
 }
 
-// Turn lets the node do what is due, and returns the effects since the last call. nowNs must have been read after the last input returned: for
-// every answer and announcement the serving rule of A.2 is evaluated here, when its content is complete; nothing is checked after that.
+// Turn lets the node do what is due, and returns the effects since the last call. nowNs must have
+// been read after the last input returned: for every answer and announcement the serving rule of
+// A.2 is evaluated here, when its content is complete; nothing is checked after that.
 func (n *Node) Turn(nowNs int64) *Effects {
 	n.tick(nowNs)
 	n.Frames(n.now, n.front.Begin())
@@ -27,7 +28,7 @@ func (n *Node) Turn(nowNs int64) *Effects {
 		n.ready.event(Event{Kind: EventLease, Text: text})
 		for _, v := range n.vols {
 			if v.Owner != nil && !valid {
-				n.runOwner(v) // the owner lives on, so its requests and proposals must be sent
+				n.runOwner(v) // the owner keeps running, so its requests and proposals must be sent
 			}
 		}
 	}
@@ -51,19 +52,22 @@ func (n *Node) Turn(nowNs int64) *Effects {
 	return out
 }
 
-// nextNs returns when the driver should call Tick. Only a Tick postpones it, never Turn itself, or a node that is always busy would never get a
-// Tick. Writes that wait for group commit are the exception: their time is exact.
+// nextNs returns when the driver should call Tick. Only a Tick postpones it, never Turn itself, or
+// a node that is always busy would never get a Tick. Writes that wait for group commit are the
+// exception: their time is exact.
 func (n *Node) nextNs() int64 {
 	t := min(n.group.NextTickNs(), n.lease.NextNs(n.opt.HeartbeatNs))
 	l := &n.leader
-	if n.lease.Begun() && l.was != 0 && l.was != n.opt.ID && len(l.deaths) == 0 && len(n.admin.open) == 0 {
-		// This node follows a leader and has nothing to repeat, so Raft's ticks can wait for the next heartbeat or beacon.
+	following := n.lease.Begun() && l.was != 0 && l.was != n.opt.ID
+	if following && len(l.deaths) == 0 && len(n.admin.open) == 0 {
+		// This node follows a leader and has nothing to repeat, so Raft's ticks can wait for the
+		// next heartbeat or beacon.
 		t = min(n.group.RestNs(), n.lease.NextNs(n.opt.HeartbeatNs), n.san.NextNs())
 		if end := n.lease.EndNs(); end > n.now {
 			t = min(t, end)
 		}
 	}
-	if at := l.giveUpNs(n.group.State(), &n.lease); at != 0 {
+	if at := l.leaderDeadlineNs(n.group.State(), &n.lease); at != 0 {
 		t = min(t, at)
 	}
 	tick, form := n.front.NextNs()

@@ -7,13 +7,17 @@ import (
 	"clade/raid"
 )
 
-// View returns what this node knows of the cluster now. It is quick. To judge it takes longer, so another goroutine should do that: see Judge.
+// View returns what this node knows of the cluster now. It is quick. To judge it takes longer, so
+// another goroutine should do that: see Judge.
 func (n *Node) View(nowNs int64) *report.View {
 	lead, _ := n.group.Leader()
-	w := &report.View{NowNs: nowNs, Self: n.opt.ID, Addr: n.opt.Info.Addr, State: n.group.State().Clone(), Leader: lead, Stats: n.front.Stats,
-		LeaseValid: n.lease.Valid(nowNs), LeaseLeastNs: n.lease.LeastNs(), Refused: whyRefused(n.group.State().Former(n.opt.ID), n.lease.Refused()),
-		LogHangs: n.standsAside(), CopiesLate: n.front.Copies.Late(nowNs, copiesLostNs),
-		Connected: slices.Clone(n.peers.conn), Open: slices.Clone(n.disks.open), Reach: slices.Clone(n.reach()), Notes: slices.Clone(n.disks.notes),
+	w := &report.View{NowNs: nowNs, Self: n.opt.ID, Addr: n.opt.Info.Addr, State: n.group.State().Clone(), Leader: lead,
+		Stats:      n.front.Stats,
+		LeaseValid: n.lease.Valid(nowNs), LeaseLeastNs: n.lease.LeastNs(),
+		Refused:  whyRefused(n.group.State().Former(n.opt.ID), n.lease.Refused()),
+		LogHangs: n.standsAside(), CopiesLate: n.front.Copies.Late(nowNs, backupsLostNs),
+		Connected: slices.Clone(n.peers.conn), Open: slices.Clone(n.disks.open), Reach: slices.Clone(n.reach()),
+		Notes: slices.Clone(n.disks.notes),
 		Paths: n.opt.Paths, BeatsPerSecond: int(second / n.opt.HeartbeatNs), Plan9: n.front.Plan9(nowNs)}
 	w.WallMs, w.News = n.book.machine.wallMs(nowNs), report.News(n.admin.news)
 	if n.san.Rival(n.now) {
@@ -24,7 +28,8 @@ func (n *Node) View(nowNs int64) *report.View {
 		w.Heard = append(w.Heard, report.Heard{Node: x.id, Term: x.term, TermNs: x.termNs, AtNs: x.heard,
 			Said: x.reports.complete(x.hb),
 			Load: x.load, LoadBefore: x.before, Lapses: x.strain.Lapses(nowNs), Restarts: x.strain.Restarts(nowNs),
-			Waited: x.strain.Waited(nowNs), Starved: x.strain.Starved(nowNs), Starts: x.strain.Starts(nowNs), Beats: x.strain.Beats(), AheadMs: x.aheadMs})
+			Waited: x.strain.Waited(nowNs), Starved: x.strain.Starved(nowNs), Starts: x.strain.Starts(nowNs),
+			Beats: x.strain.Beats(), AheadMs: x.aheadMs})
 	}
 	for _, o := range n.san.Others(nowNs) {
 		w.Others = append(w.Others, report.OtherTarget{Slot: o.Slot, MAC: o.MAC})
@@ -44,7 +49,8 @@ func (n *Node) View(nowNs int64) *report.View {
 	return w
 }
 
-// Hears reports whether a node can be serving, as far as this one knows: this node itself if it has a lease, another if it was heard lately.
+// Hears reports whether a node can be serving, as far as this one knows: this node itself if it has
+// a lease, another if it was heard recently.
 func (n *Node) Hears(id raid.NodeID, nowNs int64) bool {
 	if id == n.opt.ID {
 		return n.lease.Valid(nowNs)

@@ -20,20 +20,22 @@ type volume struct {
 	scrubbed raid.ScrubStatus // progress of scrubbing when this node last owned it
 	missed   *owner.Missed    // likewise
 	lossy    lossReports
-	keptTo   raid.Epoch // local disks keep shards that are no longer named until the state knows this epoch as active; 0: they keep none
-	making   []making   // shards that local disks make for its growth
-	growsNs  int64      // since when the next epoch will have the new size; 0: it will not
-	turnsNs  int64      // likewise, other places for shards that move
-	pool     poolGrowth
+	// Local disks keep shards that are no longer named until the state knows this epoch as active;
+	// 0: they keep none.
+	keptTo  raid.Epoch
+	making  []making // shards that local disks make for its growth
+	growsNs int64    // since when the next epoch will have the new size; 0: it will not
+	turnsNs int64    // likewise, a new placement for migrating shards
+	pool    poolGrowth
 }
 
 // volumeChanged updates a volume from its replicated state.
 func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
-	old, anew := v.Conf, v.fresh || regrown(v.Conf, mv)
+	old, anew := v.Conf, v.fresh || shardSetChanged(v.Conf, mv)
 	if anew {
 		for _, d := range n.disks.open { // it may have left the volume, or not join it after all
 			if v.Conf.AllocatesOn(d) || v.Conf.Data.Member(d) != nil && mv.Data.Member(d) == nil {
-				n.disks.odd = append(n.disks.odd, oddShards{disk: d, Holding: raid.Holding{Vol: v.ID}})
+				n.disks.odd = append(n.disks.odd, strayShards{disk: d, Holding: raid.Holding{Vol: v.ID}})
 			}
 		}
 	}
@@ -55,14 +57,15 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 		v.Owner.SetVolume(n.now, mv.Data)
 		v.followLate(n.now, old)
 		n.front.FollowHandoff(v.Volume)
-		n.passToGrow(v)
+		n.handOffToGrow(v)
 	}
 }
 
-// passToGrow lets an owner here hand the volume over to itself: the next epoch has the new size, or other places for shards that move. Disks that
-// are being refilled, or have just returned, are waited for, because a disk without its new shards would be copied whole. So are the disks that the
-// new part cannot do without.
-func (n *Node) passToGrow(v *volume) {
+// handOffToGrow lets an owner here hand the volume over to itself: the next epoch has the new size,
+// or a new placement for migrating shards. Disks that are being resynced, or have just returned,
+// are waited for, because a disk without its new shards would be copied whole. So are the disks
+// that the new part cannot do without.
+func (n *Node) handOffToGrow(v *volume) {
 	c := v.Conf
 	turns := (c.Planned != nil || len(c.Data.Twins) > 0) && c.NeedsNewEpoch(n.group.State())
 	if !turns {
@@ -72,13 +75,14 @@ func (n *Node) passToGrow(v *volume) {
 	}
 	grows := v.growsNs != 0 && c.GrowsOn(n.reach().And(n.group.State().Working()))
 	turns = turns && n.now-v.turnsNs >= int64(c.Retries)*turnAgainNs
-	if (grows || turns) && v.Owner.Settled(n.now-max(v.growsNs, v.turnsNs) < growPatienceNs) || v.poolTurns(grows) {
+	if (grows || turns) && v.Owner.Settled(n.now-max(v.growsNs, v.turnsNs) < growWaitNs) || v.poolTurns(grows) {
 		v.Owner.Release(n.now)
 	}
 	v.poolStep(n.group.State(), n.reach, &n.ready)
 }
 
-// checkOwners creates and ends owners according to the applied state, and notes when a volume became free.
+// checkOwners creates and ends owners according to the applied state, and notes when a volume
+// became free.
 func (n *Node) checkOwners(vols volumes) {
 	s := n.group.State()
 	n.front.Known.FastMoves, n.front.Known.MovesStopped = s.Moving.Fast, s.Moving.Stopped
@@ -128,7 +132,7 @@ func (n *Node) takeOver(v *volume) {
 	cfg.Missed, v.missed = v.missed, nil
 	cfg.Seed = n.opt.Seed ^ n.ready.ids.next()*0x9E3779B97F4A7C15
 	if v.FreeNs == 0 || v.freeEpoch+1 != d.Epoch {
-		v.FreeNs = max(n.now, 1) // this node learns only now, with its own takeover, that the former owner has ended
+		v.FreeNs = max(n.now, 1) // this node learns only now, with its own takeover, that the previous owner has ended
 	}
 	n.front.Take(v.Volume, cfg)
 	n.front.Stats.Takeovers++
@@ -176,7 +180,8 @@ func (n *Node) volumeDeleted(v *volume) {
 func (n *Node) runOwners() {
 	n.front.Known.WallNs = n.book.machine.WallNs
 	for v := range n.vols.ready(n.front) {
-		if n.front.Step(v.Volume); v.Owner == nil {
+		n.front.Step(v.Volume)
+		if v.Owner == nil {
 			continue
 		}
 		n.runOwner(v)
@@ -199,7 +204,8 @@ func (n *Node) runOwners() {
 	n.takeGroup()
 }
 
-// mapTurnsMax bounds the turns that an owner gets at a time for the requests of its block map, which may each lead to the next.
+// mapTurnsMax bounds the turns that an owner gets at a time for the requests of its block map,
+// which may each lead to the next.
 const mapTurnsMax = 8
 
 // runOwner executes the effects of one owner, and of its block map.
@@ -208,7 +214,8 @@ func (n *Node) runOwner(v *volume) {
 		v.Pump(n.front)
 	}
 	for range mapTurnsMax {
-		if n.ownerTurn(v); v.Map == nil || !v.Pump(n.front) {
+		n.ownerTurn(v)
+		if v.Map == nil || !v.Pump(n.front) {
 			break
 		}
 	}
@@ -264,8 +271,10 @@ func (n *Node) ownerEvent(v *volume, e raid.OwnerEvent) {
 	}
 	bad := false
 	switch e.Kind {
-	case raid.EventDropped, raid.EventSuspended, raid.EventUnreadable, raid.EventRepaired, raid.EventOdd, raid.EventBehind:
+	case raid.EventDropped, raid.EventSuspended, raid.EventUnreadable, raid.EventRepaired, raid.EventOdd,
+		raid.EventBehind:
 		bad = true
 	}
-	n.ready.event(Event{Kind: EventVolume, Owner: e.Kind, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch, Disk: e.Disk, Text: text, Bad: bad})
+	n.ready.event(Event{Kind: EventVolume, Owner: e.Kind, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch, Disk: e.Disk,
+		Text: text, Bad: bad})
 }

@@ -13,7 +13,8 @@ import (
 	"clade/raid/rule"
 )
 
-// volumes are those of the applied state, sorted by id. Its methods concern those whose owner is this node.
+// volumes are the volumes of the applied state, sorted by id. Its methods concern those whose owner
+// is this node.
 type volumes []*volume
 
 // of returns the volume with an id, nil if there is none.
@@ -101,7 +102,8 @@ func (v *volume) report(nowNs int64, san *sanpaths.Watch) wire.VolumeReport {
 	r := wire.VolumeReport{Vol: v.ID, Epoch: v.Epoch, FenceSeen: v.fence, Behind: v.behind}
 	if v.Owner != nil {
 		s := v.Owner.Status()
-		r.State, r.Suspended, r.Resync, r.Scrub, r.Commit, r.Awaited = s.State, s.Suspended, s.Resync, s.Scrub, s.Commit, s.Awaited
+		r.State, r.Suspended, r.Resync, r.Scrub, r.Commit, r.Awaited = s.State, s.Suspended, s.Resync, s.Scrub,
+			s.Commit, s.Awaited
 		r.Unreached, r.CalmNs, r.Pool = san.Unreached(nowNs, v.MACs()), v.CalmNs(nowNs), v.Room
 		r.Move = s.Move
 		r.Throttle = v.Throttle(nowNs)

@@ -129,7 +129,8 @@ func typicalLayout(s *membership.State, disks raid.DiskSet) (raid.Layout, member
 	sizes, best := map[scheme]uint64{}, scheme{}
 	for _, v := range s.Volumes {
 		x := scheme{v.Data.Layout.K, v.Data.Layout.M, v.Domain}
-		if sizes[x] += v.SizeBytes(); best.k == 0 || sizes[x] > sizes[best] {
+		sizes[x] += v.SizeBytes()
+		if best.k == 0 || sizes[x] > sizes[best] {
 			best = x
 		}
 	}

@@ -14,8 +14,8 @@ func DiskKey(id raid.DiskID) string { return fmt.Sprintf("disk-%d", id) }
 // localDisk begins the key of a problem that a node has with a path of its own.
 const localDisk = "local-disk-"
 
-// LocalDiskKey is the key of the problem that a node has with the disk at a path. If the cluster knows the disk, the problem with DiskKey is the cause
-// of this one, and says the same.
+// LocalDiskKey is the key of the problem that a node has with the disk at a path. If the cluster
+// knows the disk, the problem with DiskKey is the cause of this one, and says the same.
 func LocalDiskKey(path string) string { return localDisk + path }
 
 // NodeKey is the key of the problem that a node is not up.
@@ -29,7 +29,8 @@ func volumeKey(id raid.VolumeID) string { return fmt.Sprintf("volume-%d", id) }
 // PathKey is the key of the problem that a node's interface on a SAN path has no carrier.
 func PathKey(node raid.NodeID, path int) string { return fmt.Sprintf("node-%d-san-%d", node, path) }
 
-// explain names the cause of each problem that follows from another one: a node that is down explains the volumes that lack its disks.
+// explain names the cause of each problem that follows from another one: a node that is down
+// explains the volumes that lack its disks.
 func (s *Status) explain() {
 	keys := make(map[string]bool, len(s.Problems))
 	for i := range s.Problems {
@@ -41,13 +42,15 @@ func (s *Status) explain() {
 			causes[nodeKey(&s.Nodes[i])] = "quorum"
 		}
 		causes["quorum"] = "moved"
-		if !keys["moved"] && !slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.ID != s.Self && x.State != "down" }) {
+		if !keys["moved"] && !slices.ContainsFunc(s.Nodes,
+			func(x NodeStatus) bool { return x.ID != s.Self && x.State != "down" }) {
 			causes["quorum"] = PathKey(s.Self, 0) // no other node, and no carrier: often the same cable
 		}
 	}
 	for i := range s.Nodes { // an interface that leads elsewhere often has another MTU, too
 		for p := range s.Nodes[i].Paths {
-			for _, apart := range []string{fmt.Sprintf("san-apart-%d", p), fmt.Sprintf("%s-deaf-%d", nodeKey(&s.Nodes[i]), p)} {
+			for _, apart := range []string{fmt.Sprintf("san-apart-%d", p),
+				fmt.Sprintf("%s-deaf-%d", nodeKey(&s.Nodes[i]), p)} {
 				if keys[apart] {
 					causes[fmt.Sprintf("%s-mtu-%d", nodeKey(&s.Nodes[i]), p)] = apart
 				}
@@ -69,13 +72,14 @@ func (s *Status) explain() {
 	}
 }
 
-// lacks returns the key of the problem for which a volume is not healthy: that of a disk that it lacks, or of its node. If the volume stands still
-// although all its disks are there, deadPath.
+// lacks returns the key of the problem that makes a volume unhealthy: that of a disk that it lacks,
+// or of its node. If the volume is stalled although all its disks are present, it returns deadPath.
 func (s *Status) lacks(v *VolumeStatus, problems map[string]bool, deadPath string) string {
-	if v.Health == "healthy" || v.Health == "lost" || s.keeper(v.ID, slices.Concat(v.InSync, v.Stale)) != 0 {
+	if v.Health == "healthy" || v.Health == "lost" || s.orphanHolder(v.ID, slices.Concat(v.InSync, v.Stale)) != 0 {
 		return ""
 	}
-	if v.Forcing != nil && v.Forcing.Refilling { // it goes on without the disks that it has lost, and waits for others
+	if v.Forcing != nil && v.Forcing.Refilling {
+		// It continues without the disks that it has lost, and waits for others.
 		return ""
 	}
 	for n, d := range slices.Concat(v.InSync, v.Stale) {
@@ -110,7 +114,8 @@ func deadPathKey(problems []Problem) string {
 	return problems[i].Key
 }
 
-// cutOff returns the key of the problem with the network between a volume's node and a stale disk that works; empty: there is none.
+// cutOff returns the key of the problem with the network between a volume's node and a stale disk
+// that works; empty: there is none.
 func (s *Status) cutOff(v *VolumeStatus, problems map[string]bool) string {
 	for _, d := range v.Stale {
 		i := slices.IndexFunc(s.Disks, func(x DiskStatus) bool { return x.ID == d })

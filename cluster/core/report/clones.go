@@ -62,7 +62,7 @@ func (w *View) origins(out *Status) {
 // cloneReport returns what the owner of volume i says about its origin. The pool of a flatten grows
 // often, and each time the epoch changes, so the previous report fills the gap.
 func cloneReport(w *View, i int) *wire.CloneReport {
-	d, r := w.State.Volumes[i].Data, w.said(i)
+	d, r := w.State.Volumes[i].Data, w.ownerReport(i)
 	if h := w.heard(d.Owner); r == nil && h != nil {
 		r = h.Said.Volume(d.ID)
 	}

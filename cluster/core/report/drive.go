@@ -41,7 +41,7 @@ func (d *DiskStatus) smartProblem(s *Status) {
 	if d.Smart == nil || d.State != "ok" {
 		return
 	}
-	do := s.exchangeText(d)
+	do := s.replaceText(d)
 	switch {
 	case d.UsedMiB == 0:
 		do = fmt.Sprintf("it holds no data, so remove it: clade disk remove %d", d.ID)

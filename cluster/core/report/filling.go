@@ -7,7 +7,7 @@ import (
 	"clade/raid"
 )
 
-// Filling is a disk that is given the data that it lacks, for all volumes together.
+// Filling is a disk that is being resynced, for all volumes together.
 type Filling struct {
 	Disk     raid.DiskID `json:"disk"`
 	DoneMiB  int         `json:"done_mib"`
@@ -55,7 +55,8 @@ func (p *Paces) Step(nowNs int64, volumes []VolumeStatus) {
 			stream := fillStream{v.Owner, r.Disk}
 			m := streams[stream]
 			if m == nil {
-				if m = p.streams[stream]; m == nil {
+				m = p.streams[stream]
+				if m == nil {
 					m = &pace{from: paceMark{atNs: nowNs}, mid: paceMark{atNs: nowNs}}
 				}
 				streams[stream] = m
@@ -83,7 +84,8 @@ func (p *Paces) Fillings(nowNs int64, volumes []VolumeStatus) []Filling {
 	out, leftMiB := []Filling{}, map[fillStream]int{}
 	for i := range volumes {
 		for _, r := range volumes[i].Resync {
-			k, there := slices.BinarySearchFunc(out, r.Disk, func(f Filling, d raid.DiskID) int { return int(f.Disk) - int(d) })
+			k, there := slices.BinarySearchFunc(out, r.Disk,
+				func(f Filling, d raid.DiskID) int { return int(f.Disk) - int(d) })
 			if !there {
 				out = slices.Insert(out, k, Filling{Disk: r.Disk})
 			}

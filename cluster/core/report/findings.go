@@ -7,16 +7,17 @@ import (
 	"strings"
 )
 
-// Finding is what people are told: one cause with its effects, or problems of one kind that need the same done. What, Do, AgeNs and Urgent speak for
-// all of it.
+// Finding is what people are told: one cause with its effects, or problems of one kind that need
+// the same action. What, Do, AgeNs and Urgent cover all of them.
 type Finding struct {
 	Problem
-	Keys    []string  `json:"keys"`              // of all problems that it stands for
-	Effects []Problem `json:"effects,omitempty"` // what follows from it. Do is there only if there is more to do than about the cause
+	Keys []string `json:"keys"` // of all problems that it stands for
+	// What follows from it. Do is there only if there is more to do than about the cause.
+	Effects []Problem `json:"effects,omitempty"`
 }
 
-// Findings sums up problems: effects stand with their cause, and problems of one kind in one entry, in the place of the first. Urgent ones come
-// first.
+// Findings sums up problems: effects are listed with their cause, and problems of one kind in one
+// entry, in the place of the first. Urgent ones come first.
 func Findings(problems []Problem) []Finding {
 	out := []Finding{}
 	cause := Roots(problems)
@@ -52,7 +53,7 @@ func Findings(problems []Problem) []Finding {
 	return out
 }
 
-// Text tells all of it in one sentence each: what is wrong, and what to do.
+// Text describes the finding in one sentence each: what is wrong, and what to do.
 func (f *Finding) Text() (what, do string) {
 	what, do = f.What, f.Do
 	for _, e := range f.Effects {
@@ -64,7 +65,8 @@ func (f *Finding) Text() (what, do string) {
 	return what, do
 }
 
-// Roots returns for each problem, by their keys, the one that explains it, through others if need be. If none in the list does, that is itself.
+// Roots maps each problem's key to that of its root cause, following causes transitively. If none
+// in the list does, the problem is its own root.
 func Roots(problems []Problem) map[string]string {
 	cause := make(map[string]string, len(problems))
 	for _, p := range problems {
@@ -79,15 +81,16 @@ func Roots(problems []Problem) map[string]string {
 			}
 			root, steps = cause[root], steps+1
 		}
-		if out[key] = root; steps > len(cause) { // a circle explains nothing
+		out[key] = root
+		if steps > len(cause) { // a cycle explains nothing
 			out[key] = key
 		}
 	}
 	return out
 }
 
-// groupAlike groups the problems that are of one kind and need the same done. The groups are in the
-// order of their first members.
+// groupAlike groups the problems that are of one kind and need the same action. The groups are in
+// the order of their first members.
 func groupAlike(problems []Problem) (groups [][]Problem) {
 	index := map[string]int{} // in groups, by kind and advice
 	for _, p := range problems {
@@ -102,7 +105,8 @@ func groupAlike(problems []Problem) (groups [][]Problem) {
 	return groups
 }
 
-// around returns an advice without the name of what the problem is about: the parts before, between and after. A part of a longer word is no name.
+// around splits a problem's advice at each occurrence of its subject's name. Part of a longer word
+// does not count as the name.
 func around(p *Problem) (parts []string) {
 	part := func(r byte) bool {
 		return r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= 0x80
@@ -142,12 +146,12 @@ func merge(all []Problem) Problem {
 	return out
 }
 
-// lostForGood begins the part of an advice that is for disks that do not come back.
-const lostForGood = ". If "
+// permanentLossAdvice begins the part of the advice that is for disks that do not come back.
+const permanentLossAdvice = ". If "
 
 // furtherAdvice returns what there is to do about an effect besides removing its cause.
 func furtherAdvice(do string) string {
-	if _, more, ok := strings.Cut(do, lostForGood); ok {
+	if _, more, ok := strings.Cut(do, permanentLossAdvice); ok {
 		return "if " + more
 	}
 	return ""

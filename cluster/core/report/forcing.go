@@ -9,7 +9,8 @@ import (
 	"clade/raid"
 )
 
-// forcings sets, for each volume that is not served, what would happen if it went on without the missing disks.
+// forcings sets, for each volume that is not served, what would happen if it continued without the
+// missing disks.
 func (s *Status) forcings(state *membership.State) {
 	var works raid.DiskSet
 	for i := range s.Disks {
@@ -19,22 +20,27 @@ func (s *Status) forcings(state *membership.State) {
 	}
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
-		if mv := state.Volume(v.ID); mv != nil && (v.Health == "down" || v.Health == "suspended" || v.Health == "lost") {
+		if mv := state.Volume(v.ID); mv != nil &&
+			(v.Health == "down" || v.Health == "suspended" || v.Health == "lost") {
 			f := mv.Forcing(works)
 			v.Forcing = &f
 		}
 	}
 }
 
-// mayForce reports whether an operator can make a volume go on without the missing disks. One with a pool cannot go on with old data.
+// mayForce reports whether an operator can make a volume continue without the missing disks. One
+// with a pool cannot continue with old data.
 func (s *Status) mayForce(v *VolumeStatus) bool {
 	f := v.Forcing
-	return f != nil && !f.Needless && (!f.OldDataOnly || len(f.Behind) > 0 && v.Room == nil) &&
-		membership.CapRecovery.At(s.FeatureLevel)
+	if f == nil || f.Needless {
+		return false
+	}
+	hasUsableData := !f.OldDataOnly || len(f.Behind) > 0 && v.Room == nil
+	return hasUsableData && membership.CapRecovery.At(s.FeatureLevel)
 }
 
-// forceHint returns the advice to force a volume whose disks are dead. It is silent while they are only on a node that is down, because they may be
-// whole.
+// forceHint returns the advice to force a volume whose disks are dead. It is silent while they are
+// only on a node that is down, because they may be intact.
 func (s *Status) forceHint(v *VolumeStatus) string {
 	dead := func(d DiskStatus) bool {
 		return (d.State == "missing" || d.State == "failed") && v.Forcing.Gone.Has(d.ID)
@@ -46,7 +52,7 @@ func (s *Status) forceHint(v *VolumeStatus) string {
 		v.forceCommand())
 }
 
-// forceCommand returns what to type to go on without the missing disks.
+// forceCommand returns the command to continue without the missing disks.
 func (v *VolumeStatus) forceCommand() string {
 	if v.Forcing.OldDataOnly {
 		return refusal.Command("volume", "force", v.Address, "--old-data")

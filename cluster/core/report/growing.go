@@ -7,7 +7,8 @@ import (
 	"clade/membership"
 )
 
-// growing says what a growing volume waits for, and whether an operator has to act (held). r is the owner's report, nil if there is none.
+// growing says what a growing volume waits for, and whether an operator has to act (held). r is the
+// owner's report, nil if there is none.
 func (w *View) growing(v *membership.Volume, r *wire.VolumeReport) (text string, held bool) {
 	for i := range w.Heard {
 		h := &w.Heard[i]

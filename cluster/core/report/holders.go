@@ -57,7 +57,7 @@ func (w *View) holders(out *Status) []Holder {
 	var migrations []Holder
 	for i, v := range w.State.Volumes {
 		x := &out.Volumes[i]
-		if r := w.said(i); r != nil && r.Pool != nil {
+		if r := w.ownerReport(i); r != nil && r.Pool != nil {
 			for _, h := range r.Pool.Holds {
 				if h.Kind != 0 && h.Kind <= wire.HoldKinds { // a later release may know more
 					list = append(list, holderOf(x, h))

@@ -15,11 +15,14 @@ import (
 	"clade/raid/rule"
 )
 
-// Judge says how the cluster is, what is wrong, and what to do about it. With large volumes it takes some milliseconds.
+// Judge says how the cluster is, what is wrong, and what to do about it. With large volumes it
+// takes some milliseconds.
 func Judge(w *View) *Status {
 	s := w.State
-	out := &Status{Name: s.Name, Cluster: UUIDText(s.Cluster), Shelf: s.Shelf, FeatureLevel: s.FeatureLevel, SectorCount: s.SectorCount,
-		Self: w.Self, Leader: w.Leader, LeaderName: nodeName(s, w.Leader), LeaseValid: w.LeaseValid, LeaseLeastNs: w.LeaseLeastNs, Stats: w.Stats,
+	out := &Status{Name: s.Name, Cluster: UUIDText(s.Cluster), Shelf: s.Shelf, FeatureLevel: s.FeatureLevel,
+		SectorCount: s.SectorCount,
+		Self:        w.Self, Leader: w.Leader, LeaderName: nodeName(s, w.Leader), LeaseValid: w.LeaseValid,
+		LeaseLeastNs: w.LeaseLeastNs, Stats: w.Stats,
 		TakenSlots: w.takenSlots(), Problems: []Problem{}, Notices: []Problem{}}
 	w.nodes(out)
 	w.disks(out)
@@ -33,7 +36,7 @@ func Judge(w *View) *Status {
 		}
 		out.Volumes = append(out.Volumes, x)
 	}
-	out.rooms(w)
+	out.addSpace(w)
 	w.addReplication(out)
 	addCapacity(w, out)
 	out.addHosts(s.Hosts, s.Volumes)
@@ -47,7 +50,8 @@ func Judge(w *View) *Status {
 	markReceiving(out.Volumes)
 	out.upgradeNotice()
 	if s.Has(membership.CapKeys) && s.Open() {
-		out.notice("open", "create the first volume when all machines have joined; from then on a machine needs a token to join: clade node invite",
+		out.notice("open", "create the first volume when all machines have joined; "+
+			"from then on a machine needs a token to join: clade node invite",
 			"any machine that reaches this cluster can join it until the first volume is created")
 	}
 	return out
@@ -69,9 +73,11 @@ func (w *View) nodes(out *Status) {
 	}
 	for i := range w.State.Nodes {
 		row := &w.State.Nodes[i]
-		x := NodeStatus{ID: row.ID, Name: row.Name, Addr: row.Addr, Witness: row.Witness, Draining: row.Draining, Leaving: row.Leaving, Term: row.Term,
-			HeardNs: -1, State: w.nodeState(row), Owns: owns[row.ID], MaxFeature: row.MaxFeature, PublicKey: row.Public, Retiring: row.Retires,
-			Machine: row.MachineID()}
+		x := NodeStatus{ID: row.ID, Name: row.Name, Addr: row.Addr, Witness: row.Witness, Draining: row.Draining,
+			Leaving: row.Leaving, Term: row.Term,
+			HeardNs: -1, State: w.nodeState(row), Owns: owns[row.ID], MaxFeature: row.MaxFeature, PublicKey: row.Public,
+			Retiring: row.Retires,
+			Machine:  row.MachineID()}
 		if h := w.heard(row.ID); h != nil {
 			x.HeardNs, x.Release = w.NowNs-h.AtNs, h.Said.Release
 			if x.State != "down" { // otherwise its last report says nothing about its paths now
@@ -113,8 +119,8 @@ func (w *View) disks(out *Status) {
 	}
 }
 
-// neededBy returns, for each working disk, the addresses of the volumes that could not go on without it: some extent has no more in-sync shards on
-// working disks than it needs.
+// neededBy returns, for each working disk, the addresses of the volumes that could not continue
+// without it: some extent has no more in-sync shards on working disks than it needs.
 func (w *View) neededBy() map[raid.DiskID][]string {
 	out, ok := map[raid.DiskID][]string{}, w.Working()
 	needs := map[raid.VolumeID]raid.DiskSet{}
@@ -131,7 +137,7 @@ func (w *View) neededBy() map[raid.DiskID][]string {
 	return out
 }
 
-// Needed returns those disks of in without which a volume could not go on, if in are all it has.
+// Needed returns those disks of in without which a volume could not continue, if in are all it has.
 func Needed(d *raid.Volume, in raid.DiskSet) (out raid.DiskSet) {
 	if len(in) == 0 || len(in) == len(d.Members) && d.Layout.M > 0 {
 		return nil // each extent has a shard to spare
@@ -163,22 +169,26 @@ func Needed(d *raid.Volume, in raid.DiskSet) (out raid.DiskSet) {
 func (w *View) volume(i int) VolumeStatus {
 	s, v := w.State, w.State.Volumes[i]
 	d := v.Data
-	out := VolumeStatus{ID: d.ID, Name: v.Name, Slot: v.Slot, Address: fmt.Sprintf("e%d.%d", s.Shelf, v.Slot), SizeBytes: v.SizeBytes(),
-		DisksBytes: v.TakesMiB() << 20, Layout: layoutText(d.Layout), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch, Active: d.Active,
+	out := VolumeStatus{ID: d.ID, Name: v.Name, Slot: v.Slot, Address: fmt.Sprintf("e%d.%d", s.Shelf, v.Slot),
+		SizeBytes:  v.SizeBytes(),
+		DisksBytes: v.TakesMiB() << 20, Layout: layoutText(d.Layout), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch,
+		Active:      d.Active,
 		ServingMACs: w.macs(v), MACsPerPath: v.Identity.MACsPerPath(), InSync: d.InSync(), Serial: v.Identity.Serial,
-		Config: Printable(v.Control.Config), Reserved: v.Control.Reserved, Mask: v.Control.Mask, GivenUp: v.GivenUp, Clients: w.Volumes[i].Clients}
+		Config: Printable(v.Control.Config), Reserved: v.Control.Reserved, Mask: v.Control.Mask, GivenUp: v.GivenUp,
+		Clients: w.Volumes[i].Clients}
 	out.Domain, out.Parting = v.Domain, v.Separating
 	if s.OwnerLives(d) {
 		out.Owner, out.OwnerName = d.Owner, nodeName(s, d.Owner)
 	}
 	out.ChosenDisks, out.NextLayout = v.Choice.Disks, nextLayout(v)
 	for _, m := range d.Members {
-		if !m.InSync && (!d.Recodes() || v.UsedMiB(m.Disk) > 0) { // the volume does not depend on the shards of another layout
+		if !m.InSync && (!d.Recodes() || v.UsedMiB(m.Disk) > 0) {
+			// The volume does not depend on the shards of another layout.
 			out.Stale = append(out.Stale, m.Disk)
 		}
 	}
 	out.Shown = w.Volumes[i].shown(s.Shelf, v.Exports)
-	r := w.said(i)
+	r := w.ownerReport(i)
 	out.Limit, out.Labels = limitStatus(v.Limit, r), v.Labels
 	if r != nil {
 		out.Suspended, out.Resync, out.Scrub, out.Commit = r.Suspended, r.Resync, r.Scrub, r.Commit

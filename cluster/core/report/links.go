@@ -14,8 +14,8 @@ import (
 	"clade/raid"
 )
 
-// newsLastNs is how long the leader's news count. It sends them twice a second, and an election
-// takes a few seconds.
+// newsLastNs is how long the leader's news stays valid. The leader sends it twice a second, and an
+// election takes a few seconds.
 const newsLastNs = 10e9
 
 // ReplicationNews is what only the leader knows about replication, because it talks to the peers.
@@ -79,7 +79,7 @@ func (w *View) addReplication(out *Status) {
 	for i := range out.Volumes {
 		v := &out.Volumes[i]
 		l := linkFacts{volume: v, row: rows[v.ID], off: w.State.Volumes[i].Resting()}
-		if said := w.said(i); said != nil && said.Pool != nil {
+		if said := w.ownerReport(i); said != nil && said.Pool != nil {
 			l.owner = said.Pool.Replication
 		}
 		if l.row == nil && l.owner == nil {
@@ -131,7 +131,8 @@ func peerStatus(p *membership.Peer, news *ReplicationNews, current bool) api.Pee
 	if i := slices.IndexFunc(news.Peers, func(n PeerNews) bool { return n.ID == p.ID }); i >= 0 {
 		said = news.Peers[i]
 	}
-	switch out.Message = said.Message; {
+	out.Message = said.Message
+	switch {
 	case p.Suspended:
 		out.State, out.Message = api.PeerSuspended, "this cluster was recovered from a metadata backup"
 	case p.Pairing():
@@ -172,11 +173,13 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 	if o := l.owner; o != nil {
 		out.LagSeconds, out.Retention = float64(ownersNowMs-o.SyncedMs)/1000, api.Retention(o.Keep)
 		out.Empty, out.Damaged = !o.Complete, o.Damaged || o.State == replication.ReplicaDamaged
-		if replica = o.Role == replication.Replica; replica {
+		replica = o.Role == replication.Replica
+		if replica {
 			out.Points, out.CurrentPoint = o.Points, o.Current
 		}
 	}
-	if out.Role = api.RolePrimary; replica {
+	out.Role = api.RolePrimary
+	if replica {
 		out.Role = api.RoleReplica
 	}
 	out.State, out.Message, out.Next = l.state(out)

@@ -17,10 +17,11 @@ type LocalStatus struct {
 	Events     []HistoryEvent         `json:"events"`
 	Past       []Story                `json:"past"`           // the same for people, from the whole cluster
 	Findings   []Finding              `json:"findings"`       // the problems, summed up for people: one for each cause
-	Filling    []Filling              `json:"filling"`        // disks that are given the data that they lack
-	Page       string                 `json:"page,omitempty"` // URL of the page for a browser on this machine
+	Filling    []Filling              `json:"filling"`        // disks that are being resynced
+	Page       string                 `json:"page,omitempty"` // URL of the web UI for a browser on this machine
 
-	// Voters are the nodes of which a majority must be up. While they change, so must a majority of FormerVoters.
+	// Voters are the nodes of which a majority must be up. While they change, so must a majority of
+	// FormerVoters.
 	Voters       []raid.NodeID `json:"voters"`
 	FormerVoters []raid.NodeID `json:"former_voters,omitempty"`
 }

@@ -32,7 +32,8 @@ func (s *Status) MachineWarning(m *MachineStatus) string { return s.warning("mac
 
 func machineKey(m *MachineStatus) string { return fmt.Sprintf("machine-%d", m.Nodes[0]) }
 
-// machines lists the machines, unless nothing is to be said of them: each has one node, and none has a name.
+// machines lists the machines, unless nothing is to be said of them: each has one node, and none
+// has a name.
 func (s *Status) machines(state *membership.State) {
 	all := membership.Machines(state.Nodes)
 	if !all.Shared() && !slices.ContainsFunc(state.Nodes, func(n membership.Node) bool { return n.Machine.Named }) {
@@ -40,7 +41,8 @@ func (s *Status) machines(state *membership.State) {
 	}
 	for i := range state.Nodes {
 		if n := &state.Nodes[i]; all.Of(n.ID) == n.ID {
-			s.Machines = append(s.Machines, MachineStatus{Name: all.Name(n.ID), ID: n.MachineID(), Nodes: all.With(n.ID)})
+			s.Machines = append(s.Machines,
+				MachineStatus{Name: all.Name(n.ID), ID: n.MachineID(), Nodes: all.With(n.ID)})
 		}
 	}
 	for i, v := range state.Volumes {
@@ -59,7 +61,8 @@ type Crowded struct {
 	Shards  int    `json:"shards"` // 2 or more
 }
 
-// machineProblems makes one problem of what holds for all nodes of a machine. The nodes' own problems become its effects.
+// machineProblems reports as one problem what affects all nodes of a machine. The nodes' own
+// problems become its effects.
 func (s *Status) machineProblems() {
 	for i := range s.Machines {
 		m := &s.Machines[i]
@@ -71,7 +74,8 @@ func (s *Status) machineProblems() {
 		}
 		switch {
 		case all(func(x *NodeStatus) bool { return x.State == "down" }):
-			s.add(machineKey(m), "start that machine, or repair its cluster network; its nodes start with it", "machine %s is down", m.Name).
+			s.add(machineKey(m), "start that machine, or repair its cluster network; its nodes start with it",
+				"machine %s is down", m.Name).
 				among("machines are down", m.Name)
 			s.blame(machineKey(m), m, "")
 		case all(func(x *NodeStatus) bool { return x.Draining && !x.Leaving && !x.Retiring }):
@@ -100,10 +104,12 @@ func (s *Status) startAdvice(x *NodeStatus) string {
 	return "on that machine: systemctl start clade"
 }
 
-// machineNotices tells what the failure of one machine would stop, where the nodes' number hides it.
+// machineNotices reports what the failure of one machine would stop, where the number of nodes
+// hides that risk.
 func (s *Status) machineNotices(state *membership.State) {
 	if len(s.Machines) == 2 && len(s.Nodes) > 2 {
-		s.notice("two-machines", "add a third machine, or a witness on one, which only votes and needs no disks: clade join --witness",
+		s.notice("two-machines",
+			"add a third machine, or a witness on one, which only votes and needs no disks: clade join --witness",
 			"the nodes run on two machines: if one with half of the votes or more fails, no volume is served")
 	}
 	s.unnamedNotices(state)
@@ -125,40 +131,45 @@ func (s *Status) machineNotices(state *membership.State) {
 			"shards of %s are being moved apart", addresses(parting))
 	}
 	if all := slices.Concat(stops, weaker); len(s.Machines) == 1 && len(all) > 0 {
-		s.notice("one-machine", "nothing, for a trial. If these are several machines, write a name of its own into config.toml on each, "+
-			"as in machine = \"server1\", and restart the nodes. Otherwise add machines, then: "+
-			refusal.Command("volume", "domain", all[0].Address, "machine"),
-			"all %d nodes run on one machine: parity protects %s against the failure of a disk or a node, not against that of the machine",
+		s.notice("one-machine",
+			"nothing, for a trial. If these are several machines, write a name of its own into config.toml on each, "+
+				"as in machine = \"server1\", and restart the nodes. Otherwise add machines, then: "+
+				refusal.Command("volume", "domain", all[0].Address, "machine"),
+			"all %d nodes run on one machine: "+
+				"parity protects %s against the failure of a disk or a node, not against that of the machine",
 			len(s.Nodes), addresses(all))
 		return
 	}
 	if len(stops) > 0 {
-		s.notice("shards-on-one-machine", s.partAdvice(state, stops),
+		s.notice("shards-on-one-machine", s.separationAdvice(state, stops),
 			"the failure of one machine would stop %s: machine %s has %d shards of an extent of %s",
 			addresses(stops), stops[0].Crowded.Machine, stops[0].Crowded.Shards, stops[0].Address)
 	}
 	if len(weaker) > 0 {
-		s.notice("shards-share-machines", s.partAdvice(state, weaker),
+		s.notice("shards-share-machines", s.separationAdvice(state, weaker),
 			"fewer machines than nodes may fail simultaneously for %s: machine %s has %d shards of an extent of %s",
 			addresses(weaker), weaker[0].Crowded.Machine, weaker[0].Crowded.Shards, weaker[0].Address)
 	}
 }
 
-// unnamedNotices finds a further node that was not told the name of its machine. It counts as another one, so it may get a second shard of an extent.
+// unnamedNotices finds an additional node that was not told the name of its machine. It counts as a
+// separate machine, so it may get a second shard of an extent.
 func (s *Status) unnamedNotices(state *membership.State) {
 	for i := range state.Nodes {
 		n := &state.Nodes[i]
 		k := slices.IndexFunc(state.Nodes, func(o membership.Node) bool { return o.Machine.Named && o.Host == n.Host })
 		if k >= 0 && n.Host != "" && n.Machine.Name != "" && !n.Machine.Named {
 			o := &state.Nodes[k]
-			do := fmt.Sprintf("if it is the same, write machine = %q into its config.toml, otherwise another name; then restart it", o.Machine.Name)
-			s.notice("unnamed-"+n.Name, do, "node %s has the host name of %s, but counts as another machine than %s", n.Name, o.Name, o.Machine.Name)
+			do := fmt.Sprintf("if it is the same, write machine = %q into its config.toml, otherwise another name; "+
+				"then restart it", o.Machine.Name)
+			s.notice("unnamed-"+n.Name, do, "node %s has the host name of %s, but counts as another machine than %s",
+				n.Name, o.Name, o.Machine.Name)
 		}
 	}
 }
 
-// partAdvice says how volumes get their shards onto different machines.
-func (s *Status) partAdvice(state *membership.State, volumes []*VolumeStatus) string {
+// separationAdvice says how volumes get their shards onto different machines.
+func (s *Status) separationAdvice(state *membership.State, volumes []*VolumeStatus) string {
 	var nodes []raid.NodeID
 	for i := range state.Disks {
 		nodes = append(nodes, state.Disks[i].Node)
@@ -170,7 +181,8 @@ func (s *Status) partAdvice(state *membership.State, volumes []*VolumeStatus) st
 		do += ", and likewise for the others"
 	}
 	if has, needs := membership.DomainMachine.Count(state, nodes), state.Volume(v.ID).Data.Layout.Width(); has < needs {
-		return fmt.Sprintf("layout %s needs disks on %d machines, there are %d: add machines; then, %s", v.Layout, needs, has, do)
+		return fmt.Sprintf("layout %s needs disks on %d machines, there are %d: add machines; then, %s", v.Layout,
+			needs, has, do)
 	}
 	return do
 }

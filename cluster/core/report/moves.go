@@ -13,9 +13,10 @@ import (
 	"clade/raid"
 )
 
-// Move is data that move for one reason, such as all that lie on a disk that is being replaced.
+// Move is a data migration with one reason, such as that of all data on a disk that is being
+// replaced.
 type Move struct {
-	Reason  string      `json:"reason"` // heal, replace, empty, retire, room, volume, parity, layout, apart or spread
+	Reason  string      `json:"reason"` // see "The reasons of moves" below
 	What    string      `json:"what"`   // for people: "disk 3 to disk 9"
 	Disk    raid.DiskID `json:"disk,omitempty"`
 	To      raid.DiskID `json:"to,omitempty"` // the disk that replaces it
@@ -27,13 +28,13 @@ type Move struct {
 	TotalMiB     uint64  `json:"total_mib"`
 	MiBPerSecond float64 `json:"mib_per_second"` // in the last minute; 0: not known yet
 	LeftNs       int64   `json:"left_ns"`        // at that speed, or else at the least that hosts leave to moves
-	Waits        string  `json:"waits"`          // what it waits for; empty: it goes on
-	Held         bool    `json:"held"`           // it goes on only after an operator has done something
+	Waits        string  `json:"waits"`          // what it waits for; empty: it is running
+	Held         bool    `json:"held"`           // it needs an operator's action to continue
 	Ways         []Way   `json:"ways,omitempty"` // only in the answer to a dry run
 
 	leftMiB uint64
 	owners  []raid.NodeID
-	runs    bool // one of its rounds goes on
+	runs    bool // one of its volumes is migrating
 	filling bool // it has become a resync, which no operator stops
 	heals   bool // shards of a disk that does not work are among it
 }
@@ -46,7 +47,7 @@ type Way struct {
 	MiB    uint64      `json:"mib"`
 }
 
-// Moving is what holds for all moves.
+// Moving is what applies to all migrations.
 type Moving struct {
 	Stopped bool `json:"stopped"`
 	Fast    bool `json:"fast"`
@@ -55,7 +56,7 @@ type Moving struct {
 	Priority raid.RebuildPriority `json:"priority,omitempty"` // absent: balanced
 }
 
-// The reasons of moves. Those of membership that are not listed go by their own names.
+// The reasons of moves. Those of membership that are not listed keep their own names.
 const (
 	MoveHeal    = "heal"
 	MoveReplace = "replace"
@@ -81,7 +82,7 @@ const busyMiBPerSecond = 40
 // UnderLoadNs returns how long one node takes to move shards while its hosts are busy.
 func UnderLoadNs(mib uint64) int64 { return int64(min(mib, 1<<36)) * (1e9 / busyMiBPerSecond) }
 
-// moveList sums a plan and the rounds under way up by reason.
+// moveList sums up a plan and the running migrations by reason.
 type moveList struct {
 	w     *View
 	moves []*Move
@@ -100,7 +101,7 @@ type wayKey struct {
 	from, to raid.DiskID
 }
 
-// Foreseen returns all moves with their ways, for a view whose state is that after a command.
+// Foreseen returns all moves with their ways, for a view of the state after a command.
 func Foreseen(w *View) []Move {
 	return listMoves(w, plan.Migrations(w.State, plan.CurrentOptions(w.State)), true)
 }
@@ -112,12 +113,13 @@ func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 	}
 	l.asked()
 	for i := range s.Volumes {
-		l.round(i)
+		l.migration(i)
 	}
 	for _, p := range plan.Moves {
 		v := s.Volume(p.Vol)
 		m := l.of(v, p.From, p.Why)
-		if l.add(m, v, p.From, p.To, p.MiB); p.Why == membership.MoveRebalance {
+		l.add(m, v, p.From, p.To, p.MiB)
+		if p.Why == membership.MoveRebalance {
 			m.TotalMiB += p.MiB
 		}
 		if row := v.Data.Member(p.To); m.Waits == "" && row != nil && !row.InSync {
@@ -130,14 +132,16 @@ func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 	for _, x := range plan.Blocked {
 		v := s.Volume(x.Vol)
 		m := l.of(v, x.Disk, x.Reason)
-		if l.add(m, v, x.Disk, 0, x.MiB); !m.Held {
+		l.add(m, v, x.Disk, 0, x.MiB)
+		if !m.Held {
 			m.Waits, m.Held = x.Why, true
 		}
 	}
 	for _, x := range plan.Deferred {
 		v := s.Volume(x.Vol)
 		m := l.of(v, x.Disk, membership.MoveEvacuate)
-		if l.add(m, v, x.Disk, 0, x.MiB); m.Waits == "" {
+		l.add(m, v, x.Disk, 0, x.MiB)
+		if m.Waits == "" {
 			m.Waits = l.address(v) + " gets its new layout first"
 		}
 		if layout := l.of(v, 0, membership.MoveLayout); layout.Held && !m.Held {
@@ -152,7 +156,7 @@ func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 	return out
 }
 
-// asked lists what operators have asked for and has not ended, even if no shard is left to move.
+// asked lists the operators' requests that have not finished, even if no shard is left to move.
 func (l *moveList) asked() {
 	s := l.w.State
 	for i := range s.Nodes {
@@ -178,10 +182,10 @@ func (l *moveList) asked() {
 			l.of(v, 0, membership.MoveChosen)
 		}
 		if v.Choice.Parity > 0 {
-			l.parity(v, l.w.said(i))
+			l.parity(v, l.w.ownerReport(i))
 		}
 		if v.Choice.Layout.K > 0 {
-			l.layout(v, l.w.said(i))
+			l.layout(v, l.w.ownerReport(i))
 		}
 	}
 }
@@ -197,7 +201,8 @@ func voteNeeded(s *membership.State, id raid.NodeID) bool {
 	return slices.Contains(s.Voters.Cur, id) && 2*up < len(s.Voters.Cur)
 }
 
-// layout counts what the shards of a volume's new layout lack, as far as they have their places. r is as for parity.
+// layout counts the data still to be written to those shards of a volume's new layout that have
+// been placed. r is as for parity.
 func (l *moveList) layout(v *membership.Volume, r *wire.VolumeReport) {
 	m, twins := l.of(v, 0, membership.MoveLayout), plan.RetainedLayoutShards(v, l.w.State)
 	if len(twins) == 0 {
@@ -218,13 +223,15 @@ func (l *moveList) layout(v *membership.Volume, r *wire.VolumeReport) {
 	for _, d := range raid.TwinDisks(twins) {
 		l.add(m, v, 0, d, left[d])
 	}
-	if m.Waits, m.Held = l.w.roundWaits(v, twins, r); m.Waits == "" && v.Data.Full() && v.Growth != nil {
+	m.Waits, m.Held = l.w.migrationWaits(v, twins, r)
+	if m.Waits == "" && v.Data.Full() && v.Growth != nil {
 		m.Waits = fmt.Sprintf("volume %s grows first", v.Name)
 	}
 	m.runs = m.Waits == ""
 }
 
-// parity counts what the disks with a volume's new parity shards lack. r is the report of its owner, nil if there is none.
+// parity counts what the disks with a volume's new parity shards lack. r is the report of its
+// owner, nil if there is none.
 func (l *moveList) parity(v *membership.Volume, r *wire.VolumeReport) {
 	m := l.of(v, 0, membership.MoveParity)
 	if v.Data.Layout.M < v.Choice.Parity {
@@ -233,11 +240,13 @@ func (l *moveList) parity(v *membership.Volume, r *wire.VolumeReport) {
 	for _, d := range v.Choice.For.And(v.Data.Disks()).Minus(v.Data.InSync()) {
 		left := v.UsedMiB(d)
 		if r != nil {
-			if i := slices.IndexFunc(r.Resync, func(x raid.ResyncStatus) bool { return x.Disk == d && x.Total > 0 }); i >= 0 {
+			if i := slices.IndexFunc(r.Resync,
+				func(x raid.ResyncStatus) bool { return x.Disk == d && x.Total > 0 }); i >= 0 {
 				left = min(left, uint64(max(r.Resync[i].Total-r.Resync[i].Done, 0)))
 			}
 		}
-		if l.add(m, v, 0, d, left); l.w.Working().Has(d) {
+		l.add(m, v, 0, d, left)
+		if l.w.Working().Has(d) {
 			m.runs = true
 		} else {
 			m.Waits = fmt.Sprintf("disk %d, which gets the new parity, cannot be used", d)
@@ -324,7 +333,8 @@ func (l *moveList) address(v *membership.Volume) string {
 // add counts what has yet to move. to is 0 if it has no place.
 func (l *moveList) add(m *Move, v *membership.Volume, from, to raid.DiskID, mib uint64) {
 	m.leftMiB += mib
-	if s, d := l.w.State, l.w.State.Disk(from); d != nil && (d.State != membership.DiskOK || s.Node(d.Node) == nil || !s.Node(d.Node).Held) {
+	if s, d := l.w.State, l.w.State.Disk(from); d != nil &&
+		(d.State != membership.DiskOK || s.Node(d.Node) == nil || !s.Node(d.Node).Held) {
 		m.heals = true
 	}
 	if seen := (moveKey{m.Reason + " " + m.What, uint64(v.ID())}); l.byKey[seen] == nil {
@@ -343,35 +353,38 @@ func (l *moveList) add(m *Move, v *membership.Volume, from, to raid.DiskID, mib 
 	m.Ways[l.ways[k]].MiB += mib
 }
 
-// round counts the round of volume i of the state, if it has one.
-func (l *moveList) round(i int) {
+// migration counts the migration of volume i of the state, if it has one.
+func (l *moveList) migration(i int) {
 	v := l.w.State.Volumes[i]
 	twins, why := v.CurrentMigration()
 	if len(twins) == 0 || why == membership.MoveLayout {
 		return
 	}
-	r, full := l.w.said(i), uint64(v.Data.Copied)
+	r, full := l.w.ownerReport(i), uint64(v.Data.Copied)
 	if r != nil && v.Planned == nil {
 		full = max(full, uint64(r.Move.Full)) // Raft hears of it every ten seconds only
 	}
-	waits, held := l.w.roundWaits(v, twins, r)
+	waits, held := l.w.migrationWaits(v, twins, r)
 	for _, t := range twins {
 		x := &v.Data.Extents[t.Extent]
 		done, from := min(full, uint64(x.Regions)), v.SourceDisk(t)
 		full -= done
 		m := l.of(v, from, why)
 		l.add(m, v, from, t.Disk, uint64(x.Regions)-done)
-		if m.Disk == 0 && m.Node == "" && m.Volume == "" && m.Reason != MoveSpread { // the state does not say how much that was at first
+		if m.Disk == 0 && m.Node == "" && m.Volume == "" && m.Reason != MoveSpread {
+			// The state does not say how much that was at first.
 			m.TotalMiB += uint64(x.Regions)
 		}
-		if m.runs = m.runs || waits == ""; waits != "" && !m.Held {
+		m.runs = m.runs || waits == ""
+		if waits != "" && !m.Held {
 			m.Waits, m.Held = waits, held
 		}
 	}
 }
 
-// roundWaits says what a round waits for, and whether an operator has to act. r is the report of the volume's owner, nil if there is none.
-func (w *View) roundWaits(v *membership.Volume, twins []raid.Twin, r *wire.VolumeReport) (text string, held bool) {
+// migrationWaits says what a migration waits for, and whether an operator has to act. r is the
+// report of the volume's owner, nil if there is none.
+func (w *View) migrationWaits(v *membership.Volume, twins []raid.Twin, r *wire.VolumeReport) (text string, held bool) {
 	for _, t := range twins {
 		if row := w.State.Disk(t.Disk); row != nil && w.DiskState(row) != "ok" {
 			return fmt.Sprintf("destination disk %d %s", t.Disk, stateText(w.DiskState(row))), false
@@ -391,8 +404,10 @@ func (w *View) roundWaits(v *membership.Volume, twins []raid.Twin, r *wire.Volum
 	case len(r.Resync) > 0:
 		return fmt.Sprintf("disk %d is resynced first", r.Resync[0].Disk), false
 	case r.Move.Unreadable > 0:
-		return fmt.Sprintf("%d MiB of volume %s have blocks that no disk can read (the log names them), so their shard stays: bring missing disks back, "+
-			"or write these blocks again; if no host can write them, copy the volume to a new one with clade initiator copy, and delete it",
+		return fmt.Sprintf("%d MiB of volume %s have blocks that no disk can read (the log names them), "+
+			"so their shard stays: bring missing disks back, "+
+			"or write these blocks again; if no host can write them, "+
+			"copy the volume to a new one with clade initiator copy, and delete it",
 			r.Move.Unreadable, v.Name), true
 	}
 	return "", false
@@ -453,7 +468,7 @@ func Part(doneMiB, totalMiB uint64) string {
 	return fmt.Sprintf("%d of %d MiB", doneMiB, totalMiB)
 }
 
-// About names an estimate of a time no more exactly than it can be: "about 5 hours".
+// About formats an estimated duration without false precision: "about 5 hours".
 func About(ns int64) string {
 	seconds := uint64(max(ns/1e9, 1))
 	for _, u := range []struct {

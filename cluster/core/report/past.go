@@ -204,7 +204,8 @@ func (p *Past) leader(nowMs int64, node string, there bool) {
 // said adds a text, or counts it if it was added recently. volume is an address, or empty.
 func (p *Past) said(atMs int64, volume, text string) {
 	t := p.join(storySaid, text, atMs)
-	if t.text = text; volume != "" {
+	t.text = text
+	if volume != "" {
 		t.about(volume)
 	}
 }
@@ -228,7 +229,7 @@ func (p *Past) did(atMs int64, text string) {
 	p.add(&story{kind: storyDid, atMs: atMs, text: text})
 }
 
-// Stories returns all that there is to tell, the oldest first.
+// Stories returns all stories, the oldest first.
 func (p *Past) Stories(nowMs int64) []Story {
 	out := []Story{}
 	for _, t := range p.stories {

@@ -2,8 +2,9 @@ package report
 
 import "clade/raid"
 
-// diskPlaces labels each disk with the path that it has now, or had when its node was last heard: operators pull disks out by that. A disk that is missing
-// may have had a name that another one has now.
+// diskPlaces labels each disk with the path that it has now, or had when its node was last heard:
+// operators pull disks out by that. A disk that is missing may have had a name that another one has
+// now.
 func (w *View) diskPlaces(out *Status) {
 	for i := range out.Disks {
 		row := w.State.Disk(out.Disks[i].ID)

@@ -13,44 +13,50 @@ import (
 	"clade/raid/rule"
 )
 
-// VolumeRoom is the room of a volume that is thin, or has had snapshots. Bytes are counted as hosts count them, without parity.
+// VolumeRoom is the space usage of a volume that is thin, or has had snapshots. Bytes are counted
+// as hosts count them, without parity.
 type VolumeRoom struct {
-	PoolBytes uint64 `json:"pool_bytes"` // taken from the disks: for all of a thin volume, otherwise for its snapshots
-	Known     bool   `json:"known"`      // its owner has told the following
+	// Allocated on the disks: for all of a thin volume, otherwise for its snapshots.
+	PoolBytes uint64 `json:"pool_bytes"`
+	Known     bool   `json:"known"` // its owner has reported the following fields
 
-	UsedBytes      uint64 `json:"used_bytes"`      // of the pool, by data and the block map
-	FreeBytes      uint64 `json:"free_bytes"`      // the rest
-	AvailableBytes uint64 `json:"available_bytes"` // that, and what the disks can still give. All volumes share the latter
-	Percent        int    `json:"percent"`         // how much is used of used and available together
-	// Safe says that the volume cannot run out of room as it is: it has no snapshots and no schedule, and room for all of its size.
-	Safe     bool    `json:"safe"`
-	Full     bool    `json:"full"`                // writes that need room wait, and fail after two minutes
-	DaysLeft float64 `json:"days_left,omitempty"` // until then, if all volumes go on growing as they did lately; missing: it does not grow
+	UsedBytes uint64 `json:"used_bytes"` // of the pool, by data and the block map
+	FreeBytes uint64 `json:"free_bytes"` // the rest
+	// that, and what the disks can still give. All volumes share the latter.
+	AvailableBytes uint64 `json:"available_bytes"`
+	Percent        int    `json:"percent"` // used / (used + available)
+	// Safe says that the volume cannot run out of space as it is: it has no snapshots and no
+	// schedule, and space for all of its size.
+	Safe bool `json:"safe"`
+	Full bool `json:"full"` // writes that need space wait, and fail after two minutes
+	// Until then, if all volumes continue growing as they did recently; missing: it does not grow.
+	DaysLeft float64 `json:"days_left,omitempty"`
 
 	Snapshots int           `json:"snapshots"`
 	NewestMs  int64         `json:"newest_ms,omitempty"` // when the newest snapshot was taken
 	Schedule  wire.Schedule `json:"schedule"`
-	Deleting  bool          `json:"deleting"`  // deleted snapshots still take room
-	Receiving bool          `json:"receiving"` // it has a part of a snapshot that is being received or copied, and takes no writes of hosts
+	Deleting  bool          `json:"deleting"` // deleted snapshots still take space
+	// It has a part of a snapshot that is being received or copied, and takes no writes of hosts.
+	Receiving bool `json:"receiving"`
 
 	scheduled, dayOld int    // as in wire.PoolReport
 	copyFrom          string // name of the volume from which the cluster copies a snapshot into this one
 }
 
-// When status warns of a volume's room.
+// When status warns of a volume's space.
 const (
 	roomWarnPercent   = 75
 	roomUrgentPercent = 90
 	roomWarnDays      = 14
 )
 
-// rooms adds their room to the volumes that have a pool.
-func (s *Status) rooms(w *View) {
+// addSpace adds space usage to the volumes that have a pool.
+func (s *Status) addSpace(w *View) {
 	works, space := w.Working(), w.State.Space()
 	rates := 0.0 // bytes of the disks that all pools take in a day
 	lacks := 0.0 // and those that the growing ones can take at most: snapshots have no bound
 	for i, v := range w.State.Volumes {
-		if r := w.said(i); r != nil && r.Pool != nil && r.Pool.DayBytes > 0 && !safe(v, r.Pool) {
+		if r := w.ownerReport(i); r != nil && r.Pool != nil && r.Pool.DayBytes > 0 && !safe(v, r.Pool) {
 			rates, lacks = rates+onDisks(v, r.Pool.DayBytes), lacks+onDisks(v, v.UnreservedMiB()<<20)
 			if r.Pool.Snapshots > 0 || !r.Pool.Schedule.Off() {
 				lacks = math.Inf(1)
@@ -66,7 +72,7 @@ func (s *Status) rooms(w *View) {
 		if source := w.State.Volume(v.Pool.CopyFrom); source != nil {
 			x.copyFrom = source.Name
 		}
-		r := w.said(i)
+		r := w.ownerReport(i)
 		if r == nil || r.Pool == nil {
 			continue
 		}
@@ -74,9 +80,11 @@ func (s *Status) rooms(w *View) {
 		if rule.Off("SPACE_PARITY") {
 			more = uint64(onDisks(v, more))
 		}
-		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes, p.FreeBytes+more
+		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes,
+			p.FreeBytes+more
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
-		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs, p.Schedule, p.Deleting
+		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs,
+			p.Schedule, p.Deleting
 		x.scheduled, x.dayOld, x.Receiving = p.Scheduled, p.DayOld, p.Receiving
 		if p.DayBytes > 0 && !x.Safe && lacks > onDisks(v, more) {
 			x.DaysLeft = max(float64(p.FreeBytes)/float64(p.DayBytes)+onDisks(v, more)/rates, 0.01)
@@ -88,13 +96,14 @@ func safe(v *membership.Volume, p *wire.PoolReport) bool {
 	return p.Snapshots == 0 && p.Schedule.Off() && v.UnreservedMiB() == 0
 }
 
-// onDisks returns the room that some bytes of a volume take with their parity.
+// onDisks returns the space that the given bytes of a volume take with their parity.
 func onDisks(v *membership.Volume, bytes uint64) float64 {
 	return float64(bytes) * float64(v.Data.Layout.Width()) / float64(v.Data.Layout.K)
 }
 
-// poolProblems reports the volumes that are running out of room. The early stages are notes, one for all volumes, which share the room. Each later
-// one has a key of its own, so that each is a notification.
+// poolProblems reports the volumes that are running out of space. The early stages are notes, one
+// for all volumes, which share the space. Each later one has a key of its own, so that each is a
+// notification.
 func (s *Status) poolProblems() {
 	var much, soon []Problem
 	advice := s.Capacity.holderAdvice()
@@ -133,7 +142,8 @@ func (s *Status) poolProblems() {
 	s.alertOnce(soon)
 }
 
-// Alerts returns what an operator is told without looking: all problems, and the notes that a volume's room runs short.
+// Alerts returns what an operator is notified of: all problems, and the notes that a volume's space
+// runs short.
 func (s *Status) Alerts() []Problem {
 	out := slices.Clone(s.Problems)
 	for _, p := range s.Notices {
@@ -144,7 +154,8 @@ func (s *Status) Alerts() []Problem {
 	return out
 }
 
-// alertOnce makes one note of several of a kind, the first with the names of the others, and counts it among the alerts.
+// alertOnce merges several notices of one kind into the first, which then names the others, and
+// counts it among the alerts.
 func (s *Status) alertOnce(all []Problem) {
 	if len(all) == 0 {
 		return
@@ -156,7 +167,7 @@ func (s *Status) alertOnce(all []Problem) {
 	s.notice(all[0].Key, all[0].Do, "%s", what).alerts = true
 }
 
-// relief says what becomes of scheduled snapshots when the room is used up.
+// relief says what becomes of scheduled snapshots when the space is used up.
 func (r *VolumeRoom) relief() string {
 	switch {
 	case r.scheduled == 0:

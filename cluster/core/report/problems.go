@@ -13,15 +13,17 @@ type Problem struct {
 	Do    string `json:"do"`
 	AgeNs int64  `json:"age_ns"` // since this node noticed it, to the second
 
-	Urgent bool   `json:"urgent,omitempty"` // volumes are stopped or data are in danger: shown first
-	Kind   string `json:"kind,omitempty"`   // problems of one kind share one line: "3 volumes are degraded: e7.1 to e7.3"
-	Of     string `json:"of,omitempty"`     // what this problem is about: "e7.1"
-	Cause  string `json:"cause,omitempty"`  // key of the problem that explains this one; empty: none does
+	Urgent bool `json:"urgent,omitempty"` // volumes are stopped or data is in danger: shown first
+	// Problems of one kind share one line: "3 volumes are degraded: e7.1 to e7.3".
+	Kind  string `json:"kind,omitempty"`
+	Of    string `json:"of,omitempty"`    // what this problem is about: "e7.1"
+	Cause string `json:"cause,omitempty"` // key of the problem that explains this one; empty: none does
 
 	alerts bool // a notice that is sent to operators as problems are
 }
 
-// problems lists what is wrong and what to do, by topic: each has a file problems_*.go. Causes come before their effects.
+// problems lists what is wrong and what to do, by topic: each has a file problems_*.go. Causes come
+// before their effects.
 func (w *View) problems(out *Status) {
 	w.diskPlaces(out)
 	w.admissionProblems(out)
@@ -33,7 +35,7 @@ func (w *View) problems(out *Status) {
 		return
 	}
 	w.nodeProblems(out)
-	w.roomProblems(out)
+	w.dataDirProblems(out)
 	w.strainProblems(out, w.linkProblems(out))
 	w.clockNotices(out)
 	w.settingNotices(out)
@@ -87,13 +89,13 @@ func (s *Status) add(key, do, f string, a ...any) *Problem {
 	return &s.Problems[len(s.Problems)-1]
 }
 
-// notice is like add, but for a weakness that an operator chose: the cluster stays HEALTHY.
+// notice is like add, but reports a weakness that an operator chose: the cluster stays HEALTHY.
 func (s *Status) notice(key, do, f string, a ...any) *Problem {
 	s.Notices = append(s.Notices, Problem{Key: key, What: fmt.Sprintf(f, a...), Do: do})
 	return &s.Notices[len(s.Notices)-1]
 }
 
-// urgent makes a problem be shown before others.
+// urgent marks a problem to be shown first.
 func (p *Problem) urgent() *Problem {
 	p.Urgent = true
 	return p

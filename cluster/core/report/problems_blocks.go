@@ -7,26 +7,29 @@ import (
 	"clade/raid"
 )
 
-// rottenPlaces is from how many places on a disk with bad blocks it has to be replaced. A large disk may lose a few sectors a year and be well.
-const rottenPlaces = 8
+// badPlacesMax is the number of places with bad blocks at which a disk has to be replaced. A large
+// disk may lose a few sectors a year and still be healthy.
+const badPlacesMax = 8
 
-// badBlocks reports a disk that loses blocks. They were rebuilt from other disks, which works only while these are there.
+// badBlocks reports a disk that loses blocks. They were rebuilt from other disks, which works only
+// while these are there.
 func (s *Status) badBlocks(d *DiskStatus) {
 	if d.BadBlocks == 0 || d.State == "detached" {
 		return
 	}
 	key := fmt.Sprintf("disk-%d-rots", d.ID)
-	exchange := fmt.Sprintf("%s. To keep using it: clade disk dismiss %d", s.exchangeText(d), d.ID)
-	what := fmt.Sprintf("disk %d (%s) has had %s in %s. %s rebuilt from other disks", d.ID, d.location(), count(d.BadBlocks, "bad block"),
+	exchange := fmt.Sprintf("%s. To keep using it: clade disk dismiss %d", s.replaceText(d), d.ID)
+	what := fmt.Sprintf("disk %d (%s) has had %s in %s. %s rebuilt from other disks", d.ID, d.location(),
+		count(d.BadBlocks, "bad block"),
 		count(d.BadPlaces, "place"), map[bool]string{true: "It was", false: "They were"}[d.BadBlocks == 1])
-	if d.BadPlaces < rottenPlaces {
+	if d.BadPlaces < badPlacesMax {
 		s.notice(key, "watch it (smartctl -a shows its errors). To replace it: "+exchange, "%s", what)
 		return
 	}
 	s.add(key, "replace it before another disk fails: "+exchange, "%s", what)
 }
 
-// awaitedProblem reports blocks that hosts ask for in vain until a disk is back.
+// awaitedProblem reports blocks that hosts cannot read until a disk is back.
 func (s *Status) awaitedProblem(v *VolumeStatus) {
 	if v.Awaited == nil {
 		return
@@ -37,7 +40,8 @@ func (s *Status) awaitedProblem(v *VolumeStatus) {
 	}
 	s.add(fmt.Sprintf("volume-%d-awaited", v.ID), "bring it back, or its node. If it is lost permanently, replace "+
 		"it; then reading these blocks fails until they are written again: "+lost,
-		"%s: %s cannot be read until %s; hosts that need them wait for two minutes, then get an error", v.Address, count(uint64(v.Awaited.Blocks), "block"), which).urgent()
+		"%s: %s cannot be read until %s; hosts that need them wait for two minutes, then get an error", v.Address,
+		count(uint64(v.Awaited.Blocks), "block"), which).urgent()
 }
 
 func count(n uint64, what string) string {
@@ -58,11 +62,13 @@ func (w *View) behind(vol raid.VolumeID) (out raid.DiskSet) {
 	return out
 }
 
-// differentTimes reports a volume whose disks do not fit together. Machines were restored from copies that were taken one after the other.
+// differentTimes reports a volume whose disks do not fit together. Machines were restored from
+// copies that were taken one after the other.
 func (s *Status) differentTimes(key string, v *VolumeStatus) {
 	s.add(key, "restore all machines once more, from copies that were taken at the same moment. "+
 		"If there are none: "+refusal.Command("volume", "delete", v.Address)+
 		", create it again, and restore its data from a backup",
-		"volume %s (%s) is not served: %s older than its other disks, as after restoring copies of machines that were taken one after the other",
+		"volume %s (%s) is not served: %s older than its other disks, "+
+			"as after restoring copies of machines that were taken one after the other",
 		v.Address, v.Name, areText(v.Behind)).urgent()
 }

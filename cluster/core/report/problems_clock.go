@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// clockOffMs is from when on a wall clock is wrong. Logs, certificates, tokens and snapshots of other programs go by it; volumes do not.
+// clockOffMs is the offset at which a wall clock counts as wrong. Logs, certificates, tokens and
+// snapshots of other programs depend on it; volumes do not.
 const clockOffMs = 10_000
 
 // clockNotices reports nodes whose wall clock is far from that of most others.

@@ -83,7 +83,8 @@ func (w *View) openingProblem(out *Status, d *DiskStatus) {
 		among("disks are being opened", fmt.Sprint(d.ID))
 }
 
-// sharedProblems reports nodes of which several disks are gone: few disks fail together by themselves.
+// sharedProblems reports nodes that have lost several disks: disks rarely fail together without a
+// common cause.
 func (s *Status) sharedProblems(cut []*DiskStatus) {
 	for i := range s.Nodes {
 		x := &s.Nodes[i]
@@ -105,14 +106,16 @@ func (s *Status) sharedProblems(cut []*DiskStatus) {
 				}
 			}
 		}
-		s.add(key, "check what they share on that machine: controller, cables, power (journalctl -k). They are used again as soon as they answer"+
-			lostForGood+"some are lost, replace each with an empty disk: clade disk replace DISK PATH",
-			"%d of the %d disks of node %s cannot be used, so something that they share may have failed", len(gone), all, x.Name)
+		s.add(key, "check what they share on that machine: controller, cables, power (journalctl -k). "+
+			"They are used again as soon as they answer"+
+			permanentLossAdvice+"some are lost, replace each with an empty disk: clade disk replace DISK PATH",
+			"%d of the %d disks of node %s cannot be used, so something that they share may have failed", len(gone),
+			all, x.Name)
 	}
 }
 
-// KeptText names volumes of which a disk holds data that the cluster lost track of in clade recover. Only those that still exist have a name: they were
-// larger before.
+// KeptText names volumes of which a disk holds data that the cluster lost track of in clade
+// recover. Only those that still exist have a name: they were larger before.
 func (s *Status) KeptText(vols []raid.VolumeID) string {
 	var parts []string
 	unknown := 0
@@ -132,9 +135,9 @@ func (s *Status) KeptText(vols []raid.VolumeID) string {
 	return strings.Join(parts, " and of ")
 }
 
-// keeper returns one of the given disks that the volume cannot use because the disk holds a larger version of it, which the cluster lost track of in
-// clade recover; 0: there is none.
-func (s *Status) keeper(v raid.VolumeID, disks []raid.DiskID) raid.DiskID {
+// orphanHolder returns one of the given disks that the volume cannot use because the disk holds a
+// larger version of it, which the cluster lost track of in clade recover; 0: there is none.
+func (s *Status) orphanHolder(v raid.VolumeID, disks []raid.DiskID) raid.DiskID {
 	for i := range s.Disks {
 		if d := &s.Disks[i]; slices.Contains(disks, d.ID) && slices.Contains(d.Keeps, v) {
 			return d.ID
@@ -197,20 +200,23 @@ func (d *DiskStatus) location() string {
 	return d.Label + " on node " + d.NodeName + d.serialText()
 }
 
-// work reports whether all of disks can be used.
-func (s *Status) work(disks []raid.DiskID) bool {
+// allUsable reports whether all of disks can be used.
+func (s *Status) allUsable(disks []raid.DiskID) bool {
 	return !slices.ContainsFunc(disks, func(id raid.DiskID) bool {
-		i, ok := slices.BinarySearchFunc(s.Disks, id, func(d DiskStatus, id raid.DiskID) int { return cmp.Compare(d.ID, id) })
+		i, ok := slices.BinarySearchFunc(s.Disks, id,
+			func(d DiskStatus, id raid.DiskID) int { return cmp.Compare(d.ID, id) })
 		return !ok || s.Disks[i].State != "ok"
 	})
 }
 
-// keeperText says how a volume can use such a disk again.
-func keeperText(d raid.DiskID) string {
-	return fmt.Sprintf("disk %d holds a larger version of the volume, which the cluster lost track of in clade recover; to delete that version and use the disk again: clade disk forget %d", d, d)
+// orphanHolderText says how a volume can use such a disk again.
+func orphanHolderText(d raid.DiskID) string {
+	return fmt.Sprintf("disk %d holds a larger version of the volume, which the cluster lost track of in "+
+		"clade recover; to delete that version and use the disk again: clade disk forget %d", d, d)
 }
 
-// WellTimes is how many times as long as others a disk that was slow may take for a write to count as well again.
+// WellTimes bounds the write latency, as a multiple of other disks', at which a slow disk counts as
+// healthy again.
 const WellTimes = 3
 
 func (s *Status) slowProblem(key string, d *DiskStatus, x *wire.DiskNote) {
@@ -221,12 +227,14 @@ func (s *Status) slowProblem(key string, d *DiskStatus, x *wire.DiskNote) {
 	}
 	what := fmt.Sprintf("disk %d (%s) is slow: a write takes %s, but %s on other disks",
 		d.ID, d.location(), micros(x.NowUs), micros(x.OthersUs))
-	exchange := "to replace it: " + s.exchangeText(d)
+	exchange := "to replace it: " + s.replaceText(d)
 	if x.LeftOut {
-		s.add(key, "volumes use it again when it keeps up with the others; "+exchange, "%s. Volumes do not use it now", what)
+		s.add(key, "volumes use it again when it keeps up with the others; "+exchange, "%s. Volumes do not use it now",
+			what)
 		return
 	}
-	s.add(key, "check the disk (smartctl -a shows its errors); "+exchange, "%s. Volumes still wait for it, because without it no other disk could fail", what)
+	s.add(key, "check the disk (smartctl -a shows its errors); "+exchange,
+		"%s. Volumes still wait for it, because without it no other disk could fail", what)
 }
 
 func micros(us uint32) string {
@@ -236,7 +244,8 @@ func micros(us uint32) string {
 	return fmt.Sprintf("%d ms", us/1000)
 }
 
-// spareProblem says why no spare disk takes the place of a lost one, which would happen by itself otherwise.
+// spareProblem says why no spare disk takes the place of a lost one, which would happen
+// automatically otherwise.
 func (w *View) spareProblem(out *Status, d *DiskStatus) {
 	spare, why := plan.UnfitSpare(w.State, d.ID)
 	if spare == 0 {

@@ -6,29 +6,37 @@ import (
 	"clade/aoe"
 )
 
-// hostProblems reports hosts whose ports lose large frames, those that have a deleted volume open, and those that would lose data at the next long
-// stall.
+// hostProblems reports hosts whose ports lose large frames, those that have a deleted volume open,
+// and those that would lose data at the next long stall.
 func (w *View) hostProblems(out *Status) {
 	for i := range w.Volumes {
 		slot := w.State.Volumes[i].Slot
 		for _, c := range w.Volumes[i].Narrow {
 			out.notice(fmt.Sprintf("client-%s-%d", c.MAC, c.Path),
-				fmt.Sprintf("on that host and its switch port, set the MTU to at least %d", aoe.MTUFor(out.SectorCount)),
-				"host %s seems to receive no large frames on SAN path %d: it reads the same data of e%d.%d again and again", c.MAC, c.Path, out.Shelf, slot)
+				fmt.Sprintf("on that host and its switch port, set the MTU to at least %d",
+					aoe.MTUFor(out.SectorCount)),
+				"host %s seems to receive no large frames on SAN path %d: "+
+					"it reads the same data of e%d.%d again and again", c.MAC, c.Path, out.Shelf, slot)
 		}
 		for _, mac := range w.Volumes[i].Former {
 			if w.State.Volumes[i].Rollbacks() > 0 {
-				out.notice(fmt.Sprintf("client-%s-former-%d", mac, slot), "unmount it there, or stop the program that serves it; then mount it again",
-					"host %s has had e%d.%d open since before it was rolled back, so it gets no answers", mac, out.Shelf, slot)
+				out.notice(fmt.Sprintf("client-%s-former-%d", mac, slot),
+					"unmount it there, or stop the program that serves it; then mount it again",
+					"host %s has had e%d.%d open since before it was rolled back, so it gets no answers", mac,
+					out.Shelf, slot)
 				continue
 			}
 			out.notice(fmt.Sprintf("client-%s-former-%d", mac, slot),
-				"unmount the deleted volume there, or stop the program that serves it (clade initiator nbd); the host then finds the new volume",
-				"host %s still has a deleted volume open, so it gets no answers from the new volume at the same address, e%d.%d", mac, out.Shelf, slot)
+				"unmount the deleted volume there, or stop the program that serves it (clade initiator nbd); "+
+					"the host then finds the new volume",
+				"host %s still has a deleted volume open, "+
+					"so it gets no answers from the new volume at the same address, e%d.%d", mac, out.Shelf, slot)
 		}
 	}
 	for _, mac := range w.Plan9 {
-		out.notice(fmt.Sprintf("plan9-%s", mac), "on that host, set the MTU of the SAN interface to 1500, and restart the host",
-			"host %s runs Plan 9's driver with large frames: after a stall of a second it reads and writes the wrong sectors", mac)
+		out.notice(fmt.Sprintf("plan9-%s", mac),
+			"on that host, set the MTU of the SAN interface to 1500, and restart the host",
+			"host %s runs Plan 9's driver with large frames: "+
+				"after a stall of a second it reads and writes the wrong sectors", mac)
 	}
 }

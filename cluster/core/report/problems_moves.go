@@ -10,8 +10,8 @@ import (
 	"clade/membership/plan"
 )
 
-// MoveWatch adds the moves to a status. Unlike Judge it remembers: the plan, which takes long to make, and how fast each move has been. The zero
-// value is ready.
+// MoveWatch adds the moves to a status. Unlike Judge it remembers: the plan, which takes long to
+// make, and how fast each move has been. The zero value is ready.
 type MoveWatch struct {
 	memo   plan.Cache
 	speeds map[string]*speed // by Move.What
@@ -20,13 +20,15 @@ type MoveWatch struct {
 	losses   lossWatch
 }
 
-// speed is how much a move had done at two times, the first of which is half a minute to a minute ago.
+// speed is how much a move had done at two times, the first of which is half a minute to a minute
+// ago.
 type speed struct{ from, mid paceMark }
 
-// speedLeastNs is the least time over which a speed is told: rounds begin with a pause.
+// speedLeastNs is the least time over which a speed is reported: migrations begin with a pause.
 const speedLeastNs = 2e9
 
-// Add completes what Judge has made of a view. Call it about once a second, also while no operator looks.
+// Add completes what Judge has made of a view. Call it about once a second, also while no operator
+// looks.
 func (t *MoveWatch) Add(w *View, out *Status) {
 	s := w.State
 	out.Moves, out.Moving = []Move{}, Moving{
@@ -42,7 +44,7 @@ func (t *MoveWatch) Add(w *View, out *Status) {
 	opt.Rebalance = !s.Moving.Declined
 	schedule := t.memo.Plan(s, opt)
 	if !s.Moving.Rebalance {
-		schedule = out.wouldSpread(schedule)
+		schedule = out.wouldRebalance(schedule)
 	}
 	out.Moves = listMoves(w, schedule, false)
 	t.measure(w.NowNs, out.Moves)
@@ -52,7 +54,7 @@ func (t *MoveWatch) Add(w *View, out *Status) {
 	}
 }
 
-// measure replaces the estimates of moves that go on by what their speed tells.
+// measure replaces the estimates of running migrations with ones based on their measured speed.
 func (t *MoveWatch) measure(nowNs int64, moves []Move) {
 	speeds := map[string]*speed{}
 	for i := range moves {
@@ -61,7 +63,8 @@ func (t *MoveWatch) measure(nowNs int64, moves []Move) {
 		if x == nil || m.Waits != "" || now.copied < x.mid.copied {
 			x = &speed{now, now}
 		}
-		if speeds[m.What] = x; nowNs-x.mid.atNs >= paceNs {
+		speeds[m.What] = x
+		if nowNs-x.mid.atNs >= paceNs {
 			x.from, x.mid = x.mid, now
 		}
 		if took := nowNs - x.from.atNs; took >= speedLeastNs && now.copied > x.from.copied {
@@ -72,8 +75,9 @@ func (t *MoveWatch) measure(nowNs int64, moves []Move) {
 	t.speeds = speeds
 }
 
-// wouldSpread tells an operator who has not decided yet what spreading would do, and returns the plan without that.
-func (s *Status) wouldSpread(schedule *plan.Schedule) *plan.Schedule {
+// wouldRebalance tells an operator who has not decided yet what rebalancing would do, and returns
+// the plan without rebalancing.
+func (s *Status) wouldRebalance(schedule *plan.Schedule) *plan.Schedule {
 	i := slices.IndexFunc(schedule.Moves, func(m plan.Step) bool { return m.Why == membership.MoveRebalance })
 	if i < 0 {
 		return schedule
@@ -88,7 +92,7 @@ func (s *Status) wouldSpread(schedule *plan.Schedule) *plan.Schedule {
 	return &plan.Schedule{Moves: schedule.Moves[:i], Blocked: schedule.Blocked, Deferred: schedule.Deferred}
 }
 
-// moveProblems reports moves that need an operator, and disks and nodes that are done with.
+// moveProblems reports moves that need an operator, and disks and nodes that are no longer needed.
 func (w *View) moveProblems(out *Status) {
 	s, problems := w.State, len(out.Problems)
 	for i := range out.Moves {
@@ -108,19 +112,19 @@ func (w *View) moveProblems(out *Status) {
 			"the shards of a lost one would not be rebuilt on others")
 	}
 	w.emptyDisks(out)
-	w.healNotices(out)
+	w.rebuildNotices(out)
 	if len(out.Problems) > problems {
 		out.judge()
 	}
 }
 
-// undoHint continues an advice with the command that ends a move.
+// undoHint extends the advice with the command that ends a move.
 func (m *Move) undoHint() string {
 	switch m.Reason {
 	case MoveReplace, MoveEmpty:
 		return fmt.Sprintf("; to keep the disk: clade disk evacuate %d --undo", m.Disk)
 	case MoveRetire:
-		if m.leftMiB == 0 { // an empty node may be leaving for good
+		if m.leftMiB == 0 { // an empty node may be leaving permanently
 			return ""
 		}
 		return "; to keep the node: " + refusal.Command("node", "retire", m.Node, "--undo")
@@ -136,11 +140,13 @@ func (w *View) emptyDisks(out *Status) {
 	for i := range out.Disks {
 		d := &out.Disks[i]
 		row := s.Disk(d.ID)
-		if !row.Evacuating && !row.Rebuilding || row.Removes || row.OrphanedMiB > 0 || w.used(d.ID) {
+		vacating := row.Evacuating || row.Rebuilding
+		if !vacating || row.Removes || row.OrphanedMiB > 0 || w.used(d.ID) {
 			continue
 		}
 		if k := slices.IndexFunc(out.Problems, func(p Problem) bool { return p.Key == DiskKey(d.ID) }); k >= 0 {
-			out.Problems[k].Do = fmt.Sprintf("its shards have moved to other disks, so it is not needed: clade disk remove %d", d.ID)
+			out.Problems[k].Do = fmt.Sprintf("its shards have moved to other disks, so it is not needed: "+
+				"clade disk remove %d", d.ID)
 		} else if row.Evacuating {
 			out.notice(fmt.Sprintf("empty-%d", d.ID),
 				fmt.Sprintf("first: clade disk remove %d. To use it again: clade disk evacuate %d --undo", d.ID, d.ID),
@@ -156,18 +162,22 @@ func (w *View) emptyDisks(out *Status) {
 		case g.Shared && s.NodeNamed(g.Node) == nil:
 			do := "if it was an additional node there: " +
 				refusal.Shell("systemctl", "disable", "--now", "clade@"+g.Node) + "; the first node has the unit clade"
-			out.notice("retired-"+g.Node, do, "node %s has retired, and can be stopped, but its machine has other nodes", g.Node)
+			out.notice("retired-"+g.Node, do,
+				"node %s has retired, and can be stopped, but its machine has other nodes", g.Node)
 		case g.Disk == 0 && s.NodeNamed(g.Node) == nil:
-			out.notice("retired-"+g.Node, "on that machine: systemctl disable --now clade", "node %s has retired, and can be switched off", g.Node)
+			out.notice("retired-"+g.Node, "on that machine: systemctl disable --now clade",
+				"node %s has retired, and can be switched off", g.Node)
 		case g.Disk != 0 && !reused && s.NodeNamed(g.Node) != nil:
-			out.notice(fmt.Sprintf("empty-%d", g.Disk), "", "disk %d (%s on %s) is empty and can be pulled out: another one has replaced it",
+			out.notice(fmt.Sprintf("empty-%d", g.Disk), "",
+				"disk %d (%s on %s) is empty and can be pulled out: another one has replaced it",
 				g.Disk, path, g.Node)
 		}
 	}
 }
 
-// healNotices say when the cluster would not heal itself, although it has more disks than its layouts need.
-func (w *View) healNotices(out *Status) {
+// rebuildNotices say when the cluster could not rebuild automatically, although it has more disks
+// than its layouts need.
+func (w *View) rebuildNotices(out *Status) {
 	s, widest := w.State, 0
 	for _, v := range s.Volumes {
 		if v.Data.Layout.M > 0 {
@@ -178,21 +188,22 @@ func (w *View) healNotices(out *Status) {
 	free, working := uint64(0), 0
 	for i := range out.Disks {
 		if d := &out.Disks[i]; d.State == "ok" && !d.Emptying {
-			if free, working = free+d.FreeMiB, working+1; largest == nil || d.CapacityMiB > largest.CapacityMiB {
+			free, working = free+d.FreeMiB, working+1
+			if largest == nil || d.CapacityMiB > largest.CapacityMiB {
 				largest = d
 			}
 		}
 	}
-	if widest > 0 && s.Moving.Rebalance && working == len(out.Disks) && working > widest &&
-		free-largest.FreeMiB < largest.UsedMiB {
+	hasExtraDisks := widest > 0 && working == len(out.Disks) && working > widest
+	if hasExtraDisks && s.Moving.Rebalance && free-largest.FreeMiB < largest.UsedMiB {
 		out.notice("heal-room", "add a disk, or keep an empty one available for clade disk replace",
 			"there is too little free space to rebuild disk %d if it fails: it holds %s, the other disks have %s free",
 			largest.ID, mibText(largest.UsedMiB), mibText(free-largest.FreeMiB))
 	}
 }
 
-// exchangeText says how a disk that still works is taken out of service.
-func (s *Status) exchangeText(d *DiskStatus) string {
+// replaceText says how a disk that still works is taken out of service.
+func (s *Status) replaceText(d *DiskStatus) string {
 	switch {
 	case d.Emptying:
 		return "wait until it is empty (clade migration list)"

@@ -23,18 +23,20 @@ func (w *View) admissionProblems(out *Status) {
 func (w *View) nodeProblems(out *Status) {
 	moved := false
 	if out.Leader == 0 {
-		there := w.there(out.Nodes)
+		there := w.countAnswering(out.Nodes)
 		row := w.State.Node(w.Self)
 		moved = there == 1 && len(out.Nodes) > 1 && row != nil && row.Addr != w.Addr
 		start := "start more nodes; on each: systemctl start clade"
 		if moved {
 			start = "check that this node reaches the others"
 		}
-		out.add("quorum", start+". A majority of the voters must be up; until then no volume is served, and hosts keep trying. "+
+		out.add("quorum", start+". A majority of the voters must be up; "+
+			"until then no volume is served, and hosts keep trying. "+
 			"If the data directories of a majority are lost permanently, stop all nodes, then: clade recover",
 			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent()
 		if moved {
-			out.add("moved", "if the other nodes have new addresses, too, add these to config.toml of each node, then restart it: "+peersLine(out),
+			out.add("moved", "if the other nodes have new addresses, too, "+
+				"add these to config.toml of each node, then restart it: "+peersLine(out),
 				"the address of this node has changed from %s to %s, and no other node answers at its previous address",
 				row.Addr, w.Addr).urgent()
 		}
@@ -45,9 +47,11 @@ func (w *View) nodeProblems(out *Status) {
 		switch x := &out.Nodes[i]; {
 		case x.State == "up":
 		case x.ID != out.Self && moved:
-			out.add(nodeKey(x), "start it, unless it runs at another address", "node %s does not answer at %s", x.Name, x.Addr)
+			out.add(nodeKey(x), "start it, unless it runs at another address", "node %s does not answer at %s", x.Name,
+				x.Addr)
 		case x.ID != out.Self && x.State == "booting":
-			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers", "node %s runs, but is not admitted to the cluster yet", x.Name)
+			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers",
+				"node %s runs, but is not admitted to the cluster yet", x.Name)
 		case x.ID != out.Self && out.Leader != 0 && holdsNoData(out, x):
 			out.add(nodeKey(x), "if it is lost permanently: "+refusal.Command("node", "remove", x.Name)+
 				". Otherwise, "+out.startAdvice(x), "node %s is %s; no volume has data on it", x.Name, x.State).
@@ -59,14 +63,15 @@ func (w *View) nodeProblems(out *Status) {
 		case x.ID != out.Self:
 			out.add(nodeKey(x), out.startAdvice(x), "node %s is %s", x.Name, x.State).among("nodes are down", x.Name)
 		case !refused: // this node itself: it runs, since it answers
-			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers", "node %s is %s", x.Name, x.State)
+			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers", "node %s is %s",
+				x.Name, x.State)
 		}
 	}
 }
 
-// there counts the nodes that answer while there is no leader. Nodes that have just started send no heartbeats, as they have no term yet, but they
-// are connected.
-func (w *View) there(nodes []NodeStatus) int {
+// countAnswering counts the nodes that answer while there is no leader. Nodes that have just
+// started send no heartbeats, as they have no term yet, but they are connected.
+func (w *View) countAnswering(nodes []NodeStatus) int {
 	count := 0
 	for i := range nodes {
 		x := &nodes[i]
@@ -80,7 +85,8 @@ func (w *View) there(nodes []NodeStatus) int {
 	return count
 }
 
-// peersLine returns the line that config.toml needs when all nodes have moved. The operator fills in their hosts.
+// peersLine returns the line that config.toml needs when all nodes have moved. The operator fills
+// in their hosts.
 func peersLine(s *Status) string {
 	var addrs []string
 	for _, x := range s.Nodes {
@@ -95,7 +101,8 @@ func peersLine(s *Status) string {
 // quorumNotices reports a quorum that tolerates no loss; only another node helps.
 func (s *Status) quorumNotices() {
 	if len(s.Nodes) == 2 {
-		s.notice("two-nodes", "add a third node, or a witness, which only votes and needs no disks: clade join --witness",
+		s.notice("two-nodes", "add a third node, or a witness, which only votes and needs no disks: "+
+			"clade join --witness",
 			"of two nodes both must be up: if either fails, no volume is served")
 	}
 }
@@ -108,14 +115,16 @@ func (w *View) drainProblems(out *Status) {
 	}
 }
 
-// drainProblem reports a node that is draining or leaving. One that is leaving cannot be called back.
+// drainProblem reports a node that is draining or leaving. One that is leaving cannot be called
+// back.
 func (s *Status) drainProblem(x *NodeStatus) {
 	key := nodeKey(x) + "-drain"
 	switch {
 	case x.State != "up" || !x.Draining:
 	case x.Retiring && (!x.Leaving || x.Owns == 0): // it is among the moves
 	case x.Leaving && x.Owns > 0:
-		s.add(key, "if this lasts, no other node can take them: start one that has a SAN interface, or undo another drain: clade drain NODE --undo",
+		s.add(key, "if this lasts, no other node can take them: "+
+			"start one that has a SAN interface, or undo another drain: clade drain NODE --undo",
 			"node %s is leaving, and still serves %d volumes", x.Name, x.Owns)
 	case x.Leaving:
 		s.add(key, "nothing: it is removed as soon as the voters agree", "node %s is leaving", x.Name)

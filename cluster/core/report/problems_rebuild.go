@@ -59,7 +59,8 @@ func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int
 			rebuilt++
 		}
 	}
-	if rebuilt -= len(t.outcome.Volumes); rebuilt == 0 || s.Moving.Stopped {
+	rebuilt -= len(t.outcome.Volumes)
+	if rebuilt == 0 || s.Moving.Stopped {
 		return
 	}
 	do := "to start the rebuild now: " + refusal.Command("disk", "evacuate", first)
@@ -88,7 +89,7 @@ func hasSpare(out *Status, s *membership.State, lost raid.DiskID) bool {
 	return unfit == 0 && slices.ContainsFunc(out.Disks, unused)
 }
 
-// rebuildDelayNs returns how long the leader waits for a lost disk; 0: for ever.
+// rebuildDelayNs returns how long the leader waits for a lost disk; 0: forever.
 func rebuildDelayNs(leader *Heard) int64 {
 	if leader == nil || leader.Said.Settings == nil {
 		return plan.DefaultSpareNs

@@ -97,7 +97,7 @@ func TestDegradedVolumesSayWhatTheyTolerate(t *testing.T) {
 func TestOnlyTheNodeOfARottingDiskMayStop(t *testing.T) {
 	w := hearAll(movingCluster())
 	w.State.Voters.Cur = []raid.NodeID{1, 2, 3}
-	w.State.Disks[1].Repairs.Blocks, w.State.Disks[1].Repairs.Places = 100, rottenPlaces
+	w.State.Disks[1].Repairs.Blocks, w.State.Disks[1].Repairs.Places = 100, badPlacesMax
 	s := Judge(w)
 	const want = "before disk 2 is replaced: bad blocks in e7.1 could not be repaired meanwhile"
 	for i, needed := range []bool{true, false, true, false} {

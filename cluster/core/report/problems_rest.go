@@ -13,14 +13,15 @@ const SiteOffKey = "site-off"
 // RestKey is the key of the problem that says that a volume is switched off, and others are not.
 func RestKey(id raid.VolumeID) string { return fmt.Sprintf("volume-%d-off", id) }
 
-// restProblems reports what is switched off. If that is the whole site, everything else follows from it: nodes may be missing, and no volume is
-// served.
+// restProblems reports what is switched off. If that is the whole site, everything else follows
+// from it: nodes may be missing, and no volume is served.
 func (w *View) restProblems(out *Status) (site bool) {
 	if !w.State.SiteOff() {
 		for _, v := range w.State.Volumes {
 			if v.Resting() {
 				at := fmt.Sprintf("e%d.%d", out.Shelf, v.Slot)
-				out.add(RestKey(v.Data.ID), "to switch all volumes on: clade site on", "volume %s (%s) is switched off", at, v.Name).among("volumes are switched off", at)
+				out.add(RestKey(v.Data.ID), "to switch all volumes on: clade site on", "volume %s (%s) is switched off",
+					at, v.Name).among("volumes are switched off", at)
 			}
 		}
 		return false

@@ -59,11 +59,14 @@ func (s *Status) pathProblems(x *NodeStatus) {
 		case !path.Carrier && path.Fault != "":
 			s.interfaceProblem(x, p)
 		case !path.Carrier:
-			s.add(PathKey(x.ID, p), "check its cable or switch port", "node %s has no carrier on SAN path %d", x.Name, p).
+			s.add(PathKey(x.ID, p), "check its cable or switch port", "node %s has no carrier on SAN path %d", x.Name,
+				p).
 				among(fmt.Sprintf("%s%d", noCarrier, p), x.Name)
 		case !path.MTUOK:
-			s.add(fmt.Sprintf("%s-mtu-%d", nodeKey(x), p), fmt.Sprintf("raise the MTU of the interface to %d", aoe.MTUFor(s.SectorCount)),
-				"node %s cannot serve volumes: the MTU of SAN path %d is too small for frames with %d sectors", x.Name, p, s.SectorCount)
+			s.add(fmt.Sprintf("%s-mtu-%d", nodeKey(x), p),
+				fmt.Sprintf("raise the MTU of the interface to %d", aoe.MTUFor(s.SectorCount)),
+				"node %s cannot serve volumes: the MTU of SAN path %d is too small for frames with %d sectors", x.Name,
+				p, s.SectorCount)
 		}
 		for _, u := range path.Unreached {
 			at := fmt.Sprintf("e%d.%d", s.Shelf, u.MAC[5]) // see aoe.ServingMAC
@@ -74,19 +77,22 @@ func (s *Status) pathProblems(x *NodeStatus) {
 			say(fmt.Sprintf("%s-mac-%s", nodeKey(x), u.MAC),
 				"let its switch port accept more MAC addresses (port security, MAC filters); then: "+
 					refusal.Command("handoff", at, x.Name),
-				"node %s does not receive frames to %s, a MAC of volume %s, on SAN path %d, but receives others", x.Name, u.MAC, at, p).
-				among(fmt.Sprintf("volumes have MACs whose frames do not reach node %s on SAN path %d, though others do", x.Name, p), at)
+				"node %s does not receive frames to %s, a MAC of volume %s, on SAN path %d, but receives others",
+				x.Name, u.MAC, at, p).
+				among(fmt.Sprintf("volumes have MACs whose frames do not reach node %s on SAN path %d, "+
+					"though others do", x.Name, p), at)
 		}
 		if path.Promiscuous {
 			s.notice(fmt.Sprintf("%s-promiscuous-%d", nodeKey(x), p),
 				"nothing; if its CPUs are busy, use another network card, or volumes with fewer MACs",
-				"node %s: the interface of SAN path %d dropped frames to volumes, so it receives all frames now (promiscuous mode)", x.Name, p)
+				"node %s: the interface of SAN path %d dropped frames to volumes, "+
+					"so it receives all frames now (promiscuous mode)", x.Name, p)
 		}
 	}
 }
 
 const (
-	unheardNs     = int64(3e9) // a node that hears no other for so long has lost the SAN
+	unheardNs     = int64(3e9) // a node that hears no other for this long has lost the SAN
 	unheardBootNs = int64(2e9) // a node has just started
 	unreachedNs   = int64(10e9)
 )
@@ -96,25 +102,30 @@ func (w *View) onPath(out *Status, path int) (all []*NodeStatus) {
 	for i := range out.Nodes {
 		x := &out.Nodes[i]
 		h := w.heard(x.ID)
-		if x.State == "up" && path < len(x.Paths) && x.Paths[path].Carrier && h != nil && w.NowNs-h.TermNs > unheardBootNs {
+		hasCarrier := x.State == "up" && path < len(x.Paths) && x.Paths[path].Carrier
+		if hasCarrier && h != nil && w.NowNs-h.TermNs > unheardBootNs {
 			all = append(all, x)
 		}
 	}
 	return all
 }
 
-// hearingProblems reports nodes whose interface does not reach the SAN: initiators get no answer there, and no volume stays with them.
+// hearingProblems reports nodes whose interface does not reach the SAN: initiators get no answer
+// there, and no volume stays with them.
 func (w *View) hearingProblems(out *Status, path int) {
 	all := w.onPath(out, path)
-	apart := slices.ContainsFunc(all, func(x *NodeStatus) bool { return !w.State.Node(x.ID).Beside(w.State.Node(all[0].ID)) })
-	if !apart && !slices.ContainsFunc(all, func(x *NodeStatus) bool { return x.Paths[path].BeaconAge >= 0 && x.Paths[path].BeaconAge <= unheardNs }) {
+	apart := slices.ContainsFunc(all,
+		func(x *NodeStatus) bool { return !w.State.Node(x.ID).Beside(w.State.Node(all[0].ID)) })
+	if !apart && !slices.ContainsFunc(all,
+		func(x *NodeStatus) bool { return x.Paths[path].BeaconAge >= 0 && x.Paths[path].BeaconAge <= unheardNs }) {
 		return // the nodes of one machine, which never hear each other through an interface that they share
 	}
 	deaf := slices.DeleteFunc(slices.Clone(all), func(x *NodeStatus) bool {
 		age := x.Paths[path].BeaconAge
 		return age >= 0 && age <= unheardNs
 	})
-	const do = "check that san in its config.toml names the interface to the SAN (ip -br link), then its cable and the VLAN of its switch port"
+	const do = "check that san in its config.toml names the interface to the SAN (ip -br link), " +
+		"then its cable and the VLAN of its switch port"
 	if len(all) > 1 && len(deaf) == len(all) {
 		out.add(fmt.Sprintf("san-apart-%d", path), "on each node, "+do,
 			"%s receive no frames from each other on SAN path %d", nodeNames(all), path)
@@ -126,9 +137,12 @@ func (w *View) hearingProblems(out *Status, path int) {
 		switch {
 		case len(all) < 2:
 		case slices.Contains(deaf, x):
-			out.add(fmt.Sprintf("%s-deaf-%d", nodeKey(x), path), do, "node %s receives no frames from other nodes on SAN path %d", x.Name, path)
+			out.add(fmt.Sprintf("%s-deaf-%d", nodeKey(x), path), do,
+				"node %s receives no frames from other nodes on SAN path %d", x.Name, path)
 		case w.unheard(x, all, path):
-			out.add(fmt.Sprintf("%s-mute-%d", nodeKey(x), path), "check its cable, its network card and its switch port", "no other node receives frames from node %s on SAN path %d", x.Name, path)
+			out.add(fmt.Sprintf("%s-mute-%d", nodeKey(x), path),
+				"check its cable, its network card and its switch port",
+				"no other node receives frames from node %s on SAN path %d", x.Name, path)
 		}
 	}
 }
@@ -140,7 +154,8 @@ func (w *View) unheard(x *NodeStatus, all []*NodeStatus, path int) bool {
 	})
 }
 
-// sizeProblems reports paths where small frames pass and larger ones are lost: discovery works there, and each write hangs.
+// sizeProblems reports paths where small frames pass and larger ones are lost: discovery works
+// there, and each write hangs.
 func (s *Status) sizeProblems(path int) {
 	var narrow, some []*NodeStatus
 	wide := false
@@ -160,12 +175,15 @@ func (s *Status) sizeProblems(path int) {
 	switch {
 	case len(narrow) > 0 && wide:
 		for _, x := range narrow {
-			s.add(fmt.Sprintf("%s-size-%d", nodeKey(x), path), fmt.Sprintf(do, "its switch port, and of all switches on the way,"),
-				"node %s loses large frames on SAN path %d, and only those: hosts find its volumes, but cannot write to them", x.Name, path)
+			s.add(fmt.Sprintf("%s-size-%d", nodeKey(x), path),
+				fmt.Sprintf(do, "its switch port, and of all switches on the way,"),
+				"node %s loses large frames on SAN path %d, and only those: "+
+					"hosts find its volumes, but cannot write to them", x.Name, path)
 		}
 	case len(narrow)+len(some) > 0:
 		s.add(fmt.Sprintf("san-size-%d", path), fmt.Sprintf(do, "the switch and its ports"),
-			"large frames between %s are lost on SAN path %d, small ones are not: writes may hang", nodeNames(append(narrow, some...)), path).urgent()
+			"large frames between %s are lost on SAN path %d, small ones are not: writes may hang",
+			nodeNames(append(narrow, some...)), path).urgent()
 	}
 }
 
@@ -196,7 +214,8 @@ func (w *View) otherProblems(out *Status) {
 				out.add("taken-"+v.Address, "stop that target immediately, or change its address; to see both from "+
 					"a host: "+
 					refusal.Command("initiator", "discover", "-i", "INTERFACE", v.Address),
-					"another target on this SAN (MAC %s) also has the address %s: initiators MIX UP the two, and their data", o.MAC, v.Address).urgent()
+					"another target on this SAN (MAC %s) also has the address %s: "+
+						"initiators MIX UP the two, and their data", o.MAC, v.Address).urgent()
 			}
 		}
 	}

@@ -8,13 +8,15 @@ import (
 	"clade/cluster/core/wire"
 )
 
-// settings are the keys of config.toml that should be the same on all nodes, and what depends on them.
+// settings are the keys of config.toml that should be the same on all nodes, and what depends on
+// them.
 var settings = []struct {
 	key   string
 	of    func(*wire.Settings) int64
 	since string
 }{
-	{"lease", func(s *wire.Settings) int64 { return s.Lease }, "so how long hosts wait for the volumes of a dead node depends on which one it is"},
+	{"lease", func(s *wire.Settings) int64 { return s.Lease },
+		"so how long hosts wait for the volumes of a dead node depends on which one it is"},
 	{"heartbeat", func(s *wire.Settings) int64 { return s.Heartbeat },
 		"so some leases are renewed less often than others"},
 	{"raft_tick", func(s *wire.Settings) int64 { return s.RaftTick }, electionsDiffer},

@@ -11,7 +11,8 @@ import (
 	"clade/raid"
 )
 
-// volumeProblems reports the volumes that are not served, or that could not lose as many disks as their layout allows.
+// volumeProblems reports the volumes that are not served, or that could not lose as many disks as
+// their layout allows.
 func (w *View) volumeProblems(out *Status) {
 	for i := range out.Volumes {
 		if w.State.Volumes[i].Resting() {
@@ -33,10 +34,13 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 			do = fmt.Sprintf("to continue with what is left: %s. Otherwise: %s", v.forceCommand(), do)
 		}
 		s.add(key, do,
-			"volume %s (%s) has LOST its data together with %s", v.Address, v.Name, v.GivenUp.Text()).urgent().among("volumes have LOST their data", v.Address)
+			"volume %s (%s) has LOST its data together with %s", v.Address, v.Name,
+			v.GivenUp.Text()).urgent().among("volumes have LOST their data", v.Address)
 	case "down":
 		if v.Unreached {
-			s.add(key, "let the machines of all nodes receive and send under other MACs than their own. In virtual machines that is a setting of the hypervisor's port: see \"Nodes in virtual machines\" in planning.md",
+			s.add(key, "let the machines of all nodes receive and send under other MACs than their own. "+
+				"In virtual machines that is a setting of the hypervisor's port: "+
+				"see \"Nodes in virtual machines\" in planning.md",
 				"no host can reach volume %s (%s): other frames arrive, but no node receives those sent to its MACs",
 				v.Address, v.Name).urgent().among("volumes cannot be reached by any host", v.Address)
 			return
@@ -51,11 +55,13 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 				"To continue without those writes: clade disk detach N, then " + v.forceCommand() +
 				", then clade disk attach N"
 		}
-		if s.Leader != 0 && !slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State == "up" && len(x.Paths) > 0 }) {
+		if s.Leader != 0 && !slices.ContainsFunc(s.Nodes,
+			func(x NodeStatus) bool { return x.State == "up" && len(x.Paths) > 0 }) {
 			do = "no running node has a SAN interface: name one in san of a node's config.toml, and restart that node"
 		}
 		if lost := s.lostOf(v.InSync); allUp && len(lost) > 0 {
-			do = fmt.Sprintf("bring back %s: this list also says what is wrong with each. Hosts can then use the volume again", lost.Text())
+			do = fmt.Sprintf("bring back %s: this list also says what is wrong with each. "+
+				"Hosts can then use the volume again", lost.Text())
 		}
 		away := slices.DeleteFunc(slices.Clone(v.InSync), func(d raid.DiskID) bool {
 			return !slices.ContainsFunc(s.Disks, func(x DiskStatus) bool { return x.ID == d && x.State == "detached" })
@@ -66,16 +72,18 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 			if s.mayForce(v) {
 				lost = "If the disks are lost permanently, to continue with what is left: " + v.forceCommand()
 			}
-			do = fmt.Sprintf("these are detached: %s. To attach each again, on the machine that has it now: clade disk attach DISK. %s", away.Text(), lost)
+			do = fmt.Sprintf("these are detached: %s. To attach each again, on the machine that has it now: "+
+				"clade disk attach DISK. %s", away.Text(), lost)
 		}
-		if d := s.keeper(v.ID, slices.Concat(v.InSync, v.Stale)); d != 0 {
-			do = keeperText(d)
+		if d := s.orphanHolder(v.ID, slices.Concat(v.InSync, v.Stale)); d != 0 {
+			do = orphanHolderText(d)
 		}
 		if len(v.Behind) > 0 {
 			s.differentTimes(key, v)
 			return
 		}
-		s.add(key, do+s.forceHint(v), "volume %s (%s) is not served", v.Address, v.Name).urgent().among("volumes are not served", v.Address)
+		s.add(key, do+s.forceHint(v), "volume %s (%s) is not served", v.Address,
+			v.Name).urgent().among("volumes are not served", v.Address)
 	case "suspended":
 		do := "bring that disk back; hosts can then use the volume again" + s.forceHint(v)
 		if f := v.Forcing; f != nil && f.Refilling {
@@ -89,11 +97,12 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 			urgent().among("volumes are suspended ("+v.Suspended+")", v.Address)
 	case "degraded":
 		do := "nothing: it resyncs automatically"
-		if len(v.Resync) == 0 && !s.work(v.Stale) { // a stale disk that works, such as one that replaced a lost one, will be filled soon
+		if len(v.Resync) == 0 && !s.allUsable(v.Stale) {
+			// A stale disk that works, such as one that replaced a lost one, will be filled soon.
 			do = "bring back the disk or its node; the resync then starts automatically"
 		}
-		if d := s.keeper(v.ID, v.Stale); d != 0 {
-			do = keeperText(d)
+		if d := s.orphanHolder(v.ID, v.Stale); d != 0 {
+			do = orphanHolderText(d)
 		}
 		kind := "volumes are degraded, with no redundancy left"
 		if v.Tolerates > 0 {
@@ -130,7 +139,8 @@ func areText(disks raid.DiskSet) string {
 // lostOf returns those of some disks that their nodes cannot use.
 func (s *Status) lostOf(disks raid.DiskSet) raid.DiskSet {
 	return slices.DeleteFunc(slices.Clone(disks), func(d raid.DiskID) bool {
-		return !slices.ContainsFunc(s.Disks, func(x DiskStatus) bool { return x.ID == d && (x.State == "missing" || x.State == "failed") })
+		return !slices.ContainsFunc(s.Disks,
+			func(x DiskStatus) bool { return x.ID == d && (x.State == "missing" || x.State == "failed") })
 	})
 }
 
@@ -139,7 +149,8 @@ func (s *Status) scrubProblem(v *VolumeStatus) {
 	if v.Scrub.Lost > 0 && !v.IsReplica() { // see replicaScrubProblem
 		s.add(fmt.Sprintf("volume-%d-lost", v.ID), "restore that data from a backup (the log names the blocks), then: "+
 			refusal.Command("volume", "scrub", v.Address),
-			"volume %s (%s) has lost up to %s of data: reading them fails until they are written again", v.Address, v.Name, humanize.IBytes(v.Scrub.Lost*v.rowBytes()))
+			"volume %s (%s) has lost up to %s of data: reading them fails until they are written again", v.Address,
+			v.Name, humanize.IBytes(v.Scrub.Lost*v.rowBytes()))
 	}
 }
 

@@ -43,7 +43,7 @@ func ProtectionOf(s *LocalStatus, v *VolumeStatus) Protection {
 	}
 	p.Disks, p.Domains = v.Tolerates, v.Tolerates
 	allUp := !slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.State != "up" })
-	p.Settling = allUp && len(v.Stale) > 0 && s.work(v.Stale)
+	p.Settling = allUp && len(v.Stale) > 0 && s.allUsable(v.Stale)
 	if p.Domain != membership.DomainDisk && !rule.Off("TOLERATES_QUORUM") {
 		domains := FailureDomains(s.Status, p.Domain)
 		p.Domains = min(p.Disks, sparable(s, domains), linkMargin(s.Status, v, p.Domain))

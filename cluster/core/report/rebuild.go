@@ -126,7 +126,8 @@ func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 		default:
 			continue
 		}
-		if out.Volumes = append(out.Volumes, address); out.Possible {
+		out.Volumes = append(out.Volumes, address)
+		if out.Possible {
 			out.Possible, out.Reason, out.Unprotected = false, reason, unprotected
 		}
 	}

@@ -7,13 +7,15 @@ import (
 	"clade/cluster/core/wire"
 )
 
-// Each lost frame makes a host wait until it asks again. From lossNoted percent on a SAN path is worth a look, from lossPercent on it is not healthy.
+// Each lost frame makes a host wait until it asks again. A SAN path that loses lossNoted percent is
+// worth a look, and one that loses lossPercent is unhealthy.
 const (
 	lossNoted   = 2
 	lossPercent = 5
 )
 
-// lossProblem reports a SAN path that loses some frames: at one node, if that is an end of every lossy link, otherwise between several.
+// lossProblem reports a SAN path that loses some frames: at one node, if that is an end of every
+// lossy link, otherwise between several.
 func (w *View) lossProblem(out *Status, all []*NodeStatus, path int) {
 	var links []badLink
 	worst := uint8(0)
@@ -38,7 +40,8 @@ func (w *View) lossProblem(out *Status, all []*NodeStatus, path int) {
 	switch {
 	case len(links) == 0:
 	case common != nil:
-		say(fmt.Sprintf("%s-loss-%d", nodeKey(common), path), fmt.Sprintf(do, "its cable, its network card and its switch port"),
+		say(fmt.Sprintf("%s-loss-%d", nodeKey(common), path),
+			fmt.Sprintf(do, "its cable, its network card and its switch port"),
 			"node %s loses %d %% of the frames on SAN path %d", common.Name, worst, path)
 	default:
 		say(fmt.Sprintf("san-loss-%d", path), fmt.Sprintf(do, "the switch and its cables"),

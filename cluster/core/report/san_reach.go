@@ -8,11 +8,12 @@ import (
 	"clade/membership"
 )
 
-// unreachable finds volumes that are served, but that no host can reach: the SAN drops frames to their MACs at their owner, and does so at each node
-// that could serve them instead. Hypervisors do that to machines that receive or send under other MACs than their own.
+// unreachable finds volumes that are served, but that no host can reach: the SAN drops frames to
+// their MACs at their owner, and does so at each node that could serve them instead. Hypervisors do
+// that to machines that receive or send under other MACs than their own.
 func (w *View) unreachable(out *Status) {
 	for i := range out.Volumes {
-		v, r := &out.Volumes[i], w.said(i)
+		v, r := &out.Volumes[i], w.ownerReport(i)
 		if r == nil || !r.Unreached || v.Health != "healthy" && v.Health != "degraded" {
 			continue
 		}
@@ -25,9 +26,12 @@ func (w *View) unreachable(out *Status) {
 // reaches reports whether, as far as is known, frames to a volume would arrive at a node.
 func (w *View) reaches(x *membership.Node, slot uint8) bool {
 	h := w.heard(x.ID)
-	return !x.Witness && h != nil && w.nodeState(x) == "up" && slices.ContainsFunc(h.Said.Paths, func(p wire.PathReport) bool {
-		return p.Carrier && p.MTUOK && !slices.ContainsFunc(p.Unreached, func(u wire.UnreachedMAC) bool { return u.MAC[5] == slot }) // see aoe.ServingMAC
-	})
+	return !x.Witness && h != nil && w.nodeState(x) == "up" &&
+		slices.ContainsFunc(h.Said.Paths, func(p wire.PathReport) bool {
+			// See aoe.ServingMAC.
+			return p.Carrier && p.MTUOK &&
+				!slices.ContainsFunc(p.Unreached, func(u wire.UnreachedMAC) bool { return u.MAC[5] == slot })
+		})
 }
 
 // hears reports whether a node receives another one's beacons on a SAN path.
@@ -37,7 +41,8 @@ func (w *View) hears(x, y *NodeStatus, path int) bool {
 	})
 }
 
-// parts divides nodes into those that hear each other on a SAN path, directly or through others. A node alone is no part: it is deaf.
+// parts divides nodes into those that hear each other on a SAN path, directly or through others. A
+// node alone is no part: it is deaf.
 func (w *View) parts(all []*NodeStatus, path int) (out [][]*NodeStatus) {
 	rest := slices.Clone(all)
 	for len(rest) > 0 {
@@ -59,7 +64,8 @@ func (w *View) parts(all []*NodeStatus, path int) (out [][]*NodeStatus) {
 	return out
 }
 
-// splitProblem reports a SAN whose halves do not hear each other, as when the link between two switches is down: a host finds the volumes of its half.
+// splitProblem reports a SAN whose halves do not hear each other, as when the link between two
+// switches is down: a host finds the volumes of its half.
 func (w *View) splitProblem(out *Status, all []*NodeStatus, path int) {
 	parts := w.parts(all, path)
 	if len(parts) < 2 {
@@ -80,7 +86,8 @@ func (w *View) splitProblem(out *Status, all []*NodeStatus, path int) {
 	if len(parts) == 2 {
 		count = "two"
 	}
-	p := out.add(fmt.Sprintf("san-split-%d", path), "check the link between their switches, and that all ports are in the same VLAN",
+	p := out.add(fmt.Sprintf("san-split-%d", path),
+		"check the link between their switches, and that all ports are in the same VLAN",
 		"%s is in %s parts: %s. There a host reaches only the volumes that nodes of its part serve", where, count, text)
 	if w.Paths < 2 {
 		p.urgent()

@@ -11,7 +11,7 @@ import (
 
 // ShownStatus is a snapshot that hosts can read in a slot of its own.
 type ShownStatus struct {
-	ID        raid.VolumeID  `json:"id"` // numbered like volumes; each show gives a new one
+	ID        raid.VolumeID  `json:"id"` // numbered like volumes; each export gets a new one
 	Slot      uint8          `json:"slot"`
 	Address   string         `json:"address"`
 	Name      string         `json:"name"`
@@ -21,11 +21,12 @@ type ShownStatus struct {
 	Clients   []ClientStatus `json:"clients"`
 }
 
-// shown returns the status of the volume's shown snapshots.
+// shown returns the status of the volume's exported snapshots.
 func (v *KnownVolume) shown(shelf uint16, list []membership.Export) (out []ShownStatus) {
 	for i, x := range list {
 		row := ShownStatus{ID: x.ID, Slot: x.Slot, Address: fmt.Sprintf("e%d.%d", shelf, x.Slot), Name: x.Name,
-			Snapshot: hex.EncodeToString(x.Snapshot[:]), SizeBytes: x.SizeBytes, Serial: x.Identity.Serial, Clients: []ClientStatus{}}
+			Snapshot: hex.EncodeToString(x.Snapshot[:]), SizeBytes: x.SizeBytes, Serial: x.Identity.Serial,
+			Clients: []ClientStatus{}}
 		if i < len(v.Shown) {
 			row.Clients = v.Shown[i]
 		}

@@ -10,28 +10,32 @@ import (
 	"clade/raid"
 )
 
-// Status is the state of the cluster as one node sees it: what clade status shows, and what scripts read.
+// Status is the state of the cluster as one node sees it: what clade status shows, and what scripts
+// read.
 type Status struct {
-	Name         string         `json:"name"`
-	Cluster      string         `json:"cluster"`
-	Shelf        uint16         `json:"shelf"`
-	FeatureLevel int            `json:"feature_level"`
-	SectorCount  uint8          `json:"sector_count"`
-	Self         raid.NodeID    `json:"self"`
-	Leader       raid.NodeID    `json:"leader"` // 0: none
-	LeaderName   string         `json:"leader_name"`
-	LeaseValid   bool           `json:"lease_valid"`
-	LeaseLeastNs int64          `json:"lease_least_ns"` // shortest time that was left when this node's lease was renewed; 0: never renewed
-	Health       string         `json:"health"`         // healthy, degraded or down
+	Name         string      `json:"name"`
+	Cluster      string      `json:"cluster"`
+	Shelf        uint16      `json:"shelf"`
+	FeatureLevel int         `json:"feature_level"`
+	SectorCount  uint8       `json:"sector_count"`
+	Self         raid.NodeID `json:"self"`
+	Leader       raid.NodeID `json:"leader"` // 0: none
+	LeaderName   string      `json:"leader_name"`
+	LeaseValid   bool        `json:"lease_valid"`
+	// Shortest time that was left when this node's lease was renewed; 0: never renewed.
+	LeaseLeastNs int64          `json:"lease_least_ns"`
+	Health       string         `json:"health"` // healthy, degraded or down
 	Nodes        []NodeStatus   `json:"nodes"`
 	Disks        []DiskStatus   `json:"disks"`
 	Volumes      []VolumeStatus `json:"volumes"`
 	Applied      uint64         `json:"applied"` // index of the last command in Raft's log that this status shows
 	Hosts        []HostStatus   `json:"hosts"`
-	TakenSlots   []int          `json:"taken_slots,omitempty"` // other targets on the SAN answer as these slots of the shelf
-	Problems     []Problem      `json:"problems"`              // each breaks HEALTHY
-	Notices      []Problem      `json:"notices"`               // lasting weaknesses that an operator chose: shown, but HEALTHY
-	Stats        Stats          `json:"stats"`
+	// Other targets on the SAN answer as these slots of the shelf.
+	TakenSlots []int     `json:"taken_slots,omitempty"`
+	Problems   []Problem `json:"problems"` // each breaks HEALTHY
+	// Lasting weaknesses that an operator chose: shown, but HEALTHY.
+	Notices []Problem `json:"notices"`
+	Stats   Stats     `json:"stats"`
 
 	Capacity *Capacity `json:"capacity,omitempty"` // nil: the node's release does not report it
 
@@ -42,27 +46,31 @@ type Status struct {
 	Moves  []Move `json:"moves"` // see MoveWatch
 	Moving Moving `json:"moving"`
 
-	Machines []MachineStatus `json:"machines,omitempty"` // missing: each node has a machine of its own, and none of these has a name
+	// missing: each node has a machine of its own, and none of these has a name.
+	Machines []MachineStatus `json:"machines,omitempty"`
 }
 
 // NodeStatus is one member.
 type NodeStatus struct {
-	ID       raid.NodeID       `json:"id"`
-	Name     string            `json:"name"`
-	Addr     string            `json:"addr"`
-	State    string            `json:"state"`             // up, down, booting
-	Machine  string            `json:"machine,omitempty"` // its name in config.toml, or else the UUID of its firmware; empty: not known
-	Witness  bool              `json:"witness"`
-	Draining bool              `json:"draining"`
-	Leaving  bool              `json:"leaving"`            // it is being removed: clade node remove
-	Retiring bool              `json:"retiring,omitempty"` // its data move to other nodes, then it is removed: clade node retire
+	ID    raid.NodeID `json:"id"`
+	Name  string      `json:"name"`
+	Addr  string      `json:"addr"`
+	State string      `json:"state"` // up, down, booting
+	// Its name in config.toml, or else the UUID of its firmware; empty: not known.
+	Machine  string `json:"machine,omitempty"`
+	Witness  bool   `json:"witness"`
+	Draining bool   `json:"draining"`
+	Leaving  bool   `json:"leaving"` // it is being removed: clade node remove
+	// Its data migrates to other nodes, then it is removed: clade node retire.
+	Retiring bool              `json:"retiring,omitempty"`
 	Term     raid.Term         `json:"term"`
 	HeardNs  int64             `json:"heard_ns"` // time since its last heartbeat; -1: there was none
 	Paths    []wire.PathReport `json:"paths"`
 	Owns     int               `json:"owns"`
 	Stop     *StopStatus       `json:"stop,omitempty"` // nil: it is not up, or its release does not report it
 
-	MaxFeature int    `json:"max_feature"`       // the highest feature level that its program knows, as of its last start
+	// The highest feature level that its program knows, as of its last start.
+	MaxFeature int    `json:"max_feature"`
 	Release    string `json:"release,omitempty"` // release of its program; empty: not reported
 
 	PublicKey membership.PublicKey `json:"public_key,omitzero"` // key with which it proves its identity
@@ -77,20 +85,26 @@ type DiskStatus struct {
 	Label       string      `json:"label"`
 	State       string      `json:"state"`
 	CapacityMiB uint64      `json:"capacity_mib"`
-	UsedMiB     uint64      `json:"used_mib"`               // taken by volumes, whether they were written or not
-	FreeMiB     uint64      `json:"free_mib"`               // the rest
-	WrittenMiB  *uint64     `json:"written_mib,omitempty"`  // of what is taken, what was ever written; missing: not known
-	Twice       string      `json:"writes_twice,omitempty"` // why long writes take twice their size on this disk; empty: they do not, or it is not known
-	NeededBy    []string    `json:"needed_by,omitempty"`    // addresses of the volumes that could not go on without it
-	Emptying    bool        `json:"emptying,omitempty"`     // its shards move to other disks, and it gets no new ones
+	UsedMiB     uint64      `json:"used_mib"` // allocated to volumes, whether they were written or not
+	FreeMiB     uint64      `json:"free_mib"` // the rest
+	// The part of UsedMiB that was ever written; missing: not known.
+	WrittenMiB *uint64 `json:"written_mib,omitempty"`
+	// Why long writes take twice their size on this disk; empty: they do not, or it is not known.
+	Twice string `json:"writes_twice,omitempty"`
+	// Addresses of the volumes that could not continue without it.
+	NeededBy []string `json:"needed_by,omitempty"`
+	Emptying bool     `json:"emptying,omitempty"` // its shards move to other disks, and it gets no new ones
 
 	Opening bool `json:"opening,omitempty"` // it is missing only because its node is still opening it
 
-	Keeps    []raid.VolumeID `json:"keeps,omitempty"`     // volumes of which it has data that the cluster has not known since it was founded anew
-	KeepsMiB uint64          `json:"keeps_mib,omitempty"` // room that those data take, also while the disk is away
+	// Volumes of which it holds orphaned data since the cluster was recovered.
+	Keeps []raid.VolumeID `json:"keeps,omitempty"`
+	// Space that the orphaned data takes, also while the disk is away.
+	KeepsMiB uint64 `json:"keeps_mib,omitempty"`
 
-	BadBlocks uint64 `json:"bad_blocks,omitempty"` // 4 KiB blocks that it could not read, or not as they were written, and that were rebuilt
-	BadPlaces uint64 `json:"bad_places,omitempty"` // in so many places of 1 MiB at most
+	// 4 KiB blocks that it could not read, or not as they were written, and that were rebuilt.
+	BadBlocks uint64 `json:"bad_blocks,omitempty"`
+	BadPlaces uint64 `json:"bad_places,omitempty"` // at most this many 1 MiB regions contain them
 
 	// The physical drive. The first three are remembered while it is missing.
 	Model          string       `json:"model,omitempty"`
@@ -102,40 +116,45 @@ type DiskStatus struct {
 
 // VolumeStatus is one volume.
 type VolumeStatus struct {
-	ID           raid.VolumeID       `json:"id"`
-	Name         string              `json:"name"`
-	Slot         uint8               `json:"slot"`
-	Address      string              `json:"address"` // e7.1
-	SizeBytes    uint64              `json:"size_bytes"`
-	DisksBytes   uint64              `json:"disks_bytes"`           // room that it takes on all disks together
-	Growing      string              `json:"growing,omitempty"`     // what its growth waits for; empty: it does not grow
-	GrowthHeld   bool                `json:"growth_held,omitempty"` // its growth goes on only after an operator has done something
-	GrowsToBytes uint64              `json:"grows_to_bytes,omitempty"`
-	Layout       string              `json:"layout"`
-	UnitBytes    int                 `json:"unit_bytes"`
-	Owner        raid.NodeID         `json:"owner"`
-	OwnerName    string              `json:"owner_name"`
-	Epoch        raid.Epoch          `json:"epoch"`
-	Active       bool                `json:"active"`
-	ServingMACs  []aoe.MAC           `json:"serving_macs"`  // those of the first SAN path first
-	MACsPerPath  int                 `json:"macs_per_path"` // how many of them each path has
-	InSync       raid.DiskSet        `json:"in_sync"`
-	Stale        []raid.DiskID       `json:"stale"`
-	ChosenDisks  raid.DiskSet        `json:"chosen_disks,omitempty"` // by an operator: it is not spread over others
-	NextLayout   string              `json:"next_layout,omitempty"`  // that it is getting
-	Health       string              `json:"health"`                 // see docs/concepts.md
-	Unreached    bool                `json:"unreached,omitempty"`    // it is served, but no host can reach it; then its health is down
-	GivenUp      raid.DiskSet        `json:"given_up,omitempty"`     // disks that were replaced although it needed them
-	Suspended    string              `json:"suspended,omitempty"`
-	Awaited      *raid.AwaitedStatus `json:"awaited,omitempty"` // blocks that cannot be read until a disk is back; nil: none
-	Behind       raid.DiskSet        `json:"behind,omitempty"`  // it is not served, because these disks are older than the others
-	Resync       []raid.ResyncStatus `json:"resync,omitempty"`
-	Scrub        raid.ScrubStatus    `json:"scrub"`
-	Commit       raid.Seq            `json:"commit"`
-	Serial       string              `json:"serial"`
-	Config       string              `json:"config"`
-	Reserved     []aoe.MAC           `json:"reserved,omitempty"`
-	Mask         []aoe.MAC           `json:"mask,omitempty"`
+	ID         raid.VolumeID `json:"id"`
+	Name       string        `json:"name"`
+	Slot       uint8         `json:"slot"`
+	Address    string        `json:"address"` // e7.1
+	SizeBytes  uint64        `json:"size_bytes"`
+	DisksBytes uint64        `json:"disks_bytes"` // space that it takes on all disks together
+	// What its growth waits for; empty: it does not grow.
+	Growing      string        `json:"growing,omitempty"`
+	GrowthHeld   bool          `json:"growth_held,omitempty"` // its growth needs an operator's action to continue
+	GrowsToBytes uint64        `json:"grows_to_bytes,omitempty"`
+	Layout       string        `json:"layout"`
+	UnitBytes    int           `json:"unit_bytes"`
+	Owner        raid.NodeID   `json:"owner"`
+	OwnerName    string        `json:"owner_name"`
+	Epoch        raid.Epoch    `json:"epoch"`
+	Active       bool          `json:"active"`
+	ServingMACs  []aoe.MAC     `json:"serving_macs"`  // those of the first SAN path first
+	MACsPerPath  int           `json:"macs_per_path"` // how many of them each path has
+	InSync       raid.DiskSet  `json:"in_sync"`
+	Stale        []raid.DiskID `json:"stale"`
+	// By an operator: it is not rebalanced to other disks.
+	ChosenDisks raid.DiskSet `json:"chosen_disks,omitempty"`
+	NextLayout  string       `json:"next_layout,omitempty"` // the layout that it is changing to
+	Health      string       `json:"health"`                // see docs/concepts.md
+	// It is served, but no host can reach it; then its health is down.
+	Unreached bool         `json:"unreached,omitempty"`
+	GivenUp   raid.DiskSet `json:"given_up,omitempty"` // disks that were replaced although it needed them
+	Suspended string       `json:"suspended,omitempty"`
+	// Blocks that cannot be read until a disk is back; nil: none.
+	Awaited *raid.AwaitedStatus `json:"awaited,omitempty"`
+	// It is not served, because these disks are older than the others.
+	Behind   raid.DiskSet        `json:"behind,omitempty"`
+	Resync   []raid.ResyncStatus `json:"resync,omitempty"`
+	Scrub    raid.ScrubStatus    `json:"scrub"`
+	Commit   raid.Seq            `json:"commit"`
+	Serial   string              `json:"serial"`
+	Config   string              `json:"config"`
+	Reserved []aoe.MAC           `json:"reserved,omitempty"`
+	Mask     []aoe.MAC           `json:"mask,omitempty"`
 
 	AllocatedBytes uint64    `json:"allocated_bytes"` // see Capacity
 	WrittenBytes   uint64    `json:"written_bytes"`
@@ -155,8 +174,9 @@ type VolumeStatus struct {
 	Labels membership.Labels `json:"labels,omitempty"` // such as its Kubernetes claim
 
 	Domain  membership.FailureDomain `json:"domain"`            // what the shards of an extent must not share
-	Parting bool                     `json:"parting,omitempty"` // shards that do are being moved apart
-	Crowded *Crowded                 `json:"crowded,omitempty"` // nil: no machine is known to have two shards of an extent
+	Parting bool                     `json:"parting,omitempty"` // shards that share a domain are being moved apart
+	// nil: no machine is known to have two shards of an extent.
+	Crowded *Crowded `json:"crowded,omitempty"`
 
 	Clients []ClientStatus `json:"clients"` // hosts that use or used it; null: its release does not report them
 
@@ -165,9 +185,10 @@ type VolumeStatus struct {
 
 	Replication *api.Replication `json:"replication,omitempty"` // nil: it is not replicated
 
-	Shown []ShownStatus `json:"shown,omitempty"` // its snapshots that have a slot
+	Shown []ShownStatus `json:"shown,omitempty"` // its exported snapshots
 
-	Forcing *membership.Forcing `json:"forcing,omitempty"` // what clade volume force would do now; nil: the volume is served
+	// What clade volume force would do now; nil: the volume is served.
+	Forcing *membership.Forcing `json:"forcing,omitempty"`
 }
 
 // NodeDownNs is the time without a heartbeat after which status shows a node as down.
@@ -184,20 +205,26 @@ func UUIDText(u [16]byte) string {
 
 // ClientStatus is a host that uses a volume, known by its source MAC.
 type ClientStatus struct {
-	MAC     aoe.MAC `json:"mac"`
-	Open    bool    `json:"open"`      // it has sent I/O since its last closing IDENTIFY: Linux sends one when the last user has closed the device
-	Former  bool    `json:"former"`    // it still has a deleted volume of this slot open, and gets no answers until it has closed that
-	IOAgeNs int64   `json:"io_age_ns"` // since its last read or write; -1: that was before the nodes were restarted
-	Paths   []int   `json:"paths"`     // SAN paths that it has used
+	MAC aoe.MAC `json:"mac"`
+	// It has sent I/O since its last closing IDENTIFY: Linux sends one when the last user has
+	// closed the device.
+	Open bool `json:"open"`
+	// It still has a deleted volume of this slot open, and gets no answers until it has closed
+	// that.
+	Former  bool  `json:"former"`
+	IOAgeNs int64 `json:"io_age_ns"` // since its last read or write; -1: that was before the nodes were restarted
+	Paths   []int `json:"paths"`     // SAN paths that it has used
 
-	// HeardAgeNs is the time since its last request of any kind; -1: that was before the nodes were restarted. Linux' driver sends one each minute.
+	// HeardAgeNs is the time since its last request of any kind; -1: that was before the nodes were
+	// restarted. Linux' driver sends one each minute.
 	HeardAgeNs int64  `json:"heard_age_ns"`
 	Reads      uint64 `json:"reads"`
 	Writes     uint64 `json:"writes"`
 	Resends    uint64 `json:"resends"` // requests that it sent again before they were answered
 
-	Host    string `json:"host,omitempty"`     // its name, if an operator has added it
-	ShutOut bool   `json:"shut_out,omitempty"` // it is not attached, so it can neither read nor write, even if it has the volume open
+	Host string `json:"host,omitempty"` // its name, if an operator has added it
+	// It is not attached, so it can neither read nor write, even if it has the volume open.
+	ShutOut bool `json:"shut_out,omitempty"`
 }
 
 // Stats counts what a node has done and dropped. Counters only grow.

@@ -12,11 +12,13 @@ import (
 	"clade/raid/rule"
 )
 
-// StopStatus says whether a node that is up, or all those of a machine, may be stopped now in the regular way (systemctl stop).
+// StopStatus says whether a node that is up, or all those of a machine, may be stopped now in the
+// regular way (systemctl stop).
 type StopStatus struct {
 	May     bool     `json:"may"`               // every volume that is served now would still be served
 	Volumes []string `json:"volumes,omitempty"` // addresses of the volumes that would stop
-	After   string   `json:"after,omitempty"`   // what to wait for until it may: "n3 is back"; empty: waiting does not help
+	// What to wait for until it may: "n3 is back"; empty: waiting does not help.
+	After string `json:"after,omitempty"`
 	// AtRisk says that Volumes would still be served, but could not repair the bad blocks of a
 	// disk.
 	AtRisk bool `json:"at_risk,omitempty"`
@@ -24,12 +26,12 @@ type StopStatus struct {
 	Warning string `json:"warning,omitempty"` // all of this as a sentence; empty: it may stop
 }
 
-// standing holds everything that this depends on. Its methods change nothing.
+// standing holds everything that a StopStatus depends on. Its methods change nothing.
 type standing struct {
 	voters  membership.Voters
 	nodes   []nodeStanding
 	volumes []volumeStanding
-	rotting raid.DiskSet // disks with so many bad blocks that they must be replaced
+	failing raid.DiskSet // disks with so many bad blocks that they must be replaced
 }
 
 type nodeStanding struct {
@@ -48,7 +50,8 @@ type volumeStanding struct {
 	served  bool
 	whole   raid.DiskSet // disks that are complete
 	all     raid.DiskSet // all disks of the volume
-	// keeps reports whether the disks in, except those of the nodes without, have enough shards of each extent.
+	// keeps reports whether the disks in, except those of the nodes without, have enough shards of
+	// each extent.
 	keeps func(in raid.DiskSet, without []raid.NodeID) bool
 }
 
@@ -76,38 +79,39 @@ func (s *standing) stopping(ids ...raid.NodeID) *StopStatus {
 			out.Volumes = append(out.Volumes, v.address)
 		}
 	}
-	if !out.May && s.bears(ids, stays) {
+	if !out.May && s.toleratesLoss(ids, stays) {
 		out.After = s.waitFor(stays)
 	}
-	if out.May && len(s.rotting) > 0 {
-		if risky := s.relyOnRotting(ids); len(risky) > 0 {
-			return &StopStatus{Volumes: risky, After: areText(s.rotting) + " replaced", AtRisk: true}
+	if out.May && len(s.failing) > 0 {
+		if risky := s.relyOnFailing(ids); len(risky) > 0 {
+			return &StopStatus{Volumes: risky, After: areText(s.failing) + " replaced", AtRisk: true}
 		}
 	}
 	return out
 }
 
-// relyOnRotting returns the volumes that would depend on a rotting disk if some nodes stopped.
-func (s *standing) relyOnRotting(ids []raid.NodeID) (addresses []string) {
+// relyOnFailing returns the volumes that would depend on a failing disk if some nodes stopped.
+func (s *standing) relyOnFailing(ids []raid.NodeID) (addresses []string) {
 	for i := range s.volumes {
 		v := &s.volumes[i]
-		if sound := v.whole.Minus(s.rotting); v.served && v.keeps(sound, nil) && !v.keeps(sound, ids) {
+		if sound := v.whole.Minus(s.failing); v.served && v.keeps(sound, nil) && !v.keeps(sound, ids) {
 			addresses = append(addresses, v.address)
 		}
 	}
 	return addresses
 }
 
-// bears reports whether the cluster tolerates the loss of some nodes when everything is in order. It does not if a layout has no parity, or with
-// two nodes.
-func (s *standing) bears(ids []raid.NodeID, stays func(raid.NodeID) bool) bool {
+// toleratesLoss reports whether the cluster tolerates the loss of some nodes when everything is in
+// order. It does not if a layout has no parity, or with two nodes.
+func (s *standing) toleratesLoss(ids []raid.NodeID, stays func(raid.NodeID) bool) bool {
 	if !s.voters.Majority(stays) {
 		return false
 	}
 	served := false
 	for i := range s.volumes {
 		v := &s.volumes[i]
-		if served = served || v.served; v.served && !v.keeps(v.all, ids) {
+		served = served || v.served
+		if v.served && !v.keeps(v.all, ids) {
 			return false
 		}
 	}
@@ -162,10 +166,12 @@ func enumerate(names []string) string {
 	return strings.Join(names[:last], ", ") + " and " + names[last]
 }
 
-// hears reports whether a node hears another: directly, or through one other node that stays and relays their messages.
+// hears reports whether a node hears another: directly, or through one other node that stays and
+// relays their messages.
 func (s *standing) hears(a *nodeStanding, b raid.NodeID, stays func(raid.NodeID) bool) bool {
 	return a.id == b || s.linked(a.id, b) ||
-		slices.ContainsFunc(a.peers, func(via raid.NodeID) bool { return stays(via) && s.linked(a.id, via) && s.linked(via, b) })
+		slices.ContainsFunc(a.peers,
+			func(via raid.NodeID) bool { return stays(via) && s.linked(a.id, via) && s.linked(via, b) })
 }
 
 // linked reports whether two nodes are up and have a connection.
@@ -195,14 +201,18 @@ func (s *standing) node(id raid.NodeID) *nodeStanding {
 	return nil
 }
 
-// stopProblems fills in which nodes may stop now. HEALTHY includes that each node may stop whose loss the cluster tolerates.
+// stopProblems fills in which nodes may stop now. HEALTHY includes that each node may stop whose
+// loss the cluster tolerates.
 func (w *View) stopProblems(out *Status) {
 	s := w.standing(out)
 	for _, pair := range s.apart() {
 		a, b := out.Node(pair[0]), out.Node(pair[1])
 		out.add(apartKey(a.ID, b.ID),
-			fmt.Sprintf("check that %s can be reached at %s, and %s at %s; if an address is wrong, correct advertise in that node's config.toml and restart it, otherwise repair the network between them", a.Name, a.Addr, b.Name, b.Addr),
-			"nodes %s and %s do not reach each other: if a node that reaches both stops, volumes may stop too", a.Name, b.Name)
+			fmt.Sprintf("check that %s can be reached at %s, and %s at %s; if an address is wrong, correct "+
+				"advertise in that node's config.toml and restart it, otherwise repair the network between them",
+				a.Name, a.Addr, b.Name, b.Addr),
+			"nodes %s and %s do not reach each other: if a node that reaches both stops, volumes may stop too", a.Name,
+			b.Name)
 	}
 	well := len(out.Problems) == 0
 	for i := range out.Nodes {
@@ -211,8 +221,10 @@ func (w *View) stopProblems(out *Status) {
 			continue
 		}
 		x.Stop = s.stopping(x.ID)
-		if x.Stop.Warning = out.StopWarning(x); well && x.Stop.After != "" {
-			out.add(nodeKey(x)+"-needed", "wait until this message is gone before you stop the node", "do not stop node %s now: that would stop %s", x.Name, out.standstill(x.Stop))
+		x.Stop.Warning = out.StopWarning(x)
+		if well && x.Stop.After != "" {
+			out.add(nodeKey(x)+"-needed", "wait until this message is gone before you stop the node",
+				"do not stop node %s now: that would stop %s", x.Name, out.outageText(x.Stop))
 		}
 	}
 	for i := range out.Machines {
@@ -223,8 +235,8 @@ func (w *View) stopProblems(out *Status) {
 	}
 }
 
-// standstill names the volumes that would stop with a node or a machine.
-func (s *Status) standstill(stop *StopStatus) string {
+// outageText names the volumes that would stop with a node or a machine.
+func (s *Status) outageText(stop *StopStatus) string {
 	switch n := len(stop.Volumes); {
 	case n == 0:
 		return "the cluster"
@@ -246,11 +258,11 @@ func (s *Status) warning(name string, stop *StopStatus) string {
 		return ""
 	case stop.AtRisk:
 		return fmt.Sprintf("do not stop %s before %s: bad blocks in %s could not be repaired meanwhile", name,
-			stop.After, s.standstill(stop))
+			stop.After, s.outageText(stop))
 	case stop.After == "":
-		return fmt.Sprintf("stopping %s also stops %s", name, s.standstill(stop))
+		return fmt.Sprintf("stopping %s also stops %s", name, s.outageText(stop))
 	}
-	return fmt.Sprintf("do not stop %s before %s: that would stop %s", name, stop.After, s.standstill(stop))
+	return fmt.Sprintf("do not stop %s before %s: that would stop %s", name, stop.After, s.outageText(stop))
 }
 
 // Node returns the status of a node, nil if there is none.
@@ -268,8 +280,8 @@ func (w *View) standing(st *Status) *standing {
 	s := w.State
 	out := &standing{voters: s.Voters}
 	for i := range st.Disks {
-		if d := &st.Disks[i]; d.State == "ok" && d.BadPlaces >= rottenPlaces {
-			out.rotting = append(out.rotting, d.ID)
+		if d := &st.Disks[i]; d.State == "ok" && d.BadPlaces >= badPlacesMax {
+			out.failing = append(out.failing, d.ID)
 		}
 	}
 	for i := range st.Nodes {

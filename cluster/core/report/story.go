@@ -25,15 +25,15 @@ const (
 	storyDeleted                   // and deleted
 	storyMoved                     // volumes moved to the node name
 	storyDown                      // the node name went down
-	storyWithout                   // volumes went on without disks of the node name, which was up
+	storyWithout                   // volumes continued without disks of the node name, which was up
 	storyNoLeader                  // the node name had no quorum
 )
 
-// story is a Story that may go on.
+// story is a Story that may still be in progress.
 type story struct {
 	kind   storyKind
 	atMs   int64
-	lastMs int64 // when it went on; 0: it did not
+	lastMs int64 // when it was last extended; 0: never
 	text   string
 	name   string
 	of     []string // addresses of volumes
@@ -57,7 +57,7 @@ func (p *Past) forget(t *story) {
 	p.stories = slices.DeleteFunc(p.stories, func(x *story) bool { return x == t })
 }
 
-// last returns the newest story for which is holds, -1 if there is none.
+// last returns the newest story that matches, -1 if there is none.
 func (p *Past) last(is func(*story) bool) int {
 	for i := len(p.stories) - 1; i >= 0; i-- {
 		if is(p.stories[i]) {
@@ -67,7 +67,7 @@ func (p *Past) last(is func(*story) bool) int {
 	return -1
 }
 
-// join returns the story of a kind that goes on now, or begins it.
+// join returns the story of a kind that is in progress, or begins it.
 func (p *Past) join(kind storyKind, name string, nowMs int64) *story {
 	i := p.last(func(t *story) bool {
 		return t.kind == kind && t.name == name && nowMs-max(t.atMs, t.lastMs) < togetherMs
@@ -97,7 +97,8 @@ func (t *story) drop(volume string) {
 // served notes that a node serves a volume of one that went down.
 func (t *story) served(nowMs int64, node string) {
 	t.waiting--
-	if t.servedMs = nowMs; !slices.Contains(t.by, node) {
+	t.servedMs = nowMs
+	if !slices.Contains(t.by, node) {
 		t.by = append(t.by, node)
 		slices.Sort(t.by)
 	}
@@ -171,7 +172,8 @@ func (t *story) tellDown() string {
 	case t.waiting == len(t.of):
 		return text + "; no node has taken over " + its + " yet"
 	case t.waiting > 0:
-		return fmt.Sprintf("%s; %s took over %d of its %d volumes so far", text, names(t.by), len(t.of)-t.waiting, len(t.of))
+		return fmt.Sprintf("%s; %s took over %d of its %d volumes so far", text, names(t.by), len(t.of)-t.waiting,
+			len(t.of))
 	case len(t.by) == 1 && t.by[0] == t.name:
 		return fmt.Sprintf("%s, and serves %s again%s", text, its, after)
 	}

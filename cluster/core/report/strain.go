@@ -9,12 +9,13 @@ import (
 	"clade/raid"
 )
 
-// Strain remembers how often a node was too slow for its hosts in the last minute. All that it needs comes with the loads that nodes tell.
+// Strain remembers how often a node was too slow for its hosts in the last minute. All that it
+// needs comes with the loads that nodes report.
 type Strain struct {
 	last   *wire.Heartbeat // the last one with a load
-	moved  bool            // before that a volume had come to the node, or stood still
-	waited []int64         // when loads came between which requests had waited for a second or longer
-	starve []int64         // when loads came between which the node had sent too few heartbeats
+	moved  bool            // before that a volume had come to the node, or had stalled
+	waited []int64         // ends of the intervals in which requests waited for a second or longer
+	starve []int64         // ends of the intervals in which the node sent too few heartbeats
 	starts []int64         // when its terms began
 	lapses []int64         // when a process of the node was seen to have outlived its lease term
 	boots  []int64         // when a new process of the node was seen
@@ -25,7 +26,7 @@ type Strain struct {
 
 const (
 	strainNs    = int64(60e9)
-	strainTimes = 3 // so often within strainNs is a problem: a takeover alone makes hosts wait once
+	strainTimes = 3 // this many times within strainNs is a problem: a takeover alone makes hosts wait once
 	restartsNs  = int64(600e9)
 	longWaitNs  = 1 << 30 // the limit of a bucket of wire.LoadCounts
 )
@@ -45,10 +46,12 @@ func (s *Strain) Note(nowNs int64, hb *wire.Heartbeat, everyNs int64) {
 		served.Add(&was.Load.Requests, &hb.Load.Requests)
 		before := s.moved
 		s.moved = moved(was, hb) // then hosts have waited, which has problems of its own
-		if !before && !s.moved && slices.ContainsFunc(served[wire.LatencyBucket(longWaitNs):], func(n uint64) bool { return n > 0 }) {
+		if !before && !s.moved &&
+			slices.ContainsFunc(served[wire.LatencyBucket(longWaitNs):], func(n uint64) bool { return n > 0 }) {
 			s.waited = append(s.waited, nowNs)
 		}
-		// By the node's own clock: on the way heartbeats may be late, which says nothing of its processors.
+		// By the node's own clock: on the way heartbeats may be late, which says nothing of its
+		// CPUs.
 		took, sent := hb.Load.AtNs-was.Load.AtNs, int64(hb.ID-was.ID)
 		if took > 0 && sent*everyNs < took*6/10 {
 			s.starve, s.beats, s.inRow = append(s.starve, nowNs), int(sent*1e9/took), inRow+1
@@ -73,13 +76,16 @@ func (s *Strain) noteTerms(nowNs int64, was, is *wire.Heartbeat) {
 	}
 }
 
-// Starving reports whether the node has sent far too few heartbeats between each of its last three loads. One pause does not do that.
+// Starving reports whether the node has sent far too few heartbeats between each of its last three
+// loads. One pause does not do that.
 func (s *Strain) Starving() bool { return s.inRow >= 2 }
 
-// Prompt reports whether the node has sent nearly all heartbeats that were due between its last two loads.
+// Prompt reports whether the node has sent nearly all heartbeats that were due between its last two
+// loads.
 func (s *Strain) Prompt() bool { return s.prompt }
 
-// moved reports whether a node serves a volume that it did not serve before, or one that stands still.
+// moved reports whether a node serves a volume that it did not serve before, or one that is
+// stalled.
 func moved(was, is *wire.Heartbeat) bool {
 	return slices.ContainsFunc(is.Volumes, func(v wire.VolumeReport) bool {
 		before := was.Volume(v.Vol)
@@ -93,24 +99,25 @@ func (s *Strain) Started(nowNs int64) {
 }
 
 // Lapses returns how many of the recent Starts followed a lost lease, and not a restart.
-func (s *Strain) Lapses(nowNs int64) int { return lately(s.lapses, nowNs, restartsNs) }
+func (s *Strain) Lapses(nowNs int64) int { return countRecent(s.lapses, nowNs, restartsNs) }
 
 // Restarts returns how many of the recent Starts were seen to come from a new process.
-func (s *Strain) Restarts(nowNs int64) int { return lately(s.boots, nowNs, restartsNs) }
+func (s *Strain) Restarts(nowNs int64) int { return countRecent(s.boots, nowNs, restartsNs) }
 
-// Starts returns how often the node has begun a lease term lately.
-func (s *Strain) Starts(nowNs int64) int { return lately(s.starts, nowNs, restartsNs) }
+// Starts returns how often the node has begun a lease term recently.
+func (s *Strain) Starts(nowNs int64) int { return countRecent(s.starts, nowNs, restartsNs) }
 
-// Waited returns how often requests to the node's volumes had to wait for a second or longer in the last minute.
-func (s *Strain) Waited(nowNs int64) int { return lately(s.waited, nowNs, strainNs) }
+// Waited returns how often requests to the node's volumes had to wait for a second or longer in the
+// last minute.
+func (s *Strain) Waited(nowNs int64) int { return countRecent(s.waited, nowNs, strainNs) }
 
 // Starved returns how often the node sent too few heartbeats in the last minute.
-func (s *Strain) Starved(nowNs int64) int { return lately(s.starve, nowNs, strainNs) }
+func (s *Strain) Starved(nowNs int64) int { return countRecent(s.starve, nowNs, strainNs) }
 
 // Beats returns how many heartbeats a second the node sent when it last sent too few.
 func (s *Strain) Beats() int { return s.beats }
 
-func lately(at []int64, nowNs, withinNs int64) (n int) {
+func countRecent(at []int64, nowNs, withinNs int64) (n int) {
 	for _, ns := range at {
 		if nowNs-ns <= withinNs {
 			n++
@@ -119,8 +126,8 @@ func lately(at []int64, nowNs, withinNs int64) (n int) {
 	return n
 }
 
-// strainProblems reports nodes whose hosts wait again and again, and those that get too little processor time. links has the problem with a node's
-// links that explains why its hosts wait.
+// strainProblems reports nodes whose hosts wait again and again, and those that get too little CPU
+// time. links has the problem with a node's links that explains why its hosts wait.
 func (w *View) strainProblems(out *Status, links map[raid.NodeID]string) {
 	for i := range out.Nodes {
 		x := &out.Nodes[i]
@@ -149,7 +156,8 @@ func (w *View) strainProblems(out *Status, links map[raid.NodeID]string) {
 		}
 		if h.Waited >= strainTimes && !starved {
 			out.add(nodeKey(x)+"-waits", w.waitAdvice(out, x),
-				"requests to volumes on node %s wait for more than a second, %d times in the last minute", x.Name, h.Waited).Cause = links[x.ID]
+				"requests to volumes on node %s wait for more than a second, %d times in the last minute", x.Name,
+				h.Waited).Cause = links[x.ID]
 		}
 	}
 }
@@ -189,6 +197,7 @@ func (w *View) waitAdvice(out *Status, x *NodeStatus) string {
 	if len(slow) > 0 {
 		return fmt.Sprintf("%s slow: see there", areText(slow))
 	}
-	return fmt.Sprintf("look for lost packets between %s and the other nodes (ip -s link, nstat TcpRetransSegs), and for other users of its disks; "+
+	return fmt.Sprintf("look for lost packets between %s and the other nodes (ip -s link, "+
+		"nstat TcpRetransSegs), and for other users of its disks; "+
 		"elsewhere the volumes may be faster: %s", x.Name, refusal.Command("drain", x.Name))
 }

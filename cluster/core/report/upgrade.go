@@ -6,7 +6,8 @@ import (
 	"clade/membership"
 )
 
-// Behind returns the names of the nodes that run an older release than this one. The upgrade cannot be finished before they are upgraded.
+// Behind returns the names of the nodes that run an older release than this one. The upgrade cannot
+// be finished before they are upgraded.
 func (s *Status) Behind() (names []string) {
 	for i := range s.Nodes {
 		if s.Nodes[i].MaxFeature < membership.MaxFeatureLevel {
@@ -16,7 +17,8 @@ func (s *Status) Behind() (names []string) {
 	return names
 }
 
-// upgradeNotice reports an upgrade in progress. The cluster works meanwhile, but without what the new release adds.
+// upgradeNotice reports an upgrade in progress. The cluster works meanwhile, but without what the
+// new release adds.
 func (s *Status) upgradeNotice() {
 	if s.FeatureLevel == 0 || s.FeatureLevel >= membership.MaxFeatureLevel {
 		return

@@ -10,12 +10,12 @@ import (
 	"clade/raid"
 )
 
-// View is what one node knows of the cluster at one moment: the input of Judge. Nothing in it changes later, so any goroutine can judge it while the
-// node goes on.
+// View is what one node knows of the cluster at one moment: the input of Judge. Nothing in it
+// changes later, so any goroutine can judge it while the node continues.
 type View struct {
 	NowNs        int64
 	Self         raid.NodeID
-	Addr         string            // under which this node can be reached now; the cluster may know a former one
+	Addr         string            // under which this node can be reached now; the cluster may know a previous address
 	State        *membership.State // a copy: State.Clone
 	Leader       raid.NodeID       // 0: none
 	LeaseValid   bool
@@ -23,7 +23,7 @@ type View struct {
 	Stats        Stats
 	Refused      *Problem // why the cluster does not admit this node; nil: it does
 	LogHangs     bool     // this node cannot write its Raft log, and the others can
-	CopiesLate   bool     // too few disks accept copies of the control state
+	CopiesLate   bool     // too few disks accept metadata backups
 
 	Heard     []Heard       // sorted by node; of this one too
 	Connected []raid.NodeID // nodes to which there is a connection; sorted
@@ -65,7 +65,7 @@ type KnownVolume struct {
 	Owned   *wire.VolumeReport // nil: this node does not own it
 	IO      wire.IOCounters    // what this node has served
 	Clients []ClientStatus
-	Shown   [][]ClientStatus // those of each of its shown snapshots
+	Shown   [][]ClientStatus // those of each of its exported snapshots
 	Narrow  []ClientPort     // if it is owned here: its clients that seem to lose large frames
 	Former  []aoe.MAC        // if it is owned here: hosts that still have a deleted volume of its slot open, and use it
 }
@@ -97,7 +97,7 @@ func (w *View) alive(id raid.NodeID) bool {
 	return id == w.Self && w.LeaseValid || id != w.Self && h != nil && w.NowNs-h.AtNs < NodeDownNs
 }
 
-// Note returns what the node that has a disk said of it lately, nil for nothing.
+// Note returns what the node that has a disk said of it recently, nil for nothing.
 func (w *View) Note(d *membership.Disk) *wire.DiskNote {
 	if d.Node == w.Self {
 		return NoteOn(w.Notes, d.ID)
@@ -119,7 +119,8 @@ func NoteOn(notes []wire.DiskNote, d raid.DiskID) *wire.DiskNote {
 	return nil
 }
 
-// DiskState says whether a disk can be used: "ok", "missing", "unreachable", or what the cluster has agreed on.
+// DiskState says whether a disk can be used: "ok", "missing", "unreachable", or what the cluster
+// has agreed on.
 func (w *View) DiskState(d *membership.Disk) string {
 	switch {
 	case d.State != membership.DiskOK:
@@ -155,8 +156,8 @@ func (w *View) Working() (out raid.DiskSet) {
 	return out
 }
 
-// said returns the last report of a volume's owner, nil if there is none.
-func (w *View) said(i int) *wire.VolumeReport {
+// ownerReport returns the last report of a volume's owner, nil if there is none.
+func (w *View) ownerReport(i int) *wire.VolumeReport {
 	d := w.State.Volumes[i].Data
 	if d.Owner == w.Self {
 		return w.Volumes[i].Owned

@@ -34,7 +34,8 @@ func (w *Watch) of(p *Problem, nowNs int64) seenProblem {
 	return s
 }
 
-// Ages fills in how long each problem has existed. A volume that was degraded for an hour and stands still now has done so since a moment ago.
+// Ages fills in how long each problem has existed. A volume that was degraded for an hour and has
+// just stopped counts as stopped only since then.
 func (w *Watch) Ages(problems []Problem, nowNs int64) {
 	for i := range problems {
 		p := &problems[i]

@@ -9,9 +9,11 @@ import (
 	"clade/raid"
 )
 
-// AdminRequest is an operator's request. Any node takes it, and passes it on if only the leader or the volume's owner can execute it. Kinds:
-// "propose" proposes the membership command Type, with Body as its JSON; "delete" deletes Vol; "control" changes the config string, mask or
-// reservation of Vol, as its owner does for an initiator; "scrub" checks and repairs all of Vol; "snapshot" is about its snapshots.
+// AdminRequest is an operator's request. Any node takes it, and passes it on if only the leader or
+// the volume's owner can execute it. Kinds: "propose" proposes the membership command Type, with
+// Body as its JSON; "delete" deletes Vol; "control" changes the config string, mask or reservation
+// of Vol, as its owner does for an initiator; "scrub" checks and repairs all of Vol; "snapshot" is
+// about its snapshots.
 type AdminRequest struct {
 	ID   uint64        `json:"id"` // chosen by the driver, comes back in the reply
 	From raid.NodeID   `json:"from,omitempty"`
@@ -28,7 +30,8 @@ type AdminRequest struct {
 	// Older releases would ignore it, so it needs membership.CapDryRun.
 	DryRun bool `json:"dry_run,omitempty"`
 
-	// Index is where in Raft's log an attach or detach has applied. Only nodes set it, and only they send the kind "fence", which waits for that.
+	// Index is where in Raft's log an attach or detach has applied. Only nodes set it, and only
+	// they send the kind "fence", which waits for that.
 	Index uint64 `json:"index,omitempty"`
 
 	Call    uint64          `json:"-"` // the driver's ID; between nodes, ID is unique among all processes
@@ -52,7 +55,9 @@ type AdminReply struct {
 	Disk   raid.DiskID   `json:"disk,omitempty"`
 	Gen    uint64        `json:"gen,omitempty"`
 	Volume raid.VolumeID `json:"volume,omitempty"`
-	Grows  *uint64       `json:"grows,omitempty"` // by how many bytes this request makes the volume grow; 0: the same was requested before. Older nodes leave it out
+	// By how many bytes this request makes the volume grow; 0: the same was requested before. Older
+	// nodes leave it out.
+	Grows *uint64 `json:"grows,omitempty"`
 
 	Snapshots *SnapshotReply `json:"snapshots,omitempty"`
 }

@@ -83,7 +83,8 @@ func (w *writer) fetched(f *Fetched) {
 		w.u64(s.Offset)
 		w.u64(s.Bytes)
 	}
-	if w.u32(uint32(len(f.Data))); len(f.Data) > 0 {
+	w.u32(uint32(len(f.Data)))
+	if len(f.Data) > 0 {
 		w.payload = append(w.payload, f.Data)
 	}
 }

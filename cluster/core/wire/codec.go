@@ -334,6 +334,6 @@ func (in *Incoming) Decode() (*PeerMessage, error) {
 	if r.failed || len(r.b) != 0 {
 		return nil, fmt.Errorf("%w: kind %d", ErrMalformed, kind)
 	}
-	in.tellDone()
+	in.attachDone()
 	return m, nil
 }

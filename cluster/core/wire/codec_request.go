@@ -2,7 +2,8 @@ package wire
 
 import "clade/raid"
 
-// All disk requests have one form on the wire: every field of every type has its place there, which is zero in requests of other types.
+// All disk requests have one form on the wire: every field of every type has its place there, which
+// is zero in requests of other types.
 
 // The types of requests on the wire; part of the format.
 const (
@@ -21,22 +22,24 @@ const (
 // requestForm holds the fields in the order in which they are sent.
 type requestForm struct {
 	kind                         uint8
-	env                          raid.Envelope // but for From
+	env                          raid.Envelope // except From
 	since                        raid.Epoch
 	acked, end, commit, touch    raid.Seq
 	s, r                         raid.Seq
 	gen                          uint64
 	extent, region, first, count uint32
 	last                         bool
-	flag                         bool // ReqStart: Forced; ReqPrepare: Late; ReqFill: Resync; wireRegions: it is a ReqHeld
-	shards                       []raid.ShardRef
-	hist                         []raid.HistRange
-	blocks                       []raid.Block
-	rec                          *raid.Record
-	roster                       *raid.Roster
+	// ReqStart: Forced; ReqPrepare: Late; ReqFill: Resync; wireRegions: it is a ReqHeld.
+	flag   bool
+	shards []raid.ShardRef
+	hist   []raid.HistRange
+	blocks []raid.Block
+	rec    *raid.Record
+	roster *raid.Roster
 }
 
-// heldTouch makes disks of the first release refuse a ReqHeld, which they take for a ReqRegions: no disk has a record that late.
+// heldTouch makes disks of the first release refuse a ReqHeld, which they take for a ReqRegions: no
+// disk has a record that late.
 const heldTouch = ^raid.Seq(0)
 
 // take fills in the fields of a request.
@@ -48,7 +51,8 @@ func (f *requestForm) take(q raid.DiskRequest) {
 	case *raid.ReqCommit:
 		f.kind, f.commit, f.touch = wireCommit, q.Commit, q.Touch
 	case *raid.ReqRead:
-		f.kind, f.s, f.touch, f.extent, f.gen, f.first, f.count = wireRead, q.S, q.Touch, q.Extent, q.Gen, q.First, q.Count
+		f.kind, f.s, f.touch, f.extent, f.gen, f.first, f.count = wireRead, q.S, q.Touch, q.Extent, q.Gen, q.First,
+			q.Count
 	case *raid.ReqFill:
 		f.kind, f.s, f.r, f.touch, f.extent, f.gen, f.region = wireFill, q.S, q.R, q.Touch, q.Extent, q.Gen, q.Region
 		f.blocks, f.last, f.flag = q.Blocks, q.Last, q.Resync
@@ -72,7 +76,8 @@ func (f *requestForm) take(q raid.DiskRequest) {
 	}
 }
 
-// request returns the request that the fields are of, in the memory of in if it is a frequent one; nil: no peer sends it.
+// request returns the request that the fields describe, in the memory of in if it is a frequent
+// one; nil: no peer sends it.
 func (f *requestForm) request(in *Incoming) raid.DiskRequest {
 	switch f.kind {
 	case wirePrepare:
@@ -85,19 +90,22 @@ func (f *requestForm) request(in *Incoming) raid.DiskRequest {
 		in.reqs.commit = raid.ReqCommit{Envelope: f.env, Commit: f.commit, Touch: f.touch}
 		return &in.reqs.commit
 	case wireRead:
-		in.reqs.read = raid.ReqRead{Envelope: f.env, S: f.s, Touch: f.touch, Extent: f.extent, Gen: f.gen, First: f.first, Count: f.count}
+		in.reqs.read = raid.ReqRead{Envelope: f.env, S: f.s, Touch: f.touch, Extent: f.extent, Gen: f.gen,
+			First: f.first, Count: f.count}
 		return &in.reqs.read
 	case wireFill:
 		if f.roster != nil {
 			return &raid.ReqRoster{Envelope: f.env, S: f.s, Roster: f.roster}
 		}
-		in.reqs.fill = raid.ReqFill{Envelope: f.env, S: f.s, R: f.r, Touch: f.touch, Extent: f.extent, Gen: f.gen, Region: f.region,
+		in.reqs.fill = raid.ReqFill{Envelope: f.env, S: f.s, R: f.r, Touch: f.touch, Extent: f.extent, Gen: f.gen,
+			Region: f.region,
 			Blocks: f.blocks, Last: f.last, Resync: f.flag}
 		return &in.reqs.fill
 	case wireFence:
 		return &raid.ReqFence{Envelope: f.env, Since: f.since, Shards: f.shards}
 	case wireStart:
-		return &raid.ReqStart{Envelope: f.env, Since: f.since, Shards: f.shards, Acked: f.acked, Hist: f.hist, End: f.end, Forced: f.flag, Roster: f.roster}
+		return &raid.ReqStart{Envelope: f.env, Since: f.since, Shards: f.shards, Acked: f.acked, Hist: f.hist,
+			End: f.end, Forced: f.flag, Roster: f.roster}
 	case wireRegions:
 		if f.flag {
 			return &raid.ReqHeld{Envelope: f.env, Stale: f.r, Extent: f.extent, Gen: f.gen}
@@ -173,9 +181,12 @@ func (w *writer) request(q raid.DiskRequest) {
 }
 
 func (r *reader) request() raid.DiskRequest {
-	f := requestForm{kind: r.u8(), env: raid.Envelope{Vol: raid.VolumeID(r.u64()), Disk: raid.DiskID(r.u32()), Epoch: raid.Epoch(r.u64()),
-		Stream: raid.Stream(r.u64()), ID: r.u64()}, since: raid.Epoch(r.u64()), acked: raid.Seq(r.u64()), end: raid.Seq(r.u64()),
-		commit: raid.Seq(r.u64()), touch: raid.Seq(r.u64()), s: raid.Seq(r.u64()), r: raid.Seq(r.u64()), gen: r.u64(), extent: r.u32(),
+	f := requestForm{kind: r.u8(),
+		env: raid.Envelope{Vol: raid.VolumeID(r.u64()), Disk: raid.DiskID(r.u32()), Epoch: raid.Epoch(r.u64()),
+			Stream: raid.Stream(r.u64()), ID: r.u64()}, since: raid.Epoch(r.u64()), acked: raid.Seq(r.u64()),
+		end:    raid.Seq(r.u64()),
+		commit: raid.Seq(r.u64()), touch: raid.Seq(r.u64()), s: raid.Seq(r.u64()), r: raid.Seq(r.u64()), gen: r.u64(),
+		extent: r.u32(),
 		region: r.u32(), first: r.u32(), count: r.u32()}
 	last, rostered := r.flags()
 	f.last, f.flag = last, r.flag()
@@ -183,14 +194,16 @@ func (r *reader) request() raid.DiskRequest {
 		f.shards = append(f.shards, raid.ShardRef{Extent: r.u32(), Gen: r.u64(), Regions: r.u32()})
 	}
 	for range r.count(24) {
-		f.hist = append(f.hist, raid.HistRange{From: raid.Epoch(r.u64()), To: raid.Epoch(r.u64()), End: raid.Seq(r.u64())})
+		f.hist = append(f.hist,
+			raid.HistRange{From: raid.Epoch(r.u64()), To: raid.Epoch(r.u64()), End: raid.Seq(r.u64())})
 	}
 	f.blocks = r.blocks(nil)
 	if r.flag() {
 		f.rec = &r.in.rec
 		parts, reqs, blocks := f.rec.Parts[:0], f.rec.Reqs[:0], f.rec.Blocks[:0]
-		*f.rec = raid.Record{Epoch: raid.Epoch(r.u64()), Seq: raid.Seq(r.u64()), Prev: raid.Seq(r.u64()), BID: r.u64(), Commit: raid.Seq(r.u64()),
-			Parts: r.disks(parts), Reqs: r.reqs(reqs), Blocks: r.blocks(blocks)}
+		*f.rec = raid.Record{Epoch: raid.Epoch(r.u64()), Seq: raid.Seq(r.u64()), Prev: raid.Seq(r.u64()), BID: r.u64(),
+			Commit: raid.Seq(r.u64()),
+			Parts:  r.disks(parts), Reqs: r.reqs(reqs), Blocks: r.blocks(blocks)}
 	}
 	if rostered {
 		f.roster = r.roster()

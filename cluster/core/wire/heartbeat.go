@@ -13,8 +13,9 @@ import (
 // Heartbeat asks for a lease and reports the state of the node.
 type Heartbeat struct {
 	lease.Heartbeat
-	Paths   []PathReport
-	Silent  []SilenceReport `json:",omitempty"` // about every other node; empty: it hears nothing, or runs a release that does not report it
+	Paths []PathReport
+	// About every other node; empty: it hears nothing, or runs a release that does not report it.
+	Silent  []SilenceReport `json:",omitempty"`
 	Disks   raid.DiskSet    // open on the node itself
 	Reach   raid.DiskSet    // its own open disks, and those of connected peers
 	Peers   []raid.NodeID   // connected peers: they can relay messages to it (B: L2)
@@ -27,10 +28,10 @@ type Heartbeat struct {
 	WallMs  int64           `json:",omitempty"` // its wall clock, since 1970; 0: unknown
 	Release string          `json:",omitempty"` // Options.Release; for people
 
-	Settings *Settings    `json:",omitempty"` // nil: its release does not tell them
+	Settings *Settings    `json:",omitempty"` // nil: its release does not report them
 	Links    []LinkReport `json:",omitempty"` // bad connections to other nodes
 
-	Copied  []uint64       `json:",omitempty"` // by disk on the node: up to which index of Raft's log it has a copy of the control state
+	Copied  []uint64       `json:",omitempty"` // by disk on the node: the Raft index of its metadata backup
 	Clients []ClientReport `json:",omitempty"` // hosts whose use of a volume has changed, and some others in turn
 	Load    *Load          `json:",omitempty"` // every two seconds
 
@@ -80,29 +81,34 @@ type PathReport struct {
 	InitiatorAge int64 `json:"initiator_age_ns"`
 	Full         int   `json:"full_frames"`       // number of nodes with which it exchanges full-size frames
 	SmallOnly    int   `json:"small_frames_only"` // number of nodes with which only small frames pass
-	Clients      int   `json:"clients_full"`      // 1: clients exchange full-size frames with it, -1: those are lost, 0: unknown
-	Promiscuous  bool  `json:"promiscuous"`       // its interface dropped frames to serving MACs, so it is in promiscuous mode
+	// 1: clients exchange full-size frames with it, -1: those are lost, 0: unknown.
+	Clients int `json:"clients_full"`
+	// Its interface dropped frames to serving MACs, so it is in promiscuous mode.
+	Promiscuous bool `json:"promiscuous"`
 
 	Fault     InterfaceFault `json:"fault,omitempty"`
 	Interface string         `json:"interface,omitempty"` // the interface that has the fault
 
-	Unreached []UnreachedMAC `json:"unreached,omitempty"` // serving MACs whose frames were lost even so, in the last ten minutes
+	// Serving MACs whose frames were lost even so, in the last ten minutes.
+	Unreached []UnreachedMAC `json:"unreached,omitempty"`
 }
 
-// UnreachedMAC is a serving MAC that could not be reached at the volume's owner, although its port received other frames.
+// UnreachedMAC is a serving MAC that could not be reached at the volume's owner, although its port
+// received other frames.
 type UnreachedMAC struct {
 	MAC aoe.MAC `json:"mac"`
-	Age int64   `json:"age_ns"` // since that was so
+	Age int64   `json:"age_ns"` // since it was last unreachable
 }
 
-// SilenceReport says for how long a node has not heard another node's beacons from one of its paths.
+// SilenceReport says for how long a node has not heard another node's beacons from one of its
+// paths.
 type SilenceReport struct {
 	Node raid.NodeID
 	Path uint8
 	Ns   int64
-	Lost uint8 `json:",omitempty"` // percent of the beacons that it has sent lately
+	Lost uint8 `json:",omitempty"` // percent of the beacons that it has sent recently
 
-	Counts bool  `json:",omitempty"` // the sender's release tells Missed
+	Counts bool  `json:",omitempty"` // the sender's release reports Missed
 	Missed uint8 `json:",omitempty"` // of its last 50 beacons
 }
 
@@ -116,7 +122,7 @@ type VolumeReport struct {
 	Suspended string
 	Resync    []raid.ResyncStatus
 	Move      raid.MoveStatus  `json:",omitzero"`
-	Scrub     raid.ScrubStatus // the next owner goes on there
+	Scrub     raid.ScrubStatus // the next owner resumes there
 	Commit    raid.Seq
 	Awaited   raid.AwaitedStatus `json:",omitzero"`
 	Behind    raid.DiskSet       `json:",omitempty"` // it is not served: these disks lack writes that others know of
@@ -140,15 +146,15 @@ type DiskNote struct {
 
 	Unknown []raid.VolumeID `json:",omitempty"` // see UnknownOn
 	Pieces  []uint64        `json:",omitempty"` // see membership.FreeRuns
-	Room    *DiskRoom       `json:",omitempty"` // nil: its node has yet to tell, or is of an older release
+	Room    *DiskRoom       `json:",omitempty"` // nil: its node has yet to report it, or is of an older release
 
 	Hardware *membership.Hardware `json:",omitempty"` // only while it differs from the replicated state
 	Smart    *Smart               `json:",omitempty"` // nil: smartctl is not installed, or has not run yet
 }
 
-// DiskRoom is what only the disk itself knows of its room.
+// DiskRoom is what only the disk itself knows of its space.
 type DiskRoom struct {
-	WrittenMiB uint64 `json:",omitempty"` // of its shards, what was ever written
+	WrittenMiB uint64 `json:",omitempty"` // how much of its shards was ever written
 	UnusedMiB  uint64 `json:",omitempty"` // by how much its device was enlarged after formatting
 	Twice      string `json:",omitempty"` // why long writes are written twice; empty: they are not
 
@@ -177,17 +183,19 @@ type ClientReport struct {
 	Reads   uint64
 	Writes  uint64
 	Resends uint64
-	Plan9   bool `json:",omitempty"` // its tags are made as those of that driver are
+	Plan9   bool `json:",omitempty"` // its tags look like those of the Plan 9 driver
 }
 
-// ClientUse says which volume of a slot a host has opened or closed last. Owners change it when they hear the host. Of two nodes' views the one of the
-// later volume is true, then the one of the later owner: a node that was away may return with an old one.
+// ClientUse says which volume of a slot a host has opened or closed last. Owners change it when
+// they hear the host. If two nodes' views differ, the later volume wins, then the later owner: a
+// node that was away may return with an old one.
 type ClientUse struct {
 	Vol   raid.VolumeID
 	Epoch raid.Epoch // of the owner that noted it
 	Turn  uint32     // counts the changes
-	// A host's driver and its programs in user space, such as an NBD server, open and close the volume without knowing of each other. Each is using it
-	// from its first I/O until its own IDENTIFY.
+	// A host's driver and its programs in user space, such as an NBD server, open and close the
+	// volume without knowing of each other. Each is using it from its first I/O until its own
+	// IDENTIFY.
 	Driver, Tools bool   `json:",omitempty"`
 	Rollbacks     uint32 `json:",omitempty"` // how many the volume had had
 }

@@ -2,13 +2,16 @@ package wire
 
 import "clade/raid"
 
-// Incoming is a message that is being received: its body, and the memory for what is decoded from it.
+// Incoming is a message that is being received: its body, and the memory for what is decoded from
+// it.
 type Incoming struct {
 	Body []byte
 
-	// Done is called when no goroutine uses the body any more, nor anything that was decoded from it, so both can be reused. It is called only for
-	// frequent or large messages: for a Prepare, Commit, Read or resync Fill when the disk has executed it, for an Ack when the owner has taken it,
-	// for the reply to a Read when its blocks have been copied. nil: the memory is left to the garbage collector.
+	// Done is called when no goroutine uses the body any more, nor anything that was decoded from
+	// it, so both can be reused. It is called only for frequent or large messages: for a Prepare,
+	// Commit, Read or resync Fill when the disk has executed it, for an Ack when the owner has
+	// taken it, for the reply to a Read when its blocks have been copied. nil: the memory is left
+	// to the garbage collector.
 	Done func()
 
 	msg   PeerMessage
@@ -49,8 +52,8 @@ func EndsSoon(n int, head []byte) bool {
 // ackBytesMax is longer than any Ack or Commit.
 const ackBytesMax = 256
 
-// tellDone hands Done to the decoded message, so that it is called after the last use.
-func (in *Incoming) tellDone() {
+// attachDone hands Done to the decoded message, so that it is called after the last use.
+func (in *Incoming) attachDone() {
 	if in.Done == nil {
 		return
 	}

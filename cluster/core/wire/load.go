@@ -6,7 +6,8 @@ import (
 	"clade/raid"
 )
 
-// Load is how much a node has served since its process began. Nodes exchange it, so each can show the load of the whole cluster.
+// Load is how much a node has served since its process began. Nodes exchange it, so each can show
+// the load of the whole cluster.
 type Load struct {
 	Node       raid.NodeID `json:"node"`
 	AtNs       int64       `json:"at_ns"`                // the node's own clock
@@ -38,7 +39,8 @@ func (c *LoadCounts) Add(from, to *LoadCounts) {
 	}
 }
 
-// Quantiles returns the latencies that 50 %, 99 % and all of the requests had at most, as upper limits of their buckets; 0: there was none.
+// Quantiles returns the latencies that 50 %, 99 % and all of the requests had at most, as upper
+// limits of their buckets; 0: there was none.
 func (c *LoadCounts) Quantiles() (typical, slow, slowest int64) {
 	total, seen := uint64(0), uint64(0)
 	for _, n := range c {
@@ -46,7 +48,8 @@ func (c *LoadCounts) Quantiles() (typical, slow, slowest int64) {
 	}
 	for i, n := range c {
 		had := seen
-		if seen += n; seen == had {
+		seen += n
+		if seen == had {
 			continue
 		}
 		limit := LatencyLimitNs(i) // the last bucket has no limit: use twice the one before
@@ -61,8 +64,8 @@ func (c *LoadCounts) Quantiles() (typical, slow, slowest int64) {
 	return typical, slow, slowest
 }
 
-// LatencyBuckets is the number of buckets by which requests are counted. Bucket i has those that took less than LatencyLimitNs(i); the last one
-// also has those that took longer than 8 s.
+// LatencyBuckets is the number of buckets by which requests are counted. Bucket i has those that
+// took less than LatencyLimitNs(i); the last one also has those that took longer than 8 s.
 const LatencyBuckets = 20
 
 // latencyUnitBits makes 16384 ns the limit of the first bucket.
@@ -71,7 +74,7 @@ const latencyUnitBits = 14
 // LatencyLimitNs returns the upper limit of bucket i, 0 <= i < LatencyBuckets-1.
 func LatencyLimitNs(i int) int64 { return 1 << (latencyUnitBits + i) }
 
-// LatencyBucket returns the bucket of a request that took so long, ns >= 0.
+// LatencyBucket returns the bucket of a request that took ns >= 0.
 func LatencyBucket(ns int64) int {
 	return min(bits.Len64(uint64(ns)>>latencyUnitBits), LatencyBuckets-1)
 }

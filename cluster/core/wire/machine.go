@@ -15,7 +15,7 @@ type Settings struct {
 // LinkReport says that a node's connection to another one is bad.
 type LinkReport struct {
 	Node   raid.NodeID
-	Lost   uint8  `json:",omitempty"` // percent of the packets that it has sent there lately
+	Lost   uint8  `json:",omitempty"` // percent of the packets that it has sent there recently
 	MBs    uint32 `json:",omitempty"` // MB a second that the connection carries while it is busy, if that is little
 	Others uint32 `json:",omitempty"` // and what the node's other connections carry
 }

@@ -13,7 +13,7 @@ import (
 
 // PeerMessage is a message between nodes. Exactly one part is set, besides Relay.
 type PeerMessage struct {
-	Relay *Relay // if set, the message goes from Relay.From to Relay.To, and the receiver passes it on
+	Relay *Relay // if set, the message goes from Relay.From to Relay.To, and the receiver forwards it
 
 	Raft          *raftpb.Message
 	Request       raid.DiskRequest
@@ -43,7 +43,8 @@ func (m *PeerMessage) Sent() {
 	}
 }
 
-// Relay marks a Raft or lease message that a third node passes on because the direct connection is broken (B: L2).
+// Relay marks a Raft or lease message that a third node forwards because the direct connection is
+// broken (B: L2).
 type Relay struct {
 	From, To raid.NodeID
 }
@@ -54,11 +55,12 @@ type ReleaseVolume struct {
 	Epoch raid.Epoch
 }
 
-// PassedFrame is a frame that came to a volume's former owner after that had admitted the last one. The next owner executes it before it admits any
-// itself, and never later: by then its initiator may have sent it again, and have overwritten what it wrote.
+// PassedFrame is a frame that came to a volume's previous owner after it had stopped admitting
+// frames. The next owner executes it before it admits any itself, and never later: by then its
+// initiator may have sent it again, and have overwritten what it wrote.
 type PassedFrame struct {
 	Vol   raid.VolumeID
-	Epoch raid.Epoch // the former owner's
+	Epoch raid.Epoch // the previous owner's
 	Path  uint8
 	AgeNs int64
 	Data  []byte

@@ -16,8 +16,8 @@ const (
 	SnapshotRollback = "rollback"
 	SnapshotSchedule = "schedule"
 	SnapshotShow     = "show"
-	SnapshotHide     = "hide"     // no error if it is not shown
-	SnapshotTransfer = "transfer" // of nodes alone
+	SnapshotHide     = "hide"     // no error if it is not exported
+	SnapshotTransfer = "transfer" // only nodes send it
 	SnapshotKeep     = "keep"     // a scheduled snapshot becomes a manual one
 	SnapshotAbort    = "abort"    // discards the unfinished copy, or only the one with ID; no error if there is none
 	SnapshotClone    = "clone"    // creates a clone of a snapshot, or without Name and ID of the live volume
@@ -30,12 +30,13 @@ const SnapshotReplicate = "replicate"
 // UndoPrefix begins the name of the snapshot in which a rollback keeps the previous contents.
 const UndoPrefix = "before-rollback-"
 
-// SnapshotRequest is an AdminRequest of the kind "snapshot". The volume's owner executes it. Nodes repeat it until it is answered, also with the next
-// owner, and it has its effect once.
+// SnapshotRequest is an AdminRequest of the kind "snapshot". The volume's owner executes it. Nodes
+// repeat it until it is answered, also with the next owner, and it takes effect only once.
 type SnapshotRequest struct {
-	Op       string    `json:"op"`
-	Name     string    `json:"name,omitempty"`
-	ID       string    `json:"id,omitempty"`       // delete, rollback, show, hide: instead of the name. Deleting an id that is gone is no error
+	Op   string `json:"op"`
+	Name string `json:"name,omitempty"`
+	// delete, rollback, show, hide: instead of the name. Deleting an id that is gone is no error.
+	ID       string    `json:"id,omitempty"`
 	Force    bool      `json:"force,omitempty"`    // rollback: although hosts have the volume open
 	Schedule *Schedule `json:"schedule,omitempty"` // schedule
 	Slot     *int      `json:"slot,omitempty"`     // show
@@ -54,11 +55,13 @@ func (q *SnapshotRequest) Called() string { return cmp.Or(q.Name, q.ID) }
 
 // SnapshotReply answers a SnapshotRequest.
 type SnapshotReply struct {
-	// Snapshots are all for list, the oldest first; for create the new one; for rollback the one that keeps the former state.
-	Snapshots  []Snapshot `json:"snapshots"`
-	Schedule   *Schedule  `json:"schedule,omitempty"`    // list, schedule
-	Receiving  *Receiving `json:"receiving,omitempty"`   // list
-	ClonedFrom string     `json:"cloned_from,omitempty"` // list: the id of the snapshot that the volume began as a whole copy of
+	// Snapshots holds all snapshots for list, the oldest first; for create, the new one; for
+	// rollback, the one that keeps the previous state.
+	Snapshots []Snapshot `json:"snapshots"`
+	Schedule  *Schedule  `json:"schedule,omitempty"`  // list, schedule
+	Receiving *Receiving `json:"receiving,omitempty"` // list
+	// list: the id of the snapshot that the volume began as a whole copy of.
+	ClonedFrom string `json:"cloned_from,omitempty"`
 
 	// Discarded says that a rollback or an abort has dropped an unfinished copy. Such a rollback
 	// makes no snapshot: Snapshots has the last complete state.
@@ -71,15 +74,15 @@ type SnapshotReply struct {
 	Replication *replication.Reply `json:"replication,omitempty"`
 }
 
-// Snapshot is one moment of a volume.
+// Snapshot is a point-in-time image of a volume.
 type Snapshot struct {
 	Name         string `json:"name"`
 	ID           string `json:"id"` // the same in all copies
 	CreatedMs    int64  `json:"created_ms"`
 	SizeBytes    uint64 `json:"size_bytes"`    // of the volume, then
-	WrittenBytes uint64 `json:"written_bytes"` // room that was taken between the snapshot before it and this one
+	WrittenBytes uint64 `json:"written_bytes"` // space allocated between the snapshot before it and this one
 	Scheduled    bool   `json:"scheduled"`     // the schedule has taken it, and will delete it
-	Slot         *int   `json:"slot"`          // where it is shown; null: nowhere
+	Slot         *int   `json:"slot"`          // where it is exported; null: nowhere
 	State        string `json:"state"`         // ready or shown
 
 	Temporary bool `json:"temporary,omitempty"` // it is deleted as soon as nothing pins it
@@ -109,25 +112,26 @@ type Schedule struct {
 	Hourly uint16 `json:"hourly"`
 	Daily  uint16 `json:"daily"`
 	Weekly uint16 `json:"weekly"`
-	Wait   bool   `json:"wait"` // when the disks are full, the newest one that is older than a day stays, and writes wait
+	// When the disks are full, the newest one that is older than a day stays, and writes wait.
+	Wait bool `json:"wait"`
 }
 
 // Off reports whether the schedule takes no snapshots.
 func (s Schedule) Off() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 }
 
-// PoolReport is what the owner of a volume that is thin, or has had snapshots, knows of its room.
+// PoolReport is what the owner of a volume that is thin, or has had snapshots, knows of its space.
 type PoolReport struct {
 	Bytes     uint64   // of the pool, for data and the map
 	FreeBytes uint64   // of these
-	DayBytes  uint64   `json:",omitempty"` // by which the room in use has grown in a day lately
+	DayBytes  uint64   `json:",omitempty"` // recent daily growth of the space in use
 	Snapshots int      `json:",omitempty"`
 	Scheduled int      `json:",omitempty"` // of these
 	DayOld    int      `json:",omitempty"` // of these, older than a day
 	NewestMs  int64    `json:",omitempty"` // when the newest snapshot was taken that is not temporary
 	Schedule  Schedule `json:",omitzero"`
-	Deleting  bool     `json:",omitempty"` // deleted snapshots still take room
+	Deleting  bool     `json:",omitempty"` // deleted snapshots still take space
 	Receiving bool     `json:",omitempty"` // it holds an unfinished copy, and is closed to hosts
-	Full      bool     `json:",omitempty"` // writes that need room wait, or fail
+	Full      bool     `json:",omitempty"` // writes that need space wait, or fail
 
 	Replication *replication.Report `json:",omitempty"` // nil: it is neither a primary nor a replica
 

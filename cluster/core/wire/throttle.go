@@ -5,5 +5,5 @@ type Throttle struct {
 	Waiting   int    `json:",omitempty"` // now
 	Lately    bool   `json:",omitempty"` // some have waited in the last second
 	Delayed   uint64 `json:",omitempty"` // requests that have waited, since the owner's process began
-	DelayedNs uint64 `json:",omitempty"` // for how long together
+	DelayedNs uint64 `json:",omitempty"` // their total wait
 }

@@ -7,8 +7,9 @@ import (
 	"clade/raid/blockmap/transfer"
 )
 
-// A snapshot is sent or received in steps, each a request of its own to the volume's owner. The owner remembers nothing between them but what the
-// volume's head says, so any owner can do the next one, and each may be repeated.
+// A snapshot is sent or received in steps, each a request of its own to the volume's owner. The
+// owner remembers nothing between them but what the volume's head says, so any owner can do the
+// next one, and each may be repeated.
 
 // Bounds of one step, so that it delays neither hosts nor the node's other messages for long.
 const (
@@ -23,7 +24,7 @@ type TransferStep uint8
 const (
 	StepChanges TransferStep = iota + 1 // where Stream.ID may differ from Stream.Base, from Stream.From on
 	StepRead                            // Spans of the snapshot Stream.ID
-	StepBegin                           // the volume begins to receive Stream, or goes on with it
+	StepBegin                           // the volume begins to receive Stream, or resumes it
 	StepWrite                           // Data into Spans, for Stream.ID
 	StepNote                            // all of Stream.ID before Stream.From is written
 	StepEnd                             // all of Stream is written
@@ -51,12 +52,12 @@ type TransferRequest struct {
 // TransferReply ends a step.
 type TransferReply struct {
 	Spans []Span `json:"spans,omitempty"` // StepChanges
-	Next  uint64 `json:"next,omitempty"`  // StepChanges: where to go on
+	Next  uint64 `json:"next,omitempty"`  // StepChanges: where to continue
 	Data  []byte `json:"data,omitempty"`  // StepRead; none: all are zeros
-	Gen   uint32 `json:"gen,omitempty"`   // StepBegin: tells this transfer from one that a rollback has given up
+	Gen   uint32 `json:"gen,omitempty"`   // StepBegin: tells this transfer from one that a rollback has discarded
 	Has   bool   `json:"has,omitempty"`   // StepBegin: the volume has all of it already
 	Small bool   `json:"small,omitempty"` // StepBegin: nothing was begun, because the volume has to grow first
-	Again bool   `json:"again,omitempty"` // the volume is busy, or waits for room: ask again a little later
+	Again bool   `json:"again,omitempty"` // the volume is busy, or waits for space: ask again a little later
 	Exact bool   `json:"exact,omitempty"` // StepChanges without a base: Spans hold data, and no unwritten blocks
 }
 
@@ -64,7 +65,7 @@ type TransferReply struct {
 // meanwhile.
 type Receiving struct {
 	ID      string `json:"id"`       // of the snapshot
-	AtBytes uint64 `json:"at_bytes"` // where an interrupted transfer can go on
+	AtBytes uint64 `json:"at_bytes"` // where an interrupted transfer can resume
 
 	// Discarded says that the received data was dropped, and that there was no base to return to.
 	// It is also set while a volume that was created for a copy waits for the copy to begin.
@@ -72,7 +73,8 @@ type Receiving struct {
 	Pending   bool `json:"pending,omitempty"` // with Discarded: it is waiting
 }
 
-// TransferBytes returns how many bytes of a snapshot a message carries. Such a message must not get ahead of heartbeats.
+// TransferBytes returns how many bytes of a snapshot a message carries. Such a message must not get
+// ahead of heartbeats.
 func (m *PeerMessage) TransferBytes() int {
 	if m.Fetched != nil {
 		return len(m.Fetched.Data) + 16*len(m.Fetched.Allocated)
