@@ -63,7 +63,7 @@ func Routes(s *service.Service) []Route {
 	snapshotRoutes(r, s)
 	if s.Replication != nil { // a release that lacks these routes lacks the features too
 		cloneRoutes(r, service.NewClones(s))
-		settingsRoutes(r, service.Settings())
+		settingsRoutes(r, service.NewClones(s).Settings())
 		invitationRoutes(r, s)
 		peerRoutes(r, s)
 		replicationRoutes(r, s)
