@@ -19,7 +19,7 @@ import (
 // What the dashboard and the alerts ask for has to be what a node tells.
 func TestMonitoringNamesMetrics(t *testing.T) {
 	source := ""
-	files, err := filepath.Glob("../../cluster/runtime/metrics*.go")
+	files, err := filepath.Glob("../../cluster/daemon/metrics*.go")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no metrics: %v", err)
 	}
