@@ -24,7 +24,7 @@ packages-pure = ./integration/sim $$($(GO) list ./... | grep -xE '$(PURE)')
 packages-io   = ./cluster/daemon ./cmd/clade ./cluster/admin ./cluster/remote ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/integration/.*')
 packages-labs = ./integration/lab ./integration/guest ./integration/upgrade $$($(GO) list ./integration/... | grep -vxE '$(PURE)')
 flags-io   := -p 4 -parallel 4
-flags-labs := -p 3 -parallel 3
+flags-labs := -p 2 -parallel 2
 TEST    = $(GO) test -json -vet=off -timeout 40m
 SUMMARY = $(GO) run ./integration/need/summary
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0

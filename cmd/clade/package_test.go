@@ -23,7 +23,7 @@ func TestMonitoringNamesMetrics(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no metrics: %v", err)
 	}
-	for _, f := range files {
+	for _, f := range append(files, "../../cluster/daemon/disks/status.go") {
 		source += readText(t, f)
 	}
 	for _, f := range []string{"alerts.yml", "dashboard.json"} {

@@ -176,7 +176,8 @@ func (u *upgrading) halfWay(ctx context.Context) error {
 				}
 				// A node remembers events, and the commands of operators, only since its own start.
 				maps.DeleteFunc(missing, func(key string, _ bool) bool {
-					return got[key] || strings.Contains(key, ".events[]") || key == ".past[].by_hand"
+					remembered := key == ".past[].by_hand" || key == ".past[].failure"
+					return got[key] || strings.Contains(key, ".events[]") || remembered
 				})
 			}
 			for key := range missing {

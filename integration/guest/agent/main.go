@@ -120,7 +120,7 @@ func run(j *job) result {
 	cmd.Env = []string{"PATH=/sbin:/bin:/usr/sbin:/usr/bin:/usr/local/sbin", "HOME=/"}
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
-	cmd.WaitDelay = time.Second
+	cmd.WaitDelay = 10 * time.Second // an emulated guest on a busy host may pause for seconds
 	err := cmd.Run()
 	r := outcome(j.ID, nil, err)
 	r.Output = out.String()
