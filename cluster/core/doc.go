@@ -40,4 +40,6 @@
 //  6. RaftStored and MetaStored say that a write is durable. A write that fails ends the process.
 //
 // docs/dev/architecture.md traces a write and an operator's command through the packages.
+//
+// reclaim.go decides which volume frees space when the disks are full; front/reclaim.go frees it.
 package core

@@ -5,6 +5,7 @@
 // does not depend on the volume's size.
 //
 // Start with transfers.go, then send.go and receive.go.
+// supervisor.go runs full copies, and resumes them after the copying node has failed.
 package snapcopy
 
 import (

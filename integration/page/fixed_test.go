@@ -74,7 +74,7 @@ func serveRecorded(t *testing.T, edit func(*report.LocalStatus), load func(nowMs
 	mux.HandleFunc(lowlevel.PathSnapshots, someSnapshots)
 	mux.HandleFunc("/v1/", func(w http.ResponseWriter, req *http.Request) { // shows a test what was sent
 		w.WriteHeader(http.StatusConflict)
-		_ = json.NewEncoder(w).Encode(map[string]string{"err": "recorded: " + req.Method + " " + req.URL.Path})
+		_ = json.NewEncoder(w).Encode(map[string]string{"err": "recorded: " + req.Method + " " + req.RequestURI})
 	})
 	srv := httptest.NewServer(mux)
 	t.Cleanup(srv.Close)

@@ -3,4 +3,5 @@
 //
 // Package admin serves the routes in a node. Package client serves them in the calling process
 // when a node's release lacks a route or an option. Read resources.go first.
+// The query parameters of the volume list are the tagged fields of api.ListOptions.
 package rest

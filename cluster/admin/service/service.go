@@ -6,6 +6,7 @@
 //
 // Start with service.go, then gateway.go, through which every change passes. The other files each
 // have one kind of resource, such as volumes.go and disks.go.
+// selection.go filters and pages the volume list.
 package service
 
 import (

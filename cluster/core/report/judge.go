@@ -4,6 +4,7 @@
 //
 // Start with view.go, status.go and judge.go. problems.go lists the checks, which are in
 // problems_*.go by topic, and findings.go groups problems by their cause.
+// If a disk's node reports an error, the advice comes from cluster/daemon/disks/remedy.go.
 package report
 
 import (

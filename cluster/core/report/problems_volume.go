@@ -37,53 +37,7 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 			"volume %s (%s) has LOST its data together with %s", v.Address, v.Name,
 			v.GivenUp.Text()).urgent().among("volumes have LOST their data", v.Address)
 	case "down":
-		if v.Unreached {
-			s.add(key, "let the machines of all nodes receive and send under other MACs than their own. "+
-				"In virtual machines that is a setting of the hypervisor's port: "+
-				"see \"Nodes in virtual machines\" in planning.md",
-				"no host can reach volume %s (%s): other frames arrive, but no node receives those sent to its MACs",
-				v.Address, v.Name).urgent().among("volumes cannot be reached by any host", v.Address)
-			return
-		}
-		do := "start the nodes that are down: they have its in-sync disks. Hosts can then use it again automatically"
-		allUp := !slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State != "up" })
-		if allUp {
-			do = "all nodes are up, so a failover should end this in a moment; if not, see the other problems"
-		}
-		if f := v.Forcing; allUp && f != nil && f.Unsure && f.Needless {
-			do += ". If the nodes log \"newer writes may be on disk N\", that disk was damaged after clade recover. " +
-				"To continue without those writes: clade disk detach N, then " + v.forceCommand() +
-				", then clade disk attach N"
-		}
-		if s.Leader != 0 && !slices.ContainsFunc(s.Nodes,
-			func(x NodeStatus) bool { return x.State == "up" && len(x.Paths) > 0 }) {
-			do = "no running node has a SAN interface: name one in san of a node's config.toml, and restart that node"
-		}
-		if lost := s.lostOf(v.InSync); allUp && len(lost) > 0 {
-			do = fmt.Sprintf("bring back %s: this list also says what is wrong with each. "+
-				"Hosts can then use the volume again", lost.Text())
-		}
-		away := slices.DeleteFunc(slices.Clone(v.InSync), func(d raid.DiskID) bool {
-			return !slices.ContainsFunc(s.Disks, func(x DiskStatus) bool { return x.ID == d && x.State == "detached" })
-		})
-		if len(away) > 0 && allUp {
-			lost := fmt.Sprintf("If the disks are lost, so is its data: %s, then create it "+
-				"again, and restore its data from a backup", refusal.Command("volume", "delete", v.Address))
-			if s.mayForce(v) {
-				lost = "If the disks are lost permanently, to continue with what is left: " + v.forceCommand()
-			}
-			do = fmt.Sprintf("these are detached: %s. To attach each again, on the machine that has it now: "+
-				"clade disk attach DISK. %s", away.Text(), lost)
-		}
-		if d := s.orphanHolder(v.ID, slices.Concat(v.InSync, v.Stale)); d != 0 {
-			do = orphanHolderText(d)
-		}
-		if len(v.Behind) > 0 {
-			s.differentTimes(key, v)
-			return
-		}
-		s.add(key, do+s.forceHint(v), "volume %s (%s) is not served", v.Address,
-			v.Name).urgent().among("volumes are not served", v.Address)
+		downProblem(s, v)
 	case "suspended":
 		do := "bring that disk back; hosts can then use the volume again" + s.forceHint(v)
 		if f := v.Forcing; f != nil && f.Refilling {
@@ -110,6 +64,58 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		}
 		s.add(key, do, "%s%s", degradedText(v), progress(v.Resync)).among(kind, v.Address)
 	}
+}
+
+// downProblem reports a volume that is not served, with the advice for its most specific cause.
+func downProblem(s *Status, v *VolumeStatus) {
+	key := volumeKey(v.ID)
+	if v.Unreached {
+		s.add(key, "let the machines of all nodes receive and send under other MACs than their own. "+
+			"In virtual machines that is a setting of the hypervisor's port: "+
+			"see \"Nodes in virtual machines\" in planning.md",
+			"no host can reach volume %s (%s): other frames arrive, but no node receives those sent to its MACs",
+			v.Address, v.Name).urgent().among("volumes cannot be reached by any host", v.Address)
+		return
+	}
+	do := "start the nodes that are down: they have its in-sync disks. Hosts can then use it again automatically"
+	allUp := !slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State != "up" })
+	if allUp {
+		do = "all nodes are up, so a failover should end this in a moment; if not, see the other problems"
+	}
+	if f := v.Forcing; allUp && f != nil && f.Unsure && f.Needless {
+		do += ". If the nodes log \"newer writes may be on disk N\", that disk was damaged after clade recover. " +
+			"To continue without those writes: clade disk detach N, then " + v.forceCommand() +
+			", then clade disk attach N"
+	}
+	if s.Leader != 0 && !slices.ContainsFunc(s.Nodes,
+		func(x NodeStatus) bool { return x.State == "up" && len(x.Paths) > 0 }) {
+		do = "no running node has a SAN interface: name one in san of a node's config.toml, and restart that node"
+	}
+	if lost := s.lostOf(v.InSync); allUp && len(lost) > 0 {
+		do = fmt.Sprintf("bring back %s: this list also says what is wrong with each. "+
+			"Hosts can then use the volume again", lost.Text())
+	}
+	away := slices.DeleteFunc(slices.Clone(v.InSync), func(d raid.DiskID) bool {
+		return !slices.ContainsFunc(s.Disks, func(x DiskStatus) bool { return x.ID == d && x.State == "detached" })
+	})
+	if len(away) > 0 && allUp {
+		lost := fmt.Sprintf("If the disks are lost, so is its data: %s, then create it "+
+			"again, and restore its data from a backup", refusal.Command("volume", "delete", v.Address))
+		if s.mayForce(v) {
+			lost = "If the disks are lost permanently, to continue with what is left: " + v.forceCommand()
+		}
+		do = fmt.Sprintf("these are detached: %s. To attach each again, on the machine that has it now: "+
+			"clade disk attach DISK. %s", away.Text(), lost)
+	}
+	if d := s.orphanHolder(v.ID, slices.Concat(v.InSync, v.Stale)); d != 0 {
+		do = orphanHolderText(d)
+	}
+	if len(v.Behind) > 0 {
+		s.differentTimes(key, v)
+		return
+	}
+	s.add(key, do+s.forceHint(v), "volume %s (%s) is not served", v.Address,
+		v.Name).urgent().among("volumes are not served", v.Address)
 }
 
 func degradedText(v *VolumeStatus) string {

@@ -22,7 +22,7 @@ type Smartctl struct {
 	Device  string        // such as /dev/sdb
 	Timeout time.Duration // of one run
 
-	running chan error // gets the result of a run that has not been waited for; nil: there is none
+	running chan struct{} // gets the result of a run that has not been waited for; nil: there is none
 }
 
 // Read runs smartctl, and returns the drive's health with its model and serial number. The health
@@ -44,12 +44,15 @@ func (c *Smartctl) Read(ctx context.Context) (*wire.Smart, membership.Hardware) 
 	} else if err != nil {
 		return &wire.Smart{Err: membership.HardwareText(err.Error())}, membership.Hardware{}
 	}
-	exited := make(chan error, 1)
-	go func() { exited <- cmd.Wait() }()
+	exited := make(chan struct{})
+	go func() {
+		_ = cmd.Wait() // the exit code is not 0 for many findings, which the output has too
+		close(exited)
+	}()
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	select {
-	case <-exited: // the exit code is not 0 for many findings, which the output has too
+	case <-exited:
 		return parseSmart(out.Bytes())
 	case <-ctx.Done():
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // it may have just exited
