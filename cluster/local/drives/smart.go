@@ -44,10 +44,10 @@ func (c *Smartctl) Read(ctx context.Context) (*wire.Smart, membership.Hardware) 
 	} else if err != nil {
 		return &wire.Smart{Err: membership.HardwareText(err.Error())}, membership.Hardware{}
 	}
-	exited := make(chan struct{})
+	exited := make(chan struct{}, 1)
 	go func() {
 		_ = cmd.Wait() // the exit code is not 0 for many findings, which the output has too
-		close(exited)
+		exited <- struct{}{}
 	}()
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
