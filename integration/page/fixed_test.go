@@ -74,7 +74,11 @@ func serveRecorded(t *testing.T, edit func(*report.LocalStatus), load func(nowMs
 	mux.HandleFunc(lowlevel.PathSnapshots, someSnapshots)
 	mux.HandleFunc("/v1/", func(w http.ResponseWriter, req *http.Request) { // shows a test what was sent
 		w.WriteHeader(http.StatusConflict)
-		_ = json.NewEncoder(w).Encode(map[string]string{"err": "recorded: " + req.Method + " " + req.RequestURI})
+		sent := req.Method + " " + req.URL.Path
+		if req.URL.Query().Get("dry_run") == "true" {
+			sent += "?dry_run=true"
+		}
+		_ = json.NewEncoder(w).Encode(map[string]string{"err": "recorded: " + sent})
 	})
 	srv := httptest.NewServer(mux)
 	t.Cleanup(srv.Close)
