@@ -25,5 +25,6 @@
 //	           behind, so that TCP slows the peer down.
 //	writer     one per connection: sends what the core could not send without blocking.
 //	           If its queue exceeds queueBytesMax, the connection breaks.
+//
 // mesh.go dials other nodes through call.go and transport.go; links.go detects lossy connections.
 package mesh
