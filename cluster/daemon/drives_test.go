@@ -9,6 +9,7 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/local/drives"
+	"clade/integration/need"
 	"clade/raid"
 )
 
@@ -17,7 +18,7 @@ func fakeSmartctl(t *testing.T, script string) {
 	t.Helper()
 	dir := t.TempDir()
 	if drive, _ := drives.This.Holding(dir); drive == "" {
-		t.Skip("the directory for temporary files is not on a single drive")
+		need.Missing(t, "a directory for temporary files on a single drive (TMPDIR)")
 	}
 	if err := os.WriteFile(filepath.Join(dir, "smartctl"), []byte("#!/bin/sh\n"+script), 0o755); err != nil {
 		t.Fatal(err)
