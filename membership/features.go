@@ -71,6 +71,10 @@ const (
 	CapBackgroundFetch  Capability = 11 // a clone tells its parent which reads no host waits for
 	CapUninvite         Capability = 11 // NodeUninvite
 	CapFollowPrimary    Capability = 11 // replicas follow the name and labels of their primary
+	CapShelves          Capability = 11 // further shelves, and up to 4,096 volumes
+	CapClasses          Capability = 11 // disks and volumes have a class
+	CapRacks            Capability = 11 // machines have a rack, which is a failure domain
+	CapGroups           Capability = 11 // volume groups and their snapshot sets
 )
 
 // At reports whether a cluster at the given feature level has the capability.

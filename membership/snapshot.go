@@ -191,8 +191,9 @@ func Restore(data []byte) (*State, error) {
 	s := &State{
 		Applied: j.Applied, Cluster: j.Cluster, Name: j.Name, Shelf: j.Shelf, FeatureLevel: j.FeatureLevel,
 		SectorCount: j.SectorCount, TimeMs: j.TimeMs, NextNode: j.NextNode, NextDisk: j.NextDisk, NextVolume: j.NextVolume,
-		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe, Invites: j.Invites, Tokens: j.Tokens, Ancestors: j.Ancestors,
-		Unknown: j.Unknown, Founded: j.Founded, Moving: j.Moving, Hosts: j.Hosts, Replication: j.Replication,
+		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe, Invites: j.Invites, Tokens: j.Tokens,
+		Recoveries: Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, Founded: j.Founded},
+		Moving:     j.Moving, Hosts: j.Hosts, Replication: j.Replication,
 		DefaultClosed: j.DefaultClosed,
 	}
 	for i := range j.Volumes {

@@ -237,14 +237,23 @@ type State struct {
 	Dedupe       []Dedupe  // in order of execution
 	Invites      []Invite  // invites for machines that may join; a command replaces the list
 	Tokens       []Token   // tokens of the admin API; a command replaces the slice
-	Ancestors    []UUID    // ids from each time that it was founded anew; nodes and disks know it by the last one: see ID
-	Unknown      []Unknown // ids of volumes that a former self may have had; a founding replaces the slice
 	Hosts        Hosts     // a command replaces the list; feature level 9
 	Moving       Moving    // feature level 9
-	Founded      uint64    // last command (its index) of its former self that the last founding knew; 0: not recorded; feature level 8
+	Recoveries
 
 	Replication   Replication // feature level 10
 	DefaultClosed bool        // new volumes admit no host unless they say so; feature level 11
+}
+
+// Recoveries is what a cluster knows about the times that `clade recover` has recreated it.
+type Recoveries struct {
+	// Ancestors has a new id for each recovery. Nodes and disks know the cluster by the last: see ID.
+	Ancestors []UUID
+	// Unknown has the ids of volumes that may have existed before. A recovery replaces the slice.
+	Unknown []Unknown
+	// Founded is the index of the last command that the latest recovery knew of. It is recorded from
+	// feature level 8 on.
+	Founded uint64
 }
 
 // Clone returns a copy that is independent of later commands: these replace volumes, and change rows in place. It is quick, and another goroutine may
