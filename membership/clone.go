@@ -218,7 +218,7 @@ func (c *Clone) create(s *State) Result {
 			humanize.IBytes(c.Origin.SizeBytes), c.Origin.SizeBytes, ErrInvalid)
 	case len(Ancestors(s.Volumes, parent)) >= MaxAncestors && !rule.Off("PARENT_DEPTH"):
 		return void("a clone of volume %q would have %w, the limit is %d; flatten that volume first: "+
-			"clade volume flatten e%d.%d", parent.Name, ErrTooDeep, MaxAncestors, s.Shelf, parent.Slot)
+			"clade volume flatten %s", parent.Name, ErrTooDeep, MaxAncestors, s.Address(parent.Slot))
 	}
 	r := c.Volume.apply(s, Header{})
 	if r.Err == nil {

@@ -10,7 +10,7 @@ import (
 	"clade/raid"
 )
 
-func cloneCmd(s *State, parent raid.VolumeID, slot uint8) *Clone {
+func cloneCmd(s *State, parent raid.VolumeID, slot Slot) *Clone {
 	p := s.Volume(parent)
 	return &Clone{Epoch: p.Data.Epoch, ID: s.NextVolume,
 		Volume: Create{Slot: slot, Name: fmt.Sprint("c", slot)}.WithDefaults(p, 1<<30),
@@ -18,7 +18,7 @@ func cloneCmd(s *State, parent raid.VolumeID, slot uint8) *Clone {
 }
 
 // clone creates a clone, and gives it to node 1.
-func (m *machine) clone(parent raid.VolumeID, slot uint8) raid.VolumeID {
+func (m *machine) clone(parent raid.VolumeID, slot Slot) raid.VolumeID {
 	m.t.Helper()
 	id := m.must(1, cloneCmd(m.s, parent, slot)).Volume
 	m.must(1, &Takeover{Vol: id, Next: 1, Node: 1, Term: 1})
@@ -92,7 +92,7 @@ func TestAParentOutlivesItsClones(t *testing.T) {
 func TestTheDepthOfClonesIsLimited(t *testing.T) {
 	m := servedAt(t, int(CapClones))
 	last := raid.VolumeID(1)
-	for i := range uint8(MaxAncestors) {
+	for i := range Slot(MaxAncestors) {
 		last = m.clone(last, 8+i)
 	}
 	err := m.apply(1, cloneCmd(m.s, last, 20)).Err

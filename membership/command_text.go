@@ -121,7 +121,7 @@ func (c *TokenRevoke) Text(*State) string { return "token revoke " + c.Name }
 // VolumeName returns the address and name of a volume: e7.1 (name).
 func (s *State) VolumeName(id raid.VolumeID) string {
 	if v := s.Volume(id); v != nil {
-		return fmt.Sprintf("e%d.%d (%s)", s.Shelf, v.Slot, v.Name)
+		return fmt.Sprintf("%s (%s)", s.Address(v.Slot), v.Name)
 	}
 	return fmt.Sprintf("number %d", id)
 }

@@ -13,7 +13,7 @@ import (
 func TestAHostSetsTheStringsOfAllVolumes(t *testing.T) {
 	m := newClusterAt(t, levelTrust, 1, 1)
 	for i := range MaxSlot + 1 {
-		m.must(1, createCmd(uint8(i), 1, 0, 1))
+		m.must(1, createCmd(Slot(i), 1, 0, 1))
 		d := m.s.Volumes[i].Data
 		m.must(1, &Takeover{Vol: d.ID, Epoch: d.Epoch, Next: d.Epoch + 1, Node: 1, Term: m.s.Node(1).Term})
 		d = m.s.Volumes[i].Data

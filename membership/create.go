@@ -30,7 +30,7 @@ const (
 // Create makes a volume. Its id is the next one, never used before. Apply places the shards by State alone, so every replica computes the same. The
 // proposer may narrow the choice to Disks.
 type Create struct {
-	Slot      uint8         `json:"slot"`
+	Slot      Slot          `json:"slot"`
 	Name      string        `json:"name"`
 	SizeBytes uint64        `json:"size_bytes"` // multiple of 4 KiB
 	Layout    raid.Layout   `json:"layout"`
@@ -246,14 +246,14 @@ func (c *Create) identity(s *State, id raid.VolumeID) Identity {
 	out.Firmware = cmp.Or(out.Firmware, "1")
 	out.BufCount = cmp.Or(out.BufCount, defaultBufCount)
 	if out.MACs == 0 && s.Has(CapMACs) {
-		out.MACs = s.usualMACs(out.BufCount)
+		out.MACs = usualMACs(s.SectorCount, out.BufCount)
 	}
 	return out
 }
 
 // usualMACs is the default number of MACs that serve a volume on each SAN path.
-func (s *State) usualMACs(bufCount uint16) uint8 {
-	return uint8(min(max(windowBytes/(int(bufCount)*int(s.SectorCount)*raid.SectorBytes), 1), defaultMACsMax))
+func usualMACs(sectorCount uint8, bufCount uint16) uint8 {
+	return uint8(min(max(windowBytes/(int(bufCount)*int(sectorCount)*raid.SectorBytes), 1), defaultMACsMax))
 }
 
 // Widen adds serving MACs to a volume on each SAN path. Initiators see them as further paths and never forget one, so the number cannot shrink again.
@@ -275,7 +275,7 @@ func (c *Widen) apply(s *State, _ Header) Result {
 	has := uint8(v.Identity.MACsPerPath())
 	want := c.MACs
 	if want == 0 {
-		want = max(has, s.usualMACs(v.Identity.BufCount))
+		want = max(has, usualMACs(s.SectorCount, v.Identity.BufCount))
 	}
 	switch {
 	case want > aoe.ServingMACsMax:

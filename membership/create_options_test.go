@@ -72,13 +72,13 @@ func TestAccessOfANewVolume(t *testing.T) {
 		{true, Create{Hosts: []string{"web"}, Open: true}, false, false, ErrInvalid},
 	} {
 		m.must(1, &SetDefaultAccess{Closed: c.closed})
-		create := createCmd(uint8(i), 2, 1, 2)
+		create := createCmd(Slot(i), 2, 1, 2)
 		create.Hosts, create.Open = c.asked.Hosts, c.asked.Open
 		r := m.apply(1, create)
 		if !errors.Is(r.Err, c.err) {
 			t.Fatalf("case %d: %v", i, r.Err)
 		}
-		v := m.s.Slot(uint8(i))
+		v := m.s.Slot(Slot(i))
 		if v != nil && (v.Access.Admits(web) != c.web || v.Access.Admits(stranger) != c.stranger) {
 			t.Errorf("case %d: %+v", i, v.Access)
 		}

@@ -18,7 +18,7 @@ type Export struct {
 	// ID is allocated like a volume id and never reused, so a host that has kept the slot open gets
 	// no data of the slot's next user (B: M6).
 	ID        raid.VolumeID `json:"id"`
-	Slot      uint8         `json:"slot"`
+	Slot      Slot          `json:"slot"`
 	Snapshot  UUID          `json:"snapshot"`
 	Name      string        `json:"name"`
 	SizeBytes uint64        `json:"size_bytes"`
@@ -34,7 +34,7 @@ func (v *Volume) ExportOf(snapshot [16]byte) *Export {
 }
 
 // ExportInSlot returns the export in a slot and its volume, or nil if there is none.
-func ExportInSlot(volumes []*Volume, slot uint8) (*Volume, *Export) {
+func ExportInSlot(volumes []*Volume, slot Slot) (*Volume, *Export) {
 	for _, v := range volumes {
 		for i := range v.Exports {
 			if v.Exports[i].Slot == slot {
@@ -46,7 +46,7 @@ func ExportInSlot(volumes []*Volume, slot uint8) (*Volume, *Export) {
 }
 
 // checkNoExport returns an error if a snapshot is exported in a slot.
-func checkNoExport(volumes []*Volume, slot uint8) error {
+func checkNoExport(volumes []*Volume, slot Slot) error {
 	if v, x := ExportInSlot(volumes, slot); x != nil {
 		return fmt.Errorf("slot %d is %w by snapshot %q of volume %q", slot, ErrExists, x.Name, v.Name)
 	}
@@ -59,7 +59,7 @@ type ExportSnapshot struct {
 	Vol       raid.VolumeID `json:"vol"`
 	Epoch     raid.Epoch    `json:"epoch"`
 	ID        raid.VolumeID `json:"id"` // State.NextVolume, so that a late duplicate cannot undo an UnexportSnapshot
-	Slot      uint8         `json:"slot"`
+	Slot      Slot          `json:"slot"`
 	Snapshot  UUID          `json:"snapshot"`
 	Name      string        `json:"name"`
 	SizeBytes uint64        `json:"size_bytes"`
@@ -87,7 +87,7 @@ func (c *ExportSnapshot) check(s *State) error {
 		return fmt.Errorf("snapshot %.64q of %d bytes: %w", c.Name, c.SizeBytes, ErrInvalid)
 	}
 	if x := v.ExportOf(c.Snapshot); x != nil {
-		return fmt.Errorf("another slot is %w for snapshot %q: e%d.%d", ErrExists, c.Name, s.Shelf, x.Slot)
+		return fmt.Errorf("another slot is %w for snapshot %q: %s", ErrExists, c.Name, s.Address(x.Slot))
 	}
 	if other := s.Slot(c.Slot); other != nil {
 		return fmt.Errorf("slot %d is %w by volume %q", c.Slot, ErrExists, other.Name)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func showCmd(s *State, slot uint8, snapshot byte) *ExportSnapshot {
+func showCmd(s *State, slot Slot, snapshot byte) *ExportSnapshot {
 	return &ExportSnapshot{Vol: 1, Epoch: 1, ID: s.NextVolume, Slot: slot, Snapshot: UUID{snapshot},
 		Name: "monday", SizeBytes: 1 << 30}
 }

@@ -16,7 +16,7 @@ func inPieces(t *testing.T) (*machine, FreeRuns) {
 		m.must(n, &DiskAdd{Node: n, UUID: UUID{byte(n)}, CapacityMiB: 3000})
 		p[raid.DiskID(n)] = []uint64{500, 500, 500}
 	}
-	for _, slot := range []uint8{2, 4, 5} {
+	for _, slot := range []Slot{2, 4, 5} {
 		m.must(1, &Create{Slot: slot, Name: string(rune('a' + slot)), SizeBytes: 1000 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}})
 	}
 	return m, p

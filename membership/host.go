@@ -209,7 +209,7 @@ func (s *State) attachedTo(host string) (out []*Volume) {
 func (s *State) addresses(volumes ...*Volume) string {
 	var out []string
 	for _, v := range volumes {
-		out = append(out, fmt.Sprintf("e%d.%d", s.Shelf, v.Slot))
+		out = append(out, s.Address(v.Slot))
 	}
 	return strings.Join(out, ", ")
 }

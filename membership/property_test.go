@@ -43,7 +43,7 @@ func randomBody(r *rand.Rand, s *State) Body {
 	case 4:
 		return &DiskAdd{Node: n, UUID: UUID{byte(r.IntN(8)), 1}, CapacityMiB: 5000, Label: "d"}
 	case 5:
-		return createCmd(uint8(r.IntN(4)), 1+r.IntN(2), r.IntN(2), uint64(1+r.IntN(3000)))
+		return createCmd(Slot(r.IntN(4)), 1+r.IntN(2), r.IntN(2), uint64(1+r.IntN(3000)))
 	case 6:
 		return &Delete{Vol: vol, Epoch: e, Ver: ver}
 	case 7, 8:

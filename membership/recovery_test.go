@@ -37,7 +37,8 @@ func recoverState(t *testing.T, cluster byte, volumes ...string) *State {
 		do(&NodeBoot{Node: raid.NodeID(i), Info: info(i)})
 	}
 	for i, name := range volumes {
-		do(&Create{Slot: uint8(i + 1), Name: name, SizeBytes: 1 << 30, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 64 << 10}})
+		do(&Create{Slot: Slot(i + 1), Name: name, SizeBytes: 1 << 30,
+			Layout: raid.Layout{K: 2, M: 1, UnitBytes: 64 << 10}})
 	}
 	return s
 }
@@ -59,7 +60,7 @@ func logOf(t *testing.T, s *State, term uint64, committed int, more ...Body) *Lo
 
 func TestChoose(t *testing.T) {
 	old := recoverState(t, 1, "db")
-	create := func(slot uint8, name string) Body {
+	create := func(slot Slot, name string) Body {
 		return &Create{Slot: slot, Name: name, SizeBytes: 1 << 30, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 64 << 10}}
 	}
 	copyOf := func(s *State, term uint64) *Backup { return &Backup{State: s, Index: s.Applied, Term: term} }

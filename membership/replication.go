@@ -64,8 +64,8 @@ type Peer struct {
 
 	// What the peer may use in this cluster.
 	CapacityBytes  uint64 `json:"capacity_bytes,omitempty"`
-	FirstSlot      uint8  `json:"first_slot,omitempty"`
-	Slots          uint8  `json:"slots,omitempty"`            // how many, from FirstSlot on
+	FirstSlot      Slot   `json:"first_slot,omitempty"`
+	Slots          uint16 `json:"slots,omitempty"`            // how many, from FirstSlot on
 	BytesPerSecond uint64 `json:"bytes_per_second,omitempty"` // 0: unlimited
 }
 

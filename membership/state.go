@@ -132,7 +132,7 @@ const (
 // Volume is a volume's replicated state. It is immutable once State holds it: a command replaces it.
 type Volume struct {
 	Data     *raid.Volume  `json:"data"` // the part for the data path
-	Slot     uint8         `json:"slot"`
+	Slot     Slot          `json:"slot"`
 	Name     string        `json:"name"`
 	Identity Identity      `json:"identity"`
 	Domain   FailureDomain `json:"domain"`
@@ -336,7 +336,7 @@ func (s *State) volumeIndex(id raid.VolumeID) (int, bool) {
 }
 
 // Slot returns the volume in a slot, or nil.
-func (s *State) Slot(slot uint8) *Volume {
+func (s *State) Slot(slot Slot) *Volume {
 	for _, v := range s.Volumes {
 		if v.Slot == slot {
 			return v

@@ -77,7 +77,7 @@ func newClusterAt(t *testing.T, level, n, d int) *machine {
 	return m
 }
 
-func createCmd(slot uint8, k, p int, sizeMiB uint64) *Create {
+func createCmd(slot Slot, k, p int, sizeMiB uint64) *Create {
 	return &Create{Slot: slot, Name: fmt.Sprint("v", slot), SizeBytes: sizeMiB << 20, Layout: raid.Layout{K: k, M: p, UnitBytes: 64 << 10}}
 }
 
@@ -484,7 +484,7 @@ func BenchmarkSnapshotOfLargeVolumes(b *testing.B) {
 		s.Nodes = append(s.Nodes, Node{ID: raid.NodeID(i + 1)})
 		s.Disks = append(s.Disks, Disk{ID: raid.DiskID(i + 1), Node: raid.NodeID(i + 1), CapacityMiB: 64 << 20, State: DiskOK})
 	}
-	for slot := range uint8(8) {
+	for slot := range Slot(8) {
 		if r := createCmd(slot, 2, 1, 100<<20).apply(s, Header{}); !r.OK() {
 			b.Fatal(r.Err)
 		}

@@ -31,7 +31,7 @@ func newCopySource(t *testing.T) (*node, string) {
 }
 
 // createForCopy creates a volume that waits for the snapshot of newCopySource.
-func (n *node) createForCopy(slot uint8, from raid.VolumeID) {
+func (n *node) createForCopy(slot membership.Slot, from raid.VolumeID) {
 	c := &membership.Create{Slot: slot, Name: fmt.Sprint("copy", slot), SizeBytes: 4 << 20, Thin: true,
 		Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}}
 	c.SetCopyFrom(from, membership.UUID{1}, membership.MaxFeatureLevel)
@@ -68,7 +68,7 @@ func TestTheOwnerResumesAnInterruptedCopy(t *testing.T) {
 	n, stream := newCopySource(t)
 	const streamed, deleted = 0, 99
 	for i, from := range []raid.VolumeID{streamed, deleted, 1} {
-		n.createForCopy(uint8(2+i), from)
+		n.createForCopy(membership.Slot(2+i), from)
 		path := fmt.Sprint("http://node", lowlevel.PathReceive, "?volume=", 2+i)
 		if _, text := ask(t, n.overSocket(), "POST", path, stream[:len(stream)/2]); !strings.Contains(text, "stopped") {
 			t.Fatal(text)

@@ -82,7 +82,7 @@ func parseEventFilter(q *api.EventQuery, now time.Time) (events.Filter, error) {
 // volumeCalled returns the volume that has a name, an address or an id as in id:5, or nil.
 func volumeCalled(s *membership.State, called string) *membership.Volume {
 	for _, v := range s.Volumes {
-		if called == v.Name || strings.EqualFold(called, fmt.Sprintf("e%d.%d", s.Shelf, v.Slot)) ||
+		if called == v.Name || strings.EqualFold(called, s.Address(v.Slot)) ||
 			called == fmt.Sprintf("id:%d", v.ID()) {
 			return v
 		}

@@ -64,7 +64,7 @@ func objectsOf(st *membership.State, q *wire.AdminRequest) api.EventObjects {
 	_ = json.Unmarshal(q.Body, &keys) // a request without these keys has no objects
 	o := events.About(st, cmp.Or(q.Vol, keys.Vol), cmp.Or(keys.Node, keys.Target), keys.Disk)
 	if c, creates := q.Command.(*membership.Create); creates {
-		o.Volume, o.Address = events.OneLine(c.Name, membership.MaxNameBytes), fmt.Sprintf("e%d.%d", st.Shelf, c.Slot)
+		o.Volume, o.Address = events.OneLine(c.Name, membership.MaxNameBytes), st.Address(c.Slot)
 	}
 	return o
 }

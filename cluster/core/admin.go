@@ -134,7 +134,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 		err = a.req.Parse()
 		if c, ok := a.req.Command.(*membership.Create); ok && err == nil {
 			c.Prefer(n.group.State(), n.reach())
-			err = refusal.WithCode(refusal.Exists, mayCreate(&n.san, n.now, n.opt.Shelf, c.Slot))
+			err = refusal.WithCode(refusal.Exists, mayCreate(&n.san, n.now, n.front.Known.Addresses, c.Slot))
 		}
 	case r.Kind == "control" && r.Control == nil:
 		err = errors.New("the request contains no change")
@@ -144,11 +144,12 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 		}
 		switch q := *r.Snapshot; q.Op {
 		case wire.SnapshotShow:
-			err = mayCreate(&n.san, n.now, n.opt.Shelf, uint8(*q.Slot))
+			err = mayCreate(&n.san, n.now, n.front.Known.Addresses, membership.Slot(*q.Slot))
 		case wire.SnapshotClone:
 			q.Clone = new(*q.Clone) // its disks will be narrowed, and the caller may reuse its request
 			a.req.Snapshot = &q
-			err = refusal.WithCode(refusal.Exists, mayCreate(&n.san, n.now, n.opt.Shelf, q.Clone.Volume.Slot))
+			err = refusal.WithCode(refusal.Exists, mayCreate(&n.san, n.now, n.front.Known.Addresses,
+				q.Clone.Volume.Slot))
 		}
 	case r.Kind == "delete" || r.Kind == "control" || r.Kind == "scrub":
 	case r.Kind == kindFence && r.Index != 0:

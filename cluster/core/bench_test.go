@@ -48,7 +48,7 @@ func BenchmarkReadFromCache(b *testing.B) {
 func BenchmarkReadyOfIdleOwners(b *testing.B) {
 	l := newLab(b, 3)
 	l.found()
-	for slot := range uint8(60) {
+	for slot := range membership.Slot(60) {
 		l.create(slot, 1, 1)
 	}
 	l.pass(second)
@@ -100,7 +100,7 @@ func largeVolumes(b *testing.B) *Node {
 	for i := range 24 {
 		must(&membership.DiskAdd{Node: raid.NodeID(i%6 + 1), UUID: membership.UUID{0xD, byte(i)}, CapacityMiB: 64 << 20, Label: "d"})
 	}
-	for slot := range uint8(8) {
+	for slot := range membership.Slot(8) {
 		must(&membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), SizeBytes: 100 << 40, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 64 << 10}})
 	}
 	log := raft.NewMemoryStorage()

@@ -13,7 +13,7 @@ import (
 
 // identify closes a volume, as the Linux driver does when the last user of a device has closed it, padded by the card. It closes it for those who
 // use the same half of the tags: as stations do, those of tools.
-func (s *station) identify(slot uint8) []byte {
+func (s *station) identify(slot membership.Slot) []byte {
 	f := aoe.AppendATARequest(nil, s.header(slot), aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify, LBA: 0xA0 << 24})
 	return append(f, make([]byte, aoe.FrameBytesMin-len(f))...)
 }
@@ -25,7 +25,7 @@ func byDriver(frame []byte) []byte {
 }
 
 // clientsOf is what a node knows of the hosts that use a slot.
-func (b *box) clientsOf(slot uint8) []report.ClientStatus {
+func (b *box) clientsOf(slot membership.Slot) []report.ClientStatus {
 	return b.node.front.Clients.Of(b.lab.now, b.node.vols.of(b.node.State().Slot(slot).Data.ID).Volume)
 }
 
@@ -116,7 +116,7 @@ func TestAnOldMountWritesIntoNoNewVolume(t *testing.T) {
 }
 
 // again makes a volume in a slot whose former volume is deleted.
-func (l *lab) again(at raid.NodeID, slot uint8) raid.VolumeID {
+func (l *lab) again(at raid.NodeID, slot membership.Slot) raid.VolumeID {
 	l.t.Helper()
 	if r := l.operate(at, wire.AdminRequest{Kind: "delete", Vol: l.box(at).node.State().Slot(slot).ID()}); r.Err != "" {
 		l.t.Fatal(r.Err)

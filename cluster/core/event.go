@@ -1,6 +1,9 @@
 package core
 
-import "clade/raid"
+import (
+	"clade/membership"
+	"clade/raid"
+)
 
 // EventKind names an event.
 type EventKind uint8
@@ -28,7 +31,7 @@ type Event struct {
 	Owner  raid.OwnerEventKind // EventVolume: the owner's kind of event
 	Node   raid.NodeID
 	Volume raid.VolumeID
-	Slot   uint8
+	Slot   membership.Slot
 	Epoch  raid.Epoch
 	Disk   raid.DiskID
 	Text   string

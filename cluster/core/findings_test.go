@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -33,7 +34,7 @@ func TestOneCauseIsOneFinding(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, 3)
 			l.found()
-			for slot := range uint8(3) {
+			for slot := range membership.Slot(3) {
 				l.create(slot+1, 2, 1)
 			}
 			l.pass(2 * second)
@@ -71,7 +72,7 @@ func TestAPulledCable(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, 3)
 			l.found()
-			for slot := range uint8(3) {
+			for slot := range membership.Slot(3) {
 				l.create(slot+1, 2, 1)
 			}
 			l.pass(2 * second)

@@ -54,7 +54,7 @@ func (l *lab) multiply(id raid.VolumeID, volumes int) {
 			for _, m := range d.Members {
 				v.Data.Members = append(v.Data.Members, raid.Member{Disk: m.Disk, InSync: true})
 			}
-			v.Name, v.Slot = fmt.Sprint("copy", s.NextVolume), uint8(1+len(s.Volumes)%254)
+			v.Name, v.Slot = fmt.Sprint("copy", s.NextVolume), membership.Slot(1+len(s.Volumes)%254)
 			s.Volumes, s.NextVolume = append(s.Volumes, &v), s.NextVolume+1
 		}
 	}

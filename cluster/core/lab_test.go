@@ -612,12 +612,12 @@ func (l *lab) found() {
 }
 
 // create makes a volume of 8 MiB and waits until it is served, from one MAC.
-func (l *lab) create(slot uint8, k, m int) raid.VolumeID {
+func (l *lab) create(slot membership.Slot, k, m int) raid.VolumeID {
 	l.t.Helper()
 	return l.createAt(1, slot, k, m)
 }
 
-func (l *lab) createAt(id raid.NodeID, slot uint8, k, m int) raid.VolumeID {
+func (l *lab) createAt(id raid.NodeID, slot membership.Slot, k, m int) raid.VolumeID {
 	l.t.Helper()
 	r := l.must(id, &membership.Create{Slot: slot, Name: fmt.Sprintf("v%d", slot), SizeBytes: 8 << 20,
 		Layout: raid.Layout{K: k, M: m, UnitBytes: 4096}, ExtentMiB: 4, Identity: membership.Identity{MACs: 1}})
@@ -626,7 +626,7 @@ func (l *lab) createAt(id raid.NodeID, slot uint8, k, m int) raid.VolumeID {
 }
 
 // server returns the box that would answer for a slot now, nil for none; two at once are a failure whatever the test is about.
-func (l *lab) server(slot uint8) *box {
+func (l *lab) server(slot membership.Slot) *box {
 	l.t.Helper()
 	var out *box
 	for _, b := range l.boxes {
@@ -646,8 +646,8 @@ func (l *lab) server(slot uint8) *box {
 	return out
 }
 
-func (l *lab) servingMAC(slot uint8) aoe.MAC {
-	return aoe.ServingMAC([16]byte(labCluster), labShelf, slot, 0, 0)
+func (l *lab) servingMAC(slot membership.Slot) aoe.MAC {
+	return aoe.ServingMAC([16]byte(labCluster), labShelf, slot.Minor(), 0, 0)
 }
 
 // leaseValidAt looks at the lease without letting time pass.
@@ -656,10 +656,11 @@ func (n *Node) leaseValidAt(nowNs int64) bool {
 }
 
 // answersSince returns which nodes have sent AoE frames for a slot since a time, in order, repetitions left out.
-func (l *lab) answersSince(atNs int64, slot uint8) []raid.NodeID {
+func (l *lab) answersSince(atNs int64, slot membership.Slot) []raid.NodeID {
 	var out []raid.NodeID
 	for _, h := range l.air {
-		if h.atNs >= atNs && h.frame[12] == aoe.EtherType>>8 && h.frame[13] == aoe.EtherType&0xff && h.frame[18] == slot &&
+		if h.atNs >= atNs && h.frame[12] == aoe.EtherType>>8 && h.frame[13] == aoe.EtherType&0xff &&
+			h.frame[18] == slot.Minor() &&
 			(len(out) == 0 || out[len(out)-1] != h.from) {
 			out = append(out, h.from)
 		}
@@ -690,9 +691,10 @@ func (s *station) receive(frame []byte) {
 }
 
 // header names a request to a slot's serving MAC, with a new tag.
-func (s *station) header(slot uint8) aoe.Header {
+func (s *station) header(slot membership.Slot) aoe.Header {
 	s.tag++
-	return aoe.Header{Dst: s.lab.servingMAC(slot), Src: s.mac, Shelf: labShelf, Slot: slot, Tag: [4]byte{0x80, 0, s.mac[5], s.tag}}
+	return aoe.Header{Dst: s.lab.servingMAC(slot), Src: s.mac, Shelf: labShelf, Slot: slot.Minor(),
+		Tag: [4]byte{0x80, 0, s.mac[5], s.tag}}
 }
 
 // answer returns the first answer to a request, nil for none yet.
@@ -719,17 +721,17 @@ func (s *station) ask(frame []byte) *aoe.Response {
 }
 
 // write fills 8 sectors from a sector on with one byte; the request is to be sent.
-func (s *station) write(slot uint8, lba uint64, fill byte) []byte {
+func (s *station) write(slot membership.Slot, lba uint64, fill byte) []byte {
 	f := aoe.AppendATARequest(nil, s.header(slot), aoe.ATA{AFlags: aoe.AFlagExtended | aoe.AFlagWrite, Sectors: 8, Command: aoe.ATAWriteExt, LBA: lba})
 	return append(f, slices.Repeat([]byte{fill}, 8*aoe.SectorBytes)...)
 }
 
-func (s *station) readRequest(slot uint8, lba uint64) []byte {
+func (s *station) readRequest(slot membership.Slot, lba uint64) []byte {
 	return aoe.AppendATARequest(nil, s.header(slot), aoe.ATA{AFlags: aoe.AFlagExtended, Sectors: 8, Command: aoe.ATAReadExt, LBA: lba})
 }
 
 // read returns the byte that 8 sectors are filled with; a mix is a failure.
-func (s *station) read(slot uint8, lba uint64) byte {
+func (s *station) read(slot membership.Slot, lba uint64) byte {
 	s.lab.t.Helper()
 	r := s.ask(s.readRequest(slot, lba))
 	data := r.Frame[aoe.ATAHeaderBytes:]
@@ -745,7 +747,7 @@ func (s *station) read(slot uint8, lba uint64) byte {
 }
 
 // put is write and its answer.
-func (s *station) put(slot uint8, lba uint64, fill byte) {
+func (s *station) put(slot membership.Slot, lba uint64, fill byte) {
 	s.lab.t.Helper()
 	if r := s.ask(s.write(slot, lba, fill)); r.Failed || r.Frame[27] != aoe.StatusReady {
 		s.lab.t.Fatalf("write: failed %v, status %#x", r.Failed, r.Frame[27])

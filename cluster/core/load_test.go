@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
+	"clade/membership"
 )
 
 // TestEveryNodeKnowsTheLoadOfAll whichever of them served it.
@@ -11,7 +12,7 @@ func TestEveryNodeKnowsTheLoadOfAll(t *testing.T) {
 	l := newLab(t, 3)
 	l.found()
 	s := l.station(1)
-	for slot := range uint8(3) {
+	for slot := range membership.Slot(3) {
 		l.create(slot, 2, 1)
 		s.put(slot, 0, 5)
 	}

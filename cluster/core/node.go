@@ -306,7 +306,7 @@ func (n *Node) syncState(all bool) {
 // followSettings tells the front what the applied state says to all volumes.
 func (n *Node) followSettings() {
 	s, k := n.group.State(), &n.front.Known
-	k.Cluster, k.Shelf, k.SectorCount, k.Applied = s.Cluster, s.Shelf, s.SectorCount, n.group.Applied()
+	k.Addresses, k.SectorCount, k.Applied = s.Addresses(), s.SectorCount, n.group.Applied()
 	k.PassesFrames, k.NextVolume, k.State = s.Has(membership.CapPassFrames), s.NextVolume, s
 	var reticent []raid.NodeID
 	for i := range s.Nodes {

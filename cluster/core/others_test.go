@@ -13,8 +13,8 @@ import (
 )
 
 // answerAs answers the nodes' discovery as a target outside of the lab does.
-func answerAs(l *lab, mac aoe.MAC, slot uint8) {
-	id := aoe.Identity{Shelf: labShelf, Slot: slot, BufCount: 16, SectorCount: 2}
+func answerAs(l *lab, mac aoe.MAC, slot membership.Slot) {
+	id := aoe.Identity{Shelf: labShelf, Slot: slot.Minor(), BufCount: 16, SectorCount: 2}
 	l.t.Helper()
 	asked := 0
 	for _, h := range l.air {

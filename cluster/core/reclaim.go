@@ -2,7 +2,6 @@ package core
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"clade/cluster/core/front"
@@ -136,7 +135,7 @@ func reclaimStep(n *Node) {
 		}
 		if giver != nil && giver.conf.ID() == v.ID {
 			v.GiveWay(n.front, giver.Offer.Step, front.Need{
-				Address: fmt.Sprintf("e%d.%d", s.Shelf, needy.conf.Slot),
+				Address: s.Address(needy.conf.Slot),
 				Helps:   func(parts int) bool { return needy.conf.GrowsIfShrunk(s, v.Conf, parts) },
 			}, log)
 		}

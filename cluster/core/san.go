@@ -10,6 +10,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/sanpaths"
 	"clade/cluster/core/wire"
+	"clade/membership"
 )
 
 // PathState says whether a SAN path has carrier, and whether its MTU suffices for the cluster's
@@ -105,16 +106,16 @@ func rival(shelf uint16) *report.Problem {
 }
 
 // mayCreate returns why no volume may be created in a slot, or nil.
-func mayCreate(w *sanpaths.Watch, nowNs int64, shelf uint16, slot uint8) error {
+func mayCreate(w *sanpaths.Watch, nowNs int64, at membership.Addresses, slot membership.Slot) error {
 	if w.Rival(nowNs) {
-		p := rival(shelf)
+		p := rival(at.First)
 		return errors.New(p.What + "; " + p.Do)
 	}
 	all := w.Others(nowNs)
 	if i := slices.IndexFunc(all, func(o sanpaths.Other) bool { return o.Slot == slot }); i >= 0 {
-		return fmt.Errorf("e%d.%d is taken: another target on this SAN (MAC %s) has that address; "+
+		return fmt.Errorf("%s is taken: another target on this SAN (MAC %s) has that address; "+
 			"stop it, or leave out --slot to get a free one",
-			shelf, slot, all[i].MAC)
+			at.Text(slot), all[i].MAC)
 	}
 	return nil
 }

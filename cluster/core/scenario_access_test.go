@@ -41,7 +41,7 @@ func (l *lab) begin(b *box, c membership.Body) func() *wire.AdminReply {
 }
 
 // mustBeShutOut fails unless a host's reads and writes are refused.
-func (s *station) mustBeShutOut(slot uint8) {
+func (s *station) mustBeShutOut(slot membership.Slot) {
 	s.lab.t.Helper()
 	for _, f := range [][]byte{s.write(slot, 0, 0xEE), s.readRequest(slot, 0)} {
 		if r := s.ask(f); !r.Failed || r.Error != aoe.ErrorReserved {

@@ -1,18 +1,22 @@
 package core
 
-import "testing"
+import (
+	"testing"
+
+	"clade/membership"
+)
 
 func TestTheCacheGoesToTheVolumeInUse(t *testing.T) {
 	const blocks, equalShare = 150, 64 // four volumes share the lab's 256 blocks
 	l := newLab(t, 1)
 	l.found()
-	for slot := range uint8(4) {
+	for slot := range membership.Slot(4) {
 		l.create(slot, 1, 0)
 	}
-	cached := func(slot uint8) int { return l.box(1).node.Owners(l.now)[slot].Status.CacheRows }
-	for slot := range uint8(2) {
+	cached := func(slot membership.Slot) int { return l.box(1).node.Owners(l.now)[slot].Status.CacheRows }
+	for slot := range membership.Slot(2) {
 		l.pass(11 * second)
-		s := l.station(slot)
+		s := l.station(byte(slot))
 		for block := range uint64(blocks) {
 			s.put(slot, block*8, 1)
 		}

@@ -18,7 +18,7 @@ import (
 )
 
 // cloning asks for a clone of a snapshot, or without a name of the live volume.
-func cloning(snapshot string, slot uint8) wire.SnapshotRequest {
+func cloning(snapshot string, slot membership.Slot) wire.SnapshotRequest {
 	return wire.SnapshotRequest{Op: wire.SnapshotClone, Name: snapshot, Clone: &wire.CloneRequest{
 		Volume: membership.Create{Slot: slot, Name: fmt.Sprint("c", slot), Identity: membership.Identity{MACs: 1}}}}
 }
@@ -47,7 +47,7 @@ func (l *lab) beginSnap(b *box, vol raid.VolumeID, q wire.SnapshotRequest) func(
 }
 
 // reads fails unless the first blocks of a slot are filled with these values.
-func (s *station) reads(slot uint8, want ...byte) {
+func (s *station) reads(slot membership.Slot, want ...byte) {
 	s.lab.t.Helper()
 	for b, value := range want {
 		s.got, s.when = nil, nil
@@ -58,7 +58,7 @@ func (s *station) reads(slot uint8, want ...byte) {
 }
 
 // volumeStatus returns the status of a slot, once its owner has reported.
-func (l *lab) volumeStatus(slot uint8) (*report.Status, *report.VolumeStatus) {
+func (l *lab) volumeStatus(slot membership.Slot) (*report.Status, *report.VolumeStatus) {
 	l.pass(400 * ms)
 	st := l.running().status()
 	return st, &st.Volumes[slices.IndexFunc(st.Volumes, func(v report.VolumeStatus) bool { return v.Slot == slot })]
@@ -203,7 +203,7 @@ func TestFiftyClonesAreMadeTogether(t *testing.T) {
 	s.put(1, 0, 1)
 	var replies []func() *wire.AdminReply
 	began := l.now
-	for i := range uint8(50) {
+	for i := range membership.Slot(50) {
 		replies = append(replies, l.beginSnap(l.boxes[i%3], parent, cloning("", 2+i)))
 	}
 	for i, reply := range replies {
@@ -219,7 +219,7 @@ func TestFiftyClonesAreMadeTogether(t *testing.T) {
 
 func TestAChainOfClonesEndsAtItsLimit(t *testing.T) {
 	l, _, last, s := cloneLab(t)
-	for slot := uint8(3); slot < 2+membership.MaxAncestors; slot++ {
+	for slot := membership.Slot(3); slot < 2+membership.MaxAncestors; slot++ {
 		last = l.clone(last, cloning("", slot))
 	}
 	s.reads(5, 1, 1, 1, 0)

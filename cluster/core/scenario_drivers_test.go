@@ -10,6 +10,7 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator/drivers"
+	"clade/membership"
 )
 
 // fleet is hosts with other people's initiators on the lab's SAN. All of them use one volume, each a part of its own.
@@ -21,7 +22,7 @@ type fleet struct {
 	stopped  bool
 }
 
-func (l *lab) newFleet(slot uint8, mtu int, names ...string) *fleet {
+func (l *lab) newFleet(slot membership.Slot, mtu int, names ...string) *fleet {
 	l.t.Helper()
 	f := &fleet{l: l, mtu: mtu}
 	kinds, err := drivers.Choose(names)
@@ -35,7 +36,8 @@ func (l *lab) newFleet(slot uint8, mtu int, names ...string) *fleet {
 		}
 		n := len(f.machines)
 		s := l.station(byte(0x80 + n))
-		m := drivers.NewMachine(k, drivers.Config{MAC: s.mac, MTUs: []int{own}, Shelf: labShelf, Slot: slot}, n, 1)
+		m := drivers.NewMachine(k, drivers.Config{MAC: s.mac, MTUs: []int{own}, Shelf: labShelf, Slot: slot.Minor()},
+			n, 1)
 		m.Think(40 * ms)
 		f.machines, f.ears = append(f.machines, m), append(f.ears, s)
 	}

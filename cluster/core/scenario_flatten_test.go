@@ -22,7 +22,7 @@ var (
 const imageBlocks = 1500
 
 // fillFast is fillSlot with several writes in flight.
-func (s *station) fillFast(slot uint8, from, to uint64, value byte) {
+func (s *station) fillFast(slot membership.Slot, from, to uint64, value byte) {
 	s.lab.t.Helper()
 	for from < to {
 		s.got, s.when, s.lab.air = nil, nil, nil
@@ -248,7 +248,7 @@ func TestAFlattenDeletesNoSnapshot(t *testing.T) {
 // TestAFlattenGivesWayToHosts: both to those of another volume and to those of the clone itself.
 func TestAFlattenGivesWayToHosts(t *testing.T) {
 	for _, c := range []struct {
-		slot     uint8
+		slot     membership.Slot
 		from, to uint64
 	}{{3, 0, 1600}, {2, 1408, 2048}} {
 		l, _, clone, s := imageLab(t)

@@ -10,7 +10,7 @@ import (
 )
 
 // growTo asks for a larger volume, and waits until it is served.
-func (l *lab) growTo(vol raid.VolumeID, slot uint8, mib uint64) {
+func (l *lab) growTo(vol raid.VolumeID, slot membership.Slot, mib uint64) {
 	l.t.Helper()
 	l.must(2, &membership.Grow{Vol: vol, SizeBytes: mib << 20})
 	l.until("the volume has grown", func() bool {

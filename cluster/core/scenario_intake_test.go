@@ -214,7 +214,7 @@ func TestOnlyTheServingMACIsAnsweredFrom(t *testing.T) {
 		if !h.response() {
 			continue
 		}
-		if src := aoe.MAC(h.frame[6:12]); src != l.servingMAC(h.frame[18]) {
+		if src := aoe.MAC(h.frame[6:12]); src != l.servingMAC(membership.Slot(h.frame[18])) {
 			t.Errorf("node %d answered for slot %d from %s", h.from, h.frame[18], src)
 		}
 	}

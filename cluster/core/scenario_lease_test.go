@@ -128,7 +128,7 @@ func TestAStoppedOwnerAnswersNothingAfterItsLease(t *testing.T) {
 }
 
 // server2 is server, but for a box that is stopped and so believes what it likes.
-func (l *lab) server2(slot uint8, stopped *box) *box {
+func (l *lab) server2(slot membership.Slot, stopped *box) *box {
 	for _, b := range l.boxes {
 		if b == stopped || b.node == nil {
 			continue

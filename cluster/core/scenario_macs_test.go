@@ -78,11 +78,12 @@ func TestToolsListAVolumeOnce(t *testing.T) {
 	l.createWith(3)
 	for _, c := range []struct {
 		tag  byte
-		slot uint8
+		slot membership.Slot
 		want int
 	}{{0x80, aoe.SlotWildcard, 1}, {0, aoe.SlotWildcard, 3}, {0x80, 1, 3}} {
-		s := l.station(c.tag ^ c.slot)
-		h := aoe.Header{Dst: aoe.Broadcast, Src: s.mac, Shelf: aoe.ShelfWildcard, Slot: c.slot, Tag: [4]byte{c.tag, 1}}
+		s := l.station(c.tag ^ byte(c.slot))
+		h := aoe.Header{Dst: aoe.Broadcast, Src: s.mac, Shelf: aoe.ShelfWildcard, Slot: c.slot.Minor(),
+			Tag: [4]byte{c.tag, 1}}
 		if c.slot != aoe.SlotWildcard {
 			h.Shelf = labShelf
 		}
@@ -218,7 +219,7 @@ func TestManyVolumesAreNotAnnouncedAtOnce(t *testing.T) {
 	l := newLab(t, 1)
 	l.found()
 	const volumes, macs = 40, 16
-	for slot := range uint8(volumes) {
+	for slot := range membership.Slot(volumes) {
 		l.must(1, &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), SizeBytes: 1 << 20, Layout: raid.Layout{K: 1, UnitBytes: 4096},
 			Identity: membership.Identity{MACs: macs}})
 	}

@@ -20,17 +20,17 @@ func TestADrainMovesEveryVolumeAway(t *testing.T) {
 	l := newLab(t, 3)
 	l.found()
 	s := l.station(1)
-	for slot := range uint8(4) {
+	for slot := range membership.Slot(4) {
 		l.create(slot, 2, 1)
-		s.put(slot, 0, slot+1)
+		s.put(slot, 0, byte(slot+1))
 	}
 	from := l.server(0)
 	at := l.now
 	l.must(2, &membership.SetDraining{Node: from.id, On: true})
 	l.until("it owns nothing", func() bool { return len(from.node.Owners(l.now)) == 0 })
 	t.Logf("drained in %d ms", (l.now-at)/ms)
-	for slot := range uint8(4) {
-		if got := s.read(slot, 0); got != slot+1 {
+	for slot := range membership.Slot(4) {
+		if got := s.read(slot, 0); got != byte(slot+1) {
 			t.Errorf("slot %d reads %#x", slot, got)
 		}
 		if l.server(slot) == from {
@@ -454,7 +454,7 @@ func TestANodeThatIsNotAdmittedSaysWhy(t *testing.T) {
 func TestTheStatusSaysWhatADiskIsNeededFor(t *testing.T) {
 	l := newLab(t, 3)
 	l.found()
-	for slot := range uint8(3) {
+	for slot := range membership.Slot(3) {
 		l.create(slot, 2, 1)
 	}
 	needed := func(i int) []string { return l.box(1).status().Disks[i].NeededBy }
@@ -468,7 +468,7 @@ func TestTheStatusSaysWhatADiskIsNeededFor(t *testing.T) {
 		t.Errorf("one of the two that are left is needed by %v", got)
 	}
 	s := l.station(1)
-	for slot := range uint8(3) {
+	for slot := range membership.Slot(3) {
 		s.put(slot, 0, 1)
 	}
 	l.pass(second)
@@ -520,7 +520,7 @@ func failedDeletionEnds(t *testing.T) bool {
 func TestANewVolumeGoesWhereDisksWork(t *testing.T) {
 	l := newLab(t, 4)
 	l.found()
-	create := func(slot uint8, m int) raid.DiskSet {
+	create := func(slot membership.Slot, m int) raid.DiskSet {
 		r := l.must(2, &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), SizeBytes: 8 << 20, Layout: raid.Layout{K: 2, M: m, UnitBytes: 4096}})
 		return l.box(2).node.State().Volume(r.Volume).Data.Disks()
 	}

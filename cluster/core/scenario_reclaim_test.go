@@ -17,7 +17,7 @@ import (
 )
 
 // fillSlot is fill for any slot.
-func (s *station) fillSlot(slot uint8, from, to uint64, value byte) {
+func (s *station) fillSlot(slot membership.Slot, from, to uint64, value byte) {
 	s.lab.t.Helper()
 	for b := from; b < to; b++ {
 		s.got, s.when, s.lab.air = nil, nil, nil

@@ -204,7 +204,10 @@ func TestWritesThatWouldWaitHereAreLeftInTheKernel(t *testing.T) {
 	l.holdUp(owner)
 	l.pass(10 * ms)
 	rests("idle", false)
-	write := func(slot uint8, block int) { l.transmit(nil, s.write(slot, uint64(8*block), 2)); l.pass(ms / 10) }
+	write := func(slot membership.Slot, block int) {
+		l.transmit(nil, s.write(slot, uint64(8*block), 2))
+		l.pass(ms / 10)
+	}
 	write(1, 0)
 	write(1, 1)
 	rests("two writes, both under way", false)

@@ -24,7 +24,7 @@ type linked struct {
 var testLink = replication.ID{0x11}
 
 // link starts to replicate a volume to a new one.
-func (l *lab) link(primary raid.VolumeID, slot uint8) *linked {
+func (l *lab) link(primary raid.VolumeID, slot membership.Slot) *linked {
 	l.t.Helper()
 	l.setWall(1e12)
 	replica := l.must(1, &membership.Create{Slot: slot, Name: "replica", SizeBytes: l.conf(primary).SizeBytes(),

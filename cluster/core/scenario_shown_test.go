@@ -33,7 +33,7 @@ func shownLab(t *testing.T) (*lab, raid.VolumeID, *station) {
 	return l, vol, s
 }
 
-func (s *station) identity(slot uint8) []byte {
+func (s *station) identity(slot membership.Slot) []byte {
 	return s.ask(aoe.AppendATARequest(nil, s.header(slot), aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify})).Frame[aoe.ATAHeaderBytes:]
 }
 

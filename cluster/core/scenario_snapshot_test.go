@@ -32,7 +32,7 @@ func (l *lab) mustSnap(vol raid.VolumeID, op, name string) []wire.Snapshot {
 }
 
 // createThin makes a thin volume, 2+1, and waits until it is served.
-func (l *lab) createThin(slot uint8, size uint64) raid.VolumeID {
+func (l *lab) createThin(slot membership.Slot, size uint64) raid.VolumeID {
 	l.t.Helper()
 	r := l.must(1, &membership.Create{Slot: slot, Name: fmt.Sprintf("v%d", slot), SizeBytes: size, Thin: true,
 		Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}})

@@ -85,7 +85,7 @@ func TestAProvenDeathFailsOverWithoutLeaseWait(t *testing.T) {
 }
 
 // moveTo hands a volume to a node.
-func (l *lab) moveTo(vol raid.VolumeID, slot uint8, to raid.NodeID) {
+func (l *lab) moveTo(vol raid.VolumeID, slot membership.Slot, to raid.NodeID) {
 	l.t.Helper()
 	for range 20 {
 		if b := l.server(slot); b != nil && b.id == to {

@@ -24,7 +24,7 @@ func TestACloneThroughALayoutChangeAndARecovery(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ask := func(slot uint8, kind string, q *wire.SnapshotRequest) {
+	ask := func(slot membership.Slot, kind string, q *wire.SnapshotRequest) {
 		t.Helper()
 		vol := volumeIn(n.status(), slot).ID
 		reply, err := n.r.Command(l.within(patience), wire.AdminRequest{Kind: kind, Vol: vol, Snapshot: q})

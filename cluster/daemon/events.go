@@ -29,7 +29,7 @@ type recorder struct {
 }
 
 type eventObject struct {
-	slot uint8
+	slot membership.Slot
 	disk raid.DiskID
 }
 

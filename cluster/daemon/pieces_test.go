@@ -19,10 +19,10 @@ func TestAVolumeThatFitsInPiecesOnly(t *testing.T) {
 	l := newLab(t, 3, 3)
 	l.withDisks(3)
 	mib := l.nodes[0].status().Disks[0].CapacityMiB / 5
-	for slot := uint8(1); slot <= 5; slot++ {
+	for slot := membership.Slot(1); slot <= 5; slot++ {
 		l.create(slot, layout21, 2*mib<<20)
 	}
-	for _, slot := range []uint8{1, 3} {
+	for _, slot := range []membership.Slot{1, 3} {
 		vol := volumeIn(l.nodes[0].status(), slot).ID
 		if r, err := l.nodes[0].r.Admin(l.within(patience), wire.AdminRequest{Kind: "delete", Vol: vol}); err != nil || r.Err != "" {
 			t.Fatal(err, r.Err)

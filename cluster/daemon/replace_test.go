@@ -31,7 +31,7 @@ func TestALostDiskIsReplacedForAllVolumesAtOnce(t *testing.T) {
 	}
 	n.until("both volumes are healthy", func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(s.Volumes) == 2 })
 	data := pattern(64<<10, 3)
-	for slot := range uint8(2) {
+	for slot := range membership.Slot(2) {
 		if err := l.open(slot+1).WriteAt(l.within(patience), data, 0); err != nil {
 			t.Fatal(err)
 		}

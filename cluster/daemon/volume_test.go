@@ -23,7 +23,7 @@ import (
 )
 
 // create makes volume e7.<slot> and waits until it is served and healthy.
-func (l *lab) create(slot uint8, layout raid.Layout, sizeBytes uint64) {
+func (l *lab) create(slot membership.Slot, layout raid.Layout, sizeBytes uint64) {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
 	defer cancel()
@@ -37,13 +37,13 @@ func (l *lab) create(slot uint8, layout raid.Layout, sizeBytes uint64) {
 }
 
 // owner waits until somebody serves a volume, and returns that node.
-func (l *lab) owner(slot uint8) *labNode {
+func (l *lab) owner(slot membership.Slot) *labNode {
 	l.t.Helper()
 	s := l.nodes[0].until("the volume has an owner", func(s *report.LocalStatus) bool { v := volumeIn(s, slot); return v != nil && v.Owner != 0 })
 	return l.nodes[volumeIn(s, slot).Owner-1]
 }
 
-func volumeIn(s *report.LocalStatus, slot uint8) *report.VolumeStatus {
+func volumeIn(s *report.LocalStatus, slot membership.Slot) *report.VolumeStatus {
 	for i := range s.Volumes {
 		if s.Volumes[i].Slot == slot {
 			return &s.Volumes[i]
@@ -53,9 +53,9 @@ func volumeIn(s *report.LocalStatus, slot uint8) *report.VolumeStatus {
 }
 
 // open returns an initiator's session with volume e7.<slot>.
-func (l *lab) open(slot uint8) *initiator.Client {
+func (l *lab) open(slot membership.Slot) *initiator.Client {
 	l.t.Helper()
-	mac := aoe.MAC{2, 0, 0, 0, 9, byte(len(l.t.Name())<<3) | slot}
+	mac := aoe.MAC{2, 0, 0, 0, 9, byte(len(l.t.Name())<<3) | byte(slot)}
 	port, err := l.sw.NewPort(link.SwitchPortConfig{MAC: mac})
 	if err != nil {
 		l.t.Fatal(err)
@@ -65,7 +65,7 @@ func (l *lab) open(slot uint8) *initiator.Client {
 		l.t.Fatal(err)
 	}
 	l.t.Cleanup(h.Close)
-	c, err := h.NewClient(initiator.Config{MAC: mac, Shelf: 7, Slot: slot})
+	c, err := h.NewClient(initiator.Config{MAC: mac, Shelf: 7, Slot: slot.Minor()})
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -248,7 +248,7 @@ func update(p *membership.Peer, change api.PeerUpdate) error {
 		if r.First < 0 || r.Last < r.First || r.Last > membership.MaxSlot {
 			return refusal.New("", "slots %d-%d: choose a range within 0-%d", r.First, r.Last, membership.MaxSlot)
 		}
-		p.FirstSlot, p.Slots = uint8(r.First), uint8(r.Last-r.First+1)
+		p.FirstSlot, p.Slots = membership.Slot(r.First), uint16(r.Last-r.First+1)
 	}
 	if mbps := change.MBps; mbps != nil {
 		if math.IsNaN(*mbps) || *mbps != 0 && (*mbps < slowestMBps || *mbps > fastestMBps) {

@@ -198,7 +198,7 @@ func (p *session) noteView(info *linkInfo, v replication.View, err error) {
 
 func infoOf(st *membership.State, row *membership.Link) linkInfo {
 	v := st.Volume(row.Vol)
-	info := linkInfo{ID: replication.ID(row.ID), Volume: fmt.Sprintf("e%d.%d", st.Shelf, v.Slot),
+	info := linkInfo{ID: replication.ID(row.ID), Volume: st.Address(v.Slot),
 		Layout: fmt.Sprintf("%d+%d", v.Data.Layout.K, v.Data.Layout.M)}
 	if v.Resting() {
 		info.Trouble = "its site is off, until clade site on is run there"

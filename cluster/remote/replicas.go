@@ -112,7 +112,7 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 }
 
 // freeSlot returns the lowest of a peer's slots that nothing on the SAN uses.
-func freeSlot(st *membership.State, status *report.Status, peer *membership.Peer) (uint8, error) {
+func freeSlot(st *membership.State, status *report.Status, peer *membership.Peer) (membership.Slot, error) {
 	taken := slices.Clone(status.TakenSlots)
 	for _, v := range st.Volumes {
 		taken = append(taken, int(v.Slot))
@@ -122,7 +122,7 @@ func freeSlot(st *membership.State, status *report.Status, peer *membership.Peer
 	}
 	for slot := int(peer.FirstSlot); slot < int(peer.FirstSlot)+int(peer.Slots); slot++ {
 		if !slices.Contains(taken, slot) {
-			return uint8(slot), nil
+			return membership.Slot(slot), nil
 		}
 	}
 	return 0, refusal.New("allow more with "+refusal.Command("peer", "set", peer.Name, "--slots", "FIRST-LAST"),

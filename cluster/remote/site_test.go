@@ -187,7 +187,8 @@ func (s *site) awaitHealthy() {
 }
 
 // awaitLink returns the volume in a slot once its link meets a condition.
-func (s *site) awaitLink(slot uint8, what string, holds func(*api.Replication) bool) (found *report.VolumeStatus) {
+func (s *site) awaitLink(slot membership.Slot, what string,
+	holds func(*api.Replication) bool) (found *report.VolumeStatus) {
 	s.t.Helper()
 	s.until(what, func(status *report.Status) bool {
 		for i := range status.Volumes {
@@ -200,12 +201,12 @@ func (s *site) awaitLink(slot uint8, what string, holds func(*api.Replication) b
 	return found
 }
 
-func (s *site) awaitState(slot uint8, state string) *report.VolumeStatus {
+func (s *site) awaitState(slot membership.Slot, state string) *report.VolumeStatus {
 	s.t.Helper()
 	return s.awaitLink(slot, state, func(r *api.Replication) bool { return r.State == state })
 }
 
-func (s *site) create(slot uint8, sizeBytes uint64, thin bool) raid.VolumeID {
+func (s *site) create(slot membership.Slot, sizeBytes uint64, thin bool) raid.VolumeID {
 	s.t.Helper()
 	layout := raid.Layout{K: max(len(s.nodes)-1, 1), M: min(len(s.nodes)-1, 1), UnitBytes: 64 << 10}
 	check(s.t, s.any().propose(s.ctx(), &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), Thin: thin,
@@ -214,7 +215,7 @@ func (s *site) create(slot uint8, sizeBytes uint64, thin bool) raid.VolumeID {
 }
 
 // host uses a volume as an initiator does, and closes it again.
-func (s *site) host(slot uint8, use func(*initiator.Client) error) {
+func (s *site) host(slot membership.Slot, use func(*initiator.Client) error) {
 	s.t.Helper()
 	s.hosts++
 	mac := aoe.MAC{2, 0, 0, 0, 9, s.hosts}
@@ -223,7 +224,7 @@ func (s *site) host(slot uint8, use func(*initiator.Client) error) {
 	h, err := initiator.NewHost(initiator.HostConfig{Ports: []link.Port{port}})
 	check(s.t, err)
 	defer h.Close()
-	c, err := h.NewClient(initiator.Config{MAC: mac, Shelf: 7, Slot: slot})
+	c, err := h.NewClient(initiator.Config{MAC: mac, Shelf: 7, Slot: slot.Minor()})
 	check(s.t, err)
 	check(s.t, errors.Join(use(c), c.Close()))
 }
@@ -235,14 +236,14 @@ func randomBytes(n int, seed byte) []byte {
 }
 
 // write writes to a volume, and to the image that the test keeps of it.
-func (s *site) write(slot uint8, image []byte, offset int, data []byte) {
+func (s *site) write(slot membership.Slot, image []byte, offset int, data []byte) {
 	s.t.Helper()
 	copy(image[offset:], data)
 	s.host(slot, func(c *initiator.Client) error { return c.WriteAt(s.ctx(), data, int64(offset)) })
 }
 
 // expectServed opens a volume to hosts, and compares what they read.
-func (s *site) expectServed(slot uint8, want []byte) {
+func (s *site) expectServed(slot membership.Slot, want []byte) {
 	s.t.Helper()
 	st := s.state()
 	check(s.t, s.any().propose(s.ctx(), &membership.VolumeAttach{Vol: st.Slot(slot).ID(), Everybody: true,
@@ -283,7 +284,7 @@ func (s *site) expectSnapshot(vol raid.VolumeID, name string, want []byte) {
 }
 
 // expectCurrent compares the point that a replica equals.
-func (s *site) expectCurrent(slot uint8, want []byte) {
+func (s *site) expectCurrent(slot membership.Slot, want []byte) {
 	s.t.Helper()
 	v := s.awaitLink(slot, "a point", func(r *api.Replication) bool { return r.CurrentPoint != "" })
 	all := s.snapshots(v.ID)

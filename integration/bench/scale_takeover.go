@@ -128,7 +128,7 @@ func (at *scaleLab) gather(ctx context.Context) (string, error) {
 		for j := range st.Volumes {
 			if v := &st.Volumes[j]; v.OwnerName != target {
 				moved = true
-				_ = at.lab.Handoff(ctx, v.Slot, target) // it may be on the move; looked at again
+				_ = at.lab.Handoff(ctx, v.Slot.Minor(), target) // it may be on the move; looked at again
 			}
 		}
 		if !moved && lab.IsHealthy(at.lab.Shape(), st) {

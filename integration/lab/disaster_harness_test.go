@@ -14,6 +14,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/membership"
 )
 
 // site is a lab with one side of a replicated volume.
@@ -95,7 +96,7 @@ func (s *site) await(what string, ok func(*NodeStatus) bool) (last *NodeStatus) 
 
 func (s *site) linkIn(st *NodeStatus) *api.Replication {
 	for _, v := range st.Volumes {
-		if v.Slot == s.slot {
+		if v.Slot == membership.Slot(s.slot) {
 			return v.Replication
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"clade/cluster/core/report"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -206,7 +207,7 @@ func OwnerOf(ctx context.Context, s Site, slot uint8) (string, error) {
 // OwnerIn returns the node that serves a slot according to a status, or "".
 func OwnerIn(s *NodeStatus, slot uint8) string {
 	for i := range s.Volumes {
-		if v := &s.Volumes[i]; v.Slot == slot && v.Active {
+		if v := &s.Volumes[i]; v.Slot == membership.Slot(slot) && v.Active {
 			return v.OwnerName
 		}
 	}

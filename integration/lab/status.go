@@ -82,8 +82,9 @@ func (l *Lab) Status(ctx context.Context) (*Report, error) {
 	out.Page = s.Page
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
-		out.Volumes = append(out.Volumes, VolumeReport{Slot: v.Slot, Address: v.Address, Size: v.SizeBytes, Layout: v.Layout,
-			Owner: v.OwnerName, Epoch: uint64(v.Epoch), ServingMACs: v.ServingMACs, Health: v.Health})
+		out.Volumes = append(out.Volumes, VolumeReport{Slot: v.Slot.Minor(), Address: v.Address, Size: v.SizeBytes,
+			Layout: v.Layout,
+			Owner:  v.OwnerName, Epoch: uint64(v.Epoch), ServingMACs: v.ServingMACs, Health: v.Health})
 	}
 	return out, nil
 }

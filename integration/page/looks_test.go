@@ -14,6 +14,7 @@ import (
 	"clade/cluster/admin"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -43,7 +44,7 @@ func large(s *report.LocalStatus) {
 	}
 	for i := range 255 {
 		v := volume
-		v.ID, v.Slot = raid.VolumeID(i+1), uint8((i+1)%255)
+		v.ID, v.Slot = raid.VolumeID(i+1), membership.Slot((i+1)%255)
 		v.Address, v.Name = fmt.Sprintf("e%d.%d", s.Shelf, v.Slot), []string{"vm-web", "mail", "postgres-replica", "x"}[i%4]+fmt.Sprint(i)
 		if i%13 == 5 {
 			v.Name = longName

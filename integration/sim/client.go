@@ -56,7 +56,8 @@ func (s *session) look() {
 // close tells the target that the host has closed the device.
 func (s *session) close() {
 	// Sent outside the device, whose window may be full of commands without an answer. The tag is one that no device reaches, of the half that it uses.
-	h := aoe.Header{Dst: broadcastMAC, Src: s.c.mac, Shelf: simShelf, Slot: s.vol.slot, Tag: [4]byte{0x7F, 'o', 'p', s.vol.slot}}
+	h := aoe.Header{Dst: broadcastMAC, Src: s.c.mac, Shelf: simShelf, Slot: s.vol.slot.Minor(),
+		Tag: [4]byte{0x7F, 'o', 'p', byte(s.vol.slot)}}
 	if s.c.shape.mode == initiator.ModeLibrary {
 		h.Tag[0] |= 0x80
 	}
@@ -77,7 +78,8 @@ func newClient(w *world, index int, s initiatorShape) *client {
 			mtus[i] = s.mtu
 		}
 		se := &session{c: c, vol: v, dev: initiator.NewDevice(initiator.Config{
-			MAC: c.mac, Shelf: simShelf, Slot: v.slot, Mode: s.mode, MTUs: mtus, TagSeed: uint32(index)<<16 | uint32(v.slot)<<8,
+			MAC: c.mac, Shelf: simShelf, Slot: v.slot.Minor(), Mode: s.mode, MTUs: mtus,
+			TagSeed:      uint32(index)<<16 | uint32(v.slot)<<8,
 			IgnoreErrors: s.mode == initiator.ModeLinux, DiscoverEachNs: 500 * ms,
 		})}
 		sectors := uint64(v.sizeMiB) << 20 / sectorBytes
@@ -114,7 +116,7 @@ func (c *client) receive(path int, frame []byte) {
 		return
 	}
 	for _, s := range c.sessions {
-		if frame[offSlot] == s.vol.slot {
+		if frameSlot(frame) == s.vol.slot {
 			s.dev.Receive(c.w.sched.nowNs, path, frame)
 			s.pump()
 		}

@@ -93,12 +93,12 @@ func (c *cloner) turn() {
 		return
 	}
 	slot := c.rnd.IntN(len(w.shape.volumes))
-	v, x := s.Slot(uint8(slot)), c.rnd.IntN(20)
+	v, x := s.Slot(membership.Slot(slot)), c.rnd.IntN(20)
 	switch {
 	case v == nil:
 		c.create(s, slot)
 	case x > 11 && w.shape.volumes[0].tight && len(s.Volumes) > 1:
-		c.fill(s.Slot(uint8(w.shape.seed % 2)))
+		c.fill(s.Slot(membership.Slot(w.shape.seed % 2)))
 	case x < 1 && !w.shape.recovers: // a recovery that revives a deleted volume reports it as lost
 		c.delete(s, v)
 	case x < 6 && v.Origin.Pins() && c.known(v):
@@ -152,7 +152,7 @@ func (c *cloner) create(s *membership.State, slot int) {
 		c.ask("create slot 0", proposal("create", create), func(wire.AdminReply) {})
 		return
 	}
-	parent := s.Slot(uint8(pick(c.rnd, slot-1, slot-1, c.rnd.IntN(slot))))
+	parent := s.Slot(membership.Slot(pick(c.rnd, slot-1, slot-1, c.rnd.IntN(slot))))
 	if parent == nil {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator/load/register"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -58,7 +59,7 @@ type server struct {
 // volumeHistory is everything that happened to one volume. A slot may have several volumes, one after the other: a new one is all zeros, and nothing
 // that was sent to the former one may show in it.
 type volumeHistory struct {
-	slot    uint8
+	slot    membership.Slot
 	vol     uint64
 	ops     map[uint64][]register.Op // per sector
 	touched []uint64                 // sectors in order of first use
@@ -115,19 +116,20 @@ type history struct {
 	strict   bool               // reads are right whatever the clocks do, so an answer may come out late
 	n        uint64
 	answered uint64
-	lastNs   int64             // of the newest answer
-	identity map[string]string // what must not change, by slot and kind
-	grows    map[uint8]bool    // slots whose volume is made larger in this run
+	lastNs   int64                    // of the newest answer
+	identity map[string]string        // what must not change, by slot and kind
+	grows    map[membership.Slot]bool // slots whose volume is made larger in this run
 	exempt   exemptions
 	fail     func(format string, args ...any)
 }
 
 func newHistory(slots int, fail func(string, ...any)) *history {
-	return &history{fail: fail, identity: map[string]string{}, grows: map[uint8]bool{}, slots: make([][]*volumeHistory, slots)}
+	return &history{fail: fail, identity: map[string]string{}, grows: map[membership.Slot]bool{},
+		slots: make([][]*volumeHistory, slots)}
 }
 
 // volume returns the history of a volume at a slot, and creates it if there is none.
-func (h *history) volume(slot uint8, vol uint64) *volumeHistory {
+func (h *history) volume(slot membership.Slot, vol uint64) *volumeHistory {
 	list := h.slots[slot]
 	for _, v := range list {
 		if v.vol == vol {
@@ -179,10 +181,11 @@ func frameLBA(b []byte) uint64 {
 
 // delivered records that a request has reached a process: its kernel has stamped it.
 func (h *history) delivered(at int64, to server, eligible bool, b []byte) {
-	if len(b) < 24 || frameType(b) != etherTypeAoE || b[offFlags]&flagResponse != 0 || int(b[offSlot]) >= len(h.slots) || to.vol == 0 {
+	if len(b) < 24 || frameType(b) != etherTypeAoE || b[offFlags]&flagResponse != 0 ||
+		int(frameSlot(b)) >= len(h.slots) || to.vol == 0 {
 		return
 	}
-	v := h.volume(b[offSlot], to.vol)
+	v := h.volume(frameSlot(b), to.vol)
 	h.n++
 	if b[offCommand] != 0 {
 		v.control.delivered(at, to.proc, b)
@@ -212,11 +215,11 @@ func (h *history) delivered(at int64, to server, eligible bool, b []byte) {
 
 // emitted checks an answer that a process sent. readyNs is the time at which its content was complete.
 func (h *history) emitted(readyNs int64, from server, b []byte) {
-	if len(b) < 24 || frameType(b) != etherTypeAoE || int(b[offSlot]) >= len(h.slots) {
+	if len(b) < 24 || frameType(b) != etherTypeAoE || int(frameSlot(b)) >= len(h.slots) {
 		h.fail("a process sent a frame for no slot of ours: % x", b[:min(len(b), 36)])
 		return
 	}
-	v, proc := h.volume(b[offSlot], from.vol), from.proc
+	v, proc := h.volume(frameSlot(b), from.vol), from.proc
 	h.answered++
 	h.lastNs = readyNs
 	v.sawEpoch(h, readyNs, proc, from.epoch)
@@ -459,3 +462,6 @@ func (h *history) same(what, value string) {
 		h.fail("%s changed:\n  was % x\n  is  % x", what, old, value)
 	}
 }
+
+// frameSlot returns the slot that a request or a response names.
+func frameSlot(b []byte) membership.Slot { return membership.SlotOn(0, b[offSlot]) }

@@ -154,7 +154,7 @@ func (c *invariants) forced(v *raid.Volume) {
 	}
 }
 
-func slotOf(list []*membership.Volume, id raid.VolumeID) uint8 {
+func slotOf(list []*membership.Volume, id raid.VolumeID) membership.Slot {
 	for _, v := range list {
 		if v.ID() == id {
 			return v.Slot

@@ -121,7 +121,7 @@ func (c *controlHistory) judgeMask(h *history, v *volumeHistory) {
 }
 
 // clearMask admits all initiators again.
-func (o *operator) clearMask(slot uint8) {
+func (o *operator) clearMask(slot membership.Slot) {
 	if o.clearing[slot] {
 		return
 	}

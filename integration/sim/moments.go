@@ -112,7 +112,7 @@ func joined(a, b map[uint64]uint64) map[uint64]uint64 {
 }
 
 // noteSectors adds the sectors of some data that are not zeros.
-func noteSectors(values map[uint64]uint64, data []byte, slot uint8, lba uint64) {
+func noteSectors(values map[uint64]uint64, data []byte, slot membership.Slot, lba uint64) {
 	for b := range slices.Chunk(data, sectorBytes) {
 		if value := readSector(b, uint64(slot), lba); value != 0 {
 			values[lba] = value

@@ -204,19 +204,19 @@ func (o *operator) leave(h *host) {
 // recreate deletes the volume of a slot and makes a new one there.
 func (o *operator) recreate(slot int) {
 	s := o.w.newestState()
-	if s == nil || s.Slot(uint8(slot)) == nil {
+	if s == nil || s.Slot(membership.Slot(slot)) == nil {
 		return
 	}
-	old := s.Slot(uint8(slot)).ID()
+	old := s.Slot(membership.Slot(slot)).ID()
 	o.doomed[old] = true
 	o.want(&task{
 		what: fmt.Sprintf("slot %d gets another volume than %d", slot, old),
 		done: func(s *membership.State) bool {
-			v := s.Slot(uint8(slot))
+			v := s.Slot(membership.Slot(slot))
 			return v != nil && v.ID() > old
 		},
 		next: func(s *membership.State) wire.AdminRequest {
-			if s.Slot(uint8(slot)) != nil {
+			if s.Slot(membership.Slot(slot)) != nil {
 				return wire.AdminRequest{Kind: "delete", Vol: old}
 			}
 			if i := slices.IndexFunc(s.Disks, func(d membership.Disk) bool { return d.Evacuating }); i >= 0 {
@@ -239,14 +239,14 @@ func (w *world) volumeOf(v volumeShape) *membership.Create {
 	}
 	return &membership.Create{Slot: v.slot, Name: fmt.Sprintf("v%d", v.slot), SizeBytes: uint64(v.sizeMiB) << 20,
 		Layout: raid.Layout{K: v.k, M: v.m, UnitBytes: v.unitBytes}, ExtentMiB: v.extentMiB, Domain: domain, Strict: v.strict, Thin: v.thin,
-		Identity: membership.Identity{MACs: v.slot % 3}} // as many as is usual, one, or two
+		Identity: membership.Identity{MACs: uint8(v.slot % 3)}} // as many as is usual, one, or two
 }
 
 // macsOf returns the MACs that may serve a volume on a SAN path: always the same, whoever owns it (docs/dev/architecture.md, what must always hold, 7).
 func macsOf(v *membership.Volume, path int) []aoe.MAC {
 	macs := make([]aoe.MAC, v.Identity.MACsPerPath())
 	for i := range macs {
-		macs[i] = aoe.ServingMAC([16]byte(clusterID), simShelf, v.Slot, uint8(path), uint8(i))
+		macs[i] = aoe.ServingMAC([16]byte(clusterID), simShelf, v.Slot.Minor(), uint8(path), uint8(i))
 	}
 	return macs
 }

@@ -206,7 +206,7 @@ func (p *process) frame(path int, b []byte) {
 	p.stampNs = max(p.stampNs+1, p.now())
 	p.sockets[path] = append(p.sockets[path], front.SANFrame{Path: path, RxNs: p.stampNs, Data: b})
 	if frameType(b) == etherTypeAoE && len(b) >= 24 {
-		to, eligible := p.mayExecute(b[offSlot])
+		to, eligible := p.mayExecute(frameSlot(b))
 		p.w.history.delivered(p.w.sched.nowNs, to, eligible, b)
 	}
 	p.wake()
@@ -214,7 +214,7 @@ func (p *process) frame(path int, b []byte) {
 
 // mayExecute says whether a frame for a slot that this process receives now may ever be executed by it: it is the owner, or
 // it has applied the end of the former owner's term (A.4.12).
-func (p *process) mayExecute(slot uint8) (to server, eligible bool) {
+func (p *process) mayExecute(slot membership.Slot) (to server, eligible bool) {
 	s := p.node.State()
 	v := s.Slot(slot)
 	if v == nil {
@@ -260,7 +260,7 @@ func (p *process) peerData(peer raid.NodeID, data []byte) {
 		p.w.fail("node %d cannot read a message of node %d: %v", p.index+1, peer, err)
 	}
 	if m.Passed != nil {
-		to, _ := p.mayExecute(m.Passed.Data[offSlot])
+		to, _ := p.mayExecute(frameSlot(m.Passed.Data))
 		p.w.history.delivered(p.w.sched.nowNs, to, true, m.Passed.Data)
 	}
 	p.input(func(now int64) { p.node.Peer(now, peer, m) })
@@ -359,12 +359,12 @@ func (p *process) judgeFrames(frames []front.TxFrame) {
 			if p.judgeShown(f.Path, b) {
 				continue
 			}
-			v := p.node.State().Slot(b[offSlot])
+			v := p.node.State().Slot(frameSlot(b))
 			if v == nil {
-				p.w.fail("node %d answers for slot %d, which is empty", p.index+1, b[offSlot])
+				p.w.fail("node %d answers for slot %d, which is empty", p.index+1, frameSlot(b))
 			}
 			if !slices.Contains(macsOf(v, f.Path), frameSrc(b)) {
-				p.w.fail("node %d answers for slot %d on path %d from %v", p.index+1, b[offSlot], f.Path, frameSrc(b))
+				p.w.fail("node %d answers for slot %d on path %d from %v", p.index+1, frameSlot(b), f.Path, frameSrc(b))
 			}
 			p.w.history.sender = v.Data
 			p.w.history.emitted(p.w.sched.nowNs, p.server(v), b)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"clade/aoe/initiator/load/register"
+	"clade/membership"
 	"clade/raid"
 	"clade/store"
 )
@@ -111,7 +112,7 @@ func (w *world) driverOf(id raid.DiskID) *driver {
 	return nil
 }
 
-func (w *world) settleVolume(slot uint8, v *raid.Volume) {
+func (w *world) settleVolume(slot membership.Slot, v *raid.Volume) {
 	owner := w.ownerOf(v)
 	var commit raid.Seq
 	for _, o := range owner.node.Owners(owner.now()) {
@@ -131,7 +132,8 @@ func (w *world) settleVolume(slot uint8, v *raid.Volume) {
 }
 
 // settleRegion compares the parities of one region of all shards and reads its data.
-func (w *world) settleRegion(slot uint8, v *raid.Volume, geo *raid.Geometry, code *raid.Coder, x, region uint32, commit raid.Seq) {
+func (w *world) settleRegion(slot membership.Slot, v *raid.Volume, geo *raid.Geometry, code *raid.Coder, x,
+	region uint32, commit raid.Seq) {
 	k, width := v.Layout.K, v.Layout.Width()
 	byRole := make([][][]byte, width)
 	for _, pl := range v.Extents[x].Shards {
@@ -174,7 +176,7 @@ func (w *world) settleRegion(slot uint8, v *raid.Volume, geo *raid.Geometry, cod
 }
 
 // settleBlock makes a block found on disk one more read of its sectors.
-func (w *world) settleBlock(slot uint8, v *raid.Volume, at uint64, b []byte) {
+func (w *world) settleBlock(slot membership.Slot, v *raid.Volume, at uint64, b []byte) {
 	if at >= v.Size {
 		return
 	}

@@ -5,11 +5,12 @@ import (
 	"strings"
 
 	"clade/aoe/initiator"
+	"clade/membership"
 )
 
 // volumeShape is one volume of a run.
 type volumeShape struct {
-	slot      uint8
+	slot      membership.Slot
 	k, m      int
 	unitBytes int
 	sizeMiB   int
@@ -273,7 +274,7 @@ func (s *shape) chooseVolumes(r random) {
 			}
 		}
 		v := fit[r.IntN(len(fit))]
-		v.slot = uint8(slot)
+		v.slot = membership.Slot(slot)
 		v.unitBytes = pick(r, 4096, 8192, 65536, 1<<20)
 		v.extentMiB = uint32(v.k * int(r.between(1, 3)))
 		v.sizeMiB = int(v.extentMiB) * int(r.between(1, 2))

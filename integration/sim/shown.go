@@ -30,7 +30,7 @@ const (
 	viewerSlots = 24
 )
 
-func newViewer(w *world, slot uint8) *viewer {
+func newViewer(w *world, slot membership.Slot) *viewer {
 	v := &viewer{keeper: keeper{w: w, rnd: newRandom(w.shape.seed, fmt.Sprint("viewer", slot)), slot: slot}, tried: map[string]bool{}}
 	v.next = v.choose
 	for p := range w.shape.paths {
@@ -77,18 +77,20 @@ func (v *viewer) choose() {
 			v.later()
 			return
 		}
-		v.open(h, x, uint8(slot), r.Snapshots.Snapshots[0].SizeBytes)
+		v.open(h, x, membership.Slot(slot), r.Snapshots.Snapshots[0].SizeBytes)
 	})
 }
 
 // open reads all blocks of a shown snapshot that initiators have ever sent a write for.
-func (v *viewer) open(h *volumeHistory, x *moment, slot uint8, size uint64) {
+func (v *viewer) open(h *volumeHistory, x *moment, slot membership.Slot, size uint64) {
 	w := v.w
 	w.count.hit("snapshot shown")
 	v.turn++
-	v.mac = aoe.MAC{0x02, 0x1B, 0, v.slot, byte(v.number >> 8), byte(v.number)} // a host that has no former snapshot of the slot open
-	v.dev = initiator.NewDevice(initiator.Config{MAC: v.mac, Shelf: simShelf, Slot: slot, DiscoverEachNs: 200 * ms,
-		MTUs: slices.Repeat([]int{w.shape.initiators[0].mtu}, len(v.ports))})
+	// A host that has no previous snapshot of the slot open.
+	v.mac = aoe.MAC{0x02, 0x1B, 0, byte(v.slot), byte(v.number >> 8), byte(v.number)}
+	v.dev = initiator.NewDevice(initiator.Config{MAC: v.mac, Shelf: simShelf, Slot: slot.Minor(),
+		DiscoverEachNs: 200 * ms,
+		MTUs:           slices.Repeat([]int{w.shape.initiators[0].mtu}, len(v.ports))})
 	var reads []*initiator.Op
 	for _, b := range slices.Sorted(maps.Keys(h.sentBlocks())) {
 		if b < size/raid.BlockBytes {
@@ -102,7 +104,7 @@ func (v *viewer) open(h *volumeHistory, x *moment, slot uint8, size uint64) {
 const viewerDepth = 16
 
 // follow looks after the reads every few milliseconds. So many of them have been submitted.
-func (v *viewer) follow(h *volumeHistory, x *moment, slot uint8, reads []*initiator.Op, submitted int) {
+func (v *viewer) follow(h *volumeHistory, x *moment, slot membership.Slot, reads []*initiator.Op, submitted int) {
 	w, now := v.w, v.w.sched.nowNs
 	if x.gone && !w.shape.recovers {
 		w.fail("slot %d: snapshot %s was deleted while it was shown", v.slot, x.name)
@@ -136,7 +138,7 @@ func (v *viewer) follow(h *volumeHistory, x *moment, slot uint8, reads []*initia
 }
 
 // served reports whether the viewer can expect answers from a slot. The state may be older than the answer to its show.
-func (v *viewer) served(mv *membership.Volume, slot uint8) bool {
+func (v *viewer) served(mv *membership.Volume, slot membership.Slot) bool {
 	if mv == nil || !mv.Control.Allows(v.mac) || !mv.Access.Admits(v.mac) {
 		return false
 	}
@@ -152,7 +154,7 @@ func (v *viewer) send() {
 
 // judgeShown reports whether a process has answered for a shown snapshot. Only the owner of its volume may, from the snapshot's own MACs.
 func (p *process) judgeShown(path int, frame []byte) bool {
-	mv, x := membership.ExportInSlot(p.node.State().Volumes, frame[offSlot])
+	mv, x := membership.ExportInSlot(p.node.State().Volumes, frameSlot(frame))
 	if x == nil {
 		return false
 	}

@@ -64,7 +64,7 @@ func (s *shape) tightMiB() uint64 {
 type keeper struct {
 	w      *world
 	rnd    random
-	slot   uint8
+	slot   membership.Slot
 	turn   int // what belongs to an earlier one is ignored
 	number int
 	parts  int // of the pool, when he looked last
@@ -84,7 +84,7 @@ func (w *world) planSnapshots() {
 			continue
 		}
 		if w.lasting == nil {
-			w.lasting = map[uint8]uint32{}
+			w.lasting = map[membership.Slot]uint32{}
 		}
 		w.lasting[v.slot] = 1
 		k := &keeper{w: w, rnd: newRandom(w.shape.seed, fmt.Sprint("keeper", v.slot)), slot: v.slot}

@@ -27,7 +27,7 @@ type world struct {
 	atlas    *atlas
 	inject   *injector
 	operator *operator
-	lasting  map[uint8]uint32 // by slot of volumes that grow: the number of extents that they began with
+	lasting  map[membership.Slot]uint32 // by slot of volumes that grow: the number of extents that they began with
 	history  *history
 	checks   *invariants
 	procs    int                       // processes started so far

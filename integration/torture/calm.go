@@ -122,7 +122,8 @@ func changes(before, now *lab.NodeStatus) []Change {
 		for k := range before.Volumes {
 			a, b := &before.Volumes[k], &now.Volumes[i]
 			if a.Slot == b.Slot && a.Epoch < b.Epoch {
-				out = append(out, Change{Slot: b.Slot, From: a.OwnerName, To: b.OwnerName, Epoch: uint64(b.Epoch)})
+				out = append(out, Change{Slot: b.Slot.Minor(), From: a.OwnerName, To: b.OwnerName,
+					Epoch: uint64(b.Epoch)})
 			}
 		}
 	}

@@ -40,8 +40,8 @@ func (r *run) identify(ctx context.Context) (*identity, error) {
 	}
 	for i := range st.Volumes {
 		v := &st.Volumes[i]
-		out.serial[v.Slot], out.macs[v.Slot] = v.Serial, v.ServingMACs
-		if out.identify[v.Slot], err = r.identifyOne(ctx, v.Slot); err != nil {
+		out.serial[v.Slot.Minor()], out.macs[v.Slot.Minor()] = v.Serial, v.ServingMACs
+		if out.identify[v.Slot.Minor()], err = r.identifyOne(ctx, v.Slot.Minor()); err != nil {
 			return nil, err
 		}
 	}
@@ -146,12 +146,12 @@ func (r *run) sane(raw []byte) error {
 			return fmt.Errorf("%s: owner %q, active %v", v.Address, v.OwnerName, v.Active)
 		case v.Layout != r.lab.Spec.Layout || v.SizeBytes != r.lab.Spec.SizeBytes:
 			return fmt.Errorf("%s: layout %s, %d bytes", v.Address, v.Layout, v.SizeBytes)
-		case uint64(v.Epoch) < r.epochs[v.Slot]:
-			return fmt.Errorf("%s: epoch %d after epoch %d", v.Address, v.Epoch, r.epochs[v.Slot])
+		case uint64(v.Epoch) < r.epochs[v.Slot.Minor()]:
+			return fmt.Errorf("%s: epoch %d after epoch %d", v.Address, v.Epoch, r.epochs[v.Slot.Minor()])
 		case v.Slot <= loadedSlots && v.Config != "" || strings.ContainsAny(v.Config, "\n"):
 			return fmt.Errorf("%s: config string %q, which nobody set", v.Address, v.Config)
 		}
-		r.epochs[v.Slot] = uint64(v.Epoch)
+		r.epochs[v.Slot.Minor()] = uint64(v.Epoch)
 	}
 	return nil
 }

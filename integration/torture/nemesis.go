@@ -8,6 +8,7 @@ import (
 
 	"clade/aoe"
 	"clade/integration/lab"
+	"clade/membership"
 )
 
 // exitMax is how long a process may take to end that was killed, or whose child was.
@@ -97,7 +98,7 @@ func (n *nemesis) find(ctx context.Context, a act, slot uint8) (string, error) {
 		return st.LeaderName, nil
 	}
 	for i := range st.Volumes {
-		if st.Volumes[i].Slot == slot {
+		if st.Volumes[i].Slot == membership.Slot(slot) {
 			return st.Volumes[i].OwnerName, nil
 		}
 	}
@@ -137,7 +138,7 @@ func (n *nemesis) loseMAC(ctx context.Context, s struck) error {
 	var mac aoe.MAC
 	if err := lab.Await(ctx, n.lab, fmt.Sprintf("the volume in slot %d", s.slot), func(st *lab.NodeStatus) bool {
 		for i := range st.Volumes {
-			if v := &st.Volumes[i]; v.Slot == s.slot {
+			if v := &st.Volumes[i]; v.Slot == membership.Slot(s.slot) {
 				mac = v.ServingMACs[s.path*v.MACsPerPath+s.number%v.MACsPerPath]
 				return true
 			}

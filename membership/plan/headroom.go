@@ -35,9 +35,9 @@ func starvedPool(v *membership.Volume, s *membership.State, free membership.Spac
 		usable := func(free membership.Space) uint64 { return free.Only(disks).UsableMiB(o.Data.Layout, o.Domain) }
 		if mib := usable(left); mib < o.Pool.StepMiB() && mib*starvedShare < usable(free) {
 			l := v.Choice.Layout
-			return fmt.Sprintf("e%d.%d as %d+%d would use the space that e%d.%d needs to grow, "+
+			return fmt.Sprintf("%s as %d+%d would use the space that %s needs to grow, "+
 				"because that volume is thin or has had snapshots: add a disk first",
-				s.Shelf, v.Slot, l.K, l.M, s.Shelf, o.Slot)
+				s.Address(v.Slot), l.K, l.M, s.Address(o.Slot))
 		}
 	}
 	return ""

@@ -87,7 +87,7 @@ func reserveParityDisks(c *membership.VolumeMove, s *membership.State) error {
 		return nil
 	}
 	c.For = nil
-	name, unit := fmt.Sprintf("e%d.%d as %d+%d", s.Shelf, v.Slot, l.K, c.Parity), v.Domain.Noun(s)
+	name, unit := fmt.Sprintf("%s as %d+%d", s.Address(v.Slot), l.K, c.Parity), v.Domain.Noun(s)
 	switch {
 	case why != "":
 		return blockedError{&Blocked{Why: why}}

@@ -461,7 +461,7 @@ func (p *scheduler) index() {
 }
 
 func (p *scheduler) name(v *membership.Volume) string {
-	return fmt.Sprintf("e%d.%d (%d+%d)", p.s.Shelf, v.Slot, v.Data.Layout.K, v.Data.Layout.M)
+	return fmt.Sprintf("%s (%d+%d)", p.s.Address(v.Slot), v.Data.Layout.K, v.Data.Layout.M)
 }
 
 // whyImmobile returns why no shard of a volume can migrate, or "". The volume must be served,

@@ -51,7 +51,7 @@ func Info(i, level int) membership.NodeInfo {
 }
 
 // Create returns the command for a volume with k data and m parity shards.
-func Create(slot uint8, k, m int, sizeMiB uint64) *membership.Create {
+func Create(slot membership.Slot, k, m int, sizeMiB uint64) *membership.Create {
 	return &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), SizeBytes: sizeMiB << 20,
 		Layout: raid.Layout{K: k, M: m, UnitBytes: 64 << 10}}
 }

@@ -14,7 +14,7 @@ var domains = []membership.FailureDomain{membership.DomainMachine, membership.Do
 func (h *history) layout() raid.Layout { return raid.Layout{K: 1 + h.r.IntN(4), M: h.r.IntN(3)} }
 
 func (h *history) create() *membership.Create {
-	slot := uint8(h.r.IntN(4))
+	slot := membership.Slot(h.r.IntN(4))
 	c := &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), SizeBytes: (1 + h.r.Uint64N(4000)) << 20,
 		Layout: h.layout(), ExtentMiB: uint32(h.r.IntN(3) * 300), Thin: h.oneIn(3), Nobody: h.oneIn(8)}
 	c.Layout.UnitBytes = 64 << 10
@@ -134,7 +134,8 @@ func (h *history) volumeCommand(v *membership.Volume) membership.Body {
 		if len(v.Exports) > 0 {
 			return &membership.UnexportSnapshot{Vol: id, ID: v.Exports[0].ID}
 		}
-		return &membership.ExportSnapshot{Vol: id, Epoch: d.Epoch, ID: h.s.NextVolume, Slot: uint8(3 + h.r.IntN(5)),
+		return &membership.ExportSnapshot{Vol: id, Epoch: d.Epoch, ID: h.s.NextVolume,
+			Slot:     membership.Slot(3 + h.r.IntN(5)),
 			Snapshot: h.uuid(), Name: "s", SizeBytes: v.SizeBytes()}
 	case 21:
 		return &membership.VolumeAttach{Vol: id, Hosts: []string{h.host()}, Exclusive: h.oneIn(3), Seen: h.s.Applied}

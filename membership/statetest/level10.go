@@ -45,7 +45,7 @@ func (h *history) cloneCommand(v *membership.Volume) membership.Body {
 			Cancel: h.oneIn(2), OutOfSpace: h.oneIn(2)}
 	}
 	c := h.create()
-	c.Slot, c.Thin = uint8(h.r.IntN(8)), !h.oneIn(10)
+	c.Slot, c.Thin = membership.Slot(h.r.IntN(8)), !h.oneIn(10)
 	c.Name = fmt.Sprint("v", c.Slot)
 	origin := membership.Origin{Parent: v.ID(), Snapshot: h.uuid(), Name: "s", SizeBytes: 256 << 20,
 		Request: h.s.Applied, State: membership.Linked}
@@ -64,7 +64,7 @@ func (h *history) replicationEdit(v *membership.Volume) *membership.ReplicationE
 			ExpiresMs: h.clockMs}
 	case 1, 2:
 		c.Peer = &membership.Peer{ID: id, Name: name, Key: membership.Secret{byte(h.r.IntN(8))},
-			Addresses: []string{"10.0.1.1:7773"}[:h.r.IntN(2)], FirstSlot: 200, Slots: uint8(20 * n)}
+			Addresses: []string{"10.0.1.1:7773"}[:h.r.IntN(2)], FirstSlot: 200, Slots: uint16(20 * n)}
 		c.DropInvitations = []membership.UUID{id}
 	case 3:
 		c.Link = link

@@ -159,7 +159,7 @@ func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
 		if err := checkSlot(*spec.Slot); err != nil {
 			return nil, err
 		}
-		c.Slot = uint8(*spec.Slot)
+		c.Slot = membership.Slot(*spec.Slot)
 	}
 	if spec.Layout != "" {
 		layout, ok := raid.ParseLayout(spec.Layout)
@@ -177,7 +177,7 @@ func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
 	return c, nil
 }
 
-func nameInSlot(name string, slot uint8) string {
+func nameInSlot(name string, slot membership.Slot) string {
 	return strings.Replace(name, api.SlotPlaceholder, fmt.Sprint(slot), 1)
 }
 
@@ -201,7 +201,7 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 		if err != nil {
 			return nil, err
 		}
-		c.Slot = uint8(slot)
+		c.Slot = membership.Slot(slot)
 	}
 	if spec.Layout == "" {
 		byMachine := c.Domain == "" || c.Domain == membership.DomainMachine

@@ -31,7 +31,7 @@ func (st *Status) settled() bool {
 
 // FreeSlot returns the lowest free slot from 1 up.
 func FreeSlot(s *report.Status) (int, error) {
-	taken := map[uint8]bool{}
+	taken := map[membership.Slot]bool{}
 	for i := range s.Volumes {
 		taken[s.Volumes[i].Slot] = true
 		for _, x := range s.Volumes[i].Shown {
@@ -39,10 +39,10 @@ func FreeSlot(s *report.Status) (int, error) {
 		}
 	}
 	for _, slot := range s.TakenSlots {
-		taken[uint8(slot)] = true
+		taken[membership.Slot(slot)] = true
 	}
 	for slot := 1; slot <= membership.MaxSlot; slot++ {
-		if !taken[uint8(slot)] {
+		if !taken[membership.Slot(slot)] {
 			return slot, nil
 		}
 	}

@@ -52,7 +52,7 @@ func (h *house) create(slot int, owner raid.NodeID) {
 		v.Members = append(v.Members, raid.Member{Disk: h.state.Disks[i].ID, InSync: true})
 	}
 	h.state.Volumes = append(h.state.Volumes,
-		&membership.Volume{Data: v, Slot: uint8(slot), Name: fmt.Sprint("vol", slot)})
+		&membership.Volume{Data: v, Slot: membership.Slot(slot), Name: fmt.Sprint("vol", slot)})
 }
 
 // change replaces a volume, as each command does.

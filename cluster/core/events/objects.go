@@ -1,8 +1,6 @@
 package events
 
 import (
-	"fmt"
-
 	"clade/cluster/api"
 	"clade/membership"
 	"clade/raid"
@@ -30,6 +28,6 @@ func About(s *membership.State, volume raid.VolumeID, node raid.NodeID, disks ..
 }
 
 func aboutVolume(s *membership.State, v *membership.Volume) api.EventObjects {
-	return api.EventObjects{Volume: v.Name, VolumeID: uint64(v.ID()), Address: fmt.Sprintf("e%d.%d", s.Shelf, v.Slot),
+	return api.EventObjects{Volume: v.Name, VolumeID: uint64(v.ID()), Address: s.Address(v.Slot),
 		Epoch: uint64(v.Data.Epoch)}
 }

@@ -9,6 +9,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/sanpaths"
 	"clade/cluster/core/wire"
+	"clade/membership"
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -87,8 +88,8 @@ type slotClients struct {
 // mounted the new one from such an owner. So no host is refused before the upgrade is finished, and
 // nothing that was noted until then counts afterwards.
 type Clients struct {
-	slots    [256]slotClients
-	vols     *[256]*Volume // by slot: those that are there now
+	slots    slotTable[slotClients]
+	vols     *slotTable[*Volume] // by slot: those that are there now
 	ports    sanpaths.Clients
 	complete bool // the upgrade is finished: all owners report their clients
 
@@ -151,7 +152,7 @@ func (s *slotClients) row(mac aoe.MAC) *client {
 // sender still has the slot's previous volume open, or has had this one open since before a
 // rollback.
 func (t *Clients) mayUse(v *Volume, r *aoe.Request, path int, write bool, nowNs int64) bool {
-	c := t.slots[v.Conf.Slot].row(r.Src)
+	c := t.slots.at(v.Conf.Slot).row(r.Src)
 	c.sample(r, nowNs)
 	tool := c.ofTool(r)
 	if tool && !write && len(r.Frame) > askFrameMin {
@@ -196,7 +197,7 @@ func (t *Clients) heard(mac aoe.MAC, nowNs int64) {
 // asked notes requests other than I/O. It reports whether the other nodes should hear of the change
 // immediately.
 func (t *Clients) asked(v *Volume, r *aoe.Request, nowNs int64) (tell bool) {
-	s := &t.slots[v.Conf.Slot]
+	s := t.slots.at(v.Conf.Slot)
 	if c := s.find(r.Src); c != nil {
 		c.heardNs = nowNs
 		if r.Command == aoe.CommandConfig && !r.Wildcard() && !r.OfTool() {
@@ -251,7 +252,7 @@ func (t *Clients) Follow(trusts bool, reticent []raid.NodeID) {
 func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 	for i, first := 0, t.resume; i < len(t.slots); i++ {
 		slot := (first + i) % len(t.slots)
-		v := t.vols[slot]
+		v := t.vols.get(membership.Slot(slot))
 		if v != nil && !t.complete && slices.Contains(t.silentNodes, v.Conf.Data.Owner) {
 			t.slots[slot] = slotClients{}
 		}
@@ -269,7 +270,7 @@ func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 				return out
 			}
 			c.reportedNs = nowNs
-			r := wire.ClientReport{Slot: uint8(slot), MAC: c.mac, Use: c.use, Early: !t.complete, IO: -1,
+			r := wire.ClientReport{Slot: membership.Slot(slot), MAC: c.mac, Use: c.use, Early: !t.complete, IO: -1,
 				Paths: c.paths,
 				Reads: c.reads, Writes: c.writes, Resends: c.resends, Plan9: c.tags.fits >= tagFits}
 			if c.ioNs != 0 {
@@ -291,8 +292,9 @@ func (t *Clients) Remind(nowNs int64) (any bool) {
 		return false
 	}
 	for slot := range t.slots {
+		v := t.vols.get(membership.Slot(slot))
 		for i := range t.slots[slot].rows {
-			if c := &t.slots[slot].rows[i]; c.use.Open() && (t.vols[slot] == nil || !t.vols[slot].is(c.use)) {
+			if c := &t.slots[slot].rows[i]; c.use.Open() && (v == nil || !v.is(c.use)) {
 				c.changedNs, any = nowNs, true
 			}
 		}
@@ -307,7 +309,7 @@ func (t *Clients) Reported(nowNs int64, reports []wire.ClientReport) {
 		if r.Early && t.complete {
 			continue
 		}
-		c := t.slots[r.Slot].row(r.MAC)
+		c := t.slots.at(r.Slot).row(r.MAC)
 		later := r.Use.Compare(c.use)
 		if later < 0 { // that node has missed what the host did since: tell it
 			c.changedNs = nowNs
@@ -334,7 +336,7 @@ func (t *Clients) Reported(nowNs int64, reports []wire.ClientReport) {
 // Of lists the hosts that use a volume or did, the most recent first.
 func (t *Clients) Of(nowNs int64, v *Volume) []report.ClientStatus {
 	out := []report.ClientStatus{}
-	for _, c := range t.slots[v.Conf.Slot].rows {
+	for _, c := range t.slots.get(v.Conf.Slot).rows {
 		former := !v.is(c.use)
 		if !c.use.Open() && c.ioNs == 0 || former && !(t.complete && c.use.Open()) {
 			continue
@@ -367,7 +369,7 @@ func (t *Clients) Look(nowNs int64, v *Volume, out *report.KnownVolume) {
 	for _, c := range t.ports.Narrow(nowNs, v.ID) {
 		out.Narrow = append(out.Narrow, report.ClientPort(c))
 	}
-	for i := range t.slots[v.Conf.Slot].rows {
+	for i := range t.slots.get(v.Conf.Slot).rows {
 		if c := &t.slots[v.Conf.Slot].rows[i]; !v.is(c.use) && c.use.Open() && c.refusedNs != 0 &&
 			nowNs-c.refusedNs < sanpaths.ClientGoneNs {
 			out.Former = append(out.Former, c.mac)

@@ -20,9 +20,9 @@ type KnownClients struct {
 // KnownClient is the last that was heard of a host and a slot. Hosts that have closed their volume
 // are kept too: another node may have been away when they did, and still have them as open.
 type KnownClient struct {
-	Slot uint8          `json:"slot"`
-	MAC  aoe.MAC        `json:"mac"`
-	Use  wire.ClientUse `json:"use"`
+	Slot membership.Slot `json:"slot"`
+	MAC  aoe.MAC         `json:"mac"`
+	Use  wire.ClientUse  `json:"use"`
 }
 
 // Changes counts the changes of KnownClients in this process.
@@ -39,7 +39,7 @@ func (t *Clients) Known(cluster membership.UUID) KnownClients {
 	for slot := range t.slots {
 		for i := range t.slots[slot].rows {
 			if c := &t.slots[slot].rows[i]; c.use.Vol != 0 {
-				out.Clients = append(out.Clients, KnownClient{uint8(slot), c.mac, c.use})
+				out.Clients = append(out.Clients, KnownClient{membership.Slot(slot), c.mac, c.use})
 			}
 		}
 	}
@@ -58,7 +58,7 @@ func (t *Clients) Load(known *KnownClients, next raid.VolumeID, cluster membersh
 			continue
 		}
 		t.complete = true
-		if c := t.slots[k.Slot].row(k.MAC); k.Use.Compare(c.use) > 0 {
+		if c := t.slots.at(k.Slot).row(k.MAC); k.Use.Compare(c.use) > 0 {
 			c.use = k.Use
 		}
 	}
@@ -67,7 +67,7 @@ func (t *Clients) Load(known *KnownClients, next raid.VolumeID, cluster membersh
 // InUse reports whether some host has a volume, or one of its exported snapshots, open.
 func (fr *Front) InUse(id raid.VolumeID) bool {
 	open := func(v *Volume) bool {
-		rows := fr.Clients.slots[v.Conf.Slot].rows
+		rows := fr.Clients.slots.get(v.Conf.Slot).rows
 		return slices.ContainsFunc(rows, func(c client) bool { return c.use.Open() && v.is(c.use) })
 	}
 	i, ok := fr.index(id)

@@ -48,8 +48,7 @@ type Config struct {
 
 // Known is what a Front has to know of its node and of the cluster. The node keeps it up to date.
 type Known struct {
-	Cluster     membership.UUID // from which serving MACs are made: a cluster that was recovered keeps it
-	Shelf       uint16
+	Addresses   membership.Addresses
 	SectorCount uint8
 
 	WallNs       int64             // how far the wall clock is ahead of the node's; 0: not known yet
@@ -79,10 +78,10 @@ type Front struct {
 	cfg    Config
 	now    int64
 	lease  *lease.Record
-	vols   []*Volume    // sorted by id
-	slots  [256]*Volume // the same by slot
-	blocks raid.Blocks  // pool for the blocks that the owners write
-	pace   owner.Pace   // paces the copying of all owners
+	vols   []*Volume          // sorted by id
+	slots  slotTable[*Volume] // the same by slot
+	blocks raid.Blocks        // pool for the blocks that the owners write
+	pace   owner.Pace         // paces the copying of all owners
 
 	tokens   tokenTable
 	tx       txQueue

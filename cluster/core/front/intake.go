@@ -3,6 +3,7 @@ package front
 import (
 	"clade/aoe"
 	"clade/cluster/core/sanpaths"
+	"clade/membership"
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -48,7 +49,7 @@ func (fr *Front) Frame(f *SANFrame) Kind {
 	var r aoe.Request
 	err := aoe.ParseRequest(f.Data, &r)
 	if fr.now-f.RxNs > IntakeAgeNs {
-		if err != nil || r.Slot == aoe.SlotWildcard || !fr.joins(fr.slots[r.Slot], &r, f) {
+		if err != nil || r.Slot == aoe.SlotWildcard || !fr.joins(fr.slots.get(membership.SlotOn(0, r.Slot)), &r, f) {
 			fr.Stats.DropOld++
 		}
 		return Old
@@ -66,7 +67,7 @@ func (fr *Front) Frame(f *SANFrame) Kind {
 		return Request
 	}
 	if r.Slot != aoe.SlotWildcard {
-		fr.frameFor(fr.slots[r.Slot], &r, f)
+		fr.frameFor(fr.slots.get(membership.SlotOn(0, r.Slot)), &r, f)
 		return Request
 	}
 	fr.heedless.asked(&r, fr.now)
@@ -188,7 +189,7 @@ func (fr *Front) joins(v *Volume, r *aoe.Request, f *SANFrame) bool {
 		return false
 	}
 	fr.Stats.Repeats++
-	fr.Clients.slots[v.Conf.Slot].resent(r.Src)
+	fr.Clients.slots.at(v.Conf.Slot).resent(r.Src)
 	return true
 }
 

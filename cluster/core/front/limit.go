@@ -235,7 +235,7 @@ func (l *limiter) take(fr *Front, v *Volume, r *aoe.Request, f *SANFrame, act *a
 	switch mine := l.each[r.Src]; {
 	case admitted && fr.repeats(row, v, f, act) || l.joins(fr.now, f, act):
 		fr.Stats.Repeats++
-		fr.Clients.slots[v.Conf.Slot].resent(r.Src)
+		fr.Clients.slots.at(v.Conf.Slot).resent(r.Src)
 	case (len(l.held) == 0 || rule.Off("LIMIT_OVERTAKES")) && l.dueNs() <= fr.now:
 		l.spend(fr.now, r, act, int(v.target.Identity.SectorCount))
 		fr.submit(v, r, f, act)

@@ -10,8 +10,12 @@ import (
 // knows: it holds a lease, and has applied the creation of the volume that the host last used.
 // This also keeps the node silent about slots that another target serves on the same shelf.
 func tellOccupant(fr *Front, r *aoe.Request, f *SANFrame) {
-	c, v := fr.Clients.slots[r.Slot].find(r.Src), fr.slots[r.Slot]
-	if c == nil || r.Shelf != fr.Known.Shelf || v == nil && !c.use.Open() {
+	slot, ours := fr.Known.Addresses.SlotAt(r.Shelf, r.Slot)
+	if !ours {
+		return
+	}
+	c, v := fr.Clients.slots.at(slot).find(r.Src), fr.slots.get(slot)
+	if c == nil || v == nil && !c.use.Open() {
 		return
 	}
 	knows := fr.lease.Valid(fr.now) && c.use.Vol < fr.Known.NextVolume

@@ -75,7 +75,7 @@ func (c *tagClock) sample(tag [4]byte, nowNs int64) {
 
 // tagsOfPlan9 reports whether a host's tags look like those of Plan 9's driver.
 func (t *Clients) tagsOfPlan9(v *Volume, mac aoe.MAC) bool {
-	c := t.slots[v.Conf.Slot].find(mac)
+	c := t.slots.at(v.Conf.Slot).find(mac)
 	return c != nil && c.tags.fits >= tagFits
 }
 

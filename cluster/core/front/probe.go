@@ -35,8 +35,9 @@ func (fr *Front) AnswerProbe(f *SANFrame, p *aoe.Probe) {
 
 // servedAt returns the volume that this node serves at a MAC of a path, nil if there is none.
 func (fr *Front) servedAt(path int, mac aoe.MAC) *Volume {
-	v := fr.slots[mac[5]] // see aoe.ServingMAC
-	if v == nil || !slices.Contains(v.macs[path], mac) || !v.Serving() {
+	slot, ours := fr.Known.Addresses.SlotOf(mac)
+	v := fr.slots.get(slot)
+	if !ours || v == nil || !slices.Contains(v.macs[path], mac) || !v.Serving() {
 		return nil
 	}
 	return v

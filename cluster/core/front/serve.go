@@ -69,7 +69,7 @@ func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action)
 	newest := fr.tokens.tags.of((*aoe.ATAHeader)(f.Data))
 	if fr.repeats(*newest, v, f, act) {
 		fr.Stats.Repeats++
-		fr.Clients.slots[v.Conf.Slot].resent(r.Src)
+		fr.Clients.slots.at(v.Conf.Slot).resent(r.Src)
 		return
 	}
 	if mine := v.queued[r.Src]; mine >= v.framesMax() || mine >= int(v.target.Identity.BufCount) && v.Owner.Crowded() {

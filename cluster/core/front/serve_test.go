@@ -26,7 +26,7 @@ func leased(t *testing.T, nowNs int64) *lease.Lease {
 }
 
 // served returns a Front whose node has taken over its only volume.
-func served(t *testing.T, slot uint8, record *lease.Record) (*Front, *Volume) {
+func served(t *testing.T, slot membership.Slot, record *lease.Record) (*Front, *Volume) {
 	t.Helper()
 	s := &membership.State{}
 	must := func(c membership.Body) {
@@ -47,7 +47,7 @@ func served(t *testing.T, slot uint8, record *lease.Record) (*Front, *Volume) {
 	fr := New(Config{Node: 1, Paths: 1, CacheBytes: 1 << 20}, record)
 	fr.Tick(10 * second)
 	fr.Known.FrameBytes, fr.Known.State = []int{0}, s
-	fr.Known.Cluster, fr.Known.Shelf, fr.Known.SectorCount = s.Cluster, s.Shelf, s.SectorCount
+	fr.Known.Addresses, fr.Known.SectorCount = s.Addresses(), s.SectorCount
 	v := fr.Add(s.Volumes[0])
 	fr.Change(v, s.Volumes[0], true)
 	fr.Take(v, owner.Config{Local: raid.DiskSet{1}})
@@ -75,7 +75,8 @@ func served(t *testing.T, slot uint8, record *lease.Record) (*Front, *Volume) {
 
 // request returns a request for one sector.
 func (v *Volume) request(lba uint64, command uint8) []byte {
-	f := aoe.AppendATARequest(nil, aoe.Header{Dst: v.macs[0][0], Src: aoe.MAC{2, 1}, Shelf: 7, Slot: v.Conf.Slot, Tag: [4]byte{1}},
+	f := aoe.AppendATARequest(nil, aoe.Header{Dst: v.macs[0][0], Src: aoe.MAC{2, 1}, Shelf: 7,
+		Slot: v.Conf.Slot.Minor(), Tag: [4]byte{1}},
 		aoe.ATA{AFlags: aoe.AFlagExtended, LBA: lba, Sectors: 1, Command: command})
 	if command == aoe.ATAWriteExt {
 		f = append(f, make([]byte, raid.SectorBytes)...)

@@ -102,17 +102,17 @@ func (v *Volume) withdrawOrphanedExports(fr *Front) {
 // export proposes a slot for a snapshot, and answers when that has applied.
 func (c *snapshotCall) export() {
 	c.list(func(r blockmap.Result) {
-		s, slot := c.named(r.Snapshots), uint8(*c.q.Slot)
+		s, slot := c.named(r.Snapshots), membership.Slot(*c.q.Slot)
 		if s == nil || !c.m.has(s.ID) { // a deletion may have come after the list
 			c.end(nil, blockmap.ErrNone)
 			return
 		}
-		switch x, taken := c.v.Conf.ExportOf(s.ID), c.fr.slots[slot]; {
+		switch x, taken := c.v.Conf.ExportOf(s.ID), c.fr.slots.get(slot); {
 		case x != nil && x.Slot == slot:
 			c.end(c.reply(*s), nil)
 		case x != nil:
-			c.end(nil, fmt.Errorf("another slot is %w for snapshot %q: e%d.%d; unexport that first",
-				membership.ErrExists, s.Name, c.fr.Known.Shelf, x.Slot))
+			c.end(nil, fmt.Errorf("another slot is %w for snapshot %q: %s; unexport that first",
+				membership.ErrExists, s.Name, c.fr.Known.Addresses.Text(x.Slot)))
 		case taken != nil:
 			c.end(nil, fmt.Errorf("slot %d is %w by %q", slot, membership.ErrExists, taken.Conf.Name))
 		default:

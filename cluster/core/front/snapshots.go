@@ -397,7 +397,7 @@ func (c *snapshotCall) rollBackTo(gen uint32, undo blockmap.Snapshot) {
 
 // open returns the hosts that have a volume open.
 func (t *Clients) open(v *Volume) (out []aoe.MAC) {
-	for i := range t.slots[v.Conf.Slot].rows {
+	for i := range t.slots.get(v.Conf.Slot).rows {
 		if c := &t.slots[v.Conf.Slot].rows[i]; c.use.Open() && v.is(c.use) {
 			out = append(out, c.mac)
 		}

@@ -56,16 +56,17 @@ type heard struct {
 // Add makes a volume known. Change has to follow.
 func (fr *Front) Add(mv *membership.Volume) *Volume {
 	v := &Volume{ID: mv.Data.ID, Conf: mv, queued: map[aoe.MAC]int{}, macs: make([][]aoe.MAC, fr.cfg.Paths)}
-	v.target.Identity = aoe.Identity{Shelf: fr.Known.Shelf, Slot: mv.Slot, Sectors: mv.SizeBytes() / raid.SectorBytes,
-		Serial: mv.Identity.Serial,
-		Model:  mv.Identity.Model, Firmware: mv.Identity.Firmware, BufCount: mv.Identity.BufCount,
+	v.target.Identity = aoe.Identity{Shelf: fr.Known.Addresses.Shelf(mv.Slot), Slot: mv.Slot.Minor(),
+		Sectors: mv.SizeBytes() / raid.SectorBytes,
+		Serial:  mv.Identity.Serial,
+		Model:   mv.Identity.Model, Firmware: mv.Identity.Firmware, BufCount: mv.Identity.BufCount,
 		FirmwareWord: mv.Identity.FirmwareWord,
 		SectorCount:  fr.Known.SectorCount}
 	v.target.Blank, v.scheduled.in = v.blank, &fr.Schedule
 	fr.setMACs(v)
 	i, _ := fr.index(v.ID)
 	fr.vols = slices.Insert(fr.vols, i, v)
-	fr.slots[mv.Slot] = v
+	*fr.slots.at(mv.Slot) = v
 	return v
 }
 
@@ -107,7 +108,7 @@ func (fr *Front) Change(v *Volume, mv *membership.Volume, first bool) {
 func (fr *Front) setMACs(v *Volume) {
 	for p := range v.macs {
 		for i := len(v.macs[p]); i < v.Conf.Identity.MACsPerPath(); i++ {
-			m := aoe.ServingMAC([16]byte(fr.Known.Cluster), fr.Known.Shelf, v.Conf.Slot, uint8(p), uint8(i))
+			m := fr.Known.Addresses.MAC(v.Conf.Slot, p, i)
 			v.macs[p] = append(v.macs[p], m)
 			if v.joined {
 				fr.Wants.Links = append(fr.Wants.Links, LinkChange{Path: p, MAC: m, Join: true})

@@ -87,7 +87,8 @@ func TestCapacityAddsUp(t *testing.T) {
 				d.Members = append(d.Members, raid.Member{Disk: raid.DiskID(i + 1), InSync: true})
 			}
 			d.Extents, d.Size = []raid.Extent{extent}, extent.MiB(d.Layout)<<20
-			s.Volumes = append(s.Volumes, &membership.Volume{Data: d, Slot: uint8(id), Domain: membership.DomainNode})
+			s.Volumes = append(s.Volumes, &membership.Volume{Data: d, Slot: membership.Slot(id),
+				Domain: membership.DomainNode})
 			w.Volumes = append(w.Volumes, KnownVolume{})
 		}
 		status := fullStatus(hearAll(w))

@@ -8,8 +8,6 @@
 package report
 
 import (
-	"fmt"
-
 	"clade/aoe"
 	"clade/membership"
 	"clade/raid"
@@ -132,7 +130,7 @@ func (w *View) neededBy() map[raid.DiskID][]string {
 		}
 		needs[v.ID()] = disks
 		for _, id := range disks {
-			out[id] = append(out[id], fmt.Sprintf("e%d.%d", w.State.Shelf, v.Slot))
+			out[id] = append(out[id], w.State.Address(v.Slot))
 		}
 	}
 	return out
@@ -170,7 +168,7 @@ func Needed(d *raid.Volume, in raid.DiskSet) (out raid.DiskSet) {
 func (w *View) volume(i int) VolumeStatus {
 	s, v := w.State, w.State.Volumes[i]
 	d := v.Data
-	out := VolumeStatus{ID: d.ID, Name: v.Name, Slot: v.Slot, Address: fmt.Sprintf("e%d.%d", s.Shelf, v.Slot),
+	out := VolumeStatus{ID: d.ID, Name: v.Name, Slot: v.Slot, Address: s.Address(v.Slot),
 		SizeBytes:  v.SizeBytes(),
 		DisksBytes: v.TakesMiB() << 20, Layout: layoutText(d.Layout), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch,
 		Active:      d.Active,
@@ -188,7 +186,7 @@ func (w *View) volume(i int) VolumeStatus {
 			out.Stale = append(out.Stale, m.Disk)
 		}
 	}
-	out.Shown = w.Volumes[i].shown(s.Shelf, v.Exports)
+	out.Shown = w.Volumes[i].shown(s.Addresses(), v.Exports)
 	r := w.ownerReport(i)
 	out.Limit, out.Labels = limitStatus(v.Limit, r), v.Labels
 	if r != nil {
@@ -220,7 +218,7 @@ func (w *View) volume(i int) VolumeStatus {
 func (w *View) macs(v *membership.Volume) (out []aoe.MAC) {
 	for path := range w.Paths {
 		for i := range v.Identity.MACsPerPath() {
-			out = append(out, aoe.ServingMAC([16]byte(w.State.Cluster), w.State.Shelf, v.Slot, uint8(path), uint8(i)))
+			out = append(out, w.State.Addresses().MAC(v.Slot, path, i))
 		}
 	}
 	return out

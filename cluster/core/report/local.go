@@ -1,6 +1,9 @@
 package report
 
-import "clade/raid"
+import (
+	"clade/membership"
+	"clade/raid"
+)
 
 // LocalStatus is Status with additions that only this node's process knows.
 type LocalStatus struct {
@@ -51,12 +54,12 @@ type LocalPath struct {
 
 // HistoryEvent is an event in the format that status has always had. api.Event says more.
 type HistoryEvent struct {
-	TimeMs int64  `json:"time_ms"` // CLOCK_REALTIME
-	Kind   string `json:"kind"`
-	Volume uint64 `json:"volume,omitempty"`
-	Slot   uint8  `json:"slot,omitempty"`
-	Epoch  uint64 `json:"epoch,omitempty"`
-	Disk   uint32 `json:"disk,omitempty"`
-	Peer   uint64 `json:"peer,omitempty"`
-	Text   string `json:"text,omitempty"`
+	TimeMs int64           `json:"time_ms"` // CLOCK_REALTIME
+	Kind   string          `json:"kind"`
+	Volume uint64          `json:"volume,omitempty"`
+	Slot   membership.Slot `json:"slot,omitempty"`
+	Epoch  uint64          `json:"epoch,omitempty"`
+	Disk   uint32          `json:"disk,omitempty"`
+	Peer   uint64          `json:"peer,omitempty"`
+	Text   string          `json:"text,omitempty"`
 }

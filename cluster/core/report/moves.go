@@ -327,7 +327,7 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 }
 
 func (l *moveList) address(v *membership.Volume) string {
-	return fmt.Sprintf("e%d.%d", l.w.State.Shelf, v.Slot)
+	return l.w.State.Address(v.Slot)
 }
 
 // add counts what has yet to move. to is 0 if it has no place.

@@ -17,8 +17,9 @@ func TestThinVolumesRunOutOfRoomTogether(t *testing.T) {
 		for i := range volumes {
 			d := like.Data.Clone()
 			d.ID, d.Extents = raid.VolumeID(i+1), d.Extents[:1]
-			w.State.Volumes = append(w.State.Volumes, &membership.Volume{Data: d, Slot: uint8(i + 1), Domain: membership.DomainDisk,
-				Pool: &membership.Pool{SizeBytes: 100 << 30, Parts: []uint64{2 << 30 / raid.BlockBytes}}})
+			w.State.Volumes = append(w.State.Volumes, &membership.Volume{Data: d, Slot: membership.Slot(i + 1),
+				Domain: membership.DomainDisk,
+				Pool:   &membership.Pool{SizeBytes: 100 << 30, Parts: []uint64{2 << 30 / raid.BlockBytes}}})
 			w.Volumes = append(w.Volumes, KnownVolume{Owned: &wire.VolumeReport{Pool: &wire.PoolReport{Bytes: 2 << 30, DayBytes: 4 << 30}}})
 		}
 		for i := range w.State.Disks { // this node hears no other

@@ -16,21 +16,21 @@ func (w *View) hostProblems(out *Status) {
 				fmt.Sprintf("on that host and its switch port, set the MTU to at least %d",
 					aoe.MTUFor(out.SectorCount)),
 				"host %s seems to receive no large frames on SAN path %d: "+
-					"it reads the same data of e%d.%d again and again", c.MAC, c.Path, out.Shelf, slot)
+					"it reads the same data of %s again and again", c.MAC, c.Path, w.State.Address(slot))
 		}
 		for _, mac := range w.Volumes[i].Former {
 			if w.State.Volumes[i].Rollbacks() > 0 {
 				out.notice(fmt.Sprintf("client-%s-former-%d", mac, slot),
 					"unmount it there, or stop the program that serves it; then mount it again",
-					"host %s has had e%d.%d open since before it was rolled back, so it gets no answers", mac,
-					out.Shelf, slot)
+					"host %s has had %s open since before it was rolled back, so it gets no answers", mac,
+					w.State.Address(slot))
 				continue
 			}
 			out.notice(fmt.Sprintf("client-%s-former-%d", mac, slot),
 				"unmount the deleted volume there, or stop the program that serves it (clade initiator nbd); "+
 					"the host then finds the new volume",
 				"host %s still has a deleted volume open, "+
-					"so it gets no answers from the new volume at the same address, e%d.%d", mac, out.Shelf, slot)
+					"so it gets no answers from the new volume at the same address, %s", mac, w.State.Address(slot))
 		}
 	}
 	for _, mac := range w.Plan9 {

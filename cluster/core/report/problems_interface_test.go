@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"clade/cluster/core/wire"
+	"clade/membership"
 )
 
 func TestAPathWithoutCarrierNamesItsCause(t *testing.T) {
@@ -15,7 +16,8 @@ func TestAPathWithoutCarrierNamesItsCause(t *testing.T) {
 		wire.InterfaceUnusable: "eth1 cannot be opened; see the node's log",
 	} {
 		s := &Status{}
-		s.pathProblems(&NodeStatus{ID: 1, Name: "n1", Paths: []wire.PathReport{{Interface: "eth1", Fault: fault}}})
+		s.pathProblems(&NodeStatus{ID: 1, Name: "n1", Paths: []wire.PathReport{{Interface: "eth1", Fault: fault}}},
+			membership.Addresses{First: 7})
 		if len(s.Problems) != 1 || !strings.Contains(s.Problems[0].What+"; "+s.Problems[0].Do, want) {
 			t.Errorf("fault %q: want %q in %+v", fault, want, s.Problems)
 		}

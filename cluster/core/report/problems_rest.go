@@ -19,7 +19,7 @@ func (w *View) restProblems(out *Status) (site bool) {
 	if !w.State.SiteOff() {
 		for _, v := range w.State.Volumes {
 			if v.Resting() {
-				at := fmt.Sprintf("e%d.%d", out.Shelf, v.Slot)
+				at := w.State.Address(v.Slot)
 				out.add(RestKey(v.Data.ID), "to switch all volumes on: clade site on", "volume %s (%s) is switched off",
 					at, v.Name).among("volumes are switched off", at)
 			}

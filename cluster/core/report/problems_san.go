@@ -7,6 +7,7 @@ import (
 	"clade/aoe"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
+	"clade/membership"
 )
 
 // sanProblems reports what is wrong on the SAN.
@@ -19,7 +20,7 @@ func (w *View) sanProblems(out *Status) {
 	paths := 0
 	for i := range out.Nodes {
 		if x := &out.Nodes[i]; x.State == "up" {
-			out.pathProblems(x)
+			out.pathProblems(x, w.State.Addresses())
 			paths = max(paths, len(x.Paths))
 		}
 	}
@@ -52,7 +53,7 @@ func (s *Status) interfaceProblem(x *NodeStatus, p int) {
 }
 
 // pathProblems reports the SAN paths of a node that carry no volume, or not every one.
-func (s *Status) pathProblems(x *NodeStatus) {
+func (s *Status) pathProblems(x *NodeStatus, addresses membership.Addresses) {
 	for p := range x.Paths {
 		path := &x.Paths[p]
 		switch {
@@ -69,7 +70,8 @@ func (s *Status) pathProblems(x *NodeStatus) {
 				p, s.SectorCount)
 		}
 		for _, u := range path.Unreached {
-			at := fmt.Sprintf("e%d.%d", s.Shelf, u.MAC[5]) // see aoe.ServingMAC
+			slot, _ := addresses.SlotOf(u.MAC)
+			at := addresses.Text(slot)
 			say := s.add
 			if u.Age > unreachedNs { // the volume has moved, so it is unknown whether this is still so
 				say = s.notice

@@ -36,7 +36,7 @@ func TestAStaleDiskThatWorksNeedsNobody(t *testing.T) {
 // TestAnInterfaceThatLeadsElsewhere has another MTU often, too: to raise that is no help.
 func TestAnInterfaceThatLeadsElsewhere(t *testing.T) {
 	s := Status{Leader: 1, Nodes: []NodeStatus{{ID: 1, Name: "n1", State: "up", Paths: []wire.PathReport{{Carrier: true}}}}}
-	s.pathProblems(&s.Nodes[0])
+	s.pathProblems(&s.Nodes[0], membership.Addresses{First: 7})
 	s.explain()
 	if f := Findings(s.Problems); len(f) != 1 || !strings.Contains(f[0].Do, "raise the MTU") {
 		t.Errorf("%+v", f)

@@ -113,7 +113,7 @@ func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 		if !slices.ContainsFunc(subject, v.Uses) {
 			continue
 		}
-		address, layout, reason := fmt.Sprintf("e%d.%d", s.Shelf, v.Slot), layoutText(v.Data.Layout), ""
+		address, layout, reason := s.Address(v.Slot), layoutText(v.Data.Layout), ""
 		why, blocked := stuck[v.ID()]
 		unprotected := true
 		switch {

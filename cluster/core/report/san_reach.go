@@ -24,13 +24,15 @@ func (w *View) unreachable(out *Status) {
 }
 
 // reaches reports whether, as far as is known, frames to a volume would arrive at a node.
-func (w *View) reaches(x *membership.Node, slot uint8) bool {
+func (w *View) reaches(x *membership.Node, slot membership.Slot) bool {
+	ofSlot := func(u wire.UnreachedMAC) bool {
+		served, ours := w.State.Addresses().SlotOf(u.MAC)
+		return ours && served == slot
+	}
 	h := w.heard(x.ID)
 	return !x.Witness && h != nil && w.nodeState(x) == "up" &&
 		slices.ContainsFunc(h.Said.Paths, func(p wire.PathReport) bool {
-			// See aoe.ServingMAC.
-			return p.Carrier && p.MTUOK &&
-				!slices.ContainsFunc(p.Unreached, func(u wire.UnreachedMAC) bool { return u.MAC[5] == slot })
+			return p.Carrier && p.MTUOK && !slices.ContainsFunc(p.Unreached, ofSlot)
 		})
 }
 

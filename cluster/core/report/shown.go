@@ -2,7 +2,6 @@ package report
 
 import (
 	"encoding/hex"
-	"fmt"
 
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -11,20 +10,20 @@ import (
 
 // ShownStatus is a snapshot that hosts can read in a slot of its own.
 type ShownStatus struct {
-	ID        raid.VolumeID  `json:"id"` // numbered like volumes; each export gets a new one
-	Slot      uint8          `json:"slot"`
-	Address   string         `json:"address"`
-	Name      string         `json:"name"`
-	Snapshot  string         `json:"snapshot"` // its id
-	SizeBytes uint64         `json:"size_bytes"`
-	Serial    string         `json:"serial"`
-	Clients   []ClientStatus `json:"clients"`
+	ID        raid.VolumeID   `json:"id"` // numbered like volumes; each export gets a new one
+	Slot      membership.Slot `json:"slot"`
+	Address   string          `json:"address"`
+	Name      string          `json:"name"`
+	Snapshot  string          `json:"snapshot"` // its id
+	SizeBytes uint64          `json:"size_bytes"`
+	Serial    string          `json:"serial"`
+	Clients   []ClientStatus  `json:"clients"`
 }
 
 // shown returns the status of the volume's exported snapshots.
-func (v *KnownVolume) shown(shelf uint16, list []membership.Export) (out []ShownStatus) {
+func (v *KnownVolume) shown(at membership.Addresses, list []membership.Export) (out []ShownStatus) {
 	for i, x := range list {
-		row := ShownStatus{ID: x.ID, Slot: x.Slot, Address: fmt.Sprintf("e%d.%d", shelf, x.Slot), Name: x.Name,
+		row := ShownStatus{ID: x.ID, Slot: x.Slot, Address: at.Text(x.Slot), Name: x.Name,
 			Snapshot: hex.EncodeToString(x.Snapshot[:]), SizeBytes: x.SizeBytes, Serial: x.Identity.Serial,
 			Clients: []ClientStatus{}}
 		if i < len(v.Shown) {

@@ -116,12 +116,12 @@ type DiskStatus struct {
 
 // VolumeStatus is one volume.
 type VolumeStatus struct {
-	ID         raid.VolumeID `json:"id"`
-	Name       string        `json:"name"`
-	Slot       uint8         `json:"slot"`
-	Address    string        `json:"address"` // e7.1
-	SizeBytes  uint64        `json:"size_bytes"`
-	DisksBytes uint64        `json:"disks_bytes"` // space that it takes on all disks together
+	ID         raid.VolumeID   `json:"id"`
+	Name       string          `json:"name"`
+	Slot       membership.Slot `json:"slot"`
+	Address    string          `json:"address"` // e7.1
+	SizeBytes  uint64          `json:"size_bytes"`
+	DisksBytes uint64          `json:"disks_bytes"` // space that it takes on all disks together
 	// What its growth waits for; empty: it does not grow.
 	Growing      string        `json:"growing,omitempty"`
 	GrowthHeld   bool          `json:"growth_held,omitempty"` // its growth needs an operator's action to continue

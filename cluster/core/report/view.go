@@ -78,7 +78,7 @@ type ClientPort struct {
 
 // OtherTarget is a target outside of the cluster that answers as a slot of its shelf.
 type OtherTarget struct {
-	Slot uint8
+	Slot membership.Slot
 	MAC  aoe.MAC
 }
 

@@ -68,11 +68,14 @@ func (w *Watch) barredOn(nowNs int64, s *membership.State, path int) (out []wire
 	if len(w.barred) == 0 {
 		return nil
 	}
-	used := make(map[uint8]bool, len(s.Volumes))
+	used := make(map[membership.Slot]bool, len(s.Volumes))
 	for _, v := range s.Volumes {
 		used[v.Slot] = true
 	}
-	w.barred = slices.DeleteFunc(w.barred, func(b lostMAC) bool { return nowNs-b.toldNs > barredNs || !used[b.mac[5]] })
+	w.barred = slices.DeleteFunc(w.barred, func(b lostMAC) bool {
+		slot, ours := s.Addresses().SlotOf(b.mac)
+		return nowNs-b.toldNs > barredNs || !ours || !used[slot]
+	})
 	for _, b := range w.barred {
 		if b.path == path {
 			out = append(out, wire.UnreachedMAC{MAC: b.mac, Age: nowNs - b.toldNs})

@@ -35,7 +35,7 @@ const (
 
 // Other is a target outside of this cluster that answers as a slot of our shelf.
 type Other struct {
-	Slot uint8
+	Slot membership.Slot
 	MAC  aoe.MAC
 	ns   int64 // when it was heard last
 }
@@ -68,16 +68,15 @@ func Seeks(r *aoe.Request) bool {
 func (w *Watch) Response(nowNs int64, s *membership.State, frame []byte) {
 	var r aoe.Response
 	if !s.Initialised() || aoe.ParseResponse(frame, &r) != nil || r.Command != aoe.CommandConfig ||
-		r.Shelf != s.Shelf || r.Slot == aoe.SlotWildcard {
+		r.Slot == aoe.SlotWildcard {
 		return
 	}
-	ours := aoe.ServingMAC([16]byte(s.Cluster), s.Shelf, r.Slot, 0, 0)
-	if [4]byte(r.Src[:4]) == [4]byte(ours[:4]) && r.Src[5] == ours[5] {
-		// The byte between them is the path and the MAC's number there.
+	slot, ourShelf := s.Addresses().SlotAt(r.Shelf, r.Slot)
+	if served, ourMAC := s.Addresses().SlotOf(r.Src); !ourShelf || ourMAC && served == slot {
 		return
 	}
-	w.others = slices.DeleteFunc(w.others, func(o Other) bool { return o.Slot == r.Slot || nowNs-o.ns > OtherGoneNs })
-	w.others = append(w.others, Other{r.Slot, r.Src, nowNs})
+	w.others = slices.DeleteFunc(w.others, func(o Other) bool { return o.Slot == slot || nowNs-o.ns > OtherGoneNs })
+	w.others = append(w.others, Other{slot, r.Src, nowNs})
 }
 
 // Others returns the targets outside of this cluster that answer as slots of our shelf.

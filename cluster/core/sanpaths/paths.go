@@ -259,14 +259,15 @@ func (w *Watch) Report(nowNs int64, s *membership.State) []wire.PathReport {
 
 // serves reports whether an address is one of the cluster's serving MACs on a path, in use or not.
 func serves(s *membership.State, path int, mac aoe.MAC) bool {
-	return aoe.ServingMAC([16]byte(s.Cluster), s.Shelf, mac[5], uint8(path), mac[4]>>4) == mac
+	slot, ours := s.Addresses().SlotOf(mac)
+	return ours && s.Addresses().MAC(slot, path, int(mac[4]>>4)) == mac
 }
 
 // servingMACs returns a volume's MACs on a path.
 func servingMACs(s *membership.State, v *membership.Volume, path int) []aoe.MAC {
 	out := make([]aoe.MAC, v.Identity.MACsPerPath())
 	for i := range out {
-		out[i] = aoe.ServingMAC([16]byte(s.Cluster), s.Shelf, v.Slot, uint8(path), uint8(i))
+		out[i] = s.Addresses().MAC(v.Slot, path, i)
 	}
 	return out
 }

@@ -173,7 +173,7 @@ type Pace struct {
 
 // ClientReport tells the other nodes of a client, so that the volume's next owner knows it.
 type ClientReport struct {
-	Slot    uint8
+	Slot    membership.Slot
 	MAC     aoe.MAC
 	Use     ClientUse
 	Early   bool  `json:",omitempty"` // the sender's cluster has yet to finish an upgrade: see clientTable
@@ -210,7 +210,7 @@ func (u ClientUse) Compare(o ClientUse) int {
 
 // OtherReport is a target outside of the cluster that answers as a slot of its shelf.
 type OtherReport struct {
-	Slot uint8
+	Slot membership.Slot
 	MAC  aoe.MAC
 	Age  int64 // ns since it was heard
 }

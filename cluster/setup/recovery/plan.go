@@ -137,7 +137,7 @@ func planRecovery(machines []*remains) (*Plan, error) {
 	for _, x := range fates {
 		v := Volume{ID: x.ID, Found: append([]raid.DiskID{}, x.Found...), Missing: append([]raid.DiskID{}, x.Missing...), Exact: x.Exact, Loss: x.Loss}
 		if x.Volume != nil {
-			v.Address, v.Name = fmt.Sprintf("e%d.%d", s.Shelf, x.Volume.Slot), x.Volume.Name
+			v.Address, v.Name = s.Address(x.Volume.Slot), x.Volume.Name
 		}
 		v.Says = v.says()
 		if x.Volume != nil && x.Volume.Pool != nil && outdated(x.Volume, chosen, machines) {

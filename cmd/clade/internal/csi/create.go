@@ -32,7 +32,7 @@ type order struct {
 func (o *order) copies() bool { return o.fromSnapshot != "" || o.fromVolume != "" }
 
 // spec describes the order's volume. The cluster chooses what the parameters leave out.
-func (o *order) spec(slot uint8) resources.VolumeSpec {
+func (o *order) spec(slot membership.Slot) resources.VolumeSpec {
 	v := resources.VolumeSpec{Name: o.name, SizeBytes: o.size, Slot: new(int(slot)), Thin: o.thin != nil && *o.thin,
 		FailureDomain: string(o.domain), UnitBytes: uint64(o.layout.UnitBytes),
 		Access: resources.AccessNobody, Exclusive: true, NoWait: true}

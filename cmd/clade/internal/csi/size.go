@@ -80,7 +80,7 @@ func (a *api) tooLarge(ctx context.Context, size uint64, err error) error {
 }
 
 // freeSlot returns the first free slot after that of the newest volume. So a slot rests as long as possible: hosts remember a deleted volume by it.
-func freeSlot(s *report.LocalStatus) (uint8, error) {
+func freeSlot(s *report.LocalStatus) (membership.Slot, error) {
 	var taken [membership.MaxSlot + 1]bool
 	newest, from := raid.VolumeID(0), 0
 	for i := range s.Volumes {
@@ -97,7 +97,7 @@ func freeSlot(s *report.LocalStatus) (uint8, error) {
 	}
 	for i := range taken {
 		if slot := (from + 1 + i) % len(taken); !taken[slot] {
-			return uint8(slot), nil
+			return membership.Slot(slot), nil
 		}
 	}
 	return 0, status.Errorf(codes.ResourceExhausted, "a cluster has at most %d volumes, and all its slots are taken: delete a volume, or use a second cluster",
