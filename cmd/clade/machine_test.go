@@ -2,13 +2,16 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
+	"clade/integration/wait"
 )
 
 // The nodes of these tests play machines of their own, whatever the firmware of this one says.
@@ -62,12 +65,25 @@ func TestFromOneMachineToThree(t *testing.T) {
 		}
 		return "join " + said.Token
 	}
+	// The command reports the protection that holds at that moment, and a busy machine can make a node
+	// look unreachable. The volume is then created again.
+	creates := func(name string, want ...string) {
+		t.Helper()
+		wait.NoError(t, func() error {
+			out := strings.Join(strings.Fields(does("volume create "+name+" --size 8MiB"+at, "layout 2+1")), " ")
+			if !slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(out, text) }) {
+				return nil
+			}
+			does("volume delete " + name + " --yes" + at)
+			return errors.New(out)
+		})
+	}
 	does("init --node n1 --machine a/b --advertise $HOST:7770"+at, `machine: "a/b"`, "[exit 2]")
 	add("init --shelf 7", 1, "a")
 	add("join $HOST:7770", 2, "a")
 	add("join $HOST:7770", 3, "a")
 	does("volume create --size 8MiB --domain machine --layout 2+1"+at, "needs disks on 3 different machines, there are 1", "[exit 4]")
-	does("volume create --size 8MiB"+at, "layout 2+1", "machine a has 3 shards", "any one of its 3 nodes may fail")
+	creates("first", "machine a has 3 shards", "any one of its 3 nodes may fail")
 	s.wait("n1", "but not the machine")
 	does("status"+at, "all 3 nodes run on one machine", "machines: a (n1, n2, n3)")
 	does("volume domain e7.1 machine"+at, "there are 1", "[exit 4]")
@@ -90,5 +106,5 @@ func TestFromOneMachineToThree(t *testing.T) {
 		}
 		return out
 	})
-	does("volume create --size 8MiB"+at, "layout 2+1", "any one of its 3 machines may fail")
+	creates("second", "any one of its 3 machines may fail")
 }

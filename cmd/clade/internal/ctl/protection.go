@@ -17,8 +17,9 @@ import (
 const protectionSettles = 5 * time.Second
 
 // checkProtection warns if a volume that a command has just created lacks redundancy. Otherwise it
-// returns a sentence about the failures that the volume tolerates now.
-func (t *Target) checkProtection(cmd *cobra.Command, id raid.VolumeID) string {
+// returns a sentence about the failures that the volume tolerates now. If the volume has been
+// served, it waits for the end of a failover, during which the redundancy is unknown.
+func (t *Target) checkProtection(cmd *cobra.Command, id raid.VolumeID, wasServed bool) string {
 	var p report.Protection
 	var v *report.VolumeStatus
 	// After a timeout, the last status is still the best that is known.
@@ -27,7 +28,8 @@ func (t *Target) checkProtection(cmd *cobra.Command, id raid.VolumeID) string {
 		if i >= 0 {
 			v, p = &s.Volumes[i], report.ProtectionOf(s, &s.Volumes[i])
 		}
-		return !p.Settling
+		failingOver := wasServed && v != nil && !v.Served()
+		return !p.Settling && !failingOver
 	})
 	switch {
 	case v == nil:

@@ -193,7 +193,7 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int, access *acces
 		}
 	}
 	if out.Created && !strings.HasSuffix(out.Layout, "+0") { // printCreated has the warning for that layout
-		t.checkProtection(cmd, v.ID)
+		t.checkProtection(cmd, v.ID, true)
 	}
 	t.warnIfFull(cmd)
 	return t.Print(cmd, out, out.print)
