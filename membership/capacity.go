@@ -72,7 +72,7 @@ func (s *State) Space() Space {
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		out[i] = placement.Disk{ID: d.ID, Node: d.Node, Machine: DomainMachine.of(s, d.Node),
-			FreeMiB: int64(d.CapacityMiB) - int64(used[d.ID]+d.OrphanedMiB)}
+			Rack: DomainRack.of(s, d.Node), FreeMiB: int64(d.CapacityMiB) - int64(used[d.ID]+d.OrphanedMiB)}
 	}
 	return out
 }
@@ -104,7 +104,7 @@ func (s *State) machineLimits(d FailureDomain, width int, legacy []int) (limits 
 	if !s.Has(CapMachineSpread) {
 		return legacy
 	}
-	for n := 1; d != DomainMachine && n < width; n++ {
+	for n := 1; !d.SpansMachines() && n < width; n++ {
 		limits = append(limits, n)
 	}
 	return limits
@@ -156,7 +156,7 @@ func (a allocation) place(s *State) ([]raid.Extent, error) {
 		return nil, fmt.Errorf("%d extents, at most %d; use larger extents: %w", n, MaxExtents, ErrInvalid)
 	}
 	r := placement.Request{Domain: a.domain.Kind(), Width: width, ShardMiB: make([]uint32, n),
-		PerMachine: s.machineLimits(a.domain, width, a.legacy)}
+		PerMachine: s.machineLimits(a.domain, width, a.legacy), PerRack: Racks(s.Nodes).rackLimits(a.domain, width)}
 	if s.Has(CapFitPlacement) {
 		r.UnitMiB = shardMiB
 	}
@@ -190,6 +190,9 @@ func (a allocation) explain(s *State, err error) error {
 	if a.domain == DomainMachine && placement.ByNode.Count(a.disks) >= a.layout.Width() {
 		advice = "; with the failure domain node, one machine may have several shards " +
 			"(clade volume create --domain node, clade volume domain)"
+	} else if a.domain == DomainRack {
+		advice = "; with the failure domain machine, shards share racks, as few as possible " +
+			"(clade volume create --domain machine, clade volume domain)"
 	}
 	return fmt.Errorf("layout %d+%d needs disks on %d different %ss, there are %d: %w%s", a.layout.K, a.layout.M,
 		a.layout.Width(), a.domain.Noun(s), a.domain.Kind().Count(a.disks), ErrTooFewDomains, advice)

@@ -95,6 +95,7 @@ type NodeJoin struct {
 	Key     UUID     `json:"key"`
 	Witness bool     `json:"witness"`
 	Node    NodeInfo `json:"node"`
+	Rack    string   `json:"rack,omitempty"` // empty: that of its machine, if any; feature level 11
 
 	// The member that admits the node fills in the rest, once nodes are known by their keys.
 	Public PublicKey `json:"public,omitzero"`
@@ -106,6 +107,9 @@ type NodeJoin struct {
 func (*NodeJoin) CommandType() string { return "node_join" }
 
 func (c *NodeJoin) needs() Capability {
+	if c.Rack != "" {
+		return CapRacks
+	}
 	if c.Public != (PublicKey{}) || c.Secret != (Hash{}) || c.NowMs != 0 {
 		return max(CapKeys, c.Node.Machine.needs())
 	}
@@ -135,6 +139,9 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 		return void("the cluster runs at %w %d, node %q supports only %d: upgrade it first",
 			ErrFeature, s.FeatureLevel, c.Name, c.Node.MaxFeature)
 	}
+	if err := c.checkRack(s); err != nil {
+		return Result{Err: err}
+	}
 	if len(s.Nodes) >= MaxNodes {
 		return void("%d nodes already: %w", len(s.Nodes), ErrNoSpace)
 	}
@@ -147,7 +154,7 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 	id := s.NextNode
 	s.NextNode++
 	n := newNode(id, c.Name, c.Key, c.Witness, c.Node)
-	n.Public = c.Public
+	n.Public, n.Rack = c.Public, c.Rack
 	s.Nodes = append(s.Nodes, n)
 	s.Node(id).runsOn(s, c.Node.Machine)
 	return Result{Node: id}
@@ -327,6 +334,7 @@ type SetDraining struct {
 	On   bool        `json:"on"`
 
 	Machine bool `json:"machine,omitempty"` // all nodes on its machine; feature level 9
+	Rack    bool `json:"rack,omitempty"`    // all nodes in its rack; feature level 11
 }
 
 // CommandType returns the tag on the wire.
@@ -337,8 +345,8 @@ func (c *SetDraining) apply(s *State, h Header) Result {
 	if n == nil {
 		return void("node %d: %w", c.Node, ErrNotFound)
 	}
-	if c.Machine {
-		return c.applyToMachine(s)
+	if c.Machine || c.Rack {
+		return c.applyToAll(s)
 	}
 	if n.Leaving && !c.On {
 		return void("node %q is leaving, which cannot be undone: %w", n.Name, ErrInUse)

@@ -26,6 +26,7 @@ var commands = byName(
 	core[NodeDead]("node_dead"),
 	core[NodeRevoke]("node_revoke"),
 	operators[SetDraining]("set_draining"),
+	operators[SetRack]("set_rack"),
 
 	operators[DiskAdd]("disk_add"),
 	operators[DiskAttach]("disk_attach"),

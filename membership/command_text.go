@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/dustin/go-humanize"
@@ -35,6 +36,9 @@ func (c *SetDraining) Text(s *State) string {
 	what := s.NodeName(c.Node)
 	if c.Machine {
 		what = "--machine " + what
+	}
+	if c.Rack {
+		what = "--rack " + cmp.Or(Racks(s.Nodes).Name(c.Node), what)
 	}
 	if !c.On {
 		return "drain --undo " + what

@@ -82,6 +82,8 @@ func (c *Create) needs() Capability {
 	switch {
 	case len(c.Hosts) > 0, c.Open, len(c.Chosen) > 0, len(c.Labels) > 0:
 		return CapCreateOptions
+	case c.Domain == DomainRack:
+		return CapRacks
 	case c.CopyOf != UUID{}, c.CopyFrom != 0:
 		return CapDiscardCopy
 	case c.Thin:
@@ -125,6 +127,7 @@ func (c *Create) apply(s *State, h Header) Result {
 	if len(c.Chosen) > 0 {
 		v.Choice.Disks = d.Disks().Union(raid.NewDiskSet(c.Chosen...))
 	}
+	Racks(s.Nodes).spreadOverRacks(s, v)
 	v.sumUp()
 	s.NextVolume++
 	s.Volumes = append(s.Volumes, v)
@@ -201,6 +204,7 @@ func (c *Create) validate(s *State) error {
 		return err
 	}
 	if c.Thin && !s.Has(CapSnapshots) || c.Domain == DomainMachine && !s.Has(CapMachines) ||
+		c.Domain == DomainRack && !s.Has(CapRacks) ||
 		c.CopyOf != (UUID{}) && !s.Has(CapDiscardCopy) ||
 		c.needs() == CapCreateOptions && !s.Has(CapCreateOptions) {
 		return FitsLevel(c, s.FeatureLevel)

@@ -16,11 +16,14 @@ import (
 
 // Valid returns an error if there is no such failure domain.
 func (d FailureDomain) Valid() error {
-	if d != DomainMachine && d != DomainNode && d != DomainDisk {
-		return fmt.Errorf("failure domain %q: choose machine, node or disk: %w", d, ErrInvalid)
+	if d != DomainRack && d != DomainMachine && d != DomainNode && d != DomainDisk {
+		return fmt.Errorf("failure domain %q: choose rack, machine, node or disk: %w", d, ErrInvalid)
 	}
 	return nil
 }
+
+// SpansMachines reports whether the domain keeps the shards of an extent on different machines.
+func (d FailureDomain) SpansMachines() bool { return d == DomainRack || d == DomainMachine }
 
 // Kind returns the failure domain as the allocator names it.
 func (d FailureDomain) Kind() placement.Domain { return placement.Domain(d) }
@@ -28,6 +31,9 @@ func (d FailureDomain) Kind() placement.Domain { return placement.Domain(d) }
 // of returns the node that represents the failure domain of node n. The disks of all nodes with the
 // same result are in one domain.
 func (d FailureDomain) of(s *State, n raid.NodeID) raid.NodeID {
+	if d == DomainRack {
+		return Racks(s.Nodes).Of(n)
+	}
 	if d == DomainMachine && !rule.Off("N1") {
 		return Machines(s.Nodes).Of(n)
 	}
@@ -39,13 +45,15 @@ func (d FailureDomain) Joins(s *State, a, b raid.NodeID) bool {
 	switch {
 	case d == DomainDisk:
 		return false
+	case d == DomainRack && a != b:
+		return s.Node(a).InRackOf(s.Node(b))
 	case d == DomainMachine && a != b && !rule.Off("N1"):
 		return s.Node(a).Beside(s.Node(b))
 	}
 	return a == b
 }
 
-// Count returns the number of distinct machines or nodes among the given nodes.
+// Count returns the number of distinct racks, machines or nodes among the given nodes.
 func (d FailureDomain) Count(s *State, nodes []raid.NodeID) int {
 	all := make([]raid.NodeID, len(nodes))
 	for i, n := range nodes {
@@ -64,9 +72,12 @@ func (d FailureDomain) Noun(s *State) string {
 	return string(d)
 }
 
-// Text names the failure domain of a node's disks: "node n1", "machine m1".
+// Text names the failure domain of a node's disks: "node n1", "machine m1", "rack a".
 func (d FailureDomain) Text(s *State, n raid.NodeID) string {
-	if d == DomainMachine && len(Machines(s.Nodes).With(n)) > 1 {
+	if rack := Racks(s.Nodes).Name(n); d == DomainRack && rack != "" {
+		return "rack " + rack
+	}
+	if d.SpansMachines() && len(Machines(s.Nodes).With(n)) > 1 {
 		return "machine " + Machines(s.Nodes).Name(n)
 	}
 	return "node " + s.NodeName(n)
@@ -86,7 +97,7 @@ func nodesWith(all []Disk, only raid.DiskSet) (out []raid.NodeID) {
 // whether or not they work now, so that a failure never weakens a new volume. With too few machines
 // the default is the node, as in releases that did not know machines: people try Clade on one
 // machine, and their scripts must keep working. But an operator who has named several machines must
-// ask for the weaker domain explicitly.
+// ask for the weaker domain explicitly. With enough named racks, the default is the rack.
 func (c *Create) domain(s *State) FailureDomain {
 	if c.Domain != "" {
 		return c.Domain
@@ -95,6 +106,9 @@ func (c *Create) domain(s *State) FailureDomain {
 		return DomainNode
 	}
 	nodes := nodesWith(s.Disks, c.Disks)
+	if c.prefersRacks(s, nodes) {
+		return DomainRack
+	}
 	named := slices.ContainsFunc(nodes, func(id raid.NodeID) bool {
 		n := s.Node(id)
 		return n != nil && n.Machine.Named
@@ -180,7 +194,7 @@ func (v *Volume) Concentration(s *State, d FailureDomain) Concentration {
 
 // SetDomain changes a volume's failure domain. Shards that share one of the new domains are then
 // separated online. After the last migration the leader repeats the command, which clears
-// Volume.Separating.
+// Volume.Separating. The command also spreads the shards over the racks: see Choice.PerRack.
 type SetDomain struct {
 	Vol    raid.VolumeID `json:"vol"`
 	Domain FailureDomain `json:"domain"`
@@ -190,7 +204,12 @@ type SetDomain struct {
 // CommandType returns the tag on the wire.
 func (*SetDomain) CommandType() string { return "set_domain" }
 
-func (*SetDomain) needs() Capability { return CapMachines }
+func (c *SetDomain) needs() Capability {
+	if c.Domain == DomainRack || c.Was == DomainRack {
+		return CapRacks
+	}
+	return CapMachines
+}
 
 // Text names the volume and the domain.
 func (c *SetDomain) Text(s *State) string {
@@ -202,6 +221,8 @@ func (c *SetDomain) apply(s *State, _ Header) Result {
 	switch {
 	case !s.Has(CapMachines):
 		return void("set_domain: %w", ErrNotRelease)
+	case !s.Has(c.needs()):
+		return Result{Err: FitsLevel(c, s.FeatureLevel)}
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
 	case c.Was != "" && c.Was != v.Domain:
@@ -212,11 +233,14 @@ func (c *SetDomain) apply(s *State, _ Header) Result {
 	}
 	l := v.Data.Layout
 	if n := c.Domain.Count(s, nodesWith(s.Disks, nil)); c.Domain != DomainDisk && n < l.Width() {
-		return void("volume %q: layout %d+%d needs disks on %d different %ss, there are %d: %w; add a %[5]s first",
-			v.Name, l.K, l.M, l.Width(), c.Domain, n, ErrTooFewDomains)
+		return void("volume %q: layout %d+%d needs disks on %d different %ss, there are %d: %w; add a %[5]s first%[8]s",
+			v.Name, l.K, l.M, l.Width(), c.Domain, n, ErrTooFewDomains, c.Domain.SpreadAdvice(v.Name))
 	}
 	w := *v
 	w.Domain, w.Separating = c.Domain, v.Concentration(s, c.Domain).Shards > 1
+	if c.Was == "" {
+		Racks(s.Nodes).spreadOverRacks(s, &w)
+	}
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }

@@ -143,7 +143,8 @@ func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.Twin)
 	}
 	placed, _ := placement.Extents(free, placement.Request{Domain: v.Domain.Kind(), Width: l.Width(),
 		ShardMiB: sizes[from:], UnitMiB: uint64(slices.Max(sizes)),
-		PerMachine: s.machineLimits(v.Domain, l.Width(), legacy)})
+		PerMachine: s.machineLimits(v.Domain, l.Width(), legacy),
+		PerRack:    Racks(s.Nodes).rackLimits(v.Domain, l.Width())})
 	for i, disks := range placed {
 		no := from + i
 		for pos := range disks {

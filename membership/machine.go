@@ -164,6 +164,7 @@ func (n *Node) runsOn(s *State, m Machine) {
 	n.Clone = n.cloneOf(s, m)
 	n.Machine = m
 	if was.MachineID() != n.MachineID() {
+		n.shareRack(s)
 		n.lowerDomains(s)
 	}
 }
@@ -203,19 +204,28 @@ func (n *Node) cloneOf(s *State, m Machine) raid.NodeID {
 }
 
 func (c *SetDraining) needs() Capability {
-	if c.Machine {
+	switch {
+	case c.Rack:
+		return CapRacks
+	case c.Machine:
 		return CapMachines
 	}
 	return capBase
 }
 
-// applyToMachine marks all nodes of a machine in one step. If they were drained one by one, a
-// volume could be handed to each of them before it left the machine.
-func (c *SetDraining) applyToMachine(s *State) Result {
-	if !s.Has(CapMachines) {
+// applyToAll marks all nodes of a machine or rack in one step. If they were drained one by one, a
+// volume could be handed to each of them before it left the machine or rack.
+func (c *SetDraining) applyToAll(s *State) Result {
+	nodes := Machines(s.Nodes).With(c.Node)
+	switch {
+	case c.Rack && !s.Has(CapRacks):
+		return Result{Err: FitsLevel(c, s.FeatureLevel)}
+	case !s.Has(CapMachines):
 		return void("set_draining of a machine: %w", ErrNotRelease)
+	case c.Rack:
+		nodes = Racks(s.Nodes).With(c.Node)
 	}
-	for _, id := range Machines(s.Nodes).With(c.Node) {
+	for _, id := range nodes {
 		if n := s.Node(id); !n.Leaving && !n.Retires {
 			n.Draining = c.On
 		}

@@ -20,6 +20,10 @@ type Choice struct {
 	ParityMiB uint64       `json:"parity_mib,omitempty"` // with Parity: the initial amount to copy
 
 	Layout raid.Layout `json:"layout,omitzero"` // instead of Parity: the requested layout
+
+	// PerRack is the most shards of an extent that a rack should have. The leader migrates any
+	// excess. 0: no limit. Feature level 11; see rack_spread.go.
+	PerRack int `json:"per_rack,omitempty"`
 }
 
 // Busy reports whether the operator's request is still in progress.
@@ -102,6 +106,7 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 			x.Disks = x.Disks.Union(x.For)
 		}
 	}
+	c.keepRacks(s, v, &w)
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }

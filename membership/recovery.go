@@ -101,9 +101,9 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	if out.Nodes = nil; rule.Off("REFOUND_NODES") {
 		out.NextNode = 1
 	}
-	for _, n := range f.Nodes { // with new ids, because terms and votes of the old ones may be in flight
+	for i, n := range f.Nodes { // with new ids, because terms and votes of the old ones may be in flight
 		out.Nodes = append(out.Nodes, newNode(out.NextNode, n.Name, n.Key, n.Witness, n.Info))
-		out.Nodes[len(out.Nodes)-1].Public = n.Public
+		out.Nodes[i].Public, out.Nodes[i].Rack = n.Public, Racks(s.Nodes).recovered(&n, f.formerNodes(s, i))
 		out.NextNode++
 	}
 	out.Invites = nil // their tokens name nodes of the old cluster

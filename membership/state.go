@@ -64,6 +64,8 @@ type Node struct {
 
 	Machine Machine     `json:"machine,omitzero"` // feature level 9
 	Clone   raid.NodeID `json:"clone,omitempty"`  // differs between machines with equal firmware: see cloneOf; feature level 9
+
+	Rack string `json:"rack,omitempty"` // the same for all nodes of a machine; feature level 11
 }
 
 // DiskState says whether a disk can be used.
@@ -124,6 +126,7 @@ type FailureDomain string
 
 // The failure domains.
 const (
+	DomainRack    FailureDomain = "rack"    // feature level 11
 	DomainMachine FailureDomain = "machine" // feature level 9
 	DomainNode    FailureDomain = "node"
 	DomainDisk    FailureDomain = "disk"

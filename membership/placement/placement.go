@@ -6,7 +6,8 @@
 // format: every release must compute the same result for the same arguments. A better rule needs a
 // new argument, which callers pass from a new feature level on.
 //
-// Read placement.go first. space.go is the heap that makes it fast.
+// Read placement.go first. limits.go spreads shards over machines and racks, and space.go is the
+// heap that makes it fast.
 package placement
 
 import (
@@ -21,6 +22,7 @@ type Disk struct {
 	ID      raid.DiskID
 	Node    raid.NodeID
 	Machine raid.NodeID // equal for all nodes of one machine
+	Rack    raid.NodeID // equal for all nodes of one rack
 	FreeMiB int64       // negative if the disk is overcommitted
 }
 
@@ -29,6 +31,7 @@ type Domain string
 
 // The kinds of failure domain.
 const (
+	ByRack    Domain = "rack"
 	ByMachine Domain = "machine"
 	ByNode    Domain = "node"
 	ByDisk    Domain = "disk"
@@ -39,6 +42,8 @@ func (d Domain) of(disk *Disk) uint64 {
 	switch d {
 	case ByDisk:
 		return uint64(disk.ID)
+	case ByRack:
+		return uint64(disk.Rack)
 	case ByMachine:
 		return uint64(disk.Machine)
 	}
@@ -65,6 +70,9 @@ type Request struct {
 	// PerMachine lists limits on the shards of an extent on one machine. They are tried in turn. If
 	// none can be met, the extents are placed without a limit.
 	PerMachine []int
+
+	// PerRack is the same for racks, and has priority over PerMachine.
+	PerRack []int
 }
 
 // FewDomainsError says that the disks are in fewer failure domains than an extent has shards.
@@ -84,23 +92,20 @@ func (e *FullError) Error() string { return fmt.Sprintf("disk %d is full", e.Dis
 // of the emptiest failure domains, so that they fill evenly. The error is a *FewDomainsError or a
 // *FullError.
 func Extents(disks []Disk, r Request) ([][]raid.DiskID, error) {
-	for _, limit := range r.PerMachine {
-		domain := r.Domain
-		if limit == 1 { // ranking whole machines finds a placement whenever there is one
-			domain = ByMachine
-		}
-		if space := newSpace(disks, domain, r.UnitMiB); space.mayHold(r, limit) {
-			if extents, err := space.allocate(r, limit); err == nil {
+	for _, a := range r.attempts(disks) {
+		if space := newSpace(disks, a.domain, r.UnitMiB); space.mayHold(r, a.limits) {
+			if extents, err := space.allocate(r, a.limits); err == nil {
 				return extents, nil
 			}
 		}
 	}
-	return newSpace(disks, r.Domain, r.UnitMiB).allocate(r, 0)
+	return newSpace(disks, r.Domain, r.UnitMiB).allocate(r, limits{})
 }
 
 // Shard chooses a disk for one more shard of an extent whose other shards are on siblings. It takes
-// the emptiest candidate in an unused failure domain; with spread, among the machines that have the
-// fewest siblings. It deducts mib from that candidate and returns it, or nil if there is none.
+// the emptiest candidate in an unused failure domain; with spread, among the racks and then the
+// machines that have the fewest siblings. It deducts mib from that candidate and returns it, or nil
+// if there is none.
 func Shard(candidates []Disk, d Domain, siblings []*Disk, mib int64, spread bool) *Disk {
 	var best *Disk
 	fewest := 0
@@ -110,7 +115,7 @@ func Shard(candidates []Disk, d Domain, siblings []*Disk, mib int64, spread bool
 			continue
 		}
 		if spread {
-			n = OnMachine(siblings, c.Machine)
+			n = InRack(siblings, c.Rack)*raid.ShardsMax + OnMachine(siblings, c.Machine)
 		}
 		if best == nil || n < fewest || n == fewest && c.FreeMiB > best.FreeMiB {
 			best, fewest = c, n
@@ -120,16 +125,6 @@ func Shard(candidates []Disk, d Domain, siblings []*Disk, mib int64, spread bool
 		best.FreeMiB -= mib
 	}
 	return best
-}
-
-// OnMachine returns how many of the disks are in a machine.
-func OnMachine(disks []*Disk, machine raid.NodeID) (n int) {
-	for _, d := range disks {
-		if d.Machine == machine {
-			n++
-		}
-	}
-	return n
 }
 
 // Capacity returns how many extents of width shards, each of shardMiB, fit on the disks.

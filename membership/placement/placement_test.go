@@ -39,7 +39,7 @@ func TestSpacePicksTheEmptiestDisks(t *testing.T) {
 					want = append(want, d)
 				}
 			}
-			if !s.pick(picked, 0) || !slices.Equal(picked, want) {
+			if !s.pick(picked, limits{}) || !slices.Equal(picked, want) {
 				t.Fatalf("seed %d, extent %d: other disks than a sort picks", seed, i)
 			}
 			s.take(picked, min(r.Int64N(100), picked[len(picked)-1].FreeMiB))

@@ -41,33 +41,35 @@ func newSpace(disks []Disk, domain Domain, unitMiB uint64) *space {
 	return s
 }
 
-// mayHold reports whether the free space is enough in total for a limit per machine. It saves
-// attempts that would fail only after most extents.
-func (s *space) mayHold(r Request, perMachine int) bool {
+// mayHold reports whether the free space is enough in total for the limits. It saves attempts that
+// would fail only after most extents.
+func (s *space) mayHold(r Request, l limits) bool {
 	var column, usable int64 // column: one shard of every extent
 	for _, mib := range r.ShardMiB {
 		column += int64(mib)
 	}
-	machines := map[raid.NodeID]int64{}
+	perMachine, perRack := int64(cmp.Or(l.machine, r.Width)), int64(cmp.Or(l.rack, r.Width))
+	machines, racks := map[raid.NodeID]int64{}, map[raid.NodeID]int64{}
 	for _, x := range s.domains {
 		free := int64(0)
 		for _, d := range x.disks {
 			free += d.FreeMiB
 		}
-		machine := x.disks[0].Machine
-		more := min(free, column, int64(perMachine)*column-machines[machine])
+		machine, rack := x.disks[0].Machine, x.disks[0].Rack
+		more := min(free, column, perMachine*column-machines[machine], perRack*column-racks[rack])
 		machines[machine] += more
+		racks[rack] += more
 		usable += more
 	}
 	return usable >= int64(r.Width)*column
 }
 
-// allocate places the extents with at most perMachine shards on a machine; 0 is no limit.
-func (s *space) allocate(r Request, perMachine int) ([][]raid.DiskID, error) {
+// allocate places the extents within the limits.
+func (s *space) allocate(r Request, l limits) ([][]raid.DiskID, error) {
 	extents, ids := make([][]raid.DiskID, len(r.ShardMiB)), make([]raid.DiskID, 0, len(r.ShardMiB)*r.Width)
 	picked, placedMiB := make([]*Disk, r.Width), uint64(0)
 	for i, mib := range r.ShardMiB {
-		if !s.pick(picked, perMachine) {
+		if !s.pick(picked, l) {
 			return nil, &FewDomainsError{len(s.domains)}
 		}
 		if fullest := picked[r.Width-1]; fullest.FreeMiB < int64(mib) {
@@ -108,11 +110,11 @@ func byFit(a, b domainSpace) int {
 
 // pick fills out with the emptiest disk of each of len(out) domains, and reports whether there were
 // enough. It moves the domains that it has visited to the end of the heap; take puts them back.
-func (s *space) pick(out []*Disk, perMachine int) bool {
+func (s *space) pick(out []*Disk, l limits) bool {
 	h, found := s.domains, 0
 	for s.popped = 0; found < len(out) && s.popped < len(h); s.popped++ {
 		n := len(h) - 1 - s.popped
-		if d := h[0].disks[0]; perMachine == 0 || OnMachine(out[:found], d.Machine) < perMachine {
+		if d := h[0].disks[0]; l.admit(out[:found], d) {
 			out[found] = d
 			found++
 		}

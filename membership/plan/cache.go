@@ -29,7 +29,7 @@ func (opt Options) key(s *membership.State) []uint64 {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		key = append(key, uint64(n.ID), uint64(membership.Machines(s.Nodes).Of(n.ID)),
-			flags(n.Held, n.Draining, n.Leaving, n.Retires))
+			uint64(membership.Racks(s.Nodes).Of(n.ID)), flags(n.Rack != "", n.Held, n.Draining, n.Leaving, n.Retires))
 	}
 	for i := range s.Disks {
 		d := &s.Disks[i]
@@ -41,8 +41,8 @@ func (opt Options) key(s *membership.State) []uint64 {
 		d := v.Data
 		key = append(key, uint64(d.ID), uint64(len(d.Extents)), uint64(d.Pooled), d.Moved, v.MigrationGen(),
 			flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves, v.Separating,
-				v.Domain == membership.DomainNode, v.Domain == membership.DomainDisk))
-		key = append(key, uint64(v.Choice.Layout.K)<<8|uint64(v.Choice.Layout.M))
+				v.Domain == membership.DomainNode, v.Domain == membership.DomainDisk, v.Domain == membership.DomainRack))
+		key = append(key, uint64(v.Choice.PerRack)<<16|uint64(v.Choice.Layout.K)<<8|uint64(v.Choice.Layout.M))
 		for _, g := range v.PendingShards() {
 			key = append(key, g.Gen)
 		}

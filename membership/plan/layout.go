@@ -151,7 +151,8 @@ func whyLayoutBlocked(v *membership.Volume, s *membership.State, free membership
 	case has < l.Width() && only != nil:
 		return fmt.Sprintf("%s needs %s, but the chosen disks provide %d: choose more disks", name, needs, has)
 	case has < l.Width():
-		return fmt.Sprintf("%s needs %s, but only %d are available: add a %s first", name, needs, has, unit)
+		return fmt.Sprintf("%s needs %s, but only %d are available: add a %s first%s", name, needs, has, unit,
+			v.Domain.SpreadAdvice(v.Name))
 	case only != nil:
 		return fmt.Sprintf("%s needs %d MiB in addition to its current shards, "+
 			"and the chosen disks have too little space: "+

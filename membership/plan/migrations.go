@@ -54,7 +54,7 @@ func (p *Planner) lostForLong(s *membership.State, nowNs int64) raid.DiskSet {
 		for _, l := range p.lost {
 			d := s.Disk(l.disk)
 			if d != nil && nowNs-l.sinceNs >= p.opt.RebuildNs && s.UsedMiB(d.ID) > 0 &&
-				(d.Leaving(s) || spareFor(s, d) == nil) {
+				(d.Leaving(s) || p.spareBeforeRebuild(s, d) == nil) {
 				m.rebuilds = m.rebuilds.With(d.ID)
 			}
 		}
@@ -64,7 +64,7 @@ func (p *Planner) lostForLong(s *membership.State, nowNs int64) raid.DiskSet {
 	}
 	m.rebuilds = slices.DeleteFunc(m.rebuilds, func(id raid.DiskID) bool {
 		d := s.Disk(id)
-		return d == nil || !s.Lost(d)
+		return d == nil || !s.Lost(d) || AwaitsRack(s, d)
 	})
 	return m.rebuilds.Union(CurrentOptions(s).Lost) // continue what a previous leader began
 }

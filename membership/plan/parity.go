@@ -95,8 +95,8 @@ func reserveParityDisks(c *membership.VolumeMove, s *membership.State) error {
 		why = fmt.Sprintf("%s needs disks on %d %ss, but the chosen disks provide %d: choose more disks",
 			name, l.K+c.Parity, unit, len(domains))
 	case len(domains) < l.K+c.Parity:
-		why = fmt.Sprintf("%s needs disks on %d %ss, but only %d are available: add a %s first",
-			name, l.K+c.Parity, unit, len(domains), unit)
+		why = fmt.Sprintf("%s needs disks on %d %ss, but only %d are available: add a %s first%s",
+			name, l.K+c.Parity, unit, len(domains), unit, v.Domain.SpreadAdvice(v.Name))
 	default:
 		why = fmt.Sprintf("%s needs %d MiB more, on disks that hold none of its shards, "+
 			"and there is not enough space: add a disk first", name,
@@ -109,6 +109,7 @@ func reserveParityDisks(c *membership.VolumeMove, s *membership.State) error {
 // least of the volume first. unused lists those disks that hold nothing of the volume.
 func parityDomains(c *membership.VolumeMove, s *membership.State,
 	v *membership.Volume) (domains []raid.DiskSet, unused raid.DiskSet) {
+	domain := c.DomainAfter(s, v)
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		if s.Blocked(d, membership.BlocksMigration) || len(c.Disks) > 0 && !slices.Contains(c.Disks, d.ID) {
@@ -118,7 +119,7 @@ func parityDomains(c *membership.VolumeMove, s *membership.State,
 			unused = append(unused, d.ID)
 		}
 		k := slices.IndexFunc(domains, func(x raid.DiskSet) bool {
-			return v.Domain.Joins(s, s.Disk(x[0]).Node, d.Node)
+			return domain.Joins(s, s.Disk(x[0]).Node, d.Node)
 		})
 		if k < 0 {
 			k, domains = len(domains), append(domains, nil)

@@ -115,7 +115,7 @@ func (p *rebalancer) destination(k extentKey, from *diskState, g *machineState) 
 		case to.FreeMiB < mib || byDisks && more < 2*mib:
 			return nil
 		case (!byDisks || p.differs(more, max(from.size, to.size))) && p.apart(v, at, from.ID, to):
-			if worse, _ := p.concentrates(v, at, from.ID, to); !worse {
+			if worse, _ := p.concentrates(v, at, from.ID, to); !worse && !p.crowdsRack(at, from.ID, to) {
 				return to
 			}
 		}

@@ -107,6 +107,9 @@ func Migrations(s *membership.State, opt Options) *Schedule {
 		p.separate(v)
 		p.parity(v)
 	}
+	for _, v := range s.Volumes {
+		p.spreadOverRacks(v)
+	}
 	if opt.Rebalance && len(p.plan.Blocked) == 0 && !p.enough() {
 		p.releaseOldLayouts()
 		newRebalancer(p).rebalance(opt.Rebalancing)
@@ -121,6 +124,8 @@ type scheduler struct {
 	list       []*diskState // the disks that may receive shards, sorted by id
 	groups     []*machineState
 	working    raid.DiskSet
+	before     membership.Space            // all disks, before any step
+	racks      int                         // see countRacks
 	moved      map[extentKey][]raid.DiskID // extents whose disks differ from the state
 	converting map[*membership.Volume]bool // volumes that change their layout, and so all disks
 	indexed    bool                        // see index
@@ -166,8 +171,9 @@ func spaceOf(disks []*diskState) (out membership.Space) {
 func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
 	p := &scheduler{s: s, disks: make([]*diskState, s.NextDisk), moved: map[extentKey][]raid.DiskID{},
 		converting: map[*membership.Volume]bool{}}
-	p.working = s.Working()
-	for i, free := range s.Space() {
+	p.working, p.before = s.Working(), s.Space()
+	p.racks = countRacks(s, p.before)
+	for i, free := range p.before {
 		d := &s.Disks[i]
 		x := &diskState{Disk: free, size: int64(d.CapacityMiB)}
 		p.disks[d.ID] = x
@@ -266,7 +272,7 @@ func (p *scheduler) apart(v *membership.Volume, at []raid.DiskID, from raid.Disk
 // guarantee about machines, but survives the failure of one if its shards are spread well.
 func (p *scheduler) shardsOnMachine(v *membership.Volume, at []raid.DiskID, from raid.DiskID,
 	to *diskState) (there, most int) {
-	if v.Domain == membership.DomainMachine ||
+	if v.Domain.SpansMachines() ||
 		v.Domain == membership.DomainDisk && !p.s.Has(membership.CapMachineSpread) {
 		return 0, 0
 	}
@@ -312,7 +318,7 @@ func (p *scheduler) best(k extentKey, from, replacement raid.DiskID) (out *diskS
 			continue
 		}
 		worse, most := p.concentrates(k.vol, at, from, x)
-		rank := x.rank(k.vol, replacement, worse, most)
+		rank := x.rank(k.vol, replacement, p.shardsInRack(at, from, x), worse, most)
 		better := out == nil ||
 			cmp.Or(cmp.Compare(rank, outRank), cmp.Compare(x.group.free, out.group.free),
 				cmp.Compare(x.FreeMiB, out.FreeMiB), cmp.Compare(out.ID, x.ID)) > 0
@@ -323,12 +329,16 @@ func (p *scheduler) best(k extentKey, from, replacement raid.DiskID) (out *diskS
 	return out
 }
 
-// rank is higher the better a disk suits a shard. Operators' choices weigh most, and whether the
-// disk can take a shard of the volume immediately weighs least.
-func (x *diskState) rank(v *membership.Volume, replacement raid.DiskID, worse, most bool) (n int) {
+// rank is higher the better a disk suits a shard. Operators' choices weigh most, then how few
+// shards of the extent its rack would have. Whether the disk can take a shard of the volume
+// immediately weighs least.
+func (x *diskState) rank(v *membership.Volume, replacement raid.DiskID, inRack int, worse, most bool) (n int) {
 	row := v.Data.Member(x.ID)
-	for _, good := range [...]bool{x.ID == replacement, v.Choice.Disks.Has(x.ID), !x.avoided,
-		!worse, !most, row == nil || row.InSync} {
+	for _, good := range [...]bool{x.ID == replacement, v.Choice.Disks.Has(x.ID), !x.avoided} {
+		n = 2*n + boolRank(good)
+	}
+	n = n*(raid.ShardsMax+1) + raid.ShardsMax - inRack
+	for _, good := range [...]bool{!worse, !most, row == nil || row.InSync} {
 		n = 2*n + boolRank(good)
 	}
 	return n
@@ -526,8 +536,8 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 	case why == membership.MoveChosen:
 		return fmt.Sprintf("the chosen disks have too little space for %s: choose more disks", p.name(v)), true
 	case has < width:
-		return fmt.Sprintf("%s needs %s, without %s there are %d: add a %s first", p.name(v),
-			needs, without, has, unit), true
+		return fmt.Sprintf("%s needs %s, without %s there are %d: add a %s first%s", p.name(v),
+			needs, without, has, unit, v.Domain.SpreadAdvice(v.Name)), true
 	}
 	return fmt.Sprintf("the other disks that %s may use have too little space for its data on disk %d: "+
 		"add a disk first", p.name(v), from), true

@@ -53,10 +53,12 @@ func (p *Planner) planSpares(s *membership.State, nowNs int64) []Decision {
 	if p.opt.SpareNs <= 0 || !s.Has(membership.CapSpares) {
 		return nil
 	}
-	p.lost = slices.DeleteFunc(p.lost, func(l lostDisk) bool { d := s.Disk(l.disk); return d == nil || !s.Lost(d) })
+	// The countdown for the disks of a lost rack begins when the first of its nodes is back.
+	due := func(d *membership.Disk) bool { return d != nil && s.Lost(d) && !AwaitsRack(s, d) }
+	p.lost = slices.DeleteFunc(p.lost, func(l lostDisk) bool { return !due(s.Disk(l.disk)) })
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		if s.Lost(d) && !slices.ContainsFunc(p.lost, func(l lostDisk) bool { return l.disk == d.ID }) {
+		if due(d) && !slices.ContainsFunc(p.lost, func(l lostDisk) bool { return l.disk == d.ID }) {
 			p.lost = append(p.lost, lostDisk{disk: d.ID, sinceNs: nowNs})
 		}
 	}
@@ -67,7 +69,7 @@ func (p *Planner) planSpares(s *membership.State, nowNs int64) []Decision {
 		}
 		l.triedNs = nowNs
 		if d := s.Disk(l.disk); s.UsedMiB(d.ID) > 0 && !d.Leaving(s) { // otherwise it is being evacuated
-			if x := spareFor(s, d); x != nil {
+			if x := p.spareBeforeRebuild(s, d); x != nil {
 				return []Decision{{Propose: &membership.UseSpare{Disk: d.ID, Gen: d.AttachGen,
 					Spare: x.ID, SpareGen: x.AttachGen},
 					Why: fmt.Sprintf("disk %d has been unavailable for too long: disk %d replaces it", d.ID, x.ID)}}
@@ -78,19 +80,20 @@ func (p *Planner) planSpares(s *membership.State, nowNs int64) []Decision {
 }
 
 // spareFor returns the disk that should replace a lost one, or nil: of those that put the fewest
-// shards on one machine, the smallest.
+// shards in one rack, and then on one machine, the smallest.
 func spareFor(s *membership.State, lost *membership.Disk) (best *membership.Disk) {
-	concentration := map[raid.NodeID]int{}
+	inRack, concentration := map[raid.NodeID]int{}, map[raid.NodeID]int{}
 	for i := range s.Disks {
 		x := &s.Disks[i]
 		if x == lost || s.CheckSpare(x, lost) != nil {
 			continue
 		}
 		if _, known := concentration[x.Node]; !known && s.Has(membership.CapMachineSpread) {
+			inRack[x.Node] = rackCrowding(s, lost.ID, x.Node)
 			concentration[x.Node] = concentrationWith(s, lost.ID, x.Node)
 		}
-		if best == nil ||
-			cmp.Or(concentration[x.Node]-concentration[best.Node], cmp.Compare(x.CapacityMiB, best.CapacityMiB)) < 0 {
+		if best == nil || cmp.Or(inRack[x.Node]-inRack[best.Node], concentration[x.Node]-concentration[best.Node],
+			cmp.Compare(x.CapacityMiB, best.CapacityMiB)) < 0 {
 			best = x
 		}
 	}
@@ -103,7 +106,7 @@ func concentrationWith(s *membership.State, disk raid.DiskID, node raid.NodeID) 
 	s = s.Clone()
 	s.Disk(disk).Node = node
 	for _, v := range s.Volumes {
-		if v.Domain != membership.DomainMachine && v.Uses(disk) {
+		if !v.Domain.SpansMachines() && v.Uses(disk) {
 			sum += v.Concentration(s, membership.DomainMachine).Shards
 		}
 	}

@@ -39,7 +39,7 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 		return p.voterChangeStep(s, h, v, conf)
 	}
 	stay, lost := staying(s, h, nowNs)
-	shared := membership.Machines(s.Nodes).Shared() && !rule.Off("N2")
+	shared := membership.Machines(s.Nodes).Shared() && !rule.Off("N2") || membership.Racks(s.Nodes).Named()
 	for i := range s.Nodes { // outside a change, Raft's voters equal the lease voters
 		n := &s.Nodes[i]
 		m := v.Member(n.ID)
@@ -161,7 +161,7 @@ func (p *Planner) voterChangeStep(s *membership.State, h *Health, v *consensus.V
 
 // Where machines have several nodes, the votes are spread over the machines. With three or more
 // machines, a majority of the voters then survives the failure of any one, even if that takes fewer
-// voters: of four nodes on three machines, three vote.
+// voters: of four nodes on three machines, three vote. The same holds for racks (P13).
 
 // spreadVotes returns the voters after the next step towards wantedVoters, and the reason, or nil
 // if nothing needs to change. stay and lost are the results of staying. A step adds at most one
@@ -195,6 +195,9 @@ func (p *Planner) spreadVotes(s *membership.State, h *Health, v *consensus.View,
 	default:
 		next = slices.DeleteFunc(slices.Clone(cur), func(id raid.NodeID) bool { return id == fit[out].ID })
 		why = "node " + fit[out].Name + " stops voting, so that the voters are on different machines"
+		if fit[out].Rack != "" {
+			why = "node " + fit[out].Name + " stops voting, so that the votes are spread over the racks"
+		}
 	}
 	if in >= 0 {
 		next, why = append(next, want[in]), "node "+s.NodeName(want[in])+" has caught up, and becomes a voter"
@@ -203,9 +206,9 @@ func (p *Planner) spreadVotes(s *membership.State, h *Health, v *consensus.View,
 	return next, why
 }
 
-// wantedVoters chooses among the fit nodes: one of each machine, then a second of each, and so on.
-// Current voters come first, and among them the leader, so the result is stable once it has been
-// reached.
+// wantedVoters chooses among the fit nodes: one of each rack, then a second of each, and so on, and
+// within a rack likewise by machine. Current voters come first, and among them the leader, so the
+// result is stable once it has been reached.
 func wantedVoters(cur []raid.NodeID, fit []*membership.Node, leader raid.NodeID, most int) []raid.NodeID {
 	fit = slices.Clone(fit)
 	slices.SortStableFunc(fit, func(a, b *membership.Node) int {
@@ -214,22 +217,53 @@ func wantedVoters(cur []raid.NodeID, fit []*membership.Node, leader raid.NodeID,
 		}
 		return cmp.Compare(rank(a), rank(b))
 	})
-	round, machines := make(map[raid.NodeID]int, len(fit)), 0 // how many nodes of its machine precede it
-	for i, n := range fit {
-		for _, o := range fit[:i] {
-			round[n.ID] += boolRank(o.Beside(n))
+	machine, rack := together((*membership.Node).Beside), together((*membership.Node).InRackOf)
+	if rule.Off("P13") {
+		rack = machine
+	}
+	// Of two racks, one has a majority anyway. The votes should then survive any machine.
+	first, second := rack, machine
+	if rack.groups(fit) < 3 {
+		first, second = machine, rack
+	}
+	var want []*membership.Node
+	for left := slices.Clone(fit); len(left) > 0 && len(want) < most; {
+		next := slices.MinFunc(left, func(a, b *membership.Node) int {
+			return cmp.Or(first.count(want, a)-first.count(want, b), second.count(want, a)-second.count(want, b))
+		})
+		want, left = append(want, next), slices.DeleteFunc(left, func(n *membership.Node) bool { return n == next })
+	}
+	for len(want) > 3 {
+		last := want[len(want)-1] // its group has the most votes
+		// With half of the votes each, the loss of either of two racks would stop the cluster.
+		tie := rack.groups(fit) == 2 && last.Rack != "" && 2*rack.count(want, last) == len(want)
+		if !tie && (first.groups(fit) < 3 || 2*first.count(want, last) < len(want)) {
+			break
 		}
-		machines += boolRank(round[n.ID] == 0)
+		want = want[:len(want)-1]
 	}
-	slices.SortStableFunc(fit, func(a, b *membership.Node) int { return cmp.Compare(round[a.ID], round[b.ID]) })
-	fit = fit[:min(len(fit), most)]
-	for machines >= 3 && len(fit) > 3 && 2*(round[fit[len(fit)-1].ID]+1) >= len(fit) {
-		// the last node's machine has the most votes
-		fit = fit[:len(fit)-1]
+	ids := make([]raid.NodeID, len(want))
+	for i, n := range want {
+		ids[i] = n.ID
 	}
-	want := make([]raid.NodeID, len(fit))
-	for i, n := range fit {
-		want[i] = n.ID
+	return ids
+}
+
+// together reports whether two nodes are in one group that can fail as a whole.
+type together func(a, b *membership.Node) bool
+
+// count returns how many of the nodes are in the group of node n.
+func (same together) count(nodes []*membership.Node, n *membership.Node) (sum int) {
+	for _, o := range nodes {
+		sum += boolRank(same(o, n))
 	}
-	return want
+	return sum
+}
+
+// groups returns the number of groups that the nodes are in.
+func (same together) groups(nodes []*membership.Node) (sum int) {
+	for i, n := range nodes {
+		sum += boolRank(same.count(nodes[:i], n) == 0)
+	}
+	return sum
 }

@@ -2,6 +2,7 @@ package statetest
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"clade/membership"
@@ -92,5 +93,13 @@ func (c *Cluster) SetMachines(machines string) {
 		n := &c.State.Nodes[i]
 		m := membership.Machine{Name: string(name), Named: true}
 		c.Must(n.ID, &membership.NodeMachine{Node: n.ID, Term: n.Term, Machine: m})
+	}
+}
+
+// SetRacks puts node i into the rack that the i-th letter of racks names; '-' is no rack.
+func (c *Cluster) SetRacks(racks string) {
+	c.T.Helper()
+	for i, name := range racks {
+		c.Must(1, &membership.SetRack{Node: c.State.Nodes[i].ID, Rack: strings.Trim(string(name), "-")})
 	}
 }

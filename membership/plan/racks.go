@@ -1,0 +1,107 @@
+package plan
+
+import (
+	"slices"
+
+	"clade/membership"
+	"clade/membership/placement"
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// AwaitsRack reports whether a lost disk is neither rebuilt nor replaced by a spare, because its
+// whole rack is down (P14). A switch or a power feed has then failed, and the data is most likely
+// intact. An operator can still evacuate the disk.
+func AwaitsRack(s *membership.State, d *membership.Disk) bool {
+	return d.State == membership.DiskOK && !d.Leaving(s) && membership.Racks(s.Nodes).Down(d.Node) &&
+		!rule.Off("P14")
+}
+
+// countRacks returns the number of racks that have disks, or 0 if no rack is named.
+func countRacks(s *membership.State, space membership.Space) int {
+	if !membership.Racks(s.Nodes).Named() || rule.Off("P11_MOVES") {
+		return 0
+	}
+	return placement.ByRack.Count(space)
+}
+
+// shardsInRack returns how many shards of an extent would be in the rack of disk to if the shard on
+// disk from migrated there. It returns 0 if no rack is named.
+func (p *scheduler) shardsInRack(at []raid.DiskID, from raid.DiskID, to *diskState) int {
+	if p.racks == 0 || to == nil {
+		return 0
+	}
+	n := 1
+	for _, d := range at {
+		if x := p.disk(d); d != from && x != nil && x.Rack == to.Rack {
+			n++
+		}
+	}
+	return n
+}
+
+// crowdsRack reports whether a migration would put more shards of an extent into a rack than an
+// even spread does, and more than the shard's present rack has.
+func (p *scheduler) crowdsRack(at []raid.DiskID, from raid.DiskID, to *diskState) bool {
+	if p.racks == 0 {
+		return false
+	}
+	even := (len(at) + p.racks - 1) / p.racks
+	return p.shardsInRack(at, from, to) > max(even, p.shardsInRack(at, from, p.disk(from)))
+}
+
+// spreadOverRacks schedules migrations for the shards that exceed the volume's Choice.PerRack, as
+// far as the disks that work now allow.
+func (p *scheduler) spreadOverRacks(v *membership.Volume) {
+	limit := v.Choice.PerRack
+	if p.racks == 0 || limit == 0 || v.Choice.Busy() || p.before.MostInRack(v).Shards <= limit ||
+		p.whyImmobile(v) != "" || rule.Off("P11_RESTORE") {
+		return
+	}
+	lasting := p.before.Lasting(p.s, v)
+	limit = max(limit, lasting.Only(p.working).LeastPerRack(v.Domain, v.Data.Layout.Width()))
+	for no := 0; no < len(v.Data.Extents) && !p.enough() && p.steps < searchMax; no++ {
+		k := extentKey{v, no}
+		for _, from := range slices.Backward(p.at(k)) {
+			now := p.shardsInRack(p.at(k), from, p.disk(from))
+			if now <= limit {
+				continue
+			}
+			to := p.best(k, from, 0)
+			if to == nil || lasting.Disk(to.ID).ID == 0 || p.shardsInRack(p.at(k), from, to) >= now {
+				p.steps += len(p.list)
+				continue
+			}
+			p.move(k, from, to.ID, membership.MoveSeparate)
+		}
+	}
+}
+
+// rackCrowding sums, over the volumes that use a disk, the most shards of an extent in one rack if
+// that disk were in the given node. It returns 0 if no rack is named.
+func rackCrowding(s *membership.State, disk raid.DiskID, node raid.NodeID) (sum int) {
+	racks := membership.Racks(s.Nodes)
+	if !racks.Named() || rule.Off("P11_SPARE") {
+		return 0
+	}
+	space := s.Space()
+	space.Disk(disk).Rack = racks.Of(node)
+	for _, v := range s.Volumes {
+		if v.Uses(disk) {
+			sum += space.MostInRack(v).Shards
+		}
+	}
+	return sum
+}
+
+// spareBeforeRebuild returns the spare that replaces a lost disk, or nil. A spare that would crowd
+// a rack is left to the rebuild, which chooses a rack for each shard, unless no rebuild would
+// start.
+func (p *Planner) spareBeforeRebuild(s *membership.State, lost *membership.Disk) *membership.Disk {
+	x := spareFor(s, lost)
+	if x != nil && rackCrowding(s, lost.ID, x.Node) > rackCrowding(s, lost.ID, lost.Node) &&
+		p.opt.RebuildNs > 0 && !s.Moving.Stopped && len(TooManyLost(s)) == 0 {
+		return nil
+	}
+	return x
+}

@@ -1,0 +1,126 @@
+package membership
+
+import (
+	"slices"
+
+	"clade/membership/placement"
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// A layout may have more shards than there are racks, so DomainRack cannot always apply. Every
+// placement therefore puts as few shards of an extent into a rack as it can (P11). While a rack is
+// down, drained or full, that may be more than the racks would otherwise allow. Choice.PerRack
+// remembers what they allow, and the leader migrates the excess shards as soon as it can.
+
+// rackLimits returns the limits on the shards of an extent per rack that a placement tries in turn.
+func (r Racks) rackLimits(d FailureDomain, width int) (limits []int) {
+	if !r.Named() || rule.Off("P11") {
+		return nil
+	}
+	for n := 1; n < width && (d != DomainRack || n == 1); n++ {
+		limits = append(limits, n)
+	}
+	return limits
+}
+
+// MostInRack returns the rack that has the most shards of one extent of a volume. s must list all
+// disks. Shards that are migrating count where they are.
+func (s Space) MostInRack(v *Volume) Concentration {
+	most, disks := Concentration{Shards: 1}, make([]*placement.Disk, 0, v.Data.Layout.Width())
+	extents := v.allExtents()
+	for i := range extents {
+		disks = disks[:0]
+		for _, p := range extents[i].Shards {
+			d := s.Disk(p.Disk)
+			disks = append(disks, d)
+			if n := placement.InRack(disks, d.Rack); d.Rack != 0 && n > most.Shards {
+				most = Concentration{n, d.Rack}
+			}
+		}
+	}
+	return most
+}
+
+// LeastPerRack returns how many shards of an extent must share a rack on these disks, regardless of
+// their free space.
+func (s Space) LeastPerRack(d FailureDomain, width int) int {
+	return placement.LeastPerRack(s, d.Kind(), width)
+}
+
+// Lasting returns the disks among s that a volume may use permanently: those that an operator has
+// chosen for it, if any, and none that is being evacuated. Disks that are away count.
+func (s Space) Lasting(state *State, v *Volume) Space {
+	return slices.DeleteFunc(slices.Clone(s), func(d placement.Disk) bool {
+		return len(v.Choice.Disks) > 0 && !v.Choice.Disks.Has(d.ID) ||
+			state.Blocked(state.Disk(d.ID), DiskEvacuating|NodeRetiring)
+	})
+}
+
+// spreadOverRacks asks the leader to keep volume v, which the caller may modify, as evenly spread
+// over the racks as they allow now.
+func (r Racks) spreadOverRacks(s *State, v *Volume) {
+	if r.Named() {
+		v.Choice.PerRack = s.Space().Lasting(s, v).LeastPerRack(v.Domain, v.wantedLayout().Width())
+	}
+}
+
+// wantedLayout returns the layout that the volume has when the operator's request is complete.
+func (v *Volume) wantedLayout() raid.Layout {
+	l := v.Data.Layout
+	if v.WantsLayout() {
+		return v.Choice.Layout
+	}
+	l.M += v.MissingParity()
+	return l
+}
+
+// prefersRacks reports whether DomainRack is the default for the new volume (P10). If the racks
+// lack the space, it is not: naming racks must not make a creation fail that would have succeeded.
+func (c *Create) prefersRacks(s *State, nodes []raid.NodeID) bool {
+	width := c.Layout.Width()
+	if width < 2 || Racks(s.Nodes).CountNamed(nodes) < width || rule.Off("P10") {
+		return false
+	}
+	trial := *c
+	trial.Domain = DomainRack
+	return trial.allocation(s).possible(s)
+}
+
+// DomainAfter returns the failure domain that volume v has with the request. DomainRack yields to a
+// layout with more shards than there are racks, provided that the volume still survives the loss of
+// a rack, as 4+2 does on three.
+func (c *VolumeMove) DomainAfter(s *State, v *Volume) FailureDomain {
+	l := c.Layout
+	if c.Parity > 0 {
+		l = raid.Layout{K: v.Data.Layout.K, M: c.Parity}
+	}
+	if v.Domain != DomainRack || l.K == 0 {
+		return v.Domain
+	}
+	space := s.Space().Lasting(s, &Volume{Choice: Choice{Disks: raid.NewDiskSet(c.Disks...)}})
+	if least := space.LeastPerRack(DomainMachine, l.Width()); least > 1 && least <= l.M {
+		return DomainMachine
+	}
+	return DomainRack
+}
+
+// keepRacks updates what concerns racks in w, which is volume v with the request.
+func (c *VolumeMove) keepRacks(s *State, v, w *Volume) {
+	w.Domain, w.Choice.PerRack = c.DomainAfter(s, v), v.Choice.PerRack
+	switch racks := Racks(s.Nodes); {
+	case !racks.Named() || c.Add:
+	case c.Undo: // cancelling starts no migration
+		w.Choice.PerRack = s.Space().MostInRack(v).Shards
+	default:
+		racks.spreadOverRacks(s, w)
+	}
+}
+
+// SpreadAdvice completes an error about too few domains if they are racks, and otherwise returns "".
+func (d FailureDomain) SpreadAdvice(volume string) string {
+	if d != DomainRack {
+		return ""
+	}
+	return ", or let shards share racks, as few as possible: clade volume domain " + volume + " machine"
+}
