@@ -34,7 +34,9 @@ type Filter struct {
 
 // Accepts reports whether the filter lets frame through. It decides exactly as
 // the program from Instructions does.
-func (f *Filter) Accepts(frame []byte) bool {
+func (f *Filter) Accepts(frame []byte) bool { return f.accepts(frame, nil) }
+
+func (f *Filter) accepts(frame []byte, further shelfSets) bool {
 	if len(frame) < aoeBytesMin || binary.BigEndian.Uint16(frame[offsetType:]) != EtherTypeAoE {
 		return false
 	}
@@ -43,13 +45,15 @@ func (f *Filter) Accepts(frame []byte) bool {
 		return false
 	}
 	shelf := binary.BigEndian.Uint16(frame[offsetShelf:])
-	return shelf == f.Shelf || shelf == shelfAll
+	return shelf == f.Shelf || shelf == shelfAll || further.has(shelf)
 }
 
 // Instructions returns the filter as a BPF program. A load behind the frame's
 // end ends the program with verdict 0, so short frames need no test of their
 // own.
-func (f *Filter) Instructions() []bpf.Instruction {
+func (f *Filter) Instructions() []bpf.Instruction { return f.instructions(nil) }
+
+func (f *Filter) instructions(further shelfSets) []bpf.Instruction {
 	prog := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: aoeBytesMin - 1, Size: 1}, // all of the header is there
 		bpf.LoadAbsolute{Off: offsetType, Size: 2},
@@ -72,8 +76,12 @@ func (f *Filter) Instructions() []bpf.Instruction {
 		}
 	}
 	prog = append(append(prog, bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: flagResponse, SkipFalse: uint8(len(let))}), let...)
+	prog = append(prog, bpf.LoadAbsolute{Off: offsetShelf, Size: 2})
+	for i, x := range further {
+		prog = append(prog, bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(x.Shelf),
+			SkipTrue: uint8(len(further) - i + 2)})
+	}
 	return append(prog,
-		bpf.LoadAbsolute{Off: offsetShelf, Size: 2},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(f.Shelf), SkipTrue: 2},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: shelfAll, SkipTrue: 1},
 		bpf.RetConstant{Val: 0},
@@ -110,10 +118,10 @@ func ownVLAN() []bpf.Instruction {
 
 // assemble returns the machine form of the program for one socket: guard (may
 // be empty) and then the filter, or everything if there is none.
-func assemble(guard []bpf.Instruction, f *Filter) ([]bpf.RawInstruction, error) {
+func assemble(guard []bpf.Instruction, f *Filter, further ...ShelfSlots) ([]bpf.RawInstruction, error) {
 	prog := guard
 	if f != nil {
-		prog = append(prog, f.Instructions()...)
+		prog = append(prog, f.instructions(further)...)
 	} else {
 		prog = append(prog, bpf.RetConstant{Val: snapBytes})
 	}

@@ -166,7 +166,7 @@ type Config struct {
 	RcvBufBytes int
 	SndBufBytes int
 
-	slots *Slots // see ReceiveSlots; nil: all
+	shelves *shelfSets // see ReceiveShelves; nil: all slots of Filter.Shelf
 }
 
 // withDefaults returns the configuration with defaults filled in, or what is

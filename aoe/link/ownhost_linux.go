@@ -60,8 +60,8 @@ type ownMaps struct {
 type attachFailure struct{ error }
 
 const (
-	joinedMax  = 4096 // addresses
-	sendersMax = 4096 // then the oldest are forgotten
+	joinedMax  = 65536 // addresses: 4,096 volumes with 16 each
+	sendersMax = 4096  // then the oldest are forgotten
 	// senderNs is how long answers go to a sender on this machine: longer than an initiator waits until it asks again, and short enough for
 	// a virtual machine that has moved to another host.
 	senderNs = 2e9
@@ -217,7 +217,8 @@ func (m *ownMaps) make() (err error) {
 		at   **ebpf.Map
 		spec ebpf.MapSpec
 	}{
-		{&m.joined, ebpf.MapSpec{Name: "clade_joined", Type: ebpf.Hash, KeySize: 8, ValueSize: 8, MaxEntries: joinedMax}},
+		{&m.joined, ebpf.MapSpec{Name: "clade_joined", Type: ebpf.Hash, KeySize: 8, ValueSize: 8, MaxEntries: joinedMax,
+			Flags: unix.BPF_F_NO_PREALLOC}},
 		{&m.senders, ebpf.MapSpec{Name: "clade_senders", Type: ebpf.LRUHash, KeySize: 8, ValueSize: 8, MaxEntries: sendersMax}},
 		{&m.until, ebpf.MapSpec{Name: "clade_until", Type: ebpf.Array, KeySize: 4, ValueSize: 8, MaxEntries: 1, Flags: unix.BPF_F_MMAPABLE}},
 	} {

@@ -434,13 +434,13 @@ func (p *socketPort) ReceiveAll() error {
 	return nil
 }
 
-func (p *socketPort) receiveSlots(slots Slots) error {
+func (p *socketPort) receiveShelves(shelves shelfSets) error {
 	p.ctl.Lock()
 	defer p.ctl.Unlock()
 	if p.control < 0 {
 		return p.wrap(ErrClosed)
 	}
-	p.cfg.slots = &slots
+	p.cfg.shelves = &shelves
 	if err := filterSocket(p.aoeFD, &p.cfg, p.ifindex, EtherTypeAoE); err != nil {
 		return p.wrap(err)
 	}

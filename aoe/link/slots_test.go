@@ -17,7 +17,7 @@ func TestSlotsGuard(t *testing.T) {
 			in[slot] = true
 			slots.Add(slot)
 		}
-		vm, err := bpf.NewVM(append(slots.guard(), bpf.RetConstant{Val: snapBytes}))
+		vm, err := bpf.NewVM(append(shelfSets{{shelfAll, slots}}.guard(), bpf.RetConstant{Val: snapBytes}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -31,6 +31,37 @@ func TestSlotsGuard(t *testing.T) {
 				if got, err := vm.Run(c.frame); err != nil || (got != 0) != c.want {
 					t.Fatalf("%x: a %s for slot %d: %d, %v", slots, c.what, slot, got, err)
 				}
+			}
+		}
+	}
+}
+
+// TestShelvesFilter: each shelf has its own slots, and the wildcard shelf reaches those of all.
+func TestShelvesFilter(t *testing.T) {
+	r, filter := rand.New(rand.NewPCG(3, 4)), &Filter{Shelf: 7}
+	sets, in := make(shelfSets, 64), map[[2]int]bool{}
+	for i := range sets {
+		sets[i].Shelf = uint16(7 + 1000*i)
+		for range i {
+			slot := r.IntN(slotAll - 1)
+			sets[i].Slots.Add(uint8(slot))
+			in[[2]int{int(sets[i].Shelf), slot}], in[[2]int{shelfAll, slot}] = true, true
+		}
+	}
+	vm, err := bpf.NewVM(append(sets.guard(), filter.instructions(sets)...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, x := range append(sets, ShelfSlots{Shelf: shelfAll}, ShelfSlots{Shelf: 8}) {
+		for slot := range 256 {
+			frame := aoeHeader(2, 0, x.Shelf)
+			frame[offsetSlot] = byte(slot)
+			want := in[[2]int{int(x.Shelf), slot}] || slot == slotAll && x.Shelf != 8
+			if got, err := vm.Run(frame); err != nil || (got != 0) != want {
+				t.Fatalf("a request for e%d.%d: %d, %v", x.Shelf, slot, got, err)
+			}
+			if filter.accepts(frame, sets) != (x.Shelf != 8) {
+				t.Fatalf("accepts is wrong about shelf %d", x.Shelf)
 			}
 		}
 	}

@@ -58,9 +58,11 @@ func setUpSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
 func filterSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
 	var filter *Filter
 	var guard []bpf.Instruction
+	var shelves shelfSets
 	if etherType == EtherTypeAoE {
-		if filter = cfg.Filter; cfg.slots != nil {
-			guard = cfg.slots.guard() // first, as it may drop most frames
+		if filter = cfg.Filter; cfg.shelves != nil {
+			shelves = *cfg.shelves
+			guard = shelves.guard() // first, as it may drop most frames
 		}
 		if cfg.Volume != nil {
 			guard = append(guard, cfg.Volume.guard()...)
@@ -71,7 +73,7 @@ func filterSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
 	if cfg.OwnHost != nil && unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, ownMark(ifindex)) == nil {
 		guard = append(guard, ownFrames(ifindex)...)
 	}
-	prog, err := assemble(guard, filter)
+	prog, err := assemble(guard, filter, shelves...)
 	if err != nil {
 		return fmt.Errorf("assemble filter: %w", err)
 	}
@@ -212,10 +214,16 @@ type joins struct {
 	all         bool // it was asked for, and stays on
 }
 
+// membershipsMax is how many addresses a port joins one by one. Few network cards filter more, and
+// the kernel walks its whole list for each one that comes or goes.
+const membershipsMax = 256
+
 // add joins mac on interface ifindex: by its address filter, else by
 // promiscuous mode. That is never taken back while anything is joined.
 func (j *joins) add(fd, ifindex int, mac aoe.MAC) error {
-	if membership(fd, unix.PACKET_ADD_MEMBERSHIP, ifindex, unix.PACKET_MR_UNICAST, mac) == nil || j.promiscuous {
+	filtered := len(j.macs) < membershipsMax &&
+		membership(fd, unix.PACKET_ADD_MEMBERSHIP, ifindex, unix.PACKET_MR_UNICAST, mac) == nil
+	if filtered || j.promiscuous {
 		return nil
 	}
 	if err := membership(fd, unix.PACKET_ADD_MEMBERSHIP, ifindex, unix.PACKET_MR_PROMISC, mac); err != nil {

@@ -77,6 +77,7 @@ type SwitchPort struct {
 	attached bool // false: the interface went, and Reopen was not called since
 	report   error
 	joined   []aoe.MAC
+	shelves  shelfSets
 	closed   bool
 	ring     func()
 	gather   []byte
@@ -202,11 +203,18 @@ func (p *SwitchPort) wants(frame []byte) bool {
 	}
 	switch binary.BigEndian.Uint16(frame[offsetType:]) {
 	case EtherTypeAoE:
-		return p.cfg.Filter == nil || p.cfg.Filter.Accepts(frame)
+		return p.cfg.Filter == nil || p.cfg.Filter.accepts(frame, p.shelves)
 	case EtherTypeBeacon:
 		return p.cfg.Beacons
 	}
 	return false
+}
+
+func (p *SwitchPort) receiveShelves(shelves shelfSets) error {
+	p.sw.mu.Lock()
+	defer p.sw.mu.Unlock()
+	p.shelves = shelves
+	return nil
 }
 
 func (p *SwitchPort) signal() {

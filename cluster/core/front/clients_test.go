@@ -31,7 +31,7 @@ func TestDriversThatUseAllTags(t *testing.T) {
 // TestAHostClosesAVolumeByAllItsInterfaces: the driver asks for the volume on each of them, and sends one IDENTIFY.
 func TestAHostClosesAVolumeByAllItsInterfaces(t *testing.T) {
 	var c Clients
-	v, s := &Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}, &c.slots[1]
+	v, s := &Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}, c.slots.at(1)
 	macs := []aoe.MAC{{2, 1}, {2, 2}, {2, 3}} // the third is another host
 	request := func(mac aoe.MAC, command uint8) *aoe.Request {
 		r := &aoe.Request{Src: mac, Shelf: 7, Slot: 1, Command: command}
@@ -72,7 +72,7 @@ func TestAProgramSpeaksForTheDriver(t *testing.T) {
 // TestClientsTakeBoundedMemory: of too many the closed ones are forgotten first.
 func TestClientsTakeBoundedMemory(t *testing.T) {
 	var c Clients
-	v, s := &Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}, &c.slots[1]
+	v, s := &Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}, c.slots.at(1)
 	for i := range 10 * clientsMax {
 		r := &aoe.Request{Src: aoe.MAC{2, 0, 0, 0, byte(i >> 8), byte(i)}}
 		c.mayUse(v, r, 0, false, int64(i+1)*ms)
