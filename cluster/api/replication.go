@@ -99,6 +99,7 @@ type Replication struct {
 	LagSeconds      float64   `json:"lag_seconds" doc:"Age of the newest data that the replica holds"`
 	Empty           bool      `json:"empty,omitempty" doc:"No point has arrived yet: a failover would lose all data"`
 	Damaged         bool      `json:"damaged,omitempty" doc:"The replica has lost blocks, or differs from the primary"`
+	Own             bool      `json:"own,omitempty" doc:"A replica still has its data from before a demotion or resync"`
 	AlertSeconds    int64     `json:"alert_seconds" doc:"A greater lag is reported as a problem"`
 	IntervalSeconds int64     `json:"interval_seconds" doc:"Time between recovery points"`
 	Points          int       `json:"points" doc:"Recovery points on the replica"`

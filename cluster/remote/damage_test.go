@@ -2,6 +2,7 @@ package remote
 
 import (
 	"bytes"
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,8 +11,11 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/cluster/daemon"
+	"clade/cluster/refusal"
 	"clade/cluster/snapcopy"
 	"clade/raid"
+	"clade/raid/blockmap"
 )
 
 // rot overwrites every copy of a block of data in a site's disks.
@@ -45,6 +49,19 @@ func (s *site) lose(block []byte) {
 	}
 }
 
+// withLostMap returns a node's Admin, which answers as an owner does that has lost s.lostMap. Damage
+// to the disk would not do: the journal restores recent blocks of a map.
+func (s *site) withLostMap(r *daemon.Runtime) func(context.Context, wire.AdminRequest) (wire.AdminReply, error) {
+	return func(ctx context.Context, q wire.AdminRequest) (wire.AdminReply, error) {
+		if lost := s.lostMap.Load(); lost != nil && q.Snapshot != nil && q.Snapshot.Transfer != nil {
+			if h := &q.Snapshot.Transfer.Stream; h.ID == *lost || h.Base == *lost {
+				return wire.Failed(refusal.WithCode(refusal.Damaged, blockmap.ErrLost)), nil
+			}
+		}
+		return r.Admin(ctx, q)
+	}
+}
+
 // linkedSites returns two sites, with a volume in slot 1 whose image has arrived in slot 20.
 func linkedSites(t *testing.T) (prod, dr *site, vol, replica raid.VolumeID, image []byte) {
 	t.Helper()
@@ -63,6 +80,14 @@ func TestAnUnreadablePointIsReplaced(t *testing.T) {
 	prod.lose(image[8192:])
 	expectError(t, prod.any().Sync(prod.ctx(), vol), "has lost blocks")
 	prod.write(1, image, 0, randomBytes(mib, 3))
+	check(t, prod.any().Sync(prod.ctx(), vol))
+	dr.expectCurrent(20, image)
+
+	// Without the base's map, the changes since the base are unknown.
+	view, err := prod.any().view(prod.ctx(), vol)
+	check(t, err)
+	prod.write(1, image, 0, randomBytes(mib, 4))
+	prod.lostMap.Store(&view.Base.ID)
 	check(t, prod.any().Sync(prod.ctx(), vol))
 	dr.expectCurrent(20, image)
 }

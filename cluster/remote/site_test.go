@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/aoe/link"
 	"clade/cluster/api"
+	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon"
@@ -45,6 +47,8 @@ type site struct {
 	san   *link.Switch
 	nodes []*testNode
 	hosts byte
+
+	lostMap atomic.Pointer[replication.ID] // a snapshot whose block map cannot be read
 }
 
 type testNode struct {
@@ -123,7 +127,7 @@ func (n *testNode) start() {
 			}
 			return st.Status, nil
 		}
-		n.Service = New(Node{ID: r.Identity().Node, Admin: r.Admin, State: r.State, Status: status},
+		n.Service = New(Node{ID: r.Identity().Node, Admin: n.site.withLostMap(r), State: r.State, Status: status},
 			Options{Listen: cfg.Admin.Peer, Wall: time.Now, Log: log, pollEvery: 250 * time.Millisecond})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})

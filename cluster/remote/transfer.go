@@ -172,6 +172,9 @@ func (p *session) stream(ctx context.Context, row *membership.Link, h transfer.H
 	if lost, ok := errors.AsType[*snapcopy.Lost](err); ok {
 		p.with(row.ID, func(l *linkState) { l.lost = lost.Spans })
 		q := replication.Request{Op: replication.OpUnreadable, Link: replication.ID(row.ID), Point: h.ID}
+		if len(lost.Spans) == 0 && h.Base != (replication.ID{}) && p.s.data.ProbeMap(ctx, row.Vol, h) == nil {
+			q.Point = h.Base // the lost part of the block map is the base's alone
+		}
 		_, _ = p.s.owner(ctx, row.Vol)(q) // otherwise the next attempt tells it
 	}
 	return err

@@ -92,6 +92,14 @@ func hashPiece(sum hash.Hash, x *piece) error {
 	return nil
 }
 
+// ProbeMap reads the block map of a stream's snapshot, without that of its base.
+func (r *Runner) ProbeMap(ctx context.Context, vol raid.VolumeID, h transfer.Header) (err error) {
+	for at := (transfer.Header{ID: h.ID, Size: h.Size}); at.From < at.Size && err == nil; {
+		_, at.From, err = r.allocated(ctx, vol, at)
+	}
+	return err
+}
+
 // Probe reads some spans of a snapshot, such as those that were Lost in an earlier one.
 func (r *Runner) Probe(ctx context.Context, vol raid.VolumeID, id [16]byte, spans []wire.Span) error {
 	q := &wire.TransferRequest{Step: wire.StepRead, Stream: transfer.Header{ID: id}, Spans: spans}

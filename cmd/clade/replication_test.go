@@ -194,6 +194,11 @@ func TestReplicationWhenOneSideGoesAway(t *testing.T) {
 	s.expect("dr", "site off --yes")
 	s.await("prod", "replication status", "its site is off")
 	s.both("prod", "replication resync db", "may be the only primary", "[exit 4]")
+	s.expect("prod", "replication resync logs --force", "e7.2 is now a replica")
+	out := s.expect("prod", "replication promote logs --force", "the data that it had before")
+	if strings.Contains(out, "missing") {
+		t.Error("the only primary is told that it lacks writes")
+	}
 	s.expect("prod", "site off --yes --sync-timeout 1s", "the replica of e7.1 (db) may lack the last writes")
 	s.expect("prod", "site on")
 	s.expect("dr", "site on")

@@ -142,7 +142,10 @@ func (r *Replication) describeForced(ctx context.Context, v *report.VolumeStatus
 	result.DataAgeSeconds = &age
 	result.Effects = []string{fmt.Sprintf("%s is primary, with the data of %s, which is %s old.",
 		v.Address, source, report.SecondsText(age))}
-	if age < 0 {
+	own := x.Own && (at == "" || at == x.CurrentPoint)
+	if own {
+		result.Effects[0] = v.Address + " is primary, with the data that it had before its demotion or resync."
+	} else if age < 0 {
 		result.Effects[0] = fmt.Sprintf("%s is primary, with the data of %s. Its age is unknown, because a clock "+
 			"was set back.", v.Address, source)
 	}
@@ -150,7 +153,12 @@ func (r *Replication) describeForced(ctx context.Context, v *report.VolumeStatus
 		result.Warnings = append(result.Warnings,
 			"The replica is damaged: some of its blocks cannot be read, or differ from the primary's.")
 	}
-	if x.State != api.ReplicationStopped {
+	switch {
+	case x.State == api.ReplicationStopped:
+	case own:
+		result.Warnings = append(result.Warnings, fmt.Sprintf("If %s is primary too, status will show a split brain.",
+			report.FarSide(x)))
+	default:
 		result.Warnings = append(result.Warnings, fmt.Sprintf("Later writes to %s are missing here. Keep hosts away "+
 			"from that volume, and when %s is reachable, run there: %s", report.FarSide(x), x.Peer,
 			refusal.Command("replication", "resync", cmp.Or(x.PeerVolume, "VOLUME"))))

@@ -13,9 +13,13 @@ const unreadableRetryMs = 30_000
 
 func offersUnreadable(l *blockmap.Link) bool { return l.Offered != none && l.Offered == l.Unreadable }
 
-// unreadable notes that the offered point cannot be sent (R23).
+// unreadable notes that the offered point cannot be sent, or that the changes since the base cannot
+// be found (R23).
 func (c *Call) unreadable() error {
-	if l := &c.edit.Link; l.ID == c.Link && l.Offered == c.Point && !rule.Off("REPL_UNREADABLE") {
+	l := &c.edit.Link
+	offered := c.Point == l.Offered && !rule.Off("REPL_UNREADABLE")
+	base := c.Point == l.Base && !rule.Off("REPL_BASE_LOST")
+	if l.ID == c.Link && (offered || base) {
 		l.Unreadable = c.Point
 	}
 	return nil

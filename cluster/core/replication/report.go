@@ -62,6 +62,7 @@ type Report struct {
 	Stopped bool      `json:",omitempty"`
 	Resync  bool      `json:",omitempty"`
 	Damaged bool      `json:",omitempty"`
+	Own     bool      `json:",omitempty"` // a replica has the contents from before its demotion or resync
 	Keep    Retention `json:",omitzero"`
 
 	// SyncedMs is when the primary had the contents that the replica has, or when the link started.
@@ -92,8 +93,9 @@ func ReportOf(has *blockmap.Result) *Report {
 		Keep: Retention{l.Keep.Hourly, l.Keep.Daily, l.Keep.Weekly}, SyncedMs: l.SyncedMs,
 		Complete: l.Base != none || l.Current != none, Points: received(has), PointsLeft: limit - min(has.Gen, limit),
 		Damaged: l.Damaged, Expendable: len(Expendable(has)) > 0}
+	view := viewOf(has, 0, 0)
 	if s := find(has, l.Current); s != nil {
-		r.Current = s.Name
+		r.Current, r.Own = s.Name, view.own()
 	}
 	switch offered := find(has, l.Offered); {
 	case r.State == PrimarySmaller:
@@ -101,7 +103,7 @@ func ReportOf(has *blockmap.Result) *Report {
 	case incoming(has) != none:
 		r.Receiving, r.Full, r.DoneBytes, r.SizeBytes = true, l.Full, has.Copying.Done, l.SizeBytes
 	case offered != nil && !l.Resync && r.State != PointUnreadable:
-		r.Sending, r.Full, r.SizeBytes = true, find(has, l.Base) == nil, offered.Size
+		r.Sending, r.Full, r.SizeBytes = true, !view.Base.exists(), offered.Size
 	}
 	return r
 }

@@ -19,7 +19,7 @@ const (
 	OpObserve Op = "observe" // acts on the other side's view; see Exchange and Answer
 	OpEnd     Op = "end"     // all of Pull has been written, and becomes the current point
 
-	OpUnreadable Op = "unreadable" // Point could not be sent, because blocks of it are lost
+	OpUnreadable Op = "unreadable" // Point, the offered one or the base, has lost blocks
 	OpVerdict    Op = "verdict"    // a check has found the replica Damaged, or intact
 
 	OpStart    Op = "start"    // the volume joins Link, in Role and with Keep

@@ -225,7 +225,7 @@ type side struct {
 	fences int   // calls that keep hosts out
 
 	newest Newest      // of its leaders
-	lost   map[ID]bool // points that cannot be sent
+	lost   map[ID]bool // points that cannot be sent, nor be the base of a stream
 
 	tight, overCapacity, yield bool
 	backup                     *backup

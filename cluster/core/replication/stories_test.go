@@ -182,6 +182,14 @@ var stories = map[string]func(w *world, prod, dr *side){
 		_, err := Promote(a.owner(dr), a.ask)
 		expect(errors.Is(err, errFinalUnreadable), "a promotion waits for a point that cannot be read")
 	},
+	"REPL_BASE_LOST": func(w *world, prod, _ *side) {
+		w.replicate()
+		prod.lost[prod.seen.Link.Base] = true
+		w.replicate()
+		w.rounds(4)
+		w.checkCaughtUp(prod)
+		expect(w.covered["full points over others"] == 1, "a lost base does not cost exactly one full transfer")
+	},
 	"REPL_DAMAGE_HEARD": func(w *world, prod, dr *side) {
 		w.damage(dr)
 		expect(stateOf(prod) == ReplicaDamaged && stateOf(dr) == ReplicaDamaged, "damage is not reported on both sides")
@@ -269,6 +277,7 @@ func TestResyncOfTheOnlyPrimary(t *testing.T) {
 		_, err := Promote(a.owner(prod), a.ask)
 		expect(stateOf(prod) == ResyncWithoutPrimary && stateOf(dr) == PeerStalled && errors.Is(err, errLastPrimary),
 			"the advice points to the older data")
+		expect(ReportOf(&prod.seen).Own && !ReportOf(&dr.seen).Own, "its own data passes for a received point")
 		w.must(prod, Request{Op: OpPromote, Force: true})
 		w.rounds(8)
 		expect(prod.present == newest, "the advice loses writes")

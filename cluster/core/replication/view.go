@@ -76,6 +76,9 @@ func (v *View) Demoted() bool {
 	return v.Role == Replica && !v.Resync && (v.Base.ID != none || v.Offered.ID != none || v.Next.ID != none)
 }
 
+// own reports whether a replica has the contents from before its demotion or resync.
+func (v *View) own() bool { return v.Demoted() || v.Resync }
+
 // source reports whether the other side may pull points from this one.
 func (v *View) source() bool { return v.Role == Primary || v.Demoted() }
 
@@ -143,6 +146,9 @@ func viewOf(has *blockmap.Result, nowMs int64, sizeBytes uint64) View {
 	// final point cannot be replaced, and stays on offer in case its blocks come back.
 	if v.Damaged, v.Unreadable = l.Damaged, offersUnreadable(l); v.Unreadable && l.Offered != l.Current {
 		v.Offered = Point{ID: l.Offered}
+	}
+	if l.Unreadable == l.Base && l.Offered != none { // so that the replica asks for a full stream
+		v.Base = Point{ID: l.Base}
 	}
 	if l.Role != Standalone {
 		v.LagMs = nowMs - l.SyncedMs

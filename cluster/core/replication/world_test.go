@@ -395,9 +395,11 @@ func (a *actor) stream(p *Pull) (data contents, changed [blocksMax]bool, err err
 	if got, err := reply.View.Stream(link, h.ID, h.Base, h.From); err != nil || got != h {
 		return data, changed, errCut
 	}
-	if from.lost[h.ID] {
-		_, _ = a.owner(from)(Request{Op: OpUnreadable, Link: link, Point: h.ID})
-		return data, changed, errCut
+	for _, id := range []ID{h.ID, h.Base} {
+		if from.lost[id] {
+			_, _ = a.owner(from)(Request{Op: OpUnreadable, Link: link, Point: id})
+			return data, changed, errCut
+		}
 	}
 	has, err := a.job(from, (*blockmap.Keeper).List)
 	base, point := find(&has, h.Base), find(&has, h.ID)

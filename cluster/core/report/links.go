@@ -175,7 +175,7 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 		out.Empty, out.Damaged = !o.Complete, o.Damaged || o.State == replication.ReplicaDamaged
 		replica = o.Role == replication.Replica
 		if replica {
-			out.Points, out.CurrentPoint = o.Points, o.Current
+			out.Points, out.CurrentPoint, out.Own = o.Points, o.Current, o.Own
 		}
 	}
 	out.Role = api.RolePrimary

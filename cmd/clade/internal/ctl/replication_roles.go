@@ -182,7 +182,8 @@ func afterPromotion(w *siteWide, volumes []*report.VolumeStatus, forced bool) (n
 		if v.IsReplica() && v.Replication.Damaged {
 			damaged = append(damaged, v.Address)
 		}
-		diverge = diverge || forced && v.IsReplica() && v.Replication.State != api.ReplicationStopped
+		x := v.Replication
+		diverge = diverge || forced && v.IsReplica() && !x.Own && x.State != api.ReplicationStopped
 	}
 	if len(damaged) > 0 {
 		next = append(next, "These are damaged, so check their data: "+strings.Join(damaged, ", "))
