@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"clade/cluster/api"
+	"clade/cluster/poll"
 )
 
 const (
@@ -76,9 +77,7 @@ func (e Events) next(ctx context.Context, q api.EventQuery, interrupted func(err
 		case err != nil && !waiting && interrupted != nil:
 			interrupted(err)
 		}
-		select {
-		case <-time.After(followRetry):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, followRetry) {
 			return nil, ctx.Err()
 		}
 	}

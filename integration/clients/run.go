@@ -11,6 +11,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/aoe/initiator/drivers"
 	"clade/aoe/link"
+	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
@@ -140,7 +141,7 @@ func (r *run) play(ctx context.Context, ports []link.Port) (out []Client, err er
 	}
 	r.say("the clients look for the volume")
 	r.await(ctx, seenMax, func(m *drivers.Machine) bool { ok, _ := m.Seen(); return ok })
-	sleep(ctx, warmUp)
+	poll.Sleep(ctx, warmUp)
 	for _, f := range r.faults() {
 		if len(r.cfg.Only) > 0 && !slices.Contains(r.cfg.Only, f.name) {
 			continue
@@ -177,7 +178,11 @@ func (r *run) faults() []fault {
 		{"the owner's host dies", do(lab.FaultKillAll), do(lab.FaultRestart)},
 		{"drain of the owner", func(ctx context.Context, node string) error { return l.Drain(ctx, node, false) },
 			func(ctx context.Context, node string) error { return l.Drain(ctx, node, true) }},
-		{"1 % of all frames are lost", func(ctx context.Context, _ string) error { err := l.Lose(0.01); sleep(ctx, 2*time.Second); return err },
+		{"1 % of all frames are lost", func(ctx context.Context, _ string) error {
+			err := l.Lose(0.01)
+			poll.Sleep(ctx, 2*time.Second)
+			return err
+		},
 			func(context.Context, string) error { return l.Do(lab.FaultHeal, lab.AllNodes) }},
 		{"one of the owner's two paths is cut", func(_ context.Context, node string) error { return l.CutSANPath(node, 0) }, do(lab.FaultHeal)},
 		{"kill -9 of the owner, with a mask", func(ctx context.Context, node string) error {
@@ -213,7 +218,7 @@ func (r *run) step(ctx context.Context, f fault) error {
 	if err := f.hurt(ctx, owner); err != nil {
 		return err
 	}
-	sleep(ctx, time.Second)
+	poll.Sleep(ctx, time.Second)
 	r.await(ctx, calmMax, func(m *drivers.Machine) bool { return m.Waiting() < calmNs })
 	r.fleet.each(func(i int, m *drivers.Machine) {
 		if r.clients[i].Stalls = append(r.clients[i].Stalls, Stall{f.name, m.Longest() / int64(time.Millisecond)}); m.Count().Requests == 0 {
@@ -252,14 +257,7 @@ func (r *run) settle(ctx context.Context) error {
 // await waits until something holds for all hosts, or a time is over: what does not hold then is in the result.
 func (r *run) await(ctx context.Context, limit time.Duration, ok func(*drivers.Machine) bool) {
 	for end := time.Now().Add(limit); time.Now().Before(end) && ctx.Err() == nil && !r.fleet.all(ok); {
-		sleep(ctx, 20*time.Millisecond)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+		poll.Sleep(ctx, 20*time.Millisecond)
 	}
 }
 

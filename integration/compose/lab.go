@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"clade/cluster/poll"
 	"clade/integration/lab"
 	"clade/integration/story"
 )
@@ -142,9 +143,7 @@ func (l *containers) patiently(ctx context.Context, service string, args ...stri
 		if err == nil || time.Since(began) > story.WaitMax {
 			return out, err
 		}
-		select {
-		case <-time.After(lookPause):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, lookPause) {
 			return out, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"clade/cluster/local/diskformat"
+	"clade/cluster/poll"
 )
 
 // AwaitCopies waits until every disk has a copy of the control state that knows all that the cluster has agreed on until now. What is lost with the data
@@ -48,9 +49,7 @@ func patiently(ctx context.Context, do func() error) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-time.After(statusRetryMs * time.Millisecond):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, statusRetryMs*time.Millisecond) {
 			return errors.Join(err, ctx.Err())
 		}
 	}

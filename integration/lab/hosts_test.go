@@ -19,6 +19,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/daemon/disks"
+	"clade/cluster/poll"
 	"clade/integration/wait"
 )
 
@@ -81,10 +82,7 @@ func startCounter(t testing.TB, c *initiator.Client) *counter {
 }
 
 func pause(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(10 * time.Millisecond):
-	}
+	poll.Sleep(ctx, 10*time.Millisecond)
 }
 
 // grows waits until a count has grown by 20.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"clade/aoe/initiator"
+	"clade/cluster/poll"
 )
 
 // WarmUpWrites is how many writes an initiator must have made before its stalls mean anything: the retransmission timer of the
@@ -107,9 +108,7 @@ func (p *Prober) Await(ctx context.Context, n int64) error {
 		case writes >= until:
 			return nil
 		}
-		select {
-		case <-time.After(2 * time.Millisecond):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, 2*time.Millisecond) {
 			return fmt.Errorf("lab: prober: %d of %d writes were answered: %w", n-(until-writes), n, ctx.Err())
 		}
 	}

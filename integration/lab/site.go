@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/membership"
 	"clade/raid"
 )
@@ -146,9 +147,7 @@ func await(ctx context.Context, interval time.Duration, what string, ok func(*No
 		case ctx.Err() == nil:
 			last = err.Error()
 		}
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, interval) {
 			return fmt.Errorf("%s: not in time; last seen: %s", what, last)
 		}
 	}

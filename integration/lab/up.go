@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/poll"
 	"clade/integration/lab/outside"
 )
 
@@ -234,9 +235,7 @@ func (l *Lab) awaitUp(ctx context.Context, i int) error {
 		if !l.Nodes[i].Process.runs() {
 			return l.withLogs(fmt.Errorf("lab: node %s ended", name))
 		}
-		select {
-		case <-time.After(statusRetryMs * time.Millisecond):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, statusRetryMs*time.Millisecond) {
 			return l.withLogs(fmt.Errorf("lab: node %s is not up: %s", name, last))
 		}
 	}

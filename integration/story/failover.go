@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
@@ -126,10 +127,7 @@ func (f *Failover) MeasureKill() error {
 // MeasurePause pauses the owner for some seconds. Its return must not stall the volume either.
 func (f *Failover) MeasurePause() error {
 	o, err := f.Disturb(f.Inject(lab.FaultStop), func(node string) error {
-		select {
-		case <-time.After(pauseTime):
-		case <-f.Ctx.Done():
-		}
+		poll.Sleep(f.Ctx, pauseTime)
 		return f.Site.Do(lab.FaultCont, node)
 	})
 	if err != nil {

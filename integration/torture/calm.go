@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
@@ -109,7 +110,7 @@ func (c *calm) settled(ctx context.Context) (*lab.NodeStatus, error) {
 		if last != nil && time.Since(since) >= still {
 			return last, nil
 		}
-		if !pause(ctx, watchEvery) {
+		if !poll.Sleep(ctx, watchEvery) {
 			return nil, ctx.Err()
 		}
 	}
@@ -133,7 +134,7 @@ func changes(before, now *lab.NodeStatus) []Change {
 // look notes every change until the time is over.
 func (c *calm) look(ctx context.Context, last *lab.NodeStatus) {
 	until := time.Now().Add(c.run.cfg.Duration)
-	for leader := last.Leader; time.Now().Before(until) && pause(ctx, watchEvery); {
+	for leader := last.Leader; time.Now().Before(until) && poll.Sleep(ctx, watchEvery); {
 		st, err := c.lab.AskCluster(ctx)
 		if err != nil {
 			continue // slow: it is asked again
@@ -159,7 +160,7 @@ func (c *calm) leases(ctx context.Context, first *lab.NodeStatus) {
 	for i := range c.lab.Nodes {
 		x := Lease{Node: c.lab.Nodes[i].Name}
 		st, err := c.lab.AskNode(ctx, x.Node)
-		for until := time.Now().Add(statusMax); err != nil && time.Now().Before(until) && pause(ctx, watchEvery); {
+		for until := time.Now().Add(statusMax); err != nil && time.Now().Before(until) && poll.Sleep(ctx, watchEvery); {
 			st, err = c.lab.AskNode(ctx, x.Node)
 		}
 		if err != nil {

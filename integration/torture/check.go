@@ -12,6 +12,7 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
+	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
@@ -120,7 +121,7 @@ func (r *run) status(ctx context.Context, node string) error {
 		if err == nil {
 			return nil
 		}
-		if !pause(ctx, 50*time.Millisecond) {
+		if !poll.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("torture: clade status --json of %s: %w", node, err)
 		}
 	}

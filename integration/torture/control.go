@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"clade/aoe/initiator"
+	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
@@ -58,7 +59,7 @@ func (c *control) run(ctx context.Context) {
 		if err == nil {
 			c.counts.controls.Add(1)
 		}
-		pause(ctx, controlEvery)
+		poll.Sleep(ctx, controlEvery)
 	}
 	if err != nil && c.io.Err() == nil {
 		c.bad("config strings and reservations", fmt.Errorf("slot %d: %w", c.slot, err))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"clade/aoe/initiator"
+	"clade/cluster/poll"
 )
 
 // timing is whose retransmissions an initiator has.
@@ -113,7 +114,7 @@ func (m *meter) awaitDone(ctx context.Context, t timing, n int) {
 		m.mu.Lock()
 		done := m.done[t]
 		m.mu.Unlock()
-		if done >= n || !pause(ctx, 20*time.Millisecond) {
+		if done >= n || !poll.Sleep(ctx, 20*time.Millisecond) {
 			return
 		}
 	}
@@ -160,9 +161,7 @@ func (m *meter) await(ctx context.Context, beforeNs int64) error {
 		if n == 0 {
 			return nil
 		}
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, 5*time.Millisecond) {
 			return fmt.Errorf("torture: %d operations wait since before: %w", n, ctx.Err())
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"clade/aoe"
+	"clade/cluster/poll"
 	"clade/integration/lab"
 	"clade/membership"
 )
@@ -238,9 +239,7 @@ func operator(ctx context.Context, do func() error) error {
 		if err = do(); err == nil {
 			return nil
 		}
-		select {
-		case <-time.After(time.Duration(try+1) * 200 * time.Millisecond):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, time.Duration(try+1)*200*time.Millisecond) {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/aoe/initiator/load"
+	"clade/cluster/poll"
 	"clade/integration/lab"
 	"clade/raid"
 )
@@ -218,31 +219,16 @@ func (r *run) tell(ctx context.Context) {
 			Operations: c.Reads + c.Writes + c.Flushes + c.Controls, Violations: len(r.result.Violations), Now: r.now}
 		r.mu.Unlock()
 		r.cfg.Tell(p)
-		select {
-		case <-time.After(tellEvery):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, tellEvery) {
 			return
 		}
-	}
-}
-
-// pause waits; it returns false if the run is over.
-func pause(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
 // round lets the acts of one round happen, waits until all is well again, and measures.
 func (r *run) round(ctx context.Context, rd round) {
 	r.say("all is well")
-	if !pause(ctx, rd.pause) {
+	if !poll.Sleep(ctx, rd.pause) {
 		return
 	}
 	r.meter.reset()
@@ -251,7 +237,7 @@ func (r *run) round(ctx context.Context, rd round) {
 	r.under = events
 	hits := make([]struck, len(rd.acts))
 	for _, s := range rd.steps() {
-		if !pause(ctx, s.at-time.Since(began)) {
+		if !poll.Sleep(ctx, s.at-time.Since(began)) {
 			return
 		}
 		var err error
@@ -336,7 +322,7 @@ func (r *run) healthy(ctx context.Context) error {
 			if err == nil {
 				break
 			}
-			if !pause(ctx, 20*time.Millisecond) {
+			if !poll.Sleep(ctx, 20*time.Millisecond) {
 				return err
 			}
 		}

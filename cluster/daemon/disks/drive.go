@@ -10,6 +10,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks/runner"
 	"clade/cluster/local/drives"
+	"clade/cluster/poll"
 	"clade/membership"
 )
 
@@ -84,10 +85,7 @@ func (w *driveWatch) run(ctx context.Context, path string) {
 			facts.hardware = membership.Hardware{}
 		}
 		w.latest.Store(new(facts))
-		select {
-		case <-ctx.Done():
-		case <-time.After(smartEvery):
-		}
+		poll.Sleep(ctx, smartEvery)
 	}
 }
 

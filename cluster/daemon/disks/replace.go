@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"clade/cluster/local/clock"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
@@ -38,10 +39,8 @@ func (m *Manager) awaitReplaceable(ctx context.Context, q *AddRequest, dev devic
 		if time.Since(began) >= wait {
 			return c, err
 		}
-		select {
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, 100*time.Millisecond) {
 			return c, err
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 	if len(c.GiveUp) == 0 || q.DryRun {

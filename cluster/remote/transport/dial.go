@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"clade/cluster/poll"
 	"clade/membership"
 )
 
@@ -49,10 +50,8 @@ type attempt struct {
 func (d *Dialer) Dial(ctx context.Context, t Target) (*Conn, error) {
 	conn, err := d.dialAny(ctx, t)
 	for errors.Is(err, ErrBusy) {
-		select {
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, stagger/4+rand.N(stagger)) {
 			return nil, err
-		case <-time.After(stagger/4 + rand.N(stagger)):
 		}
 		if conn, err = d.dialAny(ctx, t); err != nil && ctx.Err() != nil {
 			return nil, ErrBusy

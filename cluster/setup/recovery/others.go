@@ -15,6 +15,7 @@ import (
 
 	"clade/cluster/local/datadir"
 	"clade/cluster/mesh/tlsauth"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/membership"
 )
@@ -269,9 +270,7 @@ func (r *Recovery) Offer(ctx context.Context, addr, token string, said func(stri
 			last = text
 			said(fmt.Sprintf("Waiting for clade recover at %s (%v)", addr, err))
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, time.Second) {
 			return nil, ctx.Err()
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/machine"
@@ -52,7 +53,7 @@ func (d *Device) ConnectAoE(ctx context.Context, size int64) error {
 	}
 	var asked time.Time
 	serial := ""
-	if machine.Await(ctx, AnswerMax, func() bool {
+	if poll.Until(ctx, AnswerMax, func() bool {
 		if aoeIsUp(d.Address) {
 			if serial = aoeSerial(device); serial == d.Volume && Bytes(device) >= size && !asked.IsZero() {
 				return true

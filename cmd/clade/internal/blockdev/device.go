@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/machine"
 )
@@ -150,7 +151,7 @@ func (d *Device) Disconnect(ctx context.Context) error {
 			return err
 		}
 		// The server exits by itself, unless another mount namespace still has a copy of the mount.
-		machine.Await(ctx, time.Second, func() bool { return !d.ServerRuns() })
+		poll.Until(ctx, time.Second, func() bool { return !d.ServerRuns() })
 		return d.StopServer(ctx)
 	}
 	if err := d.StopServer(ctx); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/machine"
@@ -62,7 +63,7 @@ func Claimed(device string) bool {
 // AwaitUnclaimed waits for a short-lived claim to end, such as the mkfs of a caller that was
 // killed.
 func AwaitUnclaimed(ctx context.Context, device string) error {
-	if machine.Await(ctx, AnswerMax, func() bool { return !Claimed(device) }) {
+	if poll.Until(ctx, AnswerMax, func() bool { return !Claimed(device) }) {
 		return nil
 	}
 	return cli.Refuse(refusal.InUse, "",

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/machine"
 )
@@ -53,7 +54,7 @@ func (d *Device) connectFUSE(ctx context.Context, size int64) (connected, error)
 	}
 	ctx, ended := context.WithCancel(ctx)
 	go func() { _ = cmd.Wait(); ended() }() // it says why in the log
-	if !machine.Await(ctx, AnswerMax, func() bool { return machine.Exists(file) }) {
+	if !poll.Until(ctx, AnswerMax, func() bool { return machine.Exists(file) }) {
 		return connected{}, errors.New("nbdfuse has made no file")
 	}
 	device, err := AttachLoop(file, "--sizelimit", strconv.FormatInt(size, 10))

@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/machine"
 )
 
@@ -140,7 +141,7 @@ func (d *Device) connectNBD(ctx context.Context, path string) (connected, error)
 		return connected{}, errors.New("the NBD driver did not name a device")
 	}
 	path = fmt.Sprint(nbdPrefix, nl.NativeEndian().Uint32(reply[0][indexAt:]))
-	machine.Await(ctx, AnswerMax, func() bool { return nbdPid(path) != "" })
+	poll.Until(ctx, AnswerMax, func() bool { return nbdPid(path) != "" })
 	return connected{path, nbdPid(path)}, nil
 }
 

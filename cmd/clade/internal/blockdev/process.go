@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"clade/cmd/clade/internal/machine"
+	"clade/cluster/poll"
 )
 
 // InheritedLock is the descriptor under which a server of StartServer finds its lock.
@@ -50,7 +50,7 @@ func (d *Device) StartServer(ctx context.Context, args ...string) error {
 		return fmt.Errorf("start the server of %s: %w", d.Address, err)
 	}
 	go func() { _ = cmd.Wait() }() // its log says why it exited
-	if machine.Await(ctx, 3*AnswerMax, func() bool { return d.Works() || !d.ServerRuns() }); !d.Works() {
+	if poll.Until(ctx, 3*AnswerMax, func() bool { return d.Works() || !d.ServerRuns() }); !d.Works() {
 		return fmt.Errorf("the server of %s has connected no device: %s", d.Address, d.LogTail(1000))
 	}
 	return nil
@@ -71,7 +71,7 @@ func (d *Device) StopServer(ctx context.Context) error {
 	if err := os.WriteFile(d.file(stopFile), nil, 0o600); err != nil {
 		return err
 	}
-	if !machine.Await(ctx, AnswerMax, func() bool { return !d.ServerRuns() }) {
+	if !poll.Until(ctx, AnswerMax, func() bool { return !d.ServerRuns() }) {
 		return fmt.Errorf("the server of %s does not exit: see %s", d.Address, d.file(logFile))
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"clade/cmd/clade/internal/machine"
+	"clade/cluster/poll"
 )
 
 // Resize gives the block device the size that the volume has grown to.
@@ -27,7 +27,7 @@ func (d *Device) Resize(ctx context.Context, size int64) error {
 		if err != nil {
 			return fmt.Errorf("resize %s: %w", path, err)
 		}
-		if !machine.Await(ctx, AnswerMax, func() bool { return Bytes(path) >= size }) {
+		if !poll.Until(ctx, AnswerMax, func() bool { return Bytes(path) >= size }) {
 			return unavailable("%s still has %d bytes, and the volume %d", path, Bytes(path), size)
 		}
 	}

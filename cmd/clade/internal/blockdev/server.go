@@ -19,6 +19,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/aoe/initiator/nbd"
 	"clade/cluster/local/guardian"
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/machine"
 )
 
@@ -276,7 +277,7 @@ func (s *server) watch(ctx context.Context) {
 			_ = ReadJSON(sizeFile, &size) // it exists after the first Resize
 		}
 		s.wanted.Store(size)
-		machine.Await(ctx, pollEvery, func() bool { return machine.Exists(stopFile) })
+		poll.Until(ctx, pollEvery, func() bool { return machine.Exists(stopFile) })
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"clade/aoe/initiator/initiatortest"
 	"clade/aoe/initiator/nbd"
 	"clade/aoe/link"
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/machine"
 )
 
@@ -143,7 +144,7 @@ func newRig(t *testing.T, prepare func(*fakeKernel)) *rig {
 
 func (r *rig) await(what string, done func() bool) {
 	r.t.Helper()
-	if !machine.Await(r.t.Context(), time.Minute, done) {
+	if !poll.Until(r.t.Context(), time.Minute, done) {
 		r.t.Fatal("timed out until " + what)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"time"
 
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/machine"
 )
 
@@ -40,7 +41,7 @@ func (d *Device) awaitVolume(ctx context.Context, log *slog.Logger) error {
 			said = why
 			log.Warn("waiting", "why", why)
 		}
-		machine.Await(ctx, retryEvery, func() bool { return machine.Exists(stopFile) })
+		poll.Until(ctx, retryEvery, func() bool { return machine.Exists(stopFile) })
 		return ctx.Err() == nil && !machine.Exists(stopFile)
 	}
 	if d.Resumable() && machine.Exists(deviceFile) {

@@ -19,8 +19,8 @@ import (
 	"clade/cluster/admin/service"
 	resources "clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/machine"
 )
 
 // controller is the service that changes the cluster.
@@ -62,7 +62,7 @@ func (c *controller) change(ctx context.Context, id string, job func(*api) error
 		return err
 	}
 	defer unlock()
-	if !machine.Await(ctx, clusterMax, func() bool { err = c.cluster.do(ctx, job); return !is(err, refusal.Changed) }) {
+	if !poll.Until(ctx, clusterMax, func() bool { err = c.cluster.do(ctx, job); return !is(err, refusal.Changed) }) {
 		return status.Errorf(codes.Aborted, "others change this volume at the same time: %v", err)
 	}
 	return err

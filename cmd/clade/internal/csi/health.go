@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"clade/cluster/poll"
 )
 
 // volumeConditionCapability is VOLUME_CONDITION. CSI 1.13 replaced it by NodeGetVolumeHealth, but
@@ -84,10 +86,8 @@ func (n *node) NodeGetVolumeHealth(ctx context.Context, req *spec.NodeGetVolumeH
 func (n *node) monitor(ctx context.Context) {
 	unreachable := map[string]bool{} // by session directory
 	for {
-		select {
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, monitorEvery) {
 			return
-		case <-time.After(monitorEvery):
 		}
 		all, _ := n.sessions("") // sweep reports the error
 		problems := make([]error, len(all))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/blockdev"
 )
 
@@ -112,10 +113,8 @@ func (n *node) sweep(ctx context.Context) {
 				unlock()
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, time.Second+4*time.Since(began)) { // a deleted volume never answers
 			return
-		case <-time.After(time.Second + 4*time.Since(began)): // a deleted volume never answers
 		}
 	}
 }

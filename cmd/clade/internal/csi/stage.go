@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/machine"
 )
 
 // addressKey is the key of a volume's address, as in e7.1, in the contexts that the controller hands to nodes.
@@ -121,7 +121,7 @@ func (n *node) reusable(ctx context.Context, s *session, staging string, u *use)
 	}
 	if err := tryRead(ctx, s.Path()); err != nil {
 		// The server of a fenced host takes a moment to exit.
-		if machine.Await(ctx, 5*time.Second, func() bool { return !s.Works() }) {
+		if poll.Until(ctx, 5*time.Second, func() bool { return !s.Works() }) {
 			return false, nil
 		}
 		return false, err

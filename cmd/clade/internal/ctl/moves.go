@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -200,10 +201,8 @@ func (t *Target) awaitMoves(cmd *cobra.Command) (*report.LocalStatus, error) {
 		if err != nil && (time.Since(went) > movesHeldMax || s.Status != nil && s.Moving.Stopped) {
 			return nil, err
 		}
-		select {
-		case <-cmd.Context().Done():
+		if !poll.Sleep(cmd.Context(), movesLookEvery) {
 			return nil, context.Cause(cmd.Context())
-		case <-time.After(movesLookEvery):
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -232,8 +233,7 @@ func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Durat
 			said = now
 			fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap("waiting for "+now, "  ", cli.Columns))
 		}
-		select {
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, 200*time.Millisecond) {
 			if errors.Is(cmd.Context().Err(), context.Canceled) {
 				return nil, cmd.Context().Err()
 			}
@@ -246,7 +246,6 @@ func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Durat
 				next = "Power them on: a majority of the nodes must run."
 			}
 			return nil, cli.Fail(cli.Unreachable, next, "the site stays off: after %s it still waits for %s", wait, said)
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }

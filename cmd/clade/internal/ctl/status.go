@@ -98,10 +98,8 @@ func watchStatus(cmd *cobra.Command, t *Target) error {
 			}
 			fmt.Fprint(w, b.String())
 		}
-		select {
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, watchEvery) {
 			return nil
-		case <-time.After(watchEvery):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -117,10 +118,8 @@ func (f *topFlags) run(cmd *cobra.Command, t *Target) error {
 		if n == f.count {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, f.interval) {
 			return nil
-		case <-time.After(f.interval):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -234,10 +235,8 @@ const forcedWait = 40 * time.Second
 // awaitForced waits until a forced volume is served, or is being filled up.
 func (t *Target) awaitForced(ctx context.Context, v *report.VolumeStatus) (*report.VolumeStatus, error) {
 	for began := time.Now(); ; {
-		select {
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, 200*time.Millisecond) {
 			return nil, ctx.Err()
-		case <-time.After(200 * time.Millisecond):
 		}
 		now, err := t.volume(ctx, v.Address)
 		switch {

@@ -15,11 +15,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/local/drives"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
-	"clade/cmd/clade/internal/machine"
 )
 
 func (h *hostOptions) disconnectCommand() *cobra.Command {
@@ -72,7 +72,7 @@ stops the server: the kernel's driver keeps the device and its I/O.`,
 func remove(ctx context.Context, d *blockdev.Device) error {
 	if path := d.Path(); path != "" {
 		var err error // udev opens a device briefly after each change
-		machine.Await(ctx, 2*time.Second, func() bool { err = checkUnused(d, path); return err == nil })
+		poll.Until(ctx, 2*time.Second, func() bool { err = checkUnused(d, path); return err == nil })
 		if err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
@@ -93,7 +94,7 @@ func startService(ctx context.Context, d *blockdev.Device, args []string) error 
 		return err
 	}
 	ready := func() bool { return d.Works() && blockdev.Number(stableName(d.Address)) == blockdev.Number(d.Path()) }
-	if !machine.Await(ctx, 3*blockdev.AnswerMax, ready) {
+	if !poll.Until(ctx, 3*blockdev.AnswerMax, ready) {
 		return cli.Fail(cli.Failed, "See: journalctl -u "+unit, "the server of %s has connected no device", d.Address)
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe/initiator"
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -58,10 +59,7 @@ func (p *prober) run(ctx context.Context) error {
 			return err
 		}
 		p.answered(initiator.BootNs())
-		select {
-		case <-time.After(p.pause):
-		case <-ctx.Done():
-		}
+		poll.Sleep(ctx, p.pause)
 	}
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"clade/cluster/poll"
 )
 
 // Run runs a program to its end and returns its output. It cannot be canceled, because half a mkfs
@@ -49,9 +51,7 @@ func Await(ctx context.Context, limit time.Duration, done func() bool) bool {
 		if time.Now().After(end) {
 			return false
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, pause) {
 			return false
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/local/config"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
@@ -265,9 +266,7 @@ func (f *nodeFlags) join(cmd *cobra.Command, opt setup.JoinOptions) (*setup.Prep
 		if !said {
 			fmt.Fprintln(cmd.ErrOrStderr(), "waiting:", err)
 		}
-		select {
-		case <-time.After(joinAgain):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, joinAgain) {
 			return nil, err
 		}
 	}
