@@ -115,7 +115,7 @@ type DiskReply struct {
 	Disk   DiskID
 	Epoch  Epoch // of the request
 	Stream Stream
-	ID     uint64 // of the request
+	ID     uint64 // of the request; Ack: the number of the offer in Quota
 	To     NodeID // DiskRequest.From
 
 	Nack    NackReason
@@ -126,7 +126,7 @@ type DiskReply struct {
 	Damaged bool   // Started
 	Seq     Seq    // Ack: every record of this stream up to here is durable; Filled: S
 	Commit  Seq    // Ack, Started: durable commit point, for the owner's credit
-	Quota   uint64 // Started: bytes of records above the durable commit point that the disk takes for this volume
+	Quota   uint64 // Started, Ack: bytes of records that the disk takes above its durable commit point; 0: no change
 	Extent  uint32
 	Regions []Seq    // Regions: per region of the shard, last change <= S
 	First   uint32   // Read

@@ -12,7 +12,7 @@ type Envelope struct {
 	Disk   DiskID
 	Epoch  Epoch
 	Stream Stream // 0: it belongs to none, as it comes before ReqStart, or from the disk's own node
-	ID     uint64 // chosen by the sender, comes back in the reply; 0 for ReqPrepare and ReqCommit, whose reply is cumulative
+	ID     uint64 // chosen by the sender, comes back in the reply; 0 for ReqPrepare; see ReqCommit
 	From   NodeID // where the reply goes; set by the node that routes
 }
 
@@ -48,7 +48,8 @@ type ReqPrepare struct {
 	Done   func() // called when the disk has executed it, and refers to nothing of it; nil: nobody waits for that
 }
 
-// ReqCommit tells the disk the commit point alone.
+// ReqCommit tells the disk the commit point alone. An ID other than 0 is the number of a quota that
+// the disk has offered, and promises that the owner stays within that quota.
 type ReqCommit struct {
 	Envelope
 	Commit Seq

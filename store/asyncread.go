@@ -101,7 +101,7 @@ func (a *reader) leave(r *raid.ReqRead, off int64, n int, whole bool) bool {
 
 // prefetch lets the device start reading for several Reads at once, which are then executed one after the other. Errors in a request are found when
 // it is executed.
-func (a *reader) prefetch(vols volumes, reqs []raid.DiskRequest) {
+func (a *reader) prefetch(vols *volumes, reqs []raid.DiskRequest) {
 	if len(reqs) < 2 || a.left.hurried {
 		return
 	}
@@ -248,7 +248,7 @@ func (d *Disk) readAgainNow() {
 	a := &d.reads
 	reqs := a.again
 	a.again, a.wait, a.late = nil, true, true
-	a.prefetch(d.vols, reqs) // there may be many, for which the device's queue had no room
+	a.prefetch(&d.vols, reqs) // there may be many, for which the device's queue had no room
 	for _, r := range reqs {
 		out := d.step(nil, r) // step may append to ready itself
 		d.out.ready = append(d.out.ready, out...)

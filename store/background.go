@@ -87,11 +87,14 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 			return false, nil, d.fail(err)
 		}
 	}
-	if nowNs-d.lastNs >= trimNs {
-		for _, v := range d.vols {
+	d.vols.prune()
+	unused := nowNs-d.lastNs >= trimNs
+	if unused && !d.busy.trimmed {
+		for _, v := range d.vols.all {
 			v.overlay.trim()
 		}
 	}
+	d.busy.trimmed = unused
 	if quiet && nowNs-d.lastNs >= sealNs && d.jrn.vouched < d.jrn.head.lsn-1 {
 		d.jrn.seal() // if the last group becomes corrupt, it is not taken for one that a power cut has torn (S11)
 	}
@@ -111,7 +114,7 @@ func (d *Disk) keepUp() {
 	if !d.applier.memory() || d.failed != nil {
 		return
 	}
-	if more := d.vols.pinned() - d.applier.delayBytes(); more > 16*raid.BlockBytes {
+	if more := d.vols.pinned - d.applier.delayBytes(); more > 16*raid.BlockBytes {
 		if _, err := d.apply(int(min(more/raid.BlockBytes+1, applyBlocks/16))); err != nil {
 			_ = d.fail(err)
 		}

@@ -61,7 +61,7 @@ func TestShardsInPieces(t *testing.T) {
 	}
 	v := newVolume(1)
 	v.shards = []shard{{ShardRef: ref(0, 10), chunk: 5}, {ShardRef: ref(1, 10), chunk: 20}, {ShardRef: ref(2, 60), chunk: 40}}
-	s := space{super: &super{version: formatVersion, regions: 100, imageBytes: 1 << 20}, vols: &volumes{v}, long: &longWriter{}}
+	s := space{super: &super{version: formatVersion, regions: 100, imageBytes: 1 << 20}, vols: &volumes{all: []*volume{v}}, long: &longWriter{}}
 	if _, err := s.allot(2, []raid.ShardRef{ref(0, 12)}); err == nil {
 		t.Error("format 2 has pieces")
 	}
@@ -89,7 +89,7 @@ func TestShardsInPieces(t *testing.T) {
 	}) {
 		t.Errorf("read as %+v", got)
 	}
-	*s.vols = append(*s.vols, &volume{id: 2, shards: e.shards})
+	s.vols.all = append(s.vols.all, &volume{id: 2, shards: e.shards})
 	if free := s.freeRuns(); len(free) > 0 {
 		t.Errorf("free: %v", free)
 	}

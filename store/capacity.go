@@ -40,7 +40,7 @@ type Usage struct {
 func (d *Disk) Usage() Usage {
 	u := Usage{Pieces: d.Pieces(), Twice: d.saved.twice(), ByVolume: map[raid.VolumeID]raid.ShardUsage{}}
 	u.FormattedBytes = d.super.deviceBytes
-	for _, v := range *d.space.vols {
+	for _, v := range d.space.vols.all {
 		var runs []run
 		for i := range v.shards {
 			runs = v.shards[i].runs(runs)
@@ -75,7 +75,7 @@ func (c *checkpoints) twice() string {
 	for _, r := range c.space.unused() {
 		free += r.n
 	}
-	for _, v := range *c.vols {
+	for _, v := range c.vols.all {
 		for i := range v.shards {
 			pieces = max(pieces, len(v.shards[i].pieces))
 		}

@@ -58,7 +58,7 @@ func Check(dev device.Device, progress func(done, total uint64)) (CheckReport, e
 	if err != nil {
 		return rep, fmt.Errorf("store: check: %w", err)
 	}
-	rep.Identity, rep.Volumes = d.super.Identity, len(d.vols)
+	rep.Identity, rep.Volumes = d.super.Identity, len(d.vols.all)
 	alive := len(img.alive)
 	pending := d.scan(img, &rep)
 	if rep.Records < alive {
@@ -67,12 +67,12 @@ func Check(dev device.Device, progress func(done, total uint64)) (CheckReport, e
 	}
 	d.space.checkOwners(&rep)
 	total := uint64(0)
-	for _, v := range d.vols {
+	for _, v := range d.vols.all {
 		for _, s := range v.shards {
 			total += uint64(s.Regions)
 		}
 	}
-	for _, v := range d.vols {
+	for _, v := range d.vols.all {
 		for _, s := range v.shards {
 			rep.Shards++
 			for i := range s.Regions {

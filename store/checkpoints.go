@@ -80,10 +80,10 @@ func (c *checkpoints) begin(wanted bool) {
 func (c *checkpoints) cut(tail position) {
 	lsn := c.jrn.head.lsn - 1
 	c.cp = &checkpoint{lsn: lsn, tail: tail, held: c.vols.heldState(), blank: slices.Clone(c.pages.blank),
-		image: encodeImage(&imageState{version: c.super.version, lsn: lsn, vols: *c.vols, buf: c.imageBuf})}
+		image: encodeImage(&imageState{version: c.super.version, lsn: lsn, vols: c.vols.all, buf: c.imageBuf})}
 	c.imageBuf = nil
 	c.long.checkpointBegins(c.space)
-	for _, v := range *c.vols {
+	for _, v := range c.vols.all {
 		// Fills from now on are not covered: the image still has records that they replace.
 		v.covering = v.checkpointsOwed > 0
 	}
@@ -172,7 +172,7 @@ func (c *checkpoints) next(covered checkpointPhase, nowNs int64) (done bool, err
 func (c *checkpoints) end(nowNs int64) {
 	cp := c.cp
 	c.cp = nil
-	for _, v := range *c.vols {
+	for _, v := range c.vols.all {
 		if v.covering {
 			v.covering = false
 			v.checkpointsOwed--
@@ -255,7 +255,7 @@ func (c *checkpoints) writeImage(nowNs int64) error {
 	}
 	if uint64(len(img)) > c.super.imageBytes {
 		return fmt.Errorf("checkpoint: the state of %d volumes takes %d bytes, but only %d are available",
-			len(*c.vols), len(img), c.super.imageBytes)
+			len(c.vols.all), len(img), c.super.imageBytes)
 	}
 	next.seq++
 	next.image = 1 - c.super.image
@@ -264,7 +264,7 @@ func (c *checkpoints) writeImage(nowNs int64) error {
 		// only valid one.
 		next.seq++
 		next.image = c.super.image
-		for _, v := range *c.vols {
+		for _, v := range c.vols.all {
 			if v.checkpointsOwed > 0 { // the one before does not cover these
 				v.checkpointsOwed++
 			}

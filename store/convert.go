@@ -76,7 +76,7 @@ func (c *checkpoints) beginLong(nowNs int64) error {
 		return nil
 	}
 	c.long.reusableChunks = newReusableChunks(c.super.regions)
-	for _, v := range *c.vols {
+	for _, v := range c.vols.all {
 		for _, r := range v.log {
 			for i := range r.long {
 				if !rule.Off("LONG_FORGOTTEN") {

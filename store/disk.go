@@ -55,6 +55,7 @@ type Disk struct {
 type busy struct {
 	ns      int64 // when Background last found that one was being written
 	settled bool  // one has become durable since
+	trimmed bool  // memory was freed since the last request
 }
 
 // Stats counts what a disk has done. Counters only grow.
@@ -92,7 +93,7 @@ func (d *Disk) Status() Stats {
 	s := d.stats
 	s.JournalBytes, s.JournalSize, s.Regions, s.Checkpoints = d.jrn.used(), d.jrn.size, d.super.regions, d.saved.made
 	s.Groups, s.BadBlocks = d.jrn.formed, d.reads.bad
-	for _, v := range d.vols {
+	for _, v := range d.vols.all {
 		for _, sh := range v.shards {
 			s.RegionsUsed += uint64(sh.Regions)
 		}
@@ -103,7 +104,7 @@ func (d *Disk) Status() Stats {
 // Volumes returns the volumes of which the disk holds anything.
 func (d *Disk) Volumes() []raid.VolumeID {
 	var out []raid.VolumeID
-	for _, v := range d.vols {
+	for _, v := range d.vols.all {
 		out = append(out, v.id)
 	}
 	return out
@@ -228,6 +229,7 @@ func (d *Disk) settle() {
 		if v == nil {
 			continue
 		}
+		v.activate() // it may owe an acknowledgement now
 		switch e.kind {
 		case entryRecord:
 			if r := v.find(e.rec.Epoch, e.rec.Seq, e.rec.BID); r != nil {

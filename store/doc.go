@@ -5,11 +5,12 @@
 // Read step.go first, which executes requests, then disk.go and journal.go. Files and block devices
 // are in package device.
 //
-//	journal     journal.go, entry.go, record.go, overlay.go, quota.go, syncjob.go
+//	journal     journal.go, entry.go, record.go, overlay.go, quota.go, quotashares.go, syncjob.go
 //	write-back  background.go, writeback.go, checkpoints.go, resync.go, resyncprogress.go
 //	write once  longwrites.go, regionmove.go, freechunks.go
 //	reads       read.go, asyncread.go, checksums.go, page.go, regionscan.go
-//	allocation  volume.go, shards.go, shard.go, shardinit.go, space.go, blank.go, capacity.go
+//	allocation  volume.go, volumeset.go, shards.go, shard.go, shardinit.go, space.go, blank.go,
+//	            capacity.go
 //	format      super.go, format.go, convert.go, mirror.go, insynclist.go, metadatabackup.go
 //	recovery    open.go, check.go, salvage.go, survey.go
 //	identity    signature.go, partitions.go, multipath.go
@@ -107,7 +108,8 @@
 //	S7  After a failed write or sync the disk is not used again until it has been opened anew: the kernel may have dropped the data, and a
 //	    second sync would report success. The disk answers NackGone to everything.
 //	S8  Journal space is reserved before anything is logged. The quotas that owners were told add up to less than the journal can hold back,
-//	    whatever volumes came and went (quota.go, B: L4, L12).
+//	    whatever volumes came and went (quota.go, B: L4, L12). Within an epoch, a quota falls
+//	    only after the owner has confirmed the lower value (quotashares.go, A10).
 //	S9  Before a Wipe overwrites or drops the first page, the volume is durably marked as damaged; the Wipe's own entry ends that.
 //	S10 All groups after a checkpoint belong to the same life of the disk, that is the time between two openings: a life begins with a
 //	    checkpoint before it appends anything.

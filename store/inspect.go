@@ -25,7 +25,7 @@ type LogRecord struct {
 
 // Inspect appends a view of every volume to buf, in order of id. It changes nothing.
 func (d *Disk) Inspect(buf []VolumeView) []VolumeView {
-	for _, v := range d.vols {
+	for _, v := range d.vols.all {
 		buf = append(buf, VolumeView{Vol: v.id, Fence: v.fence, Start: v.start, Stream: v.stream, Damaged: v.damaged || v.wiping,
 			Commit: v.durable, Applied: v.applied, Base: v.based, EndSeq: v.endseq()})
 	}

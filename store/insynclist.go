@@ -22,7 +22,7 @@ func (j *journal) logInSyncList(v *volume, r *raid.Roster) {
 func extentsWord(p raid.Places) uint64 { return uint64(p.Pooled)<<32 | uint64(p.Extents) }
 
 // redoInSyncList takes an in-sync list from the journal, if the entry is one.
-func (vs volumes) redoInSyncList(e *entry) bool {
+func (vs *volumes) redoInSyncList(e *entry) bool {
 	if e.rec == nil || e.vol&inSyncListBit == 0 {
 		return false
 	}
@@ -52,8 +52,8 @@ const (
 	heldExtents raid.DiskID = 1<<32 - 2 // extentsWord in no
 )
 
-func (vs volumes) listEntries() (out []listEntry) {
-	for _, v := range vs {
+func (vs *volumes) listEntries() (out []listEntry) {
+	for _, v := range vs.all {
 		if v.inSyncList == nil {
 			continue
 		}
@@ -73,7 +73,7 @@ func (vs volumes) listEntries() (out []listEntry) {
 }
 
 // restoreLists restores the in-sync lists from a checkpoint.
-func (vs volumes) restoreLists(names []listEntry) {
+func (vs *volumes) restoreLists(names []listEntry) {
 	for _, n := range names {
 		v := vs.find(n.vol)
 		if v == nil {

@@ -126,8 +126,8 @@ func (g *group) long() bool {
 }
 
 // streaming reports whether some region is being filled with long writes.
-func (vs volumes) streaming() bool {
-	return slices.ContainsFunc(vs, func(v *volume) bool { return len(v.long.targets) > 0 })
+func (vs *volumes) streaming() bool {
+	return slices.ContainsFunc(vs.active, func(v *volume) bool { return len(v.long.targets) > 0 })
 }
 
 // plan chooses the blocks of a group that bypass the journal, and returns those writes. Their
@@ -286,7 +286,7 @@ func (w *longWriter) checkpointBegins(s *space) {
 	w.begin(w.names(s))
 	w.since = 0
 	size, pieces := int64(w.super.imageBytes), int64(0)
-	for _, v := range *s.vols {
+	for _, v := range s.vols.all {
 		pieces += int64(shardsBytes(v.shards) - shardStateBytes*len(v.shards))
 	}
 	w.pieces = int(max(min(size/piecesShare-pieces, (size-int64(s.stateBytes(0, 0)))/2), 0) / pieceStateBytes)
@@ -300,7 +300,7 @@ const piecesShare = 32
 func (w *longWriter) names(s *space) chunkSet {
 	out := newChunkSet(w.super.regions)
 	var runs []run
-	for _, v := range *s.vols {
+	for _, v := range s.vols.all {
 		for i := range v.shards {
 			runs = v.shards[i].runs(runs[:0])
 			for _, r := range runs {
@@ -456,7 +456,7 @@ func (d *Disk) drainLongWrites() error {
 	if err := d.reclaim(); err != nil {
 		return err
 	}
-	for _, v := range d.vols {
+	for _, v := range d.vols.all {
 		v.long.targets = nil
 	}
 	if err := d.jrn.copyWhile(d.vols.long); err != nil {
@@ -471,8 +471,8 @@ func (d *Disk) drainLongWrites() error {
 }
 
 // long reports whether a record that is not in place is stored outside the journal.
-func (vs volumes) long() bool {
-	return slices.ContainsFunc(vs, func(v *volume) bool {
+func (vs *volumes) long() bool {
+	return slices.ContainsFunc(vs.active, func(v *volume) bool {
 		return slices.ContainsFunc(v.log, func(r *record) bool { return len(r.long) > 0 })
 	})
 }

@@ -42,7 +42,7 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("store: disk %d: replay: %w", d.super.Disk, err)
 	}
-	for _, v := range d.vols {
+	for _, v := range d.vols.all {
 		if damaged && !rule.Off("C15c") {
 			v.damaged, v.held = true, held{}
 		}
@@ -113,7 +113,8 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		if err != nil || img.version != s.version {
 			continue
 		}
-		d := &Disk{dev: dev, cfg: cfg, super: s, vols: img.vols}
+		d := &Disk{dev: dev, cfg: cfg, super: s}
+		d.vols.adopt(img.vols)
 		d.pages = checksums{dev: dev, super: s, vols: &d.vols}
 		if s.version >= formatBlank {
 			var ok bool
@@ -239,7 +240,7 @@ func (d *Disk) redo(e *entry, lsn uint64) error {
 	case entryCommit:
 		v.raiseCommit(e.seq)
 	case entryQuota:
-		v.extra = uint64(e.seq)
+		d.vols.shares.reserve(v, uint64(e.seq))
 	case entryFill:
 		v.kill(e.blocks, e.seq)
 		if e.last {
@@ -297,7 +298,7 @@ func encodeImage(s *imageState) []byte {
 		for _, x := range []uint64{uint64(v.fence), uint64(v.start), uint64(v.logged), uint64(v.applied), uint64(v.base)} {
 			w.u64(x)
 		}
-		w.u64(v.extra)
+		w.u64(v.quota.extra)
 		w.flag(v.damaged)
 		w.flag(v.wiping)
 		w.b = append(w.b, v.bootStart[:]...)
@@ -346,7 +347,7 @@ func findImage(b []byte) (*imageState, int, error) {
 	for range r.count(79) {
 		v := newVolume(raid.VolumeID(r.u64()))
 		v.fence, v.start, v.durable = raid.Epoch(r.u64()), raid.Epoch(r.u64()), raid.Seq(r.u64())
-		v.applied, v.base, v.extra = raid.Seq(r.u64()), raid.Seq(r.u64()), r.u64()
+		v.applied, v.base, v.quota.extra = raid.Seq(r.u64()), raid.Seq(r.u64()), r.u64()
 		v.damaged, v.wiping = r.flag(), r.flag()
 		v.commit, v.logged = v.durable, v.durable
 		copy(v.bootStart[:], r.take(16))

@@ -38,7 +38,7 @@ func (j *journal) pinnedBytesMax() int64 {
 
 const (
 	baseVolumesMin = 4   // a disk's first volumes have equal base quotas
-	baseVolumesMax = 256 // docs/dev/architecture.md: sizes
+	baseVolumesMax = 256 // with more, the bases fall faster, so that their sum stays bounded
 	baseDivisor    = 18  // see baseQuota
 )
 
@@ -49,7 +49,8 @@ const (
 // Extras are state of the volume, in the journal before they are told, in the checkpoint since. A Start gives what the other volumes'
 // extras leave of extraBytesMax, so their sum is never more. One that was told may have been used up at once, so it falls only where
 // nothing can be left of what was sent on its credit: in the Start of a later epoch, when records of former ones are refused, and every
-// record that the disk still has is at or below the commit point that this Start makes durable; and with the volume.
+// record that the disk still has is at or below the commit point that this Start makes durable; with the volume;
+// and when the owner has confirmed a lower one (quotashares.go).
 //
 // Bases need no memory. See baseQuota.
 
@@ -73,20 +74,16 @@ func (j *journal) extraBytesMax() uint64 { return uint64(j.pinnedBytesMax() * 5 
 // grant sets the extra of a volume that is started: its fair share, but at most half of what is left, so that there is something for
 // those to come. anew says that the epoch is new; in the same one it only grows.
 func (j *journal) grant(v *volume, anew bool) {
-	left := j.extraBytesMax()
-	for _, other := range *j.vols {
-		if other != v {
-			left -= min(left, other.extra)
-		}
+	extra := min(j.extraBytesMax()/uint64(len(j.vols.all)), j.available(v)/2)
+	if len(j.vols.all) > baseVolumesMax { // such small shares would only have to be recalled
+		extra = 0
 	}
-	extra := min(j.extraBytesMax()/uint64(len(*j.vols)), left/2)
 	if n := len(v.log); !anew || n > 0 && v.log[n-1].Seq > v.logged { // history is silent about such a record: it stays
-		extra = max(extra, v.extra)
+		extra = max(extra, v.quota.extra)
 	}
-	if extra != v.extra {
-		v.extra = extra
-		j.log(entry{kind: entryQuota, vol: v.id, seq: raid.Seq(extra)})
-	}
+	j.setExtra(v, extra)
+	v.quota.offered, v.quota.told, v.quota.unsent = extra, offer{}, false
+	v.quota.no++
 }
 
 // metaBytes is an upper bound of what a request takes in its group's meta part.
@@ -160,7 +157,7 @@ func (j *journal) takes(r raid.DiskRequest) (n, meta int64) {
 		}
 	}
 	if refs := named(r); len(refs) > 0 && len(j.vols.find(r.Env().Vol).lacks(refs)) > 0 { // new shards may fill all gaps between the others
-		for _, v := range *j.vols {
+		for _, v := range j.vols.all {
 			more += pieceStateBytes * len(v.shards)
 			for i := range v.shards {
 				more += pieceStateBytes * len(v.shards[i].pieces)
@@ -240,7 +237,7 @@ func (d *Disk) admitBytes(n, meta, reserve int64) (bool, error) {
 func (j *journal) fits(n, reserve int64) bool {
 	group := j.building.bytes() + n + pageBytes
 	waste := max(group, j.groupBytesMax())
-	return j.used()+group+j.vols.pinned()+n+waste <= j.size-reserve
+	return j.used()+group+j.vols.pinned+n+waste <= j.size-reserve
 }
 
 // recordBytes is what a record takes when it is copied forward, its share of a group's padding included.
@@ -328,7 +325,7 @@ func (j *journal) oldestStart() position {
 // frees reports whether a checkpoint would free enough of the journal. Usually the first record of each volume is its oldest, except for those that
 // were copied forward.
 func (j *journal) frees(used int64) bool {
-	for _, v := range *j.vols {
+	for _, v := range j.vols.active {
 		if len(v.log) > 0 && v.log[0].lsn > 0 && !enough(used, j.distance(j.startOf(v.log[0].lsn))) {
 			return false
 		}

@@ -29,7 +29,7 @@ const (
 // streamed reports whether more long writes can be applied than have to wait.
 func (p *applier) streamed() bool {
 	beside, keep := 0, streamedBytes
-	for _, v := range *p.vols {
+	for _, v := range p.vols.active {
 		if len(v.long.targets) == 0 {
 			continue
 		}

@@ -269,7 +269,7 @@ const heldRunsMax = 1 << 16
 // heldBlocksMax does the same for regions that are only partly there.
 const heldBlocksMax = 1 << 14
 
-func (vs volumes) heldState() heldState {
+func (vs *volumes) heldState() heldState {
 	return heldState{vs.heldRuns(), vs.heldBlocks(), vs.heldStreams(), vs.listEntries()}
 }
 
@@ -279,8 +279,8 @@ func (h *heldState) bytes() int {
 	return 4*heldHeaderBytes + heldStreamBytes*len(h.streams) + listEntryBytes*len(h.names)
 }
 
-func (vs volumes) heldStreams() (out []heldStream) {
-	for _, v := range vs {
+func (vs *volumes) heldStreams() (out []heldStream) {
+	for _, v := range vs.all {
 		if v.held.unfinished() {
 			out = append(out, heldStream{v.id, v.held.first, v.held.from, v.held.wiped})
 		}
@@ -289,8 +289,8 @@ func (vs volumes) heldStreams() (out []heldStream) {
 }
 
 // heldBlocks returns the blocks that records have brought during unfinished resyncs, as far as they are in place.
-func (vs volumes) heldBlocks() (out []heldBlocks) {
-	for _, v := range vs {
+func (vs *volumes) heldBlocks() (out []heldBlocks) {
+	for _, v := range vs.all {
 		if v.held.ended {
 			continue
 		}
@@ -313,8 +313,8 @@ func (vs volumes) heldBlocks() (out []heldBlocks) {
 }
 
 // heldRuns returns the regions that unfinished resyncs have filled, as of the last group that was formed.
-func (vs volumes) heldRuns() (out []heldRun) {
-	for _, v := range vs {
+func (vs *volumes) heldRuns() (out []heldRun) {
+	for _, v := range vs.all {
 		if v.held.ended || len(v.held.shards) == 0 {
 			continue
 		}
@@ -438,9 +438,9 @@ func readHeldList[T any](dev device.Device, s *super, at, bytes int64, get func(
 }
 
 // keepHeld restores unfinished resyncs from a checkpoint. streamless: the journal does not say where streams end, because an older release wrote it.
-func (vs volumes) keepHeld(h heldState) (streamless bool) {
+func (vs *volumes) keepHeld(h heldState) (streamless bool) {
 	vs.restoreLists(h.names)
-	for _, v := range vs {
+	for _, v := range vs.all {
 		v.held.from = noSeq
 	}
 	for _, t := range h.streams {

@@ -17,7 +17,7 @@ func TestHeldRunsAreBounded(t *testing.T) {
 			list[i] = []raid.Seq{0, 5, 7, 8}[i%4] // the last two are whole up to 9
 		}
 	}
-	runs := volumes([]*volume{v}).heldRuns()
+	runs := (&volumes{all: []*volume{v}}).heldRuns()
 	if len(runs) != heldRunsMax {
 		t.Fatalf("%d runs", len(runs))
 	}
@@ -34,7 +34,7 @@ func TestOnlyAJournalWithStreamsTellsWhatIsHeld(t *testing.T) {
 	for _, streams := range [][]heldStream{nil, {{vol: 1, from: 3}}} {
 		v := newVolume(1)
 		v.shards = []shard{{ShardRef: raid.ShardRef{Gen: 1, Regions: 1}}}
-		d := &Disk{vols: []*volume{v}}
+		d := &Disk{vols: volumes{all: []*volume{v}}}
 		d.streamless = d.vols.keepHeld(heldState{blocks: []heldBlocks{{vol: 1, region: id, seq: 3, has: [32]byte{1}}}, streams: streams})
 		write := func(n raid.Seq, no uint32) *entry {
 			return &entry{kind: entryRecord, vol: 1, rec: &raid.Record{Epoch: 1, Seq: n, Blocks: []raid.Block{{Gen: 1, No: no}}}}

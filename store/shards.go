@@ -258,7 +258,7 @@ func (vs *volumes) addShards(e *entry) *volume {
 func (d *Disk) redoRemove(v *volume, e *entry) {
 	if len(e.shards) == 0 {
 		d.pages.forgetShards(v.shards)
-		d.vols.remove(v.id)
+		d.vols.remove(v)
 		v.shards = nil // a Fill that is not durable yet must not find them
 		return
 	}

@@ -121,9 +121,9 @@ func (s *space) stateFits(volumes, shards int) bool {
 // stateBytes returns the largest possible length of an image with that many more volumes and
 // shards.
 func (s *space) stateBytes(volumes, shards int) uint64 {
-	volumes += len(*s.vols)
+	volumes += len(s.vols.all)
 	n := uint64(imageHeaderBytes) + uint64(shards)*shardStateBytes
-	for _, v := range *s.vols {
+	for _, v := range s.vols.all {
 		n += uint64(shardsBytes(v.shards))
 	}
 	for _, job := range s.jobs {
@@ -140,7 +140,7 @@ func (s *space) stateBytes(volumes, shards int) uint64 {
 func (s *space) errState(id raid.VolumeID) error {
 	return fmt.Errorf("disk %d has no space for volume %d: "+
 		"a checkpoint of its %d volumes and all their shards would be larger than %d bytes",
-		s.super.Disk, id, len(*s.vols), s.super.imageBytes)
+		s.super.Disk, id, len(s.vols.all), s.super.imageBytes)
 }
 
 // run is a range of free chunks.
@@ -148,7 +148,7 @@ type run struct{ at, n uint64 }
 
 // allocated returns the chunks of all shards, lowest first.
 func (s *space) allocated() (out []run) {
-	for _, v := range *s.vols {
+	for _, v := range s.vols.all {
 		for i := range v.shards {
 			out = v.shards[i].runs(out)
 		}

@@ -31,7 +31,7 @@ func (d *Disk) Step(nowNs int64, reqs []raid.DiskRequest) []raid.DiskReply {
 			break
 		}
 		if i%prefetchRequests == 0 {
-			d.reads.prefetch(d.vols, reqs[i:min(i+prefetchRequests, len(reqs))])
+			d.reads.prefetch(&d.vols, reqs[i:min(i+prefetchRequests, len(reqs))])
 		}
 		if r, ok := r.(*raid.ReqPrepare); ok {
 			copied += len(r.Rec.Blocks)
@@ -158,6 +158,7 @@ func (d *Disk) request(out []raid.DiskReply, q raid.DiskRequest) []raid.DiskRepl
 	case *raid.ReqCommit:
 		v.learn(r.Commit, r.Touch)
 		d.jrn.logCommit(v)
+		d.jrn.confirmed(v, r.ID)
 	case *raid.ReqFill:
 		return d.doFill(out, v, r)
 	case *raid.ReqRoster:
@@ -243,8 +244,9 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 	}
 	d.jrn.logInSyncList(v, r.Roster)
 	d.space.cancel(v.id, true)
-	v.stream, v.owner, v.acked, v.told = r.Stream, r.From, 0, 0
-	quota := d.jrn.baseQuota(len(d.vols)) + v.extra
+	v.ownerStream = ownerStream{stream: r.Stream, owner: r.From}
+	v.activate()
+	quota := d.jrn.baseQuota(len(d.vols.all)) + v.quota.extra
 	d.jrn.hold(&out, func() []raid.DiskReply {
 		if v.stream != r.Stream {
 			return nil
@@ -275,6 +277,7 @@ func (d *Disk) doPrepare(out []raid.DiskReply, v *volume, r *raid.ReqPrepare) []
 		own := d.records.copyOf(rec)
 		v.push(own)
 		d.jrn.log(entry{kind: entryRecord, vol: v.id, rec: own.Record})
+		d.jrn.share(v, d.clockNs)
 		d.stats.Records++
 	case known:
 		rep := d.reply(r, raid.RepAck)

@@ -39,7 +39,7 @@ func Look(dev device.Device) (*Survey, error) {
 	}
 	_, whole := d.look(img)
 	out.Damaged = !whole
-	for _, v := range d.vols {
+	for _, v := range d.vols.all {
 		f := VolumeFound{ID: v.id, Fence: v.fence, Damaged: v.damaged || v.wiping || out.Damaged, Roster: v.inSyncList}
 		for _, s := range v.shards {
 			f.Shards = append(f.Shards, s.ShardRef)
@@ -102,7 +102,7 @@ func (d *Disk) lookAt(e *entry) {
 // Holdings describes the volumes of which the disk holds anything.
 func (d *Disk) Holdings() []raid.Holding {
 	var out []raid.Holding
-	for _, v := range d.vols {
+	for _, v := range d.vols.all {
 		h := raid.Holding{Vol: v.id, Start: v.start}
 		for _, s := range v.shards {
 			h.Gen, h.MiB = max(h.Gen, s.Gen), h.MiB+uint64(s.Regions)

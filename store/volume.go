@@ -37,9 +37,9 @@ type volume struct {
 	base            raid.Seq
 	based           raid.Seq // durable part of base
 	shards          []shard  // sorted by extent, generation
-	extra           uint64   // part of its quota beyond the base quota (quota.go)
-	checkpointsOwed int      // number of checkpoints that still have to cover its refilled regions (resync.go)
-	covering        bool     // the present checkpoint is one of them
+	quota           volumeQuota
+	checkpointsOwed int  // number of checkpoints that still have to cover its refilled regions (resync.go)
+	covering        bool // the present checkpoint is one of them
 	held            held
 	inSyncList      *raid.Roster // immutable; nil: none yet
 	filledTo        raid.Seq     // seq of the newest Fill
@@ -50,6 +50,12 @@ type volume struct {
 	overlay  overlay
 	logBytes int64 // bytes that log takes when it is copied forward
 
+	set *volumes // that contains the volume; nil: it has been deleted
+	ownerStream
+}
+
+// ownerStream is the current stream of requests from a volume's owner.
+type ownerStream struct {
 	stream raid.Stream // σ
 	owner  raid.NodeID // sender of Start: gets unsolicited acknowledgements
 	acked  raid.Seq    // acknowledged to the owner
@@ -118,7 +124,8 @@ func (v *volume) push(r *record) {
 	if v.log = append(v.log, r); cap(v.log) > len(v.logRoom) {
 		v.logRoom = v.log[:cap(v.log)]
 	}
-	v.logBytes += recordBytes(r.Record)
+	v.pin(recordBytes(r.Record))
+	v.activate()
 	if n := len(v.log); n > 1 && v.log[n-2].Seq > r.Seq {
 		slices.SortStableFunc(v.log, func(a, b *record) int { return cmp.Compare(a.Seq, b.Seq) })
 	}
@@ -129,7 +136,7 @@ func (v *volume) push(r *record) {
 
 // drop removes a record from log and overlay: it is applied, or a Start has declared it void.
 func (v *volume) drop(r *record) {
-	v.logBytes -= recordBytes(r.Record)
+	v.pin(-recordBytes(r.Record))
 	for i := range r.Blocks {
 		v.overlay.drop(idOf(&r.Blocks[i]), func(im image) bool { return im.rec == r })
 	}
@@ -278,91 +285,6 @@ func (v *volume) report(now raid.BootID) *raid.Report {
 			id.Reqs = slices.Clone(r.Reqs)
 		}
 		out.Records = append(out.Records, id)
-	}
-	return out
-}
-
-// volumes are those of which a disk holds anything, sorted by id.
-type volumes []*volume
-
-// find returns a volume, or nil.
-func (vs volumes) find(id raid.VolumeID) *volume {
-	i, ok := vs.search(id)
-	if !ok {
-		return nil
-	}
-	return vs[i]
-}
-
-func (vs volumes) search(id raid.VolumeID) (int, bool) {
-	return slices.BinarySearchFunc(vs, id, func(v *volume, id raid.VolumeID) int { return cmp.Compare(v.id, id) })
-}
-
-// add returns a volume, which may be new.
-func (vs *volumes) add(id raid.VolumeID) *volume {
-	i, ok := vs.search(id)
-	if !ok {
-		*vs = slices.Insert(*vs, i, newVolume(id))
-	}
-	return (*vs)[i]
-}
-
-func (vs *volumes) remove(id raid.VolumeID) {
-	*vs = slices.DeleteFunc(*vs, func(v *volume) bool { return v.id == id })
-}
-
-// oldest returns the group of the oldest record that is logged and not applied.
-func (vs volumes) oldest() (lsn uint64, ok bool) {
-	for _, v := range vs {
-		for _, r := range v.log {
-			if r.lsn > 0 && (!ok || r.lsn < lsn) {
-				lsn, ok = r.lsn, true
-			}
-		}
-	}
-	return lsn, ok
-}
-
-// pinned returns the bytes of the journal that a copy of all records that are not applied takes.
-func (vs volumes) pinned() int64 {
-	n := int64(0)
-	for _, v := range vs {
-		n += v.logBytes
-	}
-	return n
-}
-
-// kept is a record of a volume that is not applied.
-type kept struct {
-	*record
-	vol raid.VolumeID
-}
-
-// unapplied returns all records that are not applied, in order of their groups.
-func (vs volumes) unapplied() []kept {
-	var list []kept
-	for _, v := range vs {
-		for _, r := range v.log {
-			list = append(list, kept{r, v.id})
-		}
-	}
-	slices.SortStableFunc(list, func(a, b kept) int { return cmp.Compare(a.lsn, b.lsn) })
-	return list
-}
-
-// acks returns a cumulative acknowledgement for every volume of which more is durable than its owner was told.
-func (vs volumes) acks(from raid.DiskID, out []raid.DiskReply) []raid.DiskReply {
-	for _, v := range vs {
-		if v.stream == 0 || v.fence != v.start {
-			continue
-		}
-		seq := v.durableEnd()
-		if seq <= v.acked && v.durable <= v.told {
-			continue
-		}
-		v.acked, v.told = max(v.acked, seq), v.durable
-		out = append(out, raid.DiskReply{Kind: raid.RepAck, Vol: v.id, Disk: from, Epoch: v.start, Stream: v.stream, To: v.owner,
-			Seq: seq, EndSeq: seq, Commit: v.durable})
 	}
 	return out
 }

@@ -77,9 +77,9 @@ func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 	if a == nil {
 		a = &applying{}
 	}
-	for range *p.vols {
+	for range p.vols.active {
 		p.turn++ // continue with the next volume, also in the next call
-		v, k := (*p.vols)[p.turn%len(*p.vols)], 0
+		v, k := p.vols.active[p.turn%len(p.vols.active)], 0
 		for k < len(v.log) && n > 0 && p.mayApply(v, v.log[k]) && !p.resyncFillOlder(v, v.log[k]) {
 			if err := p.collect(a, v, v.log[k]); err != nil {
 				return nil, err
@@ -119,7 +119,7 @@ func (p *applier) piece(idle, full bool) int {
 // backlogged reports whether more records can be applied than may wait. The sum of all records is
 // checked first, as it is cheap.
 func (p *applier) backlogged() bool {
-	return p.vols.pinned() > p.delayBytes() && p.applicable() > p.delayBytes()
+	return p.vols.pinned > p.delayBytes() && p.applicable() > p.delayBytes()
 }
 
 // memory reports whether the disk is in memory. A test may make it slow while it is open.
@@ -138,7 +138,7 @@ func (p *applier) delayBytes() int64 {
 // applicable returns the bytes of records that can be applied.
 func (p *applier) applicable() int64 {
 	n := int64(0)
-	for _, v := range *p.vols {
+	for _, v := range p.vols.active {
 		for _, r := range v.log {
 			if !p.mayApply(v, r) {
 				break

@@ -159,7 +159,8 @@ func (l *diskLink) silent(nowNs int64) bool {
 // answered processes the reply to a Start; resume handles the end of the disk's chain. No record
 // was made from next on.
 func (x *disk) answered(r *raid.DiskReply, next raid.Seq) {
-	x.link.started, x.clearDamage, x.credit.quota = true, false, r.Quota
+	x.link.started, x.clearDamage = true, false
+	x.credit.start(r.Quota)
 	hasUnknownRecord, lostConfirmed := r.EndSeq >= next, r.EndSeq < x.chain.reported
 	x.damaged = r.Damaged || hasUnknownRecord || lostConfirmed
 	x.chain.confirmed = max(x.chain.confirmed, r.EndSeq)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // credit limits the records above a disk's durable commit point, which the disk cannot apply yet
@@ -13,6 +14,9 @@ type credit struct {
 	durable raid.Seq // the disk's durable commit point
 	owed    []owed   // the records above it
 	used    uint64   // their bytes
+
+	offer       uint64 // number of the disk's newest change of the quota in this stream; 0: none
+	unconfirmed bool   // the disk does not know yet that the owner stays within that quota
 }
 
 type owed struct {
@@ -47,6 +51,29 @@ func (c *credit) repay(durable raid.Seq) bool {
 	return i > 0
 }
 
+// start takes the quota of a new stream.
+func (c *credit) start(quota uint64) { c.quota, c.offer, c.unconfirmed = quota, 0, false }
+
+// accept takes the quota that an acknowledgement offers, and reports whether the offer is new.
+func (c *credit) accept(offer, quota uint64) bool {
+	if offer <= c.offer || quota == 0 {
+		return false
+	}
+	c.quota, c.offer, c.unconfirmed = quota, offer, true
+	return true
+}
+
+// confirm returns the message that lets the disk give the rest of an earlier quota to other
+// volumes, or nil. It waits until the outstanding records fit into the new quota (A10). Its commit
+// point is 0, because the disk may not be in the wait set.
+func (c *credit) confirm() *raid.ReqCommit {
+	if !c.unconfirmed || c.used > c.quota && !rule.Off("A10_OUTSTANDING") {
+		return nil
+	}
+	c.unconfirmed = false
+	return &raid.ReqCommit{Envelope: raid.Envelope{ID: c.offer}}
+}
+
 // reset forgets all records: the disk leaves W or J, and those that it lacks will not be sent.
 func (c *credit) reset() { c.owed, c.used = nil, 0 }
 
@@ -66,4 +93,16 @@ func (c *credit) blocks() int {
 		return rowsPerBatchMax
 	}
 	return int(c.quota / 4 / (raid.BlockBytes + 64))
+}
+
+// takeCredit handles what an acknowledgement says about the disk's journal space.
+func (o *Owner) takeCredit(x *disk, r *raid.DiskReply) {
+	repaid := x.credit.repay(r.Commit) // it can apply records up to there, and free their space
+	if x.credit.accept(r.ID, r.Quota) || repaid {
+		o.queue.dirty = true
+	}
+	confirmation := x.credit.confirm()
+	if confirmation != nil {
+		o.send(x, confirmation)
+	}
 }

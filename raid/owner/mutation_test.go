@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/integration/rules"
 	. "clade/raid/owner"
 )
 
@@ -56,6 +57,10 @@ func TestMutations(t *testing.T) {
 			t.Log(why)
 		})
 	}
+}
+
+func TestMutationsOfQuotas(t *testing.T) {
+	rules.Noticed(t, map[string]string{"A10_OUTSTANDING": "TestALowerQuotaIsConfirmedWhenTheRecordsFit"})
 }
 
 // TestMutationsKeptTwice: with one of the two off, what the other is for does not come to pass (docs/dev/mutations.md says why). Should

@@ -251,9 +251,7 @@ func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
 			return
 		}
 		x.chain.acknowledge(r.Seq, o.now, &o.forming)
-		if x.credit.repay(r.Commit) { // it can apply records up to there, and free their space
-			o.queue.dirty = true
-		}
+		o.takeCredit(x, r)
 	case raid.RepRead:
 		o.readReply(x, r)
 	case raid.RepRegions:

@@ -1,0 +1,16 @@
+//go:build mutation
+
+package store_test
+
+import (
+	"testing"
+
+	"clade/integration/rules"
+)
+
+func TestMutations(t *testing.T) {
+	rules.Noticed(t, map[string]string{
+		"A10":       "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
+		"A10_STALE": "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
+	})
+}
