@@ -23,9 +23,10 @@ const statusLag = 4 * lookEvery
 // count, even while it is a replica: otherwise a failback could not begin.
 func (p *session) usedBytes(r *membership.Replication) (sum uint64) {
 	status := p.s.status.Load()
+	links := r.Index()
 	for i := range status.Volumes {
 		v := &status.Volumes[i]
-		row := r.Link(v.ID)
+		row := links.ByVolume[v.ID]
 		if row == nil || row.Peer != p.id || !row.Replica {
 			continue
 		}
@@ -52,10 +53,15 @@ type misfit struct {
 
 // overCapacity reports whether a link's volume may receive no more data.
 func (p *session) overCapacity(st *membership.State, row *membership.Link) bool {
+	return row.Replica && p.exceeds(st, row, p.usedBytes(&st.Replication))
+}
+
+// exceeds is overCapacity for callers that know usedBytes.
+func (p *session) exceeds(st *membership.State, row *membership.Link, used uint64) bool {
 	if !row.Replica || rule.Off("PEER_CAPACITY") {
 		return false
 	}
-	capacity, used := st.Replication.Peer(p.id).CapacityBytes, p.usedBytes(&st.Replication)
+	capacity := st.Replication.Peer(p.id).CapacityBytes
 	p.with(row.ID, func(l *linkState) {
 		switch first := l.mine.Current == (replication.ID{}); {
 		case !first || l.misfit.capacityBytes != capacity:

@@ -33,7 +33,7 @@ func inheritedLabels(v *membership.Volume, row *membership.Link) membership.Labe
 
 // addLabels adds the labels that replicas lack to a poll. The caller holds p.mu.
 func (p *session) addLabels(st *membership.State, mine *poll) {
-	added := 0
+	added, links := 0, st.Replication.Index()
 	for i := range mine.Links {
 		info := &mine.Links[i]
 		l := p.links[membership.UUID(info.ID)]
@@ -41,7 +41,7 @@ func (p *session) addLabels(st *membership.State, mine *poll) {
 			continue
 		}
 		labels := membership.Labels{}
-		maps.Copy(labels, st.Volume(st.Replication.LinkWithID(membership.UUID(info.ID)).Vol).Labels)
+		maps.Copy(labels, st.Volume(links.ByID[membership.UUID(info.ID)].Vol).Labels)
 		if labelsSum(labels) != l.far.LabelsSum {
 			info.Offer.Labels = &labels
 			added++

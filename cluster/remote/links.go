@@ -216,12 +216,11 @@ func (s *Service) Set(ctx context.Context, vol raid.VolumeID, change api.Replica
 
 // replicationOf returns what a status says about a volume's link, or nil.
 func replicationOf(status *report.Status, vol raid.VolumeID) *api.Replication {
-	for i := range status.Volumes {
-		if v := &status.Volumes[i]; v.ID == vol {
-			return v.Replication
-		}
+	v := status.Volume(vol)
+	if v == nil {
+		return nil
 	}
-	return nil
+	return v.Replication
 }
 
 // volumeStatus returns the present status of a volume, or nil if it is not known.
@@ -230,12 +229,7 @@ func (s *Service) volumeStatus(ctx context.Context, vol raid.VolumeID) *report.V
 	if err != nil {
 		return nil
 	}
-	for i := range status.Volumes {
-		if v := &status.Volumes[i]; v.ID == vol {
-			return v
-		}
-	}
-	return nil
+	return status.Volume(vol)
 }
 
 // linkStatus returns the present status of a volume's link.

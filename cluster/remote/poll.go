@@ -15,8 +15,9 @@ import (
 
 // served returns the running links whose volumes can take requests.
 func (p *session) served(st *membership.State) (rows []*membership.Link) {
+	links := st.Replication.Index()
 	for _, v := range p.s.status.Load().Volumes {
-		row := st.Replication.Link(v.ID)
+		row := links.ByVolume[v.ID]
 		if p.running(st, row) && row.Started && v.Active && v.Health != "suspended" {
 			rows = append(rows, row)
 		}
@@ -69,7 +70,8 @@ func (p *session) exchangeAll(st *membership.State, peer *membership.Peer) (thei
 		links.Go(func() {
 			asked := false
 			local := p.side(row)
-			local.Observation.OverCapacity, local.Observation.Yield = p.overCapacity(st, row), p.shared(st, row)
+			local.Observation.OverCapacity = p.exceeds(st, row, mine.Grant.UsedBytes)
+			local.Observation.Yield = p.shared(st, row)
 			reply, err := replication.Exchange(local, func(v replication.View) (*replication.View, error) {
 				asked = true
 				p.noteView(mine.link(row.ID), v, nil)
@@ -176,6 +178,7 @@ func (p *session) describe(st *membership.State) *poll {
 	if p.pollErr != nil && p.silent(p.polled) {
 		out.Unreachable = p.pollErr.Error()
 	}
+	out.index()
 	return out
 }
 

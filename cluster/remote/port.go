@@ -144,12 +144,11 @@ func (h handler) Greet(ctx context.Context, name transport.Credential) (membersh
 
 // Serve implements transport.Handler.
 func (h handler) Serve(ctx context.Context, c *transport.Conn) {
-	var q request
-	if c.Receive(&q) != nil {
+	q, err := receiveRequest(c)
+	if err != nil {
 		return
 	}
 	var out reply
-	var err error
 	switch {
 	case c.Invitation != (q.Pair != nil):
 		err = errors.New("pairing needs an invitation, which permits nothing else")
@@ -167,5 +166,5 @@ func (h handler) Serve(ctx context.Context, c *transport.Conn) {
 	if err != nil {
 		out = reply{Error: err.Error()}
 	}
-	_ = c.Send(out) // the peer asks again
+	_ = out.send(c) // the peer asks again
 }

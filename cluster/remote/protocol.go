@@ -18,6 +18,7 @@ type request struct {
 	Pull *pullRequest `json:"pull,omitempty"`
 
 	Verify *verifyRequest `json:"verify,omitempty"`
+	Paged  *firstPage     `json:"paged,omitempty"` // instead of Poll
 }
 
 // reply answers a request. The stream of a pull follows it.
@@ -25,6 +26,8 @@ type reply struct {
 	Error  string  `json:"error,omitempty"`
 	Poll   *poll   `json:"poll,omitempty"`
 	Hashed *hashed `json:"hashed,omitempty"`
+
+	Paged *firstPage `json:"paged,omitempty"` // instead of Poll
 }
 
 // pairRequest redeems an invitation.
@@ -74,6 +77,8 @@ type poll struct {
 	Only     bool   `json:"only,omitempty"`     // the reply need not describe other links than those listed
 	Verifies bool   `json:"verifies,omitempty"` // the sender understands a verifyRequest
 	Grant    *grant `json:"grant,omitempty"`
+
+	byID map[replication.ID]*linkInfo // see index
 }
 
 // grant is the space that the sender allows the other cluster's replicas.
@@ -118,8 +123,9 @@ var (
 // volume checks the view.
 func (p *poll) sanitize() error {
 	if p == nil || len(p.Links) > membership.MaxLinks {
-		return errors.New("the poll is malformed")
+		return errMalformedPoll
 	}
+	p.index()
 	p.Unreachable = transport.Printable(p.Unreachable)
 	for i := range p.Links {
 		l := &p.Links[i]
@@ -136,6 +142,9 @@ func (p *poll) sanitize() error {
 
 // link returns what a poll says about a link, or nil.
 func (p *poll) link(id membership.UUID) *linkInfo {
+	if p.byID != nil {
+		return p.byID[replication.ID(id)]
+	}
 	for i := range p.Links {
 		if p.Links[i].ID == replication.ID(id) {
 			return &p.Links[i]
@@ -167,8 +176,9 @@ func (e *peerRefusal) Error() string { return e.text }
 
 // exchange sends a request and reads the reply.
 func exchange(c *transport.Conn, q *request) (out reply, err error) {
-	if err = c.Send(q); err == nil {
-		err = c.Receive(&out)
+	err = q.send(c)
+	if err == nil {
+		out, err = receiveReply(c)
 	}
 	if err == nil && out.Error != "" {
 		err = &peerRefusal{transport.Printable(out.Error)}

@@ -36,12 +36,12 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 			}
 		}
 	}
-	declined := map[membership.UUID]error{}
+	declined, links := map[membership.UUID]error{}, st.Replication.Index()
 	for i := range theirs.Links {
 		far := &theirs.Links[i]
 		id := membership.UUID(far.ID)
 		if far.Offer == nil || far.View == nil || far.View.Role != replication.Primary || far.View.Link != far.ID ||
-			st.Replication.LinkWithID(id) != nil || len(declined) == membership.MaxVolumes || ctx.Err() != nil {
+			links.ByID[id] != nil || len(declined) == membership.MaxVolumes || ctx.Err() != nil {
 			continue
 		}
 		if err := p.createReplica(ctx, st, far); err != nil {

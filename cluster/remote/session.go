@@ -238,8 +238,9 @@ func (p *session) followAddresses(peer *membership.Peer) {
 func (p *session) forget(r *membership.Replication) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	links := r.Index()
 	for id, l := range p.links {
-		if row := r.LinkWithID(id); row == nil || row.Vol == 0 {
+		if row := links.ByID[id]; row == nil || row.Vol == 0 {
 			l.pulling.stop()
 			l.sending.stop()
 			delete(p.links, id)

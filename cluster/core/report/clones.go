@@ -72,8 +72,8 @@ func cloneReport(w *View, i int) *wire.CloneReport {
 	return r.Pool.Clone
 }
 
-// volumeWithID returns the status of a volume, or nil.
-func (s *Status) volumeWithID(id raid.VolumeID) *VolumeStatus {
+// Volume returns the status of a volume, or nil. It relies on the order by id.
+func (s *Status) Volume(id raid.VolumeID) *VolumeStatus {
 	i := sort.Search(len(s.Volumes), func(i int) bool { return s.Volumes[i].ID >= id })
 	if i < len(s.Volumes) && s.Volumes[i].ID == id {
 		return &s.Volumes[i]
@@ -86,7 +86,7 @@ func (s *Status) origin(volumes []*membership.Volume, v *membership.Volume, said
 	x := &OriginStatus{ParentID: o.Parent, Snapshot: o.Name, SnapshotID: hex.EncodeToString(o.Snapshot[:]),
 		SizeBytes: o.SizeBytes, State: string(o.State), Ancestors: len(ancestors), OutOfSpace: o.OutOfSpace,
 		DoneBytes: min(said.CopiedBytes, o.SizeBytes)}
-	parent := s.volumeWithID(o.Parent)
+	parent := s.Volume(o.Parent)
 	if parent != nil {
 		x.Parent, x.Address = parent.Name, parent.Address
 	}
@@ -99,7 +99,7 @@ func (s *Status) origin(volumes []*membership.Volume, v *membership.Volume, said
 	}
 	parity := v.Data.Layout.M
 	for _, a := range ancestors {
-		p := s.volumeWithID(a.ID())
+		p := s.Volume(a.ID())
 		if x.culprit == nil && faultOf(p) != "" && !a.Resting() {
 			x.culprit, x.fault = p, faultOf(p)
 		}
@@ -222,7 +222,7 @@ func (s *Status) inheritHealth(state *membership.State) {
 			continue
 		}
 		unhealthy := v.Origin.Unavailable != "" || v.Origin.Degraded != ""
-		if parent := s.volumeWithID(v.Origin.ParentID); parent != nil && state.Volumes[i].Origin.Pins() {
+		if parent := s.Volume(v.Origin.ParentID); parent != nil && state.Volumes[i].Origin.Pins() {
 			v.Tolerates = min(v.Tolerates, parent.Tolerates)
 			unhealthy = unhealthy || parent.Origin != nil && parent.Origin.Unavailable != ""
 		}
