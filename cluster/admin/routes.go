@@ -51,7 +51,8 @@ func (s *Server) handler(e *entrance) http.Handler {
 	mux.HandleFunc("GET "+pathHealth, s.health)
 	route("GET "+pathMetrics, membership.RoleMetrics, s.node.Metrics().ServeHTTP)
 	if e.setting != settingMetrics {
-		route("GET "+lowlevel.PathStatus, membership.RoleRead, s.status)
+		mux.Handle("GET "+lowlevel.PathStatus,
+			needs(membership.RoleRead, rest.Strict(rest.Params{"volume": true}, http.HandlerFunc(s.status))))
 		route("GET "+lowlevel.PathLoad, membership.RoleRead, s.load, "since_ms", "volume")
 		route("GET "+lowlevel.PathSnapshots, membership.RoleRead, s.snapshots, "volume", "usage")
 		route("POST "+lowlevel.PathRequest, membership.RoleAdmin, s.request)
@@ -241,7 +242,7 @@ func (s *Server) status(w http.ResponseWriter, req *http.Request) {
 		refuse(w, http.StatusServiceUnavailable, err)
 		return
 	}
-	answer(w, http.StatusOK, out)
+	answer(w, http.StatusOK, withVolumes(out, req.URL.Query()["volume"]))
 }
 
 func (s *Server) request(w http.ResponseWriter, req *http.Request) {

@@ -137,11 +137,12 @@ func (a *api) translate(err error) error {
 }
 
 // status returns the cluster as the node sees it. A node without a leader may know nothing of what the others have decided.
-func (a *api) status(ctx context.Context) (s *report.LocalStatus, err error) {
+// If volumes are named, it may list only those: see lowlevel.StatusOf.
+func (a *api) status(ctx context.Context, volumes ...string) (s *report.LocalStatus, err error) {
 	const electionMax = 5 * time.Second
 	if !machine.Await(ctx, electionMax, func() bool {
 		s = &report.LocalStatus{Status: &report.Status{}}
-		err = a.call(ctx, 10*time.Second, http.MethodGet, lowlevel.PathStatus, nil, s)
+		err = a.call(ctx, 10*time.Second, http.MethodGet, lowlevel.StatusOf(volumes...), nil, s)
 		return err != nil || s.Leader != 0
 	}) {
 		return nil, silence(codes.Unavailable, "%s reaches no majority of the cluster", a.name)
@@ -158,17 +159,18 @@ func (a *api) update(ctx context.Context, v *report.VolumeStatus, change resourc
 }
 
 // latest returns a status that includes everything that was committed before the call.
-func (a *api) latest(ctx context.Context) (*report.LocalStatus, error) {
+func (a *api) latest(ctx context.Context, volumes ...string) (*report.LocalStatus, error) {
 	if err := a.node.Sync(ctx); err != nil {
 		return nil, a.translate(err)
 	}
-	return a.status(ctx)
+	return a.status(ctx, volumes...)
 }
 
 // volume finds a volume by its CSI id. Its absence lets a detach succeed, so that is never concluded from a status that may lag.
+// The status that it returns may list no other volume.
 func (a *api) volume(ctx context.Context, id string) (*report.LocalStatus, *report.VolumeStatus, error) {
-	for _, ask := range []func(context.Context) (*report.LocalStatus, error){a.status, a.latest} {
-		s, err := ask(ctx)
+	for _, ask := range []func(context.Context, ...string) (*report.LocalStatus, error){a.status, a.latest} {
+		s, err := ask(ctx, id)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -77,7 +77,7 @@ func (a *api) label(ctx context.Context, o *order, v *report.VolumeStatus, made 
 	if len(labels) == 0 {
 		return nil
 	}
-	s, err := a.status(ctx)
+	s, err := a.status(ctx, v.Serial)
 	if err != nil || !membership.CapLabels.At(s.FeatureLevel) {
 		return err
 	}

@@ -48,6 +48,10 @@ func (a *api) listSnapshots(ctx context.Context, v *report.VolumeStatus) (*wire.
 	return reply, a.call(ctx, 20*time.Second, http.MethodGet, fmt.Sprintf("%s?volume=%d", lowlevel.PathSnapshots, v.ID), nil, reply)
 }
 
+// In a cluster with more volumes, the search for a snapshot's name skips those that have no
+// snapshot according to the status, which may lag by a moment.
+const askedVolumesMax = 256
+
 // snapshots returns those of some volumes.
 func (a *api) snapshots(ctx context.Context, volumes ...report.VolumeStatus) ([]snapshot, error) {
 	each := make([][]snapshot, len(volumes))
@@ -119,12 +123,19 @@ func (c *controller) CreateSnapshot(ctx context.Context, req *spec.CreateSnapsho
 	defer unlock()
 	out := &spec.CreateSnapshotResponse{}
 	return out, c.change(ctx, req.GetSourceVolumeId(), func(a *api) error {
-		s, v, err := a.volume(ctx, req.GetSourceVolumeId())
+		_, v, err := a.volume(ctx, req.GetSourceVolumeId())
+		if err != nil {
+			return err
+		}
+		s, err := a.status(ctx)
 		if err != nil {
 			return err
 		}
 		// Names are unique in CSI, and in Clade only within a volume. One that is not served must not hold up the snapshots of all others.
-		served := slices.DeleteFunc(slices.Clone(s.Volumes), func(o report.VolumeStatus) bool { return !o.Active && o.ID != v.ID })
+		served := slices.DeleteFunc(slices.Clone(s.Volumes), func(o report.VolumeStatus) bool {
+			empty := len(s.Volumes) > askedVolumesMax && o.Room != nil && o.Room.Known && o.Room.Snapshots == 0
+			return (!o.Active || empty) && o.ID != v.ID
+		})
 		all, err := a.snapshots(ctx, served...)
 		if err != nil {
 			return err

@@ -13,6 +13,8 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/membership"
 )
@@ -69,10 +71,25 @@ func (a *agent) ownHost(s *report.LocalStatus) (*report.HostStatus, error) {
 	return found, nil
 }
 
+// lookups returns the agent's volumes as the status spells them.
+func (a *agent) lookups() []string {
+	out := slices.Clone(a.volumes)
+	for i, name := range out {
+		address, err := cli.ParseAddress(name)
+		if err == nil {
+			out[i] = address.String()
+		}
+	}
+	return out
+}
+
 // find returns the agent's volumes, sorted by id: two hosts that fence each other then meet at the same volume first, where one of them loses.
 func (a *agent) find(s *report.LocalStatus) (out []*report.VolumeStatus, _ error) {
 	for _, name := range a.volumes {
 		v, err := ctl.FindVolume(s, name)
+		if refusal.CodeOf(err) == refusal.NotFound { // its advice assumes that s lists all volumes
+			err = fmt.Errorf("there is no volume %q; see: clade volume list", name)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -109,7 +126,7 @@ func (a *agent) on(ctx context.Context, node *client.Client, s *report.LocalStat
 		}
 	}
 	if self, _ := a.ownHost(s); self == h || hasInterface(h.MACs) { // off reports an ambiguous name
-		if s, err = statusOf(ctx, node); err != nil {
+		if s, err = statusOf(ctx, node, a.lookups()); err != nil {
 			return err
 		}
 		if err := a.records.keep(a.Cluster, h.Name, s, volumes); err != nil {
@@ -148,7 +165,7 @@ func (a *agent) off(ctx context.Context, node *client.Client, s *report.LocalSta
 			return err
 		}
 	}
-	if s, err = statusOf(ctx, node); err != nil {
+	if s, err = statusOf(ctx, node, a.lookups()); err != nil {
 		return err
 	}
 	if on, err := a.isOn(s); err != nil || on {

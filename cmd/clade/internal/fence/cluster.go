@@ -54,8 +54,8 @@ func (c *Cluster) valid() error {
 type step func(ctx context.Context, node *client.Client, s *report.LocalStatus) error
 
 // ask has a step done through the first node that can. The status of a node that is cut off from
-// the others may be out of date, so it does not count.
-func (c *Cluster) ask(ctx context.Context, do step) error {
+// the others may be out of date, so it does not count. The step gets a status with the given volumes.
+func (c *Cluster) ask(ctx context.Context, volumes []string, do step) error {
 	nodes, err := ctl.Connect(c.Dir, list(c.API), c.TokenFile)
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (c *Cluster) ask(ctx context.Context, do step) error {
 	return nodes.Failover(ctx, func(node *client.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, attemptMax)
 		defer cancel()
-		s, err := statusOf(ctx, node)
+		s, err := statusOf(ctx, node, volumes)
 		if err == nil && (s.Status == nil || s.Leader == 0 || !s.LeaseValid) {
 			err = errors.New("it has no quorum")
 		}
@@ -77,16 +77,16 @@ func (c *Cluster) ask(ctx context.Context, do step) error {
 	})
 }
 
-func statusOf(ctx context.Context, node *client.Client) (*report.LocalStatus, error) {
+func statusOf(ctx context.Context, node *client.Client, volumes []string) (*report.LocalStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusMax)
 	defer cancel()
 	s := &report.LocalStatus{}
-	return s, node.Do(ctx, http.MethodGet, lowlevel.PathStatus, nil, s)
+	return s, node.Do(ctx, http.MethodGet, lowlevel.StatusOf(volumes...), nil, s)
 }
 
 // insist is ask, again and again until the context ends: an election or a restart takes a moment.
-func (c *Cluster) insist(ctx context.Context, do step) error {
-	err := c.ask(ctx, do)
+func (c *Cluster) insist(ctx context.Context, volumes []string, do step) error {
+	err := c.ask(ctx, volumes, do)
 	for client.Temporary(err) {
 		select {
 		case <-ctx.Done():
@@ -94,7 +94,7 @@ func (c *Cluster) insist(ctx context.Context, do step) error {
 		case <-time.After(againAfter):
 		}
 		// The end of the context is not the cause, so it does not replace the previous error.
-		if next := c.ask(ctx, do); ctx.Err() == nil || !client.Temporary(next) {
+		if next := c.ask(ctx, volumes, do); ctx.Err() == nil || !client.Temporary(next) {
 			err = next
 		}
 	}

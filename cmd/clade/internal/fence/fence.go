@@ -99,15 +99,15 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	a := &agent{Cluster: o.cluster, host: o.plug, self: o.self, volumes: o.volumes(), records: records(o.stateDir), out: out}
 	switch o.action {
 	case actionOn:
-		return a.insist(ctx, a.on)
+		return a.insist(ctx, a.lookups(), a.on)
 	case actionOff:
-		return a.insist(ctx, a.off)
+		return a.insist(ctx, a.lookups(), a.off)
 	case actionStatus:
-		return a.ask(ctx, a.status)
+		return a.ask(ctx, a.lookups(), a.status)
 	case actionMonitor:
-		return a.ask(ctx, a.monitor)
+		return a.ask(ctx, a.lookups(), a.monitor)
 	case actionList:
-		return a.ask(ctx, a.list)
+		return a.ask(ctx, a.lookups(), a.list)
 	case actionCheck:
 		return a.records.check(ctx, out)
 	}

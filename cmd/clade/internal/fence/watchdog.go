@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
@@ -65,13 +66,21 @@ func (dir records) check(ctx context.Context, out io.Writer) error {
 		var r record
 		failed := datadir.ReadJSON(filepath.Join(string(dir), e.Name()), &r)
 		if failed == nil {
-			failed = r.Cluster.ask(ctx, func(_ context.Context, _ *client.Client, s *report.LocalStatus) error {
-				return r.compare(s, out)
-			})
+			failed = r.check(ctx, out)
 		}
 		err = errors.Join(err, failed)
 	}
 	return err
+}
+
+func (r *record) check(ctx context.Context, out io.Writer) error {
+	var ids []string
+	for _, id := range r.Volumes {
+		ids = append(ids, api.VolumeByID(uint64(id)))
+	}
+	return r.Cluster.ask(ctx, ids, func(_ context.Context, _ *client.Client, s *report.LocalStatus) error {
+		return r.compare(s, out)
+	})
 }
 
 func (r *record) compare(s *report.LocalStatus, out io.Writer) error {
