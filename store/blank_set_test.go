@@ -61,7 +61,8 @@ func TestShardsInPieces(t *testing.T) {
 	}
 	v := newVolume(1)
 	v.shards = []shard{{ShardRef: ref(0, 10), chunk: 5}, {ShardRef: ref(1, 10), chunk: 20}, {ShardRef: ref(2, 60), chunk: 40}}
-	s := space{super: &super{version: formatVersion, regions: 100, imageBytes: 1 << 20}, vols: &volumes{all: []*volume{v}}, long: &longWriter{}}
+	s := space{super: &super{version: formatVersion, regions: 100, imageBytes: 1 << 20},
+		vols: &volumes{all: []*volume{v}}, long: &longWriter{}}
 	if _, err := s.allot(2, []raid.ShardRef{ref(0, 12)}); err == nil {
 		t.Error("format 2 has pieces")
 	}

@@ -85,7 +85,7 @@ func (c *checkpoints) cut(tail position) {
 	c.long.checkpointBegins(c.space)
 	for _, v := range c.vols.all {
 		// Fills from now on are not covered: the image still has records that they replace.
-		v.covering = v.checkpointsOwed > 0
+		v.coverage.running = v.coverage.owed > 0
 	}
 }
 
@@ -173,9 +173,9 @@ func (c *checkpoints) end(nowNs int64) {
 	cp := c.cp
 	c.cp = nil
 	for _, v := range c.vols.all {
-		if v.covering {
-			v.covering = false
-			v.checkpointsOwed--
+		if v.coverage.running {
+			v.coverage.running = false
+			v.coverage.owed--
 		}
 	}
 	c.long.end(cp.next.image)
@@ -265,8 +265,8 @@ func (c *checkpoints) writeImage(nowNs int64) error {
 		next.seq++
 		next.image = c.super.image
 		for _, v := range c.vols.all {
-			if v.checkpointsOwed > 0 { // the one before does not cover these
-				v.checkpointsOwed++
+			if v.coverage.owed > 0 { // the one before does not cover these
+				v.coverage.owed++
 			}
 		}
 	}

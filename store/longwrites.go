@@ -86,7 +86,7 @@ type longPart struct {
 // allowsLongWrites reports whether the volume's writes may bypass the journal. They may not during
 // a resync, which also writes blocks in place.
 func (v *volume) allowsLongWrites() bool {
-	return !v.damaged && !v.wiping && !v.held.unfinished() && v.checkpointsOwed == 0
+	return !v.damaged && !v.wiping && !v.held.unfinished() && v.coverage.owed == 0
 }
 
 // split adds the parts of a record.

@@ -49,8 +49,8 @@ const (
 // Extras are state of the volume, in the journal before they are told, in the checkpoint since. A Start gives what the other volumes'
 // extras leave of extraBytesMax, so their sum is never more. One that was told may have been used up at once, so it falls only where
 // nothing can be left of what was sent on its credit: in the Start of a later epoch, when records of former ones are refused, and every
-// record that the disk still has is at or below the commit point that this Start makes durable; with the volume;
-// and when the owner has confirmed a lower one (quotashares.go).
+// record that the disk still has is at or below the commit point that this Start makes durable; and with the volume.
+// It also falls when the owner has confirmed a lower one (quotashares.go).
 //
 // Bases need no memory. See baseQuota.
 

@@ -204,7 +204,8 @@ func TestTheSmallestDiskWithAllVolumes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !plan.Whole || len(plan.Volumes) != n || len(plan.Copies) != 2 {
-			t.Fatalf("round %d: whole %v, %d volumes, %d backups", round, plan.Whole, len(plan.Volumes), len(plan.Copies))
+			t.Fatalf("round %d: whole %v, %d volumes, %d backups",
+				round, plan.Whole, len(plan.Volumes), len(plan.Copies))
 		}
 		if err := plan.Write(dev); err != nil {
 			t.Fatal(err)

@@ -62,7 +62,7 @@ func (d *Disk) endResyncFills(list []resyncFill) {
 	for i := range list {
 		f := &list[i]
 		f.v.kill(f.e.blocks, f.e.seq)
-		f.v.checkpointsOwed, f.v.covering = resyncCheckpoints, false
+		f.v.coverage.owed, f.v.coverage.running = resyncCheckpoints, false
 		f.v.held.note(f.v, f)
 		d.pages.fillEnded(f.v, &f.e)
 		rep := d.reply(f.req, raid.RepFilled)
@@ -114,7 +114,7 @@ func (d *Disk) closeResyncs() {
 	for _, r := range reqs {
 		switch v := d.vols.find(r.Vol); {
 		case v == nil:
-		case v.checkpointsOwed > 0 || !d.jrn.joins(closingBytes, closingBytes) || !d.jrn.fits(closingBytes, 0):
+		case v.coverage.owed > 0 || !d.jrn.joins(closingBytes, closingBytes) || !d.jrn.fits(closingBytes, 0):
 			d.closing = append(d.closing, r)
 		default:
 			d.logFill(&d.out.ready, v, r)

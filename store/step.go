@@ -244,7 +244,7 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 	}
 	d.jrn.logInSyncList(v, r.Roster)
 	d.space.cancel(v.id, true)
-	v.ownerStream = ownerStream{stream: r.Stream, owner: r.From}
+	v.stream, v.owner, v.acked, v.told = r.Stream, r.From, 0, 0
 	v.activate()
 	quota := d.jrn.baseQuota(len(d.vols.all)) + v.quota.extra
 	d.jrn.hold(&out, func() []raid.DiskReply {
@@ -342,7 +342,7 @@ func (d *Disk) doFill(out []raid.DiskReply, v *volume, r *raid.ReqFill) []raid.D
 		v.filledTo = max(v.filledTo, r.S)
 	}
 	switch {
-	case r.Last && v.checkpointsOwed > 0 && len(r.Blocks) == 0 && !rule.Off("REFILL_VOLATILE"):
+	case r.Last && v.coverage.owed > 0 && len(r.Blocks) == 0 && !rule.Off("REFILL_VOLATILE"):
 		d.closing = append(d.closing, r)                              // the next group begins a checkpoint
 		d.jrn.log(entry{kind: entryCommit, vol: v.id, seq: v.logged}) // the owner's credit depends on it
 	case r.Resync && !r.Last:

@@ -24,42 +24,43 @@ func (b blockID) page(vol raid.VolumeID) pageID {
 
 // volume is the state of (disk, volume) in A.3. Recovery replays the journal through the same methods (redo).
 type volume struct {
-	id              raid.VolumeID
-	fence           raid.Epoch
-	start           raid.Epoch
-	damaged         bool
-	wiping          bool // a Wipe has begun: blocks in place may be zeros that were never written, so not even a forced Start trusts them
-	bootStart       raid.BootID
-	commit          raid.Seq // as told by the owner
-	logged          raid.Seq // written to a group, perhaps not durable yet
-	durable         raid.Seq // durable: records may be applied up to here
-	applied         raid.Seq
-	base            raid.Seq
-	based           raid.Seq // durable part of base
-	shards          []shard  // sorted by extent, generation
-	quota           volumeQuota
-	checkpointsOwed int  // number of checkpoints that still have to cover its refilled regions (resync.go)
-	covering        bool // the present checkpoint is one of them
-	held            held
-	inSyncList      *raid.Roster // immutable; nil: none yet
-	filledTo        raid.Seq     // seq of the newest Fill
-	long            longWrites
+	id         raid.VolumeID
+	fence      raid.Epoch
+	start      raid.Epoch
+	damaged    bool
+	wiping     bool // a Wipe has begun: blocks in place may be zeros that were never written, so not even a forced Start trusts them
+	bootStart  raid.BootID
+	commit     raid.Seq // as told by the owner
+	logged     raid.Seq // written to a group, perhaps not durable yet
+	durable    raid.Seq // durable: records may be applied up to here
+	applied    raid.Seq
+	base       raid.Seq
+	based      raid.Seq // durable part of base
+	shards     []shard  // sorted by extent, generation
+	quota      volumeQuota
+	coverage   coverage
+	held       held
+	inSyncList *raid.Roster // immutable; nil: none yet
+	filledTo   raid.Seq     // seq of the newest Fill
+	long       longWrites
 
 	log      []*record // not applied, ascending seq
 	logRoom  []*record // the memory behind log
 	overlay  overlay
 	logBytes int64 // bytes that log takes when it is copied forward
 
-	set *volumes // that contains the volume; nil: it has been deleted
-	ownerStream
-}
-
-// ownerStream is the current stream of requests from a volume's owner.
-type ownerStream struct {
 	stream raid.Stream // σ
 	owner  raid.NodeID // sender of Start: gets unsolicited acknowledgements
 	acked  raid.Seq    // acknowledged to the owner
 	told   raid.Seq    // durable commit point reported to the owner
+
+	set *volumes // that contains the volume; nil: it has been deleted
+}
+
+// coverage says which checkpoints still have to cover a volume's resynced regions (resync.go).
+type coverage struct {
+	owed    int  // how many
+	running bool // the present checkpoint is one of them
 }
 
 func newVolume(id raid.VolumeID) *volume {

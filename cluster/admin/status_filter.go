@@ -9,7 +9,8 @@ import (
 )
 
 // withVolumes returns a status that lists only the volumes with the given names, addresses, slots,
-// serial numbers or ids; all volumes if none is given. Other requests share s, so it is not changed.
+// serial numbers or ids; all volumes if none is given. Other requests share s, so it is not
+// changed.
 func withVolumes(s *report.LocalStatus, keys []string) *report.LocalStatus {
 	if len(keys) == 0 {
 		return s

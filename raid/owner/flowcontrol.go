@@ -94,15 +94,3 @@ func (c *credit) blocks() int {
 	}
 	return int(c.quota / 4 / (raid.BlockBytes + 64))
 }
-
-// takeCredit handles what an acknowledgement says about the disk's journal space.
-func (o *Owner) takeCredit(x *disk, r *raid.DiskReply) {
-	repaid := x.credit.repay(r.Commit) // it can apply records up to there, and free their space
-	if x.credit.accept(r.ID, r.Quota) || repaid {
-		o.queue.dirty = true
-	}
-	confirmation := x.credit.confirm()
-	if confirmation != nil {
-		o.send(x, confirmation)
-	}
-}

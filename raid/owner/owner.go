@@ -251,7 +251,14 @@ func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
 			return
 		}
 		x.chain.acknowledge(r.Seq, o.now, &o.forming)
-		o.takeCredit(x, r)
+		repaid := x.credit.repay(r.Commit) // it can apply records up to there, and free their space
+		if x.credit.accept(r.ID, r.Quota) || repaid {
+			o.queue.dirty = true
+		}
+		confirmation := x.credit.confirm()
+		if confirmation != nil {
+			o.send(x, confirmation)
+		}
 	case raid.RepRead:
 		o.readReply(x, r)
 	case raid.RepRegions:

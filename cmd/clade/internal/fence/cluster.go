@@ -54,7 +54,8 @@ func (c *Cluster) valid() error {
 type step func(ctx context.Context, node *client.Client, s *report.LocalStatus) error
 
 // ask has a step done through the first node that can. The status of a node that is cut off from
-// the others may be out of date, so it does not count. The step gets a status with the given volumes.
+// the others may be out of date, so it does not count.
+// The step gets a status with the given volumes.
 func (c *Cluster) ask(ctx context.Context, volumes []string, do step) error {
 	nodes, err := ctl.Connect(c.Dir, list(c.API), c.TokenFile)
 	if err != nil {
