@@ -43,7 +43,7 @@ func TestWebUI(t *testing.T) {
 		{"search and sort", testSearchAndSort}, {"progress", testProgress}, {"snapshots", testSnapshots},
 		{"clones", testClones}, {"stale", testStaleLooksStale}, {"sizes", testSizes},
 		{"text stays text", testTypedTextStaysText}, {"replication states", testReplicationStates},
-		{"cluster", testCluster}, {"replication", testReplication},
+		{"thousands of volumes", testThousandsOfVolumes}, {"cluster", testCluster}, {"replication", testReplication},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			b.resize(t, 1440, "light")

@@ -39,6 +39,30 @@ func testSearchAndSort(t *testing.T, b *browser) {
 	b.shows(t, "#volume .title", "mail197")
 }
 
+// testThousandsOfVolumes: the table draws one page, while searching and sorting cover all volumes.
+func testThousandsOfVolumes(t *testing.T, b *browser) {
+	b.open(t, serveRecorded(t, func(s *report.LocalStatus) {
+		v := s.Volumes[0]
+		v.Resync, s.Volumes = nil, nil
+		for i := range 4096 {
+			v.ID++
+			v.Name, v.Address = fmt.Sprint("vm", i), fmt.Sprintf("e%d.%d", 7+i/255, i%255)
+			s.Volumes = append(s.Volumes, v)
+		}
+	}, working))
+	b.visit(t, "volumes")
+	const first, position = "tbody tr:first-child .name:not(.short)", ".pager .quiet"
+	b.counts(t, "tbody tr", 256)
+	b.shows(t, position, "1 to 256 of 4096")
+	b.click(t, ".pager button:last-child")
+	b.shows(t, first, "vm256")
+	b.fill(t, "[type=search]", "vm3")
+	b.shows(t, position, "1 to 256 of 1111")
+	b.fill(t, "[type=search]", "vm4095")
+	b.shows(t, first, "vm4095")
+	b.counts(t, ".pager", 0)
+}
+
 // testProgress: a resync and each migration have a bar, and what is left or what they wait for.
 func testProgress(t *testing.T, b *browser) {
 	url := serveRecorded(t, func(s *report.LocalStatus) {

@@ -7,8 +7,9 @@ import { action, actionsColumn, card, quiet, search, table, volumeLinks } from "
 
 /** @param {Status} s */
 export function hostsPage(s) {
+  const byAddress = new Map(s.volumes.map((v) => [v.address, v]));
   /** @param {report.HostStatus} h */
-  const attached = (h) => s.volumes.filter((v) => h.volumes.includes(v.address));
+  const attached = (h) => h.volumes.map((address) => byAddress.get(address)).filter(Boolean);
   /** @param {(c: report.ClientStatus) => boolean} is */
   const openBy = (is) => s.volumes.filter((v) => v.clients?.some((c) => c.open && is(c)));
   const unnamed = [

@@ -14,7 +14,8 @@ import { volumePage } from "./volume.js";
 import { volumesPage } from "./volumes.js";
 import { badge, command } from "./widgets.js";
 
-const pollMs = 2000;
+// The status of thousands of volumes has megabytes, so it is fetched less often.
+const pollMs = () => Math.max(2000, status?.volumes?.length ?? 0);
 /** @type {{at: string, title: string, draw(s: Status, which: string): Content}[]} */
 const pages = [
   { at: "", title: "Overview", draw: overviewPage },
@@ -43,7 +44,7 @@ async function poll() {
     await Promise.race([
       woken,
       new Promise((resolve) => {
-        setTimeout(resolve, pollMs);
+        setTimeout(resolve, pollMs());
       }),
     ]);
   }
@@ -68,7 +69,7 @@ async function fetchStatus() {
 /** drawFreshness says whether the page is current. It also runs on a timer, for polls that hang. */
 function drawFreshness() {
   const age = Date.now() - heardMs;
-  const stale = Boolean(failure) || (Boolean(status) && Math.abs(age) >= 3 * pollMs);
+  const stale = Boolean(failure) || (Boolean(status) && Math.abs(age) >= 3 * pollMs());
   document.documentElement.dataset.health = stale || !status ? "unknown" : status.health;
   document.documentElement.toggleAttribute("data-stale", stale);
   $("seen").textContent = !status ? "" : stale ? `as of ${duration(age)} ago` : "live";

@@ -141,6 +141,9 @@ export function command(text) {
 const orders = new Map(); // by table: the column that the user chose, and the direction
 /** @type {Map<string, string>} by table: the content of its search field */
 const queries = new Map();
+/** @type {Map<string, number>} by table: the index of its first visible row */
+const offsets = new Map();
+const pageRows = 256; // drawing thousands of rows with each poll would block the browser
 const collator = new Intl.Collator(undefined, { numeric: true });
 
 /**
@@ -157,6 +160,7 @@ export const search = (name, placeholder) =>
     value: queries.get(name),
     oninput: (/** @type {{target: HTMLInputElement}} */ e) => {
       queries.set(name, e.target.value);
+      offsets.delete(name);
       redraw();
     },
   });
@@ -179,9 +183,12 @@ export function table(name, allRows, allColumns, options) {
   /** @param {any} a @param {any} b */
   const compare = (a, b) => (typeof a === "number" ? a - b : collator.compare(a, b));
   if (by) rows.sort((a, b) => order.direction * compare(by(a), by(b)));
+  const lastPage = Math.floor(Math.max(rows.length - 1, 0) / pageRows) * pageRows;
+  const from = Math.min(offsets.get(name) ?? 0, lastPage);
   return el(
     "div",
     { class: "scroll" },
+    rows.length > pageRows && pager(name, from, rows.length),
     el(
       "table",
       { "data-table": name },
@@ -197,7 +204,7 @@ export function table(name, allRows, allColumns, options) {
       el(
         "tbody",
         {},
-        rows.map((row) =>
+        rows.slice(from, from + pageRows).map((row) =>
           el(
             "tr",
             { "data-key": key(row) },
@@ -208,6 +215,30 @@ export function table(name, allRows, allColumns, options) {
     ),
     Boolean(text && queries.get(name)?.trim()) &&
       el("p", { class: "quiet empty", role: "status" }, `${rows.length} of ${allRows.length} match`),
+  );
+}
+
+/**
+ * pager moves through the pages of a long table.
+ * @param {string} name
+ * @param {number} from
+ * @param {number} count
+ */
+function pager(name, from, count) {
+  /** @param {string} label @param {number} to */
+  const button = (label, to) => {
+    const onclick = () => {
+      offsets.set(name, to);
+      redraw();
+    };
+    return el("button", { type: "button", class: "plain", disabled: to < 0 || to >= count, onclick }, label);
+  };
+  return el(
+    "div",
+    { class: "tools pager", "data-key": "pager" },
+    quiet(`${from + 1} to ${Math.min(from + pageRows, count)} of ${count}`),
+    button("Previous", from - pageRows),
+    button("Next", from + pageRows),
   );
 }
 
@@ -228,6 +259,7 @@ export function matching(name, rows, text) {
 function heading(name, { title, sort, look }) {
   const direction = orders.get(name)?.title === title ? orders.get(name).direction : 0;
   const choose = () => {
+    offsets.delete(name);
     orders.set(name, { title, direction: -direction || (look?.includes("number") ? -1 : 1) });
     redraw();
   };
