@@ -88,7 +88,7 @@ var nodeStages = []stage{
 		accepted("drain n1", "PUT /v1/nodes/n1/drain"),
 	}},
 	{at: "n1", prepare: func(s sites) {
-		running("n1", "drain n1 --undo")(s)
+		running("n1", "volume create during --size 4MiB", "volume delete during --yes", "drain n1 --undo")(s)
 		s.wait("n1", "any one node may stop now")
 		stopping("n3")(s)
 		s.wait("n1", "node n3 is down")

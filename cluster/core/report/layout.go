@@ -11,26 +11,32 @@ import (
 // ChooseLayout returns the default layout, and the failure domain if that is not the default: on a
 // single machine it is the node, on a single node the disk. If on is not empty, only its disks
 // count. A volume keeps its layout, so nodes and disks that are down or drained count too. While a
-// node is down, the volume may start degraded. If it could not be placed or served, ChooseLayout
-// refuses rather than choose a weaker layout.
+// node is down, the volume may start degraded, and it may have as many shards on drained nodes as
+// it has parity. If it could not be placed or served, ChooseLayout refuses rather than choose a
+// weaker layout.
 func ChooseLayout(s *Status, on raid.DiskSet, byMachine bool) (
 	raid.Layout, membership.FailureDomain, error) {
-	var all, available, placeable []*DiskStatus
+	var all, available, placeable, drained []*DiskStatus
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		if d.Emptying || len(on) > 0 && !on.Has(d.ID) {
 			continue
 		}
 		all = append(all, d)
-		if n := s.Node(d.Node); n != nil && n.Draining {
-			continue
-		}
-		switch d.State {
-		case "ok":
+		n := s.Node(d.Node)
+		switch {
+		case d.State != "ok" && d.State != "unreachable":
+		case n != nil && n.Draining:
+			drained = append(drained, d)
+		case d.State == "ok":
 			available, placeable = append(available, d), append(placeable, d)
-		case "unreachable":
+		default:
 			placeable = append(placeable, d)
 		}
+	}
+	if len(available) == 0 && len(drained) > 0 {
+		return raid.Layout{}, "", refuseTooFew("end the maintenance of a node: clade drain NODE --undo",
+			"all nodes with a working disk are drained")
 	}
 	if len(available) == 0 {
 		return raid.Layout{}, "", refuseTooFew(
@@ -48,6 +54,9 @@ func ChooseLayout(s *Status, on raid.DiskSet, byMachine bool) (
 		domain = membership.DomainNode
 	}
 	layout, usable := DefaultLayout(countDomains(s, all, countBy)), countDomains(s, available, countBy)
+	if membership.CapDrainedPlacement.At(s.FeatureLevel) && countBy != membership.DomainDisk {
+		placeable = append(placeable, drained...)
+	}
 	if usable >= layout.K && countDomains(s, placeable, countBy) >= layout.Width() {
 		return layout, domain, nil
 	}

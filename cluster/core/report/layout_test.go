@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"clade/cluster/refusal"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -30,7 +31,7 @@ func TestAnOutageNeverChangesTheDefaultLayout(t *testing.T) {
 	for name, outage := range outages {
 		for nodes := 1; nodes <= 8; nodes++ {
 			for disksEach := 1; disksEach <= 3; disksEach++ {
-				s := &Status{}
+				s := &Status{FeatureLevel: membership.MaxFeatureLevel}
 				for n := range nodes {
 					s.Nodes = append(s.Nodes, NodeStatus{ID: raid.NodeID(n + 1)})
 					for range disksEach {
@@ -45,7 +46,7 @@ func TestAnOutageNeverChangesTheDefaultLayout(t *testing.T) {
 				outage(s)
 				got, domain, err := ChooseLayout(s, nil, true)
 				refused, spare := refusal.CodeOf(err) == refusal.TooFewNodes, nodes > want.Width()
-				spare = spare || name == "down" && nodes > 1 // the volume starts degraded
+				spare = spare || (name == "down" || name == "drained") && nodes > 1 // its parity covers that node
 				if refused && spare || !refused && (got != want || domain != wantDomain) {
 					t.Errorf("%d nodes with %d disks each, one %s: %v %q (%v), want %v %q",
 						nodes, disksEach, name, got, domain, err, want, wantDomain)
