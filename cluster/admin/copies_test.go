@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"net"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -114,4 +115,39 @@ func TestARepeatedCreateMustAskForTheSameVolume(t *testing.T) {
 	if status, text := create(9, variants[0]); status != 409 {
 		t.Errorf("a clone passes for an empty volume: %d %s", status, text)
 	}
+}
+
+func TestARepeatedCreateComparesTheExtentSize(t *testing.T) {
+	t.Parallel()
+	n := newStorageNode(t, nil)
+	create := func(name string, extentMiB, status int) {
+		t.Helper()
+		n.expect("POST /v1/volumes",
+			fmt.Sprintf(`{"name":%q,"size_bytes":8388608,"extent_bytes":%d}`, name, extentMiB<<20), status)
+	}
+	create("small", 2, 201)
+	create("whole", 64, 201)
+	for extentMiB, status := range map[int]int{0: 200, 1: 409, 2: 200, 4: 409, 64: 409} {
+		create("small", extentMiB, status)
+	}
+	create("whole", 64, 200)
+	create("whole", 2, 409)
+}
+
+// The blocks of a snapshot are never written again, so no further attempt could succeed.
+func TestACopyOfADamagedSnapshotIsDiscarded(t *testing.T) {
+	t.Parallel()
+	n, _ := newCopySource(t)
+	disk := must(os.OpenFile(n.dir+"/d1.img", os.O_RDWR, 0))
+	defer disk.Close()
+	block, intact := make([]byte, raid.BlockBytes), bytes.Repeat([]byte("data"), raid.BlockBytes/4)
+	for at := int64(0); at < 512<<20; at += raid.BlockBytes {
+		if must(disk.ReadAt(block, at)); bytes.Equal(block, intact) {
+			must(disk.WriteAt([]byte("lost"), at))
+		}
+	}
+	n.createForCopy(2, 1)
+	ask(t, n.overSocket(), "POST", "http://node"+lowlevel.PathCopy, `{"vol":2,"from_vol":1,"name":"a"}`)
+	n.expect("GET /v1/snapshots?volume=2", "", 200, `"discarded":true`)
+	n.expect("GET /v1/operations/copy-2", "", 200, `"state":"failed"`, "lost")
 }

@@ -65,8 +65,8 @@ func (r *Runner) Receive(ctx context.Context, vol raid.VolumeID, stream io.Reade
 // Copy copies a snapshot into a thin volume of the same cluster that was never written, and leaves
 // that volume without a snapshot. If it is repeated, it resumes, or finds that all is done.
 //
-// A copy that is known not to fit is refused before it writes. One that runs out of space or loses
-// its source is discarded, because it would only hold space that other volumes need.
+// A copy that is known not to fit is refused before it writes. One that runs out of space, loses
+// its source or meets lost blocks is discarded: it would only hold space that other volumes need.
 func (r *Runner) Copy(ctx context.Context, vol raid.VolumeID, from raid.VolumeID, name string) (Received, error) {
 	h, err := r.Describe(ctx, Source{Vol: from, Name: name})
 	if err != nil {
@@ -84,7 +84,7 @@ func (r *Runner) Copy(ctx context.Context, vol raid.VolumeID, from raid.VolumeID
 		return x.result(had), err
 	}
 	err = x.copyFrom(ctx, from)
-	if code := refusal.CodeOf(err); code == refusal.NoRoom || code == refusal.NotFound {
+	if code := refusal.CodeOf(err); code == refusal.NoRoom || code == refusal.NotFound || IsLost(err) {
 		abort := &wire.SnapshotRequest{Op: wire.SnapshotAbort, ID: hex.EncodeToString(h.ID[:])}
 		_, failed := r.Ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: abort})
 		if stopped := (*Stopped)(nil); failed == nil && errors.As(err, &stopped) {

@@ -100,13 +100,16 @@ func (s *Supervisor) Start(to, from raid.VolumeID, name string, record Recorder)
 	}
 	x := s.state(to)
 	if x.job == nil || !x.job.running() {
+		previous := x.job
 		x.job, x.since = &copyJob{from: from, name: name, done: make(chan struct{})}, time.Now()
 		job := x.job
 		s.jobs.Go(func() {
 			defer close(job.done)
 			what := fmt.Sprintf("snapshot %q of volume %s is copied into volume %s", name, s.name(from), s.name(to))
 			job.got, job.err = s.Copy(s.life, to, from, name)
-			record(what, job.err)
+			if job.err == nil || previous == nil || fmt.Sprint(previous.err) != job.err.Error() {
+				record(what, job.err) // a failure that repeats itself is recorded once
+			}
 		})
 	}
 	job := x.job
@@ -180,7 +183,8 @@ func (s *Supervisor) Run() {
 }
 
 // check starts or resumes the copy into a volume if it has not advanced since the previous check. A
-// copy that was discarded stays so: the disks were full, or an operator has aborted it.
+// copy that was discarded stays so: the disks were full, the snapshot is damaged, or an operator
+// has aborted it.
 func (s *Supervisor) check(vol raid.VolumeID, pool *membership.Pool) {
 	s.mu.Lock()
 	x := s.state(vol)

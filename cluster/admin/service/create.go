@@ -193,6 +193,10 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 		return nil, fail(api.CodeNeedsUpgrade, "create it with the access nobody and attach the hosts afterwards, "+
 			"or upgrade all nodes and run: clade upgrade finish",
 			"the cluster still runs at the feature level of an older release, which cannot create a volume attached")
+	case len(c.Labels) > 0:
+		return nil, fail(api.CodeNeedsUpgrade, "set the labels afterwards with clade volume label, "+
+			"or upgrade all nodes and run: clade upgrade finish",
+			"the cluster still runs at the feature level of an older release, which cannot create a volume with labels")
 	default:
 		c.Open = false // every new volume is
 	}
@@ -236,6 +240,8 @@ func checkSame(st *Status, v *report.VolumeStatus, spec api.VolumeSpec) error {
 		differs = "failure_domain " + string(v.Domain)
 	case spec.UnitBytes != 0 && v.UnitBytes != c.Layout.UnitBytes:
 		differs = fmt.Sprintf("unit_bytes %d", v.UnitBytes)
+	case spec.ExtentBytes != 0 && !mayHaveExtents(v, spec.ExtentBytes):
+		differs = fmt.Sprintf("extent_bytes %d", v.ExtentBytes)
 	case spec.Serial != "" && v.Serial != spec.Serial:
 		differs = "serial " + v.Serial
 	case c.Nobody && v.Access == report.AccessOpen, c.Open && v.Access != report.AccessOpen:
@@ -254,6 +260,16 @@ func checkSame(st *Status, v *report.VolumeStatus, spec api.VolumeSpec) error {
 		return nil
 	}
 	return fail(api.CodeExists, "choose another name", "volume %s already exists with %s", v.Name, differs)
+}
+
+// mayHaveExtents reports whether a volume may have been created with an extent size. That size is
+// rounded up to a MiB per data shard, and the first extent is smaller if it is the only one.
+func mayHaveExtents(v *report.VolumeStatus, extentBytes uint64) bool {
+	layout, _ := raid.ParseLayout(v.Layout)
+	if v.ExtentBytes >= extentBytes {
+		return v.ExtentBytes < extentBytes+uint64(layout.K)<<20
+	}
+	return v.ExtentBytes >= v.SizeBytes || v.Thin || v.ExtentBytes == 0 // an older node reports no size
 }
 
 // checkSameOrigin returns an error unless a volume was created for the given snapshot, or for none

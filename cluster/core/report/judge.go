@@ -176,6 +176,9 @@ func (w *View) volume(i int) VolumeStatus {
 		Config: Printable(v.Control.Config), Reserved: v.Control.Reserved, Mask: v.Control.Mask, GivenUp: v.GivenUp,
 		Clients: w.Volumes[i].Clients}
 	out.Domain, out.Parting = v.Domain, v.Separating
+	if len(d.Extents) > 0 {
+		out.ExtentBytes = uint64(d.Extents[0].Regions) * uint64(d.Layout.K) * raid.RegionBytes
+	}
 	if s.OwnerLives(d) {
 		out.Owner, out.OwnerName = d.Owner, nodeName(s, d.Owner)
 	}

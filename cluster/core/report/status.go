@@ -128,6 +128,7 @@ type VolumeStatus struct {
 	GrowsToBytes uint64        `json:"grows_to_bytes,omitempty"`
 	Layout       string        `json:"layout"`
 	UnitBytes    int           `json:"unit_bytes"`
+	ExtentBytes  uint64        `json:"extent_bytes,omitempty"` // of its first extent, without parity
 	Owner        raid.NodeID   `json:"owner"`
 	OwnerName    string        `json:"owner_name"`
 	Epoch        raid.Epoch    `json:"epoch"`
