@@ -17,14 +17,14 @@ func TestOneCauseIsOneFinding(t *testing.T) {
 		want string // keys of the findings, and in brackets what follows from each
 	}{
 		"a node is down": {func(l *lab) { l.box(3).kill() },
-			"node-3 (3 volumes are degraded, with no redundancy left: e7.1 to e7.3)"},
+			"node-3 (3 volumes are degraded, with no redundancy left: e7.1 to e7.3 (v1, v2, v3))"},
 		"a disk is missing": {func(l *lab) { l.box(3).pull(true) },
-			"disk-3 (3 volumes are degraded, with no redundancy left: e7.1 to e7.3)"},
+			"disk-3 (3 volumes are degraded, with no redundancy left: e7.1 to e7.3 (v1, v2, v3))"},
 		"no quorum": {func(l *lab) { l.box(2).kill(); l.box(3).kill() },
-			"quorum (3 volumes are not served: e7.1 to e7.3; 2 nodes are down: n2, n3)"},
+			"quorum (3 volumes are not served: e7.1 to e7.3 (v1, v2, v3); 2 nodes are down: n2, n3)"},
 		"a cable is pulled": {func(l *lab) { l.box(3).plug(false) }, "node-3-san-0"},
 		"two nodes are apart": {func(l *lab) { l.setCut(2, 3, true) },
-			"apart-2-3 (2 volumes are degraded, with no redundancy left: e7.2, e7.3)"},
+			"apart-2-3 (2 volumes are degraded, with no redundancy left: e7.2, e7.3 (v2, v3))"},
 		"no node has a SAN": {func(l *lab) {
 			for _, b := range l.boxes {
 				b.plug(false)

@@ -265,6 +265,9 @@ func (n *Node) ownerEvent(v *volume, e raid.OwnerEvent) {
 		if !tell {
 			return
 		}
+		if v.Map != nil {
+			text += "; this offset is in the volume's allocated space, and differs from that of hosts"
+		}
 		if more > 0 {
 			text += fmt.Sprintf("; %d similar reports were suppressed", more)
 		}

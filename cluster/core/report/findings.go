@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -129,17 +130,14 @@ func around(p *Problem) (parts []string) {
 // merge makes one problem of those that are alike.
 func merge(all []Problem) Problem {
 	out := all[0]
-	var of []string
+	names := map[string]string{} // by subject
 	for _, p := range all {
-		out.AgeNs = max(out.AgeNs, p.AgeNs)
-		of = append(of, p.Of)
+		out.AgeNs, names[p.Of] = max(out.AgeNs, p.AgeNs), p.Name
 	}
 	if len(all) < 2 {
 		return out
 	}
-	slices.SortFunc(of, bySlot)
-	of = slices.Compact(of)
-	out.What = fmt.Sprintf("%d %s: %s", len(of), out.Kind, ranges(of))
+	out.What = fmt.Sprintf("%d %s: %s", len(names), out.Kind, listVolumes(slices.Collect(maps.Keys(names)), names))
 	if len(around(&out)) > 1 {
 		out.Do = "for each, as for " + out.Of + ": " + out.Do
 	}

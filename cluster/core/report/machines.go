@@ -188,10 +188,9 @@ func (s *Status) separationAdvice(state *membership.State, volumes []*VolumeStat
 }
 
 func addresses(volumes []*VolumeStatus) string {
-	all := make([]string, len(volumes))
+	all, names := make([]string, len(volumes)), map[string]string{}
 	for i, v := range volumes {
-		all[i] = v.Address
+		all[i], names[v.Address] = v.Address, v.Name
 	}
-	slices.SortFunc(all, bySlot)
-	return ranges(all)
+	return listVolumes(all, names)
 }

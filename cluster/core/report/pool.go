@@ -160,9 +160,13 @@ func (s *Status) alertOnce(all []Problem) {
 	if len(all) == 0 {
 		return
 	}
-	what, between := all[0].What, "; likewise "
+	var others []string
 	for _, p := range all[1:] {
-		what, between = what+between+p.Of, ", "
+		others = append(others, p.Of)
+	}
+	what := all[0].What
+	if len(others) > 0 {
+		what += "; likewise " + listVolumes(others, s.namesByAddress())
 	}
 	s.notice(all[0].Key, all[0].Do, "%s", what).alerts = true
 }

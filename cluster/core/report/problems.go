@@ -17,6 +17,7 @@ type Problem struct {
 	// Problems of one kind share one line: "3 volumes are degraded: e7.1 to e7.3".
 	Kind  string `json:"kind,omitempty"`
 	Of    string `json:"of,omitempty"`    // what this problem is about: "e7.1"
+	Name  string `json:"name,omitempty"`  // of the volume with the address Of
 	Cause string `json:"cause,omitempty"` // key of the problem that explains this one; empty: none does
 
 	alerts bool // a notice that is sent to operators as problems are
@@ -31,6 +32,7 @@ func (w *View) problems(out *Status) {
 		out.Health = "down"
 		return
 	}
+	defer out.nameSubjects()
 	if w.restProblems(out) {
 		return
 	}

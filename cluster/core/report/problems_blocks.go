@@ -40,7 +40,7 @@ func (s *Status) awaitedProblem(v *VolumeStatus) {
 	}
 	s.add(fmt.Sprintf("volume-%d-awaited", v.ID), "bring it back, or its node. If it is lost permanently, replace "+
 		"it; then reading these blocks fails until they are written again: "+lost,
-		"%s: %s cannot be read until %s; hosts that need them wait for two minutes, then get an error", v.Address,
+		"%s: %s cannot be read until %s; hosts that need them wait for two minutes, then get an error", v.Title(),
 		count(uint64(v.Awaited.Blocks), "block"), which).urgent()
 }
 

@@ -10,27 +10,26 @@ import (
 // and those that would lose data at the next long stall.
 func (w *View) hostProblems(out *Status) {
 	for i := range w.Volumes {
-		slot := w.State.Volumes[i].Slot
+		slot, title := w.State.Volumes[i].Slot, out.Volumes[i].Title
 		for _, c := range w.Volumes[i].Narrow {
 			out.notice(fmt.Sprintf("client-%s-%d", c.MAC, c.Path),
 				fmt.Sprintf("on that host and its switch port, set the MTU to at least %d",
 					aoe.MTUFor(out.SectorCount)),
 				"host %s seems to receive no large frames on SAN path %d: "+
-					"it reads the same data of %s again and again", c.MAC, c.Path, w.State.Address(slot))
+					"it reads the same data of %s again and again", c.MAC, c.Path, title())
 		}
 		for _, mac := range w.Volumes[i].Former {
 			if w.State.Volumes[i].Rollbacks() > 0 {
 				out.notice(fmt.Sprintf("client-%s-former-%d", mac, slot),
 					"unmount it there, or stop the program that serves it; then mount it again",
-					"host %s has had %s open since before it was rolled back, so it gets no answers", mac,
-					w.State.Address(slot))
+					"host %s has had %s open since before it was rolled back, so it gets no answers", mac, title())
 				continue
 			}
 			out.notice(fmt.Sprintf("client-%s-former-%d", mac, slot),
 				"unmount the deleted volume there, or stop the program that serves it (clade initiator nbd); "+
 					"the host then finds the new volume",
 				"host %s still has a deleted volume open, "+
-					"so it gets no answers from the new volume at the same address, %s", mac, w.State.Address(slot))
+					"so it gets no answers from the new volume at the same address, %s", mac, title())
 		}
 	}
 	for _, mac := range w.Plan9 {

@@ -48,10 +48,10 @@ func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int
 	}
 	first := waiting[0]
 	if !t.outcome.Possible {
-		blocked := slices.SortedFunc(slices.Values(t.outcome.Volumes), bySlot)
+		blocked := listVolumes(t.outcome.Volumes, out.namesByAddress())
 		out.notice("rebuild-blocked", fmt.Sprintf("bring %s back, or replace what is lost permanently: %s",
 			waiting.Text(), refusal.Command("disk", "replace", first, "PATH")),
-			"%s cannot be rebuilt on the other disks; %s", ranges(blocked), t.outcome.Reason)
+			"%s cannot be rebuilt on the other disks; %s", blocked, t.outcome.Reason)
 	}
 	rebuilt := 0
 	for _, v := range s.Volumes {

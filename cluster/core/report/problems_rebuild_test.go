@@ -99,7 +99,7 @@ func TestOnlyTheNodeOfARottingDiskMayStop(t *testing.T) {
 	w.State.Voters.Cur = []raid.NodeID{1, 2, 3}
 	w.State.Disks[1].Repairs.Blocks, w.State.Disks[1].Repairs.Places = 100, badPlacesMax
 	s := Judge(w)
-	const want = "before disk 2 is replaced: bad blocks in e7.1 could not be repaired meanwhile"
+	const want = "before disk 2 is replaced: bad blocks in e7.1 (v) could not be repaired meanwhile"
 	for i, needed := range []bool{true, false, true, false} {
 		x := &s.Nodes[i]
 		if got := s.StopWarning(x); x.Stop.May == needed || strings.HasSuffix(got, want) != needed {

@@ -40,35 +40,35 @@ func (s *Status) linkProblem(v *VolumeStatus) {
 	case r.State == api.ReplicationSplitBrain:
 		p = s.add(key, "stop the hosts at the site whose changes you give up, and run there: "+
 			refusal.Command("replication", "resync", "VOLUME"),
-			"split brain: both %s and %s are primary, and nothing is replicated", v.Address, FarSide(r)).
+			"split brain: both %s and %s are primary, and nothing is replicated", v.Title(), FarSide(r)).
 			urgent().among("volumes have a split brain", v.Address)
 	case r.State == api.ReplicationStopped && r.Role == api.RolePrimary && r.Next != "":
-		p = s.add(key, r.Next, "%s is no longer replicated: %s", v.Address, r.Message).
+		p = s.add(key, r.Next, "%s is no longer replicated: %s", v.Title(), r.Message).
 			among("volumes are no longer replicated", v.Address)
 	case r.State == api.ReplicationStopped:
 		p = s.add(key, "to use it: "+refusal.Command("replication", "promote", v.Address, "--force")+
 			"; otherwise: "+refusal.Command("volume", "delete", v.Address),
-			"replica %s is no longer updated: %s", v.Address, cmp.Or(r.Message, "replication was stopped")).
+			"replica %s is no longer updated: %s", v.Title(), cmp.Or(r.Message, "replication was stopped")).
 			among("replicas are no longer updated", v.Address)
 	case r.State == api.ReplicationNeedsResync:
 		p = s.add(key, cmp.Or(r.Next, "on the replica: "+refusal.Command("replication", "resync", "VOLUME")),
-			"replication of %s needs a resync: %s", v.Address, r.Message).among("volumes need a resync", v.Address)
+			"replication of %s needs a resync: %s", v.Title(), r.Message).among("volumes need a resync", v.Address)
 	case r.LagSeconds < -clockToleranceSeconds:
 		p = s.add(key, "check the clocks of this cluster: timedatectl",
 			"the replication lag of %s is unknown, because a clock was set back by %s or more",
-			v.Address, SecondsText(-r.LagSeconds)).among("volumes have an unknown replication lag", v.Address)
+			v.Title(), SecondsText(-r.LagSeconds)).among("volumes have an unknown replication lag", v.Address)
 	case r.LagSeconds > float64(r.AlertSeconds) && r.Empty:
 		cause, next := s.lagCause(r)
 		p = s.add(key, next, "the replication lag of %s is %s, above its limit of %s, and no recovery point has "+
-			"arrived yet: %s", v.Address, SecondsText(r.LagSeconds), SecondsText(float64(r.AlertSeconds)), cause).
+			"arrived yet: %s", v.Title(), SecondsText(r.LagSeconds), SecondsText(float64(r.AlertSeconds)), cause).
 			among("volumes exceed their replication lag", v.Address)
 	case r.LagSeconds > float64(r.AlertSeconds):
 		cause, next := s.lagCause(r)
-		p = s.add(key, next, "the replication lag of %s is %s, above its limit of %s: %s", v.Address,
+		p = s.add(key, next, "the replication lag of %s is %s, above its limit of %s: %s", v.Title(),
 			SecondsText(r.LagSeconds), SecondsText(float64(r.AlertSeconds)), cause).
 			among("volumes exceed their replication lag", v.Address)
 	case r.State == api.ReplicationStalled && r.Next != "":
-		p = s.add(key, r.Next, "replication of %s is stalled: %s", v.Address, r.Message).
+		p = s.add(key, r.Next, "replication of %s is stalled: %s", v.Title(), r.Message).
 			among("volumes have stalled replication", v.Address)
 	default:
 		return

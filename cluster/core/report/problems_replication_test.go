@@ -19,7 +19,7 @@ func TestReplicationProblems(t *testing.T) {
 		{state: api.ReplicationUnreachable, lag: 100},
 		{state: api.ReplicationDemoted, lag: 100},
 		{state: api.ReplicationStalled, lag: 100},
-		{api.ReplicationIdle, 181, "", "lag of e7.1 is 3m1s, above its limit of 3m", "replication status"},
+		{api.ReplicationIdle, 181, "", "lag of e7.1 (db) is 3m1s, above its limit of 3m", "replication status"},
 		{api.ReplicationIdle, -365 * 86400, "", "set back by 365d", "timedatectl"},
 		{api.ReplicationUnreachable, 7200, "", "peer dr cannot be reached", "clade peer list"},
 		{api.ReplicationDemoted, 200, "", "neither side is primary", "replication promote"},
@@ -27,9 +27,9 @@ func TestReplicationProblems(t *testing.T) {
 		{api.ReplicationStalled, 200, "add a disk", "limit of 3m: the cause", "add a disk"},
 		{api.ReplicationStopped, 5, "", "no longer updated", "replication promote e7.1 --force"},
 		{api.ReplicationNeedsResync, 5, "", "needs a resync", "replication resync"},
-		{api.ReplicationSplitBrain, 5, "", "both e7.1 and e9.20 on dr are primary", "replication resync"},
+		{api.ReplicationSplitBrain, 5, "", "both e7.1 (db) and e9.20 on dr are primary", "replication resync"},
 	} {
-		s := &Status{Volumes: []VolumeStatus{{ID: 2}, {ID: 1, Address: "e7.1", Replication: &api.Replication{
+		s := &Status{Volumes: []VolumeStatus{{ID: 2}, {ID: 1, Address: "e7.1", Name: "db", Replication: &api.Replication{
 			Peer: "dr", PeerVolume: "e9.20", AlertSeconds: 180,
 			State: c.state, LagSeconds: c.lag, Message: "the cause", Next: c.next}}}}
 		s.replicationProblems()

@@ -216,8 +216,8 @@ func (w *View) otherProblems(out *Status) {
 				out.add("taken-"+v.Address, "stop that target immediately, or change its address; to see both from "+
 					"a host: "+
 					refusal.Command("initiator", "discover", "-i", "INTERFACE", v.Address),
-					"another target on this SAN (MAC %s) also has the address %s: "+
-						"initiators MIX UP the two, and their data", o.MAC, v.Address).urgent()
+					"another target on this SAN (MAC %s) also has the address of %s: "+
+						"initiators MIX UP the two, and their data", o.MAC, v.Title()).urgent()
 			}
 		}
 	}

@@ -153,10 +153,14 @@ func (s *Status) lostOf(disks raid.DiskSet) raid.DiskSet {
 // scrubProblem reports damage that scrubbing found and could not repair.
 func (s *Status) scrubProblem(v *VolumeStatus) {
 	if v.Scrub.Lost > 0 && !v.IsReplica() { // see replicaScrubProblem
-		s.add(fmt.Sprintf("volume-%d-lost", v.ID), "restore that data from a backup (the log names the blocks), then: "+
+		where := "the log names the blocks"
+		if v.Room != nil { // the log has offsets in the allocated space, which hosts cannot use
+			where = "to find it, read the whole volume on a host; snapshots may have lost it too"
+		}
+		s.add(fmt.Sprintf("volume-%d-lost", v.ID), "restore that data from a backup ("+where+"), then: "+
 			refusal.Command("volume", "scrub", v.Address),
-			"volume %s (%s) has lost up to %s of data: reading them fails until they are written again", v.Address,
-			v.Name, humanize.IBytes(v.Scrub.Lost*v.rowBytes()))
+			"volume %s has lost up to %s of data: reading them fails until they are written again", v.Title(),
+			humanize.IBytes(v.Scrub.Lost*v.rowBytes()))
 	}
 }
 

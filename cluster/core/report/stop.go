@@ -241,7 +241,7 @@ func (s *Status) outageText(stop *StopStatus) string {
 	case n == 0:
 		return "the cluster"
 	case n == 1:
-		return stop.Volumes[0]
+		return listVolumes(stop.Volumes, s.namesByAddress())
 	case n == len(s.Volumes):
 		return fmt.Sprintf("all %d volumes", n)
 	default:
