@@ -3,7 +3,9 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"clade/cluster/admin/service"
@@ -116,9 +118,17 @@ func (b backend) FormatDisk(ctx context.Context, r service.DiskRequest) (service
 
 func (b backend) BlankDevices(ctx context.Context, node raid.NodeID) (out []api.DiskCandidate, _ error) {
 	found, err := disks.Candidates(ctx, b.s.node.Disks(), node)
+	var silent []string
 	for _, d := range found {
+		if d.Silent {
+			silent = append(silent, "/dev/"+d.Name)
+			continue
+		}
 		out = append(out, api.DiskCandidate{Path: d.Path, Device: "/dev/" + d.Name, SizeBytes: d.Bytes,
 			Model: d.Model, Serial: d.Serial})
+	}
+	if len(silent) > 0 {
+		return out, fmt.Errorf("no answer from %s", strings.Join(silent, ", "))
 	}
 	return out, err
 }

@@ -10,7 +10,7 @@ type Smart struct {
 // DiskCandidates lists the devices that could be added as disks.
 type DiskCandidates struct {
 	Devices []DiskCandidate `json:"devices"`
-	Unknown []UnscannedNode `json:"unknown" doc:"The nodes whose devices could not be listed"`
+	Unknown []UnscannedNode `json:"unknown" doc:"The nodes of which some or all devices could not be examined"`
 }
 
 // DiskCandidate is a blank device that nothing uses.

@@ -146,7 +146,7 @@ async function offerCandidates() {
       ...found.devices.map((c) =>
         el("button", { type: "button", class: "plain", onclick: () => choose(c) }, describe(c)),
       ),
-      ...found.unknown.map((n) => el("p", { class: "quiet" }, `The devices of ${n.node} are unknown: ${n.reason}`)),
+      ...found.unknown.map((n) => el("p", { class: "quiet" }, `Devices of ${n.node} are unknown: ${n.reason}`)),
     );
   } catch (e) {
     list.replaceChildren(quiet(`The blank devices are unknown: ${e.message}`));

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"clade/cluster/api"
+	"clade/membership"
 	"clade/raid"
 )
 
-// deviceScanner is a Backend that can list the blank devices of any node.
+// deviceScanner is a Backend that can list the blank devices of any node. If some devices do not
+// answer, it returns the others together with an error.
 type deviceScanner interface {
 	BlankDevices(ctx context.Context, node raid.NodeID) ([]api.DiskCandidate, error)
 }
@@ -38,6 +40,8 @@ func DiskCandidates(ctx context.Context, s *Service) (*api.DiskCandidates, error
 		case n.Witness || n.Retiring:
 		case n.State == "down" && n.ID != st.Cluster.Self:
 			errs[i] = errors.New("the node is down")
+		case !membership.CapDiskHardware.At(n.MaxFeature):
+			errs[i] = errors.New("it runs an older release, which does not list them")
 		default:
 			scans.Go(func() { found[i], errs[i] = scanner.BlankDevices(ctx, n.ID) })
 		}

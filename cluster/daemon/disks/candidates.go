@@ -14,10 +14,10 @@ import (
 // candidatesRequest asks another node for its blank devices.
 const candidatesRequest = `{"candidates":true}`
 
-// scans lets concurrent requests share one scan, so that a hung device costs only one goroutine.
+// scans lets concurrent requests share one scan.
 var scans singleflight.Group
 
-// Candidates returns the blank, unused devices of a node's machine.
+// Candidates returns the blank, unused devices of a node's machine, and those that do not answer.
 func Candidates(ctx context.Context, m *Manager, node raid.NodeID) (found []drives.Disk, err error) {
 	if node != m.opt.ID.Node {
 		raw, err := m.opt.Mesh.Ask(ctx, node, json.RawMessage(candidatesRequest))

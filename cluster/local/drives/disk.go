@@ -9,6 +9,8 @@ type Disk struct {
 	Path  string // the stable path, if it has one
 	Bytes uint64
 	Why   string // why it must be left alone; empty: it is blank and unused
+	// Silent says that it has not answered in time, so its contents are unknown.
+	Silent bool
 
 	id string // of the medium: two paths to one drive have the same; empty: unknown
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -23,6 +22,12 @@ const (
 	blankPiece     = 64 << 10
 )
 
+// listPatience is how long List takes at most. The API waits a little longer for each node.
+const listPatience = 7 * time.Second
+
+// inspections is shared by all calls of List.
+var inspections inspector
+
 // List looks at all drives of this machine. A drive is free only if it holds zeros wherever it is
 // sampled: data without a known signature may be a database or an encrypted volume.
 func List() ([]Disk, error) {
@@ -30,6 +35,7 @@ func List() ([]Disk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the disks: %w", err)
 	}
+	deadline := time.Now().Add(listPatience)
 	defer takeTurn()()
 	var out []Disk
 	for _, e := range entries {
@@ -44,16 +50,9 @@ func List() ([]Disk, error) {
 		}
 	}
 	used := openDevices()
-	var checks sync.WaitGroup
+	inspections.run(out, deadline, func(d Disk) string { return d.inTheWay(used) })
 	for i := range out {
-		checks.Go(func() {
-			d := &out[i]
-			d.Why = d.inTheWay(used)
-			d.Path = cmp.Or(d.StablePath, d.Path)
-		})
-	}
-	checks.Wait()
-	for i := range out {
+		out[i].Path = cmp.Or(out[i].StablePath, out[i].Path)
 		for j := range out {
 			if i != j && out[i].id != "" && out[i].id == out[j].id && out[i].Why == "" {
 				out[i].Why = fmt.Sprintf("%s reports the same disk ID", out[j].Name)
@@ -63,10 +62,10 @@ func List() ([]Disk, error) {
 	return out, nil
 }
 
-// Blank returns the drives of List that are free.
+// Blank returns the drives of List that are free, and those that are silent.
 func Blank() ([]Disk, error) {
 	all, err := List()
-	return slices.DeleteFunc(all, func(d Disk) bool { return d.Why != "" }), err
+	return slices.DeleteFunc(all, func(d Disk) bool { return d.Why != "" && !d.Silent }), err
 }
 
 // takeTurn waits a few seconds for the List of another node on this machine, whose open devices
@@ -175,9 +174,10 @@ func isBlank(f io.ReaderAt, size int64) (bool, error) {
 func openDevices() map[uint64]string {
 	out := map[uint64]string{}
 	EachOpenFile("/", func(fd string, process func() string) {
-		var st unix.Stat_t
-		if unix.Stat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFBLK { // otherwise it ended meanwhile, or has something else open
-			out[st.Rdev] = process()
+		var st unix.Statx_t // unlike stat, this does not wait for the server of a network file system
+		err := unix.Statx(unix.AT_FDCWD, fd, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &st)
+		if err == nil && st.Mode&unix.S_IFMT == unix.S_IFBLK { // the process may have ended meanwhile
+			out[unix.Mkdev(st.Rdev_major, st.Rdev_minor)] = process()
 		}
 	})
 	return out

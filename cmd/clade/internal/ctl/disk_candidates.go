@@ -47,7 +47,7 @@ func printCandidates(w io.Writer, found *api.DiskCandidates) {
 		fmt.Fprintln(w, "To add one: "+refusal.Command("disk", "add", first.Path, "--node", first.Node))
 	}
 	for _, n := range found.Unknown {
-		text := fmt.Sprintf("! the devices of %s are unknown: %s", n.Node, n.Reason)
+		text := fmt.Sprintf("! devices of %s are unknown: %s", n.Node, n.Reason)
 		fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
 	}
 }
