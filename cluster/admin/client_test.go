@@ -236,6 +236,21 @@ func TestClientRepeatsNoChangeOnAnotherObject(t *testing.T) {
 	unknown("deleting a host", racing(newHost).DeleteHost(ctx, "web"))
 	must(c.Host(ctx, "web"))
 
+	attach := func() { must(c.Attach(ctx, "db", "web", api.AttachOptions{})) }
+	attach()
+	if err := racing(func() {}).Detach(ctx, "db", "web", api.DetachOptions{}); err != nil {
+		t.Errorf("a detach of the same host is repeated: %v", err)
+	}
+	attach()
+	unknown("detaching a host", racing(func() {
+		if err := c.DeleteHost(ctx, "web"); err != nil {
+			t.Error(err)
+		}
+		must(c.CreateHost(ctx, api.HostSpec{Name: "web", MACs: []string{"02:00:00:00:00:12"}}))
+		attach()
+	}).Detach(ctx, "db", "web", api.DetachOptions{}))
+	n.expect("GET /v1/volumes/db", "", 200, `"hosts":["web"]`)
+
 	newToken := func() { must(c.CreateToken(ctx, api.TokenSpec{Name: "ops", Role: "read"})) }
 	newToken()
 	unknown("revoking a token", racing(newToken).DeleteToken(ctx, "ops"))

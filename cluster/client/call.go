@@ -25,6 +25,10 @@ type request struct {
 	refs   []reference   // names in the body or the options, which pin resolves as well
 	nodeID uint64        // set by pin, if the path names a node
 
+	hosts     []string            // the hosts that it attaches, detaches or depends on
+	hostMACs  map[string][]string // set by pin
+	delivered bool                // an attempt has been sent
+
 	// seen points into the options or the body of an attach or a detach, which then carries the log
 	// index that it was decided on. So a request that was abandoned in a paused node cannot undo a
 	// later change, even if the node never learns that its caller has gone.
@@ -135,7 +139,7 @@ func (q *request) attempt(ctx context.Context, node *Client, out any) error {
 		defer cancel()
 	}
 	if q.seen == nil || *q.seen != 0 { // the caller may have decided on an index of its own
-		return node.Do(ctx, q.method, q.target(), q.body, out)
+		return q.deliver(ctx, node, out)
 	}
 	defer func() { *q.seen = 0 }()
 	for {
@@ -144,7 +148,7 @@ func (q *request) attempt(ctx context.Context, node *Client, out any) error {
 			return err
 		}
 		*q.seen = now.Applied
-		if err := node.Do(ctx, q.method, q.target(), q.body, out); !api.HasCode(err, api.CodeChanged) {
+		if err := q.deliver(ctx, node, out); !api.HasCode(err, api.CodeChanged) {
 			return err
 		}
 	}

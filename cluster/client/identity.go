@@ -2,14 +2,18 @@ package client
 
 import (
 	"context"
+	"maps"
+	"net/http"
+	"slices"
 
 	"clade/cluster/api"
 )
 
 // A name is not an identity: between two attempts of a request, the volume e7.1 may be deleted and
 // another one created at that address. So before the first attempt of a change that might be
-// repeated, the client replaces each name with an id. A change is never repeated if it names
-// something that has no id, such as a host, a token, a peer, or a resource unknown to pin.
+// repeated, the client replaces each name with an id. A change is never repeated if it changes
+// something that has no id, such as a host, a token, a peer, or a resource unknown to pin. A host
+// that a change only names, as an attach does, is identified by its MACs.
 
 // reference points to the name of a volume, and to that of one of its snapshots or nil.
 type reference struct{ volume, snapshot *string }
@@ -25,6 +29,9 @@ func (q *request) pin(ctx context.Context, node *Client) error {
 		if err == nil {
 			err = r.pin(ctx, node)
 		}
+	}
+	if err == nil && len(q.hosts) > 0 {
+		q.hostMACs, err = q.macs(ctx, node)
 	}
 	if Temporary(err) {
 		return err
@@ -75,6 +82,38 @@ func (r reference) pin(ctx context.Context, node *Client) error {
 		*r.snapshot = x.ID
 	}
 	return err
+}
+
+// macs returns the present addresses of the hosts that the request names.
+func (q *request) macs(ctx context.Context, node *Client) (map[string][]string, error) {
+	hosts, err := node.Hosts(ctx)
+	macs := map[string][]string{}
+	for _, h := range hosts {
+		if slices.Contains(q.hosts, h.Name) {
+			macs[h.Name] = h.MACs
+		}
+	}
+	return macs, err
+}
+
+// deliver sends the request to a node. It does not repeat the request if one of its hosts is no
+// longer the one that pin found.
+func (q *request) deliver(ctx context.Context, node *Client, out any) error {
+	if q.delivered && q.hostMACs != nil {
+		if err := node.Sync(ctx); err != nil {
+			return err
+		}
+		now, err := q.macs(ctx, node)
+		if err != nil {
+			return err
+		}
+		if !maps.EqualFunc(now, q.hostMACs, slices.Equal) {
+			return &api.Error{Status: http.StatusConflict, Refused: true, Code: api.CodeConflict,
+				Message: "a host of this request has been removed or has got other addresses meanwhile"}
+		}
+	}
+	q.delivered = true
+	return node.Do(ctx, q.method, q.target(), q.body, out)
 }
 
 // isGone reports whether the resource certainly does not exist. That is how the outcome of a

@@ -61,20 +61,20 @@ func (c *Client) Attachments(ctx context.Context, volume string) ([]api.Attachme
 
 // Attach lets a host use a volume.
 func (c *Client) Attach(ctx context.Context, volume, host string, opt api.AttachOptions) (*api.Attachment, error) {
-	return call[*api.Attachment](ctx, c, request{method: http.MethodPut,
+	return call[*api.Attachment](ctx, c, request{method: http.MethodPut, hosts: []string{host},
 		path: path("volumes", volume, "attachments", host), options: &opt, seen: &opt.Seen})
 }
 
 // Detach revokes a host's access to a volume. It returns when no write of that host can take
 // effect any more.
 func (c *Client) Detach(ctx context.Context, volume, host string, opt api.DetachOptions) error {
-	return c.send(ctx, request{method: http.MethodDelete,
+	return c.send(ctx, request{method: http.MethodDelete, hosts: []string{host, opt.By},
 		path: path("volumes", volume, "attachments", host), options: &opt, seen: &opt.Seen}, nil)
 }
 
 // ChangeAccess attaches or detaches several hosts atomically, and returns as Detach does.
 func (c *Client) ChangeAccess(ctx context.Context, volume string, change api.AccessUpdate) error {
-	return c.send(ctx, request{method: http.MethodPatch,
+	return c.send(ctx, request{method: http.MethodPatch, hosts: append([]string{change.By}, change.Hosts...),
 		path: path("volumes", volume, "access"), body: &change, seen: &change.DecidedAt}, nil)
 }
 
