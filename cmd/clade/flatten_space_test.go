@@ -24,6 +24,7 @@ func TestAFlattenThatCannotFitBesideASchedule(t *testing.T) {
 		n.untilPrints("snapshot list db", "scheduled")
 		scheduled := n.names("db")
 		n.fillDisk(4)
+		n.fails(nil, "volume clone golden flat --flatten", 7, "clone without flattening")
 		if parent == "--thin" {
 			n.fails(nil, "volume flatten vm", 7, "MiB")
 		} else { // how much data a thick volume has is only found out by copying it

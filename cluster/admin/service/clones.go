@@ -40,7 +40,10 @@ func (s *Clones) Create(ctx context.Context, name string, spec api.CloneSpec) (
 	full.SizeBytes = cmp.Or(spec.SizeBytes, parent.SizeBytes)
 	id, created, err := s.cluster.ensureVolume(ctx, full, creation{
 		same: func(st *Status, v *report.VolumeStatus) error { return checkSameClone(st, v, parent, spec) },
-		create: func(_ *Status, c *membership.Create) (raid.VolumeID, error) {
+		create: func(st *Status, c *membership.Create) (raid.VolumeID, error) {
+			if err := checkThickFlatten(st, parent, c.Layout); err != nil && spec.Flatten {
+				return 0, err
+			}
 			return s.askParent(ctx, parent, spec, *c)
 		},
 	})

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/raid"
 )
 
 // cancelWait is how long a request waits to learn whether its cancellation has come too late.
@@ -28,6 +29,9 @@ func (s *Clones) Flatten(ctx context.Context, name string, opt api.ActionOptions
 			fmt.Sprintf("Volume %s copies the data that it inherits from %s@%s, at most %s.",
 				v.Name, o.Parent, o.Snapshot, humanize.IBytes(o.SizeBytes)),
 			"Hosts can use it meanwhile. Afterwards it no longer depends on its parent."}
+		if o.Unavailable != "" {
+			result.Warnings = append(result.Warnings, "The flatten may not complete while "+o.Unavailable+".")
+		}
 	}
 	q := wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotFlatten}}
 	if _, err = s.cluster.act(ctx, q, result); err != nil || opt.DryRun {
@@ -37,6 +41,33 @@ func (s *Clones) Flatten(ctx context.Context, name string, opt api.ActionOptions
 		result.Operation, err = s.service.Operation(ctx, operationID(api.KindFlatten, uint64(v.ID)))
 	}
 	return result, err
+}
+
+// checkThickFlatten refuses a new clone whose flatten would not fit, if it inherits from a thick
+// volume. The parent's owner counts the data of thin volumes exactly. Of a thick one, only the disks
+// know what has been written, and some of that may be zeros, which a flatten does not store.
+func checkThickFlatten(st *Status, parent *report.VolumeStatus, layout raid.Layout) error {
+	base, written := parent, parent.WrittenBytes
+	for base != nil && base.Origin != nil && base.Origin.State != report.OriginIndependent {
+		if base = st.volumeByID(base.Origin.ParentID); base != nil {
+			written += base.WrittenBytes
+		}
+	}
+	capacity := st.Cluster.Capacity
+	if base == nil || base.Thin || capacity == nil {
+		return nil
+	}
+	free := capacity.FreeBytes
+	if usual, ok := raid.ParseLayout(capacity.Layout); ok {
+		free = free * uint64(usual.Width()*layout.K) / uint64(usual.K*layout.Width())
+	}
+	if written = min(written, parent.SizeBytes); written <= free {
+		return nil
+	}
+	return noRoom("add disks, delete snapshots or volumes, or clone without flattening. "+
+		"If much of that data is zeros, flatten the clone afterwards",
+		"a flatten would copy the %s that were written to volume %s, and only %s is free",
+		humanize.IBytes(written), parent.Title(), humanize.IBytes(free))
 }
 
 // CancelFlatten discards the blocks that a flatten has copied. It succeeds if none is in progress,

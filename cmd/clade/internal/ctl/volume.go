@@ -242,7 +242,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 	warnCrowded(cmd, layout, v)
 	t.warnIfFull(cmd)
 	f.access.warnIfExposed(cmd, f.source, v)
-	warnAboutParent(cmd, s, f.source, v)
+	warnAboutParent(cmd, v)
 	protection := t.checkProtection(cmd, id, v.Served())
 	return t.Print(cmd, v, func(w io.Writer) {
 		fmt.Fprintf(w, "volume %s, %s, layout %s", named(v), humanize.IBytes(v.SizeBytes), v.Layout)

@@ -117,20 +117,10 @@ func (f *createFlags) cloneSource(cmd *cobra.Command, t *Target, spec *api.Clone
 }
 
 // warnAboutParent warns of what a new clone inherits from its parent besides the data.
-func warnAboutParent(cmd *cobra.Command, s *report.LocalStatus, parent, v *report.VolumeStatus) {
-	o := v.Origin
-	if o == nil {
-		return
-	}
-	if o.State == report.OriginLinked && o.Weakness != "" {
+func warnAboutParent(cmd *cobra.Command, v *report.VolumeStatus) {
+	if o := v.Origin; o != nil && o.State == report.OriginLinked && o.Weakness != "" {
 		warn(cmd, fmt.Sprintf("%s. To make the clone independent: %s", o.Weakness,
 			refusal.Command("volume", "flatten", v.Address)))
-	}
-	// The cluster refuses a flatten that cannot fit, but knows the amount only for a thin parent.
-	if c := s.Capacity; o.State == report.OriginFlattening && !parent.Thin && c != nil &&
-		parent.WrittenBytes > c.FreeBytes+v.AllocatedBytes {
-		warn(cmd, fmt.Sprintf("the flatten may need %s, and only %s is free; it is cancelled if the disks fill up",
-			humanize.IBytes(parent.WrittenBytes), humanize.IBytes(c.FreeBytes)))
 	}
 }
 

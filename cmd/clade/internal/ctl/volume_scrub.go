@@ -55,6 +55,10 @@ Exit codes: 0 no block is lost, 4 some blocks are lost.`,
 			if err != nil {
 				return err
 			}
+			if dependsOnParent(*v) {
+				warn(cmd, "the blocks that the clone inherits were not verified. To verify them: "+
+					refusal.Command("volume", "scrub", v.Origin.Address))
+			}
 			if v.Scrub.Lost > 0 {
 				return cli.Fail(cli.Refused, "See: clade status", "some blocks are lost: they can be neither read nor rebuilt from the other disks")
 			}
