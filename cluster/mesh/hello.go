@@ -124,7 +124,7 @@ func readHello(r io.Reader, v any, h *wire.Hello) error {
 	}
 	n, err := wire.FrameLength(head[:])
 	if err != nil || n > helloBytesMax {
-		return errors.New("peer: handshake: the other side does not speak Clade's peer protocol")
+		return errors.New("peer: handshake: the other side does not speak Clade's node protocol")
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
@@ -138,7 +138,7 @@ func readHello(r io.Reader, v any, h *wire.Hello) error {
 	}
 	switch {
 	case h.Magic != wire.HelloMagic:
-		return errors.New("peer: handshake: the other side does not speak Clade's peer protocol")
+		return errors.New("peer: handshake: the other side does not speak Clade's node protocol")
 	case h.Protocol != wire.ProtocolVersion:
 		return fmt.Errorf("peer: handshake: the other side speaks protocol %d, this binary %d: upgrade the older one", h.Protocol, wire.ProtocolVersion)
 	}

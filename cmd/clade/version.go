@@ -26,7 +26,7 @@ type versionInfo struct {
 func newVersionCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "version", Short: "Print the version, feature levels and peer protocol",
+		Use: "version", Short: "Print the version, feature levels and node protocol",
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			v := versionInfo{Version: daemon.Version, Revision: "unknown", FeatureMin: membership.MinFeatureLevel,
@@ -49,7 +49,7 @@ func newVersionCommand() *cobra.Command {
 			if v.Modified {
 				modified = " (modified)"
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "clade %s, revision %.12s%s, %s\nfeature levels %d to %d, peer protocol %d\n", v.Version, v.Revision,
+			fmt.Fprintf(cmd.OutOrStdout(), "clade %s, revision %.12s%s, %s\nfeature levels %d to %d, node protocol %d\n", v.Version, v.Revision,
 				modified, v.Go, v.FeatureMin, v.FeatureMax, v.Protocol)
 			return nil
 		},

@@ -48,6 +48,12 @@ func (l *Lab) Do(f Fault, node string) error {
 	if err != nil {
 		return err
 	}
+	if node == AllNodes && slices.Contains([]Fault{FaultKill, FaultKillAll, FaultPowerLoss, FaultStop, FaultCont}, f) {
+		hit = slices.DeleteFunc(hit, func(i int) bool { // a dead node must not save the others
+			ps, err := l.processesOf(l.Nodes[i].Name)
+			return err == nil && len(ps) == 0
+		})
+	}
 	switch f {
 	case FaultKillAll, FaultPowerLoss:
 		return l.endAtOnce(hit)

@@ -26,7 +26,7 @@ func (l *labelSelector) add(cmd *cobra.Command) {
 // args requires either volumes or labels.
 func (l *labelSelector) args(cmd *cobra.Command, args []string) error {
 	if (len(args) == 0) == (len(*l) == 0) {
-		return cli.WrongUsage(cmd, "name one or more volumes, or select them with --label")
+		return cli.WrongUsage(cmd, "either name one or more volumes, or select them with --label")
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func forEach[T any](cmd *cobra.Command, t *Target, objects []T, act func(*T) (ou
 	for i := range objects {
 		done, err := act(&objects[i])
 		switch {
-		case one && err != nil:
+		case len(objects) == 1 && err != nil:
 			return err
 		case one:
 			return t.Print(cmd, done.json, func(w io.Writer) { fmt.Fprintln(w, done.text) })
