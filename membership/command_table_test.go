@@ -50,6 +50,8 @@ func TestOperatorsCommands(t *testing.T) {
 	want = slices.Sorted(slices.Values(append(want, "disk_empty", "node_retire", "set_moving", "volume_move")))
 	want = slices.Sorted(slices.Values(append(want, "attach", "detach", "host_add", "host_remove", "limit",
 		"volume_rename", "set_rebuild_priority", "labels", "barrier", "set_default_access")))
+	want = slices.Sorted(slices.Values(append(want, "group_create", "group_add", "group_remove", "group_delete",
+		"group_schedule", "group_clone", "set_delete")))
 	page, err := os.ReadFile("../docs/reference-low-level.md")
 	if err != nil {
 		t.Fatal(err)

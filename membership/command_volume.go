@@ -32,6 +32,10 @@ func (c *Delete) apply(s *State, h Header) Result {
 	if err := c.CheckClones(s); err != nil && !rule.Off("PARENT_DELETE") {
 		return Result{Err: err}
 	}
+	if err := c.CheckGroups(s); err != nil {
+		return Result{Err: err}
+	}
+	s.Groups.dropVolume(c.Vol)
 	i, _ := s.volumeIndex(c.Vol)
 	s.Volumes = slices.Delete(s.Volumes, i, i+1)
 	s.Dedupe = slices.DeleteFunc(s.Dedupe, func(d Dedupe) bool { return d.Vol == c.Vol })

@@ -55,6 +55,13 @@ func TestMutationsOfTables(t *testing.T) {
 		"REFOUND_SHRUNK": "TestAFoundingFindsThePoolOrServesNothing",
 		"POOL_OLD_DATA":  "TestAMappedVolumeIsNotForcedWithOldData",
 
+		"G4":         "TestASetCommitsOnlyInTheEpochsOfItsCuts",
+		"G7":         "TestAVolumeIsInOneSetAtATime",
+		"G9":         "TestARecoveryTellsDeletedSetsFromForgottenOnes",
+		"G11_PINNED": "TestAGroupIsClonedWholeOrNotAtAll",
+		"G12_LATE":   "TestAGroupStaysClosedUntilAllAreRolledBack",
+		"G14":        "TestAGroupIsClonedWholeOrNotAtAll",
+
 		"PARENT_DELETE": "TestAParentOutlivesItsClones",
 		"PARENT_LATE":   "TestALateCloneDoesNothing",
 		"PARENT_DEPTH":  "TestTheDepthOfClonesIsLimited",

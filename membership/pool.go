@@ -307,11 +307,17 @@ func (c *Rollback) apply(s *State, _ Header) Result {
 	case v.Pool == nil || v.Pool.Rollbacks != c.Count:
 		return void("volume %q has had %d rollbacks, not %d: %w", v.Name, v.Rollbacks(), c.Count, raid.ErrVersion)
 	}
-	w, p := *v, *v.Pool
-	p.Rollbacks++
-	w.Pool = &p
+	w := *v
+	w.Pool = v.Pool.rolledBack()
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
+}
+
+// rolledBack returns the pool with one more rollback.
+func (p *Pool) rolledBack() *Pool {
+	next := *p
+	next.Rollbacks++
+	return &next
 }
 
 // MiB returns the size of the new extents.

@@ -108,6 +108,9 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	}
 	out.Invites = nil // their tokens name nodes of the old cluster
 	out.Replication = s.Replication.recovered()
+	if out.Has(CapGroups) {
+		out.Groups = s.Groups.recovered(len(out.Ancestors))
+	}
 	out.Voters = Voters{Cur: []raid.NodeID{out.Nodes[0].ID}, LV: s.Voters.LV + 1}
 	out.recoverDisks(f, f.listedDisks(s))
 	if !rule.Off("REFOUND_VOLUMES") {

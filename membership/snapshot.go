@@ -33,7 +33,7 @@ const (
 // add.
 func (s *State) CheckSnapshotSize(b Body) error {
 	switch c := b.(type) {
-	case *Create, *Clone, *GrowPool:
+	case *Create, *Clone, *GroupClone, *GrowPool:
 	case *Grow:
 		if v := s.Volume(c.Vol); v == nil || c.SizeBytes <= v.SizeBytes() {
 			return nil
@@ -92,6 +92,7 @@ type snapshotJSON struct {
 
 	Replication   Replication `json:"replication,omitzero"`     // feature level 10
 	DefaultClosed bool        `json:"default_closed,omitempty"` // feature level 11
+	Groups        Groups      `json:"groups,omitzero"`          // feature level 11
 }
 
 type snapshotVolume struct {
@@ -108,7 +109,7 @@ func (s *State) Snapshot() []byte {
 		Voters: Voters{Cur: normalise(s.Voters.Cur), Prev: normalise(s.Voters.Prev), LV: s.Voters.LV},
 		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe), Invites: s.Invites, Tokens: s.Tokens, Ancestors: s.Ancestors,
 		Unknown: s.Unknown, Founded: s.Founded, Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
-		DefaultClosed: s.DefaultClosed,
+		DefaultClosed: s.DefaultClosed, Groups: s.Groups,
 	}
 	for _, v := range s.Volumes {
 		d := *v.Data
@@ -194,7 +195,7 @@ func Restore(data []byte) (*State, error) {
 		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe, Invites: j.Invites, Tokens: j.Tokens,
 		Recoveries: Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, Founded: j.Founded},
 		Moving:     j.Moving, Hosts: j.Hosts, Replication: j.Replication,
-		DefaultClosed: j.DefaultClosed,
+		DefaultClosed: j.DefaultClosed, Groups: j.Groups,
 	}
 	for i := range j.Volumes {
 		v := &j.Volumes[i].Volume
@@ -218,6 +219,7 @@ func Restore(data []byte) (*State, error) {
 	for _, v := range s.Volumes {
 		v.sumUp()
 	}
+	s.Groups.indexVolumes()
 	return s, nil
 }
 
@@ -249,6 +251,9 @@ func (s *State) check() error {
 		if err := s.checkVolume(v); err != nil {
 			return err
 		}
+	}
+	if !s.Groups.valid(s) {
+		return bad("groups")
 	}
 	return nil
 }

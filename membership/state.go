@@ -246,6 +246,7 @@ type State struct {
 
 	Replication   Replication // feature level 10
 	DefaultClosed bool        // new volumes admit no host unless they say so; feature level 11
+	Groups        Groups      // feature level 11
 }
 
 // Recoveries is what a cluster knows about the times that `clade recover` has recreated it.

@@ -19,9 +19,11 @@ import (
 
 // refusedExamples are calls in docs/reference-low-level.md that the cluster refuses, and why.
 var refusedExamples = map[string]string{
-	"handoff":      "moved on", // node 2 is not up, and the epoch may be a later one
-	"force":        "moved on", // the epoch, or the version, which changes when the volume has just come up
-	"node_retire":  "add a",    // the only disk is there
+	"handoff":      "moved on",  // node 2 is not up, and the epoch may be a later one
+	"force":        "moved on",  // the epoch, or the version, which changes when the volume has just come up
+	"node_retire":  "add a",     // the only disk is there
+	"group_clone":  "not found", // the ids of sets are random
+	"set_delete":   "not found",
 	"cluster_init": "initialised already",
 	"node_join":    "", "disk_add": "", "disk_replace": "", // the page shows no complete ones
 }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -128,6 +129,8 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	err := n.Removed()
 	switch {
 	case err != nil:
+	case r.Kind == wire.KindGroup:
+		err = mayAskGroup(n.group.State().FeatureLevel, &r)
 	case r.DryRun:
 		err = mayDryRun(n.group.State(), &r)
 	case r.Kind == "propose":
@@ -135,6 +138,14 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 		if c, ok := a.req.Command.(*membership.Create); ok && err == nil {
 			c.Prefer(n.group.State(), n.reach())
 			err = refusal.WithCode(refusal.Exists, mayCreate(&n.san, n.now, n.front.Known.Addresses, c.Slot))
+		}
+		if c, ok := a.req.Command.(*membership.GroupClone); ok {
+			own := *c // its disks will be narrowed, and the caller may reuse its request
+			own.Clones, a.req.Command = slices.Clone(c.Clones), &own
+			for _, m := range c.Clones {
+				err = cmp.Or(err, refusal.WithCode(refusal.Exists,
+					mayCreate(&n.san, n.now, n.front.Known.Addresses, m.Volume.Slot)))
+			}
 		}
 	case r.Kind == "control" && r.Control == nil:
 		err = errors.New("the request contains no change")
@@ -242,6 +253,8 @@ func (n *Node) adminStep() {
 			n.deleteVolume(a, lead)
 		case "control", "scrub", "snapshot":
 			n.askOwner(a.req)
+		case wire.KindGroup:
+			n.leader.groups.ask(n, a.req, lead)
 		default:
 			if c, ok := a.req.Command.(*membership.Handoff); ok && !n.mayHandOff(a.req, c, lead) {
 				continue
@@ -284,6 +297,8 @@ func whyNoAnswer(s *membership.State, r wire.AdminRequest, lead raid.NodeID) str
 	switch {
 	case lead == 0:
 		return "the cluster has no leader, so it has no quorum: start more of its nodes, then try again"
+	case r.Kind == wire.KindGroup:
+		return "the group has not finished in 10 s, and may still do so; see clade group list, and clade status"
 	case r.Kind != "delete" && mv != nil && mv.Resting():
 		return fmt.Sprintf("the site is switched off, so volume %q is not served; to switch it on: clade site on",
 			mv.Name)
@@ -356,7 +371,8 @@ func (n *Node) deleteVolume(a adminOpen, lead raid.NodeID) {
 		return
 	}
 	// Delete checks this too, but only after the owner has released the volume.
-	if err := (&membership.Delete{Vol: mv.ID()}).CheckClones(n.group.State()); err != nil && !rule.Off("PARENT_STAYS") {
+	c, s := &membership.Delete{Vol: mv.ID()}, n.group.State()
+	if err := cmp.Or(c.CheckClones(s), c.CheckGroups(s)); err != nil && !rule.Off("PARENT_STAYS") {
 		n.leader.deleting = slices.DeleteFunc(n.leader.deleting, func(d deletion) bool { return d.vol == mv.ID() })
 		n.adminEnd(a.req, wire.Failed(err))
 		return

@@ -12,14 +12,17 @@ import (
 // clonePlacement chooses the disks of a new clone as for any new volume: see roomy.
 type clonePlacement struct {
 	parent *membership.Volume
-	clone  *wire.CloneRequest
+	clone  *membership.Create
 	works  raid.DiskSet
 }
 
 // placementOf returns what has to fit on the disks for a request, or nil.
 func placementOf(r *wire.AdminRequest, parent *membership.Volume, works func() raid.DiskSet) shardAllocator {
 	if q := r.Snapshot; r.Kind == "snapshot" && q.Op == wire.SnapshotClone && parent != nil {
-		return clonePlacement{parent, q.Clone, works()}
+		return clonePlacement{parent, &q.Clone.Volume, works()}
+	}
+	if c, ok := r.Command.(*membership.GroupClone); ok {
+		return groupPlacement{c, works()}
 	}
 	c, _ := r.Command.(shardAllocator)
 	return c
@@ -28,11 +31,32 @@ func placementOf(r *wire.AdminRequest, parent *membership.Volume, works func() r
 // FitFreeRuns narrows the disks of the request. The snapshot's size is not known yet, but the first
 // allocation of a thin volume hardly depends on it.
 func (p clonePlacement) FitFreeRuns(s *membership.State, runs membership.FreeRuns) error {
-	c := p.clone.Volume.WithDefaults(p.parent, p.parent.SizeBytes())
+	c := p.clone.WithDefaults(p.parent, p.parent.SizeBytes())
 	c.Prefer(s, p.works)
 	err := c.FitFreeRuns(s, runs)
-	p.clone.Volume.Disks, p.clone.Volume.Domain = c.Disks, c.Domain
+	p.clone.Disks, p.clone.Domain = c.Disks, c.Domain
 	return err
+}
+
+// groupPlacement is clonePlacement for all clones of a group.
+type groupPlacement struct {
+	command *membership.GroupClone
+	works   raid.DiskSet
+}
+
+// FitFreeRuns narrows the disks of each clone.
+func (p groupPlacement) FitFreeRuns(s *membership.State, runs membership.FreeRuns) error {
+	for i := range p.command.Clones {
+		m := &p.command.Clones[i]
+		parent := s.Volume(m.Parent)
+		if parent == nil {
+			continue // applying the command returns the error
+		}
+		if err := (clonePlacement{parent, &m.Volume, p.works}).FitFreeRuns(s, runs); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // flattenConditions returns what a flatten of a volume has to respect. said returns the last report

@@ -12,6 +12,7 @@
 //   - leader.go: elections, and the leader's decisions
 //   - peers.go, peerbook.go: the connected nodes, and their latest heartbeats
 //   - admin.go: operators' requests; access.go: those that attach and fence hosts
+//   - groups.go, package groups: snapshots and rollbacks of several volumes
 //   - package lease: whether this process may answer now
 //   - package sanpaths: which of its SAN ports work
 //

@@ -66,14 +66,18 @@ func (n *Node) takeFront() {
 	for _, s := range w.Shown {
 		n.san.Showed(n.now, s.Path, s.What)
 	}
-	for _, x := range w.Expired {
-		n.ready.event(Event{Kind: EventVolume, Deletes: true, Volume: x.Volume.ID(), Slot: x.Volume.Slot, Text: x.Text})
+	for _, x := range w.Notices {
+		n.ready.event(Event{Kind: EventVolume, Deletes: !x.Failed, Bad: x.Failed, Volume: x.Volume.ID(),
+			Slot: x.Volume.Slot, Text: x.Text})
 	}
 	if w.Copies {
 		n.copies.want(n.group.Applied(), &n.ready)
 	}
-	tell := w.Tell
+	tell, reports := w.Tell, w.Reports
 	w.Done()
+	for _, r := range reports {
+		n.leader.groups.report(n, r.To, r.Report)
+	}
 	if tell {
 		n.beatAfter(0)
 	}

@@ -26,6 +26,7 @@ type leaderDuty struct {
 	planNs   int64
 	deaths   []death // proofs not yet applied
 	deleting []deletion
+	groups   groupDuty
 
 	was     raid.NodeID // the leader when this node last looked
 	stoodNs int64       // when this node last stood for election on its own initiative
@@ -98,6 +99,7 @@ func (n *Node) leaderChanged(lead raid.NodeID) {
 		n.leader.planner = nil
 		n.leader.revoke.Stop(func(membership.NodeTerm) bool { return false })
 	}
+	n.leader.groups.follow(lead == n.opt.ID, n.group.State(), &n.ready)
 	n.leader.deathStep(n.now, n.group)
 }
 

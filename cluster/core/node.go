@@ -149,6 +149,7 @@ func (n *Node) Tick(nowNs int64) {
 	n.leaderStep()
 	n.sanStep()
 	n.adminStep()
+	n.leader.groups.step(n)
 	for _, c := range n.disks.repairs.due(n.group.State(), n.now) {
 		_, _ = n.ready.propose(c) // lost: proposed again
 	}
@@ -199,6 +200,9 @@ func (n *Node) takeGroup() {
 		}
 		for i := range fx.Applied {
 			n.applied(&fx.Applied[i])
+		}
+		if len(fx.Applied) > 0 {
+			n.leader.groups.step(n)
 		}
 		if fx.Restored { // the commands that ended terms and removed nodes are not seen one by one
 			n.lease.ForgetFormer(n.group.State())
@@ -300,6 +304,7 @@ func (n *Node) syncState(all bool) {
 		changed = n.vols
 	}
 	n.checkOwners(changed)
+	n.front.Groups.Follow()
 	n.takeFront()
 }
 

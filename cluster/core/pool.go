@@ -75,6 +75,11 @@ func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership
 			return err
 		}
 	}
+	return planFirstPart(v, s, reach, out)
+}
+
+// planFirstPart proposes the pool that a volume needs for its first snapshot.
+func planFirstPart(v *volume, s *membership.State, reach raid.DiskSet, out *outlet) error {
 	if v.Conf.Growth != nil || !v.pool.due(out.now, v.Conf) {
 		return nil
 	}

@@ -264,9 +264,16 @@ func (n *Node) dispatch(from raid.NodeID, m *wire.PeerMessage) {
 		r.From = from
 		n.adminFrom(r)
 	case m.AdminReply != nil:
-		if r, ok := n.admin.ended(n.opt.ID, *m.AdminReply); ok {
+		switch r, ok := n.admin.ended(n.opt.ID, *m.AdminReply); {
+		case ok && m.AdminReply.Applied > n.group.Applied():
+			n.admin.sent(n.now-adminRetryNs+askAgainNs, r, 0) // the leader then repeats its reply
+		case ok:
 			n.adminEnd(r, *m.AdminReply)
 		}
+	case m.GroupOrder != nil:
+		n.leader.groups.obey(n, from, *m.GroupOrder)
+	case m.GroupReport != nil:
+		n.leader.groups.report(n, n.opt.ID, *m.GroupReport)
 	case m.ReleaseVolume != nil:
 		n.vols.release(n.now, *m.ReleaseVolume)
 	case m.Fetch != nil:

@@ -20,7 +20,7 @@ func (x Moves) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, er
 	if err := q.Parse(); err != nil {
 		return nil, refusal.New("", "%v", err)
 	}
-	if q.Kind == "snapshot" {
+	if q.Kind == "snapshot" || q.Kind == wire.KindGroup {
 		q.DryRun = true // the owner checks it
 		return []report.Move{}, refusalIn(x.Node.Admin(ctx, q))
 	}

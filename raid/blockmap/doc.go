@@ -55,5 +55,7 @@
 //
 // The rules of unfinished copies are in receive.go, and their mutations are named COPY and CLONE.
 //
+// Sets (sets.go) holds writes while several volumes take their snapshots: see docs/dev/groups.md.
+//
 // A replicated volume has a Link (link.go). Its rules are in docs/dev/replication.md.
 package blockmap

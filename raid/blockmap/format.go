@@ -189,6 +189,7 @@ const (
 	Pinned                       // in lists only, never stored: see Keeper.pin
 	Temporary                    // deleted automatically as soon as it is not pinned
 	Received                     // a replica's recovery point, which its retention may delete
+	Grouped                      // a member of a set: see Sets
 )
 
 // Snapshot describes one.

@@ -65,7 +65,7 @@ func newMap(cfg Config, s shape) *Map {
 		cfg: cfg, shape: s, cache: newCache(max(cfg.CacheBlocks, cacheMin)), room: newRoom(&cfg, &s), readers: map[uint32]int{},
 		admits: true, busy: map[uint64]bool{}, loading: map[uint64]bool{}, lost: map[uint64]bool{}, fx: &Effects{}, out: &Effects{},
 	}
-	m.Snapshots.m, m.Clone.m = m, m
+	m.Snapshots.m, m.Snapshots.Sets.k, m.Clone.m = m, &m.Snapshots, m
 	return m
 }
 

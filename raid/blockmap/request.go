@@ -39,7 +39,7 @@ func (m *Map) host(kind Kind, io *raid.IO, snapshot uint32) *op {
 
 // admit lets a request go, or keeps it until it can.
 func (m *Map) admit(o *op) {
-	if len(m.waiting) == 0 && m.rolling == 0 && m.attempt(o) {
+	if len(m.waiting) == 0 && m.rolling == 0 && !m.Snapshots.Sets.holds(o) && m.attempt(o) {
 		return
 	}
 	o.data = slices.Clone(o.data)
@@ -76,7 +76,7 @@ func (m *Map) mayTry(o *op, writes bool) bool {
 	if o.kind == Barrier {
 		return !writes || rule.Off("V12b")
 	}
-	if o.need != 0 && m.loading[o.need-1] || o.of.gen == 0 && m.rolling > 0 {
+	if o.need != 0 && m.loading[o.need-1] || o.of.gen == 0 && m.rolling > 0 || m.Snapshots.Sets.holds(o) {
 		return false
 	}
 	if o.inherit.waits && m.now < o.inherit.retryNs {
@@ -243,6 +243,7 @@ const memoryKept = 4 << 20
 // the map knows.
 func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	m.now, m.admits = nowNs, admits
+	m.Snapshots.Sets.expire(nowNs)
 	m.room.rest.turn()
 	if m.head.clone.dependent() {
 		m.Clone.expire()

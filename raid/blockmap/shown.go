@@ -21,6 +21,8 @@ func (k *Keeper) Pin(s *Snapshot) error {
 		return ErrBase
 	case k.m.head.link.Pins(s.ID):
 		return ErrPoint
+	case k.Sets.Keeps != nil && k.Sets.Keeps(s):
+		return ErrGrouped
 	}
 	return nil
 }

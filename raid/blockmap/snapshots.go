@@ -50,6 +50,8 @@ type Result struct {
 
 // Keeper takes, lists and deletes the snapshots of a volume.
 type Keeper struct {
+	Sets Sets
+
 	m       *Map
 	table   []Snapshot // by place in the volume; nil: not read
 	jobs    []*job
@@ -81,10 +83,10 @@ func (k *Keeper) Cancel(token uint64) {
 	k.jobs = slices.DeleteFunc(k.jobs, func(j *job) bool { return j.token == token && token != 0 })
 }
 
-// work lets the jobs go on.
+// work lets the jobs go on. They wait during a hold, because some change what hosts read.
 func (k *Keeper) work() {
 	k.jobs = slices.DeleteFunc(k.jobs, func(j *job) bool {
-		if !k.m.admits && !j.readOnly || j.need != 0 && k.m.loading[j.need-1] {
+		if (!k.m.admits || k.Sets.holding) && !j.readOnly || j.need != 0 && k.m.loading[j.need-1] {
 			return false
 		}
 		k.m.lack = 0
@@ -221,6 +223,9 @@ func (s *Snapshot) SameRequest(another *Snapshot) bool {
 // numbered ends the ID of a snapshot with its generation. So what a repeated request takes after its first snapshot was deleted does not pass for
 // that one, of which another cluster may have a copy.
 func (k *Keeper) numbered(s Snapshot) Snapshot {
+	if s.Flags&Grouped != 0 { // its set has chosen the ID, and keeps the snapshot while the request may be repeated
+		return s
+	}
 	gen := k.m.head.gen
 	for i := range k.table {
 		if t := &k.table[i]; t.Gen != 0 && t.Flags&Deleted == 0 && t.SameRequest(&s) {
@@ -450,7 +455,7 @@ func (k *Keeper) Retain(token uint64, gen uint32) {
 			return j.fail(ErrNone)
 		}
 		k.m.change.begin()
-		s.Flags &^= Scheduled | Temporary | Received
+		s.Flags &^= Scheduled | Temporary | Received | Grouped
 		k.tabled(k.slot(gen))
 		k.settle(Result{Token: token, Snapshots: []Snapshot{*s}}, nil)
 		return true

@@ -51,6 +51,36 @@ var stories = map[string]func(t testing.TB) string{
 		}
 		return ""
 	},
+	"G2": func(t testing.TB) string {
+		s := newStraight(t, thin)
+		s.write(0, filled(1))
+		s.m = New(thin) // it knows its snapshots, but has to read the map for a write
+		s.ask(s.m.Snapshots.List)
+		s.owner.reads = s.late(func() { s.m.Write(0, &raid.IO{Token: 98, Bytes: raid.BlockBytes, Data: filled(0)}) }).reads
+		member := s.ask(func(token uint64) { _ = s.m.Snapshots.Sets.Cut(0, token, Snapshot{Name: "a"}) }).Snapshots[0]
+		if _, answered := s.done[98]; answered {
+			return "a trim that the snapshot lacks is acknowledged during the hold"
+		}
+		s.read(0, perBlock, raid.BlockBytes) // other blocks can be read
+		if _, err := s.m.Snapshots.Sets.Release(0); err != nil {
+			return err.Error()
+		}
+		s.settle()
+		return s.has(member.Gen, 1) + s.has(0, 0)
+	},
+	"G10": func(t testing.TB) string {
+		c := thin
+		c.Parts = []uint64{1 + tableBlocks + 1 + 5} // space for four blocks of the map, and one of data
+		s := newStraight(t, c)
+		s.write(0, filled(1))
+		s.write(perBlock, filled(2))
+		s.ask(s.m.Snapshots.List)
+		if err := s.m.Snapshots.Sets.Cut(0, 99, Snapshot{Name: "a"}); err != nil || !s.m.Room().Full {
+			return "a full volume cannot take its member"
+		}
+		s.settle()
+		return s.has(s.results[99].Snapshots[0].Gen, 1)
+	},
 	"REPEAT_PASSED": func(t testing.TB) string {
 		s := newStraight(t, thin)
 		s.write(0, filled(1))

@@ -144,7 +144,7 @@ func (fr *Front) controlSettled(v *Volume, c *pendingControl, ok bool) {
 		return
 	}
 	now := v.target.Control // later settings may not be in the backups yet
-	fr.Copies.after(fr.now, max(c.index, v.settings.index), v.Conf.Data.Layout.M, func() {
+	fr.Copies.After(fr.now, max(c.index, v.settings.index), v.Conf.Data.Layout.M, func() {
 		if slices.Contains(v.controls, c) { // else another owner answers
 			fr.answerControl(v, c, &now)
 		}

@@ -85,9 +85,9 @@ func (c *Copies) lateNs() int64 {
 	return c.late.untilNs
 }
 
-// after calls then once the state up to index is backed up on fail+1 disks. It may do so
+// After calls then once the state up to index is backed up on fail+1 disks. It may do so
 // immediately.
-func (c *Copies) after(nowNs int64, index uint64, fail int, then func()) {
+func (c *Copies) After(nowNs int64, index uint64, fail int, then func()) {
 	if w := c.wait(nowNs, index, fail); !c.over(nowNs, w) && !rule.Off("UNCOPIED") {
 		c.waits = append(c.waits, copyAnswer{w, then})
 		return
@@ -176,6 +176,6 @@ func (fr *Front) answerDirectly(v *Volume, command uint8, path int, reply []byte
 		send(reply)
 	case len(fr.Copies.waits) < waitingAnswersMax:
 		reply = slices.Clone(reply) // its buffer is reused after this turn
-		fr.Copies.after(fr.now, w.index, w.fail, func() { send(reply) })
+		fr.Copies.After(fr.now, w.index, w.fail, func() { send(reply) })
 	}
 }

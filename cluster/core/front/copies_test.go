@@ -24,7 +24,7 @@ func TestAnAnswerWaitsForMoreCopiesThanMayFail(t *testing.T) {
 	c := Copies{Disks: 2, UpTo: []uint64{3, 3}}
 	told := 0
 	for range 2 { // the first answer waits in vain, later ones do not wait
-		c.after(second, 7, 1, func() { told++ })
+		c.After(second, 7, 1, func() { told++ })
 		w := backupWait{7, 1, second + backupWaitMaxNs}
 		if !c.over(second+backupWaitMaxNs, w) || !c.Late(3*second, 0) {
 			t.Fatal("it waits for ever")

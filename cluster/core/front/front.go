@@ -74,6 +74,7 @@ type Front struct {
 	Copies    Copies
 	Clients   Clients
 	Schedule  Schedule
+	Groups    Groups
 
 	cfg    Config
 	now    int64
@@ -96,6 +97,7 @@ type Front struct {
 func New(cfg Config, record *lease.Record) *Front {
 	fr := &Front{cfg: cfg, lease: record}
 	fr.Clients.vols, fr.Schedule.fr = &fr.slots, fr
+	fr.Groups.fr = fr
 	return fr
 }
 
@@ -111,7 +113,8 @@ type Wants struct {
 	Fetches  []FetchOut
 	Ended    []EndedControl
 	Shown    []Shown
-	Expired  []Expired
+	Notices  []Notice
+	Reports  []Reported
 	Copies   bool // metadata backups should be written immediately
 	Tell     bool // the other nodes should hear immediately who uses the volumes
 }
@@ -137,16 +140,17 @@ type Shown struct {
 	What sanpaths.Passage
 }
 
-// Expired reports a snapshot that a retention rule has deleted.
-type Expired struct {
+// Notice reports a snapshot that a retention rule has deleted, or a failure in the background.
+type Notice struct {
 	Volume *membership.Volume
 	Text   string
+	Failed bool
 }
 
 // Any reports whether there are requests.
 func (w *Wants) Any() bool {
 	return len(w.Links)+len(w.Controls)+len(w.Commands)+len(w.Passed)+len(w.Fetches)+len(w.Ended)+len(w.Shown) > 0 ||
-		len(w.Expired) > 0 || w.Copies || w.Tell
+		len(w.Notices)+len(w.Reports) > 0 || w.Copies || w.Tell
 }
 
 // Done forgets the requests.

@@ -36,6 +36,7 @@ func holdings(v *Volume, have *blockmap.Result, nowMs int64) (list []holding) {
 		add(wire.HoldFlatten, min(m.Flatten.copied(), room.Pool-min(room.Free, room.Pool)))
 	}
 	expendable, held := expendableKinds(have, nowMs), heldBlocks(have.Snapshots, m.Blocks.Room(), v.Conf.Pool.Home)
+	m.Member.addExpendable(expendable, have, nowMs)
 	for i := range have.Snapshots {
 		s := &have.Snapshots[i]
 		h := add(holdKind(v, s, &have.Link, expendable[s.Gen]), held[i])
@@ -74,16 +75,21 @@ func heldBlocks(snapshots []blockmap.Snapshot, room blockmap.Room, home uint64) 
 // generation.
 func expendableKinds(have *blockmap.Result, nowMs int64) map[uint32]wire.HoldKind {
 	kinds := map[uint32]wire.HoldKind{}
-	for _, s := range have.Keep.Expendable(nowMs, have.Snapshots, false) {
-		kinds[s.Gen] = wire.HoldNewest
-	}
-	for _, s := range have.Keep.Expendable(nowMs, have.Snapshots, true) {
-		kinds[s.Gen] = wire.HoldScheduled
-	}
+	addScheduled(kinds, have.Keep, have.Snapshots, nowMs)
 	for _, s := range replication.Expendable(have) {
 		kinds[s.Gen] = wire.HoldPoints
 	}
 	return kinds
+}
+
+// addScheduled adds the snapshots of a list that a schedule would give up to kinds.
+func addScheduled(kinds map[uint32]wire.HoldKind, keep blockmap.Schedule, list []blockmap.Snapshot, nowMs int64) {
+	for _, s := range keep.Expendable(nowMs, list, false) {
+		kinds[s.Gen] = wire.HoldNewest
+	}
+	for _, s := range keep.Expendable(nowMs, list, true) {
+		kinds[s.Gen] = wire.HoldScheduled
+	}
 }
 
 // holdKind returns the strongest reason for which a snapshot is kept. expendable may be 0. A

@@ -55,6 +55,8 @@ func (m *Mapped) idleUntilNs() int64 {
 	switch {
 	case !m.admits || m.more || m.again || m.closed > 0 || calls > 0 || !blockmap.Idle(m.Blocks) || !m.Flatten.idle():
 		return 0
+	case !m.Member.idle():
+		return 0
 	case !u.known || u.lookedNs == 0 || u.deleting || u.cannotGrow || u.fullNs != 0 || u.ver != v.Conf.Data.Ver:
 		return 0
 	case v.Conf.ShrinkStage() != membership.ShrinkNone || v.PoolWant().MostMiB > 0:

@@ -17,6 +17,7 @@ type Mapped struct {
 	Fetches FetchServer // for its clones
 	Origin  Origin      // if it is a clone
 	Flatten Flattener
+	Member  Member
 
 	admits  bool // what the map was told last: the owner admits writes
 	pumping bool
@@ -61,7 +62,7 @@ func newMapped(fr *Front, v *Volume) *Mapped {
 	m := &Mapped{Blocks: blocks, asks: map[uint64]func(blockmap.Result){}, ios: map[uint64]func(raid.Completion){}}
 	m.reclaim.declinedNs = map[wire.ReclaimStep]int64{}
 	m.Fetches, m.Origin, m.Flatten = FetchServer{fr: fr, v: v}, Origin{fr: fr, v: v}, Flattener{fr: fr, v: v}
-	m.pins = pins{fr: fr, v: v}
+	m.pins, m.Member = pins{fr: fr, v: v}, Member{fr: fr, v: v}
 	return m
 }
 
@@ -109,6 +110,9 @@ func (v *Volume) admitting(read bool) bool {
 		return of.handoff.beganNs == 0 && of.admitting(read)
 	}
 	if m := v.Map; m != nil && (m.closed > 0 && !rule.Off("ROLLBACK_OPEN") || m.crowded()) {
+		return false
+	}
+	if m := v.Map; m != nil && m.Member.rollback.closed && !rule.Off("G13") {
 		return false
 	}
 	if read {

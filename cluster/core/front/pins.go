@@ -96,8 +96,11 @@ func (p *pins) step() {
 	}
 }
 
-// refusal returns why clones keep an operator from deleting a snapshot, or nil.
+// refusal returns why a set or clones keep an operator from deleting a snapshot, or nil.
 func (p *pins) refusal(s *blockmap.Snapshot) error {
+	if err := p.v.Map.Member.refusal(s, "deleted", "delete-snapshot"); err != nil {
+		return err
+	}
 	p.update()
 	if rule.Off("PARENT_PIN") {
 		return nil

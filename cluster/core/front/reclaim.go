@@ -78,10 +78,10 @@ func (m *Mapped) Stalled(nowNs int64) bool {
 // idleForReclaim returns the volume's snapshots, if it can begin another step now.
 func (m *Mapped) idleForReclaim() (have blockmap.Result, ok bool) {
 	k := &m.Blocks.Snapshots
-	if !m.upkeep.known || !m.admits || m.upkeep.busy || k.Deleting() {
+	if !m.upkeep.known || !m.admits || m.upkeep.busy || k.Deleting() || m.Member.expiring() {
 		return have, false
 	}
-	return k.Have()
+	return m.Member.have()
 }
 
 // Relieve cancels the volume's flatten, or else deletes its oldest scheduled snapshot, to free
@@ -99,7 +99,7 @@ func (v *Volume) Relieve(fr *Front, log func(string)) {
 		v.Map.Flatten.giveWay("the volume is running out of space", log)
 	default:
 		log(fmt.Sprintf("deleting scheduled snapshot %q: the volume is running out of space", h.Oldest))
-		v.Map.expire(h.snapshots[0].Gen)
+		v.Map.expire(&h.snapshots[0])
 	}
 }
 
@@ -107,7 +107,7 @@ func (v *Volume) Relieve(fr *Front, log func(string)) {
 // nil. After a release, the freed space has to go back to the disks first.
 func (v *Volume) offer(fr *Front, list []holding) *holding {
 	m, r, u, nowMs := v.Map, &v.Map.reclaim, &v.Map.upkeep, fr.Known.wallMs(fr.now)
-	r.giving = r.giving && (u.deleting || u.busy || m.Flatten.expendable())
+	r.giving = r.giving && (u.deleting || u.busy || m.Flatten.expendable() || m.Member.expiring())
 	switch {
 	case len(v.Conf.Pool.Parts) == 1 || !v.Conf.MayShrink() || m.shrink.backsOff(nowMs):
 		return nil
@@ -196,7 +196,7 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 			log(fmt.Sprintf("deleting scheduled snapshot %q: volume %s is running out of space",
 				h.Oldest, need.Address))
 			r.beginGiving()
-			m.expire(h.snapshots[0].Gen)
+			m.expire(&h.snapshots[0])
 		}
 	case wire.HoldPoints:
 		if freed, known := m.freedBy(fr, h.snapshots); known && gains(freed) {

@@ -15,7 +15,7 @@ func (v *Volume) deleteSurplus(fr *Front, gen uint32, what string, remove func(*
 	v.Map.runJob(func(k *blockmap.Keeper, token uint64) { remove(k, token, gen) }, func(err error) {
 		if err == nil {
 			text := fmt.Sprintf("deleted %s %q, which is past its retention", what, name)
-			fr.Wants.Expired = append(fr.Wants.Expired, Expired{v.Conf, text})
+			fr.Wants.Notices = append(fr.Wants.Notices, Notice{Volume: v.Conf, Text: text})
 		}
 	})
 }

@@ -160,7 +160,7 @@ func (c *snapshotCall) explain(err error) error {
 	case errors.Is(err, blockmap.ErrExists):
 		return fmt.Errorf("the name %q is %w by another snapshot of volume %q", c.q.Name, membership.ErrExists, name)
 	case errors.Is(err, blockmap.ErrShown), errors.Is(err, blockmap.ErrBase), errors.Is(err, blockmap.ErrCopying),
-		errors.Is(err, blockmap.ErrPoint):
+		errors.Is(err, blockmap.ErrPoint), errors.Is(err, blockmap.ErrGrouped):
 		return fmt.Errorf("volume %q is %w: %w", name, membership.ErrInUse, err)
 	case errors.Is(err, blockmap.ErrMany), errors.Is(err, blockmap.ErrRetired):
 		return fmt.Errorf("volume %q: %w: %w", name, membership.ErrNoSpace, err)
@@ -185,7 +185,7 @@ func (c *snapshotCall) list(then func(blockmap.Result)) {
 		then(blockmap.Result{})
 		return
 	}
-	c.ask((*blockmap.Keeper).List, then)
+	c.ask((*blockmap.Keeper).List, func(r blockmap.Result) { then(c.m.Member.listed(r)) })
 }
 
 // named returns the snapshot that the request names, or nil.
@@ -219,6 +219,7 @@ func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
 	if len(out.Clones) > 0 {
 		out.PinnedBy = append(out.PinnedBy, "clone")
 	}
+	v.Map.Member.describe(s, &out)
 	return out
 }
 
@@ -273,6 +274,10 @@ func (c *snapshotCall) keep() {
 		s := c.named(r.Snapshots)
 		if s == nil {
 			c.end(nil, blockmap.ErrNone)
+			return
+		}
+		if err := c.m.Member.refusal(s, "kept", "clone", "NEW-GROUP"); err != nil {
+			c.end(nil, err)
 			return
 		}
 		c.ask(func(k *blockmap.Keeper, token uint64) { k.Retain(token, s.Gen) },
@@ -342,6 +347,8 @@ func (c *snapshotCall) rollback() {
 			c.end(nil, blockmap.ErrNone)
 		case r.Link.Role == blockmap.Replica:
 			c.end(nil, blockmap.ErrReplica)
+		case c.m.Member.rollbackRefusal(s) != nil:
+			c.end(nil, c.m.Member.rollbackRefusal(s))
 		case len(r.Snapshots) >= blockmap.SnapshotsMax:
 			c.end(nil, blockmap.ErrMany)
 		default:
@@ -354,6 +361,10 @@ func (c *snapshotCall) rollback() {
 // rollback, so that every later owner refuses the hosts that have the volume open now. Without
 // force, the call fails if there are any, and the error suggests the alternative.
 func (c *snapshotCall) fenceHosts(force bool, alternative string, then func()) {
+	if err := c.fr.Known.State.Groups.Of(c.v.ID).Busy(); err != nil {
+		c.end(nil, err)
+		return
+	}
 	if open := c.fr.Clients.open(c.v); len(open) > 0 && !force {
 		c.end(nil, fmt.Errorf("it is %w by %v; close it on these hosts first, or %s",
 			membership.ErrInUse, open, alternative))

@@ -1,7 +1,6 @@
 package front
 
 import (
-	"fmt"
 	"slices"
 
 	"clade/cluster/core/replication"
@@ -92,17 +91,19 @@ func (v *Volume) maintain(fr *Front) {
 		v.shrinkStep(fr)
 	}
 	m.Flatten.step()
+	m.Member.rollBack()
 	if u.lookedNs == 0 || !u.known || fr.now-u.lookedNs >= lookNs {
 		u.lookedNs = fr.now
 		m.pins.update()
 		m.Fetches.forgetIdle()
 		m.Origin.probe()
-		u.have, u.known = k.Have()
+		u.have, u.known = m.Member.have()
 		if !u.known {
 			return
 		}
 		m.noteCopyEnd()
 		v.withdrawOrphanedExports(fr)
+		m.Member.reconcile(&u.have)
 		v.Room = v.report(fr)
 		switch {
 		case u.busy, v.prunePoints(fr), m.Replica():
@@ -131,9 +132,11 @@ func (m *Mapped) runJob(start func(k *blockmap.Keeper, token uint64), then func(
 	})
 }
 
-// expire deletes a scheduled snapshot.
-func (m *Mapped) expire(gen uint32) {
-	m.runJob(func(k *blockmap.Keeper, token uint64) { k.Expire(token, gen) }, func(error) {})
+// expire deletes a scheduled snapshot, or the set that it is a member of.
+func (m *Mapped) expire(s *blockmap.Snapshot) {
+	if !m.Member.expire(s) {
+		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Expire(token, s.Gen) }, func(error) {})
+	}
 }
 
 // sentStream is a transfer that reads from this volume.
@@ -194,38 +197,20 @@ func (v *Volume) followSchedule(fr *Front) {
 
 // freeName returns a name with the time in UTC that no snapshot has.
 func freeName(have []blockmap.Snapshot, prefix string, nowMs int64) string {
-	base := prefix + stamp(nowMs)
-	name := base
-	for i := 2; slices.ContainsFunc(have, func(s blockmap.Snapshot) bool { return s.Name == name }); i++ {
-		name = fmt.Sprintf("%s-%d", base, i)
-	}
-	return name
-}
-
-// stamp writes a time in ms since 1970 as 20261225-183000, in UTC. Package time is out of reach for
-// pure code.
-func stamp(ms int64) string {
-	days, secs := max(ms, 0)/dayMs, max(ms, 0)%dayMs/1000
-	for year := 1970; ; year++ {
-		lengths := [...]int64{31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31}
-		if year%4 == 0 && (year%100 != 0 || year%400 == 0) {
-			lengths[1]++
-		}
-		for month, n := range lengths {
-			if days < n {
-				return fmt.Sprintf("%d%02d%02d-%02d%02d%02d", year, month+1, days+1, secs/3600, secs/60%60, secs%60)
-			}
-			days -= n
-		}
-	}
+	return blockmap.TimedName(prefix, nowMs, func(name string) bool {
+		return slices.ContainsFunc(have, func(s blockmap.Snapshot) bool { return s.Name == name })
+	})
 }
 
 // nextNs returns when a mapped volume needs the next turn at the latest, apart from its owner's
 // ticks.
 func (m *Mapped) nextNs() int64 {
 	next := m.Blocks.Clone.NextNs()
+	if endNs, holding := m.Blocks.Snapshots.Sets.HoldEndNs(); holding {
+		next = min(next, endNs)
+	}
 	if m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0 || m.Flatten.copying()) || m.closed > 0 ||
-		len(m.calls) > 0 {
+		len(m.calls) > 0 || m.Member.rollback.closed {
 		return min(next, m.upkeep.nextNs)
 	}
 	return next

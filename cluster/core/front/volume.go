@@ -170,6 +170,7 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	v.Owner, v.Epoch, v.Map = owner.New(cfg, v.Conf.Data, fr.now), v.Conf.Data.Epoch, newMapped(fr, v)
 	if v.Map != nil {
 		v.Map.pins.update()
+		v.Map.Member.start()
 	}
 	fr.cache.stale = true
 	v.early, v.opened, v.announcements = nil, false, announced{repeatedNs: v.announcements.repeatedNs}

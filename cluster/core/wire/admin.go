@@ -4,10 +4,14 @@ import (
 	"errors"
 
 	"clade/aoe"
+	"clade/cluster/core/groups"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
+
+// KindGroup is the kind of an AdminRequest that takes a set, or rolls a group back.
+const KindGroup = "group"
 
 // AdminRequest is an operator's request. Any node takes it, and passes it on if only the leader or
 // the volume's owner can execute it. Kinds: "propose" proposes the membership command Type, with
@@ -25,6 +29,7 @@ type AdminRequest struct {
 	Control *aoe.ControlRequest `json:"control,omitempty"` // the node fills in Src, Tag and Digest
 
 	Snapshot *SnapshotRequest `json:"snapshot,omitempty"`
+	Group    *groups.Request  `json:"group,omitempty"`
 
 	// DryRun makes the owner run the checks of a request about snapshots, and change nothing.
 	// Older releases would ignore it, so it needs membership.CapDryRun.
@@ -60,6 +65,12 @@ type AdminReply struct {
 	Grows *uint64 `json:"grows,omitempty"`
 
 	Snapshots *SnapshotReply `json:"snapshots,omitempty"`
+
+	// Set is the new set of a KindGroup request, or the undo set of its rollback.
+	Set *membership.Set `json:"set,omitempty"`
+	// Applied is a Raft index. The node that the operator has asked passes the reply on only when
+	// it has applied that much, so that the operator's next request sees the outcome.
+	Applied uint64 `json:"applied,omitempty"`
 }
 
 // Failed returns the reply to a request that has ended with an error.

@@ -10,6 +10,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"google.golang.org/protobuf/proto"
 
+	"clade/cluster/core/groups"
 	"clade/cluster/core/lease"
 	"clade/membership"
 	"clade/raid"
@@ -52,6 +53,8 @@ const (
 	wirePassed
 	wireFetch
 	wireFetched
+	wireGroupOrder
+	wireGroupReport
 )
 
 const summedBytes = 1 + 4
@@ -194,6 +197,10 @@ func EncodeMessage(hdr []byte, blocks [][]byte, m *PeerMessage, to Reads) (head 
 		kind = wireFetch
 	case m.Fetched != nil:
 		kind = wireFetched
+	case m.GroupOrder != nil:
+		kind, body = wireGroupOrder, m.GroupOrder
+	case m.GroupReport != nil:
+		kind, body = wireGroupReport, m.GroupReport
 	default:
 		return nil, nil, fmt.Errorf("%w: empty", ErrMalformed)
 	}
@@ -288,35 +295,9 @@ func (in *Incoming) Decode() (*PeerMessage, error) {
 		m.Fetch = new(r.fetch())
 	case wireFetched:
 		m.Fetched = r.fetched()
-	case wireHeartbeat:
-		m.Heartbeat = &Heartbeat{}
-		into = m.Heartbeat
-	case wireHeartbeatAck:
-		m.HeartbeatAck = &lease.HeartbeatAck{}
-		into = m.HeartbeatAck
-	case wireRevoke:
-		m.Revoke = &lease.RevokeRequest{}
-		into = m.Revoke
-	case wireRevokeReply:
-		m.RevokeReply = &lease.RevokeReply{}
-		into = m.RevokeReply
-	case wireDead:
-		m.Dead = &membership.NodeTerm{}
-		into = m.Dead
-	case wireAdmin:
-		m.Admin = &AdminRequest{}
-		into = m.Admin
-	case wireAdminReply:
-		m.AdminReply = &AdminReply{}
-		into = m.AdminReply
-	case wireRelease:
-		m.ReleaseVolume = &ReleaseVolume{}
-		into = m.ReleaseVolume
-	case wirePassed:
-		m.Passed = &PassedFrame{}
-		into = m.Passed
 	default:
-		return nil, fmt.Errorf("%w: kind %d", ErrMalformed, kind)
+		into = m.newDocument(kind)
+		r.failed = into == nil
 	}
 	if into != nil {
 		if len(r.b) > 1<<20 {
@@ -336,4 +317,45 @@ func (in *Incoming) Decode() (*PeerMessage, error) {
 	}
 	in.attachDone()
 	return m, nil
+}
+
+// newDocument adds the part for a kind whose body is CBOR or JSON, and returns it. For any other
+// kind it returns nil.
+func (m *PeerMessage) newDocument(kind byte) any {
+	switch kind {
+	case wireHeartbeat:
+		m.Heartbeat = &Heartbeat{}
+		return m.Heartbeat
+	case wireHeartbeatAck:
+		m.HeartbeatAck = &lease.HeartbeatAck{}
+		return m.HeartbeatAck
+	case wireRevoke:
+		m.Revoke = &lease.RevokeRequest{}
+		return m.Revoke
+	case wireRevokeReply:
+		m.RevokeReply = &lease.RevokeReply{}
+		return m.RevokeReply
+	case wireDead:
+		m.Dead = &membership.NodeTerm{}
+		return m.Dead
+	case wireAdmin:
+		m.Admin = &AdminRequest{}
+		return m.Admin
+	case wireAdminReply:
+		m.AdminReply = &AdminReply{}
+		return m.AdminReply
+	case wireRelease:
+		m.ReleaseVolume = &ReleaseVolume{}
+		return m.ReleaseVolume
+	case wirePassed:
+		m.Passed = &PassedFrame{}
+		return m.Passed
+	case wireGroupOrder:
+		m.GroupOrder = &groups.Order{}
+		return m.GroupOrder
+	case wireGroupReport:
+		m.GroupReport = &groups.Report{}
+		return m.GroupReport
+	}
+	return nil
 }

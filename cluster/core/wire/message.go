@@ -6,6 +6,7 @@ package wire
 import (
 	"go.etcd.io/raft/v3/raftpb"
 
+	"clade/cluster/core/groups"
 	"clade/cluster/core/lease"
 	"clade/membership"
 	"clade/raid"
@@ -29,6 +30,8 @@ type PeerMessage struct {
 	Passed        *PassedFrame
 	Fetch         *Fetch
 	Fetched       *Fetched
+	GroupOrder    *groups.Order // this and the following need membership.CapGroups
+	GroupReport   *groups.Report
 
 	Taken func() // called when the receiver no longer uses the message; nil: not needed
 }

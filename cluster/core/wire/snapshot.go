@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/hex"
 
+	"clade/cluster/core/groups"
 	"clade/cluster/core/replication"
 	"clade/raid"
 )
@@ -28,7 +29,7 @@ const (
 const SnapshotReplicate = "replicate"
 
 // UndoPrefix begins the name of the snapshot in which a rollback keeps the previous contents.
-const UndoPrefix = "before-rollback-"
+const UndoPrefix = groups.UndoPrefix
 
 // SnapshotRequest is an AdminRequest of the kind "snapshot". The volume's owner executes it. Nodes
 // repeat it until it is answered, also with the next owner, and it takes effect only once.
@@ -88,11 +89,14 @@ type Snapshot struct {
 	Temporary bool `json:"temporary,omitempty"` // it is deleted as soon as nothing pins it
 	Received  bool `json:"received,omitempty"`  // a replica's recovery point, subject to its retention
 
+	Set   string `json:"set,omitempty"`   // the id of the set that it is a member of
+	Group string `json:"group,omitempty"` // the name of that set's group, if it has one
+
 	// WrittenAfterBytes is the space allocated after this snapshot, until the next one or until
 	// now. FreesBytes is what deleting only this snapshot would free. Both are missing if unknown.
 	WrittenAfterBytes *uint64 `json:"written_after_bytes,omitempty"`
 	FreesBytes        *uint64 `json:"frees_bytes,omitempty"`
-	// PinnedBy says what keeps the snapshot from being deleted: "export", "clone", or an
+	// PinnedBy says what keeps the snapshot from being deleted: "export", "clone", "group", or an
 	// unfinished "receive".
 	PinnedBy []string `json:"pinned_by,omitempty"`
 	Clones   []string `json:"clones,omitempty"` // names of the volumes that depend on it

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"clade/cluster/core/groups"
 	"clade/cluster/core/lease"
 	"clade/cluster/core/wire"
 	"clade/membership"
@@ -51,6 +52,10 @@ func Samples() []*wire.PeerMessage {
 			Op: wire.SnapshotTransfer, Transfer: &wire.TransferRequest{Step: wire.StepWrite, Data: []byte("in")}}}},
 		{AdminReply: &wire.AdminReply{ID: 5,
 			Snapshots: &wire.SnapshotReply{Transfer: &wire.TransferReply{Data: []byte("out")}}}},
+		{GroupOrder: &groups.Order{Step: groups.Check, Set: membership.SetID{1, 11: 2}, Attempt: membership.Nonce{3},
+			Vol: 7, Epoch: 4, Force: true}},
+		{GroupReport: &groups.Report{Order: groups.Order{Step: groups.Release, Vol: 7}, Err: "no", Code: "in_use",
+			SizeBytes: 4096, PauseNs: 5}},
 		{ReleaseVolume: &wire.ReleaseVolume{Vol: 7, Epoch: 4}},
 		{Fetch: &wire.Fetch{Clone: 8, Parent: 7, Epoch: 4, Snapshot: [16]byte{1, 15: 2}, From: 3, To: 5}},
 		{Fetched: &wire.Fetched{Fetch: wire.Fetch{Clone: 8, To: 1}, Data: make([]byte, raid.BlockBytes)}},

@@ -1,0 +1,150 @@
+package front
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/cluster/core/wire"
+	coded "clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid/blockmap"
+	"clade/raid/rule"
+)
+
+// memberSets is what an owner remembers about the snapshots that belong to sets.
+type memberSets struct {
+	unverified []membership.SetID // sets from before a recovery whose member may be missing
+	deleting   membership.SetID   // the last set whose deletion was proposed to free space
+	deletingNs int64
+}
+
+// ofSet marks a snapshot that lives only as long as its set, or as something else pins it.
+const ofSet = blockmap.Temporary | blockmap.Grouped
+
+// start prepares the member of a new epoch, before the map does anything.
+func (g *Member) start() {
+	g.blocks().Keeps = func(s *blockmap.Snapshot) bool { return g.state().Keeps(g.v.ID, s.ID) || g.forgotten(s) }
+	g.sets.unverified = g.fr.Groups.inheritedBy(g.v.ID)
+	g.follow()
+}
+
+// forgotten reports whether a snapshot belongs to a set that a recovery has forgotten.
+func (g *Member) forgotten(s *blockmap.Snapshot) bool {
+	return s.Flags&ofSet == ofSet && g.state().Forgotten(membership.SetOf(s.ID))
+}
+
+// listed returns the snapshots as operators see them. The member of a ready set is not temporary
+// to them, and is scheduled if its set is. Other members are hidden (G6), unless a clone, an
+// export or replication keeps them.
+func (g *Member) listed(r blockmap.Result) blockmap.Result {
+	all := r.Snapshots
+	r.Snapshots = all[:0]
+	for _, s := range all {
+		switch set := g.state().SetWith(g.v.ID, s.ID); {
+		case s.Flags&ofSet != ofSet, set != nil && set.Kind == membership.SetPoint:
+		case set != nil && set.Kind == membership.SetScheduled:
+			s.Flags = s.Flags&^blockmap.Temporary | blockmap.Scheduled
+		case set != nil:
+			s.Flags &^= blockmap.Temporary
+		case rule.Off("G6_HIDDEN"):
+		case s.Flags&blockmap.Pinned == 0, g.state().Keeps(g.v.ID, s.ID):
+			continue
+		}
+		r.Snapshots = append(r.Snapshots, s)
+	}
+	return r
+}
+
+// have is Keeper.Have for listed snapshots.
+func (g *Member) have() (blockmap.Result, bool) {
+	r, known := g.v.Map.Blocks.Snapshots.Have()
+	return g.listed(r), known
+}
+
+// describe adds a snapshot's set to its description.
+func (g *Member) describe(s *blockmap.Snapshot, out *wire.Snapshot) {
+	set := g.state().SetWith(g.v.ID, s.ID)
+	if set == nil {
+		return
+	}
+	out.Set, out.PinnedBy = set.ID.String(), append(out.PinnedBy, "group")
+	if group := g.state().Group(set.Group); group != nil {
+		out.Group = group.Name
+	}
+}
+
+// refusal returns an error if a snapshot is a member of a set. action is what cannot be done to it
+// alone, and the error suggests the group's command, with more arguments after the set.
+func (g *Member) refusal(s *blockmap.Snapshot, action, command string, more ...any) error {
+	set := g.state().SetWith(g.v.ID, s.ID)
+	if set == nil {
+		return nil
+	}
+	name := g.state().SetName(set)
+	return fmt.Errorf("snapshot %q is %w by the group snapshot %q, and cannot be %s alone; use: %s",
+		s.Name, membership.ErrInUse, name, action, coded.Command(slices.Concat([]any{"group", command, name}, more)...))
+}
+
+// rollbackRefusal returns an error if the volume's group, and not the volume alone, has to be
+// rolled back to a snapshot.
+func (g *Member) rollbackRefusal(s *blockmap.Snapshot) error {
+	set, group := g.state().SetWith(g.v.ID, s.ID), g.state().Of(g.v.ID)
+	if set == nil || group == nil || set.Group != group.ID {
+		return nil
+	}
+	return g.refusal(s, "rolled back", "rollback")
+}
+
+// reconcile makes the snapshots and the sets agree after a recovery (G9). The members of forgotten
+// sets become manual snapshots, and sets that lack their member become incomplete.
+func (g *Member) reconcile(have *blockmap.Result) {
+	m, vol := g.v.Map, g.v.ID
+	g.sets.unverified = slices.DeleteFunc(g.sets.unverified, func(id membership.SetID) bool {
+		snapshot := id.SnapshotID(vol)
+		return g.state().SetWith(vol, snapshot) == nil || withID(have.Snapshots, snapshot) != nil
+	})
+	for _, id := range g.sets.unverified {
+		g.fr.Wants.Commands = append(g.fr.Wants.Commands, &membership.SetLose{Set: id, Vol: vol})
+	}
+	for i := range have.Snapshots {
+		if s := &have.Snapshots[i]; !m.upkeep.busy && g.forgotten(s) && !have.Link.Pins(s.ID) {
+			m.runJob(func(k *blockmap.Keeper, token uint64) { k.Retain(token, s.Gen) }, func(error) {})
+		}
+	}
+}
+
+// addExpendable adds the members of scheduled sets that may give way on full disks to kinds. Each
+// group's schedule decides as a volume's does.
+func (g *Member) addExpendable(kinds map[uint32]wire.HoldKind, have *blockmap.Result, nowMs int64) {
+	byGroup := map[membership.GroupID][]blockmap.Snapshot{}
+	for _, s := range have.Snapshots {
+		set := g.state().SetWith(g.v.ID, s.ID)
+		if set != nil && s.Flags&blockmap.Scheduled != 0 && g.fr.Groups.expendable(set) {
+			s.Flags &^= blockmap.Pinned // by the set
+			byGroup[set.Group] = append(byGroup[set.Group], s)
+		}
+	}
+	for id, list := range byGroup { // the lists are disjoint, so their order has no effect
+		addScheduled(kinds, blockmap.Schedule(g.state().Group(id).Schedule), list, nowMs)
+	}
+}
+
+// expire deletes the whole set if a snapshot is a member of one (G11), and reports whether it is.
+func (g *Member) expire(s *blockmap.Snapshot) bool {
+	set := g.state().SetWith(g.v.ID, s.ID)
+	if set == nil {
+		return false
+	}
+	var command membership.Body = &membership.SetDelete{Set: set.ID}
+	if rule.Off("G11") {
+		command = &membership.SetLose{Set: set.ID, Vol: g.v.ID}
+	}
+	g.sets.deleting, g.sets.deletingNs = set.ID, g.fr.now
+	g.fr.Wants.Commands = append(g.fr.Wants.Commands, command)
+	return true
+}
+
+// expiring reports whether the command of expire is still expected to apply.
+func (g *Member) expiring() bool {
+	return g.state().Set(g.sets.deleting) != nil && g.fr.now-g.sets.deletingNs < proposalPatienceNs
+}
