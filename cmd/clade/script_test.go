@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/spf13/cobra"
@@ -194,6 +195,9 @@ func (s *script) start(dir string) {
 	if !s.joins {
 		cfg.Listen = "127.0.0.1:0"
 	}
+	// These nodes share a process with other tests, which can delay them for longer than the default
+	// timeouts. Commands would then report failovers that no test has caused.
+	cfg.Timing.Lease, cfg.Timing.Election = config.Duration(time.Second), config.Duration(time.Second)
 	l, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
 		s.t.Fatal(err)

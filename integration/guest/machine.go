@@ -100,8 +100,9 @@ type result struct {
 // lifeMax bounds a machine's life, in the form of timeout(1).
 const lifeMax = "40m"
 
-// kernelArgs is the command line of every guest's kernel.
-const kernelArgs = "console=ttyS0 panic=-1 loglevel=5 rdinit=/init"
+// kernelArgs is the command line of every guest's kernel. Mitigations, five levels of page tables
+// and the self-tests of ciphers only make an emulated CPU slower.
+const kernelArgs = "console=ttyS0 panic=-1 loglevel=5 rdinit=/init mitigations=off no5lvl cryptomgr.notests"
 
 // accelerators lets QEMU try KVM before it emulates. Some virtual machines have a /dev/kvm that
 // opens but cannot run a guest, so the CPU's flags decide.

@@ -259,10 +259,16 @@ func (h *history) done(w *world, d Completion) {
 // checkRead holds a read against what is known: its value was written, not dropped, not overwritten before the read began, and
 // no earlier read had seen a newer one.
 func (h *history) checkRead(r *op) {
+	var overlapping []*op
+	for _, x := range h.ops {
+		if x.sector < r.sector+uint64(r.n) && r.sector < x.sector+uint64(x.n) {
+			overlapping = append(overlapping, x)
+		}
+	}
 	for i, id := range r.got {
 		s := r.sector + uint64(i)
 		w := h.writeOf(id, s)
-		for _, x := range h.ops {
+		for _, x := range overlapping {
 			if s < x.sector || s >= x.sector+uint64(x.n) || x == r || x.dropped {
 				continue
 			}
