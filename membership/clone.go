@@ -170,6 +170,7 @@ func (c Create) WithDefaults(parent *Volume, snapshotBytes uint64) Create {
 		c.Layout.K, c.Layout.M, c.Domain = like.K, like.M, cmp.Or(c.Domain, parent.Domain)
 	}
 	c.Layout.UnitBytes = cmp.Or(c.Layout.UnitBytes, like.UnitBytes)
+	c.Inherit(parent.Choice.Class.Name)
 	c.Thin, c.SizeBytes = true, cmp.Or(c.SizeBytes, snapshotBytes)
 	return c
 }

@@ -17,6 +17,9 @@ type DiskAdd struct {
 	UUID        UUID        `json:"uuid"`
 	CapacityMiB uint64      `json:"capacity_mib"` // room for shards
 	Label       string      `json:"label"`
+
+	Class    DiskClass `json:"class,omitempty"` // an operator's; this and the following: feature level 11
+	Detected Detection `json:"detected,omitzero"`
 }
 
 // CommandType returns the tag on the wire.
@@ -36,6 +39,9 @@ func (c *DiskAdd) apply(s *State, h Header) Result {
 	case len(c.Label) > MaxAddrBytes || !printable(c.Label):
 		return void("disk label %q: %w", c.Label, ErrInvalid)
 	}
+	if err := c.checkClass(s); err != nil {
+		return Result{Err: err}
+	}
 	if d := s.DiskUUID(c.UUID); d != nil {
 		if d.Node == c.Node && d.CapacityMiB == c.CapacityMiB && d.Label == c.Label {
 			return Result{Disk: d.ID, Node: d.Node}
@@ -47,7 +53,11 @@ func (c *DiskAdd) apply(s *State, h Header) Result {
 	}
 	id := s.NextDisk
 	s.NextDisk++
-	s.Disks = append(s.Disks, Disk{ID: id, UUID: c.UUID, Node: c.Node, AttachGen: 1, CapacityMiB: c.CapacityMiB, State: DiskOK, Label: c.Label})
+	s.Disks = append(s.Disks, Disk{ID: id, UUID: c.UUID, Node: c.Node, AttachGen: 1, CapacityMiB: c.CapacityMiB,
+		State: DiskOK, Label: c.Label, Class: cmp.Or(c.Class, c.Detected.Class),
+		Hardware: Hardware{Detected: c.Detected}})
+	s.Moving.Held = false
+	Classes(s.Disks).changed(s)
 	return Result{Disk: id, Node: c.Node}
 }
 
@@ -146,13 +156,18 @@ type DiskReplace struct {
 	Label       string      `json:"label"`
 
 	GiveUp []raid.VolumeID `json:"give_up,omitempty"` // level 2
+
+	Detected Detection `json:"detected,omitzero"` // level 11
 }
 
 // CommandType returns the tag on the wire.
 func (*DiskReplace) CommandType() string { return "disk_replace" }
 
 func (c *DiskReplace) needs() Capability {
-	if len(c.GiveUp) > 0 {
+	switch {
+	case c.Detected != Detection{}:
+		return CapClasses
+	case len(c.GiveUp) > 0:
 		return CapGiveUp
 	}
 	return capBase
@@ -167,6 +182,8 @@ func (c *DiskReplace) apply(s *State, h Header) Result {
 		return void("node %d: %w", c.Node, ErrNotFound)
 	case n.Witness || n.Leaving:
 		return void("node %q cannot have disks: %w", n.Name, ErrInvalid)
+	case c.Detected.valid() != nil || c.Detected != c.Detected.At(s.FeatureLevel):
+		return Result{Err: cmp.Or(c.Detected.valid(), FitsLevel(c, s.FeatureLevel))}
 	case d.UUID == c.UUID && d.Node == c.Node:
 		return Result{Disk: d.ID, Node: d.Node}
 	case d.AttachGen != c.Gen:
@@ -193,8 +210,12 @@ func (c *DiskReplace) apply(s *State, h Header) Result {
 	}
 	s.giveUp(d.ID)
 	s.ungrow(d.ID)
+	old := *d
 	d.Node, d.UUID, d.State, d.CapacityMiB, d.Label, d.Former = c.Node, c.UUID, DiskOK, c.CapacityMiB, c.Label, 0
-	d.OrphanedMiB, d.Repairs, d.Hardware = 0, Repairs{}, Hardware{}
+	d.OrphanedMiB, d.Repairs, d.Hardware = 0, Repairs{}, Hardware{Detected: c.Detected}
+	d.Class, d.Unlike = c.Detected.Class, ""
+	d.inheritClass(old)
+	Classes(s.Disks).changed(s)
 	d.Evacuating, d.Replacement, d.Removes = false, 0, false
 	d.AttachGen++
 	return Result{Disk: d.ID, Node: d.Node}
@@ -267,5 +288,6 @@ func (c *DiskRemove) apply(s *State, h Header) Result {
 	}
 	node := d.Node
 	s.Disks = slices.DeleteFunc(s.Disks, func(d Disk) bool { return d.ID == c.Disk })
+	Classes(s.Disks).changed(s)
 	return Result{Disk: c.Disk, Node: node}
 }

@@ -220,6 +220,7 @@ func (c *NodeRemove) apply(s *State, h Header) Result {
 		return Result{Err: err}
 	}
 	s.Disks = slices.DeleteFunc(s.Disks, func(d Disk) bool { return d.Node == c.Node })
+	Classes(s.Disks).changed(s)
 	s.Nodes = slices.DeleteFunc(s.Nodes, func(n Node) bool { return n.ID == c.Node })
 	return Result{Node: c.Node}
 }

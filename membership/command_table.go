@@ -39,6 +39,7 @@ var commands = byName(
 	core[DiskRepaired]("disk_repaired"),
 	core[DiskIdentify]("disk_identify"),
 	operators[DiskDismiss]("disk_dismiss"),
+	operators[DiskSetClass]("disk_class"),
 
 	operators[Create]("create"),
 	operators[Grow]("grow"),

@@ -48,7 +48,11 @@ func (c *SetDraining) Text(s *State) string {
 
 // Text names the disk and its node.
 func (c *DiskAdd) Text(s *State) string {
-	return fmt.Sprintf("disk add %s of node %s", c.Label, s.NodeName(c.Node))
+	text := fmt.Sprintf("disk add %s of node %s", c.Label, s.NodeName(c.Node))
+	if c.Class != "" {
+		text += fmt.Sprintf(" --class %.80q", c.Class)
+	}
+	return text
 }
 
 // Text names the disk.
@@ -75,6 +79,9 @@ func (c *DiskDismiss) Text(*State) string { return fmt.Sprintf("disk dismiss %d"
 func (c *Create) Text(*State) string {
 	text := fmt.Sprintf("volume create %s --slot %d --size %s --layout %d+%d", c.Name, c.Slot,
 		humanize.IBytes(c.SizeBytes), c.Layout.K, c.Layout.M)
+	if c.Class.Named {
+		text += fmt.Sprintf(" --class %.80q", c.Class.Name)
+	}
 	if c.Thin {
 		text += " --thin"
 	}

@@ -58,6 +58,7 @@ type Create struct {
 	// proposer narrows it.
 	Chosen raid.DiskSet `json:"chosen,omitempty"`
 	Labels Labels       `json:"labels,omitempty"`
+	Class  VolumeClass  `json:"class,omitzero"` // empty: that of the disks that the volume gets
 }
 
 // SetCopyOf sets CopyOf if the feature level allows it. At a lower level, the volume is closed to
@@ -80,6 +81,8 @@ func (*Create) CommandType() string { return "create" }
 
 func (c *Create) needs() Capability {
 	switch {
+	case c.Class != VolumeClass{}:
+		return CapClasses
 	case len(c.Hosts) > 0, c.Open, len(c.Chosen) > 0, len(c.Labels) > 0:
 		return CapCreateOptions
 	case c.Domain == DomainRack:
@@ -103,9 +106,10 @@ func (c *Create) apply(s *State, h Header) Result {
 		return Result{Err: err}
 	}
 	id := s.NextVolume
-	extents, err := c.allocation(s).place(s)
+	a := c.allocation(s)
+	extents, err := a.place(s)
 	if err != nil {
-		return Result{Err: fmt.Errorf("volume %q: %w%s", c.Name, err, drainedAdvice(s))}
+		return void("volume %q: %w%s%s", c.Name, err, a.classAdvice(s, c.Class, err), drainedAdvice(s))
 	}
 	d := &raid.Volume{ID: id, Layout: c.Layout, Size: c.SizeBytes, Extents: extents}
 	seen := map[raid.DiskID]bool{}
@@ -127,6 +131,7 @@ func (c *Create) apply(s *State, h Header) Result {
 	if len(c.Chosen) > 0 {
 		v.Choice.Disks = d.Disks().Union(raid.NewDiskSet(c.Chosen...))
 	}
+	c.classify(s, v)
 	Racks(s.Nodes).spreadOverRacks(s, v)
 	v.sumUp()
 	s.NextVolume++
@@ -134,10 +139,13 @@ func (c *Create) apply(s *State, h Header) Result {
 	return Result{Volume: id}
 }
 
-// Prefer narrows the choice of disks to those that work, unless the operator has chosen. If they
-// are not enough, it adds the disks of as few other nodes as it takes. The proposer calls it,
-// because State does not know which disks work.
+// Prefer chooses the class, and narrows the choice of disks to those that work, unless the operator
+// has chosen. If they are not enough, it adds the disks of as few other nodes as it takes. The
+// proposer calls it, because State does not know which disks work.
 func (c *Create) Prefer(s *State, work raid.DiskSet) {
+	if len(c.Disks) == 0 {
+		c.chooseClass(s)
+	}
 	if len(c.Disks) > 0 || len(work) == 0 {
 		return
 	}
@@ -233,7 +241,7 @@ func (c *Create) validate(s *State) error {
 			return noHost(name)
 		}
 	}
-	return nil
+	return c.Class.check(s, c.Chosen)
 }
 
 func ataString(s string) bool {
@@ -307,7 +315,7 @@ func (c *Create) allocation(s *State) allocation {
 	if c.Thin {
 		a.bytes = mib << 20
 	}
-	a.chooseFrom(s, disks)
+	a.chooseInClass(s, c.choice(), disks)
 	if c.Thin {
 		for a.bytes = 4 * mib << 20; mib > 1 && !a.fits(s); a.bytes = 4 * mib << 20 {
 			mib /= 2

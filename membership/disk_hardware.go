@@ -12,6 +12,8 @@ type Hardware struct {
 	Model      string `json:"model,omitempty"`
 	Serial     string `json:"serial,omitempty"`
 	StablePath string `json:"stable_path,omitempty"` // in /dev/disk/by-id
+
+	Detected Detection `json:"detected,omitzero"` // it determines Disk.Class only once
 }
 
 // maxHardwareBytes limits each field of Hardware.
@@ -51,6 +53,10 @@ func (c *DiskIdentify) apply(s *State, _ Header) Result {
 			return void("disk %d: hardware description %.40q: %w", d.ID, field, ErrInvalid)
 		}
 	}
+	if err := c.Hardware.Detected.valid(); err != nil {
+		return Result{Err: err}
+	}
 	d.Hardware = c.Hardware
+	d.detected(s)
 	return Result{Disk: d.ID, Node: d.Node}
 }

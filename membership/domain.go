@@ -105,7 +105,7 @@ func (c *Create) domain(s *State) FailureDomain {
 	if !s.Has(CapMachines) {
 		return DomainNode
 	}
-	nodes := nodesWith(s.Disks, c.Disks)
+	nodes := nodesWith(s.Disks, c.offered(s))
 	if c.prefersRacks(s, nodes) {
 		return DomainRack
 	}

@@ -17,6 +17,9 @@ type Moving struct {
 
 	Declined bool `json:"declined,omitempty"` // an operator turned rebalancing off: do not suggest it
 	Now      bool `json:"now,omitempty"`      // rebalance without waiting for more disks, until done
+	// Held suspends rebalancing after disks have changed their class, until an operator turns it on
+	// again or adds a disk. Feature level 11.
+	Held bool `json:"held,omitempty"`
 
 	// Said counts changes of this struct, so that a late MovesDone has no effect.
 	Said          uint64 `json:"said,omitempty"`
@@ -85,6 +88,10 @@ func (c *DiskEvacuate) apply(s *State, _ Header) Result {
 	}
 	d.startEvacuation(s)
 	d.Evacuating, d.Replacement, d.Removes = true, c.Replacement, c.Remove
+	if replacement != nil && s.Has(CapClasses) && !s.DiskInUse(replacement.ID) {
+		replacement.inheritClass(*d)
+		Classes(s.Disks).changed(s)
+	}
 	for _, v := range slices.Clone(s.Volumes) {
 		if c.Replacement != 0 && v.Choice.Disks.Has(d.ID) {
 			w := *v
@@ -155,7 +162,7 @@ func (c *SetMoving) apply(s *State, _ Header) Result {
 		m.Fast = *c.Fast
 	}
 	if c.Rebalance != nil {
-		m.Rebalance, m.Declined, m.Now = *c.Rebalance, !*c.Rebalance, *c.Rebalance
+		m.Rebalance, m.Declined, m.Now, m.Held = *c.Rebalance, !*c.Rebalance, *c.Rebalance, false
 	} else if m.Rebalance && !m.Stopped && !s.migrationsRequested() {
 		// only rebalancing is left, so an operator who resumes migrations means that
 		m.Now = true

@@ -150,6 +150,7 @@ func (v *Volume) growing(s *State, sizeBytes uint64, extents []raid.Extent, mapp
 		w.Pool, p.Shrink = &p, nil
 	}
 	w.Growth = &Growth{SizeBytes: sizeBytes, Gen: w.Data.Ver, Extents: extents, Disks: disksOf(extents), Mapped: mapped}
+	w.Choice.borrow(s, v, w.Growth.Disks)
 	if mapped && !rule.Off("POOL_UNCOPIED") {
 		w.Growth.Index = s.Applied
 	}
@@ -239,7 +240,10 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 		return nil, fmt.Errorf("neither on its disks nor on those of other nodes that are up: %w", ErrNoSpace)
 	}
 	a := allocation{bytes: more, layout: d.Layout, extentMiB: eachMiB, domain: v.Domain, legacy: v.legacyLimits(s)}
-	a.chooseFrom(s, disks)
+	if err := v.Choice.Class.checkDisks(s, c.Disks); err != nil {
+		return nil, err
+	}
+	a.chooseInClass(s, &v.Choice, disks)
 	if rest := v.awayFromParity(s, disks); rest != nil {
 		preferred := a
 		if preferred.disks = a.disks.Only(rest); preferred.fits(s) {
@@ -251,7 +255,7 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 		short.fitsMiB -= min(short.fitsMiB, mapMiB(short.fitsMiB<<20))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w%s", err, drainedAdvice(s))
+		return nil, fmt.Errorf("%w%s%s", err, a.classAdvice(s, v.Choice.Class, err), drainedAdvice(s))
 	}
 	if len(extents)+len(d.Extents) > MaxExtents {
 		return nil, fmt.Errorf("%d extents, at most %d: %w", len(extents)+len(d.Extents), MaxExtents, ErrInvalid)

@@ -119,11 +119,16 @@ func (v *Volume) MiBWith(l raid.Layout) (mib uint64) {
 func (v *Volume) PlaceLayout(s *State, from int, free Space) []raid.Twin {
 	c := &v.Choice
 	if len(c.Disks) > 0 {
-		if dests := v.placeLayoutOn(s, from, free.Only(c.Disks)); dests != nil || c.Moves {
+		if dests := v.placeLayoutOn(s, from, free.Only(c.Within(s, c.Disks, Fallback))); dests != nil || c.Moves {
 			return dests
 		}
 	}
-	return v.placeLayoutOn(s, from, free)
+	for _, disks := range c.Tiers(s, s.Eligible(0)) {
+		if dests := v.placeLayoutOn(s, from, free.Only(disks)); dests != nil {
+			return dests
+		}
+	}
+	return nil
 }
 
 func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.Twin) {

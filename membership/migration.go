@@ -48,6 +48,7 @@ const (
 	MoveSeparate  MoveReason = "apart"   // it shares its volume's new failure domain with another shard
 	MoveParity    MoveReason = "parity"  // it is a new parity shard, or frees a disk for one
 	MoveLayout    MoveReason = "layout"  // it is a shard of a new layout
+	MoveReturn    MoveReason = "class"   // it is on a borrowed disk, and its class has space again
 )
 
 // MaxMigrationShards limits the shards of a Migration, and so the size of a Move.
@@ -144,6 +145,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 	for i := range w.Planned.Shards {
 		w.Planned.Shards[i].Gen = w.Planned.Gen
 	}
+	w.Choice.borrow(s, v, c.borrows(s, v, w.Planned))
 	c.count(s, &w)
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
@@ -207,6 +209,9 @@ func (m ShardMove) Check(s *State, v *Volume) (position int, err error) {
 	}
 	if to.OrphanedMiB > 0 {
 		return 0, fmt.Errorf("disk %d holds orphaned data: %w", m.To, ErrInUse)
+	}
+	if !v.Choice.MayMigrate(s, s.Disk(m.From), to) {
+		return 0, fmt.Errorf("disk %d is not of class %s: %w", m.To, v.Choice.Class.Name, ErrInvalid)
 	}
 	return position, m.apart(s, v, to.Node)
 }

@@ -7,9 +7,9 @@ import (
 	"clade/raid"
 )
 
-// Choice is an operator's choice of disks and layout for a volume. A volume with chosen disks is
-// not rebalanced, which might move it from SSDs to larger, slower disks. Shards that must leave
-// their disks go outside the chosen disks only if those are full.
+// Choice is the choice of class, disks and layout for a volume. A volume with chosen disks is not
+// rebalanced. Shards that must leave their disks go outside the chosen disks only if those are
+// full.
 type Choice struct {
 	Disks raid.DiskSet `json:"disks,omitempty"` // empty: Clade chooses
 	Moves bool         `json:"moves,omitempty"` // shards on other disks are migrating to Disks
@@ -20,6 +20,13 @@ type Choice struct {
 	ParityMiB uint64       `json:"parity_mib,omitempty"` // with Parity: the initial amount to copy
 
 	Layout raid.Layout `json:"layout,omitzero"` // instead of Parity: the requested layout
+
+	Class VolumeClass `json:"class,omitzero"` // this and the following: feature level 11
+	// Borrowed lists the disks outside the class that got shards because the class could not take
+	// them. These shards return when it can.
+	Borrowed raid.DiskSet `json:"borrowed,omitempty"`
+	ToClass  bool         `json:"to_class,omitempty"` // with Moves: Disks are those of the class, until the end
+	Former   VolumeClass  `json:"former,omitzero"`    // with Moves: the class that an undo restores
 
 	// PerRack is the most shards of an extent that a rack should have. The leader migrates any
 	// excess. 0: no limit. Feature level 11; see rack_spread.go.
@@ -44,8 +51,8 @@ func (v *Volume) OutsideMiB() (mib uint64) {
 // UsedMiB returns the space that the volume's shards take on a disk.
 func (v *Volume) UsedMiB(d raid.DiskID) uint64 { return v.totals()[0].used[d] }
 
-// VolumeMove migrates a volume to the disks that an operator chooses, or changes its layout,
-// online.
+// VolumeMove migrates a volume to the class or the disks that an operator chooses, or changes its
+// layout, online.
 type VolumeMove struct {
 	Vol   raid.VolumeID `json:"vol"`
 	Disks raid.DiskSet  `json:"disks,omitempty"`
@@ -63,12 +70,19 @@ type VolumeMove struct {
 	MiB    uint64       `json:"mib,omitempty"`    // with Parity: the amount to copy; set by the proposer
 
 	Layout raid.Layout `json:"layout,omitzero"` // instead of Parity: any layout with the same stripe unit
+
+	Class DiskClass `json:"class,omitempty"` // feature level 11
 }
 
 // CommandType returns the tag on the wire.
 func (*VolumeMove) CommandType() string { return "volume_move" }
 
-func (*VolumeMove) needs() Capability { return CapMigration }
+func (c *VolumeMove) needs() Capability {
+	if c.Class != "" {
+		return CapClasses
+	}
+	return CapMigration
+}
 
 func (c *VolumeMove) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
@@ -99,6 +113,7 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 		x.Disks, x.Moves = disks, true
 		x.MiB = w.OutsideMiB()
 	}
+	c.reclassify(s, &w, &v.Choice)
 	if x := &w.Choice; c.Layout.K > 0 {
 		x.Parity, x.For, x.ParityMiB, x.Layout = 0, nil, 0, c.layout(v)
 	} else if more {
@@ -120,8 +135,8 @@ func (c *VolumeMove) layout(v *Volume) raid.Layout {
 func (c *VolumeMove) Check(s *State, v *Volume) error {
 	l, layout := v.Data.Layout, c.Layout != raid.Layout{}
 	switch {
-	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0 || layout) || c.Add && (c.Parity != 0 || layout) ||
-		layout && c.Parity != 0:
+	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0 || layout || c.Class != "") ||
+		c.Add && (c.Parity != 0 || layout || c.Class != "") || layout && c.Parity != 0:
 		return fmt.Errorf("name the disks, and the layout or the parity of volume %q, or undo its migration: %w",
 			v.Name, ErrInvalid)
 	case layout && (c.Layout.K > raid.ShardsMax || c.Layout.M > raid.ShardsMax || c.layout(v).Validate() != nil):
@@ -148,13 +163,14 @@ func (c *VolumeMove) Check(s *State, v *Volume) error {
 			return fmt.Errorf("disk %d is being evacuated, and cannot receive shards: %w", id, ErrInUse)
 		}
 	}
-	return nil
+	return c.checkClass(s, v)
 }
 
 // arrived returns the volume's Choice without its completed requests, and whether there were any.
 func (v *Volume) arrived() (c Choice, ended bool) {
 	if c = v.Choice; c.Moves && v.OutsideMiB() == 0 {
 		c.Moves, c.MiB, ended = false, 0, true
+		c.Disks, c.ToClass, c.Former = c.Pinned(), false, VolumeClass{}
 	}
 	if c.Parity > 0 && v.parityComplete() {
 		c.Parity, c.For, c.ParityMiB, ended = 0, nil, 0, true
@@ -180,6 +196,9 @@ func (c *VolumeMove) Text(s *State) string {
 		return "volume migrate --undo " + s.VolumeName(c.Vol)
 	}
 	text := "volume migrate " + s.VolumeName(c.Vol)
+	if c.Class != "" {
+		text += fmt.Sprintf(" --class %.80q", c.Class)
+	}
 	for i, d := range c.Disks {
 		text += map[bool]string{true: " --disks ", false: ","}[i == 0] + fmt.Sprint(d)
 	}

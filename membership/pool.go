@@ -167,7 +167,13 @@ func (v *Volume) NextPoolPart(s *State, works raid.DiskSet, mostMiB uint64) (*Gr
 	if v.Pool != nil {
 		c.MiB = v.Pool.StepMiB()
 	}
-	c.MiB = min(c.MiB, mostMiB, max(v.PoolHeadroomMiB(s, works)/4, partLeastMiB))
+	space, bound := s.Space(), *v
+	bound.Choice.Class.Named = true // the quarter is that of its class, while the class has space
+	freeMiB := bound.PoolHeadroomIn(s, space, works)
+	if freeMiB == 0 {
+		freeMiB = v.PoolHeadroomIn(s, space, works)
+	}
+	c.MiB = min(c.MiB, mostMiB, max(freeMiB/4, partLeastMiB))
 	_, err := c.place(s, v)
 	return c, err
 }
@@ -227,7 +233,8 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 // poolChoices returns the sets of disks that may get a part, the best first. A part stays on the
 // disks that an operator has chosen, and snapshots stay on the disks of their volume, while those
 // have space. The last choice includes the volume's own disks even if they are down, failed or
-// draining: with as many nodes as shards there are no others, and writes would stop.
+// draining: with as many nodes as shards there are no others, and writes would stop. For the same
+// reason it includes those outside the volume's class. All choices within the class come first.
 func (v *Volume) poolChoices(s *State, space Space, works raid.DiskSet) []Space {
 	if v.Growth != nil { // the part replaces it
 		space = slices.Clone(space)
@@ -246,16 +253,20 @@ func (v *Volume) poolChoices(s *State, space Space, works raid.DiskSet) []Space 
 	if rest := v.awayFromParity(s, choices[0]); rest != nil {
 		choices = slices.Insert(choices, 0, rest)
 	}
-	var out []Space
-	for _, disks := range choices {
-		out = append(out, space.Only(disks.And(eligible)))
+	for i := range choices {
+		choices[i] = choices[i].And(eligible)
 	}
 	ownNodes := nodesWith(s.Disks, own)
 	works = slices.DeleteFunc(slices.Clone(works), func(id raid.DiskID) bool {
 		d := s.Disk(id)
 		return !eligible.Has(id) && (d.Evacuating || !slices.Contains(ownNodes, d.Node))
 	})
-	return append(out, space.Only(works.Union(own.And(s.Eligible(0)))))
+	own = own.And(s.Eligible(0))
+	var out []Space
+	for _, disks := range v.Choice.inClassFirst(s, append(choices, works.Union(own)), own) {
+		out = append(out, space.Only(disks))
+	}
+	return out
 }
 
 // PoolHeadroomMiB returns by how much the working disks and the volume's own could still enlarge

@@ -48,11 +48,11 @@ func (s Space) LeastPerRack(d FailureDomain, width int) int {
 	return placement.LeastPerRack(s, d.Kind(), width)
 }
 
-// Lasting returns the disks among s that a volume may use permanently: those that an operator has
-// chosen for it, if any, and none that is being evacuated. Disks that are away count.
+// Lasting returns the disks among s that a volume may use permanently: those of its class that an
+// operator has chosen for it, if any, and none that is being evacuated. Disks that are away count.
 func (s Space) Lasting(state *State, v *Volume) Space {
 	return slices.DeleteFunc(slices.Clone(s), func(d placement.Disk) bool {
-		return len(v.Choice.Disks) > 0 && !v.Choice.Disks.Has(d.ID) ||
+		return len(v.Choice.Disks) > 0 && !v.Choice.Disks.Has(d.ID) || v.Choice.Suits(state.Disk(d.ID)) < Suitable ||
 			state.Blocked(state.Disk(d.ID), DiskEvacuating|NodeRetiring)
 	})
 }
@@ -83,7 +83,7 @@ func (c *Create) prefersRacks(s *State, nodes []raid.NodeID) bool {
 		return false
 	}
 	trial := *c
-	trial.Domain = DomainRack
+	trial.Domain, trial.Class.Named = DomainRack, true // a default must not push the volume out of its class
 	return trial.allocation(s).possible(s)
 }
 
@@ -98,7 +98,11 @@ func (c *VolumeMove) DomainAfter(s *State, v *Volume) FailureDomain {
 	if v.Domain != DomainRack || l.K == 0 {
 		return v.Domain
 	}
-	space := s.Space().Lasting(s, &Volume{Choice: Choice{Disks: raid.NewDiskSet(c.Disks...)}})
+	choice := Choice{Disks: raid.NewDiskSet(c.Disks...), Class: NamedClass(string(c.Class))}
+	if c.Class == "" && v.Choice.Class.Named {
+		choice.Class = v.Choice.Class
+	}
+	space := s.Space().Lasting(s, &Volume{Choice: choice})
 	if least := space.LeastPerRack(DomainMachine, l.Width()); least > 1 && least <= l.M {
 		return DomainMachine
 	}

@@ -37,13 +37,16 @@ func (c *UseSpare) apply(s *State, h Header) Result {
 		return Result{Err: err}
 	}
 	s.ungrow(d.ID)
-	spare := *x
+	spare, old := *x, *d
 	s.Disks = slices.DeleteFunc(s.Disks, func(d Disk) bool { return d.ID == spare.ID })
 	d = s.Disk(c.Disk) // deleting the spare may have moved it
 	d.Node, d.UUID, d.State, d.CapacityMiB, d.Label = spare.Node, spare.UUID, DiskOK, spare.CapacityMiB, spare.Label
 	d.OrphanedMiB, d.Repairs, d.Hardware = 0, spare.Repairs, spare.Hardware
 	d.Evacuating, d.Replacement, d.Removes = false, 0, false
 	d.AttachGen, d.Former = max(d.AttachGen, spare.AttachGen)+1, spare.ID
+	d.Class, d.Unlike = spare.Class, spare.Unlike
+	d.inheritClass(old)
+	Classes(s.Disks).changed(s)
 	return Result{Disk: d.ID, Node: d.Node}
 }
 

@@ -96,6 +96,11 @@ type Disk struct {
 	Repairs  Repairs  `json:"repairs,omitzero"`  // feature level 8
 	Hardware Hardware `json:"hardware,omitzero"` // feature level 11
 
+	Class DiskClass `json:"class,omitempty"` // this and the following: feature level 11
+	// Unlike is the class that a replacement had before it took that of the disk it replaced, until
+	// an operator confirms or corrects Class.
+	Unlike DiskClass `json:"unlike,omitempty"`
+
 	// Evacuating says that its data migrates to other disks. This and the following fields need
 	// feature level 9.
 	Evacuating  bool        `json:"leaves,omitempty"`

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"hash/crc32"
 	"slices"
 
 	"clade/membership"
@@ -31,11 +32,15 @@ func (opt Options) key(s *membership.State) []uint64 {
 		key = append(key, uint64(n.ID), uint64(membership.Machines(s.Nodes).Of(n.ID)),
 			uint64(membership.Racks(s.Nodes).Of(n.ID)), flags(n.Rack != "", n.Held, n.Draining, n.Leaving, n.Retires))
 	}
+	classes := membership.Classes(s.Disks).Names()
+	for _, name := range classes { // the reasons of blocked migrations contain them
+		key = append(key, uint64(crc32.ChecksumIEEE([]byte(name))))
+	}
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		key = append(key, uint64(d.ID), d.AttachGen, d.OrphanedMiB, uint64(d.Replacement),
 			flags(d.State == membership.DiskOK, d.Evacuating, opt.Lost.Has(d.ID),
-				opt.Avoid.Has(d.ID)))
+				opt.Avoid.Has(d.ID)), uint64(slices.Index(classes, d.Class)))
 	}
 	for _, v := range s.Volumes {
 		d := v.Data
@@ -43,6 +48,9 @@ func (opt Options) key(s *membership.State) []uint64 {
 			flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves, v.Separating,
 				v.Domain == membership.DomainNode, v.Domain == membership.DomainDisk, v.Domain == membership.DomainRack))
 		key = append(key, uint64(v.Choice.PerRack)<<16|uint64(v.Choice.Layout.K)<<8|uint64(v.Choice.Layout.M))
+		class := v.Choice.Class
+		key = append(key, uint64(slices.Index(classes, class.Name)),
+			flags(class.Name.Specific(), class.Named, v.Choice.ToClass), uint64(len(v.Choice.Borrowed)))
 		for _, g := range v.PendingShards() {
 			key = append(key, g.Gen)
 		}

@@ -38,7 +38,8 @@ func TestPlansAreUnchanged(t *testing.T) {
 				fmt.Fprintln(sum, part, err == nil, v.PoolHeadroomMiB(s, s.Working()))
 				more := &membership.VolumeMove{Vol: v.ID(), Parity: v.Data.Layout.M + 1}
 				_, err = plan.DryRun(s, more)
-				fmt.Fprintln(sum, more, err == nil)
+				fmt.Fprintf(sum, "&{%v %v %v %v %v %v %v %v %v} %v\n", more.Vol, more.Disks, more.Add, more.Undo,
+					more.Forget, more.Parity, more.For, more.MiB, more.Layout, err == nil) // the fields of level 9
 			}
 			for _, d := range s.Disks {
 				spare, _ := plan.UnfitSpare(s, d.ID)

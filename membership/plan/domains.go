@@ -21,7 +21,7 @@ func (p *scheduler) separate(v *membership.Volume) {
 			if !p.sharesDomain(k, from) {
 				continue
 			}
-			if to := p.best(k, from, 0); to != nil {
+			if to := p.best(k, from, 0); to != nil && p.mayMigrate(v, from, to) {
 				p.move(k, from, to.ID, membership.MoveSeparate)
 			} else {
 				p.steps += len(p.list)

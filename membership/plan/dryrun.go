@@ -16,7 +16,7 @@ import (
 // CurrentOptions returns the options that cover all upcoming migrations, as far as the state shows
 // them. Only the leader knows how long a disk has been lost, until its rebuild begins.
 func CurrentOptions(s *membership.State) Options {
-	opt := Options{Rebalance: s.Moving.Rebalance, Rebalancing: s.Moving.RebalancedMiB > 0}
+	opt := Options{Rebalance: s.Moving.Rebalances(), Rebalancing: s.Moving.RebalancedMiB > 0}
 	for i := range s.Disks {
 		if d := &s.Disks[i]; d.Rebuilding && s.Lost(d) {
 			opt.Lost = append(opt.Lost, d.ID)

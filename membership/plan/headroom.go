@@ -31,7 +31,8 @@ func starvedPool(v *membership.Volume, s *membership.State, free membership.Spac
 		if o.Pool == nil || rule.Off("POOL_FIRST") {
 			continue
 		}
-		disks := open.Union(o.Data.Disks()) // as for a new part of the pool
+		// as for a new part of the pool
+		disks := o.Choice.Within(s, open, membership.Fallback).Union(o.Data.Disks())
 		usable := func(free membership.Space) uint64 { return free.Only(disks).UsableMiB(o.Data.Layout, o.Domain) }
 		if mib := usable(left); mib < o.Pool.StepMiB() && mib*starvedShare < usable(free) {
 			l := v.Choice.Layout

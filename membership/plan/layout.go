@@ -68,7 +68,8 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
 	switch {
 	case x.Why != "":
 	case dests == nil:
-		x.Why, x.NoSpace = whyLayoutBlocked(v, p.s, free, x.MiB), true
+		free = free.Only(v.Choice.Within(p.s, p.s.Eligible(0), membership.Fallback))
+		x.Why, x.NoSpace = inClass(&v.Choice, whyLayoutBlocked(v, p.s, free, x.MiB)), true
 	default:
 		x.Why, x.NoSpace = starvedPoolWith(v, p.s, spaceOf(p.disks), kept, dests), true
 	}

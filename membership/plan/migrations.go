@@ -114,7 +114,7 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 		out = append(out, Decision{Propose: c, Why: why})
 	}
 	if len(out) == 0 && len(plan.Moves) == 0 &&
-		(rebalance || !s.Moving.Rebalance || s.Moving.RebalancedMiB == 0 && !s.Moving.Now) {
+		(rebalance || !s.Moving.Rebalances() || s.Moving.RebalancedMiB == 0 && !s.Moving.Now) {
 		return m.ended(s, nowNs)
 	}
 	return out
@@ -139,7 +139,8 @@ func (m *migrationState) mayRebalance(s *membership.State, nowNs int64) bool {
 	if m.settledNs == 0 || !whole || m.disks != disks {
 		m.settledNs, m.disks = nowNs, disks
 	}
-	return s.Moving.Rebalance && whole && (s.Moving.Now || s.Moving.RebalancedMiB > 0 || nowNs-m.settledNs >= settleNs)
+	return s.Moving.Rebalances() && whole &&
+		(s.Moving.Now || s.Moving.RebalancedMiB > 0 || nowNs-m.settledNs >= settleNs)
 }
 
 // MayRebalance reports whether all volumes have all their disks. Rebalancing runs only then: it is
@@ -227,7 +228,11 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 		starvedPoolWith(v, s, s.Space(), v.Destinations(), nil) != "":
 		// the cutover frees space too
 		return "a thin or snapshotted volume needs the space"
-	case why == membership.MoveRebalance && (!s.Moving.Rebalance || len(v.Choice.Disks) > 0):
+	case why == membership.MoveReturn && some(func(from, to *membership.Disk) bool {
+		return v.Choice.Suits(from) >= v.Choice.Suits(to)
+	}):
+		return "a class has changed"
+	case why == membership.MoveRebalance && (!s.Moving.Rebalances() || len(v.Choice.Disks) > 0):
 		return "rebalancing was turned off"
 	case why == membership.MoveRebalance && slices.ContainsFunc(v.Data.Members, func(x raid.Member) bool {
 		return lost.Has(x.Disk) && v.DestinationMiB(x.Disk) == 0

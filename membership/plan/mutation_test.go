@@ -28,5 +28,17 @@ func TestMutations(t *testing.T) {
 		"WAVE_PENDING":   "TestRebalancingDoesNotOvershoot",
 
 		"LAYOUT_CANCELLED": "TestARecoveryForgetsACancelledLayout",
+
+		"P1":           "TestAClassIsDetectedOnce",
+		"P2":           "TestTheClassOfANewVolume",
+		"P3":           "TestACloneInheritsItsClass",
+		"P4":           "TestPlacementProperties",
+		"P4_REBALANCE": "TestRebalancingStaysInItsClass",
+		"P5":           "TestALostShardIsRebuiltInAnotherClassAndReturns",
+		"P5_RETURN":    "TestALostShardIsRebuiltInAnotherClassAndReturns",
+		"P7":           "TestRelabellingMovesNoData",
+		"P7_REBALANCE": "TestRelabellingMovesNoData",
+		"P9":           "TestAReplacementTakesTheClass",
+		"P9_SPARE":     "TestASpareOfTheClassIsPreferred",
 	})
 }

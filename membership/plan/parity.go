@@ -46,14 +46,38 @@ func columnMiB(v *membership.Volume) (mib uint64) {
 }
 
 // reserveParityDisks fills in the disks for added parity and the amount to copy, unless the command
-// names the disks. It first tries disks that hold nothing of the volume, then whole failure
-// domains, starting with the one that holds the least.
-func reserveParityDisks(c *membership.VolumeMove, s *membership.State) error {
+// names the disks.
+func reserveParityDisks(c *membership.VolumeMove, s *membership.State) (err error) {
 	v := s.Volume(c.Vol)
 	if v == nil || c.Parity <= v.Data.Layout.M || len(c.For) > 0 || c.Check(s, v) != nil {
 		return nil
 	}
-	domains, unused := parityDomains(c, s, v)
+	choice, open := v.Choice, s.Eligible(membership.BlocksMigration)
+	if c.Class != "" {
+		choice = membership.Choice{Class: membership.NamedClass(string(c.Class))}
+	}
+	if len(c.Disks) > 0 {
+		choice.Disks = raid.NewDiskSet(c.Disks...)
+		open = open.And(choice.Disks)
+	}
+	for _, disks := range choice.Tiers(s, open) {
+		blocked := reserveParityAmong(c, s, disks)
+		if blocked == nil {
+			return nil
+		}
+		if blocked.NoSpace {
+			blocked.Why = inClass(&choice, blocked.Why)
+		}
+		err = blockedError{blocked}
+	}
+	return err
+}
+
+// reserveParityAmong is reserveParityDisks for some candidates. It first tries disks that hold
+// nothing of the volume, then whole failure domains, starting with the one that holds the least.
+func reserveParityAmong(c *membership.VolumeMove, s *membership.State, candidates raid.DiskSet) *Blocked {
+	v := s.Volume(c.Vol)
+	domains, unused := parityDomains(c, s, v, candidates)
 	tries, l := []raid.DiskSet{unused}, v.Data.Layout
 	if v.Choice.Parity == c.Parity && len(c.Disks) == 0 { // the command is repeated
 		tries, c.MiB = slices.Insert(tries, 0, v.Choice.For), v.Choice.ParityMiB
@@ -90,7 +114,7 @@ func reserveParityDisks(c *membership.VolumeMove, s *membership.State) error {
 	name, unit := fmt.Sprintf("%s as %d+%d", s.Address(v.Slot), l.K, c.Parity), v.Domain.Noun(s)
 	switch {
 	case why != "":
-		return blockedError{&Blocked{Why: why}}
+		return &Blocked{Why: why}
 	case len(domains) < l.K+c.Parity && len(c.Disks) > 0:
 		why = fmt.Sprintf("%s needs disks on %d %ss, but the chosen disks provide %d: choose more disks",
 			name, l.K+c.Parity, unit, len(domains))
@@ -102,19 +126,16 @@ func reserveParityDisks(c *membership.VolumeMove, s *membership.State) error {
 			"and there is not enough space: add a disk first", name,
 			columnMiB(v)*uint64(c.Parity-l.M))
 	}
-	return blockedError{&Blocked{Why: why, NoSpace: true}}
+	return &Blocked{Why: why, NoSpace: true}
 }
 
-// parityDomains groups the disks that may receive shards by failure domain, the domains with the
-// least of the volume first. unused lists those disks that hold nothing of the volume.
-func parityDomains(c *membership.VolumeMove, s *membership.State,
-	v *membership.Volume) (domains []raid.DiskSet, unused raid.DiskSet) {
+// parityDomains groups the candidates by failure domain, the domains with the least of the volume
+// first. unused lists those disks that hold nothing of the volume.
+func parityDomains(c *membership.VolumeMove, s *membership.State, v *membership.Volume,
+	candidates raid.DiskSet) (domains []raid.DiskSet, unused raid.DiskSet) {
 	domain := c.DomainAfter(s, v)
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		if s.Blocked(d, membership.BlocksMigration) || len(c.Disks) > 0 && !slices.Contains(c.Disks, d.ID) {
-			continue
-		}
+	for _, id := range candidates {
+		d := s.Disk(id)
 		if !v.Uses(d.ID) {
 			unused = append(unused, d.ID)
 		}

@@ -17,7 +17,7 @@ const (
 )
 
 // rebalancer evens out free space: first between machines, then between the disks of each machine.
-// No step overshoots, so no shard migrates back.
+// It compares only disks of one class (P4). No step overshoots, so no shard migrates back.
 type rebalancer struct {
 	*scheduler
 	percent int64
@@ -58,7 +58,7 @@ func (p *rebalancer) betweenMachines() bool {
 	slices.SortStableFunc(p.groups, func(a, b *machineState) int { return cmp.Compare(a.free, b.free) })
 	for i, a := range p.groups {
 		for _, b := range slices.Backward(p.groups[i+1:]) {
-			if p.differs(b.free-a.free, max(a.size, b.size)) && p.moveOne(a, b) {
+			if a.class == b.class && p.differs(b.free-a.free, max(a.size, b.size)) && p.moveOne(a, b) {
 				return true
 			}
 		}
@@ -100,7 +100,7 @@ func (p *rebalancer) destination(k extentKey, from *diskState, g *machineState) 
 	p.steps++
 	v, mib := k.vol, p.mib(k)
 	if len(v.Choice.Disks) > 0 && !rule.Off("SPREAD_CHOSEN") || v.Frozen() || v.Choice.Busy() ||
-		g != from.group && g.free-from.group.free < 2*mib {
+		v.Choice.Suits(from.row) < membership.Suitable || g != from.group && g.free-from.group.free < 2*mib {
 		return nil
 	}
 	at := p.at(k)

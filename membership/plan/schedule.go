@@ -8,6 +8,7 @@ import (
 	"clade/membership"
 	"clade/membership/placement"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Migrations decides which shards migrate where. It is a pure function of the state, plans to the
@@ -110,7 +111,8 @@ func Migrations(s *membership.State, opt Options) *Schedule {
 	for _, v := range s.Volumes {
 		p.spreadOverRacks(v)
 	}
-	if opt.Rebalance && len(p.plan.Blocked) == 0 && !p.enough() {
+	p.returnBorrowed()
+	if opt.Rebalance && len(p.plan.Blocked) == 0 && !p.enough() && !p.detecting() {
 		p.releaseOldLayouts()
 		newRebalancer(p).rebalance(opt.Rebalancing)
 	}
@@ -134,14 +136,16 @@ type scheduler struct {
 	plan       Schedule
 }
 
-// machineState holds the disks of one machine that may receive shards.
+// machineState holds the disks of one machine and one class that may receive shards.
 type machineState struct {
+	class      membership.DiskClass
 	disks      []*diskState
 	free, size int64 // MiB
 }
 
 type diskState struct {
 	placement.Disk
+	row   *membership.Disk
 	size  int64
 	group *machineState // nil: it receives no shards
 	away  bool          // it could receive shards, but is down or draining
@@ -175,7 +179,7 @@ func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
 	p.racks = countRacks(s, p.before)
 	for i, free := range p.before {
 		d := &s.Disks[i]
-		x := &diskState{Disk: free, size: int64(d.CapacityMiB)}
+		x := &diskState{Disk: free, row: d, size: int64(d.CapacityMiB)}
 		p.disks[d.ID] = x
 		switch {
 		case s.Blocked(d, membership.BlocksMigration&^temporary) || lost.Has(d.ID):
@@ -214,9 +218,15 @@ func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
 
 // admit adds a disk to those that may receive shards.
 func (p *scheduler) admit(x *diskState) {
-	i := slices.IndexFunc(p.groups, func(g *machineState) bool { return g.disks[0].Machine == x.Machine })
+	class := x.row.Class
+	if rule.Off("P4_REBALANCE") {
+		class = ""
+	}
+	i := slices.IndexFunc(p.groups, func(g *machineState) bool {
+		return g.disks[0].Machine == x.Machine && g.class == class
+	})
 	if i < 0 {
-		i, p.groups = len(p.groups), append(p.groups, &machineState{})
+		i, p.groups = len(p.groups), append(p.groups, &machineState{class: class})
 	}
 	g := p.groups[i]
 	g.disks, g.free, g.size = append(g.disks, x), g.free+x.FreeMiB, g.size+x.size
@@ -310,7 +320,8 @@ func (p *scheduler) aside(v *membership.Volume, d, from raid.DiskID, to *diskSta
 func (p *scheduler) mib(k extentKey) int64 { return int64(k.vol.Data.Extents[k.no].Regions) }
 
 // best returns the destination for a shard, chosen as for a new extent, or nil if no disk has
-// space. Disks are compared by rank, then by their machine's free space, then by their own.
+// space. Disks are compared by class, by rank, by their machine's free space, and by their own. The
+// result is outside the volume's class if no disk in it can take the shard.
 func (p *scheduler) best(k extentKey, from, replacement raid.DiskID) (out *diskState) {
 	at, outRank := p.at(k), 0
 	for _, x := range p.list {
@@ -320,7 +331,8 @@ func (p *scheduler) best(k extentKey, from, replacement raid.DiskID) (out *diskS
 		worse, most := p.concentrates(k.vol, at, from, x)
 		rank := x.rank(k.vol, replacement, p.shardsInRack(at, from, x), worse, most)
 		better := out == nil ||
-			cmp.Or(cmp.Compare(rank, outRank), cmp.Compare(x.group.free, out.group.free),
+			cmp.Or(cmp.Compare(x.suits(k.vol, replacement), out.suits(k.vol, replacement)), cmp.Compare(rank, outRank),
+				cmp.Compare(p.sameClass(from, x), p.sameClass(from, out)), cmp.Compare(x.group.free, out.group.free),
 				cmp.Compare(x.FreeMiB, out.FreeMiB), cmp.Compare(out.ID, x.ID)) > 0
 		if better && p.apart(k.vol, at, from, x) {
 			out, outRank = x, rank
@@ -379,6 +391,9 @@ func (p *scheduler) leave(v *membership.Volume, disks raid.DiskSet, why membersh
 				blocked[from] = &Blocked{Vol: v.ID(), Disk: from, Reason: why, Why: still}
 				if still == "" {
 					blocked[from].Why, blocked[from].NoSpace = p.whyBlocked(k, from, why)
+					if blocked[from].NoSpace && why != membership.MoveLost {
+						blocked[from].Why = inClass(&v.Choice, blocked[from].Why)
+					}
 				}
 			}
 			blocked[from].MiB += uint64(p.mib(k))
@@ -409,20 +424,30 @@ func (p *scheduler) place(k extentKey, from raid.DiskID, why membership.MoveReas
 		replacement = x.ID
 	}
 	to := p.best(k, from, replacement)
-	if to == nil || why == membership.MoveChosen && !k.vol.Choice.Disks.Has(to.ID) {
-		return p.freeSpace(k, from, why)
+	if to != nil && (!p.mayMigrate(k.vol, from, to) || why == membership.MoveChosen && !k.vol.Choice.Disks.Has(to.ID)) {
+		to = nil
+	}
+	if (to == nil || to.suits(k.vol, replacement) < membership.Suitable) && p.freeSpace(k, from, why, false) {
+		return true
+	}
+	if to == nil {
+		return p.severalClasses() && p.freeSpace(k, from, why, true)
 	}
 	p.move(k, from, to.ID, why)
 	return true
 }
 
 // freeSpace first migrates another shard off a full disk, and then places the shard there. For an
-// operator's choice of disks, only the volume's own shards give way.
-func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.MoveReason) bool {
+// operator's choice of disks, only the volume's own shards give way. Both shards stay in their
+// class, unless fallback is set.
+func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.MoveReason, fallback bool) bool {
 	at := p.at(k)
+	may := func(v *membership.Volume, from raid.DiskID, to *diskState) bool {
+		return to.suits(v, 0) == membership.Suitable || fallback && p.mayMigrate(v, from, to)
+	}
 	for _, x := range p.list {
 		if x.ID == from || p.steps > searchMax || why == membership.MoveChosen && !k.vol.Choice.Disks.Has(x.ID) ||
-			!p.apart(k.vol, at, from, x) {
+			!may(k.vol, from, x) || !p.apart(k.vol, at, from, x) {
 			continue
 		}
 		p.index()
@@ -436,7 +461,8 @@ func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.Move
 				!slices.Contains(p.at(other), x.ID) {
 				continue
 			}
-			if to := p.best(other, x.ID, 0); to != nil && (len(v.Choice.Disks) == 0 || v.Choice.Disks.Has(to.ID)) {
+			to := p.best(other, x.ID, 0)
+			if to != nil && may(v, x.ID, to) && (len(v.Choice.Disks) == 0 || v.Choice.Disks.Has(to.ID)) {
 				p.move(other, x.ID, to.ID, membership.MoveMakeSpace)
 				p.move(k, from, x.ID, why)
 				return true
@@ -502,7 +528,8 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 	var nodes []raid.NodeID
 	disks := 0
 	for _, x := range p.disks {
-		if x == nil || x.group == nil && !x.away || why == membership.MoveChosen && !v.Choice.Disks.Has(x.ID) {
+		if x == nil || x.group == nil && !x.away || why == membership.MoveChosen && !v.Choice.Disks.Has(x.ID) ||
+			!p.mayMigrate(v, from, x) {
 			continue
 		}
 		if x.away && x.ID != from && x.FreeMiB >= p.mib(k) && p.apart(v, at, from, x) {

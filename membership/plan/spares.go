@@ -80,7 +80,8 @@ func (p *Planner) planSpares(s *membership.State, nowNs int64) []Decision {
 }
 
 // spareFor returns the disk that should replace a lost one, or nil: of those that put the fewest
-// shards in one rack, and then on one machine, the smallest.
+// shards in one rack, and then on one machine, the smallest. A spare of another class is the last
+// resort (P9).
 func spareFor(s *membership.State, lost *membership.Disk) (best *membership.Disk) {
 	inRack, concentration := map[raid.NodeID]int{}, map[raid.NodeID]int{}
 	for i := range s.Disks {
@@ -92,10 +93,14 @@ func spareFor(s *membership.State, lost *membership.Disk) (best *membership.Disk
 			inRack[x.Node] = rackCrowding(s, lost.ID, x.Node)
 			concentration[x.Node] = concentrationWith(s, lost.ID, x.Node)
 		}
-		if best == nil || cmp.Or(inRack[x.Node]-inRack[best.Node], concentration[x.Node]-concentration[best.Node],
+		if best == nil || cmp.Or(boolRank(foreign(x, lost))-boolRank(foreign(best, lost)),
+			inRack[x.Node]-inRack[best.Node], concentration[x.Node]-concentration[best.Node],
 			cmp.Compare(x.CapacityMiB, best.CapacityMiB)) < 0 {
 			best = x
 		}
+	}
+	if best != nil && foreign(best, lost) && rebuildsInClass(s, lost.ID) {
+		return nil
 	}
 	return best
 }

@@ -1,0 +1,38 @@
+package membership
+
+import "clade/raid"
+
+// DefaultLayout returns the layout that a new volume gets in a cluster with n failure domains. It
+// leaves a domain out where that tolerates as many failures, so that a rebuild has a destination.
+// Only proposers use it, so any release may change it.
+func DefaultLayout(n int) raid.Layout {
+	switch {
+	case n >= 6:
+		return raid.Layout{K: 4, M: 2}
+	case n == 5:
+		return raid.Layout{K: 3, M: 2}
+	case n >= 3:
+		return raid.Layout{K: 2, M: 1}
+	case n == 2:
+		return raid.Layout{K: 1, M: 1}
+	}
+	return raid.Layout{K: 1}
+}
+
+// defaults returns the layout and the failure domain that a new volume gets on these disks.
+func (s Space) defaults(state *State) (raid.Layout, FailureDomain) {
+	domain := DomainMachine
+	for _, narrower := range []FailureDomain{DomainNode, DomainDisk} {
+		if domain.Kind().Count(s) < 2 {
+			domain = narrower
+		}
+	}
+	layout, nodes := DefaultLayout(domain.Kind().Count(s)), []raid.NodeID(nil)
+	for i := range s {
+		nodes = append(nodes, s[i].Node)
+	}
+	if Racks(state.Nodes).CountNamed(nodes) >= layout.Width() {
+		domain = DomainRack
+	}
+	return layout, domain
+}
